@@ -204,8 +204,9 @@ func (f *field) close() {
 // been to a server that was killed.
 func with(to *redis.Options, use func(*redis.Client) error) error {
 	opt := *to
-	// A pool as large as its failed dials leaves a goroutine behind that tries again.
-	opt.MaxRetries, opt.DialerRetries, opt.PoolSize, opt.MaxActiveConns, opt.DisableIdentity = -1, 1, 1_000_000, 1, true
+	// A pool as large as its failed dials leaves a goroutine behind that tries again. Each place
+	// costs time when the client is made.
+	opt.MaxRetries, opt.DialerRetries, opt.PoolSize, opt.MaxActiveConns, opt.DisableIdentity = -1, 1, 1000, 1, true
 	opt.DialTimeout, opt.ReadTimeout, opt.WriteTimeout = 2*time.Second, 2*time.Second, 2*time.Second
 	c := redis.NewClient(&opt)
 	return errors.Join(seam.WithoutArgs(use(c)), c.Close())

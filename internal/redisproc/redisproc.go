@@ -213,8 +213,10 @@ const sentinelFile = "sentinel.conf"
 
 // ready waits until the server answers.
 func (s *Server) ready(ctx context.Context, p *process) error {
+	// After as many failed dials as its pool has places, go-redis leaves a goroutine behind that tries
+	// again. Each place costs time when the client is made.
 	c := redis.NewClient(&redis.Options{
-		Addr: s.Addr(), DisableIdentity: true, MaxRetries: -1, DialerRetries: 1, PoolSize: 1_000_000, MaxActiveConns: 1,
+		Addr: s.Addr(), DisableIdentity: true, MaxRetries: -1, DialerRetries: 1, PoolSize: 100, MaxActiveConns: 1,
 		DialTimeout: time.Second, ReadTimeout: time.Second, Protocol: 2,
 	})
 	defer c.Close()
