@@ -35,6 +35,13 @@ test-all chaos image: export REDLOCK_REDIS_IMAGE ?= redlock/redis:local
 # The race detector's own pause at the end of a process; no goroutine is left by then.
 export GORACE ?= atexit_sleep_ms=0
 
+# Half of a first run is the compiler. So nothing gets debug information, other people's modules get
+# no inlining, and the collector runs less often. What the tests build themselves inherits this.
+CHECKS := test test-all test-tools servers race flakes chaos cover sim interleavings mutants vet golangci
+$(CHECKS): export GOGC ?= 400
+$(CHECKS): export GOFLAGS := $(shell go env GOFLAGS) '-gcflags=all=-dwarf=false -l' -gcflags=std=-dwarf=false \
+	-gcflags=github.com/redlock-go/...=-dwarf=false -ldflags=-w
+
 # go test in every module: prints what failed, and a summary.
 gotest = go run -race ./.ci/gotest $(PASSED:%=-passed=%) -race $(TESTFLAGS)
 
@@ -67,6 +74,11 @@ test-all: cc redis databases image-if-engine ## everything: real quarantines, fa
 	nice -n 19 $(MAKE) --no-print-directory sim >"$$log" 2>&1 & \
 	$(gotest) || status=$$?; \
 	wait $$! || { status=$$?; cat "$$log"; }; exit $$status
+
+.PHONY: test-tools
+test-tools: ## the tests of the programs in .ci, and the demo
+	go test $(TESTFLAGS) ./.ci/gotest ./.ci/release
+	go run ./cmd/redlock demo --json
 
 .PHONY: servers
 servers: ## the tests of real servers on Redis 6.0 and 8.0, Valkey 8.1 and 9.1 (Debian's; SERVERS=DIR keeps them)
@@ -113,8 +125,8 @@ fmt: ## fail if gofmt would change a file
 	@out=$$(gofmt -l -s .); if [ -n "$$out" ]; then echo "not formatted, run gofmt -s -w on:" >&2; echo "$$out" >&2; exit 1; fi
 
 .PHONY: vet
-vet: ## go vet in every module (VETFLAGS=-race: on what the tests have compiled)
-	@failed=; $(foreach m,$(MODULES),echo "== go -C $(m) vet ./..."; go -C $(m) vet $(VETFLAGS) ./... || failed+=" $(m)";) \
+vet: ## go vet in every module (GOFLAGS=-race: on what the tests have compiled)
+	@failed=; $(foreach m,$(MODULES),echo "== go -C $(m) vet ./..."; go -C $(m) vet ./... || failed+=" $(m)";) \
 	if [ -n "$$failed" ]; then echo "make vet: failed in:$$failed" >&2; exit 1; fi
 
 .PHONY: golangci
@@ -126,7 +138,7 @@ golangci: $(GOLANGCI)
 tools: $(GOLANGCI) ## install golangci-lint into ./bin (about a minute)
 
 $(GOLANGCI):
-	GOBIN=$(CURDIR)/bin go install github.com/golangci/golangci-lint/v2/cmd/golangci-lint@$(GOLANGCI_VERSION)
+	GOBIN=$(CURDIR)/bin go install -race=false github.com/golangci/golangci-lint/v2/cmd/golangci-lint@$(GOLANGCI_VERSION)
 	mv bin/golangci-lint $@
 
 .PHONY: up
@@ -185,7 +197,7 @@ cc:
 
 .PHONY: sim
 sim: ## the simulator on many seeds (SEEDS=10000, FAIRSEEDS=1000, from FIRSTSEED=0), without the race detector
-	GOGC=$${GOGC:-400} go test -count=1 -vet=off -run 'TestSimulation(Fair|Hazards|Lists)?$$|TestAimedRunsKeepTheirGuards' -sim.seeds $(SEEDS) -sim.fair $(FAIRSEEDS) -sim.first $(FIRSTSEED) -timeout 0 -v .
+	go test -count=1 -vet=off -run 'TestSimulation(Fair|Hazards|Lists)?$$|TestAimedRunsKeepTheirGuards' -sim.seeds $(SEEDS) -sim.fair $(FAIRSEEDS) -sim.first $(FIRSTSEED) -timeout 0 -v .
 
 .PHONY: interleavings
 interleavings: ## whole Lockers that may stop at each lock, channel operation and clock reading (SEEDS, FIRSTSEED, PLAYFLAGS)

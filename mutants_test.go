@@ -24,7 +24,7 @@ import (
 
 var (
 	mutantRuns = flag.Int("mutant.runs", 1, "from how many starts the simulator looks for a mutant; the median is printed")
-	mutantAll  = flag.Bool("mutant.all", false, "also the mutants that take long")
+	mutantAll  = flag.Bool("mutant.all", false, "print what caught each mutant")
 )
 
 // mutantCase says what notices that a guard is off.
@@ -193,7 +193,9 @@ func playSwitched(t *testing.T) {
 	overlay, err := mutant.Overlay(".", dir)
 	require.NoError(t, err)
 	program := filepath.Join(dir, "switched.test")
-	build := exec.CommandContext(t.Context(), "go", "test", "-c", "-vet=off", "-overlay", overlay, "-ldflags", mutant.Switch, "-o", program, ".")
+	// Few seeds take less time with the race detector than it takes to compile all dependencies without.
+	race := fmt.Sprint("-race=", testmain.Race() && testing.Short())
+	build := exec.CommandContext(t.Context(), "go", "test", "-c", race, "-vet=off", "-overlay", overlay, "-ldflags", "-w "+mutant.Switch, "-o", program, ".")
 	out, err := build.CombinedOutput()
 	require.NoError(t, err, "%s", out)
 
@@ -260,6 +262,8 @@ func (c mutantCase) prepare(g *game) {
 // TestAimedRunsKeepTheirGuards: what the simulator sees without a guard it must not see
 // with it, in the very runs that are aimed at the guard.
 func TestAimedRunsKeepTheirGuards(t *testing.T) {
+	testmain.Long(t)
+	testmain.Plain(t)
 	for _, c := range mutantCases {
 		if c.seeds == 0 {
 			continue

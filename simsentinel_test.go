@@ -329,7 +329,7 @@ func TestSimulationSentinelBeyond(t *testing.T) {
 
 // cutHolds plays groups that are cut in two, and wants no second holder.
 func cutHolds(t *testing.T, alone time.Duration) {
-	played, broken, seed, _, grants := playSeeds(*simFirst, max(*simSeeds/10, 1), cutRun(alone))
+	played, broken, seed, _, grants := playSeeds(*simFirst, testmain.Share(t, max(*simSeeds/10, 1)), cutRun(alone))
 	require.Empty(t, broken, "seed %d", seed)
 	t.Logf("%d seeds, %d grants, nothing violated", played, grants)
 }

@@ -14,8 +14,9 @@ import (
 func anchors(text string) map[string]bool {
 	text = regexp.MustCompile("(?ms)^\\s*```.*?^\\s*```").ReplaceAllString(text, "")
 	all := make(map[string]bool)
+	dropped := regexp.MustCompile(`[^\p{L}\p{N}_ -]`)
 	for _, m := range regexp.MustCompile(`(?m)^#+ (.*)$`).FindAllStringSubmatch(text, -1) {
-		plain := regexp.MustCompile(`[^\p{L}\p{N}_ -]`).ReplaceAllString(strings.ToLower(m[1]), "")
+		plain := dropped.ReplaceAllString(strings.ToLower(m[1]), "")
 		all[strings.ReplaceAll(plain, " ", "-")] = true
 	}
 	return all
@@ -32,6 +33,7 @@ func TestHousePagesLeadSomewhere(t *testing.T) {
 	}, ".go", ".lua", ".md")
 	link := regexp.MustCompile(`\]\(([^)#\s]*)(?:#([^)\s]+))?\)`)
 	file := regexp.MustCompile("`([\\w./-]+\\.(?:go|lua))`")
+	headings := make(map[string]map[string]bool)
 	sources := "/" + strings.Join(files, "\n/") + "\n"
 	for _, path := range files {
 		if filepath.Ext(path) != ".md" {
@@ -49,7 +51,12 @@ func TestHousePagesLeadSomewhere(t *testing.T) {
 			}
 			if _, err := os.Stat(target); err != nil {
 				t.Errorf("%s: the link %s leads nowhere: %v", path, m[0], err)
-			} else if m[2] != "" && !anchors(page(t, target))[m[2]] {
+				continue
+			}
+			if m[2] != "" && headings[target] == nil {
+				headings[target] = anchors(page(t, target))
+			}
+			if m[2] != "" && !headings[target][m[2]] {
 				t.Errorf("%s: %s has no heading %q", path, target, m[2])
 			}
 		}

@@ -53,7 +53,7 @@ func overlay(t *testing.T, file string, pairs ...string) string {
 	dir := t.TempDir()
 	write(t, dir+"/source", changed(t, page(t, file), pairs...))
 	write(t, dir+"/overlay", fmt.Sprintf(`{"Replace": {%q: %q}}`, filepath.Join(checkout(t), file), dir+"/source"))
-	return "GOFLAGS=-overlay=" + dir + "/overlay"
+	return "GOFLAGS=" + os.Getenv("GOFLAGS") + " -overlay=" + dir + "/overlay"
 }
 
 // The lines that TestReadme and TestGettingStarted leave out put the command into the PATH.

@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/testmain"
 )
 
 // The tests of this file starve a client of time, so they run in real time.
@@ -22,6 +23,7 @@ import (
 // Where busy goroutines leave the renewals little time, leases are kept; and
 // one that is not is known to be lost before its key is gone.
 func TestEXT12_BusyGoroutinesEatNoRenewal(t *testing.T) {
+	testmain.Long(t)
 	w := newWorld(t, 3)
 	var d diary
 	c := w.client(d.hooks())

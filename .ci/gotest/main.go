@@ -60,14 +60,23 @@ func findModules(root string) (modules []string, err error) {
 	return modules, err
 }
 
-// sideBySide is how many modules are tested at a time, and how many packages of each. In the short
-// set one compiles while another waits for its servers. The long tests make loads of their own and
-// time failovers, so each package has two cores for itself.
-func sideBySide(flags []string, cores int) (modules, packages int) {
+// modulesAtOnce lets one module compile, or work, while another waits for its servers.
+const modulesAtOnce = 2
+
+// packagesAtOnce is how many packages of a module are tested at a time. The long tests make loads of
+// their own and time failovers, so each package has a core for itself.
+func packagesAtOnce(flags []string, cores int) int {
 	if slices.Contains(flags, "-short") {
-		return 2, cores
+		return cores
 	}
-	return 1, max(cores/2, 1)
+	return max(cores/modulesAtOnce, 1)
+}
+
+// compileShared compiles what every module needs, which two go commands at once would do twice.
+// What does not compile is told by the tests.
+func compileShared(flags []string) {
+	race := fmt.Sprint("-race=", slices.Contains(flags, "-race"))
+	_ = exec.Command("go", "build", race, "./redlocktest", "./internal/redistest", "github.com/stretchr/testify/require").Run()
 }
 
 // testAll tests the modules: the packages in left alone, unless it is nil.
@@ -84,9 +93,9 @@ func testAll(modules, flags []string, left map[string]bool) error {
 	start := time.Now()
 	all := newReport(os.Stdout, times)
 	cores := runtime.GOMAXPROCS(0)
-	atOnce, packages := sideBySide(flags, cores)
-	flags = slices.Concat([]string{fmt.Sprintf("-p=%d", packages), fmt.Sprintf("-parallel=%d", perCore*cores)}, flags)
-	places := make(chan struct{}, atOnce)
+	compileShared(flags)
+	flags = slices.Concat([]string{fmt.Sprintf("-p=%d", packagesAtOnce(flags, cores)), fmt.Sprintf("-parallel=%d", perCore*cores)}, flags)
+	places := make(chan struct{}, modulesAtOnce)
 	var running sync.WaitGroup
 	for _, module := range modules {
 		places <- struct{}{}

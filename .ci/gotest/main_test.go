@@ -35,7 +35,7 @@ func TestMakeKnowsTheModules(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	out, err := exec.CommandContext(t.Context(), "make", "--eval=modules: ; @echo $(MODULES)", "modules").Output()
+	out, err := exec.CommandContext(t.Context(), "make", "--no-print-directory", "--eval=modules: ; @echo $(MODULES)", "modules").Output()
 	if got := strings.Fields(string(out)); err != nil || !slices.Equal(got, want) {
 		t.Errorf("make has %q, %v; go test has %q", got, err, want)
 	}

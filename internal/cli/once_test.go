@@ -51,6 +51,7 @@ func TestRunOncePer(t *testing.T) {
 
 // With --rerun a command that failed, or whose host crashed, is run by the next who comes.
 func TestRunRerun(t *testing.T) {
+	testmain.Long(t)
 	t.Parallel()
 	f := midFleet(t)
 	flags := []string{"run", "--once-per", "12h", "--rerun", "job", "--"}
@@ -80,6 +81,7 @@ func TestRunOnceAfterACrash(t *testing.T) {
 
 // What a killed redlock had begun elsewhere has time to end.
 func TestRunCrashPause(t *testing.T) {
+	testmain.Long(t)
 	t.Parallel()
 	f := fleetOf(t, "2s", "750ms")
 	const pause = 3 * time.Second

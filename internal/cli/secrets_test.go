@@ -12,6 +12,7 @@ import (
 
 	"github.com/redlock-go/redlock/internal/redisproc"
 	"github.com/redlock-go/redlock/internal/redistest"
+	"github.com/redlock-go/redlock/internal/testmain"
 )
 
 func TestAPasswordFileThatIsNotThereIsNamed(t *testing.T) {
@@ -54,6 +55,7 @@ func TestAnEmptyPasswordFileIsNamed(t *testing.T) {
 // Whatever way a password comes, nobody is told of it: not by errors, the log or the
 // child's environment.
 func TestERR05_NoSecretLeavesTheProcess(t *testing.T) {
+	testmain.Long(t)
 	t.Parallel()
 	const secret = "S3CRET"
 	file := filepath.Join(t.TempDir(), "password")

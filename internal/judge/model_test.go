@@ -65,6 +65,7 @@ func usual(h History) (porcupine.Model, []porcupine.Operation) {
 }
 
 func TestModelSaysWhatTheUsualOneSays(t *testing.T) {
+	testmain.Long(t)
 	rnd := rand.New(rand.NewPCG(4, 4))
 	said := make(map[bool]int)
 	for range 5_000 {
@@ -83,6 +84,7 @@ func TestModelSaysWhatTheUsualOneSays(t *testing.T) {
 
 // TestPiecesSayWhatTheWholeSays compares with the history that is not cut.
 func TestPiecesSayWhatTheWholeSays(t *testing.T) {
+	testmain.Long(t)
 	cuts, said := 0, make(map[bool]int)
 	for seed := range uint64(40) {
 		rnd := rand.New(rand.NewPCG(seed, 5))

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/redlock-go/redlock/internal/judge"
+	"github.com/redlock-go/redlock/internal/testmain"
 )
 
 // big is a run of 100,000 operations, and too much of everything else.
@@ -37,6 +38,7 @@ func big(names int) Run {
 }
 
 func TestBounds(t *testing.T) {
+	testmain.Long(t)
 	for _, names := range []int{1, 5000} {
 		t.Run(fmt.Sprint(names), func(t *testing.T) {
 			r := big(names)

@@ -57,11 +57,16 @@ const Plainly = "plainly"
 // Such a test gets the time that others leave, so it must not depend on a real clock.
 func Plain(t testing.TB) {
 	t.Helper()
-	info, _ := debug.ReadBuildInfo()
-	if !testing.Short() && info != nil && slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"}) {
+	if !testing.Short() && Race() {
 		t.Attr(Plainly, "")
 		t.Skip("long: make test-all runs it without the race detector")
 	}
+}
+
+// Race says that this program was built with the race detector.
+func Race() bool {
+	info, ok := debug.ReadBuildInfo()
+	return ok && slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"})
 }
 
 // Shortened marks, in the output of go test -json, what make test does a part of.
