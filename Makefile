@@ -30,7 +30,7 @@ export TESTCONTAINERS_HOST_OVERRIDE ?= 127.0.0.1
 endif
 
 # The image for containers: the one that "make image" builds, unless you name one.
-test-all chaos image: export REDLOCK_REDIS_IMAGE ?= redlock/redis:local
+test-all flakes chaos image: export REDLOCK_REDIS_IMAGE ?= redlock/redis:local
 
 # The race detector's own pause at the end of a process; no goroutine is left by then.
 export GORACE ?= atexit_sleep_ms=0
@@ -87,6 +87,10 @@ servers: ## the tests of real servers on Redis 6.0 and 8.0, Valkey 8.1 and 9.1 (
 .PHONY: race
 race: cc redis ## make test several times and in random order (RACECOUNT=3)
 	@for run in $$(seq $(RACECOUNT)); do $(gotest) -short -shuffle=on; done
+
+.PHONY: flakes
+flakes: cc redis databases image-if-engine ## the tests of make test 20 times beside two busy loops (LONG=1: of make test-all; RUNS, AT_ONCE, ONLY)
+	@.ci/flakes $(if $(LONG),,-test.short)
 
 .PHONY: chaos
 chaos: cc image ## the tests that break real servers in containers
