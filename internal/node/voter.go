@@ -253,9 +253,7 @@ func (r *runner) runHere() {
 func (r *runner) Run(inline bool) (wake time.Duration, ok bool) {
 	v, l := r.v, r.L
 	for sent := false; ; {
-		if r.busy {
-			// Those whom the last batch answered are about to ask again. Letting
-			// them go first makes one full pipeline of what were two.
+		if r.gathers() {
 			runtime.Gosched()
 		}
 		v.Mu.Lock()
@@ -293,10 +291,27 @@ func (r *runner) Run(inline bool) (wake time.Duration, ok bool) {
 	}
 }
 
+// enoughCalls are worth a round trip of their own.
+const enoughCalls = 8
+
+// gathers says whether those whom the last batch answered go first: they are about to ask again, and
+// make one full batch of what were two. An only node would be idle meanwhile, so it gets what there is.
+func (r *runner) gathers() bool {
+	if !r.busy || r.v.State.Deployment.N > 1 {
+		return r.busy
+	}
+	r.v.Mu.Lock()
+	defer r.v.Mu.Unlock()
+	return len(r.L.Queue) < enoughCalls
+}
+
 // dial connects the pipeline.
 func (r *runner) dial() {
 	v := r.v
 	conn, err := v.Dialer.Dial(v.State.Timeout)
+	if sole, ok := conn.(seam.Sole); ok && err == nil && v.State.Deployment.N == 1 {
+		sole.SetSole()
+	}
 	v.Mu.Lock()
 	r.Conn = conn
 	failed := r.L.Dialled(err, clock.Quick(v.Clock))

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"runtime"
 	"sync"
 	"time"
 
@@ -208,6 +209,9 @@ func (c *Conn) allowSpinning() {
 	c.spinReader = newSpinReader(c.net)
 	c.net = c.spinReader
 }
+
+// SetSole is [seam.Sole].
+func (c *Conn) SetSole() { c.spinReader.setSole(runtime.GOMAXPROCS(0)) }
 
 // Close ends the connection, also under a batch that is out.
 func (c *Conn) Close() {

@@ -20,7 +20,7 @@ const (
 	// again and again: a node that is farther away costs next to nothing then.
 	mostNap = 128
 	// fewCalls is the longest batch that it looks out for: an acquire with its check.
-	// With more callers there is other work to be done.
+	// With more callers there is other work to be done, unless all of them wait for this one node.
 	fewCalls = 2
 )
 
@@ -32,6 +32,9 @@ type spinReader struct {
 	into []byte
 	n    int
 	err  error
+
+	sole      bool
+	keepsTurn time.Duration // for how long it looks out before other goroutines go first
 
 	awake  bool // for the batch that is out
 	nap    int  // for how many batches it slept, or sleeps, at once…
@@ -51,8 +54,17 @@ func newSpinReader(c net.Conn) *spinReader {
 
 // sent says that a batch of so many calls was.
 func (o *spinReader) sent(calls int) {
-	o.awake = o.raw != nil && calls <= fewCalls && o.asleep == 0
+	o.awake = o.raw != nil && (calls <= fewCalls || o.sole) && o.asleep == 0
+	if o.keepsTurn = 0; o.sole && calls <= fewCalls {
+		o.keepsTurn = mostAwake / 2
+	}
 	o.asleep = max(0, o.asleep-1)
+}
+
+// setSole says that no other node's pipeline needs this one's processor. Giving it up wakes another
+// thread, which takes longer than the answer. A process with one processor has no other for its work.
+func (o *spinReader) setSole(processors int) {
+	o.sole = processors > 1
 }
 
 // glance reads what there is.
@@ -81,8 +93,10 @@ func (o *spinReader) Read(b []byte) (int, error) {
 		case !errors.Is(o.err, syscall.EAGAIN) && !errors.Is(o.err, syscall.EINTR):
 			return 0, o.err
 		}
-		runtime.Gosched() // others of this process come first…
-		yieldCore()       // …and others of this core: the node may be one of them
+		if time.Since(start) >= o.keepsTurn {
+			runtime.Gosched() // others of this process come first…
+		}
+		yieldCore() // …and others of this core: the node may be one of them
 	}
 	o.awake, o.nap = false, min(max(1, 2*o.nap), mostNap)
 	o.asleep = o.nap

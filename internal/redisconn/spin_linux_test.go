@@ -100,3 +100,23 @@ func TestLookoutReadsAsTheConnectionDoes(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, "idsd", string(b[:n]))
 }
+
+// All callers wait for an only node, so it is worth staying awake for many. Only a lone caller keeps its processor.
+func TestLookoutOfAnOnlyNode(t *testing.T) {
+	for _, c := range []struct {
+		processors, calls int
+		awake, keepsTurn  bool
+	}{
+		{2, fewCalls, true, true},
+		{2, fewCalls + 1, true, false},
+		{1, fewCalls, true, false},
+		{1, fewCalls + 1, false, false},
+	} {
+		o, _ := linked(t)
+		o.setSole(c.processors)
+		o.sent(1)
+		o.sent(c.calls)
+		require.Equal(t, c.awake, o.awake, "%+v", c)
+		require.Equal(t, c.keepsTurn, o.keepsTurn > 0, "%+v", c)
+	}
+}

@@ -10,3 +10,5 @@ type spinReader struct{ net.Conn }
 func newSpinReader(c net.Conn) *spinReader { return &spinReader{c} }
 
 func (*spinReader) sent(int) {}
+
+func (*spinReader) setSole(int) {}

@@ -370,3 +370,9 @@ type Lagging interface {
 	// was named; the quarantine of this vote is so much longer (hazard H12).
 	Lag() time.Duration
 }
+
+// Sole is a Conn that can make use of being the way to a deployment's only node.
+type Sole interface {
+	// SetSole says so, before the first batch: no other node's batch waits for this one's turn.
+	SetSole()
+}
