@@ -10,7 +10,7 @@ NESTED  := $(patsubst ./%/go.mod,%,$(sort $(shell find . -mindepth 2 -name go.mo
 MODULES := . $(NESTED)
 
 # Real servers answer in real time, so results are never taken from the cache. What go vet
-# finds make vet finds, once.
+# finds make lint finds, once.
 TESTFLAGS ?= -count=1 -timeout 30m -vet=off
 FUZZTIME  ?= 20s
 RACECOUNT ?= 3
@@ -70,8 +70,9 @@ test: cc redis databases ## what finds a mistake quickly, in every module, with 
 
 .PHONY: test-all
 test-all: cc redis databases image-if-engine ## everything: real quarantines, failovers, containers, many seeds, every guard taken away (PASSED=FILE)
+	@go build ./redlocktest # once, and not by each of those that need it without the race detector
 	@log=$$(mktemp); trap 'rm -f "$$log"' EXIT; status=0; \
-	nice -n 19 $(MAKE) --no-print-directory sim >"$$log" 2>&1 & \
+	nice -n 10 $(MAKE) --no-print-directory sim >"$$log" 2>&1 & \
 	$(gotest) || status=$$?; \
 	wait $$! || { status=$$?; cat "$$log"; }; exit $$status
 
@@ -122,7 +123,7 @@ fuzz: ## every fuzz target for FUZZTIME (20s)
 	done
 
 .PHONY: lint
-lint: fmt vet golangci ## gofmt, go vet and golangci-lint in every module
+lint: fmt golangci ## gofmt and golangci-lint, which has all of go vet, in every module
 
 .PHONY: fmt
 fmt: ## fail if gofmt would change a file

@@ -86,11 +86,12 @@ func importing(like string, packages ...string) func(*testing.T, string) {
 }
 
 // release runs lines that make a release, and returns the folder that has it in bin/release. "All
-// systems" are one here, since each takes a build of the standard library.
+// systems" are one here, since each takes a build of the standard library. Without inlining that takes half the time.
 func release(t *testing.T, lines string) string {
 	t.Helper()
 	dir := t.TempDir()
-	flags := overlay(t, ".ci/release/main.go", `"bin/release"`, `os.Getenv("RELEASE_TO")`, "slices.Clone(targets)", "slices.Clone(targets[:1])")
+	flags := overlay(t, ".ci/release/main.go", `"bin/release"`, `os.Getenv("RELEASE_TO")`, `"GOFLAGS="`, `"GOFLAGS='-gcflags=all=-dwarf=false -l'"`,
+		"slices.Clone(targets)", "slices.Clone(targets[:1])")
 	sh(t, dir, "", offline+lines, flags, "RELEASE_TO="+dir+"/bin/release", "VERSION=v0.0.1", "SOURCE_DATE_EPOCH=1")
 	return dir
 }

@@ -127,7 +127,7 @@ func testModule(all *report, module string, flags []string, left map[string]bool
 
 // testPlain runs tests without the race detector. Their time is virtual, so they yield to all others.
 func testPlain(all *report, module string, flags []string, plain map[string][]string) (err error) {
-	command := slices.Concat([]string{"nice", "-n", "19", "go", "-C", module, "test", "-json"}, flags, []string{"-race=false", "-timeout=2h"})
+	command := slices.Concat([]string{"nice", "-n", "10", "go", "-C", module, "test", "-json"}, flags, []string{"-race=false", "-timeout=2h"})
 	for pkg, tests := range plain {
 		err = errors.Join(err, goTest(all, append(command, "-run=^("+strings.Join(tests, "|")+")$", pkg), nil))
 	}
