@@ -69,9 +69,10 @@ func (c *jumpClock) end() (came bool) {
 
 // outlives says whether a lease was over by what its caller had read.
 func (c *jumpClock) outlives(lease *Lease) bool {
+	until := lease.Until() // first: a late answer reads the clock under the lease's mutex
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return !c.seen.Before(lease.Until())
+	return !c.seen.Before(until)
 }
 
 // A clock that jumps ahead at any one of its readings makes no call last longer than it
