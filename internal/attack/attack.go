@@ -150,8 +150,8 @@ type run struct {
 
 	mu      sync.Mutex
 	phase   string
-	busy    []bool // nodes that count as faulty
-	upset   bool   // a fault of a Cluster's own is on
+	busy    []int // by how many faults each node counts as faulty
+	upset   bool  // a fault of a Cluster's own is on
 	active  int
 	done    []FaultRecord
 	skipped int
@@ -165,7 +165,7 @@ func Run(ctx context.Context, c Config) (Result, error) {
 	if err := c.check(); err != nil {
 		return Result{}, err
 	}
-	r := &run{c: c, busy: make([]bool, c.size()), phase: "starting"}
+	r := &run{c: c, busy: make([]int, c.size()), phase: "starting"}
 	if c.Progress != nil { // groups take some seconds
 		c.Progress(Snapshot{Phase: r.phase, For: c.For})
 	}

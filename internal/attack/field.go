@@ -120,14 +120,11 @@ func (f *field) open(nodes []redlock.Node) error {
 	return nil
 }
 
-// seal prepares the nodes. A Cluster has many seals, so that has its time.
+// seal prepares the nodes. That is no part of the attack, and a Cluster has many seals, so it has its time.
 func (f *field) seal(ctx context.Context, c Config, nodes []redlock.Node) (err error) {
 	opts := append(c.options(), redlock.WithKeyPrefix(f.prefix))
 	if f.locker, err = redlock.New(nodes, opts...); err != nil {
 		return err
-	}
-	if !c.replicated() {
-		return f.locker.Init(ctx)
 	}
 	patient, err := redlock.New(nodes, append(opts, redlock.WithNodeTimeout(5*time.Second))...)
 	if err != nil {

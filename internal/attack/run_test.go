@@ -20,12 +20,22 @@ import (
 	"github.com/redlock-go/redlock/internal/testmain"
 )
 
+// nodeTimeout lets a node of a busy machine pass for sound, without which the next fault is not made.
+const nodeTimeout = 250 * time.Millisecond
+
+// A fault that makes its peer abstain keeps both places, however late it was made.
+func TestAPeerCountsAsFaulty(t *testing.T) {
+	r := &run{c: Config{Profile: Assume}, busy: make([]int, 5)}
+	require.True(t, r.admit(&Fault{Kind: ReplicaPeer, Nodes: []int{0}, Peer: 1}))
+	require.False(t, r.admit(&Fault{Kind: KillEmpty, Nodes: []int{2}, Peer: -1}), "three of five")
+}
+
 func TestAShortAttackIsClean(t *testing.T) {
 	testmain.Long(t)
 	needServers(t)
 	var grants atomic.Int64
 	out, err := Run(t.Context(), Config{
-		Nodes: 5, For: 5 * time.Second, Quiet: time.Second, Seed: 7, Dir: filepath.Join(os.TempDir(), "redlock-attack-failed"),
+		Nodes: 5, For: 5 * time.Second, Quiet: time.Second, Seed: 7, NodeTimeout: nodeTimeout, Dir: filepath.Join(os.TempDir(), "redlock-attack-failed"),
 		Progress: func(s Snapshot) { grants.Store(int64(s.Grants)) },
 	})
 	require.NoError(t, err)
@@ -49,7 +59,7 @@ func TestAnAttackOnTheirNodesLeavesThemAlone(t *testing.T) {
 	needServers(t)
 	servers, err := redisproc.StartN(context.Background(), 3, redisproc.Options{})
 	require.NoError(t, err)
-	c := Config{For: 4 * time.Second, Quiet: time.Second, Seed: 3, Clients: 2}
+	c := Config{For: 4 * time.Second, Quiet: time.Second, Seed: 3, Clients: 2, NodeTimeout: nodeTimeout}
 	pids := make([]int, len(servers))
 	for i, s := range servers {
 		t.Cleanup(func() { _ = s.Close() })
@@ -83,7 +93,7 @@ func TestTheirCommandBreaksTheirNodes(t *testing.T) {
 	// The test is the operator: it answers the command through a folder.
 	t.Setenv("OPERATOR", dir)
 	c := Config{
-		For: 12 * time.Second, Quiet: time.Second, Seed: 2, Clients: 2, NodeActions: []string{"stop"},
+		For: 12 * time.Second, Quiet: time.Second, Seed: 2, Clients: 2, NodeTimeout: nodeTimeout, NodeActions: []string{"stop"},
 		NodeCommand: `kill -"$(echo "$REDLOCK_ACTION" | tr a-z A-Z)" "$(cat "$OPERATOR/$REDLOCK_PORT")" && echo "$REDLOCK_ACTION $REDLOCK_INDEX" >>"$OPERATOR/log"`,
 	}
 	for _, s := range servers {

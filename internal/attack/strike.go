@@ -17,10 +17,12 @@ const undoing = 30 * time.Second
 func (r *run) storm(ctx context.Context) {
 	var striking, recovering sync.WaitGroup
 	watch, cancel := context.WithCancel(ctx)
+	made := make(map[Kind]int)
 	begin := func(f *Fault) bool {
 		if !r.admit(f) {
 			return false
 		}
+		made[f.Kind]++
 		striking.Go(func() {
 			r.strike(ctx, f)
 			recovering.Go(func() { r.recover(watch, f) })
@@ -37,6 +39,7 @@ func (r *run) storm(ctx context.Context) {
 		if f.Kind == ReplicaPeer && r.insist(ctx, f, begin) {
 			continue
 		}
+		slices.SortStableFunc(late, func(a, b *Fault) int { return made[a.Kind] - made[b.Kind] }) // not all may get a turn
 		late = slices.DeleteFunc(late, func(f *Fault) bool { return f.Peer < 0 && r.inTime(f) && begin(f) })
 		if !begin(f) {
 			late = append(late, f)
@@ -49,10 +52,10 @@ func (r *run) storm(ctx context.Context) {
 	recovering.Wait()
 }
 
-// insist holds the schedule up for a fault that cannot be made up for later, since it counts on
-// what its peer does now. The schedule keeps both nodes for much longer than this waits.
+// insist holds the schedule up for a fault that costs two votes: among other faults it would
+// never find both places free.
 func (r *run) insist(ctx context.Context, f *Fault, begin func(*Fault) bool) bool {
-	for end := r.clock.now() + 3*noticed; !begin(f); {
+	for end := r.clock.now() + undoing; !begin(f); {
 		if sleep(ctx, 50*time.Millisecond) != nil || r.clock.now() > end || !r.inTime(f) {
 			return false
 		}
@@ -71,16 +74,13 @@ func (r *run) inTime(f *Fault) bool {
 func (r *run) admit(f *Fault) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	faulty := len(f.Nodes)
-	if f.Kind == ReplicaPeer && !r.busy[f.Peer] {
-		faulty++ // it will abstain again
-	}
-	for i, b := range r.busy {
-		if b {
+	faulty, affected := 0, f.affected()
+	for i, faults := range r.busy {
+		if faults > 0 && slices.Contains(f.Nodes, i) {
+			return false
+		}
+		if faults > 0 || slices.Contains(affected, i) {
 			faulty++
-			if slices.Contains(f.Nodes, i) {
-				return false
-			}
 		}
 	}
 	upsets := r.c.upsets(f.Kind)
@@ -88,11 +88,19 @@ func (r *run) admit(f *Fault) bool {
 		return false
 	}
 	r.upset = r.upset || upsets
-	for _, i := range f.Nodes {
-		r.busy[i] = true
+	for _, i := range affected {
+		r.busy[i]++
 	}
 	r.active++
 	return true
+}
+
+// affected are the nodes whose votes a fault costs: a master abstains when it gets its first replica.
+func (f *Fault) affected() []int {
+	if f.Kind == ReplicaPeer {
+		return append([]int{f.Peer}, f.Nodes...)
+	}
+	return f.Nodes
 }
 
 // strike makes a fault and undoes it.
@@ -170,12 +178,12 @@ func (r *run) recover(ctx context.Context, f *Fault) {
 		well := beyond // nothing is well there
 		if !well {
 			sound := r.field.sound(ctx)
-			well = !slices.ContainsFunc(f.Nodes, func(i int) bool { return !sound[i] })
+			well = !slices.ContainsFunc(f.affected(), func(i int) bool { return !sound[i] })
 		}
 		if well {
 			r.mu.Lock()
-			for _, i := range f.Nodes {
-				r.busy[i] = false
+			for _, i := range f.affected() {
+				r.busy[i]--
 			}
 			r.mu.Unlock()
 			return
