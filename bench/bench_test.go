@@ -43,7 +43,7 @@ func tiny() plan {
 	p.fight, p.handovers, p.contention = 60*time.Millisecond, 2, 40*time.Millisecond
 	p.hoard = hoard{leases: 20, hold: 50 * time.Millisecond}
 	p.long.hoard, p.long.queue = p.hoard, queue{waiters: 20, hold: 50 * time.Millisecond}
-	p.long.siege.phase = 500 * time.Millisecond
+	p.long.siege.phase = time.Second
 	p.progress = io.Discard
 	return p
 }

@@ -147,8 +147,8 @@ func runL3(ctx context.Context, p *plan, n int) (*record, error) {
 
 // strike does what happens to the nodes, an event a phase.
 func (s siege) strike(ctx context.Context, srv *servers, key string) error {
-	hit := -1
-	for _, event := range []func() error{
+	hit, start := -1, time.Now()
+	for i, event := range []func() error{
 		func() (err error) {
 			if hit, err = srv.designated(ctx, key); err == nil {
 				srv.procs[hit].Kill()
@@ -167,7 +167,7 @@ func (s siege) strike(ctx context.Context, srv *servers, key string) error {
 		func() error { srv.procs[hit].Cont(); return nil },
 	} {
 		select {
-		case <-time.After(s.phase):
+		case <-time.After(time.Duration(i+1)*s.phase - time.Since(start)): // the fight does not wait for a slow event
 		case <-ctx.Done():
 			return ctx.Err()
 		}
@@ -179,11 +179,11 @@ func (s siege) strike(ctx context.Context, srv *servers, key string) error {
 }
 
 // designated is the node at which most processes are registered for a name,
-// looked at a hundred times, or until somebody waits: after an event, and on a
+// looked at for a tenth of a second, or until somebody waits: after an event, and on a
 // busy machine, all of them may be about to register.
 func (s *servers) designated(ctx context.Context, key string) (int, error) {
 	seen := make([]int64, len(s.admin))
-	for look := 0; look < 100 || slices.Max(seen) == 0 && look < 2000; look++ {
+	for start := time.Now(); time.Since(start) < time.Second/10 || slices.Max(seen) == 0 && time.Since(start) < lease; {
 		for i, c := range s.admin {
 			if s.procs[i].PID() == 0 {
 				continue
