@@ -2,6 +2,7 @@ package redlock
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"sync"
@@ -158,7 +159,9 @@ func stand(t *testing.T, holder, rival *Locker, n int) *standingLeases {
 func (s *standingLeases) alive(t *testing.T, when string) {
 	t.Helper()
 	for i, lease := range s.leases {
-		require.NoError(t, lease.Err(), "%s: lease %d", when, i)
+		if lost, ok := errors.AsType[*LostError](lease.Err()); ok {
+			t.Fatalf("%s: %v: %v", when, lost, lost.Nodes)
+		}
 		_, err := s.rival.TryAcquire(t.Context(), lease.Names()[0])
 		require.Error(t, err, "%s: lease %d has two holders", when, i)
 		require.NoError(t, lease.Err(), "%s: lease %d", when, i)

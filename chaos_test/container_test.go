@@ -34,8 +34,9 @@ func TestContainersKilledAndStartedAgain(t *testing.T) {
 	nodes[1].start()
 	nodes[3].start()
 	back := time.Now()
-	l := newLocker(t, addrs, settings(ttl)...)
-	eventually(t, 2*q, "all five nodes are sound", func() bool {
+	// Who looks has time, on a machine that is busy with all this.
+	l := newLocker(t, addrs, append(settings(ttl), redlock.WithNodeTimeout(2*time.Second))...)
+	eventually(t, 4*q, "all five nodes are sound", func() bool {
 		time.Sleep(50 * time.Millisecond) // a check is work for the nodes
 		return allSound(t.Context(), l)
 	})

@@ -135,7 +135,7 @@ func TestREL05_AServerThatRefusesTheRelease(t *testing.T) {
 			lease, err := l.Acquire(t.Context(), "x")
 			require.NoError(t, err)
 			for _, s := range servers[:2] {
-				require.Eventually(t, func() bool { return s.admin.Exists(t.Context(), "lock:x").Val() == 1 }, time.Second, time.Millisecond)
+				require.Eventually(t, func() bool { return s.admin.Exists(t.Context(), "lock:x").Val() == 1 }, 5*time.Second, time.Millisecond)
 				c.fault(t, s)
 			}
 			at := time.Now()

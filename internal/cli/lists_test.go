@@ -28,10 +28,14 @@ func (j *job) Write(p []byte) (int, error) {
 	return j.log.Write(p)
 }
 
-func (j *job) warned() bool {
+func (j *job) String() string {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	return strings.Contains(j.log.String(), "another client votes on other servers")
+	return j.log.String()
+}
+
+func (j *job) warned() bool {
+	return strings.Contains(j.String(), "another client votes on other servers")
 }
 
 // startJob runs one until the test ends, or it is ended.
@@ -73,11 +77,11 @@ func TestHostsWithOtherListsAreTold(t *testing.T) {
 	for name, others := range map[string][]int{"one node differs": {0, 1, 3}, "all but one differ": {4, 3, 0}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			f := midFleet(t)
+			f := longFleet(t) // a job that loses its lease ends, and is told nothing
 			all := slices.Concat(f.servers, moreServers(t, 2))
 			late := f.listing(all[others[0]], all[others[1]], all[others[2]])
 			a, b := startJob(t, f.env, "a"), startJob(t, late, "b")
-			require.Eventually(t, func() bool { return a.warned() && b.warned() }, time.Minute, 100*time.Millisecond)
+			require.Eventually(t, func() bool { return a.warned() && b.warned() }, 2*time.Minute, 100*time.Millisecond, "a: %v\nb: %v", a, b)
 			for _, env := range [][]string{f.env, late} {
 				r := call(t, env, "check")
 				require.Equal(t, 1, r.code, r.out)

@@ -89,7 +89,8 @@ func (s *sides) see(t *testing.T, what string, want func() bool) {
 // name together, and those of the old one are told.
 func TestReconfigureWithClientsOnBothSides(t *testing.T) {
 	testmain.Long(t)
-	f := newFleet(t)
+	t.Parallel()
+	f := midFleet(t)
 	_, more := newcomers(t, 2)
 	was := f.addrs()
 	now := []string{was[2], more[0], more[1]}
@@ -102,7 +103,7 @@ func TestReconfigureWithClientsOnBothSides(t *testing.T) {
 	for me, list := range [][]string{was, now} {
 		nodes, err := redlock.ParseNodes(list...)
 		require.NoError(t, err)
-		l, err := redlock.New(nodes, redlock.WithTTL(time.Second), redlock.WithMaxTTL(time.Second), redlock.WithListVersion(me), redlock.WithNodeTimeout(500*time.Millisecond))
+		l, err := redlock.New(nodes, redlock.WithTTL(3*time.Second), redlock.WithMaxTTL(3*time.Second), redlock.WithListVersion(me), redlock.WithNodeTimeout(500*time.Millisecond))
 		require.NoError(t, err)
 		t.Cleanup(func() { require.NoError(t, l.Close()) })
 		wg.Go(func() { s.work(ctx, me, l) })
@@ -129,7 +130,8 @@ func TestReconfigureWithClientsOnBothSides(t *testing.T) {
 
 func TestReconfigureGoesOnAndBack(t *testing.T) {
 	testmain.Long(t)
-	f := newFleet(t)
+	t.Parallel()
+	f := midFleet(t)
 	servers, more := newcomers(t, 2)
 	was := f.addrs()
 	now := []string{was[2], more[0], more[1]}
@@ -158,7 +160,7 @@ func TestReconfigureGoesOnAndBack(t *testing.T) {
 }
 
 func TestInitRetires(t *testing.T) {
-	f := newFleet(t)
+	f := longFleet(t)
 	require.Equal(t, said{0, "retired: no client counts its vote any more\n", ""}, call(t, f.env, "init", "--retire", f.addrs()[1]))
 	require.Contains(t, f.seal(t, 1), "v1|retired|")
 	r := call(t, f.env, "check")

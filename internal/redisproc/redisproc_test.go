@@ -241,7 +241,7 @@ func TestStartEndsWithItsContext(t *testing.T) {
 	tmp := t.TempDir()
 	t.Setenv("TMPDIR", tmp)
 	pid := filepath.Join(t.TempDir(), "pid")
-	wrapper(t, `echo $$ >`+pid+`; exec sleep 60`) // never answers
+	wrapper(t, `[ "$1" != --version ] || exit; echo $$ >`+pid+`; exec sleep 60`) // never answers
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	var all sync.WaitGroup
