@@ -59,6 +59,7 @@ type runner struct {
 	Running bool          // somebody is about to ask the pipeline what it wants, or does it
 	Started bool          // the goroutine is there
 	busy    bool          // the last batch had several calls: more are on their way
+	replied bool          // its batch is back, and only the answers are handed out yet
 	kick    chan struct{} // hands the pipeline, with running set, to the goroutine
 	results []result
 }
@@ -145,7 +146,7 @@ func (v *Voter) Pick(c *Call) *runner {
 // load is how busy a pipeline is.
 func (r *runner) load() int {
 	n := len(r.L.Queue)
-	if r.Running {
+	if r.Running && !r.replied { // or who was just answered would wait for a new connection
 		n++
 	}
 	return n
@@ -257,6 +258,7 @@ func (r *runner) Run(inline bool) (wake time.Duration, ok bool) {
 			runtime.Gosched()
 		}
 		v.Mu.Lock()
+		r.replied = false
 		now := clock.Quick(v.Clock)
 		if inline && sent {
 			if len(l.Queue) > 0 || l.Phase != PhaseOpen || l.HangUp {
@@ -334,6 +336,7 @@ func (r *runner) send() {
 	}
 	v.Mu.Lock()
 	r.results = l.Replied(err, clock.Quick(v.Clock), r.results[:0])
+	r.replied = err == nil
 	notes, asked := v.takeNotes()
 	v.Mu.Unlock()
 	for i := range r.results {

@@ -20,6 +20,31 @@ type soleConn struct {
 
 func (c *soleConn) Dial(time.Duration) (seam.Conn, error) { return c, nil }
 func (c *soleConn) SetSole()                              { c.sole = true }
+func (*soleConn) Do([]seam.Call, []seam.Reply) error      { return nil }
+
+// answered is a Sink.
+type answered func()
+
+func (f answered) Answered(*Call, *Answer) { f() }
+
+// A caller may ask again before the pipeline that answered it has come to rest.
+func TestWhoWasJustAnsweredNeedsNoNewConnection(t *testing.T) {
+	n := NewState(0, "a", 0, NewDeployment([]string{"a"}, seal.Strict, "lock:", time.Second), time.Second)
+	v := NewVoter(n, nil, clock.System())
+	v.OnNote = func(*Voter, Note) {}
+	r, now := v.Pipelines[0], clock.Quick(v.Clock)
+	r.Conn, r.Running, r.L.Phase, r.L.Checked = &soleConn{}, true, PhaseOpen, now.Instant
+	var next *runner
+	r.L.Submit(&Call{Op: seam.Probe, Own: &seam.Call{Op: seam.Probe}, Sink: answered(func() {
+		n.RTT = RoundTrip{current: 2 * WideLink}
+		next = v.Pick(&Call{Op: seam.Acquire})
+	})}, now)
+	r.Run(false)
+	require.Same(t, r, next)
+
+	r.Running = true
+	require.NotSame(t, r, v.Pick(&Call{Op: seam.Acquire}), "the next batch is out")
+}
 
 func TestAnOnlyNodeIsKeptAtWork(t *testing.T) {
 	for _, names := range [][]string{{"a"}, {"a", "b", "c"}} {
