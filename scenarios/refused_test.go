@@ -65,7 +65,7 @@ func TestERR06_ARefusedSealIsNotWrittenAtFullSpeed(t *testing.T) {
 				nodes = append(nodes, redlock.Master(&redis.Options{Addr: s.Addr(), Username: "u", Password: "p"}))
 			}
 			var log bytes.Buffer
-			l, err := redlock.New(nodes, redlock.WithLogger(slog.New(slog.NewTextHandler(&log, nil))), redlock.WithMaxTTL(time.Second), redlock.WithTTL(time.Second))
+			l, err := redlock.New(nodes, unhurried, redlock.WithLogger(slog.New(slog.NewTextHandler(&log, nil))), redlock.WithMaxTTL(time.Second), redlock.WithTTL(time.Second))
 			require.NoError(t, err)
 			defer l.Close()
 			start := time.Now()

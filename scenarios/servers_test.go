@@ -71,7 +71,6 @@ func overAddrs(t *testing.T, addrs []string, opts ...redlock.Option) *redlock.Lo
 		nodes = append(nodes, redlock.Master(&redis.Options{Addr: addr}))
 	}
 	quiet := redlock.WithLogger(slog.New(slog.DiscardHandler))
-	unhurried := redlock.WithNodeTimeout(500 * time.Millisecond) // a busy machine stands still for longer than the default
 	l, err := redlock.New(nodes, append([]redlock.Option{quiet, unhurried}, opts...)...)
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, l.Close()) })
@@ -143,3 +142,6 @@ func (c *child) next(word string) (string, bool) {
 	}
 	return "", false
 }
+
+// unhurried is for real servers: a busy machine stands still for longer than the default.
+var unhurried = redlock.WithNodeTimeout(500 * time.Millisecond)

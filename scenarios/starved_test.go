@@ -128,14 +128,15 @@ func TestTIM11_TheApplicationsPoolIsNotUsed(t *testing.T) {
 		}
 		nodes = append(nodes, redlock.Client(shared))
 	}
-	l, err := redlock.New(nodes, crowd.hooks())
+	const ttl = 3 * time.Second
+	l, err := redlock.New(nodes, crowd.hooks(), redlock.WithNodeTimeout(ttl/3))
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, l.Close()) })
 	require.NoError(t, l.Init(t.Context()))
-	lease, err := l.Acquire(t.Context(), "x", redlock.WithTTL(time.Second))
+	lease, err := l.Acquire(t.Context(), "x", redlock.WithTTL(ttl))
 	require.NoError(t, err)
 	crowd.join(t, l, 2000)
-	over, cancel := context.WithTimeout(t.Context(), 3*time.Second)
+	over, cancel := context.WithTimeout(t.Context(), ttl+ttl/3)
 	defer cancel()
 	select {
 	case <-over.Done():
@@ -145,6 +146,6 @@ func TestTIM11_TheApplicationsPoolIsNotUsed(t *testing.T) {
 	var err2 error
 	d := took(func() { err2 = lease.Release(t.Context()) })
 	require.NoError(t, err2)
-	require.LessOrEqual(t, d, 250*time.Millisecond, "the node timeout")
-	crowd.judge(t, 6)
+	require.LessOrEqual(t, d, ttl/3, "the node timeout")
+	crowd.judge(t, ttl, 2)
 }

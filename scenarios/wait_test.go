@@ -326,7 +326,7 @@ func TestTIM11_TwoThousandWaitersDoNotStarveTheHolder(t *testing.T) {
 		require.NoError(t, lease.Err())
 		require.Less(t, l.count(seam.Acquire), 3*60*100, "they queue up in the process instead of all asking the nodes")
 		require.LessOrEqual(t, took(func() { require.NoError(t, lease.Release(t.Context())) }), 200*time.Millisecond)
-		crowd.judge(t, 150)
+		crowd.judge(t, time.Second, 150)
 	})
 }
 
@@ -375,7 +375,7 @@ func (c *crowd) join(t *testing.T, l *redlock.Locker, n int) {
 }
 
 // judge ends the wait and looks at what happened to the holder.
-func (c *crowd) judge(t *testing.T, renewals int) {
+func (c *crowd) judge(t *testing.T, ttl time.Duration, renewals int) {
 	t.Helper()
 	c.cancel()
 	c.wg.Wait()
@@ -386,6 +386,6 @@ func (c *crowd) judge(t *testing.T, renewals int) {
 	require.GreaterOrEqual(t, len(all), renewals)
 	for _, e := range all {
 		require.NoError(t, e.Err)
-		require.Less(t, e.Took, time.Second/3)
+		require.Less(t, e.Took, ttl/3)
 	}
 }
