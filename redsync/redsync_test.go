@@ -170,6 +170,7 @@ func TestTriesWithoutEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, b, _ := two(t)
 		require.NoError(t, a.NewMutex("job").Lock())
+		synctest.Wait() // for the last node: where no wake-up can come, tries without delay let no virtual time pass
 		asked := 0
 		m := b.NewMutex("job", redsync.WithTries(math.MaxInt), redsync.WithRetryDelayFunc(func(int) time.Duration {
 			if asked++; asked > 100_000 {
