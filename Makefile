@@ -82,7 +82,7 @@ test-tools: ## the tests of the programs in .ci, and the demo
 	go run ./cmd/redlock demo --json
 
 .PHONY: servers
-servers: ## the tests of real servers on Redis 6.0 and 8.0, Valkey 8.1 and 9.1 (Debian's; SERVERS=DIR keeps them)
+servers: ## the tests of real servers on Redis 6.0, 8.0 and 8.6, Valkey 8.1 and 9.1 (Debian's; SERVERS=DIR keeps them)
 	.ci/servers
 
 .PHONY: race

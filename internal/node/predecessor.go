@@ -42,8 +42,8 @@ type inquirer interface {
 }
 
 // ErrOldMaster is why an extend does not count on a master that has replaced another.
-var ErrOldMaster = errors.New("its master was replaced, and the old one may go on granting; an extend counts here again when that one " +
-	"says that it is no master any more, or with the end of the quarantine")
+var ErrOldMaster = errors.New("its master was replaced, or seems so after a restart or an eviction, and an old one may go on granting; " +
+	"an extend counts here again when that one says that it is no master any more, or with the end of the quarantine")
 
 // Replaces records that a master is one no more, and who is instead, where that is known.
 func (p *Predecessors) Replaces(old OldMaster, heir string) {
