@@ -40,7 +40,7 @@ var attackSeed = flag.Uint64("attack.seed", 1, "the schedule of TestAttackAssume
 
 // attackLength gives each kind of fault its turn, and one that comes too late for its place another: by the
 // schedule of seed 1 all have had one within 70 s.
-const attackLength = 100 * time.Second
+const attackLength = 130 * time.Second
 
 // TestAttackAssume is faults of a minority at a time, of each kind.
 func TestAttackAssume(t *testing.T) {

@@ -18,8 +18,11 @@ func (r *run) storm(ctx context.Context) {
 	var striking, recovering sync.WaitGroup
 	watch, cancel := context.WithCancel(ctx)
 	made := make(map[Kind]int)
+	var late []*Fault // whose servers were not sound again in time
+	firstOfKind := func(f *Fault) bool { return made[f.Kind] == 0 && f.Peer < 0 && r.inTime(f) }
+	owed := false // such a one is late, and no repetition takes its place
 	begin := func(f *Fault) bool {
-		if !r.admit(f) {
+		if owed && len(f.Nodes) > 0 && made[f.Kind] > 0 || !r.admit(f) {
 			return false
 		}
 		made[f.Kind]++
@@ -29,17 +32,16 @@ func (r *run) storm(ctx context.Context) {
 		})
 		return true
 	}
-	var late []*Fault // whose servers were not sound again in time
 	for i := range r.schedule {
 		f := &r.schedule[i]
 		if sleep(ctx, f.At-(r.clock.now()-r.began)) != nil {
 			r.skipped += len(r.schedule) - i
 			break
 		}
-		if f.Kind == ReplicaPeer && r.insist(ctx, f, begin) {
+		if f.Kind == ReplicaPeer && made[f.Kind] == 0 && r.insist(ctx, f, begin) {
 			continue
 		}
-		slices.SortStableFunc(late, func(a, b *Fault) int { return made[a.Kind] - made[b.Kind] }) // not all may get a turn
+		owed = slices.ContainsFunc(late, firstOfKind)
 		late = slices.DeleteFunc(late, func(f *Fault) bool { return f.Peer < 0 && r.inTime(f) && begin(f) })
 		if !begin(f) {
 			late = append(late, f)
