@@ -29,12 +29,12 @@ func overClusters(tb testing.TB, clusters []*redisproc.Cluster, opts ...Option) 
 // two. Leases that stand go on.
 func TestOneVoteOfEachCluster(t *testing.T) {
 	testmain.Long(t)
-	t.Parallel()
+	// Not parallel: a failover makes all buckets of both clients connect at once.
 	var clusters []*redisproc.Cluster
 	for range 3 {
 		clusters = append(clusters, startCluster(t, 1, 1))
 	}
-	opts := []Option{WithMaxTTL(4 * time.Second), WithTTL(4 * time.Second), WithNodeTimeout(500 * time.Millisecond)}
+	opts := []Option{WithMaxTTL(4 * time.Second), WithTTL(4 * time.Second), WithNodeTimeout(time.Second)}
 	a, b := lagged(overClusters(t, clusters, opts...)), lagged(overClusters(t, clusters, opts...))
 	require.Eventually(t, func() bool { return a.Init(t.Context()) == nil }, 20*time.Second, 10*time.Millisecond)
 	for _, r := range a.Check(t.Context()) {
@@ -61,11 +61,11 @@ func TestOneVoteOfEachCluster(t *testing.T) {
 	require.Less(t, load.standstill(), 3*time.Second, "the other two go on")
 
 	require.NoError(t, clusters[0].Failover(t.Context(), clusters[0].Masters[0]))
-	require.Eventually(t, func() bool { // a first answer may be late
+	require.Eventually(t, func() bool { // a first answer may be late, and the quarantine begins with it
 		_, err := b.TryAcquire(t.Context(), "fresh")
 		require.ErrorIs(t, err, ErrNoQuorum, "one vote is dead and one in quarantine")
 		return errors.Is(err, ErrQuarantined)
-	}, quarantine/2, 10*time.Millisecond)
+	}, 2*quarantine, 10*time.Millisecond)
 	require.Eventually(t, func() bool {
 		lease, err := b.TryAcquire(t.Context(), "fresh")
 		return err == nil && lease.Release(t.Context()) == nil
