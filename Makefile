@@ -77,9 +77,8 @@ test-all: cc redis databases image-if-engine ## everything: real quarantines, fa
 	wait $$! || { status=$$?; cat "$$log"; }; exit $$status
 
 .PHONY: test-tools
-test-tools: ## the tests of the programs in .ci, and the demo
+test-tools: ## the tests of the programs in .ci
 	go test $(TESTFLAGS) ./.ci/gotest ./.ci/release
-	go run ./cmd/redlock demo --json
 
 .PHONY: servers
 servers: ## the tests of real servers on Redis 6.0, 8.0 and 8.6, Valkey 8.1 and 9.1 (Debian's; SERVERS=DIR keeps them)
