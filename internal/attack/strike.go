@@ -20,7 +20,7 @@ func (r *run) storm(ctx context.Context) {
 	made := make(map[Kind]int)
 	var late []*Fault // whose servers were not sound again in time
 	firstOfKind := func(f *Fault) bool { return made[f.Kind] == 0 && f.Peer < 0 && r.inTime(f) }
-	owed := false // such a one is late, and no repetition takes its place
+	owed := false // a kind still waits for its first turn, so no fault of a node is repeated
 	begin := func(f *Fault) bool {
 		if owed && len(f.Nodes) > 0 && made[f.Kind] > 0 || !r.admit(f) {
 			return false

@@ -59,7 +59,7 @@ type runner struct {
 	Running bool          // somebody is about to ask the pipeline what it wants, or does it
 	Started bool          // the goroutine is there
 	busy    bool          // the last batch had several calls: more are on their way
-	replied bool          // its batch is back, and only the answers are handed out yet
+	replied bool          // its batch is back, and it is handing out the answers
 	kick    chan struct{} // hands the pipeline, with running set, to the goroutine
 	results []result
 }
@@ -146,7 +146,7 @@ func (v *Voter) Pick(c *Call) *runner {
 // load is how busy a pipeline is.
 func (r *runner) load() int {
 	n := len(r.L.Queue)
-	if r.Running && !r.replied { // or who was just answered would wait for a new connection
+	if r.Running && !r.replied { // a caller who asks again at once needs no new connection
 		n++
 	}
 	return n

@@ -61,8 +61,8 @@ func (o *spinReader) sent(calls int) {
 	o.asleep = max(0, o.asleep-1)
 }
 
-// setSole says that no other node's pipeline needs this one's processor. Giving it up wakes another
-// thread, which takes longer than the answer. A process with one processor has no other for its work.
+// setSole marks the connection to a deployment's only node. Its reader may keep the processor, since
+// yielding takes longer than the answer. With one processor it must yield, or nothing else runs.
 func (o *spinReader) setSole(processors int) {
 	o.sole = processors > 1
 }
