@@ -1,6 +1,7 @@
 package memnode
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"regexp"
@@ -43,7 +44,8 @@ func (n *Node) enlist(c *seam.Call) seam.Reply {
 	}
 	if !known {
 		all = append(slices.Clone(all), waiter{c.Channel, n.micros})
-		slices.SortFunc(all, order)
+		// A server needs more than a microsecond for a script, so there who came first has the lower score.
+		slices.SortStableFunc(all, func(a, b waiter) int { return cmp.Compare(a.score, b.score) })
 	}
 	if ms := c.TTL.Milliseconds(); ms > 0 {
 		n.data[c.WakeKey] = entry{waiters: all, at: n.millis() + ms}

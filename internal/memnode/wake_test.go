@@ -1,0 +1,24 @@
+package memnode
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock/internal/seam"
+)
+
+func TestWaitersOfOneMomentAreWokenAsTheyCame(t *testing.T) {
+	b := newBench(t)
+	came := []string{"b", "c", "a"}
+	var woken []string
+	for _, channel := range came {
+		b.Subscribe(b.s, channel, func(string) { woken = append(woken, channel) })
+		b.do(seam.Call{Op: seam.Register, WakeKey: "w", Channel: channel, TTL: time.Minute})
+	}
+	for range came {
+		b.do(seam.Call{Op: seam.PassOn, WakeKey: "w", Key: "k"})
+	}
+	require.Equal(t, came, woken)
+}
