@@ -32,10 +32,8 @@ func (w *worker) stand(ctx context.Context) error {
 		o.End = w.clock.now()
 		h := w.got(&o, lease)
 		w.lead(ctx, h)
-		w.extended(h, lease.Until())
-		end := h.op // from here on nothing relies on the lease, which Run releases
-		end.Kind, end.Outcome, end.Start = judge.Release, judge.Unknown, w.clock.now()
-		end.End = end.Start
+		end := w.letGo(h) // Run releases it
+		end.Outcome, end.End = judge.Unknown, end.Start
 		w.rec.done(end)
 		if ctx.Err() == nil {
 			resigned = true

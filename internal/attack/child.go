@@ -175,6 +175,7 @@ type holding struct {
 	acquired time.Duration
 	mu       sync.Mutex
 	noted    map[time.Duration]bool
+	released bool
 }
 
 // renewed writes down a renewal. The event does not say whose it is, only the
@@ -201,10 +202,10 @@ func (c *client) extended(h *holding, until time.Time) {
 	o := h.op
 	o.Kind, o.Outcome, o.Until = judge.Extend, judge.OK, c.clock.of(until)
 	h.mu.Lock()
-	again := h.noted[o.Until] || o.Until <= h.acquired
+	needless := h.released || h.noted[o.Until] || o.Until <= h.acquired
 	h.noted[o.Until] = true
 	h.mu.Unlock()
-	if again {
+	if needless {
 		return
 	}
 	drift := time.Duration(math.Ceil(float64(c.o.TTL)*0.01)) + 2*time.Millisecond
@@ -321,12 +322,21 @@ func (w *worker) look(h *holding) bool {
 	return o.Outcome == judge.OK
 }
 
-// release ends a hold. The start is noted first: from then on the lease is not
-// relied on, whatever becomes of the call.
-func (w *worker) release(h *holding) {
+// letGo begins a release: from its start on the lease is not relied on. The Locker renews it until
+// Release is called, and the judge would take that for trust, so no later renewal is written down.
+func (w *worker) letGo(h *holding) judge.Op {
 	w.extended(h, h.lease.Until())
+	h.mu.Lock()
+	h.released = true
+	h.mu.Unlock()
 	o := h.op
 	o.Kind, o.Start = judge.Release, w.clock.now()
+	return o
+}
+
+// release ends a hold. The start is noted first, whatever becomes of the call.
+func (w *worker) release(h *holding) {
+	o := w.letGo(h)
 	w.rec.begin(o)
 	err := h.lease.Release(context.Background())
 	o.End = w.clock.now()

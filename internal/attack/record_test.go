@@ -14,9 +14,11 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/faultproxy"
 	"github.com/redlock-go/redlock/internal/judge"
 	"github.com/redlock-go/redlock/internal/redisproc"
+	"github.com/redlock-go/redlock/redlocktest"
 )
 
 // recorded is what a recorder writes when told so.
@@ -130,4 +132,27 @@ func TestAClientRecordsWhatItDoes(t *testing.T) {
 	require.Equal(t, v.Grants, kinds[judge.Release])
 	require.GreaterOrEqual(t, kinds[judge.Check], v.Grants)
 	require.Positive(t, kinds[judge.Extend], "a hold of 100 ms is renewed")
+}
+
+// A worker can be held up between writing down its release and calling Release. The lease is renewed meanwhile.
+func TestARenewalAfterTheHolderLetGoIsNoViolation(t *testing.T) {
+	const ttl = 10 * time.Second
+	locker, _ := redlocktest.NewLocker(t, 3, redlock.WithTTL(ttl), redlock.WithNodeTimeout(time.Second))
+	now, err := newClock(0)
+	require.NoError(t, err)
+	text := recorded(t, func(r *recorder) {
+		w := &worker{name: "w", client: &client{o: &order{TTL: ttl}, clock: now, rec: r, open: map[string]*holding{}, last: map[string]grant{}}}
+		acquire := judge.Op{Client: w.name, Kind: judge.Acquire, Name: "n", Start: now.now()}
+		lease, err := locker.Acquire(t.Context(), acquire.Name)
+		require.NoError(t, err)
+		acquire.End = now.now()
+		r.begin(w.letGo(w.got(&acquire, lease)))
+		<-time.After(10 * anchorSlack)
+		require.NoError(t, lease.Extend(t.Context(), ttl))
+		w.renewed(redlock.RenewEvent{Names: lease.Names(), Until: lease.Until()})
+		require.NoError(t, lease.Release(t.Context()))
+	})
+	history, err := readHistory(text, now.now())
+	require.NoError(t, err)
+	require.Empty(t, judge.Judge(history, judge.Options{TTL: ttl}).Violations)
 }
