@@ -103,7 +103,7 @@ func (l *traffic) once(who string, locker *Locker, name string) {
 	}
 	o.Outcome, o.Token, o.Until = judge.OK, judge.HandedOver(lease.Token(), int(lease.gen)), lease.Until().Sub(l.start)
 	l.note(o)
-	pause(time.Duration(rand.IntN(8)) * time.Millisecond)
+	pause(time.Duration(rand.IntN(50)) * time.Millisecond)
 	o.Kind, o.Until = judge.Check, 0
 	o.Start = l.now()
 	if o.Outcome = judge.OK; lease.Context().Err() != nil {
@@ -173,7 +173,7 @@ func (s *standingLeases) alive(t *testing.T, when string) {
 // the majority of the votes from working.
 func TestClusterUnderLoad(t *testing.T) {
 	testmain.Long(t)
-	// Not parallel: its load takes a core, and a failover makes dozens of buckets connect at once.
+	t.Parallel()
 	c := startCluster(t, 3, 1, "--cluster-require-full-coverage", "no")
 	opts := []Option{WithMaxTTL(3 * time.Second), WithTTL(3 * time.Second), WithNodeTimeout(time.Second)}
 	a, b := lagged(overCluster(t, c, 3, opts...)), lagged(overCluster(t, c, 3, opts...))

@@ -23,10 +23,10 @@ type Owners struct {
 	Buckets [Buckets]*node.Voter // nil where the vote is not in the list
 	Asked   sync.WaitGroup       // of questions that are out
 
-	look chan struct{} // one look-up at a time
-	view *View
-	at   time.Time // when it was asked for…
-	err  error     // …in vain
+	look         chan struct{} // one look-up at a time
+	view         *View
+	began, ended time.Time // of the last look-up
+	err          error
 
 	mu    sync.Mutex
 	conns map[*bucketConn]struct{}
@@ -38,13 +38,14 @@ type Owners struct {
 
 // Owner is the bucket's master.
 func (f *Owners) Owner(k int, timeout time.Duration) (BucketOwner, error) {
+	came := time.Now()
 	select {
 	case f.look <- struct{}{}:
 	case <-f.Done:
 		return BucketOwner{}, fault.ErrClosed
 	}
 	defer func() { <-f.look }()
-	f.refresh(timeout)
+	f.refresh(came, timeout)
 	if f.err != nil {
 		return BucketOwner{}, f.err
 	}
@@ -77,21 +78,23 @@ func (f *Owners) tooFewMasters() error {
 func (f *Owners) Look(timeout time.Duration) {
 	select {
 	case f.look <- struct{}{}:
-		f.refresh(timeout)
+		f.refresh(time.Now(), timeout)
 		<-f.look
 	case <-f.Done:
 	}
 }
 
 // refresh looks the owners up, unless that was just done. Whoever calls it has the turn to look.
-func (f *Owners) refresh(timeout time.Duration) {
-	if !f.at.IsZero() && time.Since(f.at) <= node.ViewFresh {
+func (f *Owners) refresh(came time.Time, timeout time.Duration) {
+	// A slow look-up serves all who have waited for it. Else each bucket would make its own, one after the other.
+	if time.Since(f.ended) <= node.ViewFresh && (f.err != nil || came.Sub(f.began) <= node.ViewFresh) {
 		return
 	}
-	at, asked := time.Now(), f.moment()
-	view, err := f.lookUp(at.Add(timeout))
-	if f.at, f.err = time.Now(), err; err == nil {
-		f.view, f.at = view, at
+	f.began = time.Now()
+	asked := f.moment()
+	view, err := f.lookUp(f.began.Add(timeout))
+	if f.ended, f.err = time.Now(), err; err == nil {
+		f.view = view
 		f.tell(view, asked)
 	}
 }
