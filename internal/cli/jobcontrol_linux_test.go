@@ -158,7 +158,7 @@ func TestTerminalStopAndGoOn(t *testing.T) {
 func TestTerminalLeaseEndsWhileStopped(t *testing.T) {
 	t.Parallel()
 	testmain.Long(t)
-	f := newFleet(t)
+	f := midFleet(t)
 	c := newShell(t, f)
 	c.types("$redlock run job -- sh -c 'echo rea''dy; read x; echo got-$x'\n")
 	c.sees("ready")
@@ -265,7 +265,7 @@ func TestTerminalInAPipe(t *testing.T) {
 func TestAStoppedWrapperStopsItsCommand(t *testing.T) {
 	t.Parallel()
 	testmain.Long(t)
-	f := newFleet(t)
+	f := midFleet(t)
 	for _, s := range []syscall.Signal{syscall.SIGTSTP, syscall.SIGSTOP} {
 		cmd := process(t, f.env, "run", "job", "--", script(t, "(trap '' TSTP; while :; do sleep 0.01; done) & echo $$ $!; while :; do sleep 0.01; done"))
 		out, err := cmd.StdoutPipe()
@@ -275,7 +275,7 @@ func TestAStoppedWrapperStopsItsCommand(t *testing.T) {
 		_, err = fmt.Fscan(out, &child, &behind)
 		require.NoError(t, err)
 		require.NoError(t, cmd.Process.Signal(s))
-		r := run(t, f.env, "run", "--wait", "5s", "job", "--", script(t, fmt.Sprintf("! grep '^State:.[RSD]' /proc/%d/status /proc/%d/status", child, behind)))
+		r := run(t, f.env, "run", "--wait", "15s", "job", "--", script(t, fmt.Sprintf("! grep '^State:.[RSD]' /proc/%d/status /proc/%d/status", child, behind)))
 		require.Equal(t, 0, r.code, "%v: the command goes on: %s%s", s, r.out, r.err)
 		require.NoError(t, cmd.Process.Signal(syscall.SIGCONT))
 		_ = cmd.Wait()

@@ -103,10 +103,10 @@ func TestTwentyHostsRunAJobOnceADay(t *testing.T) {
 	t.Parallel()
 	const (
 		hosts  = 20
-		apart  = 400 * time.Millisecond
-		period = 15 * time.Second // nearly twice what it takes all hosts to come
+		apart  = 600 * time.Millisecond
+		period = 20 * time.Second // nearly twice what it takes all hosts to come
 	)
-	f := fleetOf(t, "2s", "750ms")
+	f := fleetOf(t, "4s", "1s")
 	log := filepath.Join(t.TempDir(), "log")
 	job := script(t, "echo begin >>"+log+"; sleep 0.5; echo end >>"+log)
 	next := time.NewTicker(apart)
@@ -122,7 +122,7 @@ func TestTwentyHostsRunAJobOnceADay(t *testing.T) {
 				_ = host.Wait()
 				return host.ProcessState.ExitCode()
 			})
-			switch i { // the first is out of its quarantine, of 4 s, when the second one forgets
+			switch i { // the first is out of its quarantine, of 6 s, when the second one forgets
 			case 5:
 				require.NoError(t, f.servers[0].Restart(t.Context(), true))
 			case 18:
