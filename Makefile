@@ -89,7 +89,7 @@ race: cc redis ## make test several times and in random order (RACECOUNT=3)
 	@for run in $$(seq $(RACECOUNT)); do $(gotest) -short -shuffle=on; done
 
 .PHONY: flakes
-flakes: cc redis databases image-if-engine ## the tests of make test 20 times beside two busy loops (LONG=1: of make test-all; RUNS, AT_ONCE, ONLY)
+flakes: cc redis databases image-if-engine ## the tests of make test 20 times beside two busy loops (LONG=1: of make test-all; RUNS, AT_ONCE, ONLY, PASSED)
 	@.ci/flakes $(if $(LONG),,-test.short)
 
 .PHONY: chaos
