@@ -192,9 +192,20 @@ func (s *Server) start(ctx context.Context) error {
 // old reports whether a server is Redis 5 or 6, which has DEBUG as it is and refuses to start
 // with an option that it does not know.
 func old(ctx context.Context, path string) bool {
+	if known, ok := oldByPath.Load(path); ok {
+		return known.(bool)
+	}
 	said, err := exec.CommandContext(ctx, path, "--version").Output()
-	return err == nil && (strings.Contains(string(said), " v=5.") || strings.Contains(string(said), " v=6."))
+	if err != nil {
+		return false
+	}
+	isOld := strings.Contains(string(said), " v=5.") || strings.Contains(string(said), " v=6.")
+	oldByPath.Store(path, isOld)
+	return isOld
 }
+
+// oldByPath spares each start of a server a second process.
+var oldByPath sync.Map
 
 // sentinelArgs makes a sentinel's file unless it has one: it keeps there what it
 // knows.
