@@ -37,10 +37,15 @@ export GORACE ?= atexit_sleep_ms=0
 
 # Half of a first run is the compiler. So nothing gets debug information, other people's modules get
 # no inlining, and the collector runs less often. What the tests build themselves inherits this.
+# Big modules that the tests hardly run are not optimized either. SQLite is translated C, with memory of its own
+# that the race detector does not watch.
+BULKY := google.golang.org go.opentelemetry.io modernc.org golang.org/x/crypto golang.org/x/net $(addprefix github.com/, \
+	compose-spec felixge hibiken jackc klauspost moby redis/rueidis riverqueue testcontainers)
 CHECKS := test test-all test-tools servers race flakes chaos cover sim interleavings mutants vet golangci
 $(CHECKS): export GOGC ?= 400
 $(CHECKS): export GOFLAGS := $(shell go env GOFLAGS) '-gcflags=all=-dwarf=false -l' -gcflags=std=-dwarf=false \
-	-gcflags=github.com/redlock-go/...=-dwarf=false -ldflags=-w
+	-gcflags=github.com/redlock-go/...=-dwarf=false $(foreach m,$(BULKY),'-gcflags=$(m)/...=-dwarf=false -l -N') \
+	'-gcflags=modernc.org/sqlite/lib=-dwarf=false -l -N -race=false' -ldflags=-w
 
 # go test in every module: prints what failed, and a summary.
 gotest = go run -race ./.ci/gotest $(PASSED:%=-passed=%) -race $(TESTFLAGS)
