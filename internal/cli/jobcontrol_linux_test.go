@@ -325,3 +325,13 @@ func TestTerminalInASubstitution(t *testing.T) {
 	c.types("echo on-$((1+1))\n")
 	require.NotContains(t, c.sees("on-2"), "never")
 }
+
+// The lease is renewed while the watchdog starts, however long a busy machine takes for that.
+func TestAWatchdogThatStartsSlowlyEndsNoCommand(t *testing.T) {
+	t.Parallel()
+	testmain.Long(t)
+	f := midFleet(t)
+	r := run(t, append(f.env, slowWatchdog+"=4s"), "run", "job", "--", "sh", "-c", "sleep 0.2; echo done")
+	require.Equal(t, 0, r.code, r.err)
+	require.Equal(t, "done\n", r.out)
+}

@@ -23,7 +23,13 @@ import (
 	"github.com/redlock-go/redlock/internal/testmain"
 )
 
+// slowWatchdog is a variable that says how long a watchdog takes to start.
+const slowWatchdog = "TEST_SLOW_WATCHDOG"
+
 func TestMain(m *testing.M) {
+	if delay, err := time.ParseDuration(os.Getenv(slowWatchdog)); err == nil && os.Args[0] == "watchdog" {
+		<-time.After(delay)
+	}
 	if attack.ChildMain() { // the test binary as a client of chaos
 		os.Exit(0)
 	}

@@ -137,8 +137,16 @@ func (c *command) start() error {
 	}
 	adopt()
 	signal.Notify(s.died, syscall.SIGCHLD)
-	var err error
-	if c.dog, err = startWatchdog(c.Mark, now()+remains(c.Lease.Until()), c.Grace, c.Stderr); err != nil {
+	dog, err := newWatchdog(c.Mark, now()+remains(c.Lease.Until()), c.Grace, c.Stderr)
+	if err == nil {
+		// On a busy machine two processes can take longer to start than the first validity lasts.
+		stop := dog.follow(c.Lease, c.Renewed)
+		defer stop()
+		err = dog.start()
+	}
+	if err == nil {
+		c.dog = dog
+	} else {
 		s.notice("no watchdog, so the command outlives its lease if this process is stopped: %v", err)
 	}
 	if err := c.Lease.Err(); err != nil { // this process was stopped, say, and goes on too late

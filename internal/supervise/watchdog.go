@@ -29,9 +29,8 @@ type watchdog struct {
 	dismissed chan struct{}
 }
 
-// startWatchdog returns once the watchdog is awake, and watches: it finds a command that it has
-// not heard of yet by the variable that marks it.
-func startWatchdog(mark string, end, grace time.Duration, stderr io.Writer) (*watchdog, error) {
+// newWatchdog prepares a watchdog. It will find a command that it has not heard of yet by the variable that marks it.
+func newWatchdog(mark string, end, grace time.Duration, stderr io.Writer) (*watchdog, error) {
 	self, err := os.Executable()
 	if err != nil {
 		return nil, err
@@ -53,24 +52,43 @@ func startWatchdog(mark string, end, grace time.Duration, stderr io.Writer) (*wa
 	if f, ok := stderr.(*os.File); ok {
 		w.cmd.Stderr = f
 	}
-	stdin, err := w.cmd.StdinPipe()
-	if err != nil {
-		return nil, err
+	return w, nil
+}
+
+// start returns once the watchdog is awake, and watches.
+func (w *watchdog) start() (err error) {
+	if w.stdin, err = w.cmd.StdinPipe(); err != nil {
+		return err
 	}
-	w.stdin = stdin
 	awake, err := w.cmd.StdoutPipe()
 	if err != nil {
-		return nil, err
+		return err
 	}
 	if err := w.cmd.Start(); err != nil {
-		_ = s.f.Close()
-		return nil, err
+		_ = w.slate.f.Close()
+		return err
 	}
 	if _, err := awake.Read(make([]byte, 1)); err != nil {
 		w.dismiss()
-		return nil, fmt.Errorf("%s %s: %w", self, watchdogArg, err)
+		return fmt.Errorf("%s %s: %w", w.cmd.Path, watchdogArg, err)
 	}
-	return w, nil
+	return nil
+}
+
+// follow tells the watchdog of each renewal until stop is called.
+func (w *watchdog) follow(lease Lease, renewed <-chan struct{}) (stop func()) {
+	stopped := make(chan struct{})
+	go func() {
+		for {
+			select {
+			case <-renewed:
+				w.until(now() + remains(lease.Until()))
+			case <-stopped:
+				return
+			}
+		}
+	}()
+	return func() { stopped <- struct{}{} }
 }
 
 // sift returns those of some signals that this process had and the watchdog had not. Whoever

@@ -27,8 +27,9 @@ const mark = "REDLOCK_TEST_MARK=1"
 func guarded(t *testing.T, end time.Duration) (*watchdog, *exec.Cmd) {
 	t.Helper()
 	t.Setenv("GORACE", "atexit_sleep_ms=0")
-	dog, err := startWatchdog(mark, now()+end, 0, io.Discard)
+	dog, err := newWatchdog(mark, now()+end, 0, io.Discard)
 	require.NoError(t, err)
+	require.NoError(t, dog.start())
 	t.Cleanup(dog.dismiss)
 	cmd := exec.Command("sleep", "100")
 	cmd.Env = []string{mark}
