@@ -208,9 +208,7 @@ func (r *run) play(ctx context.Context) (Result, error) {
 	r.storm(ctx)
 	r.enter("quiet")
 	// The quiet part is not cut short by faults that took longer to undo.
-	quiet := judge.Window{From: r.clock.now()}
-	_ = sleep(ctx, max(r.c.For-(quiet.From-r.began), r.c.Quiet))
-	quiet.To = r.clock.now()
+	quiet := r.quiet(ctx, max(r.c.For-(r.clock.now()-r.began), r.c.Quiet))
 	if err := context.Cause(ctx); err != nil {
 		return Result{}, err
 	}

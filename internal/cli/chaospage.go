@@ -66,7 +66,7 @@ func note(out *attack.Result) string {
 func judgedRules(out *attack.Result) string {
 	rules := "overlap, early trust, order of fences, keys left over, model of a lock"
 	if !out.ProgressJudged {
-		return rules + "; not progress, the end was too short"
+		return rules + "; not progress, the time without faults was too short"
 	}
 	return rules + ", progress"
 }
