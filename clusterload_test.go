@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -68,6 +69,18 @@ func (l *traffic) standstill() time.Duration {
 	longest := max(l.longest, time.Since(l.last))
 	l.longest = 0
 	return longest
+}
+
+// firstGrant is when a client got a name for the first time after a moment.
+func (l *traffic) firstGrant(client string, after time.Duration) time.Duration {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, o := range l.history {
+		if o.Kind == judge.Acquire && o.Outcome == judge.OK && o.End > after && strings.HasPrefix(o.Client, client) {
+			return o.End
+		}
+	}
+	return l.now()
 }
 
 // drive lets some goroutines of a client lock the names in turn.

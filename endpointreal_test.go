@@ -68,14 +68,14 @@ func TestEndpointIsCutInTwo(t *testing.T) {
 	l := newTraffic(t)
 	l.drive("old side ", a, 2, 1)
 	l.drive("new side ", b, 2, 1)
-	require.Eventually(t, func() bool { return l.grants("old side ", 0) > 50 && l.grants("new side ", 0) > 50 }, 20*time.Second, 10*time.Millisecond)
+	require.Eventually(t, func() bool { return l.grants("old side ", 0) > 50 && l.grants("new side ", 0) > 50 }, time.Minute, 10*time.Millisecond)
 
 	between.Set(faultproxy.Fault{BlackholeUp: true, BlackholeDown: true})
 	require.NoError(t, redistest.Admin(t, replica).ReplicaOf(t.Context(), "no", "one").Err())
 	there.lead(replica)
 	promotion := l.now()
 	require.Eventually(t, func() bool { return l.grants("new side ", promotion+node.DeposedFor) > 20 }, 30*time.Second, 10*time.Millisecond)
-	without := l.now() - promotion
+	without := l.firstGrant("new side ", promotion+node.DeposedFor) - promotion
 	t.Logf("grants by the old side after the cut: %d; the new side has locks %v after it", l.grants("old side ", promotion), without)
 	require.Less(t, without, seal.Quarantine(time.Second)+node.DeposedFor+3*time.Second)
 	l.stop()

@@ -12,10 +12,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/testmain"
 )
 
 func TestMain(m *testing.M) {
+	underTest = []redlock.Option{redlock.WithNodeTimeout(time.Second)} // the tests share the machine
 	if childMain() {
 		return
 	}

@@ -14,6 +14,9 @@ type ours struct{ l *redlock.Locker }
 
 func openRedlock(ctx context.Context, addrs []string) (locker, error) { return openOurs(ctx, addrs) }
 
+// underTest are more options of our Lockers. A measurement has none.
+var underTest []redlock.Option
+
 func openOurs(ctx context.Context, addrs []string, opts ...redlock.LockOption) (locker, error) {
 	var nodes []redlock.Node
 	for _, addr := range addrs {
@@ -24,7 +27,7 @@ func openOurs(ctx context.Context, addrs []string, opts ...redlock.LockOption) (
 	for _, opt := range opts {
 		all = append(all, opt)
 	}
-	l, err := redlock.New(nodes, all...)
+	l, err := redlock.New(nodes, append(all, underTest...)...)
 	if err != nil {
 		return nil, err
 	}

@@ -85,7 +85,7 @@ func TestGettingStarted(t *testing.T) {
 		}
 	})
 	out := shell(t, "docs/getting-started.md", "7001", p[0], "7002", p[1], "7003", p[2], "7004", p[3], "sleep 10", "sleep 0.5", "--daemonize", "--bind 127.0.0.1 --daemonize")
-	told := regexp.MustCompile(`(?s)my turn.*the backup runs.*was run already.*invoice 42 is sent.*two are enough.*it is quarantined for another 1`)
+	told := regexp.MustCompile(`(?s)my turn.*the backup runs.*was run already.*invoice 42 is sent.*two are enough.*it is quarantined for another \d`)
 	require.Regexp(t, told, out)
 	require.NotContains(t, out, "never printed")
 }

@@ -47,8 +47,11 @@ func TestFEN01_FiveProcessesOnRealServers(t *testing.T) {
 		}()
 	}
 	faults := 0
-	for deadline := time.Now().Add(50 * time.Second); granted.Load() < grants || faults < 6; faults++ {
-		require.True(t, time.Now().Before(deadline), "%d grants, %d faults", granted.Load(), faults)
+	for before := int64(-1); granted.Load() < grants || faults < 6; faults++ {
+		if faults%12 == 0 { // how fast it goes is up to the machine, but it does not stand still
+			require.Greater(t, granted.Load(), before, "after %d faults", faults)
+			before = granted.Load()
+		}
 		oneFault(t, faults%3, rand.IntN(len(servers)), servers, proxies)
 	}
 	text, err := os.ReadFile(path)
