@@ -186,7 +186,7 @@ func (s *standingLeases) alive(t *testing.T, when string) {
 // the majority of the votes from working.
 func TestClusterUnderLoad(t *testing.T) {
 	testmain.Long(t)
-	t.Parallel()
+	// Not parallel: a failover makes dozens of buckets connect at once, and tests beside it would miss their deadlines.
 	c := startCluster(t, 3, 1, "--cluster-require-full-coverage", "no")
 	opts := []Option{WithMaxTTL(3 * time.Second), WithTTL(3 * time.Second), WithNodeTimeout(time.Second)}
 	a, b := lagged(overCluster(t, c, 3, opts...)), lagged(overCluster(t, c, 3, opts...))

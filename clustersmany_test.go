@@ -29,7 +29,7 @@ func overClusters(tb testing.TB, clusters []*redisproc.Cluster, opts ...Option) 
 // two. Leases that stand go on.
 func TestOneVoteOfEachCluster(t *testing.T) {
 	testmain.Long(t)
-	t.Parallel()
+	// Not parallel: a failover makes all buckets of both clients connect at once.
 	var clusters []*redisproc.Cluster
 	for range 3 {
 		clusters = append(clusters, startCluster(t, 1, 1))

@@ -115,7 +115,7 @@ func TestSentinelIsolatedMaster(t *testing.T) {
 	l := newTraffic(t)
 	l.drive("old side ", a, 2, 1)
 	l.drive("new side ", b, 2, 1)
-	require.Eventually(t, func() bool { return l.grants("old side ", 0) > 50 && l.grants("new side ", 0) > 50 }, 20*time.Second, 10*time.Millisecond)
+	require.Eventually(t, func() bool { return l.grants("old side ", 0) > 50 && l.grants("new side ", 0) > 50 }, time.Minute, 10*time.Millisecond)
 
 	way.cut()
 	p.Set(faultproxy.Fault{BlackholeUp: true, BlackholeDown: true})
