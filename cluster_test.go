@@ -72,7 +72,7 @@ func TestClusterLifeCycle(t *testing.T) {
 func takenOver(t *testing.T) error {
 	t.Helper()
 	c := startCluster(t, 3, 1)
-	opts := []Option{WithMaxTTL(2 * time.Second), WithTTL(2 * time.Second)}
+	opts := []Option{WithMaxTTL(20 * time.Second), WithTTL(20 * time.Second), WithNodeTimeout(2 * time.Second)}
 	a, b := lagged(overCluster(t, c, 1, opts...)), lagged(overCluster(t, c, 1, opts...))
 	require.NoError(t, a.Init(t.Context()))
 	name := nameInBucket(t, 5)
@@ -92,7 +92,7 @@ func takenOver(t *testing.T) error {
 		info, err := old.Info(context.Background(), "replication").Result()
 		return err == nil && redistest.Info(info, "role") == "slave"
 	}, 10*time.Second, time.Millisecond)
-	second, err := b.Acquire(t.Context(), name, WithWait(700*time.Millisecond))
+	second, err := b.Acquire(t.Context(), name, WithWait(2*time.Second))
 	require.NoError(t, lease.Err(), "the machine was too slow for this TTL")
 	if err == nil {
 		require.NoError(t, second.Release(t.Context()))

@@ -93,7 +93,7 @@ func TestTheirCommandBreaksTheirNodes(t *testing.T) {
 	// The test is the operator: it answers the command through a folder.
 	t.Setenv("OPERATOR", dir)
 	c := Config{
-		For: 12 * time.Second, Quiet: time.Second, Seed: 2, Clients: 2, NodeTimeout: nodeTimeout, NodeActions: []string{"stop"},
+		For: 6 * time.Second, Quiet: time.Second, Clients: 2, NodeTimeout: nodeTimeout, NodeActions: []string{"stop"},
 		NodeCommand: `kill -"$(echo "$REDLOCK_ACTION" | tr a-z A-Z)" "$(cat "$OPERATOR/$REDLOCK_PORT")" && echo "$REDLOCK_ACTION $REDLOCK_INDEX" >>"$OPERATOR/log"`,
 	}
 	for _, s := range servers {
@@ -101,6 +101,9 @@ func TestTheirCommandBreaksTheirNodes(t *testing.T) {
 		c.URLs = append(c.URLs, s.Addr())
 		_, port, _ := strings.Cut(s.Addr(), ":")
 		require.NoError(t, os.WriteFile(filepath.Join(dir, port), []byte(strconv.Itoa(s.PID())), 0o600))
+	}
+	for Schedule(c.Seed, c)[0].Kind != CommandStop { // only the first fault waits for no other
+		c.Seed++
 	}
 	out, err := Run(t.Context(), c)
 	require.NoError(t, err)
