@@ -37,8 +37,9 @@ func slowOwners() *Owners {
 func servedBy(t *testing.T, f *Owners, bucket int, nth int64) {
 	t.Helper()
 	owner, err := f.Owner(bucket, time.Second)
-	assert.NoError(t, err)
-	assert.Equal(t, nth, owner.Epoch, "bucket %d", bucket)
+	if assert.NoError(t, err) {
+		assert.Equal(t, nth, owner.Epoch, "bucket %d", bucket)
+	}
 }
 
 func TestBucketsShareASlowLookUp(t *testing.T) {
