@@ -15,7 +15,7 @@ type bucketConn struct {
 	conn   seam.Conn
 	f      *Owners
 	k      int
-	addr   string
+	master *member
 	tag    string
 	tagged []seam.Call
 }
@@ -29,14 +29,18 @@ func (c *bucketConn) Do(calls []seam.Call, replies []seam.Reply) error {
 	for i := range c.tagged {
 		tagCall(&c.tagged[i], c.tag)
 	}
-	if len(calls) > 0 && calls[0].Op == seam.Hello {
-		end, err := c.f.turn(c.addr)
-		if err != nil {
+	greets := len(calls) > 0 && calls[0].Op == seam.Hello
+	if greets {
+		if err := c.master.takeTurn(c.f.Buckets[c.k]); err != nil {
 			return err
 		}
-		defer end()
+		defer c.master.endTurn()
+		c.tagged[0].Loaded = c.master.hasScripts()
 	}
 	err := c.conn.Do(c.tagged, replies)
+	if greets && replies[0].Facts != nil {
+		c.master.greeted(replies[0].Facts.RunID, !c.tagged[0].Loaded)
+	}
 	moved := err != nil && !fault.IsTimeout(err)
 	for i := range replies {
 		r := &replies[i]
@@ -47,7 +51,7 @@ func (c *bucketConn) Do(calls []seam.Call, replies []seam.Reply) error {
 		moved = moved || r.Code == seam.OK && calls[i].Op == seam.Check && !r.Master
 	}
 	if moved {
-		c.f.gone(c.addr, c)
+		c.f.gone(c.master.addr, c)
 	}
 	return err
 }

@@ -12,7 +12,6 @@ import (
 	"github.com/redlock-go/redlock/internal/clock"
 	"github.com/redlock-go/redlock/internal/fault"
 	"github.com/redlock-go/redlock/internal/node"
-	"github.com/redlock-go/redlock/internal/seam"
 )
 
 // Owners is a Cluster at work for one Locker: who owns which bucket, and the
@@ -28,12 +27,12 @@ type Owners struct {
 	began, ended time.Time // of the last look-up
 	err          error
 
-	mu    sync.Mutex
-	conns map[*bucketConn]struct{}
-	left  map[string]time.Time     // when the connections to an address were dropped
-	last  [Buckets]BucketOwner     // to whom a bucket was connected last
-	turns map[string]chan struct{} // to connect to an address
-	Done  chan struct{}            // closed with the Locker
+	mu      sync.Mutex
+	conns   map[*bucketConn]struct{}
+	left    map[string]time.Time // when the connections to an address were dropped
+	last    [Buckets]BucketOwner // to whom a bucket was connected last
+	members map[string]*member   // by their addresses
+	Done    chan struct{}        // closed with the Locker
 }
 
 // Owner is the bucket's master.
@@ -251,7 +250,7 @@ func (f *Owners) gone(addr string, c *bucketConn) {
 	f.left[addr] = now
 	var drop []*node.Voter
 	for other := range f.conns {
-		if other != c && other.addr == addr {
+		if other != c && other.master.addr == addr {
 			drop = append(drop, f.Buckets[other.k])
 		}
 	}
@@ -261,101 +260,24 @@ func (f *Owners) gone(addr string, c *bucketConn) {
 	}
 }
 
-// AtOnce is how many buckets connect to one server at the same time. All of them
-// do when a master was replaced, and they would be each other's time-out.
-const AtOnce = 4
-
-// turn waits for a turn to connect to a server. The node timeout begins with it.
-func (f *Owners) turn(addr string) (end func(), err error) {
+// member is what the buckets share of the server at an address.
+func (f *Owners) member(addr string) *member {
 	f.mu.Lock()
-	t := f.turns[addr]
-	if t == nil {
-		if len(f.turns) > 4*MaxAddrs {
-			clear(f.turns)
+	defer f.mu.Unlock()
+	m := f.members[addr]
+	if m == nil {
+		if len(f.members) > 4*MaxAddrs {
+			clear(f.members)
 		}
-		t = make(chan struct{}, AtOnce)
-		f.turns[addr] = t
+		m = newMember(addr, f.Cluster.Wire, f.Done)
+		f.members[addr] = m
 	}
-	f.mu.Unlock()
-	select {
-	case t <- struct{}{}:
-		return func() { <-t }, nil
-	case <-f.Done:
-		return nil, fault.ErrClosed
-	}
-}
-
-// bucketDialer connects the pipelines of one bucket.
-type bucketDialer struct {
-	f    *Owners
-	k    int
-	name string
-}
-
-func (d *bucketDialer) Node() string       { return d.name }
-func (d *bucketDialer) DB() int            { return 0 }
-func (d *bucketDialer) Lag() time.Duration { return node.DeposedFor }
-
-// Dial looks up the bucket's master and connects to it.
-func (d *bucketDialer) Dial(timeout time.Duration) (seam.Conn, error) {
-	owner, err := d.f.Owner(d.k, timeout)
-	if err != nil {
-		return nil, err
-	}
-	addr := owner.Addr
-	end, err := d.f.turn(addr)
-	if err != nil {
-		return nil, err
-	}
-	conn, err := d.f.Cluster.Wire.Dial(addr, timeout)
-	end()
-	if err != nil {
-		return nil, fault.Announced(addr, "as CLUSTER NODES shows it", "let it announce an address that clients reach (cluster-announce-ip)", fault.ClusterRefusal(err))
-	}
-	c := &bucketConn{conn: conn, f: d.f, k: d.k, addr: addr, tag: BucketTags()[d.k]}
-	d.f.mu.Lock()
-	d.f.conns[c] = struct{}{}
-	before := d.f.last[d.k]
-	d.f.last[d.k] = owner
-	d.f.mu.Unlock()
-	d.f.Buckets[d.k].Owned(owner.Epoch, before.ID == owner.ID)
-	if before.Addr != "" && before.Addr != addr {
-		d.f.gone(before.Addr, c) // it hangs, perhaps, and cannot say so itself
-	}
-	if before.ID != "" && before.ID != owner.ID {
-		d.f.Buckets[d.k].Replaced(node.OldMaster{Addr: before.Addr, ID: before.ID}, owner.ID)
-	}
-	return c, nil
-}
-
-// Retired asks an old owner of the bucket itself.
-func (d *bucketDialer) Retired(old node.OldMaster, timeout time.Duration) bool {
-	end, err := d.f.turn(old.Addr)
-	if err != nil {
-		return false
-	}
-	defer end()
-	text, err := d.f.Cluster.Wire.Nodes(old.Addr, timeout)
-	if err != nil {
-		return false
-	}
-	var view View
-	if view.Learn(old.Addr, text) != nil {
-		return false
-	}
-	return view.Yields(d.k, old.ID)
-}
-
-// Yields says that the one node that answered is the one with that id, and knows of
-// another owner of a bucket.
-func (v *View) Yields(k int, id string) bool {
-	owner := v.Owners[k].ID
-	return len(v.said) == 1 && v.said[0] == id && owner != "" && owner != id
+	return m
 }
 
 // NewOwners begins the work with a Cluster.
 func NewOwners(c *Cluster) *Owners {
-	return &Owners{Cluster: c, conns: make(map[*bucketConn]struct{}), turns: make(map[string]chan struct{}), look: make(chan struct{}, 1), Done: make(chan struct{})}
+	return &Owners{Cluster: c, conns: make(map[*bucketConn]struct{}), members: make(map[string]*member), look: make(chan struct{}, 1), Done: make(chan struct{})}
 }
 
 // Join makes a vote of the Cluster of v: a voter for each of its buckets, whose seals have the

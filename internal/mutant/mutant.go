@@ -109,6 +109,8 @@ const (
 	LastAsked
 	// AnyRetired takes the word of whoever answers at the old master's address (H12).
 	AnyRetired
+	// EarlyWord takes what an old master of a Cluster said before a bucket had to know (H12).
+	EarlyWord
 	// FirstView believes the first node that says who owns a slot (H12).
 	FirstView
 	// OldMaster trusts a Cluster's connection however long it was silent (H12).

@@ -1,6 +1,8 @@
 package node
 
 import (
+	"slices"
+
 	"github.com/redlock-go/redlock/internal/clock"
 	"github.com/redlock-go/redlock/internal/seam"
 )
@@ -40,6 +42,13 @@ func (v *Voter) Quarantined() bool {
 	v.Mu.Lock()
 	defer v.Mu.Unlock()
 	return v.State.Abstains(clock.Quick(v.Clock)) != nil
+}
+
+// Awaited says that a call waits for the node.
+func (v *Voter) Awaited() bool {
+	v.Mu.Lock()
+	defer v.Mu.Unlock()
+	return slices.ContainsFunc(v.State.Pipelines, func(l *Pipeline) bool { return len(l.Queue)+len(l.Out) > 0 })
 }
 
 // OwnAddress says that a node is reached by an address of its own. Of the others somebody

@@ -43,7 +43,7 @@ func (i infoText) number(name string) int64 {
 }
 
 // readHello reads the connection check.
-func (c *Conn) readHello(r *seam.Reply) error {
+func (c *Conn) readHello(k *seam.Call, r *seam.Reply) error {
 	var said [helloReplies]value
 	for i := range said {
 		v, err := c.next(c.net)
@@ -52,7 +52,7 @@ func (c *Conn) readHello(r *seam.Reply) error {
 		}
 		said[i] = v.clone()
 	}
-	for range allScripts() { // a refusal is met again where the script is needed
+	for range scriptsToLoad(k) { // a refusal is met again where the script is needed
 		if _, err := c.next(c.net); err != nil {
 			return err
 		}

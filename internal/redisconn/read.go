@@ -27,7 +27,7 @@ func (c *Conn) read(k *seam.Call, r *seam.Reply) error {
 	case seam.Lists:
 		return c.readLists(r)
 	case seam.Hello:
-		return c.readHello(r)
+		return c.readHello(k, r)
 	case seam.Holds, seam.Seals:
 		return c.readPages(k, r)
 	case seam.Keys:

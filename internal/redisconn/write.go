@@ -272,10 +272,18 @@ func (c *Conn) writeHello(k *seam.Call) {
 	} else {
 		c.command("evalsha", sealScript.sha, 3, k.SealKey, k.QuarantineKey, k.TermKey, "", "", 0, 0, "")
 	}
-	for _, sc := range allScripts() {
+	for _, sc := range scriptsToLoad(k) {
 		c.command("script", "load", sc.source)
 	}
 	c.command("eval", deletesSource, 1, k.SealKey)
+}
+
+// scriptsToLoad are those that go with a connection check.
+func scriptsToLoad(k *seam.Call) []script {
+	if k.Loaded {
+		return nil
+	}
+	return allScripts()
 }
 
 // isScan says that a call takes a round trip for every page of keys.

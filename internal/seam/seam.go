@@ -61,7 +61,7 @@ const (
 	Check
 	// Hello is the connection check, the first call on every connection and
 	// again once a minute: CLIENT ID, CLIENT INFO, TIME, INFO server, memory,
-	// replication and persistence, SCRIPT LOAD of the scripts, and one
+	// replication and persistence, SCRIPT LOAD of the scripts unless Loaded, and one
 	// evaluation of seal.lua that writes nothing. Code OK with Reply.Facts,
 	// and Seal, Quarantined, QuarantineTTL, Master, Replid as in Seal.
 	Hello
@@ -232,6 +232,7 @@ type Call struct {
 	Queue // Acquire, Release, Inspect, Leave; without a QueueKey there is none
 
 	Evictions bool // Check: Reply.Evicted is wanted, too
+	Loaded    bool // Hello: the server got the scripts on another connection
 
 	TryKey  string // Check: where nothing stands
 	WakeKey string // Release, Leave ("" = wake nobody), Register, Unregister, PassOn, Inspect
