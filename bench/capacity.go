@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"strconv"
 	"strings"
 	"text/tabwriter"
@@ -75,7 +74,7 @@ func (c capacity) measure(ctx context.Context) (out costs, err error) {
 	for _, addr := range srv.addrs {
 		nodes = append(nodes, redlock.Master(&redis.Options{Addr: addr}))
 	}
-	l, err := redlock.New(nodes, redlock.WithTTL(c.ttl), redlock.WithLogger(slog.New(slog.DiscardHandler)))
+	l, err := newLocker(nodes, redlock.WithTTL(c.ttl))
 	if err != nil {
 		return out, err
 	}

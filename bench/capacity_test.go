@@ -13,7 +13,7 @@ import (
 func TestCapacity(t *testing.T) {
 	testmain.Long(t)
 	needRedis(t)
-	c := capacity{nodes: 3, load: 600 * time.Millisecond, leases: 200, ttl: 1500 * time.Millisecond}
+	c := capacity{nodes: 3, load: 2 * time.Second, leases: 200, ttl: 3 * time.Second}
 	got, err := c.measure(t.Context())
 	if err != nil {
 		t.Fatal(err)

@@ -70,7 +70,8 @@ func work(ctx context.Context, l locker, j *job) *outcome {
 
 func (o *outcome) work(ctx context.Context, l locker, j *job, worker int) {
 	time.Sleep(time.Duration(j.Start - now()))
-	for ctx.Err() == nil && (j.Count == 0 || len(o.Stays) < j.Count) && (j.End == 0 || now() < j.End) {
+	// One that wakes after the end still asks once: a short fight would have nobody in it on a busy machine.
+	for first := true; ctx.Err() == nil && (j.Count == 0 || len(o.Stays) < j.Count) && (first || j.End == 0 || now() < j.End); first = false {
 		s := stay{Worker: worker, Asked: now()}
 		unlock, err := l.lock(ctx, j.Name)
 		s.Got = now()

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"slices"
 	"sync"
 	"time"
@@ -49,7 +48,7 @@ func runL2(ctx context.Context, p *plan, n int) (*record, error) {
 	for _, addr := range srv.addrs {
 		nodes = append(nodes, redlock.Master(&redis.Options{Addr: addr}))
 	}
-	l, err := redlock.New(nodes, redlock.WithTTL(time.Second), redlock.WithLogger(slog.New(slog.DiscardHandler)))
+	l, err := newLocker(nodes, redlock.WithTTL(time.Second))
 	if err != nil {
 		return r, err
 	}

@@ -137,14 +137,13 @@ func parallel(ctx context.Context, l locker, k int, d time.Duration, prefix stri
 	return out
 }
 
-// contend lets k goroutines fight for one name for d, and counts how often one
-// had it while another did. It says too how often it was acquired: none at all
-// would prove nothing.
+// contend lets k goroutines fight for one name, for d from the first grant on. It counts how
+// often one had it while another did, and how often it was acquired: none at all would prove nothing.
 func contend(ctx context.Context, l locker, k int, d time.Duration, name string) (overlaps, acquired int64, err error) {
 	var inside, over, got atomic.Int64
 	var first atomic.Pointer[error]
 	var wg sync.WaitGroup
-	fight, cancel := context.WithTimeout(ctx, d)
+	fight, cancel := context.WithTimeout(ctx, d+patience)
 	defer cancel()
 	for range k {
 		wg.Go(func() {
@@ -160,7 +159,9 @@ func contend(ctx context.Context, l locker, k int, d time.Duration, name string)
 				if inside.Add(1) != 1 {
 					over.Add(1)
 				}
-				got.Add(1)
+				if got.Add(1) == 1 {
+					time.AfterFunc(d, cancel)
+				}
 				runtime.Gosched()
 				inside.Add(-1)
 				if err := unlock(); err != nil {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"slices"
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock-go/redlock"
@@ -17,17 +18,21 @@ func openRedlock(ctx context.Context, addrs []string) (locker, error) { return o
 // underTest are more options of our Lockers. A measurement has none.
 var underTest []redlock.Option
 
+// newLocker makes every Locker of ours. Its warnings about nodes that the bench itself breaks would tear the table.
+func newLocker(nodes []redlock.Node, opts ...redlock.Option) (*redlock.Locker, error) {
+	return redlock.New(nodes, slices.Concat(opts, underTest, []redlock.Option{redlock.WithLogger(slog.New(slog.DiscardHandler))})...)
+}
+
 func openOurs(ctx context.Context, addrs []string, opts ...redlock.LockOption) (locker, error) {
 	var nodes []redlock.Node
 	for _, addr := range addrs {
 		nodes = append(nodes, redlock.Master(&redis.Options{Addr: addr}))
 	}
-	// Its warnings about nodes that the bench itself breaks would tear the table.
-	all := []redlock.Option{redlock.WithTTL(lease), redlock.WithLogger(slog.New(slog.DiscardHandler))}
+	all := []redlock.Option{redlock.WithTTL(lease)}
 	for _, opt := range opts {
 		all = append(all, opt)
 	}
-	l, err := redlock.New(nodes, append(all, underTest...)...)
+	l, err := newLocker(nodes, all...)
 	if err != nil {
 		return nil, err
 	}
