@@ -173,7 +173,7 @@ func (s *standingLeases) alive(t *testing.T, when string) {
 	t.Helper()
 	for i, lease := range s.leases {
 		if lost, ok := errors.AsType[*LostError](lease.Err()); ok {
-			t.Fatalf("%s: %v: %v", when, lost, lost.Nodes)
+			t.Fatalf("%s: %v", when, lost)
 		}
 		_, err := s.rival.TryAcquire(t.Context(), lease.Names()[0])
 		require.Error(t, err, "%s: lease %d has two holders", when, i)
@@ -232,6 +232,6 @@ func replaced(t *testing.T, c *redisproc.Cluster, i int) error {
 	c.Masters[i].Kill()
 	require.Eventually(t, func() bool {
 		return c.Owner(context.Background(), cluster.BucketSlot(0)) == c.Replicas[i][0]
-	}, 15*time.Second, 50*time.Millisecond)
+	}, redisproc.Patience, 50*time.Millisecond)
 	return nil
 }

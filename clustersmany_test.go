@@ -34,14 +34,15 @@ func TestOneVoteOfEachCluster(t *testing.T) {
 	for range 3 {
 		clusters = append(clusters, startCluster(t, 1, 1))
 	}
-	opts := []Option{WithMaxTTL(4 * time.Second), WithTTL(4 * time.Second), WithNodeTimeout(time.Second)}
+	const ttl = 6 * time.Second // a failover by hand may hold up all writes for 5 s
+	opts := []Option{WithMaxTTL(ttl), WithTTL(ttl), WithNodeTimeout(time.Second)}
 	a, b := lagged(overClusters(t, clusters, opts...)), lagged(overClusters(t, clusters, opts...))
-	require.Eventually(t, func() bool { return a.Init(t.Context()) == nil }, 20*time.Second, 10*time.Millisecond)
+	require.NoError(t, a.Init(t.Context()))
 	for _, r := range a.Check(t.Context()) {
 		require.NotContains(t, found(r, Problem), "same server", "%+v", r)
 	}
 	quarantine := a.nodes.Places[0].State.Quarantine()
-	require.Less(t, quarantine, 7*time.Second)
+	require.Less(t, quarantine, ttl+3*time.Second)
 	s := stand(t, a, b, 3)
 	load := newTraffic(t)
 	load.drive("a", a, 2, 3)
@@ -60,6 +61,9 @@ func TestOneVoteOfEachCluster(t *testing.T) {
 	s.alive(t, "the end of one Cluster")
 	require.Less(t, load.standstill(), 3*time.Second, "the other two go on")
 
+	for _, lease := range s.leases { // no renewal has a quorum during this failover
+		require.NoError(t, lease.Extend(t.Context(), ttl))
+	}
 	require.NoError(t, clusters[0].Failover(t.Context(), clusters[0].Masters[0]))
 	require.Eventually(t, func() bool { // a first answer may be late, and the quarantine begins with it
 		_, err := b.TryAcquire(t.Context(), "fresh")

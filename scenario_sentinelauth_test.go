@@ -160,7 +160,7 @@ func TestSYS09_FailoverOfAGroupThatSpeaksTLS(t *testing.T) {
 	require.Eventually(t, func() bool {
 		m, err := watch.Master(time.Second, 0)
 		return err == nil && m.Addr == "127.0.0.1:"+ports[1]
-	}, 20*time.Second, 50*time.Millisecond, "promoted")
+	}, redisproc.Patience, 50*time.Millisecond, "promoted")
 	require.Eventually(t, func() bool {
 		lease, err := l.TryAcquire(t.Context(), "x")
 		return err == nil && lease.Release(t.Context()) == nil

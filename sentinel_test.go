@@ -182,7 +182,7 @@ func TestSentinelFailoverKeepsALease(t *testing.T) {
 	require.Eventually(t, func() bool {
 		return admin.Get(context.Background(), "lock:x").Val() == lease.Token() &&
 			redistest.Info(admin.Info(context.Background(), "replication").Val(), "role") == "master"
-	}, 15*time.Second, 10*time.Millisecond, "the lease is kept on the new master too")
+	}, redisproc.Patience, 10*time.Millisecond, "the lease is kept on the new master too")
 	require.NoError(t, lease.Err())
 	require.Eventually(t, func() bool { return !l.nodes.Voters[0].Quarantined() && l.nodes.Serving() == 3 }, 15*time.Second, 10*time.Millisecond)
 	require.NoError(t, lease.Release(t.Context()))

@@ -32,8 +32,8 @@ func TestContainersKilledAndStartedAgain(t *testing.T) {
 
 	time.Sleep(length / 4)
 	nodes[1].start()
-	nodes[3].start()
 	back := time.Now()
+	nodes[3].start()
 	// Who looks has time, on a machine that is busy with all this.
 	l := newLocker(t, addrs, append(settings(ttl), redlock.WithNodeTimeout(2*time.Second))...)
 	eventually(t, 4*q, "all five nodes are sound", func() bool {
@@ -42,7 +42,7 @@ func TestContainersKilledAndStartedAgain(t *testing.T) {
 	})
 	abstained := time.Since(back)
 	t.Logf("started them again; they vote %v later, Q is %v", abstained.Round(time.Millisecond), q)
-	if abstained < q-time.Second { // it may have begun as soon as a client found them
+	if abstained < q {
 		t.Errorf("the nodes that came back abstained for %v only", abstained)
 	}
 

@@ -331,11 +331,15 @@ func tell(ctx context.Context, s *Server, args ...any) error {
 	return err
 }
 
-// untilFine repeats f until it succeeds, for 20 s at most.
+// Patience is how long servers get to agree. Sentinels and replicas whose votes were split
+// try again after some seconds, and may be split again.
+const Patience = time.Minute
+
+// untilFine repeats f until it succeeds, for Patience at most.
 func untilFine(ctx context.Context, f func() error) error {
 	poll := time.NewTicker(20 * time.Millisecond)
 	defer poll.Stop()
-	limit := time.NewTimer(20 * time.Second)
+	limit := time.NewTimer(Patience)
 	defer limit.Stop()
 	for {
 		err := f()

@@ -61,7 +61,8 @@ func StartGroupBehind(ctx context.Context, name string, replicas, sentinels int,
 		g.Sentinels = append(g.Sentinels, s)
 		// A lower ping-period keeps replicas from being chosen. After four publish-periods the other
 		// sentinels make a promoted replica a replica again, and the one that promoted it needs a second to tell them.
-		if err := tell(ctx, s, "sentinel", "debug", "info-period", 200, "publish-period", 500, "ask-period", 100); err != nil {
+		// One that got no processor for 2 s does nothing for a tilt-period, which is 30 s.
+		if err := tell(ctx, s, "sentinel", "debug", "info-period", 200, "publish-period", 500, "ask-period", 100, "tilt-period", 2000); err != nil {
 			return fail(err)
 		}
 	}
@@ -142,8 +143,12 @@ func (g *Group) Settled(ctx context.Context) error {
 			}
 			master = addr
 		}
-		if info, err := query(ctx, g.at(master), "info", "replication"); err != nil || strings.Count(info, "state=online") < len(g.Replicas) {
-			return fmt.Errorf("the replicas are not in sync: %w", err)
+		info, err := query(ctx, g.at(master), "info", "replication")
+		if err != nil {
+			return err
+		}
+		if online := strings.Count(info, "state=online"); online < len(g.Replicas) {
+			return fmt.Errorf("%d of %d replicas are in sync with %s%s", online, len(g.Replicas), master, g.Sentinels[0].lastLog())
 		}
 		for i, r := range g.Replicas {
 			if r.Known() == master {
@@ -209,8 +214,11 @@ func (g *Group) Named(ctx context.Context, sentinel int) (string, error) {
 	cl := g.Sentinels[sentinel].member()
 	defer cl.Close()
 	v, err := cl.Do(ctx, "sentinel", "get-master-addr-by-name", g.Name).StringSlice()
-	if err != nil || len(v) != 2 {
+	if err != nil {
 		return "", fmt.Errorf("sentinel %d names nobody: %w", sentinel, err)
+	}
+	if len(v) != 2 {
+		return "", fmt.Errorf("sentinel %d names %q, which is no host and port", sentinel, v)
 	}
 	return v[0] + ":" + v[1], nil
 }

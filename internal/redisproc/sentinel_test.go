@@ -1,6 +1,8 @@
 package redisproc
 
 import (
+	"errors"
+	"fmt"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -41,9 +43,14 @@ func TestGroupBehindProxies(t *testing.T) {
 	require.Equal(t, heir.Known(), named)
 
 	proxies[1].Set(faultproxy.Fault{BlackholeUp: true, BlackholeDown: true})
+	// Until all sentinels name the promoted one, they would go back to a master that they hear again.
 	require.NoError(t, untilFine(t.Context(), func() error {
-		_, err := query(t.Context(), old, "set", "x", "y") // a replica refuses it
-		return err
+		for i := range g.Sentinels {
+			if named, err := g.Named(t.Context(), i); named != old.Known() {
+				return errors.Join(err, fmt.Errorf("sentinel %d names %s", i, named))
+			}
+		}
+		return tell(t.Context(), old, "set", "x", "y") // a replica refuses it
 	}))
 	require.Positive(t, heir.PID(), "it was cut off, not killed")
 	proxies[1].Heal()
