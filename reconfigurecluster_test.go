@@ -69,8 +69,9 @@ var moves = map[string]func() (from, to func() []Node){
 // TestReconfigureOfClustersAndGroups: with a client on either side of the change, and
 // changes that are begun over and over, no two hold one name; and then it goes on.
 func TestReconfigureOfClustersAndGroups(t *testing.T) {
+	testmain.Long(t)
 	for name, lists := range moves {
-		for seed := range uint64(testmain.Share(t, 2)) {
+		for seed := range uint64(2) {
 			t.Run(fmt.Sprint(name, " ", seed), func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					from, to := lists()

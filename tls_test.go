@@ -22,6 +22,7 @@ import (
 
 	"github.com/redlock-go/redlock/internal/redisproc"
 	"github.com/redlock-go/redlock/internal/redistest"
+	"github.com/redlock-go/redlock/internal/testmain"
 )
 
 // authority signs certificates into a folder.
@@ -101,6 +102,7 @@ func startSecured(t *testing.T, a *authority) secured {
 }
 
 func TestTLSWithClientCertificatesAndUnixSockets(t *testing.T) {
+	testmain.Long(t)
 	a, stranger := newAuthority(t), newAuthority(t)
 	a.sign("server", &x509.Certificate{IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}})
 	a.sign("client", &x509.Certificate{ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}})

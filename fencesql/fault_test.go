@@ -33,6 +33,7 @@ func (g *gated) value(t *testing.T, key string) string {
 
 // A statement that fails inside write, and a write that goes on as if it had not.
 func TestAWriteThatSwallowsAnError(t *testing.T) {
+	testmain.Long(t)
 	on(t, isolations(t), func(t *testing.T, d database) {
 		g := openGated(t, d)
 		require.NoError(t, g.Write(t.Context(), "a", 35, "old"))

@@ -18,12 +18,14 @@ import (
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/examples/sale/standin"
 	"github.com/redlock-go/redlock/internal/redisproc"
+	"github.com/redlock-go/redlock/internal/testmain"
 )
 
 // TestTheDatabaseTakesOver sells the last items by four clients of three real Redis
 // servers, of which two are killed partway: the stock of the real database is exact,
 // and both locks had a part in it.
 func TestTheDatabaseTakesOver(t *testing.T) {
+	testmain.Long(t)
 	if _, err := redisproc.Find(); err != nil {
 		if os.Getenv("CI") == "true" {
 			t.Fatal(err)

@@ -18,6 +18,7 @@ import (
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/memnode"
 	"github.com/redlock-go/redlock/internal/seam"
+	"github.com/redlock-go/redlock/internal/testmain"
 )
 
 // Release works under a context that has ended, and ends by itself.
@@ -116,6 +117,7 @@ func TestREL04_OneDeadNodeDoesNotFailTheRelease(t *testing.T) {
 // Where the servers refuse the release, the error says so in their words, and
 // nothing keeps the lock alive.
 func TestREL05_AServerThatRefusesTheRelease(t *testing.T) {
+	testmain.Long(t)
 	for _, c := range []struct {
 		name, word string
 		args       []string

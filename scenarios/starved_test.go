@@ -71,6 +71,7 @@ func TestEXT12_BusyGoroutinesEatNoRenewal(t *testing.T) {
 // A process that was stopped for longer than its lease knows so with its first
 // look at it.
 func TestEXT12_APausedProcessKnowsThatItLost(t *testing.T) {
+	testmain.Long(t)
 	opts := []redlock.Option{redlock.WithMaxTTL(time.Second), redlock.WithTTL(time.Second)}
 	if addrs, isChild := childAddrs(); isChild {
 		lease, err := overAddrs(t, addrs, opts...).Acquire(t.Context(), "x")
@@ -115,6 +116,7 @@ func TestEXT12_APausedProcessKnowsThatItLost(t *testing.T) {
 // The same crowd as in virtual time, on real servers and through the client
 // with a small pool that the application has.
 func TestTIM11_TheApplicationsPoolIsNotUsed(t *testing.T) {
+	testmain.Long(t)
 	servers := realServers(t)
 	crowd := newCrowd()
 	var nodes []redlock.Node

@@ -81,6 +81,7 @@ func TestElectFollowsALeaderThatEnds(t *testing.T) {
 }
 
 func TestElectStandsAgainAfterALoss(t *testing.T) {
+	testmain.Long(t)
 	t.Parallel()
 	f := longFleet(t)
 	a := elect(t, f, leads)
@@ -130,6 +131,7 @@ func TestElectAWaitEndsWithASignal(t *testing.T) {
 }
 
 func TestElectRefusesBeforeItStands(t *testing.T) {
+	testmain.Long(t)
 	t.Parallel()
 	for _, args := range [][]string{
 		{"elect", "boss"}, {"elect", "boss", "--"}, {"elect", "--max-term", "-1s", "boss", "--", "true"},

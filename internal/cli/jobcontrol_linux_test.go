@@ -172,6 +172,7 @@ func TestTerminalLeaseEndsWhileStopped(t *testing.T) {
 }
 
 func TestTerminalInterruptEndsTheLoop(t *testing.T) {
+	testmain.Long(t)
 	t.Parallel()
 	f := longFleet(t)
 	c := newShell(t, f)
@@ -285,6 +286,7 @@ func TestAStoppedWrapperStopsItsCommand(t *testing.T) {
 
 // Nobody renews for a wrapper that stands still, and its command has its time to clean up all the same.
 func TestTheCommandOfAStoppedWrapperCanCleanUp(t *testing.T) {
+	testmain.Long(t)
 	t.Parallel()
 	f := midFleet(t)
 	cmd := process(t, f.env, "run", "--grace", "1500ms", "job", "--", script(t, "trap 'n=$((n+1)); echo told-$n' TERM; echo $$; while :; do sleep 0.01; done"))

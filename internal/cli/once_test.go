@@ -15,6 +15,7 @@ import (
 
 // Who comes after the run says so, or nothing at all in cron.
 func TestRunOncePer(t *testing.T) {
+	testmain.Long(t)
 	t.Parallel()
 	f := longFleet(t)
 	log := filepath.Join(t.TempDir(), "log")

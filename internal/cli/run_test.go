@@ -135,6 +135,7 @@ func TestCLI04_AFailedReleaseIsANotice(t *testing.T) {
 }
 
 func TestCLI04_OwnCodesCanBeMoved(t *testing.T) {
+	testmain.Long(t)
 	t.Parallel()
 	f := longFleet(t)
 	defer f.hold(t, "job")()
@@ -229,6 +230,7 @@ func TestRunStopsTheCommandWhenTheLeaseIsLost(t *testing.T) {
 }
 
 func TestRunShared(t *testing.T) {
+	testmain.Long(t)
 	t.Parallel()
 	f := longFleet(t)
 	wait, pid, _ := started(t, f, "exec sleep 100", "--shared")
@@ -268,6 +270,7 @@ func TestRunChildSeesNoSecrets(t *testing.T) {
 
 // Four hosts whose clocks differ start a job that takes no time.
 func TestTTL07_HoldAtLeastKeepsShortJobsFromRunningTwice(t *testing.T) {
+	testmain.Long(t)
 	t.Parallel()
 	f := longFleet(t)
 	var wg sync.WaitGroup
@@ -315,6 +318,7 @@ func TestRunInItselfIsTold(t *testing.T) {
 
 // Who waits for the name must not learn of a missing command only then.
 func TestACommandThatCannotStartIsRefusedBeforeTheWait(t *testing.T) {
+	testmain.Long(t)
 	t.Parallel()
 	f := longFleet(t)
 	defer f.hold(t, "job")()

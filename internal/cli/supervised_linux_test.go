@@ -19,6 +19,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/testmain"
 	"github.com/redlock-go/redlock/redlocktest"
 )
 
@@ -40,6 +41,7 @@ func fullPipe(t *testing.T) (r, w *os.File) {
 
 // What says that it is elected must neither wait for a reader nor die without one.
 func TestNoReaderHoldsUpTheCommand(t *testing.T) {
+	testmain.Long(t)
 	t.Parallel()
 	f := longFleet(t)
 	for _, gone := range []bool{false, true} {
@@ -105,6 +107,7 @@ func streamFile(t *testing.T) (file *os.File, text func() string) {
 
 // The end of the lease reaches who has left the group, and one that stands still can clean up.
 func TestTheEndReachesAllOfTheCommand(t *testing.T) {
+	testmain.Long(t)
 	t.Parallel()
 	f := midFleet(t)
 	sleep, err := exec.LookPath("sleep")
@@ -120,6 +123,7 @@ func TestTheEndReachesAllOfTheCommand(t *testing.T) {
 
 // What runs as another user cannot be killed, and that is said.
 func TestWhatCannotBeKilledIsTold(t *testing.T) {
+	testmain.Long(t)
 	t.Parallel()
 	setpriv, err := exec.LookPath("setpriv")
 	if err != nil || os.Geteuid() != 0 {
@@ -145,6 +149,7 @@ func TestWhatCannotBeKilledIsTold(t *testing.T) {
 }
 
 func TestWhatGoesOnInTheBackground(t *testing.T) {
+	testmain.Long(t)
 	t.Parallel()
 	f := longFleet(t)
 	r := run(t, f.env, "run", "job", "--", script(t, "sleep 100 >/dev/null 2>&1 & echo $!"))

@@ -14,6 +14,7 @@ import (
 
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/election"
+	"github.com/redlock-go/redlock/internal/testmain"
 	"github.com/redlock-go/redlock/plugs/gocronlock"
 	"github.com/redlock-go/redlock/redlocktest"
 )
@@ -104,6 +105,7 @@ func TestCronJobRunsOncePerTick(t *testing.T) {
 // Replicas that started at different moments tick at different moments for ever: no lock that is
 // released makes of that one run an interval. An elector does.
 func TestIntervalJobNeedsAnElector(t *testing.T) {
+	testmain.Long(t)
 	const interval, intervals = 15 * time.Minute, 5
 	for name, c := range map[string]struct {
 		option func(l *redlock.Locker) (gocron.SchedulerOption, func() error)
