@@ -64,7 +64,7 @@ func TestMinHoldOfALateAcquire(t *testing.T) {
 			got := time.Now()
 			delay(0)
 			require.NoError(t, lease.Release(t.Context()))
-			time.Sleep(895 * time.Millisecond)
+			time.Sleep(895*time.Millisecond - time.Since(got)) // the release may have waited behind a slow renewal
 			_, err = b.TryAcquire(t.Context(), "job")
 			require.ErrorIs(t, err, ErrHeld, "%v after the acquire", time.Since(got))
 			second, err := b.Acquire(t.Context(), "job")
