@@ -218,10 +218,10 @@ func TestASealThatIsLeftOverCostsOneVote(t *testing.T) {
 				works()
 				time.Sleep(10 * time.Second)
 				require.False(t, l.nodes.Voters[1].Quarantined())
+				_, err := old.TryAcquire(t.Context(), "x")
+				require.ErrorIs(t, err, ErrConfig) // beside a dead node, the order of the answers would decide the kind
 				mems[0].Kill()
 				works()
-				_, err := old.TryAcquire(t.Context(), "x")
-				require.ErrorIs(t, err, ErrConfig)
 			})
 		})
 	}
