@@ -153,6 +153,7 @@ var mariadb = &server{
 	start: func(s *server, attr *syscall.SysProcAttr) (*exec.Cmd, error) {
 		quick := []string{
 			"--no-defaults", "--datadir=" + filepath.Join(s.dir, "data"),
+			"--tmpdir=" + s.dir, // a server that starts deletes all temporary tables there, whoever made them
 			"--innodb-log-file-size=8M", "--innodb-flush-method=nosync", "--innodb-flush-log-at-trx-commit=0",
 		}
 		install, err := exec.LookPath("mariadb-install-db")
