@@ -95,7 +95,7 @@ race: cc redis ## make test several times and in random order (RACECOUNT=3)
 
 .PHONY: flakes
 flakes: cc redis databases image-if-engine ## the tests of make test 20 times beside two busy loops (LONG=1: of make test-all; RUNS, AT_ONCE, ONLY, PASSED)
-	@.ci/flakes $(if $(LONG),,-test.short)
+	@ONLY='$(value ONLY)' .ci/flakes $(if $(LONG),,-test.short)
 
 .PHONY: chaos
 chaos: cc image ## the tests that break real servers in containers
