@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/redlock-go/redlock/internal/cluster"
 	"github.com/redlock-go/redlock/internal/judge"
+	"github.com/redlock-go/redlock/internal/node"
 	"github.com/redlock-go/redlock/internal/redisproc"
 	"github.com/redlock-go/redlock/internal/testmain"
 )
@@ -36,6 +38,7 @@ type traffic struct {
 	t     *testing.T
 	start time.Time
 	done  chan struct{}
+	end   func() // returns when all its goroutines have
 	wg    sync.WaitGroup
 
 	mu      sync.Mutex
@@ -46,7 +49,13 @@ type traffic struct {
 
 func newTraffic(t *testing.T) *traffic {
 	now := time.Now()
-	return &traffic{t: t, start: now, last: now, done: make(chan struct{})}
+	l := &traffic{t: t, start: now, last: now, done: make(chan struct{})}
+	l.end = sync.OnceFunc(func() {
+		close(l.done)
+		l.wg.Wait()
+	})
+	t.Cleanup(l.end) // after a failure it would spin on closed Lockers, and starve all later tests
+	return l
 }
 
 func (l *traffic) now() time.Duration { return time.Since(l.start) }
@@ -135,8 +144,7 @@ func (l *traffic) once(who string, locker *Locker, name string) {
 // stop ends the traffic and puts what it saw before the judge.
 func (l *traffic) stop() {
 	l.t.Helper()
-	close(l.done)
-	l.wg.Wait()
+	l.end()
 	v := judge.Judge(l.history, judge.Options{TTL: time.Second})
 	require.True(l.t, v.OK(), "%v", v.Violations)
 	require.Greater(l.t, v.Grants, 100)
@@ -148,6 +156,18 @@ func pause(d time.Duration) {
 	t := time.NewTimer(d)
 	defer t.Stop()
 	<-t.C
+}
+
+// sitOut waits for a quarantine, and then for those that began later: each begins when a
+// client has found the new master.
+func sitOut(t *testing.T, quarantine time.Duration, clients ...*Locker) {
+	t.Helper()
+	pause(quarantine)
+	for _, l := range clients {
+		require.Eventually(t, func() bool {
+			return !slices.ContainsFunc(l.nodes.Places, (*node.Voter).Quarantined)
+		}, redisproc.Patience, 10*time.Millisecond)
+	}
 }
 
 // standing are leases that have to survive everything, and a rival who tries to
@@ -203,7 +223,7 @@ func TestClusterUnderLoad(t *testing.T) {
 		start := time.Now()
 		require.NoError(t, f(), what)
 		done := time.Since(start)
-		pause(quarantine + time.Second - min(done, time.Second))
+		sitOut(t, quarantine, a, b)
 		s.alive(t, what)
 		still := load.standstill()
 		t.Logf("%-28s took %v, longest time without a grant %v", what, done.Round(time.Millisecond), still.Round(time.Millisecond))

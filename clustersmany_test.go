@@ -50,7 +50,7 @@ func TestOneVoteOfEachCluster(t *testing.T) {
 
 	load.standstill()
 	require.NoError(t, clusters[0].Failover(t.Context(), clusters[0].Replicas[0][0]))
-	pause(quarantine + time.Second)
+	sitOut(t, quarantine, a, b)
 	s.alive(t, "failover of one Cluster")
 	require.Less(t, load.standstill(), 3*time.Second, "the other two go on")
 
