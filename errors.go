@@ -207,7 +207,7 @@ func (e *LostError) Error() string {
 	var b strings.Builder
 	why := e.Reason.String()
 	if e.Reason == LostTaken {
-		why += ": the nodes have it no more, since they restarted or its key was deleted"
+		why += ": the nodes have it no more, since they restarted, or its key was deleted or evicted"
 	}
 	fmt.Fprintf(&b, "redlock: lease of %q lost (%s); it was valid until %s", strings.Join(e.Names, ", "), why, e.Until.Format(time.RFC3339Nano))
 	writeNodes(&b, e.Nodes)

@@ -16,7 +16,7 @@ import (
 // byCount stands between the two. Before anything was evicted there is the id alone.
 const byCount = "/e"
 
-const whyEvicted = "it deleted keys to make room, and leases may be among them (give it more memory, or set maxmemory-policy noeviction)"
+const whyEvicted = "it deleted keys to make room, and leases may be among them (give it more memory, or give the lock a server of its own)"
 
 // Evicts says that a server may delete keys to make room.
 func Evicts(f *seam.Facts) bool { return f.MaxMemory != 0 && f.Policy != "noeviction" }

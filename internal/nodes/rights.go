@@ -135,7 +135,8 @@ func checkReplicas(r *Report, f *seam.Facts) {
 
 // checkEviction reports on a server that may delete locks.
 func checkEviction(r *Report, f *seam.Facts, evicted int64, quarantine time.Duration) {
-	const set = "set maxmemory-policy noeviction; at a service that is in the parameter group (ElastiCache), the configuration (Memorystore), the advanced settings (Azure) or the database's page (Redis Cloud)"
+	const set = "give the lock a server without a cache, since a full one takes no locks under any policy; " +
+		"there set maxmemory-policy noeviction, at a service in the parameter group (ElastiCache), the configuration (Memorystore), the advanced settings (Azure) or the database's page (Redis Cloud)"
 	policy := cmp.Or(f.Policy, "not shown")
 	switch {
 	case node.Evicts(f):
