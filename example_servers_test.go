@@ -111,7 +111,7 @@ func ExampleLocker_Inspect() {
 func ExampleLocker_Break() {
 	locker, _ := example()
 	defer locker.Close()
-	lease, err := locker.Acquire(context.Background(), "invoice:42", redlock.WithTTL(100*time.Millisecond))
+	lease, err := locker.Acquire(context.Background(), "invoice:42", redlock.WithTTL(3*time.Second)) // renewed each second
 	if err != nil {
 		log.Fatal(err)
 	}

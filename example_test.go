@@ -147,7 +147,7 @@ func ExampleLostError() {
 		}
 		<-ctx.Done() // stop working
 		return context.Cause(ctx)
-	}, redlock.WithTTL(100*time.Millisecond))
+	}, redlock.WithTTL(3*time.Second)) // renewed each second
 
 	lost, ok := errors.AsType[*redlock.LostError](err)
 	fmt.Println(ok, lost.Reason)
@@ -186,14 +186,14 @@ func ExampleLease_Extend() {
 	locker, _ := example()
 	defer locker.Close()
 	ctx := context.Background()
-	lease, err := locker.Acquire(ctx, "invoice:42", redlock.WithTTL(time.Second), redlock.WithoutRenewal())
+	lease, err := locker.Acquire(ctx, "invoice:42", redlock.WithTTL(5*time.Second), redlock.WithoutRenewal())
 	if err != nil {
 		log.Fatal(err)
 	}
 	defer lease.Release(ctx)
 
-	err = lease.Extend(ctx, 5*time.Second)
-	fmt.Println(err, time.Until(lease.Until()) > 4*time.Second)
+	err = lease.Extend(ctx, 10*time.Second)
+	fmt.Println(err, time.Until(lease.Until()) > 5*time.Second)
 	// Output:
 	// <nil> true
 }

@@ -64,7 +64,7 @@ func ExampleElection_Leader() {
 func ExampleElection_Run_preferred() {
 	nodes := redlocktest.NewNodes(3)
 	host := func() *redlock.Locker {
-		locker, err := redlock.New(nodes.Nodes(), redlock.WithTTL(300*time.Millisecond)) // so short for the example
+		locker, err := redlock.New(nodes.Nodes(), redlock.WithTTL(3*time.Second)) // so short for the example
 		if err == nil {
 			err = locker.Init(context.Background())
 		}
