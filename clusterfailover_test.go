@@ -97,7 +97,7 @@ func storyEarlyWord(t *testing.T) (sin string) {
 	return sin
 }
 
-// The scripts are some 50 kB, which a server need not get from each of its buckets.
+// The scripts are most of a connection check, and a server need not get them from each of its buckets.
 func TestAClustersMasterGetsTheScriptsOnce(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()

@@ -38,7 +38,7 @@ type traffic struct {
 	t     *testing.T
 	start time.Time
 	done  chan struct{}
-	end   func() // returns when all its goroutines have
+	end   func() // stops the goroutines and waits for them
 	wg    sync.WaitGroup
 
 	mu      sync.Mutex

@@ -92,7 +92,7 @@ var mutantCases = []mutantCase{
 	{m: mutant.AnyHeir, name: "an extend counts on a promoted copy although the lease had ended before the old master stood down", story: storyAnyHeir},
 	{m: mutant.LastAsked, name: "an extend counts on a promoted copy although only the last of several old masters has stood down", story: storyLastAsked},
 	{m: mutant.AnyRetired, name: "an extend counts on a promoted copy when somebody else answers at the old master's address", story: storyAnyRetired},
-	{m: mutant.EarlyWord, name: "an extend counts on a promoted copy since the old master stood down in an earlier failover", story: storyEarlyWord},
+	{m: mutant.EarlyWord, name: "an extend counts on a promoted copy because the old master stood down in an earlier failover", story: storyEarlyWord},
 	{m: mutant.FirstView, name: "the first node says who owns a slot", story: storyFirstView},
 	{m: mutant.OldMaster, name: "a Cluster's old connection is trusted for ever", story: storyOldMaster},
 	{m: mutant.TwinCounts, name: "one master of a Cluster, two votes", story: storyTwin},

@@ -18,7 +18,7 @@ func openRedlock(ctx context.Context, addrs []string) (locker, error) { return o
 // underTest are more options of our Lockers. A measurement has none.
 var underTest []redlock.Option
 
-// newLocker makes every Locker of ours. Its warnings about nodes that the bench itself breaks would tear the table.
+// newLocker makes every Locker of ours. It logs nothing: warnings about nodes that the bench breaks would tear the table.
 func newLocker(nodes []redlock.Node, opts ...redlock.Option) (*redlock.Locker, error) {
 	return redlock.New(nodes, slices.Concat(opts, underTest, []redlock.Option{redlock.WithLogger(slog.New(slog.DiscardHandler))})...)
 }

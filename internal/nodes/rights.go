@@ -135,8 +135,8 @@ func checkReplicas(r *Report, f *seam.Facts) {
 
 // checkEviction reports on a server that may delete locks.
 func checkEviction(r *Report, f *seam.Facts, evicted int64, quarantine time.Duration) {
-	const set = "give the lock a server without a cache, since a full one takes no locks under any policy; " +
-		"there set maxmemory-policy noeviction, at a service in the parameter group (ElastiCache), the configuration (Memorystore), the advanced settings (Azure) or the database's page (Redis Cloud)"
+	const set = "give the lock a server of its own and set maxmemory-policy noeviction there (a full server then refuses new locks); " +
+		"a service has that setting in the parameter group (ElastiCache), the configuration (Memorystore), the advanced settings (Azure) or the database's page (Redis Cloud)"
 	policy := cmp.Or(f.Policy, "not shown")
 	switch {
 	case node.Evicts(f):
