@@ -41,6 +41,16 @@ var controls = []control{
 		t.Logf("two holders, of %d promotions: %v", runs, doubles)
 		require.NotZero(t, doubles["lacked"], "two holders were expected")
 	}},
+	{"an answer is lost while a lease renews itself", mutant.UnbackedRenewal, fails(storyLostAnswerWhileRenewing)},
+	{"a holder has a shorter TTL than its rival", mutant.UnbackedRenewal, fails(storyShorterTTL)},
+	{"an Extend is shorter than what is left", mutant.UnbackedRenewal, fails(storyShortExtend)},
+	{"a lease had ended on an old master before that stood down", mutant.UnbackedRenewal, fails(storyAnyHeir)},
+	{"an answer of a real server is lost", mutant.UnbackedRenewal, failsOnServers(storyRealLostAnswer)},
+	{"a delete is late at a real server", mutant.LateUndo, failsOnServers(storyRealLateDelete)},
+	{"a replica's role is not read", mutant.NoInfo, fails(storyReplica)},
+	{"a waiter leaves its queue while the node is away", mutant.NoDebts, fails(storyOwedLeave)},
+	{"a process asks again right after it has woken another", mutant.NoStandBack, fails(storyNoGap)},
+	{"a woken caller loses or gives up", mutant.NoPassOn, fails(storyWokenInVain)},
 	{"readers and writers without quarantine", mutant.NoQuarantine, mixes},
 	{"readers and writers who join them", mutant.JoinsReaders, mixes},
 	{"writers who ask for no way", mutant.NoClaim, func(t *testing.T) {
@@ -70,6 +80,22 @@ var controls = []control{
 	{"unheard sentinels, but min-replicas", mutant.Unheard, func(t *testing.T) { cutHolds(t, node.DeposedFor) }},
 	{"unheard sentinels, and no min-replicas", mutant.Unheard, func(t *testing.T) { cutBreaks(t, 0) }},
 	{"a group with the quarantine of a plain master", mutant.NoLag, func(t *testing.T) { cutBreaks(t, node.DeposedFor) }},
+}
+
+// fails is the control of a story that is not the one in its mutant's case.
+func fails(story func(*testing.T) string) func(*testing.T) {
+	return func(t *testing.T) {
+		mutant.Guarded(func() { require.Empty(t, story(t), "with the guard") })
+		require.NotEmpty(t, story(t))
+	}
+}
+
+// failsOnServers is fails for a story that takes seconds, and has a test of its own with the guard.
+func failsOnServers(story func(*testing.T) string) func(*testing.T) {
+	return func(t *testing.T) {
+		testmain.Long(t)
+		require.NotEmpty(t, story(t))
+	}
 }
 
 func mixes(t *testing.T) {

@@ -138,7 +138,7 @@ func (s *leaseState) number() Fence {
 	return Fence(s.fence.Number(s.handed)) // #nosec G115 -- above zero, below 2^53
 }
 
-// stale says that the lease must not have the numbers that an earlier one left.
+// stale says that the attempt has relied on what an earlier lease left for too long to win.
 func (s *leaseState) stale(now clock.Instant) bool { return s.fence != nil && s.fence.Stale(now) }
 
 // raises says whether a round that is over won a fence that has to be written back.

@@ -32,19 +32,29 @@ const (
 
 // nodeLease is what a lease knows of one node.
 type nodeLease struct {
-	confirmed bool          // it said OK or MINE, and that counted, in the last round that succeeded
-	readded   bool          // the key was set again and may not count yet
-	trusted   bool          // …it counts from the next round on: the node has granted nobody since
-	cleared   bool          // …it counts from the next round on: a later round succeeded without it
-	owed      bool          // a delete of ours may reach it late, so Gone proves nothing
-	code      seam.Code     // what it said in the round that is out
-	counted   bool          // …and that counts
-	readdSeq  uint32        // the newest round that was out when it was set again
-	err       error         // why it said nothing that counts
-	from      clock.Instant // when the round began in which it confirmed last…
-	length    time.Duration // …and how long our key stands there from then on
-	server    *string       // which master of a Cluster said it; nil for a server of its own
+	backing   backing
+	confirmed bool      // it said OK or MINE, and that counted, in the last round that succeeded
+	owed      bool      // a delete of ours may reach it late, so Gone proves nothing
+	code      seam.Code // what it said in the round that is out
+	counted   bool      // its answer to the extend round that is out counts
+	readdedIn uint32    // the round that was out when it reported a key that somebody had deleted; 0 for none
+	err       error     // why it said nothing that counts
+	server    *string   // which master of a Cluster said it; nil for a server of its own
 }
+
+// backing is the time for which a token may rely on one node: from the start of a round in which the
+// node's answer counted, for that round's TTL less the drift. Exclusion rests on one lemma: no node
+// backs two conflicting tokens at once (docs/safety.md).
+type backing struct {
+	from   clock.Instant
+	length time.Duration
+}
+
+// lasts reports whether the node still backs the token.
+func (b backing) lasts(now clock.Instant) bool { return now.Since(b.from) < b.length }
+
+// end is when the backing ends, on the monotonic clock.
+func (b backing) end() time.Duration { return b.from.Mono + b.length }
 
 // leaseState is the state of one attempt, and of the lease that it becomes.
 type leaseState struct {
@@ -92,8 +102,10 @@ func (s *leaseState) voted(i int, a *node.Answer) verdict {
 		v, s.nodes[i].err = vote.Misconfigured, errTwin
 	}
 	if v == vote.Granted {
-		s.nodes[i].server = masterOf(a.Server)
-		s.confirm(&s.nodes[i], s.ttl)
+		s.nodes[i].confirmed, s.nodes[i].server = true, masterOf(a.Server)
+		if s.seq == 0 { // after that s.from is the start of a renewal, which this node may never get
+			s.recordBacking(i, s.ttl)
+		}
 	}
 	if s.fence != nil {
 		return s.weigh(i, v, a)
@@ -101,9 +113,13 @@ func (s *leaseState) voted(i int, a *node.Answer) verdict {
 	return s.round.cast(i, v)
 }
 
-// confirm records that a node has our key, for the TTL that the round asked for.
-func (s *leaseState) confirm(n *nodeLease, ttl time.Duration) {
-	n.confirmed, n.from, n.length = true, s.from.Instant, ttl-s.drift.of(ttl)
+// recordBacking notes that the answer of node i counted in the round that began at s.from. A shorter TTL
+// shortens nothing, as on the node.
+func (s *leaseState) recordBacking(i int, ttl time.Duration) {
+	v := s.validFrom(s.from, ttl)
+	if n := &s.nodes[i]; n.backing.length == 0 || v.end() > n.backing.end() {
+		n.backing = backing{v.from.Instant, v.length}
+	}
 }
 
 // won makes a lease of an attempt with a majority. False: the validity had
@@ -125,16 +141,11 @@ func (s *leaseState) validFrom(from clock.Moment, ttl time.Duration) validity {
 	return validFrom(from, ttl, s.drift)
 }
 
-// majority is how many nodes have to agree.
-func (s *leaseState) majority() int {
-	return majority(len(s.nodes))
-}
-
 // undoes says whether an attempt that failed, or a lease that was lost, has to be
 // undone on a node: on every one that was ever sent it, also where no answer came
-// (hazard H1), but for those that answered HELD and were sent nothing since. That
-// is the answer to the one SET that ever bore the token: nothing below this pipeline
-// sends a command twice (hazard H5). An extend may have brought the key there later.
+// (hazard H1), but for those that answered HELD and were sent nothing since. A repeated
+// acquire is not answered HELD for a key of its own (hazard H5). An extend may have brought the key
+// there later.
 func (s *leaseState) undoes(i int) bool {
 	extended := s.seq > 0
 	return extended || s.round.votes[i] != vote.Held

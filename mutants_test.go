@@ -13,6 +13,7 @@ import (
 
 	"github.com/redlock-go/redlock/internal/mutant"
 	"github.com/redlock-go/redlock/internal/node"
+	"github.com/redlock-go/redlock/internal/seam"
 	"github.com/redlock-go/redlock/internal/sim"
 	"github.com/redlock-go/redlock/internal/testmain"
 )
@@ -40,11 +41,11 @@ type mutantCase struct {
 var mutantCases = []mutantCase{
 	{m: mutant.NoInfo, name: "closing check without INFO", seeds: 300, set: calmThree, with: both(overtaken, lapse)},
 	{m: mutant.NoSeal, name: "votes count whatever the seal says", seeds: 100, set: calmThree, with: both(rebooted, lapse)},
-	{m: mutant.TokenReused, name: "one token for all attempts", seeds: 300, set: sim.Settings{Only: "hang", NoKill: true}, with: briefly},
+	{m: mutant.TokenReused, name: "one token for all attempts", story: storyTokenReused},
 	{m: mutant.ValidFromReply, name: "validity from the answer", seeds: 300, set: farRun, with: lapse, story: storyFromReply},
 	{m: mutant.NoDrift, name: "no drift", seeds: 50, set: calmRun, with: both(edgeClocks, lapse), story: storyDrift},
 	{m: mutant.WonLate, name: "a majority that came too late wins", seeds: 500, set: calmRun, with: stops("acquiring"), story: storyWonLate},
-	{m: mutant.HalfQuorum, name: "half of the nodes is enough", seeds: 1000},
+	{m: mutant.HalfQuorum, name: "half of the nodes is enough", seeds: 1000, story: storyHalfQuorum},
 	{m: mutant.ReaddedCounts, name: "READDED counts in its own round", seeds: 1000, set: calmRun, with: deletes, story: storyReadded},
 	{m: mutant.ReaddedTrusted, name: "a node given the key back counts at once", seeds: 1000, set: calmRun, with: deletes, story: storyReadded},
 	{m: mutant.LateExtend, name: "an extend after the end counts", seeds: 1000, story: storyLateExtend},
@@ -74,8 +75,8 @@ var mutantCases = []mutantCase{
 	{m: mutant.OneClock, name: "validity by the clock that stands still in suspend", story: storyOneClock},
 	{m: mutant.NoBreakMark, name: "a renewal brings back what Break freed", seeds: 1000, set: calmRun, with: breaking, story: storyBreakMark},
 	{m: mutant.GatedPolls, name: "first tries and polls ask one node first", seeds: 1000, with: staleKey, story: storyGatedPolls},
-	{m: mutant.Ownerless, name: "a token without owner during a hand-over", seeds: 1000},
-	{m: mutant.OldHandle, name: "a lease that was handed over still releases", seeds: 1000, story: storyOldHandle},
+	{m: mutant.Ownerless, name: "a token without owner during a hand-over", story: storyOwnerless},
+	{m: mutant.OldHandle, name: "a lease that was handed over still releases", story: storyOldHandle},
 	{m: mutant.UndoWakes, name: "the undoing of an attempt wakes a waiter", story: storyUndoWakes},
 	{m: mutant.NoPassOn, name: "a wake-up dies with who could not use it", story: storyNoPassOn},
 	{m: mutant.NoPoll, name: "who waits for a wake-up never polls", story: storyNoPoll},
@@ -89,7 +90,6 @@ var mutantCases = []mutantCase{
 	{m: mutant.SilentReplica, name: "an address that fails over is believed although the server's replica fell silent", seeds: 200, set: endpointRun(togetherRun(0)), story: storySilentReplica},
 	{m: mutant.LedBack, name: "an address that fails over is believed when it leads back to a master that was replaced", seeds: 200, set: endpointRun(backRun), story: storyLedBack},
 	{m: mutant.CopyCounts, name: "an extend counts on a promoted copy while its old master may grant", seeds: 300, set: swiftRun(), with: endures, story: storyCopyCounts},
-	{m: mutant.AnyHeir, name: "an extend counts on a promoted copy although the lease had ended before the old master stood down", story: storyAnyHeir},
 	{m: mutant.LastAsked, name: "an extend counts on a promoted copy although only the last of several old masters has stood down", story: storyLastAsked},
 	{m: mutant.AnyRetired, name: "an extend counts on a promoted copy when somebody else answers at the old master's address", story: storyAnyRetired},
 	{m: mutant.EarlyWord, name: "an extend counts on a promoted copy because the old master stood down in an earlier failover", story: storyEarlyWord},
@@ -97,7 +97,6 @@ var mutantCases = []mutantCase{
 	{m: mutant.OldMaster, name: "a Cluster's old connection is trusted for ever", story: storyOldMaster},
 	{m: mutant.TwinCounts, name: "one master of a Cluster, two votes", story: storyTwin},
 	{m: mutant.BucketSeal, name: "a bucket's seal is not checked", story: storyBucketSeal},
-	{m: mutant.LateUndo, name: "an uncounted SET is deleted under a lease that lives", story: storyLateUndo},
 	{m: mutant.InnerFrees, name: "a nested Release frees the name", story: storyInnerFrees},
 	{m: mutant.ReleasedTwice, name: "a handle is released twice", story: storyReleasedTwice},
 	{m: mutant.NestedUnfenced, name: "a nested call gets no fence where it asked for one", story: storyNestedUnfenced},
@@ -107,6 +106,7 @@ var mutantCases = []mutantCase{
 	{m: mutant.AnyFence, name: "a fence is any node's, not the highest", seeds: 100, set: fencedRun, with: alternately, story: storyAnyFence},
 	{m: mutant.BlockStart, name: "the first number of a block is stored, not the last", seeds: 200, set: sim.Settings{Clocks: 350 * time.Millisecond}, with: alternately, story: storyBlockStart},
 	{m: mutant.OldNumbers, name: "numbers that were left are used however old they are", story: storyOldNumbers},
+	{m: mutant.OldEnd, name: "an old end counts for a new block however late it is shown", story: storyOldEnd},
 	{m: mutant.BlindNumbers, name: "numbers that were left are used although the counters moved on", seeds: 100, set: fencedRun, with: alternately, story: storyBlindNumbers},
 	{m: mutant.PastBlock, name: "a lease is handed on past the end of its block", story: storyPastBlock},
 	{m: mutant.NoSpread, name: "a fence from clocks that are far apart", story: storyNoSpread},
@@ -142,6 +142,13 @@ var mutantCases = []mutantCase{
 	{m: mutant.TicketAgain, name: "a late renewal brings back the token of a ticket that was redeemed", story: storyTicketAgain},
 	{m: mutant.TicketNumber, name: "who redeems a ticket has the giver's fence", seeds: 100, set: fencedRun, with: travelling},
 	{m: mutant.LongTicket, name: "a lease is valid for as long as its ticket was to stand", story: storyLongTicket},
+	{m: mutant.UnbackedRenewal, name: "a renewal counts in quarantine after the node's backing has ended", seeds: 1000, set: calmThree, with: both(contended, forgetsVotes), story: storyLostAnswer},
+	{m: mutant.LateGrant, name: "a late grant is dated by a renewal", seeds: 3000, set: distantRun, with: detours(simTTL, seam.Extend), story: storyLateGrant},
+	{m: mutant.LateUndo, name: "an uncounted grant is deleted while its token can still win", seeds: 1000, set: managedRun, with: both(detours(2*simTTL, seam.Release), refusesChecks), story: storyLateDelete},
+	{m: mutant.DeleteAhead, name: "a delete goes ahead of a repeated acquire", seeds: 3000, set: managedRun, with: detours(2*simTTL, seam.Release), story: storyLateRepeat},
+	{m: mutant.LateReader, name: "a reader's late acquire shortens its entry", seeds: 3000, set: managedRun, with: both(detours(2*simTTL, seam.Acquire), oneReader), story: storyLateReader},
+	{m: mutant.RepeatRefused, name: "a repeated acquire is refused by its own key", story: storyRepeatRefused},
+	{m: mutant.DroppedConn, name: "the oldest of many broken connections is forgotten", story: storyDroppedConn},
 }
 
 func TestEveryMutantHasACase(t *testing.T) {
@@ -185,6 +192,9 @@ func TestMutants(t *testing.T) {
 				fmt.Printf("%-100s %6v  %s\n", c.name, time.Since(start).Round(time.Millisecond), by)
 			}
 		})
+	}
+	if !testing.Short() && !strings.Contains(flag.Lookup("test.run").Value.String(), "/") { // all cases have run
+		require.Empty(t, mutant.Unreached(), "no case runs these switches: give their mutants a story that does")
 	}
 }
 

@@ -5,10 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
-	"github.com/redlock-go/redlock/internal/node"
 	"github.com/redlock-go/redlock/internal/vote"
 )
 
@@ -170,19 +168,6 @@ func TestRoundRetryAfter(t *testing.T) {
 func TestVerdictNames(t *testing.T) {
 	for v, want := range map[verdict]string{undecided: "undecided", granted: "granted", held: "held", noQuorum: "no quorum", badConfig: "configuration"} {
 		require.Equal(t, want, v.String())
-	}
-}
-
-func TestTokensAreRandomUUIDs(t *testing.T) {
-	seen := map[string]bool{}
-	for range 1000 {
-		token := node.NewID()
-		u, err := uuid.Parse(token)
-		require.NoError(t, err)
-		require.Equal(t, uuid.Version(4), u.Version())
-		require.Equal(t, uuid.RFC4122, u.Variant())
-		require.False(t, seen[token])
-		seen[token] = true
 	}
 }
 

@@ -245,7 +245,7 @@ func (s *leaseState) released(i int, seq uint32, a *node.Answer) releaseOutcome 
 // judgeRelease decides whether the name is free, no majority answered, or the lease was lost, so that
 // work may have overlapped (promise P7).
 func (s *leaseState) judgeRelease(final bool) releaseOutcome {
-	need := majority(len(s.nodes))
+	need := s.round.need
 	good, gone, failed, confirmed := 0, 0, 0, 0
 	for i := range s.nodes {
 		n := &s.nodes[i]

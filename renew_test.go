@@ -79,6 +79,43 @@ func TestRenewalAfterALongExtend(t *testing.T) {
 	})
 }
 
+// survivesRollingRestart restarts three nodes empty, one after the other, under a lease of the given TTL.
+// Each is down for a time, and the next one follows after a pause.
+func survivesRollingRestart(t *testing.T, ttl, down, pause time.Duration) (survived bool) {
+	synctest.Test(t, func(t *testing.T) {
+		mems := memNodes(3)
+		l := overMem(t, mems)
+		require.NoError(t, l.Init(t.Context()))
+		lease, err := l.Acquire(t.Context(), "x", WithTTL(ttl))
+		require.NoError(t, err)
+		time.Sleep(ttl / 9)
+		for _, n := range mems {
+			n.Kill()
+			time.Sleep(down)
+			n.Forget()
+			n.Start()
+			time.Sleep(pause)
+		}
+		time.Sleep(2 * ttl)
+		survived = lease.Err() == nil
+	})
+	return survived
+}
+
+func TestRollingRestart(t *testing.T) {
+	const s = time.Second
+	for _, ttl := range []time.Duration{s, 10 * s} {
+		for _, down := range []time.Duration{0, ttl / 2, 2 * ttl} {
+			require.True(t, survivesRollingRestart(t, ttl, down, 13*s), "TTL %v, down for %v, and each quarantine is waited for", ttl, down)
+		}
+	}
+	for _, down := range []time.Duration{0, 2 * s, 4 * s, 6 * s, 8 * s} {
+		require.True(t, survivesRollingRestart(t, 10*s, down, 4*s), "down for %v: each is back while it backs the lease", down)
+	}
+	// To the holder this looks like storyShorterTTL, where going on would make two holders.
+	require.False(t, survivesRollingRestart(t, s, 2*s, 4*s), "down for longer than the TTL, and the next one within the quarantine")
+}
+
 // A timer that has fired is not used again: its time may still be in the channel.
 func TestTimersThatFiredAreNotUsedAgain(t *testing.T) {
 	l := overMem(t, memNodes(1))

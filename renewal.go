@@ -49,7 +49,7 @@ func (o *owner) schedule() {
 func (o *owner) renewAt() time.Duration {
 	s := &o.state
 	if s.fails == 0 {
-		at := s.from.Mono + s.ttl/3
+		at := s.beforeBackingEnds(s.from.Mono + s.ttl/3)
 		if s.unseen() {
 			at = s.since.Mono + s.sight()
 		}
@@ -60,6 +60,18 @@ func (o *owner) renewAt() time.Duration {
 		pause = min(pause, node.SentinelEvery) // the old one is asked as often, and may stand down shortly before the end
 	}
 	return s.from.Mono + pause
+}
+
+// beforeBackingEnds returns at, or an earlier time at which a renewal can still reach a node that has missed
+// the last ones. A node that is back from a restart counts in its quarantine only while its backing lasts.
+func (s *leaseState) beforeBackingEnds(at time.Duration) time.Duration {
+	lead := s.ttl / 20
+	for i := range s.nodes {
+		if last := s.nodes[i].backing.end() - lead; last > s.from.Mono+lead {
+			at = min(at, last)
+		}
+	}
+	return at
 }
 
 // patience is how long a renewal may be out. For a node that hangs its pipeline answers,
@@ -224,33 +236,20 @@ func (s *leaseState) extended(i int, seq uint32, a *node.Answer, now clock.Momen
 	if s.phase != phaseHeld {
 		return roundOpen
 	}
-	if a.Code == seam.Readded {
-		// It repairs a node that forgot but proves no continuity, so it never
-		// counts in its own round (hazard H29).
-		n.readded, n.trusted, n.cleared = true, a.Quarantined && n.confirmed, false
-		n.readdSeq = s.seq
+	if a.Code == seam.Readded && !a.Quarantined {
+		n.readdedIn = s.seq
 	}
 	if seq != s.seq {
 		return roundOpen
 	}
-	n.code = a.Code
-	n.counted = a.Err == nil && a.Code == seam.Mine && s.counts(n) && s.inherits(n, a, now)
-	twin := n.counted && s.twin(i, a.Server)
-	if n.counted = n.counted && !twin; n.counted {
+	n.code, n.err = a.Code, s.whyUncounted(i, a, now.Instant)
+	if n.counted = n.err == nil; n.counted {
 		n.server = masterOf(a.Server)
 	}
-	if n.counted {
-		n.readded = false
-		n.from, n.length = s.from.Instant, s.sentTTL-s.drift.of(s.sentTTL)
-	}
-	if n.err = a.Err; n.err == nil && !n.counted {
-		n.err = extendTrouble(a.Code)
-		if a.Heir && a.Code == seam.Mine {
-			n.err = node.ErrOldMaster
-		}
-		if twin {
-			n.err = errTwin
-		}
+	// A node that restarted goes on backing the token from the renewal that sets the key again.
+	restored := a.Code == seam.Readded && a.Err == nil && n.backing.lasts(now.Instant)
+	if n.counted || restored {
+		s.recordBacking(i, s.sentTTL)
 	}
 	if !s.inFlight {
 		// The round was decided without this node. That it confirmed in the
@@ -263,16 +262,25 @@ func (s *leaseState) extended(i int, seq uint32, a *node.Answer, now clock.Momen
 	return s.judgeExtend(now)
 }
 
-// counts says whether MINE of a node proves that it held our key without a gap.
-func (s *leaseState) counts(n *nodeLease) bool {
-	return !n.readded || n.trusted || n.cleared
-}
-
-// inherits says whether MINE of a promoted copy in quarantine counts: our key must not
-// have ended on the old master before that one was heard to be none any more, for then
-// it may have given the name away.
-func (s *leaseState) inherits(n *nodeLease, a *node.Answer, now clock.Moment) bool {
-	return !a.Heir || now.Since(n.from) < n.length
+// whyUncounted returns why the answer of node i to an extend does not count, and nil if it does.
+func (s *leaseState) whyUncounted(i int, a *node.Answer, now clock.Instant) error {
+	switch n := &s.nodes[i]; {
+	case a.Err != nil:
+		return a.Err
+	case a.Code != seam.Mine:
+		return extendTrouble(a.Code)
+	case a.Quarantined && !n.backing.lasts(now):
+		// The node, or the master that it replaced, may have voted for another token since, and forgotten
+		// that. MINE proves nothing: a renewal whose answer was lost may have set the key afterwards.
+		return errUnbacked
+	case n.readdedIn > 0:
+		// Somebody deleted the key, so another client may have held the lock meanwhile (hazard H29). A round
+		// has to succeed without this node first.
+		return errReaddedEarlier
+	case s.twin(i, a.Server):
+		return errTwin
+	}
+	return nil
 }
 
 // awaitsOldMaster says that a node did not count in the last round because the master that
@@ -288,7 +296,7 @@ func (s *leaseState) awaitsOldMaster() bool {
 
 // judgeExtend decides a round as early as the answers allow.
 func (s *leaseState) judgeExtend(now clock.Moment) extendOutcome {
-	need := s.majority()
+	need := s.round.need
 	counted, dead, gone := 0, 0, 0
 	for i := range s.nodes {
 		n := &s.nodes[i]
@@ -324,8 +332,8 @@ func (s *leaseState) kept(now clock.Moment) {
 	for i := range s.nodes {
 		n := &s.nodes[i]
 		n.confirmed = n.counted
-		if n.readded && n.readdSeq < s.seq {
-			n.cleared = true // this round was sent after it was set again, and did without it
+		if n.readdedIn < s.seq {
+			n.readdedIn = 0 // this round began after the key was set again, and succeeded without the node
 		}
 	}
 }

@@ -47,7 +47,7 @@ var simRare = []string{
 	"handed over", "extended before it was taken", "lost while handed over", "waits for its own process",
 	"a new connection overtook an old one", "gated try", "refused at the gate", "woken and won", "wake-up passed on", "wake-up lost", "wake-up late",
 	"woken for nobody", "woken while its process holds", "designated node died under a waiter",
-	"moved to another node", "could not register",
+	"grant after a renewal began", "extended with another TTL", "moved to another node", "could not register",
 	"fence in one round", "fence of a name that looked new", "fence that an earlier lease left", "fence written back", "fence not written back",
 }
 
@@ -76,9 +76,11 @@ type game struct {
 	brief     bool                     // no lease is held for long
 	endures   bool                     // who has the name wants it for long
 	lapses    bool                     // no lease is renewed, and who has one keeps it to its end, or hands it on late
+	mixed     bool                     // attempts have TTLs of their own, and holders call Extend with others
 	queues    bool                     // some callers are fair; see simfair_test.go
 	travels   bool                     // some leases are given away; see simticket_test.go
 	tickets   []*simTicket
+	backoff   int            // ms that a caller who polls waits at most
 	latest    string         // the token that was granted last
 	trouble   time.Duration  // for so long something goes wrong
 	apart     time.Duration  // how much longer than a quarantine wall clocks that differ keep a young process waiting
@@ -87,6 +89,14 @@ type game struct {
 
 // lossy says whether messages get lost yet.
 func (g *game) lossy() bool { return g.Now() < g.trouble }
+
+// drawTTL returns the TTL of an attempt or of an Extend.
+func (g *game) drawTTL() time.Duration {
+	if !g.mixed {
+		return simTTL
+	}
+	return []time.Duration{simTTL * 3 / 20, simTTL * 2 / 5, simTTL}[g.Rand.IntN(3)]
+}
 
 // newGame makes a run of 3 or 5 nodes and two to four clients, whose clocks
 // differ.
@@ -109,7 +119,7 @@ func newGame(seed uint64, set sim.Settings) *game {
 	if set.TTL, set.Q, set.Lag = simTTL, seal.Quarantine(simTTL), node.DeposedFor; set.Slots > 0 {
 		set.Lag = simLag
 	}
-	g := &game{World: sim.New(seed, set), zombie: set.NoKill || set.Repeats, sometimes: make(map[string]int), trouble: simFaults,
+	g := &game{World: sim.New(seed, set), zombie: set.NoKill || set.Repeats, sometimes: make(map[string]int), trouble: simFaults, backoff: 200,
 		keys: []string{"lock:x"}, fences: make(map[string]Fence), kept: make(map[string]time.Duration), minima: make(map[string]*minimum), ended: make(map[string]time.Duration)}
 	if set.Groups > 0 {
 		// A key of which the owner knows nothing may stand in a copy, or at an old master.
@@ -118,7 +128,7 @@ func newGame(seed uint64, set sim.Settings) *game {
 	if set.Slots > 0 {
 		g.trouble, g.zombie = simSlotFaults, true
 	}
-	g.Executed = g.executed
+	g.Executed, g.Invariant, g.mixed = g.executed, g.checkLemma, seed%5 < 2
 	var names []string
 	for i := range g.Nodes {
 		names = append(names, fmt.Sprint("node", i))

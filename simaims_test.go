@@ -1,10 +1,13 @@
 package redlock
 
 import (
+	"errors"
+	"slices"
 	"time"
 
 	"github.com/redlock-go/redlock/internal/node"
 	"github.com/redlock-go/redlock/internal/seal"
+	"github.com/redlock-go/redlock/internal/seam"
 	"github.com/redlock-go/redlock/internal/sim"
 	"github.com/redlock-go/redlock/internal/waiters"
 )
@@ -72,6 +75,7 @@ func (c *simClient) favourite() (best int) {
 // it must not go on with it.
 func deletes(g *game) {
 	g.deletes, g.zombie = true, true
+	withoutLemma(g)
 	for _, c := range g.clients {
 		c.fenced = false // of two holders one has the lower number
 	}
@@ -93,9 +97,6 @@ func alternately(g *game) {
 
 // both has the one and the other in it.
 func both(a, b func(g *game)) func(g *game) { return func(g *game) { a(g); b(g) } }
-
-// briefly lets nobody hold the name for long.
-func briefly(g *game) { g.brief = true }
 
 // lapse lets every lease end by its time, with somebody who waits for just that.
 func lapse(g *game) { g.sharp, g.lapses = true, true }
@@ -150,8 +151,11 @@ func rebooted(g *game) {
 	g.After(simTTL/2, again)
 }
 
+// withoutLemma lets a run that breaks an assumption go on until two hold the lock.
+func withoutLemma(g *game) { g.Invariant = nil }
+
 // survives is a run in which no lease is lost.
-func survives(g *game) { g.keeps = true }
+func survives(g *game) { g.keeps, g.mixed = true, false }
 
 // farRun has nodes that are so far away that answers often come late.
 var farRun = sim.Settings{Far: 20 * time.Millisecond}
@@ -167,6 +171,61 @@ var calmThree = sim.Settings{Only: "connections reset", Steady: true, Nodes: 3}
 
 // restartRun has restarts of one node at a time, of which a lease survives any number.
 var restartRun = sim.Settings{Only: "restart empty", Steady: true}
+
+// managedRun has three nodes that refuse CLIENT KILL, and connections that are often reset.
+var managedRun = sim.Settings{Only: "connections reset", Nodes: 3, NoKill: true, Steady: true, Resets: 20}
+
+// distantRun has nodes so far away that a grant may arrive long after the others.
+var distantRun = sim.Settings{Only: "connections reset", Nodes: 3, Steady: true, Far: 15 * time.Millisecond}
+
+// contended has leases with mixed TTLs, and rivals that ask all nodes again and again. Only the lemma and two
+// holders are looked for.
+func contended(g *game) {
+	g.mixed, g.forgives, g.backoff = true, true, 40
+	eagerly(g)
+}
+
+// detours is contended, and delays half of the batches to node 0 that have a call of op for a token that can
+// still win, by up to the given time.
+func detours(most time.Duration, op seam.Op) func(g *game) {
+	return func(g *game) {
+		contended(g)
+		g.Detour = func(client, node int, calls []seam.Call) time.Duration {
+			aimedAt := func(k seam.Call) bool { return k.Op == op && g.clients[client].mayWin(k.Token) }
+			if node > 0 || !slices.ContainsFunc(calls, aimedAt) || g.Rand.IntN(2) == 0 {
+				return 0
+			}
+			return time.Duration(g.Rand.Int64N(int64(most)))
+		}
+	}
+}
+
+// forgetsVotes pauses a client in an attempt that node 0 has granted, and restarts that node empty.
+func forgetsVotes(g *game) {
+	var sound time.Duration // when the last quarantine is over
+	g.every(10*time.Millisecond, func() {
+		for _, c := range g.running() {
+			if c.try != nil && c.try.nodes[0].confirmed && g.Now() > sound {
+				g.Pause(c.id, simTTL)
+				g.Nodes[0].Forget()
+				sound = g.Now() + seal.Quarantine(simTTL)
+			}
+		}
+	})
+}
+
+// refusesChecks lets node 0 refuse the closing check half of the time, so that its grants do not count.
+func refusesChecks(g *game) {
+	refusals := []error{nil, errors.New("BUSY Redis is busy running a script")}
+	g.every(simTTL/5, func() { g.Nodes[0].Refuse(seam.Check, refusals[g.Rand.IntN(2)]) })
+	g.After(g.trouble, func() { g.Nodes[0].Refuse(seam.Check, nil) })
+}
+
+// oneReader lets the first client read, beside callers of AcquireAll, which remove a reader whose time is up.
+func oneReader(g *game) {
+	severally(g)
+	g.clients[0].wish, g.clients[0].fenced = &simWish{reads: true}, false
+}
 
 // cutRun has two Sentinel groups among the votes, whose masters are cut off, in a network
 // whose connections live long. alone is how long a master without a replica takes writes.

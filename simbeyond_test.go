@@ -120,6 +120,9 @@ func (b *beyond) game(seed uint64) *game {
 		c.fenced = false
 	}
 	g.forgives = b.back || !b.holds
+	if !b.holds {
+		withoutLemma(g)
+	}
 	if b.begin != nil {
 		b.begin(g)
 	}
@@ -137,10 +140,10 @@ func (g *game) beyond(b *beyond) {
 	g.After(b.hit(g)+time.Duration(g.Rand.Int64N(int64(simTTL))), func() { g.beyond(b) })
 }
 
-// Violated shadows the world's: two holders, which a run that forgives cares about, are
-// the violation that tells of a promise.
+// Violated shadows the world's. A run that forgives cares only about two holders, and about the lemma if
+// that is asserted.
 func (g *game) Violated(format string, args ...any) {
-	if !g.forgives || strings.Contains(format, "was promised") {
+	if !g.forgives || strings.Contains(format, "was promised") || strings.Contains(format, "backs both") {
 		g.World.Violated(format, args...)
 	}
 }

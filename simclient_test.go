@@ -54,6 +54,8 @@ type simClient struct {
 	turns         int
 	wish          *simWish // it waits by trying again: see simverbs_test.go
 	holding       bool     // a caller has the lease; not while it is handed over
+	renewals      int      // how often a renewal was scheduled: only the last one is due
+	manual        bool     // the lease is renewed only by Extend, as with WithoutRenewal
 	kept          func()   // once the extend round that is out was won
 
 	// What the judge needs: see simjudge_test.go.
@@ -186,6 +188,11 @@ func (c *simClient) send(i int, l *node.Pipeline) {
 			c.g.Violated("client %d sends %v for %s, which is over", c.id, k.Op, k.Token.ID)
 		}
 	}
+	for _, k := range l.Calls {
+		if k.Op == seam.Release && c.mayWin(k.Token) {
+			c.g.Violated("client %d sends a delete for %s, which can still win", c.id, k.Token)
+		}
+	}
 	over := false
 	finish := func(replies []seam.Reply, err error) {
 		if over {
@@ -209,6 +216,11 @@ func (c *simClient) send(i int, l *node.Pipeline) {
 		c.g.For(c.id, 0, func() { finish(replies, err) })
 	})
 	c.after(simTimeout, func() { finish(nil, os.ErrDeadlineExceeded) })
+}
+
+// mayWin reports whether a token is that of this client's attempt, or of a lease that it may rely on.
+func (c *simClient) mayWin(token string) bool {
+	return c.h != nil && c.h.ID == token && !c.h.Dead() || c.try != nil && c.try.ID == token && !c.try.Dead()
 }
 
 // owesNothing says that the client's pipeline to a node is open and idle, and that
@@ -256,9 +268,10 @@ func (c *simClient) answer(k *node.Call, a *node.Answer) {
 		case roundLost:
 			c.lose(h.lostReason())
 		case roundFailed:
-			c.after(20*time.Millisecond, func() { c.extend(h) })
+			c.renewAfter(h, 20*time.Millisecond)
 		case roundKept:
 			c.went(h, alive)
+			c.renewAfter(h, h.from.Mono+h.ttl/3-c.moment().Mono)
 			if kept := c.kept; kept != nil {
 				c.kept = nil
 				kept()
@@ -277,10 +290,11 @@ func (c *simClient) watch(h *leaseState) {
 		return
 	}
 	if left := h.valid.left(c.moment().Instant) - h.margin(); left > 0 {
-		due, offset := c.g.Now()+c.takes(left), c.offset
+		due, offset, rate := c.g.Now()+c.takes(left), c.offset, c.rate
 		c.after(left, func() {
-			// Only a stopped process, or a wall clock that was set, makes it later.
-			if c.g.Now() == due && c.offset == offset {
+			// Only a stopped process, or a wall clock that was set, makes it later. So does a change of the
+			// clock's rate, which a simulated timer does not follow.
+			if c.g.Now() == due && c.offset == offset && c.rate == rate {
 				c.inTime(h)
 			}
 			c.watch(h)
@@ -345,27 +359,4 @@ func (c *simClient) undo(h *leaseState) {
 			c.submit(i, &node.Call{Op: seam.Release, Token: &h.Token, Undo: true})
 		}
 	}
-}
-
-// extend renews a lease that still stands.
-func (c *simClient) extend(h *leaseState) {
-	if c.h != h || h.phase != phaseHeld || h.inFlight || c.g.lapses {
-		return
-	}
-	c.extendFor(h, simTTL)
-	c.after(simTTL/3, func() { c.extend(h) })
-}
-
-// extendFor sends a round after which the keys stand for d.
-func (c *simClient) extendFor(h *leaseState, d time.Duration) {
-	c.extends = c.g.Now()
-	seq := h.extendAll(simTTL, c.moment())
-	for i := range c.nodes {
-		c.submit(i, &node.Call{Op: seam.Extend, Seq: seq, Token: &h.Token, TTL: d})
-	}
-	c.after(simTimeout, func() {
-		if h.seq == seq && h.extendExpired() == roundFailed {
-			c.extend(h)
-		}
-	})
 }

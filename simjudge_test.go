@@ -10,6 +10,48 @@ import (
 
 // This file is the judge of the simulation: what must not be, whatever happens.
 
+// checkLemma asserts the lemma of docs/safety.md: no node backs two conflicting tokens at once, whether or not
+// either has a majority. It also asserts that no lease is valid for longer than a majority backs it.
+func (g *game) checkLemma() {
+	type live struct {
+		*leaseState
+		backers uint // a bit for each node
+	}
+	all := make([]live, 0, 16)
+	for _, c := range g.clients {
+		for _, h := range [...]*leaseState{c.h, c.try} {
+			if h == nil || h.Dead() {
+				continue
+			}
+			backers := c.backers(h)
+			for _, other := range all {
+				if both := backers & other.backers; both != 0 && excludes(h, other.leaseState) {
+					g.Violated("node %d backs both %s and %s", bits.TrailingZeros(both), other.ID, h.ID)
+				}
+			}
+			all = append(all, live{h, backers})
+		}
+	}
+}
+
+// backers returns the nodes that back a token now, a bit for each.
+func (c *simClient) backers(h *leaseState) (nodes uint) {
+	now, lasting := c.moment().Instant, 0
+	for i := range h.nodes {
+		b := h.nodes[i].backing
+		if b.lasts(now) {
+			nodes |= 1 << i
+		}
+		if b.end() >= h.valid.end() {
+			lasting++
+		}
+	}
+	if h.phase == phaseHeld && lasting < majority(len(h.nodes)) {
+		c.g.Violated("%s is valid for longer than a majority backs it", h.ID)
+	}
+	return nodes
+}
+
 // judge looks at a grant.
 func (c *simClient) judge(h *leaseState) {
 	if c.foreign {

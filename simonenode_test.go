@@ -23,6 +23,7 @@ func TestSimulationOneNodeBeyond(t *testing.T) {
 		first := 0
 		for seed := uint64(0); seed < 500 && first == 0; seed++ {
 			g := newGame(seed, sim.Settings{})
+			withoutLemma(g)
 			node := g.Rand.IntN(len(g.Nodes))
 			var hit func()
 			hit = func() {

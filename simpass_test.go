@@ -3,7 +3,6 @@ package redlock
 import (
 	"time"
 
-	"github.com/redlock-go/redlock/internal/mutant"
 	"github.com/redlock-go/redlock/internal/node"
 	"github.com/redlock-go/redlock/internal/seam"
 )
@@ -14,7 +13,7 @@ import (
 // release is the end of a caller's hold: the lease is handed to the next caller of
 // the process, or freed. A handle whose lease was handed over does nothing.
 func (c *simClient) release(h *leaseState, gen uint32) {
-	if c.h != h || h.phase != phaseHeld || gen != h.gen && !mutant.Off(mutant.OldHandle) {
+	if c.h != h || h.phase != phaseHeld || gen != h.gen {
 		return
 	}
 	c.holding = false
@@ -26,9 +25,6 @@ func (c *simClient) release(h *leaseState, gen uint32) {
 		h.handedOver(c.moment(), c.minHold)
 		c.start = c.g.Now()
 		c.pause(20)
-		if mutant.Off(mutant.Ownerless) {
-			c.undo(h)
-		}
 		d := time.Duration(c.g.Rand.IntN(3)) * time.Millisecond
 		if c.g.lapses || c.g.Rand.IntN(20) == 0 {
 			d = time.Duration(c.g.Rand.Int64N(int64(2 * simTTL))) // the machine lets it wait

@@ -339,7 +339,7 @@ func cutBreaks(t *testing.T, alone time.Duration) {
 	const budget = 2000
 	t.Log(medianSeeds(func(run int) int {
 		from := *simFirst + run*budget
-		_, broken, seed, _, _ := playSeeds(from, budget, cutRun(alone))
+		_, broken, seed, _, _ := playSeeds(from, budget, cutRun(alone), withoutLemma)
 		require.Contains(t, broken, "was promised", "nobody noticed")
 		return int(seed) - from + 1
 	}))

@@ -47,7 +47,7 @@ func (c *simClient) asksAgain(h *leaseState, seen *inspect.Scene) {
 	}
 	c.g.sometimes["went on with votes that were split"]++
 	for _, i := range h.reopen() {
-		c.submit(i, &node.Call{Op: seam.Acquire, Token: &h.Token, TTL: simTTL})
+		c.submit(i, &node.Call{Op: seam.Acquire, Token: &h.Token, TTL: h.ttl})
 	}
 	c.after(simTimeout, func() {
 		if c.try == h && h.phase == phaseAcquiring && h.round.outcome == undecided {

@@ -74,7 +74,7 @@ func (c *simClient) wantNow() {
 // wantLater is a try that did not win.
 func (c *simClient) wantLater() {
 	tries := c.wish.tries
-	c.after(time.Duration(c.g.Rand.IntN(200))*time.Millisecond, func() {
+	c.after(time.Duration(c.g.Rand.IntN(c.g.backoff))*time.Millisecond, func() {
 		if c.wish.tries == tries {
 			c.wantNow()
 		}
@@ -133,6 +133,7 @@ func readily(g *game) {
 // moment. Two may hold the name then, but who lost it must not go on with it.
 func breaking(g *game) {
 	g.deletes, g.zombie = true, true
+	withoutLemma(g)
 	for _, c := range g.clients {
 		c.fenced = false
 	}

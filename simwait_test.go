@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/redlock-go/redlock/internal/fencing"
-	"github.com/redlock-go/redlock/internal/mutant"
 	"github.com/redlock-go/redlock/internal/node"
 	"github.com/redlock-go/redlock/internal/seam"
 	"github.com/redlock-go/redlock/internal/vote"
@@ -126,11 +125,9 @@ func (c *simClient) lookAt() {
 // attempt starts a round, over all nodes or behind a gate.
 func (c *simClient) attempt(gate int) {
 	n := len(c.nodes)
-	if c.tokens == 0 || !mutant.Off(mutant.TokenReused) {
-		c.tokens++
-	}
-	h := &leaseState{drift: Drift{Rate: 0.01, Fixed: 2 * time.Millisecond}, ttl: simTTL, nodes: make([]nodeLease, n), round: newRound(n, nil)}
-	h.round.need, h.MinHold = h.majority(), c.minHold
+	c.tokens++
+	h := &leaseState{drift: Drift{Rate: 0.01, Fixed: 2 * time.Millisecond}, ttl: max(c.g.drawTTL(), c.minHold), nodes: make([]nodeLease, n), round: newRound(n, nil)}
+	h.MinHold = c.minHold
 	names := c.names()
 	h.Keys("lock:", names[0])
 	h.ID = fmt.Sprintf("%d-%d", c.id, c.tokens)
@@ -144,7 +141,7 @@ func (c *simClient) attempt(gate int) {
 	c.busy, c.try, c.gate, c.began = true, h, gate, c.g.Now()
 	if gate >= 0 {
 		c.g.sometimes["gated try"]++
-		c.submit(gate, &node.Call{Op: seam.Acquire, Token: &h.Token, TTL: simTTL})
+		c.submit(gate, &node.Call{Op: seam.Acquire, Token: &h.Token, TTL: h.ttl})
 		c.after(20*time.Millisecond, func() { c.open(h) })
 	} else {
 		c.gate = 0
@@ -178,7 +175,7 @@ func (c *simClient) open(h *leaseState) {
 	c.gate = -1
 	for i := range c.nodes {
 		if c.try == h && !h.Sent[i] && h.round.votes[i] == vote.Pending && !c.queued(i, h) {
-			c.submit(i, &node.Call{Op: seam.Acquire, Token: &h.Token, TTL: simTTL})
+			c.submit(i, &node.Call{Op: seam.Acquire, Token: &h.Token, TTL: h.ttl})
 		}
 	}
 }
@@ -198,6 +195,8 @@ func (c *simClient) voted(h *leaseState, k *node.Call, a *node.Answer) {
 	before := h.round.outcome
 	outcome := h.voted(int(k.Node), a)
 	switch {
+	case h.phase == phaseHeld && h.seq > 0 && a.Vote == vote.Granted:
+		c.g.sometimes["grant after a renewal began"]++
 	case h.phase != phaseAcquiring:
 	case c.gate == int(k.Node) && a.Vote == vote.Held && outcome == undecided:
 		c.g.sometimes["refused at the gate"]++
@@ -254,7 +253,7 @@ func (c *simClient) settled(h *leaseState) {
 		c.line = c.line[1:]
 		c.wakeCall(seam.Unregister, c.front.Won())
 	}
-	c.after(simTTL/3, func() { c.extend(h) })
+	c.startRenewing(h)
 	c.watch(h)
 	c.holds(h)
 }

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/redlock-go/redlock/internal/mutant"
 	"github.com/redlock-go/redlock/internal/node"
 	"github.com/redlock-go/redlock/internal/seam"
 	"github.com/redlock-go/redlock/internal/waiters"
@@ -74,7 +73,7 @@ func (c *simClient) heard(node int, spent bool) {
 		}
 		c.front.Woken(node, spent)
 		c.advance()
-	case c.h == nil && !mutant.Off(mutant.NoPassOn):
+	case c.h == nil:
 		c.g.sometimes["woken for nobody"]++
 		c.wakeCall(seam.PassOn, node)
 	}

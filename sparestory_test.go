@@ -44,12 +44,52 @@ func storyOldNumbers(t *testing.T) string {
 			_ = b.Do(t.Context(), "warm", func(context.Context) error { return nil })
 			time.Sleep(seal.Quarantine(time.Second) / 4)
 		}
+		// An acquire that is repeated on a new connection would use no leftovers.
+		require.NoError(t, a.Do(t.Context(), "warm", func(context.Context) error { return nil }))
+		synctest.Wait()
 		mems[1].Kill()
 		if grant(t, a) <= second {
 			return "a node had lost a grant, and the next one had a lower fence"
 		}
 		return ""
 	}, WithFencing())
+}
+
+// storyOldEnd: B's fencing token is 3 s ahead, by the clock of node 2. Node 1 is set back to before B's
+// grant. A's next attempt asks node 0 at once, and reaches node 1 when that is just out of quarantine.
+func storyOldEnd(t *testing.T) (sin string) {
+	synctest.Test(t, func(t *testing.T) {
+		r := &rivals{t: t, nodes: memNodes(3)}
+		opts := []Option{WithFencing(), WithNodeTimeout(10 * time.Second)}
+		a, b := r.connect(&r.aLinks, opts...), r.connect(&r.bLinks, opts...)
+		a.lists.Quiet = true
+		require.NoError(t, a.Init(t.Context()))
+		require.NoError(t, a.Do(t.Context(), "x", func(context.Context) error {
+			synctest.Wait() // all three nodes have its block
+			return nil
+		}))
+		synctest.Wait()
+		r.start = time.Now()
+		const counter = seam.FencePrefix + "lock:x"
+		oldEnd, _, _ := r.nodes[1].Get(counter)
+
+		r.nodes[2].StepClock(3 * time.Second)
+		r.bLinks[0].setCut(true)
+		second := grant(t, b)
+		synctest.Wait()
+		r.nodes[0].Delete(counter) // it gives a new block, as after an attempt that failed
+		r.nodes[1].Flush()
+		r.nodes[1].Put(counter, oldEnd, time.Hour)
+		_, _ = b.TryAcquire(t.Context(), "begins the quarantine", WithoutRenewal())
+
+		r.sleepUntil(2500)
+		r.aLinks[2].setCut(true)
+		r.aLinks[1].plan(batchFault{op: seam.Acquire, requestDelay: 9700 * time.Millisecond})
+		if lease, err := a.TryAcquire(t.Context(), "x"); err == nil && lease.Fence() <= second {
+			sin = "a node had lost a grant and showed the end before it, and the fencing token fell"
+		}
+	})
+	return sin
 }
 
 // storyPastBlock: the counters are ahead of the clocks, the last number of a block is held, and

@@ -11,10 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/redlock-go/redlock/internal/clock"
 	"github.com/redlock-go/redlock/internal/memnode"
-	"github.com/redlock-go/redlock/internal/node"
-	"github.com/redlock-go/redlock/internal/vote"
 	"github.com/redlock-go/redlock/internal/waiters"
 )
 
@@ -177,19 +174,43 @@ func storyNoPoll(t *testing.T) (sin string) {
 
 // storyStaleGift: the process stood still between the hand-over and its other end.
 func storyStaleGift(t *testing.T) (sin string) {
-	h := &leaseState{drift: Drift{Fixed: time.Millisecond}, ttl: time.Second, nodes: make([]nodeLease, 3), round: newRound(3, nil)}
-	for i := range h.nodes {
-		h.voted(i, &node.Answer{Vote: vote.Granted})
+	synctest.Test(t, func(t *testing.T) {
+		clock := &suspendedClock{start: time.Now()}
+		l := overMem(t, memNodes(3), WithClock(clock))
+		require.NoError(t, l.Init(t.Context()))
+		lease, err := l.Acquire(t.Context(), "x")
+		require.NoError(t, err)
+		clock.suspended.Add(int64(time.Minute))
+		if receiver := (&request{l: l, name: "x"}); receiver.take(t.Context(), lease.owner) != nil {
+			sin = "a lease that had ended was handed over as new"
+		}
+	})
+	return sin
+}
+
+// storyNoGap: a process that has woken another one asks again at once.
+func storyNoGap(*testing.T) string {
+	front := waiters.NewFront()
+	front.Freed(true)
+	if front.Next(&waiters.Situation{Designated: -1}).Wait != waiters.StandBack {
+		return "the process did not leave the lock to the one that it woke"
 	}
-	require.True(t, h.won(clock.Moment{}))
-	require.True(t, h.mayHandOver(clock.Moment{Instant: at(100*time.Millisecond, 0, 0)}))
-	h.handedOver(clock.Moment{Instant: at(100*time.Millisecond, 0, 0)}, 0)
-	if alive, short := h.received(clock.Moment{Instant: at(1100*time.Millisecond, 0, 0)}); alive && !short {
-		return "a lease that had ended was handed over as new"
+	return ""
+}
+
+// storyWokenInVain: one woken caller loses all its tries, and another gives up before its first.
+func storyWokenInVain(*testing.T) string {
+	loses, quits := waiters.NewFront(), waiters.NewFront()
+	loses.Woken(0, false)
+	quits.Woken(0, false)
+	now, passed := &waiters.Situation{Designated: -1}, false
+	for loses.Next(now); loses.Working; loses.Next(now) {
+		passed = loses.Lost(now)
+		loses.Slept()
 	}
-	alive, short := h.received(clock.Moment{Instant: at(500*time.Millisecond, 0, 0)})
-	require.True(t, alive)
-	require.True(t, short, "it is extended first")
+	if _, to := quits.Over(); !passed || to != 0 {
+		return "a wake-up was not passed on"
+	}
 	return ""
 }
 

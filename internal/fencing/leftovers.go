@@ -69,9 +69,10 @@ func (f *Attempt) Reused() bool {
 	return f.left.end > 0 && f.Value == f.left.end
 }
 
-// Stale says that a node which lost a grant may be among those that showed the old end.
+// Stale says that a node which lost a grant may be among those that showed the old end. That matters also where
+// the lease takes a new block: such a node has not gone on from its clock.
 func (f *Attempt) Stale(now clock.Instant) bool {
-	return f.Reused() && now.Since(f.left.since).Microseconds() >= 4*f.Limit
+	return f.left.end > 0 && now.Since(f.left.since).Microseconds() >= 4*f.Limit
 }
 
 // Leave keeps what is left of the block of a lease that is over.

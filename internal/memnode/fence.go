@@ -47,14 +47,16 @@ func (n *Node) acquireFenced(c *seam.Call) seam.Reply {
 	if err := n.writable(ms); err != nil {
 		return refused(err)
 	}
-	if _, held := n.get(c.Key); held {
+	mine := n.bears(c.Key, c.Token)
+	if _, held := n.get(c.Key); !held {
+		n.data[c.Key] = entry{value: c.Token, at: n.millis() + ms}
+	} else if !mine {
 		return seam.Reply{Code: seam.Held, Time: n.micros}
 	}
-	n.data[c.Key] = entry{value: c.Token, at: n.millis() + ms}
 	if err := n.set(c.FenceKey, strconv.FormatInt(fence, 10), c.FenceTTL.Milliseconds()); err != nil {
 		return refused(err)
 	}
-	if c.LabelKey != "" {
+	if c.LabelKey != "" && !mine {
 		n.data[c.LabelKey] = entry{value: c.Label, at: n.millis() + ms}
 	}
 	return seam.Reply{Code: seam.OK, Time: n.micros, Fence: fence}

@@ -25,34 +25,45 @@ func (n *Node) acquireAll(c *seam.Call) seam.Reply {
 			fence = max(fence, last+c.Block)
 		}
 	}
-	for i := range names {
-		switch what, err := n.kind(names[i].Key); {
+	var free []seam.Names
+	for _, k := range names {
+		if n.bears(k.Key, c.Token) {
+			continue
+		}
+		switch what, err := n.kind(k.Key); {
 		case err != nil:
 			return refused(err)
 		case what != "none":
 			return seam.Reply{Code: seam.Held, Time: n.micros}
 		}
+		free = append(free, k)
 	}
-	ms := c.TTL.Milliseconds()
-	set := func(of func(k *seam.Names) string, value string, ms int64) error {
-		for i := range names {
-			if err := n.set(of(&names[i]), value, ms); err != nil {
-				return err
-			}
-		}
-		return nil
-	}
-	err := set(func(k *seam.Names) string { return k.Key }, c.Token, ms)
-	if err == nil && c.FenceKey != "" {
-		err = set(func(k *seam.Names) string { return k.FenceKey }, strconv.FormatInt(fence, 10), c.FenceTTL.Milliseconds())
-	}
-	if err == nil && c.LabelKey != "" {
-		err = set(func(k *seam.Names) string { return k.LabelKey }, c.Label, ms)
-	}
-	if err != nil {
+	if err := n.setAll(c, free, fence); err != nil {
 		return refused(err)
 	}
 	return seam.Reply{Code: seam.OK, Time: n.micros, Fence: fence}
+}
+
+// setAll is what acquire_all.lua writes: the free locks with their labels, and all counters.
+func (n *Node) setAll(c *seam.Call, free []seam.Names, fence int64) error {
+	for _, k := range free {
+		err := n.set(k.Key, c.Token, c.TTL.Milliseconds())
+		if err == nil && c.LabelKey != "" {
+			err = n.set(k.LabelKey, c.Label, c.TTL.Milliseconds())
+		}
+		if err != nil {
+			return err
+		}
+	}
+	if c.FenceKey == "" {
+		return nil
+	}
+	for _, k := range c.Names() {
+		if err := n.set(k.FenceKey, strconv.FormatInt(fence, 10), c.FenceTTL.Milliseconds()); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // extendAll is extend_all.lua.

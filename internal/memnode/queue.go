@@ -154,7 +154,9 @@ func (n *Node) acquireFair(c *seam.Call) seam.Reply {
 		return r
 	}
 	holder, held, err := n.text(c.Key)
+	mine := held && holder == c.Token
 	switch {
+	case mine:
 	case err != nil:
 		if r.TTL = pttlOf(n.pttl(c.Key)); r.TTL <= 0 || n.probe(c).Type != "zset" {
 			r.TTL = -3
@@ -172,12 +174,13 @@ func (n *Node) acquireFair(c *seam.Call) seam.Reply {
 		}
 		r.TTL = pttlOf(till - n.millis())
 		return r
+	default:
+		err = n.set(c.Key, c.Token, c.TTL.Milliseconds())
 	}
-	err = n.set(c.Key, c.Token, c.TTL.Milliseconds())
 	if err == nil && c.FenceKey != "" {
 		err = n.set(c.FenceKey, strconv.FormatInt(fence, 10), c.FenceTTL.Milliseconds())
 	}
-	if err == nil && c.LabelKey != "" {
+	if err == nil && c.LabelKey != "" && !mine {
 		err = n.set(c.LabelKey, c.Label, c.TTL.Milliseconds())
 	}
 	if err != nil {

@@ -10,7 +10,7 @@ import (
 // is refused ends the script and leaves what was written before it, as on a
 // server.
 
-// acquire is SET NX PX, or acquire.lua with a label. SET looks at NX last.
+// acquire is SET NX PX, or acquire.lua with a label or when it is repeated. SET looks at NX last.
 func (n *Node) acquire(c *seam.Call) seam.Reply {
 	if c.Shared {
 		return n.acquireShared(c)
@@ -30,6 +30,9 @@ func (n *Node) acquire(c *seam.Call) seam.Reply {
 	ms := c.TTL.Milliseconds()
 	if err := n.writable(ms); err != nil {
 		return refused(err)
+	}
+	if (c.Repeated || c.LabelKey != "") && n.bears(c.Key, c.Token) {
+		return seam.Reply{Code: seam.OK}
 	}
 	if _, held := n.get(c.Key); held {
 		return seam.Reply{Code: seam.Held}
@@ -96,6 +99,12 @@ func (n *Node) text(key string) (value string, ok bool, err error) {
 		return "", false, errWrongType
 	}
 	return e.value, ok, nil
+}
+
+// bears reports whether GET of the key gives the token.
+func (n *Node) bears(key, token string) bool {
+	holder, held, _ := n.text(key)
+	return held && holder == token
 }
 
 // extend is extend.lua.

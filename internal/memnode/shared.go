@@ -49,6 +49,10 @@ func (n *Node) acquireShared(c *seam.Call) seam.Reply {
 	if err != nil {
 		return refused(err)
 	}
+	all, _ := n.waiting(c.Key)
+	if _, reads := score(all, reader+c.Token); reads && what == shared {
+		return seam.Reply{Code: seam.OK}
+	}
 	_, claimed := n.get(c.ClaimKey)
 	_, queued := n.get(c.QueueKey)
 	if what != "none" && what != shared || claimed || queued {

@@ -3,7 +3,8 @@
 // A guard that nobody misses is no guard, or its test is missing. So each guard of the lock has a
 // switch, named by a [Mutant]. The switches are not in the source, which is read and shipped without
 // them: switches.diff has them, and [Overlay] puts them in for a build of the tests. There [Turn]
-// turns one guard off in the whole program, and the simulator or a story has to notice.
+// turns one guard off in the whole program, and the simulator or a story has to notice. A switch
+// that no case runs fails the tests, too ([Unreached]).
 //
 // To add one: a constant here, its lines in switches.diff, a case in mutants_test.go of the root,
 // and a row in docs/guards.md. When a guard's lines change, the build of the switches fails and

@@ -23,8 +23,7 @@ const (
 	HalfQuorum
 	// ReaddedCounts lets READDED count in its own round (H29).
 	ReaddedCounts
-	// ReaddedTrusted lets a node that was given the key back count from the
-	// next round on, whether or not it abstained meanwhile.
+	// ReaddedTrusted lets a node whose key somebody deleted count from the next round on.
 	ReaddedTrusted
 	// LateExtend takes an extend whose majority came after the old end.
 	LateExtend
@@ -102,9 +101,6 @@ const (
 	NoLag
 	// CopyCounts counts an extend on a promoted copy in quarantine (H12).
 	CopyCounts
-	// AnyHeir counts an extend on a copy whose old master has retired also where our
-	// key had ended on that one before (H12).
-	AnyHeir
 	// LastAsked asks only the last of several masters that were replaced (H12).
 	LastAsked
 	// AnyRetired takes the word of whoever answers at the old master's address (H12).
@@ -120,9 +116,6 @@ const (
 	// BucketSeal takes a Cluster's vote whatever the seal of the bucket says (H11).
 	BucketSeal
 
-	// LateUndo deletes what an acquire set and that did not count, also when
-	// an extend of the same lease has counted there since.
-	LateUndo
 	// InnerFrees lets the Release of one of several handles free the name.
 	InnerFrees
 	// ReleasedTwice counts the second Release of a handle, too.
@@ -144,7 +137,9 @@ const (
 	BlockStart
 	// OldNumbers uses what was left of a block however long ago that was (H35).
 	OldNumbers
-	// BlindNumbers uses it although the counters show another end.
+	// OldEnd lets an attempt with a new block count a node that showed an old end a quarantine later (H35).
+	OldEnd
+	// BlindNumbers uses what was left although the counters show another end.
 	BlindNumbers
 	// PastBlock hands a lease on when no number is left for the next one.
 	PastBlock
@@ -241,6 +236,21 @@ const (
 	TicketNumber
 	// LongTicket lets a holder rely on the keys that were to stand for a ticket.
 	LongTicket
+
+	// UnbackedRenewal counts a renewal on a node in quarantine whose backing has ended (H41).
+	UnbackedRenewal
+	// LateGrant dates a grant by the renewal that began before it arrived (H41).
+	LateGrant
+	// LateUndo deletes a grant that did not count, although its token can still win (H42).
+	LateUndo
+	// DeleteAhead sends a delete ahead of a repeated acquire (H42).
+	DeleteAhead
+	// LateReader lets a reader's late acquire shorten its entry (H42).
+	LateReader
+	// RepeatRefused lets the key of an acquire refuse its own repeat (H5).
+	RepeatRefused
+	// DroppedConn forgets the oldest broken connection when there are too many (H1).
+	DroppedConn
 
 	// End is one more than the last.
 	End

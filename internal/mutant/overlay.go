@@ -21,7 +21,8 @@ func Overlay(root, to string) (overlay string, err error) {
 		return "", err
 	}
 	replace := make(map[string]string)
-	for _, part := range strings.Split(switches, "\n--- ")[1:] {
+	numbered, _ := numberSwitches(switches)
+	for _, part := range strings.Split(numbered, "\n--- ")[1:] {
 		name, hunks, _ := strings.Cut(part, "\n")
 		path := filepath.Join(root, filepath.FromSlash(name))
 		source, err := os.ReadFile(path) // #nosec G304 -- of the repository

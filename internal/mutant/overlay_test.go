@@ -31,3 +31,18 @@ func TestSwitchesFitTheSource(t *testing.T) {
 	require.NoError(t, err)
 	require.FileExists(t, overlay)
 }
+
+func TestASwitchIsReachedOnlyWhileItsGuardIsOff(t *testing.T) {
+	numbered, sites := numberSwitches("--- a.go\n@@\n+\tif mutant.Off(mutant.NoDrift) || mutant.Off(mutant.NoSeal) {\n")
+	require.Contains(t, numbered, "if mutant.OffAt(mutant.NoDrift, 0) || mutant.OffAt(mutant.NoSeal, 1) {")
+	require.Contains(t, sites[1], "NoSeal in a.go")
+
+	reached.Clear()
+	all := Unreached()
+	require.False(t, OffAt(NoDrift, 0))
+	require.Equal(t, all, Unreached())
+	Turn(NoDrift)
+	defer Turn(0)
+	require.True(t, OffAt(NoDrift, 0))
+	require.Equal(t, all[1:], Unreached())
+}

@@ -85,7 +85,7 @@ func (l *Pipeline) add(c *Call, now clock.Moment) (check bool) {
 	k := seam.Call{Op: c.Op, Key: t.Key, Token: t.ID, LabelKey: t.LabelKey, Also: t.alsoKeys(), Shared: t.Shared}
 	switch c.Op {
 	case seam.Acquire:
-		k.TTL, k.Label = c.TTL, t.Label
+		k.TTL, k.Label, k.Repeated = c.TTL, t.Label, c.retried
 		if t.Shared {
 			k.ClaimKey, k.QueueKey = seam.ClaimPrefix+t.Key, seam.QueuePrefix+t.Key
 		}

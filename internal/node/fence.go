@@ -42,7 +42,7 @@ func (n *State) told(time int64, sent clock.Instant, now clock.Moment) (ahead in
 func (n *State) fence(k *seam.Call, t *Token, now clock.Instant) {
 	f := t.Proposal
 	k.FenceKey, k.Fence, k.Block, k.FenceTTL = f.Key, f.Propose, f.Block, f.Keep
-	if t.LabelKey != "" || t.InQueue != nil || t.Shared || len(t.alsoKeys()) > 0 {
+	if k.Repeated || t.LabelKey != "" || t.InQueue != nil || t.Shared || len(t.alsoKeys()) > 0 {
 		return
 	}
 	at := n.timeAt(now)

@@ -118,21 +118,22 @@ func (l *Pipeline) readLeave(c *Call, code seam.Code) {
 }
 
 // Owe makes an owed delete of a release. An undo of something that was never sent owes
-// nothing, and neither does one whose token lives: its owner releases it in the
-// end, and a late delete could take a vote that counts.
+// nothing.
 func (l *Pipeline) Owe(c *Call) {
-	if c.Token == nil || c.Undo && !c.Token.Dead() || !c.Token.Sent[l.N.Index] {
+	if c.Token == nil || !c.Token.Sent[l.N.Index] {
 		return
 	}
 	d := OwedDelete{Key: c.Token.Key, Token: c.Token.ID, labelKey: c.Token.LabelKey, also: c.Token.alsoKeys(), shared: c.Token.Shared, kept: c.Token.KeptTo}
 	l.Owed.Add(d)
 }
 
-// remember keeps a connection that broke, to be killed.
+// remember keeps a connection that broke, to be killed. Past maxLost the two oldest become one that
+// cannot be killed, so that the deletes are repeated for whatever they may still write.
 func (l *Pipeline) remember(c LostConn) {
 	l.clientID = 0
 	if len(l.Lost) == maxLost {
 		l.Lost = append(l.Lost[:0], l.Lost[1:]...)
+		l.Lost[0] = LostConn{RunID: l.Lost[0].RunID}
 	}
 	l.Lost = append(l.Lost, c)
 }
@@ -152,7 +153,7 @@ func (l *Pipeline) SendOwed(now clock.Moment) {
 	l.Lost = kept
 	for i := range l.Lost {
 		c := &l.Lost[i]
-		if c.call = -1; c.Id == 0 { // the server does not tell ids, so it cannot be killed either
+		if c.call = -1; c.Id == 0 { // without an id it cannot be killed
 			if c.until == 0 {
 				c.until = now.Mono + l.N.Deployment.MaxTTL
 			}

@@ -49,7 +49,7 @@ func (l *Pipeline) Replied(err error, now clock.Moment, results []result) []resu
 	for i, c := range l.Out {
 		r := &l.Replies[l.outAt+i]
 		if r.Code == seam.None && l.repeats(c, err) {
-			again = l.repeat(c, again)
+			c.retried, again = true, append(again, c)
 			continue
 		}
 		results = l.read(c, r, &st, err, now, results)
@@ -67,24 +67,13 @@ func (l *Pipeline) Replied(err error, now clock.Moment, results []result) []resu
 // repeats says that a call goes out once more on the next connection: its own
 // broke, as an idle one does when the server was restarted, and that is no
 // reason to lose the vote. A node that was silent for the whole timeout is not
-// asked again; who waited for it is gone by then.
+// asked again; who waited for it is gone by then. No delete goes ahead of a repeated
+// acquire: it could arrive late, when the token is a lease (hazard H5).
 func (l *Pipeline) repeats(c *Call, err error) bool {
 	if err == nil || c.retried || fault.IsTimeout(err) {
 		return false
 	}
 	return c.Token == nil || c.Op == seam.Release || c.Op == seam.Leave || c.Op == OpRecheck || !c.Token.Over.Load()
-}
-
-// repeat puts a call on the list of those that go out again. Whether a SET of
-// an unknown outcome was executed does not matter: the next connection kills
-// the one that carried it and deletes what it may have set, then sets anew. What was taken
-// over is not deleted: who takes it once more finds that it has it.
-func (l *Pipeline) repeat(c *Call, again []*Call) []*Call {
-	c.retried = true
-	if c.Op == seam.Acquire && c.Token.From == "" {
-		again = append(again, &Call{Op: seam.Release, Node: c.Node, Token: c.Token, Undo: true})
-	}
-	return append(again, c)
 }
 
 // read turns one reply into its answer, or sends the call round again.
@@ -159,8 +148,8 @@ func (l *Pipeline) readRelease(c *Call, code seam.Code) (again bool) {
 // ErrNoReply is a call that was sent and not answered.
 var ErrNoReply = errors.New("no reply")
 
-// readAcquire makes a vote of a reply. A SET whose vote does not count is
-// undone by the pipeline itself, where it still may.
+// readAcquire makes a vote of a reply. The key of a grant that does not count stays until its owner
+// ends the token: other nodes may make it a lease, and a late delete would then take a key that counts.
 func (l *Pipeline) readAcquire(c *Call, a *Answer, st *Eligibility) {
 	switch a.Code {
 	case seam.OK:
@@ -177,22 +166,9 @@ func (l *Pipeline) readAcquire(c *Call, a *Answer, st *Eligibility) {
 		}
 		return
 	}
-	if st.Ok {
-		return
+	if !st.Ok {
+		a.Vote, a.Err = st.vote, st.Err
 	}
-	if a.Vote == vote.Granted && l.undoable(c.Token) {
-		// Ahead of extends that wait already: one of them may be answered MINE
-		// and count, and a delete must not follow it.
-		l.Queue = append([]*Call{{Op: seam.Release, Node: c.Node, Token: c.Token, Undo: true}}, l.Queue...)
-	}
-	a.Vote, a.Err = st.vote, st.Err
-}
-
-// undoable says that the pipeline may delete by itself what an acquire set. Not when
-// an extend of the token went out behind it: other nodes made it a lease, and this
-// one may have confirmed it since. Its owner's Release ends it here as well.
-func (l *Pipeline) undoable(t *Token) bool {
-	return t.Dead() || !l.extending(t)
 }
 
 // extending says that an extend of a token is in the batch that was out.
@@ -222,10 +198,7 @@ func (l *Pipeline) readExtend(c *Call, a *Answer, st *Eligibility, now clock.Mom
 	case !st.Quarantined:
 		a.Err = st.Err // on a node in quarantine an extend may count, on no other that does not vote
 		a.Code = seam.Error
-	case !l.N.mayHaveReplaced():
-	case l.N.Before.Retired():
-		a.Heir = true
-	default:
+	case l.N.mayHaveReplaced() && !l.N.Before.Retired():
 		a.Err = ErrOldMaster
 		if has := len(l.N.Notes); has == 0 || !l.N.Notes[has-1].Old {
 			l.N.Notes = append(l.N.Notes, Note{Old: true})

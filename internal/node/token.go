@@ -1,11 +1,8 @@
 package node
 
 import (
-	"crypto/rand"
 	"sync/atomic"
 	"time"
-
-	"github.com/google/uuid"
 
 	"github.com/redlock-go/redlock/internal/clock"
 	"github.com/redlock-go/redlock/internal/seam"
@@ -76,7 +73,7 @@ func (t *Token) alsoKeys() []seam.Names {
 	return t.Several.Also
 }
 
-// Dead says that the token is over and that what it left may be deleted.
+// Dead says that the token is over and that what it left may be deleted. No delete is sent before.
 func (t *Token) Dead() bool { return t.Over.Load() && !t.Lasting.Load() }
 
 // keepFor is for how long a delete that goes out now leaves the name taken.
@@ -124,19 +121,8 @@ type Answer struct {
 	Err         error         // why it failed, or why it does not count
 	Left        time.Duration // how long the node is quarantined yet, or zero
 	Quarantined bool          // the node is in quarantine
-	Heir        bool          // …and its predecessor is no master any more
 	foreign     bool          // the node has a foreign seal: nothing it says counts
 	Clock       int64         // its TIME − our monotonic clock, µs; of acquires with a fence
 	Server      string        // the run_id of a Cluster's master; "" for a server of its own
 	Reply       *seam.Reply   // what the node said; nil when it said nothing
-}
-
-// NewID is a random UUID, as uuid.NewString makes it. That one reads through
-// an io.Reader, which costs an allocation for every attempt.
-func NewID() string {
-	var u uuid.UUID
-	_, _ = rand.Read(u[:])  // never fails
-	u[6] = u[6]&0x0f | 0x40 // version 4
-	u[8] = u[8]&0x3f | 0x80 // RFC 9562
-	return u.String()
 }

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/google/uuid"
+
 	"github.com/redlock-go/redlock/internal/fault"
 	"github.com/redlock-go/redlock/internal/node"
 	"github.com/redlock-go/redlock/internal/redisconn"
@@ -23,7 +25,7 @@ import (
 // that nobody has; CLIENT KILL of a connection that cannot be; and the wake-ups'
 // SUBSCRIBE.
 func (s *Set) checkRights(ctx context.Context, reports []Report, nodes []int) {
-	name := node.NewID()
+	name := uuid.NewString()
 	key := s.Prefix + name
 	try := func(int) seam.Call {
 		return seam.Call{

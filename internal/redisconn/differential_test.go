@@ -193,7 +193,7 @@ func (w *twins) one() seam.Call {
 	case 20:
 		c.Op, c.ClaimKey, c.TTL = seam.Claim, seam.ClaimPrefix+key, time.Duration(w.rnd.IntN(2))*c.TTL
 	case 0, 1, 2:
-		c.Op = seam.Acquire
+		c.Op, c.Repeated = seam.Acquire, w.rnd.IntN(4) == 0
 		w.fence(&c, key)
 		w.also(&c)
 		w.queue(&c, key)

@@ -51,7 +51,7 @@ func inOrder(batch []seam.Call) {
 
 // scriptless lets an Acquire expect something of the counter, where it may.
 func (w *twins) scriptless(c *seam.Call) {
-	if c.FenceKey == "" || c.LabelKey != "" || c.QueueKey != "" || len(c.Also) > 0 {
+	if c.Repeated || c.FenceKey == "" || c.LabelKey != "" || c.QueueKey != "" || len(c.Also) > 0 {
 		return
 	}
 	switch w.rnd.IntN(8) {

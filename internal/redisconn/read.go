@@ -62,7 +62,7 @@ func shapeOf(k *seam.Call) byte {
 			return ':'
 		case len(k.Also) > 0 || k.QueueKey != "" || k.FenceKey != "":
 			return '*'
-		case k.LabelKey != "":
+		case k.LabelKey != "" || k.Repeated:
 			return ':'
 		}
 		return '+' // or null

@@ -159,6 +159,8 @@ func (c *Conn) writeAcquire(k *seam.Call) {
 		c.script(fencedScript, 2, k.Key, k.FenceKey, k.Token, ms(k.TTL), k.Fence, k.Block, ms(k.FenceTTL))
 	case k.LabelKey != "":
 		c.script(acquireScript, 2, k.Key, k.LabelKey, k.Token, ms(k.TTL), k.Label)
+	case k.Repeated:
+		c.script(acquireScript, 1, k.Key, k.Token, ms(k.TTL))
 	default:
 		c.command("set", k.Key, k.Token, "nx", "px", ms(k.TTL))
 	}

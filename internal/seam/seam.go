@@ -24,6 +24,8 @@ const (
 	// token, in one step (take.lua): only a lock that is From becomes Token, or is it already, OK. In
 	// any case a mark at MarkKey, as Break leaves it, names From for KeepFor then. Else
 	// Broken where From was marked before, Held where another token stands, Gone where none does.
+	// An Acquire that runs as a script is OK, too, where the lock is Token already, and leaves
+	// its expiry as it is.
 	Acquire Op = iota + 1
 	// Extend holds on to a lock (extend.lua): later than NotAfter → Stale,
 	// nothing written, Reply.Time says the node's TIME; ours → PEXPIRE to
@@ -223,6 +225,10 @@ type Call struct {
 	// is what the grant has, as it stands and for as long as that lives; if not, all is as without, but
 	// that after an Error the lock may stand.
 	Known int64
+
+	// Repeated is an Acquire that may have run already, on a connection that broke. It always runs as a
+	// script, and is neither Fresh nor Known.
+	Repeated bool
 
 	From string // Acquire: whose lock it takes over, "" = nobody's; with a LabelKey and a MarkKey, and nothing else
 

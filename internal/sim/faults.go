@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"slices"
 	"time"
 )
@@ -150,6 +151,7 @@ func (w *World) swarm() swarm {
 	if w.set.Steady {
 		s.clients, s.slow, s.lost, s.reset = nil, 1000, 100_000, 100_000
 	}
+	s.reset = cmp.Or(w.set.Resets, s.reset)
 	return s
 }
 

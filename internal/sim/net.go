@@ -76,6 +76,9 @@ func (w *World) Send(c, i int, s *memnode.Session, calls []seam.Call, answered f
 		return
 	}
 	d := w.Delay()
+	if w.Detour != nil && !w.calm {
+		d += w.Detour(c, i, calls)
+	}
 	if d > w.set.TTL/10 {
 		w.met(slowMessage, phase)
 	}

@@ -90,7 +90,9 @@ func (w *World) slotFault() {
 			s.servers[1].Kill()
 			w.lag(s.servers[2], copied)
 			w.serve(i, 2)
-			w.then(back-crash, func() {
+		})
+		w.After(trip, func() { // also when the faults end: a faster trip would break an assumption
+			w.then(back-trip, func() {
 				w.give(i, 0)
 				s.servers[1].Forget()
 				s.busy = false

@@ -34,7 +34,7 @@ type Client interface {
 // Settings are what a run is made of.
 type Settings struct {
 	Nodes int
-	TTL   time.Duration // of every lease, and the max TTL of the seal
+	TTL   time.Duration // the max TTL of the seal
 	Q     time.Duration // the quarantine
 	Calm  bool          // no faults, and no message takes long
 	// NoKill: the nodes let nobody kill a connection, as managed services do.
@@ -51,6 +51,8 @@ type Settings struct {
 	Only string
 	// Steady leaves the network and the clients alone, so that connections live long.
 	Steady bool
+	// Resets is in one of how many batches a connection is reset; 0 to draw it.
+	Resets int
 	// Far is what a message takes on average; 0 for 2 ms.
 	Far time.Duration
 	// Groups is how many of the nodes are Sentinel groups…
@@ -80,6 +82,10 @@ type World struct {
 	Met map[string]int
 	// Executed, when set, hears what a node made of a batch that was sent so long ago.
 	Executed func(client, node int, calls []seam.Call, replies []seam.Reply, age time.Duration)
+	// Detour, when set, returns how much longer a batch takes to its node while there are faults.
+	Detour func(client, node int, calls []seam.Call) time.Duration
+	// Invariant, when set, is checked after every event.
+	Invariant func()
 	// Trace, when set, gets every line of the log.
 	Trace func(line string)
 
@@ -289,6 +295,9 @@ func (w *World) Run(until time.Duration) {
 			}
 			w.clients[c].Pump()
 			w.aim(c)
+		}
+		if w.Invariant != nil {
+			w.Invariant()
 		}
 	}
 }

@@ -2,7 +2,7 @@
 -- KEYS: n locks [, n counters] [, n labels]
 -- ARGV: token, ttl ms, n, ms that the counters live (0 = no fence), proposal in µs
 --       (0 = none), size of the block, label
--- reply: {1, TIME µs, block's end} set, {0, TIME µs} something stands at one of them
+-- reply: {1, TIME µs, block's end} all are the caller's, {0, TIME µs} something else stands at one
 local n, life = tonumber(ARGV[3]), tonumber(ARGV[4])
 local t = redis.call('TIME')
 local now = tonumber(t[1]) * 1000000 + tonumber(t[2])
@@ -21,21 +21,25 @@ if life > 0 then
     fence = math.max(fence, last + tonumber(ARGV[6]))
   end
 end
+local mine = {} -- of an acquire that is repeated: these keep their expiry
 for i = 1, n do
   if redis.call('EXISTS', KEYS[i]) == 1 then
     -- Here stands shared.lua.
-    if kind(KEYS[i], math.floor(now / 1000)) ~= 'none' then -- readers that are gone keep nobody out
+    mine[i] = redis.pcall('GET', KEYS[i]) == ARGV[1]
+    if not mine[i] and kind(KEYS[i], math.floor(now / 1000)) ~= 'none' then -- readers that are gone keep nobody out
       return {0, now}
     end
   end
 end
 for i = 1, n do
-  redis.call('SET', KEYS[i], ARGV[1], 'PX', ARGV[2])
+  if not mine[i] then
+    redis.call('SET', KEYS[i], ARGV[1], 'PX', ARGV[2])
+    if KEYS[rest + i] then
+      redis.call('SET', KEYS[rest + i], ARGV[7], 'PX', ARGV[2])
+    end
+  end
 end
 for i = n + 1, rest do
   redis.call('SET', KEYS[i], string.format('%.0f', fence), 'PX', life)
-end
-for i = rest + 1, #KEYS do
-  redis.call('SET', KEYS[i], ARGV[7], 'PX', ARGV[2])
 end
 return {1, now, fence}

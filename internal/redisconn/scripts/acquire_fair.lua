@@ -8,7 +8,7 @@
 --       counter lives (0 = no fence), proposal in µs, size of the block [, label]
 -- reply: {code, TIME µs, ticket that one who came now would get, ms until it may be
 --         free (-1 = no TTL, -3 = of another type, 0 = unknown), who queue, block's end}
---        code: 1 set, 0 not, 2 not, and the queue is full
+--        code: 1 it is the caller's, 0 not, 2 not, and the queue is full
 local t = redis.call('TIME')
 local now = tonumber(t[1]) * 1000000 + tonumber(t[2])
 local ms = math.floor(now / 1000)
@@ -49,23 +49,25 @@ if type(holder) == 'table' then
   local left = redis.call('TYPE', KEYS[1])['ok'] == 'zset' and redis.call('PTTL', KEYS[1]) or -1 -- readers
   return {0, now, offer, left > 0 and left or -3, length, 0}
 end
-local kept = holder and string.sub(holder, 1, #RESERVED) == RESERVED
-if holder and not kept then
-  return {0, now, offer, redis.call('PTTL', KEYS[1]), length, 0}
-end
-if head and head ~= who then
-  if holder == RESERVED .. who then
-    redis.call('PEXPIRE', KEYS[1], lease)
+local mine = holder == ARGV[1] -- of an acquire that is repeated: it keeps its expiry
+if not mine then
+  if holder and string.sub(holder, 1, #RESERVED) ~= RESERVED then
+    return {0, now, offer, redis.call('PTTL', KEYS[1]), length, 0}
   end
-  return {0, now, offer, till - ms, length, 0}
+  if head and head ~= who then
+    if holder == RESERVED .. who then
+      redis.call('PEXPIRE', KEYS[1], lease)
+    end
+    return {0, now, offer, till - ms, length, 0}
+  end
+  redis.call('SET', KEYS[1], ARGV[1], 'PX', ARGV[2])
 end
-redis.call('SET', KEYS[1], ARGV[1], 'PX', ARGV[2])
 local label = 5
 if life > 0 then
   redis.call('SET', KEYS[5], string.format('%.0f', fence), 'PX', life)
   label = 6
 end
-if KEYS[label] then
+if KEYS[label] and not mine then
   redis.call('SET', KEYS[label], ARGV[11], 'PX', ARGV[2])
 end
 return {1, now, offer, 0, length, fence}

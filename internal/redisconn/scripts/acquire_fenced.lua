@@ -5,7 +5,7 @@
 -- ARGV: token, ttl ms (0 = the lock was set by a SET before this, and only lacks its
 --       number), proposal in µs (0 = none), size of the block,
 --       ms that the counter lives [, label]
--- reply: {1, TIME µs, block's end} set, {0, TIME µs} something stands there
+-- reply: {1, TIME µs, block's end} it is the caller's, {0, TIME µs} something else stands there
 local t = redis.call('TIME')
 local now = t[1] * 1000000 + t[2]
 local last = tonumber(redis.call('GET', KEYS[2]) or 0)
@@ -20,15 +20,12 @@ if far or fence < now or fence < last + ARGV[4] then
   fence = math.max(now, last + ARGV[4], far and 0 or fence)
   text = string.format('%.0f', fence)
 end
-if ARGV[2] == '0' then
-  if redis.call('GET', KEYS[1]) ~= ARGV[1] then
-    return {0, now}
-  end
-elseif not redis.call('SET', KEYS[1], ARGV[1], 'NX', 'PX', ARGV[2]) then
+local set = ARGV[2] ~= '0' and redis.call('SET', KEYS[1], ARGV[1], 'NX', 'PX', ARGV[2])
+if not set and redis.pcall('GET', KEYS[1]) ~= ARGV[1] then
   return {0, now}
 end
 redis.call('SET', KEYS[2], text, 'PX', ARGV[5])
-if KEYS[3] then
+if set and KEYS[3] then
   redis.call('SET', KEYS[3], ARGV[6], 'PX', ARGV[2])
 end
 return {1, now, fence}

@@ -2,9 +2,12 @@
 -- or anybody queues for it.
 -- KEYS: lock, claim, queue
 -- ARGV: token, ttl ms
--- reply: 1 set, 0 not
+-- reply: 1 the caller reads, 0 not
 local now = clock()
 local what = kind(KEYS[1], now)
+if what == 'shared' and redis.call('ZSCORE', KEYS[1], SHARED .. ARGV[1]) then
+  return 1 -- an acquire that is late or repeated must not shorten what a renewal has prolonged
+end
 if what ~= 'none' and what ~= 'shared' or redis.call('EXISTS', KEYS[2], KEYS[3]) > 0 then
   return 0
 end

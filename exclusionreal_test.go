@@ -1,0 +1,115 @@
+package redlock
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock/internal/redisproc"
+	"github.com/redlock-go/redlock/internal/redistest"
+	"github.com/redlock-go/redlock/internal/seam"
+	"github.com/redlock-go/redlock/internal/testmain"
+)
+
+// This file replays two schedules of exclusion_test.go on real servers, in real time.
+
+// overLinks returns a connected Locker with a faultyLink to each server.
+func overLinks(t *testing.T, servers []*redisproc.Server, opts ...Option) (*Locker, []*faultyLink) {
+	var nodes []Node
+	var links []*faultyLink
+	for _, s := range servers {
+		link := &faultyLink{Dialer: Master(&redis.Options{Addr: s.Addr()}).dialer}
+		nodes, links = append(nodes, NodeOver(link)), append(links, link)
+	}
+	l, err := New(nodes, opts...)
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = l.Close() })
+	l.lists.Quiet = true // the nodes are asked what the story asks, and no more
+	require.NoError(t, l.Init(t.Context()))
+	require.NoError(t, l.Do(t.Context(), "warm", func(context.Context) error { return nil }))
+	return l, links
+}
+
+func twoHolders(first, second *Lease) string {
+	if second != nil && second.Err() == nil && first.Err() == nil {
+		return "two holders"
+	}
+	return ""
+}
+
+// storyRealLostAnswer is storyLostAnswer.
+func storyRealLostAnswer(t *testing.T) string {
+	const ttl = 4 * time.Second
+	ctx, servers := t.Context(), redistest.Start(t, 3, redisproc.Options{})
+	a, aLinks := overLinks(t, servers, WithNodeTimeout(time.Second))
+	b, bLinks := overLinks(t, servers, WithNodeTimeout(2*ttl))
+	aLinks[2].setCut(true)
+	first, err := a.Acquire(ctx, "x", WithTTL(ttl), WithoutRenewal())
+	require.NoError(t, err)
+	aLinks[1].setCut(true)
+
+	bLinks[1].plan(batchFault{op: seam.Acquire, requestDelay: ttl + 100*time.Millisecond})
+	rival := make(chan *Lease, 1)
+	go func() {
+		lease, _ := b.TryAcquire(ctx, "x")
+		rival <- lease
+	}()
+	admin := redistest.Admin(t, servers[2])
+	require.Eventually(t, func() bool { return admin.Exists(ctx, "lock:x").Val() == 1 }, ttl, 10*time.Millisecond)
+	require.NoError(t, admin.Ping(ctx).Err()) // B's answer was written before this one
+	require.NoError(t, servers[2].Restart(ctx, true))
+
+	aLinks[2].plan(batchFault{op: seam.Extend, dropReply: true})
+	aLinks[2].setCut(false)
+	require.Eventually(t, func() bool { return first.Extend(ctx, 10*time.Second) == nil || first.Err() != nil }, 3*ttl, 20*time.Millisecond)
+	second := <-rival
+	require.NotNil(t, second, "B has the vote that node 2 forgot, and that of node 1")
+	return twoHolders(first, second)
+}
+
+// storyRealLateDelete is storyLateDelete.
+func storyRealLateDelete(t *testing.T) string {
+	const ttl = 4 * time.Second
+	ctx, servers := t.Context(), redistest.Start(t, 3, redisproc.Options{})
+	admins := []*redis.Client{redistest.Admin(t, servers[0]), redistest.Admin(t, servers[1]), redistest.Admin(t, servers[2])}
+	require.NoError(t, admins[2].Do(ctx, "acl", "setuser", "default", "-client", "+client|id", "+client|setname").Err())
+	opts := []Option{WithMaxTTL(ttl), WithTTL(ttl), WithNodeTimeout(time.Second)}
+	a, aLinks := overLinks(t, servers, opts...)
+	b, _ := overLinks(t, servers, opts...)
+	require.NoError(t, admins[2].FlushAll(ctx).Err())
+
+	held := make(chan struct{})
+	aLinks[2].plan(batchFault{op: seam.Release, holdUntil: held})
+	first, err := a.Acquire(ctx, "x", WithoutRenewal())
+	require.NoError(t, err)
+	extendUntil := func(done func() bool) {
+		require.Eventually(t, func() bool { return first.Extend(ctx, ttl) == nil && done() }, 5*ttl, 100*time.Millisecond)
+	}
+	extendUntil(func() bool { return first.owner.confirmedBy(2) })
+	aLinks[1].setCut(true)
+	extendUntil(func() bool { return admins[1].Exists(ctx, "lock:x").Val() == 0 })
+
+	close(held)
+	second, _ := b.Acquire(ctx, "x", WithWait(ttl/4))
+	return twoHolders(first, second)
+}
+
+// confirmedBy reports whether node i counted in the lease's last renewal.
+func (o *owner) confirmedBy(i int) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.state.nodes[i].confirmed
+}
+
+func TestOneHolderOnRealServers(t *testing.T) {
+	testmain.Long(t)
+	for name, story := range map[string]func(*testing.T) string{"lost answer": storyRealLostAnswer, "late delete": storyRealLateDelete} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			require.Empty(t, story(t))
+		})
+	}
+}
