@@ -41,7 +41,7 @@ export GORACE ?= atexit_sleep_ms=0
 # that the race detector does not watch.
 BULKY := google.golang.org go.opentelemetry.io modernc.org golang.org/x/crypto golang.org/x/net $(addprefix github.com/, \
 	compose-spec felixge hibiken jackc klauspost moby redis/rueidis riverqueue testcontainers)
-CHECKS := test test-all test-tools servers race flakes chaos cover sim interleavings mutants vet golangci
+CHECKS := test test-all test-tools servers race flakes chaos cover sim model model-long interleavings mutants vet golangci
 $(CHECKS): export GOGC ?= 400
 $(CHECKS): export GOFLAGS := $(shell go env GOFLAGS) '-gcflags=all=-dwarf=false -l' -gcflags=std=-dwarf=false \
 	-gcflags=github.com/redlock-go/...=-dwarf=false $(foreach m,$(BULKY),'-gcflags=$(m)/...=-dwarf=false -l -N') \
@@ -49,6 +49,12 @@ $(CHECKS): export GOFLAGS := $(shell go env GOFLAGS) '-gcflags=all=-dwarf=false 
 
 # go test in every module: prints what failed, and a summary.
 gotest = go run -race ./.ci/gotest $(PASSED:%=-passed=%) -race $(TESTFLAGS)
+
+# Spin and the search of the Go code, side by side.
+search = log=$$(mktemp); trap 'rm -f "$$log"' EXIT; status=0; \
+	go test -count=1 -vet=off -timeout 0 -run 'TestSearch' -search $(2) -v . >"$$log" 2>&1 & \
+	go run ./test/model $(1) || status=$$?; \
+	if wait $$!; then grep ' states ' "$$log"; else status=1; cat "$$log"; fi; exit $$status
 
 # Compose v2 or docker-compose 1.29, whichever is there.
 COMPOSE = $$(if docker compose version >/dev/null 2>&1; then echo docker compose; \
@@ -186,6 +192,17 @@ redis:
 		echo "Debian, Ubuntu: sudo apt-get install redis-server redis-tools; macOS: brew install redis" >&2; exit 1; \
 	fi
 
+# Spin, the model checker.
+.PHONY: spin
+spin:
+	@command -v spin >/dev/null && exit 0; \
+	if command -v apt-get >/dev/null && [ "$$(id -u)" = 0 ]; then \
+		echo "no spin: installing it with apt-get"; \
+		apt-get update -q && DEBIAN_FRONTEND=noninteractive apt-get install -y -q spin; \
+	else \
+		echo "no spin in PATH, and the models need it. Debian, Ubuntu: sudo apt-get install spin; macOS: brew install spin" >&2; exit 1; \
+	fi
+
 # The databases that fences are tested on are not worth an installation to everybody.
 .PHONY: databases
 databases:
@@ -207,6 +224,14 @@ cc:
 .PHONY: sim
 sim: ## the simulator on many seeds (SEEDS=10000, FAIRSEEDS=1000, from FIRSTSEED=0), without the race detector
 	go test -count=1 -vet=off -run 'TestSimulation(Fair|Hazards|Lists)?$$|TestAimedRunsKeepTheirGuards' -sim.seeds $(SEEDS) -sim.fair $(FAIRSEEDS) -sim.first $(FIRSTSEED) -timeout 0 -v .
+
+.PHONY: model
+model: cc spin ## search the models in test/model, and the lease's own state machine, to the end: about a minute
+	@$(call search,,gate)
+
+.PHONY: model-long
+model-long: cc spin ## the same in larger scopes: five minutes, and 10 GB of memory
+	@$(call search,-long,long)
 
 .PHONY: interleavings
 interleavings: ## whole Lockers that may stop at each lock, channel operation and clock reading (SEEDS, FIRSTSEED, PLAYFLAGS)

@@ -1,0 +1,70 @@
+package main
+
+import (
+	"embed"
+	"regexp"
+	"slices"
+)
+
+// This file lists what is searched.
+
+//go:embed *.pml
+var sources embed.FS
+
+// check is one search of a model.
+type check struct {
+	model   string
+	scope   string   // the defines, in words
+	defines []string // of the preprocessor
+	breaks  bool     // the search has to find a counterexample
+}
+
+// gateChecks are the scopes of make model, the slowest first.
+var gateChecks = []check{
+	{model: "fence", scope: "3 nodes, 1 forgets and has a wrong clock"},
+	{model: "fence", scope: "3 nodes, all forget, clocks right", defines: []string{"FORGETFUL=3", "WRONG_CLOCKS=0"}},
+	{model: "node", scope: "1 node, 2 tokens, TTLs 2 to 3"},
+	{model: "lock", scope: "3 nodes, all forget, TTLs 1 to 2", defines: []string{"FORGETFUL=3"}},
+}
+
+// longChecks are those of make model-long.
+var longChecks = []check{
+	{model: "node", scope: "1 node, 2 tokens, TTLs 2 to 5", defines: []string{"TTL=5"}},
+	{model: "lock", scope: "3 nodes, all forget, TTLs 1 to 3", defines: []string{"FORGETFUL=3", "TTL=3"}},
+	{model: "fence", scope: "3 nodes, 2 forget, 1 with a wrong clock", defines: []string{"FORGETFUL=2"}},
+	{model: "fence", scope: "3 nodes, 1 with a clock a quarantine late", defines: []string{"LATE=4"}},
+	{model: "fence", scope: "a clock is early, then half a quarantine late", defines: []string{"LATE=2"}},
+	{model: "fence", scope: "2 nodes have wrong clocks", defines: []string{"FORGETFUL=2", "WRONG_CLOCKS=2"}, breaks: true},
+}
+
+var models = []string{"node", "lock", "fence"}
+
+var (
+	guardList = regexp.MustCompile(`(?s)\nmtype = \{(.*?)\n\};`)
+	guardName = regexp.MustCompile(`(?m)^\s*(\w+),?\s*(?:/\*.*)?$`)
+)
+
+// guardsOf returns the guards that a model lists. Taking them from there leaves none without its check.
+func guardsOf(source []byte) (guards []string) {
+	for _, list := range guardList.FindAllSubmatch(source, -1) {
+		for _, m := range guardName.FindAllSubmatch(list[1], -1) {
+			guards = append(guards, string(m[1]))
+		}
+	}
+	return slices.DeleteFunc(guards, func(name string) bool { return name == "none" })
+}
+
+// guardChecks takes each guard of each model away. A model's default scope lies within one of gateChecks,
+// so a counterexample is due to the missing guard.
+func guardChecks() (checks []check, err error) {
+	for _, model := range models {
+		source, err := sources.ReadFile(model + ".pml")
+		if err != nil {
+			return nil, err
+		}
+		for _, guard := range guardsOf(source) {
+			checks = append(checks, check{model: model, scope: "without " + guard, defines: []string{"WITHOUT=" + guard}, breaks: true})
+		}
+	}
+	return checks, nil
+}
