@@ -41,9 +41,8 @@ type Config struct {
 	Elections   bool          // workers are candidates for the names, and a hold is a term
 	Seed        uint64        // of the schedule
 
-	// Dir is where the history is kept if a rule was broken, or nothing was
-	// granted. Without it, it goes to a new temporary folder, but only if the
-	// profile did not want it so.
+	// Dir is where the history is kept, whatever the verdict. Without it, only that of a run
+	// which did not end as its profile expects is kept, in a new temporary folder.
 	Dir string
 	// Progress is called several times a second, if it is set.
 	Progress func(Snapshot)
@@ -164,6 +163,9 @@ func Run(ctx context.Context, c Config) (Result, error) {
 	c = c.withDefaults()
 	if err := c.check(); err != nil {
 		return Result{}, err
+	}
+	if err := prepareDir(c.Dir); err != nil {
+		return Result{}, fmt.Errorf("attack: the history cannot be kept in %s: %w", c.Dir, err)
 	}
 	r := &run{c: c, busy: make([]int, c.size()), phase: "starting"}
 	if c.Progress != nil { // groups take some seconds

@@ -17,7 +17,12 @@ import (
 // none condemned.
 func judged(t *testing.T, h judge.History, patience time.Duration) Result {
 	t.Helper()
-	c := Config{Nodes: 3, Seed: 9, Dir: filepath.Join(t.TempDir(), "kept")}.withDefaults()
+	return judgedIn(t, filepath.Join(t.TempDir(), "kept"), h, patience)
+}
+
+func judgedIn(t *testing.T, dir string, h judge.History, patience time.Duration) Result {
+	t.Helper()
+	c := Config{Nodes: 3, Seed: 9, Dir: dir}.withDefaults()
 	r := &run{c: c, field: &field{kind: "redis-servers"}}
 	out, err := r.result(h, judge.Judge(h, judge.Options{TTL: c.TTL, Timeout: patience}), judge.Window{}, time.Second)
 	require.NoError(t, err)
@@ -65,8 +70,23 @@ func TestWhatWasNotJudgedIsNoAcquittal(t *testing.T) {
 	require.FileExists(t, filepath.Join(out.Kept, lockName(0)+".html"))
 }
 
-func TestACleanHistoryIsNotKept(t *testing.T) {
-	out := judged(t, judge.History{held("a", "one", 0, 1, 900)}, 0)
+func TestACleanHistoryIsKeptOnRequest(t *testing.T) {
+	clean := judge.History{held("a", "one", 0, 1, 900)}
+	require.Empty(t, judgedIn(t, "", clean, 0).Kept)
+
+	dir := judged(t, append(clean, held("b", "two", 2, 3, 900)), 0).Kept
+	out := judgedIn(t, dir, clean, 0)
 	require.Equal(t, Clean, out.Verdict)
-	require.Empty(t, out.Kept)
+	text, err := os.ReadFile(filepath.Join(out.Kept, "history.jsonl"))
+	require.NoError(t, err)
+	require.JSONEq(t, `{"c":"a","k":"acquire","n":"`+lockName(0)+`","t":"one","s":0,"e":1,"o":"ok","u":900}`, string(text), "the documented format")
+	require.FileExists(t, filepath.Join(dir, "result.json"))
+	require.NoFileExists(t, filepath.Join(dir, lockName(0)+".html"), "that page was of the run before")
+}
+
+func TestAFolderThatCannotBeMadeIsRefusedBeforeTheRun(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "file")
+	require.NoError(t, os.WriteFile(file, nil, 0o600))
+	_, err := Run(t.Context(), Config{Nodes: 3, Dir: file, Progress: func(Snapshot) { t.Error("the run began") }})
+	require.ErrorContains(t, err, "cannot be kept in "+file)
 }

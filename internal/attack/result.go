@@ -2,12 +2,8 @@ package attack
 
 import (
 	"cmp"
-	"encoding/json"
-	"errors"
 	"fmt"
 	"math"
-	"os"
-	"path/filepath"
 	"slices"
 	"time"
 
@@ -101,7 +97,7 @@ func (r *Result) AsExpected() bool {
 	return slices.ContainsFunc(r.Violations, func(v Violation) bool { return v.Rule == judge.RuleOverlap })
 }
 
-// result puts together what is known, and keeps the history if it has to be
+// result puts together what is known, and keeps the history if it was asked for, or has to be
 // looked at.
 func (r *run) result(h judge.History, v judge.Verdict, quiet judge.Window, length time.Duration) (Result, error) {
 	out := Result{
@@ -133,7 +129,7 @@ func (r *run) result(h judge.History, v judge.Verdict, quiet judge.Window, lengt
 	case v.Grants == 0:
 		out.Verdict = Nothing
 	}
-	if out.AsExpected() && (out.Verdict == Clean || r.c.Dir == "") {
+	if out.AsExpected() && r.c.Dir == "" {
 		return out, nil
 	}
 	var err error
@@ -159,48 +155,6 @@ func (r *Result) count(c Config) {
 }
 
 func seconds(d time.Duration) float64 { return math.Round(d.Seconds()*100) / 100 }
-
-// keep writes the history, the result and the porcupine page of every name that
-// fails.
-func (r *run) keep(out *Result) (dir string, err error) {
-	if dir = r.c.Dir; dir == "" {
-		dir, err = os.MkdirTemp("", fmt.Sprintf("redlock-chaos-seed%d-", r.c.Seed))
-	} else {
-		err = os.MkdirAll(dir, 0o750)
-	}
-	if err != nil {
-		return "", err
-	}
-	write := func(name string, do func(*os.File) error) error {
-		f, err := os.Create(filepath.Join(dir, name))
-		if err != nil {
-			return err
-		}
-		return errors.Join(do(f), f.Close())
-	}
-	out.Kept = dir
-	err = errors.Join(
-		write("history.jsonl", func(f *os.File) error { return out.History.Write(f) }),
-		write("result.json", func(f *os.File) error {
-			enc := json.NewEncoder(f)
-			enc.SetIndent("", "  ")
-			return enc.Encode(out)
-		}))
-	for i := range r.c.Names {
-		name := lockName(i)
-		if slices.ContainsFunc(out.Violations, func(v Violation) bool { return v.Name == name }) {
-			err = errors.Join(err, write(name+".html", func(f *os.File) error {
-				_, err := judge.Visualize(f, out.History, name, pagePatience)
-				return err
-			}))
-		}
-	}
-	return dir, err
-}
-
-// pagePatience is how long a page may look for the longest order that a lock allows. The
-// verdict stands by then.
-const pagePatience = time.Second
 
 // Hold is one grant of a name: from when its client knew of it to when it no
 // longer relied on it.

@@ -35,7 +35,7 @@ func TestAShortAttackIsClean(t *testing.T) {
 	needServers(t)
 	var grants atomic.Int64
 	out, err := Run(t.Context(), Config{
-		Nodes: 5, For: 5 * time.Second, Quiet: time.Second, Seed: 7, NodeTimeout: nodeTimeout, Dir: filepath.Join(os.TempDir(), "redlock-attack-failed"),
+		Nodes: 5, For: 5 * time.Second, Quiet: time.Second, Seed: 7, NodeTimeout: nodeTimeout,
 		Progress: func(s Snapshot) { grants.Store(int64(s.Grants)) },
 	})
 	require.NoError(t, err)

@@ -20,7 +20,7 @@ type chaosCmd struct {
 	Seed       *uint64  `help:"Decides what fails when. By default it is drawn, and printed." placeholder:"N"`
 	Clients    int      `help:"How many client processes there are, with four workers each." default:"4" placeholder:"4"`
 	HTML       string   `help:"Write a page that shows who held what during which fault." placeholder:"FILE" name:"html"`
-	Keep       string   `help:"Where the history goes if a rule was broken. By default a new temporary folder." placeholder:"DIR"`
+	Keep       string   `help:"Write the history and the result to this folder, so that others can judge the run. By default only a run that fails is kept, in a new temporary folder." placeholder:"DIR"`
 
 	AllowNodeFaults string   `help:"With --nodes: break your servers, too, a minority at a time, with this shell command. It finds what to do in REDLOCK_ACTION (kill, start, stop, cont), and the server in REDLOCK_NODE, REDLOCK_HOST, REDLOCK_PORT and REDLOCK_INDEX (from 1). With --node-faults kill this is one: 'docker $REDLOCK_ACTION redis$REDLOCK_INDEX'. Others who use the servers notice." placeholder:"COMMAND" name:"allow-node-faults"`
 	NodeFaults      []string `help:"What --allow-node-faults may do: kill (and start), stop (and cont)." enum:"kill,stop" default:"kill,stop" placeholder:"kill,stop" name:"node-faults"`

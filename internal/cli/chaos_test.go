@@ -30,8 +30,9 @@ func TestChaosOnServersOfItsOwn(t *testing.T) {
 	testmain.Long(t)
 	newFleet(t) // only to fail or skip where there is no redis-server
 	page := filepath.Join(t.TempDir(), "chaos.html")
-	r := run(t, nil, "--json", "chaos", "--for", "4s", "--seed", "5", "--clients", "2", "--html", page)
+	r := run(t, nil, "--json", "chaos", "--for", "4s", "--seed", "5", "--clients", "2", "--html", page, "--keep", filepath.Dir(page))
 	out := shown(t, r)
+	require.FileExists(t, filepath.Join(out.Kept, "history.jsonl"))
 	require.Equal(t, attack.Clean, out.Verdict)
 	require.Equal(t, uint64(5), out.Seed)
 	require.Equal(t, 5, out.Nodes)
