@@ -23,7 +23,7 @@ import (
 // names of these tests begin with TestHouse so that they run with every change.
 
 // proofPages are the pages that cite tests, mutants and commands.
-var proofPages = []string{"docs/safety.md", "docs/proof.md", "docs/guards.md", "docs/once.md", "docs/decisions.md",
+var proofPages = []string{"docs/safety.md", "docs/proof.md", "docs/models.md", "docs/guards.md", "docs/once.md", "docs/decisions.md",
 	"docs/performance.md", "bench/README.md", "chaos_test/README.md", "README.md", "CONTRIBUTING.md"}
 
 func page(t *testing.T, path string) string {
