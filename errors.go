@@ -230,7 +230,7 @@ var (
 	errLate           = errors.New("the majority came after the validity had ended; the nodes are too slow for this TTL")
 	errReadded        = errors.New("the key was gone; it was set again and counts later")
 	errReaddedEarlier = errors.New("the key had been set again and does not count yet")
-	errUnbacked       = errors.New("it is in quarantine, and its last vote for this lease has expired; a renewal counts here again when the quarantine ends")
+	errUnbacked       = errors.New("it is in quarantine, and has no vote for this lease that still lasts; a renewal counts here again when the quarantine ends")
 	errOther          = errors.New("another holder has the key")
 	errBroken         = errors.New("the lease was freed with Break")
 	errStale          = errors.New("the extend reached the node too late, so it wrote nothing")

@@ -122,6 +122,30 @@ func (s *leaseState) recordBacking(i int, ttl time.Duration) {
 	}
 }
 
+// backingLead is how long before the end of a node's backing the last renewal for it is sent.
+func (s *leaseState) backingLead() time.Duration { return s.ttl / 20 }
+
+// beforeBackingEnds returns at, or an earlier time at which a renewal can still reach a node that has missed
+// the last ones. A node that is back from a restart counts in its quarantine only while its backing lasts.
+func (s *leaseState) beforeBackingEnds(at time.Duration) time.Duration {
+	for i := range s.nodes {
+		if last := s.nodes[i].backing.end() - s.backingLead(); last > s.from.Mono+s.backingLead() {
+			at = min(at, last)
+		}
+	}
+	return at
+}
+
+// isLastChance reports whether a renewal that is sent now is the last one before some node's backing ends.
+func (s *leaseState) isLastChance(now clock.Instant) bool {
+	for i := range s.nodes {
+		if b := s.nodes[i].backing; b.lasts(now) && b.end() <= now.Mono+2*s.backingLead() {
+			return true
+		}
+	}
+	return false
+}
+
 // won makes a lease of an attempt with a majority. False: the validity had
 // ended by then, and the attempt is to be undone like any other that failed.
 func (s *leaseState) won(now clock.Moment) bool {

@@ -62,18 +62,6 @@ func (o *owner) renewAt() time.Duration {
 	return s.from.Mono + pause
 }
 
-// beforeBackingEnds returns at, or an earlier time at which a renewal can still reach a node that has missed
-// the last ones. A node that is back from a restart counts in its quarantine only while its backing lasts.
-func (s *leaseState) beforeBackingEnds(at time.Duration) time.Duration {
-	lead := s.ttl / 20
-	for i := range s.nodes {
-		if last := s.nodes[i].backing.end() - lead; last > s.from.Mono+lead {
-			at = min(at, last)
-		}
-	}
-	return at
-}
-
 // patience is how long a renewal may be out. For a node that hangs its pipeline answers,
 // a node timeout after the batch went out. What takes longer stands in line behind the
 // renewals of many others, and to send it again would lengthen the line: ten thousand
@@ -85,6 +73,7 @@ func (o *owner) patience() time.Duration { return max(o.l.settings.nodeTimeout, 
 func (o *owner) Tick(now clock.Moment) {
 	var n news
 	var round uint32
+	var redial bool
 	o.mu.Lock()
 	switch s := &o.state; {
 	case s.phase != phaseHeld:
@@ -92,22 +81,23 @@ func (o *owner) Tick(now clock.Moment) {
 	case s.inFlight && now.Mono-s.from.Mono >= o.patience():
 		n = o.extendDecided(s.extendExpired())
 	case !s.inFlight && o.renew && now.Mono >= o.renewAt():
-		round = s.extendAll(s.ttl, now)
+		round, redial = s.extendAll(s.ttl, now), s.fails == 0 && s.isLastChance(now.Instant)
 	}
 	o.schedule()
 	o.mu.Unlock()
 	if round > 0 {
-		o.sendExtends(round, o.state.ttl, now)
+		o.sendExtends(round, o.state.ttl, now, redial)
 	}
 	o.tell(&n)
 }
 
-// sendExtends sends an extend round that has begun. The mutex is not held.
-func (o *owner) sendExtends(round uint32, ttl time.Duration, now clock.Moment) {
+// sendExtends sends an extend round that has begun. With redial, nodes that are down are dialled at once, and not
+// after their pause. The mutex is not held.
+func (o *owner) sendExtends(round uint32, ttl time.Duration, now clock.Moment, redial bool) {
 	o.l.lists.Votes()
 	calls := o.l.nodes.CallSet()
 	for i, v := range o.l.nodes.Voters {
-		v.Submit(calls.Put(i, node.Call{Op: seam.Extend, Seq: round, Token: &o.state.Token, TTL: ttl, Sink: o}), now, false)
+		v.Submit(calls.Put(i, node.Call{Op: seam.Extend, Seq: round, Token: &o.state.Token, TTL: ttl, Sink: o, Patient: redial}), now, false)
 	}
 }
 
@@ -184,7 +174,7 @@ func (o *owner) beginExtend(ttl time.Duration, gen uint32) (mine bool, ended <-c
 	}
 	o.mu.Unlock()
 	if mine {
-		o.sendExtends(round, ttl, now)
+		o.sendExtends(round, ttl, now, false)
 	}
 	return mine, ended
 }
