@@ -54,7 +54,7 @@ gotest = go run -race ./.ci/gotest $(PASSED:%=-passed=%) -race $(TESTFLAGS)
 search = log=$$(mktemp); trap 'rm -f "$$log"' EXIT; status=0; \
 	go test -count=1 -vet=off -timeout 0 -run 'TestSearch' -search $(2) -v . >"$$log" 2>&1 & \
 	go run ./test/model $(1) || status=$$?; \
-	if wait $$!; then grep ' states ' "$$log"; else status=1; cat "$$log"; fi; exit $$status
+	wait $$! && grep ' states ' "$$log" || { status=1; cat "$$log"; }; exit $$status
 
 # Compose v2 or docker-compose 1.29, whichever is there.
 COMPOSE = $$(if docker compose version >/dev/null 2>&1; then echo docker compose; \

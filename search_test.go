@@ -23,9 +23,9 @@ import (
 var searchSize = flag.String("search", "quick", "the scopes of TestSearch: quick, gate (make model) or long (make model-long)")
 
 var searchScopes = map[string][]searchScope{
-	"quick": {{ttls: []uint8{1}, forgetful: 1}},
-	"gate":  {{ttls: []uint8{1, 2}, forgetful: 1}},
-	"long":  {{ttls: []uint8{2}, forgetful: 3}, {ttls: []uint8{3}, forgetful: 1}},
+	"quick": {{ttls: []uint8{1}, forgetful: 1, refusals: true}},
+	"gate":  {{ttls: []uint8{1, 2}, forgetful: 1}, {ttls: []uint8{2}, refusals: true}},
+	"long":  {{ttls: []uint8{2}, forgetful: 3}, {ttls: []uint8{3}, forgetful: 1}, {ttls: []uint8{2}, forgetful: 1, refusals: true}},
 }
 
 // searchKey names a state: three nodes and the rest. Two states with one key have the same futures.
@@ -51,8 +51,9 @@ func (w *searchWorld) key() (k searchKey) {
 		n, l := &w.nodes[i], &w.leases[i]
 		k[i] = pack([]bool{
 			n.forgetful, n.key == keyOfA, n.key == keyOfB, n.backsB, n.quarantined, n.answer != seam.None && n.seq == s.seq,
-			acquiring && w.votes[i] == vote.Granted, l.confirmed, l.readdedIn > 0, l.readdedIn > 0 && l.readdedIn == s.seq,
-			s.inFlight && l.counted, s.inFlight && l.err != nil, s.inFlight && l.code == seam.Readded,
+			acquiring && w.votes[i] == vote.Granted, acquiring && w.votes[i] == vote.Held, acquiring && w.votes[i] == vote.Failed,
+			l.confirmed, l.readdedIn > 0, l.readdedIn > 0 && l.readdedIn == s.seq,
+			s.inFlight && l.counted, s.inFlight && l.err != nil, s.inFlight && (l.code == seam.Readded || l.code == seam.Other || l.code == seam.Broken),
 		}, uint8(n.answer), n.life, n.quarantine, ticks(l.backing.length-now.Since(l.backing.from)))
 	}
 	slices.Sort(k[:3])
@@ -150,7 +151,6 @@ var otherFields = map[string]string{
 	"round.need":    "constant",
 	"drift.Rate":    "constant",
 	"drift.Fixed":   "constant",
-	"Token":         "keys, options and what the pipelines read; constant, but for Newest, which follows seq",
 	"fails":         "decides when the next round begins, and the search begins one at any time",
 	"since":         "read by hand-overs and hold times, which are not searched",
 	"gen":           "hand-overs are not searched",
@@ -163,16 +163,25 @@ var otherFields = map[string]string{
 	"nodes.server":  "Clusters are not searched",
 }
 
-// fieldPaths lists the fields of a type, and those of this package's structs inside it.
+// tokenFields are those of the embedded node.Token. None changes in a search, but for Newest, which follows seq.
+var tokenFields = []string{
+	"Name", "Key", "Spot", "ID", "From", "Label", "LabelKey", "WakeKey", "QueueKey", "EndsKey", "MinHold", "KeptTo",
+	"Several", "Shared", "Proposal", "InQueue", "Over", "Lasting", "Newest", "Pipeline", "Sent",
+}
+
+// fieldPaths lists the fields of a type, with those of embedded structs and of this package's structs inside it.
 func fieldPaths(prefix string, of reflect.Type) (paths []string) {
 	for f := range of.Fields() {
 		inner := f.Type
 		if inner.Kind() == reflect.Slice {
 			inner = inner.Elem()
 		}
-		if inner.Kind() == reflect.Struct && inner.PkgPath() == of.PkgPath() {
+		switch {
+		case f.Anonymous:
+			paths = append(paths, fieldPaths(prefix, inner)...)
+		case inner.Kind() == reflect.Struct && inner.PkgPath() == reflect.TypeFor[leaseState]().PkgPath():
 			paths = append(paths, fieldPaths(prefix+f.Name+".", inner)...)
-		} else {
+		default:
 			paths = append(paths, prefix+f.Name)
 		}
 	}
@@ -181,7 +190,7 @@ func fieldPaths(prefix string, of reflect.Type) (paths []string) {
 
 // A field that the key ignores makes the search skip states without a word.
 func TestSearchKeyKnowsEveryField(t *testing.T) {
-	known := slices.Concat(slices.Collect(maps.Keys(keyedFields)), slices.Collect(maps.Keys(otherFields)))
+	known := slices.Concat(slices.Collect(maps.Keys(keyedFields)), slices.Collect(maps.Keys(otherFields)), tokenFields)
 	require.ElementsMatch(t, fieldPaths("", reflect.TypeFor[leaseState]()), known,
 		"put a new field into searchWorld.key and keyedFields, or say in otherFields why no step reads it")
 

@@ -20,12 +20,17 @@ const searchTick = time.Second
 type searchScope struct {
 	ttls      []uint8 // in ticks, for each acquire and renewal; the last is the max TTL and the quarantine
 	forgetful int     // so many nodes may restart
+	refusals  bool    // nodes may refuse A, or answer with an error, at any time
 }
 
 func (s *searchScope) maxTTL() uint8 { return s.ttls[len(s.ttls)-1] }
 
 func (s *searchScope) String() string {
-	return fmt.Sprintf("3 nodes, %d may restart, TTLs %v", s.forgetful, s.ttls)
+	text := fmt.Sprintf("3 nodes, %d may restart, TTLs %v", s.forgetful, s.ttls)
+	if s.refusals {
+		text += ", refusals"
+	}
+	return text
 }
 
 type keyOwner uint8
@@ -117,6 +122,12 @@ func (s *searchScope) steps() []searchStep {
 			searchStep{name("is heard by A"), func(w *searchWorld) bool { return w.hear(i) }},
 			searchStep{name("grants B"), func(w *searchWorld) bool { return w.grantRival(i) }},
 			searchStep{name("restarts empty"), func(w *searchWorld) bool { return w.restart(i) }})
+		if !s.refusals {
+			continue
+		}
+		for _, a := range refusals {
+			steps = append(steps, searchStep{name(fmt.Sprintf("refuses A: code %d, error %v", a.Code, a.Err)), func(w *searchWorld) bool { return w.refuse(i, a) }})
+		}
 	}
 	return steps
 }
@@ -174,8 +185,7 @@ func (w *searchWorld) decide(outcome extendOutcome) (goesOn bool) {
 // earlier call whose answer was lost has just set the key.
 //
 // The key expires as early as it can: a TTL after the round began. A key that lives longer only refuses B, or
-// turns READDED into MINE as unheard does. A refusal of A is left out, since it can only end a lease sooner
-// than silence does.
+// turns READDED into MINE as unheard does.
 func (w *searchWorld) runCall(i int, unheard bool) bool {
 	n, s := &w.nodes[i], &w.lease
 	if s.ttl == 0 || n.key == keyOfB || n.answer != seam.None {
@@ -220,6 +230,29 @@ func (w *searchWorld) hear(i int) bool {
 		return true
 	}
 	return w.decide(w.lease.extended(i, seq, &a, w.moment()))
+}
+
+// refusals are the answers that must not count. Vote is for an acquire, and Code for a renewal.
+var refusals = []node.Answer{
+	{Vote: vote.Held, Code: seam.Other},
+	{Vote: vote.Held, Code: seam.Broken},
+	{Vote: vote.Failed, Code: seam.Stale},
+	{Vote: vote.Failed, Code: seam.Error, Err: fault.ErrSilent},
+	{Vote: vote.Failed, Code: seam.Mine, Err: node.ErrOldMaster},
+	{Vote: vote.Failed, Code: seam.Readded, Err: node.ErrOldMaster},
+}
+
+// refuse answers A's newest round, and sets no key.
+func (w *searchWorld) refuse(i int, a node.Answer) bool {
+	s := &w.lease
+	if s.seq > 0 {
+		return w.decide(s.extended(i, s.seq, &a, w.moment()))
+	}
+	if s.ttl == 0 {
+		return false
+	}
+	s.voted(i, &a)
+	return true
 }
 
 func (w *searchWorld) beginRival(ttl uint8) bool {
