@@ -1,8 +1,11 @@
 package node
 
 import (
+	"crypto/rand"
 	"sync/atomic"
 	"time"
+
+	"github.com/google/uuid"
 
 	"github.com/redlock-go/redlock/internal/clock"
 	"github.com/redlock-go/redlock/internal/seam"
@@ -125,4 +128,14 @@ type Answer struct {
 	Clock       int64         // its TIME − our monotonic clock, µs; of acquires with a fence
 	Server      string        // the run_id of a Cluster's master; "" for a server of its own
 	Reply       *seam.Reply   // what the node said; nil when it said nothing
+}
+
+// NewID is a random UUID. Unlike uuid.NewString it reads crypto/rand here, where TestInterleavings
+// can seed it: a waiter's name takes part in deciding a split vote.
+func NewID() string {
+	var u uuid.UUID
+	_, _ = rand.Read(u[:])  // never fails
+	u[6] = u[6]&0x0f | 0x40 // version 4
+	u[8] = u[8]&0x3f | 0x80 // RFC 9562
+	return u.String()
 }

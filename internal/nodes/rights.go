@@ -10,8 +10,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/google/uuid"
-
 	"github.com/redlock-go/redlock/internal/fault"
 	"github.com/redlock-go/redlock/internal/node"
 	"github.com/redlock-go/redlock/internal/redisconn"
@@ -25,7 +23,7 @@ import (
 // that nobody has; CLIENT KILL of a connection that cannot be; and the wake-ups'
 // SUBSCRIBE.
 func (s *Set) checkRights(ctx context.Context, reports []Report, nodes []int) {
-	name := uuid.NewString()
+	name := node.NewID()
 	key := s.Prefix + name
 	try := func(int) seam.Call {
 		return seam.Call{

@@ -8,8 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/google/uuid"
-
 	"github.com/redlock-go/redlock/internal/clock"
 	"github.com/redlock-go/redlock/internal/node"
 	"github.com/redlock-go/redlock/internal/nodes"
@@ -39,7 +37,7 @@ type listener interface {
 
 // NewSubscriptions does no I/O. They are to be given to [NewLines] before one is opened.
 func NewSubscriptions(set *nodes.Set) *Subscriptions {
-	s := &Subscriptions{set: set, channel: seam.ChannelPrefix + uuid.NewString(), at: make([]subscription, len(set.Voters))}
+	s := &Subscriptions{set: set, channel: seam.ChannelPrefix + node.NewID(), at: make([]subscription, len(set.Voters))}
 	s.Fair.subs = s
 	return s
 }
