@@ -230,7 +230,7 @@ model: cc spin ## search the models in test/model, and the lease's own state mac
 	@$(call search,,gate)
 
 .PHONY: model-long
-model-long: cc spin ## the same in larger scopes: five minutes, and 10 GB of memory
+model-long: cc spin ## the same in larger scopes: eight minutes, and gigabytes of memory
 	@$(call search,-long,long)
 
 .PHONY: interleavings
