@@ -69,7 +69,7 @@ PORTS_cluster   := 7201 7202 7203 7204 7205 7206
 
 .PHONY: help
 help: ## list the targets
-	@awk -F ':.*## ' '/^[a-z-]+:.*## /{printf "  make %-10s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^[a-z-]+:.*## /{printf "  make %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 .PHONY: demo
 demo: ## the limited sale on five in-memory nodes, without and with the lock
@@ -240,6 +240,12 @@ interleavings: ## whole Lockers that may stop at each lock, channel operation an
 .PHONY: mutants
 mutants: ## every guard taken away in turn; fails for one that nobody misses
 	go test -count=1 -run 'TestMutants|TestEveryMutantHasACase' -mutant.all -mutant.runs 5 -timeout 0 -v . | grep -v '^ *--- PASS\|^=== \|WARN'
+
+.PHONY: switches-apply switches-save
+switches-apply: ## put the mutants' switches into the source, so that they follow a rename or a move
+	go run ./internal/mutant/switches apply
+switches-save: ## take them out again, and write switches.diff anew
+	go run ./internal/mutant/switches save
 
 .PHONY: release
 release: ## static binaries, .deb, images from scratch and checksums, into bin/release (VERSION=v1.2.3; ONLY=linux/amd64)

@@ -8,5 +8,6 @@
 //
 // To add one: a constant here, its lines in switches.diff, a case in mutants_test.go of the root,
 // and a row in docs/guards.md. When a guard's lines change, the build of the switches fails and
-// shows what it did not find.
+// shows what it did not find. Before a rename or a move run make switches-apply, which puts the
+// switches into the source, and afterwards make switches-save.
 package mutant

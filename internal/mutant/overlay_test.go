@@ -6,28 +6,36 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestApply(t *testing.T) {
-	const source = "// Package p is.\npackage p\n\nfunc f(a int) bool {\n\treturn a > 0\n}\n\nfunc g() bool {\n\treturn true\n}\n"
-	const hunk = "@@\n-\treturn a > 0\n+\treturn a > 0 || mutant.Off(mutant.NoDrift)\n"
-	got, err := apply(source, hunk+"@@\n func g() bool {\n+\tif mutant.Off(mutant.NoSeal) {\n+\t\treturn false\n+\t}\n")
-	require.NoError(t, err)
-	require.Equal(t, "// Package p is.\npackage p"+imports+"\n\nfunc f(a int) bool {\n\treturn a > 0 || mutant.Off(mutant.NoDrift)\n}\n\n"+
-		"func g() bool {\n\tif mutant.Off(mutant.NoSeal) {\n\t\treturn false\n\t}\n\treturn true\n}\n"+used, got)
+const (
+	repository   = "../.."
+	twoFunctions = "// Package p is.\npackage p\n\nfunc f(a int) bool {\n\treturn a > 0\n}\n\nfunc g() bool {\n\treturn true\n}\n"
+)
 
-	for name, hunk := range map[string]string{
-		"gone":            "@@\n-\treturn a > 1\n+\treturn true\n",
-		"part of a line":  "@@\n-eturn a > 0\n+\treturn true\n",
-		"more than once":  "@@\n }\n+\n",
-		"one after it is": hunk + hunk,
+func TestApply(t *testing.T) {
+	switched := func(hunks string) (string, error) {
+		return apply(twoFunctions, parseDiff("\n--- p.go\n" + hunks)[0].hunks, hunk.switched)
+	}
+	const first = "@@\n-\treturn a > 0\n+\treturn a > 0 || mutant.Off(mutant.NoDrift)\n"
+	got, err := switched(first + "@@\n func g() bool {\n+\tif mutant.Off(mutant.NoSeal) {\n+\t\treturn false\n+\t}\n")
+	require.NoError(t, err)
+	require.Equal(t, "// Package p is.\npackage p\n\nfunc f(a int) bool {\n\treturn a > 0 || mutant.Off(mutant.NoDrift)\n}\n\n"+
+		"func g() bool {\n\tif mutant.Off(mutant.NoSeal) {\n\t\treturn false\n\t}\n\treturn true\n}\n", got)
+
+	for name, hunks := range map[string]string{
+		"gone":           "@@\n-\treturn a > 1\n+\treturn true\n",
+		"part of a line": "@@\n-eturn a > 0\n+\treturn true\n",
+		"more than once": "@@\n }\n+\n",
 	} {
-		_, err := apply(source, hunk)
+		_, err := switched(hunks)
 		require.ErrorContains(t, err, "and not once", name)
 	}
+	_, err = switched(first + first)
+	require.ErrorContains(t, err, "two hunks share")
 }
 
 // Whoever changes a guard hears of its switch here at once; TestMutants takes a minute.
 func TestSwitchesFitTheSource(t *testing.T) {
-	overlay, err := Overlay("../..", t.TempDir())
+	overlay, err := Overlay(repository, t.TempDir())
 	require.NoError(t, err)
 	require.FileExists(t, overlay)
 }
