@@ -26,7 +26,7 @@ linters:
     - gomodguard        # deprecated, superseded by gomodguard_v2
     - gosmopolitan      # names in other scripts are what some tests are about
     - inamedparam       # a lone parameter of a one-method interface is named by its type
-    - ireturn           # Clock and the voter seam are interfaces on purpose
+    - ireturn           # Clock and the backends are interfaces on purpose
     - lll               # gofmt and a reviewer's eye; signatures may be long
     - maintidx          # as cyclop
     - mnd               # numbers of the protocol are named in the design, tests have many
@@ -125,13 +125,13 @@ linters:
     rules:
       - path: _test\.go
         linters: [errcheck, funlen, gocognit, gosec, musttag, noctx, unparam]
-      - path: ^(bench|chaos_test|examples|interop|\.ci)/
+      - path: ^(bench|chaos_test|examples|test/interop|\.ci)/
         linters: [depguard, gosec, noctx]
       - path: ^examples/first/ # as the README shows it
         linters: [gocritic]
-      - path: ^internal/fault/ # fault.Config says it
+      - path: ^internal/core/diag/ # fault.Config says it
         linters: [errname]
-      - path: ^internal/redisproc/
+      - path: ^internal/chaos/redisproc/
         linters: [noctx] # free ports and readiness on loopback, bounded by a deadline
       - path: ^(internal|election|fence|redlocktest|cmd|otelredlock)/
         linters: [depguard] # deps_test.go has the graph; the rules above are for the root

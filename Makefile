@@ -243,9 +243,9 @@ mutants: ## every guard taken away in turn; fails for one that nobody misses
 
 .PHONY: switches-apply switches-save
 switches-apply: ## put the mutants' switches into the source, so that they follow a rename or a move
-	go run ./internal/mutant/switches apply
+	go run ./internal/testing/mutant/switches apply
 switches-save: ## take them out again, and write switches.diff anew
-	go run ./internal/mutant/switches save
+	go run ./internal/testing/mutant/switches save
 
 .PHONY: release
 release: ## static binaries, .deb, images from scratch and checksums, into bin/release (VERSION=v1.2.3; ONLY=linux/amd64)

@@ -10,12 +10,12 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
 
-	"github.com/redlock-go/redlock/internal/acl"
-	"github.com/redlock-go/redlock/internal/fault"
-	"github.com/redlock-go/redlock/internal/redisproc"
-	"github.com/redlock-go/redlock/internal/redistest"
-	"github.com/redlock-go/redlock/internal/seam"
-	"github.com/redlock-go/redlock/internal/testmain"
+	"github.com/redlock-go/redlock/internal/chaos/redisproc"
+	"github.com/redlock-go/redlock/internal/cli/acl"
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/testing/redistest"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 // aclServers are real servers with a user that may do what redlock acl prints.
@@ -143,7 +143,7 @@ func TestSYS07_TheRightsAreEnoughForEverything(t *testing.T) {
 		"the connection of the node that hung is ended")
 	for _, r := range l.Check(t.Context()) {
 		for _, f := range r.Findings {
-			require.NotEqual(t, fault.TakeRights, f.Do, "%+v", f)
+			require.NotEqual(t, diag.TakeRights, f.Do, "%+v", f)
 		}
 	}
 	require.NoError(t, l.Reseal(t.Context()))
@@ -163,32 +163,32 @@ func (a *aclServers) queue(t *testing.T) {
 	conn, err := a.nodes[2].dialer.Dial(5 * time.Second)
 	require.NoError(t, err)
 	defer conn.Close()
-	q := seam.Queue{
-		QueueKey: seam.QueuePrefix + "lock:q", EndsKey: seam.EndsPrefix + "lock:q", TicketKey: seam.TicketPrefix + "lock:q",
+	q := backend.Queue{
+		QueueKey: backend.QueuePrefix + "lock:q", EndsKey: backend.EndsPrefix + "lock:q", TicketKey: backend.TicketPrefix + "lock:q",
 		Who: "redlock:wake:nobody.1", Lease: time.Second, TicketTTL: time.Minute, Places: 9,
 	}
-	wake := seam.WakePrefix + "lock:q"
-	calls := []seam.Call{
-		{Op: seam.Acquire, Key: "lock:q", Token: "t", TTL: time.Second, Queue: q},
-		{Op: seam.Inspect, Key: "lock:q", LabelKey: seam.LabelKey("lock:q"), Queue: q},
-		{Op: seam.Register, WakeKey: wake, Channel: "redlock:wake:a", TTL: time.Second},
-		{Op: seam.Register, WakeKey: wake, Channel: "redlock:wake:b", TTL: time.Second},
-		{Op: seam.PassOn, WakeKey: wake, Channel: "redlock:wake:a", Key: "lock:q"},
-		{Op: seam.Unregister, WakeKey: wake, Channel: "redlock:wake:a"},
-		{Op: seam.Probe, Key: "lock:q"},
-		{Op: seam.Release, Key: "lock:q", Token: "t", WakeKey: wake, Queue: q},
-		{Op: seam.Leave, Key: "lock:q", WakeKey: wake, Queue: q},
-		{Op: seam.Acquire, Key: "lock:q", Token: "r", TTL: time.Second, Shared: true, ClaimKey: seam.ClaimPrefix + "lock:q", Queue: q},
-		{Op: seam.Extend, Key: "lock:q", Token: "r", MarkKey: seam.MarkKey("lock:q", "r"), TTL: time.Second, Shared: true},
-		{Op: seam.Claim, Key: "lock:q", Token: "w", ClaimKey: seam.ClaimPrefix + "lock:q", TTL: time.Second},
-		{Op: seam.Release, Key: "lock:q", Token: "r", WakeKey: wake, Queue: q, Shared: true},
-		{Op: seam.Claim, Key: "lock:q", Token: "w", ClaimKey: seam.ClaimPrefix + "lock:q"},
-		{Op: seam.Claim, Key: "lock:q", Token: "w", ClaimKey: seam.RunPrefix + "lock:q", TTL: time.Second},
-		{Op: seam.Inspect, Key: seam.RunPrefix + "lock:q", LabelKey: seam.RunPrefix + "lock:q"},
+	wake := backend.WakePrefix + "lock:q"
+	calls := []backend.Call{
+		{Op: backend.Acquire, Key: "lock:q", Token: "t", TTL: time.Second, Queue: q},
+		{Op: backend.Inspect, Key: "lock:q", LabelKey: backend.LabelKey("lock:q"), Queue: q},
+		{Op: backend.Register, WakeKey: wake, Channel: "redlock:wake:a", TTL: time.Second},
+		{Op: backend.Register, WakeKey: wake, Channel: "redlock:wake:b", TTL: time.Second},
+		{Op: backend.PassOn, WakeKey: wake, Channel: "redlock:wake:a", Key: "lock:q"},
+		{Op: backend.Unregister, WakeKey: wake, Channel: "redlock:wake:a"},
+		{Op: backend.Probe, Key: "lock:q"},
+		{Op: backend.Release, Key: "lock:q", Token: "t", WakeKey: wake, Queue: q},
+		{Op: backend.Leave, Key: "lock:q", WakeKey: wake, Queue: q},
+		{Op: backend.Acquire, Key: "lock:q", Token: "r", TTL: time.Second, Shared: true, ClaimKey: backend.ClaimPrefix + "lock:q", Queue: q},
+		{Op: backend.Extend, Key: "lock:q", Token: "r", MarkKey: backend.MarkKey("lock:q", "r"), TTL: time.Second, Shared: true},
+		{Op: backend.Claim, Key: "lock:q", Token: "w", ClaimKey: backend.ClaimPrefix + "lock:q", TTL: time.Second},
+		{Op: backend.Release, Key: "lock:q", Token: "r", WakeKey: wake, Queue: q, Shared: true},
+		{Op: backend.Claim, Key: "lock:q", Token: "w", ClaimKey: backend.ClaimPrefix + "lock:q"},
+		{Op: backend.Claim, Key: "lock:q", Token: "w", ClaimKey: backend.RunPrefix + "lock:q", TTL: time.Second},
+		{Op: backend.Inspect, Key: backend.RunPrefix + "lock:q", LabelKey: backend.RunPrefix + "lock:q"},
 	}
-	replies := make([]seam.Reply, len(calls))
+	replies := make([]backend.Reply, len(calls))
 	require.NoError(t, conn.Do(calls[:1], replies)) // the scripts are not there yet
-	require.NoError(t, conn.Do([]seam.Call{{Op: seam.Hello, SealKey: "redlock:seal:lock:", QuarantineKey: "redlock:quarantine:lock:"}}, replies[:1]))
+	require.NoError(t, conn.Do([]backend.Call{{Op: backend.Hello, SealKey: "redlock:seal:lock:", QuarantineKey: "redlock:quarantine:lock:"}}, replies[:1]))
 	require.NoError(t, conn.Do(calls, replies))
 	for i, r := range replies {
 		require.NoError(t, r.Err, "%v", calls[i].Op)

@@ -5,14 +5,14 @@ import (
 	"errors"
 	"time"
 
-	"github.com/redlock-go/redlock/internal/clock"
-	"github.com/redlock-go/redlock/internal/fault"
-	"github.com/redlock-go/redlock/internal/fencing"
-	"github.com/redlock-go/redlock/internal/node"
-	"github.com/redlock-go/redlock/internal/seam"
-	"github.com/redlock-go/redlock/internal/token"
-	"github.com/redlock-go/redlock/internal/vote"
-	"github.com/redlock-go/redlock/internal/waiters"
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/fencing"
+	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/token"
+	"github.com/redlock-go/redlock/internal/core/vote"
+	"github.com/redlock-go/redlock/internal/core/waiters"
 )
 
 // This file is how a name is won. A call (request) makes attempts until one wins or its wait is over.
@@ -201,7 +201,7 @@ func (r *request) try(ctx context.Context, gate int) (*Lease, error) {
 	if errors.Is(err, errGated) {
 		return nil, err
 	}
-	if ended, ok := errors.AsType[*fault.Ended](err); ok {
+	if ended, ok := errors.AsType[*diag.Ended](err); ok {
 		if ended.Verdict == nil {
 			ended.Verdict = r.verdict
 		}
@@ -252,7 +252,7 @@ func (o *owner) acquire(ctx context.Context, gate int) error {
 		f.Propose = fencing.ProposeAt(l.nodes.Voters, o.state.Spot, o.state.from.Mono)
 		f.Recall(&l.leftovers, l.nodes.Deployment, o.state.from.Instant)
 	}
-	ask := node.Call{Op: seam.Acquire, Token: &o.state.Token, TTL: o.state.ttl, Sink: o, Patient: patient}
+	ask := node.Call{Op: backend.Acquire, Token: &o.state.Token, TTL: o.state.ttl, Sink: o, Patient: patient}
 	if gate >= 0 && !alone {
 		if !o.passesGate(ctx, gate, calls.Put(gate, ask)) {
 			calls.Done(len(l.nodes.Voters) - 1)
@@ -293,7 +293,7 @@ func (o *owner) closeRound() {
 	}
 	for i, v := range o.state.round.votes {
 		if v == vote.Pending {
-			o.state.nodes[i].err = fault.ErrSilent
+			o.state.nodes[i].err = diag.ErrSilent
 		}
 	}
 	o.state.expire()
@@ -323,7 +323,7 @@ func (o *owner) decide(ctx context.Context, ctxErr error) error {
 	if ctxErr == nil {
 		return o.verdict(v, late)
 	}
-	e := &fault.Ended{Ctx: ctxErr, Cause: context.Cause(ctx)}
+	e := &diag.Ended{Ctx: ctxErr, Cause: context.Cause(ctx)}
 	if v != granted {
 		e.Verdict = o.verdict(v, nil)
 	}
@@ -360,6 +360,6 @@ func (o *owner) undo() {
 		if !undoes {
 			continue
 		}
-		v.Submit(&node.Call{Op: seam.Release, Node: int32(i), Token: &o.state.Token, Undo: true}, clock.Quick(o.l.settings.clock), false)
+		v.Submit(&node.Call{Op: backend.Release, Node: int32(i), Token: &o.state.Token, Undo: true}, clock.Quick(o.l.settings.clock), false)
 	}
 }

@@ -10,10 +10,10 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
 
-	"github.com/redlock-go/redlock/internal/fault"
-	"github.com/redlock-go/redlock/internal/redisproc"
-	"github.com/redlock-go/redlock/internal/redistest"
-	"github.com/redlock-go/redlock/internal/seam"
+	"github.com/redlock-go/redlock/internal/chaos/redisproc"
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/testing/redistest"
 )
 
 // A server that takes no writes is found by who locks and by Check, with the same advice, and
@@ -58,9 +58,9 @@ func TestAdviceForARefusal(t *testing.T) {
 		`redis: invalid reply: "<!DOCTYPE HTML>\n"`:                                             "no Redis server",
 		"tls: x509: cannot validate certificate for ::1 because it doesn't contain any IP SANs": "server_name",
 	} {
-		err := fault.Explain(errors.New(said))
+		err := diag.Explain(errors.New(said))
 		require.ErrorContains(t, err, do)
-		what, then := fault.Advice(err, "see elsewhere")
+		what, then := diag.Advice(err, "see elsewhere")
 		require.Contains(t, then, do)
 		require.Contains(t, what, said)
 		require.NotContains(t, what, do)
@@ -76,7 +76,7 @@ func TestAdviceToTryAgain(t *testing.T) {
 			for i, mem := range mems {
 				mem.Delay(time.Duration(i+1) * time.Millisecond)
 				if refuses {
-					mem.Refuse(seam.Seal, errors.New("OOM command not allowed"))
+					mem.Refuse(backend.Seal, errors.New("OOM command not allowed"))
 				}
 			}
 			once := func() error { // as a command does

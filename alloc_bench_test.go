@@ -7,10 +7,10 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
 
-	"github.com/redlock-go/redlock/internal/redisconn"
-	"github.com/redlock-go/redlock/internal/redisproc"
-	"github.com/redlock-go/redlock/internal/redistest"
-	"github.com/redlock-go/redlock/internal/seam"
+	"github.com/redlock-go/redlock/internal/chaos/redisproc"
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/redisconn"
+	"github.com/redlock-go/redlock/internal/testing/redistest"
 )
 
 func BenchmarkConnAcquire(b *testing.B) {
@@ -19,10 +19,10 @@ func BenchmarkConnAcquire(b *testing.B) {
 	conn, err := d.Dial(time.Second)
 	require.NoError(b, err)
 	defer conn.Close()
-	replies := make([]seam.Reply, 2)
-	require.NoError(b, conn.Do([]seam.Call{{Op: seam.Hello, SealKey: "s", QuarantineKey: "q"}}, replies[:1]))
-	acquire := []seam.Call{{Op: seam.Acquire, Key: "k", Token: "t", TTL: time.Second}, {Op: seam.Check, SealKey: "s", QuarantineKey: "q"}}
-	release := []seam.Call{{Op: seam.Release, Key: "k", Token: "t"}}
+	replies := make([]backend.Reply, 2)
+	require.NoError(b, conn.Do([]backend.Call{{Op: backend.Hello, SealKey: "s", QuarantineKey: "q"}}, replies[:1]))
+	acquire := []backend.Call{{Op: backend.Acquire, Key: "k", Token: "t", TTL: time.Second}, {Op: backend.Check, SealKey: "s", QuarantineKey: "q"}}
+	release := []backend.Call{{Op: backend.Release, Key: "k", Token: "t"}}
 	b.ReportAllocs()
 	for b.Loop() {
 		clear(replies)

@@ -4,7 +4,7 @@ import (
 	"math"
 	"time"
 
-	"github.com/redlock-go/redlock/internal/clock"
+	"github.com/redlock-go/redlock/internal/core/clock"
 )
 
 // Clock tells a Locker the time. The default is the machine's own. Another one serves tests and

@@ -9,10 +9,10 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
 
-	"github.com/redlock-go/redlock/internal/cluster"
-	"github.com/redlock-go/redlock/internal/redisproc"
-	"github.com/redlock-go/redlock/internal/redistest"
-	"github.com/redlock-go/redlock/internal/testmain"
+	"github.com/redlock-go/redlock/internal/chaos/redisproc"
+	"github.com/redlock-go/redlock/internal/core/cluster"
+	"github.com/redlock-go/redlock/internal/testing/redistest"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 // startCluster starts a real Cluster.

@@ -10,12 +10,12 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/redlock-go/redlock/internal/cluster"
-	"github.com/redlock-go/redlock/internal/node"
-	"github.com/redlock-go/redlock/internal/redisproc"
-	"github.com/redlock-go/redlock/internal/redistest"
-	"github.com/redlock-go/redlock/internal/seam"
-	"github.com/redlock-go/redlock/internal/testmain"
+	"github.com/redlock-go/redlock/internal/chaos/redisproc"
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/cluster"
+	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/testing/redistest"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 // What the 64 buckets of a master do when it is replaced.
@@ -38,7 +38,7 @@ func (s slowCluster) Nodes(addr string, timeout time.Duration) (string, error) {
 	return s.fakeCluster.Nodes(addr, timeout)
 }
 
-func (s slowCluster) Dial(addr string, timeout time.Duration) (seam.Conn, error) {
+func (s slowCluster) Dial(addr string, timeout time.Duration) (backend.Conn, error) {
 	time.Sleep(s.each)
 	return s.fakeCluster.Dial(addr, timeout)
 }

@@ -11,9 +11,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/redlock-go/redlock/internal/cluster"
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/cluster"
 	"github.com/redlock-go/redlock/internal/memnode"
-	"github.com/redlock-go/redlock/internal/seam"
 )
 
 // fakeCluster is a Cluster of in-memory nodes, in which every node has a view of
@@ -139,7 +139,7 @@ func (f *fakeCluster) Nodes(addr string, timeout time.Duration) (string, error) 
 	return b.String(), nil
 }
 
-func (f *fakeCluster) Dial(addr string, timeout time.Duration) (seam.Conn, error) {
+func (f *fakeCluster) Dial(addr string, timeout time.Duration) (backend.Conn, error) {
 	i := fakeIndex(addr)
 	conn, err := f.mems[i].Dialer().Dial(timeout)
 	if err != nil {
@@ -148,31 +148,31 @@ func (f *fakeCluster) Dial(addr string, timeout time.Duration) (seam.Conn, error
 	return &fakeConn{conn, f, i}, nil
 }
 
-func (f *fakeCluster) Listen(addr, channel string, timeout time.Duration) (seam.Subscription, error) {
-	return f.mems[fakeIndex(addr)].Dialer().(seam.Listener).Listen(channel, timeout)
+func (f *fakeCluster) Listen(addr, channel string, timeout time.Duration) (backend.Subscription, error) {
+	return f.mems[fakeIndex(addr)].Dialer().(backend.Listener).Listen(channel, timeout)
 }
 
 // fakeConn is a connection to a node that answers for its own buckets only.
 type fakeConn struct {
-	seam.Conn
+	backend.Conn
 	f    *fakeCluster
 	node int
 }
 
-func (c *fakeConn) Do(calls []seam.Call, replies []seam.Reply) error {
-	var mine []seam.Call
+func (c *fakeConn) Do(calls []backend.Call, replies []backend.Reply) error {
+	var mine []backend.Call
 	var where []int
 	for i := range calls {
 		key := calls[i].Key + calls[i].SealKey
 		if key != "" {
 			if err := c.f.redirect(c.node, key); err != nil {
-				replies[i] = seam.Reply{Code: seam.Error, Err: err}
+				replies[i] = backend.Reply{Code: backend.Error, Err: err}
 				continue
 			}
 		}
 		mine, where = append(mine, calls[i]), append(where, i)
 	}
-	got := make([]seam.Reply, len(mine))
+	got := make([]backend.Reply, len(mine))
 	err := c.Conn.Do(mine, got)
 	for j, i := range where {
 		replies[i] = got[j]

@@ -9,11 +9,11 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/redlock-go/redlock/internal/cluster"
-	"github.com/redlock-go/redlock/internal/fault"
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/cluster"
+	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/memnode"
-	"github.com/redlock-go/redlock/internal/mutant"
-	"github.com/redlock-go/redlock/internal/seam"
+	"github.com/redlock-go/redlock/internal/testing/mutant"
 )
 
 // The stories of a Cluster's guards, in virtual time.
@@ -340,7 +340,7 @@ func TestClusterNodeIsNoDialer(t *testing.T) {
 	_, err := v.Dial(time.Second)
 	require.ErrorIs(t, err, ErrConfig)
 	require.Equal(t, 0, v.DB())
-	var _ seam.Lagging = v
+	var _ backend.Lagging = v
 }
 
 // TestALookUpThatWasLateIsATimeout, so that Init asks again; one that was refused is none.
@@ -359,7 +359,7 @@ func TestALookUpThatWasLateIsATimeout(t *testing.T) {
 			_, err := l.TryAcquire(t.Context(), "x")
 			require.ErrorIs(t, err, ErrNoQuorum)
 			err = <-down
-			require.Equal(t, late, fault.IsTimeout(err), "%v", err)
+			require.Equal(t, late, diag.IsTimeout(err), "%v", err)
 			require.ErrorContains(t, err, "no node of the Cluster answered")
 		})
 	}

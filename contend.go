@@ -8,11 +8,11 @@ import (
 
 	"github.com/hashicorp/go-multierror"
 
-	"github.com/redlock-go/redlock/internal/clock"
-	"github.com/redlock-go/redlock/internal/inspect"
-	"github.com/redlock-go/redlock/internal/node"
-	"github.com/redlock-go/redlock/internal/seam"
-	"github.com/redlock-go/redlock/internal/vote"
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/inspect"
+	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/vote"
 )
 
 // This file is what follows a round that lost: who or what stands in the way, and whether to go on.
@@ -62,7 +62,7 @@ func (o *owner) persists(ctx context.Context) bool {
 	o.unsignal() // what was refused came with the end of the wait for it
 	o.mu.Unlock()
 	for _, i := range refused {
-		o.l.nodes.Voters[i].Submit(&node.Call{Op: seam.Acquire, Node: int32(i), Token: &o.state.Token, TTL: o.state.ttl, Sink: o}, clock.Quick(o.l.settings.clock), false)
+		o.l.nodes.Voters[i].Submit(&node.Call{Op: backend.Acquire, Node: int32(i), Token: &o.state.Token, TTL: o.state.ttl, Sink: o}, clock.Quick(o.l.settings.clock), false)
 	}
 	return true
 }

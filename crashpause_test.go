@@ -9,10 +9,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/redlock-go/redlock/internal/redisproc"
-	"github.com/redlock-go/redlock/internal/redistest"
-	"github.com/redlock-go/redlock/internal/seam"
-	"github.com/redlock-go/redlock/internal/testmain"
+	"github.com/redlock-go/redlock/internal/chaos/redisproc"
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/testing/redistest"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 func TestCrashPause(t *testing.T) {
@@ -57,8 +57,8 @@ func TestCrashPauseWithoutAMajority(t *testing.T) {
 		mems := initialised(t, 3)
 		l := overMem(t, mems, noLog)
 		refuse := func(err error) {
-			mems[0].Refuse(seam.Claim, err)
-			mems[1].Refuse(seam.Claim, err)
+			mems[0].Refuse(backend.Claim, err)
+			mems[1].Refuse(backend.Claim, err)
 		}
 		refuse(errors.New("busy"))
 		_, err := l.TryAcquire(t.Context(), "job", WithCrashPause(time.Minute))
@@ -100,12 +100,12 @@ func TestCrashPauseWhereNodesFail(t *testing.T) {
 		require.NoError(t, host.Close())
 		time.Sleep(11 * time.Second)
 		for _, m := range mems[:2] {
-			m.Refuse(seam.Inspect, errors.New("busy"))
+			m.Refuse(backend.Inspect, errors.New("busy"))
 		}
 		_, err = l.TryAcquire(t.Context(), "job", pause)
 		require.ErrorIs(t, err, ErrNoQuorum)
 		for _, m := range mems[:2] {
-			m.Refuse(seam.Inspect, nil)
+			m.Refuse(backend.Inspect, nil)
 		}
 		began := time.Now()
 		mems[0].Hang()

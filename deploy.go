@@ -6,13 +6,13 @@ import (
 
 	"github.com/hashicorp/go-multierror"
 
-	"github.com/redlock-go/redlock/internal/node"
-	"github.com/redlock-go/redlock/internal/nodes"
-	"github.com/redlock-go/redlock/internal/seam"
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/nodeset"
 )
 
 // This file is what operators ask of all nodes at once: to seal them, to change their list, and whether
-// they are fit to vote. Package nodes does the work.
+// they are fit to vote. Package nodeset does the work.
 
 // Init prepares new nodes, so that they grant locks at once. It writes their seal, the key by which
 // clients see that a node has kept its data. The caller vouches that nobody can hold a lock there.
@@ -109,7 +109,7 @@ func checkMoved(nodes []Node) error {
 // Severity says how much a Finding matters.
 type Severity int
 
-// The severities, least first, as package nodes counts them.
+// The severities, least first, as package nodeset counts them.
 const (
 	Info    Severity = iota // worth knowing
 	Warning                 // safe, but not as it should be
@@ -158,7 +158,7 @@ func (l *Locker) Check(ctx context.Context) []NodeReport {
 	return reports
 }
 
-func reportOf(r nodes.Report) NodeReport {
+func reportOf(r nodeset.Report) NodeReport {
 	report := NodeReport{Node: r.Node, OK: r.OK}
 	for _, f := range r.Findings {
 		report.Findings = append(report.Findings, Finding{Severity(f.Severity), f.What, f.Do})
@@ -223,7 +223,7 @@ func (l *Locker) Health(ctx context.Context) Health {
 	for i := range answers {
 		a := &answers[i]
 		switch {
-		case a.Err == nil && err != nil && a.Code == seam.None:
+		case a.Err == nil && err != nil && a.Code == backend.None:
 			a.Err = err
 		case a.Err == nil && a.Server != "" && servers[a.Server]:
 			a.Err = errTwin
@@ -237,8 +237,8 @@ func (l *Locker) Health(ctx context.Context) Health {
 
 // askFit asks every node once whether it votes.
 func (l *Locker) askFit(ctx context.Context) ([]node.Answer, error) {
-	return l.nodes.Ask(ctx, nil, func(int) seam.Call {
-		return seam.Call{Op: node.OpFit, Key: l.nodes.Deployment.TryKey}
+	return l.nodes.Ask(ctx, nil, func(int) backend.Call {
+		return backend.Call{Op: node.OpFit, Key: l.nodes.Deployment.TryKey}
 	})
 }
 

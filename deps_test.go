@@ -19,7 +19,10 @@ import (
 // The dependency list is a promise to users, so a test keeps it, not a review:
 // who imports redlock gets these modules and no more.
 
-const self = "github.com/redlock-go/redlock"
+const (
+	self = "github.com/redlock-go/redlock"
+	core = self + "/internal/core"
+)
 
 // direct is what our own code may import, indirect what those modules bring
 // along (go-redis the first two, go-multierror the third).
@@ -29,11 +32,6 @@ var (
 	}
 	indirect = []string{
 		"github.com/cespare/xxhash/v2", "go.uber.org/atomic", "github.com/hashicorp/errwrap",
-	}
-	// above is what stands above the root or beside it, and must not be under it.
-	above = []string{
-		"internal/cli", "internal/memnode", "internal/sim", "internal/judge", "internal/faultproxy", "internal/report", "internal/attack", "internal/redisproc",
-		"redlocktest", "election", "fence", "promredlock", "plugs", "redsync", "cmd", "examples",
 	}
 )
 
@@ -111,8 +109,8 @@ func (g graph) offences(root string) []string {
 		case !within(path, self):
 			bad = append(bad, "a module that is not on the list: "+g.chain(root, path))
 			continue
-		case within(strings.TrimPrefix(path, self+"/"), above...):
-			bad = append(bad, "imports run one way, and this package is above: "+g.chain(root, path))
+		case path != self && !within(path, core):
+			bad = append(bad, "the root reaches only internal/core of this module: "+g.chain(root, path))
 		}
 		for _, next := range p.Imports { // our code must not lean on what others bring along
 			if within(next, indirect...) {
@@ -138,18 +136,18 @@ func TestDependencies(t *testing.T) {
 func TestDependenciesHaveTeeth(t *testing.T) {
 	std := pkg{Standard: true}
 	g := graph{
-		self:                    {Imports: []string{"time", self + "/internal/seam", "github.com/redis/go-redis/v9"}},
-		self + "/internal/seam": {Imports: []string{"example.org/x"}},
-		self + "/internal/cli":  {Imports: []string{"go.uber.org/atomic"}},
-		"example.org/x":         {Imports: []string{"time", self + "/internal/cli"}},
-		"time":                  std, "go.uber.org/atomic": {},
+		self:                            {Imports: []string{"time", self + "/internal/core/backend", "github.com/redis/go-redis/v9"}},
+		self + "/internal/core/backend": {Imports: []string{"example.org/x"}},
+		self + "/internal/cli":          {Imports: []string{"go.uber.org/atomic"}},
+		"example.org/x":                 {Imports: []string{"time", self + "/internal/cli"}},
+		"time":                          std, "go.uber.org/atomic": {},
 		"github.com/redis/go-redis/v9": {Imports: []string{"go.uber.org/atomic"}},
 	}
 	want := []string{
-		"a module that is not on the list: " + self + " → " + self + "/internal/seam → example.org/x",
-		"imports run one way, and this package is above: " +
-			self + " → " + self + "/internal/seam → example.org/x → " + self + "/internal/cli",
+		"a module that is not on the list: " + self + " → " + self + "/internal/core/backend → example.org/x",
 		"not ours to import, it only comes along: " + self + "/internal/cli → go.uber.org/atomic",
+		"the root reaches only internal/core of this module: " +
+			self + " → " + self + "/internal/core/backend → example.org/x → " + self + "/internal/cli",
 	}
 	if got := g.offences(self); !slices.Equal(got, want) {
 		t.Errorf("offences:\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
@@ -187,7 +185,7 @@ func impure(t *testing.T, name string, src any, steps bool) []string {
 	for _, spec := range file.Imports {
 		path, _ := strconv.Unquote(spec.Path.Value)
 		standard := !strings.Contains(strings.Split(path, "/")[0], ".")
-		if within(path, "net", "os") || !standard && !within(path, "golang.org/x/sys", self+"/internal/clock", self+"/internal/vote") {
+		if within(path, "net", "os") || !standard && !within(path, "golang.org/x/sys", self+"/internal/core/clock", self+"/internal/core/vote") {
 			add(spec, "imports "+path)
 		}
 	}
@@ -222,7 +220,7 @@ func TestPureFiles(t *testing.T) {
 
 func TestPureFilesHaveTeeth(t *testing.T) {
 	const src = `package p
-import ("net/url"; "time"; "github.com/redis/go-redis/v9"; "golang.org/x/sys/unix"; "github.com/redlock-go/redlock/internal/seam")
+import ("net/url"; "time"; "github.com/redis/go-redis/v9"; "golang.org/x/sys/unix"; "github.com/redlock-go/redlock/internal/core/backend")
 func f(c chan int) { go f(nil); c <- 1; _ = time.Now(); _ = time.Second }`
 	if got := impure(t, "x.go", src, true); len(got) != 7 {
 		t.Errorf("%d findings, want 7 (3 imports, chan, go, send, Now):\n%s", len(got), strings.Join(got, "\n"))
@@ -235,19 +233,19 @@ func f(c chan int) { go f(nil); c <- 1; _ = time.Now(); _ = time.Second }`
 // layers are the packages that the lock is made of, the lowest first. Each may import those before
 // it, and no other of this module.
 var layers = []string{
-	"clock", "vote", "fault", "seam", "seal", "address", "env", "token", "schedule", "redisconn",
-	"node", "sentinel", "cluster", "events", "fencing", "nodes", "notes", "inspect", "waiters",
+	"clock", "vote", "diag", "backend", "seal", "config", "token", "schedule", "redisconn",
+	"node", "sentinel", "cluster", "events", "fencing", "nodeset", "marker", "inspect", "waiters",
 }
 
 // upward are the imports of a build that do not run down.
 func (g graph) upward() (bad []string) {
 	for i, name := range layers {
-		path := self + "/internal/" + name
+		path := core + "/" + name
 		if _, ok := g[path]; !ok {
 			bad = append(bad, path+" is no part of the lock: take it off the list")
 		}
 		for _, next := range g[path].Imports {
-			if low, own := strings.CutPrefix(next, self); own && !slices.Contains(layers[:i], strings.TrimPrefix(low, "/internal/")) {
+			if low, own := strings.CutPrefix(next, self); own && !slices.Contains(layers[:i], strings.TrimPrefix(low, "/internal/core/")) {
 				bad = append(bad, path+" imports "+next+", which is not below it")
 			}
 		}
@@ -261,16 +259,16 @@ func TestImportsRunDown(t *testing.T) {
 		t.Error(bad)
 	}
 	for path := range g {
-		if name, own := strings.CutPrefix(path, self+"/internal/"); own && !slices.Contains(layers, name) {
+		if name, own := strings.CutPrefix(path, core+"/"); own && !slices.Contains(layers, name) {
 			t.Errorf("%s is under the lock, and has no layer: say in layers what it may know", path)
 		}
 	}
 }
 
 func TestImportsRunDownHasTeeth(t *testing.T) {
-	g := graph{self + "/internal/clock": {Imports: []string{self + "/internal/node"}}, self + "/internal/node": {Imports: []string{self}}}
+	g := graph{self + "/internal/core/clock": {Imports: []string{self + "/internal/core/node"}}, self + "/internal/core/node": {Imports: []string{self}}}
 	bad := strings.Join(g.upward(), "\n")
-	for _, want := range []string{"clock imports " + self + "/internal/node,", "node imports " + self + ",", "seam is no part"} {
+	for _, want := range []string{"clock imports " + self + "/internal/core/node,", "node imports " + self + ",", "backend is no part"} {
 		if !strings.Contains(bad, want) {
 			t.Errorf("no finding says %q in\n%s", want, bad)
 		}

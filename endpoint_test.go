@@ -11,12 +11,12 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
 
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/redisconn"
+	"github.com/redlock-go/redlock/internal/core/seal"
+	"github.com/redlock-go/redlock/internal/core/sentinel"
 	"github.com/redlock-go/redlock/internal/memnode"
-	"github.com/redlock-go/redlock/internal/node"
-	"github.com/redlock-go/redlock/internal/redisconn"
-	"github.com/redlock-go/redlock/internal/seal"
-	"github.com/redlock-go/redlock/internal/seam"
-	"github.com/redlock-go/redlock/internal/sentinel"
 )
 
 // movingAddress is an address that fails over, as one client sees it.
@@ -34,7 +34,7 @@ func (a *movingAddress) lead(n *memnode.Node) {
 func (*movingAddress) Node() string { return "cache:6379" }
 func (*movingAddress) DB() int      { return 0 }
 
-func (a *movingAddress) Dial(timeout time.Duration) (seam.Conn, error) {
+func (a *movingAddress) Dial(timeout time.Duration) (backend.Conn, error) {
 	a.mu.Lock()
 	n := a.leads
 	a.mu.Unlock()

@@ -8,10 +8,10 @@ import (
 
 	"github.com/hashicorp/go-multierror"
 
-	"github.com/redlock-go/redlock/internal/fault"
-	"github.com/redlock-go/redlock/internal/node"
-	"github.com/redlock-go/redlock/internal/seam"
-	"github.com/redlock-go/redlock/internal/vote"
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/vote"
 )
 
 // The errors to branch on with errors.Is. The typed errors below match them and say more.
@@ -28,12 +28,12 @@ var (
 	ErrReleased = errors.New("redlock: lease already released")
 	// ErrConfig means that an argument, a node or the deployment is set up in a way that cannot be safe.
 	// Waiting does not mend it.
-	ErrConfig = fault.ErrConfig
+	ErrConfig = diag.ErrConfig
 	// ErrQuarantined means that a node forgot what it may have granted and abstains until every lease of
 	// that time has ended. Found in the chain of an ErrNoQuorum.
-	ErrQuarantined = fault.ErrQuarantined
+	ErrQuarantined = diag.ErrQuarantined
 	// ErrClosed means that the Locker was closed.
-	ErrClosed = fault.ErrClosed
+	ErrClosed = diag.ErrClosed
 )
 
 // ConfigError reports an argument or a deployment that breaks a rule. It Is [ErrConfig].
@@ -312,8 +312,8 @@ func (l *Locker) configVerdict(s *leaseState) error {
 		return err
 	}
 	bad := s.round.counts[vote.Misconfigured]
-	return &fault.ConfigOfNodes{
-		Conf:  fault.Wrong("nodes", fmt.Sprintf("%d of %d", bad, len(s.nodes)), "are set up so that no majority can vote"),
+	return &diag.ConfigOfNodes{
+		Conf:  diag.Wrong("nodes", fmt.Sprintf("%d of %d", bad, len(s.nodes)), "are set up so that no majority can vote"),
 		Nodes: s.nodeErrors("acquire", l.nodes.Names),
 	}
 }
@@ -350,21 +350,21 @@ func (o *owner) verdict(v verdict, late error) error {
 
 // final says that waiting does not mend an error.
 func final(err error) bool {
-	_, ended := errors.AsType[*fault.Ended](err)
+	_, ended := errors.AsType[*diag.Ended](err)
 	return ended || errors.Is(err, ErrClosed) ||
 		errors.Is(err, ErrConfig) && !errors.Is(err, ErrNoQuorum) && !errors.Is(err, ErrHeld)
 }
 
 // extendTrouble is what an answer that does not count means.
-func extendTrouble(c seam.Code) error {
+func extendTrouble(c backend.Code) error {
 	switch c {
-	case seam.Readded:
+	case backend.Readded:
 		return errReadded
-	case seam.Other:
+	case backend.Other:
 		return errOther
-	case seam.Broken:
+	case backend.Broken:
 		return errBroken
-	case seam.Stale:
+	case backend.Stale:
 		return errStale
 	}
 	return node.ErrNoReply

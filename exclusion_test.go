@@ -10,8 +10,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/memnode"
-	"github.com/redlock-go/redlock/internal/seam"
 )
 
 // This file replays schedules that give two holders unless the lemma of docs/safety.md holds. They run
@@ -96,7 +96,7 @@ func (r *rivals) tryRival() *Lease {
 
 // forgetRivalsVote begins an attempt of B whose SET takes 240 ms to node 1. Node 2 grants it, and restarts empty.
 func (r *rivals) forgetRivalsVote() <-chan *Lease {
-	r.bLinks[1].plan(batchFault{op: seam.Acquire, requestDelay: 240 * time.Millisecond})
+	r.bLinks[1].plan(batchFault{op: backend.Acquire, requestDelay: 240 * time.Millisecond})
 	got := make(chan *Lease, 1)
 	go func() { got <- r.tryRival() }()
 	synctest.Wait()
@@ -105,7 +105,7 @@ func (r *rivals) forgetRivalsVote() <-chan *Lease {
 }
 
 func (r *rivals) refuseKill() {
-	r.nodes[2].Refuse(seam.Kill, errors.New("NOPERM this user has no permissions to run the 'client|kill' command"))
+	r.nodes[2].Refuse(backend.Kill, errors.New("NOPERM this user has no permissions to run the 'client|kill' command"))
 }
 
 // storyLostAnswer: A never hears that its renewal had to set the key again on node 2.
@@ -115,7 +115,7 @@ func storyLostAnswer(t *testing.T) string {
 		r.aLinks[1].setCut(true)
 		r.sleepUntil(9780)
 		rival := r.forgetRivalsVote()
-		r.aLinks[2].plan(batchFault{op: seam.Extend, dropReply: true})
+		r.aLinks[2].plan(batchFault{op: backend.Extend, dropReply: true})
 		r.extend(first, 10*time.Second, 2)
 		return first, <-rival
 	})
@@ -132,7 +132,7 @@ func storyLostAnswerWhileRenewing(t *testing.T) (overlap string) {
 			r.sleepUntil(begins)
 			rival := r.forgetRivalsVote()
 			r.aLinks[2].setCut(false)
-			r.aLinks[2].plan(batchFault{op: seam.Extend, dropReply: true})
+			r.aLinks[2].plan(batchFault{op: backend.Extend, dropReply: true})
 			r.a.nodes.Voters[2].Poke(true) // its pause between two dials ends now
 			return first, <-rival
 		})
@@ -169,8 +169,8 @@ func storyShortExtend(t *testing.T) string {
 // storyLateGrant: the grant of node 2 arrives after a renewal that never reaches that node.
 func storyLateGrant(t *testing.T) string {
 	return replay(t, func(r *rivals) (first, second *Lease) {
-		lost := batchFault{op: seam.Extend, dropRequest: true}
-		r.aLinks[2].plan(batchFault{op: seam.Acquire, replyDelay: 240 * time.Millisecond}, lost, lost)
+		lost := batchFault{op: backend.Extend, dropRequest: true}
+		r.aLinks[2].plan(batchFault{op: backend.Acquire, replyDelay: 240 * time.Millisecond}, lost, lost)
 		first = r.acquire(WithoutRenewal())
 		r.sleepUntil(200)
 		r.extend(first, 10*time.Second, 1)
@@ -186,7 +186,7 @@ func storyLateGrant(t *testing.T) string {
 func lateDelete(r *rivals) (first, second *Lease) {
 	r.nodes[2].Flush()
 	held := make(chan struct{})
-	r.aLinks[2].plan(batchFault{op: seam.Release, holdUntil: held})
+	r.aLinks[2].plan(batchFault{op: backend.Release, holdUntil: held})
 	first = r.acquire()
 	r.sleepUntil(13500) // the quarantine is over, and A's renewals count there
 	r.aLinks[1].setCut(true)
@@ -208,7 +208,7 @@ func storyLateRepeat(t *testing.T) string {
 	return replay(t, func(r *rivals) (first, second *Lease) {
 		r.refuseKill()
 		held := make(chan struct{})
-		r.aLinks[2].plan(batchFault{op: seam.Acquire, dropReply: true}, batchFault{op: seam.Acquire, holdUntil: held})
+		r.aLinks[2].plan(batchFault{op: backend.Acquire, dropReply: true}, batchFault{op: backend.Acquire, holdUntil: held})
 		first = r.acquire(WithTTL(time.Second), WithoutRenewal())
 		r.aLinks[1].setCut(true)
 		r.sleepUntil(500)
@@ -224,7 +224,7 @@ func storyLateReader(t *testing.T) string {
 	return replay(t, func(r *rivals) (first, second *Lease) {
 		r.refuseKill()
 		held := make(chan struct{})
-		r.aLinks[2].plan(batchFault{op: seam.Acquire, holdUntil: held})
+		r.aLinks[2].plan(batchFault{op: backend.Acquire, holdUntil: held})
 		first, err := r.a.AcquireShared(r.t.Context(), "x", WithTTL(time.Second), WithoutRenewal())
 		require.NoError(r.t, err)
 		r.sleepUntil(300)
@@ -243,7 +243,7 @@ func storyTokenReused(t *testing.T) string {
 	return replay(t, func(r *rivals) (first, second *Lease) {
 		r.refuseKill()
 		held := make(chan struct{})
-		r.aLinks[2].plan(batchFault{op: seam.Release, holdUntil: held})
+		r.aLinks[2].plan(batchFault{op: backend.Release, holdUntil: held})
 		require.NoError(r.t, r.acquire().Release(r.t.Context()))
 		r.sleepUntil(500)
 		r.aLinks[1].setCut(true)

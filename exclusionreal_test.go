@@ -8,10 +8,10 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
 
-	"github.com/redlock-go/redlock/internal/redisproc"
-	"github.com/redlock-go/redlock/internal/redistest"
-	"github.com/redlock-go/redlock/internal/seam"
-	"github.com/redlock-go/redlock/internal/testmain"
+	"github.com/redlock-go/redlock/internal/chaos/redisproc"
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/testing/redistest"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 // This file replays two schedules of exclusion_test.go on real servers, in real time.
@@ -51,7 +51,7 @@ func storyRealLostAnswer(t *testing.T) string {
 	require.NoError(t, err)
 	aLinks[1].setCut(true)
 
-	bLinks[1].plan(batchFault{op: seam.Acquire, requestDelay: ttl + 100*time.Millisecond})
+	bLinks[1].plan(batchFault{op: backend.Acquire, requestDelay: ttl + 100*time.Millisecond})
 	rival := make(chan *Lease, 1)
 	go func() {
 		lease, _ := b.TryAcquire(ctx, "x")
@@ -62,7 +62,7 @@ func storyRealLostAnswer(t *testing.T) string {
 	require.NoError(t, admin.Ping(ctx).Err()) // B's answer was written before this one
 	require.NoError(t, servers[2].Restart(ctx, true))
 
-	aLinks[2].plan(batchFault{op: seam.Extend, dropReply: true})
+	aLinks[2].plan(batchFault{op: backend.Extend, dropReply: true})
 	aLinks[2].setCut(false)
 	require.Eventually(t, func() bool { return first.Extend(ctx, 10*time.Second) == nil || first.Err() != nil }, 3*ttl, 20*time.Millisecond)
 	second := <-rival
@@ -82,7 +82,7 @@ func storyRealLateDelete(t *testing.T) string {
 	require.NoError(t, admins[2].FlushAll(ctx).Err())
 
 	held := make(chan struct{})
-	aLinks[2].plan(batchFault{op: seam.Release, holdUntil: held})
+	aLinks[2].plan(batchFault{op: backend.Release, holdUntil: held})
 	first, err := a.Acquire(ctx, "x", WithoutRenewal())
 	require.NoError(t, err)
 	extendUntil := func(done func() bool) {

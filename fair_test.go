@@ -11,11 +11,11 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/waiters"
 	"github.com/redlock-go/redlock/internal/memnode"
-	"github.com/redlock-go/redlock/internal/node"
-	"github.com/redlock-go/redlock/internal/seam"
-	"github.com/redlock-go/redlock/internal/testmain"
-	"github.com/redlock-go/redlock/internal/waiters"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 // fairWorld runs f in virtual time, over nodes that take a millisecond, and clients
@@ -103,7 +103,7 @@ func upTo(n int) (all []int) {
 func leftOf(mems []*memnode.Node) (keys []string) {
 	for i, n := range mems {
 		for _, key := range n.Keys() {
-			if strings.HasSuffix(key, "lock:x") && !strings.HasPrefix(key, seam.TicketPrefix) && !strings.HasPrefix(key, seam.FencePrefix) {
+			if strings.HasSuffix(key, "lock:x") && !strings.HasPrefix(key, backend.TicketPrefix) && !strings.HasPrefix(key, backend.FencePrefix) {
 				keys = append(keys, fmt.Sprint(i, " ", key))
 			}
 		}
@@ -135,7 +135,7 @@ func TestFair_InTheOrderOfTheQueue(t *testing.T) {
 			require.Empty(t, leftOf(mems))
 			for _, n := range mems {
 				for _, key := range n.Keys() {
-					if _, ttl, ok := n.Get(key); ok && strings.HasPrefix(key, seam.TicketPrefix) {
+					if _, ttl, ok := n.Get(key); ok && strings.HasPrefix(key, backend.TicketPrefix) {
 						require.Greater(t, ttl, time.Duration(0), key)
 					}
 				}
@@ -168,10 +168,10 @@ func TestFair_NobodyGetsInBetween(t *testing.T) {
 		_, err = all[0].TryAcquire(t.Context(), "x", WithFair())
 		require.ErrorIs(t, err, ErrHeld)
 		require.Empty(t, q.order)
-		_, err = all[0].nodes.Ask(t.Context(), nil, func(int) seam.Call {
+		_, err = all[0].nodes.Ask(t.Context(), nil, func(int) backend.Call {
 			return node.LeaveCall(&node.Token{
-				Key: "lock:x", QueueKey: seam.QueuePrefix + "lock:x", EndsKey: seam.EndsPrefix + "lock:x", WakeKey: seam.WakePrefix + "lock:x",
-				InQueue: &node.QueueEntry{Who: seam.ChannelPrefix + "silent.1"},
+				Key: "lock:x", QueueKey: backend.QueuePrefix + "lock:x", EndsKey: backend.EndsPrefix + "lock:x", WakeKey: backend.WakePrefix + "lock:x",
+				InQueue: &node.QueueEntry{Who: backend.ChannelPrefix + "silent.1"},
 			})
 		})
 		require.NoError(t, err)
@@ -218,17 +218,17 @@ func TestFair_GivesUp(t *testing.T) {
 // entry puts a waiter that is dead into the queue of x, on all nodes.
 func entry(t *testing.T, l *Locker, who string, ticket int64) {
 	t.Helper()
-	answers, err := l.nodes.Ask(t.Context(), nil, func(int) seam.Call {
-		c := seam.Call{Op: seam.Acquire, Key: "lock:x", Token: "of the dead", TTL: time.Second}
-		c.Queue = seam.Queue{
-			QueueKey: seam.QueuePrefix + c.Key, EndsKey: seam.EndsPrefix + c.Key, TicketKey: seam.TicketPrefix + c.Key,
-			Who: seam.ChannelPrefix + who, Ticket: ticket, Lease: waiters.WaiterLease, TicketTTL: waiters.TicketLife, Places: maxPlaces,
+	answers, err := l.nodes.Ask(t.Context(), nil, func(int) backend.Call {
+		c := backend.Call{Op: backend.Acquire, Key: "lock:x", Token: "of the dead", TTL: time.Second}
+		c.Queue = backend.Queue{
+			QueueKey: backend.QueuePrefix + c.Key, EndsKey: backend.EndsPrefix + c.Key, TicketKey: backend.TicketPrefix + c.Key,
+			Who: backend.ChannelPrefix + who, Ticket: ticket, Lease: waiters.WaiterLease, TicketTTL: waiters.TicketLife, Places: maxPlaces,
 		}
 		return c
 	})
 	require.NoError(t, err)
 	for _, a := range answers {
-		require.Equal(t, seam.Held, a.Code)
+		require.Equal(t, backend.Held, a.Code)
 	}
 }
 

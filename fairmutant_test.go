@@ -9,9 +9,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/waiters"
 	"github.com/redlock-go/redlock/internal/memnode"
-	"github.com/redlock-go/redlock/internal/seam"
-	"github.com/redlock-go/redlock/internal/waiters"
 )
 
 // The stories of the queue's mutants.
@@ -28,9 +28,9 @@ func storyFreshTicket(t *testing.T) (sin string) {
 		q.queue(t.Context(), all[2], 1)
 		time.Sleep(waiters.WaiterPoll * 3 / 4) // the first has just refreshed its entry, the second is next
 		for _, n := range mems[:2] {
-			n.Delete(seam.QueuePrefix + "lock:x")
-			n.Delete(seam.EndsPrefix + "lock:x")
-			n.Delete(seam.TicketPrefix + "lock:x")
+			n.Delete(backend.QueuePrefix + "lock:x")
+			n.Delete(backend.EndsPrefix + "lock:x")
+			n.Delete(backend.TicketPrefix + "lock:x")
 		}
 		time.Sleep(2 * waiters.WaiterPoll)
 		require.NoError(t, held.Release(t.Context()))
@@ -50,13 +50,13 @@ func storyNoPrune(t *testing.T) (sin string) {
 		ctx, cancel := context.WithCancel(t.Context())
 		q.queue(ctx, all[1], 0)
 		for _, n := range mems {
-			n.Refuse(seam.Leave, errors.New("ERR refused"))
+			n.Refuse(backend.Leave, errors.New("ERR refused"))
 		}
 		cancel()
 		require.ErrorIs(t, <-q.ended, context.Canceled)
 		synctest.Wait()
 		for _, n := range mems {
-			n.Refuse(seam.Leave, nil)
+			n.Refuse(backend.Leave, nil)
 		}
 		require.NoError(t, held.Release(t.Context()))
 		if _, err := all[2].Acquire(t.Context(), "x", WithFair(), WithWait(10*time.Second)); err != nil {
@@ -72,13 +72,13 @@ func storyArrivalTicket(t *testing.T) (sin string) {
 	fairWorld(t, 3, 3, func(t *testing.T, mems []*memnode.Node, all []*Locker) {
 		held, err := all[0].Acquire(t.Context(), "x", WithFair())
 		require.NoError(t, err)
-		mems[2].Refuse(seam.Acquire, errors.New("OOM command not allowed"))
+		mems[2].Refuse(backend.Acquire, errors.New("OOM command not allowed"))
 		q := newFairTurns(t)
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 		defer cancel()
 		q.queue(ctx, all[1], 0)
 		mems[1].StepClock(-200 * time.Millisecond)
-		mems[1].Delete(seam.TicketPrefix + "lock:x")
+		mems[1].Delete(backend.TicketPrefix + "lock:x")
 		q.queue(ctx, all[2], 1)
 		require.NoError(t, held.Release(t.Context()))
 		for range 2 {

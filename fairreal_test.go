@@ -11,10 +11,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/redlock-go/redlock/internal/redisproc"
-	"github.com/redlock-go/redlock/internal/redistest"
-	"github.com/redlock-go/redlock/internal/testmain"
-	"github.com/redlock-go/redlock/internal/waiters"
+	"github.com/redlock-go/redlock/internal/chaos/redisproc"
+	"github.com/redlock-go/redlock/internal/core/waiters"
+	"github.com/redlock-go/redlock/internal/testing/redistest"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 // realFair lets callers of all lockers queue for x one after another, and tells in

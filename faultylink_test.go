@@ -9,14 +9,14 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/redlock-go/redlock/internal/seam"
+	"github.com/redlock-go/redlock/internal/core/backend"
 )
 
 // This file is a network for tests in virtual time, which delays or loses single batches.
 
 // batchFault is what a link does to the next batch that has a call of op.
 type batchFault struct {
-	op           seam.Op
+	op           backend.Op
 	requestDelay time.Duration // less than the node timeout
 	replyDelay   time.Duration // less than the node timeout
 	dropRequest  bool          // the connection is reset before the server reads the batch
@@ -26,7 +26,7 @@ type batchFault struct {
 
 // faultyLink is the network between one Locker and one node.
 type faultyLink struct {
-	seam.Dialer
+	backend.Dialer
 	mu      sync.Mutex
 	cut     bool
 	planned []batchFault
@@ -52,10 +52,10 @@ func (l *faultyLink) plan(faults ...batchFault) {
 }
 
 // takeFault removes and returns the next fault if it applies to the batch.
-func (l *faultyLink) takeFault(calls []seam.Call) (f batchFault) {
+func (l *faultyLink) takeFault(calls []backend.Call) (f batchFault) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if len(l.planned) > 0 && slices.ContainsFunc(calls, func(c seam.Call) bool { return c.Op == l.planned[0].op }) {
+	if len(l.planned) > 0 && slices.ContainsFunc(calls, func(c backend.Call) bool { return c.Op == l.planned[0].op }) {
 		f, l.planned = l.planned[0], l.planned[1:]
 	}
 	return f
@@ -67,7 +67,7 @@ func arrive(held chan struct{}) {
 	synctest.Wait()
 }
 
-func (l *faultyLink) Dial(timeout time.Duration) (seam.Conn, error) {
+func (l *faultyLink) Dial(timeout time.Duration) (backend.Conn, error) {
 	if l.isCut() {
 		return nil, syscall.ECONNREFUSED
 	}
@@ -79,7 +79,7 @@ func (l *faultyLink) Dial(timeout time.Duration) (seam.Conn, error) {
 }
 
 type faultyConn struct {
-	seam.Conn
+	backend.Conn
 	link    *faultyLink
 	timeout time.Duration
 	holding bool // a batch is held back, and the server sees the close only after it
@@ -91,11 +91,11 @@ func (c *faultyConn) Close() {
 	}
 }
 
-func (c *faultyConn) Do(calls []seam.Call, replies []seam.Reply) error {
+func (c *faultyConn) Do(calls []backend.Call, replies []backend.Reply) error {
 	if c.link.isCut() || c.Conn.Do(nil, nil) != nil { // a connection that is dead already uses up no fault
 		return io.EOF
 	}
-	unheard := make([]seam.Reply, len(calls))
+	unheard := make([]backend.Reply, len(calls))
 	switch f := c.link.takeFault(calls); {
 	case f.dropRequest:
 		return io.EOF

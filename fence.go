@@ -7,11 +7,11 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/redlock-go/redlock/internal/clock"
-	"github.com/redlock-go/redlock/internal/fencing"
-	"github.com/redlock-go/redlock/internal/node"
-	"github.com/redlock-go/redlock/internal/seam"
-	"github.com/redlock-go/redlock/internal/vote"
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/fencing"
+	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/vote"
 )
 
 // Fence is a number that every grant of a name has, and that rises strictly in the
@@ -45,7 +45,7 @@ type fenceState struct {
 
 // fences lets an attempt on n nodes ask for a fence.
 func (s *leaseState) fences(n int, quarantine time.Duration) {
-	s.fence = &fenceState{Attempt: fencing.NewAttempt(n, seam.FencePrefix+s.Key, fenceBlock, s.ttl, quarantine)}
+	s.fence = &fenceState{Attempt: fencing.NewAttempt(n, backend.FencePrefix+s.Key, fenceBlock, s.ttl, quarantine)}
 	s.Proposal = &s.fence.Proposal
 }
 
@@ -99,10 +99,10 @@ func (s *leaseState) raised(i int, a *node.Answer) verdict {
 	f := s.fence
 	v := vote.Failed
 	switch {
-	case a.Code == seam.Mine:
+	case a.Code == backend.Mine:
 		v = vote.Granted
 	case s.phase != phaseAcquiring:
-	case a.Code == seam.Ahead:
+	case a.Code == backend.Ahead:
 		s.nodes[i].err = f.TooFarAhead()
 	case a.Err != nil:
 		s.nodes[i].err = a.Err
@@ -158,7 +158,7 @@ func (o *owner) writeBack(ctx context.Context) error {
 	calls := make([]node.Call, len(o.l.nodes.Voters))
 	for i, v := range o.l.nodes.Voters {
 		if o.state.fence.asks[i] {
-			calls[i] = node.Call{Op: seam.Raise, Node: int32(i), Token: &o.state.Token, Sink: o}
+			calls[i] = node.Call{Op: backend.Raise, Node: int32(i), Token: &o.state.Token, Sink: o}
 			v.Submit(&calls[i], now, false)
 		}
 	}

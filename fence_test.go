@@ -11,8 +11,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/memnode"
-	"github.com/redlock-go/redlock/internal/seam"
 )
 
 // fenced runs f in virtual time over nodes whose clocks are apart by what is given.
@@ -167,7 +167,7 @@ func TestFenceWriteBackFails(t *testing.T) {
 			n.Put("redlock:f:lock:x", fmt.Sprint(time.Now().Add(time.Duration(i+1)*100*time.Millisecond).UnixMicro()), time.Hour)
 		}
 		for _, n := range mems[:2] {
-			n.Refuse(seam.Raise, errors.New("OOM command not allowed"))
+			n.Refuse(backend.Raise, errors.New("OOM command not allowed"))
 		}
 		_, err := l.TryAcquire(t.Context(), "x")
 		require.ErrorIs(t, err, ErrNoQuorum)
@@ -181,7 +181,7 @@ func TestFenceWriteBackFails(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Millisecond)
 		defer cancel()
 		for _, n := range mems {
-			n.Refuse(seam.Raise, nil)
+			n.Refuse(backend.Raise, nil)
 			n.Delay(20 * time.Millisecond) // the second round does not come to an end
 		}
 		_, err = l.Acquire(ctx, "x")

@@ -14,12 +14,12 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
 
-	"github.com/redlock-go/redlock/internal/redisconn"
-	"github.com/redlock-go/redlock/internal/redisproc"
-	"github.com/redlock-go/redlock/internal/redistest"
-	"github.com/redlock-go/redlock/internal/seal"
-	"github.com/redlock-go/redlock/internal/seam"
-	"github.com/redlock-go/redlock/internal/testmain"
+	"github.com/redlock-go/redlock/internal/chaos/redisproc"
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/redisconn"
+	"github.com/redlock-go/redlock/internal/core/seal"
+	"github.com/redlock-go/redlock/internal/testing/redistest"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 // Fences rise while one real server after the other restarts empty, each after the
@@ -188,14 +188,14 @@ func TestANumberDoesNotShortenAnExtend(t *testing.T) {
 	require.NoError(t, err)
 	defer conn.Close()
 	now := admin.Time(t.Context()).Val().UnixMicro()
-	acquire := seam.Call{Op: seam.Acquire, Key: "x", Token: "t", TTL: time.Second, FenceKey: "redlock:f:x", Fence: now, Block: fenceBlock, FenceTTL: time.Hour}
+	acquire := backend.Call{Op: backend.Acquire, Key: "x", Token: "t", TTL: time.Second, FenceKey: "redlock:f:x", Fence: now, Block: fenceBlock, FenceTTL: time.Hour}
 	known, fresh := acquire, acquire
 	known.Known, fresh.Fresh = 500, true
-	for _, first := range []seam.Call{known, fresh} {
+	for _, first := range []backend.Call{known, fresh} {
 		require.NoError(t, admin.Set(t.Context(), "redlock:f:x", "1000", time.Hour).Err())
-		replies := make([]seam.Reply, 2)
-		require.NoError(t, conn.Do([]seam.Call{first, {Op: seam.Extend, Key: "x", Token: "t", MarkKey: "redlock:b:x:t", TTL: time.Minute}}, replies))
-		require.Equal(t, []seam.Code{seam.OK, seam.Mine}, redistest.Codes(replies))
+		replies := make([]backend.Reply, 2)
+		require.NoError(t, conn.Do([]backend.Call{first, {Op: backend.Extend, Key: "x", Token: "t", MarkKey: "redlock:b:x:t", TTL: time.Minute}}, replies))
+		require.Equal(t, []backend.Code{backend.OK, backend.Mine}, redistest.Codes(replies))
 		require.GreaterOrEqual(t, replies[0].Fence, now)
 		require.Greater(t, admin.PTTL(t.Context(), "x").Val(), 50*time.Second)
 		require.NoError(t, admin.Del(t.Context(), "x").Err())

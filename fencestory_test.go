@@ -9,8 +9,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/memnode"
-	"github.com/redlock-go/redlock/internal/seam"
 )
 
 // ahead puts the counters of some nodes ahead of their clocks.
@@ -26,7 +26,7 @@ func storyLoneWriteBack(t *testing.T) string {
 		ahead(mems[0])
 		mems[2].Delay(20 * time.Millisecond) // the others answer first
 		for _, n := range mems[1:] {
-			n.Refuse(seam.Raise, errors.New("OOM command not allowed"))
+			n.Refuse(backend.Raise, errors.New("OOM command not allowed"))
 		}
 		var first Fence
 		if lease, err := b.TryAcquire(t.Context(), "x"); err == nil {
@@ -47,10 +47,10 @@ func storyLoneWriteBack(t *testing.T) string {
 func storyAnyFence(t *testing.T) string {
 	return story(t, func(t *testing.T, mems []*memnode.Node, _, b *Locker) string {
 		ahead(mems[1:]...)
-		mems[0].Refuse(seam.Acquire, errors.New("OOM command not allowed"))
+		mems[0].Refuse(backend.Acquire, errors.New("OOM command not allowed"))
 		first := grant(t, b)
 		synctest.Wait()
-		mems[0].Refuse(seam.Acquire, nil)
+		mems[0].Refuse(backend.Acquire, nil)
 		mems[2].Delay(20 * time.Millisecond) // the others answer first
 		if second := grant(t, b); second < first {
 			return "a grant had the fence of a node that had not heard of the one before"

@@ -6,10 +6,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/redlock-go/redlock/internal/clock"
-	"github.com/redlock-go/redlock/internal/node"
-	"github.com/redlock-go/redlock/internal/notes"
-	"github.com/redlock-go/redlock/internal/seam"
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/marker"
+	"github.com/redlock-go/redlock/internal/core/node"
 )
 
 // This file is how a holder makes way: it hands its lease to the next caller of its process, or is
@@ -149,7 +149,7 @@ func (l *Locker) decline(o *owner) {
 		return
 	}
 	for i, v := range l.nodes.Voters {
-		v.Submit(&node.Call{Op: seam.Release, Node: int32(i), Seq: seq, Token: &s.Token, Sink: o}, now, false)
+		v.Submit(&node.Call{Op: backend.Release, Node: int32(i), Seq: seq, Token: &s.Token, Sink: o}, now, false)
 	}
 	l.lines.Ended(&o.inLine, o.standsBack())
 }
@@ -180,7 +180,7 @@ func (l *Locker) askFor(ctx context.Context, name string) (token string, err err
 	if err != nil || s.Known && s.Token == "" {
 		return "", err
 	}
-	n := notes.New(l.nodes, seam.AskPrefix, name, l.settings.lock.bucket)
+	n := marker.New(l.nodes, backend.AskPrefix, name, l.settings.lock.bucket)
 	if s.Token == "" {
 		return "", l.nodes.NoMajority(name, 0, nil)
 	}
@@ -218,7 +218,7 @@ func (r *request) whileAsking(ctx context.Context) (*Lease, error) {
 	asking.Wait()
 	if lease != nil && last == lease.Token() { // it was ours by then
 		for _, name := range names {
-			n := notes.New(l.nodes, seam.AskPrefix, name, l.settings.lock.bucket)
+			n := marker.New(l.nodes, backend.AskPrefix, name, l.settings.lock.bucket)
 			_ = n.TakeBack(context.WithoutCancel(ctx), last)
 		}
 	}
@@ -251,7 +251,7 @@ func (o *owner) listens(gen uint32) {
 		return
 	}
 	for _, name := range o.state.names() {
-		n := notes.New(l.nodes, seam.AskPrefix, name, l.settings.lock.bucket)
+		n := marker.New(l.nodes, backend.AskPrefix, name, l.settings.lock.bucket)
 		if n.Shows(context.Background(), o.state.ID) {
 			o.mu.Lock()
 			defer o.mu.Unlock()

@@ -9,10 +9,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/redlock-go/redlock/internal/inspect"
-	"github.com/redlock-go/redlock/internal/redisproc"
-	"github.com/redlock-go/redlock/internal/redistest"
-	"github.com/redlock-go/redlock/internal/seam"
+	"github.com/redlock-go/redlock/internal/chaos/redisproc"
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/inspect"
+	"github.com/redlock-go/redlock/internal/testing/redistest"
 )
 
 // namesOf are the names of what Held found.
@@ -188,28 +188,28 @@ func TestDifferentialHeld(t *testing.T) {
 	servers := redistest.Start(t, 1, redisproc.Options{})
 	mem := memNodes(1)[0]
 	var got [2][]string
-	for i, d := range []seam.Dialer{NodeOver(overServers(t, servers).nodes.Voters[0].Dialer).dialer, mem.Dialer()} {
+	for i, d := range []backend.Dialer{NodeOver(overServers(t, servers).nodes.Voters[0].Dialer).dialer, mem.Dialer()} {
 		conn, err := d.Dial(5 * time.Second)
 		require.NoError(t, err)
 		defer conn.Close()
-		do := func(c seam.Call) seam.Reply {
-			replies := make([]seam.Reply, 1)
-			require.NoError(t, conn.Do([]seam.Call{c}, replies))
+		do := func(c backend.Call) backend.Reply {
+			replies := make([]backend.Reply, 1)
+			require.NoError(t, conn.Do([]backend.Call{c}, replies))
 			require.NoError(t, replies[0].Err)
 			return replies[0]
 		}
-		do(seam.Call{Op: seam.Hello, SealKey: "redlock:seal:l?:", QuarantineKey: "q"})
+		do(backend.Call{Op: backend.Hello, SealKey: "redlock:seal:l?:", QuarantineKey: "q"})
 		for k := range 700 {
-			do(seam.Call{Op: seam.Acquire, Key: fmt.Sprintf("l?:%03d", k), Token: "t", TTL: time.Minute})
+			do(backend.Call{Op: backend.Acquire, Key: fmt.Sprintf("l?:%03d", k), Token: "t", TTL: time.Minute})
 		}
-		do(seam.Call{Op: seam.Acquire, Key: "lx:1", Token: "t", TTL: time.Minute})
+		do(backend.Call{Op: backend.Acquire, Key: "lx:1", Token: "t", TTL: time.Minute})
 		for _, channel := range []string{"b", "a"} {
-			do(seam.Call{Op: seam.Register, WakeKey: seam.WakePrefix + "l?:001", Channel: channel, TTL: time.Minute})
+			do(backend.Call{Op: backend.Register, WakeKey: backend.WakePrefix + "l?:001", Channel: channel, TTL: time.Minute})
 		}
 		keys := make(map[string]bool)
 		pages := 0
 		for at := ""; ; pages++ {
-			r := do(seam.Call{Op: seam.Keys, Key: "l?:", Value: at})
+			r := do(backend.Call{Op: backend.Keys, Key: "l?:", Value: at})
 			for _, key := range r.Values {
 				keys[key] = true
 			}

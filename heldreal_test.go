@@ -8,8 +8,8 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
 
-	"github.com/redlock-go/redlock/internal/acl"
-	"github.com/redlock-go/redlock/internal/testmain"
+	"github.com/redlock-go/redlock/internal/cli/acl"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 // On a real Cluster a user with the rights that redlock acl prints finds every name once.

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/redlock-go/redlock/internal/node"
+	"github.com/redlock-go/redlock/internal/core/node"
 )
 
 // Hooks are called as things happen, for metrics and traces. Every field may be

@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/redlock-go/redlock/internal/nodes"
+	"github.com/redlock-go/redlock/internal/core/nodeset"
 )
 
 // Hosts that are set up together call Init together. Whoever is first, all of them succeed,
@@ -48,6 +48,6 @@ func TestInitWaitsForNobodyElseInVain(t *testing.T) {
 		mems[1].Forget()
 		begin := time.Now()
 		require.ErrorIs(t, overMem(t, mems).Init(t.Context()), ErrQuarantined)
-		require.Less(t, time.Since(begin), nodes.OtherInit+100*time.Millisecond)
+		require.Less(t, time.Since(begin), nodeset.OtherInit+100*time.Millisecond)
 	})
 }

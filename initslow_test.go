@@ -7,7 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/redlock-go/redlock/internal/nodes"
+	"github.com/redlock-go/redlock/internal/core/nodeset"
 )
 
 // Init needs every node, and asks one again that had a slow moment; one that stays
@@ -35,7 +35,7 @@ func TestInitAsksASlowNodeAgain(t *testing.T) {
 				}
 				require.ErrorAs(t, err, new(*QuorumError))
 				require.ErrorContains(t, err, "needs every node to answer")
-				require.LessOrEqual(t, time.Since(begin), nodes.HandPatience+2*200*time.Millisecond)
+				require.LessOrEqual(t, time.Since(begin), nodeset.HandPatience+2*200*time.Millisecond)
 				for _, m := range mems {
 					seal, _, _ := m.Get(l.nodes.Deployment.SealKey)
 					require.Empty(t, seal, "%s was sealed", m)

@@ -9,9 +9,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/redlock-go/redlock/internal/fault"
-	"github.com/redlock-go/redlock/internal/node"
-	"github.com/redlock-go/redlock/internal/seam"
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/node"
 )
 
 // With one node the caller's goroutine may run the batch itself. Its context bounds the
@@ -86,7 +86,7 @@ func TestAPanicWhileTheCallerRunsTheLane(t *testing.T) {
 			told(v, n)
 		}
 		v.Mu.Lock()
-		v.State.Notes = append(v.State.Notes, node.Note{Seal: true, Err: fault.ErrSilent}) // told by who runs the pipeline next
+		v.State.Notes = append(v.State.Notes, node.Note{Seal: true, Err: diag.ErrSilent}) // told by who runs the pipeline next
 		v.Mu.Unlock()
 		require.Panics(t, func() { _, _ = l.TryAcquire(t.Context(), "y") })
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
@@ -107,8 +107,8 @@ func TestClaimsKeepTheirOrder(t *testing.T) {
 	v.Pipelines = append(v.Pipelines, other)
 	defer func() { v.Pipelines = v.Pipelines[:1] }()
 	first := v.Pipelines[0]
-	first.L.Queue = []*node.Call{{Op: seam.Probe}}
+	first.L.Queue = []*node.Call{{Op: backend.Probe}}
 	defer func() { first.L.Queue = nil }()
-	require.Same(t, other, v.Pick(&node.Call{Op: seam.Probe}), "other calls go where less waits")
-	require.Same(t, first, v.Pick(&node.Call{Op: seam.Claim}))
+	require.Same(t, other, v.Pick(&node.Call{Op: backend.Probe}), "other calls go where less waits")
+	require.Same(t, first, v.Pick(&node.Call{Op: backend.Claim}))
 }

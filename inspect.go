@@ -9,10 +9,10 @@ import (
 
 	"github.com/hashicorp/go-multierror"
 
-	"github.com/redlock-go/redlock/internal/inspect"
-	"github.com/redlock-go/redlock/internal/node"
-	"github.com/redlock-go/redlock/internal/seam"
-	"github.com/redlock-go/redlock/internal/token"
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/inspect"
+	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/token"
 )
 
 // This file is what operators do with names: see who has them, and break a lock.
@@ -79,7 +79,7 @@ func (l *Locker) Inspect(ctx context.Context, name string) (Status, error) {
 	}
 	key := l.settings.prefix + name
 	spot := l.nodes.Spot(name, l.settings.lock.bucket)
-	answers, err := l.nodes.Ask(ctx, nil, func(int) seam.Call {
+	answers, err := l.nodes.Ask(ctx, nil, func(int) backend.Call {
 		return inspect.Call(key, spot)
 	})
 	if err != nil {
@@ -116,13 +116,13 @@ func (l *Locker) statusOf(name string, answers []node.Answer, at []*node.Voter) 
 		a := &answers[i]
 		ns := NodeStatus{Node: l.nodes.Names[i], Err: a.Err}
 		abstains := at[i].Quarantined()
-		if a.Code == seam.OK {
+		if a.Code == backend.OK {
 			if !abstains || a.Reply.Value != "" || len(a.Reply.Values) > 0 {
 				known++ // a node that may have forgotten says nothing by having no key
 			}
 			ns.Token, ns.Label, ns.TTL, ns.Type = a.Reply.Value, a.Reply.Label, a.Reply.TTL, a.Reply.Type
-			if who, kept := strings.CutPrefix(ns.Token, seam.Reserved); kept {
-				ns.Token, ns.Reserved = "", strings.TrimPrefix(who, seam.ChannelPrefix)
+			if who, kept := strings.CutPrefix(ns.Token, backend.Reserved); kept {
+				ns.Token, ns.Reserved = "", strings.TrimPrefix(who, backend.ChannelPrefix)
 			}
 			ns.Shared = a.Reply.Values
 			for _, id := range ns.Shared {
@@ -202,9 +202,9 @@ func (l *Locker) Break(ctx context.Context, name, token string) error {
 	}
 	key := l.settings.prefix + name
 	l.lines.Broken(name, token)
-	answers, err := l.nodes.Ask(ctx, nil, func(int) seam.Call {
-		return seam.Call{
-			Op: seam.Break, Key: key, Spot: l.settings.lock.bucket, Token: token, MarkKey: seam.MarkKey(key, token), LabelKey: seam.LabelKey(key), TTL: l.settings.maxTTL,
+	answers, err := l.nodes.Ask(ctx, nil, func(int) backend.Call {
+		return backend.Call{
+			Op: backend.Break, Key: key, Spot: l.settings.lock.bucket, Token: token, MarkKey: backend.MarkKey(key, token), LabelKey: backend.LabelKey(key), TTL: l.settings.maxTTL,
 		}
 	})
 	if err != nil {
@@ -214,9 +214,9 @@ func (l *Locker) Break(ctx context.Context, name, token string) error {
 	var all *multierror.Error
 	for i := range answers {
 		switch a := &answers[i]; a.Code {
-		case seam.Deleted, seam.Gone:
+		case backend.Deleted, backend.Gone:
 			e.Granted++
-		case seam.Other:
+		case backend.Other:
 			e.Held++
 		default:
 			e.Failed++

@@ -14,14 +14,14 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/redlock-go/redlock/internal/testmain"
-	"github.com/redlock-go/redlock/internal/weave"
+	"github.com/redlock-go/redlock/internal/testing/interleave/weave"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 // The simulator drives the step functions. What runs them, goroutines, locks, channels and
 // timers, is played here: package weave rewrites the source of this package and of those below, so that each
 // lock, channel operation and clock reading is a place where a schedule may stop it, and
-// internal/interleave/play plays whole Lockers in such schedules, each from a seed.
+// internal/testing/interleave/play plays whole Lockers in such schedules, each from a seed.
 
 var (
 	playFor   = flag.Int("play.seeds", 200, "how many schedules TestInterleavings plays")
@@ -31,8 +31,8 @@ var (
 
 // woven are the packages in which a schedule may stop.
 var woven = []string{
-	".", "internal/nodes", "internal/sentinel", "internal/cluster", "internal/node", "internal/clock", "internal/waiters",
-	"internal/schedule", "internal/events", "internal/token", "internal/fencing", "internal/notes", "internal/inspect",
+	".", "internal/core/nodeset", "internal/core/sentinel", "internal/core/cluster", "internal/core/node", "internal/core/clock", "internal/core/waiters",
+	"internal/core/schedule", "internal/core/events", "internal/core/token", "internal/core/fencing", "internal/core/marker", "internal/core/inspect",
 }
 
 // player builds the program that plays schedules.
@@ -56,7 +56,7 @@ func player(t *testing.T) (path string) {
 	overlay, err := weave.Packages(packages, dir, changes...)
 	require.NoError(t, err)
 	path = filepath.Join(dir, "play.test")
-	build := exec.CommandContext(t.Context(), "go", "test", "-c", "-vet=off", "-tags", "woven", "-overlay", overlay, "-o", path, "./internal/interleave/play")
+	build := exec.CommandContext(t.Context(), "go", "test", "-c", "-vet=off", "-tags", "woven", "-overlay", overlay, "-o", path, "./internal/testing/interleave/play")
 	out, err := build.CombinedOutput()
 	require.NoError(t, err, "%s", out)
 	return path

@@ -9,16 +9,16 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/seal"
 	"github.com/redlock-go/redlock/internal/memnode"
-	"github.com/redlock-go/redlock/internal/mutant"
-	"github.com/redlock-go/redlock/internal/node"
-	"github.com/redlock-go/redlock/internal/seal"
-	"github.com/redlock-go/redlock/internal/seam"
+	"github.com/redlock-go/redlock/internal/testing/mutant"
 )
 
 // laggingDialer is a vote whose deposed server may go on granting for lag.
 type laggingDialer struct {
-	seam.Dialer
+	backend.Dialer
 	lag time.Duration
 }
 
@@ -41,7 +41,7 @@ func storyNoLag(t *testing.T) (sin string) {
 		lease, err := a.Acquire(t.Context(), "x")
 		require.NoError(t, err)
 		stops := time.AfterFunc(10*time.Second, func() {
-			for _, op := range []seam.Op{seam.Acquire, seam.Extend} {
+			for _, op := range []backend.Op{backend.Acquire, backend.Extend} {
 				old.Refuse(op, errors.New("NOREPLICAS Not enough good replicas to write.")) //nolint:revive // as Redis says it
 			}
 		})

@@ -9,7 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/redlock-go/redlock/internal/node"
+	"github.com/redlock-go/redlock/internal/core/node"
 )
 
 // pipelines says how many connections a Locker has, and how many goroutines for them.

@@ -9,8 +9,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/redlock-go/redlock/internal/clock"
-	"github.com/redlock-go/redlock/internal/notes"
+	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/marker"
 )
 
 // Lease is what a holder has: the right to a name until it is released or lost.
@@ -24,8 +24,8 @@ type Lease struct {
 	fence   Fence
 	gen     uint32          // the lease is this one's while it equals owner.state.gen
 	handle  *handle         // nil but for a nested lease
-	tenancy *notes.Tenancy  // of WithCrashPause; nil without it
-	period  *notes.Period   // of WithOncePer; nil without it
+	tenancy *marker.Tenancy // of WithCrashPause; nil without it
+	period  *marker.Period  // of WithOncePer; nil without it
 	end     time.Time       // Until, once the lease was handed on or the handle released; guarded by owner.mu
 	given   atomic.Bool     // by a Ticket
 	base    context.Context // values only

@@ -5,12 +5,12 @@ import (
 
 	"github.com/hashicorp/go-multierror"
 
-	"github.com/redlock-go/redlock/internal/clock"
-	"github.com/redlock-go/redlock/internal/fault"
-	"github.com/redlock-go/redlock/internal/node"
-	"github.com/redlock-go/redlock/internal/seam"
-	"github.com/redlock-go/redlock/internal/vote"
-	"github.com/redlock-go/redlock/internal/waiters"
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/vote"
+	"github.com/redlock-go/redlock/internal/core/waiters"
 )
 
 // This file is the state of one attempt and, if it wins, of the lease that it becomes, up to its loss.
@@ -33,13 +33,13 @@ const (
 // nodeLease is what a lease knows of one node.
 type nodeLease struct {
 	backing   backing
-	confirmed bool      // it said OK or MINE, and that counted, in the last round that succeeded
-	owed      bool      // a delete of ours may reach it late, so Gone proves nothing
-	code      seam.Code // what it said in the round that is out
-	counted   bool      // its answer to the extend round that is out counts
-	readdedIn uint32    // the round that was out when it reported a key that somebody had deleted; 0 for none
-	err       error     // why it said nothing that counts
-	server    *string   // which master of a Cluster said it; nil for a server of its own
+	confirmed bool         // it said OK or MINE, and that counted, in the last round that succeeded
+	owed      bool         // a delete of ours may reach it late, so Gone proves nothing
+	code      backend.Code // what it said in the round that is out
+	counted   bool         // its answer to the extend round that is out counts
+	readdedIn uint32       // the round that was out when it reported a key that somebody had deleted; 0 for none
+	err       error        // why it said nothing that counts
+	server    *string      // which master of a Cluster said it; nil for a server of its own
 }
 
 // backing is the time for which a token may rely on one node: from the start of a round in which the
@@ -249,7 +249,7 @@ func masterOf(server string) *string {
 	return &kept
 }
 
-var errTwin error = fault.Wrong("vote", "", "comes from the same master of the Cluster as another vote for this name, so only one of them counts; "+
+var errTwin error = diag.Wrong("vote", "", "comes from the same master of the Cluster as another vote for this name, so only one of them counts; "+
 	"spread the slots evenly over the masters, in order (redis-cli --cluster rebalance), or ask for fewer votes")
 
 // news is what follows from a change to a lease. Whoever holds its mutex notes it, and

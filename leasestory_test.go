@@ -9,8 +9,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/memnode"
-	"github.com/redlock-go/redlock/internal/seam"
 )
 
 // Stories of guards of the lease's own: what a Release leaves, and what is handed on.
@@ -151,12 +151,12 @@ func storyShortCounter(t *testing.T) (sin string) {
 		a, b := overMem(t, mems, opts...), overMem(t, mems, opts...)
 		require.NoError(t, a.Init(t.Context()))
 		full := errors.New("OOM command not allowed")
-		mems[2].Refuse(seam.Acquire, full)
+		mems[2].Refuse(backend.Acquire, full)
 		first := grant(t, a)
 		synctest.Wait()
-		mems[2].Refuse(seam.Acquire, nil)
+		mems[2].Refuse(backend.Acquire, nil)
 		time.Sleep(time.Hour + time.Minute)
-		mems[0].Refuse(seam.Acquire, full)
+		mems[0].Refuse(backend.Acquire, full)
 		if second := grant(t, b); second <= first {
 			sin = "a fence fell by two hours"
 		}

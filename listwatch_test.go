@@ -14,10 +14,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/nodeset"
+	"github.com/redlock-go/redlock/internal/core/sentinel"
 	"github.com/redlock-go/redlock/internal/memnode"
-	"github.com/redlock-go/redlock/internal/nodes"
-	"github.com/redlock-go/redlock/internal/seam"
-	"github.com/redlock-go/redlock/internal/sentinel"
 )
 
 // otherServers begins the warning of clients that vote on other servers.
@@ -133,7 +133,7 @@ func TestListsThatDifferAreFound(t *testing.T) {
 
 				require.NoError(t, b.Close()) // it gets the right list
 				b = newHost(t, "b", of(mems, c.a...))
-				time.Sleep(nodes.ListsRecent + time.Second)
+				time.Sleep(nodeset.ListsRecent + time.Second)
 				a.warned()
 				b.warned()
 				time.Sleep(5 * time.Minute)
@@ -153,7 +153,7 @@ func TestShortJobsAreSeenOnOtherServers(t *testing.T) {
 		time.Sleep(30 * time.Second)
 		b := newHost(t, "b", of(mems, 3, 0, 1))
 		require.NoError(t, b.Close())
-		time.Sleep(nodes.ListsEvery + time.Second)
+		time.Sleep(nodeset.ListsEvery + time.Second)
 		require.True(t, a.warned())
 		require.Equal(t, []string{"mem2"}, strangers(t, of(mems, 0, 1, 2)))
 		require.Equal(t, []string{"mem3"}, strangers(t, of(mems, 0, 1, 3)))
@@ -168,7 +168,7 @@ func TestCheckWaitsToSeeWhetherAnotherListIsInUse(t *testing.T) {
 		b := newHost(t, "b", of(mems, 0, 1, 3))
 		time.Sleep(30 * time.Second) // in which all of its nodes are sealed
 		require.NoError(t, b.Close())
-		time.Sleep(2 * nodes.ListsKept) // after which nobody knows that it was there
+		time.Sleep(2 * nodeset.ListsKept) // after which nobody knows that it was there
 		start := time.Now()
 		require.Equal(t, []string{"mem3"}, strangers(t, of(mems, 0, 1, 3)))
 		require.Less(t, time.Since(start), 20*time.Second)
@@ -180,7 +180,7 @@ func TestCheckWaitsToSeeWhetherAnotherListIsInUse(t *testing.T) {
 
 // aka is a server by another name.
 type aka struct {
-	seam.Dialer
+	backend.Dialer
 	name string
 }
 
@@ -347,7 +347,7 @@ func TestListsWithAClusterAreCompared(t *testing.T) {
 		calm(t, "a", f.votes(3))
 		time.Sleep(time.Minute)
 		for _, m := range f.mems {
-			require.NotContains(t, strings.Join(m.Keys(), " "), seam.ListsPrefix)
+			require.NotContains(t, strings.Join(m.Keys(), " "), backend.ListsPrefix)
 		}
 	})
 }
@@ -357,7 +357,7 @@ func TestListsThatMayNotBeRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mems := memNodes(3)
 		for _, m := range mems {
-			m.Refuse(seam.Lists, errors.New("NOPERM this user has no permissions to access one of the keys"))
+			m.Refuse(backend.Lists, errors.New("NOPERM this user has no permissions to access one of the keys"))
 		}
 		h := newHost(t, "a", of(mems, 0, 1, 2))
 		time.Sleep(time.Minute)

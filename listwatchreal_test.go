@@ -6,8 +6,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/redlock-go/redlock/internal/nodes"
-	"github.com/redlock-go/redlock/internal/testmain"
+	"github.com/redlock-go/redlock/internal/core/nodeset"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 // Of a real group, too, the master that moved is no other server.
@@ -21,5 +21,5 @@ func TestARealFailoverIsNoOtherList(t *testing.T) {
 	require.Never(t, func() bool {
 		require.Empty(t, strangers(t, which, opts...))
 		return a.warned() || b.warned()
-	}, 2*nodes.ListsEvery+5*time.Second, 3*time.Second)
+	}, 2*nodeset.ListsEvery+5*time.Second, 3*time.Second)
 }

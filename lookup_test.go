@@ -12,11 +12,11 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
 
-	"github.com/redlock-go/redlock/internal/node"
-	"github.com/redlock-go/redlock/internal/redisproc"
-	"github.com/redlock-go/redlock/internal/redistest"
-	"github.com/redlock-go/redlock/internal/seam"
-	"github.com/redlock-go/redlock/internal/sentinel"
+	"github.com/redlock-go/redlock/internal/chaos/redisproc"
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/sentinel"
+	"github.com/redlock-go/redlock/internal/testing/redistest"
 )
 
 // Where a vote's master cannot be found out, Check says who said what, and what to do.
@@ -62,7 +62,7 @@ func (g newsGroup) Ask(addr, name string, timeout time.Duration) (sentinel.Said,
 	return g.fakeGroup.Ask(addr, name, timeout)
 }
 
-func (g newsGroup) Listen(string, time.Duration) (seam.Subscription, error) {
+func (g newsGroup) Listen(string, time.Duration) (backend.Subscription, error) {
 	return &newsEar{news: g.news, done: make(chan struct{})}, nil
 }
 

@@ -3,7 +3,7 @@ package redlock_test
 import (
 	"testing"
 
-	"github.com/redlock-go/redlock/internal/testmain"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 func TestMain(m *testing.M) { testmain.Run(m) }

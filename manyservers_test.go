@@ -10,16 +10,16 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/redlock-go/redlock/internal/chaos/redisproc"
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/nodeset"
 	"github.com/redlock-go/redlock/internal/memnode"
-	"github.com/redlock-go/redlock/internal/nodes"
-	"github.com/redlock-go/redlock/internal/redisproc"
-	"github.com/redlock-go/redlock/internal/redistest"
-	"github.com/redlock-go/redlock/internal/seam"
+	"github.com/redlock-go/redlock/internal/testing/redistest"
 )
 
 // balancer is an address that leads each connection to the next server.
 type balancer struct {
-	seam.Dialer
+	backend.Dialer
 	mems atomic.Pointer[[]*memnode.Node]
 	next atomic.Int64
 }
@@ -30,7 +30,7 @@ func over(mems ...*memnode.Node) *balancer {
 	return b
 }
 
-func (b *balancer) Dial(timeout time.Duration) (seam.Conn, error) {
+func (b *balancer) Dial(timeout time.Duration) (backend.Conn, error) {
 	mems := *b.mems.Load()
 	return mems[int(b.next.Add(1))%len(mems)].Dialer().Dial(timeout)
 }
@@ -57,7 +57,7 @@ func TestOneAddressManyServers(t *testing.T) {
 		h := newHost(t, "a", []Node{NodeOver(over(memNodes(3)...))}, WithHooks(Hooks{OtherServers: func(e OtherServersEvent) {
 			told.Add(int64(len(e.Nodes) + len(e.Instead)))
 		}}))
-		time.Sleep(nodes.ListsEvery)
+		time.Sleep(nodeset.ListsEvery)
 		require.Contains(t, h.said(), sharedAddress)
 		require.EqualValues(t, 1, told.Load())
 		require.True(t, objects(t, h.Locker))

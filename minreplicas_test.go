@@ -9,10 +9,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/sentinel"
 	"github.com/redlock-go/redlock/internal/memnode"
-	"github.com/redlock-go/redlock/internal/node"
-	"github.com/redlock-go/redlock/internal/seam"
-	"github.com/redlock-go/redlock/internal/sentinel"
 )
 
 // beside plays a master of its own, of which a copy is promoted while it goes on for a
@@ -50,7 +50,7 @@ func beside(t *testing.T, stop func(old *memnode.Node)) (double bool) {
 // of its own. The old master has min-replicas-to-write.
 func storyPlainHeir(t *testing.T) (sin string) {
 	if beside(t, func(old *memnode.Node) {
-		for _, op := range []seam.Op{seam.Acquire, seam.Extend} {
+		for _, op := range []backend.Op{backend.Acquire, backend.Extend} {
 			old.Refuse(op, errors.New("NOREPLICAS Not enough good replicas to write.")) //nolint:revive // as Redis says it
 		}
 	}) {

@@ -7,9 +7,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/redlock-go/redlock/internal/clock"
-	"github.com/redlock-go/redlock/internal/node"
-	"github.com/redlock-go/redlock/internal/seam"
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/node"
 )
 
 // This file is the leases that are not one name for one holder: several names at once, and one name
@@ -95,9 +95,9 @@ func (s *leaseState) join(prefix string, all []string) {
 	}
 	for _, name := range all[1:] {
 		key := prefix + name
-		n := seam.Names{Key: key, MarkKey: seam.MarkKey(key, s.ID), FenceKey: seam.FencePrefix + key, WakeKey: seam.WakePrefix + key, QueueKey: seam.QueuePrefix + key, EndsKey: seam.EndsPrefix + key}
+		n := backend.Names{Key: key, MarkKey: backend.MarkKey(key, s.ID), FenceKey: backend.FencePrefix + key, WakeKey: backend.WakePrefix + key, QueueKey: backend.QueuePrefix + key, EndsKey: backend.EndsPrefix + key}
 		if s.Label != "" {
-			n.LabelKey = seam.LabelKey(key)
+			n.LabelKey = backend.LabelKey(key)
 		}
 		s.Several.Also = append(s.Several.Also, n)
 	}
@@ -175,8 +175,8 @@ func (r *request) claims(d time.Duration) {
 	key := l.settings.prefix + r.name
 	spot := r.opts.bucket
 	for i, v := range l.nodes.Voters {
-		own := &seam.Call{Op: seam.Claim, Key: key, Spot: spot, ClaimKey: seam.ClaimPrefix + key, Token: r.claimed, TTL: d}
-		v.Submit(&node.Call{Op: seam.Claim, Node: int32(i), Own: own}, clock.Quick(l.settings.clock), false) // #nosec G115 -- a few nodes
+		own := &backend.Call{Op: backend.Claim, Key: key, Spot: spot, ClaimKey: backend.ClaimPrefix + key, Token: r.claimed, TTL: d}
+		v.Submit(&node.Call{Op: backend.Claim, Node: int32(i), Own: own}, clock.Quick(l.settings.clock), false) // #nosec G115 -- a few nodes
 	}
 }
 

@@ -9,9 +9,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/redlock-go/redlock/internal/chaos/redisproc"
 	"github.com/redlock-go/redlock/internal/memnode"
-	"github.com/redlock-go/redlock/internal/redisproc"
-	"github.com/redlock-go/redlock/internal/redistest"
+	"github.com/redlock-go/redlock/internal/testing/redistest"
 )
 
 func storyExtendsFirst(t *testing.T) string {

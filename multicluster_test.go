@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock/internal/memnode"
-	"github.com/redlock-go/redlock/internal/testmain"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 // Several names as one lease on the three masters of a real Cluster.

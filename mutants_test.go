@@ -11,11 +11,11 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/redlock-go/redlock/internal/mutant"
-	"github.com/redlock-go/redlock/internal/node"
-	"github.com/redlock-go/redlock/internal/seam"
-	"github.com/redlock-go/redlock/internal/sim"
-	"github.com/redlock-go/redlock/internal/testmain"
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/testing/mutant"
+	"github.com/redlock-go/redlock/internal/testing/sim"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 // A guard that nobody misses is no guard. Every switch in mutant.go is turned
@@ -143,10 +143,10 @@ var mutantCases = []mutantCase{
 	{m: mutant.TicketNumber, name: "who redeems a ticket has the giver's fence", seeds: 100, set: fencedRun, with: travelling},
 	{m: mutant.LongTicket, name: "a lease is valid for as long as its ticket was to stand", story: storyLongTicket},
 	{m: mutant.UnbackedRenewal, name: "a renewal counts in quarantine after the node's backing has ended", seeds: 1000, set: calmThree, with: both(contended, forgetsVotes), story: storyLostAnswer},
-	{m: mutant.LateGrant, name: "a late grant is dated by a renewal", seeds: 3000, set: distantRun, with: detours(simTTL, seam.Extend), story: storyLateGrant},
-	{m: mutant.LateUndo, name: "an uncounted grant is deleted while its token can still win", seeds: 1000, set: managedRun, with: both(detours(2*simTTL, seam.Release), refusesChecks), story: storyLateDelete},
-	{m: mutant.DeleteAhead, name: "a delete goes ahead of a repeated acquire", seeds: 3000, set: managedRun, with: detours(2*simTTL, seam.Release), story: storyLateRepeat},
-	{m: mutant.LateReader, name: "a reader's late acquire shortens its entry", seeds: 3000, set: managedRun, with: both(detours(2*simTTL, seam.Acquire), oneReader), story: storyLateReader},
+	{m: mutant.LateGrant, name: "a late grant is dated by a renewal", seeds: 3000, set: distantRun, with: detours(simTTL, backend.Extend), story: storyLateGrant},
+	{m: mutant.LateUndo, name: "an uncounted grant is deleted while its token can still win", seeds: 1000, set: managedRun, with: both(detours(2*simTTL, backend.Release), refusesChecks), story: storyLateDelete},
+	{m: mutant.DeleteAhead, name: "a delete goes ahead of a repeated acquire", seeds: 3000, set: managedRun, with: detours(2*simTTL, backend.Release), story: storyLateRepeat},
+	{m: mutant.LateReader, name: "a reader's late acquire shortens its entry", seeds: 3000, set: managedRun, with: both(detours(2*simTTL, backend.Acquire), oneReader), story: storyLateReader},
 	{m: mutant.RepeatRefused, name: "a repeated acquire is refused by its own key", story: storyRepeatRefused},
 	{m: mutant.DroppedConn, name: "the oldest of many broken connections is forgotten", story: storyDroppedConn},
 }

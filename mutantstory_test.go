@@ -10,12 +10,12 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/redlock-go/redlock/internal/clock"
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/seal"
+	"github.com/redlock-go/redlock/internal/core/vote"
 	"github.com/redlock-go/redlock/internal/memnode"
-	"github.com/redlock-go/redlock/internal/node"
-	"github.com/redlock-go/redlock/internal/seal"
-	"github.com/redlock-go/redlock/internal/seam"
-	"github.com/redlock-go/redlock/internal/vote"
 )
 
 // The stories of the mutants: each tells what went wrong, or "" when nothing did.
@@ -61,7 +61,7 @@ func storyLateExtend(t *testing.T) string {
 	seq := h.extendAll(time.Second, sent)
 	after := clock.Moment{Instant: at(1100*time.Millisecond, 0, 0)}
 	for i := range h.nodes {
-		if h.extended(i, seq, &node.Answer{Code: seam.Mine}, after) == roundKept {
+		if h.extended(i, seq, &node.Answer{Code: backend.Mine}, after) == roundKept {
 			return "a lease that had ended was alive again"
 		}
 	}
@@ -71,11 +71,11 @@ func storyLateExtend(t *testing.T) string {
 // storyStrangers is a lease on a bare majority, one of which forgets.
 func storyStrangers(t *testing.T) string {
 	return story(t, func(t *testing.T, mems []*memnode.Node, a, _ *Locker) string {
-		mems[2].Refuse(seam.Acquire, errors.New("OOM command not allowed"))
+		mems[2].Refuse(backend.Acquire, errors.New("OOM command not allowed"))
 		lease, err := a.Acquire(t.Context(), "x")
 		require.NoError(t, err)
 		synctest.Wait()
-		mems[2].Refuse(seam.Acquire, nil)
+		mems[2].Refuse(backend.Acquire, nil)
 		mems[1].Forget()
 		time.Sleep(5 * time.Second)
 		if lease.Err() != nil {
@@ -89,11 +89,11 @@ func storyStrangers(t *testing.T) string {
 // back. A node that sets A's key again proves nothing about that time.
 func storyReadded(t *testing.T) string {
 	return story(t, func(t *testing.T, mems []*memnode.Node, a, b *Locker) string {
-		mems[2].Refuse(seam.Acquire, errors.New("OOM command not allowed"))
+		mems[2].Refuse(backend.Acquire, errors.New("OOM command not allowed"))
 		lease, err := a.Acquire(t.Context(), "x")
 		require.NoError(t, err)
 		synctest.Wait()
-		mems[2].Refuse(seam.Acquire, nil)
+		mems[2].Refuse(backend.Acquire, nil)
 		mems[1].Delete("lock:x")
 		theirs, err := b.TryAcquire(t.Context(), "x")
 		require.NoError(t, err)
@@ -108,7 +108,7 @@ func storyReadded(t *testing.T) string {
 
 func storyReplica(t *testing.T) string {
 	n := node.NewState(0, "node", 0, node.NewDeployment([]string{"node"}, seal.Strict, defaultPrefix, time.Second), time.Second)
-	r := &seam.Reply{Code: seam.OK, Replid: "abc", Seal: n.Deployment.Spec(0).Text(0, "abc")}
+	r := &backend.Reply{Code: backend.OK, Replid: "abc", Seal: n.Deployment.Spec(0).Text(0, "abc")}
 	if n.Assess(r, clock.Moment{}).Ok {
 		return "a writable replica had a vote"
 	}
@@ -198,7 +198,7 @@ func storyShortDebts(t *testing.T) string {
 	l.Begin()
 	l.SendOwed(now)
 	l.Send(now)
-	l.Replies[0] = seam.Reply{Code: seam.Gone}
+	l.Replies[0] = backend.Reply{Code: backend.Gone}
 	l.Settle(now)
 	if l.Owed.Owed() == 0 {
 		return "the delete was not repeated while the old connection may still write"
@@ -243,7 +243,7 @@ func storyDrift(t *testing.T) string {
 func storyStamp(t *testing.T) string {
 	w := node.NewDeployment([]string{"node"}, seal.Strict, defaultPrefix, time.Second)
 	n := node.NewState(0, "node", 0, w, 100*time.Millisecond)
-	n.Learn(&seam.Facts{Time: 1_000_000}, clock.Instant{}, clock.Instant{})
+	n.Learn(&backend.Facts{Time: 1_000_000}, clock.Instant{}, clock.Instant{})
 	now := at(time.Second, time.Second, time.Second)
 	late := n.Stamp(now)
 	if late == 0 {
@@ -262,7 +262,7 @@ func storyKillsStrangers(t *testing.T) string {
 	l.Begin()
 	l.SendOwed(clock.Moment{})
 	for _, c := range l.Calls {
-		if c.Op == seam.Kill {
+		if c.Op == backend.Kill {
 			return "a stranger's connection was killed"
 		}
 	}
@@ -301,7 +301,7 @@ func storyLaneHop(t *testing.T) string {
 				return "the link was not wide enough for this story"
 			}
 		}
-		probe := &node.Call{Op: seam.Acquire, Token: &node.Token{Pipeline: make([]uint8, 3), Sent: make([]bool, 3)}}
+		probe := &node.Call{Op: backend.Acquire, Token: &node.Token{Pipeline: make([]uint8, 3), Sent: make([]bool, 3)}}
 		v := a.nodes.Voters[0]
 		v.Mu.Lock()
 		first := v.Pick(probe)

@@ -7,18 +7,18 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/redlock-go/redlock/internal/address"
-	"github.com/redlock-go/redlock/internal/cluster"
-	"github.com/redlock-go/redlock/internal/nodes"
-	"github.com/redlock-go/redlock/internal/redisconn"
-	"github.com/redlock-go/redlock/internal/seam"
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/cluster"
+	"github.com/redlock-go/redlock/internal/core/config"
+	"github.com/redlock-go/redlock/internal/core/nodeset"
+	"github.com/redlock-go/redlock/internal/core/redisconn"
 )
 
 // Node is one voter: an independent Redis master, or what stands for one. It is made by
 // [Master], [Client], [Endpoint], [Sentinel], [Cluster] or [ParseNodes] and handed to [New]; it
 // holds no connection of its own and does no I/O before the Locker's first call.
 type Node struct {
-	dialer seam.Dialer
+	dialer backend.Dialer
 	// where is the network and address, for finding one that is listed twice.
 	where string
 	// err is what was wrong with the arguments; New reports it.
@@ -36,7 +36,7 @@ func (n Node) String() string {
 // NodeOver makes a voter of any transport. Its parameter is internal to this
 // module: it serves package redlocktest, the demo and the simulator, which put
 // in-memory nodes behind the same lock.
-func NodeOver(d seam.Dialer) Node {
+func NodeOver(d backend.Dialer) Node {
 	return Node{dialer: d, where: d.Node()}
 }
 
@@ -75,7 +75,7 @@ func ParseNodes(urls ...string) ([]Node, error) {
 		s = strings.TrimSpace(s)
 		voters, err := parseNode(s)
 		if err != nil {
-			errs = append(errs, &ConfigError{fmt.Sprintf("node %d", i), address.Redact(s), err.Error()})
+			errs = append(errs, &ConfigError{fmt.Sprintf("node %d", i), config.Redact(s), err.Error()})
 			continue
 		}
 		nodes = append(nodes, voters...)
@@ -88,7 +88,7 @@ func ParseNodes(urls ...string) ([]Node, error) {
 
 // parseNode makes the voters of one address. Its errors are rules, without the address.
 func parseNode(url string) ([]Node, error) {
-	a, err := address.Parse(url)
+	a, err := config.Parse(url)
 	if err != nil {
 		return nil, err
 	}
@@ -123,7 +123,7 @@ func Master(opt *redis.Options) Node {
 	}
 	d := redisconn.New(opt)
 	if opt.Dialer == nil {
-		if err := address.CheckDialled(d.Options.Network, d.Options.Addr); err != nil {
+		if err := config.CheckDialled(d.Options.Network, d.Options.Addr); err != nil {
 			return Node{err: &ConfigError{"node", "", err.Error()}}
 		}
 	}
@@ -233,10 +233,10 @@ func checkNodes(nodes []Node) error {
 }
 
 // sites are where some nodes are reached.
-func sites(which []Node) []nodes.Site {
-	all := make([]nodes.Site, len(which))
+func sites(which []Node) []nodeset.Site {
+	all := make([]nodeset.Site, len(which))
 	for i, n := range which {
-		all[i] = nodes.Site{Dialer: n.dialer, Where: n.where}
+		all[i] = nodeset.Site{Dialer: n.dialer, Where: n.where}
 	}
 	return all
 }

@@ -7,14 +7,14 @@ import (
 	"strings"
 	"time"
 
-	"github.com/redlock-go/redlock/internal/clock"
-	"github.com/redlock-go/redlock/internal/fault"
-	"github.com/redlock-go/redlock/internal/notes"
-	"github.com/redlock-go/redlock/internal/seam"
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/marker"
 )
 
 // This file is the two options that hold a free name back because of its last holder: WithOncePer and
-// WithCrashPause. Both rest on package notes.
+// WithCrashPause. Both rest on package marker.
 
 // WithOncePer lets a job run once in a period. A caller that asks for the name again within that time
 // after the last run began gets a *[DoneError] at once, also when that run is over. So a job that many
@@ -34,8 +34,8 @@ import (
 func WithOncePer(period time.Duration) LockOption {
 	return lockOption(func(s *lockSettings) {
 		s.period = clock.CeilMillis(period)
-		if period < time.Second || period > notes.Longest {
-			s.err = errors.Join(s.err, &ConfigError{"period", period.String(), "must be from 1s to " + notes.Longest.String() + "; leave WithOncePer out for a lock alone"})
+		if period < time.Second || period > marker.Longest {
+			s.err = errors.Join(s.err, &ConfigError{"period", period.String(), "must be from 1s to " + marker.Longest.String() + "; leave WithOncePer out for a lock alone"})
 		}
 	})
 }
@@ -96,7 +96,7 @@ func (r *request) oncePer(ctx context.Context) (*Lease, error) {
 	for tries := 1; ; tries++ {
 		lease, err := r.unlessDone(ctx, p, until)
 		if err == nil {
-			var other *notes.Run
+			var other *marker.Run
 			if other, err = p.Begin(ctx, lease.Err); other != nil {
 				err = r.doneBy(other)
 			} else if err == nil {
@@ -116,7 +116,7 @@ func (r *request) oncePer(ctx context.Context) (*Lease, error) {
 }
 
 // unlessDone waits for the name, but not for one that has its run.
-func (r *request) unlessDone(ctx context.Context, p *notes.Period, until time.Time) (*Lease, error) {
+func (r *request) unlessDone(ctx context.Context, p *marker.Period, until time.Time) (*Lease, error) {
 	if other := p.Glance(ctx); other != nil {
 		return nil, r.doneBy(other)
 	}
@@ -139,7 +139,7 @@ func (r *request) unlessDone(ctx context.Context, p *notes.Period, until time.Ti
 	lease, err := one.acquire(waits)
 	stop(nil)
 	<-over
-	if _, ended := errors.AsType[*fault.Ended](err); ended {
+	if _, ended := errors.AsType[*diag.Ended](err); ended {
 		if done, ok := errors.AsType[*DoneError](context.Cause(waits)); ok {
 			return nil, done
 		}
@@ -205,16 +205,16 @@ func (l *Locker) LastRun(ctx context.Context, name string) (*Run, error) {
 	if err := l.checkName(name); err != nil {
 		return nil, err
 	}
-	run, err := notes.LastRun(ctx, l.nodes, name, l.settings.lock.bucket)
+	run, err := marker.LastRun(ctx, l.nodes, name, l.settings.lock.bucket)
 	return (*Run)(run), err
 }
 
-func (l *Locker) newPeriod(name string, opts *lockSettings) *notes.Period {
-	return &notes.Period{Note: notes.New(l.nodes, seam.RunPrefix, name, opts.bucket), Mark: l.token() + " " + opts.label, Length: opts.period, Rerun: opts.rerun}
+func (l *Locker) newPeriod(name string, opts *lockSettings) *marker.Period {
+	return &marker.Period{Note: marker.New(l.nodes, backend.RunPrefix, name, opts.bucket), Mark: l.token() + " " + opts.label, Length: opts.period, Rerun: opts.rerun}
 }
 
 // doneBy is the error for a run that stands in the way.
-func (r *request) doneBy(run *notes.Run) *DoneError {
+func (r *request) doneBy(run *marker.Run) *DoneError {
 	return &DoneError{Name: r.name, Since: run.Since, Label: run.Label, RetryAfter: run.Left}
 }
 
@@ -248,7 +248,7 @@ func (r *request) afterPause(ctx context.Context) (*Lease, error) {
 		return one.acquire(ctx) // under a lease that has its note
 	}
 	until := r.opts.deadline()
-	t := &notes.Tenancy{Note: notes.New(r.l.nodes, seam.TenantPrefix, r.name, r.opts.bucket), Mark: r.l.token()}
+	t := &marker.Tenancy{Note: marker.New(r.l.nodes, backend.TenantPrefix, r.name, r.opts.bucket), Mark: r.l.token()}
 	for tries := 1; ; tries++ {
 		try := one
 		if !until.IsZero() {

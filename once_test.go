@@ -13,8 +13,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/memnode"
-	"github.com/redlock-go/redlock/internal/seam"
 )
 
 // wrongClock is a host's whose clock is off.
@@ -222,14 +222,14 @@ func TestOnceWithoutAMajority(t *testing.T) {
 		mems[1].Resume()
 		time.Sleep(time.Second)
 		refuse := func(err error) {
-			mems[0].Refuse(seam.Claim, err)
-			mems[1].Refuse(seam.Claim, err)
+			mems[0].Refuse(backend.Claim, err)
+			mems[1].Refuse(backend.Claim, err)
 		}
 		refuse(errors.New("OOM command not allowed"))
 		err = beginRun(t, p, lease)
 		require.ErrorIs(t, err, ErrNoQuorum)
 		require.ErrorContains(t, err, "OOM")
-		require.NotContains(t, mems[2].Keys(), seam.RunPrefix+"lock:job")
+		require.NotContains(t, mems[2].Keys(), backend.RunPrefix+"lock:job")
 		require.NoError(t, lease.Release(t.Context()))
 
 		began := time.Now()
@@ -248,15 +248,15 @@ func TestOnceAsksAMajority(t *testing.T) {
 		lease, err := l.TryAcquire(t.Context(), "job", WithOncePer(time.Hour))
 		require.NoError(t, err)
 		next := l.newPeriod("job", &lockSettings{period: time.Hour})
-		mems[2].Delete(seam.RunPrefix + "lock:job") // it was away when the run began
-		mems[0].Refuse(seam.Inspect, errors.New("busy"))
-		mems[1].Refuse(seam.Inspect, errors.New("busy"))
+		mems[2].Delete(backend.RunPrefix + "lock:job") // it was away when the run began
+		mems[0].Refuse(backend.Inspect, errors.New("busy"))
+		mems[1].Refuse(backend.Inspect, errors.New("busy"))
 		require.ErrorIs(t, beginRun(t, next, lease), ErrNoQuorum, "one of three")
-		mems[1].Refuse(seam.Inspect, nil)
+		mems[1].Refuse(backend.Inspect, nil)
 		mems[1].Forget()
 		time.Sleep(time.Second)
 		require.ErrorIs(t, beginRun(t, next, lease), ErrNoQuorum, "one of them forgot")
-		mems[0].Refuse(seam.Inspect, nil)
+		mems[0].Refuse(backend.Inspect, nil)
 		require.ErrorIs(t, beginRun(t, next, lease), ErrDone)
 	})
 }
@@ -269,7 +269,7 @@ func TestOnceWaitsWhereFewShowARun(t *testing.T) {
 		l := overMem(t, mems)
 		busy, err := l.TryAcquire(t.Context(), "job")
 		require.NoError(t, err)
-		const key = seam.RunPrefix + "lock:job"
+		const key = backend.RunPrefix + "lock:job"
 		mems[0].Put(key, "somebody", time.Hour)
 		time.AfterFunc(5*time.Second, func() {
 			mems[0].Delete(key)
@@ -291,7 +291,7 @@ func TestOnceUnderALeaseThatEnded(t *testing.T) {
 		require.NoError(t, lease.Release(t.Context()))
 		p := l.newPeriod("job", &lockSettings{period: time.Hour})
 		require.ErrorIs(t, beginRun(t, p, lease), ErrReleased)
-		require.NotContains(t, mems[0].Keys(), seam.RunPrefix+"lock:job")
+		require.NotContains(t, mems[0].Keys(), backend.RunPrefix+"lock:job")
 	})
 }
 
@@ -300,7 +300,7 @@ func TestOnceRepairsNoMarkAtItsEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mems := initialised(t, 3)
 		l := overMem(t, mems)
-		const key = seam.RunPrefix + "lock:job"
+		const key = backend.RunPrefix + "lock:job"
 		for left, given := range map[time.Duration]bool{time.Second: false, time.Minute: true} {
 			mems[0].Put(key, "somebody", left)
 			mems[1].Put(key, "somebody", left)

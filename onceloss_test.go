@@ -8,14 +8,14 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/marker"
 	"github.com/redlock-go/redlock/internal/memnode"
-	"github.com/redlock-go/redlock/internal/notes"
-	"github.com/redlock-go/redlock/internal/seam"
 )
 
 // The losses that docs/once.md lists for a job's period: after these it runs twice, or not at all.
 func TestOnceLosses(t *testing.T) {
-	const key = seam.RunPrefix + "lock:job"
+	const key = backend.RunPrefix + "lock:job"
 	for name, c := range map[string]struct {
 		spoil func(mems []*memnode.Node)
 		after time.Duration
@@ -55,8 +55,8 @@ func TestOnceLosesARunThatDidNotBegin(t *testing.T) {
 		mems := initialised(t, 3)
 		l := overMem(t, mems, noLog)
 		refuse := func(err error) {
-			mems[0].Refuse(seam.Claim, err)
-			mems[1].Refuse(seam.Claim, err)
+			mems[0].Refuse(backend.Claim, err)
+			mems[1].Refuse(backend.Claim, err)
 		}
 		refuse(errors.New("busy"))
 		p := l.newPeriod("job", &lockSettings{period: time.Hour})
@@ -72,7 +72,7 @@ func TestOnceLosesARunThatDidNotBegin(t *testing.T) {
 }
 
 // beginRun begins a run under a lease, or says why not.
-func beginRun(t *testing.T, p *notes.Period, lease *Lease) error {
+func beginRun(t *testing.T, p *marker.Period, lease *Lease) error {
 	t.Helper()
 	other, err := p.Begin(t.Context(), lease.Err)
 	if other != nil {

@@ -9,8 +9,8 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/redlock-go/redlock/internal/clock"
-	"github.com/redlock-go/redlock/internal/seal"
+	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/seal"
 )
 
 // Forever makes [WithWait] wait until the context ends. It is the default.

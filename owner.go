@@ -7,12 +7,12 @@ import (
 	"sync"
 	"time"
 
-	"github.com/redlock-go/redlock/internal/clock"
-	"github.com/redlock-go/redlock/internal/node"
-	"github.com/redlock-go/redlock/internal/schedule"
-	"github.com/redlock-go/redlock/internal/seam"
-	"github.com/redlock-go/redlock/internal/vote"
-	"github.com/redlock-go/redlock/internal/waiters"
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/schedule"
+	"github.com/redlock-go/redlock/internal/core/vote"
+	"github.com/redlock-go/redlock/internal/core/waiters"
 )
 
 // This file is what drives a leaseState: one owner for each token, and the handles by which nested
@@ -74,7 +74,7 @@ func (l *Locker) newOwner(name string, opts *lockSettings) *owner {
 	s.Spot = cmp.Or(opts.bucket, s.Key)
 	s.ttl, s.drift, s.MinHold = opts.ttl, l.settings.drift, opts.minHold
 	if opts.label != "" {
-		s.Label, s.LabelKey = opts.label, seam.LabelKey(s.Key)
+		s.Label, s.LabelKey = opts.label, backend.LabelKey(s.Key)
 	}
 	if opts.fencing {
 		s.fences(n, l.nodes.Deployment.Quarantine)
@@ -98,21 +98,21 @@ func (o *owner) Answered(c *node.Call, a *node.Answer) {
 	var n news
 	o.mu.Lock()
 	switch c.Op {
-	case seam.Acquire:
+	case backend.Acquire:
 		open := o.state.round.outcome == undecided
 		if outcome := o.state.voted(i, a); open && (outcome != undecided || o.gated) {
 			o.signal()
 		}
-	case seam.Extend:
+	case backend.Extend:
 		n = o.extendDecided(o.state.extended(i, c.Seq, a, clock.Read(o.l.settings.clock)))
-	case seam.Raise:
+	case backend.Raise:
 		if o.state.phase == phaseAcquiring && o.state.fence.back.outcome == undecided && o.state.raised(i, a) != undecided {
 			o.signal()
 		}
-	case seam.Release, node.OpRecheck:
+	case backend.Release, node.OpRecheck:
 		if a.Reply != nil && a.Reply.Woken {
 			o.l.lines.Woke(o.state.Name)
-		} else if o.state.lastHandOver() && a.Code == seam.Deleted && i == o.l.subscriptions.Designated(o.state.Name, o.opts.bucket) {
+		} else if o.state.lastHandOver() && a.Code == backend.Deleted && i == o.l.subscriptions.Designated(o.state.Name, o.opts.bucket) {
 			o.wokeNobody = true
 		}
 		if f := o.state.released(i, c.Seq, a); f != freeOpen && o.result == freeOpen {
@@ -122,7 +122,7 @@ func (o *owner) Answered(c *node.Call, a *node.Answer) {
 	}
 	o.mu.Unlock()
 	o.tell(&n)
-	if c.Op == seam.Extend && a.Code == seam.Other && o.state.From != "" {
+	if c.Op == backend.Extend && a.Code == backend.Other && o.state.From != "" {
 		o.sweep(i)
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
 
-	"github.com/redlock-go/redlock/internal/cluster"
+	"github.com/redlock-go/redlock/internal/core/cluster"
 )
 
 func TestParseCluster(t *testing.T) {

@@ -9,8 +9,8 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
 
-	"github.com/redlock-go/redlock/internal/fault"
-	"github.com/redlock-go/redlock/internal/seal"
+	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/seal"
 )
 
 // What a cloud's portal shows is a connection string for other libraries. In a list of nodes,
@@ -63,7 +63,7 @@ func TestAShortMaxTTLShortensTheDefaultTTL(t *testing.T) {
 
 // Waiting does not make a Redis of what is none.
 func TestWhatIsNoRedisIsRefusedAtOnce(t *testing.T) {
-	err := fault.Explain(errors.New("ERR section (server) is not supported"))
+	err := diag.Explain(errors.New("ERR section (server) is not supported"))
 	require.ErrorIs(t, err, ErrConfig)
 	require.ErrorContains(t, err, "redlocktest.NewLocker")
 }

@@ -13,12 +13,12 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/redlock-go/redlock/internal/clock"
-	"github.com/redlock-go/redlock/internal/cluster"
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/cluster"
+	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/sentinel"
 	"github.com/redlock-go/redlock/internal/memnode"
-	"github.com/redlock-go/redlock/internal/node"
-	"github.com/redlock-go/redlock/internal/seam"
-	"github.com/redlock-go/redlock/internal/sentinel"
 )
 
 // cutOff is a group whose master, mems[0], goes on for client b, on its side of a cut,
@@ -104,12 +104,12 @@ func storyAnyRetired(t *testing.T) (sin string) {
 
 // wayDialer is one client's way to a server, which may be cut or long.
 type wayDialer struct {
-	seam.Dialer
+	backend.Dialer
 	cut  *atomic.Bool
 	long *atomic.Int64
 }
 
-func (d wayDialer) Dial(timeout time.Duration) (seam.Conn, error) {
+func (d wayDialer) Dial(timeout time.Duration) (backend.Conn, error) {
 	if d.cut.Load() {
 		return nil, errors.New("no route to host")
 	}
@@ -118,11 +118,11 @@ func (d wayDialer) Dial(timeout time.Duration) (seam.Conn, error) {
 }
 
 type wayConn struct {
-	seam.Conn
+	backend.Conn
 	d wayDialer
 }
 
-func (c wayConn) Do(calls []seam.Call, replies []seam.Reply) error {
+func (c wayConn) Do(calls []backend.Call, replies []backend.Reply) error {
 	if c.d.cut.Load() {
 		return io.EOF
 	}

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/redlock-go/redlock/internal/vote"
+	"github.com/redlock-go/redlock/internal/core/vote"
 )
 
 // This file is one voting round as a pure state machine. It knows no Redis, no

@@ -7,7 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/redlock-go/redlock/internal/vote"
+	"github.com/redlock-go/redlock/internal/core/vote"
 )
 
 // every calls f with every sequence of length n over the votes.

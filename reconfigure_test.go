@@ -12,16 +12,16 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/seal"
 	"github.com/redlock-go/redlock/internal/memnode"
-	"github.com/redlock-go/redlock/internal/seal"
-	"github.com/redlock-go/redlock/internal/seam"
-	"github.com/redlock-go/redlock/internal/testmain"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 // cut is a node that one client cannot reach.
-type cut struct{ seam.Dialer }
+type cut struct{ backend.Dialer }
 
-func (cut) Dial(time.Duration) (seam.Conn, error) { return nil, errors.New("no route to host") }
+func (cut) Dial(time.Duration) (backend.Conn, error) { return nil, errors.New("no route to host") }
 
 // listOf makes Nodes of some servers; those in lost cannot be reached through them.
 func listOf(mems []*memnode.Node, which []int, lost ...int) (nodes []Node) {
@@ -127,7 +127,7 @@ func TestReconfigureInterrupted(t *testing.T) {
 				require.NoError(t, was.Init(t.Context()))
 				now := overList(t, listOf(mems, newList), 1)
 				from, to := listOf(mems, oldList), listOf(mems, newList)
-				mems[4].Refuse(seam.Seal, errors.New("OOM command not allowed"))
+				mems[4].Refuse(backend.Seal, errors.New("OOM command not allowed"))
 				require.ErrorContains(t, now.Reconfigure(t.Context(), from), "must be repeated")
 				require.Equal(t, 4, sealedAs(mems, seal.Moving))
 				for _, l := range []*Locker{was, now} {
@@ -139,7 +139,7 @@ func TestReconfigureInterrupted(t *testing.T) {
 					require.ErrorContains(t, err, "was begun and not finished")
 				}
 				require.ErrorIs(t, was.Reseal(t.Context()), ErrConfig, "it does not take the change for its own")
-				mems[4].Refuse(seam.Seal, nil)
+				mems[4].Refuse(backend.Seal, nil)
 				if undo {
 					require.NoError(t, was.UndoReconfigure(t.Context(), to))
 					require.NoError(t, was.Do(t.Context(), "x", func(context.Context) error { return nil }))
@@ -207,12 +207,12 @@ func TestReconfigureAfterAnUndoThatStopped(t *testing.T) {
 		from, to := listOf(mems, oldList), listOf(mems, newList)
 		require.NoError(t, was.UndoReconfigure(t.Context(), to), "nothing was begun")
 		require.NoError(t, was.Do(t.Context(), "x", func(context.Context) error { return nil }, WithWait(0)))
-		mems[4].Refuse(seam.Seal, errors.New("OOM command not allowed"))
+		mems[4].Refuse(backend.Seal, errors.New("OOM command not allowed"))
 		require.Error(t, now.Reconfigure(t.Context(), from))
-		mems[4].Refuse(seam.Seal, nil)
-		mems[0].Refuse(seam.Seal, errors.New("OOM command not allowed"))
+		mems[4].Refuse(backend.Seal, nil)
+		mems[0].Refuse(backend.Seal, errors.New("OOM command not allowed"))
 		require.ErrorContains(t, was.UndoReconfigure(t.Context(), to), "must be repeated")
-		mems[0].Refuse(seam.Seal, nil)
+		mems[0].Refuse(backend.Seal, nil)
 		require.NoError(t, now.Reconfigure(t.Context(), from))
 		require.Equal(t, 3, sealedAs(mems, seal.Strict))
 		require.NoError(t, now.Do(t.Context(), "x", func(context.Context) error { return nil }))

@@ -8,8 +8,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/redlock-go/redlock/internal/seal"
-	"github.com/redlock-go/redlock/internal/seam"
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/seal"
 )
 
 // The stories of a change of the list, in virtual time.
@@ -38,7 +38,7 @@ func storyOldStaysOpen(t *testing.T) (sin string) {
 // heldSeals is a way to a server on which a seal of some mode waits before it is
 // written.
 type heldSeals struct {
-	seam.Dialer
+	backend.Dialer
 	mode    string
 	arrived chan struct{}
 	open    chan struct{}
@@ -62,19 +62,19 @@ func (d *heldSeals) wait(n int) {
 	}
 }
 
-func (d heldSeals) Dial(timeout time.Duration) (seam.Conn, error) {
+func (d heldSeals) Dial(timeout time.Duration) (backend.Conn, error) {
 	conn, err := d.Dialer.Dial(timeout)
 	return heldConn{conn, d}, err
 }
 
 type heldConn struct {
-	seam.Conn
+	backend.Conn
 	d heldSeals
 }
 
-func (c heldConn) Do(calls []seam.Call, replies []seam.Reply) error {
+func (c heldConn) Do(calls []backend.Call, replies []backend.Reply) error {
 	for _, call := range calls {
-		if s, ok := seal.Parse(call.Value); ok && call.Op == seam.Seal && s.Mode == c.d.mode {
+		if s, ok := seal.Parse(call.Value); ok && call.Op == backend.Seal && s.Mode == c.d.mode {
 			c.d.arrived <- struct{}{}
 			<-c.d.open
 		}

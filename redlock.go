@@ -64,15 +64,15 @@ import (
 
 	"github.com/hashicorp/go-multierror"
 
-	"github.com/redlock-go/redlock/internal/env"
-	"github.com/redlock-go/redlock/internal/events"
-	"github.com/redlock-go/redlock/internal/fencing"
-	"github.com/redlock-go/redlock/internal/nodes"
-	"github.com/redlock-go/redlock/internal/schedule"
-	"github.com/redlock-go/redlock/internal/seal"
-	"github.com/redlock-go/redlock/internal/seam"
-	"github.com/redlock-go/redlock/internal/token"
-	"github.com/redlock-go/redlock/internal/waiters"
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/config"
+	"github.com/redlock-go/redlock/internal/core/events"
+	"github.com/redlock-go/redlock/internal/core/fencing"
+	"github.com/redlock-go/redlock/internal/core/nodeset"
+	"github.com/redlock-go/redlock/internal/core/schedule"
+	"github.com/redlock-go/redlock/internal/core/seal"
+	"github.com/redlock-go/redlock/internal/core/token"
+	"github.com/redlock-go/redlock/internal/core/waiters"
 )
 
 // Locker locks names on one set of nodes. It is made once, like a database
@@ -82,12 +82,12 @@ import (
 type Locker struct {
 	settings      settings
 	asking        atomic.Int64 // callers without a lease yet
-	nodes         *nodes.Set
+	nodes         *nodeset.Set
 	sched         *schedule.Scheduler[*owner]
 	lines         *waiters.Lines[*owner, *lockSettings]
 	leftovers     fencing.Leftovers // of the fences that leases had
 	subscriptions *waiters.Subscriptions
-	lists         nodes.Lists
+	lists         nodeset.Lists
 	log           *events.Log
 	events        *events.Dispatcher
 	token         func() string
@@ -115,10 +115,10 @@ func New(which []Node, opts ...Option) (*Locker, error) {
 	l.sched = schedule.New[*owner](set.clock)
 	l.log = events.NewLog(set.logger, set.clock)
 	l.events = events.NewDispatcher(l.log)
-	l.nodes = nodes.New(sites(which), set.ofNodes(len(which)), l.noted)
+	l.nodes = nodeset.New(sites(which), set.ofNodes(len(which)), l.noted)
 	l.subscriptions = waiters.NewSubscriptions(l.nodes)
 	l.lines = waiters.NewLines[*owner, *lockSettings](l.subscriptions, set.lock.bucket, retryAfter)
-	l.lists = nodes.Lists{Set: l.nodes, Warn: l.log.Warn, Tell: l.tellOtherServers}
+	l.lists = nodeset.Lists{Set: l.nodes, Warn: l.log.Warn, Tell: l.tellOtherServers}
 	return l, nil
 }
 
@@ -148,12 +148,12 @@ func (l *Locker) Close() error {
 }
 
 // ofNodes are the settings that concern the nodes.
-func (s *settings) ofNodes(n int) nodes.Settings {
+func (s *settings) ofNodes(n int) nodeset.Settings {
 	mode := seal.Strict
 	if s.bestEffort {
 		mode = seal.BestEffort
 	}
-	return nodes.Settings{
+	return nodeset.Settings{
 		Mode: mode, Prefix: s.prefix, MaxTTL: s.maxTTL, List: s.list, Timeout: s.nodeTimeout, Clock: s.clock, Failed: appendNode,
 		Majority: majority(n),
 		NoMajority: func(name string, granted int, nodes *multierror.Error) error {
@@ -171,8 +171,8 @@ const maxName = 512
 // are refused, never hashed, so that a key can be found by its name.
 func (l *Locker) checkName(name string) error {
 	switch {
-	case strings.HasPrefix(l.settings.prefix+name, seam.OwnKeys):
-		return &ConfigError{"name", fmt.Sprintf("%.32q", name), "makes a key that begins with " + seam.OwnKeys +
+	case strings.HasPrefix(l.settings.prefix+name, backend.OwnKeys):
+		return &ConfigError{"name", fmt.Sprintf("%.32q", name), "makes a key that begins with " + backend.OwnKeys +
 			", which is where the lock keeps labels and seals; use another name or WithKeyPrefix"}
 	case name == "":
 		return &ConfigError{"name", `""`, "must not be empty"}
@@ -217,7 +217,7 @@ func printable(s string) bool {
 // It does no network I/O. Everything that is wrong is reported together, each as a *[ConfigError]
 // that names the variable, and no password is shown. A variable that looks misspelt is logged.
 func FromEnv(opts ...Option) (*Locker, error) {
-	vars := env.Of(os.Environ())
+	vars := config.Of(os.Environ())
 	nodes, err := envNodes(vars)
 	own, more := envOptions(vars)
 	if err = errors.Join(err, more); err != nil {
@@ -234,10 +234,10 @@ func FromEnv(opts ...Option) (*Locker, error) {
 }
 
 // envSettings are the flags whose variables count for a service, too.
-var envSettings = []string{"nodes", env.Prefix, "ttl", "max-ttl", "node-timeout", "list-version", "best-effort"}
+var envSettings = []string{"nodes", config.Prefix, "ttl", "max-ttl", "node-timeout", "list-version", "best-effort"}
 
-func envNodes(vars env.Variables) ([]Node, error) {
-	name := env.Name("nodes")
+func envNodes(vars config.Variables) ([]Node, error) {
+	name := config.Name("nodes")
 	list, err := vars.Value("nodes")
 	if err != nil {
 		return nil, &ConfigError{name, "", err.Error()}
@@ -248,8 +248,8 @@ func envNodes(vars env.Variables) ([]Node, error) {
 	}
 	if len(urls) == 0 {
 		rule := "names no nodes; name one Redis, as in localhost:6379, or three, of which any one may fail: redis1:6379,redis2:6379,redis3:6379"
-		if vars[env.Kept] != "" {
-			rule += "; " + env.WhyKept
+		if vars[config.Kept] != "" {
+			rule += "; " + config.WhyKept
 		}
 		return nil, &ConfigError{name, "", rule}
 	}
@@ -261,7 +261,7 @@ func envNodes(vars env.Variables) ([]Node, error) {
 }
 
 // envOptions are those whose variables are set.
-func envOptions(vars env.Variables) (opts []Option, err error) {
+func envOptions(vars config.Variables) (opts []Option, err error) {
 	var errs []error
 	for _, setting := range envSettings[1:] {
 		text, err := vars.Value(setting)
@@ -271,11 +271,11 @@ func envOptions(vars env.Variables) (opts []Option, err error) {
 				opts = append(opts, option)
 			}
 		}
-		if _, quoted := errors.AsType[*env.QuotedError](err); quoted {
+		if _, quoted := errors.AsType[*config.QuotedError](err); quoted {
 			err = fmt.Errorf("%w, or give WithKeyPrefix if they belong there", err)
 		}
 		if err != nil {
-			errs = append(errs, &ConfigError{env.Name(setting), "", err.Error()})
+			errs = append(errs, &ConfigError{config.Name(setting), "", err.Error()})
 		}
 	}
 	return opts, errors.Join(errs...)
@@ -284,7 +284,7 @@ func envOptions(vars env.Variables) (opts []Option, err error) {
 // envOption is what a variable says; nil for a default.
 func envOption(setting, text string) (Option, error) {
 	switch setting {
-	case env.Prefix:
+	case config.Prefix:
 		return WithKeyPrefix(text), nil
 	case "list-version":
 		n, err := strconv.Atoi(text)
@@ -293,13 +293,13 @@ func envOption(setting, text string) (Option, error) {
 		}
 		return WithListVersion(n), nil
 	case "best-effort":
-		on, err := env.Bool(text)
+		on, err := config.Bool(text)
 		if !on || err != nil {
 			return nil, err
 		}
 		return WithBestEffort(), nil
 	}
-	d, err := env.Duration(text)
+	d, err := config.Duration(text)
 	switch {
 	case err != nil:
 		return nil, err

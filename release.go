@@ -4,10 +4,10 @@ import (
 	"context"
 	"time"
 
-	"github.com/redlock-go/redlock/internal/clock"
-	"github.com/redlock-go/redlock/internal/fault"
-	"github.com/redlock-go/redlock/internal/node"
-	"github.com/redlock-go/redlock/internal/seam"
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/node"
 )
 
 // This file is Lease.Release: how the deletes are sent, and then how their answers are counted.
@@ -140,7 +140,7 @@ func (o *owner) free(ctx context.Context, p *releasePlan, now clock.Moment) erro
 	calls := o.l.nodes.CallSet()
 	alone := len(o.l.nodes.Voters) == 1
 	for i, v := range o.l.nodes.Voters {
-		v.Submit(calls.Put(i, node.Call{Op: seam.Release, Seq: p.seq, Token: &s.Token, Sink: o}), now, alone)
+		v.Submit(calls.Put(i, node.Call{Op: backend.Release, Seq: p.seq, Token: &s.Token, Sink: o}), now, alone)
 	}
 	_ = o.await(context.Background()) // it ignores the cancellation of ctx: hazard H32
 	err := o.freedResult(p.left)
@@ -216,7 +216,7 @@ func (s *leaseState) releaseAll() uint32 {
 	s.inFlight = false
 	for i := range s.nodes {
 		n := &s.nodes[i]
-		n.code, n.err = seam.None, nil
+		n.code, n.err = backend.None, nil
 	}
 	return s.seq
 }
@@ -229,11 +229,11 @@ func (s *leaseState) released(i int, seq uint32, a *node.Answer) releaseOutcome 
 	}
 	n.code, n.err = a.Code, a.Err
 	switch {
-	case a.Code == seam.Gone && (!n.confirmed || n.owed || a.Quarantined):
-		n.code = seam.Deleted // it never had it, forgot it, or our own late delete was there first
-	case a.Code == seam.Gone:
+	case a.Code == backend.Gone && (!n.confirmed || n.owed || a.Quarantined):
+		n.code = backend.Deleted // it never had it, forgot it, or our own late delete was there first
+	case a.Code == backend.Gone:
 		n.err = errGone
-	case a.Code != seam.Deleted:
+	case a.Code != backend.Deleted:
 		n.owed = true
 		if n.err == nil {
 			n.err = node.ErrNoReply
@@ -253,9 +253,9 @@ func (s *leaseState) judgeRelease(final bool) releaseOutcome {
 			confirmed++
 		}
 		switch {
-		case n.code == seam.Deleted:
+		case n.code == backend.Deleted:
 			good++
-		case n.code == seam.Gone:
+		case n.code == backend.Gone:
 			gone++
 		case n.err != nil || final:
 			failed++
@@ -275,8 +275,8 @@ func (s *leaseState) judgeRelease(final bool) releaseOutcome {
 // releaseExpired is the node timeout of a Release.
 func (s *leaseState) releaseExpired() releaseOutcome {
 	for i := range s.nodes {
-		if n := &s.nodes[i]; n.code == seam.None && n.err == nil {
-			n.err, n.owed = fault.ErrSilent, true
+		if n := &s.nodes[i]; n.code == backend.None && n.err == nil {
+			n.err, n.owed = diag.ErrSilent, true
 		}
 	}
 	return s.judgeRelease(true)
@@ -285,7 +285,7 @@ func (s *leaseState) releaseExpired() releaseOutcome {
 // deleted is how many nodes have the key no more, after a Release.
 func (s *leaseState) deleted() (n int) {
 	for i := range s.nodes {
-		if s.nodes[i].code == seam.Deleted {
+		if s.nodes[i].code == backend.Deleted {
 			n++
 		}
 	}

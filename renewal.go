@@ -4,10 +4,10 @@ import (
 	"context"
 	"time"
 
-	"github.com/redlock-go/redlock/internal/clock"
-	"github.com/redlock-go/redlock/internal/fault"
-	"github.com/redlock-go/redlock/internal/node"
-	"github.com/redlock-go/redlock/internal/seam"
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/node"
 )
 
 // This file keeps a lease alive: when an extend round is sent, and then how its answers are counted.
@@ -97,7 +97,7 @@ func (o *owner) sendExtends(round uint32, ttl time.Duration, now clock.Moment, r
 	o.l.lists.Votes()
 	calls := o.l.nodes.CallSet()
 	for i, v := range o.l.nodes.Voters {
-		v.Submit(calls.Put(i, node.Call{Op: seam.Extend, Seq: round, Token: &o.state.Token, TTL: ttl, Sink: o, Patient: redial}), now, false)
+		v.Submit(calls.Put(i, node.Call{Op: backend.Extend, Seq: round, Token: &o.state.Token, TTL: ttl, Sink: o, Patient: redial}), now, false)
 	}
 }
 
@@ -192,7 +192,7 @@ func (o *owner) awaitExtend(ctx context.Context, ended <-chan struct{}) error {
 		o.mu.Unlock()
 		o.tell(&n)
 	case <-ctx.Done():
-		return &fault.Ended{Ctx: ctx.Err(), Cause: context.Cause(ctx)}
+		return &diag.Ended{Ctx: ctx.Err(), Cause: context.Cause(ctx)}
 	}
 	return nil
 }
@@ -215,7 +215,7 @@ func (s *leaseState) extendAll(ttl time.Duration, now clock.Moment) uint32 {
 	s.inFlight, s.from, s.sentTTL = true, now, ttl
 	for i := range s.nodes {
 		n := &s.nodes[i]
-		n.code, n.counted, n.err, n.server = seam.None, false, nil, nil
+		n.code, n.counted, n.err, n.server = backend.None, false, nil, nil
 	}
 	return s.seq
 }
@@ -226,7 +226,7 @@ func (s *leaseState) extended(i int, seq uint32, a *node.Answer, now clock.Momen
 	if s.phase != phaseHeld {
 		return roundOpen
 	}
-	if a.Code == seam.Readded && !a.Quarantined {
+	if a.Code == backend.Readded && !a.Quarantined {
 		n.readdedIn = s.seq
 	}
 	if seq != s.seq {
@@ -237,7 +237,7 @@ func (s *leaseState) extended(i int, seq uint32, a *node.Answer, now clock.Momen
 		n.server = masterOf(a.Server)
 	}
 	// A node that restarted goes on backing the token from the renewal that sets the key again.
-	restored := a.Code == seam.Readded && a.Err == nil && n.backing.lasts(now.Instant)
+	restored := a.Code == backend.Readded && a.Err == nil && n.backing.lasts(now.Instant)
 	if n.counted || restored {
 		s.recordBacking(i, s.sentTTL)
 	}
@@ -257,7 +257,7 @@ func (s *leaseState) whyUncounted(i int, a *node.Answer, now clock.Instant) erro
 	switch n := &s.nodes[i]; {
 	case a.Err != nil:
 		return a.Err
-	case a.Code != seam.Mine:
+	case a.Code != backend.Mine:
 		return extendTrouble(a.Code)
 	case a.Quarantined && !n.backing.lasts(now):
 		// The node, or the master that it replaced, may have voted for another token since, and forgotten
@@ -293,10 +293,10 @@ func (s *leaseState) judgeExtend(now clock.Moment) extendOutcome {
 		switch {
 		case n.counted:
 			counted++
-		case n.code != seam.None || n.err != nil:
+		case n.code != backend.None || n.err != nil:
 			dead++
 		}
-		if n.confirmed && (n.code == seam.Readded || n.code == seam.Other || n.code == seam.Broken) {
+		if n.confirmed && (n.code == backend.Readded || n.code == backend.Other || n.code == backend.Broken) {
 			gone++ // nodes that never had the key do not count for this
 		}
 	}
@@ -341,8 +341,8 @@ func (s *leaseState) extendExpired() extendOutcome {
 		return roundOpen
 	}
 	for i := range s.nodes {
-		if n := &s.nodes[i]; n.code == seam.None && n.err == nil {
-			n.err = fault.ErrSilent
+		if n := &s.nodes[i]; n.code == backend.None && n.err == nil {
+			n.err = diag.ErrSilent
 		}
 	}
 	return s.extendFailed()
@@ -351,7 +351,7 @@ func (s *leaseState) extendExpired() extendOutcome {
 // lostReason tells why a lease is lost now.
 func (s *leaseState) lostReason() LostReason {
 	for i := range s.nodes {
-		if s.nodes[i].code == seam.Broken {
+		if s.nodes[i].code == backend.Broken {
 			return LostBroken
 		}
 	}
@@ -364,9 +364,9 @@ func (s *leaseState) extendTally() (granted, held, failed, pending int) {
 		switch n := &s.nodes[i]; {
 		case n.counted:
 			granted++
-		case n.code == seam.Other:
+		case n.code == backend.Other:
 			held++
-		case n.code == seam.None && n.err == nil:
+		case n.code == backend.None && n.err == nil:
 			pending++
 		default:
 			failed++

@@ -9,8 +9,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/memnode"
-	"github.com/redlock-go/redlock/internal/seam"
 )
 
 // This file tests what follows when a connection breaks under a call.
@@ -40,7 +40,7 @@ func storyRepeatRefused(t *testing.T) (sin string) {
 			"all":     func(name string) (*Lease, error) { return l.AcquireAll(ctx, []string{name, "other"}, once) },
 			"shared":  func(name string) (*Lease, error) { return l.AcquireShared(ctx, name, once) },
 		} {
-			link.plan(batchFault{op: seam.Acquire, dropReply: true})
+			link.plan(batchFault{op: backend.Acquire, dropReply: true})
 			lease, err := acquire(kind)
 			if err != nil {
 				sin = fmt.Sprintf("a free lock was refused (%s)", kind)
@@ -58,9 +58,9 @@ func storyRepeatRefused(t *testing.T) (sin string) {
 func storyDroppedConn(t *testing.T) (sin string) {
 	overFaultyLink(t, func(t *testing.T, l *Locker, link *faultyLink, n *memnode.Node) {
 		held := make(chan struct{})
-		link.plan(batchFault{op: seam.Acquire, holdUntil: held})
+		link.plan(batchFault{op: backend.Acquire, holdUntil: held})
 		for range 10 {
-			link.plan(batchFault{op: seam.Kill, dropRequest: true})
+			link.plan(batchFault{op: backend.Kill, dropRequest: true})
 		}
 		_, err := l.TryAcquire(t.Context(), "x")
 		require.ErrorIs(t, err, ErrNoQuorum)
@@ -85,7 +85,7 @@ func storyOwedLeave(t *testing.T) (sin string) {
 		time.Sleep(50 * time.Millisecond)
 		link.setCut(false)
 		time.Sleep(time.Second) // less than an entry lives
-		if len(n.Queued(seam.QueuePrefix+"lock:x", seam.EndsPrefix+"lock:x", 0)) > 0 {
+		if len(n.Queued(backend.QueuePrefix+"lock:x", backend.EndsPrefix+"lock:x", 0)) > 0 {
 			sin = "the entry of a waiter that gave up was left in the queue"
 		}
 	})

@@ -9,12 +9,12 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
 
-	"github.com/redlock-go/redlock/internal/cluster"
-	"github.com/redlock-go/redlock/internal/redisconn"
-	"github.com/redlock-go/redlock/internal/redisproc"
-	"github.com/redlock-go/redlock/internal/redistest"
-	"github.com/redlock-go/redlock/internal/seam"
-	"github.com/redlock-go/redlock/internal/testmain"
+	"github.com/redlock-go/redlock/internal/chaos/redisproc"
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/cluster"
+	"github.com/redlock-go/redlock/internal/core/redisconn"
+	"github.com/redlock-go/redlock/internal/testing/redistest"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 // Names with and without braces have all their keys in one slot of a Cluster: whatever
@@ -165,17 +165,17 @@ func TestSYS13_TokensAreComparedByteByByte(t *testing.T) {
 		{"a\x00b", "a\x00c"}, {"a\x00b", "a"}, {"%s%d%", "%s%d"}, {"é", "e\u0301"}, {"\xff\xfe", "\ufffd\ufffd"}, {"1", "1.0"}, {"0x10", "16"}, {"nil", ""}, {" a", "a "},
 		{"a\r\nb", "a\nb"}, {`"a"`, "a"}, {strings.Repeat("x", 1<<16), strings.Repeat("x", 1<<16-1) + "y"},
 	} {
-		extend := func(token string) seam.Call {
-			return seam.Call{Op: seam.Extend, Key: key, Token: token, TTL: time.Minute, MarkKey: seam.MarkKey(key, token)}
+		extend := func(token string) backend.Call {
+			return backend.Call{Op: backend.Extend, Key: key, Token: token, TTL: time.Minute, MarkKey: backend.MarkKey(key, token)}
 		}
-		release := func(token string) seam.Call { return seam.Call{Op: seam.Release, Key: key, Token: token} }
+		release := func(token string) backend.Call { return backend.Call{Op: backend.Release, Key: key, Token: token} }
 		r := redistest.Do(t, conn, redistest.Acquire(key, c.token), redistest.Acquire(key, c.other),
-			seam.Call{Op: seam.Inspect, Key: key, LabelKey: seam.LabelKey(key)},
+			backend.Call{Op: backend.Inspect, Key: key, LabelKey: backend.LabelKey(key)},
 			extend(c.other), extend(c.token), release(c.other), extend(c.token),
-			seam.Call{Op: seam.Break, Key: key, Token: c.other, MarkKey: seam.MarkKey(key, c.other), LabelKey: seam.LabelKey(key), TTL: time.Millisecond},
+			backend.Call{Op: backend.Break, Key: key, Token: c.other, MarkKey: backend.MarkKey(key, c.other), LabelKey: backend.LabelKey(key), TTL: time.Millisecond},
 			release(c.token), release(c.token))
-		require.Equal(t, []seam.Code{
-			seam.OK, seam.Held, seam.OK, seam.Other, seam.Mine, seam.Gone, seam.Mine, seam.Other, seam.Deleted, seam.Gone,
+		require.Equal(t, []backend.Code{
+			backend.OK, backend.Held, backend.OK, backend.Other, backend.Mine, backend.Gone, backend.Mine, backend.Other, backend.Deleted, backend.Gone,
 		}, redistest.Codes(r), "%.20q beside %.20q", c.token, c.other)
 		require.Equal(t, c.token, r[2].Value)
 		require.Equal(t, c.token, r[7].Value)

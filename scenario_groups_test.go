@@ -14,11 +14,11 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
 
+	"github.com/redlock-go/redlock/internal/chaos/redisproc"
+	"github.com/redlock-go/redlock/internal/core/sentinel"
 	"github.com/redlock-go/redlock/internal/memnode"
-	"github.com/redlock-go/redlock/internal/redisproc"
-	"github.com/redlock-go/redlock/internal/redistest"
-	"github.com/redlock-go/redlock/internal/sentinel"
-	"github.com/redlock-go/redlock/internal/testmain"
+	"github.com/redlock-go/redlock/internal/testing/redistest"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 // duos are Sentinel groups of a master and a replica, in memory.

@@ -12,11 +12,11 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
 
+	"github.com/redlock-go/redlock/internal/chaos/redisproc"
+	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/memnode"
-	"github.com/redlock-go/redlock/internal/redisproc"
-	"github.com/redlock-go/redlock/internal/redistest"
-	"github.com/redlock-go/redlock/internal/seam"
-	"github.com/redlock-go/redlock/internal/testmain"
+	"github.com/redlock-go/redlock/internal/testing/redistest"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 // memNodes makes n in-memory nodes.
@@ -54,11 +54,11 @@ func bareMajority(t *testing.T) (second error) {
 		require.NoError(t, err)
 		require.NoError(t, warm.Release(t.Context()))
 
-		mems[2].Refuse(seam.Acquire, errors.New("OOM command not allowed"))
+		mems[2].Refuse(backend.Acquire, errors.New("OOM command not allowed"))
 		lease, err := a.Acquire(t.Context(), "x")
 		require.NoError(t, err)
 		synctest.Wait()
-		mems[2].Refuse(seam.Acquire, nil)
+		mems[2].Refuse(backend.Acquire, nil)
 		mems[1].Forget()
 
 		stolen, err := b.TryAcquire(t.Context(), "x")

@@ -12,27 +12,27 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/redlock-go/redlock/internal/clock"
-	"github.com/redlock-go/redlock/internal/mutant"
-	"github.com/redlock-go/redlock/internal/node"
-	"github.com/redlock-go/redlock/internal/seal"
-	"github.com/redlock-go/redlock/internal/seam"
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/seal"
+	"github.com/redlock-go/redlock/internal/testing/mutant"
 )
 
 // sealsDialer counts the Seals of its connections, and breaks those that carry one
 // while cut is set.
 type sealsDialer struct {
-	seam.Dialer
+	backend.Dialer
 	seals *atomic.Int32
 	cut   *atomic.Bool
 }
 
 type sealsConn struct {
-	seam.Conn
+	backend.Conn
 	d sealsDialer
 }
 
-func (d sealsDialer) Dial(timeout time.Duration) (seam.Conn, error) {
+func (d sealsDialer) Dial(timeout time.Duration) (backend.Conn, error) {
 	conn, err := d.Dialer.Dial(timeout)
 	if err != nil {
 		return nil, err
@@ -40,9 +40,9 @@ func (d sealsDialer) Dial(timeout time.Duration) (seam.Conn, error) {
 	return sealsConn{conn, d}, nil
 }
 
-func (c sealsConn) Do(calls []seam.Call, replies []seam.Reply) error {
+func (c sealsConn) Do(calls []backend.Call, replies []backend.Reply) error {
 	for i := range calls {
-		if calls[i].Op == seam.Seal {
+		if calls[i].Op == backend.Seal {
 			c.d.seals.Add(1)
 			if c.d.cut.Load() {
 				return io.EOF
@@ -64,7 +64,7 @@ func storySealAtOnce(t *testing.T) (sin string) {
 			for _, mem := range mems {
 				mem.Delay(time.Millisecond)
 				if !cut {
-					mem.Refuse(seam.Seal, errors.New("OOM command not allowed"))
+					mem.Refuse(backend.Seal, errors.New("OOM command not allowed"))
 				}
 				d.Dialer = mem.Dialer()
 				nodes = append(nodes, NodeOver(d))
@@ -83,7 +83,7 @@ func storySealAtOnce(t *testing.T) (sin string) {
 			}
 			d.cut.Store(false)
 			for _, mem := range mems {
-				mem.Refuse(seam.Seal, nil)
+				mem.Refuse(backend.Seal, nil)
 			}
 			time.Sleep(node.MostSealWait + 4*time.Second) // and a quarantine of 3.01 s
 			require.NoError(t, l.Do(t.Context(), "x", func(context.Context) error { return nil }, WithWait(0)))
@@ -99,7 +99,7 @@ func storySealAge(t *testing.T) (sin string) {
 	w := node.NewDeployment([]string{"node"}, seal.Strict, defaultPrefix, time.Second)
 	n := node.NewState(0, "node", 0, w, 100*time.Millisecond)
 	shows := func(replid string, sealed, now time.Duration) node.Eligibility {
-		r := seam.Reply{Code: seam.OK, Master: true, Replid: replid, Seal: n.Spec().Text(sealed, replid)}
+		r := backend.Reply{Code: backend.OK, Master: true, Replid: replid, Seal: n.Spec().Text(sealed, replid)}
 		return n.Assess(&r, clock.Moment{Instant: at(now, now, now)})
 	}
 	require.True(t, shows("a", time.Minute, time.Hour).Ok)

@@ -12,10 +12,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/redlock-go/redlock/internal/fault"
-	"github.com/redlock-go/redlock/internal/seam"
-	"github.com/redlock-go/redlock/internal/testmain"
-	"github.com/redlock-go/redlock/internal/vote"
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/vote"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 // This file visits every state that the library's leaseState can reach in the world of searchworld_test.go.
@@ -50,10 +50,10 @@ func (w *searchWorld) key() (k searchKey) {
 	for i := range w.nodes {
 		n, l := &w.nodes[i], &w.leases[i]
 		k[i] = pack([]bool{
-			n.forgetful, n.key == keyOfA, n.key == keyOfB, n.backsB, n.quarantined, n.answer != seam.None && n.seq == s.seq,
+			n.forgetful, n.key == keyOfA, n.key == keyOfB, n.backsB, n.quarantined, n.answer != backend.None && n.seq == s.seq,
 			acquiring && w.votes[i] == vote.Granted, acquiring && w.votes[i] == vote.Held, acquiring && w.votes[i] == vote.Failed,
 			l.confirmed, l.readdedIn > 0, l.readdedIn > 0 && l.readdedIn == s.seq,
-			s.inFlight && l.counted, s.inFlight && l.err != nil, s.inFlight && (l.code == seam.Readded || l.code == seam.Other || l.code == seam.Broken),
+			s.inFlight && l.counted, s.inFlight && l.err != nil, s.inFlight && (l.code == backend.Readded || l.code == backend.Other || l.code == backend.Broken),
 		}, uint8(n.answer), n.life, n.quarantine, ticks(l.backing.length-now.Since(l.backing.from)))
 	}
 	slices.Sort(k[:3])
@@ -131,16 +131,16 @@ var keyedFields = map[string]func(s *leaseState){
 	"seq":                  func(s *leaseState) { s.seq = 0 },
 	"from":                 func(s *leaseState) { s.from.Mono -= searchTick },
 	"sentTTL":              func(s *leaseState) { s.sentTTL = searchTick },
-	"renewErr":             func(s *leaseState) { s.renewErr = fault.ErrSilent },
+	"renewErr":             func(s *leaseState) { s.renewErr = diag.ErrSilent },
 	"valid.from":           func(s *leaseState) { s.valid.from.Mono -= searchTick },
 	"valid.length":         func(s *leaseState) { s.valid.length -= searchTick },
 	"nodes.backing.from":   func(s *leaseState) { s.nodes[0].backing.from.Mono -= searchTick },
 	"nodes.backing.length": func(s *leaseState) { s.nodes[0].backing.length -= searchTick },
 	"nodes.confirmed":      func(s *leaseState) { s.nodes[0].confirmed = false },
-	"nodes.code":           func(s *leaseState) { s.nodes[0].code = seam.Readded },
+	"nodes.code":           func(s *leaseState) { s.nodes[0].code = backend.Readded },
 	"nodes.counted":        func(s *leaseState) { s.nodes[0].counted = true },
 	"nodes.readdedIn":      func(s *leaseState) { s.nodes[0].readdedIn = 1 },
-	"nodes.err":            func(s *leaseState) { s.nodes[0].err = fault.ErrSilent },
+	"nodes.err":            func(s *leaseState) { s.nodes[0].err = diag.ErrSilent },
 }
 
 // otherFields says of every other field why the key may leave it out.

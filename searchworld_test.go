@@ -4,11 +4,11 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/redlock-go/redlock/internal/clock"
-	"github.com/redlock-go/redlock/internal/fault"
-	"github.com/redlock-go/redlock/internal/node"
-	"github.com/redlock-go/redlock/internal/seam"
-	"github.com/redlock-go/redlock/internal/vote"
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/vote"
 )
 
 // This file is the world of the exhaustive search (search_test.go). The holder A is the library's own
@@ -48,9 +48,9 @@ type searchNode struct {
 	life, quarantine uint8 // ticks that are left
 	backsB           bool
 
-	answer      seam.Code // None, OK, Mine or Readded
-	quarantined bool      // what the closing check behind the answer showed
-	seq         uint32    // the round that it answers
+	answer      backend.Code // None, OK, Mine or Readded
+	quarantined bool         // what the closing check behind the answer showed
+	seq         uint32       // the round that it answers
 }
 
 type searchWorld struct {
@@ -176,7 +176,7 @@ func (w *searchWorld) renew(ttl uint8) bool {
 // decide is what owner.extendDecided does to the state.
 func (w *searchWorld) decide(outcome extendOutcome) (goesOn bool) {
 	if outcome == roundFailed {
-		w.lease.renewErr = fault.ErrSilent
+		w.lease.renewErr = diag.ErrSilent
 	}
 	return outcome != roundLost
 }
@@ -188,7 +188,7 @@ func (w *searchWorld) decide(outcome extendOutcome) (goesOn bool) {
 // turns READDED into MINE as unheard does.
 func (w *searchWorld) runCall(i int, unheard bool) bool {
 	n, s := &w.nodes[i], &w.lease
-	if s.ttl == 0 || n.key == keyOfB || n.answer != seam.None {
+	if s.ttl == 0 || n.key == keyOfB || n.answer != backend.None {
 		return false
 	}
 	n.seq, n.quarantined = s.seq, n.quarantine > 0
@@ -196,11 +196,11 @@ func (w *searchWorld) runCall(i int, unheard bool) bool {
 	case s.seq == 0 && n.quarantined:
 		return false // the pipeline makes no vote of it
 	case s.seq == 0:
-		n.answer = seam.OK
+		n.answer = backend.OK
 	case n.key == keyOfA || unheard:
-		n.answer = seam.Mine
+		n.answer = backend.Mine
 	default:
-		n.answer = seam.Readded
+		n.answer = backend.Readded
 	}
 	if n.life = max(n.life, w.roundLeft()); n.life > 0 {
 		n.key = keyOfA
@@ -220,11 +220,11 @@ func (w *searchWorld) roundLeft() uint8 {
 func (w *searchWorld) hear(i int) bool {
 	n := &w.nodes[i]
 	a, seq := node.Answer{Code: n.answer, Quarantined: n.quarantined}, n.seq
-	n.answer, n.quarantined, n.seq = seam.None, false, 0
+	n.answer, n.quarantined, n.seq = backend.None, false, 0
 	switch a.Code {
-	case seam.None:
+	case backend.None:
 		return false
-	case seam.OK:
+	case backend.OK:
 		a.Vote = vote.Granted
 		w.lease.voted(i, &a)
 		return true
@@ -234,12 +234,12 @@ func (w *searchWorld) hear(i int) bool {
 
 // refusals are the answers that must not count. Vote is for an acquire, and Code for a renewal.
 var refusals = []node.Answer{
-	{Vote: vote.Held, Code: seam.Other},
-	{Vote: vote.Held, Code: seam.Broken},
-	{Vote: vote.Failed, Code: seam.Stale},
-	{Vote: vote.Failed, Code: seam.Error, Err: fault.ErrSilent},
-	{Vote: vote.Failed, Code: seam.Mine, Err: node.ErrOldMaster},
-	{Vote: vote.Failed, Code: seam.Readded, Err: node.ErrOldMaster},
+	{Vote: vote.Held, Code: backend.Other},
+	{Vote: vote.Held, Code: backend.Broken},
+	{Vote: vote.Failed, Code: backend.Stale},
+	{Vote: vote.Failed, Code: backend.Error, Err: diag.ErrSilent},
+	{Vote: vote.Failed, Code: backend.Mine, Err: node.ErrOldMaster},
+	{Vote: vote.Failed, Code: backend.Readded, Err: node.ErrOldMaster},
 }
 
 // refuse answers A's newest round, and sets no key.

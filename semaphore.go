@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/redlock-go/redlock/internal/fault"
+	"github.com/redlock-go/redlock/internal/core/diag"
 )
 
 // maxPermits bounds n of [NewSemaphore]: whoever finds all permits taken has
@@ -155,7 +155,7 @@ var errWaitIsUp = fmt.Errorf("redlock: WithWait is up: %w", context.DeadlineExce
 // verdict is what the caller is owed.
 func (c *permitCall) late(ctx context.Context) (*Lease, error) {
 	if err := ctx.Err(); err != nil {
-		return nil, &fault.Ended{Ctx: err, Cause: context.Cause(ctx), Verdict: c.verdict}
+		return nil, &diag.Ended{Ctx: err, Cause: context.Cause(ctx), Verdict: c.verdict}
 	}
 	if c.verdict == nil {
 		return c.sweep(ctx)

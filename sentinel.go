@@ -7,9 +7,9 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/redlock-go/redlock/internal/redisconn"
-	"github.com/redlock-go/redlock/internal/seam"
-	"github.com/redlock-go/redlock/internal/sentinel"
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/redisconn"
+	"github.com/redlock-go/redlock/internal/core/sentinel"
 )
 
 // Sentinel makes one voter of a Sentinel-managed group: its master votes, wherever that is. Three
@@ -120,7 +120,7 @@ func Endpoint(opt *redis.Options) Node {
 }
 
 // endpointOver makes an address that fails over of any way to a server.
-func endpointOver(d seam.Dialer) Node {
+func endpointOver(d backend.Dialer) Node {
 	g := &sentinel.Group{Name: d.Node(), Addrs: []string{d.Node()}, Database: d.DB(), Endpoint: d}
 	where := d.Node()
 	if r, ok := d.(*redisconn.Dialer); ok {

@@ -12,11 +12,11 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
 
-	"github.com/redlock-go/redlock/internal/redisproc"
-	"github.com/redlock-go/redlock/internal/redistest"
-	"github.com/redlock-go/redlock/internal/seal"
-	"github.com/redlock-go/redlock/internal/sentinel"
-	"github.com/redlock-go/redlock/internal/testmain"
+	"github.com/redlock-go/redlock/internal/chaos/redisproc"
+	"github.com/redlock-go/redlock/internal/core/seal"
+	"github.com/redlock-go/redlock/internal/core/sentinel"
+	"github.com/redlock-go/redlock/internal/testing/redistest"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 // sentinelRuns is how often a lagging replica is promoted: REDLOCK_TEST_SENTINEL_RUNS.

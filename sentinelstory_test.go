@@ -11,12 +11,12 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/redlock-go/redlock/internal/clock"
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/seal"
+	"github.com/redlock-go/redlock/internal/core/sentinel"
 	"github.com/redlock-go/redlock/internal/memnode"
-	"github.com/redlock-go/redlock/internal/node"
-	"github.com/redlock-go/redlock/internal/seal"
-	"github.com/redlock-go/redlock/internal/seam"
-	"github.com/redlock-go/redlock/internal/sentinel"
 )
 
 // fakeGroup is a Sentinel group of in-memory servers, as one client sees it.
@@ -75,11 +75,11 @@ func (f *fakeGroup) Ask(addr, _ string, _ time.Duration) (sentinel.Said, error) 
 	return sentinel.Said{}, errors.New("connection refused")
 }
 
-func (f *fakeGroup) Listen(string, time.Duration) (seam.Subscription, error) {
+func (f *fakeGroup) Listen(string, time.Duration) (backend.Subscription, error) {
 	return nil, errors.New("connection refused")
 }
 
-func (f *fakeGroup) Dial(addr string, timeout time.Duration) (seam.Conn, error) {
+func (f *fakeGroup) Dial(addr string, timeout time.Duration) (backend.Conn, error) {
 	time.Sleep(f.slow)
 	f.mu.Lock()
 	mem := f.mems[fakeIndex(addr)]
@@ -87,8 +87,8 @@ func (f *fakeGroup) Dial(addr string, timeout time.Duration) (seam.Conn, error) 
 	return mem.Dialer().Dial(timeout)
 }
 
-func (f *fakeGroup) ListenMaster(addr, channel string, timeout time.Duration) (seam.Subscription, error) {
-	return f.mems[fakeIndex(addr)].Dialer().(seam.Listener).Listen(channel, timeout)
+func (f *fakeGroup) ListenMaster(addr, channel string, timeout time.Duration) (backend.Subscription, error) {
+	return f.mems[fakeIndex(addr)].Dialer().(backend.Listener).Listen(channel, timeout)
 }
 
 func overGroup(t *testing.T, f *fakeGroup, opts ...Option) *Locker {
@@ -167,7 +167,7 @@ func TestSentinelSwitchWhileALaneConnects(t *testing.T) {
 			time.Sleep(f.slow / 2)
 			f.names(1, 2)
 			time.Sleep(node.ViewFresh)
-			subscription, err := l.nodes.Voters[0].Dialer.(seam.Listener).Listen("c", time.Second)
+			subscription, err := l.nodes.Voters[0].Dialer.(backend.Listener).Listen("c", time.Second)
 			require.NoError(t, err)
 			subscription.Close()
 		})
@@ -268,13 +268,13 @@ func TestSentinelsWordEnds(t *testing.T) {
 	n := node.NewState(0, "n", 0, node.NewDeployment([]string{"n"}, seal.Strict, "lock:", time.Second), time.Second)
 	n.Group, n.Heard = true, at(5*time.Second, 5*time.Second, 5*time.Second)
 	l := n.Pipelines[0]
-	l.Phase, l.Queue = node.PhaseOpen, []*node.Call{{Op: seam.Acquire, Token: &node.Token{}}}
+	l.Phase, l.Queue = node.PhaseOpen, []*node.Call{{Op: backend.Acquire, Token: &node.Token{}}}
 	l.SentAt, l.Checked = n.Heard, n.Heard
 	for after, over := range map[time.Duration]bool{0: false, node.HeardFor: false, node.HeardFor + 1: true, time.Hour: true} {
 		at := 5*time.Second + after
 		now := clock.Moment{Instant: clock.Instant{Mono: at, Boot: at, Wall: at}}
 		require.Equal(t, over, l.Outdated(now), after)
-		s := n.Assess(&seam.Reply{Code: seam.OK, Master: true, Replid: "r"}, now)
+		s := n.Assess(&backend.Reply{Code: backend.OK, Master: true, Replid: "r"}, now)
 		require.Equal(t, over, errors.Is(s.Err, node.ErrUnnamed), after)
 		require.Equal(t, over, s.Drop, after)
 	}

@@ -6,10 +6,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/redlock-go/redlock/internal/node"
-	"github.com/redlock-go/redlock/internal/nodes"
-	"github.com/redlock-go/redlock/internal/seal"
-	"github.com/redlock-go/redlock/internal/seam"
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/nodeset"
+	"github.com/redlock-go/redlock/internal/core/seal"
 )
 
 // What a server is decides whether it may vote, and what Check says of it.
@@ -29,9 +29,9 @@ func TestSYS08_OtherVersionsVote(t *testing.T) {
 		"another old one": {"5.0.0", "other 1.2", "", "other 1.2 version 5.0.0 is older"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			f := &seam.Facts{MinReplicas: -1, Policy: "noeviction", Version: c.version, Kind: c.kind, Mode: c.mode}
+			f := &backend.Facts{MinReplicas: -1, Policy: "noeviction", Version: c.version, Kind: c.kind, Mode: c.mode}
 			n := node.NewState(0, "node", 0, node.NewDeployment([]string{"node"}, seal.Strict, defaultPrefix, time.Second), time.Second)
-			reply := &seam.Reply{Code: seam.OK, Facts: f, Master: true, Replid: "r"}
+			reply := &backend.Reply{Code: backend.OK, Facts: f, Master: true, Replid: "r"}
 			err := n.HelloError(reply)
 			switch c.mode {
 			case "cluster":
@@ -51,7 +51,7 @@ func TestSYS08_OtherVersionsVote(t *testing.T) {
 			}
 
 			l := overMem(t, memNodes(1))
-			r := nodes.Report{OK: true}
+			r := nodeset.Report{OK: true}
 			l.nodes.CheckServer(&r, 0, reply)
 			if c.warns == "" {
 				require.Empty(t, found(reportOf(r), Warning))

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/redlock-go/redlock/internal/token"
+	"github.com/redlock-go/redlock/internal/core/token"
 )
 
 // Sharded locks names over several independent groups of nodes: each name lives

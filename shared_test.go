@@ -12,13 +12,13 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/redlock-go/redlock/internal/clock"
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/seal"
+	"github.com/redlock-go/redlock/internal/core/waiters"
 	"github.com/redlock-go/redlock/internal/memnode"
-	"github.com/redlock-go/redlock/internal/node"
-	"github.com/redlock-go/redlock/internal/seal"
-	"github.com/redlock-go/redlock/internal/seam"
-	"github.com/redlock-go/redlock/internal/testmain"
-	"github.com/redlock-go/redlock/internal/waiters"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 // shares runs f over three nodes and two clients, in virtual time.
@@ -179,13 +179,13 @@ func storyJoinsReaders(t *testing.T) (sin string) {
 func storyUnsharedDebt(_ *testing.T) string {
 	place, w := memnode.New("node", nil), node.NewDeployment([]string{"node"}, seal.Strict, defaultPrefix, time.Second)
 	session := place.NewSession()
-	left := []seam.Call{
-		{Op: seam.Acquire, Key: "lock:x", Token: "t", TTL: time.Minute, Shared: true},
-		{Op: seam.Acquire, Key: "lock:x", Token: "other", TTL: time.Minute, Shared: true},
+	left := []backend.Call{
+		{Op: backend.Acquire, Key: "lock:x", Token: "t", TTL: time.Minute, Shared: true},
+		{Op: backend.Acquire, Key: "lock:x", Token: "other", TTL: time.Minute, Shared: true},
 	}
-	_ = place.Exec(session, left, make([]seam.Reply, len(left)))
+	_ = place.Exec(session, left, make([]backend.Reply, len(left)))
 	l := node.NewState(0, "node", 0, w, time.Second).Pipelines[0]
-	l.Owe(&node.Call{Op: seam.Release, Token: &node.Token{Key: "lock:x", ID: "t", Shared: true, Sent: []bool{true}}})
+	l.Owe(&node.Call{Op: backend.Release, Token: &node.Token{Key: "lock:x", ID: "t", Shared: true, Sent: []bool{true}}})
 	now := clock.Moment{Instant: at(time.Second, time.Second, time.Second)}
 	l.Begin()
 	l.SendOwed(now)
@@ -251,7 +251,7 @@ func TestAQueueComesBeforeNewReaders(t *testing.T) {
 		synctest.Wait()
 		require.NoError(t, reader.Err())
 		for _, n := range mems {
-			require.NotContains(t, n.Keys(), seam.QueuePrefix+"lock:x", "it left")
+			require.NotContains(t, n.Keys(), backend.QueuePrefix+"lock:x", "it left")
 			tokens, _ := n.Readers("lock:x")
 			require.Equal(t, []string{reader.Token()}, tokens)
 		}

@@ -16,17 +16,17 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/seal"
+	"github.com/redlock-go/redlock/internal/core/waiters"
 	"github.com/redlock-go/redlock/internal/memnode"
-	"github.com/redlock-go/redlock/internal/node"
-	"github.com/redlock-go/redlock/internal/seal"
-	"github.com/redlock-go/redlock/internal/seam"
-	"github.com/redlock-go/redlock/internal/sim"
-	"github.com/redlock-go/redlock/internal/testmain"
-	"github.com/redlock-go/redlock/internal/waiters"
+	"github.com/redlock-go/redlock/internal/testing/sim"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 // This file drives the client's own state machines, pipelines, rounds, renewals and
-// releases, in the simulator: package internal/sim has the network, the nodes
+// releases, in the simulator: package internal/testing/sim has the network, the nodes
 // and the faults, simclient_test.go has the clients.
 
 const (
@@ -139,14 +139,14 @@ func newGame(seed uint64, set sim.Settings) *game {
 		g.clients = append(g.clients, c)
 	}
 	for i, node := range g.Nodes { // declared empty, as by Init
-		var r [1]seam.Reply
+		var r [1]backend.Reply
 		w := g.clients[0].deployment
-		seal := seam.Call{Op: seam.Seal, SealKey: w.SealKey, QuarantineKey: w.QuarantineKey, Value: w.Spec(0).Text(0, node.Replid())}
+		seal := backend.Call{Op: backend.Seal, SealKey: w.SealKey, QuarantineKey: w.QuarantineKey, Value: w.Spec(0).Text(0, node.Replid())}
 		if g.Slot(i) {
 			seal = g.clients[0].firstSeal(i)
 		}
-		_ = node.Exec(node.NewSession(), []seam.Call{seal}, r[:])
-		if r[0].Code != seam.OK {
+		_ = node.Exec(node.NewSession(), []backend.Call{seal}, r[:])
+		if r[0].Code != backend.OK {
 			panic(fmt.Sprintf("node %d was not sealed", i))
 		}
 	}
@@ -216,7 +216,7 @@ func (g *game) held() bool {
 func (g *game) audit() {
 	for i, n := range g.Nodes {
 		for _, token := range g.tokens(n) {
-			if !g.Revived(i) && !strings.HasPrefix(token, seam.Reserved) {
+			if !g.Revived(i) && !strings.HasPrefix(token, backend.Reserved) {
 				g.auditToken(i, token)
 			}
 		}

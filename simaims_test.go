@@ -5,11 +5,11 @@ import (
 	"slices"
 	"time"
 
-	"github.com/redlock-go/redlock/internal/node"
-	"github.com/redlock-go/redlock/internal/seal"
-	"github.com/redlock-go/redlock/internal/seam"
-	"github.com/redlock-go/redlock/internal/sim"
-	"github.com/redlock-go/redlock/internal/waiters"
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/seal"
+	"github.com/redlock-go/redlock/internal/core/waiters"
+	"github.com/redlock-go/redlock/internal/testing/sim"
 )
 
 // This file is runs that are aimed at one guard: something happens in them that the
@@ -187,11 +187,11 @@ func contended(g *game) {
 
 // detours is contended, and delays half of the batches to node 0 that have a call of op for a token that can
 // still win, by up to the given time.
-func detours(most time.Duration, op seam.Op) func(g *game) {
+func detours(most time.Duration, op backend.Op) func(g *game) {
 	return func(g *game) {
 		contended(g)
-		g.Detour = func(client, node int, calls []seam.Call) time.Duration {
-			aimedAt := func(k seam.Call) bool { return k.Op == op && g.clients[client].mayWin(k.Token) }
+		g.Detour = func(client, node int, calls []backend.Call) time.Duration {
+			aimedAt := func(k backend.Call) bool { return k.Op == op && g.clients[client].mayWin(k.Token) }
 			if node > 0 || !slices.ContainsFunc(calls, aimedAt) || g.Rand.IntN(2) == 0 {
 				return 0
 			}
@@ -217,8 +217,8 @@ func forgetsVotes(g *game) {
 // refusesChecks lets node 0 refuse the closing check half of the time, so that its grants do not count.
 func refusesChecks(g *game) {
 	refusals := []error{nil, errors.New("BUSY Redis is busy running a script")}
-	g.every(simTTL/5, func() { g.Nodes[0].Refuse(seam.Check, refusals[g.Rand.IntN(2)]) })
-	g.After(g.trouble, func() { g.Nodes[0].Refuse(seam.Check, nil) })
+	g.every(simTTL/5, func() { g.Nodes[0].Refuse(backend.Check, refusals[g.Rand.IntN(2)]) })
+	g.After(g.trouble, func() { g.Nodes[0].Refuse(backend.Check, nil) })
 }
 
 // oneReader lets the first client read, beside callers of AcquireAll, which remove a reader whose time is up.

@@ -8,10 +8,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/redlock-go/redlock/internal/mutant"
-	"github.com/redlock-go/redlock/internal/seal"
-	"github.com/redlock-go/redlock/internal/sim"
-	"github.com/redlock-go/redlock/internal/testmain"
+	"github.com/redlock-go/redlock/internal/core/seal"
+	"github.com/redlock-go/redlock/internal/testing/mutant"
+	"github.com/redlock-go/redlock/internal/testing/sim"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 // A simulator that never sees a violation may be blind. Here the lock's assumptions

@@ -5,15 +5,15 @@ import (
 	"slices"
 	"time"
 
-	"github.com/redlock-go/redlock/internal/clock"
-	"github.com/redlock-go/redlock/internal/cluster"
-	"github.com/redlock-go/redlock/internal/fencing"
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/cluster"
+	"github.com/redlock-go/redlock/internal/core/fencing"
+	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/seal"
+	"github.com/redlock-go/redlock/internal/core/vote"
+	"github.com/redlock-go/redlock/internal/core/waiters"
 	"github.com/redlock-go/redlock/internal/memnode"
-	"github.com/redlock-go/redlock/internal/node"
-	"github.com/redlock-go/redlock/internal/seal"
-	"github.com/redlock-go/redlock/internal/seam"
-	"github.com/redlock-go/redlock/internal/vote"
-	"github.com/redlock-go/redlock/internal/waiters"
 )
 
 // The phases of a client that a fault can meet.
@@ -159,7 +159,7 @@ func (c *simClient) Pump() {
 func (c *simClient) step(i int, l *node.Pipeline) bool {
 	w, cancelled := l.Next(c.moment())
 	for _, k := range cancelled {
-		c.answer(k, &node.Answer{Vote: vote.Failed, Err: node.ErrCancelled, Code: seam.None})
+		c.answer(k, &node.Answer{Vote: vote.Failed, Err: node.ErrCancelled, Code: backend.None})
 	}
 	switch w {
 	case node.WantDial:
@@ -184,17 +184,17 @@ func (c *simClient) step(i int, l *node.Pipeline) bool {
 // its connection, and may still be executed later.
 func (c *simClient) send(i int, l *node.Pipeline) {
 	for _, k := range l.Out {
-		if k.Token != nil && k.Token.Over.Load() && (k.Op == seam.Acquire || k.Op == seam.Extend) {
+		if k.Token != nil && k.Token.Over.Load() && (k.Op == backend.Acquire || k.Op == backend.Extend) {
 			c.g.Violated("client %d sends %v for %s, which is over", c.id, k.Op, k.Token.ID)
 		}
 	}
 	for _, k := range l.Calls {
-		if k.Op == seam.Release && c.mayWin(k.Token) {
+		if k.Op == backend.Release && c.mayWin(k.Token) {
 			c.g.Violated("client %d sends a delete for %s, which can still win", c.id, k.Token)
 		}
 	}
 	over := false
-	finish := func(replies []seam.Reply, err error) {
+	finish := func(replies []backend.Reply, err error) {
 		if over {
 			return
 		}
@@ -211,8 +211,8 @@ func (c *simClient) send(i int, l *node.Pipeline) {
 			c.answer(r.C, &r.A)
 		}
 	}
-	calls := append([]seam.Call(nil), l.Calls...)
-	c.g.Send(c.id, i, c.session[i], calls, func(replies []seam.Reply, err error) {
+	calls := append([]backend.Call(nil), l.Calls...)
+	c.g.Send(c.id, i, c.session[i], calls, func(replies []backend.Reply, err error) {
 		c.g.For(c.id, 0, func() { finish(replies, err) })
 	})
 	c.after(simTimeout, func() { finish(nil, os.ErrDeadlineExceeded) })
@@ -256,13 +256,13 @@ func (c *simClient) answer(k *node.Call, a *node.Answer) {
 		return // of an attempt that is over
 	}
 	switch k.Op {
-	case seam.Acquire:
+	case backend.Acquire:
 		c.voted(h, k, a)
-	case seam.Raise:
+	case backend.Raise:
 		if h.phase == phaseAcquiring && h.fence.back.outcome == undecided && h.raised(int(k.Node), a) != undecided {
 			c.settled(h)
 		}
-	case seam.Extend:
+	case backend.Extend:
 		alive := h.promised(c.moment().Instant)
 		switch h.extended(int(k.Node), k.Seq, a, c.moment()) {
 		case roundLost:
@@ -277,7 +277,7 @@ func (c *simClient) answer(k *node.Call, a *node.Answer) {
 				kept()
 			}
 		}
-	case seam.Release, node.OpRecheck:
+	case backend.Release, node.OpRecheck:
 		if f := h.released(int(k.Node), k.Seq, a); f != freeOpen && h.phase == phaseReleasing {
 			c.freed()
 		}
@@ -343,7 +343,7 @@ func (c *simClient) freeLost(h *leaseState) {
 func (c *simClient) stillHeld(h *leaseState) {
 	kept := 0
 	for i := range c.nodes {
-		if token, _, _ := c.host(i).Get(h.Key); token == h.ID && h.nodes[i].confirmed && h.nodes[i].code != seam.Readded {
+		if token, _, _ := c.host(i).Get(h.Key); token == h.ID && h.nodes[i].confirmed && h.nodes[i].code != backend.Readded {
 			kept++
 		}
 	}
@@ -356,7 +356,7 @@ func (c *simClient) undo(h *leaseState) {
 	h.Over.Store(true)
 	for i := range c.nodes {
 		if h.undoes(i) {
-			c.submit(i, &node.Call{Op: seam.Release, Token: &h.Token, Undo: true})
+			c.submit(i, &node.Call{Op: backend.Release, Token: &h.Token, Undo: true})
 		}
 	}
 }

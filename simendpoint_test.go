@@ -5,12 +5,12 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/redlock-go/redlock/internal/fault"
-	"github.com/redlock-go/redlock/internal/node"
-	"github.com/redlock-go/redlock/internal/seam"
-	"github.com/redlock-go/redlock/internal/sentinel"
-	"github.com/redlock-go/redlock/internal/sim"
-	"github.com/redlock-go/redlock/internal/testmain"
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/sentinel"
+	"github.com/redlock-go/redlock/internal/testing/sim"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 // This file is groups whose master an address leads to: the simulated processes connect anew to
@@ -25,12 +25,12 @@ func (c *simClient) identify(i int) {
 			c.found(i, asked, m, err)
 		}
 	}
-	c.after(simTimeout, func() { end(node.Named{}, fault.ErrSilent) })
+	c.after(simTimeout, func() { end(node.Named{}, diag.ErrSilent) })
 	c.g.Carry(c.id, func() {
 		server := c.g.Leads(c.id, i)
 		session, ok := c.g.Connect(c.id, i, server)
-		r := make([]seam.Reply, 1)
-		if !ok || c.g.Host(session).Exec(session, []seam.Call{{Op: seam.Identify}}, r) != nil {
+		r := make([]backend.Reply, 1)
+		if !ok || c.g.Host(session).Exec(session, []backend.Call{{Op: backend.Identify}}, r) != nil {
 			return
 		}
 		c.g.Carry(c.id, func() {

@@ -9,11 +9,11 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/redlock-go/redlock/internal/node"
-	"github.com/redlock-go/redlock/internal/seam"
-	"github.com/redlock-go/redlock/internal/sim"
-	"github.com/redlock-go/redlock/internal/testmain"
-	"github.com/redlock-go/redlock/internal/waiters"
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/waiters"
+	"github.com/redlock-go/redlock/internal/testing/sim"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 // This file is the simulated callers of WithFair: they stand in the queue on the nodes
@@ -56,7 +56,7 @@ func (g *game) lookAtQueue() {
 		stands := make(map[string]bool)
 		// One that is about to end counts as gone: it could end, and be made again,
 		// between two looks.
-		for _, w := range n.Queued(seam.QueuePrefix+"lock:x", seam.EndsPrefix+"lock:x", 5*watchQueueEvery) {
+		for _, w := range n.Queued(backend.QueuePrefix+"lock:x", backend.EndsPrefix+"lock:x", 5*watchQueueEvery) {
 			stands[w.Who] = true
 		}
 		for _, c := range g.clients {
@@ -233,7 +233,7 @@ func (c *simClient) queueWon(h *leaseState) {
 func (g *game) keptFor() {
 	kept := 0
 	for _, n := range g.Nodes {
-		if token, _, _ := n.Get("lock:x"); strings.HasPrefix(token, seam.Reserved) {
+		if token, _, _ := n.Get("lock:x"); strings.HasPrefix(token, backend.Reserved) {
 			kept++
 		}
 	}
@@ -245,7 +245,7 @@ func (g *game) keptFor() {
 // leaveQueue takes the entry off all nodes.
 func (c *simClient) leaveQueue(h *leaseState) {
 	for i := range c.nodes {
-		c.submit(i, &node.Call{Op: seam.Leave, Token: &h.Token})
+		c.submit(i, &node.Call{Op: backend.Leave, Token: &h.Token})
 	}
 }
 
@@ -301,7 +301,7 @@ func (g *game) everyone() {
 func (g *game) unqueued() {
 	for i, n := range g.Nodes {
 		for _, key := range n.Keys() {
-			if (strings.HasPrefix(key, seam.QueuePrefix) || strings.HasPrefix(key, seam.EndsPrefix)) && g.Broken == "" {
+			if (strings.HasPrefix(key, backend.QueuePrefix) || strings.HasPrefix(key, backend.EndsPrefix)) && g.Broken == "" {
 				g.Violated("node %d still has %s, after all have left", i, key)
 			}
 		}

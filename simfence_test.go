@@ -1,9 +1,9 @@
 package redlock
 
 import (
-	"github.com/redlock-go/redlock/internal/fencing"
-	"github.com/redlock-go/redlock/internal/node"
-	"github.com/redlock-go/redlock/internal/seam"
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/fencing"
+	"github.com/redlock-go/redlock/internal/core/node"
 )
 
 // propose is what a client asks the nodes for.
@@ -21,7 +21,7 @@ func (c *simClient) propose() int64 {
 func (c *simClient) writeBack(h *leaseState) {
 	for i, ask := range h.fence.asks {
 		if ask && c.try == h && h.phase == phaseAcquiring {
-			c.submit(i, &node.Call{Op: seam.Raise, Token: &h.Token})
+			c.submit(i, &node.Call{Op: backend.Raise, Token: &h.Token})
 		}
 	}
 	c.after(simTimeout, func() {

@@ -7,9 +7,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/redlock-go/redlock/internal/seal"
-	"github.com/redlock-go/redlock/internal/seam"
-	"github.com/redlock-go/redlock/internal/sim"
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/seal"
+	"github.com/redlock-go/redlock/internal/testing/sim"
 )
 
 // This file is runs in which a deployment has a past: masters that come back as themselves,
@@ -74,9 +74,9 @@ func moved(old bool) func(g *game) {
 // seal writes a seal on a node, as if it had been there for ever.
 func (g *game) seal(node int, s seal.Spec) {
 	n, w := g.Nodes[node], g.clients[0].deployment
-	var r [1]seam.Reply
-	call := seam.Call{Op: seam.Seal, SealKey: w.SealKey, QuarantineKey: w.QuarantineKey, Value: s.Text(0, n.Replid()), Force: true}
-	if err := n.Exec(n.NewSession(), []seam.Call{call}, r[:]); err != nil || r[0].Code != seam.OK {
+	var r [1]backend.Reply
+	call := backend.Call{Op: backend.Seal, SealKey: w.SealKey, QuarantineKey: w.QuarantineKey, Value: s.Text(0, n.Replid()), Force: true}
+	if err := n.Exec(n.NewSession(), []backend.Call{call}, r[:]); err != nil || r[0].Code != backend.OK {
 		panic("a node was not sealed")
 	}
 }

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/redlock-go/redlock/internal/seam"
+	"github.com/redlock-go/redlock/internal/core/backend"
 )
 
 // This file is the judge of the simulation: what must not be, whatever happens.
@@ -151,8 +151,8 @@ func (c *simClient) inTime(h *leaseState) {
 
 // unheard is a batch whose answers are lost. Where somebody deletes keys by hand, one may
 // have said that the lease was gone on that node; the next will say that it is there again.
-func (c *simClient) unheard(calls []seam.Call) {
-	if slices.ContainsFunc(calls, func(k seam.Call) bool { return k.Op == seam.Extend }) {
+func (c *simClient) unheard(calls []backend.Call) {
+	if slices.ContainsFunc(calls, func(k backend.Call) bool { return k.Op == backend.Extend }) {
 		c.passed = 0
 	}
 }
@@ -162,18 +162,18 @@ func (c *simClient) unheard(calls []seam.Call) {
 const late = 3*simTimeout + time.Minute/100
 
 // executed looks at what a node did.
-func (g *game) executed(client, node int, calls []seam.Call, replies []seam.Reply, age time.Duration) {
+func (g *game) executed(client, node int, calls []backend.Call, replies []backend.Reply, age time.Duration) {
 	for i := range calls {
 		if g.partly {
 			g.grantPart(node, &calls[i], replies[i].Code)
 		}
-		if r := replies[i].Code; calls[i].Op == seam.Extend && age > late && (r == seam.Mine || r == seam.Readded) {
+		if r := replies[i].Code; calls[i].Op == backend.Extend && age > late && (r == backend.Mine || r == backend.Readded) {
 			g.Violated("an extend of client %d for %s was executed %v after it was sent", client, calls[i].Token, age)
 		}
-		if m := g.minima[calls[i].Token]; m != nil && calls[i].KeepFor > 0 && replies[i].Code == seam.Deleted {
+		if m := g.minima[calls[i].Token]; m != nil && calls[i].KeepFor > 0 && replies[i].Code == backend.Deleted {
 			g.prolonged(node, m)
 		}
-		if at, ok := g.ended[calls[i].Token]; ok && calls[i].Op == seam.Extend && replies[i].Code == seam.Readded && g.Now() < at+simTTL/4 {
+		if at, ok := g.ended[calls[i].Token]; ok && calls[i].Op == backend.Extend && replies[i].Code == backend.Readded && g.Now() < at+simTTL/4 {
 			g.Violated("an extend of client %d set %s again on node %d, which Break had ended", client, calls[i].Token, node)
 		}
 	}

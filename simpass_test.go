@@ -3,8 +3,8 @@ package redlock
 import (
 	"time"
 
-	"github.com/redlock-go/redlock/internal/node"
-	"github.com/redlock-go/redlock/internal/seam"
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/node"
 )
 
 // This file is the end of a simulated hold: the lease goes to another caller of the
@@ -79,7 +79,7 @@ func (c *simClient) free(h *leaseState) {
 	seq := h.releaseAll()
 	c.g.Note("client %d releases %s", c.id, h.ID)
 	for i := range c.nodes {
-		c.submit(i, &node.Call{Op: seam.Release, Seq: seq, Token: &h.Token})
+		c.submit(i, &node.Call{Op: backend.Release, Seq: seq, Token: &h.Token})
 	}
 	c.after(simTimeout, func() {
 		if c.h == h && h.phase == phaseReleasing {

@@ -3,8 +3,8 @@ package redlock
 import (
 	"time"
 
-	"github.com/redlock-go/redlock/internal/node"
-	"github.com/redlock-go/redlock/internal/seam"
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/node"
 )
 
 // This file is how a simulated lease is renewed: automatically, and by calls of Extend with other TTLs.
@@ -64,7 +64,7 @@ func (c *simClient) extendFor(h *leaseState, d time.Duration) {
 	c.extends = c.g.Now()
 	seq := h.extendAll(min(d, simTTL), c.moment())
 	for i := range c.nodes {
-		c.submit(i, &node.Call{Op: seam.Extend, Seq: seq, Token: &h.Token, TTL: d})
+		c.submit(i, &node.Call{Op: backend.Extend, Seq: seq, Token: &h.Token, TTL: d})
 	}
 	c.after(simTimeout, func() {
 		if h.seq == seq && h.extendExpired() == roundFailed {

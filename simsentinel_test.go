@@ -11,15 +11,15 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/redlock-go/redlock/internal/clock"
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/seal"
+	"github.com/redlock-go/redlock/internal/core/sentinel"
+	"github.com/redlock-go/redlock/internal/core/vote"
 	"github.com/redlock-go/redlock/internal/memnode"
-	"github.com/redlock-go/redlock/internal/node"
-	"github.com/redlock-go/redlock/internal/seal"
-	"github.com/redlock-go/redlock/internal/seam"
-	"github.com/redlock-go/redlock/internal/sentinel"
-	"github.com/redlock-go/redlock/internal/sim"
-	"github.com/redlock-go/redlock/internal/testmain"
-	"github.com/redlock-go/redlock/internal/vote"
+	"github.com/redlock-go/redlock/internal/testing/sim"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 // This file is how the simulated processes follow the masters of Sentinel groups, as
@@ -147,8 +147,8 @@ func (c *simClient) inquire(i int) {
 		}
 		c.g.Carry(c.id, func() {
 			session, ok := c.g.Connect(c.id, i, server)
-			r := make([]seam.Reply, 1)
-			if !ok || c.g.Host(session).Exec(session, []seam.Call{{Op: seam.Identify}}, r) != nil {
+			r := make([]backend.Reply, 1)
+			if !ok || c.g.Host(session).Exec(session, []backend.Call{{Op: backend.Identify}}, r) != nil {
 				return
 			}
 			c.g.Carry(c.id, func() {
@@ -235,7 +235,7 @@ func (c *simClient) dial(i int, l *node.Pipeline) {
 				return
 			}
 			var err error
-			if e := c.g.Host(session).Exec(session, []seam.Call{{Op: seam.Probe}}, make([]seam.Reply, 1)); e != nil {
+			if e := c.g.Host(session).Exec(session, []backend.Call{{Op: backend.Probe}}, make([]backend.Reply, 1)); e != nil {
 				err = errors.New("connection refused")
 			}
 			c.session[i] = session

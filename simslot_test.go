@@ -6,10 +6,10 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/redlock-go/redlock/internal/cluster"
-	"github.com/redlock-go/redlock/internal/node"
-	"github.com/redlock-go/redlock/internal/seam"
-	"github.com/redlock-go/redlock/internal/sim"
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/cluster"
+	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/testing/sim"
 )
 
 // This file is how the simulated processes find the masters of a Cluster's slots, as fleet
@@ -43,10 +43,10 @@ func (c *simClient) findSlots() {
 }
 
 // firstSeal is what Init writes on a slot.
-func (c *simClient) firstSeal(i int) seam.Call {
+func (c *simClient) firstSeal(i int) backend.Call {
 	n, now := c.nodes[i], c.moment()
 	n.Owned(simOwner(0, 1).Epoch, false, now)
-	seal := n.About(seam.Seal)
+	seal := n.About(backend.Seal)
 	seal.Value = n.SealOf(n.Spec(), 0, c.g.Nodes[i].Replid())
 	n.Complete(&seal, now.Instant)
 	return seal
@@ -118,7 +118,7 @@ func clusterNodesOf(myself, server int, epoch int64) (text string) {
 }
 
 // inCluster makes the answers of a server those of a Cluster's member.
-func (c *simClient) inCluster(i int, replies []seam.Reply) {
+func (c *simClient) inCluster(i int, replies []backend.Reply) {
 	if !c.g.Slot(i) {
 		return
 	}

@@ -3,9 +3,9 @@ package redlock
 import (
 	"time"
 
-	"github.com/redlock-go/redlock/internal/inspect"
-	"github.com/redlock-go/redlock/internal/node"
-	"github.com/redlock-go/redlock/internal/seam"
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/inspect"
+	"github.com/redlock-go/redlock/internal/core/node"
 )
 
 // persists is how a simulated client settles a vote that was split: as holder.persists does. It is
@@ -27,7 +27,7 @@ func (c *simClient) persists(h *leaseState) bool {
 		for _, name := range h.names() {
 			for _, i := range refused {
 				if token, ttl, ok := c.host(i).Get("lock:" + name); ok {
-					seen.Add(i, name, &seam.Reply{Type: "string", Value: token, TTL: max(ttl, 0)})
+					seen.Add(i, name, &backend.Reply{Type: "string", Value: token, TTL: max(ttl, 0)})
 				}
 			}
 		}
@@ -47,7 +47,7 @@ func (c *simClient) asksAgain(h *leaseState, seen *inspect.Scene) {
 	}
 	c.g.sometimes["went on with votes that were split"]++
 	for _, i := range h.reopen() {
-		c.submit(i, &node.Call{Op: seam.Acquire, Token: &h.Token, TTL: h.ttl})
+		c.submit(i, &node.Call{Op: backend.Acquire, Token: &h.Token, TTL: h.ttl})
 	}
 	c.after(simTimeout, func() {
 		if c.try == h && h.phase == phaseAcquiring && h.round.outcome == undecided {

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/redlock-go/redlock/internal/token"
+	"github.com/redlock-go/redlock/internal/core/token"
 )
 
 // This file is the simulated tickets: clients give leases away, and others redeem them, also late

@@ -7,8 +7,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/redlock-go/redlock/internal/seam"
-	"github.com/redlock-go/redlock/internal/sim"
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/testing/sim"
 )
 
 // This file is the simulated callers of AcquireAll and AcquireShared, who wait by trying
@@ -146,8 +146,8 @@ func breaking(g *game) {
 		token, left := c.h.ID, len(g.Nodes)
 		for _, n := range g.Nodes {
 			g.After(time.Duration(g.Rand.Int64N(int64(simTTL/2))), func() {
-				end := seam.Call{Op: seam.Break, Key: "lock:x", Token: token, MarkKey: seam.MarkKey("lock:x", token), LabelKey: seam.LabelKey("lock:x"), TTL: simTTL}
-				if err := n.Exec(n.NewSession(), []seam.Call{end}, make([]seam.Reply, 1)); err != nil {
+				end := backend.Call{Op: backend.Break, Key: "lock:x", Token: token, MarkKey: backend.MarkKey("lock:x", token), LabelKey: backend.LabelKey("lock:x"), TTL: simTTL}
+				if err := n.Exec(n.NewSession(), []backend.Call{end}, make([]backend.Reply, 1)); err != nil {
 					panic(err)
 				}
 				if left--; left == 0 {
@@ -176,8 +176,8 @@ func (g *game) everySet() {
 }
 
 // grantPart is a node that grants those of several names that are free.
-func (g *game) grantPart(node int, c *seam.Call, code seam.Code) {
-	if c.Op != seam.Acquire || code != seam.Held {
+func (g *game) grantPart(node int, c *backend.Call, code backend.Code) {
+	if c.Op != backend.Acquire || code != backend.Held {
 		return
 	}
 	for _, k := range c.Names() {

@@ -4,11 +4,11 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/redlock-go/redlock/internal/fencing"
-	"github.com/redlock-go/redlock/internal/node"
-	"github.com/redlock-go/redlock/internal/seam"
-	"github.com/redlock-go/redlock/internal/vote"
-	"github.com/redlock-go/redlock/internal/waiters"
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/fencing"
+	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/vote"
+	"github.com/redlock-go/redlock/internal/core/waiters"
 )
 
 // This file is how the simulated processes wait: several callers each, one of which
@@ -141,7 +141,7 @@ func (c *simClient) attempt(gate int) {
 	c.busy, c.try, c.gate, c.began = true, h, gate, c.g.Now()
 	if gate >= 0 {
 		c.g.sometimes["gated try"]++
-		c.submit(gate, &node.Call{Op: seam.Acquire, Token: &h.Token, TTL: h.ttl})
+		c.submit(gate, &node.Call{Op: backend.Acquire, Token: &h.Token, TTL: h.ttl})
 		c.after(20*time.Millisecond, func() { c.open(h) })
 	} else {
 		c.gate = 0
@@ -175,7 +175,7 @@ func (c *simClient) open(h *leaseState) {
 	c.gate = -1
 	for i := range c.nodes {
 		if c.try == h && !h.Sent[i] && h.round.votes[i] == vote.Pending && !c.queued(i, h) {
-			c.submit(i, &node.Call{Op: seam.Acquire, Token: &h.Token, TTL: h.ttl})
+			c.submit(i, &node.Call{Op: backend.Acquire, Token: &h.Token, TTL: h.ttl})
 		}
 	}
 }
@@ -183,7 +183,7 @@ func (c *simClient) open(h *leaseState) {
 // queued says whether an acquire of the attempt waits in a pipeline.
 func (c *simClient) queued(i int, h *leaseState) bool {
 	for _, k := range c.nodes[i].Pipelines[0].Queue {
-		if k.Token == &h.Token && k.Op == seam.Acquire {
+		if k.Token == &h.Token && k.Op == backend.Acquire {
 			return true
 		}
 	}
@@ -251,7 +251,7 @@ func (c *simClient) settled(h *leaseState) {
 		c.granted(h)
 	default:
 		c.line = c.line[1:]
-		c.wakeCall(seam.Unregister, c.front.Won())
+		c.wakeCall(backend.Unregister, c.front.Won())
 	}
 	c.startRenewing(h)
 	c.watch(h)
@@ -298,7 +298,7 @@ func (c *simClient) lost(h *leaseState) {
 	view := c.view()
 	if c.front.Lost(&view) {
 		c.g.sometimes["wake-up passed on"]++
-		c.wakeCall(seam.PassOn, c.front.Gate)
+		c.wakeCall(backend.PassOn, c.front.Gate)
 	}
 	c.advance()
 }
@@ -327,8 +327,8 @@ func (c *simClient) Cancel() {
 	}
 	if len(c.line) == 0 {
 		registered, pass := c.front.Over()
-		c.wakeCall(seam.Unregister, registered)
-		c.wakeCall(seam.PassOn, pass)
+		c.wakeCall(backend.Unregister, registered)
+		c.wakeCall(backend.PassOn, pass)
 	}
 	c.advance()
 }

@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/redlock-go/redlock/internal/node"
-	"github.com/redlock-go/redlock/internal/seam"
-	"github.com/redlock-go/redlock/internal/waiters"
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/waiters"
 )
 
 // This file is how the simulated processes are woken through the nodes.
@@ -17,10 +17,10 @@ func (c *simClient) enlist(i int) {
 	register := func() {
 		if old := c.front.Node; old >= 0 && old != i {
 			c.g.sometimes["moved to another node"]++
-			c.wakeCall(seam.Unregister, old)
+			c.wakeCall(backend.Unregister, old)
 			c.front.Node = -1
 		}
-		c.wakeCall(seam.Register, i)
+		c.wakeCall(backend.Register, i)
 	}
 	if c.subscriptions[i] != nil {
 		register()
@@ -40,7 +40,7 @@ func (c *simClient) enlist(i int) {
 	})
 }
 
-func (c *simClient) channel() string { return fmt.Sprint(seam.ChannelPrefix, c.id) }
+func (c *simClient) channel() string { return fmt.Sprint(backend.ChannelPrefix, c.id) }
 
 // deliver carries a wake-up: most arrive, some late, some never.
 func (g *game) deliver(c *simClient, node int, m string) {
@@ -75,7 +75,7 @@ func (c *simClient) heard(node int, spent bool) {
 		c.advance()
 	case c.h == nil:
 		c.g.sometimes["woken for nobody"]++
-		c.wakeCall(seam.PassOn, node)
+		c.wakeCall(backend.PassOn, node)
 	}
 }
 
@@ -99,22 +99,22 @@ func (c *simClient) listenOn() {
 }
 
 // wakeCall sends one of the calls about waiting.
-func (c *simClient) wakeCall(op seam.Op, place int) {
+func (c *simClient) wakeCall(op backend.Op, place int) {
 	if place < 0 {
 		return
 	}
-	own := &seam.Call{Op: op, Key: "lock:x", WakeKey: seam.WakePrefix + "lock:x", Channel: c.channel(), TTL: min(waiters.ListLife, c.deployment.Quarantine)}
+	own := &backend.Call{Op: op, Key: "lock:x", WakeKey: backend.WakePrefix + "lock:x", Channel: c.channel(), TTL: min(waiters.ListLife, c.deployment.Quarantine)}
 	c.submit(place, &node.Call{Op: op, Own: own})
 }
 
 // registered takes the answer to a registration.
 func (c *simClient) registered(k *node.Call, a *node.Answer) {
-	if k.Op != seam.Register {
+	if k.Op != backend.Register {
 		return
 	}
 	c.busy = false
 	node := int(k.Node)
-	if a.Code != seam.OK {
+	if a.Code != backend.OK {
 		c.refused()
 		return
 	}

@@ -10,9 +10,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/seal"
 	"github.com/redlock-go/redlock/internal/memnode"
-	"github.com/redlock-go/redlock/internal/seal"
-	"github.com/redlock-go/redlock/internal/seam"
 )
 
 // storyBlindNumbers: somebody else has the name before it comes back to who had it first.
@@ -70,7 +70,7 @@ func storyOldEnd(t *testing.T) (sin string) {
 		}))
 		synctest.Wait()
 		r.start = time.Now()
-		const counter = seam.FencePrefix + "lock:x"
+		const counter = backend.FencePrefix + "lock:x"
 		oldEnd, _, _ := r.nodes[1].Get(counter)
 
 		r.nodes[2].StepClock(3 * time.Second)
@@ -84,7 +84,7 @@ func storyOldEnd(t *testing.T) (sin string) {
 
 		r.sleepUntil(2500)
 		r.aLinks[2].setCut(true)
-		r.aLinks[1].plan(batchFault{op: seam.Acquire, requestDelay: 9700 * time.Millisecond})
+		r.aLinks[1].plan(batchFault{op: backend.Acquire, requestDelay: 9700 * time.Millisecond})
 		if lease, err := a.TryAcquire(t.Context(), "x"); err == nil && lease.Fence() <= second {
 			sin = "a node had lost a grant and showed the end before it, and the fencing token fell"
 		}
@@ -148,10 +148,10 @@ func TestNumbersLeftBesideANodeThatHasNone(t *testing.T) {
 		mems := memNodes(5)
 		l := overMem(t, mems, WithMaxTTL(10*time.Second), WithFencing())
 		require.NoError(t, l.Init(t.Context()))
-		mems[2].Refuse(seam.Acquire, errors.New("OOM command not allowed"))
+		mems[2].Refuse(backend.Acquire, errors.New("OOM command not allowed"))
 		first := grant(t, l)
 		synctest.Wait()
-		mems[2].Refuse(seam.Acquire, nil)
+		mems[2].Refuse(backend.Acquire, nil)
 		mems[3].Kill()
 		mems[4].Kill()
 		time.Sleep(seal.Quarantine(10*time.Second)/2 - 100*time.Millisecond)
@@ -168,7 +168,7 @@ func TestBlocksDoNotOverlap(t *testing.T) {
 	require.Empty(t, story(t, func(t *testing.T, mems []*memnode.Node, a, b *Locker) string {
 		away := func(err error, nodes ...int) {
 			for _, i := range nodes {
-				mems[i].Refuse(seam.Acquire, err)
+				mems[i].Refuse(backend.Acquire, err)
 			}
 		}
 		oom := errors.New("OOM command not allowed")
@@ -208,11 +208,11 @@ func TestNumbersThatGrewOldOnTheWay(t *testing.T) {
 		grant(t, a)
 		synctest.Wait()
 		copied := mems[0].Snapshot()
-		mems[2].Refuse(seam.Acquire, errors.New("OOM command not allowed"))
+		mems[2].Refuse(backend.Acquire, errors.New("OOM command not allowed"))
 		second := grant(t, b)
 		synctest.Wait()
 		mems[0].Restore(copied)
-		mems[2].Refuse(seam.Acquire, nil)
+		mems[2].Refuse(backend.Acquire, nil)
 		warm(b)
 		synctest.Wait()
 		q := seal.Quarantine(time.Minute)
@@ -235,11 +235,11 @@ func TestNumbersLeftBesideACounterFarAhead(t *testing.T) {
 		l := overMem(t, mems, WithMaxTTL(10*time.Second), WithFencing())
 		require.NoError(t, l.Init(t.Context()))
 		mems[2].Put("redlock:f:lock:x", fmt.Sprint(time.Now().Add(time.Hour).UnixMicro()), time.Hour)
-		mems[3].Refuse(seam.Acquire, oom)
+		mems[3].Refuse(backend.Acquire, oom)
 		first := grant(t, l)
 		synctest.Wait()
-		mems[3].Refuse(seam.Acquire, nil)
-		mems[4].Refuse(seam.Acquire, oom)
+		mems[3].Refuse(backend.Acquire, nil)
+		mems[4].Refuse(backend.Acquire, oom)
 		lease, err := l.TryAcquire(t.Context(), "x")
 		require.NoError(t, err)
 		require.Greater(t, lease.Fence(), first)

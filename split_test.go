@@ -13,17 +13,17 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/redlock-go/redlock/internal/seam"
-	"github.com/redlock-go/redlock/internal/testmain"
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 // far is a node that a client reaches in a time of its own.
 type far struct {
-	seam.Dialer
+	backend.Dialer
 	trip func() time.Duration // there, or back
 }
 
-func (f far) Dial(timeout time.Duration) (seam.Conn, error) {
+func (f far) Dial(timeout time.Duration) (backend.Conn, error) {
 	c, err := f.Dialer.Dial(timeout)
 	if err != nil {
 		return nil, err
@@ -32,11 +32,11 @@ func (f far) Dial(timeout time.Duration) (seam.Conn, error) {
 }
 
 type farConn struct {
-	seam.Conn
+	backend.Conn
 	trip func() time.Duration
 }
 
-func (c farConn) Do(calls []seam.Call, replies []seam.Reply) error {
+func (c farConn) Do(calls []backend.Call, replies []backend.Reply) error {
 	time.Sleep(c.trip())
 	defer func() { time.Sleep(c.trip()) }()
 	return c.Conn.Do(calls, replies)

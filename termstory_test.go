@@ -9,12 +9,12 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/redlock-go/redlock/internal/clock"
-	"github.com/redlock-go/redlock/internal/cluster"
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/cluster"
+	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/seal"
 	"github.com/redlock-go/redlock/internal/memnode"
-	"github.com/redlock-go/redlock/internal/node"
-	"github.com/redlock-go/redlock/internal/seal"
-	"github.com/redlock-go/redlock/internal/seam"
 )
 
 // storyOldTerm is hazard H11 in a master that is back: it was frozen or cut off, and
@@ -32,12 +32,12 @@ func storyOldTerm(t *testing.T) (sin string) {
 		require.NoError(t, err, "after a quarantine it votes")
 		require.NoError(t, lease.Release(t.Context()))
 	})
-	return cmp.Or(sin, slotBack(t), slotBack(t, seam.TermPrefix+defaultPrefix))
+	return cmp.Or(sin, slotBack(t), slotBack(t, backend.TermPrefix+defaultPrefix))
 }
 
 // asVersion1 leaves a seal as clients before version 2 of the format write it.
 func asVersion1(n *memnode.Node, tag string) {
-	n.Delete(tag + seam.TermPrefix + defaultPrefix)
+	n.Delete(tag + backend.TermPrefix + defaultPrefix)
 	text, _, _ := n.Get(tag + "redlock:seal:" + defaultPrefix)
 	n.Put(tag+"redlock:seal:"+defaultPrefix, strings.Replace(text, "|+", "|", 1), 0)
 }
@@ -141,7 +141,7 @@ func TestAnOldMasterWantsTheOthersAsked(t *testing.T) {
 	n.Lag, n.Asked = node.DeposedFor, time.Minute
 	n.Owned(3, false, clock.Moment{})
 	text := n.SealOf(n.Spec(), 0, "replid")
-	r := seam.Reply{Code: seam.OK, Master: true, Replid: "replid", Seal: text, Term: node.TermFormat + "|2|0|" + text}
+	r := backend.Reply{Code: backend.OK, Master: true, Replid: "replid", Seal: text, Term: node.TermFormat + "|2|0|" + text}
 	require.True(t, n.Assess(&r, clock.Moment{}).Quarantined)
 	require.True(t, w.LooksAt(1), "nobody would ask the other one")
 	require.False(t, w.MaySeal())

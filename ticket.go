@@ -8,11 +8,11 @@ import (
 	"slices"
 	"time"
 
-	"github.com/redlock-go/redlock/internal/clock"
-	"github.com/redlock-go/redlock/internal/node"
-	"github.com/redlock-go/redlock/internal/notes"
-	"github.com/redlock-go/redlock/internal/seam"
-	"github.com/redlock-go/redlock/internal/token"
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/marker"
+	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/token"
 )
 
 // This file is how a lease gets from one process to another. The giver's token goes along, and
@@ -166,7 +166,7 @@ func (l *Locker) Redeem(ctx context.Context, ticket string, opts ...LockOption) 
 		return nil, &TicketError{Name: t.Name, Used: r.last.marked()}
 	}
 	if err == nil && t.Tenant != "" {
-		lease.tenancy = &notes.Tenancy{Note: notes.New(l.nodes, seam.TenantPrefix, t.Name, r.opts.bucket), Mark: t.Tenant}
+		lease.tenancy = &marker.Tenancy{Note: marker.New(l.nodes, backend.TenantPrefix, t.Name, r.opts.bucket), Mark: t.Tenant}
 	}
 	return lease, err
 }
@@ -183,7 +183,7 @@ func (s *leaseState) redeems(t *token.Ticket) {
 // as long as the ticket was to, and cost the name a vote.
 func (o *owner) sweep(at int) {
 	s := &o.state
-	end := &seam.Call{Op: seam.Break, Key: s.Key, Spot: s.Spot, Token: s.From, MarkKey: seam.MarkKey(s.Key, s.From), LabelKey: seam.LabelKey(s.Key), TTL: o.l.settings.maxTTL}
+	end := &backend.Call{Op: backend.Break, Key: s.Key, Spot: s.Spot, Token: s.From, MarkKey: backend.MarkKey(s.Key, s.From), LabelKey: backend.LabelKey(s.Key), TTL: o.l.settings.maxTTL}
 	o.l.nodes.Voters[at].Submit(&node.Call{Op: end.Op, Node: int32(at), Own: end}, clock.Quick(o.l.settings.clock), false) // #nosec G115 -- a few nodes
 }
 
@@ -191,7 +191,7 @@ func (o *owner) sweep(at int) {
 func (o *owner) marked() bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return slices.ContainsFunc(o.state.nodes, func(n nodeLease) bool { return n.code == seam.Broken })
+	return slices.ContainsFunc(o.state.nodes, func(n nodeLease) bool { return n.code == backend.Broken })
 }
 
 // namespace is what lockers have alike that may redeem each other's tickets.

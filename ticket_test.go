@@ -12,8 +12,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/redlock-go/redlock/internal/seam"
-	"github.com/redlock-go/redlock/internal/token"
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/token"
 )
 
 // givenAway has one Locker give a lease away that another one is to redeem.
@@ -227,13 +227,13 @@ func TestTicketAndOlderClients(t *testing.T) {
 			t.Helper()
 			synctest.Wait() // the last of the nodes, too
 			for _, n := range nodes {
-				r := make([]seam.Reply, 3)
-				require.NoError(t, n.Exec(n.NewSession(), []seam.Call{
-					{Op: seam.Acquire, Key: "lock:x", Token: "old", TTL: time.Second},
-					{Op: seam.Extend, Key: "lock:x", Token: "old", MarkKey: seam.MarkKey("lock:x", "old"), TTL: time.Second},
-					{Op: seam.Release, Key: "lock:x", Token: "old", WakeKey: seam.WakePrefix + "lock:x"},
+				r := make([]backend.Reply, 3)
+				require.NoError(t, n.Exec(n.NewSession(), []backend.Call{
+					{Op: backend.Acquire, Key: "lock:x", Token: "old", TTL: time.Second},
+					{Op: backend.Extend, Key: "lock:x", Token: "old", MarkKey: backend.MarkKey("lock:x", "old"), TTL: time.Second},
+					{Op: backend.Release, Key: "lock:x", Token: "old", WakeKey: backend.WakePrefix + "lock:x"},
 				}, r))
-				require.Equal(t, []seam.Code{seam.Held, seam.Other, seam.Gone}, []seam.Code{r[0].Code, r[1].Code, r[2].Code})
+				require.Equal(t, []backend.Code{backend.Held, backend.Other, backend.Gone}, []backend.Code{r[0].Code, r[1].Code, r[2].Code})
 			}
 		}
 		lease, err := l.Acquire(t.Context(), "x")

@@ -12,26 +12,26 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/redlock-go/redlock/internal/seam"
+	"github.com/redlock-go/redlock/internal/core/backend"
 )
 
 // cutDialer breaks the connection once a lock was taken over, before the answer is out.
 type cutDialer struct {
-	seam.Dialer
+	backend.Dialer
 	cut *atomic.Bool
 }
 
 type cutConn struct {
-	seam.Conn
+	backend.Conn
 	cut *atomic.Bool
 }
 
-func (d cutDialer) Dial(timeout time.Duration) (seam.Conn, error) {
+func (d cutDialer) Dial(timeout time.Duration) (backend.Conn, error) {
 	c, err := d.Dialer.Dial(timeout)
 	return cutConn{c, d.cut}, err
 }
 
-func (c cutConn) Do(calls []seam.Call, replies []seam.Reply) error {
+func (c cutConn) Do(calls []backend.Call, replies []backend.Reply) error {
 	err := c.Conn.Do(calls, replies)
 	for i := range calls {
 		if calls[i].From != "" && c.cut.Swap(false) {
@@ -74,8 +74,8 @@ func storyTicketAgain(t *testing.T) (sin string) {
 	require.NoError(t, err)
 	require.NoError(t, lease.Release(t.Context()))
 	key := "lock:x"
-	late := seam.Call{Op: seam.Extend, Key: key, Token: old.Token(), MarkKey: seam.MarkKey(key, old.Token()), TTL: time.Second}
-	require.NoError(t, nodes[0].Exec(nodes[0].NewSession(), []seam.Call{late}, make([]seam.Reply, 1)))
+	late := backend.Call{Op: backend.Extend, Key: key, Token: old.Token(), MarkKey: backend.MarkKey(key, old.Token()), TTL: time.Second}
+	require.NoError(t, nodes[0].Exec(nodes[0].NewSession(), []backend.Call{late}, make([]backend.Reply, 1)))
 	if _, err := l.Redeem(t.Context(), ticket); err == nil {
 		return "a ticket gave two leases"
 	}
@@ -192,9 +192,9 @@ func TestTicketAndANodeThatWasAway(t *testing.T) {
 }
 
 // unreachable is a node that one of two processes does not reach.
-type unreachable struct{ seam.Dialer }
+type unreachable struct{ backend.Dialer }
 
-func (unreachable) Dial(time.Duration) (seam.Conn, error) { return nil, syscall.ECONNREFUSED }
+func (unreachable) Dial(time.Duration) (backend.Conn, error) { return nil, syscall.ECONNREFUSED }
 
 // What waits for a slow node when the lease is given away does not go out later: the key would stand
 // there for a ticket that was redeemed long ago.

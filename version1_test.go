@@ -8,17 +8,17 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/redlock-go/redlock/internal/clock"
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/nodeset"
+	"github.com/redlock-go/redlock/internal/core/seal"
 	"github.com/redlock-go/redlock/internal/memnode"
-	"github.com/redlock-go/redlock/internal/nodes"
-	"github.com/redlock-go/redlock/internal/seal"
-	"github.com/redlock-go/redlock/internal/seam"
 )
 
 // version1 behaves at a server as clients do that know version 1 of what stands there: they
 // read and write the seal and the quarantine, and know nothing of a term.
 type version1 struct {
-	conn seam.Conn
+	conn backend.Conn
 	spec seal.Spec
 	q    time.Duration
 
@@ -36,33 +36,33 @@ func newVersion1(t *testing.T, n *memnode.Node, l *Locker) *version1 {
 	return &version1{conn: conn, spec: l.nodes.Voters[0].State.Spec(), q: l.nodes.Voters[0].State.Quarantine()}
 }
 
-func (v *version1) do(t *testing.T, c seam.Call) seam.Reply {
+func (v *version1) do(t *testing.T, c backend.Call) backend.Reply {
 	t.Helper()
 	c.SealKey, c.QuarantineKey = "redlock:seal:lock:", "redlock:quarantine:lock:"
-	var r [1]seam.Reply
-	require.NoError(t, v.conn.Do([]seam.Call{c}, r[:]))
+	var r [1]backend.Reply
+	require.NoError(t, v.conn.Do([]backend.Call{c}, r[:]))
 	return r[0]
 }
 
 // locks tries to have x, and says whether the node's vote counts and was granted.
 func (v *version1) locks(t *testing.T, token string) bool {
 	t.Helper()
-	set := v.do(t, seam.Call{Op: seam.Acquire, Key: "lock:x", Token: token, TTL: time.Second})
-	r, now := v.do(t, seam.Call{Op: seam.Check}), time.Now()
+	set := v.do(t, backend.Call{Op: backend.Acquire, Key: "lock:x", Token: token, TTL: time.Second})
+	r, now := v.do(t, backend.Call{Op: backend.Check}), time.Now()
 	if v.counts(t, &r, now) {
-		return set.Code == seam.OK
+		return set.Code == backend.OK
 	}
-	v.do(t, seam.Call{Op: seam.Release, Key: "lock:x", Token: token})
+	v.do(t, backend.Call{Op: backend.Release, Key: "lock:x", Token: token})
 	return false
 }
 
 // counts judges the seal, and writes one where it is missing or of another replid.
-func (v *version1) counts(t *testing.T, r *seam.Reply, now time.Time) bool {
+func (v *version1) counts(t *testing.T, r *backend.Reply, now time.Time) bool {
 	t.Helper()
 	kind, got := v.spec.Kind(r.Seal, r.Replid)
 	require.NotEqual(t, seal.Foreign, kind, "it is shut out by %q", r.Seal)
 	if kind != seal.Ours {
-		v.do(t, seam.Call{Op: seam.Seal, Expect: r.Seal, Value: v.spec.Text(time.Duration(now.UnixNano()), r.Replid), TTL: clock.CeilMillis(v.q)})
+		v.do(t, backend.Call{Op: backend.Seal, Expect: r.Seal, Value: v.spec.Text(time.Duration(now.UnixNano()), r.Replid), TTL: clock.CeilMillis(v.q)})
 		v.before = now
 		return false
 	}
@@ -113,7 +113,7 @@ func TestClientsOfVersion1(t *testing.T) {
 					require.True(t, old.locks(t, "old"), "and version 1 is not shut out")
 					_, err := l.TryAcquire(t.Context(), "x")
 					require.ErrorIs(t, err, ErrHeld)
-					old.do(t, seam.Call{Op: seam.Release, Key: "lock:x", Token: "old"})
+					old.do(t, backend.Call{Op: backend.Release, Key: "lock:x", Token: "old"})
 				}
 				old := newVersion1(t, mems[0], l)
 				seal(old)
@@ -133,7 +133,7 @@ func TestClientsOfVersion1(t *testing.T) {
 				require.False(t, old.locks(t, "old"))
 				time.Sleep(old.q + time.Second)
 				both(old)
-				require.Contains(t, mems[1].Keys(), seam.TermPrefix+defaultPrefix, "the term is there now")
+				require.Contains(t, mems[1].Keys(), backend.TermPrefix+defaultPrefix, "the term is there now")
 				both(newVersion1(t, mems[1], l))
 			})
 		})
@@ -156,18 +156,18 @@ func TestClientsOfVersion2(t *testing.T) {
 				require.ErrorIs(t, err, ErrHeld)
 				return nil
 			}))
-			time.Sleep(nodes.ListsEvery)
+			time.Sleep(nodeset.ListsEvery)
 		}
 		require.Empty(t, strangers(t, of(mems, 0, 1, 2)))
 		require.NoError(t, h.Close())
 		time.Sleep(10 * time.Second)
 		for _, m := range mems {
 			for _, key := range m.Keys() {
-				if key != seam.ListsPrefix+defaultPrefix {
+				if key != backend.ListsPrefix+defaultPrefix {
 					m.Delete(key)
 				}
 			}
-			require.Equal(t, []string{seam.ListsPrefix + defaultPrefix}, m.Keys())
+			require.Equal(t, []string{backend.ListsPrefix + defaultPrefix}, m.Keys())
 		}
 		require.NoError(t, old.Init(t.Context()))
 		require.NoError(t, old.Do(t.Context(), "x", func(context.Context) error { return nil }, WithWait(0)))

@@ -5,12 +5,12 @@ import (
 	"errors"
 	"time"
 
-	"github.com/redlock-go/redlock/internal/clock"
-	"github.com/redlock-go/redlock/internal/fault"
-	"github.com/redlock-go/redlock/internal/node"
-	"github.com/redlock-go/redlock/internal/seam"
-	"github.com/redlock-go/redlock/internal/vote"
-	"github.com/redlock-go/redlock/internal/waiters"
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/vote"
+	"github.com/redlock-go/redlock/internal/core/waiters"
 )
 
 // This file is how a call waits between its rounds: in the line of its process, in the queue on the
@@ -242,14 +242,14 @@ func (r *request) stand(ctx context.Context, d time.Duration) (over bool, err er
 func (l *Locker) leave(o *owner) {
 	now := clock.Quick(l.settings.clock)
 	for i, v := range l.nodes.Voters {
-		v.Submit(&node.Call{Op: seam.Leave, Node: int32(i), Token: &o.state.Token}, now, false)
+		v.Submit(&node.Call{Op: backend.Leave, Node: int32(i), Token: &o.state.Token}, now, false)
 	}
 }
 
 // enters makes an attempt one of a waiter in the queue.
 func (s *leaseState) enters(q *waiters.Queued) {
 	p := &waiters.Place{
-		QueueEntry: node.QueueEntry{Key: seam.TicketPrefix + s.Key, Who: q.Who, Ticket: q.Ticket, Lease: waiters.WaiterLease, Counts: waiters.TicketLife, Places: q.Places, Sent: q.Sent},
+		QueueEntry: node.QueueEntry{Key: backend.TicketPrefix + s.Key, Who: q.Who, Ticket: q.Ticket, Lease: waiters.WaiterLease, Counts: waiters.TicketLife, Places: q.Places, Sent: q.Sent},
 		Heard:      make([]waiters.PlaceVote, len(s.nodes)),
 	}
 	s.place, s.InQueue, s.Pipeline = p, &p.QueueEntry, q.Pipeline
@@ -316,7 +316,7 @@ func (r *request) gaveUp(ctx context.Context) error {
 	if r.verdict == nil && r.waiter != nil {
 		r.verdict = r.lineVerdict()
 	}
-	return &fault.Ended{Ctx: ctx.Err(), Cause: context.Cause(ctx), Verdict: r.verdict}
+	return &diag.Ended{Ctx: ctx.Err(), Cause: context.Cause(ctx), Verdict: r.verdict}
 }
 
 // lineVerdict is what whoever contends for the name heard last.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/redlock-go/redlock/internal/seam"
+	"github.com/redlock-go/redlock/internal/core/backend"
 )
 
 // A holder hears that somebody wants the name, and has it until it decides.
@@ -98,19 +98,19 @@ func TestWantedOfAnOlderClient(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nodes := initialised(t, 3)
 		l := overMem(t, nodes)
-		older := func(want seam.Code, c seam.Call) {
+		older := func(want backend.Code, c backend.Call) {
 			t.Helper()
 			for _, n := range nodes {
-				c.Key, c.Token, c.MarkKey, c.TTL = "lock:x", "old", seam.MarkKey("lock:x", "old"), defaultTTL
-				r := make([]seam.Reply, 1)
-				require.NoError(t, n.Exec(n.NewSession(), []seam.Call{c}, r))
+				c.Key, c.Token, c.MarkKey, c.TTL = "lock:x", "old", backend.MarkKey("lock:x", "old"), defaultTTL
+				r := make([]backend.Reply, 1)
+				require.NoError(t, n.Exec(n.NewSession(), []backend.Call{c}, r))
 				require.Equal(t, want, r[0].Code)
 			}
 		}
-		older(seam.OK, seam.Call{Op: seam.Acquire})
+		older(backend.OK, backend.Call{Op: backend.Acquire})
 		require.NoError(t, l.AskFor(t.Context(), "x"))
-		older(seam.Mine, seam.Call{Op: seam.Extend})
-		older(seam.Deleted, seam.Call{Op: seam.Release})
+		older(backend.Mine, backend.Call{Op: backend.Extend})
+		older(backend.Deleted, backend.Call{Op: backend.Release})
 		time.Sleep(defaultTTL)
 		for _, n := range nodes {
 			require.Len(t, n.Keys(), 2, "the seal and the list of nodes: %v", n.Keys())

@@ -10,9 +10,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/seal"
 	"github.com/redlock-go/redlock/internal/memnode"
-	"github.com/redlock-go/redlock/internal/seal"
-	"github.com/redlock-go/redlock/internal/seam"
 )
 
 // storyNoWitness is hazard H21 after a change of the list is complete: two of the old
@@ -137,11 +137,11 @@ func storySlowSealer(t *testing.T) (sin string) {
 	synctest.Test(t, func(t *testing.T) {
 		mems := memNodes(3)
 		require.NoError(t, overMem(t, mems).Init(t.Context()))
-		mems[2].Refuse(seam.Acquire, errors.New("OOM command not allowed"))
+		mems[2].Refuse(backend.Acquire, errors.New("OOM command not allowed"))
 		held, err := overMem(t, mems).Acquire(t.Context(), "x", WithoutRenewal())
 		require.NoError(t, err)
 		synctest.Wait()
-		mems[2].Refuse(seam.Acquire, nil)
+		mems[2].Refuse(backend.Acquire, nil)
 		mems[1].Forget()
 		mems[1].StepClock(-time.Minute)
 		slow := overMem(t, mems, WithClock(offClock{-time.Minute}))

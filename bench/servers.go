@@ -8,7 +8,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/redlock-go/redlock/internal/redisproc"
+	"github.com/redlock-go/redlock/internal/chaos/redisproc"
 )
 
 // servers are redis-servers without persistence, on loopback, and a client to

@@ -8,14 +8,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redlock-go/redlock/internal/attack"
-	"github.com/redlock-go/redlock/internal/redisproc"
-	"github.com/redlock-go/redlock/internal/testmain"
+	"github.com/redlock-go/redlock/internal/chaos"
+	"github.com/redlock-go/redlock/internal/chaos/redisproc"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 // attacked runs an attack on servers of its own, five unless it says otherwise. A history that shows what
 // should not be is kept, not removed with the test.
-func attacked(t *testing.T, c attack.Config) attack.Result {
+func attacked(t *testing.T, c chaos.Config) chaos.Result {
 	t.Helper()
 	if _, err := redisproc.Find(); err != nil {
 		missing(t, "%v", err)
@@ -24,7 +24,7 @@ func attacked(t *testing.T, c attack.Config) attack.Result {
 		c.Nodes = 5
 	}
 	c.NodeTimeout = 250 * time.Millisecond // another attack may run beside it
-	out, err := attack.Run(t.Context(), c)
+	out, err := chaos.Run(t.Context(), c)
 	if err != nil {
 		t.Fatalf("seed %d: %v", c.Seed, err)
 	}
@@ -45,7 +45,7 @@ const attackLength = 130 * time.Second
 // TestAttackAssume is faults of a minority at a time, of each kind.
 func TestAttackAssume(t *testing.T) {
 	testmain.Long(t)
-	out := attacked(t, attack.Config{For: attackLength, Seed: *attackSeed})
+	out := attacked(t, chaos.Config{For: attackLength, Seed: *attackSeed})
 	if !out.AsExpected() {
 		t.Errorf("verdict %s; replay it with redlock chaos --self-hosted 5 --for %v --seed %d; the history is in %s", out.Verdict, attackLength, *attackSeed, out.Kept)
 		for _, v := range out.Violations[:min(len(out.Violations), 5)] {
@@ -71,9 +71,9 @@ func TestAttackAssume(t *testing.T) {
 // the clients, to replicas that lag, and of slots that move.
 func TestAttackReplicas(t *testing.T) {
 	testmain.Long(t)
-	for _, d := range []attack.Deployment{attack.Sentinel, attack.Cluster} {
+	for _, d := range []chaos.Deployment{chaos.Sentinel, chaos.Cluster} {
 		t.Run(string(d), func(t *testing.T) {
-			out := attacked(t, attack.Config{For: 65 * time.Second, Seed: *attackSeed, Deployment: d})
+			out := attacked(t, chaos.Config{For: 65 * time.Second, Seed: *attackSeed, Deployment: d})
 			if !out.AsExpected() {
 				t.Errorf("verdict %s; replay it with redlock chaos --self-hosted 5 --as %s --for 65s --seed %d; the history is in %s", out.Verdict, d, *attackSeed, out.Kept)
 				for _, v := range out.Violations[:min(len(out.Violations), 5)] {
@@ -81,7 +81,7 @@ func TestAttackReplicas(t *testing.T) {
 				}
 			}
 			promotions := 0
-			for _, k := range []attack.Kind{attack.FailoverByHand, attack.KillMaster, attack.StopMaster, attack.LaggingReplica, attack.IsolateMaster, attack.MoveSlots} {
+			for _, k := range []chaos.Kind{chaos.FailoverByHand, chaos.KillMaster, chaos.StopMaster, chaos.LaggingReplica, chaos.IsolateMaster, chaos.MoveSlots} {
 				promotions += out.FaultCounts[k]
 			}
 			if promotions < 2 || out.Grants == 0 || !out.ProgressJudged {
@@ -96,18 +96,18 @@ func TestAttackReplicas(t *testing.T) {
 // luck, so a run that was without is made again with another seed.
 func TestAttackBeyond(t *testing.T) {
 	testmain.Long(t)
-	for _, c := range []attack.Config{
-		{Profile: attack.BeyondForget, For: 8 * time.Second},
-		{Profile: attack.BeyondClock, For: 8 * time.Second},
-		{Profile: attack.BeyondDeletes, For: 8 * time.Second},
-		{Profile: attack.BeyondForget, For: 16 * time.Second, Names: 8, Deployment: attack.Sentinel, Nodes: 3},
-		{Profile: attack.BeyondForget, For: 16 * time.Second, Names: 8, Deployment: attack.Cluster, Nodes: 3},
+	for _, c := range []chaos.Config{
+		{Profile: chaos.BeyondForget, For: 8 * time.Second},
+		{Profile: chaos.BeyondClock, For: 8 * time.Second},
+		{Profile: chaos.BeyondDeletes, For: 8 * time.Second},
+		{Profile: chaos.BeyondForget, For: 16 * time.Second, Names: 8, Deployment: chaos.Sentinel, Nodes: 3},
+		{Profile: chaos.BeyondForget, For: 16 * time.Second, Names: 8, Deployment: chaos.Cluster, Nodes: 3},
 	} {
 		t.Run(strings.TrimPrefix(string(c.Deployment)+" "+string(c.Profile), " "), func(t *testing.T) {
 			if c.Deployment != "" {
 				t.Parallel() // they wait more than they work
 			}
-			var out attack.Result
+			var out chaos.Result
 			for seed := range uint64(12) {
 				c.Seed, c.Dir = seed+1, t.TempDir()
 				out = attacked(t, c)
@@ -125,7 +125,7 @@ func TestAttackBeyond(t *testing.T) {
 
 // condemned demands that two holders broke the rules that they break, and that
 // what is needed to see it was kept.
-func condemned(t *testing.T, out attack.Result) {
+func condemned(t *testing.T, out chaos.Result) {
 	t.Helper()
 	rules := make(map[string]int)
 	for _, v := range out.Violations {

@@ -16,8 +16,8 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/redlock-go/redlock"
-	"github.com/redlock-go/redlock/internal/attack"
-	"github.com/redlock-go/redlock/internal/judge"
+	"github.com/redlock-go/redlock/internal/chaos"
+	"github.com/redlock-go/redlock/internal/chaos/judge"
 )
 
 // clientEnv holds the order of a client process, a clientOrder as JSON.
@@ -94,7 +94,7 @@ func clientMain(text string) error {
 	if err := json.Unmarshal([]byte(text), &o); err != nil {
 		return err
 	}
-	now, err := attack.Monotonic()
+	now, err := chaos.Monotonic()
 	if err != nil {
 		return err
 	}
@@ -164,11 +164,11 @@ func lockAway(o *clientOrder, saw *records, length time.Duration, stop *atomic.B
 func lockOnce(ctx context.Context, o *clientOrder, l *redlock.Locker, saw *records, first *begun) error {
 	op := judge.Op{Client: o.Client, Kind: judge.Acquire, Name: fmt.Sprintf("chaos-%d", rand.IntN(o.Names))}
 	var err error
-	if op.Start, err = attack.Monotonic(); err != nil {
+	if op.Start, err = chaos.Monotonic(); err != nil {
 		return err
 	}
 	lease, lockErr := l.Acquire(ctx, op.Name)
-	if op.End, err = attack.Monotonic(); err != nil {
+	if op.End, err = chaos.Monotonic(); err != nil {
 		return err
 	}
 	if lockErr != nil {
@@ -203,12 +203,12 @@ func work(lease *redlock.Lease, ttl time.Duration) {
 // it for good reason: the clock is read first and the lease asked after,
 // and a lost lease counts only to the end of its validity.
 func leave(lease *redlock.Lease, op judge.Op, saw *records) (err error) {
-	if op.Until, err = attack.Monotonic(); err != nil {
+	if op.Until, err = chaos.Monotonic(); err != nil {
 		return err
 	}
 	lost := lease.Err() != nil
 	if lost {
-		now, err := attack.Monotonic()
+		now, err := chaos.Monotonic()
 		if err != nil {
 			return err
 		}

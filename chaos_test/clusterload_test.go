@@ -5,9 +5,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redlock-go/redlock/internal/judge"
-	"github.com/redlock-go/redlock/internal/redisproc"
-	"github.com/redlock-go/redlock/internal/testmain"
+	"github.com/redlock-go/redlock/internal/chaos/judge"
+	"github.com/redlock-go/redlock/internal/chaos/redisproc"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 // Three votes on a Cluster of three masters and their replicas, with four processes at

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/redlock-go/redlock"
-	"github.com/redlock-go/redlock/internal/judge"
-	"github.com/redlock-go/redlock/internal/testmain"
+	"github.com/redlock-go/redlock/internal/chaos/judge"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 // Five nodes in containers, each at its own port with its data on disk. Two are

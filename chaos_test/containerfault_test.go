@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/redlock-go/redlock"
-	"github.com/redlock-go/redlock/internal/judge"
-	"github.com/redlock-go/redlock/internal/testmain"
+	"github.com/redlock-go/redlock/internal/chaos/judge"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 const quarantineKey = "redlock:quarantine:lock:"

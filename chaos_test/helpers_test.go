@@ -16,8 +16,8 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/redlock-go/redlock"
-	"github.com/redlock-go/redlock/internal/attack"
-	"github.com/redlock-go/redlock/internal/judge"
+	"github.com/redlock-go/redlock/internal/chaos"
+	"github.com/redlock-go/redlock/internal/chaos/judge"
 )
 
 // missing ends a test that lacks what it needs. On CI that is a failure: there a
@@ -111,7 +111,7 @@ func eventually(t *testing.T, within time.Duration, what string, ok func() bool)
 // monotonic reads the clock of the histories.
 func monotonic(t *testing.T) time.Duration {
 	t.Helper()
-	now, err := attack.Monotonic()
+	now, err := chaos.Monotonic()
 	if err != nil {
 		t.Fatal(err)
 	}

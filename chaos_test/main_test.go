@@ -5,15 +5,15 @@ import (
 	"os"
 	"testing"
 
-	"github.com/redlock-go/redlock/internal/attack"
-	"github.com/redlock-go/redlock/internal/testmain"
+	"github.com/redlock-go/redlock/internal/chaos"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 // TestMain is also the main of the client processes: the test binary starts
 // itself, so clients need no build of their own and have the race detector when
 // the tests have it.
 func TestMain(m *testing.M) {
-	if attack.ChildMain() {
+	if chaos.ChildMain() {
 		os.Exit(0)
 	}
 	if text := os.Getenv(clientEnv); text != "" {

@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redlock-go/redlock/internal/judge"
-	"github.com/redlock-go/redlock/internal/testmain"
+	"github.com/redlock-go/redlock/internal/chaos/judge"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 // Two of five nodes are killed while 32 goroutines in four processes lock eight

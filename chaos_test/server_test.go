@@ -3,7 +3,7 @@ package chaos_test
 import (
 	"testing"
 
-	"github.com/redlock-go/redlock/internal/redisproc"
+	"github.com/redlock-go/redlock/internal/chaos/redisproc"
 )
 
 // startServers starts n redis-servers as children. They persist nothing: what

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/redlock-go/redlock/internal/cli"
-	"github.com/redlock-go/redlock/internal/testmain"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 // Pages are named from the top of the repository, as a reader names them. The test is also the

@@ -13,7 +13,7 @@ import (
 
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/cli"
-	"github.com/redlock-go/redlock/internal/env"
+	"github.com/redlock-go/redlock/internal/core/config"
 )
 
 // sources is all Go text of some folders.
@@ -77,7 +77,7 @@ func TestOperationsCommands(t *testing.T) {
 // TestOperationsNames holds the options, hooks, errors and log lines that they
 // cite to the source, and their bench flags to the bench.
 func TestOperationsNames(t *testing.T) {
-	text, root := operatorsPages(t), sources(t, ".", "internal/nodes", "internal/node")
+	text, root := operatorsPages(t), sources(t, ".", "internal/core/nodeset", "internal/core/node")
 	lines := strings.Split(root, "\n")
 	for _, m := range regexp.MustCompile("`(redlock: [^`]+)`").FindAllStringSubmatch(text, -1) {
 		require.Contains(t, root, `"`+m[1]+`"`, "a log line")
@@ -108,7 +108,7 @@ func TestAddressesAreTaken(t *testing.T) {
 		if strings.HasSuffix(m[1], "://") {
 			continue // a scheme alone
 		}
-		_, err := redlock.ParseNodes(env.Split(example.Replace(m[1]))...)
+		_, err := redlock.ParseNodes(config.Split(example.Replace(m[1]))...)
 		require.NoError(t, err, m[1])
 	}
 }

@@ -144,7 +144,7 @@ func table(text, first string) (rows [][]string) {
 // have tests of their names.
 func TestHouseProofPromises(t *testing.T) {
 	const promises = 11
-	tests := testsByFolder(t)["scenarios"]
+	tests := testsByFolder(t)["test/scenarios"]
 	for _, path := range []string{"docs/safety.md", "docs/guards.md"} {
 		rows := table(page(t, path), `^P\d+$`)
 		for i, cells := range rows {

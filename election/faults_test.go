@@ -8,9 +8,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/redlock-go/redlock/internal/attack"
-	"github.com/redlock-go/redlock/internal/redisproc"
-	"github.com/redlock-go/redlock/internal/testmain"
+	"github.com/redlock-go/redlock/internal/chaos"
+	"github.com/redlock-go/redlock/internal/chaos/redisproc"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 // Candidates in four processes, while a minority of five real servers fails at a time and
@@ -27,16 +27,16 @@ func TestElectionsUnderTheFaultsOfChaos(t *testing.T) {
 		t.Skip(err)
 	}
 	const ttl = 2 * time.Second
-	out, err := attack.Run(t.Context(), attack.Config{
+	out, err := chaos.Run(t.Context(), chaos.Config{
 		Nodes: 5, For: 40 * time.Second, Seed: 18, Names: 1, Workers: 2, TTL: ttl, Elections: true,
 		Dir: filepath.Join(os.TempDir(), "redlock-election-failed"),
 	})
 	require.NoError(t, err)
-	require.Equal(t, attack.Clean, out.Verdict, "kept in %s: %+v", out.Kept, out.Violations)
+	require.Equal(t, chaos.Clean, out.Verdict, "kept in %s: %+v", out.Kept, out.Violations)
 	require.Positive(t, out.Losses, "faults ended terms")
 	require.Equal(t, out.Grants, out.Fenced, "each term has a number")
 
-	terms := attack.Holds(out.History)
+	terms := chaos.Holds(out.History)
 	for i, next := range terms[1:] {
 		end := terms[i].To
 		bound := ttl + 2*time.Second

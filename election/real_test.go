@@ -11,7 +11,7 @@ import (
 
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/election"
-	"github.com/redlock-go/redlock/internal/redisproc"
+	"github.com/redlock-go/redlock/internal/chaos/redisproc"
 )
 
 // On real servers: a leader whose Locker closes under it is followed by the other

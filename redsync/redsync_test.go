@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock"
-	"github.com/redlock-go/redlock/internal/testmain"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 	"github.com/redlock-go/redlock/redlocktest"
 	"github.com/redlock-go/redlock/redsync"
 	"github.com/redlock-go/redlock/redsync/redis/goredis/v9"

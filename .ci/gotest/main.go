@@ -76,7 +76,7 @@ func packagesAtOnce(flags []string, cores int) int {
 // What does not compile is told by the tests.
 func compileShared(flags []string) {
 	race := fmt.Sprint("-race=", slices.Contains(flags, "-race"))
-	_ = exec.Command("go", "build", race, "./redlocktest", "./internal/redistest", "github.com/stretchr/testify/require").Run()
+	_ = exec.Command("go", "build", race, "./redlocktest", "./internal/testing/redistest", "github.com/stretchr/testify/require").Run()
 }
 
 // testAll tests the modules: the packages in left alone, unless it is nil.

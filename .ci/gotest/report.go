@@ -13,7 +13,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/redlock-go/redlock/internal/testmain"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 // event is one line of go test -json (go doc test2json).

@@ -5,8 +5,8 @@ import (
 	"io"
 	"time"
 
+	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/memnode"
-	"github.com/redlock-go/redlock/internal/seam"
 )
 
 // This file plays the race on one Redis, step by step: two servers, A and B,
@@ -48,15 +48,15 @@ func (t *timeline) pass(d time.Duration, why string) {
 	fmt.Fprintf(t.out, "%8s  … %v: %s\n", "", d, why)
 }
 
-func (t *timeline) do(c seam.Call) seam.Reply {
-	var reply [1]seam.Reply
-	_ = t.redis.Exec(t.conn, []seam.Call{c}, reply[:]) // this Redis never fails
+func (t *timeline) do(c backend.Call) backend.Reply {
+	var reply [1]backend.Reply
+	_ = t.redis.Exec(t.conn, []backend.Call{c}, reply[:]) // this Redis never fails
 	return reply[0]
 }
 
 // acquire is SET NX PX.
 func (t *timeline) acquire(who, token string) {
-	ok := t.do(seam.Call{Op: seam.Acquire, Key: lockKey, Token: token, TTL: leaseOf}).Code == seam.OK
+	ok := t.do(backend.Call{Op: backend.Acquire, Key: lockKey, Token: token, TTL: leaseOf}).Code == backend.OK
 	t.tell(who, fmt.Sprintf("SET NX %s → %v", token, ok))
 }
 
@@ -77,7 +77,7 @@ func (t *timeline) del(who string) {
 // compareAndDelete is the right release: one script, which nothing can come
 // between, and which leaves another's token alone.
 func (t *timeline) compareAndDelete(who, token string) {
-	ok := t.do(seam.Call{Op: seam.Release, Key: lockKey, Token: token}).Code == seam.Deleted
+	ok := t.do(backend.Call{Op: backend.Release, Key: lockKey, Token: token}).Code == backend.Deleted
 	t.tell(who, fmt.Sprintf("compare %s and delete → %v", token, ok))
 }
 

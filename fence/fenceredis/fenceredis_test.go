@@ -14,9 +14,9 @@ import (
 	"github.com/redlock-go/redlock/fence"
 	"github.com/redlock-go/redlock/fence/fenceredis"
 	"github.com/redlock-go/redlock/fence/fencetest"
-	"github.com/redlock-go/redlock/internal/faultproxy"
-	"github.com/redlock-go/redlock/internal/redisproc"
-	"github.com/redlock-go/redlock/internal/testmain"
+	"github.com/redlock-go/redlock/internal/chaos/faultproxy"
+	"github.com/redlock-go/redlock/internal/chaos/redisproc"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 func TestMain(m *testing.M) { testmain.Run(m) }

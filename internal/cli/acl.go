@@ -3,7 +3,7 @@ package cli
 import (
 	"fmt"
 
-	"github.com/redlock-go/redlock/internal/acl"
+	"github.com/redlock-go/redlock/internal/cli/acl"
 )
 
 // aclCmd prints the rights that the lock needs.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/redlock-go/redlock/internal/attack"
+	"github.com/redlock-go/redlock/internal/chaos"
 )
 
 // chaosCmd attacks the lock and has the judge look at what its clients saw.
@@ -27,12 +27,12 @@ type chaosCmd struct {
 }
 
 // config is what the flags ask for.
-func (c *chaosCmd) config(a *app) (attack.Config, error) {
+func (c *chaosCmd) config(a *app) (chaos.Config, error) {
 	if err := a.chooseField(&c.SelfHosted); err != nil {
-		return attack.Config{}, err
+		return chaos.Config{}, err
 	}
-	cfg := attack.Config{
-		Clients: c.Clients, For: time.Duration(c.For), Profile: attack.Profile(c.Profile),
+	cfg := chaos.Config{
+		Clients: c.Clients, For: time.Duration(c.For), Profile: chaos.Profile(c.Profile),
 		NodeTimeout: time.Duration(a.flags.NodeTimeout), Dir: c.Keep, Nodes: c.SelfHosted,
 		NodeCommand: c.AllowNodeFaults, NodeActions: c.NodeFaults,
 	}
@@ -40,9 +40,9 @@ func (c *chaosCmd) config(a *app) (attack.Config, error) {
 	if cfg.URLs, err = a.urls(a.flags.Nodes); err != nil {
 		return cfg, err
 	}
-	cfg.Deployment = attack.Deployment(c.Deployment)
+	cfg.Deployment = chaos.Deployment(c.Deployment)
 	if cfg.Nodes == 0 && len(cfg.URLs) == 0 {
-		if cfg.Nodes = 5; cfg.Deployment != attack.Masters {
+		if cfg.Nodes = 5; cfg.Deployment != chaos.Masters {
 			cfg.Nodes = 3
 		}
 	}
@@ -57,11 +57,11 @@ func (c *chaosCmd) config(a *app) (attack.Config, error) {
 		return cfg, &usageError{fmt.Sprintf("--self-hosted %d must be from 3 to 15", c.SelfHosted)}
 	case n < 3 || n > 15:
 		return cfg, &usageError{fmt.Sprintf("a minority has to fail, so chaos needs 3 to 15 nodes, not %d", n)}
-	case cfg.Profile != attack.Assume && len(cfg.URLs) > 0:
+	case cfg.Profile != chaos.Assume && len(cfg.URLs) > 0:
 		return cfg, &usageError{fmt.Sprintf("--profile %s breaks majorities of the nodes, so it is for --self-hosted only", cfg.Profile)}
-	case cfg.Deployment != attack.Masters && len(cfg.URLs) > 0:
+	case cfg.Deployment != chaos.Masters && len(cfg.URLs) > 0:
 		return cfg, &usageError{fmt.Sprintf("--as %s is what chaos starts, so it excludes --nodes", cfg.Deployment)}
-	case cfg.Deployment != attack.Masters && cfg.Profile != attack.Assume && cfg.Profile != attack.BeyondForget:
+	case cfg.Deployment != chaos.Masters && cfg.Profile != chaos.Assume && cfg.Profile != chaos.BeyondForget:
 		return cfg, &usageError{fmt.Sprintf("--profile %s is for masters; with --as %s there are assume and beyond-forget", cfg.Profile, cfg.Deployment)}
 	case cfg.NodeCommand != "" && len(cfg.URLs) == 0:
 		return cfg, &usageError{"--allow-node-faults is for --nodes; servers that chaos starts are broken without it"}
@@ -90,10 +90,10 @@ func (c *chaosCmd) Run(a *app) error {
 		defer page.drop()
 	}
 	if a.live() {
-		cfg.Progress = func(s attack.Snapshot) { fmt.Fprint(a.stderr, "\r\x1b[K", bar(s)) }
+		cfg.Progress = func(s chaos.Snapshot) { fmt.Fprint(a.stderr, "\r\x1b[K", bar(s)) }
 		defer fmt.Fprint(a.stderr, "\r\x1b[K")
 	}
-	out, err := attack.Run(ctx, cfg)
+	out, err := chaos.Run(ctx, cfg)
 	if err != nil {
 		return orInterrupted(ctx, err)
 	}
@@ -117,7 +117,7 @@ func (c *chaosCmd) Run(a *app) error {
 }
 
 // bar is the progress as one line.
-func bar(s attack.Snapshot) string {
+func bar(s chaos.Snapshot) string {
 	const width = 24
 	full := min(width, int(width*s.Elapsed/max(s.For, 1)))
 	line := fmt.Sprintf("%s%s %3.0f of %.0f s, %s: %d grants, %d faults", strings.Repeat("█", full), strings.Repeat("░", width-full),
@@ -129,13 +129,13 @@ func bar(s attack.Snapshot) string {
 }
 
 // verdict is the result in a sentence.
-func verdict(out *attack.Result) string {
+func verdict(out *chaos.Result) string {
 	switch {
-	case out.Profile != attack.Assume && out.AsExpected():
+	case out.Profile != chaos.Assume && out.AsExpected():
 		return fmt.Sprintf("as it should be: with the assumptions broken, %d violations were seen", len(out.Violations))
-	case out.Profile != attack.Assume:
+	case out.Profile != chaos.Assume:
 		return "NOT as it should be: the assumptions were broken, and the judge saw no two holders"
-	case out.Verdict == attack.Nothing:
+	case out.Verdict == chaos.Nothing:
 		return "NOTHING SHOWN: nobody was granted a lock, so no rule could be broken"
 	case out.AsExpected():
 		return "no violation"
@@ -147,12 +147,12 @@ func verdict(out *attack.Result) string {
 const maxSaid = 10
 
 // print is the closing table.
-func (c *chaosCmd) print(a *app, out *attack.Result) {
+func (c *chaosCmd) print(a *app, out *chaos.Result) {
 	progress := "a name was granted in time once the faults were over"
 	if !out.ProgressJudged {
 		progress = "not judged, too short"
 	}
-	latency := func(l attack.Latency) string {
+	latency := func(l chaos.Latency) string {
 		return fmt.Sprintf("p50 %.1f ms, p99 %.1f ms (%d)", l.P50, l.P99, l.Count)
 	}
 	a.table([][]string{
@@ -184,9 +184,9 @@ func (c *chaosCmd) print(a *app, out *attack.Result) {
 }
 
 // kinds counts the faults by their kinds, in the order in which those came.
-func kinds(faults []attack.FaultRecord) string {
-	var order []attack.Kind
-	count := make(map[attack.Kind]int)
+func kinds(faults []chaos.FaultRecord) string {
+	var order []chaos.Kind
+	count := make(map[chaos.Kind]int)
 	for _, f := range faults {
 		if count[f.Kind]++; count[f.Kind] == 1 {
 			order = append(order, f.Kind)
@@ -201,7 +201,7 @@ func kinds(faults []attack.FaultRecord) string {
 
 // missed are the kinds that could have been made and were not: a run that is
 // long enough has none.
-func missed(out *attack.Result) string {
+func missed(out *chaos.Result) string {
 	var never []string
 	for k, n := range out.FaultCounts {
 		if n == 0 {

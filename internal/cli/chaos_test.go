@@ -11,15 +11,15 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/redlock-go/redlock/internal/attack"
-	"github.com/redlock-go/redlock/internal/testmain"
+	"github.com/redlock-go/redlock/internal/chaos"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 // shown demands that a run showed what its profile is to show.
-func shown(t *testing.T, r said) attack.Result {
+func shown(t *testing.T, r said) chaos.Result {
 	t.Helper()
 	require.Equal(t, 0, r.code, "%s\n%s", r.err, r.out)
-	var out attack.Result
+	var out chaos.Result
 	require.NoError(t, json.Unmarshal([]byte(r.out), &out))
 	require.Positive(t, out.Grants)
 	require.NotEmpty(t, out.Faults)
@@ -33,7 +33,7 @@ func TestChaosOnServersOfItsOwn(t *testing.T) {
 	r := run(t, nil, "--json", "chaos", "--for", "4s", "--seed", "5", "--clients", "2", "--html", page, "--keep", filepath.Dir(page))
 	out := shown(t, r)
 	require.FileExists(t, filepath.Join(out.Kept, "history.jsonl"))
-	require.Equal(t, attack.Clean, out.Verdict)
+	require.Equal(t, chaos.Clean, out.Verdict)
 	require.Equal(t, uint64(5), out.Seed)
 	require.Equal(t, 5, out.Nodes)
 	require.Positive(t, out.LocalHandovers, "workers share a process")
@@ -66,7 +66,7 @@ func TestChaosBeyondIsSeen(t *testing.T) {
 		}
 	}
 	out := shown(t, r)
-	require.Equal(t, attack.Violated, out.Verdict)
+	require.Equal(t, chaos.Violated, out.Verdict)
 	require.NotEmpty(t, out.Violations)
 }
 
@@ -76,8 +76,8 @@ func TestChaosHandsTheirCommandOn(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, "docker $REDLOCK_ACTION n$REDLOCK_INDEX", cfg.NodeCommand)
 	require.Equal(t, []string{"kill", "stop"}, cfg.NodeActions)
-	require.Contains(t, cmd.again(&attack.Result{Theirs: true}), "--allow-node-faults … --node-faults kill,stop")
-	require.NotContains(t, cmd.again(&attack.Result{Theirs: true}), "docker")
+	require.Contains(t, cmd.again(&chaos.Result{Theirs: true}), "--allow-node-faults … --node-faults kill,stop")
+	require.NotContains(t, cmd.again(&chaos.Result{Theirs: true}), "docker")
 
 	a, cmd = parse(t, nil, "--nodes", "a:1,b:1,c:1", "chaos", "--allow-node-faults", "x", "--node-faults", "stop")
 	cfg, err = cmd.config(a)
@@ -93,21 +93,21 @@ func TestChaosStartsThreeOfWhatIsLarge(t *testing.T) {
 		require.Equal(t, nodes, cfg.Nodes, args)
 	}
 	_, cmd := parse(t, nil, "chaos")
-	require.Contains(t, cmd.again(&attack.Result{Nodes: 3, Deployment: attack.Sentinel}), "redlock chaos --self-hosted 3 --as sentinel --for")
+	require.Contains(t, cmd.again(&chaos.Result{Nodes: 3, Deployment: chaos.Sentinel}), "redlock chaos --self-hosted 3 --as sentinel --for")
 }
 
 func TestChaosProgressIsALine(t *testing.T) {
-	line := bar(attack.Snapshot{Phase: "faults", Elapsed: 15 * time.Second, For: time.Minute, Grants: 120, Faults: 7, Active: 2})
+	line := bar(chaos.Snapshot{Phase: "faults", Elapsed: 15 * time.Second, For: time.Minute, Grants: 120, Faults: 7, Active: 2})
 	require.Equal(t, "██████░░░░░░░░░░░░░░░░░░  15 of 60 s, faults: 120 grants, 7 faults (2 now)", line)
-	require.Contains(t, bar(attack.Snapshot{Elapsed: time.Hour, For: time.Minute}), strings.Repeat("█", 24), "it may take longer than it was to")
+	require.Contains(t, bar(chaos.Snapshot{Elapsed: time.Hour, For: time.Minute}), strings.Repeat("█", 24), "it may take longer than it was to")
 }
 
 // TestChaosSaysWhatItDidNotMeet: a fault that a run never made shows nothing of it.
 func TestChaosSaysWhatItDidNotMeet(t *testing.T) {
-	out := &attack.Result{FaultCounts: map[attack.Kind]int{attack.Reset: 1, attack.FlushAll: 0, attack.Delay: 0}}
+	out := &chaos.Result{FaultCounts: map[chaos.Kind]int{chaos.Reset: 1, chaos.FlushAll: 0, chaos.Delay: 0}}
 	require.Equal(t, "; never delay, flushall", missed(out))
-	require.Empty(t, missed(&attack.Result{FaultCounts: map[attack.Kind]int{attack.Reset: 1}}))
-	require.Contains(t, missed(&attack.Result{NoClocks: "no compiler"}), "no compiler")
+	require.Empty(t, missed(&chaos.Result{FaultCounts: map[chaos.Kind]int{chaos.Reset: 1}}))
+	require.Contains(t, missed(&chaos.Result{NoClocks: "no compiler"}), "no compiler")
 }
 
 func TestChaosRefuses(t *testing.T) {

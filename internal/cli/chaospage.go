@@ -9,12 +9,12 @@ import (
 	"strings"
 	"time"
 
-	"github.com/redlock-go/redlock/internal/attack"
-	"github.com/redlock-go/redlock/internal/report"
+	"github.com/redlock-go/redlock/internal/chaos"
+	"github.com/redlock-go/redlock/internal/chaos/report"
 )
 
 // write writes the page of a run.
-func (c *chaosCmd) write(w io.Writer, out *attack.Result) error {
+func (c *chaosCmd) write(w io.Writer, out *chaos.Result) error {
 	ms := func(n float64) time.Duration { return time.Duration(n * float64(time.Millisecond)) }
 	r := report.Run{
 		Title: fmt.Sprintf("redlock chaos on %d %s", out.Nodes, out.Kind), Seed: out.Seed, Profile: string(out.Profile),
@@ -33,7 +33,7 @@ func (c *chaosCmd) write(w io.Writer, out *attack.Result) error {
 	}
 	for _, l := range []struct {
 		name string
-		attack.Latency
+		chaos.Latency
 	}{{"hand-over: from a release to the next grant", out.Handover}, {"loss: from the end of a lease that was not released to the next grant", out.Loss}} {
 		r.Latency = append(r.Latency, report.Latency{Name: l.name, Count: l.Count, P50: ms(l.P50), P99: ms(l.P99), Max: ms(l.Max)})
 	}
@@ -52,9 +52,9 @@ func (c *chaosCmd) write(w io.Writer, out *attack.Result) error {
 }
 
 // note says what a verdict means where the assumptions of the lock were broken.
-func note(out *attack.Result) string {
+func note(out *chaos.Result) string {
 	switch {
-	case out.Profile == attack.Assume:
+	case out.Profile == chaos.Assume:
 		return ""
 	case out.AsExpected():
 		return fmt.Sprintf("This is as it should be: profile %s breaks on purpose what the lock rests on, to show that the judge sees it.", out.Profile)
@@ -63,7 +63,7 @@ func note(out *attack.Result) string {
 }
 
 // judgedRules are the rules that the history was held to.
-func judgedRules(out *attack.Result) string {
+func judgedRules(out *chaos.Result) string {
 	rules := "overlap, early trust, order of fences, keys left over, model of a lock"
 	if !out.ProgressJudged {
 		return rules + "; not progress, the time without faults was too short"
@@ -73,9 +73,9 @@ func judgedRules(out *attack.Result) string {
 
 // again is the command that makes the same faults once more. A user's nodes are
 // not named: their addresses may bear passwords, and the page is for others.
-func (c *chaosCmd) again(out *attack.Result) string {
+func (c *chaosCmd) again(out *chaos.Result) string {
 	where := fmt.Sprintf("redlock chaos --self-hosted %d", out.Nodes)
-	if out.Deployment != attack.Masters && !out.Theirs {
+	if out.Deployment != chaos.Masters && !out.Theirs {
 		where += " --as " + string(out.Deployment)
 	}
 	if c.SelfHosted == 0 && out.Theirs {

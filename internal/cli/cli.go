@@ -14,9 +14,9 @@ import (
 	"github.com/alecthomas/kong"
 	"github.com/redis/go-redis/v9"
 
-	"github.com/redlock-go/redlock/internal/attack"
-	"github.com/redlock-go/redlock/internal/env"
-	"github.com/redlock-go/redlock/internal/supervise"
+	"github.com/redlock-go/redlock/internal/chaos"
+	"github.com/redlock-go/redlock/internal/cli/supervise"
+	"github.com/redlock-go/redlock/internal/core/config"
 )
 
 // Exit codes, after sysexits.h where there is one. run moves the middle four by
@@ -94,7 +94,7 @@ type duration time.Duration
 
 // UnmarshalText reads a duration with a unit, as 300ms or 1m30s.
 func (d *duration) UnmarshalText(text []byte) error {
-	v, err := env.Duration(string(text))
+	v, err := config.Duration(string(text))
 	if err != nil {
 		return err
 	}
@@ -116,7 +116,7 @@ func (e exitError) Error() string { return fmt.Sprintf("exit status %d", int(e))
 // program's name, environ as os.Environ gives it.
 func Run(ctx context.Context, args, environ []string, stdin io.Reader, stdout, stderr io.Writer) (code int) {
 	redis.SetLogger(noLog{})
-	if attack.ChildMain() || supervise.Watchdog(args, stdin, stdout, stderr) {
+	if chaos.ChildMain() || supervise.Watchdog(args, stdin, stdout, stderr) {
 		return exitOK
 	}
 	if _, ok := stderr.(*os.File); !ok {
@@ -173,7 +173,7 @@ func Run(ctx context.Context, args, environ []string, stdin io.Reader, stdout, s
 
 // defaults sees to it that a default breaks no rule.
 func (a *app) defaults() {
-	if !a.given["ttl"] && a.env[env.Name("ttl")] == "" {
+	if !a.given["ttl"] && a.env[config.Name("ttl")] == "" {
 		a.flags.TTL = min(a.flags.TTL, a.flags.MaxTTL)
 	}
 }

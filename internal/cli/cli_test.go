@@ -17,7 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock"
-	"github.com/redlock-go/redlock/internal/env"
+	"github.com/redlock-go/redlock/internal/core/config"
 )
 
 var update = flag.Bool("update", false, "write the golden files anew")
@@ -172,7 +172,7 @@ func TestCLI08_TheHolderIsKnown(t *testing.T) {
 
 func mustNodes(t *testing.T, f *fleet) []redlock.Node {
 	t.Helper()
-	nodes, err := redlock.ParseNodes(env.Split(strings.TrimPrefix(f.env[0], "REDLOCK_NODES="))...)
+	nodes, err := redlock.ParseNodes(config.Split(strings.TrimPrefix(f.env[0], "REDLOCK_NODES="))...)
 	require.NoError(t, err)
 	return nodes
 }

@@ -9,13 +9,13 @@ import (
 	"time"
 
 	"github.com/redlock-go/redlock"
-	"github.com/redlock-go/redlock/internal/env"
-	"github.com/redlock-go/redlock/internal/supervise"
+	"github.com/redlock-go/redlock/internal/cli/supervise"
+	"github.com/redlock-go/redlock/internal/core/config"
 )
 
 // urls are the nodes that some flag names, with the passwords that they have or get.
 func (a *app) urls(lists []string) ([]string, error) {
-	urls, err := env.Variables(a.env).URLs(lists...)
+	urls, err := config.Variables(a.env).URLs(lists...)
 	if err != nil {
 		return nil, &usageError{err.Error()}
 	}

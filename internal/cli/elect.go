@@ -9,7 +9,7 @@ import (
 
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/election"
-	"github.com/redlock-go/redlock/internal/supervise"
+	"github.com/redlock-go/redlock/internal/cli/supervise"
 )
 
 // electCmd runs a command on one host of many: while this process leads.

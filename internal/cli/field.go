@@ -12,9 +12,9 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/chaos/redisproc"
+	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/memnode"
-	"github.com/redlock-go/redlock/internal/redisproc"
-	"github.com/redlock-go/redlock/internal/seam"
 )
 
 // field is where the demo plays: nodes, and how to break them.
@@ -125,10 +125,10 @@ func removeKeys(ctx context.Context, c *redis.Client, prefix string) error {
 			keys = append(keys, scan.Val())
 		}
 		if err := scan.Err(); err != nil {
-			return seam.WithoutArgs(err)
+			return backend.WithoutArgs(err)
 		}
 	}
-	return seam.WithoutArgs(c.Del(ctx, keys...).Err())
+	return backend.WithoutArgs(c.Del(ctx, keys...).Err())
 }
 
 // gate is our own door to a node: once shut it refuses connections and has cut

@@ -3,7 +3,7 @@ package cli
 import (
 	"syscall"
 
-	"github.com/redlock-go/redlock/internal/supervise"
+	"github.com/redlock-go/redlock/internal/cli/supervise"
 )
 
 // An interrupt that ended what this process did.

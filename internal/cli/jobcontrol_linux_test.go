@@ -14,7 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
-	"github.com/redlock-go/redlock/internal/testmain"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 // console is somebody at a terminal.

@@ -18,9 +18,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock"
-	"github.com/redlock-go/redlock/internal/attack"
-	"github.com/redlock-go/redlock/internal/redisproc"
-	"github.com/redlock-go/redlock/internal/testmain"
+	"github.com/redlock-go/redlock/internal/chaos"
+	"github.com/redlock-go/redlock/internal/chaos/redisproc"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 // slowWatchdog is a variable that says how long a watchdog takes to start.
@@ -30,7 +30,7 @@ func TestMain(m *testing.M) {
 	if delay, err := time.ParseDuration(os.Getenv(slowWatchdog)); err == nil && os.Args[0] == "watchdog" {
 		<-time.After(delay)
 	}
-	if attack.ChildMain() { // the test binary as a client of chaos
+	if chaos.ChildMain() { // the test binary as a client of chaos
 		os.Exit(0)
 	}
 	if os.Getenv("REDLOCK_TEST_MAIN") != "" { // the test binary as the command itself

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/redlock-go/redlock"
-	"github.com/redlock-go/redlock/internal/supervise"
+	"github.com/redlock-go/redlock/internal/cli/supervise"
 )
 
 // runCmd is flock(1) for a fleet.

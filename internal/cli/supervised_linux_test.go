@@ -19,7 +19,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/redlock-go/redlock"
-	"github.com/redlock-go/redlock/internal/testmain"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 	"github.com/redlock-go/redlock/redlocktest"
 )
 

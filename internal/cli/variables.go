@@ -9,14 +9,14 @@ import (
 
 	"github.com/alecthomas/kong"
 
-	"github.com/redlock-go/redlock/internal/env"
+	"github.com/redlock-go/redlock/internal/core/config"
 )
 
 // environment are the variables of the invocation. It resolves flags that were
 // not given.
-type environment env.Variables
+type environment config.Variables
 
-func newEnvironment(environ []string) environment { return environment(env.Of(environ)) }
+func newEnvironment(environ []string) environment { return environment(config.Of(environ)) }
 
 // Validate is for kong.
 func (environment) Validate(*kong.Application) error { return nil }
@@ -26,8 +26,8 @@ func (e environment) Resolve(_ *kong.Context, _ *kong.Path, flag *kong.Flag) (an
 	if flag.Name == "help" || flag.Name == "version" {
 		return nil, nil //nolint:nilnil // kong reads it as: no value here
 	}
-	value, err := env.Variables(e).Value(flag.Name)
-	if quoted, ok := errors.AsType[*env.QuotedError](err); ok {
+	value, err := config.Variables(e).Value(flag.Name)
+	if quoted, ok := errors.AsType[*config.QuotedError](err); ok {
 		return nil, fmt.Errorf("%w, or say --prefix %q if they belong there", quoted, quoted.Value)
 	}
 	if value == "" || err != nil {
@@ -42,10 +42,10 @@ var atFlag = regexp.MustCompile(`^--([a-z-]+)`)
 // blame has a text about a wrong value name the variable from which the value came.
 func (e environment) blame(text string, args []string) string {
 	m := atFlag.FindStringSubmatch(text)
-	if m == nil || e[env.Name(m[1])] == "" || slices.ContainsFunc(args, func(arg string) bool { return arg == m[0] || strings.HasPrefix(arg, m[0]+"=") }) {
+	if m == nil || e[config.Name(m[1])] == "" || slices.ContainsFunc(args, func(arg string) bool { return arg == m[0] || strings.HasPrefix(arg, m[0]+"=") }) {
 		return text
 	}
-	return env.Name(m[1]) + text[len(m[0]):]
+	return config.Name(m[1]) + text[len(m[0]):]
 }
 
 // misspelt finds variables that are nearly one of ours, and says which.
@@ -57,5 +57,5 @@ func (e environment) misspelt(model *kong.Application) []string {
 		}
 		return next(nil)
 	})
-	return env.Variables(e).Misspelt(flags)
+	return config.Variables(e).Misspelt(flags)
 }

@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/redlock-go/redlock/internal/seam"
+	"github.com/redlock-go/redlock/internal/core/backend"
 )
 
 // Session is the server's side of one connection.
@@ -61,8 +61,8 @@ func (n *Node) cut(s *Session) {
 // request is a batch that came while the node hung.
 type request struct {
 	s       *Session
-	calls   []seam.Call
-	replies []seam.Reply
+	calls   []backend.Call
+	replies []backend.Reply
 	late    time.Duration // how late the replies come once they are made
 	err     error
 	done    chan struct{} // closed when the above are filled in
@@ -81,14 +81,14 @@ func (n *Node) lateness() time.Duration {
 
 // Dialer connects to the node as go-redis would to a server: an attempt blocks
 // while the node hangs, until the timeout.
-func (n *Node) Dialer() seam.Dialer { return dialer{n} }
+func (n *Node) Dialer() backend.Dialer { return dialer{n} }
 
 type dialer struct{ n *Node }
 
 func (d dialer) Node() string { return d.n.name }
 func (d dialer) DB() int      { return 0 }
 
-func (d dialer) Dial(timeout time.Duration) (seam.Conn, error) {
+func (d dialer) Dial(timeout time.Duration) (backend.Conn, error) {
 	n := d.n
 	n.mu.Lock()
 	if n.down {
@@ -116,14 +116,14 @@ type conn struct {
 }
 
 // Do runs a batch, with the faults that the node has at the moment.
-func (c *conn) Do(calls []seam.Call, replies []seam.Reply) error {
+func (c *conn) Do(calls []backend.Call, replies []backend.Reply) error {
 	if c.failed == nil {
 		c.failed = c.do(calls, replies)
 	}
 	return c.failed
 }
 
-func (c *conn) do(calls []seam.Call, replies []seam.Reply) error {
+func (c *conn) do(calls []backend.Call, replies []backend.Reply) error {
 	n := c.n
 	n.mu.Lock()
 	select {
@@ -135,7 +135,7 @@ func (c *conn) do(calls []seam.Call, replies []seam.Reply) error {
 	if n.hung {
 		// What is written now is executed when the node wakes, whatever
 		// becomes of this client until then.
-		r := &request{s: c.s, calls: slices.Clone(calls), replies: make([]seam.Reply, len(calls)), done: make(chan struct{})}
+		r := &request{s: c.s, calls: slices.Clone(calls), replies: make([]backend.Reply, len(calls)), done: make(chan struct{})}
 		n.backlog = append(n.backlog, r)
 		n.mu.Unlock()
 		return c.await(r, replies)
@@ -152,7 +152,7 @@ func (c *conn) do(calls []seam.Call, replies []seam.Reply) error {
 }
 
 // await waits for a node that hangs to take a batch.
-func (c *conn) await(r *request, replies []seam.Reply) error {
+func (c *conn) await(r *request, replies []backend.Reply) error {
 	start := time.Now()
 	timedOut, err := c.wait(r.done, c.timeout)
 	if timedOut {

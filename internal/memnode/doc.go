@@ -1,5 +1,5 @@
 // Package memnode is a Redis master in memory: it answers the calls of package
-// seam as redis-server 7.0 does with the scripts of this module, and has the
+// backend as redis-server 7.0 does with the scripts of this module, and has the
 // faults that tests, the demo and the simulator want. A differential test in
 // package redisconn holds it equal to a real server.
 //

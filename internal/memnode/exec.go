@@ -5,7 +5,7 @@ import (
 	"io"
 	"strings"
 
-	"github.com/redlock-go/redlock/internal/seam"
+	"github.com/redlock-go/redlock/internal/core/backend"
 )
 
 // What a server of 7.0 says.
@@ -21,13 +21,13 @@ var (
 // one goroutine, which have their own idea of waiting: Hang, Delay and
 // LoseReplies do not show here. Connections of Dialer come here too. The error
 // is io.EOF when the session's connection is gone.
-func (n *Node) Exec(s *Session, calls []seam.Call, replies []seam.Reply) error {
+func (n *Node) Exec(s *Session, calls []backend.Call, replies []backend.Reply) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.exec(s, calls, replies)
 }
 
-func (n *Node) exec(s *Session, calls []seam.Call, replies []seam.Reply) error {
+func (n *Node) exec(s *Session, calls []backend.Call, replies []backend.Reply) error {
 	if s.dead {
 		return io.EOF
 	}
@@ -47,74 +47,74 @@ func (n *Node) exec(s *Session, calls []seam.Call, replies []seam.Reply) error {
 	return nil
 }
 
-func (n *Node) refusal(op seam.Op) error {
+func (n *Node) refusal(op backend.Op) error {
 	if n.refuseAll != nil {
 		return n.refuseAll
 	}
 	return n.refuse[op]
 }
 
-func refused(err error) seam.Reply { return seam.Reply{Code: seam.Error, Err: err} }
+func refused(err error) backend.Reply { return backend.Reply{Code: backend.Error, Err: err} }
 
 // call runs one call.
-func (n *Node) call(s *Session, c *seam.Call) seam.Reply {
+func (n *Node) call(s *Session, c *backend.Call) backend.Reply {
 	switch c.Op {
-	case seam.Acquire:
+	case backend.Acquire:
 		return n.acquire(c)
-	case seam.Extend:
+	case backend.Extend:
 		return n.extend(c)
-	case seam.Release:
+	case backend.Release:
 		return n.release(c)
-	case seam.Probe:
+	case backend.Probe:
 		return n.probe(c)
-	case seam.Inspect:
+	case backend.Inspect:
 		return n.inspect(c)
-	case seam.Break:
+	case backend.Break:
 		return n.breakUp(c)
-	case seam.Check:
+	case backend.Check:
 		return n.check(c)
-	case seam.Identify:
-		return seam.Reply{Code: seam.OK, Master: !n.replica, Replid: n.replid, Facts: &seam.Facts{RunID: n.runID, Silence: n.silence()}}
-	case seam.Hello:
+	case backend.Identify:
+		return backend.Reply{Code: backend.OK, Master: !n.replica, Replid: n.replid, Facts: &backend.Facts{RunID: n.runID, Silence: n.silence()}}
+	case backend.Hello:
 		return n.hello(s, c)
-	case seam.Seal:
+	case backend.Seal:
 		return n.seal(c)
-	case seam.Kill:
+	case backend.Kill:
 		n.kill(s, c)
-		return seam.Reply{Code: seam.OK}
-	case seam.Holds:
+		return backend.Reply{Code: backend.OK}
+	case backend.Holds:
 		for _, key := range n.withPrefix(c.Key, true) {
-			if key = strings.TrimPrefix(key, c.Tag); !strings.HasPrefix(key, seam.OwnKeys) {
-				return seam.Reply{Code: seam.OK, Value: key}
+			if key = strings.TrimPrefix(key, c.Tag); !strings.HasPrefix(key, backend.OwnKeys) {
+				return backend.Reply{Code: backend.OK, Value: key}
 			}
 		}
-		return seam.Reply{Code: seam.OK}
-	case seam.Seals:
-		return seam.Reply{Code: seam.OK, Values: n.withPrefix(seam.SealPrefix, false)}
-	case seam.Keys:
+		return backend.Reply{Code: backend.OK}
+	case backend.Seals:
+		return backend.Reply{Code: backend.OK, Values: n.withPrefix(backend.SealPrefix, false)}
+	case backend.Keys:
 		return n.keys(c)
-	case seam.Register:
+	case backend.Register:
 		return n.enlist(c)
-	case seam.Unregister:
+	case backend.Unregister:
 		return n.unlist(c)
-	case seam.PassOn:
+	case backend.PassOn:
 		return n.passOn(c)
-	case seam.Raise:
+	case backend.Raise:
 		return n.raise(c)
-	case seam.Leave:
+	case backend.Leave:
 		return n.leave(c)
-	case seam.Claim:
+	case backend.Claim:
 		return n.claim(c)
-	case seam.Lists:
+	case backend.Lists:
 		return n.lists(c)
-	case seam.Rights:
-		return seam.Reply{Code: seam.OK} // it has no users
+	case backend.Rights:
+		return backend.Reply{Code: backend.OK} // it has no users
 	}
 	return refused(errors.New("ERR unknown command"))
 }
 
 // probe is TYPE and PTTL.
-func (n *Node) probe(c *seam.Call) seam.Reply {
+func (n *Node) probe(c *backend.Call) backend.Reply {
 	kind := "string"
 	switch e, ok := n.get(c.Key); {
 	case !ok:
@@ -124,16 +124,16 @@ func (n *Node) probe(c *seam.Call) seam.Reply {
 	case e.waiters != nil:
 		kind = "zset"
 	}
-	return seam.Reply{Code: seam.OK, Type: kind, TTL: pttlOf(n.pttl(c.Key))}
+	return backend.Reply{Code: backend.OK, Type: kind, TTL: pttlOf(n.pttl(c.Key))}
 }
 
 // check is MGET, for which a key of another type is no key, and INFO
 // replication.
-func (n *Node) check(c *seam.Call) seam.Reply {
+func (n *Node) check(c *backend.Call) backend.Reply {
 	seal, _, _ := n.text(c.SealKey)
 	quarantine, _, _ := n.text(c.QuarantineKey)
 	term, _, _ := n.text(c.TermKey)
-	r := seam.Reply{Code: seam.OK, Seal: seal, Quarantined: quarantine != "", Master: !n.replica, Replid: n.replid, Term: term}
+	r := backend.Reply{Code: backend.OK, Seal: seal, Quarantined: quarantine != "", Master: !n.replica, Replid: n.replid, Term: term}
 	if c.Evictions {
 		r.Evicted = n.evicted
 	}
@@ -141,7 +141,7 @@ func (n *Node) check(c *seam.Call) seam.Reply {
 }
 
 // hello is the connection check.
-func (n *Node) hello(s *Session, c *seam.Call) seam.Reply {
+func (n *Node) hello(s *Session, c *backend.Call) backend.Reply {
 	stands, _, err := n.text(c.SealKey)
 	if err != nil {
 		return refused(err)
@@ -150,9 +150,9 @@ func (n *Node) hello(s *Session, c *seam.Call) seam.Reply {
 	if err != nil {
 		return refused(err)
 	}
-	r := seam.Reply{Code: seam.OK, Master: !n.replica, Replid: n.replid, Term: term, Evicted: n.evicted}
+	r := backend.Reply{Code: backend.OK, Master: !n.replica, Replid: n.replid, Term: term, Evicted: n.evicted}
 	n.sealed(c, stands, &r)
-	r.Facts = &seam.Facts{
+	r.Facts = &backend.Facts{
 		ClientID: s.id, Addr: s.addr, RunID: n.runID, Version: "7.0.15", Mode: "standalone",
 		Time: n.micros, MaxMemory: n.maxMemory, Policy: n.policy,
 		AOF:         !n.snapshots, // Kill and Start lose nothing
@@ -166,7 +166,7 @@ func (n *Node) hello(s *Session, c *seam.Call) seam.Reply {
 
 // kill is CLIENT KILL, which spares the connection that it came by. Without an Addr, where a server
 // does not tell addresses, the id alone decides.
-func (n *Node) kill(s *Session, c *seam.Call) {
+func (n *Node) kill(s *Session, c *backend.Call) {
 	for other := range n.sessions {
 		if other != s && other.id == c.ClientID && (c.Addr == "" || other.addr == c.Addr) {
 			n.cut(other)

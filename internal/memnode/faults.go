@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/redlock-go/redlock/internal/seam"
+	"github.com/redlock-go/redlock/internal/core/backend"
 )
 
 // Kill makes the node refuse connections and cuts those that it has. Its memory
@@ -121,7 +121,7 @@ func (n *Node) LoseReplies(lose bool) {
 }
 
 // Refuse makes the node answer calls of one op with an error; nil ends that.
-func (n *Node) Refuse(op seam.Op, err error) {
+func (n *Node) Refuse(op backend.Op, err error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.refuse[op] = err
@@ -202,9 +202,9 @@ func (n *Node) silence() time.Duration {
 }
 
 // plain says that a call writes without a script.
-func plain(c *seam.Call) bool {
-	return c.Op == seam.Unregister || c.Op == seam.Check && c.TryKey != "" ||
-		c.Op == seam.Acquire && c.LabelKey == "" && c.FenceKey == "" && c.QueueKey == "" && !c.Shared && len(c.Also) == 0
+func plain(c *backend.Call) bool {
+	return c.Op == backend.Unregister || c.Op == backend.Check && c.TryKey != "" ||
+		c.Op == backend.Acquire && c.LabelKey == "" && c.FenceKey == "" && c.QueueKey == "" && !c.Shared && len(c.Also) == 0
 }
 
 // Snapshot is a copy of the data set.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/redlock-go/redlock/internal/seam"
+	"github.com/redlock-go/redlock/internal/core/backend"
 )
 
 // newProcess demands that both ids changed and the old sessions are gone.
@@ -16,7 +16,7 @@ func (b *bench) newProcess(run, repl string) {
 	b.t.Helper()
 	require.NotEqual(b.t, run, b.RunID())
 	require.NotEqual(b.t, repl, b.Replid())
-	require.ErrorIs(b.t, b.Exec(b.s, make([]seam.Call, 1), make([]seam.Reply, 1)), io.EOF)
+	require.ErrorIs(b.t, b.Exec(b.s, make([]backend.Call, 1), make([]backend.Reply, 1)), io.EOF)
 	b.s = b.NewSession()
 	f := b.hello().Facts
 	require.EqualValues(b.t, 1, f.ClientID)
@@ -86,17 +86,17 @@ func TestRestoreBringsBackACopy(t *testing.T) {
 func TestRefusals(t *testing.T) {
 	b := newBench(t)
 	oom, loading := errors.New("OOM command not allowed"), errors.New("LOADING")
-	b.Refuse(seam.Acquire, oom)
-	require.Equal(t, seam.Reply{Code: seam.Error, Err: oom}, b.do(acquire("k", "a", time.Second)))
-	require.Equal(t, seam.OK, b.do(seam.Call{Op: seam.Probe}).Code)
+	b.Refuse(backend.Acquire, oom)
+	require.Equal(t, backend.Reply{Code: backend.Error, Err: oom}, b.do(acquire("k", "a", time.Second)))
+	require.Equal(t, backend.OK, b.do(backend.Call{Op: backend.Probe}).Code)
 	b.RefuseAll(loading)
 	require.Equal(t, loading, b.do(acquire("k", "a", time.Second)).Err)
-	require.Equal(t, loading, b.do(seam.Call{Op: seam.Probe}).Err)
+	require.Equal(t, loading, b.do(backend.Call{Op: backend.Probe}).Err)
 	b.RefuseAll(nil)
 	require.Equal(t, oom, b.do(acquire("k", "a", time.Second)).Err)
-	b.Refuse(seam.Acquire, nil)
-	require.Equal(t, seam.OK, b.do(acquire("k", "a", time.Second)).Code)
-	require.Error(t, b.do(seam.Call{}).Err) // what no server knows
+	b.Refuse(backend.Acquire, nil)
+	require.Equal(t, backend.OK, b.do(acquire("k", "a", time.Second)).Code)
+	require.Error(t, b.do(backend.Call{}).Err) // what no server knows
 	require.Equal(t, 7, b.Commands())
 }
 
@@ -105,7 +105,7 @@ func TestClientKill(t *testing.T) {
 	victim := b.NewSession()
 	alive := func(s *Session) bool { return b.Exec(s, nil, nil) == nil }
 	kill := func(id int64, addr string) {
-		require.Equal(t, seam.OK, b.do(seam.Call{Op: seam.Kill, ClientID: id, Addr: addr}).Code)
+		require.Equal(t, backend.OK, b.do(backend.Call{Op: backend.Kill, ClientID: id, Addr: addr}).Code)
 	}
 	kill(victim.id, "127.0.0.1:1") // an id that was given again after a restart
 	kill(99, victim.addr)

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"strconv"
 
-	"github.com/redlock-go/redlock/internal/seam"
+	"github.com/redlock-go/redlock/internal/core/backend"
 )
 
 // mostFence is what a counter may be: doubles count without gaps up to 2^53.
@@ -25,7 +25,7 @@ func (n *Node) counter(key string) (last int64, ok bool, err error) {
 }
 
 // acquireFenced is acquire_fenced.lua.
-func (n *Node) acquireFenced(c *seam.Call) seam.Reply {
+func (n *Node) acquireFenced(c *backend.Call) backend.Reply {
 	if c.Fresh {
 		return n.acquireFresh(c)
 	}
@@ -51,7 +51,7 @@ func (n *Node) acquireFenced(c *seam.Call) seam.Reply {
 	if _, held := n.get(c.Key); !held {
 		n.data[c.Key] = entry{value: c.Token, at: n.millis() + ms}
 	} else if !mine {
-		return seam.Reply{Code: seam.Held, Time: n.micros}
+		return backend.Reply{Code: backend.Held, Time: n.micros}
 	}
 	if err := n.set(c.FenceKey, strconv.FormatInt(fence, 10), c.FenceTTL.Milliseconds()); err != nil {
 		return refused(err)
@@ -59,39 +59,39 @@ func (n *Node) acquireFenced(c *seam.Call) seam.Reply {
 	if c.LabelKey != "" && !mine {
 		n.data[c.LabelKey] = entry{value: c.Label, at: n.millis() + ms}
 	}
-	return seam.Reply{Code: seam.OK, Time: n.micros, Fence: fence}
+	return backend.Reply{Code: backend.OK, Time: n.micros, Fence: fence}
 }
 
 // number is an Acquire that did not find the counter as it expected. Its lock stands even if
 // it gets no number.
-func (n *Node) number(c *seam.Call) seam.Reply {
+func (n *Node) number(c *backend.Call) backend.Reply {
 	script := *c
 	script.Fresh, script.Known = false, 0
 	r := n.acquireFenced(&script)
-	if r.Code == seam.Error {
+	if r.Code == backend.Error {
 		n.data[c.Key] = entry{value: c.Token, at: n.millis() + c.TTL.Milliseconds()}
 	}
 	return r
 }
 
 // acquireKnown is an Acquire that expects a counter, which stands or does not.
-func (n *Node) acquireKnown(c *seam.Call, stands bool) seam.Reply {
+func (n *Node) acquireKnown(c *backend.Call, stands bool) backend.Reply {
 	ms := c.TTL.Milliseconds()
 	if err := n.writable(ms); err != nil {
 		return refused(err)
 	}
 	if _, held := n.get(c.Key); held {
-		return seam.Reply{Code: seam.Held, Time: n.micros}
+		return backend.Reply{Code: backend.Held, Time: n.micros}
 	}
 	if !stands {
 		return n.number(c)
 	}
 	n.data[c.Key] = entry{value: c.Token, at: n.millis() + ms}
-	return seam.Reply{Code: seam.OK, Time: n.micros, Fence: c.Known}
+	return backend.Reply{Code: backend.OK, Time: n.micros, Fence: c.Known}
 }
 
 // acquireFresh is an Acquire that makes the counter where there is none.
-func (n *Node) acquireFresh(c *seam.Call) seam.Reply {
+func (n *Node) acquireFresh(c *backend.Call) backend.Reply {
 	for _, ttl := range []int64{c.TTL.Milliseconds(), c.FenceTTL.Milliseconds()} {
 		if err := n.writable(ttl); err != nil {
 			return refused(err)
@@ -103,17 +103,17 @@ func (n *Node) acquireFresh(c *seam.Call) seam.Reply {
 		n.data[c.FenceKey] = entry{value: strconv.FormatInt(c.Fence, 10), at: n.millis() + c.FenceTTL.Milliseconds()}
 	}
 	if held {
-		return seam.Reply{Code: seam.Held, Time: n.micros}
+		return backend.Reply{Code: backend.Held, Time: n.micros}
 	}
 	if counted || c.Fence < n.micros || c.Fence > n.micros+aheadMost {
 		return n.number(c)
 	}
 	n.data[c.Key] = entry{value: c.Token, at: n.millis() + c.TTL.Milliseconds()}
-	return seam.Reply{Code: seam.OK, Time: n.micros, Fence: c.Fence}
+	return backend.Reply{Code: backend.OK, Time: n.micros, Fence: c.Fence}
 }
 
 // raise is raise.lua.
-func (n *Node) raise(c *seam.Call) seam.Reply {
+func (n *Node) raise(c *backend.Call) backend.Reply {
 	if len(c.Also) > 0 {
 		return n.raiseAll(c)
 	}
@@ -122,19 +122,19 @@ func (n *Node) raise(c *seam.Call) seam.Reply {
 		return refused(err)
 	}
 	if !held || holder != c.Token {
-		return seam.Reply{Code: seam.Other}
+		return backend.Reply{Code: backend.Other}
 	}
 	last, ok, err := n.counter(c.FenceKey)
 	switch {
 	case err != nil:
 		return refused(err)
 	case ok && last >= c.Fence:
-		return seam.Reply{Code: seam.Mine}
+		return backend.Reply{Code: backend.Mine}
 	case c.Fence > n.micros+c.Limit:
-		return seam.Reply{Code: seam.Ahead}
+		return backend.Reply{Code: backend.Ahead}
 	}
 	if err := n.set(c.FenceKey, strconv.FormatInt(c.Fence, 10), c.FenceTTL.Milliseconds()); err != nil {
 		return refused(err)
 	}
-	return seam.Reply{Code: seam.Mine}
+	return backend.Reply{Code: backend.Mine}
 }

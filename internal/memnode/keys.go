@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/redlock-go/redlock/internal/seam"
+	"github.com/redlock-go/redlock/internal/core/backend"
 )
 
 // page is how many keys come at once. It is small, so that tests see several pages.
@@ -17,9 +17,9 @@ var bucketTag = regexp.MustCompile(`^\{b\d+-\d+\}`)
 
 // keys is SCAN, in the order of the keys: where to go on is the last one that came, and is
 // quoted, since a server's is no key either.
-func (n *Node) keys(c *seam.Call) seam.Reply {
+func (n *Node) keys(c *backend.Call) backend.Reply {
 	after, _ := strconv.Unquote(c.Value)
-	r := seam.Reply{Code: seam.OK}
+	r := backend.Reply{Code: backend.OK}
 	for key := range n.data {
 		rest := key
 		if tag := bucketTag.FindString(key); c.Tag != "" && tag != "" {
@@ -37,10 +37,10 @@ func (n *Node) keys(c *seam.Call) seam.Reply {
 }
 
 // waitingAt is who waits, the first thousand.
-func (n *Node) waitingAt(key string) (all []seam.Waiter) {
+func (n *Node) waitingAt(key string) (all []backend.Waiter) {
 	waiters, _ := n.waiting(key) // a key of another type has none
 	for _, w := range waiters[:min(len(waiters), 1000)] {
-		all = append(all, seam.Waiter{Who: w.channel, Ticket: w.score})
+		all = append(all, backend.Waiter{Who: w.channel, Ticket: w.score})
 	}
 	return all
 }

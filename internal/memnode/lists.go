@@ -4,23 +4,23 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/redlock-go/redlock/internal/seam"
+	"github.com/redlock-go/redlock/internal/core/backend"
 )
 
 // maxLists is how many lists.lua keeps.
 const maxLists = 32
 
 // lists is INFO replication and lists.lua.
-func (n *Node) lists(c *seam.Call) seam.Reply {
-	r := seam.Reply{Master: !n.replica, Replid: n.replid, Former: n.former}
+func (n *Node) lists(c *backend.Call) backend.Reply {
+	r := backend.Reply{Master: !n.replica, Replid: n.replid, Former: n.former}
 	all, err := n.waiting(c.Key)
 	if _, stands := n.get(c.Key); stands && err != nil {
-		r.Code, r.Err = seam.Error, err
+		r.Code, r.Err = backend.Error, err
 		return r
 	}
 	if now := n.millis(); c.Value != "" && n.micros <= c.NotAfter {
 		if n.replica {
-			r.Code, r.Err = seam.Error, errReadOnly
+			r.Code, r.Err = backend.Error, errReadOnly
 			return r
 		}
 		ms := c.TTL.Milliseconds()
@@ -32,7 +32,7 @@ func (n *Node) lists(c *seam.Call) seam.Reply {
 		all = all[max(0, len(all)-maxLists):]
 		n.data[c.Key] = entry{waiters: all, at: now + ms}
 	}
-	r.Code, r.Time = seam.OK, n.micros
+	r.Code, r.Time = backend.OK, n.micros
 	for _, w := range all[max(0, len(all)-maxLists):] {
 		r.Values = append(r.Values, w.channel, strconv.FormatInt(w.score, 10))
 	}

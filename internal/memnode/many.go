@@ -4,11 +4,11 @@ import (
 	"errors"
 	"strconv"
 
-	"github.com/redlock-go/redlock/internal/seam"
+	"github.com/redlock-go/redlock/internal/core/backend"
 )
 
 // acquireAll is acquire_all.lua.
-func (n *Node) acquireAll(c *seam.Call) seam.Reply {
+func (n *Node) acquireAll(c *backend.Call) backend.Reply {
 	names, fence := c.Names(), int64(0)
 	if c.FenceKey != "" {
 		if fence = n.micros; c.Fence <= n.micros+aheadMost {
@@ -25,7 +25,7 @@ func (n *Node) acquireAll(c *seam.Call) seam.Reply {
 			fence = max(fence, last+c.Block)
 		}
 	}
-	var free []seam.Names
+	var free []backend.Names
 	for _, k := range names {
 		if n.bears(k.Key, c.Token) {
 			continue
@@ -34,18 +34,18 @@ func (n *Node) acquireAll(c *seam.Call) seam.Reply {
 		case err != nil:
 			return refused(err)
 		case what != "none":
-			return seam.Reply{Code: seam.Held, Time: n.micros}
+			return backend.Reply{Code: backend.Held, Time: n.micros}
 		}
 		free = append(free, k)
 	}
 	if err := n.setAll(c, free, fence); err != nil {
 		return refused(err)
 	}
-	return seam.Reply{Code: seam.OK, Time: n.micros, Fence: fence}
+	return backend.Reply{Code: backend.OK, Time: n.micros, Fence: fence}
 }
 
 // setAll is what acquire_all.lua writes: the free locks with their labels, and all counters.
-func (n *Node) setAll(c *seam.Call, free []seam.Names, fence int64) error {
+func (n *Node) setAll(c *backend.Call, free []backend.Names, fence int64) error {
 	for _, k := range free {
 		err := n.set(k.Key, c.Token, c.TTL.Milliseconds())
 		if err == nil && c.LabelKey != "" {
@@ -67,16 +67,16 @@ func (n *Node) setAll(c *seam.Call, free []seam.Names, fence int64) error {
 }
 
 // extendAll is extend_all.lua.
-func (n *Node) extendAll(c *seam.Call) seam.Reply {
+func (n *Node) extendAll(c *backend.Call) backend.Reply {
 	if c.NotAfter > 0 && n.micros > c.NotAfter {
-		return seam.Reply{Code: seam.Stale, Time: n.micros}
+		return backend.Reply{Code: backend.Stale, Time: n.micros}
 	}
 	names := c.Names()
 	mine := make([]bool, len(names))
 	for i := range names {
 		holder, held, err := n.text(names[i].Key)
 		if err != nil || held && holder != c.Token {
-			return seam.Reply{Code: seam.Other}
+			return backend.Reply{Code: backend.Other}
 		}
 		mine[i] = held
 	}
@@ -89,15 +89,15 @@ func (n *Node) extendAll(c *seam.Call) seam.Reply {
 		case err != nil:
 			return refused(err)
 		case marked && mark == c.Token:
-			return seam.Reply{Code: seam.Broken}
+			return backend.Reply{Code: backend.Broken}
 		}
 	}
-	code, ms := seam.Mine, c.TTL.Milliseconds()
+	code, ms := backend.Mine, c.TTL.Milliseconds()
 	for i := range names {
 		var err error
 		switch k := &names[i]; {
 		case !mine[i]:
-			code, err = seam.Readded, n.set(k.Key, c.Token, ms)
+			code, err = backend.Readded, n.set(k.Key, c.Token, ms)
 		case n.pttl(k.Key) < ms:
 			err = n.expire(k.Key, ms)
 		}
@@ -108,12 +108,12 @@ func (n *Node) extendAll(c *seam.Call) seam.Reply {
 			return refused(err)
 		}
 	}
-	return seam.Reply{Code: code}
+	return backend.Reply{Code: code}
 }
 
 // releaseAll is release_all.lua.
-func (n *Node) releaseAll(c *seam.Call) seam.Reply {
-	r, names := seam.Reply{Code: seam.Deleted}, c.Names()
+func (n *Node) releaseAll(c *backend.Call) backend.Reply {
+	r, names := backend.Reply{Code: backend.Deleted}, c.Names()
 	for i := range names {
 		one := *c
 		one.Key, one.LabelKey = names[i].Key, names[i].LabelKey
@@ -122,7 +122,7 @@ func (n *Node) releaseAll(c *seam.Call) seam.Reply {
 		}
 		holder, held, err := n.text(one.Key)
 		if err != nil || !held || holder != c.Token {
-			r.Code = seam.Gone
+			r.Code = backend.Gone
 			continue
 		}
 		if err := n.free(&one); err != nil {
@@ -133,7 +133,7 @@ func (n *Node) releaseAll(c *seam.Call) seam.Reply {
 		return r
 	}
 	for i := range names {
-		one := seam.Call{Key: names[i].Key, WakeKey: names[i].WakeKey}
+		one := backend.Call{Key: names[i].Key, WakeKey: names[i].WakeKey}
 		if c.QueueKey != "" {
 			one.QueueKey, one.EndsKey = names[i].QueueKey, names[i].EndsKey
 		}
@@ -145,7 +145,7 @@ func (n *Node) releaseAll(c *seam.Call) seam.Reply {
 }
 
 // raiseAll is raise_all.lua.
-func (n *Node) raiseAll(c *seam.Call) seam.Reply {
+func (n *Node) raiseAll(c *backend.Call) backend.Reply {
 	names := c.Names()
 	for i := range names {
 		holder, held, err := n.text(names[i].Key)
@@ -153,7 +153,7 @@ func (n *Node) raiseAll(c *seam.Call) seam.Reply {
 		case err != nil:
 			return refused(err)
 		case !held || holder != c.Token:
-			return seam.Reply{Code: seam.Other}
+			return backend.Reply{Code: backend.Other}
 		}
 	}
 	var low []string
@@ -167,12 +167,12 @@ func (n *Node) raiseAll(c *seam.Call) seam.Reply {
 		}
 	}
 	if len(low) > 0 && c.Fence > n.micros+c.Limit {
-		return seam.Reply{Code: seam.Ahead}
+		return backend.Reply{Code: backend.Ahead}
 	}
 	for _, key := range low {
 		if err := n.set(key, strconv.FormatInt(c.Fence, 10), c.FenceTTL.Milliseconds()); err != nil {
 			return refused(err)
 		}
 	}
-	return seam.Reply{Code: seam.Mine}
+	return backend.Reply{Code: backend.Mine}
 }

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/redlock-go/redlock/internal/seam"
+	"github.com/redlock-go/redlock/internal/core/backend"
 )
 
 // Node is one server. All methods are safe for concurrent use.
@@ -46,7 +46,7 @@ type Node struct {
 
 	delay     time.Duration
 	lose      bool
-	refuse    map[seam.Op]error
+	refuse    map[backend.Op]error
 	refuseAll error
 	maxMemory int64
 	evicted   int64 // keys of this process so far
@@ -72,7 +72,7 @@ func New(name string, now func() time.Time) *Node {
 	}
 	n := &Node{
 		name: name, now: now, data: make(map[string]entry), sessions: make(map[*Session]struct{}),
-		refuse: make(map[seam.Op]error), subscriptions: make(map[*subscription]struct{}), rate: 1, policy: "noeviction", base: now(),
+		refuse: make(map[backend.Op]error), subscriptions: make(map[*subscription]struct{}), rate: 1, policy: "noeviction", base: now(),
 	}
 	n.reborn()
 	return n

@@ -6,8 +6,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/redlock-go/redlock/internal/seam"
-	"github.com/redlock-go/redlock/internal/testmain"
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 func TestMain(m *testing.M) { testmain.Run(m) }
@@ -34,17 +34,17 @@ func newBench(t *testing.T) *bench {
 }
 
 // do runs one call.
-func (b *bench) do(c seam.Call) seam.Reply {
+func (b *bench) do(c backend.Call) backend.Reply {
 	b.t.Helper()
-	r := make([]seam.Reply, 1)
-	require.NoError(b.t, b.Exec(b.s, []seam.Call{c}, r))
+	r := make([]backend.Reply, 1)
+	require.NoError(b.t, b.Exec(b.s, []backend.Call{c}, r))
 	return r[0]
 }
 
-func (b *bench) hello() seam.Reply {
+func (b *bench) hello() backend.Reply {
 	b.t.Helper()
-	r := b.do(seam.Call{Op: seam.Hello, SealKey: "seal", QuarantineKey: "quarantine"})
-	require.Equal(b.t, seam.OK, r.Code)
+	r := b.do(backend.Call{Op: backend.Hello, SealKey: "seal", QuarantineKey: "quarantine"})
+	require.Equal(b.t, backend.OK, r.Code)
 	return r
 }
 
@@ -63,21 +63,21 @@ func (b *bench) absent(key string) {
 	require.False(b.t, ok, "%s is there", key)
 }
 
-func acquire(key, token string, ttl time.Duration) seam.Call {
-	return seam.Call{Op: seam.Acquire, Key: key, Token: token, TTL: ttl}
+func acquire(key, token string, ttl time.Duration) backend.Call {
+	return backend.Call{Op: backend.Acquire, Key: key, Token: token, TTL: ttl}
 }
 
 func TestExpiryIsByTheNodesClock(t *testing.T) {
 	b := newBench(t)
-	require.Equal(t, seam.OK, b.do(acquire("k", "a", time.Second)).Code)
+	require.Equal(t, backend.OK, b.do(acquire("k", "a", time.Second)).Code)
 	b.advance(time.Second)
 	b.stands("k", "a", 0)
-	require.Equal(t, seam.Held, b.do(acquire("k", "b", time.Second)).Code)
+	require.Equal(t, backend.Held, b.do(acquire("k", "b", time.Second)).Code)
 	b.advance(time.Millisecond)
 	b.absent("k")
 	require.Empty(t, b.Keys())
-	require.Equal(t, pttlOf(-2), b.do(seam.Call{Op: seam.Probe, Key: "k"}).TTL)
-	require.Equal(t, seam.OK, b.do(acquire("k", "b", 1500*time.Microsecond)).Code)
+	require.Equal(t, pttlOf(-2), b.do(backend.Call{Op: backend.Probe, Key: "k"}).TTL)
+	require.Equal(t, backend.OK, b.do(acquire("k", "b", 1500*time.Microsecond)).Code)
 	b.stands("k", "b", 1)
 }
 
@@ -123,9 +123,9 @@ func TestOneCallIsOneMoment(t *testing.T) {
 	})
 	n.Put("k", "a", 10*time.Millisecond)
 	moving = true
-	r := make([]seam.Reply, 1)
-	require.NoError(t, n.Exec(n.NewSession(), []seam.Call{{Op: seam.Extend, Key: "k", Token: "a", TTL: time.Second}}, r))
-	require.Equal(t, seam.Mine, r[0].Code)
+	r := make([]backend.Reply, 1)
+	require.NoError(t, n.Exec(n.NewSession(), []backend.Call{{Op: backend.Extend, Key: "k", Token: "a", TTL: time.Second}}, r))
+	require.Equal(t, backend.Mine, r[0].Code)
 	moving = false
 	_, ttl, ok := n.Get("k")
 	require.True(t, ok)
@@ -151,7 +151,7 @@ func TestHelloFillsTheFacts(t *testing.T) {
 	require.NotEqual(t, r.Replid, f.RunID)
 	require.Regexp(t, `^127\.0\.0\.1:\d+$`, f.Addr)
 	f.Addr = ""
-	require.Equal(t, &seam.Facts{
+	require.Equal(t, &backend.Facts{
 		ClientID: 1, RunID: b.RunID(), Version: "7.0.15", Mode: "standalone", Time: b.clock.now().UnixMicro(),
 		MaxMemory: 1 << 20, Policy: "allkeys-lru", AOF: true, MinReplicas: -1, UptimeSecond: 42,
 	}, f)

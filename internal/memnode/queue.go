@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/redlock-go/redlock/internal/seam"
+	"github.com/redlock-go/redlock/internal/core/backend"
 )
 
 // This file is the scripts of a queue: next.lua and those that use it.
@@ -61,7 +61,7 @@ func (n *Node) take(key, who string) error {
 }
 
 // leaves takes one out of a queue. A key that is no set ends the script there.
-func (n *Node) leaves(c *seam.Call, who string) error {
+func (n *Node) leaves(c *backend.Call, who string) error {
 	if err := n.take(c.QueueKey, who); err != nil {
 		return err
 	}
@@ -69,7 +69,7 @@ func (n *Node) leaves(c *seam.Call, who string) error {
 }
 
 // first is who stands first and lives, "" for nobody, and until when.
-func (n *Node) first(c *seam.Call) (who string, till int64, err error) {
+func (n *Node) first(c *backend.Call) (who string, till int64, err error) {
 	ends, err := n.waiting(c.EndsKey)
 	if err != nil {
 		return "", 0, err
@@ -99,7 +99,7 @@ func (n *Node) first(c *seam.Call) (who string, till int64, err error) {
 }
 
 // tell tells whoever is next that a name is free: reserve, or else wake.
-func (n *Node) tell(c *seam.Call) (woken bool) {
+func (n *Node) tell(c *backend.Call) (woken bool) {
 	if c.QueueKey != "" {
 		if heard, queued := n.reserve(c); queued {
 			return heard
@@ -109,7 +109,7 @@ func (n *Node) tell(c *seam.Call) (woken bool) {
 }
 
 // reserve keeps a free lock for who stands first, and wakes it.
-func (n *Node) reserve(c *seam.Call) (heard, queued bool) {
+func (n *Node) reserve(c *backend.Call) (heard, queued bool) {
 	if _, ok := n.get(c.QueueKey); !ok {
 		return false, false
 	}
@@ -121,8 +121,8 @@ func (n *Node) reserve(c *seam.Call) (heard, queued bool) {
 	if err != nil {
 		return false, false
 	}
-	if !held || strings.HasPrefix(holder, seam.Reserved) {
-		if n.set(c.Key, seam.Reserved+who, max(till-n.millis(), 1)) != nil {
+	if !held || strings.HasPrefix(holder, backend.Reserved) {
+		if n.set(c.Key, backend.Reserved+who, max(till-n.millis(), 1)) != nil {
 			return false, false
 		}
 	}
@@ -131,8 +131,8 @@ func (n *Node) reserve(c *seam.Call) (heard, queued bool) {
 }
 
 // acquireFair is acquire_fair.lua.
-func (n *Node) acquireFair(c *seam.Call) seam.Reply {
-	r := seam.Reply{Code: seam.Held, Time: n.micros}
+func (n *Node) acquireFair(c *backend.Call) backend.Reply {
+	r := backend.Reply{Code: backend.Held, Time: n.micros}
 	var fence int64
 	if c.FenceKey != "" {
 		last, ok, err := n.counter(c.FenceKey)
@@ -150,7 +150,7 @@ func (n *Node) acquireFair(c *seam.Call) seam.Reply {
 	if err != nil {
 		return refused(err)
 	}
-	if r.Code == seam.Full {
+	if r.Code == backend.Full {
 		return r
 	}
 	holder, held, err := n.text(c.Key)
@@ -162,11 +162,11 @@ func (n *Node) acquireFair(c *seam.Call) seam.Reply {
 			r.TTL = -3
 		}
 		return r
-	case held && !strings.HasPrefix(holder, seam.Reserved):
+	case held && !strings.HasPrefix(holder, backend.Reserved):
 		r.TTL = pttlOf(n.pttl(c.Key))
 		return r
 	case head != "" && head != c.Who:
-		if held && holder == seam.Reserved+c.Who {
+		if held && holder == backend.Reserved+c.Who {
 			err = n.expire(c.Key, c.Lease.Milliseconds())
 		}
 		if err != nil {
@@ -186,12 +186,12 @@ func (n *Node) acquireFair(c *seam.Call) seam.Reply {
 	if err != nil {
 		return refused(err)
 	}
-	r.Code, r.Fence = seam.OK, fence
+	r.Code, r.Fence = backend.OK, fence
 	return r
 }
 
 // place is the part of acquire_fair.lua that keeps the queue.
-func (n *Node) place(c *seam.Call, r *seam.Reply) (head string, till int64, err error) {
+func (n *Node) place(c *backend.Call, r *backend.Reply) (head string, till int64, err error) {
 	if head, till, err = n.first(c); err != nil {
 		return "", 0, err
 	}
@@ -209,7 +209,7 @@ func (n *Node) place(c *seam.Call, r *seam.Reply) (head string, till int64, err 
 	}
 	if _, ok := score(queue, c.Who); !ok {
 		if len(queue) >= c.Places {
-			r.Code = seam.Full
+			r.Code = backend.Full
 			return "", 0, nil
 		}
 		if err := n.put(c.QueueKey, c.Who, c.Ticket); err != nil {
@@ -233,16 +233,16 @@ func (n *Node) place(c *seam.Call, r *seam.Reply) (head string, till int64, err 
 }
 
 // leave is leave.lua.
-func (n *Node) leave(c *seam.Call) seam.Reply {
+func (n *Node) leave(c *backend.Call) backend.Reply {
 	if err := n.leaves(c, c.Who); err != nil {
 		return refused(err)
 	}
-	r := seam.Reply{Code: seam.OK}
+	r := backend.Reply{Code: backend.OK}
 	holder, held, err := n.text(c.Key)
 	switch {
 	case err != nil:
 		return r // of another type: readers share it
-	case held && holder == seam.Reserved+c.Who:
+	case held && holder == backend.Reserved+c.Who:
 		if err := n.del(c.Key); err != nil {
 			return refused(err)
 		}
@@ -254,9 +254,9 @@ func (n *Node) leave(c *seam.Call) seam.Reply {
 }
 
 // queued is who queues and lives, as inspect.lua tells it.
-func (n *Node) queued(c *seam.Call) []seam.Waiter { return n.living(c, n.millis()) }
+func (n *Node) queued(c *backend.Call) []backend.Waiter { return n.living(c, n.millis()) }
 
-func (n *Node) living(c *seam.Call, until int64) (all []seam.Waiter) {
+func (n *Node) living(c *backend.Call, until int64) (all []backend.Waiter) {
 	queue, err := n.waiting(c.QueueKey)
 	ends, other := n.waiting(c.EndsKey)
 	if err != nil || other != nil {
@@ -264,16 +264,16 @@ func (n *Node) living(c *seam.Call, until int64) (all []seam.Waiter) {
 	}
 	for _, w := range queue[:min(len(queue), 1000)] {
 		if till, ok := score(ends, w.channel); ok && till >= until {
-			all = append(all, seam.Waiter{Who: w.channel, Ticket: w.score})
+			all = append(all, backend.Waiter{Who: w.channel, Ticket: w.score})
 		}
 	}
 	return all
 }
 
 // Queued is who queues for a lock and lives for so long at least, the first one first.
-func (n *Node) Queued(queueKey, endsKey string, left time.Duration) []seam.Waiter {
+func (n *Node) Queued(queueKey, endsKey string, left time.Duration) []backend.Waiter {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.tick()
-	return n.living(&seam.Call{Queue: seam.Queue{QueueKey: queueKey, EndsKey: endsKey}}, n.millis()+left.Milliseconds())
+	return n.living(&backend.Call{Queue: backend.Queue{QueueKey: queueKey, EndsKey: endsKey}}, n.millis()+left.Milliseconds())
 }

@@ -3,7 +3,7 @@ package memnode
 import (
 	"time"
 
-	"github.com/redlock-go/redlock/internal/seam"
+	"github.com/redlock-go/redlock/internal/core/backend"
 )
 
 // Each function here is one of the scripts, command for command. A command that
@@ -11,7 +11,7 @@ import (
 // server.
 
 // acquire is SET NX PX, or acquire.lua with a label or when it is repeated. SET looks at NX last.
-func (n *Node) acquire(c *seam.Call) seam.Reply {
+func (n *Node) acquire(c *backend.Call) backend.Reply {
 	if c.Shared {
 		return n.acquireShared(c)
 	}
@@ -32,16 +32,16 @@ func (n *Node) acquire(c *seam.Call) seam.Reply {
 		return refused(err)
 	}
 	if (c.Repeated || c.LabelKey != "") && n.bears(c.Key, c.Token) {
-		return seam.Reply{Code: seam.OK}
+		return backend.Reply{Code: backend.OK}
 	}
 	if _, held := n.get(c.Key); held {
-		return seam.Reply{Code: seam.Held}
+		return backend.Reply{Code: backend.Held}
 	}
 	n.data[c.Key] = entry{value: c.Token, at: n.millis() + ms}
 	if c.LabelKey != "" {
 		n.data[c.LabelKey] = entry{value: c.Label, at: n.millis() + ms}
 	}
-	return seam.Reply{Code: seam.OK}
+	return backend.Reply{Code: backend.OK}
 }
 
 // writable says whether SET with PX ms is refused whatever stands at the key.
@@ -108,7 +108,7 @@ func (n *Node) bears(key, token string) bool {
 }
 
 // extend is extend.lua.
-func (n *Node) extend(c *seam.Call) seam.Reply {
+func (n *Node) extend(c *backend.Call) backend.Reply {
 	if c.Shared {
 		return n.extendShared(c)
 	}
@@ -116,60 +116,60 @@ func (n *Node) extend(c *seam.Call) seam.Reply {
 		return n.extendAll(c)
 	}
 	if c.NotAfter > 0 && n.micros > c.NotAfter {
-		return seam.Reply{Code: seam.Stale, Time: n.micros}
+		return backend.Reply{Code: backend.Stale, Time: n.micros}
 	}
 	code, err := n.holdOn(c)
 	if err != nil {
 		return refused(err)
 	}
-	if c.LabelKey != "" && (code == seam.Mine || code == seam.Readded) {
+	if c.LabelKey != "" && (code == backend.Mine || code == backend.Readded) {
 		ms := max(c.TTL.Milliseconds(), n.pttl(c.Key))
 		if err := n.set(c.LabelKey, c.Label, ms); err != nil {
 			return refused(err)
 		}
 	}
-	return seam.Reply{Code: code}
+	return backend.Reply{Code: code}
 }
 
 // holdOn is what extend.lua does to the lock itself.
-func (n *Node) holdOn(c *seam.Call) (seam.Code, error) {
+func (n *Node) holdOn(c *backend.Call) (backend.Code, error) {
 	ms := c.TTL.Milliseconds()
 	holder, held, err := n.text(c.Key)
 	switch {
 	case err != nil: // of another type: readers', perhaps
-		return seam.Other, nil //nolint:nilerr // which is an answer
+		return backend.Other, nil //nolint:nilerr // which is an answer
 	case held && holder != c.Token:
-		return seam.Other, nil
+		return backend.Other, nil
 	case held && n.pttl(c.Key) < ms:
-		return seam.Mine, n.expire(c.Key, ms)
+		return backend.Mine, n.expire(c.Key, ms)
 	case held:
-		return seam.Mine, nil
+		return backend.Mine, nil
 	}
 	mark, marked, err := n.text(c.MarkKey)
 	switch {
 	case err != nil:
-		return seam.Error, err
+		return backend.Error, err
 	case marked && mark == c.Token:
-		return seam.Broken, nil
+		return backend.Broken, nil
 	}
-	return seam.Readded, n.set(c.Key, c.Token, ms)
+	return backend.Readded, n.set(c.Key, c.Token, ms)
 }
 
 // release is release.lua.
-func (n *Node) release(c *seam.Call) seam.Reply {
+func (n *Node) release(c *backend.Call) backend.Reply {
 	if c.Shared {
 		return n.releaseShared(c)
 	}
 	if len(c.Also) > 0 {
 		return n.releaseAll(c)
 	}
-	r := seam.Reply{Code: seam.Gone}
+	r := backend.Reply{Code: backend.Gone}
 	holder, held, err := n.text(c.Key)
 	if err == nil && held && holder == c.Token {
 		if err := n.free(c); err != nil {
 			return refused(err)
 		}
-		r.Code = seam.Deleted
+		r.Code = backend.Deleted
 	}
 	if c.KeepFor == 0 && c.WakeKey != "" {
 		if n.mayQueue(c) {
@@ -183,7 +183,7 @@ func (n *Node) release(c *seam.Call) seam.Reply {
 
 // mayQueue is the look of release.lua: a queue is two keys, so where it finds fewer of
 // the three than two nobody queues.
-func (n *Node) mayQueue(c *seam.Call) bool {
+func (n *Node) mayQueue(c *backend.Call) bool {
 	found := 0
 	for _, key := range []string{c.WakeKey, c.QueueKey, c.EndsKey} {
 		if _, ok := n.get(key); ok {
@@ -194,7 +194,7 @@ func (n *Node) mayQueue(c *seam.Call) bool {
 }
 
 // free deletes a lock and its label, or lets them stand for as long as the call says.
-func (n *Node) free(c *seam.Call) error {
+func (n *Node) free(c *backend.Call) error {
 	keys := []string{c.Key}
 	if c.LabelKey != "" {
 		keys = append(keys, c.LabelKey)
@@ -215,7 +215,7 @@ func (n *Node) free(c *seam.Call) error {
 }
 
 // inspect is inspect.lua.
-func (n *Node) inspect(c *seam.Call) seam.Reply {
+func (n *Node) inspect(c *backend.Call) backend.Reply {
 	_, _ = n.kind(c.Key) // for what it removes; a node that takes no writes says what stands there
 	r := n.probe(c)
 	if r.Type == "string" {
@@ -235,7 +235,7 @@ func (n *Node) inspect(c *seam.Call) seam.Reply {
 }
 
 // breakUp is break.lua.
-func (n *Node) breakUp(c *seam.Call) seam.Reply {
+func (n *Node) breakUp(c *backend.Call) backend.Reply {
 	if err := n.set(c.MarkKey, c.Token, c.TTL.Milliseconds()); err != nil {
 		return refused(err)
 	}
@@ -250,18 +250,18 @@ func (n *Node) breakUp(c *seam.Call) seam.Reply {
 	case err != nil:
 		return refused(err)
 	case !held:
-		return seam.Reply{Code: seam.Gone}
+		return backend.Reply{Code: backend.Gone}
 	case holder != c.Token:
-		return seam.Reply{Code: seam.Other, Value: holder}
+		return backend.Reply{Code: backend.Other, Value: holder}
 	}
 	if err := n.del(c.Key, c.LabelKey); err != nil {
 		return refused(err)
 	}
-	return seam.Reply{Code: seam.Deleted}
+	return backend.Reply{Code: backend.Deleted}
 }
 
 // seal is seal.lua.
-func (n *Node) seal(c *seam.Call) seam.Reply {
+func (n *Node) seal(c *backend.Call) backend.Reply {
 	stands, _, err := n.text(c.SealKey)
 	if err != nil {
 		return refused(err)
@@ -270,12 +270,12 @@ func (n *Node) seal(c *seam.Call) seam.Reply {
 	if err != nil {
 		return refused(err)
 	}
-	r := seam.Reply{Code: seam.Other}
+	r := backend.Reply{Code: backend.Other}
 	if c.Value != "" && (c.Force || stands == c.Expect) {
 		if n.replica {
 			return refused(errReadOnly)
 		}
-		stands, r.Code = c.Value, seam.OK
+		stands, r.Code = c.Value, backend.OK
 		n.data[c.SealKey] = entry{value: c.Value}
 		if ms := c.TTL.Milliseconds(); ms > 0 && n.pttl(c.QuarantineKey) < ms {
 			n.data[c.QuarantineKey] = entry{value: "1", at: n.millis() + ms}
@@ -292,7 +292,7 @@ func (n *Node) seal(c *seam.Call) seam.Reply {
 
 // sealed fills in the seal and what is left of the quarantine. As in seal.lua, a
 // quarantine is one that has time left: without TTL it is none.
-func (n *Node) sealed(c *seam.Call, stands string, r *seam.Reply) {
+func (n *Node) sealed(c *backend.Call, stands string, r *backend.Reply) {
 	left := max(0, n.pttl(c.QuarantineKey))
 	r.Seal, r.Quarantined, r.QuarantineTTL = stands, left > 0, time.Duration(left)*time.Millisecond
 }

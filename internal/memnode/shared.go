@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/redlock-go/redlock/internal/seam"
+	"github.com/redlock-go/redlock/internal/core/backend"
 )
 
 // This file is the scripts of locks that readers share: shared.lua and those that
@@ -19,7 +19,7 @@ const (
 
 // kind is that of shared.lua: what stands at a lock, without those whose time is up.
 func (n *Node) kind(key string) (string, error) {
-	what := n.probe(&seam.Call{Key: key}).Type
+	what := n.probe(&backend.Call{Key: key}).Type
 	all, _ := n.waiting(key)
 	if what != "zset" || !strings.HasPrefix(all[0].channel, reader) {
 		return what, nil
@@ -36,7 +36,7 @@ func (n *Node) kind(key string) (string, error) {
 }
 
 // read is that of shared.lua.
-func (n *Node) read(c *seam.Call, till, ms int64) error {
+func (n *Node) read(c *backend.Call, till, ms int64) error {
 	if err := n.put(c.Key, reader+c.Token, till); err != nil || n.pttl(c.Key) >= ms {
 		return err
 	}
@@ -44,70 +44,70 @@ func (n *Node) read(c *seam.Call, till, ms int64) error {
 }
 
 // acquireShared is acquire_shared.lua.
-func (n *Node) acquireShared(c *seam.Call) seam.Reply {
+func (n *Node) acquireShared(c *backend.Call) backend.Reply {
 	what, err := n.kind(c.Key)
 	if err != nil {
 		return refused(err)
 	}
 	all, _ := n.waiting(c.Key)
 	if _, reads := score(all, reader+c.Token); reads && what == shared {
-		return seam.Reply{Code: seam.OK}
+		return backend.Reply{Code: backend.OK}
 	}
 	_, claimed := n.get(c.ClaimKey)
 	_, queued := n.get(c.QueueKey)
 	if what != "none" && what != shared || claimed || queued {
-		return seam.Reply{Code: seam.Held}
+		return backend.Reply{Code: backend.Held}
 	}
 	ms := c.TTL.Milliseconds()
 	if err := n.read(c, n.millis()+ms, ms); err != nil {
 		return refused(err)
 	}
-	return seam.Reply{Code: seam.OK}
+	return backend.Reply{Code: backend.OK}
 }
 
 // extendShared is extend_shared.lua.
-func (n *Node) extendShared(c *seam.Call) seam.Reply {
+func (n *Node) extendShared(c *backend.Call) backend.Reply {
 	if c.NotAfter > 0 && n.micros > c.NotAfter {
-		return seam.Reply{Code: seam.Stale, Time: n.micros}
+		return backend.Reply{Code: backend.Stale, Time: n.micros}
 	}
 	what, err := n.kind(c.Key)
 	switch {
 	case err != nil:
 		return refused(err)
 	case what != "none" && what != shared:
-		return seam.Reply{Code: seam.Other}
+		return backend.Reply{Code: backend.Other}
 	}
 	all, _ := n.waiting(c.Key)
-	code, ms := seam.Mine, c.TTL.Milliseconds()
+	code, ms := backend.Mine, c.TTL.Milliseconds()
 	had, ok := score(all, reader+c.Token)
 	if !ok {
 		switch mark, marked, err := n.text(c.MarkKey); {
 		case err != nil:
 			return refused(err)
 		case marked && mark == c.Token:
-			return seam.Reply{Code: seam.Broken}
+			return backend.Reply{Code: backend.Broken}
 		}
-		code = seam.Readded
+		code = backend.Readded
 	}
 	if err := n.read(c, max(n.millis()+ms, had), ms); err != nil {
 		return refused(err)
 	}
-	return seam.Reply{Code: code}
+	return backend.Reply{Code: code}
 }
 
 // releaseShared is release_shared.lua.
-func (n *Node) releaseShared(c *seam.Call) seam.Reply {
+func (n *Node) releaseShared(c *backend.Call) backend.Reply {
 	what, err := n.kind(c.Key)
 	if err != nil {
 		return refused(err)
 	}
-	r, keep := seam.Reply{Code: seam.Gone}, c.KeepFor.Milliseconds()
+	r, keep := backend.Reply{Code: backend.Gone}, c.KeepFor.Milliseconds()
 	var all []waiter
 	if what == shared {
 		all, _ = n.waiting(c.Key)
 	}
 	if _, ok := score(all, reader+c.Token); ok {
-		r.Code = seam.Deleted
+		r.Code = backend.Deleted
 		if keep == 0 {
 			err = n.take(c.Key, reader+c.Token)
 		} else if err = n.read(c, n.millis()+keep, keep); err == nil && len(all) == 1 {
@@ -124,11 +124,11 @@ func (n *Node) releaseShared(c *seam.Call) seam.Reply {
 }
 
 // breakShared is the part of break.lua that is about readers.
-func (n *Node) breakShared(c *seam.Call) seam.Reply {
+func (n *Node) breakShared(c *backend.Call) backend.Reply {
 	all, _ := n.waiting(c.Key)
-	r := seam.Reply{Code: seam.Gone}
+	r := backend.Reply{Code: backend.Gone}
 	if _, ok := score(all, reader+c.Token); ok {
-		r.Code = seam.Deleted
+		r.Code = backend.Deleted
 	}
 	if err := n.take(c.Key, reader+c.Token); err != nil {
 		return refused(err)
@@ -149,12 +149,12 @@ func (n *Node) readers(key string) (tokens []string) {
 }
 
 // claim is claim.lua.
-func (n *Node) claim(c *seam.Call) seam.Reply {
+func (n *Node) claim(c *backend.Call) backend.Reply {
 	if c.TTL > 0 {
 		if err := n.set(c.ClaimKey, c.Token, c.TTL.Milliseconds()); err != nil {
 			return refused(err)
 		}
-		return seam.Reply{Code: seam.OK}
+		return backend.Reply{Code: backend.OK}
 	}
 	switch who, stands, err := n.text(c.ClaimKey); {
 	case err != nil:
@@ -164,7 +164,7 @@ func (n *Node) claim(c *seam.Call) seam.Reply {
 			return refused(err)
 		}
 	}
-	return seam.Reply{Code: seam.OK}
+	return backend.Reply{Code: backend.OK}
 }
 
 // Readers are the tokens of those who share a lock now, sorted, and how long the last

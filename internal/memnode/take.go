@@ -1,15 +1,15 @@
 package memnode
 
-import "github.com/redlock-go/redlock/internal/seam"
+import "github.com/redlock-go/redlock/internal/core/backend"
 
 // takeOver is take.lua.
-func (n *Node) takeOver(c *seam.Call) seam.Reply {
+func (n *Node) takeOver(c *backend.Call) backend.Reply {
 	holder, held, err := n.text(c.Key)
 	switch {
 	case err != nil: // of another type: readers', perhaps
-		return seam.Reply{Code: seam.Held}
+		return backend.Reply{Code: backend.Held}
 	case held && holder == c.Token:
-		return seam.Reply{Code: seam.OK}
+		return backend.Reply{Code: backend.OK}
 	}
 	mark, _, err := n.text(c.MarkKey)
 	if err == nil {
@@ -20,11 +20,11 @@ func (n *Node) takeOver(c *seam.Call) seam.Reply {
 		return refused(err)
 	case held && holder == c.From:
 	case mark == c.From:
-		return seam.Reply{Code: seam.Broken}
+		return backend.Reply{Code: backend.Broken}
 	case held:
-		return seam.Reply{Code: seam.Held}
+		return backend.Reply{Code: backend.Held}
 	default:
-		return seam.Reply{Code: seam.Gone}
+		return backend.Reply{Code: backend.Gone}
 	}
 	if err = n.set(c.Key, c.Token, c.TTL.Milliseconds()); err == nil && c.Label == "" {
 		err = n.del(c.LabelKey)
@@ -34,5 +34,5 @@ func (n *Node) takeOver(c *seam.Call) seam.Reply {
 	if err != nil {
 		return refused(err)
 	}
-	return seam.Reply{Code: seam.OK}
+	return backend.Reply{Code: backend.OK}
 }

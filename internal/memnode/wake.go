@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/redlock-go/redlock/internal/seam"
+	"github.com/redlock-go/redlock/internal/core/backend"
 )
 
 // waiter is a member of the sorted set of those who wait for a name.
@@ -31,14 +31,14 @@ func (n *Node) waiting(key string) ([]waiter, error) {
 }
 
 // enlist is enlist.lua.
-func (n *Node) enlist(c *seam.Call) seam.Reply {
+func (n *Node) enlist(c *backend.Call) backend.Reply {
 	all, err := n.waiting(c.WakeKey)
 	known := slices.ContainsFunc(all, func(w waiter) bool { return w.channel == c.Channel })
 	switch {
 	case err != nil:
 		return refused(err)
 	case !known && len(all) >= maxWaiters:
-		return seam.Reply{Code: seam.Other}
+		return backend.Reply{Code: backend.Other}
 	case n.replica:
 		return refused(errReadOnly)
 	}
@@ -52,11 +52,11 @@ func (n *Node) enlist(c *seam.Call) seam.Reply {
 	} else {
 		delete(n.data, c.WakeKey)
 	}
-	return seam.Reply{Code: seam.OK}
+	return backend.Reply{Code: backend.OK}
 }
 
 // unlist is ZREM.
-func (n *Node) unlist(c *seam.Call) seam.Reply {
+func (n *Node) unlist(c *backend.Call) backend.Reply {
 	_, err := n.waiting(c.WakeKey)
 	switch {
 	case n.replica:
@@ -65,7 +65,7 @@ func (n *Node) unlist(c *seam.Call) seam.Reply {
 		return refused(err)
 	}
 	n.remove(c.WakeKey, c.Channel)
-	return seam.Reply{Code: seam.OK}
+	return backend.Reply{Code: backend.OK}
 }
 
 // remove takes a member out; the last takes the key along.
@@ -81,7 +81,7 @@ func (n *Node) remove(key, channel string) {
 }
 
 // passOn is passon.lua.
-func (n *Node) passOn(c *seam.Call) seam.Reply {
+func (n *Node) passOn(c *backend.Call) backend.Reply {
 	all, err := n.waiting(c.WakeKey)
 	switch {
 	case err != nil:
@@ -89,7 +89,7 @@ func (n *Node) passOn(c *seam.Call) seam.Reply {
 	case n.replica && slices.ContainsFunc(all, func(w waiter) bool { return w.channel != c.Channel }):
 		return refused(errReadOnly)
 	}
-	return seam.Reply{Code: seam.OK, Woken: n.wake(c.WakeKey, c.Channel, "1"+c.Key)}
+	return backend.Reply{Code: backend.OK, Woken: n.wake(c.WakeKey, c.Channel, "1"+c.Key)}
 }
 
 // inBucket is a message about a lock of a Cluster.
@@ -143,7 +143,7 @@ func (n *Node) Alive(s *Session) bool {
 }
 
 // Listen subscribes to a channel.
-func (d dialer) Listen(channel string, timeout time.Duration) (seam.Subscription, error) {
+func (d dialer) Listen(channel string, timeout time.Duration) (backend.Subscription, error) {
 	c, err := d.Dial(timeout)
 	if err != nil {
 		return nil, err

@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/redlock-go/redlock/internal/seam"
+	"github.com/redlock-go/redlock/internal/core/backend"
 )
 
 func TestWaitersOfOneMomentAreWokenAsTheyCame(t *testing.T) {
@@ -15,10 +15,10 @@ func TestWaitersOfOneMomentAreWokenAsTheyCame(t *testing.T) {
 	var woken []string
 	for _, channel := range came {
 		b.Subscribe(b.s, channel, func(string) { woken = append(woken, channel) })
-		b.do(seam.Call{Op: seam.Register, WakeKey: "w", Channel: channel, TTL: time.Minute})
+		b.do(backend.Call{Op: backend.Register, WakeKey: "w", Channel: channel, TTL: time.Minute})
 	}
 	for range came {
-		b.do(seam.Call{Op: seam.PassOn, WakeKey: "w", Key: "k"})
+		b.do(backend.Call{Op: backend.PassOn, WakeKey: "w", Key: "k"})
 	}
 	require.Equal(t, came, woken)
 }

@@ -15,7 +15,7 @@ import (
 
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/election"
-	"github.com/redlock-go/redlock/internal/testmain"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 	"github.com/redlock-go/redlock/plugs/cronlock"
 	"github.com/redlock-go/redlock/redlocktest"
 )

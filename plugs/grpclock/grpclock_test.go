@@ -18,7 +18,7 @@ import (
 	"google.golang.org/grpc/test/bufconn"
 
 	"github.com/redlock-go/redlock"
-	"github.com/redlock-go/redlock/internal/testmain"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 	"github.com/redlock-go/redlock/plugs/grpclock"
 	"github.com/redlock-go/redlock/redlocktest"
 )

@@ -18,7 +18,7 @@ import (
 	_ "modernc.org/sqlite"
 
 	"github.com/redlock-go/redlock"
-	"github.com/redlock-go/redlock/internal/testmain"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 	"github.com/redlock-go/redlock/plugs/riverlock"
 	"github.com/redlock-go/redlock/redlocktest"
 )

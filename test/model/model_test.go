@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/redlock-go/redlock/internal/testmain"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 // These tests need no Spin.

@@ -1,0 +1,65 @@
+package chaos
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"time"
+
+	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/election"
+	"github.com/redlock-go/redlock/internal/chaos/judge"
+)
+
+// errLeft is a candidate that left although nobody wanted it to.
+var errLeft = errors.New("a candidate has left its election")
+
+// stand is a candidature, until it resigns by itself. An error is one that no fault
+// explains.
+func (w *worker) stand(ctx context.Context) error {
+	o := judge.Op{Client: w.name, Kind: judge.Acquire, Name: lockName(rand.IntN(w.o.Names))}
+	ask := func() {
+		o.Outcome, o.Token, o.Until, o.Fence, o.Start = "", "", 0, 0, w.clock.now()
+		w.rec.begin(o)
+	}
+	var unsaid error // a term that ended without saying why
+	resigned := false
+	e := election.New(w.locker, o.Name)
+	ask()
+	err := e.Run(ctx, func(ctx context.Context, _ election.Term) error {
+		lease, _ := redlock.FromContext(ctx)
+		o.End = w.clock.now()
+		h := w.got(&o, lease)
+		w.lead(ctx, h)
+		end := w.letGo(h) // Run releases it
+		end.Outcome, end.End = judge.Unknown, end.Start
+		w.rec.done(end)
+		if ctx.Err() == nil {
+			resigned = true
+			return election.ErrDone
+		}
+		if cause := context.Cause(ctx); !errors.Is(cause, redlock.ErrLost) && !errors.Is(cause, context.Canceled) {
+			unsaid = fmt.Errorf("%w: a term ended with %w", errLeft, cause)
+		}
+		ask()
+		return context.Cause(ctx)
+	})
+	if !resigned {
+		o.End, o.Outcome = w.clock.now(), judge.Failed
+		w.rec.done(o)
+		if ctx.Err() == nil {
+			return fmt.Errorf("%w: %w", errLeft, err)
+		}
+	}
+	return unsaid
+}
+
+// lead holds for a term: mostly a few TTLs, so that it is faults which end terms.
+func (w *worker) lead(ctx context.Context, h *holding) {
+	ctx, cancel := context.WithTimeout(ctx, w.o.TTL/4+time.Duration(rand.Int64N(int64(4*w.o.TTL))))
+	defer cancel()
+	for ctx.Err() == nil && h.lease.Err() == nil {
+		w.hold(ctx, h)
+	}
+}

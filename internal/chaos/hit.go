@@ -1,0 +1,164 @@
+package chaos
+
+import (
+	"context"
+	"errors"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/redlock-go/redlock/internal/chaos/faultproxy"
+)
+
+// hit makes a fault at one node, or client.
+func (r *run) hit(ctx context.Context, f *Fault, i int) error {
+	switch f.Kind {
+	case PauseClient:
+		return r.fleet.pause(i)
+	case KillClient:
+		return r.fleet.replace(i)
+	}
+	m := r.field.members[i]
+	ask := func(args ...any) error {
+		return with(m.opt, func(c *redis.Client) error { return c.Do(ctx, args...).Err() })
+	}
+	switch f.Kind {
+	case FailoverByHand, KillMaster, StopMaster, LaggingReplica, IsolateMaster, MoveSlots:
+		return m.crew.hit(ctx, f)
+	case KillEmpty, KillEverySec, KillAlways:
+		m.server.Kill()
+	case KillWrongClock:
+		m.server.Kill()
+		return errors.Join(m.clock.Set(f.Offset, 1), m.server.Restart(ctx, true))
+	case StopServer:
+		m.server.Stop()
+	case FlushAll:
+		return ask("FLUSHALL")
+	case ScriptFlush:
+		return ask("SCRIPT", "FLUSH")
+	case MaxMemory:
+		return ask("CONFIG", "SET", "maxmemory", "1")
+	case Eviction:
+		// Nothing has to go with so much room, but clients are to refuse the server
+		// all the same, which they do where they connect.
+		err := errors.Join(ask("CONFIG", "SET", "maxmemory", "1gb"), ask("CONFIG", "SET", "maxmemory-policy", "allkeys-lru"))
+		m.reset()
+		return err
+	case ClockRate:
+		return m.clock.Set(0, f.Rate)
+	case ClockForward:
+		m.ahead += f.Offset // and there it stays
+		return m.clock.Set(m.ahead, 1)
+	case CommandKill:
+		return r.command(ctx, i, "kill")
+	case CommandStop:
+		return r.command(ctx, i, "stop")
+	case ReplicaNowhere:
+		return ask("REPLICAOF", "127.0.0.1", "1")
+	case ReplicaPeer:
+		host, port, _ := strings.Cut(r.field.members[f.Peer].server.Addr(), ":")
+		return ask("REPLICAOF", host, port)
+	case DeleteKeys:
+		return with(m.opt, func(c *redis.Client) error {
+			keys, err := r.field.keys(ctx, c)
+			if err != nil || len(keys) == 0 {
+				return err
+			}
+			return c.Del(ctx, keys...).Err()
+		})
+	default:
+		r.cross(m, f)
+	}
+	return nil
+}
+
+// cross makes a fault on the way to a node.
+func (r *run) cross(m *member, f *Fault) {
+	var p faultproxy.Fault
+	switch f.Kind {
+	case BlackholeUp:
+		p.BlackholeUp = true
+	case BlackholeDown:
+		p.BlackholeDown = true
+	case HoldUp:
+		p.HoldUp = true
+	case HoldDown:
+		p.HoldDown = true
+	case Delay:
+		p.DelayUp, p.DelayDown = f.Delay, f.Delay
+	case CutReply:
+		p.CutReplyAfter = f.Amount
+	case DropReplies:
+		p.DropReplies, p.DropThenReset = f.Amount, true
+	case Refuse:
+		p.RefuseNew = true
+	}
+	for _, way := range m.ways {
+		way.Set(p)
+	}
+	if f.Kind == Refuse || f.Kind == Reset {
+		m.reset()
+	}
+}
+
+// undo ends a fault at one node, or client.
+func (r *run) undo(ctx context.Context, f *Fault, i int) error {
+	if len(f.Nodes) == 0 {
+		if f.Kind == PauseClient {
+			r.fleet.resume(i)
+		}
+		return nil
+	}
+	m := r.field.members[i]
+	ask := func(args ...any) error {
+		return with(m.opt, func(c *redis.Client) error { return c.Do(ctx, args...).Err() })
+	}
+	switch f.Kind {
+	case FailoverByHand, KillMaster, StopMaster, LaggingReplica, IsolateMaster, MoveSlots:
+		return m.crew.undo(ctx, f)
+	case KillEmpty, KillEverySec, KillAlways:
+		return m.server.Restart(ctx, f.Kind == KillEmpty)
+	case KillWrongClock, ClockRate:
+		return m.clock.Set(0, 1)
+	case StopServer:
+		m.server.Cont()
+	case MaxMemory:
+		return persist(ctx, func() error { return ask("CONFIG", "SET", "maxmemory", strconv.Itoa(0)) })
+	case ReplicaNowhere, ReplicaPeer:
+		return persist(ctx, func() error { return ask("REPLICAOF", "NO", "ONE") })
+	case Eviction:
+		return persist(ctx, func() error {
+			return errors.Join(ask("CONFIG", "SET", "maxmemory-policy", "noeviction"), ask("CONFIG", "SET", "maxmemory", "0"))
+		})
+	case CommandKill:
+		return persist(ctx, func() error { return r.command(ctx, i, "start") })
+	case CommandStop:
+		return persist(ctx, func() error { return r.command(ctx, i, "cont") })
+	case FlushAll, ScriptFlush, DeleteKeys, ClockForward:
+	default:
+		for _, way := range m.ways {
+			way.Heal()
+		}
+	}
+	return nil
+}
+
+// reset cuts all that goes to the node.
+func (m *member) reset() {
+	for _, way := range m.ways {
+		way.Reset()
+	}
+}
+
+// persist tries until it works: a server under load may be late, and a fault
+// that stays would make the rest of the run worthless.
+func persist(ctx context.Context, do func() error) error {
+	for {
+		err := do()
+		if err == nil || sleep(ctx, 50*time.Millisecond) != nil {
+			return err
+		}
+	}
+}

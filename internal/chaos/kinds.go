@@ -1,0 +1,217 @@
+package chaos
+
+import "slices"
+
+// Kind is what goes wrong.
+type Kind string
+
+// What is done to servers of our own.
+const (
+	KillEmpty      Kind = "kill_restart_empty"        // SIGKILL, back without its data
+	KillEverySec   Kind = "kill_restart_aof_everysec" // SIGKILL, back with a file that is synced every second
+	KillAlways     Kind = "kill_restart_aof_always"   // SIGKILL, back with a file that is always synced
+	KillWrongClock Kind = "kill_restart_wrong_clock"  // SIGKILL, back empty with a clock that is behind, and is put right while it abstains
+	StopServer     Kind = "sigstop"                   // SIGSTOP, SIGCONT
+	FlushAll       Kind = "flushall"                  // FLUSHALL
+	ScriptFlush    Kind = "script_flush"              // SCRIPT FLUSH
+	MaxMemory      Kind = "maxmemory"                 // CONFIG SET maxmemory 1 and back
+	Eviction       Kind = "eviction_policy"           // CONFIG SET maxmemory-policy allkeys-lru, with room left, and back
+	ReplicaNowhere Kind = "replicaof_nowhere"         // REPLICAOF a port that nobody listens on, and back
+	ReplicaPeer    Kind = "replicaof_peer"            // REPLICAOF another node, whose data it takes, and back
+	ClockRate      Kind = "clock_rate"                // its clock runs up to 0.4 % fast or slow, and then right
+)
+
+// What is done to the servers of Sentinel groups and Clusters.
+const (
+	FailoverByHand Kind = "failover_by_hand"         // SENTINEL FAILOVER, CLUSTER FAILOVER
+	KillMaster     Kind = "master_kill"              // SIGKILL of a vote's master, back later
+	StopMaster     Kind = "master_sigstop"           // SIGSTOP of a vote's master; it wakes as one, maybe replaced
+	LaggingReplica Kind = "lagging_replica_promoted" // a replica that lacks what was granted last is promoted
+	IsolateMaster  Kind = "master_isolated"          // a group's master is cut off, half of the clients with it
+	MoveSlots      Kind = "slots_moved"              // the locks' slots go to another master of the Cluster, and back
+)
+
+// What is done to a user's nodes, by a command that the user names.
+const (
+	CommandKill Kind = "kill_start_by_command" // kill, then start
+	CommandStop Kind = "stop_cont_by_command"  // stop, then cont
+)
+
+// What the proxy before a node does.
+const (
+	BlackholeUp   Kind = "blackhole_up"   // what clients send is lost
+	BlackholeDown Kind = "blackhole_down" // the replies are lost
+	HoldUp        Kind = "hold_up"        // what clients send comes late, at the end of the fault
+	HoldDown      Kind = "hold_down"      // the replies come late, at the end of the fault
+	Delay         Kind = "delay"          // both ways take longer
+	Reset         Kind = "reset"          // all connections get an RST
+	CutReply      Kind = "cut_reply"      // an RST inside a reply
+	DropReplies   Kind = "drop_replies"   // some replies are lost, then an RST
+	Refuse        Kind = "refuse"         // connections are reset and new ones refused
+)
+
+// What is done to clients.
+const (
+	PauseClient Kind = "client_sigstop" // SIGSTOP, SIGCONT of a client process
+	KillClient  Kind = "client_kill"    // SIGKILL of a client process, and a new one
+)
+
+// What no lock is made for: only of the profiles beyond.
+const (
+	DeleteKeys   Kind = "delete_keys_by_hand" // DEL of the locks on a majority
+	ClockForward Kind = "clock_step_forward"  // the clocks of a majority are put forward by two TTLs
+)
+
+// needs is what there must be for a kind of fault.
+type needs int
+
+const (
+	nothing  needs = iota // but a way to the node
+	servers               // masters of our own
+	clocks                // the same, whose clocks can be set
+	peers                 // masters of our own, of which two may fail at a time
+	replicas              // a Sentinel group or a Cluster of our own
+	groups                // a Sentinel group of our own
+	slots                 // a Cluster of our own
+	killing               // a user's nodes, and a command that kills and starts them
+	stopping              // a user's nodes, and a command that stops them and lets them go on
+)
+
+// trait is what the schedule must know of a kind. Lengths are in thousandths of
+// the TTL.
+type trait struct {
+	kind        Kind
+	least, most int
+	needs       needs
+	forgets     bool   // the node abstains for the quarantine afterwards
+	only        []file // persistence that the node must have; any, if empty
+}
+
+var nodeTraits = []trait{
+	{kind: KillEmpty, most: 1000, forgets: true, needs: servers},
+	{kind: KillEverySec, most: 1000, forgets: true, needs: servers, only: []file{everySecond}},
+	{kind: KillAlways, most: 1000, forgets: true, needs: servers, only: []file{always}},
+	{kind: KillWrongClock, least: 100, most: 1500, forgets: true, needs: clocks},
+	{kind: FlushAll, forgets: true, needs: servers},
+	{kind: ReplicaNowhere, least: 100, most: 1000, forgets: true, needs: servers},
+	{kind: ReplicaPeer, least: 200, most: 1500, forgets: true, needs: peers},
+	{kind: StopServer, least: 100, most: 2500, needs: servers},
+	{kind: ScriptFlush, needs: servers},
+	{kind: MaxMemory, least: 200, most: 2000, needs: servers},
+	{kind: Eviction, least: 200, most: 2000, needs: servers},
+	{kind: ClockRate, least: 1000, most: 3000, needs: clocks},
+	{kind: FailoverByHand, forgets: true, needs: replicas},
+	{kind: KillMaster, least: 200, most: 4000, forgets: true, needs: replicas},
+	{kind: StopMaster, least: 1000, most: 5000, forgets: true, needs: replicas},
+	{kind: LaggingReplica, least: 1500, most: 4000, forgets: true, needs: replicas},
+	{kind: IsolateMaster, least: 3000, most: 12000, forgets: true, needs: groups},
+	{kind: MoveSlots, least: 200, most: 2000, forgets: true, needs: slots},
+	{kind: CommandKill, least: 200, most: 2000, forgets: true, needs: killing},
+	{kind: CommandStop, least: 200, most: 2500, needs: stopping},
+	{kind: BlackholeUp, least: 200, most: 2500},
+	{kind: BlackholeDown, least: 200, most: 2500},
+	{kind: HoldUp, least: 200, most: 2500},
+	{kind: HoldDown, least: 200, most: 2500},
+	{kind: Delay, least: 200, most: 2000},
+	{kind: Reset},
+	{kind: CutReply, least: 200, most: 1000},
+	{kind: DropReplies, least: 200, most: 1000},
+	{kind: Refuse, least: 200, most: 2000},
+}
+
+// can reports whether a kind of fault can be made in this run.
+func (c Config) can(n needs) bool {
+	switch n {
+	case servers:
+		return c.own() && !c.replicated()
+	case clocks:
+		return c.own() && !c.replicated() && !c.noClocks
+	case peers:
+		return c.own() && !c.replicated() && minority(c.size()) > 1
+	case replicas:
+		return c.replicated()
+	case groups:
+		return c.Deployment == Sentinel
+	case slots:
+		return c.Deployment == Cluster
+	case killing:
+		return c.commanded("kill")
+	case stopping:
+		return c.commanded("stop")
+	default:
+		return true
+	}
+}
+
+// promotes is 1 for faults by which a vote gets another master, and else 0.
+func (n needs) promotes() int {
+	if n == replicas || n == groups || n == slots {
+		return 1
+	}
+	return 0
+}
+
+// upsets reports whether a whole Cluster has to agree again after a kind of fault, so
+// that there is one at a time.
+func (c Config) upsets(k Kind) bool {
+	return c.Deployment == Cluster && slices.ContainsFunc(nodeTraits, func(t trait) bool { return t.kind == k && t.needs.promotes() == 1 })
+}
+
+// commanded reports whether the user's command is for an action.
+func (c Config) commanded(action string) bool {
+	return !c.own() && c.NodeCommand != "" && (len(c.NodeActions) == 0 || slices.Contains(c.NodeActions, action))
+}
+
+// kinds are the faults that a run of profile Assume is made of.
+func (c Config) kinds() []Kind {
+	kinds := []Kind{PauseClient}
+	if c.own() {
+		kinds = append(kinds, KillClient)
+	}
+	for _, t := range nodeTraits {
+		if c.can(t.needs) {
+			kinds = append(kinds, t.kind)
+		}
+	}
+	return kinds
+}
+
+// says is each kind in words, for a reader of the page.
+var says = map[Kind]string{
+	KillEmpty:      "the server is killed (SIGKILL) and comes back without its data",
+	KillEverySec:   "the server is killed and comes back with a file that is synced once a second",
+	KillAlways:     "the server is killed and comes back with a file that is always synced",
+	KillWrongClock: "the server is killed and comes back empty, with a clock that is behind and is put right while the node abstains",
+	StopServer:     "the server hangs (SIGSTOP): it accepts what is sent and answers nothing",
+	FlushAll:       "FLUSHALL: the server forgets everything",
+	ScriptFlush:    "SCRIPT FLUSH: the server forgets the scripts",
+	MaxMemory:      "maxmemory 1: the server refuses writes",
+	Eviction:       "the server has a policy by which it may evict keys",
+	ReplicaNowhere: "the server is made a replica of nobody that answers, and a master again",
+	ReplicaPeer:    "the server is made a replica of another node, whose data it takes, and a master again",
+	ClockRate:      "the server's clock runs up to 0.4 % fast or slow",
+	FailoverByHand: "a replica is promoted by order, although nothing is wrong (SENTINEL FAILOVER, CLUSTER FAILOVER)",
+	KillMaster:     "the vote's master is killed, a replica promoted, and the old one comes back without its data",
+	StopMaster:     "the vote's master hangs (SIGSTOP) and wakes as a master, though it may have been replaced",
+	LaggingReplica: "a replica is promoted that lacks what its master granted last",
+	IsolateMaster:  "the group's master is cut off from its replicas and sentinels, and half of the clients with it; a replica is promoted on the other side",
+	MoveSlots:      "the slots of the locks are moved to another master of the Cluster, and back",
+	CommandKill:    "the node is killed and started by the command that was given",
+	CommandStop:    "the node is stopped and let go on by the command that was given",
+	BlackholeUp:    "what clients send to the node is lost",
+	BlackholeDown:  "the node's replies are lost",
+	HoldUp:         "what clients send to the node comes late, all at the end of the fault",
+	HoldDown:       "the node's replies come late, all at the end of the fault",
+	Delay:          "both ways to the node and back take longer",
+	Reset:          "all connections to the node are reset",
+	CutReply:       "connections are reset in the middle of a reply",
+	DropReplies:    "some replies are lost, then the connections are reset",
+	Refuse:         "connections to the node are reset, and new ones refused",
+	PauseClient:    "a client process stands still (SIGSTOP)",
+	KillClient:     "a client process is killed, and another one started in its place",
+	DeleteKeys:     "somebody deletes the locks' keys on a majority of the nodes",
+	ClockForward:   "the clocks of a majority are put forward by two TTLs",
+}
+
+// Says is the kind in words.
+func (k Kind) Says() string { return says[k] }

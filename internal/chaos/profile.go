@@ -1,0 +1,74 @@
+package chaos
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+)
+
+// Profile says what the run is to show.
+type Profile string
+
+// The profiles. Assume breaks what the lock is made for: a minority at a time,
+// where a node that forgot counts until its quarantine is over. No rule may be
+// broken. The others break an assumption of the promise, each on a majority of
+// the nodes at once. The judge has to see two holders, or it would see nothing.
+const (
+	Assume        Profile = "assume"
+	Beyond        Profile = "beyond"        // all of the following in turn, without quarantine
+	BeyondForget  Profile = "beyond-forget" // nodes forget, and clients know no quarantine (A3)
+	BeyondClock   Profile = "beyond-clock"  // clocks are put forward while leases stand (A2)
+	BeyondDeletes Profile = "beyond-delete" // somebody else deletes the keys (A4)
+)
+
+// Profiles are all of them.
+func Profiles() []Profile { return []Profile{Assume, Beyond, BeyondForget, BeyondClock, BeyondDeletes} }
+
+// breaks are the faults of majorities that a profile makes, in turn. Servers
+// take their time to come back, but the keys are gone at once; where there are
+// replicas, what a master granted last is.
+func (c Config) breaks() []Kind {
+	if c.replicated() && c.Profile == BeyondForget {
+		return []Kind{LaggingReplica}
+	}
+	switch c.Profile {
+	case Beyond:
+		return []Kind{DeleteKeys, KillEmpty, ClockForward, FlushAll}
+	case BeyondForget:
+		return []Kind{KillEmpty, FlushAll}
+	case BeyondClock:
+		return []Kind{ClockForward}
+	case BeyondDeletes:
+		return []Kind{DeleteKeys}
+	default:
+		return nil
+	}
+}
+
+// bestEffort says whether the clients do without quarantine. Where it is not
+// what is broken they keep it: it does not help against the rest.
+func (p Profile) bestEffort() bool { return p == Beyond || p == BeyondForget }
+
+// checkProfile refuses a profile that cannot be run.
+func (c Config) checkProfile() error {
+	switch {
+	case !slices.Contains(Profiles(), c.Profile):
+		return fmt.Errorf("attack: profile %q is none; there are %v", c.Profile, Profiles())
+	case c.Profile != Assume && !c.own():
+		return fmt.Errorf("attack: profile %s breaks majorities of the nodes, which needs servers of our own", c.Profile)
+	case c.replicated() && c.Profile != Assume && c.Profile != BeyondForget:
+		return fmt.Errorf("attack: profile %s is for masters; on Sentinel groups and a Cluster there are %s and %s", c.Profile, Assume, BeyondForget)
+	}
+	return nil
+}
+
+// checkDeployment refuses a deployment that is none.
+func (c Config) checkDeployment() error {
+	switch {
+	case !slices.Contains(Deployments(), c.Deployment):
+		return fmt.Errorf("attack: deployment %q is none; there are %v", c.Deployment, Deployments())
+	case c.replicated() && !c.own():
+		return errors.New("attack: a deployment is for servers of our own")
+	}
+	return nil
+}

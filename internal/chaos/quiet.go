@@ -1,0 +1,47 @@
+package chaos
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/redlock-go/redlock/internal/chaos/judge"
+)
+
+// quietTries is how often the part without faults begins, at most.
+const quietTries = 3
+
+// quiet waits for a time without faults, in which progress is judged. On a busy machine sentinels and Clusters
+// replace masters that nobody has hit. That is a fault, so the time begins anew. The window is empty if none was quiet.
+func (r *run) quiet(ctx context.Context, length time.Duration) judge.Window {
+	for range quietTries {
+		before := r.field.replids(ctx)
+		window := judge.Window{From: r.clock.now()}
+		err := sleep(ctx, length)
+		window.To = r.clock.now()
+		if err != nil || slices.Equal(before, r.field.replids(ctx)) {
+			return window
+		}
+	}
+	end := r.clock.now()
+	return judge.Window{From: end, To: end}
+}
+
+// replids are the replication ids of the votes that can fail over, as far as they answer. A promotion changes the id,
+// on the old master too once it follows the new one.
+func (f *field) replids(ctx context.Context) (ids []string) {
+	for _, m := range f.members {
+		if m.crew == nil {
+			continue
+		}
+		if addr, err := m.crew.master(ctx); err == nil {
+			_ = with(&redis.Options{Addr: addr}, func(c *redis.Client) error {
+				ids = append(ids, c.InfoMap(ctx, "replication").Item("Replication", "master_replid"))
+				return nil
+			})
+		}
+	}
+	return ids
+}

@@ -1,0 +1,174 @@
+package chaos
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/redlock-go/redlock/internal/chaos/redisproc"
+)
+
+// clusterSlots is how many slots a Cluster has.
+const clusterSlots = 16384
+
+// shard is the part of a Cluster that one vote lies on: a master and its replica.
+type shard struct {
+	f       *field
+	cluster *redisproc.Cluster
+	i       int
+	away    *redisproc.Server // whom a fault has hit
+	moved   []int             // slots that are with another master
+}
+
+// startCluster starts a Cluster of n masters with a replica each.
+func (f *field) startCluster(ctx context.Context, n int) error {
+	c, err := redisproc.StartCluster(ctx, n, 1, "--cluster-require-full-coverage", "no")
+	if err != nil {
+		return err
+	}
+	f.tag = "{b*}"
+	d := doorway{Votes: n, Addrs: c.Addrs(), Ways: make(map[string]string)}
+	for i := range n {
+		m := &member{name: fmt.Sprint("shard", i+1), crew: &shard{f: f, cluster: c, i: i}}
+		f.members = append(f.members, m)
+		servers := make(map[string]string)
+		for _, s := range append([]*redisproc.Server{c.Masters[i]}, c.Replicas[i]...) {
+			servers[s.Addr()] = s.Addr()
+		}
+		all, err := ways(servers)
+		if err != nil {
+			return err
+		}
+		m.ways = slices.Collect(maps.Values(all))
+		maps.Copy(d.Ways, through(all))
+	}
+	f.doors = [2][]doorway{{d}, {d}}
+	f.urls = []string{fmt.Sprintf("redis+cluster://%s?votes=%d", strings.Join(c.Addrs(), ","), n)}
+	return nil
+}
+
+// roles are who is master of a shard now, and who is not. The slot that tells is one
+// that no bucket lies in, so it is never moved.
+func (s *shard) roles(ctx context.Context) (master, replica *redisproc.Server, err error) {
+	master, replica = s.cluster.Masters[s.i], s.cluster.Replicas[s.i][0]
+	switch s.cluster.Owner(ctx, s.i*clusterSlots/len(s.cluster.Masters)+1) {
+	case master:
+		return master, replica, nil
+	case replica:
+		return replica, master, nil
+	}
+	return nil, nil, fmt.Errorf("attack: nobody serves shard%d", s.i+1)
+}
+
+func (s *shard) hit(ctx context.Context, f *Fault) error {
+	master, replica, err := s.roles(ctx)
+	if err != nil {
+		return err
+	}
+	s.away = master
+	switch f.Kind {
+	case FailoverByHand:
+		return s.cluster.Failover(ctx, replica)
+	case KillMaster:
+		master.Kill()
+	case StopMaster:
+		master.Stop()
+	case LaggingReplica:
+		// It loses its link and cannot log in again, and is promoted at the end.
+		s.away = replica
+		return errors.Join(login(ctx, replica, "nobody", "nothing"), tell(ctx, master.Addr(), "client", "kill", "type", "replica"))
+	case MoveSlots:
+		return s.move(ctx, master, f.Peer)
+	}
+	return nil
+}
+
+// login is what a replica says to its master.
+func login(ctx context.Context, s *redisproc.Server, user, password string) error {
+	return errors.Join(tell(ctx, s.Addr(), "config", "set", "masteruser", user), tell(ctx, s.Addr(), "config", "set", "masterauth", password))
+}
+
+// move gives the slots of the attack's locks to another shard.
+func (s *shard) move(ctx context.Context, master *redisproc.Server, peer int) error {
+	to, _, err := (&shard{cluster: s.cluster, i: peer}).roles(ctx)
+	if err != nil {
+		return err
+	}
+	return with(&redis.Options{Addr: master.Addr()}, func(c *redis.Client) error {
+		keys, err := s.f.keys(ctx, c)
+		if err != nil {
+			return err
+		}
+		for _, k := range keys {
+			slot, err := c.ClusterKeySlot(ctx, k).Result()
+			if err != nil {
+				return err
+			}
+			if slices.Contains(s.moved, int(slot)) {
+				continue
+			}
+			s.moved = append(s.moved, int(slot)) // also one that is moved in part
+			if err := s.cluster.Migrate(ctx, int(slot), master, to, nil); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+func (s *shard) undo(ctx context.Context, f *Fault) error {
+	switch f.Kind {
+	case KillMaster:
+		if err := s.away.Restart(ctx, false); err != nil {
+			return err
+		}
+	case StopMaster:
+		s.away.Cont()
+	case LaggingReplica:
+		err := persist(ctx, func() error { return tell(ctx, s.away.Addr(), "cluster", "failover", "takeover") })
+		if err = errors.Join(err, login(ctx, s.away, "", "")); err != nil {
+			return err
+		}
+	case MoveSlots:
+		for _, slot := range s.moved {
+			from := s.away
+			if err := persist(ctx, func() error {
+				if from = s.cluster.Owner(ctx, slot); from == nil {
+					return fmt.Errorf("nobody says that it has slot %d", slot) // for a moment, after a fault
+				}
+				return nil
+			}); err != nil {
+				return err
+			}
+			if from == s.away {
+				continue
+			}
+			if err := s.cluster.Migrate(ctx, slot, from, s.away, nil); err != nil {
+				return err
+			}
+		}
+		s.moved = nil
+	}
+	return s.cluster.Settled(ctx)
+}
+
+func (s *shard) master(ctx context.Context) (string, error) {
+	master, _, err := s.roles(ctx)
+	if err != nil {
+		return "", err
+	}
+	return master.Addr(), nil
+}
+
+// close ends the whole Cluster, which the first shard does for all.
+func (s *shard) close() error {
+	if s.i > 0 {
+		return nil
+	}
+	return s.cluster.Close()
+}

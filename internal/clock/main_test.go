@@ -1,9 +1,0 @@
-package clock
-
-import (
-	"testing"
-
-	"github.com/redlock-go/redlock/internal/testmain"
-)
-
-func TestMain(m *testing.M) { testmain.Run(m) }

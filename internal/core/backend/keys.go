@@ -1,0 +1,42 @@
+package backend
+
+// This file is what stands on a server beside the locks. A lock is at its own key: the prefix
+// that clients agree on, and the name.
+
+// OwnKeys begins all other keys, so no lock may begin with it.
+const OwnKeys = "redlock:"
+
+// Of a whole deployment. The clients' prefix follows.
+const (
+	SealPrefix       = OwnKeys + "seal:"       // which deployment the node belongs to, and what it has to remember
+	QuarantinePrefix = OwnKeys + "quarantine:" // stands for as long as the node abstains
+	TermPrefix       = OwnKeys + "m:"          // of a server that may be replaced: under which epoch it was sealed
+	ListsPrefix      = OwnKeys + "v:"          // by which lists of nodes clients vote
+	// TryPrefix is of a key at which nothing ever stands. Where scripts may write what plain
+	// commands may not, the closing check deletes it: what a script has set or extended counts
+	// only if the server would have let anybody write.
+	TryPrefix = OwnKeys + "n:"
+)
+
+// Of one name. The lock's key follows.
+const (
+	FencePrefix  = OwnKeys + "f:" // the counter of its fences
+	WakePrefix   = OwnKeys + "w:" // who waits for a release
+	ClaimPrefix  = OwnKeys + "c:" // a writer who waits for readers
+	QueuePrefix  = OwnKeys + "q:" // who queues, by ticket…
+	EndsPrefix   = OwnKeys + "e:" // …until when each entry lives…
+	TicketPrefix = OwnKeys + "t:" // …and the highest ticket
+	TenantPrefix = OwnKeys + "h:" // who has the name and did not release it, or a pause after that
+	AskPrefix    = OwnKeys + "a:" // whose holder is asked to give the name up
+	RunPrefix    = OwnKeys + "r:" // the job of that name had its run in this period
+)
+
+// LabelKey is where the text stands that a holder wants seen.
+func LabelKey(key string) string { return OwnKeys + "l:" + key }
+
+// MarkKey is what Break leaves. It is of a token, not of the name: who ends one holder after the
+// other, or several readers, leaves a mark for each.
+func MarkKey(key, token string) string { return OwnKeys + "b:" + key + ":" + token }
+
+// ChannelPrefix begins the channels on which waiters are woken.
+const ChannelPrefix = OwnKeys + "wake:"

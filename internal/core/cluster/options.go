@@ -1,0 +1,57 @@
+package cluster
+
+import (
+	"fmt"
+	"net"
+	"slices"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/redlock-go/redlock/internal/core/config"
+	"github.com/redlock-go/redlock/internal/core/diag"
+)
+
+// New makes a Cluster of go-redis' options, or says what is wrong with them.
+func New(opt *redis.ClusterOptions, votes int) (*Cluster, *diag.Config) {
+	if err := checkOptions(opt, votes); err != nil {
+		return nil, err
+	}
+	c := &Cluster{Addrs: slices.Clone(opt.Addrs), Votes: votes}
+	c.Wire = &Redis{Options: redis.Options{
+		ClientName: opt.ClientName, Dialer: opt.Dialer, OnConnect: opt.OnConnect,
+		Username: opt.Username, Password: opt.Password,
+		CredentialsProvider: opt.CredentialsProvider, CredentialsProviderContext: opt.CredentialsProviderContext,
+		StreamingCredentialsProvider: opt.StreamingCredentialsProvider,
+		TLSConfig:                    opt.TLSConfig,
+		ReadBufferSize:               bufferSize, WriteBufferSize: bufferSize,
+	}}
+	return c, nil
+}
+
+// bufferSize is small, since there are many connections and no long replies.
+const bufferSize = 4 << 10
+
+func checkOptions(opt *redis.ClusterOptions, votes int) *diag.Config {
+	switch {
+	case opt == nil:
+		return diag.Wrong("node", "nil options", "give the address of at least one node of the Cluster")
+	case len(opt.Addrs) == 0:
+		return diag.Wrong("Cluster", "", "has no Addrs; give the address of at least one of its nodes")
+	case len(opt.Addrs) > MaxAddrs:
+		return diag.Wrong("Cluster", "", fmt.Sprintf("has more than %d Addrs; two or three are enough, the others are learned", MaxAddrs))
+	case votes < 1 || votes > Buckets:
+		return diag.Wrong("votes", fmt.Sprint(votes), fmt.Sprintf("must be from 1 to the number of the Cluster's masters, and at most %d", Buckets))
+	case opt.ReadOnly, opt.RouteByLatency, opt.RouteRandomly:
+		return diag.Wrong("Cluster", "ReadOnly, RouteByLatency, RouteRandomly", "send commands to replicas, and a replica has no vote; leave them out")
+	}
+	for _, a := range opt.Addrs {
+		host, port, err := net.SplitHostPort(a)
+		if err != nil || host == "" || port == "" {
+			return diag.Wrong("Cluster", "", "has an address that is not host:port")
+		}
+		if err := config.CheckHost(host); err != nil && opt.Dialer == nil {
+			return diag.Wrong("Cluster", "", err.Error())
+		}
+	}
+	return nil
+}

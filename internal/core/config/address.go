@@ -1,0 +1,220 @@
+package config
+
+import (
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"net/url"
+	"strconv"
+	"strings"
+	"unicode"
+
+	"github.com/redis/go-redis/v9"
+)
+
+// Address is what a URL names: one of Server, Group and Cluster is there.
+type Address struct {
+	Server *redis.Options
+	Moves  bool // it leads to the promoted replica after a failover
+
+	Group       *redis.FailoverOptions
+	OwnTLS      bool // the sentinels are not reached as the masters are, but with…
+	SentinelTLS *tls.Config
+
+	Cluster *redis.ClusterOptions
+	Votes   int
+}
+
+// Parse reads a URL, or host:port. Its errors are rules, without the address, which may hold a
+// password where it was misread.
+func Parse(s string) (a Address, err error) {
+	switch kind, secure := kindOf(s); kind {
+	case kindCluster:
+		a.Cluster, a.Votes, err = parseCluster(s, secure)
+	case kindSentinel:
+		err = a.parseSentinel(s, secure)
+	case kindEndpoint:
+		scheme := "redis://"
+		if secure {
+			scheme = "rediss://"
+		}
+		_, rest := splitScheme(s)
+		a.Moves = true
+		a.Server, err = parseServer(scheme + rest)
+	default:
+		a.Server, err = parseServer(s)
+	}
+	return a, err
+}
+
+// errNotURL replaces the errors of package url, which quote what they could not
+// parse: it may be a password.
+var errNotURL = errors.New("is not an address; write host:port or redis://user:password@host:port/db, " +
+	"with characters like / ? # % @ percent-encoded in the password, and an IPv6 address in brackets")
+
+// splitScheme takes a bare address for redis://. "unix:/path", as a node's name
+// shows it, is also understood.
+func splitScheme(s string) (scheme, rest string) {
+	if before, after, ok := strings.Cut(s, "://"); ok {
+		return strings.ToLower(before), after
+	}
+	if after, ok := strings.CutPrefix(s, "unix:/"); ok {
+		return "unix", "/" + after
+	}
+	if a, err := netip.ParseAddr(s); err == nil && a.Is6() {
+		return "", "[" + s + "]"
+	}
+	return "", s
+}
+
+// parseServer reads one address. Its errors are rules, without the address.
+func parseServer(s string) (*redis.Options, error) {
+	scheme, rest := splitScheme(s)
+	secure := false
+	switch scheme {
+	case "", "redis", "valkey":
+	case "rediss", "valkeys":
+		secure = true
+	case "unix":
+		return parseUnix(rest)
+	default:
+		return nil, errors.New("has a scheme that is not known; use redis://, rediss:// (TLS), unix://, redis+endpoint://, redis+sentinel:// or redis+cluster://")
+	}
+	u, err := url.Parse("redis://" + rest)
+	if err != nil || u.Fragment != "" || u.Opaque != "" {
+		return nil, errNotURL
+	}
+	opt := &redis.Options{Network: "tcp"}
+	if opt.Addr, err = hostPort(u, "6379"); err != nil {
+		return nil, err
+	}
+	if opt.DB, err = databaseNumber(strings.TrimPrefix(u.Path, "/")); err != nil {
+		return nil, err
+	}
+	opt.Username, opt.Password = credentials(u)
+	params, err := parameters(u)
+	if err != nil {
+		return nil, err
+	}
+	if !secure {
+		if len(params) > 0 {
+			return nil, errors.New("has parameters, and only rediss:// (TLS) takes some; the database is written as /1")
+		}
+		return opt, nil
+	}
+	opt.TLSConfig, err = parseTLS(u.Hostname(), params)
+	return opt, err
+}
+
+func parseUnix(rest string) (*redis.Options, error) {
+	u, err := url.Parse("unix://" + rest)
+	if err != nil || u.Fragment != "" {
+		return nil, errNotURL
+	}
+	if u.Host != "" || len(u.Path) < 2 {
+		return nil, errors.New("a socket is written unix:///path/to/socket, with three slashes")
+	}
+	opt := &redis.Options{Network: "unix", Addr: u.Path}
+	opt.Username, opt.Password = credentials(u)
+	params, err := parameters(u)
+	if err != nil {
+		return nil, err
+	}
+	opt.DB, err = databaseNumber(params["db"])
+	delete(params, "db")
+	if len(params) > 0 {
+		return nil, errors.New("has a parameter that is not known; a socket takes db=1 and no other")
+	}
+	return opt, err
+}
+
+func credentials(u *url.URL) (username, password string) {
+	password, _ = u.User.Password()
+	return u.User.Username(), password
+}
+
+// hostPort is the address to dial; usual is the port where none is given.
+func hostPort(u *url.URL, usual string) (string, error) {
+	host, port := u.Hostname(), u.Port()
+	if host == "" {
+		return "", errors.New("has no host; write host:port")
+	}
+	if err := CheckHost(host); err != nil {
+		return "", err
+	}
+	if port == "" {
+		port = usual
+	}
+	if n, err := strconv.Atoi(port); err != nil || n < 1 || n > 65535 {
+		return "", errors.New("has a port that is not in 1-65535")
+	}
+	return net.JoinHostPort(host, port), nil
+}
+
+// CheckHost refuses what can be no host, before anybody prints it as one: where a list was cut
+// in the wrong place, or holds what another library reads, it may be a password.
+func CheckHost(host string) error {
+	if strings.Contains(host, "=") {
+		return errors.New("looks like a part of a connection string for another library; write rediss://:KEY@host:port, " +
+			"with characters like / ? # % @ percent-encoded in the key")
+	}
+	if strings.Contains(host, ":") { // an IPv6 address is the only host with colons
+		if net.ParseIP(withoutZone(host)) == nil {
+			return errNotURL
+		}
+		return nil
+	}
+	for _, r := range host {
+		if !unicode.IsLetter(r) && !unicode.IsDigit(r) && !strings.ContainsRune("._-", r) {
+			return fmt.Errorf("has %q in the host's name, where letters, digits, dots and dashes may stand", r)
+		}
+	}
+	return nil
+}
+
+// CheckDialled is CheckHost for the address of options that dial a server.
+func CheckDialled(network, addr string) error {
+	if network != "tcp" {
+		return nil
+	}
+	host, port, err := net.SplitHostPort(addr)
+	if err != nil {
+		return CheckHost(addr) // without a port, which the dialer will say
+	}
+	return errors.Join(CheckHost(host), CheckHost(port))
+}
+
+// withoutZone is an IPv6 address without its %interface.
+func withoutZone(host string) string {
+	host, _, _ = strings.Cut(host, "%")
+	return host
+}
+
+func databaseNumber(s string) (int, error) {
+	if s == "" {
+		return 0, nil
+	}
+	n, err := strconv.ParseUint(s, 10, 31)
+	if err != nil {
+		return 0, errors.New("has a database that is not a number from 0 on")
+	}
+	return int(n), nil
+}
+
+// parameters are the query's, each of which may stand once.
+func parameters(u *url.URL) (map[string]string, error) {
+	query, err := url.ParseQuery(u.RawQuery)
+	if err != nil {
+		return nil, errors.New("has parameters that cannot be read; percent-encode what is special in them")
+	}
+	params := make(map[string]string, len(query))
+	for name, values := range query {
+		if len(values) != 1 {
+			return nil, errors.New("has a parameter twice")
+		}
+		params[name] = values[0]
+	}
+	return params, nil
+}

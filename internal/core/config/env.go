@@ -1,0 +1,89 @@
+package config
+
+import (
+	"fmt"
+	"strings"
+	"time"
+	"unicode/utf8"
+)
+
+// Variables are those of a process, by name.
+type Variables map[string]string
+
+// Of makes them of what os.Environ gives.
+func Of(environ []string) Variables {
+	v := make(Variables, len(environ))
+	for _, line := range environ {
+		if name, value, ok := strings.Cut(line, "="); ok {
+			v[name] = value
+		}
+	}
+	return v
+}
+
+const ofOurs = "REDLOCK_"
+
+// Name is the variable of a setting, which has the name of its flag.
+func Name(setting string) string {
+	return ofOurs + strings.ToUpper(strings.ReplaceAll(setting, "-", "_"))
+}
+
+// Prefix is the setting whose value may have quotes of its own.
+const Prefix = "prefix"
+
+// QuotedError is a prefix with what a file of variables may leave around a value. Who has used such a
+// prefix shares its locks with nobody who has not, so it is not ours to guess.
+type QuotedError struct{ Name, Value string }
+
+func (e *QuotedError) Error() string {
+	return fmt.Sprintf("%s is %q, with the quotes or line end of a file in it; take them out", e.Name, e.Value)
+}
+
+// Value is what a setting's variable says. An empty one is not set: a compose file makes it so
+// that hands on what its host does not have.
+func (v Variables) Value(setting string) (string, error) {
+	name := Name(setting)
+	value := v[name]
+	switch {
+	case utf8.ValidString(value):
+	case HasPassword(value):
+		return "", fmt.Errorf("%s is no valid UTF-8", name)
+	default:
+		return "", fmt.Errorf("%s is no valid UTF-8: %q", name, value)
+	}
+	plain := unwrapped(value)
+	if plain != value && setting == Prefix {
+		return "", &QuotedError{name, value}
+	}
+	return plain, nil
+}
+
+// unwrapped is a value without what a file of variables may leave around it: quotes, which
+// docker run --env-file keeps, and the line ends of Windows.
+func unwrapped(value string) string {
+	value = strings.TrimRight(value, "\r\n")
+	if n := len(value); n > 1 && value[0] == value[n-1] && (value[0] == '"' || value[0] == '\'') {
+		return value[1 : n-1]
+	}
+	return value
+}
+
+// Duration reads one that insists on its unit.
+func Duration(text string) (time.Duration, error) {
+	d, err := time.ParseDuration(text)
+	if err != nil {
+		return 0, fmt.Errorf("%q is no duration: write a number and its unit, as in 300ms, 5s or 1m30s", text)
+	}
+	return d, nil
+}
+
+// Bool reads a flag that is on or off.
+func Bool(text string) (bool, error) {
+	switch strings.ToLower(text) {
+	case "true", "1", "yes":
+		return true, nil
+	case "false", "0", "no":
+		return false, nil
+	}
+	return false, fmt.Errorf("%q is neither true nor false", text)
+}

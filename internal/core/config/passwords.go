@@ -1,0 +1,137 @@
+package config
+
+import (
+	"bytes"
+	"encoding/binary"
+	"fmt"
+	"net/netip"
+	"net/url"
+	"os"
+	"regexp"
+	"strings"
+	"unicode"
+	"unicode/utf16"
+)
+
+// Passwords are what addresses without one of their own get.
+type Passwords struct{ Node, Sentinel string }
+
+// The variables with passwords; each has a twin with _FILE that names a file.
+const (
+	NodePassword     = "REDLOCK_PASSWORD" // #nosec G101 -- the names of variables
+	SentinelPassword = "REDLOCK_SENTINEL_PASSWORD"
+	InFile           = "_FILE"
+)
+
+// Kept is the variable by which a command of redlock run knows that something was kept from it.
+const Kept = "REDLOCK_KEPT"
+
+// WhyKept is for who lacks it.
+const WhyKept = "the redlock around this one keeps passwords from its command, and a REDLOCK_NODES that has one: " +
+	"give them to this one again, as with REDLOCK_PASSWORD_FILE=FILE in the script"
+
+// Passwords reads all of them.
+func (v Variables) Passwords() (p Passwords, err error) {
+	if p.Node, err = v.Password(NodePassword); err != nil {
+		return p, err
+	}
+	p.Sentinel, err = v.Password(SentinelPassword)
+	return p, err
+}
+
+// Password is the value of a variable, or what stands in the file that its twin names.
+func (v Variables) Password(name string) (string, error) {
+	file := v[name+InFile]
+	if file == "" {
+		return v[name], nil
+	}
+	data, err := os.ReadFile(file)
+	if err != nil {
+		return "", fmt.Errorf("%s cannot be read; name a file that this user may read", name+InFile)
+	}
+	text, ok := plainText(data)
+	if !ok {
+		return "", fmt.Errorf("%s is no text; save the password alone, as UTF-8", name+InFile)
+	}
+	return strings.TrimRightFunc(text, unicode.IsSpace), nil
+}
+
+// plainText is what an editor saved: UTF-8, or UTF-16 with its mark, as on Windows.
+func plainText(data []byte) (text string, ok bool) {
+	var order binary.ByteOrder
+	switch {
+	case bytes.HasPrefix(data, []byte("\xff\xfe")):
+		order = binary.LittleEndian
+	case bytes.HasPrefix(data, []byte("\xfe\xff")):
+		order = binary.BigEndian
+	default:
+		data = bytes.TrimPrefix(data, []byte("\xef\xbb\xbf"))
+		return string(data), !bytes.ContainsRune(data, 0)
+	}
+	units := make([]uint16, 0, len(data)/2)
+	for data = data[2:]; len(data) > 1; data = data[2:] {
+		units = append(units, order.Uint16(data))
+	}
+	return string(utf16.Decode(units)), len(data) == 0
+}
+
+// inParameter finds a password among an address's parameters.
+var inParameter = regexp.MustCompile(`(?i)[?&][a-z_]*password=[^&]`)
+
+// HasPassword says whether what may be an address contains a password. What is
+// special in one should be percent-encoded, but it is a secret also where it is not.
+func HasPassword(text string) bool {
+	_, rest := cutScheme(text)
+	user := strings.LastIndexByte(rest, '@')
+	return user >= 0 && strings.Contains(rest[:user], ":") || inParameter.MatchString(text)
+}
+
+// cutScheme is an address without its scheme.
+func cutScheme(node string) (scheme, rest string) {
+	if before, after, ok := strings.Cut(node, "://"); ok {
+		return before + "://", after
+	}
+	return "", node
+}
+
+// Apply puts passwords into an address that has none.
+func (p Passwords) Apply(node string) string {
+	scheme, rest := cutScheme(node)
+	if strings.HasSuffix(scheme, "sentinel://") && p.Sentinel != "" && !strings.Contains(rest, "sentinel_password=") {
+		rest = withParameter(rest, "sentinel_password", p.Sentinel)
+	}
+	end := strings.IndexAny(rest, "/?#")
+	if end < 0 {
+		end = len(rest)
+	}
+	user, host := "", rest[:end]
+	if i := strings.LastIndexByte(host, '@'); i >= 0 {
+		user, host = host[:i], host[i+1:]
+	}
+	if p.Node == "" || strings.Contains(user, ":") {
+		return scheme + rest
+	}
+	switch at, err := netip.ParseAddr(host); {
+	case scheme != "":
+	case host == "unix:": // as a node's name shows it
+		scheme, host = "unix://", ""
+	default:
+		if scheme = "redis://"; err == nil && at.Is6() {
+			host = "[" + host + "]"
+		}
+	}
+	return scheme + user + url.UserPassword("", p.Node).String() + "@" + host + rest[end:]
+}
+
+// withParameter adds a parameter to an address.
+func withParameter(rest, name, value string) string {
+	fragment := ""
+	if i := strings.IndexByte(rest, '#'); i >= 0 {
+		rest, fragment = rest[:i], rest[i:]
+	}
+	with := "?"
+	if strings.Contains(rest, "?") {
+		with = "&"
+	}
+	return rest + with + name + "=" + url.QueryEscape(value) + fragment
+}

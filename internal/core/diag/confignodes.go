@@ -1,0 +1,23 @@
+package diag
+
+import "github.com/hashicorp/go-multierror"
+
+// ConfigOfNodes is a Config with the nodes that made it.
+type ConfigOfNodes struct {
+	Conf  *Config
+	Nodes *multierror.Error
+}
+
+func (e *ConfigOfNodes) Error() string {
+	if e.Nodes == nil {
+		return e.Conf.Error()
+	}
+	return e.Conf.Error() + ": " + e.Nodes.Error()
+}
+
+func (e *ConfigOfNodes) Unwrap() []error {
+	if e.Nodes == nil {
+		return []error{e.Conf}
+	}
+	return []error{e.Conf, e.Nodes}
+}

@@ -1,0 +1,97 @@
+package diag
+
+import (
+	"errors"
+	"strings"
+)
+
+// This file makes of what a server said what its reader can act on.
+
+// TakeRights is what a user does who lacks some.
+const TakeRights = "give the user the rights that redlock acl prints, with this prefix (and --cluster for members of a Cluster, --db for another database than 0)"
+
+// ClusterMember is what is wrong with such a server: it answers only for its own slots, and hands them over to
+// another server at any time.
+const ClusterMember = "the server is a member of a Redis Cluster, which is no independent master; give the Cluster with Cluster (redis+cluster://), or list masters that are not"
+
+// TakeCommand is what an operator does whose server was told to hide a command.
+const TakeCommand = "the server does not know this command, or has it under another name (rename-command); " +
+	"let it have the commands that redlock acl lists, and keep them from others by rights instead"
+
+// howPassword says where a node's password is given.
+const howPassword = " (Options.Password, or REDLOCK_PASSWORD for the command)" // #nosec G101 -- the words alone
+
+// OtherKey is what does who meets a key that is no lock. A prefix of one client's own
+// would lock nobody else out.
+const OtherKey = "use another name, or another prefix on every client alike (WithKeyPrefix, --prefix)"
+
+// noRedis is for servers that speak like Redis and lack what a vote rests on.
+const noRedis = "a node must be a Redis server, or one that answers as Redis does; in unit tests use redlocktest.NewLocker, which needs none"
+
+// ScriptRefused tells that a script met a command, key or channel that its user lacks.
+func ScriptRefused(text string) bool {
+	return strings.Contains(text, "user executing the script") || strings.Contains(text, "ACL failure in script")
+}
+
+// Explain adds to a server's refusal what the reader can do. Refusals that
+// waiting does not mend become a Config.
+func Explain(err error) error {
+	if err == nil {
+		return errors.New("refused")
+	}
+	if e, ok := errors.AsType[*Slot](err); ok {
+		return e
+	}
+	if e, ok := errors.AsType[LookUp](err); ok {
+		return e
+	}
+	if _, ok := errors.AsType[*Config](err); ok {
+		return err
+	}
+	text := err.Error()
+	for _, rule := range [...]struct{ word, do string }{
+		{"WRONGPASS", "give the node's user and password" + howPassword},
+		{"NOAUTH", "the node wants a password; give one" + howPassword},
+		{"NOPERM", TakeRights},
+		{"user executing the script", TakeRights}, // …can't run, access or publish: Redis 7.0
+		{"ACL failure in script", TakeRights},
+		{"invalid password", "give the node's password" + howPassword},
+		{"without any password configured", "the node has no password; give none"},
+		{"unknown command", TakeCommand},
+		{"not supported", noRedis}, // INFO's sections, of a Redis in the test's own process
+		{"nknown subcommand", TakeCommand},
+		{"nknown Redis command", TakeCommand}, // in a script
+		{"DB index is out of range", "the server has no database with this number; give one below its setting databases, which is 16 unless somebody changed it"},
+		{"SELECT is not allowed in cluster mode", ClusterMember},
+		{"in protected mode", "give the server a password (requirepass) or a user, or turn protected-mode off where nobody else can reach it"},
+		{"MOVED ", ClusterMember},
+		{"CLUSTERDOWN", ClusterMember},
+		{"CROSSSLOT", ClusterMember},
+	} {
+		if strings.Contains(text, rule.word) {
+			return Wrong("refused", text, rule.do)
+		}
+	}
+	if do, ok := TLSAdvice(text); ok {
+		return Wrong("refused", text, do)
+	}
+	for _, hint := range [...]struct{ word, do string }{
+		{"OOM ", "raise maxmemory, or free some"},
+		{"MISCONF ", "the server cannot save; see its log and disk"},
+		{"NOREPLICAS ", "bring its replicas back, or lower min-replicas-to-write"},
+		{"ERR max number of clients", "raise maxclients, or end connections that nobody needs"},
+		{"redis: invalid reply", "what answers there is no Redis server; see what listens at that address"},
+		{"WRONGTYPE ", "a key of another kind stands there; " + OtherKey},
+	} {
+		if strings.HasPrefix(text, hint.word) {
+			return &Hinted{err, hint.do}
+		}
+	}
+	return err
+}
+
+// LacksRight tells a refusal for want of a right, or of the command itself.
+func LacksRight(err error) bool {
+	e, ok := errors.AsType[*Config](err)
+	return ok && (e.Rule == TakeRights || e.Rule == TakeCommand)
+}

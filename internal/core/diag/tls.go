@@ -1,0 +1,29 @@
+package diag
+
+import "strings"
+
+const strangersCert = "the server does not trust the client's certificate; give one that its tls-ca-cert-file has signed"
+
+// TLSAdvice says what to do about an error of TLS. Waiting does not mend one.
+func TLSAdvice(text string) (do string, ok bool) {
+	if !strings.Contains(text, "tls: ") && !strings.Contains(text, "x509: ") {
+		return "", false
+	}
+	for _, hint := range [...]struct{ word, do string }{
+		{"first record does not look like a TLS handshake", "the server speaks no TLS on this port; use redis://, or give its TLS port"},
+		{"certificate required", "the server wants a certificate of the client; give cert_file and key_file (TLSConfig.Certificates)"},
+		{"remote error: tls: unknown certificate authority", strangersCert},
+		{"remote error: tls: error decrypting message", strangersCert}, // …one of the same name has signed it
+		{"remote error: tls: bad certificate", strangersCert},
+		{"has expired or is not yet valid", "renew the server's certificate, or set this machine's clock"},
+		{"certificate is valid for", "give the name that stands in the server's certificate as server_name (TLSConfig.ServerName)"},
+		{"doesn't contain any IP SANs", "give the name that stands in the server's certificate as server_name (TLSConfig.ServerName)"},
+		{"not valid for any names", "give the name that stands in the server's certificate as server_name (TLSConfig.ServerName)"},
+		{"unknown authority", "give the authority that has signed the server's certificate as ca_file (TLSConfig.RootCAs)"},
+	} {
+		if strings.Contains(text, hint.word) {
+			return hint.do, true
+		}
+	}
+	return "compare the TLS settings of server and client", true
+}

@@ -1,0 +1,139 @@
+package node
+
+import (
+	"cmp"
+	"slices"
+	"sync"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/seal"
+)
+
+// Buckets is one vote that consists of several voters, as that of a Cluster does: each has a part of
+// the names, a bucket. What bears a name goes to the bucket of that name; what does not, to all.
+type Buckets struct {
+	All []*Voter
+	At  func(key string) int // which of them a key stands with
+}
+
+// bucket is the voter that a key stands with.
+func (f *Buckets) bucket(key string) *Voter {
+	return f.All[f.At(key)]
+}
+
+func (f *Buckets) submit(c *Call, now clock.Moment, inline bool) {
+	switch {
+	case c.Token != nil:
+		f.bucket(c.Token.Spot).Submit(c, now, inline)
+	case c.Own.Spot != "", c.Own.Key != "" && c.Own.Op != backend.Holds:
+		f.bucket(cmp.Or(c.Own.Spot, c.Own.Key)).Submit(c, now, inline)
+	default:
+		f.all(c, now)
+	}
+}
+
+// all asks every bucket, and answers as the worst of them. The lists of seals
+// are asked of the first only: what they are for is the same on all.
+func (f *Buckets) all(c *Call, now clock.Moment) {
+	buckets := f.All
+	if c.Own.Op == backend.Seals {
+		buckets = buckets[:1]
+	}
+	w := &worst{c: c, buckets: f, open: len(buckets), rank: -1}
+	for i, v := range buckets {
+		own := *c.Own
+		v.Submit(&Call{Op: c.Op, Node: int32(i), Own: &own, Sink: w, Patient: c.Patient}, now, false) // #nosec G115 -- at most 64
+	}
+}
+
+// worst is the sink of a question to all buckets.
+type worst struct {
+	mu      sync.Mutex
+	c       *Call
+	buckets *Buckets
+	open    int
+	rank    int
+	a       Answer
+	reply   backend.Reply
+}
+
+func (w *worst) Answered(c *Call, a *Answer) {
+	rank, b := w.buckets.judge(int(c.Node), a)
+	w.mu.Lock()
+	if rank > w.rank {
+		w.rank, w.a = rank, b
+		if a.Reply != nil {
+			w.reply = *a.Reply
+		}
+	}
+	w.open--
+	last := w.open == 0
+	w.mu.Unlock()
+	if last {
+		if w.a.Reply != nil {
+			w.a.Reply = &w.reply
+		}
+		deliver(w.c, &w.a)
+	}
+}
+
+// judge ranks a bucket's answer by how bad it is.
+func (f *Buckets) judge(i int, a *Answer) (rank int, b Answer) {
+	v, b := f.All[i], *a
+	if b.Err == nil && b.Reply != nil && b.Reply.Code == backend.OK && b.Reply.Facts != nil {
+		if b.Err = v.HelloError(b.Reply); b.Err == nil {
+			kind, _ := v.State.Spec().Kind(b.Reply.Seal, b.Reply.Replid)
+			rank = slices.Index([]seal.Kind{seal.Ours, seal.Stale, seal.Missing, seal.Foreign}, kind) * 2
+			if kind == seal.Ours && b.Reply.Quarantined {
+				rank++
+			}
+			return rank, b
+		}
+	}
+	if b.Err != nil {
+		b.Code = backend.Error
+		return 8, b
+	}
+	return 0, b
+}
+
+func (f *Buckets) killRefused() error {
+	for _, v := range f.All {
+		if err := v.KillRefused(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Of is the voter that a key stands with: itself, but for a Cluster's vote.
+func (v *Voter) Of(key string) *Voter {
+	if v.Buckets == nil {
+		return v
+	}
+	return v.Buckets.bucket(key)
+}
+
+// Serves says that the vote has a connection.
+func (v *Voter) Serves() bool {
+	if v.Buckets == nil {
+		return v.Open.Load()
+	}
+	return slices.ContainsFunc(v.Buckets.All, func(b *Voter) bool { return b.Open.Load() })
+}
+
+// Start connects a bucket that nobody asked for yet.
+func (v *Voter) Start() {
+	v.Mu.Lock()
+	r := v.Pipelines[0]
+	start := !v.Closed && !r.Started
+	if start {
+		r.L.probe = true
+		r.occupy()
+	}
+	v.Mu.Unlock()
+	if start {
+		r.hand()
+	}
+}

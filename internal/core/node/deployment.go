@@ -1,0 +1,173 @@
+package node
+
+import (
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/seal"
+)
+
+// Deployment is what the nodes of one Locker have to agree on: one deployment, N
+// different servers, no foreign seal. It is shared by all pipelines.
+type Deployment struct {
+	Mode       string
+	N          int
+	List       int // the list's version
+	MaxTTL     time.Duration
+	Quarantine time.Duration // Q
+	// Where the seal and the quarantine stand on every node, and on some the term.
+	SealKey, QuarantineKey, termKey string
+	TryKey                          string // where nothing does
+	ListsKey                        string // where clients say by which list they vote
+
+	mu      sync.Mutex
+	sights  []sight       // what every node showed last
+	need    time.Duration // of our monotonic clock: who may be sealed is told by what was asked since
+	longer  time.Duration // …until when nodes abstain for leases that were longer than ours
+	runIDs  []string      // of the servers that are connected now
+	Groups  []int         // which places may be one server: the buckets of one Cluster; nil for none
+	Names   []string
+	foreign []foreignSeal
+
+	nForeign  atomic.Int32 // read without the lock on the hot path
+	unsettled atomic.Bool  // a node wants a seal, or bears a foreign one
+	ByHand    atomic.Int32 // an Init or Reseal is at work: the pipelines leave sealing to it
+	Wanted    atomic.Bool  // somebody asked for a lock: who only looks writes nothing
+}
+
+// NewDeployment is one that has asked no node yet.
+func NewDeployment(names []string, mode, prefix string, maxTTL time.Duration) *Deployment {
+	n := len(names)
+	return &Deployment{
+		Mode: mode, N: n, MaxTTL: maxTTL, Quarantine: seal.Quarantine(maxTTL),
+		SealKey: backend.SealPrefix + prefix, QuarantineKey: backend.QuarantinePrefix + prefix, termKey: backend.TermPrefix + prefix, TryKey: backend.TryPrefix + prefix,
+		ListsKey: backend.ListsPrefix + prefix,
+		sights:   make([]sight, n), runIDs: make([]string, n), Names: names, foreign: make([]foreignSeal, n),
+	}
+}
+
+// Want says that somebody wants to lock: nodes may be sealed now.
+func (d *Deployment) Want() {
+	if !d.Wanted.Load() {
+		d.Wanted.Store(true)
+	}
+}
+
+// Spec is the seal that node i should bear.
+func (d *Deployment) Spec(db int) seal.Spec {
+	return seal.Spec{Mode: d.Mode, N: d.N, List: d.List, MaxTTL: d.MaxTTL.Truncate(time.Millisecond), DB: db}
+}
+
+// Meet records that node i is the server RunID, and says which other node of
+// the list that server is already (hazard H17).
+func (d *Deployment) Meet(i int, runID string) error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for j, id := range d.runIDs {
+		if j != i && id == runID && (d.Groups == nil || d.Groups[i] != d.Groups[j]) && runID != "" {
+			return diag.Wrong("node "+d.Names[i], "", fmt.Sprintf("is the same server as node %s (run_id %.8s…); list every server once", d.Names[j], runID))
+		}
+	}
+	d.runIDs[i] = runID
+	return nil
+}
+
+// part forgets the server behind node i, whose last connection is gone.
+func (d *Deployment) part(i int) {
+	d.mu.Lock()
+	d.runIDs[i] = ""
+	d.mu.Unlock()
+}
+
+// SawForeign records the foreign seal on node i and returns the error it makes. One that
+// is left over (see seal.LeftOver) costs the node's own vote.
+func (d *Deployment) SawForeign(i int, spec seal.Spec, got seal.Seal, text string) error {
+	err := diag.Wrong("node "+d.Names[i], "", fmt.Sprintf("is sealed for another setting: it has %s, this client has %s; %s", got.Describe(text), spec, got.Advice(spec)))
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.notForeign(i)
+	d.foreign[i] = foreignSeal{err, !got.LeftOver(spec)}
+	if d.foreign[i].ends {
+		d.nForeign.Add(1)
+	}
+	d.unsettled.Store(true)
+	return err
+}
+
+// foreignSeal is a seal of another setting.
+type foreignSeal struct {
+	err  error // the ConfigError that it makes; nil for none
+	ends bool  // no vote counts anywhere
+}
+
+// rewritten records that node i bears another seal now.
+func (d *Deployment) rewritten(i int) {
+	d.mu.Lock()
+	d.notForeign(i)
+	d.mu.Unlock()
+}
+
+// notForeign records that node i bears no foreign seal (any more), or cannot be asked
+// for it. The mutex is held.
+func (d *Deployment) notForeign(i int) {
+	if d.foreign[i].ends {
+		d.nForeign.Add(-1)
+	}
+	d.foreign[i] = foreignSeal{}
+}
+
+// ForeignError is the foreign seal that keeps every vote from counting, if
+// there is one.
+func (d *Deployment) ForeignError() error {
+	if d.nForeign.Load() == 0 {
+		return nil
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, f := range d.foreign {
+		if f.ends {
+			return f.err
+		}
+	}
+	return nil
+}
+
+// ForeignNodes lists the nodes that bore such a seal when last asked, or one that would
+// be left over if this client's setting were in force, where most nodes do not say so.
+func (d *Deployment) ForeignNodes() []int {
+	if !d.unsettled.Load() {
+		return nil
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	var nodes []int
+	ours := d.inForce()
+	for i, f := range d.foreign {
+		if f.ends || f.err != nil && !ours {
+			nodes = append(nodes, i)
+		}
+	}
+	return nodes
+}
+
+// Misfit is the foreign seal that explains why a call failed, of those nodes.
+func (d *Deployment) Misfit() error {
+	if err := d.ForeignError(); err != nil || !d.unsettled.Load() {
+		return err
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.inForce() {
+		return nil
+	}
+	for _, f := range d.foreign {
+		if f.err != nil {
+			return f.err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,106 @@
+package node
+
+import (
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/redlock-go/redlock/internal/core/clock"
+)
+
+// This file is what a vote knows of the master that its own has replaced. While the
+// successor is in quarantine the old one may go on granting (hazard H12): our key there
+// expires, whatever is extended here, and another may have the name from it. But one
+// that says itself that it is no master any more has given away nothing that stood on it
+// until it said so. Such a lease goes on with its copy: a failover by hand, or a slot
+// that is moved, ends none that lasts until then.
+
+// OldMaster is one that was replaced.
+type OldMaster struct {
+	Addr string
+	ID   string // its run_id, or its id in the Cluster
+}
+
+// Predecessors are the masters that were replaced since the last quarantine ended. It is
+// a state machine without connection or clock.
+type Predecessors struct {
+	seen   bool          // one was replaced; of what was replaced unseen nothing can be said
+	Serve  []OldMaster   // those that may go on granting
+	many   bool          // …more than MaxOld
+	asking int           // of how many an answer is awaited
+	Next   clock.Instant // when they may be asked again
+}
+
+// MaxOld bounds those that are asked. With more than that, nothing counts before the
+// quarantine is over.
+const MaxOld = 8
+
+// inquirer is the dialer of a vote whose master may be replaced.
+type inquirer interface {
+	// Retired asks whether it is no master any more, or is the one that votes now.
+	Retired(old OldMaster, timeout time.Duration) bool
+}
+
+// ErrOldMaster is why an extend does not count on a master that has replaced another.
+var ErrOldMaster = errors.New("its master was replaced, or seems so after a restart or an eviction, and an old one may go on granting; " +
+	"an extend counts here again when that one says that it is no master any more, or with the end of the quarantine")
+
+// Replaces records that a master is one no more, and who is instead, where that is known.
+func (p *Predecessors) Replaces(old OldMaster, heir string) {
+	p.seen = true
+	p.Serve = slices.DeleteFunc(p.Serve, func(o OldMaster) bool { return o.ID == heir || o == old })
+	if p.many = p.many || len(p.Serve) == MaxOld; !p.many {
+		p.Serve = append(p.Serve, old)
+	}
+}
+
+// Retired says that every one of them has said that it is no master any more.
+func (p *Predecessors) Retired() bool { return p.seen && !p.many && len(p.Serve) == 0 }
+
+// Due is whom to ask now, and records that it is done.
+func (p *Predecessors) Due(now clock.Instant) []OldMaster {
+	if p.asking > 0 || now.Mono < p.Next.Mono {
+		return nil
+	}
+	p.asking, p.Next = len(p.Serve), now
+	p.Next.Mono += SentinelEvery
+	return slices.Clone(p.Serve)
+}
+
+// Heard takes what became of a question.
+func (p *Predecessors) Heard(of OldMaster, retired bool) {
+	p.asking = max(p.asking-1, 0)
+	if retired {
+		p.Serve = slices.DeleteFunc(p.Serve, func(o OldMaster) bool { return o == of })
+	}
+}
+
+// Replaced records that the vote's master is another one now, and asks the old one. Of
+// the id of the new one "" says that it is not known yet.
+func (v *Voter) Replaced(old OldMaster, heir string) {
+	v.Mu.Lock()
+	if old.ID == "" {
+		old.ID = v.State.Facts.RunID // of the server that was connected to last
+	}
+	v.State.Before.Replaces(old, heir)
+	v.Mu.Unlock()
+	v.inquire()
+}
+
+// inquire asks the old masters, unless they were asked less than a second ago.
+func (v *Voter) inquire() {
+	d, ok := v.Dialer.(inquirer)
+	v.Mu.Lock()
+	defer v.Mu.Unlock()
+	if !ok || v.Closed {
+		return
+	}
+	for _, old := range v.State.Before.Due(clock.Quick(v.Clock).Instant) {
+		v.wg.Go(func() {
+			retired := d.Retired(old, v.State.Timeout)
+			v.Mu.Lock()
+			v.State.Before.Heard(old, retired)
+			v.Mu.Unlock()
+		})
+	}
+}

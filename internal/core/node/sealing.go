@@ -1,0 +1,137 @@
+package node
+
+import (
+	"time"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/seal"
+)
+
+// This file is how a pipeline seals a node that needs it.
+
+// MostSealWait is how long a node waits at most for the next Seal, when one was
+// refused: that a server takes writes again, or that its user was given the right,
+// is seen within this time.
+const MostSealWait = time.Second
+
+// sealed reads the answer to a Seal call. A server that is out of memory, cannot
+// save, or lets its user write no such key refuses each one, and answers at once:
+// the next one waits.
+func (n *State) sealed(r *backend.Reply, now clock.Moment) {
+	renewed := n.renewing
+	n.sealing, n.renewing = false, false
+	if renewed && r.Code == backend.Other && r.Seal == "" {
+		// The node has forgotten it. The closing check says so, too, and what that has found stands.
+		n.wantTerm, n.wantTime, n.sealYoung = false, false, false
+		return
+	}
+	if r.Code == backend.OK || r.Code == backend.Other {
+		n.NeedSeal, n.wantLook, n.wantTerm, n.wantTime = false, false, false, false
+		n.SealWhy, n.sealWait = nil, 0
+		n.countSwitches(r)
+		n.quarFrom, n.quarLen = now.Instant, r.QuarantineTTL
+		n.readQuarantine(r, now)
+		if got, ok := seal.Parse(r.Seal); ok && got.Corrects(n.sealText) {
+			n.sealText, n.sealTerm, n.sealYoung = r.Seal, r.Term, got.At != 0 && n.sealYoung
+		} else if ok && r.Seal != n.sealText {
+			n.sealText, n.sealReplid, n.sealTerm = r.Seal, got.Replid, r.Term
+			n.sealSeen, n.sealAfter, n.sealPassed, n.sealYoung = now.Instant, n.sealRead, false, got.At != 0
+		}
+		return
+	}
+	if !n.NeedSeal && !n.wantLook { // it would have been for others: the next connection tries again
+		n.wantTerm, n.wantTime, n.sealYoung = false, false, false
+		return
+	}
+	n.SealWhy = ErrNoReply
+	if r.Code == backend.Error {
+		n.SealWhy = diag.Explain(r.Err)
+		n.Notes = append(n.Notes, Note{Seal: true, Err: n.SealWhy})
+	}
+	n.sealWait = min(max(2*n.sealWait, firstWait), MostSealWait)
+	n.sealNext = now.Instant
+	n.sealNext.Mono += n.sealWait
+}
+
+// readQuarantine takes a longer quarantine of another setting, which the node shows. Its end
+// stands in the seal, too: a node whose clock was set back does not count.
+func (n *State) readQuarantine(r *backend.Reply, now clock.Moment) {
+	got, ok := seal.Parse(r.Seal)
+	if !ok || r.QuarantineTTL <= 0 || got.Spec != n.Spec() {
+		return
+	}
+	n.wantTime = got.At-n.Deployment.wall(now) > r.QuarantineTTL
+	if left := min(r.QuarantineTTL, got.At+n.Quarantine()-now.Wall) - n.GoesOn(); left > n.Deployment.Quarantine {
+		n.Deployment.abstainsUntil(now.Mono + left)
+	}
+}
+
+// sealLater says when a Seal that waits goes out. False: none does.
+func (n *State) sealLater() (time.Duration, bool) {
+	switch {
+	case n.sealing:
+		return 0, false
+	case n.wantLook, n.NeedSeal && n.Deployment.MaySeal():
+		return n.sealNext.Mono, n.sealWait > 0
+	case n.sealYoung && !n.NeedSeal && n.Deployment.mayRenew():
+		return n.outgrown(), true
+	}
+	return 0, false
+}
+
+// sealCall is the Seal that the node needs now. False: none.
+func (n *State) sealCall(now clock.Moment) (backend.Call, bool) {
+	c := n.About(backend.Seal)
+	switch {
+	case n.sealing, n.sealWait > 0 && now.Mono < n.sealNext.Mono:
+		return c, false
+	case n.NeedSeal && n.Deployment.MaySeal():
+		beyond := n.Deployment.beyond(now.Mono)
+		c.Expect = n.expect
+		c.Value = n.SealOf(n.Spec(), n.Deployment.wall(now)+beyond, n.replid)
+		if n.Deployment.Mode == seal.Strict {
+			c.TTL = clock.CeilMillis(n.Quarantine() + beyond)
+		}
+		c.Term = n.termText(n.term.epoch, c.Value, now.Instant)
+		return c, true
+	case n.wantLook:
+		return c, true
+	}
+	return n.renewal(c, now)
+}
+
+// outgrown is when we will have watched the seal for a quarantine.
+func (n *State) outgrown() time.Duration {
+	return max(n.sealSeen.Mono+n.Quarantine(), n.quarFrom.Mono+n.quarLen)
+}
+
+// renewal is a Seal that only keeps a good seal good for others. Its time has passed once
+// somebody has watched it for a quarantine, whatever clock it was written by. One that is
+// later than the node's own quarantine was written by a clock that was ahead: it is put
+// right, since those who live shorter than a quarantine would wait for it in vain.
+func (n *State) renewal(c backend.Call, now clock.Moment) (backend.Call, bool) {
+	old := n.sealYoung && now.Mono >= n.outgrown()
+	if n.NeedSeal || !old && !n.wantTerm && !n.wantTime || !n.Deployment.mayRenew() {
+		return c, false // on the hot path: nothing is read before it is wanted
+	}
+	got, ok := seal.Parse(n.sealText)
+	if !ok {
+		return c, false
+	}
+	c.Expect, c.Value = n.sealText, n.sealText
+	switch {
+	case old, got.At == 0:
+		c.Value = n.SealOf(got.Spec, 0, got.Replid)
+	case n.wantTime:
+		at := n.Deployment.wall(now)
+		if left := n.quarantineLeft(now.Instant); left > 0 {
+			at += left - n.Quarantine() // its time is past with the quarantine
+		}
+		c.Value = n.SealOf(got.Spec, at, got.Replid)
+	}
+	c.Term = n.termText(n.renewedEpoch(n.sealTerm, n.sealText), c.Value, now.Instant)
+	n.renewing = true
+	return c, true
+}

@@ -1,0 +1,85 @@
+package node
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/seal"
+)
+
+// A node forgets everything just when its seal is to be written once more, because its time has
+// passed. That answer must not hide what the closing check of the same batch has found.
+func TestANodeThatForgotWhileItsSealWasRenewed(t *testing.T) {
+	d := NewDeployment([]string{"a"}, seal.Strict, "lock:", time.Second)
+	d.Want()
+	n := NewState(0, "a", 0, d, time.Second)
+	l := n.Pipelines[0]
+	l.Phase = PhaseOpen
+	at := func(d time.Duration) clock.Moment {
+		return clock.Moment{Instant: clock.Instant{Mono: d, Boot: d, Wall: d}}
+	}
+	n.sealText, n.sealReplid, n.sealPassed, n.sealYoung = d.Spec(0).Text(time.Second, "id"), "id", true, true
+
+	now := at(time.Minute)
+	token := &Token{Key: "lock:x", ID: "1", Pipeline: make([]uint8, 1), Sent: make([]bool, 1)}
+	l.Submit(&Call{Op: backend.Acquire, TTL: time.Second, Token: token}, now)
+	wanted, _ := l.Next(now)
+	require.Equal(t, WantSend, wanted)
+	require.Equal(t, []backend.Op{backend.Acquire, backend.Seal, backend.Check}, ops(l.Calls))
+	require.NotEmpty(t, l.Calls[1].Expect)
+	l.Replies[0].Code = backend.OK
+	l.Replies[1].Code = backend.Other // nothing stands there
+	l.Replies[2] = backend.Reply{Code: backend.OK, Master: true, Replid: "id"}
+	l.Replied(nil, now, nil)
+
+	wanted, _ = l.Next(now)
+	require.Equal(t, WantSend, wanted)
+	last := l.Calls[len(l.Calls)-1]
+	require.Equal(t, backend.Seal, last.Op, "it is sealed again")
+	require.Empty(t, last.Expect)
+	require.Positive(t, last.TTL, "with a quarantine")
+}
+
+func ops(calls []backend.Call) (all []backend.Op) {
+	for i := range calls {
+		all = append(all, calls[i].Op)
+	}
+	return all
+}
+
+// The machine that sealed a node had a clock an hour ahead. Whoever meets that seal puts it right
+// at once: a process that lives shorter than a quarantine would wait for its time in vain.
+func TestASealFromAClockThatWasAheadIsPutRight(t *testing.T) {
+	now := clock.Moment{Instant: clock.Instant{Mono: time.Minute, Boot: time.Minute, Wall: 24 * time.Hour}}
+	for name, c := range map[string]struct {
+		meet func(n *State, ahead string)
+		past time.Duration // how long ago the quarantine began, by the seal that is put right
+	}{
+		"after the quarantine": {past: 0, meet: func(n *State, ahead string) {
+			require.False(t, n.Assess(&backend.Reply{Code: backend.OK, Master: true, Replid: "id", Seal: ahead}, now).Ok)
+		}},
+		"during it": {past: 2 * time.Second, meet: func(n *State, ahead string) {
+			left := n.Quarantine() - 2*time.Second
+			n.sealed(&backend.Reply{Code: backend.Other, Replid: "id", Seal: ahead, QuarantineTTL: left}, now)
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			d := NewDeployment([]string{"a"}, seal.Strict, "lock:", time.Second)
+			d.Want()
+			n := NewState(0, "a", 0, d, time.Second)
+			ahead := d.Spec(0).Text(now.Wall+time.Hour, "id")
+			c.meet(n, ahead)
+
+			call, ok := n.sealCall(now)
+			require.True(t, ok)
+			require.Equal(t, ahead, call.Expect)
+			right, ok := seal.Parse(call.Value)
+			require.True(t, ok)
+			require.Equal(t, now.Wall-c.past, right.At)
+		})
+	}
+}

@@ -1,0 +1,233 @@
+package nodeset
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/seal"
+)
+
+// Severity says how much a finding matters.
+type Severity int
+
+// How much a finding matters.
+const (
+	Info    Severity = iota // worth knowing
+	Warning                 // safe, but not as it should be
+	Problem                 // the node does not vote, or its vote is not safe
+)
+
+// Finding is one thing that a check found, and what to do about it.
+type Finding struct {
+	Severity Severity
+	What, Do string
+}
+
+// Report is what a check says of one node.
+type Report struct {
+	Node     string
+	OK       bool // no finding is a problem
+	Findings []Finding
+}
+
+func (r *Report) add(s Severity, what, do string) {
+	r.Findings = append(r.Findings, Finding{s, what, do})
+	r.OK = r.OK && s != Problem
+}
+
+// Check asks every node whether it is fit to vote.
+func (s *Set) Check(ctx context.Context) []Report {
+	answers, err := s.Ask(ctx, nil, func(int) backend.Call { return s.About(backend.Hello) })
+	if err != nil && answers == nil {
+		answers = make([]node.Answer, len(s.Voters))
+	}
+	mend := "start it, or mend the address, the network or the credentials"
+	if errors.Is(err, diag.ErrClosed) {
+		mend = "make another Locker: this one was closed"
+	}
+	now := clock.Read(s.Clock)
+	seals, _ := s.Ask(ctx, nil, func(int) backend.Call { return backend.Call{Op: backend.Seals} })
+	reports := make([]Report, len(s.Voters))
+	var offsets []time.Duration
+	var answered []int
+	for i := range reports {
+		r := &reports[i]
+		r.Node, r.OK = s.Names[i], true
+		a := &answers[i]
+		if a.Code != backend.OK || a.Reply == nil || a.Reply.Facts == nil {
+			why := a.Err
+			if why == nil {
+				why = diag.ErrSilent
+			}
+			what, do := diag.Advice(why, mend)
+			r.add(Problem, what, do)
+			continue
+		}
+		answered = append(answered, i)
+		s.CheckServer(r, i, a.Reply)
+		s.checkSeal(r, i, a.Reply, now)
+		if i < len(seals) && seals[i].Reply != nil {
+			s.checkPrefixes(r, seals[i].Reply.Values)
+			if diag.LacksRight(seals[i].Err) {
+				r.add(Warning, "SCAN is refused, so Init cannot see whether the node was used, nor Check whose seals it bears", diag.TakeRights)
+			}
+		}
+		offset := time.Duration(a.Reply.Facts.Time)*time.Microsecond - now.Wall
+		offsets = append(offsets, offset)
+		checkClock(r, offset)
+	}
+	if len(answered) > 0 {
+		s.checkRights(ctx, reports, answered)
+		s.checkDatabases(reports, answered)
+	}
+	s.checkHosts(reports)
+	s.checkAddresses(ctx, reports)
+	s.checkLists(ctx, reports, answers)
+	if n := len(reports); n > 0 {
+		if n%2 == 0 {
+			reports[0].add(Warning, fmt.Sprintf("N = %d is even: it survives no more losses than %d would", n, n-1),
+				"use an odd number of nodes, three or five")
+		}
+		if spread := spreadOf(offsets); spread > time.Second {
+			what := fmt.Sprintf("the nodes' clocks are %v apart", spread.Round(time.Millisecond))
+			if most := s.Deployment.Quarantine / 4; spread > most {
+				what += fmt.Sprintf(", and a node that is more than %v from the middle has no vote on fences", most.Round(time.Millisecond))
+			}
+			reports[0].add(Warning, what, "let NTP discipline every server; never step a clock under a running lock")
+		}
+	}
+	return reports
+}
+
+// CheckServer reports on what the server is.
+func (s *Set) CheckServer(r *Report, i int, reply *backend.Reply) {
+	if err := s.Voters[i].HelloError(reply); err != nil {
+		what, do := diag.Advice(err, "see the message; the node does not vote until it is mended")
+		r.add(Problem, what, do)
+	}
+	f := reply.Facts
+	switch {
+	case f.Version == "":
+		r.add(Warning, "INFO shows no redis_version", "connect to the server itself instead of a proxy; servers that are not compatible with Redis 6.2 are not tested")
+	case !node.AtLeast(f.Version, 6, 2):
+		r.add(Warning, strings.TrimSpace(f.Kind+" version "+f.Version)+" is older than 6.2", "use Redis 6.2 or newer, or Valkey; older ones get no fixes, and few of our tests")
+	}
+	if s.Voters[i].State.Group {
+		switch {
+		case f.MinReplicas < 0 && s.Voters[i].State.Endpoint:
+			if f.Replicas > 0 {
+				r.add(Info, "it has no min-replicas-to-write: if a replica is promoted and nobody stops this one, the vote rests on new connections leading to the promoted one at once",
+					"set min-replicas-to-write to 1 and min-replicas-max-lag to at most 10, where the service lets you")
+			}
+		case f.MinReplicas < 0:
+			r.add(Problem, "it is a Sentinel group's master without min-replicas-to-write: cut off from its replicas it goes on granting, while another is promoted", node.MinReplicas)
+		case f.MinReplicas == 0:
+			r.add(Problem, noReplica, "bring a replica back")
+		}
+	}
+	if !s.Voters[i].State.Group && s.Voters[i].Buckets == nil {
+		checkReplicas(r, f)
+	}
+	if s.Deployment.Mode == seal.BestEffort {
+		r.add(Info, "best effort: two may hold one name after it restarts or fails over", "nothing, if that is what you chose")
+		if node.Evicts(f) {
+			r.add(Warning, "it may delete locks to make room, and with best effort two may then hold one name", "set maxmemory-policy noeviction")
+		}
+		return
+	}
+	if !f.AOF {
+		r.add(Info, "it keeps no append-only file: after a crash it forgets its locks and abstains for "+s.Voters[i].State.Quarantine().String(),
+			"nothing; or appendonly yes, to lose less when several restart")
+	}
+	checkEviction(r, f, reply.Evicted, s.Voters[i].State.Quarantine())
+}
+
+// checkSeal reports on the node's seal and quarantine.
+func (s *Set) checkSeal(r *Report, i int, reply *backend.Reply, now clock.Moment) {
+	spec := s.Voters[i].State.Spec()
+	switch kind, got := spec.Kind(reply.Seal, reply.Replid); kind {
+	case seal.Foreign:
+		if got.LeftOver(spec) && s.Deployment.SettledOn() {
+			r.add(Problem, fmt.Sprintf("it came back with the seal of an earlier setting, as from an old snapshot: it has %s, the others have %s", got.Describe(reply.Seal), spec),
+				"restart it empty, or delete the key "+s.Deployment.SealKey+" there; it then abstains for "+s.Voters[i].State.Quarantine().String()+" and votes again")
+			return
+		}
+		r.add(Problem, fmt.Sprintf("it is sealed for another setting: it has %s, this client has %s", got.Describe(reply.Seal), spec),
+			got.Advice(spec))
+	case seal.Missing:
+		r.add(Problem, "it has no seal: it is new, or it forgot everything", s.sealsNext(i, "redlock init, if no node of the list was ever used; else "))
+	case seal.Stale:
+		r.add(Problem, node.WhyStale(got.Replid, reply.Replid)+"; it is not sealed again yet", s.sealsNext(i, ""))
+	case seal.Ours:
+		if left := s.Voters[i].Unproven(reply, now); left > 0 && !reply.Quarantined {
+			what := "its sentinels do not know for long that it is the master, and it may have been replaced before"
+			if s.Voters[i].State.Endpoint {
+				what = "the address has led to another server since this one was sealed"
+			}
+			r.add(Problem, what, "wait: it votes in "+left.Round(time.Millisecond).String())
+		} else if reply.Quarantined && s.Deployment.Mode == seal.Strict {
+			r.add(Problem, "it is quarantined for another "+reply.QuarantineTTL.Round(time.Millisecond).String(), "wait")
+		} else if at := got.At - now.Wall; at > s.Deployment.Quarantine && s.Deployment.Mode == seal.Strict {
+			r.add(Warning, fmt.Sprintf("its seal was written by a clock that is %v ahead of ours, and who does not wait for %v gets no vote of it",
+				at.Round(time.Second), s.Voters[i].State.Quarantine()), "let one process wait for longer than that (redlock run --wait): it mends the seal; and let NTP discipline the clocks")
+		}
+	}
+}
+
+// sealsNext says how node i, which wants a seal, comes by one; ByHand begins it for a new
+// one.
+func (s *Set) sealsNext(i int, byHand string) string {
+	if s.Deployment.ForeignError() != nil {
+		return "first see to the nodes that are sealed for another setting"
+	}
+	if err := s.Deployment.Unvouched(); err != nil {
+		_, do := diag.Advice(err, "")
+		return byHand + do
+	}
+	return byHand + "lock any name: that seals it; it then abstains for " + s.Voters[i].State.Quarantine().String()
+}
+
+// checkPrefixes reports seals whose prefix begins with ours or the other way
+// round: their clients can write the same key under two seals. A node that has seals
+// for other prefixes alone may be new to ours, or ours is not the one that is meant.
+func (s *Set) checkPrefixes(r *Report, keys []string) {
+	if len(keys) > 0 && !slices.Contains(keys, s.Deployment.SealKey) {
+		r.add(Warning, fmt.Sprintf("it is sealed for the prefix %q, and not for %q: clients with different prefixes do not exclude each other",
+			strings.TrimPrefix(keys[0], backend.SealPrefix), s.Prefix), "give every client the same prefix (WithKeyPrefix, --prefix), unless this is a deployment of its own")
+	}
+	for _, key := range keys {
+		other := strings.TrimPrefix(key, backend.SealPrefix)
+		if other != s.Prefix && (strings.HasPrefix(other, s.Prefix) || strings.HasPrefix(s.Prefix, other)) {
+			r.add(Warning, fmt.Sprintf("it is also sealed for the prefix %q, and one of that and %q begins with the other: "+
+				"the same key can be locked under both", other, s.Prefix), "use one prefix, or prefixes that do not begin with one another")
+		}
+	}
+}
+
+// checkClock reports a node whose clock is far from ours.
+func checkClock(r *Report, offset time.Duration) {
+	if offset > 10*time.Second || offset < -10*time.Second {
+		r.add(Warning, fmt.Sprintf("its clock is %v from this machine's", offset.Round(time.Millisecond)),
+			"let NTP discipline both")
+	}
+}
+
+// spreadOf is the distance between the least and the largest.
+func spreadOf(times []time.Duration) time.Duration {
+	if len(times) == 0 {
+		return 0
+	}
+	lo, hi := times[0], times[0]
+	for _, t := range times {
+		lo, hi = min(lo, t), max(hi, t)
+	}
+	return hi - lo
+}

@@ -1,0 +1,97 @@
+package nodeset
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/hashicorp/go-multierror"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/seal"
+)
+
+// OtherInit is how long nodes of which some have a seal may be the work of another Init.
+// Then the one without is a node that forgot.
+const OtherInit = time.Second
+
+// Init seals nodes that have no seal yet. With force it does not mind keys of the prefix.
+func (s *Set) Init(ctx context.Context, force bool) error {
+	defer s.sealByHand()()
+	for begin := clock.Quick(s.Clock).Mono; ; {
+		seen, fresh, err := s.unsealed(ctx)
+		if err != nil || len(fresh) == 0 {
+			return err
+		}
+		waited := clock.Quick(s.Clock).Mono - begin
+		switch {
+		case len(fresh) == len(seen):
+			if err = s.initNew(ctx, fresh, seen, force); err == nil || !errors.Is(err, errSealedMeanwhile) || waited > HandPatience {
+				return err
+			}
+		case waited < OtherInit:
+			select {
+			case <-time.After(10 * time.Millisecond):
+			case <-ctx.Done(): // which the next look reports
+			}
+		default:
+			return s.initForgetful(ctx, fresh, seen)
+		}
+	}
+}
+
+// unsealed asks all nodes for their seals, and says which have none.
+func (s *Set) unsealed(ctx context.Context) (seen []node.Answer, fresh []int, err error) {
+	if seen, err = s.survey(ctx, "init", nil); err != nil {
+		return nil, nil, err
+	}
+	for i, a := range seen {
+		spec := s.Places[i].State.Spec()
+		switch kind, got := spec.Kind(a.Reply.Seal, a.Reply.Replid); kind {
+		case seal.Foreign:
+			return nil, nil, s.Deployment.SawForeign(i, spec, got, a.Reply.Seal)
+		case seal.Missing:
+			fresh = append(fresh, i)
+		case seal.Stale, seal.Ours:
+		}
+	}
+	return seen, fresh, nil
+}
+
+// initNew seals nodes of which none has a seal, without a quarantine.
+func (s *Set) initNew(ctx context.Context, fresh []int, seen []node.Answer, force bool) error {
+	if !force {
+		if err := s.noKeys(ctx); err != nil {
+			if _, still, again := s.unsealed(ctx); again == nil && len(still) < len(fresh) {
+				return errSealedMeanwhile // and whoever did it locks already
+			}
+			return err
+		}
+	}
+	return s.writeSeals(ctx, "init", fresh, func(i int) backend.Call {
+		return backend.Call{Value: s.Places[i].SealOf(s.Places[i].State.Spec(), 0, seen[i].Reply.Replid)}
+	})
+}
+
+// initForgetful gives the nodes that forgot the ordinary quarantine.
+func (s *Set) initForgetful(ctx context.Context, nodes []int, seen []node.Answer) error {
+	err := s.writeSeals(ctx, "init", nodes, func(i int) backend.Call {
+		return backend.Call{
+			Value: s.Places[i].SealOf(s.Places[i].State.Spec(), clock.Read(s.Clock).Wall, seen[i].Reply.Replid),
+			TTL:   clock.CeilMillis(s.Places[i].State.Quarantine()),
+		}
+	})
+	if err != nil && !errors.Is(err, errSealedMeanwhile) {
+		return err // the pipelines may have sealed a node first, with the same quarantine
+	}
+	var all *multierror.Error
+	for _, i := range nodes {
+		all = s.Failed(all, s.Deployment.Names[i], "init", &diag.Quarantined{
+			Left: s.Places[i].State.Quarantine(), Why: "it had no seal while others have one, so it is a node that forgot, not a new one",
+		})
+	}
+	return all
+}

@@ -1,0 +1,107 @@
+package nodeset
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/redisconn"
+)
+
+// This file is what Check finds of clients that exclude no others although each of them is
+// well: they vote on other servers, or lock in another database.
+
+// ListsRecent is how long ago somebody may have voted by another list for Check to say so.
+const ListsRecent = 90 * time.Second
+
+// checkLists reports clients that vote on other servers. A list that differs may also be that
+// of a node before it was replaced: where the nodes do not show which, Check waits until it
+// is in use again, or was not for longer than a client at work takes to say so. It does not
+// where there is a problem already, and whoever mends that looks again.
+func (s *Set) checkLists(ctx context.Context, reports []Report, hellos []node.Answer) {
+	looks := make([][]sighting, len(s.Voters)) // our own, which write nothing, by each node's clock
+	for s.mayDiffer() {
+		own := s.meetNodes()
+		own.close()
+		if own.refused != nil {
+			reports[0].add(Info, "whether other clients vote on the same servers is not known: the user may not use "+s.Deployment.ListsKey, diag.TakeRights)
+			return
+		}
+		open := false
+		for k, i := range own.places {
+			at, all := own.replies[k].Time/1000, sightings(&own.replies[k])
+			looks[i] = append(looks[i], sighting{nodeList: own.nodeList, since: at})
+			if other, lacks := own.clash(all, own.voted(slices.Concat(looks[i], all), at), at, ListsRecent); len(lacks) > 0 {
+				ago := (time.Duration(at-other.last) * time.Millisecond).Round(time.Second)
+				instead := strings.Trim(fmt.Sprintf("%q", own.instead(&other.nodeList)), "[]")
+				what := fmt.Sprintf("another client, %v ago, did not vote on it but on %s: both may hold one name", ago, instead)
+				for _, k := range lacks {
+					reports[own.places[k]].add(Problem, what, oneList)
+				}
+				return
+			}
+			_, lacks := own.clash(all, upSince(at, own.places, hellos), at, max(ListsEvery, s.MaxTTL/3)+listsWindow)
+			open = open || len(lacks) > 0
+		}
+		if !open || !allOK(reports) || !s.Pause(ctx, listsWindow) {
+			return
+		}
+	}
+}
+
+// upSince is since when the servers run, by the clock of one of them: it may be that who
+// does not vote on one that runs for longer votes by an old list. No order is to be proved, so
+// what clash keeps apart is taken off.
+func upSince(now int64, places []int, hellos []node.Answer) []int64 {
+	since := make([]int64, len(places))
+	for k, i := range places {
+		if since[k] = now - listsApart.Milliseconds(); hellos[i].Reply != nil && hellos[i].Reply.Facts != nil {
+			since[k] -= (hellos[i].Reply.Facts.UptimeSecond + 1) * 1000 // it is cut to whole seconds
+		}
+	}
+	return since
+}
+
+func allOK(reports []Report) bool {
+	return !slices.ContainsFunc(reports, func(r Report) bool { return !r.OK })
+}
+
+// checkAddresses reports nodes at whose address several servers answer. Who spreads
+// connections may lead one to the same server again, so several are tried.
+func (s *Set) checkAddresses(ctx context.Context, reports []Report) {
+	if !slices.ContainsFunc(s.Voters, (*node.Voter).OwnAddress) {
+		return
+	}
+	for tries := 3; tries > 0; tries-- {
+		if !allOK(reports) {
+			tries = 1
+		}
+		m := s.meetNodes()
+		m.close()
+		nodes := s.manyServers(ctx, m)
+		for _, i := range nodes {
+			reports[i].add(Problem, "several servers answer at its address, so several callers may hold one name", oneServer)
+		}
+		if len(nodes) > 0 {
+			return
+		}
+	}
+}
+
+// checkDatabases reports databases of the same servers in which there are locks, too.
+func (s *Set) checkDatabases(reports []Report, nodes []int) {
+	for _, i := range nodes {
+		d, ok := s.Voters[i].Dialer.(*redisconn.Dialer)
+		if !ok {
+			continue
+		}
+		for _, db := range d.SealedElsewhere(s.Deployment.SealKey, s.Timeout) {
+			reports[i].add(Warning, fmt.Sprintf("database %d has a seal, too: who locks there and who locks in database %d do not exclude each other", db, d.Options.DB),
+				"give every client the same database number; another --prefix keeps apart what is to be apart")
+		}
+	}
+}

@@ -1,0 +1,148 @@
+package nodeset
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/redisconn"
+	"github.com/redlock-go/redlock/internal/core/sentinel"
+)
+
+// This file is what Check tries, and what it finds in one node beside another.
+
+// checkRights tries, on every node that answers, what a lock's scripts do, on keys
+// that nobody has; CLIENT KILL of a connection that cannot be; and the wake-ups'
+// SUBSCRIBE.
+func (s *Set) checkRights(ctx context.Context, reports []Report, nodes []int) {
+	name := node.NewID()
+	key := s.Prefix + name
+	try := func(int) backend.Call {
+		return backend.Call{
+			Op: backend.Rights, Key: key, LabelKey: backend.LabelKey(key), MarkKey: backend.MarkKey(key, name), WakeKey: backend.WakePrefix + key, FenceKey: backend.FencePrefix + key,
+			Queue: backend.Queue{QueueKey: backend.QueuePrefix + key, EndsKey: backend.EndsPrefix + key, TicketKey: backend.TicketPrefix + key}, ClaimKey: backend.ClaimPrefix + key, Channel: backend.ChannelPrefix + name,
+		}
+	}
+	tried, _ := s.Ask(ctx, nodes, try)
+	written, _ := s.Ask(ctx, nodes, func(int) backend.Call { // before Redis 6.2.7 scripts may write what commands may not
+		c := s.About(backend.Check)
+		c.TryKey = s.Deployment.TryKey
+		return c
+	})
+	killed, _ := s.Ask(ctx, nodes, func(int) backend.Call { return backend.Call{Op: backend.Kill, Key: key, ClientID: 1 << 62} })
+	for _, i := range nodes {
+		r := &reports[i]
+		if w, ok := s.Voters[i].Dialer.(*sentinel.Watch); ok && w.Deaf() {
+			r.add(Warning, "SUBSCRIBE is refused by a sentinel, so a switch of masters may be heard of a second later", sentinel.TakeRights)
+		}
+		if a := &tried[i]; a.Reply != nil {
+			for _, what := range a.Reply.Values {
+				if why, ok := strings.CutPrefix(what, backend.Unwilling); ok {
+					r.checkWilling(why)
+					continue
+				}
+				r.add(Problem, "the user may not "+strings.ReplaceAll(what, name, "…"), diag.TakeRights)
+			}
+		}
+		if e, ok := errors.AsType[*diag.Hinted](written[i].Err); ok {
+			r.checkWilling(e.Err.Error())
+		}
+		if diag.LacksRight(tried[i].Err) {
+			what, do := diag.Advice(tried[i].Err, diag.TakeRights)
+			r.add(Problem, what, do)
+		}
+		refusal := s.Voters[i].KillRefused()
+		if diag.LacksRight(killed[i].Err) {
+			refusal = killed[i].Err
+		}
+		if refusal != nil {
+			_, do := diag.Advice(diag.Explain(refusal), diag.TakeRights)
+			r.add(Warning, "CLIENT KILL, CLIENT ID or CLIENT INFO is refused, so what a hung node still holds of ours is cleaned up by repeated deletes instead", do)
+		}
+		subscriptions, ok := s.Voters[i].Dialer.(backend.Listener)
+		if !ok || ctx.Err() != nil {
+			continue
+		}
+		subscription, err := subscriptions.Listen(backend.ChannelPrefix+name, s.Timeout)
+		if err == nil {
+			subscription.Close()
+		} else if err = diag.Explain(err); diag.LacksRight(err) {
+			_, do := diag.Advice(err, diag.TakeRights)
+			r.add(Warning, "SUBSCRIBE is refused, so who waits is not woken and polls", do)
+		}
+	}
+}
+
+const noReplica = "it has no replica in sync, so it refuses to grant"
+
+// checkWilling reports a server that takes no writes now, from anybody.
+func (r *Report) checkWilling(why string) {
+	const begins = "it takes no locks now: "
+	if slices.ContainsFunc(r.Findings, func(f Finding) bool {
+		return strings.HasPrefix(f.What, begins) || f.What == noReplica && strings.HasPrefix(why, "NOREPLICAS")
+	}) {
+		return
+	}
+	_, do := diag.Advice(diag.Explain(errors.New(why)), "see the server's log")
+	r.add(Problem, begins+why, do)
+}
+
+// checkHosts reports nodes of one machine, which one failure takes together.
+func (s *Set) checkHosts(reports []Report) {
+	first := make(map[string]int)
+	for i, v := range s.Voters {
+		d, ok := v.Dialer.(*redisconn.Dialer)
+		if !ok {
+			continue
+		}
+		host, _, err := net.SplitHostPort(d.Options.Addr)
+		if d.Options.Network == "unix" || err != nil {
+			host = "localhost"
+		}
+		j, again := first[host]
+		if !again {
+			first[host] = i
+			continue
+		}
+		severity := Warning
+		if ip := net.ParseIP(host); host == "localhost" || ip != nil && ip.IsLoopback() {
+			severity = Info // somebody tries it out
+		}
+		reports[i].add(severity, "it is on the same machine as "+s.Names[j]+": one failure takes both votes", "let every node run on a machine of its own")
+	}
+}
+
+// checkReplicas reports a master of its own that has replicas: whoever promotes one
+// of them makes two masters of one node.
+func checkReplicas(r *Report, f *backend.Facts) {
+	switch {
+	case f.Replicas > 0 && f.MinReplicas < 0:
+		r.add(Warning, fmt.Sprintf("it has replicas (%d) and no min-replicas-to-write: if one is promoted, this one may go on granting beside it", f.Replicas), node.Declare+"; and "+node.MinReplicas)
+	case f.Replicas > 0:
+		r.add(Warning, fmt.Sprintf("it has replicas (%d), and nobody said what happens when one is promoted", f.Replicas), node.Declare)
+	case f.Promoted:
+		r.add(Warning, "it was a replica, and nobody said that its master may be replaced", node.Declare)
+	}
+}
+
+// checkEviction reports on a server that may delete locks.
+func checkEviction(r *Report, f *backend.Facts, evicted int64, quarantine time.Duration) {
+	const set = "give the lock a server of its own and set maxmemory-policy noeviction there (a full server then refuses new locks); " +
+		"a service has that setting in the parameter group (ElastiCache), the configuration (Memorystore), the advanced settings (Azure) or the database's page (Redis Cloud)"
+	policy := cmp.Or(f.Policy, "not shown")
+	switch {
+	case node.Evicts(f):
+		r.add(Warning, fmt.Sprintf("it may delete locks to make room (maxmemory-policy %s), and abstains for %v each time it deleted anything; %d keys so far",
+			policy, quarantine, evicted), set)
+	case f.Policy != "noeviction":
+		r.add(Warning, "it may delete locks to make room as soon as a maxmemory is set (maxmemory-policy "+policy+")", set)
+	}
+}

@@ -1,0 +1,62 @@
+package nodeset
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/hashicorp/go-multierror"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/node"
+)
+
+// This file writes seals by hand, around the pipelines.
+
+// errSealedMeanwhile is a seal that somebody else wrote first.
+var errSealedMeanwhile = errors.New("another client wrote the seal at the same time; look again")
+
+// writeSeals writes a seal on every node given, each with the value that callFor
+// gives it.
+func (s *Set) writeSeals(ctx context.Context, op string, nodes []int, callFor func(i int) backend.Call) error {
+	answers, err := s.AskOf(ctx, s.Places, nodes, func(i int) backend.Call {
+		c := callFor(i)
+		c.Op, c.SealKey, c.QuarantineKey = backend.Seal, s.Deployment.SealKey, s.Deployment.QuarantineKey
+		return c
+	})
+	if err != nil {
+		return err
+	}
+	var all *multierror.Error
+	for _, i := range nodes {
+		if err := s.sealed(i, &answers[i]); err != nil {
+			all = s.Failed(all, s.Deployment.Names[i], op, err)
+		}
+	}
+	if all == nil {
+		return nil
+	}
+	return fmt.Errorf("redlock: %s is not complete, and may be repeated: %w", op, all)
+}
+
+// sealed takes a place's answer to a Seal call, or says why the seal does not stand there.
+func (s *Set) sealed(place int, a *node.Answer) error {
+	switch {
+	case a.Err != nil:
+		return a.Err
+	case a.Code != backend.OK:
+		return errSealedMeanwhile
+	}
+	s.Places[place].Resealed(a.Reply)
+	return nil
+}
+
+// sealByHand keeps the pipelines from sealing nodes with a quarantine until the
+// function that it returns is called.
+func (s *Set) sealByHand() (end func()) {
+	s.Deployment.ByHand.Add(1)
+	return func() {
+		s.Deployment.ByHand.Add(-1)
+		s.askedAll()
+	}
+}

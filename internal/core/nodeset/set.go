@@ -1,0 +1,328 @@
+package nodeset
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/go-multierror"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/cluster"
+	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/sentinel"
+)
+
+// Site is where a node is reached.
+type Site struct {
+	Dialer backend.Dialer
+	Where  string // the network and address, for finding one that is listed twice
+}
+
+// Settings are what all clients of a deployment share, and how long a node may take.
+type Settings struct {
+	Mode     string // of the seal
+	Prefix   string
+	MaxTTL   time.Duration
+	List     int // its version
+	Timeout  time.Duration
+	Clock    clock.Source
+	Majority int // how many nodes make one
+
+	// Errors are users' to read, so the root package makes them.
+	Failed     func(all *multierror.Error, node, op string, err error) *multierror.Error
+	Missing    func(op string, n, granted, failed int, nodes *multierror.Error) error // where all are needed
+	NoMajority func(name string, granted int, nodes *multierror.Error) error
+}
+
+// Set is all nodes of one client, to be asked at once.
+type Set struct {
+	Settings
+	Names      []string // without secrets
+	Where      []string
+	Voters     []*node.Voter
+	Places     []*node.Voter // where a seal stands: the voters, and of a Cluster's votes all buckets
+	Deployment *node.Deployment
+
+	Owners []*cluster.Owners // one per Cluster
+	Groups []*sentinel.Watch // one per Sentinel group
+	opened atomic.Bool       // all buckets were asked for
+	calls  sync.Pool         // of *node.CallSet
+	Closed chan struct{}
+}
+
+// New puts the voters of some nodes together. It does no I/O. noted is told of nodes that
+// go down and come back.
+func New(nodes []Site, set Settings, noted func(*node.Voter, node.Note)) *Set {
+	s := &Set{Settings: set, Closed: make(chan struct{}), Deployment: deploymentOf(nodes, &set)}
+	for i, n := range nodes {
+		name := n.Dialer.Node()
+		s.Names, s.Where = append(s.Names, name), append(s.Where, n.Where)
+		v := node.NewVoter(node.NewState(i, name, n.Dialer.DB(), s.Deployment, set.Timeout), n.Dialer, set.Clock)
+		if g, ok := v.Dialer.(*sentinel.Group); ok {
+			s.Groups = append(s.Groups, sentinel.NewWatch(g, v))
+		}
+		if lagging, ok := n.Dialer.(backend.Lagging); ok {
+			v.State.Lag = lagging.Lag()
+		}
+		v.OnNote, v.OnAsked = noted, s.askedAll
+		s.Voters = append(s.Voters, v)
+		s.place(v)
+	}
+	return s
+}
+
+// deploymentOf is what the nodes have to agree on. Every bucket of a Cluster has a place in it.
+func deploymentOf(nodes []Site, set *Settings) *node.Deployment {
+	var names []string
+	var groups []int
+	clusters := make(map[*cluster.Cluster]int)
+	for i, n := range nodes {
+		v, ok := n.Dialer.(*cluster.Vote)
+		if !ok {
+			names, groups = append(names, n.Dialer.Node()), append(groups, i)
+			continue
+		}
+		if _, ok := clusters[v.Cluster]; !ok {
+			clusters[v.Cluster] = i
+		}
+		for _, name := range v.BucketNames() {
+			names, groups = append(names, name), append(groups, clusters[v.Cluster])
+		}
+	}
+	d := node.NewDeployment(names, set.Mode, set.Prefix, set.MaxTTL)
+	d.N, d.List = len(nodes), set.List
+	if len(clusters) > 0 {
+		d.Groups = groups
+	}
+	return d
+}
+
+// place adds a voter to the places where a seal stands; of a Cluster's vote, its buckets.
+func (s *Set) place(v *node.Voter) {
+	vote, ok := v.Dialer.(*cluster.Vote)
+	if !ok {
+		v.State.Place = len(s.Places)
+		s.Places = append(s.Places, v)
+		return
+	}
+	s.Places = append(s.Places, s.ownersOf(vote.Cluster).Join(v, vote, len(s.Places), s.openAll)...)
+}
+
+func (s *Set) ownersOf(c *cluster.Cluster) *cluster.Owners {
+	for _, f := range s.Owners {
+		if f.Cluster == c {
+			return f
+		}
+	}
+	f := cluster.NewOwners(c)
+	s.Owners = append(s.Owners, f)
+	return f
+}
+
+// openAll asks every bucket for its seal: one of them wants to be sealed, and none is before all
+// were asked (hazard H21). Where a master was replaced, it starts the quarantines of all its buckets.
+func (s *Set) openAll() {
+	if !s.Deployment.Wanted.Load() || s.opened.Swap(true) {
+		return
+	}
+	for _, f := range s.Owners {
+		f.Start()
+	}
+}
+
+// Unfollow ends what asks around for the nodes' masters, but for questions that are out.
+func (s *Set) Unfollow() {
+	for _, f := range s.Owners {
+		close(f.Done)
+	}
+	for _, w := range s.Groups {
+		w.Close()
+	}
+}
+
+// close ends it.
+func (s *Set) close() {
+	close(s.Closed)
+	s.Unfollow()
+	s.HangUp()
+}
+
+// HangUp ends all connections. What is on its way to nodes that answer is still sent.
+func (s *Set) HangUp() {
+	var wg sync.WaitGroup
+	for _, v := range s.Places {
+		wg.Go(v.Close)
+	}
+	wg.Wait()
+	// The voters, which may begin something there, are over.
+	for _, f := range s.Owners {
+		f.Asked.Wait()
+	}
+	for _, w := range s.Groups {
+		w.Asked.Wait()
+	}
+}
+
+// Serving is how many nodes have a connection.
+func (s *Set) Serving() int {
+	n := 0
+	for _, v := range s.Voters {
+		if v.Serves() {
+			n++
+		}
+	}
+	return n
+}
+
+// askedAll lets the nodes that wait for a seal have it.
+func (s *Set) askedAll() {
+	for _, v := range s.Places {
+		v.Poke(false)
+	}
+}
+
+// IsClosed says whether Close was called.
+func (s *Set) IsClosed() bool {
+	select {
+	case <-s.Closed:
+		return true
+	default:
+		return false
+	}
+}
+
+// Ask sends one call to every node, or to those given, and gathers the answers:
+// one per node, with the zero answer for who is silent. It waits for all of
+// them, at most for the node timeout or until ctx ends.
+func (s *Set) Ask(ctx context.Context, nodes []int, callFor func(i int) backend.Call) ([]node.Answer, error) {
+	return s.AskOf(ctx, s.Voters, nodes, callFor)
+}
+
+// AskOf asks the voters, or every place where a seal stands.
+func (s *Set) AskOf(ctx context.Context, who []*node.Voter, nodes []int, callFor func(i int) backend.Call) ([]node.Answer, error) {
+	if nodes == nil {
+		for i := range who {
+			nodes = append(nodes, i)
+		}
+	}
+	g := &gather{answers: make([]node.Answer, len(who)), replies: make([]backend.Reply, len(who)), done: make(chan struct{}), open: len(nodes)}
+	if len(nodes) == 0 {
+		close(g.done)
+	}
+	patience := 2 * s.Timeout // a dial, and the batch
+	for _, i := range nodes {
+		own := callFor(i)
+		if own.Key == s.Prefix || own.Key == "" {
+			// All buckets of a Cluster are asked, and connected in turns.
+			patience = 2 * s.Timeout * time.Duration(1+(len(s.Places)-len(s.Voters))/cluster.AtOnce)
+		}
+		who[i].Submit(&node.Call{Op: own.Op, Node: int32(i), Own: &own, Sink: g, Patient: own.Op != node.OpFit}, clock.Quick(s.Clock), false)
+	}
+	t := time.NewTimer(patience)
+	defer t.Stop()
+	var err error
+	select {
+	case <-g.done:
+	case <-t.C:
+	case <-ctx.Done():
+		err = &diag.Ended{Ctx: ctx.Err(), Cause: context.Cause(ctx)}
+	case <-s.Closed:
+		err = diag.ErrClosed
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.over = true
+	for _, i := range nodes {
+		a := &g.answers[i]
+		if a.Code == backend.None && a.Err == nil {
+			a.Err = diag.ErrSilent
+		}
+		if err == nil && errors.Is(a.Err, diag.ErrClosed) {
+			err = diag.ErrClosed // the pipelines may say so before the select does
+		}
+	}
+	return g.answers, err
+}
+
+// About is a call that is about a node's seal. The term is added where there is one.
+func (s *Set) About(op backend.Op) backend.Call {
+	return backend.Call{Op: op, SealKey: s.Deployment.SealKey, QuarantineKey: s.Deployment.QuarantineKey}
+}
+
+// gather is the sink of AskOf.
+type gather struct {
+	mu      sync.Mutex
+	answers []node.Answer
+	replies []backend.Reply
+	open    int
+	over    bool
+	done    chan struct{}
+}
+
+func (g *gather) Answered(c *node.Call, a *node.Answer) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.over {
+		return
+	}
+	i := c.Node
+	g.answers[i] = *a
+	if a.Reply != nil {
+		g.replies[i] = *a.Reply
+	}
+	g.answers[i].Reply = &g.replies[i]
+	if g.open--; g.open == 0 {
+		close(g.done)
+	}
+}
+
+// CallSet gives the calls of a round. Each is to be submitted, or taken off by Done.
+func (s *Set) CallSet() *node.CallSet {
+	c, ok := s.calls.Get().(*node.CallSet)
+	if !ok {
+		c = &node.CallSet{Home: &s.calls, Of: make([]node.Call, len(s.Voters))}
+	}
+	c.Open.Store(int32(len(c.Of))) // #nosec G115 -- a handful
+	return c
+}
+
+// Pause waits, and says whether there is a reason to go on.
+func (s *Set) Pause(ctx context.Context, d time.Duration) bool {
+	t := time.NewTimer(d)
+	defer t.Stop()
+	select {
+	case <-t.C:
+		return true
+	case <-ctx.Done():
+	case <-s.Closed:
+	}
+	return false
+}
+
+// Rest waits before another try. The error says what ended that, and has the verdict on the last one.
+func (s *Set) Rest(ctx context.Context, d time.Duration, verdict error) error {
+	switch {
+	case s.Pause(ctx, d):
+		return nil
+	case ctx.Err() != nil:
+		return &diag.Ended{Ctx: ctx.Err(), Cause: context.Cause(ctx), Verdict: verdict}
+	}
+	return diag.ErrClosed
+}
+
+// Spot is what decides in which bucket of a Cluster a name's keys lie.
+func (s *Set) Spot(name, bucket string) string { return cmp.Or(bucket, s.Prefix+name) }
+
+// ServesAt is the voter that a name stands with: of a Cluster's vote, the bucket's.
+func (s *Set) ServesAt(i int, name, bucket string) *node.Voter {
+	if s.Voters[i].Buckets == nil {
+		return s.Voters[i]
+	}
+	return s.Voters[i].Of(s.Spot(name, bucket))
+}

@@ -1,0 +1,130 @@
+package redisconn
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/testing/redistest"
+)
+
+func freeCall(key, token string) backend.Call {
+	return backend.Call{
+		Op: backend.Release, Key: key, Token: token, WakeKey: backend.WakePrefix + key,
+		Queue: backend.Queue{QueueKey: backend.QueuePrefix + key, EndsKey: backend.EndsPrefix + key},
+	}
+}
+
+// bundles are the releases that go out as one, by their place in the batch.
+func bundles(calls []backend.Call) (all [][]int) {
+	g := bundling{}
+	g.plan(calls, make([]bool, len(calls)))
+	at := map[int]int{}
+	for i, lead := range g.leads {
+		if g.sizes[lead] == 1 {
+			continue
+		}
+		if lead == i {
+			at[lead] = len(all)
+			all = append(all, nil)
+		}
+		all[at[lead]] = append(all[at[lead]], i)
+	}
+	return all
+}
+
+func TestReleasesGoOutTogether(t *testing.T) {
+	many := make([]backend.Call, 0, 100)
+	for i := range 40 {
+		many = append(many, freeCall(fmt.Sprint(i), "t"))
+	}
+	far := []backend.Call{freeCall("a", "t")}
+	for range farthest + 1 {
+		far = append(far, redistest.Acquire("x", "t"))
+	}
+	kept, labelled, plain := freeCall("k", "t"), freeCall("k", "t"), freeCall("k", "t")
+	kept.KeepFor, labelled.LabelKey, plain.Queue = time.Second, "l", backend.Queue{}
+	several := freeCall("k", "t")
+	several.Also = []backend.Names{{Key: "b"}}
+	first, second := bundles(many)[0], bundles(many)[1]
+	require.Len(t, first, mostBundled)
+	require.Len(t, second, 8)
+	for name, c := range map[string]struct {
+		calls []backend.Call
+		want  [][]int
+	}{
+		"one":                        {[]backend.Call{freeCall("a", "t")}, nil},
+		"over acquires of others":    {[]backend.Call{redistest.Acquire("x", "1"), freeCall("a", "t"), redistest.Acquire("y", "2"), freeCall("b", "t"), freeCall("c", "t")}, [][]int{{1, 3, 4}}},
+		"not over one of its own":    {[]backend.Call{freeCall("a", "t"), redistest.Acquire("b", "u"), freeCall("b", "u"), freeCall("c", "t")}, [][]int{{2, 3}}},
+		"of one name in their order": {[]backend.Call{freeCall("a", "t"), freeCall("a", "u"), redistest.Acquire("a", "v"), freeCall("b", "t")}, [][]int{{0, 1, 3}}},
+		"not over a look":            {[]backend.Call{freeCall("a", "t"), {Op: backend.Probe, Key: "b"}, freeCall("b", "t")}, nil},
+		"not over the check":         {[]backend.Call{freeCall("a", "t"), {Op: backend.Check}, freeCall("b", "t")}, nil},
+		"not over several names":     {[]backend.Call{freeCall("a", "t"), several, freeCall("b", "t")}, nil},
+		"not too far":                {append(far, freeCall("b", "t")), nil},
+		"not those that are unlike":  {[]backend.Call{freeCall("a", "t"), kept, labelled, plain, freeCall("b", "t")}, [][]int{{0, 4}}},
+	} {
+		require.Equal(t, c.want, bundles(c.calls), name)
+	}
+}
+
+// TestDifferentialBundles runs batches of releases among acquires of few names on both,
+// over servers that forget the scripts now and then.
+func TestDifferentialBundles(t *testing.T) {
+	w := newTwins(t, 1)
+	rnd := rand.New(rand.NewPCG(7, 7))
+	bundled := 0
+	for turn := range 400 {
+		var calls []backend.Call
+		for range 1 + rnd.IntN(30) {
+			key, token := fmt.Sprint("lock:", rnd.IntN(6)), fmt.Sprint("token", rnd.IntN(2))
+			c := freeCall(key, token)
+			switch rnd.IntN(5) {
+			case 0, 1:
+				c = redistest.Acquire(key, token)
+			case 2:
+				c.Op, c.Ticket = backend.Acquire, int64(rnd.IntN(3))
+				c.TTL, c.TicketKey, c.Who, c.Lease, c.TicketTTL, c.Places = time.Minute, backend.TicketPrefix+key, fmt.Sprint("channel.", rnd.IntN(3)), time.Minute, time.Minute, 5
+				c.WakeKey = ""
+			}
+			calls = append(calls, c)
+		}
+		if turn%50 == 25 { // what stands at some keys is no lock
+			w.admin.Del(t.Context(), "lock:1", backend.WakePrefix+"lock:2")
+			w.admin.RPush(t.Context(), "lock:1", "x")
+			w.admin.RPush(t.Context(), backend.WakePrefix+"lock:2", "x")
+			w.mem.Delete("lock:1")
+			w.mem.Delete(backend.WakePrefix + "lock:2")
+			w.mem.PutList("lock:1")
+			w.mem.PutList(backend.WakePrefix + "lock:2")
+		}
+		bundled += len(bundles(calls))
+		w.compare(calls)
+	}
+	require.Greater(t, bundled, 300)
+	w.state(t.Context())
+}
+
+// A server that forgot the scripts gets the releases of a bundle one by one.
+func TestABundleMeetsAServerThatForgotTheScripts(t *testing.T) {
+	w := newTwins(t, 1)
+	w.frees = ""
+	var take, free []backend.Call
+	for i := range 50 {
+		key := fmt.Sprint("lock:", i)
+		take, free = append(take, redistest.Acquire(key, "t")), append(free, freeCall(key, "t"))
+	}
+	w.compare(take)
+	require.NoError(t, w.admin.ScriptFlush(t.Context()).Err())
+	w.compare(free)
+	w.compare(take)
+	known, err := w.admin.ScriptExists(t.Context(), releaseManyScript.sha).Result()
+	require.NoError(t, err)
+	require.Equal(t, []bool{true}, known, "the next ones go together again")
+	w.compare(free)
+	require.Empty(t, w.mem.Keys())
+	w.state(t.Context())
+}

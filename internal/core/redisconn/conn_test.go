@@ -1,0 +1,330 @@
+package redisconn
+
+import (
+	"context"
+	"errors"
+	"net"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock/internal/chaos/redisproc"
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/testing/redistest"
+)
+
+// connTo dials a server and runs the connection check.
+func connTo(tb testing.TB, opt *redis.Options, timeout time.Duration) *Conn {
+	tb.Helper()
+	conn, err := New(opt).Dial(timeout)
+	require.NoError(tb, err)
+	tb.Cleanup(conn.Close)
+	r := redistest.Do(tb, conn, backend.Call{Op: backend.Hello, SealKey: "s", QuarantineKey: "q"})
+	require.Equal(tb, backend.OK, r[0].Code, "%v", r[0].Err)
+	return conn.(*Conn)
+}
+
+func labelledOf(key, token string) backend.Call {
+	c := redistest.Acquire(key, token)
+	c.Label, c.LabelKey = "me", "l:"+key
+	return c
+}
+
+func extendOf(key, token string) backend.Call {
+	return backend.Call{Op: backend.Extend, Key: key, Token: token, MarkKey: "m:" + key, TTL: time.Minute}
+}
+
+func releaseOf(key, token string) backend.Call {
+	return backend.Call{Op: backend.Release, Key: key, Token: token}
+}
+
+func breakOf(key, token string) backend.Call {
+	return backend.Call{Op: backend.Break, Key: key, Token: token, MarkKey: "m:" + key, LabelKey: "l:" + key, TTL: time.Minute}
+}
+
+func checkOf() backend.Call { return backend.Call{Op: backend.Check, SealKey: "s", QuarantineKey: "q"} }
+
+func sealOf(expect, value string) backend.Call {
+	return backend.Call{Op: backend.Seal, SealKey: "s", QuarantineKey: "q", Expect: expect, Value: value}
+}
+
+func TestConnOps(t *testing.T) {
+	s := redistest.Start(t, 1, redisproc.Options{})[0]
+	c := connTo(t, &redis.Options{Addr: s.Addr()}, 5*time.Second)
+	require.NoError(t, redistest.Admin(t, s).LPush(t.Context(), "list", "x").Err())
+	stale := extendOf("a", "t1")
+	stale.NotAfter = 1
+	keep := releaseOf("a", "t1")
+	keep.KeepFor = 40 * time.Second
+	for _, step := range []struct {
+		call backend.Call
+		want backend.Code
+	}{
+		{redistest.Acquire("a", "t1"), backend.OK},
+		{redistest.Acquire("a", "t2"), backend.Held},
+		{labelledOf("a", "t2"), backend.Held},
+		{labelledOf("b", "t2"), backend.OK},
+		{redistest.Acquire("list", "t"), backend.Held},
+		{extendOf("a", "t1"), backend.Mine},
+		{extendOf("a", "t2"), backend.Other},
+		{stale, backend.Stale},
+		{extendOf("c", "t3"), backend.Readded},
+		{releaseOf("c", "other"), backend.Gone},
+		{releaseOf("c", "t3"), backend.Deleted},
+		{releaseOf("c", "t3"), backend.Gone},
+		{releaseOf("list", "t"), backend.Gone},
+		{keep, backend.Deleted},
+		{breakOf("b", "wrong"), backend.Other},
+		{breakOf("b", "t2"), backend.Deleted},
+		{breakOf("b", "t2"), backend.Gone},
+		{extendOf("b", "t2"), backend.Broken},
+		{sealOf("", "one"), backend.OK},
+		{sealOf("", "two"), backend.Other},
+		{sealOf("one", "two"), backend.OK},
+		{checkOf(), backend.OK},
+	} {
+		r := redistest.Do(t, c, step.call)[0]
+		require.Equal(t, step.want, r.Code, "%v of %q by %q: %v", step.call.Op, step.call.Key, step.call.Token, r.Err)
+	}
+	r := redistest.Do(t, c, checkOf(), backend.Call{Op: backend.Probe, Key: "a"}, backend.Call{Op: backend.Probe, Key: "none"},
+		backend.Call{Op: backend.Probe, Key: "list"}, labelledOf("d", "t4"), backend.Call{Op: backend.Inspect, Key: "d", LabelKey: "l:d"})
+	require.Equal(t, "two", r[0].Seal)
+	require.True(t, r[0].Master)
+	require.Len(t, r[0].Replid, 40)
+	require.Equal(t, "string", r[1].Type)
+	require.InDelta(t, 40*time.Second, r[1].TTL, float64(10*time.Second), "shortened by KeepFor")
+	require.Equal(t, backend.Reply{Code: backend.OK, Type: "none", TTL: -2}, r[2])
+	require.Equal(t, backend.Reply{Code: backend.OK, Type: "list", TTL: -1}, r[3])
+	require.Equal(t, "t4", r[5].Value)
+	require.Equal(t, "me", r[5].Label)
+}
+
+// A server that has lost the scripts, all or some of them, answers as if not.
+func TestConnScriptFlush(t *testing.T) {
+	s := redistest.Start(t, 1, redisproc.Options{})[0]
+	admin := redistest.Admin(t, s)
+	c := connTo(t, &redis.Options{Addr: s.Addr()}, 5*time.Second)
+	c.deletes = "" // a release without a script has none to miss
+	for _, row := range []struct {
+		name   string
+		loaded []script // what the server knows again by the time of the batch
+		held   string   // token at key k
+		calls  []backend.Call
+		want   []backend.Code
+		left   string // what stands at k afterwards
+	}{
+		{"all", nil, "t", []backend.Call{extendOf("k", "t"), labelledOf("k", "u"), releaseOf("k", "t"), sealOf("", ""), breakOf("x", "y"), checkOf()},
+			[]backend.Code{backend.Mine, backend.Held, backend.Deleted, backend.Other, backend.Gone, backend.OK}, ""},
+		{"plain acquire between", nil, "", []backend.Call{releaseOf("j", "t"), redistest.Acquire("k", "t"), extendOf("k", "t")},
+			[]backend.Code{backend.Gone, backend.OK, backend.Mine}, "t"},
+		{"the release ran, the extend comes late", []script{releaseScript}, "t", []backend.Call{extendOf("k", "t"), releaseOf("k", "t")},
+			[]backend.Code{backend.Readded, backend.Deleted}, ""},
+		{"the break ran, the extend comes late", []script{breakScript}, "v", []backend.Call{extendOf("k", "v"), breakOf("k", "v")},
+			[]backend.Code{backend.Broken, backend.Deleted}, ""},
+		{"the acquire ran", []script{acquireScript}, "", []backend.Call{extendOf("j", "t"), labelledOf("k", "w"), releaseOf("j", "t")},
+			[]backend.Code{backend.Readded, backend.OK, backend.Deleted}, "w"},
+		{"the re-adding extend ran", []script{extendScript}, "", []backend.Call{releaseOf("j", "t"), extendOf("k", "t")},
+			[]backend.Code{backend.Gone, backend.Readded}, "t"},
+		{"the seal ran", []script{sealScript}, "", []backend.Call{releaseOf("j", "t"), sealOf("", "new")}, []backend.Code{backend.Gone, backend.OK}, ""},
+	} {
+		t.Run(row.name, func(t *testing.T) {
+			require.NoError(t, admin.FlushDB(t.Context()).Err())
+			require.NoError(t, admin.ScriptFlush(t.Context()).Err())
+			for _, sc := range row.loaded {
+				require.Equal(t, sc.sha, admin.ScriptLoad(t.Context(), sc.source).Val())
+			}
+			if row.held != "" {
+				require.NoError(t, admin.Set(t.Context(), "k", row.held, time.Minute).Err())
+			}
+			for range 2 { // the second time it has the scripts again
+				require.Equal(t, row.want, redistest.Codes(redistest.Do(t, c, row.calls...)))
+				require.Equal(t, row.left, admin.Get(t.Context(), "k").Val())
+				require.NoError(t, admin.FlushDB(t.Context()).Err())
+				if row.held != "" {
+					require.NoError(t, admin.Set(t.Context(), "k", row.held, time.Minute).Err())
+				}
+				if row.loaded != nil {
+					break // with all scripts there, the answers are others
+				}
+			}
+		})
+	}
+}
+
+func TestConnTimeout(t *testing.T) {
+	const timeout = 400 * time.Millisecond // in which a server on a busy machine answers
+	s := redistest.Start(t, 1, redisproc.Options{})[0]
+	c := connTo(t, &redis.Options{Addr: s.Addr()}, timeout)
+	s.Stop()
+	defer s.Cont()
+	replies := make([]backend.Reply, 2)
+	start := time.Now()
+	require.ErrorContains(t, c.Do([]backend.Call{redistest.Acquire("a", "t"), checkOf()}, replies), "timeout")
+	require.GreaterOrEqual(t, time.Since(start), timeout)
+	require.Less(t, time.Since(start), 5*time.Second)
+	require.Equal(t, []backend.Code{backend.None, backend.None}, redistest.Codes(replies))
+	require.Error(t, c.Do([]backend.Call{redistest.Acquire("a", "t")}, replies[:1]), "it is of no more use")
+	require.Equal(t, backend.None, replies[0].Code)
+
+	_, err := New(&redis.Options{Addr: s.Addr()}).Dial(timeout)
+	require.Error(t, err)
+	require.Less(t, time.Since(start), 5*time.Second)
+}
+
+func TestConnReadOnly(t *testing.T) {
+	s := redistest.Start(t, 2, redisproc.Options{})
+	c := connTo(t, &redis.Options{Addr: s[0].Addr()}, 5*time.Second)
+	host, port, _ := strings.Cut(s[1].Addr(), ":")
+	require.NoError(t, redistest.Admin(t, s[0]).ReplicaOf(t.Context(), host, port).Err())
+	r := redistest.Do(t, c, redistest.Acquire("a", "t"), extendOf("a", "t"), checkOf())
+	require.Equal(t, []backend.Code{backend.Error, backend.Error, backend.OK}, redistest.Codes(r))
+	require.ErrorContains(t, r[0].Err, "READONLY")
+	require.ErrorContains(t, r[1].Err, "READONLY")
+	require.False(t, r[2].Master)
+}
+
+func TestConnOutOfMemory(t *testing.T) {
+	s := redistest.Start(t, 1, redisproc.Options{})[0]
+	c := connTo(t, &redis.Options{Addr: s.Addr()}, 5*time.Second)
+	redistest.Do(t, c, redistest.Acquire("a", "t"))
+	require.NoError(t, redistest.Admin(t, s).ConfigSet(t.Context(), "maxmemory", "1").Err())
+	r := redistest.Do(t, c, redistest.Acquire("b", "t"), labelledOf("b", "t"), extendOf("b", "t"), releaseOf("a", "t"), checkOf(),
+		backend.Call{Op: backend.Hello, SealKey: "s", QuarantineKey: "q"})
+	require.Equal(t, []backend.Code{backend.Error, backend.Error, backend.Error, backend.Deleted, backend.OK, backend.OK}, redistest.Codes(r))
+	for _, r := range r[:3] {
+		require.ErrorContains(t, r.Err, "OOM")
+	}
+	require.EqualValues(t, 1, r[5].Facts.MaxMemory)
+}
+
+func TestConnRights(t *testing.T) {
+	s := redistest.Start(t, 1, redisproc.Options{})[0]
+	admin := redistest.Admin(t, s)
+	for _, row := range []struct {
+		minus string
+		want  []string // in the error of the connection check; nil: it passes
+		kill  string   // in KillRefused
+	}{
+		{"-ping", nil, ""},
+		{"-script", nil, ""},
+		{"-client|info", nil, "NOPERM"},
+		{"-client|id", nil, "NOPERM"},
+		{"-eval", []string{"NOPERM", "EVALSHA are needed"}, ""},
+		{"-evalsha", []string{"NOPERM", "EVALSHA are needed"}, ""},
+		{"-info", []string{"NOPERM", "info"}, ""},
+	} {
+		t.Run(row.minus, func(t *testing.T) {
+			require.NoError(t, admin.Do(t.Context(), "acl", "setuser", "app", "reset", "on", ">hunter2", "~*", "&*", "+@all", row.minus).Err())
+			conn, err := New(&redis.Options{Addr: s.Addr(), Username: "app", Password: "hunter2"}).Dial(5 * time.Second)
+			require.NoError(t, err)
+			defer conn.Close()
+			r := redistest.Do(t, conn, backend.Call{Op: backend.Hello, SealKey: "s", QuarantineKey: "q"})[0]
+			if row.want != nil {
+				require.Equal(t, backend.Error, r.Code)
+				for _, want := range row.want {
+					require.ErrorContains(t, r.Err, want)
+				}
+				return
+			}
+			require.Equal(t, backend.OK, r.Code, "%v", r.Err)
+			if row.kill == "" {
+				require.NoError(t, r.Facts.KillRefused)
+			} else {
+				require.ErrorContains(t, r.Facts.KillRefused, row.kill)
+			}
+			require.Equal(t, backend.Gone, redistest.Do(t, conn, releaseOf("a", "t"))[0].Code)
+		})
+	}
+}
+
+func TestConnKill(t *testing.T) {
+	s := redistest.Start(t, 1, redisproc.Options{})[0]
+	a, b := connTo(t, &redis.Options{Addr: s.Addr()}, 5*time.Second), connTo(t, &redis.Options{Addr: s.Addr()}, 5*time.Second)
+	facts := redistest.Do(t, b, backend.Call{Op: backend.Hello, SealKey: "s", QuarantineKey: "q"})[0].Facts
+	require.Equal(t, "standalone", facts.Mode)
+	require.NotZero(t, facts.Time)
+	require.Len(t, facts.RunID, 40)
+	kill := backend.Call{Op: backend.Kill, ClientID: facts.ClientID, Addr: "127.0.0.1:1"}
+	require.Equal(t, backend.OK, redistest.Do(t, a, kill)[0].Code)
+	redistest.Do(t, b, checkOf()) // another's address: still there
+	kill.Addr = facts.Addr
+	for range 2 { // the second time it is gone, which is as good
+		require.Equal(t, backend.OK, redistest.Do(t, a, kill)[0].Code)
+	}
+	require.Error(t, b.Do([]backend.Call{checkOf()}, make([]backend.Reply, 1)))
+}
+
+func TestConnScan(t *testing.T) {
+	s := redistest.Start(t, 1, redisproc.Options{})[0]
+	admin := redistest.Admin(t, s)
+	c := connTo(t, &redis.Options{Addr: s.Addr()}, 5*time.Second)
+	require.NoError(t, admin.LPush(t.Context(), "lo[*]ck:list", "x").Err())
+	require.NoError(t, admin.MSet(t.Context(), "loc", "1", "lo*ck:x", "1", "redlock:seal:lo[*]ck:", "1", "redlock:q:x", "1").Err())
+	holds := backend.Call{Op: backend.Holds, Key: "lo[*]ck:"}
+	r := redistest.Do(t, c, holds, redistest.Acquire("lo[*]ck:x", "t"), holds, backend.Call{Op: backend.Holds, Key: "redlock:"}, backend.Call{Op: backend.Seals}, checkOf())
+	require.Equal(t, []backend.Code{backend.OK, backend.OK, backend.OK, backend.OK, backend.OK, backend.OK}, redistest.Codes(r))
+	require.Empty(t, r[0].Value)
+	require.Equal(t, "lo[*]ck:x", r[2].Value, "in the order of the batch")
+	require.Empty(t, r[3].Value)
+	require.Equal(t, []string{"redlock:seal:lo[*]ck:"}, r[4].Values)
+}
+
+// tellWrites tells of every write on a connection.
+type tellWrites struct {
+	net.Conn
+
+	wrote chan struct{}
+}
+
+func (w *tellWrites) Write(p []byte) (int, error) {
+	n, err := w.Conn.Write(p)
+	select {
+	case w.wrote <- struct{}{}:
+	default:
+	}
+	return n, err
+}
+
+func TestConnCloseInFlight(t *testing.T) {
+	s := redistest.Start(t, 1, redisproc.Options{})[0]
+	wrote := make(chan struct{}, 1)
+	c := connTo(t, &redis.Options{Addr: s.Addr(), Dialer: func(ctx context.Context, network, addr string) (net.Conn, error) {
+		nc, err := new(net.Dialer).DialContext(ctx, network, addr)
+		return &tellWrites{nc, wrote}, err
+	}}, time.Minute)
+	s.Stop()
+	defer s.Cont()
+	<-wrote // the connection check's
+	done := make(chan error)
+	go func() { done <- c.Do([]backend.Call{redistest.Acquire("a", "t"), checkOf()}, make([]backend.Reply, 2)) }()
+	<-wrote
+	c.Close()
+	select {
+	case err := <-done:
+		require.Error(t, err)
+	case <-time.After(20 * time.Second):
+		t.Fatal("Close left a batch waiting")
+	}
+	c.Close()
+	require.Error(t, c.Do([]backend.Call{checkOf()}, make([]backend.Reply, 1)))
+}
+
+// The bar of the hot path, per pair on one node.
+func TestConnAllocations(t *testing.T) {
+	s := redistest.Start(t, 1, redisproc.Options{})[0]
+	c := connTo(t, &redis.Options{Addr: s.Addr()}, 5*time.Second)
+	replies := make([]backend.Reply, 2)
+	acquire, release := []backend.Call{redistest.Acquire("a", "t"), checkOf()}, []backend.Call{releaseOf("a", "t")}
+	var failed error
+	got := testing.AllocsPerRun(50, func() {
+		clear(replies)
+		failed = errors.Join(failed, c.Do(acquire, replies))
+		clear(replies)
+		failed = errors.Join(failed, c.Do(release, replies[:1]))
+	})
+	require.NoError(t, failed)
+	require.Zero(t, got)
+}

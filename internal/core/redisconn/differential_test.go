@@ -1,0 +1,395 @@
+package redisconn
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock/internal/chaos/redisproc"
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/memnode"
+	"github.com/redlock-go/redlock/internal/testing/redistest"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
+)
+
+// twins are a real server and an in-memory node that get the same calls.
+type twins struct {
+	t             *testing.T
+	rnd           *rand.Rand
+	server        *redisproc.Server
+	admin         *redis.Client
+	mem           *memnode.Node
+	dialer        *Dialer
+	conns         [2]backend.Conn
+	facts         [2]*backend.Facts
+	log           []string
+	slow          time.Duration // the longest that a batch on both took
+	frees         string        // the server's command for releases without a script
+	subscriptions [2][]*twinEar
+}
+
+// slack is how far two clocks' answers about the same key may be apart: the
+// calls go to one after the other.
+const slack = 40 * time.Millisecond
+
+func newTwins(t *testing.T, seed uint64) *twins {
+	server := redistest.Start(t, 1, redisproc.Options{AppendOnly: true})[0]
+	w := &twins{
+		t: t, rnd: rand.New(rand.NewPCG(seed, 0)), server: server,
+		admin: redis.NewClient(&redis.Options{Addr: server.Addr()}), mem: memnode.New("twin", nil),
+	}
+	w.dialer, w.frees = plainDialer(t, server)
+	w.connect()
+	t.Cleanup(func() {
+		w.deafen()
+		w.hangUp()
+		require.NoError(t, w.admin.Close())
+	})
+	return w
+}
+
+func (w *twins) hangUp() {
+	for _, c := range w.conns {
+		if c != nil {
+			c.Close()
+		}
+	}
+}
+
+// connect makes new connections to both and compares what they say of themselves.
+func (w *twins) connect() {
+	w.hangUp()
+	for i, d := range []backend.Dialer{w.dialer, w.mem.Dialer()} {
+		c, err := d.Dial(5 * time.Second)
+		require.NoError(w.t, err)
+		w.conns[i] = c
+	}
+	w.compare([]backend.Call{{Op: backend.Hello, SealKey: "redlock:seal:", QuarantineKey: "redlock:quarantine:"}})
+	w.compare([]backend.Call{{Op: backend.Hello, SealKey: "redlock:seal:", QuarantineKey: "redlock:quarantine:", TermKey: backend.TermPrefix}})
+}
+
+// ask runs a batch on both, and notes how long after the one the other was asked.
+func (w *twins) ask(calls []backend.Call) (replies [2][]backend.Reply) {
+	w.t.Helper()
+	w.take(calls)
+	began := time.Now()
+	for i, c := range w.conns {
+		replies[i] = make([]backend.Reply, len(calls))
+		require.NoError(w.t, c.Do(calls, replies[i]), "%v", w.log)
+	}
+	w.slow = max(w.slow, time.Since(began))
+	return replies
+}
+
+// slack is how far apart the two may be in what counts time: a key was set on the one so much
+// earlier, and is read there so much earlier.
+func (w *twins) slack() time.Duration { return slack + 2*w.slow }
+
+// compare runs a batch on both and demands the same replies.
+func (w *twins) compare(calls []backend.Call) {
+	replies := w.ask(calls)
+	for k := range calls {
+		redis7, mem := &replies[0][k], &replies[1][k]
+		w.byName(calls[k].Op, redis7, mem)
+		w.log = append(w.log, fmt.Sprintf("%v %+v", calls[k].Op, calls[k]))
+		if len(w.log) > 30 {
+			w.log = w.log[1:]
+		}
+		if d := difference(redis7, mem, w.slack()); d != "" {
+			w.t.Fatalf("%s\nreal: %+v\nmem:  %+v\nafter:\n%s", d, *redis7, *mem, strings.Join(w.log, "\n"))
+		}
+		if calls[k].Op == backend.Hello && redis7.Facts != nil {
+			w.facts = [2]*backend.Facts{redis7.Facts, mem.Facts}
+		}
+	}
+}
+
+// difference says where two replies differ, "" for nowhere.
+func difference(a, b *backend.Reply, slack time.Duration) string {
+	word := func(err error) string {
+		if err == nil {
+			return ""
+		}
+		return strings.Fields(err.Error())[0]
+	}
+	switch {
+	case a.Code != b.Code:
+		return "code"
+	case word(a.Err) != word(b.Err):
+		return "error"
+	case a.TTL < 0 != (b.TTL < 0) || a.TTL < 0 && a.TTL != b.TTL || (a.TTL-b.TTL).Abs() > slack:
+		return "ttl"
+	case a.Type != b.Type:
+		return "type"
+	case a.Value != b.Value && !sameCounter(a.Value, b.Value, slack):
+		return "value"
+	case a.Label != b.Label:
+		return "label"
+	case strings.Join(a.Values, " ") != strings.Join(b.Values, " "):
+		return "values"
+	case a.Woken != b.Woken:
+		return "woken"
+	case (a.Time > 0) != (b.Time > 0) || (time.Duration(a.Time-b.Time)*time.Microsecond).Abs() > slack:
+		return "time"
+	case a.Fence != b.Fence && (a.Fence == 0 || b.Fence == 0 || (time.Duration(a.Fence-b.Fence)*time.Microsecond).Abs() > slack):
+		return "fence"
+	case (a.Ticket > 0) != (b.Ticket > 0) || (time.Duration(a.Ticket-b.Ticket)*time.Microsecond).Abs() > slack:
+		return "ticket"
+	case a.Length != b.Length || !slices.Equal(a.Queue, b.Queue):
+		return "queue"
+	case a.Seal != b.Seal:
+		return "seal"
+	case a.Term != b.Term:
+		return "term"
+	case a.Quarantined != b.Quarantined:
+		return "quarantined"
+	case (a.QuarantineTTL - b.QuarantineTTL).Abs() > slack:
+		return "quarantine ttl"
+	case a.Master != b.Master:
+		return "role"
+	case len(a.Replid) != len(b.Replid), len(a.Former) != len(b.Former):
+		return "replid"
+	case (a.Facts == nil) != (b.Facts == nil):
+		return "facts"
+	case a.Facts != nil && a.Facts.ClientID > 0 != (b.Facts.ClientID > 0):
+		return "client id"
+	}
+	return ""
+}
+
+// ttl is one that is long against the slack, or one that ends soon; the latter
+// are waited for before anything else is asked.
+func (w *twins) ttl() time.Duration {
+	return time.Duration(10+w.rnd.IntN(50)) * time.Second
+}
+
+// one makes a random call over few keys and tokens, so that they meet.
+func (w *twins) one() backend.Call {
+	pick := func(prefix string, n int) string { return prefix + strconv.Itoa(w.rnd.IntN(n)) }
+	key := pick("lock:", 4)
+	c := backend.Call{
+		Key: key, Token: pick("token", 3), TTL: w.ttl(), MarkKey: "redlock:b:" + key,
+		SealKey: "redlock:seal:", QuarantineKey: "redlock:quarantine:",
+	}
+	if w.rnd.IntN(3) == 0 {
+		c.LabelKey, c.Label = "redlock:l:"+key, pick("label", 2)
+	}
+	if w.rnd.IntN(2) == 0 {
+		c.TermKey = backend.TermPrefix
+	}
+	switch w.rnd.IntN(22) {
+	case 21:
+		w.list(&c)
+	case 17, 18, 19:
+		w.reader(&c, key)
+	case 20:
+		c.Op, c.ClaimKey, c.TTL = backend.Claim, backend.ClaimPrefix+key, time.Duration(w.rnd.IntN(2))*c.TTL
+	case 0, 1, 2:
+		c.Op, c.Repeated = backend.Acquire, w.rnd.IntN(4) == 0
+		w.fence(&c, key)
+		w.also(&c)
+		w.queue(&c, key)
+		w.scriptless(&c)
+		w.takes(&c, key)
+	case 16:
+		c.Op = backend.Leave
+		w.queue(&c, key)
+	case 15:
+		c.Op, c.LabelKey = backend.Raise, ""
+		w.fence(&c, key)
+		w.also(&c)
+	case 3, 4:
+		c.Op = backend.Extend
+		if w.rnd.IntN(4) == 0 {
+			c.NotAfter = 1
+		}
+		w.also(&c)
+	case 5, 6:
+		c.Op = backend.Release
+		if w.rnd.IntN(3) == 0 {
+			c.KeepFor = w.ttl() / 2
+		}
+		if w.rnd.IntN(2) == 0 {
+			c.WakeKey = backend.WakePrefix + key
+		}
+		w.also(&c)
+		w.queue(&c, key)
+	case 7:
+		c.Op = backend.Probe
+	case 8:
+		c.Op, c.LabelKey = backend.Inspect, "redlock:l:"+key
+		w.queue(&c, key)
+	case 9:
+		c.Op, c.LabelKey = backend.Break, "redlock:l:"+key
+	case 10:
+		c.Op, c.Value, c.Expect = backend.Seal, pick("seal", 3), pick("seal", 3)
+		if w.rnd.IntN(2) == 0 {
+			c.Term = pick("term", 3)
+		}
+		if w.rnd.IntN(3) == 0 {
+			c.Expect = ""
+		}
+		if w.rnd.IntN(3) == 0 {
+			c.Value = ""
+		}
+		if w.rnd.IntN(2) == 0 {
+			c.TTL = 0
+		}
+		c.Force = w.rnd.IntN(5) == 0
+	case 11:
+		c.Op = backend.Check
+	case 12, 13, 14:
+		c.Op = [...]backend.Op{backend.Register, backend.Unregister, backend.PassOn}[w.rnd.IntN(3)]
+		c.WakeKey, c.Channel = backend.WakePrefix+key, pick("channel", 4)
+	}
+	return c
+}
+
+// upset does something to both from outside.
+func (w *twins) upset(ctx context.Context) {
+	key := "lock:" + strconv.Itoa(w.rnd.IntN(4))
+	switch w.rnd.IntN(9) {
+	case 8:
+		w.strayQueue(key)
+	case 0:
+		require.NoError(w.t, w.admin.FlushAll(ctx).Err())
+		w.mem.Flush()
+	case 1:
+		require.NoError(w.t, w.admin.Del(ctx, key).Err())
+		w.mem.Delete(key)
+	case 2:
+		require.NoError(w.t, w.admin.Del(ctx, key).Err())
+		require.NoError(w.t, w.admin.RPush(ctx, key, "x").Err())
+		w.mem.PutList(key)
+	case 3:
+		require.NoError(w.t, w.admin.Set(ctx, key, "for ever", 0).Err())
+		w.mem.Put(key, "for ever", 0)
+	case 4:
+		w.restart(ctx, w.rnd.IntN(2) == 0)
+	case 5:
+		w.forgetScripts(ctx)
+	case 6:
+		w.expire(ctx, key)
+	case 7:
+		w.replica(ctx)
+	}
+}
+
+// forgetScripts is SCRIPT FLUSH: NOSCRIPT must not surface. The scripts of a
+// batch then run behind its plain commands, so each op is asked alone first,
+// which brings its script back.
+func (w *twins) forgetScripts(ctx context.Context) {
+	require.NoError(w.t, w.admin.ScriptFlush(ctx).Err())
+	for seen := map[backend.Op]bool{}; len(seen) < 8; {
+		c := w.one()
+		switch c.Op {
+		case backend.Extend, backend.Release, backend.Inspect, backend.Break, backend.Seal, backend.Register, backend.PassOn:
+		case backend.Acquire:
+			if c.LabelKey == "" {
+				continue
+			}
+			c.LabelKey, c.Label = "redlock:l:"+c.Key, "label"
+		default:
+			continue
+		}
+		w.compare([]backend.Call{c})
+		seen[c.Op] = true
+	}
+	w.compare([]backend.Call{{Op: backend.Acquire, Key: "lock:0", Token: "token0", TTL: w.ttl(), LabelKey: "redlock:l:lock:0", Label: "label"}})
+	for _, sc := range allScripts() { // those of calls that were not among them
+		require.NoError(w.t, w.admin.ScriptLoad(ctx, sc.source).Err())
+	}
+}
+
+// restart ends both processes and starts them with or without their memory.
+func (w *twins) restart(ctx context.Context, empty bool) {
+	before := w.facts
+	w.deafen()
+	require.NoError(w.t, w.server.Restart(ctx, empty))
+	defer w.listen()
+	if empty {
+		w.mem.Forget()
+	} else {
+		w.mem.Kill()
+		w.mem.Start()
+	}
+	w.connect()
+	for i := range before {
+		require.NotEqual(w.t, before[i].RunID, w.facts[i].RunID)
+	}
+}
+
+// expire lets a key run out and waits until it has, on both.
+func (w *twins) expire(ctx context.Context, key string) {
+	const soon = 5 * time.Millisecond
+	w.compare([]backend.Call{{Op: backend.Acquire, Key: key, Token: "short", TTL: soon}})
+	require.Eventually(w.t, func() bool {
+		v, err := w.admin.Get(ctx, key).Result()
+		mem, _, _ := w.mem.Get(key)
+		return (err != nil || v != "short") && mem != "short"
+	}, 5*time.Second, time.Millisecond)
+}
+
+// replica makes both a replica for some calls: writes are refused, reads not.
+func (w *twins) replica(ctx context.Context) {
+	require.NoError(w.t, w.admin.ReplicaOf(ctx, "127.0.0.1", "1").Err())
+	w.mem.Demote()
+	for range 5 {
+		w.compare([]backend.Call{w.one()})
+		w.connect() // a pipeline drops a connection that led to a replica
+	}
+	require.NoError(w.t, w.admin.ReplicaOf(ctx, "NO", "ONE").Err())
+	w.mem.Promote()
+}
+
+// state compares all that stands on both.
+func (w *twins) state(ctx context.Context) {
+	keys, err := w.admin.Keys(ctx, "*").Result()
+	require.NoError(w.t, err)
+	require.ElementsMatch(w.t, keys, w.mem.Keys(), "%s", strings.Join(w.log, "\n"))
+	for _, key := range keys {
+		w.compare([]backend.Call{{Op: backend.Inspect, Key: key, LabelKey: "none"}})
+		if name, ok := strings.CutPrefix(key, backend.QueuePrefix); ok {
+			w.compare([]backend.Call{{Op: backend.Inspect, Key: name, LabelKey: "none", Queue: backend.Queue{QueueKey: key, EndsKey: backend.EndsPrefix + name}}})
+		}
+	}
+	w.compare([]backend.Call{{Op: backend.Seals}})
+}
+
+// The in-memory node and a real server give the same replies to the same random
+// calls and end in the same state: that is what makes a simulation over the
+// one say something about the other.
+func TestDifferentialMemnodeAgainstRedis(t *testing.T) {
+	const calls = 3000
+	for seed := range uint64(testmain.Share(t, 4)) {
+		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
+			w := newTwins(t, seed)
+			w.listen()
+			for done := 0; done < calls; {
+				if w.rnd.IntN(40) == 0 {
+					w.upset(t.Context())
+				}
+				batch := make([]backend.Call, 1+w.rnd.IntN(5))
+				for i := range batch {
+					batch[i] = w.one()
+				}
+				inOrder(batch)
+				w.compare(batch)
+				done += len(batch)
+				w.heard()
+				if w.rnd.IntN(50) == 0 {
+					w.state(t.Context())
+				}
+			}
+			w.state(t.Context())
+		})
+	}
+}

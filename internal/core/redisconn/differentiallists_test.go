@@ -1,0 +1,40 @@
+package redisconn
+
+import (
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+)
+
+// list makes a call about the lists that are in use.
+func (w *twins) list(c *backend.Call) {
+	c.Op, c.Key, c.Value = backend.Lists, backend.ListsPrefix, "list"+strconv.Itoa(w.rnd.IntN(3))
+	if w.rnd.IntN(3) == 0 {
+		c.Value = ""
+	}
+	if w.rnd.IntN(3) > 0 {
+		c.NotAfter = time.Now().Add(time.Hour).UnixMicro()
+	}
+}
+
+// byName leaves of the replies about lists, which say when each was in use last, the lists.
+func (w *twins) byName(op backend.Op, replies ...*backend.Reply) {
+	if op != backend.Lists {
+		return
+	}
+	for _, r := range replies {
+		var lists []string
+		for i := 0; i < len(r.Values); i += 2 {
+			last, err := strconv.ParseInt(r.Values[i+1], 10, 64)
+			require.NoError(w.t, err)
+			require.InDelta(w.t, r.Time/1000, last, float64(time.Minute.Milliseconds()))
+			lists = append(lists, r.Values[i])
+		}
+		slices.Sort(lists)
+		r.Values = lists
+	}
+}

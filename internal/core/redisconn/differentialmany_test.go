@@ -1,0 +1,19 @@
+package redisconn
+
+import (
+	"fmt"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+)
+
+// also gives some calls a second name.
+func (w *twins) also(c *backend.Call) {
+	if w.rnd.IntN(4) > 0 {
+		return
+	}
+	key := fmt.Sprint("lock:", w.rnd.IntN(4))
+	if key == c.Key {
+		return
+	}
+	c.Also = []backend.Names{{Key: key, LabelKey: backend.LabelKey(key), MarkKey: "redlock:b:" + key, FenceKey: backend.FencePrefix + key, WakeKey: backend.WakePrefix + key}}
+}

@@ -1,0 +1,43 @@
+package redisconn
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/testing/redistest"
+)
+
+// An acquire that runs again after a renewal is granted, and shortens nothing.
+func TestDifferentialRepeatedAcquire(t *testing.T) {
+	w := newTwins(t, 1)
+	const short = 20 * time.Millisecond
+	queue := backend.Queue{QueueKey: "q", EndsKey: "e", TicketKey: "t", Lease: time.Minute, TicketTTL: time.Minute, Places: 5}
+	for key, call := range map[string]backend.Call{
+		"plain":   {},
+		"label":   {LabelKey: "l1", Label: "me"},
+		"fencing": {LabelKey: "l2", Label: "me", FenceKey: "f", Block: 1, FenceTTL: time.Minute},
+		"fair":    {LabelKey: "l3", Label: "me", Queue: queue},
+		"all":     {LabelKey: "l4", Label: "me", Also: []backend.Names{{Key: "other", LabelKey: "l5", MarkKey: "m"}}},
+		"shared":  {Shared: true, ClaimKey: "c", Queue: backend.Queue{QueueKey: "q"}},
+	} {
+		call.Op, call.Key, call.MarkKey, call.Token, call.TTL, call.Repeated = backend.Acquire, key, "m", "mine", time.Minute, true
+		extend, late, stranger := call, call, call
+		extend.Op, late.TTL, stranger.Token, stranger.Shared = backend.Extend, short, "another", false
+		if call.Shared {
+			stranger.Queue = backend.Queue{}
+		}
+		for _, conn := range w.conns {
+			require.Equal(t, []backend.Code{backend.OK, backend.Mine, backend.OK, backend.Held}, redistest.Codes(redistest.Do(t, conn, call, extend, late, stranger)), key)
+			timer := backend.Call{Op: backend.Acquire, Key: key + ":timer", Token: "timer", TTL: 2 * short}
+			redistest.Do(t, conn, timer)
+			require.Eventually(t, func() bool { return redistest.Do(t, conn, timer)[0].Code == backend.OK }, 5*time.Second, short)
+			if call.LabelKey != "" {
+				require.Equal(t, "me", redistest.Do(t, conn, backend.Call{Op: backend.Inspect, Key: key, LabelKey: call.LabelKey})[0].Label, key)
+			}
+			require.Equal(t, backend.Mine, redistest.Do(t, conn, extend)[0].Code, key)
+		}
+	}
+}

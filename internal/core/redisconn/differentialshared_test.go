@@ -1,0 +1,182 @@
+package redisconn
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+)
+
+// reader makes a call one of a reader.
+func (w *twins) reader(c *backend.Call, key string) {
+	c.Op = [...]backend.Op{backend.Acquire, backend.Extend, backend.Release}[w.rnd.IntN(3)]
+	c.Shared, c.LabelKey, c.Label = true, "", ""
+	switch c.Op {
+	case backend.Acquire:
+		c.ClaimKey, c.QueueKey = backend.ClaimPrefix+key, backend.QueuePrefix+key
+	case backend.Extend:
+		if w.rnd.IntN(4) == 0 {
+			c.NotAfter = 1
+		}
+	default:
+		if w.rnd.IntN(3) == 0 {
+			c.KeepFor = w.ttl() / 2
+		}
+		if w.rnd.IntN(2) == 0 {
+			c.WakeKey = backend.WakePrefix + key
+			if w.rnd.IntN(2) == 0 {
+				c.QueueKey, c.EndsKey = backend.QueuePrefix+key, backend.EndsPrefix+key
+			}
+		}
+	}
+}
+
+// shareCalls are calls of readers of one lock, on both.
+type shareCalls struct {
+	w    *twins
+	last backend.Reply
+}
+
+func (s *shareCalls) do(c backend.Call) backend.Code {
+	t := s.w.t
+	t.Helper()
+	c.Key, c.MarkKey, c.ClaimKey = "k", "m", "c"
+	if c.TTL == 0 && c.Op != backend.Claim {
+		c.TTL = time.Minute
+	}
+	if c.Shared && c.Op == backend.Acquire {
+		c.QueueKey = "q"
+	}
+	a, b := s.on(0, c), s.on(1, c)
+	require.Empty(t, difference(&a, &b, 5*time.Second), "%+v\n%+v", a, b)
+	s.last = a
+	return a.Code
+}
+
+// on does a call on one of the two.
+func (s *shareCalls) on(i int, c backend.Call) backend.Reply {
+	replies := make([]backend.Reply, 1)
+	require.NoError(s.w.t, s.w.conns[i].Do([]backend.Call{c}, replies))
+	return replies[0]
+}
+
+// until repeats a call on each by itself, of which one may be a moment later.
+func (s *shareCalls) until(c backend.Call, over func(r backend.Reply) bool) {
+	for i := range s.w.conns {
+		require.Eventually(s.w.t, func() bool { return over(s.on(i, c)) }, 5*time.Second, 5*time.Millisecond)
+	}
+}
+
+func (s *shareCalls) readers() []string {
+	require.Equal(s.w.t, backend.OK, s.do(backend.Call{Op: backend.Inspect, LabelKey: "l"}))
+	return s.last.Values
+}
+
+func readCall(token string) backend.Call {
+	return backend.Call{Op: backend.Acquire, Token: token, Shared: true}
+}
+
+func holdCall(token string) backend.Call {
+	return backend.Call{Op: backend.Extend, Token: token, Shared: true}
+}
+
+func partCall(token string) backend.Call {
+	return backend.Call{Op: backend.Release, Token: token, Shared: true}
+}
+
+// The rules of readers, one by one, on both.
+func TestDifferentialShared(t *testing.T) {
+	w := newTwins(t, 1)
+	s := &shareCalls{w: w}
+	do, readers, write := s.do, s.readers, backend.Call{Op: backend.Acquire, Token: "w"}
+	require.Equal(t, backend.OK, do(readCall("b")))
+	require.Equal(t, backend.OK, do(readCall("a")))
+	require.Equal(t, []string{"a", "b"}, readers())
+	require.Equal(t, backend.Held, do(write))
+	require.Equal(t, backend.Gone, do(backend.Call{Op: backend.Release, Token: "w"}), "a writer's delete leaves readers alone")
+	require.Equal(t, backend.Other, do(backend.Call{Op: backend.Extend, Token: "w"}))
+	require.Equal(t, backend.Other, do(backend.Call{Op: backend.Extend, Token: "a"}), "no writer, whatever its token")
+	require.Equal(t, backend.Gone, do(partCall("c")))
+	require.Equal(t, []string{"a", "b"}, readers())
+
+	require.Equal(t, backend.OK, do(backend.Call{Op: backend.Claim, Token: "w", TTL: time.Minute}))
+	require.Equal(t, backend.Held, do(readCall("c")), "a writer waits")
+	require.Equal(t, backend.Mine, do(holdCall("a")), "which does not concern who reads")
+	require.Equal(t, backend.OK, do(backend.Call{Op: backend.Claim, Token: "another"}))
+	require.Equal(t, backend.Held, do(readCall("c")), "another cannot take it back")
+	require.Equal(t, backend.OK, do(backend.Call{Op: backend.Claim, Token: "w"}))
+	require.Equal(t, backend.OK, do(readCall("c")))
+
+	require.Equal(t, backend.Deleted, do(backend.Call{Op: backend.Break, Token: "c", LabelKey: "l"}))
+	require.Equal(t, backend.Broken, do(holdCall("c")))
+	require.Equal(t, backend.Gone, do(backend.Call{Op: backend.Break, Token: "c", LabelKey: "l"}))
+	require.Equal(t, []string{"a", "b"}, readers())
+	require.Equal(t, backend.Readded, do(holdCall("d")))
+	stale := holdCall("a")
+	stale.NotAfter = 1
+	require.Equal(t, backend.Stale, do(stale))
+	kept := partCall("d")
+	kept.KeepFor = 30 * time.Second
+	require.Equal(t, backend.Deleted, do(kept))
+	require.Equal(t, []string{"a", "b", "d"}, readers())
+	for _, token := range []string{"a", "b", "d"} {
+		require.Equal(t, backend.Deleted, do(partCall(token)))
+	}
+	require.Equal(t, backend.OK, do(write), "the last one left")
+	require.Equal(t, backend.Held, do(readCall("a")))
+	require.Equal(t, backend.Other, do(holdCall("a")))
+	require.Equal(t, backend.Gone, do(partCall("w")), "no reader, whatever its token")
+	require.Equal(t, backend.Mine, do(backend.Call{Op: backend.Extend, Token: "w"}))
+	require.Equal(t, backend.Deleted, do(backend.Call{Op: backend.Release, Token: "w"}))
+	w.state(t.Context())
+}
+
+// One whose time is up is absent, and somebody else's set is left alone.
+func TestDifferentialSharedEnds(t *testing.T) {
+	w := newTwins(t, 1)
+	s := &shareCalls{w: w}
+	do, write := s.do, backend.Call{Op: backend.Acquire, Token: "w"}
+	// One whose time is up goes with the next call, and the key with the last.
+	short := readCall("short")
+	short.TTL = 50 * time.Millisecond
+	require.Equal(t, backend.OK, do(readCall("a")))
+	require.Equal(t, backend.OK, do(short))
+	s.until(backend.Call{Op: backend.Inspect, Key: "k", LabelKey: "l"}, func(r backend.Reply) bool { return len(r.Values) == 1 })
+	require.Equal(t, backend.Readded, do(holdCall("short")), "it is absent, whoever else reads")
+	require.Equal(t, backend.Deleted, do(partCall("a")))
+	require.Equal(t, backend.Deleted, do(partCall("short")))
+	require.Equal(t, backend.OK, do(short))
+	s.until(backend.Call{Op: backend.Probe, Key: "k"}, func(r backend.Reply) bool { return r.Type == "none" })
+	require.Equal(t, backend.OK, do(write))
+
+	// One with a long time that left, and one whose time is up, keep nobody out.
+	for _, gone := range []func(){
+		func() {
+			s.until(backend.Call{Op: backend.Inspect, Key: "k", LabelKey: "l"}, func(r backend.Reply) bool { return r.Type == "none" })
+			require.Equal(t, backend.OK, do(write))
+		},
+		func() {
+			all := backend.Call{Op: backend.Acquire, Key: "k", Token: "w", TTL: time.Minute, Also: []backend.Names{{Key: "another"}}}
+			s.until(all, func(r backend.Reply) bool { return r.Code == backend.OK })
+		},
+	} {
+		require.Equal(t, backend.Deleted, do(backend.Call{Op: backend.Release, Token: "w"}))
+		require.Equal(t, backend.OK, do(readCall("a")))
+		require.Equal(t, backend.OK, do(short))
+		require.Equal(t, backend.Deleted, do(partCall("a")))
+		gone()
+	}
+
+	// Somebody else's sorted set is left alone.
+	require.NoError(t, w.admin.Del(t.Context(), "k").Err())
+	w.mem.Delete("k")
+	for _, conn := range w.conns { // one like that, at the lock's key
+		require.NoError(t, conn.Do([]backend.Call{{Op: backend.Register, WakeKey: "k", Channel: "x", TTL: time.Minute}}, make([]backend.Reply, 1)))
+	}
+	require.Equal(t, backend.Held, do(readCall("a")))
+	require.Equal(t, backend.Other, do(holdCall("a")))
+	require.Equal(t, backend.Gone, do(partCall("a")))
+	w.state(t.Context())
+}

@@ -1,0 +1,220 @@
+package redisconn
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/diag"
+)
+
+// This file reads the connection check, and what INFO says.
+
+// field is the value of a line "name:value" of INFO, without allocating.
+func field(info []byte, name string) []byte {
+	for rest := info; len(rest) > 0; {
+		line, after, _ := bytes.Cut(rest, []byte{'\n'})
+		if len(line) > len(name) && line[len(name)] == ':' && string(line[:len(name)]) == name {
+			return bytes.TrimSuffix(line[len(name)+1:], []byte{'\r'})
+		}
+		rest = after
+	}
+	return nil
+}
+
+// infoText is the text of an INFO that nobody waits for.
+type infoText []byte
+
+func (i infoText) text(name string) string { return string(field(i, name)) }
+
+func (i infoText) number(name string) int64 {
+	n, err := strconv.ParseInt(i.text(name), 10, 64)
+	if err != nil {
+		return 0
+	}
+	return n
+}
+
+// readHello reads the connection check.
+func (c *Conn) readHello(k *backend.Call, r *backend.Reply) error {
+	var said [helloReplies]value
+	for i := range said {
+		v, err := c.next(c.net)
+		if err != nil {
+			return err
+		}
+		said[i] = v.clone()
+	}
+	for range scriptsToLoad(k) { // a refusal is met again where the script is needed
+		if _, err := c.next(c.net); err != nil {
+			return err
+		}
+	}
+	v, err := c.next(c.net)
+	if err != nil {
+		return err
+	}
+	c.deletes = v.word()
+	readGreeting(said, r)
+	return nil
+}
+
+// readGreeting makes one reply of the answers to the connection check.
+func readGreeting(said [helloReplies]value, r *backend.Reply) {
+	id, client, now := &said[0], &said[1], &said[2]
+	server, memory, persistence, replication := infoText(said[3].text), infoText(said[4].text), infoText(said[5].text), infoText(said[6].text)
+	f := &backend.Facts{MinReplicas: -1, ClientID: id.num}
+	// CLIENT ID may be refused where all else works.
+	if f.KillRefused = errors.Join(id.refusal(), client.refusal()); client.kind == '$' {
+		f.Addr = clientAddr(string(client.text))
+	}
+	if readServer(server, f); f.Mode == "sentinel" {
+		r.Code, r.Err = backend.Error, diag.ErrSentinel // it lacks most of the commands
+		return
+	}
+	for i := 2; i < 8; i++ {
+		if refused(&said[i], r) {
+			return
+		}
+	}
+	for i := 8; i < helloReplies; i++ {
+		if refused(&said[i], r) {
+			r.Err = scriptsNeeded(r.Err)
+			return
+		}
+	}
+	seal := &said[9] // with the term, where that was asked for
+	if len(seal.list) != 3 && len(seal.list) != 4 {
+		strange(backend.Hello, r)
+		return
+	}
+	f.Time = timeOf(now)
+	f.MaxMemory, f.Policy = -1, memory.text("maxmemory_policy")
+	if memory.text("maxmemory") != "" {
+		f.MaxMemory = memory.number("maxmemory")
+	}
+	f.AOF = persistence.text("aof_enabled") == "1"
+	f.Replicas = int(replication.number("connected_slaves"))
+	f.Promoted = former(replication) != ""
+	if replication.text("min_slaves_good_slaves") != "" {
+		f.MinReplicas = int(replication.number("min_slaves_good_slaves"))
+	}
+	r.Code, r.Facts = backend.OK, f
+	readSealed(seal.list, r)
+	readRole(replication, r)
+	r.Evicted = evicted(said[7].text)
+}
+
+// readIdentify reads which server it is.
+func (c *Conn) readIdentify(r *backend.Reply) error {
+	var said [2]value
+	for i := range said {
+		v, err := c.next(c.net)
+		if err != nil {
+			return err
+		}
+		said[i] = v.clone()
+	}
+	if refused(&said[0], r) || refused(&said[1], r) {
+		return nil
+	}
+	server, replication := infoText(said[0].text), infoText(said[1].text)
+	r.Code, r.Facts = backend.OK, &backend.Facts{Silence: silence(replication)}
+	readServer(server, r.Facts)
+	readRole(replication, r)
+	return nil
+}
+
+// readRole takes from INFO replication what a check of any kind shows.
+func readRole(replication infoText, r *backend.Reply) {
+	role := replication.text("role")
+	r.Master, r.Roleless, r.Replid = role == "master", role == "", replication.text("master_replid")
+}
+
+// former is the replication id under which a server was a replica, "" where it was none: then
+// it shows zeros.
+func former(replication infoText) string {
+	id := replication.text("master_replid2")
+	if strings.Trim(id, "0") == "" {
+		return ""
+	}
+	return id
+}
+
+// scriptsNeeded says of a refusal of EVAL or EVALSHA what it means.
+func scriptsNeeded(err error) error {
+	switch {
+	case strings.Contains(err.Error(), "permissions to access"): // keys of another prefix
+		return err
+	case redis.HasErrorPrefix(err, "NOPERM"), redis.HasErrorPrefix(err, "ERR unknown command"), redis.HasErrorPrefix(err, "unknown command"):
+		return fmt.Errorf("%w (EVAL and EVALSHA are needed: without them no lock could be released)", err)
+	case diag.ScriptRefused(err.Error()):
+		return fmt.Errorf("%w (the script runs GET and PTTL)", err) // Redis 7.0 does not say which it was
+	}
+	return err
+}
+
+// readSealed reads what seal.lua says of the seal and the quarantine.
+func readSealed(v []value, r *backend.Reply) {
+	r.Seal = v[1].word()
+	r.QuarantineTTL = time.Duration(v[2].num) * time.Millisecond
+	r.Quarantined = v[2].num > 0
+	if len(v) > 3 {
+		r.Term = v[3].word()
+	}
+}
+
+// readServer takes what INFO server says. Valkey calls its mode by another name
+// unless extended-redis-compat is on, and has its version beside Redis'.
+func readServer(info infoText, f *backend.Facts) {
+	f.RunID, f.UptimeSecond = info.text("run_id"), info.number("uptime_in_seconds")
+	f.Version = cmp.Or(info.text("redis_version"), info.text("valkey_version"))
+	f.Mode = cmp.Or(info.text("redis_mode"), info.text("server_mode"))
+	if kind := info.text("server_name"); kind != "" && kind != "redis" {
+		f.Kind = strings.TrimSpace(kind + " " + info.text(kind+"_version"))
+	}
+}
+
+// clientAddr is the addr of CLIENT INFO, "" where it is not shown.
+func clientAddr(info string) string {
+	for word := range strings.FieldsSeq(info) {
+		if addr, ok := strings.CutPrefix(word, "addr="); ok {
+			return addr
+		}
+	}
+	return ""
+}
+
+// silence is for how long a replica was not heard of that had been in sync, as INFO
+// replication shows it: slave0:ip=…,port=…,state=online,offset=…,lag=seconds. One that has
+// acknowledged nothing yet is new, loads its data and is promoted by nobody. Offset 0 says so,
+// but of the first replica of a master that had nothing to tell: then the backlog begins with 1.
+func silence(replication infoText) (longest time.Duration) {
+	first := replication.text("repl_backlog_first_byte_offset") == "1"
+	for i := range maxReplicas {
+		text := replication.text("slave" + strconv.Itoa(i))
+		if text == "" {
+			break
+		}
+		fields := make(map[string]string)
+		for word := range strings.SplitSeq(text, ",") {
+			name, value, _ := strings.Cut(word, "=")
+			fields[name] = value
+		}
+		lag, err := strconv.ParseUint(fields["lag"], 10, 31)
+		if err == nil && fields["state"] == "online" && (first || fields["offset"] != "0") {
+			longest = max(longest, time.Duration(lag)*time.Second)
+		}
+	}
+	return longest
+}
+
+// maxReplicas bounds those that are looked at.
+const maxReplicas = 100

@@ -1,0 +1,55 @@
+package redisconn
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+)
+
+func TestSilenceOfReplicas(t *testing.T) {
+	for name, c := range map[string]struct {
+		info string
+		want time.Duration
+	}{
+		"none":           {"role:master\r\nconnected_slaves:0\r\n", 0},
+		"in sync":        {"slave0:ip=10.0.0.2,port=6379,state=online,offset=170,lag=1\r\nrepl_backlog_first_byte_offset:99\r\n", time.Second},
+		"one of two":     {"slave0:ip=a,port=1,state=online,offset=170,lag=0\r\nslave1:ip=b,port=1,state=online,offset=170,lag=9,type=replica\r\n", 9 * time.Second},
+		"loads its data": {"slave0:ip=a,port=1,state=online,offset=0,lag=44\r\nrepl_backlog_first_byte_offset:99\r\n", 0},
+		"is sent it":     {"slave0:ip=a,port=1,state=send_bulk,offset=0,lag=44\r\nrepl_backlog_first_byte_offset:1\r\n", 0},
+		"the first ever": {"slave0:ip=a,port=1,state=online,offset=0,lag=44\r\nrepl_backlog_first_byte_offset:1\r\n", 44 * time.Second},
+		"no number":      {"slave0:ip=a,state=online,offset=5,lag=-1\r\nslave1:nonsense\r\n", 0},
+	} {
+		require.Equal(t, c.want, silence(infoText(c.info)), name)
+	}
+}
+
+// What servers say in INFO server, of versions that are not at hand. The mode decides
+// whether a server may vote at all: Valkey has another name for it.
+func TestSYS08_WhatOtherVersionsSay(t *testing.T) {
+	const rest = "os:Linux 6.1.0 x86_64\nrun_id:4ed6032a97b67e844ed6032a97b67e844ed6032a\nuptime_in_seconds:42\n"
+	for name, c := range map[string]struct{ info, version, kind, mode string }{
+		"5.0":             {"# Server\nredis_version:5.0.14\nredis_mode:standalone\n", "5.0.14", "", "standalone"},
+		"6.0":             {"# Server\nredis_version:6.0.16\nredis_mode:standalone\n", "6.0.16", "", "standalone"},
+		"6.2":             {"# Server\nredis_version:6.2.14\nredis_mode:standalone\n", "6.2.14", "", "standalone"},
+		"7.2":             {"# Server\nredis_version:7.2.5\nredis_mode:cluster\n", "7.2.5", "", "cluster"},
+		"8.0":             {"# Server\nredis_version:8.0.2\nredis_mode:sentinel\n", "8.0.2", "", "sentinel"},
+		"Valkey":          {"# Server\nredis_version:7.2.4\nserver_name:valkey\nvalkey_version:8.0.1\nserver_mode:standalone\n", "7.2.4", "valkey 8.0.1", "standalone"},
+		"Valkey, member":  {"# Server\nredis_version:7.2.4\nserver_name:valkey\nvalkey_version:8.1.0\nserver_mode:cluster\n", "7.2.4", "valkey 8.1.0", "cluster"},
+		"Valkey, guard":   {"# Server\nredis_version:7.2.4\nserver_name:valkey\nvalkey_version:8.1.0\nserver_mode:sentinel\n", "7.2.4", "valkey 8.1.0", "sentinel"},
+		"Valkey, compat":  {"# Server\nredis_version:7.2.4\nserver_name:valkey\nvalkey_version:9.0.0\nredis_mode:cluster\n", "7.2.4", "valkey 9.0.0", "cluster"},
+		"Valkey alone":    {"# Server\nserver_name:valkey\nvalkey_version:9.0.0\nserver_mode:cluster\n", "9.0.0", "valkey 9.0.0", "cluster"},
+		"says little":     {"# Server\n", "", "", ""},
+		"another old one": {"# Server\nredis_version:5.0.0\nserver_name:other\nother_version:1.2\n", "5.0.0", "other 1.2", ""},
+	} {
+		f := &backend.Facts{}
+		readServer(infoText(strings.ReplaceAll(c.info+rest, "\n", "\r\n")), f)
+		require.Equal(t, c.version, f.Version, name)
+		require.Equal(t, c.kind, f.Kind, name)
+		require.Equal(t, c.mode, f.Mode, name)
+		require.Equal(t, int64(42), f.UptimeSecond, name)
+	}
+}

@@ -1,0 +1,87 @@
+package redisconn
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"net"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/redlock-go/redlock/internal/core/diag"
+)
+
+// hungUp explains a connection that ended before anything was said on it. A server
+// that refuses the client's certificate says so and hangs up at once, and mostly its
+// words are lost then. One that is spoken to without TLS on its TLS port says nothing
+// that a client without TLS could read.
+func (d *Dialer) hungUp(ctx context.Context, err error) error {
+	if !errors.Is(err, io.EOF) && !errors.Is(err, syscall.ECONNRESET) && !errors.Is(err, syscall.EPIPE) {
+		return err
+	}
+	if d.Options.TLSConfig != nil {
+		return fmt.Errorf("%w; over TLS a server hangs up like this on a client without a certificate that it trusts: "+
+			"give cert_file and key_file (TLSConfig.Certificates)", err)
+	}
+	if said := d.lastWords(ctx); said != "" {
+		return errors.New(said)
+	}
+	if d.Options.Network == "unix" {
+		return err
+	}
+	return fmt.Errorf("%w; a proxy hangs up like this when its server is down, and a server when its port speaks TLS: "+
+		"start it, or use rediss:// (Options.TLSConfig)", err)
+}
+
+// lastWords are what a server has against us that hangs up at once: it is in protected
+// mode, or has too many clients. It says so first, but to a connection on which we speak
+// that is lost. So this one only listens.
+func (d *Dialer) lastWords(ctx context.Context) string {
+	nc, err := dialerOf(&d.Options)(ctx, d.Options.Network, d.Options.Addr)
+	if err != nil {
+		return ""
+	}
+	defer nc.Close()
+	until, _ := ctx.Deadline()
+	if err := nc.SetReadDeadline(time.Now().Add(min(time.Until(until)/2, 100*time.Millisecond))); err != nil {
+		return "" // the caller still has to hear of it in time
+	}
+	line, _ := bufio.NewReader(io.LimitReader(nc, 4<<10)).ReadString('\n')
+	said, refused := strings.CutPrefix(line, "-")
+	if !refused {
+		return ""
+	}
+	said, _, _ = strings.Cut(strings.TrimSpace(said), ". ") // the rest is a page of advice
+	return said
+}
+
+// noSocket explains a Unix socket that cannot be reached.
+func noSocket(err error) error {
+	var do string
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		do = "there is no such socket: start the server, or give the path that its setting unixsocket names"
+	case errors.Is(err, syscall.ECONNREFUSED):
+		do = "nobody listens on this socket: start the server, or give the path that its setting unixsocket names"
+	case errors.Is(err, fs.ErrPermission):
+		do = "this user may not open the socket: see the server's setting unixsocketperm and the rights of the folder"
+	default:
+		return err
+	}
+	return fmt.Errorf("%w; %s", err, do)
+}
+
+// noServer explains an address at which nobody answers.
+func noServer(err error) error {
+	if _, ok := errors.AsType[*net.DNSError](err); ok {
+		return fmt.Errorf("%w; correct the host's name, or see to the resolver", err)
+	}
+	if errors.Is(err, syscall.ECONNREFUSED) {
+		return fmt.Errorf("%w; no server listens there: start it, or correct the address", err)
+	}
+	return diag.Timeout(err)
+}

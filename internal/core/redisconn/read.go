@@ -1,0 +1,361 @@
+package redisconn
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+)
+
+// This file reads what the calls are answered. What a server says is not trusted: a
+// shape that is not expected is an error, never a vote.
+
+// read takes the replies of a call off the connection. An error means that it is of no
+// more use.
+func (c *Conn) read(k *backend.Call, r *backend.Reply) error {
+	switch k.Op {
+	case backend.Check:
+		return c.readCheck(k, r)
+	case backend.Probe:
+		return c.readProbe(r)
+	case backend.Identify:
+		return c.readIdentify(r)
+	case backend.Lists:
+		return c.readLists(r)
+	case backend.Hello:
+		return c.readHello(k, r)
+	case backend.Holds, backend.Seals:
+		return c.readPages(k, r)
+	case backend.Keys:
+		return c.readKeys(r)
+	}
+	if scriptless(k) {
+		return c.readScriptless(k, r)
+	}
+	v, err := c.next(c.net)
+	if err != nil || refused(&v, r) {
+		return err
+	}
+	switch shape := shapeOf(k); {
+	case shape == '+' && (v.kind == '+' || v.kind == null):
+		readSet(&v, r)
+	case v.kind != shape:
+		return errProtocol // it may be another call's
+	case shape == ':':
+		readCode(k.Op, v.num, r)
+	default:
+		c.readList(k, &v, r)
+	}
+	return nil
+}
+
+// shapeOf is the kind of a call's one reply.
+func shapeOf(k *backend.Call) byte {
+	switch k.Op {
+	case backend.Acquire:
+		switch {
+		case k.Shared:
+			return ':'
+		case len(k.Also) > 0 || k.QueueKey != "" || k.FenceKey != "":
+			return '*'
+		case k.LabelKey != "" || k.Repeated:
+			return ':'
+		}
+		return '+' // or null
+	case backend.Extend, backend.Inspect, backend.Break, backend.Seal, backend.Rights:
+		return '*'
+	}
+	return ':'
+}
+
+// refused fills the reply of a command that the server refused.
+func refused(v *value, r *backend.Reply) bool {
+	err := v.refusal()
+	if err != nil {
+		r.Code, r.Err = backend.Error, err
+	}
+	return err != nil
+}
+
+// strange is the reply to an answer that no version of the script gives.
+func strange(op backend.Op, r *backend.Reply) {
+	r.Code, r.Err = backend.Error, fmt.Errorf("%v was answered in a shape that is not known", op)
+}
+
+// readSet reads SET NX. OK is inferred from nothing but +OK, and null is an answer to it
+// alone.
+func readSet(v *value, r *backend.Reply) {
+	switch {
+	case v.kind == null:
+		r.Code = backend.Held
+	case string(v.text) == "OK":
+		r.Code = backend.OK
+	default:
+		r.Code, r.Err = backend.Error, fmt.Errorf("SET answered %.40q instead of OK", v.text)
+	}
+}
+
+// pttlOf keeps PTTL's -1 and -2 as they are.
+func pttlOf(ms int64) time.Duration {
+	if ms < 0 {
+		return time.Duration(ms)
+	}
+	return time.Duration(ms) * time.Millisecond
+}
+
+// readCode reads what the scripts answer with a small number, and ZREM.
+func readCode(op backend.Op, v int64, r *backend.Reply) {
+	switch {
+	case op == backend.Acquire && v >= 0 && v <= 3:
+		r.Code = [...]backend.Code{backend.Held, backend.OK, backend.Broken, backend.Gone}[v]
+	case op == backend.Release && v >= 0 && v <= 3:
+		readFreed(v, r)
+	case op == backend.Register && (v == 0 || v == 1):
+		r.Code = [...]backend.Code{backend.Other, backend.OK}[v]
+	case op == backend.Raise && v >= 0 && v <= 2:
+		r.Code = [...]backend.Code{backend.Other, backend.Mine, backend.Ahead}[v]
+	case op == backend.Unregister, op == backend.Claim, op == backend.Kill:
+		r.Code = backend.OK
+	case op == backend.Leave && (v == 0 || v == 2):
+		r.Code, r.Woken = backend.OK, v == 2
+	case op == backend.PassOn && (v == 0 || v == 1):
+		r.Code, r.Woken = backend.OK, v == 1
+	default:
+		strange(op, r)
+	}
+}
+
+// readList reads the longer answers of scripts.
+func (c *Conn) readList(k *backend.Call, v *value, r *backend.Reply) {
+	nums, ok := v.ints(c.nums[:0])
+	c.nums = nums[:0]
+	switch {
+	case k.Op == backend.Acquire && ok && len(k.Also) == 0 && k.QueueKey != "":
+		readFair(nums, r)
+	case k.Op == backend.Acquire && ok:
+		readFenced(nums, r)
+	case k.Op == backend.Extend && ok:
+		readExtended(nums, r)
+	case k.Op == backend.Inspect:
+		readInspect(v.list, r)
+	case k.Op == backend.Break && len(v.list) == 2:
+		*r = backend.Reply{Code: backend.Gone}
+		switch v.list[0].num {
+		case 1:
+			r.Code = backend.Deleted
+		case 2:
+			r.Code, r.Value = backend.Other, v.list[1].word()
+		}
+	case k.Op == backend.Seal && (len(v.list) == 3 && k.TermKey == "" || len(v.list) == 4 && k.TermKey != ""):
+		*r = backend.Reply{Code: backend.Other}
+		if v.list[0].num == 1 {
+			r.Code = backend.OK
+		}
+		readSealed(v.list, r)
+	case k.Op == backend.Rights:
+		*r = backend.Reply{Code: backend.OK, Values: v.words()}
+	}
+	if r.Code == backend.None {
+		strange(k.Op, r)
+	}
+}
+
+// readFenced reads an Acquire with a fence, or of several names. Here and below a shape
+// that is not expected leaves what stands in r.
+func readFenced(v []int64, r *backend.Reply) {
+	switch {
+	case len(v) == 2 && v[0] == 0:
+		*r = backend.Reply{Code: backend.Held, Time: v[1]}
+	case len(v) == 3 && v[0] == 1 && v[2] >= 0 && v[2] < 1<<53:
+		*r = backend.Reply{Code: backend.OK, Time: v[1], Fence: v[2]}
+	}
+}
+
+// readFair reads an Acquire with a queue.
+func readFair(v []int64, r *backend.Reply) {
+	if len(v) != 6 || v[0] < 0 || v[0] > 2 || v[5] < 0 || v[5] >= 1<<53 || v[4] < 0 || v[4] > math.MaxInt32 {
+		return
+	}
+	*r = backend.Reply{
+		Code: [...]backend.Code{backend.Held, backend.OK, backend.Full}[v[0]],
+		Time: v[1], Ticket: v[2], TTL: pttlOf(v[3]), Length: int(v[4]), Fence: v[5],
+	}
+}
+
+func readExtended(v []int64, r *backend.Reply) {
+	switch {
+	case len(v) == 2 && v[0] == 3:
+		*r = backend.Reply{Code: backend.Stale, Time: v[1]}
+	case len(v) == 1 && v[0] >= 0 && v[0] <= 4 && v[0] != 3:
+		*r = backend.Reply{Code: [...]backend.Code{backend.Other, backend.Mine, backend.Readded, backend.Stale, backend.Broken}[v[0]]}
+	}
+}
+
+func readInspect(v []value, r *backend.Reply) {
+	if len(v) < 4 || len(v) > 7 || v[0].word() == "" {
+		return
+	}
+	*r = backend.Reply{Code: backend.OK, Type: v[0].word(), TTL: pttlOf(v[1].num), Value: v[2].word(), Label: v[3].word()}
+	if len(v) > 4 {
+		r.Queue = readQueue(v[4].list)
+	}
+	if len(v) > 5 {
+		r.Values = v[5].words()
+	}
+	if len(v) > 6 {
+		r.Waiting = readQueue(v[6].list)
+	}
+}
+
+// readQueue reads who queues: pairs of a waiter and its ticket.
+func readQueue(pairs []value) []backend.Waiter {
+	var queue []backend.Waiter
+	for i := 0; i+1 < len(pairs); i += 2 {
+		who := pairs[i].word()
+		if ticket, err := strconv.ParseInt(pairs[i+1].word(), 10, 64); err == nil && who != "" {
+			queue = append(queue, backend.Waiter{Who: who, Ticket: ticket})
+		}
+	}
+	return queue
+}
+
+// readProbe reads TYPE and PTTL.
+func (c *Conn) readProbe(r *backend.Reply) error {
+	v, err := c.next(c.net)
+	if err != nil {
+		return err
+	}
+	kind, bad := v.word(), refused(&v, r)
+	if v, err = c.next(c.net); err != nil || bad || refused(&v, r) {
+		return err
+	}
+	if kind == "" || v.kind != ':' {
+		return errProtocol
+	}
+	r.Code, r.Type, r.TTL = backend.OK, kind, pttlOf(v.num)
+	return nil
+}
+
+// readCheck reads MGET and INFO replication.
+func (c *Conn) readCheck(k *backend.Call, r *backend.Reply) error {
+	keys, bad := 2, false
+	if k.TermKey != "" {
+		keys = 3
+	}
+	if k.TryKey != "" {
+		v, err := c.next(c.net)
+		if err != nil {
+			return err
+		}
+		bad = refused(&v, r)
+	}
+	v, err := c.next(c.net)
+	if err != nil {
+		return err
+	}
+	bad = bad || refused(&v, r)
+	if !bad && len(v.list) != keys {
+		return errProtocol
+	}
+	var seal, term string
+	quarantined := false
+	if !bad {
+		seal, quarantined = c.seal.of(v.list[0].text), len(v.list[1].text) > 0
+	}
+	if !bad && keys > 2 {
+		term = c.term.of(v.list[2].text)
+	}
+	if v, err = c.next(c.net); err != nil {
+		return err
+	}
+	if bad = bad || refused(&v, r); !bad {
+		if v.kind != '$' {
+			return errProtocol
+		}
+		r.Code, r.Seal, r.Quarantined, r.Term = backend.OK, seal, quarantined, term
+		role := string(field(v.text, "role"))
+		r.Master, r.Roleless = role == "master", role == ""
+		r.Replid = c.replid.of(field(v.text, "master_replid"))
+	}
+	if k.Evictions {
+		if v, err = c.next(c.net); err == nil && !bad && !refused(&v, r) {
+			r.Evicted = evicted(v.text)
+		}
+	}
+	return err
+}
+
+// evicted is how many keys a server has deleted to make room, -1 where INFO stats does not
+// show it.
+func evicted(stats []byte) int64 {
+	n, err := strconv.ParseInt(string(field(stats, "evicted_keys")), 10, 64)
+	if err != nil || n < 0 {
+		return -1
+	}
+	return n
+}
+
+// readLists reads INFO replication and lists.lua.
+func (c *Conn) readLists(r *backend.Reply) error {
+	v, err := c.next(c.net)
+	if err != nil {
+		return err
+	}
+	bad := refused(&v, r)
+	if info := infoText(v.text); !bad {
+		readRole(info, r)
+		r.Former = former(info)
+	}
+	if v, err = c.next(c.net); err != nil || bad || refused(&v, r) {
+		return err
+	}
+	words := v.words()
+	if len(words)%2 == 0 {
+		strange(backend.Lists, r)
+		return nil
+	}
+	r.Code, r.Values = backend.OK, words[1:]
+	r.Time, _ = strconv.ParseInt(words[0], 10, 64)
+	return nil
+}
+
+// readPages reads Holds or Seals: pages, of which the first was asked for, until there is
+// an answer. Each has the connection's timeout, since a server that answers is not hung,
+// however many keys it has.
+func (c *Conn) readPages(k *backend.Call, r *backend.Reply) error {
+	for kind := "string"; ; {
+		v, err := c.next(c.net)
+		if err != nil || refused(&v, r) {
+			return err
+		}
+		if len(v.list) != 2 {
+			return errProtocol
+		}
+		for _, key := range v.list[1].words() {
+			key = strings.TrimPrefix(key, k.Tag)
+			if k.Op == backend.Holds && !strings.HasPrefix(key, backend.OwnKeys) {
+				r.Code, r.Value = backend.OK, key
+				return nil
+			}
+			if k.Op == backend.Seals && !slices.Contains(r.Values, key) { // a SCAN may show a key twice
+				r.Values = append(r.Values, key)
+			}
+		}
+		cursor := v.list[0].word()
+		if cursor == "0" {
+			if k.Op == backend.Seals || kind == "zset" {
+				r.Code = backend.OK
+				return nil
+			}
+			kind = "zset" // a lock that readers hold is one
+		}
+		c.writePage(k, cursor, kind)
+		if err := c.flush(); err != nil {
+			return err
+		}
+	}
+}

@@ -1,0 +1,257 @@
+package redisconn
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"strconv"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+)
+
+// This file is Redis' protocol, RESP2, as far as a lock needs it. go-redis makes the
+// connections; docs/decisions.md says why its commands are not used on them.
+
+// resp writes commands to a connection and reads what is answered.
+type resp struct {
+	out   []byte // commands that are not sent yet
+	in    []byte // what came, of which…
+	from  int    // …in[from:] was not read yet
+	items []value
+}
+
+// value is a reply. Its text is good until the next one is read.
+type value struct {
+	kind byte // '+', '-', ':', '$', '*' as on the wire, or null
+	num  int64
+	text []byte
+	list []value
+}
+
+// null is the kind of the string, or list, that is not there.
+const null = '_'
+
+const (
+	mostReply = 8 << 20 // bytes; more is no answer to anything that is asked here
+	mostDeep  = 8
+	mostItems = 4 << 10 // that are kept for the next reply
+	firstRead = 4 << 10
+)
+
+// errProtocol is an answer that no Redis gives.
+var errProtocol = errors.New("what answers does not speak Redis' protocol, or says more than it was asked; see what listens at that address")
+
+// command adds a command of strings and whole numbers.
+func (p *resp) command(words ...any) {
+	p.head('*', int64(len(words)))
+	p.words(words...)
+}
+
+// words adds some of the words of a command, behind its head.
+func (p *resp) words(words ...any) {
+	for _, w := range words {
+		switch w := w.(type) {
+		case string:
+			p.head('$', int64(len(w)))
+			p.out = append(append(p.out, w...), '\r', '\n')
+		case int64:
+			p.number(w)
+		case int:
+			p.number(int64(w))
+		default:
+			panic("redlock: a word of a command is neither a string nor a whole number") // without it: that would cost an allocation a word
+		}
+	}
+}
+
+func (p *resp) number(n int64) {
+	var digits [20]byte
+	text := strconv.AppendInt(digits[:0], n, 10)
+	p.head('$', int64(len(text)))
+	p.out = append(append(p.out, text...), '\r', '\n')
+}
+
+func (p *resp) head(kind byte, n int64) {
+	p.out = append(strconv.AppendInt(append(p.out, kind), n, 10), '\r', '\n')
+}
+
+// next reads a reply. An error means that the connection is of no more use.
+func (p *resp) next(from io.Reader) (value, error) {
+	for {
+		size, err := span(p.in[p.from:], 0)
+		switch {
+		case err != nil:
+			return value{}, err
+		case size > 0:
+			if p.items = p.items[:0]; cap(p.items) > mostItems {
+				p.items = nil
+			}
+			v, _ := p.parse(p.in[p.from : p.from+size])
+			p.from += size
+			return v, nil
+		}
+		if err := p.fill(from); err != nil {
+			return value{}, err
+		}
+	}
+}
+
+// fill reads once, behind what is left.
+func (p *resp) fill(from io.Reader) error {
+	if p.from > 0 {
+		p.in = p.in[:copy(p.in, p.in[p.from:])]
+		p.from = 0
+	}
+	if len(p.in) > mostReply {
+		return errProtocol
+	}
+	if len(p.in) == cap(p.in) {
+		more := make([]byte, len(p.in), max(2*cap(p.in), firstRead))
+		copy(more, p.in)
+		p.in = more
+	}
+	n, err := from.Read(p.in[len(p.in):cap(p.in)])
+	p.in = p.in[:len(p.in)+n]
+	if n > 0 {
+		return nil // an error comes again
+	}
+	return err
+}
+
+// span is how many bytes the first reply in b takes, 0 while it is not complete. What a
+// reply claims to hold is believed, and room made for it, when it is there.
+func span(b []byte, depth int) (int, error) {
+	line := bytes.IndexByte(b, '\n') + 1
+	if line == 0 {
+		return 0, nil
+	}
+	if line < 3 || b[line-2] != '\r' {
+		return 0, errProtocol
+	}
+	if b[0] == '+' || b[0] == '-' {
+		return line, nil
+	}
+	n, err := strconv.ParseInt(string(b[1:line-2]), 10, 64)
+	switch {
+	case err != nil:
+		return 0, errProtocol
+	case b[0] == ':':
+		return line, nil
+	case n < -1 || n > mostReply || depth == mostDeep || b[0] != '$' && b[0] != '*':
+		return 0, errProtocol
+	case n < 0:
+		return line, nil
+	case b[0] == '*':
+		for range n {
+			size, err := span(b[line:], depth+1)
+			if size == 0 {
+				return 0, err
+			}
+			line += size
+		}
+		return line, nil
+	}
+	all := line + int(n) + 2
+	if all > len(b) {
+		return 0, nil
+	}
+	if b[all-2] != '\r' || b[all-1] != '\n' {
+		return 0, errProtocol
+	}
+	return all, nil
+}
+
+// parse reads a reply that span has found good, and returns what stands behind it.
+func (p *resp) parse(b []byte) (v value, rest []byte) {
+	line := bytes.IndexByte(b, '\n') + 1
+	v.kind, v.text, rest = b[0], b[1:line-2], b[line:]
+	if v.kind == '+' || v.kind == '-' {
+		return v, rest
+	}
+	v.num, _ = strconv.ParseInt(string(v.text), 10, 64)
+	switch {
+	case v.kind == ':':
+	case v.num < 0:
+		v.kind, v.text = null, nil
+	case v.kind == '$':
+		v.text, rest, v.num = rest[:v.num], rest[v.num+2:], 0
+	default:
+		v.text, v.list, v.num = nil, p.room(int(v.num)), 0
+		for i := range v.list {
+			v.list[i], rest = p.parse(rest)
+		}
+	}
+	return v, rest
+}
+
+// room takes n items from those that are made once.
+func (p *resp) room(n int) []value {
+	at := len(p.items)
+	if at+n > cap(p.items) {
+		p.items, at = make([]value, 0, max(2*cap(p.items), n, 16)), 0 // who has some of the old ones keeps them
+	}
+	p.items = p.items[:at+n]
+	return p.items[at : at+n : at+n]
+}
+
+// refusal is the server's word where it refused, else nil.
+func (v *value) refusal() error {
+	if v.kind != '-' {
+		return nil
+	}
+	return backend.WithoutArgs(backend.RefusalError(unwrapped(v.text)))
+}
+
+// unwrapped is what a command in a script was refused with, which Redis 6 puts behind words of
+// its own: "ERR Error running script (call to f_…): @user_script:7: -NOREPLICAS Not enough …".
+func unwrapped(refusal []byte) []byte {
+	const script = ": @user_script:"
+	_, said, ok := bytes.Cut(refusal, []byte(script))
+	if !ok || !bytes.HasPrefix(refusal, []byte("ERR Error running script")) {
+		return refusal
+	}
+	line, text, ok := bytes.Cut(said, []byte(": "))
+	if _, err := strconv.Atoi(string(line)); !ok || err != nil {
+		return refusal
+	}
+	return bytes.TrimPrefix(text, []byte("-"))
+}
+
+// ints are the numbers of a list of nothing else; false for any other answer.
+func (v *value) ints(into []int64) ([]int64, bool) {
+	for i := range v.list {
+		if v.list[i].kind != ':' {
+			return nil, false
+		}
+		into = append(into, v.list[i].num)
+	}
+	return into, v.kind == '*'
+}
+
+// word is a text, "" where it is none.
+func (v *value) word() string {
+	if v.kind == '$' || v.kind == '+' {
+		return string(v.text)
+	}
+	return ""
+}
+
+// words are the texts of a list.
+func (v *value) words() (all []string) {
+	for i := range v.list {
+		if text := v.list[i].word(); text != "" {
+			all = append(all, text)
+		}
+	}
+	return all
+}
+
+// clone is the reply, good for as long as it is kept.
+func (v *value) clone() value {
+	own := *v
+	own.text, own.list = bytes.Clone(v.text), nil
+	for i := range v.list {
+		own.list = append(own.list, v.list[i].clone())
+	}
+	return own
+}

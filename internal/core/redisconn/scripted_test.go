@@ -1,0 +1,141 @@
+package redisconn
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock/internal/chaos/redisproc"
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/testing/redistest"
+)
+
+// scriptedConn answers each command that is written, in order, with the next of says; then it ends.
+type scriptedConn struct {
+	net.Conn
+
+	says []string
+	sent []string // the first word of each command
+	in   strings.Builder
+	from int
+}
+
+func (c *scriptedConn) Write(p []byte) (int, error) {
+	for rest := string(p); rest != ""; {
+		var n int
+		head, after, _ := strings.Cut(rest, "\r\n")
+		_, _ = fmt.Sscanf(head, "*%d", &n)
+		for i := range n {
+			var size int
+			head, after, _ = strings.Cut(after, "\r\n")
+			_, _ = fmt.Sscanf(head, "$%d", &size)
+			if i == 0 {
+				c.sent = append(c.sent, after[:size])
+			}
+			after = after[size+2:]
+		}
+		if rest = after; len(c.says) > 0 {
+			c.in.WriteString(c.says[0])
+			c.says = c.says[1:]
+		}
+	}
+	return len(p), nil
+}
+
+func (c *scriptedConn) Read(p []byte) (int, error) {
+	if c.from == c.in.Len() {
+		return 0, io.EOF
+	}
+	n := copy(p, c.in.String()[c.from:])
+	c.from += n
+	return n, nil
+}
+
+func (*scriptedConn) SetDeadline(time.Time) error { return nil }
+func (*scriptedConn) Close() error                { return nil }
+
+func scripted(says ...string) (*Conn, *scriptedConn) {
+	nc := &scriptedConn{says: says}
+	c := &Conn{timeout: time.Second}
+	c.net = nc
+	c.allowSpinning()
+	return c, nc
+}
+
+func bulk(s string) string { return fmt.Sprintf("$%d\r\n%s\r\n", len(s), s) }
+
+const noScript = "-NOSCRIPT No matching script.\r\n"
+
+// A batch whose connection breaks before the second run is over has no closing check, although
+// the first run had one.
+func TestABrokenRunHasNoClosingCheck(t *testing.T) {
+	c, _ := scripted(noScript, noScript, "*2\r\n$-1\r\n$-1\r\n", bulk("role:master\r\nmaster_replid:new\r\n"), ":1\r\n")
+	r := make([]backend.Reply, 3)
+	require.Error(t, c.Do([]backend.Call{labelledOf("x", "t"), labelledOf("y", "t"), checkOf()}, r))
+	require.Equal(t, []backend.Code{backend.OK, backend.None, backend.None}, redistest.Codes(r))
+}
+
+// An answer of a wrong kind may be another call's: the connection is of no more use.
+func TestAWrongKindEndsTheConnection(t *testing.T) {
+	for op, said := range map[backend.Op]string{
+		backend.Release: "+OK\r\n", backend.Acquire: ":1\r\n", backend.Check: ":1\r\n$1\r\nx\r\n", backend.Probe: ":1\r\n:1\r\n", backend.Extend: "$-1\r\n",
+	} {
+		c, _ := scripted(said)
+		r := make([]backend.Reply, 1)
+		require.ErrorIs(t, c.Do([]backend.Call{{Op: op, Key: "a", Token: "t"}}, r), errProtocol, "%v", op)
+		require.NotEqual(t, backend.OK, r[0].Code)
+	}
+}
+
+// The length of a text is no number.
+func TestALengthIsNoNumber(t *testing.T) {
+	for op, said := range map[backend.Op]string{
+		backend.Seal:  "*3\r\n$1\r\n0\r\n$5\r\nother\r\n:0\r\n", // nothing written
+		backend.Break: "*2\r\n$1\r\n0\r\n$0\r\n\r\n",            // nothing deleted
+	} {
+		c, _ := scripted(said)
+		r := make([]backend.Reply, 1)
+		_ = c.Do([]backend.Call{{Op: op}}, r)
+		require.NotContains(t, []backend.Code{backend.OK, backend.Deleted}, r[0].Code, "%v", op)
+	}
+}
+
+// OnConnect may say HELLO 3.
+func TestOnConnectMaySayHello3(t *testing.T) {
+	s := redistest.Start(t, 1, redisproc.Options{})[0]
+	connTo(t, &redis.Options{Addr: s.Addr(), OnConnect: func(ctx context.Context, cn *redis.Conn) error {
+		return cn.Hello(ctx, 3, "", "", "").Err()
+	}}, 5*time.Second)
+}
+
+// A scan sees what the calls before it did, also where their scripts were forgotten.
+func TestAScanKeepsItsPlace(t *testing.T) {
+	c, nc := scripted(noScript, ":1\r\n", "*2\r\n$1\r\n0\r\n*0\r\n", "*2\r\n$1\r\n0\r\n*0\r\n")
+	_ = c.Do([]backend.Call{{Op: backend.Release, Key: "a", Token: "t"}, {Op: backend.Holds, Key: "a"}}, make([]backend.Reply, 2))
+	require.Equal(t, []string{"evalsha", "eval", "scan", "scan"}, nc.sent)
+}
+
+// Where a name had a counter after all, its lock gets its number by the script, and
+// the check follows; what is about other names stays as it was.
+func TestOnlyWhatIsConcernedRunsAgain(t *testing.T) {
+	check := "*2\r\n$-1\r\n$-1\r\n"
+	info := bulk("role:master\r\nmaster_replid:x\r\n")
+	c, nc := scripted("+OK\r\n", "$-1\r\n", "*2\r\n$1\r\n1\r\n$1\r\n2\r\n", ":1\r\n", check, info, // …
+		"*3\r\n:1\r\n:1000003\r\n:1000020\r\n", check, info)
+	r := make([]backend.Reply, 3)
+	require.NoError(t, c.Do([]backend.Call{
+		{Op: backend.Acquire, Key: "a", Token: "t", TTL: time.Second, FenceKey: "f", Fence: 1_000_010, FenceTTL: time.Hour, Fresh: true},
+		{Op: backend.Release, Key: "b", Token: "t"},
+		{Op: backend.Check, SealKey: "s", QuarantineKey: "q"},
+	}, r))
+	require.Equal(t, []string{"set", "set", "time", "evalsha", "mget", "info", "eval", "mget", "info"}, nc.sent)
+	require.Equal(t, backend.Reply{Code: backend.OK, Time: 1_000_003, Fence: 1_000_020}, r[0])
+	require.Equal(t, []backend.Code{backend.OK, backend.Deleted, backend.OK}, redistest.Codes(r))
+}

@@ -1,0 +1,306 @@
+package redisconn
+
+import (
+	"strings"
+	"time"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+)
+
+// This file is how the calls are written. What stands in which place is decided by the
+// scripts.
+
+// ms is how scripts and commands take a duration.
+func ms(d time.Duration) int64 { return d.Milliseconds() }
+
+// script adds a call of a script: of its words the first are as many keys as that.
+func (c *Conn) script(sc script, keys int, words ...any) {
+	how, what := "evalsha", sc.sha
+	if c.source {
+		how, what = "eval", sc.source
+	}
+	c.head('*', int64(3+len(words)))
+	c.words(how, what, keys)
+	c.words(words...)
+}
+
+// write adds the commands of a call.
+func (c *Conn) write(k *backend.Call) {
+	switch {
+	case k.Shared:
+		c.writeShared(k)
+		return
+	case len(k.Also) > 0:
+		c.writeMany(k)
+		return
+	}
+	switch k.Op {
+	case backend.Acquire:
+		c.writeAcquire(k)
+	case backend.Raise:
+		c.script(raiseScript, 2, k.Key, k.FenceKey, k.Token, k.Fence, k.Limit, ms(k.FenceTTL))
+	case backend.Extend:
+		if k.LabelKey == "" {
+			c.script(extendScript, 2, k.Key, k.MarkKey, k.Token, ms(k.TTL), k.NotAfter)
+			return
+		}
+		c.script(extendScript, 3, k.Key, k.MarkKey, k.LabelKey, k.Token, ms(k.TTL), k.NotAfter, k.Label)
+	case backend.Release:
+		c.writeRelease(k)
+	case backend.Break:
+		c.script(breakScript, 3, k.Key, k.MarkKey, k.LabelKey, k.Token, ms(k.TTL))
+	case backend.Claim:
+		c.script(claimScript, 1, k.ClaimKey, k.Token, ms(k.TTL))
+	case backend.Leave:
+		c.script(leaveScript, 4, k.QueueKey, k.EndsKey, k.Key, k.WakeKey, k.Who)
+	case backend.Register:
+		c.script(enlistScript, 1, k.WakeKey, k.Channel, ms(k.TTL))
+	case backend.Unregister:
+		c.command("zrem", k.WakeKey, k.Channel)
+	case backend.PassOn:
+		c.script(passOnScript, 1, k.WakeKey, k.Channel, k.Key)
+	default:
+		c.writeLook(k)
+	}
+}
+
+// writeLook adds the commands of a call that is about the node.
+func (c *Conn) writeLook(k *backend.Call) {
+	switch k.Op {
+	case backend.Check:
+		if k.TryKey != "" {
+			c.command("del", k.TryKey)
+		}
+		if k.TermKey == "" {
+			c.command("mget", k.SealKey, k.QuarantineKey)
+		} else {
+			c.command("mget", k.SealKey, k.QuarantineKey, k.TermKey)
+		}
+		c.command("info", "replication")
+		if k.Evictions {
+			c.command("info", "stats")
+		}
+	case backend.Probe:
+		c.command("type", k.Key)
+		c.command("pttl", k.Key)
+	case backend.Inspect:
+		if k.QueueKey == "" {
+			c.script(inspectScript, 2, k.Key, k.LabelKey)
+			return
+		}
+		if k.WakeKey == "" {
+			c.script(inspectScript, 4, k.Key, k.LabelKey, k.QueueKey, k.EndsKey)
+			return
+		}
+		c.script(inspectScript, 5, k.Key, k.LabelKey, k.QueueKey, k.EndsKey, k.WakeKey)
+	case backend.Seal:
+		force := 0
+		if k.Force {
+			force = 1
+		}
+		if k.TermKey == "" {
+			c.script(sealScript, 2, k.SealKey, k.QuarantineKey, k.Expect, k.Value, ms(k.TTL), force)
+			return
+		}
+		c.script(sealScript, 3, k.SealKey, k.QuarantineKey, k.TermKey, k.Expect, k.Value, ms(k.TTL), force, k.Term)
+	case backend.Kill:
+		if k.Addr == "" {
+			c.command("client", "kill", "id", k.ClientID)
+			return
+		}
+		c.command("client", "kill", "id", k.ClientID, "addr", k.Addr)
+	case backend.Rights: // not sent with the connection check: only Check wants it
+		c.script(rightsScript, 9, k.Key, k.LabelKey, k.MarkKey, k.WakeKey, k.FenceKey, k.QueueKey, k.EndsKey, k.TicketKey, k.ClaimKey, k.Channel)
+	case backend.Identify:
+		c.command("info", "server")
+		c.command("info", "replication")
+	case backend.Lists: // nor is this one: it is called a few times a minute
+		c.command("info", "replication")
+		c.script(listsScript, 1, k.Key, k.Value, ms(k.TTL), k.NotAfter)
+	case backend.Hello:
+		c.writeHello(k)
+	case backend.Holds, backend.Seals:
+		c.writePage(k, "0", "string")
+	case backend.Keys:
+		c.writeKeys(k)
+	}
+}
+
+func (c *Conn) writeAcquire(k *backend.Call) {
+	switch {
+	case k.From != "":
+		c.script(takeScript, 3, k.Key, k.MarkKey, k.LabelKey, k.Token, ms(k.TTL), k.From, ms(k.KeepFor), k.Label)
+	case k.Known > 0:
+		// In this order: who finds the counter as it was behind the lock that it set knows
+		// that nobody was granted the name in between.
+		c.command("set", k.Key, k.Token, "nx", "px", ms(k.TTL))
+		c.command("get", k.FenceKey)
+		c.command("time")
+	case k.Fresh:
+		// In this order: who finds no counter behind the lock that it set is the first to
+		// make one. The other way round another could have the name, and a higher number, in between.
+		c.command("set", k.Key, k.Token, "nx", "px", ms(k.TTL))
+		c.command("set", k.FenceKey, k.Fence, "nx", "px", ms(k.FenceTTL))
+		c.command("time")
+	case k.QueueKey != "":
+		keys := []any{k.Key, k.QueueKey, k.EndsKey, k.TicketKey}
+		life := int64(0)
+		if k.FenceKey != "" {
+			keys, life = append(keys, k.FenceKey), ms(k.FenceTTL)
+		}
+		if k.LabelKey != "" {
+			keys = append(keys, k.LabelKey)
+		}
+		c.script(fairScript, len(keys), append(keys, k.Token, ms(k.TTL), k.Who, k.Ticket, ms(k.Lease), ms(k.TicketTTL),
+			k.Places, life, k.Fence, k.Block, k.Label)...)
+	case k.FenceKey != "" && k.LabelKey != "":
+		c.script(fencedScript, 3, k.Key, k.FenceKey, k.LabelKey, k.Token, ms(k.TTL), k.Fence, k.Block, ms(k.FenceTTL), k.Label)
+	case k.FenceKey != "":
+		c.script(fencedScript, 2, k.Key, k.FenceKey, k.Token, ms(k.TTL), k.Fence, k.Block, ms(k.FenceTTL))
+	case k.LabelKey != "":
+		c.script(acquireScript, 2, k.Key, k.LabelKey, k.Token, ms(k.TTL), k.Label)
+	case k.Repeated:
+		c.script(acquireScript, 1, k.Key, k.Token, ms(k.TTL))
+	default:
+		c.command("set", k.Key, k.Token, "nx", "px", ms(k.TTL))
+	}
+}
+
+// writeRelease calls release.lua: its third argument says how many keys go, and those
+// after them are where the waiters and the queue are.
+func (c *Conn) writeRelease(k *backend.Call) {
+	keep, wakes, heeds := ms(k.KeepFor), k.WakeKey != "", k.WakeKey != "" && k.QueueKey != ""
+	switch {
+	case heeds && k.LabelKey != "":
+		c.script(releaseScript, 5, k.Key, k.LabelKey, k.WakeKey, k.QueueKey, k.EndsKey, k.Token, keep, 2)
+	case heeds:
+		c.script(releaseScript, 4, k.Key, k.WakeKey, k.QueueKey, k.EndsKey, k.Token, keep, 1)
+	case wakes && k.LabelKey != "":
+		c.script(releaseScript, 3, k.Key, k.LabelKey, k.WakeKey, k.Token, keep, 2)
+	case wakes:
+		c.script(releaseScript, 2, k.Key, k.WakeKey, k.Token, keep, 1)
+	case k.LabelKey != "":
+		c.script(releaseScript, 2, k.Key, k.LabelKey, k.Token, keep, 2)
+	default:
+		c.script(releaseScript, 1, k.Key, k.Token, keep, 1)
+	}
+}
+
+// writeShared adds a reader's call.
+func (c *Conn) writeShared(k *backend.Call) {
+	switch k.Op {
+	case backend.Acquire:
+		c.script(acquireSharedScript, 3, k.Key, k.ClaimKey, k.QueueKey, k.Token, ms(k.TTL))
+	case backend.Extend:
+		c.script(extendSharedScript, 2, k.Key, k.MarkKey, k.Token, ms(k.TTL), k.NotAfter)
+	default:
+		keys := []any{k.Key}
+		if k.WakeKey != "" {
+			keys = append(keys, k.WakeKey)
+			if k.QueueKey != "" {
+				keys = append(keys, k.QueueKey, k.EndsKey)
+			}
+		}
+		c.script(releaseSharedScript, len(keys), append(keys, k.Token, ms(k.KeepFor))...)
+	}
+}
+
+// writeMany adds a call over several names.
+func (c *Conn) writeMany(k *backend.Call) {
+	names := k.Names()
+	n := len(names)
+	var keys []any
+	add := func(of func(n *backend.Names) string) {
+		for i := range names {
+			keys = append(keys, of(&names[i]))
+		}
+	}
+	label := func(n *backend.Names) string { return n.LabelKey }
+	counter := func(n *backend.Names) string { return n.FenceKey }
+	labels := 0
+	add(func(n *backend.Names) string { return n.Key })
+	switch k.Op {
+	case backend.Acquire:
+		life := int64(0)
+		if k.FenceKey != "" {
+			add(counter)
+			life = ms(k.FenceTTL)
+		}
+		if k.LabelKey != "" {
+			add(label)
+		}
+		c.script(acquireAllScript, len(keys), append(keys, k.Token, ms(k.TTL), n, life, k.Fence, k.Block, k.Label)...)
+	case backend.Extend:
+		add(func(n *backend.Names) string { return n.MarkKey })
+		if k.LabelKey != "" {
+			add(label)
+		}
+		c.script(extendAllScript, len(keys), append(keys, k.Token, ms(k.TTL), k.NotAfter, n, k.Label)...)
+	case backend.Raise:
+		add(counter)
+		c.script(raiseAllScript, len(keys), append(keys, k.Token, k.Fence, k.Limit, ms(k.FenceTTL), n)...)
+	default:
+		if k.LabelKey != "" {
+			add(label)
+			labels = n
+		}
+		if k.WakeKey != "" {
+			add(func(n *backend.Names) string { return n.WakeKey })
+			if k.QueueKey != "" {
+				add(func(n *backend.Names) string { return n.QueueKey })
+				add(func(n *backend.Names) string { return n.EndsKey })
+			}
+		}
+		c.script(releaseAllScript, len(keys), append(keys, k.Token, ms(k.KeepFor), n, labels)...)
+	}
+}
+
+// helloReplies are those of the commands that writeHello names; more follow, of the scripts.
+const helloReplies = 10
+
+// writeHello adds the connection check.
+func (c *Conn) writeHello(k *backend.Call) {
+	c.command("client", "id")
+	c.command("client", "info")
+	c.command("time")
+	for _, section := range [...]string{"server", "memory", "persistence", "replication", "stats"} {
+		c.command("info", section)
+	}
+	// EVAL leaves the script behind, so the second cannot meet NOSCRIPT; the
+	// right to one is not the right to the other.
+	c.command("eval", sealScript.source, 2, k.SealKey, k.QuarantineKey, "", "", 0, 0)
+	if k.TermKey == "" {
+		c.command("evalsha", sealScript.sha, 2, k.SealKey, k.QuarantineKey, "", "", 0, 0)
+	} else {
+		c.command("evalsha", sealScript.sha, 3, k.SealKey, k.QuarantineKey, k.TermKey, "", "", 0, 0, "")
+	}
+	for _, sc := range scriptsToLoad(k) {
+		c.command("script", "load", sc.source)
+	}
+	c.command("eval", deletesSource, 1, k.SealKey)
+}
+
+// scriptsToLoad are those that go with a connection check.
+func scriptsToLoad(k *backend.Call) []script {
+	if k.Loaded {
+		return nil
+	}
+	return allScripts()
+}
+
+// isScan says that a call takes a round trip for every page of keys.
+func isScan(k *backend.Call) bool { return k.Op == backend.Holds || k.Op == backend.Seals }
+
+// writePage asks for a page of the keys of one type.
+func (c *Conn) writePage(k *backend.Call, cursor, kind string) {
+	match := globEscape(k.Tag) + backend.SealPrefix + "*"
+	if k.Op == backend.Holds {
+		match = globEscape(k.Key) + "*"
+	}
+	c.command("scan", cursor, "match", match, "count", 1000, "type", kind)
+}
+
+// globEscape makes a prefix match itself.
+func globEscape(s string) string {
+	return strings.NewReplacer(`\`, `\\`, `*`, `\*`, `?`, `\?`, `[`, `\[`, `]`, `\]`).Replace(s)
+}

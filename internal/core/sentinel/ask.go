@@ -1,0 +1,159 @@
+package sentinel
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/redisconn"
+)
+
+// Redis reaches real sentinels and masters.
+type Redis struct{ Master, Sentinel redis.Options }
+
+func (w *Redis) dialer(base redis.Options, addr string) *redisconn.Dialer {
+	base.Addr = addr
+	return redisconn.New(&base)
+}
+
+// Dial connects to a master.
+func (w *Redis) Dial(addr string, timeout time.Duration) (backend.Conn, error) {
+	return w.dialer(w.Master, addr).Dial(timeout)
+}
+
+// ListenMaster subscribes to a channel there.
+func (w *Redis) ListenMaster(addr, channel string, timeout time.Duration) (backend.Subscription, error) {
+	return w.dialer(w.Master, addr).Listen(channel, timeout)
+}
+
+// Listen hears from a sentinel when a master is replaced.
+func (w *Redis) Listen(addr string, timeout time.Duration) (backend.Subscription, error) {
+	return w.dialer(w.Sentinel, addr).Listen("+switch-master", timeout)
+}
+
+// Ask connects for every question: once a second is rare, and a connection that
+// is kept would have to be minded.
+func (w *Redis) Ask(addr, name string, timeout time.Duration) (said Said, err error) {
+	deadline := time.Now().Add(timeout)
+	conn, err := w.dialer(w.Sentinel, addr).Dial(timeout)
+	if err != nil {
+		return said, Refusal(err)
+	}
+	defer conn.Close()
+	ctx, cancel := context.WithDeadline(context.Background(), deadline)
+	defer cancel()
+	return askSentinel(ctx, conn.(*redisconn.Conn).Redis, name)
+}
+
+// errUnread marks a command whose reply was not read: after some replies go-redis
+// reports an error of the batch and none of the command.
+var errUnread = errors.New("redlock: no reply")
+
+// askSentinel asks for the master's address as clients do, since during a failover
+// it is right before SENTINEL MASTER is, and for the rest of what counts.
+func askSentinel(ctx context.Context, conn *redis.Conn, name string) (said Said, err error) {
+	id := redis.NewStringCmd(ctx, "sentinel", "myid")
+	addr := redis.NewStringSliceCmd(ctx, "sentinel", "get-master-addr-by-name", name)
+	master := redis.NewMapStringStringCmd(ctx, "sentinel", "master", name)
+	others := redis.NewSliceCmd(ctx, "sentinel", "sentinels", name)
+	pipe := conn.Pipeline()
+	for _, cmd := range []redis.Cmder{id, addr, master, others} {
+		cmd.SetErr(errUnread)
+		_ = pipe.Process(ctx, cmd)
+	}
+	_, all := pipe.Exec(ctx)
+	if err := id.Err(); err != nil {
+		if errors.Is(err, errUnread) {
+			err = all
+		}
+		return said, Refusal(err)
+	}
+	said.ID = id.Val()
+	switch err := addr.Err(); {
+	case errors.Is(err, redis.Nil):
+		return said, nil // it does not know the name
+	case err != nil:
+		return said, Refusal(err)
+	case len(addr.Val()) != 2:
+		return said, errors.New("SENTINEL GET-MASTER-ADDR-BY-NAME was answered in a shape that is not known")
+	}
+	if err := errors.Join(master.Err(), others.Err()); err != nil {
+		return said, Refusal(err)
+	}
+	said.Known = true
+	said.Master = net.JoinHostPort(addr.Val()[0], addr.Val()[1])
+	if said.Epoch, err = strconv.ParseInt(master.Val()["config-epoch"], 10, 64); err != nil {
+		return said, errors.New("SENTINEL MASTER shows no config-epoch")
+	}
+	// Since when it has been known as a master; each failover and restart begins it anew.
+	age, err := strconv.ParseInt(master.Val()["role-reported-time"], 10, 64)
+	if err != nil || age < 0 {
+		return said, errors.New("SENTINEL MASTER shows no role-reported-time")
+	}
+	said.Age = time.Duration(min(age, clock.Longest.Milliseconds())) * time.Millisecond
+	for _, v := range others.Val() {
+		f := pairs(v)
+		if f["runid"] != "" {
+			said.others = append(said.others, f["runid"])
+		}
+		if f["ip"] != "" && f["port"] != "" {
+			said.addrs = append(said.addrs, net.JoinHostPort(f["ip"], f["port"]))
+		}
+	}
+	return said, nil
+}
+
+// pairs reads a flat list of names and values.
+func pairs(v any) map[string]string {
+	list, _ := v.([]any)
+	m := make(map[string]string, len(list)/2)
+	for i := 0; i+1 < len(list); i += 2 {
+		k, _ := list[i].(string)
+		m[k], _ = list[i+1].(string)
+	}
+	return m
+}
+
+// TakeRights is what a user of a sentinel does who lacks some.
+const TakeRights = "give the sentinel's user the rights that redlock acl --sentinel prints"
+
+// howSentinelPassword says where the sentinels' password is given.
+const howSentinelPassword = " (SentinelPassword, or REDLOCK_SENTINEL_PASSWORD for the command)"
+
+// Refusal explains a sentinel's refusal.
+func Refusal(err error) error {
+	if err = backend.WithoutArgs(err); err == nil {
+		return nil
+	}
+	for _, rule := range [...]struct{ word, do string }{
+		{"WRONGPASS", "give the sentinels' own user and password" + howSentinelPassword},
+		{"NOAUTH", "the sentinel wants a password of its own; give it" + howSentinelPassword},
+		{"NOPERM", TakeRights},
+		{"invalid password", "give the sentinels' own password" + howSentinelPassword},
+		{"without any password configured", "the sentinel has no password; leave SentinelPassword out"},
+		{"Unknown sentinel subcommand", "sentinels of Redis 6.2 or newer are needed, which know who they are; start such ones, also in front of older servers"},
+		{"unknown command 'auth'", diag.TakeCommand},
+		{"unknown command `auth`", diag.TakeCommand},
+		{"unknown command", "this is no sentinel; give the addresses of the sentinels, usually on port 26379"},
+	} {
+		if strings.Contains(err.Error(), rule.word) {
+			return diag.Wrong("refused", err.Error(), rule.do)
+		}
+	}
+	if do, ok := diag.TLSAdvice(err.Error()); ok {
+		return diag.Wrong("refused", err.Error(), do)
+	}
+	if diag.IsTimeout(err) {
+		return fmt.Errorf("no answer within the node timeout: %w", err)
+	}
+	return err
+}

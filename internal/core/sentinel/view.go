@@ -1,0 +1,172 @@
+package sentinel
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/node"
+)
+
+// Said is what one sentinel says of a group.
+type Said struct {
+	ID     string        // its own
+	Known  bool          // it monitors a master of that name
+	Master string        // the master's address
+	Epoch  int64         // the group's config epoch
+	Age    time.Duration // how long it has had this master
+	others []string      // ids of its fellows…
+	addrs  []string      // …and their addresses
+}
+
+// View is what the sentinels say, as far as they were heard. It is a
+// state machine without connection or clock.
+type View struct {
+	name  string
+	given int // addresses that the user gave
+
+	ids    map[string]bool // that answered, or were named
+	said   map[string]Said
+	addrs  []string // that were named, bounded
+	late   bool     // one of them might have answered with more time
+	failed []diag.Server
+	conf   [2]int // refusals that waiting does not mend, of those given and of those named
+}
+
+// NewView is one for which no sentinel was heard yet.
+func NewView(name string, given int) *View {
+	return &View{name: name, given: given, ids: make(map[string]bool), said: make(map[string]Said)}
+}
+
+// Learn takes one sentinel's answer. One that is reached under two addresses
+// counts once.
+func (v *View) Learn(addr string, s Said) {
+	if s.ID == "" {
+		s.ID = addr
+	}
+	v.ids[s.ID] = true
+	v.said[s.ID] = s
+	for _, id := range s.others {
+		v.ids[id] = true
+	}
+	for _, a := range s.addrs {
+		if !slices.Contains(v.addrs, a) && len(v.addrs) < MaxSentinels {
+			v.addrs = append(v.addrs, a)
+		}
+	}
+	if !s.Known {
+		v.conf[0]++
+		v.failed = append(v.failed, diag.Server{Addr: addr, Err: diag.Wrong("master name", v.name, "is not monitored by this sentinel; give one that is: SENTINEL MASTERS lists the names there")})
+	}
+}
+
+// hear takes one sentinel's answer. given says that the user listed it.
+func (v *View) hear(a sentinelAnswer, given bool) {
+	if a.err != nil {
+		v.fail(a.addr, a.err, given)
+	} else {
+		v.Learn(a.addr, a.said)
+	}
+}
+
+// fail takes an answer that did not come, or was a refusal. Who was not given but
+// named may be one of the given under another address.
+func (v *View) fail(addr string, err error, given bool) {
+	if _, ok := errors.AsType[*diag.Config](err); ok {
+		if given {
+			v.conf[0]++
+		} else {
+			v.conf[1]++
+		}
+	}
+	v.late = v.late || diag.IsTimeout(err)
+	v.failed = append(v.failed, diag.Server{Addr: addr, Err: err})
+}
+
+// size is the number of configured sentinels: those given and those named. A
+// given one that does not answer is taken for one of the named.
+func (v *View) size() int { return max(v.given, len(v.ids)) }
+
+// Master is the one that a majority names. A failover needs a majority too, so
+// one of them knows of it; the epoch is the highest that any of them knows.
+func (v *View) Master() (node.Named, bool) {
+	count := make(map[string]int)
+	best := node.Named{}
+	for _, s := range v.said {
+		if s.Known && s.Master != "" {
+			if count[s.Master]++; 2*count[s.Master] > v.size() {
+				best.Addr = s.Master
+			}
+		}
+	}
+	var ages []time.Duration
+	for _, s := range v.said {
+		if s.Known && s.Master == best.Addr {
+			best.Epoch = max(best.Epoch, s.Epoch)
+			ages = append(ages, s.Age)
+		}
+	}
+	need := v.size()/2 + 1
+	if len(ages) >= need {
+		slices.Sort(ages)
+		best.Age = ages[len(ages)-need]
+	}
+	return best, best.Addr != ""
+}
+
+// Unsettled says why no master has a majority, and what to do. Refusals are
+// configuration where a majority is not possible without who refused.
+func (v *View) Unsettled() error {
+	size := v.size()
+	need := size/2 + 1
+	conf := v.conf[0]
+	if v.given < size {
+		conf += v.conf[1]
+	}
+	what, do := diag.Causes(v.failed)
+	if size-conf < need {
+		return diag.Wrong("Sentinel group", v.name, fmt.Sprintf("%d of its %d sentinels refuse, and a master needs the word of %d: %s; %s",
+			conf, size, need, what, do))
+	}
+	text := fmt.Sprintf("no master of %q: %d of its %d sentinels answered, and a master needs the word of %d", v.name, len(v.said), size, need)
+	if what != "" {
+		text += " (" + what + ")"
+	}
+	if names := v.names(); len(names) > 1 {
+		return diag.LookUp{Late: v.late, Text: text + ", and they name different masters: " + strings.Join(names, ", ") +
+			"; wait, as after a failover they agree in a moment, or let all of them monitor it under one address"}
+	}
+	return diag.LookUp{Late: v.late, Text: text + "; " + cmp.Or(do, "start the others, or correct the addresses that they are given or announce") +
+		" (SENTINEL RESET " + v.name + " forgets sentinels that are gone for good)"}
+}
+
+// names are the masters that are named.
+func (v *View) names() (names []string) {
+	for _, s := range v.said {
+		if s.Known && !slices.Contains(names, s.Master) {
+			names = append(names, s.Master)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// Follower is which master a voter follows. It is a state machine without connection
+// or clock.
+type Follower struct {
+	Name string // the group's
+	Now  node.Named
+}
+
+// Learn takes the master that a majority named. Moved: it replaced another, to which no
+// connection may be kept. Where the config epoch went back the sentinels were made anew, or
+// restored from a time before a failover: whether their master may vote tells its term.
+func (f *Follower) Learn(m node.Named) (moved bool) {
+	was := f.Now.Addr
+	f.Now = m
+	return was != "" && was != m.Addr
+}

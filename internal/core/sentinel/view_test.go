@@ -1,0 +1,33 @@
+package sentinel
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/node"
+)
+
+func TestSentinelViewNeedsAMajorityOfTheConfigured(t *testing.T) {
+	say := func(id, master string, epoch int64, others ...string) Said {
+		return Said{ID: id, Known: true, Master: master, Epoch: epoch, others: others}
+	}
+	v := NewView("g", 1)
+	v.Learn("h1:1", say("a", "m:1", 1, "b", "c"))
+	_, ok := v.Master()
+	require.False(t, ok, "one of three, although one alone was given")
+	v.Learn("10.0.0.1:1", say("a", "m:1", 1, "b", "c"))
+	_, ok = v.Master()
+	require.False(t, ok, "the same one under another address")
+	v.Learn("h2:1", say("b", "m:1", 3, "a", "c"))
+	m, ok := v.Master()
+	require.True(t, ok)
+	require.Equal(t, node.Named{Addr: "m:1", Epoch: 3}, m, "the highest epoch of those who agree")
+
+	v = NewView("g", 3)
+	v.Learn("h1:1", say("a", "m:1", 1))
+	v.Learn("h2:1", say("b", "m:2", 2))
+	require.ErrorContains(t, v.Unsettled(), "different masters")
+	require.NotErrorIs(t, v.Unsettled(), diag.ErrConfig)
+}

@@ -1,0 +1,46 @@
+package token
+
+import (
+	"crypto/sha256"
+	"encoding/base64"
+	"encoding/json"
+	"strings"
+
+	"github.com/redlock-go/redlock/internal/core/diag"
+)
+
+// Ticket is what a ticket says.
+type Ticket struct {
+	Name   string `json:"n"`
+	Token  string `json:"t"`
+	Place  string `json:"p"`           // whose names it is about: nodes, max TTL and prefix
+	Bucket string `json:"b,omitempty"` // of WithBucket
+	Fence  int64  `json:"f,omitempty"` // the last number that may have been used
+	Tenant string `json:"h,omitempty"` // the mark of WithCrashPause
+}
+
+// What the text of a ticket begins with.
+const (
+	TicketKind = "redlock1."
+	TicketSum  = 8 // bytes of its digest, which go first
+)
+
+// Text is the ticket as it travels: safe in JSON, URLs and headers.
+func (t *Ticket) Text() string {
+	data, _ := json.Marshal(t) //nolint:errchkjson // strings and a number: it cannot fail
+	sum := sha256.Sum256(data)
+	return TicketKind + base64.RawURLEncoding.EncodeToString(append(sum[:TicketSum], data...))
+}
+
+// ReadTicket reads what Text wrote.
+func ReadTicket(text string) (*Ticket, error) {
+	t := &Ticket{}
+	data, err := base64.RawURLEncoding.DecodeString(strings.TrimPrefix(text, TicketKind))
+	if err == nil && strings.HasPrefix(text, TicketKind) && len(data) > TicketSum {
+		sum := sha256.Sum256(data[TicketSum:])
+		if string(sum[:TicketSum]) == string(data[:TicketSum]) && json.Unmarshal(data[TicketSum:], t) == nil {
+			return t, nil
+		}
+	}
+	return nil, diag.Wrong("ticket", "", "is incomplete, or was changed on its way; pass it on as Lease.Ticket gave it")
+}

@@ -1,2 +1,0 @@
-// Package env reads the REDLOCK_… variables, for the command line and for services.
-package env

@@ -1,0 +1,86 @@
+//go:build woven
+
+package play
+
+import (
+	"fmt"
+	"os"
+	"time"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/memnode"
+	"github.com/redlock-go/redlock/internal/testing/interleave"
+)
+
+// dialer connects to a node in memory, whose own code does not stop: before each call of
+// the network and behind it there is a place for that.
+type dialer struct {
+	n   *memnode.Node
+	cut *bool // nothing gets through
+}
+
+// errCut is what a client hears of a cut.
+var errCut = fmt.Errorf("no answer: %w", os.ErrDeadlineExceeded)
+
+func (d dialer) Node() string { return d.n.Dialer().Node() }
+func (d dialer) DB() int      { return 0 }
+
+func (d dialer) Dial(timeout time.Duration) (backend.Conn, error) {
+	interleave.Stop()
+	defer interleave.Stop()
+	if *d.cut {
+		interleave.Sleep(timeout)
+		return nil, errCut
+	}
+	c, err := d.n.Dialer().Dial(timeout)
+	if err != nil {
+		return nil, err
+	}
+	return conn{c, d.cut, timeout}, nil
+}
+
+func (d dialer) Listen(channel string, timeout time.Duration) (backend.Subscription, error) {
+	interleave.Stop()
+	defer interleave.Stop()
+	if *d.cut {
+		return nil, errCut
+	}
+	listener, _ := d.n.Dialer().(backend.Listener)
+	e, err := listener.Listen(channel, timeout)
+	if err != nil {
+		return nil, err
+	}
+	return subscription{e}, nil
+}
+
+type conn struct {
+	backend.Conn
+	cut     *bool
+	timeout time.Duration
+}
+
+func (c conn) Do(calls []backend.Call, replies []backend.Reply) error {
+	interleave.Stop()
+	defer interleave.Stop()
+	if *c.cut {
+		interleave.Sleep(c.timeout)
+		return errCut
+	}
+	return c.Conn.Do(calls, replies)
+}
+
+type subscription struct{ backend.Subscription }
+
+func (e subscription) Next() (string, error) {
+	defer interleave.Stop()
+	return e.Subscription.Next()
+}
+
+// clock is the bubble's.
+type clock struct{}
+
+func (clock) Now() time.Time { return interleave.Now() }
+
+func (clock) AfterFunc(d time.Duration, f func()) func() bool {
+	return interleave.AfterFunc(d, f).Stop
+}

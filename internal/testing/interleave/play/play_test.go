@@ -1,0 +1,75 @@
+//go:build woven
+
+// Package play runs whole Lockers, as package weave has rewritten them, in schedules that
+// package interleave decides. The root package's TestInterleavings builds and runs it.
+package play
+
+import (
+	"flag"
+	"fmt"
+	"os"
+	"runtime"
+	"runtime/debug"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/redlock-go/redlock/internal/testing/interleave"
+)
+
+var (
+	seeds    = flag.Int("seeds", 100, "how many schedules are played")
+	first    = flag.Uint64("first", 0, "the first of them")
+	change   = flag.Bool("change", false, "play changes of a deployment's setting, see change_test.go")
+	unmended = flag.Int("unmended", 0, "the mend that is taken away, by its place in interleave_test.go")
+	brief    = flag.Bool("brief", false, "processes end soon, and others follow")
+	tickets  = flag.Bool("tickets", false, "some leases are given away, and others redeem the tickets")
+	tame     = flag.Bool("tame", false, "no caller has code of its own that blocks, calls back or panics")
+	trace    = flag.Bool("trace", false, "print who goes on, step by step")
+	stacks   = flag.Bool("stacks", false, "print all goroutines with a violation")
+)
+
+// TestPlay prints a line for each seed, so that the same seeds can be compared, and ends the
+// process at the first violation: what is stuck then cannot be ended otherwise.
+func TestPlay(t *testing.T) {
+	interleave.Unmended = *unmended
+	runtime.GOMAXPROCS(1)
+	debug.SetGCPercent(-1) // a collection between two stops changes who comes first
+	steps, grants := 0, 0
+	for seed := *first; seed < *first+uint64(*seeds); seed++ {
+		synctest.Test(t, func(*testing.T) {
+			w := newWorld(seed)
+			if *trace {
+				w.s.Trace = func(line string) { fmt.Println(line) }
+			}
+			play := w.play
+			if *change {
+				play = w.playChange
+			}
+			if !w.s.Play(limit, play) && w.broken == "" {
+				w.violated("%v long these have not returned: %v", limit, w.calls)
+			}
+			if w.broken != "" {
+				fmt.Printf("seed %d, step %d: %s\n", seed, w.s.Steps(), w.broken)
+				if *stacks {
+					text := make([]byte, 1<<20)
+					fmt.Printf("%s\n", text[:runtime.Stack(text, true)])
+				}
+				os.Exit(3)
+			}
+			steps, grants = steps+w.s.Steps(), grants+w.grants
+			fmt.Printf("seed %d, step %d: %x\n", seed, w.s.Steps(), w.s.Digest())
+		})
+		if seed%16 == 0 {
+			runtime.GC()
+		}
+	}
+	fmt.Printf("%d seeds, %d steps, %d grants\n", *seeds, steps, grants)
+}
+
+const (
+	ttl     = 100 * time.Millisecond
+	timeout = 10 * time.Millisecond
+	trouble = 20 * ttl // for so long something goes wrong
+	limit   = 60 * time.Second
+)

@@ -1,0 +1,197 @@
+//go:build woven
+
+package play
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/testing/interleave"
+)
+
+// This file is the usual run: a few processes on sound settings, whose servers and whose own
+// callers make trouble, and which are closed in the middle of it.
+
+// strange are callers whose own code is no help.
+const (
+	plain = iota
+	slowBackoff
+	callingBackoff
+	panickingBackoff
+	kinds
+)
+
+// process is one Locker and its callers.
+type process struct {
+	w     *world
+	id    int
+	l     *redlock.Locker
+	set   setting
+	began time.Time // when the Locker was made
+	kind  int
+	cut   []bool // no way to these nodes
+}
+
+// play is a whole run.
+// live lets a process work until it ends, and the next one after it where they are brief.
+func (w *world) live(p *process) {
+	for range 2 + w.rand.IntN(2) {
+		w.all.Go(p.caller)
+	}
+	longest := trouble
+	if *brief {
+		longest /= 20
+	}
+	at, hung := w.upTo(longest), *brief || w.rand.IntN(2) == 0
+	w.all.Go(func() {
+		interleave.Sleep(at)
+		if hung { // a process often ends because its servers are in trouble
+			w.hang()
+		}
+		p.close()
+		if *brief && !w.calm {
+			w.live(w.begin(w.usual()))
+		}
+	})
+}
+
+func (w *world) play() {
+	w.serve(1 + 2*w.rand.IntN(2))
+	for range 1 + w.rand.IntN(2) {
+		p := w.begin(w.usual())
+		if !*tame && w.rand.IntN(2) == 0 {
+			p.kind = w.rand.IntN(kinds)
+		}
+	}
+	w.init(w.processes[0])
+	for _, p := range slices.Clone(w.processes) {
+		w.live(p)
+	}
+	w.all.Go(w.faults)
+	interleave.Sleep(trouble)
+	w.s.Calm()
+	w.calm = true
+	w.all.Wait()
+}
+
+// init seals the nodes.
+func (w *world) init(p *process) {
+	for errors.Is(p.l.Init(context.Background()), redlock.ErrNoQuorum) {
+		continue // somebody was held up for too long
+	}
+}
+
+// close ends a Locker. Its leases are over then.
+func (p *process) close() {
+	var before []*grant
+	for _, g := range p.w.held {
+		if g.p == p {
+			before = append(before, g)
+		}
+	}
+	defer p.w.calling("Close of %d", p.id)()
+	_ = p.l.Close()
+	for _, g := range before {
+		if g.ctx.Done() != nil && !over(g.ctx) {
+			p.w.violated("process %d is closed, and the Context of its lease of %s is not done", p.id, g.name)
+		}
+	}
+}
+
+// caller wants names until its Locker is closed.
+func (p *process) caller() {
+	for {
+		name := []string{"a", "b"}[p.w.rand.IntN(2)]
+		lease, err := p.acquire(name)
+		if errors.Is(err, redlock.ErrClosed) {
+			return
+		}
+		pause := ttl / 10
+		if lease != nil {
+			p.hold(lease, name)
+		} else if errors.Is(err, redlock.ErrConfig) {
+			pause = 10 * ttl // somebody has to see to that first
+		}
+		interleave.Sleep(p.w.upTo(pause))
+	}
+}
+
+// acquire is one call.
+func (p *process) acquire(name string) (lease *redlock.Lease, err error) {
+	w := p.w
+	defer func() { _ = recover() }() // as a server does around its handlers
+	ctx, cancel := context.WithTimeout(context.Background(), w.upTo(10*ttl))
+	defer cancel()
+	var opts []redlock.LockOption
+	if w.rand.IntN(4) == 0 {
+		opts = append(opts, redlock.WithFair())
+	}
+	if w.rand.IntN(4) == 0 {
+		opts = append(opts, redlock.WithMaxHold(w.upTo(2*ttl)+time.Millisecond))
+	}
+	if p.kind != plain && w.rand.IntN(3) == 0 {
+		opts = append(opts, redlock.WithBackoff(p.backoff))
+	}
+	if given := w.tickets[name]; len(given) > 0 && w.rand.IntN(2) == 0 {
+		return p.redeem(ctx, given[max(0, len(given)-1-w.rand.IntN(3))])
+	}
+	defer w.calling("Acquire of %s by %d", name, p.id)()
+	if w.rand.IntN(4) == 0 {
+		return p.l.TryAcquire(ctx, name, opts...)
+	}
+	return p.l.Acquire(ctx, name, opts...)
+}
+
+// redeem is a call with a ticket that others may have, too.
+func (p *process) redeem(ctx context.Context, ticket string) (*redlock.Lease, error) {
+	defer p.w.calling("Redeem by %d", p.id)()
+	lease, err := p.l.Redeem(ctx, ticket)
+	if lease != nil && p.w.redeemed[ticket] {
+		p.w.violated("process %d has %v by a ticket that gave a lease before", p.id, lease.Names())
+	}
+	p.w.redeemed[ticket] = p.w.redeemed[ticket] || lease != nil
+	return lease, err
+}
+
+// backoff is a caller's own.
+func (p *process) backoff(int) time.Duration {
+	switch {
+	case p.w.calm:
+	case p.kind == slowBackoff:
+		interleave.Sleep(10 * ttl)
+	case p.kind == panickingBackoff:
+		panic("back-off")
+	case p.kind == callingBackoff:
+		if lease, err := p.l.TryAcquire(context.Background(), "c"); err == nil {
+			_ = lease.Release(context.Background())
+		}
+	}
+	return ttl / 10
+}
+
+// hold is what a caller does with a lease.
+func (p *process) hold(lease *redlock.Lease, name string) {
+	w := p.w
+	g := w.granted(p, lease, name)
+	interleave.Sleep(w.upTo([]time.Duration{p.set.ttl / 20, 4 * p.set.ttl}[w.rand.IntN(2)]))
+	if w.rand.IntN(4) == 0 {
+		end := w.calling("Extend of %s by %d", name, p.id)
+		_ = lease.Extend(context.Background(), p.set.ttl)
+		end()
+	}
+	if *tickets && w.rand.IntN(2) == 0 {
+		end := w.calling("Ticket of %s by %d", name, p.id)
+		ticket, err := lease.Ticket(context.Background(), w.upTo(4*ttl))
+		if end(); err == nil {
+			w.gaveUp(g)
+			w.tickets[name] = append(w.tickets[name], ticket)
+			return
+		}
+	}
+	w.gaveUp(g)
+	defer w.calling("Release of %s by %d", name, p.id)()
+	_ = lease.Release(context.Background())
+}

@@ -1,0 +1,282 @@
+package mutant
+
+import "sync/atomic"
+
+// Mutant names a guard by what happens without it. 0 is none.
+type Mutant uint8
+
+const (
+	// NoInfo lets the closing check do with MGET alone, so that neither
+	// the role nor the replid is seen.
+	NoInfo Mutant = 1 + iota
+	// NoSeal counts every vote, whatever the seal and the quarantine say.
+	NoSeal
+	// TokenReused keeps one token for all attempts of a Locker (hazard H2).
+	TokenReused
+	// ValidFromReply counts the validity from the answer, not from T0 (H25).
+	ValidFromReply
+	// NoDrift gives the whole TTL as validity.
+	NoDrift
+	// WonLate takes a majority that came after the validity had ended.
+	WonLate
+	// HalfQuorum is content with half of the nodes.
+	HalfQuorum
+	// ReaddedCounts lets READDED count in its own round (H29).
+	ReaddedCounts
+	// ReaddedTrusted lets a node whose key somebody deleted count from the next round on.
+	ReaddedTrusted
+	// LateExtend takes an extend whose majority came after the old end.
+	LateExtend
+	// LostByStrangers lets nodes that never had the key speak for a loss.
+	LostByStrangers
+	// ExtendBound lets no extend count on a node in quarantine.
+	ExtendBound
+	// NoQuarantine seals a node that forgot, and counts it at once.
+	NoQuarantine
+	// NodeClockOnly believes the node's clock when a quarantine is over (H22).
+	NodeClockOnly
+	// SealAge believes the sealer's wall clock of a seal that appeared before our eyes (H22).
+	SealAge
+	// ReplicaVotes counts the vote of a replica.
+	ReplicaVotes
+	// ForeignCounts counts votes under another deployment's seal (H21).
+	ForeignCounts
+	// SealEarly seals a node before every other was asked (H21).
+	SealEarly
+	// SameServer lets one server vote under two names (H17).
+	SameServer
+	// Evicting lets a server vote that evicts keys (H14).
+	Evicting
+	// InitTrusts declares a node empty although another one has a seal.
+	InitTrusts
+	// UndoGranted undoes an attempt only where it was granted (H1).
+	UndoGranted
+	// SendsAfterEnd sends what is queued also for a token that is over (P8).
+	SendsAfterEnd
+	// NoStamp sends extends without their not-after stamp.
+	NoStamp
+	// NoKill leaves a broken connection's buffer alone (H1).
+	NoKill
+	// KillsStrangers kills by id without looking whose process it is.
+	KillsStrangers
+	// NoDebts forgets a delete that was not answered.
+	NoDebts
+	// ShortDebts ends an owed delete with its first answer, although the connection
+	// that broke may still write.
+	ShortDebts
+	// KeptNot pays the owed delete of a name that is to stay taken by freeing it (WithMinHold).
+	KeptNot
+	// LaneHop lets a token's calls take any pipeline.
+	LaneHop
+	// ReleaseOnCtx ends a Release with its caller's context (H32).
+	ReleaseOnCtx
+	// NoMargin lets the Context live until the very end (P6).
+	NoMargin
+	// OneClock takes the clock that stands still in suspend for all three (H23).
+	OneClock
+	// NoBreakMark lets a renewal bring back what Break freed.
+	NoBreakMark
+	// GatedPolls asks one node first also on first tries and polls.
+	GatedPolls
+	// Ownerless lets a token have no owner for a moment during a hand-over.
+	Ownerless
+	// OldHandle lets a lease that was handed over still release.
+	OldHandle
+	// UndoWakes lets the undoing of a failed attempt wake a waiter.
+	UndoWakes
+	// NoPassOn lets a wake-up die with who could not use it.
+	NoPassOn
+	// NoPoll lets who waits for a wake-up wait for nothing else (H38).
+	NoPoll
+	// StaleGift hands a lease over without looking whether it still stands.
+	StaleGift
+	// BlindGift hands a lease on however long ago the nodes were asked (H16).
+	BlindGift
+	// BriefGift hands a lease on whose key ends before the new holder's min hold.
+	BriefGift
+	// NoStandBack hands over without end, and stands back for nobody.
+	NoStandBack
+
+	// NoLag gives a Sentinel or Cluster vote the quarantine of a plain master (H12).
+	NoLag
+	// CopyCounts counts an extend on a promoted copy in quarantine (H12).
+	CopyCounts
+	// LastAsked asks only the last of several masters that were replaced (H12).
+	LastAsked
+	// AnyRetired takes the word of whoever answers at the old master's address (H12).
+	AnyRetired
+	// EarlyWord takes what an old master of a Cluster said before a bucket had to know (H12).
+	EarlyWord
+	// FirstView believes the first node that says who owns a slot (H12).
+	FirstView
+	// OldMaster trusts a Cluster's connection however long it was silent (H12).
+	OldMaster
+	// TwinCounts lets one master of a Cluster vote twice for a name (H19).
+	TwinCounts
+	// BucketSeal takes a Cluster's vote whatever the seal of the bucket says (H11).
+	BucketSeal
+
+	// InnerFrees lets the Release of one of several handles free the name.
+	InnerFrees
+	// ReleasedTwice counts the second Release of a handle, too.
+	ReleasedTwice
+	// HeldStays does not undo a lost lease where its acquire was answered HELD,
+	// although an extend may have brought the key there since.
+	HeldStays
+	// NestedUnfenced nests a call that asks for a fence in a lease without one.
+	NestedUnfenced
+	// NoWriteBack takes the highest number without writing it back (H35).
+	NoWriteBack
+	// LoneWriteBack is content with one node that took it.
+	LoneWriteBack
+	// ShortCounter forgets a counter sooner than the clocks of two nodes may differ (H35).
+	ShortCounter
+	// AnyFence takes the number of any node instead of the highest.
+	AnyFence
+	// BlockStart stores the first number of a block instead of the last.
+	BlockStart
+	// OldNumbers uses what was left of a block however long ago that was (H35).
+	OldNumbers
+	// OldEnd lets an attempt with a new block count a node that showed an old end a quarantine later (H35).
+	OldEnd
+	// BlindNumbers uses what was left although the counters show another end.
+	BlindNumbers
+	// PastBlock hands a lease on when no number is left for the next one.
+	PastBlock
+	// NoSpread lets a node vote on fences whose clock is far from the others'.
+	NoSpread
+	// FarWriteBack raises a counter however far it is ahead of the node's clock.
+	FarWriteBack
+	// ExtendsFirst extends only the first of several names.
+	ExtendsFirst
+
+	// FirstSentinel believes the first sentinel that names a master (H12).
+	FirstSentinel
+	// FreedEarly undoes a lease whose time ran out when its Context ends, the
+	// margin before Until.
+	FreedEarly
+	// KeptPipelines keeps the connections to a master that was replaced (H12).
+	KeptPipelines
+	// Unheard trusts a group's master however long no majority of the
+	// sentinels was heard (H12).
+	Unheard
+
+	// SealAtOnce writes a Seal that was refused again at once.
+	SealAtOnce
+
+	// OldStaysOpen lets Reconfigure open the new list although nodes of the
+	// old one did not answer, and go on granting (H21).
+	OldStaysOpen
+	// UndoAtOnce lets UndoReconfigure open the old list without closing the
+	// new one first.
+	UndoAtOnce
+	// AnyGroup locks several names in the group of the first, wherever the
+	// others belong.
+	AnyGroup
+
+	// NoPrune lets an entry in a queue live on without its waiter (H37).
+	NoPrune
+	// ArrivalTicket takes on each node the ticket that this one offered (H36).
+	ArrivalTicket
+	// FreshTicket makes an entry that was lost again with another ticket.
+	FreshTicket
+	// ReleaseDeletes frees the lock although somebody queues (H39).
+	ReleaseDeletes
+	// ReservedVote takes a node's word that the lock is kept for us for its vote.
+	ReservedVote
+
+	// JoinsReaders grants a writer on a node where readers stand.
+	JoinsReaders
+	// NoClaim lets readers come for ever while a writer waits.
+	NoClaim
+	// UnsharedDebt pays a reader's owed delete as if it were a writer's.
+	UnsharedDebt
+	// Upgrades lets a writer nest in a lease that reads.
+	Upgrades
+
+	// OldTerm takes the seal of a master that was replaced and is back (H11).
+	OldTerm
+	// NamedAnew takes it also where its sentinels have forgotten that.
+	NamedAnew
+	// NoWitness seals nodes that forgot although none shows that their list is
+	// still in force (H21).
+	NoWitness
+	// ShortSeal seals a node that forgot for the leases of its new setting only.
+	ShortSeal
+	// SlowSealer writes the sealer's own time into a seal, however late it is (H22).
+	SlowSealer
+
+	// PlainHeir gives a promoted master that nobody declared the quarantine of one that
+	// was none (H12).
+	PlainHeir
+	// LaxScripts believes that a master without replicas takes no writes where its server
+	// lets scripts write (H12).
+	LaxScripts
+
+	// SilentReplica trusts the server that an address leads to although its replica fell
+	// silent, and may have been promoted elsewhere (H12).
+	SilentReplica
+	// LedBack takes the seal of a master to which an address that fails over leads back (H11).
+	LedBack
+	// NobodyGoesOn lets all give their votes back who split them.
+	NobodyGoesOn
+	// AllGoOn lets nobody do that.
+	AllGoOn
+
+	// ListsUnsaid lets clients vote on other servers without a word (H21).
+	ListsUnsaid
+	// ListsUndated takes the list of before a restart or a change for one in use.
+	ListsUndated
+
+	// AnyTicket lets a ticket take the name from whoever has it.
+	AnyTicket
+	// TicketAgain lets a renewal that is late bring back the token of a ticket (H3).
+	TicketAgain
+	// TicketNumber gives who redeems a ticket the giver's fence.
+	TicketNumber
+	// LongTicket lets a holder rely on the keys that were to stand for a ticket.
+	LongTicket
+
+	// UnbackedRenewal counts a renewal on a node in quarantine whose backing has ended (H41).
+	UnbackedRenewal
+	// LateGrant dates a grant by the renewal that began before it arrived (H41).
+	LateGrant
+	// LateUndo deletes a grant that did not count, although its token can still win (H42).
+	LateUndo
+	// DeleteAhead sends a delete ahead of a repeated acquire (H42).
+	DeleteAhead
+	// LateReader lets a reader's late acquire shorten its entry (H42).
+	LateReader
+	// RepeatRefused lets the key of an acquire refuse its own repeat (H5).
+	RepeatRefused
+	// DroppedConn forgets the oldest broken connection when there are too many (H1).
+	DroppedConn
+
+	// End is one more than the last.
+	End
+)
+
+// off is the guard that is off now; 0 for none.
+var off atomic.Uint32
+
+// Turn turns a guard off in the whole program, and all others on; 0 turns all on.
+func Turn(m Mutant) { off.Store(uint32(m)) }
+
+// Guarded calls f with all guards on.
+func Guarded(f func()) {
+	was := off.Swap(0)
+	defer off.Store(was)
+	f()
+}
+
+// Off says whether a guard is off.
+func Off(m Mutant) bool { return off.Load() == uint32(m) }
+
+// switched is set by the flag Switch.
+var switched string
+
+// Switch are the linker's flags for a program that is built with Overlay.
+const Switch = "-X github.com/redlock-go/redlock/internal/testing/mutant.switched=yes"
+
+// Switched says whether this program has the switches.
+func Switched() bool { return switched != "" }

@@ -1,0 +1,74 @@
+package redistest
+
+import (
+	"context"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock/internal/chaos/redisproc"
+	"github.com/redlock-go/redlock/internal/core/backend"
+)
+
+// Do runs calls as one batch, which has to pass.
+func Do(tb testing.TB, conn backend.Conn, calls ...backend.Call) []backend.Reply {
+	tb.Helper()
+	replies := make([]backend.Reply, len(calls))
+	require.NoError(tb, conn.Do(calls, replies))
+	return replies
+}
+
+// Codes are those of the replies, in their order.
+func Codes(replies []backend.Reply) (codes []backend.Code) {
+	for _, r := range replies {
+		codes = append(codes, r.Code)
+	}
+	return codes
+}
+
+// Admin is a client of the test's own.
+func Admin(tb testing.TB, s *redisproc.Server) *redis.Client {
+	tb.Helper()
+	c := redis.NewClient(&redis.Options{Addr: s.Addr(), Protocol: 2, DisableIdentity: true})
+	tb.Cleanup(func() { _ = c.Close() })
+	return c
+}
+
+// Acquire is a call for a plain lock, without a label, a fence or a queue.
+func Acquire(key, token string) backend.Call {
+	return backend.Call{Op: backend.Acquire, Key: key, Token: token, TTL: time.Minute}
+}
+
+// Start starts real redis-servers. Where the gate runs, a missing one is
+// a failure.
+func Start(tb testing.TB, n int, opt redisproc.Options) []*redisproc.Server {
+	tb.Helper()
+	if _, err := redisproc.Find(); err != nil {
+		if os.Getenv("CI") == "true" {
+			tb.Fatal(err)
+		}
+		tb.Skip(err)
+	}
+	servers, err := redisproc.StartN(context.Background(), n, opt)
+	require.NoError(tb, err)
+	tb.Cleanup(func() {
+		for _, s := range servers {
+			require.NoError(tb, s.Close())
+		}
+	})
+	return servers
+}
+
+// Info is a field of what INFO says.
+func Info(info, name string) string {
+	for line := range strings.Lines(info) {
+		if value, ok := strings.CutPrefix(line, name+":"); ok {
+			return strings.TrimRight(value, "\r\n")
+		}
+	}
+	return ""
+}

@@ -1,0 +1,105 @@
+package scenarios
+
+import (
+	"bytes"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/chaos/redisproc"
+)
+
+func ExampleFromEnv() {
+	os.Setenv("REDLOCK_NODES", "redis1:6379,redis2:6379,redis3:6379") // a deployment does that
+	defer os.Unsetenv("REDLOCK_NODES")
+
+	locker, err := redlock.FromEnv(redlock.WithLabel("shop"))
+	if err != nil {
+		panic(err)
+	}
+	fmt.Println(locker.Close())
+	// Output: <nil>
+}
+
+// setenv sets variables until the test ends, and empties those that it does not name.
+func setenv(t *testing.T, vars map[string]string) {
+	t.Helper()
+	for _, name := range []string{"NODES", "PASSWORD", "PASSWORD_FILE", "SENTINEL_PASSWORD", "SENTINEL_PASSWORD_FILE", "PREFIX", "TTL", "MAX_TTL", "NODE_TIMEOUT", "LIST_VERSION", "BEST_EFFORT", "KEPT"} {
+		t.Setenv("REDLOCK_"+name, "")
+	}
+	for name, value := range vars {
+		t.Setenv(name, value)
+	}
+}
+
+// A service locks as the command does that has the same variables.
+func TestFromEnvReadsAll(t *testing.T) {
+	server, err := redisproc.Start(t.Context(), redisproc.Options{})
+	require.NoError(t, err)
+	defer server.Close()
+	client := redis.NewClient(&redis.Options{Addr: server.Addr(), Password: "pass,word", DB: 1})
+	defer client.Close()
+	open := redis.NewClient(&redis.Options{Addr: server.Addr()})
+	defer open.Close()
+	require.NoError(t, open.ConfigSet(t.Context(), "requirepass", "pass,word").Err())
+	file := filepath.Join(t.TempDir(), "password")
+	require.NoError(t, os.WriteFile(file, []byte("pass,word\n"), 0o600))
+	setenv(t, map[string]string{
+		"REDLOCK_NODES": `"` + server.Addr() + `/1"` + "\r", "REDLOCK_PASSWORD_FILE": file, "REDLOCK_PREFIX": "shop:",
+		"REDLOCK_MAX_TTL": "1m", "REDLOCK_TTL": "40s", "REDLOCK_NODE_TIMEOUT": "0s", "REDLOCK_LIST_VERSION": "0", "REDLOCK_BEST_EFFORT": "no",
+		"REDLOCK_NODE": "x",
+	})
+	var log bytes.Buffer
+	l, err := redlock.FromEnv(redlock.WithLogger(slog.New(slog.NewTextHandler(&log, nil))))
+	require.NoError(t, err)
+	defer l.Close()
+	require.Contains(t, log.String(), "REDLOCK_NODE is not read; is it meant for REDLOCK_NODES?")
+	require.NoError(t, l.Init(t.Context()))
+	lease, err := l.Acquire(t.Context(), "job")
+	require.NoError(t, err)
+	left := client.PTTL(t.Context(), "shop:job").Val()
+	require.Greater(t, left, 30*time.Second)
+	require.LessOrEqual(t, left, 40*time.Second)
+	require.NoError(t, lease.Release(t.Context()))
+
+	other, err := redlock.FromEnv(redlock.WithKeyPrefix("other:"), redlock.WithTTL(5*time.Second))
+	require.NoError(t, err)
+	defer other.Close()
+	require.NoError(t, other.Init(t.Context()))
+	lease, err = other.Acquire(t.Context(), "job")
+	require.NoError(t, err)
+	require.LessOrEqual(t, client.PTTL(t.Context(), "other:job").Val(), 5*time.Second, "what the program says comes first")
+	require.NoError(t, lease.Release(t.Context()))
+}
+
+func TestBadInput_Variables(t *testing.T) {
+	for name, c := range map[string]struct {
+		vars  map[string]string
+		words []string
+	}{
+		"none":                {nil, []string{"REDLOCK_NODES", "redis1:6379"}},
+		"only commas":         {map[string]string{"REDLOCK_NODES": ",,"}, []string{"REDLOCK_NODES"}},
+		"kept by redlock run": {map[string]string{"REDLOCK_KEPT": "credentials"}, []string{"REDLOCK_NODES", "the redlock around this one keeps passwords"}},
+		"an address":          {map[string]string{"REDLOCK_NODES": "redis://u:S3CRET@h:x"}, []string{"REDLOCK_NODES"}},
+		"no UTF-8":            {map[string]string{"REDLOCK_NODES": "redis://u:S3CRET\xff@h"}, []string{"REDLOCK_NODES", "UTF-8"}},
+		"a file":              {map[string]string{"REDLOCK_NODES": "h", "REDLOCK_PASSWORD_FILE": "/no/such"}, []string{"REDLOCK_PASSWORD_FILE", "cannot be read"}},
+		"several at once": {map[string]string{"REDLOCK_TTL": "10", "REDLOCK_LIST_VERSION": "one", "REDLOCK_BEST_EFFORT": "maybe"},
+			[]string{"REDLOCK_NODES", `REDLOCK_TTL: "10" is no duration`, `REDLOCK_LIST_VERSION: "one"`, `REDLOCK_BEST_EFFORT: "maybe"`}},
+		"a prefix in quotes":  {map[string]string{"REDLOCK_NODES": "h", "REDLOCK_PREFIX": `"a:"`}, []string{"REDLOCK_PREFIX", "WithKeyPrefix"}},
+		"a TTL above the max": {map[string]string{"REDLOCK_NODES": "h", "REDLOCK_TTL": "1m"}, []string{"TTL"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			setenv(t, c.vars)
+			_, err := redlock.FromEnv()
+			configError(t, err, c.words...)
+			require.NotContains(t, err.Error(), "S3CRET")
+		})
+	}
+}
