@@ -127,7 +127,7 @@ linters:
         linters: [errcheck, funlen, gocognit, gosec, musttag, noctx, unparam]
       - path: ^(bench|chaos_test|examples|test/interop|\.ci)/
         linters: [depguard, gosec, noctx]
-      - path: ^examples/first/ # as the README shows it
+      - path: ^examples/(first|fromenv)/ # as the README and Getting started show them
         linters: [gocritic]
       - path: ^internal/core/diag/ # fault.Config says it
         linters: [errname]

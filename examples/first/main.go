@@ -1,34 +1,28 @@
-// Command first is the first program with the lock: it sends an invoice while no other program does.
-// The variable REDLOCK_NODES names the servers, as for the command redlock.
+// Command first is the program of the README. It holds a lock on the Redis at localhost:6379.
 package main
 
 import (
 	"context"
-	"fmt"
 	"log"
+
+	"github.com/redis/go-redis/v9"
 
 	"github.com/redlock-go/redlock"
 )
 
 func main() {
-	if err := bill(context.Background()); err != nil {
-		log.Fatal(err)
-	}
-}
-
-func bill(ctx context.Context) error {
-	locker, err := redlock.FromEnv() // once per process, like a database handle
+	rdb := redis.NewClient(&redis.Options{Addr: "localhost:6379"})  // the client that you already have
+	locker, err := redlock.New([]redlock.Node{redlock.Client(rdb)}) // one node, or three to survive a failure
 	if err != nil {
-		return err
+		log.Fatal(err)
 	}
 	defer locker.Close()
 
-	return locker.Do(ctx, "invoice:42", func(ctx context.Context) error {
-		return send(ctx) // ctx ends when the lock does
+	err = locker.Do(context.Background(), "invoice:42", func(ctx context.Context) error { // waits for the lock
+		log.Println("sending invoice 42") // one process at a time; ctx is cancelled if the lock is lost
+		return ctx.Err()
 	})
-}
-
-func send(context.Context) error {
-	fmt.Println("invoice 42 is sent")
-	return nil
+	if err != nil {
+		log.Fatal(err)
+	}
 }
