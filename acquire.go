@@ -176,17 +176,17 @@ func (r *request) try(ctx context.Context, gate int) (*Lease, error) {
 		r.ready(o)
 	}
 	if r.names != nil {
-		o.state.join(l.settings.prefix, r.names)
+		o.state.JoinNames(l.settings.prefix, r.names)
 	}
 	if r.queued != nil {
-		o.state.enters(r.queued)
+		o.state.EnterQueue(r.queued)
 		r.last = o
 	}
 	if r.shared {
-		o.state.share()
+		o.state.Shared = true
 	}
 	if r.ticket != nil {
-		o.state.redeems(r.ticket)
+		o.state.Redeem(r.ticket)
 	}
 	err := o.acquire(ctx, gate)
 	if err == nil {
@@ -245,14 +245,14 @@ func (r *request) leaseOptions() *lockSettings {
 func (o *owner) acquire(ctx context.Context, gate int) error {
 	l := o.l
 	calls := l.nodes.CallSet()
-	patient := l.nodes.Serving() < majority(len(l.nodes.Voters))
+	patient := l.nodes.Serving() < l.nodes.Majority
 	alone := len(l.nodes.Voters) == 1
-	o.state.from = clock.Read(l.settings.clock)
-	if f := o.state.fence; f != nil {
-		f.Propose = fencing.ProposeAt(l.nodes.Voters, o.state.Spot, o.state.from.Mono)
-		f.Recall(&l.leftovers, l.nodes.Deployment, o.state.from.Instant)
+	o.state.RoundStart = clock.Read(l.settings.clock)
+	if f := o.state.Fence; f != nil {
+		f.Propose = fencing.ProposeAt(l.nodes.Voters, o.state.Spot, o.state.RoundStart.Mono)
+		f.Recall(&l.leftovers, l.nodes.Deployment, o.state.RoundStart.Instant)
 	}
-	ask := node.Call{Op: backend.Acquire, Token: &o.state.Token, TTL: o.state.ttl, Sink: o, Patient: patient}
+	ask := node.Call{Op: backend.Acquire, Token: &o.state.Token, TTL: o.state.TTL, Sink: o, Patient: patient}
 	if gate >= 0 && !alone {
 		if !o.passesGate(ctx, gate, calls.Put(gate, ask)) {
 			calls.Done(len(l.nodes.Voters) - 1)
@@ -263,7 +263,7 @@ func (o *owner) acquire(ctx context.Context, gate int) error {
 		if i == gate && !alone {
 			continue
 		}
-		v.Submit(calls.Put(i, ask), o.state.from, alone && !endsSoon(ctx, l.settings.nodeTimeout))
+		v.Submit(calls.Put(i, ask), o.state.RoundStart, alone && !endsSoon(ctx, l.settings.nodeTimeout))
 	}
 	ctxErr := o.await(ctx)
 	for ctxErr == nil && o.persists(ctx) {
@@ -285,47 +285,32 @@ func endsSoon(ctx context.Context, wait time.Duration) bool {
 	return ok && time.Until(end) < wait
 }
 
-// closeRound ends a round that is not decided: who did not answer in time has no vote. The
-// mutex is held.
-func (o *owner) closeRound() {
-	if o.state.round.outcome != undecided {
-		return
-	}
-	for i, v := range o.state.round.votes {
-		if v == vote.Pending {
-			o.state.nodes[i].err = diag.ErrSilent
-		}
-	}
-	o.state.expire()
-}
-
 // decide makes a lease of a round that won, or says why it did not. Who asked a single node
 // by itself may come back after the end of its context: it gets no lease then.
 func (o *owner) decide(ctx context.Context, ctxErr error) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	defer o.dropSignal()
-	v := o.state.round.outcome
+	v := o.state.Round.Verdict
 	var late error
-	if v == granted {
+	if v == vote.Won {
 		if ctxErr == nil {
 			ctxErr = ctx.Err()
 		}
-		if late = errNoFence; ctxErr == nil && o.state.fenced() {
-			if o.state.won(clock.Read(o.l.settings.clock)) {
+		if late = errNoFence; ctxErr == nil && o.state.IsFenced() {
+			if o.state.Win(clock.Read(o.l.settings.clock)) {
 				return nil
 			}
 			late = errLate
 		}
 	}
-	o.state.phase = phaseFailed
-	o.state.Over.Store(true)
+	o.state.Fail()
 	if ctxErr == nil {
-		return o.verdict(v, late)
+		return o.roundError(late)
 	}
 	e := &diag.Ended{Ctx: ctxErr, Cause: context.Cause(ctx)}
-	if v != granted {
-		e.Verdict = o.verdict(v, nil)
+	if v != vote.Won {
+		e.Verdict = o.roundError(nil)
 	}
 	return e
 }
@@ -335,14 +320,12 @@ func (o *owner) decide(ctx context.Context, ctxErr error) error {
 func (o *owner) lastLook() error {
 	o.mu.Lock()
 	s := &o.state
-	if s.alive(clock.Read(o.l.settings.clock).Instant) && !o.l.nodes.IsClosed() {
+	if s.IsAlive(clock.Read(o.l.settings.clock).Instant) && !o.l.nodes.IsClosed() {
 		o.mu.Unlock()
 		return nil
 	}
-	err := o.verdict(granted, errLate)
-	s.phase = phaseFailed
-	s.Lasting.Store(false)
-	s.Over.Store(true)
+	err := o.roundError(errLate)
+	s.Fail()
 	o.l.sched.Drop(&o.due)
 	o.mu.Unlock()
 	o.undo()
@@ -355,7 +338,7 @@ func (o *owner) lastLook() error {
 func (o *owner) undo() {
 	for i, v := range o.l.nodes.Voters {
 		o.mu.Lock() // answers may still come
-		undoes := o.state.undoes(i)
+		undoes := o.state.ShouldUndo(i)
 		o.mu.Unlock()
 		if !undoes {
 			continue

@@ -3,8 +3,6 @@ package redlock
 import (
 	"math"
 	"time"
-
-	"github.com/redlock-go/redlock/internal/core/clock"
 )
 
 // Clock tells a Locker the time. The default is the machine's own. Another one serves tests and
@@ -34,41 +32,15 @@ func (d Drift) of(ttl time.Duration) time.Duration {
 	return time.Duration(math.Ceil(float64(ttl)*d.Rate)) + d.Fixed
 }
 
-// validity is how long a holder may rely on its lease: a length from the moment
-// before the first byte of the round that confirmed it was sent (hazard H25),
-// and never from the moment of an answer.
-type validity struct {
-	from   clock.Moment
-	length time.Duration
+// ValidFor returns how long a holder may rely on a lease that a quorum has granted or extended for ttl: the TTL
+// less the drift. The time counts from before the first byte of that round was sent (hazard H25), so the time
+// that the round took is already spent when the lease begins.
+func (r rules) ValidFor(ttl time.Duration) time.Duration {
+	return ttl - r.drift.of(ttl)
 }
 
-// validFrom is the validity that a majority gives when it confirms a TTL in a
-// round that began at from: T0 + ttl − drift.
-func validFrom(from clock.Moment, ttl time.Duration, d Drift) validity {
-	return validity{from: from, length: ttl - d.of(ttl)}
-}
-
-// left is what remains of it; zero or less when it has ended.
-func (v validity) left(now clock.Instant) time.Duration { return v.length - now.Since(v.from.Instant) }
-
-// end is when it ends, on the monotonic clock.
-func (v validity) end() time.Duration { return v.from.Mono + v.length }
-
-// until is the end on the clock that callers see.
-func (v validity) until() time.Time { return v.from.At.Add(v.length) }
-
-// extended is the later of two validities: an extension never shortens
-// (promise P9). What is left of them is compared now, not when the round began:
-// a wall clock that stepped since counts against each from its own start.
-func (v validity) extended(by validity, now clock.Instant) validity {
-	if v.left(now) > by.left(now) {
-		return v
-	}
-	return by
-}
-
-// margin is how much before the end of the validity a Lease.Context is done, so
-// that a timer which fires a little late still fires in time (promise P6).
-func margin(ttl time.Duration) time.Duration {
+// Margin returns how long before the end of the validity a Lease.Context is done, so that a timer which fires a
+// little late still fires in time (promise P6).
+func (rules) Margin(ttl time.Duration) time.Duration {
 	return max(5*time.Millisecond, min(ttl/50, 50*time.Millisecond))
 }

@@ -33,8 +33,8 @@ type settling struct {
 // asks the nodes again that refused it.
 func (o *owner) persists(ctx context.Context) bool {
 	o.mu.Lock()
-	o.closeRound()
-	refused, silent := o.state.split(o.noWait)
+	o.state.ExpireAcquire()
+	refused, silent := o.state.SplitVote(o.noWait)
 	o.mu.Unlock()
 	if refused == nil {
 		return false
@@ -47,22 +47,22 @@ func (o *owner) persists(ctx context.Context) bool {
 	if split.asks++; split.asks == 1 {
 		split.from = now
 	}
-	if split.seen = inspect.Look(ctx, o.l.nodes, &o.state.Token, refused); split.seen == nil || !o.state.goesOn(split.seen, split.dead) {
+	if split.seen = inspect.Look(ctx, o.l.nodes, &o.state.Token, refused); split.seen == nil || !o.state.ShouldGoOn(split.seen, split.dead) {
 		return false
 	}
 	patience := 2 * o.l.settings.nodeTimeout
-	if split.seen.HasHolder(o.state.round.need-silent, -1) {
+	if split.seen.HasHolder(o.state.Round.Need-silent, -1) {
 		patience /= 32 // it may have the votes of those that are silent, and be a holder
 	}
 	if now-split.from > patience || split.asks > 1 && !o.l.nodes.Pause(ctx, settlePause(split.asks)) {
 		return false
 	}
 	o.mu.Lock()
-	refused = o.state.reopen()
+	refused = o.state.Reopen()
 	o.unsignal() // what was refused came with the end of the wait for it
 	o.mu.Unlock()
 	for _, i := range refused {
-		o.l.nodes.Voters[i].Submit(&node.Call{Op: backend.Acquire, Node: int32(i), Token: &o.state.Token, TTL: o.state.ttl, Sink: o}, clock.Quick(o.l.settings.clock), false)
+		o.l.nodes.Voters[i].Submit(&node.Call{Op: backend.Acquire, Node: int32(i), Token: &o.state.Token, TTL: o.state.TTL, Sink: o}, clock.Quick(o.l.settings.clock), false)
 	}
 	return true
 }
@@ -71,39 +71,6 @@ func (o *owner) persists(ctx context.Context) bool {
 // their votes back.
 func settlePause(n int) time.Duration {
 	return min(time.Duration(n*n)*100*time.Microsecond, 5*time.Millisecond)
-}
-
-// split says which nodes refused an attempt that has some votes, but no majority, and how many
-// others say nothing. Who waits for nobody counts a vote that is on its way, too: others may
-// have seen it stand.
-func (s *leaseState) split(hasty bool) (refused []int, silent int) {
-	round := &s.round
-	votes := round.counts[vote.Granted]
-	if hasty {
-		votes += round.counts[vote.Pending]
-	}
-	if round.outcome != held || votes == 0 || s.place != nil || s.Shared || s.From != "" {
-		return nil, 0
-	}
-	refused = round.refused()
-	return refused, len(round.votes) - votes - len(refused)
-}
-
-// goesOn says that the scene leaves the name to this attempt: nobody has it, and of those who split
-// the votes nobody goes before it.
-func (s *leaseState) goesOn(scene *inspect.Scene, dead []string) bool {
-	return !scene.HasHolder(s.round.need, -1) && len(scene.Rivals(s.ID, dead)) == 0
-}
-
-// reopen lets a round that was refused go on: it returns the nodes to be asked again.
-func (s *leaseState) reopen() (refused []int) {
-	refused = s.round.reopen()
-	if s.fence != nil {
-		for _, i := range refused {
-			s.fence.Reopen(i)
-		}
-	}
-	return refused
 }
 
 // withoutWait is a call that waits for no holder. Where callers split the votes there is none: it
@@ -133,7 +100,7 @@ func (r *request) abandoned(ctx context.Context, until time.Duration) bool {
 	o, l := r.last, r.l
 	all, unknown := make([]int, len(l.nodes.Voters)), 0
 	o.mu.Lock()
-	for i, v := range o.state.round.votes {
+	for i, v := range o.state.Round.Votes {
 		if all[i] = i; v != vote.Granted && v != vote.Held {
 			unknown++
 		}
@@ -150,7 +117,7 @@ func (r *request) abandoned(ctx context.Context, until time.Duration) bool {
 		if s == nil || len(s.Strange) > 0 {
 			return false
 		}
-		if r.oneHolder = s.HasHolder(o.state.round.need, -1); r.oneHolder || s.HasHolder(o.state.round.need-unknown, -1) {
+		if r.oneHolder = s.HasHolder(o.state.Round.Need, -1); r.oneHolder || s.HasHolder(o.state.Round.Need-unknown, -1) {
 			return false
 		}
 		rivals := s.Rivals(o.state.ID, r.dead)
@@ -180,7 +147,7 @@ func (l *Locker) probe(ctx context.Context, o *owner, q *QuorumError, at int) (f
 	}
 	if s == nil {
 		o.mu.Lock()
-		nodes := o.state.round.refused()
+		nodes := o.state.Round.Refusers()
 		o.mu.Unlock()
 		if at >= 0 && !slices.Contains(nodes, at) {
 			nodes = append(nodes, at)
@@ -194,9 +161,9 @@ func (l *Locker) probe(ctx context.Context, o *owner, q *QuorumError, at int) (f
 	}
 	left := slices.DeleteFunc(slices.Clone(s.Free), func(d time.Duration) bool { return d < 0 })
 	o.mu.Lock()
-	q.RetryAfter = o.state.round.retryAfter(left)
+	q.RetryAfter = o.state.Round.RetryAfter(left)
 	o.mu.Unlock()
-	return s.HasHolder(majority(len(l.nodes.Voters)), at), s.Readers, true
+	return s.HasHolder(l.nodes.Majority, at), s.Readers, true
 }
 
 // probe finds out what stands in the way, unless the wait is over by then.

@@ -9,6 +9,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/nodeset"
+	"github.com/redlock-go/redlock/internal/core/protocol"
 )
 
 // This file is what operators ask of all nodes at once: to seal them, to change their list, and whether
@@ -194,7 +195,7 @@ func (h Health) Voting() (n int) {
 // Err returns why nothing can be locked now, and nil while a majority of the nodes votes. It Is
 // [ErrNoQuorum] or [ErrConfig], and names the nodes that do not vote.
 func (h Health) Err() error {
-	need, voting := majority(len(h.Nodes)), h.Voting()
+	need, voting := rules{}.Majority(len(h.Nodes)), h.Voting()
 	if h.misfit != nil {
 		return h.misfit
 	}
@@ -226,7 +227,7 @@ func (l *Locker) Health(ctx context.Context) Health {
 		case a.Err == nil && err != nil && a.Code == backend.None:
 			a.Err = err
 		case a.Err == nil && a.Server != "" && servers[a.Server]:
-			a.Err = errTwin
+			a.Err = protocol.ErrTwin
 		}
 		servers[a.Server] = a.Err == nil || servers[a.Server]
 		h.Nodes = append(h.Nodes, NodeHealth{l.nodes.Names[i], a.Err})
@@ -247,7 +248,7 @@ func (l *Locker) leases() (n int) {
 	for _, e := range l.sched.All() {
 		o := e.Lease
 		o.mu.Lock()
-		if o.state.phase == phaseHeld {
+		if o.state.Phase == protocol.Held {
 			n++
 		}
 		o.mu.Unlock()

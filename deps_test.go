@@ -10,6 +10,7 @@ import (
 	"io/fs"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -172,8 +173,8 @@ func TestBesideTheRootOnlyThePublicAPI(t *testing.T) {
 }
 
 // impure are the lines of a file that know more than they should: a Redis, a
-// server, the network; and in a step function a goroutine, channel or clock.
-func impure(t *testing.T, name string, src any, steps bool) []string {
+// server, the network, a goroutine, channel or clock.
+func impure(t *testing.T, name string, src any) []string {
 	t.Helper()
 	fset := token.NewFileSet()
 	file, err := parser.ParseFile(fset, name, src, parser.SkipObjectResolution)
@@ -185,14 +186,11 @@ func impure(t *testing.T, name string, src any, steps bool) []string {
 	for _, spec := range file.Imports {
 		path, _ := strconv.Unquote(spec.Path.Value)
 		standard := !strings.Contains(strings.Split(path, "/")[0], ".")
-		if within(path, "net", "os") || !standard && !within(path, "golang.org/x/sys", self+"/internal/core/clock", self+"/internal/core/vote") {
+		if within(path, "net", "os") || !standard && !within(path, "github.com/hashicorp/go-multierror", core) || within(path, core+"/redisconn", core+"/nodeset") {
 			add(spec, "imports "+path)
 		}
 	}
 	ast.Inspect(file, func(n ast.Node) bool {
-		if !steps {
-			return false
-		}
 		switch n := n.(type) {
 		case *ast.GoStmt:
 			add(n, "starts a goroutine")
@@ -210,23 +208,27 @@ func impure(t *testing.T, name string, src any, steps bool) []string {
 }
 
 func TestPureFiles(t *testing.T) {
-	for name, steps := range map[string]bool{"quorum.go": true, "clock.go": false} {
-		for _, bad := range impure(t, name, nil, steps) {
-			t.Errorf("%s\nThis file knows no Redis, no network and (quorum.go) no goroutine and no clock: "+
-				"pass in what it needs.", bad)
+	files := []string{"quorum.go", "clock.go"}
+	for _, folder := range []string{"internal/core/protocol", "internal/core/vote"} {
+		sources, err := filepath.Glob(folder + "/*.go")
+		if err != nil || len(sources) == 0 {
+			t.Fatalf("no sources in %s: %v", folder, err)
+		}
+		files = append(files, slices.DeleteFunc(sources, func(name string) bool { return strings.HasSuffix(name, "_test.go") })...)
+	}
+	for _, name := range files {
+		for _, bad := range impure(t, name, nil) {
+			t.Errorf("%s\nThis file knows no Redis, no network, no goroutine and no clock: pass in what it needs.", bad)
 		}
 	}
 }
 
 func TestPureFilesHaveTeeth(t *testing.T) {
 	const src = `package p
-import ("net/url"; "time"; "github.com/redis/go-redis/v9"; "golang.org/x/sys/unix"; "github.com/redlock-go/redlock/internal/core/backend")
+import ("net/url"; "time"; "github.com/redis/go-redis/v9"; "github.com/redlock-go/redlock/internal/core/vote"; "github.com/redlock-go/redlock/internal/core/redisconn")
 func f(c chan int) { go f(nil); c <- 1; _ = time.Now(); _ = time.Second }`
-	if got := impure(t, "x.go", src, true); len(got) != 7 {
+	if got := impure(t, "x.go", src); len(got) != 7 {
 		t.Errorf("%d findings, want 7 (3 imports, chan, go, send, Now):\n%s", len(got), strings.Join(got, "\n"))
-	}
-	if got := impure(t, "x.go", src, false); len(got) != 3 {
-		t.Errorf("%d findings, want the 3 imports:\n%s", len(got), strings.Join(got, "\n"))
 	}
 }
 
@@ -234,7 +236,7 @@ func f(c chan int) { go f(nil); c <- 1; _ = time.Now(); _ = time.Second }`
 // it, and no other of this module.
 var layers = []string{
 	"clock", "vote", "diag", "backend", "seal", "config", "token", "schedule", "redisconn",
-	"node", "sentinel", "cluster", "events", "fencing", "nodeset", "marker", "inspect", "waiters",
+	"node", "sentinel", "cluster", "events", "fencing", "nodeset", "marker", "inspect", "waiters", "protocol",
 }
 
 // upward are the imports of a build that do not run down.

@@ -8,10 +8,7 @@ import (
 
 	"github.com/hashicorp/go-multierror"
 
-	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/diag"
-	"github.com/redlock-go/redlock/internal/core/node"
-	"github.com/redlock-go/redlock/internal/core/vote"
 )
 
 // The errors to branch on with errors.Is. The typed errors below match them and say more.
@@ -95,64 +92,6 @@ func ofNode(node, op string, err error) *NodeError {
 	return &NodeError{Node: node, Op: op, Err: err}
 }
 
-// QuorumError reports that a call got no majority, and how the nodes answered. It Is [ErrHeld] when a
-// majority voted and [ErrNoQuorum] when not, never both.
-type QuorumError struct {
-	Name    string // "" where it is about no name, as that of [Health.Err]
-	N, Need int    // nodes, and how many of them make a majority
-	// How the nodes answered; the four add up to N.
-	Granted, Held, Failed, Pending int
-	// RetryAfter is when trying again may first succeed: what is left of the
-	// holder's lease, or of a quarantine; zero where it is not known.
-	RetryAfter time.Duration
-	// Nodes has a *NodeError for every node that did not vote, and for a key
-	// that no holder would have left. Nil when there is none.
-	Nodes *multierror.Error
-
-	late bool // a majority was won, after the validity had ended
-}
-
-// held tells ErrHeld from ErrNoQuorum: no error is both (promise P1).
-func (e *QuorumError) held() bool { return !e.late && e.Granted+e.Held >= e.Need }
-
-func (e *QuorumError) Error() string {
-	var b strings.Builder
-	switch {
-	case e.held():
-		fmt.Fprintf(&b, "redlock: %q is held by another", e.Name)
-	case e.Name == "": // it is about the nodes
-		b.WriteString("redlock: no quorum")
-	default:
-		fmt.Fprintf(&b, "redlock: no quorum for %q", e.Name)
-	}
-	fmt.Fprintf(&b, " (%d of %d needed; %d granted, %d held, %d failed, %d silent)",
-		e.Need, e.N, e.Granted, e.Held, e.Failed, e.Pending)
-	if e.RetryAfter > 0 {
-		fmt.Fprintf(&b, "; try again in %v", e.RetryAfter.Round(time.Millisecond))
-	}
-	writeNodes(&b, e.Nodes)
-	return b.String()
-}
-
-// Is reports whether target is the verdict: [ErrHeld] or [ErrNoQuorum].
-func (e *QuorumError) Is(target error) bool {
-	switch target {
-	case ErrHeld:
-		return e.held()
-	case ErrNoQuorum:
-		return !e.held()
-	}
-	return false
-}
-
-// Unwrap gives the nodes' own errors.
-func (e *QuorumError) Unwrap() error {
-	if e.Nodes == nil {
-		return nil
-	}
-	return e.Nodes
-}
-
 // LostReason says why a lease ended before its release.
 type LostReason int
 
@@ -225,18 +164,6 @@ func (e *LostError) Unwrap() error {
 	return e.Nodes
 }
 
-// What a node said that does not count, in the words of a NodeError.
-var (
-	errLate           = errors.New("the majority came after the validity had ended; the nodes are too slow for this TTL")
-	errReadded        = errors.New("the key was gone; it was set again and counts later")
-	errReaddedEarlier = errors.New("the key had been set again and does not count yet")
-	errUnbacked       = errors.New("it is in quarantine, and has no vote for this lease that still lasts; a renewal counts here again when the quarantine ends")
-	errOther          = errors.New("another holder has the key")
-	errBroken         = errors.New("the lease was freed with Break")
-	errStale          = errors.New("the extend reached the node too late, so it wrote nothing")
-	errGone           = errors.New("the key was gone before the release")
-)
-
 // writeNodes adds what the nodes said to the text of an error.
 func writeNodes(b *strings.Builder, nodes *multierror.Error) {
 	if nodes == nil {
@@ -263,7 +190,7 @@ func asQuorum(err error) (*QuorumError, bool) { return errors.AsType[*QuorumErro
 // when it may be free; 0 where that is not known.
 func (l *Locker) taken(name string, left time.Duration) *QuorumError {
 	n := len(l.nodes.Voters)
-	return &QuorumError{Name: name, N: n, Need: majority(n), Held: n, RetryAfter: left}
+	return &QuorumError{Name: name, N: n, Need: l.nodes.Majority, Held: n, RetryAfter: left}
 }
 
 // retryAfter is when a round may win after this verdict; 0 where that is not known.
@@ -305,67 +232,9 @@ func appendNode(all *multierror.Error, node, op string, err error) *multierror.E
 	return all
 }
 
-// configVerdict is the error of a round that configuration ended: a seal is of another setting, or too
-// many nodes are set up wrongly. A node in mere trouble costs only its own vote (promise P2).
-func (l *Locker) configVerdict(s *leaseState) error {
-	if err := l.nodes.Deployment.Misfit(); err != nil {
-		return err
-	}
-	bad := s.round.counts[vote.Misconfigured]
-	return &diag.ConfigOfNodes{
-		Conf:  diag.Wrong("nodes", fmt.Sprintf("%d of %d", bad, len(s.nodes)), "are set up so that no majority can vote"),
-		Nodes: s.nodeErrors("acquire", l.nodes.Names),
-	}
-}
-
-// verdict makes the error of a round that did not win, or won and came to nothing. The mutex
-// is held.
-func (o *owner) verdict(v verdict, late error) error {
-	s := &o.state
-	if v == undecided {
-		return nil
-	}
-	if v == badConfig {
-		return o.l.configVerdict(s)
-	}
-	if err := o.l.nodes.Deployment.Misfit(); v == noQuorum && err != nil {
-		// Where the others abstain a round ends before the node with the foreign seal
-		// is asked, and whoever waits would wait for ever.
-		return err
-	}
-	g, hd, f, p := s.round.tally()
-	e := &QuorumError{
-		Name: s.Name, N: len(s.nodes), Need: s.round.need,
-		Granted: g, Held: hd, Failed: f, Pending: p,
-		Nodes: s.nodeErrors("acquire", o.l.nodes.Names), late: late != nil,
-	}
-	if late != nil {
-		e.Nodes = appendNode(e.Nodes, "all nodes", "acquire", late)
-	}
-	if v == noQuorum {
-		e.RetryAfter = s.round.retryAfter(s.quarantines)
-	}
-	return e
-}
-
 // final says that waiting does not mend an error.
 func final(err error) bool {
 	_, ended := errors.AsType[*diag.Ended](err)
 	return ended || errors.Is(err, ErrClosed) ||
 		errors.Is(err, ErrConfig) && !errors.Is(err, ErrNoQuorum) && !errors.Is(err, ErrHeld)
-}
-
-// extendTrouble is what an answer that does not count means.
-func extendTrouble(c backend.Code) error {
-	switch c {
-	case backend.Readded:
-		return errReadded
-	case backend.Other:
-		return errOther
-	case backend.Broken:
-		return errBroken
-	case backend.Stale:
-		return errStale
-	}
-	return node.ErrNoReply
 }

@@ -101,7 +101,7 @@ func storyRealLateDelete(t *testing.T) string {
 func (o *owner) confirmedBy(i int) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return o.state.nodes[i].confirmed
+	return o.state.Nodes[i].Confirmed
 }
 
 func TestOneHolderOnRealServers(t *testing.T) {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
 	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/protocol"
 	"github.com/redlock-go/redlock/internal/core/redisconn"
 	"github.com/redlock-go/redlock/internal/core/seal"
 	"github.com/redlock-go/redlock/internal/testing/redistest"
@@ -188,7 +189,7 @@ func TestANumberDoesNotShortenAnExtend(t *testing.T) {
 	require.NoError(t, err)
 	defer conn.Close()
 	now := admin.Time(t.Context()).Val().UnixMicro()
-	acquire := backend.Call{Op: backend.Acquire, Key: "x", Token: "t", TTL: time.Second, FenceKey: "redlock:f:x", Fence: now, Block: fenceBlock, FenceTTL: time.Hour}
+	acquire := backend.Call{Op: backend.Acquire, Key: "x", Token: "t", TTL: time.Second, FenceKey: "redlock:f:x", Fence: now, Block: protocol.FenceBlock, FenceTTL: time.Hour}
 	known, fresh := acquire, acquire
 	known.Known, fresh.Fresh = 500, true
 	for _, first := range []backend.Call{known, fresh} {

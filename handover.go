@@ -10,15 +10,12 @@ import (
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/marker"
 	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/protocol"
 )
 
 // This file is how a holder makes way: it hands its lease to the next caller of its process, or is
 // asked for the name by another one. That wish is a note on the nodes with the holder's token in it,
 // so it concerns no later holder.
-
-// maxHandOvers is how often in a row a lease passes on inside a process. Then it
-// is released, whether or not others wait, so that no process starves.
-const maxHandOvers = 8
 
 // alike says whether a waiter would get what it asked for from a lease that was
 // made for another. How long it waits, and for how long it may hold, are its own.
@@ -32,49 +29,13 @@ func alike(a, b *lockSettings) bool {
 	return reflect.DeepEqual(&x, &y) //nolint:govet // err is nil by then, and what is added later makes a difference, too
 }
 
-// mayHandOver says whether a lease may pass on inside the process.
-func (s *leaseState) mayHandOver(now clock.Moment) bool {
-	switch {
-	case s.handed >= maxHandOvers:
-		return false
-	case now.Mono-s.since.Mono < s.MinHold: // the release keeps the key for what is left
-		return false
-	case s.spent():
-		return false
-	}
-	return s.alive(now.Instant)
-}
-
-// handedOver gives the lease to another caller, whose hold begins now.
-func (s *leaseState) handedOver(now clock.Moment, minHold time.Duration) {
-	s.gen++
-	s.handed++
-	s.MinHold, s.since = minHold, now.Instant
-}
-
-// sight is for how long a lease is handed on without a look at the nodes, where Break may
-// have ended it and somebody else have the name by now.
-func (s *leaseState) sight() time.Duration { return s.ttl / 100 }
-
-// unseen says that nobody has looked at the nodes since the lease was handed over.
-func (s *leaseState) unseen() bool { return s.handed > 0 && s.from.Mono <= s.since.Mono }
-
-// received tells the receiver of a hand-over whether the lease still stands, and whether it is to be
-// extended first: because the last look at the nodes is too old, or because the key would not last for
-// as long as the receiver wants it kept.
-func (s *leaseState) received(now clock.Moment) (alive, short bool) {
-	blind := now.Since(s.valid.from.Instant) >= s.sight()
-	brief := s.valid.left(now.Instant) < s.MinHold
-	return s.alive(now.Instant), blind || brief
-}
-
 // handOver passes the lease to the next waiter of this process, if there is one
 // that wants just this, without asking a node; handed tells that one. The mutex is held.
 //
 // The token keeps its owner all the time, so the pipelines and the owed deletes see no change. What
 // changes, in one step under its mutex, is which Lease it answers to.
 func (o *owner) handOver(now clock.Moment) *waiter {
-	if o.asked || !o.state.mayHandOver(now) || o.l.nodes.IsClosed() {
+	if o.asked || !o.state.CanHandOver(now) || o.l.nodes.IsClosed() {
 		return nil
 	}
 	t := o.l.lines.HeirOf(&o.inLine, func(wants *lockSettings) bool { return alike(wants, o.opts) })
@@ -83,7 +44,7 @@ func (o *owner) handOver(now clock.Moment) *waiter {
 	}
 	o.cancelAll(ErrReleased) // before the next one has it
 	o.cancel, o.handles = nil, handles{}
-	o.state.handedOver(now, t.Wants.minHold)
+	o.state.HandOver(now, t.Wants.minHold)
 	o.wanted = nil // who listens now has another channel
 	o.maxHold = t.Wants.maxHold
 	o.wakeExtenders()
@@ -102,16 +63,16 @@ func (r *request) take(ctx context.Context, o *owner) *Lease {
 	l := r.l
 	now := clock.Read(l.settings.clock)
 	o.mu.Lock()
-	gen := o.state.gen
-	held := o.state.phase == phaseHeld
-	alive, short := o.state.received(now)
+	gen := o.state.Generation
+	held := o.state.Phase == protocol.Held
+	alive, short := o.state.CheckHandOver(now)
 	o.mu.Unlock()
 	if !held {
 		return nil // lost meanwhile, which was seen to
 	}
 	if short && alive && ctx.Err() == nil {
 		until, cancel := r.bound(ctx)
-		alive = o.extend(until, o.state.ttl, gen) == nil
+		alive = o.extend(until, o.state.TTL, gen) == nil
 		cancel()
 	}
 	if !alive || ctx.Err() != nil || o.check(gen) != nil {
@@ -128,18 +89,18 @@ func (l *Locker) decline(o *owner) {
 	now := clock.Read(l.settings.clock)
 	o.mu.Lock()
 	s := &o.state
-	if s.phase != phaseHeld {
+	if s.Phase != protocol.Held {
 		o.mu.Unlock()
 		return
 	}
 	var heir *waiter
-	if s.MinHold = 0; s.valid.left(now.Instant) > 0 { // nobody had it, so it is kept for nobody
+	if s.MinHold = 0; s.Validity.Left(now.Instant) > 0 { // nobody had it, so it is kept for nobody
 		heir = o.handOver(now)
 	}
 	var seq uint32
 	if heir == nil {
-		seq = s.releaseAll()
-		s.phase = phaseReleased
+		seq = s.BeginRelease()
+		s.Phase = protocol.Released
 		o.wakeExtenders()
 		l.sched.Drop(&o.due)
 	}
@@ -159,7 +120,7 @@ func (l *Locker) decline(o *owner) {
 func (o *owner) standsBack() bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return (o.asked || o.state.lastHandOver()) && !o.wokeNobody
+	return (o.asked || o.state.IsLastHandOver()) && !o.wokeNobody
 }
 
 // AskFor asks whoever holds name to give it up, and does not wait: the holder hears of it within a third
@@ -233,7 +194,7 @@ func (le *Lease) Wanted() <-chan struct{} {
 	o := le.owner
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if le.gen != o.state.gen {
+	if le.gen != o.state.Generation {
 		return nil // for ever, as nobody can want what is over
 	}
 	if o.wanted == nil {
@@ -250,17 +211,17 @@ func (o *owner) listens(gen uint32) {
 	if o.check(gen) != nil || l.nodes.IsClosed() {
 		return
 	}
-	for _, name := range o.state.names() {
+	for _, name := range o.state.Names() {
 		n := marker.New(l.nodes, backend.AskPrefix, name, l.settings.lock.bucket)
 		if n.Shows(context.Background(), o.state.ID) {
 			o.mu.Lock()
 			defer o.mu.Unlock()
-			if o.state.gen == gen {
+			if o.state.Generation == gen {
 				o.asked = true
 				close(o.wanted)
 			}
 			return
 		}
 	}
-	l.settings.clock.AfterFunc(o.state.ttl/3, func() { o.listens(gen) })
+	l.settings.clock.AfterFunc(o.state.TTL/3, func() { o.listens(gen) })
 }

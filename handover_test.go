@@ -98,7 +98,7 @@ func TestHandOverOfABrokenLease(t *testing.T) {
 		require.NoError(t, err)
 		heir := next(t, a, first, func() { require.NoError(t, b.Break(t.Context(), "x", first.Token())) })
 		require.Equal(t, first.Token(), heir.Token(), "nobody has looked at the nodes since")
-		time.Sleep(3 * heir.owner.state.sight())
+		time.Sleep(3 * defaultTTL / 100)
 		require.ErrorIs(t, heir.Err(), ErrLost)
 		return ""
 	})

@@ -108,7 +108,7 @@ type Waiting struct {
 // have its keys.
 func (l *Locker) statusOf(name string, answers []node.Answer, at []*node.Voter) Status {
 	s := Status{Name: name}
-	need, known := majority(len(l.nodes.Voters)), 0
+	need, known := l.nodes.Majority, 0
 	ttls := make(map[string][]time.Duration)
 	shared := make(map[string][]time.Duration)
 	labels := make(map[string]string)
@@ -210,7 +210,7 @@ func (l *Locker) Break(ctx context.Context, name, token string) error {
 	if err != nil {
 		return err
 	}
-	e := &QuorumError{Name: name, N: len(l.nodes.Voters), Need: majority(len(l.nodes.Voters))}
+	e := &QuorumError{Name: name, N: len(l.nodes.Voters), Need: l.nodes.Majority}
 	var all *multierror.Error
 	for i := range answers {
 		switch a := &answers[i]; a.Code {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/marker"
+	"github.com/redlock-go/redlock/internal/core/protocol"
 )
 
 // Lease is what a holder has: the right to a name until it is released or lost.
@@ -37,7 +38,7 @@ type Lease struct {
 
 func newLease(ctx context.Context, o *owner) *Lease {
 	o.mu.Lock()
-	le := &Lease{owner: o, gen: o.state.gen, fence: o.state.number(), base: ctx}
+	le := &Lease{owner: o, gen: o.state.Generation, fence: Fence(o.state.FencingToken()), base: ctx}
 	o.mu.Unlock()
 	// A lease that nobody can release any more must not be renewed for ever (promise P4). The owner does
 	// not lead back to the Lease.
@@ -46,7 +47,7 @@ func newLease(ctx context.Context, o *owner) *Lease {
 }
 
 // Names returns the names that the lease holds.
-func (le *Lease) Names() []string { return le.owner.state.names() }
+func (le *Lease) Names() []string { return le.owner.state.Names() }
 
 // Token returns the value at the lock's key: unique to this lease. It is a secret of sorts: whoever
 // knows it can release the lock.
@@ -62,10 +63,10 @@ func (le *Lease) Fence() Fence { return le.fence }
 func (le *Lease) Until() time.Time {
 	le.owner.mu.Lock()
 	defer le.owner.mu.Unlock()
-	if le.gen != le.owner.state.gen || le.gone() {
+	if le.gen != le.owner.state.Generation || le.gone() {
 		return le.end
 	}
-	return le.owner.state.valid.until()
+	return le.owner.state.Validity.Until()
 }
 
 // Err returns nil while the holder may rely on the lease, the *[LostError] after a loss and
@@ -131,11 +132,11 @@ func (le *Lease) Context() context.Context {
 		o := le.owner
 		o.mu.Lock()
 		switch {
-		case le.gen != o.state.gen || le.gone():
+		case le.gen != o.state.Generation || le.gone():
 			cancel(le.ending(ErrReleased))
-		case o.state.lost != nil:
-			cancel(o.state.lost)
-		case o.state.phase != phaseHeld:
+		case o.lost != nil:
+			cancel(o.lost)
+		case o.state.Phase != protocol.Held:
 			cancel(ErrReleased)
 		case le.handle != nil:
 			le.handle.cancel = cancel
@@ -174,7 +175,7 @@ func (c *leaseContext) Value(key any) any {
 	case leaseKey:
 		return c.lease
 	case heldKey:
-		if k.l == c.lease.owner.l && slices.Contains(c.lease.owner.state.names(), k.name) && c.lease.Err() == nil {
+		if k.l == c.lease.owner.l && slices.Contains(c.lease.owner.state.Names(), k.name) && c.lease.Err() == nil {
 			return c.lease
 		}
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
@@ -87,31 +86,6 @@ func (l *Locker) DoAll(ctx context.Context, names []string, fn func(ctx context.
 	return lease.do(ctx, fn)
 }
 
-// join makes an attempt one over several names.
-func (s *leaseState) join(prefix string, all []string) {
-	s.Several = &node.Several{Names: all}
-	if s.fence != nil {
-		s.fence.Block = 1 // what holds several names is never handed over
-	}
-	for _, name := range all[1:] {
-		key := prefix + name
-		n := backend.Names{Key: key, MarkKey: backend.MarkKey(key, s.ID), FenceKey: backend.FencePrefix + key, WakeKey: backend.WakePrefix + key, QueueKey: backend.QueuePrefix + key, EndsKey: backend.EndsPrefix + key}
-		if s.Label != "" {
-			n.LabelKey = backend.LabelKey(key)
-		}
-		s.Several.Also = append(s.Several.Also, n)
-	}
-	s.Name = strings.Join(all, ", ")
-}
-
-// names are what the lease holds.
-func (s *leaseState) names() []string {
-	if s.Several != nil {
-		return slices.Clone(s.Several.Names)
-	}
-	return []string{s.Name}
-}
-
 // claimFor is how long a waiting writer keeps new readers out with one claim. It renews the claim
 // whenever it looks whether the readers have left, at least each waiters.PollEvery and a tenth. One
 // that died is forgotten after this.
@@ -161,9 +135,6 @@ func (l *Locker) DoShared(ctx context.Context, name string, fn func(ctx context.
 	}
 	return lease.do(ctx, fn)
 }
-
-// share makes an attempt a reader's.
-func (s *leaseState) share() { s.Shared = true }
 
 // claims keeps new readers out while a writer waits; with 0 it lets them in again. It
 // waits for no answer: it is a courtesy to the writer, and no vote rests on it.

@@ -13,6 +13,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/protocol"
 	"github.com/redlock-go/redlock/internal/core/seal"
 	"github.com/redlock-go/redlock/internal/core/vote"
 	"github.com/redlock-go/redlock/internal/memnode"
@@ -52,16 +53,16 @@ func storyWonLate(t *testing.T) string {
 
 // storyLateExtend: the answers to an Extend come after the end.
 func storyLateExtend(t *testing.T) string {
-	h := &leaseState{drift: Drift{Fixed: time.Millisecond}, ttl: time.Second, nodes: make([]nodeLease, 3), round: newRound(3, nil)}
-	for i := range h.nodes {
-		h.voted(i, &node.Answer{Vote: vote.Granted})
+	h := &protocol.State{Rules: shippedRules(), TTL: time.Second, Nodes: make([]protocol.Node, 3), Round: vote.NewRound(shippedRules(), 3, nil)}
+	for i := range h.Nodes {
+		h.RecordVote(i, &node.Answer{Vote: vote.Granted})
 	}
-	require.True(t, h.won(clock.Moment{}))
+	require.True(t, h.Win(clock.Moment{}))
 	sent := clock.Moment{Instant: at(900*time.Millisecond, 0, 0)}
-	seq := h.extendAll(time.Second, sent)
+	seq := h.BeginExtend(time.Second, sent)
 	after := clock.Moment{Instant: at(1100*time.Millisecond, 0, 0)}
-	for i := range h.nodes {
-		if h.extended(i, seq, &node.Answer{Code: backend.Mine}, after) == roundKept {
+	for i := range h.Nodes {
+		if h.RecordExtend(i, seq, &node.Answer{Code: backend.Mine}, after) == protocol.ExtendKept {
 			return "a lease that had ended was alive again"
 		}
 	}

@@ -209,29 +209,6 @@ func votesOf(c *cluster.Cluster) []Node {
 	return nodes
 }
 
-// checkNodes refuses lists that cannot be a quorum.
-func checkNodes(nodes []Node) error {
-	if len(nodes) == 0 {
-		return &ConfigError{"nodes", "none", "give at least one; three or five to survive the loss of one or two"}
-	}
-	var errs []error
-	seen := make(map[string]int)
-	for i, n := range nodes {
-		switch {
-		case n.err != nil:
-			errs = append(errs, n.err)
-		case n.dialer == nil:
-			errs = append(errs, &ConfigError{fmt.Sprintf("node %d", i), "", "is the zero Node; make it with Master, Client or ParseNodes"})
-		default:
-			if j, ok := seen[n.where]; ok {
-				errs = append(errs, &ConfigError{fmt.Sprintf("node %d", i), n.String(), fmt.Sprintf("is listed twice (node %d is the same); list every server once", j)})
-			}
-			seen[n.where] = i
-		}
-	}
-	return errors.Join(errs...)
-}
-
 // sites are where some nodes are reached.
 func sites(which []Node) []nodeset.Site {
 	all := make([]nodeset.Site, len(which))

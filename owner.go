@@ -10,21 +10,23 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/protocol"
 	"github.com/redlock-go/redlock/internal/core/schedule"
 	"github.com/redlock-go/redlock/internal/core/vote"
 	"github.com/redlock-go/redlock/internal/core/waiters"
 )
 
-// This file is what drives a leaseState: one owner for each token, and the handles by which nested
+// This file is what drives a protocol.State: one owner for each token, and the handles by which nested
 // leases share it.
 
-// owner drives the leaseState of one token: it keeps the state under a mutex, sends its calls through
+// owner drives the state of one token: it keeps the state under a mutex, sends its calls through
 // the pipelines, gets the answers, and wakes whoever waits for a verdict. One allocation serves an
 // attempt and the lease that it becomes.
 type owner struct {
 	mu    sync.Mutex
-	state leaseState
+	state protocol.State
 	l     *Locker
+	lost  *LostError // why the lease ended by itself; nil if it did not
 
 	opts    *lockSettings // what the call asked for; never written, and often the Locker's own
 	decided chan struct{} // has a signal once the acquire, or the release, is decided; nil while neither is out
@@ -37,7 +39,7 @@ type owner struct {
 	handles    handles                 // by which callers have it
 	maxHold    time.Duration           // of whoever holds it now; 0 = none
 	renew      bool
-	result     releaseOutcome
+	result     protocol.ReleaseOutcome
 	watched    bool // renewed by the scheduler
 	told       bool // the hooks were told of a Release
 	gated      bool // the acquire asked one node first
@@ -57,7 +59,7 @@ type owner struct {
 const inlineNodes = 5
 
 type inlineBuffers struct {
-	nodes    [inlineNodes]nodeLease
+	nodes    [inlineNodes]protocol.Node
 	votes    [inlineNodes]vote.Vote
 	pipeline [inlineNodes]uint8
 	sent     [inlineNodes]bool
@@ -72,22 +74,22 @@ func (l *Locker) newOwner(name string, opts *lockSettings) *owner {
 	s.Keys(l.settings.prefix, name)
 	s.ID = l.token()
 	s.Spot = cmp.Or(opts.bucket, s.Key)
-	s.ttl, s.drift, s.MinHold = opts.ttl, l.settings.drift, opts.minHold
+	s.TTL, s.Rules, s.MinHold = opts.ttl, l.rules, opts.minHold
 	if opts.label != "" {
 		s.Label, s.LabelKey = opts.label, backend.LabelKey(s.Key)
 	}
 	if opts.fencing {
-		s.fences(n, l.nodes.Deployment.Quarantine)
+		s.AskForFence(n, l.nodes.Deployment.Quarantine)
 		if opts.fair {
-			s.fence.Block = 1 // it is never handed over
+			s.Fence.Block = 1 // it is never handed over
 		}
 	}
 	if n <= inlineNodes {
-		s.nodes, s.Pipeline, s.Sent = o.inline.nodes[:n], o.inline.pipeline[:n], o.inline.sent[:n]
-		s.round = newRound(n, o.inline.votes[:0])
+		s.Nodes, s.Pipeline, s.Sent = o.inline.nodes[:n], o.inline.pipeline[:n], o.inline.sent[:n]
+		s.Round = vote.NewRound(l.rules, n, o.inline.votes[:0])
 	} else {
-		s.nodes, s.Pipeline, s.Sent = make([]nodeLease, n), make([]uint8, n), make([]bool, n)
-		s.round = newRound(n, nil)
+		s.Nodes, s.Pipeline, s.Sent = make([]protocol.Node, n), make([]uint8, n), make([]bool, n)
+		s.Round = vote.NewRound(l.rules, n, nil)
 	}
 	return o
 }
@@ -99,23 +101,23 @@ func (o *owner) Answered(c *node.Call, a *node.Answer) {
 	o.mu.Lock()
 	switch c.Op {
 	case backend.Acquire:
-		open := o.state.round.outcome == undecided
-		if outcome := o.state.voted(i, a); open && (outcome != undecided || o.gated) {
+		open := o.state.Round.Verdict == vote.Undecided
+		if outcome := o.state.RecordVote(i, a); open && (outcome != vote.Undecided || o.gated) {
 			o.signal()
 		}
 	case backend.Extend:
-		n = o.extendDecided(o.state.extended(i, c.Seq, a, clock.Read(o.l.settings.clock)))
+		n = o.extendDecided(o.state.RecordExtend(i, c.Seq, a, clock.Read(o.l.settings.clock)))
 	case backend.Raise:
-		if o.state.phase == phaseAcquiring && o.state.fence.back.outcome == undecided && o.state.raised(i, a) != undecided {
+		if o.state.Phase == protocol.Acquiring && o.state.Fence.WriteBack.Verdict == vote.Undecided && o.state.RecordWriteBack(i, a) != vote.Undecided {
 			o.signal()
 		}
 	case backend.Release, node.OpRecheck:
 		if a.Reply != nil && a.Reply.Woken {
 			o.l.lines.Woke(o.state.Name)
-		} else if o.state.lastHandOver() && a.Code == backend.Deleted && i == o.l.subscriptions.Designated(o.state.Name, o.opts.bucket) {
+		} else if o.state.IsLastHandOver() && a.Code == backend.Deleted && i == o.l.subscriptions.Designated(o.state.Name, o.opts.bucket) {
 			o.wokeNobody = true
 		}
-		if f := o.state.released(i, c.Seq, a); f != freeOpen && o.result == freeOpen {
+		if f := o.state.RecordRelease(i, c.Seq, a); f != protocol.ReleaseOpen && o.result == protocol.ReleaseOpen {
 			o.result = f
 			o.signal()
 		}
@@ -209,13 +211,143 @@ func (o *owner) abandon() {
 		o.mu.Unlock()
 		return
 	}
-	held := o.state.phase == phaseHeld
+	held := o.state.Phase == protocol.Held
 	o.renew = false
 	o.mu.Unlock()
 	if held {
 		o.l.log.Warn("abandoned", "redlock: a lease became unreachable without Release; it is not renewed any more and ends with its TTL",
 			"name", o.state.Name)
 	}
+}
+
+// news is what follows from a change to a lease. Whoever holds its mutex notes it, and
+// tells it once the mutex is free.
+type news struct {
+	lost    *LostError    // why the lease ended by itself; nil where it did not
+	held    time.Duration // …after what time
+	free    bool          // what it left on the nodes is to be freed now
+	over    bool          // the next one in line may have the name
+	renewed *RenewEvent   // a round of its renewal
+}
+
+// tell acts on news. The mutex is not held.
+func (o *owner) tell(n *news) {
+	if n.free {
+		o.undo()
+	}
+	if n.free || n.over {
+		o.l.lines.Ended(&o.inLine, false)
+	}
+	if n.lost != nil {
+		o.l.tellLost(LostEvent{Names: n.lost.Names, Err: n.lost, Held: n.held})
+	}
+	if n.renewed != nil {
+		o.l.tellRenewed(*n.renewed)
+	}
+}
+
+// expiry is why a lease ends whose validity is over.
+func (o *owner) expiry() LostReason {
+	if o.state.FailedExtends > 0 || o.state.InFlight {
+		return LostNoQuorum
+	}
+	return LostExpired
+}
+
+// end ends the lease, once, and its Contexts. The mutex is held. Except after max hold
+// and Close, where the holder may still work under the key, what it left on the nodes is
+// freed: at once where the nodes said that it is gone, and by the scheduler's look at the
+// end of the validity where its time ran out.
+func (o *owner) end(reason LostReason) (n news) {
+	s := &o.state
+	if s.Phase != protocol.Held {
+		return n
+	}
+	now := clock.Quick(o.l.settings.clock)
+	o.lost = o.lostError(reason, "extend")
+	s.End(ending(reason))
+	n.lost, n.held = o.lost, now.Mono-s.HeldSince.Mono
+	o.cancelAll(n.lost)
+	o.wakeExtenders()
+	if s.Lasting.Load() {
+		o.l.sched.Set(&o.due, s.Validity.End(), s.Validity.End())
+		return n
+	}
+	o.l.sched.Drop(&o.due)
+	n.free, n.over = s.Phase == protocol.Lost, s.Phase == protocol.Left
+	return n
+}
+
+// lostError returns the error of a lease that was lost in a round of op. o.mu must be held.
+func (o *owner) lostError(reason LostReason, op string) *LostError {
+	return &LostError{Names: o.state.Names(), Reason: reason, Until: o.state.Validity.Until(), Nodes: o.nodeErrors(op)}
+}
+
+// ending returns what becomes of the keys of a lease that is lost for this reason.
+func ending(reason LostReason) protocol.Ending {
+	switch reason {
+	case LostExpired, LostNoQuorum:
+		return protocol.RanOut
+	case LostMaxHold, LostClosed:
+		return protocol.Stopped
+	}
+	return protocol.Taken
+}
+
+// Expire ends the lease if its time is up, and says whether it did.
+func (o *owner) Expire(now clock.Moment) bool {
+	var n news
+	o.mu.Lock()
+	switch s := &o.state; {
+	case s.Phase != protocol.Held:
+	case s.Validity.Left(now.Instant) <= s.Margin():
+		n = o.end(o.expiry())
+	case o.maxHold > 0 && now.Since(s.HeldSince) >= o.maxHold:
+		n = o.end(LostMaxHold)
+	}
+	o.mu.Unlock()
+	o.tell(&n)
+	return n.lost != nil
+}
+
+// lasted is the scheduler's look at a lease that is over: whether what it left is to be
+// freed now, since the time is over that its holder was promised. The mutex is held.
+func (o *owner) lasted(now clock.Moment) (free bool) {
+	s := &o.state
+	if s.Lasting.Load() && s.Validity.Left(now.Instant) > 0 {
+		o.l.sched.Set(&o.due, s.Validity.End(), s.Validity.End())
+		return false
+	}
+	o.l.sched.Drop(&o.due)
+	return s.Lasting.Swap(false)
+}
+
+// check finds out, from the clock, whether the lease still stands: timers may
+// be late, the clock is not.
+func (o *owner) check(gen uint32) error {
+	o.mu.Lock()
+	n, err := o.checked(gen)
+	o.mu.Unlock()
+	o.tell(&n)
+	return err
+}
+
+// checked is check under the mutex.
+func (o *owner) checked(gen uint32) (n news, err error) {
+	s := &o.state
+	if gen != s.Generation {
+		return n, ErrReleased
+	}
+	if s.Phase == protocol.Held {
+		if s.IsAlive(clock.Read(o.l.settings.clock).Instant) {
+			return n, nil
+		}
+		n = o.end(o.expiry())
+	}
+	if o.lost != nil {
+		return n, o.lost
+	}
+	return n, ErrReleased
 }
 
 // handle is a nested Lease's hold on the owner of its token. The owner must not lead back
@@ -267,7 +399,7 @@ func (r *request) nest(ctx context.Context) (*Lease, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	now := clock.Read(r.l.settings.clock).Instant
-	if outer.gen != o.state.gen || outer.gone() || !o.state.alive(now) {
+	if outer.gen != o.state.Generation || outer.gone() || !o.state.IsAlive(now) {
 		return nil, nil //nolint:nilnil // neither a lease nor an error: go on
 	}
 	if r.opts.fencing && outer.fence == 0 {
@@ -283,7 +415,7 @@ func (r *request) nest(ctx context.Context) (*Lease, error) {
 	}
 	g := &handle{owner: o}
 	o.handles.nested = append(o.handles.nested, g)
-	le := &Lease{owner: o, gen: o.state.gen, base: ctx, handle: g, fence: outer.fence}
+	le := &Lease{owner: o, gen: o.state.Generation, base: ctx, handle: g, fence: outer.fence}
 	le.cleanup = runtime.AddCleanup(le, (*handle).abandon, g)
 	return le, nil
 }
@@ -310,7 +442,7 @@ func (le *Lease) gone() bool {
 func (le *Lease) over() bool {
 	le.owner.mu.Lock()
 	defer le.owner.mu.Unlock()
-	return le.gen == le.owner.state.gen && le.gone()
+	return le.gen == le.owner.state.Generation && le.gone()
 }
 
 // letGo ends one of several handles, and says whether it did: the last one is
@@ -319,7 +451,7 @@ func (o *owner) letGo(le *Lease) bool {
 	if o.handles.open() <= 1 {
 		return false
 	}
-	le.end = o.state.valid.until()
+	le.end = o.state.Validity.Until()
 	cancel := o.cancel
 	if g := le.handle; g != nil {
 		g.gone, cancel = true, g.cancel

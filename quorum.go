@@ -1,163 +1,184 @@
 package redlock
 
 import (
-	"slices"
+	"errors"
+	"fmt"
+	"strings"
 	"time"
 
+	"github.com/hashicorp/go-multierror"
+
+	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/vote"
 )
 
-// This file is one voting round as a pure state machine. It knows no Redis, no
-// goroutine and no clock: votes come in, a verdict comes out.
+// This file says who wins a round of votes, and what the caller is told of a round that was not won. It knows
+// no Redis, no goroutine and no clock: a tally comes in, and a verdict comes out.
 
-// verdict is where a round stands.
-type verdict uint8
+// rules are the two rules of Redlock: the quorum, in this file, and the validity, in clock.go. They are handed
+// down to package protocol, so that the library, the simulator and the search all run these very lines.
+type rules struct{ drift Drift }
 
-const (
-	undecided verdict = iota
-	granted           // a majority granted
-	held              // a majority voted, and we cannot get one
-	noQuorum          // a majority cannot vote any more
-	badConfig         // no majority is possible without nodes that are misconfigured, or one has a foreign seal
-)
-
-func (v verdict) String() string {
-	return [...]string{"undecided", "granted", "held", "no quorum", "configuration"}[v]
+// Majority returns how many of n nodes make a quorum. Any two quorums share a node, which grants a lock once.
+func (rules) Majority(n int) int {
+	return n/2 + 1
 }
 
-// majority is how many of n nodes make a quorum.
-func majority(n int) int { return n/2 + 1 }
-
-// round counts votes. The zero round has no nodes; newRound makes one.
-type round struct {
-	votes   []vote.Vote
-	need    int
-	counts  [vote.Foreign + 1]int
-	outcome verdict
-}
-
-// newRound is a round of n nodes with no vote yet. A buffer for the votes may
-// be given, to save an allocation.
-func newRound(n int, buf []vote.Vote) round {
-	r := round{votes: append(buf[:0], make([]vote.Vote, n)...), need: majority(n)}
-	r.counts[vote.Pending] = n
-	return r
-}
-
-// cast records the vote of node i and returns the verdict. The first vote of a
-// node counts, a second one is ignored. Votes that come after the verdict are
-// recorded and change it no more.
-func (r *round) cast(i int, v vote.Vote) verdict {
-	if r.votes[i] != vote.Pending || v == vote.Pending {
-		return r.outcome
+// Judge decides a round as early as the votes allow: as soon as the pending ones cannot change the verdict.
+func (rules) Judge(t vote.Tally) vote.Verdict {
+	switch {
+	case t.Foreign > 0:
+		return vote.BadConfig
+	case t.Granted >= t.Need:
+		return vote.Won
+	case t.Granted+t.Pending >= t.Need:
+		return vote.Undecided // a quorum for us is still possible
+	case t.Granted+t.Held >= t.Need:
+		return vote.Refused
+	case t.Failed+t.Misconfigured > t.Nodes()-t.Need:
+		return withoutQuorum(t)
 	}
-	r.votes[i] = v
-	r.counts[vote.Pending]--
-	r.counts[v]++
-	if r.outcome == undecided {
-		r.outcome = r.judge()
-	}
-	return r.outcome
+	return vote.Undecided // we cannot win, and it is still open whether a quorum votes at all
 }
 
-// recast replaces all votes, in a round where an answer may change what the others
-// are worth. After the verdict nothing changes any more.
-func (r *round) recast(votes []vote.Vote) verdict {
-	if r.outcome != undecided {
-		return r.outcome
+// JudgeFinal decides a round that Judge left open, when no more votes will come.
+func (rules) JudgeFinal(t vote.Tally) vote.Verdict {
+	if t.Granted+t.Held >= t.Need {
+		return vote.Refused
 	}
-	copy(r.votes, votes)
-	clear(r.counts[:])
-	for _, v := range votes {
-		r.counts[v]++
-	}
-	r.outcome = r.judge()
-	return r.outcome
+	return withoutQuorum(t)
 }
 
-// refused are the nodes that voted for somebody else.
-func (r *round) refused() (nodes []int) {
-	for i, v := range r.votes {
-		if v == vote.Held {
-			nodes = append(nodes, i)
+// withoutQuorum returns the verdict of a round in which too few nodes voted. It blames the configuration only if
+// the nodes that are set up correctly are too few for a quorum, since waiting does not help then.
+func withoutQuorum(t vote.Tally) vote.Verdict {
+	if t.Misconfigured > t.Nodes()-t.Need {
+		return vote.BadConfig
+	}
+	return vote.NoQuorum
+}
+
+// checkNodes refuses lists that cannot be a quorum.
+func checkNodes(nodes []Node) error {
+	if len(nodes) == 0 {
+		return &ConfigError{"nodes", "none", "give at least one; three or five to survive the loss of one or two"}
+	}
+	var errs []error
+	seen := make(map[string]int)
+	for i, n := range nodes {
+		switch {
+		case n.err != nil:
+			errs = append(errs, n.err)
+		case n.dialer == nil:
+			errs = append(errs, &ConfigError{fmt.Sprintf("node %d", i), "", "is the zero Node; make it with Master, Client or ParseNodes"})
+		default:
+			if j, ok := seen[n.where]; ok {
+				errs = append(errs, &ConfigError{fmt.Sprintf("node %d", i), n.String(), fmt.Sprintf("is listed twice (node %d is the same); list every server once", j)})
+			}
+			seen[n.where] = i
 		}
 	}
-	return nodes
+	return errors.Join(errs...)
 }
 
-// reopen lets the nodes vote once more that voted for somebody else.
-func (r *round) reopen() (nodes []int) {
-	nodes = r.refused()
-	for _, i := range nodes {
-		r.votes[i] = vote.Pending
-	}
-	r.counts[vote.Held] -= len(nodes)
-	r.counts[vote.Pending] += len(nodes)
-	r.outcome = undecided
-	return nodes
+// QuorumError reports that a call got no majority, and how the nodes answered. It Is [ErrHeld] when a
+// majority voted and [ErrNoQuorum] when not, never both.
+type QuorumError struct {
+	Name    string // "" where it is about no name, as that of [Health.Err]
+	N, Need int    // nodes, and how many of them make a majority
+	// How the nodes answered; the four add up to N.
+	Granted, Held, Failed, Pending int
+	// RetryAfter is when trying again may first succeed: what is left of the
+	// holder's lease, or of a quarantine; zero where it is not known.
+	RetryAfter time.Duration
+	// Nodes has a *NodeError for every node that did not vote, and for a key
+	// that no holder would have left. Nil when there is none.
+	Nodes *multierror.Error
+
+	late bool // a majority was won, after the validity had ended
 }
 
-// expire is the end of the node timeout: who has not voted, does not.
-func (r *round) expire() verdict {
-	if r.outcome == undecided {
-		r.outcome = r.judgeFinal()
-	}
-	return r.outcome
-}
+// held tells ErrHeld from ErrNoQuorum: no error is both (promise P1).
+func (e *QuorumError) held() bool { return !e.late && e.Granted+e.Held >= e.Need }
 
-// judge decides as early as the votes allow: granted at a
-// majority; held or no quorum as soon as what is still open cannot matter.
-func (r *round) judge() verdict {
-	n := len(r.votes)
-	open := r.counts[vote.Pending]
-	failed := r.counts[vote.Failed] + r.counts[vote.Misconfigured]
-	voted := r.counts[vote.Granted] + r.counts[vote.Held]
+func (e *QuorumError) Error() string {
+	var b strings.Builder
 	switch {
-	case r.counts[vote.Foreign] > 0:
-		return badConfig
-	case r.counts[vote.Granted] >= r.need:
-		return granted
-	case r.counts[vote.Granted]+open >= r.need:
-		return undecided // a majority for us is still possible
-	case voted >= r.need:
-		return held
-	case failed > n-r.need:
-		return r.failure()
+	case e.held():
+		fmt.Fprintf(&b, "redlock: %q is held by another", e.Name)
+	case e.Name == "": // it is about the nodes
+		b.WriteString("redlock: no quorum")
+	default:
+		fmt.Fprintf(&b, "redlock: no quorum for %q", e.Name)
 	}
-	return undecided // who won is clear, whether a majority votes is not
+	fmt.Fprintf(&b, " (%d of %d needed; %d granted, %d held, %d failed, %d silent)",
+		e.Need, e.N, e.Granted, e.Held, e.Failed, e.Pending)
+	if e.RetryAfter > 0 {
+		fmt.Fprintf(&b, "; try again in %v", e.RetryAfter.Round(time.Millisecond))
+	}
+	writeNodes(&b, e.Nodes)
+	return b.String()
 }
 
-// judgeFinal decides when no further vote will come.
-func (r *round) judgeFinal() verdict {
-	if r.counts[vote.Granted]+r.counts[vote.Held] >= r.need {
-		return held
+// Is reports whether target is the verdict: [ErrHeld] or [ErrNoQuorum].
+func (e *QuorumError) Is(target error) bool {
+	switch target {
+	case ErrHeld:
+		return e.held()
+	case ErrNoQuorum:
+		return !e.held()
 	}
-	return r.failure()
+	return false
 }
 
-// failure tells a round that trouble ended from one that configuration ended:
-// the latter only when the nodes without such a fault cannot make a majority.
-func (r *round) failure() verdict {
-	if r.counts[vote.Misconfigured] > len(r.votes)-r.need {
-		return badConfig
+// Unwrap gives the nodes' own errors.
+func (e *QuorumError) Unwrap() error {
+	if e.Nodes == nil {
+		return nil
 	}
-	return noQuorum
+	return e.Nodes
 }
 
-// tally gives the counts of a QuorumError; the four add up to N.
-func (r *round) tally() (granted, held, failed, pending int) {
-	return r.counts[vote.Granted], r.counts[vote.Held],
-		r.counts[vote.Failed] + r.counts[vote.Misconfigured] + r.counts[vote.Foreign], r.counts[vote.Pending]
+// Why a quorum that granted the lock gave no lease.
+var (
+	errLate    = errors.New("the majority came after the validity had ended; the nodes are too slow for this TTL")
+	errNoFence = errors.New("the fence could not be written to a majority in time; the name was given back")
+)
+
+// roundError returns the error of an acquire round that gave no lease, and nil for a round that is undecided.
+// late says why a round that was won gave none. o.mu must be held.
+func (o *owner) roundError(late error) error {
+	s := &o.state
+	switch misfit := o.l.nodes.Deployment.Misfit(); {
+	case s.Round.Verdict == vote.Undecided:
+		return nil
+	case misfit != nil && (s.Round.Verdict == vote.BadConfig || s.Round.Verdict == vote.NoQuorum):
+		// While the other nodes do not vote, a round ends before the node with the foreign seal has
+		// answered. Without this the caller would wait for ever.
+		return misfit
+	case s.Round.Verdict == vote.BadConfig:
+		return &diag.ConfigOfNodes{
+			Conf:  diag.Wrong("nodes", fmt.Sprintf("%d of %d", s.Round.Misconfigured, len(s.Nodes)), "are set up so that no majority can vote"),
+			Nodes: o.nodeErrors("acquire"),
+		}
+	}
+	e := &QuorumError{Name: s.Name, N: len(s.Nodes), Need: s.Round.Need, Nodes: o.nodeErrors("acquire"), late: late != nil}
+	e.Granted, e.Held, e.Failed, e.Pending = s.Round.Counts()
+	if late != nil {
+		e.Nodes = appendNode(e.Nodes, "all nodes", "acquire", late)
+	}
+	if s.Round.Verdict == vote.NoQuorum {
+		e.RetryAfter = s.Round.RetryAfter(s.Quarantines)
+	}
+	return e
 }
 
-// retryAfter is when a lost round may first be won: the time after which enough
-// of the nodes that did not grant are free, each given with what it still
-// waits for. It is zero when that is not known. left is sorted in place.
-func (r *round) retryAfter(left []time.Duration) time.Duration {
-	missing := r.need - r.counts[vote.Granted]
-	if missing <= 0 || len(left) < missing {
-		return 0
+// nodeErrors returns what the nodes said in the latest round, where that did not count. o.mu must be held.
+func (o *owner) nodeErrors(op string) (all *multierror.Error) {
+	for i := range o.state.Nodes {
+		if err := o.state.Nodes[i].Err; err != nil {
+			all = appendNode(all, o.l.nodes.Names[i], op, err)
+		}
 	}
-	slices.Sort(left)
-	return left[missing-1]
+	return all
 }

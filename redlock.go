@@ -69,6 +69,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/events"
 	"github.com/redlock-go/redlock/internal/core/fencing"
 	"github.com/redlock-go/redlock/internal/core/nodeset"
+	"github.com/redlock-go/redlock/internal/core/protocol"
 	"github.com/redlock-go/redlock/internal/core/schedule"
 	"github.com/redlock-go/redlock/internal/core/seal"
 	"github.com/redlock-go/redlock/internal/core/token"
@@ -81,6 +82,7 @@ import (
 // each, until Close.
 type Locker struct {
 	settings      settings
+	rules         protocol.Rules
 	asking        atomic.Int64 // callers without a lease yet
 	nodes         *nodeset.Set
 	sched         *schedule.Scheduler[*owner]
@@ -111,7 +113,7 @@ func New(which []Node, opts ...Option) (*Locker, error) {
 	if err := errors.Join(checkNodes(which), set.complete()); err != nil {
 		return nil, err
 	}
-	l := &Locker{settings: set, token: token.Dated(set.clock)}
+	l := &Locker{settings: set, rules: rules{set.drift}, token: token.Dated(set.clock)}
 	l.sched = schedule.New[*owner](set.clock)
 	l.log = events.NewLog(set.logger, set.clock)
 	l.events = events.NewDispatcher(l.log)
@@ -149,15 +151,15 @@ func (l *Locker) Close() error {
 
 // ofNodes are the settings that concern the nodes.
 func (s *settings) ofNodes(n int) nodeset.Settings {
-	mode := seal.Strict
+	need, mode := rules{}.Majority(n), seal.Strict
 	if s.bestEffort {
 		mode = seal.BestEffort
 	}
 	return nodeset.Settings{
 		Mode: mode, Prefix: s.prefix, MaxTTL: s.maxTTL, List: s.list, Timeout: s.nodeTimeout, Clock: s.clock, Failed: appendNode,
-		Majority: majority(n),
+		Majority: need,
 		NoMajority: func(name string, granted int, nodes *multierror.Error) error {
-			return &QuorumError{Name: name, N: n, Need: majority(n), Granted: granted, Failed: n - granted, Nodes: nodes}
+			return &QuorumError{Name: name, N: n, Need: need, Granted: granted, Failed: n - granted, Nodes: nodes}
 		},
 		Missing: func(op string, n, granted, failed int, nodes *multierror.Error) error {
 			return &QuorumError{Name: op, N: n, Need: n, Granted: granted, Failed: failed, Nodes: nodes, late: true}

@@ -14,6 +14,8 @@ import (
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/protocol"
 	"github.com/redlock-go/redlock/internal/core/vote"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
@@ -46,18 +48,18 @@ func pack(flags []bool, numbers ...uint8) (word uint32) {
 // sorts the nodes, since their order does not matter.
 func (w *searchWorld) key() (k searchKey) {
 	s, now := &w.lease, w.moment().Instant
-	acquiring := s.phase == phaseAcquiring
+	acquiring := s.Phase == protocol.Acquiring
 	for i := range w.nodes {
 		n, l := &w.nodes[i], &w.leases[i]
 		k[i] = pack([]bool{
-			n.forgetful, n.key == keyOfA, n.key == keyOfB, n.backsB, n.quarantined, n.answer != backend.None && n.seq == s.seq,
+			n.forgetful, n.key == keyOfA, n.key == keyOfB, n.backsB, n.quarantined, n.answer != backend.None && n.seq == s.Seq,
 			acquiring && w.votes[i] == vote.Granted, acquiring && w.votes[i] == vote.Held, acquiring && w.votes[i] == vote.Failed,
-			l.confirmed, l.readdedIn > 0, l.readdedIn > 0 && l.readdedIn == s.seq,
-			s.inFlight && l.counted, s.inFlight && l.err != nil, s.inFlight && (l.code == backend.Readded || l.code == backend.Other || l.code == backend.Broken),
-		}, uint8(n.answer), n.life, n.quarantine, ticks(l.backing.length-now.Since(l.backing.from)))
+			l.Confirmed, l.ReaddedIn > 0, l.ReaddedIn > 0 && l.ReaddedIn == s.Seq,
+			s.InFlight && l.Counted, s.InFlight && l.Err != nil, s.InFlight && (l.Code == backend.Readded || l.Code == backend.Other || l.Code == backend.Broken),
+		}, uint8(n.answer), n.life, n.quarantine, ticks(l.Backing.Length-now.Since(l.Backing.From)))
 	}
 	slices.Sort(k[:3])
-	k[3] = pack([]bool{s.ttl > 0, acquiring, s.inFlight, s.seq > 0, s.renewErr != nil}, w.rivalLeft, w.roundLeft(), ticks(s.valid.left(now)))
+	k[3] = pack([]bool{s.TTL > 0, acquiring, s.InFlight, s.Seq > 0, s.ExtendErr != nil}, w.rivalLeft, w.roundLeft(), ticks(s.Validity.Left(now)))
 	return k
 }
 
@@ -124,43 +126,41 @@ func searchFinds(t *testing.T) {
 }
 
 // keyedFields has a change of each field that the key has to show. Each is applied to midRenewal.
-var keyedFields = map[string]func(s *leaseState){
-	"ttl":                  func(s *leaseState) { s.ttl = 0 },
-	"phase":                func(s *leaseState) { s.phase = phaseAcquiring },
-	"inFlight":             func(s *leaseState) { s.inFlight = false },
-	"seq":                  func(s *leaseState) { s.seq = 0 },
-	"from":                 func(s *leaseState) { s.from.Mono -= searchTick },
-	"sentTTL":              func(s *leaseState) { s.sentTTL = searchTick },
-	"renewErr":             func(s *leaseState) { s.renewErr = diag.ErrSilent },
-	"valid.from":           func(s *leaseState) { s.valid.from.Mono -= searchTick },
-	"valid.length":         func(s *leaseState) { s.valid.length -= searchTick },
-	"nodes.backing.from":   func(s *leaseState) { s.nodes[0].backing.from.Mono -= searchTick },
-	"nodes.backing.length": func(s *leaseState) { s.nodes[0].backing.length -= searchTick },
-	"nodes.confirmed":      func(s *leaseState) { s.nodes[0].confirmed = false },
-	"nodes.code":           func(s *leaseState) { s.nodes[0].code = backend.Readded },
-	"nodes.counted":        func(s *leaseState) { s.nodes[0].counted = true },
-	"nodes.readdedIn":      func(s *leaseState) { s.nodes[0].readdedIn = 1 },
-	"nodes.err":            func(s *leaseState) { s.nodes[0].err = diag.ErrSilent },
+var keyedFields = map[string]func(s *protocol.State){
+	"TTL":                  func(s *protocol.State) { s.TTL = 0 },
+	"Phase":                func(s *protocol.State) { s.Phase = protocol.Acquiring },
+	"InFlight":             func(s *protocol.State) { s.InFlight = false },
+	"Seq":                  func(s *protocol.State) { s.Seq = 0 },
+	"RoundStart":           func(s *protocol.State) { s.RoundStart.Mono -= searchTick },
+	"SentTTL":              func(s *protocol.State) { s.SentTTL = searchTick },
+	"ExtendErr":            func(s *protocol.State) { s.ExtendErr = diag.ErrSilent },
+	"Validity.From":        func(s *protocol.State) { s.Validity.From.Mono -= searchTick },
+	"Validity.Length":      func(s *protocol.State) { s.Validity.Length -= searchTick },
+	"Nodes.Backing.From":   func(s *protocol.State) { s.Nodes[0].Backing.From.Mono -= searchTick },
+	"Nodes.Backing.Length": func(s *protocol.State) { s.Nodes[0].Backing.Length -= searchTick },
+	"Nodes.Confirmed":      func(s *protocol.State) { s.Nodes[0].Confirmed = false },
+	"Nodes.Code":           func(s *protocol.State) { s.Nodes[0].Code = backend.Readded },
+	"Nodes.Counted":        func(s *protocol.State) { s.Nodes[0].Counted = true },
+	"Nodes.ReaddedIn":      func(s *protocol.State) { s.Nodes[0].ReaddedIn = 1 },
+	"Nodes.Err":            func(s *protocol.State) { s.Nodes[0].Err = diag.ErrSilent },
 }
 
 // otherFields says of every other field why the key may leave it out.
 var otherFields = map[string]string{
-	"round.votes":   "in the key while acquiring, and not read after that",
-	"round.counts":  "follows from round.votes",
-	"round.outcome": "follows from round.votes",
-	"round.need":    "constant",
-	"drift.Rate":    "constant",
-	"drift.Fixed":   "constant",
-	"fails":         "decides when the next round begins, and the search begins one at any time",
-	"since":         "read by hand-overs and hold times, which are not searched",
-	"gen":           "hand-overs are not searched",
-	"handed":        "hand-overs are not searched",
-	"fence":         "fencing tokens are not searched",
-	"place":         "queues are not searched",
-	"quarantines":   "for error messages",
-	"lost":          "set when the lease ends, where a path of the search ends",
-	"nodes.owed":    "releases are not searched",
-	"nodes.server":  "Clusters are not searched",
+	"Round.Votes":   "in the key while acquiring, and not read after that",
+	"Round.Tally":   "follows from Round.Votes",
+	"Round.Verdict": "follows from Round.Votes",
+	"Round.rules":   "constant",
+	"Rules":         "constant",
+	"FailedExtends": "decides when the next round begins, and the search begins one at any time",
+	"HeldSince":     "read by hand-overs and hold times, which are not searched",
+	"Generation":    "hand-overs are not searched",
+	"HandOvers":     "hand-overs are not searched",
+	"Fence":         "fencing tokens are not searched",
+	"Queue":         "queues are not searched",
+	"Quarantines":   "for error messages",
+	"Nodes.owed":    "releases are not searched",
+	"Nodes.server":  "Clusters are not searched",
 }
 
 // tokenFields are those of the embedded node.Token. None changes in a search, but for Newest, which follows seq.
@@ -169,7 +169,7 @@ var tokenFields = []string{
 	"Several", "Shared", "Proposal", "InQueue", "Over", "Lasting", "Newest", "Pipeline", "Sent",
 }
 
-// fieldPaths lists the fields of a type, with those of embedded structs and of this package's structs inside it.
+// fieldPaths lists the fields of a type, with those of the Token, the Round and protocol's own structs inside it.
 func fieldPaths(prefix string, of reflect.Type) (paths []string) {
 	for f := range of.Fields() {
 		inner := f.Type
@@ -177,9 +177,9 @@ func fieldPaths(prefix string, of reflect.Type) (paths []string) {
 			inner = inner.Elem()
 		}
 		switch {
-		case f.Anonymous:
+		case inner == reflect.TypeFor[node.Token]():
 			paths = append(paths, fieldPaths(prefix, inner)...)
-		case inner.Kind() == reflect.Struct && inner.PkgPath() == reflect.TypeFor[leaseState]().PkgPath():
+		case inner == reflect.TypeFor[vote.Round](), inner.Kind() == reflect.Struct && inner.PkgPath() == reflect.TypeFor[protocol.State]().PkgPath():
 			paths = append(paths, fieldPaths(prefix+f.Name+".", inner)...)
 		default:
 			paths = append(paths, prefix+f.Name)
@@ -191,15 +191,15 @@ func fieldPaths(prefix string, of reflect.Type) (paths []string) {
 // A field that the key ignores makes the search skip states without a word.
 func TestSearchKeyKnowsEveryField(t *testing.T) {
 	known := slices.Concat(slices.Collect(maps.Keys(keyedFields)), slices.Collect(maps.Keys(otherFields)), tokenFields)
-	require.ElementsMatch(t, fieldPaths("", reflect.TypeFor[leaseState]()), known,
+	require.ElementsMatch(t, fieldPaths("", reflect.TypeFor[protocol.State]()), known,
 		"put a new field into searchWorld.key and keyedFields, or say in otherFields why no step reads it")
 
 	midRenewal := newSearchWorld(&searchScope{ttls: []uint8{2}})
 	midRenewal.begin(2)
 	for i := range midRenewal.nodes {
 		before := midRenewal.key()
-		midRenewal.lease.round.cast(i, vote.Granted)
-		require.NotEqual(t, before, midRenewal.key(), "round.votes")
+		midRenewal.lease.Round.Cast(i, vote.Granted)
+		require.NotEqual(t, before, midRenewal.key(), "Round.Votes")
 		require.True(t, midRenewal.runCall(i, false) && midRenewal.hear(i))
 	}
 	require.True(t, midRenewal.win() && midRenewal.renew(2))

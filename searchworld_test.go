@@ -8,6 +8,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/protocol"
 	"github.com/redlock-go/redlock/internal/core/vote"
 )
 
@@ -58,8 +59,8 @@ type searchWorld struct {
 	now   time.Duration
 	nodes [3]searchNode
 
-	lease  leaseState // its ttl is 0 until A begins
-	leases [3]nodeLease
+	lease  protocol.State // its ttl is 0 until A begins
+	leases [3]protocol.Node
 	votes  [3]vote.Vote
 
 	rivalLeft uint8 // ticks of B's validity; 0 between its attempts
@@ -67,7 +68,7 @@ type searchWorld struct {
 
 func newSearchWorld(scope *searchScope) *searchWorld {
 	w := &searchWorld{scope: scope, now: time.Hour}
-	w.lease.drift, w.lease.nodes, w.lease.round = defaults().drift, w.leases[:], newRound(3, w.votes[:0])
+	w.lease.Rules, w.lease.Nodes, w.lease.Round = shippedRules(), w.leases[:], vote.NewRound(shippedRules(), 3, w.votes[:0])
 	for i := range scope.forgetful {
 		w.nodes[i].forgetful = true
 	}
@@ -76,7 +77,7 @@ func newSearchWorld(scope *searchScope) *searchWorld {
 
 func (w *searchWorld) copyFrom(other *searchWorld) {
 	*w = *other //nolint:govet // one goroutine has the token's atomics
-	w.lease.nodes, w.lease.round.votes = w.leases[:], w.votes[:]
+	w.lease.Nodes, w.lease.Round.Votes = w.leases[:], w.votes[:]
 }
 
 func (w *searchWorld) moment() clock.Moment {
@@ -87,14 +88,14 @@ func (w *searchWorld) moment() clock.Moment {
 func (w *searchWorld) violation() string {
 	now, backers := w.moment().Instant, 0
 	for i := range w.nodes {
-		if !w.leases[i].backing.lasts(now) {
+		if !w.leases[i].Backing.Lasts(now) {
 			continue
 		}
 		if backers++; w.nodes[i].backsB {
 			return fmt.Sprintf("node %d backs both A and B", i)
 		}
 	}
-	if w.lease.promised(now) && backers < 2 {
+	if w.lease.IsPromised(now) && backers < 2 {
 		return "A is valid, and no majority backs it"
 	}
 	return ""
@@ -145,40 +146,40 @@ func (w *searchWorld) tick() bool {
 	}
 	// A goes on for a tick past its end, as a paused process does: the library has to refuse it then.
 	s := &w.lease
-	if s.phase == phaseHeld {
-		return s.valid.left(w.moment().Instant) > -searchTick
+	if s.Phase == protocol.Held {
+		return s.Validity.Left(w.moment().Instant) > -searchTick
 	}
-	return s.ttl == 0 || w.now-s.from.Mono <= s.ttl
+	return s.TTL == 0 || w.now-s.RoundStart.Mono <= s.TTL
 }
 
 func (w *searchWorld) begin(ttl uint8) bool {
-	if w.lease.ttl != 0 {
+	if w.lease.TTL != 0 {
 		return false
 	}
-	w.lease.ttl, w.lease.from = time.Duration(ttl)*searchTick, w.moment()
+	w.lease.TTL, w.lease.RoundStart = time.Duration(ttl)*searchTick, w.moment()
 	return true
 }
 
 func (w *searchWorld) win() bool {
-	return w.lease.phase == phaseAcquiring && w.lease.round.outcome == granted && w.lease.won(w.moment())
+	return w.lease.Phase == protocol.Acquiring && w.lease.Round.Verdict == vote.Won && w.lease.Win(w.moment())
 }
 
 // renew times the open round out, and begins the next.
 func (w *searchWorld) renew(ttl uint8) bool {
-	if !w.lease.alive(w.moment().Instant) {
+	if !w.lease.IsAlive(w.moment().Instant) {
 		return false
 	}
-	w.decide(w.lease.extendExpired())
-	w.lease.extendAll(time.Duration(ttl)*searchTick, w.moment())
+	w.decide(w.lease.ExpireExtend())
+	w.lease.BeginExtend(time.Duration(ttl)*searchTick, w.moment())
 	return true
 }
 
 // decide is what owner.extendDecided does to the state.
-func (w *searchWorld) decide(outcome extendOutcome) (goesOn bool) {
-	if outcome == roundFailed {
-		w.lease.renewErr = diag.ErrSilent
+func (w *searchWorld) decide(outcome protocol.ExtendOutcome) (goesOn bool) {
+	if outcome == protocol.ExtendFailed {
+		w.lease.ExtendErr = diag.ErrSilent
 	}
-	return outcome != roundLost
+	return outcome != protocol.ExtendLost
 }
 
 // runCall runs A's newest call, which may have run before, and puts the answer on its way. With unheard, an
@@ -188,14 +189,14 @@ func (w *searchWorld) decide(outcome extendOutcome) (goesOn bool) {
 // turns READDED into MINE as unheard does.
 func (w *searchWorld) runCall(i int, unheard bool) bool {
 	n, s := &w.nodes[i], &w.lease
-	if s.ttl == 0 || n.key == keyOfB || n.answer != backend.None {
+	if s.TTL == 0 || n.key == keyOfB || n.answer != backend.None {
 		return false
 	}
-	n.seq, n.quarantined = s.seq, n.quarantine > 0
+	n.seq, n.quarantined = s.Seq, n.quarantine > 0
 	switch {
-	case s.seq == 0 && n.quarantined:
+	case s.Seq == 0 && n.quarantined:
 		return false // the pipeline makes no vote of it
-	case s.seq == 0:
+	case s.Seq == 0:
 		n.answer = backend.OK
 	case n.key == keyOfA || unheard:
 		n.answer = backend.Mine
@@ -210,11 +211,11 @@ func (w *searchWorld) runCall(i int, unheard bool) bool {
 
 // roundLeft is how many ticks are left of the TTL of A's newest round.
 func (w *searchWorld) roundLeft() uint8 {
-	s, ttl := &w.lease, w.lease.sentTTL
-	if s.seq == 0 {
-		ttl = s.ttl
+	s, ttl := &w.lease, w.lease.SentTTL
+	if s.Seq == 0 {
+		ttl = s.TTL
 	}
-	return ticks(ttl - w.moment().Since(s.from.Instant))
+	return ticks(ttl - w.moment().Since(s.RoundStart.Instant))
 }
 
 func (w *searchWorld) hear(i int) bool {
@@ -226,10 +227,10 @@ func (w *searchWorld) hear(i int) bool {
 		return false
 	case backend.OK:
 		a.Vote = vote.Granted
-		w.lease.voted(i, &a)
+		w.lease.RecordVote(i, &a)
 		return true
 	}
-	return w.decide(w.lease.extended(i, seq, &a, w.moment()))
+	return w.decide(w.lease.RecordExtend(i, seq, &a, w.moment()))
 }
 
 // refusals are the answers that must not count. Vote is for an acquire, and Code for a renewal.
@@ -245,13 +246,13 @@ var refusals = []node.Answer{
 // refuse answers A's newest round, and sets no key.
 func (w *searchWorld) refuse(i int, a node.Answer) bool {
 	s := &w.lease
-	if s.seq > 0 {
-		return w.decide(s.extended(i, s.seq, &a, w.moment()))
+	if s.Seq > 0 {
+		return w.decide(s.RecordExtend(i, s.Seq, &a, w.moment()))
 	}
-	if s.ttl == 0 {
+	if s.TTL == 0 {
 		return false
 	}
-	s.voted(i, &a)
+	s.RecordVote(i, &a)
 	return true
 }
 

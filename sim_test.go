@@ -18,6 +18,7 @@ import (
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/protocol"
 	"github.com/redlock-go/redlock/internal/core/seal"
 	"github.com/redlock-go/redlock/internal/core/waiters"
 	"github.com/redlock-go/redlock/internal/memnode"
@@ -62,7 +63,7 @@ type game struct {
 	once    bool          // …but who waits already
 	zombie  bool          // a request may be executed late, and nobody knows
 
-	fences    map[string]Fence         // by name: the latest grant's with one
+	fences    map[string]int64         // by name: the latest grant's with one
 	kept      map[string]time.Duration // by name: not to be granted before
 	minima    map[string]*minimum      // by token
 	ended     map[string]time.Duration // by token: when Break had ended it on all nodes
@@ -120,7 +121,7 @@ func newGame(seed uint64, set sim.Settings) *game {
 		set.Lag = simLag
 	}
 	g := &game{World: sim.New(seed, set), zombie: set.NoKill || set.Repeats, sometimes: make(map[string]int), trouble: simFaults, backoff: 200,
-		keys: []string{"lock:x"}, fences: make(map[string]Fence), kept: make(map[string]time.Duration), minima: make(map[string]*minimum), ended: make(map[string]time.Duration)}
+		keys: []string{"lock:x"}, fences: make(map[string]int64), kept: make(map[string]time.Duration), minima: make(map[string]*minimum), ended: make(map[string]time.Duration)}
 	if set.Groups > 0 {
 		// A key of which the owner knows nothing may stand in a copy, or at an old master.
 		g.trouble, g.zombie = simGroupFaults, true
@@ -204,7 +205,7 @@ func (g *game) play() {
 // held says whether somebody has the name.
 func (g *game) held() bool {
 	for _, c := range g.clients {
-		if c.h != nil && c.holding && c.h.promised(c.moment().Instant) {
+		if c.h != nil && c.holding && c.h.IsPromised(c.moment().Instant) {
 			return true
 		}
 	}
@@ -234,7 +235,7 @@ func (g *game) auditToken(node int, token string) {
 	if c.gone || g.away(token) {
 		return // its keys end with their TTL
 	}
-	mine := func(h *leaseState) bool { return h != nil && h.ID == token && !h.Dead() }
+	mine := func(h *protocol.State) bool { return h != nil && h.ID == token && !h.Dead() }
 	if !mine(c.h) && !mine(c.try) && c.owesNothing(node) {
 		g.Violated("node %d has the key of %s, whose owner thinks that it cleaned up", node, token)
 	}

@@ -205,7 +205,7 @@ func forgetsVotes(g *game) {
 	var sound time.Duration // when the last quarantine is over
 	g.every(10*time.Millisecond, func() {
 		for _, c := range g.running() {
-			if c.try != nil && c.try.nodes[0].confirmed && g.Now() > sound {
+			if c.try != nil && c.try.Nodes[0].Confirmed && g.Now() > sound {
 				g.Pause(c.id, simTTL)
 				g.Nodes[0].Forget()
 				sound = g.Now() + seal.Quarantine(simTTL)

@@ -10,6 +10,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/cluster"
 	"github.com/redlock-go/redlock/internal/core/fencing"
 	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/protocol"
 	"github.com/redlock-go/redlock/internal/core/seal"
 	"github.com/redlock-go/redlock/internal/core/vote"
 	"github.com/redlock-go/redlock/internal/core/waiters"
@@ -31,7 +32,7 @@ type simClient struct {
 	owners     []cluster.BucketOwner // of those that are slots of a Cluster; see simslot_test.go
 	flying     []bool                // a dial or a batch of that pipeline is out
 	wake       []time.Duration       // when that pipeline is looked at again without a call
-	h          *leaseState
+	h          *protocol.State
 	tokens     int
 	foreign    bool // configured otherwise than the rest
 	gone       bool // its process is over: see simprocess_test.go
@@ -39,15 +40,15 @@ type simClient struct {
 
 	// Waiting: see simwait_test.go.
 	front         waiters.Front
-	line          []int       // the callers that wait, first come first served
-	idle          int         // the callers that do something else
-	busy          bool        // a try or a registration of the first is out
-	try           *leaseState // …the try
-	gate          int         // …the node that it asked first, -1 for none
-	rests         int         // how often it rested: a timer of an earlier rest is void
+	line          []int           // the callers that wait, first come first served
+	idle          int             // the callers that do something else
+	busy          bool            // a try or a registration of the first is out
+	try           *protocol.State // …the try
+	gate          int             // …the node that it asked first, -1 for none
+	rests         int             // how often it rested: a timer of an earlier rest is void
 	rounds        int
-	split         *leaseState   // the try that goes on with votes that were split…
-	splitAt       time.Duration // …since when
+	split         *protocol.State // the try that goes on with votes that were split…
+	splitAt       time.Duration   // …since when
 	subscriptions []*memnode.Session
 	queues        bool // it waits by WithFair: see simfair_test.go
 	stay          *simStay
@@ -59,11 +60,11 @@ type simClient struct {
 	kept          func()   // once the extend round that is out was won
 
 	// What the judge needs: see simjudge_test.go.
-	told    *leaseState   // a lease that ran out, of whose Until the holder was told
-	extends time.Duration // when the extends went out last
-	began   time.Duration // when the last attempt began…
-	got     time.Duration // …when one was granted…
-	passed  time.Duration // …and when somebody else got the same name after that
+	told    *protocol.State // a lease that ran out, of whose Until the holder was told
+	extends time.Duration   // when the extends went out last
+	began   time.Duration   // when the last attempt began…
+	got     time.Duration   // …when one was granted…
+	passed  time.Duration   // …and when somebody else got the same name after that
 
 	start     time.Duration // when the lease was won, or handed over
 	fenced    bool
@@ -123,19 +124,19 @@ func (c *simClient) Phase() string {
 	switch {
 	case h == nil && c.try == nil && (len(c.line) > 0 || c.stay != nil || c.wish != nil && c.wish.wants):
 		return simPhases[5]
-	case c.try != nil && c.try.fence != nil && c.try.fence.back.votes != nil && c.try.fence.back.outcome == undecided:
+	case c.try != nil && c.try.Fence != nil && c.try.Fence.WriteBack.Votes != nil && c.try.Fence.WriteBack.Verdict == vote.Undecided:
 		return simPhases[6]
 	case c.try != nil:
 		return simPhases[1]
-	case h == nil || h.phase == phaseReleased || h.phase == phaseFailed || h.phase == phaseLost:
+	case h == nil || h.Phase == protocol.Released || h.Phase == protocol.Failed || h.Phase == protocol.Lost:
 		return simPhases[0]
-	case h.phase == phaseAcquiring:
+	case h.Phase == protocol.Acquiring:
 		return simPhases[1]
-	case h.phase == phaseHeld && !c.holding:
+	case h.Phase == protocol.Held && !c.holding:
 		return simPhases[7]
-	case h.phase == phaseHeld && h.inFlight:
+	case h.Phase == protocol.Held && h.InFlight:
 		return simPhases[3]
-	case h.phase == phaseHeld:
+	case h.Phase == protocol.Held:
 		return simPhases[2]
 	}
 	return simPhases[4]
@@ -259,37 +260,41 @@ func (c *simClient) answer(k *node.Call, a *node.Answer) {
 	case backend.Acquire:
 		c.voted(h, k, a)
 	case backend.Raise:
-		if h.phase == phaseAcquiring && h.fence.back.outcome == undecided && h.raised(int(k.Node), a) != undecided {
+		if h.Phase == protocol.Acquiring && h.Fence.WriteBack.Verdict == vote.Undecided && h.RecordWriteBack(int(k.Node), a) != vote.Undecided {
 			c.settled(h)
 		}
 	case backend.Extend:
-		alive := h.promised(c.moment().Instant)
-		switch h.extended(int(k.Node), k.Seq, a, c.moment()) {
-		case roundLost:
-			c.lose(h.lostReason())
-		case roundFailed:
+		alive := h.IsPromised(c.moment().Instant)
+		switch h.RecordExtend(int(k.Node), k.Seq, a, c.moment()) {
+		case protocol.ExtendLost:
+			if h.HasSeenBreak() {
+				c.lose(LostBroken)
+			} else {
+				c.lose(LostTaken)
+			}
+		case protocol.ExtendFailed:
 			c.renewAfter(h, 20*time.Millisecond)
-		case roundKept:
+		case protocol.ExtendKept:
 			c.went(h, alive)
-			c.renewAfter(h, h.from.Mono+h.ttl/3-c.moment().Mono)
+			c.renewAfter(h, h.RoundStart.Mono+h.TTL/3-c.moment().Mono)
 			if kept := c.kept; kept != nil {
 				c.kept = nil
 				kept()
 			}
 		}
 	case backend.Release, node.OpRecheck:
-		if f := h.released(int(k.Node), k.Seq, a); f != freeOpen && h.phase == phaseReleasing {
+		if f := h.RecordRelease(int(k.Node), k.Seq, a); f != protocol.ReleaseOpen && h.Phase == protocol.Releasing {
 			c.freed()
 		}
 	}
 }
 
 // watch ends a lease whose validity is over.
-func (c *simClient) watch(h *leaseState) {
-	if c.h != h || h.phase != phaseHeld {
+func (c *simClient) watch(h *protocol.State) {
+	if c.h != h || h.Phase != protocol.Held {
 		return
 	}
-	if left := h.valid.left(c.moment().Instant) - h.margin(); left > 0 {
+	if left := h.Validity.Left(c.moment().Instant) - h.Margin(); left > 0 {
 		due, offset, rate := c.g.Now()+c.takes(left), c.offset, c.rate
 		c.after(left, func() {
 			// Only a stopped process, or a wall clock that was set, makes it later. So does a change of the
@@ -306,7 +311,7 @@ func (c *simClient) watch(h *leaseState) {
 
 func (c *simClient) lose(why LostReason) {
 	h := c.h
-	if h.phase != phaseHeld {
+	if h.Phase != protocol.Held {
 		return
 	}
 	if why == LostTaken {
@@ -315,17 +320,18 @@ func (c *simClient) lose(why LostReason) {
 	if c.g.keeps {
 		c.g.Violated("client %d lost %s: %v, and nothing happened that it would not have survived", c.id, h.ID, why)
 	}
+	ending := protocol.Taken
 	if why == LostNoQuorum {
-		c.told = h // and nobody else may have the name before that instant
+		ending, c.told = protocol.RanOut, h // nobody else may hold the lock before the instant that the holder was told
 	}
-	h.end(why, c.deployment.Names)
+	h.End(ending)
 	c.g.Note("client %d lost %s: %v", c.id, h.ID, why)
 	c.freeLost(h)
 }
 
 // freeLost undoes a lease that was lost, once the time is over that its holder was told.
-func (c *simClient) freeLost(h *leaseState) {
-	left := h.valid.left(c.moment().Instant)
+func (c *simClient) freeLost(h *protocol.State) {
+	left := h.Validity.Left(c.moment().Instant)
 	if h.Lasting.Load() && left > 0 {
 		c.after(left, func() { c.freeLost(h) })
 		return
@@ -340,22 +346,22 @@ func (c *simClient) freeLost(h *leaseState) {
 
 // stillHeld insists that a lease that was given up at once was not there any
 // more: on a majority of the nodes it never was confirmed, or is gone.
-func (c *simClient) stillHeld(h *leaseState) {
+func (c *simClient) stillHeld(h *protocol.State) {
 	kept := 0
 	for i := range c.nodes {
-		if token, _, _ := c.host(i).Get(h.Key); token == h.ID && h.nodes[i].confirmed && h.nodes[i].code != backend.Readded {
+		if token, _, _ := c.host(i).Get(h.Key); token == h.ID && h.Nodes[i].Confirmed && h.Nodes[i].Code != backend.Readded {
 			kept++
 		}
 	}
-	if kept >= majority(len(h.nodes)) {
+	if kept >= majority(len(h.Nodes)) {
 		c.g.Violated("client %d gave up %s, which a majority still has", c.id, h.ID)
 	}
 }
 
-func (c *simClient) undo(h *leaseState) {
+func (c *simClient) undo(h *protocol.State) {
 	h.Over.Store(true)
 	for i := range c.nodes {
-		if h.undoes(i) {
+		if h.ShouldUndo(i) {
 			c.submit(i, &node.Call{Op: backend.Release, Token: &h.Token, Undo: true})
 		}
 	}

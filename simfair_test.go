@@ -11,6 +11,8 @@ import (
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/protocol"
+	"github.com/redlock-go/redlock/internal/core/vote"
 	"github.com/redlock-go/redlock/internal/core/waiters"
 	"github.com/redlock-go/redlock/internal/testing/sim"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
@@ -22,7 +24,7 @@ import (
 // simStay is a fair caller's wait.
 type simStay struct {
 	s       *waiters.Queued
-	last    *leaseState
+	last    *protocol.State
 	began   time.Duration   // before the first byte was sent
 	in      time.Duration   // when a majority was known to have its entry; 0 = not yet
 	since   []time.Duration // per node: since when its entry has stood there, -1 for nowhere
@@ -115,31 +117,31 @@ func (c *simClient) queueTry(st *simStay) {
 }
 
 // stands makes an attempt one of a waiter's.
-func (c *simClient) stands(h *leaseState) {
+func (c *simClient) stands(h *protocol.State) {
 	st := c.stay
 	if st == nil {
 		return
 	}
-	if h.fence != nil {
-		h.fence.Block = 1
+	if h.Fence != nil {
+		h.Fence.Block = 1
 	}
-	h.enters(st.s)
+	h.EnterQueue(st.s)
 	st.last = h
 }
 
 // queueLost is a try that did not win.
-func (c *simClient) queueLost(h *leaseState) {
+func (c *simClient) queueLost(h *protocol.State) {
 	st := c.stay
 	c.busy, c.try = false, nil
 	if st == nil || st.last != h {
 		return
 	}
 	var after time.Duration
-	if h.round.outcome == held {
-		after = h.round.retryAfter(h.place.Lefts())
+	if h.Round.Verdict == vote.Refused {
+		after = h.Round.RetryAfter(h.Queue.Lefts())
 	}
 	v := c.view()
-	pause, full := st.s.Lost(h.place, !st.s.Hasty() && v.Firm, after, v.Backoff)
+	pause, full := st.s.Lost(h.Queue, !st.s.Hasty() && v.Firm, after, v.Backoff)
 	if full > 0 {
 		c.g.Violated("client %d finds a full queue", c.id)
 	}
@@ -210,7 +212,7 @@ func (c *simClient) called(node int, who string) {
 }
 
 // queueWon is a fair caller that has the name.
-func (c *simClient) queueWon(h *leaseState) {
+func (c *simClient) queueWon(h *protocol.State) {
 	st := c.stay
 	c.g.lookAtQueue()
 	for _, o := range c.g.clients {
@@ -243,7 +245,7 @@ func (g *game) keptFor() {
 }
 
 // leaveQueue takes the entry off all nodes.
-func (c *simClient) leaveQueue(h *leaseState) {
+func (c *simClient) leaveQueue(h *protocol.State) {
 	for i := range c.nodes {
 		c.submit(i, &node.Call{Op: backend.Leave, Token: &h.Token})
 	}
@@ -253,7 +255,7 @@ func (c *simClient) leaveQueue(h *leaseState) {
 func (c *simClient) quit() {
 	st := c.stay
 	if h := c.try; h != nil {
-		h.phase = phaseFailed
+		h.Phase = protocol.Failed
 		c.undo(h)
 		c.busy, c.try = false, nil
 	}

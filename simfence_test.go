@@ -4,6 +4,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/fencing"
 	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/protocol"
 )
 
 // propose is what a client asks the nodes for.
@@ -18,14 +19,14 @@ func (c *simClient) propose() int64 {
 }
 
 // writeBack is the second round of an attempt with a fence.
-func (c *simClient) writeBack(h *leaseState) {
-	for i, ask := range h.fence.asks {
-		if ask && c.try == h && h.phase == phaseAcquiring {
+func (c *simClient) writeBack(h *protocol.State) {
+	for i, ask := range h.Fence.WriteTo {
+		if ask && c.try == h && h.Phase == protocol.Acquiring {
 			c.submit(i, &node.Call{Op: backend.Raise, Token: &h.Token})
 		}
 	}
 	c.after(simTimeout, func() {
-		if c.try == h && h.phase == phaseAcquiring {
+		if c.try == h && h.Phase == protocol.Acquiring {
 			c.g.sometimes["fence not written back"]++
 			c.settled(h)
 		}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/protocol"
 )
 
 // This file is the judge of the simulation: what must not be, whatever happens.
@@ -14,18 +15,18 @@ import (
 // either has a majority. It also asserts that no lease is valid for longer than a majority backs it.
 func (g *game) checkLemma() {
 	type live struct {
-		*leaseState
+		*protocol.State
 		backers uint // a bit for each node
 	}
 	all := make([]live, 0, 16)
 	for _, c := range g.clients {
-		for _, h := range [...]*leaseState{c.h, c.try} {
+		for _, h := range [...]*protocol.State{c.h, c.try} {
 			if h == nil || h.Dead() {
 				continue
 			}
 			backers := c.backers(h)
 			for _, other := range all {
-				if both := backers & other.backers; both != 0 && excludes(h, other.leaseState) {
+				if both := backers & other.backers; both != 0 && excludes(h, other.State) {
 					g.Violated("node %d backs both %s and %s", bits.TrailingZeros(both), other.ID, h.ID)
 				}
 			}
@@ -35,31 +36,31 @@ func (g *game) checkLemma() {
 }
 
 // backers returns the nodes that back a token now, a bit for each.
-func (c *simClient) backers(h *leaseState) (nodes uint) {
+func (c *simClient) backers(h *protocol.State) (nodes uint) {
 	now, lasting := c.moment().Instant, 0
-	for i := range h.nodes {
-		b := h.nodes[i].backing
-		if b.lasts(now) {
+	for i := range h.Nodes {
+		b := h.Nodes[i].Backing
+		if b.Lasts(now) {
 			nodes |= 1 << i
 		}
-		if b.end() >= h.valid.end() {
+		if b.End() >= h.Validity.End() {
 			lasting++
 		}
 	}
-	if h.phase == phaseHeld && lasting < majority(len(h.nodes)) {
+	if h.Phase == protocol.Held && lasting < majority(len(h.Nodes)) {
 		c.g.Violated("%s is valid for longer than a majority backs it", h.ID)
 	}
 	return nodes
 }
 
 // judge looks at a grant.
-func (c *simClient) judge(h *leaseState) {
+func (c *simClient) judge(h *protocol.State) {
 	if c.foreign {
 		c.g.Violated("client %d holds %s, although it is configured otherwise than the nodes are sealed", c.id, h.ID)
 	}
-	if h.gen == 0 {
+	if h.Generation == 0 {
 		c.passed, c.got = 0, c.g.Now()
-		for _, name := range h.names() {
+		for _, name := range h.Names() {
 			if left := c.g.kept[name] - c.g.Now(); left > 0 {
 				c.g.Violated("client %d has %s, which is free %v before the end of a min hold", c.id, h.ID, left)
 			}
@@ -68,24 +69,24 @@ func (c *simClient) judge(h *leaseState) {
 	for _, o := range c.g.clients {
 		now := o.moment().Instant
 		switch {
-		case !c.g.deletes && o.told != nil && o.told != h && excludes(h, o.told) && o.told.valid.left(now) > 0:
+		case !c.g.deletes && o.told != nil && o.told != h && excludes(h, o.told) && o.told.Validity.Left(now) > 0:
 			c.g.Violated("client %d has %s while client %d was promised %s until later", c.id, h.ID, o.id, o.told.ID)
-		case o == c || o.h == nil || !o.holding || !o.h.promised(now) || !excludes(h, o.h):
-		case c.g.deletes && (h.gen > 0 || c.began < o.got): // the nodes were not asked, or both at once
+		case o == c || o.h == nil || !o.holding || !o.h.IsPromised(now) || !excludes(h, o.h):
+		case c.g.deletes && (h.Generation > 0 || c.began < o.got): // the nodes were not asked, or both at once
 		case c.g.deletes:
 			o.passed = c.g.Now()
 		default:
 			c.g.Violated("client %d has %s while client %d was promised %s", c.id, h.ID, o.id, o.h.ID)
 		}
 	}
-	if h.fence == nil {
+	if h.Fence == nil {
 		return
 	}
-	for _, name := range h.names() {
-		if n := h.number(); n <= c.g.fences[name] {
+	for _, name := range h.Names() {
+		if n := h.FencingToken(); n <= c.g.fences[name] {
 			c.g.Violated("client %d holds %s with fence %d, after a grant of %s with %d", c.id, h.ID, n, name, c.g.fences[name])
 		}
-		c.g.fences[name] = h.number()
+		c.g.fences[name] = h.FencingToken()
 	}
 }
 
@@ -99,14 +100,14 @@ type minimum struct {
 // keeps notes until when a min hold has a name taken that is released now. Until the nodes
 // have heard of it the keys end when they do: who stood still while it was granted has less
 // left.
-func (c *simClient) keeps(h *leaseState) {
+func (c *simClient) keeps(h *protocol.State) {
 	if h.MinHold == 0 || c.g.deletes {
 		return
 	}
-	m := &minimum{until: c.start + h.MinHold - h.MinHold/100 - 2*time.Millisecond, names: h.names()}
+	m := &minimum{until: c.start + h.MinHold - h.MinHold/100 - 2*time.Millisecond, names: h.Names()}
 	c.g.minima[h.ID] = m
 	for _, name := range m.names {
-		c.g.kept[name] = min(m.until, c.g.Now()+h.valid.left(c.moment().Instant))
+		c.g.kept[name] = min(m.until, c.g.Now()+h.Validity.Left(c.moment().Instant))
 	}
 }
 
@@ -121,16 +122,16 @@ func (g *game) prolonged(node int, m *minimum) {
 }
 
 // excludes says that two leases must not stand together.
-func excludes(a, b *leaseState) bool {
+func excludes(a, b *protocol.State) bool {
 	if a.Shared && b.Shared {
 		return false
 	}
-	names := b.names()
-	return slices.ContainsFunc(a.names(), func(name string) bool { return slices.Contains(names, name) })
+	names := b.Names()
+	return slices.ContainsFunc(a.Names(), func(name string) bool { return slices.Contains(names, name) })
 }
 
 // went looks at a lease that was extended: alive says that it had not ended before.
-func (c *simClient) went(h *leaseState, alive bool) {
+func (c *simClient) went(h *protocol.State, alive bool) {
 	if !alive {
 		c.g.Violated("client %d has %s again, which had ended", c.id, h.ID)
 	}
@@ -143,8 +144,8 @@ func (c *simClient) went(h *leaseState, alive bool) {
 }
 
 // inTime looks at a lease whose Context is about to be done (promise P6).
-func (c *simClient) inTime(h *leaseState) {
-	if c.h == h && h.phase == phaseHeld && h.valid.left(c.moment().Instant) <= 0 {
+func (c *simClient) inTime(h *protocol.State) {
+	if c.h == h && h.Phase == protocol.Held && h.Validity.Left(c.moment().Instant) <= 0 {
 		c.g.Violated("the Context of client %d lives on after the Until of %s", c.id, h.ID)
 	}
 }
@@ -178,3 +179,6 @@ func (g *game) executed(client, node int, calls []backend.Call, replies []backen
 		}
 	}
 }
+
+// majority is the invariants' own quorum, so that they do not follow a fault in the library's.
+func majority(n int) int { return n/2 + 1 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/protocol"
 )
 
 // This file is the end of a simulated hold: the lease goes to another caller of the
@@ -12,17 +13,17 @@ import (
 
 // release is the end of a caller's hold: the lease is handed to the next caller of
 // the process, or freed. A handle whose lease was handed over does nothing.
-func (c *simClient) release(h *leaseState, gen uint32) {
-	if c.h != h || h.phase != phaseHeld || gen != h.gen {
+func (c *simClient) release(h *protocol.State, gen uint32) {
+	if c.h != h || h.Phase != protocol.Held || gen != h.Generation {
 		return
 	}
 	c.holding = false
 	if c.gives(h) {
 		return
 	}
-	if !c.g.stop && len(c.line) > 0 && !c.busy && h.mayHandOver(c.moment()) {
+	if !c.g.stop && len(c.line) > 0 && !c.busy && h.CanHandOver(c.moment()) {
 		c.line = c.line[1:]
-		h.handedOver(c.moment(), c.minHold)
+		h.HandOver(c.moment(), c.minHold)
 		c.start = c.g.Now()
 		c.pause(20)
 		d := time.Duration(c.g.Rand.IntN(3)) * time.Millisecond
@@ -37,13 +38,13 @@ func (c *simClient) release(h *leaseState, gen uint32) {
 }
 
 // take is the other end of a hand-over.
-func (c *simClient) take(h *leaseState) {
-	if c.h != h || h.phase != phaseHeld {
+func (c *simClient) take(h *protocol.State) {
+	if c.h != h || h.Phase != protocol.Held {
 		c.g.sometimes["lost while handed over"]++
 		c.pause(20)
 		return
 	}
-	switch alive, short := h.received(c.moment()); {
+	switch alive, short := h.CheckHandOver(c.moment()); {
 	case !alive:
 		c.pause(20)
 		c.free(h)
@@ -65,24 +66,24 @@ func (c *simClient) take(h *leaseState) {
 }
 
 // free sends the deletes.
-func (c *simClient) free(h *leaseState) {
-	if h.phase != phaseHeld {
+func (c *simClient) free(h *protocol.State) {
+	if h.Phase != protocol.Held {
 		return
 	}
-	if h.fence != nil {
-		h.fence.Leave(&c.leftovers, h.handed)
+	if h.Fence != nil {
+		h.Fence.Leave(&c.leftovers, h.HandOvers)
 	}
 	if h.MinHold > 0 {
-		h.KeptTo = h.since.Mono + h.MinHold
+		h.KeptTo = h.HeldSince.Mono + h.MinHold
 	}
 	c.keeps(h)
-	seq := h.releaseAll()
+	seq := h.BeginRelease()
 	c.g.Note("client %d releases %s", c.id, h.ID)
 	for i := range c.nodes {
 		c.submit(i, &node.Call{Op: backend.Release, Seq: seq, Token: &h.Token})
 	}
 	c.after(simTimeout, func() {
-		if c.h == h && h.phase == phaseReleasing {
+		if c.h == h && h.Phase == protocol.Releasing {
 			c.freed()
 		}
 	})
@@ -90,19 +91,19 @@ func (c *simClient) free(h *leaseState) {
 
 func (c *simClient) freed() {
 	h := c.h
-	h.phase = phaseReleased
+	h.Phase = protocol.Released
 	if c.g.queues {
 		c.g.keptFor()
 	}
-	c.over(h, h.lastHandOver())
+	c.over(h, h.IsLastHandOver())
 }
 
 // over is the end of a lease, whatever ended it.
-func (c *simClient) over(h *leaseState, back bool) {
+func (c *simClient) over(h *protocol.State, back bool) {
 	if c.h != h {
 		return
 	}
-	if h.phase == phaseLost && c.holding {
+	if h.Phase == protocol.Lost && c.holding {
 		c.pause(2)
 	}
 	c.h, c.holding, c.kept = nil, false, nil

@@ -6,12 +6,14 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/inspect"
 	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/protocol"
+	"github.com/redlock-go/redlock/internal/core/vote"
 )
 
 // persists is how a simulated client settles a vote that was split: as holder.persists does. It is
 // false for a round that is over.
-func (c *simClient) persists(h *leaseState) bool {
-	refused, _ := h.split(false)
+func (c *simClient) persists(h *protocol.State) bool {
+	refused, _ := h.SplitVote(false)
 	if refused == nil {
 		return false
 	}
@@ -24,7 +26,7 @@ func (c *simClient) persists(h *leaseState) bool {
 	trip := time.Duration(c.g.Rand.IntN(1000)) * time.Microsecond
 	c.after(trip, func() {
 		seen := &inspect.Scene{Free: make([]time.Duration, len(c.nodes))}
-		for _, name := range h.names() {
+		for _, name := range h.Names() {
 			for _, i := range refused {
 				if token, ttl, ok := c.host(i).Get("lock:" + name); ok {
 					seen.Add(i, name, &backend.Reply{Type: "string", Value: token, TTL: max(ttl, 0)})
@@ -37,21 +39,21 @@ func (c *simClient) persists(h *leaseState) bool {
 }
 
 // asksAgain goes on with a round if it is this client who does.
-func (c *simClient) asksAgain(h *leaseState, seen *inspect.Scene) {
+func (c *simClient) asksAgain(h *protocol.State, seen *inspect.Scene) {
 	switch {
-	case c.try != h || h.phase != phaseAcquiring:
+	case c.try != h || h.Phase != protocol.Acquiring:
 		return
-	case !h.goesOn(seen, nil):
+	case !h.ShouldGoOn(seen, nil):
 		c.settled(h)
 		return
 	}
 	c.g.sometimes["went on with votes that were split"]++
-	for _, i := range h.reopen() {
-		c.submit(i, &node.Call{Op: backend.Acquire, Token: &h.Token, TTL: h.ttl})
+	for _, i := range h.Reopen() {
+		c.submit(i, &node.Call{Op: backend.Acquire, Token: &h.Token, TTL: h.TTL})
 	}
 	c.after(simTimeout, func() {
-		if c.try == h && h.phase == phaseAcquiring && h.round.outcome == undecided {
-			h.expire()
+		if c.try == h && h.Phase == protocol.Acquiring && h.Round.Verdict == vote.Undecided {
+			h.ExpireAcquire()
 			c.decided(h)
 		}
 	})

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/redlock-go/redlock/internal/core/protocol"
 	"github.com/redlock-go/redlock/internal/core/token"
 )
 
@@ -23,19 +24,19 @@ func travelling(g *game) {
 }
 
 // gives lets a hold end by a ticket, if a majority of the nodes lets the key stand for it.
-func (c *simClient) gives(h *leaseState) bool {
-	if !c.g.travels || c.g.stop || h.inFlight || c.g.Rand.IntN(3) == 0 {
+func (c *simClient) gives(h *protocol.State) bool {
+	if !c.g.travels || c.g.stop || h.InFlight || c.g.Rand.IntN(3) == 0 {
 		return false
 	}
 	c.pause(20)
 	c.kept = func() {
 		t := &simTicket{Ticket: token.Ticket{Token: h.ID}}
-		if h.fence != nil {
-			t.Fence = h.fence.Value
+		if h.Fence != nil {
+			t.Fence = h.Fence.Value
 		}
 		c.g.tickets = append(c.g.tickets, t)
 		c.g.Note("client %d gives %s away", c.id, h.ID)
-		h.away()
+		h.GiveAway()
 		c.over(h, false)
 	}
 	c.extendFor(h, simTTL+time.Duration(c.g.Rand.Int64N(int64(simTTL))))
@@ -54,23 +55,23 @@ func (g *game) away(token string) bool {
 }
 
 // redeems makes an attempt one for a ticket, which others may have redeemed.
-func (c *simClient) redeems(h *leaseState) {
+func (c *simClient) redeems(h *protocol.State) {
 	c.wish.ticket = nil
 	tickets := c.g.tickets[max(0, len(c.g.tickets)-3):]
 	if len(tickets) == 0 || c.g.Rand.IntN(4) == 0 {
 		return
 	}
 	t := tickets[c.g.Rand.IntN(len(tickets))]
-	h.fence, h.Proposal = nil, nil
+	h.Fence, h.Proposal = nil, nil
 	if t.Fence > 0 {
 		c.fencing(h)
 	}
-	h.redeems(&t.Ticket)
+	h.Redeem(&t.Ticket)
 	c.wish.ticket = t
 }
 
 // redeemed looks at a lease that a ticket gave, before it is anybody's.
-func (c *simClient) redeemed(h *leaseState) {
+func (c *simClient) redeemed(h *protocol.State) {
 	t := c.wish.ticket
 	switch {
 	case t == nil:

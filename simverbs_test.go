@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/protocol"
 	"github.com/redlock-go/redlock/internal/testing/sim"
 )
 
@@ -37,12 +38,12 @@ func (c *simClient) names() []string {
 var simName = []string{"x"}
 
 // asks makes an attempt one of the client's verb.
-func (c *simClient) asks(h *leaseState, names []string) {
+func (c *simClient) asks(h *protocol.State, names []string) {
 	if len(names) > 1 {
-		h.join("lock:", names)
+		h.JoinNames("lock:", names)
 	}
 	if c.wish != nil && c.wish.reads {
-		h.share()
+		h.Shared = true
 	}
 	if c.wish != nil && c.wish.redeems {
 		c.redeems(h)
@@ -91,7 +92,7 @@ func (c *simClient) unwant() {
 }
 
 // granted is a caller that has what it wanted.
-func (c *simClient) granted(h *leaseState) {
+func (c *simClient) granted(h *protocol.State) {
 	c.wish.wants = false
 	c.wish.tries++
 	c.redeemed(h)

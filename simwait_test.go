@@ -7,6 +7,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/fencing"
 	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/protocol"
 	"github.com/redlock-go/redlock/internal/core/vote"
 	"github.com/redlock-go/redlock/internal/core/waiters"
 )
@@ -73,9 +74,7 @@ func (c *simClient) view() waiters.Situation {
 		v.Firm = tokens[token] >= majority(len(c.nodes))
 	}
 	if c.g.sharp {
-		r := round{need: majority(len(c.nodes))}
-		r.counts[vote.Granted] = len(c.nodes) - len(left)
-		v.RetryAfter = r.retryAfter(left)
+		v.RetryAfter = vote.Tally{Need: majority(len(c.nodes)), Granted: len(c.nodes) - len(left)}.RetryAfter(left)
 	}
 	return v
 }
@@ -126,13 +125,13 @@ func (c *simClient) lookAt() {
 func (c *simClient) attempt(gate int) {
 	n := len(c.nodes)
 	c.tokens++
-	h := &leaseState{drift: Drift{Rate: 0.01, Fixed: 2 * time.Millisecond}, ttl: max(c.g.drawTTL(), c.minHold), nodes: make([]nodeLease, n), round: newRound(n, nil)}
+	h := &protocol.State{Rules: shippedRules(), TTL: max(c.g.drawTTL(), c.minHold), Nodes: make([]protocol.Node, n), Round: vote.NewRound(shippedRules(), n, nil)}
 	h.MinHold = c.minHold
 	names := c.names()
 	h.Keys("lock:", names[0])
 	h.ID = fmt.Sprintf("%d-%d", c.id, c.tokens)
 	h.Pipeline, h.Sent = make([]uint8, n), make([]bool, n)
-	h.from = c.moment()
+	h.RoundStart = c.moment()
 	if c.fenced {
 		c.fencing(h)
 	}
@@ -141,47 +140,47 @@ func (c *simClient) attempt(gate int) {
 	c.busy, c.try, c.gate, c.began = true, h, gate, c.g.Now()
 	if gate >= 0 {
 		c.g.sometimes["gated try"]++
-		c.submit(gate, &node.Call{Op: backend.Acquire, Token: &h.Token, TTL: h.ttl})
+		c.submit(gate, &node.Call{Op: backend.Acquire, Token: &h.Token, TTL: h.TTL})
 		c.after(20*time.Millisecond, func() { c.open(h) })
 	} else {
 		c.gate = 0
 		c.open(h)
 	}
 	c.after(simTimeout, func() {
-		if c.try == h && h.phase == phaseAcquiring && h.round.outcome == undecided {
-			h.expire()
+		if c.try == h && h.Phase == protocol.Acquiring && h.Round.Verdict == vote.Undecided {
+			h.ExpireAcquire()
 			c.decided(h)
 		}
 	})
 }
 
 // fencing lets an attempt ask for a fence.
-func (c *simClient) fencing(h *leaseState) {
-	h.fences(len(c.nodes), c.deployment.Quarantine)
+func (c *simClient) fencing(h *protocol.State) {
+	h.AskForFence(len(c.nodes), c.deployment.Quarantine)
 	if c.g.Rand.IntN(2) == 0 { // else as one that knows no clock yet
-		h.fence.Propose = c.propose()
+		h.Fence.Propose = c.propose()
 	}
 	if c.g.Rand.IntN(4) == 0 {
 		c.leftovers = fencing.Leftovers{} // as another process would know nothing of the name
 	}
-	h.fence.Recall(&c.leftovers, c.deployment, h.from.Instant)
+	h.Fence.Recall(&c.leftovers, c.deployment, h.RoundStart.Instant)
 }
 
 // open asks the nodes that were not asked yet.
-func (c *simClient) open(h *leaseState) {
-	if c.try != h || h.phase != phaseAcquiring || c.gate < 0 {
+func (c *simClient) open(h *protocol.State) {
+	if c.try != h || h.Phase != protocol.Acquiring || c.gate < 0 {
 		return
 	}
 	c.gate = -1
 	for i := range c.nodes {
-		if c.try == h && !h.Sent[i] && h.round.votes[i] == vote.Pending && !c.queued(i, h) {
-			c.submit(i, &node.Call{Op: backend.Acquire, Token: &h.Token, TTL: h.ttl})
+		if c.try == h && !h.Sent[i] && h.Round.Votes[i] == vote.Pending && !c.queued(i, h) {
+			c.submit(i, &node.Call{Op: backend.Acquire, Token: &h.Token, TTL: h.TTL})
 		}
 	}
 }
 
 // queued says whether an acquire of the attempt waits in a pipeline.
-func (c *simClient) queued(i int, h *leaseState) bool {
+func (c *simClient) queued(i int, h *protocol.State) bool {
 	for _, k := range c.nodes[i].Pipelines[0].Queue {
 		if k.Token == &h.Token && k.Op == backend.Acquire {
 			return true
@@ -191,19 +190,19 @@ func (c *simClient) queued(i int, h *leaseState) bool {
 }
 
 // voted takes a vote.
-func (c *simClient) voted(h *leaseState, k *node.Call, a *node.Answer) {
-	before := h.round.outcome
-	outcome := h.voted(int(k.Node), a)
+func (c *simClient) voted(h *protocol.State, k *node.Call, a *node.Answer) {
+	before := h.Round.Verdict
+	outcome := h.RecordVote(int(k.Node), a)
 	switch {
-	case h.phase == phaseHeld && h.seq > 0 && a.Vote == vote.Granted:
+	case h.Phase == protocol.Held && h.Seq > 0 && a.Vote == vote.Granted:
 		c.g.sometimes["grant after a renewal began"]++
-	case h.phase != phaseAcquiring:
-	case c.gate == int(k.Node) && a.Vote == vote.Held && outcome == undecided:
+	case h.Phase != protocol.Acquiring:
+	case c.gate == int(k.Node) && a.Vote == vote.Held && outcome == vote.Undecided:
 		c.g.sometimes["refused at the gate"]++
-		h.phase = phaseFailed
+		h.Phase = protocol.Failed
 		h.Over.Store(true)
 		c.lost(h)
-	case outcome != undecided && before == undecided:
+	case outcome != vote.Undecided && before == vote.Undecided:
 		c.decided(h)
 	case c.gate == int(k.Node):
 		c.open(h)
@@ -211,8 +210,8 @@ func (c *simClient) voted(h *leaseState, k *node.Call, a *node.Answer) {
 }
 
 // decided ends a round.
-func (c *simClient) decided(h *leaseState) {
-	if h.round.outcome == granted && !h.settle() && h.fence.back.outcome == undecided {
+func (c *simClient) decided(h *protocol.State) {
+	if h.Round.Verdict == vote.Won && !h.SettleFence() && h.Fence.WriteBack.Verdict == vote.Undecided {
 		c.writeBack(h)
 		return
 	}
@@ -223,9 +222,9 @@ func (c *simClient) decided(h *leaseState) {
 }
 
 // settled ends an attempt, whose fence is known.
-func (c *simClient) settled(h *leaseState) {
-	if h.round.outcome != granted || !h.fenced() || !h.won(c.moment()) {
-		h.phase = phaseFailed
+func (c *simClient) settled(h *protocol.State) {
+	if h.Round.Verdict != vote.Won || !h.IsFenced() || !h.Win(c.moment()) {
+		h.Phase = protocol.Failed
 		c.undo(h)
 		c.lost(h)
 		return
@@ -234,13 +233,13 @@ func (c *simClient) settled(h *leaseState) {
 		c.g.sometimes["woken and won"]++
 	}
 	switch {
-	case h.fence != nil && h.fence.Reused():
+	case h.Fence != nil && h.Fence.Reused():
 		c.g.sometimes["fence that an earlier lease left"]++
-	case h.fence != nil && h.fence.back.votes == nil && h.fence.Fresh:
+	case h.Fence != nil && h.Fence.WriteBack.Votes == nil && h.Fence.Fresh:
 		c.g.sometimes["fence of a name that looked new"]++
-	case h.fence != nil && h.fence.back.votes == nil:
+	case h.Fence != nil && h.Fence.WriteBack.Votes == nil:
 		c.g.sometimes["fence in one round"]++
-	case h.fence != nil:
+	case h.Fence != nil:
 		c.g.sometimes["fence written back"]++
 	}
 	c.busy, c.try, c.h, c.start = false, nil, h, c.g.Now()
@@ -259,13 +258,13 @@ func (c *simClient) settled(h *leaseState) {
 }
 
 // holds is a caller that has the name now.
-func (c *simClient) holds(h *leaseState) {
+func (c *simClient) holds(h *protocol.State) {
 	c.g.grants++
 	c.g.last, c.g.latest = c.g.Now(), h.ID
-	c.g.Note("client %d holds %s, %d", c.id, h.ID, h.gen)
+	c.g.Note("client %d holds %s, %d", c.id, h.ID, h.Generation)
 	c.judge(h)
 	c.holding = true
-	gen := h.gen
+	gen := h.Generation
 	most := int64(3 * simTTL)
 	if c.g.brief || c.g.Rand.IntN(2) == 0 {
 		most = int64(simTTL / 20)
@@ -282,11 +281,11 @@ func (c *simClient) holds(h *leaseState) {
 }
 
 // lost ends a try that did not win.
-func (c *simClient) lost(h *leaseState) {
+func (c *simClient) lost(h *protocol.State) {
 	if c.try != h {
 		return
 	}
-	if h.place != nil {
+	if h.Queue != nil {
 		c.queueLost(h)
 		return
 	}
@@ -313,7 +312,7 @@ func (c *simClient) Cancel() {
 	}
 	h := c.try
 	if h != nil {
-		h.phase = phaseFailed
+		h.Phase = protocol.Failed
 		c.undo(h)
 		c.busy, c.try = false, nil
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/protocol"
 	"github.com/redlock-go/redlock/internal/core/seal"
 	"github.com/redlock-go/redlock/internal/memnode"
 )
@@ -99,7 +100,7 @@ func storyPastBlock(t *testing.T) string {
 		for _, n := range mems {
 			n.Put("redlock:f:lock:x", fmt.Sprint(time.Now().Add(time.Hour).UnixMicro()), time.Hour)
 		}
-		for range fenceBlock - 1 {
+		for range protocol.FenceBlock - 1 {
 			grant(t, a)
 		}
 		last, err := a.Acquire(t.Context(), "x")
@@ -126,7 +127,7 @@ func TestWhoComesBackHasNumbersLeft(t *testing.T) {
 	require.Empty(t, story(t, func(t *testing.T, mems []*memnode.Node, a, _ *Locker) string {
 		var all []Fence
 		ends := make(map[string]int)
-		for range 3 * fenceBlock {
+		for range 3 * protocol.FenceBlock {
 			all = append(all, grant(t, a))
 			synctest.Wait() // the slowest node may not have answered
 			end, _, _ := mems[0].Get("redlock:f:lock:x")
@@ -276,7 +277,7 @@ func TestWhoHasFewNumbersLeftStandsBack(t *testing.T) {
 			time.Sleep(time.Second)
 			for in := 0; ; in++ {
 				if name := <-who; name == "b" {
-					require.LessOrEqual(t, in, maxHandOvers, "before %d", before)
+					require.LessOrEqual(t, in, protocol.MaxHandOvers, "before %d", before)
 					return ""
 				}
 			}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"runtime"
-	"slices"
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
@@ -70,7 +69,7 @@ func (le *Lease) Ticket(ctx context.Context, stands time.Duration) (string, erro
 	if err := le.givable(func() {}); err != nil {
 		return "", err
 	}
-	if err := o.extend(ctx, max(clock.CeilMillis(stands), o.state.ttl), le.gen); err != nil {
+	if err := o.extend(ctx, max(clock.CeilMillis(stands), o.state.TTL), le.gen); err != nil {
 		return "", le.ending(err)
 	}
 	var t token.Ticket
@@ -78,17 +77,17 @@ func (le *Lease) Ticket(ctx context.Context, stands time.Duration) (string, erro
 	err := le.givable(func() {
 		s, now := &o.state, clock.Read(o.l.settings.clock)
 		t = token.Ticket{Name: s.Name, Token: s.ID, Place: o.l.namespace(), Bucket: o.opts.bucket}
-		if s.fence != nil {
-			t.Fence = s.fence.Value
+		if s.Fence != nil {
+			t.Fence = s.Fence.Value
 		}
 		if le.tenancy != nil {
 			t.Tenant = le.tenancy.Mark
 		}
-		event = ReleaseEvent{Names: s.names(), Held: now.Mono - s.since.Mono, Left: s.valid.left(now.Instant)}
-		le.end = s.valid.until()
+		event = ReleaseEvent{Names: s.Names(), Held: now.Mono - s.HeldSince.Mono, Left: s.Validity.Left(now.Instant)}
+		le.end = s.Validity.Until()
 		le.given.Store(true)
 		o.cancelAll(ErrGivenAway)
-		s.away()
+		s.GiveAway()
 		o.wakeExtenders()
 	})
 	runtime.KeepAlive(le)
@@ -120,13 +119,6 @@ func (le *Lease) givable(do func()) error {
 	o.mu.Unlock()
 	o.tell(&n)
 	return le.ending(err)
-}
-
-// away ends a lease whose key stands for a ticket from now on.
-func (s *leaseState) away() {
-	s.gen++
-	s.phase, s.inFlight = phaseLeft, false
-	s.Over.Store(true)
 }
 
 // ending is an error of a lease that is over, which its ticket may have ended.
@@ -171,14 +163,6 @@ func (l *Locker) Redeem(ctx context.Context, ticket string, opts ...LockOption) 
 	return lease, err
 }
 
-// redeems lets an attempt take over what the ticket is for.
-func (s *leaseState) redeems(t *token.Ticket) {
-	s.From = t.Token
-	if s.fence != nil {
-		s.fence.Value = t.Fence + s.fence.Block // which is written to a majority before the lease is anybody's
-	}
-}
-
 // sweep ends the giver's token on a node that was away when its ticket was redeemed: it would stand there for
 // as long as the ticket was to, and cost the name a vote.
 func (o *owner) sweep(at int) {
@@ -191,7 +175,7 @@ func (o *owner) sweep(at int) {
 func (o *owner) marked() bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return slices.ContainsFunc(o.state.nodes, func(n nodeLease) bool { return n.code == backend.Broken })
+	return o.state.HasSeenBreak()
 }
 
 // namespace is what lockers have alike that may redeem each other's tickets.

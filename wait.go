@@ -114,21 +114,20 @@ func (o *owner) passesGate(ctx context.Context, gate int, c *node.Call) bool {
 	o.gated = true
 	o.mu.Unlock()
 	v := o.l.nodes.Voters[gate]
-	v.Submit(c, o.state.from, false)
+	v.Submit(c, o.state.RoundStart, false)
 	o.gateWait(ctx, v)
 	o.mu.Lock()
 	o.gated = false
-	refused := o.state.round.votes[gate] == vote.Held
+	refused := o.state.Round.Votes[gate] == vote.Held
 	select {
 	case <-o.decided: // of the gate, which answered when it was waited for no longer
 	default:
 	}
-	if o.state.round.outcome != undecided {
+	if o.state.Round.Verdict != vote.Undecided {
 		o.signal()
 	}
 	if refused {
-		o.state.phase = phaseFailed
-		o.state.Over.Store(true)
+		o.state.Fail()
 		o.dropSignal()
 	}
 	o.mu.Unlock()
@@ -198,7 +197,7 @@ func (r *request) missed() (pause time.Duration, err error) {
 	o := r.last
 	backoff := r.opts.backoff(r.queued.Tries + 1) // under no mutex: see request.backoff
 	o.mu.Lock()
-	pause, full := r.queued.Lost(o.state.place, r.oneHolder, retryAfter(r.verdict), backoff)
+	pause, full := r.queued.Lost(o.state.Queue, r.oneHolder, retryAfter(r.verdict), backoff)
 	o.mu.Unlock()
 	if full > 0 {
 		return 0, &QueueFullError{Name: r.name, Places: r.queued.Places, N: len(r.l.nodes.Voters), Full: full, verdict: r.verdict}
@@ -211,7 +210,7 @@ func (o *owner) queueWait(q *QuorumError) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if q.held() {
-		q.RetryAfter = o.state.round.retryAfter(o.state.place.Lefts())
+		q.RetryAfter = o.state.Round.RetryAfter(o.state.Queue.Lefts())
 	}
 }
 
@@ -244,15 +243,6 @@ func (l *Locker) leave(o *owner) {
 	for i, v := range l.nodes.Voters {
 		v.Submit(&node.Call{Op: backend.Leave, Node: int32(i), Token: &o.state.Token}, now, false)
 	}
-}
-
-// enters makes an attempt one of a waiter in the queue.
-func (s *leaseState) enters(q *waiters.Queued) {
-	p := &waiters.Place{
-		QueueEntry: node.QueueEntry{Key: backend.TicketPrefix + s.Key, Who: q.Who, Ticket: q.Ticket, Lease: waiters.WaiterLease, Counts: waiters.TicketLife, Places: q.Places, Sent: q.Sent},
-		Heard:      make([]waiters.PlaceVote, len(s.nodes)),
-	}
-	s.place, s.InQueue, s.Pipeline = p, &p.QueueEntry, q.Pipeline
 }
 
 // byBackoff tries until one round wins.

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/redlock-go/redlock/internal/core/protocol"
 	"github.com/redlock-go/redlock/internal/core/waiters"
 	"github.com/redlock-go/redlock/internal/memnode"
 )
@@ -61,7 +62,7 @@ func TestHandOver_PassesInOrderWithoutANode(t *testing.T) {
 		var mu sync.Mutex
 		var order []int
 		var wg sync.WaitGroup
-		for i := range maxHandOvers {
+		for i := range protocol.MaxHandOvers {
 			wg.Go(func() {
 				lease, err := a.Acquire(t.Context(), "x")
 				require.NoError(t, err)

@@ -155,10 +155,12 @@ func (h hunk) followRenames(old hunk) {
 	for i, line := range h {
 		if line[0] == '-' {
 			h[i] = identifier.ReplaceAllStringFunc(line, func(name string) string {
-				if at := slices.Index(was, name); at >= 0 {
-					return is[at]
+				at := slices.Index(was, name)
+				if at < 0 {
+					return name
 				}
-				return name
+				was[at] = "" // the next name of this spelling may be another field
+				return is[at]
 			})
 		}
 	}

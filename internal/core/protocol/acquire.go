@@ -1,0 +1,167 @@
+package protocol
+
+import (
+	"strings"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/inspect"
+	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/vote"
+	"github.com/redlock-go/redlock/internal/core/waiters"
+)
+
+// RecordVote takes the answer of node i to the acquire, and returns the verdict.
+func (s *State) RecordVote(i int, a *node.Answer) vote.Verdict {
+	if s.Phase == Acquiring {
+		s.Nodes[i].Err, s.Nodes[i].Code = a.Err, a.Code
+		if a.Left > 0 {
+			s.Quarantines = append(s.Quarantines, a.Left)
+		}
+	}
+	if s.Queue != nil {
+		s.Queue.Told(i, a)
+	}
+	v := a.Vote
+	if v == vote.Granted && s.hasTwin(i, a.Server) {
+		v, s.Nodes[i].Err = vote.Misconfigured, ErrTwin
+	}
+	if v == vote.Granted {
+		s.Nodes[i].Confirmed, s.Nodes[i].server = true, masterOf(a.Server)
+		if s.Seq == 0 { // after that RoundStart is that of a renewal, which this node may never get
+			s.recordBacking(i, s.TTL)
+		}
+	}
+	if s.Fence != nil {
+		return s.castFenced(i, v, a)
+	}
+	return s.Round.Cast(i, v)
+}
+
+// ExpireAcquire decides an open round at the end of the node timeout. Silent nodes have no vote.
+func (s *State) ExpireAcquire() {
+	if s.Round.Verdict != vote.Undecided {
+		return
+	}
+	for i, v := range s.Round.Votes {
+		if v == vote.Pending {
+			s.Nodes[i].Err = diag.ErrSilent
+		}
+	}
+	if s.Fence != nil {
+		s.recount(true)
+	}
+	s.Round.Expire()
+}
+
+// Win makes a lease of an attempt that has a quorum. It returns false if the validity has ended by now: the attempt
+// is then undone like any other that failed.
+func (s *State) Win(now clock.Moment) bool {
+	s.Validity = s.validFrom(s.RoundStart, s.TTL)
+	s.HeldSince = now.Instant
+	if s.Validity.Left(now.Instant) <= 0 || s.isFenceStale(now.Instant) {
+		s.Phase = Failed
+		return false
+	}
+	s.Phase = Held
+	return true
+}
+
+// Fail ends an attempt that gives no lease. None of its acquires is sent from now on.
+func (s *State) Fail() {
+	s.Phase = Failed
+	s.Lasting.Store(false)
+	s.Over.Store(true)
+}
+
+// ErrTwin is why the second vote of one Cluster master does not count.
+var ErrTwin = diag.Wrong("vote", "", "comes from the same master of the Cluster as another vote for this name, so only one of them counts; "+
+	"spread the slots evenly over the masters, in order (redis-cli --cluster rebalance), or ask for fewer votes")
+
+// hasTwin reports whether server has answered for another node than i in this round. Two votes of a Cluster may
+// come to lie on one master when slots are moved, and would be lost with it together (hazards H17, H19).
+func (s *State) hasTwin(i int, server string) bool {
+	if server == "" {
+		return false
+	}
+	for j := range s.Nodes {
+		if other := s.Nodes[j].server; j != i && other != nil && *other == server {
+			return true
+		}
+	}
+	return false
+}
+
+// masterOf returns the value for Node.server: nil, without an allocation, for a server that is in no Cluster.
+func masterOf(server string) *string {
+	if server == "" {
+		return nil
+	}
+	kept := server
+	return &kept
+}
+
+// SplitVote returns the nodes that refused an attempt which has some votes but no quorum, and the number of nodes
+// that did not vote. With noWait, pending votes count as ours: a rival may already have seen our key on those
+// nodes and given way.
+func (s *State) SplitVote(noWait bool) (refused []int, silent int) {
+	votes := s.Round.Granted
+	if noWait {
+		votes += s.Round.Pending
+	}
+	if s.Round.Verdict != vote.Refused || votes == 0 || s.Queue != nil || s.Shared || s.From != "" {
+		return nil, 0
+	}
+	refused = s.Round.Refusers()
+	return refused, len(s.Nodes) - votes - len(refused)
+}
+
+// ShouldGoOn reports whether this attempt is the one that goes on after a split vote: nobody holds the lock, and
+// no rival has a smaller token. dead are tokens whose owners are known not to go on.
+func (s *State) ShouldGoOn(scene *inspect.Scene, dead []string) bool {
+	return !scene.HasHolder(s.Round.Need, -1) && len(scene.Rivals(s.ID, dead)) == 0
+}
+
+// Reopen lets a refused round go on, and returns the nodes to ask again.
+func (s *State) Reopen() (refused []int) {
+	refused = s.Round.Reopen()
+	if s.Fence != nil {
+		for _, i := range refused {
+			s.Fence.Reopen(i)
+		}
+	}
+	return refused
+}
+
+// JoinNames makes the attempt one for several locks. The token's keys are those of all[0] already.
+func (s *State) JoinNames(prefix string, all []string) {
+	s.Several = &node.Several{Names: all}
+	if s.Fence != nil {
+		s.Fence.Block = 1 // a multi-lock is never handed over
+	}
+	for _, name := range all[1:] {
+		key := prefix + name
+		n := backend.Names{
+			Key: key, MarkKey: backend.MarkKey(key, s.ID), FenceKey: backend.FencePrefix + key,
+			WakeKey: backend.WakePrefix + key, QueueKey: backend.QueuePrefix + key, EndsKey: backend.EndsPrefix + key,
+		}
+		if s.Label != "" {
+			n.LabelKey = backend.LabelKey(key)
+		}
+		s.Several.Also = append(s.Several.Also, n)
+	}
+	s.Name = strings.Join(all, ", ")
+}
+
+// EnterQueue makes the attempt one of a waiter in the FIFO queue.
+func (s *State) EnterQueue(q *waiters.Queued) {
+	p := &waiters.Place{
+		QueueEntry: node.QueueEntry{
+			Key: backend.TicketPrefix + s.Key, Who: q.Who, Ticket: q.Ticket,
+			Lease: waiters.WaiterLease, Counts: waiters.TicketLife, Places: q.Places, Sent: q.Sent,
+		},
+		Heard: make([]waiters.PlaceVote, len(s.Nodes)),
+	}
+	s.Queue, s.InQueue, s.Pipeline = p, &p.QueueEntry, q.Pipeline
+}

@@ -1,0 +1,245 @@
+package protocol
+
+import (
+	"errors"
+	"time"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/node"
+)
+
+// ExtendOutcome is where an extend round stands.
+type ExtendOutcome uint8
+
+// The outcomes of an extend round.
+const (
+	ExtendOpen   ExtendOutcome = iota
+	ExtendKept                 // a quorum said MINE before the old validity ended
+	ExtendFailed               // that cannot happen any more; the old validity stands
+	ExtendLost                 // a quorum had the key and has it no more: the lease is lost now
+)
+
+// Why a node's answer to an extend does not count.
+var (
+	ErrUnbacked       = errors.New("it is in quarantine, and has no vote for this lease that still lasts; a renewal counts here again when the quarantine ends")
+	errReadded        = errors.New("the key was gone; it was set again and counts later")
+	errReaddedEarlier = errors.New("the key had been set again and does not count yet")
+	errOther          = errors.New("another holder has the key")
+	errBroken         = errors.New("the lease was freed with Break")
+	errStale          = errors.New("the extend reached the node too late, so it wrote nothing")
+)
+
+// RenewAt returns when the next extend round is due, on the monotonic clock. That is a third of the TTL after the
+// last one was sent, so that two may fail, and sooner after a hand-over. After a failure the pauses grow. A regular
+// renewal is up to 0.5 % of the TTL early, so that leases which are due at about the same time share a batch.
+func (s *State) RenewAt() time.Duration {
+	if s.FailedExtends == 0 {
+		at := s.beforeBackingEnds(s.RoundStart.Mono + s.TTL/3)
+		if s.isUnchecked() {
+			at = s.HeldSince.Mono + s.maxUnchecked()
+		}
+		return at - at%(s.TTL/200)
+	}
+	pause := min(max(s.TTL/50, time.Millisecond)<<min(s.FailedExtends-1, 8), s.TTL/6)
+	if s.isWaitingForOldMaster() {
+		pause = min(pause, node.SentinelEvery) // the old master is asked as often, and may step down shortly before the end
+	}
+	return s.RoundStart.Mono + pause
+}
+
+// backingLead returns how long before the end of a node's backing the last renewal for it is sent.
+func (s *State) backingLead() time.Duration { return s.TTL / 20 }
+
+// beforeBackingEnds returns at, or an earlier time at which a renewal can still reach a node that has missed
+// the last ones. A node that is back from a restart counts in its quarantine only while its backing lasts.
+func (s *State) beforeBackingEnds(at time.Duration) time.Duration {
+	for i := range s.Nodes {
+		if last := s.Nodes[i].Backing.End() - s.backingLead(); last > s.RoundStart.Mono+s.backingLead() {
+			at = min(at, last)
+		}
+	}
+	return at
+}
+
+// IsLastChance reports whether a renewal that is sent now is the last one before some node's backing ends.
+func (s *State) IsLastChance(now clock.Instant) bool {
+	for i := range s.Nodes {
+		if b := s.Nodes[i].Backing; b.Lasts(now) && b.End() <= now.Mono+2*s.backingLead() {
+			return true
+		}
+	}
+	return false
+}
+
+// isWaitingForOldMaster reports whether a node did not count in the last round because the master that it
+// replaced may still grant.
+func (s *State) isWaitingForOldMaster() bool {
+	for i := range s.Nodes {
+		if s.Nodes[i].Err == node.ErrOldMaster { //nolint:errorlint // it is never wrapped here
+			return true
+		}
+	}
+	return false
+}
+
+// BeginExtend begins an extend round and returns its number. The caller sends an extend with that number to
+// every node.
+func (s *State) BeginExtend(ttl time.Duration, now clock.Moment) uint32 {
+	s.Seq++
+	s.Newest.Store(s.Seq)
+	s.InFlight, s.RoundStart, s.SentTTL = true, now, ttl
+	for i := range s.Nodes {
+		n := &s.Nodes[i]
+		n.Code, n.Counted, n.Err, n.server = backend.None, false, nil, nil
+	}
+	return s.Seq
+}
+
+// RecordExtend takes the answer of node i to the extend of round seq.
+func (s *State) RecordExtend(i int, seq uint32, a *node.Answer, now clock.Moment) ExtendOutcome {
+	n := &s.Nodes[i]
+	if s.Phase != Held {
+		return ExtendOpen
+	}
+	if a.Code == backend.Readded && !a.Quarantined {
+		n.ReaddedIn = s.Seq
+	}
+	if seq != s.Seq {
+		return ExtendOpen
+	}
+	n.Code, n.Err = a.Code, s.whyUncounted(i, a, now.Instant)
+	if n.Counted = n.Err == nil; n.Counted {
+		n.server = masterOf(a.Server)
+	}
+	// A node that restarted goes on backing the token from the renewal that sets the key again.
+	restored := a.Code == backend.Readded && a.Err == nil && n.Backing.Lasts(now.Instant)
+	if n.Counted || restored {
+		s.recordBacking(i, s.SentTTL)
+	}
+	if !s.InFlight { // the round was decided without this node
+		if s.ExtendErr == nil && n.Counted {
+			n.Confirmed = true
+		}
+		return ExtendOpen
+	}
+	return s.decideExtend(now)
+}
+
+// whyUncounted returns why the answer of node i to an extend does not count, and nil if it does.
+func (s *State) whyUncounted(i int, a *node.Answer, now clock.Instant) error {
+	switch n := &s.Nodes[i]; {
+	case a.Err != nil:
+		return a.Err
+	case a.Code != backend.Mine:
+		return extendError(a.Code)
+	case a.Quarantined && !n.Backing.Lasts(now):
+		// The node, or the master that it replaced, may have voted for another token since, and forgotten
+		// that. MINE proves nothing: a renewal whose answer was lost may have set the key afterwards.
+		return ErrUnbacked
+	case n.ReaddedIn > 0:
+		// Somebody deleted the key, so another client may have held the lock meanwhile (hazard H29). A round
+		// has to succeed without this node first.
+		return errReaddedEarlier
+	case s.hasTwin(i, a.Server):
+		return ErrTwin
+	}
+	return nil
+}
+
+// extendError puts an answer other than MINE into words.
+func extendError(c backend.Code) error {
+	switch c {
+	case backend.Readded:
+		return errReadded
+	case backend.Other:
+		return errOther
+	case backend.Broken:
+		return errBroken
+	case backend.Stale:
+		return errStale
+	}
+	return node.ErrNoReply
+}
+
+// decideExtend decides the round as early as the answers allow.
+func (s *State) decideExtend(now clock.Moment) ExtendOutcome {
+	need := s.Round.Need
+	counted, uncounted, gone := 0, 0, 0
+	for i := range s.Nodes {
+		n := &s.Nodes[i]
+		switch {
+		case n.Counted:
+			counted++
+		case n.Code != backend.None || n.Err != nil:
+			uncounted++
+		}
+		if n.Confirmed && (n.Code == backend.Readded || n.Code == backend.Other || n.Code == backend.Broken) {
+			gone++ // nodes that never had the key do not count for this
+		}
+	}
+	switch {
+	case gone >= need:
+		return ExtendLost
+	case counted >= need:
+		if s.Validity.Left(now.Instant) <= 0 {
+			return s.failExtend()
+		}
+		s.commitExtend(now)
+		return ExtendKept
+	case uncounted > len(s.Nodes)-need:
+		return s.failExtend()
+	}
+	return ExtendOpen
+}
+
+// commitExtend moves the validity after a round that succeeded.
+func (s *State) commitExtend(now clock.Moment) {
+	s.Validity = s.Validity.Later(s.validFrom(s.RoundStart, s.SentTTL), now.Instant)
+	s.InFlight, s.FailedExtends, s.ExtendErr = false, 0, nil
+	for i := range s.Nodes {
+		n := &s.Nodes[i]
+		n.Confirmed = n.Counted
+		if n.ReaddedIn < s.Seq {
+			n.ReaddedIn = 0 // this round began after the key was set again, and succeeded without the node
+		}
+	}
+}
+
+// failExtend ends a round without a quorum. The old validity stands.
+func (s *State) failExtend() ExtendOutcome {
+	s.InFlight = false
+	s.FailedExtends++
+	return ExtendFailed
+}
+
+// ExpireExtend fails an open extend round whose time is up.
+func (s *State) ExpireExtend() ExtendOutcome {
+	if !s.InFlight {
+		return ExtendOpen
+	}
+	for i := range s.Nodes {
+		if n := &s.Nodes[i]; n.Code == backend.None && n.Err == nil {
+			n.Err = diag.ErrSilent
+		}
+	}
+	return s.failExtend()
+}
+
+// ExtendCounts returns how the nodes answered the latest extend round. The four add up to all nodes.
+func (s *State) ExtendCounts() (granted, held, failed, pending int) {
+	for i := range s.Nodes {
+		switch n := &s.Nodes[i]; {
+		case n.Counted:
+			granted++
+		case n.Code == backend.Other:
+			held++
+		case n.Code == backend.None && n.Err == nil:
+			pending++
+		default:
+			failed++
+		}
+	}
+	return granted, held, failed, pending
+}

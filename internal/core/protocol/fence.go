@@ -1,0 +1,102 @@
+package protocol
+
+import (
+	"time"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/fencing"
+	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/vote"
+)
+
+// FenceBlock is how many fencing tokens a grant takes: its own, and one for each hand-over that may follow.
+const FenceBlock = MaxHandOvers + 1
+
+// Fence is the fencing token of an attempt, and the second round that it may need.
+type Fence struct {
+	fencing.Attempt
+	WriteTo   []bool     // by node: the write-back goes there, since the node granted the lock or still may
+	WriteBack vote.Round // the zero Round if none is needed
+}
+
+// AskForFence lets an attempt on n nodes ask for a fencing token.
+func (s *State) AskForFence(n int, quarantine time.Duration) {
+	s.Fence = &Fence{Attempt: fencing.NewAttempt(n, backend.FencePrefix+s.Key, FenceBlock, s.TTL, quarantine)}
+	s.Proposal = &s.Fence.Proposal
+}
+
+// castFenced records a vote in a round with a fencing token. Whether a vote counts depends on all answers: a node
+// whose clock or counter is far from the others' has none.
+func (s *State) castFenced(i int, v vote.Vote, a *node.Answer) vote.Verdict {
+	if s.Round.Verdict != vote.Won {
+		s.Fence.Heard(i, v, a) // also in a round that lost, since a split vote may go on
+	}
+	if s.Round.Verdict != vote.Undecided {
+		return s.Round.Cast(i, v)
+	}
+	return s.recount(false)
+}
+
+// recount weighs all answers anew. final says that no more will come.
+func (s *State) recount(final bool) vote.Verdict {
+	return s.Round.Recast(s.Fence.Votes(final, func(i int, why error) { s.Nodes[i].Err = why }))
+}
+
+// SettleFence chooses the fencing token of an attempt that has a quorum. It returns true if a quorum stores that
+// token already. Otherwise it begins the write-back, which has to succeed before the lease is anybody's: else the
+// next holder, with another quorum, may get a lower token (hazard H35).
+func (s *State) SettleFence() bool {
+	f := s.Fence
+	if f == nil || f.Settle(s.Round.Votes, s.Round.Need) {
+		return true
+	}
+	f.WriteBack = vote.NewRound(s.Rules, len(s.Nodes), nil)
+	f.WriteTo = make([]bool, len(s.Nodes))
+	for i, v := range s.Round.Votes {
+		if f.WriteTo[i] = v == vote.Granted || v == vote.Pending; !f.WriteTo[i] {
+			f.WriteBack.Cast(i, vote.Failed)
+		}
+	}
+	return false
+}
+
+// RecordWriteBack takes the answer of node i to the write-back, and returns the verdict of that round.
+func (s *State) RecordWriteBack(i int, a *node.Answer) vote.Verdict {
+	f := s.Fence
+	v := vote.Failed
+	switch {
+	case a.Code == backend.Mine:
+		v = vote.Granted
+	case s.Phase != Acquiring:
+	case a.Code == backend.Ahead:
+		s.Nodes[i].Err = f.TooFarAhead()
+	case a.Err != nil:
+		s.Nodes[i].Err = a.Err
+	default:
+		s.Nodes[i].Err = errGone
+	}
+	return f.WriteBack.Cast(i, v)
+}
+
+// IsFenced reports whether the attempt asked for no fencing token, or a quorum stores its token.
+func (s *State) IsFenced() bool {
+	f := s.Fence
+	return f == nil || f.WriteBack.Votes == nil || f.WriteBack.Verdict == vote.Won
+}
+
+// FencingToken returns the present holder's fencing token; 0 for none.
+func (s *State) FencingToken() int64 {
+	if s.Fence == nil {
+		return 0
+	}
+	return s.Fence.Number(s.HandOvers)
+}
+
+// isBlockSpent reports whether no fencing token is left for a hand-over.
+func (s *State) isBlockSpent() bool {
+	return s.Fence != nil && s.FencingToken() >= s.Fence.Value
+}
+
+// isFenceStale reports whether the attempt has relied for too long on the tokens that an earlier lease left.
+func (s *State) isFenceStale(now clock.Instant) bool { return s.Fence != nil && s.Fence.Stale(now) }

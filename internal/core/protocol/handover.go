@@ -1,0 +1,66 @@
+package protocol
+
+import (
+	"time"
+
+	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/token"
+)
+
+// MaxHandOvers is how often in a row a lease passes on inside a process. Then it is released, whether or not
+// others wait, so that no other process starves.
+const MaxHandOvers = 8
+
+// CanHandOver reports whether the lease may pass to another caller of this process.
+func (s *State) CanHandOver(now clock.Moment) bool {
+	switch {
+	case s.HandOvers >= MaxHandOvers:
+		return false
+	case now.Mono-s.HeldSince.Mono < s.MinHold: // the release keeps the key for the rest of the min hold
+		return false
+	case s.isBlockSpent():
+		return false
+	}
+	return s.IsAlive(now.Instant)
+}
+
+// HandOver gives the lease to another caller, whose hold begins now.
+func (s *State) HandOver(now clock.Moment, minHold time.Duration) {
+	s.Generation++
+	s.HandOvers++
+	s.MinHold, s.HeldSince = minHold, now.Instant
+}
+
+// IsLastHandOver reports whether no more hand-overs follow, whoever waits.
+func (s *State) IsLastHandOver() bool {
+	return s.HandOvers >= MaxHandOvers || s.HandOvers > 0 && s.isBlockSpent()
+}
+
+// CheckHandOver tells the receiver of a hand-over whether the lease still stands, and whether it has to be extended
+// first: because the nodes were asked too long ago, or because the key would expire within the receiver's min hold.
+func (s *State) CheckHandOver(now clock.Moment) (alive, extendFirst bool) {
+	unchecked := now.Since(s.Validity.From.Instant) >= s.maxUnchecked()
+	tooShort := s.Validity.Left(now.Instant) < s.MinHold
+	return s.IsAlive(now.Instant), unchecked || tooShort
+}
+
+// maxUnchecked returns for how long a lease is handed over without asking the nodes, where Break may have ended it.
+func (s *State) maxUnchecked() time.Duration { return s.TTL / 100 }
+
+// isUnchecked reports whether no round has begun since the lease was handed over.
+func (s *State) isUnchecked() bool { return s.HandOvers > 0 && s.RoundStart.Mono <= s.HeldSince.Mono }
+
+// GiveAway ends a lease whose keys stand for a ticket from now on.
+func (s *State) GiveAway() {
+	s.Generation++
+	s.Phase, s.InFlight = Left, false
+	s.Over.Store(true)
+}
+
+// Redeem lets the attempt take over the keys of a ticket.
+func (s *State) Redeem(t *token.Ticket) {
+	s.From = t.Token
+	if s.Fence != nil {
+		s.Fence.Value = t.Fence + s.Fence.Block // which is written to a quorum before the lease is anybody's
+	}
+}

@@ -1,0 +1,108 @@
+package protocol
+
+import (
+	"errors"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/node"
+)
+
+// ReleaseOutcome is where a release round stands.
+type ReleaseOutcome uint8
+
+// The outcomes of a release round.
+const (
+	ReleaseOpen     ReleaseOutcome = iota
+	ReleaseDone                    // a quorum no longer has the key, and nothing says that the lease was lost
+	ReleaseLost                    // a majority of the nodes that had confirmed the lease had lost its key
+	ReleaseNoQuorum                // too few nodes answered
+)
+
+var errGone = errors.New("the key was gone before the release")
+
+// BeginRelease begins a release round and returns its number. The caller sends a delete with that number to every
+// node. No acquire or extend of the token is sent from now on (promise P8). An extend in flight is not waited for:
+// the delete follows it on the same pipeline.
+func (s *State) BeginRelease() uint32 {
+	s.Seq++
+	s.Phase = Releasing
+	s.Over.Store(true)
+	s.InFlight = false
+	for i := range s.Nodes {
+		n := &s.Nodes[i]
+		n.Code, n.Err = backend.None, nil
+	}
+	return s.Seq
+}
+
+// RecordRelease takes the answer of node i to the delete of round seq.
+func (s *State) RecordRelease(i int, seq uint32, a *node.Answer) ReleaseOutcome {
+	n := &s.Nodes[i]
+	if s.Phase != Releasing || seq != s.Seq {
+		return ReleaseOpen
+	}
+	n.Code, n.Err = a.Code, a.Err
+	switch {
+	case a.Code == backend.Gone && (!n.Confirmed || n.owed || a.Quarantined):
+		n.Code = backend.Deleted // the node never had the key, forgot it, or ran our own late delete first
+	case a.Code == backend.Gone:
+		n.Err = errGone
+	case a.Code != backend.Deleted:
+		n.owed = true
+		if n.Err == nil {
+			n.Err = node.ErrNoReply
+		}
+	}
+	return s.judgeRelease(false)
+}
+
+// judgeRelease returns whether the lock is free, too few nodes answered, or the lease was lost, so that work may
+// have overlapped (promise P7). final says that no more answers will come.
+func (s *State) judgeRelease(final bool) ReleaseOutcome {
+	need := s.Round.Need
+	deleted, gone, failed, confirmed := 0, 0, 0, 0
+	for i := range s.Nodes {
+		n := &s.Nodes[i]
+		if n.Confirmed {
+			confirmed++
+		}
+		switch {
+		case n.Code == backend.Deleted:
+			deleted++
+		case n.Code == backend.Gone:
+			gone++
+		case n.Err != nil || final:
+			failed++
+		}
+	}
+	switch {
+	case gone > 0 && gone >= s.Rules.Majority(confirmed):
+		return ReleaseLost
+	case deleted >= need:
+		return ReleaseDone
+	case deleted+gone+failed == len(s.Nodes), failed > len(s.Nodes)-need:
+		return ReleaseNoQuorum
+	}
+	return ReleaseOpen
+}
+
+// ExpireRelease decides a release round at the end of the node timeout.
+func (s *State) ExpireRelease() ReleaseOutcome {
+	for i := range s.Nodes {
+		if n := &s.Nodes[i]; n.Code == backend.None && n.Err == nil {
+			n.Err, n.owed = diag.ErrSilent, true
+		}
+	}
+	return s.judgeRelease(true)
+}
+
+// DeletedCount returns how many nodes no longer have the key after a release round.
+func (s *State) DeletedCount() (n int) {
+	for i := range s.Nodes {
+		if s.Nodes[i].Code == backend.Deleted {
+			n++
+		}
+	}
+	return n
+}
