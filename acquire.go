@@ -346,3 +346,27 @@ func (o *owner) undo() {
 		v.Submit(&node.Call{Op: backend.Release, Node: int32(i), Token: &o.state.Token, Undo: true}, clock.Quick(o.l.settings.clock), false)
 	}
 }
+
+// raises says whether a round that is over won a fence that has to be written back.
+func (o *owner) raises(ctxErr error) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.state.Round.Verdict != vote.Won || ctxErr != nil || o.state.SettleFence() {
+		return false
+	}
+	o.unsignal() // the acquire
+	return o.state.Fence.WriteBack.Verdict == vote.Undecided
+}
+
+// writeBack is the second round of a fence.
+func (o *owner) writeBack(ctx context.Context) error {
+	now := clock.Quick(o.l.settings.clock)
+	calls := make([]node.Call, len(o.l.nodes.Voters))
+	for i, v := range o.l.nodes.Voters {
+		if o.state.Fence.WriteTo[i] {
+			calls[i] = node.Call{Op: backend.Raise, Node: int32(i), Token: &o.state.Token, Sink: o}
+			v.Submit(&calls[i], now, false)
+		}
+	}
+	return o.await(ctx)
+}

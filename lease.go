@@ -2,14 +2,17 @@ package redlock
 
 import (
 	"context"
+	"database/sql/driver"
 	"errors"
 	"runtime"
 	"slices"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/fencing"
 	"github.com/redlock-go/redlock/internal/core/marker"
 	"github.com/redlock-go/redlock/internal/core/protocol"
 )
@@ -35,6 +38,24 @@ type Lease struct {
 	mu  sync.Mutex
 	ctx context.Context
 }
+
+// Fence is a number that every grant of a name has, and that rises strictly in the
+// order of the grants: above zero and below 2^53. A resource that remembers the
+// highest one that it saw, and refuses what comes with a lower one, is safe from a
+// holder that was paused past the end of its lease. It is zero without WithFencing.
+type Fence uint64
+
+// Value makes the fence an argument of database/sql, as an int64.
+func (f Fence) Value() (driver.Value, error) {
+	if f >= 1<<53 {
+		return nil, &ConfigError{"fence", strconv.FormatUint(uint64(f), 10), "must be below 2^53; take the one that Lease.Fence gives"}
+	}
+	return int64(f), nil
+}
+
+// ErrClockSpread means that the clocks of the nodes, or a name's counters on them, are too far apart
+// for a fence. Found in the chain of an [ErrNoQuorum].
+var ErrClockSpread = fencing.ErrClockSpread
 
 func newLease(ctx context.Context, o *owner) *Lease {
 	o.mu.Lock()

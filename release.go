@@ -2,6 +2,7 @@ package redlock
 
 import (
 	"context"
+	"reflect"
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
@@ -10,7 +11,8 @@ import (
 	"github.com/redlock-go/redlock/internal/core/protocol"
 )
 
-// This file is Lease.Release: how the deletes are sent, and what the caller is told.
+// This file is Lease.Release: the lease is handed over to the next caller of this process, or its keys are
+// deleted on every node.
 
 // releasePlan is what a Release has to do, as it was found under the mutex.
 type releasePlan struct {
@@ -188,4 +190,110 @@ func (o *owner) freedResult(left time.Duration) error {
 	}
 	s.Phase = protocol.Released
 	return nil
+}
+
+// alike says whether a waiter would get what it asked for from a lease that was
+// made for another. How long it waits, and for how long it may hold, are its own.
+func alike(a, b *lockSettings) bool {
+	if a.ttl != b.ttl || a.label != b.label || a.renew != b.renew {
+		return false
+	}
+	x, y := *a, *b
+	x.wait, x.backoff, x.minHold, x.maxHold = 0, nil, 0, 0
+	y.wait, y.backoff, y.minHold, y.maxHold = 0, nil, 0, 0
+	return reflect.DeepEqual(&x, &y) //nolint:govet // err is nil by then, and what is added later makes a difference, too
+}
+
+// handOver passes the lease to the next waiter of this process, if there is one
+// that wants just this, without asking a node; handed tells that one. The mutex is held.
+//
+// The token keeps its owner all the time, so the pipelines and the owed deletes see no change. What
+// changes, in one step under its mutex, is which Lease it answers to.
+func (o *owner) handOver(now clock.Moment) *waiter {
+	if o.asked || !o.state.CanHandOver(now) || o.l.nodes.IsClosed() {
+		return nil
+	}
+	t := o.l.lines.HeirOf(&o.inLine, func(wants *lockSettings) bool { return alike(wants, o.opts) })
+	if t == nil {
+		return nil
+	}
+	o.cancelAll(ErrReleased) // before the next one has it
+	o.cancel, o.handles = nil, handles{}
+	o.state.HandOver(now, t.Wants.minHold)
+	o.wanted = nil // who listens now has another channel
+	o.maxHold = t.Wants.maxHold
+	o.wakeExtenders()
+	o.schedule()
+	return t
+}
+
+// handed wakes the one whose lease it is now. The mutex is not held.
+func (o *owner) handed(w *waiter) {
+	o.l.lines.Poke(w)
+}
+
+// take makes a Lease of what was handed to this call. Nil: it no longer stands, or
+// too little was left of it and could not be had; the wait goes on.
+func (r *request) take(ctx context.Context, o *owner) *Lease {
+	l := r.l
+	now := clock.Read(l.settings.clock)
+	o.mu.Lock()
+	gen := o.state.Generation
+	held := o.state.Phase == protocol.Held
+	alive, short := o.state.CheckHandOver(now)
+	o.mu.Unlock()
+	if !held {
+		return nil // lost meanwhile, which was seen to
+	}
+	if short && alive && ctx.Err() == nil {
+		until, cancel := r.bound(ctx)
+		alive = o.extend(until, o.state.TTL, gen) == nil
+		cancel()
+	}
+	if !alive || ctx.Err() != nil || o.check(gen) != nil {
+		l.decline(o)
+		return nil
+	}
+	r.attempts++
+	return newLease(ctx, o)
+}
+
+// decline is for a lease that was handed to a call which cannot use it: the next
+// in line gets it, or it is released. It does not wait for the nodes.
+func (l *Locker) decline(o *owner) {
+	now := clock.Read(l.settings.clock)
+	o.mu.Lock()
+	s := &o.state
+	if s.Phase != protocol.Held {
+		o.mu.Unlock()
+		return
+	}
+	var heir *waiter
+	if s.MinHold = 0; s.Validity.Left(now.Instant) > 0 { // nobody had it, so it is kept for nobody
+		heir = o.handOver(now)
+	}
+	var seq uint32
+	if heir == nil {
+		seq = s.BeginRelease()
+		s.Phase = protocol.Released
+		o.wakeExtenders()
+		l.sched.Drop(&o.due)
+	}
+	o.mu.Unlock()
+	if heir != nil {
+		o.handed(heir)
+		return
+	}
+	for i, v := range l.nodes.Voters {
+		v.Submit(&node.Call{Op: backend.Release, Node: int32(i), Seq: seq, Token: &s.Token, Sink: o}, now, false)
+	}
+	l.lines.Ended(&o.inLine, o.standsBack())
+}
+
+// standsBack says whether, after a release, this process leaves the name to others
+// even if none of them is known to have been woken.
+func (o *owner) standsBack() bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return (o.asked || o.state.IsLastHandOver()) && !o.wokeNobody
 }

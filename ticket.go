@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"runtime"
+	"sync"
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
@@ -14,9 +15,13 @@ import (
 	"github.com/redlock-go/redlock/internal/core/token"
 )
 
-// This file is how a lease gets from one process to another. The giver's token goes along, and
-// whoever redeems the ticket has each node change it for a fresh one, in one step. So the
-// name is never free in between, and of two who redeem a ticket at most one has a majority.
+// This file is how a lock passes from one process to another on purpose.
+//
+// A ticket carries the giver's token. Whoever redeems it has each node change that token for a fresh one, in one
+// step. So the lock is never free in between, and of two who redeem a ticket at most one has a quorum.
+//
+// AskFor asks the holder to release. The request is a marker on the nodes with the holder's token in it, so it
+// concerns no later holder.
 
 var (
 	// ErrGivenAway means that [Lease.Ticket] gave the lease away. It Is [ErrReleased].
@@ -181,4 +186,107 @@ func (o *owner) marked() bool {
 // namespace is what lockers have alike that may redeem each other's tickets.
 func (l *Locker) namespace() string {
 	return fmt.Sprintf("%d nodes, max TTL %v, key prefix %q", len(l.nodes.Voters), l.settings.maxTTL, l.settings.prefix)
+}
+
+// AskFor asks whoever holds name to give it up, and does not wait: the holder hears of it within a third
+// of its TTL, if it listens ([Lease.Wanted]), and decides. Nil also when nobody holds the name. Those who
+// share it are not asked.
+//
+// Who is asked is the holder of this moment. To ask each one until the name is ours there is [WithAsking]. As
+// [Locker.Inspect] it sees names that are locked with [WithBucket] if the Locker was made with it.
+// A *[QuorumError] that Is [ErrNoQuorum]: too few nodes answered.
+func (l *Locker) AskFor(ctx context.Context, name string) error {
+	_, err := l.askFor(ctx, name)
+	return err
+}
+
+// askFor says whom it asked, also where that may have failed.
+func (l *Locker) askFor(ctx context.Context, name string) (token string, err error) {
+	s, err := l.Inspect(ctx, name)
+	if err != nil || s.Known && s.Token == "" {
+		return "", err
+	}
+	n := marker.New(l.nodes, backend.AskPrefix, name, l.settings.lock.bucket)
+	if s.Token == "" {
+		return "", l.nodes.NoMajority(name, 0, nil)
+	}
+	return s.Token, n.Write(ctx, s.Token, l.settings.maxTTL)
+}
+
+// WithAsking lets Acquire ask each holder that it waits for to give the name up, as [Locker.AskFor] does, once
+// a second. With [WithFair] the caller is also the next one to have the name, before all who wait without: so
+// does a preferred leader. Default: nobody is asked.
+func WithAsking() LockOption {
+	return lockOption(func(s *lockSettings) { s.asking = true })
+}
+
+// whileAsking waits, and asks the holders meanwhile.
+func (r *request) whileAsking(ctx context.Context) (*Lease, error) {
+	r.opts.asking = false
+	names := r.names
+	if names == nil {
+		names = []string{r.name}
+	}
+	l, last := r.l, ""
+	until, stop := context.WithCancel(ctx)
+	var asking sync.WaitGroup
+	asking.Go(func() {
+		for more := true; more; more = l.nodes.Pause(until, time.Second) {
+			for _, name := range names {
+				if token, _ := l.askFor(until, name); token != "" {
+					last = token
+				}
+			}
+		}
+	})
+	lease, err := r.acquire(ctx)
+	stop()
+	asking.Wait()
+	if lease != nil && last == lease.Token() { // it was ours by then
+		for _, name := range names {
+			n := marker.New(l.nodes, backend.AskPrefix, name, l.settings.lock.bucket)
+			_ = n.TakeBack(context.WithoutCancel(ctx), last)
+		}
+	}
+	return lease, err
+}
+
+// Wanted returns a channel that is closed once somebody asks for the name, or for one of several
+// ([Locker.AskFor], [WithAsking]), within a third of the TTL. The lease goes on until its holder
+// releases it; then it goes to another process, not to a caller of this one. From the first call on
+// the nodes are asked as often as for a renewal.
+func (le *Lease) Wanted() <-chan struct{} {
+	o := le.owner
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if le.gen != o.state.Generation {
+		return nil // for ever, as nobody can want what is over
+	}
+	if o.wanted == nil {
+		o.wanted = make(chan struct{})
+		gen := le.gen // not the Lease: one that is forgotten is not renewed
+		go func() { o.listens(gen) }()
+	}
+	return o.wanted
+}
+
+// listens looks once whether somebody asked for the name, and again later while the lease stands.
+func (o *owner) listens(gen uint32) {
+	l := o.l
+	if o.check(gen) != nil || l.nodes.IsClosed() {
+		return
+	}
+	for _, name := range o.state.Names() {
+		n := marker.New(l.nodes, backend.AskPrefix, name, l.settings.lock.bucket)
+		if n.Shows(context.Background(), o.state.ID) {
+			o.mu.Lock()
+			defer o.mu.Unlock()
+			if o.state.Generation == gen {
+				o.asked = true
+				close(o.wanted)
+			}
+			return
+		}
+	}
+	l.settings.clock.AfterFunc(o.state.TTL/3, func() { o.listens(gen) })
 }
