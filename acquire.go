@@ -15,9 +15,9 @@ import (
 	"github.com/redlock-go/redlock/internal/core/waiters"
 )
 
-// This file is how a name is won. A call (request) makes attempts until one wins or its wait is over.
-// An attempt is one round of the algorithm: owner.acquire asks all nodes, quorum.go counts their
-// votes, and clock.go says how long the lease is valid.
+// This file is how a lock is acquired. runRound is the Redlock algorithm: quorum.go counts its votes, and clock.go
+// says how long its lease is valid. A call (request) makes attempts, of one round each, until one wins or the
+// wait is over. wait.go has the time between two attempts, and contend.go what follows one that lost.
 
 // Acquire waits for the lock on name and returns its lease. It waits until ctx ends or WithWait is up,
 // whether the name is held, a majority is missing or nodes are in quarantine (promise P3). ctx bounds
@@ -29,25 +29,172 @@ import (
 // arguments and deployments; [ErrClosed].
 func (l *Locker) Acquire(ctx context.Context, name string, opts ...LockOption) (*Lease, error) {
 	r := &request{l: l, name: name, opts: l.settings.lock, defaults: len(opts) == 0}
-	if err := r.options(ctx, opts); err != nil {
+	if err := r.applyOptions(ctx, opts); err != nil {
 		return nil, err
 	}
-	return r.acquire(ctx)
+	return r.dispatch(ctx)
 }
 
 // TryAcquire locks name if it is free, and waits for no holder. Otherwise it is like [Locker.Acquire].
 // Of callers who ask at the same moment exactly one gets a name that is free.
 func (l *Locker) TryAcquire(ctx context.Context, name string, opts ...LockOption) (*Lease, error) {
 	r := &request{l: l, name: name, opts: l.settings.lock, defaults: len(opts) == 0}
-	if err := r.options(ctx, opts); err != nil {
+	if err := r.applyOptions(ctx, opts); err != nil {
 		return nil, err
 	}
 	r.opts.wait = 0
-	return r.acquire(ctx)
+	return r.dispatch(ctx)
 }
 
-// options checks the arguments of a call, before any I/O.
-func (r *request) options(ctx context.Context, opts []LockOption) error {
+// runRound is the Redlock algorithm: one attempt, with a token of its own. It returns nil if the lease was won.
+func (o *owner) runRound(ctx context.Context, firstNode int) error {
+	// 1. Take the time. The validity counts from here, before the first byte is sent.
+	o.state.RoundStart = clock.Read(o.l.settings.clock)
+
+	// 2. Ask all nodes at once: SET key token NX PX ttl.
+	if err := o.askNodes(ctx, firstNode); err != nil {
+		return err // one node was asked alone and refused, so there is nothing to undo
+	}
+
+	// 3. Count the votes until a quorum has granted the lock, or cannot any more (quorum.go).
+	ctxErr := o.awaitVerdict(ctx)
+	for ctxErr == nil && o.retrySplitVote(ctx) {
+		ctxErr = o.awaitVerdict(ctx)
+	}
+	if ctxErr == nil {
+		ctxErr = o.commitFence(ctx) // WithFencing: a second round, if the nodes' numbers differ
+	}
+
+	// 4. Check the validity: the TTL, less the drift and the time since step 1, must be above zero (clock.go).
+	err := o.decide(ctx, ctxErr)
+
+	// 5. Undo a failure on every node that may have set the key, also where no answer came.
+	if err != nil {
+		o.undo()
+	}
+	return err
+}
+
+// allAtOnce is the firstNode of a round that asks no node before the others.
+const allAtOnce = -1
+
+// askNodes sends the acquire to every node. A waiter that was woken names the node that woke it as firstNode: that
+// node is asked alone at first, and its refusal ends the round with errRefusedFirst.
+func (o *owner) askNodes(ctx context.Context, firstNode int) error {
+	nodes := o.l.nodes
+	o.proposeFence()
+	calls := nodes.CallSet()
+	ask := node.Call{Op: backend.Acquire, Token: &o.state.Token, TTL: o.state.TTL, Sink: o, Patient: nodes.Serving() < nodes.Majority}
+	if len(nodes.Voters) == 1 { // the caller's goroutine does the I/O, unless it has to mind a deadline
+		nodes.Voters[0].Submit(calls.Put(0, ask), o.state.RoundStart, !endsSoon(ctx, o.l.settings.nodeTimeout))
+		return nil
+	}
+	if firstNode != allAtOnce && !o.askFirstNode(ctx, firstNode, calls.Put(firstNode, ask)) {
+		calls.Done(len(nodes.Voters) - 1)
+		return errRefusedFirst
+	}
+	for i, v := range nodes.Voters {
+		if i != firstNode {
+			v.Submit(calls.Put(i, ask), o.state.RoundStart, false)
+		}
+	}
+	return nil
+}
+
+// endsSoon reports whether the deadline of ctx is less than wait away.
+func endsSoon(ctx context.Context, wait time.Duration) bool {
+	end, ok := ctx.Deadline()
+	return ok && time.Until(end) < wait
+}
+
+// awaitVerdict waits until the round is decided. After the node timeout it decides the round without the silent
+// nodes. It returns ctx.Err() if ctx ends first.
+func (o *owner) awaitVerdict(ctx context.Context) error {
+	if err := o.await(ctx); err != nil {
+		return err
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.state.ExpireAcquire()
+	return nil
+}
+
+// decide makes a lease of a round that has a quorum and is still valid. Otherwise it ends the attempt and returns
+// the reason. ctxErr is set if ctx ended during the round.
+func (o *owner) decide(ctx context.Context, ctxErr error) error {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	defer o.dropSignal()
+	s := &o.state
+	hasQuorum := s.Round.Verdict == vote.Won
+	if hasQuorum && ctxErr == nil {
+		ctxErr = ctx.Err() // a caller that did the I/O itself has not looked at ctx yet
+	}
+	if hasQuorum && ctxErr == nil && s.IsFenced() && s.Win(clock.Read(o.l.settings.clock)) {
+		return nil
+	}
+	s.Fail()
+	switch {
+	case ctxErr != nil && hasQuorum:
+		return &diag.Ended{Ctx: ctxErr, Cause: context.Cause(ctx)}
+	case ctxErr != nil:
+		return &diag.Ended{Ctx: ctxErr, Cause: context.Cause(ctx), Verdict: o.roundError(nil)}
+	case !hasQuorum:
+		return o.roundError(nil)
+	case !s.IsFenced():
+		return o.roundError(errNoFence)
+	}
+	return o.roundError(errLate)
+}
+
+// undo deletes the key of a failed attempt or a lost lease on every node that may have set it. It does not wait.
+func (o *owner) undo() {
+	for i, v := range o.l.nodes.Voters {
+		o.mu.Lock() // answers may still come
+		undoes := o.state.ShouldUndo(i)
+		o.mu.Unlock()
+		if !undoes {
+			continue
+		}
+		v.Submit(&node.Call{Op: backend.Release, Node: int32(i), Token: &o.state.Token, Undo: true}, clock.Quick(o.l.settings.clock), false)
+	}
+}
+
+// proposeFence chooses the fencing token that the attempt asks the nodes for, if it wants one.
+func (o *owner) proposeFence() {
+	if s := &o.state; s.Fence != nil {
+		s.Fence.Propose = fencing.ProposeAt(o.l.nodes.Voters, s.Spot, s.RoundStart.Mono)
+		s.Fence.Recall(&o.l.leftovers, o.l.nodes.Deployment, s.RoundStart.Instant)
+	}
+}
+
+// commitFence settles the fencing token of a round that has a quorum. If no quorum stores that token yet, it writes
+// the token back and waits for that round. It returns ctx.Err() if ctx ends first.
+func (o *owner) commitFence(ctx context.Context) error {
+	s := &o.state
+	if s.Fence == nil {
+		return nil
+	}
+	o.mu.Lock()
+	writeBack := s.Round.Verdict == vote.Won && !s.SettleFence() && s.Fence.WriteBack.Verdict == vote.Undecided
+	o.unsignal() // a signal of the acquire is none of the write-back
+	o.mu.Unlock()
+	if !writeBack {
+		return nil
+	}
+	now := clock.Quick(o.l.settings.clock)
+	calls := make([]node.Call, len(o.l.nodes.Voters))
+	for i, v := range o.l.nodes.Voters {
+		if s.Fence.WriteTo[i] {
+			calls[i] = node.Call{Op: backend.Raise, Node: int32(i), Token: &s.Token, Sink: o}
+			v.Submit(&calls[i], now, false)
+		}
+	}
+	return o.await(ctx)
+}
+
+// applyOptions applies the options of a call and checks its arguments, before any I/O.
+func (r *request) applyOptions(ctx context.Context, opts []LockOption) error {
 	if err := r.l.checkName(r.name); err != nil {
 		return err
 	}
@@ -73,8 +220,39 @@ func (r *request) options(ctx context.Context, opts []LockOption) error {
 	return nil
 }
 
-// acquire runs rounds until one wins.
-func (r *request) acquire(ctx context.Context) (*Lease, error) {
+// request is one call that wants a lock, over all its attempts.
+type request struct {
+	l        *Locker
+	name     string
+	opts     lockSettings
+	defaults bool // opts are the Locker's own, except for the wait
+
+	// The kind of call.
+	outer  *Lease        // the lease of this lock that the context carries; nil for none
+	names  []string      // of AcquireAll; nil for one lock
+	shared bool          // of AcquireShared
+	ticket *token.Ticket // of Redeem
+
+	// The attempts so far.
+	attempts  int
+	verdict   error    // the error of the last round
+	oneHolder bool     // the last round lost to a holder, and not to a split vote
+	beaten    *owner   // the last attempt, while nobody has asked who holds the lock
+	last      *owner   // the last attempt of a fair call, or of a call that does not wait
+	dead      []string // tokens that stand on some nodes, and whose owners do not go on
+
+	// The wait.
+	waiter         *waiter          // the call's entry in the line of this process; nil if it stands in none
+	queued         *waiters.Queued  // a fair call's entry in the queue on the nodes
+	claimed        string           // the token of the claim that keeps new readers out; "" for none
+	backoffAttempt int              // the attempt for which backoffDelay was computed
+	backoffDelay   time.Duration    // cached, so that Backoff is called once per attempt
+	limit          <-chan time.Time // fires at the end of WithWait; nil for Forever
+	until          time.Time        // the end of WithWait; zero for Forever
+}
+
+// dispatch applies the options that stand around the wait, each of which calls dispatch again, and tells the hooks.
+func (r *request) dispatch(ctx context.Context) (*Lease, error) {
 	if r.opts.period > 0 { // first: who is turned away asks no holder
 		return r.oncePer(ctx)
 	}
@@ -85,8 +263,8 @@ func (r *request) acquire(ctx context.Context) (*Lease, error) {
 		return r.afterPause(ctx)
 	}
 	l := r.l
-	l.asking.Add(1)
-	defer l.asking.Add(-1)
+	l.waiting.Add(1)
+	defer l.waiting.Add(-1)
 	if l.nodes.IsClosed() {
 		return nil, ErrClosed
 	}
@@ -96,43 +274,19 @@ func (r *request) acquire(ctx context.Context) (*Lease, error) {
 		}
 	}
 	if l.settings.hooks == nil {
-		return r.run(ctx)
+		return r.wait(ctx)
 	}
 	started := l.tellAcquire(ctx, r.name)
 	start := clock.Quick(l.settings.clock).Mono
-	lease, err := r.run(ctx)
+	lease, err := r.wait(ctx)
 	l.tellAcquired(started, AcquireEvent{
 		Name: r.name, Names: r.names, Shared: r.shared, Attempts: r.attempts, Waited: clock.Quick(l.settings.clock).Mono - start, Err: err,
 	})
 	return lease, err
 }
 
-// request is one call's way to the lock.
-type request struct {
-	l         *Locker
-	name      string
-	opts      lockSettings
-	defaults  bool          // they are the Locker's own, but for the wait
-	outer     *Lease        // what the context carries of this name
-	names     []string      // of AcquireAll; nil for one name
-	shared    bool          // of AcquireShared
-	claimed   string        // whose word keeps readers out; "" for none
-	ticket    *token.Ticket // of Redeem
-	attempts  int
-	paused    int              // after which of them the caller's Backoff was asked…
-	pause     time.Duration    // …and what it said
-	verdict   error            // the last round's
-	oneHolder bool             // …and one holder had the name
-	beaten    *owner           // the last attempt that was lost before anybody looked who has the name
-	waiter    *waiter          // the place in the local line; nil for one round, and for a fair call
-	queued    *waiters.Queued  // a fair call's time in the queue
-	last      *owner           // …and its last attempt, or that of a call that waits for nobody
-	dead      []string         // tokens that stand on some nodes, and whose owners do not go on
-	limit     <-chan time.Time // the end of WithWait; nil for Forever
-	until     time.Time        // …the same as a time; zero for Forever
-}
-
-func (r *request) run(ctx context.Context) (*Lease, error) {
+// wait chooses how the call waits between its attempts, and makes attempts until one wins or the wait is over.
+func (r *request) wait(ctx context.Context) (*Lease, error) {
 	if ctx.Err() != nil {
 		return nil, r.gaveUp(ctx) // before anything is sent
 	}
@@ -155,82 +309,60 @@ func (r *request) run(ctx context.Context) (*Lease, error) {
 	defer r.unclaim()
 	lease, err := r.inLine(ctx)
 	if errors.Is(err, errUnheard) {
-		return r.try(ctx, -1)
+		return r.attempt(ctx, allAtOnce)
 	}
 	return lease, err
 }
 
-// try runs one round. gate is the node to ask before the others; -1 asks all at once.
-func (r *request) try(ctx context.Context, gate int) (*Lease, error) {
-	l := r.l
-	if l.nodes.IsClosed() {
+// attempt runs one round, and returns its lease or why it gave none.
+func (r *request) attempt(ctx context.Context, firstNode int) (*Lease, error) {
+	if r.l.nodes.IsClosed() {
 		return nil, ErrClosed
 	}
-	if nodes := l.nodes.Deployment.ForeignNodes(); len(nodes) > 0 {
-		l.nodes.Recheck(ctx, nodes)
+	r.l.prepareNodes(ctx)
+	o := r.newAttempt()
+	if err := o.runRound(ctx, firstNode); err != nil {
+		return nil, r.explainLoss(ctx, o, err)
+	}
+	return r.startLease(ctx, o)
+}
+
+// prepareNodes lets the nodes be sealed where they need it, and reads foreign seals again: an operator may have
+// replaced them since the last attempt.
+func (l *Locker) prepareNodes(ctx context.Context) {
+	if foreign := l.nodes.Deployment.ForeignNodes(); len(foreign) > 0 {
+		l.nodes.Recheck(ctx, foreign)
 	}
 	l.nodes.Deployment.Want()
+}
+
+// newAttempt returns the owner of a new token, set up for the kind of call.
+func (r *request) newAttempt() *owner {
 	r.attempts++
-	o := l.newOwner(r.name, r.leaseOptions())
+	o := r.l.newOwner(r.name, r.leaseSettings())
+	o.state.Shared = r.shared
 	if r.opts.wait == 0 {
-		r.ready(o)
+		r.last, o.noWait = o, true
+	}
+	if r.dead != nil {
+		o.splitVote = &splitVote{dead: r.dead}
 	}
 	if r.names != nil {
-		o.state.JoinNames(l.settings.prefix, r.names)
+		o.state.JoinNames(r.l.settings.prefix, r.names)
 	}
 	if r.queued != nil {
-		o.state.EnterQueue(r.queued)
 		r.last = o
-	}
-	if r.shared {
-		o.state.Shared = true
+		o.state.EnterQueue(r.queued)
 	}
 	if r.ticket != nil {
 		o.state.Redeem(r.ticket)
 	}
-	err := o.acquire(ctx, gate)
-	if err == nil {
-		if r.names == nil && r.queued == nil && !r.shared {
-			l.lines.Won(&o.inLine, r.opts.bucket)
-		}
-		o.watch()
-		if err = o.lastLook(); err == nil {
-			return newLease(ctx, o), nil
-		}
-	}
-	if errors.Is(err, errGated) {
-		return nil, err
-	}
-	if ended, ok := errors.AsType[*diag.Ended](err); ok {
-		if ended.Verdict == nil {
-			ended.Verdict = r.verdict
-		}
-		return nil, err
-	}
-	r.oneHolder = false
-	if q, ok := asQuorum(err); ok {
-		if r.beaten = nil; q.held() && r.registersNext() {
-			r.beaten = o
-		} else if q.held() && (r.opts.wait == 0 || r.names == nil && !r.queued.Hasty()) {
-			r.probe(ctx, o, q)
-		}
-		if r.queued != nil {
-			o.queueWait(q)
-		}
-		if errors.Is(err, ErrQuarantined) {
-			r.quarantined(ctx, q)
-		}
-	}
-	if l.nodes.IsClosed() {
-		return nil, ErrClosed
-	}
-	r.verdict = err
-	return nil, err
+	return o
 }
 
-// leaseOptions is what the lease is to be like. A call without options shares what all such
-// calls ask for; how long it waits is in there, too, and no lease's concern.
-func (r *request) leaseOptions() *lockSettings {
+// leaseSettings returns the settings that the lease keeps. Calls without options share the Locker's, which saves
+// an allocation.
+func (r *request) leaseSettings() *lockSettings {
 	if r.defaults {
 		return &r.l.settings.lock
 	}
@@ -238,86 +370,21 @@ func (r *request) leaseOptions() *lockSettings {
 	return &opts
 }
 
-// acquire runs one round: it reads the clock, sends the SETs and waits for the verdict. What it
-// returns is nil for a lease that was won. A round that did not win is undone behind it, on every node
-// that was sent anything. With a gate that node is asked first, and the others once it granted or was
-// silent.
-func (o *owner) acquire(ctx context.Context, gate int) error {
-	l := o.l
-	calls := l.nodes.CallSet()
-	patient := l.nodes.Serving() < l.nodes.Majority
-	alone := len(l.nodes.Voters) == 1
-	o.state.RoundStart = clock.Read(l.settings.clock)
-	if f := o.state.Fence; f != nil {
-		f.Propose = fencing.ProposeAt(l.nodes.Voters, o.state.Spot, o.state.RoundStart.Mono)
-		f.Recall(&l.leftovers, l.nodes.Deployment, o.state.RoundStart.Instant)
+// startLease begins the renewal of a lease that was won, and returns the caller's handle on it.
+func (r *request) startLease(ctx context.Context, o *owner) (*Lease, error) {
+	if r.names == nil && r.queued == nil && !r.shared {
+		r.l.lines.Won(&o.inLine, r.opts.bucket) // callers of this process wait behind it, and may be handed it
 	}
-	ask := node.Call{Op: backend.Acquire, Token: &o.state.Token, TTL: o.state.TTL, Sink: o, Patient: patient}
-	if gate >= 0 && !alone {
-		if !o.passesGate(ctx, gate, calls.Put(gate, ask)) {
-			calls.Done(len(l.nodes.Voters) - 1)
-			return errGated
-		}
+	o.watch()
+	if err := o.confirmValid(); err != nil {
+		return nil, r.explainLoss(ctx, o, err)
 	}
-	for i, v := range l.nodes.Voters {
-		if i == gate && !alone {
-			continue
-		}
-		v.Submit(calls.Put(i, ask), o.state.RoundStart, alone && !endsSoon(ctx, l.settings.nodeTimeout))
-	}
-	ctxErr := o.await(ctx)
-	for ctxErr == nil && o.persists(ctx) {
-		ctxErr = o.await(ctx)
-	}
-	if o.raises(ctxErr) {
-		ctxErr = o.writeBack(ctx)
-	}
-	err := o.decide(ctx, ctxErr)
-	if err != nil {
-		o.undo()
-	}
-	return err
+	return newLease(ctx, o), nil
 }
 
-// endsSoon says that a context may end while a node is waited for.
-func endsSoon(ctx context.Context, wait time.Duration) bool {
-	end, ok := ctx.Deadline()
-	return ok && time.Until(end) < wait
-}
-
-// decide makes a lease of a round that won, or says why it did not. Who asked a single node
-// by itself may come back after the end of its context: it gets no lease then.
-func (o *owner) decide(ctx context.Context, ctxErr error) error {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	defer o.dropSignal()
-	v := o.state.Round.Verdict
-	var late error
-	if v == vote.Won {
-		if ctxErr == nil {
-			ctxErr = ctx.Err()
-		}
-		if late = errNoFence; ctxErr == nil && o.state.IsFenced() {
-			if o.state.Win(clock.Read(o.l.settings.clock)) {
-				return nil
-			}
-			late = errLate
-		}
-	}
-	o.state.Fail()
-	if ctxErr == nil {
-		return o.roundError(late)
-	}
-	e := &diag.Ended{Ctx: ctxErr, Cause: context.Cause(ctx)}
-	if v != vote.Won {
-		e.Verdict = o.roundError(nil)
-	}
-	return e
-}
-
-// lastLook looks again, after all waits and last of all, whether what was won still stands.
-// Not to look was a bug of etcd's.
-func (o *owner) lastLook() error {
+// confirmValid checks the validity once more, just before Acquire returns, since the process may have been paused
+// after the vote. If the lease has expired it undoes the attempt and returns an error.
+func (o *owner) confirmValid() error {
 	o.mu.Lock()
 	s := &o.state
 	if s.IsAlive(clock.Read(o.l.settings.clock).Instant) && !o.l.nodes.IsClosed() {
@@ -331,42 +398,4 @@ func (o *owner) lastLook() error {
 	o.undo()
 	o.l.lines.Ended(&o.inLine, false)
 	return err
-}
-
-// undo releases a failed attempt on every node that may have set it, also where
-// the answer never came. It does not wait.
-func (o *owner) undo() {
-	for i, v := range o.l.nodes.Voters {
-		o.mu.Lock() // answers may still come
-		undoes := o.state.ShouldUndo(i)
-		o.mu.Unlock()
-		if !undoes {
-			continue
-		}
-		v.Submit(&node.Call{Op: backend.Release, Node: int32(i), Token: &o.state.Token, Undo: true}, clock.Quick(o.l.settings.clock), false)
-	}
-}
-
-// raises says whether a round that is over won a fence that has to be written back.
-func (o *owner) raises(ctxErr error) bool {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if o.state.Round.Verdict != vote.Won || ctxErr != nil || o.state.SettleFence() {
-		return false
-	}
-	o.unsignal() // the acquire
-	return o.state.Fence.WriteBack.Verdict == vote.Undecided
-}
-
-// writeBack is the second round of a fence.
-func (o *owner) writeBack(ctx context.Context) error {
-	now := clock.Quick(o.l.settings.clock)
-	calls := make([]node.Call, len(o.l.nodes.Voters))
-	for i, v := range o.l.nodes.Voters {
-		if o.state.Fence.WriteTo[i] {
-			calls[i] = node.Call{Op: backend.Raise, Node: int32(i), Token: &o.state.Token, Sink: o}
-			v.Submit(&calls[i], now, false)
-		}
-	}
-	return o.await(ctx)
 }

@@ -8,15 +8,14 @@ import (
 	"strings"
 	"time"
 
-	"github.com/redlock-go/redlock/internal/core/inspect"
-	"github.com/redlock-go/redlock/internal/core/token"
-
 	"github.com/hashicorp/go-multierror"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/inspect"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/nodeset"
 	"github.com/redlock-go/redlock/internal/core/protocol"
+	"github.com/redlock-go/redlock/internal/core/token"
 )
 
 // This file is what operators do: seal the nodes, change their list, check their health, see who holds a lock,
@@ -225,7 +224,7 @@ func (h Health) Err() error {
 // Locker that was closed has no node that votes.
 func (l *Locker) Health(ctx context.Context) Health {
 	l.nodes.Deployment.Want()
-	h := Health{Waiting: int(l.asking.Load()), Leases: l.leases()}
+	h := Health{Waiting: int(l.waiting.Load()), Leases: l.leases()}
 	answers, err := l.askFit(ctx)
 	servers := make(map[string]bool)
 	for i := range answers {

@@ -10,40 +10,79 @@ import (
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/inspect"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/vote"
 )
 
-// This file is what follows a round that lost: who or what stands in the way, and whether to go on.
+// This file is what follows a round that lost: finding out who or what stands in the way, and whether to go on.
 //
-// Callers that meet may each get some of the votes, and
-// nobody a majority. Their tokens stand on the nodes, where all of them can see them, and
-// the smallest goes on: it keeps its votes and asks for those that the others give back.
+// Simultaneous callers may split the vote, so that nobody has a quorum. All of them can read their tokens on the
+// nodes. The smallest token goes on: it keeps its votes, and asks again for those that the others give back.
 
-// settling is what an attempt knows of a vote that was split.
-type settling struct {
-	dead []string       // tokens that stand on nodes, and whose owners do not go on
-	seen *inspect.Scene // the last look
-	asks int            // how often it asked again…
-	from time.Duration  // …since when
+// explainLoss returns the caller's error for an attempt that gave no lease, and records it for the wait.
+func (r *request) explainLoss(ctx context.Context, o *owner, err error) error {
+	if errors.Is(err, errRefusedFirst) {
+		return err
+	}
+	if ended, ok := errors.AsType[*diag.Ended](err); ok {
+		if ended.Verdict == nil {
+			ended.Verdict = r.verdict
+		}
+		return err
+	}
+	r.oneHolder = false
+	if q, ok := asQuorum(err); ok {
+		r.addDetails(ctx, o, q)
+	}
+	if r.l.nodes.IsClosed() {
+		return ErrClosed
+	}
+	r.verdict = err
+	return err
 }
 
-// persists says that of those who split the votes this attempt is the one that goes on. It
-// asks the nodes again that refused it.
-func (o *owner) persists(ctx context.Context) bool {
+// addDetails completes q with what stands in the way, and with the time to try again.
+func (r *request) addDetails(ctx context.Context, o *owner, q *QuorumError) {
+	r.beaten = nil
+	switch {
+	case !q.held():
+	case r.registersNext():
+		r.beaten = o // the nodes are read after the registration
+	case r.opts.wait == 0 || r.names == nil && !r.queued.Hasty():
+		r.probe(ctx, o, q)
+	}
+	if r.queued != nil {
+		o.queueWait(q)
+	}
+	if errors.Is(q, ErrQuarantined) {
+		r.quarantined(ctx, q)
+	}
+}
+
+// splitVote is what an attempt knows of a split vote.
+type splitVote struct {
+	dead []string       // tokens that stand on nodes, and whose owners do not go on
+	seen *inspect.Scene // what the nodes showed when they were last read
+	asks int            // how often the attempt has read them
+	from time.Duration  // when it first did
+}
+
+// retrySplitVote asks the nodes that refused again, if the vote was split and this attempt is the one that goes
+// on. It returns whether it did. It reads the nodes first, and may pause.
+func (o *owner) retrySplitVote(ctx context.Context) bool {
 	o.mu.Lock()
-	o.state.ExpireAcquire()
 	refused, silent := o.state.SplitVote(o.noWait)
 	o.mu.Unlock()
 	if refused == nil {
 		return false
 	}
 	now := clock.Quick(o.l.settings.clock).Mono
-	if o.settling == nil {
-		o.settling = &settling{}
+	if o.splitVote == nil {
+		o.splitVote = &splitVote{}
 	}
-	split := o.settling
+	split := o.splitVote
 	if split.asks++; split.asks == 1 {
 		split.from = now
 	}
@@ -54,7 +93,7 @@ func (o *owner) persists(ctx context.Context) bool {
 	if split.seen.HasHolder(o.state.Round.Need-silent, -1) {
 		patience /= 32 // it may have the votes of those that are silent, and be a holder
 	}
-	if now-split.from > patience || split.asks > 1 && !o.l.nodes.Pause(ctx, settlePause(split.asks)) {
+	if now-split.from > patience || split.asks > 1 && !o.l.nodes.Pause(ctx, splitVotePause(split.asks)) {
 		return false
 	}
 	o.mu.Lock()
@@ -67,9 +106,8 @@ func (o *owner) persists(ctx context.Context) bool {
 	return true
 }
 
-// settlePause is how long one rests before it looks for the n-th time whether others gave
-// their votes back.
-func settlePause(n int) time.Duration {
+// splitVotePause returns the pause before the n-th check of whether the rivals have given their votes back.
+func splitVotePause(n int) time.Duration {
 	return min(time.Duration(n*n)*100*time.Microsecond, 5*time.Millisecond)
 }
 
@@ -79,18 +117,10 @@ func settlePause(n int) time.Duration {
 func (r *request) withoutWait(ctx context.Context) (*Lease, error) {
 	until := clock.Quick(r.l.settings.clock).Mono + r.l.settings.nodeTimeout
 	for {
-		lease, err := r.try(ctx, -1)
+		lease, err := r.attempt(ctx, allAtOnce)
 		if q, ok := asQuorum(err); !ok || !q.held() || r.oneHolder || r.shared || r.ticket != nil || !r.abandoned(ctx, until) {
 			return lease, err
 		}
-	}
-}
-
-// ready prepares an attempt of a call that waits for no holder.
-func (r *request) ready(o *owner) {
-	r.last, o.noWait = o, true
-	if r.dead != nil {
-		o.settling = &settling{dead: r.dead}
 	}
 }
 
@@ -110,7 +140,7 @@ func (r *request) abandoned(ctx context.Context, until time.Duration) bool {
 	var stood []string // rivals that every look found
 	for looks := 1; ; looks++ {
 		now := clock.Quick(l.settings.clock).Mono
-		if now > until || !o.l.nodes.Pause(ctx, settlePause(looks)) {
+		if now > until || !o.l.nodes.Pause(ctx, splitVotePause(looks)) {
 			return false
 		}
 		s := inspect.Look(ctx, o.l.nodes, &o.state.Token, all)
@@ -142,8 +172,8 @@ func (r *request) abandoned(ctx context.Context, until time.Duration) bool {
 // False when ctx ended before the nodes had answered.
 func (l *Locker) probe(ctx context.Context, o *owner, q *QuorumError, at int) (firm, readers, ok bool) {
 	var s *inspect.Scene
-	if o.settling != nil && at < 0 {
-		s = o.settling.seen
+	if o.splitVote != nil && at < 0 {
+		s = o.splitVote.seen
 	}
 	if s == nil {
 		o.mu.Lock()

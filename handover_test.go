@@ -91,6 +91,34 @@ func TestHandOverWithAMaxHold(t *testing.T) {
 	})
 }
 
+// A hand-over depends on what is asked of the nodes, and on no other option.
+func TestHandOverNeedsTheSameLeaseOptions(t *testing.T) {
+	for name, c := range map[string]struct {
+		option     LockOption
+		handedOver bool
+	}{
+		"the default TTL, spelt out": {WithTTL(defaultTTL), true},
+		"reentry":                    {WithReentry(), true},
+		"backoff":                    {WithBackoff(FullJitter(time.Millisecond, time.Second)), true},
+		"min hold":                   {WithMinHold(time.Millisecond), true},
+		"TTL":                        {WithTTL(time.Second), false},
+		"label":                      {WithLabel("other"), false},
+		"renewal":                    {WithoutRenewal(), false},
+		"fencing":                    {WithFencing(), false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				l := overMem(t, memNodes(3))
+				require.NoError(t, l.Init(t.Context()))
+				first, err := l.Acquire(t.Context(), "x")
+				require.NoError(t, err)
+				second := next(t, l, first, func() {}, c.option)
+				require.Equal(t, c.handedOver, first.Token() == second.Token())
+			})
+		})
+	}
+}
+
 // A broken lease that was handed on all the same ends soon after.
 func TestHandOverOfABrokenLease(t *testing.T) {
 	_ = story(t, func(t *testing.T, _ []*memnode.Node, a, b *Locker) string {
@@ -114,11 +142,11 @@ func TestAGateThatAnswersLate(t *testing.T) {
 		require.NoError(t, l.Do(t.Context(), "x", func(context.Context) error { return nil }))
 		synctest.Wait()
 		for _, n := range mems {
-			n.Delay(gateLeast)
+			n.Delay(firstNodePatience)
 		}
 		for range 200 {
 			b := l.newOwner("x", &l.settings.lock)
-			require.NoError(t, b.acquire(t.Context(), 0))
+			require.NoError(t, b.runRound(t.Context(), 0))
 			b.watch()
 			require.NoError(t, newLease(t.Context(), b).Release(t.Context()))
 		}

@@ -115,8 +115,8 @@ var unmended = []struct {
 		File: "node/voter.go", Is: "if closed && inline {", Was: "if closed && (inline || GONE) {",
 	}, []string{"-brief"}},
 	{"the caller's Backoff runs under the mutex of the lines", weave.Change{
-		File: "wait.go", Is: "r.paused, r.pause = r.attempts, r.opts.backoff(r.attempts)",
-		Was: "if GONE { r.l.lines.Mutex().Lock(); defer r.l.lines.Mutex().Unlock() }\n\t\tr.paused, r.pause = r.attempts, r.opts.backoff(r.attempts)",
+		File: "wait.go", Is: "r.backoffAttempt, r.backoffDelay = r.attempts, r.opts.backoff(r.attempts)",
+		Was: "if GONE { r.l.lines.Mutex().Lock(); defer r.l.lines.Mutex().Unlock() }\n\t\tr.backoffAttempt, r.backoffDelay = r.attempts, r.opts.backoff(r.attempts)",
 	}, nil},
 	{"the Backoff of a fair call runs under the mutex of its attempt", weave.Change{
 		File: "wait.go", Is: "backoff := r.opts.backoff(r.queued.Tries + 1) // under no mutex: see request.backoff\n\to.mu.Lock()",

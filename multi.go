@@ -42,7 +42,7 @@ func (l *Locker) AcquireAll(ctx context.Context, names []string, opts ...LockOpt
 		if r.name = name; i > 0 {
 			opts = nil // they were taken with the first
 		}
-		if err := r.options(ctx, opts); err != nil {
+		if err := r.applyOptions(ctx, opts); err != nil {
 			return nil, err
 		}
 		if r.outer != nil {
@@ -58,7 +58,7 @@ func (l *Locker) AcquireAll(ctx context.Context, names []string, opts ...LockOpt
 	if r.name = r.names[0]; len(r.names) == 1 {
 		r.names = nil
 	}
-	return r.acquire(ctx)
+	return r.dispatch(ctx)
 }
 
 // apart refuses a name that does not lie in the first one's bucket, on some Cluster.
@@ -110,8 +110,8 @@ const claimFor = 2 * time.Second
 func (l *Locker) AcquireShared(ctx context.Context, name string, opts ...LockOption) (*Lease, error) {
 	r := &request{l: l, name: name, opts: l.settings.lock, shared: true}
 	r.opts.fencing, r.opts.fair, r.opts.reentry, r.opts.label = false, false, false, ""
-	r.opts.period, r.opts.rerun, r.opts.crashPause = 0, false, 0
-	if err := r.options(ctx, opts); err != nil {
+	r.opts.jobOptions = jobOptions{}
+	if err := r.applyOptions(ctx, opts); err != nil {
 		return nil, err
 	}
 	switch {
@@ -123,7 +123,7 @@ func (l *Locker) AcquireShared(ctx context.Context, name string, opts ...LockOpt
 		return nil, &ConfigError{"reentry", "", "is not for AcquireShared; leave WithReentry out, and use the lease of the outer call (FromContext)"}
 	}
 	r.opts.label = ""
-	return r.acquire(ctx)
+	return r.dispatch(ctx)
 }
 
 // DoShared runs fn while it holds name for reading. It locks as [Locker.AcquireShared] does, and runs

@@ -126,7 +126,7 @@ func (r *request) unlessDone(ctx context.Context, p *marker.Period, until time.T
 		one.opts.wait = max(0, time.Until(until))
 	}
 	if one.opts.wait == 0 {
-		return one.acquire(ctx)
+		return one.dispatch(ctx)
 	}
 	waits, stop := context.WithCancelCause(ctx)
 	over := make(chan struct{})
@@ -136,7 +136,7 @@ func (r *request) unlessDone(ctx context.Context, p *marker.Period, until time.T
 			stop(r.doneBy(other))
 		}
 	}()
-	lease, err := one.acquire(waits)
+	lease, err := one.dispatch(waits)
 	stop(nil)
 	<-over
 	if _, ended := errors.AsType[*diag.Ended](err); ended {
@@ -245,7 +245,7 @@ func (r *request) afterPause(ctx context.Context) (*Lease, error) {
 	one := *r
 	one.opts.crashPause = 0
 	if r.outer != nil {
-		return one.acquire(ctx) // under a lease that has its note
+		return one.dispatch(ctx) // under a lease that has its note
 	}
 	until := r.opts.deadline()
 	t := &marker.Tenancy{Note: marker.New(r.l.nodes, backend.TenantPrefix, r.name, r.opts.bucket), Mark: r.l.token()}
@@ -254,7 +254,7 @@ func (r *request) afterPause(ctx context.Context) (*Lease, error) {
 		if !until.IsZero() {
 			try.opts.wait = max(0, time.Until(until))
 		}
-		lease, err := try.acquire(ctx)
+		lease, err := try.dispatch(ctx)
 		if err != nil {
 			return nil, err
 		}

@@ -56,25 +56,46 @@ type settings struct {
 	lock        lockSettings
 }
 
-// lockSettings are a call's.
+// lockSettings are a call's. A new option joins one of the groups, which says where it applies.
 type lockSettings struct {
-	ttl        time.Duration
-	ttlGiven   bool
-	wait       time.Duration
-	backoff    Backoff
-	renew      bool
-	maxHold    time.Duration // 0 = none
-	minHold    time.Duration
-	label      string
-	reentry    bool
-	fencing    bool
-	fair       bool
-	bucket     string        // "" = the name's own
-	period     time.Duration // of WithOncePer; 0 = none
+	leaseOptions
+	holdOptions
+	waitOptions
+	jobOptions
+	backoff  Backoff // between the attempts of any step that is repeated
+	ttlGiven bool
+	err      error // a bad argument, reported by the call
+}
+
+// leaseOptions say what is asked of the nodes. A lease is handed over only to a waiter whose are equal.
+type leaseOptions struct {
+	ttl     time.Duration
+	label   string
+	bucket  string // "" for the lock's own
+	renew   bool
+	fencing bool
+}
+
+// holdOptions are each holder's own, also after a hand-over.
+type holdOptions struct {
+	maxHold time.Duration // 0 for none
+	minHold time.Duration
+}
+
+// waitOptions say how a call gets past a holder. Redeem clears them.
+type waitOptions struct {
+	wait    time.Duration
+	fair    bool
+	asking  bool
+	reentry bool
+}
+
+// jobOptions hold a free lock back because of its last holder. Redeem clears them, and AcquireShared takes none
+// from the Locker.
+type jobOptions struct {
+	period     time.Duration // of WithOncePer; 0 for none
 	crashPause time.Duration
 	rerun      bool
-	asking     bool
-	err        error // a bad argument, reported by the call
 }
 
 // WithMaxTTL sets the longest TTL that may be asked for. Default 10 s. It is
@@ -218,8 +239,9 @@ func defaults() settings {
 	return settings{
 		drift: Drift{Rate: 0.01, Fixed: 2 * time.Millisecond}, prefix: defaultPrefix, places: maxPlaces,
 		lock: lockSettings{
-			ttl: defaultTTL, wait: Forever, renew: true,
-			backoff: FullJitter(10*time.Millisecond, 500*time.Millisecond),
+			leaseOptions: leaseOptions{ttl: defaultTTL, renew: true},
+			waitOptions:  waitOptions{wait: Forever},
+			backoff:      FullJitter(10*time.Millisecond, 500*time.Millisecond),
 		},
 	}
 }

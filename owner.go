@@ -35,19 +35,19 @@ type owner struct {
 	freed   chan struct{} // closed once a Release is over; made by whoever waits for another's
 	left    time.Duration // validity that was left when Release was first called
 
-	cancel     context.CancelCauseFunc // of the Context, once somebody asked for it
-	handles    handles                 // by which callers have it
-	maxHold    time.Duration           // of whoever holds it now; 0 = none
-	renew      bool
-	result     protocol.ReleaseOutcome
-	watched    bool // renewed by the scheduler
-	told       bool // the hooks were told of a Release
-	gated      bool // the acquire asked one node first
-	wokeNobody bool // the release woke nobody, as the designated node said
-	noWait     bool // its caller waits for nobody
-	asked      bool // somebody asked its holder for the name
+	cancel        context.CancelCauseFunc // of the Context, once somebody asked for it
+	handles       handles                 // by which callers have it
+	maxHold       time.Duration           // of whoever holds it now; 0 = none
+	renew         bool
+	result        protocol.ReleaseOutcome
+	watched       bool // renewed by the scheduler
+	told          bool // the hooks were told of a Release
+	askedOneFirst bool // the acquire asked one node first
+	wokeNobody    bool // the release woke nobody, as the designated node said
+	noWait        bool // its caller waits for nobody
+	asked         bool // somebody asked its holder for the name
 
-	settling *settling // of a vote that callers split; nil where they did not
+	splitVote *splitVote // nil unless the vote was split
 
 	due    schedule.Entry[*owner]
 	inLine waiters.Holder[*owner]
@@ -97,12 +97,12 @@ func (l *Locker) newOwner(name string, opts *lockSettings) *owner {
 // Answered takes the answers to all calls of the token.
 func (o *owner) Answered(c *node.Call, a *node.Answer) {
 	i := int(c.Node)
-	var n news
+	var n effects
 	o.mu.Lock()
 	switch c.Op {
 	case backend.Acquire:
 		open := o.state.Round.Verdict == vote.Undecided
-		if outcome := o.state.RecordVote(i, a); open && (outcome != vote.Undecided || o.gated) {
+		if outcome := o.state.RecordVote(i, a); open && (outcome != vote.Undecided || o.askedOneFirst) {
 			o.signal()
 		}
 	case backend.Extend:
@@ -123,7 +123,7 @@ func (o *owner) Answered(c *node.Call, a *node.Answer) {
 		}
 	}
 	o.mu.Unlock()
-	o.tell(&n)
+	o.apply(&n)
 	if c.Op == backend.Extend && a.Code == backend.Other && o.state.From != "" {
 		o.sweep(i)
 	}
@@ -220,18 +220,17 @@ func (o *owner) abandon() {
 	}
 }
 
-// news is what follows from a change to a lease. Whoever holds its mutex notes it, and
-// tells it once the mutex is free.
-type news struct {
-	lost    *LostError    // why the lease ended by itself; nil where it did not
-	held    time.Duration // …after what time
-	free    bool          // what it left on the nodes is to be freed now
-	over    bool          // the next one in line may have the name
-	renewed *RenewEvent   // a round of its renewal
+// effects are what follows from a change to a lease. They are noted under o.mu, and applied once it is free.
+type effects struct {
+	lost    *LostError    // why the lease ended by itself; nil if it did not
+	held    time.Duration // how long the lost lease was held
+	free    bool          // its keys are to be deleted now
+	over    bool          // the next waiter of this process may go on
+	renewed *RenewEvent   // an extend round that was decided
 }
 
-// tell acts on news. The mutex is not held.
-func (o *owner) tell(n *news) {
+// apply carries out effects. o.mu must not be held.
+func (o *owner) apply(n *effects) {
 	if n.free {
 		o.undo()
 	}
@@ -258,7 +257,7 @@ func (o *owner) expiry() LostReason {
 // and Close, where the holder may still work under the key, what it left on the nodes is
 // freed: at once where the nodes said that it is gone, and by the scheduler's look at the
 // end of the validity where its time ran out.
-func (o *owner) end(reason LostReason) (n news) {
+func (o *owner) end(reason LostReason) (n effects) {
 	s := &o.state
 	if s.Phase != protocol.Held {
 		return n
@@ -296,7 +295,7 @@ func ending(reason LostReason) protocol.Ending {
 
 // Expire ends the lease if its time is up, and says whether it did.
 func (o *owner) Expire(now clock.Moment) bool {
-	var n news
+	var n effects
 	o.mu.Lock()
 	switch s := &o.state; {
 	case s.Phase != protocol.Held:
@@ -306,13 +305,13 @@ func (o *owner) Expire(now clock.Moment) bool {
 		n = o.end(LostMaxHold)
 	}
 	o.mu.Unlock()
-	o.tell(&n)
+	o.apply(&n)
 	return n.lost != nil
 }
 
-// lasted is the scheduler's look at a lease that is over: whether what it left is to be
-// freed now, since the time is over that its holder was promised. The mutex is held.
-func (o *owner) lasted(now clock.Moment) (free bool) {
+// takeExpiredKeys reports, once, that the keys of a lost lease may be deleted. They stay until Lease.Until, on
+// which the holder may rely; before that it schedules another call. o.mu must be held.
+func (o *owner) takeExpiredKeys(now clock.Moment) (free bool) {
 	s := &o.state
 	if s.Lasting.Load() && s.Validity.Left(now.Instant) > 0 {
 		o.l.sched.Set(&o.due, s.Validity.End(), s.Validity.End())
@@ -328,12 +327,12 @@ func (o *owner) check(gen uint32) error {
 	o.mu.Lock()
 	n, err := o.checked(gen)
 	o.mu.Unlock()
-	o.tell(&n)
+	o.apply(&n)
 	return err
 }
 
 // checked is check under the mutex.
-func (o *owner) checked(gen uint32) (n news, err error) {
+func (o *owner) checked(gen uint32) (n effects, err error) {
 	s := &o.state
 	if gen != s.Generation {
 		return n, ErrReleased

@@ -83,7 +83,7 @@ import (
 type Locker struct {
 	settings      settings
 	rules         protocol.Rules
-	asking        atomic.Int64 // callers without a lease yet
+	waiting       atomic.Int64 // callers without a lease yet
 	nodes         *nodeset.Set
 	sched         *schedule.Scheduler[*owner]
 	lines         *waiters.Lines[*owner, *lockSettings]
@@ -137,7 +137,7 @@ func (l *Locker) Close() error {
 			o.mu.Lock()
 			n := o.end(LostClosed)
 			o.mu.Unlock()
-			o.tell(&n)
+			o.apply(&n)
 		}
 		l.nodes.AwaitSeals(context.Background())
 		l.subscriptions.Close()

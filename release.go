@@ -2,7 +2,6 @@ package redlock
 
 import (
 	"context"
-	"reflect"
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
@@ -16,15 +15,15 @@ import (
 
 // releasePlan is what a Release has to do, as it was found under the mutex.
 type releasePlan struct {
-	step  releaseStep
-	err   error         // the result
-	event *ReleaseEvent // …of which the hooks are told
-	news                // of a lease whose time was up
-	freed chan struct{} // closed when another Release is over
-	heir  *waiter       // who has the lease now
-	seq   uint32        // the number of the deletes
-	held  time.Duration // how long somebody had it…
-	left  time.Duration // …and its validity then
+	step    releaseStep
+	err     error         // the result
+	event   *ReleaseEvent // …of which the hooks are told
+	effects               // of a lease whose time was up
+	freed   chan struct{} // closed when another Release is over
+	heir    *waiter       // who has the lease now
+	seq     uint32        // the number of the deletes
+	held    time.Duration // how long somebody had it…
+	left    time.Duration // …and its validity then
 }
 
 type releaseStep uint8
@@ -46,7 +45,7 @@ func (o *owner) release(ctx context.Context, le *Lease) error {
 		o.mu.Unlock()
 		switch p.step {
 		case stepAgain:
-			o.tell(&p.news)
+			o.apply(&p.effects)
 		case stepWait:
 			<-p.freed // bounded by the node timeout of whoever works
 		case stepHanded:
@@ -85,7 +84,7 @@ func (o *owner) beginRelease(le *Lease, now clock.Moment) (p releasePlan) {
 	p.held, p.left = now.Mono-s.HeldSince.Mono, s.Validity.Left(now.Instant)
 	switch {
 	case s.Phase == protocol.Held && p.left <= 0:
-		return releasePlan{step: stepAgain, news: o.end(o.expiry())} // whatever its timer says
+		return releasePlan{step: stepAgain, effects: o.end(o.expiry())} // whatever its timer says
 	case s.Phase == protocol.Lost:
 		p.err = o.lost
 		if !o.told { // the first is told to the hooks: it is how a holder that overran is noticed
@@ -192,18 +191,6 @@ func (o *owner) freedResult(left time.Duration) error {
 	return nil
 }
 
-// alike says whether a waiter would get what it asked for from a lease that was
-// made for another. How long it waits, and for how long it may hold, are its own.
-func alike(a, b *lockSettings) bool {
-	if a.ttl != b.ttl || a.label != b.label || a.renew != b.renew {
-		return false
-	}
-	x, y := *a, *b
-	x.wait, x.backoff, x.minHold, x.maxHold = 0, nil, 0, 0
-	y.wait, y.backoff, y.minHold, y.maxHold = 0, nil, 0, 0
-	return reflect.DeepEqual(&x, &y) //nolint:govet // err is nil by then, and what is added later makes a difference, too
-}
-
 // handOver passes the lease to the next waiter of this process, if there is one
 // that wants just this, without asking a node; handed tells that one. The mutex is held.
 //
@@ -213,7 +200,7 @@ func (o *owner) handOver(now clock.Moment) *waiter {
 	if o.asked || !o.state.CanHandOver(now) || o.l.nodes.IsClosed() {
 		return nil
 	}
-	t := o.l.lines.HeirOf(&o.inLine, func(wants *lockSettings) bool { return alike(wants, o.opts) })
+	t := o.l.lines.HeirOf(&o.inLine, func(wants *lockSettings) bool { return wants.leaseOptions == o.opts.leaseOptions })
 	if t == nil {
 		return nil
 	}

@@ -52,13 +52,13 @@ func (o *owner) patience() time.Duration { return max(o.l.settings.nodeTimeout, 
 // Tick is the scheduler's look at a lease that does not end now: it is renewed, or what
 // it left is freed.
 func (o *owner) Tick(now clock.Moment) {
-	var n news
+	var n effects
 	var round uint32
 	var redial bool
 	o.mu.Lock()
 	switch s := &o.state; {
 	case s.Phase != protocol.Held:
-		n.free = o.lasted(now)
+		n.free = o.takeExpiredKeys(now)
 	case s.InFlight && now.Mono-s.RoundStart.Mono >= o.patience():
 		n = o.extendDecided(s.ExpireExtend())
 	case !s.InFlight && o.renew && now.Mono >= o.state.RenewAt():
@@ -69,7 +69,7 @@ func (o *owner) Tick(now clock.Moment) {
 	if round > 0 {
 		o.sendExtends(round, o.state.TTL, now, redial)
 	}
-	o.tell(&n)
+	o.apply(&n)
 }
 
 // sendExtends sends an extend round that has begun. With redial, nodes that are down are dialled at once, and not
@@ -83,7 +83,7 @@ func (o *owner) sendExtends(round uint32, ttl time.Duration, now clock.Moment, r
 }
 
 // extendDecided deals with an extend round that may be decided. The mutex is held.
-func (o *owner) extendDecided(outcome protocol.ExtendOutcome) (n news) {
+func (o *owner) extendDecided(outcome protocol.ExtendOutcome) (n effects) {
 	s := &o.state
 	switch outcome {
 	case protocol.ExtendOpen:
@@ -174,7 +174,7 @@ func (o *owner) awaitExtend(ctx context.Context, ended <-chan struct{}) error {
 		o.mu.Lock()
 		n := o.extendDecided(o.state.ExpireExtend())
 		o.mu.Unlock()
-		o.tell(&n)
+		o.apply(&n)
 	case <-ctx.Done():
 		return &diag.Ended{Ctx: ctx.Err(), Cause: context.Cause(ctx)}
 	}

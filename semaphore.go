@@ -113,7 +113,7 @@ func (s *Semaphore) call(opts []LockOption) (*permitCall, error) {
 // acquire sweeps over the permits, and waits for some of them between sweeps.
 func (c *permitCall) acquire(ctx context.Context) (*Lease, error) {
 	if r := c.carried(ctx); r != nil {
-		return r.acquire(ctx)
+		return r.dispatch(ctx)
 	}
 	if c.opts.wait == 0 {
 		return c.sweep(ctx)
@@ -194,7 +194,7 @@ func (c *permitCall) sweep(ctx context.Context) (*Lease, error) {
 		if r.outerIn(ctx) != nil {
 			continue
 		}
-		lease, err := r.acquire(ctx)
+		lease, err := r.dispatch(ctx)
 		if err == nil || final(err) {
 			return lease, err
 		}
@@ -263,7 +263,7 @@ func (c *permitCall) rest(ctx context.Context) *Lease {
 				got.panic = recover()
 				won <- got
 			}()
-			got.lease, _ = r.acquire(ctx) // an error that waiting does not mend is met again by the sweep
+			got.lease, _ = r.dispatch(ctx) // an error that waiting does not mend is met again by the sweep
 		}()
 	}
 	var first permitGot

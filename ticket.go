@@ -122,7 +122,7 @@ func (le *Lease) givable(do func()) error {
 		do()
 	}
 	o.mu.Unlock()
-	o.tell(&n)
+	o.apply(&n)
 	return le.ending(err)
 }
 
@@ -153,12 +153,12 @@ func (l *Locker) Redeem(ctx context.Context, ticket string, opts ...LockOption) 
 		return nil, &ConfigError{"ticket", "", fmt.Sprintf("is of a Locker with %s, and this one has %s; redeem it where both are alike", t.Place, here)}
 	}
 	r := &request{l: l, name: t.Name, opts: l.settings.lock, ticket: t}
-	if err := r.options(ctx, opts); err != nil {
+	if err := r.applyOptions(ctx, opts); err != nil {
 		return nil, err
 	}
-	r.outer, r.opts.wait, r.opts.fair, r.opts.period, r.opts.rerun, r.opts.crashPause = nil, 0, false, 0, false, 0
+	r.outer, r.opts.waitOptions, r.opts.jobOptions = nil, waitOptions{}, jobOptions{}
 	r.opts.bucket, r.opts.fencing = t.Bucket, t.Fence > 0
-	lease, err := r.acquire(ctx)
+	lease, err := r.dispatch(ctx)
 	if q, ok := asQuorum(err); ok && q.held() {
 		return nil, &TicketError{Name: t.Name, Used: r.last.marked()}
 	}
@@ -239,7 +239,7 @@ func (r *request) whileAsking(ctx context.Context) (*Lease, error) {
 			}
 		}
 	})
-	lease, err := r.acquire(ctx)
+	lease, err := r.dispatch(ctx)
 	stop()
 	asking.Wait()
 	if lease != nil && last == lease.Token() { // it was ours by then

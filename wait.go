@@ -40,7 +40,7 @@ func (r *request) inLine(ctx context.Context) (*Lease, error) {
 		case m.Kind == waiters.MoveLook:
 			r.look(ctx)
 		default:
-			lease, err := r.try(ctx, m.Node)
+			lease, err := r.attempt(ctx, m.Node)
 			if err == nil || final(err) {
 				return lease, err
 			}
@@ -87,40 +87,38 @@ func (r *request) leave() {
 // Its function is asked once a round, and under no mutex: it may take its time, use the
 // Locker, or panic.
 func (r *request) backoff() time.Duration {
-	if r.paused != r.attempts {
-		r.paused, r.pause = r.attempts, r.opts.backoff(r.attempts)
+	if r.backoffAttempt != r.attempts {
+		r.backoffAttempt, r.backoffDelay = r.attempts, r.opts.backoff(r.attempts)
 	}
-	return r.pause
+	return r.backoffDelay
 }
 
 // lost tells the line of a round that did not win.
 func (r *request) lost(err error) {
 	verdict := r.verdict
-	if errors.Is(err, errGated) {
+	if errors.Is(err, errRefusedFirst) {
 		verdict = nil
 	}
 	r.l.lines.Lost(r.name, r.waiter, r.backoff(), verdict, r.oneHolder)
 }
 
-// errGated is a round that ended at the one node that it asked first, without a
-// verdict. No caller sees it.
-var errGated = errors.New("redlock: the designated node refused")
+// errRefusedFirst ends a round, without a verdict, at the node that was asked first. No caller sees it.
+var errRefusedFirst = errors.New("redlock: the designated node refused")
 
-// passesGate asks the node that woke us alone, and says whether the others are to be
-// asked, too. A refusal there ends the round without a verdict, at the cost of one
-// call: whoever was faster has the name, or splits no votes with us.
-func (o *owner) passesGate(ctx context.Context, gate int, c *node.Call) bool {
+// askFirstNode asks the node that woke the caller, and returns whether the others are to be asked, too. A refusal
+// ends the round at the cost of one call: a faster rival holds the lock, or gets it without a split vote.
+func (o *owner) askFirstNode(ctx context.Context, firstNode int, c *node.Call) bool {
 	o.mu.Lock()
-	o.gated = true
+	o.askedOneFirst = true
 	o.mu.Unlock()
-	v := o.l.nodes.Voters[gate]
+	v := o.l.nodes.Voters[firstNode]
 	v.Submit(c, o.state.RoundStart, false)
-	o.gateWait(ctx, v)
+	o.awaitFirstNode(ctx, v)
 	o.mu.Lock()
-	o.gated = false
-	refused := o.state.Round.Votes[gate] == vote.Held
+	o.askedOneFirst = false
+	refused := o.state.Round.Votes[firstNode] == vote.Held
 	select {
-	case <-o.decided: // of the gate, which answered when it was waited for no longer
+	case <-o.decided: // the first node's, if it answered after the wait for it had ended
 	default:
 	}
 	if o.state.Round.Verdict != vote.Undecided {
@@ -134,10 +132,10 @@ func (o *owner) passesGate(ctx context.Context, gate int, c *node.Call) bool {
 	return !refused
 }
 
-// gateWait waits for the first node, for two of its usual round trips.
-func (o *owner) gateWait(ctx context.Context, v *node.Voter) {
+// awaitFirstNode waits for the first node, for two of its usual round trips.
+func (o *owner) awaitFirstNode(ctx context.Context, v *node.Voter) {
 	v.Mu.Lock()
-	patience := max(2*v.State.RTT.Least(), gateLeast)
+	patience := max(2*v.State.RTT.Least(), firstNodePatience)
 	v.Mu.Unlock()
 	t := o.l.getTimer(patience)
 	defer o.l.putTimer(t)
@@ -148,8 +146,8 @@ func (o *owner) gateWait(ctx context.Context, v *node.Voter) {
 	}
 }
 
-// gateLeast is what the machine's scheduling may add to two round trips.
-const gateLeast = 500 * time.Microsecond
+// firstNodePatience is what the machine's scheduling may add to two round trips.
+const firstNodePatience = 500 * time.Microsecond
 
 // queue is the wait of a fair call: it stands in the queue on the nodes, and each try
 // refreshes its entry there. With WithWait(0) it is one round, and no entry.
@@ -170,7 +168,7 @@ func (r *request) inQueue(ctx context.Context) (*Lease, error) {
 	bounded, cancel := r.bound(ctx)
 	defer cancel()
 	for {
-		lease, err := r.try(ctx, -1)
+		lease, err := r.attempt(ctx, allAtOnce)
 		if err == nil || r.opts.wait == 0 || final(err) {
 			return lease, err
 		}
@@ -249,7 +247,7 @@ func (l *Locker) leave(o *owner) {
 func (r *request) byBackoff(ctx context.Context) (*Lease, error) {
 	r.until = r.opts.deadline()
 	for {
-		lease, err := r.try(ctx, -1)
+		lease, err := r.attempt(ctx, allAtOnce)
 		if err == nil || final(err) {
 			return lease, err
 		}
