@@ -37,7 +37,7 @@ func startACL(t *testing.T, n int) *aclServers {
 		a.admins = append(a.admins, admin)
 		if a.rules == "" {
 			var err error
-			a.rules, err = acl.Rules(acl.Need{Version: redistest.Info(admin.Info(t.Context(), "server").Val(), "redis_version"), Prefix: defaultPrefix})
+			a.rules, err = acl.Rules(acl.Need{Version: redistest.Info(admin.Info(t.Context(), "server").Val(), "redis_version"), Prefix: usualPrefix})
 			require.NoError(t, err)
 		}
 		a.nodes = append(a.nodes, Master(&redis.Options{Addr: s.Addr(), Username: aclUser, Password: aclPassword}))
@@ -134,7 +134,7 @@ func TestSYS07_TheRightsAreEnoughForEverything(t *testing.T) {
 	require.NoError(t, a.admins[0].FlushAll(t.Context()).Err())
 	require.Eventually(t, func() bool { // the other two may have a lock won and freed before this node is asked
 		require.NoError(t, l.Do(t.Context(), "x", func(context.Context) error { return nil }))
-		return a.admins[0].Exists(t.Context(), l.nodes.Deployment.SealKey).Val() == 1
+		return a.admins[0].Exists(t.Context(), nodesOf(l).Deployment.SealKey).Val() == 1
 	}, 5*time.Second, 10*time.Millisecond, "sealed again")
 	a.servers[1].Stop()
 	_, _ = l.TryAcquire(t.Context(), "z", WithoutRenewal())
@@ -160,7 +160,7 @@ func TestSYS07_TheRightsAreEnoughForEverything(t *testing.T) {
 // queue runs the calls of a queue on one server.
 func (a *aclServers) queue(t *testing.T) {
 	t.Helper()
-	conn, err := a.nodes[2].dialer.Dial(5 * time.Second)
+	conn, err := dialerOf(a.nodes[2]).Dial(5 * time.Second)
 	require.NoError(t, err)
 	defer conn.Close()
 	q := backend.Queue{
@@ -200,7 +200,7 @@ func TestACLOfACluster(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
 	c := startCluster(t, 3, 0)
-	rules, err := acl.Rules(acl.Need{Prefix: defaultPrefix, Cluster: true})
+	rules, err := acl.Rules(acl.Need{Prefix: usualPrefix, Cluster: true})
 	require.NoError(t, err)
 	a := &aclServers{servers: c.Masters}
 	for _, s := range c.Masters {
@@ -239,7 +239,7 @@ func TestACLOfSentinels(t *testing.T) {
 	l := a.locker(t, 5*time.Second)
 	require.NoError(t, l.Init(t.Context()))
 	require.NoError(t, l.Do(t.Context(), "x", func(context.Context) error { return nil }))
-	w := l.nodes.Groups[0]
+	w := nodesOf(l).Groups[0]
 	require.Eventually(t, func() bool { // every sentinel is heard
 		w.Mu.Lock()
 		defer w.Mu.Unlock()

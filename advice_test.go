@@ -89,7 +89,7 @@ func TestAdviceToTryAgain(t *testing.T) {
 				return err
 			}
 			err := once()
-			q, ok := asQuorum(err)
+			q, ok := errors.AsType[*QuorumError](err)
 			require.True(t, ok)
 			if refuses {
 				require.ErrorContains(t, err, "could not be written: OOM command not allowed (raise maxmemory")

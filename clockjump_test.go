@@ -140,7 +140,7 @@ func TestClockJumpsAtAnyReading(t *testing.T) {
 								began = time.Now()
 							})
 							came = c.end()
-							require.LessOrEqual(t, time.Since(began), time.Second+l.settings.nodeTimeout, "reading %d, stays: %v", at, stays)
+							require.LessOrEqual(t, time.Since(began), time.Second+nodeTimeoutOf(l), "reading %d, stays: %v", at, stays)
 						})
 					}
 				}

@@ -76,7 +76,7 @@ func TestCloseAtAnyReading(t *testing.T) {
 func TestCloseWhileANodeIsProbed(t *testing.T) {
 	mems := memNodes(1)
 	l := overMem(t, mems)
-	v := l.nodes.Voters[0]
+	v := nodesOf(l).Voters[0]
 	v.Mu.Lock()
 	v.Closed = true
 	v.Mu.Unlock()

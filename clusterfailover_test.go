@@ -50,7 +50,7 @@ func TestALeaseWaitsForNoIdleBucket(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			f := newFakeCluster(2, 1)
 			slow := slowCluster{f, ttl / (cluster.Buckets / cluster.AtOnce)}
-			nodes := votesOf(&cluster.Cluster{Votes: 1, Wire: slow, Addrs: []string{fakeAddr(0), fakeAddr(1)}})
+			nodes := clusterVotes(&cluster.Cluster{Votes: 1, Wire: slow, Addrs: []string{fakeAddr(0), fakeAddr(1)}})
 			l := overFake(t, nodes, WithMaxTTL(ttl), WithTTL(ttl), WithNodeTimeout(2*slow.each))
 			require.NoError(t, l.Init(t.Context()))
 			first, err := l.Acquire(t.Context(), nameInBucket(t, (k+1)%cluster.Buckets))
@@ -85,7 +85,7 @@ func storyEarlyWord(t *testing.T) (sin string) {
 
 		f.failOver(0, 1, 4, 1)
 		f.delay(0, 2*time.Millisecond) // the new master is heard first
-		a.nodes.Voters[0].Of(defaultPrefix + "x").Drop()
+		nodesOf(a).Voters[0].Of(usualPrefix + "x").Drop()
 		second, err := b.Acquire(t.Context(), "x", WithWait(3*time.Second))
 		require.NoError(t, err, "the old master gives the name away when its key has ended")
 		if held.Err() == nil {

@@ -207,9 +207,9 @@ func (f *fakeCluster) votes(votes int, seeds ...int) []Node {
 	for _, i := range seeds {
 		c.Addrs = append(c.Addrs, fakeAddr(i))
 	}
-	nodes := votesOf(c)
+	nodes := clusterVotes(c)
 	for i := range nodes {
-		nodes[i].where += f.alias
+		setAddress(&nodes[i], nodes[i].String()+f.alias)
 	}
 	return nodes
 }
@@ -221,4 +221,12 @@ func overFake(t *testing.T, nodes []Node, opts ...Option) *Locker {
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = l.Close() })
 	return l
+}
+
+// clusterVotes returns the nodes that are the votes of a Cluster.
+func clusterVotes(c *cluster.Cluster) (nodes []Node) {
+	for i := range c.Votes {
+		nodes = append(nodes, NodeOver(&cluster.Vote{Cluster: c, Index: i}))
+	}
+	return nodes
 }

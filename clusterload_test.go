@@ -26,7 +26,7 @@ const shortLag = 300 * time.Millisecond
 
 // lagged shortens the lag of a Locker that was not used yet to shortLag.
 func lagged(l *Locker) *Locker {
-	for _, v := range append(l.nodes.Voters, l.nodes.Places...) {
+	for _, v := range append(nodesOf(l).Voters, nodesOf(l).Places...) {
 		v.State.Lag = min(v.State.Lag, shortLag)
 	}
 	return l
@@ -123,7 +123,7 @@ func (l *traffic) once(who string, locker *Locker, name string) {
 		l.note(o)
 		return
 	}
-	o.Outcome, o.Token, o.Until = judge.OK, judge.HandedOver(lease.Token(), int(lease.gen)), lease.Until().Sub(l.start)
+	o.Outcome, o.Token, o.Until = judge.OK, judge.HandedOver(lease.Token(), generationOf(lease)), lease.Until().Sub(l.start)
 	l.note(o)
 	pause(time.Duration(rand.IntN(50)) * time.Millisecond)
 	o.Kind, o.Until = judge.Check, 0
@@ -165,7 +165,7 @@ func sitOut(t *testing.T, quarantine time.Duration, clients ...*Locker) {
 	pause(quarantine)
 	for _, l := range clients {
 		require.Eventually(t, func() bool {
-			return !slices.ContainsFunc(l.nodes.Places, (*node.Voter).Quarantined)
+			return !slices.ContainsFunc(nodesOf(l).Places, (*node.Voter).Quarantined)
 		}, redisproc.Patience, 10*time.Millisecond)
 	}
 }
@@ -211,7 +211,7 @@ func TestClusterUnderLoad(t *testing.T) {
 	opts := []Option{WithMaxTTL(3 * time.Second), WithTTL(3 * time.Second), WithNodeTimeout(time.Second)}
 	a, b := lagged(overCluster(t, c, 3, opts...)), lagged(overCluster(t, c, 3, opts...))
 	require.NoError(t, a.Init(t.Context()))
-	quarantine := a.nodes.Places[0].State.Quarantine()
+	quarantine := nodesOf(a).Places[0].State.Quarantine()
 	require.Less(t, quarantine, 6*time.Second)
 	s := stand(t, a, b, 6)
 	load := newTraffic(t)

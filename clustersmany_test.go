@@ -41,7 +41,7 @@ func TestOneVoteOfEachCluster(t *testing.T) {
 	for _, r := range a.Check(t.Context()) {
 		require.NotContains(t, found(r, Problem), "same server", "%+v", r)
 	}
-	quarantine := a.nodes.Places[0].State.Quarantine()
+	quarantine := nodesOf(a).Places[0].State.Quarantine()
 	require.Less(t, quarantine, ttl+3*time.Second)
 	s := stand(t, a, b, 3)
 	load := newTraffic(t)

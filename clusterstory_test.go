@@ -83,7 +83,7 @@ func storyOldMaster(t *testing.T) string { return deposed(t, true) }
 func nameInBucket(t *testing.T, k int) string {
 	t.Helper()
 	for c := 'a'; c < 'a'+10_000; c++ {
-		if cluster.BucketFor(defaultPrefix+string(c), 0, 1) == k {
+		if cluster.BucketFor(usualPrefix+string(c), 0, 1) == k {
 			return string(c)
 		}
 	}
@@ -127,7 +127,7 @@ func TestClusterMovedSlotIsNoVoteUntilItsOwnerIsFound(t *testing.T) {
 		v, _, ok := f.mems[3].Get(cluster.BucketTags()[k] + "lock:x")
 		require.True(t, ok, "set again where the slot is now")
 		require.Equal(t, lease.Token(), v)
-		b := a.nodes.Voters[1].Of("lock:x")
+		b := nodesOf(a).Voters[1].Of("lock:x")
 		require.True(t, b.Quarantined())
 		time.Sleep(clusterQ)
 		require.False(t, b.Quarantined())
@@ -138,7 +138,7 @@ func TestClusterMovedSlotIsNoVoteUntilItsOwnerIsFound(t *testing.T) {
 // Each slot that a master is given raises its epoch, for all that it has. A process that is at work all the
 // while knows that this was no failover, and tells those that come later.
 func TestClusterSlotsMovedBeforeAProcessStarts(t *testing.T) {
-	for _, maxTTL := range []time.Duration{100 * time.Millisecond, defaultTTL} { // the quarantine follows from it
+	for _, maxTTL := range []time.Duration{100 * time.Millisecond, usualTTL} { // the quarantine follows from it
 		synctest.Test(t, func(t *testing.T) { slotsMovedBefore(t, WithMaxTTL(maxTTL), WithTTL(maxTTL)) })
 	}
 }
@@ -203,7 +203,7 @@ func TestClusterQuarantinesStartTogether(t *testing.T) {
 		require.NoError(t, a.Do(t.Context(), "x", func(context.Context) error { return nil }), "two votes go on")
 		time.Sleep(time.Second)
 		for _, k := range lost {
-			_, left, ok := f.mems[3].Get(cluster.BucketTags()[k] + a.nodes.Deployment.QuarantineKey)
+			_, left, ok := f.mems[3].Get(cluster.BucketTags()[k] + nodesOf(a).Deployment.QuarantineKey)
 			require.True(t, ok, "bucket %d", k)
 			require.InDelta(t, clusterQ-time.Second, left, float64(600*time.Millisecond))
 		}
@@ -336,7 +336,7 @@ func TestClusterHungMaster(t *testing.T) {
 }
 
 func TestClusterNodeIsNoDialer(t *testing.T) {
-	v := newFakeCluster(1, 1).votes(1)[0].dialer.(*cluster.Vote)
+	v := dialerOf(newFakeCluster(1, 1).votes(1)[0]).(*cluster.Vote)
 	_, err := v.Dial(time.Second)
 	require.ErrorIs(t, err, ErrConfig)
 	require.Equal(t, 0, v.DB())

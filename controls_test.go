@@ -1,8 +1,6 @@
 package redlock
 
 import (
-	"fmt"
-	"sort"
 	"strings"
 	"testing"
 
@@ -117,16 +115,6 @@ func queues(seeds int) func(t *testing.T) {
 			return int(seed) - run*seeds + 1
 		}))
 	}
-}
-
-// medianSeeds looks from several starts for the first seed that shows a fault, and says how many it took.
-func medianSeeds(look func(run int) int) string {
-	counts := make([]int, *mutantRuns)
-	for run := range counts {
-		counts[run] = look(run)
-	}
-	sort.Ints(counts)
-	return fmt.Sprintf("median %d seeds, at most %d", counts[len(counts)/2], counts[len(counts)-1])
 }
 
 func (c control) run(t *testing.T) {

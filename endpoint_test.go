@@ -46,7 +46,7 @@ func (a *movingAddress) Dial(timeout time.Duration) (backend.Conn, error) {
 
 func overEndpoint(t *testing.T, a *movingAddress, opts ...Option) *Locker {
 	t.Helper()
-	l, err := New([]Node{endpointOver(a)}, append([]Option{WithMaxTTL(time.Second), WithTTL(time.Second)}, opts...)...)
+	l, err := New([]Node{NodeOver(&sentinel.Group{Name: a.Node(), Addrs: []string{a.Node()}, Database: a.DB(), Endpoint: a})}, append([]Option{WithMaxTTL(time.Second), WithTTL(time.Second)}, opts...)...)
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = l.Close() })
 	return l
@@ -207,10 +207,10 @@ func TestEndpointKeepsALeaseWhereTheOldMasterStandsDown(t *testing.T) {
 func TestParseEndpoint(t *testing.T) {
 	nodes, err := ParseNodes("redis+endpoint://u:s%40crit@cache/3", "rediss+endpoint://:k@cache:6380?server_name=c", "valkey+endpoint://other")
 	require.NoError(t, err)
-	opt := nodes[0].dialer.(*sentinel.Group).Endpoint.(*redisconn.Dialer).Options
+	opt := dialerOf(nodes[0]).(*sentinel.Group).Endpoint.(*redisconn.Dialer).Options
 	require.Equal(t, []any{"cache:6379", "u", "s@crit", 3}, []any{opt.Addr, opt.Username, opt.Password, opt.DB})
 	require.Equal(t, "redis+endpoint://cache:6379/3", nodes[0].String())
-	require.Equal(t, "c", nodes[1].dialer.(*sentinel.Group).Endpoint.(*redisconn.Dialer).Options.TLSConfig.ServerName)
+	require.Equal(t, "c", dialerOf(nodes[1]).(*sentinel.Group).Endpoint.(*redisconn.Dialer).Options.TLSConfig.ServerName)
 	_, err = New([]Node{nodes[2], Master(&redis.Options{Addr: "other:6379"})})
 	require.ErrorIs(t, err, ErrConfig, "one address, listed twice")
 	for _, url := range []string{"redis+endpoint://", "redis+endpoint://a,b", "redis+endpoint://h?secret=1", "redis+endpoint://u:secret@h:0"} {
@@ -218,7 +218,7 @@ func TestParseEndpoint(t *testing.T) {
 		require.ErrorIs(t, err, ErrConfig, url)
 		require.NotContains(t, err.Error(), "secret", url)
 	}
-	require.ErrorContains(t, Endpoint(nil).err, "nil options")
+	require.ErrorContains(t, errorOf(Endpoint(nil)), "nil options")
 }
 
 // Clients that still list the address as a plain master lock the same names, and neither kind

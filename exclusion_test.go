@@ -133,7 +133,7 @@ func storyLostAnswerWhileRenewing(t *testing.T) (overlap string) {
 			rival := r.forgetRivalsVote()
 			r.aLinks[2].setCut(false)
 			r.aLinks[2].plan(batchFault{op: backend.Extend, dropReply: true})
-			r.a.nodes.Voters[2].Poke(true) // its pause between two dials ends now
+			nodesOf(r.a).Voters[2].Poke(true) // its pause between two dials ends now
 			return first, <-rival
 		})
 	}

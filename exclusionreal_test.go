@@ -21,13 +21,13 @@ func overLinks(t *testing.T, servers []*redisproc.Server, opts ...Option) (*Lock
 	var nodes []Node
 	var links []*faultyLink
 	for _, s := range servers {
-		link := &faultyLink{Dialer: Master(&redis.Options{Addr: s.Addr()}).dialer}
+		link := &faultyLink{Dialer: dialerOf(Master(&redis.Options{Addr: s.Addr()}))}
 		nodes, links = append(nodes, NodeOver(link)), append(links, link)
 	}
 	l, err := New(nodes, opts...)
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = l.Close() })
-	l.lists.Quiet = true // the nodes are asked what the story asks, and no more
+	stopListWatch(l) // the nodes are asked what the story asks, and no more
 	require.NoError(t, l.Init(t.Context()))
 	require.NoError(t, l.Do(t.Context(), "warm", func(context.Context) error { return nil }))
 	return l, links
@@ -88,20 +88,13 @@ func storyRealLateDelete(t *testing.T) string {
 	extendUntil := func(done func() bool) {
 		require.Eventually(t, func() bool { return first.Extend(ctx, ttl) == nil && done() }, 5*ttl, 100*time.Millisecond)
 	}
-	extendUntil(func() bool { return first.owner.confirmedBy(2) })
+	extendUntil(func() bool { return isConfirmedBy(first, 2) })
 	aLinks[1].setCut(true)
 	extendUntil(func() bool { return admins[1].Exists(ctx, "lock:x").Val() == 0 })
 
 	close(held)
 	second, _ := b.Acquire(ctx, "x", WithWait(ttl/4))
 	return twoHolders(first, second)
-}
-
-// confirmedBy reports whether node i counted in the lease's last renewal.
-func (o *owner) confirmedBy(i int) bool {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return o.state.Nodes[i].Confirmed
 }
 
 func TestOneHolderOnRealServers(t *testing.T) {

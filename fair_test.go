@@ -2,6 +2,7 @@ package redlock
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"strings"
@@ -168,7 +169,7 @@ func TestFair_NobodyGetsInBetween(t *testing.T) {
 		_, err = all[0].TryAcquire(t.Context(), "x", WithFair())
 		require.ErrorIs(t, err, ErrHeld)
 		require.Empty(t, q.order)
-		_, err = all[0].nodes.Ask(t.Context(), nil, func(int) backend.Call {
+		_, err = nodesOf(all[0]).Ask(t.Context(), nil, func(int) backend.Call {
 			return node.LeaveCall(&node.Token{
 				Key: "lock:x", QueueKey: backend.QueuePrefix + "lock:x", EndsKey: backend.EndsPrefix + "lock:x", WakeKey: backend.WakePrefix + "lock:x",
 				InQueue: &node.QueueEntry{Who: backend.ChannelPrefix + "silent.1"},
@@ -189,7 +190,7 @@ func TestFair_GivesUp(t *testing.T) {
 		start := time.Now()
 		_, err = all[1].Acquire(t.Context(), "x", WithFair(), WithWait(300*time.Millisecond))
 		require.ErrorIs(t, err, ErrHeld)
-		q, ok := asQuorum(err)
+		q, ok := errors.AsType[*QuorumError](err)
 		require.True(t, ok)
 		require.Greater(t, q.RetryAfter, 5*time.Second, "what is left of the holder's lease")
 		require.InDelta(t, 300, time.Since(start).Milliseconds(), 50)
@@ -218,11 +219,11 @@ func TestFair_GivesUp(t *testing.T) {
 // entry puts a waiter that is dead into the queue of x, on all nodes.
 func entry(t *testing.T, l *Locker, who string, ticket int64) {
 	t.Helper()
-	answers, err := l.nodes.Ask(t.Context(), nil, func(int) backend.Call {
+	answers, err := nodesOf(l).Ask(t.Context(), nil, func(int) backend.Call {
 		c := backend.Call{Op: backend.Acquire, Key: "lock:x", Token: "of the dead", TTL: time.Second}
 		c.Queue = backend.Queue{
 			QueueKey: backend.QueuePrefix + c.Key, EndsKey: backend.EndsPrefix + c.Key, TicketKey: backend.TicketPrefix + c.Key,
-			Who: backend.ChannelPrefix + who, Ticket: ticket, Lease: waiters.WaiterLease, TicketTTL: waiters.TicketLife, Places: maxPlaces,
+			Who: backend.ChannelPrefix + who, Ticket: ticket, Lease: waiters.WaiterLease, TicketTTL: waiters.TicketLife, Places: usualQueueCapacity,
 		}
 		return c
 	})
@@ -255,7 +256,7 @@ func TestFair_AFullQueue(t *testing.T) {
 		held, err := all[0].Acquire(t.Context(), "x", WithFair())
 		require.NoError(t, err)
 		q := newFairTurns(t)
-		all[1].settings.places = 2
+		setQueueCapacity(all[1], 2)
 		q.queue(t.Context(), all[1], 0)
 		q.queue(t.Context(), all[1], 1)
 		start := time.Now()
@@ -307,7 +308,7 @@ func TestFair_WithTheOtherOptions(t *testing.T) {
 		}
 		time.Sleep(100 * time.Millisecond)
 		require.Empty(t, leftOf(mems))
-		require.Empty(t, l.subscriptions.Fair.Entries())
+		require.Empty(t, subscriptionsOf(l).Fair.Entries())
 	})
 }
 

@@ -108,15 +108,15 @@ func storyReleaseDeletes(t *testing.T) (sin string) {
 func storyReservedVote(t *testing.T) (sin string) {
 	fairWorld(t, 3, 1, func(t *testing.T, mems []*memnode.Node, all []*Locker) {
 		l := all[0]
-		d := l.subscriptions.Designated("x", "")
+		d := subscriptionsOf(l).Designated("x", "")
 		mems[d].Put("lock:x", "another", 20*time.Second)
 		mems[(d+1)%3].Put("lock:x", "another", 20*time.Second)
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
 		q := newFairTurns(t)
 		q.queue(ctx, l, 0)
-		for _, who := range l.subscriptions.Fair.Entries() {
-			go l.subscriptions.Fair.Heard(who, d)
+		for _, who := range subscriptionsOf(l).Fair.Entries() {
+			go subscriptionsOf(l).Fair.Heard(who, d)
 		}
 		if err := <-q.ended; err == nil {
 			sin = "a name was had that another had on a majority"

@@ -53,7 +53,7 @@ func TestFenceRisesOverRestarts(t *testing.T) {
 func TestANewNamesFenceNeedsNoScript(t *testing.T) {
 	servers := redistest.Start(t, 1, redisproc.Options{})
 	a, b := overServers(t, servers, WithFencing()), overServers(t, servers, WithFencing())
-	a.lists.Quiet, b.lists.Quiet = true, true // their look runs a script
+	stopListWatch(a, b) // their look runs a script
 	require.NoError(t, a.Init(t.Context()))
 	grant(t, a, WithLabel("warm"))
 	admin := redistest.Admin(t, servers[0])

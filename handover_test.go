@@ -97,7 +97,7 @@ func TestHandOverNeedsTheSameLeaseOptions(t *testing.T) {
 		option     LockOption
 		handedOver bool
 	}{
-		"the default TTL, spelt out": {WithTTL(defaultTTL), true},
+		"the default TTL, spelt out": {WithTTL(usualTTL), true},
 		"reentry":                    {WithReentry(), true},
 		"backoff":                    {WithBackoff(FullJitter(time.Millisecond, time.Second)), true},
 		"min hold":                   {WithMinHold(time.Millisecond), true},
@@ -126,7 +126,7 @@ func TestHandOverOfABrokenLease(t *testing.T) {
 		require.NoError(t, err)
 		heir := next(t, a, first, func() { require.NoError(t, b.Break(t.Context(), "x", first.Token())) })
 		require.Equal(t, first.Token(), heir.Token(), "nobody has looked at the nodes since")
-		time.Sleep(3 * defaultTTL / 100)
+		time.Sleep(3 * usualTTL / 100)
 		require.ErrorIs(t, heir.Err(), ErrLost)
 		return ""
 	})

@@ -40,10 +40,10 @@ func TestHealthFollowsTheNodes(t *testing.T) {
 		require.ErrorContains(t, err, "mem0")
 		require.ErrorContains(t, err, "mem1")
 		require.NotContains(t, err.Error(), "mem2")
-		require.LessOrEqual(t, time.Since(began), 2*l.settings.nodeTimeout)
+		require.LessOrEqual(t, time.Since(began), 2*nodeTimeoutOf(l))
 		began = time.Now()
 		require.Error(t, l.Health(t.Context()).Err())
-		require.LessOrEqual(t, time.Since(began), l.settings.nodeTimeout, "who is known to be down is not waited for")
+		require.LessOrEqual(t, time.Since(began), nodeTimeoutOf(l), "who is known to be down is not waited for")
 
 		mems[0].Start()
 		mems[1].Resume()
@@ -64,7 +64,7 @@ func TestHealthAloneEndsTheQuarantine(t *testing.T) {
 		require.ErrorContains(t, err, "quarantine")
 		time.Sleep(time.Second)
 		require.Error(t, l.Health(t.Context()).Err())
-		time.Sleep(l.nodes.Deployment.Quarantine + time.Second)
+		time.Sleep(nodesOf(l).Deployment.Quarantine + time.Second)
 		require.NoError(t, l.Health(t.Context()).Err())
 	})
 }

@@ -188,7 +188,7 @@ func TestDifferentialHeld(t *testing.T) {
 	servers := redistest.Start(t, 1, redisproc.Options{})
 	mem := memNodes(1)[0]
 	var got [2][]string
-	for i, d := range []backend.Dialer{NodeOver(overServers(t, servers).nodes.Voters[0].Dialer).dialer, mem.Dialer()} {
+	for i, d := range []backend.Dialer{nodesOf(overServers(t, servers)).Voters[0].Dialer, mem.Dialer()} {
 		conn, err := d.Dial(5 * time.Second)
 		require.NoError(t, err)
 		defer conn.Close()

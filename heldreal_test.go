@@ -17,7 +17,7 @@ func TestHeldOnARealCluster(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
 	c := startCluster(t, 3, 0)
-	rules, err := acl.Rules(acl.Need{Version: "7.0", Prefix: defaultPrefix, Cluster: true})
+	rules, err := acl.Rules(acl.Need{Version: "7.0", Prefix: usualPrefix, Cluster: true})
 	require.NoError(t, err)
 	for _, m := range c.Masters {
 		a := &aclServers{admins: []*redis.Client{redis.NewClient(&redis.Options{Addr: m.Addr()})}}

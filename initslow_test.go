@@ -37,7 +37,7 @@ func TestInitAsksASlowNodeAgain(t *testing.T) {
 				require.ErrorContains(t, err, "needs every node to answer")
 				require.LessOrEqual(t, time.Since(begin), nodeset.HandPatience+2*200*time.Millisecond)
 				for _, m := range mems {
-					seal, _, _ := m.Get(l.nodes.Deployment.SealKey)
+					seal, _, _ := m.Get(nodesOf(l).Deployment.SealKey)
 					require.Empty(t, seal, "%s was sealed", m)
 				}
 				mems[2].Resume()

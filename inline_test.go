@@ -78,7 +78,7 @@ func TestAPanicWhileTheCallerRunsTheLane(t *testing.T) {
 		require.NoError(t, l.Init(t.Context()))
 		require.NoError(t, l.Do(t.Context(), "x", func(context.Context) error { return nil }))
 		synctest.Wait()
-		v := l.nodes.Voters[0]
+		v := nodesOf(l).Voters[0]
 		told := v.OnNote
 		v.OnNote = func(v *node.Voter, n node.Note) {
 			armed = true
@@ -99,7 +99,7 @@ func TestAPanicWhileTheCallerRunsTheLane(t *testing.T) {
 // overtake it else, and keep readers out for nobody.
 func TestClaimsKeepTheirOrder(t *testing.T) {
 	l := overMem(t, memNodes(1))
-	v := l.nodes.Voters[0]
+	v := nodesOf(l).Voters[0]
 	v.Mu.Lock()
 	defer v.Mu.Unlock()
 	v.State.RTT.Measure(10*node.WideLink, 0)

@@ -14,7 +14,7 @@ import (
 
 // pipelines says how many connections a Locker has, and how many goroutines for them.
 func pipelines(l *Locker) (open, started int) {
-	for _, v := range l.nodes.Voters {
+	for _, v := range nodesOf(l).Voters {
 		v.Mu.Lock()
 		for _, r := range v.Pipelines {
 			if r.Conn != nil {

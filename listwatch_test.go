@@ -301,7 +301,7 @@ func TestFailoversAreNoOtherServers(t *testing.T) {
 		mems := memNodes(4) // a group's master and its replica, and two masters
 		heeds, cut := newFakeGroup(mems).names(0, 1), newFakeGroup(mems).names(0, 1)
 		over := func(f *fakeGroup) []Node {
-			return append([]Node{{dialer: &sentinel.Group{Name: "g", Addrs: []string{fakeAddr(0), fakeAddr(1), fakeAddr(2)}, Wire: f}, where: "g"}}, of(mems, 2, 3)...)
+			return append([]Node{NodeOver(&sentinel.Group{Name: "g", Addrs: []string{fakeAddr(0), fakeAddr(1), fakeAddr(2)}, Wire: f})}, of(mems, 2, 3)...)
 		}
 		calm(t, "a", over(heeds))
 		calm(t, "b", over(cut))

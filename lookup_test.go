@@ -90,7 +90,7 @@ func TestSentinelNews(t *testing.T) {
 		mems := memNodes(2)
 		f := newsGroup{newFakeGroup(mems).names(0, 1), make(chan string)}
 		g := &sentinel.Group{Name: "g", Addrs: []string{fakeAddr(0), fakeAddr(1), fakeAddr(2)}, Wire: f}
-		l := overRealGroup(t, []Node{{dialer: g, where: "g"}})
+		l := overRealGroup(t, []Node{NodeOver(g)})
 		began := time.Now()
 		require.NoError(t, l.Init(t.Context()))
 		require.NoError(t, l.Do(t.Context(), "x", func(context.Context) error { return nil }))
@@ -101,7 +101,7 @@ func TestSentinelNews(t *testing.T) {
 		f.news <- "other 10.0.0.1 6379 10.0.0.2 6379"
 		synctest.Wait()
 		follows := func() string {
-			w := l.nodes.Groups[0]
+			w := nodesOf(l).Groups[0]
 			w.Look <- struct{}{}
 			defer func() { <-w.Look }()
 			return w.Follow.Now.Addr

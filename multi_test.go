@@ -85,7 +85,7 @@ func TestAcquireAllAtMost128(t *testing.T) {
 	l := overServers(t, redistest.Start(t, 1, redisproc.Options{}))
 	require.NoError(t, l.Init(t.Context()))
 	var names []string
-	for i := range maxNames {
+	for i := range 128 {
 		names = append(names, fmt.Sprint("name", i))
 	}
 	all, err := l.AcquireAll(t.Context(), append(names, names...), WithFencing(), WithLabel("me"))

@@ -23,10 +23,7 @@ import (
 // in the given number of seeds, or a story that keeps its end with the guard and
 // loses it without. make mutants prints the table.
 
-var (
-	mutantRuns = flag.Int("mutant.runs", 1, "from how many starts the simulator looks for a mutant; the median is printed")
-	mutantAll  = flag.Bool("mutant.all", false, "print what caught each mutant")
-)
+var mutantAll = flag.Bool("mutant.all", false, "print what caught each mutant")
 
 // mutantCase says what notices that a guard is off.
 type mutantCase struct {

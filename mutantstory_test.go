@@ -29,7 +29,7 @@ func story(t *testing.T, f func(t *testing.T, mems []*memnode.Node, a, b *Locker
 		mems := memNodes(3)
 		opts := append([]Option{WithMaxTTL(time.Second), WithTTL(time.Second)}, opts...)
 		a, b := overMem(t, mems, opts...), overMem(t, mems, opts...)
-		a.lists.Quiet, b.lists.Quiet = true, true // the nodes are asked what the story asks, and no more
+		stopListWatch(a, b) // the nodes are asked what the story asks, and no more
 		require.NoError(t, a.Init(t.Context()))
 		require.NoError(t, b.Do(t.Context(), "warm", func(context.Context) error { return nil }))
 		sin = f(t, mems, a, b)
@@ -108,7 +108,7 @@ func storyReadded(t *testing.T) string {
 }
 
 func storyReplica(t *testing.T) string {
-	n := node.NewState(0, "node", 0, node.NewDeployment([]string{"node"}, seal.Strict, defaultPrefix, time.Second), time.Second)
+	n := node.NewState(0, "node", 0, node.NewDeployment([]string{"node"}, seal.Strict, usualPrefix, time.Second), time.Second)
 	r := &backend.Reply{Code: backend.OK, Replid: "abc", Seal: n.Deployment.Spec(0).Text(0, "abc")}
 	if n.Assess(r, clock.Moment{}).Ok {
 		return "a writable replica had a vote"
@@ -149,7 +149,7 @@ func storySealEarly(t *testing.T) string {
 }
 
 func storySameServer(_ *testing.T) string {
-	w := node.NewDeployment([]string{"redis1", "localhost"}, seal.Strict, defaultPrefix, time.Second)
+	w := node.NewDeployment([]string{"redis1", "localhost"}, seal.Strict, usualPrefix, time.Second)
 	if w.Meet(0, "run-1") == nil && w.Meet(1, "run-1") == nil {
 		return "one server was taken for two"
 	}
@@ -191,7 +191,7 @@ func storyInitTrusts(t *testing.T) string {
 // storyShortDebts: the old connection cannot be killed, so one answered delete
 // proves nothing.
 func storyShortDebts(t *testing.T) string {
-	w := node.NewDeployment([]string{"node"}, seal.Strict, defaultPrefix, time.Second)
+	w := node.NewDeployment([]string{"node"}, seal.Strict, usualPrefix, time.Second)
 	l := node.NewState(0, "node", 0, w, time.Second).Pipelines[0]
 	l.Lost, l.RunID = []node.LostConn{{RunID: "same"}}, "same"
 	l.Owed.Add(node.OwedDelete{Key: "lock:x", Token: "t"})
@@ -242,7 +242,7 @@ func storyDrift(t *testing.T) string {
 // storyStamp: an extend that waits in a hung node for longer than anybody's
 // patience, as the node sees it.
 func storyStamp(t *testing.T) string {
-	w := node.NewDeployment([]string{"node"}, seal.Strict, defaultPrefix, time.Second)
+	w := node.NewDeployment([]string{"node"}, seal.Strict, usualPrefix, time.Second)
 	n := node.NewState(0, "node", 0, w, 100*time.Millisecond)
 	n.Learn(&backend.Facts{Time: 1_000_000}, clock.Instant{}, clock.Instant{})
 	now := at(time.Second, time.Second, time.Second)
@@ -256,7 +256,7 @@ func storyStamp(t *testing.T) string {
 
 // storyKillsStrangers: the server restarted, and our old id is somebody else's.
 func storyKillsStrangers(t *testing.T) string {
-	w := node.NewDeployment([]string{"node"}, seal.Strict, defaultPrefix, time.Second)
+	w := node.NewDeployment([]string{"node"}, seal.Strict, usualPrefix, time.Second)
 	l := node.NewState(0, "node", 0, w, time.Second).Pipelines[0]
 	l.Lost = []node.LostConn{{Id: 7, Addr: "127.0.0.1:9", RunID: "old"}}
 	l.RunID = "new"
@@ -294,7 +294,7 @@ func storyLaneHop(t *testing.T) string {
 			}
 		}
 		synctest.Wait()
-		for _, v := range a.nodes.Voters {
+		for _, v := range nodesOf(a).Voters {
 			v.Mu.Lock()
 			many := len(v.Pipelines) > 1
 			v.Mu.Unlock()
@@ -303,7 +303,7 @@ func storyLaneHop(t *testing.T) string {
 			}
 		}
 		probe := &node.Call{Op: backend.Acquire, Token: &node.Token{Pipeline: make([]uint8, 3), Sent: make([]bool, 3)}}
-		v := a.nodes.Voters[0]
+		v := nodesOf(a).Voters[0]
 		v.Mu.Lock()
 		first := v.Pick(probe)
 		first.Running = true // busy from now on

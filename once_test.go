@@ -14,6 +14,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/marker"
+	"github.com/redlock-go/redlock/internal/core/token"
 	"github.com/redlock-go/redlock/internal/memnode"
 )
 
@@ -171,7 +174,7 @@ func TestOnceOutlivesNodesThatForget(t *testing.T) {
 		require.NoError(t, try())
 		for _, m := range mems {
 			m.Forget()
-			time.Sleep(l.nodes.Deployment.Quarantine + time.Second)
+			time.Sleep(nodesOf(l).Deployment.Quarantine + time.Second)
 			require.ErrorIs(t, try(), ErrDone)
 		}
 		mems[0].Forget()
@@ -214,7 +217,7 @@ func TestOnceWithoutAMajority(t *testing.T) {
 		l := overMem(t, mems, noLog)
 		lease, err := l.Acquire(t.Context(), "job")
 		require.NoError(t, err)
-		p := l.newPeriod("job", &lockSettings{jobOptions: jobOptions{period: time.Hour}})
+		p := hourOf(l, "job")
 		mems[0].Hang()
 		mems[1].Hang()
 		require.ErrorIs(t, beginRun(t, p, lease), ErrNoQuorum, "too few know whether there was one")
@@ -247,7 +250,7 @@ func TestOnceAsksAMajority(t *testing.T) {
 		l := overMem(t, mems, noLog)
 		lease, err := l.TryAcquire(t.Context(), "job", WithOncePer(time.Hour))
 		require.NoError(t, err)
-		next := l.newPeriod("job", &lockSettings{jobOptions: jobOptions{period: time.Hour}})
+		next := hourOf(l, "job")
 		mems[2].Delete(backend.RunPrefix + "lock:job") // it was away when the run began
 		mems[0].Refuse(backend.Inspect, errors.New("busy"))
 		mems[1].Refuse(backend.Inspect, errors.New("busy"))
@@ -289,7 +292,7 @@ func TestOnceUnderALeaseThatEnded(t *testing.T) {
 		lease, err := l.TryAcquire(t.Context(), "job")
 		require.NoError(t, err)
 		require.NoError(t, lease.Release(t.Context()))
-		p := l.newPeriod("job", &lockSettings{jobOptions: jobOptions{period: time.Hour}})
+		p := hourOf(l, "job")
 		require.ErrorIs(t, beginRun(t, p, lease), ErrReleased)
 		require.NotContains(t, mems[0].Keys(), backend.RunPrefix+"lock:job")
 	})
@@ -382,4 +385,9 @@ func TestOnceOfAnOlderClient(t *testing.T) {
 		require.ErrorIs(t, err, ErrDone)
 		require.NoError(t, lease.Release(t.Context()))
 	})
+}
+
+// hourOf returns a period of one hour for the job, as an acquire with WithOncePer makes it.
+func hourOf(l *Locker, job string) *marker.Period {
+	return &marker.Period{Note: marker.New(nodesOf(l), backend.RunPrefix, job, ""), Mark: token.Dated(clock.System())() + " ", Length: time.Hour}
 }

@@ -59,7 +59,7 @@ func TestOnceLosesARunThatDidNotBegin(t *testing.T) {
 			mems[1].Refuse(backend.Claim, err)
 		}
 		refuse(errors.New("busy"))
-		p := l.newPeriod("job", &lockSettings{jobOptions: jobOptions{period: time.Hour}})
+		p := hourOf(l, "job")
 		require.ErrorIs(t, p.Write(t.Context(), p.Mark, p.Length), ErrNoQuorum)
 		mems[2].Kill()
 		require.ErrorIs(t, p.TakeBack(t.Context(), p.Mark), ErrNoQuorum)

@@ -14,7 +14,7 @@ func TestParseCluster(t *testing.T) {
 	nodes, err := ParseNodes("redis+cluster://u:s%40crit@h1:7000,[::1]:7001,h3?votes=5", "redis://m:1")
 	require.NoError(t, err)
 	require.Len(t, nodes, 6)
-	c := nodes[0].dialer.(*cluster.Vote).Cluster
+	c := dialerOf(nodes[0]).(*cluster.Vote).Cluster
 	require.Equal(t, []string{"h1:7000", "[::1]:7001", "h3:6379"}, c.Addrs)
 	require.Equal(t, 5, c.Votes)
 	base := c.Wire.(*cluster.Redis).Options
@@ -26,13 +26,13 @@ func TestParseCluster(t *testing.T) {
 	nodes, err = ParseNodes("rediss+cluster://h1,h2?skip_verify=true")
 	require.NoError(t, err)
 	require.Len(t, nodes, 3, "three votes unless given")
-	tls := nodes[0].dialer.(*cluster.Vote).Cluster.Wire.(*cluster.Redis).Options.TLSConfig
+	tls := dialerOf(nodes[0]).(*cluster.Vote).Cluster.Wire.(*cluster.Redis).Options.TLSConfig
 	require.True(t, tls.InsecureSkipVerify)
 	require.Empty(t, tls.ServerName, "every node has its own")
-	require.True(t, nodes[0].dialer.(*cluster.Vote).Cluster.WantsNames())
+	require.True(t, dialerOf(nodes[0]).(*cluster.Vote).Cluster.WantsNames())
 	nodes, err = ParseNodes("rediss+cluster://h1,h2?server_name=redis.example&votes=1")
 	require.NoError(t, err)
-	require.Equal(t, "redis.example", nodes[0].dialer.(*cluster.Vote).Cluster.Wire.(*cluster.Redis).Options.TLSConfig.ServerName)
+	require.Equal(t, "redis.example", dialerOf(nodes[0]).(*cluster.Vote).Cluster.Wire.(*cluster.Redis).Options.TLSConfig.ServerName)
 }
 
 func TestParseClusterRefuses(t *testing.T) {

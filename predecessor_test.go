@@ -140,7 +140,7 @@ func storyAnyHeir(t *testing.T) (sin string) {
 		over := func(f *fakeGroup) (*Locker, wayDialer) {
 			way := wayDialer{mems[3].Dialer(), new(atomic.Bool), new(atomic.Int64)}
 			g := &sentinel.Group{Name: "g", Addrs: []string{fakeAddr(0), fakeAddr(1), fakeAddr(2)}, Wire: f}
-			l, err := New([]Node{{dialer: g, where: "g"}, NodeOver(mems[2].Dialer()), NodeOver(way)},
+			l, err := New([]Node{NodeOver(g), NodeOver(mems[2].Dialer()), NodeOver(way)},
 				WithMaxTTL(2*time.Second), WithTTL(2*time.Second), WithNodeTimeout(2*time.Second))
 			require.NoError(t, err)
 			t.Cleanup(func() { _ = l.Close() })

@@ -29,7 +29,7 @@ func listOf(mems []*memnode.Node, which []int, lost ...int) (nodes []Node) {
 		n := NodeOver(mems[i].Dialer())
 		for _, j := range lost {
 			if i == j {
-				n.dialer = cut{n.dialer}
+				setDialer(&n, cut{dialerOf(n)})
 			}
 		}
 		nodes = append(nodes, n)
@@ -225,7 +225,7 @@ func TestReconfigureOneServerUnderTwoNames(t *testing.T) {
 		mems := memNodes(5)
 		require.NoError(t, overList(t, listOf(mems, oldList), 0).Init(t.Context()))
 		from := listOf(mems, oldList)
-		from[2].where = "elsewhere"
+		setAddress(&from[2], "elsewhere")
 		err := overList(t, listOf(mems, newList), 1).Reconfigure(t.Context(), from)
 		require.ErrorIs(t, err, ErrConfig)
 		require.ErrorContains(t, err, "the same server")

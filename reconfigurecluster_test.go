@@ -35,7 +35,7 @@ func otherFake(name string, n int) *fakeCluster {
 
 // groupOf makes a Sentinel group a Node.
 func groupOf(f *fakeGroup, name string) Node {
-	return Node{dialer: &sentinel.Group{Name: name, Addrs: []string{fakeAddr(0), fakeAddr(1), fakeAddr(2)}, Wire: f}, where: name}
+	return NodeOver(&sentinel.Group{Name: name, Addrs: []string{fakeAddr(0), fakeAddr(1), fakeAddr(2)}, Wire: f})
 }
 
 // moves are pairs of lists, made anew for each client.

@@ -27,7 +27,7 @@ func storyOldStaysOpen(t *testing.T) (sin string) {
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 		defer cancel()
 		client := overList(t, listOf(mems, []int{3, 4, 5}), 1)
-		client.nodes.Deployment.ByHand.Add(1) // no list starts by itself while another is in force
+		nodesOf(client).Deployment.ByHand.Add(1) // no list starts by itself while another is in force
 		if _, err := client.Acquire(ctx, "x"); err == nil && lease.Err() == nil {
 			sin = "a client of the old list and one of the new one held x together"
 		}
@@ -49,8 +49,8 @@ func holdSeals(nodes []Node, mode string) *heldSeals {
 	h := &heldSeals{mode: mode, arrived: make(chan struct{}, len(nodes)), open: make(chan struct{})}
 	for i := range nodes {
 		own := *h
-		own.Dialer = nodes[i].dialer
-		nodes[i].dialer = own
+		own.Dialer = dialerOf(nodes[i])
+		setDialer(&nodes[i], own)
 	}
 	return h
 }

@@ -88,9 +88,9 @@ func TestEveryFieldOfTheOptions(t *testing.T) {
 			o.Elem().Set(reflect.ValueOf(of.options))
 			o.Elem().Field(i).Set(odd(t, f.Type))
 			if n := of.node(o.Interface()); refused {
-				require.ErrorIs(t, n.err, ErrConfig, "%v.%s", kind, f.Name)
+				require.ErrorIs(t, errorOf(n), ErrConfig, "%v.%s", kind, f.Name)
 			} else {
-				require.NoError(t, n.err, "%v.%s", kind, f.Name)
+				require.NoError(t, errorOf(n), "%v.%s", kind, f.Name)
 			}
 		}
 	}

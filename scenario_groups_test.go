@@ -50,7 +50,7 @@ func (all duos) client(t *testing.T, opts ...Option) *Locker {
 	for i, p := range all {
 		name := fmt.Sprint("group", i)
 		g := &sentinel.Group{Name: name, Addrs: []string{fakeAddr(0), fakeAddr(1), fakeAddr(2)}, Wire: p}
-		nodes = append(nodes, Node{dialer: g, where: name})
+		nodes = append(nodes, NodeOver(g))
 	}
 	return overRealGroup(t, nodes, opts...)
 }
@@ -116,7 +116,7 @@ func TestNODE04_EverybodyGoesOnAfterAFailover(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		all := newDuos(3)
 		require.NoError(t, all.client(t).Init(t.Context()))
-		quarantine := all.client(t).nodes.Voters[0].State.Quarantine()
+		quarantine := nodesOf(all.client(t)).Voters[0].State.Quarantine()
 		ctx, cancel := context.WithCancel(t.Context())
 		s := all.takeTurns(ctx, t)
 		require.True(t, s.progress(5*time.Second))
@@ -153,7 +153,7 @@ func TestNODE05_AReplicaThatLacksTheLock(t *testing.T) {
 			require.NoError(t, err)
 			all[0].failover(stale)
 			began := time.Now()
-			quarantine := a.nodes.Voters[0].State.Quarantine()
+			quarantine := nodesOf(a).Voters[0].State.Quarantine()
 			for time.Since(began) < quarantine-time.Second {
 				_, err = b.TryAcquire(t.Context(), "x")
 				if n == 1 {

@@ -71,7 +71,7 @@ func TestSYS09_SentinelsWithOtherPasswordsAndNoTLS(t *testing.T) {
 	sealer := overRealGroup(t, []Node{parsed[0], built, trusting[0]}, WithMaxTTL(time.Second), WithTTL(time.Second), WithNodeTimeout(2*time.Second))
 	require.NoError(t, sealer.Init(t.Context()))
 	l := overRealGroup(t, []Node{parsed[0], built, parsed[1]}, WithMaxTTL(time.Second), WithTTL(time.Second), WithNodeTimeout(2*time.Second))
-	for _, v := range l.nodes.Voters {
+	for _, v := range nodesOf(l).Voters {
 		v.State.Lag = time.Millisecond // lest the quarantine be long
 	}
 	require.NoError(t, l.Do(t.Context(), "x", func(context.Context) error { return nil }))
@@ -148,10 +148,10 @@ func TestSYS09_FailoverOfAGroupThatSpeaksTLS(t *testing.T) {
 	nodes, err := ParseNodes(fmt.Sprintf("rediss+sentinel://:secret@%s/main?ca_file=%s", strings.Join(sentinels, ","), a.file("ca")))
 	require.NoError(t, err)
 	l := overRealGroup(t, nodes, WithMaxTTL(time.Second), WithTTL(time.Second), WithNodeTimeout(2*time.Second))
-	l.nodes.Voters[0].State.Lag = time.Millisecond // lest the quarantine be long
+	nodesOf(l).Voters[0].State.Lag = time.Millisecond // lest the quarantine be long
 	require.NoError(t, l.Init(t.Context()))
 	require.NoError(t, l.Do(t.Context(), "x", func(context.Context) error { return nil }))
-	watch := l.nodes.Groups[0]
+	watch := nodesOf(l).Groups[0]
 	require.Eventually(t, func() bool { // the sentinels know each other, and the replica
 		return strings.Contains(adminOfSentinel(t, a, sentinels[0]), "num-slaves 1 num-other-sentinels 2")
 	}, 20*time.Second, 100*time.Millisecond)

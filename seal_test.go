@@ -76,9 +76,9 @@ func bareMajority(t *testing.T) (second error) {
 		require.NoError(t, err, "two of three still vote")
 
 		time.Sleep(1900 * time.Millisecond) // Q is 3.01 s
-		require.True(t, b.nodes.Voters[1].Quarantined())
+		require.True(t, nodesOf(b).Voters[1].Quarantined())
 		time.Sleep(time.Second)
-		require.False(t, b.nodes.Voters[1].Quarantined())
+		require.False(t, nodesOf(b).Voters[1].Quarantined())
 		require.NoError(t, lease.Err(), "the lease was carried through")
 		require.NoError(t, lease.Release(t.Context()))
 	})
@@ -105,7 +105,7 @@ func lagging(t *testing.T) error {
 	follow(t, two, servers[0]) // before the seal: the first replica ever gives a master a new replid
 	require.NoError(t, a.Init(t.Context()))
 	require.Eventually(t, func() bool { // the copy has the seal…
-		return two.Exists(context.Background(), a.nodes.Deployment.SealKey).Val() == 1
+		return two.Exists(context.Background(), nodesOf(a).Deployment.SealKey).Val() == 1
 	}, 5*time.Second, time.Millisecond)
 	alone(t, two)
 	warm, err := b.TryAcquire(t.Context(), "other")

@@ -96,7 +96,7 @@ func storySealAtOnce(t *testing.T) (sin string) {
 // storySealAge is a node that restarts before our eyes. Its clock is set once it is up, which
 // ends its quarantine, and whoever sealed it has a clock that is two minutes slow.
 func storySealAge(t *testing.T) (sin string) {
-	w := node.NewDeployment([]string{"node"}, seal.Strict, defaultPrefix, time.Second)
+	w := node.NewDeployment([]string{"node"}, seal.Strict, usualPrefix, time.Second)
 	n := node.NewState(0, "node", 0, w, 100*time.Millisecond)
 	shows := func(replid string, sealed, now time.Duration) node.Eligibility {
 		r := backend.Reply{Code: backend.OK, Master: true, Replid: replid, Seal: n.Spec().Text(sealed, replid)}

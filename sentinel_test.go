@@ -184,7 +184,7 @@ func TestSentinelFailoverKeepsALease(t *testing.T) {
 			redistest.Info(admin.Info(context.Background(), "replication").Val(), "role") == "master"
 	}, redisproc.Patience, 10*time.Millisecond, "the lease is kept on the new master too")
 	require.NoError(t, lease.Err())
-	require.Eventually(t, func() bool { return !l.nodes.Voters[0].Quarantined() && l.nodes.Serving() == 3 }, 15*time.Second, 10*time.Millisecond)
+	require.Eventually(t, func() bool { return !nodesOf(l).Voters[0].Quarantined() && nodesOf(l).Serving() == 3 }, 15*time.Second, 10*time.Millisecond)
 	require.NoError(t, lease.Release(t.Context()))
 }
 
@@ -250,7 +250,7 @@ func TestSentinelTroubleIsTold(t *testing.T) {
 func TestParseSentinel(t *testing.T) {
 	nodes, err := ParseNodes("redis+sentinel://u:s%40crit@h2,[::1]:7001/main?db=3&sentinel_password=other")
 	require.NoError(t, err)
-	g := nodes[0].dialer.(*sentinel.Group)
+	g := dialerOf(nodes[0]).(*sentinel.Group)
 	require.Equal(t, []string{"[::1]:7001", "h2:26379"}, g.Addrs)
 	w := g.Wire.(*sentinel.Redis)
 	require.Equal(t, "s@crit", w.Master.Password)
@@ -261,7 +261,7 @@ func TestParseSentinel(t *testing.T) {
 
 	nodes, err = ParseNodes("rediss+sentinel://h1/main?skip_verify=true&sentinel_tls=false")
 	require.NoError(t, err)
-	w = nodes[0].dialer.(*sentinel.Group).Wire.(*sentinel.Redis)
+	w = dialerOf(nodes[0]).(*sentinel.Group).Wire.(*sentinel.Redis)
 	require.NotNil(t, w.Master.TLSConfig)
 	require.Nil(t, w.Sentinel.TLSConfig)
 	for url, want := range map[string]struct {
@@ -277,7 +277,7 @@ func TestParseSentinel(t *testing.T) {
 	} {
 		nodes, err := ParseNodes(url)
 		require.NoError(t, err, url)
-		w := nodes[0].dialer.(*sentinel.Group).Wire.(*sentinel.Redis)
+		w := dialerOf(nodes[0]).(*sentinel.Group).Wire.(*sentinel.Redis)
 		require.Equal(t, want.master, w.Master.TLSConfig != nil, url)
 		require.Equal(t, want.sentinel, w.Sentinel.TLSConfig != nil, url)
 		if want.sentinel {

@@ -94,7 +94,7 @@ func (f *fakeGroup) ListenMaster(addr, channel string, timeout time.Duration) (b
 func overGroup(t *testing.T, f *fakeGroup, opts ...Option) *Locker {
 	t.Helper()
 	g := &sentinel.Group{Name: "g", Addrs: []string{fakeAddr(0), fakeAddr(1), fakeAddr(2)}, Wire: f}
-	l, err := New([]Node{{dialer: g, where: "g"}}, append([]Option{WithMaxTTL(time.Second), WithTTL(time.Second)}, opts...)...)
+	l, err := New([]Node{NodeOver(g)}, append([]Option{WithMaxTTL(time.Second), WithTTL(time.Second)}, opts...)...)
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = l.Close() })
 	return l
@@ -167,7 +167,7 @@ func TestSentinelSwitchWhileALaneConnects(t *testing.T) {
 			time.Sleep(f.slow / 2)
 			f.names(1, 2)
 			time.Sleep(node.ViewFresh)
-			subscription, err := l.nodes.Voters[0].Dialer.(backend.Listener).Listen("c", time.Second)
+			subscription, err := nodesOf(l).Voters[0].Dialer.(backend.Listener).Listen("c", time.Second)
 			require.NoError(t, err)
 			subscription.Close()
 		})

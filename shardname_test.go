@@ -19,15 +19,15 @@ func TestANamedGroupKeepsItsLocks(t *testing.T) {
 		}
 		unnamed := over(first, "")
 		require.NoError(t, unnamed.Init(t.Context()))
-		name := unnamed.groups[0].GroupName()
+		name := overList(t, listOf(mems, first), 0).GroupName()
 		named := over(first, name)
 		mems[2].Kill()
 		now := over(replaced, name)
 		for i := range 200 {
 			lock := fmt.Sprint("order:", i)
-			home := unnamed.home(lock)
-			require.Equal(t, home, named.home(lock))
-			require.Equal(t, home, now.home(lock))
+			home := groupFor(t, unnamed, lock)
+			require.Equal(t, home, groupFor(t, named, lock))
+			require.Equal(t, home, groupFor(t, now, lock))
 			lease, err := unnamed.TryAcquire(t.Context(), lock)
 			require.NoError(t, err)
 			_, err = now.TryAcquire(t.Context(), lock)
@@ -43,4 +43,12 @@ func TestTwoGroupsOfOneName(t *testing.T) {
 	_, err := s.Group("x")
 	require.ErrorIs(t, err, ErrConfig)
 	require.ErrorContains(t, err, "give every group its own")
+}
+
+// groupFor returns the name of the group that has a lock.
+func groupFor(t *testing.T, s *Sharded, lock string) string {
+	t.Helper()
+	l, err := s.Group(lock)
+	require.NoError(t, err)
+	return l.GroupName()
 }

@@ -29,7 +29,7 @@ func storyAnyGroup(t *testing.T) (sin string) {
 		require.NoError(t, s.Init(t.Context()))
 		names := []string{"x"}
 		for i := 0; len(names) < 2; i++ {
-			if name := fmt.Sprint("y", i); s.home(name) != s.home("x") {
+			if name := fmt.Sprint("y", i); groupFor(t, s, name) != groupFor(t, s, "x") {
 				names = append(names, name)
 			}
 		}

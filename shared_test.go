@@ -177,7 +177,7 @@ func storyJoinsReaders(t *testing.T) (sin string) {
 
 // storyUnsharedDebt: what a reader's broken connection left is deleted over the next one.
 func storyUnsharedDebt(_ *testing.T) string {
-	place, w := memnode.New("node", nil), node.NewDeployment([]string{"node"}, seal.Strict, defaultPrefix, time.Second)
+	place, w := memnode.New("node", nil), node.NewDeployment([]string{"node"}, seal.Strict, usualPrefix, time.Second)
 	session := place.NewSession()
 	left := []backend.Call{
 		{Op: backend.Acquire, Key: "lock:x", Token: "t", TTL: time.Minute, Shared: true},

@@ -2,7 +2,10 @@ package redlock
 
 import (
 	"errors"
+	"flag"
+	"fmt"
 	"slices"
+	"sort"
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
@@ -252,3 +255,16 @@ func endures(g *game) { g.endures = true }
 
 // others adds a client that lists three of the five nodes.
 func others(g *game) { g.stranger(3, simTTL) }
+
+// mutantRuns is from how many first seeds medianSeeds looks for a fault.
+var mutantRuns = flag.Int("mutant.runs", 1, "from how many starts the simulator looks for a mutant; the median is printed")
+
+// medianSeeds looks from several starts for the first seed that shows a fault, and says how many it took.
+func medianSeeds(look func(run int) int) string {
+	counts := make([]int, *mutantRuns)
+	for run := range counts {
+		counts[run] = look(run)
+	}
+	sort.Ints(counts)
+	return fmt.Sprintf("median %d seeds, at most %d", counts[len(counts)/2], counts[len(counts)-1])
+}

@@ -78,7 +78,7 @@ type simClient struct {
 func newSimClient(g *game, names []string) *simClient {
 	n := len(names)
 	c := &simClient{
-		g: g, id: len(g.clients), deployment: node.NewDeployment(names, seal.Strict, defaultPrefix, simTTL),
+		g: g, id: len(g.clients), deployment: node.NewDeployment(names, seal.Strict, usualPrefix, simTTL),
 		rate: g.Rate(), offset: time.Duration(g.Rand.IntN(1000)) * time.Millisecond,
 		session: make([]*memnode.Session, n), flying: make([]bool, n), wake: make([]time.Duration, n),
 	}

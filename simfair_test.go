@@ -99,7 +99,7 @@ func (c *simClient) enqueue() {
 	for i := range st.since {
 		st.since[i] = -1
 	}
-	st.s = waiters.NewQueued(fmt.Sprintf("%s.%d", c.channel(), c.turns), n, maxPlaces)
+	st.s = waiters.NewQueued(fmt.Sprintf("%s.%d", c.channel(), c.turns), n, usualQueueCapacity)
 	c.stay = st
 	c.queueTry(st)
 }

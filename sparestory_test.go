@@ -63,7 +63,7 @@ func storyOldEnd(t *testing.T) (sin string) {
 		r := &rivals{t: t, nodes: memNodes(3)}
 		opts := []Option{WithFencing(), WithNodeTimeout(10 * time.Second)}
 		a, b := r.connect(&r.aLinks, opts...), r.connect(&r.bLinks, opts...)
-		a.lists.Quiet = true
+		stopListWatch(a)
 		require.NoError(t, a.Init(t.Context()))
 		require.NoError(t, a.Do(t.Context(), "x", func(context.Context) error {
 			synctest.Wait() // all three nodes have its block

@@ -83,7 +83,7 @@ func (m meeting) play(t *testing.T, seed uint64) (won int64, first time.Duration
 			n.Kill()
 		}
 		if m.left {
-			mems[m.down].Put(defaultPrefix+"x", "0", time.Minute)
+			mems[m.down].Put(usualPrefix+"x", "0", time.Minute)
 		}
 		var tick sync.WaitGroup
 		var had atomic.Int64

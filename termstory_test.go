@@ -32,14 +32,14 @@ func storyOldTerm(t *testing.T) (sin string) {
 		require.NoError(t, err, "after a quarantine it votes")
 		require.NoError(t, lease.Release(t.Context()))
 	})
-	return cmp.Or(sin, slotBack(t), slotBack(t, backend.TermPrefix+defaultPrefix))
+	return cmp.Or(sin, slotBack(t), slotBack(t, backend.TermPrefix+usualPrefix))
 }
 
 // asVersion1 leaves a seal as clients before version 2 of the format write it.
 func asVersion1(n *memnode.Node, tag string) {
-	n.Delete(tag + backend.TermPrefix + defaultPrefix)
-	text, _, _ := n.Get(tag + "redlock:seal:" + defaultPrefix)
-	n.Put(tag+"redlock:seal:"+defaultPrefix, strings.Replace(text, "|+", "|", 1), 0)
+	n.Delete(tag + backend.TermPrefix + usualPrefix)
+	text, _, _ := n.Get(tag + "redlock:seal:" + usualPrefix)
+	n.Put(tag+"redlock:seal:"+usualPrefix, strings.Replace(text, "|+", "|", 1), 0)
 }
 
 // slotBack is the same in a Cluster: a slot was moved away and is back, and in between its
@@ -134,7 +134,7 @@ func TestANewGroupVotesAtOnce(t *testing.T) {
 // A master that is back is sealed anew once the others were asked whether the list is still
 // in force, so they have to be asked. It cannot vouch for that itself.
 func TestAnOldMasterWantsTheOthersAsked(t *testing.T) {
-	w := node.NewDeployment([]string{"a", "b"}, seal.Strict, defaultPrefix, time.Second)
+	w := node.NewDeployment([]string{"a", "b"}, seal.Strict, "lock:", time.Second)
 	w.Wanted.Store(true)
 	n, other := node.NewState(0, "a", 0, w, time.Second), node.NewState(1, "b", 0, w, time.Second)
 	other.Shows(seal.Ours, false, false)

@@ -209,11 +209,11 @@ func TestTicketWithoutAMajority(t *testing.T) {
 		_, err = lease.Ticket(t.Context(), time.Hour)
 		require.ErrorIs(t, err, ErrNoQuorum)
 		require.NoError(t, lease.Err())
-		require.Less(t, time.Until(lease.Until()), defaultTTL, "nobody relies on a key for longer")
+		require.Less(t, time.Until(lease.Until()), usualTTL, "nobody relies on a key for longer")
 		nodes[0].Resume()
 		nodes[1].Resume()
 		time.Sleep(time.Minute)
-		require.Less(t, time.Until(lease.Until()), defaultTTL)
+		require.Less(t, time.Until(lease.Until()), usualTTL)
 		require.NoError(t, lease.Release(t.Context()))
 	})
 }

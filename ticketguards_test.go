@@ -99,7 +99,7 @@ func storyLongTicket(t *testing.T) (sin string) {
 		require.ErrorIs(t, err, context.DeadlineExceeded)
 		time.Sleep(time.Second)
 		require.NoError(t, lease.Err())
-		if time.Until(lease.Until()) >= defaultTTL {
+		if time.Until(lease.Until()) >= usualTTL {
 			sin = "the lease outlives a quarantine"
 		}
 		require.NoError(t, lease.Release(t.Context()))
@@ -219,7 +219,7 @@ func TestTicketAndASlowNode(t *testing.T) {
 		require.NoError(t, err)
 		require.NoError(t, lease.Release(t.Context()))
 		nodes[2].Resume()
-		time.Sleep(2 * defaultTTL)
+		time.Sleep(2 * usualTTL)
 		require.NotContains(t, nodes[2].Keys(), "lock:x")
 	})
 }

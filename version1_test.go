@@ -33,7 +33,7 @@ func newVersion1(t *testing.T, n *memnode.Node, l *Locker) *version1 {
 	conn, err := n.Dialer().Dial(time.Second)
 	require.NoError(t, err)
 	t.Cleanup(conn.Close)
-	return &version1{conn: conn, spec: l.nodes.Voters[0].State.Spec(), q: l.nodes.Voters[0].State.Quarantine()}
+	return &version1{conn: conn, spec: nodesOf(l).Voters[0].State.Spec(), q: nodesOf(l).Voters[0].State.Quarantine()}
 }
 
 func (v *version1) do(t *testing.T, c backend.Call) backend.Reply {
@@ -133,7 +133,7 @@ func TestClientsOfVersion1(t *testing.T) {
 				require.False(t, old.locks(t, "old"))
 				time.Sleep(old.q + time.Second)
 				both(old)
-				require.Contains(t, mems[1].Keys(), backend.TermPrefix+defaultPrefix, "the term is there now")
+				require.Contains(t, mems[1].Keys(), backend.TermPrefix+usualPrefix, "the term is there now")
 				both(newVersion1(t, mems[1], l))
 			})
 		})
@@ -146,7 +146,7 @@ func TestClientsOfVersion2(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mems := memNodes(3)
 		old := overMem(t, mems)
-		old.lists.Quiet = true
+		stopListWatch(old)
 		h := calm(t, "x", of(mems, 0, 1, 2))
 		for range 5 {
 			_, err := old.TryAcquire(t.Context(), "x")
@@ -163,11 +163,11 @@ func TestClientsOfVersion2(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		for _, m := range mems {
 			for _, key := range m.Keys() {
-				if key != backend.ListsPrefix+defaultPrefix {
+				if key != backend.ListsPrefix+usualPrefix {
 					m.Delete(key)
 				}
 			}
-			require.Equal(t, []string{backend.ListsPrefix + defaultPrefix}, m.Keys())
+			require.Equal(t, []string{backend.ListsPrefix + usualPrefix}, m.Keys())
 		}
 		require.NoError(t, old.Init(t.Context()))
 		require.NoError(t, old.Do(t.Context(), "x", func(context.Context) error { return nil }, WithWait(0)))

@@ -26,7 +26,7 @@ func wakeWorld(t *testing.T, f func(t *testing.T, mems []*memnode.Node, a, b *Lo
 		}
 		a, b := overMem(t, mems), overMem(t, mems)
 		require.NoError(t, a.Init(t.Context()))
-		a.lists.Quiet, b.lists.Quiet = true, true // calls are counted
+		stopListWatch(a, b) // calls are counted
 		for _, l := range []*Locker{a, b} {
 			require.NoError(t, l.Do(t.Context(), "warm", func(context.Context) error { return nil }))
 		}
@@ -212,7 +212,7 @@ func TestWake_DoesNotWaitForAReleaseThatPassed(t *testing.T) {
 	wakeWorld(t, func(t *testing.T, mems []*memnode.Node, a, b *Locker) {
 		held, err := a.Acquire(t.Context(), "x", WithoutRenewal())
 		require.NoError(t, err)
-		there := b.subscriptions.Designated("x", "")
+		there := subscriptionsOf(b).Designated("x", "")
 		mems[there].Delete("lock:x")
 		done := waits(t.Context(), b, "x")
 		time.Sleep(5 * time.Millisecond)
@@ -223,7 +223,7 @@ func TestWake_DoesNotWaitForAReleaseThatPassed(t *testing.T) {
 		}
 		start := time.Now()
 		require.NoError(t, <-done)
-		require.Less(t, time.Since(start), b.settings.lock.backoff(1)+500*time.Millisecond, "it waited for the poll")
+		require.Less(t, time.Since(start), 510*time.Millisecond, "it waited for the poll")
 		require.Error(t, held.Release(t.Context()))
 	})
 }
@@ -232,8 +232,8 @@ func TestWake_DoesNotWaitForAReleaseThatPassed(t *testing.T) {
 func TestWake_EarsCloseWhenNobodyWaits(t *testing.T) {
 	wakeWorld(t, func(t *testing.T, _ []*memnode.Node, a, b *Locker) {
 		open := func() (n int) {
-			for i := range b.nodes.Voters {
-				if b.subscriptions.Hears(i) {
+			for i := range nodesOf(b).Voters {
+				if subscriptionsOf(b).Hears(i) {
 					n++
 				}
 			}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -30,7 +31,7 @@ func waits(ctx context.Context, l *Locker, name string) <-chan error {
 
 // registeredAt is the node where l is registered and rests, -1 for none.
 func registeredAt(l *Locker, name string) (node int) {
-	if front, _ := l.lines.Front(name); front.Stage == waiters.StageRest {
+	if front, _ := linesOf(l).Front(name); front.Stage == waiters.StageRest {
 		return front.Node
 	}
 	return -1
@@ -40,7 +41,7 @@ func registeredAt(l *Locker, name string) (node int) {
 // is free.
 func storyGatedPolls(t *testing.T) (sin string) {
 	wakeWorld(t, func(t *testing.T, mems []*memnode.Node, a, b *Locker) {
-		d := a.subscriptions.Designated("x", "")
+		d := subscriptionsOf(a).Designated("x", "")
 		mems[d].Put("lock:x", "stranger", 0)
 		lease, err := a.TryAcquire(t.Context(), "x")
 		if err != nil {
@@ -60,7 +61,7 @@ func storyGatedPolls(t *testing.T) (sin string) {
 				n.Delete("lock:x")
 			}
 		}
-		b.decline(lease.owner)
+		_ = lease.Release(t.Context()) // its keys are gone, so it is reported as lost
 		if <-done != nil {
 			sin = "a stale key on the designated node made a free name look held"
 		}
@@ -141,7 +142,7 @@ func storyNoPassOn(t *testing.T) (sin string) {
 		start := time.Now()
 		c := overMem(t, mems)
 		require.NoError(t, c.Do(t.Context(), "warm", func(context.Context) error { return nil }))
-		c.lines.Heard("x", node, false)
+		linesOf(c).Heard("x", node, false)
 		require.NoError(t, <-done)
 		if took := time.Since(start); took > 20*time.Millisecond {
 			sin = fmt.Sprintf("the next waiter slept %v beside a free name", took)
@@ -175,17 +176,35 @@ func storyNoPoll(t *testing.T) (sin string) {
 // storyStaleGift: the process stood still between the hand-over and its other end.
 func storyStaleGift(t *testing.T) (sin string) {
 	synctest.Test(t, func(t *testing.T) {
-		clock := &suspendedClock{start: time.Now()}
+		clock := &suspendingClock{suspendedClock: suspendedClock{start: time.Now()}}
 		l := overMem(t, memNodes(3), WithClock(clock))
 		require.NoError(t, l.Init(t.Context()))
-		lease, err := l.Acquire(t.Context(), "x")
+		first, err := l.Acquire(t.Context(), "x")
 		require.NoError(t, err)
-		clock.suspended.Add(int64(time.Minute))
-		if receiver := (&request{l: l, name: "x"}); receiver.take(t.Context(), lease.owner) != nil {
+		var second *Lease
+		var waiter sync.WaitGroup
+		waiter.Go(func() { second, err = l.Acquire(t.Context(), "x") })
+		synctest.Wait()
+		clock.afterNextReading.Store(int64(time.Minute))
+		require.NoError(t, first.Release(t.Context()))
+		waiter.Wait()
+		require.NoError(t, err)
+		if second.Token() == first.Token() {
 			sin = "a lease that had ended was handed over as new"
 		}
 	})
 	return sin
+}
+
+// suspendingClock is that of a machine which is suspended right after a reading.
+type suspendingClock struct {
+	suspendedClock
+	afterNextReading atomic.Int64 // for how long
+}
+
+func (c *suspendingClock) Instant() (mono, boot, wall time.Duration) {
+	defer c.suspended.Add(c.afterNextReading.Swap(0))
+	return c.suspendedClock.Instant()
 }
 
 // storyNoGap: a process that has woken another one asks again at once.

@@ -134,7 +134,7 @@ func TestRealHandOver_ManyWaitersPassInOrder(t *testing.T) {
 			}
 		})
 		require.Eventually(t, func() bool {
-			_, in := a.lines.Front("x")
+			_, in := linesOf(a).Front("x")
 			return in == i+1
 		}, 10*time.Second, 50*time.Microsecond)
 	}

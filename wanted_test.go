@@ -30,12 +30,12 @@ func TestWanted(t *testing.T) {
 		start := time.Now()
 		require.NoError(t, there.AskFor(t.Context(), "x"))
 		<-wanted
-		require.LessOrEqual(t, time.Since(start), defaultTTL/3)
+		require.LessOrEqual(t, time.Since(start), usualTTL/3)
 		require.NoError(t, lease.Err())
 		require.NoError(t, lease.Release(t.Context()))
 		next, err := here.Acquire(t.Context(), "x")
 		require.NoError(t, err)
-		time.Sleep(defaultTTL / 2)
+		time.Sleep(usualTTL / 2)
 		select {
 		case <-next.Wanted():
 			t.Fatal("that was about the holder before")
@@ -101,7 +101,7 @@ func TestWantedOfAnOlderClient(t *testing.T) {
 		older := func(want backend.Code, c backend.Call) {
 			t.Helper()
 			for _, n := range nodes {
-				c.Key, c.Token, c.MarkKey, c.TTL = "lock:x", "old", backend.MarkKey("lock:x", "old"), defaultTTL
+				c.Key, c.Token, c.MarkKey, c.TTL = "lock:x", "old", backend.MarkKey("lock:x", "old"), usualTTL
 				r := make([]backend.Reply, 1)
 				require.NoError(t, n.Exec(n.NewSession(), []backend.Call{c}, r))
 				require.Equal(t, want, r[0].Code)
@@ -111,7 +111,7 @@ func TestWantedOfAnOlderClient(t *testing.T) {
 		require.NoError(t, l.AskFor(t.Context(), "x"))
 		older(backend.Mine, backend.Call{Op: backend.Extend})
 		older(backend.Deleted, backend.Call{Op: backend.Release})
-		time.Sleep(defaultTTL)
+		time.Sleep(usualTTL)
 		for _, n := range nodes {
 			require.Len(t, n.Keys(), 2, "the seal and the list of nodes: %v", n.Keys())
 		}
@@ -174,7 +174,7 @@ func TestWithAskingAsksNobodyWhereTheNameIsFree(t *testing.T) {
 			select {
 			case <-lease.Wanted():
 				t.Fatal("nobody asked")
-			case <-time.After(defaultTTL):
+			case <-time.After(usualTTL):
 			}
 			require.NoError(t, lease.Release(t.Context()))
 		}

@@ -217,7 +217,7 @@ func TestASealThatIsLeftOverCostsOneVote(t *testing.T) {
 				mems[1].Forget() // who forgot is sealed nevertheless
 				works()
 				time.Sleep(10 * time.Second)
-				require.False(t, l.nodes.Voters[1].Quarantined())
+				require.False(t, nodesOf(l).Voters[1].Quarantined())
 				_, err := old.TryAcquire(t.Context(), "x")
 				require.ErrorIs(t, err, ErrConfig) // beside a dead node, the order of the answers would decide the kind
 				mems[0].Kill()
