@@ -8,7 +8,6 @@ import (
 
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/protocol"
-	"github.com/redlock-go/redlock/internal/core/seal"
 )
 
 func TestDriftAndValidity(t *testing.T) {
@@ -27,11 +26,6 @@ func TestMarginBounds(t *testing.T) {
 	require.Equal(t, 5*time.Millisecond, rules{}.Margin(10*time.Millisecond))
 	require.Equal(t, 20*time.Millisecond, rules{}.Margin(time.Second))
 	require.Equal(t, 50*time.Millisecond, rules{}.Margin(time.Hour))
-}
-
-func TestQuarantineOutlastsEveryLease(t *testing.T) {
-	require.Equal(t, 12100*time.Millisecond, seal.Quarantine(10*time.Second))
-	require.Equal(t, 3010*time.Millisecond, seal.Quarantine(time.Second))
 }
 
 func at(mono, boot, wall time.Duration) clock.Instant {

@@ -50,3 +50,26 @@ func TestAMasterWithoutBucketsIsOneOfTheCluster(t *testing.T) {
 	require.True(t, known)
 	require.Equal(t, 3, size)
 }
+
+// Who was the owner of a slot speaks for itself, and nobody else does.
+func TestOwnerYields(t *testing.T) {
+	text := func(me, owner string) string {
+		line := func(id, slots string) string {
+			flags := "master"
+			if id == me {
+				flags = "myself,master"
+			}
+			return id + " 10.0.0.1:6379@16379 " + flags + " - 0 0 3 connected" + slots + "\n"
+		}
+		slots := map[string]string{owner: " 0-16383"}
+		return line("old", slots["old"]) + line("new", slots["new"])
+	}
+	for _, c := range []struct {
+		me, owner string
+		yields    bool
+	}{{"old", "new", true}, {"old", "old", false}, {"new", "new", false}, {"old", "", false}} {
+		var v View
+		require.NoError(t, v.Learn("10.0.0.1:6379", text(c.me, c.owner)))
+		require.Equal(t, c.yields, v.Yields(7, "old"), "%+v", c)
+	}
+}

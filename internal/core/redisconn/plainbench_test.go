@@ -89,3 +89,22 @@ func ratios(of [2][]float64) (all []float64) {
 func middle(of []float64) float64 {
 	return slices.Sorted(slices.Values(of))[len(of)/2]
 }
+
+func BenchmarkConnAcquire(b *testing.B) {
+	servers := redistest.Start(b, 1, redisproc.Options{})
+	d := New(&redis.Options{Addr: servers[0].Addr()})
+	conn, err := d.Dial(time.Second)
+	require.NoError(b, err)
+	defer conn.Close()
+	replies := make([]backend.Reply, 2)
+	require.NoError(b, conn.Do([]backend.Call{{Op: backend.Hello, SealKey: "s", QuarantineKey: "q"}}, replies[:1]))
+	acquire := []backend.Call{{Op: backend.Acquire, Key: "k", Token: "t", TTL: time.Second}, {Op: backend.Check, SealKey: "s", QuarantineKey: "q"}}
+	release := []backend.Call{{Op: backend.Release, Key: "k", Token: "t"}}
+	b.ReportAllocs()
+	for b.Loop() {
+		clear(replies)
+		_ = conn.Do(acquire, replies)
+		clear(replies)
+		_ = conn.Do(release, replies[:1])
+	}
+}

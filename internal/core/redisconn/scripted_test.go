@@ -15,6 +15,7 @@ import (
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/testing/redistest"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 // scriptedConn answers each command that is written, in order, with the next of says; then it ends.
@@ -138,4 +139,58 @@ func TestOnlyWhatIsConcernedRunsAgain(t *testing.T) {
 	require.Equal(t, []string{"set", "set", "time", "evalsha", "mget", "info", "eval", "mget", "info"}, nc.sent)
 	require.Equal(t, backend.Reply{Code: backend.OK, Time: 1_000_003, Fence: 1_000_020}, r[0])
 	require.Equal(t, []backend.Code{backend.OK, backend.Deleted, backend.OK}, redistest.Codes(r))
+}
+
+// A lease may have been extended, by other nodes' votes, when a slow one gets to its acquire. That the
+// counter is another one there does not shorten what the extend has promised.
+func TestANumberDoesNotShortenAnExtend(t *testing.T) {
+	server := redistest.Start(t, 1, redisproc.Options{})[0]
+	admin := redistest.Admin(t, server)
+	conn, err := New(&redis.Options{Addr: server.Addr()}).Dial(5 * time.Second)
+	require.NoError(t, err)
+	defer conn.Close()
+	now := admin.Time(t.Context()).Val().UnixMicro()
+	acquire := backend.Call{Op: backend.Acquire, Key: "x", Token: "t", TTL: time.Second, FenceKey: "redlock:f:x", Fence: now, Block: 9, FenceTTL: time.Hour}
+	known, fresh := acquire, acquire
+	known.Known, fresh.Fresh = 500, true
+	for _, first := range []backend.Call{known, fresh} {
+		require.NoError(t, admin.Set(t.Context(), "redlock:f:x", "1000", time.Hour).Err())
+		replies := make([]backend.Reply, 2)
+		require.NoError(t, conn.Do([]backend.Call{first, {Op: backend.Extend, Key: "x", Token: "t", MarkKey: "redlock:b:x:t", TTL: time.Minute}}, replies))
+		require.Equal(t, []backend.Code{backend.OK, backend.Mine}, redistest.Codes(replies))
+		require.GreaterOrEqual(t, replies[0].Fence, now)
+		require.Greater(t, admin.PTTL(t.Context(), "x").Val(), 50*time.Second)
+		require.NoError(t, admin.Del(t.Context(), "x").Err())
+	}
+}
+
+// Tokens are compared byte by byte, whatever is in them, by SET's holder and in every
+// script: one that differs in a byte, or in how it would read, is another.
+func TestSYS13_TokensAreComparedByteByByte(t *testing.T) {
+	testmain.Long(t)
+	t.Parallel()
+	s := redistest.Start(t, 1, redisproc.Options{})[0]
+	conn, err := New(&redis.Options{Addr: s.Addr()}).Dial(5 * time.Second)
+	require.NoError(t, err)
+	defer conn.Close()
+	const key = "lock:x"
+	for _, c := range []struct{ token, other string }{
+		{"a\x00b", "a\x00c"}, {"a\x00b", "a"}, {"%s%d%", "%s%d"}, {"é", "e\u0301"}, {"\xff\xfe", "\ufffd\ufffd"}, {"1", "1.0"}, {"0x10", "16"}, {"nil", ""}, {" a", "a "},
+		{"a\r\nb", "a\nb"}, {`"a"`, "a"}, {strings.Repeat("x", 1<<16), strings.Repeat("x", 1<<16-1) + "y"},
+	} {
+		extend := func(token string) backend.Call {
+			return backend.Call{Op: backend.Extend, Key: key, Token: token, TTL: time.Minute, MarkKey: backend.MarkKey(key, token)}
+		}
+		release := func(token string) backend.Call { return backend.Call{Op: backend.Release, Key: key, Token: token} }
+		r := redistest.Do(t, conn, redistest.Acquire(key, c.token), redistest.Acquire(key, c.other),
+			backend.Call{Op: backend.Inspect, Key: key, LabelKey: backend.LabelKey(key)},
+			extend(c.other), extend(c.token), release(c.other), extend(c.token),
+			backend.Call{Op: backend.Break, Key: key, Token: c.other, MarkKey: backend.MarkKey(key, c.other), LabelKey: backend.LabelKey(key), TTL: time.Millisecond},
+			release(c.token), release(c.token))
+		require.Equal(t, []backend.Code{
+			backend.OK, backend.Held, backend.OK, backend.Other, backend.Mine, backend.Gone, backend.Mine, backend.Other, backend.Deleted, backend.Gone,
+		}, redistest.Codes(r), "%.20q beside %.20q", c.token, c.other)
+		require.Equal(t, c.token, r[2].Value)
+		require.Equal(t, c.token, r[7].Value)
+	}
 }

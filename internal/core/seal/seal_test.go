@@ -43,3 +43,8 @@ func TestSealText(t *testing.T) {
 		require.Equal(t, c.want, kind, name)
 	}
 }
+
+func TestQuarantineOutlastsEveryLease(t *testing.T) {
+	require.Equal(t, 12100*time.Millisecond, Quarantine(10*time.Second))
+	require.Equal(t, 3010*time.Millisecond, Quarantine(time.Second))
+}

@@ -1,6 +1,7 @@
 package sentinel
 
 import (
+	"errors"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -30,4 +31,11 @@ func TestSentinelViewNeedsAMajorityOfTheConfigured(t *testing.T) {
 	v.Learn("h2:1", say("b", "m:2", 2))
 	require.ErrorContains(t, v.Unsettled(), "different masters")
 	require.NotErrorIs(t, v.Unsettled(), diag.ErrConfig)
+}
+
+// Sentinels of Redis 6.0 have no id.
+func TestOldSentinelsAreRefused(t *testing.T) {
+	err := Refusal(errors.New("ERR Unknown sentinel subcommand 'myid'"))
+	require.ErrorIs(t, err, diag.ErrConfig)
+	require.ErrorContains(t, err, "6.2 or newer")
 }

@@ -1,0 +1,129 @@
+package locktest
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/chaos/redisproc"
+	"github.com/redlock-go/redlock/internal/cli/acl"
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/testing/redistest"
+)
+
+// ACLServers are real servers with a user that may do what redlock acl prints.
+type ACLServers struct {
+	Servers []*redisproc.Server
+	Admins  []*redis.Client
+	Nodes   []redlock.Node
+	Rules   string
+}
+
+const ACLUser, ACLPassword = "locker", "s3cret"
+
+func StartACL(t *testing.T, n int) *ACLServers {
+	t.Helper()
+	a := &ACLServers{Servers: redistest.Start(t, n, redisproc.Options{})}
+	for _, s := range a.Servers {
+		admin := redis.NewClient(&redis.Options{Addr: s.Addr()})
+		t.Cleanup(func() { _ = admin.Close() })
+		a.Admins = append(a.Admins, admin)
+		if a.Rules == "" {
+			var err error
+			a.Rules, err = acl.Rules(acl.Need{Version: redistest.Info(admin.Info(t.Context(), "server").Val(), "redis_version"), Prefix: DefaultPrefix})
+			require.NoError(t, err)
+		}
+		a.Nodes = append(a.Nodes, redlock.Master(&redis.Options{Addr: s.Addr(), Username: ACLUser, Password: ACLPassword}))
+	}
+	a.Allow(t, a.Rules)
+	return a
+}
+
+// Allow gives the user some rules and no others.
+func (a *ACLServers) Allow(t *testing.T, rules string) {
+	t.Helper()
+	args := []any{"acl", "setuser", ACLUser, "reset", "on", ">" + ACLPassword}
+	for word := range strings.FieldsSeq(rules) {
+		args = append(args, word)
+	}
+	for _, admin := range a.Admins {
+		require.NoError(t, admin.Do(t.Context(), args...).Err())
+	}
+}
+
+// Locker has patience for a busy machine.
+func (a *ACLServers) Locker(t *testing.T, patience time.Duration) *redlock.Locker {
+	t.Helper()
+	l, err := redlock.New(a.Nodes, redlock.WithMaxTTL(3*time.Second), redlock.WithTTL(3*time.Second), redlock.WithNodeTimeout(patience))
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, l.Close()) })
+	return l
+}
+
+// Refused are what the servers refused the user.
+func (a *ACLServers) Refused(t *testing.T) (all []string) {
+	t.Helper()
+	for _, admin := range a.Admins {
+		log, err := admin.ACLLog(t.Context(), 100).Result()
+		require.NoError(t, err)
+		for _, e := range log {
+			all = append(all, e.Context+" "+e.Reason+" "+e.Object)
+		}
+	}
+	return all
+}
+
+// Used are the commands that were called on some server.
+func (a *ACLServers) Used(t *testing.T) map[string]bool {
+	t.Helper()
+	used := make(map[string]bool)
+	for _, admin := range a.Admins {
+		for line := range strings.Lines(admin.Info(t.Context(), "commandstats").Val()) {
+			name, _, _ := strings.Cut(strings.TrimPrefix(line, "cmdstat_"), ":")
+			used[name] = true
+		}
+	}
+	return used
+}
+
+// Queue runs the calls of a queue on one server.
+func (a *ACLServers) Queue(t *testing.T) {
+	t.Helper()
+	conn, err := DialerOf(a.Nodes[2]).Dial(5 * time.Second)
+	require.NoError(t, err)
+	defer conn.Close()
+	q := backend.Queue{
+		QueueKey: backend.QueuePrefix + "lock:q", EndsKey: backend.EndsPrefix + "lock:q", TicketKey: backend.TicketPrefix + "lock:q",
+		Who: "redlock:wake:nobody.1", Lease: time.Second, TicketTTL: time.Minute, Places: 9,
+	}
+	wake := backend.WakePrefix + "lock:q"
+	calls := []backend.Call{
+		{Op: backend.Acquire, Key: "lock:q", Token: "t", TTL: time.Second, Queue: q},
+		{Op: backend.Inspect, Key: "lock:q", LabelKey: backend.LabelKey("lock:q"), Queue: q},
+		{Op: backend.Register, WakeKey: wake, Channel: "redlock:wake:a", TTL: time.Second},
+		{Op: backend.Register, WakeKey: wake, Channel: "redlock:wake:b", TTL: time.Second},
+		{Op: backend.PassOn, WakeKey: wake, Channel: "redlock:wake:a", Key: "lock:q"},
+		{Op: backend.Unregister, WakeKey: wake, Channel: "redlock:wake:a"},
+		{Op: backend.Probe, Key: "lock:q"},
+		{Op: backend.Release, Key: "lock:q", Token: "t", WakeKey: wake, Queue: q},
+		{Op: backend.Leave, Key: "lock:q", WakeKey: wake, Queue: q},
+		{Op: backend.Acquire, Key: "lock:q", Token: "r", TTL: time.Second, Shared: true, ClaimKey: backend.ClaimPrefix + "lock:q", Queue: q},
+		{Op: backend.Extend, Key: "lock:q", Token: "r", MarkKey: backend.MarkKey("lock:q", "r"), TTL: time.Second, Shared: true},
+		{Op: backend.Claim, Key: "lock:q", Token: "w", ClaimKey: backend.ClaimPrefix + "lock:q", TTL: time.Second},
+		{Op: backend.Release, Key: "lock:q", Token: "r", WakeKey: wake, Queue: q, Shared: true},
+		{Op: backend.Claim, Key: "lock:q", Token: "w", ClaimKey: backend.ClaimPrefix + "lock:q"},
+		{Op: backend.Claim, Key: "lock:q", Token: "w", ClaimKey: backend.RunPrefix + "lock:q", TTL: time.Second},
+		{Op: backend.Inspect, Key: backend.RunPrefix + "lock:q", LabelKey: backend.RunPrefix + "lock:q"},
+	}
+	replies := make([]backend.Reply, len(calls))
+	require.NoError(t, conn.Do(calls[:1], replies)) // the scripts are not there yet
+	require.NoError(t, conn.Do([]backend.Call{{Op: backend.Hello, SealKey: "redlock:seal:lock:", QuarantineKey: "redlock:quarantine:lock:"}}, replies[:1]))
+	require.NoError(t, conn.Do(calls, replies))
+	for i, r := range replies {
+		require.NoError(t, r.Err, "%v", calls[i].Op)
+	}
+}

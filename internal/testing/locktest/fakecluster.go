@@ -1,0 +1,255 @@
+package locktest
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/cluster"
+	"github.com/redlock-go/redlock/internal/memnode"
+)
+
+// FailOver makes a node the master of all buckets, with the data of another, in the eyes of the given nodes or of all.
+func (f *FakeCluster) FailOver(from, to int, epoch int64, eyes ...int) {
+	f.Mems[to].Restore(f.Mems[from].Snapshot())
+	f.Mems[to].Promote()
+	f.Give(f.Those(from), to, epoch, eyes...)
+}
+
+// FakeCluster is a Cluster of in-memory nodes, in which every node has a view of
+// its own on who owns what, as real ones do for a while.
+type FakeCluster struct {
+	Mems []*memnode.Node
+
+	mu    sync.Mutex
+	views [][cluster.Buckets]fakeOwner // per node
+	slow  []time.Duration              // of a node's answer to CLUSTER NODES
+	asks  []int                        // how often each was asked
+	say   map[int]string               // what a node answers about a bucket instead of serving it
+	Alias string                       // tells it from another Cluster in a list
+}
+
+type fakeOwner struct {
+	node  int
+	epoch int64
+}
+
+// NewFakeCluster makes n nodes, with the slots spread evenly over the first of them.
+func NewFakeCluster(n, masters int) *FakeCluster {
+	f := &FakeCluster{
+		Mems: MemNodes(n), views: make([][cluster.Buckets]fakeOwner, n),
+		slow: make([]time.Duration, n), asks: make([]int, n), say: make(map[int]string),
+	}
+	for i := range f.views {
+		for k := range cluster.Buckets {
+			f.views[i][k] = fakeOwner{k * masters / cluster.Buckets, int64(k*masters/cluster.Buckets) + 1}
+		}
+	}
+	return f
+}
+
+func FakeAddr(i int) string { return fmt.Sprintf("10.0.0.%d:6379", i+1) }
+
+func fakeIndex(addr string) int {
+	var i int
+	_, _ = fmt.Sscanf(addr, "10.0.0.%d:6379", &i)
+	return i - 1
+}
+
+// Give makes a node the owner of buckets, in the eyes of the given nodes, or of all.
+func (f *FakeCluster) Give(buckets []int, to int, epoch int64, eyes ...int) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for i := range f.views {
+		if len(eyes) > 0 && !slices.Contains(eyes, i) {
+			continue
+		}
+		for _, k := range buckets {
+			f.views[i][k] = fakeOwner{to, epoch}
+		}
+	}
+}
+
+// Those are the buckets for which a node owns them, in its own eyes.
+func (f *FakeCluster) Those(node int) (ks []int) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for k, o := range f.views[node] {
+		if o.node == node {
+			ks = append(ks, k)
+		}
+	}
+	return ks
+}
+
+// Asked is how often a node was asked for its view.
+func (f *FakeCluster) Asked(i int) int {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.asks[i]
+}
+
+// Delay is how long a node takes to say who owns what.
+func (f *FakeCluster) Delay(i int, d time.Duration) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.slow[i] = d
+}
+
+// Refuse makes a bucket answer with the given words; "" ends it.
+func (f *FakeCluster) Refuse(k int, words string) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.say[k] = words
+}
+
+// Nodes is CLUSTER NODES of one node. A node that owns nothing is a master too.
+func (f *FakeCluster) Nodes(addr string, timeout time.Duration) (string, error) {
+	i := fakeIndex(addr)
+	f.mu.Lock()
+	f.asks[i]++
+	slow := f.slow[i]
+	f.mu.Unlock()
+	conn, err := f.Mems[i].Dialer().Dial(timeout) // a node that is down does not answer
+	if err != nil {
+		return "", err
+	}
+	conn.Close()
+	if slow > 0 {
+		t := time.NewTimer(min(slow, timeout))
+		defer t.Stop()
+		<-t.C
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	var b strings.Builder
+	for j := range f.Mems {
+		flags, slots, epoch := "master", "", int64(0)
+		if j == i {
+			flags = "myself,master"
+		}
+		for k, o := range f.views[i] {
+			if o.node == j {
+				slots += fmt.Sprintf(" %d-%d", 256*k, 256*k+255)
+				epoch = max(epoch, o.epoch)
+			}
+		}
+		fmt.Fprintf(&b, "id%d %s@16379 %s - 0 0 %d connected%s\n", j, FakeAddr(j), flags, epoch, slots)
+	}
+	return b.String(), nil
+}
+
+func (f *FakeCluster) Dial(addr string, timeout time.Duration) (backend.Conn, error) {
+	i := fakeIndex(addr)
+	conn, err := f.Mems[i].Dialer().Dial(timeout)
+	if err != nil {
+		return nil, err
+	}
+	return &fakeConn{conn, f, i}, nil
+}
+
+func (f *FakeCluster) Listen(addr, channel string, timeout time.Duration) (backend.Subscription, error) {
+	return f.Mems[fakeIndex(addr)].Dialer().(backend.Listener).Listen(channel, timeout)
+}
+
+// fakeConn is a connection to a node that answers for its own buckets only.
+type fakeConn struct {
+	backend.Conn
+	f    *FakeCluster
+	node int
+}
+
+func (c *fakeConn) Do(calls []backend.Call, replies []backend.Reply) error {
+	var mine []backend.Call
+	var where []int
+	for i := range calls {
+		key := calls[i].Key + calls[i].SealKey
+		if key != "" {
+			if err := c.f.redirect(c.node, key); err != nil {
+				replies[i] = backend.Reply{Code: backend.Error, Err: err}
+				continue
+			}
+		}
+		mine, where = append(mine, calls[i]), append(where, i)
+	}
+	got := make([]backend.Reply, len(mine))
+	err := c.Conn.Do(mine, got)
+	for j, i := range where {
+		replies[i] = got[j]
+		if replies[i].Facts != nil {
+			replies[i].Facts.Mode = "cluster"
+		}
+	}
+	return err
+}
+
+// redirect is what a node says of a key that it does not serve.
+func (f *FakeCluster) redirect(node int, key string) error {
+	var k int
+	_, _ = fmt.Sscanf(key, "{b%d-", &k)
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if words := f.say[k]; words != "" {
+		return errors.New(words)
+	}
+	if o := f.views[node][k]; o.node != node {
+		return fmt.Errorf("MOVED %d %s", 256*k, FakeAddr(o.node))
+	}
+	return nil
+}
+
+// Votes are Nodes over the fake, known by the given of its nodes.
+func (f *FakeCluster) Votes(votes int, seeds ...int) []redlock.Node {
+	c := &cluster.Cluster{Votes: votes, Wire: f}
+	if len(seeds) == 0 {
+		seeds = []int{0}
+	}
+	for _, i := range seeds {
+		c.Addrs = append(c.Addrs, FakeAddr(i))
+	}
+	nodes := ClusterVotes(c)
+	for i := range nodes {
+		SetAddress(&nodes[i], nodes[i].String()+f.Alias)
+	}
+	return nodes
+}
+
+// OverFake makes a Locker over Nodes, which ends with the test.
+func OverFake(t *testing.T, nodes []redlock.Node, opts ...redlock.Option) *redlock.Locker {
+	t.Helper()
+	l, err := redlock.New(nodes, append([]redlock.Option{redlock.WithMaxTTL(time.Second), redlock.WithTTL(time.Second)}, opts...)...)
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = l.Close() })
+	return l
+}
+
+// ClusterVotes returns the nodes that are the votes of a Cluster.
+func ClusterVotes(c *cluster.Cluster) (nodes []redlock.Node) {
+	for i := range c.Votes {
+		nodes = append(nodes, redlock.NodeOver(&cluster.Vote{Cluster: c, Index: i}))
+	}
+	return nodes
+}
+
+// ClusterQuarantine is the quarantine of a Cluster's bucket with WithMaxTTL(1 s).
+const ClusterQuarantine = 15010 * time.Millisecond
+
+// NameInBucket is a name that falls into a bucket, with one vote.
+func NameInBucket(t *testing.T, k int) string {
+	t.Helper()
+	for c := 'a'; c < 'a'+10_000; c++ {
+		if cluster.BucketFor(DefaultPrefix+string(c), 0, 1) == k {
+			return string(c)
+		}
+	}
+	t.Fatal("no name")
+	return ""
+}

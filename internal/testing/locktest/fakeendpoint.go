@@ -1,0 +1,83 @@
+package locktest
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/sentinel"
+	"github.com/redlock-go/redlock/internal/memnode"
+)
+
+// MovingAddress is an address that fails over, as one client sees it.
+type MovingAddress struct {
+	mu    sync.Mutex
+	leads *memnode.Node // nil for nowhere
+}
+
+func (a *MovingAddress) Lead(n *memnode.Node) {
+	a.mu.Lock()
+	a.leads = n
+	a.mu.Unlock()
+}
+
+func (*MovingAddress) Node() string { return "cache:6379" }
+func (*MovingAddress) DB() int      { return 0 }
+
+func (a *MovingAddress) Dial(timeout time.Duration) (backend.Conn, error) {
+	a.mu.Lock()
+	n := a.leads
+	a.mu.Unlock()
+	if n == nil {
+		return nil, errors.New("no route to host")
+	}
+	return n.Dialer().Dial(timeout)
+}
+
+func OverEndpoint(t *testing.T, a *MovingAddress, opts ...redlock.Option) *redlock.Locker {
+	t.Helper()
+	l, err := redlock.New([]redlock.Node{redlock.NodeOver(&sentinel.Group{Name: a.Node(), Addrs: []string{a.Node()}, Database: a.DB(), Endpoint: a})}, append([]redlock.Option{redlock.WithMaxTTL(time.Second), redlock.WithTTL(time.Second)}, opts...)...)
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = l.Close() })
+	return l
+}
+
+// Promotion is an address whose server, old, has a copy, heir, which is promoted.
+type Promotion struct {
+	Old, Heir *memnode.Node
+	One, Two  *MovingAddress // as two clients see it
+	A, B      *redlock.Locker
+}
+
+func NewPromotion(t *testing.T, opts ...redlock.Option) *Promotion {
+	t.Helper()
+	p := &Promotion{Old: memnode.New("old", nil), Heir: memnode.New("heir", nil)}
+	p.Heir.Demote()
+	p.One, p.Two = &MovingAddress{leads: p.Old}, &MovingAddress{leads: p.Old}
+	p.A, p.B = OverEndpoint(t, p.One, opts...), OverEndpoint(t, p.Two, opts...)
+	require.NoError(t, p.A.Init(t.Context()))
+	return p
+}
+
+func (p *Promotion) Promote() {
+	p.Heir.Restore(p.Old.Snapshot())
+	p.Heir.Promote()
+}
+
+// TimeToAcquire says how long it takes to get a name.
+func TimeToAcquire(t *testing.T, l *redlock.Locker, name string) time.Duration {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	defer cancel()
+	start := time.Now()
+	lease, err := l.Acquire(ctx, name)
+	require.NoError(t, err)
+	require.NoError(t, lease.Release(t.Context()))
+	return time.Since(start)
+}

@@ -1,0 +1,130 @@
+package locktest
+
+import (
+	"errors"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/sentinel"
+	"github.com/redlock-go/redlock/internal/memnode"
+)
+
+// LaggingDialer is a vote whose deposed server may go on granting for lag.
+type LaggingDialer struct {
+	backend.Dialer
+	By time.Duration
+}
+
+func (d LaggingDialer) Lag() time.Duration { return d.By }
+
+// FakeGroup is a Sentinel group of in-memory servers, as one client sees it.
+type FakeGroup struct {
+	Mems []*memnode.Node
+	Mu   sync.Mutex
+	said []sentinel.Said // per sentinel; one without id is out of reach
+	from []time.Time     // …and since when it has this master
+	Slow time.Duration   // to connect to a master
+}
+
+func NewFakeGroup(mems []*memnode.Node) *FakeGroup {
+	return &FakeGroup{Mems: mems, said: make([]sentinel.Said, 3), from: make([]time.Time, 3)}
+}
+
+// Names lets the given sentinels, or all, name a master, as if they had it for long.
+func (f *FakeGroup) Names(mem int, epoch int64, sentinels ...int) *FakeGroup {
+	if len(sentinels) == 0 {
+		sentinels = []int{0, 1, 2}
+	}
+	f.Mu.Lock()
+	defer f.Mu.Unlock()
+	for _, i := range sentinels {
+		f.said[i] = sentinel.Said{ID: FakeAddr(i), Known: true, Master: FakeAddr(mem), Epoch: epoch}
+		f.from[i] = time.Now().Add(-time.Hour)
+	}
+	return f
+}
+
+// Now lets all sentinels have their master since now.
+func (f *FakeGroup) Now() *FakeGroup {
+	f.Mu.Lock()
+	defer f.Mu.Unlock()
+	for i := range f.from {
+		f.from[i] = time.Now()
+	}
+	return f
+}
+
+// Cut takes sentinels out of reach.
+func (f *FakeGroup) Cut(sentinels ...int) {
+	f.Mu.Lock()
+	defer f.Mu.Unlock()
+	for _, i := range sentinels {
+		f.said[i] = sentinel.Said{}
+	}
+}
+
+func (f *FakeGroup) Ask(addr, _ string, _ time.Duration) (sentinel.Said, error) {
+	f.Mu.Lock()
+	defer f.Mu.Unlock()
+	if s := f.said[fakeIndex(addr)]; s.ID != "" {
+		s.Age = time.Since(f.from[fakeIndex(addr)])
+		return s, nil
+	}
+	return sentinel.Said{}, errors.New("connection refused")
+}
+
+func (f *FakeGroup) Listen(string, time.Duration) (backend.Subscription, error) {
+	return nil, errors.New("connection refused")
+}
+
+func (f *FakeGroup) Dial(addr string, timeout time.Duration) (backend.Conn, error) {
+	time.Sleep(f.Slow)
+	f.Mu.Lock()
+	mem := f.Mems[fakeIndex(addr)]
+	f.Mu.Unlock()
+	return mem.Dialer().Dial(timeout)
+}
+
+func (f *FakeGroup) ListenMaster(addr, channel string, timeout time.Duration) (backend.Subscription, error) {
+	return f.Mems[fakeIndex(addr)].Dialer().(backend.Listener).Listen(channel, timeout)
+}
+
+func OverGroup(t *testing.T, f *FakeGroup, opts ...redlock.Option) *redlock.Locker {
+	t.Helper()
+	g := &sentinel.Group{Name: "g", Addrs: []string{FakeAddr(0), FakeAddr(1), FakeAddr(2)}, Wire: f}
+	l, err := redlock.New([]redlock.Node{redlock.NodeOver(g)}, append([]redlock.Option{redlock.WithMaxTTL(time.Second), redlock.WithTTL(time.Second)}, opts...)...)
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = l.Close() })
+	return l
+}
+
+// TwoMasters is a group whose old master, 0, is sealed and serves, and whose new
+// one, 1, is out of quarantine and has granted x to a lease that is renewed.
+func TwoMasters(t *testing.T, before func(mems []*memnode.Node)) (mems []*memnode.Node, held *redlock.Lease) {
+	t.Helper()
+	mems = MemNodes(2)
+	require.NoError(t, OverGroup(t, NewFakeGroup(mems).Names(0, 1)).Init(t.Context()))
+	if before != nil {
+		before(mems)
+	}
+	held, err := OverGroup(t, NewFakeGroup(mems).Names(1, 2)).Acquire(t.Context(), "x")
+	require.NoError(t, err)
+	return mems, held
+}
+
+// FindSecondHolder says whether a second holder of x was found.
+func FindSecondHolder(t *testing.T, l *redlock.Locker, held *redlock.Lease) (sin string) {
+	t.Helper()
+	second, err := l.TryAcquire(t.Context(), "x")
+	if err == nil && held.Err() == nil {
+		_ = second.Release(t.Context())
+		sin = "an old master gave away what its successor had given"
+	}
+	require.NoError(t, held.Release(t.Context()))
+	return sin
+}

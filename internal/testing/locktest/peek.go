@@ -1,0 +1,102 @@
+package locktest
+
+import (
+	"reflect"
+	"sync"
+	"time"
+	"unsafe"
+
+	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/nodeset"
+	"github.com/redlock-go/redlock/internal/core/protocol"
+	"github.com/redlock-go/redlock/internal/core/waiters"
+	"github.com/redlock-go/redlock/internal/memnode"
+)
+
+// This file is the one place where tests outside the root package reach private fields of its types, so that the
+// library needs no code for tests. A field that was renamed makes the first test that needs it panic.
+
+// privateField returns the field at the end of a path of field names. Pointers on the way are followed.
+func privateField[Of any](of *Of, path ...string) reflect.Value {
+	v := reflect.ValueOf(of)
+	for _, name := range path {
+		if v = reflect.Indirect(v).FieldByName(name); !v.IsValid() {
+			panic("locktest: " + reflect.TypeFor[Of]().String() + " has no field " + name + " any more: change peek.go")
+		}
+	}
+	return reflect.NewAt(v.Type(), unsafe.Pointer(v.UnsafeAddr())).Elem() // #nosec G103 -- for tests alone
+}
+
+// peek returns a pointer to a private field of type T.
+func peek[T, Of any](of *Of, path ...string) *T {
+	return privateField(of, path...).Addr().Interface().(*T)
+}
+
+// Rules returns the rules of a real Locker with the default drift: those of quorum.go and clock.go.
+var Rules = sync.OnceValue(func() protocol.Rules {
+	l, err := redlock.New([]redlock.Node{redlock.NodeOver(memnode.New("unused", nil).Dialer())})
+	if err != nil {
+		panic(err)
+	}
+	defer l.Close()
+	return *peek[protocol.Rules](l, "rules")
+})
+
+// NodesOf returns the nodes of a Locker.
+func NodesOf(l *redlock.Locker) *nodeset.Set { return *peek[*nodeset.Set](l, "nodes") }
+
+// NodeTimeoutOf returns the node timeout of a Locker.
+func NodeTimeoutOf(l *redlock.Locker) time.Duration {
+	return *peek[time.Duration](l, "settings", "nodeTimeout")
+}
+
+// SubscriptionsOf returns the subscriptions through which a Locker's waiters are woken.
+func SubscriptionsOf(l *redlock.Locker) *waiters.Subscriptions {
+	return *peek[*waiters.Subscriptions](l, "subscriptions")
+}
+
+// waitingLines is what tests use of [waiters.Lines], whose type arguments are private.
+type waitingLines interface {
+	Front(name string) (front waiters.Front, waiting int)
+	Heard(name string, node int, spent bool)
+}
+
+// LinesOf returns the lines in which a Locker's callers wait.
+func LinesOf(l *redlock.Locker) waitingLines {
+	return privateField(l, "lines").Interface().(waitingLines)
+}
+
+// StopListWatch keeps Lockers from comparing their lists of nodes with other clients', for tests that count or plan
+// the calls to a node.
+func StopListWatch(lockers ...*redlock.Locker) {
+	for _, l := range lockers {
+		peek[nodeset.Lists](l, "lists").Quiet = true
+	}
+}
+
+// SetQueueCapacity sets how many callers may wait in a FIFO queue, as far as this Locker is concerned.
+func SetQueueCapacity(l *redlock.Locker, n int) { *peek[int](l, "settings", "places") = n }
+
+// DialerOf returns the way to a node.
+func DialerOf(n redlock.Node) backend.Dialer { return *peek[backend.Dialer](&n, "dialer") }
+
+// SetDialer changes the way to a node, and not the address by which it is known.
+func SetDialer(n *redlock.Node, d backend.Dialer) { *peek[backend.Dialer](n, "dialer") = d }
+
+// SetAddress changes the address by which New finds a node that is listed twice.
+func SetAddress(n *redlock.Node, address string) { *peek[string](n, "where") = address }
+
+// ErrorOf returns what New would report of a node's arguments.
+func ErrorOf(n redlock.Node) error { return *peek[error](&n, "err") }
+
+// GenerationOf returns how often the token of a lease was handed over before this holder got it.
+func GenerationOf(lease *redlock.Lease) int { return int(*peek[uint32](lease, "gen")) }
+
+// IsConfirmedBy reports whether node i counted in the last successful round of a lease.
+func IsConfirmedBy(lease *redlock.Lease, i int) bool {
+	mu := peek[sync.Mutex](lease, "owner", "mu")
+	mu.Lock()
+	defer mu.Unlock()
+	return peek[protocol.State](lease, "owner", "state").Nodes[i].Confirmed
+}

@@ -1,0 +1,170 @@
+package redlock
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"log/slog"
+	"runtime"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/schedule"
+)
+
+// jumpClock is ahead at its n-th reading, and from then on or only this once: a machine
+// that was suspended there, or a process that stood still.
+type jumpClock struct {
+	mu     sync.Mutex
+	who    string // whose goroutine's readings count for seen
+	at, n  int
+	stays  bool
+	seen   time.Time // the last that who has read
+	jumped bool
+}
+
+const clockJump = time.Minute
+
+func (c *jumpClock) Now() time.Time {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	now := time.Now()
+	if c.at > 0 {
+		c.n++
+		c.jumped = c.jumped || c.n == c.at
+	}
+	if c.jumped && (c.stays || c.n == c.at) {
+		now = now.Add(clockJump)
+	}
+	if c.who == goroutine() {
+		c.seen = now
+	}
+	return now
+}
+
+func (*jumpClock) AfterFunc(d time.Duration, f func()) func() bool { return time.AfterFunc(d, f).Stop }
+
+// goroutine names the one that runs.
+func goroutine() string {
+	name := make([]byte, 32)
+	name = name[:runtime.Stack(name, false)]
+	return string(bytes.Fields(name)[1])
+}
+
+// begin counts readings from here on, and end no longer; it says whether the jump came.
+func (c *jumpClock) begin(at int, stays bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.who, c.at, c.n, c.stays = goroutine(), at, 0, stays
+}
+
+func (c *jumpClock) end() (came bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.at = 0
+	return c.jumped
+}
+
+// outlives says whether a lease was over by what its caller had read.
+func (c *jumpClock) outlives(lease *Lease) bool {
+	until := lease.Until() // first: a late answer reads the clock under the lease's mutex
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return !c.seen.Before(until)
+}
+
+// At no moment may the next one have the lease while the old Context is open. And who is
+// woken may only just have taken its place in the line.
+func TestHandOverEndsTheOldContextFirst(t *testing.T) {
+	l := overMem(t, memNodes(3))
+	require.NoError(t, l.Init(t.Context()))
+	for range 20 {
+		lease, err := l.Acquire(t.Context(), "x")
+		require.NoError(t, err)
+		old, b := lease.Context(), lease.owner
+		first := l.lines.Enter("x", "", &l.settings.lock) // one who is about to contend stands before it
+		second := l.lines.Enter("x", "", &l.settings.lock)
+		require.Nil(t, l.lines.Exit("x", first))
+
+		b.mu.Lock()
+		heir := b.handOver(clock.Read(l.settings.clock))
+		select {
+		case <-old.Done():
+		default:
+			t.Error("the lease is another's, and the old Context is open")
+		}
+		b.mu.Unlock()
+		require.Same(t, second, heir)
+		var wg sync.WaitGroup
+		wg.Go(func() { b.handed(heir) })
+		_, got := l.lines.Step("x", second, 0)
+		wg.Wait()
+		require.Same(t, b, got.Lease)
+		require.Nil(t, l.lines.Exit("x", second))
+		l.decline(b)
+	}
+}
+
+// The node that was asked first answers in the very moment in which it is waited for no
+// longer: that is no verdict.
+func TestAGateThatAnswersLate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mems := memNodes(3)
+		l := overMem(t, mems)
+		require.NoError(t, l.Init(t.Context()))
+		require.NoError(t, l.Do(t.Context(), "x", func(context.Context) error { return nil }))
+		synctest.Wait()
+		for _, n := range mems {
+			n.Delay(firstNodePatience)
+		}
+		for range 200 {
+			b := l.newOwner("x", &l.settings.lock)
+			require.NoError(t, b.runRound(t.Context(), 0))
+			b.watch()
+			require.NoError(t, newLease(t.Context(), b).Release(t.Context()))
+		}
+	})
+}
+
+// Where many leases end at once the scheduler ends all of them before it frees any: their
+// Contexts must not wait for deletes to nodes that do not answer.
+func TestLeasesEndBeforeAnyIsFreed(t *testing.T) {
+	c := &jumpClock{}
+	l := overMem(t, memNodes(3), WithClock(c), WithLogger(slog.New(slog.DiscardHandler)))
+	require.NoError(t, l.Init(t.Context()))
+	var held []*Lease
+	for i := range 2 * schedule.LooksAtOnce {
+		lease, err := l.Acquire(t.Context(), fmt.Sprint("x", i))
+		require.NoError(t, err)
+		lease.Context()
+		held = append(held, lease)
+	}
+	c.begin(1, true)
+	l.nodes.Voters[0].Mu.Lock() // whoever sends a delete waits here
+	go l.sched.Fire()
+	late := time.After(10 * time.Second)
+	ended := 0
+	for _, lease := range held {
+		select {
+		case <-lease.Context().Done():
+			ended++
+		case <-late:
+		}
+	}
+	l.nodes.Voters[0].Mu.Unlock()
+	require.Len(t, held, ended, "the others waited for a delete")
+}
+
+// A timer that has fired is not used again: its time may still be in the channel.
+func TestTimersThatFiredAreNotUsedAgain(t *testing.T) {
+	l := overMem(t, memNodes(1))
+	fired := l.getTimer(0)
+	<-fired.C
+	l.putTimer(fired)
+	require.NotSame(t, fired, l.getTimer(time.Hour))
+}

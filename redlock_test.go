@@ -1,0 +1,112 @@
+package redlock
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/nodeset"
+	"github.com/redlock-go/redlock/internal/core/seal"
+	"github.com/redlock-go/redlock/internal/memnode"
+)
+
+// found are the findings of a severity, as text.
+func found(r NodeReport, s Severity) string {
+	var b strings.Builder
+	for _, f := range r.Findings {
+		if f.Severity == s {
+			fmt.Fprintf(&b, "%s -> %s\n", f.What, f.Do)
+		}
+	}
+	return b.String()
+}
+
+// A default breaks no rule that the user did not touch.
+func TestAShortMaxTTLShortensTheDefaultTTL(t *testing.T) {
+	for _, d := range []time.Duration{seal.LeastTTL, 2 * time.Second, time.Minute} {
+		l, err := New([]Node{Master(&redis.Options{Addr: "a:1"})}, WithMaxTTL(d))
+		require.NoError(t, err)
+		require.Equal(t, min(d, defaultTTL), l.settings.lock.ttl)
+		require.NoError(t, l.Close())
+	}
+	_, err := New([]Node{Master(&redis.Options{Addr: "a:1"})}, WithMaxTTL(2*time.Second), WithTTL(10*time.Second))
+	require.ErrorIs(t, err, ErrConfig, "this one was asked for")
+}
+
+// memNodes makes n in-memory nodes.
+func memNodes(n int) []*memnode.Node {
+	var nodes []*memnode.Node
+	for i := range n {
+		nodes = append(nodes, memnode.New(fmt.Sprint("mem", i), nil))
+	}
+	return nodes
+}
+
+// overMem makes a Locker over in-memory nodes, which ends with the test.
+func overMem(t *testing.T, mems []*memnode.Node, opts ...Option) *Locker {
+	t.Helper()
+	var nodes []Node
+	for _, m := range mems {
+		nodes = append(nodes, NodeOver(m.Dialer()))
+	}
+	l, err := New(nodes, opts...)
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = l.Close() })
+	return l
+}
+
+// What a server is decides whether it may vote, and what Check says of it.
+func TestSYS08_OtherVersionsVote(t *testing.T) {
+	for name, c := range map[string]struct{ version, kind, mode, warns string }{
+		"5.0":             {"5.0.14", "", "standalone", "older than 6.2"},
+		"6.0":             {"6.0.16", "", "standalone", "older than 6.2"},
+		"6.2":             {"6.2.14", "", "standalone", ""},
+		"7.2":             {"7.2.5", "", "cluster", ""},
+		"8.0":             {"8.0.2", "", "sentinel", ""},
+		"Valkey":          {"7.2.4", "valkey 8.0.1", "standalone", ""},
+		"Valkey, member":  {"7.2.4", "valkey 8.1.0", "cluster", ""},
+		"Valkey, guard":   {"7.2.4", "valkey 8.1.0", "sentinel", ""},
+		"Valkey, compat":  {"7.2.4", "valkey 9.0.0", "cluster", ""},
+		"Valkey alone":    {"9.0.0", "valkey 9.0.0", "cluster", ""},
+		"says little":     {"", "", "", "no redis_version"},
+		"another old one": {"5.0.0", "other 1.2", "", "other 1.2 version 5.0.0 is older"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := &backend.Facts{MinReplicas: -1, Policy: "noeviction", Version: c.version, Kind: c.kind, Mode: c.mode}
+			n := node.NewState(0, "node", 0, node.NewDeployment([]string{"node"}, seal.Strict, defaultPrefix, time.Second), time.Second)
+			reply := &backend.Reply{Code: backend.OK, Facts: f, Master: true, Replid: "r"}
+			err := n.HelloError(reply)
+			switch c.mode {
+			case "cluster":
+				require.ErrorIs(t, err, ErrConfig)
+				require.ErrorContains(t, err, "member of a Redis Cluster")
+			case "sentinel":
+				require.ErrorIs(t, err, ErrConfig)
+				require.ErrorContains(t, err, "is a Sentinel")
+			default:
+				require.NoError(t, err)
+			}
+			n.Votes = 3
+			if c.mode == "cluster" {
+				require.NoError(t, n.HelloError(reply), "as a vote of a Cluster")
+			} else {
+				require.Error(t, n.HelloError(reply))
+			}
+
+			l := overMem(t, memNodes(1))
+			r := nodeset.Report{OK: true}
+			l.nodes.CheckServer(&r, 0, reply)
+			if c.warns == "" {
+				require.Empty(t, found(reportOf(r), Warning))
+			} else {
+				require.Contains(t, found(reportOf(r), Warning), c.warns)
+			}
+		})
+	}
+}

@@ -1,0 +1,161 @@
+package guards_test
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/testing/locktest"
+	"github.com/redlock-go/redlock/internal/testing/mutant"
+	"github.com/redlock-go/redlock/internal/testing/redistest"
+)
+
+// takenOver is hazard H11 on real servers: a replica that lacks a lock takes its
+// master's place under live connections. What a second client got is returned.
+func takenOver(t *testing.T) error {
+	t.Helper()
+	c := locktest.StartCluster(t, 3, 1)
+	opts := []redlock.Option{redlock.WithMaxTTL(20 * time.Second), redlock.WithTTL(20 * time.Second), redlock.WithNodeTimeout(2 * time.Second)}
+	a, b := locktest.ShortenLag(locktest.OverCluster(t, c, 1, opts...)), locktest.ShortenLag(locktest.OverCluster(t, c, 1, opts...))
+	require.NoError(t, a.Init(t.Context()))
+	name := locktest.NameInBucket(t, 5)
+	require.NoError(t, b.Do(t.Context(), name, func(context.Context) error { return nil }))
+	old := redis.NewClient(&redis.Options{Addr: c.Masters[0].Addr()})
+	heir := redis.NewClient(&redis.Options{Addr: c.Replicas[0][0].Addr()})
+	defer old.Close()
+	defer heir.Close()
+	// The replica loses its link and cannot log in again.
+	require.NoError(t, heir.ConfigSet(t.Context(), "masteruser", "nobody").Err())
+	require.NoError(t, heir.ConfigSet(t.Context(), "masterauth", "nothing").Err())
+	require.NoError(t, old.Do(t.Context(), "client", "kill", "type", "replica").Err())
+	lease, err := a.Acquire(t.Context(), name, redlock.WithoutRenewal())
+	require.NoError(t, err)
+	require.NoError(t, heir.Do(t.Context(), "cluster", "failover", "takeover").Err())
+	require.Eventually(t, func() bool {
+		info, err := old.Info(context.Background(), "replication").Result()
+		return err == nil && redistest.Info(info, "role") == "slave"
+	}, 10*time.Second, time.Millisecond)
+	second, err := b.Acquire(t.Context(), name, redlock.WithWait(2*time.Second))
+	require.NoError(t, lease.Err(), "the machine was too slow for this TTL")
+	if err == nil {
+		require.NoError(t, second.Release(t.Context()))
+	}
+	return err
+}
+
+// storyEarlyWord is hazard H12: a master stands down and gets its buckets back. Then it is
+// replaced once more, and does not hear of that.
+func storyEarlyWord(t *testing.T) (sin string) {
+	synctest.Test(t, func(t *testing.T) {
+		f := locktest.NewFakeCluster(2, 1)
+		a, b := locktest.OverFake(t, f.Votes(1, 0, 1)), locktest.OverFake(t, f.Votes(1, 0))
+		require.NoError(t, a.Init(t.Context()))
+		nothing := func(context.Context) error { return nil }
+		f.FailOver(0, 1, 2)
+		require.NoError(t, a.Do(t.Context(), "x", nothing, redlock.WithWait(2*locktest.ClusterQuarantine)))
+		f.FailOver(1, 0, 3)
+		require.NoError(t, a.Do(t.Context(), "x", nothing, redlock.WithWait(2*locktest.ClusterQuarantine)))
+		require.NoError(t, b.Do(t.Context(), "x", nothing, redlock.WithWait(2*locktest.ClusterQuarantine)))
+		held, err := a.Acquire(t.Context(), "x")
+		require.NoError(t, err)
+		time.Sleep(2 * node.ViewFresh)
+
+		f.FailOver(0, 1, 4, 1)
+		f.Delay(0, 2*time.Millisecond) // the new master is heard first
+		locktest.NodesOf(a).Voters[0].Of(locktest.DefaultPrefix + "x").Drop()
+		second, err := b.Acquire(t.Context(), "x", redlock.WithWait(3*time.Second))
+		require.NoError(t, err, "the old master gives the name away when its key has ended")
+		if held.Err() == nil {
+			sin = "an old master gave away what was extended on its copy, by its word of an earlier failover"
+		}
+		_ = second.Release(t.Context())
+		_ = held.Release(t.Context()) // it may be lost
+	})
+	return sin
+}
+
+// storyBucketSeal is hazard H11: the master of a bucket is replaced by a copy
+// that lacks a lock.
+func storyBucketSeal(t *testing.T) (sin string) {
+	synctest.Test(t, func(t *testing.T) {
+		f := locktest.NewFakeCluster(2, 1)
+		a, b := locktest.OverFake(t, f.Votes(1)), locktest.OverFake(t, f.Votes(1))
+		require.NoError(t, a.Init(t.Context()))
+		require.NoError(t, b.Do(t.Context(), "warm", func(context.Context) error { return nil }))
+		copied := f.Mems[0].Snapshot()
+		lease, err := a.Acquire(t.Context(), "x", redlock.WithoutRenewal())
+		require.NoError(t, err)
+		f.Mems[1].Restore(copied)
+		f.Give(f.Those(0), 1, 9)
+		for lease.Err() == nil { // the first tries find out that the master was replaced
+			if other, err := b.TryAcquire(t.Context(), "x"); err == nil {
+				if lease.Err() == nil {
+					sin = "a copy that lacked the lock gave it to another"
+				}
+				require.NoError(t, other.Release(t.Context()))
+				break
+			}
+			time.Sleep(20 * time.Millisecond)
+		}
+	})
+	return sin
+}
+
+// deposed is hazard H12: A's lease stands on the new master of the bucket, and
+// the old one, which was paused, has not heard of it.
+func deposed(t *testing.T, warm bool) (sin string) {
+	synctest.Test(t, func(t *testing.T) {
+		f := locktest.NewFakeCluster(4, 3)
+		a, b := locktest.OverFake(t, f.Votes(1, 1, 2)), locktest.OverFake(t, f.Votes(1, 0, 1, 2))
+		require.NoError(t, a.Init(t.Context()))
+		name := locktest.NameInBucket(t, 3) // of master 0
+		if warm {
+			require.NoError(t, b.Do(t.Context(), name, func(context.Context) error { return nil }))
+		}
+		f.Give(f.Those(0), 3, 9, 1, 2, 3) // in the eyes of all others
+		for i := 1; i < 4; i++ {
+			f.Delay(i, 2*time.Millisecond)
+		}
+		time.Sleep(time.Minute) // nobody has asked the old one since
+		var lease *redlock.Lease
+		var err error
+		mutant.Guarded(func() { lease, err = a.Acquire(t.Context(), name) })
+		require.NoError(t, err, "when the quarantine of the new one is over")
+		if other, err := b.TryAcquire(t.Context(), name); err == nil && lease.Err() == nil {
+			_ = other.Release(t.Context())
+			sin = "an old master gave away what its successor had given"
+		}
+	})
+	return sin
+}
+
+func storyFirstView(t *testing.T) string { return deposed(t, false) }
+func storyOldMaster(t *testing.T) string { return deposed(t, true) }
+
+// storyTwin is hazard H19: slots were moved, so that two of three votes lie on
+// one master, and the third is down.
+func storyTwin(t *testing.T) (sin string) {
+	synctest.Test(t, func(t *testing.T) {
+		f := locktest.NewFakeCluster(3, 3)
+		a := locktest.OverFake(t, f.Votes(3))
+		f.Give(f.Those(1), 0, 9)
+		f.Give([]int{63}, 1, 10) // it keeps one, so that there are three masters yet
+		require.NoError(t, a.Init(t.Context()))
+		f.Mems[2].Kill()
+		lease, err := a.TryAcquire(t.Context(), "x")
+		if err == nil {
+			require.NoError(t, lease.Release(t.Context()))
+			sin = "one master was a majority"
+			return
+		}
+		require.ErrorIs(t, err, redlock.ErrNoQuorum)
+		require.ErrorContains(t, err, "same master")
+	})
+	return sin
+}

@@ -1,0 +1,292 @@
+package guards_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/memnode"
+	"github.com/redlock-go/redlock/internal/testing/locktest"
+)
+
+// This file replays schedules that give two holders unless the lemma of docs/safety.md holds. They run
+// on whole Lockers with default settings, in virtual time, and break no assumption. TestMutants plays each
+// without its guard, and requires the two holders.
+
+// rivals are two Lockers that want the lock "x" on three nodes. A is the first holder.
+type rivals struct {
+	t              *testing.T
+	nodes          []*memnode.Node
+	a, b           *redlock.Locker
+	aLinks, bLinks [3]*faultyLink
+	start          time.Time
+}
+
+// replay runs a schedule, which returns A's lease and B's, or nil for none. It reports for how long both were
+// valid at once, and "" if they never were.
+func replay(t *testing.T, schedule func(r *rivals) (first, second *redlock.Lease)) (overlap string) {
+	synctest.Test(t, func(t *testing.T) {
+		r := &rivals{t: t, nodes: locktest.MemNodes(3)}
+		r.a, r.b = r.connect(&r.aLinks), r.connect(&r.bLinks)
+		require.NoError(t, r.a.Init(t.Context()))
+		for _, l := range []*redlock.Locker{r.a, r.b} {
+			require.NoError(t, l.Do(t.Context(), "warm", func(context.Context) error { return nil }))
+		}
+		synctest.Wait()
+		r.start = time.Now()
+		first, second := schedule(r)
+		from := time.Now()
+		for first != nil && second != nil && first.Err() == nil && second.Err() == nil && time.Since(from) < time.Minute {
+			time.Sleep(10 * time.Millisecond)
+			overlap = fmt.Sprintf("two holders for %v", time.Since(from))
+		}
+	})
+	return overlap
+}
+
+func (r *rivals) connect(links *[3]*faultyLink, opts ...redlock.Option) *redlock.Locker {
+	var nodes []redlock.Node
+	for i, n := range r.nodes {
+		links[i] = &faultyLink{Dialer: n.Dialer()}
+		nodes = append(nodes, redlock.NodeOver(links[i]))
+	}
+	l, err := redlock.New(nodes, opts...)
+	require.NoError(r.t, err)
+	r.t.Cleanup(func() { _ = l.Close() })
+	return l
+}
+
+// sleepUntil waits until ms milliseconds after the start.
+func (r *rivals) sleepUntil(ms int) {
+	time.Sleep(time.Until(r.start.Add(time.Duration(ms) * time.Millisecond)))
+	synctest.Wait()
+}
+
+func (r *rivals) acquire(opts ...redlock.LockOption) *redlock.Lease {
+	lease, err := r.a.TryAcquire(r.t.Context(), "x", opts...)
+	require.NoError(r.t, err)
+	return lease
+}
+
+// acquireWithoutLastNode gives A the lock by nodes 0 and 1.
+func (r *rivals) acquireWithoutLastNode(opts ...redlock.LockOption) *redlock.Lease {
+	r.nodes[2].Put("lock:x", "a caller that lost", time.Millisecond)
+	defer synctest.Wait()
+	return r.acquire(opts...)
+}
+
+// extend sends rounds of renewals, which may fail.
+func (r *rivals) extend(lease *redlock.Lease, ttl time.Duration, rounds int) {
+	for range rounds {
+		_ = lease.Extend(r.t.Context(), ttl)
+		synctest.Wait()
+	}
+}
+
+// tryRival returns B's lease, or nil.
+func (r *rivals) tryRival() *redlock.Lease {
+	lease, _ := r.b.TryAcquire(r.t.Context(), "x")
+	return lease
+}
+
+// forgetRivalsVote begins an attempt of B whose SET takes 240 ms to node 1. Node 2 grants it, and restarts empty.
+func (r *rivals) forgetRivalsVote() <-chan *redlock.Lease {
+	r.bLinks[1].plan(batchFault{op: backend.Acquire, requestDelay: 240 * time.Millisecond})
+	got := make(chan *redlock.Lease, 1)
+	go func() { got <- r.tryRival() }()
+	synctest.Wait()
+	r.nodes[2].Forget()
+	return got
+}
+
+func (r *rivals) refuseKill() {
+	r.nodes[2].Refuse(backend.Kill, errors.New("NOPERM this user has no permissions to run the 'client|kill' command"))
+}
+
+// storyLostAnswer: A never hears that its renewal had to set the key again on node 2.
+func storyLostAnswer(t *testing.T) string {
+	return replay(t, func(r *rivals) (first, second *redlock.Lease) {
+		first = r.acquireWithoutLastNode(redlock.WithoutRenewal())
+		r.aLinks[1].setCut(true)
+		r.sleepUntil(9780)
+		rival := r.forgetRivalsVote()
+		r.aLinks[2].plan(batchFault{op: backend.Extend, dropReply: true})
+		r.extend(first, 10*time.Second, 2)
+		return first, <-rival
+	})
+}
+
+// storyLostAnswerWhileRenewing is storyLostAnswer with automatic renewal. B begins at several moments of the
+// lease's last 250 ms.
+func storyLostAnswerWhileRenewing(t *testing.T) (overlap string) {
+	for begins := 765; begins < 1000 && overlap == ""; begins += 20 {
+		overlap = replay(t, func(r *rivals) (first, second *redlock.Lease) {
+			first = r.acquireWithoutLastNode(redlock.WithTTL(time.Second))
+			r.aLinks[1].setCut(true)
+			r.aLinks[2].setCut(true)
+			r.sleepUntil(begins)
+			rival := r.forgetRivalsVote()
+			r.aLinks[2].setCut(false)
+			r.aLinks[2].plan(batchFault{op: backend.Extend, dropReply: true})
+			locktest.NodesOf(r.a).Voters[2].Poke(true) // its pause between two dials ends now
+			return first, <-rival
+		})
+	}
+	return overlap
+}
+
+// storyShorterTTL: A renews twice without node 2, and B's forgotten vote outlasts both rounds.
+func storyShorterTTL(t *testing.T) string {
+	return replay(t, func(r *rivals) (first, second *redlock.Lease) {
+		first = r.acquireWithoutLastNode(redlock.WithTTL(150 * time.Millisecond))
+		r.sleepUntil(20)
+		rival := r.forgetRivalsVote()
+		r.sleepUntil(105)
+		r.aLinks[1].setCut(true)
+		return first, <-rival
+	})
+}
+
+// storyShortExtend: node 2 confirmed A's last round, but with a key that has expired since.
+func storyShortExtend(t *testing.T) string {
+	return replay(t, func(r *rivals) (first, second *redlock.Lease) {
+		first = r.acquireWithoutLastNode(redlock.WithoutRenewal())
+		r.sleepUntil(10)
+		r.extend(first, time.Second, 3)
+		r.aLinks[1].setCut(true)
+		r.sleepUntil(9780)
+		rival := r.forgetRivalsVote()
+		r.extend(first, 10*time.Second, 2)
+		return first, <-rival
+	})
+}
+
+// storyLateGrant: the grant of node 2 arrives after a renewal that never reaches that node.
+func storyLateGrant(t *testing.T) string {
+	return replay(t, func(r *rivals) (first, second *redlock.Lease) {
+		lost := batchFault{op: backend.Extend, dropRequest: true}
+		r.aLinks[2].plan(batchFault{op: backend.Acquire, replyDelay: 240 * time.Millisecond}, lost, lost)
+		first = r.acquire(redlock.WithoutRenewal())
+		r.sleepUntil(200)
+		r.extend(first, 10*time.Second, 1)
+		r.aLinks[1].setCut(true)
+		r.sleepUntil(10010)
+		rival := r.forgetRivalsVote()
+		r.extend(first, 10*time.Second, 2)
+		return first, <-rival
+	})
+}
+
+// lateDelete: node 2 was flushed, so its grant does not count. Any delete that A sends there takes 24 s.
+func lateDelete(r *rivals) (first, second *redlock.Lease) {
+	r.nodes[2].Flush()
+	held := make(chan struct{})
+	r.aLinks[2].plan(batchFault{op: backend.Release, holdUntil: held})
+	first = r.acquire()
+	r.sleepUntil(13500) // the quarantine is over, and A's renewals count there
+	r.aLinks[1].setCut(true)
+	r.sleepUntil(24000) // A's key has expired on node 1
+	arrive(held)
+	return first, r.tryRival()
+}
+
+func storyLateDelete(t *testing.T) string {
+	return replay(t, func(r *rivals) (first, second *redlock.Lease) {
+		r.refuseKill()
+		return lateDelete(r)
+	})
+}
+
+// storyLateRepeat: no node forgets. A's connection to node 2 is reset during the acquire, and the
+// repeat arrives after an Extend to a longer TTL.
+func storyLateRepeat(t *testing.T) string {
+	return replay(t, func(r *rivals) (first, second *redlock.Lease) {
+		r.refuseKill()
+		held := make(chan struct{})
+		r.aLinks[2].plan(batchFault{op: backend.Acquire, dropReply: true}, batchFault{op: backend.Acquire, holdUntil: held})
+		first = r.acquire(redlock.WithTTL(time.Second), redlock.WithoutRenewal())
+		r.aLinks[1].setCut(true)
+		r.sleepUntil(500)
+		r.extend(first, 10*time.Second, 1)
+		arrive(held)
+		r.sleepUntil(1600)
+		return first, r.tryRival()
+	})
+}
+
+// storyLateReader: a reader's acquire reaches node 2 after its Extend to a longer TTL.
+func storyLateReader(t *testing.T) string {
+	return replay(t, func(r *rivals) (first, second *redlock.Lease) {
+		r.refuseKill()
+		held := make(chan struct{})
+		r.aLinks[2].plan(batchFault{op: backend.Acquire, holdUntil: held})
+		first, err := r.a.AcquireShared(r.t.Context(), "x", redlock.WithTTL(time.Second), redlock.WithoutRenewal())
+		require.NoError(r.t, err)
+		r.sleepUntil(300)
+		r.extend(first, time.Second, 2) // sets the entry on node 2, and does without it once
+		r.aLinks[1].setCut(true)
+		r.extend(first, 10*time.Second, 1)
+		arrive(held)
+		r.sleepUntil(1600)
+		second, _ = r.b.AcquireAll(r.t.Context(), []string{"x", "y"}, redlock.WithWait(0))
+		return first, second
+	})
+}
+
+// storyTokenReused: the deletes of A's first lease arrive during its second.
+func storyTokenReused(t *testing.T) string {
+	return replay(t, func(r *rivals) (first, second *redlock.Lease) {
+		r.refuseKill()
+		held := make(chan struct{})
+		r.aLinks[2].plan(batchFault{op: backend.Release, holdUntil: held})
+		require.NoError(r.t, r.acquire().Release(r.t.Context()))
+		r.sleepUntil(500)
+		r.aLinks[1].setCut(true)
+		first = r.acquire()
+		arrive(held)
+		return first, r.tryRival()
+	})
+}
+
+// storyHalfQuorum: A reaches one node, and B the others.
+func storyHalfQuorum(t *testing.T) string {
+	return replay(t, func(r *rivals) (first, second *redlock.Lease) {
+		r.aLinks[1].setCut(true)
+		r.aLinks[2].setCut(true)
+		first, _ = r.a.TryAcquire(r.t.Context(), "x")
+		return first, r.tryRival()
+	})
+}
+
+// storyOwnerless: B asks just after a hand-over between two callers of A.
+func storyOwnerless(t *testing.T) string {
+	return replay(t, func(r *rivals) (first, second *redlock.Lease) {
+		first = locktest.NextHolder(r.t, r.a, r.acquire(), func() {})
+		synctest.Wait()
+		return first, r.tryRival()
+	})
+}
+
+func TestOneHolder(t *testing.T) {
+	for name, story := range map[string]func(*testing.T) string{
+		"lost answer":                  storyLostAnswer,
+		"lost answer while renewing":   storyLostAnswerWhileRenewing,
+		"shorter TTL":                  storyShorterTTL,
+		"short extend":                 storyShortExtend,
+		"late grant":                   storyLateGrant,
+		"late delete":                  storyLateDelete,
+		"late delete with CLIENT KILL": func(t *testing.T) string { return replay(t, lateDelete) },
+		"late repeat":                  storyLateRepeat,
+		"promoted copy":                storyAnyHeir,
+		"late reader":                  storyLateReader,
+	} {
+		t.Run(name, func(t *testing.T) { require.Empty(t, story(t)) })
+	}
+}

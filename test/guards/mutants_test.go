@@ -1,0 +1,284 @@
+package guards_test
+
+import (
+	"flag"
+	"fmt"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/testing/mutant"
+	"github.com/redlock-go/redlock/internal/testing/sim"
+	"github.com/redlock-go/redlock/internal/testing/simclient"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
+)
+
+// A guard that nobody misses is no guard. Every switch in mutant.go is turned
+// off here in turn, and what stands for the guard has to notice: the simulator,
+// in the given number of seeds, or a story that keeps its end with the guard and
+// loses it without. make mutants prints the table.
+
+var mutantAll = flag.Bool("mutant.all", false, "print what caught each mutant")
+
+// mutantCase says what notices that a guard is off.
+type mutantCase struct {
+	m     mutant.Mutant
+	name  string
+	seeds int                             // the simulator's budget…
+	set   sim.Settings                    // …aimed at what the guard is for…
+	with  func(g *simclient.Simulation)   // …with something in it that the ordinary runs have not
+	story func(t *testing.T) (sin string) // …or a story, or both: what went wrong, "" for nothing
+}
+
+var mutantCases = []mutantCase{
+	{m: mutant.NoInfo, name: "closing check without INFO", seeds: 300, set: simclient.CalmThree, with: simclient.Both(simclient.Overtaken, simclient.Lapse)},
+	{m: mutant.NoSeal, name: "votes count whatever the seal says", seeds: 100, set: simclient.CalmThree, with: simclient.Both(simclient.Rebooted, simclient.Lapse)},
+	{m: mutant.TokenReused, name: "one token for all attempts", story: storyTokenReused},
+	{m: mutant.ValidFromReply, name: "validity from the answer", seeds: 300, set: simclient.FarRun, with: simclient.Lapse, story: storyFromReply},
+	{m: mutant.NoDrift, name: "no drift", seeds: 50, set: simclient.CalmRun, with: simclient.Both(simclient.EdgeClocks, simclient.Lapse), story: storyDrift},
+	{m: mutant.WonLate, name: "a majority that came too late wins", seeds: 500, set: simclient.CalmRun, with: simclient.Stops("acquiring"), story: storyWonLate},
+	{m: mutant.HalfQuorum, name: "half of the nodes is enough", seeds: 1000, story: storyHalfQuorum},
+	{m: mutant.ReaddedCounts, name: "READDED counts in its own round", seeds: 1000, set: simclient.CalmRun, with: simclient.Deletes, story: storyReadded},
+	{m: mutant.ReaddedTrusted, name: "a node given the key back counts at once", seeds: 1000, set: simclient.CalmRun, with: simclient.Deletes, story: storyReadded},
+	{m: mutant.LateExtend, name: "an extend after the end counts", seeds: 1000, story: storyLateExtend},
+	{m: mutant.LostByStrangers, name: "nodes that never had the key speak for a loss", seeds: 1000, set: simclient.RestartRun, with: simclient.Survives, story: storyStrangers},
+	{m: mutant.ExtendBound, name: "no extend on a node in quarantine", seeds: 1000, set: simclient.RestartRun, with: simclient.Survives, story: storyStrangers},
+	{m: mutant.NoQuarantine, name: "no quarantine", seeds: 100, set: simclient.CalmThree, with: simclient.Both(simclient.Rebooted, simclient.Lapse)},
+	{m: mutant.NodeClockOnly, name: "quarantine by the node's clock only", seeds: 1000, set: simclient.CalmThree, with: simclient.Both(simclient.Rebooted, simclient.Lapse)},
+	{m: mutant.SealAge, name: "a seal that we saw appear is as old as two wall clocks say", story: storySealAge},
+	{m: mutant.ReplicaVotes, name: "a replica votes", story: storyReplica},
+	{m: mutant.ForeignCounts, name: "votes under a foreign seal count", seeds: 1000, set: sim.Settings{Nodes: 5}, with: simclient.Others, story: storyForeign},
+	{m: mutant.SealEarly, name: "sealed before every node was asked", seeds: 1000, set: sim.Settings{Nodes: 5}, with: simclient.Others, story: storySealEarly},
+	{m: mutant.SameServer, name: "one server, two votes", story: storySameServer},
+	{m: mutant.Evicting, name: "what a server evicted counts for nothing", seeds: 1000, with: simclient.Evicting, story: storyEvicting},
+	{m: mutant.InitTrusts, name: "Init with one seal present skips quarantine", story: storyInitTrusts},
+	{m: mutant.UndoGranted, name: "undone only where it was granted", seeds: 1000},
+	{m: mutant.HeldStays, name: "no undo where a renewal may have brought the key back", seeds: 1000},
+	{m: mutant.SendsAfterEnd, name: "what is queued goes out after the end", seeds: 1000},
+	{m: mutant.NoStamp, name: "extends without a not-after stamp", seeds: 1000, story: storyStamp},
+	{m: mutant.NoKill, name: "broken connections are not killed", seeds: 1000},
+	{m: mutant.KillsStrangers, name: "CLIENT KILL without run_id", story: storyKillsStrangers},
+	{m: mutant.NoDebts, name: "an unanswered delete is forgotten", seeds: 1000},
+	{m: mutant.ShortDebts, name: "an owed delete is forgotten with its first answer, while the old connection lives", story: storyShortDebts},
+	{m: mutant.KeptNot, name: "a delete that is owed forgets the min hold", story: storyKeptNot},
+	{m: mutant.LaneHop, name: "a token's calls take any pipeline", story: storyLaneHop},
+	{m: mutant.ReleaseOnCtx, name: "Release ends with its caller's context", story: storyReleaseOnCtx},
+	{m: mutant.NoMargin, name: "the Context lives until the very end", seeds: 1000, story: storyNoMargin},
+	{m: mutant.OneClock, name: "validity by the clock that stands still in suspend", story: storyOneClock},
+	{m: mutant.NoBreakMark, name: "a renewal brings back what Break freed", seeds: 1000, set: simclient.CalmRun, with: simclient.Breaking, story: storyBreakMark},
+	{m: mutant.GatedPolls, name: "first tries and polls ask one node first", seeds: 1000, with: simclient.StaleKey, story: storyGatedPolls},
+	{m: mutant.Ownerless, name: "a token without owner during a hand-over", story: storyOwnerless},
+	{m: mutant.OldHandle, name: "a lease that was handed over still releases", story: storyOldHandle},
+	{m: mutant.UndoWakes, name: "the undoing of an attempt wakes a waiter", story: storyUndoWakes},
+	{m: mutant.NoPassOn, name: "a wake-up dies with who could not use it", story: storyNoPassOn},
+	{m: mutant.NoPoll, name: "who waits for a wake-up never polls", story: storyNoPoll},
+	{m: mutant.StaleGift, name: "a hand-over without a look at the validity", seeds: 200, set: simclient.CalmRun, with: simclient.Stops("handing over"), story: storyStaleGift},
+	{m: mutant.BlindGift, name: "a lease is handed on however long ago the nodes were asked", story: storyBlindGift},
+	{m: mutant.BriefGift, name: "a lease is handed on whose key ends before the new holder's min hold", story: storyBriefGift},
+	{m: mutant.NoStandBack, name: "hand-overs without end, no standing back", story: storyNoStandBack},
+	{m: mutant.NoLag, name: "a Sentinel vote with the quarantine of a plain master", seeds: 200, set: simclient.TogetherRun(node.DeposedFor), story: storyNoLag},
+	{m: mutant.PlainHeir, name: "a promoted master that is listed as one by itself has no longer quarantine", story: storyPlainHeir},
+	{m: mutant.LaxScripts, name: "an old master's scripts write although its plain commands may not", story: storyLaxScripts},
+	{m: mutant.SilentReplica, name: "an address that fails over is believed although the server's replica fell silent", seeds: 200, set: simclient.EndpointRun(simclient.TogetherRun(0)), story: storySilentReplica},
+	{m: mutant.LedBack, name: "an address that fails over is believed when it leads back to a master that was replaced", seeds: 200, set: simclient.EndpointRun(simclient.BackRun), story: storyLedBack},
+	{m: mutant.CopyCounts, name: "an extend counts on a promoted copy while its old master may grant", seeds: 300, set: simclient.SwiftRun(), with: simclient.Endures, story: storyCopyCounts},
+	{m: mutant.LastAsked, name: "an extend counts on a promoted copy although only the last of several old masters has stood down", story: storyLastAsked},
+	{m: mutant.AnyRetired, name: "an extend counts on a promoted copy when somebody else answers at the old master's address", story: storyAnyRetired},
+	{m: mutant.EarlyWord, name: "an extend counts on a promoted copy because the old master stood down in an earlier failover", story: storyEarlyWord},
+	{m: mutant.FirstView, name: "the first node says who owns a slot", story: storyFirstView},
+	{m: mutant.OldMaster, name: "a Cluster's old connection is trusted for ever", story: storyOldMaster},
+	{m: mutant.TwinCounts, name: "one master of a Cluster, two votes", story: storyTwin},
+	{m: mutant.BucketSeal, name: "a bucket's seal is not checked", story: storyBucketSeal},
+	{m: mutant.InnerFrees, name: "a nested Release frees the name", story: storyInnerFrees},
+	{m: mutant.ReleasedTwice, name: "a handle is released twice", story: storyReleasedTwice},
+	{m: mutant.NestedUnfenced, name: "a nested call gets no fence where it asked for one", story: storyNestedUnfenced},
+	{m: mutant.NoWriteBack, name: "a fence is not written back", seeds: 100, set: simclient.FencedRun, with: simclient.Alternately},
+	{m: mutant.LoneWriteBack, name: "a fence is written back to one node", story: storyLoneWriteBack},
+	{m: mutant.ShortCounter, name: "a counter is forgotten sooner than the clocks of two nodes may differ", story: storyShortCounter},
+	{m: mutant.AnyFence, name: "a fence is any node's, not the highest", seeds: 100, set: simclient.FencedRun, with: simclient.Alternately, story: storyAnyFence},
+	{m: mutant.BlockStart, name: "the first number of a block is stored, not the last", seeds: 200, set: sim.Settings{Clocks: 350 * time.Millisecond}, with: simclient.Alternately, story: storyBlockStart},
+	{m: mutant.OldNumbers, name: "numbers that were left are used however old they are", story: storyOldNumbers},
+	{m: mutant.OldEnd, name: "an old end counts for a new block however late it is shown", story: storyOldEnd},
+	{m: mutant.BlindNumbers, name: "numbers that were left are used although the counters moved on", seeds: 100, set: simclient.FencedRun, with: simclient.Alternately, story: storyBlindNumbers},
+	{m: mutant.PastBlock, name: "a lease is handed on past the end of its block", story: storyPastBlock},
+	{m: mutant.NoSpread, name: "a fence from clocks that are far apart", story: storyNoSpread},
+	{m: mutant.FarWriteBack, name: "a counter is lifted far ahead of its node's clock", story: storyFarWriteBack},
+	{m: mutant.ExtendsFirst, name: "only the first of several names is extended", seeds: 1000, with: simclient.Severally, story: storyExtendsFirst},
+	{m: mutant.FirstSentinel, name: "the first sentinel says who is master", seeds: 1000, set: simclient.CutRun(0), story: storyFirstSentinel},
+	{m: mutant.OldTerm, name: "a master that was replaced and is back votes by its old seal", seeds: 1000, set: simclient.SlotRun, with: simclient.Both(simclient.Eagerly, simclient.Lapse), story: storyOldTerm},
+	{m: mutant.NamedAnew, name: "a master that was replaced and is back votes where its sentinels have forgotten that", story: storyNamedAnew},
+	{m: mutant.NoWitness, name: "nodes that forgot are sealed although none shows that the list is in force", story: storyNoWitness},
+	{m: mutant.ShortSeal, name: "nodes that forgot are sealed for the leases of the new setting only", story: storyShortSeal},
+	{m: mutant.SlowSealer, name: "a seal bears the sealer's time, however late its clock is", story: storySlowSealer},
+	{m: mutant.FreedEarly, name: "a lease that runs out is freed before its Until", seeds: 50, set: simclient.CalmRun, with: simclient.Both(simclient.EdgeClocks, simclient.Lapse), story: storyFreedEarly},
+	{m: mutant.KeptPipelines, name: "connections to a replaced master are kept", seeds: 1000, set: simclient.CutRun(0), story: storyKeptPipelines},
+	{m: mutant.Unheard, name: "a master is trusted although no majority of the sentinels was heard", seeds: 1000, set: simclient.CutRun(0), story: storyUnheard},
+	{m: mutant.OldStaysOpen, name: "a list is opened while the old one was not closed", story: storyOldStaysOpen},
+	{m: mutant.UndoAtOnce, name: "an undo opens the old list while the new one may be opened yet", story: storyUndoAtOnce},
+	{m: mutant.AnyGroup, name: "several names are locked in the first one's group", story: storyAnyGroup},
+	{m: mutant.JoinsReaders, name: "a writer is granted where readers stand", seeds: 1000, with: simclient.Readily, story: storyJoinsReaders},
+	{m: mutant.NoClaim, name: "a writer that waits keeps no reader out", story: storyNoClaim},
+	{m: mutant.UnsharedDebt, name: "a delete that is owed for a reader is sent as a writer's", seeds: 1000, with: simclient.Readily, story: storyUnsharedDebt},
+	{m: mutant.Upgrades, name: "a writer nests in a lease that reads", story: storyUpgrades},
+	{m: mutant.SealAtOnce, name: "a refused seal is written again at once", story: storySealAtOnce},
+	{m: mutant.NoPrune, name: "an entry in a queue outlives its waiter", story: storyNoPrune},
+	{m: mutant.ArrivalTicket, name: "a place number by arrival, on each node its own", story: storyArrivalTicket},
+	{m: mutant.FreshTicket, name: "an entry that was lost is made again with another number", story: storyFreshTicket},
+	{m: mutant.ReleaseDeletes, name: "a release deletes where callers queue", story: storyReleaseDeletes},
+	{m: mutant.ReservedVote, name: "a name that is kept for us counts as a vote", story: storyReservedVote},
+	{m: mutant.NobodyGoesOn, name: "callers who split the votes all give way", story: storyMeeting},
+	{m: mutant.AllGoOn, name: "callers who split the votes all go on", story: storyMeeting},
+	{m: mutant.ListsUnsaid, name: "nobody says by which list of nodes it votes", story: storyLists},
+	{m: mutant.ListsUndated, name: "a client's list of before a restart or a change is taken for one in use", story: storyLists},
+	{m: mutant.AnyTicket, name: "a ticket takes the name from whoever has it", seeds: 100, with: simclient.Travelling},
+	{m: mutant.TicketAgain, name: "a late renewal brings back the token of a ticket that was redeemed", story: storyTicketAgain},
+	{m: mutant.TicketNumber, name: "who redeems a ticket has the giver's fence", seeds: 100, set: simclient.FencedRun, with: simclient.Travelling},
+	{m: mutant.LongTicket, name: "a lease is valid for as long as its ticket was to stand", story: storyLongTicket},
+	{m: mutant.UnbackedRenewal, name: "a renewal counts in quarantine after the node's backing has ended", seeds: 1000, set: simclient.CalmThree, with: simclient.Both(simclient.Contended, simclient.ForgetsVotes), story: storyLostAnswer},
+	{m: mutant.LateGrant, name: "a late grant is dated by a renewal", seeds: 3000, set: simclient.DistantRun, with: simclient.Detours(simclient.TTL, backend.Extend), story: storyLateGrant},
+	{m: mutant.LateUndo, name: "an uncounted grant is deleted while its token can still win", seeds: 1000, set: simclient.ManagedRun, with: simclient.Both(simclient.Detours(2*simclient.TTL, backend.Release), simclient.RefusesChecks), story: storyLateDelete},
+	{m: mutant.DeleteAhead, name: "a delete goes ahead of a repeated acquire", seeds: 3000, set: simclient.ManagedRun, with: simclient.Detours(2*simclient.TTL, backend.Release), story: storyLateRepeat},
+	{m: mutant.LateReader, name: "a reader's late acquire shortens its entry", seeds: 3000, set: simclient.ManagedRun, with: simclient.Both(simclient.Detours(2*simclient.TTL, backend.Acquire), simclient.OneReader), story: storyLateReader},
+	{m: mutant.RepeatRefused, name: "a repeated acquire is refused by its own key", story: storyRepeatRefused},
+	{m: mutant.DroppedConn, name: "the oldest of many broken connections is forgotten", story: storyDroppedConn},
+}
+
+func TestEveryMutantHasACase(t *testing.T) {
+	require.GreaterOrEqual(t, len(mutantCases), 25)
+	all := make(map[mutant.Mutant]bool)
+	for _, c := range mutantCases {
+		require.False(t, all[c.m], "%s twice", c.name)
+		all[c.m] = true
+	}
+	for m := mutant.Mutant(1); m < mutant.End; m++ {
+		require.True(t, all[m], "switch %d has no case", m)
+	}
+	require.Len(t, all, int(mutant.End)-1)
+}
+
+// TestMutants plays all cases and controls in a program of its own: only there can guards be
+// turned off (package mutant).
+func TestMutants(t *testing.T) {
+	if !mutant.Switched() { // alone: it takes all cores, and others have deadlines
+		testmain.Short(t) // so does the program
+		playSwitched(t)
+		return
+	}
+	for _, c := range controls {
+		t.Run(c.name, c.run)
+	}
+	for _, b := range simclient.Limits {
+		if b.M != 0 {
+			t.Run(b.Name, control{m: b.M, test: func(t *testing.T) {
+				testmain.Long(t)
+				b.Test(t)
+			}}.run)
+		}
+	}
+	verbose := *mutantAll || testing.Verbose()
+	for _, c := range mutantCases {
+		t.Run(c.name, func(t *testing.T) {
+			start := time.Now()
+			by := c.caught(t)
+			if verbose {
+				fmt.Printf("%-100s %6v  %s\n", c.name, time.Since(start).Round(time.Millisecond), by)
+			}
+		})
+	}
+	if !testing.Short() && !strings.Contains(flag.Lookup("test.run").Value.String(), "/") { // all cases have run
+		require.Empty(t, mutant.Unreached(), "no case runs these switches: give their mutants a story that does")
+	}
+}
+
+// playSwitched builds the tests of this package with switches for the guards, and has them play TestMutants.
+func playSwitched(t *testing.T) {
+	dir := t.TempDir()
+	overlay, err := mutant.Overlay("../..", dir)
+	require.NoError(t, err)
+	program := filepath.Join(dir, "switched.test")
+	// Few seeds take less time with the race detector than it takes to compile all dependencies without.
+	race := fmt.Sprint("-race=", testmain.Race() && testing.Short())
+	build := exec.CommandContext(t.Context(), "go", "test", "-c", race, "-vet=off", "-overlay", overlay, "-ldflags", "-w "+mutant.Switch, "-o", program, ".")
+	out, err := build.CombinedOutput()
+	require.NoError(t, err, "%s", out)
+
+	args := []string{"-test.timeout=0", "-test.run=^TestMutants$"} // and nothing else of the package
+	flag.Visit(func(f *flag.Flag) {
+		switch f.Name {
+		case "test.run":
+			if _, part, ok := strings.Cut(f.Value.String(), "/"); ok {
+				args[1] += "/" + part
+			}
+		case "test.short", "test.v", "mutant.runs", "mutant.all", "sim.first", "sim.seeds":
+			args = append(args, "-"+f.Name+"="+f.Value.String())
+		}
+	})
+	out, err = exec.CommandContext(t.Context(), program, args...).CombinedOutput()
+	require.NoError(t, err, "%s", out)
+	if *mutantAll || testing.Verbose() {
+		fmt.Printf("%s", out)
+	}
+}
+
+// storyTries is how often a story is told before its mutant has survived: in some, goroutines
+// that are ready at the same moment may go in an order that hides the fault.
+const storyTries = 5
+
+// caught fails the test for a mutant that survives, and says what caught it.
+func (c mutantCase) caught(t *testing.T) (by string) {
+	t.Helper()
+	if c.story == nil {
+		testmain.Long(t)
+	}
+	if c.story != nil {
+		require.Empty(t, c.story(t), "with the guard")
+	}
+	mutant.Turn(c.m)
+	defer mutant.Turn(0)
+	if c.seeds > 0 && !testmain.Short(t) {
+		by = "simulator: " + simclient.MedianSeeds(func(run int) int {
+			_, broken, seed, _, _ := simclient.PlaySeeds(run*100_000, c.seeds, c.set, c.prepare)
+			require.NotEmpty(t, broken, "the mutant survived %d seeds", c.seeds)
+			return int(seed) - run*100_000 + 1
+		})
+	}
+	if c.story == nil {
+		return by
+	}
+	var sin string
+	for range storyTries {
+		if sin = c.story(t); sin != "" {
+			break
+		}
+	}
+	require.NotEmpty(t, sin, "the mutant survived its story")
+	return strings.TrimPrefix(by+"; story: "+sin, "; ")
+}
+
+// prepare readies a run of the simulator.
+func (c mutantCase) prepare(g *simclient.Simulation) {
+	if c.with != nil {
+		c.with(g)
+	}
+}
+
+// TestAimedRunsKeepTheirGuards: what the simulator sees without a guard it must not see
+// with it, in the very runs that are aimed at the guard.
+func TestAimedRunsKeepTheirGuards(t *testing.T) {
+	testmain.Long(t)
+	testmain.Plain(t)
+	for _, c := range mutantCases {
+		if c.seeds == 0 {
+			continue
+		}
+		played, broken, seed, _, grants := simclient.PlaySeeds(*simclient.FirstSeed, max(*simclient.Seeds/100, 1), c.set, c.prepare)
+		require.Empty(t, broken, "%s: seed %d", c.name, seed)
+		require.Greater(t, grants, played, c.name)
+	}
+}

@@ -1,0 +1,173 @@
+package interleave_test
+
+import (
+	"errors"
+	"flag"
+	"fmt"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock/internal/testing/interleave/weave"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
+)
+
+// The simulator drives the step functions. What runs them, goroutines, locks, channels and
+// timers, is played here: package weave rewrites the source of the library, so that each
+// lock, channel operation and clock reading is a place where a schedule may stop it, and
+// internal/testing/interleave/play plays whole Lockers in such schedules, each from a seed.
+
+var (
+	playFor   = flag.Int("play.seeds", 200, "how many schedules TestInterleavings plays")
+	playFirst = flag.Int("play.first", 0, "the first of them")
+	playFlags = flag.String("play.flags", "", "more for the program that plays them: -tame, -trace, -stacks")
+)
+
+// woven are the packages in which a schedule may stop.
+var woven = []string{
+	".", "internal/core/nodeset", "internal/core/sentinel", "internal/core/cluster", "internal/core/node", "internal/core/clock", "internal/core/waiters",
+	"internal/core/schedule", "internal/core/events", "internal/core/token", "internal/core/fencing", "internal/core/marker", "internal/core/inspect",
+	"internal/core/protocol",
+}
+
+// player builds the program that plays schedules.
+func player(t *testing.T) (path string) {
+	t.Helper()
+	dir := t.TempDir()
+	root, err := filepath.Abs("../..")
+	require.NoError(t, err)
+	var packages []string
+	for _, folder := range woven {
+		packages = append(packages, filepath.Join(root, folder))
+	}
+	changes := []weave.Change{{ // for the mend that is about this mutex
+		File: "waiters/lines.go", Is: "// NewLines makes",
+		Was: "func (ls *Lines[L, W]) Mutex() *sync.Mutex { return &ls.mu }\n// NewLines makes",
+	}}
+	for i, u := range unmended {
+		u.change.Was = strings.ReplaceAll(u.change.Was, "GONE", fmt.Sprintf("(interleave.Unmended == %d)", i+1))
+		changes = append(changes, u.change)
+	}
+	overlay, err := weave.Packages(packages, dir, changes...)
+	require.NoError(t, err)
+	path = filepath.Join(dir, "play.test")
+	build := exec.CommandContext(t.Context(), "go", "test", "-c", "-vet=off", "-tags", "woven", "-overlay", overlay, "-o", path, "../../internal/testing/interleave/play")
+	out, err := build.CombinedOutput()
+	require.NoError(t, err, "%s", out)
+	return path
+}
+
+// violation is how a run of the program ends that saw one.
+var violation = regexp.MustCompile(`(?m)^seed (\d+), step \d+: (.* .*)$`)
+
+// played is what it says of each run: how many steps it had, and a digest of them.
+var played = regexp.MustCompile(`(?m)^seed \d+, step \d+: \S+$`)
+
+// stuck is how it ends when a run is over and some of its goroutines are not.
+var stuck = regexp.MustCompile(`deadlock: main bubble goroutine has exited.*`)
+
+// playOn plays schedules until something goes wrong: then it says what, and with which seed.
+// Heard is all that the program printed.
+func playOn(t *testing.T, path string, first, n int, flags ...string) (broken string, seed int, heard string) {
+	t.Helper()
+	args := append(append(flags, strings.Fields(*playFlags)...), "-test.run", "TestPlay", "-test.timeout", "0",
+		"-first", strconv.Itoa(first), "-seeds", strconv.Itoa(n))
+	out, err := exec.CommandContext(t.Context(), path, args...).CombinedOutput()
+	if *playFlags != "" {
+		t.Logf("%s", out)
+	}
+	if err == nil {
+		return "", 0, string(out)
+	}
+	if dead := stuck.FindString(string(out)); dead != "" {
+		return dead, first + strings.Count(string(out), "\nseed ") + 1, string(out)
+	}
+	found := violation.FindStringSubmatch(string(out))
+	if _, ended := errors.AsType[*exec.ExitError](err); !ended || found == nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	seed, err = strconv.Atoi(found[1])
+	require.NoError(t, err)
+	return found[2], seed, string(out)
+}
+
+// unmended are mends, each of which somebody has to miss. All are in one program, which is told
+// which of them is GONE: then it does what was there before.
+var unmended = []struct {
+	name   string
+	change weave.Change
+	flags  []string // that aim at it
+}{
+	{"Close forgets a lease that is looked at", weave.Change{
+		File: "schedule/scheduler.go", Is: "heap.Fix(&s.queue, 0)",
+		Was: "if GONE { heap.Pop(&s.queue) } else { heap.Fix(&s.queue, 0) }",
+	}, nil},
+	{"a lease that was won late is undone under its mutex", weave.Change{
+		File: "acquire.go", Is: "o.mu.Unlock()\n\to.undo()\n\to.l.lines.Ended(&o.inLine, false)\n\treturn err",
+		Was: "if !GONE { o.mu.Unlock() }\n\to.undo()\n\tif GONE { o.mu.Unlock() }\n\to.l.lines.Ended(&o.inLine, false)\n\treturn err",
+	}, nil},
+	{"a pipeline that Close ends hands itself over twice", weave.Change{
+		File: "node/voter.go", Is: "if closed && inline {", Was: "if closed && (inline || GONE) {",
+	}, []string{"-brief"}},
+	{"the caller's Backoff runs under the mutex of the lines", weave.Change{
+		File: "wait.go", Is: "r.backoffAttempt, r.backoffDelay = r.attempts, r.opts.backoff(r.attempts)",
+		Was: "if GONE { r.l.lines.Mutex().Lock(); defer r.l.lines.Mutex().Unlock() }\n\t\tr.backoffAttempt, r.backoffDelay = r.attempts, r.opts.backoff(r.attempts)",
+	}, nil},
+	{"the Backoff of a fair call runs under the mutex of its attempt", weave.Change{
+		File: "wait.go", Is: "backoff := r.opts.backoff(r.queued.Tries + 1) // under no mutex: see request.backoff\n\to.mu.Lock()",
+		Was: "if GONE { o.mu.Lock() }\n\tbackoff := r.opts.backoff(r.queued.Tries + 1)\n\tif !GONE { o.mu.Lock() }",
+	}, nil},
+}
+
+// playMost is in how many schedules somebody has to miss a mend.
+const playMost = 1000
+
+// TestInterleavingsMissMends takes mends away, one after the other.
+func TestInterleavingsMissMends(t *testing.T) {
+	testmain.Long(t)
+	testmain.Plain(t)
+	path := player(t)
+	for i, c := range unmended {
+		t.Run(c.name, func(t *testing.T) {
+			broken, seed, _ := playOn(t, path, *playFirst, playMost, append(c.flags, "-unmended", strconv.Itoa(i+1))...)
+			require.NotEmpty(t, broken, "nobody missed it in %d schedules", playMost)
+			t.Logf("seed %d: %s", seed, broken)
+		})
+	}
+}
+
+// TestInterleavings plays schedules of whole Lockers, and a tenth as many, which take ten
+// times as long, in which the deployment gets another setting:
+// go test -run TestInterleavings -play.seeds 10000 ./test/interleave
+func TestInterleavings(t *testing.T) {
+	testmain.Long(t)
+	testmain.Plain(t)
+	path := player(t)
+	for _, c := range []struct {
+		name  string
+		seeds int
+		flags []string
+	}{
+		{"usual", *playFor, nil},
+		{"brief", (*playFor + 9) / 10, []string{"-brief"}},
+		{"change", (*playFor + 9) / 10, []string{"-change"}},
+		{"tickets", (*playFor + 9) / 10, []string{"-tickets"}},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			broken, seed, heard := playOn(t, path, *playFirst, c.seeds, c.flags...)
+			require.Empty(t, broken, "seed %d: make interleavings SEEDS=1 FIRSTSEED=%d PLAYFLAGS='-stacks -trace'", seed, seed)
+			lines := strings.Split(strings.TrimSpace(heard), "\n")
+			t.Log(lines[len(lines)-2])
+
+			// A seed is the same run also in a process that has played nothing before it.
+			last := c.seeds - c.seeds*9/10
+			_, _, again := playOn(t, path, *playFirst+c.seeds-last, last, c.flags...)
+			require.Equal(t, played.FindAllString(heard, -1)[c.seeds-last:], played.FindAllString(again, -1), "the same seeds are not the same runs")
+		})
+	}
+}

@@ -1,0 +1,286 @@
+package lock_test
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/waiters"
+	"github.com/redlock-go/redlock/internal/memnode"
+	"github.com/redlock-go/redlock/internal/testing/locktest"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
+)
+
+func TestManyReadersOrOneWriter(t *testing.T) {
+	locktest.SharedWorld(t, func(t *testing.T, mems []*memnode.Node, a, b *redlock.Locker) {
+		ctx := t.Context()
+		var readers []*redlock.Lease
+		for _, l := range []*redlock.Locker{a, b, a, b} {
+			lease, err := l.AcquireShared(ctx, "x", redlock.WithWait(0), redlock.WithLabel("not shown"))
+			require.NoError(t, err)
+			readers = append(readers, lease)
+		}
+		time.Sleep(time.Minute) // six TTLs: they are renewed
+		for _, lease := range readers {
+			require.NoError(t, lease.Err())
+			require.Zero(t, lease.Fence())
+			require.Equal(t, []string{"x"}, lease.Names())
+		}
+		_, err := b.TryAcquire(ctx, "x")
+		require.ErrorIs(t, err, redlock.ErrHeld)
+		_, err = b.AcquireAll(ctx, []string{"w", "x"}, redlock.WithWait(0))
+		require.ErrorIs(t, err, redlock.ErrHeld)
+		for i, lease := range readers {
+			_, err := b.TryAcquire(ctx, "x")
+			require.ErrorIs(t, err, redlock.ErrHeld, "%d are left", len(readers)-i)
+			require.NoError(t, lease.Release(ctx))
+			require.ErrorIs(t, lease.Release(ctx), redlock.ErrReleased)
+		}
+		writer, err := b.TryAcquire(ctx, "x")
+		require.NoError(t, err)
+		_, err = a.AcquireShared(ctx, "x", redlock.WithWait(0))
+		require.ErrorIs(t, err, redlock.ErrHeld)
+		_, err = a.AcquireShared(ctx, "x", redlock.WithWait(time.Second))
+		require.ErrorIs(t, err, redlock.ErrHeld)
+		time.AfterFunc(3*time.Second, func() { _ = writer.Release(context.Background()) })
+		reader, err := a.AcquireShared(ctx, "x")
+		require.NoError(t, err, "it waits")
+		require.NoError(t, reader.Release(ctx))
+		synctest.Wait()
+		for _, n := range mems {
+			tokens, _ := n.Readers("lock:x")
+			require.Empty(t, tokens)
+			require.NotContains(t, n.Keys(), "lock:x")
+		}
+	})
+}
+
+// TestTheLastReaderWakesAWriter: it does not wait for its next poll.
+func TestTheLastReaderWakesAWriter(t *testing.T) {
+	locktest.SharedWorld(t, func(t *testing.T, _ []*memnode.Node, a, b *redlock.Locker) {
+		reader, err := a.AcquireShared(t.Context(), "x")
+		require.NoError(t, err)
+		got := wants(t, b)
+		time.Sleep(5500 * time.Millisecond)
+		freed := time.Now()
+		require.NoError(t, reader.Release(t.Context()))
+		writer := <-got
+		require.Less(t, time.Since(freed), 50*time.Millisecond)
+		require.NoError(t, writer.Release(t.Context()))
+	})
+}
+
+// TestAWaitingWriterIsNotStarved, nor are the readers behind it, whether it got the
+// name or gave up.
+func TestAWaitingWriterIsNotStarved(t *testing.T) {
+	locktest.SharedWorld(t, func(t *testing.T, mems []*memnode.Node, a, b *redlock.Locker) {
+		stop := locktest.StartReaders(t, a)
+		defer stop()
+		time.Sleep(time.Second)
+		for range 5 {
+			began := time.Now()
+			writer, err := b.Acquire(t.Context(), "x")
+			require.NoError(t, err)
+			require.Less(t, time.Since(began), waiters.PollEvery+time.Second)
+			require.NoError(t, writer.Release(t.Context()))
+			synctest.Wait()
+			for _, n := range mems {
+				require.NotContains(t, n.Keys(), "redlock:c:lock:x", "it took its word back")
+			}
+			time.Sleep(500 * time.Millisecond)
+			tokens, _ := mems[0].Readers("lock:x")
+			require.NotEmpty(t, tokens, "the readers are back")
+		}
+		stop()
+		long, err := a.AcquireShared(t.Context(), "x")
+		require.NoError(t, err)
+		_, err = b.Acquire(t.Context(), "x", redlock.WithWait(5*time.Second))
+		require.ErrorIs(t, err, redlock.ErrHeld)
+		synctest.Wait()
+		another, err := a.AcquireShared(t.Context(), "x", redlock.WithWait(0))
+		require.NoError(t, err, "the writer gave up")
+		require.NoError(t, another.Release(t.Context()))
+		require.NoError(t, long.Release(t.Context()))
+	})
+}
+
+func TestSharedRefuses(t *testing.T) {
+	locktest.SharedWorld(t, func(t *testing.T, _ []*memnode.Node, a, _ *redlock.Locker) {
+		ctx := t.Context()
+		for want, opt := range map[string]redlock.LockOption{"leave WithFencing out": redlock.WithFencing(), "leave WithReentry out": redlock.WithReentry(), "leave WithFair out": redlock.WithFair()} {
+			_, err := a.AcquireShared(ctx, "x", opt)
+			require.ErrorIs(t, err, redlock.ErrConfig)
+			require.ErrorContains(t, err, want)
+		}
+		_, err := a.AcquireShared(ctx, "")
+		require.ErrorIs(t, err, redlock.ErrConfig)
+		reader, err := a.AcquireShared(ctx, "x")
+		require.NoError(t, err, "a Locker's own fencing does not concern it")
+		_, err = a.AcquireShared(reader.Context(), "x")
+		require.ErrorContains(t, err, "AcquireShared has no reentry")
+		_, err = a.Acquire(reader.Context(), "x", redlock.WithReentry())
+		require.ErrorContains(t, err, "release that lease first")
+		require.NoError(t, reader.Release(ctx))
+		require.NoError(t, a.Close())
+		_, err = a.AcquireShared(ctx, "x")
+		require.ErrorIs(t, err, redlock.ErrClosed)
+	}, redlock.WithFencing(), redlock.WithReentry())
+}
+
+// TestAQueueComesBeforeNewReaders, and who leaves it leaves the readers alone.
+func TestAQueueComesBeforeNewReaders(t *testing.T) {
+	locktest.SharedWorld(t, func(t *testing.T, mems []*memnode.Node, a, b *redlock.Locker) {
+		ctx := t.Context()
+		reader, err := a.AcquireShared(ctx, "x")
+		require.NoError(t, err)
+		synctest.Wait() // it stands on the third node, too
+		_, err = b.Acquire(ctx, "x", redlock.WithFair(), redlock.WithWait(3*time.Second))
+		require.ErrorIs(t, err, redlock.ErrHeld)
+		synctest.Wait()
+		require.NoError(t, reader.Err())
+		for _, n := range mems {
+			require.NotContains(t, n.Keys(), backend.QueuePrefix+"lock:x", "it left")
+			tokens, _ := n.Readers("lock:x")
+			require.Equal(t, []string{reader.Token()}, tokens)
+		}
+		got := wants(t, b, redlock.WithFair())
+		time.Sleep(time.Second)
+		_, err = a.AcquireShared(ctx, "x", redlock.WithWait(0))
+		require.ErrorIs(t, err, redlock.ErrHeld, "somebody queues")
+		require.NoError(t, reader.Release(ctx))
+		freed := time.Now()
+		writer := <-got
+		require.Less(t, time.Since(freed), 50*time.Millisecond, "it was woken")
+		require.NoError(t, writer.Release(ctx))
+	})
+}
+
+// TestRealShared is readers and writers of one name on real servers, one of which dies.
+func TestRealShared(t *testing.T) {
+	testmain.Long(t)
+	t.Parallel()
+	servers, all := realLockers(t, 3, 4)
+	var inside, writes, reads atomic.Int64
+	var wg sync.WaitGroup
+	for i, l := range all {
+		wg.Go(func() {
+			for turn := range 40 {
+				if i == 0 && turn == 20 {
+					servers[2].Kill()
+				}
+				acquire, mine := l.AcquireShared, int64(1)
+				if (turn+i)%4 == 0 {
+					acquire, mine = l.Acquire, 1000
+				}
+				lease, err := acquire(t.Context(), "x")
+				if err != nil {
+					t.Error(err)
+					return
+				}
+				switch now := inside.Add(mine); {
+				case now == 1000:
+					writes.Add(1)
+				case now < 1000:
+					reads.Add(1)
+				default:
+					t.Errorf("%d writers and %d readers at once", now/1000, now%1000)
+				}
+				inside.Add(-mine)
+				assert.NoError(t, lease.Release(t.Context()))
+			}
+		})
+	}
+	wg.Wait()
+	require.EqualValues(t, 40, writes.Load())
+	require.EqualValues(t, 120, reads.Load())
+}
+
+// TestDoShared runs under a reader's lease, whose loss is an error.
+func TestDoShared(t *testing.T) {
+	locktest.SharedWorld(t, func(t *testing.T, _ []*memnode.Node, a, b *redlock.Locker) {
+		ctx := t.Context()
+		require.NoError(t, a.DoShared(ctx, "x", func(ctx context.Context) error {
+			lease, ok := redlock.FromContext(ctx)
+			require.True(t, ok)
+			_, err := b.TryAcquire(t.Context(), "x")
+			require.ErrorIs(t, err, redlock.ErrHeld)
+			require.NoError(t, b.DoShared(t.Context(), "x", func(context.Context) error { return nil }))
+			return lease.Err()
+		}))
+		err := a.DoShared(ctx, "x", func(ctx context.Context) error {
+			lease, _ := redlock.FromContext(ctx)
+			require.NoError(t, b.Break(t.Context(), "x", lease.Token()))
+			<-ctx.Done()
+			return nil
+		})
+		require.ErrorIs(t, err, redlock.ErrLost)
+		_, err = b.TryAcquire(ctx, "x")
+		require.NoError(t, err)
+		require.ErrorIs(t, a.DoShared(ctx, "x", func(context.Context) error { return nil }, redlock.WithWait(0)), redlock.ErrHeld)
+	})
+}
+
+func TestInspectAndBreakAReader(t *testing.T) {
+	locktest.SharedWorld(t, func(t *testing.T, _ []*memnode.Node, a, b *redlock.Locker) {
+		ctx := t.Context()
+		one, err := a.AcquireShared(ctx, "x")
+		require.NoError(t, err)
+		two, err := a.AcquireShared(ctx, "x")
+		require.NoError(t, err)
+		synctest.Wait()
+		s, err := b.Inspect(ctx, "x")
+		require.NoError(t, err)
+		require.True(t, s.Known && s.Held)
+		require.Empty(t, s.Token)
+		require.ElementsMatch(t, []string{one.Token(), two.Token()}, s.Shared)
+		require.Greater(t, s.TTL, 9*time.Second)
+		require.Equal(t, s.Shared, s.Nodes[0].Shared)
+		require.NoError(t, b.Break(ctx, "x", one.Token()))
+		time.Sleep(5 * time.Second)
+		lost, ok := one.Err().(*redlock.LostError) //nolint:errorlint // the very one
+		require.True(t, ok, "%v", one.Err())
+		require.Equal(t, redlock.LostBroken, lost.Reason)
+		require.NoError(t, two.Err(), "no other reader")
+		s, err = b.Inspect(ctx, "x")
+		require.NoError(t, err)
+		require.Equal(t, []string{two.Token()}, s.Shared)
+		require.NoError(t, two.Release(ctx))
+		s, err = b.Inspect(ctx, "x")
+		require.NoError(t, err)
+		require.False(t, s.Held)
+	})
+}
+
+// TestAReaderThatDied leaves nothing behind that lives longer than its TTL, and a writer
+// that lost its lease to readers is told so.
+func TestAReaderThatDied(t *testing.T) {
+	locktest.SharedWorld(t, func(t *testing.T, mems []*memnode.Node, a, b *redlock.Locker) {
+		ctx := t.Context()
+		_, err := a.AcquireShared(ctx, "x", redlock.WithoutRenewal())
+		require.NoError(t, err)
+		began := time.Now()
+		writer, err := b.Acquire(ctx, "x", redlock.WithoutRenewal())
+		require.NoError(t, err)
+		require.InDelta(t, 10, time.Since(began).Seconds(), 1.2, "the TTL, and a poll")
+		synctest.Wait()
+		for _, n := range mems {
+			n.Delete("lock:x")
+		}
+		reader, err := a.AcquireShared(ctx, "x")
+		require.NoError(t, err)
+		require.ErrorIs(t, writer.Release(ctx), redlock.ErrLost)
+		synctest.Wait()
+		require.NoError(t, reader.Err())
+		tokens, _ := mems[0].Readers("lock:x")
+		require.Equal(t, []string{reader.Token()}, tokens, "a writer's delete leaves readers alone")
+		require.NoError(t, reader.Release(ctx))
+	})
+}

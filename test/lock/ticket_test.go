@@ -1,0 +1,256 @@
+package lock_test
+
+import (
+	"context"
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/token"
+	"github.com/redlock-go/redlock/internal/testing/locktest"
+)
+
+// givenAway has one Locker give a lease away that another one is to redeem.
+func givenAway(t *testing.T, stands time.Duration, opts ...redlock.LockOption) (giver, taker *redlock.Locker, old *redlock.Lease, ticket string) {
+	nodes := locktest.MemNodes(3)
+	giver, taker = locktest.OverMem(t, nodes), locktest.OverMem(t, nodes)
+	require.NoError(t, giver.Init(t.Context()))
+	old, err := giver.Acquire(t.Context(), "x", opts...)
+	require.NoError(t, err)
+	ticket, err = old.Ticket(t.Context(), stands)
+	require.NoError(t, err)
+	return giver, taker, old, ticket
+}
+
+// A lease goes to another process: at each moment somebody has the name, and the rest is kept out.
+func TestTicket(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		giver, taker, old, ticket := givenAway(t, time.Minute, redlock.WithFencing())
+		require.ErrorIs(t, context.Cause(old.Context()), redlock.ErrGivenAway)
+		require.ErrorIs(t, old.Err(), redlock.ErrReleased)
+		require.Equal(t, redlock.ErrGivenAway, old.Release(t.Context()), "which frees nothing")
+		require.Equal(t, redlock.ErrGivenAway, old.Extend(t.Context(), time.Second))
+		require.Zero(t, giver.Health(t.Context()).Leases)
+		_, err := old.Ticket(t.Context(), time.Minute)
+		require.Equal(t, redlock.ErrGivenAway, err)
+		for range 5 {
+			_, err := taker.TryAcquire(t.Context(), "x")
+			require.ErrorIs(t, err, redlock.ErrHeld)
+			time.Sleep(10 * time.Second)
+		}
+
+		lease, err := taker.Redeem(t.Context(), ticket, redlock.WithLabel("worker"))
+		require.NoError(t, err)
+		require.Greater(t, lease.Fence(), old.Fence())
+		require.NotEqual(t, old.Token(), lease.Token())
+		time.Sleep(time.Minute) // what the ticket had left to stand does not matter
+		require.NoError(t, lease.Err())
+		s, err := giver.Inspect(t.Context(), "x")
+		require.NoError(t, err)
+		require.Equal(t, []string{lease.Token(), "worker"}, []string{s.Token, s.Label})
+		for _, n := range s.Nodes {
+			require.Equal(t, lease.Token(), n.Token)
+		}
+
+		for i, l := range []*redlock.Locker{giver, taker} {
+			start := time.Now()
+			_, err = l.Redeem(t.Context(), ticket)
+			require.Zero(t, time.Since(start), "one round is enough")
+			var over *redlock.TicketError
+			require.ErrorAs(t, err, &over)
+			require.ErrorIs(t, err, redlock.ErrTicket)
+			require.Equal(t, redlock.TicketError{Name: "x", Used: i > 0}, *over, "the first one's mark has ended by now")
+		}
+		require.NoError(t, lease.Release(t.Context()))
+		next, err := giver.TryAcquire(t.Context(), "x", redlock.WithFencing())
+		require.NoError(t, err)
+		require.Greater(t, next.Fence(), lease.Fence())
+	})
+}
+
+// Nobody redeems it: the name is free when its time is up.
+func TestTicketThatNobodyRedeems(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, taker, _, ticket := givenAway(t, 35*time.Second)
+		start := time.Now()
+		lease, err := taker.Acquire(t.Context(), "x")
+		require.NoError(t, err)
+		require.InDelta(t, 35.5, time.Since(start).Seconds(), 0.6)
+		_, err = taker.Redeem(t.Context(), ticket)
+		require.ErrorIs(t, err, redlock.ErrTicket)
+		require.NoError(t, lease.Release(t.Context()))
+		_, err = taker.Redeem(t.Context(), ticket)
+		require.ErrorIs(t, err, redlock.ErrTicket, "a ticket does not acquire")
+	})
+}
+
+// A process may end once it has given its lease away.
+func TestTicketOutlivesItsProcess(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		giver, taker, _, ticket := givenAway(t, time.Minute, redlock.WithCrashPause(time.Minute))
+		require.NoError(t, giver.Close())
+		time.Sleep(50 * time.Second)
+		lease, err := taker.Redeem(t.Context(), ticket)
+		require.NoError(t, err)
+		_, err = taker.Redeem(t.Context(), ticket)
+		require.Equal(t, &redlock.TicketError{Name: "x", Used: true}, err)
+		require.NoError(t, lease.Release(t.Context()))
+		_, err = taker.TryAcquire(t.Context(), "x", redlock.WithCrashPause(time.Minute))
+		require.NoError(t, err, "who releases it does so for the giver, so no pause follows")
+	})
+}
+
+// Of many who redeem a ticket at the same moment one has the lease, or none where they split the nodes.
+func TestTicketIsRedeemedOnce(t *testing.T) {
+	giver, taker, _, ticket := givenAway(t, time.Minute)
+	var all sync.WaitGroup
+	leases, errs := make(chan *redlock.Lease, 20), make(chan error, 20)
+	for i := range 20 {
+		all.Go(func() {
+			lease, err := []*redlock.Locker{giver, taker}[i%2].Redeem(t.Context(), ticket)
+			if err != nil {
+				errs <- err
+				return
+			}
+			leases <- lease
+		})
+	}
+	all.Wait()
+	close(leases)
+	close(errs)
+	require.LessOrEqual(t, len(leases), 1)
+	for lease := range leases {
+		require.NoError(t, lease.Release(t.Context()))
+	}
+	for err := range errs {
+		require.ErrorIs(t, err, redlock.ErrTicket)
+	}
+}
+
+// What cannot be given away, and what is no ticket, is refused in words that say what to do.
+func TestTicketRefusals(t *testing.T) {
+	giver, taker, _, ticket := givenAway(t, time.Minute)
+	refused := func(err error, what string) {
+		t.Helper()
+		require.ErrorIs(t, err, redlock.ErrConfig)
+		require.ErrorContains(t, err, what)
+		require.NotContains(t, err.Error(), ticket)
+	}
+	for _, changed := range []string{"", "x", token.TicketKind, ticket[1:], ticket[:len(ticket)-3], ticket + "AAAA", ticket[:40] + "A" + ticket[41:]} {
+		_, err := taker.Redeem(t.Context(), changed)
+		refused(err, "changed on its way")
+	}
+	other := locktest.OverMem(t, locktest.MemNodes(3), redlock.WithKeyPrefix("other:"))
+	_, err := other.Redeem(t.Context(), ticket)
+	refused(err, `key prefix "lock:"`)
+	_, err = redlock.Shard(other).Redeem(t.Context(), ticket)
+	refused(err, `key prefix "lock:"`)
+	_, err = locktest.OverMem(t, locktest.MemNodes(3)).Redeem(t.Context(), ticket)
+	require.Error(t, err, "of other nodes")
+
+	lease, err := redlock.Shard(taker).Redeem(t.Context(), ticket) // which all of that left as it was
+	require.NoError(t, err)
+	for _, stands := range []time.Duration{0, -1, 25 * time.Hour} {
+		_, err = lease.Ticket(t.Context(), stands)
+		refused(err, "must stand")
+	}
+	inner, err := taker.Acquire(lease.Context(), "x", redlock.WithReentry())
+	require.NoError(t, err)
+	_, err = inner.Ticket(t.Context(), time.Minute)
+	refused(err, "nested")
+	both, err := giver.AcquireAll(t.Context(), []string{"y", "z"})
+	require.NoError(t, err)
+	_, err = both.Ticket(t.Context(), time.Minute)
+	refused(err, "one name")
+	again, err := giver.Acquire(t.Context(), "job", redlock.WithOncePer(time.Hour), redlock.WithRerun())
+	require.NoError(t, err)
+	_, err = again.Ticket(t.Context(), time.Minute)
+	refused(err, "repeat it")
+	require.NoError(t, again.Err())
+	require.NoError(t, lease.Err(), "a refusal changes nothing")
+	err = giver.Do(t.Context(), "do", func(ctx context.Context) error {
+		inside, _ := redlock.FromContext(ctx)
+		_, err := inside.Ticket(t.Context(), time.Minute)
+		return err
+	})
+	require.Equal(t, redlock.ErrGivenAway, err)
+}
+
+// Neither the ticket nor an error of it shows the token to a reader, and any JSON carries it.
+func TestTicketIsText(t *testing.T) {
+	_, taker, old, ticket := givenAway(t, time.Minute)
+	require.NotContains(t, ticket, old.Token())
+	require.Regexp(t, `^[-_.A-Za-z0-9]{100,500}$`, ticket)
+	data, err := base64.RawURLEncoding.DecodeString(ticket[len(token.TicketKind):])
+	require.NoError(t, err)
+	require.True(t, json.Valid(data[token.TicketSum:]))
+	lease, err := taker.Redeem(t.Context(), ticket)
+	require.NoError(t, err)
+	_, err = taker.Redeem(t.Context(), ticket)
+	require.NotContains(t, err.Error(), old.Token())
+	require.NotContains(t, errors.Join(err).Error(), lease.Token())
+}
+
+// Where no majority confirms a ticket there is none, and the lease goes on.
+func TestTicketWithoutAMajority(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		nodes := locktest.InitialisedNodes(t, 3)
+		l := locktest.OverMem(t, nodes)
+		lease, err := l.Acquire(t.Context(), "x")
+		require.NoError(t, err)
+		nodes[0].Hang()
+		nodes[1].Hang()
+		_, err = lease.Ticket(t.Context(), time.Hour)
+		require.ErrorIs(t, err, redlock.ErrNoQuorum)
+		require.NoError(t, lease.Err())
+		require.Less(t, time.Until(lease.Until()), locktest.DefaultTTL, "nobody relies on a key for longer")
+		nodes[0].Resume()
+		nodes[1].Resume()
+		time.Sleep(time.Minute)
+		require.Less(t, time.Until(lease.Until()), locktest.DefaultTTL)
+		require.NoError(t, lease.Release(t.Context()))
+	})
+}
+
+// Clients that know no tickets see a holder all the time, before the ticket is redeemed and after.
+func TestTicketAndOlderClients(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		nodes := locktest.InitialisedNodes(t, 3)
+		l := locktest.OverMem(t, nodes)
+		keptOut := func() {
+			t.Helper()
+			synctest.Wait() // the last of the nodes, too
+			for _, n := range nodes {
+				r := make([]backend.Reply, 3)
+				require.NoError(t, n.Exec(n.NewSession(), []backend.Call{
+					{Op: backend.Acquire, Key: "lock:x", Token: "old", TTL: time.Second},
+					{Op: backend.Extend, Key: "lock:x", Token: "old", MarkKey: backend.MarkKey("lock:x", "old"), TTL: time.Second},
+					{Op: backend.Release, Key: "lock:x", Token: "old", WakeKey: backend.WakePrefix + "lock:x"},
+				}, r))
+				require.Equal(t, []backend.Code{backend.Held, backend.Other, backend.Gone}, []backend.Code{r[0].Code, r[1].Code, r[2].Code})
+			}
+		}
+		lease, err := l.Acquire(t.Context(), "x")
+		require.NoError(t, err)
+		synctest.Wait() // what was not sent by then is not sent for a ticket
+		ticket, err := lease.Ticket(t.Context(), time.Hour)
+		require.NoError(t, err)
+		keptOut()
+		lease, err = l.Redeem(t.Context(), ticket)
+		require.NoError(t, err)
+		keptOut()
+		require.NoError(t, lease.Release(t.Context()))
+		synctest.Wait()
+		for _, n := range nodes {
+			require.NotContains(t, n.Keys(), "lock:x")
+		}
+	})
+}

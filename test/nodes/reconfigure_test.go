@@ -1,0 +1,287 @@
+package nodes_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/seal"
+	"github.com/redlock-go/redlock/internal/memnode"
+	"github.com/redlock-go/redlock/internal/testing/locktest"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
+)
+
+var oldList, newList = []int{0, 1, 2}, []int{2, 3, 4}
+
+func TestReconfigureMovesADeployment(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mems := locktest.MemNodes(5)
+		was := locktest.OverList(t, locktest.ListOf(mems, oldList), 0)
+		require.NoError(t, was.Init(t.Context()))
+		lease, err := was.Acquire(t.Context(), "x")
+		require.NoError(t, err)
+		now := locktest.OverList(t, locktest.ListOf(mems, newList), 1)
+		_, err = now.TryAcquire(t.Context(), "x")
+		require.Error(t, err)
+		synctest.Wait()
+		_, err = now.TryAcquire(t.Context(), "x")
+		require.ErrorIs(t, err, redlock.ErrConfig, "nobody moved anything yet")
+
+		require.NoError(t, now.Reconfigure(t.Context(), locktest.ListOf(mems, oldList)))
+		_, err = now.TryAcquire(t.Context(), "x")
+		require.ErrorIs(t, err, redlock.ErrQuarantined)
+		_, err = was.TryAcquire(t.Context(), "y")
+		require.Error(t, err, "two of its three nodes have left")
+		synctest.Wait()
+		_, err = was.TryAcquire(t.Context(), "y")
+		require.ErrorIs(t, err, redlock.ErrConfig)
+		require.ErrorContains(t, err, "list")
+		second, err := now.Acquire(t.Context(), "x")
+		require.NoError(t, err)
+		require.Error(t, lease.Err(), "the old lease ended before")
+		require.NoError(t, second.Release(t.Context()))
+		require.NoError(t, now.Reconfigure(t.Context(), locktest.ListOf(mems, oldList)), "again does nothing")
+		require.NoError(t, now.Do(t.Context(), "x", func(context.Context) error { return nil }, redlock.WithWait(0)))
+	})
+}
+
+// TestReconfigureNeedsBothLists: one node that does not answer stops it before
+// anything is written, unless it is said to be gone; and what was begun goes on.
+func TestReconfigureNeedsBothLists(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mems := locktest.MemNodes(5)
+		was := locktest.OverList(t, locktest.ListOf(mems, oldList), 0)
+		require.NoError(t, was.Init(t.Context()))
+		now := locktest.OverList(t, locktest.ListOf(mems, newList), 1)
+		from := locktest.ListOf(mems, oldList)
+		for _, dead := range []int{0, 2, 4} {
+			mems[dead].Kill()
+			var q *redlock.QuorumError
+			require.ErrorAs(t, now.Reconfigure(t.Context(), from), &q, "node %d is dead", dead)
+			mems[dead].Start()
+			require.Zero(t, sealedAs(mems, seal.Moving)+sealedAs(mems, seal.Retired), "nothing was written")
+		}
+		mems[0].Kill()
+		require.ErrorIs(t, now.Reconfigure(t.Context(), from, from[0], from[1]), redlock.ErrConfig, "a majority of the old list")
+		require.ErrorIs(t, now.Reconfigure(t.Context(), from, from[0], from[2]), redlock.ErrConfig, "gone and in the new list")
+		require.NoError(t, now.Reconfigure(t.Context(), from, from[0]))
+		require.NoError(t, now.Do(t.Context(), "x", func(context.Context) error { return nil }))
+	})
+}
+
+// sealedAs counts the servers whose seal has a mode.
+func sealedAs(mems []*memnode.Node, mode string) (n int) {
+	for _, m := range mems {
+		if text, _, _ := m.Get("redlock:seal:lock:"); text != "" {
+			if s, ok := seal.Parse(text); ok && s.Mode == mode {
+				n++
+			}
+		}
+	}
+	return n
+}
+
+// TestReconfigureInterrupted stops it in each phase, and goes on or back.
+func TestReconfigureInterrupted(t *testing.T) {
+	for _, undo := range []bool{false, true} {
+		t.Run(fmt.Sprint("undo ", undo), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				mems := locktest.MemNodes(5)
+				was := locktest.OverList(t, locktest.ListOf(mems, oldList), 0)
+				require.NoError(t, was.Init(t.Context()))
+				now := locktest.OverList(t, locktest.ListOf(mems, newList), 1)
+				from, to := locktest.ListOf(mems, oldList), locktest.ListOf(mems, newList)
+				mems[4].Refuse(backend.Seal, errors.New("OOM command not allowed"))
+				require.ErrorContains(t, now.Reconfigure(t.Context(), from), "must be repeated")
+				require.Equal(t, 4, sealedAs(mems, seal.Moving))
+				for _, l := range []*redlock.Locker{was, now} {
+					_, err := l.TryAcquire(t.Context(), "x")
+					require.Error(t, err)
+					synctest.Wait()
+					_, err = l.TryAcquire(t.Context(), "x")
+					require.ErrorIs(t, err, redlock.ErrConfig)
+					require.ErrorContains(t, err, "was begun and not finished")
+				}
+				require.ErrorIs(t, was.Reseal(t.Context()), redlock.ErrConfig, "it does not take the change for its own")
+				mems[4].Refuse(backend.Seal, nil)
+				if undo {
+					require.NoError(t, was.UndoReconfigure(t.Context(), to))
+					require.NoError(t, was.Do(t.Context(), "x", func(context.Context) error { return nil }))
+					require.Equal(t, 2, sealedAs(mems, seal.Retired))
+				}
+				require.NoError(t, now.Reconfigure(t.Context(), from))
+				require.Equal(t, 3, sealedAs(mems, seal.Strict))
+				require.NoError(t, now.Do(t.Context(), "x", func(context.Context) error { return nil }))
+				require.ErrorIs(t, was.UndoReconfigure(t.Context(), to), redlock.ErrConfig, "too late")
+			})
+		})
+	}
+}
+
+func TestReconfigureRefuses(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mems := locktest.MemNodes(6)
+		was := locktest.OverList(t, locktest.ListOf(mems, oldList), 3)
+		from := locktest.ListOf(mems, oldList)
+		require.ErrorContains(t, locktest.OverList(t, locktest.ListOf(mems, newList), 4).Reconfigure(t.Context(), from), "nothing to move")
+		require.NoError(t, was.Init(t.Context()))
+		require.ErrorContains(t, locktest.OverList(t, locktest.ListOf(mems, newList), 3).Reconfigure(t.Context(), from), "take 4")
+		require.NoError(t, locktest.OverList(t, locktest.ListOf(mems, []int{5}), 0).Init(t.Context()))
+		err := locktest.OverList(t, locktest.ListOf(mems, []int{3, 4, 5}), 4).Reconfigure(t.Context(), from)
+		require.ErrorIs(t, err, redlock.ErrConfig, "a node of somebody else")
+		require.ErrorContains(t, err, "mem5")
+		require.ErrorIs(t, locktest.OverList(t, locktest.ListOf(mems, newList), 4).Reconfigure(t.Context(), append(from[:2:2], from[0])), redlock.ErrConfig, "listed twice")
+		_, err = redlock.New(from, redlock.WithListVersion(-1))
+		require.ErrorIs(t, err, redlock.ErrConfig)
+	})
+}
+
+func TestRetire(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mems := locktest.MemNodes(4)
+		was := locktest.OverList(t, locktest.ListOf(mems, oldList), 0)
+		require.NoError(t, was.Init(t.Context()))
+		require.NoError(t, locktest.OverList(t, locktest.ListOf(mems, []int{0}), 0).Retire(t.Context()))
+		var err error
+		for range 10 { // two of three may be faster than the one that tells
+			var lease *redlock.Lease
+			if lease, err = was.TryAcquire(t.Context(), "x"); err != nil {
+				break
+			}
+			require.NoError(t, lease.Release(t.Context()))
+			synctest.Wait()
+		}
+		require.ErrorIs(t, err, redlock.ErrConfig)
+		require.ErrorContains(t, err, "mem0")
+		require.ErrorContains(t, err, "retired")
+		synctest.Wait() // what it had set is deleted
+		now := locktest.OverList(t, locktest.ListOf(mems, []int{1, 2, 3}), 0)
+		require.NoError(t, now.Do(t.Context(), "x", func(context.Context) error { return nil }, redlock.WithWait(0)), "the newcomer is a node that forgot, and two vote")
+	})
+}
+
+// A change and its undo that stop each other leave a state from which the change
+// goes on.
+func TestReconfigureAfterAnUndoThatStopped(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mems := locktest.MemNodes(5)
+		was := locktest.OverList(t, locktest.ListOf(mems, oldList), 0)
+		require.NoError(t, was.Init(t.Context()))
+		now := locktest.OverList(t, locktest.ListOf(mems, newList), 1)
+		from, to := locktest.ListOf(mems, oldList), locktest.ListOf(mems, newList)
+		require.NoError(t, was.UndoReconfigure(t.Context(), to), "nothing was begun")
+		require.NoError(t, was.Do(t.Context(), "x", func(context.Context) error { return nil }, redlock.WithWait(0)))
+		mems[4].Refuse(backend.Seal, errors.New("OOM command not allowed"))
+		require.Error(t, now.Reconfigure(t.Context(), from))
+		mems[4].Refuse(backend.Seal, nil)
+		mems[0].Refuse(backend.Seal, errors.New("OOM command not allowed"))
+		require.ErrorContains(t, was.UndoReconfigure(t.Context(), to), "must be repeated")
+		mems[0].Refuse(backend.Seal, nil)
+		require.NoError(t, now.Reconfigure(t.Context(), from))
+		require.Equal(t, 3, sealedAs(mems, seal.Strict))
+		require.NoError(t, now.Do(t.Context(), "x", func(context.Context) error { return nil }))
+		require.ErrorIs(t, was.UndoReconfigure(t.Context(), to), redlock.ErrConfig)
+	})
+}
+
+func TestReconfigureOneServerUnderTwoNames(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mems := locktest.MemNodes(5)
+		require.NoError(t, locktest.OverList(t, locktest.ListOf(mems, oldList), 0).Init(t.Context()))
+		from := locktest.ListOf(mems, oldList)
+		locktest.SetAddress(&from[2], "elsewhere")
+		err := locktest.OverList(t, locktest.ListOf(mems, newList), 1).Reconfigure(t.Context(), from)
+		require.ErrorIs(t, err, redlock.ErrConfig)
+		require.ErrorContains(t, err, "the same server")
+		require.Zero(t, sealedAs(mems, seal.Moving))
+	})
+}
+
+// TestReconfigureUnderFaults moves a deployment while its nodes die, hang, lose
+// replies and forget, with clients of both lists at work: at no time do two hold.
+func TestReconfigureUnderFaults(t *testing.T) {
+	for seed := range uint64(testmain.Share(t, 20)) {
+		synctest.Test(t, func(t *testing.T) { moveUnderFaults(t, rand.New(rand.NewPCG(seed, 7))) })
+	}
+}
+
+func moveUnderFaults(t *testing.T, rnd *rand.Rand) {
+	mems := locktest.MemNodes(7)
+	lists := [][2][]int{{{0, 1, 2}, {2, 3, 4}}, {{0, 1, 2}, {3, 4, 5}}, {{0, 1, 2}, {0, 1, 2, 3, 4}}, {{0, 1, 2, 3, 4}, {2, 3, 4, 5, 6}}, {{0, 1, 2}, {0, 1, 3}}}
+	pair := lists[rnd.IntN(len(lists))]
+	was := locktest.OverList(t, locktest.ListOf(mems, pair[0]), 0)
+	require.NoError(t, was.Init(t.Context()))
+	end := time.Now().Add(25 * time.Second)
+	held := make(map[string]*redlock.Lease) // by the client: all goroutines of a bubble may be asked
+	guard := make(chan struct{}, 1)
+	done := make(chan struct{}, 2)
+	work := func(who, rival string, l *redlock.Locker, rnd *rand.Rand) {
+		for time.Now().Before(end) {
+			lease, err := l.TryAcquire(t.Context(), "x")
+			if err == nil {
+				guard <- struct{}{}
+				if other := held[rival]; other != nil && other.Err() == nil {
+					t.Errorf("%v: %s got x while %s held it", pair, who, rival)
+				}
+				held[who] = lease
+				<-guard
+				time.Sleep(time.Duration(rnd.IntN(3000)) * time.Millisecond)
+				guard <- struct{}{}
+				delete(held, who)
+				<-guard
+				_ = lease.Release(t.Context())
+			}
+			time.Sleep(time.Duration(1+rnd.IntN(40)) * time.Millisecond)
+		}
+		done <- struct{}{}
+	}
+	now := locktest.OverList(t, locktest.ListOf(mems, pair[1]), 1)
+	go work("old", "new", was, rand.New(rand.NewPCG(rnd.Uint64(), 1)))
+	twin := locktest.OverList(t, locktest.ListOf(mems, pair[1]), 1)
+	go work("new", "old", twin, rand.New(rand.NewPCG(rnd.Uint64(), 2)))
+	go func(rnd *rand.Rand) {
+		for time.Now().Before(end.Add(-2 * time.Second)) {
+			time.Sleep(time.Duration(rnd.IntN(1500)) * time.Millisecond)
+			i := rnd.IntN(len(mems))
+			switch n := mems[i]; rnd.IntN(5) {
+			case 0:
+				n.Kill()
+			case 1:
+				n.Hang()
+			case 2:
+				n.LoseReplies(true)
+			case 3:
+				if slices.Contains(pair[1], i) { // what leaves must not forget
+					n.Forget()
+				}
+			}
+			time.Sleep(time.Duration(rnd.IntN(700)) * time.Millisecond)
+			mems[i].Resume()
+			mems[i].LoseReplies(false)
+			mems[i].Start()
+		}
+		done <- struct{}{}
+	}(rand.New(rand.NewPCG(rnd.Uint64(), 3)))
+	from, to := locktest.ListOf(mems, pair[0]), locktest.ListOf(mems, pair[1])
+	for tries := 0; time.Now().Before(end); tries++ {
+		time.Sleep(time.Duration(rnd.IntN(1500)) * time.Millisecond)
+		if now.Reconfigure(t.Context(), from) != nil && rnd.IntN(4) == 0 {
+			_ = was.UndoReconfigure(t.Context(), to)
+		}
+	}
+	for range 3 {
+		<-done
+	}
+	require.NoError(t, was.Close())
+	require.NoError(t, now.Reconfigure(t.Context(), from))
+	require.NoError(t, now.Do(t.Context(), "x", func(context.Context) error { return nil }))
+}

@@ -1,0 +1,119 @@
+package nodes_test
+
+import (
+	"context"
+	"log/slog"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/core/seal"
+	"github.com/redlock-go/redlock/internal/memnode"
+	"github.com/redlock-go/redlock/internal/testing/locktest"
+)
+
+// Who forgot is sealed without the nodes that are down where one of the others shows that
+// the list is in force. Otherwise an empty server in the place of the lost one does it.
+func TestAPowerCutThatOneNodeDoesNotSurvive(t *testing.T) {
+	for name, forgets := range map[string]bool{"with append-only files": false, "without": true} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				mems := locktest.MemNodes(3)
+				quiet := redlock.WithLogger(slog.New(slog.DiscardHandler))
+				require.NoError(t, locktest.OverList(t, locktest.ListOf(mems, []int{0, 1, 2}), 0).Init(t.Context()))
+				for _, n := range mems {
+					n.Kill()
+				}
+				for _, n := range mems[:2] {
+					if n.Start(); forgets {
+						n.Forget()
+					}
+				}
+				l := locktest.OverList(t, locktest.ListOf(mems, []int{0, 1, 2}), 0, quiet)
+				_, err := l.Acquire(t.Context(), "x", redlock.WithWait(10*time.Second))
+				if !forgets {
+					require.NoError(t, err)
+					return
+				}
+				require.ErrorIs(t, err, redlock.ErrQuarantined)
+				require.ErrorContains(t, err, "put an empty server in the place")
+				mems[2].Forget()
+				lease, err := l.Acquire(t.Context(), "x", redlock.WithWait(10*time.Second))
+				require.NoError(t, err)
+				require.NoError(t, lease.Release(t.Context()))
+			})
+		})
+	}
+}
+
+// A seal that was written by a clock that is an hour fast costs a quarantine, and no hour:
+// whoever watches it for so long says so to those who do not live to.
+func TestASealFromTheFuture(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mems := locktest.MemNodes(3)
+		fast := locktest.OverMem(t, mems, redlock.WithMaxTTL(time.Second), redlock.WithTTL(time.Second), redlock.WithClock(locktest.OffClock{By: time.Hour}))
+		require.NoError(t, fast.Init(t.Context()))
+		for _, n := range mems {
+			n.Forget()
+		}
+		_, err := fast.TryAcquire(t.Context(), "x")
+		require.ErrorIs(t, err, redlock.ErrQuarantined)
+		time.Sleep(seal.Quarantine(time.Second) + time.Second)
+		for range 3 {
+			l := locktest.OverMem(t, mems, redlock.WithMaxTTL(time.Second), redlock.WithTTL(time.Second))
+			require.NoError(t, l.Do(t.Context(), "job", func(context.Context) error { return nil }, redlock.WithWait(0)))
+			require.NoError(t, l.Close())
+		}
+	})
+}
+
+// A node that comes back with the seal of an earlier setting, from an old snapshot, costs
+// its own vote, also once it is shut down. Where most nodes bear such a one it is this
+// client that has the wrong setting.
+func TestASealThatIsLeftOverCostsOneVote(t *testing.T) {
+	for what, change := range map[string]func(t *testing.T, mems []*memnode.Node) (now *redlock.Locker){
+		"another max TTL": func(t *testing.T, mems []*memnode.Node) *redlock.Locker {
+			l := locktest.OverMem(t, mems, redlock.WithMaxTTL(2*time.Second), redlock.WithTTL(time.Second))
+			require.NoError(t, l.Reseal(t.Context()))
+			return l
+		},
+		"an older list": func(t *testing.T, mems []*memnode.Node) *redlock.Locker {
+			l := locktest.OverList(t, locktest.ListOf(mems, []int{0, 1, 2, 3, 4}), 1)
+			require.NoError(t, l.Reconfigure(t.Context(), locktest.ListOf(mems, []int{0, 1, 2, 3, 4})))
+			return l
+		},
+	} {
+		t.Run(what, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				mems := locktest.MemNodes(5)
+				old := locktest.OverList(t, locktest.ListOf(mems, []int{0, 1, 2, 3, 4}), 0)
+				require.NoError(t, old.Init(t.Context()))
+				before := mems[0].Snapshot()
+				l := change(t, mems)
+				time.Sleep(time.Minute)
+				works := func() {
+					t.Helper()
+					for range 3 {
+						require.NoError(t, l.Do(t.Context(), "x", func(context.Context) error { return nil }, redlock.WithWait(0)))
+					}
+				}
+				works()
+				mems[0].Reset()
+				mems[0].Restore(before)
+				works()
+				require.False(t, l.Check(t.Context())[0].OK)
+				mems[1].Forget() // who forgot is sealed nevertheless
+				works()
+				time.Sleep(10 * time.Second)
+				require.False(t, locktest.NodesOf(l).Voters[1].Quarantined())
+				_, err := old.TryAcquire(t.Context(), "x")
+				require.ErrorIs(t, err, redlock.ErrConfig) // beside a dead node, the order of the answers would decide the kind
+				mems[0].Kill()
+				works()
+			})
+		})
+	}
+}

@@ -1,0 +1,278 @@
+package repo_test
+
+import (
+	"encoding/json"
+	"errors"
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"io"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+)
+
+// The dependency list is a promise to users, so a test keeps it, not a review:
+// who imports redlock gets these modules and no more.
+
+const (
+	self = "github.com/redlock-go/redlock"
+	core = self + "/internal/core"
+)
+
+// direct is what our own code may import, indirect what those modules bring
+// along (go-redis the first two, go-multierror the third).
+var (
+	direct = []string{
+		"github.com/redis/go-redis/v9", "github.com/google/uuid", "github.com/hashicorp/go-multierror", "golang.org/x/sys",
+	}
+	indirect = []string{
+		"github.com/cespare/xxhash/v2", "go.uber.org/atomic", "github.com/hashicorp/errwrap",
+	}
+)
+
+// pkg is what go list says of a package.
+type pkg struct {
+	ImportPath string
+	Imports    []string
+	Standard   bool
+	Error      *struct{ Err string }
+}
+
+// graph is a non-test build: packages by import path.
+type graph map[string]pkg
+
+// listDeps asks the go command for all that a package's build reaches.
+func listDeps(t *testing.T, goos, root string) graph {
+	t.Helper()
+	var stderr strings.Builder
+	cmd := exec.CommandContext(t.Context(), "go", "list", "-e", "-deps", "-json=ImportPath,Imports,Standard,Error", root)
+	cmd.Env = append(os.Environ(), "GOOS="+goos, "CGO_ENABLED=0")
+	cmd.Stderr = &stderr
+	out, err := cmd.Output()
+	if err != nil {
+		t.Fatalf("go list -deps %s: %v\n%s", root, err, stderr.String())
+	}
+	g, dec := graph{}, json.NewDecoder(strings.NewReader(string(out)))
+	for {
+		var p pkg
+		if err := dec.Decode(&p); errors.Is(err, io.EOF) {
+			return g
+		} else if err != nil {
+			t.Fatalf("reading go list: %v", err)
+		}
+		if p.Error != nil {
+			t.Fatalf("go list -deps %s: %s: %s", root, p.ImportPath, p.Error.Err)
+		}
+		g[p.ImportPath] = p
+	}
+}
+
+// chain is how the build comes from one package to another, by the shortest way.
+func (g graph) chain(from, to string) string {
+	came, queue := map[string]string{from: ""}, []string{from}
+	for len(queue) > 0 && queue[0] != to {
+		for _, next := range g[queue[0]].Imports {
+			if _, seen := came[next]; !seen {
+				came[next] = queue[0]
+				queue = append(queue, next)
+			}
+		}
+		queue = queue[1:]
+	}
+	var way []string
+	for at := to; at != ""; at = came[at] {
+		way = append(way, at)
+	}
+	slices.Reverse(way)
+	return strings.Join(way, " → ")
+}
+
+// within reports whether a package belongs to one of the trees.
+func within(path string, trees ...string) bool {
+	return slices.ContainsFunc(trees, func(tree string) bool {
+		return path == tree || strings.HasPrefix(path, tree+"/")
+	})
+}
+
+// offences are the packages that the promise does not cover, each with its chain.
+func (g graph) offences(root string) []string {
+	var bad []string
+	for path, p := range g {
+		switch {
+		case p.Standard, within(path, direct...), within(path, indirect...):
+			continue
+		case !within(path, self):
+			bad = append(bad, "a module that is not on the list: "+g.chain(root, path))
+			continue
+		case path != self && !within(path, core):
+			bad = append(bad, "the root reaches only internal/core of this module: "+g.chain(root, path))
+		}
+		for _, next := range p.Imports { // our code must not lean on what others bring along
+			if within(next, indirect...) {
+				bad = append(bad, "not ours to import, it only comes along: "+path+" → "+next)
+			}
+		}
+	}
+	slices.Sort(bad)
+	return bad
+}
+
+func TestDependencies(t *testing.T) {
+	for _, goos := range []string{"linux", "darwin", "windows"} {
+		t.Run(goos, func(t *testing.T) {
+			for _, bad := range listDeps(t, goos, self).offences(self) {
+				t.Errorf("%s\nThe root's build reaches the standard library, %s and what those need. "+
+					"Move the code to a package above, or to a nested module.", bad, strings.Join(direct, ", "))
+			}
+		})
+	}
+}
+
+func TestDependenciesHaveTeeth(t *testing.T) {
+	std := pkg{Standard: true}
+	g := graph{
+		self:                            {Imports: []string{"time", self + "/internal/core/backend", "github.com/redis/go-redis/v9"}},
+		self + "/internal/core/backend": {Imports: []string{"example.org/x"}},
+		self + "/internal/cli":          {Imports: []string{"go.uber.org/atomic"}},
+		"example.org/x":                 {Imports: []string{"time", self + "/internal/cli"}},
+		"time":                          std, "go.uber.org/atomic": {},
+		"github.com/redis/go-redis/v9": {Imports: []string{"go.uber.org/atomic"}},
+	}
+	want := []string{
+		"a module that is not on the list: " + self + " → " + self + "/internal/core/backend → example.org/x",
+		"not ours to import, it only comes along: " + self + "/internal/cli → go.uber.org/atomic",
+		"the root reaches only internal/core of this module: " +
+			self + " → " + self + "/internal/core/backend → example.org/x → " + self + "/internal/cli",
+	}
+	if got := g.offences(self); !slices.Equal(got, want) {
+		t.Errorf("offences:\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
+	}
+}
+
+// Leader election and the resource's side of fencing show that the public API
+// is enough, so they use nothing else.
+func TestBesideTheRootOnlyThePublicAPI(t *testing.T) {
+	for _, dir := range []string{"election", "fence", "promredlock"} {
+		if _, err := os.Stat(dir); errors.Is(err, fs.ErrNotExist) {
+			t.Logf("no %s yet", dir)
+			continue
+		}
+		root := self + "/" + dir
+		for _, next := range listDeps(t, "linux", root)[root].Imports {
+			if within(next, self+"/internal") {
+				t.Errorf("%s imports %s: it may only use the public API", root, next)
+			}
+		}
+	}
+}
+
+// impure are the lines of a file that know more than they should: a Redis, a
+// server, the network, a goroutine, channel or clock.
+func impure(t *testing.T, name string, src any) []string {
+	t.Helper()
+	fset := token.NewFileSet()
+	file, err := parser.ParseFile(fset, name, src, parser.SkipObjectResolution)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var bad []string
+	add := func(at ast.Node, what string) { bad = append(bad, fset.Position(at.Pos()).String()+": "+what) }
+	for _, spec := range file.Imports {
+		path, _ := strconv.Unquote(spec.Path.Value)
+		standard := !strings.Contains(strings.Split(path, "/")[0], ".")
+		if within(path, "net", "os") || !standard && !within(path, "github.com/hashicorp/go-multierror", core) || within(path, core+"/redisconn", core+"/nodeset") {
+			add(spec, "imports "+path)
+		}
+	}
+	ast.Inspect(file, func(n ast.Node) bool {
+		switch n := n.(type) {
+		case *ast.GoStmt:
+			add(n, "starts a goroutine")
+		case *ast.ChanType, *ast.SendStmt, *ast.SelectStmt:
+			add(n, "uses a channel")
+		case *ast.SelectorExpr:
+			clock := []string{"Now", "Since", "Until", "After", "AfterFunc", "NewTimer", "NewTicker", "Tick", "Sleep"}
+			if x, ok := n.X.(*ast.Ident); ok && x.Name == "time" && slices.Contains(clock, n.Sel.Name) {
+				add(n, "asks a clock: time."+n.Sel.Name)
+			}
+		}
+		return true
+	})
+	return bad
+}
+
+func TestPureFiles(t *testing.T) {
+	files := []string{"quorum.go", "clock.go"}
+	for _, folder := range []string{"internal/core/protocol", "internal/core/vote"} {
+		sources, err := filepath.Glob(folder + "/*.go")
+		if err != nil || len(sources) == 0 {
+			t.Fatalf("no sources in %s: %v", folder, err)
+		}
+		files = append(files, slices.DeleteFunc(sources, func(name string) bool { return strings.HasSuffix(name, "_test.go") })...)
+	}
+	for _, name := range files {
+		for _, bad := range impure(t, name, nil) {
+			t.Errorf("%s\nThis file knows no Redis, no network, no goroutine and no clock: pass in what it needs.", bad)
+		}
+	}
+}
+
+func TestPureFilesHaveTeeth(t *testing.T) {
+	const src = `package p
+import ("net/url"; "time"; "github.com/redis/go-redis/v9"; "github.com/redlock-go/redlock/internal/core/vote"; "github.com/redlock-go/redlock/internal/core/redisconn")
+func f(c chan int) { go f(nil); c <- 1; _ = time.Now(); _ = time.Second }`
+	if got := impure(t, "x.go", src); len(got) != 7 {
+		t.Errorf("%d findings, want 7 (3 imports, chan, go, send, Now):\n%s", len(got), strings.Join(got, "\n"))
+	}
+}
+
+// layers are the packages that the lock is made of, the lowest first. Each may import those before
+// it, and no other of this module.
+var layers = []string{
+	"clock", "vote", "diag", "backend", "seal", "config", "token", "schedule", "redisconn",
+	"node", "sentinel", "cluster", "events", "fencing", "nodeset", "marker", "inspect", "waiters", "protocol",
+}
+
+// upward are the imports of a build that do not run down.
+func (g graph) upward() (bad []string) {
+	for i, name := range layers {
+		path := core + "/" + name
+		if _, ok := g[path]; !ok {
+			bad = append(bad, path+" is no part of the lock: take it off the list")
+		}
+		for _, next := range g[path].Imports {
+			if low, own := strings.CutPrefix(next, self); own && !slices.Contains(layers[:i], strings.TrimPrefix(low, "/internal/core/")) {
+				bad = append(bad, path+" imports "+next+", which is not below it")
+			}
+		}
+	}
+	return bad
+}
+
+func TestImportsRunDown(t *testing.T) {
+	g := listDeps(t, "linux", self)
+	for _, bad := range g.upward() {
+		t.Error(bad)
+	}
+	for path := range g {
+		if name, own := strings.CutPrefix(path, core+"/"); own && !slices.Contains(layers, name) {
+			t.Errorf("%s is under the lock, and has no layer: say in layers what it may know", path)
+		}
+	}
+}
+
+func TestImportsRunDownHasTeeth(t *testing.T) {
+	g := graph{self + "/internal/core/clock": {Imports: []string{self + "/internal/core/node"}}, self + "/internal/core/node": {Imports: []string{self}}}
+	bad := strings.Join(g.upward(), "\n")
+	for _, want := range []string{"clock imports " + self + "/internal/core/node,", "node imports " + self + ",", "backend is no part"} {
+		if !strings.Contains(bad, want) {
+			t.Errorf("no finding says %q in\n%s", want, bad)
+		}
+	}
+}
