@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"log"
 	"log/slog"
+	"net/http"
+	"net/http/httptest"
 	"time"
 
 	"github.com/redlock-go/redlock"
@@ -224,4 +226,512 @@ func ExampleWithHooks() {
 	// Output:
 	// acquired invoice:42 <nil>
 	// released [invoice:42] <nil>
+}
+
+// Every host starts the nightly job, and one runs it.
+func ExampleWithOncePer() {
+	locker, _ := example()
+	defer locker.Close()
+	ctx := context.Background()
+	report := func(context.Context) error {
+		fmt.Println("writing the report")
+		return nil
+	}
+
+	nightly := func() error {
+		err := locker.Do(ctx, "nightly-report", report, redlock.WithOncePer(12*time.Hour))
+		if errors.Is(err, redlock.ErrDone) {
+			return nil // another host has run it
+		}
+		return err
+	}
+	fmt.Println(nightly(), nightly(), nightly()) // on three hosts, one after the other
+	// Output:
+	// writing the report
+	// <nil> <nil> <nil>
+}
+
+func ExampleLocker_LastRun() {
+	locker, _ := example()
+	defer locker.Close()
+	ctx := context.Background()
+	report := func(context.Context) error { return nil }
+	if err := locker.Do(ctx, "nightly-report", report, redlock.WithOncePer(12*time.Hour), redlock.WithLabel("host1")); err != nil {
+		panic(err)
+	}
+
+	run, err := locker.LastRun(ctx, "nightly-report")
+	if err != nil {
+		panic(err)
+	}
+	if run != nil {
+		fmt.Println("done by", run.Label)
+	}
+	// Output:
+	// done by host1
+}
+
+// The last items of a sale: the lock is for the stock, and the bank is asked without it.
+func Example_sale() {
+	locker, _ := example()
+	defer locker.Close()
+	stock := map[string]int{"poster": 1} // the shop's database
+	errSoldOut := errors.New("sold out")
+	pay := func(context.Context) error { return nil }
+
+	buy := func(ctx context.Context, product string) error {
+		err := locker.Do(ctx, "product:"+product, func(context.Context) error {
+			if stock[product] == 0 {
+				return errSoldOut
+			}
+			stock[product]-- // reserved
+			return nil
+		})
+		if err != nil {
+			return err
+		}
+		return pay(ctx) // without the lock; if it fails, put the item back
+	}
+	fmt.Println(buy(context.Background(), "poster"))
+	fmt.Println(buy(context.Background(), "poster"))
+	// Output:
+	// <nil>
+	// sold out
+}
+
+// Two orders of one customer are charged in turn. Those of different customers do not wait for each other.
+func ExampleGuard() {
+	locker, _ := example()
+	defer locker.Close()
+	type order struct {
+		customer string
+		cents    int
+	}
+
+	customer := func(o order) string { return "customer:" + o.customer }
+	charge := redlock.Guard(locker, customer, func(_ context.Context, o order) (string, error) {
+		return fmt.Sprintf("charged %s %d", o.customer, o.cents), nil
+	})
+	fmt.Println(charge(context.Background(), order{"alice", 990}))
+	// Output:
+	// charged alice 990 <nil>
+}
+
+func ExampleLocker_DoAll() {
+	locker, _ := example()
+	defer locker.Close()
+	ctx := context.Background()
+
+	accounts := []string{"account:alice", "account:bob"} // in any order
+	err := locker.DoAll(ctx, accounts, func(context.Context) error {
+		fmt.Println("moving money from one to the other")
+		return nil
+	})
+	fmt.Println(err)
+	// Output:
+	// moving money from one to the other
+	// <nil>
+}
+
+func ExampleLocker_AcquireAll() {
+	locker, _ := example()
+	defer locker.Close()
+	ctx := context.Background()
+
+	lease, err := locker.AcquireAll(ctx, []string{"account:alice", "account:bob"}) // all of them or none
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer lease.Release(ctx)
+	fmt.Println(lease.Names())
+	// Output:
+	// [account:alice account:bob]
+}
+
+func ExampleLocker_DoShared() {
+	locker, _ := example()
+	defer locker.Close()
+	ctx := context.Background()
+	read := func(context.Context) error { fmt.Println("reading"); return nil }
+	write := func(context.Context) error { fmt.Println("writing"); return nil }
+
+	err := locker.DoShared(ctx, "catalogue", read) // beside other readers
+	if err != nil {
+		log.Fatal(err)
+	}
+	err = locker.Do(ctx, "catalogue", write) // alone
+	fmt.Println(err)
+	// Output:
+	// reading
+	// writing
+	// <nil>
+}
+
+func ExampleLocker_AcquireShared() {
+	locker, _ := example()
+	defer locker.Close()
+	ctx := context.Background()
+
+	for range 2 { // any number of readers
+		reader, err := locker.AcquireShared(ctx, "catalogue")
+		if err != nil {
+			log.Fatal(err)
+		}
+		defer reader.Release(ctx)
+	}
+	_, err := locker.TryAcquire(ctx, "catalogue") // or one writer
+	fmt.Println(errors.Is(err, redlock.ErrHeld))
+	// Output:
+	// true
+}
+
+func ExampleNewSemaphore() {
+	locker, _ := example()
+	defer locker.Close()
+	ctx := context.Background()
+
+	imports := redlock.NewSemaphore(locker, "imports", 3) // once per process
+	err := imports.Do(ctx, func(context.Context) error {
+		fmt.Println("one of at most three")
+		return nil
+	})
+	fmt.Println(err)
+	// Output:
+	// one of at most three
+	// <nil>
+}
+
+// A holder that was paused writes late. The resource refuses it by its number (package fence).
+func ExampleWithFencing() {
+	locker, _ := example(redlock.WithFencing())
+	defer locker.Close()
+	ctx := context.Background()
+
+	var last redlock.Fence
+	for range 3 {
+		err := locker.Do(ctx, "order:7", func(ctx context.Context) error {
+			lease, _ := redlock.FromContext(ctx)
+			fmt.Println(lease.Fence() > last) // it rises from holder to holder
+			last = lease.Fence()
+			return nil
+		})
+		if err != nil {
+			log.Fatal(err)
+		}
+	}
+	// Output:
+	// true
+	// true
+	// true
+}
+
+func ExampleWithReentry() {
+	locker, _ := example()
+	defer locker.Close()
+
+	audit := func(ctx context.Context) error { // is called with the lock, and without
+		return locker.Do(ctx, "invoice:42", func(context.Context) error {
+			fmt.Println("auditing")
+			return nil
+		}, redlock.WithReentry())
+	}
+	fmt.Println(locker.Do(context.Background(), "invoice:42", audit))
+	fmt.Println(audit(context.Background()))
+	// Output:
+	// auditing
+	// <nil>
+	// auditing
+	// <nil>
+}
+
+// The printer cannot compare fences. After a crash it has a minute to end what the old holder sent.
+func ExampleWithCrashPause() {
+	locker, _ := example()
+	defer locker.Close()
+	ctx := context.Background()
+	label := func(context.Context) error { fmt.Println("printing"); return nil }
+
+	err := locker.Do(ctx, "printer", label, redlock.WithCrashPause(time.Minute)) // alike in every program
+	fmt.Println(err)
+	// Output:
+	// printing
+	// <nil>
+}
+
+// First come, first served, in every process.
+func ExampleWithFair() {
+	locker, _ := example()
+	defer locker.Close()
+	ctx := context.Background()
+	serve := func(context.Context) error { fmt.Println("next, please"); return nil }
+
+	err := locker.Do(ctx, "counter", serve, redlock.WithFair())
+	fmt.Println(err)
+	// Output:
+	// next, please
+	// <nil>
+}
+
+// Once for new servers, and by hand: it says that nobody holds a lock there. The command is redlock init.
+func ExampleLocker_Init() {
+	nodes := redlocktest.NewNodes(3)
+	locker, err := redlock.New(nodes.Nodes())
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer locker.Close()
+	ctx := context.Background()
+
+	if err := locker.Init(ctx); err != nil {
+		log.Fatal(err)
+	}
+	_, err = locker.TryAcquire(ctx, "invoice:42")
+	fmt.Println(err) // without Init: too few votes, for about 12 s
+	// Output:
+	// <nil>
+}
+
+func ExampleLocker_Check() {
+	locker, nodes := example()
+	defer locker.Close()
+	nodes.At(1).Demote()
+
+	for _, r := range locker.Check(context.Background()) {
+		for _, f := range r.Findings {
+			if f.Severity == redlock.Problem {
+				fmt.Println(r.Node, r.OK, f.What)
+			}
+		}
+	}
+	// Output:
+	// mem1 false it is a replica, and a vote on it would be lost at the next sync
+}
+
+// A readiness probe says what is wrong.
+func ExampleLocker_Health() {
+	locker, nodes := example()
+	defer locker.Close()
+	var service http.ServeMux
+	service.HandleFunc("GET /readyz", func(w http.ResponseWriter, r *http.Request) {
+		if err := locker.Health(r.Context()).Err(); err != nil {
+			http.Error(w, err.Error(), http.StatusServiceUnavailable) // says which nodes do not vote, and why
+		}
+	})
+	probe := func() int {
+		w := httptest.NewRecorder()
+		service.ServeHTTP(w, httptest.NewRequestWithContext(context.Background(), http.MethodGet, "/readyz", nil))
+		return w.Code
+	}
+
+	fmt.Println(probe())
+	nodes.At(0).Kill()
+	nodes.At(1).Kill()
+	fmt.Println(probe(), locker.Health(context.Background()).Voting())
+	// Output:
+	// 200
+	// 503 1
+}
+
+func ExampleLocker_Held() {
+	locker, _ := example()
+	defer locker.Close()
+	lease, err := locker.Acquire(context.Background(), "invoice:42", redlock.WithLabel("worker 7"))
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer lease.Release(context.Background())
+
+	held, err := locker.Held(context.Background(), "invoice:*")
+	for _, s := range held {
+		fmt.Println(s.Name, s.Label, time.Since(s.Since) < time.Minute, len(s.Waiting))
+	}
+	fmt.Println(err)
+	// Output:
+	// invoice:42 worker 7 true 0
+	// <nil>
+}
+
+func ExampleLocker_Inspect() {
+	locker, _ := example()
+	defer locker.Close()
+	lease, err := locker.Acquire(context.Background(), "invoice:42", redlock.WithLabel("worker 7"))
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer lease.Release(context.Background())
+
+	s, err := locker.Inspect(context.Background(), "invoice:42")
+	fmt.Println(s.Known, s.Held, s.Label, s.Token == lease.Token(), err)
+	// Output:
+	// true true worker 7 true <nil>
+}
+
+func ExampleLocker_Break() {
+	locker, _ := example()
+	defer locker.Close()
+	lease, err := locker.Acquire(context.Background(), "invoice:42", redlock.WithTTL(3*time.Second)) // renewed each second
+	if err != nil {
+		log.Fatal(err)
+	}
+
+	s, _ := locker.Inspect(context.Background(), "invoice:42")
+	fmt.Println(locker.Break(context.Background(), "invoice:42", s.Token)) // this holder, no other
+	<-lease.Context().Done()
+	var lost *redlock.LostError
+	fmt.Println(errors.As(lease.Err(), &lost), lost.Reason)
+	// Output:
+	// <nil>
+	// true broken
+}
+
+func ExampleShard() {
+	quiet := redlock.WithLogger(slog.New(slog.DiscardHandler))
+	var groups []*redlock.Locker // of independent nodes: more of them carry more names
+	for _, name := range []string{"east", "west"} {
+		group, err := redlock.New(redlocktest.NewNamedNodes(name, 3).Nodes(), quiet)
+		if err != nil {
+			log.Fatal(err)
+		}
+		groups = append(groups, group)
+	}
+	locks := redlock.Shard(groups...)
+	defer locks.Close()
+	if err := locks.Init(context.Background()); err != nil {
+		log.Fatal(err)
+	}
+
+	fmt.Println(locks.Do(context.Background(), "invoice:42", func(context.Context) error {
+		fmt.Println("the name lives in one group")
+		return nil
+	}))
+	// Output:
+	// the name lives in one group
+	// <nil>
+}
+
+func ExampleLocker_GroupName() {
+	group, err := redlock.New(redlocktest.NewNamedNodes("east", 3).Nodes(), redlock.WithGroupName("east"))
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer group.Close()
+	fmt.Println(group.GroupName())
+	// Output:
+	// east
+}
+
+func ExampleLocker_Reseal() {
+	locker, nodes := example()
+	defer locker.Close()
+	longer, err := redlock.New(nodes.Nodes(), redlock.WithMaxTTL(time.Minute), redlock.WithLogger(slog.New(slog.DiscardHandler)))
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer longer.Close()
+
+	_, err = longer.TryAcquire(context.Background(), "invoice:42") // the nodes are sealed for 10 s
+	fmt.Println(errors.Is(err, redlock.ErrConfig))
+	fmt.Println(longer.Reseal(context.Background()))
+	_, err = longer.TryAcquire(context.Background(), "invoice:42")
+	fmt.Println(errors.Is(err, redlock.ErrQuarantined), "until the leases of before have ended")
+	_, err = locker.TryAcquire(context.Background(), "invoice:42")
+	fmt.Println(errors.Is(err, redlock.ErrConfig), "for those that still have the old setting")
+	// Output:
+	// true
+	// <nil>
+	// true until the leases of before have ended
+	// true for those that still have the old setting
+}
+
+func ExampleLocker_Reconfigure() {
+	old, nodes := example()
+	defer old.Close()
+	five := append(nodes.Nodes(), redlocktest.NewNamedNodes("new", 2).Nodes()...)
+	locker, err := redlock.New(five, redlock.WithListVersion(1), redlock.WithLogger(slog.New(slog.DiscardHandler)))
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer locker.Close()
+
+	fmt.Println(locker.Reconfigure(context.Background(), nodes.Nodes()))
+	_, err = old.TryAcquire(context.Background(), "invoice:42")
+	fmt.Println(errors.Is(err, redlock.ErrConfig), "for clients of the old list")
+	_, err = locker.TryAcquire(context.Background(), "invoice:42")
+	fmt.Println(errors.Is(err, redlock.ErrQuarantined), "until the leases of the old list have ended")
+	// Output:
+	// <nil>
+	// true for clients of the old list
+	// true until the leases of the old list have ended
+}
+
+func ExampleLocker_Retire() {
+	locker, nodes := example()
+	defer locker.Close()
+	leaves, err := redlock.New(nodes.Nodes()[2:], redlock.WithLogger(slog.New(slog.DiscardHandler)))
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer leaves.Close()
+
+	fmt.Println(leaves.Retire(context.Background()))
+	_, err = leaves.TryAcquire(context.Background(), "invoice:42")
+	fmt.Println(errors.Is(err, redlock.ErrConfig), "for whoever still lists the node")
+	// Output:
+	// <nil>
+	// true for whoever still lists the node
+}
+
+// A request takes the lock and leaves the work to another process.
+func ExampleLocker_Redeem() {
+	web, nodes := example()
+	defer web.Close()
+	ctx := context.Background()
+
+	lease, err := web.Acquire(ctx, "report:7")
+	if err != nil {
+		log.Fatal(err)
+	}
+	ticket, err := lease.Ticket(ctx, 5*time.Minute) // how long the message may wait in its queue
+	if err != nil {
+		log.Fatal(err)
+	}
+	_, err = web.TryAcquire(ctx, "report:7")
+	fmt.Println("held until somebody comes for it:", errors.Is(err, redlock.ErrHeld))
+
+	worker, _ := redlock.New(nodes.Nodes())
+	defer worker.Close()
+	lease, err = worker.Redeem(ctx, ticket)
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println("the worker has", lease.Names())
+	_, err = worker.Redeem(ctx, ticket)
+	fmt.Println("once:", errors.Is(err, redlock.ErrTicket))
+	fmt.Println(lease.Release(ctx))
+	// Output:
+	// held until somebody comes for it: true
+	// the worker has [report:7]
+	// once: true
+	// <nil>
+}
+
+func ExampleLocker_AskFor() {
+	locker, _ := example()
+	defer locker.Close()
+	ctx := context.Background()
+
+	lease, err := locker.Acquire(ctx, "scheduler")
+	if err != nil {
+		log.Fatal(err)
+	}
+	if err := locker.AskFor(ctx, "scheduler"); err != nil { // somebody wants a turn, mostly elsewhere
+		log.Fatal(err)
+	}
+	select {
+	case <-lease.Wanted():
+		fmt.Println("released at the holder's leisure:", lease.Release(ctx))
+	case <-lease.Context().Done():
+	}
+	// Output:
+	// released at the holder's leisure: <nil>
 }

@@ -14,7 +14,10 @@ import (
 	"github.com/redlock-go/redlock/internal/core/nodeset"
 	"github.com/redlock-go/redlock/internal/core/seal"
 	"github.com/redlock-go/redlock/internal/memnode"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
+
+func TestMain(m *testing.M) { testmain.Run(m) }
 
 // found are the findings of a severity, as text.
 func found(r NodeReport, s Severity) string {

@@ -4,16 +4,25 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"os"
+	"slices"
+	"sync"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/chaos/redisproc"
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/memnode"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
+	"github.com/redlock-go/redlock/internal/testing/redistest"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 // This file replays schedules that give two holders unless the lemma of docs/safety.md holds. They run
@@ -289,4 +298,282 @@ func TestOneHolder(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) { require.Empty(t, story(t)) })
 	}
+}
+
+// What follows replays two of these schedules on real servers, in real time.
+
+// overLinks returns a connected Locker with a faultyLink to each server.
+func overLinks(t *testing.T, servers []*redisproc.Server, opts ...redlock.Option) (*redlock.Locker, []*faultyLink) {
+	var nodes []redlock.Node
+	var links []*faultyLink
+	for _, s := range servers {
+		link := &faultyLink{Dialer: locktest.DialerOf(redlock.Master(&redis.Options{Addr: s.Addr()}))}
+		nodes, links = append(nodes, redlock.NodeOver(link)), append(links, link)
+	}
+	l, err := redlock.New(nodes, opts...)
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = l.Close() })
+	locktest.StopListWatch(l) // the nodes are asked what the story asks, and no more
+	require.NoError(t, l.Init(t.Context()))
+	require.NoError(t, l.Do(t.Context(), "warm", func(context.Context) error { return nil }))
+	return l, links
+}
+
+func twoHolders(first, second *redlock.Lease) string {
+	if second != nil && second.Err() == nil && first.Err() == nil {
+		return "two holders"
+	}
+	return ""
+}
+
+// storyRealLostAnswer is storyLostAnswer.
+func storyRealLostAnswer(t *testing.T) string {
+	const ttl = 4 * time.Second
+	ctx, servers := t.Context(), redistest.Start(t, 3, redisproc.Options{})
+	a, aLinks := overLinks(t, servers, redlock.WithNodeTimeout(time.Second))
+	b, bLinks := overLinks(t, servers, redlock.WithNodeTimeout(2*ttl))
+	aLinks[2].setCut(true)
+	first, err := a.Acquire(ctx, "x", redlock.WithTTL(ttl), redlock.WithoutRenewal())
+	require.NoError(t, err)
+	aLinks[1].setCut(true)
+
+	bLinks[1].plan(batchFault{op: backend.Acquire, requestDelay: ttl + 100*time.Millisecond})
+	rival := make(chan *redlock.Lease, 1)
+	go func() {
+		lease, _ := b.TryAcquire(ctx, "x")
+		rival <- lease
+	}()
+	admin := redistest.Admin(t, servers[2])
+	require.Eventually(t, func() bool { return admin.Exists(ctx, "lock:x").Val() == 1 }, ttl, 10*time.Millisecond)
+	require.NoError(t, admin.Ping(ctx).Err()) // B's answer was written before this one
+	require.NoError(t, servers[2].Restart(ctx, true))
+
+	aLinks[2].plan(batchFault{op: backend.Extend, dropReply: true})
+	aLinks[2].setCut(false)
+	require.Eventually(t, func() bool { return first.Extend(ctx, 10*time.Second) == nil || first.Err() != nil }, 3*ttl, 20*time.Millisecond)
+	second := <-rival
+	require.NotNil(t, second, "B has the vote that node 2 forgot, and that of node 1")
+	return twoHolders(first, second)
+}
+
+// storyRealLateDelete is storyLateDelete.
+func storyRealLateDelete(t *testing.T) string {
+	const ttl = 4 * time.Second
+	ctx, servers := t.Context(), redistest.Start(t, 3, redisproc.Options{})
+	admins := []*redis.Client{redistest.Admin(t, servers[0]), redistest.Admin(t, servers[1]), redistest.Admin(t, servers[2])}
+	require.NoError(t, admins[2].Do(ctx, "acl", "setuser", "default", "-client", "+client|id", "+client|setname").Err())
+	opts := []redlock.Option{redlock.WithMaxTTL(ttl), redlock.WithTTL(ttl), redlock.WithNodeTimeout(time.Second)}
+	a, aLinks := overLinks(t, servers, opts...)
+	b, _ := overLinks(t, servers, opts...)
+	require.NoError(t, admins[2].FlushAll(ctx).Err())
+
+	held := make(chan struct{})
+	aLinks[2].plan(batchFault{op: backend.Release, holdUntil: held})
+	first, err := a.Acquire(ctx, "x", redlock.WithoutRenewal())
+	require.NoError(t, err)
+	extendUntil := func(done func() bool) {
+		require.Eventually(t, func() bool { return first.Extend(ctx, ttl) == nil && done() }, 5*ttl, 100*time.Millisecond)
+	}
+	extendUntil(func() bool { return locktest.IsConfirmedBy(first, 2) })
+	aLinks[1].setCut(true)
+	extendUntil(func() bool { return admins[1].Exists(ctx, "lock:x").Val() == 0 })
+
+	close(held)
+	second, _ := b.Acquire(ctx, "x", redlock.WithWait(ttl/4))
+	return twoHolders(first, second)
+}
+
+func TestOneHolderOnRealServers(t *testing.T) {
+	testmain.Long(t)
+	for name, story := range map[string]func(*testing.T) string{"lost answer": storyRealLostAnswer, "late delete": storyRealLateDelete} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			require.Empty(t, story(t))
+		})
+	}
+}
+
+// What follows is a network for tests in virtual time, which delays or loses single batches.
+
+// batchFault is what a link does to the next batch that has a call of op.
+type batchFault struct {
+	op           backend.Op
+	requestDelay time.Duration // less than the node timeout
+	replyDelay   time.Duration // less than the node timeout
+	dropRequest  bool          // the connection is reset before the server reads the batch
+	dropReply    bool          // the connection is reset after the server ran the batch
+	holdUntil    chan struct{} // the client times out, and the server runs the batch when this is closed
+}
+
+// faultyLink is the network between one Locker and one node.
+type faultyLink struct {
+	backend.Dialer
+	mu      sync.Mutex
+	cut     bool
+	planned []batchFault
+}
+
+func (l *faultyLink) setCut(cut bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.cut = cut
+}
+
+func (l *faultyLink) isCut() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.cut
+}
+
+// plan adds faults, which happen in this order.
+func (l *faultyLink) plan(faults ...batchFault) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.planned = append(l.planned, faults...)
+}
+
+// takeFault removes and returns the next fault if it applies to the batch.
+func (l *faultyLink) takeFault(calls []backend.Call) (f batchFault) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if len(l.planned) > 0 && slices.ContainsFunc(calls, func(c backend.Call) bool { return c.Op == l.planned[0].op }) {
+		f, l.planned = l.planned[0], l.planned[1:]
+	}
+	return f
+}
+
+// arrive lets the batches that were held until the channel closes reach their servers.
+func arrive(held chan struct{}) {
+	close(held)
+	synctest.Wait()
+}
+
+func (l *faultyLink) Dial(timeout time.Duration) (backend.Conn, error) {
+	if l.isCut() {
+		return nil, syscall.ECONNREFUSED
+	}
+	conn, err := l.Dialer.Dial(timeout)
+	if err != nil {
+		return nil, err
+	}
+	return &faultyConn{Conn: conn, link: l, timeout: timeout}, nil
+}
+
+type faultyConn struct {
+	backend.Conn
+	link    *faultyLink
+	timeout time.Duration
+	holding bool // a batch is held back, and the server sees the close only after it
+}
+
+func (c *faultyConn) Close() {
+	if !c.holding {
+		c.Conn.Close()
+	}
+}
+
+func (c *faultyConn) Do(calls []backend.Call, replies []backend.Reply) error {
+	if c.link.isCut() || c.Conn.Do(nil, nil) != nil { // a connection that is dead already uses up no fault
+		return io.EOF
+	}
+	unheard := make([]backend.Reply, len(calls))
+	switch f := c.link.takeFault(calls); {
+	case f.dropRequest:
+		return io.EOF
+	case f.dropReply:
+		_ = c.Conn.Do(calls, unheard)
+		return io.EOF
+	case f.holdUntil != nil:
+		c.holding, calls = true, slices.Clone(calls)
+		go func() {
+			<-f.holdUntil
+			_ = c.Conn.Do(calls, unheard)
+			c.Conn.Close()
+		}()
+		time.Sleep(c.timeout)
+		return os.ErrDeadlineExceeded
+	default:
+		time.Sleep(f.requestDelay)
+		defer time.Sleep(f.replyDelay)
+		return c.Conn.Do(calls, replies)
+	}
+}
+
+// What follows tests what follows when a connection breaks under a call.
+
+// overFaultyLink runs f with a Locker whose only node is behind a link.
+func overFaultyLink(t *testing.T, f func(t *testing.T, l *redlock.Locker, link *faultyLink, n *memnode.Node)) {
+	synctest.Test(t, func(t *testing.T) {
+		n := locktest.MemNodes(1)[0]
+		link := &faultyLink{Dialer: n.Dialer()}
+		l, err := redlock.New([]redlock.Node{redlock.NodeOver(link)})
+		require.NoError(t, err)
+		t.Cleanup(func() { _ = l.Close() })
+		require.NoError(t, l.Init(t.Context()))
+		f(t, l, link, n)
+	})
+}
+
+// storyRepeatRefused: the node grants each kind of acquire, and the connection breaks before the answer.
+func storyRepeatRefused(t *testing.T) (sin string) {
+	overFaultyLink(t, func(t *testing.T, l *redlock.Locker, link *faultyLink, n *memnode.Node) {
+		ctx, once := t.Context(), redlock.WithWait(0)
+		for kind, acquire := range map[string]func(name string) (*redlock.Lease, error){
+			"plain":   func(name string) (*redlock.Lease, error) { return l.TryAcquire(ctx, name) },
+			"label":   func(name string) (*redlock.Lease, error) { return l.TryAcquire(ctx, name, redlock.WithLabel("me")) },
+			"fencing": func(name string) (*redlock.Lease, error) { return l.TryAcquire(ctx, name, redlock.WithFencing()) },
+			"fair":    func(name string) (*redlock.Lease, error) { return l.TryAcquire(ctx, name, redlock.WithFair()) },
+			"all":     func(name string) (*redlock.Lease, error) { return l.AcquireAll(ctx, []string{name, "other"}, once) },
+			"shared":  func(name string) (*redlock.Lease, error) { return l.AcquireShared(ctx, name, once) },
+		} {
+			link.plan(batchFault{op: backend.Acquire, dropReply: true})
+			lease, err := acquire(kind)
+			if err != nil {
+				sin = fmt.Sprintf("a free lock was refused (%s)", kind)
+				continue
+			}
+			require.NoError(t, lease.Release(ctx))
+			require.NotContains(t, n.Keys(), "lock:"+kind)
+		}
+	})
+	return sin
+}
+
+// storyDroppedConn: an acquire is held in a connection, and more connections break than a pipeline
+// remembers, each before the server has read its kills.
+func storyDroppedConn(t *testing.T) (sin string) {
+	overFaultyLink(t, func(t *testing.T, l *redlock.Locker, link *faultyLink, n *memnode.Node) {
+		held := make(chan struct{})
+		link.plan(batchFault{op: backend.Acquire, holdUntil: held})
+		for range 10 {
+			link.plan(batchFault{op: backend.Kill, dropRequest: true})
+		}
+		_, err := l.TryAcquire(t.Context(), "x")
+		require.ErrorIs(t, err, redlock.ErrNoQuorum)
+		time.Sleep(time.Second)
+		arrive(held)
+		require.Contains(t, n.Keys(), "lock:x", "its connection was never killed")
+		require.NoError(t, l.Do(t.Context(), "y", func(context.Context) error { return nil }))
+		if _, _, stands := n.Get("lock:x"); stands {
+			sin = "the key of a failed attempt was left to its TTL"
+		}
+	})
+	return sin
+}
+
+// storyOwedLeave: a fair waiter gives up while its node cannot be reached.
+func storyOwedLeave(t *testing.T) (sin string) {
+	overFaultyLink(t, func(t *testing.T, l *redlock.Locker, link *faultyLink, n *memnode.Node) {
+		n.Put("lock:x", "the holder", time.Minute)
+		time.AfterFunc(100*time.Millisecond, func() { link.setCut(true) })
+		_, err := l.Acquire(t.Context(), "x", redlock.WithFair(), redlock.WithWait(200*time.Millisecond))
+		require.Error(t, err)
+		time.Sleep(50 * time.Millisecond)
+		link.setCut(false)
+		time.Sleep(time.Second) // less than an entry lives
+		if len(n.Queued(backend.QueuePrefix+"lock:x", backend.EndsPrefix+"lock:x", 0)) > 0 {
+			sin = "the entry of a waiter that gave up was left in the queue"
+		}
+	})
+	return sin
 }

@@ -1,6 +1,7 @@
 package guards_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"testing"
@@ -11,9 +12,425 @@ import (
 
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/protocol"
+	"github.com/redlock-go/redlock/internal/core/seal"
+	"github.com/redlock-go/redlock/internal/core/vote"
 	"github.com/redlock-go/redlock/internal/memnode"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 )
+
+// The stories of the mutants: each tells what went wrong, or "" when nothing did.
+
+func storyWonLate(t *testing.T) string {
+	return locktest.Story(t, func(t *testing.T, mems []*memnode.Node, a, _ *redlock.Locker) string {
+		require.NoError(t, a.Do(t.Context(), "warm", func(context.Context) error { return nil }))
+		for _, n := range mems {
+			n.Delay(150 * time.Millisecond)
+		}
+		lease, err := a.TryAcquire(t.Context(), "x", redlock.WithTTL(100*time.Millisecond), redlock.WithoutRenewal())
+		if err == nil && lease.Until().Before(time.Now()) {
+			return "a lease was handed out that had ended"
+		}
+		return ""
+	}, redlock.WithNodeTimeout(500*time.Millisecond))
+}
+
+// storyLateExtend: the answers to an Extend come after the end.
+func storyLateExtend(t *testing.T) string {
+	h := &protocol.State{Rules: locktest.Rules(), TTL: time.Second, Nodes: make([]protocol.Node, 3), Round: vote.NewRound(locktest.Rules(), 3, nil)}
+	for i := range h.Nodes {
+		h.RecordVote(i, &node.Answer{Vote: vote.Granted})
+	}
+	require.True(t, h.Win(clock.Moment{}))
+	sent := clock.Moment{Instant: locktest.Instant(900*time.Millisecond, 0, 0)}
+	seq := h.BeginExtend(time.Second, sent)
+	after := clock.Moment{Instant: locktest.Instant(1100*time.Millisecond, 0, 0)}
+	for i := range h.Nodes {
+		if h.RecordExtend(i, seq, &node.Answer{Code: backend.Mine}, after) == protocol.ExtendKept {
+			return "a lease that had ended was alive again"
+		}
+	}
+	return ""
+}
+
+// storyStrangers is a lease on a bare majority, one of which forgets.
+func storyStrangers(t *testing.T) string {
+	return locktest.Story(t, func(t *testing.T, mems []*memnode.Node, a, _ *redlock.Locker) string {
+		mems[2].Refuse(backend.Acquire, errors.New("OOM command not allowed"))
+		lease, err := a.Acquire(t.Context(), "x")
+		require.NoError(t, err)
+		synctest.Wait()
+		mems[2].Refuse(backend.Acquire, nil)
+		mems[1].Forget()
+		time.Sleep(5 * time.Second)
+		if lease.Err() != nil {
+			return "the lease was given up, although it could be carried through"
+		}
+		return ""
+	})
+}
+
+// storyReadded: while A's key was gone from one node, B had the name and gave it
+// back. A node that sets A's key again proves nothing about that time.
+func storyReadded(t *testing.T) string {
+	return locktest.Story(t, func(t *testing.T, mems []*memnode.Node, a, b *redlock.Locker) string {
+		mems[2].Refuse(backend.Acquire, errors.New("OOM command not allowed"))
+		lease, err := a.Acquire(t.Context(), "x")
+		require.NoError(t, err)
+		synctest.Wait()
+		mems[2].Refuse(backend.Acquire, nil)
+		mems[1].Delete("lock:x")
+		theirs, err := b.TryAcquire(t.Context(), "x")
+		require.NoError(t, err)
+		require.NoError(t, theirs.Release(t.Context()))
+		time.Sleep(3 * time.Second)
+		if lease.Err() == nil {
+			return "a lease went on, although another had held its name meanwhile"
+		}
+		return ""
+	})
+}
+
+func storyReplica(t *testing.T) string {
+	n := node.NewState(0, "node", 0, node.NewDeployment([]string{"node"}, seal.Strict, locktest.DefaultPrefix, time.Second), time.Second)
+	r := &backend.Reply{Code: backend.OK, Replid: "abc", Seal: n.Deployment.Spec(0).Text(0, "abc")}
+	if n.Assess(r, clock.Moment{}).Ok {
+		return "a writable replica had a vote"
+	}
+	return ""
+}
+
+// storyForeign: a client that believes in N = 1 asks a node of three.
+func storyForeign(t *testing.T) string {
+	return locktest.Story(t, func(t *testing.T, mems []*memnode.Node, a, _ *redlock.Locker) string {
+		_, err := a.Acquire(t.Context(), "x")
+		require.NoError(t, err)
+		mems[0].Delete("lock:x") // the client of one is lucky, a minority of three lost it
+		one := locktest.OverMem(t, mems[:1], redlock.WithMaxTTL(time.Second), redlock.WithTTL(time.Second))
+		if _, err := one.TryAcquire(t.Context(), "x"); err == nil {
+			return "a second holder, by one of three nodes"
+		}
+		return ""
+	})
+}
+
+// storySealEarly: a client that believes in N = 1 meets a node that forgot.
+func storySealEarly(t *testing.T) string {
+	return locktest.Story(t, func(t *testing.T, mems []*memnode.Node, _, _ *redlock.Locker) string {
+		synctest.Wait() // what the others have yet to send is through, and they don't seal it again
+		mems[2].Forget()
+		five := locktest.OverMem(t, append(mems[:3:3], memnode.New("new0", nil), memnode.New("new1", nil)), redlock.WithMaxTTL(time.Second), redlock.WithTTL(time.Second))
+		_, _ = five.TryAcquire(t.Context(), "x")
+		time.Sleep(time.Second)
+		if text, _, ok := mems[2].Get("redlock:seal:lock:"); ok && text != "" {
+			got, _ := seal.Parse(text)
+			if got.N == 5 {
+				return "a node of three was sealed for five"
+			}
+		}
+		return ""
+	})
+}
+
+func storySameServer(_ *testing.T) string {
+	w := node.NewDeployment([]string{"redis1", "localhost"}, seal.Strict, locktest.DefaultPrefix, time.Second)
+	if w.Meet(0, "run-1") == nil && w.Meet(1, "run-1") == nil {
+		return "one server was taken for two"
+	}
+	return ""
+}
+
+func storyEvicting(t *testing.T) (sin string) {
+	synctest.Test(t, func(t *testing.T) {
+		mems := locktest.MemNodes(1)
+		mems[0].SetMaxMemory(1<<20, "allkeys-lru")
+		a, b := locktest.OverMem(t, mems), locktest.OverMem(t, mems)
+		require.NoError(t, a.Init(t.Context()))
+		_, err := a.Acquire(t.Context(), "x", redlock.WithoutRenewal())
+		require.NoError(t, err)
+		mems[0].Evict("lock:x")
+		if _, err = b.TryAcquire(t.Context(), "x"); err == nil {
+			sin = "two holders"
+		}
+	})
+	return sin
+}
+
+func storyInitTrusts(t *testing.T) string {
+	return locktest.Story(t, func(t *testing.T, mems []*memnode.Node, a, b *redlock.Locker) string {
+		lease, err := a.Acquire(t.Context(), "x", redlock.WithoutRenewal())
+		require.NoError(t, err)
+		synctest.Wait()
+		mems[0].Forget()
+		mems[1].Forget()
+		c := locktest.OverMem(t, mems, redlock.WithMaxTTL(time.Second), redlock.WithTTL(time.Second))
+		_ = c.InitForce(t.Context())
+		if _, err := c.TryAcquire(t.Context(), "x"); err == nil && lease.Err() == nil {
+			return "a second holder, right after init"
+		}
+		return ""
+	})
+}
+
+// storyShortDebts: the old connection cannot be killed, so one answered delete
+// proves nothing.
+func storyShortDebts(t *testing.T) string {
+	w := node.NewDeployment([]string{"node"}, seal.Strict, locktest.DefaultPrefix, time.Second)
+	l := node.NewState(0, "node", 0, w, time.Second).Pipelines[0]
+	l.Lost, l.RunID = []node.LostConn{{RunID: "same"}}, "same"
+	l.Owed.Add(node.OwedDelete{Key: "lock:x", Token: "t"})
+	now := clock.Moment{Instant: locktest.Instant(time.Second, time.Second, time.Second)}
+	l.Begin()
+	l.SendOwed(now)
+	l.Send(now)
+	l.Replies[0] = backend.Reply{Code: backend.Gone}
+	l.Settle(now)
+	if l.Owed.Owed() == 0 {
+		return "the delete was not repeated while the old connection may still write"
+	}
+	return ""
+}
+
+// storyValidity lets a lease without renewal run out, on nodes with the given
+// clock rate and delay, and tries to take its name while it is believed alive.
+func storyValidity(t *testing.T, rate float64, delay time.Duration) string {
+	const ttl = 10 * time.Second
+	return locktest.Story(t, func(t *testing.T, mems []*memnode.Node, a, b *redlock.Locker) string {
+		for _, n := range mems {
+			n.SkewClock(0, rate)
+			n.Delay(delay)
+		}
+		lease, err := a.Acquire(t.Context(), "x", redlock.WithoutRenewal())
+		require.NoError(t, err)
+		for _, n := range mems {
+			n.Delay(0)
+		}
+		for lease.Err() == nil {
+			if _, err := b.TryAcquire(t.Context(), "x"); err == nil && lease.Err() == nil {
+				return "a second holder, before the first one's Context was done"
+			}
+			time.Sleep(5 * time.Millisecond)
+		}
+		return ""
+	}, redlock.WithMaxTTL(ttl), redlock.WithTTL(ttl))
+}
+
+func storyFromReply(t *testing.T) string {
+	return storyValidity(t, 1, 200*time.Millisecond)
+}
+
+func storyDrift(t *testing.T) string {
+	return storyValidity(t, 1.009, 0) // within the one percent that the drift allows
+}
+
+// storyStamp: an extend that waits in a hung node for longer than anybody's
+// patience, as the node sees it.
+func storyStamp(t *testing.T) string {
+	w := node.NewDeployment([]string{"node"}, seal.Strict, locktest.DefaultPrefix, time.Second)
+	n := node.NewState(0, "node", 0, w, 100*time.Millisecond)
+	n.Learn(&backend.Facts{Time: 1_000_000}, clock.Instant{}, clock.Instant{})
+	now := locktest.Instant(time.Second, time.Second, time.Second)
+	late := n.Stamp(now)
+	if late == 0 {
+		return "an extend that is stuck for an hour still brings its key back"
+	}
+	require.EqualValues(t, 1_000_000+1_000_000+100_000, late)
+	return ""
+}
+
+// storyKillsStrangers: the server restarted, and our old id is somebody else's.
+func storyKillsStrangers(t *testing.T) string {
+	w := node.NewDeployment([]string{"node"}, seal.Strict, locktest.DefaultPrefix, time.Second)
+	l := node.NewState(0, "node", 0, w, time.Second).Pipelines[0]
+	l.Lost = []node.LostConn{{Id: 7, Addr: "127.0.0.1:9", RunID: "old"}}
+	l.RunID = "new"
+	l.Begin()
+	l.SendOwed(clock.Moment{})
+	for _, c := range l.Calls {
+		if c.Op == backend.Kill {
+			return "a stranger's connection was killed"
+		}
+	}
+	return ""
+}
+
+// storyLaneHop: a link wide enough for many pipelines, and tokens whose release
+// must not overtake their acquire.
+func storyLaneHop(t *testing.T) string {
+	return locktest.Story(t, func(t *testing.T, mems []*memnode.Node, a, _ *redlock.Locker) string {
+		for _, n := range mems {
+			n.Delay(2 * time.Millisecond)
+		}
+		var sin string
+		for range 5 {
+			done := make(chan struct{})
+			for i := range 32 {
+				go func() {
+					name := "x" + string(rune('A'+i))
+					if lease, err := a.TryAcquire(context.Background(), name); err == nil {
+						_ = lease.Release(context.Background())
+					}
+					done <- struct{}{}
+				}()
+			}
+			for range 32 {
+				<-done
+			}
+		}
+		synctest.Wait()
+		for _, v := range locktest.NodesOf(a).Voters {
+			v.Mu.Lock()
+			many := len(v.Pipelines) > 1
+			v.Mu.Unlock()
+			if !many {
+				return "the link was not wide enough for this story"
+			}
+		}
+		probe := &node.Call{Op: backend.Acquire, Token: &node.Token{Pipeline: make([]uint8, 3), Sent: make([]bool, 3)}}
+		v := locktest.NodesOf(a).Voters[0]
+		v.Mu.Lock()
+		first := v.Pick(probe)
+		first.Running = true // busy from now on
+		if v.Pick(probe) != first {
+			sin = "a release took another pipeline than its acquire"
+		}
+		first.Running = false
+		v.Mu.Unlock()
+		return sin
+	}, redlock.WithNodeTimeout(100*time.Millisecond))
+}
+
+func storyReleaseOnCtx(t *testing.T) string {
+	return locktest.Story(t, func(t *testing.T, mems []*memnode.Node, a, _ *redlock.Locker) string {
+		for _, n := range mems {
+			n.Delay(10 * time.Millisecond)
+		}
+		lease, err := a.Acquire(t.Context(), "x")
+		require.NoError(t, err)
+		ctx, cancel := context.WithCancel(t.Context())
+		cancel()
+		if lease.Release(ctx) != nil {
+			return "a release under a cancelled context failed"
+		}
+		return ""
+	})
+}
+
+func storyNoMargin(t *testing.T) string {
+	return locktest.Story(t, func(t *testing.T, _ []*memnode.Node, a, _ *redlock.Locker) string {
+		lease, err := a.Acquire(t.Context(), "x", redlock.WithoutRenewal())
+		require.NoError(t, err)
+		<-lease.Context().Done()
+		if !time.Now().Before(lease.Until()) {
+			return "the Context was not done before Until"
+		}
+		return ""
+	})
+}
+
+// storyOneClock: the machine sleeps for a minute, in which Go's clock stands still.
+func storyOneClock(t *testing.T) (sin string) {
+	synctest.Test(t, func(t *testing.T) {
+		clock := &locktest.SuspendedClock{Start: time.Now()}
+		l := locktest.OverMem(t, locktest.MemNodes(3), redlock.WithClock(clock))
+		require.NoError(t, l.Init(t.Context()))
+		lease, err := l.Acquire(t.Context(), "x")
+		require.NoError(t, err)
+		clock.Suspended.Add(int64(time.Minute))
+		if lease.Err() == nil {
+			sin = "a lease of 10 s outlived a minute of suspend"
+		}
+	})
+	return sin
+}
+
+// storyFreedEarly is a lease that cannot be renewed, and another client that asks for
+// the name all the time: it must not have it before the end that the holder was told.
+func storyFreedEarly(t *testing.T) string {
+	return locktest.Story(t, func(t *testing.T, _ []*memnode.Node, a, b *redlock.Locker) string {
+		lease, err := a.Acquire(t.Context(), "x", redlock.WithoutRenewal())
+		require.NoError(t, err)
+		until := lease.Until()
+		<-lease.Context().Done()
+		next, err := b.TryAcquire(t.Context(), "x")
+		for ; err != nil; next, err = b.TryAcquire(t.Context(), "x") {
+			<-time.After(time.Millisecond)
+		}
+		if early := time.Until(until); early > 0 {
+			return fmt.Sprintf("another holds the name %v before the Until of the first", early)
+		}
+		require.NoError(t, next.Release(t.Context()))
+		return ""
+	})
+}
+
+func storyBreakMark(t *testing.T) string {
+	return locktest.Story(t, func(t *testing.T, mems []*memnode.Node, a, b *redlock.Locker) string {
+		lease, err := a.Acquire(t.Context(), "x")
+		require.NoError(t, err)
+		synctest.Wait()
+		require.NoError(t, b.Break(t.Context(), "x", lease.Token()))
+		<-lease.Context().Done()
+		if lost, _ := errors.AsType[*redlock.LostError](lease.Err()); lost.Reason != redlock.LostBroken {
+			return "a renewal set the key again, and the holder was not told of the Break"
+		}
+		return ""
+	})
+}
+
+// nestedStory acquires a name and a nested lease of it, lets f release handles,
+// and says what is wrong if another client then gets the name.
+func nestedStory(t *testing.T, what string, f func(outer, inner *redlock.Lease)) string {
+	return locktest.Story(t, func(t *testing.T, _ []*memnode.Node, a, b *redlock.Locker) string {
+		outer, err := a.Acquire(t.Context(), "x")
+		require.NoError(t, err)
+		inner, err := a.Acquire(outer.Context(), "x", redlock.WithReentry())
+		require.NoError(t, err)
+		f(outer, inner)
+		if _, err := b.TryAcquire(t.Context(), "x"); err == nil {
+			return what
+		}
+		return ""
+	})
+}
+
+func storyInnerFrees(t *testing.T) string {
+	return nestedStory(t, "a nested Release freed what the outer holder relies on", func(_, inner *redlock.Lease) {
+		require.NoError(t, inner.Release(t.Context()))
+	})
+}
+
+func storyReleasedTwice(t *testing.T) string {
+	return nestedStory(t, "one handle was released twice, and that freed the other's", func(outer, _ *redlock.Lease) {
+		require.NoError(t, outer.Release(t.Context()))
+		_ = outer.Release(t.Context())
+	})
+}
+
+// storyNestedUnfenced: a library function that needs a fence is called under a lease
+// without one.
+func storyNestedUnfenced(t *testing.T) string {
+	return locktest.Story(t, func(t *testing.T, _ []*memnode.Node, a, _ *redlock.Locker) string {
+		outer, err := a.Acquire(t.Context(), "x")
+		require.NoError(t, err)
+		inner, err := a.Acquire(outer.Context(), "x", redlock.WithReentry(), redlock.WithFencing())
+		if err == nil {
+			require.Zero(t, inner.Fence())
+			return "a call that asked for a fence got a lease without one"
+		}
+		require.ErrorIs(t, err, redlock.ErrConfig)
+		require.ErrorContains(t, err, "give WithFencing to the outer call")
+		require.NoError(t, outer.Release(t.Context()))
+		fenced, err := a.Acquire(t.Context(), "x", redlock.WithFencing())
+		require.NoError(t, err)
+		inner, err = a.Acquire(fenced.Context(), "x", redlock.WithReentry(), redlock.WithFencing())
+		require.NoError(t, err)
+		require.Equal(t, fenced.Fence(), inner.Fence())
+		return ""
+	})
+}
 
 // storyKeptNot: a majority hangs at the Release of a short job that is to keep its name.
 func storyKeptNot(t *testing.T) string {

@@ -3,23 +3,319 @@ package guards_test
 import (
 	"context"
 	"errors"
-	"fmt"
+	"io"
 	"log/slog"
-	"math/rand/v2"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/chaos/redisproc"
 	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/seal"
 	"github.com/redlock-go/redlock/internal/memnode"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
+	"github.com/redlock-go/redlock/internal/testing/mutant"
+	"github.com/redlock-go/redlock/internal/testing/redistest"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
+
+// bareMajority is the story of a node that restarts empty under a lease that
+// stands on a bare majority, and says what a second client got meanwhile.
+func bareMajority(t *testing.T) (second error) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) {
+		mems := locktest.MemNodes(3)
+		opts := []redlock.Option{redlock.WithMaxTTL(time.Second), redlock.WithTTL(time.Second)}
+		a, b := locktest.OverMem(t, mems, opts...), locktest.OverMem(t, mems, opts...)
+		require.NoError(t, a.Init(t.Context()))
+		warm, err := b.TryAcquire(t.Context(), "other") // b's pipelines are open before anything happens
+		require.NoError(t, err)
+		require.NoError(t, warm.Release(t.Context()))
+
+		mems[2].Refuse(backend.Acquire, errors.New("OOM command not allowed"))
+		lease, err := a.Acquire(t.Context(), "x")
+		require.NoError(t, err)
+		synctest.Wait()
+		mems[2].Refuse(backend.Acquire, nil)
+		mems[1].Forget()
+
+		stolen, err := b.TryAcquire(t.Context(), "x")
+		if second = err; err == nil {
+			_ = stolen.Release(t.Context())
+			return
+		}
+		time.Sleep(900 * time.Millisecond) // renewals put the key back, also on the node that was never asked
+		synctest.Wait()
+		v, _, ok := mems[1].Get("lock:x")
+		require.True(t, ok)
+		require.Equal(t, lease.Token(), v)
+		require.NoError(t, lease.Err())
+		_, err = b.TryAcquire(t.Context(), "y")
+		require.NoError(t, err, "two of three still vote")
+
+		time.Sleep(1900 * time.Millisecond) // Q is 3.01 s
+		require.True(t, locktest.NodesOf(b).Voters[1].Quarantined())
+		time.Sleep(time.Second)
+		require.False(t, locktest.NodesOf(b).Voters[1].Quarantined())
+		require.NoError(t, lease.Err(), "the lease was carried through")
+		require.NoError(t, lease.Release(t.Context()))
+	})
+	return second
+}
+
+func TestRestartUnderABareMajority(t *testing.T) {
+	require.ErrorIs(t, bareMajority(t), redlock.ErrHeld)
+}
+
+// lagging is the recipe of design section 5 on real servers: REPLICAOF a copy
+// that lacks the lock, and back, under live connections. It keeps the
+// connection, its CLIENT ID, and an unchanged seal in the copied data; only the
+// replid tells. What a second client got is returned.
+func lagging(t *testing.T) error {
+	t.Helper()
+	servers := redistest.Start(t, 2, redisproc.Options{Args: []string{"--repl-diskless-sync-delay", "0"}})
+	opts := []redlock.Option{redlock.WithMaxTTL(time.Second), redlock.WithTTL(time.Second)}
+	a, b := locktest.OverServers(t, servers[:1], opts...), locktest.OverServers(t, servers[:1], opts...)
+	one := redis.NewClient(&redis.Options{Addr: servers[0].Addr()})
+	two := redis.NewClient(&redis.Options{Addr: servers[1].Addr()})
+	defer one.Close()
+	defer two.Close()
+	locktest.MakeReplica(t, two, servers[0]) // before the seal: the first replica ever gives a master a new replid
+	require.NoError(t, a.Init(t.Context()))
+	require.Eventually(t, func() bool { // the copy has the seal…
+		return two.Exists(context.Background(), locktest.NodesOf(a).Deployment.SealKey).Val() == 1
+	}, 5*time.Second, time.Millisecond)
+	alone(t, two)
+	warm, err := b.TryAcquire(t.Context(), "other")
+	require.NoError(t, err)
+	require.NoError(t, warm.Release(t.Context()))
+	lease, err := a.Acquire(t.Context(), "x", redlock.WithoutRenewal())
+	require.NoError(t, err)
+	locktest.MakeReplica(t, one, servers[1]) // …and lacks the lock
+	alone(t, one)
+	require.NoError(t, lease.Err(), "the machine was too slow for this TTL")
+	stolen, err := b.TryAcquire(t.Context(), "x")
+	if err == nil {
+		require.NoError(t, lease.Err(), "two holders at once")
+		require.NoError(t, stolen.Release(t.Context()))
+	}
+	return err
+}
+
+func alone(t *testing.T, c *redis.Client) {
+	t.Helper()
+	require.NoError(t, c.ReplicaOf(t.Context(), "NO", "ONE").Err())
+}
+
+func TestReplicaOfALaggingCopyAndBack(t *testing.T) {
+	testmain.Long(t)
+	t.Parallel()
+	err := lagging(t)
+	require.ErrorIs(t, err, redlock.ErrQuarantined)
+	require.ErrorIs(t, err, redlock.ErrNoQuorum)
+}
+
+// sealsDialer counts the Seals of its connections, and breaks those that carry one
+// while cut is set.
+type sealsDialer struct {
+	backend.Dialer
+	seals *atomic.Int32
+	cut   *atomic.Bool
+}
+
+type sealsConn struct {
+	backend.Conn
+	d sealsDialer
+}
+
+func (d sealsDialer) Dial(timeout time.Duration) (backend.Conn, error) {
+	conn, err := d.Dialer.Dial(timeout)
+	if err != nil {
+		return nil, err
+	}
+	return sealsConn{conn, d}, nil
+}
+
+func (c sealsConn) Do(calls []backend.Call, replies []backend.Reply) error {
+	for i := range calls {
+		if calls[i].Op == backend.Seal {
+			c.d.seals.Add(1)
+			if c.d.cut.Load() {
+				return io.EOF
+			}
+		}
+	}
+	return c.Conn.Do(calls, replies)
+}
+
+// storySealAtOnce: three new nodes refuse their seal for ten seconds, or break the
+// connection that carries it. The wait between two tries grows from 10 ms to a second.
+func storySealAtOnce(t *testing.T) (sin string) {
+	for _, cut := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			mems := locktest.MemNodes(3)
+			var nodes []redlock.Node
+			d := sealsDialer{seals: new(atomic.Int32), cut: new(atomic.Bool)}
+			d.cut.Store(cut)
+			for _, mem := range mems {
+				mem.Delay(time.Millisecond)
+				if !cut {
+					mem.Refuse(backend.Seal, errors.New("OOM command not allowed"))
+				}
+				d.Dialer = mem.Dialer()
+				nodes = append(nodes, redlock.NodeOver(d))
+			}
+			l, err := redlock.New(nodes, redlock.WithMaxTTL(time.Second), redlock.WithTTL(time.Second), redlock.WithLogger(slog.New(slog.DiscardHandler)))
+			require.NoError(t, err)
+			_, err = l.TryAcquire(t.Context(), "x")
+			require.ErrorIs(t, err, redlock.ErrQuarantined)
+			time.Sleep(10 * time.Second)
+			if n := d.seals.Load(); n > 3*20 {
+				sin = "a seal was written at full speed, although the node does not take it"
+			}
+			_, err = l.TryAcquire(t.Context(), "x")
+			if !mutant.Off(mutant.SealAtOnce) && !cut {
+				require.ErrorContains(t, err, "OOM command not allowed (raise maxmemory")
+			}
+			d.cut.Store(false)
+			for _, mem := range mems {
+				mem.Refuse(backend.Seal, nil)
+			}
+			time.Sleep(node.MostSealWait + 4*time.Second) // and a quarantine of 3.01 s
+			require.NoError(t, l.Do(t.Context(), "x", func(context.Context) error { return nil }, redlock.WithWait(0)))
+			require.NoError(t, l.Close())
+		})
+	}
+	return sin
+}
+
+// storySealAge is a node that restarts before our eyes. Its clock is set once it is up, which
+// ends its quarantine, and whoever sealed it has a clock that is two minutes slow.
+func storySealAge(t *testing.T) (sin string) {
+	w := node.NewDeployment([]string{"node"}, seal.Strict, locktest.DefaultPrefix, time.Second)
+	n := node.NewState(0, "node", 0, w, 100*time.Millisecond)
+	shows := func(replid string, sealed, now time.Duration) node.Eligibility {
+		r := backend.Reply{Code: backend.OK, Master: true, Replid: replid, Seal: n.Spec().Text(sealed, replid)}
+		return n.Assess(&r, clock.Moment{Instant: locktest.Instant(now, now, now)})
+	}
+	require.True(t, shows("a", time.Minute, time.Hour).Ok)
+	if shows("b", time.Hour-2*time.Minute, time.Hour+time.Second).Ok {
+		sin = "a node that had just restarted voted"
+	}
+	require.True(t, shows("b", time.Hour-2*time.Minute, time.Hour+w.Quarantine).Ok)
+	return sin
+}
+
+// The stories of a change of the list, in virtual time.
+
+// storyOldStaysOpen: the operator reaches the new list and one node of the old one,
+// and a client of that works on with the others.
+func storyOldStaysOpen(t *testing.T) (sin string) {
+	synctest.Test(t, func(t *testing.T) {
+		mems := locktest.MemNodes(6)
+		require.NoError(t, locktest.OverList(t, locktest.ListOf(mems, []int{0, 1, 2}), 0).Init(t.Context()))
+		lease, err := locktest.OverList(t, locktest.ListOf(mems, []int{0, 1, 2}, 2), 0).Acquire(t.Context(), "x")
+		require.NoError(t, err)
+		now := locktest.OverList(t, locktest.ListOf(mems, []int{3, 4, 5}), 1)
+		_ = now.Reconfigure(t.Context(), locktest.ListOf(mems, []int{0, 1, 2}, 0, 1))
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+		defer cancel()
+		client := locktest.OverList(t, locktest.ListOf(mems, []int{3, 4, 5}), 1)
+		locktest.NodesOf(client).Deployment.ByHand.Add(1) // no list starts by itself while another is in force
+		if _, err := client.Acquire(ctx, "x"); err == nil && lease.Err() == nil {
+			sin = "a client of the old list and one of the new one held x together"
+		}
+	})
+	return sin
+}
+
+// heldSeals is a way to a server on which a seal of some mode waits before it is
+// written.
+type heldSeals struct {
+	backend.Dialer
+	mode    string
+	arrived chan struct{}
+	open    chan struct{}
+}
+
+// holdSeals puts it before all nodes.
+func holdSeals(nodes []redlock.Node, mode string) *heldSeals {
+	h := &heldSeals{mode: mode, arrived: make(chan struct{}, len(nodes)), open: make(chan struct{})}
+	for i := range nodes {
+		own := *h
+		own.Dialer = locktest.DialerOf(nodes[i])
+		locktest.SetDialer(&nodes[i], own)
+	}
+	return h
+}
+
+// wait waits until one is on its way to each of n nodes.
+func (d *heldSeals) wait(n int) {
+	for range n {
+		<-d.arrived
+	}
+}
+
+func (d heldSeals) Dial(timeout time.Duration) (backend.Conn, error) {
+	conn, err := d.Dialer.Dial(timeout)
+	return heldConn{conn, d}, err
+}
+
+type heldConn struct {
+	backend.Conn
+	d heldSeals
+}
+
+func (c heldConn) Do(calls []backend.Call, replies []backend.Reply) error {
+	for _, call := range calls {
+		if s, ok := seal.Parse(call.Value); ok && call.Op == backend.Seal && s.Mode == c.d.mode {
+			c.d.arrived <- struct{}{}
+			<-c.d.open
+		}
+	}
+	return c.Conn.Do(calls, replies)
+}
+
+// storyUndoAtOnce: the second phase of a change is on its way when somebody takes
+// the change back, and arrives in the middle of that.
+func storyUndoAtOnce(t *testing.T) (sin string) {
+	synctest.Test(t, func(t *testing.T) {
+		mems := locktest.MemNodes(6)
+		from, to := []int{0, 1, 2}, []int{3, 4, 5}
+		was := locktest.OverList(t, locktest.ListOf(mems, from), 0)
+		require.NoError(t, was.Init(t.Context()))
+		toOpen, toRetire := locktest.ListOf(mems, to), locktest.ListOf(mems, to)
+		opens, retires := holdSeals(toOpen, seal.Strict), holdSeals(toRetire, seal.Retired)
+		done := make(chan error, 2)
+		next := locktest.OverList(t, toOpen, 1)
+		go func() { done <- next.Reconfigure(t.Context(), locktest.ListOf(mems, from)) }()
+		opens.wait(len(to))
+		go func() { done <- was.UndoReconfigure(t.Context(), toRetire) }()
+		retires.wait(len(to))
+		close(opens.open)
+		<-done
+		close(retires.open)
+		<-done
+		lease, err := was.Acquire(t.Context(), "x")
+		require.NoError(t, err, "the old list is in force again")
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+		defer cancel()
+		client := locktest.OverList(t, locktest.ListOf(mems, to), 1)
+		if _, err := client.Acquire(ctx, "x"); err == nil && lease.Err() == nil {
+			sin = "both lists were opened"
+		}
+		require.NoError(t, lease.Release(t.Context()))
+	})
+	return sin
+}
 
 func TestClusterTakeoverByALaggingReplica(t *testing.T) {
 	testmain.Long(t)
@@ -39,183 +335,6 @@ func TestSentinelPromotesALaggingReplica(t *testing.T) {
 	slices.Sort(after)
 	t.Logf("%d promotions; then without locks: median %v, most %v", len(after), after[len(after)/2], after[len(after)-1])
 	require.Less(t, after[len(after)-1], seal.Quarantine(time.Second)+locktest.ShortLag+time.Second+2*locktest.RealTimeout, "with a look-up and a connection")
-}
-
-// listRun is one run. It has the whole Locker in it, not only its machines: the rule lies between them.
-type listRun struct {
-	t     *testing.T
-	rnd   *rand.Rand
-	mems  []*memnode.Node
-	list  []int // in force
-	hosts []*simHost
-	log   []string
-}
-
-// simHost is a host of the run, which holds a name of its own whenever it can.
-type simHost struct {
-	*locktest.ListHost
-	name string
-	list []int
-	end  func()
-}
-
-func (r *listRun) notef(format string, args ...any) {
-	r.log = append(r.log, fmt.Sprintf("%7v ", time.Since(time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)).Round(time.Millisecond))+fmt.Sprintf(format, args...))
-}
-
-// begin starts a host with a list, in any order.
-func (r *listRun) begin(name string, list []int) {
-	list = slices.Clone(list)
-	r.rnd.Shuffle(len(list), func(i, j int) { list[i], list[j] = list[j], list[i] })
-	r.notef("%s begins with %v", name, list)
-	l := &simHost{ListHost: locktest.NewListHost(r.t, locktest.NodesAt(r.mems, list...)), name: name, list: list}
-	ctx, cancel := context.WithCancel(r.t.Context())
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		for ctx.Err() == nil {
-			lease, err := l.Acquire(ctx, name)
-			if err != nil {
-				continue
-			}
-			select {
-			case <-lease.Context().Done():
-			case <-ctx.Done():
-				_ = lease.Release(context.Background())
-			}
-		}
-	}()
-	l.end = func() {
-		cancel()
-		<-done
-		require.NoError(r.t, l.Close())
-	}
-	r.hosts = append(r.hosts, l)
-}
-
-// again ends a host and starts it with another list.
-func (r *listRun) again(i int, list []int) {
-	h := r.hosts[i]
-	h.end()
-	r.hosts = slices.Delete(r.hosts, i, i+1)
-	r.begin(h.name, list)
-}
-
-func (r *listRun) pass(most time.Duration) { time.Sleep(time.Duration(r.rnd.Int64N(int64(most)))) }
-
-// server is a new one, whose clock is off by up to an hour.
-func (r *listRun) server() int {
-	n := memnode.New(fmt.Sprint("s", len(r.mems)), nil)
-	n.SkewClock(time.Duration(r.rnd.Int64N(int64(time.Hour))), 1+float64(r.rnd.IntN(20)-10)/1000)
-	r.mems = append(r.mems, n)
-	return len(r.mems) - 1
-}
-
-// trouble is something that happens to a server of the list, which is well again afterwards.
-func (r *listRun) trouble() {
-	i := r.list[r.rnd.IntN(len(r.list))]
-	n, what := r.mems[i], r.rnd.IntN(5)
-	r.notef("trouble %d of s%d", what, i)
-	switch what {
-	case 0:
-		n.Kill()
-		r.pass(20 * time.Second)
-		n.Start()
-	case 1:
-		n.Forget()
-	case 2:
-		n.Hang()
-		r.pass(20 * time.Second)
-		n.Resume()
-	case 3:
-		n.Reset()
-	case 4:
-		n.Delay(time.Duration(r.rnd.IntN(60)) * time.Millisecond)
-		r.pass(20 * time.Second)
-		n.Delay(0)
-	}
-}
-
-// replace puts another server in a node's place, as docs/changing-nodes.md says.
-func (r *listRun) replace() {
-	at := r.rnd.IntN(len(r.list))
-	spare := -1
-	if r.rnd.IntN(2) == 0 { // it runs already, and nobody votes on it
-		spare = r.server()
-		r.pass(30 * time.Second)
-	}
-	r.notef("s%d is shut down", r.list[at])
-	r.mems[r.list[at]].Kill()
-	r.pass(20 * time.Second)
-	if spare < 0 {
-		spare = r.server()
-	}
-	r.list = slices.Clone(r.list)
-	r.list[at] = spare
-	for range r.hosts { // the first goes to the end
-		r.again(0, r.list)
-		r.pass(20 * time.Second)
-	}
-}
-
-// play says what went wrong, "" for nothing.
-func (r *listRun) play() (sin string) {
-	for range 3 + 2*r.rnd.IntN(2) {
-		r.list = append(r.list, r.server())
-	}
-	for _, name := range []string{"a", "b", "c"}[:2+r.rnd.IntN(2)] {
-		r.begin(name, r.list)
-	}
-	for range 12 {
-		r.pass(15 * time.Second)
-		switch r.rnd.IntN(6) {
-		case 0:
-			r.replace()
-		case 1:
-			r.again(r.rnd.IntN(len(r.hosts)), r.list)
-		default:
-			r.trouble()
-		}
-		for _, h := range r.hosts {
-			if h.Warned() {
-				return "a host was warned of others that have the same list"
-			}
-		}
-	}
-	late := slices.Clone(r.list)
-	for i := range 1 + r.rnd.IntN(len(late)-1) {
-		late[i] = r.server()
-	}
-	time.Sleep(seal.Quarantine(10 * time.Second)) // all vote again
-	r.again(0, late)
-	time.Sleep(seal.Quarantine(10*time.Second) + time.Minute)
-	for _, h := range r.hosts {
-		if !h.Warned() {
-			return "host " + h.name + " was not told that lists differ"
-		}
-	}
-	return ""
-}
-
-// playLists is a run of a seed.
-func playLists(t *testing.T, seed uint64) (sin string, log []string) {
-	synctest.Test(t, func(t *testing.T) {
-		r := &listRun{t: t, rnd: rand.New(rand.NewPCG(seed, 1))}
-		sin = r.play()
-		for _, h := range r.hosts {
-			h.end()
-		}
-		log = r.log
-	})
-	return sin, log
-}
-
-// storyLists is some runs, in which each guard is missed.
-func storyLists(t *testing.T) (sin string) {
-	for seed := uint64(0); seed < 5 && sin == ""; seed++ {
-		sin, _ = playLists(t, seed)
-	}
-	return sin
 }
 
 // storyNoWitness is hazard H21 after a change of the list is complete: two of the old

@@ -1,8 +1,14 @@
 package guards_test
 
 import (
+	"context"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
 	"slices"
+	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -14,7 +20,170 @@ import (
 	"github.com/redlock-go/redlock/internal/core/seal"
 	"github.com/redlock-go/redlock/internal/memnode"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
+
+// havoc breaks one node after another, at most a minority at a time, and mends it.
+func havoc(ctx context.Context, rnd *rand.Rand, mems []*memnode.Node) {
+	for ctx.Err() == nil {
+		n := mems[rnd.IntN(len(mems))]
+		time.Sleep(time.Duration(rnd.IntN(1500)) * time.Millisecond)
+		long := time.Duration(rnd.IntN(1500)) * time.Millisecond
+		switch rnd.IntN(6) {
+		case 0:
+			n.Kill()
+			time.Sleep(long)
+			n.Start()
+		case 1:
+			n.Forget()
+		case 2:
+			n.Hang()
+			time.Sleep(long)
+			n.Resume()
+		case 3:
+			n.Delay(long / 10)
+			time.Sleep(long)
+			n.Delay(0)
+		case 4:
+			n.LoseReplies(true)
+			time.Sleep(long)
+			n.LoseReplies(false)
+		case 5:
+			n.Flush()
+		}
+		time.Sleep(seal.Quarantine(time.Second)) // faults of a minority: the next comes when this one is out of quarantine
+	}
+}
+
+// sharing is what a run of random readers and writers came to.
+type sharing struct {
+	mu            sync.Mutex
+	live          []given
+	reads, writes int
+	sin           string
+}
+
+type given struct {
+	lease  *redlock.Lease
+	writes bool
+}
+
+// granted takes a grant, and looks whether another one excludes it.
+func (s *sharing) granted(lease *redlock.Lease, writes bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.live = slices.DeleteFunc(s.live, func(g given) bool { return g.lease.Err() != nil })
+	for _, g := range s.live {
+		if writes || g.writes {
+			s.sin = fmt.Sprintf("granted (writer: %v) while another (writer: %v) has it for %v", writes, g.writes, time.Until(g.lease.Until()))
+		}
+	}
+	s.live = append(s.live, given{lease, writes})
+	if writes {
+		s.writes++
+	} else {
+		s.reads++
+	}
+}
+
+// client reads and writes at random, until ctx ends. One in ten dies with its lease.
+func (s *sharing) client(ctx context.Context, rnd *rand.Rand, l *redlock.Locker) {
+	for ctx.Err() == nil {
+		acquire, writer := l.AcquireShared, rnd.IntN(3) == 0
+		if writer {
+			acquire = l.Acquire
+		}
+		opts := []redlock.LockOption{redlock.WithWait(time.Duration(rnd.IntN(3000)) * time.Millisecond)}
+		dies := rnd.IntN(10) == 0
+		if dies {
+			opts = append(opts, redlock.WithoutRenewal())
+		}
+		lease, err := acquire(ctx, "x", opts...)
+		if err != nil {
+			continue
+		}
+		s.granted(lease, writer)
+		time.Sleep(time.Duration(rnd.IntN(600)) * time.Millisecond)
+		if !dies {
+			_ = lease.Release(ctx)
+		}
+	}
+}
+
+// share plays seeds, and stops at the first sin.
+func share(t *testing.T, seeds uint64) (s *sharing) {
+	s = &sharing{}
+	for seed := range seeds {
+		synctest.Test(t, func(t *testing.T) {
+			mems := locktest.MemNodes(3 + 2*int(seed%2))
+			opts := []redlock.Option{redlock.WithMaxTTL(time.Second), redlock.WithTTL(time.Second), redlock.WithLogger(slog.New(slog.DiscardHandler))}
+			require.NoError(t, locktest.OverMem(t, mems, opts...).Init(t.Context()))
+			ctx, cancel := context.WithTimeout(t.Context(), 60*time.Second)
+			defer cancel()
+			var wg sync.WaitGroup
+			for i := range uint64(5) {
+				l := locktest.OverMem(t, mems, opts...)
+				wg.Go(func() { s.client(ctx, rand.New(rand.NewPCG(seed, i)), l) })
+			}
+			wg.Go(func() { havoc(ctx, rand.New(rand.NewPCG(seed, 99)), mems) })
+			wg.Wait()
+		})
+		if s.sin != "" {
+			return s
+		}
+	}
+	return s
+}
+
+// TestNoWriterWithReaders is random readers and writers of one name while nodes fail: as
+// long as anybody may rely on a lease, nobody has one that excludes it.
+func TestNoWriterWithReaders(t *testing.T) {
+	testmain.Long(t)
+	s := share(t, 6)
+	require.Empty(t, s.sin)
+	require.Greater(t, s.reads, 100)
+	require.Greater(t, s.writes, 20)
+}
+
+// starved counts how often a writer waited in vain for 10 s, while readers came and
+// overlapped for a minute and nodes failed.
+func starved(t *testing.T, nodes int) (writes, vain int) {
+	synctest.Test(t, func(t *testing.T) {
+		mems := locktest.MemNodes(nodes)
+		opts := []redlock.Option{redlock.WithMaxTTL(time.Second), redlock.WithTTL(time.Second), redlock.WithLogger(slog.New(slog.DiscardHandler))}
+		readers, writer := locktest.OverMem(t, mems, opts...), locktest.OverMem(t, mems, opts...)
+		require.NoError(t, readers.Init(t.Context()))
+		stop := locktest.StartReaders(t, readers)
+		defer stop()
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		var wg sync.WaitGroup
+		defer wg.Wait()
+		wg.Go(func() { havoc(ctx, rand.New(rand.NewPCG(uint64(nodes), 7)), mems) })
+		for ctx.Err() == nil {
+			lease, err := writer.Acquire(t.Context(), "x", redlock.WithWait(10*time.Second))
+			if err != nil {
+				vain++
+				continue
+			}
+			writes++
+			time.Sleep(100 * time.Millisecond)
+			_ = lease.Release(t.Context()) // a node may be gone
+			time.Sleep(500 * time.Millisecond)
+		}
+	})
+	return writes, vain
+}
+
+// A writer's word keeps new readers out until it had its turn.
+func TestNoWriterIsStarvedUnderFaults(t *testing.T) {
+	for _, nodes := range []int{3, 5} {
+		writes, vain := starved(t, nodes)
+		t.Logf("%d nodes: %d writes", nodes, writes)
+		require.Zero(t, vain)
+		require.Greater(t, writes, 10)
+	}
+}
 
 func storyNoClaim(t *testing.T) string {
 	return locktest.Story(t, func(t *testing.T, _ []*memnode.Node, a, b *redlock.Locker) (sin string) {

@@ -5,16 +5,27 @@ import (
 	"database/sql/driver"
 	"errors"
 	"fmt"
+	"os"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/chaos/redisproc"
 	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/protocol"
+	"github.com/redlock-go/redlock/internal/core/seal"
 	"github.com/redlock-go/redlock/internal/memnode"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
+	"github.com/redlock-go/redlock/internal/testing/redistest"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 // fenced runs f in virtual time over nodes whose clocks are apart by what is given.
@@ -188,4 +199,325 @@ func TestFenceIsAValuer(t *testing.T) {
 	require.Equal(t, driver.Value(int64(7)), v)
 	_, err = redlock.Fence(1 << 53).Value()
 	require.ErrorIs(t, err, redlock.ErrConfig)
+}
+
+// Fences rise while one real server after the other restarts empty, each after the
+// quarantine of the one before.
+func TestFenceRisesOverRestarts(t *testing.T) {
+	testmain.Long(t)
+	t.Parallel()
+	servers := redistest.Start(t, 3, redisproc.Options{})
+	opts := []redlock.Option{redlock.WithMaxTTL(time.Second), redlock.WithTTL(time.Second), redlock.WithFencing()}
+	a, b := locktest.OverServers(t, servers, opts...), locktest.OverServers(t, servers, opts...)
+	require.NoError(t, a.Init(t.Context()))
+	last, grants := redlock.Fence(0), 0
+	for _, s := range servers[:2] {
+		require.NoError(t, s.Restart(t.Context(), true))
+		for began := time.Now(); time.Since(began) < seal.Quarantine(time.Second)+500*time.Millisecond; {
+			for _, l := range []*redlock.Locker{a, b} {
+				f := locktest.GrantedFence(t, l)
+				require.Greater(t, f, last)
+				last = f
+				grants++
+			}
+		}
+	}
+	t.Log(grants, "grants")
+	require.Greater(t, grants, 20)
+}
+
+// The first grant of a name runs no script for its number. Who comes next, and has not
+// seen the name, finds the counter.
+func TestANewNamesFenceNeedsNoScript(t *testing.T) {
+	servers := redistest.Start(t, 1, redisproc.Options{})
+	a, b := locktest.OverServers(t, servers, redlock.WithFencing()), locktest.OverServers(t, servers, redlock.WithFencing())
+	locktest.StopListWatch(a, b) // their look runs a script
+	require.NoError(t, a.Init(t.Context()))
+	locktest.GrantedFence(t, a, redlock.WithLabel("warm"))
+	admin := redistest.Admin(t, servers[0])
+	var last redlock.Fence
+	for i, l := range []*redlock.Locker{a, b, a, b} {
+		require.NoError(t, admin.ConfigResetStat(t.Context()).Err())
+		lease, err := l.Acquire(t.Context(), "new")
+		require.NoError(t, err)
+		stats := admin.Info(t.Context(), "commandstats").Val()
+		require.Equal(t, i > 0, strings.Contains(stats, "cmdstat_eval"), "grant %d: %s", i, stats)
+		require.Greater(t, lease.Fence(), last)
+		last = lease.Fence()
+		require.NoError(t, lease.Release(t.Context()))
+	}
+}
+
+// Names that are used once leave nothing for good: whatever stands on a node after
+// their leases has a TTL, but for the seal, and when the servers' clocks have passed it
+// the node has its memory back. REDLOCK_TEST_NAMES sets how many names.
+func TestFencedNamesLeaveNothingForGood(t *testing.T) {
+	testmain.Long(t)
+	t.Parallel()
+	names := 1000
+	if text := os.Getenv("REDLOCK_TEST_NAMES"); text != "" {
+		n, err := strconv.Atoi(text)
+		require.NoError(t, err)
+		names = n
+	}
+	clocks, err := redisproc.NewClocks(t.Context(), t.TempDir())
+	require.NoError(t, err)
+	clock, err := clocks.New()
+	require.NoError(t, err)
+	servers := redistest.Start(t, 3, redisproc.Options{Clock: clock})
+	// A silent node is not the matter here, so it has time on a busy machine.
+	l := locktest.OverServers(t, servers, redlock.WithFencing(), redlock.WithNodeTimeout(2*time.Second))
+	require.NoError(t, l.Init(t.Context()))
+	var before []int64
+	for _, s := range servers {
+		before = append(before, datasetOf(t, s))
+	}
+	var next atomic.Int64
+	var wg sync.WaitGroup
+	for range 16 {
+		wg.Go(func() {
+			for i := next.Add(1); i <= int64(names); i = next.Add(1) {
+				if err := l.Do(t.Context(), fmt.Sprint("once", i), func(context.Context) error { return nil }); err != nil {
+					t.Error(err)
+				}
+			}
+		})
+	}
+	wg.Wait()
+	require.NoError(t, l.Close()) // nothing of it is under way any more
+	counters, full := 0, make([]int64, len(servers))
+	for i, s := range servers {
+		counters += countersThatEnd(t, s)
+		full[i] = datasetOf(t, s)
+	}
+	require.GreaterOrEqual(t, counters, 2*names, "a counter on a majority for each name")
+
+	require.NoError(t, clock.Set(time.Hour+time.Minute, 1)) // a counter lives for an hour
+	for i, s := range servers {
+		c := redis.NewClient(&redis.Options{Addr: s.Addr()})
+		require.Eventually(t, func() bool { return c.DBSize(t.Context()).Val() == 1 }, time.Minute, 50*time.Millisecond, "more than the seal stays")
+		require.NoError(t, c.Close())
+		after := datasetOf(t, s)
+		t.Logf("%s: %d KiB of data before, %d with the counters, %d after", s.Addr(), before[i]>>10, full[i]>>10, after>>10)
+		if names >= 10_000 { // below, what the server needs for itself hides the names
+			require.Less(t, after-before[i], (full[i]-before[i])/5, "memory stays taken")
+		}
+	}
+}
+
+// countersThatEnd counts a server's fence counters. Whatever stands there must have a
+// TTL of at most an hour, but for the seal.
+func countersThatEnd(t *testing.T, s *redisproc.Server) (counters int) {
+	c := redis.NewClient(&redis.Options{Addr: s.Addr()})
+	iter := c.Scan(t.Context(), 0, "*", 10_000).Iterator()
+	for iter.Next(t.Context()) {
+		key := iter.Val()
+		if strings.HasPrefix(key, "redlock:seal:") {
+			continue
+		}
+		ttl, err := c.PTTL(t.Context(), key).Result()
+		require.NoError(t, err)
+		require.NotEqual(t, time.Duration(-1), ttl, "%s stays for good", key)
+		require.LessOrEqual(t, ttl, time.Hour, key)
+		if strings.HasPrefix(key, "redlock:f:") {
+			counters++
+		}
+	}
+	require.NoError(t, iter.Err())
+	require.NoError(t, c.Close())
+	return counters
+}
+
+// datasetOf is how much memory a server's data takes, in bytes.
+func datasetOf(t *testing.T, s *redisproc.Server) int64 {
+	c := redis.NewClient(&redis.Options{Addr: s.Addr()})
+	info, err := c.Info(t.Context(), "memory").Result()
+	require.NoError(t, err)
+	require.NoError(t, c.Close())
+	_, text, _ := strings.Cut(info, "used_memory_dataset:")
+	text, _, _ = strings.Cut(text, "\r")
+	n, err := strconv.ParseInt(text, 10, 64)
+	require.NoError(t, err)
+	return n
+}
+
+func BenchmarkFence(b *testing.B) {
+	servers := redistest.Start(b, 3, redisproc.Options{})
+	l := locktest.OverServers(b, servers)
+	require.NoError(b, l.Init(b.Context()))
+	for name, opts := range map[string][]redlock.LockOption{"plain": nil, "fenced": {redlock.WithFencing()}} {
+		b.Run(name, func(b *testing.B) {
+			for b.Loop() {
+				lease, err := l.TryAcquire(b.Context(), name, opts...)
+				if err == nil {
+					err = lease.Release(b.Context())
+				}
+				require.NoError(b, err)
+			}
+		})
+	}
+}
+
+// Who has a name again and again has it by numbers of one block, and only each ninth time by the
+// script.
+func TestWhoComesBackHasNumbersLeft(t *testing.T) {
+	require.Empty(t, locktest.Story(t, func(t *testing.T, mems []*memnode.Node, a, _ *redlock.Locker) string {
+		var all []redlock.Fence
+		ends := make(map[string]int)
+		for range 3 * protocol.FenceBlock {
+			all = append(all, locktest.GrantedFence(t, a))
+			synctest.Wait() // the slowest node may not have answered
+			end, _, _ := mems[0].Get("redlock:f:lock:x")
+			ends[end]++
+		}
+		for i := range all[1:] {
+			require.Greater(t, all[i+1], all[i])
+		}
+		delete(ends, "") // where the others were faster, the first grant went without this node
+		require.Len(t, ends, 3)
+		return ""
+	}, redlock.WithFencing()))
+}
+
+// A node that knows nothing of the block answers by its clock, which is then far ahead of the
+// block's end. All three have to count.
+func TestNumbersLeftBesideANodeThatHasNone(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mems := locktest.MemNodes(5)
+		l := locktest.OverMem(t, mems, redlock.WithMaxTTL(10*time.Second), redlock.WithFencing())
+		require.NoError(t, l.Init(t.Context()))
+		mems[2].Refuse(backend.Acquire, errors.New("OOM command not allowed"))
+		first := locktest.GrantedFence(t, l)
+		synctest.Wait()
+		mems[2].Refuse(backend.Acquire, nil)
+		mems[3].Kill()
+		mems[4].Kill()
+		time.Sleep(seal.Quarantine(10*time.Second)/2 - 100*time.Millisecond)
+		lease, err := l.TryAcquire(t.Context(), "x")
+		require.NoError(t, err)
+		require.Greater(t, lease.Fence(), first)
+		require.NoError(t, lease.Release(t.Context()))
+	})
+}
+
+// The counters are ahead of the clocks, and a third node has a number that lies in the block: of an
+// attempt that reached it alone. Its next block must begin behind the numbers that were used.
+func TestBlocksDoNotOverlap(t *testing.T) {
+	require.Empty(t, locktest.Story(t, func(t *testing.T, mems []*memnode.Node, a, b *redlock.Locker) string {
+		away := func(err error, nodes ...int) {
+			for _, i := range nodes {
+				mems[i].Refuse(backend.Acquire, err)
+			}
+		}
+		oom := errors.New("OOM command not allowed")
+		for _, n := range mems {
+			n.Put("redlock:f:lock:x", fmt.Sprint(time.Now().Add(500*time.Millisecond).UnixMicro()), time.Hour)
+		}
+		away(oom, 0, 1)
+		before, _, _ := mems[2].Get("redlock:f:lock:x")
+		for now := before; now == before; now, _, _ = mems[2].Get("redlock:f:lock:x") {
+			_, err := b.AcquireAll(t.Context(), []string{"x", "y"}, redlock.WithWait(0)) // takes one number
+			require.Error(t, err)
+			synctest.Wait()
+		}
+		away(nil, 0, 1)
+		away(oom, 2)
+		var last redlock.Fence
+		for range 5 {
+			last = locktest.GrantedFence(t, a)
+		}
+		away(nil, 2)
+		away(oom, 0)
+		require.Greater(t, locktest.GrantedFence(t, a), last)
+		return ""
+	}, redlock.WithFencing()))
+}
+
+// The votes are asked for in time, and come when a node that lost a grant votes again.
+func TestNumbersThatGrewOldOnTheWay(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mems := locktest.MemNodes(3)
+		opts := []redlock.Option{redlock.WithMaxTTL(time.Minute), redlock.WithTTL(time.Minute), redlock.WithNodeTimeout(time.Minute), redlock.WithFencing()}
+		a, b := locktest.OverMem(t, mems, opts...), locktest.OverMem(t, mems, opts...)
+		require.NoError(t, a.Init(t.Context()))
+		warm := func(l *redlock.Locker) { _ = l.Do(t.Context(), "warm", func(context.Context) error { return nil }) }
+		warm(a)
+		warm(b)
+		locktest.GrantedFence(t, a)
+		synctest.Wait()
+		copied := mems[0].Snapshot()
+		mems[2].Refuse(backend.Acquire, errors.New("OOM command not allowed"))
+		second := locktest.GrantedFence(t, b)
+		synctest.Wait()
+		mems[0].Restore(copied)
+		mems[2].Refuse(backend.Acquire, nil)
+		warm(b)
+		synctest.Wait()
+		q := seal.Quarantine(time.Minute)
+		time.Sleep(q/2 - time.Second)
+		mems[1].Kill()
+		mems[0].Hang()
+		mems[2].Hang()
+		time.AfterFunc(q/2+2*time.Second, func() { mems[0].Resume(); mems[2].Resume() })
+		if lease, err := a.TryAcquire(t.Context(), "x"); err == nil {
+			require.Greater(t, lease.Fence(), second)
+		}
+	})
+}
+
+// One counter that is far ahead has no say, also where most of the others show an old end.
+func TestNumbersLeftBesideACounterFarAhead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mems := locktest.MemNodes(5)
+		oom := errors.New("OOM command not allowed")
+		l := locktest.OverMem(t, mems, redlock.WithMaxTTL(10*time.Second), redlock.WithFencing())
+		require.NoError(t, l.Init(t.Context()))
+		mems[2].Put("redlock:f:lock:x", fmt.Sprint(time.Now().Add(time.Hour).UnixMicro()), time.Hour)
+		mems[3].Refuse(backend.Acquire, oom)
+		first := locktest.GrantedFence(t, l)
+		synctest.Wait()
+		mems[3].Refuse(backend.Acquire, nil)
+		mems[4].Refuse(backend.Acquire, oom)
+		lease, err := l.TryAcquire(t.Context(), "x")
+		require.NoError(t, err)
+		require.Greater(t, lease.Fence(), first)
+		require.NoError(t, lease.Release(t.Context()))
+	})
+}
+
+// A process whose lease began inside a block leaves the name to others no later than any.
+func TestWhoHasFewNumbersLeftStandsBack(t *testing.T) {
+	for before := range 4 {
+		require.Empty(t, locktest.Story(t, func(t *testing.T, _ []*memnode.Node, a, b *redlock.Locker) string {
+			for range before {
+				locktest.GrantedFence(t, a)
+			}
+			who := make(chan string, 100)
+			run := func(l *redlock.Locker, name string) {
+				lease, err := l.Acquire(t.Context(), "x")
+				if err != nil {
+					return
+				}
+				who <- name
+				time.Sleep(5 * time.Millisecond)
+				_ = lease.Release(t.Context())
+			}
+			first, err := a.Acquire(t.Context(), "x")
+			require.NoError(t, err)
+			for range 40 {
+				go run(a, "a")
+			}
+			synctest.Wait()
+			go run(b, "b")
+			time.Sleep(20 * time.Millisecond)
+			require.NoError(t, first.Release(t.Context()))
+			time.Sleep(time.Second)
+			for in := 0; ; in++ {
+				if name := <-who; name == "b" {
+					require.LessOrEqual(t, in, protocol.MaxHandOvers, "before %d", before)
+					return ""
+				}
+			}
+		}, redlock.WithFencing()))
+	}
 }

@@ -1,14 +1,24 @@
 package lock_test
 
 import (
+	"bytes"
+	"context"
+	"fmt"
+	"log/slog"
+	"runtime"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/memnode"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 // A validity that Extend made longer than the TTL is renewed no more often than others.
@@ -63,4 +73,220 @@ func TestRollingRestart(t *testing.T) {
 	require.True(t, survivesRollingRestart(t, s, 600*time.Millisecond, 4*s), "each is back between two dials, while it backs the lease")
 	// To the holder this looks like storyShorterTTL, where going on would make two holders.
 	require.False(t, survivesRollingRestart(t, s, 2*s, 4*s), "down for longer than the TTL, and the next one within the quarantine")
+}
+
+// More renewals are due together than the pipelines carry within a node timeout: they wait
+// in line, and are not given up and sent again, which would lengthen it until all are lost.
+func TestRenewalsThatAreDueTogether(t *testing.T) {
+	testmain.Long(t)
+	synctest.Test(t, func(t *testing.T) {
+		const leases, ttl = 5000, 2 * time.Second // a node timeout of 200 ms
+		mems := locktest.MemNodes(3)
+		var renewed, failed, lost atomic.Int32
+		l := locktest.OverMem(t, mems, redlock.WithTTL(ttl), redlock.WithHooks(redlock.Hooks{
+			Renewed: func(e redlock.RenewEvent) {
+				if e.Err != nil {
+					failed.Add(1)
+				}
+				renewed.Add(1)
+			},
+			Lost: func(redlock.LostEvent) { lost.Add(1) },
+		}))
+		for _, n := range mems {
+			n.Delay(time.Millisecond) // far enough away for eight pipelines
+		}
+		require.NoError(t, l.Init(t.Context()))
+		held := make([]*redlock.Lease, leases)
+		var wg sync.WaitGroup
+		for i := range held {
+			wg.Go(func() {
+				lease, err := l.Acquire(t.Context(), fmt.Sprint("x", i))
+				assert.NoError(t, err)
+				held[i] = lease
+			})
+		}
+		wg.Wait()
+		for _, n := range mems {
+			n.Delay(90 * time.Millisecond) // three batches, as some pipelines need, take longer than a node timeout
+		}
+		time.Sleep(2 * ttl)
+		require.Zero(t, lost.Load())
+		require.Zero(t, failed.Load())
+		require.Greater(t, renewed.Load(), int32(2*leases))
+		runtime.KeepAlive(held)
+	})
+}
+
+// jumpClock is ahead at its n-th reading, and from then on or only this once: a machine
+// that was suspended there, or a process that stood still.
+type jumpClock struct {
+	mu     sync.Mutex
+	who    string // whose goroutine's readings count for seen
+	at, n  int
+	stays  bool
+	seen   time.Time // the last that who has read
+	jumped bool
+}
+
+const clockJump = time.Minute
+
+func (c *jumpClock) Now() time.Time {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	now := time.Now()
+	if c.at > 0 {
+		c.n++
+		c.jumped = c.jumped || c.n == c.at
+	}
+	if c.jumped && (c.stays || c.n == c.at) {
+		now = now.Add(clockJump)
+	}
+	if c.who == goroutine() {
+		c.seen = now
+	}
+	return now
+}
+
+func (*jumpClock) AfterFunc(d time.Duration, f func()) func() bool { return time.AfterFunc(d, f).Stop }
+
+// goroutine names the one that runs.
+func goroutine() string {
+	name := make([]byte, 32)
+	name = name[:runtime.Stack(name, false)]
+	return string(bytes.Fields(name)[1])
+}
+
+// begin counts readings from here on, and end no longer; it says whether the jump came.
+func (c *jumpClock) begin(at int, stays bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.who, c.at, c.n, c.stays = goroutine(), at, 0, stays
+}
+
+func (c *jumpClock) end() (came bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.at = 0
+	return c.jumped
+}
+
+// outlives says whether a lease was over by what its caller had read.
+func (c *jumpClock) outlives(lease *redlock.Lease) bool {
+	until := lease.Until() // first: a late answer reads the clock under the lease's mutex
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return !c.seen.Before(until)
+}
+
+// A clock that jumps ahead at any one of its readings makes no call last longer than it
+// may, and gives out no lease that is over.
+func TestClockJumpsAtAnyReading(t *testing.T) {
+	ctx := func(t *testing.T, d time.Duration) context.Context {
+		ctx, cancel := context.WithTimeout(t.Context(), d)
+		t.Cleanup(cancel)
+		return ctx
+	}
+	calls := map[string]func(t *testing.T, l *redlock.Locker, c *jumpClock, begin func()){
+		"Acquire": func(t *testing.T, l *redlock.Locker, c *jumpClock, begin func()) {
+			begin()
+			if lease, err := l.Acquire(ctx(t, time.Second), "x"); err == nil {
+				require.False(t, c.outlives(lease), "a lease that is over was given out")
+			}
+		},
+		"Acquire with a fence": func(t *testing.T, l *redlock.Locker, c *jumpClock, begin func()) {
+			begin()
+			if lease, err := l.TryAcquire(ctx(t, time.Second), "x", redlock.WithFencing()); err == nil {
+				require.False(t, c.outlives(lease), "a lease that is over was given out")
+			}
+		},
+		"Extend": func(t *testing.T, l *redlock.Locker, c *jumpClock, begin func()) {
+			lease, err := l.Acquire(t.Context(), "x")
+			require.NoError(t, err)
+			begin()
+			if lease.Extend(ctx(t, time.Second), 5*time.Second) == nil {
+				require.False(t, c.outlives(lease), "a lease that is over was extended")
+			}
+		},
+		"Release": func(t *testing.T, l *redlock.Locker, _ *jumpClock, begin func()) {
+			lease, err := l.Acquire(t.Context(), "x")
+			require.NoError(t, err)
+			begin()
+			_ = lease.Release(t.Context())
+		},
+		"hand-over": func(t *testing.T, l *redlock.Locker, c *jumpClock, begin func()) {
+			lease, err := l.Acquire(t.Context(), "x")
+			require.NoError(t, err)
+			time.Sleep(time.Second)
+			go func() {
+				time.Sleep(time.Millisecond) // the other one waits by then
+				_ = lease.Release(context.Background())
+			}()
+			begin()
+			if next, err := l.Acquire(ctx(t, time.Second), "x"); err == nil {
+				require.False(t, c.outlives(next), "a lease that is over was handed on")
+			}
+		},
+	}
+	for name, call := range calls {
+		for _, nodes := range []int{1, 3} {
+			t.Run(fmt.Sprintf("%s over %d", name, nodes), func(t *testing.T) {
+				for at, came := 1, true; came; at++ {
+					for _, stays := range []bool{false, true} {
+						synctest.Test(t, func(t *testing.T) {
+							c := &jumpClock{}
+							l := locktest.OverMem(t, locktest.MemNodes(nodes), redlock.WithClock(c), redlock.WithLogger(slog.New(slog.DiscardHandler)))
+							require.NoError(t, l.Init(t.Context()))
+							var began time.Time
+							call(t, l, c, func() {
+								synctest.Wait()
+								c.begin(at, stays)
+								began = time.Now()
+							})
+							came = c.end()
+							require.LessOrEqual(t, time.Since(began), time.Second+locktest.NodeTimeoutOf(l), "reading %d, stays: %v", at, stays)
+						})
+					}
+				}
+			})
+		}
+	}
+}
+
+// Stories of guards of the lease's own: what a Release leaves, and what is handed on.
+
+// TestMinHoldOfALateAcquire: the keys are older than the lease, so a Release has to let them
+// stand for longer than they would.
+func TestMinHoldOfALateAcquire(t *testing.T) {
+	for _, how := range []func(context.Context, *redlock.Locker) (*redlock.Lease, error){
+		func(ctx context.Context, l *redlock.Locker) (*redlock.Lease, error) {
+			return l.Acquire(ctx, "job", redlock.WithMinHold(900*time.Millisecond))
+		},
+		func(ctx context.Context, l *redlock.Locker) (*redlock.Lease, error) {
+			return l.AcquireAll(ctx, []string{"job", "other"}, redlock.WithMinHold(900*time.Millisecond))
+		},
+		func(ctx context.Context, l *redlock.Locker) (*redlock.Lease, error) {
+			return l.AcquireShared(ctx, "job", redlock.WithMinHold(900*time.Millisecond))
+		},
+	} {
+		require.Empty(t, locktest.Story(t, func(t *testing.T, mems []*memnode.Node, a, b *redlock.Locker) string {
+			delay := func(d time.Duration) {
+				for _, n := range mems {
+					n.Delay(d)
+				}
+			}
+			delay(400 * time.Millisecond)
+			lease, err := how(t.Context(), a)
+			require.NoError(t, err)
+			got := time.Now()
+			delay(0)
+			require.NoError(t, lease.Release(t.Context()))
+			time.Sleep(895*time.Millisecond - time.Since(got)) // the release may have waited behind a slow renewal
+			_, err = b.TryAcquire(t.Context(), "job")
+			require.ErrorIs(t, err, redlock.ErrHeld, "%v after the acquire", time.Since(got))
+			second, err := b.Acquire(t.Context(), "job")
+			require.NoError(t, err)
+			require.NoError(t, second.Release(t.Context()))
+			return ""
+		}, redlock.WithNodeTimeout(500*time.Millisecond)))
+	}
 }

@@ -1,7 +1,12 @@
 package nodes_test
 
 import (
+	"bytes"
+	"context"
+	"errors"
 	"fmt"
+	"log/slog"
+	"net"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -12,6 +17,7 @@ import (
 
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
+	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 	"github.com/redlock-go/redlock/internal/testing/redistest"
 )
@@ -83,4 +89,283 @@ func TestCheckFindsWhatIsWrong(t *testing.T) {
 	}
 	servers[0].Kill()
 	require.Contains(t, found(l.Check(t.Context())[0], redlock.Problem), "-> no server listens there: start it")
+}
+
+func TestHealthFollowsTheNodes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mems := locktest.MemNodes(3)
+		l := locktest.OverMem(t, mems, locktest.NoLog)
+		require.NoError(t, l.Init(t.Context()))
+		h := l.Health(t.Context())
+		require.NoError(t, h.Err(), "the first call of all connects")
+		require.Equal(t, 3, h.Voting())
+
+		mems[0].Kill()
+		h = l.Health(t.Context())
+		require.NoError(t, h.Err(), "a majority is left")
+		require.Equal(t, 2, h.Voting())
+		require.Equal(t, "mem0", h.Nodes[0].Node)
+		require.Error(t, h.Nodes[0].Err)
+
+		mems[1].Hang()
+		began := time.Now()
+		err := l.Health(t.Context()).Err()
+		require.ErrorIs(t, err, redlock.ErrNoQuorum)
+		require.ErrorContains(t, err, "redlock: no quorum (2 of 3 needed; 1 granted")
+		require.ErrorContains(t, err, "mem0")
+		require.ErrorContains(t, err, "mem1")
+		require.NotContains(t, err.Error(), "mem2")
+		require.LessOrEqual(t, time.Since(began), 2*locktest.NodeTimeoutOf(l))
+		began = time.Now()
+		require.Error(t, l.Health(t.Context()).Err())
+		require.LessOrEqual(t, time.Since(began), locktest.NodeTimeoutOf(l), "who is known to be down is not waited for")
+
+		mems[0].Start()
+		mems[1].Resume()
+		time.Sleep(time.Second)
+		require.NoError(t, l.Health(t.Context()).Err())
+		require.NoError(t, l.Close())
+		require.Error(t, l.Health(t.Context()).Err())
+	})
+}
+
+// A service that locks nothing before it is ready still brings nodes that forgot out of
+// their quarantine.
+func TestHealthAloneEndsTheQuarantine(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := locktest.OverMem(t, locktest.MemNodes(3), locktest.NoLog)
+		err := l.Health(t.Context()).Err()
+		require.ErrorIs(t, err, redlock.ErrNoQuorum)
+		require.ErrorContains(t, err, "quarantine")
+		time.Sleep(time.Second)
+		require.Error(t, l.Health(t.Context()).Err())
+		time.Sleep(locktest.NodesOf(l).Deployment.Quarantine + time.Second)
+		require.NoError(t, l.Health(t.Context()).Err())
+	})
+}
+
+func TestHealthOfAnotherSetting(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mems := locktest.MemNodes(3)
+		require.NoError(t, locktest.OverMem(t, mems).Init(t.Context()))
+		require.ErrorIs(t, locktest.OverMem(t, mems, redlock.WithMaxTTL(time.Minute), locktest.NoLog).Health(t.Context()).Err(), redlock.ErrConfig)
+	})
+}
+
+func TestHealthCountsLeasesAndWaiters(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := locktest.OverMem(t, locktest.MemNodes(1))
+		require.NoError(t, l.Init(t.Context()))
+		count := func(leases, waiting int) {
+			t.Helper()
+			synctest.Wait()
+			h := l.Health(t.Context())
+			require.Equal(t, [2]int{leases, waiting}, [2]int{h.Leases, h.Waiting})
+		}
+		count(0, 0)
+		lease, err := l.Acquire(t.Context(), "a", redlock.WithoutRenewal())
+		require.NoError(t, err)
+		many, err := l.AcquireAll(t.Context(), []string{"b", "c"})
+		require.NoError(t, err)
+		ctx, stop := context.WithCancel(t.Context())
+		go func() { _, _ = l.Acquire(ctx, "b") }()
+		go func() { _, _ = l.AcquireShared(ctx, "a") }()
+		go func() { _, _ = l.Acquire(ctx, "b", redlock.WithFair()) }()
+		count(2, 3)
+		stop()
+		count(2, 0)
+		require.NoError(t, many.Release(t.Context()))
+		count(1, 0)
+		time.Sleep(11 * time.Second)
+		require.Error(t, lease.Err())
+		count(0, 0)
+	})
+}
+
+func TestHealthOfACluster(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := locktest.NewFakeCluster(3, 3)
+		l := locktest.OverFake(t, f.Votes(3), locktest.NoLog)
+		require.NoError(t, l.Init(t.Context()))
+		require.Equal(t, 3, l.Health(t.Context()).Voting())
+		f.Give(f.Those(1), 0, 9)
+		f.Give([]int{63}, 1, 10)
+		time.Sleep(time.Minute)
+		_ = l.Health(t.Context())
+		time.Sleep(time.Minute)
+		h := l.Health(t.Context())
+		require.Equal(t, 2, h.Voting(), "two votes on one master are one")
+		f.Mems[2].Kill()
+		require.ErrorIs(t, l.Health(t.Context()).Err(), redlock.ErrNoQuorum)
+	})
+}
+
+// What a real server is asked is little, and on the connection that is there.
+func TestHealthOfARealServer(t *testing.T) {
+	l := locktest.OverServers(t, redistest.Start(t, 3, redisproc.Options{}))
+	require.NoError(t, l.Init(t.Context()))
+	require.NoError(t, l.Health(t.Context()).Err())
+}
+
+// A server that takes no writes is found by who locks and by Check, with the same advice, and
+// that ends it.
+func TestAdviceForAServerThatTakesNoWrites(t *testing.T) {
+	servers := redistest.Start(t, 1, redisproc.Options{})
+	l := locktest.OverServers(t, servers, redlock.WithNodeTimeout(5*time.Second))
+	require.NoError(t, l.Init(t.Context()))
+	admin := redis.NewClient(&redis.Options{Addr: servers[0].Addr()})
+	defer admin.Close()
+	for _, c := range []struct{ setting, bad, good, says, do string }{
+		{"maxmemory", "1", "0", "OOM", "raise maxmemory, or free some"},
+		{"min-replicas-to-write", "1", "0", "NOREPLICAS", "bring its replicas back, or lower min-replicas-to-write"},
+	} {
+		require.NoError(t, admin.ConfigSet(t.Context(), c.setting, c.bad).Err())
+		_, err := l.TryAcquire(t.Context(), "x")
+		require.ErrorContains(t, err, c.do)
+		r := l.Check(t.Context())[0]
+		require.False(t, r.OK)
+		require.Contains(t, found(r, redlock.Problem), "it takes no locks now: "+c.says)
+		require.Contains(t, found(r, redlock.Problem), " -> "+c.do)
+		require.NoError(t, admin.ConfigSet(t.Context(), c.setting, c.good).Err())
+		require.True(t, l.Check(t.Context())[0].OK)
+		lease, err := l.TryAcquire(t.Context(), "x")
+		require.NoError(t, err)
+		require.NoError(t, lease.Release(t.Context()))
+	}
+}
+
+// Who gives up at once begins the quarantines all the same, and tells the truth about when
+// trying again succeeds, or why it does not.
+func TestAdviceToTryAgain(t *testing.T) {
+	for _, refuses := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			mems := locktest.MemNodes(3)
+			for i, mem := range mems {
+				mem.Delay(time.Duration(i+1) * time.Millisecond)
+				if refuses {
+					mem.Refuse(backend.Seal, errors.New("OOM command not allowed"))
+				}
+			}
+			once := func() error { // as a command does
+				l := locktest.OverMem(t, mems, redlock.WithLogger(slog.New(slog.DiscardHandler)))
+				defer l.Close()
+				lease, err := l.TryAcquire(t.Context(), "x")
+				if err == nil {
+					err = lease.Release(t.Context())
+				}
+				return err
+			}
+			err := once()
+			q, ok := errors.AsType[*redlock.QuorumError](err)
+			require.True(t, ok)
+			if refuses {
+				require.ErrorContains(t, err, "could not be written: OOM command not allowed (raise maxmemory")
+				return
+			}
+			time.Sleep(q.RetryAfter)
+			require.NoError(t, once())
+		})
+	}
+}
+
+// A master that restarted is sealed by whoever locks, however short that one lives.
+func TestAShortLifeSealsWhoRestarted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := locktest.NewFakeCluster(3, 3)
+		require.NoError(t, locktest.OverFake(t, f.Votes(3)).Init(t.Context()))
+		f.Mems[2].Forget()
+		for i := range f.Mems {
+			f.Delay(i, time.Duration(i+1)*time.Millisecond)
+		}
+		l := locktest.OverFake(t, f.Votes(3))
+		_, err := l.TryAcquire(t.Context(), "x")
+		require.NoError(t, err)
+		require.NoError(t, l.Close())
+		require.Contains(t, found(locktest.OverFake(t, f.Votes(3)).Check(t.Context())[2], redlock.Problem), "it is quarantined for another")
+	})
+}
+
+// Check gives the advice that fits the seal it finds: that for another setting would lead a
+// client of an old list into the next error.
+func TestAdviceForAnotherSeal(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mems := locktest.MemNodes(5)
+		was := locktest.OverList(t, locktest.ListOf(mems, oldList), 0)
+		require.Contains(t, found(was.Check(t.Context())[0], redlock.Problem), "redlock init, if no node of the list was ever used; else lock any name")
+		require.NoError(t, was.Init(t.Context()))
+		other := locktest.OverMem(t, mems[:1], redlock.WithKeyPrefix("other:"))
+		require.Contains(t, found(other.Check(t.Context())[0], redlock.Warning), `it is sealed for the prefix "lock:", and not for "other:"`)
+		more := locktest.OverMem(t, mems) // whose fourth and fifth are new
+		require.Contains(t, found(more.Check(t.Context())[4], redlock.Problem), "first see to the nodes that are sealed for another setting")
+		now := locktest.OverList(t, locktest.ListOf(mems, newList), 1)
+		require.NoError(t, now.Reconfigure(t.Context(), locktest.ListOf(mems, oldList)))
+		all := ""
+		for _, r := range was.Check(t.Context()) {
+			all += found(r, redlock.Problem)
+		}
+		require.Contains(t, all, "give it the one in force, and its version (WithListVersion, --list-version)")
+		require.Contains(t, all, "take the node off the list")
+		require.NotContains(t, all, "init --replace")
+	})
+}
+
+// veil is a connection to a server whose INFO lacks some fields: their names are spelt
+// otherwise, at the same length.
+type veil struct {
+	net.Conn
+	fields []string
+}
+
+func (v veil) Read(p []byte) (int, error) {
+	n, err := v.Conn.Read(p)
+	for _, f := range v.fields {
+		copy(p[:n], bytes.ReplaceAll(p[:n], []byte("\n"+f+":"), []byte("\n"+strings.Repeat("x", len(f))+":")))
+	}
+	return n, err
+}
+
+// Services whose INFO says less than Redis' are refused by name, or do with best effort.
+func TestServersThatHideThings(t *testing.T) {
+	srv := redistest.Start(t, 1, redisproc.Options{Args: []string{"--maxmemory", "100mb", "--maxmemory-policy", "noeviction"}})[0]
+	admin := redis.NewClient(&redis.Options{Addr: srv.Addr()})
+	defer func() { require.NoError(t, admin.Close()) }()
+	for name, c := range map[string]struct {
+		hidden []string
+		policy string
+		strict string // why it is refused there; "" for a vote
+	}{
+		"Redis Enterprise": {[]string{"master_replid", "maxmemory"}, "volatile-lru", "shows no master_replid in INFO (as Redis Cloud"},
+		"Upstash":          {[]string{"role", "master_replid"}, "noeviction", "shows no role in INFO"},
+		"no maxmemory":     {[]string{"maxmemory"}, "volatile-lru", ""},
+		"no policy":        {[]string{"maxmemory", "maxmemory_policy"}, "volatile-lru", ""},
+		"no count":         {[]string{"maxmemory", "evicted_keys"}, "volatile-lru", "shows no evicted_keys in INFO"},
+		"no count needed":  {[]string{"maxmemory", "evicted_keys"}, "noeviction", ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			require.NoError(t, admin.FlushAll(t.Context()).Err())
+			require.NoError(t, admin.ConfigSet(t.Context(), "maxmemory-policy", c.policy).Err())
+			opt := &redis.Options{Addr: srv.Addr(), Dialer: func(ctx context.Context, network, addr string) (net.Conn, error) {
+				conn, err := new(net.Dialer).DialContext(ctx, network, addr)
+				return veil{conn, c.hidden}, err
+			}}
+			lock := func(opts ...redlock.Option) error {
+				l, err := redlock.New([]redlock.Node{redlock.Master(opt)}, append(opts, redlock.WithLogger(slog.New(slog.DiscardHandler)))...)
+				require.NoError(t, err)
+				defer func() { require.NoError(t, l.Close()) }()
+				if err := l.Init(t.Context()); err != nil {
+					require.ErrorIs(t, err, redlock.ErrConfig)
+				}
+				return l.Do(t.Context(), "x", func(context.Context) error { return nil }, redlock.WithWait(0))
+			}
+			if err := lock(); c.strict == "" {
+				require.NoError(t, err)
+			} else {
+				require.ErrorIs(t, err, redlock.ErrConfig, "no waiting mends that")
+				require.ErrorContains(t, err, c.strict)
+			}
+			require.NoError(t, admin.FlushAll(t.Context()).Err())
+			require.NoError(t, lock(redlock.WithBestEffort()))
+			require.NoError(t, lock(redlock.WithBestEffort()), "its seal is known again")
+		})
+	}
 }

@@ -1,6 +1,9 @@
 package nodes_test
 
 import (
+	"context"
+	"net"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -9,11 +12,15 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/chaos/faultproxy"
+	"github.com/redlock-go/redlock/internal/chaos/redisproc"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/redisconn"
 	"github.com/redlock-go/redlock/internal/core/seal"
 	"github.com/redlock-go/redlock/internal/core/sentinel"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
+	"github.com/redlock-go/redlock/internal/testing/redistest"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 // TestEndpointFailsOver: the time without locks is that of a Sentinel group, also after a
@@ -151,4 +158,110 @@ func TestEndpointRemembersWhatItSealed(t *testing.T) {
 		require.ErrorIs(t, err, redlock.ErrQuarantined)
 		require.NoError(t, held.Release(t.Context()))
 	})
+}
+
+// led is the endpoint of a managed Redis, as the clients of one zone see it.
+type led struct{ to atomic.Pointer[string] }
+
+func (e *led) lead(s *redisproc.Server) {
+	addr := s.Addr()
+	e.to.Store(&addr)
+}
+
+func (e *led) node() redlock.Node {
+	return redlock.Endpoint(&redis.Options{Addr: "cache:6379", Dialer: func(ctx context.Context, network, _ string) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, network, *e.to.Load())
+	}})
+}
+
+// pairOf is a master and its replica, which hears of it through a proxy.
+func pairOf(t *testing.T, args ...string) (master, replica *redisproc.Server, between *faultproxy.Proxy) {
+	t.Helper()
+	master = redistest.Start(t, 1, redisproc.Options{Args: args})[0]
+	between, err := faultproxy.New(master.Addr())
+	require.NoError(t, err)
+	t.Cleanup(between.Close)
+	host, port, err := net.SplitHostPort(between.Addr())
+	require.NoError(t, err)
+	replica = redistest.Start(t, 1, redisproc.Options{})[0]
+	admin := redistest.Admin(t, replica)
+	require.NoError(t, admin.ReplicaOf(t.Context(), host, port).Err())
+	writer := redistest.Admin(t, master)
+	require.Eventually(t, func() bool {
+		return writer.Set(context.Background(), "any", 1, 0).Err() == nil && admin.Exists(context.Background(), "any").Val() == 1
+	}, 20*time.Second, 10*time.Millisecond, "the replica has the master's data")
+	return master, replica, between
+}
+
+// TestEndpointIsCutInTwo: the zone of the old primary is cut off with its clients, for whom
+// the endpoint goes on leading there, and nothing but the silence of its replica tells. The
+// other zone goes on with the promoted one.
+func TestEndpointIsCutInTwo(t *testing.T) {
+	testmain.Long(t)
+	t.Parallel()
+	primary, replica, between := pairOf(t)
+	var here, there led
+	here.lead(primary)
+	there.lead(primary)
+	opts := []redlock.Option{redlock.WithMaxTTL(time.Second), redlock.WithTTL(time.Second)}
+	a, b := locktest.OverRealGroup(t, []redlock.Node{here.node()}, opts...), locktest.OverRealGroup(t, []redlock.Node{there.node()}, opts...)
+	require.NoError(t, a.Init(t.Context()))
+	l := newTraffic(t)
+	l.drive("old side ", a, 2, 1)
+	l.drive("new side ", b, 2, 1)
+	require.Eventually(t, func() bool { return l.grants("old side ", 0) > 50 && l.grants("new side ", 0) > 50 }, time.Minute, 10*time.Millisecond)
+
+	between.Set(faultproxy.Fault{BlackholeUp: true, BlackholeDown: true})
+	require.NoError(t, redistest.Admin(t, replica).ReplicaOf(t.Context(), "no", "one").Err())
+	there.lead(replica)
+	promotion := l.now()
+	require.Eventually(t, func() bool { return l.grants("new side ", promotion+node.DeposedFor) > 20 }, 30*time.Second, 10*time.Millisecond)
+	without := l.firstGrant("new side ", promotion+node.DeposedFor) - promotion
+	t.Logf("grants by the old side after the cut: %d; the new side has locks %v after it", l.grants("old side ", promotion), without)
+	require.Less(t, without, seal.Quarantine(time.Second)+node.DeposedFor+3*time.Second)
+	l.stop()
+}
+
+// TestMinReplicasBindsScripts: Redis before 6.2.7 takes what scripts write although
+// min-replicas-to-write is not met. Then an acquire with a label, which is a script, is no vote,
+// nor is an extend.
+func TestMinReplicasBindsScripts(t *testing.T) {
+	testmain.Long(t)
+	t.Parallel()
+	master, replica, _ := pairOf(t, "--min-replicas-to-write", "1", "--min-replicas-max-lag", "1")
+	l := locktest.OverServers(t, []*redisproc.Server{master})
+	require.NoError(t, l.Init(t.Context()))
+	held, err := l.Acquire(t.Context(), "x", redlock.WithLabel("me"))
+	require.NoError(t, err)
+	replica.Stop()
+	defer replica.Cont()
+	require.Eventually(t, func() bool { return held.Extend(context.Background(), time.Second) != nil }, 8*time.Second, 100*time.Millisecond)
+	_, err = l.TryAcquire(t.Context(), "y", redlock.WithLabel("me"))
+	require.ErrorIs(t, err, redlock.ErrNoQuorum)
+	require.ErrorContains(t, err, "NOREPLICAS")
+	_ = held.Release(t.Context()) // which the server may refuse, too
+}
+
+// TestEndpointFailsOverByHand: a lease outlives a failover after which the old primary is the
+// promoted one's replica, as when a service maintains its servers.
+func TestEndpointFailsOverByHand(t *testing.T) {
+	testmain.Long(t)
+	t.Parallel()
+	primary, replica, _ := pairOf(t)
+	var way led
+	way.lead(primary)
+	l := locktest.OverRealGroup(t, []redlock.Node{way.node()})
+	require.NoError(t, l.Init(t.Context()))
+	held, err := l.Acquire(t.Context(), "x")
+	require.NoError(t, err)
+	pause(2 * sentinel.EndpointEvery) // until a connection is left to ask the old one by
+	require.Eventually(t, func() bool { return redistest.Admin(t, replica).Exists(context.Background(), "lock:x").Val() == 1 }, 5*time.Second, 10*time.Millisecond)
+	host, port, err := net.SplitHostPort(replica.Addr())
+	require.NoError(t, err)
+	require.NoError(t, redistest.Admin(t, replica).ReplicaOf(t.Context(), "no", "one").Err())
+	require.NoError(t, redistest.Admin(t, primary).ReplicaOf(t.Context(), host, port).Err())
+	way.lead(replica)
+	pause(12 * time.Second) // longer than the TTL: it was renewed on the promoted one
+	require.NoError(t, held.Err())
+	require.NoError(t, held.Release(t.Context()))
 }

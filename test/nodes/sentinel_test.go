@@ -2,6 +2,16 @@ package nodes_test
 
 import (
 	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"os"
+	"strconv"
+	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -9,6 +19,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/chaos/faultproxy"
+	"github.com/redlock-go/redlock/internal/chaos/judge"
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
 	"github.com/redlock-go/redlock/internal/core/sentinel"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
@@ -181,4 +193,366 @@ func TestParseSentinel(t *testing.T) {
 		require.ErrorContains(t, err, rule, url)
 		require.NotContains(t, err.Error(), "secret", url)
 	}
+}
+
+// oldSide is the way of a client that stands on the side of the first master: it
+// reaches that one whatever happens, and the others until it is cut off.
+type oldSide struct {
+	front, master string
+
+	mu    sync.Mutex
+	off   bool
+	conns []net.Conn
+}
+
+var errCutOff = errors.New("no route to host")
+
+func (s *oldSide) dial(ctx context.Context, network, addr string) (net.Conn, error) {
+	own := addr == s.front
+	if own {
+		addr = s.master
+	}
+	s.mu.Lock()
+	off := s.off
+	s.mu.Unlock()
+	if off && !own {
+		return nil, errCutOff
+	}
+	c, err := (&net.Dialer{}).DialContext(ctx, network, addr)
+	if err != nil || own {
+		return c, err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.off {
+		_ = c.Close()
+		return nil, errCutOff
+	}
+	s.conns = append(s.conns, c)
+	return c, nil
+}
+
+// cut takes all but the old master out of its reach.
+func (s *oldSide) cut() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.off = true
+	for _, c := range s.conns {
+		_ = c.Close()
+	}
+}
+
+// splitGroup is a group whose first master stands behind a proxy.
+func splitGroup(t *testing.T, args ...string) (*redisproc.Group, *faultproxy.Proxy) {
+	t.Helper()
+	if _, err := redisproc.Find(); err != nil {
+		if os.Getenv("CI") == "true" {
+			t.Fatal(err)
+		}
+		t.Skip(err)
+	}
+	var p *faultproxy.Proxy
+	g, err := redisproc.StartGroupBehind(context.Background(), "main", 1, 3, func(server string) (string, error) {
+		if p != nil {
+			return server, nil
+		}
+		var err error
+		if p, err = faultproxy.New(server); err != nil {
+			return "", err
+		}
+		return p.Addr(), nil
+	}, args...)
+	require.NoError(t, err)
+	t.Cleanup(func() {
+		require.NoError(t, g.Close())
+		p.Close()
+	})
+	return g, p
+}
+
+// TestSentinelIsolatedMaster cuts a group's master off, together with a client that
+// goes on with it, while the other side promotes the replica and a client there goes
+// on with that one (hazard H12). With min-replicas-to-write the old master stops
+// granting within min-replicas-max-lag, before its successor begins.
+func TestSentinelIsolatedMaster(t *testing.T) {
+	testmain.Long(t)
+	t.Parallel()
+	g, p := splitGroup(t, "--min-replicas-to-write", "1", "--min-replicas-max-lag", "1", "--repl-ping-replica-period", "1")
+	way := &oldSide{front: p.Addr(), master: g.Master.Addr()}
+	opts := []redlock.Option{redlock.WithMaxTTL(time.Second), redlock.WithTTL(time.Second)}
+	inside := redlock.Sentinel(&redis.FailoverOptions{MasterName: g.Name, SentinelAddrs: g.Addrs(), Dialer: way.dial})
+	a := locktest.ShortenLag(locktest.OverRealGroup(t, []redlock.Node{inside}, opts...))
+	b := locktest.ShortenLag(locktest.OverRealGroup(t, []redlock.Node{locktest.GroupNode(g)}, opts...))
+	require.NoError(t, a.Init(t.Context()))
+	for _, r := range b.Check(t.Context()) {
+		require.True(t, r.OK, "%+v", r)
+	}
+	l := newTraffic(t)
+	l.drive("old side ", a, 2, 1)
+	l.drive("new side ", b, 2, 1)
+	require.Eventually(t, func() bool { return l.grants("old side ", 0) > 50 && l.grants("new side ", 0) > 50 }, time.Minute, 10*time.Millisecond)
+
+	way.cut()
+	p.Set(faultproxy.Fault{BlackholeUp: true, BlackholeDown: true})
+	at := l.now()
+	heir := g.Replicas[0]
+	admin := redis.NewClient(&redis.Options{Addr: heir.Addr()})
+	defer admin.Close()
+	require.Eventually(t, func() bool {
+		return redistest.Info(admin.Info(context.Background(), "replication").Val(), "role") == "master"
+	}, 20*time.Second, 10*time.Millisecond)
+	former := redis.NewClient(&redis.Options{Addr: way.master})
+	defer former.Close()
+	require.Equal(t, "master", redistest.Info(former.Info(t.Context(), "replication").Val(), "role"), "there are two now, else the test proves nothing")
+	// It has no replica itself, and is told to do without for the rest of the test.
+	require.NoError(t, admin.ConfigSet(t.Context(), "min-replicas-to-write", "0").Err())
+	promotion := l.now()
+	require.Eventually(t, func() bool { return l.grants("new side ", promotion) > 20 }, 20*time.Second, 10*time.Millisecond)
+	t.Logf("cut at %v, promoted at %v; grants by the isolated side after the cut: %d", at, promotion, l.grants("old side ", at))
+	l.stop()
+}
+
+// grants is how often clients of a name were granted something from a time on.
+func (l *traffic) grants(who string, since time.Duration) (n int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, o := range l.history {
+		if o.Kind == judge.Acquire && o.Outcome == judge.OK && o.Start >= since && strings.HasPrefix(o.Client, who) {
+			n++
+		}
+	}
+	return n
+}
+
+// TestSentinelWithoutMinReplicas: Check complains of a group that would go on granting
+// on both sides of a cut, and says what to do; done, it is content.
+func TestSentinelWithoutMinReplicas(t *testing.T) {
+	testmain.Long(t)
+	t.Parallel()
+	g := locktest.StartGroup(t)
+	l := locktest.OverRealGroup(t, []redlock.Node{locktest.GroupNode(g)})
+	require.NoError(t, l.Init(t.Context()))
+	about := func() (found []redlock.Finding) {
+		for _, f := range l.Check(t.Context())[0].Findings {
+			if f.Severity == redlock.Problem {
+				found = append(found, f)
+			}
+		}
+		return found
+	}
+	found := about()
+	require.Len(t, found, 1, "%+v", found)
+	require.Contains(t, found[0].What, "without min-replicas-to-write")
+	require.Contains(t, found[0].Do, "set min-replicas-to-write to one less than the number of its replicas, at least 1, and min-replicas-max-lag to at most 10")
+
+	admin := redis.NewClient(&redis.Options{Addr: g.Master.Addr()})
+	defer admin.Close()
+	require.NoError(t, admin.ConfigSet(t.Context(), "min-replicas-to-write", "1").Err())
+	require.NoError(t, admin.ConfigSet(t.Context(), "min-replicas-max-lag", "10").Err())
+	require.Empty(t, about())
+	g.Replicas[0].Kill()
+	require.Eventually(t, func() bool {
+		found := about()
+		return len(found) == 1 && strings.Contains(found[0].What, "no replica in sync")
+	}, 10*time.Second, 20*time.Millisecond)
+}
+
+// An old master on real servers: it was frozen, not restarted, and is the only one left when
+// its successor is lost. Its sentinels name it again before they have told it to step down.
+func TestAFrozenMasterIsNamedAgain(t *testing.T) {
+	if testmain.Short(t) {
+		t.Skip("takes 45 s: make test-all")
+	}
+	t.Parallel()
+	g := locktest.StartGroup(t)
+	nodes := []redlock.Node{locktest.GroupNode(g)}
+	a, b := locktest.OverRealGroup(t, nodes), locktest.OverRealGroup(t, nodes)
+	require.NoError(t, a.Init(t.Context()))
+	for _, l := range []*redlock.Locker{a, b} {
+		require.NoError(t, l.Do(t.Context(), "x", func(context.Context) error { return nil }))
+	}
+	old, heir := g.Master, g.Replicas[0]
+	old.Stop()
+	require.Eventually(t, func() bool {
+		named, _ := g.Named(t.Context(), 0)
+		return named == heir.Addr()
+	}, 30*time.Second, 50*time.Millisecond)
+	held, err := a.Acquire(t.Context(), "x", redlock.WithWait(time.Minute))
+	require.NoError(t, err)
+	heir.Stop()
+	defer heir.Cont()
+	old.Cont()
+	for held.Err() == nil {
+		second, err := b.TryAcquire(t.Context(), "x")
+		if err == nil {
+			require.Error(t, held.Err(), "two holders")
+			require.NoError(t, second.Release(t.Context()))
+			break
+		}
+		select {
+		case <-held.Context().Done():
+		case <-time.After(20 * time.Millisecond):
+		}
+	}
+}
+
+// securedGroup is a Sentinel group whose master speaks TLS and has a password; its
+// three sentinels have another one, and speak no TLS.
+func securedGroup(t *testing.T, a *authority, cert string) (sentinels []string) {
+	t.Helper()
+	port := freePort(t)
+	files := []string{"tls-cert-file", a.file(cert), "tls-key-file", a.file(cert + "-key"), "tls-ca-cert-file", a.file("ca"), "tls-auth-clients", "no"}
+	args := []string{"--tls-port", port}
+	lines := "tls-replication yes\n"
+	for i := 0; i < len(files); i += 2 {
+		args = append(args, "--"+files[i], files[i+1])
+		lines += files[i] + " " + files[i+1] + "\n"
+	}
+	master := redistest.Start(t, 1, redisproc.Options{Args: args})[0]
+	require.NoError(t, redistest.Admin(t, master).ConfigSet(t.Context(), "requirepass", "of-the-master").Err())
+	lines += fmt.Sprintf("sentinel monitor main 127.0.0.1 %s 2\nsentinel auth-pass main of-the-master\n", port)
+	for _, s := range redistest.Start(t, 3, redisproc.Options{Sentinel: lines}) {
+		require.NoError(t, redistest.Admin(t, s).Do(t.Context(), "acl", "setuser", "default", "resetpass", ">of-the-sentinels").Err())
+		sentinels = append(sentinels, s.Addr())
+	}
+	return sentinels
+}
+
+// Sentinels have other passwords than the masters, and only the masters speak TLS: that
+// can be said in options and in addresses. A certificate that has expired costs its own
+// node's vote, and the error says so.
+func TestSYS09_SentinelsWithOtherPasswordsAndNoTLS(t *testing.T) {
+	testmain.Long(t)
+	t.Parallel()
+	a := newAuthority(t)
+	local := []net.IP{net.IPv4(127, 0, 0, 1)}
+	a.sign("server", &x509.Certificate{IPAddresses: local})
+	a.sign("expired", &x509.Certificate{IPAddresses: local, NotAfter: time.Now().Add(-time.Minute)})
+	one, two, old := securedGroup(t, a, "server"), securedGroup(t, a, "server"), securedGroup(t, a, "expired")
+
+	address := func(sentinels []string, master, sentinel string) string {
+		return fmt.Sprintf("rediss+sentinel://:%s@%s/main?sentinel_password=%s&sentinel_tls=false&ca_file=%s",
+			master, strings.Join(sentinels, ","), sentinel, a.file("ca"))
+	}
+	parsed, err := redlock.ParseNodes(address(one, "of-the-master", "of-the-sentinels"), address(old, "of-the-master", "of-the-sentinels"))
+	require.NoError(t, err)
+	roots := x509.NewCertPool()
+	roots.AddCert(a.root(t))
+	built := redlock.Sentinel(&redis.FailoverOptions{
+		MasterName: "main", SentinelAddrs: two, Password: "of-the-master", SentinelPassword: "of-the-sentinels",
+		TLSConfig: &tls.Config{RootCAs: roots, ServerName: "127.0.0.1", MinVersion: tls.VersionTLS12},
+	}, redlock.SentinelTLS(nil))
+	trusting, err := redlock.ParseNodes(address(old, "of-the-master", "of-the-sentinels") + "&skip_verify=true")
+	require.NoError(t, err)
+	sealer := locktest.OverRealGroup(t, []redlock.Node{parsed[0], built, trusting[0]}, redlock.WithMaxTTL(time.Second), redlock.WithTTL(time.Second), redlock.WithNodeTimeout(2*time.Second))
+	require.NoError(t, sealer.Init(t.Context()))
+	l := locktest.OverRealGroup(t, []redlock.Node{parsed[0], built, parsed[1]}, redlock.WithMaxTTL(time.Second), redlock.WithTTL(time.Second), redlock.WithNodeTimeout(2*time.Second))
+	for _, v := range locktest.NodesOf(l).Voters {
+		v.State.Lag = time.Millisecond // lest the quarantine be long
+	}
+	require.NoError(t, l.Do(t.Context(), "x", func(context.Context) error { return nil }))
+	reports := l.Check(t.Context())
+	require.Contains(t, found(reports[2], redlock.Problem), "expired")
+	require.Contains(t, found(reports[2], redlock.Problem), "renew the server's certificate")
+	for _, r := range reports[:2] {
+		require.NotContains(t, found(r, redlock.Problem), "certificate")
+		require.NotContains(t, found(r, redlock.Problem), "pass")
+	}
+
+	for _, c := range []struct{ master, sentinel, says string }{
+		{"wrong", "of-the-sentinels", "give the node's user and password"},
+		{"of-the-master", "of-the-master", "give the sentinels' own user and password"},
+	} {
+		nodes, err := redlock.ParseNodes(address(one, c.master, c.sentinel))
+		require.NoError(t, err)
+		_, err = locktest.OverRealGroup(t, nodes, redlock.WithNodeTimeout(2*time.Second)).TryAcquire(t.Context(), "x")
+		require.ErrorIs(t, err, redlock.ErrConfig)
+		require.ErrorContains(t, err, c.says)
+	}
+}
+
+// freePort is a port that nobody gets who asks for any: the kernel gives those from 32768 on.
+func freePort(t *testing.T) string {
+	t.Helper()
+	for range 100 {
+		port := strconv.Itoa(10_000 + rand.IntN(20_000))
+		if l, err := net.Listen("tcp", "127.0.0.1:"+port); err == nil {
+			require.NoError(t, l.Close())
+			return port
+		}
+	}
+	t.Fatal("no port is free")
+	return ""
+}
+
+// A group that speaks TLS everywhere, its replica and its sentinels too, fails over: the
+// new master is found and reached the same way, with the same password.
+func TestSYS09_FailoverOfAGroupThatSpeaksTLS(t *testing.T) {
+	testmain.Long(t)
+	t.Parallel()
+	a := newAuthority(t)
+	a.sign("server", &x509.Certificate{IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}})
+	files := map[string]string{"tls-cert-file": a.file("server"), "tls-key-file": a.file("server-key"), "tls-ca-cert-file": a.file("ca"),
+		"tls-auth-clients": "no", "tls-replication": "yes"}
+	ports := [5]string{}
+	for i := range ports {
+		ports[i] = freePort(t)
+	}
+	start := func(port string, more ...string) *redisproc.Server {
+		args := append([]string{"--tls-port", port, "--masterauth", "secret", "--repl-diskless-sync-delay", "0"}, more...)
+		for k, v := range files {
+			args = append(args, "--"+k, v)
+		}
+		s := redistest.Start(t, 1, redisproc.Options{Args: args})[0]
+		require.NoError(t, redistest.Admin(t, s).ConfigSet(t.Context(), "requirepass", "secret").Err())
+		return s
+	}
+	master := start(ports[0])
+	start(ports[1], "--replicaof", "127.0.0.1 "+ports[0])
+	var sentinels []string
+	for _, port := range ports[2:] {
+		lines := "tls-port " + port + "\n"
+		for k, v := range files {
+			lines += k + " " + v + "\n"
+		}
+		lines += fmt.Sprintf("sentinel monitor main 127.0.0.1 %s 2\nsentinel auth-pass main secret\n"+
+			"sentinel down-after-milliseconds main 500\nsentinel failover-timeout main 2000\n", ports[0])
+		s := redistest.Start(t, 1, redisproc.Options{Sentinel: lines})[0]
+		require.NoError(t, redistest.Admin(t, s).Do(t.Context(), "sentinel", "debug", "info-period", 200, "publish-period", 500, "ask-period", 100).Err())
+		sentinels = append(sentinels, "127.0.0.1:"+port)
+	}
+	nodes, err := redlock.ParseNodes(fmt.Sprintf("rediss+sentinel://:secret@%s/main?ca_file=%s", strings.Join(sentinels, ","), a.file("ca")))
+	require.NoError(t, err)
+	l := locktest.OverRealGroup(t, nodes, redlock.WithMaxTTL(time.Second), redlock.WithTTL(time.Second), redlock.WithNodeTimeout(2*time.Second))
+	locktest.NodesOf(l).Voters[0].State.Lag = time.Millisecond // lest the quarantine be long
+	require.NoError(t, l.Init(t.Context()))
+	require.NoError(t, l.Do(t.Context(), "x", func(context.Context) error { return nil }))
+	watch := locktest.NodesOf(l).Groups[0]
+	require.Eventually(t, func() bool { // the sentinels know each other, and the replica
+		return strings.Contains(adminOfSentinel(t, a, sentinels[0]), "num-slaves 1 num-other-sentinels 2")
+	}, 20*time.Second, 100*time.Millisecond)
+
+	master.Kill()
+	require.Eventually(t, func() bool {
+		m, err := watch.Master(time.Second, 0)
+		return err == nil && m.Addr == "127.0.0.1:"+ports[1]
+	}, redisproc.Patience, 50*time.Millisecond, "promoted")
+	require.Eventually(t, func() bool {
+		lease, err := l.TryAcquire(t.Context(), "x")
+		return err == nil && lease.Release(t.Context()) == nil
+	}, 10*time.Second, 50*time.Millisecond, "it votes after its quarantine")
+}
+
+// adminOfSentinel is SENTINEL MASTER of a sentinel that speaks TLS, in one line.
+func adminOfSentinel(t *testing.T, a *authority, addr string) string {
+	t.Helper()
+	roots := x509.NewCertPool()
+	roots.AddCert(a.root(t))
+	c := redis.NewClient(&redis.Options{Addr: addr, Protocol: 2, TLSConfig: &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12}})
+	defer c.Close()
+	fields, err := c.Do(t.Context(), "sentinel", "master", "main").StringSlice()
+	if err != nil {
+		return err.Error()
+	}
+	return strings.Join(fields, " ")
 }

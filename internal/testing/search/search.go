@@ -13,7 +13,7 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
-// This file visits every state that the library's leaseState can reach in the world of searchworld_test.go.
+// This file visits every state that the library's protocol.State can reach in the world of world.go.
 
 // searchKey names a state: three nodes and the rest. Two states with one key have the same futures.
 type searchKey [4]uint32

@@ -1,0 +1,69 @@
+package nodes_test
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/seal"
+	"github.com/redlock-go/redlock/internal/testing/locktest"
+)
+
+// Sentinel tells an old master 8 s after the promotion, or later. A lease of the group alone
+// that lasts until then is renewed at once when it is told.
+func TestALeaseAwaitsTheOldMastersWord(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newDuos(1)[0]
+		l := duos{p}.client(t, redlock.WithMaxTTL(30*time.Second), redlock.WithTTL(30*time.Second))
+		require.NoError(t, l.Init(t.Context()))
+		lease, err := l.Acquire(t.Context(), "x")
+		require.NoError(t, err)
+		time.Sleep(19 * time.Second) // it is renewed every 10 s
+		p.Mems[1].Restore(p.copied())
+		p.Mems[1].Promote()
+		p.Names(1, 2)
+		time.Sleep(11 * time.Second)
+		before := lease.Until()
+		p.Mems[0].Demote()
+		time.Sleep(3*node.SentinelEvery + 100*time.Millisecond) // one was asked just before, the next asks, and the one after counts
+		require.Greater(t, lease.Until(), before)
+		require.NoError(t, lease.Release(t.Context()))
+	})
+}
+
+// The longer quarantine is written on the node, and told to who waits.
+func TestLagLengthensTheQuarantine(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mems := locktest.MemNodes(3)
+		var nodes []redlock.Node
+		for _, m := range mems {
+			nodes = append(nodes, redlock.NodeOver(locktest.LaggingDialer{Dialer: m.Dialer(), By: node.DeposedFor}))
+		}
+		l, err := redlock.New(nodes, redlock.WithMaxTTL(time.Second), redlock.WithTTL(time.Second))
+		require.NoError(t, err)
+		defer func() { _ = l.Close() }()
+		require.NoError(t, l.Init(t.Context()))
+		mems[0].Forget()
+		_, _ = l.TryAcquire(t.Context(), "x")
+		synctest.Wait()
+		time.Sleep(time.Second)
+		_, ttl, ok := mems[0].Get("redlock:quarantine:lock:")
+		require.True(t, ok)
+		require.InDelta(t, (seal.Quarantine(time.Second) + node.DeposedFor - time.Second).Seconds(), ttl.Seconds(), 0.1)
+		require.NoError(t, l.Reseal(t.Context()))
+		_, ttl, ok = mems[1].Get("redlock:quarantine:lock:")
+		require.True(t, ok)
+		require.Equal(t, seal.Quarantine(time.Second)+node.DeposedFor, ttl)
+		time.Sleep(ttl - time.Millisecond)
+		_, err = l.TryAcquire(t.Context(), "y")
+		require.ErrorIs(t, err, redlock.ErrQuarantined)
+		time.Sleep(2 * time.Second)
+		lease, err := l.TryAcquire(t.Context(), "y")
+		require.NoError(t, err)
+		require.NoError(t, lease.Release(t.Context()))
+	})
+}

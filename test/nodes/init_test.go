@@ -1,0 +1,91 @@
+package nodes_test
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/core/nodeset"
+	"github.com/redlock-go/redlock/internal/testing/locktest"
+)
+
+// Hosts that are set up together call Init together. Whoever is first, all of them succeed,
+// and locks can be had at once.
+func TestSeveralInitsAtOnceSucceed(t *testing.T) {
+	for seed := range uint64(20) {
+		synctest.Test(t, func(t *testing.T) {
+			rnd := rand.New(rand.NewPCG(seed, 11))
+			mems := locktest.MemNodes(3 + 2*int(seed%2))
+			for _, m := range mems {
+				m.Delay(time.Duration(rnd.IntN(20)) * time.Millisecond)
+			}
+			var hosts sync.WaitGroup
+			for i := range 12 {
+				l, late := locktest.OverMem(t, mems), time.Duration(rnd.IntN(30))*time.Millisecond
+				hosts.Go(func() {
+					time.Sleep(late)
+					assert.NoError(t, l.Init(t.Context()), "seed %d, host %d", seed, i)
+					assert.NoError(t, l.Do(t.Context(), fmt.Sprint("x", i), func(context.Context) error { return nil }, redlock.WithWait(time.Second)), "seed %d, host %d", seed, i)
+				})
+			}
+			hosts.Wait()
+		})
+	}
+}
+
+// A node that has no seal while others have one is given time for another Init, not trust.
+func TestInitWaitsForNobodyElseInVain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mems := locktest.MemNodes(3)
+		l := locktest.OverMem(t, mems)
+		require.NoError(t, l.Init(t.Context()))
+		mems[1].Forget()
+		begin := time.Now()
+		require.ErrorIs(t, locktest.OverMem(t, mems).Init(t.Context()), redlock.ErrQuarantined)
+		require.Less(t, time.Since(begin), nodeset.OtherInit+100*time.Millisecond)
+	})
+}
+
+// Init needs every node, and asks one again that had a slow moment; one that stays
+// silent ends it in a bounded time, with nothing written anywhere.
+func TestInitAsksASlowNodeAgain(t *testing.T) {
+	for name, c := range map[string]struct {
+		hangs time.Duration
+		fails bool
+	}{
+		"slow":   {hangs: 600 * time.Millisecond},
+		"silent": {hangs: time.Hour, fails: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				mems := locktest.MemNodes(3)
+				l := locktest.OverMem(t, mems, redlock.WithNodeTimeout(200*time.Millisecond))
+				mems[2].Hang()
+				stop := time.AfterFunc(c.hangs, mems[2].Resume).Stop
+				defer stop()
+				begin := time.Now()
+				err := l.Init(t.Context())
+				if !c.fails {
+					require.NoError(t, err)
+					return
+				}
+				require.ErrorAs(t, err, new(*redlock.QuorumError))
+				require.ErrorContains(t, err, "needs every node to answer")
+				require.LessOrEqual(t, time.Since(begin), nodeset.HandPatience+2*200*time.Millisecond)
+				for _, m := range mems {
+					seal, _, _ := m.Get(locktest.NodesOf(l).Deployment.SealKey)
+					require.Empty(t, seal, "%s was sealed", m)
+				}
+				mems[2].Resume()
+			})
+		})
+	}
+}

@@ -1,0 +1,238 @@
+package nodes_test
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/chaos/redisproc"
+	"github.com/redlock-go/redlock/internal/core/cluster"
+	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/testing/locktest"
+	"github.com/redlock-go/redlock/internal/testing/redistest"
+)
+
+func TestParseCluster(t *testing.T) {
+	nodes, err := redlock.ParseNodes("redis+cluster://u:s%40crit@h1:7000,[::1]:7001,h3?votes=5", "redis://m:1")
+	require.NoError(t, err)
+	require.Len(t, nodes, 6)
+	c := locktest.DialerOf(nodes[0]).(*cluster.Vote).Cluster
+	require.Equal(t, []string{"h1:7000", "[::1]:7001", "h3:6379"}, c.Addrs)
+	require.Equal(t, 5, c.Votes)
+	base := c.Wire.(*cluster.Redis).Options
+	require.Equal(t, "u", base.Username)
+	require.Equal(t, "s@crit", base.Password)
+	require.Nil(t, base.TLSConfig)
+	require.Equal(t, "redis+cluster://h1:7000,[::1]:7001,h3:6379?votes=5#2", nodes[1].String())
+
+	nodes, err = redlock.ParseNodes("rediss+cluster://h1,h2?skip_verify=true")
+	require.NoError(t, err)
+	require.Len(t, nodes, 3, "three votes unless given")
+	tls := locktest.DialerOf(nodes[0]).(*cluster.Vote).Cluster.Wire.(*cluster.Redis).Options.TLSConfig
+	require.True(t, tls.InsecureSkipVerify)
+	require.Empty(t, tls.ServerName, "every node has its own")
+	require.True(t, locktest.DialerOf(nodes[0]).(*cluster.Vote).Cluster.WantsNames())
+	nodes, err = redlock.ParseNodes("rediss+cluster://h1,h2?server_name=redis.example&votes=1")
+	require.NoError(t, err)
+	require.Equal(t, "redis.example", locktest.DialerOf(nodes[0]).(*cluster.Vote).Cluster.Wire.(*cluster.Redis).Options.TLSConfig.ServerName)
+}
+
+func TestParseClusterRefuses(t *testing.T) {
+	for url, rule := range map[string]string{
+		"redis+cluster://":                          "no host",
+		"redis+cluster://h1,":                       "no host",
+		"redis+cluster://h1,h1:6379":                "twice",
+		"redis+cluster://h1?votes=0":                "1 to",
+		"redis+cluster://h1?votes=65":               "1 to",
+		"redis+cluster://h1?votes=-3":               "votes is a number",
+		"redis+cluster://h1?votes=secret":           "votes is a number",
+		"redis+cluster://h1?votes=3&votes=3":        "twice",
+		"redis+cluster://h1/2":                      "database",
+		"redis+cluster://h1?ca_file=secret":         "votes=3",
+		"rediss+cluster://h1?secret=1":              "not known",
+		"redis+cluster://u:secret@h1:port":          "not an address",
+		"redis+cluster://u:secret@h1,u:secret@h2:1": "not an address",
+		"redis+cluster://u:secret@h1:70000,h2":      "port",
+	} {
+		_, err := redlock.ParseNodes(url)
+		require.ErrorIs(t, err, redlock.ErrConfig, url)
+		require.ErrorContains(t, err, rule, url)
+		require.NotContains(t, err.Error(), "secret", url)
+	}
+}
+
+func TestClusterRefusesBadArguments(t *testing.T) {
+	opt := func(addrs ...string) *redis.ClusterOptions { return &redis.ClusterOptions{Addrs: addrs} }
+	for what, nodes := range map[string][]redlock.Node{
+		"nil options":        redlock.Cluster(nil, 3),
+		"no addresses":       redlock.Cluster(opt(), 3),
+		"bad address":        redlock.Cluster(opt("h1"), 3),
+		"too many addresses": redlock.Cluster(opt(strings.Split(strings.Repeat("h:1,", 64)+"h:1", ",")...), 3),
+		"no votes":           redlock.Cluster(opt("h1:1"), 0),
+		"negative votes":     redlock.Cluster(opt("h1:1"), -1),
+		"too many votes":     redlock.Cluster(opt("h1:1"), 65),
+		"replicas":           redlock.Cluster(&redis.ClusterOptions{Addrs: []string{"h1:1"}, RouteByLatency: true}, 3),
+		"listed twice":       append(redlock.Cluster(opt("h1:1"), 1), redlock.Cluster(opt("h1:1"), 1)...),
+	} {
+		_, err := redlock.New(nodes)
+		require.ErrorIs(t, err, redlock.ErrConfig, what)
+	}
+	o := opt("h1:1")
+	nodes := redlock.Cluster(o, 3)
+	o.Addrs[0] = "changed:1"
+	require.Contains(t, nodes[0].String(), "h1:1", "the options are copied")
+	l, err := redlock.New(nodes)
+	require.NoError(t, err, "without I/O")
+	require.NoError(t, l.Close())
+}
+
+// What a cloud's portal shows is a connection string for other libraries. In a list of nodes,
+// or cut at its commas, it has a key that nobody may print.
+func TestAConnectionStringIsNoHost(t *testing.T) {
+	const portal = "cache.example.test:6380,password=S3cretS3cret+1=,ssl=True,abortConnect=False"
+	for _, list := range [][]string{
+		{portal}, strings.Split(portal, ","), strings.Split(strings.ReplaceAll(portal, "+1", "/1"), ","),
+		{"S3cretS3cret="}, {"redis://h?password=S3cretS3cret"}, {"redis+sentinel://h,password=S3cretS3cret/m"}, {"redis+cluster://h:1,password=S3cretS3cret"},
+	} {
+		_, err := redlock.ParseNodes(list...)
+		require.ErrorIs(t, err, redlock.ErrConfig, "%q", list)
+		require.NotContains(t, err.Error(), "S3cret", "%q", list)
+	}
+	_, err := redlock.ParseNodes(strings.Split(portal, ",")...)
+	require.ErrorContains(t, err, "rediss://:KEY@host:port")
+	for _, node := range []redlock.Node{
+		redlock.Master(&redis.Options{Addr: portal}),
+		redlock.Sentinel(&redis.FailoverOptions{MasterName: "m", SentinelAddrs: []string{"password=S3cret:1"}}),
+		redlock.Cluster(&redis.ClusterOptions{Addrs: []string{"password=S3cret:1"}}, 1)[0],
+	} {
+		_, err := redlock.New([]redlock.Node{node})
+		require.ErrorIs(t, err, redlock.ErrConfig)
+		require.NotContains(t, err.Error(), "S3cret")
+	}
+}
+
+func TestWhatMayStandInAHost(t *testing.T) {
+	for _, host := range []string{"redis1", "redis_1.svc.cluster.local", "10.0.0.1", "[::1]", "[fe80::1%25eth0]", "rédis.example", "xn--rdis-9oa.example"} {
+		_, err := redlock.ParseNodes(host + ":6379")
+		require.NoError(t, err, host)
+	}
+	for _, host := range []string{`"redis1`, "redis1'", "redis 1", "redis1;", "<redis1>", "$REDIS", "{redis}", "redis1)", "a:b:c"} {
+		_, err := redlock.ParseNodes(host + ":6379")
+		require.ErrorIs(t, err, redlock.ErrConfig, host)
+	}
+}
+
+// Waiting does not make a Redis of what is none.
+func TestWhatIsNoRedisIsRefusedAtOnce(t *testing.T) {
+	err := diag.Explain(errors.New("ERR section (server) is not supported"))
+	require.ErrorIs(t, err, redlock.ErrConfig)
+	require.ErrorContains(t, err, "redlocktest.NewLocker")
+}
+
+// What the fields of go-redis' options are to a node: taken, refused, or left, because they
+// are about pools, retries and replies that a lock has no use for. A field that a later
+// go-redis adds belongs into one of the first two, or among those left.
+var (
+	takenFields = []string{
+		"Network", "Addr", "Addrs", "MasterName", "SentinelAddrs", "SentinelUsername", "SentinelPassword", "ClientName", "Dialer", "OnConnect",
+		"Username", "Password", "CredentialsProvider", "CredentialsProviderContext", "StreamingCredentialsProvider", "DB", "TLSConfig",
+		"ReadBufferSize", "WriteBufferSize",
+	}
+	refusedFields = []string{"ReadOnly", "ReplicaOnly", "RouteByLatency", "RouteRandomly"}
+	leftFields    = []string{
+		"NodeAddress", "Protocol", "MaxRetries", "MinRetryBackoff", "MaxRetryBackoff", "DialTimeout", "DialerRetries", "DialerRetryTimeout",
+		"DialerRetryBackoff", "ReadTimeout", "WriteTimeout", "ContextTimeoutEnabled", "PipelineReadBufferSize", "PipelineWriteBufferSize",
+		"PipelinePoolSize", "AutoPipelineOptions", "PoolFIFO", "PoolSize", "MaxConcurrentDials", "PoolTimeout", "MinIdleConns", "MaxIdleConns",
+		"MaxActiveConns", "ConnMaxIdleTime", "ConnMaxLifetime", "ConnMaxLifetimeJitter", "Limiter", "DisableIndentity", "DisableIdentity",
+		"IdentitySuffix", "UnstableResp3", "PushNotificationProcessor", "FailingTimeoutSeconds", "MaintNotificationsConfig", "ClientSideCacheConfig",
+		"ClientSideCache", "ClientSideCacheStrategy", "ClientSideCacheRefreshOnInvalidate", "ClientSideCacheCoalesceMisses",
+		"ClientSideCacheInvalidationBatchWindow", "RouteByLatencyTolerance", "UseDisconnectedReplicas", "NewClient", "MaxRedirects", "ClusterSlots",
+		"DisableRoutingPolicies", "ShardPicker", "ClusterStateReloadInterval",
+	}
+)
+
+// odd is a value that somebody may have given a field.
+func odd(t *testing.T, kind reflect.Type) reflect.Value {
+	t.Helper()
+	v := reflect.New(kind).Elem()
+	switch kind.Kind() {
+	case reflect.Bool:
+		v.SetBool(true)
+	case reflect.String:
+		v.SetString("odd one")
+	case reflect.Int, reflect.Int64, reflect.Uint8:
+		v.Set(reflect.ValueOf(1).Convert(kind))
+	case reflect.Pointer:
+		v.Set(reflect.New(kind.Elem()))
+	case reflect.Func:
+		v.Set(reflect.MakeFunc(kind, func([]reflect.Value) []reflect.Value {
+			t.Error("a function was called that is about a pool")
+			return make([]reflect.Value, kind.NumOut())
+		}))
+	case reflect.Interface: // the lock has no copy of it, so there is nothing to call
+	default:
+		t.Fatalf("a field is a %v", kind)
+	}
+	return v
+}
+
+// Whatever works with go-redis works here, or New refuses it: every field of every options.
+func TestEveryFieldOfTheOptions(t *testing.T) {
+	for _, of := range []struct {
+		options any
+		node    func(options any) redlock.Node
+	}{
+		{redis.Options{}, nil},
+		{redis.FailoverOptions{MasterName: "m", SentinelAddrs: []string{"127.0.0.1:1"}}, func(o any) redlock.Node { return redlock.Sentinel(o.(*redis.FailoverOptions)) }},
+		{redis.ClusterOptions{Addrs: []string{"127.0.0.1:1"}}, func(o any) redlock.Node { return redlock.Cluster(o.(*redis.ClusterOptions), 1)[0] }},
+	} {
+		kind := reflect.TypeOf(of.options)
+		for i := range kind.NumField() {
+			f := kind.Field(i)
+			if !f.IsExported() {
+				continue
+			}
+			known := slices.Contains(takenFields, f.Name) || slices.Contains(leftFields, f.Name)
+			refused := slices.Contains(refusedFields, f.Name)
+			require.True(t, known || refused, "%v.%s is new: does a node need it?", kind, f.Name)
+			if of.node == nil || slices.Contains(takenFields, f.Name) {
+				continue
+			}
+			o := reflect.New(kind)
+			o.Elem().Set(reflect.ValueOf(of.options))
+			o.Elem().Field(i).Set(odd(t, f.Type))
+			if n := of.node(o.Interface()); refused {
+				require.ErrorIs(t, locktest.ErrorOf(n), redlock.ErrConfig, "%v.%s", kind, f.Name)
+			} else {
+				require.NoError(t, locktest.ErrorOf(n), "%v.%s", kind, f.Name)
+			}
+		}
+	}
+}
+
+func TestFieldsThatAreLeftDoNoHarm(t *testing.T) {
+	srv := redistest.Start(t, 1, redisproc.Options{})[0]
+	kind := reflect.TypeFor[redis.Options]()
+	for i := range kind.NumField() {
+		f := kind.Field(i)
+		if !slices.Contains(leftFields, f.Name) {
+			continue
+		}
+		opt := &redis.Options{Addr: srv.Addr()}
+		reflect.ValueOf(opt).Elem().Field(i).Set(odd(t, f.Type))
+		l, err := redlock.New([]redlock.Node{redlock.Master(opt)}, redlock.WithLogger(slog.New(slog.DiscardHandler)))
+		require.NoError(t, err, f.Name)
+		require.NoError(t, l.Init(t.Context()), f.Name)
+		require.NoError(t, l.Do(t.Context(), "x", func(context.Context) error { return nil }, redlock.WithWait(time.Second)), f.Name)
+		require.NoError(t, l.Close())
+	}
+}
