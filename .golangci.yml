@@ -14,12 +14,12 @@ linters:
     - exhaustruct       # deprecated, as its successor
     - exhaustruct_v5    # zero values are meant to be useful
     - forcetypeassert   # container/heap hands over any; elsewhere the compiler's types do
-    - forbidigo         # house_test.go has our own bans
+    - forbidigo         # test/repo has our own bans
     - funcorder         # files read from the caller's view down, not by visibility
     - gochecknoglobals  # embedded scripts and sentinel errors are globals; state is not, reviewed by hand
     - gocyclo           # as cyclop
-    - godoclint         # house_test.go demands doc comments; their style is the reviewer's
-    - godox             # house_test.go, which also names the file
+    - godoclint         # test/repo demands doc comments; their style is the reviewer's
+    - godox             # test/repo, which also names the file
     - goconst           # a string said twice is often clearer than a name for it
     - goprintffuncname  # note, problem, charge: short verbs of their own packages
     - gomoddirectives   # nested modules need replace
@@ -51,7 +51,7 @@ linters:
   settings:
     depguard:
       rules:
-        # The same promise as deps_test.go, at the line that breaks it.
+        # The same promise as test/repo, at the line that breaks it.
         root:
           list-mode: strict
           files:
@@ -63,7 +63,7 @@ linters:
             - github.com/google/uuid
             - github.com/hashicorp/go-multierror
             - golang.org/x/sys
-            - github.com/redlock-go/redlock/internal # deps_test.go says which
+            - github.com/redlock-go/redlock/internal/core
         pure:
           list-mode: lax
           files:
@@ -123,7 +123,7 @@ linters:
       - std-error-handling
       - common-false-positives
     rules:
-      - path: _test\.go
+      - path: _test\.go|^internal/testing/(locktest|simclient|search)/ # tests, and what only tests import
         linters: [errcheck, funlen, gocognit, gosec, musttag, noctx, unparam]
       - path: ^(bench|chaos_test|examples|test/interop|\.ci)/
         linters: [depguard, gosec, noctx]
@@ -134,7 +134,7 @@ linters:
       - path: ^internal/chaos/redisproc/
         linters: [noctx] # free ports and readiness on loopback, bounded by a deadline
       - path: ^(internal|election|fence|redlocktest|cmd|otelredlock)/
-        linters: [depguard] # deps_test.go has the graph; the rules above are for the root
+        linters: [depguard] # test/repo has the graph; the rules above are for the root
       - path: _test\.go
         linters: [depguard]
 

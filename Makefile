@@ -5,7 +5,7 @@ SHELL := /bin/bash
 .DEFAULT_GOAL := help
 
 # The root module and every nested one (chaos_test, plugs/…), as .ci/gotest finds them; they
-# say "replace … => ../", so there is no go.work.
+# replace the library by its folder, so there is no go.work.
 NESTED  := $(patsubst ./%/go.mod,%,$(sort $(shell find . -mindepth 2 -name go.mod -not -path './.*' -not -path '*/testdata/*')))
 MODULES := . $(NESTED)
 
@@ -52,7 +52,7 @@ gotest = go run -race ./.ci/gotest $(PASSED:%=-passed=%) -race $(TESTFLAGS)
 
 # Spin and the search of the Go code, side by side.
 search = log=$$(mktemp); trap 'rm -f "$$log"' EXIT; status=0; \
-	go test -count=1 -vet=off -timeout 0 -run 'TestSearch' -search $(2) -v . >"$$log" 2>&1 & \
+	go test -count=1 -vet=off -timeout 0 -run 'TestSearch' -v ./internal/testing/search -search $(2) >"$$log" 2>&1 & \
 	go run ./test/model $(1) || status=$$?; \
 	wait $$! && grep ' states ' "$$log" || { status=1; cat "$$log"; }; exit $$status
 
@@ -223,7 +223,8 @@ cc:
 
 .PHONY: sim
 sim: ## the simulator on many seeds (SEEDS=10000, FAIRSEEDS=1000, from FIRSTSEED=0), without the race detector
-	go test -count=1 -vet=off -run 'TestSimulation(Fair|Hazards|Lists)?$$|TestAimedRunsKeepTheirGuards' -sim.seeds $(SEEDS) -sim.fair $(FAIRSEEDS) -sim.first $(FIRSTSEED) -timeout 0 -v .
+	go test -count=1 -vet=off -run 'TestSimulation(Fair|Hazards)?$$' -timeout 0 -v ./internal/testing/simclient -sim.seeds $(SEEDS) -sim.fair $(FAIRSEEDS) -sim.first $(FIRSTSEED)
+	go test -count=1 -vet=off -run 'TestSimulationLists|TestAimedRunsKeepTheirGuards' -timeout 0 -v ./test/guards -sim.seeds $(SEEDS) -sim.first $(FIRSTSEED)
 
 .PHONY: model
 model: cc spin ## search the models in test/model, and the lease's own state machine, to the end: about a minute
@@ -235,11 +236,11 @@ model-long: cc spin ## the same in larger scopes: eight minutes, and gigabytes o
 
 .PHONY: interleavings
 interleavings: ## whole Lockers that may stop at each lock, channel operation and clock reading (SEEDS, FIRSTSEED, PLAYFLAGS)
-	go test -count=1 -run 'TestInterleavings$$' -play.seeds $(SEEDS) -play.first $(FIRSTSEED) -play.flags '$(PLAYFLAGS)' -timeout 0 -v .
+	go test -count=1 -run 'TestInterleavings$$' -timeout 0 -v ./test/interleave -play.seeds $(SEEDS) -play.first $(FIRSTSEED) -play.flags '$(PLAYFLAGS)'
 
 .PHONY: mutants
 mutants: ## every guard taken away in turn; fails for one that nobody misses
-	go test -count=1 -run 'TestMutants|TestEveryMutantHasACase' -mutant.all -mutant.runs 5 -timeout 0 -v . | grep -v '^ *--- PASS\|^=== \|WARN'
+	go test -count=1 -run 'TestMutants|TestEveryMutantHasACase' -timeout 0 -v ./test/guards -mutant.all -mutant.runs 5 | grep -v '^ *--- PASS\|^=== \|WARN'
 
 .PHONY: switches-apply switches-save
 switches-apply: ## put the mutants' switches into the source, so that they follow a rename or a move

@@ -169,7 +169,7 @@ type guard struct {
 // guards are the cases of mutants_test.go.
 func guards(t *testing.T) (all []guard) {
 	t.Helper()
-	file, err := parser.ParseFile(token.NewFileSet(), "mutants_test.go", nil, parser.SkipObjectResolution)
+	file, err := parser.ParseFile(token.NewFileSet(), "test/guards/mutants_test.go", nil, parser.SkipObjectResolution)
 	require.NoError(t, err)
 	ast.Inspect(file, func(n ast.Node) bool {
 		v, ok := n.(*ast.ValueSpec)

@@ -75,7 +75,7 @@ inline restartWithClock(i, time) {
 	n[i].quarantineLeft = (has(quarantine) -> QUARANTINE : 0)
 }
 
-/* An attempt (internal/core/fencing, fence.go). */
+/* An attempt (internal/core/fencing, internal/core/protocol/fence.go). */
 
 inline begin(withLeftover) {
 	printf("an attempt begins, with the leftover %d\n", (withLeftover -> leftover : 0));

@@ -159,7 +159,7 @@ func (s *source) imported(path, name string) string {
 // a slow one. In a synctest bubble time is virtual; containers and benchmarks have no other.
 func (s *source) sleeps() {
 	clock := s.imported("time", "time")
-	if clock == "" || s.imported("testing/synctest", "synctest") != "" || s.under("chaos_test", "bench") {
+	if clock == "" || s.hasBubble() || s.under("chaos_test", "bench") {
 		return
 	}
 	ast.Inspect(s.file, func(n ast.Node) bool {
@@ -170,6 +170,18 @@ func (s *source) sleeps() {
 		}
 		return true
 	})
+}
+
+// hasBubble reports whether the file uses synctest, or a helper of locktest that opens a bubble.
+func (s *source) hasBubble() (found bool) {
+	ast.Inspect(s.file, func(n ast.Node) bool {
+		if sel, ok := n.(*ast.SelectorExpr); ok {
+			x, ok := sel.X.(*ast.Ident)
+			found = found || ok && x.Name == "locktest" && slices.Contains([]string{"Story", "WakeWorld", "FairWorld", "SharedWorld"}, sel.Sel.Name)
+		}
+		return !found
+	})
+	return found || s.imported("testing/synctest", "synctest") != ""
 }
 
 // docs: every exported name at the top level, and every exported method of an
@@ -287,6 +299,8 @@ func TestHouseRulesHaveTeeth(t *testing.T) {
 		"sleep":                {"a_test.go", "package p\n" + sleep, "time.Sleep"},
 		"sleep, other name":    {"a_test.go", "package p\nimport t \"time\"\nfunc f() { t.Sleep(1) }\n", "time.Sleep"},
 		"sleep in synctest":    {"a_test.go", "package p\nimport \"testing/synctest\"\n" + sleep, ""},
+		"sleep in a story":     {"a_test.go", "package p\n" + sleep + "var _ = locktest.Story\n", ""},
+		"sleep with a helper":  {"a_test.go", "package p\n" + sleep + "var _ = locktest.OverServers\n", "time.Sleep"},
 		"sleep in chaos_test":  {"chaos_test/a_test.go", "package p\n" + sleep, ""},
 		"sleep in no test":     {"a.go", "package p\n" + sleep, ""},
 	} {

@@ -9,7 +9,7 @@ import (
 
 // SQL is a [Store] in a database that has row locks and RETURNING, with $1 for an
 // argument: PostgreSQL, and SQLite from 3.35, where the lock is the whole file's.
-// Both are tested (module fencesql). The default isolation is enough: every decision
+// Both are tested (module test/fencesql). The default isolation is enough: every decision
 // is the WHERE of the UPDATE that acts on it.
 type SQL struct{ DB *sql.DB }
 

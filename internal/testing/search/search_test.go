@@ -37,7 +37,7 @@ func TestSearch(t *testing.T) {
 		states, counterexample := search(&scope)
 		require.Nil(t, counterexample, "%v:\n%s", &scope, strings.Join(counterexample, "\n"))
 		if *searchSize != "quick" {
-			fmt.Printf("%-10s %-48v %10d states %6.1f s  holds\n", "protocol.State", &scope, states, time.Since(start).Seconds())
+			fmt.Printf("%-14s %-48v %10d states %6.1f s  holds\n", "protocol.State", &scope, states, time.Since(start).Seconds())
 		}
 	}
 }

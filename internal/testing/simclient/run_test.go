@@ -43,12 +43,12 @@ func TestSimulationReplaysExactly(t *testing.T) {
 	require.Len(t, digests, 12)
 }
 
-// TestSimulation plays many seeds: go test -run TestSimulation$ -sim.seeds 10000 .
+// TestSimulation plays many seeds: go test ./internal/testing/simclient -run TestSimulation$ -sim.seeds 10000
 func TestSimulation(t *testing.T) {
 	testmain.Plain(t)
 	start := time.Now()
 	played, broken, seed, met, grants := PlaySeeds(*FirstSeed, max(testmain.Share(t, *Seeds), 1), sim.Settings{})
-	require.Empty(t, broken, "go test -run TestSimulationOne -sim.seed %d -v .", seed)
+	require.Empty(t, broken, "go test ./internal/testing/simclient -run TestSimulationOne -sim.seed %d -v", seed)
 	require.Greater(t, grants, 2*played)
 	for _, fault := range sim.FaultNames() { // sometimes: what never happened was not tested
 		for _, phase := range simPhases {

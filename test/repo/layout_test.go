@@ -1,0 +1,73 @@
+package repo_test
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// These tests keep what a visitor sees first: the top level, the README and go doc.
+
+// entries returns the names in a folder, without dot files and without what make builds.
+func entries(t *testing.T, folder string) (names []string) {
+	t.Helper()
+	all, err := os.ReadDir(folder)
+	require.NoError(t, err)
+	for _, e := range all {
+		if name := e.Name(); !strings.HasPrefix(name, ".") && name != "bin" && filepath.Ext(name) != ".out" {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+func TestTopLevelFitsAScreen(t *testing.T) {
+	top := entries(t, ".")
+	require.LessOrEqual(t, len(top), 55, "put it into a folder, or into the file of its subject")
+	tests := slices.DeleteFunc(slices.Clone(top), func(name string) bool { return !strings.HasSuffix(name, "_test.go") })
+	require.LessOrEqual(t, len(tests), 12, "tests that need nothing private go to test/")
+	for _, name := range tests {
+		if subject := strings.TrimSuffix(name, "_test.go"); subject != "example" {
+			require.Contains(t, top, subject+".go", "%s is named for no source file", name)
+		}
+	}
+	require.Equal(t, []string{"chaos", "cli", "core", "memnode", "testing"}, entries(t, "internal"), "a new package joins one of the groups")
+}
+
+func TestReadmeIsShortAndRecognisable(t *testing.T) {
+	text, err := os.ReadFile("README.md")
+	require.NoError(t, err)
+	require.Less(t, strings.Count(string(text), "\n"), 130)
+	for _, term := range []string{"distributed lock", "Redlock", "quorum", "Sentinel", "Cluster", "fencing token", "leader election", "go get"} {
+		require.Contains(t, string(text), term)
+	}
+}
+
+func goCommand(t *testing.T, args ...string) string {
+	t.Helper()
+	out, err := exec.CommandContext(t.Context(), "go", args...).Output()
+	require.NoError(t, err, "go %v", args)
+	return string(out)
+}
+
+// A declaration such as "var errX error = …" in the root makes go doc list constructors apart from their types.
+func TestGoDocShowsConstructorsWithTheirTypes(t *testing.T) {
+	locker := goCommand(t, "doc", ".", "Locker")
+	require.Contains(t, locker, "\nfunc New(")
+	require.Contains(t, locker, "\nfunc FromEnv(")
+	require.Contains(t, goCommand(t, "doc", ".", "Node"), "\nfunc ParseNodes(")
+}
+
+// The numbers of docs/guards.md are for maintainers, and say nothing to a reader of go doc.
+func TestGoDocCitesNoNumbers(t *testing.T) {
+	citation := regexp.MustCompile(`(?i:promise|hazard)s?[\s/]+[PH]\d+`)
+	for _, folder := range []string{".", "./election", "./fence", "./redlocktest", "./redsync", "./promredlock", "./plugs/httplock"} {
+		require.Empty(t, citation.FindAllString(goCommand(t, "doc", "-all", folder), -1), folder)
+	}
+}
