@@ -1,12 +1,11 @@
 package redlock
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"log/slog"
-	"runtime"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -17,66 +16,12 @@ import (
 	"github.com/redlock-go/redlock/internal/core/schedule"
 )
 
-// jumpClock is ahead at its n-th reading, and from then on or only this once: a machine
-// that was suspended there, or a process that stood still.
-type jumpClock struct {
-	mu     sync.Mutex
-	who    string // whose goroutine's readings count for seen
-	at, n  int
-	stays  bool
-	seen   time.Time // the last that who has read
-	jumped bool
-}
+// jumpClock is the machine's clock, which a test sets ahead.
+type jumpClock struct{ ahead atomic.Int64 }
 
-const clockJump = time.Minute
-
-func (c *jumpClock) Now() time.Time {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	now := time.Now()
-	if c.at > 0 {
-		c.n++
-		c.jumped = c.jumped || c.n == c.at
-	}
-	if c.jumped && (c.stays || c.n == c.at) {
-		now = now.Add(clockJump)
-	}
-	if c.who == goroutine() {
-		c.seen = now
-	}
-	return now
-}
+func (c *jumpClock) Now() time.Time { return time.Now().Add(time.Duration(c.ahead.Load())) }
 
 func (*jumpClock) AfterFunc(d time.Duration, f func()) func() bool { return time.AfterFunc(d, f).Stop }
-
-// goroutine names the one that runs.
-func goroutine() string {
-	name := make([]byte, 32)
-	name = name[:runtime.Stack(name, false)]
-	return string(bytes.Fields(name)[1])
-}
-
-// begin counts readings from here on, and end no longer; it says whether the jump came.
-func (c *jumpClock) begin(at int, stays bool) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.who, c.at, c.n, c.stays = goroutine(), at, 0, stays
-}
-
-func (c *jumpClock) end() (came bool) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.at = 0
-	return c.jumped
-}
-
-// outlives says whether a lease was over by what its caller had read.
-func (c *jumpClock) outlives(lease *Lease) bool {
-	until := lease.Until() // first: a late answer reads the clock under the lease's mutex
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return !c.seen.Before(until)
-}
 
 // At no moment may the next one have the lease while the old Context is open. And who is
 // woken may only just have taken its place in the line.
@@ -144,7 +89,7 @@ func TestLeasesEndBeforeAnyIsFreed(t *testing.T) {
 		lease.Context()
 		held = append(held, lease)
 	}
-	c.begin(1, true)
+	c.ahead.Store(int64(time.Minute))
 	l.nodes.Voters[0].Mu.Lock() // whoever sends a delete waits here
 	go l.sched.Fire()
 	late := time.After(10 * time.Second)

@@ -19,6 +19,28 @@ import (
 
 func TestMain(m *testing.M) { testmain.Run(m) }
 
+// memNodes makes n in-memory nodes.
+func memNodes(n int) []*memnode.Node {
+	var nodes []*memnode.Node
+	for i := range n {
+		nodes = append(nodes, memnode.New(fmt.Sprint("mem", i), nil))
+	}
+	return nodes
+}
+
+// overMem makes a Locker over in-memory nodes, which ends with the test.
+func overMem(t *testing.T, mems []*memnode.Node, opts ...Option) *Locker {
+	t.Helper()
+	var nodes []Node
+	for _, m := range mems {
+		nodes = append(nodes, NodeOver(m.Dialer()))
+	}
+	l, err := New(nodes, opts...)
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = l.Close() })
+	return l
+}
+
 // found are the findings of a severity, as text.
 func found(r NodeReport, s Severity) string {
 	var b strings.Builder
@@ -40,28 +62,6 @@ func TestAShortMaxTTLShortensTheDefaultTTL(t *testing.T) {
 	}
 	_, err := New([]Node{Master(&redis.Options{Addr: "a:1"})}, WithMaxTTL(2*time.Second), WithTTL(10*time.Second))
 	require.ErrorIs(t, err, ErrConfig, "this one was asked for")
-}
-
-// memNodes makes n in-memory nodes.
-func memNodes(n int) []*memnode.Node {
-	var nodes []*memnode.Node
-	for i := range n {
-		nodes = append(nodes, memnode.New(fmt.Sprint("mem", i), nil))
-	}
-	return nodes
-}
-
-// overMem makes a Locker over in-memory nodes, which ends with the test.
-func overMem(t *testing.T, mems []*memnode.Node, opts ...Option) *Locker {
-	t.Helper()
-	var nodes []Node
-	for _, m := range mems {
-		nodes = append(nodes, NodeOver(m.Dialer()))
-	}
-	l, err := New(nodes, opts...)
-	require.NoError(t, err)
-	t.Cleanup(func() { _ = l.Close() })
-	return l
 }
 
 // What a server is decides whether it may vote, and what Check says of it.

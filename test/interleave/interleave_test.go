@@ -143,7 +143,7 @@ func TestInterleavingsMissMends(t *testing.T) {
 
 // TestInterleavings plays schedules of whole Lockers, and a tenth as many, which take ten
 // times as long, in which the deployment gets another setting:
-// go test ./test/interleave -run TestInterleavings -play.seeds 10000
+// `go test ./test/interleave -run TestInterleavings -play.seeds 10000`.
 func TestInterleavings(t *testing.T) {
 	testmain.Long(t)
 	testmain.Plain(t)

@@ -23,8 +23,13 @@ type ACLServers struct {
 	Rules   string
 }
 
-const ACLUser, ACLPassword = "locker", "s3cret"
+// The user of ACLServers.
+const (
+	ACLUser     = "locker"
+	ACLPassword = "s3cret"
+)
 
+// StartACL starts n servers that have the user.
 func StartACL(t *testing.T, n int) *ACLServers {
 	t.Helper()
 	a := &ACLServers{Servers: redistest.Start(t, n, redisproc.Options{})}

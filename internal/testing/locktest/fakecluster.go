@@ -56,6 +56,7 @@ func NewFakeCluster(n, masters int) *FakeCluster {
 	return f
 }
 
+// FakeAddr returns the address of fake server i. Nothing dials it.
 func FakeAddr(i int) string { return fmt.Sprintf("10.0.0.%d:6379", i+1) }
 
 func fakeIndex(addr string) int {
@@ -147,6 +148,7 @@ func (f *FakeCluster) Nodes(addr string, timeout time.Duration) (string, error) 
 	return b.String(), nil
 }
 
+// Dial connects to the member at an address.
 func (f *FakeCluster) Dial(addr string, timeout time.Duration) (backend.Conn, error) {
 	i := fakeIndex(addr)
 	conn, err := f.Mems[i].Dialer().Dial(timeout)
@@ -156,6 +158,7 @@ func (f *FakeCluster) Dial(addr string, timeout time.Duration) (backend.Conn, er
 	return &fakeConn{conn, f, i}, nil
 }
 
+// Listen subscribes at the member at an address.
 func (f *FakeCluster) Listen(addr, channel string, timeout time.Duration) (backend.Subscription, error) {
 	return f.Mems[fakeIndex(addr)].Dialer().(backend.Listener).Listen(channel, timeout)
 }

@@ -21,15 +21,20 @@ type MovingAddress struct {
 	leads *memnode.Node // nil for nowhere
 }
 
+// Lead makes new connections go to n; nil makes them fail.
 func (a *MovingAddress) Lead(n *memnode.Node) {
 	a.mu.Lock()
 	a.leads = n
 	a.mu.Unlock()
 }
 
+// Node returns the address.
 func (*MovingAddress) Node() string { return "cache:6379" }
-func (*MovingAddress) DB() int      { return 0 }
 
+// DB returns the database, which is 0.
+func (*MovingAddress) DB() int { return 0 }
+
+// Dial connects to the server that the address leads to now.
 func (a *MovingAddress) Dial(timeout time.Duration) (backend.Conn, error) {
 	a.mu.Lock()
 	n := a.leads
@@ -40,6 +45,7 @@ func (a *MovingAddress) Dial(timeout time.Duration) (backend.Conn, error) {
 	return n.Dialer().Dial(timeout)
 }
 
+// OverEndpoint makes a Locker over one endpoint, with a max TTL of a second.
 func OverEndpoint(t *testing.T, a *MovingAddress, opts ...redlock.Option) *redlock.Locker {
 	t.Helper()
 	l, err := redlock.New([]redlock.Node{redlock.NodeOver(&sentinel.Group{Name: a.Node(), Addrs: []string{a.Node()}, Database: a.DB(), Endpoint: a})}, append([]redlock.Option{redlock.WithMaxTTL(time.Second), redlock.WithTTL(time.Second)}, opts...)...)
@@ -55,6 +61,7 @@ type Promotion struct {
 	A, B      *redlock.Locker
 }
 
+// NewPromotion makes the two servers and their clients, before the failover.
 func NewPromotion(t *testing.T, opts ...redlock.Option) *Promotion {
 	t.Helper()
 	p := &Promotion{Old: memnode.New("old", nil), Heir: memnode.New("heir", nil)}
@@ -65,6 +72,7 @@ func NewPromotion(t *testing.T, opts ...redlock.Option) *Promotion {
 	return p
 }
 
+// Promote copies the old master to the replica, and promotes the replica.
 func (p *Promotion) Promote() {
 	p.Heir.Restore(p.Old.Snapshot())
 	p.Heir.Promote()

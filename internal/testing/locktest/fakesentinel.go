@@ -20,6 +20,7 @@ type LaggingDialer struct {
 	By time.Duration
 }
 
+// Lag returns by how much the node's quarantine is longer.
 func (d LaggingDialer) Lag() time.Duration { return d.By }
 
 // FakeGroup is a Sentinel group of in-memory servers, as one client sees it.
@@ -31,6 +32,7 @@ type FakeGroup struct {
 	Slow time.Duration   // to connect to a master
 }
 
+// NewFakeGroup makes a group of the servers. Names says which is the master.
 func NewFakeGroup(mems []*memnode.Node) *FakeGroup {
 	return &FakeGroup{Mems: mems, said: make([]sentinel.Said, 3), from: make([]time.Time, 3)}
 }
@@ -68,6 +70,7 @@ func (f *FakeGroup) Cut(sentinels ...int) {
 	}
 }
 
+// Ask returns what a sentinel says.
 func (f *FakeGroup) Ask(addr, _ string, _ time.Duration) (sentinel.Said, error) {
 	f.Mu.Lock()
 	defer f.Mu.Unlock()
@@ -78,10 +81,12 @@ func (f *FakeGroup) Ask(addr, _ string, _ time.Duration) (sentinel.Said, error) 
 	return sentinel.Said{}, errors.New("connection refused")
 }
 
+// Listen stands for the subscription to a sentinel.
 func (f *FakeGroup) Listen(string, time.Duration) (backend.Subscription, error) {
 	return nil, errors.New("connection refused")
 }
 
+// Dial connects to a server of the group.
 func (f *FakeGroup) Dial(addr string, timeout time.Duration) (backend.Conn, error) {
 	time.Sleep(f.Slow)
 	f.Mu.Lock()
@@ -90,10 +95,12 @@ func (f *FakeGroup) Dial(addr string, timeout time.Duration) (backend.Conn, erro
 	return mem.Dialer().Dial(timeout)
 }
 
+// ListenMaster subscribes at a server of the group.
 func (f *FakeGroup) ListenMaster(addr, channel string, timeout time.Duration) (backend.Subscription, error) {
 	return f.Mems[fakeIndex(addr)].Dialer().(backend.Listener).Listen(channel, timeout)
 }
 
+// OverGroup makes a Locker over one fake group, with a max TTL of a second.
 func OverGroup(t *testing.T, f *FakeGroup, opts ...redlock.Option) *redlock.Locker {
 	t.Helper()
 	g := &sentinel.Group{Name: "g", Addrs: []string{FakeAddr(0), FakeAddr(1), FakeAddr(2)}, Wire: f}

@@ -94,6 +94,7 @@ type FarDialer struct {
 	Trip func() time.Duration // there, or back
 }
 
+// Dial returns a connection whose calls and answers are delayed.
 func (f FarDialer) Dial(timeout time.Duration) (backend.Conn, error) {
 	c, err := f.Dialer.Dial(timeout)
 	if err != nil {

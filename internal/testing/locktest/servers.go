@@ -43,7 +43,7 @@ func OverCluster(tb testing.TB, c *redisproc.Cluster, votes int, opts ...redlock
 // WithMaxTTL(1 s) it is then 3.31 s.
 const ShortLag = 300 * time.Millisecond
 
-// ShortenLag shortens the lag of a Locker that was not used yet to shortLag.
+// ShortenLag shortens the lag of a Locker that was not used yet to ShortLag.
 func ShortenLag(l *redlock.Locker) *redlock.Locker {
 	for _, v := range append(NodesOf(l).Voters, NodesOf(l).Places...) {
 		v.State.Lag = min(v.State.Lag, ShortLag)
@@ -77,10 +77,12 @@ func StartGroup(tb testing.TB, args ...string) *redisproc.Group {
 	return g
 }
 
+// GroupNode returns the node that is a real Sentinel group.
 func GroupNode(g *redisproc.Group) redlock.Node {
 	return redlock.Sentinel(&redis.FailoverOptions{MasterName: g.Name, SentinelAddrs: g.Addrs()})
 }
 
+// OverRealGroup makes a Locker over real nodes, without Init.
 func OverRealGroup(tb testing.TB, nodes []redlock.Node, opts ...redlock.Option) *redlock.Locker {
 	tb.Helper()
 	l, err := redlock.New(nodes, unhurried(opts)...)

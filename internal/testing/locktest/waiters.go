@@ -46,6 +46,7 @@ type FairTurns struct {
 	Ended chan error
 }
 
+// NewFairTurns begins a record of turns.
 func NewFairTurns(t *testing.T) *FairTurns {
 	return &FairTurns{t: t, Order: make(chan int, 1000), Ended: make(chan error, 1000)}
 }

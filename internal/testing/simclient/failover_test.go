@@ -12,7 +12,7 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
-// TestSimulationEndpoint: go test ./internal/testing/simclient -run TestSimulationEndpoint -sim.seeds 10000
+// TestSimulationEndpoint: `go test ./internal/testing/simclient -run TestSimulationEndpoint -sim.seeds 10000`.
 func TestSimulationEndpoint(t *testing.T) {
 	testmain.Long(t)
 	testmain.Plain(t)
@@ -36,7 +36,7 @@ func groupRun(alone time.Duration) sim.Settings {
 }
 
 // TestSimulationSentinel promotes copies that lag while the old master goes on for
-// those on its side: go test ./internal/testing/simclient -run TestSimulationSentinel$ -sim.seeds 10000
+// those on its side: `go test ./internal/testing/simclient -run TestSimulationSentinel$ -sim.seeds 10000`.
 func TestSimulationSentinel(t *testing.T) {
 	testmain.Long(t)
 	testmain.Plain(t)

@@ -15,7 +15,7 @@ import (
 var simFairSeeds = flag.Int("sim.fair", 0, "how many seeds TestSimulationFair plays; 0 = a third of sim.seeds")
 
 // TestSimulationFair plays runs in which callers queue:
-// go test ./internal/testing/simclient -run TestSimulationFair$ -sim.fair 100000
+// `go test ./internal/testing/simclient -run TestSimulationFair$ -sim.fair 100000`.
 func TestSimulationFair(t *testing.T) {
 	testmain.Plain(t)
 	start, seeds := time.Now(), *simFairSeeds

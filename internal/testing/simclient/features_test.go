@@ -10,7 +10,7 @@ import (
 )
 
 // TestSimulationVerbs plays runs of the other verbs:
-// go test ./internal/testing/simclient -run TestSimulationVerbs -sim.seeds 100000
+// `go test ./internal/testing/simclient -run TestSimulationVerbs -sim.seeds 100000`.
 func TestSimulationVerbs(t *testing.T) {
 	for _, c := range []struct {
 		verb, rare string

@@ -93,7 +93,7 @@ func hasty(g *Simulation) {
 	g.After(TTL, again)
 }
 
-// TestSimulationHazards plays them: go test ./internal/testing/simclient -run TestSimulationHazards -sim.seeds 10000
+// TestSimulationHazards plays them: `go test ./internal/testing/simclient -run TestSimulationHazards -sim.seeds 10000`.
 func TestSimulationHazards(t *testing.T) {
 	for _, h := range hazards {
 		t.Run(h.name, func(t *testing.T) {

@@ -28,6 +28,7 @@ type beyond struct {
 	nodes int                                      // 0 for three or five
 }
 
+// Limits are the runs that go beyond the assumptions.
 var Limits = []beyond{
 	{Name: "no quarantine", M: mutant.NoQuarantine},
 	{Name: "key deleted by hand", hit: func(g *Simulation) time.Duration {

@@ -10,7 +10,7 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
-// TestSimulationBeyond breaks the assumptions: go test ./internal/testing/simclient -run TestSimulationBeyond -sim.seeds 10000
+// TestSimulationBeyond breaks the assumptions: `go test ./internal/testing/simclient -run TestSimulationBeyond -sim.seeds 10000`.
 func TestSimulationBeyond(t *testing.T) {
 	testmain.Long(t)
 	testmain.Plain(t)

@@ -18,6 +18,7 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/sim"
 )
 
+// The times of a run.
 const (
 	TTL        = time.Second
 	simTimeout = 100 * time.Millisecond
@@ -26,6 +27,7 @@ const (
 	simGroupFaults = 70 * time.Second
 )
 
+// The seeds that the tests play.
 var (
 	Seeds     = flag.Int("sim.seeds", 150, "how many seeds TestSimulation plays")
 	FirstSeed = flag.Int("sim.first", 0, "the first of them")

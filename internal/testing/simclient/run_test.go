@@ -43,7 +43,7 @@ func TestSimulationReplaysExactly(t *testing.T) {
 	require.Len(t, digests, 12)
 }
 
-// TestSimulation plays many seeds: go test ./internal/testing/simclient -run TestSimulation$ -sim.seeds 10000
+// TestSimulation plays many seeds: `go test ./internal/testing/simclient -run TestSimulation$ -sim.seeds 10000`.
 func TestSimulation(t *testing.T) {
 	testmain.Plain(t)
 	start := time.Now()
