@@ -19,14 +19,21 @@ import (
 // says how long its lease is valid. A call (request) makes attempts, of one round each, until one wins or the
 // wait is over. wait.go has the time between two attempts, and contend.go what follows one that lost.
 
-// Acquire waits for the lock on name and returns its lease. It waits until ctx ends or WithWait is up,
-// whether the name is held, a majority is missing or nodes are in quarantine (promise P3). ctx bounds
-// the call, not the lease, which lives until Release, loss, max hold or Close (promise P4); its values
-// are in the lease's Context.
+// Acquire waits for the lock on name and returns its lease. It waits while the lock is held, no quorum answers or
+// nodes are in quarantine, until ctx ends or the time of [WithWait] is up. ctx bounds the call, not the lease,
+// which lasts until it is released or lost, its max hold is up or the Locker is closed. The lease's Context
+// carries the values of ctx.
 //
-// Errors: a *[QuorumError] (Is ErrHeld or ErrNoQuorum) when WithWait was up;
-// joined with ctx.Err() when ctx ended; Is [ErrConfig] at once for bad
-// arguments and deployments; [ErrClosed].
+// Waiters are woken by the release. The callers of one Locker queue per lock, and the first of them registers at
+// one node; a release wakes the process that has waited there longest. A poll, at most a second later, covers a
+// lost wake-up. [WithBackoff] sets the delay where no wake-up can come, and [Lease.Release] describes the
+// hand-over between callers of one Locker.
+//
+// Errors:
+//   - a *[QuorumError] that matches [ErrHeld] or [ErrNoQuorum] when the time of WithWait is up, and the same
+//     joined with ctx.Err() when ctx has ended;
+//   - [ErrConfig], at once, for a bad argument or deployment;
+//   - [ErrClosed].
 func (l *Locker) Acquire(ctx context.Context, name string, opts ...LockOption) (*Lease, error) {
 	r := &request{l: l, name: name, opts: l.settings.lock, defaults: len(opts) == 0}
 	if err := r.applyOptions(ctx, opts); err != nil {
@@ -35,8 +42,8 @@ func (l *Locker) Acquire(ctx context.Context, name string, opts ...LockOption) (
 	return r.dispatch(ctx)
 }
 
-// TryAcquire locks name if it is free, and waits for no holder. Otherwise it is like [Locker.Acquire].
-// Of callers who ask at the same moment exactly one gets a name that is free.
+// TryAcquire acquires the lock on name if it is free, and does not wait for a holder. Otherwise it is like
+// [Locker.Acquire]. Of several simultaneous callers exactly one acquires a free lock.
 func (l *Locker) TryAcquire(ctx context.Context, name string, opts ...LockOption) (*Lease, error) {
 	r := &request{l: l, name: name, opts: l.settings.lock, defaults: len(opts) == 0}
 	if err := r.applyOptions(ctx, opts); err != nil {

@@ -21,59 +21,51 @@ import (
 // This file is what operators do: seal the nodes, change their list, check their health, see who holds a lock,
 // and break one. Packages nodeset and inspect do the work.
 
-// Init prepares new nodes, so that they grant locks at once. It writes their seal, the key by which
-// clients see that a node has kept its data. The caller vouches that nobody can hold a lock there.
-// Without Init the first acquire on a new deployment waits for the quarantine once (max TTL plus 1 %
-// and 2 s), after every node has answered.
+// Init prepares new nodes, so that they grant locks at once. It writes their seal, the key by which clients see
+// that a node has kept its data. The caller vouches that nobody can hold a lock there. Without Init a new
+// deployment grants no locks for one quarantine (max TTL plus 1 % and 2 s), which starts when every node has
+// answered the first request.
 //
-// The quarantine is skipped only if all nodes answer, none has a seal and none
-// holds keys of the prefix. If any has a seal, one without is a node that
-// forgot: it gets the ordinary quarantine, and Init says so with an error that
-// Is [ErrQuarantined]. On nodes that are all sealed for this setting it does
-// nothing and returns nil, so it may be repeated. Do not call it at start-up:
-// nodes that all restarted empty look new.
+// The quarantine is skipped only if all nodes answer, none has a seal and none has keys under the prefix. If some
+// nodes have a seal, a node without one has lost its data: it gets the ordinary quarantine, and Init returns an
+// error that matches [ErrQuarantined]. If all nodes are already sealed for these settings, Init does nothing and
+// returns nil, so it may be repeated. Do not call it at start-up: nodes that all restarted empty look new.
 //
-// Other errors: a *[QuorumError] when a node does not answer, Is [ErrConfig]
-// for foreign seals and for keys of the prefix; nothing is written then. Several
-// that run at the same moment with one setting all succeed.
+// Other errors are a *[QuorumError] if a node does not answer, and [ErrConfig] for seals of other settings and
+// for keys under the prefix; nothing is written then. Concurrent calls with the same settings all succeed.
 func (l *Locker) Init(ctx context.Context) error { return l.nodes.Init(ctx, false) }
 
-// InitForce prepares new nodes as [Locker.Init] does, even if they have keys of the prefix. It is for
-// a server that carries other data under it, or locks of another library during a migration. The
-// caller vouches that no holder of this library's locks is alive.
+// InitForce prepares new nodes as [Locker.Init] does, even if they have keys under the prefix. Use it for a
+// server that keeps other data there, or the locks of another library during a migration. The caller vouches that
+// no holder of this library's locks is alive.
 func (l *Locker) InitForce(ctx context.Context) error { return l.nodes.Init(ctx, true) }
 
-// Reseal changes a deployment's number of nodes or max TTL to this Locker's. It makes two passes over
-// all nodes. The first writes a seal that counts for nobody, so that clients of the old setting get
-// ErrConfig. The second writes the new seal, with the longer of the old and the new quarantine. One
-// node that does not answer stops it, with a *[QuorumError]; it may be repeated, and has to be, until
-// it returns nil. Nothing is locked until the quarantine ends.
+// Reseal changes a deployment's number of nodes or max TTL to this Locker's. It makes two passes over all nodes.
+// The first writes a seal that no client accepts, so that clients with the old settings get [ErrConfig]. The
+// second writes the new seal, with the longer of the old and the new quarantine. If a node does not answer,
+// Reseal stops with a *[QuorumError]; repeat it until it returns nil. No lock is granted until the quarantine
+// ends.
 func (l *Locker) Reseal(ctx context.Context) error { return l.nodes.Reseal(ctx) }
 
-// Reconfigure moves a deployment from another list of nodes to this Locker's. It has two phases, as
-// joint consensus does: first every node of both lists gets a seal that counts for nobody, so that the
-// old list can grant nothing any more; only when that stands the nodes of the new list get its seal,
-// with a quarantine that outlasts every lease of the old one, and nodes that leave are retired.
-// Between the phases neither list grants, so that two clients of different lists never hold one name
-// together.
+// Reconfigure moves a deployment from another list of nodes to this Locker's. It has two phases, as joint
+// consensus does. First every node of both lists gets a seal that no client accepts, so that the old list grants
+// no more locks. Only then do the nodes of the new list get their seal, with a quarantine that outlasts every
+// lease of the old list, and the nodes that leave are retired. Neither list grants locks between the phases, so
+// clients of different lists never hold the same lock together.
 //
-// From is the old list, whole. Every node of both must answer, but for those in
-// gone: nodes of the old list that are shut down for good, fewer than a majority
-// of it, and none of the new list. The new list's version ([WithListVersion]) must
-// be above the old one's; clients of the old list get [ErrConfig] from then on.
-// Leases that stand end within their TTL, and nothing is locked until the
-// quarantine ends.
+// from is the complete old list. Every node of both lists must answer, except those in gone: nodes of the old
+// list that are shut down for good. They must be fewer than a quorum of the old list, and not in the new one. The
+// new list's version ([WithListVersion]) must be above the old one's; clients of the old list get [ErrConfig]
+// from then on. Existing leases end within their TTL, and no lock is granted until the quarantine ends.
 //
-// It may be repeated, and has to be, with the same arguments, until it returns nil:
-// what was interrupted goes on where it stopped, and on nodes that are all moved it
-// does nothing. Until the second phase begins, [Locker.UndoReconfigure] goes back.
-// Clients get the new list when it has returned nil, not before. Where the new max TTL
-// is below the old one, nodes that restart during the quarantine learn from the others
-// how long it is: do not restart all of them until it ends.
+// Repeat the call with the same arguments until it returns nil: an interrupted change resumes where it stopped,
+// and a finished one is left alone. Until the second phase begins, [Locker.UndoReconfigure] rolls the change
+// back. Give clients the new list only after Reconfigure has returned nil. If the new max TTL is below the old
+// one, a node that restarts during the quarantine learns its length from the others: do not restart all nodes
+// until it ends.
 //
-// Errors: a *[QuorumError] when a node does not answer; Is [ErrConfig] for seals of
-// neither list, for a version that is not above the old one, and when the new list
-// is at work already. Nothing was written then.
+// Errors are a *[QuorumError] if a node does not answer, and [ErrConfig] for seals of neither list, for a version
+// that is not above the old one, and if the new list is already in use. Nothing was written then.
 func (l *Locker) Reconfigure(ctx context.Context, from []Node, gone ...Node) error {
 	if err := errors.Join(checkMoved(from), checkMoved(gone)); err != nil {
 		return err
@@ -81,15 +73,15 @@ func (l *Locker) Reconfigure(ctx context.Context, from []Node, gone ...Node) err
 	return l.nodes.Reconfigure(ctx, sites(from), sites(gone))
 }
 
-// UndoReconfigure cancels a Reconfigure that has not reached its second phase. This Locker has the old
-// list, with the old version; to is the list that was to be moved to, and gone those of both that are
-// shut down for good. It has two phases as well, so that a Reconfigure that is still at work somewhere
-// can not open the new list behind its back. The old list's nodes get its seal again, with a
-// quarantine; the others are retired, and may be moved to again. Where no change was begun it does
-// nothing.
+// UndoReconfigure cancels a [Locker.Reconfigure] that has not reached its second phase. This Locker must have the
+// old list, with the old version. to is the list that Reconfigure was moving to, and gone are the nodes of either
+// list that are shut down for good. The undo has two phases as well, so that a Reconfigure that is still running
+// elsewhere cannot activate the new list meanwhile. The old list's nodes get their seal back, with a quarantine;
+// the others are retired, and a later Reconfigure may use them again. If no change was begun, UndoReconfigure
+// does nothing.
 //
-// It is refused, with an error that Is [ErrConfig], when a node bears the new list's
-// seal: then finish the change, and make another one to go back.
+// It fails with [ErrConfig] if a node already has the new list's seal: finish the change then, and make another
+// one to go back.
 func (l *Locker) UndoReconfigure(ctx context.Context, to []Node, gone ...Node) error {
 	if err := errors.Join(checkMoved(to), checkMoved(gone)); err != nil {
 		return err
@@ -97,12 +89,11 @@ func (l *Locker) UndoReconfigure(ctx context.Context, to []Node, gone ...Node) e
 	return l.nodes.UndoReconfigure(ctx, sites(to), sites(gone))
 }
 
-// Retire takes all nodes of this Locker out of whatever list they belonged to: each
-// gets a seal that counts for nobody. It is for a node that leaves its deployment
-// but stays up. Clients that still list one get [ErrConfig] from all their calls, so
-// give them the new list first, or at once. All nodes must answer; it may be
-// repeated. A retired node must not forget its data while clients of its old list
-// still run: shut it down, or stop them.
+// Retire takes all nodes of this Locker out of whatever list they belonged to: each gets a seal that no client
+// accepts. Use it for a node that leaves its deployment but stays up. Clients that still list a retired node get
+// [ErrConfig] from every call, so give them the new list first, or at once. All nodes must answer, and the call
+// may be repeated. A retired node must not lose its data while clients of its old list still run: shut the node
+// down, or stop those clients.
 func (l *Locker) Retire(ctx context.Context) error { return l.nodes.Retire(ctx) }
 
 // checkMoved refuses what is no list of nodes; an empty one may be.
@@ -116,10 +107,10 @@ func checkMoved(nodes []Node) error {
 // Severity says how much a Finding matters.
 type Severity int
 
-// The severities, least first, as package nodeset counts them.
+// The severities, from least to most severe.
 const (
 	Info    Severity = iota // worth knowing
-	Warning                 // safe, but not as it should be
+	Warning                 // safe, but should be fixed
 	Problem                 // the node does not vote, or its vote is not safe
 )
 
@@ -130,16 +121,16 @@ func (s Severity) String() string {
 // MarshalText writes the severity as its name.
 func (s Severity) MarshalText() ([]byte, error) { return []byte(s.String()), nil }
 
-// Finding is one thing that Check found, and what to do about it.
+// Finding is one result of [Locker.Check]. Its field What describes the result, and Do says how to fix it.
 type Finding struct {
 	Severity Severity
 	What, Do string
 }
 
-// NodeReport is what Check says of one node.
+// NodeReport is the result of [Locker.Check] for one node.
 type NodeReport struct {
 	Node     string
-	OK       bool // no finding is a Problem
+	OK       bool // true if no finding is a Problem
 	Findings []Finding
 }
 
@@ -148,14 +139,18 @@ func (r *NodeReport) add(s Severity, what, do string) {
 	r.OK = r.OK && s != Problem
 }
 
-// Check asks every node whether it is fit to vote, and reports what to mend. A fit node is reachable,
-// a master, no other node of the list nor on the machine of one, sealed for this setting and out of
-// quarantine, not evicting, with min-replicas-to-write where it has replicas, of a version that is
-// known, with a clock near the others', and with a user that may do what the lock needs, which it
-// tries. It also finds clients that vote on other servers, addresses that lead to several, and locks
-// in other databases. It writes nothing, and takes up to a third of the max TTL or 16 s where a list
-// that differs may be out of use. Nodes come in the order of the Locker's; a ctx that ends early
-// leaves the rest unreachable.
+// Check tests whether every node is fit to vote, and reports what to fix. A fit node:
+//   - is reachable, and is a master of a known version;
+//   - is not the same server as another node of the list, nor on the same machine;
+//   - is sealed for these settings, and out of quarantine;
+//   - does not evict keys, and has min-replicas-to-write set if it has replicas;
+//   - has a clock close to those of the other nodes;
+//   - lets the user run the commands that the lock needs, which Check tries.
+//
+// Check also finds clients that use other servers, addresses that lead to several servers, and locks in other
+// databases. It writes nothing. If it finds a different list of nodes that may be out of use, it takes up to a
+// third of the max TTL or 16 s. The reports are in the order of the Locker's nodes. If ctx ends early, the
+// remaining nodes are reported as unreachable.
 func (l *Locker) Check(ctx context.Context) []NodeReport {
 	all := l.nodes.Check(ctx)
 	reports := make([]NodeReport, len(all))
@@ -168,16 +163,17 @@ func (l *Locker) Check(ctx context.Context) []NodeReport {
 func reportOf(r nodeset.Report) NodeReport {
 	report := NodeReport{Node: r.Node, OK: r.OK}
 	for _, f := range r.Findings {
+		// Package nodeset numbers the severities in the same order.
 		report.Findings = append(report.Findings, Finding{Severity(f.Severity), f.What, f.Do})
 	}
 	return report
 }
 
-// Health says whether a Locker can lock now, and how busy it is. It is for a readiness probe, and for gauges.
+// Health says whether a Locker can acquire locks now, and how busy it is. Use it for readiness probes and gauges.
 type Health struct {
 	Nodes   []NodeHealth // in the order of the Locker's nodes
-	Leases  int          // that this Locker holds, nested ones not counted
-	Waiting int          // callers that want a lease and have none yet
+	Leases  int          // leases that this Locker holds, not counting nested ones
+	Waiting int          // callers that are waiting for a lease
 
 	misfit error // a seal of another setting, which keeps every vote from counting
 }
@@ -185,7 +181,7 @@ type Health struct {
 // NodeHealth says whether a node votes.
 type NodeHealth struct {
 	Node string
-	Err  error // why it does not; nil when it does
+	Err  error // why the node does not vote; nil if it votes
 }
 
 // Voting returns how many nodes vote.
@@ -198,8 +194,8 @@ func (h Health) Voting() (n int) {
 	return n
 }
 
-// Err returns why nothing can be locked now, and nil while a majority of the nodes votes. It Is
-// [ErrNoQuorum] or [ErrConfig], and names the nodes that do not vote.
+// Err returns nil while a quorum of the nodes votes, and otherwise the reason why no lock can be acquired. The
+// error matches [ErrNoQuorum] or [ErrConfig], and names the nodes that do not vote.
 func (h Health) Err() error {
 	need, voting := rules{}.Majority(len(h.Nodes)), h.Voting()
 	if h.misfit != nil {
@@ -217,11 +213,10 @@ func (h Health) Err() error {
 	return &QuorumError{N: len(h.Nodes), Need: need, Granted: voting, Failed: len(h.Nodes) - voting, Nodes: all}
 }
 
-// Health asks every node whether it votes: one small question on the connection that locks
-// use, and none where a node is known to be down. It takes a round trip, and at most two node timeouts,
-// when a node hangs. Of a Cluster it asks one bucket of each vote. As an acquire does, it lets nodes
-// that lost their seal have a new one: else a service that locks only when it is ready would never be. A
-// Locker that was closed has no node that votes.
+// Health checks whether each node votes. It sends one small request on the connection that locks use, and none to
+// a node that is known to be down. It takes one round trip, or at most two node timeouts if a node hangs. On a
+// Cluster it checks one bucket of each vote. Like an acquire, it gives a new seal to nodes that lost theirs;
+// otherwise a service that locks only when it is ready would never become ready. After Close no node votes.
 func (l *Locker) Health(ctx context.Context) Health {
 	l.nodes.Deployment.Want()
 	h := Health{Waiting: int(l.waiting.Load()), Leases: l.leases()}
@@ -262,61 +257,54 @@ func (l *Locker) leases() (n int) {
 	return n
 }
 
-// Status says who holds a name and who waits for it, as the nodes show it.
+// Status describes the holder and the waiters of a lock, as the nodes show them.
 type Status struct {
 	Name string
-	// Known says that a majority of the nodes answered, without those that have
-	// no key and are in quarantine: they may have forgotten it.
+	// Known reports that a quorum of the nodes answered. A node that is in quarantine and has no key does not count,
+	// since it may have lost the key.
 	Known bool
-	// Held says that one token stands on a majority of the nodes, or several do that
-	// share the name.
+	// Held reports that a quorum of the nodes has the token of one holder, or the tokens of readers.
 	Held bool
-	// Token, Label and TTL are of the holder: TTL is how long a majority of
-	// the nodes keeps it at least, if it is not renewed. Without a holder
-	// they are zero.
+	// Token and Label are the holder's, and empty without a holder.
 	Token, Label string
-	TTL          time.Duration
-	// Shared are the tokens of those who have the name by AcquireShared, sorted, of
-	// whom each stands on a majority of the nodes; nil where none does. Token is ""
-	// then.
+	// TTL is the least time for which a quorum keeps the lock if it is not renewed; zero without a holder.
+	TTL time.Duration
+	// Shared lists the tokens of the readers (AcquireShared) that a quorum of the nodes has, sorted, or is nil. If
+	// there are readers, Token is "".
 	Shared []string
-	// Queue is who stands in the queue of [WithFair] on a majority of the nodes, the
-	// first one first: an identity of the process, a number, and the label. At most
-	// 1 000.
+	// Queue lists the waiters of [WithFair] that a quorum of the nodes has, head first, at most 1 000. An entry has
+	// the identity of the process, a number, and the label.
 	Queue []string
-	// Since is when the holder's process got the name, by its own clock, and of several readers the
-	// first; zero where the token does not say so, as those of other libraries and of earlier versions.
+	// Since is when the holder's process acquired the lock, by its own clock; with several readers, the earliest
+	// time. It is zero if the token has no time, like those of other libraries and of earlier versions.
 	Since time.Time
-	// Waiting are the processes that wait for the name, who has waited for longest first. Those of
-	// [WithFair] are in Queue.
+	// Waiting lists the processes that wait for the lock, longest wait first. Waiters of [WithFair] are in Queue.
 	Waiting []Waiting
 	Nodes   []NodeStatus // in the order of the Locker's nodes
 }
 
-// NodeStatus says who holds a name on one node.
+// NodeStatus describes a lock on one node.
 type NodeStatus struct {
 	Node  string
-	Token string // "" = free
+	Token string // "" if the lock is free
 	Label string
-	// TTL of the key; below zero for a key without one, which no holder of
-	// this lock would leave.
+	// TTL is the key's remaining time. It is negative for a key without expiry, which this library never writes.
 	TTL time.Duration
-	// Type of what stands there: "none", "string", or another type's name,
-	// which is no lock, unless Shared has somebody.
+	// Type is the Redis type of the key: "none", "string", or another type. A key of another type is not a lock,
+	// unless Shared lists readers.
 	Type string
-	// Shared are the tokens of those who share the name here, sorted.
+	// Shared lists the tokens of the readers on this node, sorted.
 	Shared []string
-	// Reserved is for whom of the queue a release keeps the name, which nobody
-	// holds then.
+	// Reserved is the waiter in the FIFO queue for which a release has reserved the lock. Nobody holds the lock then.
 	Reserved    string
 	Quarantined bool
-	Err         error // why it did not answer
+	Err         error // why the node did not answer
 }
 
-// Inspect asks every node who holds name and who waits for it. It decides nothing: what it reports may
-// be over by the time it returns. The error is that of ctx, [ErrClosed], or of a bad name; nodes that
-// do not answer are in the Status. Names that calls lock with [WithBucket] are seen by a Locker that
-// was made with it.
+// Inspect reads the holder and the waiters of the lock on name from every node. The result is a snapshot, and may
+// be out of date when Inspect returns. The error is that of ctx, [ErrClosed], or that of a bad name; nodes that
+// do not answer are reported in the Status. To inspect a lock that is acquired with [WithBucket], make the Locker
+// with that option.
 func (l *Locker) Inspect(ctx context.Context, name string) (Status, error) {
 	s := Status{Name: name}
 	if err := l.checkName(name); err != nil {
@@ -343,10 +331,10 @@ func nthLongest(times []time.Duration, n int) time.Duration {
 	return times[len(times)-n]
 }
 
-// Waiting is a process that waits for a name.
+// Waiting is a process that waits for a lock.
 type Waiting struct {
-	Process string    // what tells it from others; it changes with every start
-	Since   time.Time // by the clock of the node at which it waits
+	Process string    // identifies the process; changes with every start
+	Since   time.Time // when it began to wait, by the clock of the node at which it waits
 }
 
 // statusOf is how a name stands, by the answers of the voters, of which at are those that
@@ -402,17 +390,16 @@ func (l *Locker) statusOf(name string, answers []node.Answer, at []*node.Voter) 
 	return s
 }
 
-// Held lists all names that somebody holds, and says of each what [Locker.Inspect] does; they come
-// sorted. In pattern * stands for any text, ? for one character, and a backslash before either for
-// itself; "" is "*". With WithKeyPrefix("") any key may be a lock, so the pattern has to begin with
-// what the names begin with.
+// Held returns the [Status] of every held lock whose name matches pattern, sorted by name. In pattern * matches
+// any text, ? matches one character, and a backslash escapes either; "" means "*". With WithKeyPrefix("") any key
+// may be a lock, so the pattern must begin with the text that the lock names begin with.
 //
-// It reads every node's keys page by page (SCAN), and rests after each for as long as it took,
-// so a busy server is asked less. What changes meanwhile may be seen or not. A name that stands on a
-// minority of the nodes is held by nobody, and left out.
+// Held reads every node's keys page by page (SCAN), and pauses after each page for as long as the page took, so a
+// busy server gets fewer requests. It may or may not see changes that happen meanwhile. A lock whose key is on
+// only a minority of the nodes is not held, and is left out.
 //
-// Nodes that do not answer are passed over. Where no majority is left the error is a
-// *[QuorumError] with the pattern as the name.
+// Nodes that do not answer are skipped. If no quorum is left, the error is a *[QuorumError] with the pattern as
+// its Name.
 func (l *Locker) Held(ctx context.Context, pattern string) ([]Status, error) {
 	if len(pattern) > maxName || !printable(pattern) {
 		return nil, &ConfigError{"pattern", strconv.Quote(pattern[:min(len(pattern), 32)]), "must be at most " + strconv.Itoa(maxName) + " bytes of UTF-8 without control characters"}
@@ -429,15 +416,14 @@ func (l *Locker) Held(ctx context.Context, pattern string) ([]Status, error) {
 	return held, nil
 }
 
-// Break frees name from the holder whose token is given, and from no other. The holder's renewals do
-// not bring it back: its Lease is lost (LostBroken) with the next one, and one without renewal lasts
-// until its TTL is over. For a hundredth of the TTL after the last renewal its process may yet hand it
-// to another caller there. To break a name that is locked with [WithBucket], make the Locker with that
-// option.
+// Break forcibly releases the lock on name, but only from the holder whose token is given. The holder's renewals
+// do not restore the lock: its Lease is lost ([LostBroken]) at the next renewal, and a lease without renewal
+// lasts until its TTL is over. For a hundredth of the TTL after the last renewal, the holder's process may still
+// hand the lease over to another of its callers. To break a lock that is acquired with [WithBucket], make the
+// Locker with that option.
 //
-// Nil: that holder does not hold the name any more, on a majority. A
-// *[QuorumError]: another holder has it (Is ErrHeld), or no majority answered
-// (Is ErrNoQuorum).
+// Break returns nil if a quorum confirms that this holder no longer holds the lock. It returns a *[QuorumError]
+// if another holder has the lock ([ErrHeld]) or no quorum answered ([ErrNoQuorum]).
 func (l *Locker) Break(ctx context.Context, name, token string) error {
 	if err := l.checkName(name); err != nil {
 		return err

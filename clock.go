@@ -5,12 +5,12 @@ import (
 	"time"
 )
 
-// Clock tells a Locker the time. The default is the machine's own. Another one serves tests and
-// simulations: the hazard of this lock is that clocks disagree, so each Locker has its own.
+// Clock is a Locker's source of time. The default is the system clock. Tests and simulations give each Locker a
+// Clock of its own, since clocks that disagree are the main risk to this lock.
 //
-// A Clock may also have Instant() (mono, boot, wall time.Duration): readings of
-// a clock that stops in suspend, of one that does not, and of the wall clock,
-// each since any fixed origin. Without it Now serves as all three.
+// A Clock may also have the method Instant() (mono, boot, wall time.Duration). It returns the readings of a clock
+// that stops during suspend, of one that does not, and of the wall clock, each since any fixed origin. Without
+// that method Now serves as all three.
 type Clock interface {
 	Now() time.Time
 	// AfterFunc calls f in a goroutine of its own after d; stop reports
@@ -18,10 +18,9 @@ type Clock interface {
 	AfterFunc(d time.Duration, f func()) (stop func() bool)
 }
 
-// Drift bounds how far the clocks of two machines run apart within one lease:
-// a share of the TTL, for their rates, and a fixed part, for the milliseconds
-// in which Redis counts. The zero Drift is refused by New; the default is 1 %
-// and 2 ms, as in the Redis documentation of the algorithm.
+// Drift bounds how far the clocks of two machines drift apart during one lease. Rate is a share of the TTL, for
+// the difference in their rates, and Fixed covers the millisecond resolution of Redis. New refuses the zero
+// Drift. The default is 1 % and 2 ms, as in the Redis documentation of Redlock.
 type Drift struct {
 	Rate  float64 // share of the TTL, 0 ≤ Rate < 0.5
 	Fixed time.Duration

@@ -11,33 +11,33 @@ import (
 	"github.com/redlock-go/redlock/internal/core/diag"
 )
 
-// The errors to branch on with errors.Is. The typed errors below match them and say more.
+// The errors to branch on with errors.Is. The error types of this package match them, and add details.
 var (
-	// ErrHeld means that somebody else has the name, or is getting it. A majority of the nodes voted, and
-	// too few for us. Returned by Acquire, TryAcquire and Do.
+	// ErrHeld means that another caller holds the lock, or is acquiring it: a quorum of the nodes voted, but too few
+	// granted the lock. Acquire, TryAcquire and Do return it.
 	ErrHeld = errors.New("redlock: held by another")
-	// ErrNoQuorum means that fewer than a majority of the nodes voted. Never true of an error that is
-	// ErrHeld (promise P1).
+	// ErrNoQuorum means that fewer than a quorum (a majority) of the nodes voted. No error matches both ErrNoQuorum
+	// and ErrHeld.
 	ErrNoQuorum = errors.New("redlock: no quorum")
 	// ErrLost means that the lease ended before it was released.
 	ErrLost = errors.New("redlock: lease lost")
-	// ErrReleased means that the lease was released before; nothing was sent.
+	// ErrReleased means that the lease was already released; nothing was sent to the nodes.
 	ErrReleased = errors.New("redlock: lease already released")
-	// ErrConfig means that an argument, a node or the deployment is set up in a way that cannot be safe.
-	// Waiting does not mend it.
+	// ErrConfig means that an argument, a node or the deployment is set up in a way that cannot be safe. Retrying
+	// does not fix it.
 	ErrConfig = diag.ErrConfig
-	// ErrQuarantined means that a node forgot what it may have granted and abstains until every lease of
-	// that time has ended. Found in the chain of an ErrNoQuorum.
+	// ErrQuarantined means that a node may have lost locks that it had granted, and does not vote until all of them
+	// have expired. It is found in the chain of an ErrNoQuorum.
 	ErrQuarantined = diag.ErrQuarantined
 	// ErrClosed means that the Locker was closed.
 	ErrClosed = diag.ErrClosed
 )
 
-// ConfigError reports an argument or a deployment that breaks a rule. It Is [ErrConfig].
+// ConfigError reports an argument or a deployment that breaks a rule. It matches [ErrConfig].
 type ConfigError struct {
-	What  string // what was wrong: "name", "TTL", "node redis1:6379", …
-	Value string // what it was, without secrets
-	Rule  string // the rule, and what to do
+	What  string // the argument or setting: "name", "TTL", "node redis1:6379", …
+	Value string // the bad value, without secrets
+	Rule  string // the broken rule, and how to fix it
 }
 
 func (e *ConfigError) Error() string {
@@ -58,14 +58,14 @@ func (e *ConfigError) Is(target error) bool { return target == ErrConfig }
 
 // NodeError says which node failed, in which call, and why.
 type NodeError struct {
-	Node string // its address, without secrets
-	Op   string // what it was asked: "acquire", "extend", "release", "connect", …
+	Node string // the node's address, without secrets
+	Op   string // the operation: "acquire", "extend", "release", "connect", …
 	Err  error
 }
 
 func (e *NodeError) Error() string { return e.Node + ": " + e.Op + ": " + e.Err.Error() }
 
-// Unwrap gives the cause.
+// Unwrap returns the cause.
 func (e *NodeError) Unwrap() error { return e.Err }
 
 // nodesError hides a ConfigError of a single node from errors.Is: the call is
@@ -97,19 +97,18 @@ type LostReason int
 
 // The reasons of a [LostError].
 const (
-	// LostExpired: the validity ended, and nothing was to renew it.
+	// LostExpired means that the validity ended and the lease was not being renewed.
 	LostExpired LostReason = iota + 1
-	// LostTaken: a majority of the nodes that had confirmed the lease no
-	// longer has it: deleted by hand, evicted, or forgotten.
+	// LostTaken means that a majority of the nodes that had confirmed the lease no longer has its key: the key was
+	// deleted by hand, evicted, or lost.
 	LostTaken
-	// LostBroken: somebody freed it with Break.
+	// LostBroken means that somebody released the lock with Break.
 	LostBroken
-	// LostNoQuorum: it could not be renewed before the validity ended, because
-	// no majority answered.
+	// LostNoQuorum means that no quorum answered a renewal before the validity ended.
 	LostNoQuorum
-	// LostMaxHold: WithMaxHold was up.
+	// LostMaxHold means that the time of WithMaxHold was up.
 	LostMaxHold
-	// LostClosed: the Locker was closed.
+	// LostClosed means that the Locker was closed.
 	LostClosed
 )
 
@@ -131,14 +130,13 @@ func (r LostReason) String() string {
 	return "unknown"
 }
 
-// LostError reports a lease that ended before its release. Work under it may have overlapped with
-// another holder's from Until on. It Is [ErrLost].
+// LostError reports a lease that ended before its release. Work under the lease may have overlapped with another
+// holder's from Until on. It matches [ErrLost].
 type LostError struct {
 	Names  []string
 	Reason LostReason
 	Until  time.Time // the end of the last validity that was confirmed
-	// Nodes has what the nodes said in the last round, as *NodeError. Nil when
-	// there is nothing to say.
+	// Nodes has the errors of the nodes in the last round, each a *NodeError, or is nil.
 	Nodes *multierror.Error
 }
 
@@ -156,7 +154,7 @@ func (e *LostError) Error() string {
 // Is reports whether target is [ErrLost].
 func (e *LostError) Is(target error) bool { return target == ErrLost }
 
-// Unwrap gives the nodes' own errors.
+// Unwrap returns the errors of the nodes.
 func (e *LostError) Unwrap() error {
 	if e.Nodes == nil {
 		return nil
@@ -201,15 +199,15 @@ func retryAfter(verdict error) time.Duration {
 	return 0
 }
 
-// ErrQueueFull means that more callers queue for a name than [WithFair] allows.
+// ErrQueueFull means that more callers queue for a lock than [WithFair] allows.
 var ErrQueueFull = errors.New("redlock: queue full")
 
-// QueueFullError reports that a name's queue is full on so many nodes that no majority is left. It Is
-// [ErrQueueFull], and [ErrHeld].
+// QueueFullError reports that a lock's queue is full on so many nodes that no quorum is left. It matches
+// [ErrQueueFull] and [ErrHeld].
 type QueueFullError struct {
 	Name    string
-	Places  int // how many may queue
-	N, Full int // nodes, and on how many the queue is full
+	Places  int // the capacity of the queue
+	N, Full int // the number of nodes, and of those whose queue is full
 
 	verdict error
 }
@@ -222,7 +220,7 @@ func (e *QueueFullError) Error() string {
 // Is reports whether target is [ErrQueueFull].
 func (e *QueueFullError) Is(target error) bool { return target == ErrQueueFull }
 
-// Unwrap gives the verdict of the round.
+// Unwrap returns the error of the attempt that found the queue full.
 func (e *QueueFullError) Unwrap() error { return e.verdict }
 
 // appendNode adds one node's error to a list that may be nil.

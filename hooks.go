@@ -7,18 +7,15 @@ import (
 	"github.com/redlock-go/redlock/internal/core/node"
 )
 
-// Hooks are called as things happen, for metrics and traces. Every field may be
-// nil. AcquireStart, AcquireDone and Released run in the caller's goroutine;
-// the others run one after the other in a goroutine of the Locker's own, so a
-// slow one delays no renewal. That goroutine's queue holds 1 024 events; beyond
-// it events are dropped, and Dropped of the next Lost or Renewed event says how
-// many. A panic in a hook is recovered and logged.
+// Hooks are callbacks for metrics and traces. Every field may be nil. AcquireStart, AcquireDone and Released run
+// in the caller's goroutine. The others run one at a time in a goroutine of the Locker, so a slow hook delays no
+// renewal. That goroutine's queue holds 1 024 events; further events are dropped, and counted in the Dropped
+// field of the next Lost or Renewed event. A panic in a hook is recovered and logged.
 type Hooks struct {
-	// AcquireStart is called when any of the Acquire and Do verbs begins, with the
-	// first of several names. The context that it returns (nil for the one it was
-	// given) is handed to AcquireDone.
+	// AcquireStart is called when any of the Acquire and Do methods begins; for a multi-lock, name is the first name.
+	// The context that it returns is passed to AcquireDone; nil stands for ctx.
 	AcquireStart func(ctx context.Context, name string) context.Context
-	// AcquireDone is called when it ends, either way.
+	// AcquireDone is called when an acquire has succeeded or failed.
 	AcquireDone func(ctx context.Context, e AcquireEvent)
 	// Renewed is called after every renewal round that was decided.
 	Renewed func(e RenewEvent)
@@ -26,22 +23,21 @@ type Hooks struct {
 	Lost func(e LostEvent)
 	// Released is called when Release has its result.
 	Released func(ctx context.Context, e ReleaseEvent)
-	// NodeDown is called when a node stops answering, or refuses, once until it is
-	// back.
+	// NodeDown is called when a node stops answering or refuses requests, and not again until the node is back.
 	NodeDown func(e NodeEvent)
 	// NodeUp is called when a node that was down is back.
 	NodeUp func(e NodeEvent)
-	// OtherServers is called when another client is found to vote on other servers, so
-	// that both may hold one name: at most once a minute while it goes on.
+	// OtherServers is called when another client is found to use other servers, so that both clients may hold the
+	// same lock. It is called at most once a minute while that lasts.
 	OtherServers func(e OtherServersEvent)
 }
 
-// AcquireEvent reports how the wait for a lease ended, in any of the Acquire and Do verbs.
+// AcquireEvent reports the result of an acquire, by any of the Acquire and Do methods.
 type AcquireEvent struct {
 	Name     string
-	Names    []string      // of AcquireAll with several; not to be changed
-	Shared   bool          // of AcquireShared
-	Attempts int           // rounds
+	Names    []string      // set by AcquireAll with several names; do not modify
+	Shared   bool          // true for AcquireShared
+	Attempts int           // the number of voting rounds
 	Waited   time.Duration // from the call to its result
 	Err      error         // nil when acquired
 }
@@ -50,7 +46,7 @@ type AcquireEvent struct {
 type RenewEvent struct {
 	Names   []string
 	Took    time.Duration
-	Until   time.Time // the validity now
+	Until   time.Time // the end of the validity after this round
 	Err     error     // nil when renewed; else a *QuorumError
 	Dropped int       // events lost before this one because the queue was full
 }
@@ -67,7 +63,7 @@ type LostEvent struct {
 type ReleaseEvent struct {
 	Names []string
 	Held  time.Duration
-	Left  time.Duration // validity that was left; below zero when it had ended
+	Left  time.Duration // the remaining validity; negative if the lease had expired
 	Err   error
 }
 
@@ -77,10 +73,12 @@ type NodeEvent struct {
 	Err  error // NodeDown only
 }
 
-// OtherServersEvent reports a client that does not vote on our servers.
+// OtherServersEvent reports another client that does not use the same servers as this Locker.
 type OtherServersEvent struct {
-	Nodes   []string // of ours, on which it does not vote
-	Instead []string // on which it does, as it names them; none where one address of ours leads to several servers
+	Nodes []string // this Locker's nodes that the other client does not use
+	// Instead lists the servers that the other client uses instead, as it names them. It is empty if one of this
+	// Locker's addresses leads to several servers.
+	Instead []string
 }
 
 // hearsRenewed says whether anybody wants to know of renewals.

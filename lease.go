@@ -17,12 +17,11 @@ import (
 	"github.com/redlock-go/redlock/internal/core/protocol"
 )
 
-// Lease is what a holder has: the right to a name until it is released or lost.
-// It is made by Acquire and TryAcquire, and safe for concurrent use.
+// Lease is a held lock. It lasts until it is released or lost. [Locker.Acquire], [Locker.TryAcquire] and their
+// variants return it, and it is safe for concurrent use.
 //
-// It is a lease, not a mutex: it ends by itself. Work under its Context, or
-// under Do, stops when it may no longer rely on it; work that ignores both may
-// overlap with the next holder's.
+// Unlike a mutex, a lease can expire. Work that watches the lease's Context, or the context of [Locker.Do], is
+// told to stop when it can no longer rely on the lock. Work that ignores both may overlap with the next holder's.
 type Lease struct {
 	owner   *owner
 	fence   Fence
@@ -39,13 +38,12 @@ type Lease struct {
 	ctx context.Context
 }
 
-// Fence is a number that every grant of a name has, and that rises strictly in the
-// order of the grants: above zero and below 2^53. A resource that remembers the
-// highest one that it saw, and refuses what comes with a lower one, is safe from a
-// holder that was paused past the end of its lease. It is zero without WithFencing.
+// Fence is a fencing token: a number that rises strictly with every grant of a lock, above zero and below 2^53. A
+// resource that remembers the highest token it has seen, and rejects requests with a lower one, is safe from a
+// holder that was paused past the end of its lease. The Fence is zero without [WithFencing].
 type Fence uint64
 
-// Value makes the fence an argument of database/sql, as an int64.
+// Value implements [driver.Valuer]: database/sql takes a fencing token as an int64.
 func (f Fence) Value() (driver.Value, error) {
 	if f >= 1<<53 {
 		return nil, &ConfigError{"fence", strconv.FormatUint(uint64(f), 10), "must be below 2^53; take the one that Lease.Fence gives"}
@@ -53,8 +51,8 @@ func (f Fence) Value() (driver.Value, error) {
 	return int64(f), nil
 }
 
-// ErrClockSpread means that the clocks of the nodes, or a name's counters on them, are too far apart
-// for a fence. Found in the chain of an [ErrNoQuorum].
+// ErrClockSpread means that the clocks of the nodes, or a lock's counters on them, are too far apart to issue a
+// fencing token. It is found in the chain of an [ErrNoQuorum].
 var ErrClockSpread = fencing.ErrClockSpread
 
 func newLease(ctx context.Context, o *owner) *Lease {
@@ -67,20 +65,21 @@ func newLease(ctx context.Context, o *owner) *Lease {
 	return le
 }
 
-// Names returns the names that the lease holds.
+// Names returns the names of the locks that the lease holds.
 func (le *Lease) Names() []string { return le.owner.state.Names() }
 
-// Token returns the value at the lock's key: unique to this lease. It is a secret of sorts: whoever
-// knows it can release the lock.
+// Token returns the value of the lock's key; for the fencing token see [Lease.Fence]. The value is unique, except
+// that a nested lease ([WithReentry]) and a lease that was handed over ([Lease.Release]) keep that of the lease
+// they came from. Treat it as a secret: anybody who knows it can release the lock.
 func (le *Lease) Token() string { return le.owner.state.ID }
 
-// Fence returns the number to give to the resource with every write. It is greater than that of every
-// earlier lease of the name; extending does not change it. It is 0 without [WithFencing].
+// Fence returns the fencing token, to be sent to the resource with every write. It is greater than that of every
+// earlier lease of the lock, and extending the lease does not change it. It is 0 without [WithFencing].
 func (le *Lease) Fence() Fence { return le.fence }
 
-// Until returns when the lease ends unless it is renewed. That is the end of the validity that was
-// confirmed last: before that instant nobody else is given the name, unless the nodes themselves lost
-// it. The Context is done a little earlier. After Release it stays what it was; Err tells.
+// Until returns the time at which the lease expires unless it is renewed: the end of the last confirmed validity.
+// Before that time nobody else acquires the lock, unless the nodes themselves lost it. The Context is done a
+// little earlier. After Release, Until keeps its last value; use [Lease.Err] to see whether the lock is held.
 func (le *Lease) Until() time.Time {
 	le.owner.mu.Lock()
 	defer le.owner.mu.Unlock()
@@ -90,9 +89,8 @@ func (le *Lease) Until() time.Time {
 	return le.owner.state.Validity.Until()
 }
 
-// Err returns nil while the holder may rely on the lease, the *[LostError] after a loss and
-// [ErrReleased] after a Release. It compares the clock itself, so it is right even where timers are
-// late (promise P6).
+// Err returns nil while the holder may rely on the lease, a *[LostError] after a loss, and [ErrReleased] after a
+// Release. It reads the clock itself, so it is correct even if timers fire late.
 func (le *Lease) Err() error {
 	if le.over() {
 		return ErrReleased
@@ -102,9 +100,9 @@ func (le *Lease) Err() error {
 	return le.ending(err)
 }
 
-// Extend sets the validity to at least ttl from now, less the drift, and never shortens it. ttl is at
-// most the max TTL. When no majority confirms it the old validity stands (promise P9) and the error is
-// a *[QuorumError]; after a loss it is the *[LostError], after a Release [ErrReleased].
+// Extend sets the validity to at least ttl from now, less the drift, and never shortens it. ttl is at most the
+// max TTL. If no quorum confirms the extension, the old validity remains and the error is a *[QuorumError]. After
+// a loss the error is the *[LostError], and after a Release it is [ErrReleased].
 func (le *Lease) Extend(ctx context.Context, ttl time.Duration) error {
 	opts := *le.owner.opts
 	if opts.ttl = ttl; opts.minHold > ttl {
@@ -121,13 +119,18 @@ func (le *Lease) Extend(ctx context.Context, ttl time.Duration) error {
 	return le.ending(err)
 }
 
-// Release frees the name, and reports whether the lease was lost before. It ignores ctx's cancellation
-// (promise P7), not its values, and takes at most the node timeout.
+// Release releases the lock, and reports whether the lease had been lost. It uses the values of ctx but ignores
+// its cancellation, and takes at most the node timeout.
 //
-// Nil: the lease was valid and is over. A *[LostError]: it had ended before, so
-// work may have overlapped with another holder's. A *[QuorumError]: no majority
-// answered; the lease is over for its holder and the deletes are still owed to
-// the nodes; calling again tries again. [ErrReleased]: it was released before.
+// If the next waiter in the same Locker asked for the same TTL, label, bucket, renewal and fencing, Release hands
+// the lease over to that waiter without a request to the nodes, at most eight times in a row.
+//
+// Release returns:
+//   - nil if the lease was valid until now;
+//   - a *[LostError] if the lease had already ended, so work may have overlapped with another holder's;
+//   - a *[QuorumError] if no quorum answered. The lease is over for its holder, the deletes are still pending,
+//     and another call retries them;
+//   - [ErrReleased] if the lease was already released.
 func (le *Lease) Release(ctx context.Context) error {
 	if t := le.tenancy; t != nil && !le.given.Load() {
 		_ = t.TakeBack(context.WithoutCancel(ctx), t.Mark) // a node that keeps it costs the next one a pause
@@ -138,13 +141,12 @@ func (le *Lease) Release(ctx context.Context) error {
 	return le.ending(err)
 }
 
-// Context returns a context that is done when the lease is released or lost, with the cause
-// (context.Cause): a *[LostError] or [ErrReleased]. It carries the values of the context that Acquire
-// had, not its cancellation. It is done before Until, whatever the network does (promise P6).
+// Context returns a context that is done when the lease is released or lost. Its cause ([context.Cause]) is a
+// *[LostError] or [ErrReleased]. It carries the values of the context that was passed to Acquire, but not its
+// cancellation. It is done before [Lease.Until], whatever the network does.
 //
-// Who waits for its end relies on the lease: while a context that was made from it is not
-// cancelled, or a function of [context.AfterFunc] not stopped, the lease is renewed, also
-// when its Lease was forgotten.
+// Waiting on this context keeps the lease alive: as long as a derived context is not cancelled, or a function of
+// [context.AfterFunc] is not stopped, the lease is renewed even if the program no longer refers to the Lease.
 func (le *Lease) Context() context.Context {
 	le.mu.Lock()
 	defer le.mu.Unlock()
@@ -210,20 +212,21 @@ type heldKey struct {
 	name string
 }
 
-// FromContext returns the innermost lease of a context that is derived from Lease.Context or was given by Do.
+// FromContext returns the innermost lease of a context that derives from [Lease.Context] or from the context that
+// [Locker.Do] passes to its function.
 func FromContext(ctx context.Context) (*Lease, bool) {
 	le, ok := ctx.Value(leaseKey{}).(*Lease)
 	return le, ok
 }
 
-// Do runs fn while it holds name. fn's context ends with ctx or with the lease, whichever is first,
-// with the cause kept. Do waits for fn and then releases, also on a panic, which it lets pass, and on
-// Goexit.
+// Do acquires the lock on name, runs fn, and releases the lock. The context of fn is done when ctx or the lease
+// ends, whichever is first, and keeps the cause. Do waits for fn before it releases. It also releases on Goexit
+// and on a panic, which it does not recover.
 //
-// It returns nil only if fn returned nil and the lease was valid when it did (promise P5); otherwise
-// fn's error joined with the *[LostError]. Of a release that found no majority it says nothing: the
-// key dies with its TTL, and a hook tells. The errors of Acquire are returned as they are, and fn is
-// not run then.
+// Do returns nil only if fn returned nil and the lease was still valid then. Otherwise it returns the error of
+// fn, joined with the *[LostError] if the lease was lost. It does not report a release that reached no quorum:
+// the key expires with its TTL, and the Released hook gets the error. An error of [Locker.Acquire] is returned
+// unchanged, and fn does not run.
 func (l *Locker) Do(ctx context.Context, name string, fn func(ctx context.Context) error, opts ...LockOption) error {
 	lease, err := l.Acquire(ctx, name, opts...)
 	if err != nil {
@@ -272,9 +275,8 @@ func (le *Lease) run(ctx context.Context, fn func(ctx context.Context) error) er
 	return fn(&leaseContext{Context: inner, lease: le, cancel: cancel})
 }
 
-// Guard wraps fn so that every call holds the name that key computes from its
-// argument: per-product, per-user, per-order. An argument that is empty makes a
-// name that is refused, before fn is run. The errors are those of [Locker.Do].
+// Guard wraps fn so that every call holds the lock whose name key computes from the argument: one lock per
+// product, user or order. If key returns "", the call fails before fn runs. The errors are those of [Locker.Do].
 func Guard[A, R any](
 	l *Locker, key func(A) string, fn func(context.Context, A) (R, error), opts ...LockOption,
 ) func(context.Context, A) (R, error) {

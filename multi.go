@@ -17,14 +17,15 @@ import (
 // maxNames is how many names one lease may hold.
 const maxNames = 128
 
-// AcquireAll locks several names as one lease, all or none: at most 128 different
-// ones. Each node grants all of them or none, so two callers that name the same in
-// another order do not wait for each other for ever. It waits as Acquire does, but
-// by trying again after the back-off, without a place in a line, so it may never have its
-// turn while others ask for one of the names again and again, or read it. With fencing the
-// number is above every number of every name. On a Redis Cluster the names have to
-// lie in one bucket, which [WithBucket] sees to; else the error is a *[ConfigError]
-// that names the buckets. The other errors are those of Acquire.
+// AcquireAll acquires several locks as one lease, all or none (a multi-lock). It takes at most 128 different
+// names. Each node grants all of the locks or none, so callers that list them in different orders do not
+// deadlock.
+//
+// AcquireAll waits as [Locker.Acquire] does, but it retries after the backoff and does not queue, so it may
+// starve while others keep acquiring one of the locks, for writing or reading. With [WithFencing] the fencing
+// token is above every earlier token of every one of the locks. On a Redis Cluster the names must be in one
+// bucket, which [WithBucket] ensures; otherwise the error is a *[ConfigError] that names the buckets. The other
+// errors are those of Acquire.
 func (l *Locker) AcquireAll(ctx context.Context, names []string, opts ...LockOption) (*Lease, error) {
 	r := &request{l: l, opts: l.settings.lock}
 	for _, name := range names {
@@ -76,8 +77,8 @@ func (r *request) apart(name string) error {
 	return nil
 }
 
-// DoAll runs fn while it holds all the names. It locks as [Locker.AcquireAll] does, and runs fn as
-// [Locker.Do] does.
+// DoAll runs fn while it holds the locks on all names. It acquires them as [Locker.AcquireAll] does, and runs fn
+// as [Locker.Do] does.
 func (l *Locker) DoAll(ctx context.Context, names []string, fn func(ctx context.Context) error, opts ...LockOption) error {
 	lease, err := l.AcquireAll(ctx, names, opts...)
 	if err != nil {
@@ -91,22 +92,20 @@ func (l *Locker) DoAll(ctx context.Context, names []string, fn func(ctx context.
 // that died is forgotten after this.
 const claimFor = 2 * time.Second
 
-// AcquireShared locks name for reading: any number of callers have it so at once, or one has it by
-// [Locker.Acquire], [Locker.TryAcquire] or [Locker.AcquireAll], which write. A writer that waits in
-// Acquire keeps new readers out, within a second, so they cannot starve it; a stream of writers
-// starves readers. (A waiting AcquireAll keeps nobody out.) A reader's lease is like any other in
-// renewal, loss, Extend, Release, and that a majority of the nodes has to grant it; so no writer is
-// granted the name while a reader may rely on it.
+// AcquireShared acquires the read lock on name. Any number of readers hold the lock at once, or one writer does,
+// through [Locker.Acquire], [Locker.TryAcquire] or [Locker.AcquireAll]. A writer that waits in Acquire blocks new
+// readers within a second, so readers cannot starve it; a stream of writers starves readers. (A waiting
+// AcquireAll blocks nobody.) A reader's lease needs a quorum, and is renewed, lost, extended and released like
+// any other, so no writer acquires the lock while a reader may rely on it.
 //
-// It waits as Acquire does, but by trying again after the back-off, without a place in a
-// line. A label is not shown, and a Locker's own [WithFencing], [WithFair] and
-// [WithReentry] do not concern it: its Fence is 0. Callers in a queue of WithFair come
-// before new readers. Clients older than this method wait for readers like for any
-// holder, and warn of a key of another type.
+// AcquireShared waits as Acquire does, but it retries after the backoff and does not queue. A reader's label is
+// not shown. [WithFencing], [WithFair] and [WithReentry] as defaults of the Locker do not apply to readers, whose
+// Fence is 0. Callers in the queue of WithFair go before new readers. Clients older than this method wait for
+// readers as for any holder, and warn of a key of another type.
 //
-// WithFencing, WithFair or WithReentry given to the call is a *[ConfigError]. So is a
-// context that carries a lease of the name: the call would wait for itself, as a writer
-// would under a reader. The other errors are those of Acquire.
+// Passing WithFencing, WithFair or WithReentry to the call is a *[ConfigError]. So is a context that carries a
+// lease of the same lock: the call would wait for itself, as a writer would under a reader. The other errors are
+// those of Acquire.
 func (l *Locker) AcquireShared(ctx context.Context, name string, opts ...LockOption) (*Lease, error) {
 	r := &request{l: l, name: name, opts: l.settings.lock, shared: true}
 	r.opts.fencing, r.opts.fair, r.opts.reentry, r.opts.label = false, false, false, ""
@@ -126,8 +125,8 @@ func (l *Locker) AcquireShared(ctx context.Context, name string, opts ...LockOpt
 	return r.dispatch(ctx)
 }
 
-// DoShared runs fn while it holds name for reading. It locks as [Locker.AcquireShared] does, and runs
-// fn as [Locker.Do] does.
+// DoShared runs fn while it holds the read lock on name. It acquires the lock as [Locker.AcquireShared] does, and
+// runs fn as [Locker.Do] does.
 func (l *Locker) DoShared(ctx context.Context, name string, fn func(ctx context.Context) error, opts ...LockOption) error {
 	lease, err := l.AcquireShared(ctx, name, opts...)
 	if err != nil {

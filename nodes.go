@@ -14,9 +14,9 @@ import (
 	"github.com/redlock-go/redlock/internal/core/redisconn"
 )
 
-// Node is one voter: an independent Redis master, or what stands for one. It is made by
-// [Master], [Client], [Endpoint], [Sentinel], [Cluster] or [ParseNodes] and handed to [New]; it
-// holds no connection of its own and does no I/O before the Locker's first call.
+// Node is one vote in the quorum: an independent Redis master, or a deployment that acts as one. Make it with
+// [Master], [Client], [Endpoint], [Sentinel], [Cluster] or [ParseNodes], and pass it to [New]. A Node has no
+// connection of its own, and does no I/O before the Locker's first call.
 type Node struct {
 	dialer backend.Dialer
 	// where is the network and address, for finding one that is listed twice.
@@ -25,7 +25,7 @@ type Node struct {
 	err error
 }
 
-// String names the node without its secrets.
+// String returns the node's name, without credentials.
 func (n Node) String() string {
 	if n.dialer == nil {
 		return "(no node)"
@@ -33,38 +33,37 @@ func (n Node) String() string {
 	return n.dialer.Node()
 }
 
-// NodeOver makes a voter of any transport. Its parameter is internal to this
-// module: it serves package redlocktest, the demo and the simulator, which put
-// in-memory nodes behind the same lock.
+// NodeOver returns a Node over any transport. The type of its parameter is internal to this module: package
+// redlocktest, the demo and the simulator use it to run the same lock on in-memory nodes.
 func NodeOver(d backend.Dialer) Node {
 	return Node{dialer: d, where: d.Node()}
 }
 
-// ParseNodes makes voters of addresses:
+// ParseNodes returns the nodes for addresses of these forms:
 //
-//	host  host:port  [::1]:6379                 a Redis master; port 6379 unless given
-//	redis://user:password@host:port/db          the same, with credentials and a database
-//	rediss://user:password@host:port/db?…       over TLS
-//	unix:///path/to/socket?db=1                 on a socket of this machine
-//	redis+endpoint://host:port/db               an address that leads to the promoted replica after a failover (see [Endpoint])
-//	rediss+endpoint://host:port/db?…            the same over TLS
-//	redis+sentinel://h1:26379,h2,h3/name?db=1   a Sentinel group by its master's name, one vote (see [Sentinel]); port 26379 unless given
-//	rediss+sentinel://h1,h2,h3/name?…           the same over TLS
-//	redis+cluster://host:port,host:port?votes=3 votes on distinct masters of a Redis Cluster (see [Cluster]); 3 unless given
-//	rediss+cluster://host:port,host:port?…      the same over TLS
+//	host  host:port  [::1]:6379                  a Redis master; the default port is 6379
+//	redis://user:password@host:port/db           the same, with credentials and a database
+//	rediss://user:password@host:port/db?…        the same over TLS
+//	unix:///path/to/socket?db=1                  a Redis master on a Unix socket
+//	redis+endpoint://host:port/db                an Endpoint: an address that follows a failover
+//	rediss+endpoint://host:port/db?…             the same over TLS
+//	redis+sentinel://h1:26379,h2,h3/name?db=1    a Sentinel group by master name, one vote; default port 26379
+//	rediss+sentinel://h1,h2,h3/name?…            the same over TLS
+//	redis+cluster://host:port,host:port?votes=3  votes on distinct masters of a Redis Cluster; 3 by default
+//	rediss+cluster://host:port,host:port?…       the same over TLS
 //
-// valkey:// and valkeys:// are other names of redis:// and rediss://. What is
-// special in a URL has to be percent-encoded in a password. TLS takes the
-// parameters ca_file, cert_file with key_file (PEM files, read now),
-// server_name, and skip_verify=true, which trusts every certificate. Of a Sentinel
-// group these, the user and the password are the master's. The sentinels' own user
-// and password are the parameters sentinel_username and sentinel_password. They are
-// reached over TLS as the master is, unless sentinel_tls is true or false, or there
-// are sentinel_ca_file, sentinel_server_name and so on, which then are all that counts.
+// See [Endpoint], [Sentinel] and [Cluster] for those deployments. valkey:// and valkeys:// are aliases of
+// redis:// and rediss://. Characters that are special in a URL must be percent-encoded in a password. TLS takes
+// the parameters ca_file, cert_file with key_file (PEM files, which ParseNodes reads), server_name, and
+// skip_verify=true, which trusts every certificate.
 //
-// It does no network I/O. All addresses that are wrong are reported together,
-// each as a *[ConfigError] that names its place in the list, counted from 0.
-// No error shows a user name, a password or a parameter's value.
+// For a Sentinel group these parameters, the user and the password apply to the master. The sentinels' own
+// credentials are the parameters sentinel_username and sentinel_password. The sentinels use the master's TLS
+// settings, unless sentinel_tls is true or false, or sentinel_ca_file, sentinel_server_name and so on are given;
+// then only those apply.
+//
+// ParseNodes does no network I/O. All bad addresses are reported together, each as a *[ConfigError] with its
+// index in the list, counted from 0. No error shows a user name, a password or the value of a parameter.
 func ParseNodes(urls ...string) ([]Node, error) {
 	if len(urls) == 0 {
 		return nil, &ConfigError{"nodes", "none", "give the address of at least one Redis master"}
@@ -113,10 +112,10 @@ func parseNode(url string) ([]Node, error) {
 	return nodes, nil
 }
 
-// Master makes a voter of an independent Redis master. The options are copied; of them count the
-// address, credentials (also those of a provider), database, TLS, Dialer, OnConnect and ClientName
-// ("redlock" by default; a server that refuses it is used without). Timeouts and pools are the
-// Locker's own (see [WithNodeTimeout]).
+// Master returns the Node for an independent Redis master. It copies opt, and uses the address, the credentials
+// (also those of a provider), the database, TLS, Dialer, OnConnect and ClientName. ClientName is "redlock" by
+// default; a server that refuses it is used without a client name. The Locker has its own timeouts and pools (see
+// [WithNodeTimeout]).
 func Master(opt *redis.Options) Node {
 	if opt == nil {
 		return Node{err: &ConfigError{"node", "nil options", "give the address of a Redis master"}}
@@ -130,8 +129,8 @@ func Master(opt *redis.Options) Node {
 	return Node{dialer: d, where: d.Where()}
 }
 
-// Client makes a voter of the master that a client of yours is connected to. Its options are copied;
-// the client itself is neither used nor closed.
+// Client returns the Node for the Redis master that c connects to. It copies the options of c, as [Master] does;
+// c itself is neither used nor closed. [New] refuses a failover client: use [Sentinel] instead.
 func Client(c *redis.Client) Node {
 	if c == nil {
 		return Node{err: &ConfigError{"node", "nil client", "give a connected *redis.Client, or use Master"}}
@@ -150,8 +149,8 @@ func Client(c *redis.Client) Node {
 	return Master(&own)
 }
 
-// Options returns a copy of the options that the node's connections are made with, credentials
-// included; false for a node that is no Redis server.
+// Options returns a copy of the node's connection options, credentials included. It returns false for a node that
+// is not a single Redis server.
 func (n Node) Options() (*redis.Options, bool) {
 	d, ok := n.dialer.(*redisconn.Dialer)
 	if !ok {
@@ -161,36 +160,32 @@ func (n Node) Options() (*redis.Options, bool) {
 	return &opt, true
 }
 
-// Cluster gives votes on distinct masters of one Redis Cluster, to be handed to
-// [New] alone, or together with votes of other Clusters, groups and masters.
-// Three votes on a Cluster of three masters or more make a lock that survives
-// the loss of one of them; one vote each on three Clusters survives more.
+// Cluster returns votes on distinct masters of one Redis Cluster. Pass them to [New] alone, or together with the
+// nodes of other Clusters, Sentinel groups and masters. With three votes on a Cluster of three or more masters
+// the lock survives the loss of one master; with one vote on each of three Clusters it survives more.
 //
-// Names are divided into 64 fixed buckets, each a hash tag in an even part of the slots. With v votes
-// bucket k belongs to vote k·v/64, so on a Cluster whose slots are spread as redis-cli spreads them
-// the votes of a name lie on v different masters, and two clients never disagree on where they lie.
-// Where slots were moved so that two votes of a name meet on one master (its run_id says so, with
-// every answer), only one of them counts; the error says to rebalance. A bucket that is moved to
-// another master, or whose master is replaced by its replica, abstains until every lease that may have
-// been lost has ended: max TTL plus 1 % and 2 s, and 12 s more, in which an old master may still grant
-// (hazards H11, a replica that lags, and H12, an old master that goes on). Leases that stand are
-// extended there meanwhile. That counts once the old owner has said itself that it is none any more,
-// as after a slot was moved and after CLUSTER FAILOVER; where that one is gone, not before the
-// quarantine is over, and the other votes carry the leases.
+// Lock names are divided into 64 fixed buckets, each a hash tag in an equal part of the slots. With v votes,
+// bucket k belongs to vote k·v/64. So if the slots are spread as redis-cli spreads them, the votes of a lock are
+// on v different masters, and clients never disagree on where they are. If slots were moved so that two votes of
+// a lock are on one master (every answer carries its run_id), only one of them counts, and the error says to
+// rebalance.
 //
-// Redirections are not followed: a master that is no longer the owner of a slot
-// has not voted, and the owner is looked up again, with a majority of the
-// masters. A Locker holds one connection and one goroutine for each bucket that
-// its names fall into, and for all 64 where a seal is missing or old; a few per
-// bucket on slow links.
+// A bucket that moves to another master, or whose master is replaced by its replica, does not vote until every
+// lease that it may have lost has expired, since the replica may lag. That quarantine lasts max TTL plus 1 % and
+// 2 s, and 12 s more, in which the old master may still grant locks. Existing leases are extended on the new
+// master meanwhile. Those extensions count once the old master has confirmed that it no longer owns the slot, as
+// it does after a slot migration and after CLUSTER FAILOVER. If the old master is gone, they count only after the
+// quarantine, and the other votes keep the leases alive.
 //
-// Of the options count Addrs, the credentials, TLSConfig, Dialer, OnConnect and
-// ClientName; the other nodes are learned from those given. Timeouts and pools
-// are the Locker's own; NewClient and ClusterSlots are not used. ReadOnly,
-// RouteByLatency and RouteRandomly send commands to replicas, which have no vote,
-// and are a *[ConfigError], as are votes outside 1 to 64 and a list without
-// addresses; [New] reports these. More votes than the Cluster has masters is one
-// too, found when it is first asked. The options are copied.
+// Redirections are not followed: a master that no longer owns a slot has not voted, and the owner is looked up
+// again from a majority of the masters. A Locker keeps one connection and one goroutine for each bucket that its
+// locks fall into, and for all 64 if a seal is missing or old; on slow links it keeps a few per bucket.
+//
+// Cluster copies opt, and uses Addrs, the credentials, TLSConfig, Dialer, OnConnect and ClientName; it discovers
+// the other servers from Addrs. The Locker has its own timeouts and pools, and NewClient and ClusterSlots are not
+// used. [New] reports a *[ConfigError] for votes outside 1 to 64, for empty Addrs, and for ReadOnly,
+// RouteByLatency and RouteRandomly, which send commands to replicas, and replicas do not vote. More votes than
+// the Cluster has masters is a ConfigError too, reported on first use.
 func Cluster(opt *redis.ClusterOptions, votes int) []Node {
 	c, err := cluster.New(opt, votes)
 	if err != nil {

@@ -16,21 +16,22 @@ import (
 // This file is the two options that hold a free name back because of its last holder: WithOncePer and
 // WithCrashPause. Both rest on package marker.
 
-// WithOncePer lets a job run once in a period. A caller that asks for the name again within that time
-// after the last run began gets a *[DoneError] at once, also when that run is over. So a job that many
-// hosts start runs once. The lock guards it as ever: two never run at the same time.
+// WithOncePer runs a job once per period, however many hosts start it. A caller that asks for the lock within
+// period after the last run began gets a *[DoneError] at once, even if that run has finished. The lock still
+// keeps two runs from overlapping, under its usual assumptions.
 //
-// The nodes measure the period, so the hosts' clocks do not matter. Give half of the time between two
-// runs, as 12 hours for a daily job: the hosts may then start it hours apart, and one that
-// began late does not use up the next day's run.
+// The nodes measure the period, so the hosts' clocks do not matter. Use half the interval between two runs, such
+// as 12 hours for a daily job: the hosts may then start the job hours apart, and a late run does not use up the
+// next day's.
 //
-// Once is less than the lock's promise. A run counts from its beginning: if its host crashes, or
-// its function fails, there is no other one in the period, unless [WithRerun] is given or
-// [Lease.Unmark] called. And it runs again if the nodes forget it, which takes the loss of a majority of them
-// between two looks (docs/once.md).
+// Once per period is a weaker guarantee than mutual exclusion. A run counts from its start: if its host crashes
+// or its function fails, the job does not run again in that period, unless [WithRerun] is given or [Lease.Unmark]
+// is called. And the job runs twice if the nodes lose the run record, which takes the loss of at least a majority
+// of them between two checks (see docs/once.md).
 //
-// From 1 s to 366 days. It is for one name that is locked by [Locker.Acquire], [Locker.TryAcquire]
-// and [Locker.Do]. Calls without it neither look at the period nor begin one, as for a run by hand.
+// period is from 1 s to 366 days. The option is for a single lock that is acquired by [Locker.Acquire],
+// [Locker.TryAcquire] or [Locker.Do]. Calls without the option, such as a manual run, neither check the period
+// nor start one.
 func WithOncePer(period time.Duration) LockOption {
 	return lockOption(func(s *lockSettings) {
 		s.period = clock.CeilMillis(period)
@@ -40,24 +41,24 @@ func WithOncePer(period time.Duration) LockOption {
 	})
 }
 
-// WithRerun lets a job of [WithOncePer] run again in its period if it failed. Only a run that ended
-// well counts: after a crash, a loss or an error the next caller that comes, or waits, runs the job.
-// So it has to bear being run twice, or from the middle. [Locker.Do] takes nil for a good end; who has
-// a [Lease] says it with [Lease.MarkDone].
+// WithRerun lets a job of [WithOncePer] run again in its period if it failed. Only a successful run counts: after
+// a crash, a lost lock or an error, the next caller or waiter runs the job. So the job must tolerate running
+// twice, or after a partial run. [Locker.Do] treats a nil error as success; the holder of a [Lease] reports
+// success with [Lease.MarkDone].
 func WithRerun() LockOption {
 	return lockOption(func(s *lockSettings) { s.rerun = true })
 }
 
-// ErrDone means that a job of [WithOncePer] has had its run in this period. Whoever schedules the job
-// on several hosts takes it for a good end.
+// ErrDone means that a job of [WithOncePer] has already run in this period. A program that schedules the job on
+// several hosts should treat it as success.
 var ErrDone = errors.New("redlock: done already in this period")
 
-// DoneError says which run has used up the period. It Is [ErrDone].
+// DoneError describes the run that has used up the period. It matches [ErrDone].
 type DoneError struct {
 	Name       string
 	Since      time.Time     // when that run began, by the clock of its host
-	Label      string        // of who ran it; see WithLabel
-	RetryAfter time.Duration // what is left of the period
+	Label      string        // the label of the holder that ran the job; see WithLabel
+	RetryAfter time.Duration // the rest of the period
 }
 
 func (e *DoneError) Error() string {
@@ -147,10 +148,10 @@ func (r *request) unlessDone(ctx context.Context, p *marker.Period, until time.T
 	return lease, err
 }
 
-// MarkDone records that the run of a lease with [WithRerun] ended well, and so counts: call it before
-// Release. [Locker.Do] does. It asks again until a majority of the nodes knows, for as long as the
-// lease stands and at most for its TTL; ctx lends its values alone. An error means that the job may be
-// run again in this period. Without WithRerun the run counts already, and nothing is done.
+// MarkDone records that a run with [WithRerun] succeeded, so that it counts. Call it before Release; [Locker.Do]
+// does so itself. MarkDone retries until a quorum has the record, while the lease is valid and for at most its
+// TTL. It uses only the values of ctx. An error means that the job may run again in this period. Without
+// WithRerun the run already counts, and MarkDone does nothing.
 func (le *Lease) MarkDone(ctx context.Context) error {
 	p := le.period
 	if p == nil || !p.Rerun {
@@ -179,9 +180,9 @@ func (le *Lease) markDone(ctx context.Context) {
 	}
 }
 
-// Unmark lets the next caller run a job of [WithOncePer] in this period after all. Call it before
-// Release, when nothing was done under the lease: it removes the record of this run. An error means
-// that a node did not answer, and may still turn the others away.
+// Unmark removes the run record of this lease, so that the next caller may run the job of [WithOncePer] in this
+// period. Call it before Release, if no work was done under the lease. It fails if the lease is over, or if a
+// node did not answer; that node may still turn other callers away.
 func (le *Lease) Unmark(ctx context.Context) error {
 	if le.period == nil {
 		return nil
@@ -192,15 +193,15 @@ func (le *Lease) Unmark(ctx context.Context) error {
 	return le.period.TakeBack(context.WithoutCancel(ctx), le.period.Mark)
 }
 
-// Run is a run of a job that [WithOncePer] counts.
+// Run is the record of a run that [WithOncePer] counts.
 type Run struct {
-	Since time.Time     // by the clock of its host
-	Label string        // of who ran it; see [WithLabel]
-	Left  time.Duration // of its period, after which the next run may begin
+	Since time.Time     // when the run began, by the clock of its host
+	Label string        // the label of the holder that ran the job; see [WithLabel]
+	Left  time.Duration // the rest of the period, after which the next run may begin
 }
 
-// LastRun returns the run that has used up the current period of a job of [WithOncePer]; nil for none.
-// An error that Is [ErrNoQuorum] says that too few nodes answered to know.
+// LastRun returns the run that has used up the current period of a job of [WithOncePer], or nil if there is none.
+// The error matches [ErrNoQuorum] if too few nodes answered to tell.
 func (l *Locker) LastRun(ctx context.Context, name string) (*Run, error) {
 	if err := l.checkName(name); err != nil {
 		return nil, err
@@ -218,16 +219,18 @@ func (r *request) doneBy(run *marker.Run) *DoneError {
 	return &DoneError{Name: r.name, Since: run.Since, Label: run.Label, RetryAfter: run.Left}
 }
 
-// WithCrashPause lets nobody have the name for d after a holder that did not release it: one that
-// crashed, was cut off, or closed its Locker. That is for resources that cannot check a fence, where
-// work of the old holder may still be on its way. The pause begins when the next caller asks, however
-// long after the crash. After a Release there is none, unless a node missed the Release and comes back
-// with its data.
+// WithCrashPause keeps the lock unavailable for d after a holder that did not release it: one that crashed, was
+// cut off, or closed its Locker. Use it for resources that cannot check a fencing token, where requests of the
+// old holder may still be in flight. The pause begins when the next caller asks for the lock, however long after
+// the crash. No pause follows a Release, unless a node missed the Release and comes back with its data.
 //
-// All who lock the name by [Locker.Acquire], [Locker.TryAcquire] or [Locker.Do] give the same d; who gives none does not pause. Acquire waits
-// for the end of the pause, and TryAcquire finds the name held. Like [WithOncePer] it rests on a note that the
-// nodes keep, so there is no pause when a majority of them loses its memory at once. It costs two
-// round trips for an acquire and one for a release. A nested lease ([WithReentry]) that outlives the outer one is followed by no pause. From 1 ms to 24 h.
+// All callers of [Locker.Acquire], [Locker.TryAcquire] and [Locker.Do] on the lock must pass the same d; a caller
+// without the option does not pause. Acquire waits for the end of the pause, and TryAcquire finds the lock held.
+// The pause depends on a crash marker on the nodes, as [WithOncePer] does on its run record, so there is no pause
+// if a majority of the nodes loses its data at once. No pause follows a nested lease ([WithReentry]) that
+// outlives the outer one.
+//
+// The option costs two round trips for an acquire and one for a release. d is from 1 ms to 24 h.
 func WithCrashPause(d time.Duration) LockOption {
 	return lockOption(func(s *lockSettings) {
 		s.crashPause = clock.CeilMillis(d)

@@ -21,11 +21,11 @@ const (
 	defaultPrefix = "lock:"
 )
 
-// Option is an argument of [New]. Every [LockOption] is one too, and sets the
-// default for all calls.
+// Option configures a Locker in [New]. Every [LockOption] is an Option too, and then sets the default for all
+// calls.
 type Option interface{ applyLocker(*settings) }
 
-// LockOption is an argument of one call, or of [New] as the default.
+// LockOption configures one call. Passed to [New], it sets the default for all calls.
 type LockOption interface {
 	Option
 	applyLock(*lockSettings)
@@ -98,120 +98,113 @@ type jobOptions struct {
 	rerun      bool
 }
 
-// WithMaxTTL sets the longest TTL that may be asked for. Default 10 s. It is
-// part of the seal, so every client of a deployment sets it alike; quarantine
-// lasts it plus 1 % and 2 s.
+// WithMaxTTL sets the longest TTL that a call may ask for. The default is 10 s. The max TTL is part of the seal,
+// so all clients of a deployment must use the same value. The quarantine lasts max TTL plus 1 % and 2 s.
 func WithMaxTTL(d time.Duration) Option {
 	return lockerOption(func(s *settings) { s.maxTTL = d })
 }
 
-// WithNodeTimeout sets how long one node may take, for connecting and for each
-// batch of calls. Default TTL/10, at least 5 ms and at most 250 ms.
+// WithNodeTimeout sets how long one node may take to connect, and to answer each batch of commands. The default
+// is TTL/10, at least 5 ms and at most 250 ms.
 func WithNodeTimeout(d time.Duration) Option {
 	return lockerOption(func(s *settings) { s.nodeTimeout = d })
 }
 
-// WithDrift sets the bound on how far clocks run apart within one lease.
-// Default 1 % of the TTL and 2 ms.
+// WithDrift sets the bound on clock drift during one lease. The default is 1 % of the TTL and 2 ms.
 func WithDrift(d Drift) Option {
 	return lockerOption(func(s *settings) { s.drift = d })
 }
 
-// WithClock sets the clock. Default: the machine's.
+// WithClock sets the clock. The default is the system clock.
 func WithClock(c Clock) Option {
 	return lockerOption(func(s *settings) { s.clock = c })
 }
 
-// WithKeyPrefix sets what stands before the name in a lock's key. Default
-// "lock:". With "" a key is the bare name, as redsync and redislock write it.
+// WithKeyPrefix sets the text that precedes the name in a lock's key. The default is "lock:". With "" the key is
+// the bare name, as redsync and redislock write it.
 func WithKeyPrefix(prefix string) Option {
 	return lockerOption(func(s *settings) { s.prefix = prefix })
 }
 
-// WithHooks sets functions that are called as things happen.
+// WithHooks sets the callbacks for metrics and traces.
 func WithHooks(h Hooks) Option {
 	return lockerOption(func(s *settings) { s.hooks = &h })
 }
 
-// WithLogger sets where warnings go. Default slog.Default(). Nothing is logged
-// while all is well, and at most one warning per node and 10 s when not.
+// WithLogger sets the logger for warnings. The default is slog.Default(). Nothing is logged while all is healthy,
+// and otherwise at most one warning per node every 10 s.
 func WithLogger(l *slog.Logger) Option {
 	return lockerOption(func(s *settings) { s.logger = l })
 }
 
-// WithGroupName names the group of nodes for [Shard], which finds a lock's group by it.
-// All clients give a group the same name, and keep it when its nodes change. Clients that
-// gave none so far know the group by [Locker.GroupName]: that text as the name moves no
-// lock to another group, so they may be changed one after the other.
+// WithGroupName names this group of nodes for [Shard], which assigns locks to groups by their names. All clients
+// must give a group the same name, and keep it when the group's nodes change. To name a group that had no name,
+// use the text that [Locker.GroupName] returns: no lock then moves to another group, so clients can be updated
+// one at a time.
 func WithGroupName(name string) Option {
 	return lockerOption(func(s *settings) { s.group = name })
 }
 
-// WithBestEffort turns quarantine and the check for eviction off: a node that restarted empty, was
-// promoted or evicts keys votes at once, so two holders are possible after any of that. A server whose
-// INFO does not say what it is, such as Redis Cloud, votes too. It is a mode of the seal, so clients
-// with and without it do not mix.
+// WithBestEffort turns off the quarantine and the check for eviction. A node that restarted empty, was promoted
+// or evicts keys votes at once, so two holders are possible after any of these. A server whose INFO does not
+// identify it, such as Redis Cloud, votes too. The mode is part of the seal, so clients with and without the
+// option cannot share a deployment.
 func WithBestEffort() Option {
 	return lockerOption(func(s *settings) { s.bestEffort = true })
 }
 
-// WithListVersion sets the version of the list of nodes, which is part of the
-// seal: clients of an older list are refused once [Locker.Reconfigure] has moved
-// the deployment to a newer one. Default 0, the list that a deployment began with;
-// at most 1 000 000.
+// WithListVersion sets the version of the list of nodes, which is part of the seal: clients of an older list are
+// refused once [Locker.Reconfigure] has moved the deployment to a newer one. The default is 0, a deployment's
+// first list; the maximum is 1 000 000.
 func WithListVersion(version int) Option {
 	return lockerOption(func(s *settings) { s.list = version })
 }
 
-// WithTTL sets how long a lease lives unless it is renewed: how fast the crash
-// of a holder is noticed, not how long one may hold. Default 10 s, or the maximum
-// if that is less (see [WithMaxTTL]); from 10 ms to the maximum; fractions of a
-// millisecond are rounded up.
+// WithTTL sets how long a lease lasts unless it is renewed. The TTL decides how soon the lock is free after its
+// holder crashes, not how long the lock may be held. It is from 10 ms to the max TTL ([WithMaxTTL]), and is
+// rounded up to whole milliseconds. The default is 10 s, or the max TTL if that is less.
 func WithTTL(d time.Duration) LockOption {
 	return lockOption(func(s *lockSettings) { s.ttl, s.ttlGiven = d, true })
 }
 
-// WithWait bounds how long Acquire waits. 0 waits for no holder, as TryAcquire.
-// Default [Forever]: until the context ends.
+// WithWait bounds how long Acquire waits. With 0, Acquire does not wait for a holder, like TryAcquire. The
+// default is [Forever]: until the context ends.
 func WithWait(d time.Duration) LockOption {
 	return lockOption(func(s *lockSettings) { s.wait = d })
 }
 
-// WithBackoff sets the pause between two rounds of one waiter where no wake-up can
-// come: no quorum, a vote that callers split, no node that can be listened to. Who
-// waits for a holder is woken by its release instead, and polls once a second.
-// Default: [FullJitter] from 10 ms to 500 ms.
+// WithBackoff sets the delay between a waiter's attempts where no wake-up can come: after an attempt without a
+// quorum, after a split vote, and while the Locker cannot subscribe to any node. A caller that waits for a holder
+// is woken by the release instead, and polls once a second. The default is [FullJitter] from 10 ms to 500 ms.
 func WithBackoff(b Backoff) LockOption {
 	return lockOption(func(s *lockSettings) { s.backoff = b })
 }
 
-// WithRenewal lets the lease be renewed, every third of its TTL, until Release,
-// loss, max hold or Close. It is the default.
+// WithRenewal renews the lease automatically, every third of its TTL, until it is released or lost, its max hold
+// is up or the Locker is closed. It is the default.
 func WithRenewal() LockOption {
 	return lockOption(func(s *lockSettings) { s.renew = true })
 }
 
-// WithoutRenewal lets the lease end with its TTL unless Extend is called.
+// WithoutRenewal turns automatic renewal off: the lease expires with its TTL unless [Lease.Extend] is called.
 func WithoutRenewal() LockOption {
 	return lockOption(func(s *lockSettings) { s.renew = false })
 }
 
-// WithFencing gives every lease a number that rises from grant to grant, for the
-// resource to check: [Lease.Fence]. It mostly costs no further round trip, and one
-// where the nodes answered with different numbers. Nodes whose clocks are more than
-// a quarter of the quarantine (max TTL · 1.01 + 2 s) from the median of all have no
-// vote then; when no majority is left the error is [ErrClockSpread]. A counter per
-// name stays on the nodes for 10 TTLs, and at least for an hour and for the quarantine. Default: none.
+// WithFencing gives every lease a fencing token ([Lease.Fence]): a number that rises with every grant, for the
+// resource to check. It usually costs no extra round trip, and one if the nodes answer with different numbers. A
+// node whose clock is more than a quarter of the quarantine (max TTL · 1.01 + 2 s) away from the median of all
+// nodes does not vote on such a lease; if no quorum is left, the error matches [ErrClockSpread]. Each lock keeps
+// a counter on the nodes for 10 TTLs, and at least for an hour and for the quarantine. Fencing is off by default.
 //
-// The numbers rise as long as the nodes keep the counters, or their clocks are wrong
-// by less than half of (quarantine − 1 s).
+// The tokens rise as long as the nodes keep the counters, or their clocks are wrong by less than half of
+// (quarantine − 1 s).
 func WithFencing() LockOption {
 	return lockOption(func(s *lockSettings) { s.fencing = true })
 }
 
-// WithMaxHold ends the lease's Context (LostMaxHold) and its renewal after d.
-// The key is left to its TTL, since the holder may still work, unless the
-// holder releases. Default: no limit.
+// WithMaxHold cancels the lease's Context ([LostMaxHold]) and stops its renewal after d. The holder may still be
+// working, so the key is left to expire unless the holder releases it. By default there is no limit.
 func WithMaxHold(d time.Duration) LockOption {
 	return lockOption(func(s *lockSettings) {
 		s.maxHold = d
@@ -221,15 +214,14 @@ func WithMaxHold(d time.Duration) LockOption {
 	})
 }
 
-// WithMinHold keeps the name taken until d after the acquire even if it is
-// released earlier: short jobs on hosts whose clocks differ do not run twice.
-// At most the TTL. Default 0.
+// WithMinHold keeps the lock held until d after the acquire, even if it is released earlier, so that a short job
+// does not run twice on hosts whose clocks differ. d is at most the TTL. The default is 0.
 func WithMinHold(d time.Duration) LockOption {
 	return lockOption(func(s *lockSettings) { s.minHold = d })
 }
 
-// WithLabel sets a text that Inspect shows for the holder: a host, a process, a
-// job. At most 512 bytes. It is no secret, and nothing is decided by it.
+// WithLabel sets a text that [Locker.Inspect] shows for the holder, such as a host, a process or a job. The label
+// has at most 512 bytes. It is not secret, and does not decide who acquires the lock.
 func WithLabel(label string) LockOption {
 	return lockOption(func(s *lockSettings) { s.label = label })
 }
@@ -323,15 +315,14 @@ func (opts *lockSettings) deadline() time.Time {
 	return time.Now().Add(opts.wait)
 }
 
-// Backoff says how long to wait before the given attempt is repeated; the
-// first attempt is 1. It must be safe for concurrent use; state belongs to the
-// attempt number, not to the function. It may take its time and use the Locker.
+// Backoff returns the delay before the given attempt is retried; the first attempt is 1. It must be safe for
+// concurrent use, so derive the delay from attempt and keep no state in the function. It may be slow, and may use
+// the Locker.
 type Backoff func(attempt int) time.Duration
 
-// FullJitter waits a random time between zero and a ceiling that starts at
-// first and doubles with every attempt up to most: callers that collided once
-// spread out (hazard H31). Both must be above zero; else it is nil, which New
-// and Acquire refuse.
+// FullJitter returns a Backoff with a random delay between zero and a ceiling, so that callers that collided
+// spread out. The ceiling starts at first and doubles with every attempt, up to most. Both must be above zero;
+// otherwise FullJitter returns nil, which New and Acquire refuse.
 func FullJitter(first, most time.Duration) Backoff {
 	if first <= 0 || most <= 0 {
 		return nil
@@ -345,27 +336,22 @@ func FullJitter(first, most time.Duration) Backoff {
 	}
 }
 
-// WithFair lets callers have a name in the order in which they asked for it, in
-// every process: who has taken its place in the queue, which costs two round trips,
-// comes before whoever asks later. The order of callers that ask at the same time is
-// any. The queue stands on the nodes and outlives the loss of a minority.
+// WithFair makes the lock FIFO (fair) across all processes: a caller that has joined the queue, which costs two
+// round trips, acquires the lock before any caller that asks later. The order of simultaneous callers is
+// undefined. The queue is stored on the nodes, and survives the loss of a minority of them.
 //
-// A waiter's place lasts for 2 s and is renewed by the waiting call, every 667 ms at
-// the latest: one that died or was cut off holds the others up for 2 s at most, and
-// many that did so together for no longer than one. A release, also one of a caller
-// without WithFair, keeps the name for the first of the queue, so that nobody gets
-// in between; where no release freed the name (its holder crashed, its lease ran out
-// or was ended by Break) a caller without WithFair may. Callers without it also hand
-// a lease on inside their process, at most eight times in a row, whoever queues.
-// A fair lease is never handed on: each caller takes it from the nodes.
+// A place in the queue lasts 2 s, and the waiting call renews it at least every 667 ms. So a waiter that died or
+// was cut off delays the others by at most 2 s, and many that fail together delay them no longer than one. A
+// release, even by a caller without WithFair, reserves the lock for the head of the queue. If the lock became
+// free without a release (its holder crashed, or its lease expired or was ended by Break), a caller without
+// WithFair may get in first. Such callers also hand a lease over inside their process, at most eight times in a
+// row, regardless of the queue. A fair lease is never handed over: each caller acquires it from the nodes.
 //
-// While callers queue again and again one without WithFair, also of AcquireAll and
-// AcquireShared, may never have its turn.
+// While callers keep queueing, a caller without WithFair may starve, as may AcquireAll and AcquireShared.
 //
-// A queue has 10 000 places; the error of one more is a *[QueueFullError].
-// TryAcquire, and a wait of 0, take no place and get the name only where nobody
-// queues. AcquireAll has no queue: with several names it is a *[ConfigError].
-// Default: no queue.
+// A queue has 10 000 places; a further caller gets a *[QueueFullError]. TryAcquire, and a wait of 0, do not join
+// the queue, and acquire the lock only if the queue is empty. AcquireAll has no queue: WithFair with several
+// names is a *[ConfigError]. By default there is no queue.
 func WithFair() LockOption {
 	return lockOption(func(s *lockSettings) { s.fair = true })
 }
@@ -373,32 +359,28 @@ func WithFair() LockOption {
 // maxPlaces is how many may queue for a name.
 const maxPlaces = 10_000
 
-// WithReentry lets a caller lock a name that it holds already. A call whose context carries a lease of
-// the same Locker and name gets a nested lease. Without the option it fails at once, since it would
-// wait for itself. A context carries a lease when it was given by [Locker.Do] or comes from
-// [Lease.Context].
+// WithReentry makes the lock reentrant: a call whose context carries a lease of the same Locker and name gets a
+// nested lease. Without the option such a call fails at once, since it would wait for itself. A context carries a
+// lease if it derives from [Lease.Context] or from the context that [Locker.Do] passes to its function.
 //
-// A nested lease costs no round trip and changes nothing: token, TTL, renewal,
-// label and validity are the outer lease's, whatever the nested call says. What
-// it asks for itself and cannot have so, a [WithMinHold] or [WithMaxHold] that
-// is not the outer lease's, or [WithFencing] where the outer lease has no number,
-// is a *[ConfigError]. Extend lengthens the validity
-// of both, a loss ends both. Each is released for itself, in any order: a
-// Release ends its own handle and Context, the last one frees the name. Hooks
-// are told of the lease, not of its handles. Default: no reentry.
+// A nested lease costs no round trip. It has the token, TTL, renewal, label and validity of the outer lease,
+// whatever the options of the nested call. The call returns a *[ConfigError] if it asks for a [WithMinHold] or
+// [WithMaxHold] other than the outer lease's, or for [WithFencing] when the outer lease has no fencing token.
+// Extend lengthens the validity of both leases, and a loss ends both. Release each of them, in any order: a
+// Release ends its own Lease and Context, and the last one frees the lock. Hooks report one lease, however many
+// are nested in it. Reentry is off by default.
 func WithReentry() LockOption {
 	return lockOption(func(s *lockSettings) { s.reentry = true })
 }
 
-// WithBucket keeps names together on a Redis Cluster, so that [Locker.AcquireAll] can hold them as one
-// lease. They go into the bucket that s hashes to, instead of each name's own. Everything else is as
-// it was, and without a Cluster it does nothing.
+// WithBucket keeps locks together on a Redis Cluster, so that [Locker.AcquireAll] can hold them as one lease. The
+// locks go into the bucket that s hashes to, instead of the bucket of each name. The option changes nothing else,
+// and does nothing without a Cluster.
 //
-// All who lock a name have to agree on its bucket, in every call: who says another
-// one, or none, does not see their lease. Inspect, Break and `redlock` look where
-// [New] says, so it is best given there. s is at most 512 bytes of UTF-8
-// without control characters; what shares it shares one master per vote, and the
-// load. Default "": the name's own.
+// All callers of a lock must use the same bucket in every call: a caller with another bucket, or none, does not
+// see their lease. Inspect, Break and the redlock command use the bucket that was given to [New], so it is best
+// to give the option there. s is at most 512 bytes of UTF-8 without control characters. Locks with the same s
+// share one master per vote, which carries their load. The default is "", the bucket of the name.
 func WithBucket(s string) LockOption {
 	return lockOption(func(opts *lockSettings) { opts.bucket = s })
 }

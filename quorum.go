@@ -81,18 +81,18 @@ func checkNodes(nodes []Node) error {
 	return errors.Join(errs...)
 }
 
-// QuorumError reports that a call got no majority, and how the nodes answered. It Is [ErrHeld] when a
-// majority voted and [ErrNoQuorum] when not, never both.
+// QuorumError reports that a call did not succeed on a quorum of the nodes, and how the nodes answered. It
+// matches [ErrHeld] if a quorum voted and [ErrNoQuorum] otherwise, never both.
 type QuorumError struct {
-	Name    string // "" where it is about no name, as that of [Health.Err]
-	N, Need int    // nodes, and how many of them make a majority
+	Name    string // the lock's name; "" if the error is about no lock, as that of [Health.Err]
+	N, Need int    // the number of nodes, and the size of a quorum
 	// How the nodes answered; the four add up to N.
 	Granted, Held, Failed, Pending int
-	// RetryAfter is when trying again may first succeed: what is left of the
-	// holder's lease, or of a quarantine; zero where it is not known.
+	// RetryAfter is the earliest that a retry may succeed: the rest of the holder's lease, or of a quarantine. It is
+	// zero if unknown.
 	RetryAfter time.Duration
-	// Nodes has a *NodeError for every node that did not vote, and for a key
-	// that no holder would have left. Nil when there is none.
+	// Nodes has a *NodeError for every node that did not vote, and for a key that no holder would have written. It is
+	// nil if there is none.
 	Nodes *multierror.Error
 
 	late bool // a majority was won, after the validity had ended
@@ -120,7 +120,7 @@ func (e *QuorumError) Error() string {
 	return b.String()
 }
 
-// Is reports whether target is the verdict: [ErrHeld] or [ErrNoQuorum].
+// Is reports whether target is the one of [ErrHeld] and [ErrNoQuorum] that applies.
 func (e *QuorumError) Is(target error) bool {
 	switch target {
 	case ErrHeld:
@@ -131,7 +131,7 @@ func (e *QuorumError) Is(target error) bool {
 	return false
 }
 
-// Unwrap gives the nodes' own errors.
+// Unwrap returns the errors of the nodes.
 func (e *QuorumError) Unwrap() error {
 	if e.Nodes == nil {
 		return nil

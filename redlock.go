@@ -1,53 +1,65 @@
-// Package redlock is a lock that lives on N independent Redis masters and is
-// held by whoever wins a majority of them.
+// Package redlock is a distributed lock on Redis or Valkey that implements the Redlock algorithm.
 //
-// # Model
+//	rdb := redis.NewClient(&redis.Options{Addr: "localhost:6379"}) // the client that you already have
+//	locker, err := redlock.New([]redlock.Node{redlock.Client(rdb)})
+//	if err != nil {
+//		return err
+//	}
+//	defer locker.Close()
 //
-// [New] makes a [Locker] over a list of nodes; [Locker.Acquire] and
-// [Locker.TryAcquire] make a [Lease] on a name; [Locker.Do] runs a function
-// under one. A lease is won by SET NX PX on all nodes at once, when a majority
-// grants it within its validity: the TTL, less the time since the first byte
-// was sent, less the drift that clocks may have. It is renewed every third of
-// the TTL, and released by a compare-and-delete on every node.
+//	return locker.Do(ctx, "invoice:42", func(ctx context.Context) error { // waits for the lock
+//		return send(ctx) // one process at a time; ctx is cancelled if the lock is lost
+//	})
 //
-// # Promise
+// [Locker.Acquire] and [Locker.TryAcquire] return the held lock as a [Lease], which you release yourself.
 //
-// For each name the intervals from the return of an acquire to the first of
-// Release's call, the end of Lease.Context and Lease.Until of any two holders
-// do not overlap, while a minority of the nodes is dead, hung, slow, forgetful
-// or cut off, as long as clocks run alike within the drift, all clients share
-// one list of nodes, one N and one key prefix, and nobody else deletes the
-// lock's keys. A node that restarted, was promoted or lost its data knows that
-// it may have forgotten leases (the seal) and abstains until they have ended
-// (quarantine).
+// # How it works
 //
-// # Waiting
+// An acquire sends SET NX PX to all nodes at once. It succeeds if a quorum (a majority) grants the lock within
+// its validity: the TTL, less the time since the first byte was sent, less the clock drift. The lease is renewed
+// automatically every third of the TTL, so you do not need a long TTL. A release is a compare-and-delete on every
+// node, and wakes a waiter.
 //
-// Who waits does not poll. Callers of one Locker line up per name, and the first
-// of them registers at one node, from where a release wakes the process that has
-// waited for longest; a poll, at most a second later, is the safety net for a
-// wake-up that was lost. [WithBackoff] sets the pause where no wake-up can come:
-// after a round without quorum, after a split vote, and while no node can be
-// listened to. A release with a next caller in the same Locker that asked for the
-// same TTL, label and renewal hands the lease over without asking a node, at most
-// eight times in a row.
+// # Deployments
 //
-// # More than a lock
+// One node is enough; three independent nodes survive the failure of one. A [Node] is a plain server ([Client],
+// [Master]), a [Sentinel] group, a vote on a Redis [Cluster], or a managed primary ([Endpoint]). [ParseNodes]
+// makes nodes from URLs, and [FromEnv] makes a [Locker] from environment variables.
 //
-// [WithFencing] gives each lease a number that rises from holder to holder, for the
-// resource to check (package fence); [WithFair] keeps the order of callers in every
-// process; [Locker.AcquireAll] holds several names as one lease, all or none;
-// [Locker.AcquireShared] lets many read or one write; [NewSemaphore] lets n in;
-// [WithReentry] lets a call that holds a name acquire it again. Package election
-// keeps one process the leader, package redlocktest gives tests a Locker over nodes
-// in memory, whose faults the test decides.
+// # First start
+//
+// Each node has a seal, a key that shows whether the server has kept its data. A node that is new, restarted, was
+// promoted or lost its data does not vote until every lease that it may have forgotten has expired. This
+// quarantine lasts about 12 s by default, and 24 s with Sentinel, Cluster or Endpoint after a failover. So on new
+// servers Do and Acquire wait at first, and TryAcquire fails. To skip that wait, run "redlock init" or
+// [Locker.Init] once, before the first lock (not at every start).
+//
+// # Guarantee and assumptions
+//
+// Two holders of a lock never overlap, unless both are readers. A hold lasts from the return of the acquire until
+// Release is called, [Lease.Context] is done or [Lease.Until] is reached, whichever is first. A minority of the
+// nodes may be down, hung, slow or cut off, or lose its data. The guarantee assumes that:
+//
+//   - clocks run at the same rate within the [Drift], 1 % by default, and do not jump forward;
+//   - all clients use the same list of nodes, key prefix and max TTL;
+//   - a server that lost data shows it, and nobody else deletes the lock's keys.
+//
+// # Features
+//
+//   - Fencing tokens: [WithFencing], and package fence for the resource that checks them.
+//   - Leader election: package election.
+//   - Read/write locks: [Locker.AcquireShared]. Semaphores: [NewSemaphore].
+//   - FIFO (fair) locks: [WithFair]. Reentrant locks: [WithReentry].
+//   - Multi-lock (several locks at once, all or none): [Locker.AcquireAll].
+//   - Jobs that run once per period: [WithOncePer].
+//   - Tickets, which pass a held lock to another process: [Lease.Ticket].
+//   - In-memory nodes with fault injection, for your tests: package redlocktest.
 //
 // # Limits
 //
-// A lease is not a mutex: code that goes on when its context is done may
-// overlap with the next holder. No lock service can stop a process that was
-// paused at the wrong moment. Where that must not happen, let the resource
-// check; docs/safety.md says what is assumed and what is not promised.
+// A lease is not a mutex: code that continues after its context is done may overlap with the next holder. A
+// paused process can still write late, and no lock prevents that: reject stale writes with a fencing token. No
+// lock is granted without a quorum. docs/safety.md lists all assumptions and limits.
 package redlock
 
 import (
@@ -76,10 +88,9 @@ import (
 	"github.com/redlock-go/redlock/internal/core/waiters"
 )
 
-// Locker locks names on one set of nodes. It is made once, like a database
-// handle, and is safe for concurrent use. It connects with the first call, and
-// holds one connection per node (a few on slow links) and one goroutine for
-// each, until Close.
+// Locker acquires locks on one set of nodes. Make it once, like a database handle, with [New] or [FromEnv]. It is
+// safe for concurrent use. It connects on the first call, and keeps one connection per node (a few on slow links)
+// and one goroutine for each, until Close.
 type Locker struct {
 	settings      settings
 	rules         protocol.Rules
@@ -99,9 +110,9 @@ type Locker struct {
 	closing sync.Once
 }
 
-// New makes a Locker over the given nodes, of which a majority must answer for
-// anything to be locked: three or five. It does no I/O. Bad arguments are
-// reported all together, each as a *[ConfigError].
+// New returns a Locker over the given nodes. A lock needs a quorum (a majority) of them. One node is enough;
+// three survive the failure of one, and five the failure of two. New does no I/O. All bad arguments are reported
+// together, each as a *[ConfigError].
 func New(which []Node, opts ...Option) (*Locker, error) {
 	set := defaults()
 	for _, o := range opts {
@@ -124,10 +135,9 @@ func New(which []Node, opts ...Option) (*Locker, error) {
 	return l, nil
 }
 
-// Close ends the Locker: waiters get ErrClosed, the Context of every lease is
-// done (LostClosed) and its renewal stops; keys are left to their TTL. What is
-// on its way to nodes that answer is still sent. It waits for the pipelines, which
-// takes at most a few node timeouts, and may be called more than once.
+// Close shuts the Locker down. Waiters get [ErrClosed]. The Context of every lease is cancelled ([LostClosed])
+// and its renewal stops; its keys are left to expire. Pending commands are still sent to the nodes that answer,
+// and Close waits for them, for at most a few node timeouts. It may be called more than once.
 func (l *Locker) Close() error {
 	l.closing.Do(func() {
 		l.lists.Finish(l.settings.nodeTimeout)
@@ -200,24 +210,24 @@ func printable(s string) bool {
 	return true
 }
 
-// FromEnv makes a Locker of the variables that the command redlock reads, so that a service and
-// its operators say REDLOCK_NODES once:
+// FromEnv returns a Locker configured by the environment variables that the redlock command reads, so that a
+// service and its operators share one configuration:
 //
-//	REDLOCK_NODES               the nodes, separated by commas, as ParseNodes takes them
-//	REDLOCK_PASSWORD            of the nodes that have none in their address
-//	REDLOCK_SENTINEL_PASSWORD   of their sentinels
+//	REDLOCK_NODES               the nodes, separated by commas, in the syntax of ParseNodes
+//	REDLOCK_PASSWORD            the password of the nodes that have none in their address
+//	REDLOCK_SENTINEL_PASSWORD   the password of their sentinels
 //	REDLOCK_PREFIX              WithKeyPrefix
-//	REDLOCK_TTL                 WithTTL, as 5s
+//	REDLOCK_TTL                 WithTTL, for example 5s
 //	REDLOCK_MAX_TTL             WithMaxTTL
 //	REDLOCK_NODE_TIMEOUT        WithNodeTimeout
 //	REDLOCK_LIST_VERSION        WithListVersion
-//	REDLOCK_BEST_EFFORT         WithBestEffort, as true
+//	REDLOCK_BEST_EFFORT         WithBestEffort, if true
 //
-// REDLOCK_PASSWORD_FILE and REDLOCK_SENTINEL_PASSWORD_FILE name files with the passwords, and come first. An
-// empty variable is not set. An option that is given here comes before its variable.
+// REDLOCK_PASSWORD_FILE and REDLOCK_SENTINEL_PASSWORD_FILE name files that contain the passwords, and take
+// precedence. An empty variable counts as unset. An option in opts overrides its variable.
 //
-// It does no network I/O. Everything that is wrong is reported together, each as a *[ConfigError]
-// that names the variable, and no password is shown. A variable that looks misspelt is logged.
+// FromEnv does no network I/O. All bad values are reported together, each as a *[ConfigError] that names the
+// variable and shows no password. A variable that looks misspelt is logged.
 func FromEnv(opts ...Option) (*Locker, error) {
 	vars := config.Of(os.Environ())
 	nodes, err := envNodes(vars)

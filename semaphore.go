@@ -14,13 +14,12 @@ import (
 // asked for each of them once.
 const maxPermits = 128
 
-// Semaphore lets at most n leases of one name be held at a time. It is made of
-// n names, name#0 to name#(n-1), each locked like any other, so it promises what
-// the lock does. (A counter on each node would not: see docs/decisions.md.)
+// Semaphore is a distributed semaphore: at most n of its permits are held at a time. The permits are n ordinary
+// locks, name#0 to name#(n-1), so a semaphore has the same guarantee as a lock. (A counter on each node would
+// not: see docs/decisions.md.)
 //
-// Every client of a semaphore gives the same n; while some give less and some
-// more, the largest is what holds. It is made once per process and is safe for
-// concurrent use.
+// All clients of a semaphore must use the same n; while they differ, the largest n is the limit. Make a Semaphore
+// once per process. It is safe for concurrent use.
 type Semaphore struct {
 	l     *Locker
 	name  string
@@ -29,9 +28,9 @@ type Semaphore struct {
 	turns chan struct{} // one for each caller of this process that may contend
 }
 
-// NewSemaphore makes a semaphore of n permits, from 1 to 128, over l. The name
-// is that of a lock, at most 508 bytes. It does no I/O; a bad argument is
-// reported by every call on it, as a *[ConfigError].
+// NewSemaphore returns a semaphore of n permits, from 1 to 128, on l. name follows the rules for the name of a
+// lock, and has at most 508 bytes. NewSemaphore does no I/O; every call on the semaphore reports a bad argument
+// as a *[ConfigError].
 func NewSemaphore(l *Locker, name string, n int) *Semaphore {
 	s := &Semaphore{l: l, name: name, n: n}
 	switch {
@@ -50,13 +49,11 @@ func NewSemaphore(l *Locker, name string, n int) *Semaphore {
 // permit is the name of one of the permits.
 func (s *Semaphore) permit(i int) string { return s.name + "#" + strconv.Itoa(i) }
 
-// Acquire takes a permit: it waits until it has one, ctx ends, or WithWait is
-// up. The lease is like any other; its name is the permit's. Up to 8 callers of
-// a process contend, the others line up behind them; between processes there is
-// no order. Under a context that carries a permit of this semaphore it takes
-// another one, or, with [WithReentry], a nested lease of that one. [WithWait],
-// hooks and errors are as with [Locker.Acquire]; it is ErrHeld when all permits
-// are taken, and hooks are told of each permit that was asked for.
+// Acquire waits for a permit until it has one, ctx ends, or the time of [WithWait] is up. It returns an ordinary
+// lease with the name of the permit. Up to 8 callers of a process contend, and the others queue behind them;
+// there is no order between processes. If ctx carries a permit of this semaphore, Acquire takes another permit,
+// or with [WithReentry] a nested lease of the same one. WithWait, hooks and errors are as for [Locker.Acquire].
+// The error matches [ErrHeld] if all permits are taken, and hooks are called for each permit that was tried.
 func (s *Semaphore) Acquire(ctx context.Context, opts ...LockOption) (*Lease, error) {
 	c, err := s.call(opts)
 	if err != nil {
@@ -65,8 +62,8 @@ func (s *Semaphore) Acquire(ctx context.Context, opts ...LockOption) (*Lease, er
 	return c.acquire(ctx)
 }
 
-// TryAcquire takes a permit if one is free, and never waits for a holder. It asks for each permit
-// once, one after the other from a random one on, until it has one.
+// TryAcquire takes a permit if one is free, and never waits for a holder. It tries each permit once, in turn from
+// a random one, until it has one.
 func (s *Semaphore) TryAcquire(ctx context.Context, opts ...LockOption) (*Lease, error) {
 	c, err := s.call(opts)
 	if err != nil {
@@ -76,7 +73,7 @@ func (s *Semaphore) TryAcquire(ctx context.Context, opts ...LockOption) (*Lease,
 	return c.acquire(ctx)
 }
 
-// Do runs fn while it holds a permit, as [Locker.Do] does with a name.
+// Do runs fn while it holds a permit, as [Locker.Do] does with a lock.
 func (s *Semaphore) Do(ctx context.Context, fn func(ctx context.Context) error, opts ...LockOption) error {
 	lease, err := s.Acquire(ctx, opts...)
 	if err != nil {

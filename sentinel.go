@@ -12,40 +12,35 @@ import (
 	"github.com/redlock-go/redlock/internal/core/sentinel"
 )
 
-// Sentinel makes one voter of a Sentinel-managed group: its master votes, wherever that is. Three
-// groups make a lock that survives the loss of one of them.
+// Sentinel returns the Node for a group that Redis Sentinel manages. The group has one vote, cast by its current
+// master. With three groups the lock survives the loss of one group.
 //
-// The master is the one that a majority of the configured sentinels names:
-// those given, and those that they name (two of three, three of five). All are
-// asked at once, within the node timeout, before every new connection, once a
-// second while the group is in use, and when one of them tells of a switch.
-// When a majority names another master, all connections to the old one are
-// dropped; and so are they when no majority could be asked for 6 s, from when on the
-// group abstains. A server counts only if its own role is master, and if no other one had
-// its place since it was sealed: the config epoch and the time for which the sentinels
-// have had it tell. Where a majority of them restarted and no client ran meanwhile, it
-// abstains until they have had it for as long as after a failover.
+// The master is the server that a majority of the sentinels names (two of three, three of five), counting the
+// sentinels in opt and those that they report. All sentinels are asked at once, within the node timeout: before
+// every new connection, once a second while the group is in use, and when one of them announces a switch. When a
+// majority names another master, all connections to the old one are dropped. They are also dropped when no
+// majority could be reached for 6 s, and from then on the group does not vote. A server votes only if its own
+// role is master and no other server has replaced it since it was sealed; the config epoch, and how long the
+// sentinels have known it as master, show that. If a majority of the sentinels restarted while no client ran, the
+// group does not vote until they have known the master for as long as the quarantine after a failover.
 //
-// A promoted replica may lack locks that its master had granted. It bears no
-// seal of its own, so it abstains until every such lease has ended: max TTL plus
-// 1 % and 2 s, and 12 s more, in which an old master may go on granting
-// (hazards H11, H12). It stops by then only with min-replicas-to-write set, and
-// min-replicas-max-lag at most 10 s; without that [Locker.Check] fails and the
-// log warns once. Leases that stand are extended there meanwhile. That counts once the old
-// master, which is asked once a second, has said itself that it is none any more: after
-// SENTINEL FAILOVER the sentinels tell it 8 s later or more. Where it is gone or cut off that
-// is not before the quarantine is over. Until then the other votes carry the leases, and
-// those of one group alone end with their validity.
+// A promoted replica may lack locks that its master had granted. It has no seal of its own, so it does not vote
+// until every such lease has expired: max TTL plus 1 % and 2 s, and 12 s more, in which the old master may still
+// grant locks. The old master stops by then only if min-replicas-to-write is set and min-replicas-max-lag is at
+// most 10 s; otherwise [Locker.Check] fails and the log warns once.
 //
-// Of the options count MasterName, SentinelAddrs, the credentials of both kinds
-// (those of the sentinels are their own, and are none unless given), DB,
-// TLSConfig, Dialer, OnConnect and ClientName; Dialer is used for the sentinels
-// too. TLSConfig is also the sentinels' unless [SentinelTLS] gives another.
-// Timeouts and pools are the Locker's own. ReplicaOnly, RouteByLatency and
-// RouteRandomly send commands to replicas, which have no vote, and are a
-// *[ConfigError], as are an empty name and a list without addresses, or with more
-// than 16; [New] reports these. An unknown name and refused credentials are one
-// too, found when the sentinels are first asked. The options are copied.
+// Existing leases are extended on the new master during that quarantine. The extensions count once the old
+// master, which is polled once a second, confirms that it is no longer a master; after SENTINEL FAILOVER the
+// sentinels demote it 8 s later or more. If the old master is gone or cut off, they count only after the
+// quarantine. Until then the other votes keep the leases alive, and leases on a single group expire with their
+// validity.
+//
+// Sentinel copies opt, and uses MasterName, SentinelAddrs, both kinds of credentials, DB, TLSConfig, Dialer,
+// OnConnect and ClientName. The sentinels have credentials of their own, by default none. Dialer applies to the
+// sentinels too, and so does TLSConfig unless [SentinelTLS] is given. The Locker has its own timeouts and pools.
+// [New] reports a *[ConfigError] for an empty MasterName, for no or more than 16 addresses, and for ReplicaOnly,
+// RouteByLatency and RouteRandomly, which send commands to replicas, and replicas do not vote. An unknown master
+// name and refused credentials are ConfigErrors too, reported when the sentinels are first asked.
 func Sentinel(opt *redis.FailoverOptions, s ...SentinelOption) Node {
 	if err := sentinel.CheckOptions(opt); err != nil {
 		return Node{err: (*ConfigError)(err)}
@@ -76,13 +71,13 @@ func Sentinel(opt *redis.FailoverOptions, s ...SentinelOption) Node {
 	return Node{dialer: g, where: "sentinel " + g.Name + " " + strings.Join(g.Addrs, ",")}
 }
 
-// SentinelOption sets what redis.FailoverOptions has no field for.
+// SentinelOption is a setting of [Sentinel] for which redis.FailoverOptions has no field.
 type SentinelOption func(*sentinelSettings)
 
 type sentinelSettings struct{ tls *tls.Config }
 
-// SentinelTLS sets the TLS of the connections to the sentinels; nil for none. Unless it is given they
-// use that of the masters.
+// SentinelTLS sets the TLS configuration of the connections to the sentinels; nil turns TLS off. By default they
+// use the masters' configuration.
 func SentinelTLS(c *tls.Config) SentinelOption {
 	return func(s *sentinelSettings) { s.tls = c }
 }
@@ -90,27 +85,25 @@ func SentinelTLS(c *tls.Config) SentinelOption {
 // sentinelBuffer is small, since what sentinels say is short.
 const sentinelBuffer = 4 << 10
 
-// Endpoint makes one voter of an address that fails over: the primary endpoint of a managed Redis
-// (ElastiCache without cluster mode, Memorystore, Azure Cache), a floating IP address, or a proxy in
-// front of a master and its replicas. Whatever promotes one of them, the address leads to it from then
-// on.
+// Endpoint returns the Node for an address that leads to the promoted replica after a failover: the primary
+// endpoint of a managed Redis (ElastiCache without cluster mode, Memorystore, Azure Cache), a floating IP
+// address, or a proxy in front of a master and its replicas.
 //
-// It votes as a [Sentinel] group does, without sentinels: the master is the server that the address
-// leads to. A new connection is made before use and every two seconds while the node is in use. If it
-// leads to another server, all connections to the old one are dropped; and so are they when none led
-// to it for 6 s. The promoted replica may lack locks that its master had granted, so it abstains until
-// they have ended: max TTL plus 1 % and 2 s, and 12 s more, in which the old master may go on granting
-// to clients that are still led there. A restart costs the same. Leases that stand go on meanwhile if
-// the old master itself says that it is none any more, as after a failover by hand.
+// The node votes as a [Sentinel] group does, without sentinels: the master is the server that the address leads
+// to. A new connection is made before use, and every two seconds while the node is in use. If that connection
+// reaches another server, all connections to the old one are dropped. They are also dropped when no new
+// connection has reached the old server for 6 s. A promoted replica may lack locks that its master had granted,
+// so it does not vote until they have expired: max TTL plus 1 % and 2 s, and 12 s more, in which the old master
+// may still grant locks to clients that still reach it. A restart causes the same quarantine. Existing leases
+// continue meanwhile if the old master confirms that it is no longer a master, as after a manual failover.
 //
-// A master that has not heard of a replica for 5 s may have been replaced, and has no vote
-// until the replica is back or the server has given it up (repl-timeout, 60 s). That
-// rests on INFO replication. With min-replicas-to-write the server itself takes no locks without
-// a replica: set it where the service lets you. Without it an old master that is not
-// stopped must be out of reach of new connections when they have led anybody to its
-// successor for 6 s.
+// A master that has not heard from a replica for 5 s, according to INFO replication, may have been replaced. It
+// does not vote until the replica is back or the server has dropped it (repl-timeout, 60 s). With
+// min-replicas-to-write the server itself refuses locks while it has no replica: set that if the service allows
+// it. Without it, an old master that keeps running must be unreachable for new connections within 6 s after the
+// address first led any client to its successor.
 //
-// The options are taken as [Master] takes them.
+// Endpoint uses opt as [Master] does.
 func Endpoint(opt *redis.Options) Node {
 	n := Master(opt)
 	if n.err != nil {

@@ -13,29 +13,26 @@ import (
 	"github.com/redlock-go/redlock/internal/core/token"
 )
 
-// Sharded locks names over several independent groups of nodes: each name lives
-// in one of them. More groups carry more names a second, and one that lost its
-// majority takes only its own names along. It has the verbs of a [Locker] and is
-// safe for concurrent use. What changes the list of one group's nodes (Reconfigure,
-// UndoReconfigure, Retire) is a verb of that group's Locker.
+// Sharded spreads locks over several independent groups of nodes; each lock belongs to one group. More groups
+// give more throughput, and a group that loses its quorum affects only its own locks. Sharded has the methods of
+// a [Locker], and is safe for concurrent use. To change the nodes of a group, call Reconfigure, UndoReconfigure
+// or Retire on that group's Locker.
 //
-// A name's group is found by rendezvous hashing over the groups' own names
-// ([WithGroupName]), so clients with the same groups agree, in whatever order they list
-// them, and a group that is added takes over its share (one in n names) and moves no
-// other. A group without a name is known by the addresses of its nodes: then clients
-// whose lists differ, if only in how an address is spelt, do not exclude each other on
-// the names that moved. So name the groups before a node is replaced or moved. Groups
-// are added and taken away, and named otherwise, with all clients stopped, or once the
-// leases of the old list have ended before the first client with the new one starts.
+// A lock's group is found by rendezvous hashing over the group names ([WithGroupName]). So clients with the same
+// groups agree, in whatever order they list them, and a new group takes over its share of the locks (one in n)
+// and moves no others. A group without a name is identified by the addresses of its nodes: clients whose lists
+// differ, even in the spelling of an address, then do not exclude each other on the locks that moved. So name the
+// groups before you replace or move a node. To add, remove or rename a group, stop all clients, or let the leases
+// of the old list end before the first client with the new list starts.
 type Sharded struct {
 	groups []*Locker
 	seeds  []uint64 // the groups' parts of the weights
 	err    error    // of the arguments, for every verb
 }
 
-// Shard spreads names over groups of nodes, each made by [New]; one is enough. It does no I/O. A group
-// without nodes or one that is nil, and a server that stands in two groups, are a *[ConfigError] of
-// every verb. Close closes the groups.
+// Shard spreads locks over groups of nodes, each a Locker made by [New]; one group is enough. Shard does no I/O.
+// If a group is nil or has no nodes, or a server is in two groups, the methods of the result report a
+// *[ConfigError]. [Sharded.Close] closes the groups.
 func Shard(groups ...*Locker) *Sharded {
 	s := &Sharded{groups: groups}
 	if len(groups) == 0 {
@@ -65,8 +62,8 @@ func Shard(groups ...*Locker) *Sharded {
 	return s
 }
 
-// GroupName returns the name by which [Shard] knows the group of this Locker: the name that
-// [WithGroupName] gave it, or else the addresses of its nodes, sorted, one a line.
+// GroupName returns the name by which [Shard] identifies this Locker's group: the name from [WithGroupName], or
+// else the addresses of its nodes, sorted, one per line.
 func (l *Locker) GroupName() string {
 	return cmp.Or(l.settings.group, groupNameOf(l.nodes.Where))
 }
@@ -93,8 +90,8 @@ func shardWeight(seed uint64, name string) uint64 {
 	return x ^ x>>33
 }
 
-// Group returns the Locker of the group that a name belongs to, for what Sharded has no verb for. The
-// error is the *[ConfigError] of Shard's arguments.
+// Group returns the Locker of the group that name belongs to, for the methods that Sharded lacks. The error is
+// the *[ConfigError] for bad arguments of [Shard].
 func (s *Sharded) Group(name string) (*Locker, error) {
 	if s.err != nil {
 		return nil, s.err
@@ -121,16 +118,16 @@ func (s *Sharded) Acquire(ctx context.Context, name string, opts ...LockOption) 
 	return l.Acquire(ctx, name, opts...)
 }
 
-// AcquireAll locks several names of one group as one lease, as [Locker.AcquireAll] does. Names of
-// different groups are a *[ConfigError] that says which lies where, before any I/O: one lease has one
-// validity, and a group of its own. Names that are locked together are best locked in the group of
-// something that they share, as
+// AcquireAll acquires several locks of one group as one lease, as [Locker.AcquireAll] does. A lease cannot span
+// groups, since it has one validity: names of different groups are a *[ConfigError], before any I/O, that says
+// which name is in which group. For locks that are acquired together, choose the group by something that they
+// share:
 //
 //	group, err := s.Group("account:7")
 //	lease, err := group.AcquireAll(ctx, names)
 //
-// by all who lock them, also one by one; such a group's own Locker inspects and
-// breaks them.
+// Every caller must then use that group's Locker for these locks, also to acquire a single one, and to inspect or
+// break them.
 func (s *Sharded) AcquireAll(ctx context.Context, names []string, opts ...LockOption) (*Lease, error) {
 	l, err := s.groupOf(names)
 	if err != nil {
@@ -139,7 +136,8 @@ func (s *Sharded) AcquireAll(ctx context.Context, names []string, opts ...LockOp
 	return l.AcquireAll(ctx, names, opts...)
 }
 
-// DoAll runs fn while it holds all the names, as [Locker.DoAll] does. It locks them with [Sharded.AcquireAll].
+// DoAll runs fn while it holds the locks on all names, as [Locker.DoAll] does. It acquires them as
+// [Sharded.AcquireAll] does.
 func (s *Sharded) DoAll(ctx context.Context, names []string, fn func(ctx context.Context) error, opts ...LockOption) error {
 	l, err := s.groupOf(names)
 	if err != nil {
@@ -164,7 +162,7 @@ func (s *Sharded) groupOf(names []string) (*Locker, error) {
 	return s.groups[home], nil
 }
 
-// AcquireShared locks name for reading in its group, as [Locker.AcquireShared] does.
+// AcquireShared acquires the read lock on name in its group, as [Locker.AcquireShared] does.
 func (s *Sharded) AcquireShared(ctx context.Context, name string, opts ...LockOption) (*Lease, error) {
 	l, err := s.Group(name)
 	if err != nil {
@@ -173,7 +171,7 @@ func (s *Sharded) AcquireShared(ctx context.Context, name string, opts ...LockOp
 	return l.AcquireShared(ctx, name, opts...)
 }
 
-// DoShared runs fn while it holds name for reading in its group, as [Locker.DoShared] does.
+// DoShared runs fn while it holds the read lock on name in its group, as [Locker.DoShared] does.
 func (s *Sharded) DoShared(ctx context.Context, name string, fn func(ctx context.Context) error, opts ...LockOption) error {
 	l, err := s.Group(name)
 	if err != nil {
@@ -182,7 +180,7 @@ func (s *Sharded) DoShared(ctx context.Context, name string, fn func(ctx context
 	return l.DoShared(ctx, name, fn, opts...)
 }
 
-// TryAcquire locks name in its group if it is free, as [Locker.TryAcquire] does.
+// TryAcquire acquires the lock on name in its group if it is free, as [Locker.TryAcquire] does.
 func (s *Sharded) TryAcquire(ctx context.Context, name string, opts ...LockOption) (*Lease, error) {
 	l, err := s.Group(name)
 	if err != nil {
@@ -191,7 +189,7 @@ func (s *Sharded) TryAcquire(ctx context.Context, name string, opts ...LockOptio
 	return l.TryAcquire(ctx, name, opts...)
 }
 
-// Do runs fn while it holds name in its group, as [Locker.Do] does.
+// Do runs fn while it holds the lock on name in its group, as [Locker.Do] does.
 func (s *Sharded) Do(ctx context.Context, name string, fn func(ctx context.Context) error, opts ...LockOption) error {
 	l, err := s.Group(name)
 	if err != nil {
@@ -200,7 +198,8 @@ func (s *Sharded) Do(ctx context.Context, name string, fn func(ctx context.Conte
 	return l.Do(ctx, name, fn, opts...)
 }
 
-// Inspect says who holds name, as [Locker.Inspect] does. Only the nodes of its group are asked.
+// Inspect returns the status of the lock on name, as [Locker.Inspect] does. It asks only the nodes of the lock's
+// group.
 func (s *Sharded) Inspect(ctx context.Context, name string) (Status, error) {
 	l, err := s.Group(name)
 	if err != nil {
@@ -209,7 +208,7 @@ func (s *Sharded) Inspect(ctx context.Context, name string) (Status, error) {
 	return l.Inspect(ctx, name)
 }
 
-// LastRun asks the name's group which run has used up the period, as [Locker.LastRun] does.
+// LastRun returns the run that has used up the period, from the group of name, as [Locker.LastRun] does.
 func (s *Sharded) LastRun(ctx context.Context, name string) (*Run, error) {
 	l, err := s.Group(name)
 	if err != nil {
@@ -218,7 +217,7 @@ func (s *Sharded) LastRun(ctx context.Context, name string) (*Run, error) {
 	return l.LastRun(ctx, name)
 }
 
-// Break frees name from a holder in its group, as [Locker.Break] does.
+// Break forcibly releases the lock on name in its group, as [Locker.Break] does.
 func (s *Sharded) Break(ctx context.Context, name, token string) error {
 	l, err := s.Group(name)
 	if err != nil {
@@ -227,13 +226,13 @@ func (s *Sharded) Break(ctx context.Context, name, token string) error {
 	return l.Break(ctx, name, token)
 }
 
-// Init prepares the new nodes of all groups at once, as [Locker.Init] does. The errors of those that
-// failed are joined; the others are initialised nevertheless, and Init may be repeated.
+// Init prepares the new nodes of all groups at once, as [Locker.Init] does. It joins the errors of the groups
+// that failed; the other groups are still initialised, and Init may be repeated.
 func (s *Sharded) Init(ctx context.Context) error {
 	return s.all(func(l *Locker) error { return l.Init(ctx) })
 }
 
-// InitForce prepares all groups as Init does, even if they have keys of the prefix ([Locker.InitForce]).
+// InitForce prepares all groups as Init does, even if they have keys under the prefix ([Locker.InitForce]).
 func (s *Sharded) InitForce(ctx context.Context) error {
 	return s.all(func(l *Locker) error { return l.InitForce(ctx) })
 }
@@ -258,9 +257,8 @@ func (s *Sharded) all(f func(*Locker) error) error {
 	return errors.Join(errs...)
 }
 
-// Check asks the nodes of all groups at once whether they are fit to vote, as [Locker.Check] does.
-// They come in the order of Shard's arguments. Bad arguments of Shard are the one finding of a report
-// without a node.
+// Check tests the nodes of all groups at once, as [Locker.Check] does. The reports are in the order of the
+// arguments of [Shard]. If those arguments were bad, Check returns one report without a node, with that finding.
 func (s *Sharded) Check(ctx context.Context) []NodeReport {
 	if s.err != nil {
 		r := NodeReport{}
@@ -289,7 +287,7 @@ func (s *Sharded) Close() error {
 	return errors.Join(errs...)
 }
 
-// Redeem makes a lease of a ticket in the group of its name, as [Locker.Redeem] does.
+// Redeem turns a ticket into a lease in the group of the ticket's lock, as [Locker.Redeem] does.
 func (s *Sharded) Redeem(ctx context.Context, ticket string, opts ...LockOption) (*Lease, error) {
 	t, err := token.ReadTicket(ticket)
 	if err != nil {
@@ -302,7 +300,7 @@ func (s *Sharded) Redeem(ctx context.Context, ticket string, opts ...LockOption)
 	return l.Redeem(ctx, ticket, opts...)
 }
 
-// AskFor asks the holder of name in its group to give it up, as [Locker.AskFor] does.
+// AskFor asks the holder of the lock on name in its group to release it, as [Locker.AskFor] does.
 func (s *Sharded) AskFor(ctx context.Context, name string) error {
 	l, err := s.Group(name)
 	if err != nil {

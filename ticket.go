@@ -24,16 +24,16 @@ import (
 // concerns no later holder.
 
 var (
-	// ErrGivenAway means that [Lease.Ticket] gave the lease away. It Is [ErrReleased].
+	// ErrGivenAway means that [Lease.Ticket] gave the lease away. It matches [ErrReleased].
 	ErrGivenAway = fmt.Errorf("%w: its ticket has it now", ErrReleased)
-	// ErrTicket means that a ticket gives no lease any more.
+	// ErrTicket means that a ticket can no longer be redeemed.
 	ErrTicket = errors.New("redlock: ticket is over")
 )
 
-// TicketError says why a ticket gives no lease any more. It Is [ErrTicket].
+// TicketError says why a ticket can no longer be redeemed. It matches [ErrTicket].
 type TicketError struct {
 	Name string
-	// Used: somebody came with it before, or Break ended it. Else it stood for too long.
+	// Used is true if the ticket was already redeemed or was ended by Break, and false if it expired.
 	Used bool
 }
 
@@ -52,20 +52,23 @@ func (e *TicketError) Is(target error) bool { return target == ErrTicket }
 const longestTicket = 24 * time.Hour
 
 // Ticket gives the lease away, as text that can be sent to another process. The lease ends here, with
-// [ErrGivenAway] as its Context's cause, and [Locker.Redeem] makes a lease of the ticket, once, in
-// this process or another one. Until then nobody has the name, and nobody else gets it. To take the
-// lease back, redeem the ticket.
+// [ErrGivenAway] as the cause of its Context. [Locker.Redeem] turns the ticket into a new lease, once, in any
+// process. Until then the lock has no holder, and nobody else can acquire it. To take the lease back, redeem the
+// ticket.
 //
-// The ticket stands for as long as is asked for, from above zero to 24 h, or for what is left of the
-// TTL if that is more. After that time the name is free. This process may end meanwhile. A majority of
-// the nodes has to remember the ticket: one that restarts without its data forgets it.
+// The ticket is valid for the duration stands (above zero, at most 24 h), or for the rest of the TTL if that is
+// longer. After that the lock is free. This process may exit meanwhile. A quorum of the nodes must keep the
+// ticket, and a node that restarts without its data loses it.
 //
-// The ticket is text for JSON, URLs and headers, of some 300 bytes. It is a secret as a
-// [Lease.Token] is: whoever has it can have the name, or free it. So keep it out of logs.
+// The ticket has about 300 bytes, and is safe for JSON, URLs and headers. Like a [Lease.Token] it is a secret:
+// anybody who has it can acquire or free the lock. Keep it out of logs. Inside [Locker.Do], Ticket also cancels
+// the function's context, and Do returns ErrGivenAway.
 //
-// With an error the lease goes on: a *[QuorumError] if no majority confirmed the ticket in time; what ended a lease that is
-// over; and a *[ConfigError] for a lease of several names, one that is shared, one with nested leases, and one of
-// [WithRerun], whose run ends here. Inside [Locker.Do] the context ends, too, and Do returns ErrGivenAway.
+// A failed call does not end the lease. Errors:
+//   - a *[QuorumError] if no quorum confirmed the ticket in time;
+//   - the error of [Lease.Err] if the lease is already over;
+//   - a *[ConfigError] for a multi-lock, a read lock, a lease with nested leases, and a lease with [WithRerun],
+//     whose run ends in this process.
 func (le *Lease) Ticket(ctx context.Context, stands time.Duration) (string, error) {
 	if stands <= 0 || stands > longestTicket {
 		return "", &ConfigError{"ticket", stands.String(), "must stand for more than 0 and at most " + longestTicket.String()}
@@ -134,16 +137,19 @@ func (le *Lease) ending(err error) error {
 	return err
 }
 
-// Redeem makes a lease of a ticket ([Lease.Ticket]): with a token of its own, renewed here, and with a
-// [Lease.Fence] above the giver's, if that had one. It does not wait. Of the options those count
-// that say how to hold: [WithTTL], [WithLabel], [WithMaxHold], [WithMinHold], [WithoutRenewal].
+// Redeem turns a ticket ([Lease.Ticket]) into a lease, and does not wait. The lease has a token of its own and is
+// renewed by this Locker. If the original lease had a fencing token, the new [Lease.Fence] is higher. Only the
+// options on how to hold a lock apply: [WithTTL], [WithLabel], [WithMaxHold], [WithMinHold] and [WithoutRenewal].
 //
-// Errors: a *[TicketError] if the ticket was redeemed before, or stood for too long. A *[ConfigError] if it was
-// changed on its way, or is of a Locker with other nodes or another prefix; it can still be redeemed
-// elsewhere. A *[QuorumError] that Is [ErrNoQuorum] if too few nodes answered: try again. It may be used up
-// then, if a majority took the change and their answers were lost. Of two who redeem a ticket at
-// the same moment, one has the lease, or none, if each reached some of the nodes only.
-// Then, too, the name is free when the time of the ticket is up.
+// Errors:
+//   - a *[TicketError] if the ticket was already redeemed, or has expired;
+//   - a *[ConfigError] if the ticket was altered, or comes from a Locker with another number of nodes, max TTL or
+//     key prefix. The original can still be redeemed elsewhere;
+//   - a *[QuorumError] that matches [ErrNoQuorum] if too few nodes answered. Try again; but the ticket may be
+//     used up, if a quorum applied the change and the answers were lost.
+//
+// Of two callers that redeem a ticket simultaneously one gets the lease, or neither if each reached only some of
+// the nodes. In that case, too, the lock is free when the ticket expires.
 func (l *Locker) Redeem(ctx context.Context, ticket string, opts ...LockOption) (*Lease, error) {
 	t, err := token.ReadTicket(ticket)
 	if err != nil {
@@ -188,13 +194,13 @@ func (l *Locker) namespace() string {
 	return fmt.Sprintf("%d nodes, max TTL %v, key prefix %q", len(l.nodes.Voters), l.settings.maxTTL, l.settings.prefix)
 }
 
-// AskFor asks whoever holds name to give it up, and does not wait: the holder hears of it within a third
-// of its TTL, if it listens ([Lease.Wanted]), and decides. Nil also when nobody holds the name. Those who
-// share it are not asked.
+// AskFor asks the holder of the lock on name to release it, and does not wait. A holder that listens
+// ([Lease.Wanted]) is notified within a third of its TTL, and decides for itself. AskFor also returns nil if the
+// lock is free. Readers are not asked.
 //
-// Who is asked is the holder of this moment. To ask each one until the name is ours there is [WithAsking]. As
-// [Locker.Inspect] it sees names that are locked with [WithBucket] if the Locker was made with it.
-// A *[QuorumError] that Is [ErrNoQuorum]: too few nodes answered.
+// Only the current holder is asked; use [WithAsking] to ask each holder until you acquire the lock. For a lock
+// that is acquired with [WithBucket], make the Locker with that option. If too few nodes answered, the error is a
+// *[QuorumError] that matches [ErrNoQuorum].
 func (l *Locker) AskFor(ctx context.Context, name string) error {
 	_, err := l.askFor(ctx, name)
 	return err
@@ -213,9 +219,9 @@ func (l *Locker) askFor(ctx context.Context, name string) (token string, err err
 	return s.Token, n.Write(ctx, s.Token, l.settings.maxTTL)
 }
 
-// WithAsking lets Acquire ask each holder that it waits for to give the name up, as [Locker.AskFor] does, once
-// a second. With [WithFair] the caller is also the next one to have the name, before all who wait without: so
-// does a preferred leader. Default: nobody is asked.
+// WithAsking makes Acquire ask each holder that it waits for to release the lock, once a second, as
+// [Locker.AskFor] does. Together with [WithFair] the caller also acquires the lock next, before all waiters
+// without WithFair; a preferred leader works this way. By default no holder is asked.
 func WithAsking() LockOption {
 	return lockOption(func(s *lockSettings) { s.asking = true })
 }
@@ -251,10 +257,10 @@ func (r *request) whileAsking(ctx context.Context) (*Lease, error) {
 	return lease, err
 }
 
-// Wanted returns a channel that is closed once somebody asks for the name, or for one of several
-// ([Locker.AskFor], [WithAsking]), within a third of the TTL. The lease goes on until its holder
-// releases it; then it goes to another process, not to a caller of this one. From the first call on
-// the nodes are asked as often as for a renewal.
+// Wanted returns a channel that is closed within a third of the TTL after somebody asks for the lock, or for one
+// lock of a multi-lock ([Locker.AskFor], [WithAsking]). The lease continues until its holder releases it; the
+// lock then goes to another process, and is not handed over to a caller in this one. From the first call of
+// Wanted on, the nodes are polled as often as for a renewal.
 func (le *Lease) Wanted() <-chan struct{} {
 	o := le.owner
 	o.mu.Lock()

@@ -5,7 +5,7 @@
 //		return schedule(ctx, term.Fence) // until ctx ends
 //	})
 //
-// A leader holds a lock, so the lock's promise is its own: its context ends before another
+// A leader holds a lock, so it has the lock's guarantee: its context ends before another
 // process can lead. A process that was paused may still wake up later and write. Where that
 // matters, send the term's fence with every write, and let the resource refuse lower ones
 // (package fence).
