@@ -10,6 +10,8 @@ import (
 	"net/http/httptest"
 	"time"
 
+	"github.com/redis/go-redis/v9"
+
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/redlocktest"
 )
@@ -71,6 +73,22 @@ func ExampleNew_badArgument() {
 	// Output:
 	// true
 	// redlock: TTL 1m0s: must be at most the max TTL, 10s; take a shorter one, which is renewed for as long as the lease is held, or change the deployment's: WithMaxTTL (--max-ttl) on every client alike, and Reseal (redlock init --replace)
+}
+
+// One Redis is enough. The Locker copies the client's options, and connects on its first call.
+func ExampleClient() {
+	rdb := redis.NewClient(&redis.Options{Addr: "localhost:6379"}) // the client that you already have
+	defer rdb.Close()
+
+	node := redlock.Client(rdb)
+	locker, err := redlock.New([]redlock.Node{node})
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer locker.Close() // does not close rdb
+	fmt.Println(node)
+	// Output:
+	// localhost:6379
 }
 
 func ExampleParseNodes() {
@@ -138,7 +156,7 @@ func ExampleLocker_TryAcquire() {
 	// somebody else builds it
 }
 
-// What a holder learns whose lock has ended: here somebody deletes its keys by hand.
+// A holder learns that its lock was lost: here somebody deletes its keys by hand.
 func ExampleLostError() {
 	locker, nodes := example()
 	defer locker.Close()
@@ -401,7 +419,7 @@ func ExampleNewSemaphore() {
 	// <nil>
 }
 
-// A holder that was paused writes late. The resource refuses it by its number (package fence).
+// A holder that was paused writes late. The resource rejects the write by its fencing token (package fence).
 func ExampleWithFencing() {
 	locker, _ := example(redlock.WithFencing())
 	defer locker.Close()
@@ -444,7 +462,7 @@ func ExampleWithReentry() {
 	// <nil>
 }
 
-// The printer cannot compare fences. After a crash it has a minute to end what the old holder sent.
+// The printer cannot check fencing tokens. After a crash it has a minute to finish what the old holder sent.
 func ExampleWithCrashPause() {
 	locker, _ := example()
 	defer locker.Close()
