@@ -107,7 +107,7 @@ func ExampleLocker_Do() {
 		return nil
 	}
 
-	err := locker.Do(ctx, "invoice:42", func(ctx context.Context) error { // waits while another has the name
+	err := locker.Do(ctx, "invoice:42", func(ctx context.Context) error { // waits while another holds the lock
 		return send(ctx) // ctx ends when the lock does
 	})
 	fmt.Println(err)
@@ -122,7 +122,7 @@ func ExampleLocker_Acquire() {
 	ctx := context.Background()
 	edit := func(ctx context.Context) { fmt.Println("editing:", ctx.Err()) }
 
-	lease, err := locker.Acquire(ctx, "document:42") // waits while another has the name
+	lease, err := locker.Acquire(ctx, "document:42") // waits while another holds the lock
 	if err != nil {
 		log.Fatal(err)
 	}

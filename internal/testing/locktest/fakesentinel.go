@@ -81,7 +81,7 @@ func (f *FakeGroup) Ask(addr, _ string, _ time.Duration) (sentinel.Said, error) 
 	return sentinel.Said{}, errors.New("connection refused")
 }
 
-// Listen stands for the subscription to a sentinel.
+// Listen fails: the fake sentinels announce nothing, so the client has to ask them.
 func (f *FakeGroup) Listen(string, time.Duration) (backend.Subscription, error) {
 	return nil, errors.New("connection refused")
 }
