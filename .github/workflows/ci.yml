@@ -1,0 +1,31 @@
+name: CI
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+
+permissions:
+  contents: read
+
+concurrency:
+  group: ${{ github.workflow }}-${{ github.ref }}
+  cancel-in-progress: true
+
+jobs:
+  gate:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 45
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+
+      # The gate needs root on Debian: it installs packages, and .ci/servers fetches those of other Debian releases.
+      # It starts a dockerd of its own, which needs the privileges, the host's cgroups, and a /tmp that is no overlay.
+      # --init reaps the processes that tests orphan.
+      - name: Run .ci/run in Debian, with the Go release of go.mod
+        run: |
+          release=$(sed -En 's/^go ([0-9]+\.[0-9]+).*/\1/p' go.mod)
+          docker run --rm --init --privileged --cgroupns host --volume /tmp \
+            --volume "$PWD:/src" --workdir /src "golang:$release-bookworm" .ci/run
