@@ -21,6 +21,9 @@ FIRSTSEED ?= 0
 GOLANGCI_VERSION := v2.15.0
 GOLANGCI         := $(CURDIR)/bin/golangci-lint-$(GOLANGCI_VERSION)
 
+ACTIONLINT_VERSION := v1.7.12
+ACTIONLINT         := $(CURDIR)/bin/actionlint-$(ACTIONLINT_VERSION)
+
 # Testcontainers: its reaper is an image of its own, which may not be there;
 # the tests clean up after themselves. In a container its guess of the engine's
 # address is the gateway, but ports are published on loopback.
@@ -41,7 +44,7 @@ export GORACE ?= atexit_sleep_ms=0
 # that the race detector does not watch.
 BULKY := google.golang.org go.opentelemetry.io modernc.org golang.org/x/crypto golang.org/x/net $(addprefix github.com/, \
 	compose-spec felixge hibiken jackc klauspost moby redis/rueidis riverqueue testcontainers)
-CHECKS := test test-all test-tools servers race flakes chaos cover sim model model-long interleavings mutants vet golangci
+CHECKS := test test-all test-tools servers race flakes chaos cover sim model model-long interleavings mutants vet golangci actionlint
 $(CHECKS): export GOGC ?= 400
 $(CHECKS): export GOFLAGS := $(shell go env GOFLAGS) '-gcflags=all=-dwarf=false -l' -gcflags=std=-dwarf=false \
 	-gcflags=github.com/redlock-go/...=-dwarf=false $(foreach m,$(BULKY),'-gcflags=$(m)/...=-dwarf=false -l -N') \
@@ -133,7 +136,7 @@ fuzz: ## every fuzz target for FUZZTIME (20s)
 	done
 
 .PHONY: lint
-lint: fmt golangci ## gofmt and golangci-lint, which has all of go vet, in every module
+lint: fmt actionlint golangci ## gofmt and golangci-lint, which has all of go vet, in every module; actionlint on the workflows
 
 .PHONY: fmt
 fmt: ## fail if gofmt would change a file
@@ -149,12 +152,21 @@ golangci: $(GOLANGCI)
 	@failed=; $(foreach m,$(MODULES),echo "== golangci-lint in $(m)"; (cd $(m) && $(GOLANGCI) run ./...) || failed+=" $(m)";) \
 	if [ -n "$$failed" ]; then echo "make lint: golangci-lint failed in:$$failed" >&2; exit 1; fi
 
+# Without shellcheck and pyflakes, so that the result does not depend on what is installed.
+.PHONY: actionlint
+actionlint: $(ACTIONLINT)
+	$(ACTIONLINT) -shellcheck= -pyflakes= $(wildcard .github/workflows/*)
+
 .PHONY: tools
-tools: $(GOLANGCI) ## install golangci-lint into ./bin (about a minute)
+tools: $(GOLANGCI) $(ACTIONLINT) ## install golangci-lint and actionlint into ./bin (about a minute)
 
 $(GOLANGCI):
 	GOBIN=$(CURDIR)/bin go install -race=false github.com/golangci/golangci-lint/v2/cmd/golangci-lint@$(GOLANGCI_VERSION)
 	mv bin/golangci-lint $@
+
+$(ACTIONLINT):
+	GOBIN=$(CURDIR)/bin go install -race=false github.com/rhysd/actionlint/cmd/actionlint@$(ACTIONLINT_VERSION)
+	mv bin/actionlint $@
 
 .PHONY: up
 up: ## start a deployment in containers: PROFILE=masters (default), sentinels or cluster
