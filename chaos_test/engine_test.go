@@ -2,11 +2,13 @@ package chaos_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"net/netip"
 	"os"
 	"os/exec"
+	"sync"
 	"testing"
 	"time"
 
@@ -29,13 +31,6 @@ const (
 // engine is the container engine, or the end of the test.
 func engine(t *testing.T) *testcontainers.DockerClient {
 	t.Helper()
-	// The reaper is an image of its own, and need not be there; the test cleans
-	// up after itself. In a container the guess of the engine's address is the
-	// gateway, but ports are published on loopback.
-	setDefault(t, "TESTCONTAINERS_RYUK_DISABLED", "true")
-	if _, err := os.Stat("/.dockerenv"); err == nil {
-		setDefault(t, "TESTCONTAINERS_HOST_OVERRIDE", "127.0.0.1")
-	}
 	ctx, cancel := context.WithTimeout(t.Context(), 15*time.Second)
 	defer cancel()
 	cli, err := dial(ctx)
@@ -56,17 +51,35 @@ func dial(ctx context.Context) (cli *testcontainers.DockerClient, err error) {
 	return testcontainers.NewDockerClientWithOpts(ctx)
 }
 
-func setDefault(t *testing.T, key, value string) {
-	t.Helper()
-	if os.Getenv(key) == "" {
-		t.Setenv(key, value)
+// configureTestcontainers sets its variables, unless the user has. TestMain calls it, since parallel
+// tests cannot call t.Setenv.
+func configureTestcontainers() error {
+	// The reaper is an image of its own, and need not be there; the test cleans
+	// up after itself. In a container the guess of the engine's address is the
+	// gateway, but ports are published on loopback.
+	err := setDefault("TESTCONTAINERS_RYUK_DISABLED", "true")
+	if _, outside := os.Stat("/.dockerenv"); outside != nil {
+		return err
 	}
+	return errors.Join(err, setDefault("TESTCONTAINERS_HOST_OVERRIDE", "127.0.0.1"))
 }
+
+func setDefault(key, value string) error {
+	if os.Getenv(key) != "" {
+		return nil
+	}
+	return os.Setenv(key, value)
+}
+
+// imageMu keeps two tests from pulling or building the same image at once.
+var imageMu sync.Mutex
 
 // redisImage is an image that the engine has: the one that is named, the public
 // one, or one built from this machine's packages.
 func redisImage(t *testing.T, cli *testcontainers.DockerClient) string {
 	t.Helper()
+	imageMu.Lock()
+	defer imageMu.Unlock()
 	named := os.Getenv("REDLOCK_REDIS_IMAGE")
 	if named == "" {
 		if has(t, cli, publicImage) || pull(t, cli, publicImage) {
