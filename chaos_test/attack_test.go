@@ -45,6 +45,7 @@ const attackLength = 130 * time.Second
 // TestAttackAssume is faults of a minority at a time, of each kind.
 func TestAttackAssume(t *testing.T) {
 	testmain.Long(t)
+	lightQueue.join(t)
 	out := attacked(t, chaos.Config{For: attackLength, Seed: *attackSeed})
 	if !out.AsExpected() {
 		t.Errorf("verdict %s; replay it with redlock chaos --self-hosted 5 --for %v --seed %d; the history is in %s", out.Verdict, attackLength, *attackSeed, out.Kept)
@@ -71,6 +72,7 @@ func TestAttackAssume(t *testing.T) {
 // the clients, to replicas that lag, and of slots that move.
 func TestAttackReplicas(t *testing.T) {
 	testmain.Long(t)
+	heavyQueue.join(t)
 	for _, d := range []chaos.Deployment{chaos.Sentinel, chaos.Cluster} {
 		t.Run(string(d), func(t *testing.T) {
 			out := attacked(t, chaos.Config{For: 65 * time.Second, Seed: *attackSeed, Deployment: d})
@@ -96,6 +98,7 @@ func TestAttackReplicas(t *testing.T) {
 // luck, so a run that was without is made again with another seed.
 func TestAttackBeyond(t *testing.T) {
 	testmain.Long(t)
+	heavyQueue.join(t)
 	for _, c := range []chaos.Config{
 		{Profile: chaos.BeyondForget, For: 8 * time.Second},
 		{Profile: chaos.BeyondClock, For: 8 * time.Second},

@@ -16,6 +16,7 @@ import (
 // lock until that ends; then there is progress again. No two ever hold.
 func TestClusterUnderLoad(t *testing.T) {
 	testmain.Long(t)
+	lightQueue.join(t)
 	if _, err := redisproc.Find(); err != nil {
 		missing(t, "the test starts real servers: %v", err)
 	}

@@ -16,6 +16,7 @@ import (
 // then vote again.
 func TestContainersKilledAndStartedAgain(t *testing.T) {
 	testmain.Long(t)
+	lightQueue.join(t)
 	const (
 		ttl    = time.Second
 		q      = ttl + ttl/100 + 2*time.Second

@@ -36,6 +36,7 @@ var containerFaults = []containerFault{
 // may have forgotten abstains for Q first.
 func TestContainersUnderFaults(t *testing.T) {
 	testmain.Long(t)
+	lightQueue.join(t)
 	const (
 		ttl   = time.Second
 		q     = ttl + ttl/100 + 2*time.Second

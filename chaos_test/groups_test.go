@@ -132,6 +132,7 @@ func initialise(t *testing.T, urls ...string) {
 // then there is progress again. No two ever hold.
 func TestThreeGroupsUnderLoad(t *testing.T) {
 	testmain.Long(t)
+	heavyQueue.join(t)
 	rounds := groupsRounds(t)
 	groups, urls := startGroups(t, 3)
 	initialise(t, urls...)

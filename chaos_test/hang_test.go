@@ -16,6 +16,8 @@ import (
 // One of five nodes hangs, as a machine that swaps or a stopped process does: it
 // accepts what is sent and answers nothing. Nobody is to notice, and what lies
 // in its buffers must not become a lock when it goes on.
+//
+// The test counts the goroutines of the whole process, so it is not parallel.
 func TestHungNodeCostsNothing(t *testing.T) {
 	testmain.Long(t)
 	const n, pairs = 5, 400

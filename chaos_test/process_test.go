@@ -13,6 +13,7 @@ import (
 // who fails before the end of the run, no standstill, and nothing left behind.
 func TestKillTwoOfFiveUnderLoad(t *testing.T) {
 	testmain.Long(t)
+	lightQueue.join(t)
 	const (
 		ttl    = time.Second
 		length = 20 * time.Second

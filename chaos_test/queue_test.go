@@ -1,0 +1,41 @@
+package chaos_test
+
+import (
+	"flag"
+	"testing"
+	"time"
+)
+
+// queue runs its tests one after the other, beside those of the other queue.
+//
+// A test with client processes waits much, but still takes a third to four fifths of a core. Two of them
+// leave room for other work on two cores. Four do not: their servers miss heartbeats, and the tests their deadlines.
+type queue struct {
+	last chan struct{} // closed when the test that joined last has ended
+}
+
+// The queues take about the same time. The attacks on Sentinel groups and Clusters take the most CPU,
+// so they are all in one queue and never meet.
+var heavyQueue, lightQueue queue
+
+// join makes a top-level test parallel, and returns when those that joined earlier have ended.
+// The time that go test reports for the test includes this wait.
+func (q *queue) join(t *testing.T) {
+	t.Helper()
+	previous, done := q.last, make(chan struct{})
+	q.last = done // until t.Parallel, top-level tests run one at a time
+	t.Cleanup(func() { close(done) })
+	t.Parallel()
+	if previous != nil {
+		start := time.Now()
+		<-previous
+		t.Logf("waited %v for its turn", time.Since(start).Round(time.Second))
+	}
+}
+
+// liftParallelLimit overrides -parallel. A test that waits in a queue counts against that limit,
+// and could keep the test that it waits for from starting.
+func liftParallelLimit() error {
+	flag.Parse()
+	return flag.Set("test.parallel", "1000")
+}
