@@ -107,9 +107,6 @@ func TestAttackBeyond(t *testing.T) {
 		{Profile: chaos.BeyondForget, For: 16 * time.Second, Names: 8, Deployment: chaos.Cluster, Nodes: 3},
 	} {
 		t.Run(strings.TrimPrefix(string(c.Deployment)+" "+string(c.Profile), " "), func(t *testing.T) {
-			if c.Deployment != "" {
-				t.Parallel() // they wait more than they work
-			}
 			var out chaos.Result
 			for seed := range uint64(12) {
 				c.Seed, c.Dir = seed+1, t.TempDir()
