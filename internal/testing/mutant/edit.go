@@ -75,7 +75,8 @@ func (h hunk) runs() (runs []hunk) {
 }
 
 // Collapse takes the switches out of the source below root, and returns the diff that puts them back. old is
-// the diff that Expand was given. A name that was changed in a switch is changed in its original lines, too.
+// the diff that Expand was given. A name that was changed in a switch is changed in its original lines, too. If
+// a block is damaged, or was edited on one side only, Collapse changes no file.
 func Collapse(root, old string) (diff string, err error) {
 	var before []hunk
 	for _, file := range parseDiff(old) {
@@ -87,12 +88,12 @@ func Collapse(root, old string) (diff string, err error) {
 	var hunks strings.Builder
 	collapsed := make(map[string]string)
 	err = fs.WalkDir(os.DirFS(root), ".", func(name string, _ fs.DirEntry, err error) error {
-		if err != nil || !strings.HasSuffix(name, ".go") {
+		if err != nil || !strings.HasSuffix(name, ".go") || isTestCode.MatchString(name) {
 			return err
 		}
 		path := filepath.Join(root, filepath.FromSlash(name))
 		source, err := os.ReadFile(path) // #nosec G304 -- of the repository
-		if err != nil || !hasBlock.Match(source) {
+		if err != nil || !switchTrace.Match(source) {
 			return err
 		}
 		whole, err := collapseFile(source, before)
@@ -116,42 +117,61 @@ func Collapse(root, old string) (diff string, err error) {
 }
 
 var (
-	hasBlock   = regexp.MustCompile(`(?m)^\s*` + beginMark)
-	importLine = regexp.MustCompile(`(?m)^(import |\t)` + regexp.QuoteMeta(importPath) + `\n`)
-	identifier = regexp.MustCompile(`[\pL_][\pL\d_]*`)
+	isTestCode  = regexp.MustCompile(`^(internal/testing|test)/`)
+	switchTrace = regexp.MustCompile(`(?m)^\s*// switch (begin|was|end)\b|mutant\.Off\(`)
+	importLine  = regexp.MustCompile(`(?m)^(import |\t)` + regexp.QuoteMeta(importPath) + `\n`)
+	identifier  = regexp.MustCompile(`[\pL_][\pL\d_]*`)
 )
 
 // collapseFile returns a file with blocks as one hunk over all its lines.
 func collapseFile(source []byte, before []hunk) (hunk, error) {
 	var whole, block hunk
-	number, inBlock := "", false
+	begin := "" // the first line of the open block
 	for line := range strings.Lines(string(importLine.ReplaceAll(source, nil))) {
 		line = strings.TrimSuffix(line, "\n")
 		switch text := strings.TrimSpace(line); {
+		case begin == "" && strings.HasPrefix(text, beginMark):
+			block, begin = nil, text
+		case begin == "" && switchTrace.MatchString(line):
+			return nil, fmt.Errorf("%q stands outside a block: put %q above it", text, beginMark)
+		case begin == "":
+			whole = append(whole, " "+line)
 		case strings.HasPrefix(text, beginMark):
-			block, number, inBlock = nil, strings.TrimSpace(text[len(beginMark):]), true
+			return nil, fmt.Errorf("%q has no %q", begin, endMark)
 		case strings.HasPrefix(text, wasMark):
 			block = append(block, "-"+text[len(wasMark):])
-		case text == endMark:
-			if n, err := strconv.Atoi(number); err == nil && n >= 0 && n < len(before) {
-				block.followRenames(before[n])
-			}
-			whole, inBlock = append(whole, block...), false
-		case inBlock:
+		case text != endMark:
 			block = append(block, "+"+line)
 		default:
-			whole = append(whole, " "+line)
+			if n, err := strconv.Atoi(strings.TrimSpace(begin[len(beginMark):])); err == nil && n >= 0 && n < len(before) {
+				if err := block.followRenames(before[n]); err != nil {
+					return nil, fmt.Errorf("%q: %w; edit both, or take the number away if the block is right as it is", begin, err)
+				}
+			}
+			whole, begin = append(whole, block...), ""
 		}
+	}
+	if begin != "" {
+		return nil, fmt.Errorf("%q has no %q", begin, endMark)
 	}
 	return whole.formatOriginal()
 }
 
-// followRenames changes those names in the original lines that have changed in the switched lines since old.
-func (h hunk) followRenames(old hunk) {
-	was, is := identifier.FindAllString(old.switched(), -1), identifier.FindAllString(h.switched(), -1)
-	if len(was) != len(is) || old.original() != h.original() {
-		return // more than names were edited, and the original lines by hand
+// followRenames changes those names in the original lines that have changed in the switched lines since old. Any
+// other edit has to be made on both sides, or the library and its mutants would run different guards.
+func (h hunk) followRenames(old hunk) error {
+	onlyRenamed := withoutNames(old.switched()) == withoutNames(h.switched())
+	switch {
+	case old.original() != "" && h.original() == "":
+		return fmt.Errorf("the lines with %q are gone", wasMark)
+	case old.original() != h.original() && old.switched() == h.switched():
+		return fmt.Errorf("the lines with %q were edited, and the live ones were not", wasMark)
+	case old.original() != h.original(), h.original() == "":
+		return nil
+	case !onlyRenamed:
+		return fmt.Errorf("the live lines were edited, and those with %q were not", wasMark)
 	}
+	was, is := identifier.FindAllString(old.switched(), -1), identifier.FindAllString(h.switched(), -1)
 	for i, line := range h {
 		if line[0] == '-' {
 			h[i] = identifier.ReplaceAllStringFunc(line, func(name string) string {
@@ -164,6 +184,12 @@ func (h hunk) followRenames(old hunk) {
 			})
 		}
 	}
+	return nil
+}
+
+// withoutNames returns code without its spaces, and with one placeholder for each name.
+func withoutNames(code string) string {
+	return strings.Join(strings.Fields(identifier.ReplaceAllString(code, "_")), "")
 }
 
 // formatOriginal returns the hunk of a whole file with its original lines as gofmt writes them.
