@@ -173,8 +173,8 @@ func TestBesideTheRootOnlyThePublicAPI(t *testing.T) {
 }
 
 // impure are the lines of a file that know more than they should: a Redis, a
-// server, the network, a goroutine, channel or clock.
-func impure(t *testing.T, name string, src any) []string {
+// server, the network, a goroutine, channel or clock. allowed are the imports beside the standard library.
+func impure(t *testing.T, name string, src any, allowed []string) []string {
 	t.Helper()
 	fset := token.NewFileSet()
 	file, err := parser.ParseFile(fset, name, src, parser.SkipObjectResolution)
@@ -186,7 +186,7 @@ func impure(t *testing.T, name string, src any) []string {
 	for _, spec := range file.Imports {
 		path, _ := strconv.Unquote(spec.Path.Value)
 		standard := !strings.Contains(strings.Split(path, "/")[0], ".")
-		if within(path, "net", "os") || !standard && !within(path, "github.com/hashicorp/go-multierror", core) || within(path, core+"/redisconn", core+"/nodeset") {
+		if within(path, "net", "os") || !standard && !slices.Contains(allowed, strings.TrimPrefix(path, core+"/")) {
 			add(spec, "imports "+path)
 		}
 	}
@@ -197,9 +197,8 @@ func impure(t *testing.T, name string, src any) []string {
 		case *ast.ChanType, *ast.SendStmt, *ast.SelectStmt:
 			add(n, "uses a channel")
 		case *ast.SelectorExpr:
-			clock := []string{"Now", "Since", "Until", "After", "AfterFunc", "NewTimer", "NewTicker", "Tick", "Sleep"}
-			if x, ok := n.X.(*ast.Ident); ok && x.Name == "time" && slices.Contains(clock, n.Sel.Name) {
-				add(n, "asks a clock: time."+n.Sel.Name)
+			if x, ok := n.X.(*ast.Ident); ok && slices.Contains(clockReadings[x.Name], n.Sel.Name) {
+				add(n, "asks a clock: "+x.Name+"."+n.Sel.Name)
 			}
 		}
 		return true
@@ -207,18 +206,30 @@ func impure(t *testing.T, name string, src any) []string {
 	return bad
 }
 
+var clockReadings = map[string][]string{
+	"time":  {"Now", "Since", "Until", "After", "AfterFunc", "NewTimer", "NewTicker", "Tick", "Sleep"},
+	"clock": {"Read", "Quick", "System"},
+}
+
+// pureFiles has what each may import. Package protocol takes data types, and their pure methods, from packages that
+// also do I/O.
+var pureFiles = map[string][]string{
+	"quorum.go":                   {"vote", "diag", "github.com/hashicorp/go-multierror"},
+	"clock.go":                    nil,
+	"internal/core/vote/*.go":     nil,
+	"internal/core/protocol/*.go": {"vote", "diag", "clock", "backend", "token", "fencing", "node", "inspect", "waiters"},
+}
+
 func TestPureFiles(t *testing.T) {
-	files := []string{"quorum.go", "clock.go"}
-	for _, folder := range []string{"internal/core/protocol", "internal/core/vote"} {
-		sources, err := filepath.Glob(folder + "/*.go")
-		if err != nil || len(sources) == 0 {
-			t.Fatalf("no sources in %s: %v", folder, err)
+	for pattern, allowed := range pureFiles {
+		files, err := filepath.Glob(pattern)
+		if err != nil || len(files) == 0 {
+			t.Fatalf("no file is %s: %v", pattern, err)
 		}
-		files = append(files, slices.DeleteFunc(sources, func(name string) bool { return strings.HasSuffix(name, "_test.go") })...)
-	}
-	for _, name := range files {
-		for _, bad := range impure(t, name, nil) {
-			t.Errorf("%s\nThis file knows no Redis, no network, no goroutine and no clock: pass in what it needs.", bad)
+		for _, name := range slices.DeleteFunc(files, func(name string) bool { return strings.HasSuffix(name, "_test.go") }) {
+			for _, bad := range impure(t, name, nil, allowed) {
+				t.Errorf("%s\nThis file knows no Redis, no network, no goroutine and no clock: pass in what it needs.", bad)
+			}
 		}
 	}
 }
@@ -226,9 +237,9 @@ func TestPureFiles(t *testing.T) {
 func TestPureFilesHaveTeeth(t *testing.T) {
 	const src = `package p
 import ("net/url"; "time"; "github.com/redis/go-redis/v9"; "github.com/redlock-go/redlock/internal/core/vote"; "github.com/redlock-go/redlock/internal/core/redisconn")
-func f(c chan int) { go f(nil); c <- 1; _ = time.Now(); _ = time.Second }`
-	if got := impure(t, "x.go", src); len(got) != 7 {
-		t.Errorf("%d findings, want 7 (3 imports, chan, go, send, Now):\n%s", len(got), strings.Join(got, "\n"))
+func f(c chan int) { go f(nil); c <- 1; _ = time.Now(); _ = time.Second; _ = clock.Read(nil) }`
+	if got := impure(t, "x.go", src, []string{"vote"}); len(got) != 8 {
+		t.Errorf("%d findings, want 8 (3 imports, chan, go, send, Now, Read):\n%s", len(got), strings.Join(got, "\n"))
 	}
 }
 
