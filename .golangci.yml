@@ -129,7 +129,7 @@ linters:
         linters: [depguard, gosec, noctx]
       - path: ^examples/(first|fromenv)/ # as the README and Getting started show them
         linters: [gocritic]
-      - path: ^internal/core/diag/ # fault.Config says it
+      - path: ^internal/core/diag/ # diag.Config says it
         linters: [errname]
       - path: ^internal/chaos/redisproc/
         linters: [noctx] # free ports and readiness on loopback, bounded by a deadline

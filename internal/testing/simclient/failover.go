@@ -336,7 +336,7 @@ var BackRun = sim.Settings{Nodes: 3, Groups: 2, Only: sim.Flapped, Steady: true,
 
 const (
 	// simLag is how long a deposed master of a slot may go on granting, and within which no
-	// failover ends. With the real time no lease of a simTTL would outlive one.
+	// failover ends. With the real time no lease of a TTL would outlive one.
 	simLag        = TTL / 10
 	simSlotFaults = 12 * time.Second
 )

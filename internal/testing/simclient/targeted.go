@@ -256,7 +256,7 @@ func Endures(g *Simulation) { g.endures = true }
 // Others adds a client that lists three of the five nodes.
 func Others(g *Simulation) { g.stranger(3, TTL) }
 
-// mutantRuns is from how many first seeds medianSeeds looks for a fault.
+// mutantRuns is from how many first seeds MedianSeeds looks for a fault.
 var mutantRuns = flag.Int("mutant.runs", 1, "from how many starts the simulator looks for a mutant; the median is printed")
 
 // MedianSeeds looks from several starts for the first seed that shows a fault, and says how many it took.
