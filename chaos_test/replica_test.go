@@ -55,15 +55,19 @@ func laggingCopy(t *testing.T, n int) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	// Acquire returns at a quorum. If the rival reached the last node first, the lease would lack it, and the
+	// delete below would take the lease's quorum away.
+	for _, addr := range addrs {
+		c := admin(t, addr)
+		eventually(t, 2*time.Second, "the lock on every node", func() bool { return get(t, c, "lock:n") == lease.Token() })
+	}
 	if _, err := rival.TryAcquire(t.Context(), "n"); !errors.Is(err, redlock.ErrHeld) {
 		t.Fatalf("the rival before the fault: %v, want ErrHeld", err)
 	}
 	if n == 3 {
 		// The lease stands on the nodes 0 and 1 alone, as if node 2 had been
 		// away. Now node 0 decides.
-		third := admin(t, addrs[2])
-		eventually(t, 2*time.Second, "the lock on the third node, which may be asked last", func() bool { return get(t, third, "lock:n") == lease.Token() })
-		command(t, third, "del", "lock:n")
+		command(t, admin(t, addrs[2]), "del", "lock:n")
 	}
 	before, seal := clientIDs(t, node), get(t, node, sealKey)
 

@@ -12,7 +12,7 @@ import (
 
 func main() {
 	rdb := redis.NewClient(&redis.Options{Addr: "localhost:6379"})  // the client that you already have
-	locker, err := redlock.New([]redlock.Node{redlock.Client(rdb)}) // one node, or three to survive a failure
+	locker, err := redlock.New([]redlock.Node{redlock.Client(rdb)}) // with three nodes, locking goes on if one is down
 	if err != nil {
 		log.Fatal(err)
 	}
