@@ -32,7 +32,6 @@ var (
 var woven = []string{
 	".", "internal/core/nodeset", "internal/core/sentinel", "internal/core/cluster", "internal/core/node", "internal/core/clock", "internal/core/waiters",
 	"internal/core/schedule", "internal/core/events", "internal/core/token", "internal/core/fencing", "internal/core/marker", "internal/core/inspect",
-	"internal/core/protocol",
 }
 
 // player builds the program that plays schedules.
