@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -150,6 +151,27 @@ var mutantCases = []mutantCase{
 	{m: mutant.DroppedConn, name: "the oldest of many broken connections is forgotten", story: storyDroppedConn},
 }
 
+// moreStories are further situations in which a guard of mutantCases is needed.
+var moreStories = []mutantCase{
+	{m: mutant.UnbackedRenewal, name: "an answer is lost while a lease renews itself", story: storyLostAnswerWhileRenewing},
+	{m: mutant.UnbackedRenewal, name: "a holder has a shorter TTL than its rival", story: storyShorterTTL},
+	{m: mutant.UnbackedRenewal, name: "an Extend is shorter than what is left", story: storyShortExtend},
+	{m: mutant.UnbackedRenewal, name: "a lease had ended on an old master before that stood down", story: storyAnyHeir},
+	{m: mutant.NoInfo, name: "a replica's role is not read", story: storyReplica},
+	{m: mutant.NoDebts, name: "a waiter leaves its queue while the node is away", story: storyOwedLeave},
+	{m: mutant.NoStandBack, name: "a process asks again right after it has woken another", story: storyNoGap},
+	{m: mutant.NoPassOn, name: "a woken caller loses or gives up", story: storyWokenInVain},
+}
+
+// TestStoriesEndWell plays every story with all guards on. It needs no switches, so it has the race detector.
+func TestStoriesEndWell(t *testing.T) {
+	for _, c := range slices.Concat(mutantCases, moreStories) {
+		if c.story != nil {
+			t.Run(c.name, func(t *testing.T) { require.Empty(t, c.story(t)) })
+		}
+	}
+}
+
 func TestEveryMutantHasACase(t *testing.T) {
 	require.GreaterOrEqual(t, len(mutantCases), 25)
 	all := make(map[mutant.Mutant]bool)
@@ -166,8 +188,8 @@ func TestEveryMutantHasACase(t *testing.T) {
 // TestMutants plays all cases and controls in a program of its own: only there can guards be
 // turned off (package mutant).
 func TestMutants(t *testing.T) {
+	testmain.Long(t)
 	if !mutant.Switched() { // alone: it takes all cores, and others have deadlines
-		testmain.Short(t) // so does the program
 		playSwitched(t)
 		return
 	}
@@ -176,14 +198,11 @@ func TestMutants(t *testing.T) {
 	}
 	for _, b := range simclient.Limits {
 		if b.M != 0 {
-			t.Run(b.Name, control{m: b.M, test: func(t *testing.T) {
-				testmain.Long(t)
-				b.Test(t)
-			}}.run)
+			t.Run(b.Name, control{m: b.M, test: b.Test}.run)
 		}
 	}
 	verbose := *mutantAll || testing.Verbose()
-	for _, c := range mutantCases {
+	for _, c := range slices.Concat(mutantCases, moreStories) {
 		t.Run(c.name, func(t *testing.T) {
 			start := time.Now()
 			by := c.caught(t)
@@ -192,7 +211,7 @@ func TestMutants(t *testing.T) {
 			}
 		})
 	}
-	if !testing.Short() && !strings.Contains(flag.Lookup("test.run").Value.String(), "/") { // all cases have run
+	if !strings.Contains(flag.Lookup("test.run").Value.String(), "/") { // all cases have run
 		require.Empty(t, mutant.Unreached(), "no case runs these switches: give their mutants a story that does")
 	}
 }
@@ -203,9 +222,7 @@ func playSwitched(t *testing.T) {
 	overlay, err := mutant.Overlay("../..", dir)
 	require.NoError(t, err)
 	program := filepath.Join(dir, "switched.test")
-	// Few seeds take less time with the race detector than it takes to compile all dependencies without.
-	race := fmt.Sprint("-race=", testmain.Race() && testing.Short())
-	build := exec.CommandContext(t.Context(), "go", "test", "-c", race, "-vet=off", "-overlay", overlay, "-ldflags", "-w "+mutant.Switch, "-o", program, ".")
+	build := exec.CommandContext(t.Context(), "go", "test", "-c", "-race=false", "-vet=off", "-overlay", overlay, "-ldflags", "-w "+mutant.Switch, "-o", program, ".")
 	out, err := build.CombinedOutput()
 	require.NoError(t, err, "%s", out)
 
@@ -216,7 +233,7 @@ func playSwitched(t *testing.T) {
 			if _, part, ok := strings.Cut(f.Value.String(), "/"); ok {
 				args[1] += "/" + part
 			}
-		case "test.short", "test.v", "mutant.runs", "mutant.all", "sim.first", "sim.seeds":
+		case "test.v", "mutant.runs", "mutant.all", "sim.first", "sim.seeds":
 			args = append(args, "-"+f.Name+"="+f.Value.String())
 		}
 	})
@@ -234,15 +251,12 @@ const storyTries = 5
 // caught fails the test for a mutant that survives, and says what caught it.
 func (c mutantCase) caught(t *testing.T) (by string) {
 	t.Helper()
-	if c.story == nil {
-		testmain.Long(t)
-	}
 	if c.story != nil {
 		require.Empty(t, c.story(t), "with the guard")
 	}
 	mutant.Turn(c.m)
 	defer mutant.Turn(0)
-	if c.seeds > 0 && !testmain.Short(t) {
+	if c.seeds > 0 {
 		by = "simulator: " + simclient.MedianSeeds(func(run int) int {
 			_, broken, seed, _, _ := simclient.PlaySeeds(run*100_000, c.seeds, c.set, c.prepare)
 			require.NotEmpty(t, broken, "the mutant survived %d seeds", c.seeds)
@@ -297,34 +311,23 @@ var controls = []control{
 		require.NoError(t, bareMajority(t), "a second holder was expected")
 	}},
 	{"a real copy that lags, and back", mutant.NoInfo, func(t *testing.T) {
-		testmain.Long(t)
 		require.NoError(t, lagging(t), "a second holder was expected")
 	}},
 	{"a real Cluster's slots are taken over by a copy that lags", mutant.BucketSeal, func(t *testing.T) {
-		testmain.Long(t)
 		require.NoError(t, takenOver(t), "a second holder was expected")
 	}},
 	{"real sentinels promote a copy that lags", mutant.NoSeal, func(t *testing.T) {
-		testmain.Long(t)
 		runs := 2 * sentinelRuns(t)
 		doubles, _ := promoted(t, runs)
 		t.Logf("two holders, of %d promotions: %v", runs, doubles)
 		require.NotZero(t, doubles["lacked"], "two holders were expected")
 	}},
-	{"an answer is lost while a lease renews itself", mutant.UnbackedRenewal, fails(storyLostAnswerWhileRenewing)},
-	{"a holder has a shorter TTL than its rival", mutant.UnbackedRenewal, fails(storyShorterTTL)},
-	{"an Extend is shorter than what is left", mutant.UnbackedRenewal, fails(storyShortExtend)},
-	{"a lease had ended on an old master before that stood down", mutant.UnbackedRenewal, fails(storyAnyHeir)},
 	{"the search finds a renewal without backing", mutant.UnbackedRenewal, search.FindsCounterexample},
 	{"the search finds a late grant", mutant.LateGrant, search.FindsCounterexample},
 	{"the search finds a quorum of one", mutant.HalfQuorum, search.FindsCounterexample},
 	{"the search finds a validity from the answer", mutant.ValidFromReply, search.FindsCounterexample},
 	{"an answer of a real server is lost", mutant.UnbackedRenewal, failsOnServers(storyRealLostAnswer)},
 	{"a delete is late at a real server", mutant.LateUndo, failsOnServers(storyRealLateDelete)},
-	{"a replica's role is not read", mutant.NoInfo, fails(storyReplica)},
-	{"a waiter leaves its queue while the node is away", mutant.NoDebts, fails(storyOwedLeave)},
-	{"a process asks again right after it has woken another", mutant.NoStandBack, fails(storyNoGap)},
-	{"a woken caller loses or gives up", mutant.NoPassOn, fails(storyWokenInVain)},
 	{"readers and writers without quarantine", mutant.NoQuarantine, mixes},
 	{"readers and writers who join them", mutant.JoinsReaders, mixes},
 	{"writers who ask for no way", mutant.NoClaim, func(t *testing.T) {
@@ -356,31 +359,20 @@ var controls = []control{
 	{"a group with the quarantine of a plain master", mutant.NoLag, func(t *testing.T) { simclient.CutBreaks(t, node.DeposedFor) }},
 }
 
-// fails is the control of a story that is not the one in its mutant's case.
-func fails(story func(*testing.T) string) func(*testing.T) {
-	return func(t *testing.T) {
-		mutant.Guarded(func() { require.Empty(t, story(t), "with the guard") })
-		require.NotEmpty(t, story(t))
-	}
-}
-
-// failsOnServers is fails for a story that takes seconds, and has a test of its own with the guard.
+// failsOnServers is the control of a story that takes seconds, and has a test of its own with the guard.
 func failsOnServers(story func(*testing.T) string) func(*testing.T) {
 	return func(t *testing.T) {
-		testmain.Long(t)
 		require.NotEmpty(t, story(t))
 	}
 }
 
 func mixes(t *testing.T) {
-	testmain.Long(t)
 	require.NotEmpty(t, share(t, 300).sin)
 }
 
 // queues looks for what callers that queue run into, in so many seeds.
 func queues(seeds int) func(t *testing.T) {
 	return func(t *testing.T) {
-		testmain.Long(t)
 		t.Log(simclient.MedianSeeds(func(run int) int {
 			_, broken, seed, _, _ := simclient.PlaySeeds(run*seeds, seeds, sim.Settings{}, simclient.Fairly)
 			require.NotEmpty(t, broken, "the mutant survived %d seeds", seeds)

@@ -10,7 +10,6 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/protocol"
 	"github.com/redlock-go/redlock/internal/core/vote"
-	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 // This file visits every state that the library's protocol.State can reach in the world of world.go.
@@ -90,7 +89,6 @@ func search(scope *searchScope) (states int, counterexample []string) {
 
 // FindsCounterexample is the control of the search: without a guard it has to find a counterexample.
 func FindsCounterexample(t *testing.T) {
-	testmain.Long(t)
 	_, counterexample := search(&searchScope{ttls: []uint8{2}, forgetful: 1})
 	require.NotEmpty(t, counterexample)
 	t.Logf("%d steps:\n%s", len(counterexample)-1, strings.Join(counterexample, "\n"))
