@@ -7,7 +7,7 @@
 // arguments, names such a file of an earlier run, and leaves out what passed there.
 //
 // What asks for it (testmain.Plain) runs without the race detector, in the time that the
-// tests of later modules leave.
+// other tests leave.
 package main
 
 import (
@@ -60,16 +60,46 @@ func findModules(root string) (modules []string, err error) {
 	return modules, err
 }
 
-// modulesAtOnce lets one module compile, or work, while another waits for its servers.
-const modulesAtOnce = 2
+// job is one go test command.
+type job struct {
+	module   string
+	packages []string
+}
 
-// packagesAtOnce is how many packages of a module are tested at a time. The long tests make loads of
-// their own and time failovers, so each package has a core for itself.
-func packagesAtOnce(flags []string, cores int) int {
-	if slices.Contains(flags, "-short") {
-		return cores
+// jobsAtOnce lets one job compile, or work, while another waits for its servers.
+const jobsAtOnce = 2
+
+// slowestModule begins first, or it would run on alone when all others have ended.
+const slowestModule = "chaos_test"
+
+// planJobs returns the jobs in the order in which they begin: for the packages in left, or for all if that is nil.
+// Short tests take turns on the cores, so a module is one job. Long tests make loads of their own and time
+// failovers, so each package is one.
+func planJobs(modules []string, left map[string]bool, short bool) (jobs []job, err error) {
+	for _, module := range modules {
+		if short && left == nil {
+			jobs = append(jobs, job{module, []string{"./..."}}) // which also compiles what has no tests
+			continue
+		}
+		out, err := exec.Command("go", "-C", module, "list", "-e", "-f", "{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}", "./...").Output()
+		if err != nil {
+			return nil, fmt.Errorf("go list in %s: %w", module, err)
+		}
+		packages := slices.DeleteFunc(strings.Fields(string(out)), func(pkg string) bool { return left != nil && !left[pkg] })
+		switch {
+		case short && len(packages) > 0:
+			jobs = append(jobs, job{module, packages})
+		case !short:
+			at := len(jobs)
+			if module == slowestModule {
+				at = 0
+			}
+			for i, pkg := range packages {
+				jobs = slices.Insert(jobs, at+i, job{module, []string{pkg}})
+			}
+		}
 	}
-	return max(cores/modulesAtOnce, 1)
+	return jobs, nil
 }
 
 // compileShared compiles what every module needs, which two go commands at once would do twice.
@@ -94,16 +124,21 @@ func testAll(modules, flags []string, left map[string]bool) error {
 	all := newReport(os.Stdout, times)
 	cores := runtime.GOMAXPROCS(0)
 	compileShared(flags)
-	flags = slices.Concat([]string{fmt.Sprintf("-p=%d", packagesAtOnce(flags, cores)), fmt.Sprintf("-parallel=%d", perCore*cores)}, flags)
-	places := make(chan struct{}, modulesAtOnce)
+	jobs, err := planJobs(modules, left, slices.Contains(flags, "-short"))
+	if err != nil {
+		return err
+	}
+	flags = slices.Concat([]string{fmt.Sprintf("-parallel=%d", perCore*cores)}, flags)
+	places := make(chan struct{}, jobsAtOnce)
 	var running sync.WaitGroup
-	for _, module := range modules {
+	for _, j := range jobs {
 		places <- struct{}{}
 		running.Go(func() {
-			plain, err := testModule(all, module, flags, left)
+			plain := make(map[string][]string) // tests that are to run without the race detector, by their package
+			err := goTest(all, slices.Concat([]string{"go", "-C", j.module, "test", "-json"}, flags, j.packages), plain)
 			<-places
-			if err = errors.Join(err, testPlain(all, module, flags, plain)); err != nil {
-				all.problem(module, err)
+			if err = errors.Join(err, testPlain(all, j.module, flags, plain)); err != nil {
+				all.problem(j.module, err)
 			}
 		})
 	}
@@ -114,17 +149,6 @@ func testAll(modules, flags []string, left map[string]bool) error {
 // perCore is how many tests that may run side by side do so for each core: most of them wait.
 const perCore = 2
 
-// testModule runs the tests of one module. It returns those that are to run without the race
-// detector, by their package.
-func testModule(all *report, module string, flags []string, left map[string]bool) (plain map[string][]string, err error) {
-	packages, err := packagesOf(module, left)
-	if err != nil || len(packages) == 0 {
-		return nil, err
-	}
-	plain = make(map[string][]string)
-	return plain, goTest(all, slices.Concat([]string{"go", "-C", module, "test", "-json"}, flags, packages), plain)
-}
-
 // testPlain runs tests without the race detector. Their time is virtual, so they yield to all others.
 func testPlain(all *report, module string, flags []string, plain map[string][]string) (err error) {
 	command := slices.Concat([]string{"nice", "-n", "10", "go", "-C", module, "test", "-json"}, flags, []string{"-race=false", "-timeout=2h"})
@@ -132,15 +156,6 @@ func testPlain(all *report, module string, flags []string, plain map[string][]st
 		err = errors.Join(err, goTest(all, append(command, "-run=^("+strings.Join(tests, "|")+")$", pkg), nil))
 	}
 	return err
-}
-
-// packagesOf are those of a module that are in left, or all of them where that is nil.
-func packagesOf(module string, left map[string]bool) ([]string, error) {
-	if left == nil {
-		return []string{"./..."}, nil
-	}
-	out, err := exec.Command("go", "-C", module, "list", "./...").Output()
-	return slices.DeleteFunc(strings.Fields(string(out)), func(pkg string) bool { return !left[pkg] }), err
 }
 
 // goTest runs a go test -json and reads what it says. Tests that are to run without the race

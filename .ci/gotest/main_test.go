@@ -4,6 +4,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -38,5 +39,25 @@ func TestMakeKnowsTheModules(t *testing.T) {
 	out, err := exec.CommandContext(t.Context(), "make", "--no-print-directory", "--eval=modules: ; @echo $(MODULES)", "modules").Output()
 	if got := strings.Fields(string(out)); err != nil || !slices.Equal(got, want) {
 		t.Errorf("make has %q, %v; go test has %q", got, err, want)
+	}
+}
+
+func TestLongJobsArePackagesWithTheSlowestFirst(t *testing.T) {
+	t.Chdir("../..")
+	const root = "github.com/redlock-go/redlock"
+	modules := []string{".", "bench", slowestModule}
+	left := map[string]bool{root + "/test/lock": true, root + "/test/nodes": true, root + "/chaos_test": true}
+	for name, c := range map[string]struct {
+		left  map[string]bool
+		short bool
+		want  []job
+	}{
+		"long":           {left, false, []job{{slowestModule, []string{root + "/chaos_test"}}, {".", []string{root + "/test/lock"}}, {".", []string{root + "/test/nodes"}}}},
+		"short":          {nil, true, []job{{".", []string{"./..."}}, {"bench", []string{"./..."}}, {slowestModule, []string{"./..."}}}},
+		"short and left": {left, true, []job{{".", []string{root + "/test/lock", root + "/test/nodes"}}, {slowestModule, []string{root + "/chaos_test"}}}},
+	} {
+		if got, err := planJobs(modules, c.left, c.short); err != nil || !reflect.DeepEqual(got, c.want) {
+			t.Errorf("%s: jobs %v, %v, want %v", name, got, err, c.want)
+		}
 	}
 }
