@@ -55,12 +55,7 @@ func laggingCopy(t *testing.T, n int) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// Acquire returns at a quorum. If the rival reached the last node first, the lease would lack it, and the
-	// delete below would take the lease's quorum away.
-	for _, addr := range addrs {
-		c := admin(t, addr)
-		eventually(t, 2*time.Second, "the lock on every node", func() bool { return get(t, c, "lock:n") == lease.Token() })
-	}
+	awaitEveryNode(t, addrs, lease)
 	if _, err := rival.TryAcquire(t.Context(), "n"); !errors.Is(err, redlock.ErrHeld) {
 		t.Fatalf("the rival before the fault: %v, want ErrHeld", err)
 	}
@@ -114,6 +109,16 @@ func laggingCopy(t *testing.T, n int) {
 		t.Errorf("Release: %v", err)
 	}
 	_ = lease.Release(t.Context())
+}
+
+// awaitEveryNode waits until all nodes have the lease's key. Acquire returns at a quorum: if a rival reached the
+// last node first, the lease would lack that node, and deleting one more key would take its quorum away.
+func awaitEveryNode(t *testing.T, addrs []string, lease *redlock.Lease) {
+	t.Helper()
+	for _, addr := range addrs {
+		c := admin(t, addr)
+		eventually(t, 2*time.Second, "the lock on every node", func() bool { return get(t, c, "lock:n") == lease.Token() })
+	}
 }
 
 // follow makes a server the replica of another, and waits for the data.
