@@ -15,7 +15,6 @@ import (
 // holder's renewal puts the key back there, so the holder does not even notice.
 func TestForgetfulNodeMakesNoSecondHolder(t *testing.T) {
 	testmain.Long(t)
-	t.Parallel()
 	const ttl = 3 * time.Second // for a restart and two renewals
 	const q = ttl + ttl/100 + 2*time.Second
 	servers, addrs := startServers(t, 3)
@@ -88,7 +87,6 @@ func TestForgetfulNodeMakesNoSecondHolder(t *testing.T) {
 // must have ended before they grant again, also when all of them forgot.
 func TestAllNodesForget(t *testing.T) {
 	testmain.Long(t)
-	t.Parallel()
 	const ttl = time.Second
 	servers, addrs := startServers(t, 3)
 	initNodes(t, addrs, settings(ttl)...)

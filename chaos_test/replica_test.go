@@ -25,7 +25,6 @@ const sealKey = "redlock:seal:lock:"
 // that looks at the seal alone grants the name twice here; it was tried.
 func TestReplicaOfALaggingCopyAndBack(t *testing.T) {
 	testmain.Long(t)
-	t.Parallel()
 	for _, n := range []int{1, 3} {
 		t.Run(fmt.Sprintf("N=%d", n), func(t *testing.T) {
 			t.Parallel()
