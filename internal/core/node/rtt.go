@@ -31,3 +31,16 @@ func (r *RoundTrip) Least() time.Duration {
 	}
 	return r.current
 }
+
+// RoundTrip returns what the link to the node takes; of a Cluster's vote, the longest. It is 0 before the first answer.
+func (v *Voter) RoundTrip() (d time.Duration) {
+	if v.Buckets != nil {
+		for _, b := range v.Buckets.All {
+			d = max(d, b.RoundTrip())
+		}
+		return d
+	}
+	v.Mu.Lock()
+	defer v.Mu.Unlock()
+	return v.State.RTT.Least()
+}

@@ -326,3 +326,11 @@ func (s *Set) ServesAt(i int, name, bucket string) *node.Voter {
 	}
 	return s.Voters[i].Of(s.Spot(name, bucket))
 }
+
+// RoundTrip returns the measured round trip to the farthest node, and 0 before the first answer.
+func (s *Set) RoundTrip() (d time.Duration) {
+	for _, v := range s.Voters {
+		d = max(d, v.RoundTrip())
+	}
+	return d
+}
