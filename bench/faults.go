@@ -168,12 +168,12 @@ const late = 20 * time.Millisecond
 func runS6(ctx context.Context, p *plan, n int) (*record, error) {
 	r := newRecord("S6", n)
 	err := p.turns(n, func(round int, m maker) error {
-		var d *delayer
+		var d *link
 		far := round % n
 		before := runtime.NumGoroutine()
 		via := func(addrs []string) (out []string, err error) {
 			out = append(out, addrs...)
-			d, err = newDelayer(ctx, addrs[far], late)
+			d, err = newLink(ctx, addrs[far], 0, late)
 			if err == nil {
 				out[far] = d.addr()
 			}

@@ -67,7 +67,7 @@ func runS11(ctx context.Context, p *plan, n int) (*record, error) {
 	defer func() { _ = srv.close() }()
 	far := make([]string, n)
 	for i, addr := range srv.addrs {
-		d, err := newDelayer(ctx, addr, away)
+		d, err := newLink(ctx, addr, 0, away)
 		if err != nil {
 			return nil, err
 		}
