@@ -1,9 +1,10 @@
-// Command bench measures this library against a hand-written floor and against
-// redsync, on redis-servers that it starts on loopback. README.md says what the
-// columns mean.
+// Command bench measures this library beside its peers on redis-servers that it
+// starts: first over links with a delay, then on loopback. README.md says what
+// the columns mean.
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -35,6 +36,7 @@ type options struct {
 	json, cpu, mem       string
 	hung, full, long     bool
 	capacity             bool
+	rtt                  time.Duration
 	only, implementation *regexp.Regexp
 }
 
@@ -44,8 +46,9 @@ func parse(args []string, stderr io.Writer) (*options, error) {
 	f.SetOutput(stderr)
 	f.IntVar(&o.rounds, "rounds", fullRounds, "rounds; fewer than 7 prove nothing")
 	f.IntVar(&o.pairs, "n", 0, "pairs a round and implementation in S1; the other scenarios scale along (default 400; with -full 1000)")
-	f.IntVar(&o.nodes, "nodes", 0, "only the scenarios' parts with so many nodes; 0: all of them")
-	f.StringVar(&o.scenarios, "run", "", "regular expression of the scenarios to run, as S1|S2")
+	f.IntVar(&o.nodes, "nodes", 0, "only the loopback scenarios' parts with so many nodes; 0: all of them")
+	f.StringVar(&o.scenarios, "run", "", "regular expression of the scenarios to run, as S1|S2; ^N is the network section")
+	f.DurationVar(&o.rtt, "rtt", newNetworkPlan().rtt, "round trip of the links in the network section")
 	f.StringVar(&o.impls, "impl", "", "regular expression of the implementations to run; without the floor there are no ratios")
 	f.StringVar(&o.json, "json", "", "write every value of every round to this file")
 	f.StringVar(&o.cpu, "cpuprofile", "", "write a CPU profile of the whole run to this file")
@@ -63,8 +66,8 @@ func parse(args []string, stderr io.Writer) (*options, error) {
 	default:
 		o.pairs = 400
 	}
-	if err == nil && (o.rounds < 1 || o.pairs < 1 || f.NArg() > 0) {
-		err = errors.New("bench: -rounds and -n must be at least 1, and there are no arguments")
+	if err == nil && (o.rounds < 1 || o.pairs < 1 || o.rtt < time.Millisecond || f.NArg() > 0) {
+		err = errors.New("bench: -rounds and -n must be at least 1, -rtt at least 1ms, and there are no arguments")
 		_, _ = fmt.Fprintln(stderr, err)
 	}
 	if err != nil {
@@ -95,23 +98,30 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	}
 	p := newPlan(o.rounds, o.pairs)
 	p.nodes, p.hung, p.full, p.long.only, p.progress = o.nodes, o.hung, o.full, o.long, stderr
+	p.network.rtt = o.rtt
 	p.makers = slices.DeleteFunc(p.makers, func(m maker) bool { return !o.implementation.MatchString(m.name) })
 	stop, err := o.profile()
 	if err != nil {
 		_, _ = fmt.Fprintln(stderr, err)
 		return 1
 	}
+	network, err := p.runNetwork(ctx, o.only)
+	if network != nil {
+		network.print(stdout)
+	}
 	start := time.Now()
-	records, err := p.runAll(ctx, o.only)
-	err = errors.Join(err, stop())
-	_, _ = fmt.Fprintf(stdout, "%s, %d CPUs shared with the servers, %d rounds of %d pairs, %.0f s\n\n",
-		runtime.Version(), runtime.NumCPU(), p.rounds, p.pairs, time.Since(start).Seconds())
-	missed := printTable(stdout, &p, records)
-	_, _ = fmt.Fprintf(stdout, "\n%d targets missed. Values are medians over the rounds (worst, for what must not be); "+
-		"ratios are taken within a round. Reached: within 5 %%.\n", missed)
+	records, loopbackErr := p.runAll(ctx, o.only)
+	err = errors.Join(cmp.Or(err, loopbackErr), stop())
+	if network == nil || len(records) > 0 {
+		_, _ = fmt.Fprintf(stdout, "On loopback: %s, %d CPUs shared with the servers, %d rounds of %d pairs, %.0f s\n\n",
+			runtime.Version(), runtime.NumCPU(), p.rounds, p.pairs, time.Since(start).Seconds())
+		missed := printTable(stdout, &p, records)
+		_, _ = fmt.Fprintf(stdout, "\n%d targets missed. Values are medians over the rounds (worst, for what must not be); "+
+			"ratios are taken within a round. Reached: within 5 %%.\n", missed)
+	}
 	bad := problems(stdout, records)
 	if o.json != "" {
-		err = errors.Join(err, writeJSON(o.json, &p, records))
+		err = errors.Join(err, writeJSON(o.json, &p, network, records))
 	}
 	if err != nil {
 		_, _ = fmt.Fprintln(stderr, "bench:", err)
@@ -122,7 +132,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	return 0
 }
 
-// runAll runs the scenarios that only matches.
+// runAll runs the loopback scenarios that only matches.
 func (p *plan) runAll(ctx context.Context, only *regexp.Regexp) (all []*record, err error) {
 	list := scenarios()
 	if p.long.only {

@@ -153,14 +153,15 @@ func problems(w io.Writer, records []*record) (ours int) {
 
 // output is the JSON file.
 type output struct {
-	Go      string    `json:"go"`
-	CPUs    int       `json:"cpus"`
-	Rounds  int       `json:"rounds"`
-	Records []*record `json:"records"`
+	Go      string         `json:"go"`
+	CPUs    int            `json:"cpus"`
+	Rounds  int            `json:"rounds"`
+	Network *networkReport `json:"network,omitempty"`
+	Records []*record      `json:"records"`
 }
 
-func writeJSON(path string, p *plan, records []*record) error {
-	text, err := json.MarshalIndent(output{runtime.Version(), runtime.NumCPU(), p.rounds, records}, "", "  ")
+func writeJSON(path string, p *plan, network *networkReport, records []*record) error {
+	text, err := json.MarshalIndent(output{runtime.Version(), runtime.NumCPU(), p.rounds, network, records}, "", "  ")
 	if err != nil {
 		return err
 	}

@@ -22,6 +22,7 @@ type plan struct {
 	nodes      int           // only this number of them; 0 = all
 	full       bool          // all numbers of nodes
 	long       long
+	network    networkPlan
 	contention time.Duration // of each look for overlaps
 	hung       bool          // S4 with redsync's defaults too
 	makers     []maker
@@ -48,8 +49,8 @@ func newPlan(rounds, pairs int) plan {
 			queue: queue{waiters: 2000, hold: time.Minute},
 			siege: siege{contest{id: "L3", processes: 4, workers: 8, hold: time.Millisecond}, 5 * time.Second},
 		},
-		contention: 200 * time.Millisecond,
-		makers:     makers(), progress: io.Discard,
+		contention: 200 * time.Millisecond, network: newNetworkPlan(),
+		makers: makers(), progress: io.Discard,
 	}
 }
 

@@ -1,0 +1,252 @@
+package main
+
+import (
+	"context"
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/chaos/redisproc"
+)
+
+// kind is a kind of deployment, by its name in the table.
+type kind string
+
+const (
+	kindPlain    kind = "plain"    // three independent servers
+	kindTLS      kind = "TLS"      // the same over TLS
+	kindEndpoint kind = "endpoint" // one address over TLS, as a managed Redis has
+	kindSentinel kind = "Sentinel" // a master and three sentinels
+	kindCluster  kind = "Cluster"  // three masters
+)
+
+var kinds = []kind{kindPlain, kindTLS, kindEndpoint, kindSentinel, kindCluster}
+
+// masterName is how the sentinels know their master.
+const masterName = "bench"
+
+// deployment is running servers. All measurements share them, each through links of its own.
+type deployment struct {
+	kind    kind
+	procs   []*redisproc.Server
+	servers []string    // the addresses of all servers
+	given   []string    // the addresses that clients are configured with
+	tls     *tls.Config // of clients; nil without TLS
+}
+
+// startDeployments starts and seals one deployment of each kind, side by side:
+// Sentinel and Cluster each need seconds to agree.
+func startDeployments(ctx context.Context) (all map[kind]*deployment, stop func(), err error) {
+	all = make(map[kind]*deployment)
+	errs := make([]error, len(kinds))
+	var wg sync.WaitGroup
+	for i, k := range kinds {
+		d := &deployment{kind: k}
+		all[k] = d
+		wg.Go(func() {
+			err := d.start(ctx)
+			if err == nil {
+				err = d.seal(ctx)
+			}
+			if err != nil {
+				errs[i] = fmt.Errorf("starting %s: %w", k, err)
+			}
+		})
+	}
+	wg.Wait()
+	stop = func() {
+		for _, d := range all {
+			for _, s := range d.procs {
+				_ = s.Close()
+			}
+		}
+	}
+	if err := errors.Join(errs...); err != nil {
+		stop()
+		return nil, nil, err
+	}
+	return all, stop, nil
+}
+
+func (d *deployment) start(ctx context.Context) (err error) {
+	switch d.kind {
+	case kindTLS:
+		return d.startTLS(ctx, 3)
+	case kindEndpoint:
+		return d.startTLS(ctx, 1)
+	case kindSentinel:
+		// Without a replica a busy machine cannot cause a failover.
+		g, err := redisproc.StartGroup(ctx, masterName, 0, 3)
+		if err != nil {
+			return err
+		}
+		d.procs, d.given = slices.Concat(g.Servers(), g.Sentinels), g.Addrs()
+	case kindCluster:
+		c, err := redisproc.StartCluster(ctx, 3, 0)
+		if err != nil {
+			return err
+		}
+		d.procs = c.Servers()
+	default:
+		d.procs, err = redisproc.StartN(ctx, 3, redisproc.Options{})
+	}
+	for _, s := range d.procs {
+		d.servers = append(d.servers, s.Addr())
+	}
+	if d.given == nil {
+		d.given = d.servers
+	}
+	return err
+}
+
+func (d *deployment) startTLS(ctx context.Context, n int) error {
+	dir, err := os.MkdirTemp("", "redlock-bench-")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(dir) // a server reads its certificate when it starts
+	file := filepath.Join(dir, "server.pem")
+	if d.tls, err = writeCertificate(file); err != nil {
+		return err
+	}
+	for failures := 0; len(d.procs) < n; {
+		addr, s, err := startTLSServer(ctx, file)
+		if err == nil {
+			d.procs, d.servers = append(d.procs, s), append(d.servers, addr)
+		} else if failures++; failures == 3 { // a free port may be taken before the server binds it
+			return err
+		}
+	}
+	d.given = d.servers
+	return nil
+}
+
+func startTLSServer(ctx context.Context, pemFile string) (addr string, s *redisproc.Server, err error) {
+	ln, err := new(net.ListenConfig).Listen(ctx, "tcp", "127.0.0.1:0")
+	if err != nil {
+		return "", nil, err
+	}
+	addr = ln.Addr().String()
+	_ = ln.Close()
+	_, port, _ := net.SplitHostPort(addr)
+	s, err = redisproc.Start(ctx, redisproc.Options{Args: []string{
+		"--tls-port", port, "--tls-cert-file", pemFile, "--tls-key-file", pemFile, "--tls-auth-clients", "no",
+	}})
+	return addr, s, err
+}
+
+// writeCertificate writes a self-signed certificate with its key, and returns a configuration that trusts it.
+func writeCertificate(file string) (*tls.Config, error) {
+	const name = "bench.test"
+	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	if err != nil {
+		return nil, err
+	}
+	template := &x509.Certificate{DNSNames: []string{name}, NotAfter: time.Now().Add(24 * time.Hour)}
+	cert, certErr := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
+	private, keyErr := x509.MarshalPKCS8PrivateKey(key)
+	if err := errors.Join(certErr, keyErr); err != nil {
+		return nil, err
+	}
+	text := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cert})
+	roots := x509.NewCertPool()
+	roots.AppendCertsFromPEM(text)
+	text = append(text, pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: private})...)
+	return &tls.Config{RootCAs: roots, ServerName: name}, os.WriteFile(file, text, 0o600)
+}
+
+// seal runs Init without a delay, so that a library that cannot connect from afar still gets its rows.
+func (d *deployment) seal(ctx context.Context) error {
+	r, err := d.route(ctx, 0)
+	if err != nil {
+		return err
+	}
+	defer r.close()
+	l, err := newLocker(r.nodes(), redlock.WithNodeTimeout(5*time.Second))
+	if err != nil {
+		return err
+	}
+	return errors.Join(l.Init(ctx), l.Close())
+}
+
+// oneAddress is the deployment for clients that have to discover all servers but the first.
+func (d *deployment) oneAddress() *deployment {
+	c := *d
+	c.given = d.given[:1]
+	return &c
+}
+
+// route is one client's links to the servers of a deployment, so what they count is that client's alone.
+type route struct {
+	*deployment
+	links []*link // in the order of the servers
+}
+
+// route puts server i at a distance of rtts[i]; the last of rtts is also that of all further servers.
+func (d *deployment) route(ctx context.Context, rtts ...time.Duration) (*route, error) {
+	r := &route{deployment: d}
+	for i, addr := range d.servers {
+		rtt := rtts[min(i, len(rtts)-1)]
+		l, err := newLink(ctx, addr, rtt/2, rtt/2)
+		if err != nil {
+			r.close()
+			return nil, err
+		}
+		r.links = append(r.links, l)
+	}
+	return r, nil
+}
+
+// dial is the dialer of every client, so that a server that it discovers is behind a link, too.
+// By go-redis' convention a dialer does the TLS handshake itself.
+func (r *route) dial(ctx context.Context, _, addr string) (net.Conn, error) {
+	i := slices.Index(r.servers, addr)
+	if i < 0 {
+		return nil, fmt.Errorf("%s is no server of this deployment", addr)
+	}
+	conn, err := r.links[i].dial(ctx)
+	if err != nil || r.tls == nil {
+		return conn, err
+	}
+	secure := tls.Client(conn, r.tls)
+	if err := secure.HandshakeContext(ctx); err != nil {
+		_ = conn.Close()
+		return nil, err
+	}
+	return secure, nil
+}
+
+// most is the highest count of any link.
+func (r *route) most(count func(*link) int64) (n int64) {
+	for _, l := range r.links {
+		n = max(n, count(l))
+	}
+	return n
+}
+
+// totals are the connections opened and the commands sent so far, to all servers.
+func (r *route) totals() (opened, commands int64) {
+	for _, l := range r.links {
+		opened += l.opened.Load()
+		commands += l.commands.Load()
+	}
+	return opened, commands
+}
+
+func (r *route) close() {
+	for _, l := range r.links {
+		l.close()
+	}
+}

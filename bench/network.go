@@ -1,0 +1,190 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// networkPlan is how much the network section measures.
+type networkPlan struct {
+	rtt, far     time.Duration // the round trip of the links; far is that of N4
+	few, many    int           // callers
+	warm, window int           // round trips before callers count, and in which they do
+	repeats      int           // of what is over in an instant; the median counts
+	rest         time.Duration // after which a client is idle
+	tick         time.Duration // between the locks of N6
+	ticks        int           // that N6 and N7 measure, after the rest
+	limit        time.Duration // of a lock and its release, after which they have failed
+}
+
+func newNetworkPlan() networkPlan {
+	return networkPlan{
+		rtt: 40 * time.Millisecond, far: 200 * time.Millisecond, few: 64, many: 512, warm: 25, window: 50, repeats: 3,
+		rest: 15 * time.Second, tick: time.Second, ticks: 15, limit: 5 * time.Second,
+	}
+}
+
+// task is one measurement of one implementation.
+type task func(ctx context.Context)
+
+// network is one run of the network section. Its scenarios first add their rows, which fixes
+// the order of the table, and the tasks that fill them.
+type network struct {
+	networkPlan
+	at    map[kind]*deployment
+	impls []string
+	rows  []*row
+	locks atomic.Int64
+
+	// Tasks are grouped by the CPU that they take, so that none is timed beside much of another's work.
+	idle  []task // mostly asleep: beside all others
+	light []task // single callers, side by side
+	busy  []task // few callers, side by side
+	heavy []task // many callers, one task at a time
+}
+
+// networkScenario is some rows of the network table.
+type networkScenario struct {
+	id  string
+	add func(n *network, id string)
+}
+
+func networkScenarios() []networkScenario {
+	return []networkScenario{
+		{"N0", (*network).addBaseline},
+		{"N1", (*network).addLatency},
+		{"N2", (*network).addBurst},
+		{"N3", (*network).addShortJob},
+		{"N4", (*network).addFirstTry},
+		{"N5", (*network).addConnections},
+		{"N6", (*network).addRareLocks},
+		{"N7", (*network).addIdle},
+	}
+}
+
+// runNetwork runs the network scenarios that only matches, and returns nil if there is none.
+// A client that fails is no error: its rows say so.
+func (p *plan) runNetwork(ctx context.Context, only *regexp.Regexp) (*networkReport, error) {
+	list := slices.DeleteFunc(networkScenarios(), func(s networkScenario) bool { return !only.MatchString(s.id) })
+	n := &network{networkPlan: p.network}
+	for _, name := range []string{nameRedlock, nameRedsync, nameRueidislock} {
+		if slices.ContainsFunc(p.makers, func(m maker) bool { return m.name == name }) {
+			n.impls = append(n.impls, name)
+		}
+	}
+	if len(list) == 0 || len(n.impls) == 0 || p.long.only || p.nodes > 0 {
+		return nil, nil //nolint:nilnil // nothing was asked for
+	}
+	fmt.Fprintf(p.progress, "N: over links with a round trip of %v …\n", n.rtt)
+	start := time.Now()
+	at, stop, err := startDeployments(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer stop()
+	n.at = at
+	for _, s := range list {
+		s.add(n, s.id)
+	}
+	var idle sync.WaitGroup
+	idle.Go(func() { together(ctx, n.idle) })
+	together(ctx, n.light)
+	together(ctx, n.busy)
+	for _, t := range n.heavy {
+		t(ctx)
+	}
+	idle.Wait()
+	if ctx.Err() != nil {
+		return nil, ctx.Err()
+	}
+	return &networkReport{RTT: n.rtt.Seconds() * 1000, Rows: n.rows, impls: n.impls, took: time.Since(start)}, nil
+}
+
+func together(ctx context.Context, tasks []task) {
+	var wg sync.WaitGroup
+	for _, t := range tasks {
+		wg.Go(func() { t(ctx) })
+	}
+	wg.Wait()
+}
+
+func (n *network) row(id, metric, unit string, target *float64) *row {
+	r := &row{Scenario: id, Metric: metric, Unit: unit, Target: target, Figures: make(map[string]*figure)}
+	n.rows = append(n.rows, r)
+	return r
+}
+
+// measurement returns one value for each of its rows, or none; with both values and an error, some calls failed.
+type measurement func(ctx context.Context, impl string) ([]float64, error)
+
+// tasks returns a task for each of impls that this run includes, which puts the values of m into rows.
+func (n *network) tasks(impls []string, rows []*row, m measurement) (all []task) {
+	for _, impl := range impls {
+		if !slices.Contains(n.impls, impl) {
+			continue
+		}
+		figures := make([]figure, len(rows))
+		for i, r := range rows {
+			r.Figures[impl] = &figures[i]
+		}
+		all = append(all, func(ctx context.Context) {
+			values, err := m(ctx, impl)
+			for i := range figures {
+				if i < len(values) {
+					figures[i].Value = &values[i]
+				}
+				if err != nil {
+					figures[i].Error = err.Error()
+				}
+			}
+		})
+	}
+	return all
+}
+
+// connect opens a client with links of its own. done closes both.
+func connect(ctx context.Context, impl string, d *deployment, s settings, rtts ...time.Duration) (c remote, r *route, done func(), err error) {
+	if r, err = d.route(ctx, rtts...); err != nil {
+		return c, nil, nil, err
+	}
+	if c, err = remotes[impl](r, s); err != nil {
+		r.close()
+		return c, nil, nil, err
+	}
+	return c, r, func() { c.close(); r.close() }, nil
+}
+
+// timing is the latency of an acquire and of its release.
+type timing struct{ acquire, release time.Duration }
+
+// pair acquires a lock that nobody has held, holds it for a time, and releases it.
+func (n *network) pair(ctx context.Context, c remote, hold time.Duration) (t timing, err error) {
+	ctx, cancel := context.WithTimeout(ctx, n.limit+hold)
+	defer cancel()
+	name := "N-" + strconv.FormatInt(n.locks.Add(1), 10)
+	start := time.Now()
+	release, err := c.acquire(ctx, name)
+	if err != nil {
+		return t, err
+	}
+	t.acquire = time.Since(start)
+	pause(ctx, hold)
+	start = time.Now()
+	err = release()
+	t.release = time.Since(start)
+	return t, err
+}
+
+// trips is a time in round trips.
+func (n *network) trips(d time.Duration) float64 { return float64(d) / float64(n.rtt) }
+
+// quantile is the p-th quantile in round trips.
+func (n *network) quantile(took []time.Duration, p float64) float64 {
+	return micros(took, p) * n.trips(time.Microsecond)
+}

@@ -1,0 +1,345 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/redlock-go/redlock"
+)
+
+// The units of the network table.
+const (
+	unitTrips     = "RTT"
+	unitKB        = "KB"
+	unitCount     = ""
+	unitPerSecond = "/s"
+)
+
+// addBaseline is what the links add to their nominal round trip: timers fire late.
+func (n *network) addBaseline(id string) {
+	rows := []*row{n.row(id, "baseline: a PING without any library, p50", unitTrips, nil)}
+	n.light = append(n.light, n.tasks([]string{nameRedlock}, rows, func(ctx context.Context, _ string) ([]float64, error) {
+		r, err := n.at[kindPlain].route(ctx, n.rtt)
+		if err != nil {
+			return nil, err
+		}
+		defer r.close()
+		conn, err := r.links[0].dial(ctx)
+		if err != nil {
+			return nil, err
+		}
+		defer conn.Close()
+		took, err := roundTrips(conn, n.warm)
+		return []float64{n.quantile(took, 0.5)}, err
+	})...)
+}
+
+// addLatency measures Acquire and Release of free locks under many callers.
+func (n *network) addLatency(id string) {
+	ours := []string{nameRedlock}
+	for _, callers := range []int{n.few, n.many} {
+		for _, v := range []struct {
+			name  string
+			impls []string
+			s     settings
+			dead  bool
+		}{
+			{"", n.impls, settings{pool: callers}, false},
+			{", WithFencing", ours, settings{option: redlock.WithFencing()}, false},
+			{", WithFair", ours, settings{option: redlock.WithFair()}, false},
+			{", nearest node dead", []string{nameRedlock, nameRedsync}, settings{pool: callers, failFast: true}, true},
+		} {
+			var rows []*row
+			for _, call := range []string{"Acquire", "Release"} {
+				metric := fmt.Sprintf("%s, %d callers%s", call, callers, v.name)
+				rows = append(rows, n.row(id, metric+", p50", unitTrips, new(1.1)), n.row(id, metric+", p99", unitTrips, new(1.3)))
+			}
+			tasks := n.tasks(v.impls, rows, func(ctx context.Context, impl string) ([]float64, error) {
+				return n.latency(ctx, impl, v.s, callers, v.dead)
+			})
+			if callers == n.few {
+				n.busy = append(n.busy, tasks...)
+			} else {
+				n.heavy = append(n.heavy, tasks...)
+			}
+		}
+	}
+}
+
+func (n *network) latency(ctx context.Context, impl string, s settings, callers int, dead bool) ([]float64, error) {
+	rtts := []time.Duration{n.rtt}
+	if dead { // the farthest node completes the quorum, so its round trip is the unit
+		rtts = []time.Duration{n.rtt / 4, n.rtt / 2, n.rtt}
+	}
+	c, r, done, err := connect(ctx, impl, n.at[kindPlain], s, rtts...)
+	if err != nil {
+		return nil, err
+	}
+	defer done()
+	if _, err := n.pair(ctx, c, 0); err != nil {
+		return nil, err
+	}
+	if dead {
+		r.links[0].close()
+	}
+	var acquire, release []time.Duration
+	err = n.load(ctx, c, callers, func(t timing) {
+		acquire, release = append(acquire, t.acquire), append(release, t.release)
+	})
+	if len(acquire) == 0 {
+		return nil, err
+	}
+	return []float64{n.quantile(acquire, 0.5), n.quantile(acquire, 0.99), n.quantile(release, 0.5), n.quantile(release, 0.99)}, err
+}
+
+// load runs callers, and passes each pair that began after the warm-up to count, one at a time.
+// Callers rest and hold for random times: in step they would share batches as real ones do not.
+func (n *network) load(ctx context.Context, c remote, callers int, count func(timing)) error {
+	warm := time.Now().Add(time.Duration(n.warm) * n.rtt)
+	end := warm.Add(time.Duration(n.window) * n.rtt)
+	var mu sync.Mutex
+	var pairs, failed int
+	var first error
+	caller := func(ctx context.Context) {
+		// Each caller counts at least once, however slow the client is.
+		for counts := false; (!counts || time.Now().Before(end)) && pause(ctx, rand.N(4*n.rtt)); {
+			counts = time.Now().After(warm)
+			t, err := n.pair(ctx, c, rand.N(2*n.rtt))
+			if !counts {
+				continue
+			}
+			mu.Lock()
+			if pairs++; err != nil {
+				failed, first = failed+1, cmp.Or(first, err)
+			} else {
+				count(t)
+			}
+			mu.Unlock()
+		}
+	}
+	together(ctx, slices.Repeat([]task{caller}, callers))
+	if failed > 0 {
+		return fmt.Errorf("%d of %d pairs failed, the first with: %w", failed, pairs, first)
+	}
+	return ctx.Err()
+}
+
+// burstCallers is how many callers come together in N2.
+const burstCallers = 8
+
+// addBurst measures callers that come together to a client that has served one caller, and then rested.
+func (n *network) addBurst(id string) {
+	rows := []*row{n.row(id, fmt.Sprintf("Acquire, slowest of %d callers after a rest", burstCallers), unitTrips, new(1.2))}
+	n.idle = append(n.idle, n.tasks(n.impls, rows, func(ctx context.Context, impl string) ([]float64, error) {
+		slowest, errs := make([]float64, n.repeats), make([]error, n.repeats)
+		var wg sync.WaitGroup
+		for i := range n.repeats { // clients rest side by side, but one pause of the machine must not hit all bursts
+			wg.Go(func() { slowest[i], errs[i] = n.burst(ctx, impl, n.rest+time.Duration(i)*n.tick) })
+		}
+		wg.Wait()
+		if err := cmp.Or(errs...); err != nil {
+			return nil, err
+		}
+		return []float64{median(slowest)}, nil
+	})...)
+}
+
+func (n *network) burst(ctx context.Context, impl string, rest time.Duration) (slowest float64, err error) {
+	c, _, done, err := connect(ctx, impl, n.at[kindPlain], settings{}, n.rtt)
+	if err != nil {
+		return 0, err
+	}
+	defer done()
+	if _, err := n.pair(ctx, c, 0); err != nil {
+		return 0, err
+	}
+	pause(ctx, rest)
+	took, errs := make([]time.Duration, burstCallers), make([]error, burstCallers)
+	var wg sync.WaitGroup
+	for i := range burstCallers {
+		wg.Go(func() {
+			t, err := n.pair(ctx, c, 0)
+			took[i], errs[i] = t.acquire, err
+		})
+	}
+	wg.Wait()
+	return n.trips(slices.Max(took)), cmp.Or(errs...)
+}
+
+// addShortJob measures a process that starts, locks once and ends.
+func (n *network) addShortJob(id string) {
+	for _, v := range []struct {
+		name       string
+		d          *deployment
+		lock, sent *float64
+	}{
+		{"plain", n.at[kindPlain], new(4.2), new(5.0)},
+		{"TLS", n.at[kindTLS], new(5.2), nil}, // the bytes are mostly the handshake's
+		{"Sentinel", n.at[kindSentinel], new(7.5), new(5.0)},
+		{"Cluster by one address", n.at[kindCluster].oneAddress(), new(7.5), new(5.0)},
+	} {
+		rows := []*row{
+			n.row(id, v.name+": New to the first lock", unitTrips, v.lock),
+			n.row(id, v.name+": Close after its release", unitTrips, new(1.2)),
+			n.row(id, v.name+": sent to a server for that", unitKB, v.sent),
+		}
+		n.light = append(n.light, n.tasks(n.impls, rows, func(ctx context.Context, impl string) ([]float64, error) {
+			var lock, closing, sent []float64
+			for range n.repeats {
+				pause(ctx, rand.N(5*n.rtt)) // or all clients would start in the same instant, and wait for a core
+				got, err := n.shortJob(ctx, impl, v.d)
+				if err != nil {
+					return nil, err
+				}
+				lock, closing, sent = append(lock, n.trips(got.lock)), append(closing, n.trips(got.closing)), append(sent, float64(got.sent)/1000)
+			}
+			return []float64{median(lock), median(closing), median(sent)}, nil
+		})...)
+	}
+}
+
+// jobCost is what a short job took.
+type jobCost struct {
+	lock, closing time.Duration
+	sent          int64 // bytes, to the server that got the most
+}
+
+func (n *network) shortJob(ctx context.Context, impl string, d *deployment) (got jobCost, err error) {
+	r, err := d.route(ctx, n.rtt)
+	if err != nil {
+		return got, err
+	}
+	defer r.close()
+	start := time.Now()
+	c, err := remotes[impl](r, settings{})
+	if err != nil {
+		return got, err
+	}
+	opening := time.Since(start)
+	t, err := n.pair(ctx, c, 0)
+	start = time.Now()
+	c.close()
+	got.lock, got.closing = opening+t.acquire, time.Since(start)
+	pause(ctx, n.rtt) // for the links to read the last bytes
+	got.sent = r.most(func(l *link) int64 { return l.sent.Load() })
+	return got, err
+}
+
+// addFirstTry counts the new clients with default settings whose single attempt fails on healthy, distant servers.
+func (n *network) addFirstTry(id string) {
+	for _, k := range kinds {
+		d, name := n.at[k], string(k)
+		switch k {
+		case kindEndpoint:
+			name += " with TLS"
+		case kindCluster:
+			d, name = d.oneAddress(), name+" by one address"
+		}
+		metric := fmt.Sprintf("%s: first tries that fail at %v, of %d", name, n.far, n.repeats)
+		rows := []*row{n.row(id, metric, unitCount, new(0.0))}
+		n.idle = append(n.idle, n.tasks(n.impls, rows, func(ctx context.Context, impl string) ([]float64, error) {
+			var failed float64
+			var first error
+			for range n.repeats {
+				pause(ctx, rand.N(n.far))
+				if err := n.firstTry(ctx, impl, d); err != nil {
+					failed, first = failed+1, cmp.Or(first, err)
+				}
+			}
+			return []float64{failed}, first
+		})...)
+	}
+}
+
+func (n *network) firstTry(ctx context.Context, impl string, d *deployment) error {
+	c, _, done, err := connect(ctx, impl, d, settings{firstTry: true}, n.far)
+	if err != nil {
+		return err
+	}
+	defer done()
+	if t, err := n.pair(ctx, c, 0); t.acquire == 0 { // only the acquire is asked about
+		return err
+	}
+	return nil
+}
+
+// addConnections counts the most connections that one server has from a client under load.
+func (n *network) addConnections(id string) {
+	var tasks []task
+	for _, k := range []kind{kindPlain, kindCluster} {
+		rows := []*row{n.row(id, fmt.Sprintf("%s: connections to a server, %d callers", k, n.few), unitCount, new(2.0))}
+		tasks = append(tasks, n.tasks(n.impls, rows, func(ctx context.Context, impl string) ([]float64, error) {
+			c, r, done, err := connect(ctx, impl, n.at[k], settings{}, n.rtt)
+			if err != nil {
+				return nil, err
+			}
+			defer done()
+			var most int64
+			err = n.load(ctx, c, n.few, func(timing) {
+				most = max(most, r.most(func(l *link) int64 { return l.open.Load() }))
+			})
+			if most == 0 {
+				return nil, err
+			}
+			return []float64{float64(most)}, err
+		})...)
+	}
+	// Nothing is timed here, so these may share the cores with each other, but not with N1.
+	n.heavy = append(n.heavy, func(ctx context.Context) { together(ctx, tasks) })
+}
+
+// addRareLocks measures a client that locks now and then, so that most of a Cluster's slots have not seen it for long.
+func (n *network) addRareLocks(id string) {
+	rows := []*row{n.row(id, fmt.Sprintf("Cluster: Acquire at one lock in %v, p50", n.tick), unitTrips, new(1.5))}
+	n.idle = append(n.idle, n.tasks(n.impls, rows, func(ctx context.Context, impl string) ([]float64, error) {
+		c, _, done, err := connect(ctx, impl, n.at[kindCluster], settings{}, n.rtt)
+		if err != nil {
+			return nil, err
+		}
+		defer done()
+		var took []time.Duration
+		for warm := time.Now().Add(n.rest); len(took) < n.ticks; {
+			start := time.Now()
+			t, err := n.pair(ctx, c, 0)
+			if err != nil {
+				return nil, err
+			}
+			if start.After(warm) {
+				took = append(took, t.acquire)
+			}
+			if !pause(ctx, n.tick-time.Since(start)) {
+				return nil, ctx.Err()
+			}
+		}
+		return []float64{n.quantile(took, 0.5)}, nil
+	})...)
+}
+
+// addIdle counts what a client that has locked once still asks of a Sentinel group after a rest.
+func (n *network) addIdle(id string) {
+	rows := []*row{
+		n.row(id, "Sentinel: new connections of an idle client", unitPerSecond, new(0.0)),
+		n.row(id, "Sentinel: commands of an idle client", unitPerSecond, nil),
+	}
+	n.idle = append(n.idle, n.tasks(n.impls, rows, func(ctx context.Context, impl string) ([]float64, error) {
+		c, r, done, err := connect(ctx, impl, n.at[kindSentinel], settings{}, n.rtt)
+		if err != nil {
+			return nil, err
+		}
+		defer done()
+		if _, err := n.pair(ctx, c, 0); err != nil {
+			return nil, err
+		}
+		pause(ctx, n.rest)
+		window := time.Duration(n.ticks) * n.tick
+		opened, commands := r.totals()
+		pause(ctx, window)
+		openedAfter, commandsAfter := r.totals()
+		return []float64{float64(openedAfter-opened) / window.Seconds(), float64(commandsAfter-commands) / window.Seconds()}, nil
+	})...)
+}
