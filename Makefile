@@ -111,11 +111,15 @@ chaos: cc image ## the tests that break real servers in containers
 	go -C chaos_test test -race -v $(TESTFLAGS) ./...
 
 .PHONY: bench
-bench: redis ## measure against the peers: one table in under five minutes
+bench: redis ## measure against the peers: over a network, then on loopback; five to six minutes
 	go -C bench run .
 
+.PHONY: bench-network
+bench-network: redis ## the first table alone: round trips over links with a delay, in 45 s
+	go -C bench run . -run '^N'
+
 .PHONY: bench-full
-bench-full: redis ## the same at all numbers of nodes and with more pairs
+bench-full: redis ## make bench at all numbers of nodes and with more pairs
 	go -C bench run . -full
 
 .PHONY: bench-long
