@@ -115,7 +115,7 @@ bench: redis ## measure against the peers: over a network, then on loopback; fiv
 	go -C bench run .
 
 .PHONY: bench-network
-bench-network: redis ## the first table alone: round trips over links with a delay, in 45 s
+bench-network: redis ## the first table alone: round trips over links with a delay, in 50 s
 	go -C bench run . -run '^N'
 
 .PHONY: bench-full

@@ -112,7 +112,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	start := time.Now()
 	records, loopbackErr := p.runAll(ctx, o.only)
 	err = errors.Join(cmp.Or(err, loopbackErr), stop())
-	if network == nil || len(records) > 0 {
+	if len(records) > 0 || network == nil && err == nil {
 		_, _ = fmt.Fprintf(stdout, "On loopback: %s, %d CPUs shared with the servers, %d rounds of %d pairs, %.0f s\n\n",
 			runtime.Version(), runtime.NumCPU(), p.rounds, p.pairs, time.Since(start).Seconds())
 		missed := printTable(stdout, &p, records)

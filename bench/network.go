@@ -43,10 +43,10 @@ type network struct {
 	locks atomic.Int64
 
 	// Tasks are grouped by the CPU that they take, so that none is timed beside much of another's work.
-	idle  []task // mostly asleep: beside all others
-	light []task // single callers, side by side
-	busy  []task // few callers, side by side
-	heavy []task // many callers, one task at a time
+	idle  []task            // mostly asleep: beside all others
+	light []task            // single callers, side by side
+	busy  map[string][]task // few callers: those of one implementation side by side
+	heavy []task            // many callers, one task at a time
 }
 
 // networkScenario is some rows of the network table.
@@ -72,7 +72,7 @@ func networkScenarios() []networkScenario {
 // A client that fails is no error: its rows say so.
 func (p *plan) runNetwork(ctx context.Context, only *regexp.Regexp) (*networkReport, error) {
 	list := slices.DeleteFunc(networkScenarios(), func(s networkScenario) bool { return !only.MatchString(s.id) })
-	n := &network{networkPlan: p.network}
+	n := &network{networkPlan: p.network, busy: make(map[string][]task)}
 	for _, name := range []string{nameRedlock, nameRedsync, nameRueidislock} {
 		if slices.ContainsFunc(p.makers, func(m maker) bool { return m.name == name }) {
 			n.impls = append(n.impls, name)
@@ -95,7 +95,9 @@ func (p *plan) runNetwork(ctx context.Context, only *regexp.Regexp) (*networkRep
 	var idle sync.WaitGroup
 	idle.Go(func() { together(ctx, n.idle) })
 	together(ctx, n.light)
-	together(ctx, n.busy)
+	for _, impl := range n.impls {
+		together(ctx, n.busy[impl])
+	}
 	for _, t := range n.heavy {
 		t(ctx)
 	}

@@ -59,13 +59,15 @@ func (n *network) addLatency(id string) {
 				metric := fmt.Sprintf("%s, %d callers%s", call, callers, v.name)
 				rows = append(rows, n.row(id, metric+", p50", unitTrips, new(1.1)), n.row(id, metric+", p99", unitTrips, new(1.3)))
 			}
-			tasks := n.tasks(v.impls, rows, func(ctx context.Context, impl string) ([]float64, error) {
-				return n.latency(ctx, impl, v.s, callers, v.dead)
-			})
-			if callers == n.few {
-				n.busy = append(n.busy, tasks...)
-			} else {
-				n.heavy = append(n.heavy, tasks...)
+			for _, impl := range v.impls {
+				tasks := n.tasks([]string{impl}, rows, func(ctx context.Context, impl string) ([]float64, error) {
+					return n.latency(ctx, impl, v.s, callers, v.dead)
+				})
+				if callers == n.few {
+					n.busy[impl] = append(n.busy[impl], tasks...)
+				} else {
+					n.heavy = append(n.heavy, tasks...)
+				}
 			}
 		}
 	}
