@@ -353,3 +353,33 @@ func TestRealWake_ThroughACluster(t *testing.T) {
 		require.Less(t, all[5], 100*time.Millisecond, "that is no wake-up, but the poll")
 	}
 }
+
+// A process that has woken another one leaves it the lock for as long as that one needs to reach the nodes.
+func TestAReleaserStandsBackAtADistance(t *testing.T) {
+	const roundTrip = 100 * time.Millisecond
+	for name, c := range map[string]struct{ woken, later time.Duration }{
+		"the releaser asks again a little later": {woken: roundTrip, later: roundTrip / 2},
+		"the woken process is further off":       {woken: roundTrip * 7 / 4, later: time.Millisecond},
+	} {
+		t.Run(name, func(t *testing.T) {
+			locktest.FarWorld(t, []time.Duration{roundTrip, c.woken}, func(t *testing.T, _ []*memnode.Node, all []*redlock.Locker) {
+				held, err := all[0].Acquire(t.Context(), "x")
+				require.NoError(t, err)
+				woken := wants(t, all[1])
+				time.Sleep(8 * roundTrip) // it has registered, and its poll is far off
+				freed := time.Now()
+				require.NoError(t, held.Release(t.Context()))
+				time.Sleep(c.later)
+				again := wants(t, all[0])
+				select {
+				case held = <-woken:
+				case <-again:
+					t.Fatal("the releaser acquired the lock before the process that it woke")
+				}
+				require.LessOrEqual(t, time.Since(freed), 3*c.woken, "a wake-up and two round trips, with no split vote")
+				require.NoError(t, held.Release(t.Context()))
+				require.NoError(t, (<-again).Release(t.Context()))
+			})
+		})
+	}
+}

@@ -23,11 +23,20 @@ const (
 
 // The times of a wait.
 const (
-	wakeTries = 3                      // rounds behind the gate after a wake-up; one over all nodes follows
-	wakeGap   = 500 * time.Microsecond // between them: a wake-up can beat the deletes on the other nodes
-	StandBack = 2 * time.Millisecond   // how long the process that released leaves the name to whom it woke
-	PollEvery = time.Second            // the safety net
-	ListLife  = 5 * time.Second        // of a list of waiters that nobody refreshes; a poll does
+	// wakeTries is how many rounds behind the gate follow a wake-up, before one over all nodes.
+	wakeTries = 3
+	// wakeGap is the pause between those rounds: a wake-up can beat the deletes on the other nodes. The pause
+	// need not grow with the distance, since each round takes a round trip itself.
+	wakeGap = 500 * time.Microsecond
+	// StandBack is how long a process that released leaves the lock to the process that it woke, on top of the
+	// two round trips which that process needs: one to the node that woke it, and one to the others.
+	StandBack = 2 * time.Millisecond
+	// PollEvery is the pause before a poll, which covers a lost wake-up. The pause begins after the last answer,
+	// so it bounds no round trip.
+	PollEvery = time.Second
+	// ListLife is how long a list of waiters lives unless a poll refreshes it. That covers the pause and the three
+	// round trips of a poll, at up to 1.3 s each. A list that expires only leaves its waiters to their next poll.
+	ListLife = 5 * time.Second
 )
 
 // Front decides what the first caller in a line does next.
@@ -58,6 +67,7 @@ type Situation struct {
 	RetryAfter time.Duration // from when the name may be free; 0 = unknown
 	Backoff    time.Duration // the caller's
 	Poll       time.Duration // about PollEvery
+	RoundTrip  time.Duration // to the farthest node; needed only while Front.Back is set
 }
 
 type moveKind uint8
@@ -112,7 +122,7 @@ func (v *Front) Next(c *Situation) Move {
 func (v *Front) Settled(c *Situation) {
 	switch {
 	case v.Back:
-		v.Back, v.Stage, v.until = false, stageGap, c.Now+StandBack
+		v.Back, v.Stage, v.until = false, stageGap, c.Now+StandBack+c.RoundTrip // the registration was the other round trip
 	case v.Node >= 0 && v.Rounds > 0 && !v.rested && !v.Working:
 		v.Stage = stageLook // cheaper than a try, which the holder that we met would most likely refuse
 	case v.Node >= 0 || v.rested || v.Working:

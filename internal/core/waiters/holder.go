@@ -87,7 +87,7 @@ func (ls *Lines[L, W]) makeWay(name string) {
 			return
 		}
 	}
-	ls.back[name] = now + StandBack
+	ls.back[name] = now + StandBack + 2*ls.set.RoundTrip()
 }
 
 // maxBacks bounds the names that a process leaves to others.

@@ -177,6 +177,9 @@ func (ls *Lines[L, W]) situation(name string, li *line[L, W], w *Waiter[L, W], b
 		c.Down = v.Node >= 0 && !ls.set.ServesAt(v.Node, name, w.bucket).Open.Load()
 		c.Backoff = backoff
 		c.RetryAfter = ls.retryAfter(li.verdict)
+		if v.Back {
+			c.RoundTrip = ls.set.RoundTrip()
+		}
 	}
 	return c
 }

@@ -185,3 +185,48 @@ func RegisteredAt(l *redlock.Locker, name string) (node int) {
 	}
 	return -1
 }
+
+// FarWorld runs f in virtual time, over three nodes and one connected Locker for each of roundTrips. The node
+// timeout of a Locker is a quarter above its round trip, as the default of 250 ms is above 200 ms.
+func FarWorld(t *testing.T, roundTrips []time.Duration, f func(t *testing.T, mems []*memnode.Node, all []*redlock.Locker)) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) {
+		mems := InitialisedNodes(t, 3)
+		var all []*redlock.Locker
+		for _, roundTrip := range roundTrips {
+			var nodes []redlock.Node
+			for _, n := range mems {
+				nodes = append(nodes, redlock.NodeOver(farListener{FarDialer{Dialer: n.Dialer(), Trip: func() time.Duration { return roundTrip / 2 }}}))
+			}
+			l, err := redlock.New(nodes, redlock.WithNodeTimeout(roundTrip*5/4), NoLog)
+			require.NoError(t, err)
+			t.Cleanup(func() { _ = l.Close() })
+			StopListWatch(l)
+			require.NoError(t, l.Do(t.Context(), "warm", func(context.Context) error { return nil }))
+			all = append(all, l)
+		}
+		f(t, mems, all)
+	})
+}
+
+// farListener is a FarDialer whose node wakes waiters, with the same delay.
+type farListener struct{ FarDialer }
+
+func (f farListener) Listen(channel string, timeout time.Duration) (backend.Subscription, error) {
+	time.Sleep(2 * f.Trip())
+	s, err := f.Dialer.(backend.Listener).Listen(channel, timeout)
+	if err != nil {
+		return nil, err
+	}
+	return &farSubscription{s, f.Trip}, nil
+}
+
+type farSubscription struct {
+	backend.Subscription
+	trip func() time.Duration
+}
+
+func (s *farSubscription) Next() (string, error) {
+	defer time.Sleep(s.trip())
+	return s.Subscription.Next()
+}
