@@ -340,12 +340,13 @@ func FullJitter(first, most time.Duration) Backoff {
 // round trips, acquires the lock before any caller that asks later. The order of simultaneous callers is
 // undefined. The queue is stored on the nodes, and survives the loss of a minority of them.
 //
-// A place in the queue lasts 2 s, and the waiting call renews it at least every 667 ms. So a waiter that died or
-// was cut off delays the others by at most 2 s, and many that fail together delay them no longer than one. A
-// release, even by a caller without WithFair, reserves the lock for the head of the queue. If the lock became
-// free without a release (its holder crashed, or its lease expired or was ended by Break), a caller without
-// WithFair may get in first. Such callers also hand a lease over inside their process, at most eight times in a
-// row, regardless of the queue. A fair lease is never handed over: each caller acquires it from the nodes.
+// A place in the queue lasts 2 s, and the waiting call renews it after a pause of at most 667 ms. So a waiter that
+// died or was cut off delays the others by at most 2 s, and many that fail together delay them no longer than one.
+// (Where a round trip takes over 250 ms, a place lasts eight round trips instead.) A release, even by a caller
+// without WithFair, reserves the lock for the head of the queue. If the lock became free without a release (its
+// holder crashed, or its lease expired or was ended by Break), a caller without WithFair may get in first. Such
+// callers also hand a lease over inside their process, at most eight times in a row, regardless of the queue. A fair
+// lease is never handed over: each caller acquires it from the nodes.
 //
 // While callers keep queueing, a caller without WithFair may starve, as may AcquireAll and AcquireShared.
 //

@@ -194,6 +194,7 @@ func (r *request) inQueue(ctx context.Context) (*Lease, error) {
 func (r *request) missed() (pause time.Duration, err error) {
 	o := r.last
 	backoff := r.opts.backoff(r.queued.Tries + 1) // under no mutex: see request.backoff
+	r.queued.RoundTrip = r.l.nodes.RoundTrip()
 	o.mu.Lock()
 	pause, full := r.queued.Lost(o.state.Queue, r.oneHolder, retryAfter(r.verdict), backoff)
 	o.mu.Unlock()

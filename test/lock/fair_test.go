@@ -406,3 +406,20 @@ func passFair(t *testing.T, a, b *redlock.Locker) time.Duration {
 	require.NoError(t, lease.Release(t.Context()))
 	return got.Sub(released)
 }
+
+// An entry outlives the round trips between two of its refreshes.
+func TestFair_AnEntryLastsAtADistance(t *testing.T) {
+	const roundTrip = time.Second
+	locktest.FarWorld(t, []time.Duration{roundTrip}, func(t *testing.T, mems []*memnode.Node, all []*redlock.Locker) {
+		for _, n := range mems {
+			n.Put("lock:x", "holder", 30*roundTrip)
+		}
+		got := wants(t, all[0], redlock.WithFair())
+		time.Sleep(5 * roundTrip)
+		for range 200 {
+			require.Contains(t, mems[0].Keys(), backend.QueuePrefix+"lock:x")
+			time.Sleep(roundTrip / 10)
+		}
+		require.NotNil(t, <-got)
+	})
+}

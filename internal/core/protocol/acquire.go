@@ -159,7 +159,7 @@ func (s *State) EnterQueue(q *waiters.Queued) {
 	p := &waiters.Place{
 		QueueEntry: node.QueueEntry{
 			Key: backend.TicketPrefix + s.Key, Who: q.Who, Ticket: q.Ticket,
-			Lease: waiters.WaiterLease, Counts: waiters.TicketLife, Places: q.Places, Sent: q.Sent,
+			Lease: q.Lease(), Counts: waiters.TicketLife(q.Lease()), Places: q.Places, Sent: q.Sent,
 		},
 		Heard: make([]waiters.PlaceVote, len(s.Nodes)),
 	}

@@ -5,19 +5,19 @@ import (
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/vote"
 )
 
 const (
-	// WaiterLease is how long an entry lives in a queue unless it is refreshed.
+	// WaiterLease is the least time that an entry lives in a queue unless it is refreshed; see [Queued.Lease].
 	WaiterLease = 2 * time.Second
-	// WaiterPoll is after what time a waiter refreshes its entry, by trying.
+	// WaiterPoll is the pause after which a waiter refreshes its entry, by trying. [Queued.Lease] allows for the
+	// round trips that come on top.
 	WaiterPoll = WaiterLease / 3
-	// WaiterLeast is how soon it tries again at the earliest where nobody woke it.
+	// WaiterLeast is the shortest pause of a waiter that nobody woke. It only limits the load on near nodes.
 	WaiterLeast = 10 * time.Millisecond
-	// TicketLife is how long the counter of tickets outlives the last try.
-	TicketLife = 2 * WaiterLease
 	// fairTries is how often a waiter that was woken tries without a pause to speak
 	// of: a wake-up can beat the deletes on the other nodes.
 	fairTries = 4
@@ -37,6 +37,8 @@ type Queued struct {
 	Woke   int    // which node woke it last, -1 for none
 	Places int    // how many may queue
 
+	RoundTrip time.Duration // to the farthest node; 0 until a try has lost
+
 	// What the tokens of all attempts share, so that a Leave never overtakes an
 	// attempt, and goes wherever an entry may stand. Guarded as there.
 	Pipeline []uint8
@@ -47,6 +49,15 @@ type Queued struct {
 func NewQueued(who string, nodes, places int) *Queued {
 	return &Queued{Who: who, Woke: -1, Places: places, at: make([]bool, nodes), Pipeline: make([]uint8, nodes), Sent: make([]bool, nodes)}
 }
+
+// Lease returns how long the waiter's entry lives unless it is refreshed. Between two refreshes lie a try, a read
+// of the holder, and either WaiterPoll or the dial of a subscription, which takes up to five round trips.
+func (s *Queued) Lease() time.Duration {
+	return max(WaiterLease, clock.CeilMillis(8*s.RoundTrip))
+}
+
+// TicketLife returns how long the counter of tickets outlives the last try, where an entry lives for lease.
+func TicketLife(lease time.Duration) time.Duration { return 2 * lease }
 
 // Place is what one attempt says of a queue and hears of it.
 type Place struct {

@@ -85,7 +85,7 @@ func EnqueueDeadWaiter(t *testing.T, l *redlock.Locker, who string, ticket int64
 		c := backend.Call{Op: backend.Acquire, Key: "lock:x", Token: "of the dead", TTL: time.Second}
 		c.Queue = backend.Queue{
 			QueueKey: backend.QueuePrefix + c.Key, EndsKey: backend.EndsPrefix + c.Key, TicketKey: backend.TicketPrefix + c.Key,
-			Who: backend.ChannelPrefix + who, Ticket: ticket, Lease: waiters.WaiterLease, TicketTTL: waiters.TicketLife, Places: QueueCapacity,
+			Who: backend.ChannelPrefix + who, Ticket: ticket, Lease: waiters.WaiterLease, TicketTTL: waiters.TicketLife(waiters.WaiterLease), Places: QueueCapacity,
 		}
 		return c
 	})
