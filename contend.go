@@ -196,9 +196,10 @@ func (l *Locker) probe(ctx context.Context, o *owner, q *QuorumError, at int) (f
 	return s.HasHolder(l.nodes.Majority, at), s.Readers, true
 }
 
-// probe finds out what stands in the way, unless the wait is over by then.
+// probe finds out what stands in the way, unless the wait is over by then. The read has a node timeout, and a
+// round trip more, since it may be sent behind the deletes of the attempt.
 func (r *request) probe(ctx context.Context, o *owner, q *QuorumError) {
-	until := time.Now().Add(r.l.settings.nodeTimeout)
+	until := time.Now().Add(r.l.settings.nodeTimeout + r.l.nodes.RoundTrip())
 	if !r.until.IsZero() && r.until.Before(until) {
 		until = r.until
 	}
@@ -212,7 +213,7 @@ func (r *request) probe(ctx context.Context, o *owner, q *QuorumError) {
 	if firm, readers, ok := r.l.probe(ctx, o, q, at); ok {
 		r.oneHolder = firm
 		if readers && r.waiter != nil {
-			r.claims(claimFor)
+			r.claims(claimFor(r.l.nodes.RoundTrip()))
 		}
 		if q.Nodes != nil && r.opts.wait > 0 { // nodes that failed are among them, and have a warning of their own
 			if foreign, ok := errors.AsType[*inspect.ForeignKeyError](q.Nodes); ok {

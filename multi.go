@@ -87,10 +87,13 @@ func (l *Locker) DoAll(ctx context.Context, names []string, fn func(ctx context.
 	return lease.do(ctx, fn)
 }
 
-// claimFor is how long a waiting writer keeps new readers out with one claim. It renews the claim
-// whenever it looks whether the readers have left, at least each waiters.PollEvery and a tenth. One
-// that died is forgotten after this.
-const claimFor = 2 * time.Second
+// claimFor returns how long a waiting writer keeps new readers out with one claim, and so how long a writer that
+// died does. The writer renews the claim with each poll, which takes waiters.PollEvery and a tenth at most, and
+// three round trips: to register, to try, and to check whether the readers have left. Two more allow
+// for calls that wait behind others.
+func claimFor(roundTrip time.Duration) time.Duration {
+	return 2*time.Second + (5 * roundTrip).Truncate(time.Millisecond)
+}
 
 // AcquireShared acquires the read lock on name. Any number of readers hold the lock at once, or one writer does,
 // through [Locker.Acquire], [Locker.TryAcquire] or [Locker.AcquireAll]. A writer that waits in Acquire blocks new

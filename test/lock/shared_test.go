@@ -318,3 +318,21 @@ func TestReadersThatAreGone(t *testing.T) {
 		})
 	}
 }
+
+// The claim of a waiting writer outlives the round trips between two of its refreshes.
+func TestAWritersClaimLastsAtADistance(t *testing.T) {
+	const roundTrip = time.Second
+	locktest.FarWorld(t, []time.Duration{time.Millisecond, roundTrip}, func(t *testing.T, _ []*memnode.Node, all []*redlock.Locker) {
+		reader, err := all[0].AcquireShared(t.Context(), "x")
+		require.NoError(t, err)
+		got := wants(t, all[1])
+		time.Sleep(6 * roundTrip)
+		for range 100 {
+			_, err := all[0].AcquireShared(t.Context(), "x", redlock.WithWait(0))
+			require.ErrorIs(t, err, redlock.ErrHeld)
+			time.Sleep(roundTrip / 5)
+		}
+		require.NoError(t, reader.Release(t.Context()))
+		require.NotNil(t, <-got)
+	})
+}
