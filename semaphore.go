@@ -235,6 +235,9 @@ const (
 	// permitsAgain is after how long it asks for all of them again, on average, if
 	// they are more than that.
 	permitsAgain = time.Second
+	// roundTripsToWait come on top of permitsAgain: a caller tries, subscribes, registers and reads the holder
+	// before a release can wake it.
+	roundTripsToWait = 8
 )
 
 // rest waits in the lines of the permits, of some and for a while where they are
@@ -243,7 +246,7 @@ func (c *permitCall) rest(ctx context.Context) *Lease {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	if c.s.n > permitsWatched {
-		t := time.AfterFunc(permitsAgain/2+rand.N(permitsAgain), cancel)
+		t := time.AfterFunc(permitsAgain/2+rand.N(permitsAgain)+roundTripsToWait*c.s.l.nodes.RoundTrip(), cancel)
 		defer t.Stop()
 	}
 	won := make(chan permitGot, permitsWatched)
