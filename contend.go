@@ -89,6 +89,8 @@ func (o *owner) retrySplitVote(ctx context.Context) bool {
 	if split.seen = inspect.Look(ctx, o.l.nodes, &o.state.Token, refused); split.seen == nil || !o.state.ShouldGoOn(split.seen, split.dead) {
 		return false
 	}
+	// The first request is sent however long a round trip takes. If patience ends too early for a second one,
+	// the callers find the lock free, and try again.
 	patience := 2 * o.l.settings.nodeTimeout
 	if split.seen.HasHolder(o.state.Round.Need-silent, -1) {
 		patience /= 32 // it may have the votes of those that are silent, and be a holder
@@ -106,14 +108,15 @@ func (o *owner) retrySplitVote(ctx context.Context) bool {
 	return true
 }
 
-// splitVotePause returns the pause before the n-th check of whether the rivals have given their votes back.
+// splitVotePause returns the pause before the n-th check of whether the rivals have given their votes back. The
+// pause only limits the load on near nodes: each check takes a round trip itself.
 func splitVotePause(n int) time.Duration {
 	return min(time.Duration(n*n)*100*time.Microsecond, 5*time.Millisecond)
 }
 
 // withoutWait is a call that waits for no holder. Where callers split the votes there is none: it
-// sees whether one of them gets the name, and tries again where nobody does, for as long as
-// one round may take.
+// sees whether one of them gets the name, and tries again where nobody does, for a node timeout
+// and the round trips that abandoned adds.
 func (r *request) withoutWait(ctx context.Context) (*Lease, error) {
 	until := clock.Quick(r.l.settings.clock).Mono + r.l.settings.nodeTimeout
 	for {
@@ -136,6 +139,7 @@ func (r *request) abandoned(ctx context.Context, until time.Duration) bool {
 		}
 	}
 	o.mu.Unlock()
+	until += 8 * l.nodes.RoundTrip() // up to four for the attempt, and the rest for the reads that find a rival dead
 	begun := clock.Quick(l.settings.clock).Mono
 	var stood []string // rivals that every look found
 	for looks := 1; ; looks++ {
@@ -158,7 +162,7 @@ func (r *request) abandoned(ctx context.Context, until time.Duration) bool {
 			stood = rivals
 		}
 		stood = slices.DeleteFunc(stood, func(token string) bool { return !slices.Contains(rivals, token) })
-		if now-begun > l.settings.nodeTimeout/2 {
+		if now-begun > l.settings.nodeTimeout/2 { // a live rival that is taken for dead costs only another attempt
 			r.dead = append(r.dead, stood...)
 		}
 	}

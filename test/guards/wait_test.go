@@ -375,6 +375,7 @@ type meeting struct {
 	nodes, callers int
 	apart          time.Duration // they begin within this
 	even           bool          // all ways to another zone are as long
+	far            time.Duration // if set, every round trip takes from half of this to all of it
 	down           int           // nodes that do not answer
 	left           bool          // a node has the key of somebody who is gone
 	opts           []redlock.LockOption
@@ -395,6 +396,9 @@ func (m meeting) play(t *testing.T, seed uint64) (won int64, first time.Duration
 				}
 				if i == h%len(mems) {
 					trip = 50 * time.Microsecond // its own zone
+				}
+				if m.far > 0 {
+					trip = m.far/4 + time.Duration(random.Int64N(int64(m.far/4)))
 				}
 				nodes = append(nodes, redlock.NodeOver(locktest.FarDialer{Dialer: n.Dialer(), Trip: func() time.Duration { return trip }}))
 			}
@@ -428,6 +432,9 @@ func (m meeting) play(t *testing.T, seed uint64) (won int64, first time.Duration
 				}
 				if had.Add(1) == 1 {
 					at.Store(int64(time.Since(begin)))
+				}
+				if m.far > 0 {
+					return // the lease is renewed until Close, since the others may need many round trips
 				}
 				time.Sleep(2 * time.Second)
 				require.NoError(t, lease.Release(t.Context()))
@@ -484,6 +491,25 @@ func TestOneOfThoseWhoMeetWins(t *testing.T) {
 				if !m.left { // its owner may be slow, and is waited for
 					require.Less(t, first, m.apart+soonEnough, "seed %d", seed)
 				}
+			}
+		})
+	}
+}
+
+// A split vote is settled in round trips, also where one of them takes most of the node timeout.
+func TestASplitVoteHasAWinnerAtADistance(t *testing.T) {
+	const far = 200 * time.Millisecond
+	for name, m := range map[string]meeting{
+		"three":            {nodes: 3, callers: 3, far: far},
+		"five nodes":       {nodes: 5, callers: 5, far: far},
+		"a node is down":   {nodes: 3, callers: 2, far: far / 2, down: 1},
+		"a key is left":    {nodes: 3, callers: 2, far: far, left: true},
+		"left, five nodes": {nodes: 5, callers: 5, far: far, left: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			for seed := range uint64(testmain.Share(t, 20)) {
+				won, _ := m.play(t, seed)
+				require.EqualValues(t, 1, won, "seed %d", seed)
 			}
 		})
 	}
