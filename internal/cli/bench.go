@@ -106,7 +106,7 @@ func (c *benchCmd) measure(a *app, clients []*redlock.Locker, out *benchJSON) er
 		m.opts = append(m.opts, redlock.WithFencing())
 	}
 	for _, l := range clients { // which connects, too
-		lease, err := l.Acquire(a.ctx, m.prefix+"first", append(m.opts, redlock.WithWait(3*time.Second))...)
+		lease, err := l.Acquire(a.ctx, m.prefix+"first", append(m.opts, redlock.WithWait(a.patience(3*time.Second)))...)
 		if err != nil {
 			return err
 		}

@@ -3,13 +3,18 @@ package cli
 import (
 	"encoding/json"
 	"errors"
+	"io"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
 
+	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/testing/locktest"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
@@ -67,4 +72,37 @@ func TestBenchRow(t *testing.T) {
 	}, 2*time.Second)
 	require.Equal(t, benchRow{Count: 4, PerSecond: 2, P50: 3, P90: 10, P99: 10, Max: 10, Failed: 3, Error: "boom"}, r)
 	require.Equal(t, benchRow{}, row(make([]taken, 2), time.Second))
+}
+
+// appWithTimeout is an invocation with --node-timeout and no other flag.
+func appWithTimeout(t *testing.T, nodeTimeout time.Duration) *app {
+	t.Helper()
+	a := &app{ctx: t.Context(), flags: new(grammar), stderr: io.Discard}
+	a.flags.NodeTimeout = duration(nodeTimeout)
+	return a
+}
+
+// slowDialer is a far node that takes six round trips to connect, as one with TLS does.
+type slowDialer struct{ locktest.FarDialer }
+
+func (d slowDialer) Dial(timeout time.Duration) (backend.Conn, error) {
+	<-time.After(12 * d.Trip())
+	return d.FarDialer.Dial(timeout)
+}
+
+func TestBenchAtADistance(t *testing.T) {
+	const roundTrip, nodeTimeout = time.Second, 2500 * time.Millisecond
+	synctest.Test(t, func(t *testing.T) {
+		var nodes []redlock.Node
+		for _, n := range locktest.InitialisedNodes(t, 3) {
+			nodes = append(nodes, redlock.NodeOver(slowDialer{locktest.FarDialer{Dialer: n.Dialer(), Trip: func() time.Duration { return roundTrip / 2 }}}))
+		}
+		l, err := redlock.New(nodes, redlock.WithNodeTimeout(nodeTimeout), locktest.NoLog)
+		require.NoError(t, err)
+		defer l.Close()
+		var out benchJSON
+		c := &benchCmd{For: duration(3 * time.Second), Callers: 1}
+		require.NoError(t, c.measure(appWithTimeout(t, nodeTimeout), []*redlock.Locker{l}, &out))
+		require.Positive(t, out.Rows[0].Count)
+	})
 }

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,9 +21,9 @@ type demoCmd struct {
 	SelfHosted int    `help:"Start so many real redis-servers for the demo. By default its nodes are in memory." default:"0" placeholder:"N" name:"self-hosted"`
 }
 
-// demoTTL is short, so that the quarantine of the node that forgets would end
-// within seconds.
-const demoTTL = time.Second
+// demoTimeout is the node timeout without --node-timeout, as long as the library's default. The TTL is four
+// node timeouts: short, so that the quarantine of the node that forgets would end within seconds.
+const demoTimeout = 250 * time.Millisecond
 
 // demoJSON is the result.
 type demoJSON struct {
@@ -133,11 +134,13 @@ func (c *demoCmd) play(a *app, f *field) (*demoJSON, error) {
 // different machines have.
 func (c *demoCmd) servers(a *app, f *field) ([]*redlock.Locker, error) {
 	quiet := slog.New(slog.DiscardHandler) // what fails is on the screen
+	timeout := cmp.Or(time.Duration(a.flags.NodeTimeout), demoTimeout)
+	ttl := 4 * max(timeout, demoTimeout)
 	var lockers []*redlock.Locker
 	for range demoServers {
-		l, err := redlock.New(f.nodes, redlock.WithTTL(demoTTL), redlock.WithMaxTTL(demoTTL),
-			redlock.WithNodeTimeout(100*time.Millisecond), redlock.WithKeyPrefix(f.prefix), redlock.WithLogger(quiet),
-			redlock.WithBackoff(redlock.FullJitter(2*time.Millisecond, 40*time.Millisecond)))
+		l, err := redlock.New(f.nodes, redlock.WithTTL(ttl), redlock.WithMaxTTL(ttl),
+			redlock.WithNodeTimeout(timeout), redlock.WithKeyPrefix(f.prefix), redlock.WithLogger(quiet),
+			redlock.WithBackoff(redlock.FullJitter(2*time.Millisecond, 40*time.Millisecond))) // pauses, which bound no round trip
 		if err != nil {
 			closeAll(lockers)
 			return nil, err

@@ -1,15 +1,19 @@
 package cli
 
 import (
+	"context"
 	"encoding/json"
 	"strconv"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
 
+	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/testing/locktest"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
@@ -76,4 +80,53 @@ func TestDemoRemovesItsOwnKeysOnly(t *testing.T) {
 	left, err := c.Keys(t.Context(), "*").Result()
 	require.NoError(t, err)
 	require.ElementsMatch(t, theirs, left)
+}
+
+// The Lockers of the demo reach nodes that answer within --node-timeout, or within its default.
+func TestDemoAtADistance(t *testing.T) {
+	for timeout, roundTrip := range map[time.Duration]time.Duration{0: 110 * time.Millisecond, 4 * time.Second: time.Second} {
+		synctest.Test(t, func(t *testing.T) {
+			f := &field{prefix: "demo:"}
+			for _, n := range locktest.MemNodes(3) {
+				f.nodes = append(f.nodes, redlock.NodeOver(locktest.FarDialer{Dialer: n.Dialer(), Trip: func() time.Duration { return roundTrip / 2 }}))
+			}
+			lockers, err := new(demoCmd).servers(appWithTimeout(t, timeout), f)
+			require.NoError(t, err)
+			defer closeAll(lockers)
+			_, err = lockers[0].Acquire(t.Context(), "x", redlock.WithWait(10*roundTrip))
+			require.NoError(t, err)
+		})
+	}
+}
+
+// farServer answers every command of a client after a round trip, and without a connection.
+type farServer struct{ roundTrip time.Duration }
+
+func (farServer) DialHook(next redis.DialHook) redis.DialHook { return next }
+
+func (farServer) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+	return next
+}
+
+func (s farServer) ProcessHook(redis.ProcessHook) redis.ProcessHook {
+	return func(ctx context.Context, _ redis.Cmder) error {
+		<-time.After(s.roundTrip)
+		return ctx.Err()
+	}
+}
+
+func TestDemoCleansUpAtADistance(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var clients []*redis.Client
+		for range 5 {
+			c := redis.NewClient(&redis.Options{Addr: "127.0.0.1:1"})
+			c.AddHook(farServer{2 * time.Second})
+			clients = append(clients, c)
+		}
+		var notices strings.Builder
+		a := appWithTimeout(t, 2100*time.Millisecond)
+		a.stderr = &notices
+		a.cleanUp(clients, "demo:")
+		require.Empty(t, notices.String())
+	})
 }

@@ -102,17 +102,21 @@ func (a *app) theirField() (*field, error) {
 	}
 	f.kill = func(_ context.Context, i int) error { gates[i].shut(); return nil }
 	f.forget = func(ctx context.Context, i int) error { return removeKeys(ctx, clients[i], f.prefix) }
-	f.close = func() {
-		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
-		defer cancel()
-		for _, c := range clients {
-			if err := removeKeys(ctx, c, f.prefix); err != nil {
-				fmt.Fprintf(a.stderr, "redlock: notice: keys that contain %q may be left on %s: %v\n", f.prefix, c.Options().Addr, err)
-			}
-			_ = c.Close()
-		}
-	}
+	f.close = func() { a.cleanUp(clients, f.prefix) }
 	return f, nil
+}
+
+// cleanUp removes the demo's keys, and closes the clients. Each node has a deadline of its own, since they are
+// asked in turn.
+func (a *app) cleanUp(clients []*redis.Client, prefix string) {
+	for _, c := range clients {
+		ctx, cancel := context.WithTimeout(context.Background(), a.patience(5*time.Second))
+		if err := removeKeys(ctx, c, prefix); err != nil {
+			fmt.Fprintf(a.stderr, "redlock: notice: keys that contain %q may be left on %s: %v\n", prefix, c.Options().Addr, err)
+		}
+		cancel()
+		_ = c.Close()
+	}
 }
 
 // removeKeys deletes what the demo wrote: nothing else begins so. Of the keys beside
