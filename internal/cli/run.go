@@ -296,10 +296,21 @@ func (a *app) tellBackground(end *supervise.End) {
 // lossOf is why a command was stopped, nil for one that ended by itself.
 func lossOf(lease *redlock.Lease, end *supervise.End) error {
 	if end.Cut && end.Why == nil {
-		return &redlock.LostError{Names: lease.Names(), Reason: redlock.LostNoQuorum, Until: lease.Until()}
+		return unrenewedError{&redlock.LostError{Names: lease.Names(), Reason: redlock.LostNoQuorum, Until: lease.Until()}}
 	}
 	return end.Why
 }
+
+// unrenewedError is a command that was stopped because its lease was about to expire. It counts as a loss, but
+// names no end of the validity: the lease may still be valid, and a late renewal may have extended it.
+type unrenewedError struct{ lost *redlock.LostError }
+
+func (e unrenewedError) Error() string {
+	return fmt.Sprintf("redlock: the command was stopped, since the lease of %q was about to expire (%v in time); redlock check shows the nodes, and a longer --ttl outlasts a longer outage",
+		strings.Join(e.lost.Names, ", "), e.lost.Reason)
+}
+
+func (e unrenewedError) Unwrap() error { return e.lost }
 
 // startCode is the shell's code for a command that could not be started.
 func startCode(err error) int {

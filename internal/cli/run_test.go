@@ -12,10 +12,14 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/cli/supervise"
+	"github.com/redlock-go/redlock/internal/testing/locktest"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
@@ -336,4 +340,21 @@ func TestACommandThatCannotStartIsRefusedBeforeTheWait(t *testing.T) {
 			require.Equal(t, want, run(t, f.env, verb, "job", "--", command), "%s %s", verb, command)
 		}
 	}
+}
+
+// The lease of a command that was stopped for want of a renewal may be valid yet, or again.
+func TestAStoppedCommandIsNotToldOfAFutureLoss(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		lease, err := locktest.OverMem(t, locktest.InitialisedNodes(t, 3)).Acquire(t.Context(), "job")
+		require.NoError(t, err)
+		err = lossOf(lease, &supervise.End{Cut: true})
+		require.NoError(t, lease.Release(t.Context()))
+
+		f := failureOf(err)
+		require.Contains(t, f.Text, `the command was stopped, since the lease of "job" was about to expire (no quorum to renew it in time)`)
+		require.NotContains(t, f.Text, "valid until")
+		require.Equal(t, "lost", f.Kind)
+		require.Equal(t, exitLost, f.Status)
+		require.ErrorAs(t, err, new(*redlock.LostError), "by which elect campaigns again")
+	})
 }
