@@ -20,7 +20,8 @@ type Clock interface {
 
 // Drift bounds how far the clocks of two machines drift apart during one lease. Rate is a share of the TTL, for
 // the difference in their rates, and Fixed covers the millisecond resolution of Redis. New refuses the zero
-// Drift. The default is 1 % and 2 ms, as in the Redis documentation of Redlock.
+// Drift. The default is 1 % and 2 ms, as in the Redis documentation of Redlock. Latency needs no allowance
+// here, since a lease counts from before its request was sent.
 type Drift struct {
 	Rate  float64 // share of the TTL, 0 ≤ Rate < 0.5
 	Fixed time.Duration
@@ -39,7 +40,8 @@ func (r rules) ValidFor(ttl time.Duration) time.Duration {
 }
 
 // Margin returns how long before the end of the validity a Lease.Context is done, so that a timer which fires a
-// little late still fires in time (promise P6).
+// little late still fires in time (promise P6). The margin is for a local timer, so the network has no part
+// in it.
 func (rules) Margin(ttl time.Duration) time.Duration {
 	return max(5*time.Millisecond, min(ttl/50, 50*time.Millisecond))
 }

@@ -233,7 +233,7 @@ func defaults() settings {
 		lock: lockSettings{
 			leaseOptions: leaseOptions{ttl: defaultTTL, renew: true},
 			waitOptions:  waitOptions{wait: Forever},
-			backoff:      FullJitter(10*time.Millisecond, 500*time.Millisecond),
+			backoff:      FullJitter(10*time.Millisecond, 500*time.Millisecond), // pauses, which bound no round trip
 		},
 	}
 }

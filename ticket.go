@@ -226,7 +226,8 @@ func WithAsking() LockOption {
 	return lockOption(func(s *lockSettings) { s.asking = true })
 }
 
-// whileAsking waits, and asks the holders meanwhile.
+// whileAsking waits, and asks the holders meanwhile. Its pause of a second begins after the last answer, so it
+// bounds no round trip.
 func (r *request) whileAsking(ctx context.Context) (*Lease, error) {
 	r.opts.asking = false
 	names := r.names

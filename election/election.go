@@ -184,7 +184,8 @@ func (t *term) run(ctx context.Context, lead func(context.Context, Term) error) 
 	case ctx.Err() != nil:
 		t.lost, _ = errors.AsType[*redlock.LostError](lease.Err())
 	case errors.Is(t.err, redlock.ErrLost) || errors.Is(t.err, redlock.ErrNoQuorum):
-		// Leases are renewed at moments of their own, so another one may be lost first.
+		// Leases are renewed at moments of their own, so another one may be lost first. 10 ms is the
+		// least TTL that Extend takes, and no deadline.
 		t.outage = lease.Extend(ctx, max(time.Until(lease.Until()), 10*time.Millisecond)) != nil
 	}
 	return t.err
@@ -230,7 +231,8 @@ func (e *Election) Leader(ctx context.Context) (Leader, error) {
 }
 
 // watchEach is how often Watch asks, on average: often enough for people and routing,
-// and one command a second for each node and watcher.
+// and one command a second for each node and watcher. The pause begins after the last answer, so it
+// bounds no round trip.
 const watchEach = time.Second
 
 // Watch yields who leads now, and then every change that it sees. It asks about once a second, so it may

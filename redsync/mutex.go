@@ -16,7 +16,7 @@ const (
 	forEver    = 24 * time.Hour   // who would wait for longer waits without an end
 
 	countedTries = 1000             // whose delays are asked for; later ones count as their mean
-	shortestTry  = time.Millisecond // one without a delay takes its round trips
+	shortestTry  = time.Millisecond // the least that a delay counts for; no wait cuts a try short
 )
 
 var errElsewhere = errors.New("redsync: a mutex of WithValue can unlock, but not extend; hand the lock on with redlock's Lease.Ticket")

@@ -186,7 +186,8 @@ func (a *app) beforeDashes(args []string) string {
 	return "; the command to run stands after --, as in NAME -- CMD ARG…"
 }
 
-// lastWords is how long the end of run and elect may wait for a reader that stands still.
+// lastWords is how long the end of run and elect may wait for a reader that stands still. The reader is
+// that of the standard error, and no node.
 const lastWords = 300 * time.Millisecond
 
 // beforeCommand is where the "--" stands that begins the command of run and elect; -1 for

@@ -110,7 +110,7 @@ func (m *meter) pairs(l *redlock.Locker, callers int) benchRow {
 }
 
 // benchHold is how long the name is held in a hand-over: long enough that the other
-// client waits for it.
+// client waits for it. At a distance the other client has asked long before, during the round trips of the acquire.
 const benchHold = 2 * time.Millisecond
 
 // handOver measures how long after a release the other client has the name, which it

@@ -9,7 +9,7 @@ import (
 )
 
 // A wait that goes on for longer is explained, once. The first is for a redlock that may wait
-// for itself.
+// for itself. Both follow a person's patience, and end no wait.
 const (
 	nestedAfter = time.Second
 	toldAfter   = 3 * time.Second

@@ -91,7 +91,7 @@ func RetryDelay(other asynq.RetryDelayFunc) asynq.RetryDelayFunc {
 	}
 	return func(n int, err error, task *asynq.Task) time.Duration {
 		if _, notYet := errors.AsType[*NotYetError](err); notYet {
-			return time.Second + rand.N(time.Second)
+			return time.Second + rand.N(time.Second) // a pause, which bounds no round trip
 		}
 		return other(n, err, task)
 	}

@@ -77,7 +77,7 @@ func under(ctx context.Context, l *redlock.Locker, name string, opts []redlock.L
 	return refusal(ctx, err)
 }
 
-// refusal is the status of a call that was not served.
+// refusal is the status of a call that was not served. Its delays are advice to the client, and no deadlines.
 func refusal(ctx context.Context, err error) error {
 	wrong, _ := errors.AsType[*redlock.ConfigError](err)
 	done, _ := errors.AsType[*redlock.DoneError](err)

@@ -57,7 +57,7 @@ func under(l *redlock.Locker, name string, opts []redlock.LockOption, w http.Res
 
 // refuse answers a request that did not get its lock.
 func refuse(w http.ResponseWriter, err error) {
-	status, after := http.StatusServiceUnavailable, time.Second
+	status, after := http.StatusServiceUnavailable, time.Second // advice to the client, and no deadline
 	wrong, _ := errors.AsType[*redlock.ConfigError](err)
 	done, _ := errors.AsType[*redlock.DoneError](err)
 	switch {

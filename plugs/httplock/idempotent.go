@@ -27,7 +27,7 @@ const (
 const (
 	longestKey  = 255
 	longestBody = 1 << 20
-	saveTime    = 5 * time.Second
+	saveTime    = 5 * time.Second // for one Put to the user's store: enough to connect and write at 1 s a round trip
 )
 
 // Answer is an answer that is kept, to be given again.

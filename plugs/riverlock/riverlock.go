@@ -42,7 +42,7 @@ func OneAtATime(l *redlock.Locker, name func(*rivertype.JobRow) string, opts ...
 			return nil
 		}
 		if !began && (errors.Is(err, redlock.ErrHeld) || errors.Is(err, redlock.ErrNoQuorum)) {
-			return river.JobSnooze(time.Second + rand.N(time.Second))
+			return river.JobSnooze(time.Second + rand.N(time.Second)) // a pause, which bounds no round trip
 		}
 		return err
 	})

@@ -2,7 +2,8 @@ package supervise
 
 import "time"
 
-// KillBefore is how long before the end of the validity a command is killed.
+// KillBefore is how long before the end of the validity a command is killed. Like the other times of
+// this package, it concerns only processes of this machine.
 const KillBefore = 20 * time.Millisecond
 
 // LeastGrace is the shortest time between TERM and the end of the validity that leaves the

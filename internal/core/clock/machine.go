@@ -56,6 +56,7 @@ type bootReading struct {
 	ahead time.Duration // of the boot clock over the monotonic one
 }
 
+// These times compare clocks of one machine, so the network has no part in them.
 const (
 	bootAge   = 100 * time.Millisecond // of the monotonic clock: a reading is not used for longer…
 	bootSlack = 100 * time.Microsecond // …nor once the others have moved by more against each other

@@ -69,7 +69,7 @@ func (d *Dispatcher) Guard(f func()) {
 }
 
 // Close ends the goroutine after the events that wait. A hook that blocks
-// forever is given up after a second.
+// forever is given up after a second: that waits for the user's code, and for no node.
 func (d *Dispatcher) Close() {
 	d.mu.Lock()
 	d.closed = true

@@ -9,7 +9,8 @@ import (
 	"github.com/redlock-go/redlock/internal/core/clock"
 )
 
-// quietFor is the least time between two warnings about the same subject.
+// quietFor is the least time between two warnings about the same subject. It spares the log's reader, and
+// bounds no request.
 const quietFor = 10 * time.Second
 
 // Log warns at most once per subject and ten seconds.

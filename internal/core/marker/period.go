@@ -54,7 +54,8 @@ func LastRun(ctx context.Context, set *nodeset.Set, name, bucket string) (*Run, 
 // repair gives the mark of a run to the nodes that lack it, so that it outlives nodes that lose it one after the other.
 func (p *Period) repair(ctx context.Context, s *shown) {
 	left := s.left - clock.Read(p.set.Clock).Since(s.at)
-	// One that ends while it is on its way could replace that of the next run.
+	// One that ends while it is on its way could replace that of the next run. The way takes two node timeouts
+	// at most, and the second is a reserve.
 	if len(s.lacks) > 0 && left > time.Second+2*p.set.Timeout {
 		_, _, _ = p.tell(ctx, s.lacks, s.mark, left)
 	}
@@ -70,7 +71,8 @@ func (p *Period) Glance(ctx context.Context) *Run {
 	return s.run()
 }
 
-// Waiters look at the period now and then, because a run may last for long.
+// Waiters look at the period now and then, because a run may last for long. The pauses begin after the last
+// answer, so they bound no round trip.
 const (
 	firstGlance = time.Second
 	lastGlance  = time.Minute

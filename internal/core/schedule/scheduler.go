@@ -45,10 +45,11 @@ type Scheduler[L Lease] struct {
 
 // glance is how often the clocks are compared while a lease stands: a machine
 // that was suspended finds its leases ended at most this long after it resumed,
-// although its timers stood still (hazard H23).
+// although its timers stood still (hazard H23). No node is asked for that.
 const glance = 500 * time.Millisecond
 
-// slack is how far the clocks may part between two firings of a machine that did not sleep.
+// slack is how far the clocks may part between two firings of a machine that did not sleep. The clocks
+// are all local.
 const slack = 5 * time.Millisecond
 
 // New makes a Scheduler without leases.

@@ -50,7 +50,8 @@ type subscription struct {
 	timer *time.Timer   // looks whether anybody still listens
 }
 
-// How long subscriptions and their failures are kept.
+// How long subscriptions and their failures are kept. Both times begin after a dial has ended, and bound no
+// round trip.
 const (
 	Linger  = 3 * time.Second // a subscription that nobody needs any more is closed after once to twice that
 	shunFor = time.Second     // before a node that could not be listened to is tried again
