@@ -132,6 +132,8 @@ type NodeReport struct {
 	Node     string
 	OK       bool // true if no finding is a Problem
 	Findings []Finding
+	// RoundTrip is the shortest of the node's latest round trips; 0 if it did not answer.
+	RoundTrip time.Duration
 }
 
 func (r *NodeReport) add(s Severity, what, do string) {
@@ -161,7 +163,7 @@ func (l *Locker) Check(ctx context.Context) []NodeReport {
 }
 
 func reportOf(r nodeset.Report) NodeReport {
-	report := NodeReport{Node: r.Node, OK: r.OK}
+	report := NodeReport{Node: r.Node, OK: r.OK, RoundTrip: r.RoundTrip}
 	for _, f := range r.Findings {
 		// Package nodeset numbers the severities in the same order.
 		report.Findings = append(report.Findings, Finding{Severity(f.Severity), f.What, f.Do})

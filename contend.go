@@ -282,11 +282,7 @@ func (l *Locker) retell(q *QuorumError, spot string) {
 			if name != e.Node {
 				continue
 			}
-			v := l.nodes.Voters[i].Of(spot)
-			v.Mu.Lock()
-			now := v.State.Abstains(clock.Quick(v.Clock))
-			v.Mu.Unlock()
-			if now != nil {
+			if now := l.nodes.Voters[i].Of(spot).Abstains(); now != nil {
 				q.Nodes.Errors[at] = ofNode(e.Node, e.Op, now.Err)
 			}
 		}

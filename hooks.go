@@ -140,26 +140,27 @@ func (l *Locker) tellAcquired(ctx context.Context, e AcquireEvent) {
 // noted tells the log and the hooks of a node that went down or came back.
 func (l *Locker) noted(v *node.Voter, n node.Note) {
 	if !n.Up && !n.Replaceable {
-		l.subscriptions.Lost(v.State.Index)
+		l.subscriptions.Lost(v.Config().Index)
 	}
 	if n.Replaceable {
 		what, do := "redlock: a master has replicas, or was one, and nobody said what happens when one is promoted", node.Declare
-		if v.State.Group {
+		if v.Config().IsGroup() {
 			what, do = "redlock: an old master of this group, cut off from its replicas, may go on granting", node.MinReplicas
 		}
-		l.log.Warn(l.nodes.Names[v.State.Index]+" replicas", what, "node", v.State.Name, "do", do)
+		l.log.Warn(l.nodes.Names[v.Config().Index]+" replicas", what, "node", v.Config().Name, "do", do)
 		return
 	}
 	if n.Seal {
-		l.log.Warn(l.nodes.Names[v.State.Index]+" seal", "redlock: a node refuses its seal, and does not vote without one", "node", v.State.Name, "error", n.Err)
+		l.log.Warn(l.nodes.Names[v.Config().Index]+" seal", "redlock: a node refuses its seal, and does not vote without one", "node", v.Config().Name, "error", n.Err)
 		return
 	}
-	name := v.State.Name // a Cluster's buckets are many, and one line for a vote is enough
+	name := v.Config().Name // a Cluster's buckets are many, and one line for a vote is enough
 	if n.Up {
+		l.renewFailed()
 		l.tellNode(v, true, NodeEvent{Node: name})
 		return
 	}
-	l.log.Warn(l.nodes.Names[v.State.Index], "redlock: a node does not vote", "node", name, "error", n.Err)
+	l.log.Warn(l.nodes.Names[v.Config().Index], "redlock: a node does not vote", "node", name, "error", n.Err)
 	l.tellNode(v, false, NodeEvent{Node: name, Err: n.Err})
 }
 

@@ -120,7 +120,7 @@ func (le *Lease) Extend(ctx context.Context, ttl time.Duration) error {
 }
 
 // Release releases the lock, and reports whether the lease had been lost. It uses the values of ctx but ignores
-// its cancellation, and takes at most the node timeout.
+// its cancellation, and takes at most the node timeout, plus the time to connect where a node has to.
 //
 // If the next waiter in the same Locker asked for the same TTL, label, bucket, renewal and fencing, Release may
 // hand the lease over to that waiter without a request to the nodes, at most eight times in a row. A fair lease, a

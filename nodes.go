@@ -178,8 +178,9 @@ func (n Node) Options() (*redis.Options, bool) {
 // quarantine, and the other votes keep the leases alive.
 //
 // Redirections are not followed: a master that no longer owns a slot has not voted, and the owner is looked up
-// again from a majority of the masters. A Locker keeps one connection and one goroutine for each bucket that its
-// locks fall into, and for all 64 if a seal is missing or old; on slow links it keeps a few per bucket.
+// again from a majority of the masters. A bucket votes only if such a majority has named its master within the
+// last 6 s. The masters are asked every 2 s while calls are made, and before the first call after a rest. A Locker
+// keeps one connection to each master, and one goroutine for each bucket that it has used.
 //
 // Cluster copies opt, and uses Addrs, the credentials, TLSConfig, Dialer, OnConnect and ClientName; it discovers
 // the other servers from Addrs. The Locker has its own timeouts and pools, and NewClient and ClusterSlots are not

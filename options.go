@@ -104,8 +104,9 @@ func WithMaxTTL(d time.Duration) Option {
 	return lockerOption(func(s *settings) { s.maxTTL = d })
 }
 
-// WithNodeTimeout sets how long one node may take to connect, and to answer each batch of commands. The default
-// is TTL/10, at least 5 ms and at most 250 ms.
+// WithNodeTimeout sets how long a node may take to answer one request, so it has to be above the round trip. The
+// default is TTL/10, at least 5 ms and at most 250 ms. Connecting takes several requests, of which each has this
+// time, and a call waits for it.
 func WithNodeTimeout(d time.Duration) Option {
 	return lockerOption(func(s *settings) { s.nodeTimeout = d })
 }

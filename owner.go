@@ -59,10 +59,9 @@ type owner struct {
 const inlineNodes = 5
 
 type inlineBuffers struct {
-	nodes    [inlineNodes]protocol.Node
-	votes    [inlineNodes]vote.Vote
-	pipeline [inlineNodes]uint8
-	sent     [inlineNodes]bool
+	nodes [inlineNodes]protocol.Node
+	votes [inlineNodes]vote.Vote
+	sent  [inlineNodes]bool
 }
 
 // newOwner begins an attempt. opts is not to be written any more.
@@ -85,10 +84,10 @@ func (l *Locker) newOwner(name string, opts *lockSettings) *owner {
 		}
 	}
 	if n <= inlineNodes {
-		s.Nodes, s.Pipeline, s.Sent = o.inline.nodes[:n], o.inline.pipeline[:n], o.inline.sent[:n]
+		s.Nodes, s.Sent = o.inline.nodes[:n], o.inline.sent[:n]
 		s.Round = vote.NewRound(l.rules, n, o.inline.votes[:0])
 	} else {
-		s.Nodes, s.Pipeline, s.Sent = make([]protocol.Node, n), make([]uint8, n), make([]bool, n)
+		s.Nodes, s.Sent = make([]protocol.Node, n), make([]bool, n)
 		s.Round = vote.NewRound(l.rules, n, nil)
 	}
 	return o
@@ -156,24 +155,36 @@ func (o *owner) unsignal() {
 // signal wakes the one who waits for a verdict. The mutex is held.
 func (o *owner) signal() { waiters.Nudge(o.decided) }
 
-// await waits for the verdict, at most for the node timeout, and says whether
-// the context ended first.
+// await waits for the verdict, and returns ctx.Err() if ctx ends first.
 func (o *owner) await(ctx context.Context) error {
+	_, err := o.l.awaitNodes(ctx, o.decided)
+	return err
+}
+
+// awaitNodes waits for a signal that the nodes' answers bring about, for one node timeout. A node that is connecting,
+// or has to be asked again, gets the time for that on top. It returns ctx.Err() if ctx ends first.
+func (l *Locker) awaitNodes(ctx context.Context, signal <-chan struct{}) (signalled bool, err error) {
 	select {
-	case <-o.decided:
-		return nil
+	case <-signal:
+		return true, nil
 	default:
 	}
-	t := o.l.getTimer(o.l.settings.nodeTimeout)
-	defer o.l.putTimer(t)
-	select {
-	case <-o.decided:
-		return nil
-	case <-t.C:
-		return nil
-	case <-ctx.Done():
+	t := l.getTimer(l.settings.nodeTimeout)
+	defer l.putTimer(t)
+	for {
+		select {
+		case <-signal:
+			return true, nil
+		case <-t.C:
+			more := l.nodes.Patience()
+			if more == 0 {
+				return false, nil
+			}
+			t.Reset(more)
+		case <-ctx.Done():
+			return false, ctx.Err()
+		}
 	}
-	return ctx.Err()
 }
 
 // getTimer gives a waiting caller a timer that another one may have used.

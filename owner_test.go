@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"reflect"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -90,7 +91,8 @@ func TestLeasesEndBeforeAnyIsFreed(t *testing.T) {
 		held = append(held, lease)
 	}
 	c.ahead.Store(int64(time.Minute))
-	l.nodes.Voters[0].Mu.Lock() // whoever sends a delete waits here
+	voter := (*sync.Mutex)(reflect.ValueOf(l.nodes.Voters[0]).Elem().FieldByName("mu").Addr().UnsafePointer())
+	voter.Lock() // whoever sends a delete waits here
 	go l.sched.Fire()
 	late := time.After(10 * time.Second)
 	ended := 0
@@ -101,7 +103,7 @@ func TestLeasesEndBeforeAnyIsFreed(t *testing.T) {
 		case <-late:
 		}
 	}
-	l.nodes.Voters[0].Mu.Unlock()
+	voter.Unlock()
 	require.Len(t, held, ended, "the others waited for a delete")
 }
 

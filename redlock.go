@@ -89,12 +89,14 @@ import (
 )
 
 // Locker acquires locks on one set of nodes. Make it once, like a database handle, with [New] or [FromEnv]. It is
-// safe for concurrent use. It connects on the first call, and keeps one connection per node (a few on slow links)
-// and one goroutine for each, until Close.
+// safe for concurrent use. It connects on the first call, and keeps one connection to each server until Close,
+// which all its callers share.
 type Locker struct {
 	settings      settings
 	rules         protocol.Rules
 	waiting       atomic.Int64 // callers without a lease yet
+	nodeBackAt    atomic.Int64 // when a node came back last, on the monotonic clock
+	renewalFailed atomic.Bool  // since then
 	nodes         *nodeset.Set
 	sched         *schedule.Scheduler[*owner]
 	lines         *waiters.Lines[*owner, *lockSettings]
@@ -128,7 +130,7 @@ func New(which []Node, opts ...Option) (*Locker, error) {
 	l.sched = schedule.New[*owner](set.clock)
 	l.log = events.NewLog(set.logger, set.clock)
 	l.events = events.NewDispatcher(l.log)
-	l.nodes = nodeset.New(sites(which), set.ofNodes(len(which)), l.noted)
+	l.nodes = nodeset.New(sites(which), set.ofNodes(len(which), l.sched.HasLeases), l.noted)
 	l.subscriptions = waiters.NewSubscriptions(l.nodes)
 	l.lines = waiters.NewLines[*owner, *lockSettings](l.subscriptions, set.lock.bucket, retryAfter)
 	l.lists = nodeset.Lists{Set: l.nodes, Warn: l.log.Warn, Tell: l.tellOtherServers}
@@ -140,7 +142,7 @@ func New(which []Node, opts ...Option) (*Locker, error) {
 // and Close waits for them, for at most a few node timeouts. It may be called more than once.
 func (l *Locker) Close() error {
 	l.closing.Do(func() {
-		l.lists.Finish(l.settings.nodeTimeout)
+		l.lists.Finish()
 		close(l.nodes.Closed)
 		for _, e := range l.sched.Close() {
 			o := e.Lease
@@ -150,8 +152,8 @@ func (l *Locker) Close() error {
 			o.apply(&n)
 		}
 		l.nodes.AwaitSeals(context.Background())
-		l.subscriptions.Close()
 		l.nodes.Unfollow()
+		l.subscriptions.Close()
 		l.lists.Looks.Wait()
 		l.nodes.HangUp()
 		l.events.Close()
@@ -160,14 +162,14 @@ func (l *Locker) Close() error {
 }
 
 // ofNodes are the settings that concern the nodes.
-func (s *settings) ofNodes(n int) nodeset.Settings {
+func (s *settings) ofNodes(n int, holds func() bool) nodeset.Settings {
 	need, mode := rules{}.Majority(n), seal.Strict
 	if s.bestEffort {
 		mode = seal.BestEffort
 	}
 	return nodeset.Settings{
 		Mode: mode, Prefix: s.prefix, MaxTTL: s.maxTTL, List: s.list, Timeout: s.nodeTimeout, Clock: s.clock, Failed: appendNode,
-		Majority: need,
+		Majority: need, Holds: holds,
 		NoMajority: func(name string, granted int, nodes *multierror.Error) error {
 			return &QuorumError{Name: name, N: n, Need: need, Granted: granted, Failed: n - granted, Nodes: nodes}
 		},

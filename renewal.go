@@ -30,9 +30,32 @@ func (o *owner) dueAt() time.Duration {
 	case o.state.InFlight:
 		return o.state.RoundStart.Mono + o.patience()
 	case o.renew:
-		return o.state.RenewAt()
+		return o.renewAt()
 	}
 	return o.endAt()
+}
+
+// renewAt returns when the next extend round is due. After a failed one that is at once, if a node has come back since
+// it began.
+func (o *owner) renewAt() time.Duration {
+	s := &o.state
+	if back := time.Duration(o.l.nodeBackAt.Load()); s.FailedExtends > 0 && back > s.RoundStart.Mono {
+		return back
+	}
+	return s.RenewAt()
+}
+
+// renewFailed makes every lease due whose last renewal has failed. It is called when a node has come back.
+func (l *Locker) renewFailed() {
+	l.nodeBackAt.Store(int64(clock.Quick(l.settings.clock).Mono))
+	if !l.renewalFailed.Swap(false) {
+		return
+	}
+	for _, e := range l.sched.All() {
+		e.Lease.mu.Lock()
+		e.Lease.schedule()
+		e.Lease.mu.Unlock()
+	}
 }
 
 // schedule tells the scheduler when the lease is due. The mutex is held, so that whoever
@@ -61,7 +84,7 @@ func (o *owner) Tick(now clock.Moment) {
 		n.free = o.takeExpiredKeys(now)
 	case s.InFlight && now.Mono-s.RoundStart.Mono >= o.patience():
 		n = o.extendDecided(s.ExpireExtend())
-	case !s.InFlight && o.renew && now.Mono >= o.state.RenewAt():
+	case !s.InFlight && o.renew && now.Mono >= o.renewAt():
 		round, redial = s.BeginExtend(s.TTL, now), s.FailedExtends == 0 && s.IsLastChance(now.Instant)
 	}
 	o.schedule()
@@ -96,6 +119,7 @@ func (o *owner) extendDecided(outcome protocol.ExtendOutcome) (n effects) {
 	}
 	var err error
 	if outcome == protocol.ExtendFailed {
+		o.l.renewalFailed.Store(true)
 		g, hd, f, p := s.ExtendCounts()
 		err = &QuorumError{
 			Name: s.Name, N: len(s.Nodes), Need: s.Round.Need, Granted: g, Held: hd, Failed: f, Pending: p,
@@ -163,20 +187,17 @@ func (o *owner) beginExtend(ttl time.Duration, gen uint32) (mine bool, ended <-c
 	return mine, ended
 }
 
-// awaitExtend waits for an extend round to be decided, at most for the node
-// timeout.
+// awaitExtend waits for an extend round to be decided, and fails it when the nodes have had their time.
 func (o *owner) awaitExtend(ctx context.Context, ended <-chan struct{}) error {
-	t := o.l.getTimer(o.l.settings.nodeTimeout)
-	defer o.l.putTimer(t)
-	select {
-	case <-ended:
-	case <-t.C:
+	decided, err := o.l.awaitNodes(ctx, ended)
+	if err != nil {
+		return &diag.Ended{Ctx: err, Cause: context.Cause(ctx)}
+	}
+	if !decided {
 		o.mu.Lock()
 		n := o.extendDecided(o.state.ExpireExtend())
 		o.mu.Unlock()
 		o.apply(&n)
-	case <-ctx.Done():
-		return &diag.Ended{Ctx: ctx.Err(), Cause: context.Cause(ctx)}
 	}
 	return nil
 }

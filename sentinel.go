@@ -16,10 +16,11 @@ import (
 // master. With three groups the lock survives the loss of one group.
 //
 // The master is the server that a majority of the sentinels names (two of three, three of five), counting the
-// sentinels in opt and those that they report. All sentinels are asked at once, within the node timeout: before
-// every new connection, once a second while the group is in use, and when one of them announces a switch. When a
-// majority names another master, all connections to the old one are dropped. They are also dropped when no
-// majority could be reached for 6 s, and from then on the group does not vote. A server votes only if its own
+// sentinels in opt and those that they report. All sentinels are asked at once, over connections that stay:
+// before every new connection to the master, once a second while calls are made or leases are held, and when one
+// of them announces a switch. An idle Locker does not ask, so its next call takes one more round trip. When a
+// majority names another master, the connection to the old one is dropped. If no majority has answered for 6 s,
+// the group does not vote. A server votes only if its own
 // role is master and no other server has replaced it since it was sealed; the config epoch, and how long the
 // sentinels have known it as master, show that. If a majority of the sentinels restarted while no client ran, the
 // group does not vote until they have known the master for as long as the quarantine after a failover.
@@ -91,7 +92,7 @@ const sentinelBuffer = 4 << 10
 //
 // The node votes as a [Sentinel] group does, without sentinels: the master is the server that the address leads
 // to. A new connection is made before use, and every two seconds while the node is in use. If that connection
-// reaches another server, all connections to the old one are dropped. They are also dropped when no new
+// reaches another server, the connection to the old one is dropped. It is also dropped when no new
 // connection has reached the old server for 6 s. A promoted replica may lack locks that its master had granted,
 // so it does not vote until they have expired: max TTL plus 1 % and 2 s, and 12 s more, in which the old master
 // may still grant locks to clients that still reach it. A restart causes the same quarantine. Existing leases

@@ -134,10 +134,7 @@ func (o *owner) askFirstNode(ctx context.Context, firstNode int, c *node.Call) b
 
 // awaitFirstNode waits for the first node, for two of its usual round trips.
 func (o *owner) awaitFirstNode(ctx context.Context, v *node.Voter) {
-	v.Mu.Lock()
-	patience := max(2*v.State.RTT.Least(), firstNodePatience)
-	v.Mu.Unlock()
-	t := o.l.getTimer(patience)
+	t := o.l.getTimer(max(2*v.RoundTrip(), firstNodePatience))
 	defer o.l.putTimer(t)
 	select {
 	case <-o.decided:

@@ -231,6 +231,15 @@ func (c *initCmd) Run(a *app) error {
 	return nil
 }
 
+// shortDuration prints a duration to three digits or so.
+func shortDuration(d time.Duration) string {
+	unit := time.Microsecond
+	for d >= 1000*unit {
+		unit *= 10
+	}
+	return d.Round(unit).String()
+}
+
 // checkCmd reports on the nodes.
 type checkCmd struct{}
 
@@ -251,6 +260,9 @@ func (c *checkCmd) Run(a *app) error {
 		}
 		for _, f := range r.Findings {
 			rows = append(rows, []string{r.Node, f.Severity.String(), f.What, f.Do})
+		}
+		if r.RoundTrip > 0 {
+			rows = append(rows, []string{r.Node, redlock.Info.String(), "a round trip takes " + shortDuration(r.RoundTrip), ""})
 		}
 	}
 	if a.flags.JSON {

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"io"
@@ -85,9 +86,9 @@ func appWithTimeout(t *testing.T, nodeTimeout time.Duration) *app {
 // slowDialer is a far node that takes six round trips to connect, as one with TLS does.
 type slowDialer struct{ locktest.FarDialer }
 
-func (d slowDialer) Dial(timeout time.Duration) (backend.Conn, error) {
+func (d slowDialer) Dial(ctx context.Context, timeout time.Duration) (backend.Conn, error) {
 	<-time.After(12 * d.Trip())
-	return d.FarDialer.Dial(timeout)
+	return d.FarDialer.Dial(ctx, timeout)
 }
 
 func TestBenchAtADistance(t *testing.T) {

@@ -1,6 +1,7 @@
 package memnode
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"math"
@@ -58,14 +59,15 @@ func (n *Node) cut(s *Session) {
 	}
 }
 
-// request is a batch that came while the node hung.
+// request is a batch in flight.
 type request struct {
 	s       *Session
 	calls   []backend.Call
 	replies []backend.Reply
-	late    time.Duration // how late the replies come once they are made
+	ran     time.Time     // when the replies were made…
+	late    time.Duration // …and how late they come
 	err     error
-	done    chan struct{} // closed when the above are filled in
+	done    chan struct{} // closed when the above are filled in; nil unless the node hung
 }
 
 // never is how late a lost reply comes.
@@ -88,17 +90,18 @@ type dialer struct{ n *Node }
 func (d dialer) Node() string { return d.n.name }
 func (d dialer) DB() int      { return 0 }
 
-func (d dialer) Dial(timeout time.Duration) (backend.Conn, error) {
+func (d dialer) Dial(ctx context.Context, timeout time.Duration) (backend.Conn, error) {
 	n := d.n
 	n.mu.Lock()
-	if n.down {
+	if n.down || n.full {
 		n.mu.Unlock()
 		return nil, fmt.Errorf("dial %s: %w", n.name, syscall.ECONNREFUSED)
 	}
 	c := &conn{n: n, s: n.accept(), timeout: timeout, closed: make(chan struct{})}
 	n.mu.Unlock()
 	// The handshake: an empty batch, which waits like any other.
-	if err := c.Do(nil, nil); err != nil {
+	defer context.AfterFunc(ctx, c.Close)()
+	if err := backend.Do(c, nil, nil); err != nil {
 		c.Close()
 		return nil, fmt.Errorf("dial %s: %w", n.name, err)
 	}
@@ -110,74 +113,93 @@ type conn struct {
 	n       *Node
 	s       *Session
 	timeout time.Duration
-	failed  error // of an earlier Do, whose replies might still come
+	sent    []*request // in flight, the oldest first; guarded by the node
+	spare   *request   // received, and ready for another batch; guarded by the node
+	failed  error      // of an earlier Receive, whose replies might still come
 	closed  chan struct{}
 	once    sync.Once
 }
 
-// Do runs a batch, with the faults that the node has at the moment.
-func (c *conn) Do(calls []backend.Call, replies []backend.Reply) error {
-	if c.failed == nil {
-		c.failed = c.do(calls, replies)
-	}
-	return c.failed
-}
-
-func (c *conn) do(calls []backend.Call, replies []backend.Reply) error {
+// Send runs a batch at once, or when a node that hangs goes on: whatever becomes of this client until then.
+func (c *conn) Send(calls []backend.Call) {
 	n := c.n
 	n.mu.Lock()
+	defer n.mu.Unlock()
+	r := c.spare
+	if c.spare = nil; r == nil {
+		r = new(request)
+	}
+	*r = request{s: c.s, calls: calls, replies: slices.Grow(r.replies[:0], len(calls))[:len(calls)]}
+	c.sent = append(c.sent, r)
 	select {
 	case <-c.closed:
-		n.mu.Unlock()
-		return os.ErrClosed
+		r.err = os.ErrClosed
+		return
 	default:
 	}
-	if n.hung {
-		// What is written now is executed when the node wakes, whatever
-		// becomes of this client until then.
-		r := &request{s: c.s, calls: slices.Clone(calls), replies: make([]backend.Reply, len(calls)), done: make(chan struct{})}
-		n.backlog = append(n.backlog, r)
-		n.mu.Unlock()
-		return c.await(r, replies)
+	if !n.hung {
+		n.run(r)
+		return
 	}
-	err, late := n.exec(c.s, calls, replies), n.lateness()
-	n.mu.Unlock()
-	if err == nil {
-		err = c.linger(late, c.timeout)
-	}
-	if err != nil {
-		clear(replies) // they had not come
-	}
-	return err
+	r.calls, r.done = slices.Clone(calls), make(chan struct{})
+	n.backlog = append(n.backlog, r)
 }
 
-// await waits for a node that hangs to take a batch.
-func (c *conn) await(r *request, replies []backend.Reply) error {
-	start := time.Now()
-	timedOut, err := c.wait(r.done, c.timeout)
-	if timedOut {
-		err = c.errTimeout()
+// run executes a batch, with the faults that the node has at the moment.
+func (n *Node) run(r *request) {
+	r.err, r.late = n.exec(r.s, r.calls, r.replies), n.lateness()
+	if r.late > 0 {
+		r.ran = time.Now()
 	}
-	if err == nil {
-		err = r.err
-	}
-	if err == nil {
-		err = c.linger(r.late, c.timeout-time.Since(start))
-	}
-	if err == nil {
-		copy(replies, r.replies)
-	}
-	return err
 }
 
-// linger lets a reply be late, at most until the timeout.
-func (c *conn) linger(late, timeout time.Duration) error {
+// Receive waits for the replies to the oldest batch.
+func (c *conn) Receive(_ []backend.Call, replies []backend.Reply) error {
+	r := c.oldest()
+	if c.failed == nil {
+		c.failed = c.await(r)
+	}
+	if c.failed != nil {
+		return c.failed
+	}
+	copy(replies, r.replies)
+	c.n.mu.Lock()
+	defer c.n.mu.Unlock()
+	c.spare = r
+	return nil
+}
+
+// oldest takes the oldest batch off those in flight.
+func (c *conn) oldest() *request {
+	c.n.mu.Lock()
+	defer c.n.mu.Unlock()
+	r := c.sent[0]
+	c.sent = slices.Delete(c.sent, 0, 1)
+	return r
+}
+
+// await waits for a batch to be run, and for its replies to come, at most for the timeout.
+func (c *conn) await(r *request) error {
+	left := c.timeout
+	if r.done != nil {
+		start := time.Now()
+		if timedOut, err := c.wait(r.done, left); timedOut {
+			return c.errTimeout()
+		} else if err != nil {
+			return err
+		}
+		left -= time.Since(start)
+	}
+	if r.err != nil || r.late <= 0 {
+		return r.err
+	}
+	late := r.late - time.Since(r.ran)
 	if late <= 0 {
 		return nil
 	}
-	_, err := c.wait(nil, min(late, timeout))
-	if err == nil && late >= timeout {
-		err = c.errTimeout()
+	_, err := c.wait(nil, min(late, left))
+	if err == nil && late >= left {
+		return c.errTimeout()
 	}
 	return err
 }

@@ -13,6 +13,7 @@ var (
 	errWrongType  = errors.New("WRONGTYPE Operation against a key holding the wrong kind of value")
 	errReadOnly   = errors.New("READONLY You can't write against a read only replica.") //nolint:revive,staticcheck // as it says it
 	errNoReplicas = errors.New("NOREPLICAS Not enough good replicas to write.")         //nolint:revive,staticcheck // as it says it
+	errNoScript   = errors.New("NOSCRIPT No matching script. Please use EVAL.")         //nolint:revive,staticcheck // as it says it
 	errExpire     = errors.New("ERR invalid expire time in 'set' command")
 )
 
@@ -36,6 +37,10 @@ func (n *Node) exec(s *Session, calls []backend.Call, replies []backend.Reply) e
 		n.tick()
 		if err := n.refusal(calls[i].Op); err != nil {
 			replies[i] = refused(err)
+			continue
+		}
+		if n.lacksScript(&calls[i]) {
+			replies[i] = backend.Reply{Code: backend.Error, Err: errNoScript, Unfinished: backend.NoScript}
 			continue
 		}
 		if n.alone && plain(&calls[i]) {
@@ -85,7 +90,7 @@ func (n *Node) call(s *Session, c *backend.Call) backend.Reply {
 	case backend.Holds:
 		for _, key := range n.withPrefix(c.Key, true) {
 			if key = strings.TrimPrefix(key, c.Tag); !strings.HasPrefix(key, backend.OwnKeys) {
-				return backend.Reply{Code: backend.OK, Value: key}
+				return backend.Reply{Code: backend.OK, Values: []string{key}}
 			}
 		}
 		return backend.Reply{Code: backend.OK}

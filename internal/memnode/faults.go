@@ -74,6 +74,31 @@ func (n *Node) Flush() {
 	n.data = make(map[string]entry)
 }
 
+// FlushScripts is SCRIPT FLUSH: a call that runs as a script is unfinished, until one of its kind brings the source.
+// With ops only their scripts are gone, as when another client has loaded the rest again.
+func (n *Node) FlushScripts(ops ...backend.Op) {
+	if len(ops) == 0 {
+		ops = []backend.Op{
+			backend.Acquire, backend.Extend, backend.Release, backend.Raise, backend.Leave, backend.Claim,
+			backend.Register, backend.PassOn, backend.Inspect, backend.Break, backend.Lists, backend.Rights,
+		}
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for _, op := range ops {
+		n.flushed[op] = true
+	}
+}
+
+// lacksScript returns whether a call meets NOSCRIPT, and keeps the script of one that brings it.
+func (n *Node) lacksScript(c *backend.Call) bool {
+	if !n.flushed[c.Op] || plain(c) && !c.Repeated && c.From == "" {
+		return false
+	}
+	n.flushed[c.Op] = c.Resumes&backend.NoScript == 0
+	return n.flushed[c.Op]
+}
+
 // Hang stops the node as SIGSTOP does: connections and calls are taken, and
 // executed when it resumes, also for clients that have given up by then. A
 // killed node has no process that could hang.
@@ -95,7 +120,7 @@ func (n *Node) Resume() {
 	backlog := n.backlog
 	n.backlog = nil
 	for _, r := range backlog {
-		r.err, r.late = n.exec(r.s, r.calls, r.replies), n.lateness()
+		n.run(r)
 		close(r.done)
 	}
 	for _, s := range n.inOrder() {
@@ -103,6 +128,13 @@ func (n *Node) Resume() {
 			n.cut(s)
 		}
 	}
+}
+
+// RefuseNew makes the node take no new connections, as with maxclients, and serve those that it has; false ends that.
+func (n *Node) RefuseNew(refuse bool) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.full = refuse
 }
 
 // Delay makes every reply late by d, although the call is executed at once; 0

@@ -116,3 +116,18 @@ func TestClientKill(t *testing.T) {
 	kill(b.s.id, b.s.addr)       // never the one it came by
 	require.True(t, alive(b.s))
 }
+
+func TestFlushedScriptsLeaveCallsUnfinished(t *testing.T) {
+	b := newBench(t)
+	b.FlushScripts()
+	require.Equal(t, backend.OK, b.do(acquire("k", "a", time.Second)).Code, "a plain command needs none")
+	extend := backend.Call{Op: backend.Extend, Key: "k", Token: "a", TTL: time.Minute}
+	resumed := extend
+	resumed.Resumes = backend.NoScript
+	for range 2 {
+		require.Equal(t, backend.NoScript, b.do(extend).Unfinished)
+	}
+	b.stands("k", "a", 1000)
+	require.Equal(t, backend.Reply{Code: backend.Mine}, b.do(resumed))
+	require.Equal(t, backend.Reply{Code: backend.Mine}, b.do(extend))
+}

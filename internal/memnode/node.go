@@ -48,6 +48,8 @@ type Node struct {
 	lose      bool
 	refuse    map[backend.Op]error
 	refuseAll error
+	full      bool              // it takes no new connections
+	flushed   [backend.Ops]bool // the scripts that the node has forgotten
 	maxMemory int64
 	evicted   int64 // keys of this process so far
 	policy    string
@@ -227,4 +229,11 @@ func (n *Node) withPrefix(prefix string, sets bool) []string {
 	}
 	sort.Strings(keys)
 	return keys
+}
+
+// Connections returns how many connections the node has accepted so far, and how many of them are open.
+func (n *Node) Connections() (accepted, open int) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return int(n.accepted), len(n.sessions)
 }

@@ -2,6 +2,7 @@ package memnode
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"io"
 	"regexp"
@@ -143,8 +144,8 @@ func (n *Node) Alive(s *Session) bool {
 }
 
 // Listen subscribes to a channel.
-func (d dialer) Listen(channel string, timeout time.Duration) (backend.Subscription, error) {
-	c, err := d.Dial(timeout)
+func (d dialer) Listen(ctx context.Context, channel string, timeout time.Duration) (backend.Subscription, error) {
+	c, err := d.Dial(ctx, timeout)
 	if err != nil {
 		return nil, err
 	}

@@ -2,6 +2,8 @@ package guards_test
 
 import (
 	"context"
+	"io"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -10,6 +12,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/cluster"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 	"github.com/redlock-go/redlock/internal/testing/mutant"
@@ -158,4 +162,50 @@ func storyTwin(t *testing.T) (sin string) {
 		require.ErrorContains(t, err, "same master")
 	})
 	return sin
+}
+
+// storyForcedFailover is hazard H12: a master is cut off together with a client that keeps it busy, and the operator
+// answers with CLUSTER FAILOVER FORCE. The old master goes on granting for as long as its settings let it.
+func storyForcedFailover(t *testing.T) (sin string) {
+	synctest.Test(t, func(t *testing.T) {
+		f := locktest.NewFakeCluster(4, 3)
+		side := &clusterSide{FakeCluster: f}
+		a := locktest.OverFake(t, f.Votes(1, 1, 2))
+		b := locktest.OverFake(t, locktest.ClusterVotes(&cluster.Cluster{Votes: 1, Wire: side, Addrs: []string{locktest.FakeAddr(0)}}), locktest.NoLog)
+		require.NoError(t, b.Init(t.Context()))
+		name := locktest.NameInBucket(t, 3) // of master 0
+		side.cut.Store(true)
+		f.FailOver(0, 3, 9, 1, 2, 3)
+		var held *redlock.Lease
+		for range 200 {
+			if held == nil {
+				held, _ = a.TryAcquire(t.Context(), name)
+			}
+			if other, err := b.TryAcquire(t.Context(), name); err == nil {
+				if held != nil && held.Err() == nil {
+					sin = "an old master that answered all the time gave away what its successor had given"
+				}
+				_ = other.Release(t.Context())
+			}
+			time.Sleep(100 * time.Millisecond)
+		}
+		require.NotNil(t, held, "the quarantine of the new master is over")
+	})
+	return sin
+}
+
+// clusterSide is a Cluster as a client sees it that may be cut off together with node 0.
+type clusterSide struct {
+	*locktest.FakeCluster
+	cut atomic.Bool
+}
+
+func (s *clusterSide) Dial(ctx context.Context, addr string, timeout time.Duration) (backend.Conn, error) {
+	conn, err := s.FakeCluster.Dial(ctx, addr, timeout)
+	return locktest.Intercept(conn, func(calls []backend.Call, replies []backend.Reply, next locktest.Run) error {
+		if s.cut.Load() && addr != locktest.FakeAddr(0) {
+			return io.EOF
+		}
+		return next(calls, replies)
+	}), err
 }

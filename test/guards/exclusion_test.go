@@ -4,11 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"os"
-	"slices"
-	"sync"
-	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -19,6 +14,8 @@ import (
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
 	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/memnode"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 	"github.com/redlock-go/redlock/internal/testing/redistest"
@@ -144,7 +141,8 @@ func storyLostAnswerWhileRenewing(t *testing.T) (overlap string) {
 			rival := r.forgetRivalsVote()
 			r.aLinks[2].setCut(false)
 			r.aLinks[2].plan(batchFault{op: backend.Extend, dropReply: true})
-			locktest.NodesOf(r.a).Voters[2].Poke(true) // its pause between two dials ends now
+			probe := &node.Call{Op: backend.Identify, Own: &backend.Call{Op: backend.Identify}, Patient: true}
+			locktest.NodesOf(r.a).Voters[2].Submit(probe, clock.Moment{}, false) // its pause between two dials ends now
 			return first, <-rival
 		})
 	}
@@ -394,186 +392,3 @@ func TestOneHolderOnRealServers(t *testing.T) {
 }
 
 // What follows is a network for tests in virtual time, which delays or loses single batches.
-
-// batchFault is what a link does to the next batch that has a call of op.
-type batchFault struct {
-	op           backend.Op
-	requestDelay time.Duration // less than the node timeout
-	replyDelay   time.Duration // less than the node timeout
-	dropRequest  bool          // the connection is reset before the server reads the batch
-	dropReply    bool          // the connection is reset after the server ran the batch
-	holdUntil    chan struct{} // the client times out, and the server runs the batch when this is closed
-}
-
-// faultyLink is the network between one Locker and one node.
-type faultyLink struct {
-	backend.Dialer
-	mu      sync.Mutex
-	cut     bool
-	planned []batchFault
-}
-
-func (l *faultyLink) setCut(cut bool) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.cut = cut
-}
-
-func (l *faultyLink) isCut() bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.cut
-}
-
-// plan adds faults, which happen in this order.
-func (l *faultyLink) plan(faults ...batchFault) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.planned = append(l.planned, faults...)
-}
-
-// takeFault removes and returns the next fault if it applies to the batch.
-func (l *faultyLink) takeFault(calls []backend.Call) (f batchFault) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if len(l.planned) > 0 && slices.ContainsFunc(calls, func(c backend.Call) bool { return c.Op == l.planned[0].op }) {
-		f, l.planned = l.planned[0], l.planned[1:]
-	}
-	return f
-}
-
-// arrive lets the batches that were held until the channel closes reach their servers.
-func arrive(held chan struct{}) {
-	close(held)
-	synctest.Wait()
-}
-
-func (l *faultyLink) Dial(timeout time.Duration) (backend.Conn, error) {
-	if l.isCut() {
-		return nil, syscall.ECONNREFUSED
-	}
-	conn, err := l.Dialer.Dial(timeout)
-	if err != nil {
-		return nil, err
-	}
-	return &faultyConn{Conn: conn, link: l, timeout: timeout}, nil
-}
-
-type faultyConn struct {
-	backend.Conn
-	link    *faultyLink
-	timeout time.Duration
-	holding bool // a batch is held back, and the server sees the close only after it
-}
-
-func (c *faultyConn) Close() {
-	if !c.holding {
-		c.Conn.Close()
-	}
-}
-
-func (c *faultyConn) Do(calls []backend.Call, replies []backend.Reply) error {
-	if c.link.isCut() || c.Conn.Do(nil, nil) != nil { // a connection that is dead already uses up no fault
-		return io.EOF
-	}
-	unheard := make([]backend.Reply, len(calls))
-	switch f := c.link.takeFault(calls); {
-	case f.dropRequest:
-		return io.EOF
-	case f.dropReply:
-		_ = c.Conn.Do(calls, unheard)
-		return io.EOF
-	case f.holdUntil != nil:
-		c.holding, calls = true, slices.Clone(calls)
-		go func() {
-			<-f.holdUntil
-			_ = c.Conn.Do(calls, unheard)
-			c.Conn.Close()
-		}()
-		time.Sleep(c.timeout)
-		return os.ErrDeadlineExceeded
-	default:
-		time.Sleep(f.requestDelay)
-		defer time.Sleep(f.replyDelay)
-		return c.Conn.Do(calls, replies)
-	}
-}
-
-// What follows tests what follows when a connection breaks under a call.
-
-// overFaultyLink runs f with a Locker whose only node is behind a link.
-func overFaultyLink(t *testing.T, f func(t *testing.T, l *redlock.Locker, link *faultyLink, n *memnode.Node)) {
-	synctest.Test(t, func(t *testing.T) {
-		n := locktest.MemNodes(1)[0]
-		link := &faultyLink{Dialer: n.Dialer()}
-		l, err := redlock.New([]redlock.Node{redlock.NodeOver(link)})
-		require.NoError(t, err)
-		t.Cleanup(func() { _ = l.Close() })
-		require.NoError(t, l.Init(t.Context()))
-		f(t, l, link, n)
-	})
-}
-
-// storyRepeatRefused: the node grants each kind of acquire, and the connection breaks before the answer.
-func storyRepeatRefused(t *testing.T) (sin string) {
-	overFaultyLink(t, func(t *testing.T, l *redlock.Locker, link *faultyLink, n *memnode.Node) {
-		ctx, once := t.Context(), redlock.WithWait(0)
-		for kind, acquire := range map[string]func(name string) (*redlock.Lease, error){
-			"plain":   func(name string) (*redlock.Lease, error) { return l.TryAcquire(ctx, name) },
-			"label":   func(name string) (*redlock.Lease, error) { return l.TryAcquire(ctx, name, redlock.WithLabel("me")) },
-			"fencing": func(name string) (*redlock.Lease, error) { return l.TryAcquire(ctx, name, redlock.WithFencing()) },
-			"fair":    func(name string) (*redlock.Lease, error) { return l.TryAcquire(ctx, name, redlock.WithFair()) },
-			"all":     func(name string) (*redlock.Lease, error) { return l.AcquireAll(ctx, []string{name, "other"}, once) },
-			"shared":  func(name string) (*redlock.Lease, error) { return l.AcquireShared(ctx, name, once) },
-		} {
-			link.plan(batchFault{op: backend.Acquire, dropReply: true})
-			lease, err := acquire(kind)
-			if err != nil {
-				sin = fmt.Sprintf("a free lock was refused (%s)", kind)
-				continue
-			}
-			require.NoError(t, lease.Release(ctx))
-			require.NotContains(t, n.Keys(), "lock:"+kind)
-		}
-	})
-	return sin
-}
-
-// storyDroppedConn: an acquire is held in a connection, and more connections break than a pipeline
-// remembers, each before the server has read its kills.
-func storyDroppedConn(t *testing.T) (sin string) {
-	overFaultyLink(t, func(t *testing.T, l *redlock.Locker, link *faultyLink, n *memnode.Node) {
-		held := make(chan struct{})
-		link.plan(batchFault{op: backend.Acquire, holdUntil: held})
-		for range 10 {
-			link.plan(batchFault{op: backend.Kill, dropRequest: true})
-		}
-		_, err := l.TryAcquire(t.Context(), "x")
-		require.ErrorIs(t, err, redlock.ErrNoQuorum)
-		time.Sleep(time.Second)
-		arrive(held)
-		require.Contains(t, n.Keys(), "lock:x", "its connection was never killed")
-		require.NoError(t, l.Do(t.Context(), "y", func(context.Context) error { return nil }))
-		if _, _, stands := n.Get("lock:x"); stands {
-			sin = "the key of a failed attempt was left to its TTL"
-		}
-	})
-	return sin
-}
-
-// storyOwedLeave: a fair waiter gives up while its node cannot be reached.
-func storyOwedLeave(t *testing.T) (sin string) {
-	overFaultyLink(t, func(t *testing.T, l *redlock.Locker, link *faultyLink, n *memnode.Node) {
-		n.Put("lock:x", "the holder", time.Minute)
-		time.AfterFunc(100*time.Millisecond, func() { link.setCut(true) })
-		_, err := l.Acquire(t.Context(), "x", redlock.WithFair(), redlock.WithWait(200*time.Millisecond))
-		require.Error(t, err)
-		time.Sleep(50 * time.Millisecond)
-		link.setCut(false)
-		time.Sleep(time.Second) // less than an entry lives
-		if len(n.Queued(backend.QueuePrefix+"lock:x", backend.EndsPrefix+"lock:x", 0)) > 0 {
-			sin = "the entry of a waiter that gave up was left in the queue"
-		}
-	})
-	return sin
-}

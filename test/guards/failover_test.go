@@ -260,25 +260,20 @@ type wayDialer struct {
 	long *atomic.Int64
 }
 
-func (d wayDialer) Dial(timeout time.Duration) (backend.Conn, error) {
+func (d wayDialer) Dial(ctx context.Context, timeout time.Duration) (backend.Conn, error) {
 	if d.cut.Load() {
 		return nil, errors.New("no route to host")
 	}
-	conn, err := d.Dialer.Dial(timeout)
-	return wayConn{conn, d}, err
+	conn, err := d.Dialer.Dial(ctx, timeout)
+	return locktest.Intercept(conn, d.carry), err
 }
 
-type wayConn struct {
-	backend.Conn
-	d wayDialer
-}
-
-func (c wayConn) Do(calls []backend.Call, replies []backend.Reply) error {
-	if c.d.cut.Load() {
+func (d wayDialer) carry(calls []backend.Call, replies []backend.Reply, next locktest.Run) error {
+	if d.cut.Load() {
 		return io.EOF
 	}
-	time.Sleep(time.Duration(c.d.long.Load()))
-	return c.Conn.Do(calls, replies)
+	time.Sleep(time.Duration(d.long.Load()))
+	return next(calls, replies)
 }
 
 // storyAnyHeir: of a holder's three votes one is a group whose old master goes on, where

@@ -93,13 +93,14 @@ func storyReadded(t *testing.T) string {
 	})
 }
 
-func storyReplica(t *testing.T) string {
-	n := node.NewState(0, "node", 0, node.NewDeployment([]string{"node"}, seal.Strict, locktest.DefaultPrefix, time.Second), time.Second)
-	r := &backend.Reply{Code: backend.OK, Replid: "abc", Seal: n.Deployment.Spec(0).Text(0, "abc")}
-	if n.Assess(r, clock.Moment{}).Ok {
-		return "a writable replica had a vote"
-	}
-	return ""
+func storyReplica(t *testing.T) (sin string) {
+	overFaultyLink(t, func(t *testing.T, l *redlock.Locker, link *faultyLink, _ *memnode.Node) {
+		link.plan(batchFault{op: backend.Check, shows: func(r *backend.Reply) { r.Master = false }})
+		if _, err := l.TryAcquire(t.Context(), "x"); err == nil {
+			sin = "a writable replica had a vote"
+		}
+	})
+	return sin
 }
 
 // storyForeign: a client that believes in N = 1 asks a node of three.
@@ -174,25 +175,6 @@ func storyInitTrusts(t *testing.T) string {
 	})
 }
 
-// storyShortDebts: the old connection cannot be killed, so one answered delete
-// proves nothing.
-func storyShortDebts(t *testing.T) string {
-	w := node.NewDeployment([]string{"node"}, seal.Strict, locktest.DefaultPrefix, time.Second)
-	l := node.NewState(0, "node", 0, w, time.Second).Pipelines[0]
-	l.Lost, l.RunID = []node.LostConn{{RunID: "same"}}, "same"
-	l.Owed.Add(node.OwedDelete{Key: "lock:x", Token: "t"})
-	now := clock.Moment{Instant: locktest.Instant(time.Second, time.Second, time.Second)}
-	l.Begin()
-	l.SendOwed(now)
-	l.Send(now)
-	l.Replies[0] = backend.Reply{Code: backend.Gone}
-	l.Settle(now)
-	if l.Owed.Owed() == 0 {
-		return "the delete was not repeated while the old connection may still write"
-	}
-	return ""
-}
-
 // storyValidity lets a lease without renewal run out, on nodes with the given
 // clock rate and delay, and tries to take its name while it is believed alive.
 func storyValidity(t *testing.T, rate float64, delay time.Duration) string {
@@ -223,83 +205,6 @@ func storyFromReply(t *testing.T) string {
 
 func storyDrift(t *testing.T) string {
 	return storyValidity(t, 1.009, 0) // within the one percent that the drift allows
-}
-
-// storyStamp: an extend that waits in a hung node for longer than anybody's
-// patience, as the node sees it.
-func storyStamp(t *testing.T) string {
-	w := node.NewDeployment([]string{"node"}, seal.Strict, locktest.DefaultPrefix, time.Second)
-	n := node.NewState(0, "node", 0, w, 100*time.Millisecond)
-	n.Learn(&backend.Facts{Time: 1_000_000}, clock.Instant{}, clock.Instant{})
-	now := locktest.Instant(time.Second, time.Second, time.Second)
-	late := n.Stamp(now)
-	if late == 0 {
-		return "an extend that is stuck for an hour still brings its key back"
-	}
-	require.EqualValues(t, 1_000_000+1_000_000+100_000, late)
-	return ""
-}
-
-// storyKillsStrangers: the server restarted, and our old id is somebody else's.
-func storyKillsStrangers(t *testing.T) string {
-	w := node.NewDeployment([]string{"node"}, seal.Strict, locktest.DefaultPrefix, time.Second)
-	l := node.NewState(0, "node", 0, w, time.Second).Pipelines[0]
-	l.Lost = []node.LostConn{{Id: 7, Addr: "127.0.0.1:9", RunID: "old"}}
-	l.RunID = "new"
-	l.Begin()
-	l.SendOwed(clock.Moment{})
-	for _, c := range l.Calls {
-		if c.Op == backend.Kill {
-			return "a stranger's connection was killed"
-		}
-	}
-	return ""
-}
-
-// storyLaneHop: a link wide enough for many pipelines, and tokens whose release
-// must not overtake their acquire.
-func storyLaneHop(t *testing.T) string {
-	return locktest.Story(t, func(t *testing.T, mems []*memnode.Node, a, _ *redlock.Locker) string {
-		for _, n := range mems {
-			n.Delay(2 * time.Millisecond)
-		}
-		var sin string
-		for range 5 {
-			done := make(chan struct{})
-			for i := range 32 {
-				go func() {
-					name := "x" + string(rune('A'+i))
-					if lease, err := a.TryAcquire(context.Background(), name); err == nil {
-						_ = lease.Release(context.Background())
-					}
-					done <- struct{}{}
-				}()
-			}
-			for range 32 {
-				<-done
-			}
-		}
-		synctest.Wait()
-		for _, v := range locktest.NodesOf(a).Voters {
-			v.Mu.Lock()
-			many := len(v.Pipelines) > 1
-			v.Mu.Unlock()
-			if !many {
-				return "the link was not wide enough for this story"
-			}
-		}
-		probe := &node.Call{Op: backend.Acquire, Token: &node.Token{Pipeline: make([]uint8, 3), Sent: make([]bool, 3)}}
-		v := locktest.NodesOf(a).Voters[0]
-		v.Mu.Lock()
-		first := v.Pick(probe)
-		first.Running = true // busy from now on
-		if v.Pick(probe) != first {
-			sin = "a release took another pipeline than its acquire"
-		}
-		first.Running = false
-		v.Mu.Unlock()
-		return sin
-	}, redlock.WithNodeTimeout(100*time.Millisecond))
 }
 
 func storyReleaseOnCtx(t *testing.T) string {

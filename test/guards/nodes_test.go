@@ -17,7 +17,6 @@ import (
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
 	"github.com/redlock-go/redlock/internal/core/backend"
-	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/seal"
 	"github.com/redlock-go/redlock/internal/memnode"
@@ -131,29 +130,24 @@ type sealsDialer struct {
 	cut   *atomic.Bool
 }
 
-type sealsConn struct {
-	backend.Conn
-	d sealsDialer
-}
-
-func (d sealsDialer) Dial(timeout time.Duration) (backend.Conn, error) {
-	conn, err := d.Dialer.Dial(timeout)
+func (d sealsDialer) Dial(ctx context.Context, timeout time.Duration) (backend.Conn, error) {
+	conn, err := d.Dialer.Dial(ctx, timeout)
 	if err != nil {
 		return nil, err
 	}
-	return sealsConn{conn, d}, nil
+	return locktest.Intercept(conn, d.carry), nil
 }
 
-func (c sealsConn) Do(calls []backend.Call, replies []backend.Reply) error {
+func (d sealsDialer) carry(calls []backend.Call, replies []backend.Reply, next locktest.Run) error {
 	for i := range calls {
 		if calls[i].Op == backend.Seal {
-			c.d.seals.Add(1)
-			if c.d.cut.Load() {
+			d.seals.Add(1)
+			if d.cut.Load() {
 				return io.EOF
 			}
 		}
 	}
-	return c.Conn.Do(calls, replies)
+	return next(calls, replies)
 }
 
 // storySealAtOnce: three new nodes refuse their seal for ten seconds, or break the
@@ -200,17 +194,19 @@ func storySealAtOnce(t *testing.T) (sin string) {
 // storySealAge is a node that restarts before our eyes. Its clock is set once it is up, which
 // ends its quarantine, and whoever sealed it has a clock that is two minutes slow.
 func storySealAge(t *testing.T) (sin string) {
-	w := node.NewDeployment([]string{"node"}, seal.Strict, locktest.DefaultPrefix, time.Second)
-	n := node.NewState(0, "node", 0, w, 100*time.Millisecond)
-	shows := func(replid string, sealed, now time.Duration) node.Eligibility {
-		r := backend.Reply{Code: backend.OK, Master: true, Replid: replid, Seal: n.Spec().Text(sealed, replid)}
-		return n.Assess(&r, clock.Moment{Instant: locktest.Instant(now, now, now)})
-	}
-	require.True(t, shows("a", time.Minute, time.Hour).Ok)
-	if shows("b", time.Hour-2*time.Minute, time.Hour+time.Second).Ok {
-		sin = "a node that had just restarted voted"
-	}
-	require.True(t, shows("b", time.Hour-2*time.Minute, time.Hour+w.Quarantine).Ok)
+	overFaultyLink(t, func(t *testing.T, l *redlock.Locker, link *faultyLink, _ *memnode.Node) {
+		require.NoError(t, l.Do(t.Context(), "x", func(context.Context) error { return nil }))
+		v := locktest.NodesOf(l).Voters[0]
+		text := v.Spec().Text(time.Duration(time.Now().Add(-2*time.Minute).UnixNano()), "restarted")
+		restarted := batchFault{op: backend.Check, shows: func(r *backend.Reply) { r.Replid, r.Seal = "restarted", text }}
+		link.plan(restarted, restarted)
+		if _, err := l.TryAcquire(t.Context(), "x"); err == nil {
+			sin = "a node that had just restarted voted"
+		}
+		time.Sleep(v.Quarantine())
+		_, err := l.TryAcquire(t.Context(), "y")
+		require.NoError(t, err)
+	})
 	return sin
 }
 
@@ -229,7 +225,7 @@ func storyOldStaysOpen(t *testing.T) (sin string) {
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 		defer cancel()
 		client := locktest.OverList(t, locktest.ListOf(mems, []int{3, 4, 5}), 1)
-		locktest.NodesOf(client).Deployment.ByHand.Add(1) // no list starts by itself while another is in force
+		locktest.NodesOf(client).Deployment.BeginByHand() // no list starts by itself while another is in force
 		if _, err := client.Acquire(ctx, "x"); err == nil && lease.Err() == nil {
 			sin = "a client of the old list and one of the new one held x together"
 		}
@@ -264,24 +260,19 @@ func (d *heldSeals) wait(n int) {
 	}
 }
 
-func (d heldSeals) Dial(timeout time.Duration) (backend.Conn, error) {
-	conn, err := d.Dialer.Dial(timeout)
-	return heldConn{conn, d}, err
+func (d heldSeals) Dial(ctx context.Context, timeout time.Duration) (backend.Conn, error) {
+	conn, err := d.Dialer.Dial(ctx, timeout)
+	return locktest.Intercept(conn, d.carry), err
 }
 
-type heldConn struct {
-	backend.Conn
-	d heldSeals
-}
-
-func (c heldConn) Do(calls []backend.Call, replies []backend.Reply) error {
+func (d heldSeals) carry(calls []backend.Call, replies []backend.Reply, next locktest.Run) error {
 	for _, call := range calls {
-		if s, ok := seal.Parse(call.Value); ok && call.Op == backend.Seal && s.Mode == c.d.mode {
-			c.d.arrived <- struct{}{}
-			<-c.d.open
+		if s, ok := seal.Parse(call.Value); ok && call.Op == backend.Seal && s.Mode == d.mode {
+			d.arrived <- struct{}{}
+			<-d.open
 		}
 	}
-	return c.Conn.Do(calls, replies)
+	return next(calls, replies)
 }
 
 // storyUndoAtOnce: the second phase of a change is on its way when somebody takes

@@ -14,9 +14,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock"
-	"github.com/redlock-go/redlock/internal/core/backend"
-	"github.com/redlock-go/redlock/internal/core/clock"
-	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/seal"
 	"github.com/redlock-go/redlock/internal/memnode"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
@@ -210,33 +207,6 @@ func storyJoinsReaders(t *testing.T) (sin string) {
 		}
 	})
 	return sin
-}
-
-// storyUnsharedDebt: what a reader's broken connection left is deleted over the next one.
-func storyUnsharedDebt(_ *testing.T) string {
-	place, w := memnode.New("node", nil), node.NewDeployment([]string{"node"}, seal.Strict, locktest.DefaultPrefix, time.Second)
-	session := place.NewSession()
-	left := []backend.Call{
-		{Op: backend.Acquire, Key: "lock:x", Token: "t", TTL: time.Minute, Shared: true},
-		{Op: backend.Acquire, Key: "lock:x", Token: "other", TTL: time.Minute, Shared: true},
-	}
-	_ = place.Exec(session, left, make([]backend.Reply, len(left)))
-	l := node.NewState(0, "node", 0, w, time.Second).Pipelines[0]
-	l.Owe(&node.Call{Op: backend.Release, Token: &node.Token{Key: "lock:x", ID: "t", Shared: true, Sent: []bool{true}}})
-	now := clock.Moment{Instant: locktest.Instant(time.Second, time.Second, time.Second)}
-	l.Begin()
-	l.SendOwed(now)
-	l.Send(now)
-	_ = place.Exec(session, l.Calls, l.Replies)
-	l.Settle(now)
-	tokens, _ := place.Readers("lock:x")
-	switch {
-	case slices.Contains(tokens, "t") && l.Owed.Owed() == 0:
-		return "what a reader left stands, and nobody will delete it"
-	case !slices.Contains(tokens, "other"):
-		return "the debt of one reader took another's time"
-	}
-	return ""
 }
 
 func storyUpgrades(t *testing.T) string {

@@ -16,7 +16,6 @@ import (
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
 	"github.com/redlock-go/redlock/internal/core/backend"
-	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/waiters"
 	"github.com/redlock-go/redlock/internal/memnode"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
@@ -115,10 +114,10 @@ func TestFair_NobodyGetsInBetween(t *testing.T) {
 		require.ErrorIs(t, err, redlock.ErrHeld)
 		require.Empty(t, q.Order)
 		_, err = locktest.NodesOf(all[0]).Ask(t.Context(), nil, func(int) backend.Call {
-			return node.LeaveCall(&node.Token{
-				Key: "lock:x", QueueKey: backend.QueuePrefix + "lock:x", EndsKey: backend.EndsPrefix + "lock:x", WakeKey: backend.WakePrefix + "lock:x",
-				InQueue: &node.QueueEntry{Who: backend.ChannelPrefix + "silent.1"},
-			})
+			return backend.Call{
+				Op: backend.Leave, Key: "lock:x", WakeKey: backend.WakePrefix + "lock:x",
+				Queue: backend.Queue{QueueKey: backend.QueuePrefix + "lock:x", EndsKey: backend.EndsPrefix + "lock:x", Who: backend.ChannelPrefix + "silent.1"},
+			}
 		})
 		require.NoError(t, err)
 		require.Equal(t, []int{1}, q.Took(1))

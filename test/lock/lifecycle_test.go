@@ -102,31 +102,6 @@ func TestCloseAtAnyReading(t *testing.T) {
 	require.Greater(t, readings, 10)
 }
 
-// A pipeline's goroutine may run the pipeline more than once after Close, for a node that is down.
-func TestCloseWhileANodeIsProbed(t *testing.T) {
-	mems := locktest.MemNodes(1)
-	l := locktest.OverMem(t, mems)
-	v := locktest.NodesOf(l).Voters[0]
-	v.Mu.Lock()
-	v.Closed = true
-	v.Mu.Unlock()
-	over := make(chan struct{})
-	go func() {
-		defer close(over)
-		for range 3 {
-			v.Pipelines[0].Run(false)
-		}
-	}()
-	select {
-	case <-over:
-	case <-time.After(10 * time.Second):
-		t.Fatal("the pipeline's goroutine waits for itself, so Close would never return")
-	}
-	v.Mu.Lock()
-	v.Closed = false
-	v.Mu.Unlock()
-}
-
 // A lock key among the lock's own keys could be overwritten by another lock's
 // label, and then two would hold it.
 func TestNamesKeepAwayFromTheLocksOwnKeys(t *testing.T) {

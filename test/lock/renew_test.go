@@ -3,6 +3,7 @@ package lock_test
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"runtime"
@@ -288,5 +289,57 @@ func TestMinHoldOfALateAcquire(t *testing.T) {
 			require.NoError(t, second.Release(t.Context()))
 			return ""
 		}, redlock.WithNodeTimeout(500*time.Millisecond)))
+	}
+}
+
+// The only server stalls across a renewal, for any time that ends before the lease does.
+func TestALeaseSurvivesAStallOfItsOnlyServer(t *testing.T) {
+	const ttl = locktest.DefaultTTL
+	for name, c := range map[string]struct {
+		begin, end func(*memnode.Node)
+		within     time.Duration // the next renewal follows
+	}{
+		"it hangs": {(*memnode.Node).Hang, (*memnode.Node).Resume, 250 * time.Millisecond},
+		"it is busy": {
+			func(n *memnode.Node) { n.RefuseAll(errors.New("BUSY Redis is busy running a script")) },
+			func(n *memnode.Node) { n.RefuseAll(nil) }, ttl / 20,
+		},
+	} {
+		for ends := ttl/3 + time.Millisecond; ends < ttl-ttl/50-c.within; ends += 170 * time.Millisecond {
+			synctest.Test(t, func(t *testing.T) {
+				mems := locktest.InitialisedNodes(t, 1)
+				lease, err := locktest.OverMem(t, mems, locktest.NoLog).Acquire(t.Context(), "x")
+				require.NoError(t, err)
+				until := lease.Until()
+				time.AfterFunc(3*time.Second, func() { c.begin(mems[0]) })
+				time.Sleep(ends)
+				c.end(mems[0])
+				time.Sleep(c.within)
+				synctest.Wait()
+				require.True(t, lease.Until().After(until), "%s until %v", name, ends)
+				require.NoError(t, lease.Release(t.Context()))
+			})
+		}
+	}
+}
+
+func TestARenewalGoesOutAsSoonAsANodeIsBack(t *testing.T) {
+	for away := 4 * time.Second; away < 9*time.Second; away += 330 * time.Millisecond {
+		synctest.Test(t, func(t *testing.T) {
+			mems := locktest.InitialisedNodes(t, 1)
+			back := make(chan struct{}, 1)
+			l := locktest.OverMem(t, mems, locktest.NoLog, redlock.WithHooks(redlock.Hooks{NodeUp: func(redlock.NodeEvent) { back <- struct{}{} }}))
+			lease, err := l.Acquire(t.Context(), "x")
+			require.NoError(t, err)
+			until := lease.Until()
+			mems[0].RefuseNew(true)
+			mems[0].Reset()
+			time.Sleep(away)
+			mems[0].RefuseNew(false)
+			<-back
+			synctest.Wait()
+			require.True(t, lease.Until().After(until), "back after %v", away)
+			require.NoError(t, lease.Release(t.Context()))
+		})
 	}
 }

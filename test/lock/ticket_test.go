@@ -265,26 +265,19 @@ type cutDialer struct {
 	cut *atomic.Bool
 }
 
-type cutConn struct {
-	backend.Conn
-	cut *atomic.Bool
-}
-
-func (d cutDialer) Dial(timeout time.Duration) (backend.Conn, error) {
-	c, err := d.Dialer.Dial(timeout)
-	return cutConn{c, d.cut}, err
-}
-
-func (c cutConn) Do(calls []backend.Call, replies []backend.Reply) error {
-	err := c.Conn.Do(calls, replies)
-	for i := range calls {
-		if calls[i].From != "" && c.cut.Swap(false) {
-			clear(replies)
-			c.Close()
-			return io.EOF
+func (d cutDialer) Dial(ctx context.Context, timeout time.Duration) (backend.Conn, error) {
+	c, err := d.Dialer.Dial(ctx, timeout)
+	return locktest.Intercept(c, func(calls []backend.Call, replies []backend.Reply, next locktest.Run) error {
+		err := next(calls, replies)
+		for i := range calls {
+			if calls[i].From != "" && d.cut.Swap(false) {
+				clear(replies)
+				c.Close()
+				return io.EOF
+			}
 		}
-	}
-	return err
+		return err
+	}), err
 }
 
 // A connection that breaks in the middle of a Redeem does not use up the ticket.
@@ -392,7 +385,9 @@ func TestTicketAndANodeThatWasAway(t *testing.T) {
 // unreachable is a node that one of two processes does not reach.
 type unreachable struct{ backend.Dialer }
 
-func (unreachable) Dial(time.Duration) (backend.Conn, error) { return nil, syscall.ECONNREFUSED }
+func (unreachable) Dial(context.Context, time.Duration) (backend.Conn, error) {
+	return nil, syscall.ECONNREFUSED
+}
 
 // What waits for a slow node when the lease is given away does not go out later: the key would stand
 // there for a ticket that was redeemed long ago.

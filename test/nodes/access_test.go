@@ -139,16 +139,7 @@ func TestACLOfSentinels(t *testing.T) {
 	require.NoError(t, l.Init(t.Context()))
 	require.NoError(t, l.Do(t.Context(), "x", func(context.Context) error { return nil }))
 	w := locktest.NodesOf(l).Groups[0]
-	require.Eventually(t, func() bool { // every sentinel is heard
-		w.Mu.Lock()
-		defer w.Mu.Unlock()
-		for _, subscription := range w.Subscriptions {
-			if subscription == nil {
-				return false
-			}
-		}
-		return len(w.Subscriptions) == 3
-	}, 5*time.Second, 10*time.Millisecond)
+	require.Eventually(t, func() bool { return w.Hears() == 3 }, 5*time.Second, 10*time.Millisecond)
 	require.Empty(t, a.Refused(t))
 	require.NotContains(t, found(l.Check(t.Context())[0], redlock.Warning), "SUBSCRIBE")
 	for _, lacks := range []string{" +subscribe", " &+switch-master"} {

@@ -3,7 +3,6 @@ package nodes_test
 import (
 	"context"
 	"fmt"
-	"strconv"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -11,14 +10,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock"
-	"github.com/redlock-go/redlock/internal/chaos/redisproc"
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/cluster"
 	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/memnode"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
-	"github.com/redlock-go/redlock/internal/testing/redistest"
-	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 // The stories of a Cluster's guards, in virtual time.
@@ -247,7 +243,7 @@ func TestClusterHungMaster(t *testing.T) {
 
 func TestClusterNodeIsNoDialer(t *testing.T) {
 	v := locktest.DialerOf(locktest.NewFakeCluster(1, 1).Votes(1)[0]).(*cluster.Vote)
-	_, err := v.Dial(time.Second)
+	_, err := v.Dial(t.Context(), time.Second)
 	require.ErrorIs(t, err, redlock.ErrConfig)
 	require.Equal(t, 0, v.DB())
 	var _ backend.Lagging = v
@@ -296,23 +292,18 @@ type slowCluster struct {
 	each time.Duration
 }
 
-func (s slowCluster) Nodes(addr string, timeout time.Duration) (string, error) {
+func (s slowCluster) Dial(ctx context.Context, addr string, timeout time.Duration) (backend.Conn, error) {
 	time.Sleep(s.each)
-	return s.FakeCluster.Nodes(addr, timeout)
+	return s.FakeCluster.Dial(ctx, addr, timeout)
 }
 
-func (s slowCluster) Dial(addr string, timeout time.Duration) (backend.Conn, error) {
-	time.Sleep(s.each)
-	return s.FakeCluster.Dial(addr, timeout)
-}
-
-// To connect all buckets takes longer than a lease lasts, and so would a question of each to the old master.
+// A connection for each bucket would take longer than a lease lasts, and so would a question of each to the old master.
 func TestALeaseWaitsForNoIdleBucket(t *testing.T) {
 	const ttl = 3 * time.Second
 	for _, k := range []int{0, 31, 63} {
 		synctest.Test(t, func(t *testing.T) {
 			f := locktest.NewFakeCluster(2, 1)
-			slow := slowCluster{f, ttl / (cluster.Buckets / cluster.AtOnce)}
+			slow := slowCluster{f, ttl / 16}
 			nodes := locktest.ClusterVotes(&cluster.Cluster{Votes: 1, Wire: slow, Addrs: []string{locktest.FakeAddr(0), locktest.FakeAddr(1)}})
 			l := locktest.OverFake(t, nodes, redlock.WithMaxTTL(ttl), redlock.WithTTL(ttl), redlock.WithNodeTimeout(2*slow.each))
 			require.NoError(t, l.Init(t.Context()))
@@ -327,21 +318,4 @@ func TestALeaseWaitsForNoIdleBucket(t *testing.T) {
 			require.NoError(t, lease.Release(t.Context()))
 		})
 	}
-}
-
-// The scripts are most of a connection check, and a server need not get them from each of its buckets.
-func TestAClustersMasterGetsTheScriptsOnce(t *testing.T) {
-	testmain.Long(t)
-	t.Parallel()
-	c := locktest.StartCluster(t, 1, 0)
-	admin := redistest.Admin(t, c.Masters[0])
-	l := overClusters(t, []*redisproc.Cluster{c})
-	require.NoError(t, l.Init(t.Context()))
-	var loads int
-	_, err := fmt.Sscanf(redistest.Info(admin.Info(t.Context(), "commandstats").Val(), "cmdstat_script|load"), "calls=%d", &loads)
-	require.NoError(t, err)
-	scripts, err := strconv.Atoi(redistest.Info(admin.Info(t.Context(), "memory").Val(), "number_of_cached_scripts"))
-	require.NoError(t, err)
-	require.GreaterOrEqual(t, loads, scripts/2, "they are loaded")
-	require.LessOrEqual(t, loads, cluster.AtOnce*scripts, "by the buckets that connect first")
 }

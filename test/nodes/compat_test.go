@@ -32,17 +32,17 @@ type version1 struct {
 
 func newVersion1(t *testing.T, n *memnode.Node, l *redlock.Locker) *version1 {
 	t.Helper()
-	conn, err := n.Dialer().Dial(time.Second)
+	conn, err := n.Dialer().Dial(t.Context(), time.Second)
 	require.NoError(t, err)
 	t.Cleanup(conn.Close)
-	return &version1{conn: conn, spec: locktest.NodesOf(l).Voters[0].State.Spec(), q: locktest.NodesOf(l).Voters[0].State.Quarantine()}
+	return &version1{conn: conn, spec: locktest.NodesOf(l).Voters[0].Spec(), q: locktest.NodesOf(l).Voters[0].Quarantine()}
 }
 
 func (v *version1) do(t *testing.T, c backend.Call) backend.Reply {
 	t.Helper()
 	c.SealKey, c.QuarantineKey = "redlock:seal:lock:", "redlock:quarantine:lock:"
 	var r [1]backend.Reply
-	require.NoError(t, v.conn.Do([]backend.Call{c}, r[:]))
+	require.NoError(t, backend.Do(v.conn, []backend.Call{c}, r[:]))
 	return r[0]
 }
 

@@ -352,9 +352,9 @@ func over(mems ...*memnode.Node) *balancer {
 	return b
 }
 
-func (b *balancer) Dial(timeout time.Duration) (backend.Conn, error) {
+func (b *balancer) Dial(ctx context.Context, timeout time.Duration) (backend.Conn, error) {
 	mems := *b.mems.Load()
-	return mems[int(b.next.Add(1))%len(mems)].Dialer().Dial(timeout)
+	return mems[int(b.next.Add(1))%len(mems)].Dialer().Dial(ctx, timeout)
 }
 
 const sharedAddress = "several servers answer at"

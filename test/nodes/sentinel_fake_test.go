@@ -40,7 +40,7 @@ func TestSentinelSwitchWhileALaneConnects(t *testing.T) {
 			time.Sleep(f.Slow / 2)
 			f.Names(1, 2)
 			time.Sleep(node.ViewFresh)
-			subscription, err := locktest.NodesOf(l).Voters[0].Dialer.(backend.Listener).Listen("c", time.Second)
+			subscription, err := locktest.NodesOf(l).Voters[0].Dialer().(backend.Listener).Listen(t.Context(), "c", time.Second)
 			require.NoError(t, err)
 			subscription.Close()
 		})
@@ -203,7 +203,7 @@ func TestNODE04_EverybodyGoesOnAfterAFailover(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		all := newDuos(3)
 		require.NoError(t, all.client(t).Init(t.Context()))
-		quarantine := locktest.NodesOf(all.client(t)).Voters[0].State.Quarantine()
+		quarantine := locktest.NodesOf(all.client(t)).Voters[0].Quarantine()
 		ctx, cancel := context.WithCancel(t.Context())
 		s := all.takeTurns(ctx, t)
 		require.True(t, s.progress(5*time.Second))
@@ -240,7 +240,7 @@ func TestNODE05_AReplicaThatLacksTheLock(t *testing.T) {
 			require.NoError(t, err)
 			all[0].failover(stale)
 			began := time.Now()
-			quarantine := locktest.NodesOf(a).Voters[0].State.Quarantine()
+			quarantine := locktest.NodesOf(a).Voters[0].Quarantine()
 			for time.Since(began) < quarantine-time.Second {
 				_, err = b.TryAcquire(t.Context(), "x")
 				if n == 1 {
@@ -411,15 +411,15 @@ type newsGroup struct {
 	news chan string
 }
 
-func (g newsGroup) Ask(addr, name string, timeout time.Duration) (sentinel.Said, error) {
+func (g newsGroup) Ask(ctx context.Context, addr, name string, timeout time.Duration) (sentinel.Said, error) {
 	if addr == locktest.FakeAddr(0) {
 		time.Sleep(timeout)
 		return sentinel.Said{}, os.ErrDeadlineExceeded
 	}
-	return g.FakeGroup.Ask(addr, name, timeout)
+	return g.FakeGroup.Ask(ctx, addr, name, timeout)
 }
 
-func (g newsGroup) Listen(string, time.Duration) (backend.Subscription, error) {
+func (g newsGroup) Listen(context.Context, string, time.Duration) (backend.Subscription, error) {
 	return &newsEar{news: g.news, done: make(chan struct{})}, nil
 }
 
@@ -458,14 +458,28 @@ func TestSentinelNews(t *testing.T) {
 		f.news <- "other 10.0.0.1 6379 10.0.0.2 6379"
 		synctest.Wait()
 		follows := func() string {
-			w := locktest.NodesOf(l).Groups[0]
-			w.Look <- struct{}{}
-			defer func() { <-w.Look }()
-			return w.Follow.Now.Addr
+			m, err := locktest.NodesOf(l).Groups[0].Master(time.Hour) // without asking
+			require.NoError(t, err)
+			return m.Addr
 		}
 		require.Equal(t, locktest.FakeAddr(0), follows(), "that was about another group")
 		f.news <- "g 10.0.0.1 6379 10.0.0.2 6379"
 		synctest.Wait()
 		require.Equal(t, locktest.FakeAddr(1), follows())
+	})
+}
+
+// A lease that is renewed rarely outlives a restart of all sentinels, since its Locker has followed the master meanwhile.
+func TestALongLeaseKeepsItsLockerFollowing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := locktest.NewFakeGroup(locktest.MemNodes(1)).Names(0, 1)
+		l := locktest.OverGroup(t, f, redlock.WithMaxTTL(time.Minute), redlock.WithTTL(time.Minute))
+		require.NoError(t, l.Init(t.Context()))
+		lease, err := l.Acquire(t.Context(), "x")
+		require.NoError(t, err)
+		time.Sleep(30 * time.Second)
+		f.Now()
+		time.Sleep(5 * time.Minute)
+		require.NoError(t, lease.Release(t.Context()))
 	})
 }

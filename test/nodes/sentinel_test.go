@@ -448,7 +448,7 @@ func TestSYS09_SentinelsWithOtherPasswordsAndNoTLS(t *testing.T) {
 	require.NoError(t, sealer.Init(t.Context()))
 	l := locktest.OverRealGroup(t, []redlock.Node{parsed[0], built, parsed[1]}, redlock.WithMaxTTL(time.Second), redlock.WithTTL(time.Second), redlock.WithNodeTimeout(2*time.Second))
 	for _, v := range locktest.NodesOf(l).Voters {
-		v.State.Lag = time.Millisecond // lest the quarantine be long
+		locktest.SetLag(v, time.Millisecond) // lest the quarantine be long
 	}
 	require.NoError(t, l.Do(t.Context(), "x", func(context.Context) error { return nil }))
 	reports := l.Check(t.Context())
@@ -524,7 +524,7 @@ func TestSYS09_FailoverOfAGroupThatSpeaksTLS(t *testing.T) {
 	nodes, err := redlock.ParseNodes(fmt.Sprintf("rediss+sentinel://:secret@%s/main?ca_file=%s", strings.Join(sentinels, ","), a.file("ca")))
 	require.NoError(t, err)
 	l := locktest.OverRealGroup(t, nodes, redlock.WithMaxTTL(time.Second), redlock.WithTTL(time.Second), redlock.WithNodeTimeout(2*time.Second))
-	locktest.NodesOf(l).Voters[0].State.Lag = time.Millisecond // lest the quarantine be long
+	locktest.SetLag(locktest.NodesOf(l).Voters[0], time.Millisecond) // lest the quarantine be long
 	require.NoError(t, l.Init(t.Context()))
 	require.NoError(t, l.Do(t.Context(), "x", func(context.Context) error { return nil }))
 	watch := locktest.NodesOf(l).Groups[0]
@@ -534,7 +534,7 @@ func TestSYS09_FailoverOfAGroupThatSpeaksTLS(t *testing.T) {
 
 	master.Kill()
 	require.Eventually(t, func() bool {
-		m, err := watch.Master(time.Second, 0)
+		m, err := watch.Master(0)
 		return err == nil && m.Addr == "127.0.0.1:"+ports[1]
 	}, redisproc.Patience, 50*time.Millisecond, "promoted")
 	require.Eventually(t, func() bool {

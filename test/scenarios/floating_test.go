@@ -31,11 +31,11 @@ func (f *floating) to(n *memnode.Node) {
 	f.at = n
 }
 
-func (f *floating) Dial(timeout time.Duration) (backend.Conn, error) {
+func (f *floating) Dial(ctx context.Context, timeout time.Duration) (backend.Conn, error) {
 	f.mu.Lock()
 	n := f.at
 	f.mu.Unlock()
-	return n.Dialer().Dial(timeout)
+	return n.Dialer().Dial(ctx, timeout)
 }
 
 func (*floating) Node() string { return "floating:6379" }

@@ -78,12 +78,7 @@ func TestTIM03_TheNodeTimeoutIsBounded(t *testing.T) {
 		w.first(3, func(n *memnode.Node) { n.Delay(8 * time.Millisecond) })
 		for _, ttl := range []time.Duration{200 * time.Millisecond, 100 * time.Millisecond} {
 			short := w.client(redlock.WithMaxTTL(huge), redlock.WithTTL(ttl))
-			if _, err := short.TryAcquire(t.Context(), "first"); err != nil {
-				// Three trips (dial, connection check, SET) are more than one timeout.
-				require.ErrorContains(t, err, "no answer within the node timeout")
-			}
-			time.Sleep(time.Second)
-			lease, err := short.TryAcquire(t.Context(), "x")
+			lease, err := short.TryAcquire(t.Context(), "x") // its first call: three trips, each within the node timeout
 			require.NoError(t, err, "TTL %v", ttl)
 			require.NoError(t, lease.Release(t.Context()))
 		}

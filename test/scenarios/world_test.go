@@ -1,6 +1,7 @@
 package scenarios
 
 import (
+	"context"
 	"fmt"
 	"log/slog"
 	"os"
@@ -14,6 +15,7 @@ import (
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/memnode"
+	"github.com/redlock-go/redlock/internal/testing/locktest"
 )
 
 // world is a set of in-memory nodes on which the clients of a scenario meet.
@@ -139,22 +141,23 @@ type spyDialer struct {
 	node int
 }
 
-func (d spyDialer) Dial(timeout time.Duration) (backend.Conn, error) {
+func (d spyDialer) Dial(ctx context.Context, timeout time.Duration) (backend.Conn, error) {
 	d.c.mu.Lock()
 	d.c.dials++
 	d.c.mu.Unlock()
-	conn, err := d.Dialer.Dial(timeout)
+	conn, err := d.Dialer.Dial(ctx, timeout)
 	if err != nil {
 		return nil, err
 	}
-	return &spyConn{Conn: conn, d: d, timeout: timeout, closed: make(chan struct{})}, nil
+	c := &spyConn{Conn: conn, d: d, timeout: timeout, closed: make(chan struct{})}
+	return locktest.Intercept(c, c.carry), nil
 }
 
 // hearingDialer also lets those who wait be woken, as servers do.
 type hearingDialer struct{ spyDialer }
 
-func (d hearingDialer) Listen(channel string, timeout time.Duration) (backend.Subscription, error) {
-	return d.Dialer.(backend.Listener).Listen(channel, timeout)
+func (d hearingDialer) Listen(ctx context.Context, channel string, timeout time.Duration) (backend.Subscription, error) {
+	return d.Dialer.(backend.Listener).Listen(ctx, channel, timeout)
 }
 
 type spyConn struct {
@@ -165,12 +168,12 @@ type spyConn struct {
 	closed  chan struct{}
 }
 
-func (c *spyConn) Do(calls []backend.Call, replies []backend.Reply) error {
+func (c *spyConn) carry(calls []backend.Call, replies []backend.Reply, next locktest.Run) error {
 	f, lost, late := c.d.c.note(c.d.node, calls)
 	if f.slow > 0 && !c.pause(f.slow) {
 		return os.ErrClosed
 	}
-	err := c.Conn.Do(calls, replies)
+	err := next(calls, replies)
 	switch {
 	case err != nil:
 		return err

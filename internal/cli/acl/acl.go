@@ -15,7 +15,7 @@ type Need struct {
 }
 
 // commands are what a pipeline and its scripts send. A script runs with the rights of
-// its caller.
+// its caller. PING and SCRIPT LOAD are for clients of earlier versions, which may share the user.
 const commands = "+ping +time +info +client|setname +client|id +client|info +client|kill" + // the connection check, owed deletes
 	" +eval +evalsha +script|load" +
 	" +get +mget +set +del +exists +type +pttl +pexpire" +

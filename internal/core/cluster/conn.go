@@ -1,7 +1,10 @@
 package cluster
 
 import (
+	"context"
+	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
@@ -9,59 +12,67 @@ import (
 	"github.com/redlock-go/redlock/internal/core/node"
 )
 
-// bucketConn is a connection to the master of a bucket. It begins every key with
-// the bucket's tag, and knows what a Cluster's refusals mean.
+// bucketConn is a bucket's share of the connection to its master. It begins every key with the bucket's tag, and
+// knows what a Cluster's refusals mean.
 type bucketConn struct {
-	conn   backend.Conn
-	f      *Owners
 	k      int
+	owner  BucketOwner
 	master *member
-	tag    string
-	tagged []backend.Call
+	link   *link
+	closed chan struct{}
+
+	mu  sync.Mutex
+	out []*flight // the oldest first
 }
 
-// Do runs the calls on the bucket's keys. A redirection is an answer like any
-// other refusal: following it would run a call on a server that the closing
-// check and the pipeline's owed deletes know nothing of.
-func (c *bucketConn) Do(calls []backend.Call, replies []backend.Reply) error {
-	clear(c.tagged)
-	c.tagged = append(c.tagged[:0], calls...)
-	for i := range c.tagged {
-		tagCall(&c.tagged[i], c.tag)
+// Greeting returns the connection check of the shared connection.
+func (c *bucketConn) Greeting() *node.Greeting {
+	hello := c.link.hello
+	return &node.Greeting{Reply: hello.replies[0], Sent: hello.sent, Answered: hello.answered}
+}
+
+// Send sends the calls on the bucket's keys.
+func (c *bucketConn) Send(calls []backend.Call) {
+	tagged := slices.Clone(calls)
+	for i := range tagged {
+		tagCall(&tagged[i], BucketTags()[c.k])
 	}
-	greets := len(calls) > 0 && calls[0].Op == backend.Hello
-	if greets {
-		if err := c.master.takeTurn(c.f.Buckets[c.k]); err != nil {
-			return err
-		}
-		defer c.master.endTurn()
-		c.tagged[0].Loaded = c.master.hasScripts()
-	}
-	err := c.conn.Do(c.tagged, replies)
-	if greets && replies[0].Facts != nil {
-		c.master.greeted(replies[0].Facts.RunID, !c.tagged[0].Loaded)
-	}
-	moved := err != nil && !diag.IsTimeout(err)
+	f := c.link.send(tagged)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.out = append(c.out, f)
+}
+
+// Receive waits for the replies to the bucket's oldest batch. A redirection is an answer like any other refusal:
+// following it would run a call on a server that the closing check and the owed deletes know nothing of.
+func (c *bucketConn) Receive(_ []backend.Call, replies []backend.Reply) error {
+	got, err := c.link.await(c.oldest(), c.closed)
+	copy(replies, got)
 	for i := range replies {
-		r := &replies[i]
-		if r.Code == backend.Error {
+		if r := &replies[i]; r.Code == backend.Error {
 			r.Err = diag.ClusterRefusal(r.Err)
-			moved = moved || node.DropsConn(r.Err)
 		}
-		moved = moved || r.Code == backend.OK && calls[i].Op == backend.Check && !r.Master
-	}
-	if moved {
-		c.f.gone(c.master.addr, c)
 	}
 	return err
 }
 
-// Close ends the connection.
+// oldest takes the oldest batch off those in flight.
+func (c *bucketConn) oldest() *flight {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	f := c.out[0]
+	c.out = slices.Delete(c.out, 0, 1)
+	return f
+}
+
+// Close gives up the bucket's share. The connection stays for the others.
 func (c *bucketConn) Close() {
-	c.f.mu.Lock()
-	delete(c.f.conns, c)
-	c.f.mu.Unlock()
-	c.conn.Close()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !isClosed(c.closed) {
+		close(c.closed)
+		c.master.f.detach(c)
+	}
 }
 
 // tagCall puts the tag before every key of a call. A test holds it to all fields
@@ -94,13 +105,13 @@ type PlacedVote struct {
 
 // Listen subscribes to a channel at the master of the vote's first bucket. That of
 // another bucket may be elsewhere: what is published there comes this way, too.
-func (v *PlacedVote) Listen(channel string, timeout time.Duration) (backend.Subscription, error) {
+func (v *PlacedVote) Listen(ctx context.Context, channel string, timeout time.Duration) (backend.Subscription, error) {
 	first, _ := bucketsOf(v.Index, v.Cluster.Votes)
-	owner, err := v.Owners.Owner(first, timeout)
+	owner, err := v.Owners.Owner(first)
 	if err != nil {
 		return nil, err
 	}
-	subscription, err := v.Cluster.Wire.Listen(owner.Addr, channel, timeout)
+	subscription, err := v.Cluster.Wire.Listen(ctx, owner.Addr, channel, timeout)
 	if err != nil {
 		return nil, err
 	}

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"context"
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
@@ -8,52 +9,60 @@ import (
 	"github.com/redlock-go/redlock/internal/core/node"
 )
 
-// bucketDialer connects the pipelines of one bucket.
+// bucketDialer connects the pipeline of one bucket.
 type bucketDialer struct {
 	f    *Owners
 	k    int
 	name string
+
+	// Of Dial, of which one runs at a time.
+	tried BucketOwner // whom it dialled last
+	last  BucketOwner // whom it reached last
 }
 
 func (d *bucketDialer) Node() string       { return d.name }
 func (d *bucketDialer) DB() int            { return 0 }
 func (d *bucketDialer) Lag() time.Duration { return node.DeposedFor }
 
-// Dial looks up the bucket's master and connects to it.
-func (d *bucketDialer) Dial(timeout time.Duration) (backend.Conn, error) {
-	owner, err := d.f.Owner(d.k, timeout)
+// Dial finds the bucket's master, and takes a share of the connection to it. The last look-up serves if it has news
+// for the bucket: after a failure with the owner that it names, the masters are asked again.
+func (d *bucketDialer) Dial(ctx context.Context, _ time.Duration) (backend.Conn, error) {
+	f := d.f
+	owner, asked, err := f.ownerBut(d.k, d.tried)
 	if err != nil {
 		return nil, err
 	}
-	addr := owner.Addr
-	master := d.f.member(addr)
-	if err := master.takeTurn(d.f.Buckets[d.k]); err != nil {
-		return nil, err
+	d.tried = owner
+	master := f.use(owner.Addr)
+	l, _, err := master.connect()
+	if err == nil {
+		_, err = l.await(l.hello, ctx.Done())
 	}
-	conn, err := d.f.Cluster.Wire.Dial(addr, timeout)
-	master.endTurn()
 	if err != nil {
-		return nil, diag.Announced(addr, "as CLUSTER NODES shows it", "let it announce an address that clients reach (cluster-announce-ip)", diag.ClusterRefusal(err))
+		f.release(master)
+		return nil, diag.Announced(owner.Addr, "as CLUSTER NODES shows it", "let it announce an address that clients reach (cluster-announce-ip)", diag.ClusterRefusal(err))
 	}
-	c := &bucketConn{conn: conn, f: d.f, k: d.k, master: master, tag: BucketTags()[d.k]}
-	d.f.mu.Lock()
-	d.f.conns[c] = struct{}{}
-	before := d.f.last[d.k]
-	d.f.last[d.k] = owner
-	d.f.mu.Unlock()
-	d.f.Buckets[d.k].Owned(owner.Epoch, before.ID == owner.ID)
-	if before.Addr != "" && before.Addr != addr {
-		d.f.gone(before.Addr, c) // it hangs, perhaps, and cannot say so itself
-	}
+	v, before := f.buckets[d.k], d.last
+	d.last = owner
+	v.Owned(owner.Epoch, before.ID == owner.ID, asked)
 	if before.ID != "" && before.ID != owner.ID {
-		d.f.Buckets[d.k].Replaced(node.OldMaster{Addr: before.Addr, ID: before.ID}, owner.ID)
+		v.Replaced(node.OldMaster{Addr: before.Addr, ID: before.ID}, owner.ID)
 	}
+	c := &bucketConn{k: d.k, owner: owner, master: master, link: l, closed: make(chan struct{})}
+	f.attach(c)
 	return c, nil
 }
 
+// Confirm asks the masters who the owners are, unless they were asked for another bucket a moment ago.
+func (d *bucketDialer) Confirm(context.Context, time.Duration) error {
+	return d.f.confirm(d.k)
+}
+
 // Retired asks an old owner of the bucket itself.
-func (d *bucketDialer) Retired(old node.OldMaster, timeout time.Duration) bool {
-	view := d.f.member(old.Addr).ownView(timeout)
+func (d *bucketDialer) Retired(_ context.Context, old node.OldMaster, _ time.Duration) bool {
+	m := d.f.use(old.Addr)
+	defer d.f.release(m)
+	view := m.ownView()
 	return view != nil && view.Yields(d.k, old.ID)
 }
 

@@ -6,7 +6,8 @@
 // move to another master by itself.
 //
 // [Owners] knows which master has which bucket. It believes a majority of the masters: one alone may be an old
-// one that has not heard yet that it was replaced. Redirections are not followed, since the server that they lead
+// one that has not heard yet that it was replaced. A bucket votes only while such a majority has
+// named its master lately. The buckets of a master share one connection. Redirections are not followed, since the server that they lead
 // to has not been judged.
 //
 // This package does not decide whether a master's answers count: package node does.

@@ -1,116 +1,109 @@
 package cluster
 
 import (
-	"slices"
-	"sync"
+	"fmt"
 	"sync/atomic"
-	"time"
 
+	"github.com/redis/go-redis/v9"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/diag"
 )
 
-// AtOnce is how many buckets connect to one server at the same time. All of them
-// do when a master was replaced, and they would be each other's time-out.
-const AtOnce = 4
-
-// member is one server of the Cluster, which up to 64 buckets share. After a failover they
-// all want the same of it, and a lease may end while its bucket waits for the others.
+// member is one server of the Cluster, which up to 64 buckets share. After a failover they all want the same of it,
+// and share one dial and one question.
 type member struct {
-	addr string
-	wire clusterWire
-	done <-chan struct{} // closed with the Locker
+	f     *Owners
+	addr  string
+	users int // buckets and questions; guarded by the Owners
 
-	mu       sync.Mutex
-	turns    int // that were taken and have not ended
-	line     []waiter
-	loadedOn string // run_id of the process that got the scripts
+	dialing chan struct{}        // one dial at a time; it guards dialErr
+	dials   atomic.Uint64        // how many have ended
+	dialErr error                // of the last one
+	link    atomic.Pointer[link] // nil before the first
 
-	asking chan struct{} // one question at a time
+	asking chan struct{} // one question of ownView at a time; it guards view
 	asked  atomic.Uint64 // how many were begun
 	view   *View         // the answer to the last one, nil without
 }
 
-// waiter is a bucket that waits for its turn.
-type waiter struct {
-	bucket awaited
-	turn   chan struct{}
+func newMember(f *Owners, addr string) *member {
+	return &member{f: f, addr: addr, dialing: make(chan struct{}, 1), asking: make(chan struct{}, 1)}
 }
 
-// awaited says whether a call waits for a bucket.
-type awaited interface{ Awaited() bool }
-
-func newMember(addr string, wire clusterWire, done <-chan struct{}) *member {
-	return &member{addr: addr, wire: wire, done: done, asking: make(chan struct{}, 1)}
-}
-
-// takeTurn waits for a turn to connect. The node timeout begins with it.
-func (m *member) takeTurn(bucket awaited) error {
-	w := waiter{bucket, make(chan struct{})}
-	m.mu.Lock()
-	if m.turns < AtOnce {
-		m.turns++
-		close(w.turn)
-	} else {
-		m.line = append(m.line, w)
+// connect returns the connection to the server, and whether it is new. All who wait share a dial's outcome.
+func (m *member) connect() (l *link, isNew bool, err error) {
+	f, before := m.f, m.dials.Load()
+	m.dialing <- struct{}{}
+	defer func() { <-m.dialing }()
+	shared := m.dials.Load() > before
+	if l = m.link.Load(); l != nil && !l.hasEnded() {
+		return l, shared, nil
 	}
-	m.mu.Unlock()
-	select {
-	case <-w.turn:
-		return nil
-	case <-m.done:
-		return diag.ErrClosed
+	if shared && m.dialErr != nil {
+		return nil, false, m.dialErr
+	}
+	defer m.dials.Add(1)
+	conn, err := f.Cluster.Wire.Dial(f.ctx, m.addr, f.timeout)
+	if m.dialErr = err; err != nil {
+		return nil, false, err
+	}
+	l = newLink(conn, f.clock)
+	m.link.Store(l)
+	f.asked.Go(func() {
+		l.readAll()
+		f.dropBuckets(l)
+	})
+	if f.ctx.Err() != nil {
+		l.close() // Close may have missed it
+	}
+	return l, true, nil
+}
+
+// hangUp ends the connection, if there is one.
+func (m *member) hangUp() {
+	if l := m.link.Load(); l != nil {
+		l.close()
 	}
 }
 
-// endTurn gives the turn to the first bucket that a call waits for, or else to the first in line.
-func (m *member) endTurn() {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if len(m.line) == 0 {
-		m.turns--
-		return
+// members returns what the server says to CLUSTER NODES. If it has closed an idle connection, a new one is asked.
+func (m *member) members() (string, error) {
+	for {
+		l, isNew, err := m.connect()
+		if err != nil {
+			return "", err
+		}
+		switch replies, err := l.await(l.send([]backend.Call{{Op: backend.Members}}), m.f.ctx.Done()); {
+		case err == nil:
+			return replies[0].Value, explainMembers(replies[0].Err)
+		case isNew || diag.IsTimeout(err) || m.f.ctx.Err() != nil:
+			return "", err
+		}
 	}
-	next := max(slices.IndexFunc(m.line, func(w waiter) bool { return w.bucket.Awaited() }), 0)
-	close(m.line[next].turn)
-	m.line = slices.Delete(m.line, next, next+1)
 }
 
-// hasScripts says that a connection check need not load them, which is most of its work.
-// Where the server has lost them after all, a call that misses one brings it along.
-func (m *member) hasScripts() bool {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.loadedOn != ""
-}
-
-// greeted takes which process answered a connection check, and whether that loaded the scripts.
-func (m *member) greeted(runID string, loaded bool) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if loaded {
-		m.loadedOn = runID
-	} else if m.loadedOn != runID {
-		m.loadedOn = "" // it restarted
+// explainMembers says of a missing right what it is for.
+func explainMembers(err error) error {
+	if redis.HasErrorPrefix(err, "NOPERM") {
+		return fmt.Errorf("%w (CLUSTER NODES is needed, to find the masters)", err)
 	}
+	return err
 }
 
 // ownView is who owns what in the eyes of this server alone, nil where it does not say.
 // All who wait share the next question. An earlier answer will not do: the server may
 // have got its buckets back since, and been replaced without hearing of it (hazard H12).
-func (m *member) ownView(timeout time.Duration) *View {
+func (m *member) ownView() *View {
 	before := m.asked.Load()
-	select {
-	case m.asking <- struct{}{}:
-	case <-m.done:
-		return nil
-	}
+	m.asking <- struct{}{}
 	defer func() { <-m.asking }()
 	if m.asked.Load() > before {
 		return m.view
 	}
 	m.asked.Add(1)
 	m.view = new(View)
-	if text, err := m.wire.Nodes(m.addr, timeout); err != nil || m.view.Learn(m.addr, text) != nil {
+	if text, err := m.members(); err != nil || m.view.Learn(m.addr, text) != nil {
 		m.view = nil
 	}
 	return m.view

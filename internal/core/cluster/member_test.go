@@ -2,71 +2,69 @@ package cluster
 
 import (
 	"sync"
-	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-
-	"github.com/redlock-go/redlock/internal/core/diag"
 )
 
-// calledBucket is one for which a call may come to wait.
-type calledBucket struct{ atomic.Bool }
+func TestBucketsShareADial(t *testing.T) {
+	for _, outcome := range []error{nil, syscall.ECONNREFUSED} {
+		synctest.Test(t, func(t *testing.T) {
+			f, w := slowOwners(t)
+			w.dialTakes, w.dialErr = slowAnswer, outcome
+			m := f.use(masterAddr)
+			var buckets sync.WaitGroup
+			for range Buckets {
+				buckets.Go(func() {
+					_, isNew, err := m.connect()
+					assert.Equal(t, outcome, err)
+					assert.Equal(t, outcome == nil, isNew)
+				})
+			}
+			buckets.Wait()
+			require.EqualValues(t, 1, w.dials.Load())
 
-func (b *calledBucket) Awaited() bool { return b.Load() }
-
-// crowded is a member whose turns are all taken.
-func crowded(t *testing.T, done <-chan struct{}) *member {
-	t.Helper()
-	m := newMember("10.0.0.1:7000", &slowMaster{}, done)
-	for range AtOnce {
-		require.NoError(t, m.takeTurn(new(calledBucket)))
+			w.dialErr = nil
+			_, isNew, err := m.connect()
+			require.NoError(t, err, "a failure serves only those who waited for it")
+			require.Equal(t, outcome != nil, isNew)
+		})
 	}
-	return m
-}
-
-func TestBucketsWithCallsConnectFirst(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		m := crowded(t, nil)
-		var buckets [4]calledBucket
-		connects := make(chan int, len(buckets))
-		for k := range buckets {
-			go func() {
-				assert.NoError(t, m.takeTurn(&buckets[k]))
-				connects <- k
-			}()
-			synctest.Wait()
-		}
-		require.Empty(t, connects)
-		buckets[3].Store(true) // after it got in line
-		buckets[2].Store(true)
-		for _, k := range []int{2, 3, 0, 1} {
-			m.endTurn()
-			require.Equal(t, k, <-connects)
-		}
-		m.endTurn()
-		require.NoError(t, m.takeTurn(new(calledBucket)), "nobody is in line")
-	})
 }
 
 func TestNobodyWaitsForAMemberAfterClose(t *testing.T) {
-	done := make(chan struct{})
-	m := crowded(t, done)
-	m.asking <- struct{}{}
-	close(done)
-	require.ErrorIs(t, m.takeTurn(new(calledBucket)), diag.ErrClosed)
-	require.Nil(t, m.ownView(time.Second))
+	for name, dialTakes := range map[string]time.Duration{"dialling": time.Hour, "asking": 0} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f, w := slowOwners(t)
+				w.dialTakes = dialTakes
+				m := f.use(masterAddr)
+				var buckets sync.WaitGroup
+				for range Buckets {
+					buckets.Go(func() { assert.Nil(t, m.ownView()) })
+				}
+				synctest.Wait()
+				began := time.Now()
+				f.Unfollow()
+				f.Close()
+				buckets.Wait()
+				require.Zero(t, time.Since(began))
+			})
+		})
+	}
 }
 
 func TestBucketsShareTheNextQuestionToAnOldMaster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m, began := crowded(t, nil), time.Now()
+		f, _ := slowOwners(t)
+		m, began := f.use(masterAddr), time.Now()
 		var buckets sync.WaitGroup
 		answeredBy := func(question int64) {
-			buckets.Go(func() { assert.Equal(t, question, m.ownView(time.Second).Owners[0].Epoch) })
+			buckets.Go(func() { assert.Equal(t, question, m.ownView().Owners[0].Epoch) })
 			synctest.Wait()
 		}
 		answeredBy(1)
@@ -78,12 +76,26 @@ func TestBucketsShareTheNextQuestionToAnOldMaster(t *testing.T) {
 	})
 }
 
-func TestAMemberThatRestartedGetsTheScriptsAgain(t *testing.T) {
-	m := newMember("10.0.0.1:7000", nil, nil)
-	require.False(t, m.hasScripts())
-	m.greeted("first", true)
-	m.greeted("first", false)
-	require.True(t, m.hasScripts())
-	m.greeted("second", false)
-	require.False(t, m.hasScripts())
+func TestAStaleIdleConnectionIsReplacedOnce(t *testing.T) {
+	for name, c := range map[string]struct {
+		meanwhile func(*masterConn)
+		answers   bool
+		dials     int
+	}{
+		"the server has closed it": {func(c *masterConn) { c.stale.Store(true) }, true, 2},
+		"the server closes all":    {func(c *masterConn) { c.m.breaks.Store(true) }, false, 2},
+		"the server hangs":         {func(c *masterConn) { c.m.hangs.Store(true) }, false, 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f, w := slowOwners(t)
+				m := f.use(masterAddr)
+				require.NotNil(t, m.ownView())
+				c.meanwhile(m.link.Load().conn.(*masterConn))
+				_, err := m.members()
+				require.Equal(t, c.answers, err == nil, "%v", err)
+				require.EqualValues(t, c.dials, w.dials.Load())
+			})
+		})
+	}
 }

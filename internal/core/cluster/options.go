@@ -23,13 +23,9 @@ func New(opt *redis.ClusterOptions, votes int) (*Cluster, *diag.Config) {
 		CredentialsProvider: opt.CredentialsProvider, CredentialsProviderContext: opt.CredentialsProviderContext,
 		StreamingCredentialsProvider: opt.StreamingCredentialsProvider,
 		TLSConfig:                    opt.TLSConfig,
-		ReadBufferSize:               bufferSize, WriteBufferSize: bufferSize,
 	}}
 	return c, nil
 }
-
-// bufferSize is small, since there are many connections and no long replies.
-const bufferSize = 4 << 10
 
 func checkOptions(opt *redis.ClusterOptions, votes int) *diag.Config {
 	switch {

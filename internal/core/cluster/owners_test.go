@@ -1,9 +1,9 @@
 package cluster
 
 import (
-	"fmt"
+	"maps"
+	"slices"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -12,31 +12,21 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/seal"
 )
 
-// slowAnswer is longer than a look-up is fresh.
-const slowAnswer = 3 * node.ViewFresh
-
-// slowMaster is a Cluster of one master. Its epoch counts how often it was asked.
-type slowMaster struct {
-	clusterWire
-	asked atomic.Int64
-}
-
-func (m *slowMaster) Nodes(addr string, _ time.Duration) (string, error) {
-	epoch := m.asked.Add(1)
-	time.Sleep(slowAnswer)
-	return fmt.Sprintf("a %s@17000 myself,master - 0 0 %d connected 0-16383\n", addr, epoch), nil
-}
-
-func slowOwners() *Owners {
-	return NewOwners(&Cluster{Addrs: []string{"10.0.0.1:7000"}, Votes: 1, Wire: &slowMaster{}})
+// doubting demands that the nth look-up tells a bucket its owner, after a failure with the owner of the first.
+func doubting(t *testing.T, f *Owners, nth int64) {
+	t.Helper()
+	owner, _, err := f.ownerBut(0, BucketOwner{"a", masterAddr, 1})
+	require.NoError(t, err)
+	require.Equal(t, nth, owner.Epoch)
 }
 
 // servedBy demands that the nth look-up tells a bucket its owner.
 func servedBy(t *testing.T, f *Owners, bucket int, nth int64) {
 	t.Helper()
-	owner, err := f.Owner(bucket, time.Second)
+	owner, err := f.Owner(bucket)
 	if assert.NoError(t, err) {
 		assert.Equal(t, nth, owner.Epoch, "bucket %d", bucket)
 	}
@@ -44,7 +34,8 @@ func servedBy(t *testing.T, f *Owners, bucket int, nth int64) {
 
 func TestBucketsShareASlowLookUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f, began := slowOwners(), time.Now()
+		f, _ := slowOwners(t)
+		began := time.Now()
 		var buckets sync.WaitGroup
 		for k := range Buckets {
 			buckets.Go(func() { servedBy(t, f, k, 1) })
@@ -54,24 +45,99 @@ func TestBucketsShareASlowLookUp(t *testing.T) {
 	})
 }
 
-func TestALookUpThatBeganLongBeforeServesNoBucket(t *testing.T) {
+func TestARecentViewServes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := slowOwners()
-		go f.Look(time.Second)
+		f, w := slowOwners(t)
+		servedBy(t, f, 0, 1)
+		time.Sleep(node.ConfirmEvery - slowAnswer - 1)
+		servedBy(t, f, 1, 1)
+		require.NoError(t, f.confirm(1))
+		require.EqualValues(t, 1, w.asked.Load())
+		time.Sleep(time.Nanosecond)
+		servedBy(t, f, 1, 1) // a bucket may still vote by it
+		require.NoError(t, f.confirm(1))
+		servedBy(t, f, 1, 2)
+		time.Sleep(node.HeardFor - node.ConfirmEvery)
+		servedBy(t, f, 1, 3)
+		require.EqualValues(t, 1, w.dials.Load())
+	})
+}
+
+func TestADoubtedOwnerIsLookedUpAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f, _ := slowOwners(t)
+		servedBy(t, f, 0, 1)
+		doubting(t, f, 2)
+		doubting(t, f, 2) // that view has news
+	})
+}
+
+func TestALookUpThatBeganLongBeforeEndsNoDoubt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f, _ := slowOwners(t)
+		go f.Owner(1)
 		time.Sleep(2 * node.ViewFresh)
-		servedBy(t, f, 0, 2)
+		doubting(t, f, 2)
 	})
 }
 
 func TestABucketThatWasHeldUpLooksAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := slowOwners()
+		f, _ := slowOwners(t)
 		f.look <- struct{}{}
 		go func() {
-			f.refresh(time.Now(), time.Second)
+			f.refresh(time.Now())
 			time.Sleep(2 * node.ViewFresh) // the process stands still
 			<-f.look
 		}()
+		doubting(t, f, 2)
+	})
+}
+
+func TestAnotherNameOfAMasterIsNotKept(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f, w := slowOwners(t)
+		f.Cluster.Addrs = []string{"redis.test:7000"}
+		servedBy(t, f, 0, 1)
+		time.Sleep(node.HeardFor)
 		servedBy(t, f, 0, 2)
+		require.Equal(t, []string{masterAddr}, slices.Collect(maps.Keys(f.members)))
+		require.EqualValues(t, 2, w.dials.Load(), "one by each name")
+		require.EqualValues(t, 1, w.open.Load())
+	})
+}
+
+// bucketsAtWork joins the Cluster's one vote, and returns the voters of its buckets.
+func bucketsAtWork(t *testing.T, f *Owners) []*node.Voter {
+	vote := &Vote{Cluster: f.Cluster}
+	d := node.NewDeployment(vote.BucketNames(), seal.Strict, "lock:", time.Second)
+	d.Groups = make([]int, Buckets)
+	c := node.Config{Name: vote.Node(), Deployment: d, Timeout: time.Second, Lag: node.DeposedFor, HeardFor: node.HeardFor}
+	_, parts := f.Join(vote, c, node.Watcher{Noted: func(*node.Voter, node.Note) {}, Asked: func() {}})
+	t.Cleanup(func() {
+		f.Unfollow()
+		for _, v := range parts {
+			v.Close()
+		}
+	})
+	return parts
+}
+
+func TestBucketsShareOneConnectionAndReplaceItTogether(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f, w := slowOwners(t)
+		buckets := bucketsAtWork(t, f)
+		allServeAfter := func(dials int) {
+			time.Sleep(time.Second)
+			require.EqualValues(t, dials, w.dials.Load())
+			for k, v := range buckets {
+				require.True(t, v.Serves(), "bucket %d", k)
+				require.False(t, f.conns[k].link.hasEnded(), "bucket %d", k)
+			}
+		}
+		f.Start()
+		allServeAfter(1)
+		f.members[masterAddr].hangUp()
+		allServeAfter(2)
 	})
 }

@@ -14,10 +14,11 @@ import (
 type View struct {
 	hostnames bool // prefer names to addresses, for certificates
 	Owners    [Buckets]BucketOwner
-	addrs     []string // of all nodes, bounded
-	said      []string // the ids of the nodes that answered
-	serving   int      // the most masters with slots that one of them named
-	late      bool     // another one might have, with more time
+	addrs     []string          // of all nodes, bounded
+	said      []string          // the ids of the nodes that answered
+	serving   int               // the most masters with slots that one of them named
+	aliases   map[string]string // where a node was asked that announces another address, and that address
+	late      bool              // another one might have, with more time
 }
 
 // BucketOwner is the master that has a bucket, and since which epoch.
@@ -45,6 +46,7 @@ func (v *View) Learn(addr, text string) error {
 		myself := strings.Contains(flags, ",myself,")
 		if myself {
 			v.said = append(v.said, f[0])
+			v.alias(addr, at)
 		}
 		v.meet(at)
 		if strings.Contains(flags, ",master,") {
@@ -59,6 +61,17 @@ func (v *View) Learn(addr, text string) error {
 		return fmt.Errorf("%s answered CLUSTER NODES in a shape that is not known", addr)
 	}
 	return nil
+}
+
+// alias records that the node at addr calls itself by another address.
+func (v *View) alias(addr, announced string) {
+	if addr == announced {
+		return
+	}
+	if v.aliases == nil {
+		v.aliases = make(map[string]string)
+	}
+	v.aliases[addr] = announced
 }
 
 func (v *View) meet(addr string) {

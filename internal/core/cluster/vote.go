@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"context"
 	"fmt"
 	"strings"
 	"time"
@@ -26,12 +27,10 @@ type Cluster struct {
 
 // clusterWire is how the nodes of a Cluster are reached: go-redis, or a test's.
 type clusterWire interface {
-	// Nodes is what the node at addr says to CLUSTER NODES.
-	Nodes(addr string, timeout time.Duration) (string, error)
-	// dial connects to the node at addr.
-	Dial(addr string, timeout time.Duration) (backend.Conn, error)
-	// listen subscribes to a channel at the node at addr.
-	Listen(addr, channel string, timeout time.Duration) (backend.Subscription, error)
+	// Dial connects to the node at addr.
+	Dial(ctx context.Context, addr string, timeout time.Duration) (backend.Conn, error)
+	// Listen subscribes to a channel at the node at addr.
+	Listen(ctx context.Context, addr, channel string, timeout time.Duration) (backend.Subscription, error)
 }
 
 // Vote is one vote of a Cluster, as a Node carries it.
@@ -52,7 +51,7 @@ func (v *Vote) DB() int { return 0 }
 func (v *Vote) Lag() time.Duration { return node.DeposedFor }
 
 // Dial is for backend.Dialer; a Locker dials bucket by bucket.
-func (v *Vote) Dial(time.Duration) (backend.Conn, error) {
+func (v *Vote) Dial(context.Context, time.Duration) (backend.Conn, error) {
 	return nil, diag.Wrong("node "+v.Node(), "", "is many buckets, which are dialled one by one")
 }
 
@@ -60,27 +59,17 @@ func (v *Vote) Dial(time.Duration) (backend.Conn, error) {
 type Redis struct{ Options redis.Options }
 
 // Dial connects to a member of the Cluster.
-func (w *Redis) Dial(addr string, timeout time.Duration) (backend.Conn, error) {
+func (w *Redis) Dial(ctx context.Context, addr string, timeout time.Duration) (backend.Conn, error) {
 	opt := w.Options
 	opt.Addr = addr
-	return redisconn.New(&opt).Dial(timeout)
+	return redisconn.New(&opt).Dial(ctx, timeout)
 }
 
 // Listen subscribes to a channel there.
-func (w *Redis) Listen(addr, channel string, timeout time.Duration) (backend.Subscription, error) {
+func (w *Redis) Listen(ctx context.Context, addr, channel string, timeout time.Duration) (backend.Subscription, error) {
 	opt := w.Options
 	opt.Addr = addr
-	return redisconn.New(&opt).Listen(channel, timeout)
-}
-
-// Nodes is what a member says of all of them.
-func (w *Redis) Nodes(addr string, timeout time.Duration) (string, error) {
-	conn, err := w.Dial(addr, timeout)
-	if err != nil {
-		return "", err
-	}
-	defer conn.Close()
-	return conn.(*redisconn.Conn).ClusterNodes()
+	return redisconn.New(&opt).Listen(ctx, channel, timeout)
 }
 
 // BucketNames name the buckets of the vote, in their order.

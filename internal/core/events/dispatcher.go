@@ -96,7 +96,7 @@ func (d *Dispatcher) Close() {
 func (d *Dispatcher) NodeUp(v *node.Voter, hook func()) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	places := d.down[v.State.Index]
+	places := d.down[v.Config().Index]
 	back := len(places) == 1 && places[v]
 	delete(places, v)
 	if back && hook != nil {
@@ -112,10 +112,10 @@ func (d *Dispatcher) NodeDown(v *node.Voter, hook func()) {
 	if d.down == nil {
 		d.down = make(map[int]map[*node.Voter]bool)
 	}
-	places := d.down[v.State.Index]
+	places := d.down[v.Config().Index]
 	if places == nil {
 		places = make(map[*node.Voter]bool)
-		d.down[v.State.Index] = places
+		d.down[v.Config().Index] = places
 	}
 	news := len(places) == 0
 	places[v] = true

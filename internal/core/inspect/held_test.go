@@ -19,13 +19,13 @@ func TestDifferentialHeld(t *testing.T) {
 	servers := redistest.Start(t, 1, redisproc.Options{})
 	mem := locktest.MemNodes(1)[0]
 	var got [2][]string
-	for i, d := range []backend.Dialer{locktest.NodesOf(locktest.OverServers(t, servers)).Voters[0].Dialer, mem.Dialer()} {
-		conn, err := d.Dial(5 * time.Second)
+	for i, d := range []backend.Dialer{locktest.NodesOf(locktest.OverServers(t, servers)).Voters[0].Dialer(), mem.Dialer()} {
+		conn, err := d.Dial(t.Context(), 5*time.Second)
 		require.NoError(t, err)
 		defer conn.Close()
 		do := func(c backend.Call) backend.Reply {
 			replies := make([]backend.Reply, 1)
-			require.NoError(t, conn.Do([]backend.Call{c}, replies))
+			require.NoError(t, backend.Do(conn, []backend.Call{c}, replies))
 			require.NoError(t, replies[0].Err)
 			return replies[0]
 		}

@@ -71,7 +71,7 @@ func (s search) findKeys(ctx context.Context, pattern, begins string, fits func(
 				if found[name] == nil {
 					found[name] = make(foundAt, len(s.Voters))
 				}
-				found[name][v.State.Index] = v
+				found[name][v.Config().Index] = v
 			})
 			if err != nil {
 				mu.Lock()
@@ -124,19 +124,20 @@ type server struct {
 // they have. Votes whose servers are not known are failed.
 func (s search) servers(failed map[int]error) (all []server) {
 	for i, v := range s.Voters {
-		if v.Buckets == nil {
+		if v.Config().Kind != node.Bucket {
 			all = append(all, server{by: v, votes: []int{i}})
 		}
 	}
 	for _, f := range s.Owners {
 		at := make(map[string]int)
-		for k, v := range f.Buckets {
+		for k := range cluster.Buckets {
+			v := f.Bucket(k)
 			if v == nil {
 				continue
 			}
-			owner, err := f.Owner(k, s.Timeout)
+			owner, err := f.Owner(k)
 			if err != nil {
-				failed[v.State.Index] = err
+				failed[v.Config().Index] = err
 				continue
 			}
 			d, ok := at[owner.ID]
@@ -145,8 +146,8 @@ func (s search) servers(failed map[int]error) (all []server) {
 				at[owner.ID] = d
 				all = append(all, server{by: v, owners: f})
 			}
-			if !slices.Contains(all[d].votes, v.State.Index) {
-				all[d].votes = append(all[d].votes, v.State.Index)
+			if !slices.Contains(all[d].votes, v.Config().Index) {
+				all[d].votes = append(all[d].votes, v.Config().Index)
 			}
 		}
 	}
@@ -163,7 +164,7 @@ func (s search) placeOf(d server, key string) (*node.Voter, string) {
 		if k < 0 {
 			return nil, ""
 		}
-		v, key = d.owners.Buckets[k], rest
+		v, key = d.owners.Bucket(k), rest
 	}
 	return v, strings.TrimPrefix(key, s.Prefix)
 }
@@ -203,7 +204,7 @@ func (s search) lookAt(ctx context.Context, names []string, found map[string]fou
 	var what []question
 	for _, name := range names {
 		for i, v := range found[name] {
-			if v == nil && s.Voters[i].Buckets != nil {
+			if v == nil && s.Voters[i].Config().Kind == node.Bucket {
 				continue // it may lie in any bucket, if it came just now
 			}
 			if v == nil {

@@ -1,57 +1,154 @@
 package node
 
 import (
+	"errors"
+	"slices"
+	"time"
+
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/vote"
 )
 
 // This file is how a pipeline builds a batch; replies.go reads what comes back.
 
-// fill builds the next batch of an open pipeline: what is owed, what waits, a seal
-// if the node needs one, and the closing check if a vote is in it.
-func (l *Pipeline) fill(now clock.Moment) (w want, cancelled []*Call) {
-	if len(l.Queue) > 0 && now.Since(l.Checked) > factsAge {
-		l.Begin()
-		l.Calls = append(l.Calls, l.N.About(backend.Hello))
-		return l.Send(now), nil
+// NearLink is the round trip up to which one batch is in flight at a time. A write and a closing check cost a fair
+// share of so short a trip, so calls that wait for the next batch and share them are served sooner. On a longer link
+// a call is sent at once.
+const NearLink = 300 * time.Microsecond
+
+// spareBatches is how many batches a pipeline keeps for later ones.
+const spareBatches = 8
+
+// Batch is calls that go out in one write, and the replies to them. In this order it has a connection check, kills,
+// owed deletes, the callers' calls, a seal and the closing check, each where it is needed.
+type Batch struct {
+	Calls   []backend.Call
+	Replies []backend.Reply // for the shell to fill
+	Out     []*Call         // the callers' calls, one for each of Calls from outAt on
+
+	sentAt  clock.Instant
+	greets  bool          // it is the connection check of a new connection, and nothing else
+	hello   bool          // Calls[0] is a connection check
+	settles bool          // it has the pipeline's kills and owed deletes
+	debts   []*owedDelete // those deletes, from debtsAt on
+	results []Result
+
+	debtsAt, outAt  int
+	sealAt, checkAt int // -1 without
+}
+
+// newBatch returns an empty batch.
+func (l *Pipeline) newBatch() *Batch {
+	if len(l.spare) == 0 {
+		return &Batch{sealAt: -1, checkAt: -1}
 	}
-	l.Begin()
-	if len(l.Queue) > 0 || l.fresh {
+	b := l.spare[len(l.spare)-1]
+	l.spare = l.spare[:len(l.spare)-1]
+	return b
+}
+
+// recycle takes a batch back whose results are delivered.
+func (l *Pipeline) recycle(b *Batch) {
+	if len(l.spare) == spareBatches {
+		return
+	}
+	clear(b.Calls) // keep no strings of old batches alive
+	clear(b.Replies)
+	clear(b.Out)
+	clear(b.debts)
+	clear(b.results)
+	*b = Batch{Calls: b.Calls[:0], Replies: b.Replies[:0], Out: b.Out[:0], debts: b.debts[:0], results: b.results[:0], sealAt: -1, checkAt: -1}
+	l.spare = append(l.spare, b)
+}
+
+// send puts a batch in flight.
+func (l *Pipeline) send(b *Batch, now clock.Moment) Step {
+	b.Replies = slices.Grow(b.Replies, len(b.Calls))[:len(b.Calls)]
+	b.sentAt = now.Instant
+	l.out = append(l.out, b)
+	l.inFlight += len(b.Out)
+	return Step{Want: WantSend, Batch: b}
+}
+
+// isNear reports whether the link is so short that one batch is in flight at a time.
+func (l *Pipeline) isNear() bool { return l.n.rtt.least() <= NearLink }
+
+// hasRoom reports whether another batch may be sent now.
+func (l *Pipeline) hasRoom() bool {
+	return len(l.out) == 0 || !l.isNear() && len(l.out) < backend.MaxBatches && l.inFlight < maxInFlight
+}
+
+// nextBatch returns the next step of an open pipeline.
+func (l *Pipeline) nextBatch(now clock.Moment) Step {
+	n := l.n
+	if !l.hasRoom() {
+		return Step{}
+	}
+	looks, seals := n.Deployment.looksAt(n.Place), n.wantsSeal(now)
+	begins := l.fresh && (l.checked == clock.Instant{} || len(l.lost)+len(l.owed.of) > 0)
+	switch {
+	case len(l.queue) == 0 && !seals && !begins && (!looks || len(l.out) > 0):
 		l.fresh = false
-		l.SendOwed(now)
+		return Step{}
+	case l.isConfirmDue(now):
+		l.confirming, l.confirmAt = true, now.Mono+n.confirmEvery()
+		return Step{Want: WantConfirm}
+	case n.isUnconfirmed(now) && !l.closing: // at Close a release goes out anyway, and no vote counts
+		return Step{}
 	}
-	check := l.N.Deployment.LooksAt(l.N.Place)
+	b := l.newBatch()
+	if l.checked == (clock.Instant{}) || now.Since(l.checked) > factsAge {
+		l.addHello(b, now)
+	}
+	if !l.settling && (len(l.queue) > 0 || l.fresh) {
+		l.addOwed(b, now)
+	}
+	l.fresh = false
+	votes, cancelled := l.addWaiting(b, now)
+	if seals {
+		b.sealAt, b.Calls = len(b.Calls), append(b.Calls, n.beginSeal(now))
+	}
+	if votes || looks {
+		b.checkAt, b.Calls = len(b.Calls), append(b.Calls, n.closingCheck(b.hello))
+	}
+	if len(b.Calls) == 0 {
+		l.recycle(b)
+		return Step{Cancelled: cancelled}
+	}
+	step := l.send(b, now)
+	step.Cancelled = cancelled
+	return step
+}
+
+// addWaiting moves calls from the queue into a batch. It returns whether one of them needs the closing check, and
+// the answers to those that need no sending any more.
+func (l *Pipeline) addWaiting(b *Batch, now clock.Moment) (check bool, cancelled []Result) {
+	abstains := l.n.Abstains(now) // known only since the calls were queued
 	taken := 0
-	abstains := l.N.Abstains(now) != nil // known only since the calls were queued
-	l.outAt = len(l.Calls)
-	for _, c := range l.Queue {
-		if len(l.Out) == maxBatch {
+	b.outAt = len(b.Calls)
+	for _, c := range l.queue {
+		if len(b.Out) == maxBatch {
 			break
 		}
 		taken++
-		if l.needless(c) || c.Op == backend.Acquire && abstains {
-			cancelled = append(cancelled, c)
-			continue
+		switch {
+		case c.Op == backend.Acquire && abstains != nil:
+			cancelled = append(cancelled, Result{c, *abstains})
+		case !l.needless(c):
+			check = l.add(b, c, now) || check
+		case c.Op == backend.Release:
+			cancelled = append(cancelled, Result{c, Answer{Code: backend.Gone}})
+		default:
+			cancelled = append(cancelled, Result{c, Answer{Vote: vote.Failed, Err: ErrCancelled}})
 		}
-		if l.add(c, now) {
-			check = true
-		}
 	}
-	l.Queue = dropFirst(l.Queue, taken)
-	if c, ok := l.N.sealCall(now); ok {
-		l.sealAt = len(l.Calls)
-		l.N.sealing = true
-		l.Calls = append(l.Calls, c)
-	}
-	if check {
-		l.checkAt = len(l.Calls)
-		l.Calls = append(l.Calls, l.N.closingCheck())
-	}
-	if len(l.Calls) == 0 {
-		return WantNothing, cancelled
-	}
-	return l.Send(now), cancelled
+	l.queue, l.ahead = slices.Delete(l.queue, 0, taken), max(0, l.ahead-taken)
+	return check, cancelled
 }
+
+// ErrCancelled is a call that was not sent because its attempt or lease was over by then.
+var ErrCancelled = errors.New("not sent: the attempt was over")
 
 // needless says that a call must not, or need not, go out any more.
 func (l *Pipeline) needless(c *Call) bool {
@@ -63,21 +160,22 @@ func (l *Pipeline) needless(c *Call) bool {
 	case c.Op == backend.Acquire || c.Op == backend.Extend || c.Op == backend.Raise:
 		return c.Token.Over.Load() // promise P8, at the last moment before the bytes go out
 	case c.Op == backend.Release && c.Undo:
-		return !c.Token.Sent[l.N.Index]
+		return !c.Token.Sent[l.n.Index]
 	case c.Op == backend.Leave:
-		return !c.Token.InQueue.Sent[l.N.Index]
+		return !c.Token.InQueue.Sent[l.n.Index]
 	}
 	return false
 }
 
 // add puts a call into the batch and says whether it wants the closing check.
-func (l *Pipeline) add(c *Call, now clock.Moment) (check bool) {
-	l.Out = append(l.Out, c)
+func (l *Pipeline) add(b *Batch, c *Call, now clock.Moment) (check bool) {
+	b.Out = append(b.Out, c)
 	if c.Token == nil {
-		l.Calls = append(l.Calls, *c.Own)
-		l.N.Complete(&l.Calls[len(l.Calls)-1], now.Instant)
-		if c.Op == OpFit {
-			l.Calls[len(l.Calls)-1].Op = backend.Probe // as for a recheck
+		b.Calls = append(b.Calls, *c.Own)
+		k := &b.Calls[len(b.Calls)-1]
+		l.n.Complete(k, now.Instant)
+		if k.Resumes = c.resumes; c.Op == OpFit {
+			k.Op = backend.Probe // as for a recheck
 		}
 		return c.Op == backend.Check || c.Op == OpFit
 	}
@@ -89,19 +187,18 @@ func (l *Pipeline) add(c *Call, now clock.Moment) (check bool) {
 		if t.Shared {
 			k.ClaimKey, k.QueueKey = backend.ClaimPrefix+t.Key, backend.QueuePrefix+t.Key
 		}
-
 		switch {
 		case t.From != "": // its fence is raised once the lock is ours
 			k.From, k.MarkKey, k.LabelKey = t.From, backend.MarkKey(t.Key, t.From), backend.LabelKey(t.Key)
-			k.KeepFor = 2 * l.N.Deployment.Quarantine // longer than any extend of the old token may be on its way
+			k.KeepFor = 2 * l.n.Deployment.Quarantine // longer than any extend of the old token may be on its way
 		case t.Proposal != nil:
-			l.N.fence(&k, t, now.Instant)
+			l.n.fence(&k, t, now.Instant)
 		}
 		if p := t.InQueue; p != nil {
 			k.Queue = p.call(t)
-			p.Sent[l.N.Index] = p.Sent[l.N.Index] || k.Ticket > 0
+			p.Sent[l.n.Index] = p.Sent[l.n.Index] || k.Ticket > 0
 		}
-		t.Sent[l.N.Index] = true
+		t.Sent[l.n.Index] = true
 		check = true
 	case backend.Raise:
 		f := t.Proposal
@@ -109,8 +206,8 @@ func (l *Pipeline) add(c *Call, now clock.Moment) (check bool) {
 		check = true
 	case backend.Extend:
 		k.TTL, k.Label, k.MarkKey = c.TTL, t.Label, backend.MarkKey(t.Key, t.ID)
-		k.NotAfter = l.N.Stamp(now.Instant)
-		t.Sent[l.N.Index] = true
+		k.NotAfter = l.n.stamp(now.Instant)
+		t.Sent[l.n.Index] = true
 		check = true
 	case backend.Release:
 		k.KeepFor = t.keepFor(now.Mono)
@@ -119,13 +216,14 @@ func (l *Pipeline) add(c *Call, now clock.Moment) (check bool) {
 			k.QueueKey, k.EndsKey = t.QueueKey, t.EndsKey
 		}
 	case backend.Leave:
-		k = LeaveCall(t)
+		k = leaveCall(t)
 	case OpRecheck:
 		// Rides on the check and needs no call of its own; a Probe keeps the
 		// replies in step with the calls.
 		k = backend.Call{Op: backend.Probe, Key: t.Key}
 		check = true
 	}
-	l.Calls = append(l.Calls, k)
+	k.Resumes = c.resumes
+	b.Calls = append(b.Calls, k)
 	return check
 }

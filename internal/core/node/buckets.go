@@ -10,19 +10,27 @@ import (
 	"github.com/redlock-go/redlock/internal/core/seal"
 )
 
-// Buckets is one vote that consists of several voters, as that of a Cluster does: each has a part of
+// buckets is one vote that consists of several voters, as that of a Cluster does: each has a part of
 // the names, a bucket. What bears a name goes to the bucket of that name; what does not, to all.
-type Buckets struct {
-	All []*Voter
-	At  func(key string) int // which of them a key stands with
+type buckets struct {
+	parts []*Voter
+	at    func(key string) int // which of them a key stands with
+}
+
+// NewBuckets returns a vote that consists of parts. at says which of them a key stands with. The vote itself never
+// dials d, which is for subscriptions.
+func NewBuckets(c Config, d backend.Dialer, source clock.Source, parts []*Voter, at func(key string) int) *Voter {
+	v := NewVoter(c, d, source, Watcher{})
+	v.buckets = &buckets{parts, at}
+	return v
 }
 
 // bucket is the voter that a key stands with.
-func (f *Buckets) bucket(key string) *Voter {
-	return f.All[f.At(key)]
+func (f *buckets) bucket(key string) *Voter {
+	return f.parts[f.at(key)]
 }
 
-func (f *Buckets) submit(c *Call, now clock.Moment, inline bool) {
+func (f *buckets) submit(c *Call, now clock.Moment, inline bool) {
 	switch {
 	case c.Token != nil:
 		f.bucket(c.Token.Spot).Submit(c, now, inline)
@@ -35,13 +43,13 @@ func (f *Buckets) submit(c *Call, now clock.Moment, inline bool) {
 
 // all asks every bucket, and answers as the worst of them. The lists of seals
 // are asked of the first only: what they are for is the same on all.
-func (f *Buckets) all(c *Call, now clock.Moment) {
-	buckets := f.All
+func (f *buckets) all(c *Call, now clock.Moment) {
+	asked := f.parts
 	if c.Own.Op == backend.Seals {
-		buckets = buckets[:1]
+		asked = asked[:1]
 	}
-	w := &worst{c: c, buckets: f, open: len(buckets), rank: -1}
-	for i, v := range buckets {
+	w := &worst{c: c, buckets: f, open: len(asked), rank: -1}
+	for i, v := range asked {
 		own := *c.Own
 		v.Submit(&Call{Op: c.Op, Node: int32(i), Own: &own, Sink: w, Patient: c.Patient}, now, false) // #nosec G115 -- at most 64
 	}
@@ -51,7 +59,7 @@ func (f *Buckets) all(c *Call, now clock.Moment) {
 type worst struct {
 	mu      sync.Mutex
 	c       *Call
-	buckets *Buckets
+	buckets *buckets
 	open    int
 	rank    int
 	a       Answer
@@ -79,11 +87,11 @@ func (w *worst) Answered(c *Call, a *Answer) {
 }
 
 // judge ranks a bucket's answer by how bad it is.
-func (f *Buckets) judge(i int, a *Answer) (rank int, b Answer) {
-	v, b := f.All[i], *a
+func (f *buckets) judge(i int, a *Answer) (rank int, b Answer) {
+	v, b := f.parts[i], *a
 	if b.Err == nil && b.Reply != nil && b.Reply.Code == backend.OK && b.Reply.Facts != nil {
 		if b.Err = v.HelloError(b.Reply); b.Err == nil {
-			kind, _ := v.State.Spec().Kind(b.Reply.Seal, b.Reply.Replid)
+			kind, _ := v.Spec().Kind(b.Reply.Seal, b.Reply.Replid)
 			rank = slices.Index([]seal.Kind{seal.Ours, seal.Stale, seal.Missing, seal.Foreign}, kind) * 2
 			if kind == seal.Ours && b.Reply.Quarantined {
 				rank++
@@ -96,44 +104,4 @@ func (f *Buckets) judge(i int, a *Answer) (rank int, b Answer) {
 		return 8, b
 	}
 	return 0, b
-}
-
-func (f *Buckets) killRefused() error {
-	for _, v := range f.All {
-		if err := v.KillRefused(); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// Of is the voter that a key stands with: itself, but for a Cluster's vote.
-func (v *Voter) Of(key string) *Voter {
-	if v.Buckets == nil {
-		return v
-	}
-	return v.Buckets.bucket(key)
-}
-
-// Serves says that the vote has a connection.
-func (v *Voter) Serves() bool {
-	if v.Buckets == nil {
-		return v.Open.Load()
-	}
-	return slices.ContainsFunc(v.Buckets.All, func(b *Voter) bool { return b.Open.Load() })
-}
-
-// Start connects a bucket that nobody asked for yet.
-func (v *Voter) Start() {
-	v.Mu.Lock()
-	r := v.Pipelines[0]
-	start := !v.Closed && !r.Started
-	if start {
-		r.L.probe = true
-		r.occupy()
-	}
-	v.Mu.Unlock()
-	if start {
-		r.hand()
-	}
 }

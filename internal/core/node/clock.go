@@ -1,27 +1,29 @@
 package node
 
 import (
+	"time"
+
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
 )
 
-// This file is how a node's clock stands to ours.
+// This file is how a node's clock stands to ours, and how far away the node is.
 
-// Learn takes the facts of a connection check, sent at the given moment.
-func (n *State) Learn(f *backend.Facts, sent, now clock.Instant) {
-	n.Facts, n.haveFact = *f, true
+// learnFacts takes the facts of a connection check, sent at the given moment.
+func (n *State) learnFacts(f *backend.Facts, sent, now clock.Instant) {
+	n.facts, n.haveFact = *f, true
 	n.correct(f.Time, sent, now)
 	if f.KillRefused != nil {
 		n.killRefused = f.KillRefused
 	}
-	n.RTT.Measure(now.Mono-sent.Mono, now.Mono)
+	n.rtt.measure(now.Mono-sent.Mono, now.Mono)
 	n.replaceable(f)
 }
 
-// Stamp is the not-after of an extend that is sent now: what the node's TIME
+// stamp is the not-after of an extend that is sent now: what the node's TIME
 // will be when our patience ends. The estimate errs late by up to one round
 // trip, so a healthy node does not find it stale.
-func (n *State) Stamp(now clock.Instant) int64 {
+func (n *State) stamp(now clock.Instant) int64 {
 	if !n.haveFact {
 		return 0
 	}
@@ -40,5 +42,37 @@ func (n *State) timeAt(at clock.Instant) int64 {
 func (n *State) correct(micros int64, sent, now clock.Instant) {
 	sent.Mono = max(sent.Mono, now.Mono-n.Timeout)
 	n.nodeTime, n.factsAt = micros, sent
-	n.Ahead.Store(micros - sent.Mono.Microseconds())
+	n.ahead.Store(micros - sent.Mono.Microseconds())
+}
+
+// roundTrip is what the link takes, without what load adds to it: the least of the latest round trips. They are
+// counted in two windows, of which the older is forgotten when the newer is full, so it follows a link that changes.
+type roundTrip struct {
+	current, last time.Duration // 0 = none yet
+	count         int           // of the round trips in current
+	since         time.Duration // monotonic; of current
+}
+
+// A window is full after so many round trips, or so much time.
+const (
+	windowTrips = 8
+	windowTime  = 10 * time.Second
+)
+
+// measure takes one more round trip into account.
+func (r *roundTrip) measure(d, now time.Duration) {
+	if r.count == windowTrips || now-r.since > windowTime {
+		*r = roundTrip{last: r.current, since: now}
+	}
+	if r.count++; r.current == 0 || d < r.current {
+		r.current = d
+	}
+}
+
+// least is 0 while nothing was measured.
+func (r *roundTrip) least() time.Duration {
+	if r.last != 0 && r.last < r.current {
+		return r.last
+	}
+	return r.current
 }

@@ -15,9 +15,30 @@ import (
 // node read its clock: its extends must not be good for so much longer.
 func TestAStampAfterAStandstill(t *testing.T) {
 	const patience = 100 * time.Millisecond
-	n := NewState(0, "node", 0, NewDeployment([]string{"node"}, seal.Strict, "lock:", time.Second), patience)
+	n := NewState(Config{Name: "node", Deployment: NewDeployment([]string{"node"}, seal.Strict, "lock:", time.Second), Timeout: patience})
 	now := clock.Instant{Mono: 3 * time.Second, Boot: 3 * time.Second, Wall: 3 * time.Second}
-	n.Learn(&backend.Facts{Time: 1_000_000}, clock.Instant{}, now) // read just now, perhaps
-	require.LessOrEqual(t, n.Stamp(now), 1_000_000+2*patience.Microseconds())
-	require.GreaterOrEqual(t, n.Stamp(now), 1_000_000+patience.Microseconds())
+	n.learnFacts(&backend.Facts{Time: 1_000_000}, clock.Instant{}, now) // read just now, perhaps
+	require.LessOrEqual(t, n.stamp(now), 1_000_000+2*patience.Microseconds())
+	require.GreaterOrEqual(t, n.stamp(now), 1_000_000+patience.Microseconds())
+}
+
+func TestTheRoundTripFollowsALinkThatChanges(t *testing.T) {
+	r := newRig(t, Plain, near)
+	pass := func(batches int, trip time.Duration) time.Duration {
+		for range batches {
+			r.submit(probe())
+			r.sends()
+			r.now += trip
+			r.reply()
+		}
+		return r.n.rtt.least()
+	}
+	require.Equal(t, near, pass(windowTrips, far), "load is no distance")
+	require.Equal(t, far, pass(windowTrips, far))
+	require.Equal(t, near, pass(1, near))
+	for range 2 { // a link that is seldom used
+		r.now += windowTime
+		pass(1, far)
+	}
+	require.Equal(t, far, r.n.rtt.least())
 }

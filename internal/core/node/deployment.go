@@ -35,8 +35,8 @@ type Deployment struct {
 
 	nForeign  atomic.Int32 // read without the lock on the hot path
 	unsettled atomic.Bool  // a node wants a seal, or bears a foreign one
-	ByHand    atomic.Int32 // an Init or Reseal is at work: the pipelines leave sealing to it
-	Wanted    atomic.Bool  // somebody asked for a lock: who only looks writes nothing
+	byHand    atomic.Int32 // an Init or Reseal is at work: the pipelines leave sealing to it
+	wanted    atomic.Bool  // somebody asked for a lock: who only looks writes nothing
 }
 
 // NewDeployment is one that has asked no node yet.
@@ -52,10 +52,19 @@ func NewDeployment(names []string, mode, prefix string, maxTTL time.Duration) *D
 
 // Want says that somebody wants to lock: nodes may be sealed now.
 func (d *Deployment) Want() {
-	if !d.Wanted.Load() {
-		d.Wanted.Store(true)
+	if !d.wanted.Load() {
+		d.wanted.Store(true)
 	}
 }
+
+// IsWanted reports whether somebody has asked for a lock.
+func (d *Deployment) IsWanted() bool { return d.wanted.Load() }
+
+// BeginByHand keeps the pipelines from sealing nodes, until EndByHand.
+func (d *Deployment) BeginByHand() { d.byHand.Add(1) }
+
+// EndByHand ends a BeginByHand.
+func (d *Deployment) EndByHand() { d.byHand.Add(-1) }
 
 // Spec is the seal that node i should bear.
 func (d *Deployment) Spec(db int) seal.Spec {

@@ -15,24 +15,24 @@ import (
 // and has no vote from then on: readSeal finds that, witness.go says when the node may be
 // sealed anew, and sealing.go does it, with a quarantine.
 
-// Eligibility is whether a node's answers count, as the closing check shows it.
-type Eligibility struct {
-	Ok          bool
+// eligibility is whether a node's answers count, as the closing check shows it.
+type eligibility struct {
+	ok          bool
 	vote        vote.Vote // when not ok
-	Err         error
+	err         error
 	left        time.Duration
-	Quarantined bool
+	quarantined bool
 	foreign     bool
-	Drop        bool // the connection leads to something that is no master
+	drop        bool // the connection leads to something that is no master
 }
 
-// Assess reads a closing check. SET before check is sound without a script: a
+// assess reads a closing check. SET before check is sound without a script: a
 // flush, restart or change of role before the SET is seen here, and after the
 // check it costs only our own key.
-func (n *State) Assess(r *backend.Reply, now clock.Moment) Eligibility {
+func (n *State) assess(r *backend.Reply, now clock.Moment) eligibility {
 	s, read := n.judge(r, now)
 	if !read && n.Deployment.unsettled.Load() {
-		n.Silent(now.Instant)
+		n.silent(now.Instant)
 	}
 	return s
 }
@@ -41,28 +41,25 @@ func (n *State) Assess(r *backend.Reply, now clock.Moment) Eligibility {
 // nothing but time ends it.
 const sparedByInit = " (redlock init, before the first lock, spares new nodes this)"
 
-// judge is Assess, and says whether there was a seal to read.
-func (n *State) judge(r *backend.Reply, now clock.Moment) (s Eligibility, read bool) {
+// judge is assess, and says whether there was a seal to read.
+func (n *State) judge(r *backend.Reply, now clock.Moment) (s eligibility, read bool) {
 	switch {
 	case r.Code == backend.None:
-		return Eligibility{vote: vote.Failed, Err: errNoCheck}, false
+		return eligibility{vote: vote.Failed, err: errNoCheck}, false
 	case r.Code != backend.OK:
 		err := diag.Explain(r.Err)
-		return Eligibility{vote: n.failVote(err), Err: err, Drop: DropsConn(r.Err)}, false
+		return eligibility{vote: failVote(err), err: err, drop: DropsConn(r.Err)}, false
 	case n.Unheard(now):
-		if n.Endpoint {
-			return Eligibility{vote: vote.Failed, Err: errLedAway, Drop: true}, false
-		}
-		return Eligibility{vote: vote.Failed, Err: ErrUnnamed, Drop: true}, false
+		return eligibility{vote: vote.Failed, err: n.whyUnconfirmed(), drop: true}, false
 	case !r.Master:
-		return Eligibility{vote: vote.Failed, Err: ErrReplica, Drop: true}, false
+		return eligibility{vote: vote.Failed, err: ErrReplica, drop: true}, false
 	case r.Replid == "":
-		return Eligibility{vote: vote.Failed, Err: errNoReplid}, false
+		return eligibility{vote: vote.Failed, err: errNoReplid}, false
 	}
 	s = n.readSeal(r, now)
 	if err := n.Deployment.ForeignError(); err != nil {
 		// A foreign seal anywhere: no vote counts anywhere (promise P2).
-		return Eligibility{vote: vote.Foreign, Err: err, foreign: true}, true
+		return eligibility{vote: vote.Foreign, err: err, foreign: true}, true
 	}
 	return s, true
 }
@@ -73,14 +70,14 @@ var (
 )
 
 // readSeal judges the seal and the quarantine of a check.
-func (n *State) readSeal(r *backend.Reply, now clock.Moment) Eligibility {
+func (n *State) readSeal(r *backend.Reply, now clock.Moment) eligibility {
 	before := n.sealRead
 	n.sealRead = now.Instant
 	if n.sealPassed && r.Seal == n.sealText && r.Replid == n.sealReplid && r.Term == n.sealTerm && !n.termNew && !r.Quarantined {
 		if n.Deployment.unsettled.Load() {
-			n.Shows(seal.Ours, false, false)
+			n.shows(seal.Ours, false, false)
 		}
-		return Eligibility{Ok: true}
+		return eligibility{ok: true}
 	}
 	spec := n.Spec()
 	kind, got := spec.Kind(r.Seal, r.Replid)
@@ -100,25 +97,25 @@ func (n *State) readSeal(r *backend.Reply, now clock.Moment) Eligibility {
 	if back {
 		kind, why = seal.Stale, "it is back after another one had taken its place, and does not know what that one granted"
 	}
-	anew := kind != seal.Ours && (!n.NeedSeal || n.expect != r.Seal || n.replid != r.Replid)
-	n.Shows(shown, anew, back)
+	anew := kind != seal.Ours && (!n.needSeal || n.expect != r.Seal || n.replid != r.Replid)
+	n.shows(shown, anew, back)
 	bestEffort := n.Deployment.Mode == seal.BestEffort
 	if kind != seal.Ours {
-		if n.Endpoint {
+		if n.Kind == Endpoint {
 			n.term.epoch = n.term.from + 1
 		}
-		n.NeedSeal, n.expect, n.replid, n.sealPassed = true, r.Seal, r.Replid, false
+		n.needSeal, n.expect, n.replid, n.sealPassed = true, r.Seal, r.Replid, false
 		if bestEffort {
-			return Eligibility{Ok: true}
+			return eligibility{ok: true}
 		}
 		return n.quarantined(n.Quarantine(), why)
 	}
-	if n.NeedSeal = false; !r.Quarantined {
-		n.SealWhy, n.sealWait = nil, 0 // another client wrote it
+	if n.needSeal = false; !r.Quarantined {
+		n.sealWhy, n.sealWait = nil, 0 // another client wrote it
 	}
 	if bestEffort {
 		n.sealText, n.sealReplid, n.sealTerm, n.sealPassed = r.Seal, r.Replid, r.Term, true
-		return Eligibility{Ok: true}
+		return eligibility{ok: true}
 	}
 	n.sealTerm, n.termNew = r.Term, false
 	if r.Replid == n.sealReplid && r.Seal != n.sealText && got.Corrects(n.sealText) {
@@ -139,33 +136,33 @@ func (n *State) readSeal(r *backend.Reply, now clock.Moment) Eligibility {
 		return n.quarantined(left, "its sentinels do not know for long that it is the master, and it may have been replaced before")
 	}
 	s := n.outlived(got, now)
-	n.wantTerm = s.Ok && n.renewsTerm(r, now.Instant)
+	n.wantTerm = s.ok && n.renewsTerm(r, now.Instant)
 	return s
 }
 
 // foreign is what a seal of another setting makes of the vote, or of all of them.
-func (n *State) foreign(spec seal.Spec, got seal.Seal, text string) Eligibility {
-	n.Shows(seal.Foreign, false, false)
+func (n *State) foreign(spec seal.Spec, got seal.Seal, text string) eligibility {
+	n.shows(seal.Foreign, false, false)
 	err := n.Deployment.SawForeign(n.Place, spec, got, text)
 	if got.LeftOver(spec) {
-		return Eligibility{vote: vote.Misconfigured, Err: err}
+		return eligibility{vote: vote.Misconfigured, err: err}
 	}
-	return Eligibility{vote: vote.Foreign, foreign: true, Err: err}
+	return eligibility{vote: vote.Foreign, foreign: true, err: err}
 }
 
 // outlived is the second guard of a quarantine. Its key lives on the node's wall clock, and a step of
 // that clock after a boot is no coincidence; so our own wall clock must be a whole quarantine past the
 // seal's time, or we must have watched this very seal for as long. Wall clocks of two clients may be
 // far apart: a seal that we saw appear is no older than what stood there before.
-func (n *State) outlived(s seal.Seal, now clock.Moment) Eligibility {
+func (n *State) outlived(s seal.Seal, now clock.Moment) eligibility {
 	q := n.Quarantine()
 	if n.sealPassed {
-		return Eligibility{Ok: true}
+		return eligibility{ok: true}
 	}
 	n.sealYoung = s.At != 0
 	if s.At == 0 {
 		n.passed()
-		return Eligibility{Ok: true}
+		return eligibility{ok: true}
 	}
 	left := min(s.At+q-now.Wall, q-now.Waited(n.sealSeen))
 	if n.sealAfter != (clock.Instant{}) {
@@ -173,7 +170,7 @@ func (n *State) outlived(s seal.Seal, now clock.Moment) Eligibility {
 	}
 	if left <= 0 {
 		n.passed()
-		return Eligibility{Ok: true}
+		return eligibility{ok: true}
 	}
 	n.wantTime = s.At > n.Deployment.wall(now)+q
 	return n.quarantined(left, "its seal is younger than the quarantine, whatever its own clock says")
@@ -182,19 +179,19 @@ func (n *State) outlived(s seal.Seal, now clock.Moment) Eligibility {
 // passed is the end of a quarantine: no old master grants any more.
 func (n *State) passed() { n.sealPassed, n.Before, n.evicted = true, Predecessors{}, false }
 
-func (n *State) quarantined(left time.Duration, why string) Eligibility {
+func (n *State) quarantined(left time.Duration, why string) eligibility {
 	if n.evicted {
 		why = whyEvicted
 	}
-	unsealed := n.SealWhy
-	if unsealed == nil && n.NeedSeal {
+	unsealed := n.sealWhy
+	if unsealed == nil && n.needSeal {
 		unsealed = n.Deployment.Unvouched()
 	}
 	var err error = &diag.Quarantined{Left: left, Why: why, Unsealed: unsealed}
-	if c, ok := errors.AsType[*diag.Config](n.SealWhy); ok { // no waiting mends that
+	if c, ok := errors.AsType[*diag.Config](n.sealWhy); ok { // no waiting mends that
 		err = diag.Wrong("quarantined, and its seal was refused:", c.Value, c.Rule)
 	}
-	return Eligibility{vote: n.failVote(err), Quarantined: true, left: left, Err: err}
+	return eligibility{vote: failVote(err), quarantined: true, left: left, err: err}
 }
 
 // quarantineLeft is what is known to be left of the node's quarantine.
@@ -212,28 +209,29 @@ func (n *State) Abstains(now clock.Moment) *Answer {
 		return nil
 	}
 	left := n.quarantineLeft(now.Instant)
-	if n.NeedSeal {
+	if n.needSeal {
 		left = n.Quarantine()
 	}
 	if left <= 0 {
 		return nil
 	}
 	s := n.quarantined(left, n.orEvicted("it restarted, was promoted, got its first replica, lost its data or is new"+sparedByInit))
-	return &Answer{Vote: s.vote, Err: s.Err, Left: left, Quarantined: true}
+	return &Answer{Vote: s.vote, Err: s.err, Left: left, Quarantined: true}
 }
 
 // failVote tells a wrong setting from trouble, which costs only this node's vote (promise P2).
-func (n *State) failVote(err error) vote.Vote {
+func failVote(err error) vote.Vote {
 	if _, ok := errors.AsType[*diag.Config](err); ok {
 		return vote.Misconfigured
 	}
 	return vote.Failed
 }
 
-// closingCheck stands behind all that may be a vote.
-func (n *State) closingCheck() backend.Call {
+// closingCheck stands behind all that may be a vote. With hello its batch has a connection check, which may show
+// that the server evicts now.
+func (n *State) closingCheck(hello bool) backend.Call {
 	c := n.About(backend.Check)
-	c.Evictions = n.evicts || n.sealedByCount
+	c.Evictions = n.evicts || n.sealedByCount || hello
 	if n.scriptsBypass {
 		c.TryKey = n.Deployment.TryKey
 	}

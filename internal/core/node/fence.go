@@ -9,8 +9,8 @@ import (
 
 // This file is how a pipeline asks a node for a fence.
 
-// FenceLead is how far a proposal is ahead of the highest clock, so that a call that had to wait in
-// a pipeline still finds no clock that has passed it.
+// FenceLead is how far a proposal is ahead of the highest clock at least, so that a call that had to wait for a
+// batch still finds no clock that has passed it. The way to a node is a part of its clock, as that is measured.
 const FenceLead = 20 * time.Millisecond
 
 // Proposal is what a fence of an attempt asks the nodes for.
@@ -38,11 +38,11 @@ func (n *State) told(time int64, sent clock.Instant, now clock.Moment) (ahead in
 
 // fence lets an acquire ask for one: without the script where that will do, because the counter
 // shows the end of a block of ours, or there is most likely none yet, and the proposal is where the
-// node takes it, as far as its clock is known.
+// node takes it, as far as its clock is known. A wrong guess costs a round trip, so only a near node is asked so.
 func (n *State) fence(k *backend.Call, t *Token, now clock.Instant) {
 	f := t.Proposal
 	k.FenceKey, k.Fence, k.Block, k.FenceTTL = f.Key, f.Propose, f.Block, f.Keep
-	if k.Repeated || t.LabelKey != "" || t.InQueue != nil || t.Shared || len(t.alsoKeys()) > 0 {
+	if k.Repeated || t.LabelKey != "" || t.InQueue != nil || t.Shared || len(t.alsoKeys()) > 0 || n.rtt.least() > NearLink {
 		return
 	}
 	at := n.timeAt(now)

@@ -2,6 +2,9 @@ package node
 
 import (
 	"errors"
+	"fmt"
+	"strconv"
+	"strings"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
@@ -10,7 +13,7 @@ import (
 )
 
 // This file is how a node is met: the connection check, which runs before a connection
-// carries anything, and once a minute.
+// carries anything, and once a minute. It also reads what every check says of the server's identity.
 
 // HelloError says why a server that answered the connection check cannot vote.
 // Nil: it can.
@@ -52,52 +55,64 @@ func (n *State) HelloError(r *backend.Reply) error {
 // ErrReplica is a server that is no master.
 var ErrReplica = errors.New("it is a replica, and a vote on it would be lost at the next sync; list its master instead")
 
-// greeted reads the connection check of a new connection.
-func (l *Pipeline) greeted(err error, now clock.Moment, results []result) []result {
-	r := &l.Replies[0]
-	if err == nil {
-		err = l.N.HelloError(r)
-	}
-	if err == nil {
-		l.N.Learn(r.Facts, l.SentAt, now.Instant)
-		l.opened(r, now)
-		l.looked(r, now)
-		return results
-	}
-	return l.unfit(err, now, results)
+// addHello begins a batch with the connection check.
+func (l *Pipeline) addHello(b *Batch, now clock.Moment) {
+	b.hello, l.checked = true, now.Instant
+	b.Calls = append(b.Calls, l.n.About(backend.Hello))
 }
 
-// regreeted reads a connection check that was repeated for its age.
-func (l *Pipeline) regreeted(err error, now clock.Moment, results []result) []result {
-	r := &l.Replies[0]
+// greeted reads the connection check of a new connection. Nothing else is sent before it has passed.
+func (l *Pipeline) greeted(b *Batch, err error, now clock.Moment) []Result {
+	r := &b.Replies[0]
+	if err != nil && l.closing {
+		return l.reject(diag.ErrClosed, now, nil) // Close has aborted it
+	}
 	if err != nil {
-		l.broke(err)
-		return results
+		return l.reject(diag.Explain(err), now, nil) // it may have the last words of a server that hung up
 	}
-	if err := l.N.HelloError(r); err != nil {
-		l.broke(err)
-		return l.unfit(err, now, results)
+	if err := l.n.HelloError(r); err != nil {
+		return l.reject(err, now, nil)
 	}
-	l.Checked = now.Instant
-	l.N.Learn(r.Facts, l.SentAt, now.Instant)
-	l.looked(r, now)
-	return results
+	l.opened(r.Facts, now)
+	l.n.learn(r, b.sentAt, now)
+	return nil
 }
 
-// unfit ends a connection to a server that cannot vote, and fails what waits for it.
-func (l *Pipeline) unfit(err error, now clock.Moment, results []result) []result {
-	l.HangUp = true
-	for _, c := range l.down(err, now) {
-		results = append(results, result{c, Answer{Vote: l.N.failVote(err), Err: err}})
+// readHello reads a connection check on a connection that serves, and returns why the server cannot vote.
+func (l *Pipeline) readHello(r *backend.Reply, sent clock.Instant, now clock.Moment) error {
+	err := l.n.HelloError(r)
+	if err == nil {
+		l.n.learn(r, sent, now)
 	}
-	return results
+	return err
 }
 
-// looked judges the seal that a connection check saw. It runs before the
-// connection carries anything, so that a quarantine starts early.
-func (l *Pipeline) looked(r *backend.Reply, now clock.Moment) {
-	n := l.N
-	n.Asked = l.SentAt.Mono
+// Greeting is the connection check of a connection that several nodes share, as the buckets of a Cluster's master do.
+// It shows no seal, since each of them has its own.
+type Greeting struct {
+	Reply          backend.Reply
+	Sent, Answered clock.Instant
+}
+
+// adopt opens a pipeline on a shared connection whose server has passed the connection check, which saves a round
+// trip. The pipeline's own check goes with its first batch, and no vote counts unless that passes too.
+func (l *Pipeline) adopt(g *Greeting, now clock.Moment) {
+	n, replies := l.n, []backend.Reply{g.Reply}
+	n.readIdentities([]backend.Call{{Op: backend.Hello}}, replies)
+	if n.HelloError(&replies[0]) != nil {
+		return // the greeting may be old
+	}
+	if f := g.Reply.Facts; !n.haveFact || f.RunID != n.facts.RunID {
+		n.learnFacts(f, g.Sent, g.Answered)
+	}
+	l.opened(g.Reply.Facts, now)
+	l.checked, l.adopted = clock.Instant{}, true
+}
+
+// learn takes a connection check that has passed, and judges the seal that it shows, so that a quarantine starts early.
+func (n *State) learn(r *backend.Reply, sent clock.Instant, now clock.Moment) {
+	n.learnFacts(r.Facts, sent, now.Instant)
+	n.asked = sent.Mono
 	if r.Quarantined {
 		n.quarFrom, n.quarLen = now.Instant, r.QuarantineTTL
 	} else {
@@ -105,4 +120,138 @@ func (l *Pipeline) looked(r *backend.Reply, now clock.Moment) {
 	}
 	n.readSeal(r, now)
 	n.readQuarantine(r, now)
+}
+
+// What follows is about servers whose INFO hides what a vote rests on, as some services' do. What
+// is not shown is unknown, and never harmless.
+
+// HiddenReplid stands for the replication id of a server that shows none. It says nothing of
+// a restart, so it will do for best effort alone.
+const HiddenReplid = "hidden"
+
+// readIdentities makes of what the server says of itself what a seal is to name.
+func (n *State) readIdentities(calls []backend.Call, replies []backend.Reply) {
+	for i := range replies {
+		if c := &calls[i]; c.Op == backend.Check || c.Op == backend.Hello {
+			n.assume(&replies[i])
+			n.addEvictions(c, &replies[i])
+		}
+	}
+}
+
+// assume fills in what a server hides, where best effort is all that was asked for.
+func (n *State) assume(r *backend.Reply) {
+	if n.Deployment.Mode != seal.BestEffort {
+		return
+	}
+	if r.Roleless {
+		r.Master = true
+	}
+	if r.Master && r.Replid == "" {
+		r.Replid = HiddenReplid
+	}
+}
+
+// hides is the error of a server whose INFO lacks a field.
+func (n *State) hides(field, without string) error {
+	return diag.Wrong("node "+n.Name, "", "shows no "+field+" in INFO (as Redis Cloud, Redis Enterprise, Azure Managed Redis or Upstash), without which "+without+"; "+
+		"lock on a server that shows it, or with best effort, which lets two hold a name after a restart or a failover (WithBestEffort, --best-effort)")
+}
+
+// What follows is about servers that delete keys to make room, as most services' do by default.
+// Such a server votes as long as it has deleted nothing: its count of evicted keys is to
+// memory what master_replid is to a restart. So the count is a part of the replication id
+// that the seal names, and one that rose means that the node may have forgotten leases.
+
+// byCount stands between the two. Before anything was evicted there is the id alone.
+const byCount = "/e"
+
+const whyEvicted = "it deleted keys to make room, and leases may be among them (give it more memory, or give the lock a server of its own)"
+
+// Evicts says that a server may delete keys to make room.
+func Evicts(f *backend.Facts) bool { return f.MaxMemory != 0 && f.Policy != "noeviction" }
+
+// orEvicted adds evictions to the reasons for a quarantine, where the server may evict.
+func (n *State) orEvicted(why string) string {
+	if n.evicts {
+		return why + ", or it deleted keys to make room"
+	}
+	return why
+}
+
+// addEvictions adds the evictions to what a server says of itself.
+func (n *State) addEvictions(c *backend.Call, r *backend.Reply) {
+	if r.Replid == "" || n.Deployment.Mode == seal.BestEffort {
+		return
+	}
+	if r.Facts != nil {
+		n.evicts = Evicts(r.Facts)
+	}
+	n.sealedByCount = strings.Contains(r.Seal, byCount)
+	switch {
+	case !n.evicts && !n.sealedByCount: // also where it did evict, before its policy was set right
+	case r.Facts == nil && (!c.Evictions || r.Evicted < 0):
+		r.Replid = "" // the next check asks
+	case r.Evicted > 0:
+		r.Replid = fmt.Sprint(r.Replid, byCount, r.Evicted)
+	}
+}
+
+// WhyStale is why a node's seal is not good any more.
+func WhyStale(sealed, replid string) string {
+	if evictedSince(sealed, replid) {
+		return whyEvicted
+	}
+	return "it restarted, was promoted or got its first replica, and may have forgotten leases"
+}
+
+// evictedSince says that a seal is stale because of evictions, and for no other reason.
+func evictedSince(sealed, replid string) bool {
+	was, _, _ := strings.Cut(sealed, byCount)
+	is, _, _ := strings.Cut(replid, byCount)
+	return was == is && sealed != replid
+}
+
+// What follows is what a vote knows of its master's replicas. One of them may be promoted while
+// the master goes on (hazard H12), which min-replicas-to-write is there to end.
+
+// MinReplicas is what makes a master stop that is cut off.
+const MinReplicas = "set min-replicas-to-write to one less than the number of its replicas, at least 1, and min-replicas-max-lag to at most 10, on every server of the group"
+
+// Declare is for a master that has replicas and is listed as if it had none.
+const Declare = "list it as redis+sentinel:// if sentinels watch it, and else as redis+endpoint://"
+
+// replaceable takes what a connection check says of replicas, and notes for the log, once,
+// what nobody may have thought of.
+func (n *State) replaceable(f *backend.Facts) {
+	n.wasReplica = f.Promoted && n.Votes == 0
+	n.scriptsBypass = f.MinReplicas >= 0 && LetsScriptsWrite(f.Version)
+	if n.warned || n.Votes > 0 || n.Kind == Endpoint {
+		return
+	}
+	if n.IsGroup() && f.MinReplicas < 0 || !n.IsGroup() && (f.Replicas > 0 || f.Promoted) {
+		n.warned = true
+		n.notes = append(n.notes, Note{Replaceable: true})
+	}
+}
+
+// LetsScriptsWrite tells servers on which min-replicas-to-write binds plain commands only:
+// Redis before 6.2.7, and KeyDB, which is the only one to call itself Redis 6.3. Some of the
+// last 6.0 are better than that, which does no harm.
+func LetsScriptsWrite(version string) bool {
+	return version != "" && !AtLeast(version, 6, 2, 7) || strings.HasPrefix(version, "6.3.")
+}
+
+// AtLeast compares a server's version; one that cannot be read passes.
+func AtLeast(version string, want ...int) bool {
+	part := strings.Split(version, ".")
+	for i, w := range want {
+		if i == len(part) {
+			return true
+		}
+		if n, err := strconv.Atoi(part[i]); err != nil || n != w {
+			return err != nil || n > w
+		}
+	}
+	return true
 }

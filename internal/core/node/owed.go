@@ -1,58 +1,57 @@
 package node
 
 import (
+	"cmp"
+	"slices"
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
 )
 
-// OwedDelete is a delete that a node owes us: a release that was never answered, or
+// owedDelete is a delete that a node owes us: a release that was never answered, or
 // never sent because the pipeline was down. It is paid before the pipeline's next
 // connection serves anything else. A call of unknown outcome always ends as
 // one, because every token ends with a release on every node that was sent
 // anything, and an owner that lives pays for itself by that.
-type OwedDelete struct {
+type owedDelete struct {
 	Key, Token, labelKey string
 	also                 []backend.Names // of AcquireAll: the names after the first
 	shared               bool
-	kept                 time.Duration // monotonic: until then the name stays taken (WithMinHold)
-	until                time.Duration // monotonic: drop it then; 0 = when it is answered
-	leave                *backend.Call // the place in a queue that is to go, token being who; nil for a delete
-	struck               bool          // it was paid another way
+	kept                 time.Duration      // monotonic: until then the name stays taken (WithMinHold)
+	until                time.Duration      // monotonic: drop it then; 0 = when it is answered
+	leave                *backend.Call      // the place in a queue that is to go, token being who; nil for a delete
+	resumes              backend.Unfinished // why its last run was unfinished
+	struck               bool               // it was paid another way
 }
 
-// Ledger has what a pipeline owes, the oldest first, and finds a token without a search: a
+// ledger has what a pipeline owes, the oldest first, and finds a token without a search: a
 // process that is cut off with ten thousand leases owes as many deletes at once.
-type Ledger struct {
-	list []*OwedDelete
-	out  []*OwedDelete          // in the batch that is out
-	Of   map[string]*OwedDelete // all of them by token, without those that are struck
+type ledger struct {
+	list []*owedDelete
+	of   map[string]*owedDelete // all of them by token, without those that are struck
 }
 
-// Owed is how many owed deletes there are.
-func (g *Ledger) Owed() int { return len(g.Of) }
-
-// Add enters an owed delete, unless the token has one.
-func (g *Ledger) Add(d OwedDelete) {
-	if g.Of[d.Token] != nil {
+// add enters an owed delete, unless the token has one.
+func (g *ledger) add(d owedDelete) {
+	if g.of[d.Token] != nil {
 		return
 	}
-	if g.Of == nil {
-		g.Of = make(map[string]*OwedDelete)
+	if g.of == nil {
+		g.of = make(map[string]*owedDelete)
 	}
-	if len(g.list) >= MaxOwed {
+	if len(g.list) >= maxOwed {
 		if oldest := g.list[0]; !oldest.struck {
-			delete(g.Of, oldest.Token)
+			delete(g.of, oldest.Token)
 		}
 		g.list[0], g.list = nil, g.list[1:]
 	}
-	g.Of[d.Token] = &d
+	g.of[d.Token] = &d
 	g.list = append(g.list, &d)
 }
 
-// Take removes the oldest owed delete from the list; nil when there is none.
-func (g *Ledger) Take() *OwedDelete {
+// take removes the oldest owed delete from the list; nil when there is none.
+func (g *ledger) take() *owedDelete {
 	for len(g.list) > 0 {
 		d := g.list[0]
 		g.list[0] = nil
@@ -63,28 +62,28 @@ func (g *Ledger) Take() *OwedDelete {
 	return nil
 }
 
-// Strike ends the owed delete of a token whose delete was answered another way.
-func (g *Ledger) Strike(token string) {
-	if d := g.Of[token]; d != nil {
+// strike ends the owed delete of a token whose delete was answered another way.
+func (g *ledger) strike(token string) {
+	if d := g.of[token]; d != nil {
 		d.struck = true
-		delete(g.Of, token)
+		delete(g.of, token)
 	}
 }
 
-// LostConn is a connection of ours that broke. Calls that it carried may still
+// lostConn is a connection of ours that broke. Calls that it carried may still
 // lie in the server's buffer, and run when the server wakes (hazard H1).
-type LostConn struct {
-	Id    int64
+type lostConn struct {
+	ID    int64
 	Addr  string
 	RunID string        // ids start at 1 again when a server restarts: never kill a stranger
 	until time.Duration // monotonic: it could not be killed, and what it wrote is gone then
-	call  int           // index of its Kill in the batch that is out, -1 for none
+	call  int           // index of its Kill in the batch that settles, -1 for none
 }
 
 const (
-	// MaxOwed bounds what one pipeline owes. The oldest goes first: its key has
+	// maxOwed bounds what one pipeline owes. The oldest goes first: its key has
 	// lived longest and dies with its TTL.
-	MaxOwed = 1 << 14
+	maxOwed = 1 << 14
 	// maxLost bounds the broken connections that a pipeline remembers.
 	maxLost = 8
 )
@@ -93,7 +92,7 @@ const (
 func (l *Pipeline) owes(c *Call) {
 	switch c.Op {
 	case backend.Release, OpRecheck:
-		l.Owe(c)
+		l.owe(c)
 	case backend.Leave:
 		l.oweLeave(c)
 	}
@@ -101,141 +100,139 @@ func (l *Pipeline) owes(c *Call) {
 
 // oweLeave makes an owed delete of a Leave. An entry that was never sent owes nothing.
 func (l *Pipeline) oweLeave(c *Call) {
-	if c.Token == nil || !c.Token.InQueue.Sent[l.N.Index] {
+	if c.Token == nil || !c.Token.InQueue.Sent[l.n.Index] {
 		return
 	}
-	leave := LeaveCall(c.Token)
-	l.Owed.Add(OwedDelete{Token: c.Token.InQueue.Who, leave: &leave})
+	leave := leaveCall(c.Token)
+	l.owed.add(owedDelete{Token: c.Token.InQueue.Who, leave: &leave})
 }
 
 // readLeave keeps what a Leave still owes.
 func (l *Pipeline) readLeave(c *Call, code backend.Code) {
-	if c.Token != nil && code == backend.OK && len(l.Lost) == 0 {
-		l.Owed.Strike(c.Token.InQueue.Who)
+	if c.Token != nil && code == backend.OK && len(l.lost) == 0 {
+		l.owed.strike(c.Token.InQueue.Who)
 		return
 	}
 	l.oweLeave(c)
 }
 
-// Owe makes an owed delete of a release. An undo of something that was never sent owes
+// owe makes an owed delete of a release. An undo of something that was never sent owes
 // nothing.
-func (l *Pipeline) Owe(c *Call) {
-	if c.Token == nil || !c.Token.Sent[l.N.Index] {
+func (l *Pipeline) owe(c *Call) {
+	if c.Token == nil || !c.Token.Sent[l.n.Index] {
 		return
 	}
-	d := OwedDelete{Key: c.Token.Key, Token: c.Token.ID, labelKey: c.Token.LabelKey, also: c.Token.alsoKeys(), shared: c.Token.Shared, kept: c.Token.KeptTo}
-	l.Owed.Add(d)
+	d := owedDelete{Key: c.Token.Key, Token: c.Token.ID, labelKey: c.Token.LabelKey, also: c.Token.alsoKeys(), shared: c.Token.Shared, kept: c.Token.KeptTo}
+	l.owed.add(d)
 }
 
 // remember keeps a connection that broke, to be killed. Past maxLost the two oldest become one that
 // cannot be killed, so that the deletes are repeated for whatever they may still write.
-func (l *Pipeline) remember(c LostConn) {
-	l.clientID = 0
-	if len(l.Lost) == maxLost {
-		l.Lost = append(l.Lost[:0], l.Lost[1:]...)
-		l.Lost[0] = LostConn{RunID: l.Lost[0].RunID}
+func (l *Pipeline) remember(c lostConn) {
+	c.call = -1
+	if len(l.lost) == maxLost {
+		l.lost = append(l.lost[:0], l.lost[1:]...)
+		l.lost[0] = lostConn{RunID: l.lost[0].RunID, call: -1}
 	}
-	l.Lost = append(l.Lost, c)
+	l.lost = append(l.lost, c)
 }
 
-// SendOwed puts the kills of lost connections and the deletes that are owed at
-// the head of a batch.
-func (l *Pipeline) SendOwed(now clock.Moment) {
-	kept := l.Lost[:0]
-	for _, c := range l.Lost {
-		// Of another process nothing remains; of one that could not be killed,
-		// nothing either once all that it wrote has expired.
-		if c.RunID != l.RunID || c.until != 0 && now.Mono >= c.until {
+// addOwed puts the kills of lost connections and the deletes that are owed into a batch. One batch in flight has them
+// at a time.
+func (l *Pipeline) addOwed(b *Batch, now clock.Moment) {
+	if len(l.lost)+len(l.owed.list) == 0 {
+		return
+	}
+	// Of another process nothing remains; of one that could not be killed,
+	// nothing either once all that it wrote has expired.
+	l.lost = slices.DeleteFunc(l.lost, func(c lostConn) bool {
+		return c.RunID != l.conn.RunID || c.until != 0 && now.Mono >= c.until
+	})
+	first := len(b.Calls)
+	for i := range l.lost {
+		c := &l.lost[i]
+		if c.call = -1; c.ID == 0 { // without an id it cannot be killed
+			c.until = cmp.Or(c.until, now.Mono+l.n.Deployment.MaxTTL)
 			continue
 		}
-		kept = append(kept, c)
+		c.call = len(b.Calls)
+		b.Calls = append(b.Calls, backend.Call{Op: backend.Kill, ClientID: c.ID, Addr: c.Addr})
 	}
-	l.Lost = kept
-	for i := range l.Lost {
-		c := &l.Lost[i]
-		if c.call = -1; c.Id == 0 { // without an id it cannot be killed
-			if c.until == 0 {
-				c.until = now.Mono + l.N.Deployment.MaxTTL
-			}
-			continue
-		}
-		c.call = l.killsOut
-		l.Calls = append(l.Calls, backend.Call{Op: backend.Kill, ClientID: c.Id, Addr: c.Addr})
-		l.killsOut++
-	}
-	for l.debtsOut < maxBatch {
-		d := l.Owed.Take()
+	for b.debtsAt = len(b.Calls); len(b.Calls)-b.debtsAt < maxBatch; {
+		d := l.owed.take()
 		if d == nil {
 			break
 		}
-		l.Owed.out = append(l.Owed.out, d)
-		l.pay(d, now.Mono)
+		b.debts, b.Calls = append(b.debts, d), d.appendCalls(b.Calls, now.Mono)
 	}
+	b.settles = len(b.Calls) > first
+	l.settling = b.settles
 }
 
-// pay puts the calls of an owed delete into the batch.
-func (l *Pipeline) pay(d *OwedDelete, now time.Duration) {
-	l.debtsOut += d.calls()
+// appendCalls appends the calls that pay an owed delete.
+func (d *owedDelete) appendCalls(calls []backend.Call, now time.Duration) []backend.Call {
 	if d.leave != nil {
-		l.Calls = append(l.Calls, *d.leave)
-		return
+		d.leave.Resumes = d.resumes
+		return append(calls, *d.leave)
 	}
 	keep := max(0, clock.CeilMillis(d.kept-now))
-	l.Calls = append(l.Calls, backend.Call{
-		Op: backend.Release, Key: d.Key, Token: d.Token, LabelKey: d.labelKey, KeepFor: keep,
+	calls = append(calls, backend.Call{
+		Op: backend.Release, Key: d.Key, Token: d.Token, LabelKey: d.labelKey, KeepFor: keep, Resumes: d.resumes,
 		Shared: d.shared,
 	})
 	for i := range d.also {
 		n := &d.also[i]
-		l.Calls = append(l.Calls, backend.Call{Op: backend.Release, Key: n.Key, Token: d.Token, LabelKey: n.LabelKey, KeepFor: keep})
+		calls = append(calls, backend.Call{Op: backend.Release, Key: n.Key, Token: d.Token, LabelKey: n.LabelKey, KeepFor: keep, Resumes: d.resumes})
 	}
+	return calls
 }
 
 // calls is how many calls pay an owed delete.
-func (d *OwedDelete) calls() int { return 1 + len(d.also) }
+func (d *owedDelete) calls() int { return 1 + len(d.also) }
 
-// Settle reads what became of the kills and the deletes. Where all lost
+// settle reads what became of the kills and the deletes. Where all lost
 // connections are known dead, one answered delete is the end of an owed delete; where
 // one cannot be killed (no right to, or a server that does not tell addresses)
 // the deletes are repeated, each time the pipeline is used, for as long as a key
 // may live that a buffered call still writes.
-func (l *Pipeline) Settle(now clock.Moment) {
-	kept := l.Lost[:0]
-	for _, c := range l.Lost {
-		if l.killsOut > 0 && c.call >= 0 {
-			switch r := &l.Replies[c.call]; r.Code {
+func (l *Pipeline) settle(b *Batch, now clock.Moment) {
+	l.settling = false
+	kept := l.lost[:0]
+	for _, c := range l.lost {
+		if c.call >= 0 {
+			switch r := &b.Replies[c.call]; r.Code {
 			case backend.OK:
-				l.N.killRefused = nil
+				l.n.killRefused = nil
 				continue
 			case backend.Error:
-				l.N.killRefused = r.Err
+				l.n.killRefused = r.Err
 				if c.until == 0 {
-					c.until = now.Mono + l.N.Deployment.MaxTTL
+					c.until = now.Mono + l.n.Deployment.MaxTTL
 				}
 			}
 		}
 		kept = append(kept, c)
 	}
-	l.Lost = kept
-	unsure := len(l.Lost) > 0
-	at := l.killsOut
-	for _, d := range l.Owed.out {
+	l.lost = kept
+	unsure := len(l.lost) > 0
+	at := b.debtsAt
+	for _, d := range b.debts {
 		paid := true
-		for _, r := range l.Replies[at : at+d.calls()] {
+		d.resumes = 0
+		for _, r := range b.Replies[at : at+d.calls()] {
+			d.resumes |= r.Unfinished
 			paid = paid && (r.Code == backend.Deleted || r.Code == backend.Gone || r.Code == backend.OK)
 		}
 		at += d.calls()
 		if paid && d.until == 0 {
-			d.until = now.Mono + l.N.Deployment.MaxTTL
+			d.until = now.Mono + l.n.Deployment.MaxTTL
 		}
 		switch {
 		case d.struck:
 		case paid && (!unsure || now.Mono >= d.until):
-			delete(l.Owed.Of, d.Token)
+			delete(l.owed.of, d.Token)
 		default:
-			l.Owed.list = append(l.Owed.list, d) // behind the others, which have their turn first
+			l.owed.list = append(l.owed.list, d) // behind the others, which have their turn first
 		}
 	}
-	clear(l.Owed.out)
-	l.Owed.out = l.Owed.out[:0]
 }

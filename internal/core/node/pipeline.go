@@ -2,6 +2,7 @@ package node
 
 import (
 	"errors"
+	"slices"
 	"strings"
 	"time"
 
@@ -11,252 +12,281 @@ import (
 	"github.com/redlock-go/redlock/internal/core/vote"
 )
 
-// This file is a pipeline's life as a state machine without goroutine, connection
-// or clock: one connection to one node and what waits for it. The shell
-// (voter.go) and the simulator ask it what it wants, do that, and tell it what
-// came of it. All of it is guarded by its node.
+// This file is the life of a node's connection, as a state machine without goroutine, socket or clock. The shell
+// (voter.go), the simulator and the search ask it what it wants, do that, and tell it what came of it.
 
 type phase uint8
 
 // The phases of a pipeline.
 const (
-	phaseCold     phase = iota // never connected, or closed while idle
+	phaseCold     phase = iota // never connected, or about to connect anew
 	phaseDialing               // a dial is out
 	phaseGreeting              // connected; the connection check is next, or out
-	PhaseOpen                  // serves
+	phaseOpen                  // serves
 	phaseDown                  // the last try failed; calls fail fast until a probe succeeds
 )
 
+// The bounds on what a node that stops reading costs in memory.
 const (
-	maxQueue  = 1 << 16 // calls that wait for one pipeline; one more fails at once
-	maxBatch  = 512     // calls in one batch; the others go with the next
+	maxQueue    = 1 << 16 // calls that wait; one more fails at once
+	maxBatch    = 512     // calls in one batch
+	maxInFlight = 1 << 14 // calls in all batches that are out
+)
+
+// The pauses between the dials of a node that is down. They pace the dials and limit none, so the round trip does
+// not matter.
+const (
 	firstWait = 10 * time.Millisecond
 	mostWait  = 500 * time.Millisecond
-	factsAge  = time.Minute // the connection check is repeated when older
 )
+
+// factsAge is the age at which the connection check is repeated. It goes with a batch, and nobody waits for it.
+const factsAge = time.Minute
 
 var errQueueFull = errors.New("too many calls wait for this node; it is slower than they come in")
 
-// want is what a pipeline asks its shell to do.
-type want uint8
+// Want is what a pipeline asks its shell to do.
+type Want uint8
 
-// What it may want.
+// What a pipeline may want.
 const (
-	WantNothing want = iota // until a call comes, or until WakeAt
-	WantDial
-	WantSend // the pipeline's Calls, for its Replies
-	WantHangUp
+	WantNothing Want = iota // until a call or a reply comes, or until WakeAt
+	WantDial                // connect, and call Dialled
+	WantConfirm             // ask who the vote's master is, and call Confirmed; go on meanwhile
+	WantSend                // send the Batch, and call Replied for each batch in the order of sending
+	WantHangUp              // close the connection, on which no batch is out any more
 )
 
-// Pipeline is one connection to a node, and what waits for it.
-type Pipeline struct {
-	N  *State
-	Id uint8 // its index among the node's
-
-	Phase    phase
-	Queue    []*Call
-	Out      []*Call // in flight, one for each call of the batch from outAt on
-	Calls    []backend.Call
-	Replies  []backend.Reply
-	checkAt  int // index of the closing check in Calls, -1 without
-	sealAt   int // index of a Seal call, -1 without
-	killsOut int // the first calls are this many kills…
-	debtsOut int // …and after them this many that pay owed deletes
-	outAt    int // index of the first call of Out in Calls
-
-	// What the connection check said of the connection that is open, or was.
-	clientID int64
-	addr     string
-	RunID    string
-	Checked  clock.Instant // when
-	SentAt   clock.Instant // when the batch in flight was sent
-
-	Lost        []LostConn // connections of unknown remains, to be killed
-	Owed        Ledger
-	fresh       bool // the connection is new: what is owed goes out before anything asks
-	HangUp      bool // drop the connection before anything else
-	dropsAtDial int  // how often all connections had been dropped when this one was begun
-	failure     error
-	retryAt     clock.Instant // phaseDown: not before
-	backoff     time.Duration
-	probe       bool // dial at once, although nothing waits or the pause is not over
+// Step is what a pipeline wants done now.
+type Step struct {
+	Want      Want
+	Batch     *Batch   // for WantSend
+	Cancelled []Result // calls that need no sending any more
 }
 
-// Submit takes a call. What it returns must be answered at once, outside the
-// node's guard: the pipeline will not do it. Nil: the pipeline has it.
+// Pipeline is the one connection to a node: the calls that wait for it, and the batches that are in flight on it.
+type Pipeline struct {
+	n *State
+
+	phase    phase
+	queue    []*Call
+	ahead    int      // so many calls at the head of the queue have been sent before
+	out      []*Batch // in flight, the oldest first
+	inFlight int      // calls in them
+	spare    []*Batch
+
+	// What the connection check said of the connection that is open, or was.
+	conn    lostConn
+	checked clock.Instant // when the last one was sent; zero if one is due
+	adopted bool          // it was that of a shared connection, and the pipeline's own is not answered yet
+
+	lost     []lostConn // connections of unknown remains, to be killed
+	owed     ledger
+	settling bool // a batch in flight carries kills or owed deletes
+	fresh    bool // the connection is new: what is owed goes out before anything asks
+
+	hangUp bool  // nothing more is sent on the connection, and it is closed when its batches are back
+	broken bool  // a batch has failed on it
+	unfit  error // why no vote counts that is still in flight on it
+
+	drops, dropsAtDial int // how often Drop was called, now and when the dial began
+
+	confirming bool          // a WantConfirm is out
+	confirmAt  time.Duration // monotonic: none before, unless calls wait for it
+
+	failure    error         // why the last connection ended, or none came about; nil while one serves
+	backoff    time.Duration // 0 unless the node is down
+	dialledAt  time.Duration // monotonic: when the last dial began
+	retryAt    time.Duration // monotonic; phaseDown: no dial before
+	probe      bool          // dial at once, although nothing waits or the pause is not over
+	progressAt time.Duration // monotonic: when calls last began their node timeout anew
+	closing    bool          // only what waits is still sent
+}
+
+// Submit takes a call. If it returns an answer, the pipeline does not take the call, and that is its answer.
 func (l *Pipeline) Submit(c *Call, now clock.Moment) *Answer {
 	switch {
-	case l.failing() && !c.Patient:
+	case l.backoff > 0 && !c.Patient: // the first dial after a break is awaited, and later ones are not
 		l.owes(c)
-		return &Answer{Vote: l.N.failVote(l.failure), Err: l.failure}
-	case len(l.Queue) >= maxQueue:
+		return &Answer{Vote: failVote(l.failure), Err: l.failure}
+	case len(l.queue) >= maxQueue:
 		l.owes(c)
 		return &Answer{Vote: vote.Failed, Err: errQueueFull}
 	case c.Op == backend.Acquire:
-		if a := l.N.Abstains(now); a != nil {
+		if a := l.n.Abstains(now); a != nil {
 			return a
 		}
 	}
-	l.Queue = append(l.Queue, c)
-	l.probe = l.probe || l.Phase == phaseDown
+	l.queue = append(l.queue, c)
+	l.probe = l.probe || l.phase == phaseDown
 	return nil
 }
 
-// failing says that the pipeline is down or being probed. (The first redial after a
-// break is not failing: it is awaited.)
-func (l *Pipeline) failing() bool { return l.Phase != PhaseOpen && l.backoff > 0 }
-
-// Next says what the pipeline wants done now. For WantSend the batch is built:
-// Calls is to be run and Replies filled. cancelled has calls that need no
-// sending any more; they are answered by the shell, with code None.
-func (l *Pipeline) Next(now clock.Moment) (w want, cancelled []*Call) {
-	if l.HangUp || l.Outdated(now) {
-		l.HangUp = false
-		if l.Phase == PhaseOpen {
-			l.broke(errHungUp)
-			l.Lost = l.Lost[:len(l.Lost)-1] // every reply had come: nothing remains of it
-		}
-		return WantHangUp, nil
+// Next returns what the pipeline wants done now.
+func (l *Pipeline) Next(now clock.Moment) Step {
+	switch {
+	case l.hangUp && len(l.out) == 0:
+		l.endConnection()
+		return Step{Want: WantHangUp}
+	case l.hangUp:
+	case l.phase == phaseOpen:
+		return l.nextBatch(now)
+	case l.closing:
+	case l.phase == phaseGreeting && len(l.out) == 0:
+		b := l.newBatch()
+		b.greets = true
+		l.addHello(b, now)
+		return l.send(b, now)
+	case l.phase == phaseCold && (l.probe || len(l.queue) > 0), l.phase == phaseDown && (l.probe || now.Mono >= l.retryAt):
+		l.phase, l.probe, l.dropsAtDial, l.dialledAt = phaseDialing, false, l.drops, now.Mono
+		return Step{Want: WantDial}
 	}
-	if at, ok := l.idles(); ok && now.Mono >= at {
-		l.N.laneBroke()
-		l.Phase = phaseCold
-		return WantHangUp, nil
-	}
-	switch l.Phase {
-	case phaseCold:
-		if len(l.Queue) == 0 && !l.probe {
-			return WantNothing, nil
-		}
-	case phaseDown:
-		if !l.probe && l.retryAt.Mono > now.Mono {
-			return WantNothing, nil
-		}
-	case phaseGreeting:
-		l.Begin()
-		l.Calls = append(l.Calls, l.N.About(backend.Hello))
-		return l.Send(now), nil
-	case PhaseOpen:
-		return l.fill(now)
-	case phaseDialing:
-		return WantNothing, nil
-	}
-	l.probe = false
-	l.Phase, l.dropsAtDial = phaseDialing, l.N.drops
-	return WantDial, cancelled
+	return Step{}
 }
 
-// WakeAt is when next may want something although no call came: the probe of a
-// node that is down, a Seal after one that was refused. False: never.
+// hasWork reports whether Next, or WakeAt, may have something new to say after a batch has come back.
+func (l *Pipeline) hasWork(now clock.Moment) bool {
+	n := l.n
+	if len(l.queue) > 0 || !l.Serves() || l.closing || n.wantsSeal(now) || n.Deployment.looksAt(n.Place) {
+		return true
+	}
+	_, later := n.sealLater()
+	return later
+}
+
+// WakeAt returns when Next may want something although nothing has happened: the probe of a node that is down, or a
+// seal. It returns false for never.
 func (l *Pipeline) WakeAt() (time.Duration, bool) {
-	switch l.Phase {
-	case phaseDown:
-		return l.retryAt.Mono, true
-	case PhaseOpen:
-		at, ok := l.N.sealLater()
-		if over, idles := l.idles(); idles && (!ok || over < at) {
-			return over, true
-		}
-		return at, ok
+	switch {
+	case len(l.out) > 0 || l.closing:
+	case l.phase == phaseDown:
+		return l.retryAt, true
+	case l.phase == phaseOpen && !l.confirming:
+		return l.n.sealLater()
 	}
 	return 0, false
 }
 
-// IdleLife is for how long a pipeline beside the first is kept after its last call.
-const IdleLife = 10 * time.Second
-
-// idles says when a pipeline beside the first goes, which was opened for more calls than
-// that one could take.
-func (l *Pipeline) idles() (at time.Duration, ok bool) {
-	if l.Id == 0 || l.Phase != PhaseOpen || l.N.Open < 2 || len(l.Queue)+len(l.Lost)+l.Owed.Owed() > 0 {
-		return 0, false
-	}
-	return l.SentAt.Mono + IdleLife, true
-}
-
-// Dialled tells the pipeline that it is connected, or why not. failed has the calls
-// that waited for it, for the shell to answer with l.failure.
-func (l *Pipeline) Dialled(err error, now clock.Moment) (failed []*Call) {
+// Dialled tells the pipeline that it is connected, or why not, and returns the calls that have failed by that. shared
+// is the connection check of a connection that other nodes use, too; nil for one of its own.
+func (l *Pipeline) Dialled(err error, shared *Greeting, now clock.Moment) []Result {
 	if err != nil {
-		return l.down(diag.Explain(err), now)
+		return l.down(diag.Explain(err), now, nil)
 	}
-	l.Phase = phaseGreeting
+	l.phase = phaseGreeting
+	if shared != nil && l.backoff == 0 { // after a failure the server has to speak for itself
+		l.adopt(shared, now)
+	}
 	return nil
 }
 
-// down is a dial or a connection check that failed. Everything that waits fails
-// now, and what comes later fails fast, until a probe succeeds.
-func (l *Pipeline) down(err error, now clock.Moment) (failed []*Call) {
-	if l.N.Open == 0 {
-		l.N.Silent(now.Instant)
+// opened is a connection check that went well.
+func (l *Pipeline) opened(f *backend.Facts, now clock.Moment) {
+	l.conn = lostConn{ID: f.ClientID, Addr: f.Addr, RunID: f.RunID}
+	l.phase, l.backoff, l.failure, l.fresh, l.progressAt = phaseOpen, 0, nil, true, now.Mono
+	l.hangUp = l.dropsAtDial != l.drops // it may have been begun to the old master
+	l.n.sealPassed = false              // compared anew on every connection
+	if !l.n.up {
+		l.n.up = true
+		l.n.notes = append(l.n.notes, Note{Up: true})
 	}
-	err = diag.Timeout(err)
-	l.failure = err
-	l.Phase = phaseDown
-	l.backoff = min(max(2*l.backoff, firstWait), mostWait)
-	l.retryAt = now.Instant
-	l.retryAt.Mono += l.backoff
-	failed, l.Queue = l.Queue, nil
-	for _, c := range failed {
+}
+
+// down records that the node cannot vote. Everything that waits fails now, and later calls fail fast until a probe
+// succeeds. The pause counts from the beginning of a dial, so a server that stalls has a probe waiting when it goes on.
+func (l *Pipeline) down(err error, now clock.Moment, results []Result) []Result {
+	n := l.n
+	if l.phase == phaseOpen {
+		n.Deployment.part(n.Place)
+		l.dialledAt = now.Mono
+	}
+	n.silent(now.Instant)
+	l.phase, l.failure = phaseDown, diag.Timeout(err)
+	l.backoff = min(max(2*l.backoff, firstWait), max(2*n.Timeout, 5*firstWait), mostWait)
+	l.retryAt = l.dialledAt + l.backoff
+	for _, c := range l.queue {
 		l.owes(c)
+		results = append(results, Result{c, Answer{Vote: failVote(l.failure), Err: l.failure}})
 	}
-	l.N.pipelineDown(err, now.Instant)
-	return failed
+	l.queue, l.ahead = nil, 0
+	n.up = false
+	n.notes = append(n.notes, Note{Err: l.failure})
+	return results
 }
 
-// broke is a connection that is of no more use. What was in flight on it and
-// has no reply is of unknown outcome: the server may still have it in a buffer
-// and run it later (hazard H1), so the connection is remembered, to be killed.
+// reject ends a connection to a server that cannot vote, and fails what waits for it.
+func (l *Pipeline) reject(err error, now clock.Moment, results []Result) []Result {
+	l.hangUp, l.unfit = true, err
+	return l.down(err, now, results)
+}
+
+// broke records a batch that failed. The calls in flight have an unknown outcome: the server may still have them in a
+// buffer and run them later (hazard H1). So the connection is remembered, to be killed.
 func (l *Pipeline) broke(err error) {
-	l.failure = err
-	if l.Phase == PhaseOpen {
-		l.N.laneBroke()
-		l.remember(LostConn{Id: l.clientID, Addr: l.addr, RunID: l.RunID})
+	if l.broken {
+		return
 	}
-	l.Phase = phaseCold
-	l.probe = true // redial at once: what waits is not failed, it waits for that
-}
-
-// opened is the connection check that went well.
-func (l *Pipeline) opened(r *backend.Reply, now clock.Moment) {
-	f := r.Facts
-	l.clientID, l.addr, l.RunID = f.ClientID, f.Addr, f.RunID
-	l.Checked = now.Instant
-	l.Phase = PhaseOpen
-	l.backoff = 0
-	l.failure = nil
-	l.fresh = true
-	if l.N.Group {
-		l.HangUp = l.dropsAtDial != l.N.drops // it may have been begun to the old master
-		for _, other := range l.N.Pipelines {
-			if other != l && other.Phase == PhaseOpen && other.RunID != l.RunID {
-				other.HangUp = true // the group has another master now
-			}
-		}
+	l.broken, l.hangUp = true, true
+	l.remember(l.conn)
+	if l.phase == phaseOpen {
+		l.failure = err
 	}
-	l.N.pipelineUp(now.Instant)
 }
 
-// Begin empties the batch.
-func (l *Pipeline) Begin() {
-	clear(l.Calls) // don't keep strings of old batches alive
-	clear(l.Replies)
-	l.Calls, l.Replies, l.Out = l.Calls[:0], l.Replies[:0], l.Out[:0]
-	l.checkAt, l.sealAt, l.outAt, l.debtsOut = -1, -1, 0, 0
-	l.killsOut = 0
-}
-
-// Send closes the batch.
-func (l *Pipeline) Send(now clock.Moment) want {
-	if cap(l.Replies) < len(l.Calls) {
-		l.Replies = make([]backend.Reply, len(l.Calls), 2*len(l.Calls))
+// endConnection forgets a connection whose batches are all back. Unless the node is down, the next one is dialled at
+// once, and calls wait for it.
+func (l *Pipeline) endConnection() {
+	l.hangUp, l.broken, l.adopted, l.unfit = false, false, false, nil
+	if l.phase == phaseOpen {
+		l.n.Deployment.part(l.n.Place)
+		l.phase, l.probe = phaseCold, true
 	}
-	l.Replies = l.Replies[:len(l.Calls)]
-	l.SentAt = now.Instant
-	return WantSend
 }
 
-var errHungUp = errors.New("the connection led to a server that cannot vote")
+// Drop ends the connection, also one that is being begun: the vote's master is another one now.
+func (l *Pipeline) Drop() {
+	l.drops++
+	l.hangUp = l.hangUp || l.phase == phaseOpen
+}
+
+// requeue puts calls that were sent before back into the queue. They keep their order, ahead of all newer calls, and
+// each begins its node timeout anew.
+func (l *Pipeline) requeue(calls []*Call, now clock.Moment) {
+	if len(calls) > 0 {
+		l.queue = slices.Insert(l.queue, l.ahead, calls...)
+		l.ahead += len(calls)
+		l.progressAt = now.Mono
+	}
+}
+
+// Serves reports whether the pipeline has a connection that takes calls.
+func (l *Pipeline) Serves() bool { return l.phase == phaseOpen && !l.hangUp }
+
+// IsSettled reports whether the pipeline serves, has nothing to do, and knows of nothing that it has left behind.
+func (l *Pipeline) IsSettled() bool {
+	return l.Serves() && len(l.queue)+len(l.out)+len(l.owed.of)+len(l.lost) == 0
+}
+
+// Waiting returns the calls that are not sent yet.
+func (l *Pipeline) Waiting() []*Call { return l.queue }
+
+// isConnecting reports whether the node is met for the first time, or anew after a break.
+func (l *Pipeline) isConnecting() bool {
+	return l.phase == phaseDialing || l.phase == phaseGreeting || l.phase == phaseCold && (len(l.queue) > 0 || l.probe)
+}
+
+// Patience returns how much longer a caller should wait, whose node timeout has run out. The node timeout is for one
+// request. It begins anew when the node is connected or confirmed, and when a call has to be sent again. A node whose
+// last sign was silence gets no such time, so one that hangs costs one timeout.
+func (l *Pipeline) Patience(now clock.Moment) time.Duration {
+	switch {
+	case len(l.queue)+l.inFlight == 0, diag.IsTimeout(l.failure):
+		return 0
+	case l.isConnecting(), l.confirming && l.n.isUnconfirmed(now), l.hangUp && len(l.out) == 0:
+		return l.n.Timeout // each of its steps has a timeout, so the call gets an answer
+	}
+	return max(0, l.progressAt+l.n.Timeout-now.Mono)
+}
 
 // DropsConn says whether a refusal means that the connection leads to the
 // wrong place, or to a server that is not ready: a new one may lead elsewhere.
@@ -274,27 +304,4 @@ func DropsConn(err error) bool {
 		}
 	}
 	return false
-}
-
-// dropFirst removes the first k calls, keeping the array.
-func dropFirst(q []*Call, k int) []*Call {
-	n := copy(q, q[k:])
-	clear(q[n:])
-	return q[:n]
-}
-
-// Outdated says that a connection to a Cluster's master was silent for so long
-// that the master may have been replaced, and its successor be out of quarantine
-// before this one has heard of it: the owner is looked up again (hazard H12).
-// While it answers it is no older than its successor's quarantine, which is why
-// that one is the longer by this time. Of a Sentinel group's master the sentinels
-// have to have spoken.
-func (l *Pipeline) Outdated(now clock.Moment) bool {
-	switch {
-	case l.Phase != PhaseOpen || len(l.Queue) == 0:
-		return false
-	case l.N.Group:
-		return l.N.Unheard(now)
-	}
-	return l.N.Votes > 0 && now.Since(l.SentAt) > l.N.Lag
 }

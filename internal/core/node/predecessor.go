@@ -3,7 +3,6 @@ package node
 import (
 	"errors"
 	"slices"
-	"time"
 
 	"github.com/redlock-go/redlock/internal/core/clock"
 )
@@ -34,12 +33,6 @@ type Predecessors struct {
 // MaxOld bounds those that are asked. With more than that, nothing counts before the
 // quarantine is over.
 const MaxOld = 8
-
-// inquirer is the dialer of a vote whose master may be replaced.
-type inquirer interface {
-	// Retired asks whether it is no master any more, or is the one that votes now.
-	Retired(old OldMaster, timeout time.Duration) bool
-}
 
 // ErrOldMaster is why an extend does not count on a master that has replaced another.
 var ErrOldMaster = errors.New("its master was replaced, or seems so after a restart or an eviction, and an old one may go on granting; " +
@@ -72,35 +65,5 @@ func (p *Predecessors) Heard(of OldMaster, retired bool) {
 	p.asking = max(p.asking-1, 0)
 	if retired {
 		p.Serve = slices.DeleteFunc(p.Serve, func(o OldMaster) bool { return o == of })
-	}
-}
-
-// Replaced records that the vote's master is another one now, and asks the old one. Of
-// the id of the new one "" says that it is not known yet.
-func (v *Voter) Replaced(old OldMaster, heir string) {
-	v.Mu.Lock()
-	if old.ID == "" {
-		old.ID = v.State.Facts.RunID // of the server that was connected to last
-	}
-	v.State.Before.Replaces(old, heir)
-	v.Mu.Unlock()
-	v.inquire()
-}
-
-// inquire asks the old masters, unless they were asked less than a second ago.
-func (v *Voter) inquire() {
-	d, ok := v.Dialer.(inquirer)
-	v.Mu.Lock()
-	defer v.Mu.Unlock()
-	if !ok || v.Closed {
-		return
-	}
-	for _, old := range v.State.Before.Due(clock.Quick(v.Clock).Instant) {
-		v.wg.Go(func() {
-			retired := d.Retired(old, v.State.Timeout)
-			v.Mu.Lock()
-			v.State.Before.Heard(old, retired)
-			v.Mu.Unlock()
-		})
 	}
 }

@@ -1,7 +1,9 @@
 package node
 
 import (
+	"cmp"
 	"errors"
+	"slices"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
@@ -11,111 +13,151 @@ import (
 
 // This file is how a pipeline reads the replies to a batch.
 
-// result is an answered call, to be handed to its sink by the shell.
-type result struct {
-	C *Call
-	A Answer
+// Result is an answered call, which the shell hands to its sink.
+type Result struct {
+	Call   *Call
+	Answer Answer
 }
 
-// Replied reads the replies of the batch that was out. err is Do's. The
-// results, and the calls of failed that could not wait for a new connection,
-// are for the shell to deliver.
-func (l *Pipeline) Replied(err error, now clock.Moment, results []result) []result {
+// Replied reads the replies to the oldest batch in flight, and returns the calls that are answered by them. err is
+// that of Receive.
+func (l *Pipeline) Replied(err error, now clock.Moment) []Result {
+	n, b := l.n, l.out[0]
+	l.out = slices.Delete(l.out, 0, 1)
+	l.inFlight -= len(b.Out)
 	err = diag.Timeout(err)
-	l.readIdentities()
-	if l.Phase == phaseGreeting {
-		return l.greeted(err, now, results)
-	}
-	if len(l.Out) == 0 && len(l.Calls) == 1 && l.Calls[0].Op == backend.Hello {
-		return l.regreeted(err, now, results)
+	n.readIdentities(b.Calls, b.Replies)
+	if b.greets {
+		return l.greeted(b, err, now)
 	}
 	if err == nil {
-		l.N.RTT.Measure(now.Mono-l.SentAt.Mono, now.Mono)
-		l.N.answered(now.Instant)
+		n.rtt.measure(now.Mono-b.sentAt.Mono, now.Mono)
 	}
-	l.Settle(now)
-	l.N.Asked = l.SentAt.Mono
-	var st Eligibility
-	if l.checkAt >= 0 {
-		st = l.N.Assess(&l.Replies[l.checkAt], now)
-		l.HangUp = l.HangUp || st.Drop
+	if b.hello && err == nil && l.unfit == nil {
+		l.adopted = false
+		if why := l.readHello(&b.Replies[0], b.sentAt, now); why != nil {
+			b.results = l.reject(why, now, b.results)
+		}
 	}
-	if l.sealAt >= 0 {
-		r := &l.Replies[l.sealAt]
-		l.N.sealed(r, now)
-		l.HangUp = l.HangUp || r.Code == backend.Error && DropsConn(r.Err)
+	if b.settles {
+		l.settle(b, now)
 	}
+	st := l.readChecks(b, now)
 	var again []*Call
-	for i, c := range l.Out {
-		r := &l.Replies[l.outAt+i]
-		if r.Code == backend.None && l.repeats(c, err) {
-			c.retried, again = true, append(again, c)
+	for i, c := range b.Out {
+		r := &b.Replies[b.outAt+i]
+		if l.resume(b, i) || r.Code == backend.None && l.repeat(c, err) {
+			again = append(again, c)
 			continue
 		}
-		results = l.read(c, r, &st, err, now, results)
+		if a, goesOn := l.read(b, c, r, &st, err, now); goesOn {
+			again = append(again, c)
+		} else {
+			b.results = append(b.results, Result{c, a})
+		}
 	}
-	l.Out = l.Out[:0]
-	if len(again) > 0 {
-		l.Queue = append(again, l.Queue...)
-	}
+	l.requeue(again, now)
 	if err != nil {
 		l.broke(err)
 	}
-	return results
+	return b.results
 }
 
-// repeats says that a call goes out once more on the next connection: its own
+// readChecks reads the closing check and the seal of a batch, and returns whether its answers count.
+func (l *Pipeline) readChecks(b *Batch, now clock.Moment) (st eligibility) {
+	l.n.asked = b.sentAt.Mono
+	switch {
+	case l.unfit != nil:
+		st = eligibility{vote: failVote(l.unfit), err: l.unfit}
+	case b.checkAt >= 0:
+		st = l.n.assess(&b.Replies[b.checkAt], now)
+		l.hangUp = l.hangUp || st.drop
+	}
+	if b.sealAt >= 0 {
+		r := &b.Replies[b.sealAt]
+		l.n.sealed(r, now)
+		l.hangUp = l.hangUp || r.Code == backend.Error && DropsConn(r.Err)
+	}
+	return st
+}
+
+// resume prepares call i of a batch for another run if the server left it unfinished, and returns whether it did. The
+// call goes with a new batch, and so gets a closing check of its own. It never runs behind its undoing: a token is
+// over before its release is sent, which needless sees, and isOvertaken finds the rest.
+func (l *Pipeline) resume(b *Batch, i int) bool {
+	c, r := b.Out[i], &b.Replies[b.outAt+i]
+	if r.Unfinished == 0 || l.isOvertaken(c, b.Out[i+1:]) {
+		return false
+	}
+	c.resumes |= r.Unfinished
+	c.deleted = c.deleted || r.Code == backend.Deleted
+	return true
+}
+
+// isOvertaken reports whether a call that undoes c was sent behind it: in the rest of its batch, or in a later one.
+func (l *Pipeline) isOvertaken(c *Call, rest []*Call) bool {
+	var undoes func(later *Call) bool
+	switch {
+	case c.Op == backend.Register:
+		undoes = func(later *Call) bool { return later.Op == backend.Unregister && later.Own.WakeKey == c.Own.WakeKey }
+	case c.Op == backend.Claim:
+		undoes = func(later *Call) bool { return later.Op == backend.Claim && later.Own.ClaimKey == c.Own.ClaimKey }
+	case c.Op == backend.Acquire && c.Token != nil && c.Token.InQueue != nil:
+		undoes = func(later *Call) bool { return later.Op == backend.Leave && later.Token == c.Token }
+	default:
+		return false
+	}
+	return slices.ContainsFunc(rest, undoes) || slices.ContainsFunc(l.out, func(b *Batch) bool { return slices.ContainsFunc(b.Out, undoes) })
+}
+
+// repeat returns whether a call goes out once more on the next connection, and marks it so: its own
 // broke, as an idle one does when the server was restarted, and that is no
 // reason to lose the vote. A node that was silent for the whole timeout is not
 // asked again; who waited for it is gone by then. No delete goes ahead of a repeated
 // acquire: it could arrive late, when the token is a lease (hazard H5).
-func (l *Pipeline) repeats(c *Call, err error) bool {
+func (l *Pipeline) repeat(c *Call, err error) bool {
 	if err == nil || c.retried || diag.IsTimeout(err) {
 		return false
 	}
-	return c.Token == nil || c.Op == backend.Release || c.Op == backend.Leave || c.Op == OpRecheck || !c.Token.Over.Load()
+	c.retried = c.Token == nil || c.Op == backend.Release || c.Op == backend.Leave || c.Op == OpRecheck || !c.Token.Over.Load()
+	return c.retried
 }
 
-// read turns one reply into its answer, or sends the call round again.
-func (l *Pipeline) read(c *Call, r *backend.Reply, st *Eligibility, err error, now clock.Moment, results []result) []result {
-	a := Answer{Code: r.Code, Reply: r, Quarantined: st.Quarantined, foreign: st.foreign, Left: st.left}
-	if l.N.Votes > 0 {
-		a.Server = l.RunID
+// read turns one reply into its answer, unless the call has to be sent again.
+func (l *Pipeline) read(b *Batch, c *Call, r *backend.Reply, st *eligibility, err error, now clock.Moment) (a Answer, again bool) {
+	if c.deleted { // by its first run; this one was for the waiters
+		r.Code = backend.Deleted
 	}
-	if r.Code == backend.Error {
+	a = Answer{Code: r.Code, Reply: r, Quarantined: st.quarantined, foreign: st.foreign, Left: st.left}
+	if l.n.Kind == Bucket {
+		a.Server = l.conn.RunID
+	}
+	switch r.Code {
+	case backend.Error:
 		a.Err = diag.Explain(r.Err)
-		l.HangUp = l.HangUp || DropsConn(r.Err)
-	}
-	if r.Code == backend.None {
-		a.Err = err
-		if err == nil {
-			a.Err = ErrNoReply
-		}
+		l.hangUp = l.hangUp || DropsConn(r.Err)
+	case backend.None:
+		a.Err = cmp.Or(err, ErrNoReply)
 	}
 	switch c.Op {
 	case backend.Acquire:
 		if r.Time > 0 {
-			a.Clock = l.N.told(r.Time, l.SentAt, now)
+			a.Clock = l.n.told(r.Time, b.sentAt, now)
 		}
 		l.readAcquire(c, &a, st)
 	case backend.Raise, OpFit:
-		if !st.Ok && a.Err == nil {
-			a.Code, a.Err = backend.Error, st.Err
+		if !st.ok && a.Err == nil {
+			a.Code, a.Err = backend.Error, st.err
 		}
 	case backend.Extend:
-		if l.readExtend(c, &a, st, now) {
-			return results
-		}
+		again = l.readExtend(c, &a, st, b.sentAt, now)
 	case backend.Release:
-		if l.readRelease(c, r.Code) {
-			return results
-		}
+		again = l.readRelease(c, r.Code, b.checkAt >= 0)
 	case backend.Leave:
 		l.readLeave(c, r.Code)
 	case backend.Hello:
-		if r.Code == backend.OK && l.N.HelloError(r) == nil {
-			l.N.Learn(r.Facts, l.SentAt, now.Instant)
-			l.looked(r, now)
+		if r.Code == backend.OK && l.unfit == nil {
+			_ = l.readHello(r, b.sentAt, now) // whoever asked judges it, too
 		}
 	case OpRecheck:
 		a.Code, a.Err = backend.Gone, nil
@@ -123,25 +165,24 @@ func (l *Pipeline) read(c *Call, r *backend.Reply, st *Eligibility, err error, n
 			a.Code, a.Err = backend.None, err
 		}
 	}
-	return append(results, result{c, a})
+	return a, again
 }
 
 // readRelease keeps what a delete still owes. True: the node is looked at once more,
 // to tell a key that is gone from a node that is in quarantine.
-func (l *Pipeline) readRelease(c *Call, code backend.Code) (again bool) {
+func (l *Pipeline) readRelease(c *Call, code backend.Code, checked bool) (again bool) {
 	switch {
 	case code == backend.None || code == backend.Error:
-		l.Owe(c)
-	case len(l.Lost) > 0:
-		l.Owe(c) // an older connection may still write what this deleted
+		l.owe(c)
+	case len(l.lost) > 0:
+		l.owe(c) // an older connection may still write what this deleted
 	default:
-		l.Owed.Strike(c.Token.ID)
+		l.owed.strike(c.Token.ID)
 	}
-	if code != backend.Gone || c.Undo || l.checkAt >= 0 || c.Token != nil && !c.Token.Sent[l.N.Index] { // the last: it never was there
+	if code != backend.Gone || c.Undo || checked || c.Token != nil && !c.Token.Sent[l.n.Index] { // the last: it never was there
 		return false
 	}
 	c.Op = OpRecheck
-	l.Queue = append(l.Queue, c)
 	return true
 }
 
@@ -150,58 +191,47 @@ var ErrNoReply = errors.New("no reply")
 
 // readAcquire makes a vote of a reply. The key of a grant that does not count stays until its owner
 // ends the token: other nodes may make it a lease, and a late delete would then take a key that counts.
-func (l *Pipeline) readAcquire(c *Call, a *Answer, st *Eligibility) {
+func (l *Pipeline) readAcquire(c *Call, a *Answer, st *eligibility) {
 	switch a.Code {
 	case backend.OK:
 		a.Vote = vote.Granted
 	case backend.Held, backend.Full, backend.Broken, backend.Gone:
 		a.Vote = vote.Held
-		if c.Token != nil && !c.retried && !l.extending(c.Token) {
-			c.Token.Sent[l.N.Index] = false // it left nothing, so an undoing that waits already need not go out
+		if c.Token != nil && !c.retried && c.Token.Newest.Load() == 0 { // an extend may be in flight, and set the key
+			c.Token.Sent[l.n.Index] = false // it left nothing, so an undoing that waits already need not go out
 		}
 	default:
-		a.Vote = l.N.failVote(a.Err)
+		a.Vote = failVote(a.Err)
 		if st.vote == vote.Foreign {
-			a.Vote, a.Err = vote.Foreign, st.Err
+			a.Vote, a.Err = vote.Foreign, st.err
 		}
 		return
 	}
-	if !st.Ok {
-		a.Vote, a.Err = st.vote, st.Err
+	if !st.ok {
+		a.Vote, a.Err = st.vote, st.err
 	}
-}
-
-// extending says that an extend of a token is in the batch that was out.
-func (l *Pipeline) extending(t *Token) bool {
-	for _, c := range l.Out {
-		if c.Token == t && c.Op == backend.Extend {
-			return true
-		}
-	}
-	return false
 }
 
 // readExtend judges the answer to an extend. True: it goes round again.
-func (l *Pipeline) readExtend(c *Call, a *Answer, st *Eligibility, now clock.Moment) (again bool) {
+func (l *Pipeline) readExtend(c *Call, a *Answer, st *eligibility, sent clock.Instant, now clock.Moment) (again bool) {
 	if a.Code == backend.Stale {
-		l.N.correct(a.Reply.Time, l.SentAt, now.Instant)
+		l.n.correct(a.Reply.Time, sent, now.Instant)
 		if !c.retried && !c.Token.Over.Load() {
 			c.retried = true
-			l.Queue = append(l.Queue, c)
 			return true
 		}
 	}
-	if st.Ok || a.Err != nil {
+	if st.ok || a.Err != nil {
 		return false
 	}
 	switch {
-	case !st.Quarantined:
-		a.Err = st.Err // on a node in quarantine an extend may count, on no other that does not vote
+	case !st.quarantined:
+		a.Err = st.err // on a node in quarantine an extend may count, on no other that does not vote
 		a.Code = backend.Error
-	case l.N.mayHaveReplaced() && !l.N.Before.Retired():
+	case l.n.mayHaveReplaced() && !l.n.Before.Retired():
 		a.Err = ErrOldMaster
-		if has := len(l.N.Notes); has == 0 || !l.N.Notes[has-1].Old {
-			l.N.Notes = append(l.N.Notes, Note{Old: true})
+		if has := len(l.n.notes); has == 0 || !l.n.notes[has-1].Old {
+			l.n.notes = append(l.n.notes, Note{Old: true})
 		}
 	}
 	return false

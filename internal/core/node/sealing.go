@@ -13,7 +13,7 @@ import (
 
 // MostSealWait is how long a node waits at most for the next Seal, when one was
 // refused: that a server takes writes again, or that its user was given the right,
-// is seen within this time.
+// is seen within this time. The pause begins with the refusal, so the round trip does not matter.
 const MostSealWait = time.Second
 
 // sealed reads the answer to a Seal call. A server that is out of memory, cannot
@@ -28,8 +28,8 @@ func (n *State) sealed(r *backend.Reply, now clock.Moment) {
 		return
 	}
 	if r.Code == backend.OK || r.Code == backend.Other {
-		n.NeedSeal, n.wantLook, n.wantTerm, n.wantTime = false, false, false, false
-		n.SealWhy, n.sealWait = nil, 0
+		n.needSeal, n.wantLook, n.wantTerm, n.wantTime = false, false, false, false
+		n.sealWhy, n.sealWait = nil, 0
 		n.countSwitches(r)
 		n.quarFrom, n.quarLen = now.Instant, r.QuarantineTTL
 		n.readQuarantine(r, now)
@@ -41,14 +41,14 @@ func (n *State) sealed(r *backend.Reply, now clock.Moment) {
 		}
 		return
 	}
-	if !n.NeedSeal && !n.wantLook { // it would have been for others: the next connection tries again
+	if !n.needSeal && !n.wantLook { // it would have been for others: the next connection tries again
 		n.wantTerm, n.wantTime, n.sealYoung = false, false, false
 		return
 	}
-	n.SealWhy = ErrNoReply
+	n.sealWhy = ErrNoReply
 	if r.Code == backend.Error {
-		n.SealWhy = diag.Explain(r.Err)
-		n.Notes = append(n.Notes, Note{Seal: true, Err: n.SealWhy})
+		n.sealWhy = diag.Explain(r.Err)
+		n.notes = append(n.notes, Note{Seal: true, Err: n.sealWhy})
 	}
 	n.sealWait = min(max(2*n.sealWait, firstWait), MostSealWait)
 	n.sealNext = now.Instant
@@ -73,21 +73,36 @@ func (n *State) sealLater() (time.Duration, bool) {
 	switch {
 	case n.sealing:
 		return 0, false
-	case n.wantLook, n.NeedSeal && n.Deployment.MaySeal():
+	case n.wantLook, n.needSeal && n.Deployment.MaySeal():
 		return n.sealNext.Mono, n.sealWait > 0
-	case n.sealYoung && !n.NeedSeal && n.Deployment.mayRenew():
+	case n.sealYoung && !n.needSeal && n.Deployment.mayRenew():
 		return n.outgrown(), true
 	}
 	return 0, false
 }
 
-// sealCall is the Seal that the node needs now. False: none.
-func (n *State) sealCall(now clock.Moment) (backend.Call, bool) {
-	c := n.About(backend.Seal)
+// wantsSeal reports whether the node needs a Seal call now.
+func (n *State) wantsSeal(now clock.Moment) bool {
 	switch {
 	case n.sealing, n.sealWait > 0 && now.Mono < n.sealNext.Mono:
-		return c, false
-	case n.NeedSeal && n.Deployment.MaySeal():
+		return false
+	case n.wantLook:
+		return true
+	case n.needSeal:
+		return n.Deployment.MaySeal()
+	case !n.isSealOutgrown(now) && !n.wantTerm && !n.wantTime:
+		return false // on the hot path: nothing is read before it is wanted
+	}
+	_, ok := seal.Parse(n.sealText)
+	return ok && n.Deployment.mayRenew()
+}
+
+// beginSeal returns the Seal call that the node wants, and records that it is out.
+func (n *State) beginSeal(now clock.Moment) backend.Call {
+	c := n.About(backend.Seal)
+	n.sealing = true
+	switch {
+	case n.needSeal && n.Deployment.MaySeal():
 		beyond := n.Deployment.beyond(now.Mono)
 		c.Expect = n.expect
 		c.Value = n.SealOf(n.Spec(), n.Deployment.wall(now)+beyond, n.replid)
@@ -95,12 +110,15 @@ func (n *State) sealCall(now clock.Moment) (backend.Call, bool) {
 			c.TTL = clock.CeilMillis(n.Quarantine() + beyond)
 		}
 		c.Term = n.termText(n.term.epoch, c.Value, now.Instant)
-		return c, true
-	case n.wantLook:
-		return c, true
+	case !n.needSeal && !n.wantLook:
+		n.renewing = true
+		return n.renewal(c, now)
 	}
-	return n.renewal(c, now)
+	return c
 }
+
+// isSealOutgrown reports whether we have watched a seal that names a time for a whole quarantine.
+func (n *State) isSealOutgrown(now clock.Moment) bool { return n.sealYoung && now.Mono >= n.outgrown() }
 
 // outgrown is when we will have watched the seal for a quarantine.
 func (n *State) outgrown() time.Duration {
@@ -111,18 +129,11 @@ func (n *State) outgrown() time.Duration {
 // somebody has watched it for a quarantine, whatever clock it was written by. One that is
 // later than the node's own quarantine was written by a clock that was ahead: it is put
 // right, since those who live shorter than a quarantine would wait for it in vain.
-func (n *State) renewal(c backend.Call, now clock.Moment) (backend.Call, bool) {
-	old := n.sealYoung && now.Mono >= n.outgrown()
-	if n.NeedSeal || !old && !n.wantTerm && !n.wantTime || !n.Deployment.mayRenew() {
-		return c, false // on the hot path: nothing is read before it is wanted
-	}
-	got, ok := seal.Parse(n.sealText)
-	if !ok {
-		return c, false
-	}
+func (n *State) renewal(c backend.Call, now clock.Moment) backend.Call {
+	got, _ := seal.Parse(n.sealText)
 	c.Expect, c.Value = n.sealText, n.sealText
 	switch {
-	case old, got.At == 0:
+	case n.isSealOutgrown(now), got.At == 0:
 		c.Value = n.SealOf(got.Spec, 0, got.Replid)
 	case n.wantTime:
 		at := n.Deployment.wall(now)
@@ -132,6 +143,5 @@ func (n *State) renewal(c backend.Call, now clock.Moment) (backend.Call, bool) {
 		c.Value = n.SealOf(got.Spec, at, got.Replid)
 	}
 	c.Term = n.termText(n.renewedEpoch(n.sealTerm, n.sealText), c.Value, now.Instant)
-	n.renewing = true
-	return c, true
+	return c
 }

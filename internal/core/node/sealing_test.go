@@ -16,29 +16,26 @@ import (
 func TestANodeThatForgotWhileItsSealWasRenewed(t *testing.T) {
 	d := NewDeployment([]string{"a"}, seal.Strict, "lock:", time.Second)
 	d.Want()
-	n := NewState(0, "a", 0, d, time.Second)
-	l := n.Pipelines[0]
-	l.Phase = PhaseOpen
-	at := func(d time.Duration) clock.Moment {
-		return clock.Moment{Instant: clock.Instant{Mono: d, Boot: d, Wall: d}}
-	}
+	n := NewState(Config{Name: "a", Deployment: d, Timeout: time.Second})
+	l := &n.Pipeline
+	l.phase, l.checked = phaseOpen, at(time.Minute).Instant
 	n.sealText, n.sealReplid, n.sealPassed, n.sealYoung = d.Spec(0).Text(time.Second, "id"), "id", true, true
 
 	now := at(time.Minute)
-	token := &Token{Key: "lock:x", ID: "1", Pipeline: make([]uint8, 1), Sent: make([]bool, 1)}
+	token := &Token{Key: "lock:x", ID: "1", Sent: make([]bool, 1)}
 	l.Submit(&Call{Op: backend.Acquire, TTL: time.Second, Token: token}, now)
-	wanted, _ := l.Next(now)
-	require.Equal(t, WantSend, wanted)
-	require.Equal(t, []backend.Op{backend.Acquire, backend.Seal, backend.Check}, ops(l.Calls))
-	require.NotEmpty(t, l.Calls[1].Expect)
-	l.Replies[0].Code = backend.OK
-	l.Replies[1].Code = backend.Other // nothing stands there
-	l.Replies[2] = backend.Reply{Code: backend.OK, Master: true, Replid: "id"}
-	l.Replied(nil, now, nil)
+	step := l.Next(now)
+	require.Equal(t, WantSend, step.Want)
+	require.Equal(t, []backend.Op{backend.Acquire, backend.Seal, backend.Check}, ops(step.Batch.Calls))
+	require.NotEmpty(t, step.Batch.Calls[1].Expect)
+	step.Batch.Replies[0].Code = backend.OK
+	step.Batch.Replies[1].Code = backend.Other // nothing stands there
+	step.Batch.Replies[2] = backend.Reply{Code: backend.OK, Master: true, Replid: "id"}
+	l.Replied(nil, now)
 
-	wanted, _ = l.Next(now)
-	require.Equal(t, WantSend, wanted)
-	last := l.Calls[len(l.Calls)-1]
+	step = l.Next(now)
+	require.Equal(t, WantSend, step.Want)
+	last := step.Batch.Calls[len(step.Batch.Calls)-1]
 	require.Equal(t, backend.Seal, last.Op, "it is sealed again")
 	require.Empty(t, last.Expect)
 	require.Positive(t, last.TTL, "with a quarantine")
@@ -60,7 +57,7 @@ func TestASealFromAClockThatWasAheadIsPutRight(t *testing.T) {
 		past time.Duration // how long ago the quarantine began, by the seal that is put right
 	}{
 		"after the quarantine": {past: 0, meet: func(n *State, ahead string) {
-			require.False(t, n.Assess(&backend.Reply{Code: backend.OK, Master: true, Replid: "id", Seal: ahead}, now).Ok)
+			require.False(t, n.assess(&backend.Reply{Code: backend.OK, Master: true, Replid: "id", Seal: ahead}, now).ok)
 		}},
 		"during it": {past: 2 * time.Second, meet: func(n *State, ahead string) {
 			left := n.Quarantine() - 2*time.Second
@@ -70,12 +67,12 @@ func TestASealFromAClockThatWasAheadIsPutRight(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			d := NewDeployment([]string{"a"}, seal.Strict, "lock:", time.Second)
 			d.Want()
-			n := NewState(0, "a", 0, d, time.Second)
+			n := NewState(Config{Name: "a", Deployment: d, Timeout: time.Second})
 			ahead := d.Spec(0).Text(now.Wall+time.Hour, "id")
 			c.meet(n, ahead)
 
-			call, ok := n.sealCall(now)
-			require.True(t, ok)
+			require.True(t, n.wantsSeal(now))
+			call := n.beginSeal(now)
 			require.Equal(t, ahead, call.Expect)
 			right, ok := seal.Parse(call.Value)
 			require.True(t, ok)

@@ -1,7 +1,6 @@
 package node
 
 import (
-	"slices"
 	"sync/atomic"
 	"time"
 
@@ -10,19 +9,39 @@ import (
 	"github.com/redlock-go/redlock/internal/core/seal"
 )
 
-// State is what all pipelines to one server share: what it is, whether its votes
-// count, and how its clock stands to ours. Like the pipelines it is a state machine
-// without goroutine or clock; its shell guards it.
-type State struct {
-	Index      int
+// Kind is how a vote's server is found.
+type Kind uint8
+
+// The kinds of nodes. Of all but a Plain one somebody else has to confirm which server has the vote.
+const (
+	Plain    Kind = iota // a server at an address of its own
+	Sentinel             // the master of a Sentinel group
+	Endpoint             // the master that an address leads to, which fails over
+	Bucket               // a part of the names on a Cluster, or a vote that consists of such parts
+)
+
+// Config is what a node is made with. It never changes.
+type Config struct {
+	Kind       Kind
+	Index      int // of its vote
 	Place      int // in the deployment: the index, but for a Cluster's buckets, of which a vote has many
-	Votes      int // of the Cluster that the node is a bucket of, 0 for a server of its own
+	Votes      int // of the Cluster that the node is a bucket of, 0 for other kinds
 	Name       string
-	db         int
+	DB         int
 	Deployment *Deployment
-	Timeout    time.Duration // the Locker's node timeout: of a dial, of a batch
+	Timeout    time.Duration // the Locker's node timeout: of one request
 	Lag        time.Duration // how long a deposed server of this vote may go on granting
-	Pipelines  []*Pipeline   // the first for as long as the node is in use, more on slow links
+	HeardFor   time.Duration // how long a confirmation of its server lasts: the constant, but in simulations
+}
+
+// IsGroup reports whether the node is one master that may be replaced by its replica, outside a Cluster.
+func (c Config) IsGroup() bool { return c.Kind == Sentinel || c.Kind == Endpoint }
+
+// State is what is known of a node's server: what it is, whether its votes count, and how its clock stands to ours.
+// Like its Pipeline it is a state machine without goroutine or clock, which a Voter guards.
+type State struct {
+	Config
+	Pipeline Pipeline
 
 	// The seal that was read last, and whether its time has passed.
 	sealText   string
@@ -34,9 +53,9 @@ type State struct {
 	sealYoung  bool          // …and it names a time that others may have to wait for
 	sealTerm   string        // what stood beside it…
 	termNew    bool          // …is to be compared anew
-	Asked      time.Duration // of our monotonic clock: when it was asked for what is read now
+	asked      time.Duration // of our monotonic clock: when it was asked for what is read now
 
-	NeedSeal bool   // a seal is to be written…
+	needSeal bool   // a seal is to be written…
 	expect   string // …over this one…
 	replid   string // …for this replid
 	wantLook bool   // a quarantine was seen, and nobody knows how much is left
@@ -44,42 +63,35 @@ type State struct {
 	wantTime bool   // …and its time has not come yet, so it was written by a clock that was ahead
 	sealing  bool   // a Seal call is out
 	renewing bool   // …that only keeps a good seal good for others
-	SealWhy  error  // the last one was refused, or its answer lost…
+	sealWhy  error  // the last one was refused, or its answer lost…
 	sealWait time.Duration
 	sealNext clock.Instant // …so the next one waits until then
 
 	quarFrom clock.Instant // a quarantine of quarLen was seen then
 	quarLen  time.Duration
 
-	Facts    backend.Facts // of the newest connection check
+	facts    backend.Facts // of the newest connection check
 	factsAt  clock.Instant // when it was sent
 	haveFact bool
 	nodeTime int64        // µs of the node's TIME at factsAt, corrected by later answers
-	Ahead    atomic.Int64 // …and how far it is ahead of our monotonic clock; 0 = not known
-	RTT      RoundTrip
+	ahead    atomic.Int64 // …and how far it is ahead of our monotonic clock; 0 = not known
+	rtt      roundTrip
 
-	Open          int  // pipelines that serve
-	AskedLast     bool // the others have to look again: they may be sealed now, or are to be asked
+	askedLast     bool // the others have to look again: they may be sealed now, or are to be asked
 	killRefused   error
-	Notes         []Note // what happened, for the shell to log and tell
+	notes         []Note // what happened, for the shell to log and tell
 	up            bool
-	answeredAt    time.Duration // when any pipeline had its last answer
-	usedAt        time.Duration // …as used saw it last
-	warned        bool          // there is a Note that it is Replaceable
-	wasReplica    bool          // it was one, and nobody said whose: the old master may go on granting
-	scriptsBypass bool          // it lets scripts write that plain commands may not
+	warned        bool // there is a Note that it is Replaceable
+	wasReplica    bool // it was one, and nobody said whose: the old master may go on granting
+	scriptsBypass bool // it lets scripts write that plain commands may not
 
 	evicts        bool // it may delete keys to make room…
 	evicted       bool // …and did
 	sealedByCount bool // …or might when it was sealed
 
-	Group    bool          // the master of a Sentinel group
-	Endpoint bool          // …that has no sentinels but an address (endpoint.go)
-	Heard    clock.Instant // …when they were asked of whom a majority named it last
-	drops    int           // …how often all connections were to be dropped
-
-	Before Predecessors // whom the master of a Sentinel group or a Cluster replaced
-	term   term         // …and under which epoch it has the vote
+	heard  clock.Instant // when those were asked of whom a majority named this server last
+	Before Predecessors  // whom the master of a Sentinel group or a Cluster replaced
+	term   term          // …and under which epoch it has the vote
 }
 
 // Note is a node that went down or came back, or that there is something to say of.
@@ -92,10 +104,17 @@ type Note struct {
 }
 
 // NewState is a node of which nothing is known yet.
-func NewState(index int, name string, db int, d *Deployment, timeout time.Duration) *State {
-	n := &State{Index: index, Place: index, Name: name, db: db, Deployment: d, Timeout: timeout}
-	n.Pipelines = []*Pipeline{{N: n}}
+func NewState(c Config) *State {
+	n := &State{Config: c}
+	n.Pipeline.n = n
 	return n
+}
+
+// TakeNotes returns what has happened to the node since the last call, and whether the other nodes have to look again.
+func (n *State) TakeNotes() (notes []Note, asked bool) {
+	notes, asked = n.notes, n.askedLast
+	n.notes, n.askedLast = nil, false
+	return notes, asked
 }
 
 // Quarantine is how long the node abstains once it may have forgotten: the
@@ -121,30 +140,19 @@ func (n *State) mayHaveReplaced() bool { return n.GoesOn() > 0 }
 
 // Spec is the seal that the node should bear.
 func (n *State) Spec() seal.Spec {
-	s := n.Deployment.Spec(n.db)
+	s := n.Deployment.Spec(n.DB)
 	s.Votes = n.Votes
 	return s
-}
-
-// Drop ends all connections, those too that are being begun.
-func (n *State) Drop() {
-	n.drops++
-	for _, l := range n.Pipelines {
-		if l.Phase == PhaseOpen {
-			l.HangUp = true
-		}
-	}
-}
-
-// Greets says that the node is met for the first time, or anew after a break.
-func (n *State) Greets() bool {
-	return slices.ContainsFunc(n.Pipelines, func(l *Pipeline) bool {
-		begins := l.Phase == phaseCold && (len(l.Queue) > 0 || l.probe)
-		return (begins || l.Phase == phaseDialing || l.Phase == phaseGreeting) && l.backoff == 0
-	})
 }
 
 // About is a call that is about the node's seal.
 func (n *State) About(op backend.Op) backend.Call {
 	return backend.Call{Op: op, SealKey: n.Deployment.SealKey, QuarantineKey: n.Deployment.QuarantineKey, TermKey: n.termKey()}
 }
+
+// RunID returns the run_id of the server that the node was connected to last.
+func (n *State) RunID() string { return n.facts.RunID }
+
+// ClockAhead returns how far the node's clock is ahead of our monotonic one, in µs; 0 if that is not known. It needs no
+// guard.
+func (n *State) ClockAhead() int64 { return n.ahead.Load() }

@@ -2,61 +2,109 @@ package node
 
 import (
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/diag"
 )
 
-// SentinelEvery is how often the sentinels are asked while the group is used. An
-// old master is left after this time, long before its successor may grant.
-const SentinelEvery = time.Second
+// This file is how a vote whose master may be replaced stays sure of it. Sentinels, the masters of a Cluster or a new
+// connection to an endpoint confirm the master while calls go to it, and never for an idle node. Calls wait for that
+// only after a rest.
+
+// How often the master is confirmed at most. The next question follows the answer to the last one, and a call waits
+// for it only if they are HeardFor apart, so the round trip does not matter.
+const (
+	// SentinelEvery is for a Sentinel group. An old master is left after this time, long before its successor may grant.
+	SentinelEvery = time.Second
+	// ConfirmEvery is for a Cluster, whose answer is long, and for an endpoint, where it takes a new connection.
+	ConfirmEvery = HeardFor / 3
+)
 
 // DeposedFor is how long the old master of a Sentinel group or a Cluster may go
 // on granting after a cut: min-replicas-max-lag, which is 10 s, and 2 s of slack.
 const DeposedFor = 12 * time.Second
 
-// HeardFor is how long the word of a majority of the sentinels serves. A client
+// HeardFor is how long the word of a majority of the sentinels, or of a Cluster's masters, serves. A client
 // that is cut off from them together with an old master leaves it then, though that
 // one goes on granting (hazard H12). Its successor's quarantine is the longer by
 // twice this time: the other half is for sentinels that learn of a switch late.
 const HeardFor = DeposedFor / 2
 
-// ErrUnnamed is why a master has no vote that no majority of its sentinels names.
-var ErrUnnamed = fmt.Errorf("no majority of the group's sentinels has named this master for %v, so it may have been replaced; "+
-	"the vote is back when a majority of them can be reached", HeardFor)
+// Why a master has no vote that nobody confirms.
+var (
+	ErrUnnamed = fmt.Errorf("no majority of the group's sentinels has named this master for %v, so it may have been replaced; "+
+		"the vote is back when a majority of them can be reached", HeardFor)
+	errLedAway = fmt.Errorf("no new connection to the address has led to this server for %v, so another one may have been promoted; "+
+		"the vote is back when one does", HeardFor)
+	errDisowned = fmt.Errorf("no majority of the Cluster's masters has named this one as the slot's owner for %v, so it may have been replaced; "+
+		"the vote is back when a majority of them can be reached", HeardFor)
+)
 
-// Unheard says that the sentinels were not heard for too long.
+func (n *State) whyUnconfirmed() error {
+	return [...]error{Sentinel: ErrUnnamed, Endpoint: errLedAway, Bucket: errDisowned}[n.Kind]
+}
+
+// Unheard reports whether the master was not confirmed for so long that its answers do not count.
 func (n *State) Unheard(now clock.Moment) bool {
-	return n.Group && now.Since(n.Heard) > HeardFor
+	return n.Kind != Plain && now.Since(n.heard) > n.HeardFor
 }
 
-// Vouched records that a majority of the sentinels that were asked then has named
-// the master. Moved: it is another one than before.
-func (v *Voter) Vouched(asked clock.Moment, m Named, moved bool) {
-	v.Mu.Lock()
-	v.State.Vouched(asked, m, moved)
-	v.Mu.Unlock()
+// isUnconfirmed reports whether a batch has to wait for a confirmation, since its answers might come too late to count.
+func (n *State) isUnconfirmed(now clock.Moment) bool {
+	now.Mono += min(n.Timeout, n.HeardFor/3)
+	return n.Unheard(now)
 }
 
-// Vouched is what Voter.Vouched does under the mutex.
-func (n *State) Vouched(asked clock.Moment, m Named, moved bool) {
-	if n.Endpoint { // nobody counts its epochs but the servers themselves (term.go)
-		n.term.known, n.term.age, n.term.told, n.Heard = true, clock.Longest, clock.Longest, asked.Instant
+func (n *State) confirmEvery() time.Duration {
+	if n.Kind == Sentinel {
+		return SentinelEvery
+	}
+	return n.HeardFor / 3
+}
+
+// isConfirmDue reports whether the master is to be confirmed, for a pipeline that has something to send.
+func (l *Pipeline) isConfirmDue(now clock.Moment) bool {
+	n := l.n
+	if n.Kind == Plain || l.confirming || l.closing {
+		return false
+	}
+	return now.Since(n.heard) >= n.confirmEvery() && now.Mono >= l.confirmAt || n.isUnconfirmed(now)
+}
+
+// Confirmed ends a WantConfirm, after Vouched, Stays or Drop has told its outcome. err is why it had none. If the
+// master is still unconfirmed then, the node is down, and Confirmed returns the calls that fail by that.
+func (l *Pipeline) Confirmed(err error, now clock.Moment) []Result {
+	l.confirming = false
+	if !l.Serves() || !l.n.isUnconfirmed(now) {
+		return nil
+	}
+	if err == nil {
+		err = l.n.whyUnconfirmed()
+	}
+	return l.reject(diag.Explain(err), now, nil)
+}
+
+// hear records that those who were asked then have confirmed the master.
+func (n *State) hear(asked, now clock.Moment) {
+	if n.isUnconfirmed(now) {
+		n.termNew, n.Pipeline.progressAt = true, now.Mono // anything may have happened, and calls may have waited
+	}
+	n.heard = asked.Instant
+}
+
+// Vouched records that a majority of the sentinels that were asked then has named the master. moved says that it is
+// another one than before.
+func (n *State) Vouched(m Named, moved bool, asked, now clock.Moment) {
+	defer n.hear(asked, now)
+	if n.Kind == Endpoint { // nobody counts its epochs but the servers themselves (term.go)
+		n.term.known, n.term.age, n.term.told = true, clock.Longest, clock.Longest
 		return
 	}
 	if m.Epoch != n.term.epoch || m.Age < n.term.told {
 		n.termNew = true
 	}
-	n.term.learn(m, asked.Instant, !moved && asked.Since(n.Heard) <= HeardFor)
-	n.Heard = asked.Instant
-}
-
-// Unheard says that the connections must not be used any more.
-func (v *Voter) Unheard(now clock.Moment) bool {
-	v.Mu.Lock()
-	defer v.Mu.Unlock()
-	return v.State.Unheard(now)
+	n.term.learn(m, asked.Instant, !moved && asked.Since(n.heard) <= n.HeardFor)
 }
 
 // Named is a master, the group's config epoch, and how long a majority has had it.
@@ -66,71 +114,38 @@ type Named struct {
 	Age   time.Duration
 }
 
-var errLedAway = fmt.Errorf("no new connection to the address has led to this server for %v, so another one may have been promoted; "+
-	"the vote is back when one does", HeardFor)
-
-// Owned records whom a bucket's master was found to be.
-func (v *Voter) Owned(epoch int64, same bool) {
-	now := clock.Quick(v.Clock)
-	v.Mu.Lock()
-	defer v.Mu.Unlock()
-	v.State.Owned(epoch, same, now)
-}
-
-// Owned records under which epoch a bucket's master has it. It rises with every slot
-// that the master is given, so of one that answered just now, for this bucket, it is no news.
-func (n *State) Owned(epoch int64, same bool, now clock.Moment) {
+// Owned records under which epoch a bucket's master has it, as a majority of the masters said when they were asked.
+// The epoch rises with every slot that the master is given, so of one that answered just now, for this bucket, it is no news.
+func (n *State) Owned(epoch int64, same bool, asked, now clock.Moment) {
+	n.hear(asked, now)
 	t := &n.term
 	same = same && t.known && now.Since(n.sealRead) <= n.Lag
-	if epoch < t.epoch || same && epoch == t.epoch {
+	if epoch < t.epoch {
 		return
 	}
-	if t.epoch = epoch; !same {
+	if t.epoch, t.at = epoch, asked.Instant; !same {
 		t.from = epoch
 	}
 	t.known, t.age, t.told = true, clock.Longest, clock.Longest // a Cluster forgets no epoch
 }
 
-// Stays records that a bucket's master was still the same one when it was asked for.
-func (v *Voter) Stays(epoch int64, asked clock.Moment) {
-	now := clock.Quick(v.Clock)
-	v.Mu.Lock()
-	defer v.Mu.Unlock()
-	v.State.Stays(epoch, asked, now)
-}
-
-// Stays records under which epoch the master has the bucket now. A successor abstains for a quarantine. Where
-// two looks are closer than that, nobody else has granted anything between them: a higher epoch means that the
-// master was given other slots. The term beside the seal is renewed then, or who comes later would take the
-// master for one that was replaced and is back.
+// Stays records that a majority of the masters still names the bucket's, and under which epoch. A bucket that moves away,
+// fails over and comes back takes longer than Lag. So where two looks are closer than that, a higher epoch only means
+// that the master was given other slots. The term beside the seal is renewed then, or later clients would take the
+// master for one that was replaced and is back. After a longer gap the bucket is opened anew, and Owned decides.
 func (n *State) Stays(epoch int64, asked, now clock.Moment) {
 	t := &n.term
-	if !t.known || epoch < t.epoch || epoch > t.epoch && now.Since(t.at) > n.Quarantine() {
+	if epoch > t.epoch && now.Since(t.at) > n.Lag {
+		n.Pipeline.Drop()
+		return
+	}
+	if n.hear(asked, now); epoch < t.epoch {
 		return
 	}
 	n.termNew = n.termNew || epoch > t.epoch
 	t.epoch, t.at = epoch, asked.Instant
 }
 
-// ViewFresh is how long a look-up serves those who dial next: when a master is
-// gone, all of its buckets do.
+// ViewFresh is how long after its end a look-up serves those who dial next: when a master is gone, all of its buckets
+// do. It bounds the rate of look-ups, and not how long one may take.
 const ViewFresh = 100 * time.Millisecond
-
-// Silent are those who were asked and have not answered.
-func Silent(asked map[string]bool) (addrs []string) {
-	for addr, waits := range asked {
-		if waits {
-			addrs = append(addrs, addr)
-		}
-	}
-	slices.Sort(addrs)
-	return addrs
-}
-
-// Drop makes a vote's pipelines connect anew, wherever its master is now.
-func (v *Voter) Drop() {
-	v.Mu.Lock()
-	v.State.Drop()
-	v.Mu.Unlock()
-	v.Poke(false)
-}

@@ -1,30 +1,100 @@
 package node
 
 import (
+	"io"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/seal"
+	"github.com/redlock-go/redlock/internal/core/vote"
 )
 
-// A master of a Cluster whose epoch rose was given slots, or was replaced and is back. Only who looked
-// again within a quarantine can tell.
+// A master of a Cluster whose epoch rose was given slots, or was replaced and is back. Only a client that looked
+// again within the lag can tell, and any other connects anew.
 func TestAMasterThatStaysHasItsTermRenewed(t *testing.T) {
-	at := func(d time.Duration) clock.Moment {
-		return clock.Moment{Instant: clock.Instant{Mono: d, Boot: d, Wall: d}}
-	}
 	for gap, stayed := range map[time.Duration]bool{0: true, time.Millisecond: false} {
-		n := NewState(0, "bucket", 0, NewDeployment([]string{"bucket"}, seal.Strict, "lock:", time.Second), time.Second)
-		n.Lag = DeposedFor
-		n.Owned(1, false, at(time.Hour))
+		d := NewDeployment([]string{"bucket"}, seal.Strict, "lock:", time.Second)
+		n := NewState(Config{Kind: Bucket, Name: "bucket", Deployment: d, Timeout: time.Second, Lag: DeposedFor, HeardFor: HeardFor})
+		n.Pipeline.phase = phaseOpen
+		n.Owned(1, false, at(time.Hour), at(time.Hour))
 		n.Stays(1, at(time.Hour), at(time.Hour))
-		next := at(time.Hour + n.Quarantine() + gap)
+		n.termNew = false
+		next := at(time.Hour + n.Lag + gap)
 		n.Stays(2, next, next)
-		require.Equal(t, stayed, n.termNew, "%v more than a quarantine later", gap)
+		require.Equal(t, stayed, n.termNew, "%v more than the lag later", gap)
 		require.Equal(t, stayed, n.term.epoch == 2)
+		require.Equal(t, stayed, n.Pipeline.Serves())
 		require.EqualValues(t, 1, n.term.from, "a seal of the term before is good")
 	}
+}
+
+func TestAnIdleMasterIsNotConfirmed(t *testing.T) {
+	r := newRig(t, Sentinel, far)
+	r.now += time.Hour
+	r.wants(WantNothing)
+	_, wakes := r.l.WakeAt()
+	require.False(t, wakes)
+}
+
+func TestARecentMasterIsConfirmedBesideTheCall(t *testing.T) {
+	for kind, every := range map[Kind]time.Duration{Sentinel: SentinelEvery, Endpoint: ConfirmEvery} {
+		r := newRig(t, kind, far)
+		r.now = r.n.heard.Mono + every - 1
+		r.sendEach(acquire("early"))
+		r.now++
+		r.submit(acquire("due"))
+		r.wants(WantConfirm)
+		r.sends(backend.Acquire, backend.Check)
+		r.sendEach(acquire("while the question is out"))
+
+		require.Empty(t, r.l.Confirmed(io.EOF, r.at()))
+		r.sendEach(acquire("after a question that failed"))
+		for range 4 {
+			require.Equal(t, vote.Granted, r.reply()[0].Answer.Vote)
+		}
+	}
+}
+
+func TestAMasterIsConfirmedBeforeTheCallAfterARest(t *testing.T) {
+	r := newRig(t, Sentinel, far)
+	r.now = r.n.heard.Mono + HeardFor - rigTimeout + 1 // the answer might come too late to count
+	r.submit(acquire("x"))
+	r.wants(WantConfirm)
+	r.wants(WantNothing)
+	r.now += 2 * rigTimeout
+	require.Equal(t, rigTimeout, r.l.Patience(r.at()))
+	r.vouch()
+	require.Empty(t, r.l.Confirmed(nil, r.at()))
+	r.sends(backend.Acquire, backend.Check)
+	require.Equal(t, rigTimeout, r.l.Patience(r.at()), "the node timeout begins anew")
+	require.Equal(t, vote.Granted, r.reply()[0].Answer.Vote)
+}
+
+func TestAMasterThatNobodyConfirmsIsDown(t *testing.T) {
+	for err, want := range map[error]error{nil: ErrUnnamed, io.ErrNoProgress: io.ErrNoProgress} {
+		r := newRig(t, Sentinel, far)
+		r.now += HeardFor
+		r.submit(acquire("x"))
+		r.wants(WantConfirm)
+		results := r.l.Confirmed(err, r.at())
+		require.Len(t, results, 1)
+		require.ErrorIs(t, results[0].Answer.Err, want)
+		r.wants(WantHangUp)
+		require.ErrorIs(t, r.l.Submit(acquire("y"), r.at()).Err, want)
+	}
+}
+
+// A process may end right after a Release. A delete is no vote, so it needs no confirmation.
+func TestAReleaseAfterARestIsSentBeforeTheClose(t *testing.T) {
+	r := newRig(t, Sentinel, far)
+	c := acquire("x")
+	r.sendEach(c)
+	r.reply()
+	r.now += HeardFor
+	r.submit(release(c))
+	r.l.closing = true
+	r.sends(backend.Release)
 }

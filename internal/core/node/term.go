@@ -86,7 +86,7 @@ func (n *State) replacedSince(got seal.Seal, r *backend.Reply) bool {
 // that but who seals them: each new seal has one more than the highest that was seen. So a
 // master to which the address leads back is known to those who have seen its successor.
 func (n *State) countSwitches(r *backend.Reply) {
-	if t, ok := parseTerm(r.Term, r.Seal); n.Endpoint && ok && t.epoch >= n.term.from {
+	if t, ok := parseTerm(r.Term, r.Seal); n.Kind == Endpoint && ok && t.epoch >= n.term.from {
 		n.term.epoch, n.term.from = t.epoch, t.epoch
 	}
 }
@@ -106,16 +106,6 @@ func (n *State) unproven(r *backend.Reply, now clock.Instant) time.Duration {
 	return max(0, n.Quarantine()-age)
 }
 
-// Unproven is the node's, for Check.
-func (v *Voter) Unproven(r *backend.Reply, now clock.Moment) time.Duration {
-	v.Mu.Lock()
-	defer v.Mu.Unlock()
-	if got, _ := seal.Parse(r.Seal); v.State.replacedSince(got, r) {
-		return v.State.Quarantine()
-	}
-	return v.State.unproven(r, now.Instant)
-}
-
 // renewsTerm says that others would find no proof in what stands beside a good seal, as
 // after a restart of the sentinels, or of clients that write none.
 func (n *State) renewsTerm(r *backend.Reply, now clock.Instant) bool {
@@ -131,7 +121,7 @@ func (n *State) renewsTerm(r *backend.Reply, now clock.Instant) bool {
 // rise, so a higher one is of a client that knows more. Ours in its place would make that client
 // begin a quarantine, again and again. Sentinels may count anew, so there ours holds.
 func (n *State) renewedEpoch(term, seal string) int64 {
-	if t, ok := parseTerm(term, seal); ok && !n.Group {
+	if t, ok := parseTerm(term, seal); ok && !n.IsGroup() {
 		return max(t.epoch, n.term.epoch)
 	}
 	return n.term.epoch
@@ -154,13 +144,6 @@ func (n *State) SealOf(s seal.Spec, at time.Duration, replid string) string {
 	f := strings.SplitN(s.Text(at, replid), "|", 6)
 	f[5] = "+" + f[5]
 	return strings.Join(f, "|")
-}
-
-// SealOf is the node's, for who writes seals around its pipelines.
-func (v *Voter) SealOf(s seal.Spec, at time.Duration, replid string) string {
-	v.Mu.Lock()
-	defer v.Mu.Unlock()
-	return v.State.SealOf(s, at, replid)
 }
 
 // Complete adds the term to a call that was made for any node.

@@ -18,27 +18,26 @@ import (
 func TestAClusterTermNeverGoesBack(t *testing.T) {
 	for _, c := range []struct {
 		name      string
-		group     bool
+		kind      Kind
 		own, want int64
 	}{
-		{"behind", false, 3, 7},
-		{"ahead", false, 9, 9},
-		{"sentinels that count anew", true, 3, 3},
+		{"behind", Bucket, 3, 7},
+		{"ahead", Bucket, 9, 9},
+		{"sentinels that count anew", Sentinel, 3, 3},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			d := NewDeployment([]string{"a"}, seal.Strict, "lock:", time.Second)
 			d.Want()
-			n := NewState(0, "a", 0, d, time.Second)
-			n.Lag, n.Group = DeposedFor, c.group
+			n := NewState(Config{Kind: c.kind, Name: "a", Deployment: d, Timeout: time.Second, Lag: DeposedFor, HeardFor: HeardFor})
 			now := clock.Moment{Instant: clock.Instant{Mono: time.Hour, Boot: time.Hour, Wall: time.Hour}}
-			n.Owned(c.own, false, now)
+			n.Owned(c.own, false, now, now)
 			text := n.SealOf(n.Spec(), time.Second, "id")
 			stands := &backend.Reply{Seal: text, Term: TermFormat + "|7|0|" + text}
 			n.sealText, n.sealTerm, n.sealYoung = stands.Seal, stands.Term, true
 
 			require.Equal(t, c.want != 7, n.renewsTerm(stands, now.Instant))
-			call, ok := n.sealCall(now) // the end of a quarantine is written in any case
-			require.True(t, ok)
+			require.True(t, n.wantsSeal(now), "the end of a quarantine is written in any case")
+			call := n.beginSeal(now)
 			written, ok := parseTerm(call.Term, call.Value)
 			require.True(t, ok)
 			require.Equal(t, c.want, written.epoch)
@@ -49,18 +48,19 @@ func TestAClusterTermNeverGoesBack(t *testing.T) {
 // The word of a majority serves for half of the time that the successor's
 // quarantine is the longer by, at the send and at the check behind it.
 func TestSentinelsWordEnds(t *testing.T) {
-	n := NewState(0, "n", 0, NewDeployment([]string{"n"}, seal.Strict, "lock:", time.Second), time.Second)
-	n.Group, n.Heard = true, clock.Instant{Mono: 5 * time.Second, Boot: 5 * time.Second, Wall: 5 * time.Second}
-	l := n.Pipelines[0]
-	l.Phase, l.Queue = PhaseOpen, []*Call{{Op: backend.Acquire, Token: &Token{}}}
-	l.SentAt, l.Checked = n.Heard, n.Heard
 	for after, over := range map[time.Duration]bool{0: false, HeardFor: false, HeardFor + 1: true, time.Hour: true} {
-		at := 5*time.Second + after
-		now := clock.Moment{Instant: clock.Instant{Mono: at, Boot: at, Wall: at}}
-		require.Equal(t, over, l.Outdated(now), after)
-		s := n.Assess(&backend.Reply{Code: backend.OK, Master: true, Replid: "r"}, now)
-		require.Equal(t, over, errors.Is(s.Err, ErrUnnamed), after)
-		require.Equal(t, over, s.Drop, after)
+		r := newRig(t, Sentinel, near)
+		r.vouch()
+		r.now += after
+		require.Equal(t, over, r.n.Unheard(r.at()), after)
+		s := r.n.assess(&backend.Reply{Code: backend.OK, Master: true, Replid: "r"}, r.at())
+		require.Equal(t, over, errors.Is(s.err, ErrUnnamed), after)
+		require.Equal(t, over, s.drop, after)
+		if over {
+			r.submit(probe())
+			r.wants(WantConfirm)
+			r.wants(WantNothing)
+		}
 	}
 	require.Less(t, HeardFor, DeposedFor)
 }
@@ -69,19 +69,20 @@ func TestSentinelsWordEnds(t *testing.T) {
 // in force, so they have to be asked. It cannot vouch for that itself.
 func TestAnOldMasterWantsTheOthersAsked(t *testing.T) {
 	w := NewDeployment([]string{"a", "b"}, seal.Strict, "lock:", time.Second)
-	w.Wanted.Store(true)
-	n, other := NewState(0, "a", 0, w, time.Second), NewState(1, "b", 0, w, time.Second)
-	other.Shows(seal.Ours, false, false)
-	n.Lag, n.Asked = DeposedFor, time.Minute
-	n.Owned(3, false, clock.Moment{})
+	w.wanted.Store(true)
+	n := NewState(Config{Name: "a", Deployment: w, Timeout: time.Second})
+	other := NewState(Config{Index: 1, Place: 1, Name: "b", Deployment: w, Timeout: time.Second})
+	other.shows(seal.Ours, false, false)
+	n.Lag, n.asked = DeposedFor, time.Minute
+	n.Owned(3, false, clock.Moment{}, clock.Moment{})
 	text := n.SealOf(n.Spec(), 0, "replid")
 	r := backend.Reply{Code: backend.OK, Master: true, Replid: "replid", Seal: text, Term: TermFormat + "|2|0|" + text}
-	require.True(t, n.Assess(&r, clock.Moment{}).Quarantined)
-	require.True(t, w.LooksAt(1), "nobody would ask the other one")
+	require.True(t, n.assess(&r, clock.Moment{}).quarantined)
+	require.True(t, w.looksAt(1), "nobody would ask the other one")
 	require.False(t, w.MaySeal())
-	other.Silent(clock.Instant{Mono: 2 * time.Minute})
+	other.silent(clock.Instant{Mono: 2 * time.Minute})
 	require.False(t, w.MaySeal(), "the old master does not know whether its list was replaced")
-	other.Asked = 3 * time.Minute
-	other.Shows(seal.Ours, false, false)
+	other.asked = 3 * time.Minute
+	other.shows(seal.Ours, false, false)
 	require.True(t, w.MaySeal())
 }

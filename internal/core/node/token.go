@@ -9,7 +9,6 @@ import (
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
-	"github.com/redlock-go/redlock/internal/core/vote"
 )
 
 // Token is one token's life on the nodes: from the first SET that bears it to
@@ -44,9 +43,6 @@ type Token struct {
 	// pipeline is not sent any more, since one of this round stands behind it.
 	Newest atomic.Uint32
 
-	// Pipeline has, per node, one more than the index of the pipeline that the token's calls
-	// take there; 0 until the first one. Entry i is guarded by node i.
-	Pipeline []uint8
 	// Sent has, per node, whether an acquire or extend ever went out. Entry i
 	// is guarded by node i.
 	Sent []bool
@@ -84,52 +80,6 @@ func (t *Token) keepFor(now time.Duration) time.Duration {
 	return max(0, clock.CeilMillis(t.KeptTo-now))
 }
 
-// OpRecheck is a release that was answered Gone and waits for a closing check,
-// to tell a node that forgot from one that gave the lock to somebody else. It
-// exists only inside a pipeline.
-const OpRecheck backend.Op = 255
-
-// OpFit asks whether the node votes. It rides on the closing check, too, and does not wait for
-// a node that is down.
-const OpFit backend.Op = 254
-
-// Call is one request on its way through a pipeline. One with a Token says what to do
-// with it, and the pipeline fills in the keys when it builds the batch; any other one
-// brings what is to be sent in Own.
-type Call struct {
-	Op    backend.Op
-	Node  int32
-	Seq   uint32 // the caller's round, handed back with the answer
-	Token *Token
-	TTL   time.Duration // Acquire and Extend with a Token
-	Own   *backend.Call // calls without a token
-	Sink  Sink          // nil: nobody wants the answer
-	set   *CallSet      // whose it is; nil for a call by itself
-
-	retried bool // it had its second chance: a connection that broke, an extend that was Stale
-	Patient bool // the caller has nothing better to ask: wait for a probe instead of failing fast
-	Undo    bool // a release of an attempt that failed: needed only where something was sent
-}
-
-// Sink gets the answers to calls. It must not block. a and its reply are valid
-// during the call only.
-type Sink interface {
-	Answered(c *Call, a *Answer)
-}
-
-// Answer is what became of a call.
-type Answer struct {
-	Code        backend.Code   // None: unknown, or never sent
-	Vote        vote.Vote      // acquires only
-	Err         error          // why it failed, or why it does not count
-	Left        time.Duration  // how long the node is quarantined yet, or zero
-	Quarantined bool           // the node is in quarantine
-	foreign     bool           // the node has a foreign seal: nothing it says counts
-	Clock       int64          // its TIME − our monotonic clock, µs; of acquires with a fence
-	Server      string         // the run_id of a Cluster's master; "" for a server of its own
-	Reply       *backend.Reply // what the node said; nil when it said nothing
-}
-
 // NewID is a random UUID. Unlike uuid.NewString it reads crypto/rand here, where TestInterleavings
 // can seed it: a waiter's name takes part in deciding a split vote.
 func NewID() string {
@@ -138,4 +88,33 @@ func NewID() string {
 	u[6] = u[6]&0x0f | 0x40 // version 4
 	u[8] = u[8]&0x3f | 0x80 // RFC 9562
 	return u.String()
+}
+
+// QueueEntry is what an attempt says of its place in a queue.
+type QueueEntry struct {
+	Key    string // of the counter of tickets
+	Who    string
+	Ticket int64 // 0: it wants no entry
+	Lease  time.Duration
+	Counts time.Duration // how long the counter lives after this try
+	Places int
+	Sent   []bool // whether it ever went out, per node; guarded by the node
+}
+
+// call is the part of an acquire that is about the queue.
+func (p *QueueEntry) call(t *Token) backend.Queue {
+	return backend.Queue{
+		QueueKey: t.QueueKey, EndsKey: t.EndsKey, TicketKey: p.Key, Who: p.Who, Ticket: p.Ticket,
+		Lease: p.Lease, TicketTTL: p.Counts, Places: p.Places,
+	}
+}
+
+// leaveCall takes the entry of a waiter away, and lets the next one have what was kept
+// for it: a release may have kept the name on a node where who has won it since came
+// too early. Where the lock is somebody's, nothing else happens.
+func leaveCall(t *Token) backend.Call {
+	return backend.Call{
+		Op: backend.Leave, Key: t.Key, WakeKey: t.WakeKey,
+		Queue: backend.Queue{QueueKey: t.QueueKey, EndsKey: t.EndsKey, Who: t.InQueue.Who},
+	}
 }

@@ -1,7 +1,7 @@
 package node
 
 import (
-	"errors"
+	"context"
 	"runtime"
 	"sync"
 	"sync/atomic"
@@ -13,375 +13,374 @@ import (
 	"github.com/redlock-go/redlock/internal/core/vote"
 )
 
-// This file is the shell around a node's pipelines: it guards the state machine,
-// runs what it wants on real connections, and hands out the answers. A pipeline has
-// one goroutine, started with its first call and ended by Close.
+// This file is the shell around a node's state machines: it guards them, does what the pipeline wants on a real
+// connection, and hands out the answers. One goroutine at a time drives the pipeline: it dials and sends. On a near
+// link it also reads the replies, and on any other a second goroutine does, while batches are in flight.
 
-// WideLink is the round trip from which a node gets more than one pipeline: below
-// it one pipeline at a time is the fastest, above it calls would queue for the
-// length of somebody else's trip.
-const (
-	WideLink     = 300 * time.Microsecond
-	maxPipelines = 8
-)
-
-// Voter is a node and its pipelines, at work.
+// Voter is a node at work. It is safe for concurrent use.
 type Voter struct {
-	Mu        sync.Mutex // guards the State, with its pipelines
-	State     *State
-	Dialer    backend.Dialer
-	Clock     clock.Source
-	Pipelines []*runner   // one for each pipeline of the State, in the same order
-	Open      atomic.Bool // some pipeline serves
-	needs     atomic.Bool // a bucket that wants a seal
-	Closed    bool
+	dialer  backend.Dialer
+	clock   clock.Source
+	watcher Watcher
+	buckets *buckets // of a Cluster's vote; nil for any other node
 
-	OnNote  func(*Voter, Note) // a node went down or came back
-	OnAsked func()             // the last node was asked for its seal
-	OnNeed  func()             // a bucket wants a seal; nil for a server of its own
-	Buckets *Buckets           // a vote of a Cluster: its buckets; nil for a server of its own
-	wg      sync.WaitGroup
-	done    chan struct{}
+	serves    atomic.Bool // the pipeline does
+	needsSeal atomic.Bool
+
+	ctx    context.Context // of dials and questions; it ends with Close
+	cancel context.CancelFunc
+	kick   chan struct{} // hands the pipeline, with driven set, to the driver's goroutine
+	wg     sync.WaitGroup
+
+	mu        sync.Mutex // guards the rest, but for the state's Config
+	state     *State
+	conn      backend.Conn // nil without
+	started   bool         // the driver's goroutine is there
+	driven    bool         // somebody asks the pipeline what it wants, or is about to
+	unread    int          // batches that were left to the receiver's goroutine
+	receiving bool         // that goroutine is there
+	busy      bool         // the last batch had several calls: more are on their way
 }
 
-// NewVoter is a node with one pipeline, which connects with the first call.
-func NewVoter(n *State, d backend.Dialer, clock clock.Source) *Voter {
-	v := &Voter{State: n, Dialer: d, Clock: clock, done: make(chan struct{})}
-	v.Pipelines = []*runner{NewRunner(v, n.Pipelines[0])}
+// Watcher is told what happens to a node. No mutex of the node is held then.
+type Watcher struct {
+	Noted     func(*Voter, Note) // the node went down or came back, or there is something to warn of
+	Asked     func()             // the last node was asked for its seal
+	NeedsSeal func()             // the node wants a seal; may be nil
+}
+
+// Follower is the Dialer of a node that is not [Plain].
+type Follower interface {
+	// Confirm finds out which server has the vote, and tells the Voter by Vouched, Stays or Drop.
+	Confirm(ctx context.Context, timeout time.Duration) error
+	// Retired asks an old master whether it is no master any more, or is the one that votes now.
+	Retired(ctx context.Context, old OldMaster, timeout time.Duration) bool
+}
+
+// sharedConn is a Conn that other nodes use, too.
+type sharedConn interface{ Greeting() *Greeting }
+
+// NewVoter returns a node that connects with its first call.
+func NewVoter(c Config, d backend.Dialer, source clock.Source, w Watcher) *Voter {
+	v := &Voter{state: NewState(c), dialer: d, clock: source, watcher: w, kick: make(chan struct{}, 1)}
+	v.ctx, v.cancel = context.WithCancel(context.Background())
 	return v
 }
 
-// runner runs one pipeline.
-type runner struct {
-	v       *Voter
-	L       *Pipeline
-	Conn    backend.Conn
-	Running bool          // somebody is about to ask the pipeline what it wants, or does it
-	Started bool          // the goroutine is there
-	busy    bool          // the last batch had several calls: more are on their way
-	replied bool          // its batch is back, and it is handing out the answers
-	kick    chan struct{} // hands the pipeline, with running set, to the goroutine
-	results []result
-}
-
-// NewRunner is one that waits for its pipeline to want something.
-func NewRunner(v *Voter, l *Pipeline) *runner {
-	return &runner{v: v, L: l, kick: make(chan struct{}, 1)}
-}
-
-// Submit hands a call to its pipeline. With inline set the caller's own goroutine
-// runs the batch when the pipeline is idle and connected, which saves two switches
-// where there is no other node to wait for.
+// Submit hands a call to the pipeline. With inline set the caller's own goroutine runs the batch if the node is near
+// and idle, which saves two switches where there is no other node to wait for.
 func (v *Voter) Submit(c *Call, now clock.Moment, inline bool) {
-	if v.Buckets != nil {
-		v.Buckets.submit(c, now, inline)
+	if v.buckets != nil {
+		v.buckets.submit(c, now, inline)
 		return
 	}
-	v.Mu.Lock()
-	if v.Closed {
-		v.Mu.Unlock()
-		deliver(c, &Answer{Vote: vote.Failed, Err: diag.ErrClosed})
-		return
-	}
-	r := v.Pick(c)
-	a := r.L.Submit(c, now)
-	// Whoever runs the pipeline sees the call before it stops, and one that did not take it
-	// knows itself when to go on.
-	start := !r.Running && (a == nil || !r.Started)
-	if start {
-		inline = inline && a == nil && r.L.Phase == PhaseOpen && !r.busy && v.State.RTT.Least() <= WideLink
-		r.occupy()
-	}
-	v.Mu.Unlock()
+	a, drives, inline := v.enqueue(c, now, inline)
 	if a != nil {
 		deliver(c, a)
 	}
 	switch {
-	case !start:
 	case inline:
-		r.runHere()
-	default:
-		r.hand()
+		v.driveHere()
+	case drives:
+		v.kick <- struct{}{}
 	}
-	v.need()
+	v.tellNeed()
 }
 
-// Pick chooses the pipeline of a call. A token keeps, per node, the pipeline that it
-// was first given, so that a release never overtakes its acquire. Those who come to
-// wait and those who go take the first, for the same reason, and so do claims.
-func (v *Voter) Pick(c *Call) *runner {
-	var kept *uint8
-	if c.Op == backend.Register || c.Op == backend.Unregister || c.Op == backend.Claim {
-		return v.Pipelines[0]
+// enqueue gives a call to the pipeline, which may answer it at once. It returns whether the caller has to get the
+// pipeline driven, and whether it may do that itself.
+func (v *Voter) enqueue(c *Call, now clock.Moment, inline bool) (a *Answer, drives, here bool) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	l := &v.state.Pipeline
+	if l.closing {
+		return &Answer{Vote: vote.Failed, Err: diag.ErrClosed}, false, false
 	}
-	if c.Token != nil {
-		kept = &c.Token.Pipeline[v.State.Index]
-		if *kept != 0 {
-			return v.Pipelines[*kept-1]
-		}
+	if a = l.Submit(c, now); a != nil {
+		return a, false, false
 	}
-	best := v.Pipelines[0]
-	if v.State.RTT.Least() > WideLink {
-		for _, r := range v.Pipelines[1:] {
-			if best.load() == 0 {
-				break
-			}
-			if r.load() < best.load() {
-				best = r
-			}
-		}
-		if best.load() > 0 && len(v.Pipelines) < maxPipelines && best.L.Phase == PhaseOpen {
-			l := &Pipeline{N: v.State, Id: uint8(len(v.Pipelines))}
-			v.State.Pipelines = append(v.State.Pipelines, l)
-			best = NewRunner(v, l)
-			v.Pipelines = append(v.Pipelines, best)
-		}
-	}
-	if kept != nil {
-		*kept = best.L.Id + 1
-	}
-	return best
+	drives = v.claim()
+	return nil, drives, drives && inline && l.Serves() && !v.busy && !v.receiving && l.isNear()
 }
 
-// load is how busy a pipeline is.
-func (r *runner) load() int {
-	n := len(r.L.Queue)
-	if r.Running && !r.replied { // a caller who asks again at once needs no new connection
-		n++
+// claim takes the pipeline, unless somebody drives it: that one looks at it again before it stops. The mutex is held.
+func (v *Voter) claim() bool {
+	if v.driven {
+		return false
 	}
-	return n
+	if v.driven = true; !v.started {
+		v.started = true
+		v.wg.Go(v.work)
+	}
+	return true
 }
 
-// occupy marks an idle pipeline as running, and starts its goroutine with the first
-// call. The mutex is held.
-func (r *runner) occupy() {
-	r.Running = true
-	if !r.Started {
-		r.Started = true
-		r.v.wg.Go(r.work)
+// change runs f under the mutex, and lets the pipeline look again at what it wants.
+func (v *Voter) change(f func(l *Pipeline)) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	l := &v.state.Pipeline
+	f(l)
+	if (v.started || l.probe && !l.closing) && v.claim() {
+		v.kick <- struct{}{} // it never blocks: there is one for each claim
 	}
 }
 
-// hand gives the pipeline, marked as running, to its goroutine. It never blocks:
-// there is one token for one running.
-func (r *runner) hand() { r.kick <- struct{}{} }
-
-// Poke makes the pipelines look again at what they want: another node was asked, a
-// probe is due at once.
-func (v *Voter) Poke(probe bool) {
-	v.Mu.Lock()
-	var idle []*runner
-	for _, r := range v.Pipelines {
-		if probe && (r.L.Phase == phaseDown || r.L.Phase == phaseCold) {
-			r.L.probe = true
-		}
-		if !r.Running && !v.Closed && (r.Started || probe) {
-			r.occupy()
-			idle = append(idle, r)
-		}
-	}
-	v.Mu.Unlock()
-	for _, r := range idle {
-		r.hand()
-	}
-}
-
-// work is the pipeline's goroutine.
-func (r *runner) work() {
-	timer := time.NewTimer(time.Hour)
+// work is the driver's goroutine. It lives until Close.
+func (v *Voter) work() {
+	timer := time.NewTimer(clock.Longest)
 	defer timer.Stop()
 	for {
 		select {
-		case <-r.kick:
+		case <-v.kick:
 		case <-timer.C:
-			if !r.take() {
-				continue
-			}
-		case <-r.v.done:
-			r.drain()
-			return
+			v.Poke()
+			continue
 		}
-		wake, ok := r.Run(false)
-		if r.idle() {
+		wake := v.drive(false)
+		if v.finish() {
 			return
-		}
-		if !ok {
-			wake = time.Hour
 		}
 		timer.Reset(wake)
 	}
 }
 
-// idle ends the goroutine of a pipeline that was closed because nobody needs it; the next call
-// starts another one.
-func (r *runner) idle() bool {
-	r.v.Mu.Lock()
-	defer r.v.Mu.Unlock()
-	if r.Running || r.L.Phase != phaseCold || r.L.Id == 0 || r.v.Closed {
-		return false
-	}
-	r.Started = false
-	return true
-}
-
-// take marks an idle pipeline as running.
-func (r *runner) take() bool {
-	r.v.Mu.Lock()
-	defer r.v.Mu.Unlock()
-	if r.Running {
-		return false
-	}
-	r.Running = true
-	return true
-}
-
-// runHere runs the pipeline in a caller's goroutine. A log handler of the caller's that panics
-// there, and is recovered from, leaves the pipeline to its own goroutine.
-func (r *runner) runHere() {
+// driveHere drives the pipeline in a caller's goroutine. A log handler of the caller's that panics there, and is
+// recovered from, leaves the pipeline to the driver's goroutine.
+func (v *Voter) driveHere() {
 	over := false
 	defer func() {
 		if !over {
-			r.hand()
+			v.kick <- struct{}{}
 		}
 	}()
-	r.Run(true)
+	v.drive(true)
 	over = true
 }
 
-// Run does what the pipeline wants until it wants nothing, and says when it may
-// want something again. With inline set it stops after one batch and hands the
-// rest to the goroutine.
-func (r *runner) Run(inline bool) (wake time.Duration, ok bool) {
-	v, l := r.v, r.L
-	for sent := false; ; {
-		if r.gathers() {
+// drive does what the pipeline wants until it wants nothing, and returns when it may want something again. With
+// inline set it stops after one step, and leaves the rest to the driver's goroutine.
+func (v *Voter) drive(inline bool) (wake time.Duration) {
+	for stepped := false; ; stepped = true {
+		t := v.nextTurn(inline, stepped)
+		deliverAll(t.Cancelled)
+		switch {
+		case t.leaves:
+			v.kick <- struct{}{}
+			return 0
+		case t.Want == WantDial:
+			v.dial()
+		case t.Want == WantSend:
+			v.send(t.conn, t.Batch, t.reads)
+		case t.Want == WantHangUp:
+			t.conn.Close()
+		case t.idle:
+			return t.wake
+		}
+		if t.gathers && !inline {
 			runtime.Gosched()
-		}
-		v.Mu.Lock()
-		r.replied = false
-		now := clock.Quick(v.Clock)
-		if inline && sent {
-			if len(l.Queue) > 0 || l.Phase != PhaseOpen || l.HangUp {
-				v.Mu.Unlock()
-				r.hand()
-				return 0, false
-			}
-		}
-		w, dropped := l.Next(now)
-		if w == WantNothing {
-			r.Running = false
-			closed := v.Closed
-			at, later := l.WakeAt()
-			v.Mu.Unlock()
-			v.cancelled(dropped)
-			if closed && inline {
-				r.hand() // drain may be waiting for the pipeline; its own goroutine is not in there yet
-			}
-			return max(at-now.Mono, 0), later
-		}
-		v.Mu.Unlock()
-		v.cancelled(dropped)
-		switch w {
-		case WantDial:
-			r.dial()
-		case WantSend:
-			r.send()
-			sent = true
-		case WantHangUp:
-			r.hangUp()
 		}
 	}
 }
 
-// enoughCalls are worth a round trip of their own.
-const enoughCalls = 8
+// turn is a step of the pipeline, with what the driver needs to take it.
+type turn struct {
+	Step
+	conn    backend.Conn
+	reads   bool          // WantSend: the driver reads the replies itself
+	gathers bool          // WantSend: other goroutines go first after it
+	leaves  bool          // the driver's goroutine has to go on
+	idle    bool          // nobody drives the pipeline any more…
+	wake    time.Duration // …until a call comes, or this time has passed
+}
 
-// gathers says whether those whom the last batch answered go first: they are about to ask again, and
-// make one full batch of what were two. An only node would be idle meanwhile, so it gets what there is.
-func (r *runner) gathers() bool {
-	if !r.busy || r.v.State.Deployment.N > 1 {
-		return r.busy
+// nextTurn asks the pipeline what it wants. A caller who drives inline, and has stepped, takes no further step.
+func (v *Voter) nextTurn(inline, stepped bool) (t turn) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	l, now := &v.state.Pipeline, clock.Quick(v.clock)
+	if !inline || !stepped {
+		t.Step, t.conn = l.Next(now), v.conn
 	}
-	r.v.Mu.Lock()
-	defer r.v.Mu.Unlock()
-	return len(r.L.Queue) < enoughCalls
+	switch t.Want {
+	case WantSend:
+		t.reads = !v.receiving && (l.isNear() || t.Batch.greets)
+		v.busy = len(t.Batch.Out) > 1
+		t.gathers = v.busy
+	case WantHangUp:
+		v.conn = nil
+		v.serves.Store(false)
+	case WantConfirm:
+		v.wg.Go(v.confirm)
+	case WantNothing:
+		if t.leaves = inline && l.hasWork(now); t.leaves {
+			break
+		}
+		v.driven, t.idle, t.wake = false, true, clock.Longest
+		if at, ok := l.WakeAt(); ok {
+			t.wake = at - now.Mono
+		}
+	case WantDial:
+	}
+	return t
 }
 
 // dial connects the pipeline.
-func (r *runner) dial() {
-	v := r.v
-	conn, err := v.Dialer.Dial(v.State.Timeout)
-	if sole, ok := conn.(backend.Sole); ok && err == nil && v.State.Deployment.N == 1 {
+func (v *Voter) dial() {
+	conn, err := v.dialer.Dial(v.ctx, v.state.Timeout)
+	if sole, ok := conn.(backend.Sole); ok && err == nil && v.state.Deployment.N == 1 {
 		sole.SetSole()
 	}
-	v.Mu.Lock()
-	r.Conn = conn
-	failed := r.L.Dialled(err, clock.Quick(v.Clock))
-	a := Answer{Vote: v.State.failVote(r.L.failure), Err: r.L.failure}
-	notes, asked := v.takeNotes()
-	v.Mu.Unlock()
-	for _, c := range failed {
-		deliver(c, &a)
+	var greeting *Greeting
+	if shared, ok := conn.(sharedConn); ok && err == nil {
+		greeting = shared.Greeting()
 	}
-	v.tell(notes, asked)
-}
-
-// send runs the pipeline's batch.
-func (r *runner) send() {
-	v, l := r.v, r.L
-	r.busy = len(l.Out) > 1
-	err := r.Conn.Do(l.Calls, l.Replies)
-	if err != nil {
-		r.hangUp()
-	}
-	v.Mu.Lock()
-	r.results = l.Replied(err, clock.Quick(v.Clock), r.results[:0])
-	r.replied = err == nil
-	notes, asked := v.takeNotes()
-	v.Mu.Unlock()
-	for i := range r.results {
-		deliver(r.results[i].C, &r.results[i].A)
-	}
-	clear(r.results)
-	v.tell(notes, asked)
-}
-
-// hangUp ends the connection.
-func (r *runner) hangUp() {
-	if r.Conn != nil {
-		r.Conn.Close()
-		r.Conn = nil
-	}
-}
-
-// cancelled answers the calls that needed no sending any more.
-func (v *Voter) cancelled(calls []*Call) {
-	for _, c := range calls {
-		a := Answer{Vote: vote.Failed, Err: ErrCancelled}
-		switch c.Op {
-		case backend.Release:
-			a = Answer{Code: backend.Gone}
-		case backend.Acquire:
-			v.Mu.Lock()
-			if q := v.State.Abstains(clock.Quick(v.Clock)); q != nil {
-				a = *q
-			}
-			v.Mu.Unlock()
+	v.update(func(l *Pipeline, now clock.Moment) []Result {
+		if v.conn = conn; l.closing {
+			return nil // an aborted dial says nothing of the node
 		}
-		deliver(c, &a)
+		return l.Dialled(err, greeting, now)
+	})
+}
+
+// send sends a batch, and reads its replies or leaves that to the receiver's goroutine.
+func (v *Voter) send(conn backend.Conn, b *Batch, reads bool) {
+	conn.Send(b.Calls)
+	if reads {
+		v.receive(conn, b)
+		return
+	}
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if v.unread++; !v.receiving {
+		v.receiving = true
+		v.wg.Go(v.receiveAll)
 	}
 }
 
-// deliver hands an answer to whoever wants it. The call is another's then.
-func deliver(c *Call, a *Answer) {
-	if c.Sink != nil {
-		c.Sink.Answered(c, a)
-	}
-	if c.set != nil {
-		c.set.Done(1)
+// receiveAll is the receiver's goroutine. It lives while batches are in flight.
+func (v *Voter) receiveAll() {
+	for conn, b := v.nextUnread(); b != nil; conn, b = v.nextUnread() {
+		v.receive(conn, b)
 	}
 }
 
-// ErrCancelled is a call that was not sent because its attempt or lease was
-// over by then.
-var ErrCancelled = errors.New("not sent: the attempt was over")
+// nextUnread returns the oldest batch in flight, or nil and ends the receiver. It gets the pipeline driven where the
+// last replies may have made it want something.
+func (v *Voter) nextUnread() (backend.Conn, *Batch) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	l := &v.state.Pipeline
+	if (v.unread == 0 || l.hasWork(clock.Quick(v.clock))) && v.claim() {
+		v.kick <- struct{}{}
+	}
+	if v.unread == 0 {
+		v.receiving = false
+		return nil, nil
+	}
+	v.unread--
+	return v.conn, l.out[0]
+}
+
+// receive reads the replies to the oldest batch, and hands out the answers.
+func (v *Voter) receive(conn backend.Conn, b *Batch) {
+	err := conn.Receive(b.Calls, b.Replies)
+	v.update(func(l *Pipeline, now clock.Moment) []Result { return l.Replied(err, now) })
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.state.Pipeline.recycle(b)
+}
+
+// update runs f under the mutex, delivers the results that it returns, and tells the watcher what has happened.
+func (v *Voter) update(f func(l *Pipeline, now clock.Moment) []Result) {
+	v.mu.Lock()
+	n := v.state
+	results := f(&n.Pipeline, clock.Quick(v.clock))
+	notes, asked := n.TakeNotes()
+	closing := n.Pipeline.closing
+	v.serves.Store(n.Pipeline.phase == phaseOpen)
+	v.needsSeal.Store(n.needSeal)
+	v.mu.Unlock()
+	deliverAll(results)
+	for _, note := range notes {
+		switch {
+		case closing:
+		case note.Old:
+			v.inquire()
+		default:
+			v.watcher.Noted(v, note)
+		}
+	}
+	if asked {
+		v.watcher.Asked()
+	}
+	v.tellNeed()
+}
+
+func (v *Voter) tellNeed() {
+	if v.watcher.NeedsSeal != nil && v.needsSeal.Load() {
+		v.watcher.NeedsSeal()
+	}
+}
+
+// confirm asks which server has the vote.
+func (v *Voter) confirm() {
+	err := v.dialer.(Follower).Confirm(v.ctx, v.state.Timeout)
+	v.update(func(l *Pipeline, now clock.Moment) []Result { return l.Confirmed(err, now) })
+	v.Poke()
+}
+
+// inquire asks the old masters, unless they were asked less than a second ago.
+func (v *Voter) inquire() {
+	d, ok := v.dialer.(Follower)
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if !ok || v.state.Pipeline.closing {
+		return
+	}
+	for _, old := range v.state.Before.Due(clock.Quick(v.clock).Instant) {
+		v.wg.Go(func() {
+			retired := d.Retired(v.ctx, old, v.state.Timeout)
+			v.mu.Lock()
+			defer v.mu.Unlock()
+			v.state.Before.Heard(old, retired)
+		})
+	}
+}
+
+// Close ends the connection and waits for that. Calls that wait for a connection that works are still sent, so that a
+// process which ends right after a failed attempt or a Release leaves nothing behind. Connecting is aborted.
+func (v *Voter) Close() {
+	var greeting backend.Conn
+	v.change(func(l *Pipeline) {
+		if l.closing = true; l.phase == phaseGreeting {
+			greeting = v.conn
+		}
+	})
+	v.cancel()
+	if greeting != nil {
+		greeting.Close()
+	}
+	v.wg.Wait()
+}
+
+// finish ends the connection of a Voter that was closed, once nothing is left to send or to receive, and returns
+// whether it did. The pipeline stays claimed for good.
+func (v *Voter) finish() bool {
+	v.mu.Lock()
+	l := &v.state.Pipeline
+	if !l.closing || v.driven || v.receiving {
+		v.mu.Unlock()
+		return false
+	}
+	left, conn := l.queue, v.conn
+	v.driven, l.queue, v.conn = true, nil, nil
+	v.mu.Unlock()
+	for _, c := range left {
+		deliver(c, &Answer{Vote: vote.Failed, Err: diag.ErrClosed})
+	}
+	if conn != nil {
+		conn.Close()
+	}
+	return true
+}

@@ -1,63 +1,233 @@
 package node
 
 import (
+	"context"
+	"fmt"
+	"sync"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/seal"
+	"github.com/redlock-go/redlock/internal/core/vote"
+	"github.com/redlock-go/redlock/internal/memnode"
 )
 
-// soleConn is its own dialer, and remembers what it was told.
-type soleConn struct {
-	backend.Conn
+// shell is a Voter over a node in memory. It is the Voter's dialer, and counts what happens to the connections.
+type shell struct {
 	backend.Dialer
-	sole bool
+	v                 *Voter
+	mem               *memnode.Node
+	answers           chan Answer
+	dials, open, sole atomic.Int32
 }
 
-func (c *soleConn) Dial(time.Duration) (backend.Conn, error) { return c, nil }
-func (c *soleConn) SetSole()                                 { c.sole = true }
-func (*soleConn) Do([]backend.Call, []backend.Reply) error   { return nil }
+type shellConn struct {
+	backend.Conn
+	s    *shell
+	once sync.Once
+}
+
+func (s *shell) Dial(ctx context.Context, timeout time.Duration) (backend.Conn, error) {
+	s.dials.Add(1)
+	conn, err := s.Dialer.Dial(ctx, timeout)
+	if err != nil {
+		return nil, err
+	}
+	s.open.Add(1)
+	return &shellConn{Conn: conn, s: s}, nil
+}
+
+func (c *shellConn) SetSole() { c.s.sole.Add(1) }
+
+func (c *shellConn) Close() {
+	c.once.Do(func() { c.s.open.Add(-1) })
+	c.Conn.Close()
+}
+
+// newShell returns a shell whose Voter is not connected yet. With names the deployment has those nodes.
+func newShell(t *testing.T, trip time.Duration, names ...string) *shell {
+	mem := memnode.New("a", nil)
+	mem.Delay(trip)
+	s, c := &shell{Dialer: mem.Dialer(), mem: mem, answers: make(chan Answer, 100)}, sealedConfig(mem, Plain)
+	if names != nil {
+		c.Deployment = NewDeployment(names, seal.Strict, "lock:", time.Minute)
+	}
+	s.v = NewVoter(c, s, clock.System(), Watcher{Noted: func(*Voter, Note) {}, Asked: func() {}})
+	t.Cleanup(s.v.Close)
+	return s
+}
 
 // answered is a Sink.
-type answered func()
+type answered func(*Answer)
 
-func (f answered) Answered(*Call, *Answer) { f() }
+func (f answered) Answered(_ *Call, a *Answer) { f(a) }
 
-// A caller may ask again before the pipeline that answered it has come to rest.
-func TestWhoWasJustAnsweredNeedsNoNewConnection(t *testing.T) {
-	n := NewState(0, "a", 0, NewDeployment([]string{"a"}, seal.Strict, "lock:", time.Second), time.Second)
-	v := NewVoter(n, nil, clock.System())
-	v.OnNote = func(*Voter, Note) {}
-	r, now := v.Pipelines[0], clock.Quick(v.Clock)
-	r.Conn, r.Running, r.L.Phase, r.L.Checked = &soleConn{}, true, PhaseOpen, now.Instant
-	var next *runner
-	r.L.Submit(&Call{Op: backend.Probe, Own: &backend.Call{Op: backend.Probe}, Sink: answered(func() {
-		n.RTT = RoundTrip{current: 2 * WideLink}
-		next = v.Pick(&Call{Op: backend.Acquire})
-	})}, now)
-	r.Run(false)
-	require.Same(t, r, next)
-
-	r.Running = true
-	require.NotSame(t, r, v.Pick(&Call{Op: backend.Acquire}), "the next batch is out")
+// submit hands a call to the Voter, and waits until the Voter has done what takes no time.
+func (s *shell) submit(c *Call) {
+	if c.Sink == nil {
+		c.Sink = answered(func(a *Answer) { s.answers <- *a })
+	}
+	s.v.Submit(c, clock.Quick(s.v.clock), false)
+	synctest.Wait()
 }
 
-func TestAnOnlyNodeIsKeptAtWork(t *testing.T) {
-	for _, names := range [][]string{{"a"}, {"a", "b", "c"}} {
-		conn, only := &soleConn{}, len(names) == 1
-		n := NewState(0, "a", 0, NewDeployment(names, seal.Strict, "lock:", time.Second), time.Second)
-		r := NewVoter(n, conn, clock.System()).Pipelines[0]
-		r.dial()
-		require.Equal(t, only, conn.sole)
+func (s *shell) connect() {
+	s.submit(probe())
+	<-s.answers
+}
 
-		require.False(t, r.gathers(), "a lone caller waits for nobody")
-		r.busy, r.L.Queue = true, make([]*Call, enoughCalls-1)
-		require.True(t, r.gathers())
-		r.L.Queue = make([]*Call, enoughCalls)
-		require.Equal(t, !only, r.gathers())
+// A caller may ask again before the pipeline that answered it has come to rest.
+func TestACallFromWithinAnAnswerNeedsNoNewConnection(t *testing.T) {
+	for _, trip := range []time.Duration{near, far} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newShell(t, trip)
+			first, second := probe(), acquire("a")
+			second.Sink = answered(func(a *Answer) { s.answers <- *a })
+			first.Sink = answered(func(*Answer) { s.v.Submit(second, clock.Quick(s.v.clock), true) })
+			s.submit(first)
+			require.Equal(t, vote.Granted, (<-s.answers).Vote)
+			require.EqualValues(t, 1, s.dials.Load())
+		})
 	}
+}
+
+func TestOnlyAnOnlyNodesConnectionIsSole(t *testing.T) {
+	for _, names := range [][]string{{"a"}, {"a", "b", "c"}} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newShell(t, near, names...)
+			s.connect()
+			require.Equal(t, len(names) == 1, s.sole.Load() == 1)
+		})
+	}
+}
+
+func TestALoneCallerWaitsForNobody(t *testing.T) {
+	for calls, gathers := range map[int]bool{1: false, 2: true} {
+		r := newRig(t, Plain, near)
+		for range calls {
+			r.submit(probe())
+		}
+		v := &Voter{state: r.n, clock: clock.System()}
+		require.Equal(t, gathers, v.nextTurn(false, false).gathers)
+	}
+}
+
+func TestCallsToAFarNodeTakeOneRoundTripEach(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newShell(t, far)
+		s.connect()
+		began := time.Now()
+		for i := range 5 {
+			time.Sleep(time.Millisecond)
+			s.submit(acquire(fmt.Sprint(i)))
+		}
+		for i := range 5 {
+			require.Equal(t, vote.Granted, (<-s.answers).Vote)
+			require.Equal(t, far+time.Duration(i+1)*time.Millisecond, time.Since(began))
+		}
+	})
+}
+
+// closedAfter closes a Voter at a time after its first call, and returns the answer to that call.
+func closedAfter(t *testing.T, after time.Duration) (a Answer) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) {
+		s := newShell(t, far)
+		s.submit(acquire("a"))
+		time.Sleep(after)
+		began := time.Now()
+		s.v.Close()
+		require.Zero(t, time.Since(began))
+		require.Zero(t, s.open.Load())
+		require.Len(t, s.answers, 1)
+		a = <-s.answers
+	})
+	return a
+}
+
+func TestCloseAbortsTheDial(t *testing.T) {
+	require.ErrorIs(t, closedAfter(t, far/2).Err, diag.ErrClosed)
+}
+
+func TestCloseAbortsTheConnectionCheck(t *testing.T) {
+	require.Equal(t, vote.Failed, closedAfter(t, far+far/2).Vote)
+}
+
+// A connection check that Close has aborted says nothing of the node.
+func TestCallsBehindAnAbortedConnectionCheckAreToldOfTheClose(t *testing.T) {
+	require.ErrorIs(t, closedAfter(t, far+far/2).Err, diag.ErrClosed)
+}
+
+func TestCloseLetsBatchesInFlightAndWaitingCallsEnd(t *testing.T) {
+	for _, trip := range []time.Duration{near, far} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newShell(t, trip)
+			s.connect()
+			c := acquire("a")
+			s.submit(c)
+			s.submit(release(c))
+			s.v.Close()
+			require.Len(t, s.answers, 2)
+			require.Equal(t, vote.Granted, (<-s.answers).Vote)
+			require.Equal(t, backend.Deleted, (<-s.answers).Code)
+			require.Zero(t, s.open.Load())
+
+			s.submit(probe())
+			require.ErrorIs(t, (<-s.answers).Err, diag.ErrClosed)
+		})
+	}
+}
+
+func TestCloseWaitsOneTimeoutForANodeThatHangs(t *testing.T) {
+	for _, trip := range []time.Duration{near, far} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newShell(t, trip)
+			s.connect()
+			s.mem.Hang()
+			for range 3 {
+				s.submit(probe())
+			}
+			began := time.Now()
+			s.v.Close()
+			require.Equal(t, rigTimeout, time.Since(began))
+			require.Len(t, s.answers, 3)
+			require.EqualValues(t, 1, s.dials.Load())
+			require.Zero(t, s.open.Load())
+		})
+	}
+}
+
+// The link changes between near and far, and breaks, so that the driver, the receiver and callers take turns reading.
+func TestEveryCallIsAnsweredOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newShell(t, 0)
+		var callers sync.WaitGroup
+		for caller := range 4 {
+			callers.Go(func() {
+				for i := range 200 {
+					if caller == 0 && i%40 == 0 {
+						s.mem.Delay([...]time.Duration{near, far}[i/40%2])
+					}
+					if caller == 1 && i%30 == 0 {
+						s.mem.Reset()
+					}
+					c, done := probe(), make(chan struct{})
+					c.Sink = answered(func(*Answer) { close(done) })
+					s.v.Submit(c, clock.Quick(s.v.clock), i%2 == 0)
+					<-done
+					time.Sleep(time.Duration(caller) * near)
+				}
+			})
+		}
+		callers.Wait()
+		s.v.Close()
+		require.Zero(t, s.open.Load())
+	})
 }

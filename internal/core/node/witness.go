@@ -101,10 +101,10 @@ func (d *Deployment) inForce() bool {
 	return 2*own > len(d.sights)
 }
 
-// LooksAt says that node i is to be asked for its seal, for the sake of one that wants
+// looksAt says that node i is to be asked for its seal, for the sake of one that wants
 // its own.
-func (d *Deployment) LooksAt(i int) bool {
-	if !d.unsettled.Load() || !d.Wanted.Load() || d.ByHand.Load() > 0 {
+func (d *Deployment) looksAt(i int) bool {
+	if !d.unsettled.Load() || !d.wanted.Load() || d.byHand.Load() > 0 {
 		return false
 	}
 	d.mu.Lock()
@@ -116,7 +116,7 @@ func (d *Deployment) LooksAt(i int) bool {
 // and never while one bears the seal of another. Otherwise clients of N = 3 and of
 // N = 5 could both win after one restart (hazard H21).
 func (d *Deployment) MaySeal() bool {
-	if !d.Wanted.Load() || d.ByHand.Load() > 0 {
+	if !d.wanted.Load() || d.byHand.Load() > 0 {
 		return false
 	}
 	d.mu.Lock()
@@ -126,7 +126,7 @@ func (d *Deployment) MaySeal() bool {
 
 // SealsSoon says that nodes which want a seal get it, or will when the others were asked.
 func (d *Deployment) SealsSoon() bool {
-	if !d.unsettled.Load() || !d.Wanted.Load() || d.ByHand.Load() > 0 || d.nForeign.Load() > 0 {
+	if !d.unsettled.Load() || !d.wanted.Load() || d.byHand.Load() > 0 || d.nForeign.Load() > 0 {
 		return false
 	}
 	d.mu.Lock()
@@ -136,7 +136,7 @@ func (d *Deployment) SealsSoon() bool {
 
 // mayRenew says that a good seal may be written anew.
 func (d *Deployment) mayRenew() bool {
-	return d.Wanted.Load() && d.ByHand.Load() == 0 && d.Mode == seal.Strict
+	return d.wanted.Load() && d.byHand.Load() == 0 && d.Mode == seal.Strict
 }
 
 var errNoWitness = errors.New("no node that answers shows this list's seal, and others do not answer, so the list may have been replaced; " +
@@ -195,20 +195,20 @@ func (d *Deployment) wall(now clock.Moment) time.Duration {
 	return max(now.Wall, clocks[len(clocks)/2])
 }
 
-// Silent records that the node does not answer.
-func (n *State) Silent(now clock.Instant) {
+// silent records that the node does not answer.
+func (n *State) silent(now clock.Instant) {
 	if n.Deployment.sees(n.Place, sight{asked: now.Mono}, false, 0) {
-		n.AskedLast = true
+		n.askedLast = true
 	}
 }
 
-// Shows records the seal that the node shows.
-func (n *State) Shows(kind seal.Kind, anew, back bool) {
-	s := sight{asked: n.Asked, said: true, seal: kind, back: back, keeps: kind == seal.Ours && !back || kind == seal.Stale && n.Facts.AOF}
-	if ahead := n.Ahead.Load(); ahead != 0 {
+// shows records the seal that the node shows.
+func (n *State) shows(kind seal.Kind, anew, back bool) {
+	s := sight{asked: n.asked, said: true, seal: kind, back: back, keeps: kind == seal.Ours && !back || kind == seal.Stale && n.facts.AOF}
+	if ahead := n.ahead.Load(); ahead != 0 {
 		s.ahead = time.Duration(ahead) * time.Microsecond
 	}
 	if n.Deployment.sees(n.Place, s, anew, n.Timeout) {
-		n.AskedLast = true
+		n.askedLast = true
 	}
 }

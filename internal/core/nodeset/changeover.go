@@ -42,8 +42,8 @@ type post struct {
 	known        bool // the seal was read
 }
 
-// node is what is known of the server there.
-func (p *post) node() *node.State { return p.set.Places[p.i].State }
+// voter is the place's.
+func (p *post) voter() *node.Voter { return p.set.Places[p.i] }
 
 // name is the place's, for messages.
 func (p *post) name() string { return p.set.Deployment.Names[p.i] }
@@ -79,9 +79,9 @@ func (s *Set) newChangeover(op string, other, gone []Site) (*changeover, error) 
 
 // add makes posts of the places of a set, whose pipelines leave sealing to the change.
 func (c *changeover) add(s *Set, lists func(where string) (stays, other bool)) {
-	s.Deployment.ByHand.Add(1)
+	s.Deployment.BeginByHand()
 	for i, v := range s.Places {
-		where := s.Where[v.State.Index]
+		where := s.Where[v.Config().Index]
 		p := &post{set: s, i: i, away: c.gone[where]}
 		p.stays, p.other = lists(where)
 		c.posts = append(c.posts, p)
@@ -93,7 +93,7 @@ func (c *changeover) end() {
 	if c.rest != nil {
 		c.rest.close()
 	}
-	c.set.Deployment.ByHand.Add(-1)
+	c.set.Deployment.EndByHand()
 	c.set.askedAll()
 }
 
@@ -128,14 +128,14 @@ func (c *changeover) look(ctx context.Context) error {
 			return err
 		}
 		for i, p := range own {
-			c.quarantine = max(c.quarantine, s.Places[i].State.Quarantine())
+			c.quarantine = max(c.quarantine, s.Places[i].Quarantine())
 			if p.away || seen[i].Err != nil {
 				p.away = true
 				continue
 			}
 			p.text, p.replid = seen[i].Reply.Seal, seen[i].Reply.Replid
 			id := seen[i].Reply.Facts.RunID
-			if q := servers[id]; q != nil && q.set != s || q != nil && s.Places[i].State.Votes == 0 {
+			if q := servers[id]; q != nil && q.set != s || q != nil && s.Places[i].Config().Votes == 0 {
 				return c.twice(p, q)
 			}
 			servers[id] = p
@@ -144,7 +144,7 @@ func (c *changeover) look(ctx context.Context) error {
 			}
 			q := seal.Quarantine(p.seal.MaxTTL)
 			if p.seal.Mode != seal.Moving { // which has the whole of it
-				q += s.Places[i].State.GoesOn()
+				q += s.Places[i].Quarantine() - s.Deployment.Quarantine // what an old master may go on for
 			}
 			c.quarantine = max(c.quarantine, q)
 		}
@@ -158,10 +158,10 @@ func (c *changeover) look(ctx context.Context) error {
 // both tells.
 func (c *changeover) twice(p, q *post) error {
 	what, other := "node "+p.name(), q.name()
-	if p.node().Group != q.node().Group {
+	if p.voter().Config().IsGroup() != q.voter().Config().IsGroup() {
 		return diag.Wrong(what, "", "is the same server as "+other+"; write it alike in both lists: a master that gets sentinels stays in its list, and only the address that clients have for it changes")
 	}
-	if p.node().Votes == 0 || q.node().Votes == 0 {
+	if p.voter().Config().Votes == 0 || q.voter().Config().Votes == 0 {
 		return diag.Wrong(what, "", "is the same server as "+other+", under another address; write it alike in both lists")
 	}
 	return diag.Wrong(what, "", "is in the same Cluster as "+other+", with other addresses or another number of votes; write it alike in both lists: "+
@@ -170,7 +170,7 @@ func (c *changeover) twice(p, q *post) error {
 
 // foreign is a seal that the change does not expect.
 func (c *changeover) foreign(p *post) error {
-	return p.set.Deployment.SawForeign(p.i, p.node().Spec(), p.seal, p.text)
+	return p.set.Deployment.SawForeign(p.i, p.voter().Spec(), p.seal, p.text)
 }
 
 // judge says whether the seals that stand are those of a change from the old list
@@ -178,7 +178,7 @@ func (c *changeover) foreign(p *post) error {
 func (c *changeover) judge() error {
 	moved, old := 0, 0 // in how many places the new list's seal stands, and in how many one of before
 	for _, p := range c.posts {
-		spec := p.node().Spec()
+		spec := p.voter().Spec()
 		switch {
 		case p.away && p.stays:
 			return diag.Wrong("node "+p.name(), "", "is to be gone and in the new list; leave it out of one")
@@ -221,7 +221,7 @@ func (c *changeover) isUndoing(p *post) bool {
 // done again, on all nodes.
 func (c *changeover) closed() bool {
 	for _, p := range c.posts {
-		moved := p.stays && p.seal.Spec == p.node().Spec()
+		moved := p.stays && p.seal.Spec == p.voter().Spec()
 		if p.other && !p.away && !c.isMoving(p) && p.seal.Mode != seal.Retired && !moved || c.isUndoing(p) {
 			return false
 		}
@@ -244,7 +244,7 @@ func (c *changeover) judgeUndo() error {
 	for _, p := range c.posts {
 		switch mode := p.seal.Mode; {
 		case p.away, p.text == "", mode == seal.Moving && p.seal.List > c.set.Deployment.List, c.isMoving(p), mode == seal.Retired:
-		case p.stays && p.seal.Spec == p.node().Spec():
+		case p.stays && p.seal.Spec == p.voter().Spec():
 		case p.other && mode == c.set.Deployment.Mode && p.seal.List > c.set.Deployment.List:
 			return diag.Wrong("node "+p.name(), "", "bears the new list's seal, so clients of it may be at work; finish the change, and move back with the next version")
 		default:
@@ -263,21 +263,21 @@ func (c *changeover) leaving(p *post) bool { return !p.stays }
 // who has read the older one can write nothing over it: of a change and its undo
 // that run at the same time one at most comes to its second phase.
 func (c *changeover) moving(p *post) (seal.Spec, time.Duration, time.Duration) {
-	s := p.node().Spec()
+	s := p.voter().Spec()
 	s.Mode, s.N, s.List, s.MaxTTL = seal.Moving, c.set.Deployment.N, c.set.Deployment.List, resealedTTL(c.quarantine)
 	return s, clock.Read(p.set.Clock).Wall, 0
 }
 
 // opened is the seal of the list that is in force afterwards.
 func (c *changeover) opened(p *post) (seal.Spec, time.Duration, time.Duration) {
-	n := p.node()
+	n := p.voter()
 	past := c.quarantine - n.Quarantine() // the time is past by at + the node's Q, as with Reseal
 	return n.Spec(), clock.Read(p.set.Clock).Wall + past, clock.CeilMillis(c.quarantine)
 }
 
 // retired is the seal of a node that leaves.
 func (c *changeover) retired(p *post) (seal.Spec, time.Duration, time.Duration) {
-	s := p.node().Spec()
+	s := p.voter().Spec()
 	s.Mode, s.N, s.List = seal.Retired, max(c.set.Deployment.N, 1), c.set.Deployment.List
 	return s, clock.Read(p.set.Clock).Wall, 0
 }

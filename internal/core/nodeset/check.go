@@ -33,9 +33,10 @@ type Finding struct {
 
 // Report is what a check says of one node.
 type Report struct {
-	Node     string
-	OK       bool // no finding is a problem
-	Findings []Finding
+	Node      string
+	OK        bool // no finding is a problem
+	Findings  []Finding
+	RoundTrip time.Duration // 0 if it did not answer
 }
 
 func (r *Report) add(s Severity, what, do string) {
@@ -54,7 +55,7 @@ func (s *Set) Check(ctx context.Context) []Report {
 		mend = "make another Locker: this one was closed"
 	}
 	now := clock.Read(s.Clock)
-	seals, _ := s.Ask(ctx, nil, func(int) backend.Call { return backend.Call{Op: backend.Seals} })
+	seals, scanErrs := s.sealKeys(ctx)
 	reports := make([]Report, len(s.Voters))
 	var offsets []time.Duration
 	var answered []int
@@ -74,19 +75,18 @@ func (s *Set) Check(ctx context.Context) []Report {
 		answered = append(answered, i)
 		s.CheckServer(r, i, a.Reply)
 		s.checkSeal(r, i, a.Reply, now)
-		if i < len(seals) && seals[i].Reply != nil {
-			s.checkPrefixes(r, seals[i].Reply.Values)
-			if diag.LacksRight(seals[i].Err) {
-				r.add(Warning, "SCAN is refused, so Init cannot see whether the node was used, nor Check whose seals it bears", diag.TakeRights)
-			}
+		s.checkPrefixes(r, seals[i])
+		if diag.LacksRight(scanErrs[i]) {
+			r.add(Warning, "SCAN is refused, so Init cannot see whether the node was used, nor Check whose seals it bears", diag.TakeRights)
 		}
+		s.checkRoundTrip(r, i)
 		offset := time.Duration(a.Reply.Facts.Time)*time.Microsecond - now.Wall
 		offsets = append(offsets, offset)
 		checkClock(r, offset)
 	}
 	if len(answered) > 0 {
 		s.checkRights(ctx, reports, answered)
-		s.checkDatabases(reports, answered)
+		s.checkDatabases(ctx, reports, answered)
 	}
 	s.checkHosts(reports)
 	s.checkAddresses(ctx, reports)
@@ -107,6 +107,41 @@ func (s *Set) Check(ctx context.Context) []Report {
 	return reports
 }
 
+// sealKeys returns the keys of all seals on each node, or why it could not list them. Of a node with so many keys
+// that this takes longer than HandPatience it returns none.
+func (s *Set) sealKeys(ctx context.Context) (keys [][]string, errs []error) {
+	keys, errs = make([][]string, len(s.Voters)), make([]error, len(s.Voters))
+	cursors := make([]string, len(s.Voters))
+	var nodes []int // nil stands for all
+	for begin := clock.Quick(s.Clock).Mono; nodes == nil || len(nodes) > 0 && clock.Quick(s.Clock).Mono-begin < HandPatience; {
+		answers, _ := s.Ask(ctx, nodes, func(i int) backend.Call { return backend.Call{Op: backend.Seals, Value: cursors[i]} })
+		nodes = []int{}
+		for i := range answers {
+			a := &answers[i]
+			if a.Err != nil {
+				keys[i], errs[i] = nil, a.Err
+			} else if a.Reply != nil {
+				keys[i], cursors[i] = append(keys[i], a.Reply.Values...), a.Reply.Value
+				if cursors[i] != "" {
+					nodes = append(nodes, i)
+				}
+			}
+		}
+	}
+	for _, i := range nodes {
+		keys[i] = nil
+	}
+	return keys, errs
+}
+
+// checkRoundTrip reports how far away a node is, and warns if its answers come close to the node timeout.
+func (s *Set) checkRoundTrip(r *Report, i int) {
+	if r.RoundTrip = s.Voters[i].RoundTrip(); 5*r.RoundTrip > 4*s.Timeout {
+		r.add(Warning, fmt.Sprintf("a round trip takes %v, and an answer that takes longer than the node timeout of %v does not count", r.RoundTrip.Round(time.Millisecond), s.Timeout),
+			"set the node timeout to two round trips or more (WithNodeTimeout, --node-timeout)")
+	}
+}
+
 // CheckServer reports on what the server is.
 func (s *Set) CheckServer(r *Report, i int, reply *backend.Reply) {
 	if err := s.Voters[i].HelloError(reply); err != nil {
@@ -120,9 +155,9 @@ func (s *Set) CheckServer(r *Report, i int, reply *backend.Reply) {
 	case !node.AtLeast(f.Version, 6, 2):
 		r.add(Warning, strings.TrimSpace(f.Kind+" version "+f.Version)+" is older than 6.2", "use Redis 6.2 or newer, or Valkey; older ones get no fixes, and few of our tests")
 	}
-	if s.Voters[i].State.Group {
+	if s.Voters[i].Config().IsGroup() {
 		switch {
-		case f.MinReplicas < 0 && s.Voters[i].State.Endpoint:
+		case f.MinReplicas < 0 && s.Voters[i].Config().Kind == node.Endpoint:
 			if f.Replicas > 0 {
 				r.add(Info, "it has no min-replicas-to-write: if a replica is promoted and nobody stops this one, the vote rests on new connections leading to the promoted one at once",
 					"set min-replicas-to-write to 1 and min-replicas-max-lag to at most 10, where the service lets you")
@@ -133,7 +168,7 @@ func (s *Set) CheckServer(r *Report, i int, reply *backend.Reply) {
 			r.add(Problem, noReplica, "bring a replica back")
 		}
 	}
-	if !s.Voters[i].State.Group && s.Voters[i].Buckets == nil {
+	if !s.Voters[i].Config().IsGroup() && s.Voters[i].Config().Kind != node.Bucket {
 		checkReplicas(r, f)
 	}
 	if s.Deployment.Mode == seal.BestEffort {
@@ -144,20 +179,20 @@ func (s *Set) CheckServer(r *Report, i int, reply *backend.Reply) {
 		return
 	}
 	if !f.AOF {
-		r.add(Info, "it keeps no append-only file: after a crash it forgets its locks and abstains for "+s.Voters[i].State.Quarantine().String(),
+		r.add(Info, "it keeps no append-only file: after a crash it forgets its locks and abstains for "+s.Voters[i].Quarantine().String(),
 			"nothing; or appendonly yes, to lose less when several restart")
 	}
-	checkEviction(r, f, reply.Evicted, s.Voters[i].State.Quarantine())
+	checkEviction(r, f, reply.Evicted, s.Voters[i].Quarantine())
 }
 
 // checkSeal reports on the node's seal and quarantine.
 func (s *Set) checkSeal(r *Report, i int, reply *backend.Reply, now clock.Moment) {
-	spec := s.Voters[i].State.Spec()
+	spec := s.Voters[i].Spec()
 	switch kind, got := spec.Kind(reply.Seal, reply.Replid); kind {
 	case seal.Foreign:
 		if got.LeftOver(spec) && s.Deployment.SettledOn() {
 			r.add(Problem, fmt.Sprintf("it came back with the seal of an earlier setting, as from an old snapshot: it has %s, the others have %s", got.Describe(reply.Seal), spec),
-				"restart it empty, or delete the key "+s.Deployment.SealKey+" there; it then abstains for "+s.Voters[i].State.Quarantine().String()+" and votes again")
+				"restart it empty, or delete the key "+s.Deployment.SealKey+" there; it then abstains for "+s.Voters[i].Quarantine().String()+" and votes again")
 			return
 		}
 		r.add(Problem, fmt.Sprintf("it is sealed for another setting: it has %s, this client has %s", got.Describe(reply.Seal), spec),
@@ -167,9 +202,9 @@ func (s *Set) checkSeal(r *Report, i int, reply *backend.Reply, now clock.Moment
 	case seal.Stale:
 		r.add(Problem, node.WhyStale(got.Replid, reply.Replid)+"; it is not sealed again yet", s.sealsNext(i, ""))
 	case seal.Ours:
-		if left := s.Voters[i].Unproven(reply, now); left > 0 && !reply.Quarantined {
+		if left := s.Voters[i].Unproven(reply); left > 0 && !reply.Quarantined {
 			what := "its sentinels do not know for long that it is the master, and it may have been replaced before"
-			if s.Voters[i].State.Endpoint {
+			if s.Voters[i].Config().Kind == node.Endpoint {
 				what = "the address has led to another server since this one was sealed"
 			}
 			r.add(Problem, what, "wait: it votes in "+left.Round(time.Millisecond).String())
@@ -177,7 +212,7 @@ func (s *Set) checkSeal(r *Report, i int, reply *backend.Reply, now clock.Moment
 			r.add(Problem, "it is quarantined for another "+reply.QuarantineTTL.Round(time.Millisecond).String(), "wait")
 		} else if at := got.At - now.Wall; at > s.Deployment.Quarantine && s.Deployment.Mode == seal.Strict {
 			r.add(Warning, fmt.Sprintf("its seal was written by a clock that is %v ahead of ours, and who does not wait for %v gets no vote of it",
-				at.Round(time.Second), s.Voters[i].State.Quarantine()), "let one process wait for longer than that (redlock run --wait): it mends the seal; and let NTP discipline the clocks")
+				at.Round(time.Second), s.Voters[i].Quarantine()), "let one process wait for longer than that (redlock run --wait): it mends the seal; and let NTP discipline the clocks")
 		}
 	}
 }
@@ -192,7 +227,7 @@ func (s *Set) sealsNext(i int, byHand string) string {
 		_, do := diag.Advice(err, "")
 		return byHand + do
 	}
-	return byHand + "lock any name: that seals it; it then abstains for " + s.Voters[i].State.Quarantine().String()
+	return byHand + "lock any name: that seals it; it then abstains for " + s.Voters[i].Quarantine().String()
 }
 
 // checkPrefixes reports seals whose prefix begins with ours or the other way
@@ -203,7 +238,7 @@ func (s *Set) checkPrefixes(r *Report, keys []string) {
 		r.add(Warning, fmt.Sprintf("it is sealed for the prefix %q, and not for %q: clients with different prefixes do not exclude each other",
 			strings.TrimPrefix(keys[0], backend.SealPrefix), s.Prefix), "give every client the same prefix (WithKeyPrefix, --prefix), unless this is a deployment of its own")
 	}
-	for _, key := range keys {
+	for _, key := range slices.Compact(slices.Sorted(slices.Values(keys))) { // a SCAN may show a key twice
 		other := strings.TrimPrefix(key, backend.SealPrefix)
 		if other != s.Prefix && (strings.HasPrefix(other, s.Prefix) || strings.HasPrefix(s.Prefix, other)) {
 			r.add(Warning, fmt.Sprintf("it is also sealed for the prefix %q, and one of that and %q begins with the other: "+

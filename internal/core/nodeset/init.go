@@ -15,8 +15,11 @@ import (
 )
 
 // OtherInit is how long nodes of which some have a seal may be the work of another Init.
-// Then the one without is a node that forgot.
+// Then the one without is a node that forgot. The round trips of that Init are added.
 const OtherInit = time.Second
+
+// initSteps is how many round trips a try of Init may take, with connecting.
+const initSteps = 12
 
 // Init seals nodes that have no seal yet. With force it does not mind keys of the prefix.
 func (s *Set) Init(ctx context.Context, force bool) error {
@@ -29,12 +32,12 @@ func (s *Set) Init(ctx context.Context, force bool) error {
 		waited := clock.Quick(s.Clock).Mono - begin
 		switch {
 		case len(fresh) == len(seen):
-			if err = s.initNew(ctx, fresh, seen, force); err == nil || !errors.Is(err, errSealedMeanwhile) || waited > HandPatience {
+			if err = s.initNew(ctx, fresh, seen, force); err == nil || !errors.Is(err, errSealedMeanwhile) || waited > HandPatience+initSteps*s.RoundTrip() {
 				return err
 			}
-		case waited < OtherInit:
+		case waited < OtherInit+initSteps*s.RoundTrip():
 			select {
-			case <-time.After(10 * time.Millisecond):
+			case <-time.After(10 * time.Millisecond): // a pause between two looks
 			case <-ctx.Done(): // which the next look reports
 			}
 		default:
@@ -49,7 +52,7 @@ func (s *Set) unsealed(ctx context.Context) (seen []node.Answer, fresh []int, er
 		return nil, nil, err
 	}
 	for i, a := range seen {
-		spec := s.Places[i].State.Spec()
+		spec := s.Places[i].Spec()
 		switch kind, got := spec.Kind(a.Reply.Seal, a.Reply.Replid); kind {
 		case seal.Foreign:
 			return nil, nil, s.Deployment.SawForeign(i, spec, got, a.Reply.Seal)
@@ -72,7 +75,7 @@ func (s *Set) initNew(ctx context.Context, fresh []int, seen []node.Answer, forc
 		}
 	}
 	return s.writeSeals(ctx, "init", fresh, func(i int) backend.Call {
-		return backend.Call{Value: s.Places[i].SealOf(s.Places[i].State.Spec(), 0, seen[i].Reply.Replid)}
+		return backend.Call{Value: s.Places[i].SealOf(s.Places[i].Spec(), 0, seen[i].Reply.Replid)}
 	})
 }
 
@@ -80,8 +83,8 @@ func (s *Set) initNew(ctx context.Context, fresh []int, seen []node.Answer, forc
 func (s *Set) initForgetful(ctx context.Context, nodes []int, seen []node.Answer) error {
 	err := s.writeSeals(ctx, "init", nodes, func(i int) backend.Call {
 		return backend.Call{
-			Value: s.Places[i].SealOf(s.Places[i].State.Spec(), clock.Read(s.Clock).Wall, seen[i].Reply.Replid),
-			TTL:   clock.CeilMillis(s.Places[i].State.Quarantine()),
+			Value: s.Places[i].SealOf(s.Places[i].Spec(), clock.Read(s.Clock).Wall, seen[i].Reply.Replid),
+			TTL:   clock.CeilMillis(s.Places[i].Quarantine()),
 		}
 	})
 	if err != nil && !errors.Is(err, errSealedMeanwhile) {
@@ -90,7 +93,7 @@ func (s *Set) initForgetful(ctx context.Context, nodes []int, seen []node.Answer
 	var all *multierror.Error
 	for _, i := range nodes {
 		all = s.Failed(all, s.Deployment.Names[i], "init", &diag.Quarantined{
-			Left: s.Places[i].State.Quarantine(), Why: "it had no seal while others have one, so it is a node that forgot, not a new one",
+			Left: s.Places[i].Quarantine(), Why: "it had no seal while others have one, so it is a node that forgot, not a new one",
 		})
 	}
 	return all

@@ -17,6 +17,7 @@ import (
 
 // listsApart is how far two sightings must be apart to tell which was first: the servers of
 // a list answered within listsWindow of each other, and it was written as long after that.
+// Clients of all versions rely on both, so they do not grow with the round trip: nodes that are a second away are not compared.
 const (
 	listsWindow = time.Second
 	listsApart  = 3 * listsWindow

@@ -42,13 +42,16 @@ type Lists struct {
 	mu    sync.Mutex
 	works bool // its goroutine is there
 	Quiet bool
-	first chan struct{} // closed with the first look; nil before that begins
+	first *firstLook // nil before it begins
 	Looks sync.WaitGroup
 
 	// Of the goroutine, of which there is one at a time.
 	looked bool
 	warned [2]time.Duration // of lists that differ, and of addresses; of our monotonic clock
 }
+
+// firstLook has a channel for each part of the first look, which is closed at its end.
+type firstLook struct{ lists, addresses chan struct{} }
 
 // mayWarn says whether it is time to, and records that it is done.
 func mayWarn(last *time.Duration, now time.Duration) bool {
@@ -72,7 +75,7 @@ func (w *Lists) Votes() {
 	}
 	w.works = true
 	if w.first == nil {
-		w.first = make(chan struct{})
+		w.first = &firstLook{make(chan struct{}), make(chan struct{})}
 	}
 	w.Looks.Go(w.work)
 }
@@ -81,14 +84,12 @@ func (w *Lists) Votes() {
 func (w *Lists) work() {
 	for over := false; !over; {
 		w.voted.Store(false)
-		w.compareLists()
 		next := ListsEvery
-		if !w.looked {
+		if w.look(); !w.looked {
 			w.looked = true
-			close(w.first)
 			next /= 3 // it takes two looks to tell which of two lists was in use when
 		}
-		if !w.rest(next) {
+		if !w.Pause(context.Background(), next) {
 			return
 		}
 		w.mu.Lock()
@@ -98,34 +99,26 @@ func (w *Lists) work() {
 	}
 }
 
-// ownersEvery is how often a client asks who owns a Cluster's slots, while it locks. Whether a master
-// stayed shows from two looks that are less than a quarantine apart, which is 14 s at least.
-const ownersEvery = 5 * time.Second
-
-// rest is the pause between two looks at the lists. False: the Locker was closed.
-func (w *Lists) rest(d time.Duration) bool {
-	for ; w.lookAtOwners() && d > ownersEvery; d -= ownersEvery {
-		if !w.Pause(context.Background(), ownersEvery) {
-			return false
+// look compares the lists and the addresses, side by side.
+func (w *Lists) look() {
+	run := func(compare func(), first chan struct{}) {
+		if compare(); !w.looked {
+			close(first)
 		}
 	}
-	return w.Pause(context.Background(), d)
+	var addresses sync.WaitGroup
+	addresses.Go(func() { run(w.compareAddresses, w.first.addresses) })
+	run(w.compareLists, w.first.lists)
+	addresses.Wait()
 }
 
-// lookAtOwners says whether votes lie in Clusters, whose owners it has asked for.
-func (w *Lists) lookAtOwners() (some bool) {
-	for _, v := range w.Voters {
-		if vote, ok := v.Dialer.(*cluster.PlacedVote); ok {
-			vote.Owners.Look(v.State.Timeout)
-			some = true
-		}
-	}
-	return some
-}
+// addressPatience is how long Close waits for the first comparison of addresses. That needs a new connection, and
+// on a long link it is left to longer-lived processes and to Check.
+const addressPatience = 10 * time.Millisecond
 
 // Finish lets the first look end, if it is out: a process that runs for a moment is to be
 // seen, too. Later ones say nothing new.
-func (w *Lists) Finish(patience time.Duration) {
+func (w *Lists) Finish() {
 	w.mu.Lock()
 	w.Quiet = true
 	first := w.first
@@ -133,27 +126,27 @@ func (w *Lists) Finish(patience time.Duration) {
 	if first == nil {
 		return
 	}
-	t := time.NewTimer(patience)
-	defer t.Stop()
-	select {
-	case <-first:
-	case <-t.C:
+	wait := func(done <-chan struct{}, until time.Time) {
+		t := time.NewTimer(time.Until(until))
+		defer t.Stop()
+		select {
+		case <-done:
+		case <-t.C:
+		}
 	}
+	now := time.Now()
+	wait(first.lists, now.Add(w.Timeout+w.RoundTrip())) // it takes two round trips
+	wait(first.addresses, now.Add(addressPatience))
 }
 
 // compareLists says by which list we vote, and warns of who votes by another.
 func (w *Lists) compareLists() {
-	if !w.mayDiffer() && !slices.ContainsFunc(w.Voters, (*node.Voter).OwnAddress) {
+	if !w.mayDiffer() {
 		return
 	}
-	own := w.meetNodes()
-	defer own.close()
-	w.compareAddresses(own)
-	if len(own.Nodes) == 0 || !w.mayDiffer() {
-		return
-	}
+	own := w.meetNodes(w.following)
 	text := own.text()
-	said := own.ask(func(r *backend.Reply) backend.Call {
+	said := w.askMet(own, func(r *backend.Reply) backend.Call {
 		since := r.Time / 1000
 		for _, s := range sightings(r) {
 			if s.text == text {
@@ -188,86 +181,51 @@ const oneList = "give every client the same list of nodes, or another key prefix
 // mayDiffer says whether clients that vote on another server could be met on those of ours:
 // not on a single one, nor in a Cluster, all of whose votes they share with us.
 func (s *Set) mayDiffer() bool {
-	return len(s.Voters) > 1 && (len(s.Owners) != 1 || slices.ContainsFunc(s.Voters, func(v *node.Voter) bool { return v.Buckets == nil }))
+	return len(s.Voters) > 1 && (len(s.Owners) != 1 || slices.ContainsFunc(s.Voters, func(v *node.Voter) bool { return v.Config().Kind != node.Bucket }))
 }
 
 // met are the nodes of our list that answer now.
 type met struct {
 	nodeList
-	places  []int // of each, among the voters
-	conns   []backend.Conn
-	replies []backend.Reply
-	runIDs  []string // of the server that answered…
-	led     []string // …and of that which the node's pipelines led to before
-	refused error    // for want of a right
+	places  []int           // of each, among the voters
+	replies []backend.Reply // by voter
+	refused error           // for want of a right
 }
 
-// meetNodes asks every node what it is, each on a connection of its own: on those of the pipelines
-// renewals would have to wait. If that took too long to be of one moment, none has answered.
-func (s *Set) meetNodes() *met {
-	m := &met{nodeList: nodeList{N: len(s.Voters), Version: s.List}}
+// meetNodes asks every node what it is, and for its lists. If that took too long to be of one moment,
+// none has answered.
+func (s *Set) meetNodes(ctx context.Context) *met {
+	m := &met{nodeList: nodeList{N: len(s.Voters), Version: s.List}, replies: make([]backend.Reply, len(s.Voters))}
 	began := clock.Read(s.Clock)
-	led, conns, replies := make([]string, len(s.Voters)), make([]backend.Conn, len(s.Voters)), make([][2]backend.Reply, len(s.Voters))
-	var wg sync.WaitGroup
-	for i, v := range s.Voters {
-		led[i] = v.LeadsTo()
-		wg.Go(func() { conns[i] = s.meet(i, replies[i][:]) })
-	}
-	wg.Wait()
+	answers, _ := s.Ask(ctx, nil, func(int) backend.Call { return backend.Call{Op: backend.Lists, Key: s.Deployment.ListsKey} })
 	late := clock.Read(s.Clock).Since(began.Instant) > listsWindow || s.Deployment.ForeignError() != nil // or the list is in force no more
-	for i, conn := range conns {
-		if conn == nil {
+	for i := range answers {
+		r := answers[i].Reply
+		if r == nil {
 			continue
 		}
-		which, r := &replies[i][0], &replies[i][1]
-		n, ok := s.listed(i, r)
-		if err := r.Err; err != nil && diag.LacksRight(diag.Explain(err)) {
-			m.refused = err
+		if diag.LacksRight(answers[i].Err) {
+			m.refused = r.Err
 		}
-		if !ok || late || which.Facts == nil || m.has(n) { // one that is listed twice is one server
-			conn.Close()
-			continue
+		if n, ok := s.listed(i, r); ok && !late && !m.has(n) { // one that is listed twice is one server
+			m.Nodes, m.places, m.replies[i] = append(m.Nodes, n), append(m.places, i), *r
 		}
-		m.Nodes, m.places = append(m.Nodes, n), append(m.places, i)
-		m.conns, m.replies = append(m.conns, conn), append(m.replies, *r)
-		m.runIDs, m.led = append(m.runIDs, which.Facts.RunID), append(m.led, led[i])
 	}
 	return m
 }
 
-// meet connects to a node anew and asks what it is; nil if it does not say.
-func (s *Set) meet(i int, said []backend.Reply) backend.Conn {
-	v := s.Voters[i].Of(s.Deployment.ListsKey)
-	conn, err := v.Dialer.Dial(min(v.State.Timeout, listsWindow/2))
-	if err != nil {
+// askMet asks the nodes that were met once more, and returns the answers of those that have one.
+func (s *Set) askMet(m *met, callFor func(*backend.Reply) backend.Call) (said []backend.Reply) {
+	if len(m.places) == 0 {
 		return nil
 	}
-	if conn.Do([]backend.Call{{Op: backend.Identify}, {Op: backend.Lists, Key: s.Deployment.ListsKey}}, said) != nil {
-		conn.Close()
-		return nil
+	answers, _ := s.Ask(s.following, m.places, func(i int) backend.Call { return callFor(&m.replies[i]) })
+	for _, i := range m.places {
+		if answers[i].Code == backend.OK {
+			said = append(said, *answers[i].Reply)
+		}
 	}
-	return conn
-}
-
-// ask asks each of them once more, and gives the answers of those that have one.
-func (m *met) ask(callFor func(*backend.Reply) backend.Call) (said []backend.Reply) {
-	all := make([]backend.Reply, len(m.conns))
-	var wg sync.WaitGroup
-	for i, conn := range m.conns {
-		wg.Go(func() {
-			if r := all[i : i+1]; conn.Do([]backend.Call{callFor(&m.replies[i])}, r) != nil {
-				r[0] = backend.Reply{}
-			}
-		})
-	}
-	wg.Wait()
-	return slices.DeleteFunc(all, func(r backend.Reply) bool { return r.Code != backend.OK })
-}
-
-func (m *met) close() {
-	for _, conn := range m.conns {
-		conn.Close()
-	}
+	return said
 }
 
 // listed is the server that answered for a node. False: none that could vote.
@@ -276,14 +234,14 @@ func (s *Set) listed(i int, r *backend.Reply) (listed, bool) {
 	if r.Replid == "" || !r.Master {
 		return n, false
 	}
-	if v, ok := s.Voters[i].Dialer.(*cluster.PlacedVote); ok {
+	if v, ok := s.Voters[i].Dialer().(*cluster.PlacedVote); ok {
 		for _, id := range v.Owners.Masters() {
 			n.IDs = append(n.IDs, fmt.Sprintf("%d.%.12s", v.Index, id))
 		}
 		return n, len(n.IDs) > 0
 	}
 	n.IDs = []string{shortID(r.Replid)}
-	if r.Former != "" && s.Voters[i].State.Lag > 0 {
+	if r.Former != "" && s.Voters[i].Config().Lag > 0 {
 		n.IDs = append(n.IDs, shortID(r.Former))
 	}
 	return n, true

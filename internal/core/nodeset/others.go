@@ -25,15 +25,14 @@ const ListsRecent = 90 * time.Second
 func (s *Set) checkLists(ctx context.Context, reports []Report, hellos []node.Answer) {
 	looks := make([][]sighting, len(s.Voters)) // our own, which write nothing, by each node's clock
 	for s.mayDiffer() {
-		own := s.meetNodes()
-		own.close()
+		own := s.meetNodes(ctx)
 		if own.refused != nil {
 			reports[0].add(Info, "whether other clients vote on the same servers is not known: the user may not use "+s.Deployment.ListsKey, diag.TakeRights)
 			return
 		}
 		open := false
-		for k, i := range own.places {
-			at, all := own.replies[k].Time/1000, sightings(&own.replies[k])
+		for _, i := range own.places {
+			at, all := own.replies[i].Time/1000, sightings(&own.replies[i])
 			looks[i] = append(looks[i], sighting{nodeList: own.nodeList, since: at})
 			if other, lacks := own.clash(all, own.voted(slices.Concat(looks[i], all), at), at, ListsRecent); len(lacks) > 0 {
 				ago := (time.Duration(at-other.last) * time.Millisecond).Round(time.Second)
@@ -73,16 +72,11 @@ func allOK(reports []Report) bool {
 // checkAddresses reports nodes at whose address several servers answer. Who spreads
 // connections may lead one to the same server again, so several are tried.
 func (s *Set) checkAddresses(ctx context.Context, reports []Report) {
-	if !slices.ContainsFunc(s.Voters, (*node.Voter).OwnAddress) {
-		return
-	}
 	for tries := 3; tries > 0; tries-- {
 		if !allOK(reports) {
 			tries = 1
 		}
-		m := s.meetNodes()
-		m.close()
-		nodes := s.manyServers(ctx, m)
+		nodes := s.manyServers(ctx)
 		for _, i := range nodes {
 			reports[i].add(Problem, "several servers answer at its address, so several callers may hold one name", oneServer)
 		}
@@ -93,13 +87,13 @@ func (s *Set) checkAddresses(ctx context.Context, reports []Report) {
 }
 
 // checkDatabases reports databases of the same servers in which there are locks, too.
-func (s *Set) checkDatabases(reports []Report, nodes []int) {
+func (s *Set) checkDatabases(ctx context.Context, reports []Report, nodes []int) {
 	for _, i := range nodes {
-		d, ok := s.Voters[i].Dialer.(*redisconn.Dialer)
+		d, ok := s.Voters[i].Dialer().(*redisconn.Dialer)
 		if !ok {
 			continue
 		}
-		for _, db := range d.SealedElsewhere(s.Deployment.SealKey, s.Timeout) {
+		for _, db := range d.SealedElsewhere(ctx, s.Deployment.SealKey, s.Timeout) {
 			reports[i].add(Warning, fmt.Sprintf("database %d has a seal, too: who locks there and who locks in database %d do not exclude each other", db, d.Options.DB),
 				"give every client the same database number; another --prefix keeps apart what is to be apart")
 		}

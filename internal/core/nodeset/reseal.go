@@ -29,13 +29,13 @@ func (s *Set) Reseal(ctx context.Context) error {
 			continue
 		}
 		if old.Mode == seal.Moving || old.List > s.List {
-			return s.Deployment.SawForeign(i, s.Places[i].State.Spec(), old, a.Reply.Seal) // that is Reconfigure's to end
+			return s.Deployment.SawForeign(i, s.Places[i].Spec(), old, a.Reply.Seal) // that is Reconfigure's to end
 		}
 		q = max(q, seal.Quarantine(old.MaxTTL))
 	}
 	wall, all := clock.Read(s.Clock).Wall, s.everyPlace()
 	err = s.writeSeals(ctx, "reseal", all, func(i int) backend.Call {
-		void := s.Places[i].State.Spec()
+		void := s.Places[i].Spec()
 		void.Mode, void.N, void.MaxTTL = seal.Void, len(s.Voters), resealedTTL(q)
 		return backend.Call{Value: s.Places[i].SealOf(void, wall, seen[i].Reply.Replid), Force: true}
 	})
@@ -45,8 +45,8 @@ func (s *Set) Reseal(ctx context.Context) error {
 	return s.writeSeals(ctx, "reseal", all, func(i int) backend.Call {
 		at := clock.Read(s.Clock).Wall + q - s.Deployment.Quarantine // past by at + Q, which is q from now
 		return backend.Call{
-			Value: s.Places[i].SealOf(s.Places[i].State.Spec(), at, seen[i].Reply.Replid),
-			TTL:   clock.CeilMillis(q + s.Places[i].State.Quarantine() - s.Deployment.Quarantine), Force: true,
+			Value: s.Places[i].SealOf(s.Places[i].Spec(), at, seen[i].Reply.Replid),
+			TTL:   clock.CeilMillis(q + s.Places[i].Quarantine() - s.Deployment.Quarantine), Force: true,
 		}
 	})
 }

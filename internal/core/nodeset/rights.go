@@ -40,7 +40,7 @@ func (s *Set) checkRights(ctx context.Context, reports []Report, nodes []int) {
 	killed, _ := s.Ask(ctx, nodes, func(int) backend.Call { return backend.Call{Op: backend.Kill, Key: key, ClientID: 1 << 62} })
 	for _, i := range nodes {
 		r := &reports[i]
-		if w, ok := s.Voters[i].Dialer.(*sentinel.Watch); ok && w.Deaf() {
+		if w, ok := s.Voters[i].Dialer().(*sentinel.Watch); ok && w.Deaf() {
 			r.add(Warning, "SUBSCRIBE is refused by a sentinel, so a switch of masters may be heard of a second later", sentinel.TakeRights)
 		}
 		if a := &tried[i]; a.Reply != nil {
@@ -67,11 +67,11 @@ func (s *Set) checkRights(ctx context.Context, reports []Report, nodes []int) {
 			_, do := diag.Advice(diag.Explain(refusal), diag.TakeRights)
 			r.add(Warning, "CLIENT KILL, CLIENT ID or CLIENT INFO is refused, so what a hung node still holds of ours is cleaned up by repeated deletes instead", do)
 		}
-		subscriptions, ok := s.Voters[i].Dialer.(backend.Listener)
+		subscriptions, ok := s.Voters[i].Dialer().(backend.Listener)
 		if !ok || ctx.Err() != nil {
 			continue
 		}
-		subscription, err := subscriptions.Listen(backend.ChannelPrefix+name, s.Timeout)
+		subscription, err := subscriptions.Listen(ctx, backend.ChannelPrefix+name, s.Timeout)
 		if err == nil {
 			subscription.Close()
 		} else if err = diag.Explain(err); diag.LacksRight(err) {
@@ -99,7 +99,7 @@ func (r *Report) checkWilling(why string) {
 func (s *Set) checkHosts(reports []Report) {
 	first := make(map[string]int)
 	for i, v := range s.Voters {
-		d, ok := v.Dialer.(*redisconn.Dialer)
+		d, ok := v.Dialer().(*redisconn.Dialer)
 		if !ok {
 			continue
 		}

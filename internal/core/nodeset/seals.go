@@ -54,9 +54,9 @@ func (s *Set) sealed(place int, a *node.Answer) error {
 // sealByHand keeps the pipelines from sealing nodes with a quarantine until the
 // function that it returns is called.
 func (s *Set) sealByHand() (end func()) {
-	s.Deployment.ByHand.Add(1)
+	s.Deployment.BeginByHand()
 	return func() {
-		s.Deployment.ByHand.Add(-1)
+		s.Deployment.EndByHand()
 		s.askedAll()
 	}
 }

@@ -13,37 +13,29 @@ import (
 // write once all nodes were asked. A node's quarantine begins with its seal: where every
 // client ends sooner, as a command does that gives up at once, it would never begin.
 
-// AwaitSeals returns when no seal is on its way any more, at the latest after the node timeout.
+// AwaitSeals returns when no seal is on its way any more. A node that is still connecting, and may want one, has one
+// node timeout to say so. A node that wants one has sealSteps.
 func (s *Set) AwaitSeals(ctx context.Context) {
-	if !s.sealsComing() {
+	if !s.Deployment.IsWanted() {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, s.Timeout)
-	defer cancel()
-	tick := time.NewTicker(time.Millisecond)
-	defer tick.Stop()
-	for s.sealsComing() {
+	start := time.Now()
+	for {
+		waited := time.Since(start)
+		sealing := waited < sealSteps*s.Timeout && s.Deployment.SealsSoon() && slices.ContainsFunc(s.Places, (*node.Voter).AwaitsSeal)
+		if !sealing && (waited >= s.Timeout || !slices.ContainsFunc(s.Places, (*node.Voter).IsConnecting)) {
+			return
+		}
 		select {
-		case <-tick.C:
+		case <-time.After(time.Millisecond): // it asks no node
 		case <-ctx.Done():
 			return
 		}
 	}
 }
 
-// sealsComing says that some node is about to get its seal, and has not refused one, or is
-// about to say that it wants one.
-func (s *Set) sealsComing() bool {
-	if !s.Deployment.Wanted.Load() {
-		return false
-	}
-	soon := s.Deployment.SealsSoon()
-	return slices.ContainsFunc(s.Places, func(v *node.Voter) bool {
-		v.Mu.Lock()
-		defer v.Mu.Unlock()
-		return soon && v.State.NeedSeal && v.State.SealWhy == nil && v.State.Open > 0 || v.State.Greets()
-	})
-}
+// sealSteps is how many node timeouts a seal may take: the other nodes connect and are asked, and then it is written.
+const sealSteps = 4
 
 // Recheck asks the nodes that bore a foreign seal whether they still do.
 func (s *Set) Recheck(ctx context.Context, nodes []int) {

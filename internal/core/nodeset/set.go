@@ -32,7 +32,8 @@ type Settings struct {
 	List     int // its version
 	Timeout  time.Duration
 	Clock    clock.Source
-	Majority int // how many nodes make one
+	Majority int         // how many nodes make one
+	Holds    func() bool // reports whether the client holds leases
 
 	// Errors are users' to read, so the root package makes them.
 	Failed     func(all *multierror.Error, node, op string, err error) *multierror.Error
@@ -54,27 +55,41 @@ type Set struct {
 	opened atomic.Bool       // all buckets were asked for
 	calls  sync.Pool         // of *node.CallSet
 	Closed chan struct{}
+
+	following context.Context // of connections beside the voters' own; it ends with Unfollow
+	unfollow  context.CancelFunc
 }
 
 // New puts the voters of some nodes together. It does no I/O. noted is told of nodes that
 // go down and come back.
 func New(nodes []Site, set Settings, noted func(*node.Voter, node.Note)) *Set {
 	s := &Set{Settings: set, Closed: make(chan struct{}), Deployment: deploymentOf(nodes, &set)}
+	s.following, s.unfollow = context.WithCancel(context.Background())
 	for i, n := range nodes {
-		name := n.Dialer.Node()
-		s.Names, s.Where = append(s.Names, name), append(s.Where, n.Where)
-		v := node.NewVoter(node.NewState(i, name, n.Dialer.DB(), s.Deployment, set.Timeout), n.Dialer, set.Clock)
-		if g, ok := v.Dialer.(*sentinel.Group); ok {
-			s.Groups = append(s.Groups, sentinel.NewWatch(g, v))
-		}
+		c := node.Config{Index: i, Place: len(s.Places), Name: n.Dialer.Node(), DB: n.Dialer.DB(), Deployment: s.Deployment, Timeout: set.Timeout}
 		if lagging, ok := n.Dialer.(backend.Lagging); ok {
-			v.State.Lag = lagging.Lag()
+			c.Lag, c.HeardFor = lagging.Lag(), node.HeardFor
 		}
-		v.OnNote, v.OnAsked = noted, s.askedAll
-		s.Voters = append(s.Voters, v)
-		s.place(v)
+		v, places := s.newVoter(n.Dialer, c, node.Watcher{Noted: noted, Asked: s.askedAll})
+		s.Names, s.Where = append(s.Names, c.Name), append(s.Where, n.Where)
+		s.Voters, s.Places = append(s.Voters, v), append(s.Places, places...)
 	}
 	return s
+}
+
+// newVoter returns the voter of a node, and the places where its seals stand: itself, or a Cluster's buckets.
+func (s *Set) newVoter(d backend.Dialer, c node.Config, w node.Watcher) (v *node.Voter, places []*node.Voter) {
+	switch d := d.(type) {
+	case *cluster.Vote:
+		w.NeedsSeal = s.openAll
+		return s.ownersOf(d.Cluster).Join(d, c, w)
+	case *sentinel.Group:
+		watch := sentinel.NewWatch(d, c, s.Clock, w, s.Holds)
+		s.Groups, v = append(s.Groups, watch), watch.Voter()
+	default:
+		v = node.NewVoter(c, d, s.Clock, w)
+	}
+	return v, []*node.Voter{v}
 }
 
 // deploymentOf is what the nodes have to agree on. Every bucket of a Cluster has a place in it.
@@ -103,24 +118,13 @@ func deploymentOf(nodes []Site, set *Settings) *node.Deployment {
 	return d
 }
 
-// place adds a voter to the places where a seal stands; of a Cluster's vote, its buckets.
-func (s *Set) place(v *node.Voter) {
-	vote, ok := v.Dialer.(*cluster.Vote)
-	if !ok {
-		v.State.Place = len(s.Places)
-		s.Places = append(s.Places, v)
-		return
-	}
-	s.Places = append(s.Places, s.ownersOf(vote.Cluster).Join(v, vote, len(s.Places), s.openAll)...)
-}
-
 func (s *Set) ownersOf(c *cluster.Cluster) *cluster.Owners {
 	for _, f := range s.Owners {
 		if f.Cluster == c {
 			return f
 		}
 	}
-	f := cluster.NewOwners(c)
+	f := cluster.NewOwners(c, s.Clock, s.Timeout)
 	s.Owners = append(s.Owners, f)
 	return f
 }
@@ -128,7 +132,7 @@ func (s *Set) ownersOf(c *cluster.Cluster) *cluster.Owners {
 // openAll asks every bucket for its seal: one of them wants to be sealed, and none is before all
 // were asked (hazard H21). Where a master was replaced, it starts the quarantines of all its buckets.
 func (s *Set) openAll() {
-	if !s.Deployment.Wanted.Load() || s.opened.Swap(true) {
+	if !s.Deployment.IsWanted() || s.opened.Swap(true) {
 		return
 	}
 	for _, f := range s.Owners {
@@ -136,10 +140,14 @@ func (s *Set) openAll() {
 	}
 }
 
-// Unfollow ends what asks around for the nodes' masters, but for questions that are out.
+// Following returns the context for dials beside the voters' own. It ends with Unfollow.
+func (s *Set) Following() context.Context { return s.following }
+
+// Unfollow ends what asks around for the nodes' masters, and all dials beside the voters' own.
 func (s *Set) Unfollow() {
+	s.unfollow()
 	for _, f := range s.Owners {
-		close(f.Done)
+		f.Unfollow()
 	}
 	for _, w := range s.Groups {
 		w.Close()
@@ -162,10 +170,10 @@ func (s *Set) HangUp() {
 	wg.Wait()
 	// The voters, which may begin something there, are over.
 	for _, f := range s.Owners {
-		f.Asked.Wait()
+		f.Close()
 	}
 	for _, w := range s.Groups {
-		w.Asked.Wait()
+		w.Wait()
 	}
 }
 
@@ -183,7 +191,7 @@ func (s *Set) Serving() int {
 // askedAll lets the nodes that wait for a seal have it.
 func (s *Set) askedAll() {
 	for _, v := range s.Places {
-		v.Poke(false)
+		v.Poke()
 	}
 }
 
@@ -199,7 +207,7 @@ func (s *Set) IsClosed() bool {
 
 // Ask sends one call to every node, or to those given, and gathers the answers:
 // one per node, with the zero answer for who is silent. It waits for all of
-// them, at most for the node timeout or until ctx ends.
+// them, at most for the time to connect and two node timeouts, or until ctx ends.
 func (s *Set) Ask(ctx context.Context, nodes []int, callFor func(i int) backend.Call) ([]node.Answer, error) {
 	return s.AskOf(ctx, s.Voters, nodes, callFor)
 }
@@ -215,26 +223,11 @@ func (s *Set) AskOf(ctx context.Context, who []*node.Voter, nodes []int, callFor
 	if len(nodes) == 0 {
 		close(g.done)
 	}
-	patience := 2 * s.Timeout // a dial, and the batch
 	for _, i := range nodes {
 		own := callFor(i)
-		if own.Key == s.Prefix || own.Key == "" {
-			// All buckets of a Cluster are asked, and connected in turns.
-			patience = 2 * s.Timeout * time.Duration(1+(len(s.Places)-len(s.Voters))/cluster.AtOnce)
-		}
 		who[i].Submit(&node.Call{Op: own.Op, Node: int32(i), Own: &own, Sink: g, Patient: own.Op != node.OpFit}, clock.Quick(s.Clock), false)
 	}
-	t := time.NewTimer(patience)
-	defer t.Stop()
-	var err error
-	select {
-	case <-g.done:
-	case <-t.C:
-	case <-ctx.Done():
-		err = &diag.Ended{Ctx: ctx.Err(), Cause: context.Cause(ctx)}
-	case <-s.Closed:
-		err = diag.ErrClosed
-	}
+	err := s.await(ctx, g.done, who)
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.over = true
@@ -248,6 +241,40 @@ func (s *Set) AskOf(ctx context.Context, who []*node.Voter, nodes []int, callFor
 		}
 	}
 	return g.answers, err
+}
+
+// await waits until done is closed or the nodes have had their time: one timeout for the batch in front, one for
+// the call's own, and what they need to connect.
+func (s *Set) await(ctx context.Context, done <-chan struct{}, who []*node.Voter) error {
+	t := time.NewTimer(2 * s.Timeout)
+	defer t.Stop()
+	for {
+		select {
+		case <-done:
+			return nil
+		case <-t.C:
+			more := patienceOf(who)
+			if more == 0 {
+				return nil
+			}
+			t.Reset(more)
+		case <-ctx.Done():
+			return &diag.Ended{Ctx: ctx.Err(), Cause: context.Cause(ctx)}
+		case <-s.Closed:
+			return diag.ErrClosed
+		}
+	}
+}
+
+// Patience returns how much longer a caller should wait whose node timeout has run out, since a node is connecting or
+// has to be asked again. It is 0 if none is.
+func (s *Set) Patience() time.Duration { return patienceOf(s.Voters) }
+
+func patienceOf(who []*node.Voter) (d time.Duration) {
+	for _, v := range who {
+		d = max(d, v.Patience())
+	}
+	return d
 }
 
 // About is a call that is about a node's seal. The term is added where there is one.
@@ -321,7 +348,7 @@ func (s *Set) Spot(name, bucket string) string { return cmp.Or(bucket, s.Prefix+
 
 // ServesAt is the voter that a name stands with: of a Cluster's vote, the bucket's.
 func (s *Set) ServesAt(i int, name, bucket string) *node.Voter {
-	if s.Voters[i].Buckets == nil {
+	if s.Voters[i].Config().Kind != node.Bucket {
 		return s.Voters[i]
 	}
 	return s.Voters[i].Of(s.Spot(name, bucket))

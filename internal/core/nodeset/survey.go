@@ -33,7 +33,7 @@ func (s *Set) survey(ctx context.Context, op string, excused func(place int) boo
 	if excused != nil {
 		nodes = slices.DeleteFunc(nodes, excused)
 	}
-	answers, err := s.askEach(ctx, nodes, s.About(backend.Hello))
+	answers, err := s.askEach(ctx, nodes, func(int) backend.Call { return s.About(backend.Hello) })
 	if err != nil {
 		return nil, err
 	}
@@ -51,7 +51,7 @@ func (s *Set) survey(ctx context.Context, op string, excused func(place int) boo
 			continue
 		}
 		failed++
-		if vote := s.Places[i].State.Index; !told[vote] {
+		if vote := s.Places[i].Config().Index; !told[vote] {
 			all, told[vote] = s.Failed(all, s.Deployment.Names[i], op, a.Err), true
 		}
 		if _, ok := errors.AsType[*diag.Config](a.Err); ok {
@@ -80,16 +80,16 @@ func (e *unansweredError) Error() string {
 func (e *unansweredError) Unwrap() error { return e.err }
 
 // HandPatience is how long a place that has to answer is asked again and again before
-// it counts as silent.
+// it counts as silent. Each question has its whole time, however far the place is.
 const HandPatience = 2 * time.Second
 
 // askEach asks places of which every one has to answer, those that were not in time
 // again: an operator's command must not fail for one slow moment of one node. The
 // call only reads, so that asking twice does not matter.
-func (s *Set) askEach(ctx context.Context, nodes []int, one backend.Call) ([]node.Answer, error) {
+func (s *Set) askEach(ctx context.Context, nodes []int, callFor func(place int) backend.Call) ([]node.Answer, error) {
 	answers := make([]node.Answer, len(s.Places))
 	for begin := clock.Quick(s.Clock).Mono; ; {
-		again, err := s.AskOf(ctx, s.Places, nodes, func(int) backend.Call { return one })
+		again, err := s.AskOf(ctx, s.Places, nodes, callFor)
 		if err != nil {
 			return nil, err
 		}
@@ -105,21 +105,25 @@ func (s *Set) askEach(ctx context.Context, nodes []int, one backend.Call) ([]nod
 	}
 }
 
-// noKeys insists that no node holds keys of the prefix.
+// noKeys insists that no node holds keys of the prefix. It reads all their keys, a page at a time.
 func (s *Set) noKeys(ctx context.Context) error {
-	answers, err := s.askEach(ctx, s.everyPlace(), backend.Call{Op: backend.Holds, Key: s.Prefix})
-	if err != nil {
-		return err
-	}
-	for i := range answers {
-		a := &answers[i]
-		switch {
-		case a.Err != nil:
-			return fmt.Errorf("redlock: init needs every node to answer: %w", s.Failed(nil, s.Deployment.Names[i], "scan", a.Err).Errors[0])
-		case a.Reply.Value != "":
-			return diag.Wrong("node "+s.Deployment.Names[i], "", fmt.Sprintf("has no seal but holds keys of the prefix %q (%.64q), so somebody may hold a lock there; "+
-				"let them expire, or say that they are no locks of this library (InitForce, redlock init --force)",
-				s.Prefix, a.Reply.Value))
+	cursors := make([]string, len(s.Places))
+	for nodes := s.everyPlace(); len(nodes) > 0; nodes = slices.DeleteFunc(nodes, func(i int) bool { return cursors[i] == "" }) {
+		answers, err := s.askEach(ctx, nodes, func(i int) backend.Call { return backend.Call{Op: backend.Holds, Key: s.Prefix, Value: cursors[i]} })
+		if err != nil {
+			return err
+		}
+		for _, i := range nodes {
+			a := &answers[i]
+			switch {
+			case a.Err != nil:
+				return fmt.Errorf("redlock: init needs every node to answer: %w", s.Failed(nil, s.Deployment.Names[i], "scan", a.Err).Errors[0])
+			case len(a.Reply.Values) > 0:
+				return diag.Wrong("node "+s.Deployment.Names[i], "", fmt.Sprintf("has no seal but holds keys of the prefix %q (%.64q), so somebody may hold a lock there; "+
+					"let them expire, or say that they are no locks of this library (InitForce, redlock init --force)",
+					s.Prefix, a.Reply.Values[0]))
+			}
+			cursors[i] = a.Reply.Value
 		}
 	}
 	return nil

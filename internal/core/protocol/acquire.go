@@ -163,5 +163,5 @@ func (s *State) EnterQueue(q *waiters.Queued) {
 		},
 		Heard: make([]waiters.PlaceVote, len(s.Nodes)),
 	}
-	s.Queue, s.InQueue, s.Pipeline = p, &p.QueueEntry, q.Pipeline
+	s.Queue, s.InQueue = p, &p.QueueEntry
 }

@@ -32,7 +32,8 @@ var (
 )
 
 // RenewAt returns when the next extend round is due, on the monotonic clock. That is a third of the TTL after the
-// last one was sent, so that two may fail, and sooner after a hand-over. After a failure the pauses grow. A regular
+// last one was sent, so that two may fail, and sooner after a hand-over. After a failure the pauses grow, to a
+// twentieth of the TTL: a server that was only busy does not announce its return. A regular
 // renewal is up to 0.5 % of the TTL early, so that leases which are due at about the same time share a batch.
 func (s *State) RenewAt() time.Duration {
 	if s.FailedExtends == 0 {
@@ -42,7 +43,7 @@ func (s *State) RenewAt() time.Duration {
 		}
 		return at - at%(s.TTL/200)
 	}
-	pause := min(max(s.TTL/50, time.Millisecond)<<min(s.FailedExtends-1, 8), s.TTL/6)
+	pause := min(max(s.TTL/50, time.Millisecond)<<min(s.FailedExtends-1, 8), s.TTL/20)
 	if s.isWaitingForOldMaster() {
 		pause = min(pause, node.SentinelEvery) // the old master is asked as often, and may step down shortly before the end
 	}

@@ -83,30 +83,29 @@ func ofOneName(c *backend.Call) bool {
 }
 
 // writeBundle adds the releases of the bundle that calls[first] leads.
-func (c *Conn) writeBundle(calls []backend.Call, first int) {
-	n := c.plan.sizes[first]
-	c.head('*', int64(3+5*n))
-	c.words("evalsha", releaseManyScript.sha, 4*n)
-	for i := range c.plan.members(first) {
+func (c *Conn) writeBundle(calls []backend.Call, g *bundling, first int) {
+	n := g.sizes[first]
+	c.scriptHead(releaseManyScript, 4*n, 5*n)
+	for i := range g.members(first) {
 		k := &calls[i]
 		c.words(k.Key, k.WakeKey, k.QueueKey, k.EndsKey)
 	}
-	for i := range c.plan.members(first) {
+	for i := range g.members(first) {
 		c.words(calls[i].Token)
 	}
 }
 
 // readBundle reads what came back into the replies of the bundle's releases.
-func (c *Conn) readBundle(replies []backend.Reply, first int) error {
+func (c *Conn) readBundle(replies []backend.Reply, g *bundling, first int) error {
 	v, err := c.next(c.net)
 	if err != nil {
 		return err
 	}
-	if v.kind != '-' && len(v.list) != c.plan.sizes[first] {
+	if v.kind != '-' && len(v.list) != g.sizes[first] {
 		return errProtocol
 	}
-	for i := range c.plan.members(first) {
-		r, k := &replies[i], c.plan.nth[i]
+	for i := range g.members(first) {
+		r, k := &replies[i], g.nth[i]
 		switch {
 		case refused(&v, r):
 		case v.list[k].kind != ':' || v.list[k].num < 0 || v.list[k].num > 3:

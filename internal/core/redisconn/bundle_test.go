@@ -118,13 +118,28 @@ func TestABundleMeetsAServerThatForgotTheScripts(t *testing.T) {
 		take, free = append(take, redistest.Acquire(key, "t")), append(free, freeCall(key, "t"))
 	}
 	w.compare(take)
+	w.compare(free)
+	w.compare(take)
 	require.NoError(t, w.admin.ScriptFlush(t.Context()).Err())
 	w.compare(free)
 	w.compare(take)
+	w.compare(free)
 	known, err := w.admin.ScriptExists(t.Context(), releaseManyScript.sha).Result()
 	require.NoError(t, err)
 	require.Equal(t, []bool{true}, known, "the next ones go together again")
-	w.compare(free)
 	require.Empty(t, w.mem.Keys())
 	w.state(t.Context())
+}
+
+// NOSCRIPT leaves every release of a bundle unfinished, and their resumed bundle brings the source.
+func TestAResumedBundleBringsTheSource(t *testing.T) {
+	c, nc := scripted("*2\r\n:0\r\n:0\r\n", noScript, "*2\r\n:1\r\n:3\r\n")
+	calls, r := []backend.Call{freeCall("a", "t"), freeCall("b", "t")}, make([]backend.Reply, 2)
+	redistest.Do(t, c, calls...)
+	require.NoError(t, backend.Do(c, calls, r))
+	require.Equal(t, backend.NoScript, r[0].Unfinished)
+	require.Equal(t, backend.NoScript, r[1].Unfinished)
+	calls[1].Resumes = backend.NoScript // it need not lead its bundle
+	require.Equal(t, []backend.Reply{{Code: backend.Deleted}, {Code: backend.Deleted, Woken: true}}, redistest.Do(t, c, calls...))
+	require.Equal(t, []string{"eval", "evalsha", "eval"}, nc.sent)
 }

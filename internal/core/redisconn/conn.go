@@ -1,46 +1,56 @@
 package redisconn
 
 import (
-	"context"
-	"fmt"
+	"io"
 	"net"
 	"runtime"
-	"sync"
+	"sync/atomic"
 	"time"
-
-	"github.com/redis/go-redis/v9"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 )
 
-// Conn runs batches on one connection that go-redis has made. It is the hot path: a
-// call allocates nothing but what its reply has to keep.
+// Conn runs batches on a connection that go-redis has made. It is the hot path: a call allocates nothing but what
+// its reply has to keep. The sender and the receiver have separate fields, and need no lock.
 type Conn struct {
-	socket
 	resp
-	client     *redis.Client
-	Redis      *redis.Conn // for what is asked once
-	timeout    time.Duration
-	ready      bool // OnConnect ran: the handshake is done
-	spinReader *spinReader
+	net     *spinReader
+	socket  io.Closer // under TLS, whose own Close would wait for a server that does not read
+	timeout time.Duration
 
-	plan   bundling
-	source bool // scripts go with their source: the server has forgotten them
+	inFlight chan *plan             // of the batches that are not received yet, the oldest first
+	spare    chan *plan             // received, and ready for another batch
+	deletes  atomic.Pointer[string] // delIfEq or delEx; nil if the server has neither, or not for this user
+	crowd    atomic.Int32           // how many releases go by script before plain ones are tried again
 
-	deletes string // delIfEq or delEx; "" = the server has neither, or not for this user
-	plain   []bool // per call of a batch: it is a release without a script
-	crowd   int    // how many releases go by script until plain ones are tried again
+	// Of the sender.
+	name     string          // the client name, until the first batch has set it
+	known    map[string]bool // the scripts whose source was sent, by their SHA-1
+	writeErr error
 
+	// Of the receiver.
+	hungUp             func(error) error // explains a connection that ends before its first reply; nil after that
+	readErr            error
 	seal, replid, term kept
 	nums               []int64
 }
 
-// socket is what Close needs, guarded by its own lock.
-type socket struct {
-	mu     sync.Mutex
-	net    net.Conn
-	given  bool // to the client
-	closed bool
+// plan is how a batch was written, which its receiver has to know.
+type plan struct {
+	bundling
+	plain []bool // per call: it is a release without a script
+	names bool   // CLIENT SETNAME went first
+	err   error  // the batch could not be written
+}
+
+// sparePlans is how many plans a Conn keeps for later batches.
+const sparePlans = 8
+
+func newConn(nc net.Conn, socket io.Closer, timeout time.Duration) *Conn {
+	return &Conn{
+		net: newSpinReader(nc), socket: socket, timeout: timeout, known: make(map[string]bool),
+		inFlight: make(chan *plan, backend.MaxBatches), spare: make(chan *plan, sparePlans),
+	}
 }
 
 // kept is a text that is mostly the same as the last time.
@@ -53,75 +63,57 @@ func (k *kept) of(text []byte) string {
 	return string(*k)
 }
 
-// Do runs calls as one pipeline. The two ops that take a round trip per page of keys,
-// which only Init and Check use, end one, so that the order is kept.
-func (c *Conn) Do(calls []backend.Call, replies []backend.Reply) error {
-	for len(calls) > 0 {
-		n := 1
-		for n < len(calls) && !isScan(&calls[0]) && !isScan(&calls[n]) {
-			n++
-		}
-		err := c.batch(calls[:n], replies[:n])
-		if err == nil && c.from < len(c.in) {
-			err = errProtocol // it said more than it was asked
-		}
-		if err != nil {
-			_ = c.net.Close() // the next batch would read what this one is still owed
-			return err
-		}
-		calls, replies = calls[n:], replies[n:]
+// Send writes a batch.
+func (c *Conn) Send(calls []backend.Call) {
+	p := c.planBatch(calls)
+	c.inFlight <- p // before the bytes, so that Receive takes no reply to them for one that nobody asked for
+	if c.writeErr == nil {
+		c.writeBatch(calls, p)
+		c.writeErr = c.flush()
 	}
-	return nil
+	p.err = c.writeErr
 }
 
-// batch runs calls as one pipeline, and as a second one what is unfinished after it.
-func (c *Conn) batch(calls []backend.Call, replies []backend.Reply) error {
-	c.planPlain(calls)
-	c.plan.plan(calls, c.plain)
+// planBatch decides which releases go without a script, and which share one.
+func (c *Conn) planBatch(calls []backend.Call) (p *plan) {
+	select {
+	case p = <-c.spare:
+	default:
+		p = new(plan)
+	}
+	p.names = c.name != ""
+	p.plain = c.planPlain(calls, p.plain[:0])
+	p.plan(calls, p.plain)
+	return p
+}
+
+// writeBatch adds the commands of a batch.
+func (c *Conn) writeBatch(calls []backend.Call, p *plan) {
+	if p.names {
+		c.command("client", "setname", c.name)
+		c.name = ""
+	}
+	for i := range calls {
+		if calls[i].Resumes&backend.NoScript != 0 {
+			clear(c.known) // a server forgets all scripts at once
+			break
+		}
+	}
 	for i := range calls {
 		switch {
-		case c.plain[i]:
+		case p.plain[i]:
 			c.writePlain(&calls[i])
-		case c.plan.sizes[i] > 1:
-			c.writeBundle(calls, i)
-		case c.plan.leads[i] == i:
+		case p.sizes[i] > 1:
+			c.writeBundle(calls, &p.bundling, i)
+		case p.leads[i] == i:
 			c.write(&calls[i])
 		}
 	}
-	if err := c.flush(); err != nil {
-		return err
-	}
-	c.spinReader.sent(len(calls))
-	again := -1
-	for i := range calls {
-		var err error
-		switch {
-		case c.plain[i]:
-			err = c.readPlain(&calls[i], &replies[i])
-		case c.plan.sizes[i] > 1:
-			err = c.readBundle(replies, i)
-		case c.plan.leads[i] == i:
-			err = c.read(&calls[i], &replies[i])
-		}
-		if err != nil {
-			return err
-		}
-		if calls[i].Op == backend.Release {
-			c.count(&replies[i])
-		}
-		if again < 0 && unfinished(&replies[i]) {
-			again = i
-		}
-	}
-	if again >= 0 {
-		return c.rerun(calls, replies, again)
-	}
-	return nil
 }
 
-// flush sends what was written. From now on the server has the timeout to answer.
+// flush sends what was written.
 func (c *Conn) flush() error {
-	err := c.net.SetDeadline(time.Now().Add(c.timeout))
+	err := c.net.SetWriteDeadline(time.Now().Add(c.timeout))
 	if err == nil {
 		_, err = c.net.Write(c.out)
 	}
@@ -129,113 +121,58 @@ func (c *Conn) flush() error {
 	return err
 }
 
-// unfinished says that a call has to go out again: the server has forgotten the script, or
-// one is needed after all.
-func unfinished(r *backend.Reply) bool {
-	return r.Err != nil && (r.Err == errCounted || r.Err == errLeft || redis.HasErrorPrefix(r.Err, "NOSCRIPT")) //nolint:errorlint // the very ones
+// Receive reads the replies to the oldest batch. The timeout begins now and not with the Send, since a server that
+// still answers earlier batches does not hang.
+func (c *Conn) Receive(calls []backend.Call, replies []backend.Reply) error {
+	p := <-c.inFlight
+	if c.readErr == nil {
+		if c.readErr = c.readBatch(calls, replies, p); c.readErr != nil {
+			c.Close() // the next batch would read what this one is still owed
+			if c.hungUp != nil {
+				c.readErr = c.hungUp(c.readErr)
+			}
+		}
+		c.hungUp = nil
+	}
+	select {
+	case c.spare <- p:
+	default:
+	}
+	return c.readErr
 }
 
-// rerun sends the scripts that the server did not know again, with their source,
-// so that it knows them from then on. What frees the lock of one of them behind it runs
-// again too, lest an extend that comes late brings back what a release
-// behind it has deleted; it counts as done if either run says so. So does the
-// closing check, which has to stand behind all. Nothing else runs twice: of an
-// acquire, extend or seal that had its effect the second run would tell another
-// story (Held, Mine instead of Readded, not written).
-func (c *Conn) rerun(calls []backend.Call, replies []backend.Reply, from int) error {
-	var redo []backend.Call // alone this time
-	var to []int            // whose reply it is
-	bundled := false
-	for i := from; i < len(calls); i++ {
-		k, r := calls[i], &replies[i]
-		frees := k.Op == backend.Release || k.Op == backend.Break
-		if again := unfinished(r) || k.Op == backend.Check || frees && sharesName(redo, &k); !again {
-			continue
+// readBatch reads the replies of a batch as it was planned.
+func (c *Conn) readBatch(calls []backend.Call, replies []backend.Reply, p *plan) error {
+	err := p.err
+	if err == nil {
+		err = c.net.SetReadDeadline(time.Now().Add(c.timeout))
+	}
+	c.net.expect(len(calls))
+	if err == nil && p.names {
+		_, err = c.next(c.net) // a lock does without the name, so a refusal is no harm
+	}
+	for i := 0; err == nil && i < len(calls); i++ {
+		r := &replies[i]
+		switch {
+		case p.plain[i]:
+			err = c.readPlain(&calls[i], r)
+		case p.sizes[i] > 1:
+			err = c.readBundle(replies, &p.bundling, i)
+		case p.leads[i] == i:
+			err = c.read(&calls[i], r)
 		}
-		if scriptless(&k) {
-			// Its lock stands already, and an extend behind it may have counted: it is not set again.
-			k.Fresh, k.Known, k.TTL = false, 0, 0
-		}
-		redo, to = append(redo, k), append(to, i)
-		bundled = bundled || c.plan.sizes[i] != 1
-		if r.Err = nil; r.Code != backend.Deleted {
-			*r = backend.Reply{} // the first run's word does not hold any more
+		if calls[i].Op == backend.Release {
+			c.countWaiters(r)
 		}
 	}
-	c.source = true
-	for i := range redo {
-		c.write(&redo[i])
+	if err == nil && c.from < len(c.in) && len(c.inFlight) == 0 {
+		return errProtocol // it said more than it was asked
 	}
-	c.source = false
-	if bundled {
-		c.command("script", "load", releaseManyScript.source)
-	}
-	if _, err := c.net.Write(c.out); err != nil { // within the time that the batch has
-		return err
-	}
-	c.out = c.out[:0]
-	for i := range redo {
-		var r backend.Reply
-		if err := c.read(&redo[i], &r); err != nil {
-			return err
-		}
-		if first := &replies[to[i]]; first.Code != backend.Deleted {
-			*first = r
-		} else {
-			first.Woken = first.Woken || r.Woken
-		}
-	}
-	if bundled {
-		_, err := c.next(c.net) // who may not load it goes on without
-		return err
-	}
-	return nil
-}
-
-// sharesName says whether a call is about a name that one of the others is about.
-func sharesName(others []backend.Call, k *backend.Call) bool {
-	for i := range others {
-		if o := &others[i]; o.Key == k.Key || len(o.Also)+len(k.Also) > 0 {
-			return true
-		}
-	}
-	return false
-}
-
-// allowSpinning lets the connection be read by one who may stay awake for it.
-func (c *Conn) allowSpinning() {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.spinReader = newSpinReader(c.net)
-	c.net = c.spinReader
+	return err
 }
 
 // SetSole is [backend.Sole].
-func (c *Conn) SetSole() { c.spinReader.setSole(runtime.GOMAXPROCS(0)) }
+func (c *Conn) SetSole() { c.net.setSole(runtime.GOMAXPROCS(0)) }
 
-// Close ends the connection, also under a batch that is out.
-func (c *Conn) Close() {
-	c.mu.Lock()
-	closed, nc := c.closed, c.net
-	c.closed = true
-	c.mu.Unlock()
-	if closed {
-		return
-	}
-	if nc != nil {
-		_ = nc.Close()
-	}
-	_ = c.client.Close()
-}
-
-// ClusterNodes is CLUSTER NODES.
-func (c *Conn) ClusterNodes() (string, error) {
-	ctx, cancel := context.WithDeadline(context.Background(), time.Now().Add(c.timeout))
-	defer cancel()
-	text, err := c.Redis.ClusterNodes(ctx).Result()
-	err = backend.WithoutArgs(err)
-	if redis.HasErrorPrefix(err, "NOPERM") {
-		return "", fmt.Errorf("%w (CLUSTER NODES is needed, to find the masters)", err)
-	}
-	return text, err
-}
+// Close ends the connection, also under batches in flight.
+func (c *Conn) Close() { _ = c.socket.Close() }

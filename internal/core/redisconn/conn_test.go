@@ -3,9 +3,13 @@ package redisconn
 import (
 	"context"
 	"errors"
+	"fmt"
+	"io"
 	"net"
+	"os"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -19,7 +23,7 @@ import (
 // connTo dials a server and runs the connection check.
 func connTo(tb testing.TB, opt *redis.Options, timeout time.Duration) *Conn {
 	tb.Helper()
-	conn, err := New(opt).Dial(timeout)
+	conn, err := New(opt).Dial(tb.Context(), timeout)
 	require.NoError(tb, err)
 	tb.Cleanup(conn.Close)
 	r := redistest.Do(tb, conn, backend.Call{Op: backend.Hello, SealKey: "s", QuarantineKey: "q"})
@@ -102,12 +106,12 @@ func TestConnOps(t *testing.T) {
 	require.Equal(t, "me", r[5].Label)
 }
 
-// A server that has lost the scripts, all or some of them, answers as if not.
+// Calls that are resumed on a server that has lost all or some of the scripts get the usual answers.
 func TestConnScriptFlush(t *testing.T) {
 	s := redistest.Start(t, 1, redisproc.Options{})[0]
 	admin := redistest.Admin(t, s)
 	c := connTo(t, &redis.Options{Addr: s.Addr()}, 5*time.Second)
-	c.deletes = "" // a release without a script has none to miss
+	c.deletes.Store(nil) // a release without a script has none to miss
 	for _, row := range []struct {
 		name   string
 		loaded []script // what the server knows again by the time of the batch
@@ -120,8 +124,6 @@ func TestConnScriptFlush(t *testing.T) {
 			[]backend.Code{backend.Mine, backend.Held, backend.Deleted, backend.Other, backend.Gone, backend.OK}, ""},
 		{"plain acquire between", nil, "", []backend.Call{releaseOf("j", "t"), redistest.Acquire("k", "t"), extendOf("k", "t")},
 			[]backend.Code{backend.Gone, backend.OK, backend.Mine}, "t"},
-		{"the release ran, the extend comes late", []script{releaseScript}, "t", []backend.Call{extendOf("k", "t"), releaseOf("k", "t")},
-			[]backend.Code{backend.Readded, backend.Deleted}, ""},
 		{"the break ran, the extend comes late", []script{breakScript}, "v", []backend.Call{extendOf("k", "v"), breakOf("k", "v")},
 			[]backend.Code{backend.Broken, backend.Deleted}, ""},
 		{"the acquire ran", []script{acquireScript}, "", []backend.Call{extendOf("j", "t"), labelledOf("k", "w"), releaseOf("j", "t")},
@@ -133,6 +135,9 @@ func TestConnScriptFlush(t *testing.T) {
 		t.Run(row.name, func(t *testing.T) {
 			require.NoError(t, admin.FlushDB(t.Context()).Err())
 			require.NoError(t, admin.ScriptFlush(t.Context()).Err())
+			for _, sc := range allScripts() {
+				c.known[sc.sha] = true
+			}
 			for _, sc := range row.loaded {
 				require.Equal(t, sc.sha, admin.ScriptLoad(t.Context(), sc.source).Val())
 			}
@@ -162,14 +167,14 @@ func TestConnTimeout(t *testing.T) {
 	defer s.Cont()
 	replies := make([]backend.Reply, 2)
 	start := time.Now()
-	require.ErrorContains(t, c.Do([]backend.Call{redistest.Acquire("a", "t"), checkOf()}, replies), "timeout")
+	require.ErrorContains(t, backend.Do(c, []backend.Call{redistest.Acquire("a", "t"), checkOf()}, replies), "timeout")
 	require.GreaterOrEqual(t, time.Since(start), timeout)
 	require.Less(t, time.Since(start), 5*time.Second)
 	require.Equal(t, []backend.Code{backend.None, backend.None}, redistest.Codes(replies))
-	require.Error(t, c.Do([]backend.Call{redistest.Acquire("a", "t")}, replies[:1]), "it is of no more use")
+	require.Error(t, backend.Do(c, []backend.Call{redistest.Acquire("a", "t")}, replies[:1]), "it is of no more use")
 	require.Equal(t, backend.None, replies[0].Code)
 
-	_, err := New(&redis.Options{Addr: s.Addr()}).Dial(timeout)
+	_, err := New(&redis.Options{Addr: s.Addr()}).Dial(t.Context(), timeout/4)
 	require.Error(t, err)
 	require.Less(t, time.Since(start), 5*time.Second)
 }
@@ -218,7 +223,7 @@ func TestConnRights(t *testing.T) {
 	} {
 		t.Run(row.minus, func(t *testing.T) {
 			require.NoError(t, admin.Do(t.Context(), "acl", "setuser", "app", "reset", "on", ">hunter2", "~*", "&*", "+@all", row.minus).Err())
-			conn, err := New(&redis.Options{Addr: s.Addr(), Username: "app", Password: "hunter2"}).Dial(5 * time.Second)
+			conn, err := New(&redis.Options{Addr: s.Addr(), Username: "app", Password: "hunter2"}).Dial(t.Context(), 5*time.Second)
 			require.NoError(t, err)
 			defer conn.Close()
 			r := redistest.Do(t, conn, backend.Call{Op: backend.Hello, SealKey: "s", QuarantineKey: "q"})[0]
@@ -254,7 +259,7 @@ func TestConnKill(t *testing.T) {
 	for range 2 { // the second time it is gone, which is as good
 		require.Equal(t, backend.OK, redistest.Do(t, a, kill)[0].Code)
 	}
-	require.Error(t, b.Do([]backend.Call{checkOf()}, make([]backend.Reply, 1)))
+	require.Error(t, backend.Do(b, []backend.Call{checkOf()}, make([]backend.Reply, 1)))
 }
 
 func TestConnScan(t *testing.T) {
@@ -266,9 +271,9 @@ func TestConnScan(t *testing.T) {
 	holds := backend.Call{Op: backend.Holds, Key: "lo[*]ck:"}
 	r := redistest.Do(t, c, holds, redistest.Acquire("lo[*]ck:x", "t"), holds, backend.Call{Op: backend.Holds, Key: "redlock:"}, backend.Call{Op: backend.Seals}, checkOf())
 	require.Equal(t, []backend.Code{backend.OK, backend.OK, backend.OK, backend.OK, backend.OK, backend.OK}, redistest.Codes(r))
-	require.Empty(t, r[0].Value)
-	require.Equal(t, "lo[*]ck:x", r[2].Value, "in the order of the batch")
-	require.Empty(t, r[3].Value)
+	require.Empty(t, r[0].Values)
+	require.Equal(t, []string{"lo[*]ck:x"}, r[2].Values, "in the order of the batch")
+	require.Empty(t, r[3].Values)
 	require.Equal(t, []string{"redlock:seal:lo[*]ck:"}, r[4].Values)
 }
 
@@ -299,7 +304,9 @@ func TestConnCloseInFlight(t *testing.T) {
 	defer s.Cont()
 	<-wrote // the connection check's
 	done := make(chan error)
-	go func() { done <- c.Do([]backend.Call{redistest.Acquire("a", "t"), checkOf()}, make([]backend.Reply, 2)) }()
+	go func() {
+		done <- backend.Do(c, []backend.Call{redistest.Acquire("a", "t"), checkOf()}, make([]backend.Reply, 2))
+	}()
 	<-wrote
 	c.Close()
 	select {
@@ -309,7 +316,7 @@ func TestConnCloseInFlight(t *testing.T) {
 		t.Fatal("Close left a batch waiting")
 	}
 	c.Close()
-	require.Error(t, c.Do([]backend.Call{checkOf()}, make([]backend.Reply, 1)))
+	require.Error(t, backend.Do(c, []backend.Call{checkOf()}, make([]backend.Reply, 1)))
 }
 
 // The bar of the hot path, per pair on one node.
@@ -321,10 +328,85 @@ func TestConnAllocations(t *testing.T) {
 	var failed error
 	got := testing.AllocsPerRun(50, func() {
 		clear(replies)
-		failed = errors.Join(failed, c.Do(acquire, replies))
+		failed = errors.Join(failed, backend.Do(c, acquire, replies))
 		clear(replies)
-		failed = errors.Join(failed, c.Do(release, replies[:1]))
+		failed = errors.Join(failed, backend.Do(c, release, replies[:1]))
 	})
 	require.NoError(t, failed)
 	require.Zero(t, got)
+}
+
+// Each batch is read by its own plan, although the sender has planned many others meanwhile.
+func TestBatchesInFlightKeepTheirOrderAndPlans(t *testing.T) {
+	s := redistest.Start(t, 1, redisproc.Options{})[0]
+	d, command := plainDialer(t, s)
+	c := connTo(t, &d.Options, 5*time.Second)
+	type batch struct {
+		calls []backend.Call
+		want  []backend.Code
+	}
+	const rounds, ahead = 200, 20
+	sent, far := make(chan batch, 2*rounds), make(chan struct{})
+	go func() {
+		defer close(sent)
+		for i := range rounds {
+			var take, free batch
+			for k := range 1 + i%4 {
+				key, token := fmt.Sprint(k), fmt.Sprint(i)
+				take = batch{append(take.calls, redistest.Acquire(key, token), labelledOf(key, "other")), append(take.want, backend.OK, backend.Held)}
+				free = batch{append(free.calls, freeCall(key, token)), append(free.want, backend.Deleted)}
+			}
+			c.freeBy("")
+			if i < ahead && i%3 == 0 { // plain, while nobody receives
+				c.freeBy(command)
+			}
+			for _, b := range []batch{take, free} {
+				c.Send(b.calls)
+				sent <- b
+			}
+			if i == ahead {
+				close(far)
+			}
+		}
+	}()
+	<-far
+	for b := range sent {
+		r := make([]backend.Reply, len(b.calls))
+		require.NoError(t, c.Receive(b.calls, r))
+		require.Equal(t, b.want, redistest.Codes(r))
+	}
+}
+
+func TestSendReturnsWhenTheServerStopsReading(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		here, there := net.Pipe()
+		defer there.Close()
+		c, calls, began := newConn(here, here, time.Second), []backend.Call{checkOf()}, time.Now()
+		c.Send(calls)
+		c.Send(calls) // behind half a batch nothing may be written
+		for range 2 {
+			require.ErrorIs(t, c.Receive(calls, make([]backend.Reply, 1)), os.ErrDeadlineExceeded)
+		}
+		require.Equal(t, time.Second, time.Since(began))
+	})
+}
+
+// A server that works its way through the batches in flight does not hang.
+func TestEachBatchInFlightHasTheTimeout(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		here, there := net.Pipe()
+		c, calls := newConn(here, here, time.Second), []backend.Call{redistest.Acquire("a", "t")}
+		defer c.Close()
+		go io.Copy(io.Discard, there)
+		for range 4 {
+			c.Send(calls)
+		}
+		for range 3 {
+			time.AfterFunc(time.Second-1, func() { io.WriteString(there, "+OK\r\n") })
+			require.NoError(t, c.Receive(calls, make([]backend.Reply, 1)))
+		}
+		began := time.Now()
+		require.ErrorIs(t, c.Receive(calls, make([]backend.Reply, 1)), os.ErrDeadlineExceeded)
+		require.Equal(t, time.Second, time.Since(began))
+	})
 }

@@ -12,7 +12,9 @@ import (
 // SET does.
 
 // scriptless says whether a call is one of these.
-func scriptless(k *backend.Call) bool { return k.Fresh || k.Known > 0 }
+func scriptless(k *backend.Call) bool {
+	return (k.Fresh || k.Known > 0) && k.Resumes&backend.NeedsScript == 0
+}
 
 // errCounted is an Acquire whose lock stands, and whose number the script has to find: there
 // is another counter than was expected, or the proposal is not near the server's clock.
@@ -50,7 +52,7 @@ func (c *Conn) readScriptless(k *backend.Call, r *backend.Reply) error {
 	case k.Fresh && counter == '+' && k.Fence >= r.Time && k.Fence <= r.Time+backend.FenceReach.Microseconds():
 		r.Code, r.Fence = backend.OK, k.Fence
 	default:
-		r.Code, r.Err = backend.Error, errCounted
+		r.Code, r.Err, r.Unfinished = backend.Error, errCounted, backend.NeedsScript
 	}
 	return nil
 }

@@ -2,7 +2,6 @@ package redisconn
 
 import (
 	"context"
-	"crypto/tls"
 	"net"
 	"net/netip"
 	"time"
@@ -10,64 +9,56 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// dialerOf is the node's own dialer, or one for servers. A name may have several addresses,
-// of which some lead nowhere: packets to the IPv6 one are dropped, say. Package net tries the
-// next one after longer than a node may take, so here they are tried side by side.
-func dialerOf(opt *redis.Options) func(context.Context, string, string) (net.Conn, error) {
+// A resolver tries a name with each search domain in turn, as with the ndots:5 of Kubernetes, and does not show the
+// steps. So it has the time of several requests. It is another server than the node, and a node timeout that was chosen
+// for a near node says nothing of it: hence the floor.
+const (
+	lookUpSteps = 8
+	leastLookUp = 2 * time.Second
+)
+
+// dial makes the connection. A dialer of the user's has the resolver's time, since its steps do not show either.
+func dial(ctx context.Context, opt *redis.Options, timeout time.Duration) (net.Conn, error) {
+	lookUp, cancel := context.WithTimeout(ctx, max(lookUpSteps*timeout, leastLookUp))
+	defer cancel()
 	if opt.Dialer != nil {
-		return opt.Dialer
+		return opt.Dialer(lookUp, opt.Network, opt.Addr)
 	}
-	return func(ctx context.Context, network, addr string) (net.Conn, error) {
-		conn, err := dialAny(ctx, network, addr)
-		if err != nil || opt.TLSConfig == nil {
-			return conn, err
-		}
-		config := opt.TLSConfig
-		if config.ServerName == "" {
-			config = config.Clone()
-			config.ServerName, _, _ = net.SplitHostPort(addr)
-		}
-		secure := tls.Client(conn, config)
-		if err := secure.HandshakeContext(ctx); err != nil {
-			_ = conn.Close()
-			return nil, err
-		}
-		return secure, nil
+	addrs, err := resolve(lookUp, opt.Network, opt.Addr)
+	if err != nil {
+		return nil, err
 	}
+	return dialAny(ctx, opt.Network, addrs, timeout)
 }
 
-// keepAlive finds out that a peer is gone of whom nothing was heard, before a load balancer
-// forgets the connection.
-var keepAlive = net.KeepAliveConfig{Enable: true, Idle: 30 * time.Second, Interval: 5 * time.Second, Count: 3}
-
-// dialAny connects to the first address that answers, of all that a name has.
-func dialAny(ctx context.Context, network, addr string) (net.Conn, error) {
-	direct := &net.Dialer{KeepAliveConfig: keepAlive}
+// resolve returns the addresses that a host's name stands for, or addr itself if it has no such name.
+func resolve(ctx context.Context, network, addr string) (addrs []string, err error) {
 	host, port, err := net.SplitHostPort(addr)
 	if _, notIP := netip.ParseAddr(host); err != nil || notIP == nil || network != "tcp" || host == "" {
-		return direct.DialContext(ctx, network, addr)
+		return []string{addr}, nil //nolint:nilerr // the dial says what is wrong with it
 	}
 	found, err := net.DefaultResolver.LookupNetIP(ctx, "ip", host)
 	if err != nil || len(found) == 0 {
 		return nil, &net.OpError{Op: "dial", Net: network, Err: err}
 	}
-	var addrs []string
 	for _, ip := range found {
 		addrs = append(addrs, net.JoinHostPort(ip.Unmap().String(), port))
 	}
-	return race(ctx, headStart(ctx, len(addrs)), addrs, func(ctx context.Context, addr string) (net.Conn, error) {
-		return direct.DialContext(ctx, network, addr)
-	})
+	return addrs, nil
 }
 
-// headStart is how long an address has before the next one is tried beside it: all of them
-// get half of the time.
-func headStart(ctx context.Context, addrs int) time.Duration {
-	end, ok := ctx.Deadline()
-	if !ok {
-		return 100 * time.Millisecond
-	}
-	return max(time.Until(end)/2/time.Duration(addrs), 0)
+// keepAlive finds out that a peer is gone of whom nothing was heard, before a load balancer
+// forgets the connection. Its times are far above any round trip.
+var keepAlive = net.KeepAliveConfig{Enable: true, Idle: 30 * time.Second, Interval: 5 * time.Second, Count: 3}
+
+// dialAny connects to the first address that answers within the timeout. Some may lead nowhere: packets to the IPv6
+// one are dropped, say. Package net tries the next one after longer than a node may take, so here all of them begin
+// within half a timeout.
+func dialAny(ctx context.Context, network string, addrs []string, timeout time.Duration) (net.Conn, error) {
+	direct := &net.Dialer{KeepAliveConfig: keepAlive, Timeout: timeout}
+	return race(ctx, timeout/2/time.Duration(len(addrs)), addrs, func(ctx context.Context, addr string) (net.Conn, error) {
+		return direct.DialContext(ctx, network, addr)
+	})
 }
 
 // race dials the addresses one after the other, without waiting for those that are silent.

@@ -1,7 +1,9 @@
 package redisconn
 
 import (
+	"bytes"
 	"context"
+	"encoding/binary"
 	"errors"
 	"net"
 	"slices"
@@ -14,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
+	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/testing/redistest"
 )
 
@@ -52,7 +55,7 @@ func TestAnAddressThatIsSilentHoldsUpNobody(t *testing.T) {
 				ctx, cancel := context.WithTimeout(t.Context(), timeout)
 				defer cancel()
 				start := time.Now()
-				conn, err := race(ctx, headStart(ctx, len(c.addrs)), c.addrs, dropping("silent", "silent2", "silent3"))
+				conn, err := race(ctx, timeout/2/time.Duration(len(c.addrs)), c.addrs, dropping("silent", "silent2", "silent3"))
 				require.LessOrEqual(t, time.Since(start), c.within)
 				if c.fails {
 					require.Error(t, err)
@@ -80,9 +83,69 @@ func TestRenewedCredentialsReachTheServer(t *testing.T) {
 	s := redistest.Start(t, 1, redisproc.Options{})[0]
 	require.NoError(t, redistest.Admin(t, s).ConfigSet(t.Context(), "requirepass", "token").Err())
 	var p provider
-	conn, err := New(&redis.Options{Addr: s.Addr(), StreamingCredentialsProvider: &p}).Dial(5 * time.Second)
+	conn, err := New(&redis.Options{Addr: s.Addr(), StreamingCredentialsProvider: &p}).Dial(t.Context(), 5*time.Second)
 	require.NoError(t, err)
 	conn.Close()
 	require.Equal(t, 1, p.subscribed)
 	require.Equal(t, 1, p.ended)
+}
+
+// slowResolver is a DNS server that knows every name as 127.0.0.1, after a time.
+func slowResolver(after time.Duration) *net.Resolver {
+	return &net.Resolver{PreferGo: true, Dial: func(ctx context.Context, _, _ string) (net.Conn, error) {
+		here, there := net.Pipe()
+		go func() {
+			defer there.Close()
+			query := make([]byte, 512)
+			if _, err := there.Read(query); err != nil {
+				return
+			}
+			select {
+			case <-time.After(after):
+				there.Write(answerDNS(query[2:]))
+			case <-ctx.Done():
+			}
+		}()
+		return here, nil
+	}}
+}
+
+// answerDNS returns the answer to a query, behind its length as on a stream.
+func answerDNS(query []byte) []byte {
+	const header, typeA = 12, 1
+	end := header + bytes.IndexByte(query[header:], 0) + 5 // the name, its type and its class
+	answer := slices.Concat(query[:2], []byte{0x81, 0x80, 0, 1, 0, 0, 0, 0, 0, 0}, query[header:end])
+	if query[end-3] == typeA {
+		answer[7] = 1
+		answer = append(answer, 0xc0, header, 0, typeA, 0, 1, 0, 0, 0, 60, 0, 4, 127, 0, 0, 1)
+	}
+	return append(binary.BigEndian.AppendUint16(nil, uint16(len(answer))), answer...)
+}
+
+// With the ndots:5 of Kubernetes a name takes five look-ups. The search list is the machine's, so here one answer takes
+// the time of five.
+func TestAResolverHasATimeOfItsOwn(t *testing.T) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	defer l.Close()
+	own := net.DefaultResolver
+	net.DefaultResolver = slowResolver(5 * 60 * time.Millisecond)
+	defer func() { net.DefaultResolver = own }()
+	_, port, _ := net.SplitHostPort(l.Addr().String())
+	conn, err := dial(t.Context(), &redis.Options{Network: "tcp", Addr: "redis.test.:" + port}, 250*time.Millisecond)
+	require.NoError(t, err)
+	require.Equal(t, l.Addr().String(), conn.RemoteAddr().String())
+	require.NoError(t, conn.Close())
+}
+
+func TestAUsersDialerHasATimeOfItsOwn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		silent := &redis.Options{Dialer: func(ctx context.Context, _, addr string) (net.Conn, error) { return dropping(addr)(ctx, addr) }}
+		for timeout, want := range map[time.Duration]time.Duration{time.Millisecond: leastLookUp, time.Second: lookUpSteps * time.Second} {
+			began := time.Now()
+			_, err := New(silent).Dial(t.Context(), timeout)
+			require.True(t, diag.IsTimeout(err), "%v", err)
+			require.Equal(t, want, time.Since(began))
+		}
+	})
 }

@@ -1,10 +1,11 @@
 package redisconn
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"net"
+	"slices"
 	"strings"
 	"time"
 
@@ -13,13 +14,10 @@ import (
 	"github.com/redis/go-redis/v9/maintnotifications"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
-	"github.com/redlock-go/redlock/internal/core/diag"
 )
 
-// Dialer connects pipelines to one server. Each connection is a go-redis
-// client of its own with a pool of one: a pool answers from a cached error
-// after PoolSize failed dials and probes once a second, and a pipeline has to know
-// at once.
+// Dialer connects to one server. Each connection has a go-redis client of its own, with a pool of one: a pool
+// answers from a cached error after PoolSize failed dials and probes once a second, and a pipeline has to know at once.
 type Dialer struct {
 	Options redis.Options
 	name    string
@@ -101,119 +99,102 @@ func (d *Dialer) Node() string { return d.name }
 // DB is the number of the database.
 func (d *Dialer) DB() int { return d.Options.DB }
 
-// named are the options of one connection. go-redis gives a connection its name in
-// the handshake, and a server that has no CLIENT, or a user who may not call it,
-// would never be connected; a lock does without the name.
-func (d *Dialer) named(timeout time.Duration) redis.Options {
-	opt := d.Options
-	opt.DialTimeout, opt.ReadTimeout, opt.WriteTimeout, opt.PoolTimeout = timeout, timeout, timeout, timeout
-	name, greet := opt.ClientName, opt.OnConnect
-	opt.ClientName = ""
-	opt.OnConnect = func(ctx context.Context, cn *redis.Conn) error {
-		if err := cn.ClientSetName(ctx, name).Err(); err != nil && !isRefusal(err) {
-			return err
-		}
-		if greet == nil {
-			return nil
-		}
-		if err := greet(ctx, cn); err != nil {
-			return err
-		}
-		if err := cn.Hello(ctx, 2, "", "", "").Err(); err != nil && !isRefusal(err) { // it may have said HELLO 3
-			return err
-		}
-		return nil
-	}
-	return opt
-}
+// errHandshakeDone stops go-redis behind its handshake. It shakes hands only for a command, which would cost a round
+// trip of its own.
+var errHandshakeDone = errors.New("redlock: the handshake is done")
 
 // Dial connects, authenticates and selects the database.
-func (d *Dialer) Dial(timeout time.Duration) (backend.Conn, error) {
-	opt := d.named(timeout)
-	c := &Conn{timeout: timeout}
-	ctx, cancel := context.WithTimeout(context.Background(), timeout)
-	defer cancel()
-	if err := c.connect(ctx, &opt); err != nil {
+func (d *Dialer) Dial(ctx context.Context, timeout time.Duration) (backend.Conn, error) {
+	s, err := d.open(ctx, timeout)
+	if err != nil {
 		return nil, err
 	}
-	opt.Dialer = c.handOver
-	// go-redis unwraps a refusal of the handshake, so that it looks like PING's;
-	// OnConnect runs where the handshake is done.
-	greet := opt.OnConnect
-	opt.OnConnect = func(ctx context.Context, cn *redis.Conn) error {
-		err := greet(ctx, cn)
-		c.ready = err == nil
-		return err
+	done := false
+	client := s.client(func(context.Context, *redis.Conn) error {
+		done = true
+		s.keep()
+		return errHandshakeDone
+	})
+	err = s.within(ctx, func(ctx context.Context) error { return client.Ping(ctx).Err() })
+	_ = client.Close()
+	explain := func(err error) error { return d.hungUp(ctx, timeout, err) }
+	if !done || ctx.Err() != nil {
+		s.hangUp()
+		return nil, cmp.Or(ctx.Err(), explain(err))
 	}
-	client := redis.NewClient(&opt)
-	c.client, c.Redis = client, client.Conn()
-	// The first command dials and says HELLO, AUTH and SELECT on the way. That a
-	// user may not PING is no harm.
-	err := backend.WithoutArgs(c.Redis.Ping(ctx).Err())
-	if err != nil && (!c.ready || !redis.HasErrorPrefix(err, "NOPERM")) {
-		c.Close()
-		if !c.ready {
-			err = d.hungUp(ctx, err)
-		}
-		return nil, err
-	}
-	c.allowSpinning()
+	c := newConn(s.handOver(), s.paced, timeout)
+	c.name, c.hungUp = s.name, explain
 	return c, nil
+}
+
+// Client is a connection that runs go-redis' own commands, for what is not on the way of a lock. It is used by one
+// goroutine at a time, and never reconnects.
+type Client struct {
+	socket *socket
+	client *redis.Client
+	conn   *redis.Conn
+	used   bool
+}
+
+// Connect opens a connection. Its handshake goes with the first commands.
+func (d *Dialer) Connect(ctx context.Context, timeout time.Duration) (*Client, error) {
+	s, err := d.open(ctx, timeout)
+	if err != nil {
+		return nil, err
+	}
+	client := s.client(nil)
+	return &Client{socket: s, client: client, conn: client.Conn()}, nil
+}
+
+// Run sends commands in one batch. Each has its own result, and the error is the first of them, or that of the
+// connection. The end of ctx closes the connection.
+func (c *Client) Run(ctx context.Context, commands ...redis.Cmder) error {
+	s, first := c.socket, !c.used
+	c.used = true
+	err := s.within(ctx, func(ctx context.Context) error {
+		pipe := c.conn.Pipeline()
+		_ = pipe.BatchProcess(ctx, commands...)
+		name := redis.NewStatusCmd(ctx, "client", "setname", s.name)
+		if first && s.dialer.Options.OnConnect == nil {
+			_ = pipe.Process(ctx, name)
+		}
+		_, err := pipe.Exec(ctx)
+		if name.Err() != nil && !slices.ContainsFunc(commands, func(c redis.Cmder) bool { return c.Err() != nil }) {
+			return unlessRefused(err) // a lock does without the name
+		}
+		return err
+	})
+	if first && err != nil {
+		return s.dialer.hungUp(ctx, s.timeout, err)
+	}
+	return err
+}
+
+// Close ends the connection, also under a Run.
+func (c *Client) Close() {
+	c.socket.hangUp()
+	_ = c.client.Close()
 }
 
 // SealedElsewhere are the other databases of the server that have a seal at the key, as
 // far as the user may look there.
-func (d *Dialer) SealedElsewhere(key string, timeout time.Duration) (dbs []int) {
-	conn, err := d.Dial(timeout)
+func (d *Dialer) SealedElsewhere(ctx context.Context, key string, timeout time.Duration) (dbs []int) {
+	c, err := d.Connect(ctx, timeout)
 	if err != nil {
 		return nil
 	}
-	defer conn.Close()
-	ctx, cancel := context.WithTimeout(context.Background(), timeout)
-	defer cancel()
-	c := conn.(*Conn).Redis
-	info, _ := c.Info(ctx, "keyspace").Result()
-	for line := range strings.Lines(info) {
+	defer c.Close()
+	info := redis.NewStringCmd(ctx, "info", "keyspace")
+	_ = c.Run(ctx, info) // without an answer there are no lines
+	for line := range strings.Lines(info.Val()) {
 		var db int
 		if _, err := fmt.Sscanf(line, "db%d:", &db); err != nil || db == d.Options.DB {
 			continue
 		}
-		if c.Select(ctx, db).Err() == nil && c.Exists(ctx, key).Val() > 0 {
+		exists := redis.NewIntCmd(ctx, "exists", key)
+		if c.Run(ctx, redis.NewStatusCmd(ctx, "select", db), exists) == nil && exists.Val() > 0 {
 			dbs = append(dbs, db)
 		}
 	}
 	return dbs
-}
-
-// connect makes the connection that the client will find. A pool that cannot
-// dial says so in a log of its own, at every probe of a node that is down.
-func (c *Conn) connect(ctx context.Context, opt *redis.Options) error {
-	nc, err := dialerOf(opt)(ctx, opt.Network, opt.Addr)
-	c.net = nc // what batches are written to, and what Close ends under one
-	if err != nil && opt.Network == "unix" {
-		return noSocket(err)
-	}
-	if diag.IsTimeout(err) && opt.TLSConfig != nil {
-		return &diag.Hinted{Err: err, Do: "see whether it hangs or is cut off, or speaks no TLS on its port, where it waits for more: then give its TLS port, or use redis://"}
-	}
-	return noServer(err)
-}
-
-// handOver is the client's dialer: it gives the connection, once. A client that
-// asks again, or after Close, gets it closed: an error would go to go-redis's
-// own log, a line each time.
-func (c *Conn) handOver(context.Context, string, string) (net.Conn, error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.closed || c.given {
-		_ = c.net.Close()
-	}
-	c.given = true
-	return c.net, nil
-}
-
-// isRefusal tells what the server said from what befell the connection.
-func isRefusal(err error) bool {
-	var refusal redis.Error
-	return errors.As(err, &refusal)
 }

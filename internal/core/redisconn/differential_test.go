@@ -68,7 +68,7 @@ func (w *twins) hangUp() {
 func (w *twins) connect() {
 	w.hangUp()
 	for i, d := range []backend.Dialer{w.dialer, w.mem.Dialer()} {
-		c, err := d.Dial(5 * time.Second)
+		c, err := d.Dial(w.t.Context(), 5*time.Second)
 		require.NoError(w.t, err)
 		w.conns[i] = c
 	}
@@ -79,11 +79,10 @@ func (w *twins) connect() {
 // ask runs a batch on both, and notes how long after the one the other was asked.
 func (w *twins) ask(calls []backend.Call) (replies [2][]backend.Reply) {
 	w.t.Helper()
-	w.take(calls)
+	w.take()
 	began := time.Now()
 	for i, c := range w.conns {
-		replies[i] = make([]backend.Reply, len(calls))
-		require.NoError(w.t, c.Do(calls, replies[i]), "%v", w.log)
+		replies[i] = redistest.Do(w.t, c, calls...)
 	}
 	w.slow = max(w.slow, time.Since(began))
 	return replies
@@ -283,9 +282,8 @@ func (w *twins) upset(ctx context.Context) {
 	}
 }
 
-// forgetScripts is SCRIPT FLUSH: NOSCRIPT must not surface. The scripts of a
-// batch then run behind its plain commands, so each op is asked alone first,
-// which brings its script back.
+// forgetScripts is SCRIPT FLUSH: a resumed call must get the usual answer. It runs behind
+// the rest of its batch, so each op is asked alone first, which brings its script back.
 func (w *twins) forgetScripts(ctx context.Context) {
 	require.NoError(w.t, w.admin.ScriptFlush(ctx).Err())
 	for seen := map[backend.Op]bool{}; len(seen) < 8; {

@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/testing/redistest"
 )
 
 // reader makes a call one of a reader.
@@ -57,9 +58,7 @@ func (s *shareCalls) do(c backend.Call) backend.Code {
 
 // on does a call on one of the two.
 func (s *shareCalls) on(i int, c backend.Call) backend.Reply {
-	replies := make([]backend.Reply, 1)
-	require.NoError(s.w.t, s.w.conns[i].Do([]backend.Call{c}, replies))
-	return replies[0]
+	return redistest.Do(s.w.t, s.w.conns[i], c)[0]
 }
 
 // until repeats a call on each by itself, of which one may be a moment later.
@@ -173,7 +172,7 @@ func TestDifferentialSharedEnds(t *testing.T) {
 	require.NoError(t, w.admin.Del(t.Context(), "k").Err())
 	w.mem.Delete("k")
 	for _, conn := range w.conns { // one like that, at the lock's key
-		require.NoError(t, conn.Do([]backend.Call{{Op: backend.Register, WakeKey: "k", Channel: "x", TTL: time.Minute}}, make([]backend.Reply, 1)))
+		require.NoError(t, backend.Do(conn, []backend.Call{{Op: backend.Register, WakeKey: "k", Channel: "x", TTL: time.Minute}}, make([]backend.Reply, 1)))
 	}
 	require.Equal(t, backend.Held, do(readCall("a")))
 	require.Equal(t, backend.Other, do(holdCall("a")))

@@ -25,7 +25,7 @@ type twinEar struct {
 func (w *twins) listen() {
 	for i, d := range []backend.Listener{w.dialer, w.mem.Dialer().(backend.Listener)} {
 		for k := range 3 {
-			subscription, err := d.Listen(fmt.Sprint("channel", k), 5*time.Second)
+			subscription, err := d.Listen(w.t.Context(), fmt.Sprint("channel", k), 5*time.Second)
 			require.NoError(w.t, err)
 			e := &twinEar{Subscription: subscription, heard: make(map[string]int), done: make(chan struct{})}
 			w.subscriptions[i] = append(w.subscriptions[i], e)

@@ -1,7 +1,7 @@
 // Package redisconn is a connection to a real Redis: it runs the calls of package backend.
 //
-// [New] takes the options of a go-redis client. go-redis dials and greets (TLS, AUTH, SELECT, the
-// name of the connection); from then on the bytes are written and read here, since a batch of a
+// [New] takes the options of a go-redis client. go-redis authenticates and selects the database
+// (handshake.go); from then on the bytes are written and read here, since a batch of a
 // lock's calls has to cost little more than its round trip:
 //
 //   - write.go turns calls into commands, and read.go their answers into replies. A call that one
@@ -12,9 +12,10 @@
 //   - hello.go reads what a server is, subscribe.go hears its wake-ups, hints.go explains why it
 //     cannot be reached.
 //
-// A Conn runs each batch once, in order. When anything breaks in between it says which replies are
-// missing, and is of no more use: what was sent may still be executed, and only the caller, package
-// node, knows what has to be undone. The in-memory node of package memnode does the same calls, and
+// A Conn runs each batch once, in order, and several may be in flight. When anything breaks it says which replies
+// are missing, and is of no more use: what was sent may still be executed, and only the caller, package node,
+// knows what has to be undone or sent again.
+// The in-memory node of package memnode does the same calls, and
 // the differential tests here hold the two equal.
 //
 // This package knows nothing of leases, votes or majorities.

@@ -15,7 +15,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/diag"
 )
 
-// This file reads the connection check, and what INFO says.
+// This file is the connection check, and what INFO says.
 
 // field is the value of a line "name:value" of INFO, without allocating.
 func field(info []byte, name string) []byte {
@@ -42,6 +42,32 @@ func (i infoText) number(name string) int64 {
 	return n
 }
 
+// helloReplies are those to the commands of every connection check.
+const helloReplies = 10
+
+// writeHello adds the connection check. It runs one script by EVAL and by EVALSHA, since the right to one is not the
+// right to the other.
+func (c *Conn) writeHello(k *backend.Call) {
+	c.command("client", "id")
+	c.command("client", "info")
+	c.command("time")
+	for _, section := range [...]string{"server", "memory", "persistence", "replication", "stats"} {
+		c.command("info", section)
+	}
+	if k.SealKey == "" {
+		c.command("eval", idleScript.source, 0)
+		c.command("evalsha", idleScript.sha, 0)
+		return
+	}
+	if k.TermKey == "" {
+		c.command("eval", lookScript.source, 2, k.SealKey, k.QuarantineKey)
+	} else {
+		c.command("eval", lookScript.source, 3, k.SealKey, k.QuarantineKey, k.TermKey)
+	}
+	c.command("evalsha", lookScript.sha, 2, k.SealKey, k.QuarantineKey)
+	c.command("eval", deletesScript.source, 1, k.SealKey)
+}
+
 // readHello reads the connection check.
 func (c *Conn) readHello(k *backend.Call, r *backend.Reply) error {
 	var said [helloReplies]value
@@ -52,22 +78,21 @@ func (c *Conn) readHello(k *backend.Call, r *backend.Reply) error {
 		}
 		said[i] = v.clone()
 	}
-	for range scriptsToLoad(k) { // a refusal is met again where the script is needed
-		if _, err := c.next(c.net); err != nil {
+	if k.SealKey != "" {
+		v, err := c.next(c.net)
+		if err != nil {
 			return err
 		}
+		if command := v.word(); command != "" {
+			c.deletes.Store(&command)
+		}
 	}
-	v, err := c.next(c.net)
-	if err != nil {
-		return err
-	}
-	c.deletes = v.word()
-	readGreeting(said, r)
+	readGreeting(said, k.SealKey != "", r)
 	return nil
 }
 
-// readGreeting makes one reply of the answers to the connection check.
-func readGreeting(said [helloReplies]value, r *backend.Reply) {
+// readGreeting makes one reply of the answers to the connection check. With sealed it asked for the seal.
+func readGreeting(said [helloReplies]value, sealed bool, r *backend.Reply) {
 	id, client, now := &said[0], &said[1], &said[2]
 	server, memory, persistence, replication := infoText(said[3].text), infoText(said[4].text), infoText(said[5].text), infoText(said[6].text)
 	f := &backend.Facts{MinReplicas: -1, ClientID: id.num}
@@ -85,13 +110,13 @@ func readGreeting(said [helloReplies]value, r *backend.Reply) {
 		}
 	}
 	for i := 8; i < helloReplies; i++ {
-		if refused(&said[i], r) {
+		if !isNoScript(&said[i]) && refused(&said[i], r) { // NOSCRIPT shows the right to EVALSHA, too
 			r.Err = scriptsNeeded(r.Err)
 			return
 		}
 	}
-	seal := &said[9] // with the term, where that was asked for
-	if len(seal.list) != 3 && len(seal.list) != 4 {
+	seal := &said[8] // with the term, where that was asked for
+	if sealed && len(seal.list) != 3 && len(seal.list) != 4 {
 		strange(backend.Hello, r)
 		return
 	}
@@ -107,7 +132,9 @@ func readGreeting(said [helloReplies]value, r *backend.Reply) {
 		f.MinReplicas = int(replication.number("min_slaves_good_slaves"))
 	}
 	r.Code, r.Facts = backend.OK, f
-	readSealed(seal.list, r)
+	if sealed {
+		readSealed(seal.list, r)
+	}
 	readRole(replication, r)
 	r.Evicted = evicted(said[7].text)
 }
@@ -161,7 +188,7 @@ func scriptsNeeded(err error) error {
 	return err
 }
 
-// readSealed reads what seal.lua says of the seal and the quarantine.
+// readSealed reads what seal.lua or look.lua says of the seal and the quarantine.
 func readSealed(v []value, r *backend.Reply) {
 	r.Seal = v[1].word()
 	r.QuarantineTTL = time.Duration(v[2].num) * time.Millisecond

@@ -5,9 +5,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
 
+	"github.com/redlock-go/redlock/internal/chaos/redisproc"
 	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/testing/redistest"
 )
 
 func TestSilenceOfReplicas(t *testing.T) {
@@ -51,5 +54,24 @@ func TestSYS08_WhatOtherVersionsSay(t *testing.T) {
 		require.Equal(t, c.kind, f.Kind, name)
 		require.Equal(t, c.mode, f.Mode, name)
 		require.Equal(t, int64(42), f.UptimeSecond, name)
+	}
+}
+
+// The connection that a Cluster's buckets share has no seal, and its user may have no right to any key but theirs.
+func TestAHelloWithoutASealKeyTouchesNoKey(t *testing.T) {
+	s := redistest.Start(t, 1, redisproc.Options{})[0]
+	admin := redistest.Admin(t, s)
+	for rule, want := range map[string]backend.Code{"+eval": backend.OK, "-eval": backend.Error, "-evalsha": backend.Error} {
+		require.NoError(t, admin.Do(t.Context(), "acl", "setuser", "app", "reset", "on", ">hunter2", "+@all", rule).Err())
+		conn, err := New(&redis.Options{Addr: s.Addr(), Username: "app", Password: "hunter2"}).Dial(t.Context(), 5*time.Second)
+		require.NoError(t, err)
+		r := redistest.Do(t, conn, backend.Call{Op: backend.Hello}, backend.Call{Op: backend.Identify})
+		conn.Close()
+		require.Equal(t, []backend.Code{want, backend.OK}, redistest.Codes(r), "%s: %v", rule, r[0].Err)
+		if want == backend.OK {
+			require.True(t, r[0].Master)
+			require.Equal(t, r[1].Facts.RunID, r[0].Facts.RunID)
+			require.Empty(t, r[0].Seal)
+		}
 	}
 }

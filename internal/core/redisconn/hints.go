@@ -19,7 +19,7 @@ import (
 // that refuses the client's certificate says so and hangs up at once, and mostly its
 // words are lost then. One that is spoken to without TLS on its TLS port says nothing
 // that a client without TLS could read.
-func (d *Dialer) hungUp(ctx context.Context, err error) error {
+func (d *Dialer) hungUp(ctx context.Context, timeout time.Duration, err error) error {
 	if !errors.Is(err, io.EOF) && !errors.Is(err, syscall.ECONNRESET) && !errors.Is(err, syscall.EPIPE) {
 		return err
 	}
@@ -27,7 +27,7 @@ func (d *Dialer) hungUp(ctx context.Context, err error) error {
 		return fmt.Errorf("%w; over TLS a server hangs up like this on a client without a certificate that it trusts: "+
 			"give cert_file and key_file (TLSConfig.Certificates)", err)
 	}
-	if said := d.lastWords(ctx); said != "" {
+	if said := d.lastWords(ctx, timeout); said != "" {
 		return errors.New(said)
 	}
 	if d.Options.Network == "unix" {
@@ -40,15 +40,14 @@ func (d *Dialer) hungUp(ctx context.Context, err error) error {
 // lastWords are what a server has against us that hangs up at once: it is in protected
 // mode, or has too many clients. It says so first, but to a connection on which we speak
 // that is lost. So this one only listens.
-func (d *Dialer) lastWords(ctx context.Context) string {
-	nc, err := dialerOf(&d.Options)(ctx, d.Options.Network, d.Options.Addr)
+func (d *Dialer) lastWords(ctx context.Context, timeout time.Duration) string {
+	nc, err := dial(ctx, &d.Options, timeout)
 	if err != nil {
 		return ""
 	}
 	defer nc.Close()
-	until, _ := ctx.Deadline()
-	if err := nc.SetReadDeadline(time.Now().Add(min(time.Until(until)/2, 100*time.Millisecond))); err != nil {
-		return "" // the caller still has to hear of it in time
+	if err := nc.SetReadDeadline(time.Now().Add(timeout)); err != nil {
+		return ""
 	}
 	line, _ := bufio.NewReader(io.LimitReader(nc, 4<<10)).ReadString('\n')
 	said, refused := strings.CutPrefix(line, "-")

@@ -31,16 +31,17 @@ func TestClosedConnectionsAreNotLogged(t *testing.T) {
 	log := &redisLines{}
 	redis.SetLogger(log)
 	t.Cleanup(logging.Enable)
-	opt := New(&redis.Options{}).named(time.Second)
-	c := &Conn{client: redis.NewClient(&opt)}
-	var there net.Conn
-	c.net, there = net.Pipe()
-	defer there.Close()
-	c.Close()
+	s, err := New(&redis.Options{Dialer: func(context.Context, string, string) (net.Conn, error) {
+		here, there := net.Pipe()
+		return here, there.Close()
+	}}).open(t.Context(), time.Second)
+	require.NoError(t, err)
+	s.hangUp()
 
-	opt.Dialer = c.handOver
-	client := redis.NewClient(&opt)
-	require.Error(t, client.Ping(t.Context()).Err())
+	client := s.client(nil)
+	for range 2 { // the second time go-redis asks for another connection
+		require.Error(t, client.Ping(t.Context()).Err())
+	}
 	require.NoError(t, client.Close())
 	log.mu.Lock()
 	defer log.mu.Unlock()

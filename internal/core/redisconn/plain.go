@@ -1,15 +1,13 @@
 package redisconn
 
 import (
-	"errors"
-
 	"github.com/redlock-go/redlock/internal/core/backend"
 )
 
 // This file frees locks without a script, on servers that have a command which compares and
 // deletes (deletes.lua asks for it). A plain release deletes, and looks whether anybody waits.
-// Where somebody does, or the server refuses a command, the script runs behind it in the same
-// call: it wakes who is next, and has the last word.
+// Where somebody does, or the server refuses a command, the call is unfinished, and the script
+// runs after it: that wakes who is next, and has the last word.
 
 // What deletes.lua answers.
 const (
@@ -21,26 +19,33 @@ const (
 // again: where somebody waits they cost a round trip more than the script.
 const crowded = 100
 
-// errLeft is a plain release that the script has to finish.
-var errLeft = errors.New("redlock: the script has to finish this release")
-
-// planPlain says which releases of a batch go out plainly. Not where another call for the name
-// stands behind one: that would come before the script, and before who waits for the name.
-func (c *Conn) planPlain(calls []backend.Call) {
-	c.plain = c.plain[:0]
-	able := c.deletes != "" && c.crowd == 0
+// planPlain appends to plain whether each call goes out as a plain release. A release does not where another call
+// for the name stands behind it: that call would come before the script, and so before the waiters.
+func (c *Conn) planPlain(calls []backend.Call, plain []bool) []bool {
+	able := c.deletes.Load() != nil && c.crowd.Load() == 0
 	for i := range calls {
-		c.plain = append(c.plain, able && isPlain(&calls[i]) && !sharesName(calls[i+1:], &calls[i]))
+		plain = append(plain, able && isPlain(&calls[i]) && !sharesName(calls[i+1:], &calls[i]))
 	}
+	return plain
+}
+
+// sharesName says whether a call is about a name that one of the others is about.
+func sharesName(others []backend.Call, k *backend.Call) bool {
+	for i := range others {
+		if o := &others[i]; o.Key == k.Key || len(o.Also)+len(k.Also) > 0 {
+			return true
+		}
+	}
+	return false
 }
 
 // isPlain says whether a call deletes one lock and nothing else.
 func isPlain(k *backend.Call) bool {
-	return k.Op == backend.Release && k.LabelKey == "" && k.KeepFor == 0 && len(k.Also) == 0 && !k.Shared
+	return k.Op == backend.Release && k.LabelKey == "" && k.KeepFor == 0 && len(k.Also) == 0 && !k.Shared && k.Resumes == 0
 }
 
 func (c *Conn) writePlain(k *backend.Call) {
-	if c.deletes == delEx {
+	if *c.deletes.Load() == delEx {
 		c.command(delEx, k.Key, "ifeq", k.Token)
 	} else {
 		c.command(delIfEq, k.Key, k.Token)
@@ -59,25 +64,26 @@ func (c *Conn) readPlain(k *backend.Call, r *backend.Reply) error {
 	if err != nil {
 		return err
 	}
-	r.Code, r.Err = backend.Error, errLeft
 	if v.kind == ':' {
-		r.Code, r.Err = [...]backend.Code{backend.Gone, backend.Deleted}[v.num&1], nil
+		r.Code = [...]backend.Code{backend.Gone, backend.Deleted}[v.num&1]
+	} else {
+		r.Code, r.Err, r.Unfinished = backend.Error, v.refusal(), backend.NeedsScript
 	}
 	if k.WakeKey == "" {
 		return nil
 	}
 	if v, err = c.next(c.net); err == nil && (v.kind != ':' || v.num != 0) {
-		r.Err = errLeft
+		r.Unfinished = backend.NeedsScript
 	}
 	return err
 }
 
-// count keeps in mind whether releases meet those who wait.
-func (c *Conn) count(r *backend.Reply) {
+// countWaiters records whether a release met waiters.
+func (c *Conn) countWaiters(r *backend.Reply) {
 	switch {
-	case r.Woken || r.Err == errLeft: //nolint:errorlint // the very one
-		c.crowd = crowded
-	case c.crowd > 0:
-		c.crowd--
+	case r.Woken || r.Unfinished == backend.NeedsScript:
+		c.crowd.Store(crowded)
+	case c.crowd.Load() > 0:
+		c.crowd.Add(-1)
 	}
 }

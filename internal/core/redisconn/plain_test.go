@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"net"
-	"slices"
 	"testing"
 	"time"
 
@@ -49,17 +48,29 @@ func plainDialer(t *testing.T, s *redisproc.Server) (*Dialer, string) {
 	}}), delIfEq
 }
 
-// take lets the real server free locks with and without scripts, by chance. Not without where
-// a seal is written: the closing check may run once more behind it.
-func (w *twins) take(calls []backend.Call) {
-	c := w.conns[0].(*Conn)
-	c.deletes, c.crowd = "", 0
-	if w.rnd.IntN(2) == 0 && !slices.ContainsFunc(calls, func(k backend.Call) bool { return k.Op == backend.Seal }) {
-		c.deletes = w.frees
+// freeBy makes the connection release by a command, or by script for "".
+func (c *Conn) freeBy(command string) {
+	if c.deletes.Store(nil); command != "" {
+		c.deletes.Store(&command)
 	}
 }
 
-// What plain commands cannot finish the script does, in the same call, and whoever waits is woken.
+// freesBy returns the connection's command for releases, "" if it has none.
+func (c *Conn) freesBy() string {
+	if command := c.deletes.Load(); command != nil {
+		return *command
+	}
+	return ""
+}
+
+// take lets the real server free locks with and without scripts, by chance.
+func (w *twins) take() {
+	c := w.conns[0].(*Conn)
+	c.crowd.Store(0)
+	c.freeBy([...]string{w.frees, ""}[w.rnd.IntN(2)])
+}
+
+// The script finishes a release that plain commands have left unfinished, and wakes the waiter.
 func TestTheScriptFinishesPlainReleases(t *testing.T) {
 	const refused = "-ERR unknown command\r\n"
 	for name, c := range map[string]struct {
@@ -77,7 +88,7 @@ func TestTheScriptFinishesPlainReleases(t *testing.T) {
 	} {
 		for _, command := range []string{delIfEq, delEx} {
 			conn, nc := scripted(c.says...)
-			conn.deletes = command
+			conn.freeBy(command)
 			r := redistest.Do(t, conn, freeCall("a", "t"))
 			require.Equal(t, c.want, r[0], name)
 			require.Equal(t, append([]string{command, "exists"}, c.sent...), nc.sent, name)
@@ -88,7 +99,7 @@ func TestTheScriptFinishesPlainReleases(t *testing.T) {
 // Where somebody waits the script is sooner, so it frees the next ones, until nobody does.
 func TestPlainReleasesAreForQuietTimes(t *testing.T) {
 	conn, nc := scripted(":1\r\n", ":1\r\n", ":2\r\n")
-	conn.deletes = delIfEq
+	conn.freeBy(delIfEq)
 	redistest.Do(t, conn, freeCall("a", "t"))
 	for i := range 50 + crowded {
 		nc.says, nc.sent = []string{":1\r\n"}, nil
@@ -119,12 +130,10 @@ func TestWhichReleasesArePlain(t *testing.T) {
 		"more than a lock":    {[]backend.Call{labelled, kept, shared, freeCall("a", "t")}, []bool{false, false, false, true}},
 		"before several":      {[]backend.Call{freeCall("a", "t"), several}, []bool{false, false}},
 	} {
-		conn := &Conn{deletes: delIfEq}
-		conn.planPlain(c.calls)
-		require.Equal(t, c.want, conn.plain, name)
-		conn.deletes = ""
-		conn.planPlain(c.calls)
-		require.NotContains(t, conn.plain, true, name)
+		conn := new(Conn)
+		require.NotContains(t, conn.planPlain(c.calls, nil), true, name)
+		conn.freeBy(delIfEq)
+		require.Equal(t, c.want, conn.planPlain(c.calls, nil), name)
 	}
 }
 
@@ -134,9 +143,9 @@ func TestReleasesWithoutTheCommand(t *testing.T) {
 	s := redistest.Start(t, 1, redisproc.Options{})[0]
 	admin, has := redistest.Admin(t, s), deletesOf(t, s)
 	c := connTo(t, &redis.Options{Addr: s.Addr()}, 5*time.Second)
-	require.Equal(t, has, c.deletes)
-	if c.deletes = delIfEq; has == delIfEq {
-		c.deletes = delEx
+	require.Equal(t, has, c.freesBy())
+	if c.freeBy(delIfEq); has == delIfEq {
+		c.freeBy(delEx)
 	}
 	r := redistest.Do(t, c, redistest.Acquire("a", "t"), redistest.Acquire("b", "t"), freeCall("a", "t"), freeCall("b", "u"), releaseOf("b", "t"))
 	require.Equal(t, []backend.Code{backend.OK, backend.OK, backend.Deleted, backend.Gone, backend.Deleted}, redistest.Codes(r))
@@ -147,7 +156,7 @@ func TestReleasesWithoutTheCommand(t *testing.T) {
 	}
 	require.NoError(t, admin.Do(t.Context(), rules...).Err())
 	c = connTo(t, &redis.Options{Addr: s.Addr(), Username: "app", Password: "hunter2"}, 5*time.Second)
-	require.Empty(t, c.deletes)
+	require.Empty(t, c.freesBy())
 	r = redistest.Do(t, c, redistest.Acquire("a", "t"), freeCall("a", "t"))
 	require.Equal(t, []backend.Code{backend.OK, backend.Deleted}, redistest.Codes(r))
 	log, err := admin.ACLLog(t.Context(), 10).Result()

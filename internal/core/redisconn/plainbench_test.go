@@ -31,7 +31,7 @@ func BenchmarkReleases(b *testing.B) {
 	for _, callers := range []int{1, 4, 32} {
 		b.Run(fmt.Sprint("callers=", callers), func(b *testing.B) {
 			c := connTo(b, &redis.Options{Addr: s.Addr()}, 5*time.Second)
-			command := c.deletes
+			command := c.freesBy()
 			if command == "" {
 				b.Skip("the server cannot release without a script")
 			}
@@ -39,7 +39,7 @@ func BenchmarkReleases(b *testing.B) {
 			var took, cpu [2][]float64
 			for b.Loop() {
 				for way, with := range []string{"", command} {
-					c.deletes = with
+					c.freeBy(with)
 					began, from := time.Now(), busy()
 					for range pairs / callers {
 						pairsOf(b, c, callers)
@@ -69,13 +69,13 @@ func pairsOf(b *testing.B, c *Conn, callers int) {
 	}
 	calls = append(calls, backend.Call{Op: backend.Check, SealKey: "s", QuarantineKey: "q"})
 	replies := make([]backend.Reply, len(calls))
-	require.NoError(b, c.Do(calls, replies))
+	require.NoError(b, backend.Do(c, calls, replies))
 	require.Equal(b, backend.OK, replies[0].Code)
 	for i := range callers {
 		calls[i] = freeCall(calls[i].Key, calls[i].Token)
 	}
 	clear(replies)
-	require.NoError(b, c.Do(calls[:callers], replies[:callers]))
+	require.NoError(b, backend.Do(c, calls[:callers], replies[:callers]))
 	require.Equal(b, backend.Deleted, replies[0].Code)
 }
 
@@ -93,18 +93,18 @@ func middle(of []float64) float64 {
 func BenchmarkConnAcquire(b *testing.B) {
 	servers := redistest.Start(b, 1, redisproc.Options{})
 	d := New(&redis.Options{Addr: servers[0].Addr()})
-	conn, err := d.Dial(time.Second)
+	conn, err := d.Dial(b.Context(), time.Second)
 	require.NoError(b, err)
 	defer conn.Close()
 	replies := make([]backend.Reply, 2)
-	require.NoError(b, conn.Do([]backend.Call{{Op: backend.Hello, SealKey: "s", QuarantineKey: "q"}}, replies[:1]))
+	require.NoError(b, backend.Do(conn, []backend.Call{{Op: backend.Hello, SealKey: "s", QuarantineKey: "q"}}, replies[:1]))
 	acquire := []backend.Call{{Op: backend.Acquire, Key: "k", Token: "t", TTL: time.Second}, {Op: backend.Check, SealKey: "s", QuarantineKey: "q"}}
 	release := []backend.Call{{Op: backend.Release, Key: "k", Token: "t"}}
 	b.ReportAllocs()
 	for b.Loop() {
 		clear(replies)
-		_ = conn.Do(acquire, replies)
+		_ = backend.Do(conn, acquire, replies)
 		clear(replies)
-		_ = conn.Do(release, replies[:1])
+		_ = backend.Do(conn, release, replies[:1])
 	}
 }

@@ -1,11 +1,10 @@
 package redisconn
 
 import (
+	"bytes"
 	"fmt"
 	"math"
-	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
@@ -28,10 +27,12 @@ func (c *Conn) read(k *backend.Call, r *backend.Reply) error {
 		return c.readLists(r)
 	case backend.Hello:
 		return c.readHello(k, r)
-	case backend.Holds, backend.Seals:
-		return c.readPages(k, r)
+	case backend.Holds:
+		return c.readHolds(k, r)
+	case backend.Seals:
+		return c.readKeys(r, k.Tag)
 	case backend.Keys:
-		return c.readKeys(r)
+		return c.readKeys(r, "")
 	}
 	if scriptless(k) {
 		return c.readScriptless(k, r)
@@ -47,6 +48,8 @@ func (c *Conn) read(k *backend.Call, r *backend.Reply) error {
 		return errProtocol // it may be another call's
 	case shape == ':':
 		readCode(k.Op, v.num, r)
+	case shape == '$':
+		r.Code, r.Value = backend.OK, v.word()
 	default:
 		c.readList(k, &v, r)
 	}
@@ -68,6 +71,8 @@ func shapeOf(k *backend.Call) byte {
 		return '+' // or null
 	case backend.Extend, backend.Inspect, backend.Break, backend.Seal, backend.Rights:
 		return '*'
+	case backend.Members:
+		return '$'
 	}
 	return ':'
 }
@@ -78,8 +83,14 @@ func refused(v *value, r *backend.Reply) bool {
 	if err != nil {
 		r.Code, r.Err = backend.Error, err
 	}
+	if isNoScript(v) {
+		r.Unfinished = backend.NoScript
+	}
 	return err != nil
 }
+
+// isNoScript reports whether the server does not know the script that it was to run.
+func isNoScript(v *value) bool { return v.kind == '-' && bytes.HasPrefix(v.text, []byte("NOSCRIPT")) }
 
 // strange is the reply to an answer that no version of the script gives.
 func strange(op backend.Op, r *backend.Reply) {
@@ -321,41 +332,4 @@ func (c *Conn) readLists(r *backend.Reply) error {
 	r.Code, r.Values = backend.OK, words[1:]
 	r.Time, _ = strconv.ParseInt(words[0], 10, 64)
 	return nil
-}
-
-// readPages reads Holds or Seals: pages, of which the first was asked for, until there is
-// an answer. Each has the connection's timeout, since a server that answers is not hung,
-// however many keys it has.
-func (c *Conn) readPages(k *backend.Call, r *backend.Reply) error {
-	for kind := "string"; ; {
-		v, err := c.next(c.net)
-		if err != nil || refused(&v, r) {
-			return err
-		}
-		if len(v.list) != 2 {
-			return errProtocol
-		}
-		for _, key := range v.list[1].words() {
-			key = strings.TrimPrefix(key, k.Tag)
-			if k.Op == backend.Holds && !strings.HasPrefix(key, backend.OwnKeys) {
-				r.Code, r.Value = backend.OK, key
-				return nil
-			}
-			if k.Op == backend.Seals && !slices.Contains(r.Values, key) { // a SCAN may show a key twice
-				r.Values = append(r.Values, key)
-			}
-		}
-		cursor := v.list[0].word()
-		if cursor == "0" {
-			if k.Op == backend.Seals || kind == "zset" {
-				r.Code = backend.OK
-				return nil
-			}
-			kind = "zset" // a lock that readers hold is one
-		}
-		c.writePage(k, cursor, kind)
-		if err := c.flush(); err != nil {
-			return err
-		}
-	}
 }

@@ -14,11 +14,25 @@ type script struct{ source, sha string }
 // newScript names a script as Redis does. No secret hangs on the name, so a program that
 // enforces FIPS 140 may have it, too.
 func newScript(source string) (s script) {
+	source = withoutComments(source)
 	fips140.WithoutEnforcement(func() {
 		sum := sha1.Sum([]byte(source)) // #nosec G401
 		s = script{source: source, sha: hex.EncodeToString(sum[:])}
 	})
 	return s
+}
+
+// withoutComments returns Lua without its comments and indentation, which are half of its bytes. No script has two
+// dashes in a string.
+func withoutComments(source string) string {
+	var code strings.Builder
+	for line := range strings.Lines(source) {
+		line, _, _ = strings.Cut(line, "--")
+		if line = strings.TrimSpace(line); line != "" {
+			code.WriteString(line + "\n")
+		}
+	}
+	return code.String()
 }
 
 var (
@@ -78,6 +92,8 @@ var (
 	raiseSource string
 	//go:embed scripts/deletes.lua
 	deletesSource string
+	//go:embed scripts/look.lua
+	lookSource string
 )
 
 // withNext is a release with wake.lua and next.lua where it says so: to make the
@@ -108,6 +124,9 @@ var (
 	passOnScript  = newScript(passOnSource)
 	fencedScript  = newScript(fencedSource)
 	raiseScript   = newScript(raiseSource)
+	deletesScript = newScript(deletesSource)
+	lookScript    = newScript(lookSource)
+	idleScript    = newScript("return 0")
 
 	acquireAllScript  = newScript(withShared(acquireAllSource))
 	extendAllScript   = newScript(extendAllSource)
@@ -123,11 +142,3 @@ var (
 	releaseSharedScript = newScript(wakeSource + nextSource + sharedSource + releaseSharedSource)
 	claimScript         = newScript(claimSource)
 )
-
-func allScripts() []script {
-	return []script{
-		acquireScript, takeScript, extendScript, releaseScript, inspectScript, breakScript, sealScript, enlistScript, passOnScript,
-		fencedScript, raiseScript, acquireAllScript, extendAllScript, releaseAllScript, raiseAllScript,
-		fairScript, leaveScript, releaseManyScript, acquireSharedScript, extendSharedScript, releaseSharedScript, claimScript,
-	}
-}

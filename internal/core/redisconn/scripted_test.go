@@ -59,28 +59,49 @@ func (c *scriptedConn) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-func (*scriptedConn) SetDeadline(time.Time) error { return nil }
-func (*scriptedConn) Close() error                { return nil }
+func (*scriptedConn) SetReadDeadline(time.Time) error  { return nil }
+func (*scriptedConn) SetWriteDeadline(time.Time) error { return nil }
+func (*scriptedConn) Close() error                     { return nil }
 
 func scripted(says ...string) (*Conn, *scriptedConn) {
 	nc := &scriptedConn{says: says}
-	c := &Conn{timeout: time.Second}
-	c.net = nc
-	c.allowSpinning()
-	return c, nc
+	return newConn(nc, nc, time.Second), nc
 }
 
 func bulk(s string) string { return fmt.Sprintf("$%d\r\n%s\r\n", len(s), s) }
 
 const noScript = "-NOSCRIPT No matching script.\r\n"
 
-// A batch whose connection breaks before the second run is over has no closing check, although
-// the first run had one.
-func TestABrokenRunHasNoClosingCheck(t *testing.T) {
-	c, _ := scripted(noScript, noScript, "*2\r\n$-1\r\n$-1\r\n", bulk("role:master\r\nmaster_replid:new\r\n"), ":1\r\n")
+// A batch whose connection breaks keeps the replies that came, and has no closing check.
+func TestABrokenBatchHasNoClosingCheck(t *testing.T) {
+	c, _ := scripted(":1\r\n", noScript, "*2\r\n$-1\r\n$-1\r\n")
 	r := make([]backend.Reply, 3)
-	require.Error(t, c.Do([]backend.Call{labelledOf("x", "t"), labelledOf("y", "t"), checkOf()}, r))
-	require.Equal(t, []backend.Code{backend.OK, backend.None, backend.None}, redistest.Codes(r))
+	require.Error(t, backend.Do(c, []backend.Call{labelledOf("x", "t"), labelledOf("y", "t"), checkOf()}, r))
+	require.Equal(t, []backend.Code{backend.OK, backend.Error, backend.None}, redistest.Codes(r))
+}
+
+// After an error the bytes that follow may belong to any call, so no later batch gets them.
+func TestAnErrorIsSticky(t *testing.T) {
+	c, _ := scripted(":1\r\n", "+OK\r\n", "+OK\r\n")
+	calls := []backend.Call{redistest.Acquire("a", "t")}
+	c.Send(calls)
+	c.Send(calls)
+	c.Send(calls)
+	for range 3 {
+		r := make([]backend.Reply, 1)
+		require.ErrorIs(t, c.Receive(calls, r), errProtocol)
+		require.Equal(t, backend.None, r[0].Code)
+	}
+}
+
+// Bytes behind a batch's replies are those of the next batch, if one is in flight.
+func TestAReplyThatNobodyAskedForEndsTheConnection(t *testing.T) {
+	c, _ := scripted("+OK\r\n", "$-1\r\n+OK\r\n")
+	calls, r := []backend.Call{redistest.Acquire("a", "t")}, make([]backend.Reply, 2)
+	c.Send(calls)
+	c.Send(calls)
+	require.NoError(t, c.Receive(calls, r[:1]))
+	require.ErrorIs(t, c.Receive(calls, r[1:]), errProtocol)
 }
 
 // An answer of a wrong kind may be another call's: the connection is of no more use.
@@ -90,7 +111,7 @@ func TestAWrongKindEndsTheConnection(t *testing.T) {
 	} {
 		c, _ := scripted(said)
 		r := make([]backend.Reply, 1)
-		require.ErrorIs(t, c.Do([]backend.Call{{Op: op, Key: "a", Token: "t"}}, r), errProtocol, "%v", op)
+		require.ErrorIs(t, backend.Do(c, []backend.Call{{Op: op, Key: "a", Token: "t"}}, r), errProtocol, "%v", op)
 		require.NotEqual(t, backend.OK, r[0].Code)
 	}
 }
@@ -103,7 +124,7 @@ func TestALengthIsNoNumber(t *testing.T) {
 	} {
 		c, _ := scripted(said)
 		r := make([]backend.Reply, 1)
-		_ = c.Do([]backend.Call{{Op: op}}, r)
+		_ = backend.Do(c, []backend.Call{{Op: op}}, r)
 		require.NotContains(t, []backend.Code{backend.OK, backend.Deleted}, r[0].Code, "%v", op)
 	}
 }
@@ -116,29 +137,21 @@ func TestOnConnectMaySayHello3(t *testing.T) {
 	}}, 5*time.Second)
 }
 
-// A scan sees what the calls before it did, also where their scripts were forgotten.
-func TestAScanKeepsItsPlace(t *testing.T) {
-	c, nc := scripted(noScript, ":1\r\n", "*2\r\n$1\r\n0\r\n*0\r\n", "*2\r\n$1\r\n0\r\n*0\r\n")
-	_ = c.Do([]backend.Call{{Op: backend.Release, Key: "a", Token: "t"}, {Op: backend.Holds, Key: "a"}}, make([]backend.Reply, 2))
-	require.Equal(t, []string{"evalsha", "eval", "scan", "scan"}, nc.sent)
-}
-
-// Where a name had a counter after all, its lock gets its number by the script, and
-// the check follows; what is about other names stays as it was.
-func TestOnlyWhatIsConcernedRunsAgain(t *testing.T) {
-	check := "*2\r\n$-1\r\n$-1\r\n"
-	info := bulk("role:master\r\nmaster_replid:x\r\n")
-	c, nc := scripted("+OK\r\n", "$-1\r\n", "*2\r\n$1\r\n1\r\n$1\r\n2\r\n", ":1\r\n", check, info, // …
-		"*3\r\n:1\r\n:1000003\r\n:1000020\r\n", check, info)
+// Where a name had a counter after all, its acquire is unfinished, and no other call of the batch is. The resumed
+// acquire gets its fencing token from the script.
+func TestOnlyWhatIsConcernedIsUnfinished(t *testing.T) {
+	c, nc := scripted("+OK\r\n", "$-1\r\n", "*2\r\n$1\r\n1\r\n$1\r\n2\r\n", ":1\r\n", "*2\r\n$-1\r\n$-1\r\n", bulk("role:master\r\nmaster_replid:x\r\n"),
+		"*3\r\n:1\r\n:1000003\r\n:1000020\r\n")
+	acquire := backend.Call{Op: backend.Acquire, Key: "a", Token: "t", TTL: time.Second, FenceKey: "f", Fence: 1_000_010, FenceTTL: time.Hour, Fresh: true}
 	r := make([]backend.Reply, 3)
-	require.NoError(t, c.Do([]backend.Call{
-		{Op: backend.Acquire, Key: "a", Token: "t", TTL: time.Second, FenceKey: "f", Fence: 1_000_010, FenceTTL: time.Hour, Fresh: true},
-		{Op: backend.Release, Key: "b", Token: "t"},
-		{Op: backend.Check, SealKey: "s", QuarantineKey: "q"},
-	}, r))
-	require.Equal(t, []string{"set", "set", "time", "evalsha", "mget", "info", "eval", "mget", "info"}, nc.sent)
-	require.Equal(t, backend.Reply{Code: backend.OK, Time: 1_000_003, Fence: 1_000_020}, r[0])
-	require.Equal(t, []backend.Code{backend.OK, backend.Deleted, backend.OK}, redistest.Codes(r))
+	require.NoError(t, backend.Do(c, []backend.Call{acquire, releaseOf("b", "t"), checkOf()}, r))
+	require.Equal(t, []backend.Code{backend.Error, backend.Deleted, backend.OK}, redistest.Codes(r))
+	require.Equal(t, []backend.Unfinished{backend.NeedsScript, 0, 0}, []backend.Unfinished{r[0].Unfinished, r[1].Unfinished, r[2].Unfinished})
+	require.Equal(t, []string{"set", "set", "time", "eval", "mget", "info"}, nc.sent)
+
+	nc.sent, acquire.Resumes = nil, backend.NeedsScript
+	require.Equal(t, backend.Reply{Code: backend.OK, Time: 1_000_003, Fence: 1_000_020}, redistest.Do(t, c, acquire)[0])
+	require.Equal(t, []string{"eval"}, nc.sent)
 }
 
 // A lease may have been extended, by other nodes' votes, when a slow one gets to its acquire. That the
@@ -146,7 +159,7 @@ func TestOnlyWhatIsConcernedRunsAgain(t *testing.T) {
 func TestANumberDoesNotShortenAnExtend(t *testing.T) {
 	server := redistest.Start(t, 1, redisproc.Options{})[0]
 	admin := redistest.Admin(t, server)
-	conn, err := New(&redis.Options{Addr: server.Addr()}).Dial(5 * time.Second)
+	conn, err := New(&redis.Options{Addr: server.Addr()}).Dial(t.Context(), 5*time.Second)
 	require.NoError(t, err)
 	defer conn.Close()
 	now := admin.Time(t.Context()).Val().UnixMicro()
@@ -155,8 +168,7 @@ func TestANumberDoesNotShortenAnExtend(t *testing.T) {
 	known.Known, fresh.Fresh = 500, true
 	for _, first := range []backend.Call{known, fresh} {
 		require.NoError(t, admin.Set(t.Context(), "redlock:f:x", "1000", time.Hour).Err())
-		replies := make([]backend.Reply, 2)
-		require.NoError(t, conn.Do([]backend.Call{first, {Op: backend.Extend, Key: "x", Token: "t", MarkKey: "redlock:b:x:t", TTL: time.Minute}}, replies))
+		replies := redistest.Do(t, conn, first, backend.Call{Op: backend.Extend, Key: "x", Token: "t", MarkKey: "redlock:b:x:t", TTL: time.Minute})
 		require.Equal(t, []backend.Code{backend.OK, backend.Mine}, redistest.Codes(replies))
 		require.GreaterOrEqual(t, replies[0].Fence, now)
 		require.Greater(t, admin.PTTL(t.Context(), "x").Val(), 50*time.Second)
@@ -170,7 +182,7 @@ func TestSYS13_TokensAreComparedByteByByte(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
 	s := redistest.Start(t, 1, redisproc.Options{})[0]
-	conn, err := New(&redis.Options{Addr: s.Addr()}).Dial(5 * time.Second)
+	conn, err := New(&redis.Options{Addr: s.Addr()}).Dial(t.Context(), 5*time.Second)
 	require.NoError(t, err)
 	defer conn.Close()
 	const key = "lock:x"

@@ -20,8 +20,12 @@ const (
 	// again and again: a node that is farther away costs next to nothing then.
 	mostNap = 128
 	// fewCalls is the longest batch that it looks out for: an acquire with its check.
-	// With more callers there is other work to be done, unless all of them wait for this one node.
+	// With more callers there is other work to be done.
 	fewCalls = 2
+	// loadedAfter is how long a look has to last to show that another process took the core for a time slice. On such a
+	// machine a reader that sleeps is woken sooner, so it does that for loadedFor times as long as the look took.
+	loadedAfter = time.Millisecond
+	loadedFor   = 100
 )
 
 // spinReader is a connection whose reader stays awake where that is worth it.
@@ -33,12 +37,13 @@ type spinReader struct {
 	n    int
 	err  error
 
-	sole      bool
 	keepsTurn time.Duration // for how long it looks out before other goroutines go first
 
 	awake  bool // for the batch that is out
 	nap    int  // for how many batches it slept, or sleeps, at once…
 	asleep int  // …and how many of them are to come
+
+	loadedUntil time.Time // it sleeps at once until then; zero if the machine does not seem loaded
 }
 
 func newSpinReader(c net.Conn) *spinReader {
@@ -52,19 +57,21 @@ func newSpinReader(c net.Conn) *spinReader {
 	return o
 }
 
-// sent says that a batch of so many calls was.
-func (o *spinReader) sent(calls int) {
-	o.awake = o.raw != nil && (calls <= fewCalls || o.sole) && o.asleep == 0
-	if o.keepsTurn = 0; o.sole && calls <= fewCalls {
-		o.keepsTurn = mostAwake / 2
+// expect says that the replies to a batch of so many calls are read next.
+func (o *spinReader) expect(calls int) {
+	if !o.loadedUntil.IsZero() && time.Now().After(o.loadedUntil) {
+		o.loadedUntil = time.Time{}
 	}
+	o.awake = o.raw != nil && calls <= fewCalls && o.asleep == 0 && o.loadedUntil.IsZero()
 	o.asleep = max(0, o.asleep-1)
 }
 
 // setSole marks the connection to a deployment's only node. Its reader may keep the processor, since
 // yielding takes longer than the answer. With one processor it must yield, or nothing else runs.
 func (o *spinReader) setSole(processors int) {
-	o.sole = processors > 1
+	if processors > 1 {
+		o.keepsTurn = mostAwake / 2
+	}
 }
 
 // glance reads what there is.
@@ -80,7 +87,8 @@ func (o *spinReader) Read(b []byte) (int, error) {
 	}
 	o.into = b
 	defer func() { o.into = nil }()
-	for start := time.Now(); time.Since(start) < mostAwake; {
+	start := time.Now()
+	for time.Since(start) < mostAwake {
 		if err := o.raw.Read(o.look); err != nil {
 			return 0, err
 		}
@@ -97,6 +105,9 @@ func (o *spinReader) Read(b []byte) (int, error) {
 			runtime.Gosched() // others of this process come first…
 		}
 		yieldCore() // …and others of this core: the node may be one of them
+	}
+	if took := time.Since(start); took > loadedAfter {
+		o.loadedUntil = start.Add(min(loadedFor*took, time.Second))
 	}
 	o.awake, o.nap = false, min(max(1, 2*o.nap), mostNap)
 	o.asleep = o.nap

@@ -35,11 +35,12 @@ func inVain(t *testing.T, o *spinReader) {
 
 func TestLookoutSleepsForWhoIsFar(t *testing.T) {
 	o, far := linked(t)
-	o.sent(fewCalls)
+	o.expect(fewCalls)
 	for nap := 1; nap <= 2*mostNap; nap *= 2 {
 		inVain(t, o)
+		o.loadedUntil = time.Time{} // this machine may be
 		slept := 0
-		for o.sent(fewCalls); !o.awake; o.sent(fewCalls) {
+		for o.expect(fewCalls); !o.awake; o.expect(fewCalls) {
 			slept++
 		}
 		require.Equal(t, min(nap, mostNap), slept)
@@ -56,11 +57,11 @@ func TestLookoutSleepsForWhoIsFar(t *testing.T) {
 
 func TestLookoutMeetsTheEnd(t *testing.T) {
 	o, far := linked(t)
-	o.sent(1)
+	o.expect(1)
 	require.NoError(t, far.Close())
 	_, err := o.Read(make([]byte, 9))
 	require.ErrorIs(t, err, io.EOF)
-	o.sent(1)
+	o.expect(1)
 	require.NoError(t, o.Close())
 	_, err = o.Read(make([]byte, 9))
 	require.ErrorIs(t, err, net.ErrClosed)
@@ -69,12 +70,12 @@ func TestLookoutMeetsTheEnd(t *testing.T) {
 // Where there are more callers, or no way to look, it reads like any other.
 func TestLookoutSleepsWhereThatIsBetter(t *testing.T) {
 	o, _ := linked(t)
-	o.sent(fewCalls + 1)
+	o.expect(fewCalls + 1)
 	require.False(t, o.awake)
 	near, far := net.Pipe()
 	t.Cleanup(func() { near.Close(); far.Close() })
 	o = newSpinReader(near)
-	o.sent(1)
+	o.expect(1)
 	require.False(t, o.awake)
 }
 
@@ -94,29 +95,37 @@ func TestLookoutReadsAsTheConnectionDoes(t *testing.T) {
 	o = newSpinReader(deciphering{o.Conn.(*net.TCPConn)})
 	_, err := far.Write([]byte("here"))
 	require.NoError(t, err)
-	o.sent(1)
+	o.expect(1)
 	b := make([]byte, 9)
 	n, err := o.Read(b)
 	require.NoError(t, err)
 	require.Equal(t, "idsd", string(b[:n]))
 }
 
-// All callers wait for an only node, so it is worth staying awake for many. Only a lone caller keeps its processor.
+// The reader of an only node keeps its processor, unless the process has no other.
 func TestLookoutOfAnOnlyNode(t *testing.T) {
-	for _, c := range []struct {
-		processors, calls int
-		awake, keepsTurn  bool
-	}{
-		{2, fewCalls, true, true},
-		{2, fewCalls + 1, true, false},
-		{1, fewCalls, true, false},
-		{1, fewCalls + 1, false, false},
-	} {
+	for processors, keepsTurn := range map[int]bool{1: false, 2: true} {
 		o, _ := linked(t)
-		o.setSole(c.processors)
-		o.sent(1)
-		o.sent(c.calls)
-		require.Equal(t, c.awake, o.awake, "%+v", c)
-		require.Equal(t, c.keepsTurn, o.keepsTurn > 0, "%+v", c)
+		o.setSole(processors)
+		require.Equal(t, keepsTurn, o.keepsTurn > 0, "%d processors", processors)
 	}
+}
+
+// A look that loses the core for a time slice shows a loaded machine.
+func TestLookoutSleepsOnALoadedMachine(t *testing.T) {
+	o, _ := linked(t)
+	o.look = func(fd uintptr) bool {
+		<-time.After(2 * loadedAfter)
+		return o.glance(fd)
+	}
+	o.expect(1)
+	start := time.Now()
+	inVain(t, o)
+	require.Greater(t, o.loadedUntil.Sub(start), loadedFor*loadedAfter)
+	o.asleep, o.loadedUntil = 0, start.Add(time.Hour)
+	o.expect(1)
+	require.False(t, o.awake)
+	o.loadedUntil = start
+	o.expect(1)
+	require.True(t, o.awake, "it tries again")
 }

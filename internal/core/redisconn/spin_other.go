@@ -9,6 +9,6 @@ type spinReader struct{ net.Conn }
 
 func newSpinReader(c net.Conn) *spinReader { return &spinReader{c} }
 
-func (*spinReader) sent(int) {}
+func (*spinReader) expect(int) {}
 
 func (*spinReader) setSole(int) {}

@@ -11,34 +11,36 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 )
 
-// subscriber is a connection that is subscribed to one channel. It is never mended:
-// go-redis would reconnect, behind the back of who has to know that wake-ups may
-// have been missed, but its dialer gives one connection and then no other.
+// subscriber is a connection that is subscribed to one channel. It never reconnects, since its user has to know that
+// wake-ups may have been missed.
 type subscriber struct {
-	sock   Conn // dials, and closes under a Next
+	socket *socket
+	client *redis.Client
 	pubsub *redis.PubSub
 	once   sync.Once
 }
 
 // Listen connects and subscribes to a channel.
-func (d *Dialer) Listen(channel string, timeout time.Duration) (backend.Subscription, error) {
-	opt := d.named(timeout)
-	e := &subscriber{}
-	ctx, cancel := context.WithTimeout(context.Background(), timeout)
-	defer cancel()
-	if err := e.sock.connect(ctx, &opt); err != nil {
+func (d *Dialer) Listen(ctx context.Context, channel string, timeout time.Duration) (backend.Subscription, error) {
+	s, err := d.open(ctx, timeout)
+	if err != nil {
 		return nil, err
 	}
-	opt.Dialer = e.sock.handOver
-	e.sock.client = redis.NewClient(&opt)
-	e.pubsub = e.sock.client.Subscribe(ctx, channel)
-	first, err := e.pubsub.ReceiveTimeout(ctx, timeout)
-	if _, ok := first.(*redis.Subscription); err == nil && !ok {
-		err = errors.New("SUBSCRIBE was answered in a shape that is not known")
-	}
+	e := &subscriber{socket: s, client: s.client(s.setName)}
+	err = s.within(ctx, func(ctx context.Context) error {
+		e.pubsub = e.client.Subscribe(ctx) // with a channel it would drop the error
+		if err := e.pubsub.Subscribe(ctx, channel); err != nil {
+			return err
+		}
+		first, err := e.pubsub.ReceiveTimeout(ctx, timeout)
+		if _, ok := first.(*redis.Subscription); err == nil && !ok {
+			return errors.New("SUBSCRIBE was answered in a shape that is not known")
+		}
+		return err
+	})
 	if err != nil {
 		e.Close()
-		return nil, backend.WithoutArgs(err)
+		return nil, err
 	}
 	return e, nil
 }
@@ -59,7 +61,8 @@ func (e *subscriber) Next() (string, error) {
 // Close ends the connection, also under a Next.
 func (e *subscriber) Close() {
 	e.once.Do(func() {
+		e.socket.hangUp()
 		_ = e.pubsub.Close()
-		e.sock.Close()
+		_ = e.client.Close()
 	})
 }

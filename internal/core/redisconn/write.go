@@ -1,7 +1,7 @@
 package redisconn
 
 import (
-	"strings"
+	"cmp"
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
@@ -15,13 +15,19 @@ func ms(d time.Duration) int64 { return d.Milliseconds() }
 
 // script adds a call of a script: of its words the first are as many keys as that.
 func (c *Conn) script(sc script, keys int, words ...any) {
-	how, what := "evalsha", sc.sha
-	if c.source {
-		how, what = "eval", sc.source
-	}
-	c.head('*', int64(3+len(words)))
-	c.words(how, what, keys)
+	c.scriptHead(sc, keys, len(words))
 	c.words(words...)
+}
+
+// scriptHead begins a call of a script. Its first use on a connection brings the source, which the server keeps.
+func (c *Conn) scriptHead(sc script, keys, words int) {
+	c.head('*', int64(3+words))
+	if c.known[sc.sha] {
+		c.words("evalsha", sc.sha, keys)
+		return
+	}
+	c.known[sc.sha] = true
+	c.words("eval", sc.source, keys)
 }
 
 // write adds the commands of a call.
@@ -94,6 +100,7 @@ func (c *Conn) writeLook(k *backend.Call) {
 		}
 		c.script(inspectScript, 5, k.Key, k.LabelKey, k.QueueKey, k.EndsKey, k.WakeKey)
 	case backend.Seal:
+		delete(c.known, sealScript.sha) // a seal is rare, and is never left unfinished
 		force := 0
 		if k.Force {
 			force = 1
@@ -109,18 +116,22 @@ func (c *Conn) writeLook(k *backend.Call) {
 			return
 		}
 		c.command("client", "kill", "id", k.ClientID, "addr", k.Addr)
-	case backend.Rights: // not sent with the connection check: only Check wants it
+	case backend.Rights:
 		c.script(rightsScript, 9, k.Key, k.LabelKey, k.MarkKey, k.WakeKey, k.FenceKey, k.QueueKey, k.EndsKey, k.TicketKey, k.ClaimKey, k.Channel)
 	case backend.Identify:
 		c.command("info", "server")
 		c.command("info", "replication")
-	case backend.Lists: // nor is this one: it is called a few times a minute
+	case backend.Members:
+		c.command("cluster", "nodes")
+	case backend.Lists:
 		c.command("info", "replication")
 		c.script(listsScript, 1, k.Key, k.Value, ms(k.TTL), k.NotAfter)
 	case backend.Hello:
 		c.writeHello(k)
-	case backend.Holds, backend.Seals:
-		c.writePage(k, "0", "string")
+	case backend.Holds:
+		c.writeHolds(k)
+	case backend.Seals:
+		c.command("scan", cmp.Or(k.Value, "0"), "match", globEscape(k.Tag)+backend.SealPrefix+"*", "count", searchKeys, "type", "string")
 	case backend.Keys:
 		c.writeKeys(k)
 	}
@@ -130,6 +141,9 @@ func (c *Conn) writeAcquire(k *backend.Call) {
 	switch {
 	case k.From != "":
 		c.script(takeScript, 3, k.Key, k.MarkKey, k.LabelKey, k.Token, ms(k.TTL), k.From, ms(k.KeepFor), k.Label)
+	case k.Resumes&backend.NeedsScript != 0:
+		// Its lock stands already, and an extend behind it may have counted: it is not set again.
+		c.script(fencedScript, 2, k.Key, k.FenceKey, k.Token, 0, k.Fence, k.Block, ms(k.FenceTTL))
 	case k.Known > 0:
 		// In this order: who finds the counter as it was behind the lock that it set knows
 		// that nobody was granted the name in between.
@@ -253,54 +267,4 @@ func (c *Conn) writeMany(k *backend.Call) {
 		}
 		c.script(releaseAllScript, len(keys), append(keys, k.Token, ms(k.KeepFor), n, labels)...)
 	}
-}
-
-// helloReplies are those of the commands that writeHello names; more follow, of the scripts.
-const helloReplies = 10
-
-// writeHello adds the connection check.
-func (c *Conn) writeHello(k *backend.Call) {
-	c.command("client", "id")
-	c.command("client", "info")
-	c.command("time")
-	for _, section := range [...]string{"server", "memory", "persistence", "replication", "stats"} {
-		c.command("info", section)
-	}
-	// EVAL leaves the script behind, so the second cannot meet NOSCRIPT; the
-	// right to one is not the right to the other.
-	c.command("eval", sealScript.source, 2, k.SealKey, k.QuarantineKey, "", "", 0, 0)
-	if k.TermKey == "" {
-		c.command("evalsha", sealScript.sha, 2, k.SealKey, k.QuarantineKey, "", "", 0, 0)
-	} else {
-		c.command("evalsha", sealScript.sha, 3, k.SealKey, k.QuarantineKey, k.TermKey, "", "", 0, 0, "")
-	}
-	for _, sc := range scriptsToLoad(k) {
-		c.command("script", "load", sc.source)
-	}
-	c.command("eval", deletesSource, 1, k.SealKey)
-}
-
-// scriptsToLoad are those that go with a connection check.
-func scriptsToLoad(k *backend.Call) []script {
-	if k.Loaded {
-		return nil
-	}
-	return allScripts()
-}
-
-// isScan says that a call takes a round trip for every page of keys.
-func isScan(k *backend.Call) bool { return k.Op == backend.Holds || k.Op == backend.Seals }
-
-// writePage asks for a page of the keys of one type.
-func (c *Conn) writePage(k *backend.Call, cursor, kind string) {
-	match := globEscape(k.Tag) + backend.SealPrefix + "*"
-	if k.Op == backend.Holds {
-		match = globEscape(k.Key) + "*"
-	}
-	c.command("scan", cursor, "match", match, "count", 1000, "type", kind)
-}
-
-// globEscape makes a prefix match itself.
-func globEscape(s string) string {
-	return strings.NewReplacer(`\`, `\\`, `*`, `\*`, `?`, `\?`, `[`, `\[`, `]`, `\]`).Replace(s)
 }

@@ -232,3 +232,10 @@ func (s *Scheduler[L]) All() []*Entry[L] {
 	defer s.mu.Unlock()
 	return slices.Clone(s.queue)
 }
+
+// HasLeases reports whether the Scheduler keeps any lease.
+func (s *Scheduler[L]) HasLeases() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.queue) > 0
+}

@@ -1,12 +1,14 @@
 package sentinel
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"net"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -17,8 +19,14 @@ import (
 	"github.com/redlock-go/redlock/internal/core/redisconn"
 )
 
-// Redis reaches real sentinels and masters.
-type Redis struct{ Master, Sentinel redis.Options }
+// Redis reaches real sentinels and masters. A Watch has a copy of its own, which keeps a connection to each sentinel.
+type Redis struct {
+	Master, Sentinel redis.Options
+
+	mu     sync.Mutex
+	kept   map[string]*redisconn.Client // by address; one that is asked right now is not here
+	closed bool
+}
 
 func (w *Redis) dialer(base redis.Options, addr string) *redisconn.Dialer {
 	base.Addr = addr
@@ -26,32 +34,63 @@ func (w *Redis) dialer(base redis.Options, addr string) *redisconn.Dialer {
 }
 
 // Dial connects to a master.
-func (w *Redis) Dial(addr string, timeout time.Duration) (backend.Conn, error) {
-	return w.dialer(w.Master, addr).Dial(timeout)
+func (w *Redis) Dial(ctx context.Context, addr string, timeout time.Duration) (backend.Conn, error) {
+	return w.dialer(w.Master, addr).Dial(ctx, timeout)
 }
 
 // ListenMaster subscribes to a channel there.
-func (w *Redis) ListenMaster(addr, channel string, timeout time.Duration) (backend.Subscription, error) {
-	return w.dialer(w.Master, addr).Listen(channel, timeout)
+func (w *Redis) ListenMaster(ctx context.Context, addr, channel string, timeout time.Duration) (backend.Subscription, error) {
+	return w.dialer(w.Master, addr).Listen(ctx, channel, timeout)
 }
 
 // Listen hears from a sentinel when a master is replaced.
-func (w *Redis) Listen(addr string, timeout time.Duration) (backend.Subscription, error) {
-	return w.dialer(w.Sentinel, addr).Listen("+switch-master", timeout)
+func (w *Redis) Listen(ctx context.Context, addr string, timeout time.Duration) (backend.Subscription, error) {
+	return w.dialer(w.Sentinel, addr).Listen(ctx, "+switch-master", timeout)
 }
 
-// Ask connects for every question: once a second is rare, and a connection that
-// is kept would have to be minded.
-func (w *Redis) Ask(addr, name string, timeout time.Duration) (said Said, err error) {
-	deadline := time.Now().Add(timeout)
-	conn, err := w.dialer(w.Sentinel, addr).Dial(timeout)
-	if err != nil {
+// Ask asks over the connection that it kept, and over a new one if the sentinel has closed that.
+func (w *Redis) Ask(ctx context.Context, addr, name string, timeout time.Duration) (said Said, err error) {
+	conn := w.take(addr)
+	if conn != nil {
+		if said, err = w.askOn(ctx, conn, addr, name); err == nil || diag.IsTimeout(err) {
+			return said, err
+		}
+	}
+	if conn, err = w.dialer(w.Sentinel, addr).Connect(ctx, timeout); err != nil {
 		return said, Refusal(err)
 	}
-	defer conn.Close()
-	ctx, cancel := context.WithDeadline(context.Background(), deadline)
-	defer cancel()
-	return askSentinel(ctx, conn.(*redisconn.Conn).Redis, name)
+	return w.askOn(ctx, conn, addr, name)
+}
+
+// take returns the connection that was kept to a sentinel; nil for none.
+func (w *Redis) take(addr string) *redisconn.Client {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	conn := w.kept[addr]
+	delete(w.kept, addr)
+	return conn
+}
+
+// askOn asks on a connection, and keeps that if it has answered.
+func (w *Redis) askOn(ctx context.Context, conn *redisconn.Client, addr, name string) (Said, error) {
+	said, err := askSentinel(ctx, conn, name)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if err != nil || w.closed || len(w.kept) >= 2*MaxSentinels {
+		conn.Close()
+	} else {
+		w.kept[addr] = conn
+	}
+	return said, err
+}
+
+func (w *Redis) close() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.closed = true
+	for _, conn := range w.kept {
+		conn.Close()
+	}
 }
 
 // errUnread marks a command whose reply was not read: after some replies go-redis
@@ -60,22 +99,18 @@ var errUnread = errors.New("redlock: no reply")
 
 // askSentinel asks for the master's address as clients do, since during a failover
 // it is right before SENTINEL MASTER is, and for the rest of what counts.
-func askSentinel(ctx context.Context, conn *redis.Conn, name string) (said Said, err error) {
+func askSentinel(ctx context.Context, conn *redisconn.Client, name string) (said Said, err error) {
 	id := redis.NewStringCmd(ctx, "sentinel", "myid")
 	addr := redis.NewStringSliceCmd(ctx, "sentinel", "get-master-addr-by-name", name)
 	master := redis.NewMapStringStringCmd(ctx, "sentinel", "master", name)
 	others := redis.NewSliceCmd(ctx, "sentinel", "sentinels", name)
-	pipe := conn.Pipeline()
-	for _, cmd := range []redis.Cmder{id, addr, master, others} {
+	commands := []redis.Cmder{id, addr, master, others}
+	for _, cmd := range commands {
 		cmd.SetErr(errUnread)
-		_ = pipe.Process(ctx, cmd)
 	}
-	_, all := pipe.Exec(ctx)
+	all := conn.Run(ctx, commands...)
 	if err := id.Err(); err != nil {
-		if errors.Is(err, errUnread) {
-			err = all
-		}
-		return said, Refusal(err)
+		return said, Refusal(cmp.Or(all, err))
 	}
 	said.ID = id.Val()
 	switch err := addr.Err(); {

@@ -2,6 +2,7 @@ package sentinel
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"sync"
@@ -13,12 +14,9 @@ import (
 	"github.com/redlock-go/redlock/internal/core/node"
 )
 
-// EndpointEvery is how often a new connection shows where the address leads, while the node
-// is used. It is not free for the server, over TLS above all.
-const EndpointEvery = 2 * time.Second
-
 // silentFor is for how long a replica may be silent that its master counts on. What was granted
-// up to then is followed by node.HeardFor, and both have to be over within node.DeposedFor.
+// up to then is followed by node.HeardFor, and both have to be over within node.DeposedFor. The
+// server measures it, so our round trip does not matter.
 const silentFor = 5 * time.Second
 
 // endpoint is a Locker's way to an address that fails over. It stands for the sentinels, of
@@ -41,13 +39,13 @@ type keptConn struct {
 }
 
 // Ask connects anew, and says which server answers.
-func (e *endpoint) Ask(_, _ string, timeout time.Duration) (said Said, err error) {
-	conn, err := e.Dialer.Dial(timeout)
+func (e *endpoint) Ask(ctx context.Context, _, _ string, timeout time.Duration) (said Said, err error) {
+	conn, err := e.Dialer.Dial(ctx, timeout)
 	if err != nil {
 		return said, err
 	}
 	var r [1]backend.Reply
-	if err = conn.Do([]backend.Call{{Op: backend.Identify}}, r[:]); err == nil {
+	if err = backend.Do(conn, []backend.Call{{Op: backend.Identify}}, r[:]); err == nil {
 		said, err = ReadIdentity(&r[0])
 	}
 	if err != nil {
@@ -94,7 +92,7 @@ func (e *endpoint) keep(id string, conn backend.Conn) {
 
 // Dial connects to the server that the address leads to: by the connection that has shown it,
 // if that was just now. To an old master the one that is left is lent.
-func (e *endpoint) Dial(id string, timeout time.Duration) (backend.Conn, error) {
+func (e *endpoint) Dial(ctx context.Context, id string, timeout time.Duration) (backend.Conn, error) {
 	e.mu.Lock()
 	k, ok := e.kept[id]
 	if id != e.leads {
@@ -111,7 +109,7 @@ func (e *endpoint) Dial(id string, timeout time.Duration) (backend.Conn, error) 
 	if ok {
 		return k.Conn, nil
 	}
-	return e.Dialer.Dial(timeout)
+	return e.Dialer.Dial(ctx, timeout)
 }
 
 // lent is a connection that is not its user's to close.
@@ -120,16 +118,16 @@ type lent struct{ backend.Conn }
 func (lent) Close() {}
 
 // Listen hears of no switch: nobody tells.
-func (*endpoint) Listen(string, time.Duration) (backend.Subscription, error) {
+func (*endpoint) Listen(context.Context, string, time.Duration) (backend.Subscription, error) {
 	return nil, errors.ErrUnsupported
 }
 
-func (e *endpoint) ListenMaster(_, channel string, timeout time.Duration) (backend.Subscription, error) {
+func (e *endpoint) ListenMaster(ctx context.Context, _, channel string, timeout time.Duration) (backend.Subscription, error) {
 	d, ok := e.Dialer.(backend.Listener)
 	if !ok {
 		return nil, errors.ErrUnsupported
 	}
-	return d.Listen(channel, timeout)
+	return d.Listen(ctx, channel, timeout)
 }
 
 func (e *endpoint) close() {

@@ -1,6 +1,7 @@
 package sentinel
 
 import (
+	"context"
 	"fmt"
 	"strings"
 	"time"
@@ -24,16 +25,16 @@ type Group struct {
 	Endpoint backend.Dialer // an address that fails over, which has no sentinels
 }
 
-// Wire is how sentinels and masters are reached: go-redis, or a test's.
+// Wire is how sentinels and masters are reached: go-redis, or a test's. Each request has the timeout.
 type Wire interface {
-	// Ask asks the sentinel at addr for the group.
-	Ask(addr, name string, timeout time.Duration) (Said, error)
+	// Ask asks the sentinel at addr for the group. One question is out to an address at a time.
+	Ask(ctx context.Context, addr, name string, timeout time.Duration) (Said, error)
 	// Listen hears of switches from the sentinel at addr.
-	Listen(addr string, timeout time.Duration) (backend.Subscription, error)
+	Listen(ctx context.Context, addr string, timeout time.Duration) (backend.Subscription, error)
 	// Dial connects to the master at addr.
-	Dial(addr string, timeout time.Duration) (backend.Conn, error)
+	Dial(ctx context.Context, addr string, timeout time.Duration) (backend.Conn, error)
 	// ListenMaster subscribes to a channel of the master at addr.
-	ListenMaster(addr, channel string, timeout time.Duration) (backend.Subscription, error)
+	ListenMaster(ctx context.Context, addr, channel string, timeout time.Duration) (backend.Subscription, error)
 }
 
 // Node is the group's address, as ParseNodes reads it.
@@ -55,6 +56,6 @@ func (g *Group) DB() int { return g.Database }
 func (g *Group) Lag() time.Duration { return node.DeposedFor }
 
 // Dial is for backend.Dialer; a Locker dials through its watch.
-func (g *Group) Dial(time.Duration) (backend.Conn, error) {
+func (g *Group) Dial(context.Context, time.Duration) (backend.Conn, error) {
 	return nil, diag.Wrong("node "+g.Node(), "", "is a group, whose master is dialled by a Locker's watch")
 }

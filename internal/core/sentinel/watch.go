@@ -1,41 +1,47 @@
 package sentinel
 
 import (
+	"context"
 	"errors"
-	"os"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/redisconn"
 )
 
-// Watch is a Sentinel group at work for one Locker: it knows the master, and
-// drops the connections to one that was replaced.
+// Watch is a Sentinel group at work for one Locker: it knows the master, and drops the connection to one that was
+// replaced. It asks when its voter does, when a sentinel tells of a switch, and while the Locker holds leases. So an
+// idle Locker sends nothing.
 type Watch struct {
 	g       *Group
 	wire    Wire
 	v       *node.Voter
+	clock   clock.Source
 	timeout time.Duration
 	lasts   time.Duration // the vote's quarantine
+	holds   func() bool   // reports whether the Locker holds leases
+	polls   atomic.Bool   // poll runs
 
-	begin sync.Once
-	Asked sync.WaitGroup // of the background, and of questions that are out
-	done  chan struct{}  // closed with the Locker
-	kick  chan struct{}  // a sentinel told of a switch
+	ctx    context.Context // of all questions; it ends with Close
+	cancel context.CancelFunc
+	asked  sync.WaitGroup // of subscriptions, and of questions that are out
 
-	Look   chan struct{} // one look-up at a time; it guards:
-	at     time.Time     // when the last one ended…
-	err    error         // …in vain
-	Follow Follower      // the master, as a majority named it last
-	seen   []string      // sentinels that were named
+	look   chan struct{}            // one look-up at a time; it guards:
+	at     time.Time                // when the last one ended…
+	err    error                    // …in vain
+	follow Follower                 // the master, as a majority named it last
+	seen   []string                 // sentinels that were named
+	turns  map[string]chan struct{} // per sentinel: one question at a time
 
-	Mu            sync.Mutex
-	Subscriptions map[string]backend.Subscription // nil while it connects
+	mu            sync.Mutex
+	subscriptions map[string]backend.Subscription // nil while it connects
 	closed        bool
 }
 
@@ -48,63 +54,90 @@ func (w *Watch) DB() int { return w.g.Database }
 // Lag is how long a master that was replaced may go on granting.
 func (w *Watch) Lag() time.Duration { return node.DeposedFor }
 
+// Voter returns the group's vote.
+func (w *Watch) Voter() *node.Voter { return w.v }
+
 // Dial asks for the master and connects to it.
-func (w *Watch) Dial(timeout time.Duration) (backend.Conn, error) {
-	m, err := w.Master(timeout, node.ViewFresh)
+func (w *Watch) Dial(ctx context.Context, timeout time.Duration) (backend.Conn, error) {
+	m, err := w.Master(node.ViewFresh)
 	if err != nil {
 		return nil, err
 	}
-	w.begin.Do(func() { w.Asked.Go(w.work) })
-	conn, err := w.wire.Dial(m.Addr, timeout)
+	conn, err := w.wire.Dial(ctx, m.Addr, timeout)
 	if err != nil {
 		return nil, diag.Announced("master "+m.Addr, "as the sentinels name it", "monitor it under an address that clients reach, which its replicas have to announce too (replica-announce-ip)", err)
 	}
 	return conn, nil
 }
 
+// Confirm asks for the master, and tells the voter.
+func (w *Watch) Confirm(context.Context, time.Duration) error {
+	_, err := w.Master(0)
+	return err
+}
+
 // Listen subscribes to a channel of the master.
-func (w *Watch) Listen(channel string, timeout time.Duration) (backend.Subscription, error) {
-	m, err := w.Master(timeout, node.ViewFresh)
+func (w *Watch) Listen(ctx context.Context, channel string, timeout time.Duration) (backend.Subscription, error) {
+	m, err := w.Master(node.ViewFresh)
 	if err != nil {
 		return nil, err
 	}
-	return w.wire.ListenMaster(m.Addr, channel, timeout)
+	return w.wire.ListenMaster(ctx, m.Addr, channel, timeout)
 }
 
-// Master is who a majority of the sentinels names. A look-up that ended less than
-// fresh ago serves, but for one that connected to the master on the way: that is a new
-// connection for whoever wants one.
-func (w *Watch) Master(timeout, fresh time.Duration) (node.Named, error) {
+// Master returns the server that a majority of the sentinels names. A look-up that ended less than fresh ago serves,
+// but for one that connected to the master on the way: that is a new connection for whoever wants one.
+func (w *Watch) Master(fresh time.Duration) (node.Named, error) {
 	select {
-	case w.Look <- struct{}{}:
-	case <-w.done:
+	case w.look <- struct{}{}:
+	case <-w.ctx.Done():
 		return node.Named{}, diag.ErrClosed
 	}
-	defer func() { <-w.Look }()
-	asked := clock.Quick(w.v.Clock)
-	if !w.at.IsZero() && time.Since(w.at) < fresh && (w.err != nil || w.g.Endpoint == nil && !w.v.Unheard(asked)) { // time.Since knows of no suspend
-		return w.Follow.Now, w.err
+	defer func() { <-w.look }()
+	if !w.at.IsZero() && time.Since(w.at) < fresh && (w.err != nil || w.g.Endpoint == nil && !w.v.Unheard()) { // time.Since knows of no suspend
+		return w.follow.Now, w.err
 	}
-	m, err := w.lookUp(timeout)
-	w.at, w.err = time.Now(), err
-	if err != nil {
-		if w.v.Open.Load() && w.v.Unheard(clock.Quick(w.v.Clock)) {
-			w.v.Drop()
-		}
+	asked := clock.Quick(w.clock)
+	m, err := w.lookUp()
+	if w.at, w.err = time.Now(), err; err != nil {
 		return node.Named{}, err
 	}
-	was := w.Follow.Now
-	moved := w.Follow.Learn(m)
-	w.v.Vouched(asked, m, moved)
+	was := w.follow.Now
+	moved := w.follow.Learn(m)
 	if moved {
 		old, heir := node.OldMaster{Addr: was.Addr}, ""
 		if w.g.Endpoint != nil {
 			old.ID, heir = was.Addr, m.Addr
 		}
 		w.v.Replaced(old, heir)
-		w.v.Drop()
+	}
+	w.v.Vouched(m, moved, asked)
+	if w.g.Endpoint == nil {
+		w.listen(slices.Concat(w.g.Addrs, w.seen))
+		if !w.polls.Swap(true) {
+			w.asked.Go(w.poll)
+		}
 	}
 	return m, nil
+}
+
+// poll asks once a second while the Locker holds leases, however rarely they are renewed. Sentinels that restart
+// forget for how long they have had the master, and only a client that has followed it without a gap still knows.
+func (w *Watch) poll() {
+	defer w.polls.Store(false)
+	tick := time.NewTicker(node.SentinelEvery)
+	defer tick.Stop()
+	for {
+		select {
+		case <-tick.C:
+		case <-w.ctx.Done():
+			return
+		}
+		if !w.holds() {
+			return
+		}
+		_, _ = w.Master(node.ViewFresh)
+	}
 }
 
 // sentinelAnswer is what one sentinel answered.
@@ -114,63 +147,72 @@ type sentinelAnswer struct {
 	err  error
 }
 
-// lookUp asks all sentinels at once, those that they name too, until a majority
-// of them names one master. One alone may be on the wrong side of a cut.
-func (w *Watch) lookUp(timeout time.Duration) (node.Named, error) {
+// lookUp asks all sentinels at once, those that they name too, until a majority of them names one master. One alone
+// may be on the wrong side of a cut. It needs no limit of its own, since each request of a question has one.
+func (w *Watch) lookUp() (node.Named, error) {
 	view := NewView(w.g.Name, len(w.g.Addrs))
 	answers := make(chan sentinelAnswer, 3*MaxSentinels)
-	asked := make(map[string]bool) // true until it has answered
+	over := make(chan struct{})
+	defer close(over)
+	asked := make(map[string]bool)
 	ask := func(addrs []string) {
 		for _, addr := range addrs {
-			if _, ok := asked[addr]; ok {
-				continue
+			if !asked[addr] {
+				asked[addr] = true
+				w.ask(addr, answers, over)
 			}
-			asked[addr] = true
-			w.Asked.Go(func() {
-				a := sentinelAnswer{addr: addr}
-				a.said, a.err = w.wire.Ask(addr, w.g.Name, timeout)
-				answers <- a
-			})
 		}
 	}
 	ask(w.g.Addrs)
 	ask(w.seen)
-	end := time.Now().Add(timeout)
-	limit := time.NewTimer(timeout)
-	defer limit.Stop()
-	found := false
-	for heard := 0; heard < len(asked); {
+	var enough <-chan time.Time
+	for heard := 0; heard < len(asked); heard++ {
 		select {
 		case a := <-answers:
-			heard++
-			asked[a.addr] = false
 			view.hear(a, slices.Contains(w.g.Addrs, a.addr))
-			m, ok := view.Master()
-			if ok && len(view.addrs) > 0 {
-				w.seen = view.addrs
-			}
-			if ok && m.Age >= w.lasts {
-				return m, nil
-			}
-			if ok && !found { // where it is new to one of them, another may know it for longer
-				limit.Reset(min(timeout/4, time.Until(end)))
-				found = true
-			}
-			ask(view.addrs)
-		case <-limit.C:
-			if m, ok := view.Master(); ok {
-				return m, nil
-			}
-			for _, addr := range node.Silent(asked) {
-				view.fail(addr, os.ErrDeadlineExceeded, slices.Contains(w.g.Addrs, addr))
-			}
-			return node.Named{}, w.unsettled(view)
+		case <-enough:
+			heard = len(asked)
+			continue
+		case <-w.ctx.Done():
+			return node.Named{}, diag.ErrClosed
 		}
+		m, ok := view.Master()
+		if ok && len(view.addrs) > 0 {
+			w.seen = view.addrs
+		}
+		if ok && m.Age >= w.lasts {
+			return m, nil
+		}
+		if ok && enough == nil { // where it is new to one of them, another may know it for longer
+			enough = time.After(w.timeout / 4)
+		}
+		ask(view.addrs)
 	}
 	if m, ok := view.Master(); ok {
 		return m, nil
 	}
 	return node.Named{}, w.unsettled(view)
+}
+
+// ask asks one sentinel, behind the question of an earlier look-up that may still be out, unless this look-up is over
+// by then. A question that has begun goes on, so that a far sentinel gets its connection, too.
+func (w *Watch) ask(addr string, answers chan<- sentinelAnswer, over <-chan struct{}) {
+	turn := w.turns[addr]
+	if turn == nil {
+		turn = make(chan struct{}, 1)
+		w.turns[addr] = turn
+	}
+	w.asked.Go(func() {
+		select {
+		case turn <- struct{}{}:
+		case <-over:
+			return
+		}
+		defer func() { <-turn }()
+		a := sentinelAnswer{addr: addr}
+		a.said, a.err = w.wire.Ask(w.ctx, addr, w.g.Name, w.timeout)
+		answers <- a
+	})
 }
 
 // unsettled says why there is no master to follow.
@@ -183,77 +225,55 @@ func (w *Watch) unsettled(view *View) error {
 	return view.Unsettled()
 }
 
-// work asks the sentinels in the background while a connection is open. When none
-// is, those who dial ask.
-func (w *Watch) work() {
-	every := node.SentinelEvery
-	if w.g.Endpoint != nil {
-		every = EndpointEvery
-	}
-	tick := time.NewTicker(every)
-	defer tick.Stop()
-	for {
-		if w.g.Endpoint == nil {
-			w.listen()
-		}
-		select {
-		case <-tick.C:
-		case <-w.kick:
-		case <-w.done:
-			return
-		}
-		if w.v.Open.Load() && (w.g.Endpoint == nil || w.v.Used()) {
-			_, _ = w.Master(w.timeout, 0)
-		}
-	}
-}
-
-// listen hears every sentinel that it does not hear yet.
-func (w *Watch) listen() {
-	w.Look <- struct{}{}
-	addrs := append(slices.Clone(w.g.Addrs), w.seen...)
-	<-w.Look
-	w.Mu.Lock()
-	defer w.Mu.Unlock()
+// listen subscribes at those of the sentinels that it does not hear yet.
+func (w *Watch) listen(addrs []string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
 	for _, addr := range addrs {
-		if _, ok := w.Subscriptions[addr]; !ok && !w.closed {
-			w.Subscriptions[addr] = nil
-			w.Asked.Go(func() { w.hear(addr) })
+		if _, ok := w.subscriptions[addr]; !ok && !w.closed {
+			w.subscriptions[addr] = nil
+			w.asked.Go(func() { w.hear(addr) })
 		}
 	}
 }
 
-// hear waits for one sentinel's news of a switch. It is a hint and no more: whom
-// to follow, a majority says.
+// hear waits for one sentinel's news of a switch. It is a hint and no more: whom to follow, a majority says. A
+// subscription that ends is made anew after the next look-up.
 func (w *Watch) hear(addr string) {
-	subscription, err := w.wire.Listen(addr, w.timeout)
-	w.Mu.Lock()
-	if err != nil || w.closed {
-		delete(w.Subscriptions, addr) // tried again with the next tick
-		w.Mu.Unlock()
-		if err == nil {
-			subscription.Close()
-		}
+	defer w.record(addr, nil)
+	subscription, err := w.wire.Listen(w.ctx, addr, w.timeout)
+	if err != nil {
 		return
 	}
-	w.Subscriptions[addr] = subscription
-	w.Mu.Unlock()
-	for {
+	defer subscription.Close()
+	for open := w.record(addr, subscription); open; {
 		text, err := subscription.Next()
-		if err != nil {
-			break
-		}
-		if strings.HasPrefix(text, w.g.Name+" ") {
-			select {
-			case w.kick <- struct{}{}:
-			default:
-			}
+		if open = err == nil; open && strings.HasPrefix(text, w.g.Name+" ") {
+			_, _ = w.Master(0)
 		}
 	}
-	subscription.Close()
-	w.Mu.Lock()
-	delete(w.Subscriptions, addr)
-	w.Mu.Unlock()
+}
+
+// record keeps the subscription at a sentinel, or with nil forgets it. It returns false once the Watch is closed.
+func (w *Watch) record(addr string, subscription backend.Subscription) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.subscriptions[addr] = subscription; subscription == nil {
+		delete(w.subscriptions, addr)
+	}
+	return !w.closed
+}
+
+// Hears returns how many sentinels would tell of a switch.
+func (w *Watch) Hears() (n int) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, subscription := range w.subscriptions {
+		if subscription != nil {
+			n++
+		}
+	}
+	return n
 }
 
 // Deaf says that one of the given sentinels does not let us hear of switches.
@@ -264,7 +284,7 @@ func (w *Watch) Deaf() bool {
 	refused := make(chan bool, len(w.g.Addrs))
 	for _, addr := range w.g.Addrs {
 		go func() {
-			subscription, err := w.wire.Listen(addr, w.timeout)
+			subscription, err := w.wire.Listen(w.ctx, addr, w.timeout)
 			if err == nil {
 				subscription.Close()
 			}
@@ -279,21 +299,24 @@ func (w *Watch) Deaf() bool {
 	return deaf
 }
 
-// Close ends what goes on in the background.
+// Close ends all questions and subscriptions.
 func (w *Watch) Close() {
-	close(w.done)
-	w.Mu.Lock()
+	w.cancel()
+	w.mu.Lock()
+	defer w.mu.Unlock()
 	w.closed = true
-	for _, subscription := range w.Subscriptions {
+	for _, subscription := range w.subscriptions {
 		if subscription != nil {
 			subscription.Close()
 		}
 	}
-	w.Mu.Unlock()
-	if e, ok := w.wire.(*endpoint); ok {
-		e.close()
+	if kept, ok := w.wire.(interface{ close() }); ok {
+		kept.close()
 	}
 }
+
+// Wait returns when what Close has ended is over.
+func (w *Watch) Wait() { w.asked.Wait() }
 
 // RetiredMaster reads what the server says of itself at an old master's address, which
 // may be the one that is followed, again. After a restart, or on another machine, it is
@@ -306,36 +329,40 @@ func RetiredMaster(r *backend.Reply, old node.OldMaster, follows string) bool {
 }
 
 // Retired asks an old master of the group itself.
-func (w *Watch) Retired(old node.OldMaster, timeout time.Duration) bool {
-	conn, err := w.wire.Dial(old.Addr, timeout)
+func (w *Watch) Retired(ctx context.Context, old node.OldMaster, timeout time.Duration) bool {
+	conn, err := w.wire.Dial(ctx, old.Addr, timeout)
 	if err != nil {
 		return false
 	}
 	defer conn.Close()
 	var r [1]backend.Reply
-	if conn.Do([]backend.Call{{Op: backend.Identify}}, r[:]) != nil { // which it answers while it loads its successor's data
+	if backend.Do(conn, []backend.Call{{Op: backend.Identify}}, r[:]) != nil { // which it answers while it loads its successor's data
 		return false
 	}
 	select {
-	case w.Look <- struct{}{}:
-	case <-w.done:
+	case w.look <- struct{}{}:
+	case <-w.ctx.Done():
 		return false
 	}
-	follows := w.Follow.Now.Addr
-	<-w.Look
+	follows := w.follow.Now.Addr
+	<-w.look
 	return RetiredMaster(&r[0], old, follows)
 }
 
-// NewWatch puts a watch between a voter and its group.
-func NewWatch(g *Group, v *node.Voter) *Watch {
+// NewWatch returns the watch of a group, with a voter that dials through it. holds reports whether the Locker holds leases.
+func NewWatch(g *Group, c node.Config, source clock.Source, watcher node.Watcher, holds func() bool) *Watch {
 	w := &Watch{
-		g: g, v: v, timeout: v.State.Timeout, lasts: v.State.Deployment.Quarantine + node.DeposedFor, done: make(chan struct{}),
-		kick: make(chan struct{}, 1), Look: make(chan struct{}, 1), Subscriptions: make(map[string]backend.Subscription),
-		Follow: Follower{Name: g.Name}, wire: g.Wire,
+		g: g, wire: g.Wire, holds: holds, clock: source, timeout: c.Timeout, lasts: c.Deployment.Quarantine + node.DeposedFor, follow: Follower{Name: g.Name},
+		look: make(chan struct{}, 1), turns: make(map[string]chan struct{}), subscriptions: make(map[string]backend.Subscription),
+	}
+	w.ctx, w.cancel = context.WithCancel(context.Background())
+	c.Kind = node.Sentinel
+	if r, ok := g.Wire.(*Redis); ok {
+		w.wire = &Redis{Master: r.Master, Sentinel: r.Sentinel, kept: make(map[string]*redisconn.Client)}
 	}
 	if g.Endpoint != nil {
-		w.wire = &endpoint{Dialer: g.Endpoint, lasts: w.lasts, kept: make(map[string]keptConn)}
+		c.Kind, w.wire = node.Endpoint, &endpoint{Dialer: g.Endpoint, lasts: w.lasts, kept: make(map[string]keptConn)}
 	}
-	v.Dialer, v.State.Group, v.State.Endpoint = w, true, g.Endpoint != nil
+	w.v = node.NewVoter(c, w, source, watcher)
 	return w
 }

@@ -41,13 +41,12 @@ type Queued struct {
 
 	// What the tokens of all attempts share, so that a Leave never overtakes an
 	// attempt, and goes wherever an entry may stand. Guarded as there.
-	Pipeline []uint8
-	Sent     []bool
+	Sent []bool
 }
 
 // NewQueued is a waiter that has no place yet.
 func NewQueued(who string, nodes, places int) *Queued {
-	return &Queued{Who: who, Woke: -1, Places: places, at: make([]bool, nodes), Pipeline: make([]uint8, nodes), Sent: make([]bool, nodes)}
+	return &Queued{Who: who, Woke: -1, Places: places, at: make([]bool, nodes), Sent: make([]bool, nodes)}
 }
 
 // Lease returns how long the waiter's entry lives unless it is refreshed. Between two refreshes lie a try, a read

@@ -174,7 +174,7 @@ func (ls *Lines[L, W]) situation(name string, li *line[L, W], w *Waiter[L, W], b
 	c := Situation{Own: ls.held[name] != nil, Designated: -1, Firm: li.firm}
 	if v := &li.front; v.Stage != StageTry || v.Rounds > 0 || c.Own { // not on the way to a free name
 		c.Now, c.Designated, c.Poll = ls.now(), ls.subs.Designated(name, w.bucket), jitter(PollEvery)
-		c.Down = v.Node >= 0 && !ls.set.ServesAt(v.Node, name, w.bucket).Open.Load()
+		c.Down = v.Node >= 0 && !ls.set.ServesAt(v.Node, name, w.bucket).Serves()
 		c.Backoff = backoff
 		c.RetryAfter = ls.retryAfter(li.verdict)
 		if v.Back {

@@ -84,7 +84,7 @@ func (s *Subscriptions) Designated(name, bucket string) int {
 	best, most := -1, uint64(0)
 	for i := range s.set.Voters {
 		v := s.set.ServesAt(i, name, bucket)
-		if r := Rank(s.set.Names[i], name); (best < 0 || r > most) && v.Open.Load() && !v.Quarantined() && s.can(i) {
+		if r := Rank(s.set.Names[i], name); (best < 0 || r > most) && v.Serves() && !v.Quarantined() && s.can(i) {
 			best, most = i, r
 		}
 	}
@@ -93,7 +93,7 @@ func (s *Subscriptions) Designated(name, bucket string) int {
 
 // can says whether a node may be listened to.
 func (s *Subscriptions) can(i int) bool {
-	if _, ok := s.set.Voters[i].Dialer.(backend.Listener); !ok {
+	if _, ok := s.set.Voters[i].Dialer().(backend.Listener); !ok {
 		return false
 	}
 	s.mu.Lock()
@@ -139,7 +139,7 @@ func (s *Subscriptions) Open(ctx context.Context, i int) bool {
 
 // listen is the goroutine of one subscription.
 func (s *Subscriptions) listen(i int) {
-	conn, err := s.set.Voters[i].Dialer.(backend.Listener).Listen(s.channel, s.set.Timeout)
+	conn, err := s.set.Voters[i].Dialer().(backend.Listener).Listen(s.set.Following(), s.channel, s.set.Timeout)
 	s.mu.Lock()
 	a := &s.at[i]
 	close(a.ready)

@@ -98,7 +98,7 @@ func (a *ACLServers) Used(t *testing.T) map[string]bool {
 // Queue runs the calls of a queue on one server.
 func (a *ACLServers) Queue(t *testing.T) {
 	t.Helper()
-	conn, err := DialerOf(a.Nodes[2]).Dial(5 * time.Second)
+	conn, err := DialerOf(a.Nodes[2]).Dial(t.Context(), 5*time.Second)
 	require.NoError(t, err)
 	defer conn.Close()
 	q := backend.Queue{
@@ -124,11 +124,9 @@ func (a *ACLServers) Queue(t *testing.T) {
 		{Op: backend.Claim, Key: "lock:q", Token: "w", ClaimKey: backend.RunPrefix + "lock:q", TTL: time.Second},
 		{Op: backend.Inspect, Key: backend.RunPrefix + "lock:q", LabelKey: backend.RunPrefix + "lock:q"},
 	}
-	replies := make([]backend.Reply, len(calls))
-	require.NoError(t, conn.Do(calls[:1], replies)) // the scripts are not there yet
-	require.NoError(t, conn.Do([]backend.Call{{Op: backend.Hello, SealKey: "redlock:seal:lock:", QuarantineKey: "redlock:quarantine:lock:"}}, replies[:1]))
-	require.NoError(t, conn.Do(calls, replies))
-	for i, r := range replies {
+	redistest.Do(t, conn, calls[0]) // with the source of its script
+	redistest.Do(t, conn, backend.Call{Op: backend.Hello, SealKey: "redlock:seal:lock:", QuarantineKey: "redlock:quarantine:lock:"})
+	for i, r := range redistest.Do(t, conn, calls...) {
 		require.NoError(t, r.Err, "%v", calls[i].Op)
 	}
 }

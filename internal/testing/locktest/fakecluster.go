@@ -1,8 +1,10 @@
 package locktest
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -112,22 +114,14 @@ func (f *FakeCluster) Refuse(k int, words string) {
 	f.say[k] = words
 }
 
-// Nodes is CLUSTER NODES of one node. A node that owns nothing is a master too.
-func (f *FakeCluster) Nodes(addr string, timeout time.Duration) (string, error) {
-	i := fakeIndex(addr)
+// members is CLUSTER NODES of one node. A node that owns nothing is a master too.
+func (f *FakeCluster) members(i int, timeout time.Duration) (string, error) {
 	f.mu.Lock()
 	f.asks[i]++
 	slow := f.slow[i]
 	f.mu.Unlock()
-	conn, err := f.Mems[i].Dialer().Dial(timeout) // a node that is down does not answer
-	if err != nil {
-		return "", err
-	}
-	conn.Close()
-	if slow > 0 {
-		t := time.NewTimer(min(slow, timeout))
-		defer t.Stop()
-		<-t.C
+	if time.Sleep(min(slow, timeout)); slow >= timeout {
+		return "", os.ErrDeadlineExceeded
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -149,34 +143,30 @@ func (f *FakeCluster) Nodes(addr string, timeout time.Duration) (string, error) 
 }
 
 // Dial connects to the member at an address.
-func (f *FakeCluster) Dial(addr string, timeout time.Duration) (backend.Conn, error) {
+func (f *FakeCluster) Dial(ctx context.Context, addr string, timeout time.Duration) (backend.Conn, error) {
 	i := fakeIndex(addr)
-	conn, err := f.Mems[i].Dialer().Dial(timeout)
+	conn, err := f.Mems[i].Dialer().Dial(ctx, timeout)
 	if err != nil {
 		return nil, err
 	}
-	return &fakeConn{conn, f, i}, nil
+	return Intercept(conn, func(calls []backend.Call, replies []backend.Reply, next Run) error {
+		return f.serve(i, timeout, calls, replies, next)
+	}), nil
 }
 
 // Listen subscribes at the member at an address.
-func (f *FakeCluster) Listen(addr, channel string, timeout time.Duration) (backend.Subscription, error) {
-	return f.Mems[fakeIndex(addr)].Dialer().(backend.Listener).Listen(channel, timeout)
+func (f *FakeCluster) Listen(ctx context.Context, addr, channel string, timeout time.Duration) (backend.Subscription, error) {
+	return f.Mems[fakeIndex(addr)].Dialer().(backend.Listener).Listen(ctx, channel, timeout)
 }
 
-// fakeConn is a connection to a node that answers for its own buckets only.
-type fakeConn struct {
-	backend.Conn
-	f    *FakeCluster
-	node int
-}
-
-func (c *fakeConn) Do(calls []backend.Call, replies []backend.Reply) error {
+// serve runs a batch on a node that answers for its own buckets only.
+func (f *FakeCluster) serve(node int, timeout time.Duration, calls []backend.Call, replies []backend.Reply, next Run) error {
 	var mine []backend.Call
 	var where []int
 	for i := range calls {
 		key := calls[i].Key + calls[i].SealKey
 		if key != "" {
-			if err := c.f.redirect(c.node, key); err != nil {
+			if err := f.redirect(node, key); err != nil {
 				replies[i] = backend.Reply{Code: backend.Error, Err: err}
 				continue
 			}
@@ -184,9 +174,13 @@ func (c *fakeConn) Do(calls []backend.Call, replies []backend.Reply) error {
 		mine, where = append(mine, calls[i]), append(where, i)
 	}
 	got := make([]backend.Reply, len(mine))
-	err := c.Conn.Do(mine, got)
+	err := next(mine, got)
 	for j, i := range where {
 		replies[i] = got[j]
+		if calls[i].Op == backend.Members && err == nil {
+			replies[i] = backend.Reply{Code: backend.OK}
+			replies[i].Value, err = f.members(node, timeout)
+		}
 		if replies[i].Facts != nil {
 			replies[i].Facts.Mode = "cluster"
 		}

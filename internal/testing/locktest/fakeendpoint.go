@@ -35,14 +35,14 @@ func (*MovingAddress) Node() string { return "cache:6379" }
 func (*MovingAddress) DB() int { return 0 }
 
 // Dial connects to the server that the address leads to now.
-func (a *MovingAddress) Dial(timeout time.Duration) (backend.Conn, error) {
+func (a *MovingAddress) Dial(ctx context.Context, timeout time.Duration) (backend.Conn, error) {
 	a.mu.Lock()
 	n := a.leads
 	a.mu.Unlock()
 	if n == nil {
 		return nil, errors.New("no route to host")
 	}
-	return n.Dialer().Dial(timeout)
+	return n.Dialer().Dial(ctx, timeout)
 }
 
 // OverEndpoint makes a Locker over one endpoint, with a max TTL of a second.

@@ -1,6 +1,7 @@
 package locktest
 
 import (
+	"context"
 	"errors"
 	"sync"
 	"testing"
@@ -29,7 +30,8 @@ type FakeGroup struct {
 	Mu   sync.Mutex
 	said []sentinel.Said // per sentinel; one without id is out of reach
 	from []time.Time     // …and since when it has this master
-	Slow time.Duration   // to connect to a master
+	asks int
+	Slow time.Duration // to connect to a master
 }
 
 // NewFakeGroup makes a group of the servers. Names says which is the master.
@@ -71,9 +73,10 @@ func (f *FakeGroup) Cut(sentinels ...int) {
 }
 
 // Ask returns what a sentinel says.
-func (f *FakeGroup) Ask(addr, _ string, _ time.Duration) (sentinel.Said, error) {
+func (f *FakeGroup) Ask(_ context.Context, addr, _ string, _ time.Duration) (sentinel.Said, error) {
 	f.Mu.Lock()
 	defer f.Mu.Unlock()
+	f.asks++
 	if s := f.said[fakeIndex(addr)]; s.ID != "" {
 		s.Age = time.Since(f.from[fakeIndex(addr)])
 		return s, nil
@@ -81,23 +84,30 @@ func (f *FakeGroup) Ask(addr, _ string, _ time.Duration) (sentinel.Said, error) 
 	return sentinel.Said{}, errors.New("connection refused")
 }
 
+// Asked returns how often the sentinels were asked.
+func (f *FakeGroup) Asked() int {
+	f.Mu.Lock()
+	defer f.Mu.Unlock()
+	return f.asks
+}
+
 // Listen fails: the fake sentinels announce nothing, so the client has to ask them.
-func (f *FakeGroup) Listen(string, time.Duration) (backend.Subscription, error) {
+func (f *FakeGroup) Listen(context.Context, string, time.Duration) (backend.Subscription, error) {
 	return nil, errors.New("connection refused")
 }
 
 // Dial connects to a server of the group.
-func (f *FakeGroup) Dial(addr string, timeout time.Duration) (backend.Conn, error) {
+func (f *FakeGroup) Dial(ctx context.Context, addr string, timeout time.Duration) (backend.Conn, error) {
 	time.Sleep(f.Slow)
 	f.Mu.Lock()
 	mem := f.Mems[fakeIndex(addr)]
 	f.Mu.Unlock()
-	return mem.Dialer().Dial(timeout)
+	return mem.Dialer().Dial(ctx, timeout)
 }
 
 // ListenMaster subscribes at a server of the group.
-func (f *FakeGroup) ListenMaster(addr, channel string, timeout time.Duration) (backend.Subscription, error) {
-	return f.Mems[fakeIndex(addr)].Dialer().(backend.Listener).Listen(channel, timeout)
+func (f *FakeGroup) ListenMaster(ctx context.Context, addr, channel string, timeout time.Duration) (backend.Subscription, error) {
+	return f.Mems[fakeIndex(addr)].Dialer().(backend.Listener).Listen(ctx, channel, timeout)
 }
 
 // OverGroup makes a Locker over one fake group, with a max TTL of a second.

@@ -2,6 +2,7 @@ package locktest
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"log/slog"
 	"strings"
@@ -69,7 +70,9 @@ func NodesAt(mems []*memnode.Node, list ...int) (nodes []redlock.Node) {
 // cut is a node that one client cannot reach.
 type cut struct{ backend.Dialer }
 
-func (cut) Dial(time.Duration) (backend.Conn, error) { return nil, errors.New("no route to host") }
+func (cut) Dial(context.Context, time.Duration) (backend.Conn, error) {
+	return nil, errors.New("no route to host")
+}
 
 // ListOf makes Nodes of some servers; those in lost cannot be reached through them.
 func ListOf(mems []*memnode.Node, which []int, lost ...int) (nodes []redlock.Node) {

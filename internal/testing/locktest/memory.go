@@ -95,21 +95,14 @@ type FarDialer struct {
 }
 
 // Dial returns a connection whose calls and answers are delayed.
-func (f FarDialer) Dial(timeout time.Duration) (backend.Conn, error) {
-	c, err := f.Dialer.Dial(timeout)
+func (f FarDialer) Dial(ctx context.Context, timeout time.Duration) (backend.Conn, error) {
+	c, err := f.Dialer.Dial(ctx, timeout)
 	if err != nil {
 		return nil, err
 	}
-	return farConn{c, f.Trip}, nil
-}
-
-type farConn struct {
-	backend.Conn
-	Trip func() time.Duration
-}
-
-func (c farConn) Do(calls []backend.Call, replies []backend.Reply) error {
-	time.Sleep(c.Trip())
-	defer func() { time.Sleep(c.Trip()) }()
-	return c.Conn.Do(calls, replies)
+	return Intercept(c, func(calls []backend.Call, replies []backend.Reply, next Run) error {
+		time.Sleep(f.Trip())
+		defer func() { time.Sleep(f.Trip()) }()
+		return next(calls, replies)
+	}), nil
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/nodeset"
 	"github.com/redlock-go/redlock/internal/core/protocol"
 	"github.com/redlock-go/redlock/internal/core/waiters"
@@ -100,3 +101,6 @@ func IsConfirmedBy(lease *redlock.Lease, i int) bool {
 	defer mu.Unlock()
 	return peek[protocol.State](lease, "owner", "state").Nodes[i].Confirmed
 }
+
+// SetLag sets by how much the quarantine of a node that was not used yet is longer.
+func SetLag(v *node.Voter, lag time.Duration) { *peek[time.Duration](v, "state", "Lag") = lag }

@@ -212,9 +212,9 @@ func FarWorld(t *testing.T, roundTrips []time.Duration, f func(t *testing.T, mem
 // farListener is a FarDialer whose node wakes waiters, with the same delay.
 type farListener struct{ FarDialer }
 
-func (f farListener) Listen(channel string, timeout time.Duration) (backend.Subscription, error) {
+func (f farListener) Listen(ctx context.Context, channel string, timeout time.Duration) (backend.Subscription, error) {
 	time.Sleep(2 * f.Trip())
-	s, err := f.Dialer.(backend.Listener).Listen(channel, timeout)
+	s, err := f.Dialer.(backend.Listener).Listen(ctx, channel, timeout)
 	if err != nil {
 		return nil, err
 	}

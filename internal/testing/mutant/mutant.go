@@ -66,8 +66,12 @@ const (
 	ShortDebts
 	// KeptNot pays the owed delete of a name that is to stay taken by freeing it (WithMinHold).
 	KeptNot
-	// LaneHop lets a token's calls take any pipeline.
-	LaneHop
+	// ResumedLate sends a call again after NOSCRIPT, although its undoing is in flight (H1).
+	ResumedLate
+	// ResumedUnchecked counts a call that was sent again by the closing check of its first run.
+	ResumedUnchecked
+	// UnfitVotes counts the votes that are in flight beside a connection check that fails.
+	UnfitVotes
 	// ReleaseOnCtx ends a Release with its caller's context (H32).
 	ReleaseOnCtx
 	// NoMargin lets the Context live until the very end (P6).
@@ -109,7 +113,7 @@ const (
 	EarlyWord
 	// FirstView believes the first node that says who owns a slot (H12).
 	FirstView
-	// OldMaster trusts a Cluster's connection however long it was silent (H12).
+	// OldMaster trusts a Cluster's master however long no majority has confirmed it (H12).
 	OldMaster
 	// TwinCounts lets one master of a Cluster vote twice for a name (H19).
 	TwinCounts

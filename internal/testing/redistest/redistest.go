@@ -14,11 +14,19 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 )
 
-// Do runs calls as one batch, which has to pass.
+// Do runs calls as one batch, which has to pass. A call that is unfinished runs again, alone.
 func Do(tb testing.TB, conn backend.Conn, calls ...backend.Call) []backend.Reply {
 	tb.Helper()
 	replies := make([]backend.Reply, len(calls))
-	require.NoError(tb, conn.Do(calls, replies))
+	require.NoError(tb, backend.Do(conn, calls, replies))
+	for i, first := range replies {
+		if c := calls[i]; first.Unfinished != 0 {
+			c.Resumes |= first.Unfinished
+			if replies[i] = Do(tb, conn, c)[0]; first.Code == backend.Deleted {
+				replies[i].Code = backend.Deleted
+			}
+		}
+	}
 	return replies
 }
 

@@ -83,7 +83,7 @@ var otherFields = map[string]string{
 // tokenFields are those of the embedded node.Token. None changes in a search, but for Newest, which follows seq.
 var tokenFields = []string{
 	"Name", "Key", "Spot", "ID", "From", "Label", "LabelKey", "WakeKey", "QueueKey", "EndsKey", "MinHold", "KeptTo",
-	"Several", "Shared", "Proposal", "InQueue", "Over", "Lasting", "Newest", "Pipeline", "Sent",
+	"Several", "Shared", "Proposal", "InQueue", "Over", "Lasting", "Newest", "Sent",
 }
 
 // fieldPaths lists the fields of a type, with those of the Token, the Round and protocol's own structs inside it.

@@ -16,12 +16,13 @@ const (
 	lostReply   = "lost reply"
 	brokenOff   = "connection reset in a batch"
 	repeated    = "repeated request"
+	flushed     = "scripts flushed"
 	slowMessage = "slow message"
 	overtaken   = "a new connection overtook an old one"
 )
 
 // messageFaults are what FaultNames lists of them.
-var messageFaults = []string{lostRequest, lostReply, brokenOff, repeated, slowMessage}
+var messageFaults = []string{lostRequest, lostReply, brokenOff, repeated, flushed, slowMessage}
 
 // Delay is how long a message takes: mostly little, sometimes far too much.
 func (w *World) Delay() time.Duration {
@@ -64,13 +65,15 @@ func (w *World) Calm() {
 
 // Send carries a batch of client c to node i and hands over what came back: the
 // error is nil, or the connection broke. The batch may be executed long after
-// whoever sent it has given up, as from the buffer of a stopped server.
+// whoever sent it has given up, as from the buffer of a stopped server. The batches of a connection are executed in
+// their order, and none behind one that is lost. Their replies may come in any order, and the client keeps its own.
 func (w *World) Send(c, i int, s *memnode.Session, calls []backend.Call, answered func(replies []backend.Reply, err error)) {
 	phase := w.clients[c].Phase()
 	m := &message{w: w, client: c, node: i, s: s, calls: calls, phase: phase, sent: w.now, answered: answered}
 	if w.serial[s] == 0 {
 		w.serial[s] = len(w.serial) + 1
 	}
+	w.streams[s] = append(w.streams[s], m)
 	if w.chance(w.odds.lost) || w.now < w.links[c][i].requests || w.apart(c, i, w.host[s]) {
 		w.met(lostRequest, phase)
 		return
@@ -101,6 +104,7 @@ type message struct {
 	calls        []backend.Call
 	phase        string
 	sent         time.Duration
+	here         bool                         // it has reached the node
 	answered     func([]backend.Reply, error) // nil for one that is repeated
 }
 
@@ -110,12 +114,29 @@ func (m *message) arrive() {
 		w.soon(w.hung[i]-w.now, m.arrive)
 		return
 	}
+	if m.answered == nil {
+		m.execute()
+		return
+	}
+	for m.here = true; len(w.streams[m.s]) > 0 && w.streams[m.s][0].here; {
+		first := w.streams[m.s][0]
+		w.streams[m.s] = w.streams[m.s][1:]
+		first.execute()
+	}
+}
+
+func (m *message) execute() {
+	w, i := m.w, m.node
 	calls, cut := m.calls, w.chance(w.odds.reset) && m.answered != nil
 	if cut {
 		calls = calls[:w.Rand.IntN(len(calls)+1)]
 	}
 	replies := make([]backend.Reply, len(m.calls))
 	host := w.host[m.s]
+	if w.chance(w.odds.reset) {
+		w.met(flushed, m.phase)
+		host.FlushScripts()
+	}
 	err := host.Exec(m.s, calls, replies)
 	w.Note("node %d executes %d calls: %v", i, len(calls), err)
 	if w.Trace != nil {

@@ -101,6 +101,7 @@ type World struct {
 	slots   []*slot         // …which may be a slot of a Cluster instead
 	arms    [3]arm          // faults that wait for their phase: a node's, a client's, a group's
 	serial  map[*memnode.Session]int
+	streams map[*memnode.Session][]*message // the batches of a connection that are not executed yet
 	host    map[*memnode.Session]*memnode.Node
 	newest  map[[2]int]int     // the youngest connection that a node heard of a client on
 	saved   []memnode.Snapshot // what a node had on its disk when it was saved last
@@ -151,7 +152,7 @@ func New(seed uint64, set Settings) *World {
 		Rand: rand.New(rand.NewPCG(seed, 1)), Met: make(map[string]int), set: set, log: sha256.New(),
 		hung: make([]time.Duration, set.Nodes), trouble: make([]time.Duration, set.Nodes),
 		revived: make([]time.Duration, set.Nodes), calm: set.Calm,
-		serial: make(map[*memnode.Session]int), newest: make(map[[2]int]int),
+		streams: make(map[*memnode.Session][]*message), serial: make(map[*memnode.Session]int), newest: make(map[[2]int]int),
 		host: make(map[*memnode.Session]*memnode.Node), groups: make([]*group, set.Nodes), slots: make([]*slot, set.Nodes),
 	}
 	w.odds = w.swarm()

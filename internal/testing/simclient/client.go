@@ -1,7 +1,6 @@
 package simclient
 
 import (
-	"os"
 	"slices"
 	"time"
 
@@ -29,10 +28,10 @@ type simClient struct {
 	id         int
 	deployment *node.Deployment
 	nodes      []*node.State
-	session    []*memnode.Session    // of the only pipeline to each node; nil without
+	session    []*memnode.Session    // of the pipeline to each node; nil without
 	watches    []*simWatch           // of those that are Sentinel groups; see failover.go
 	owners     []cluster.BucketOwner // of those that are slots of a Cluster; see failover.go
-	flying     []bool                // a dial or a batch of that pipeline is out
+	flights    [][]*simFlight        // the batches in flight to each node, the oldest first
 	wake       []time.Duration       // when that pipeline is looked at again without a call
 	h          *protocol.State
 	tokens     int
@@ -82,13 +81,13 @@ func newSimClient(g *Simulation, names []string) *simClient {
 	c := &simClient{
 		g: g, id: len(g.clients), deployment: node.NewDeployment(names, seal.Strict, locktest.DefaultPrefix, TTL),
 		rate: g.Rate(), offset: time.Duration(g.Rand.IntN(1000)) * time.Millisecond,
-		session: make([]*memnode.Session, n), flying: make([]bool, n), wake: make([]time.Duration, n),
+		session: make([]*memnode.Session, n), flights: make([][]*simFlight, n), wake: make([]time.Duration, n),
 	}
 	c.subscriptions, c.front, c.gate = make([]*memnode.Session, n), waiters.NewFront(), -1
 	c.idle = 1 + g.Rand.IntN(3)
-	c.deployment.Wanted.Store(true)
+	c.deployment.Want()
 	for k := range n {
-		c.nodes = append(c.nodes, node.NewState(k, names[k], 0, c.deployment, simTimeout))
+		c.nodes = append(c.nodes, node.NewState(node.Config{Index: k, Place: k, Name: names[k], Deployment: c.deployment, Timeout: simTimeout}))
 	}
 	g.Add(c)
 	c.watchGroups()
@@ -142,103 +141,6 @@ func (c *simClient) Phase() string {
 		return simPhases[2]
 	}
 	return simPhases[4]
-}
-
-// Pump does what the pipelines want.
-func (c *simClient) Pump() {
-	c.listenOn()
-	for i, n := range c.nodes {
-		for !c.flying[i] && c.step(i, n.Pipelines[0]) {
-		}
-		n.AskedLast = false // the others are pumped anyway
-		if slices.ContainsFunc(n.Notes, func(n node.Note) bool { return n.Old }) {
-			c.inquire(i)
-		}
-		n.Notes = nil
-	}
-}
-
-// step runs one want of a pipeline; false when there is none.
-func (c *simClient) step(i int, l *node.Pipeline) bool {
-	w, cancelled := l.Next(c.moment())
-	for _, k := range cancelled {
-		c.answer(k, &node.Answer{Vote: vote.Failed, Err: node.ErrCancelled, Code: backend.None})
-	}
-	switch w {
-	case node.WantDial:
-		c.flying[i] = true
-		c.dial(i, l)
-	case node.WantSend:
-		c.flying[i] = true
-		c.send(i, l)
-	case node.WantHangUp:
-		c.session[i] = nil
-		return true
-	case node.WantNothing:
-		if at, ok := l.WakeAt(); ok && at != c.wake[i] {
-			c.wake[i] = at
-			c.after(at-c.moment().Mono, func() {})
-		}
-	}
-	return false
-}
-
-// send carries a batch to the node; a batch that is not answered in time ends
-// its connection, and may still be executed later.
-func (c *simClient) send(i int, l *node.Pipeline) {
-	for _, k := range l.Out {
-		if k.Token != nil && k.Token.Over.Load() && (k.Op == backend.Acquire || k.Op == backend.Extend) {
-			c.g.Violated("client %d sends %v for %s, which is over", c.id, k.Op, k.Token.ID)
-		}
-	}
-	for _, k := range l.Calls {
-		if k.Op == backend.Release && c.mayWin(k.Token) {
-			c.g.Violated("client %d sends a delete for %s, which can still win", c.id, k.Token)
-		}
-	}
-	over := false
-	finish := func(replies []backend.Reply, err error) {
-		if over {
-			return
-		}
-		over = true
-		c.flying[i] = false
-		if err == nil {
-			copy(l.Replies, replies)
-			c.inCluster(i, l.Replies)
-		} else {
-			c.session[i] = nil
-			c.unheard(l.Calls)
-		}
-		for _, r := range l.Replied(err, c.moment(), nil) {
-			c.answer(r.C, &r.A)
-		}
-	}
-	calls := append([]backend.Call(nil), l.Calls...)
-	c.g.Send(c.id, i, c.session[i], calls, func(replies []backend.Reply, err error) {
-		c.g.For(c.id, 0, func() { finish(replies, err) })
-	})
-	c.after(simTimeout, func() { finish(nil, os.ErrDeadlineExceeded) })
-}
-
-// mayWin reports whether a token is that of this client's attempt, or of a lease that it may rely on.
-func (c *simClient) mayWin(token string) bool {
-	return c.h != nil && c.h.ID == token && !c.h.Dead() || c.try != nil && c.try.ID == token && !c.try.Dead()
-}
-
-// owesNothing says that the client's pipeline to a node is open and idle, and that
-// nothing of it is left behind that it knows of.
-func (c *simClient) owesNothing(i int) bool {
-	l := c.nodes[i].Pipelines[0]
-	return l.Phase == node.PhaseOpen && !c.flying[i] && !l.HangUp && len(l.Queue)+l.Owed.Owed()+len(l.Lost) == 0
-}
-
-// submit hands a call to a pipeline.
-func (c *simClient) submit(i int, k *node.Call) {
-	k.Node = int32(i)
-	if a := c.nodes[i].Pipelines[0].Submit(k, c.moment()); a != nil {
-		c.answer(k, a)
-	}
 }
 
 // answer routes an answer to the machine of the token.

@@ -17,7 +17,6 @@ import (
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/seal"
 	"github.com/redlock-go/redlock/internal/core/sentinel"
-	"github.com/redlock-go/redlock/internal/core/vote"
 	"github.com/redlock-go/redlock/internal/memnode"
 	"github.com/redlock-go/redlock/internal/testing/sim"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
@@ -45,18 +44,30 @@ func (c *simClient) watchGroups() {
 		if !c.g.Group(i) {
 			continue
 		}
-		n.Group, n.Endpoint, n.Lag, n.Heard = true, c.g.Endpoint(), node.DeposedFor, c.moment().Instant
+		if n.Kind, n.Lag, n.HeardFor = node.Sentinel, node.DeposedFor, node.HeardFor; c.g.Endpoint() {
+			n.Kind = node.Endpoint
+		}
 		c.watches[i] = &simWatch{follow: sentinel.Follower{Name: n.Name}, servers: make(map[string]int)}
-		c.g.For(c.id, time.Duration(c.g.Rand.Int64N(int64(node.SentinelEvery))), func() { c.tick(i) })
 	}
 }
 
-// tick asks the sentinels once a second while a connection is open.
-func (c *simClient) tick(i int) {
-	c.after(node.SentinelEvery, func() { c.tick(i) })
-	if c.nodes[i].Open > 0 {
-		c.look(i, func(error) {})
+// confirm finds out whether the master of a vote is still the one that is connected.
+func (c *simClient) confirm(i int, then func(error)) {
+	if !c.g.Slot(i) {
+		c.look(i, then)
+		return
 	}
+	asked := c.moment()
+	c.lookUp(i, func(o cluster.BucketOwner, err error) {
+		switch n := c.nodes[i]; {
+		case err != nil:
+		case o.ID == c.owners[i].ID:
+			n.Stays(o.Epoch, asked, c.moment())
+		default:
+			n.Pipeline.Drop()
+		}
+		then(err)
+	})
 }
 
 // look asks all sentinels of a group at once, until a majority names one master.
@@ -105,20 +116,19 @@ func (c *simClient) found(i int, asked clock.Moment, m node.Named, err error) {
 	w.out, w.looked, w.ended, w.err = false, true, c.moment().Mono, err
 	switch {
 	case err == nil:
-		n.Vouched(asked, m, moved)
+		n.Vouched(m, moved, asked, c.moment())
 		if moved {
 			c.g.sometimes["followed to another master"]++
-			if n.Endpoint {
+			if n.Kind == node.Endpoint {
 				n.Before.Replaces(node.OldMaster{Addr: was.Addr, ID: was.Addr}, m.Addr)
 			} else {
-				n.Before.Replaces(node.OldMaster{Addr: was.Addr, ID: n.Facts.RunID}, "")
+				n.Before.Replaces(node.OldMaster{Addr: was.Addr, ID: n.RunID()}, "")
 			}
 			c.inquire(i)
-			n.Drop()
+			n.Pipeline.Drop()
 		}
-	case n.Open > 0 && n.Unheard(c.moment()):
+	case n.Pipeline.Serves() && n.Unheard(c.moment()):
 		c.g.sometimes["left a master that no majority names"]++
-		n.Drop()
 	default:
 		c.g.sometimes["no majority of the sentinels"]++
 	}
@@ -208,10 +218,7 @@ func (c *simClient) dial(i int, l *node.Pipeline) {
 			return
 		}
 		over = true
-		c.flying[i] = false
-		for _, k := range l.Dialled(err, c.moment()) {
-			c.answer(k, &node.Answer{Vote: vote.Failed, Err: err})
-		}
+		c.answerAll(l.Dialled(err, nil, c.moment()))
 	}
 	patience := simTimeout
 	if c.watches[i] != nil || c.g.Slot(i) {
@@ -356,7 +363,7 @@ func (c *simClient) findSlots() {
 	c.owners = make([]cluster.BucketOwner, len(c.nodes))
 	for i, n := range c.nodes {
 		if c.g.Slot(i) {
-			n.Votes, n.Lag = len(c.nodes), simLag
+			n.Kind, n.Votes, n.Lag, n.HeardFor = node.Bucket, len(c.nodes), simLag, simLag
 		}
 	}
 }
@@ -364,7 +371,7 @@ func (c *simClient) findSlots() {
 // firstSeal is what Init writes on a slot.
 func (c *simClient) firstSeal(i int) backend.Call {
 	n, now := c.nodes[i], c.moment()
-	n.Owned(simOwner(0, 1).Epoch, false, now)
+	n.Owned(simOwner(0, 1).Epoch, false, now, now)
 	seal := n.About(backend.Seal)
 	seal.Value = n.SealOf(n.Spec(), 0, c.g.Nodes[i].Replid())
 	n.Complete(&seal, now.Instant)
@@ -375,8 +382,21 @@ func simOwner(server int, epoch int64) cluster.BucketOwner {
 	return cluster.BucketOwner{ID: "id" + strconv.Itoa(server), Addr: strconv.Itoa(server), Epoch: epoch}
 }
 
-// owner asks the masters who has a slot, until a majority of them has answered.
+// owner finds the server that a slot's pipeline is to dial.
 func (c *simClient) owner(i int, then func(server int, err error)) {
+	asked := c.moment()
+	c.lookUp(i, func(o cluster.BucketOwner, err error) {
+		if err != nil {
+			then(0, err)
+			return
+		}
+		c.owns(i, o, asked)
+		then(c.watches[i].server(o.Addr), nil)
+	})
+}
+
+// lookUp asks the masters who has a slot, until a majority of them has answered.
+func (c *simClient) lookUp(i int, then func(cluster.BucketOwner, error)) {
 	view := &cluster.View{}
 	over := false
 	for k := range sim.Masters {
@@ -396,23 +416,22 @@ func (c *simClient) owner(i int, then func(server int, err error)) {
 			if err != nil {
 				panic(err)
 			}
-			c.owns(i, simOwner(server, o.Epoch))
-			then(server, nil)
+			then(simOwner(server, o.Epoch), nil)
 		})
 	}
 	c.after(simTimeout, func() {
 		if !over {
 			over = true
-			then(0, errors.New("no majority of the masters answered"))
+			then(cluster.BucketOwner{}, errors.New("no majority of the masters answered"))
 		}
 	})
 }
 
 // owns is the part of bucketDialer.Dial that is about who had the slot before.
-func (c *simClient) owns(i int, o cluster.BucketOwner) {
+func (c *simClient) owns(i int, o cluster.BucketOwner, asked clock.Moment) {
 	n, before := c.nodes[i], c.owners[i]
 	c.owners[i] = o
-	n.Owned(o.Epoch, before.ID == o.ID, c.moment())
+	n.Owned(o.Epoch, before.ID == o.ID, asked, c.moment())
 	if before.ID != "" && before.ID != o.ID {
 		c.g.sometimes["followed a slot to another master"]++
 		n.Before.Replaces(node.OldMaster{Addr: before.Addr, ID: before.ID}, o.ID)

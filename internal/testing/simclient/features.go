@@ -190,7 +190,7 @@ func (g *Simulation) grantPart(node int, c *backend.Call, code backend.Code) {
 func (c *simClient) propose() int64 {
 	var clocks []int64
 	for _, n := range c.nodes {
-		if ahead := n.Ahead.Load(); ahead != 0 {
+		if ahead := n.ClockAhead(); ahead != 0 {
 			clocks = append(clocks, ahead)
 		}
 	}

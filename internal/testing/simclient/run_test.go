@@ -19,7 +19,7 @@ import (
 
 // simRare has to happen sometimes.
 var simRare = []string{
-	"handed over", "extended before it was taken", "lost while handed over", "waits for its own process",
+	"sent a batch behind one in flight", "handed over", "extended before it was taken", "lost while handed over", "waits for its own process",
 	"a new connection overtook an old one", "gated try", "refused at the gate", "woken and won", "wake-up passed on", "wake-up lost", "wake-up late",
 	"woken for nobody", "woken while its process holds", "designated node died under a waiter",
 	"grant after a renewal began", "extended with another TTL", "moved to another node", "could not register",

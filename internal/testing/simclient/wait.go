@@ -49,7 +49,7 @@ func (c *simClient) pause(most int) {
 func (c *simClient) designated() int {
 	best, most := -1, uint64(0)
 	for i, n := range c.nodes {
-		if r := waiters.Rank(n.Name, "x"); (best < 0 || r > most) && n.Pipelines[0].Phase == node.PhaseOpen && n.Abstains(c.moment()) == nil {
+		if r := waiters.Rank(n.Name, "x"); (best < 0 || r > most) && n.Pipeline.Serves() && n.Abstains(c.moment()) == nil {
 			best, most = i, r
 		}
 	}
@@ -61,7 +61,7 @@ func (c *simClient) view() waiters.Situation {
 		Now: c.moment().Mono, Own: c.h != nil, Designated: c.designated(),
 		Backoff: time.Duration(c.g.Rand.IntN(200)) * time.Millisecond, Poll: time.Duration(900+c.g.Rand.IntN(200)) * time.Millisecond,
 	}
-	v.Down = c.front.Node >= 0 && c.nodes[c.front.Node].Pipelines[0].Phase != node.PhaseOpen
+	v.Down = c.front.Node >= 0 && !c.nodes[c.front.Node].Pipeline.Serves()
 	tokens := make(map[string]int)
 	var left []time.Duration
 	for _, n := range c.g.Nodes {
@@ -132,7 +132,7 @@ func (c *simClient) attempt(gate int) {
 	names := c.names()
 	h.Keys("lock:", names[0])
 	h.ID = fmt.Sprintf("%d-%d", c.id, c.tokens)
-	h.Pipeline, h.Sent = make([]uint8, n), make([]bool, n)
+	h.Sent = make([]bool, n)
 	h.RoundStart = c.moment()
 	if c.fenced {
 		c.fencing(h)
@@ -183,7 +183,7 @@ func (c *simClient) open(h *protocol.State) {
 
 // queued says whether an acquire of the attempt waits in a pipeline.
 func (c *simClient) queued(i int, h *protocol.State) bool {
-	for _, k := range c.nodes[i].Pipelines[0].Queue {
+	for _, k := range c.nodes[i].Pipeline.Waiting() {
 		if k.Token == &h.Token && k.Op == backend.Acquire {
 			return true
 		}

@@ -3,6 +3,7 @@
 package play
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"time"
@@ -25,28 +26,28 @@ var errCut = fmt.Errorf("no answer: %w", os.ErrDeadlineExceeded)
 func (d dialer) Node() string { return d.n.Dialer().Node() }
 func (d dialer) DB() int      { return 0 }
 
-func (d dialer) Dial(timeout time.Duration) (backend.Conn, error) {
+func (d dialer) Dial(ctx context.Context, timeout time.Duration) (backend.Conn, error) {
 	interleave.Stop()
 	defer interleave.Stop()
 	if *d.cut {
 		interleave.Sleep(timeout)
 		return nil, errCut
 	}
-	c, err := d.n.Dialer().Dial(timeout)
+	c, err := d.n.Dialer().Dial(ctx, timeout)
 	if err != nil {
 		return nil, err
 	}
-	return conn{c, d.cut, timeout}, nil
+	return &conn{Conn: c, cut: d.cut, timeout: timeout}, nil
 }
 
-func (d dialer) Listen(channel string, timeout time.Duration) (backend.Subscription, error) {
+func (d dialer) Listen(ctx context.Context, channel string, timeout time.Duration) (backend.Subscription, error) {
 	interleave.Stop()
 	defer interleave.Stop()
 	if *d.cut {
 		return nil, errCut
 	}
 	listener, _ := d.n.Dialer().(backend.Listener)
-	e, err := listener.Listen(channel, timeout)
+	e, err := listener.Listen(ctx, channel, timeout)
 	if err != nil {
 		return nil, err
 	}
@@ -57,16 +58,28 @@ type conn struct {
 	backend.Conn
 	cut     *bool
 	timeout time.Duration
+	passed  int  // batches in flight that have reached the node
+	lost    bool // one has not, and so none behind it does
 }
 
-func (c conn) Do(calls []backend.Call, replies []backend.Reply) error {
+func (c *conn) Send(calls []backend.Call) {
 	interleave.Stop()
 	defer interleave.Stop()
-	if *c.cut {
+	if c.lost = c.lost || *c.cut; !c.lost {
+		c.passed++
+		c.Conn.Send(calls)
+	}
+}
+
+func (c *conn) Receive(calls []backend.Call, replies []backend.Reply) error {
+	defer interleave.Stop()
+	if c.passed == 0 {
 		interleave.Sleep(c.timeout)
+		c.timeout = 0
 		return errCut
 	}
-	return c.Conn.Do(calls, replies)
+	c.passed--
+	return c.Conn.Receive(calls, replies)
 }
 
 type subscription struct{ backend.Subscription }

@@ -63,9 +63,9 @@ const (
 	Check
 	// Hello is the connection check, the first call on every connection and
 	// again once a minute: CLIENT ID, CLIENT INFO, TIME, INFO server, memory,
-	// replication and persistence, SCRIPT LOAD of the scripts unless Loaded, and one
-	// evaluation of seal.lua that writes nothing. Code OK with Reply.Facts,
-	// and Seal, Quarantined, QuarantineTTL, Master, Replid as in Seal.
+	// replication and persistence, and look.lua.
+	// Code OK with Reply.Facts, and Seal, Quarantined, QuarantineTTL, Master, Replid as in
+	// Seal. Without a SealKey it touches no key, and shows no seal.
 	Hello
 	// Seal writes the seal and starts the quarantine (seal.lua). If what
 	// stands at SealKey equals Expect ("" for nothing) and Value is not
@@ -80,12 +80,10 @@ const (
 	// calls in the server's buffer: CLIENT KILL ID ClientID ADDR Addr. Code
 	// OK whether or not it was still there; Error where it is refused.
 	Kill
-	// Holds asks whether any string or sorted set whose key begins with Key exists,
-	// other than those that begin with "redlock:" (SCAN … TYPE …): Code OK,
-	// Reply.Value one such key, or "". Used by Init only.
+	// Holds is Keys for strings and sorted sets, other than those that begin with "redlock:"
+	// (SCAN … TYPE …). It lists one at most. Used by Init only.
 	Holds
-	// Seals lists the keys that begin with "redlock:seal:" (SCAN): Code OK,
-	// Reply.Values. Used by Check only.
+	// Seals is Keys for those that begin with "redlock:seal:". Used by Check only.
 	Seals
 	// Register puts Channel among those who wait at WakeKey, behind the
 	// others unless it is there already, and lets the list live for TTL
@@ -129,6 +127,8 @@ const (
 	// last. A key may come twice. Of a Cluster's master come the keys of all its buckets, each
 	// with its tag.
 	Keys
+	// Members asks a node of a Cluster who owns which slots (CLUSTER NODES): Code OK, Reply.Value the text.
+	Members
 
 	opsEnd // one more than the last
 )
@@ -204,7 +204,7 @@ type Call struct {
 	TermKey       string // "" = none
 	Term          string // Seal: what to write there, "" = nothing
 	Expect        string // Seal: what must stand there, "" = nothing
-	Value         string // Seal, Lists: what to write, "" = look only; Keys: where to go on
+	Value         string // Seal, Lists: what to write, "" = look only; Keys, Holds, Seals: where to go on
 	Force         bool   // Seal: do not compare
 
 	ClientID int64  // Kill
@@ -229,6 +229,8 @@ type Call struct {
 	// Repeated is an Acquire that may have run already, on a connection that broke. It always runs as a
 	// script, and is neither Fresh nor Known.
 	Repeated bool
+	// Resumes is why the earlier runs of the call were unfinished; 0 for the first run.
+	Resumes Unfinished
 
 	From string // Acquire: whose lock it takes over, "" = nobody's; with a LabelKey and a MarkKey, and nothing else
 
@@ -238,7 +240,6 @@ type Call struct {
 	Queue // Acquire, Release, Inspect, Leave; without a QueueKey there is none
 
 	Evictions bool // Check: Reply.Evicted is wanted, too
-	Loaded    bool // Hello: the server got the scripts on another connection
 
 	TryKey  string // Check: where nothing stands
 	WakeKey string // Release, Leave ("" = wake nobody), Register, Unregister, PassOn, Inspect
@@ -277,10 +278,12 @@ type Reply struct {
 	Code Code
 	Err  error // Code Error: the server's own words
 
+	Unfinished Unfinished // why the call needs another run; 0 if it does not
+
 	TTL    time.Duration // Probe, Inspect; Acquire with a QueueKey: until it may be free
 	Type   string        // Probe, Inspect
-	Value  string        // Inspect, Break, Holds, Keys
-	Values []string      // Seals, Lists, Keys; Inspect: who shares the lock, sorted, the first thousand
+	Value  string        // Inspect, Break, Members; Keys, Holds, Seals: where to go on
+	Values []string      // Keys, Holds, Seals, Lists; Inspect: who shares the lock, sorted, the first thousand
 	Label  string        // Inspect
 	Time   int64         // Extend that was Stale, Acquire with a FenceKey or a QueueKey, Lists: µs of the node's TIME
 	Fence  int64         // Acquire with a FenceKey: the end of the block
@@ -326,60 +329,4 @@ type Facts struct {
 	MinReplicas  int           // min_slaves_good_slaves; -1 where INFO does not show it
 	KillRefused  error         // why CLIENT KILL will not work, where that is known
 	UptimeSecond int64
-}
-
-// Conn is one connection to a node. It is used by one goroutine at a time.
-type Conn interface {
-	// Do runs calls in order as one pipeline and fills replies, which is as
-	// long and zeroed. It blocks no longer than the timeout that the
-	// connection was dialled with. An error means that the connection is of
-	// no more use; replies that had come by then are filled, the others stay
-	// None. A server's refusal of one call is not an error of Do.
-	Do(calls []Call, replies []Reply) error
-	// Close ends the connection. It may be called at any time, from any
-	// goroutine, more than once, and makes a Do in flight return.
-	Close()
-}
-
-// Dialer makes connections to one node.
-type Dialer interface {
-	// Dial connects, authenticates and selects the database, within timeout;
-	// every Do on the connection gets the same timeout. Of the node's own
-	// refusals (WRONGPASS, NOAUTH, LOADING, …) the error holds the words.
-	Dial(timeout time.Duration) (Conn, error)
-	// Node names the node for errors and logs, without secrets.
-	Node() string
-	// DB is the database number, which is part of the seal.
-	DB() int
-}
-
-// Listener is a [Dialer] of a node that can wake those who wait.
-type Listener interface {
-	// Listen connects as Dial does and subscribes to a channel; when it
-	// returns, what is published there is heard.
-	Listen(channel string, timeout time.Duration) (Subscription, error)
-}
-
-// Subscription is a connection that hears what is published on one channel.
-type Subscription interface {
-	// Next blocks for the next message. An error means that the connection
-	// is gone. It is called by one goroutine at a time.
-	Next() (string, error)
-	// Close ends the connection, at any time, from any goroutine, more than
-	// once, and makes a Next in flight return.
-	Close()
-}
-
-// Lagging is a Dialer behind which one server may take another's place, as in a
-// Sentinel group or a Cluster. A Dialer without it is one server.
-type Lagging interface {
-	// Lag is how long a deposed server may go on granting after its successor
-	// was named; the quarantine of this vote is so much longer (hazard H12).
-	Lag() time.Duration
-}
-
-// Sole is a Conn that can make use of being the way to a deployment's only node.
-type Sole interface {
-	// SetSole says so, before the first batch: no other node's batch waits for this one's turn.
-	SetSole()
 }

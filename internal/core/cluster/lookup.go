@@ -1,0 +1,124 @@
+package cluster
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/redlock-go/redlock/internal/core/diag"
+)
+
+// This file asks the masters who owns what.
+
+// viewAnswer is what one node said.
+type viewAnswer struct {
+	addr, text string
+	err        error
+}
+
+// firstAsked returns the addresses that every look-up asks: the masters known, and the nodes given. A given address
+// that is another name of such a master is left out, so that a server has one connection.
+func (f *Owners) firstAsked() (addrs []string) {
+	if f.view != nil {
+		addrs = f.view.masterAddrs()
+	}
+	for _, given := range f.Cluster.Addrs {
+		if !slices.Contains(addrs, f.aliases[given]) {
+			addrs = append(addrs, given)
+		}
+	}
+	return addrs
+}
+
+// lookUp asks the nodes given, the masters known, and the masters that they name, all at once, until a majority of
+// the masters has answered: one alone may be an old master that has not heard yet that it was replaced (hazard H12).
+// Only when those do not make one are the other nodes asked. It needs no limit of its own, since each request has one.
+func (f *Owners) lookUp() (*View, error) {
+	view := &View{hostnames: f.Cluster.WantsNames()}
+	defer f.learnAliases(view)
+	answers := make(chan viewAnswer, 2*MaxAddrs)
+	asked := make(map[string]bool)
+	ask := func(addrs []string) {
+		for _, addr := range addrs {
+			if asked[addr] || len(asked) == cap(answers) {
+				continue
+			}
+			asked[addr] = true
+			m := f.use(addr)
+			f.asked.Go(func() {
+				a := viewAnswer{addr: addr}
+				a.text, a.err = m.members()
+				f.release(m)
+				answers <- a
+			})
+		}
+	}
+	ask(f.firstAsked())
+	var all []diag.Server
+	for heard := 0; heard < len(asked); heard++ { //nolint:intrange // asked grows
+		var a viewAnswer
+		select {
+		case a = <-answers:
+		case <-f.ctx.Done():
+			return nil, diag.ErrClosed
+		}
+		if a.err == nil {
+			a.err = view.Learn(a.addr, a.text)
+		}
+		if a.err != nil {
+			view.late = view.late || diag.IsTimeout(a.err)
+			all = append(all, diag.Server{Addr: a.addr, Err: diag.Explain(diag.ClusterRefusal(a.err))})
+		}
+		if view.Settled() {
+			return view, nil
+		}
+		if ask(view.masterAddrs()); heard+1 == len(asked) {
+			ask(slices.Concat(f.Cluster.Addrs, view.addrs))
+			if f.view != nil {
+				ask(f.view.addrs)
+			}
+		}
+	}
+	f.sweep(slices.Collect(maps.Keys(asked)))
+	return nil, view.unsettled(all)
+}
+
+// learnAliases keeps what a look-up has found of the given addresses.
+func (f *Owners) learnAliases(view *View) {
+	for _, given := range f.Cluster.Addrs {
+		if announced, ok := view.aliases[given]; ok {
+			f.aliases[given] = announced
+		}
+	}
+}
+
+// unsettled says why a look-up came to nothing, and what to do.
+func (v *View) unsettled(nodes []diag.Server) error {
+	masters, said := v.masters()
+	what, do := diag.Causes(nodes)
+	if what != "" {
+		what = " (" + what + ")"
+	}
+	var text string
+	switch {
+	case len(v.said) == 0 && anyConfig(nodes): // a wrong password is no outage
+		return diag.Wrong("Cluster", "", "has no node that lets us in"+what+"; "+do)
+	case len(v.said) == 0:
+		text = "no node of the Cluster answered" + what + "; " + cmp.Or(do, "start them, or correct the addresses")
+	case masters == 0:
+		text = "the Cluster has no slots yet" + what + "; join its nodes with redis-cli --cluster create, or give those of another Cluster"
+	default:
+		text = fmt.Sprintf("%d of the Cluster's %d masters answered, and whom they name as a slot's owner needs a majority%s; "+
+			"start the others, or let them announce addresses that clients reach (cluster-announce-ip)", said, masters, what)
+	}
+	return diag.LookUp{Text: text, Late: v.late}
+}
+
+func anyConfig(all []diag.Server) bool {
+	return slices.ContainsFunc(all, func(s diag.Server) bool {
+		_, ok := errors.AsType[*diag.Config](s.Err)
+		return ok
+	})
+}

@@ -1,0 +1,49 @@
+package node
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+)
+
+func TestOnAFarLinkACallIsSentAtOnce(t *testing.T) {
+	r := newRig(t, Plain, near+1)
+	calls := []*Call{acquire("a"), acquire("b")}
+	for _, c := range calls {
+		r.submit(c)
+		r.sends(backend.Acquire, backend.Check)
+	}
+	require.Equal(t, calls, callsOf(append(r.reply(), r.reply()...)))
+}
+
+func TestOnANearLinkCallsShareTheNextBatch(t *testing.T) {
+	r := newRig(t, Plain, near)
+	r.sendEach(acquire("a"))
+	r.submit(acquire("b"), acquire("c"))
+	r.wants(WantNothing)
+	r.reply()
+	r.sends(backend.Acquire, backend.Acquire, backend.Check)
+}
+
+func TestWhatIsInFlightIsBounded(t *testing.T) {
+	for name, c := range map[string]struct{ batches, size int }{
+		"batches": {backend.MaxBatches, 1},
+		"calls":   {maxInFlight / maxBatch, maxBatch},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newRig(t, Plain, far)
+			for range c.batches {
+				r.submit(slices.Repeat([]*Call{probe()}, c.size)...)
+				r.sends()
+			}
+			r.submit(slices.Repeat([]*Call{probe()}, maxBatch+1)...)
+			r.wants(WantNothing)
+			r.reply()
+			require.Len(t, r.sends().Out, maxBatch)
+			r.wants(WantNothing)
+		})
+	}
+}

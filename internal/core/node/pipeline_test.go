@@ -1,0 +1,258 @@
+package node
+
+import (
+	"io"
+	"os"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/seal"
+	"github.com/redlock-go/redlock/internal/core/vote"
+	"github.com/redlock-go/redlock/internal/memnode"
+)
+
+// The round trips and the node timeout of the tests.
+const (
+	near       = NearLink
+	far        = 20 * time.Millisecond
+	rigTimeout = 250 * time.Millisecond
+)
+
+func at(d time.Duration) clock.Moment {
+	return clock.Moment{Instant: clock.Instant{Mono: d, Boot: d, Wall: d}}
+}
+
+// rig drives a pipeline by hand, against a sealed node in memory.
+type rig struct {
+	t       *testing.T
+	n       *State
+	l       *Pipeline
+	mem     *memnode.Node
+	session *memnode.Session
+	now     time.Duration
+	trip    time.Duration // the least that a reply takes
+}
+
+// sealedConfig seals a node in memory, and returns the Config of a deployment that has only this node.
+func sealedConfig(mem *memnode.Node, kind Kind) Config {
+	d := NewDeployment([]string{"a"}, seal.Strict, "lock:", time.Minute)
+	mem.Put(d.SealKey, d.Spec(0).Text(0, mem.Replid()), 0)
+	return Config{Kind: kind, Name: "a", Deployment: d, Timeout: rigTimeout, HeardFor: HeardFor}
+}
+
+// coldRig returns a rig that was never connected.
+func coldRig(t *testing.T, kind Kind) *rig {
+	r := &rig{t: t, now: time.Hour}
+	r.mem = memnode.New("a", func() time.Time { return time.Unix(1_700_000_000, 0).Add(r.now) })
+	r.n = NewState(sealedConfig(r.mem, kind))
+	r.l = &r.n.Pipeline
+	return r
+}
+
+// newRig returns a rig that serves, over a link with that round trip.
+func newRig(t *testing.T, kind Kind, trip time.Duration) *rig {
+	t.Helper()
+	r := coldRig(t, kind)
+	if kind != Plain {
+		r.vouch()
+	}
+	r.l.probe = true
+	r.connect(trip)
+	r.wants(WantNothing)
+	return r
+}
+
+func (r *rig) at() clock.Moment { return at(r.now) }
+
+func (r *rig) vouch() { r.n.Vouched(Named{Epoch: 1, Age: time.Hour}, false, r.at(), r.at()) }
+
+func (r *rig) dial(shared *Greeting) {
+	r.t.Helper()
+	r.wants(WantDial)
+	r.session = r.mem.NewSession()
+	require.Empty(r.t, r.l.Dialled(nil, shared, r.at()))
+}
+
+func (r *rig) connect(trip time.Duration) {
+	r.t.Helper()
+	r.dial(nil)
+	r.sends(backend.Hello)
+	r.trip = trip
+	require.Empty(r.t, r.reply())
+	require.True(r.t, r.l.Serves())
+}
+
+func (r *rig) submit(calls ...*Call) {
+	r.t.Helper()
+	for _, c := range calls {
+		if a := r.l.Submit(c, r.at()); a != nil {
+			r.t.Fatalf("%v was answered at once: %+v", c.Op, a)
+		}
+	}
+}
+
+func (r *rig) wants(want Want) Step {
+	r.t.Helper()
+	step := r.l.Next(r.at())
+	require.Equal(r.t, want, step.Want)
+	return step
+}
+
+// sends demands a batch, with these ops if any are given.
+func (r *rig) sends(want ...backend.Op) *Batch {
+	r.t.Helper()
+	b := r.wants(WantSend).Batch
+	if want != nil {
+		require.Equal(r.t, want, ops(b.Calls))
+	}
+	return b
+}
+
+// sendEach puts each call in flight, in a batch of its own.
+func (r *rig) sendEach(calls ...*Call) {
+	r.t.Helper()
+	for _, c := range calls {
+		r.submit(c)
+		require.Equal(r.t, []*Call{c}, r.sends().Out)
+	}
+}
+
+// reply runs the oldest batch in flight. The server has forgotten the scripts of the calls at the given places.
+func (r *rig) reply(forgotten ...int) []Result {
+	r.t.Helper()
+	b := r.l.out[0]
+	r.now = max(r.now, b.sentAt.Mono+r.trip)
+	for i := range b.Calls {
+		if slices.Contains(forgotten, i) {
+			b.Replies[i] = backend.Reply{Code: backend.Error, Err: errForgotten, Unfinished: backend.NoScript}
+			continue
+		}
+		require.NoError(r.t, r.mem.Exec(r.session, b.Calls[i:i+1], b.Replies[i:i+1]))
+	}
+	return r.l.Replied(nil, r.at())
+}
+
+func acquire(name string) *Call {
+	token := &Token{ID: "token of " + name, Sent: make([]bool, 1)}
+	token.Keys("lock:", name)
+	return &Call{Op: backend.Acquire, TTL: time.Minute, Token: token}
+}
+
+// release ends the token of a call, and returns its release.
+func release(c *Call) *Call {
+	c.Token.Over.Store(true)
+	return &Call{Op: backend.Release, Token: c.Token}
+}
+
+func own(k backend.Call) *Call { return &Call{Op: k.Op, Own: &k} }
+
+func probe() *Call { return own(backend.Call{Op: backend.Probe, Key: "k"}) }
+
+func callsOf(results []Result) (calls []*Call) {
+	for _, res := range results {
+		calls = append(calls, res.Call)
+	}
+	return calls
+}
+
+func TestABrokenConnectionRepeatsItsBatchesInOrder(t *testing.T) {
+	r := newRig(t, Plain, far)
+	calls, old := []*Call{acquire("a"), acquire("b"), acquire("c"), acquire("newer")}, r.session
+	r.sendEach(calls[:3]...)
+	r.submit(calls[3])
+	for range 3 {
+		require.Empty(t, r.l.Replied(io.EOF, r.at()))
+		if len(r.l.out) > 0 {
+			r.wants(WantNothing)
+		}
+	}
+	r.wants(WantHangUp)
+	r.connect(far)
+	b := r.sends(backend.Kill, backend.Acquire, backend.Acquire, backend.Acquire, backend.Acquire, backend.Check)
+	require.Equal(t, calls, b.Out)
+	for i, c := range b.Calls[1:5] {
+		require.Equal(t, i < 3, c.Repeated)
+	}
+	for _, res := range r.reply() {
+		require.Equal(t, vote.Granted, res.Answer.Vote)
+	}
+	require.False(t, r.mem.Alive(old))
+	require.True(t, r.l.IsSettled())
+}
+
+func TestACallIsRepeatedOnceAndNotAfterATimeout(t *testing.T) {
+	r := newRig(t, Plain, far)
+	c := acquire("a")
+	r.sendEach(c)
+	require.Empty(t, r.l.Replied(io.EOF, r.at()))
+	r.wants(WantHangUp)
+	r.connect(far)
+	r.sends()
+	require.Equal(t, []*Call{c}, callsOf(r.l.Replied(io.EOF, r.at())))
+
+	r = newRig(t, Plain, far)
+	r.sendEach(acquire("a"), acquire("b"))
+	for range 2 {
+		require.Len(t, r.l.Replied(os.ErrDeadlineExceeded, r.at()), 1)
+	}
+}
+
+func TestADroppedConnectionEndsWhenItsBatchesAreBack(t *testing.T) {
+	r := newRig(t, Plain, far)
+	r.sendEach(probe())
+	r.l.Drop()
+	r.submit(probe())
+	r.wants(WantNothing)
+	require.Len(t, r.reply(), 1)
+	r.wants(WantHangUp)
+	r.dial(nil)
+	r.l.Drop() // the dial may have led to the old master
+	r.sends(backend.Hello)
+	r.reply()
+	r.wants(WantHangUp)
+}
+
+func TestTheQueueIsBounded(t *testing.T) {
+	r := newRig(t, Plain, near)
+	held := acquire("a")
+	r.sendEach(held)
+	r.submit(slices.Repeat([]*Call{probe()}, maxQueue)...)
+	require.Equal(t, &Answer{Vote: vote.Failed, Err: errQueueFull}, r.l.Submit(release(held), r.at()))
+	require.Contains(t, r.l.owed.of, held.Token.ID, "the release is not lost")
+}
+
+func TestPatience(t *testing.T) {
+	r := coldRig(t, Plain)
+	left := func(after time.Duration) time.Duration {
+		r.now += after
+		return r.l.Patience(r.at())
+	}
+	require.Zero(t, left(0), "no call waits")
+	r.submit(acquire("a"))
+	r.dial(nil)
+	r.sends(backend.Hello)
+	require.Equal(t, rigTimeout, left(3*rigTimeout), "connecting has timeouts of its own")
+	r.reply()
+	r.sends()
+	require.Equal(t, rigTimeout-far, left(far), "the node timeout began with the connection")
+	require.Zero(t, left(rigTimeout))
+	r.reply(0)
+	r.sends()
+	require.Equal(t, rigTimeout-far, left(far), "and anew with the resumed call")
+	r.l.Replied(io.EOF, r.at())
+	require.Equal(t, rigTimeout, left(rigTimeout), "a broken connection is replaced")
+
+	r.wants(WantHangUp)
+	r.connect(far)
+	r.sends()
+	r.submit(acquire("b"))
+	r.l.Replied(os.ErrDeadlineExceeded, r.at())
+	r.wants(WantHangUp)
+	r.wants(WantDial)
+	require.Zero(t, left(0), "a node that hangs costs one timeout")
+}

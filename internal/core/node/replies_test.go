@@ -1,0 +1,109 @@
+package node
+
+import (
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/vote"
+)
+
+var errForgotten = errors.New("NOSCRIPT No matching script")
+
+func TestResumedCallsAreAheadOfNewerOnes(t *testing.T) {
+	r := newRig(t, Plain, far)
+	calls := []*Call{acquire("a"), acquire("b"), acquire("newer")}
+	r.sendEach(calls[:2]...)
+	r.submit(calls[2])
+	require.Empty(t, r.reply(0))
+	require.Empty(t, r.reply(0))
+	b := r.sends(backend.Acquire, backend.Acquire, backend.Acquire, backend.Check)
+	require.Equal(t, calls, b.Out)
+	for i, want := range []backend.Unfinished{backend.NoScript, backend.NoScript, 0} {
+		require.Equal(t, want, b.Calls[i].Resumes)
+	}
+	for _, res := range r.reply() {
+		require.Equal(t, vote.Granted, res.Answer.Vote)
+	}
+}
+
+func TestACallIsNotResumedBehindItsTokensRelease(t *testing.T) {
+	for _, op := range []backend.Op{backend.Acquire, backend.Extend} {
+		r := newRig(t, Plain, far)
+		c := acquire("a")
+		c.Op = op
+		r.sendEach(c)
+		r.sendEach(release(c))
+		require.Empty(t, r.reply(0))
+		cancelled := r.wants(WantNothing).Cancelled
+		require.Equal(t, []*Call{c}, callsOf(cancelled))
+		require.ErrorIs(t, cancelled[0].Answer.Err, ErrCancelled)
+	}
+}
+
+// undoings return a call about a name, and the call that undoes it.
+var undoings = map[string]func(name string) (do, undo *Call){
+	"Register": func(name string) (do, undo *Call) {
+		return own(backend.Call{Op: backend.Register, WakeKey: name, Channel: "c", TTL: time.Minute}),
+			own(backend.Call{Op: backend.Unregister, WakeKey: name, Channel: "c"})
+	},
+	"Claim": func(name string) (do, undo *Call) {
+		return own(backend.Call{Op: backend.Claim, ClaimKey: name, Token: "t", TTL: time.Minute}),
+			own(backend.Call{Op: backend.Claim, ClaimKey: name, Token: "t"})
+	},
+	"a fair acquire": func(name string) (do, undo *Call) {
+		do = acquire(name)
+		do.Token.InQueue = &QueueEntry{Key: "tickets", Who: name, Ticket: 1, Lease: time.Minute, Counts: time.Minute, Places: 5, Sent: []bool{true}}
+		return do, &Call{Op: backend.Leave, Token: do.Token}
+	},
+}
+
+func TestACallIsNotResumedBehindItsUndoing(t *testing.T) {
+	for name, pair := range undoings {
+		t.Run(name+", in its batch", func(t *testing.T) {
+			r := newRig(t, Plain, far)
+			do, undo := pair("a")
+			r.submit(do, undo)
+			r.sends()
+			require.Equal(t, []*Call{do, undo}, callsOf(r.reply(0)))
+			r.wants(WantNothing)
+		})
+		t.Run(name+", in a later batch", func(t *testing.T) {
+			r := newRig(t, Plain, far)
+			do, undo := pair("a")
+			r.sendEach(do, probe(), undo)
+			results := r.reply(0)
+			require.Equal(t, []*Call{do}, callsOf(results))
+			require.Error(t, results[0].Answer.Err)
+			r.wants(WantNothing)
+		})
+		t.Run(name+", not sent yet", func(t *testing.T) {
+			r := newRig(t, Plain, far)
+			do, undo := pair("a")
+			_, other := pair("b")
+			r.sendEach(do, other)
+			r.submit(undo)
+			require.Empty(t, r.reply(0))
+			require.Equal(t, []*Call{do, undo}, r.sends().Out)
+		})
+	}
+}
+
+// The script that wakes the waiters finds the lock gone, since the first run has deleted it.
+func TestAResumedReleaseHasDeleted(t *testing.T) {
+	r := newRig(t, Plain, near)
+	c := acquire("a")
+	r.sendEach(c)
+	r.reply()
+	r.submit(release(c))
+	r.sends(backend.Release).Replies[0] = backend.Reply{Code: backend.Deleted, Unfinished: backend.NeedsScript}
+	r.mem.Delete(c.Token.Key)
+	require.Empty(t, r.l.Replied(nil, r.at()))
+	require.Equal(t, backend.NeedsScript, r.sends(backend.Release).Calls[0].Resumes)
+	results := r.reply()
+	require.Len(t, results, 1)
+	require.Equal(t, backend.Deleted, results[0].Answer.Code)
+}

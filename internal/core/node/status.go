@@ -1,0 +1,189 @@
+package node
+
+import (
+	"slices"
+	"time"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/seal"
+)
+
+// This file is the rest of a Voter's face: what it knows without sending anything, and what others may tell it.
+
+// Config returns what the node was made with.
+func (v *Voter) Config() Config { return v.state.Config }
+
+// Dialer returns the way to the node.
+func (v *Voter) Dialer() backend.Dialer { return v.dialer }
+
+// Spec returns the seal that the node should bear.
+func (v *Voter) Spec() seal.Spec { return v.state.Spec() }
+
+// ClockAhead is [State.ClockAhead].
+func (v *Voter) ClockAhead() int64 { return v.state.ClockAhead() }
+
+// Of returns the voter that a key stands with: v itself, but for a Cluster's vote.
+func (v *Voter) Of(key string) *Voter {
+	if v.buckets == nil {
+		return v
+	}
+	return v.buckets.bucket(key)
+}
+
+// parts are the voters that have a pipeline: v itself, or the buckets of a Cluster's vote.
+func (v *Voter) parts() []*Voter {
+	if v.buckets == nil {
+		return []*Voter{v}
+	}
+	return v.buckets.parts
+}
+
+// guarded returns what f says of a voter's state, under its mutex.
+func guarded[T any](v *Voter, f func(n *State, now clock.Moment) T) T {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return f(v.state, clock.Quick(v.clock))
+}
+
+// longest returns the longest time that f says of a voter's parts.
+func (v *Voter) longest(f func(n *State, now clock.Moment) time.Duration) (d time.Duration) {
+	for _, part := range v.parts() {
+		d = max(d, guarded(part, f))
+	}
+	return d
+}
+
+// Serves reports whether the node has a connection; of a Cluster's vote, whether any bucket has.
+func (v *Voter) Serves() bool {
+	if v.buckets == nil {
+		return v.serves.Load()
+	}
+	return slices.ContainsFunc(v.buckets.parts, (*Voter).Serves)
+}
+
+// RoundTrip returns what the link to the node takes; of a Cluster's vote, the longest. It is 0 before the first answer.
+func (v *Voter) RoundTrip() time.Duration {
+	return v.longest(func(n *State, _ clock.Moment) time.Duration { return n.rtt.least() })
+}
+
+// Patience is [Pipeline.Patience].
+func (v *Voter) Patience() time.Duration {
+	return v.longest(func(n *State, now clock.Moment) time.Duration { return n.Pipeline.Patience(now) })
+}
+
+// Quarantine is [State.Quarantine].
+func (v *Voter) Quarantine() time.Duration {
+	return guarded(v, func(n *State, _ clock.Moment) time.Duration { return n.Quarantine() })
+}
+
+// Abstains is [State.Abstains].
+func (v *Voter) Abstains() *Answer { return guarded(v, (*State).Abstains) }
+
+// Quarantined reports whether the node is known to be in quarantine.
+func (v *Voter) Quarantined() bool { return v.Abstains() != nil }
+
+// Unheard is [State.Unheard].
+func (v *Voter) Unheard() bool { return guarded(v, (*State).Unheard) }
+
+// LeadsTo is [State.RunID].
+func (v *Voter) LeadsTo() string {
+	return guarded(v, func(n *State, _ clock.Moment) string { return n.RunID() })
+}
+
+// IsConnecting reports whether the node is met for the first time, or anew after a break, and has not shown its
+// seal yet.
+func (v *Voter) IsConnecting() bool {
+	return guarded(v, func(n *State, _ clock.Moment) bool {
+		l := &n.Pipeline
+		return l.isConnecting() && l.backoff == 0 || l.adopted
+	})
+}
+
+// AwaitsSeal reports whether the node is connected and wants a seal, and has not refused one.
+func (v *Voter) AwaitsSeal() bool {
+	return guarded(v, func(n *State, _ clock.Moment) bool { return n.needSeal && n.sealWhy == nil && n.Pipeline.Serves() })
+}
+
+// HelloError is [State.HelloError]. It is nil for a Cluster's vote, which is judged bucket by bucket.
+func (v *Voter) HelloError(r *backend.Reply) error {
+	if v.buckets != nil {
+		return nil
+	}
+	return guarded(v, func(n *State, _ clock.Moment) error { return n.HelloError(r) })
+}
+
+// KillRefused returns why the server refuses CLIENT KILL; nil where it does not.
+func (v *Voter) KillRefused() error {
+	for _, part := range v.parts() {
+		if err := guarded(part, func(n *State, _ clock.Moment) error { return n.killRefused }); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Unproven returns how long a node with a good seal still abstains, because it may have been replaced.
+func (v *Voter) Unproven(r *backend.Reply) time.Duration {
+	return guarded(v, func(n *State, now clock.Moment) time.Duration {
+		if got, _ := seal.Parse(r.Seal); n.replacedSince(got, r) {
+			return n.Quarantine()
+		}
+		return n.unproven(r, now.Instant)
+	})
+}
+
+// SealOf is [State.SealOf], for a seal that is written by hand.
+func (v *Voter) SealOf(s seal.Spec, at time.Duration, replid string) string {
+	return guarded(v, func(n *State, _ clock.Moment) string { return n.SealOf(s, at, replid) })
+}
+
+// Resealed tells the node of a seal that was written by hand.
+func (v *Voter) Resealed(r *backend.Reply) {
+	v.change(func(l *Pipeline) {
+		l.n.sealed(r, clock.Quick(v.clock))
+		l.n.Deployment.rewritten(l.n.Place)
+	})
+}
+
+// Poke makes the pipeline look again at what it wants, since another node was asked.
+func (v *Voter) Poke() { v.change(func(*Pipeline) {}) }
+
+// Start connects a node that nobody has asked yet.
+func (v *Voter) Start() {
+	v.change(func(l *Pipeline) { l.probe = l.probe || !v.started })
+}
+
+// Drop is [Pipeline.Drop].
+func (v *Voter) Drop() { v.change((*Pipeline).Drop) }
+
+// Vouched is [State.Vouched].
+func (v *Voter) Vouched(m Named, moved bool, asked clock.Moment) {
+	v.change(func(l *Pipeline) {
+		if l.n.Vouched(m, moved, asked, clock.Quick(v.clock)); moved {
+			l.Drop()
+		}
+	})
+}
+
+// Owned is [State.Owned].
+func (v *Voter) Owned(epoch int64, same bool, asked clock.Moment) {
+	v.change(func(l *Pipeline) { l.n.Owned(epoch, same, asked, clock.Quick(v.clock)) })
+}
+
+// Stays is [State.Stays].
+func (v *Voter) Stays(epoch int64, asked clock.Moment) {
+	v.change(func(l *Pipeline) { l.n.Stays(epoch, asked, clock.Quick(v.clock)) })
+}
+
+// Replaced records that the vote's master is another one now, and asks the old one. heir is the id of the new one, or
+// "" if that is not known yet.
+func (v *Voter) Replaced(old OldMaster, heir string) {
+	v.change(func(l *Pipeline) {
+		if old.ID == "" {
+			old.ID = l.n.RunID()
+		}
+		l.n.Before.Replaces(old, heir)
+	})
+	v.inquire()
+}
