@@ -235,5 +235,5 @@ func (n *Node) withPrefix(prefix string, sets bool) []string {
 func (n *Node) Connections() (accepted, open int) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return int(n.accepted), len(n.sessions)
+	return n.accepted, len(n.sessions)
 }

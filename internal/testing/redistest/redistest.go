@@ -19,8 +19,8 @@ func Do(tb testing.TB, conn backend.Conn, calls ...backend.Call) []backend.Reply
 	tb.Helper()
 	replies := make([]backend.Reply, len(calls))
 	require.NoError(tb, backend.Do(conn, calls, replies))
-	for i, first := range replies {
-		if c := calls[i]; first.Unfinished != 0 {
+	for i, c := range calls {
+		if first := replies[i]; first.Unfinished != 0 {
 			c.Resumes |= first.Unfinished
 			if replies[i] = Do(tb, conn, c)[0]; first.Code == backend.Deleted {
 				replies[i].Code = backend.Deleted
