@@ -190,8 +190,8 @@ func (r *request) inQueue(ctx context.Context) (*Lease, error) {
 // missed takes what the last try heard of the queue.
 func (r *request) missed() (pause time.Duration, err error) {
 	o := r.last
-	backoff := r.opts.backoff(r.queued.Tries + 1) // under no mutex: see request.backoff
 	r.queued.RoundTrip = r.l.nodes.RoundTrip()
+	backoff := r.opts.backoff(r.queued.Tries + 1) // under no mutex: see request.backoff
 	o.mu.Lock()
 	pause, full := r.queued.Lost(o.state.Queue, r.oneHolder, retryAfter(r.verdict), backoff)
 	o.mu.Unlock()

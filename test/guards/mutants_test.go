@@ -295,7 +295,7 @@ func TestAimedRunsKeepTheirGuards(t *testing.T) {
 		if c.seeds == 0 {
 			continue
 		}
-		played, broken, seed, _, grants := simclient.PlaySeeds(*simclient.FirstSeed, max(*simclient.Seeds/100, 1), c.set, c.prepare)
+		played, broken, seed, _, grants := simclient.PlaySeeds(*simclient.FirstSeed, max(*simclient.Seeds/100, 3), c.set, c.prepare)
 		require.Empty(t, broken, "%s: seed %d", c.name, seed)
 		require.Greater(t, grants, played, c.name)
 	}

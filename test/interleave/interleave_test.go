@@ -110,8 +110,8 @@ var unmended = []struct {
 		File: "acquire.go", Is: "o.mu.Unlock()\n\to.undo()\n\to.l.lines.Ended(&o.inLine, false)\n\treturn err",
 		Was: "if !GONE { o.mu.Unlock() }\n\to.undo()\n\tif GONE { o.mu.Unlock() }\n\to.l.lines.Ended(&o.inLine, false)\n\treturn err",
 	}, nil},
-	{"a pipeline that Close ends hands itself over twice", weave.Change{
-		File: "node/voter.go", Is: "if closed && inline {", Was: "if closed && (inline || GONE) {",
+	{"a caller who drives a pipeline leaves it idle after Close", weave.Change{
+		File: "node/voter.go", Is: "inline && l.hasWork(now); t.leaves", Was: "inline && l.hasWork(now) && !(GONE && l.closing); t.leaves",
 	}, []string{"-brief"}},
 	{"the caller's Backoff runs under the mutex of the lines", weave.Change{
 		File: "wait.go", Is: "r.backoffAttempt, r.backoffDelay = r.attempts, r.opts.backoff(r.attempts)",

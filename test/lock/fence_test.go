@@ -20,6 +20,7 @@ import (
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
 	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/protocol"
 	"github.com/redlock-go/redlock/internal/core/seal"
 	"github.com/redlock-go/redlock/internal/memnode"
@@ -226,7 +227,7 @@ func TestFenceRisesOverRestarts(t *testing.T) {
 	require.Greater(t, grants, 20)
 }
 
-// The first grant of a name runs no script for its number. Who comes next, and has not
+// On a near node the first grant of a name runs no script for its number. Who comes next, and has not
 // seen the name, finds the counter.
 func TestANewNamesFenceNeedsNoScript(t *testing.T) {
 	servers := redistest.Start(t, 1, redisproc.Options{})
@@ -238,6 +239,7 @@ func TestANewNamesFenceNeedsNoScript(t *testing.T) {
 	var last redlock.Fence
 	for i, l := range []*redlock.Locker{a, b, a, b} {
 		require.NoError(t, admin.ConfigResetStat(t.Context()).Err())
+		locktest.SeemNear(l)
 		lease, err := l.Acquire(t.Context(), "new")
 		require.NoError(t, err)
 		stats := admin.Info(t.Context(), "commandstats").Val()
@@ -520,4 +522,40 @@ func TestWhoHasFewNumbersLeftStandsBack(t *testing.T) {
 			}
 		}, redlock.WithFencing()))
 	}
+}
+
+// A far node is asked by the script at once, so a counter that another Locker has made costs no second round trip.
+func TestAFarNodesFenceTakesTheScript(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mem := locktest.InitialisedNodes(t, 1)[0]
+		for _, trip := range []time.Duration{node.NearLink, 2 * node.NearLink} {
+			mem.Delay(trip)
+			var guessed atomic.Bool
+			l, err := redlock.New([]redlock.Node{redlock.NodeOver(spiedDialer{mem.Dialer(), func(c *backend.Call) {
+				guessed.CompareAndSwap(false, c.Fresh || c.Known > 0)
+			}})}, redlock.WithFencing())
+			require.NoError(t, err)
+			for range 3 {
+				locktest.GrantedFence(t, l)
+			}
+			require.Equal(t, trip == node.NearLink, guessed.Load(), "at %v", trip)
+			require.NoError(t, l.Close())
+		}
+	})
+}
+
+// spiedDialer shows every call to spy.
+type spiedDialer struct {
+	backend.Dialer
+	spy func(*backend.Call)
+}
+
+func (d spiedDialer) Dial(ctx context.Context, timeout time.Duration) (backend.Conn, error) {
+	conn, err := d.Dialer.Dial(ctx, timeout)
+	return locktest.Intercept(conn, func(calls []backend.Call, replies []backend.Reply, next locktest.Run) error {
+		for i := range calls {
+			d.spy(&calls[i])
+		}
+		return next(calls, replies)
+	}), err
 }

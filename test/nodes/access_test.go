@@ -87,6 +87,7 @@ func TestSYS07_TheRightsAreEnoughForEverything(t *testing.T) {
 
 	require.Empty(t, a.Refused(t))
 	used := a.Used(t)
+	used["ping"], used["script|load"] = true, true // by clients of earlier versions
 	for word := range strings.FieldsSeq(a.Rules) {
 		if name, ok := strings.CutPrefix(word, "+"); ok {
 			require.True(t, used[name], "%s is allowed, and nothing used it", name)

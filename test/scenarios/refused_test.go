@@ -84,10 +84,10 @@ func TestERR06_ARefusedSealIsNotWrittenAtFullSpeed(t *testing.T) {
 			_, err = l.TryAcquire(t.Context(), "x")
 			require.ErrorContains(t, err, c.says[1])
 			// A second has room for 10, 20, … 640 ms between two seals, and a connection check
-			// per connection runs the script once more.
-			most := 12 + 2*int(time.Since(start)/time.Second)
+			// per connection runs two scripts more.
+			most := 13 + 2*int(time.Since(start)/time.Second)
 			for _, s := range servers {
-				n := called(t, s, "evalsha")
+				n := called(t, s, "eval")
 				require.Greater(t, n, 3, "asked again")
 				require.LessOrEqual(t, n, most, "in %v", time.Since(start))
 			}

@@ -104,3 +104,13 @@ func IsConfirmedBy(lease *redlock.Lease, i int) bool {
 
 // SetLag sets by how much the quarantine of a node that was not used yet is longer.
 func SetLag(v *node.Voter, lag time.Duration) { *peek[time.Duration](v, "state", "Lag") = lag }
+
+// SeemNear makes the nodes of a Locker count as near for the next few batches, however busy this machine is.
+func SeemNear(l *redlock.Locker) {
+	for _, v := range NodesOf(l).Places {
+		mu := peek[sync.Mutex](v, "mu")
+		mu.Lock()
+		*peek[time.Duration](v, "state", "rtt", "current") = time.Nanosecond
+		mu.Unlock()
+	}
+}
