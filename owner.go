@@ -157,26 +157,26 @@ func (o *owner) signal() { waiters.Nudge(o.decided) }
 
 // await waits for the verdict, and returns ctx.Err() if ctx ends first.
 func (o *owner) await(ctx context.Context) error {
-	_, err := o.l.awaitNodes(ctx, o.decided)
+	_, err := o.awaitNodes(ctx, o.decided)
 	return err
 }
 
-// awaitNodes waits for a signal that the nodes' answers bring about, for one node timeout. A node that is connecting,
-// or has to be asked again, gets the time for that on top. It returns ctx.Err() if ctx ends first.
-func (l *Locker) awaitNodes(ctx context.Context, signal <-chan struct{}) (signalled bool, err error) {
+// awaitNodes waits for a signal that the nodes' answers bring about, for one node timeout. A node that has not
+// answered, and is not silent either, gets its extraTime on top. It returns ctx.Err() if ctx ends first.
+func (o *owner) awaitNodes(ctx context.Context, signal <-chan struct{}) (signalled bool, err error) {
 	select {
 	case <-signal:
 		return true, nil
 	default:
 	}
-	t := l.getTimer(l.settings.nodeTimeout)
-	defer l.putTimer(t)
+	t := o.l.getTimer(o.l.settings.nodeTimeout)
+	defer o.l.putTimer(t)
 	for {
 		select {
 		case <-signal:
 			return true, nil
 		case <-t.C:
-			more := l.nodes.Patience()
+			more := o.extraTime()
 			if more == 0 {
 				return false, nil
 			}
@@ -185,6 +185,20 @@ func (l *Locker) awaitNodes(ctx context.Context, signal <-chan struct{}) (signal
 			return false, ctx.Err()
 		}
 	}
+}
+
+// extraTime returns how much longer the nodes need whose answers are missing, since they are connecting, answer
+// earlier calls, or have to be asked again.
+func (o *owner) extraTime() (d time.Duration) {
+	for i, v := range o.l.nodes.Voters {
+		o.mu.Lock()
+		awaited := o.state.Awaits(i)
+		o.mu.Unlock()
+		if awaited {
+			d = max(d, v.Of(o.state.Spot).Patience())
+		}
+	}
+	return d
 }
 
 // getTimer gives a waiting caller a timer that another one may have used.

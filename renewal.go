@@ -189,7 +189,7 @@ func (o *owner) beginExtend(ttl time.Duration, gen uint32) (mine bool, ended <-c
 
 // awaitExtend waits for an extend round to be decided, and fails it when the nodes have had their time.
 func (o *owner) awaitExtend(ctx context.Context, ended <-chan struct{}) error {
-	decided, err := o.l.awaitNodes(ctx, ended)
+	decided, err := o.awaitNodes(ctx, ended)
 	if err != nil {
 		return &diag.Ended{Ctx: err, Cause: context.Cause(ctx)}
 	}

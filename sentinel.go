@@ -18,9 +18,11 @@ import (
 // The master is the server that a majority of the sentinels names (two of three, three of five), counting the
 // sentinels in opt and those that they report. All sentinels are asked at once, over connections that stay:
 // before every new connection to the master, once a second while calls are made or leases are held, and when one
-// of them announces a switch. An idle Locker does not ask, so its next call takes one more round trip. When a
-// majority names another master, the connection to the old one is dropped. If no majority has answered for 6 s,
-// the group does not vote. A server votes only if its own
+// of them announces a switch or goes away. An idle Locker does not ask, so its next call takes one more round
+// trip. When a majority names another master, the connection to the old one is dropped. If no majority has
+// answered for 6 s, the group does not vote.
+//
+// A server votes only if its own
 // role is master and no other server has replaced it since it was sealed; the config epoch, and how long the
 // sentinels have known it as master, show that. If a majority of the sentinels restarted while no client ran, the
 // group does not vote until they have known the master for as long as the quarantine after a failover.

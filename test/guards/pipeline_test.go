@@ -194,7 +194,7 @@ func storyDroppedConn(t *testing.T) (sin string) {
 		}
 		_, err := l.TryAcquire(t.Context(), "x")
 		require.ErrorIs(t, err, redlock.ErrNoQuorum)
-		time.Sleep(time.Second)
+		time.Sleep(5 * time.Second) // with the pauses between the dials
 		arrive(held)
 		require.Contains(t, n.Keys(), "lock:x", "its connection was never killed")
 		require.NoError(t, l.Do(t.Context(), "y", func(context.Context) error { return nil }))
@@ -376,4 +376,18 @@ func storyUnfitVotes(t *testing.T) (sin string) {
 		}
 	})
 	return sin
+}
+
+// A proxy hangs up on every connection that carries a delete, which is owed to it again and again.
+func TestConnectionsThatKeepBreakingArePaced(t *testing.T) {
+	overFaultyLink(t, func(t *testing.T, l *redlock.Locker, link *faultyLink, n *memnode.Node) {
+		lease, err := l.Acquire(t.Context(), "x")
+		require.NoError(t, err)
+		link.plan(slices.Repeat([]batchFault{{op: backend.Release, dropRequest: true}}, 100)...)
+		before, _ := n.Connections()
+		require.ErrorIs(t, lease.Release(t.Context()), redlock.ErrNoQuorum)
+		time.Sleep(5 * time.Second)
+		after, _ := n.Connections()
+		require.Less(t, after-before, 20)
+	})
 }

@@ -2,7 +2,9 @@ package nodes_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -316,6 +318,55 @@ func TestALeaseWaitsForNoIdleBucket(t *testing.T) {
 			time.Sleep(3 * ttl)
 			require.NoError(t, lease.Err(), "bucket %d", k)
 			require.NoError(t, lease.Release(t.Context()))
+		})
+	}
+}
+
+// firstDialCluster is a Cluster whose first connection is no good.
+type firstDialCluster struct {
+	*locktest.FakeCluster
+	dials atomic.Int32
+	spoil func(c *backend.Call, r *backend.Reply)
+}
+
+func (f *firstDialCluster) Dial(ctx context.Context, addr string, timeout time.Duration) (backend.Conn, error) {
+	conn, err := f.FakeCluster.Dial(ctx, addr, timeout)
+	if f.dials.Add(1) > 1 {
+		return conn, err
+	}
+	return locktest.Intercept(conn, func(calls []backend.Call, replies []backend.Reply, next locktest.Run) error {
+		err := next(calls, replies)
+		for i := range calls {
+			f.spoil(&calls[i], &replies[i])
+		}
+		return err
+	}), err
+}
+
+func TestAConnectionThatIsNoGoodIsNotKept(t *testing.T) {
+	for name, spoil := range map[string]func(c *backend.Call, r *backend.Reply){
+		"it leads to a node without slots": func(c *backend.Call, r *backend.Reply) {
+			if c.Op == backend.Members {
+				r.Value = "new 10.0.0.1:6379@16379 myself,master - 0 0 0 connected\n"
+			}
+		},
+		"its user lacks rights": func(c *backend.Call, r *backend.Reply) {
+			if c.Op == backend.Hello {
+				*r = backend.Reply{Code: backend.Error, Err: errors.New("NOPERM this user has no permissions to run the 'eval' command")}
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f := &firstDialCluster{FakeCluster: locktest.NewFakeCluster(1, 1), spoil: spoil}
+				require.NoError(t, locktest.OverFake(t, f.Votes(1)).Init(t.Context()))
+				l := locktest.OverFake(t, locktest.ClusterVotes(&cluster.Cluster{Votes: 1, Wire: f, Addrs: []string{locktest.FakeAddr(0)}}), locktest.NoLog)
+				_, err := l.TryAcquire(t.Context(), "x")
+				require.Error(t, err)
+				time.Sleep(2 * time.Second)
+				_, err = l.TryAcquire(t.Context(), "x")
+				require.NoError(t, err)
+			})
 		})
 	}
 }

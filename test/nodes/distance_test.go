@@ -16,6 +16,7 @@ import (
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/chaos/faultproxy"
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
+	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/sentinel"
 	"github.com/redlock-go/redlock/internal/memnode"
@@ -294,5 +295,88 @@ func TestRealScriptFlushWithBatchesInFlight(t *testing.T) {
 			require.Contains(t, stats, "NOSCRIPT")
 		}
 		require.Empty(t, admin.Keys(t.Context(), "lock:*").Val())
+	}
+}
+
+// A link that was near becomes slow, under callers that do not rest.
+func TestALinkThatBecomesSlowFailsNoCall(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mems := locktest.InitialisedNodes(t, 1)
+		mems[0].Delay(node.NearLink / 2)
+		l := locktest.OverMem(t, mems)
+		pairTimes(t, l, "warm")
+		mems[0].Delay(farTrip)
+		var callers sync.WaitGroup
+		for i := range 16 {
+			callers.Go(func() {
+				time.Sleep(time.Duration(i) * time.Millisecond)
+				pairTimes(t, l, fmt.Sprint(i))
+				acquire, _ := pairTimes(t, l, fmt.Sprint(i))
+				assert.Equal(t, farTrip, acquire)
+			})
+		}
+		callers.Wait()
+	})
+}
+
+func TestABurstBeyondTheBatchesInFlightFailsNoCall(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mems := locktest.InitialisedNodes(t, 1)
+		mems[0].Delay(farTrip)
+		l := locktest.OverMem(t, mems)
+		pairTimes(t, l, "warm")
+		var callers sync.WaitGroup
+		for i := range backend.MaxBatches + 100 {
+			callers.Go(func() {
+				time.Sleep(time.Duration(i) * time.Microsecond)
+				pairTimes(t, l, fmt.Sprint(i))
+			})
+		}
+		callers.Wait()
+	})
+}
+
+// A node that hangs costs one timeout also beside a node that is given more, since it answers other callers' calls.
+func TestABusyNodeProlongsNoWaitForAHungOne(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mems := locktest.InitialisedNodes(t, 3)
+		mems[0].Delay(node.NearLink / 2)
+		l := locktest.OverMem(t, mems, locktest.NoLog)
+		pairTimes(t, l, "warm")
+		mems[1].Hang()
+		mems[2].Hang()
+		var callers sync.WaitGroup
+		for i := range 4000 {
+			callers.Go(func() {
+				time.Sleep(time.Duration(i) * node.NearLink / 3)
+				start := time.Now()
+				_, err := l.TryAcquire(t.Context(), fmt.Sprint(i))
+				assert.ErrorIs(t, err, redlock.ErrNoQuorum)
+				assert.LessOrEqual(t, time.Since(start), locktest.NodeTimeoutOf(l))
+			})
+		}
+		callers.Wait()
+	})
+}
+
+// After a rest the release on a far vote still waits for its master to be confirmed, when Release has its quorum.
+func TestCloseSendsAReleaseThatWaitsForAConfirmation(t *testing.T) {
+	for range 10 { // the confirmation ends before Close reaches the node, or after
+		synctest.Test(t, func(t *testing.T) {
+			mems := locktest.MemNodes(3)
+			far := redlock.NodeOver(&sentinel.Group{Name: "e", Addrs: []string{"e"}, Endpoint: mems[2].Dialer()})
+			l, err := redlock.New([]redlock.Node{redlock.NodeOver(mems[0].Dialer()), redlock.NodeOver(mems[1].Dialer()), far})
+			require.NoError(t, err)
+			locktest.StopListWatch(l)
+			require.NoError(t, l.Init(t.Context()))
+			lease, err := l.Acquire(t.Context(), "x", redlock.WithoutRenewal())
+			require.NoError(t, err)
+			time.Sleep(node.HeardFor + time.Second)
+			mems[2].Delay(10 * time.Millisecond)
+			require.NoError(t, lease.Release(t.Context()))
+			synctest.Wait()
+			require.NoError(t, l.Close())
+			require.NotContains(t, mems[2].Keys(), "lock:x")
+		})
 	}
 }

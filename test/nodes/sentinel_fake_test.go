@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -482,4 +483,60 @@ func TestALongLeaseKeepsItsLockerFollowing(t *testing.T) {
 		time.Sleep(5 * time.Minute)
 		require.NoError(t, lease.Release(t.Context()))
 	})
+}
+
+// restartingGroup is a group whose sentinels end their subscriptions when they restart.
+type restartingGroup struct {
+	*locktest.FakeGroup
+	ears chan *newsEar
+}
+
+func (g restartingGroup) Listen(context.Context, string, time.Duration) (backend.Subscription, error) {
+	ear := &newsEar{done: make(chan struct{})}
+	g.ears <- ear
+	return ear, nil
+}
+
+func TestAnIdleLockerFollowsSentinelsThatRestart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := restartingGroup{locktest.NewFakeGroup(locktest.MemNodes(1)).Names(0, 1), make(chan *newsEar, 10)}
+		g := &sentinel.Group{Name: "g", Addrs: []string{locktest.FakeAddr(0), locktest.FakeAddr(1), locktest.FakeAddr(2)}, Wire: f}
+		l := locktest.OverRealGroup(t, []redlock.Node{redlock.NodeOver(g)})
+		require.NoError(t, l.Init(t.Context()))
+		time.Sleep(time.Hour)
+		(<-f.ears).Close() // the first one goes
+		time.Sleep(2 * time.Second)
+		f.Now() // and then the others
+		for range 2 {
+			time.Sleep(2 * node.HeardFor)
+			lease, err := l.TryAcquire(t.Context(), "x")
+			require.NoError(t, err)
+			require.NoError(t, lease.Release(t.Context()))
+		}
+		time.Sleep(time.Minute)
+		asked := f.Asked()
+		time.Sleep(time.Hour)
+		require.Equal(t, asked, f.Asked(), "it has come to rest again")
+	})
+}
+
+// An address that leads to a sentinel of another group at first, as a Service may, is dialled anew.
+func TestASentinelThatDoesNotKnowTheGroupIsNotKept(t *testing.T) {
+	testmain.Long(t)
+	t.Parallel()
+	g := locktest.StartGroup(t)
+	stranger := redistest.Start(t, 1, redisproc.Options{Sentinel: "sentinel monitor other " + strings.Replace(redistest.Start(t, 1, redisproc.Options{})[0].Addr(), ":", " ", 1) + " 1\n"})[0]
+	var dials atomic.Int32
+	l := locktest.OverRealGroup(t, []redlock.Node{redlock.Sentinel(&redis.FailoverOptions{
+		MasterName: g.Name, SentinelAddrs: []string{"service:26379"},
+		Dialer: func(ctx context.Context, network, addr string) (net.Conn, error) {
+			if addr == "service:26379" {
+				if addr = g.Addrs()[0]; dials.Add(1) == 1 {
+					addr = stranger.Addr()
+				}
+			}
+			return new(net.Dialer).DialContext(ctx, network, addr)
+		},
+	})}, locktest.NoLog)
+	require.Eventually(t, func() bool { return l.Init(t.Context()) == nil }, redisproc.Patience, 10*time.Millisecond)
 }

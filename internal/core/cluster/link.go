@@ -1,8 +1,11 @@
 package cluster
 
 import (
+	"errors"
 	"net"
 	"sync"
+	"sync/atomic"
+	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
@@ -12,9 +15,10 @@ import (
 // link is the one connection to a server of the Cluster, which its buckets and the look-ups share. Any goroutine may
 // send a batch, and the link's own goroutine reads the replies.
 type link struct {
-	conn  backend.Conn
-	clock clock.Source
-	hello *flight // the connection check, which is the first batch
+	conn    backend.Conn
+	clock   clock.Source
+	hello   *flight     // the connection check, which is the first batch
+	refused atomic.Bool // the server has refused a connection check or a question on it
 
 	turn     chan struct{} // one sender at a time
 	out      chan *flight  // in flight, the oldest first
@@ -86,12 +90,32 @@ func (l *link) readAll() {
 		case f := <-l.out:
 			f.err = l.conn.Receive(f.calls, f.replies)
 			f.answered, l.whyEnded = clock.Quick(l.clock).Instant, f.err
-			if f.err != nil {
+			if l.noteRefusals(f); f.err != nil {
 				l.close() // before anybody hears of it, and wants another link
 			}
 			close(f.done)
 		case <-l.closing:
 			l.whyEnded = net.ErrClosed
+		}
+	}
+}
+
+// refusedFor is how long a link is kept on which the server refuses us: its buckets hear why, and it is not dialled
+// again and again. It paces the dials and limits none.
+const refusedFor = 500 * time.Millisecond
+
+// isSpent reports whether a new connection may do better: with other credentials, or at another server of that address.
+func (l *link) isSpent() bool {
+	return l.refused.Load() && clock.Quick(l.clock).Since(l.hello.sent) >= refusedFor && len(l.out) == 0
+}
+
+// noteRefusals records whether the server refuses the connection itself. A slot that it does not serve is no such sign.
+func (l *link) noteRefusals(f *flight) {
+	for i := range f.replies {
+		if op, r := f.calls[i].Op, &f.replies[i]; r.Code == backend.Error && (op == backend.Hello || op == backend.Members) {
+			if _, slot := errors.AsType[*diag.Slot](diag.ClusterRefusal(r.Err)); !slot {
+				l.refused.Store(true)
+			}
 		}
 	}
 }

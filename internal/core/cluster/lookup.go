@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 
 	"github.com/redlock-go/redlock/internal/core/diag"
@@ -18,12 +17,18 @@ type viewAnswer struct {
 	err        error
 }
 
+// masterAddrs returns the addresses of the masters, as far as they were looked up.
+func (f *Owners) masterAddrs() []string {
+	if f.view == nil {
+		return nil
+	}
+	return f.view.masterAddrs()
+}
+
 // firstAsked returns the addresses that every look-up asks: the masters known, and the nodes given. A given address
 // that is another name of such a master is left out, so that a server has one connection.
-func (f *Owners) firstAsked() (addrs []string) {
-	if f.view != nil {
-		addrs = f.view.masterAddrs()
-	}
+func (f *Owners) firstAsked() []string {
+	addrs := f.masterAddrs()
 	for _, given := range f.Cluster.Addrs {
 		if !slices.Contains(addrs, f.aliases[given]) {
 			addrs = append(addrs, given)
@@ -81,7 +86,7 @@ func (f *Owners) lookUp() (*View, error) {
 			}
 		}
 	}
-	f.sweep(slices.Collect(maps.Keys(asked)))
+	f.sweep(f.masterAddrs()) // a new connection to a given address may lead to a better node
 	return nil, view.unsettled(all)
 }
 

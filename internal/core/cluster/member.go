@@ -37,7 +37,10 @@ func (m *member) connect() (l *link, isNew bool, err error) {
 	m.dialing <- struct{}{}
 	defer func() { <-m.dialing }()
 	shared := m.dials.Load() > before
-	if l = m.link.Load(); l != nil && !l.hasEnded() {
+	if l = m.link.Load(); l != nil && l.isSpent() {
+		l.close()
+	}
+	if l != nil && !l.hasEnded() {
 		return l, shared, nil
 	}
 	if shared && m.dialErr != nil {

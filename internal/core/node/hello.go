@@ -67,10 +67,15 @@ func (l *Pipeline) greeted(b *Batch, err error, now clock.Moment) []Result {
 	if err != nil && l.closing {
 		return l.reject(diag.ErrClosed, now, nil) // Close has aborted it
 	}
-	if err != nil {
-		return l.reject(diag.Explain(err), now, nil) // it may have the last words of a server that hung up
+	if err == nil {
+		err = l.n.HelloError(r)
+	} else {
+		err = diag.Explain(err) // it may have the last words of a server that hung up
 	}
-	if err := l.n.HelloError(r); err != nil {
+	if err != nil && l.n.Kind == Sentinel && r.Code != backend.OK {
+		err = fmt.Errorf("its master: %w", err) // and not a sentinel
+	}
+	if err != nil {
 		return l.reject(err, now, nil)
 	}
 	l.opened(r.Facts, now)

@@ -95,6 +95,7 @@ type Pipeline struct {
 	confirmAt  time.Duration // monotonic: none before, unless calls wait for it
 
 	failure    error         // why the last connection ended, or none came about; nil while one serves
+	breaks     int           // connections that broke since a batch came back last
 	backoff    time.Duration // 0 unless the node is down
 	dialledAt  time.Duration // monotonic: when the last dial began
 	retryAt    time.Duration // monotonic; phaseDown: no dial before
@@ -221,17 +222,29 @@ func (l *Pipeline) reject(err error, now clock.Moment, results []Result) []Resul
 }
 
 // broke records a batch that failed. The calls in flight have an unknown outcome: the server may still have them in a
-// buffer and run them later (hazard H1). So the connection is remembered, to be killed.
-func (l *Pipeline) broke(err error) {
+// buffer and run them later (hazard H1). So the connection is remembered, to be killed. A node whose connections pass
+// their check and then break, one after the other, is down, and broke appends the calls that fail by that.
+func (l *Pipeline) broke(err error, now clock.Moment, results []Result) []Result {
 	if l.broken {
-		return
+		return results
 	}
 	l.broken, l.hangUp = true, true
 	l.remember(l.conn)
-	if l.phase == phaseOpen {
-		l.failure = err
+	if l.phase != phaseOpen {
+		return results
 	}
+	if l.failure, l.breaks = err, min(l.breaks+1, mostBreaks); l.breaks <= quickBreaks {
+		return results
+	}
+	l.backoff = firstWait << (l.breaks - quickBreaks - 1)
+	return l.down(err, now, results)
 }
+
+// So many connections may break in a row before the next dial pauses, and with so many the pause is at its longest.
+const (
+	quickBreaks = 2
+	mostBreaks  = quickBreaks + 6
+)
 
 // endConnection forgets a connection whose batches are all back. Unless the node is down, the next one is dialled at
 // once, and calls wait for it.
@@ -276,8 +289,9 @@ func (l *Pipeline) isConnecting() bool {
 }
 
 // Patience returns how much longer a caller should wait, whose node timeout has run out. The node timeout is for one
-// request. It begins anew when the node is connected or confirmed, and when a call has to be sent again. A node whose
-// last sign was silence gets no such time, so one that hangs costs one timeout.
+// request. It begins anew when the node is connected or confirmed, when it answers a batch for which calls have
+// waited, and when a call has to be sent again. A node whose last sign was silence gets no such time, so one
+// that hangs costs one timeout.
 func (l *Pipeline) Patience(now clock.Moment) time.Duration {
 	switch {
 	case len(l.queue)+l.inFlight == 0, diag.IsTimeout(l.failure):

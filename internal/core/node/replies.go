@@ -31,7 +31,7 @@ func (l *Pipeline) Replied(err error, now clock.Moment) []Result {
 		return l.greeted(b, err, now)
 	}
 	if err == nil {
-		n.rtt.measure(now.Mono-b.sentAt.Mono, now.Mono)
+		l.answered(b, now)
 	}
 	if b.hello && err == nil && l.unfit == nil {
 		l.adopted = false
@@ -58,9 +58,21 @@ func (l *Pipeline) Replied(err error, now clock.Moment) []Result {
 	}
 	l.requeue(again, now)
 	if err != nil {
-		l.broke(err)
+		return l.broke(err, now, b.results)
 	}
 	return b.results
+}
+
+// answered records a batch that has come back whole.
+func (l *Pipeline) answered(b *Batch, now clock.Moment) {
+	trip := now.Mono - b.sentAt.Mono
+	if l.isNear() && trip > l.n.Timeout/4 {
+		l.n.rtt = roundTrip{} // the link may be near no more, and calls must not wait for each other then
+	}
+	l.n.rtt.measure(trip, now.Mono)
+	if l.breaks = 0; len(l.queue) > 0 {
+		l.progressAt = now.Mono // those calls had to wait for room, so their node timeout begins now
+	}
 }
 
 // readChecks reads the closing check and the seal of a batch, and returns whether its answers count.

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"errors"
 	"fmt"
 	"time"
 
@@ -75,6 +76,9 @@ func (l *Pipeline) isConfirmDue(now clock.Moment) bool {
 // Confirmed ends a WantConfirm, after Vouched, Stays or Drop has told its outcome. err is why it had none. If the
 // master is still unconfirmed then, the node is down, and Confirmed returns the calls that fail by that.
 func (l *Pipeline) Confirmed(err error, now clock.Moment) []Result {
+	if errors.Is(err, diag.ErrClosed) {
+		return nil // the Locker is closing: nobody is asked any more, and Close sends what waits
+	}
 	l.confirming = false
 	if !l.Serves() || !l.n.isUnconfirmed(now) {
 		return nil

@@ -227,7 +227,7 @@ func (s *Set) AskOf(ctx context.Context, who []*node.Voter, nodes []int, callFor
 		own := callFor(i)
 		who[i].Submit(&node.Call{Op: own.Op, Node: int32(i), Own: &own, Sink: g, Patient: own.Op != node.OpFit}, clock.Quick(s.Clock), false)
 	}
-	err := s.await(ctx, g.done, who)
+	err := s.await(ctx, g, who, nodes)
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.over = true
@@ -243,17 +243,22 @@ func (s *Set) AskOf(ctx context.Context, who []*node.Voter, nodes []int, callFor
 	return g.answers, err
 }
 
-// await waits until done is closed or the nodes have had their time: one timeout for the batch in front, one for
-// the call's own, and what they need to connect.
-func (s *Set) await(ctx context.Context, done <-chan struct{}, who []*node.Voter) error {
+// await waits until the nodes have answered or had their time: two node timeouts, and what they need on top while they
+// connect or answer earlier calls.
+func (s *Set) await(ctx context.Context, g *gather, who []*node.Voter, nodes []int) error {
 	t := time.NewTimer(2 * s.Timeout)
 	defer t.Stop()
 	for {
 		select {
-		case <-done:
+		case <-g.done:
 			return nil
 		case <-t.C:
-			more := patienceOf(who)
+			var more time.Duration
+			for _, i := range nodes {
+				if g.awaits(i) {
+					more = max(more, who[i].Patience())
+				}
+			}
 			if more == 0 {
 				return nil
 			}
@@ -264,17 +269,6 @@ func (s *Set) await(ctx context.Context, done <-chan struct{}, who []*node.Voter
 			return diag.ErrClosed
 		}
 	}
-}
-
-// Patience returns how much longer a caller should wait whose node timeout has run out, since a node is connecting or
-// has to be asked again. It is 0 if none is.
-func (s *Set) Patience() time.Duration { return patienceOf(s.Voters) }
-
-func patienceOf(who []*node.Voter) (d time.Duration) {
-	for _, v := range who {
-		d = max(d, v.Patience())
-	}
-	return d
 }
 
 // About is a call that is about a node's seal. The term is added where there is one.
@@ -290,6 +284,13 @@ type gather struct {
 	open    int
 	over    bool
 	done    chan struct{}
+}
+
+// awaits reports whether the answer of node i is missing.
+func (g *gather) awaits(i int) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.answers[i].Reply == nil
 }
 
 func (g *gather) Answered(c *node.Call, a *node.Answer) {

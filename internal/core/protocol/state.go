@@ -132,3 +132,14 @@ func (s *State) ShouldUndo(i int) bool {
 func (s *State) HasSeenBreak() bool {
 	return slices.ContainsFunc(s.Nodes, func(n Node) bool { return n.Code == backend.Broken })
 }
+
+// Awaits reports whether the round that is open still lacks the answer of node i.
+func (s *State) Awaits(i int) bool {
+	switch {
+	case s.Phase != Acquiring:
+		return s.Nodes[i].Code == backend.None && s.Nodes[i].Err == nil
+	case s.Fence != nil && s.Fence.WriteBack.Votes != nil:
+		return s.Fence.WriteBack.Votes[i] == vote.Pending
+	}
+	return s.Round.Votes[i] == vote.Pending
+}

@@ -71,12 +71,12 @@ func (w *Redis) take(addr string) *redisconn.Client {
 	return conn
 }
 
-// askOn asks on a connection, and keeps that if it has answered.
+// askOn asks on a connection, and keeps that if the sentinel knows the group. Else a new one may lead to another.
 func (w *Redis) askOn(ctx context.Context, conn *redisconn.Client, addr, name string) (Said, error) {
 	said, err := askSentinel(ctx, conn, name)
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if err != nil || w.closed || len(w.kept) >= 2*MaxSentinels {
+	if !said.Known || err != nil || w.closed || len(w.kept) >= 2*MaxSentinels {
 		conn.Close()
 	} else {
 		w.kept[addr] = conn

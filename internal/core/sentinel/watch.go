@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
@@ -17,8 +16,8 @@ import (
 )
 
 // Watch is a Sentinel group at work for one Locker: it knows the master, and drops the connection to one that was
-// replaced. It asks when its voter does, when a sentinel tells of a switch, and while the Locker holds leases. So an
-// idle Locker sends nothing.
+// replaced. It asks when its voter does, when a sentinel tells of a switch or goes away, and while the Locker holds
+// leases. So an idle Locker sends nothing.
 type Watch struct {
 	g       *Group
 	wire    Wire
@@ -27,7 +26,6 @@ type Watch struct {
 	timeout time.Duration
 	lasts   time.Duration // the vote's quarantine
 	holds   func() bool   // reports whether the Locker holds leases
-	polls   atomic.Bool   // poll runs
 
 	ctx    context.Context // of all questions; it ends with Close
 	cancel context.CancelFunc
@@ -43,6 +41,8 @@ type Watch struct {
 	mu            sync.Mutex
 	subscriptions map[string]backend.Subscription // nil while it connects
 	closed        bool
+	polls         bool      // poll runs
+	lostAt        time.Time // when a subscription ended last
 }
 
 // Node names the group.
@@ -114,17 +114,25 @@ func (w *Watch) Master(fresh time.Duration) (node.Named, error) {
 	w.v.Vouched(m, moved, asked)
 	if w.g.Endpoint == nil {
 		w.listen(slices.Concat(w.g.Addrs, w.seen))
-		if !w.polls.Swap(true) {
-			w.asked.Go(w.poll)
-		}
+		w.startPolling()
 	}
 	return m, nil
 }
 
-// poll asks once a second while the Locker holds leases, however rarely they are renewed. Sentinels that restart
-// forget for how long they have had the master, and only a client that has followed it without a gap still knows.
+// startPolling runs poll, unless it runs already.
+func (w *Watch) startPolling() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if !w.polls && !w.closed {
+		w.polls = true
+		w.asked.Go(w.poll)
+	}
+}
+
+// poll asks once a second while the Locker holds leases, however rarely they are renewed, and for a quarantine after a
+// sentinel has gone. Sentinels that restart forget for how long they have had the master, and only a client that has
+// followed it without a gap still knows.
 func (w *Watch) poll() {
-	defer w.polls.Store(false)
 	tick := time.NewTicker(node.SentinelEvery)
 	defer tick.Stop()
 	for {
@@ -133,11 +141,20 @@ func (w *Watch) poll() {
 		case <-w.ctx.Done():
 			return
 		}
-		if !w.holds() {
+		if w.stopPolling() {
 			return
 		}
 		_, _ = w.Master(node.ViewFresh)
 	}
+}
+
+// stopPolling ends the polls if there is no reason for them any more, and returns whether it did.
+func (w *Watch) stopPolling() bool {
+	holds := w.holds()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.polls = holds || time.Since(w.lostAt) < w.lasts+node.HeardFor
+	return !w.polls
 }
 
 // sentinelAnswer is what one sentinel answered.
@@ -246,12 +263,21 @@ func (w *Watch) hear(addr string) {
 		return
 	}
 	defer subscription.Close()
+	defer w.noteLoss()
 	for open := w.record(addr, subscription); open; {
 		text, err := subscription.Next()
 		if open = err == nil; open && strings.HasPrefix(text, w.g.Name+" ") {
 			_, _ = w.Master(0)
 		}
 	}
+}
+
+// noteLoss records that a sentinel has gone, as in a restart.
+func (w *Watch) noteLoss() {
+	w.mu.Lock()
+	w.lostAt = time.Now()
+	w.mu.Unlock()
+	w.startPolling()
 }
 
 // record keeps the subscription at a sentinel, or with nil forgets it. It returns false once the Watch is closed.
