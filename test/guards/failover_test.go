@@ -555,3 +555,25 @@ func storyNamedAnew(t *testing.T) (sin string) {
 	}
 	return sin
 }
+
+// storyRestedLocker is hazard H11: while a Locker rests, its master is replaced, and then named anew by sentinels that
+// know nothing of that. The Locker has kept its connection.
+func storyRestedLocker(t *testing.T) (sin string) {
+	synctest.Test(t, func(t *testing.T) {
+		mems := locktest.MemNodes(2)
+		f := locktest.NewFakeGroup(mems).Names(0, 1).Now()
+		l := locktest.OverGroup(t, f, locktest.NoLog)
+		require.NoError(t, l.Init(t.Context()))
+		require.NoError(t, l.Do(t.Context(), "x", func(context.Context) error { return nil }))
+		time.Sleep(time.Hour)
+		held, err := locktest.OverGroup(t, locktest.NewFakeGroup(mems).Names(1, 2)).Acquire(t.Context(), "x")
+		require.NoError(t, err)
+		f.Now()
+		for range 3 {
+			if _, err := l.TryAcquire(t.Context(), "x"); err == nil && held.Err() == nil {
+				sin = "a master that was named anew gave away what its successor had given"
+			}
+		}
+	})
+	return sin
+}

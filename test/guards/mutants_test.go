@@ -117,6 +117,8 @@ var mutantCases = []mutantCase{
 	{m: mutant.FirstSentinel, name: "the first sentinel says who is master", seeds: 1000, set: simclient.CutRun(0), story: storyFirstSentinel},
 	{m: mutant.OldTerm, name: "a master that was replaced and is back votes by its old seal", seeds: 1000, set: simclient.SlotRun, with: simclient.Both(simclient.Eagerly, simclient.Lapse), story: storyOldTerm},
 	{m: mutant.NamedAnew, name: "a master that was replaced and is back votes where its sentinels have forgotten that", story: storyNamedAnew},
+	{m: mutant.RestedTrust, name: "a Locker that has rested trusts the master that it knew", story: storyRestedLocker},
+	{m: mutant.DoubtedOnce, name: "a master that was named anew abstains for one check only", story: storyRestedLocker},
 	{m: mutant.NoWitness, name: "nodes that forgot are sealed although none shows that the list is in force", story: storyNoWitness},
 	{m: mutant.ShortSeal, name: "nodes that forgot are sealed for the leases of the new setting only", story: storyShortSeal},
 	{m: mutant.SlowSealer, name: "a seal bears the sealer's time, however late its clock is", story: storySlowSealer},

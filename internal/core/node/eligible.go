@@ -133,6 +133,7 @@ func (n *State) readSeal(r *backend.Reply, now clock.Moment) eligibility {
 		return n.quarantined(left, n.orEvicted("it restarted, was promoted or lost its data"))
 	}
 	if left := n.unproven(r, now.Instant); left > 0 {
+		n.sealPassed = false // or the next check would not ask again
 		return n.quarantined(left, "its sentinels do not know for long that it is the master, and it may have been replaced before")
 	}
 	s := n.outlived(got, now)

@@ -202,6 +202,10 @@ const (
 	OldTerm
 	// NamedAnew takes it also where its sentinels have forgotten that.
 	NamedAnew
+	// RestedTrust does not judge the term anew after a gap in the confirmations (H11).
+	RestedTrust
+	// DoubtedOnce takes the seal of an unproven master with the second check (H11).
+	DoubtedOnce
 	// NoWitness seals nodes that forgot although none shows that their list is
 	// still in force (H21).
 	NoWitness
