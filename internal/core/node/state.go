@@ -156,3 +156,11 @@ func (n *State) RunID() string { return n.facts.RunID }
 // ClockAhead returns how far the node's clock is ahead of our monotonic one, in µs; 0 if that is not known. It needs no
 // guard.
 func (n *State) ClockAhead() int64 { return n.ahead.Load() }
+
+// termKey is where the term stands; "" on a server that nobody replaces.
+func (n *State) termKey() string {
+	if n.Lag == 0 {
+		return ""
+	}
+	return n.Deployment.termKey
+}

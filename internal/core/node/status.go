@@ -1,7 +1,6 @@
 package node
 
 import (
-	"slices"
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
@@ -52,14 +51,6 @@ func (v *Voter) longest(f func(n *State, now clock.Moment) time.Duration) (d tim
 		d = max(d, guarded(part, f))
 	}
 	return d
-}
-
-// Serves reports whether the node has a connection; of a Cluster's vote, whether any bucket has.
-func (v *Voter) Serves() bool {
-	if v.buckets == nil {
-		return v.serves.Load()
-	}
-	return slices.ContainsFunc(v.buckets.parts, (*Voter).Serves)
 }
 
 // RoundTrip returns what the link to the node takes; of a Cluster's vote, the longest. It is 0 before the first answer.

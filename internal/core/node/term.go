@@ -127,14 +127,6 @@ func (n *State) renewedEpoch(term, seal string) int64 {
 	return n.term.epoch
 }
 
-// termKey is where the term stands; "" on a server that nobody replaces.
-func (n *State) termKey() string {
-	if n.Lag == 0 {
-		return ""
-	}
-	return n.Deployment.termKey
-}
-
 // SealOf is the seal for the node as it is written, with the sign that a term stands beside
 // it. Clients before version 2 of the format read the sign as that of a number.
 func (n *State) SealOf(s seal.Spec, at time.Duration, replid string) string {

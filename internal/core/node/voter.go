@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"runtime"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -383,4 +384,12 @@ func (v *Voter) finish() bool {
 		conn.Close()
 	}
 	return true
+}
+
+// Serves reports whether the node has a connection; of a Cluster's vote, whether any bucket has.
+func (v *Voter) Serves() bool {
+	if v.buckets == nil {
+		return v.serves.Load()
+	}
+	return slices.ContainsFunc(v.buckets.parts, (*Voter).Serves)
 }

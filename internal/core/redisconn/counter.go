@@ -11,11 +11,6 @@ import (
 // was. It takes three plain commands: on a server that was idle a script costs many times what a
 // SET does.
 
-// scriptless says whether a call is one of these.
-func scriptless(k *backend.Call) bool {
-	return (k.Fresh || k.Known > 0) && k.Resumes&backend.NeedsScript == 0
-}
-
 // errCounted is an Acquire whose lock stands, and whose number the script has to find: there
 // is another counter than was expected, or the proposal is not near the server's clock.
 var errCounted = errors.New("redlock: there is another counter")

@@ -1,7 +1,6 @@
 package redisconn
 
 import (
-	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -16,18 +15,6 @@ import (
 )
 
 // This file is the connection check, and what INFO says.
-
-// field is the value of a line "name:value" of INFO, without allocating.
-func field(info []byte, name string) []byte {
-	for rest := info; len(rest) > 0; {
-		line, after, _ := bytes.Cut(rest, []byte{'\n'})
-		if len(line) > len(name) && line[len(name)] == ':' && string(line[:len(name)]) == name {
-			return bytes.TrimSuffix(line[len(name)+1:], []byte{'\r'})
-		}
-		rest = after
-	}
-	return nil
-}
 
 // infoText is the text of an INFO that nobody waits for.
 type infoText []byte

@@ -333,3 +333,20 @@ func (c *Conn) readLists(r *backend.Reply) error {
 	r.Time, _ = strconv.ParseInt(words[0], 10, 64)
 	return nil
 }
+
+// field is the value of a line "name:value" of INFO, without allocating.
+func field(info []byte, name string) []byte {
+	for rest := info; len(rest) > 0; {
+		line, after, _ := bytes.Cut(rest, []byte{'\n'})
+		if len(line) > len(name) && line[len(name)] == ':' && string(line[:len(name)]) == name {
+			return bytes.TrimSuffix(line[len(name)+1:], []byte{'\r'})
+		}
+		rest = after
+	}
+	return nil
+}
+
+// scriptless says whether a call is an Acquire that gets its fencing token by plain commands (counter.go).
+func scriptless(k *backend.Call) bool {
+	return (k.Fresh || k.Known > 0) && k.Resumes&backend.NeedsScript == 0
+}
