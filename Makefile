@@ -111,7 +111,7 @@ chaos: cc image ## the tests that break real servers in containers
 	go -C chaos_test test -race -v $(TESTFLAGS) ./...
 
 .PHONY: bench
-bench: redis ## measure against the peers: over a network, then on loopback; five to six minutes
+bench: redis ## measure against the peers: over a network, then on loopback; about five minutes
 	go -C bench run .
 
 .PHONY: bench-network
