@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"go.uber.org/goleak"
+
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
@@ -22,7 +24,8 @@ func TestMain(m *testing.M) {
 		return
 	}
 	quiet()
-	testmain.Run(m)
+	// rueidis closes a Cluster's old connections after a sleep of 5 s, which its Close does not end.
+	testmain.Run(m, goleak.IgnoreAnyFunction("github.com/redis/rueidis.(*clusterClient)._refresh.func2"))
 }
 
 // needRedis skips where there is no redis-server, but not in CI, where a
