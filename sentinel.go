@@ -22,10 +22,10 @@ import (
 // trip. When a majority names another master, the connection to the old one is dropped. If no majority has
 // answered for 6 s, the group does not vote.
 //
-// A server votes only if its own
-// role is master and no other server has replaced it since it was sealed; the config epoch, and how long the
-// sentinels have known it as master, show that. If a majority of the sentinels restarted while no client ran, the
-// group does not vote until they have known the master for as long as the quarantine after a failover.
+// A server votes only if its own role is master and no other server has replaced it since it was sealed; the config
+// epoch, and how long the sentinels have known it as master, show that. If a majority of the sentinels restarted
+// while no client was connected, the group does not vote until they have known the master for as long as the
+// quarantine after a failover.
 //
 // A promoted replica may lack locks that its master had granted. It has no seal of its own, so it does not vote
 // until every such lease has expired: max TTL plus 1 % and 2 s, and 12 s more, in which the old master may still

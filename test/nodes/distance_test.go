@@ -351,8 +351,8 @@ func TestABusyNodeProlongsNoWaitForAHungOne(t *testing.T) {
 				time.Sleep(time.Duration(i) * node.NearLink / 3)
 				start := time.Now()
 				_, err := l.TryAcquire(t.Context(), fmt.Sprint(i))
-				assert.ErrorIs(t, err, redlock.ErrNoQuorum)
 				assert.LessOrEqual(t, time.Since(start), locktest.NodeTimeoutOf(l))
+				assert.ErrorIs(t, err, redlock.ErrNoQuorum)
 			})
 		}
 		callers.Wait()

@@ -5,7 +5,8 @@ import "time"
 // Unwilling begins what Rights says of a server that takes no writes from anybody.
 const Unwilling = "!"
 
-// FenceReach is how far ahead of its clock a node lets itself be led by a proposed fence.
+// FenceReach is how far ahead of its clock a node lets itself be led by a proposed fence. The scripts of all
+// versions have this number. A proposal beyond it costs a write-back, and no vote.
 const FenceReach = time.Second
 
 // Op is what a node is asked to do.

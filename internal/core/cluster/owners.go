@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/clock"
@@ -32,9 +33,17 @@ type Owners struct {
 	aliases      map[string]string // see View.aliases
 	most         int               // masters that the Cluster had at a time: fewer are a failover, no mistake
 
+	usable atomic.Pointer[usableView] // nil unless the last look-up has succeeded, and found enough masters
+
 	mu      sync.Mutex
 	conns   [Buckets]*bucketConn // nil without
 	members map[string]*member   // by their addresses
+}
+
+// usableView is what a look-up has found, for buckets that do not wait for the turn to look.
+type usableView struct {
+	owners [Buckets]BucketOwner
+	asked  clock.Moment
 }
 
 // NewOwners begins the work with a Cluster. timeout is the node timeout.
@@ -101,14 +110,17 @@ func (f *Owners) Owner(k int) (BucketOwner, error) {
 }
 
 // ownerBut returns the master of bucket k, and when the masters were asked who named it. A view that a bucket may
-// still vote by serves, unless it names doubted, or nobody.
+// still vote by serves, also while the next look-up is out, unless it names doubted, or nobody.
 func (f *Owners) ownerBut(k int, doubted BucketOwner) (o BucketOwner, asked clock.Moment, err error) {
+	if s := f.usable.Load(); s != nil && clock.Quick(f.clock).Since(s.asked.Instant) < node.HeardFor-node.ConfirmEvery {
+		if o = s.owners[k]; o != doubted && o.ID != "" {
+			return o, s.asked, nil
+		}
+	}
 	came := time.Now()
 	err = f.looking(func() error {
-		if !f.hasView(node.HeardFor-node.ConfirmEvery) || f.view.Owners[k] == doubted || f.view.Owners[k].ID == "" || f.tooFewMasters() != nil {
-			if err := f.refresh(came); err != nil {
-				return err
-			}
+		if err := f.refresh(came); err != nil {
+			return err
 		}
 		if err := f.tooFewMasters(); err != nil {
 			return err
@@ -148,9 +160,15 @@ func (f *Owners) refresh(came time.Time) error {
 	asked := clock.Quick(f.clock)
 	view, err := f.lookUp()
 	if f.ended, f.err = time.Now(), err; err != nil {
+		f.usable.Store(nil)
 		return err
 	}
 	f.view, f.viewAsked = view, asked
+	usable := &usableView{view.Owners, asked}
+	if f.tooFewMasters() != nil {
+		usable = nil
+	}
+	f.usable.Store(usable)
 	for k := range Buckets {
 		f.tell(k)
 	}

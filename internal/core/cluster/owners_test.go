@@ -141,3 +141,16 @@ func TestBucketsShareOneConnectionAndReplaceItTogether(t *testing.T) {
 		allServeAfter(2)
 	})
 }
+
+func TestARecentViewServesWhileTheNextLookUpIsOut(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f, _ := slowOwners(t)
+		servedBy(t, f, 0, 1)
+		time.Sleep(node.ConfirmEvery)
+		var confirming sync.WaitGroup
+		confirming.Go(func() { assert.NoError(t, f.confirm(0)) })
+		synctest.Wait()
+		servedBy(t, f, 1, 1)
+		confirming.Wait()
+	})
+}

@@ -53,7 +53,7 @@ type roundTrip struct {
 	since         time.Duration // monotonic; of current
 }
 
-// A window is full after so many round trips, or so much time.
+// A window is full after so many round trips, or so much time. Neither limits how long a round trip may be.
 const (
 	windowTrips = 8
 	windowTime  = 10 * time.Second

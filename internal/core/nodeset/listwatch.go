@@ -21,6 +21,7 @@ import (
 // that vote by another one (lists.go). It does so beside the calls of its users, while
 // leases are won or renewed: who only looks, or rests, holds no name together with others.
 
+// The times of the comparison. They pace it, are far above any round trip, and bound no request.
 const (
 	// ListsEvery is how often a client looks at the lists of the others.
 	ListsEvery = 15 * time.Second

@@ -15,7 +15,8 @@ import (
 // This file is what Check finds of clients that exclude no others although each of them is
 // well: they vote on other servers, or lock in another database.
 
-// ListsRecent is how long ago somebody may have voted by another list for Check to say so.
+// ListsRecent is how long ago somebody may have voted by another list for Check to say so. It is an age by the
+// node's own clock, so the round trip does not matter.
 const ListsRecent = 90 * time.Second
 
 // checkLists reports clients that vote on other servers. A list that differs may also be that
