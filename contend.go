@@ -139,7 +139,9 @@ func (r *request) abandoned(ctx context.Context, until time.Duration) bool {
 		}
 	}
 	o.mu.Unlock()
-	until += 8 * l.nodes.RoundTrip() // up to four for the attempt, and the rest for the reads that find a rival dead
+	// An attempt and the reads behind it take up to eight round trips. The first may only find a rival dead, and
+	// the second may split the vote again.
+	until += 16 * l.nodes.RoundTrip()
 	begun := clock.Quick(l.settings.clock).Mono
 	var stood []string // rivals that every look found
 	for looks := 1; ; looks++ {
