@@ -369,6 +369,8 @@ func storyRealLateDelete(t *testing.T) string {
 	aLinks[2].plan(batchFault{op: backend.Release, holdUntil: held})
 	first, err := a.Acquire(ctx, "x", redlock.WithoutRenewal())
 	require.NoError(t, err)
+	// Acquire has not waited for node 2. Its new seal shows that its answer was read, before any extension.
+	require.Eventually(t, func() bool { return admins[2].Exists(ctx, "redlock:seal:lock:").Val() == 1 }, ttl, 10*time.Millisecond)
 	extendUntil := func(done func() bool) {
 		require.Eventually(t, func() bool { return first.Extend(ctx, ttl) == nil && done() }, 5*ttl, 100*time.Millisecond)
 	}
