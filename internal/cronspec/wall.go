@@ -1,0 +1,86 @@
+// Package cronspec gives the ticks of a cron schedule in a time zone, through daylight saving.
+//
+// Cron parsers disagree about the hours that daylight saving skips or repeats, and some give a repeated time twice.
+// So the parser evaluates a schedule in UTC, where every time occurs once, and this package maps the result to the zone.
+// It imports only the standard library: the integrations use it, too.
+package cronspec
+
+import "time"
+
+// Schedule gives the first tick after a time, or the zero time if there is none.
+type Schedule interface{ Next(time.Time) time.Time }
+
+// InZone reads the ticks of utc, a schedule that is evaluated in UTC, as wall-clock times of the zone.
+//
+// As in Vixie cron, a schedule with fixed hours has one tick for a time that daylight saving repeats (the first pass), and one
+// tick at the moment of the jump for the times that it skips. A schedule that fires in every hour of that day follows real
+// time: both passes of a repeated hour have ticks, and a skipped hour has none.
+func InZone(utc Schedule, zone *time.Location) Schedule { return zoned{utc, zone} }
+
+type zoned struct {
+	utc  Schedule
+	zone *time.Location
+}
+
+const day = 24 * time.Hour
+
+// Next walks through the spans in which the zone's offset is constant, until one has a tick after the time.
+func (z zoned) Next(after time.Time) time.Time {
+	for at := after.In(z.zone); ; {
+		start, end := bounds(at)
+		from := z.searchFrom(after, start, offset(at))
+		wall := z.utc.Next(from)
+		if wall.After(from) {
+			tick := wall.Add(-offset(at))
+			if tick.Before(start) { // a skipped time
+				tick = start
+			}
+			if end.IsZero() || tick.Before(end) {
+				return tick.In(z.zone)
+			}
+		} else if end.IsZero() || end.Sub(after) > day { // no tick is left, and no repeated hour can bring one back
+			return time.Time{}
+		}
+		after, at = end.Add(-time.Nanosecond), end
+	}
+}
+
+// searchFrom is the wall-clock time after which the next tick is sought, in the span that begins at start.
+func (z zoned) searchFrom(after, start time.Time, off time.Duration) time.Time {
+	wall := after.UTC().Add(off)
+	if start.IsZero() {
+		return wall
+	}
+	last := start.Add(-time.Nanosecond)
+	reached := last.UTC().Add(offset(last)) // what the clock showed just before the jump
+	repeated, skipped := wall.Before(reached), after.Before(start) && wall.After(reached)
+	if (repeated || skipped) && !z.hourly(start.UTC().Add(min(off, offset(last)))) {
+		return reached
+	}
+	return wall
+}
+
+// hourly reports whether the schedule fires in every hour of the day of a wall-clock time.
+func (z zoned) hourly(wall time.Time) bool {
+	midnight := wall.Truncate(day)
+	for hour := midnight; hour.Before(midnight.Add(day)); hour = hour.Add(time.Hour) {
+		if !z.utc.Next(hour.Add(-time.Nanosecond)).Truncate(time.Hour).Equal(hour) {
+			return false
+		}
+	}
+	return true
+}
+
+func offset(t time.Time) time.Duration {
+	_, seconds := t.Zone()
+	return time.Duration(seconds) * time.Second
+}
+
+// bounds is ZoneBounds with an end that is after t. Where a zone's future is given by a rule, ZoneBounds ends a leap year a day early.
+func bounds(t time.Time) (start, end time.Time) {
+	start, end = t.ZoneBounds()
+	if !end.IsZero() && !end.After(t) {
+		end = t.Add(day)
+	}
+	return start, end
+}
