@@ -9,6 +9,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/fencing"
+	"github.com/redlock-go/redlock/internal/core/marker"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/token"
 	"github.com/redlock-go/redlock/internal/core/vote"
@@ -17,7 +18,8 @@ import (
 
 // This file is how a lock is acquired. runRound is the Redlock algorithm: quorum.go counts its votes, and clock.go
 // says how long its lease is valid. A call (request) makes attempts, of one round each, until one wins or the
-// wait is over. wait.go has the time between two attempts, and contend.go what follows one that lost.
+// wait is over. wait.go has the time between two attempts, contend.go what follows one that lost, and admit.go
+// what follows one that won.
 
 // Acquire waits for the lock on name and returns its lease. It waits while the lock is held, no quorum answers or
 // nodes are in quarantine, until ctx ends or the time of [WithWait] is up. ctx bounds the call, not the lease,
@@ -39,18 +41,17 @@ func (l *Locker) Acquire(ctx context.Context, name string, opts ...LockOption) (
 	if err := r.applyOptions(ctx, opts); err != nil {
 		return nil, err
 	}
-	return r.dispatch(ctx)
+	return r.acquire(ctx)
 }
 
 // TryAcquire acquires the lock on name if it is free, and does not wait for a holder. Otherwise it is like
 // [Locker.Acquire]. Of several simultaneous callers exactly one acquires a free lock.
 func (l *Locker) TryAcquire(ctx context.Context, name string, opts ...LockOption) (*Lease, error) {
-	r := &request{l: l, name: name, opts: l.settings.lock, defaults: len(opts) == 0}
+	r := &request{l: l, name: name, opts: l.settings.lock, defaults: len(opts) == 0, noWait: true}
 	if err := r.applyOptions(ctx, opts); err != nil {
 		return nil, err
 	}
-	r.opts.wait = 0
-	return r.dispatch(ctx)
+	return r.acquire(ctx)
 }
 
 // runRound is the Redlock algorithm: one attempt, with a token of its own. It returns nil if the lease was won.
@@ -205,16 +206,11 @@ func (r *request) applyOptions(ctx context.Context, opts []LockOption) error {
 	if err := r.l.checkName(r.name); err != nil {
 		return err
 	}
-	if len(opts) > 0 {
-		for _, opt := range opts {
-			if opt == nil {
-				return &ConfigError{"option", "nil", "leave it out"}
-			}
-			opt.applyLock(&r.opts)
-		}
-		if err := r.opts.check(&r.l.settings); err != nil {
-			return err
-		}
+	if err := r.opts.apply(opts, &r.l.settings); err != nil {
+		return err
+	}
+	if r.noWait || r.opts.wait == 0 {
+		_ = r.l.fitOptions(callTry, &r.opts, &noOptions) // this column refuses nothing
 	}
 	r.outer = r.outerIn(ctx)
 	if err := r.sharedIn(); err != nil {
@@ -233,12 +229,17 @@ type request struct {
 	name     string
 	opts     lockSettings
 	defaults bool // opts are the Locker's own, except for the wait
+	noWait   bool // of TryAcquire
 
 	// The kind of call.
 	outer  *Lease        // the lease of this lock that the context carries; nil for none
 	names  []string      // of AcquireAll; nil for one lock
 	shared bool          // of AcquireShared
 	ticket *token.Ticket // of Redeem
+
+	// What admits a lease that was won (admit.go).
+	job   *marker.Job   // nil without a period or tick
+	crash *marker.Crash // nil without WithCrashPause
 
 	// The attempts so far.
 	attempts  int
@@ -248,7 +249,11 @@ type request struct {
 	last      *owner   // the last attempt of a fair call, or of a call that does not wait
 	dead      []string // tokens that stand on some nodes, and whose owners do not go on
 
-	// The wait.
+	waitState
+}
+
+// waitState is one wait of a request, until an attempt wins.
+type waitState struct {
 	waiter         *waiter          // the call's entry in the line of this process; nil if it stands in none
 	queued         *waiters.Queued  // a fair call's entry in the queue on the nodes
 	claimed        string           // the token of the claim that keeps new readers out; "" for none
@@ -258,17 +263,8 @@ type request struct {
 	until          time.Time        // the end of WithWait; zero for Forever
 }
 
-// dispatch applies the options that stand around the wait, each of which calls dispatch again, and tells the hooks.
-func (r *request) dispatch(ctx context.Context) (*Lease, error) {
-	if r.opts.period > 0 { // first: who is turned away asks no holder
-		return r.oncePer(ctx)
-	}
-	if r.opts.asking && r.opts.wait > 0 {
-		return r.whileAsking(ctx)
-	}
-	if r.opts.crashPause > 0 {
-		return r.afterPause(ctx)
-	}
+// acquire runs a call whose options are checked, and tells the hooks.
+func (r *request) acquire(ctx context.Context) (*Lease, error) {
 	l := r.l
 	l.waiting.Add(1)
 	defer l.waiting.Add(-1)
@@ -281,11 +277,11 @@ func (r *request) dispatch(ctx context.Context) (*Lease, error) {
 		}
 	}
 	if l.settings.hooks == nil {
-		return r.wait(ctx)
+		return r.loop(ctx)
 	}
 	started := l.tellAcquire(ctx, r.name)
 	start := clock.Quick(l.settings.clock).Mono
-	lease, err := r.wait(ctx)
+	lease, err := r.loop(ctx)
 	l.tellAcquired(started, AcquireEvent{
 		Name: r.name, Names: r.names, Shared: r.shared, Attempts: r.attempts, Waited: clock.Quick(l.settings.clock).Mono - start, Err: err,
 	})
@@ -347,7 +343,7 @@ func (l *Locker) prepareNodes(ctx context.Context) {
 func (r *request) newAttempt() *owner {
 	r.attempts++
 	o := r.l.newOwner(r.name, r.leaseSettings())
-	o.state.Shared = r.shared
+	o.state.Shared, o.unannounced = r.shared, r.hasSteps()
 	if r.opts.wait == 0 {
 		r.last, o.noWait = o, true
 	}

@@ -308,12 +308,16 @@ type NodeStatus struct {
 // do not answer are reported in the Status. To inspect a lock that is acquired with [WithBucket], make the Locker
 // with that option.
 func (l *Locker) Inspect(ctx context.Context, name string) (Status, error) {
+	return l.inspectIn(ctx, name, l.settings.lock.bucket)
+}
+
+func (l *Locker) inspectIn(ctx context.Context, name, bucket string) (Status, error) {
 	s := Status{Name: name}
 	if err := l.checkName(name); err != nil {
 		return s, err
 	}
 	key := l.settings.prefix + name
-	spot := l.nodes.Spot(name, l.settings.lock.bucket)
+	spot := l.nodes.Spot(name, bucket)
 	answers, err := l.nodes.Ask(ctx, nil, func(int) backend.Call {
 		return inspect.Call(key, spot)
 	})
@@ -403,8 +407,8 @@ func (l *Locker) statusOf(name string, answers []node.Answer, at []*node.Voter) 
 // Nodes that do not answer are skipped. If no quorum is left, the error is a *[QuorumError] with the pattern as
 // its Name.
 func (l *Locker) Held(ctx context.Context, pattern string) ([]Status, error) {
-	if len(pattern) > maxName || !printable(pattern) {
-		return nil, &ConfigError{"pattern", strconv.Quote(pattern[:min(len(pattern), 32)]), "must be at most " + strconv.Itoa(maxName) + " bytes of UTF-8 without control characters"}
+	if err := checkPattern(pattern); err != nil {
+		return nil, err
 	}
 	var held []Status
 	err := inspect.Names(ctx, l.nodes, pattern, func(name string, answers []node.Answer, at []*node.Voter) {
@@ -416,6 +420,14 @@ func (l *Locker) Held(ctx context.Context, pattern string) ([]Status, error) {
 		return nil, err
 	}
 	return held, nil
+}
+
+// checkPattern refuses a pattern that no name could fit.
+func checkPattern(pattern string) error {
+	if len(pattern) > maxName || !printable(pattern) {
+		return &ConfigError{"pattern", strconv.Quote(pattern[:min(len(pattern), 32)]), "must be at most " + strconv.Itoa(maxName) + " bytes of UTF-8 without control characters"}
+	}
+	return nil
 }
 
 // Break forcibly releases the lock on name, but only from the holder whose token is given. The holder's renewals

@@ -27,8 +27,8 @@ type Lease struct {
 	fence   Fence
 	gen     uint32          // the lease is this one's while it equals owner.state.gen
 	handle  *handle         // nil but for a nested lease
-	tenancy *marker.Tenancy // of WithCrashPause; nil without it
-	period  *marker.Period  // of WithOncePer; nil without it
+	job     *marker.Job     // the run of WithOncePer or WithTick; nil for none
+	rerun   bool            // of that run
 	end     time.Time       // Until, once the lease was handed on or the handle released; guarded by owner.mu
 	given   atomic.Bool     // by a Ticket
 	base    context.Context // values only
@@ -120,7 +120,8 @@ func (le *Lease) Extend(ctx context.Context, ttl time.Duration) error {
 }
 
 // Release releases the lock, and reports whether the lease had been lost. It uses the values of ctx but ignores
-// its cancellation, and takes at most the node timeout, plus the time to connect where a node has to.
+// its cancellation, and takes at most the node timeout, plus the time to connect where a node has to. The
+// lease of a job first records how its run ended, which takes one more round.
 //
 // If the next waiter in the same Locker asked for the same TTL, label, bucket, renewal and fencing, Release may
 // hand the lease over to that waiter without a request to the nodes, at most eight times in a row. A fair lease, a
@@ -133,8 +134,8 @@ func (le *Lease) Extend(ctx context.Context, ttl time.Duration) error {
 //     and another call retries them;
 //   - [ErrReleased] if the lease was already released.
 func (le *Lease) Release(ctx context.Context) error {
-	if t := le.tenancy; t != nil && !le.given.Load() {
-		_ = t.TakeBack(context.WithoutCancel(ctx), t.Mark) // a node that keeps it costs the next one a pause
+	if le.job != nil {
+		le.endRun(ctx)
 	}
 	err := le.owner.release(ctx, le)
 	le.cleanup.Stop()
@@ -241,14 +242,15 @@ func (le *Lease) do(ctx context.Context, fn func(ctx context.Context) error) err
 	finished := false
 	defer func() {
 		if !finished { // a panic or Goexit goes on its way
+			le.MarkFailed("panic")
 			_ = le.Release(ctx)
 		}
 	}()
 	fnErr := le.run(ctx, fn)
 	finished = true
 	lost := le.Err()
-	if fnErr == nil && lost == nil {
-		le.markDone(ctx)
+	if le.job != nil {
+		le.markOutcome(ctx, fnErr, lost)
 	}
 	if gone, ok := errors.AsType[*LostError](le.Release(ctx)); ok && lost == nil {
 		lost = gone

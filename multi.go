@@ -53,13 +53,12 @@ func (l *Locker) AcquireAll(ctx context.Context, names []string, opts ...LockOpt
 			return nil, err
 		}
 	}
-	if r.opts.fair && len(r.names) > 1 {
-		return nil, &ConfigError{"fair", "", "is for one name, and several have no queue; leave WithFair out, or lock the names one by one"}
-	}
 	if r.name = r.names[0]; len(r.names) == 1 {
 		r.names = nil
+	} else if err := l.fitOptions(callAll, &r.opts, &noOptions); err != nil {
+		return nil, err
 	}
-	return r.dispatch(ctx)
+	return r.acquire(ctx)
 }
 
 // apart refuses a name that does not lie in the first one's bucket, on some Cluster.
@@ -111,21 +110,13 @@ func claimFor(roundTrip time.Duration) time.Duration {
 // those of Acquire.
 func (l *Locker) AcquireShared(ctx context.Context, name string, opts ...LockOption) (*Lease, error) {
 	r := &request{l: l, name: name, opts: l.settings.lock, shared: true}
-	r.opts.fencing, r.opts.fair, r.opts.reentry, r.opts.label = false, false, false, ""
-	r.opts.jobOptions = jobOptions{}
 	if err := r.applyOptions(ctx, opts); err != nil {
 		return nil, err
 	}
-	switch {
-	case r.opts.fencing:
-		return nil, &ConfigError{"fencing", "", "is for those who write: readers have no order among each other; leave WithFencing out, or use Acquire"}
-	case r.opts.fair:
-		return nil, &ConfigError{"fair", "", "is for those who write: readers do not queue; leave WithFair out, or use Acquire"}
-	case r.opts.reentry:
-		return nil, &ConfigError{"reentry", "", "is not for AcquireShared; leave WithReentry out, and use the lease of the outer call (FromContext)"}
+	if err := l.fitOptions(callShared, &r.opts, &noOptions); err != nil {
+		return nil, err
 	}
-	r.opts.label = ""
-	return r.dispatch(ctx)
+	return r.acquire(ctx)
 }
 
 // DoShared runs fn while it holds the read lock on name. It acquires the lock as [Locker.AcquireShared] does, and

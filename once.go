@@ -7,277 +7,213 @@ import (
 	"strings"
 	"time"
 
-	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
-	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/marker"
 )
 
-// This file is the two options that hold a free name back because of its last holder: WithOncePer and
-// WithCrashPause. Both rest on package marker.
+// This file is the options that hold a free lock back because of its last holder, and their errors: a job's period or
+// tick, and the crash pause. admit.go applies them, and history.go has the records of the runs.
 
 // WithOncePer runs a job once per period, however many hosts start it. A caller that asks for the lock within
 // period after the last run began gets a *[DoneError] at once, even if that run has finished. The lock still
 // keeps two runs from overlapping, under its usual assumptions.
 //
-// The nodes measure the period, so the hosts' clocks do not matter. Use half the interval between two runs, such
-// as 12 hours for a daily job: the hosts may then start the job hours apart, and a late run does not use up the
-// next day's.
+// For a job that follows a calendar, [WithSchedule] and [WithTick] are better: a period counts from the last run, so
+// a run off schedule can cancel the next one. The nodes measure the period, so the hosts' clocks do not matter. Use
+// half the interval between two runs, such as 12 hours for a daily job. A shorter period than the last run's takes
+// effect at once, and [Locker.Reset] ends a period.
 //
 // Once per period is a weaker guarantee than mutual exclusion. A run counts from its start: if its host crashes
 // or its function fails, the job does not run again in that period, unless [WithRerun] is given or [Lease.Unmark]
-// is called. And the job runs twice if the nodes lose the run record, which takes the loss of at least a majority
-// of them between two checks (see docs/once.md).
+// is called. And the job runs twice if a majority of the nodes loses the run record (see docs/once.md).
 //
 // period is from 1 s to 366 days. The option is for a single lock that is acquired by [Locker.Acquire],
 // [Locker.TryAcquire] or [Locker.Do]. Calls without the option, such as a manual run, neither check the period
 // nor start one.
 func WithOncePer(period time.Duration) LockOption {
 	return lockOption(func(s *lockSettings) {
-		s.period = clock.CeilMillis(period)
+		s.period, s.given = clock.CeilMillis(period), s.given|optPeriod
 		if period < time.Second || period > marker.Longest {
 			s.err = errors.Join(s.err, &ConfigError{"period", period.String(), "must be from 1s to " + marker.Longest.String() + "; leave WithOncePer out for a lock alone"})
 		}
 	})
 }
 
-// WithRerun lets a job of [WithOncePer] run again in its period if it failed. Only a successful run counts: after
+// WithTick runs a job at most once for a tick of its schedule: the time at which the run was due, which all hosts
+// compute alike. A caller whose tick is at or below the last recorded one gets a *[DoneError], however late it comes.
+// A tick without a run is not made up once a later one has run. Ticks are compared in whole milliseconds.
+//
+// A tick that is more than 5 minutes ahead of the nodes' clocks, or more than 366 days behind, is a *[ConfigError]. The
+// guarantee and its limits are those of [WithOncePer]. If both options are given, both must admit the run.
+func WithTick(tick time.Time) LockOption {
+	return lockOption(func(s *lockSettings) {
+		s.tick, s.given = tick, s.given|optTick
+		if tick.UnixMilli() <= 0 {
+			s.err = errors.Join(s.err, &ConfigError{"tick", tick.Format(time.RFC3339), "must be after 1970; give WithTick the time at which the run was due"})
+		}
+	})
+}
+
+// Schedule is the times at which a job is due. The schedules of robfig/cron implement it.
+type Schedule interface {
+	// Next returns the first tick after t, and the zero Time if there is none.
+	Next(t time.Time) time.Time
+}
+
+// WithSchedule is [WithTick] for the tick that the call belongs to: the latest one at or before now plus a tolerance of
+// a minute, or of half the interval if that is less. It starts nothing; a timer or cron still does. Ticks that had no
+// run are counted in the next run's [RunRecord], and reported in the log. Together with WithTick, the schedule only
+// counts them.
+//
+// The ticks must not depend on when a program started, and all hosts must use the same time zone.
+func WithSchedule(schedule Schedule) LockOption {
+	return lockOption(func(s *lockSettings) {
+		s.schedule, s.given = schedule, s.given|optTick
+		if schedule == nil {
+			s.err = errors.Join(s.err, &ConfigError{"schedule", "nil", "give one, or leave WithSchedule out"})
+		}
+	})
+}
+
+// WithRerun lets a job run again in its period, or for its tick, if it failed. Only a successful run counts: after
 // a crash, a lost lock or an error, the next caller or waiter runs the job. So the job must tolerate running
 // twice, or after a partial run. [Locker.Do] treats a nil error as success; the holder of a [Lease] reports
 // success with [Lease.MarkDone].
 func WithRerun() LockOption {
-	return lockOption(func(s *lockSettings) { s.rerun = true })
+	return lockOption(func(s *lockSettings) { s.rerun, s.given = true, s.given|optRerun })
 }
 
-// ErrDone means that a job of [WithOncePer] has already run in this period. A program that schedules the job on
-// several hosts should treat it as success.
-var ErrDone = errors.New("redlock: done already in this period")
-
-// DoneError describes the run that has used up the period. It matches [ErrDone].
-type DoneError struct {
-	Name       string
-	Since      time.Time     // when that run began, by the clock of its host
-	Label      string        // the label of the holder that ran the job; see WithLabel
-	RetryAfter time.Duration // the rest of the period
-}
-
-func (e *DoneError) Error() string {
-	var b strings.Builder
-	fmt.Fprintf(&b, "redlock: %q was run already in this period", e.Name)
-	if !e.Since.IsZero() && !strings.Contains(e.Label, " since ") { // as that of redlock run says
-		fmt.Fprintf(&b, ", since %s", e.Since.UTC().Format(time.RFC3339))
-	}
-	if e.Label != "" {
-		fmt.Fprintf(&b, " by %s", e.Label)
-	}
-	fmt.Fprintf(&b, "; the next run may begin in %v", e.RetryAfter.Round(time.Second))
-	return b.String()
-}
-
-// Is reports whether target is [ErrDone].
-func (e *DoneError) Is(target error) bool { return target == ErrDone }
-
-// notOnce refuses WithOncePer where a lease is not of one name.
-func notOnce(what string) error {
-	return &ConfigError{"period", "", "is for one name by itself, and no " + what + " has one; leave WithOncePer out"}
-}
-
-// oncePer acquires a name that is given once in a period.
-func (r *request) oncePer(ctx context.Context) (*Lease, error) {
-	switch {
-	case r.names != nil:
-		return nil, notOnce("lease of several names")
-	case r.shared:
-		return nil, notOnce("reader")
-	case r.outer != nil:
-		return nil, notOnce("nested lease")
-	}
-	p := r.l.newPeriod(r.name, &r.opts)
-	until := r.opts.deadline()
-	for tries := 1; ; tries++ {
-		lease, err := r.unlessDone(ctx, p, until)
-		if err == nil {
-			var other *marker.Run
-			if other, err = p.Begin(ctx, lease.Err); other != nil {
-				err = r.doneBy(other)
-			} else if err == nil {
-				lease.period = p
-				return lease, nil
-			}
-			_ = lease.Release(ctx)
-		}
-		again := errors.Is(err, ErrNoQuorum) || errors.Is(err, ErrLost)
-		if lease == nil || !again || !until.IsZero() && !time.Now().Before(until) {
-			return nil, err
-		}
-		if err := r.l.nodes.Rest(ctx, max(r.opts.backoff(tries), time.Millisecond), err); err != nil {
-			return nil, err
-		}
-	}
-}
-
-// unlessDone waits for the name, but not for one that has its run.
-func (r *request) unlessDone(ctx context.Context, p *marker.Period, until time.Time) (*Lease, error) {
-	if other := p.Glance(ctx); other != nil {
-		return nil, r.doneBy(other)
-	}
-	one := *r
-	one.opts.period, one.opts.rerun = 0, false
-	if !until.IsZero() {
-		one.opts.wait = max(0, time.Until(until))
-	}
-	if one.opts.wait == 0 {
-		return one.dispatch(ctx)
-	}
-	waits, stop := context.WithCancelCause(ctx)
-	over := make(chan struct{})
-	go func() {
-		defer close(over)
-		if other := p.Await(waits); other != nil {
-			stop(r.doneBy(other))
-		}
-	}()
-	lease, err := one.dispatch(waits)
-	stop(nil)
-	<-over
-	if _, ended := errors.AsType[*diag.Ended](err); ended {
-		if done, ok := errors.AsType[*DoneError](context.Cause(waits)); ok {
-			return nil, done
-		}
-	}
-	return lease, err
-}
-
-// MarkDone records that a run with [WithRerun] succeeded, so that it counts. Call it before Release; [Locker.Do]
-// does so itself. MarkDone retries until a quorum has the record, while the lease is valid and for at most its
-// TTL. It uses only the values of ctx. An error means that the job may run again in this period. Without
-// WithRerun the run already counts, and MarkDone does nothing.
-func (le *Lease) MarkDone(ctx context.Context) error {
-	p := le.period
-	if p == nil || !p.Rerun {
-		return nil
-	}
-	ctx = context.WithoutCancel(ctx)
-	until := time.Now().Add(le.owner.opts.ttl)
-	for tries := 1; ; tries++ {
-		if err := le.Err(); err != nil {
-			return err
-		}
-		err := p.Count(ctx)
-		if err == nil || !errors.Is(err, ErrNoQuorum) || time.Now().After(until) {
-			return err
-		}
-		if err := le.owner.l.nodes.Rest(ctx, max(le.owner.opts.backoff(tries), time.Millisecond), err); err != nil {
-			return err
-		}
-	}
-}
-
-// markDone is MarkDone for Do, whose error is that of the work.
-func (le *Lease) markDone(ctx context.Context) {
-	if err := le.MarkDone(ctx); err != nil {
-		le.owner.l.log.Warn(le.owner.state.Name+" run", "redlock: a job is done, and too few nodes know, so it may be run again in this period", "name", le.owner.state.Name, "error", err)
-	}
-}
-
-// Unmark removes the run record of this lease, so that the next caller may run the job of [WithOncePer] in this
-// period. Call it before Release, if no work was done under the lease. It fails if the lease is over, or if a
-// node did not answer; that node may still turn other callers away.
-func (le *Lease) Unmark(ctx context.Context) error {
-	if le.period == nil {
-		return nil
-	}
-	if err := le.Err(); err != nil {
-		return err
-	}
-	return le.period.TakeBack(context.WithoutCancel(ctx), le.period.Mark)
-}
-
-// Run is the record of a run that [WithOncePer] counts.
-type Run struct {
-	Since time.Time     // when the run began, by the clock of its host
-	Label string        // the label of the holder that ran the job; see [WithLabel]
-	Left  time.Duration // the rest of the period, after which the next run may begin
-}
-
-// LastRun returns the run that has used up the current period of a job of [WithOncePer], or nil if there is none.
-// The error matches [ErrNoQuorum] if too few nodes answered to tell.
-func (l *Locker) LastRun(ctx context.Context, name string) (*Run, error) {
-	if err := l.checkName(name); err != nil {
-		return nil, err
-	}
-	run, err := marker.LastRun(ctx, l.nodes, name, l.settings.lock.bucket)
-	return (*Run)(run), err
-}
-
-func (l *Locker) newPeriod(name string, opts *lockSettings) *marker.Period {
-	return &marker.Period{Note: marker.New(l.nodes, backend.RunPrefix, name, opts.bucket), Mark: l.token() + " " + opts.label, Length: opts.period, Rerun: opts.rerun}
-}
-
-// doneBy is the error for a run that stands in the way.
-func (r *request) doneBy(run *marker.Run) *DoneError {
-	return &DoneError{Name: r.name, Since: run.Since, Label: run.Label, RetryAfter: run.Left}
-}
-
-// WithCrashPause keeps the lock unavailable for d after a holder that did not release it: one that crashed, was
-// cut off, or closed its Locker. Use it for resources that cannot check a fencing token, where requests of the
+// WithCrashPause keeps the lock unavailable for d after a holder that did not release it in time: one that crashed,
+// lost its lease, or closed its Locker. Use it for resources that cannot check a fencing token, where requests of the
 // old holder may still be in flight. The pause begins when the next caller asks for the lock, however long after
-// the crash. No pause follows a Release, unless a node missed the Release and comes back with its data.
+// the crash, and [Locker.Reset] ends it. No pause follows a Release that returns nil, unless a node missed the
+// Release and comes back with its data; that costs one pause.
 //
 // All callers of [Locker.Acquire], [Locker.TryAcquire] and [Locker.Do] on the lock must pass the same d; a caller
 // without the option does not pause. Acquire waits for the end of the pause, and TryAcquire finds the lock held.
 // The pause depends on a crash marker on the nodes, as [WithOncePer] does on its run record, so there is no pause
-// if a majority of the nodes loses its data at once. No pause follows a nested lease ([WithReentry]) that
-// outlives the outer one.
+// if a majority of the nodes loses its data.
 //
-// The option costs two round trips for an acquire and one for a release. d is from 1 ms to 24 h.
+// The option costs one more round trip for an acquire. d is from 1 ms to 24 h.
 func WithCrashPause(d time.Duration) LockOption {
 	return lockOption(func(s *lockSettings) {
-		s.crashPause = clock.CeilMillis(d)
+		s.crashPause, s.given = clock.CeilMillis(d), s.given|optCrashPause
 		if d <= 0 || d > 24*time.Hour {
 			s.err = errors.Join(s.err, &ConfigError{"crash pause", d.String(), "must be above zero and at most 24h; leave WithCrashPause out for none"})
 		}
 	})
 }
 
-// afterPause acquires a name whose last holder may have crashed.
-func (r *request) afterPause(ctx context.Context) (*Lease, error) {
-	if r.names != nil || r.shared {
-		return nil, &ConfigError{"crash pause", "", "is for one name that is held alone; leave WithCrashPause out"}
+var (
+	// ErrDone means that a job has already run in this period, or for this tick. A program that schedules the job on
+	// several hosts should treat it as success, unless the error also matches [ErrRunFailed].
+	ErrDone = errors.New("redlock: done already in this period")
+	// ErrRunFailed is matched, beside ErrDone, if that run failed or was lost.
+	ErrRunFailed = errors.New("redlock: the run that counts did not succeed")
+)
+
+// DoneError describes the run that has used up the period or the tick. It matches [ErrDone].
+type DoneError struct {
+	Name       string
+	Since      time.Time     // when that run began, by the clock of its host
+	Label      string        // the label of the holder that ran the job; see WithLabel
+	RetryAfter time.Duration // the rest of the period; 0 for a tick
+	Tick       time.Time     // the tick of that run, which is the caller's or a later one; zero for a period
+	Outcome    Outcome
+	Reason     string // of [Lease.MarkFailed]
+	// OffSchedule says that a period probably drops a run that was due: the last run began more than half the period
+	// ago, or too soon after the run before it.
+	OffSchedule bool
+}
+
+func (e *DoneError) Error() string {
+	var b strings.Builder
+	if e.Tick.IsZero() {
+		fmt.Fprintf(&b, "redlock: %q was run already in this period", e.Name)
+	} else {
+		fmt.Fprintf(&b, "redlock: %q was run already for the tick of %s", e.Name, e.Tick.UTC().Format(time.RFC3339))
 	}
-	one := *r
-	one.opts.crashPause = 0
-	if r.outer != nil {
-		return one.dispatch(ctx) // under a lease that has its note
+	if !e.Since.IsZero() && !strings.Contains(e.Label, " since ") { // as that of redlock run says
+		fmt.Fprintf(&b, ", since %s", e.Since.UTC().Format(time.RFC3339))
 	}
-	until := r.opts.deadline()
-	t := &marker.Tenancy{Note: marker.New(r.l.nodes, backend.TenantPrefix, r.name, r.opts.bucket), Mark: r.l.token()}
-	for tries := 1; ; tries++ {
-		try := one
-		if !until.IsZero() {
-			try.opts.wait = max(0, time.Until(until))
-		}
-		lease, err := try.dispatch(ctx)
-		if err != nil {
-			return nil, err
-		}
-		left, err := t.Enter(ctx, r.opts.crashPause)
-		if err == nil && left == 0 {
-			lease.tenancy = t
-			return lease, nil
-		}
-		_ = lease.Release(ctx)
-		if err == nil {
-			err = r.l.taken(r.name, left)
-		} else if !errors.Is(err, ErrNoQuorum) {
-			return nil, err
-		}
-		left = max(left, r.opts.backoff(tries), time.Millisecond)
-		if !until.IsZero() && time.Until(until) < left {
-			return nil, err
-		}
-		if err := r.l.nodes.Rest(ctx, left, err); err != nil {
-			return nil, err
-		}
+	if e.Label != "" {
+		fmt.Fprintf(&b, " by %s", e.Label)
+	}
+	switch {
+	case e.Outcome == RunLost:
+		b.WriteString("; that run did not finish: its host crashed or lost the lock")
+	case e.Outcome == RunFailed && e.Reason != "":
+		fmt.Fprintf(&b, "; that run failed (%s)", e.Reason)
+	case e.Outcome == RunFailed:
+		b.WriteString("; that run failed")
+	}
+	if e.Tick.IsZero() {
+		fmt.Fprintf(&b, "; the next run may begin in %v", e.RetryAfter.Round(time.Second))
+	}
+	if e.Outcome.IsFailure() {
+		b.WriteString("; WithRerun (--rerun) repeats such runs")
+	}
+	if e.OffSchedule {
+		b.WriteString("; if a run was due now, it is dropped: give the job its schedule (WithSchedule, --schedule), or a period of half the time between two runs")
+	}
+	return b.String()
+}
+
+// Is reports whether target is [ErrDone], or [ErrRunFailed] for a run that failed or was lost.
+func (e *DoneError) Is(target error) bool {
+	return target == ErrDone || target == ErrRunFailed && e.Outcome.IsFailure()
+}
+
+// doneBy returns the error for a run that stands in the way.
+func (r *request) doneBy(refusal *marker.Refusal) *DoneError {
+	run := recordOf(&refusal.Run)
+	e := &DoneError{Name: r.name, Since: run.Start, Label: run.Label, RetryAfter: refusal.Left, Outcome: run.Outcome, Reason: run.Reason, OffSchedule: refusal.OffSchedule}
+	if refusal.ByTick {
+		e.Tick = run.Tick
+	}
+	return e
+}
+
+// OverdueError reports that a job did not run because somebody has held its lock since before this period or tick,
+// such as an earlier run that hangs. It wraps the *[QuorumError], and so matches [ErrHeld].
+type OverdueError struct {
+	Name  string
+	Since time.Time // when the holder began, by the clock of its host
+	Label string    // of the holder, if that is a recorded run
+
+	verdict error
+}
+
+func (e *OverdueError) Error() string {
+	by := ""
+	if e.Label != "" {
+		by = " by " + e.Label
+	}
+	return fmt.Sprintf("redlock: %q is held since %s%s, and no run began in this period or for this tick; see whether the holder hangs, and bound the runs (WithMaxHold, --max-hold)",
+		e.Name, e.Since.UTC().Format(time.RFC3339), by)
+}
+
+// Unwrap returns the error of the last attempt.
+func (e *OverdueError) Unwrap() error { return e.verdict }
+
+// explainOverdue returns the error of a call that did not get the lock: an *OverdueError where that applies, else err.
+func (r *request) explainOverdue(ctx context.Context, err error) error {
+	if r.job == nil || !errors.Is(err, ErrHeld) || errors.Is(err, context.Canceled) {
+		return err
+	}
+	if holder := r.job.FindOverdue(ctx); holder != nil {
+		return &OverdueError{Name: r.name, Since: holder.Since, Label: holder.Label, verdict: err}
+	}
+	return err
+}
+
+// reportMissed warns of the ticks that had no run before the one that was just admitted.
+func (r *request) reportMissed() {
+	if r.job == nil {
+		return
+	}
+	if run := r.job.Record(); run.Missed > 0 {
+		r.l.log.Warn(r.name+" missed", "redlock: ticks of a job were missed, and are not made up", "name", r.name, "missed", run.Missed,
+			"after", time.UnixMilli(run.Previous).UTC().Format(time.RFC3339), "before", time.UnixMilli(run.Tick).UTC().Format(time.RFC3339))
 	}
 }

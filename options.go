@@ -25,7 +25,8 @@ const (
 // calls.
 type Option interface{ applyLocker(*settings) }
 
-// LockOption configures one call. Passed to [New], it sets the default for all calls.
+// LockOption configures one call. Passed to [New], it sets the default for all calls. A call that cannot keep an
+// option's promise returns a *[ConfigError]; docs/options.md has the table of calls and options.
 type LockOption interface {
 	Option
 	applyLock(*lockSettings)
@@ -56,15 +57,15 @@ type settings struct {
 	lock        lockSettings
 }
 
-// lockSettings are a call's. A new option joins one of the groups, which says where it applies.
+// lockSettings are a call's. A new option joins one of the groups, and gets a row in optionTable.
 type lockSettings struct {
 	leaseOptions
 	holdOptions
 	waitOptions
 	jobOptions
-	backoff  Backoff // between the attempts of any step that is repeated
-	ttlGiven bool
-	err      error // a bad argument, reported by the call
+	backoff Backoff   // between the attempts of any step that is repeated
+	given   optionSet // the options of the call itself, and not of the Locker
+	err     error     // a bad argument, reported by the call
 }
 
 // leaseOptions say what is asked of the nodes. A lease is handed over only to a waiter whose are equal.
@@ -74,6 +75,8 @@ type leaseOptions struct {
 	bucket  string // "" for the lock's own
 	renew   bool
 	fencing bool
+
+	crashPause time.Duration // 0 for none
 }
 
 // holdOptions are each holder's own, also after a hand-over.
@@ -82,7 +85,7 @@ type holdOptions struct {
 	minHold time.Duration
 }
 
-// waitOptions say how a call gets past a holder. Redeem clears them.
+// waitOptions say how a call gets past a holder.
 type waitOptions struct {
 	wait    time.Duration
 	fair    bool
@@ -90,13 +93,16 @@ type waitOptions struct {
 	reentry bool
 }
 
-// jobOptions hold a free lock back because of its last holder. Redeem clears them, and AcquireShared takes none
-// from the Locker.
+// jobOptions say how often a job may run.
 type jobOptions struct {
-	period     time.Duration // of WithOncePer; 0 for none
-	crashPause time.Duration
-	rerun      bool
+	period   time.Duration // of WithOncePer; 0 for none
+	tick     time.Time     // zero for none
+	schedule Schedule      // nil for none
+	rerun    bool
 }
+
+// isJob reports whether runs are recorded.
+func (o *jobOptions) isJob() bool { return o.period > 0 || !o.tick.IsZero() || o.schedule != nil }
 
 // WithMaxTTL sets the longest TTL that a call may ask for. The default is 10 s. The max TTL is part of the seal,
 // so all clients of a deployment must use the same value. The quarantine lasts max TTL plus 1 % and 2 s.
@@ -165,31 +171,31 @@ func WithListVersion(version int) Option {
 // holder crashes, not how long the lock may be held. It is from 10 ms to the max TTL ([WithMaxTTL]), and is
 // rounded up to whole milliseconds. The default is 10 s, or the max TTL if that is less.
 func WithTTL(d time.Duration) LockOption {
-	return lockOption(func(s *lockSettings) { s.ttl, s.ttlGiven = d, true })
+	return lockOption(func(s *lockSettings) { s.ttl, s.given = d, s.given|optTTL })
 }
 
 // WithWait bounds how long Acquire waits. With 0, Acquire does not wait for a holder, like TryAcquire. The
 // default is [Forever]: until the context ends.
 func WithWait(d time.Duration) LockOption {
-	return lockOption(func(s *lockSettings) { s.wait = d })
+	return lockOption(func(s *lockSettings) { s.wait, s.given = d, s.given|optWait })
 }
 
 // WithBackoff sets the delay between a waiter's attempts where no wake-up can come: after an attempt without a
 // quorum, after a split vote, and while the Locker cannot subscribe to any node. A caller that waits for a holder
 // is woken by the release instead, and polls once a second. The default is [FullJitter] from 10 ms to 500 ms.
 func WithBackoff(b Backoff) LockOption {
-	return lockOption(func(s *lockSettings) { s.backoff = b })
+	return lockOption(func(s *lockSettings) { s.backoff, s.given = b, s.given|optBackoff })
 }
 
 // WithRenewal renews the lease automatically, every third of its TTL, until it is released or lost, its max hold
 // is up or the Locker is closed. It is the default.
 func WithRenewal() LockOption {
-	return lockOption(func(s *lockSettings) { s.renew = true })
+	return lockOption(func(s *lockSettings) { s.renew, s.given = true, s.given|optRenewal })
 }
 
 // WithoutRenewal turns automatic renewal off: the lease expires with its TTL unless [Lease.Extend] is called.
 func WithoutRenewal() LockOption {
-	return lockOption(func(s *lockSettings) { s.renew = false })
+	return lockOption(func(s *lockSettings) { s.renew, s.given = false, s.given|optRenewal })
 }
 
 // WithFencing gives every lease a fencing token ([Lease.Fence]): a number that rises with every grant, for the
@@ -201,14 +207,14 @@ func WithoutRenewal() LockOption {
 // The tokens rise as long as the nodes keep the counters, or their clocks are wrong by less than half of
 // (quarantine − 1 s).
 func WithFencing() LockOption {
-	return lockOption(func(s *lockSettings) { s.fencing = true })
+	return lockOption(func(s *lockSettings) { s.fencing, s.given = true, s.given|optFencing })
 }
 
 // WithMaxHold cancels the lease's Context ([LostMaxHold]) and stops its renewal after d. The holder may still be
 // working, so the key is left to expire unless the holder releases it. By default there is no limit.
 func WithMaxHold(d time.Duration) LockOption {
 	return lockOption(func(s *lockSettings) {
-		s.maxHold = d
+		s.maxHold, s.given = d, s.given|optMaxHold
 		if d <= 0 {
 			s.err = errors.Join(s.err, &ConfigError{"max hold", d.String(), "must be above zero; leave the option out for no limit"})
 		}
@@ -218,13 +224,13 @@ func WithMaxHold(d time.Duration) LockOption {
 // WithMinHold keeps the lock held until d after the acquire, even if it is released earlier, so that a short job
 // does not run twice on hosts whose clocks differ. d is at most the TTL. The default is 0.
 func WithMinHold(d time.Duration) LockOption {
-	return lockOption(func(s *lockSettings) { s.minHold = d })
+	return lockOption(func(s *lockSettings) { s.minHold, s.given = d, s.given|optMinHold })
 }
 
 // WithLabel sets a text that [Locker.Inspect] shows for the holder, such as a host, a process or a job. The label
 // has at most 512 bytes. It is not secret, and does not decide who acquires the lock.
 func WithLabel(label string) LockOption {
-	return lockOption(func(s *lockSettings) { s.label = label })
+	return lockOption(func(s *lockSettings) { s.label, s.given = label, s.given|optLabel })
 }
 
 // defaults are the settings before any option.
@@ -250,9 +256,10 @@ func (s *settings) complete() error {
 	if s.maxTTL < seal.LeastTTL || s.maxTTL > clock.Longest {
 		bad("max TTL", s.maxTTL.String(), "must be from "+seal.LeastTTL.String()+" to "+clock.Longest.String())
 	}
-	if !s.lock.ttlGiven {
+	if s.lock.given&optTTL == 0 {
 		s.lock.ttl = min(s.lock.ttl, s.maxTTL)
 	}
+	s.lock.given = 0
 	if s.list < 0 || s.list > 1_000_000 {
 		bad("list version", strconv.Itoa(s.list), "must be from 0 to 1000000; each Reconfigure takes the next one")
 	}
@@ -278,6 +285,20 @@ func (s *settings) complete() error {
 	return errors.Join(errs...)
 }
 
+// apply applies the options of a call, and checks the result.
+func (opts *lockSettings) apply(given []LockOption, s *settings) error {
+	if len(given) == 0 {
+		return nil
+	}
+	for _, opt := range given {
+		if opt == nil {
+			return &ConfigError{"option", "nil", "leave it out"}
+		}
+		opt.applyLock(opts)
+	}
+	return opts.check(s)
+}
+
 // check rounds and validates a call's settings, so that no TTL rounds to nothing (hazard H26).
 func (opts *lockSettings) check(s *settings) error {
 	opts.ttl = clock.CeilMillis(opts.ttl)
@@ -298,8 +319,8 @@ func (opts *lockSettings) check(s *settings) error {
 		return &ConfigError{"backoff", "nil", "give a function, FullJitter with both times above zero, or leave the option out"}
 	case opts.minHold < 0 || opts.minHold > opts.ttl:
 		return &ConfigError{"min hold", opts.minHold.String(), "must be from 0 to the TTL, " + opts.ttl.String()}
-	case opts.rerun && opts.period == 0:
-		return &ConfigError{"rerun", "", "is about the runs of a period; give WithOncePer, too"}
+	case opts.rerun && !opts.isJob():
+		return &ConfigError{"rerun", "", "is about the runs of a job; give WithOncePer, WithTick or WithSchedule, too"}
 	case len(opts.bucket) > maxName || !printable(opts.bucket):
 		return &ConfigError{"bucket", "", fmt.Sprintf("must be at most %d bytes of UTF-8 without control characters", maxName)}
 	case len(opts.label) > 512 || !printable(opts.label):
@@ -355,7 +376,7 @@ func FullJitter(first, most time.Duration) Backoff {
 // the queue, and acquire the lock only if the queue is empty. AcquireAll has no queue: WithFair with several
 // names is a *[ConfigError]. By default there is no queue.
 func WithFair() LockOption {
-	return lockOption(func(s *lockSettings) { s.fair = true })
+	return lockOption(func(s *lockSettings) { s.fair, s.given = true, s.given|optFair })
 }
 
 // maxPlaces is how many may queue for a name.
@@ -366,13 +387,13 @@ const maxPlaces = 10_000
 // lease if it derives from [Lease.Context] or from the context that [Locker.Do] passes to its function.
 //
 // A nested lease costs no round trip. It has the token, TTL, renewal, label and validity of the outer lease,
-// whatever the options of the nested call. The call returns a *[ConfigError] if it asks for a [WithMinHold] or
-// [WithMaxHold] other than the outer lease's, or for [WithFencing] when the outer lease has no fencing token.
+// and a nested call that asks for others gets a warning in the log. The call returns a *[ConfigError] if it asks for a
+// [WithMinHold], [WithMaxHold], [WithCrashPause] or [WithFencing] that the outer lease does not have.
 // Extend lengthens the validity of both leases, and a loss ends both. Release each of them, in any order: a
 // Release ends its own Lease and Context, and the last one frees the lock. Hooks report one lease, however many
 // are nested in it. Reentry is off by default.
 func WithReentry() LockOption {
-	return lockOption(func(s *lockSettings) { s.reentry = true })
+	return lockOption(func(s *lockSettings) { s.reentry, s.given = true, s.given|optReentry })
 }
 
 // WithBucket keeps locks together on a Redis Cluster, so that [Locker.AcquireAll] can hold them as one lease. The
@@ -384,5 +405,5 @@ func WithReentry() LockOption {
 // to give the option there. s is at most 512 bytes of UTF-8 without control characters. Locks with the same s
 // share one master per vote, which carries their load. The default is "", the bucket of the name.
 func WithBucket(s string) LockOption {
-	return lockOption(func(opts *lockSettings) { opts.bucket = s })
+	return lockOption(func(opts *lockSettings) { opts.bucket, opts.given = s, opts.given|optBucket })
 }

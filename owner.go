@@ -46,6 +46,8 @@ type owner struct {
 	wokeNobody    bool // the release woke nobody, as the designated node said
 	noWait        bool // its caller waits for nobody
 	asked         bool // somebody asked its holder for the name
+	marked        bool // the token has a crash marker on the nodes
+	unannounced   bool // no caller was given the lease yet, so the hooks hear nothing of its end
 
 	splitVote *splitVote // nil unless the vote was split
 
@@ -249,6 +251,7 @@ func (o *owner) abandon() {
 type effects struct {
 	lost    *LostError    // why the lease ended by itself; nil if it did not
 	held    time.Duration // how long the lost lease was held
+	silent  bool          // the hooks do not know the lost lease
 	free    bool          // its keys are to be deleted now
 	over    bool          // the next waiter of this process may go on
 	renewed *RenewEvent   // an extend round that was decided
@@ -262,7 +265,7 @@ func (o *owner) apply(n *effects) {
 	if n.free || n.over {
 		o.l.lines.Ended(&o.inLine, false)
 	}
-	if n.lost != nil {
+	if n.lost != nil && !n.silent {
 		o.l.tellLost(LostEvent{Names: n.lost.Names, Err: n.lost, Held: n.held})
 	}
 	if n.renewed != nil {
@@ -290,7 +293,7 @@ func (o *owner) end(reason LostReason) (n effects) {
 	now := clock.Quick(o.l.settings.clock)
 	o.lost = o.lostError(reason, "extend")
 	s.End(ending(reason))
-	n.lost, n.held = o.lost, now.Mono-s.HeldSince.Mono
+	n.lost, n.held, n.silent = o.lost, now.Mono-s.HeldSince.Mono, o.unannounced
 	o.cancelAll(n.lost)
 	o.wakeExtenders()
 	if s.Lasting.Load() {
@@ -418,39 +421,26 @@ func (r *request) outerIn(ctx context.Context) *Lease {
 // nest makes a nested lease of the one that the context carries. Nil: that one
 // ended in this moment, and the call is like any other.
 func (r *request) nest(ctx context.Context) (*Lease, error) {
-	outer := r.outer
+	outer, opts := r.outer, r.opts
 	o := outer.owner
+	o.mu.Lock()
+	origin := lockSettings{leaseOptions: o.opts.leaseOptions, holdOptions: holdOptions{o.maxHold, o.state.MinHold}}
+	o.mu.Unlock()
+	misfit := r.l.fitOptions(callNested, &opts, &origin) // it may log, so under no mutex
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	now := clock.Read(r.l.settings.clock).Instant
 	if outer.gen != o.state.Generation || outer.gone() || !o.state.IsAlive(now) {
 		return nil, nil //nolint:nilnil // neither a lease nor an error: go on
 	}
-	if r.opts.fencing && outer.fence == 0 {
-		return nil, &ConfigError{"fencing", "", "was asked for, and the outer lease was acquired without: a nested lease has the outer one's number; " +
-			"give WithFencing to the outer call"}
-	}
-	own := &r.l.settings.lock
-	if err := differs("max hold", r.opts.maxHold, own.maxHold, o.maxHold); err != nil {
-		return nil, err
-	}
-	if err := differs("min hold", r.opts.minHold, own.minHold, o.state.MinHold); err != nil {
-		return nil, err
+	if misfit != nil {
+		return nil, misfit
 	}
 	g := &handle{owner: o}
 	o.handles.nested = append(o.handles.nested, g)
 	le := &Lease{owner: o, gen: o.state.Generation, base: ctx, handle: g, fence: outer.fence}
 	le.cleanup = runtime.AddCleanup(le, (*handle).abandon, g)
 	return le, nil
-}
-
-// differs refuses what a nested call asks for and the outer lease does not have.
-func differs(what string, asked, usual, outer time.Duration) error {
-	if asked == usual || asked == outer {
-		return nil
-	}
-	return &ConfigError{what, asked.String(), "is not the outer lease's, " + outer.String() +
-		", and a nested lease changes nothing of it; leave the option out, or give it to the outer call"}
 }
 
 // gone says whether this handle was released while others were left. The mutex

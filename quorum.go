@@ -95,7 +95,8 @@ type QuorumError struct {
 	// nil if there is none.
 	Nodes *multierror.Error
 
-	late bool // a majority was won, after the validity had ended
+	late   bool // a majority was won, after the validity had ended
+	paused bool // nobody holds the lock, but a crash pause is in force
 }
 
 // held tells ErrHeld from ErrNoQuorum: no error is both (promise P1).
@@ -104,6 +105,9 @@ func (e *QuorumError) held() bool { return !e.late && e.Granted+e.Held >= e.Need
 func (e *QuorumError) Error() string {
 	var b strings.Builder
 	switch {
+	case e.paused:
+		return fmt.Sprintf("redlock: %q is held back by a crash pause, since its last holder did not release it; try again in %v, or end the pause (Reset, redlock reset)",
+			e.Name, e.RetryAfter.Round(time.Millisecond))
 	case e.held():
 		fmt.Fprintf(&b, "redlock: %q is held by another", e.Name)
 	case e.Name == "": // it is about the nodes

@@ -109,7 +109,8 @@ type Locker struct {
 	timers        sync.Pool // of *time.Timer
 	signals       sync.Pool // of chan struct{}
 
-	closing sync.Once
+	admissions admissions
+	closing    sync.Once
 }
 
 // New returns a Locker over the given nodes. A lock needs a quorum (a majority) of them. One node is enough;
@@ -151,6 +152,7 @@ func (l *Locker) Close() error {
 			o.mu.Unlock()
 			o.apply(&n)
 		}
+		l.admissions.await()
 		l.nodes.AwaitSeals(context.Background())
 		l.nodes.Unfollow()
 		l.subscriptions.Close()

@@ -17,11 +17,12 @@ import (
 type releasePlan struct {
 	step    releaseStep
 	err     error         // the result
-	event   *ReleaseEvent // …of which the hooks are told
+	tells   bool          // the hooks are told of err
 	effects               // of a lease whose time was up
 	freed   chan struct{} // closed when another Release is over
 	heir    *waiter       // who has the lease now
 	seq     uint32        // the number of the deletes
+	unknown bool          // the hooks do not know the lease
 	held    time.Duration // how long somebody had it…
 	left    time.Duration // …and its validity then
 }
@@ -41,7 +42,9 @@ func (o *owner) release(ctx context.Context, le *Lease) error {
 	for {
 		now := clock.Read(o.l.settings.clock)
 		o.mu.Lock()
+		unknown := o.unannounced
 		p := o.beginRelease(le, now)
+		p.unknown = unknown
 		o.mu.Unlock()
 		switch p.step {
 		case stepAgain:
@@ -50,16 +53,23 @@ func (o *owner) release(ctx context.Context, le *Lease) error {
 			<-p.freed // bounded by the node timeout of whoever works
 		case stepHanded:
 			o.handed(p.heir)
-			o.l.tellReleased(ctx, ReleaseEvent{Names: o.state.Names(), Held: p.held, Left: p.left})
+			o.tellReleased(ctx, &p, nil)
 			return nil
 		case stepDelete:
 			return o.free(ctx, &p, now)
 		case stepNone:
-			if p.event != nil {
-				o.l.tellReleased(ctx, *p.event)
+			if p.tells {
+				o.tellReleased(ctx, &p, p.err)
 			}
 			return p.err
 		}
+	}
+}
+
+// tellReleased tells the hooks of a Release, if they know its lease.
+func (o *owner) tellReleased(ctx context.Context, p *releasePlan, err error) {
+	if !p.unknown && o.l.settings.hooks != nil {
+		o.l.tellReleased(ctx, ReleaseEvent{Names: o.state.Names(), Held: p.held, Left: p.left, Err: err})
 	}
 }
 
@@ -87,10 +97,7 @@ func (o *owner) beginRelease(le *Lease, now clock.Moment) (p releasePlan) {
 		return releasePlan{step: stepAgain, effects: o.end(o.expiry())} // whatever its timer says
 	case s.Phase == protocol.Lost:
 		p.err = o.lost
-		if !o.told { // the first is told to the hooks: it is how a holder that overran is noticed
-			o.told = true
-			p.event = &ReleaseEvent{Names: o.lost.Names, Held: p.held, Left: p.left, Err: o.lost}
-		}
+		p.tells, o.told = !o.told, true // the first is told to the hooks: it is how a holder that overran is noticed
 		return p
 	case s.Phase == protocol.Released:
 		return releasePlan{err: ErrReleased}
@@ -118,6 +125,7 @@ func (o *owner) beginFree(p *releasePlan) {
 	s := &o.state
 	if s.Phase != protocol.ReleaseOwed {
 		o.left = p.left
+		o.endInOrder()
 		if s.MinHold > 0 {
 			s.KeptTo = s.HeldSince.Mono + s.MinHold
 		}
@@ -146,7 +154,7 @@ func (o *owner) free(ctx context.Context, p *releasePlan, now clock.Moment) erro
 	_ = o.await(context.Background()) // it ignores the cancellation of ctx: hazard H32
 	err := o.freedResult(p.left)
 	o.l.lines.Ended(&o.inLine, o.standsBack())
-	o.l.tellReleased(ctx, ReleaseEvent{Names: s.Names(), Held: p.held, Left: p.left, Err: err})
+	o.tellReleased(ctx, p, err)
 	return err
 }
 
@@ -205,7 +213,7 @@ func (o *owner) handOver(now clock.Moment) *waiter {
 		return nil
 	}
 	o.cancelAll(ErrReleased) // before the next one has it
-	o.cancel, o.handles = nil, handles{}
+	o.cancel, o.handles, o.unannounced = nil, handles{}, false
 	o.state.HandOver(now, t.Wants.minHold)
 	o.wanted = nil // who listens now has another channel
 	o.maxHold = t.Wants.maxHold
@@ -261,6 +269,7 @@ func (l *Locker) decline(o *owner) {
 	}
 	var seq uint32
 	if heir == nil {
+		o.endInOrder()
 		seq = s.BeginRelease()
 		s.Phase = protocol.Released
 		o.wakeExtenders()

@@ -69,7 +69,7 @@ func (s *Semaphore) TryAcquire(ctx context.Context, opts ...LockOption) (*Lease,
 	if err != nil {
 		return nil, err
 	}
-	c.opts.wait = 0
+	_ = s.l.fitOptions(callTry, &c.opts, &noOptions) // this column refuses nothing
 	return c.acquire(ctx)
 }
 
@@ -95,22 +95,19 @@ func (s *Semaphore) call(opts []LockOption) (*permitCall, error) {
 		return nil, s.err
 	}
 	c := &permitCall{s: s, opts: s.l.settings.lock}
-	for _, opt := range opts {
-		if opt == nil {
-			return nil, &ConfigError{"option", "nil", "leave it out"}
-		}
-		opt.applyLock(&c.opts)
+	if err := c.opts.apply(opts, &s.l.settings); err != nil {
+		return nil, err
 	}
-	if c.opts.period > 0 {
-		return nil, notOnce("semaphore")
+	if c.opts.wait == 0 {
+		_ = s.l.fitOptions(callTry, &c.opts, &noOptions) // this column refuses nothing
 	}
-	return c, c.opts.check(&s.l.settings)
+	return c, s.l.fitOptions(callPermit, &c.opts, &noOptions)
 }
 
 // acquire sweeps over the permits, and waits for some of them between sweeps.
 func (c *permitCall) acquire(ctx context.Context) (*Lease, error) {
 	if r := c.carried(ctx); r != nil {
-		return r.dispatch(ctx)
+		return r.acquire(ctx)
 	}
 	if c.opts.wait == 0 {
 		return c.sweep(ctx)
@@ -191,7 +188,7 @@ func (c *permitCall) sweep(ctx context.Context) (*Lease, error) {
 		if r.outerIn(ctx) != nil {
 			continue
 		}
-		lease, err := r.dispatch(ctx)
+		lease, err := r.acquire(ctx)
 		if err == nil || final(err) {
 			return lease, err
 		}
@@ -256,6 +253,7 @@ func (c *permitCall) rest(ctx context.Context) *Lease {
 		if watched == permitsWatched || r.outerIn(ctx) != nil {
 			continue
 		}
+		r.opts.asking = r.opts.asking && watched == 0 // one permit is wanted, so one holder is asked
 		watched++
 		go func() {
 			var got permitGot
@@ -263,7 +261,7 @@ func (c *permitCall) rest(ctx context.Context) *Lease {
 				got.panic = recover()
 				won <- got
 			}()
-			got.lease, _ = r.dispatch(ctx) // an error that waiting does not mend is met again by the sweep
+			got.lease, _ = r.acquire(ctx) // an error that waiting does not mend is met again by the sweep
 		}()
 	}
 	var first permitGot

@@ -217,6 +217,24 @@ func (s *Sharded) LastRun(ctx context.Context, name string) (*Run, error) {
 	return l.LastRun(ctx, name)
 }
 
+// Job returns the last runs of the job on name in its group, as [Locker.Job] does.
+func (s *Sharded) Job(ctx context.Context, name string) (JobStatus, error) {
+	l, err := s.Group(name)
+	if err != nil {
+		return JobStatus{}, err
+	}
+	return l.Job(ctx, name)
+}
+
+// Reset ends the period and the crash pause of the lock on name in its group, as [Locker.Reset] does.
+func (s *Sharded) Reset(ctx context.Context, name string, opts ...LockOption) (ResetResult, error) {
+	l, err := s.Group(name)
+	if err != nil {
+		return ResetResult{}, err
+	}
+	return l.Reset(ctx, name, opts...)
+}
+
 // Break forcibly releases the lock on name in its group, as [Locker.Break] does.
 func (s *Sharded) Break(ctx context.Context, name, token string) error {
 	l, err := s.Group(name)

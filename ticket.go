@@ -5,12 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"runtime"
-	"sync"
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
-	"github.com/redlock-go/redlock/internal/core/marker"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/token"
 )
@@ -19,9 +17,6 @@ import (
 //
 // A ticket carries the giver's token. Whoever redeems it has each node change that token for a fresh one, in one
 // step. So the lock is never free in between, and of two who redeem a ticket at most one has a quorum.
-//
-// AskFor asks the holder to release. The request is a marker on the nodes with the holder's token in it, so it
-// concerns no later holder.
 
 var (
 	// ErrGivenAway means that [Lease.Ticket] gave the lease away. It matches [ErrReleased].
@@ -88,8 +83,8 @@ func (le *Lease) Ticket(ctx context.Context, stands time.Duration) (string, erro
 		if s.Fence != nil {
 			t.Fence = s.Fence.Value
 		}
-		if le.tenancy != nil {
-			t.Tenant = le.tenancy.Mark
+		if o.marked {
+			t.Tenant = s.ID
 		}
 		event = ReleaseEvent{Names: s.Names(), Held: now.Mono - s.HeldSince.Mono, Left: s.Validity.Left(now.Instant)}
 		le.end = s.Validity.Until()
@@ -119,7 +114,7 @@ func (le *Lease) givable(do func()) error {
 		err = ErrReleased
 	case o.state.Several != nil || o.state.Shared || o.handles.open() > 1:
 		err = &ConfigError{"ticket", "", "is for one name that is held alone, without nested leases; release those first, or let the other side acquire the names"}
-	case le.period != nil && le.period.Rerun:
+	case le.job != nil && le.rerun:
 		err = &ConfigError{"ticket", "", "would end the run, and another host would repeat it; leave WithRerun out"}
 	default:
 		do()
@@ -164,12 +159,12 @@ func (l *Locker) Redeem(ctx context.Context, ticket string, opts ...LockOption) 
 	}
 	r.outer, r.opts.waitOptions, r.opts.jobOptions = nil, waitOptions{}, jobOptions{}
 	r.opts.bucket, r.opts.fencing = t.Bucket, t.Fence > 0
-	lease, err := r.dispatch(ctx)
+	lease, err := r.acquire(ctx)
 	if q, ok := asQuorum(err); ok && q.held() {
-		return nil, &TicketError{Name: t.Name, Used: r.last.marked()}
+		return nil, &TicketError{Name: t.Name, Used: r.last.sawMark()}
 	}
 	if err == nil && t.Tenant != "" {
-		lease.tenancy = &marker.Tenancy{Note: marker.New(l.nodes, backend.TenantPrefix, t.Name, r.opts.bucket), Mark: t.Tenant}
+		lease.owner.markCrash()
 	}
 	return lease, err
 }
@@ -182,8 +177,8 @@ func (o *owner) sweep(at int) {
 	o.l.nodes.Voters[at].Submit(&node.Call{Op: end.Op, Node: int32(at), Own: end}, clock.Quick(o.l.settings.clock), false) // #nosec G115 -- a few nodes
 }
 
-// marked says that a node has seen the end of the token that an attempt was to take over.
-func (o *owner) marked() bool {
+// sawMark says that a node has seen the end of the token that an attempt was to take over.
+func (o *owner) sawMark() bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.state.HasSeenBreak()
@@ -192,108 +187,4 @@ func (o *owner) marked() bool {
 // namespace is what lockers have alike that may redeem each other's tickets.
 func (l *Locker) namespace() string {
 	return fmt.Sprintf("%d nodes, max TTL %v, key prefix %q", len(l.nodes.Voters), l.settings.maxTTL, l.settings.prefix)
-}
-
-// AskFor asks the holder of the lock on name to release it, and does not wait. A holder that listens
-// ([Lease.Wanted]) is notified within a third of its TTL, and decides for itself. AskFor also returns nil if the
-// lock is free. Readers are not asked.
-//
-// Only the current holder is asked; use [WithAsking] to ask each holder until you acquire the lock. For a lock
-// that is acquired with [WithBucket], make the Locker with that option. If too few nodes answered, the error is a
-// *[QuorumError] that matches [ErrNoQuorum].
-func (l *Locker) AskFor(ctx context.Context, name string) error {
-	_, err := l.askFor(ctx, name)
-	return err
-}
-
-// askFor says whom it asked, also where that may have failed.
-func (l *Locker) askFor(ctx context.Context, name string) (token string, err error) {
-	s, err := l.Inspect(ctx, name)
-	if err != nil || s.Known && s.Token == "" {
-		return "", err
-	}
-	n := marker.New(l.nodes, backend.AskPrefix, name, l.settings.lock.bucket)
-	if s.Token == "" {
-		return "", l.nodes.NoMajority(name, 0, nil)
-	}
-	return s.Token, n.Write(ctx, s.Token, l.settings.maxTTL)
-}
-
-// WithAsking makes Acquire ask each holder that it waits for to release the lock, once a second, as
-// [Locker.AskFor] does. Together with [WithFair] the caller also acquires the lock next, before all waiters
-// without WithFair; a preferred leader works this way. By default no holder is asked.
-func WithAsking() LockOption {
-	return lockOption(func(s *lockSettings) { s.asking = true })
-}
-
-// whileAsking waits, and asks the holders meanwhile. Its pause of a second begins after the last answer, so it
-// bounds no round trip.
-func (r *request) whileAsking(ctx context.Context) (*Lease, error) {
-	r.opts.asking = false
-	names := r.names
-	if names == nil {
-		names = []string{r.name}
-	}
-	l, last := r.l, ""
-	until, stop := context.WithCancel(ctx)
-	var asking sync.WaitGroup
-	asking.Go(func() {
-		for more := true; more; more = l.nodes.Pause(until, time.Second) {
-			for _, name := range names {
-				if token, _ := l.askFor(until, name); token != "" {
-					last = token
-				}
-			}
-		}
-	})
-	lease, err := r.dispatch(ctx)
-	stop()
-	asking.Wait()
-	if lease != nil && last == lease.Token() { // it was ours by then
-		for _, name := range names {
-			n := marker.New(l.nodes, backend.AskPrefix, name, l.settings.lock.bucket)
-			_ = n.TakeBack(context.WithoutCancel(ctx), last)
-		}
-	}
-	return lease, err
-}
-
-// Wanted returns a channel that is closed within a third of the TTL after somebody asks for the lock, or for one
-// lock of a multi-lock ([Locker.AskFor], [WithAsking]). The lease continues until its holder releases it; the
-// lock then goes to another process, and is not handed over to a caller in this one. From the first call of
-// Wanted on, the nodes are polled as often as for a renewal.
-func (le *Lease) Wanted() <-chan struct{} {
-	o := le.owner
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if le.gen != o.state.Generation {
-		return nil // for ever, as nobody can want what is over
-	}
-	if o.wanted == nil {
-		o.wanted = make(chan struct{})
-		gen := le.gen // not the Lease: one that is forgotten is not renewed
-		go func() { o.listens(gen) }()
-	}
-	return o.wanted
-}
-
-// listens looks once whether somebody asked for the name, and again later while the lease stands.
-func (o *owner) listens(gen uint32) {
-	l := o.l
-	if o.check(gen) != nil || l.nodes.IsClosed() {
-		return
-	}
-	for _, name := range o.state.Names() {
-		n := marker.New(l.nodes, backend.AskPrefix, name, l.settings.lock.bucket)
-		if n.Shows(context.Background(), o.state.ID) {
-			o.mu.Lock()
-			defer o.mu.Unlock()
-			if o.state.Generation == gen {
-				o.asked = true
-				close(o.wanted)
-			}
-			return
-		}
-	}
-	l.settings.clock.AfterFunc(o.state.TTL/3, func() { o.listens(gen) })
 }

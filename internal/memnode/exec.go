@@ -110,6 +110,8 @@ func (n *Node) call(s *Session, c *backend.Call) backend.Reply {
 		return n.leave(c)
 	case backend.Claim:
 		return n.claim(c)
+	case backend.Record:
+		return n.record(c)
 	case backend.Lists:
 		return n.lists(c)
 	case backend.Rights:

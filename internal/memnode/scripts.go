@@ -193,11 +193,14 @@ func (n *Node) mayQueue(c *backend.Call) bool {
 	return c.QueueKey != "" && found > 1
 }
 
-// free deletes a lock and its label, or lets them stand for as long as the call says.
+// free deletes a lock, its label and its crash marker, or lets them stand for as long as the call says.
 func (n *Node) free(c *backend.Call) error {
 	keys := []string{c.Key}
 	if c.LabelKey != "" {
 		keys = append(keys, c.LabelKey)
+	}
+	if c.MarkerKey != "" {
+		keys = append(keys, c.MarkerKey)
 	}
 	keep := c.KeepFor.Milliseconds()
 	for _, key := range keys {

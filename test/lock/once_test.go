@@ -224,24 +224,6 @@ func TestOnceWaitsWhereFewShowARun(t *testing.T) {
 	})
 }
 
-// A mark at its very end is given to nobody: it could replace that of the next run.
-func TestOnceRepairsNoMarkAtItsEnd(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		mems := locktest.InitialisedNodes(t, 3)
-		l := locktest.OverMem(t, mems)
-		const key = backend.RunPrefix + "lock:job"
-		for left, given := range map[time.Duration]bool{time.Second: false, time.Minute: true} {
-			mems[0].Put(key, "somebody", left)
-			mems[1].Put(key, "somebody", left)
-			_, err := l.TryAcquire(t.Context(), "job", redlock.WithOncePer(time.Hour))
-			require.ErrorIs(t, err, redlock.ErrDone)
-			_, _, ok := mems[2].Get(key)
-			require.Equal(t, given, ok, "%v", left)
-			mems[2].Delete(key)
-		}
-	})
-}
-
 // What takes a run back is for who did nothing.
 func TestUnmark(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -255,9 +237,13 @@ func TestUnmark(t *testing.T) {
 		lease, err = l.TryAcquire(t.Context(), "job", redlock.WithOncePer(time.Hour))
 		require.NoError(t, err)
 		mems[0].Hang()
+		mems[1].Hang()
 		err = lease.Unmark(t.Context())
 		require.ErrorIs(t, err, redlock.ErrNoQuorum)
 		require.ErrorContains(t, err, "mem0")
+		mems[0].Resume()
+		mems[1].Resume()
+		time.Sleep(time.Second)
 		require.NoError(t, lease.Release(t.Context()))
 		require.ErrorIs(t, lease.Unmark(t.Context()), redlock.ErrReleased)
 		plain, err := l.TryAcquire(t.Context(), "job")
@@ -321,11 +307,12 @@ func TestOnceLosses(t *testing.T) {
 		after time.Duration
 		want  error // of the next who comes
 	}{
-		"nothing":        {func([]*memnode.Node) {}, time.Minute, redlock.ErrDone},
-		"the next day":   {func([]*memnode.Node) {}, time.Hour + time.Minute, nil},
-		"marks deleted":  {func(mems []*memnode.Node) { remove(mems, key) }, time.Minute, nil},
-		"clock forward":  {func(mems []*memnode.Node) { mems[0].StepClock(time.Hour); remove(mems[1:], key) }, time.Minute, nil},
-		"clock set back": {func(mems []*memnode.Node) { mems[0].StepClock(-time.Hour) }, time.Hour + time.Minute, redlock.ErrDone},
+		"nothing":             {func([]*memnode.Node) {}, time.Minute, redlock.ErrDone},
+		"the next day":        {func([]*memnode.Node) {}, time.Hour + time.Minute, nil},
+		"marks deleted":       {func(mems []*memnode.Node) { remove(mems, key) }, time.Minute, nil},
+		"clock forward":       {func(mems []*memnode.Node) { mems[0].StepClock(time.Hour); remove(mems[1:], key) }, time.Minute, nil},
+		"one clock set back":  {func(mems []*memnode.Node) { mems[0].StepClock(-time.Hour) }, time.Hour + time.Minute, nil},
+		"two clocks set back": {func(mems []*memnode.Node) { mems[0].StepClock(-time.Hour); mems[1].StepClock(-time.Hour) }, time.Hour + time.Minute, redlock.ErrDone},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -403,6 +390,7 @@ func TestCrashPause(t *testing.T) {
 		require.GreaterOrEqual(t, time.Since(until), 30*time.Second)
 		require.Less(t, time.Since(until), 45*time.Second, "others did not begin it anew")
 		require.NoError(t, lease.Release(t.Context()))
+		synctest.Wait()
 		for _, m := range mems {
 			require.NotContains(t, m.Keys(), "redlock:h:lock:job")
 		}
@@ -417,8 +405,8 @@ func TestCrashPauseWithoutAMajority(t *testing.T) {
 		mems := locktest.InitialisedNodes(t, 3)
 		l := locktest.OverMem(t, mems, locktest.NoLog)
 		refuse := func(err error) {
-			mems[0].Refuse(backend.Claim, err)
-			mems[1].Refuse(backend.Claim, err)
+			mems[0].Refuse(backend.Record, err)
+			mems[1].Refuse(backend.Record, err)
 		}
 		refuse(errors.New("busy"))
 		_, err := l.TryAcquire(t.Context(), "job", redlock.WithCrashPause(time.Minute))
@@ -460,12 +448,12 @@ func TestCrashPauseWhereNodesFail(t *testing.T) {
 		require.NoError(t, host.Close())
 		time.Sleep(11 * time.Second)
 		for _, m := range mems[:2] {
-			m.Refuse(backend.Inspect, errors.New("busy"))
+			m.Refuse(backend.Record, errors.New("busy"))
 		}
 		_, err = l.TryAcquire(t.Context(), "job", pause)
 		require.ErrorIs(t, err, redlock.ErrNoQuorum)
 		for _, m := range mems[:2] {
-			m.Refuse(backend.Inspect, nil)
+			m.Refuse(backend.Record, nil)
 		}
 		began := time.Now()
 		mems[0].Hang()

@@ -42,7 +42,7 @@ const (
 	// answers Deleted. With a WakeKey, and unless the lock is kept, it then
 	// wakes the waiter that is registered there for longest, as PassOn does:
 	// Reply.Woken says whether there was one. With a QueueKey those who queue
-	// come first: see queue.go.
+	// come first: see queue.go. A MarkerKey goes with the lock, as the label does.
 	Release
 	// Probe tells what stands at Key: Reply.Type as TYPE says it ("none",
 	// "string", "list", …) and Reply.TTL as PTTL does: -1 (one nanosecond
@@ -112,7 +112,7 @@ const (
 	Rights
 	// Claim sets ClaimKey to Token for TTL, whatever stands there; without a TTL it
 	// deletes it if it is Token (claim.lua): OK. Of a writer who waits for readers (see shared.go),
-	// and of a job that has its run.
+	// and of a caller that asks a holder to release.
 	Claim
 	// Identify tells which server this is (INFO server and replication): Code OK, Reply.Master,
 	// Replid, and of Facts RunID and Silence.
@@ -130,6 +130,8 @@ const (
 	Keys
 	// Members asks a node of a Cluster who owns which slots (CLUSTER NODES): Code OK, Reply.Value the text.
 	Members
+	// Record reads a marker and a job's history, and writes them for the lock's holder: see record.go.
+	Record
 
 	opsEnd // one more than the last
 )
@@ -176,6 +178,8 @@ func (o Op) String() string {
 		return "claim"
 	case Lists:
 		return "lists"
+	case Record:
+		return "record"
 	}
 	return "call"
 }
@@ -234,6 +238,10 @@ type Call struct {
 	Resumes Unfinished
 
 	From string // Acquire: whose lock it takes over, "" = nobody's; with a LabelKey and a MarkKey, and nothing else
+
+	MarkerKey string       // Record; Release ("" = none)
+	RecordKey string       // Record: the history, "" = none
+	Write     *RecordWrite // Record: nil = read only
 
 	Shared   bool   // Acquire, Extend, Release: of a reader; see shared.go
 	ClaimKey string // Acquire that is Shared, Claim, Rights
@@ -307,7 +315,8 @@ type Reply struct {
 	Term          string        // "" = none, or not asked for
 	Evicted       int64         // Hello, and Check with Evictions: evicted_keys; -1 where INFO does not show it
 
-	Facts *Facts // Hello
+	Facts  *Facts    // Hello
+	Record *Recorded // Record
 
 	Woken bool // Release, PassOn, Leave: a waiter received the wake-up
 }

@@ -20,15 +20,16 @@ const (
 
 // Of one name. The lock's key follows.
 const (
-	FencePrefix  = OwnKeys + "f:" // the counter of its fences
-	WakePrefix   = OwnKeys + "w:" // who waits for a release
-	ClaimPrefix  = OwnKeys + "c:" // a writer who waits for readers
-	QueuePrefix  = OwnKeys + "q:" // who queues, by ticket…
-	EndsPrefix   = OwnKeys + "e:" // …until when each entry lives…
-	TicketPrefix = OwnKeys + "t:" // …and the highest ticket
-	TenantPrefix = OwnKeys + "h:" // who has the name and did not release it, or a pause after that
-	AskPrefix    = OwnKeys + "a:" // whose holder is asked to give the name up
-	RunPrefix    = OwnKeys + "r:" // the job of that name had its run in this period
+	FencePrefix   = OwnKeys + "f:" // the counter of its fences
+	WakePrefix    = OwnKeys + "w:" // who waits for a release
+	ClaimPrefix   = OwnKeys + "c:" // a writer who waits for readers
+	QueuePrefix   = OwnKeys + "q:" // who queues, by ticket…
+	EndsPrefix    = OwnKeys + "e:" // …until when each entry lives…
+	TicketPrefix  = OwnKeys + "t:" // …and the highest ticket
+	CrashPrefix   = OwnKeys + "h:" // the holder that has not released the lock, or the pause after its crash
+	AskPrefix     = OwnKeys + "a:" // whose holder is asked to give the name up
+	RunPrefix     = OwnKeys + "r:" // the job of that name had its run in this period
+	HistoryPrefix = OwnKeys + "j:" // the last runs of the job
 )
 
 // LabelKey is where the text stands that a holder wants seen.

@@ -80,7 +80,7 @@ func (c *bucketConn) Close() {
 func tagCall(c *backend.Call, tag string) {
 	c.Tag = tag
 	for _, key := range [...]*string{&c.Key, &c.LabelKey, &c.MarkKey, &c.SealKey, &c.QuarantineKey, &c.TermKey, &c.TryKey, &c.WakeKey, &c.FenceKey,
-		&c.QueueKey, &c.EndsKey, &c.TicketKey, &c.ClaimKey} {
+		&c.QueueKey, &c.EndsKey, &c.TicketKey, &c.ClaimKey, &c.MarkerKey, &c.RecordKey} {
 		if *key != "" || key == &c.Key && c.Op == backend.Holds {
 			*key = tag + *key
 		}

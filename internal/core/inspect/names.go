@@ -30,10 +30,11 @@ func Names(ctx context.Context, set *nodeset.Set, pattern string, each Found) er
 		return err
 	}
 	s := search{set}
-	found, err := s.findKeys(ctx, pattern, begins, fits)
+	found, err := s.findKeys(ctx, pattern, "", begins, fits)
 	if err != nil {
 		return err
 	}
+	maps.DeleteFunc(found, func(_ string, at foundAt) bool { return at.known() < set.Majority })
 	for names := range slices.Chunk(slices.Sorted(maps.Keys(found)), NamesAtOnce) {
 		began := time.Now()
 		if err := s.lookAt(ctx, names, found, each); err != nil {
@@ -46,23 +47,39 @@ func Names(ctx context.Context, set *nodeset.Set, pattern string, each Found) er
 	return nil
 }
 
+// Jobs returns the names that fit a pattern and have a run record on any node, in sorted order.
+func Jobs(ctx context.Context, set *nodeset.Set, pattern string) ([]string, error) {
+	begins, fits, err := readPattern(set.Prefix, pattern)
+	if err != nil {
+		return nil, err
+	}
+	all := make(map[string]foundAt)
+	for _, kind := range []string{backend.HistoryPrefix, backend.RunPrefix} { // older clients write no history
+		found, err := search{set}.findKeys(ctx, pattern, kind, begins, fits)
+		if err != nil {
+			return nil, err
+		}
+		maps.Copy(all, found)
+	}
+	return slices.Sorted(maps.Keys(all)), nil
+}
+
 // NamesAtOnce is of how many names a node is asked in one batch.
 const NamesAtOnce = 32
 
 // foundAt is, per vote, the voter at which a name's key stands; nil for none.
 type foundAt []*node.Voter
 
-// findKeys reads the keys of all nodes, at the same time, and keeps the names that stand on a
-// majority of them.
-func (s search) findKeys(ctx context.Context, pattern, begins string, fits func(string) bool) (map[string]foundAt, error) {
+// findKeys reads the keys of all nodes at the same time. kind is what stands before a lock's key, "" for the lock itself.
+func (s search) findKeys(ctx context.Context, pattern, kind, begins string, fits func(string) bool) (map[string]foundAt, error) {
 	var mu sync.Mutex
 	found := make(map[string]foundAt)
 	failed := make(map[int]error) // per vote
 	var wg sync.WaitGroup
 	for _, d := range s.servers(failed) {
 		wg.Go(func() {
-			err := s.scan(ctx, d.by, s.Prefix+begins, func(key string) {
-				v, name := s.placeOf(d, key)
+			err := s.scan(ctx, d.by, kind+s.Prefix+begins, func(key string) {
+				v, name := s.placeOf(d, kind, key)
 				if v == nil || strings.HasPrefix(s.Prefix+name, backend.OwnKeys) || !fits(name) {
 					return
 				}
@@ -97,9 +114,6 @@ func (s search) findKeys(ctx context.Context, pattern, begins string, fits func(
 		}
 		return nil, s.NoMajority(pattern, len(s.Voters)-len(failed), all)
 	}
-	maps.DeleteFunc(found, func(_ string, at foundAt) bool {
-		return at.known() < need
-	})
 	return found, nil
 }
 
@@ -155,7 +169,7 @@ func (s search) servers(failed map[int]error) (all []server) {
 }
 
 // placeOf reads a key: where it stands, and the name that is locked by it.
-func (s search) placeOf(d server, key string) (*node.Voter, string) {
+func (s search) placeOf(d server, kind, key string) (*node.Voter, string) {
 	v := d.by
 	if d.owners != nil {
 		tag, rest, _ := strings.Cut(key, "}")
@@ -166,7 +180,7 @@ func (s search) placeOf(d server, key string) (*node.Voter, string) {
 		}
 		v, key = d.owners.Bucket(k), rest
 	}
-	return v, strings.TrimPrefix(key, s.Prefix)
+	return v, strings.TrimPrefix(key, kind+s.Prefix)
 }
 
 // scan reads the keys of a server that begin with that.

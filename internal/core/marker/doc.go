@@ -1,13 +1,17 @@
-// Package marker keeps what has to be known of a name for longer than a lease.
+// Package marker keeps what has to be known of a lock for longer than a lease.
 //
-// A [Note] is a key beside the lock's, on every node. It is written to a majority. One node that shows
-// it is believed, since the others may have lost it. That there is none is believed only of a majority
-// that has forgotten nothing lately. So a note is lost only when a majority loses it.
+//   - A [Job] has the run records of a job: the marker of its period, and the history of its last runs.
+//   - A [Crash] marks a holder until it releases, so that the next one can tell a crash.
+//   - A [Wish] asks a holder to release.
 //
-//   - A [Period] notes that a job had its run (WithOncePer).
-//   - A [Tenancy] notes a holder until it releases, so that the next one can tell a crash (WithCrashPause).
-//   - A plain Note asks a holder to give the name up (AskFor).
+// Run records and crash markers are written by one script, which checks that the writer holds the lock, so a
+// holder that is late changes nothing. A write counts once a majority has it, and no call waits for a node
+// that fails.
 //
-// No vote rests on a note: one that is lost repeats a job or skips a pause, and never makes two
-// holders. This package takes no lock. Its callers hold the name while they begin a run or a tenancy.
+// One node that shows a record is believed, since the others may have lost it. But no node has a veto that only it
+// can lift: a run that was withdrawn or reset is recorded as such, which outranks the same run on any node, and a
+// crash marker is believed only of a node that took the caller's lock, and so takes writes.
+//
+// No vote rests on a record: one that is lost repeats a job or skips a pause, and never makes two holders. This
+// package takes no lock.
 package marker

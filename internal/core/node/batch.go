@@ -177,7 +177,7 @@ func (l *Pipeline) add(b *Batch, c *Call, now clock.Moment) (check bool) {
 		if k.Resumes = c.resumes; c.Op == OpFit {
 			k.Op = backend.Probe // as for a recheck
 		}
-		return c.Op == backend.Check || c.Op == OpFit
+		return c.Op == backend.Check || c.Op == OpFit || c.Op == backend.Record
 	}
 	t := c.Token
 	k := backend.Call{Op: c.Op, Key: t.Key, Token: t.ID, LabelKey: t.LabelKey, Also: t.alsoKeys(), Shared: t.Shared}
@@ -213,7 +213,7 @@ func (l *Pipeline) add(b *Batch, c *Call, now clock.Moment) (check bool) {
 		k.KeepFor = t.keepFor(now.Mono)
 		if !c.Undo {
 			k.WakeKey = t.WakeKey // the undoing of a failed attempt wakes nobody, and heeds no queue
-			k.QueueKey, k.EndsKey = t.QueueKey, t.EndsKey
+			k.QueueKey, k.EndsKey, k.MarkerKey = t.QueueKey, t.EndsKey, t.CrashKey
 		}
 	case backend.Leave:
 		k = leaveCall(t)

@@ -16,6 +16,7 @@ import (
 // anything, and an owner that lives pays for itself by that.
 type owedDelete struct {
 	Key, Token, labelKey string
+	crashKey             string
 	also                 []backend.Names // of AcquireAll: the names after the first
 	shared               bool
 	kept                 time.Duration      // monotonic: until then the name stays taken (WithMinHold)
@@ -123,6 +124,9 @@ func (l *Pipeline) owe(c *Call) {
 		return
 	}
 	d := owedDelete{Key: c.Token.Key, Token: c.Token.ID, labelKey: c.Token.LabelKey, also: c.Token.alsoKeys(), shared: c.Token.Shared, kept: c.Token.KeptTo}
+	if !c.Undo {
+		d.crashKey = c.Token.CrashKey
+	}
 	l.owed.add(d)
 }
 
@@ -178,7 +182,7 @@ func (d *owedDelete) appendCalls(calls []backend.Call, now time.Duration) []back
 	keep := max(0, clock.CeilMillis(d.kept-now))
 	calls = append(calls, backend.Call{
 		Op: backend.Release, Key: d.Key, Token: d.Token, LabelKey: d.labelKey, KeepFor: keep, Resumes: d.resumes,
-		Shared: d.shared,
+		Shared: d.shared, MarkerKey: d.crashKey,
 	})
 	for i := range d.also {
 		n := &d.also[i]

@@ -161,6 +161,8 @@ func (l *Pipeline) read(b *Batch, c *Call, r *backend.Reply, st *eligibility, er
 		if !st.ok && a.Err == nil {
 			a.Code, a.Err = backend.Error, st.err
 		}
+	case backend.Record:
+		a.Err = cmp.Or(a.Err, st.err) // what the node shows stays: it may remember a record, though it does not vote
 	case backend.Extend:
 		again = l.readExtend(c, &a, st, b.sentAt, now)
 	case backend.Release:

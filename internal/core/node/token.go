@@ -25,6 +25,7 @@ type Token struct {
 	WakeKey  string // who waits for a release; "" where that wakes nobody
 	QueueKey string // who queues for it, for a release to heed…
 	EndsKey  string // …and until when
+	CrashKey string // the crash marker, which its Release deletes; written before that is sent
 	MinHold  time.Duration
 	KeptTo   time.Duration // monotonic: until when the name stays taken after its Release; written before that is sent
 	Several  *Several      // of AcquireAll; nil for one name

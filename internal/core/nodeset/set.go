@@ -219,7 +219,7 @@ func (s *Set) AskOf(ctx context.Context, who []*node.Voter, nodes []int, callFor
 			nodes = append(nodes, i)
 		}
 	}
-	g := &gather{answers: make([]node.Answer, len(who)), replies: make([]backend.Reply, len(who)), done: make(chan struct{}), open: len(nodes)}
+	g := newGather(len(who), len(nodes))
 	if len(nodes) == 0 {
 		close(g.done)
 	}
@@ -227,7 +227,11 @@ func (s *Set) AskOf(ctx context.Context, who []*node.Voter, nodes []int, callFor
 		own := callFor(i)
 		who[i].Submit(&node.Call{Op: own.Op, Node: int32(i), Own: &own, Sink: g, Patient: own.Op != node.OpFit}, clock.Quick(s.Clock), false)
 	}
-	err := s.await(ctx, g, who, nodes)
+	return g.finish(nodes, s.await(ctx, g, who, nodes))
+}
+
+// finish returns the answers that have come, and takes no more. err is why the wait for them ended early, or nil.
+func (g *gather) finish(nodes []int, err error) ([]node.Answer, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.over = true
@@ -251,6 +255,8 @@ func (s *Set) await(ctx context.Context, g *gather, who []*node.Voter, nodes []i
 	for {
 		select {
 		case <-g.done:
+			return nil
+		case <-g.settled:
 			return nil
 		case <-t.C:
 			var more time.Duration
@@ -284,6 +290,14 @@ type gather struct {
 	open    int
 	over    bool
 	done    chan struct{}
+
+	enough  func([]node.Answer) bool // of AskUntil; nil for none, and once it has held
+	settled chan struct{}            // closed then
+}
+
+// newGather returns the sink for n nodes, of which so many are asked.
+func newGather(n, asked int) *gather {
+	return &gather{answers: make([]node.Answer, n), replies: make([]backend.Reply, n), done: make(chan struct{}), open: asked}
 }
 
 // awaits reports whether the answer of node i is missing.
@@ -305,6 +319,10 @@ func (g *gather) Answered(c *node.Call, a *node.Answer) {
 		g.replies[i] = *a.Reply
 	}
 	g.answers[i].Reply = &g.replies[i]
+	if g.enough != nil && g.enough(g.answers) {
+		g.enough = nil
+		close(g.settled)
+	}
 	if g.open--; g.open == 0 {
 		close(g.done)
 	}

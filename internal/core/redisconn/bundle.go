@@ -74,7 +74,7 @@ func (g *bundling) members(first int) iter.Seq[int] {
 
 // bundled says whether release_many.lua does what a call wants.
 func bundled(c *backend.Call) bool {
-	return c.Op == backend.Release && c.QueueKey != "" && c.WakeKey != "" && c.LabelKey == "" && c.KeepFor == 0 && len(c.Also) == 0 && !c.Shared
+	return c.Op == backend.Release && c.QueueKey != "" && c.WakeKey != "" && c.LabelKey == "" && c.MarkerKey == "" && c.KeepFor == 0 && len(c.Also) == 0 && !c.Shared
 }
 
 // ofOneName says whether a call touches nothing but what belongs to its Key.

@@ -41,7 +41,7 @@ func sharesName(others []backend.Call, k *backend.Call) bool {
 
 // isPlain says whether a call deletes one lock and nothing else.
 func isPlain(k *backend.Call) bool {
-	return k.Op == backend.Release && k.LabelKey == "" && k.KeepFor == 0 && len(k.Also) == 0 && !k.Shared && k.Resumes == 0
+	return k.Op == backend.Release && k.LabelKey == "" && k.MarkerKey == "" && k.KeepFor == 0 && len(k.Also) == 0 && !k.Shared && k.Resumes == 0
 }
 
 func (c *Conn) writePlain(k *backend.Call) {

@@ -69,7 +69,7 @@ func shapeOf(k *backend.Call) byte {
 			return ':'
 		}
 		return '+' // or null
-	case backend.Extend, backend.Inspect, backend.Break, backend.Seal, backend.Rights:
+	case backend.Extend, backend.Inspect, backend.Break, backend.Seal, backend.Rights, backend.Record:
 		return '*'
 	case backend.Members:
 		return '$'
@@ -167,6 +167,8 @@ func (c *Conn) readList(k *backend.Call, v *value, r *backend.Reply) {
 			r.Code = backend.OK
 		}
 		readSealed(v.list, r)
+	case k.Op == backend.Record:
+		readRecord(v.list, r)
 	case k.Op == backend.Rights:
 		*r = backend.Reply{Code: backend.OK, Values: v.words()}
 	}
@@ -220,6 +222,14 @@ func readInspect(v []value, r *backend.Reply) {
 	if len(v) > 6 {
 		r.Waiting = readQueue(v[6].list)
 	}
+}
+
+func readRecord(v []value, r *backend.Reply) {
+	if len(v) != 6 || v[0].kind != ':' || v[0].num < 0 || v[0].num > 2 {
+		return
+	}
+	*r = backend.Reply{Code: [...]backend.Code{backend.Gone, backend.OK, backend.Other}[v[0].num], Time: v[1].num}
+	r.Record = &backend.Recorded{Holder: v[2].word(), Marker: v[3].word(), MarkerLeft: pttlOf(v[4].num), History: v[5].word()}
 }
 
 // readQueue reads who queues: pairs of a waiter and its ticket.

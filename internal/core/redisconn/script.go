@@ -94,6 +94,8 @@ var (
 	deletesSource string
 	//go:embed scripts/look.lua
 	lookSource string
+	//go:embed scripts/record.lua
+	recordSource string
 )
 
 // withNext is a release with wake.lua and next.lua where it says so: to make the
@@ -126,6 +128,7 @@ var (
 	raiseScript   = newScript(raiseSource)
 	deletesScript = newScript(deletesSource)
 	lookScript    = newScript(lookSource)
+	recordScript  = newScript(recordSource)
 	idleScript    = newScript("return 0")
 
 	acquireAllScript  = newScript(withShared(acquireAllSource))

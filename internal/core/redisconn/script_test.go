@@ -21,7 +21,7 @@ func allScripts() []script {
 		acquireScript, takeScript, extendScript, releaseScript, inspectScript, breakScript, sealScript, rightsScript, listsScript,
 		enlistScript, passOnScript, fencedScript, raiseScript, deletesScript, lookScript, idleScript,
 		acquireAllScript, extendAllScript, releaseAllScript, raiseAllScript, releaseManyScript, fairScript, leaveScript,
-		acquireSharedScript, extendSharedScript, releaseSharedScript, claimScript,
+		acquireSharedScript, extendSharedScript, releaseSharedScript, claimScript, recordScript,
 	}
 }
 

@@ -57,6 +57,8 @@ func (c *Conn) write(k *backend.Call) {
 		c.script(breakScript, 3, k.Key, k.MarkKey, k.LabelKey, k.Token, ms(k.TTL))
 	case backend.Claim:
 		c.script(claimScript, 1, k.ClaimKey, k.Token, ms(k.TTL))
+	case backend.Record:
+		c.writeRecord(k)
 	case backend.Leave:
 		c.script(leaveScript, 4, k.QueueKey, k.EndsKey, k.Key, k.WakeKey, k.Who)
 	case backend.Register:
@@ -185,6 +187,13 @@ func (c *Conn) writeAcquire(k *backend.Call) {
 func (c *Conn) writeRelease(k *backend.Call) {
 	keep, wakes, heeds := ms(k.KeepFor), k.WakeKey != "", k.WakeKey != "" && k.QueueKey != ""
 	switch {
+	case k.MarkerKey != "":
+		keys := present(k.Key, k.LabelKey, k.MarkerKey)
+		mine := len(keys)
+		if wakes {
+			keys = append(keys, present(k.WakeKey, k.QueueKey, k.EndsKey)...)
+		}
+		c.script(releaseScript, len(keys), append(keys, k.Token, keep, mine)...)
 	case heeds && k.LabelKey != "":
 		c.script(releaseScript, 5, k.Key, k.LabelKey, k.WakeKey, k.QueueKey, k.EndsKey, k.Token, keep, 2)
 	case heeds:
@@ -198,6 +207,27 @@ func (c *Conn) writeRelease(k *backend.Call) {
 	default:
 		c.script(releaseScript, 1, k.Key, k.Token, keep, 1)
 	}
+}
+
+// present returns the keys that are not empty, as words of a command.
+func present(keys ...string) (words []any) {
+	for _, key := range keys {
+		if key != "" {
+			words = append(words, key)
+		}
+	}
+	return words
+}
+
+// writeRecord calls record.lua.
+func (c *Conn) writeRecord(k *backend.Call) {
+	words := present(k.Key, k.MarkerKey, k.RecordKey)
+	keys := len(words)
+	if w := k.Write; w != nil {
+		words = append(words, k.Token, w.Marker, ms(w.MarkerTTL), w.SeenVersion, w.History, ms(w.HistoryTTL))
+		words = append(words, present(w.SeenMarkers...)...)
+	}
+	c.script(recordScript, keys, words...)
 }
 
 // writeShared adds a reader's call.

@@ -16,7 +16,8 @@ type Ticket struct {
 	Place  string `json:"p"`           // whose names it is about: nodes, max TTL and prefix
 	Bucket string `json:"b,omitempty"` // of WithBucket
 	Fence  int64  `json:"f,omitempty"` // the last number that may have been used
-	Tenant string `json:"h,omitempty"` // the mark of WithCrashPause
+	Tenant string `json:"h,omitempty"` // the crash marker of WithCrashPause
+	Run    string `json:"r,omitempty"` // the id of the job's run
 }
 
 // What the text of a ticket begins with.

@@ -1,0 +1,245 @@
+package redlock
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/marker"
+)
+
+// This file is the loop of every acquire: win the lock, admit the caller, check the validity last, or else give
+// the lock back. A crash pause and a job's run record are the steps of the admission.
+
+// loop returns a lease that was won and admitted, or why there is none.
+func (r *request) loop(ctx context.Context) (*Lease, error) {
+	if err := r.prepareSteps(ctx); err != nil {
+		return nil, err
+	}
+	if !r.hasSteps() {
+		return r.win(ctx)
+	}
+	until := r.opts.deadline()
+	for tries := 1; ; tries++ {
+		lease, err := r.win(ctx)
+		if err != nil {
+			return nil, r.explainOverdue(ctx, err)
+		}
+		unfinished, err := r.admit(ctx, lease)
+		if err == nil {
+			r.reportMissed()
+			return lease, nil
+		}
+		lease.giveBack(ctx)
+		// A run that was recorded under a lease that expired can be withdrawn only under the next one. That is worth
+		// a second try also for a caller that does not wait.
+		again := unfinished && tries == 1
+		if err := r.restAfter(ctx, err, tries, until, again); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// hasSteps reports whether a lease that was won has to be admitted.
+func (r *request) hasSteps() bool { return r.job != nil || r.crash != nil }
+
+// prepareSteps sets up the steps that the options ask for. It turns the caller of a job that has run away at once.
+func (r *request) prepareSteps(ctx context.Context) error {
+	opts := &r.opts
+	if opts.crashPause > 0 && r.ticket == nil {
+		r.crash = marker.NewCrash(r.l.nodes, r.name, opts.bucket)
+	}
+	if !opts.isJob() || ctx.Err() != nil {
+		return nil
+	}
+	tick := opts.tick
+	if tick.IsZero() && opts.schedule != nil {
+		if tick = marker.TickAt(opts.schedule, r.l.settings.clock.Now()); tick.IsZero() {
+			return &ConfigError{"schedule", "", "has no tick now, and had none in the last 366 days; check the schedule and this host's clock"}
+		}
+	}
+	r.job = marker.NewJob(r.l.nodes, r.name, opts.bucket, marker.Want{Period: opts.period, Tick: tick, Schedule: opts.schedule, Rerun: opts.rerun, Label: opts.label})
+	refusal, err := r.job.Check(ctx)
+	if refusal != nil {
+		return r.doneBy(refusal)
+	}
+	return err
+}
+
+// win waits for the lock. Meanwhile it asks the holders to release (WithAsking), and ends the wait for a job that
+// has run elsewhere.
+func (r *request) win(ctx context.Context) (*Lease, error) {
+	if r.opts.wait == 0 || !r.opts.asking && r.job == nil {
+		return r.wait(ctx)
+	}
+	return r.waitWithWatchers(ctx)
+}
+
+func (r *request) waitWithWatchers(ctx context.Context) (lease *Lease, err error) {
+	waits, stop := context.WithCancelCause(ctx)
+	var watchers sync.WaitGroup
+	var asked []string // the tokens that were asked last
+	if r.opts.asking {
+		watchers.Go(func() { asked = r.askHolders(waits) })
+	}
+	if r.job != nil {
+		watchers.Go(func() {
+			if refusal := r.job.Await(waits); refusal != nil {
+				stop(r.doneBy(refusal))
+			}
+		})
+	}
+	defer func() { // also when the caller's Backoff panics
+		stop(nil)
+		watchers.Wait()
+		r.unask(ctx, lease, asked)
+	}()
+	lease, err = r.wait(waits)
+	if _, ended := errors.AsType[*diag.Ended](err); ended && ctx.Err() == nil {
+		err = context.Cause(waits)
+	}
+	return lease, err
+}
+
+// admit runs the steps under a lease that was won, and then checks its validity. If the lease is not to be the
+// caller's, admit withdraws what the steps have written. unfinished says that the lease had expired too early for that.
+func (r *request) admit(ctx context.Context, lease *Lease) (unfinished bool, err error) {
+	l, o := r.l, lease.owner
+	l.admissions.enter()
+	defer l.admissions.leave()
+	marked := o.announce(lease.gen, false)
+	if !l.nodes.IsClosed() {
+		err = r.runSteps(ctx, lease.Token(), marked)
+	}
+	lost := lease.Err()
+	switch {
+	case l.nodes.IsClosed():
+		err = ErrClosed
+	case err == nil && lost == nil:
+		if r.crash != nil {
+			o.markCrash()
+		}
+		lease.job, lease.rerun = r.job, r.opts.rerun
+		o.announce(lease.gen, true)
+		return false, nil
+	case err == nil:
+		err = &QuorumError{Name: r.name, N: len(l.nodes.Voters), Need: l.nodes.Majority, Granted: len(l.nodes.Voters), late: true, Nodes: appendNode(nil, "all nodes", "record", errLate)}
+	}
+	if r.crash != nil && !marked {
+		r.crash.Withdraw(lease.Token())
+	}
+	return r.job != nil && r.job.Withdraw(lease.Token()) && lost != nil, err
+}
+
+// runSteps returns why the caller must not have the lock that it has won, or nil. marked says that the lease was handed
+// over with its crash marker.
+func (r *request) runSteps(ctx context.Context, token string, marked bool) error {
+	if r.crash != nil && !marked {
+		left, err := r.crash.Enter(ctx, token, r.opts.crashPause)
+		if err != nil {
+			return err
+		}
+		if left > 0 {
+			paused := r.l.taken(r.name, left)
+			paused.paused = true
+			return paused
+		}
+	}
+	if r.job == nil {
+		return nil
+	}
+	refusal, err := r.job.Begin(ctx, token, r.l.token())
+	if refusal != nil {
+		return r.doneBy(refusal)
+	}
+	return err
+}
+
+// pausePoll is how often a waiter sees whether an operator has ended a crash pause. It bounds no round trip.
+const pausePoll = 5 * time.Second
+
+// restAfter waits before the next try of a call that was not admitted. It returns the call's error if there is to be
+// none. until is the end of WithWait, which again overrides.
+func (r *request) restAfter(ctx context.Context, verdict error, tries int, until time.Time, again bool) error {
+	q, ok := asQuorum(verdict)
+	if !ok || final(verdict) {
+		return verdict
+	}
+	rest := max(r.opts.backoff(tries), time.Millisecond)
+	if !until.IsZero() && time.Until(until) < max(rest, q.RetryAfter) && !again {
+		return verdict
+	}
+	if err := r.l.nodes.Rest(ctx, max(rest, min(q.RetryAfter, pausePoll)), verdict); err != nil {
+		return err
+	}
+	r.verdict, r.waitState = verdict, waitState{}
+	if !until.IsZero() {
+		r.opts.wait = max(0, time.Until(until))
+	}
+	return nil
+}
+
+// announce says whether the hooks hear of the end of the lease of generation gen: they know none that was not admitted.
+// It returns whether the lease has a crash marker.
+func (o *owner) announce(gen uint32, known bool) (marked bool) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if gen == o.state.Generation {
+		o.unannounced = !known
+	}
+	return o.marked
+}
+
+// markCrash records that the token has a crash marker on the nodes.
+func (o *owner) markCrash() {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.marked = true
+}
+
+// endInOrder lets the release of a lease that is still held delete its crash marker. After a loss the marker stays:
+// the work was cut short, and its requests may be in flight. o.mu must be held.
+func (o *owner) endInOrder() {
+	if o.marked && o.lost == nil && o.state.CrashKey == "" {
+		o.state.CrashKey = backend.CrashPrefix + o.state.Key
+	}
+}
+
+// admissions are the calls between the win and the last check. Close waits for them, so that what they withdraw is
+// still sent.
+type admissions struct {
+	mu   sync.Mutex
+	open int
+	none chan struct{} // closed with the last one; made by Close
+}
+
+func (a *admissions) enter() {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.open++
+}
+
+func (a *admissions) leave() {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.open--; a.open == 0 && a.none != nil {
+		close(a.none)
+		a.none = nil
+	}
+}
+
+// await waits until none is open. They wait for no node once the Locker is closed.
+func (a *admissions) await() {
+	none := make(chan struct{})
+	a.mu.Lock()
+	if a.open == 0 {
+		close(none)
+	} else {
+		a.none = none
+	}
+	a.mu.Unlock()
+	<-none
+}

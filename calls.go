@@ -1,0 +1,143 @@
+package redlock
+
+import (
+	"fmt"
+	"time"
+)
+
+// This file is the table of calls and options: what each kind of call makes of each option.
+
+// optionSet has a bit for each row of optionTable.
+type optionSet uint16
+
+const (
+	optTTL optionSet = 1 << iota
+	optRenewal
+	optLabel
+	optBucket
+	optFencing
+	optMaxHold
+	optMinHold
+	optWait
+	optBackoff
+	optFair
+	optAsking
+	optReentry
+	optCrashPause
+	optPeriod
+	optTick
+	optRerun
+)
+
+// callKind is a column of optionTable. Acquire and Do have none, since every option applies to them.
+type callKind uint8
+
+const (
+	callTry    callKind = iota // any call that does not wait, in addition to its own column
+	callNested                 // under a lease of the same lock
+	callAll                    // AcquireAll with several names
+	callShared
+	callPermit // of a Semaphore
+	callRedeem
+	callKinds
+)
+
+// callNames name the kinds of call in messages.
+var callNames = [callKinds]string{"a call that does not wait", "a nested lease", "AcquireAll with several names", "AcquireShared", "a semaphore", "Redeem"}
+
+// optionUse is a cell of optionTable.
+type optionUse uint8
+
+const (
+	applies optionUse = iota
+	refused           // also as a default of the Locker
+	skipped           // refused in the call, and left out as a default of the Locker
+	carried           // the outer lease or the ticket decides, and a call that asks for something else is refused
+	warned            // no effect, and a warning in the log: released versions accept the option here
+)
+
+// optionTable says what each kind of call makes of each option. An option about waiting applies to a nested lease,
+// which never has to wait.
+var optionTable = [...]struct {
+	bit          optionSet
+	option, what string
+	uses         [callKinds]optionUse // try, nested, all, shared, permit, Redeem
+	field        optionField
+}{
+	{optTTL, "WithTTL", "TTL", uses{applies, warned, applies, applies, applies, applies}, fieldOf(func(s *lockSettings) *time.Duration { return &s.ttl })},
+	{optRenewal, "WithRenewal or WithoutRenewal", "renewal", uses{applies, warned, applies, applies, applies, applies}, fieldOf(func(s *lockSettings) *bool { return &s.renew })},
+	{optLabel, "WithLabel", "label", uses{applies, warned, applies, warned, applies, applies}, fieldOf(func(s *lockSettings) *string { return &s.label })},
+	{optBucket, "WithBucket", "bucket", uses{applies, warned, applies, applies, applies, warned}, fieldOf(func(s *lockSettings) *string { return &s.bucket })},
+	{optFencing, "WithFencing", "fencing", uses{applies, carried, applies, skipped, applies, applies}, fieldOf(func(s *lockSettings) *bool { return &s.fencing })},
+	{optMaxHold, "WithMaxHold", "max hold", uses{applies, carried, applies, applies, applies, applies}, fieldOf(func(s *lockSettings) *time.Duration { return &s.maxHold })},
+	{optMinHold, "WithMinHold", "min hold", uses{applies, carried, applies, applies, applies, applies}, fieldOf(func(s *lockSettings) *time.Duration { return &s.minHold })},
+	{optWait, "WithWait", "wait", uses{warned, applies, applies, applies, applies, warned}, fieldOf(func(s *lockSettings) *time.Duration { return &s.wait })},
+	{optBackoff, "WithBackoff", "backoff", uses{applies, applies, applies, applies, applies, applies}, optionField{}},
+	{optFair, "WithFair", "fair", uses{applies, applies, refused, skipped, applies, warned}, fieldOf(func(s *lockSettings) *bool { return &s.fair })},
+	{optAsking, "WithAsking", "asking", uses{warned, applies, applies, applies, applies, warned}, fieldOf(func(s *lockSettings) *bool { return &s.asking })},
+	{optReentry, "WithReentry", "reentry", uses{applies, applies, warned, skipped, applies, warned}, fieldOf(func(s *lockSettings) *bool { return &s.reentry })},
+	{optCrashPause, "WithCrashPause", "crash pause", uses{applies, carried, refused, skipped, applies, carried}, fieldOf(func(s *lockSettings) *time.Duration { return &s.crashPause })},
+	{optPeriod, "WithOncePer", "period", uses{applies, refused, refused, skipped, refused, carried}, fieldOf(func(s *lockSettings) *time.Duration { return &s.period })},
+	{optTick, "WithTick or WithSchedule", "tick", uses{applies, refused, refused, skipped, refused, carried}, tickField},
+	{optRerun, "WithRerun", "rerun", uses{applies, refused, refused, skipped, refused, skipped}, fieldOf(func(s *lockSettings) *bool { return &s.rerun })},
+}
+
+// whyRefused returns why some calls refuse an option.
+func whyRefused(option optionSet) string {
+	switch option {
+	case optFencing:
+		return "readers have no order among each other"
+	case optFair:
+		return "several have no queue, and readers do not queue"
+	case optReentry:
+		return "a reader can use the lease of the outer call (FromContext)"
+	}
+	return "it is about the last holder of one lock that is acquired alone"
+}
+
+type uses = [callKinds]optionUse
+
+// optionField compares and copies the setting of one option.
+type optionField struct {
+	equal func(a, b *lockSettings) bool
+	set   func(to, from *lockSettings)
+}
+
+func fieldOf[T comparable](at func(*lockSettings) *T) optionField {
+	return optionField{
+		equal: func(a, b *lockSettings) bool { return *at(a) == *at(b) },
+		set:   func(to, from *lockSettings) { *at(to) = *at(from) },
+	}
+}
+
+// tickField asks only whether there is a Schedule, since its type may not be comparable.
+var tickField = optionField{
+	equal: func(a, b *lockSettings) bool {
+		return a.tick.Equal(b.tick) && (a.schedule == nil) == (b.schedule == nil)
+	},
+	set: func(to, from *lockSettings) { to.tick, to.schedule = from.tick, from.schedule },
+}
+
+// noOptions are what a call has that inherits nothing.
+var noOptions lockSettings
+
+// fitOptions holds the settings of a call against its column of optionTable. An option that does not apply gets the
+// value of origin: that of the outer lease or the ticket, or noOptions.
+func (l *Locker) fitOptions(kind callKind, opts, origin *lockSettings) error {
+	for i := range optionTable {
+		row := &optionTable[i]
+		use, given := row.uses[kind], opts.given&row.bit != 0
+		switch {
+		case use == applies || row.field.equal(opts, origin):
+			continue
+		case use == refused, use == skipped && given:
+			return &ConfigError{row.what, "", fmt.Sprintf("is not for %s, since %s; leave %s out, or use Acquire", callNames[kind], whyRefused(row.bit), row.option)}
+		case use == carried && given && !row.field.equal(opts, &l.settings.lock):
+			return &ConfigError{row.what, "", fmt.Sprintf("cannot be changed by %s; leave %s out, or give it to the call that acquired the lock", callNames[kind], row.option)}
+		case given:
+			l.log.Warn(row.what+callNames[kind], "redlock: an option has no effect on this call; leave it out", "option", row.option, "call", callNames[kind])
+		}
+		row.field.set(opts, origin)
+	}
+	return nil
+}

@@ -1,0 +1,272 @@
+package redlock
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+	"unicode"
+
+	"github.com/redlock-go/redlock/internal/core/inspect"
+	"github.com/redlock-go/redlock/internal/core/marker"
+	"github.com/redlock-go/redlock/internal/core/token"
+)
+
+// This file is the records of a job's runs: how a holder says that its run has ended, and what an operator reads.
+
+// Outcome is how a run of a job ended.
+type Outcome string
+
+// The outcomes of a run.
+const (
+	RunRunning   Outcome = "running"   // its holder still holds the lock
+	RunSucceeded Outcome = "succeeded" // [Lease.MarkDone], or nil from the function of [Locker.Do]
+	RunFailed    Outcome = "failed"    // [Lease.MarkFailed], an error or panic in Do, or the end of the max hold
+	RunLost      Outcome = "lost"      // no end was recorded: its host crashed, or lost the lease
+	RunEnded     Outcome = "ended"     // released without MarkDone or MarkFailed
+	RunHandedOn  Outcome = "handed on" // [Lease.Ticket], and no end from the process that redeemed it yet
+	RunWithdrawn Outcome = "withdrawn" // [Lease.Unmark]
+	RunUnknown   Outcome = "unknown"   // of an older version, which records no outcome
+)
+
+// IsFailure reports whether the run failed or was lost.
+func (o Outcome) IsFailure() bool { return o == RunFailed || o == RunLost }
+
+// RunRecord is one run of a job.
+type RunRecord struct {
+	Label      string        // of the holder; see [WithLabel]
+	Tick       time.Time     // zero without [WithTick] or [WithSchedule]
+	Period     time.Duration // 0 without [WithOncePer]
+	Start, End time.Time     // by the clock of its host; End is zero if none was recorded
+	Outcome    Outcome
+	Reason     string    // of [Lease.MarkFailed]
+	Previous   time.Time // the tick that was recorded before this one; zero for none
+	Missed     int       // the ticks of WithSchedule between Previous and Tick, counted up to 10 000
+	Reset      bool      // [Locker.Reset] has ended its period, or cancelled its tick
+}
+
+func recordOf(r *marker.Run) RunRecord {
+	at := func(ms int64) time.Time {
+		if ms == 0 {
+			return time.Time{}
+		}
+		return time.UnixMilli(ms)
+	}
+	return RunRecord{
+		Label: r.Label, Tick: at(r.Tick), Period: time.Duration(r.Period) * time.Millisecond, Start: token.Since(r.ID), End: at(r.End),
+		Outcome: Outcome(r.Outcome), Reason: r.Reason, Previous: at(r.Previous), Missed: r.Missed, Reset: r.Reset || r.Misdated,
+	}
+}
+
+// Record returns the run of this lease, and false if the lease is of no job.
+func (le *Lease) Record() (RunRecord, bool) {
+	if le.job == nil {
+		return RunRecord{}, false
+	}
+	run := le.job.Record()
+	return recordOf(&run), true
+}
+
+// MarkDone records that the run of a job succeeded. Call it before Release; [Locker.Do] does so itself. It does nothing
+// after [Lease.Unmark], or for a lease of no job.
+//
+// With [WithRerun] only this makes the run count. MarkDone then retries until a quorum has the record, while the lease
+// is valid and for at most its TTL, and uses only the values of ctx. An error means that the job may run again. Without
+// WithRerun the run already counts: MarkDone returns nil at once, and Release writes the outcome.
+func (le *Lease) MarkDone(ctx context.Context) error {
+	if le.job == nil {
+		return nil
+	}
+	le.job.Conclude(marker.Succeeded, "")
+	if !le.rerun {
+		return nil
+	}
+	o := le.owner
+	ctx = context.WithoutCancel(ctx)
+	until := time.Now().Add(o.opts.ttl)
+	for tries := 1; ; tries++ {
+		err := le.saveRun(ctx)
+		if !errors.Is(err, ErrNoQuorum) || time.Now().After(until) {
+			return err
+		}
+		if err := o.l.nodes.Rest(ctx, max(o.opts.backoff(tries), time.Millisecond), err); err != nil {
+			return err
+		}
+	}
+}
+
+// maxReason is how many bytes of a reason are kept.
+const maxReason = 200
+
+// MarkFailed records that the run of a job failed; Release writes that to the nodes. [Locker.Do] calls it itself, without
+// the text of the error. Later callers see the first 200 bytes of reason, so it must hold no secret. MarkFailed does
+// nothing after [Lease.MarkDone] or [Lease.Unmark], or for a lease of no job.
+func (le *Lease) MarkFailed(reason string) {
+	if le.job == nil {
+		return
+	}
+	reason = strings.ToValidUTF8(reason[:min(len(reason), maxReason)], "")
+	le.job.Conclude(marker.Failed, strings.Join(strings.FieldsFunc(reason, unicode.IsControl), " "))
+}
+
+// Unmark withdraws the run of this lease, so that the next caller may run the job in this period, or for this tick.
+// Call it before Release, if no work was done under the lease. It uses only the values of ctx, and fails if the lease
+// is over or no quorum has recorded the withdrawal.
+func (le *Lease) Unmark(ctx context.Context) error {
+	if le.job == nil {
+		return nil
+	}
+	le.job.Conclude(marker.Withdrawn, "")
+	return le.saveRun(context.WithoutCancel(ctx))
+}
+
+// markOutcome records how the function of Do ended. lost is the error of the lease at that moment.
+func (le *Lease) markOutcome(ctx context.Context, fnErr, lost error) {
+	switch {
+	case lost != nil: // endRun decides
+	case fnErr != nil:
+		le.MarkFailed("")
+	case le.job.Record().Outcome != marker.Failed:
+		if err := le.MarkDone(ctx); err != nil {
+			name := le.owner.state.Name
+			le.owner.l.log.Warn(name+" run", "redlock: a job is done, and too few nodes know, so it may be run again", "name", name, "error", err)
+		}
+	}
+}
+
+// endRun writes the outcome of the run, before the Release. If that fails, the run reads as lost.
+func (le *Lease) endRun(ctx context.Context) {
+	switch err := le.Err(); {
+	case isMaxHold(err):
+		le.job.Conclude(marker.Failed, LostMaxHold.String())
+	case err == nil:
+		le.job.Conclude(marker.Ended, "")
+	}
+	_ = le.saveRun(context.WithoutCancel(ctx))
+}
+
+// saveRun writes the outcome of the run while the lease's keys stand, as they still do after its max hold.
+func (le *Lease) saveRun(ctx context.Context) error {
+	lost := le.Err()
+	if lost != nil && !isMaxHold(lost) {
+		return lost
+	}
+	err := le.job.Save(ctx, le.Token())
+	if err != nil && lost != nil {
+		return lost
+	}
+	return err
+}
+
+func isMaxHold(err error) bool {
+	lost, ok := errors.AsType[*LostError](err)
+	return ok && lost.Reason == LostMaxHold
+}
+
+// Run is the record of a run that [WithOncePer] counts.
+type Run struct {
+	Since time.Time     // when the run began, by the clock of its host
+	Label string        // the label of the holder that ran the job; see [WithLabel]
+	Left  time.Duration // the rest of the period, after which the next run may begin
+}
+
+// LastRun returns the run that has used up the current period of a job of [WithOncePer], or nil if there is none.
+// The error matches [ErrNoQuorum] if too few nodes answered to tell. [Locker.Job] tells more.
+func (l *Locker) LastRun(ctx context.Context, name string) (*Run, error) {
+	if err := l.checkName(name); err != nil {
+		return nil, err
+	}
+	s, err := marker.ReadStatus(ctx, l.nodes, name, l.settings.lock.bucket)
+	if s.Period == nil {
+		return nil, err
+	}
+	return &Run{Since: token.Since(s.Period.ID), Label: s.Period.Label, Left: s.Left}, nil
+}
+
+// JobStatus is what the nodes have recorded of a job.
+type JobStatus struct {
+	Name string
+	// Runs are the last 20 runs, the newest first. They are kept for 40 periods after the last one, and at least 3 days;
+	// with ticks, for 400 days.
+	Runs       []RunRecord
+	PeriodLeft time.Duration // the rest of the period of WithOncePer; 0 for none
+	PauseLeft  time.Duration // the rest of a crash pause; 0 for none
+	Crashed    bool          // the last holder is gone without a release, so the next caller begins a crash pause
+}
+
+// Job returns the last runs of the job on name, and what holds its lock back. For a lock that is acquired with
+// [WithBucket], make the Locker with that option. The error matches [ErrNoQuorum] if too few nodes answered to tell.
+func (l *Locker) Job(ctx context.Context, name string) (JobStatus, error) {
+	if err := l.checkName(name); err != nil {
+		return JobStatus{}, err
+	}
+	s, err := marker.ReadStatus(ctx, l.nodes, name, l.settings.lock.bucket)
+	if err != nil {
+		return JobStatus{}, err
+	}
+	job := JobStatus{Name: name, PeriodLeft: s.Left}
+	for i := range s.Runs {
+		job.Runs = append(job.Runs, recordOf(&s.Runs[i]))
+	}
+	job.PauseLeft, job.Crashed, err = marker.NewCrash(l.nodes, name, l.settings.lock.bucket).Status(ctx)
+	return job, err
+}
+
+// Jobs returns the jobs that have run records and whose names fit pattern, sorted by name. The pattern, the cost and
+// the errors are those of [Locker.Held].
+func (l *Locker) Jobs(ctx context.Context, pattern string) ([]JobStatus, error) {
+	if err := checkPattern(pattern); err != nil {
+		return nil, err
+	}
+	names, err := inspect.Jobs(ctx, l.nodes, pattern)
+	if err != nil {
+		return nil, err
+	}
+	var all []JobStatus
+	for some := range slices.Chunk(slices.DeleteFunc(names, func(name string) bool { return l.checkName(name) != nil }), inspect.NamesAtOnce) {
+		jobs, errs := make([]JobStatus, len(some)), make([]error, len(some))
+		var reads sync.WaitGroup
+		for i, name := range some {
+			reads.Go(func() { jobs[i], errs[i] = l.Job(ctx, name) })
+		}
+		reads.Wait()
+		for i, job := range jobs {
+			if errs[i] != nil {
+				return nil, errs[i]
+			}
+			if len(job.Runs) > 0 {
+				all = append(all, job)
+			}
+		}
+	}
+	return all, nil
+}
+
+// ResetResult says what [Locker.Reset] has ended. All fields are false if there was nothing to end.
+type ResetResult struct {
+	Period     bool // the period of WithOncePer
+	CrashPause bool // a crash pause, or the crash that would have begun one
+	Tick       bool // a recorded tick that is far ahead of the nodes' clocks, since those were wrong
+}
+
+// Reset ends the period of the job on name and its crash pause, so that the next caller runs at once. A tick that has
+// run stays used; to repeat it, run the job without a tick.
+//
+// Reset holds the lock meanwhile. It waits for it as [Locker.Acquire] does, with the same options and errors, but no
+// period, tick or pause applies to it.
+func (l *Locker) Reset(ctx context.Context, name string, opts ...LockOption) (ended ResetResult, err error) {
+	plain := lockOption(func(s *lockSettings) { s.jobOptions, s.crashPause, s.minHold = jobOptions{}, 0, 0 })
+	lease, err := l.Acquire(ctx, name, append(slices.Clone(opts), plain)...)
+	if err != nil {
+		return ended, err
+	}
+	defer func() { _ = lease.Release(ctx) }()
+	bucket := lease.owner.opts.bucket
+	if ended.Period, ended.Tick, err = marker.NewJob(l.nodes, name, bucket, marker.Want{}).Reset(ctx, lease.Token()); err != nil {
+		return ended, err
+	}
+	ended.CrashPause, err = marker.NewCrash(l.nodes, name, bucket).Reset(ctx, lease.Token())
+	return ended, err
+}

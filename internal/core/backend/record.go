@@ -1,0 +1,40 @@
+package backend
+
+import (
+	"strconv"
+	"strings"
+	"time"
+)
+
+// This file is the call Record (record.lua). It reads the marker at MarkerKey and, with a RecordKey, a job's history:
+// Reply.Record has them as they were before the call, and Reply.Time the node's TIME.
+//
+// With a Write it replaces them, if the lock is Token and the node has nothing that the caller has not seen. The Code
+// is OK if it wrote, Other if something unseen stands there, and Gone if there was no Write or the lock is not Token.
+// An empty Token needs no lock: that is for a copy of what other nodes show.
+
+// RecordWrite is what a Record writes, and what its caller has seen.
+type RecordWrite struct {
+	Marker     string // "" deletes the marker. An equal marker keeps its expiry
+	MarkerTTL  time.Duration
+	History    string // "" leaves the history as it is
+	HistoryTTL time.Duration
+
+	SeenMarkers []string
+	SeenVersion int64 // the highest HistoryVersion that may be replaced
+}
+
+// Recorded is what a node showed to a Record. A key that is absent gives "".
+type Recorded struct {
+	Holder     string // the lock's token
+	Marker     string
+	MarkerLeft time.Duration // as PTTL says it
+	History    string
+}
+
+// HistoryVersion returns the number with which the text of a history begins, and 0 if there is none.
+func HistoryVersion(history string) int64 {
+	digits := history[:len(history)-len(strings.TrimLeft(history, "0123456789"))]
+	version, _ := strconv.ParseInt(digits, 10, 64)
+	return version
+}

@@ -1,0 +1,155 @@
+package marker
+
+import (
+	"cmp"
+	"encoding/json"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+)
+
+// This file is the history of a job as it stands on a node: a version, a space, and the runs as JSON.
+
+// Outcome is how a run ended.
+type Outcome string
+
+// The outcomes. Running and Lost are never stored: they are a run without an outcome, whose holder has the lock or not.
+const (
+	Running   Outcome = "running"
+	Lost      Outcome = "lost"
+	Unknown   Outcome = "unknown" // of an older client, which records none
+	HandedOn  Outcome = "handed on"
+	Ended     Outcome = "ended"
+	Failed    Outcome = "failed"
+	Succeeded Outcome = "succeeded"
+	Withdrawn Outcome = "withdrawn"
+	void      Outcome = "void" // a claim whose lease nobody was given
+)
+
+// outranks reports whether o replaces other where two nodes differ about one run.
+func (o Outcome) outranks(other Outcome) bool {
+	ranks := []Outcome{Unknown, HandedOn, Ended, Failed, Succeeded, Withdrawn, void}
+	return slices.Index(ranks, o) > slices.Index(ranks, other)
+}
+
+// Run is the record of one run. Times are in milliseconds.
+type Run struct {
+	ID       string  `json:"id"` // a dated token, which says when the run began by its host's clock
+	Holder   string  `json:"holder,omitempty"`
+	Label    string  `json:"label,omitempty"`
+	Version  int64   `json:"version"` // of the history that first had the run; it orders the runs
+	At       int64   `json:"at"`      // when the run began by the nodes' clocks
+	Period   int64   `json:"period,omitempty"`
+	Tick     int64   `json:"tick,omitempty"`
+	Previous int64   `json:"previous,omitempty"` // the tick that was recorded before
+	Missed   int     `json:"missed,omitempty"`   // how many ticks lie between Previous and Tick
+	Rerun    bool    `json:"rerun,omitempty"`
+	Outcome  Outcome `json:"outcome,omitempty"`
+	Reason   string  `json:"reason,omitempty"`
+	End      int64   `json:"end,omitempty"`      // by its host's clock
+	Reset    bool    `json:"reset,omitempty"`    // an operator has ended its period
+	Misdated bool    `json:"misdated,omitempty"` // an operator has cancelled its tick, which was far ahead
+}
+
+// isCancelled reports whether the run is as if it had never begun.
+func (r *Run) isCancelled() bool { return r.Misdated || r.Outcome == Withdrawn || r.Outcome == void }
+
+// counts reports whether the run has used up its period or tick.
+func (r *Run) counts() bool { return !r.isCancelled() && (!r.Rerun || r.Outcome == Succeeded) }
+
+// marker returns the value of the period's marker, which older clients read, too.
+func (r *Run) marker() string { return r.ID + " " + r.Label }
+
+// How much of a history is kept.
+const (
+	keptRuns    = 20
+	keptVoid    = 8  // claims that came to nothing; a node that was away may still show them as runs
+	keptPeriods = 40 // twenty runs, where the period is half the interval
+	keptAtLeast = 3 * 24 * time.Hour
+	keptAtMost  = 400 * 24 * time.Hour // of ticks: longer than the oldest that is accepted
+)
+
+// history is the last runs of a job, the oldest first.
+type history struct {
+	version int64
+	runs    []*Run
+}
+
+// merge adds what a node showed. Text that is no history has a version at most.
+func (h *history) merge(text string) {
+	h.version = max(h.version, backend.HistoryVersion(text))
+	_, list, _ := strings.Cut(text, " ")
+	var runs []Run
+	if json.Unmarshal([]byte(list), &runs) != nil {
+		return
+	}
+	for _, theirs := range runs {
+		ours := h.find(theirs.ID)
+		if ours == nil {
+			h.runs = append(h.runs, &theirs)
+			continue
+		}
+		ours.Reset, ours.Misdated = ours.Reset || theirs.Reset, ours.Misdated || theirs.Misdated
+		if theirs.Outcome.outranks(ours.Outcome) {
+			ours.Outcome, ours.Reason, ours.End = theirs.Outcome, theirs.Reason, theirs.End
+		}
+	}
+	slices.SortFunc(h.runs, func(a, b *Run) int { return cmp.Or(cmp.Compare(a.Version, b.Version), cmp.Compare(a.ID, b.ID)) })
+}
+
+// find returns the run with that id, or nil.
+func (h *history) find(id string) *Run {
+	if i := slices.IndexFunc(h.runs, func(r *Run) bool { return r.ID == id }); i >= 0 {
+		return h.runs[i]
+	}
+	return nil
+}
+
+// lastTick returns the run of the highest tick but for except, or nil. Of several runs of that tick it prefers one that
+// counts, and then the newest.
+func (h *history) lastTick(except *Run) (last *Run) {
+	for _, r := range h.runs {
+		if r != except && r.Tick != 0 && !r.isCancelled() && (last == nil || r.Tick > last.Tick || r.Tick == last.Tick && !last.counts()) {
+			last = r
+		}
+	}
+	return last
+}
+
+// trim drops the runs that are too many or too old at now, except those that needed names.
+func (h *history) trim(now int64, needed func(*Run) bool) {
+	var kept []*Run
+	runs, voids := keptRuns, keptVoid
+	for _, r := range slices.Backward(h.runs) {
+		room := &runs
+		if r.Outcome == void {
+			room = &voids
+		}
+		if *room--; *room >= 0 && now-r.At < keptAtMost.Milliseconds() || needed(r) {
+			kept = append(kept, r)
+		}
+	}
+	slices.Reverse(kept)
+	h.runs = kept
+}
+
+// text returns the history as it is stored, and for how long; "" if it has no runs.
+func (h *history) text() (string, time.Duration) {
+	if len(h.runs) == 0 {
+		return "", 0
+	}
+	life := keptAtLeast
+	for _, r := range h.runs {
+		life = max(life, keptPeriods*min(millis(r.Period), Longest))
+		if r.Tick != 0 {
+			life = keptAtMost
+		}
+	}
+	list, _ := json.Marshal(h.runs) //nolint:errchkjson // strings and numbers: it cannot fail
+	return strconv.FormatInt(h.version, 10) + " " + string(list), min(life, keptAtMost)
+}
+
+func millis(ms int64) time.Duration { return time.Duration(ms) * time.Millisecond }

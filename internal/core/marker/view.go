@@ -1,0 +1,179 @@
+package marker
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/nodeset"
+	"github.com/redlock-go/redlock/internal/core/token"
+)
+
+// view is what a caller knows of a job's records: the union of all histories that it has read, and the rest of the
+// latest answers.
+type view struct {
+	site
+	history
+	answers []node.Answer
+	readAt  clock.Instant // when they were asked for
+	// The median of the nodes' clocks at clocksAt, in ms. Of an even number it is the two in the middle, so that one wrong
+	// clock of two refuses nothing. Both are 0 until a majority has answered.
+	early, late int64
+	clocksAt    clock.Instant
+}
+
+func newView(set *nodeset.Set, name, bucket string) view {
+	v := view{site: newSite(set, backend.RunPrefix, name, bucket)}
+	v.read.RecordKey = backend.HistoryPrefix + v.read.Key
+	return v
+}
+
+// exchange sends a request as ask does, and takes in the answers.
+func (v *view) exchange(ctx context.Context, c backend.Call, counts func(*node.Answer) bool) (err error) {
+	v.readAt = clock.Read(v.set.Clock).Instant
+	v.answers, err = v.ask(ctx, c, counts)
+	var times []int64
+	for i := range v.answers {
+		a := &v.answers[i]
+		if r := shown(a); r != nil {
+			v.merge(r.History)
+		}
+		if isEligible(a) {
+			times = append(times, a.Reply.Time/1000)
+		}
+	}
+	if slices.Sort(times); len(times) >= v.set.Majority {
+		v.early, v.late, v.clocksAt = times[(len(times)-1)/2], times[len(times)/2], v.readAt
+	}
+	return err
+}
+
+// refresh reads the records.
+func (v *view) refresh(ctx context.Context) error { return v.exchange(ctx, v.read, isEligible) }
+
+// isKnown reports whether a majority of the nodes has ever answered.
+func (v *view) isKnown() bool { return v.late != 0 }
+
+// now returns the time by the nodes' clocks, in ms.
+func (v *view) now() int64 { return v.early + v.since(v.clocksAt).Milliseconds() }
+
+// since returns the time that has passed on the monotonic clock, so that a host whose clock is set ends no period.
+func (v *view) since(then clock.Instant) time.Duration {
+	return clock.Read(v.set.Clock).Mono - then.Mono
+}
+
+// showing returns how many nodes showed something that fits in their latest answer.
+func (v *view) showing(fits func(*backend.Recorded) bool) int {
+	return nodeset.Count(v.answers, func(a *node.Answer) bool { return shown(a) != nil && fits(shown(a)) })
+}
+
+// period is a run whose marker stands, and what is left of it.
+type period struct {
+	run    *Run
+	marker string
+	left   time.Duration
+}
+
+// periods returns the markers that are in force, the one that lasts longest first.
+func (v *view) periods() (all []period) {
+	for i := range v.answers {
+		r := shown(&v.answers[i])
+		if r == nil || r.Marker == "" {
+			continue
+		}
+		p := period{v.runOf(r.Marker), r.Marker, (r.MarkerLeft - v.since(v.readAt)).Truncate(time.Millisecond)}
+		if p.left > 0 && !p.run.Reset && !p.run.isCancelled() && !v.hasExpired(p) {
+			all = append(all, p)
+		}
+	}
+	slices.SortFunc(all, func(a, b period) int { return int((b.left - a.left).Milliseconds()) })
+	return all
+}
+
+// runOf returns the run that a marker names. An older client writes nothing but the marker, so its run is not in the
+// history.
+func (v *view) runOf(marker string) *Run {
+	id, label, _ := strings.Cut(marker, " ")
+	if r := v.find(id); r != nil {
+		return r
+	}
+	return &Run{ID: id, Label: label, Outcome: Unknown, At: max(0, token.Since(id).UnixMilli())}
+}
+
+// hasExpired reports whether a majority has seen the period end. A node whose clock was set back keeps the marker for
+// longer.
+func (v *view) hasExpired(p period) bool {
+	return p.run.Period > 0 && v.set.Majority <= nodeset.Count(v.answers, func(a *node.Answer) bool {
+		return isEligible(a) && shown(a).Marker != p.marker && a.Reply.Time/1000 >= p.run.At+p.run.Period
+	})
+}
+
+// resolve returns a copy of a run that has an outcome. own is the token of the caller's lease, if it has one.
+func (v *view) resolve(r *Run, own string) Run {
+	resolved := *r
+	if r.Outcome == "" {
+		resolved.Outcome = Lost
+		newest := !slices.ContainsFunc(v.runs, func(later *Run) bool { return later.Version > r.Version && later.Outcome != void })
+		if newest && r.Holder != own && v.showing(func(s *backend.Recorded) bool { return s.Holder == r.Holder }) > 0 {
+			resolved.Outcome = Running
+		}
+	}
+	return resolved
+}
+
+// current returns the write that gives a node the merged history, and the marker that is in force.
+func (v *view) current() *backend.RecordWrite {
+	seen, last := markers(v.answers), v.lastTick(nil)
+	v.trim(v.now(), func(r *Run) bool { return r == last || slices.Contains(seen, r.marker()) })
+	w := &backend.RecordWrite{SeenMarkers: seen}
+	w.History, w.HistoryTTL = v.text()
+	if all := v.periods(); len(all) > 0 {
+		w.Marker, w.MarkerTTL = all[0].marker, all[0].left
+	}
+	return w
+}
+
+// spread copies the records to the nodes that lack some, so that they outlive nodes that lose them one after the other.
+// It needs no lock and waits for no node: a copy replaces only what was read there, and says nothing new.
+func (v *view) spread() {
+	all := v.current()
+	for i := range v.answers {
+		w := *all
+		r := shown(&v.answers[i])
+		if r != nil {
+			w.SeenVersion = backend.HistoryVersion(r.History)
+		}
+		if r == nil || r.History != w.History || r.Marker != w.Marker {
+			v.set.Tell(i, v.call("", &w))
+		}
+	}
+}
+
+// Status is what the nodes know of a job.
+type Status struct {
+	Runs   []Run // the newest first
+	Period *Run  // the run whose period is in force; nil for none
+	Left   time.Duration
+}
+
+// ReadStatus reads the records of a job. With an error the Status is what too few nodes showed.
+func ReadStatus(ctx context.Context, set *nodeset.Set, name, bucket string) (s Status, err error) {
+	v := newView(set, name, bucket)
+	err = v.refresh(ctx)
+	if all := v.periods(); len(all) > 0 {
+		s.Period, s.Left = all[0].run, all[0].left
+		if v.find(s.Period.ID) == nil {
+			s.Runs = append(s.Runs, *s.Period)
+		}
+	}
+	for _, r := range slices.Backward(v.runs) {
+		if r.Outcome != void && len(s.Runs) < keptRuns {
+			s.Runs = append(s.Runs, v.resolve(r, ""))
+		}
+	}
+	return s, err
+}

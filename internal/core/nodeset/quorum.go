@@ -1,0 +1,57 @@
+package nodeset
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/node"
+)
+
+// This file is the requests that do not wait for every node.
+
+// AskUntil sends a call to every node as Ask does, but stops waiting once the answers are enough. The remaining nodes
+// that are not known to fail then get an eighth of the node timeout: they may remember what the others have lost.
+// enough must not block.
+func (s *Set) AskUntil(ctx context.Context, call backend.Call, enough func([]node.Answer) bool) ([]node.Answer, error) {
+	g := newGather(len(s.Voters), len(s.Voters))
+	g.enough, g.settled = enough, make(chan struct{})
+	patient := s.Serving() < s.Majority
+	all := make([]int, len(s.Voters))
+	for i, v := range s.Voters {
+		all[i] = i
+		v.Submit(&node.Call{Op: call.Op, Node: int32(i), Own: &call, Sink: g, Patient: patient}, clock.Quick(s.Clock), false) // #nosec G115 -- a few nodes
+	}
+	err := s.await(ctx, g, s.Voters, all)
+	mayAnswer := func(i int) bool {
+		v := s.Voters[i].Of(call.Spot)
+		return g.awaits(i) && (v.Serves() || v.IsConnecting())
+	}
+	if err == nil && slices.ContainsFunc(all, mayAnswer) {
+		t := time.NewTimer(s.Timeout / 8)
+		defer t.Stop()
+		select {
+		case <-g.done:
+		case <-t.C:
+		case <-s.Closed:
+		}
+	}
+	return g.finish(all, err)
+}
+
+// Tell sends a call to node i, and waits for no answer.
+func (s *Set) Tell(i int, call backend.Call) {
+	s.Voters[i].Submit(&node.Call{Op: call.Op, Node: int32(i), Own: &call}, clock.Quick(s.Clock), false) // #nosec G115 -- a few nodes
+}
+
+// Count returns how many of the answers fit.
+func Count(answers []node.Answer, fits func(*node.Answer) bool) (n int) {
+	for i := range answers {
+		if fits(&answers[i]) {
+			n++
+		}
+	}
+	return n
+}

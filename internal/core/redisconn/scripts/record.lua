@@ -1,0 +1,38 @@
+-- Read what outlives a lease: a marker, and for a job its history. With more than one argument, replace
+-- both, but only for the lock's holder, and only if the caller has seen all that stands here. So a
+-- holder that is late changes nothing.
+-- KEYS: lock, marker [, history]
+-- ARGV: none to read; or token ('' = a copy, which needs no lock), new marker ('' = none), ms that it lives,
+--       highest version of the history that was seen, new history ('' = as it is), ms that it lives,
+--       and each marker that was seen
+-- reply: {1 written, 0 not asked to or not the holder, 2 something unseen stands here;
+--        then as they were before: TIME µs, holder, marker, its pttl, history}
+local holder = redis.pcall('GET', KEYS[1])
+if type(holder) ~= 'string' then
+  holder = ''
+end
+local marker = redis.call('GET', KEYS[2]) or ''
+local history = KEYS[3] and redis.call('GET', KEYS[3]) or ''
+local t = redis.call('TIME')
+local reply = {0, t[1] * 1000000 + t[2], holder, marker, redis.call('PTTL', KEYS[2]), history}
+if #ARGV == 0 or ARGV[1] ~= '' and ARGV[1] ~= holder then
+  return reply
+end
+local seen = marker == '' or marker == ARGV[2]
+for i = 7, #ARGV do
+  seen = seen or marker == ARGV[i]
+end
+if not seen or tonumber(string.match(history, '^%d+') or 0) > tonumber(ARGV[4]) then
+  reply[1] = 2
+  return reply
+end
+if ARGV[5] ~= '' then
+  redis.call('SET', KEYS[3], ARGV[5], 'PX', ARGV[6])
+end
+if ARGV[2] == '' then
+  redis.call('DEL', KEYS[2])
+elseif marker ~= ARGV[2] then
+  redis.call('SET', KEYS[2], ARGV[2], 'PX', ARGV[3])
+end
+reply[1] = 1
+return reply

@@ -1,0 +1,44 @@
+package memnode
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+)
+
+// record is record.lua.
+func (n *Node) record(c *backend.Call) backend.Reply {
+	holder, _, _ := n.text(c.Key)
+	marker, _, markerErr := n.text(c.MarkerKey)
+	history, _, err := n.text(c.RecordKey)
+	if err = cmp.Or(markerErr, err); err != nil {
+		return refused(err)
+	}
+	r := backend.Reply{Code: backend.Gone, Time: n.micros}
+	r.Record = &backend.Recorded{Holder: holder, Marker: marker, MarkerLeft: pttlOf(n.pttl(c.MarkerKey)), History: history}
+	w := c.Write
+	if w == nil || c.Token != "" && c.Token != holder {
+		return r
+	}
+	seen := marker == "" || marker == w.Marker || slices.Contains(w.SeenMarkers, marker)
+	if !seen || backend.HistoryVersion(history) > w.SeenVersion {
+		r.Code = backend.Other
+		return r
+	}
+	if w.History != "" {
+		err = n.set(c.RecordKey, w.History, w.HistoryTTL.Milliseconds())
+	}
+	switch {
+	case err != nil:
+	case w.Marker == "":
+		err = n.del(c.MarkerKey)
+	case w.Marker != marker:
+		err = n.set(c.MarkerKey, w.Marker, w.MarkerTTL.Milliseconds())
+	}
+	if err != nil {
+		return refused(err)
+	}
+	r.Code = backend.OK
+	return r
+}
