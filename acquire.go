@@ -172,7 +172,9 @@ func (o *owner) undo() {
 func (o *owner) proposeFence() {
 	if s := &o.state; s.Fence != nil {
 		s.Fence.Propose = fencing.ProposeAt(o.l.nodes.Voters, s.Spot, s.RoundStart.Mono)
-		s.Fence.Recall(&o.l.leftovers, o.l.nodes.Deployment, s.RoundStart.Instant)
+		if s.Redeems == nil { // a take always draws new numbers
+			s.Fence.Recall(&o.l.leftovers, o.l.nodes.Deployment, s.RoundStart.Instant)
+		}
 	}
 }
 
@@ -243,11 +245,13 @@ type request struct {
 
 	// The attempts so far.
 	attempts  int
-	verdict   error    // the error of the last round
-	oneHolder bool     // the last round lost to a holder, and not to a split vote
-	beaten    *owner   // the last attempt, while nobody has asked who holds the lock
-	last      *owner   // the last attempt of a fair call, or of a call that does not wait
-	dead      []string // tokens that stand on some nodes, and whose owners do not go on
+	verdict   error     // the error of the last round
+	oneHolder bool      // the last round lost to a holder, and not to a split vote
+	swept     bool      // the keys of a dead ticket stood in the way of one, and are deleted
+	probed    time.Time // when the nodes were last asked what stands in the way
+	beaten    *owner    // the last attempt, while nobody has asked who holds the lock
+	last      *owner    // the last attempt of a fair call, or of a call that does not wait
+	dead      []string  // tokens that stand on some nodes, and whose owners do not go on
 
 	waitState
 }
@@ -293,6 +297,9 @@ func (r *request) wait(ctx context.Context) (*Lease, error) {
 	if ctx.Err() != nil {
 		return nil, r.gaveUp(ctx) // before anything is sent
 	}
+	if r.ticket != nil {
+		return r.redeem(ctx)
+	}
 	if r.opts.wait == 0 && !r.opts.fair {
 		return r.withoutWait(ctx)
 	}
@@ -324,10 +331,15 @@ func (r *request) attempt(ctx context.Context, firstNode int) (*Lease, error) {
 	}
 	r.l.prepareNodes(ctx)
 	o := r.newAttempt()
-	if err := o.runRound(ctx, firstNode); err != nil {
-		return nil, r.explainLoss(ctx, o, err)
+	err := o.runRound(ctx, firstNode)
+	if err == nil {
+		return r.startLease(ctx, o)
 	}
-	return r.startLease(ctx, o)
+	first := !r.swept
+	if err = r.explainLoss(ctx, o, err); first && r.swept {
+		return r.attempt(ctx, allAtOnce)
+	}
+	return nil, err
 }
 
 // prepareNodes lets the nodes be sealed where they need it, and reads foreign seals again: an operator may have

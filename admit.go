@@ -208,7 +208,7 @@ func (o *owner) endInOrder() {
 	}
 }
 
-// admissions are the calls between the win and the last check. Close waits for them, so that what they withdraw is
+// admissions are the calls that may have to take back what they wrote. Close waits for them, so that this is
 // still sent.
 type admissions struct {
 	mu   sync.Mutex
@@ -231,7 +231,7 @@ func (a *admissions) leave() {
 	}
 }
 
-// await waits until none is open. They wait for no node once the Locker is closed.
+// await waits until none is open. Once the Locker is closed, only the round of a Redeem waits for nodes.
 func (a *admissions) await() {
 	none := make(chan struct{})
 	a.mu.Lock()

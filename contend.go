@@ -14,6 +14,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/inspect"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/vote"
+	"github.com/redlock-go/redlock/internal/core/waiters"
 )
 
 // This file is what follows a round that lost: finding out who or what stands in the way, and whether to go on.
@@ -47,10 +48,10 @@ func (r *request) explainLoss(ctx context.Context, o *owner, err error) error {
 func (r *request) addDetails(ctx context.Context, o *owner, q *QuorumError) {
 	r.beaten = nil
 	switch {
-	case !q.held():
+	case !q.held() || r.ticket != nil:
 	case r.registersNext():
 		r.beaten = o // the nodes are read after the registration
-	case r.opts.wait == 0 || r.names == nil && !r.queued.Hasty():
+	case r.opts.wait == 0 || r.names == nil && !r.queued.Hasty() || r.names != nil && time.Since(r.probed) >= waiters.PollEvery:
 		r.probe(ctx, o, q)
 	}
 	if r.queued != nil {
@@ -121,7 +122,7 @@ func (r *request) withoutWait(ctx context.Context) (*Lease, error) {
 	until := clock.Quick(r.l.settings.clock).Mono + r.l.settings.nodeTimeout
 	for {
 		lease, err := r.attempt(ctx, allAtOnce)
-		if q, ok := asQuorum(err); !ok || !q.held() || r.oneHolder || r.shared || r.ticket != nil || !r.abandoned(ctx, until) {
+		if q, ok := asQuorum(err); !ok || !q.held() || r.oneHolder || r.shared || !r.abandoned(ctx, until) {
 			return lease, err
 		}
 	}
@@ -170,14 +171,9 @@ func (r *request) abandoned(ctx context.Context, until time.Duration) bool {
 	}
 }
 
-// probe asks, on behalf of somebody who did not get a name, what stands in the
-// way: how long it still lives there, and whether it is a lock at all. firm: one and
-// the same holder's key stands on a majority, and on the node at which the caller is
-// registered, so that its release will wake the caller; else callers split the votes,
-// or that release is on its way and has been there. readers: it is readers, somewhere.
-// False when ctx ended before the nodes had answered.
-func (l *Locker) probe(ctx context.Context, o *owner, q *QuorumError, at int) (firm, readers, ok bool) {
-	var s *inspect.Scene
+// probe returns what stands in the way of an attempt, also on the node at where that is not -1, and adds to q how long
+// it lives and whether it is a lock at all. It returns nil when ctx ended before the nodes had answered.
+func (l *Locker) probe(ctx context.Context, o *owner, q *QuorumError, at int) (s *inspect.Scene) {
 	if o.splitVote != nil && at < 0 {
 		s = o.splitVote.seen
 	}
@@ -189,7 +185,7 @@ func (l *Locker) probe(ctx context.Context, o *owner, q *QuorumError, at int) (f
 			nodes = append(nodes, at)
 		}
 		if s = inspect.Look(ctx, o.l.nodes, &o.state.Token, nodes); s == nil {
-			return false, false, false
+			return nil
 		}
 	}
 	for _, k := range s.Strange {
@@ -199,7 +195,7 @@ func (l *Locker) probe(ctx context.Context, o *owner, q *QuorumError, at int) (f
 	o.mu.Lock()
 	q.RetryAfter = o.state.Round.RetryAfter(left)
 	o.mu.Unlock()
-	return s.HasHolder(l.nodes.Majority, at), s.Readers, true
+	return s
 }
 
 // probe finds out what stands in the way, unless the wait is over by then. The read has a node timeout, and a
@@ -209,16 +205,21 @@ func (r *request) probe(ctx context.Context, o *owner, q *QuorumError) {
 	if !r.until.IsZero() && r.until.Before(until) {
 		until = r.until
 	}
-	ctx, cancel := context.WithDeadline(ctx, until)
+	bounded, cancel := context.WithDeadline(ctx, until)
 	defer cancel()
+	r.probed = time.Now()
 	at := -1
 	if r.waiter != nil {
 		front, _ := r.l.lines.Front(r.name)
 		at = front.Node
 	}
-	if firm, readers, ok := r.l.probe(ctx, o, q, at); ok {
-		r.oneHolder = firm
-		if readers && r.waiter != nil {
+	if s := r.l.probe(bounded, o, q, at); s != nil {
+		// The release of a holder wakes the caller only if its key also stands at the node where the caller is registered.
+		r.oneHolder = s.HasHolder(r.l.nodes.Majority, at)
+		if r.l.sweepTickets(ctx, s, o.state.Spot) {
+			r.swept, r.oneHolder, q.RetryAfter = true, false, 0
+		}
+		if s.Readers && r.waiter != nil {
 			r.claims(claimFor(r.l.nodes.RoundTrip()))
 		}
 		if q.Nodes != nil && r.opts.wait > 0 { // nodes that failed are among them, and have a warning of their own

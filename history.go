@@ -40,6 +40,7 @@ type RunRecord struct {
 	Tick       time.Time     // zero without [WithTick] or [WithSchedule]
 	Period     time.Duration // 0 without [WithOncePer]
 	Start, End time.Time     // by the clock of its host; End is zero if none was recorded
+	Rerun      bool          // the run counts only if it succeeds; see [WithRerun]
 	Outcome    Outcome
 	Reason     string    // of [Lease.MarkFailed]
 	Previous   time.Time // the tick that was recorded before this one; zero for none
@@ -56,7 +57,7 @@ func recordOf(r *marker.Run) RunRecord {
 	}
 	return RunRecord{
 		Label: r.Label, Tick: at(r.Tick), Period: time.Duration(r.Period) * time.Millisecond, Start: token.Since(r.ID), End: at(r.End),
-		Outcome: Outcome(r.Outcome), Reason: r.Reason, Previous: at(r.Previous), Missed: r.Missed, Reset: r.Reset || r.Misdated,
+		Rerun: r.Rerun, Outcome: Outcome(r.Outcome), Reason: r.Reason, Previous: at(r.Previous), Missed: r.Missed, Reset: r.Reset || r.Misdated,
 	}
 }
 

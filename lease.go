@@ -34,8 +34,9 @@ type Lease struct {
 	base    context.Context // values only
 	cleanup runtime.Cleanup
 
-	mu  sync.Mutex
-	ctx context.Context
+	mu     sync.Mutex
+	ctx    context.Context
+	giving chan struct{} // full while a Ticket call is at work; made by the first
 }
 
 // Fence is a fencing token: a number that rises strictly with every grant of a lock, above zero and below 2^53. A

@@ -5,6 +5,7 @@ import (
 	"context"
 	"runtime"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
@@ -48,6 +49,8 @@ type owner struct {
 	asked         bool // somebody asked its holder for the name
 	marked        bool // the token has a crash marker on the nodes
 	unannounced   bool // no caller was given the lease yet, so the hooks hear nothing of its end
+
+	sweeping atomic.Bool // a key that refuses the renewals is being looked at
 
 	splitVote *splitVote // nil unless the vote was split
 
@@ -125,8 +128,8 @@ func (o *owner) Answered(c *node.Call, a *node.Answer) {
 	}
 	o.mu.Unlock()
 	o.apply(&n)
-	if c.Op == backend.Extend && a.Code == backend.Other && o.state.From != "" {
-		o.sweep(i)
+	if c.Op == backend.Extend && a.Code == backend.Other && !o.state.Over.Load() && !o.sweeping.Swap(true) {
+		go func() { o.sweepAt(i) }()
 	}
 }
 

@@ -177,7 +177,7 @@ func (o *owner) beginExtend(ttl time.Duration, gen uint32) (mine bool, ended <-c
 	}
 	ended = o.ended
 	if mine = !o.state.InFlight && o.state.Phase == protocol.Held && o.state.Generation == gen; mine {
-		round = o.state.BeginExtend(min(ttl, o.l.settings.maxTTL), now) // the keys of a ticket stand for longer than anybody may rely on
+		round = o.state.BeginExtend(ttl, now)
 		o.schedule()
 	}
 	o.mu.Unlock()

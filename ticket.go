@@ -1,15 +1,19 @@
 package redlock
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"runtime"
+	"slices"
+	"strings"
 	"time"
 
-	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
-	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/inspect"
+	"github.com/redlock-go/redlock/internal/core/marker"
 	"github.com/redlock-go/redlock/internal/core/token"
 )
 
@@ -17,23 +21,30 @@ import (
 //
 // A ticket carries the giver's token. Whoever redeems it has each node change that token for a fresh one, in one
 // step. So the lock is never free in between, and of two who redeem a ticket at most one has a quorum.
+//
+// The keys of a ticket outlast the max TTL, so nothing of it can be left to expire. A record beside the lock says what
+// has become of the ticket (package marker). Each step has its own undoing, which stays owed to a node that misses it,
+// and any caller may delete the keys of a ticket that the records prove dead.
 
 var (
 	// ErrGivenAway means that [Lease.Ticket] gave the lease away. It matches [ErrReleased].
 	ErrGivenAway = fmt.Errorf("%w: its ticket has it now", ErrReleased)
 	// ErrTicket means that a ticket can no longer be redeemed.
 	ErrTicket = errors.New("redlock: ticket is over")
+	// ErrRedeemUnknown is found in the chain of an error of [Locker.Redeem] whose answers were lost.
+	ErrRedeemUnknown = errors.New("redlock: the outcome for the ticket is unknown: it gave no lease here, and may be used up; redeem it again to find out")
 )
 
 // TicketError says why a ticket can no longer be redeemed. It matches [ErrTicket].
 type TicketError struct {
 	Name string
-	// Used is true if the ticket was already redeemed or was ended by Break, and false if it expired.
+	// Used is true if the ticket was already redeemed or was ended by Break, and false if it expired or the nodes
+	// have lost it. Nodes that have restarted cannot tell, so false does not prove that nobody redeemed it.
 	Used bool
 }
 
 func (e *TicketError) Error() string {
-	why := "its time is up, or it is of other nodes"
+	why := "its time is up, too many nodes have restarted or failed over since, or it is of other nodes"
 	if e.Used {
 		why = "somebody redeemed it before, or ended it with Break"
 	}
@@ -53,13 +64,15 @@ const longestTicket = 24 * time.Hour
 //
 // The ticket is valid for the duration stands (above zero, at most 24 h), or for the rest of the TTL if that is
 // longer. After that the lock is free. This process may exit meanwhile. A quorum of the nodes must keep the
-// ticket, and a node that restarts without its data loses it.
+// ticket. A node loses it with any restart or failover, also with its data, since it may have forgotten that the ticket
+// was used; and a node that is away during the call never gets it. So Ticket waits for all nodes that are not known to
+// fail, at most for the node timeout. The rest of a min hold, a crash marker and a job's run go with the ticket.
 //
 // The ticket has about 300 bytes, and is safe for JSON, URLs and headers. Like a [Lease.Token] it is a secret:
 // anybody who has it can acquire or free the lock. Keep it out of logs. Inside [Locker.Do], Ticket also cancels
 // the function's context, and Do returns ErrGivenAway.
 //
-// A failed call does not end the lease. Errors:
+// A failed call leaves the lease as it was. Errors:
 //   - a *[QuorumError] if no quorum confirmed the ticket in time;
 //   - the error of [Lease.Err] if the lease is already over;
 //   - a *[ConfigError] for a multi-lock, a read lock, a lease with nested leases, and a lease with [WithRerun],
@@ -68,25 +81,72 @@ func (le *Lease) Ticket(ctx context.Context, stands time.Duration) (string, erro
 	if stands <= 0 || stands > longestTicket {
 		return "", &ConfigError{"ticket", stands.String(), "must stand for more than 0 and at most " + longestTicket.String()}
 	}
-	o := le.owner
+	done, err := le.beginGiving(ctx)
+	if err != nil {
+		return "", err
+	}
+	defer done()
 	if err := le.givable(func() {}); err != nil {
 		return "", err
 	}
-	if err := o.extend(ctx, max(clock.CeilMillis(stands), o.state.TTL), le.gen); err != nil {
-		return "", le.ending(err)
+	o := le.owner
+	record, offer := marker.NewTicket(o.l.nodes, o.state.Name, o.state.Spot, o.state.ID), o.l.token()
+	t, err := le.giveAway(ctx, record, offer, max(clock.CeilMillis(stands), o.state.TTL))
+	if err != nil {
+		record.Revoke(offer)
+		return "", err
+	}
+	ctx = context.WithoutCancel(ctx)
+	record.Confirm(ctx, offer)
+	if le.job != nil {
+		t.Run = le.job.Record().ID
+		le.job.Conclude(marker.HandedOn, "")
+		_ = le.job.Save(ctx, t.Token) // else the run reads as lost, until its redeemer records the end
+	}
+	return t.Text(), nil
+}
+
+// beginGiving lets one Ticket call of a lease go on at a time: the undoing of one would hit the offer of another.
+func (le *Lease) beginGiving(ctx context.Context) (done func(), err error) {
+	le.mu.Lock()
+	if le.giving == nil {
+		le.giving = make(chan struct{}, 1)
+	}
+	giving := le.giving
+	le.mu.Unlock()
+	if ctx.Err() == nil {
+		select {
+		case giving <- struct{}{}:
+			return func() { <-giving }, nil
+		case <-ctx.Done():
+		}
+	}
+	return nil, &diag.Ended{Ctx: ctx.Err(), Cause: context.Cause(ctx)}
+}
+
+// giveAway offers the ticket to the nodes, and ends the lease if a quorum has it.
+func (le *Lease) giveAway(ctx context.Context, record *marker.Ticket, offer string, stands time.Duration) (*token.Ticket, error) {
+	o := le.owner
+	lacking, offerErr := record.Offer(ctx, &o.state.Token, offer, stands)
+	if lacking && o.extend(ctx, o.state.TTL, le.gen) == nil { // which sets the key where it is missing
+		_, offerErr = record.Offer(ctx, &o.state.Token, offer, stands)
+	}
+	if offerErr != nil {
+		return nil, cmp.Or(le.Err(), offerErr)
 	}
 	var t token.Ticket
 	var event ReleaseEvent
 	err := le.givable(func() {
 		s, now := &o.state, clock.Read(o.l.settings.clock)
-		t = token.Ticket{Name: s.Name, Token: s.ID, Place: o.l.namespace(), Bucket: o.opts.bucket}
+		event = ReleaseEvent{Names: s.Names(), Held: now.Mono - s.HeldSince.Mono, Left: s.Validity.Left(now.Instant)}
+		t = token.Ticket{Name: s.Name, Token: s.ID, Place: o.l.namespace(), Bucket: o.opts.bucket, Recorded: true}
+		t.MinHold = max(0, clock.CeilMillis(s.MinHold-event.Held).Milliseconds())
 		if s.Fence != nil {
 			t.Fence = s.Fence.Value
 		}
 		if o.marked {
 			t.Tenant = s.ID
 		}
-		event = ReleaseEvent{Names: s.Names(), Held: now.Mono - s.HeldSince.Mono, Left: s.Validity.Left(now.Instant)}
 		le.end = s.Validity.Until()
 		le.given.Store(true)
 		o.cancelAll(ErrGivenAway)
@@ -95,12 +155,12 @@ func (le *Lease) Ticket(ctx context.Context, stands time.Duration) (string, erro
 	})
 	runtime.KeepAlive(le)
 	if err != nil {
-		return "", err
+		return nil, err
 	}
 	le.cleanup.Stop()
 	o.l.lines.Ended(&o.inLine, false)
 	o.l.tellReleased(ctx, event)
-	return t.Text(), nil
+	return &t, nil
 }
 
 // givable runs do under the mutex if the lease can be given away, or says why not.
@@ -132,19 +192,18 @@ func (le *Lease) ending(err error) error {
 	return err
 }
 
-// Redeem turns a ticket ([Lease.Ticket]) into a lease, and does not wait. The lease has a token of its own and is
-// renewed by this Locker. If the original lease had a fencing token, the new [Lease.Fence] is higher. Only the
-// options on how to hold a lock apply: [WithTTL], [WithLabel], [WithMaxHold], [WithMinHold] and [WithoutRenewal].
+// Redeem turns a ticket ([Lease.Ticket]) into a lease, and does not wait for a holder. A ticket gives one lease at most.
+// The lease has a token of its own and is renewed by this Locker. It has a new, higher [Lease.Fence] if the original
+// lease had one, or with [WithFencing]. The options on how to hold a lock apply: [WithTTL], [WithLabel], [WithMaxHold],
+// [WithMinHold] and [WithoutRenewal]. A crash pause, period or tick comes with the ticket, and cannot be added here.
 //
-// Errors:
-//   - a *[TicketError] if the ticket was already redeemed, or has expired;
+// A failed call puts the ticket back, and waits for that, also after ctx has ended. Errors:
+//   - a *[TicketError] if the ticket was already redeemed, has expired, or was lost by the nodes;
 //   - a *[ConfigError] if the ticket was altered, or comes from a Locker with another number of nodes, max TTL or
 //     key prefix. The original can still be redeemed elsewhere;
-//   - a *[QuorumError] that matches [ErrNoQuorum] if too few nodes answered. Try again; but the ticket may be
-//     used up, if a quorum applied the change and the answers were lost.
-//
-// Of two callers that redeem a ticket simultaneously one gets the lease, or neither if each reached only some of
-// the nodes. In that case, too, the lock is free when the ticket expires.
+//   - a *[QuorumError] that matches [ErrNoQuorum] if too few nodes answered, or simultaneous callers kept splitting
+//     them, and the error of ctx if that ended. The ticket is as it was, so try again;
+//   - either of those with [ErrRedeemUnknown] if answers were lost, so that the ticket may be used up. Try again, too.
 func (l *Locker) Redeem(ctx context.Context, ticket string, opts ...LockOption) (*Lease, error) {
 	t, err := token.ReadTicket(ticket)
 	if err != nil {
@@ -157,31 +216,90 @@ func (l *Locker) Redeem(ctx context.Context, ticket string, opts ...LockOption) 
 	if err := r.applyOptions(ctx, opts); err != nil {
 		return nil, err
 	}
-	r.outer, r.opts.waitOptions, r.opts.jobOptions = nil, waitOptions{}, jobOptions{}
-	r.opts.bucket, r.opts.fencing = t.Bucket, t.Fence > 0
-	lease, err := r.acquire(ctx)
-	if q, ok := asQuorum(err); ok && q.held() {
-		return nil, &TicketError{Name: t.Name, Used: r.last.sawMark()}
+	origin := lockSettings{leaseOptions: leaseOptions{bucket: t.Bucket}}
+	if t.Tenant != "" {
+		origin.crashPause = r.opts.crashPause
 	}
-	if err == nil && t.Tenant != "" {
+	if t.Run != "" || !t.Recorded { // an older version does not say whether it was of a job
+		origin.period, origin.tick, origin.schedule = r.opts.period, r.opts.tick, r.opts.schedule
+	}
+	if err := l.fitOptions(callRedeem, &r.opts, &origin); err != nil {
+		return nil, err
+	}
+	r.outer, r.opts.jobOptions = nil, jobOptions{}
+	r.opts.fencing = r.opts.fencing || t.Fence > 0
+	r.opts.minHold = max(r.opts.minHold, time.Duration(t.MinHold)*time.Millisecond)
+	return r.acquire(ctx)
+}
+
+// redeemTries is how often a Redeem tries that meets another one. Each try takes its own round trips.
+const redeemTries = 6
+
+// redeem takes the ticket of the call, or finds out why that has failed.
+func (r *request) redeem(ctx context.Context) (*Lease, error) {
+	l, t := r.l, r.ticket
+	record := marker.NewTicket(l.nodes, t.Name, l.nodes.Spot(t.Name, t.Bucket), t.Token)
+	for tries := 1; ; tries++ {
+		lease, err := r.takeTicket(ctx, record)
+		if err == nil || r.last == nil {
+			return lease, err
+		}
+		state := record.Read(context.WithoutCancel(ctx), t.Recorded) // behind the undoing, on each node
+		if state.Dead {
+			record.Bury(ctx, state)
+			return nil, &TicketError{Name: t.Name, Used: state.Used}
+		}
+		q, refused := asQuorum(err)
+		if refused = refused && q.held(); refused {
+			q.late, q.Nodes = true, appendNode(q.Nodes, "all nodes", "redeem", errFewHaveIt)
+		}
+		if !state.Stands && slices.ContainsFunc(state.Unheard, func(i int) bool { return l.nodes.Voters[i].WasSent(&r.last.state.Token) }) {
+			return nil, fmt.Errorf("%w; %w", err, ErrRedeemUnknown)
+		}
+		if metAnother := refused && (state.Stands || state.Taking); !metAnother || final(err) || tries == redeemTries {
+			return nil, err
+		}
+		if err := l.nodes.Rest(ctx, max(r.opts.backoff(tries), time.Millisecond), err); err != nil {
+			return nil, err
+		}
+	}
+}
+
+var errFewHaveIt = errors.New("too few of those that answered have the ticket ready: others are away, or somebody else is redeeming it; try again")
+
+// takeTicket is one attempt of a Redeem. Close waits for it, so that the ticket is spent or put back.
+func (r *request) takeTicket(ctx context.Context, record *marker.Ticket) (*Lease, error) {
+	l, t := r.l, r.ticket
+	l.admissions.enter()
+	defer l.admissions.leave()
+	lease, err := r.attempt(ctx, allAtOnce)
+	if err != nil {
+		return nil, err
+	}
+	record.Spend()
+	if t.Tenant != "" {
 		lease.owner.markCrash()
 	}
-	return lease, err
+	if t.Run != "" {
+		lease.job = marker.Resume(l.nodes, t.Name, t.Bucket, t.Run)
+	}
+	return lease, nil
 }
 
-// sweep ends the giver's token on a node that was away when its ticket was redeemed: it would stand there for
-// as long as the ticket was to, and cost the name a vote.
-func (o *owner) sweep(at int) {
-	s := &o.state
-	end := &backend.Call{Op: backend.Break, Key: s.Key, Spot: s.Spot, Token: s.From, MarkKey: backend.MarkKey(s.Key, s.From), LabelKey: backend.LabelKey(s.Key), TTL: o.l.settings.maxTTL}
-	o.l.nodes.Voters[at].Submit(&node.Call{Op: end.Op, Node: int32(at), Own: end}, clock.Quick(o.l.settings.clock), false) // #nosec G115 -- a few nodes
+// sweepTickets deletes the keys of dead tickets that stand in a caller's way, and returns whether there were any.
+func (l *Locker) sweepTickets(ctx context.Context, s *inspect.Scene, spot string) (swept bool) {
+	for _, long := range s.Outlasting(l.settings.maxTTL) {
+		swept = marker.NewTicket(l.nodes, strings.TrimPrefix(long.Key, l.settings.prefix), spot, long.Token).Sweep(ctx) || swept
+	}
+	return swept
 }
 
-// sawMark says that a node has seen the end of the token that an attempt was to take over.
-func (o *owner) sawMark() bool {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return o.state.HasSeenBreak()
+// sweepAt frees node i, which refuses the renewals of a lease, from a dead ticket: the lease may need that node yet.
+func (o *owner) sweepAt(i int) {
+	defer o.sweeping.Store(false)
+	if s := inspect.Look(context.Background(), o.l.nodes, &o.state.Token, []int{i}); s != nil {
+		o.l.sweepTickets(context.Background(), s, o.state.Spot)
+	}
 }
 
 // namespace is what lockers have alike that may redeem each other's tickets.

@@ -112,6 +112,8 @@ func (n *Node) call(s *Session, c *backend.Call) backend.Reply {
 		return n.claim(c)
 	case backend.Record:
 		return n.record(c)
+	case backend.Ticket:
+		return n.ticket(c)
 	case backend.Lists:
 		return n.lists(c)
 	case backend.Rights:

@@ -24,24 +24,34 @@ func (n *Node) counter(key string) (last int64, ok bool, err error) {
 	return last, parse == nil, nil
 }
 
+// nextFence returns the end of the block that a grant takes from the counter.
+func (n *Node) nextFence(c *backend.Call) (int64, error) {
+	last, ok, err := n.counter(c.FenceKey)
+	switch {
+	case err != nil:
+		return 0, err
+	case !ok || last > mostFence:
+		return 0, errors.New("FENCE the counter " + c.FenceKey + " is no number below 2^53 - 2^40")
+	}
+	fence := max(n.micros, last+c.Block)
+	if c.Fence <= n.micros+aheadMost {
+		fence = max(fence, c.Fence)
+	}
+	return fence, nil
+}
+
 // acquireFenced is acquire_fenced.lua.
 func (n *Node) acquireFenced(c *backend.Call) backend.Reply {
 	if c.Fresh {
 		return n.acquireFresh(c)
 	}
-	last, ok, err := n.counter(c.FenceKey)
 	if c.Known > 0 {
+		last, ok, err := n.counter(c.FenceKey)
 		return n.acquireKnown(c, ok && err == nil && last == c.Known)
 	}
-	switch {
-	case err != nil:
+	fence, err := n.nextFence(c)
+	if err != nil {
 		return refused(err)
-	case !ok || last > mostFence:
-		return refused(errors.New("FENCE the counter " + c.FenceKey + " is no number below 2^53 - 2^40"))
-	}
-	fence := max(n.micros, last+c.Block)
-	if c.Fence <= n.micros+aheadMost {
-		fence = max(fence, c.Fence)
 	}
 	ms := c.TTL.Milliseconds()
 	if err := n.writable(ms); err != nil {

@@ -21,8 +21,8 @@ func (n *Node) record(c *backend.Call) backend.Reply {
 	if w == nil || c.Token != "" && c.Token != holder {
 		return r
 	}
-	seen := marker == "" || marker == w.Marker || slices.Contains(w.SeenMarkers, marker)
-	if !seen || backend.HistoryVersion(history) > w.SeenVersion {
+	seen := func(text string) bool { return text == "" || text == w.Marker || slices.Contains(w.Seen, text) }
+	if !seen(marker) || !seen(backend.HistoryStamp(history)) {
 		r.Code = backend.Other
 		return r
 	}

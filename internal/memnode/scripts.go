@@ -19,7 +19,7 @@ func (n *Node) acquire(c *backend.Call) backend.Reply {
 		return n.acquireAll(c)
 	}
 	if c.From != "" {
-		return n.takeOver(c)
+		return n.takeTicket(c)
 	}
 	if c.QueueKey != "" {
 		return n.acquireFair(c)

@@ -64,14 +64,14 @@ func TestTicket(t *testing.T) {
 			require.Equal(t, lease.Token(), n.Token)
 		}
 
-		for i, l := range []*redlock.Locker{giver, taker} {
+		for _, l := range []*redlock.Locker{giver, taker} {
 			start := time.Now()
 			_, err = l.Redeem(t.Context(), ticket)
 			require.Zero(t, time.Since(start), "one round is enough")
 			var over *redlock.TicketError
 			require.ErrorAs(t, err, &over)
 			require.ErrorIs(t, err, redlock.ErrTicket)
-			require.Equal(t, redlock.TicketError{Name: "x", Used: i > 0}, *over, "the first one's mark has ended by now")
+			require.Equal(t, redlock.TicketError{Name: "x", Used: false}, *over, "its record has ended with its time")
 		}
 		require.NoError(t, lease.Release(t.Context()))
 		next, err := giver.TryAcquire(t.Context(), "x", redlock.WithFencing())

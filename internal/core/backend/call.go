@@ -21,10 +21,7 @@ const (
 	// node's TIME, what it was plus Block, and Fence if that is at most a second
 	// ahead of TIME, for FenceTTL; Reply.Fence is that, and Reply.Time the TIME,
 	// also when Held. A counter that is no number, or near 2^53, is an Error. With
-	// a QueueKey callers queue: see queue.go. With From it takes the lock over from that
-	// token, in one step (take.lua): only a lock that is From becomes Token, or is it already, OK. In
-	// any case a mark at MarkKey, as Break leaves it, names From for KeepFor then. Else
-	// Broken where From was marked before, Held where another token stands, Gone where none does.
+	// a QueueKey callers queue: see queue.go. With From it takes a ticket: see ticket.go.
 	// An Acquire that runs as a script is OK, too, where the lock is Token already, and leaves
 	// its expiry as it is.
 	Acquire Op = iota + 1
@@ -132,6 +129,8 @@ const (
 	Members
 	// Record reads a marker and a job's history, and writes them for the lock's holder: see record.go.
 	Record
+	// Ticket is a step of a ticket: see ticket.go.
+	Ticket
 
 	opsEnd // one more than the last
 )
@@ -180,6 +179,8 @@ func (o Op) String() string {
 		return "lists"
 	case Record:
 		return "record"
+	case Ticket:
+		return "ticket"
 	}
 	return "call"
 }
@@ -201,7 +202,7 @@ type Call struct {
 	Also []Names
 
 	TTL      time.Duration // whole milliseconds, > 0 wherever a key is written
-	KeepFor  time.Duration // Release: whole milliseconds, 0 = delete; Acquire with From: how long the mark lives
+	KeepFor  time.Duration // Release: whole milliseconds, 0 = delete; of a ticket: see its step
 	NotAfter int64         // Extend, Lists: µs of the node's TIME, 0 = no stamp
 
 	SealKey       string
@@ -237,10 +238,12 @@ type Call struct {
 	// Resumes is why the earlier runs of the call were unfinished; 0 for the first run.
 	Resumes Unfinished
 
-	From string // Acquire: whose lock it takes over, "" = nobody's; with a LabelKey and a MarkKey, and nothing else
+	From        string     // Ticket, Acquire: the token of the ticket's giver; "" in any other Acquire
+	Step        TicketStep // of a call with a From
+	NeedsRecord bool       // Acquire with a From: the ticket is of a version that leaves a record
 
 	MarkerKey string       // Record; Release ("" = none)
-	RecordKey string       // Record: the history, "" = none
+	RecordKey string       // Record: the history, "" = none; with a From: the ticket's record
 	Write     *RecordWrite // Record: nil = read only
 
 	Shared   bool   // Acquire, Extend, Release: of a reader; see shared.go
@@ -274,9 +277,9 @@ const (
 	Readded // Extend: was absent, set again
 	Other   // Extend, Break: another's; Seal: not written
 	Stale   // Extend: arrived too late, nothing written
-	Broken  // Extend: absent, and Break had named our token; Acquire: somebody came for From before, or Break did
+	Broken  // Extend: absent, and Break had named our token
 	Deleted // Release, Break
-	Gone    // Release, Break: not there, or another's; Acquire: nothing to take over
+	Gone    // Release, Break: not there, or another's
 	Error   // the server refused: Reply.Err says why
 	Ahead   // Raise: too far ahead of the node's TIME, nothing written
 	Full    // Acquire: no place in the queue, nothing written

@@ -1,7 +1,6 @@
 package backend
 
 import (
-	"strconv"
 	"strings"
 	"time"
 )
@@ -20,8 +19,7 @@ type RecordWrite struct {
 	History    string // "" leaves the history as it is
 	HistoryTTL time.Duration
 
-	SeenMarkers []string
-	SeenVersion int64 // the highest HistoryVersion that may be replaced
+	Seen []string // the markers, and the stamps of the histories, that may be replaced
 }
 
 // Recorded is what a node showed to a Record. A key that is absent gives "".
@@ -32,9 +30,8 @@ type Recorded struct {
 	History    string
 }
 
-// HistoryVersion returns the number with which the text of a history begins, and 0 if there is none.
-func HistoryVersion(history string) int64 {
-	digits := history[:len(history)-len(strings.TrimLeft(history, "0123456789"))]
-	version, _ := strconv.ParseInt(digits, 10, 64)
-	return version
+// HistoryStamp returns the first word of a history, which tells it from any other.
+func HistoryStamp(history string) string {
+	stamp, _, _ := strings.Cut(history, " ")
+	return stamp
 }

@@ -26,6 +26,7 @@ type occupant struct {
 	node  int
 	key   string
 	token string // "" of readers, who are one holder in this
+	left time.Duration
 }
 
 // StrangeKey is what stands on a node and is no lock.
@@ -96,7 +97,7 @@ func (s *Scene) Add(node int, key string, r *backend.Reply) {
 		return
 	}
 	s.Free[node] = max(r.TTL, time.Millisecond) // its last one is told as 0, which is what a key has that is gone
-	s.stands = append(s.stands, occupant{node, key, r.Value})
+	s.stands = append(s.stands, occupant{node, key, r.Value, r.TTL})
 }
 
 // HasHolder says that one and the same holder has so many votes, and that of the node at, unless that
@@ -112,6 +113,19 @@ func (s *Scene) HasHolder(votes, at int) bool {
 		}
 		return n >= votes && here
 	})
+}
+
+// Holder is a token at a key.
+type Holder struct{ Key, Token string }
+
+// Outlasting returns the tokens that stand for longer than ttl on some node.
+func (s *Scene) Outlasting(ttl time.Duration) (all []Holder) {
+	for _, x := range s.stands {
+		if long := (Holder{x.key, x.token}); x.token != "" && x.left > ttl && !slices.Contains(all, long) {
+			all = append(all, long)
+		}
+	}
+	return all
 }
 
 // ForeignKeyError is a key that no lock would leave (hazards H16, H40).

@@ -29,11 +29,11 @@ func NewCrash(set *nodeset.Set, name, bucket string) *Crash {
 // returns what is left of a pause, and 0 if the holder may go on. After an error the caller has to Withdraw.
 func (c *Crash) Enter(ctx context.Context, token string, pause time.Duration) (left time.Duration, err error) {
 	c.own = append(c.own, token)
-	answers, err := c.ask(ctx, c.call(token, &backend.RecordWrite{Marker: token, MarkerTTL: Longest, SeenMarkers: c.own}), isHolding)
+	answers, err := c.ask(ctx, c.call(token, &backend.RecordWrite{Marker: token, MarkerTTL: Longest, Seen: c.own}), isHolding)
 	if err != nil {
 		return 0, err
 	}
-	w := &backend.RecordWrite{SeenMarkers: append(markers(answers), token)}
+	w := &backend.RecordWrite{Seen: append(markers(answers), token)}
 	for i := range answers {
 		if answers[i].Code != backend.Other {
 			continue // the node has no marker in the way, or it has not taken the lock and may take no write
@@ -56,7 +56,7 @@ func (c *Crash) Enter(ctx context.Context, token string, pause time.Duration) (l
 
 // Withdraw deletes the markers of this call, whose lease nobody was given. It waits for no node.
 func (c *Crash) Withdraw(token string) {
-	c.tellAll(c.call(token, &backend.RecordWrite{SeenMarkers: slices.Clone(c.own)}))
+	c.tellAll(c.call(token, &backend.RecordWrite{Seen: slices.Clone(c.own)}))
 }
 
 // Status returns what is left of a pause, and whether a majority shows a holder that is gone without a release.
@@ -81,6 +81,6 @@ func (c *Crash) Reset(ctx context.Context, token string) (bool, error) {
 	if err != nil || len(seen) == 0 {
 		return false, err
 	}
-	_, err = c.ask(ctx, c.call(token, &backend.RecordWrite{SeenMarkers: seen}), hasWritten)
+	_, err = c.ask(ctx, c.call(token, &backend.RecordWrite{Seen: seen}), hasWritten)
 	return err == nil, err
 }

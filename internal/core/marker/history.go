@@ -2,16 +2,18 @@ package marker
 
 import (
 	"cmp"
+	"crypto/sha256"
+	"encoding/hex"
 	"encoding/json"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 )
 
-// This file is the history of a job as it stands on a node: a version, a space, and the runs as JSON.
+// This file is the history of a job as it stands on a node: a stamp, a space, and the runs as JSON. The stamp is a
+// digest of the runs. A write replaces only a history that its writer has merged, so no node loses a run by it.
 
 // Outcome is how a run ended.
 type Outcome string
@@ -40,8 +42,8 @@ type Run struct {
 	ID       string  `json:"id"` // a dated token, which says when the run began by its host's clock
 	Holder   string  `json:"holder,omitempty"`
 	Label    string  `json:"label,omitempty"`
-	Version  int64   `json:"version"` // of the history that first had the run; it orders the runs
-	At       int64   `json:"at"`      // when the run began by the nodes' clocks
+	Order    int64   `json:"order"` // above that of all earlier runs; it follows the nodes' clocks, so it rises where runs were lost
+	At       int64   `json:"at"`    // when the run began by the nodes' clocks
 	Period   int64   `json:"period,omitempty"`
 	Tick     int64   `json:"tick,omitempty"`
 	Previous int64   `json:"previous,omitempty"` // the tick that was recorded before
@@ -60,6 +62,14 @@ func (r *Run) isCancelled() bool { return r.Misdated || r.Outcome == Withdrawn |
 // counts reports whether the run has used up its period or tick.
 func (r *Run) counts() bool { return !r.isCancelled() && (!r.Rerun || r.Outcome == Succeeded) }
 
+// absorb adds what another record of the same run knows.
+func (r *Run) absorb(other *Run) {
+	r.Reset, r.Misdated = r.Reset || other.Reset, r.Misdated || other.Misdated
+	if other.Outcome.outranks(r.Outcome) {
+		r.Outcome, r.Reason, r.End = other.Outcome, other.Reason, other.End
+	}
+}
+
 // marker returns the value of the period's marker, which older clients read, too.
 func (r *Run) marker() string { return r.ID + " " + r.Label }
 
@@ -74,30 +84,36 @@ const (
 
 // history is the last runs of a job, the oldest first.
 type history struct {
-	version int64
-	runs    []*Run
+	runs   []*Run
+	stamps []string // of the latest texts that runs comprises
 }
 
-// merge adds what a node showed. Text that is no history has a version at most.
+// merge adds what a node showed. Text that is no history has only a stamp.
 func (h *history) merge(text string) {
-	h.version = max(h.version, backend.HistoryVersion(text))
+	h.remember(text)
 	_, list, _ := strings.Cut(text, " ")
 	var runs []Run
 	if json.Unmarshal([]byte(list), &runs) != nil {
 		return
 	}
 	for _, theirs := range runs {
-		ours := h.find(theirs.ID)
-		if ours == nil {
+		if ours := h.find(theirs.ID); ours != nil {
+			ours.absorb(&theirs)
+		} else {
 			h.runs = append(h.runs, &theirs)
-			continue
-		}
-		ours.Reset, ours.Misdated = ours.Reset || theirs.Reset, ours.Misdated || theirs.Misdated
-		if theirs.Outcome.outranks(ours.Outcome) {
-			ours.Outcome, ours.Reason, ours.End = theirs.Outcome, theirs.Reason, theirs.End
 		}
 	}
-	slices.SortFunc(h.runs, func(a, b *Run) int { return cmp.Or(cmp.Compare(a.Version, b.Version), cmp.Compare(a.ID, b.ID)) })
+	slices.SortFunc(h.runs, func(a, b *Run) int { return cmp.Or(cmp.Compare(a.Order, b.Order), cmp.Compare(a.ID, b.ID)) })
+}
+
+// keptStamps bounds what a caller remembers that waits for long. To forget a stamp costs a round at most.
+const keptStamps = 32
+
+// remember notes that runs has all that text has.
+func (h *history) remember(text string) {
+	stamp := backend.HistoryStamp(text)
+	h.stamps = append(slices.DeleteFunc(h.stamps, func(s string) bool { return s == stamp }), stamp)
+	h.stamps = h.stamps[max(0, len(h.stamps)-keptStamps):]
 }
 
 // find returns the run with that id, or nil.
@@ -149,7 +165,8 @@ func (h *history) text() (string, time.Duration) {
 		}
 	}
 	list, _ := json.Marshal(h.runs) //nolint:errchkjson // strings and numbers: it cannot fail
-	return strconv.FormatInt(h.version, 10) + " " + string(list), min(life, keptAtMost)
+	digest := sha256.Sum256(list)
+	return hex.EncodeToString(digest[:12]) + " " + string(list), min(life, keptAtMost)
 }
 
 func millis(ms int64) time.Duration { return time.Duration(ms) * time.Millisecond }

@@ -138,7 +138,7 @@ func (j *Job) claim(token, id string) {
 		j.runs, j.began = append(j.runs, j.run), clock.Read(j.set.Clock).Instant
 	}
 	r := j.run
-	r.At, r.Version = j.now(), j.nextVersion()
+	r.At, r.Order = j.now(), j.nextOrder()
 	if last := j.lastTick(r); last != nil && r.Tick != 0 {
 		r.Previous = last.Tick
 		if j.want.Schedule != nil {
@@ -147,19 +147,22 @@ func (j *Job) claim(token, id string) {
 	}
 }
 
-// nextVersion follows the nodes' clocks, so that it goes on rising where the history was lost.
-func (j *Job) nextVersion() int64 { return max(j.version+1, j.now()) }
+// nextOrder returns the Order of a new run.
+func (j *Job) nextOrder() int64 {
+	order := j.now()
+	for _, r := range j.runs {
+		order = max(order, r.Order+1)
+	}
+	return order
+}
 
-// change returns the request that writes the history as a new version, under the lock of token.
+// change returns the request that writes the history and the marker, under the lock of token.
 func (j *Job) change(token string) backend.Call {
-	seen := j.version
-	j.version = j.nextVersion()
 	w := j.current()
-	w.SeenVersion = seen
 	switch r := j.run; {
 	case r == nil:
 	case r.isCancelled():
-		w.SeenMarkers = append(w.SeenMarkers, r.marker())
+		w.Seen = append(w.Seen, r.marker())
 	case r.counts() && j.began != clock.Instant{}:
 		if left := clock.CeilMillis(millis(r.Period) - j.since(j.began)); left > 0 {
 			w.Marker, w.MarkerTTL = r.marker(), left
@@ -222,7 +225,7 @@ func (j *Job) Save(ctx context.Context, token string) error {
 			return err
 		}
 		if stored := j.find(j.run.ID); stored != nil {
-			stored.Outcome, stored.Reason, stored.End = j.run.Outcome, j.run.Reason, j.run.End
+			stored.absorb(j.run)
 			j.run = stored
 		}
 	}
@@ -250,7 +253,7 @@ func (j *Job) Reset(ctx context.Context, token string) (period, tick bool, err e
 	}
 	for _, p := range j.periods() {
 		if j.find(p.run.ID) == nil {
-			p.run.Version = j.nextVersion()
+			p.run.Order = j.nextOrder()
 			j.runs = append(j.runs, p.run)
 		}
 		p.run.Reset, period = true, true

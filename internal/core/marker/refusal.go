@@ -66,7 +66,7 @@ func (j *Job) isOffSchedule(r *Run, age time.Duration) bool {
 	}
 	var before *Run
 	for _, other := range j.runs {
-		if other.Version < r.Version && other.counts() {
+		if other.Order < r.Order && other.counts() {
 			before = other
 		}
 	}

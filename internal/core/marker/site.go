@@ -19,7 +19,7 @@ const Longest = 366 * 24 * time.Hour
 type site struct {
 	set  *nodeset.Set
 	name string
-	read backend.Call // a Record without a Write
+	read backend.Call // the request that changes nothing
 }
 
 func newSite(set *nodeset.Set, markerPrefix, name, bucket string) site {
@@ -37,7 +37,7 @@ func (s *site) call(token string, w *backend.RecordWrite) backend.Call {
 // ask sends a request to all nodes, until a majority has given an answer that counts. The answers are returned also
 // with an error.
 func (s *site) ask(ctx context.Context, c backend.Call, counts func(*node.Answer) bool) ([]node.Answer, error) {
-	answers, err := s.set.AskUntil(ctx, c, func(answers []node.Answer) bool { return nodeset.Count(answers, counts) >= s.set.Majority })
+	answers, err := s.set.AskUntil(ctx, node.Call{Own: &c}, func(answers []node.Answer) bool { return nodeset.Count(answers, counts) >= s.set.Majority })
 	if err == nil {
 		err = s.noMajority(answers, counts)
 	}
@@ -56,7 +56,7 @@ func (s *site) noMajority(answers []node.Answer, counts func(*node.Answer) bool)
 		case counts(a):
 		case a.Err != nil:
 			failed = s.set.Failed(failed, s.set.Names[i], "record", a.Err)
-		case a.Code == backend.Other:
+		case a.Code == backend.Other && shown(a) != nil:
 			failed = s.set.Failed(failed, s.set.Names[i], "record", errChanged)
 		default:
 			failed = s.set.Failed(failed, s.set.Names[i], "record", errNotHeld)
@@ -75,7 +75,7 @@ var (
 // Locker, such as the release.
 func (s *site) tellAll(c backend.Call) {
 	for i := range s.set.Voters {
-		s.set.Tell(i, c)
+		s.set.Tell(i, node.Call{Own: &c})
 	}
 }
 

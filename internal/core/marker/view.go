@@ -117,7 +117,7 @@ func (v *view) resolve(r *Run, own string) Run {
 	resolved := *r
 	if r.Outcome == "" {
 		resolved.Outcome = Lost
-		newest := !slices.ContainsFunc(v.runs, func(later *Run) bool { return later.Version > r.Version && later.Outcome != void })
+		newest := !slices.ContainsFunc(v.runs, func(later *Run) bool { return later.Order > r.Order && later.Outcome != void })
 		if newest && r.Holder != own && v.showing(func(s *backend.Recorded) bool { return s.Holder == r.Holder }) > 0 {
 			resolved.Outcome = Running
 		}
@@ -128,9 +128,11 @@ func (v *view) resolve(r *Run, own string) Run {
 // current returns the write that gives a node the merged history, and the marker that is in force.
 func (v *view) current() *backend.RecordWrite {
 	seen, last := markers(v.answers), v.lastTick(nil)
-	v.trim(v.now(), func(r *Run) bool { return r == last || slices.Contains(seen, r.marker()) })
-	w := &backend.RecordWrite{SeenMarkers: seen}
+	before := v.lastTick(last) // the last one may be withdrawn yet
+	v.trim(v.now(), func(r *Run) bool { return r == last || r == before || slices.Contains(seen, r.marker()) })
+	w := &backend.RecordWrite{Seen: slices.Concat(seen, v.stamps)}
 	w.History, w.HistoryTTL = v.text()
+	v.remember(w.History)
 	if all := v.periods(); len(all) > 0 {
 		w.Marker, w.MarkerTTL = all[0].marker, all[0].left
 	}
@@ -138,17 +140,13 @@ func (v *view) current() *backend.RecordWrite {
 }
 
 // spread copies the records to the nodes that lack some, so that they outlive nodes that lose them one after the other.
-// It needs no lock and waits for no node: a copy replaces only what was read there, and says nothing new.
+// It needs no lock and waits for no node: a copy replaces only what was read, and says nothing new.
 func (v *view) spread() {
-	all := v.current()
+	w := v.current()
+	c := v.call("", w)
 	for i := range v.answers {
-		w := *all
-		r := shown(&v.answers[i])
-		if r != nil {
-			w.SeenVersion = backend.HistoryVersion(r.History)
-		}
-		if r == nil || r.History != w.History || r.Marker != w.Marker {
-			v.set.Tell(i, v.call("", &w))
+		if r := shown(&v.answers[i]); r == nil || r.History != w.History || r.Marker != w.Marker {
+			v.set.Tell(i, node.Call{Own: &c})
 		}
 	}
 }

@@ -157,7 +157,7 @@ func (l *Pipeline) needless(c *Call) bool {
 		return false
 	case c.Op == backend.Extend && c.Seq < c.Token.Newest.Load():
 		return true
-	case c.Op == backend.Acquire || c.Op == backend.Extend || c.Op == backend.Raise:
+	case c.Op == backend.Acquire || c.Op == backend.Extend || c.Op == backend.Raise || c.Op == backend.Ticket:
 		return c.Token.Over.Load() // promise P8, at the last moment before the bytes go out
 	case c.Op == backend.Release && c.Undo:
 		return !c.Token.Sent[l.n.Index]
@@ -170,14 +170,14 @@ func (l *Pipeline) needless(c *Call) bool {
 // add puts a call into the batch and says whether it wants the closing check.
 func (l *Pipeline) add(b *Batch, c *Call, now clock.Moment) (check bool) {
 	b.Out = append(b.Out, c)
-	if c.Token == nil {
+	if c.Own != nil {
 		b.Calls = append(b.Calls, *c.Own)
 		k := &b.Calls[len(b.Calls)-1]
 		l.n.Complete(k, now.Instant)
 		if k.Resumes = c.resumes; c.Op == OpFit {
 			k.Op = backend.Probe // as for a recheck
 		}
-		return c.Op == backend.Check || c.Op == OpFit || c.Op == backend.Record
+		return c.Op == backend.Check || c.Op == OpFit || c.Op == backend.Record || c.Op == backend.Ticket
 	}
 	t := c.Token
 	k := backend.Call{Op: c.Op, Key: t.Key, Token: t.ID, LabelKey: t.LabelKey, Also: t.alsoKeys(), Shared: t.Shared}
@@ -187,11 +187,10 @@ func (l *Pipeline) add(b *Batch, c *Call, now clock.Moment) (check bool) {
 		if t.Shared {
 			k.ClaimKey, k.QueueKey = backend.ClaimPrefix+t.Key, backend.QueuePrefix+t.Key
 		}
-		switch {
-		case t.From != "": // its fence is raised once the lock is ours
-			k.From, k.MarkKey, k.LabelKey = t.From, backend.MarkKey(t.Key, t.From), backend.LabelKey(t.Key)
-			k.KeepFor = 2 * l.n.Deployment.Quarantine // longer than any extend of the old token may be on its way
-		case t.Proposal != nil:
+		if t.Redeems != nil {
+			k = l.n.Deployment.takeCall(t, c.TTL)
+		}
+		if t.Proposal != nil {
 			l.n.fence(&k, t, now.Instant)
 		}
 		if p := t.InQueue; p != nil {
@@ -214,6 +213,9 @@ func (l *Pipeline) add(b *Batch, c *Call, now clock.Moment) (check bool) {
 		if !c.Undo {
 			k.WakeKey = t.WakeKey // the undoing of a failed attempt wakes nobody, and heeds no queue
 			k.QueueKey, k.EndsKey, k.MarkerKey = t.QueueKey, t.EndsKey, t.CrashKey
+		}
+		if restore := l.n.Deployment.restoreCall(t); restore != nil {
+			k = *restore
 		}
 	case backend.Leave:
 		k = leaveCall(t)

@@ -29,7 +29,7 @@ type Call struct {
 	Seq   uint32 // the caller's round, handed back with the answer
 	Token *Token
 	TTL   time.Duration // Acquire and Extend with a Token
-	Own   *backend.Call // calls without a token
+	Own   *backend.Call // what is sent as it is; with a Token, only while that is not over
 	Sink  Sink          // nil: nobody wants the answer
 	set   *CallSet      // whose it is; nil for a call by itself
 
@@ -37,6 +37,7 @@ type Call struct {
 	deleted bool               // one of them has deleted the lock
 	retried bool               // it had its second chance: a connection that broke, an extend that was Stale
 	Patient bool               // the caller has nothing better to ask: wait for a probe instead of failing fast
+	Owed    bool               // Own is sent again, as an owed delete is, until the node has run it
 	Undo    bool               // a release of an attempt that failed: needed only where something was sent
 }
 

@@ -21,7 +21,7 @@ type owedDelete struct {
 	shared               bool
 	kept                 time.Duration      // monotonic: until then the name stays taken (WithMinHold)
 	until                time.Duration      // monotonic: drop it then; 0 = when it is answered
-	leave                *backend.Call      // the place in a queue that is to go, token being who; nil for a delete
+	call                 *backend.Call      // what is sent instead of a delete: a Leave, or a step of a ticket
 	resumes              backend.Unfinished // why its last run was unfinished
 	struck               bool               // it was paid another way
 }
@@ -96,6 +96,10 @@ func (l *Pipeline) owes(c *Call) {
 		l.owe(c)
 	case backend.Leave:
 		l.oweLeave(c)
+	case backend.Ticket:
+		if own := *c.Own; c.Owed {
+			l.owed.add(owedDelete{Token: own.From + " " + own.Token, call: &own})
+		}
 	}
 }
 
@@ -105,7 +109,7 @@ func (l *Pipeline) oweLeave(c *Call) {
 		return
 	}
 	leave := leaveCall(c.Token)
-	l.owed.add(owedDelete{Token: c.Token.InQueue.Who, leave: &leave})
+	l.owed.add(owedDelete{Token: c.Token.InQueue.Who, call: &leave})
 }
 
 // readLeave keeps what a Leave still owes.
@@ -124,7 +128,7 @@ func (l *Pipeline) owe(c *Call) {
 		return
 	}
 	d := owedDelete{Key: c.Token.Key, Token: c.Token.ID, labelKey: c.Token.LabelKey, also: c.Token.alsoKeys(), shared: c.Token.Shared, kept: c.Token.KeptTo}
-	if !c.Undo {
+	if d.call = l.n.Deployment.restoreCall(c.Token); !c.Undo {
 		d.crashKey = c.Token.CrashKey
 	}
 	l.owed.add(d)
@@ -175,9 +179,9 @@ func (l *Pipeline) addOwed(b *Batch, now clock.Moment) {
 
 // appendCalls appends the calls that pay an owed delete.
 func (d *owedDelete) appendCalls(calls []backend.Call, now time.Duration) []backend.Call {
-	if d.leave != nil {
-		d.leave.Resumes = d.resumes
-		return append(calls, *d.leave)
+	if d.call != nil {
+		d.call.Resumes = d.resumes
+		return append(calls, *d.call)
 	}
 	keep := max(0, clock.CeilMillis(d.kept-now))
 	calls = append(calls, backend.Call{
@@ -225,7 +229,7 @@ func (l *Pipeline) settle(b *Batch, now clock.Moment) {
 		d.resumes = 0
 		for _, r := range b.Replies[at : at+d.calls()] {
 			d.resumes |= r.Unfinished
-			paid = paid && (r.Code == backend.Deleted || r.Code == backend.Gone || r.Code == backend.OK)
+			paid = paid && r.Code != backend.None && r.Code != backend.Error
 		}
 		at += d.calls()
 		if paid && d.until == 0 {

@@ -161,7 +161,10 @@ func (l *Pipeline) read(b *Batch, c *Call, r *backend.Reply, st *eligibility, er
 		if !st.ok && a.Err == nil {
 			a.Code, a.Err = backend.Error, st.err
 		}
-	case backend.Record:
+	case backend.Record, backend.Ticket:
+		if c.Owed && (a.Err != nil || len(l.lost) > 0) {
+			l.owes(c)
+		}
 		a.Err = cmp.Or(a.Err, st.err) // what the node shows stays: it may remember a record, though it does not vote
 	case backend.Extend:
 		again = l.readExtend(c, &a, st, b.sentAt, now)
@@ -209,7 +212,7 @@ func (l *Pipeline) readAcquire(c *Call, a *Answer, st *eligibility) {
 	switch a.Code {
 	case backend.OK:
 		a.Vote = vote.Granted
-	case backend.Held, backend.Full, backend.Broken, backend.Gone:
+	case backend.Held, backend.Full:
 		a.Vote = vote.Held
 		if c.Token != nil && !c.retried && c.Token.Newest.Load() == 0 { // an extend may be in flight, and set the key
 			c.Token.Sent[l.n.Index] = false // it left nothing, so an undoing that waits already need not go out

@@ -74,6 +74,11 @@ func (v *Voter) Abstains() *Answer { return guarded(v, (*State).Abstains) }
 // Quarantined reports whether the node is known to be in quarantine.
 func (v *Voter) Quarantined() bool { return v.Abstains() != nil }
 
+// WasSent reports whether the node may have got an acquire or extend of the token that left a key.
+func (v *Voter) WasSent(t *Token) bool {
+	return guarded(v.Of(t.Spot), func(n *State, _ clock.Moment) bool { return t.Sent[n.Index] })
+}
+
 // Unheard is [State.Unheard].
 func (v *Voter) Unheard() bool { return guarded(v, (*State).Unheard) }
 

@@ -19,7 +19,7 @@ type Token struct {
 	Key      string // prefix + name
 	Spot     string // what decides the bucket of a Cluster: the key, or WithBucket's
 	ID       string
-	From     string // whose lock its acquire takes over; "" = nobody's
+	Redeems  *Redemption // nil unless its acquire takes a ticket
 	Label    string
 	LabelKey string // backend.LabelKey, "" without label
 	WakeKey  string // who waits for a release; "" where that wakes nobody

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/node"
 )
@@ -14,22 +13,22 @@ import (
 
 // AskUntil sends a call to every node as Ask does, but stops waiting once the answers are enough. The remaining nodes
 // that are not known to fail then get an eighth of the node timeout: they may remember what the others have lost.
-// enough must not block.
-func (s *Set) AskUntil(ctx context.Context, call backend.Call, enough func([]node.Answer) bool) ([]node.Answer, error) {
+// enough must not block; if it is nil, all such nodes are waited for.
+func (s *Set) AskUntil(ctx context.Context, call node.Call, enough func([]node.Answer) bool) ([]node.Answer, error) {
 	g := newGather(len(s.Voters), len(s.Voters))
 	g.enough, g.settled = enough, make(chan struct{})
-	patient := s.Serving() < s.Majority
+	call.Sink, call.Patient = g, s.Serving() < s.Majority
 	all := make([]int, len(s.Voters))
-	for i, v := range s.Voters {
+	for i := range all {
 		all[i] = i
-		v.Submit(&node.Call{Op: call.Op, Node: int32(i), Own: &call, Sink: g, Patient: patient}, clock.Quick(s.Clock), false) // #nosec G115 -- a few nodes
+		s.Tell(i, call)
 	}
 	err := s.await(ctx, g, s.Voters, all)
 	mayAnswer := func(i int) bool {
-		v := s.Voters[i].Of(call.Spot)
+		v := s.Voters[i].Of(call.Own.Spot)
 		return g.awaits(i) && (v.Serves() || v.IsConnecting())
 	}
-	if err == nil && slices.ContainsFunc(all, mayAnswer) {
+	if err == nil && enough != nil && slices.ContainsFunc(all, mayAnswer) {
 		t := time.NewTimer(s.Timeout / 8)
 		defer t.Stop()
 		select {
@@ -41,9 +40,10 @@ func (s *Set) AskUntil(ctx context.Context, call backend.Call, enough func([]nod
 	return g.finish(all, err)
 }
 
-// Tell sends a call to node i, and waits for no answer.
-func (s *Set) Tell(i int, call backend.Call) {
-	s.Voters[i].Submit(&node.Call{Op: call.Op, Node: int32(i), Own: &call}, clock.Quick(s.Clock), false) // #nosec G115 -- a few nodes
+// Tell sends call.Own to node i, and waits for no answer.
+func (s *Set) Tell(i int, call node.Call) {
+	call.Op, call.Node = call.Own.Op, int32(i) // #nosec G115 -- a few nodes
+	s.Voters[i].Submit(&call, clock.Quick(s.Clock), false)
 }
 
 // Count returns how many of the answers fit.

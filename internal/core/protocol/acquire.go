@@ -65,12 +65,18 @@ func (s *State) Win(now clock.Moment) bool {
 		return false
 	}
 	s.Phase = Held
+	if s.Redeems != nil {
+		s.Redeems.Won.Store(true)
+	}
 	return true
 }
 
 // Fail ends an attempt that gives no lease. None of its acquires is sent from now on.
 func (s *State) Fail() {
 	s.Phase = Failed
+	if s.Redeems != nil {
+		s.Redeems.Won.Store(false)
+	}
 	s.Lasting.Store(false)
 	s.Over.Store(true)
 }
@@ -110,7 +116,7 @@ func (s *State) SplitVote(noWait bool) (refused []int, silent int) {
 	if noWait {
 		votes += s.Round.Pending
 	}
-	if s.Round.Verdict != vote.Refused || votes == 0 || s.Queue != nil || s.Shared || s.From != "" {
+	if s.Round.Verdict != vote.Refused || votes == 0 || s.Queue != nil || s.Shared || s.Redeems != nil {
 		return nil, 0
 	}
 	refused = s.Round.Refusers()

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/token"
 )
 
@@ -59,8 +60,5 @@ func (s *State) GiveAway() {
 
 // Redeem lets the attempt take over the keys of a ticket.
 func (s *State) Redeem(t *token.Ticket) {
-	s.From = t.Token
-	if s.Fence != nil {
-		s.Fence.Value = t.Fence + s.Fence.Block // which is written to a quorum before the lease is anybody's
-	}
+	s.Redeems = &node.Redemption{From: t.Token, NeedsRecord: t.Recorded}
 }

@@ -63,13 +63,13 @@ func shapeOf(k *backend.Call) byte {
 		switch {
 		case k.Shared:
 			return ':'
-		case len(k.Also) > 0 || k.QueueKey != "" || k.FenceKey != "":
+		case len(k.Also) > 0 || k.QueueKey != "" || k.FenceKey != "" || k.From != "":
 			return '*'
 		case k.LabelKey != "" || k.Repeated:
 			return ':'
 		}
 		return '+' // or null
-	case backend.Extend, backend.Inspect, backend.Break, backend.Seal, backend.Rights, backend.Record:
+	case backend.Extend, backend.Inspect, backend.Break, backend.Seal, backend.Rights, backend.Record, backend.Ticket:
 		return '*'
 	case backend.Members:
 		return '$'
@@ -121,8 +121,8 @@ func pttlOf(ms int64) time.Duration {
 // readCode reads what the scripts answer with a small number, and ZREM.
 func readCode(op backend.Op, v int64, r *backend.Reply) {
 	switch {
-	case op == backend.Acquire && v >= 0 && v <= 3:
-		r.Code = [...]backend.Code{backend.Held, backend.OK, backend.Broken, backend.Gone}[v]
+	case op == backend.Acquire && (v == 0 || v == 1):
+		r.Code = [...]backend.Code{backend.Held, backend.OK}[v]
 	case op == backend.Release && v >= 0 && v <= 3:
 		readFreed(v, r)
 	case op == backend.Register && (v == 0 || v == 1):
@@ -169,6 +169,8 @@ func (c *Conn) readList(k *backend.Call, v *value, r *backend.Reply) {
 		readSealed(v.list, r)
 	case k.Op == backend.Record:
 		readRecord(v.list, r)
+	case k.Op == backend.Ticket:
+		readTicket(v.list, r)
 	case k.Op == backend.Rights:
 		*r = backend.Reply{Code: backend.OK, Values: v.words()}
 	}
@@ -230,6 +232,12 @@ func readRecord(v []value, r *backend.Reply) {
 	}
 	*r = backend.Reply{Code: [...]backend.Code{backend.Gone, backend.OK, backend.Other}[v[0].num], Time: v[1].num}
 	r.Record = &backend.Recorded{Holder: v[2].word(), Marker: v[3].word(), MarkerLeft: pttlOf(v[4].num), History: v[5].word()}
+}
+
+func readTicket(v []value, r *backend.Reply) {
+	if len(v) == 2 && v[0].kind == ':' && v[0].num >= 0 && v[0].num <= 4 {
+		*r = backend.Reply{Code: [...]backend.Code{backend.Mine, backend.Held, backend.Other, backend.Gone, backend.Broken}[v[0].num], Value: v[1].word()}
+	}
 }
 
 // readQueue reads who queues: pairs of a waiter and its ticket.

@@ -38,8 +38,8 @@ func withoutComments(source string) string {
 var (
 	//go:embed scripts/acquire.lua
 	acquireSource string
-	//go:embed scripts/take.lua
-	takeSource string
+	//go:embed scripts/ticket.lua
+	ticketSource string
 	//go:embed scripts/extend.lua
 	extendSource string
 	//go:embed scripts/release.lua
@@ -114,7 +114,7 @@ func withShared(source string) string {
 // The scripts are never written after they are made.
 var (
 	acquireScript = newScript(acquireSource)
-	takeScript    = newScript(takeSource)
+	ticketScript  = newScript(ticketSource)
 	extendScript  = newScript(extendSource)
 	releaseScript = newScript(withNext(releaseSource))
 	inspectScript = newScript(sharedSource + inspectSource)

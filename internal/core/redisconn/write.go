@@ -36,6 +36,9 @@ func (c *Conn) write(k *backend.Call) {
 	case k.Shared:
 		c.writeShared(k)
 		return
+	case k.From != "":
+		c.writeTicket(k)
+		return
 	case len(k.Also) > 0:
 		c.writeMany(k)
 		return
@@ -141,8 +144,6 @@ func (c *Conn) writeLook(k *backend.Call) {
 
 func (c *Conn) writeAcquire(k *backend.Call) {
 	switch {
-	case k.From != "":
-		c.script(takeScript, 3, k.Key, k.MarkKey, k.LabelKey, k.Token, ms(k.TTL), k.From, ms(k.KeepFor), k.Label)
 	case k.Resumes&backend.NeedsScript != 0:
 		// Its lock stands already, and an extend behind it may have counted: it is not set again.
 		c.script(fencedScript, 2, k.Key, k.FenceKey, k.Token, 0, k.Fence, k.Block, ms(k.FenceTTL))
@@ -224,10 +225,20 @@ func (c *Conn) writeRecord(k *backend.Call) {
 	words := present(k.Key, k.MarkerKey, k.RecordKey)
 	keys := len(words)
 	if w := k.Write; w != nil {
-		words = append(words, k.Token, w.Marker, ms(w.MarkerTTL), w.SeenVersion, w.History, ms(w.HistoryTTL))
-		words = append(words, present(w.SeenMarkers...)...)
+		words = append(words, k.Token, w.Marker, ms(w.MarkerTTL), w.History, ms(w.HistoryTTL))
+		words = append(words, present(w.Seen...)...)
 	}
 	c.script(recordScript, keys, words...)
+}
+
+// writeTicket calls ticket.lua.
+func (c *Conn) writeTicket(k *backend.Call) {
+	keys := present(k.Key, k.RecordKey, k.SealKey, k.MarkKey, k.LabelKey, k.FenceKey)
+	needsRecord := 0
+	if k.NeedsRecord {
+		needsRecord = 1
+	}
+	c.script(ticketScript, len(keys), append(keys, string(k.Step), k.From, k.Token, ms(k.TTL), ms(k.KeepFor), k.Label, needsRecord, k.Fence, k.Block, ms(k.FenceTTL))...)
 }
 
 // writeShared adds a reader's call.

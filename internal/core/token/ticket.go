@@ -18,6 +18,9 @@ type Ticket struct {
 	Fence  int64  `json:"f,omitempty"` // the last number that may have been used
 	Tenant string `json:"h,omitempty"` // the crash marker of WithCrashPause
 	Run    string `json:"r,omitempty"` // the id of the job's run
+
+	MinHold  int64 `json:"m,omitempty"` // the ms that were left of the giver's min hold
+	Recorded bool  `json:"g,omitempty"` // the nodes have a record of it, as older versions left none
 }
 
 // What the text of a ticket begins with.

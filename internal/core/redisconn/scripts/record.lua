@@ -3,8 +3,8 @@
 -- holder that is late changes nothing.
 -- KEYS: lock, marker [, history]
 -- ARGV: none to read; or token ('' = a copy, which needs no lock), new marker ('' = none), ms that it lives,
---       highest version of the history that was seen, new history ('' = as it is), ms that it lives,
---       and each marker that was seen
+--       new history ('' = as it is), ms that it lives, and each marker and each stamp of a history
+--       (its first word) that was seen
 -- reply: {1 written, 0 not asked to or not the holder, 2 something unseen stands here;
 --        then as they were before: TIME µs, holder, marker, its pttl, history}
 local holder = redis.pcall('GET', KEYS[1])
@@ -18,16 +18,16 @@ local reply = {0, t[1] * 1000000 + t[2], holder, marker, redis.call('PTTL', KEYS
 if #ARGV == 0 or ARGV[1] ~= '' and ARGV[1] ~= holder then
   return reply
 end
-local seen = marker == '' or marker == ARGV[2]
-for i = 7, #ARGV do
-  seen = seen or marker == ARGV[i]
+local seen = {[''] = true, [ARGV[2]] = true}
+for i = 6, #ARGV do
+  seen[ARGV[i]] = true
 end
-if not seen or tonumber(string.match(history, '^%d+') or 0) > tonumber(ARGV[4]) then
+if not seen[marker] or not seen[string.match(history, '^[^ ]*')] then
   reply[1] = 2
   return reply
 end
-if ARGV[5] ~= '' then
-  redis.call('SET', KEYS[3], ARGV[5], 'PX', ARGV[6])
+if ARGV[4] ~= '' then
+  redis.call('SET', KEYS[3], ARGV[4], 'PX', ARGV[5])
 end
 if ARGV[2] == '' then
   redis.call('DEL', KEYS[2])

@@ -1,0 +1,94 @@
+package redisconn
+
+import (
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+)
+
+func (w *twins) pick(prefix string, n int) string { return prefix + strconv.Itoa(w.rnd.IntN(n)) }
+
+// takes makes some acquires ones that take a ticket.
+func (w *twins) takes(c *backend.Call, key string) {
+	if w.rnd.IntN(4) == 0 {
+		*c = w.ticketCall(backend.TicketTake, key, w.pick("token", 3), c.Token)
+	}
+}
+
+func (w *twins) ticketCall(step backend.TicketStep, key, from, id string) backend.Call {
+	c := backend.TicketCall(step, key, from, "redlock:seal:")
+	c.Token, c.TTL, c.KeepFor = id, w.ttl(), 20*time.Second
+	if step == backend.TicketTake {
+		c.Op, c.NeedsRecord, c.Label = backend.Acquire, w.rnd.IntN(2) == 0, []string{"", "a worker"}[w.rnd.IntN(2)]
+		w.fence(&c, key)
+	}
+	return c
+}
+
+// Random steps of tickets, between acquires, breaks and new seals, leave the same keys on both.
+func TestDifferentialTickets(t *testing.T) {
+	w := newTwins(t, 1)
+	steps := []backend.TicketStep{
+		backend.TicketOffer, backend.TicketOffer, backend.TicketConfirm, backend.TicketRevoke, backend.TicketCut,
+		backend.TicketTake, backend.TicketTake, backend.TicketRestore, backend.TicketRestore,
+	}
+	codes := make(map[backend.Code]bool)
+	for i := range 150 {
+		key := "lock:" + strconv.Itoa(i)
+		read := backend.TicketCall(backend.TicketRead, key, "giver", "redlock:seal:")
+		w.compare([]backend.Call{{Op: backend.Acquire, Key: key, Token: "giver", TTL: w.ttl(), LabelKey: read.LabelKey, Label: "the web"}})
+		for range 8 {
+			c := w.ticketCall(steps[w.rnd.IntN(len(steps))], key, "giver", w.pick("id", 2))
+			switch w.rnd.IntN(20) {
+			case 0, 1:
+				c = backend.Call{Op: backend.Seal, SealKey: read.SealKey, QuarantineKey: "redlock:quarantine:", Force: true, Value: w.pick("v1|c64/3|replid", 2) + w.pick("/e", 2)}
+			case 2:
+				c = backend.Call{Op: backend.Break, Key: key, Token: "giver", MarkKey: read.MarkKey, LabelKey: read.LabelKey, TTL: w.ttl()}
+			case 3:
+				c = backend.Call{Op: backend.Release, Key: key, Token: c.Token}
+			case 4:
+				c = w.ticketCall(backend.TicketSpend, key, "giver", []string{backend.TicketUsed, backend.TicketVoid}[w.rnd.IntN(2)])
+			}
+			batch := []backend.Call{c, read}
+			for _, shown := range []string{key, read.RecordKey, read.MarkKey, read.LabelKey} {
+				batch = append(batch, backend.Call{Op: backend.Inspect, Key: shown, LabelKey: "none"})
+			}
+			w.compare(batch)
+			codes[w.ask([]backend.Call{read})[0][0].Code] = true
+		}
+	}
+	require.Len(t, codes, 5, "every state was met")
+}
+
+// Random reads and writes of records, under the lock and not, are answered alike.
+func TestDifferentialRecords(t *testing.T) {
+	w := newTwins(t, 1)
+	maybe := func(text string) string { return []string{"", text, text}[w.rnd.IntN(3)] }
+	codes := make(map[backend.Code]bool)
+	for range 600 {
+		c := backend.Call{Op: backend.Record, Key: "lock:x", MarkerKey: "redlock:r:lock:x", RecordKey: maybe("redlock:j:lock:x"), Token: maybe(w.pick("token", 2))}
+		if w.rnd.IntN(4) > 0 {
+			c.Write = &backend.RecordWrite{Marker: maybe(w.pick("run by host ", 3)), MarkerTTL: w.ttl(), Seen: []string{w.pick("run by host ", 3), w.pick("stamp", 3), w.pick("stamp", 3)}}
+			if c.RecordKey != "" {
+				c.Write.History, c.Write.HistoryTTL = maybe(w.pick("stamp", 3)+" []"), w.ttl()
+			}
+		}
+		lock := backend.Call{Op: backend.Acquire, Key: c.Key, Token: w.pick("token", 2), TTL: w.ttl()}
+		if w.rnd.IntN(3) == 0 {
+			lock.Op, lock.MarkerKey, lock.LabelKey, lock.WakeKey = backend.Release, maybe(c.MarkerKey), maybe("redlock:l:lock:x"), maybe("redlock:w:lock:x")
+		}
+		w.compare([]backend.Call{lock})
+		replies := w.ask([]backend.Call{c})
+		server, mem := replies[0][0], replies[1][0]
+		require.Empty(t, difference(&server, &mem, w.slack()))
+		require.InDelta(t, server.Record.MarkerLeft, mem.Record.MarkerLeft, float64(w.slack()))
+		server.Record.MarkerLeft = mem.Record.MarkerLeft
+		require.Equal(t, server.Record, mem.Record)
+		codes[server.Code] = true
+	}
+	require.Len(t, codes, 3, "written, refused and read")
+}

@@ -1,0 +1,96 @@
+-- The steps of a ticket. Its record stands beside the lock, for as long as the ticket:
+--   <phase> <replication id> <id>, and while it is taken two more lines: the record and the label before.
+-- The phases are offered, given, taken, used and void. A ticket counts only under the replication id of its
+-- offer: a server that has restarted may have forgotten that the ticket was used.
+-- KEYS: lock, record, seal, mark of the giver's token, label [, counter]
+-- ARGV: step, the giver's token, id (of the offer, the new token, or the last phase), ttl ms, ms to keep;
+--       to take: label ('' = none), '1' if the ticket has a record, proposal, block, ms that the counter lives
+-- reply: to take as acquire_fenced.lua; else {state before, phase before}, where the state is 0 it can be taken,
+--        1 somebody is taking it, 2 the token stands but the ticket is void, 3 gone, 4 gone and marked
+local step, token, id, ttl, keep = ARGV[1], ARGV[2], ARGV[3], tonumber(ARGV[4]), tonumber(ARGV[5])
+local holder = redis.pcall('GET', KEYS[1])
+local record = redis.call('GET', KEYS[2]) or ''
+local phase, sealed, by, before, label = string.match(record, '^(%a*) ?([^ \n]*) ?([^\n]*)\n?([^\n]*)\n?(.*)$')
+local replid = string.match(redis.call('GET', KEYS[3]) or '', '.*|([^/]*)') or ''
+local marked = redis.call('GET', KEYS[4]) == token
+local state = marked and 4 or 3
+if holder == token then
+  local intact = phase == '' or (phase == 'offered' or phase == 'given') and sealed == replid
+  state = intact and not marked and 0 or 2
+elseif phase == 'taken' and holder == by then
+  state = 1
+end
+
+local function left(key)
+  return math.max(1, redis.call('PTTL', key))
+end
+local function stand(ms)
+  if holder == token then
+    redis.call('PEXPIRE', KEYS[1], ms)
+    redis.call('PEXPIRE', KEYS[5], ms)
+  end
+end
+local function relabel(text, ms)
+  if text == '' then
+    redis.call('DEL', KEYS[5])
+  else
+    redis.call('SET', KEYS[5], text, 'PX', ms)
+  end
+end
+
+if step == 'take' then
+  local t = redis.call('TIME')
+  local now = t[1] * 1000000 + t[2]
+  if holder ~= id and (state ~= 0 or phase == '' and ARGV[7] == '1') then
+    return {0, now}
+  end
+  local fence = 0
+  if KEYS[6] then
+    local last, proposed = tonumber(redis.call('GET', KEYS[6]) or 0), tonumber(ARGV[8])
+    if not last or last > 9006099743113216 then
+      return redis.error_reply('FENCE the counter ' .. KEYS[6] .. ' is no number below 2^53 - 2^40')
+    end
+    fence = math.max(now, last + ARGV[9], proposed <= now + 1000000 and proposed or 0)
+    redis.call('SET', KEYS[6], string.format('%.0f', fence), 'PX', ARGV[10])
+  end
+  if holder ~= id then
+    local was = record .. '\n' .. (redis.call('GET', KEYS[5]) or '')
+    redis.call('SET', KEYS[2], 'taken ' .. replid .. ' ' .. id .. '\n' .. was, 'PX', left(KEYS[1]))
+    redis.call('SET', KEYS[4], token, 'PX', keep) -- so that no late renewal brings the token back
+    redis.call('SET', KEYS[1], id, 'PX', ttl)
+    relabel(ARGV[6], ttl)
+  end
+  return {1, now, fence}
+elseif step == 'offer' and state == 0 and phase ~= 'given' then
+  local ms = math.max(ttl, math.min(left(KEYS[1]), keep))
+  redis.call('SET', KEYS[2], 'offered ' .. replid .. ' ' .. id, 'PX', ms)
+  stand(ms)
+elseif step == 'confirm' and phase == 'offered' and by == id then
+  local ms = left(KEYS[2])
+  redis.call('SET', KEYS[2], 'given ' .. sealed .. ' ' .. id, 'PX', ms)
+  stand(ms)
+elseif step == 'revoke' and phase == 'offered' and by == id then
+  redis.call('DEL', KEYS[2])
+  stand(math.min(left(KEYS[1]), keep))
+elseif step == 'cut' and phase == 'offered' then
+  stand(math.min(left(KEYS[1]), keep))
+elseif step == 'restore' and state == 1 and by == id then
+  local ms = left(KEYS[2])
+  redis.call('SET', KEYS[1], token, 'PX', ms)
+  redis.call('DEL', KEYS[2], KEYS[4])
+  if before ~= '' then
+    redis.call('SET', KEYS[2], before, 'PX', ms)
+  end
+  relabel(label, ms)
+elseif step == 'restore' and holder == id then
+  redis.call('DEL', KEYS[1], KEYS[5])
+elseif step == 'spend' then
+  redis.call('SET', KEYS[2], phase == 'used' and phase or id, 'PX', math.max(left(KEYS[2]), keep))
+  if id == 'used' then
+    redis.call('SET', KEYS[4], token, 'PX', keep)
+  end
+  if holder == token then
+    redis.call('DEL', KEYS[1], KEYS[5])
+  end
+end
+return {state, phase}
