@@ -25,6 +25,10 @@ type End struct {
 	Left  bool  // what cannot be killed goes on
 	Front bool  // it had the terminal to the end
 
+	// Finished reports that the command ended by itself, although Cut or Why may be set: no signal for the lease's end reached it.
+	// With All, the same holds for every process that it started.
+	Finished bool
+
 	status syscall.WaitStatus
 	c      *command
 }
@@ -35,6 +39,14 @@ func (e *End) Code() int {
 		return 128 + int(e.status.Signal())
 	}
 	return e.status.ExitStatus()
+}
+
+// String says how the command ended: "exit code 3", or "signal 9 (killed)".
+func (e *End) String() string {
+	if e.status.Signaled() {
+		return fmt.Sprintf("signal %d (%v)", e.status.Signal(), e.status.Signal())
+	}
+	return fmt.Sprint("exit code ", e.Code())
 }
 
 // By says whether a signal ended the command.
@@ -111,6 +123,7 @@ func (s *Supervisor) Run(cmd Command) (*End, error) {
 	s.cmd = nil
 	s.mu.Unlock()
 	cut = cut || c.dog.told()
+	finished := !cut || c.dog.found() == foundNothing || c.dog.found() == foundRest && !c.All
 	c.dog.dismiss()
 	if len(left) > 0 {
 		fmt.Fprint(s.say, Unkillable(list(left)))
@@ -118,7 +131,7 @@ func (s *Supervisor) Run(cmd Command) (*End, error) {
 	if cut && len(c.away) > 0 {
 		s.warn("%s was ended with the lease, but work that it began elsewhere may go on without the lock: end it there", strings.Join(c.away, ", "))
 	}
-	return &End{Cut: cut, Why: why, Left: len(left) > 0, Front: c.hadFront, status: c.status, c: c}, nil
+	return &End{Cut: cut, Why: why, Left: len(left) > 0, Front: c.hadFront, Finished: finished, status: c.status, c: c}, nil
 }
 
 // Unkillable tells of processes that go on without the lock.
@@ -228,7 +241,9 @@ func (c *command) until(end time.Duration) (told bool) {
 // "at once".
 func (c *command) finish() {
 	c.dog.tells()
-	c.signal(syscall.SIGTERM)
+	rest := c.rest()
+	c.dog.noteFound(c.pid, rest)
+	c.askToEnd(syscall.SIGTERM, rest)
 }
 
 // signal sends a signal to the command's process group. One that asks it to end goes to those
@@ -238,7 +253,11 @@ func (c *command) signal(sig syscall.Signal) {
 		_ = syscall.Kill(-c.pid, sig)
 		return
 	}
-	rest := c.rest()
+	c.askToEnd(sig, c.rest())
+}
+
+// askToEnd sends a signal that asks for an end, and remembers the programs whose work may go on elsewhere.
+func (c *command) askToEnd(sig syscall.Signal, rest []process) {
 	ask(sig, c.pid, rest)
 	for _, p := range rest {
 		if slices.Contains(elsewhere, p.name) && !slices.Contains(c.away, p.name) {

@@ -53,6 +53,12 @@ func processOf(pid int) (p process, ok bool) {
 	return p, true
 }
 
+// zombie reports whether a process has ended and waits to be reaped.
+func zombie(pid int) bool {
+	p, _ := processOf(pid)
+	return p.ended
+}
+
 // beganAt is when a process did.
 func beganAt(pid int) uint64 {
 	p, _ := processOf(pid)

@@ -4,6 +4,7 @@ package supervise
 
 import (
 	"encoding/binary"
+	"errors"
 	"os"
 	"syscall"
 )
@@ -18,6 +19,7 @@ const (
 	wordEnd   = iota * 16 // of the validity, on the clock of now
 	wordGrace             // how long before it the watchdog tells the command to end
 	wordTold              // 1 once one of them has done that because of the lease
+	wordFound             // what still ran when the first of them did that; 0 before
 	wordGroup             // the command's process group; 0 before it has begun
 	wordAsked             // how often the watchdog was asked what it heard
 	wordHeard             // how often it heard signal 0; those of the others follow
@@ -57,3 +59,25 @@ func newSlate() (slate, error) {
 }
 
 func (s slate) heard(sig syscall.Signal) int { return wordHeard + 16*int(sig) }
+
+// What still ran of a command when it was told to end because of its lease.
+const (
+	foundCommand = iota + 1 // the command itself
+	foundRest               // only processes that it had started
+	foundNothing
+)
+
+// noteFound records what still runs of a command that is about to be told to end. Only the first note counts: a later one
+// would see the signal's effect.
+func (s slate) noteFound(pid int, rest []process) {
+	found := int64(foundNothing)
+	switch {
+	case s.read(wordFound) != 0:
+		return
+	case !zombie(pid) && !errors.Is(syscall.Kill(pid, 0), syscall.ESRCH):
+		found = foundCommand
+	case len(rest) > 0:
+		found = foundRest
+	}
+	s.write(wordFound, found)
+}

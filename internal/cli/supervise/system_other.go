@@ -44,6 +44,8 @@ func ignoredByKernel() func(syscall.Signal) bool {
 
 func processes() []process { return nil }
 
+func zombie(int) bool { return false }
+
 func beganAt(int) uint64 { return 0 }
 
 func marked(int, string) bool { return false }

@@ -44,12 +44,15 @@ func Startable(string) error { return errWindows }
 
 // End is how a command ended: none did.
 type End struct {
-	Cut, Left, Front bool
-	Why              error
+	Cut, Left, Front, Finished bool
+	Why                        error
 }
 
 // Code is the exit status.
 func (*End) Code() int { return 0 }
+
+// String says how the command ended.
+func (*End) String() string { return "" }
 
 // By says whether a signal ended the command.
 func (*End) By(syscall.Signal) bool { return false }

@@ -140,6 +140,20 @@ func (w *watchdog) tells() {
 	}
 }
 
+func (w *watchdog) noteFound(pid int, rest []process) {
+	if w != nil {
+		w.slate.noteFound(pid, rest)
+	}
+}
+
+// found returns what still ran when the command was first told to end; 0 if that is not known.
+func (w *watchdog) found() int64 {
+	if w == nil {
+		return 0
+	}
+	return w.slate.read(wordFound)
+}
+
 // told says whether the command was told to end, or killed, because of its lease.
 func (w *watchdog) told() bool { return w != nil && w.slate.read(wordTold) == 1 }
 
@@ -265,7 +279,9 @@ func (d *dog) terms() (end, grace time.Duration) {
 // tell tells the command to end.
 func (d *dog) tell() {
 	d.slate.write(wordTold, 1)
-	ask(syscall.SIGTERM, int(d.slate.read(wordGroup)), d.find())
+	group, rest := int(d.slate.read(wordGroup)), d.find()
+	d.slate.noteFound(group, rest)
+	ask(syscall.SIGTERM, group, rest)
 }
 
 // find looks among the supervisor's children. While and after that ends they get another parent,
