@@ -98,6 +98,21 @@ func TestCommandsInTheFiles(t *testing.T) {
 	}
 }
 
+// The CronJob's command repeats its schedule and zone, and a second Job of the same tick is complete without a run.
+func TestCronJob(t *testing.T) {
+	h, manifest := newHost(t), read(t, "kubernetes/nightly.yaml")
+	field := func(name string) string {
+		return regexp.MustCompile(`(?m)^ +` + name + `: \[?(.*?)\]?$`).FindStringSubmatch(manifest)[1]
+	}
+	line := strings.ReplaceAll(field("command")+" "+strings.ReplaceAll(field("args"), `"`, "'"), ", ", " ")
+	require.Contains(t, line, "--schedule "+field("schedule")+" --time-zone "+field("timeZone"))
+	for _, want := range []string{`(?m)^the run for 20\S+T0[12]:00:00Z$`, `^$`} {
+		out, err := h.run(t, line)
+		require.NoError(t, err, out)
+		require.Regexp(t, want, out)
+	}
+}
+
 // systemd knows every setting of the units.
 func TestUnits(t *testing.T) {
 	verify, err := exec.LookPath("systemd-analyze")

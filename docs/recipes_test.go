@@ -86,6 +86,9 @@ var recipes = []struct{ page, heading, before, after, says string }{
 	{"operations", "Take a name from its holder", three + "redlock run backup -- sleep 100 2>lost &\nuntil redlock inspect backup >/dev/null; do sleep 0.1; done\n",
 		"wait $! || grep -o 'lost (broken)' lost\n", "lost (broken)"},
 	{"run", "What do `redlock run` and `elect` do with my command?", three, "echo all three ran", "all three ran"},
+	{"operations", "Job history", three + "redlock run --schedule @daily nightly -- true\n", "", "succeeded"},
+	{"operations", "End a period or a crash pause", three + "redlock run --once-per 12h nightly -- true\n", "redlock run --once-per 12h nightly -- echo again\n", "ended the period\nagain"},
+	{"run", "Two jobs under one lock", three, "", "pruned under repository"},
 	{"run", "What the command sees", three + "echo >password\n", "", "migrated"},
 	{"redsync", "The steps", "", "", "the nodes are sealed"},
 }
@@ -99,7 +102,8 @@ func TestRecipes(t *testing.T) {
 			t.Parallel() // they wait most of the time
 			block := blockUnder(t, c.page, c.heading)
 			block = strings.NewReplacer("--token TOKEN", "--token "+token, "/etc/redlock.password", "password",
-				"/usr/local/bin/backup", "true", "/usr/local/bin/scheduler", "true", "./migrate.sh", "echo migrated").Replace(block)
+				"/usr/local/bin/backup", "true", "/usr/local/bin/scheduler", "true", "./migrate.sh", "echo migrated",
+				"/usr/local/bin/prune", "sh -c 'echo pruned under $REDLOCK_NAME'").Replace(block)
 			require.Contains(t, newFleet(t).follow(t, c.before+block+c.after), c.says)
 		})
 	}

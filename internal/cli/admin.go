@@ -24,6 +24,7 @@ type statusJSON struct {
 	Label   string     `json:"label,omitempty"`
 	Left    string     `json:"left,omitempty"`
 	Run     *runJSON   `json:"last_run,omitempty"` // of run --once-per
+	Job     *jobJSON   `json:"job,omitempty"`      // with the newest run only
 	Nodes   []nodeJSON `json:"nodes"`
 }
 
@@ -60,6 +61,9 @@ func (c *inspectCmd) Run(a *app) error {
 		if !run.Since.IsZero() {
 			out.Run.Since = run.Since.UTC().Format(time.RFC3339)
 		}
+	}
+	if job, err := l.Job(a.ctx, c.Name); err == nil && (len(job.Runs) > 0 || job.PauseLeft > 0 || job.Crashed) {
+		out.Job = new(jobOf(job, 1))
 	}
 	if a.flags.JSON {
 		err = a.printJSON(out)
@@ -148,6 +152,9 @@ func (a *app) printStatus(s statusJSON) {
 			by += " since " + s.Run.Since
 		}
 		fmt.Fprintf(a.stdout, "last run: by %s; the next may begin in %s\n", by, s.Run.Left)
+	}
+	if s.Job != nil {
+		a.printJob(s.Job)
 	}
 	rows := [][]string{{"NODE", "HOLDER", "LEFT", "NOTE"}}
 	for _, n := range s.Nodes {

@@ -49,9 +49,11 @@ type grammar struct {
 	Run         runCmd         `cmd:"" help:"Run a command on one host at a time: redlock run NAME -- CMD…"`
 	Elect       electCmd       `cmd:"" help:"Keep a command running on one host of many: redlock elect NAME -- CMD…"`
 	Inspect     inspectCmd     `cmd:"" help:"Show who holds a name, node by node. Exit status: 0 held, 1 free, 69 unknown."`
-	Ls          lsCmd          `cmd:"" help:"List the names that are held: by whom, since when, and how many wait."`
+	Ls          lsCmd          `cmd:"" help:"List the names that are held: by whom, since when, and how many wait. With --jobs, the jobs and their last runs."`
+	History     historyCmd     `cmd:"" help:"Show the last runs of a job, and the ticks that it missed. Exit status: 0, or 1 if no run is recorded."`
 	Top         topCmd         `cmd:"" help:"Show the names that are held, live. q ends it. In a pipe it prints a line for each look."`
 	Break       breakCmd       `cmd:"" help:"Take a name from the holder with the given token, and from no other."`
+	Reset       resetCmd       `cmd:"" help:"End a job's period or a crash pause early. Exit status: 0 ended, 1 nothing to end, 75 the lock is held."`
 	Init        initCmd        `cmd:"" help:"Prepare new servers, once, before anybody locks anything."`
 	Reconfigure reconfigureCmd `cmd:"" help:"Move to another list of servers. Meanwhile nobody gets a new lease, for 12 seconds or more."`
 	Check       checkCmd       `cmd:"" help:"Say what is wrong with each server, and what to do. Exit status: 0 all can vote, 1 not."`

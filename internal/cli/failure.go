@@ -18,7 +18,18 @@ type failure struct {
 	Kind   string `json:"kind"` // usage, lost, held, done, no_quorum, config, interrupted or failed
 	Text   string `json:"text"`
 	Status int    `json:"status"` // of the process
+
+	Outcome redlock.Outcome `json:"outcome,omitempty"` // with the kind done: how the run in the way ended
 }
+
+// retoldError is an error of the library in the command's words. It keeps its kind and exit code.
+type retoldError struct {
+	text string
+	err  error
+}
+
+func (e *retoldError) Error() string { return e.text }
+func (e *retoldError) Unwrap() error { return e.err }
 
 // exit prints an error and gives its code.
 func (a *app) exit(err error) int {
@@ -52,7 +63,7 @@ func (a *app) fail(f failure) {
 
 // failureOf is what an error is called, and its exit code.
 func failureOf(err error) failure {
-	f := failure{"failed", strings.TrimPrefix(err.Error(), "redlock: "), exitFailed}
+	f := failure{Kind: "failed", Text: strings.TrimPrefix(err.Error(), "redlock: "), Status: exitFailed}
 	_, usage := errors.AsType[*usageError](err)
 	by, signaled := errors.AsType[*interrupted](err)
 	switch {

@@ -10,20 +10,28 @@ import (
 // outages are the warnings that all hosts would give alike, and that say nothing of two holders.
 var outages = []string{"redlock: a node does not vote", "redlock: no quorum while nodes are in quarantine"}
 
+// missedTicks begins the warning of ticks without a run. Only the host that runs the job gives it, so it is never kept back.
+const missedTicks = "redlock: ticks of a job were missed"
+
 // hush is a log that keeps warnings of outages back until it is known whether this host has the job.
 // Otherwise one node that is down would make cron send a mail from every host.
 type hush struct {
-	mu   sync.Mutex
-	w    io.Writer
-	kept bytes.Buffer
-	open bool
+	mu    sync.Mutex
+	w     io.Writer
+	kept  bytes.Buffer
+	open  bool
+	quiet bool // drop the warning of missed ticks
 }
 
 // Write takes one line of the log.
 func (h *hush) Write(line []byte) (int, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if !h.open && slices.ContainsFunc(outages, func(text string) bool { return bytes.Contains(line, []byte(`msg="`+text)) }) {
+	says := func(text string) bool { return bytes.Contains(line, []byte(`msg="`+text)) }
+	if h.quiet && says(missedTicks) {
+		return len(line), nil
+	}
+	if !h.open && slices.ContainsFunc(outages, says) {
 		return h.kept.Write(line)
 	}
 	return h.w.Write(line)

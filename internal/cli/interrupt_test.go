@@ -70,7 +70,7 @@ func TestWhyACommandEnded(t *testing.T) {
 	}
 	err := orInterrupted(ctx, broken)
 	require.ErrorContains(t, err, "terminated")
-	require.Equal(t, failure{"interrupted", err.Error(), exitSignal + int(syscall.SIGTERM)}, failureOf(err))
+	require.Equal(t, failure{Kind: "interrupted", Text: err.Error(), Status: exitSignal + int(syscall.SIGTERM)}, failureOf(err))
 	require.NoError(t, orInterrupted(ctx, nil), "a command that had its result just then")
 	require.Equal(t, exitError(1), orInterrupted(ctx, exitError(1)), "or a verdict")
 	require.ErrorIs(t, context.Cause(ctx), err)

@@ -11,6 +11,7 @@ import (
 // lsCmd lists the names that are held.
 type lsCmd struct {
 	Pattern string `arg:"" optional:"" help:"Which names. * stands for any text, ? for one character. Put it in quotes, or the shell reads it first." default:"*"`
+	Jobs    bool   `help:"List the jobs of run --schedule and --once-per instead, each with its last run."`
 }
 
 // heldJSON is a name that somebody holds, with times that people and programs read.
@@ -39,6 +40,9 @@ func (c *lsCmd) Run(a *app) error {
 		return err
 	}
 	defer l.Close()
+	if c.Jobs {
+		return c.listJobs(a, l)
+	}
 	all, err := l.Held(a.ctx, c.Pattern)
 	if err != nil {
 		return err
@@ -54,11 +58,7 @@ func (c *lsCmd) Run(a *app) error {
 		}{held})
 	}
 	if len(all) == 0 {
-		what := ""
-		if c.Pattern != "*" {
-			what = fmt.Sprintf(" like %q", c.Pattern)
-		}
-		fmt.Fprintf(a.stdout, "no name%s is held\n", what)
+		fmt.Fprintf(a.stdout, "no name%s is held\n", c.like())
 		return nil
 	}
 	rows := [][]string{heldColumns}
@@ -67,6 +67,14 @@ func (c *lsCmd) Run(a *app) error {
 	}
 	a.table(rows)
 	return nil
+}
+
+// like names the pattern in a sentence, unless it matches everything.
+func (c *lsCmd) like() string {
+	if c.Pattern == "*" {
+		return ""
+	}
+	return fmt.Sprintf(" like %q", c.Pattern)
 }
 
 func heldAt(s redlock.Status, now time.Time) heldJSON {

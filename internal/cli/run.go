@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -22,20 +23,25 @@ type runCmd struct {
 	Grace       duration  `help:"How long the command has to end by itself, if the lease is lost: from TERM to the end of the lease. It is killed just before that. A fifth of the TTL by default." default:"0s" placeholder:"D"`
 	MaxHold     duration  `help:"End the command after this time." default:"0s" placeholder:"D" name:"max-hold"`
 	HoldAtLeast duration  `help:"Keep the name for this long, even if the command ends sooner. So a short job runs once, though several hosts start it at about the same time. At most the TTL." default:"0s" placeholder:"D" name:"hold-at-least"`
+	Schedule    string    `help:"Run the command once for each tick of this cron schedule, on one of all hosts. It starts nothing: give the times at which cron or a timer starts redlock, as in '0 3 * * *'." placeholder:"CRON"`
+	TimeZone    string    `help:"The time zone of --schedule, as in Europe/Berlin. All hosts must agree. By default the host's." placeholder:"ZONE" name:"time-zone"`
 	OncePer     duration  `help:"Run the command once in this time, on one of all hosts. The time begins with the last run. Give half of the time between two runs: 12h for a daily job." default:"0s" placeholder:"D" name:"once-per"`
-	Rerun       bool      `help:"With --once-per: if a run fails, the next host that comes, or waits, runs the command again."`
+	Rerun       bool      `help:"With --schedule or --once-per: if a run fails, the next host that comes, or waits, runs the command again."`
 	CrashPause  duration  `help:"After a crash of the holder nobody gets the name for this long, since its work elsewhere may go on. Give it on all hosts." default:"0s" placeholder:"D" name:"crash-pause"`
 	Fair        bool      `help:"First come, first served, among all hosts that say --fair."`
 	All         bool      `help:"Keep the name until all that the command began has ended, too."`
-	Quiet       bool      `help:"No notices, and no word when another holds the name or ran the command." short:"q"`
+	Quiet       bool      `help:"No notices, and no word of missed ticks, or when another holds the lock or ran the command." short:"q"`
 	Shared      bool      `help:"Share the name with others who say --shared. Who does not say it has the name alone. There is no label, and REDLOCK_FENCE is empty."`
 	Label       string    `help:"What others see of this holder. By default user, host, process and command." placeholder:"TEXT"`
 
 	ExitHeld     int  `help:"Exit status when another holds the name. 75 by default." default:"75" placeholder:"N"`
-	ExitDone     *int `help:"Exit status when the command had its run in the time of --once-per. By default that of --exit-held." placeholder:"N"`
+	ExitDone     *int `help:"Exit status when the command had its run for this tick or period. By default that of --exit-held." placeholder:"N"`
+	ExitFailed   *int `help:"Exit status when that run failed or was lost. By default that of --exit-done, or 75 if that is 0." placeholder:"N"`
 	ExitNoQuorum int  `help:"Exit status when most of the servers give no vote. 69 by default." default:"69" placeholder:"N"`
 	ExitLost     int  `help:"Exit status when the lease was lost while the command ran. 70 by default." default:"70" placeholder:"N"`
 	ExitConfig   int  `help:"Exit status when this host has another setting than the servers, or a wrong one. 78 by default." default:"78" placeholder:"N"`
+
+	schedule redlock.Schedule // Schedule, parsed; nil without one
 }
 
 // check refuses what cannot work before anything is locked.
@@ -53,10 +59,6 @@ func (c *runCmd) check(a *app) error {
 		return &usageError{"--max-hold must be above zero"}
 	case c.Shared && c.Fair:
 		return &usageError{"--shared and --fair exclude each other: who shares a name does not queue; leave one out"}
-	case c.Rerun && c.OncePer == 0:
-		return &usageError{"--rerun is about the runs of --once-per; give that, too"}
-	case c.Shared && c.OncePer != 0:
-		return &usageError{"--shared and --once-per exclude each other: several share a name at once; leave one out"}
 	case c.Shared && c.CrashPause != 0:
 		return &usageError{"--shared and --crash-pause exclude each other; leave one out"}
 	case ttl > 0 && ttl < 5*supervise.LeastGrace:
@@ -68,6 +70,9 @@ func (c *runCmd) check(a *app) error {
 	if c.ExitDone == nil {
 		c.ExitDone = &c.ExitHeld
 	}
+	if c.ExitFailed == nil {
+		c.ExitFailed = new(cmp.Or(*c.ExitDone, exitHeld))
+	}
 	for flag, code := range map[string]int{
 		"--exit-held": c.ExitHeld, "--exit-done": *c.ExitDone, "--exit-no-quorum": c.ExitNoQuorum, "--exit-lost": c.ExitLost, "--exit-config": c.ExitConfig,
 	} {
@@ -75,7 +80,10 @@ func (c *runCmd) check(a *app) error {
 			return &usageError{fmt.Sprintf("%s %d must be from 0 to 255", flag, code)}
 		}
 	}
-	return nil
+	if code := *c.ExitFailed; code < 0 || code > 255 { // last, since its default is another flag's value
+		return &usageError{fmt.Sprintf("--exit-failed %d must be from 0 to 255", code)}
+	}
+	return c.checkJob(a)
 }
 
 // Run is for kong.
@@ -86,7 +94,7 @@ func (c *runCmd) Run(a *app) error {
 	s := supervise.Start(a.ctx, a.aside)
 	defer s.Close()
 	renewed, hook := renewals()
-	log := &hush{w: a.stderr, open: !c.hushed()}
+	log := &hush{w: a.stderr, open: !c.hushed(), quiet: c.Quiet}
 	l, err := a.locker(hook, redlock.WithLogger(logTo(log)))
 	if err != nil {
 		return c.moved(a, err)
@@ -104,7 +112,8 @@ func (c *runCmd) Run(a *app) error {
 	}
 	end, err := s.Run(c.under(a, lease, renewed))
 	if err != nil {
-		return c.notStarted(a, l, lease, err)
+		c.giveBack(a, l, lease)
+		return c.moved(a, a.startFailure(err))
 	}
 	return c.ended(a, lease, end)
 }
@@ -128,11 +137,7 @@ func (c *runCmd) moved(a *app, err error) error {
 	f := failureOf(err)
 	switch f.Status {
 	case exitHeld:
-		f.Status = c.ExitHeld
-		if errors.Is(err, redlock.ErrDone) {
-			f.Status = *c.ExitDone
-		}
-		if (c.Quiet || f.Status == exitOK) && !a.flags.JSON {
+		if alarming := c.skipped(&f, err); (c.Quiet || f.Status == exitOK && !alarming) && !a.flags.JSON {
 			return exitError(f.Status) // as flock -n
 		}
 	case exitNoQuorum:
@@ -160,6 +165,9 @@ func (c *runCmd) acquire(a *app, l *redlock.Locker, s *supervise.Supervisor) (*r
 	if c.Wait != nil {
 		opts = append(opts, redlock.WithWait(time.Duration(*c.Wait)))
 	}
+	if c.schedule != nil {
+		opts = append(opts, redlock.WithSchedule(c.schedule))
+	}
 	if c.OncePer != 0 {
 		opts = append(opts, redlock.WithOncePer(time.Duration(c.OncePer)))
 	}
@@ -177,15 +185,22 @@ func (c *runCmd) acquire(a *app, l *redlock.Locker, s *supervise.Supervisor) (*r
 			fmt.Fprintf(a.stderr, "redlock: notice: %s\n", text)
 		}
 	})
+	stopWatch := c.watchHolder(a, l)
 	lease, err := acquire(s.Context(), c.Name, opts...)
 	stop()
+	stopWatch()
 	if by, ok := errors.AsType[supervise.SignalError](context.Cause(s.Context())); ok {
-		if err == nil {
-			_ = lease.Release(a.ctx) // it came in the same moment; the command is not started any more
-		}
-		return nil, a.endedBy(by)
+		return nil, c.calledOff(a, l, lease, by)
 	}
-	return lease, err
+	return lease, c.blameHolder(a, l, err)
+}
+
+// calledOff ends a wait for a signal. lease is nil unless the signal came with the grant.
+func (c *runCmd) calledOff(a *app, l *redlock.Locker, lease *redlock.Lease, by supervise.SignalError) error {
+	if lease != nil {
+		c.giveBack(a, l, lease)
+	}
+	return a.endedBy(by)
 }
 
 // silent says that another holder is nothing to tell of. With status 0 for it that is so: a word
@@ -234,21 +249,22 @@ func (c *runCmd) under(a *app, lease *redlock.Lease, renewed chan struct{}) supe
 	}
 	until := "REDLOCK_UNTIL=" + lease.Until().Format(time.RFC3339Nano)
 	return supervise.Command{
-		Argv: a.command, Env: a.env.forChild("REDLOCK_NAME="+c.Name, "REDLOCK_FENCE="+fence, until), Mark: until,
+		Argv: a.command, Env: append(c.jobEnv(a, lease), "REDLOCK_NAME="+c.Name, "REDLOCK_FENCE="+fence, until), Mark: until,
 		Stdin: a.stdin, Stdout: a.out.w, Stderr: a.rawStderr,
 		Lease: lease, TTL: time.Duration(a.flags.TTL), Grace: time.Duration(c.Grace), All: c.All, Renewed: renewed,
 	}
 }
 
-// notStarted frees the name at once, also from --hold-at-least: another host may be able to run
-// the command.
-func (c *runCmd) notStarted(a *app, l *redlock.Locker, lease *redlock.Lease, err error) error {
+// giveBack withdraws the run of a command that was not started, and frees the lock at once, also from --hold-at-least:
+// another host may be able to run the command. Unmark comes first, since it writes under the lock's token.
+func (c *runCmd) giveBack(a *app, l *redlock.Locker, lease *redlock.Lease) {
+	if err := lease.Unmark(a.ctx); err != nil {
+		fmt.Fprintln(a.stderr, "redlock: notice: the command was not started, but its run may stay recorded, so other hosts may skip it:", err)
+	}
+	_ = lease.Release(a.ctx)
 	if c.HoldAtLeast > 0 {
 		_ = l.Break(a.ctx, c.Name, lease.Token())
 	}
-	_ = lease.Unmark(a.ctx)
-	_ = lease.Release(a.ctx)
-	return c.moved(a, a.startFailure(err))
 }
 
 // startFailure is the exit status for a command that was not started.
@@ -266,15 +282,15 @@ func (a *app) startFailure(err error) error {
 // ended releases the name, and gives the command's exit status or the loss.
 func (c *runCmd) ended(a *app, lease *redlock.Lease, end *supervise.End) error {
 	lost := lossOf(lease, end)
-	if lost == nil && end.Code() == exitOK {
-		if err := lease.MarkDone(a.ctx); err != nil {
-			fmt.Fprintln(a.stderr, "redlock: notice: the command is done, but too few nodes know, so another host may run it again:", err)
-		}
+	if end.Finished { // the lease's end came too late to stop anything, and Release tells whether the lock was held to the end
+		lost = nil
 	}
+	c.record(a, lease, end, lost)
 	err := lease.Release(a.ctx)
 	switch {
 	case lost != nil:
 		return c.moved(a, lost)
+	case atMaxHold(err) && time.Now().Before(lease.Until()): // the key stands until then, so nobody else held the lock
 	case errors.Is(err, redlock.ErrLost):
 		return c.moved(a, err)
 	case err != nil:

@@ -1,0 +1,194 @@
+package cli
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/redlock-go/redlock"
+)
+
+// This file shows run records: history, ls --jobs, and the lines of inspect.
+
+// historyCmd shows the last runs of a job.
+type historyCmd struct {
+	Name string `arg:"" help:"The job's name, as given to run with --schedule or --once-per."`
+}
+
+// jobJSON is redlock.JobStatus with times that people and programs read.
+type jobJSON struct {
+	Name       string       `json:"name"`
+	PeriodLeft string       `json:"period_left,omitempty"`
+	PauseLeft  string       `json:"crash_pause_left,omitempty"`
+	Crashed    bool         `json:"crash_marker,omitempty"` // the next caller with --crash-pause begins a pause
+	Runs       []recordJSON `json:"runs"`                   // newest first
+}
+
+// recordJSON is redlock.RunRecord.
+type recordJSON struct {
+	Label    string          `json:"label,omitempty"`
+	Tick     time.Time       `json:"tick,omitzero"`
+	Period   string          `json:"period,omitempty"`
+	Start    time.Time       `json:"start,omitzero"`
+	End      time.Time       `json:"end,omitzero"`
+	Outcome  redlock.Outcome `json:"outcome"`
+	Reason   string          `json:"reason,omitempty"`
+	Missed   int             `json:"missed,omitempty"` // ticks without a run, between Previous and Tick
+	Previous time.Time       `json:"previous_tick,omitzero"`
+	Reset    bool            `json:"reset,omitempty"` // redlock reset ended its period
+}
+
+// jobOf converts a job with at most so many of its runs.
+func jobOf(s redlock.JobStatus, most int) jobJSON {
+	job := jobJSON{Name: s.Name, PeriodLeft: rounded(s.PeriodLeft), PauseLeft: rounded(s.PauseLeft), Crashed: s.Crashed, Runs: []recordJSON{}}
+	for _, r := range s.Runs[:min(most, len(s.Runs))] {
+		job.Runs = append(job.Runs, recordJSON{
+			Label: r.Label, Tick: r.Tick.UTC(), Period: rounded(r.Period), Start: r.Start.UTC(), End: r.End.UTC(),
+			Outcome: r.Outcome, Reason: r.Reason, Missed: r.Missed, Previous: r.Previous.UTC(), Reset: r.Reset,
+		})
+	}
+	return job
+}
+
+// rounded prints a duration in whole seconds, at least one; "" for none.
+func rounded(d time.Duration) string {
+	if d <= 0 {
+		return ""
+	}
+	return max(d.Round(time.Second), time.Second).String()
+}
+
+// stamp prints a time for a message or a program, alike on all hosts.
+func stamp(t time.Time) string { return t.UTC().Format(time.RFC3339) }
+
+// cell prints a time for a table, in the host's zone.
+func cell(t time.Time) string {
+	if t.IsZero() {
+		return "-"
+	}
+	return t.Local().Format(time.DateTime)
+}
+
+// result is the outcome with its reason.
+func (r *recordJSON) result() string {
+	text := clean(string(r.Outcome), 20)
+	if r.Reason != "" {
+		text += " (" + clean(r.Reason, 200) + ")"
+	}
+	if r.Reset {
+		text += ", reset"
+	}
+	return text
+}
+
+func (r *recordJSON) who() string { return cmp.Or(clean(r.Label, 512), "-") }
+
+func ticks(n int) string {
+	if n == 1 {
+		return "1 tick"
+	}
+	return fmt.Sprint(n, " ticks")
+}
+
+// Run is for kong.
+func (c *historyCmd) Run(a *app) error {
+	l, err := a.locker()
+	if err != nil {
+		return err
+	}
+	defer l.Close()
+	s, err := l.Job(a.ctx, c.Name)
+	if err != nil {
+		return err
+	}
+	job := jobOf(s, len(s.Runs))
+	switch {
+	case a.flags.JSON:
+		if err := a.printJSON(job); err != nil {
+			return err
+		}
+	case len(job.Runs) == 0:
+		fmt.Fprintf(a.stdout, "no run of %q is recorded: only runs with --schedule or --once-per are, and redlock ls --jobs lists them\n", c.Name)
+		a.printObstacles(&job)
+	default:
+		a.table(historyRows(job.Runs))
+		a.printObstacles(&job)
+	}
+	if len(job.Runs) == 0 {
+		return exitError(exitFailed)
+	}
+	return nil
+}
+
+// historyRows has a row for each run, and one for the ticks that were missed before it.
+func historyRows(runs []recordJSON) [][]string {
+	rows := [][]string{{"TICK", "START", "END", "OUTCOME", "WHO"}}
+	for _, r := range runs {
+		rows = append(rows, []string{cell(r.Tick), cell(r.Start), cell(r.End), r.result(), r.who()})
+		if r.Missed > 0 && r.Outcome != redlock.RunWithdrawn { // the next run counts those of a withdrawn one again
+			rows = append(rows, []string{"-", "-", "-", "missed " + ticks(r.Missed), "-"})
+		}
+	}
+	return rows
+}
+
+// printJob prints what inspect shows of a job.
+func (a *app) printJob(job *jobJSON) {
+	for _, r := range job.Runs {
+		parts := []string{"outcome: " + r.result()}
+		if !r.Tick.IsZero() {
+			parts = append(parts, "tick "+stamp(r.Tick))
+		}
+		if r.Missed > 0 {
+			parts = append(parts, ticks(r.Missed)+" missed before it")
+		}
+		if r.Period != "" {
+			parts = append(parts, "period "+r.Period)
+		}
+		fmt.Fprintf(a.stdout, "%s; run%s\n", strings.Join(parts, "; "), sinceBy(" since ", r.Start, r.Label))
+	}
+	a.printObstacles(job)
+}
+
+// printObstacles prints what keeps the next run from beginning, and how to end it.
+func (a *app) printObstacles(job *jobJSON) {
+	if job.PeriodLeft != "" {
+		fmt.Fprintf(a.stdout, "period: %s left; %s ends it\n", job.PeriodLeft, resetLine(job.Name))
+	}
+	if job.PauseLeft != "" {
+		fmt.Fprintf(a.stdout, "crash pause: %s left; %s ends it\n", job.PauseLeft, resetLine(job.Name))
+	}
+	if job.Crashed {
+		fmt.Fprintf(a.stdout, "crash marker: the last holder did not release the lock, so the next caller with --crash-pause begins a pause; %s removes it\n", resetLine(job.Name))
+	}
+}
+
+// listJobs is ls --jobs.
+func (c *lsCmd) listJobs(a *app, l *redlock.Locker) error {
+	all, err := l.Jobs(a.ctx, c.Pattern)
+	if err != nil {
+		return err
+	}
+	jobs := make([]jobJSON, 0, len(all))
+	rows := [][]string{{"NAME", "TICK", "START", "OUTCOME", "PERIOD LEFT", "WHO"}}
+	for _, s := range all {
+		job, last := jobOf(s, 1), recordJSON{Outcome: redlock.RunUnknown}
+		if len(job.Runs) > 0 {
+			last = job.Runs[0]
+		}
+		jobs = append(jobs, job)
+		rows = append(rows, []string{clean(job.Name, 512), cell(last.Tick), cell(last.Start), last.result(), cmp.Or(job.PeriodLeft, "-"), last.who()})
+	}
+	switch {
+	case a.flags.JSON:
+		return a.printJSON(struct {
+			Jobs []jobJSON `json:"jobs"`
+		}{jobs})
+	case len(jobs) == 0:
+		fmt.Fprintf(a.stdout, "no job%s has a recorded run\n", c.like())
+	default:
+		a.table(rows)
+	}
+	return nil
+}

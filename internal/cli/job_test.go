@@ -1,0 +1,325 @@
+package cli
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/cli/crontab"
+	"github.com/redlock-go/redlock/internal/cli/supervise"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
+)
+
+// daily returns a schedule in UTC whose last tick was about 12 hours ago, so that no test meets the next one.
+func daily() (schedule string, last time.Time) {
+	last = time.Now().UTC().Add(-12 * time.Hour).Truncate(time.Hour)
+	return fmt.Sprintf("TZ=UTC 0 %d * * *", last.Hour()), last
+}
+
+// job runs a line of sh under the name "job".
+func (f *fleet) job(t *testing.T, line string, flags ...string) said {
+	t.Helper()
+	return run(t, f.env, slices.Concat([]string{"run"}, flags, []string{"job", "--", "sh", "-c", line})...)
+}
+
+// history returns the runs of "job".
+func (f *fleet) history(t *testing.T) []recordJSON {
+	t.Helper()
+	var job jobJSON
+	require.NoError(t, json.Unmarshal([]byte(call(t, f.env, "history", "--json", "job").out), &job))
+	return job.Runs
+}
+
+// locker is a Locker on the servers of a longFleet.
+func (f *fleet) locker(t *testing.T) *redlock.Locker {
+	t.Helper()
+	l, err := redlock.New(mustNodes(t, f), redlock.WithNodeTimeout(time.Second))
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = l.Close() })
+	return l
+}
+
+// ranAt records a run of a job for a tick.
+func (f *fleet) ranAt(t *testing.T, name string, tick time.Time) {
+	t.Helper()
+	lease, err := f.locker(t).Acquire(t.Context(), name, redlock.WithTick(tick))
+	require.NoError(t, err)
+	require.NoError(t, lease.MarkDone(t.Context()))
+	require.NoError(t, lease.Release(t.Context()))
+}
+
+func TestScheduleUsage(t *testing.T) {
+	t.Parallel()
+	for want, flags := range map[string][]string{
+		`--schedule "@reboot": @reboot has no ticks`: {"--schedule", "@reboot"},
+		`--schedule "": it needs 5 fields`:           {"--schedule", ""},
+		`--time-zone "Berlin" is no known`:           {"--schedule", "@daily", "--time-zone", "Berlin"},
+		"--time-zone is the zone of --schedule":      {"--time-zone", "UTC"},
+		"--shared and --schedule":                    {"--schedule", "@daily", "--shared"},
+		"--exit-failed 256":                          {"--exit-failed", "256"},
+	} {
+		r := (&fleet{}).job(t, "true", flags...)
+		require.Equal(t, exitUsage, r.code, r.err)
+		require.Contains(t, r.err, want)
+	}
+	require.Contains(t, (&fleet{env: []string{"REDLOCK_SCHEDULE=daily"}}).job(t, "true").err, `REDLOCK_SCHEDULE "daily": this is systemd's`)
+}
+
+// A tick has one run. The host that runs it reports the ticks that had none, also with --exit-held 0.
+func TestRunOnceForEachTick(t *testing.T) {
+	t.Parallel()
+	f := longFleet(t)
+	schedule, last := daily()
+	cron := []string{"--schedule", schedule, "--wait", "1m", "--exit-held", "0", "--label", "host 1"}
+	f.ranAt(t, "job", last.AddDate(0, 0, -3))
+	r := f.job(t, "echo $REDLOCK_TICK", cron...)
+	require.Equal(t, stamp(last)+"\n", r.out)
+	require.Contains(t, r.err, missedTicks)
+	require.Equal(t, said{}, f.job(t, "echo again", cron...))
+	require.Equal(t, exitHeld, f.job(t, "echo again", "--schedule", schedule).code)
+
+	require.Regexp(t, `^TICK +START +END +OUTCOME +WHO\n`+cell(last)+` .* succeeded +host 1\n[- ]+missed 2 ticks +-\n.* succeeded +-\n$`, call(t, f.env, "history", "job").out)
+	runs := f.history(t)
+	require.Equal(t, recordJSON{
+		Label: "host 1", Tick: last, Start: runs[0].Start, End: runs[0].End, Outcome: redlock.RunSucceeded, Missed: 2, Previous: last.AddDate(0, 0, -3),
+	}, runs[0])
+	require.Contains(t, call(t, f.env, "inspect", "job").out, "\noutcome: succeeded; tick "+stamp(last)+"; 2 ticks missed before it; run since ")
+
+	f.ranAt(t, "quiet", last.AddDate(0, 0, -3))
+	require.Equal(t, said{}, run(t, f.env, "run", "--schedule", schedule, "--quiet", "quiet", "--", "true"))
+	require.Regexp(t, `^NAME .*\njob .* succeeded +- +host 1\nquiet .*\n$`, call(t, f.env, "ls", "--jobs").out)
+	var listed struct{ Jobs []jobJSON }
+	require.NoError(t, json.Unmarshal([]byte(call(t, f.env, "ls", "--jobs", "--json", "j*").out), &listed))
+	require.Equal(t, []jobJSON{{Name: "job", Runs: runs[:1]}}, listed.Jobs)
+	require.Equal(t, said{out: "no job like \"x*\" has a recorded run\n"}, call(t, f.env, "ls", "--jobs", "x*"))
+	require.Equal(t, exitFailed, call(t, f.env, "history", "other").code)
+}
+
+// A nested run sees the outer tick without a warning, and is no job itself.
+func TestNestedRunInheritsNoSchedule(t *testing.T) {
+	t.Parallel()
+	f := longFleet(t)
+	schedule, last := daily()
+	env := append(slices.Clone(f.env), "REDLOCK_SCHEDULE="+schedule, "REDLOCK_ONCE_PER=1h", "REDLOCK_RERUN=true", "REDLOCK_TIME_ZONE=UTC")
+	for _, name := range []string{"backup", "prune"} {
+		require.Equal(t, said{out: stamp(last) + "\n"}, run(t, env, "run", name, "--", os.Args[0], "run", "repository", "--", "printenv", "REDLOCK_TICK"))
+	}
+}
+
+// The retry of a failed job does not read as a success.
+func TestSkipAfterAFailedRun(t *testing.T) {
+	t.Parallel()
+	f := longFleet(t)
+	retry := func(flags ...string) said { return f.job(t, "echo ran", append(flags, "--once-per", "12h")...) }
+	require.Equal(t, 3, f.job(t, "exit 3", "--once-per", "12h").code)
+	for code, flags := range map[int][]string{
+		75: {"--exit-held", "0"}, 4: {"--exit-held", "4"}, 5: {"--exit-done", "5"}, 6: {"--exit-done", "5", "--exit-failed", "6"}, 0: {"--exit-failed", "0"},
+	} {
+		r := retry(flags...)
+		require.Equal(t, code, r.code, "%q", flags)
+		require.Regexp(t, `that run failed \(exit code 3\); .*redlock reset job --yes; with --rerun`, r.err)
+	}
+	require.Equal(t, said{code: 75}, retry("--exit-done", "0", "--quiet"))
+	require.Regexp(t, `(?s)"kind": "done".*"status": 75,\s+"outcome": "failed"`, retry("--json").err)
+	require.Regexp(t, `\nlast run: .*\noutcome: failed \(exit code 3\); period 12h0m0s; run by .*\nperiod: \S+ left; redlock reset job --yes ends it\n`, call(t, f.env, "inspect", "job").out)
+}
+
+// With --rerun a tick is repeated until a run succeeds, and every try is recorded with its cause.
+func TestOutcomes(t *testing.T) {
+	t.Parallel()
+	f := longFleet(t)
+	schedule, _ := daily()
+	rerun := []string{"--schedule", schedule, "--rerun"}
+	require.Equal(t, 137, f.job(t, "kill -9 $$", rerun...).code)
+	require.Equal(t, "failed (signal 9 (killed))", f.history(t)[0].result())
+	wait, pid, _ := started(t, f, "trap 'exit 0' TERM; while :; do sleep 0.01; done", rerun...)
+	require.NoError(t, syscall.Kill(pid, syscall.SIGTERM))
+	require.Zero(t, wait(), "the command decides what a forwarded signal means")
+	require.Equal(t, "succeeded", f.history(t)[0].result())
+	require.Equal(t, exitHeld, f.job(t, "true", rerun...).code)
+}
+
+// A command that is stopped at --max-hold has failed even if it exits with 0. One that had ended before has not, although
+// redlock notices its end only after the limit.
+func TestOutcomesAtMaxHold(t *testing.T) {
+	testmain.Long(t)
+	t.Parallel()
+	const limit = 2 * time.Second
+	for _, c := range []struct {
+		name, text string
+		all        bool
+		code       int
+		result     string
+	}{
+		{"stopped", "trap 'exit 0' TERM; while :; do sleep 0.01; done", false, exitLost, "failed (stopped at --max-hold 2s)"},
+		{"ended", "until [ -e END ]; do sleep 0.01; done", false, 0, "succeeded"},
+		{"ended with all", "until [ -e END ]; do sleep 0.01; done &", true, 0, "succeeded"},
+		{"background stopped", "sleep 100 &", true, exitLost, "failed (stopped at --max-hold 2s)"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			t.Parallel()
+			f, end := longFleet(t), filepath.Join(t.TempDir(), "end")
+			wait, pid, _ := started(t, f, strings.ReplaceAll(c.text, "END", end), "--once-per", "1h", "--rerun", "--max-hold", limit.String(), fmt.Sprint("--all=", c.all))
+			require.NoError(t, syscall.Kill(pid, syscall.SIGSTOP))
+			require.NoError(t, os.WriteFile(end, nil, 0o600))
+			<-time.After(limit)
+			require.NoError(t, syscall.Kill(pid, syscall.SIGCONT))
+			require.Equal(t, c.code, wait())
+			require.Equal(t, c.result, f.history(t)[0].result())
+		})
+	}
+}
+
+// A command that ended well while redlock stood still is no failure, although the watchdog has sent TERM meanwhile.
+func TestSuccessAtTheEdgeOfTheLease(t *testing.T) {
+	testmain.Long(t)
+	t.Parallel()
+	f, end := fleetOf(t, "6s", "1s"), filepath.Join(t.TempDir(), "end")
+	wait, pid, _ := started(t, f, "until [ -e "+end+" ]; do sleep 0.01; done", "--once-per", "1h", "--rerun", "--grace", "3s")
+	require.NoError(t, syscall.Kill(pid, syscall.SIGSTOP))
+	require.NoError(t, os.WriteFile(end, nil, 0o600))
+	<-time.After(3300 * time.Millisecond)
+	require.NoError(t, syscall.Kill(pid, syscall.SIGCONT))
+	require.Zero(t, wait())
+	require.Equal(t, "succeeded", f.history(t)[0].result())
+}
+
+// A signal that comes with the grant leaves the period to the next host, and frees the lock also from --hold-at-least.
+func TestGiveBack(t *testing.T) {
+	t.Parallel()
+	f := longFleet(t)
+	l := f.locker(t)
+	lease, err := l.Acquire(t.Context(), "job", redlock.WithOncePer(time.Hour), redlock.WithMinHold(10*time.Second))
+	require.NoError(t, err)
+	var errs strings.Builder
+	c := &runCmd{Name: "job", HoldAtLeast: duration(10 * time.Second)}
+	err = c.calledOff(&app{ctx: t.Context(), stderr: &errs}, l, lease, supervise.SignalError(syscall.SIGTERM))
+	require.Equal(t, exitError(143), err)
+	require.Empty(t, errs.String())
+	require.Equal(t, said{out: "ran\n"}, f.job(t, "echo ran", "--once-per", "1h", "--wait", "2s"))
+}
+
+// A hung run does not silence the hosts that it keeps out.
+func TestOverdueHolder(t *testing.T) {
+	testmain.Long(t)
+	t.Parallel()
+	f := longFleet(t)
+	lease, err := f.locker(t).Acquire(t.Context(), "job", redlock.WithLabel("hung"), redlock.WithTick(time.Now().Add(-time.Hour)))
+	require.NoError(t, err)
+	defer func() { _ = lease.Release(t.Context()) }()
+	waiter := process(t, append(slices.Clone(f.env), "REDLOCK_EXIT_HELD=0"), "run", "--once-per", "2s", "job", "--", "true")
+	errs, err := waiter.StderrPipe()
+	require.NoError(t, err)
+	require.NoError(t, waiter.Start())
+	t.Cleanup(func() {
+		_ = waiter.Process.Kill()
+		_ = waiter.Wait()
+	})
+	line := make([]byte, 512)
+	n, err := errs.Read(line)
+	require.NoError(t, err)
+	require.Regexp(t, `still waiting: "job" is held since \S+ by hung, and no run began in this period; .*--max-hold`, string(line[:n]))
+
+	cron := []string{"--wait", "0s", "--exit-held", "0"}
+	for want, flags := range map[string][]string{
+		"no run began in this period":      {"--once-per", "1s"},
+		"no run began for this tick":       {"--schedule", "* * * * * *"},
+		"far longer than --max-hold 100ms": {"--max-hold", "100ms", "--ttl", "1s"},
+	} {
+		r := f.job(t, "true", append(flags, cron...)...)
+		require.Zero(t, r.code)
+		require.Regexp(t, "by hung, .*"+want, r.err)
+		require.Equal(t, said{}, f.job(t, "true", slices.Concat(flags, cron, []string{"--quiet"})...))
+	}
+	require.Equal(t, said{}, f.job(t, "true", append(cron, "--max-hold", "1h")...))
+}
+
+func TestOverstay(t *testing.T) {
+	hourly, err := crontab.Parse("@hourly", time.UTC)
+	require.NoError(t, err)
+	noon := time.Date(2026, 1, 1, 12, 0, 0, 0, time.UTC)
+	for i, c := range []struct {
+		cmd        runCmd
+		since, now time.Duration // after noon
+		overdue    bool
+	}{
+		{runCmd{}, 0, 100 * time.Hour, false},
+		{runCmd{schedule: hourly}, 0, 59 * time.Minute, false},
+		{runCmd{schedule: hourly}, 0, time.Hour, true},
+		{runCmd{schedule: hourly}, -30 * time.Second, 59 * time.Minute, false},
+		{runCmd{schedule: hourly}, -2 * time.Minute, time.Second, true},
+		{runCmd{OncePer: duration(time.Hour)}, 0, 59 * time.Minute, false},
+		{runCmd{OncePer: duration(time.Hour)}, 0, 61 * time.Minute, true},
+		{runCmd{MaxHold: duration(time.Hour)}, 0, 119 * time.Minute, false},
+		{runCmd{MaxHold: duration(time.Hour)}, 0, 121 * time.Minute, true},
+		{runCmd{MaxHold: duration(time.Second)}, 0, 10 * time.Second, false},
+	} {
+		require.Equal(t, c.overdue, c.cmd.overstay(noon.Add(c.since), noon.Add(c.now), 10*time.Second) != "", "row %d", i)
+		require.Empty(t, c.cmd.overstay(time.Time{}, noon, 0), "a token without a time")
+	}
+}
+
+// Skips that drop a run are printed with exit code 0, and ordinary ones are not.
+func TestAlarmingSkips(t *testing.T) {
+	for _, c := range []struct {
+		err  error
+		want string
+	}{
+		{&redlock.DoneError{Name: "job", Outcome: redlock.RunSucceeded}, `^$`},
+		{&redlock.DoneError{Name: "job", Outcome: redlock.RunSucceeded, OffSchedule: true}, `redlock reset job --yes; .* dropped: use --schedule`},
+	} {
+		var errs strings.Builder
+		cmd := &runCmd{Name: "job", ExitDone: new(0)}
+		require.Equal(t, exitError(0), cmd.moved(&app{stderr: &errs, flags: &grammar{}}, c.err))
+		require.Regexp(t, c.want, errs.String())
+	}
+	require.Equal(t, `redlock reset --yes -- '-it'\''s '`, resetLine("-it's\n"))
+}
+
+func TestReset(t *testing.T) {
+	t.Parallel()
+	f := longFleet(t)
+	monthly := func() said { return f.job(t, "echo ran", "--once-per", "360h") }
+	require.Equal(t, said{out: "ran\n"}, monthly())
+	require.Equal(t, exitUsage, call(t, f.env, "reset", "job").code)
+	release := f.hold(t, "job")
+	r := call(t, f.env, "reset", "job", "--yes", "--wait", "0s")
+	require.Equal(t, exitHeld, r.code)
+	require.Regexp(t, `nothing was reset: "job" is held since \S+ by somebody`, r.err)
+	release()
+	require.Equal(t, exitHeld, monthly().code)
+	require.Equal(t, said{out: "job: ended the period\n"}, call(t, f.env, "reset", "job", "--yes"))
+	r = call(t, f.env, "reset", "job", "--yes")
+	require.Equal(t, exitFailed, r.code)
+	require.Contains(t, r.out, "nothing to end")
+	require.Equal(t, said{out: "ran\n"}, monthly())
+	require.Equal(t, "succeeded, reset", f.history(t)[1].result())
+	require.JSONEq(t, `{"name": "job", "period": true, "crash_pause": false, "future_tick": false}`, call(t, f.env, "reset", "job", "--yes", "--json").out)
+}
+
+func TestResetEndsACrashPause(t *testing.T) {
+	t.Parallel()
+	f := longFleet(t)
+	l := f.locker(t)
+	lease, err := l.Acquire(t.Context(), "job", redlock.WithCrashPause(time.Hour))
+	require.NoError(t, err)
+	defer func() { _ = lease.Release(t.Context()) }()
+	require.NoError(t, l.Break(t.Context(), "job", lease.Token()))
+	f.free(t)
+	require.Contains(t, call(t, f.env, "inspect", "job").out, "\ncrash marker: ")
+	next := func() said { return f.job(t, "echo ran", "--crash-pause", "1h", "--wait", "2s") }
+	require.Regexp(t, `pauses after a crash for another \S+, or until redlock reset job --yes`, next().err)
+	require.Contains(t, call(t, f.env, "inspect", "job").out, "\ncrash pause: ")
+	require.Contains(t, call(t, f.env, "inspect", "--json", "job").out, `"crash_pause_left"`)
+	require.Equal(t, said{out: "job: ended the crash pause\n"}, call(t, f.env, "reset", "job", "--yes"))
+	require.Equal(t, said{out: "ran\n"}, next())
+}

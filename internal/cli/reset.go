@@ -1,0 +1,81 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/redlock-go/redlock"
+)
+
+// resetCmd ends a period or a crash pause.
+type resetCmd struct {
+	Name string   `arg:"" help:"The name whose period or crash pause is to end."`
+	Wait duration `help:"How long to wait for the lock, which reset holds for a moment." default:"1s" placeholder:"1s"`
+	Yes  bool     `help:"Do it. The job may then run a second time in its period, or beside work that a crashed holder left."`
+}
+
+// resetJSON says what was ended.
+type resetJSON struct {
+	Name       string `json:"name"`
+	Period     bool   `json:"period"`
+	CrashPause bool   `json:"crash_pause"`
+	Tick       bool   `json:"future_tick"`
+}
+
+// Run is for kong.
+func (c *resetCmd) Run(a *app) error {
+	if !c.Yes {
+		return &usageError{fmt.Sprintf("would end the period and the crash pause of %q, so that its job may run again at once; say --yes to do it", c.Name)}
+	}
+	l, err := a.locker()
+	if err != nil {
+		return err
+	}
+	defer l.Close()
+	ended, err := l.Reset(a.ctx, c.Name, redlock.WithWait(time.Duration(c.Wait)), redlock.WithLabel("redlock reset"))
+	if errors.Is(err, redlock.ErrHeld) {
+		return c.held(a, l, err)
+	}
+	if err != nil {
+		return err
+	}
+	if a.flags.JSON {
+		if err := a.printJSON(resetJSON{c.Name, ended.Period, ended.CrashPause, ended.Tick}); err != nil {
+			return err
+		}
+	} else {
+		fmt.Fprintf(a.stdout, "%s: %s\n", clean(c.Name, 512), resetText(ended))
+	}
+	if ended == (redlock.ResetResult{}) {
+		return exitError(exitFailed)
+	}
+	return nil
+}
+
+// held explains that the lock could not be had.
+func (c *resetCmd) held(a *app, l *redlock.Locker, err error) error {
+	by := ""
+	if s, err := l.Inspect(a.ctx, c.Name); err == nil {
+		by = sinceBy(" since ", s.Since, s.Label)
+	}
+	return &retoldError{fmt.Sprintf("nothing was reset: %q is held%s; give a longer --wait, or end the holder. A crashed holder's lock expires with its TTL", c.Name, by), err}
+}
+
+func resetText(ended redlock.ResetResult) string {
+	var what []string
+	if ended.Period {
+		what = append(what, "ended the period")
+	}
+	if ended.CrashPause {
+		what = append(what, "ended the crash pause")
+	}
+	if ended.Tick {
+		what = append(what, "dropped a recorded tick that lay in the future")
+	}
+	if what == nil {
+		return "nothing to end: it has no period and no crash pause. A tick that had its run is not reset; to run such a job by hand, leave --schedule out"
+	}
+	return strings.Join(what, ", and ")
+}
