@@ -105,7 +105,7 @@ func TestPromredlockHasTheSameSeries(t *testing.T) {
 	m := promredlock.New()
 	for _, h := range []redlock.Hooks{w.told, m.Hooks()} {
 		for _, err := range []error{
-			nil, redlock.ErrHeld, redlock.ErrNoQuorum, redlock.ErrLost, redlock.ErrConfig, redlock.ErrClosed, redlock.ErrQueueFull,
+			nil, redlock.ErrHeld, redlock.ErrNoQuorum, redlock.ErrLost, redlock.ErrConfig, redlock.ErrClosed, redlock.ErrQueueFull, &redlock.DoneError{},
 			context.Canceled, context.DeadlineExceeded, errors.New("x"), fmt.Errorf("%w: %w", context.Canceled, redlock.ErrHeld),
 		} {
 			h.AcquireDone(t.Context(), redlock.AcquireEvent{Err: err, Attempts: 1})

@@ -71,7 +71,7 @@ func WithNames(class func(name string) string) Option { return func(s *settings)
 //		redlock.events.dropped     counter    events that a Locker lost because these hooks were too slow
 //
 //	  - redlock.outcome is acquired, released or renewed; or else held, queue_full, no_quorum, lost,
-//	    config, closed, cancelled or other
+//	    config, closed, cancelled or other. A job that already had its run ([redlock.ErrDone]) counts as held
 //	  - redlock.reason is expired, taken, broken, no_quorum, max_hold or closed
 //
 // A span is called redlock.acquire and lasts as long as the call. It has the name, the rounds and
@@ -150,7 +150,7 @@ func (o *observer) acquired(ctx context.Context, e redlock.AcquireEvent) {
 	if len(e.Names) > 0 {
 		span.SetAttributes(namesKey.StringSlice(e.Names))
 	}
-	if e.Err != nil {
+	if e.Err != nil && !errors.Is(e.Err, redlock.ErrDone) { // every host but one skips each run of a job
 		span.RecordError(e.Err)
 		span.SetStatus(codes.Error, result)
 	}
@@ -215,6 +215,7 @@ func outcome(err error, good string) string {
 		{context.DeadlineExceeded, "cancelled"},
 		{redlock.ErrLost, "lost"},
 		{redlock.ErrHeld, "held"},
+		{redlock.ErrDone, "held"}, // another caller had the run of this period or tick
 		{redlock.ErrNoQuorum, "no_quorum"},
 		{redlock.ErrConfig, "config"},
 	} {

@@ -151,6 +151,20 @@ func TestSpans(t *testing.T) {
 	})
 }
 
+func TestAJobThatHadItsRunCountsAsHeld(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWatch(t)
+		l, _ := redlocktest.NewLocker(t, 3, w.hooks, redlock.WithOncePer(time.Hour))
+		work := func(context.Context) error { return nil }
+		require.NoError(t, l.Do(t.Context(), "job", work))
+		require.ErrorIs(t, l.Do(t.Context(), "job", work), redlock.ErrDone)
+		require.EqualValues(t, 1, w.series()["redlock.acquire.duration redlock.outcome=held,redlock.shared=false"])
+		skipped := w.spans.Ended()[1]
+		require.Equal(t, codes.Unset, skipped.Status().Code)
+		require.Empty(t, skipped.Events())
+	})
+}
+
 // TestOutcomes has a word for every way in which an acquire ends.
 func TestOutcomes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -131,3 +131,9 @@ func ExampleMetrics() {
 	// redlock_node_votes{redlock_node="mem1"} 1
 	// redlock_node_votes{redlock_node="mem2"} 1
 }
+
+func TestAJobThatHadItsRunCountsAsHeld(t *testing.T) {
+	m := promredlock.New()
+	m.Hooks().AcquireDone(t.Context(), redlock.AcquireEvent{Err: &redlock.DoneError{Name: "job"}})
+	require.Contains(t, scrape(t, m), `redlock_acquire_duration_seconds_count{redlock_outcome="held",redlock_shared="false"} 1`)
+}

@@ -25,6 +25,7 @@ func outcome(err error, good string) string {
 		{context.DeadlineExceeded, "cancelled"},
 		{redlock.ErrLost, "lost"},
 		{redlock.ErrHeld, "held"},
+		{redlock.ErrDone, "held"}, // another caller had the run of this period or tick
 		{redlock.ErrNoQuorum, "no_quorum"},
 		{redlock.ErrConfig, "config"},
 	} {
