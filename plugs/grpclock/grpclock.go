@@ -25,6 +25,8 @@ import (
 //
 //   - Aborted: another call has the name, or had it in the period of redlock.WithOncePer. A
 //     RetryInfo says when to try again
+//   - FailedPrecondition: the call that used up the period failed, with a RetryInfo for the rest of
+//     the period. With redlock.WithRerun the call is served instead
 //   - Unavailable: too few nodes vote now, with a RetryInfo, too
 //   - InvalidArgument: the request makes a name that no lock can have
 //   - Internal: the lock is set up wrongly
@@ -84,6 +86,8 @@ func refusal(ctx context.Context, err error) error {
 	switch {
 	case ctx.Err() != nil:
 		return status.FromContextError(ctx.Err()).Err()
+	case done != nil && done.Outcome.IsFailure():
+		return retry(codes.FailedPrecondition, "the call that had the lock in this period failed", max(time.Second, done.RetryAfter))
 	case done != nil:
 		return retry(codes.Aborted, "another call had the lock in this period", max(time.Second, done.RetryAfter))
 	case errors.Is(err, redlock.ErrHeld):

@@ -179,3 +179,14 @@ func TestANameThatHadItsRun(t *testing.T) {
 	requireRetry(t, codes.Aborted, err)
 	require.Equal(t, time.Hour, status.Convert(err).Details()[0].(*errdetails.RetryInfo).GetRetryDelay().AsDuration().Round(time.Hour))
 }
+
+func TestASkipAfterAFailedCallSaysSo(t *testing.T) {
+	l, _ := redlocktest.NewLocker(t, 3)
+	call := grpclock.Unary(l, func(context.Context, any) string { return "x" }, redlock.WithOncePer(time.Hour))
+	handler := func(context.Context, any) (any, error) { return nil, status.Error(codes.DataLoss, "a secret") }
+	_, err := call(t.Context(), nil, nil, handler)
+	require.Equal(t, codes.DataLoss, status.Code(err))
+	_, err = call(t.Context(), nil, nil, handler)
+	requireRetry(t, codes.FailedPrecondition, err)
+	require.NotContains(t, err.Error(), "secret", "the error of another client's call")
+}

@@ -198,6 +198,30 @@ func TestANameThatHadItsRun(t *testing.T) {
 	})
 }
 
+func TestASkipAfterAFailedRequestSaysSo(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, _ := redlocktest.NewLocker(t, 3)
+		period := redlock.WithOncePer(time.Hour)
+		var failing http.HandlerFunc = func(w http.ResponseWriter, _ *http.Request) {
+			w.WriteHeader(http.StatusInternalServerError)
+			w.(http.Flusher).Flush()
+		}
+		h := httplock.OneAtATime(l, byPath, period)(failing)
+		require.True(t, post(h, "/report", "").Flushed)
+		w := post(h, "/report", "")
+		require.Equal(t, []any{http.StatusFailedDependency, "3600"}, []any{w.Code, w.Header().Get("Retry-After")})
+
+		h = httplock.OneAtATime(l, byPath, period, redlock.WithRerun())(failing)
+		for range 2 {
+			require.Equal(t, http.StatusInternalServerError, post(h, "/again", "").Code)
+		}
+
+		h = httplock.Idempotent(l, httplock.NewMemory(time.Hour), byPath, period)(counting(http.StatusInternalServerError))
+		require.Equal(t, http.StatusInternalServerError, post(h, "/order", "", httplock.KeyHeader, "1").Code)
+		require.Equal(t, http.StatusFailedDependency, post(h, "/order", "", httplock.KeyHeader, "1").Code)
+	})
+}
+
 // A handler that gives up with its context, and writes nothing, has not said 200.
 func TestIdempotentKeepsNoAnswerOfWorkThatWasGivenUp(t *testing.T) {
 	for what, first := range map[string]int{"client": http.StatusCreated, "deadline": http.StatusServiceUnavailable, "lock": http.StatusServiceUnavailable} {

@@ -100,7 +100,7 @@ func Idempotent(l *redlock.Locker, answers Answers, user func(*http.Request) str
 			begin := context.AfterFunc(r.Context(), cancel) // nobody waits for the lock of a client that has gone
 			defer begin()
 			// The lock's name is not the answer's key: without a prefix they would be one key of a Redis.
-			under(l, key+":lock", opts, w, r.WithContext(ctx), func(ctx context.Context) {
+			under(l, key+":lock", opts, w, r.WithContext(ctx), func(ctx context.Context) int {
 				begin()
 				answer = once(ctx, answers, key, request, func() *Answer {
 					r := r.WithContext(ctx)
@@ -112,6 +112,7 @@ func Idempotent(l *redlock.Locker, answers Answers, user func(*http.Request) str
 					}
 					return kept.answer(request)
 				})
+				return answer.Status
 			})
 			if answer != nil {
 				answer.send(w) // a slow client holds no lock
