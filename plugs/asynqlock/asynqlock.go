@@ -17,6 +17,7 @@ import (
 
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/election"
+	"github.com/redlock-go/redlock/plugs/internal/jobs"
 )
 
 // NotYetError says that a task did not run yet, and is to be retried: another one has the lock
@@ -39,7 +40,8 @@ func (e *NotYetError) Unwrap() error { return e.Err }
 // redlock.WithWait the worker waits for that long first. A task with no retry left cannot go back,
 // so its worker waits, until the task's timeout.
 //
-// With redlock.WithOncePer a task whose name had its run is completed without the handler.
+// With redlock.WithOncePer a task is completed without the handler if a task of its name has
+// succeeded in this period. redlock.WithRerun is implied, so the retry of a failed task runs.
 func OneAtATime(l *redlock.Locker, name func(*asynq.Task) string, opts ...redlock.LockOption) asynq.MiddlewareFunc {
 	opts = slices.Concat([]redlock.LockOption{redlock.WithWait(0)}, opts)
 	return func(next asynq.Handler) asynq.Handler {
@@ -52,14 +54,7 @@ func OneAtATime(l *redlock.Locker, name func(*asynq.Task) string, opts ...redloc
 			if lastTry(ctx) {
 				opts = append(slices.Clone(opts), redlock.WithWait(redlock.Forever))
 			}
-			began := false
-			err := l.Do(ctx, name, func(ctx context.Context) error {
-				began = true
-				return next.ProcessTask(ctx, task)
-			}, opts...)
-			if !began && errors.Is(err, redlock.ErrDone) {
-				return nil
-			}
+			began, err := jobs.DoTask(ctx, l, name, func(ctx context.Context) error { return next.ProcessTask(ctx, task) }, opts)
 			if !began && (errors.Is(err, redlock.ErrHeld) || errors.Is(err, redlock.ErrNoQuorum)) {
 				return &NotYetError{name, err}
 			}

@@ -133,11 +133,20 @@ func TestTheLastTryWaitsForItsTurn(t *testing.T) {
 	require.NoError(t, <-ended)
 }
 
-func TestATaskThatHadItsRunIsDone(t *testing.T) {
+// The retry of a failed task runs its handler. Only a success completes the period's other tasks without theirs.
+func TestATaskIsDoneOnlyAfterASuccessfulRun(t *testing.T) {
 	l, _ := redlocktest.NewLocker(t, 3)
+	calls := 0
 	h := asynqlock.OneAtATime(l, (*asynq.Task).Type, redlock.WithOncePer(time.Hour))(
-		asynq.HandlerFunc(func(context.Context, *asynq.Task) error { return redlock.ErrDone }))
+		asynq.HandlerFunc(func(context.Context, *asynq.Task) error {
+			if calls++; calls == 1 {
+				return redlock.ErrDone
+			}
+			return nil
+		}))
 	task := asynq.NewTask("report", nil)
 	require.ErrorIs(t, h.ProcessTask(t.Context(), task), redlock.ErrDone, "the handler's own error")
 	require.NoError(t, h.ProcessTask(t.Context(), task))
+	require.NoError(t, h.ProcessTask(t.Context(), task))
+	require.Equal(t, 2, calls)
 }

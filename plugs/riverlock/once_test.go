@@ -13,10 +13,15 @@ import (
 	"github.com/redlock-go/redlock/redlocktest"
 )
 
-func TestAJobThatHadItsRunIsDone(t *testing.T) {
+func TestAJobIsDoneOnlyAfterASuccessfulRun(t *testing.T) {
 	l, _ := redlocktest.NewLocker(t, 3)
 	m := riverlock.OneAtATime(l, func(job *rivertype.JobRow) string { return job.Kind }, redlock.WithOncePer(time.Hour))
 	job, work := &rivertype.JobRow{Kind: "report"}, func(context.Context) error { return redlock.ErrDone }
 	require.ErrorIs(t, m.Work(t.Context(), job, work), redlock.ErrDone, "the worker's own error")
-	require.NoError(t, m.Work(t.Context(), job, work))
+	require.ErrorIs(t, m.Work(t.Context(), job, work), redlock.ErrDone, "the retry runs the worker")
+	calls := 0
+	for range 2 {
+		require.NoError(t, m.Work(t.Context(), job, func(context.Context) error { calls++; return nil }))
+	}
+	require.Equal(t, 1, calls)
 }

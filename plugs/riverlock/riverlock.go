@@ -16,6 +16,7 @@ import (
 	"github.com/riverqueue/river/rivertype"
 
 	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/plugs/internal/jobs"
 )
 
 // OneAtATime runs jobs of one name in turn. name computes the name from the job. Jobs for which it
@@ -25,7 +26,8 @@ import (
 // ([redlock.ErrNoQuorum]), is snoozed for one to two seconds. That uses up no attempt, and the
 // client is free for other jobs. With redlock.WithWait the client waits for that long first.
 //
-// With redlock.WithOncePer a job whose name had its run is completed without the worker.
+// With redlock.WithOncePer a job is completed without the worker if a job of its name has succeeded
+// in this period. redlock.WithRerun is implied, so a job that failed or snoozed itself runs again.
 func OneAtATime(l *redlock.Locker, name func(*rivertype.JobRow) string, opts ...redlock.LockOption) rivertype.WorkerMiddleware {
 	opts = slices.Concat([]redlock.LockOption{redlock.WithWait(0)}, opts)
 	return river.WorkerMiddlewareFunc(func(ctx context.Context, job *rivertype.JobRow, work func(context.Context) error) error {
@@ -33,14 +35,7 @@ func OneAtATime(l *redlock.Locker, name func(*rivertype.JobRow) string, opts ...
 		if name == "" {
 			return work(ctx)
 		}
-		began := false
-		err := l.Do(ctx, name, func(ctx context.Context) error {
-			began = true
-			return work(ctx)
-		}, opts...)
-		if !began && errors.Is(err, redlock.ErrDone) {
-			return nil
-		}
+		began, err := jobs.DoTask(ctx, l, name, work, opts)
 		if !began && (errors.Is(err, redlock.ErrHeld) || errors.Is(err, redlock.ErrNoQuorum)) {
 			return river.JobSnooze(time.Second + rand.N(time.Second)) // a pause, which bounds no round trip
 		}

@@ -1,0 +1,82 @@
+// Package jobs holds what the integrations for schedulers and queues have in common: the tick that a run belongs to,
+// which skipped runs are trouble, and when a task counts as done.
+package jobs
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/redlock-go/redlock"
+)
+
+// early is how long before its tick a scheduler may start a job. Timers follow the monotonic clock and ticks the wall
+// clock, which is adjusted meanwhile. It is below half of the shortest interval, a second.
+const early = 250 * time.Millisecond
+
+// WithTick returns opts and the options that tie a run to its tick of s.
+//
+// due is the earliest time for which the scheduler may have started this run. The run belongs to the latest tick from
+// due until now, so a host that is late never takes the tick that comes next. Without such a tick, as for a run by
+// hand, [redlock.WithSchedule] picks one.
+func WithTick(opts []redlock.LockOption, s redlock.Schedule, due time.Time) []redlock.LockOption {
+	opts = append(slices.Clone(opts), redlock.WithSchedule(s))
+	if due.IsZero() {
+		return opts
+	}
+	var tick time.Time
+	now := time.Now().Add(early)
+	for next := s.Next(due.Add(-time.Nanosecond)); next.After(tick) && !next.After(now); next = s.Next(next) {
+		tick = next
+	}
+	if tick.IsZero() {
+		return opts
+	}
+	return append(opts, redlock.WithTick(tick))
+}
+
+// Elsewhere reports whether the error of an acquire means only that another host runs the job, or has run it.
+// A run that failed, and a holder that should long have finished, are trouble instead.
+func Elsewhere(err error) bool {
+	if _, overdue := errors.AsType[*redlock.OverdueError](err); overdue || errors.Is(err, redlock.ErrRunFailed) {
+		return false
+	}
+	return errors.Is(err, redlock.ErrHeld) || errors.Is(err, redlock.ErrDone)
+}
+
+// Missed returns an error if ticks had no run just before the run of the lease.
+func Missed(name string, lease *redlock.Lease) error {
+	run, _ := lease.Record()
+	if run.Missed == 0 {
+		return nil
+	}
+	return fmt.Errorf("redlock: %q missed %d of its ticks between %s and %s; missed ticks are not made up",
+		name, run.Missed, run.Previous.UTC().Format(time.RFC3339), run.Tick.UTC().Format(time.RFC3339))
+}
+
+// DoTask runs the handler of a queue's task under the lock. If opts have a period, only a successful run uses it up,
+// so that the retry of a failed task runs its handler.
+//
+// began says that the handler was called. Otherwise a nil error means that the period had its run, and the task is done.
+// A run that has failed, or may yet fail, is never taken for that.
+func DoTask(ctx context.Context, l *redlock.Locker, name string, handler func(context.Context) error, opts []redlock.LockOption) (began bool, err error) {
+	work := func(ctx context.Context) error {
+		began = true
+		return handler(ctx)
+	}
+	err = l.Do(ctx, name, work, append(slices.Clone(opts), redlock.WithRerun())...)
+	// Options are opaque, so only this refusal, which asks no node, tells that they have no period.
+	if wrong, ok := errors.AsType[*redlock.ConfigError](err); ok && !began && wrong.What == "rerun" {
+		err = l.Do(ctx, name, work, opts...)
+	}
+	done, ok := errors.AsType[*redlock.DoneError](err)
+	switch {
+	case began, !ok, done.Outcome.IsFailure():
+		return began, err
+	case done.Outcome == redlock.RunRunning: // of a caller without WithRerun
+		return false, fmt.Errorf("%w: the run of %q in this period has not ended", redlock.ErrHeld, name)
+	}
+	return false, nil
+}
