@@ -25,6 +25,25 @@ func newLocker() *redlock.Locker {
 	return l
 }
 
+func ExampleAddJob() {
+	locker := newLocker()
+	defer locker.Close()
+
+	schedule := cron.New()
+	_, err := cronlock.AddJob(schedule, "0 3 * * *", locker, "report", cron.DefaultLogger, func(ctx context.Context) error {
+		fmt.Println("written:", ctx.Err()) // ctx ends with the lock
+		return nil
+	})
+	if err != nil {
+		panic(err)
+	}
+	schedule.Start()
+	defer schedule.Stop()
+
+	schedule.Entries()[0].Job.Run() // the run of the latest tick, which no host has had
+	// Output: written: <nil>
+}
+
 func ExampleJob() {
 	locker := newLocker()
 	defer locker.Close()

@@ -61,6 +61,43 @@ func ExampleNewLocker() {
 	// Output: the report is written: <nil>
 }
 
+func ExampleLocker_UseTicks() {
+	locker, err := redlock.New(nodes())
+	if err != nil {
+		panic(err)
+	}
+	defer locker.Close()
+	done := make(chan struct{})
+	report := func(ctx context.Context) error {
+		defer close(done)
+		fmt.Println("the report is written:", ctx.Err())
+		return nil
+	}
+
+	locks := gocronlock.NewLocker(locker, 0)
+	scheduler, err := gocron.NewScheduler(gocron.WithDistributedLocker(locks), gocron.WithMonitorStatus(locks.Monitor(nil)))
+	if err != nil {
+		panic(err)
+	}
+	if err := locks.UseTicks(scheduler); err != nil {
+		panic(err)
+	}
+	_, err = scheduler.NewJob(gocron.CronJob("0 3 * * *", false), gocron.NewTask(func(ctx context.Context) error {
+		ctx, cancel := locks.Context(ctx, "report") // ends with the lock
+		defer cancel()
+		return report(ctx)
+	}), gocron.WithName("report"))
+	if err != nil {
+		panic(err)
+	}
+	scheduler.Start()
+	defer scheduler.Shutdown()
+
+	_ = scheduler.Jobs()[0].RunNow() // the run of the latest tick, which no host has had
+	<-done
+	// Output: the report is written: <nil>
+}
+
 func ExampleStand() {
 	locker, err := redlock.New(nodes())
 	if err != nil {

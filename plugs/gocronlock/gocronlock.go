@@ -1,11 +1,13 @@
 // Package gocronlock lets one of many hosts run each job of gocron v2, where all have the same
 // schedule.
 //
-//	locks := gocronlock.NewLocker(locker, 5*time.Second)
-//	scheduler, err := gocron.NewScheduler(gocron.WithDistributedLocker(locks))
+//	locks := gocronlock.NewLocker(locker, 0)
+//	scheduler, err := gocron.NewScheduler(gocron.WithDistributedLocker(locks), gocron.WithMonitorStatus(locks.Monitor(nil)))
+//	…
+//	err = locks.UseTicks(scheduler)
 //
-// Take a [Locker] for jobs at a time of day, such as [gocron.CronJob]: all hosts ask for them
-// within a few seconds.
+// Take a [Locker] for jobs at a time of day, such as [gocron.CronJob]. With [Locker.UseTicks] each
+// tick runs at most once, however late a host is.
 //
 // Take an [Elector] for jobs that count from the start of the program, such as every quarter of an
 // hour. The hosts ask for those at different times, so each would find the name free and run the
@@ -15,25 +17,33 @@ package gocronlock
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/go-co-op/gocron/v2"
 
 	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/plugs/internal/jobs"
 )
 
 // Locker gives each job of a schedule to one host at a time: give it to
 // [gocron.WithDistributedLocker]. It is made by [NewLocker] and safe for concurrent use.
 type Locker struct {
 	locker *redlock.Locker
+	spread time.Duration
 	opts   []redlock.LockOption
 	notify func(job string, err error)
 
-	mu   sync.Mutex
-	held map[string]*redlock.Lease // by the names of the jobs that run here
+	ticks     atomic.Pointer[timetable] // nil without UseTicks
+	monitored atomic.Bool               // gocron tells how each run ended
+
+	mu    sync.Mutex
+	held  map[string]*redlock.Lease // by the names of the jobs that run here
+	ended map[string]error          // the results of the jobs that have returned and are not unlocked yet
 }
 
 // NewLocker makes a Locker for hosts that ask for a job within spread. The job's name stays taken
@@ -44,35 +54,70 @@ type Locker struct {
 //
 // The lock's name is the job's, so give each job one with [gocron.WithName].
 //
-// With [redlock.WithOncePer] the hosts may ask at any time, and spread is 0. [redlock.WithRerun]
-// does not work here, because gocron does not say how a job ended.
+// With [Locker.UseTicks] or [redlock.WithOncePer] the hosts may ask at any time, and spread is 0.
+// [redlock.WithRerun] repeats a run whose host crashed or lost the lock. It repeats a run that
+// returned an error only with [Locker.Monitor]; without that, a run that returned counts as done.
 func NewLocker(l *redlock.Locker, spread time.Duration, opts ...redlock.LockOption) *Locker {
 	return &Locker{
-		locker: l, opts: append(slices.Clone(opts), redlock.WithMinHold(spread)), held: make(map[string]*redlock.Lease),
+		locker: l, spread: spread, opts: append(slices.Clone(opts), redlock.WithMinHold(spread)),
+		held: make(map[string]*redlock.Lease), ended: make(map[string]error),
 		notify: func(job string, err error) {
 			slog.Warn("redlock: trouble with a scheduled job", "job", job, "error", err)
 		},
 	}
 }
 
-// Notify has f told of trouble that gocron keeps to itself: why a job did not run here although no
-// other host has it, and that a lock ended before its job did ([redlock.ErrLost]). Such a job may
-// have run twice. Without Notify the default logger is told. Call it before the scheduler starts.
+// Notify has f told of trouble that gocron keeps to itself:
+//
+//   - a job did not run here although no other host has it;
+//   - a job was skipped after a failed run ([redlock.ErrRunFailed]), or for a holder that should long
+//     have finished (*[redlock.OverdueError]);
+//   - no host ran some ticks of a job, or the hosts have no ticks in common;
+//   - a lock ended before its job did ([redlock.ErrLost]). Such a job may have run twice.
+//
+// Without Notify the default logger is told. Call it before the scheduler starts.
 func (l *Locker) Notify(f func(job string, err error)) { l.notify = f }
 
 // Lock takes the lock of a job for gocron. It waits for nobody.
 func (l *Locker) Lock(ctx context.Context, job string) (gocron.Lock, error) {
-	lease, err := l.locker.TryAcquire(ctx, job, l.opts...)
+	lease, err := l.acquire(ctx, job)
 	if err != nil {
-		if !errors.Is(err, redlock.ErrHeld) && !errors.Is(err, redlock.ErrDone) && ctx.Err() == nil {
+		if !jobs.Elsewhere(err) && ctx.Err() == nil {
 			l.notify(job, err)
 		}
 		return nil, err
+	}
+	if err := jobs.Missed(job, lease); err != nil {
+		l.notify(job, err)
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.held[job] = lease
 	return &lock{l, job, lease}, nil
+}
+
+// acquire takes the lock of a job, for its tick where that is known.
+func (l *Locker) acquire(ctx context.Context, job string) (*redlock.Lease, error) {
+	table := l.ticks.Load()
+	if table == nil {
+		return l.locker.TryAcquire(ctx, job, l.opts...)
+	}
+	found := table.find(ctx, job)
+	if found.err != nil {
+		return nil, found.err
+	}
+	if found.ticks != nil {
+		return l.locker.TryAcquire(ctx, job, jobs.WithTick(l.opts, found.ticks, found.due)...)
+	}
+	lease, err := l.locker.TryAcquire(ctx, job, l.opts...)
+	if err != nil {
+		return nil, err
+	}
+	if _, hasPeriod := lease.Record(); !hasPeriod && l.spread == 0 {
+		l.notify(job, fmt.Errorf("gocronlock: the hosts have no ticks of %q in common, so each host runs it; "+
+			"make it a CronJob, give it a Locker with redlock.WithOncePer, or use an Elector", job))
+	}
+	return lease, nil
 }
 
 // Context gives a job a context that ends with its lock, which gocron does not. Call it in the job
@@ -107,10 +152,29 @@ func (k *lock) Unlock(ctx context.Context) error {
 	if k.locker.held[k.job] == k.lease {
 		delete(k.locker.held, k.job)
 	}
+	result, returned := k.locker.ended[k.job]
+	delete(k.locker.ended, k.job)
 	k.locker.mu.Unlock()
+	k.record(ctx, result, returned)
 	err := k.lease.Release(ctx)
 	if errors.Is(err, redlock.ErrLost) {
 		k.locker.notify(k.job, err)
 	}
 	return err
+}
+
+// record gives the run its outcome, as far as gocron has told it.
+func (k *lock) record(ctx context.Context, result error, returned bool) {
+	run, recorded := k.lease.Record()
+	switch {
+	case !recorded:
+	case result != nil:
+		k.lease.MarkFailed(result.Error())
+	case !returned && k.locker.monitored.Load():
+		k.lease.MarkFailed("the job panicked, or a listener skipped it")
+	case returned || run.Rerun: // an unknown outcome stays unknown, unless that would repeat a job that ended well
+		if err := k.lease.MarkDone(ctx); err != nil && !errors.Is(err, redlock.ErrLost) { // Unlock tells of a lost lock
+			k.locker.notify(k.job, err)
+		}
+	}
 }

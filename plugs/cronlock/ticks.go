@@ -1,0 +1,70 @@
+package cronlock
+
+import (
+	"context"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/robfig/cron/v3"
+
+	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/cronspec"
+	"github.com/redlock-go/redlock/plugs/internal/jobs"
+)
+
+// AddJob adds work to schedule, as [cron.Cron.AddJob] does, and runs each tick of spec at most once among all hosts,
+// however late a host is. The context of work ends with the lock. The logger is told what [Job] tells it, and of ticks
+// that no host ran.
+//
+// The parser of schedule reads spec, so a seconds field, [cron.WithLocation] and a CRON_TZ prefix apply. All hosts must
+// use the same time zone. A time of day that daylight saving repeats runs once, and one that it skips runs at the moment
+// of the jump. A spec that fires in every hour follows real time.
+//
+// An "@every" counts from the start of the program, so the hosts have no ticks in common, and AddJob returns a
+// *[redlock.ConfigError]. The schedule of a custom parser is used as it is, and must give all hosts the same times.
+func AddJob(schedule *cron.Cron, spec string, l *redlock.Locker, name string, logger cron.Logger, work func(context.Context) error, opts ...redlock.LockOption) (cron.EntryID, error) {
+	ticks, err := ticksOf(schedule, spec)
+	if err != nil {
+		return 0, err
+	}
+	opts = append(slices.Clone(opts), redlock.WithWait(0))
+	var entry atomic.Int64 // a schedule that is running may start the job before its id is known
+	id := schedule.Schedule(ticks, cron.FuncJob(func() {
+		due := schedule.Entry(cron.EntryID(entry.Load())).Prev
+		run(l, name, logger, work, jobs.WithTick(opts, ticks, due))
+	}))
+	entry.Store(int64(id))
+	return id, nil
+}
+
+// ticksOf parses spec. A Cron does not expose its parser, so an empty job is added and removed.
+func ticksOf(schedule *cron.Cron, spec string) (cron.Schedule, error) {
+	id, err := schedule.AddFunc(spec, func() {})
+	if err != nil {
+		return nil, err
+	}
+	defer schedule.Remove(id)
+	switch parsed := schedule.Entry(id).Schedule.(type) {
+	case cron.ConstantDelaySchedule:
+		return nil, &redlock.ConfigError{What: "schedule", Value: spec, Rule: "counts from the start of the program, so the hosts have no ticks in common; " +
+			`give times of day such as "*/15 * * * *", or use cronlock.Lead, or cronlock.Job with redlock.WithOncePer`}
+	case *cron.SpecSchedule:
+		utc, zone := *parsed, parsed.Location
+		if zone == time.Local { // the spec names no zone
+			zone = schedule.Location()
+		}
+		utc.Location = time.UTC
+		return cronspec.InZone(&utc, zone), nil
+	default:
+		return inLocation{parsed, schedule.Location()}, nil
+	}
+}
+
+// inLocation gives a custom schedule its times in the Cron's location, as the Cron itself does.
+type inLocation struct {
+	schedule cron.Schedule
+	zone     *time.Location
+}
+
+func (s inLocation) Next(t time.Time) time.Time { return s.schedule.Next(t.In(s.zone)) }
