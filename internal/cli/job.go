@@ -240,7 +240,8 @@ func (c *runCmd) blameHolder(a *app, l *redlock.Locker, err error) error {
 	}
 	if c.CrashPause > 0 {
 		if job, jobErr := l.Job(a.ctx, c.Name); jobErr == nil && job.PauseLeft > 0 {
-			return fmt.Errorf("%w; it pauses after a crash for another %s, or until %s", err, rounded(job.PauseLeft), resetLine(c.Name))
+			text := fmt.Sprintf("%q pauses after a crash for another %s, or until %s", c.Name, rounded(job.PauseLeft), resetLine(c.Name))
+			return &retoldError{text, err}
 		}
 	}
 	return err

@@ -317,7 +317,7 @@ func TestResetEndsACrashPause(t *testing.T) {
 	f.free(t)
 	require.Contains(t, call(t, f.env, "inspect", "job").out, "\ncrash marker: ")
 	next := func() said { return f.job(t, "echo ran", "--crash-pause", "1h", "--wait", "2s") }
-	require.Regexp(t, `pauses after a crash for another \S+, or until redlock reset job --yes`, next().err)
+	require.Regexp(t, `^redlock: "job" pauses after a crash for another \S+, or until redlock reset job --yes\n$`, next().err)
 	require.Contains(t, call(t, f.env, "inspect", "job").out, "\ncrash pause: ")
 	require.Contains(t, call(t, f.env, "inspect", "--json", "job").out, `"crash_pause_left"`)
 	require.Equal(t, said{out: "job: ended the crash pause\n"}, call(t, f.env, "reset", "job", "--yes"))
