@@ -399,24 +399,6 @@ func TestCrashPause(t *testing.T) {
 	})
 }
 
-// Who cannot note itself on a majority does not hold the name, and leaves nothing that makes others pause.
-func TestCrashPauseWithoutAMajority(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		mems := locktest.InitialisedNodes(t, 3)
-		l := locktest.OverMem(t, mems, locktest.NoLog)
-		refuse := func(err error) {
-			mems[0].Refuse(backend.Record, err)
-			mems[1].Refuse(backend.Record, err)
-		}
-		refuse(errors.New("busy"))
-		_, err := l.TryAcquire(t.Context(), "job", redlock.WithCrashPause(time.Minute))
-		require.ErrorIs(t, err, redlock.ErrNoQuorum)
-		refuse(nil)
-		_, err = l.TryAcquire(t.Context(), "job", redlock.WithCrashPause(time.Minute))
-		require.NoError(t, err)
-	})
-}
-
 // A server that is out of memory takes no note of the pause, and still shows who crashed. It loses that,
 // or a pause would follow the pause for ever.
 func TestCrashPauseWithAServerOutOfMemory(t *testing.T) {

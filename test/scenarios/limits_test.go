@@ -30,8 +30,10 @@ func TestCrashPauseOnceAfterAReleaseThatANodeMissed(t *testing.T) {
 		require.NoError(t, err)
 		n.At(0).Kill()
 		require.NoError(t, le.Release(t.Context()))
-		time.Sleep(time.Second)
+		require.NoError(t, l.Close()) // or it would delete the marker when the node is back
+		l = n.NewLocker(t)
 		n.At(0).Start()
+		_ = l.Health(t.Context())
 		time.Sleep(time.Minute)
 		_, err = l.TryAcquire(t.Context(), "x", p)
 		require.ErrorIs(t, err, redlock.ErrHeld)

@@ -31,8 +31,9 @@ func (j *Job) refusal(own string) *Refusal {
 		return nil
 	}
 	for _, p := range j.periods() {
-		if left := j.leftFor(p); p.run != j.run && left > 0 {
-			return &Refusal{Run: j.resolve(p.run, own), Left: left, OffSchedule: j.isOffSchedule(p.run, j.want.Period-left)}
+		age := j.ageOf(p)
+		if left := min(p.left, j.want.Period-age); p.run != j.run && left > 0 { // the caller's period may be the shorter
+			return &Refusal{Run: j.resolve(p.run, own), Left: left, OffSchedule: j.isOffSchedule(p.run, age)}
 		}
 	}
 	// A run with Rerun that outlasts its period leaves no marker. It still stands for the callers that came in that
@@ -45,15 +46,16 @@ func (j *Job) refusal(own string) *Refusal {
 	return nil
 }
 
-// leftFor returns what is left of a period for this caller, whose own period may be shorter.
-func (j *Job) leftFor(p period) time.Duration {
+// ageOf returns how long ago the run of a period began. The marker of an older client does not say how long its period
+// is. It is taken for the caller's own unless it is longer; then only its host's clock is left to go by.
+func (j *Job) ageOf(p period) time.Duration {
 	switch {
 	case p.run.Period > 0:
-		return p.left - max(0, millis(p.run.Period)-j.want.Period)
+		return millis(p.run.Period) - p.left
 	case p.left > j.want.Period && p.run.At > 0:
-		return min(p.left, j.want.Period-millis(j.now()-p.run.At)) // an older client's marker has only its host's clock
+		return max(0, millis(j.now()-p.run.At))
 	}
-	return p.left
+	return max(0, j.want.Period-p.left)
 }
 
 // isOffSchedule reports whether a run of that age seems to belong to an earlier tick than the caller. A period is half

@@ -1,10 +1,17 @@
 package locktest
 
 import (
+	"context"
 	"slices"
 	"sync"
+	"testing"
+	"time"
 
+	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/memnode"
 )
 
 // Run carries a batch to a server and back.
@@ -17,6 +24,34 @@ func Intercept(conn backend.Conn, f func(calls []backend.Call, replies []backend
 	begun := make(chan struct{})
 	close(begun)
 	return &intercepted{Conn: conn, f: f, passed: begun, received: begun}
+}
+
+// Through makes a Locker without a log, whose batches for each of the nodes pass through f as with Intercept.
+func Through(t *testing.T, mems []*memnode.Node, f func(node int, calls []backend.Call, replies []backend.Reply, next Run) error, opts ...redlock.Option) *redlock.Locker {
+	t.Helper()
+	var nodes []redlock.Node
+	for i, m := range mems {
+		nodes = append(nodes, redlock.NodeOver(interceptedDialer{m.Dialer(), func(calls []backend.Call, replies []backend.Reply, next Run) error {
+			return f(i, calls, replies, next)
+		}}))
+	}
+	l, err := redlock.New(nodes, append(opts, NoLog)...)
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = l.Close() })
+	return l
+}
+
+type interceptedDialer struct {
+	backend.Dialer
+	f func([]backend.Call, []backend.Reply, Run) error
+}
+
+func (d interceptedDialer) Dial(ctx context.Context, timeout time.Duration) (backend.Conn, error) {
+	c, err := d.Dialer.Dial(ctx, timeout)
+	if err != nil {
+		return nil, err
+	}
+	return Intercept(c, d.f), nil
 }
 
 type intercepted struct {

@@ -114,3 +114,11 @@ func SeemNear(l *redlock.Locker) {
 		mu.Unlock()
 	}
 }
+
+// SpotOf returns what decides the bucket of a lease's keys in a Cluster.
+func SpotOf(lease *redlock.Lease) string { return *peek[string](lease, "owner", "state", "Spot") }
+
+// IsFair reports whether a lease was acquired through the queue of WithFair.
+func IsFair(lease *redlock.Lease) bool {
+	return !privateField(lease, "owner", "state", "Queue").IsNil()
+}

@@ -238,12 +238,37 @@ const (
 
 	// AnyTicket lets a ticket take the name from whoever has it.
 	AnyTicket
-	// TicketAgain lets a renewal that is late bring back the token of a ticket (H3).
+	// TicketAgain redeems a used ticket whose token a late write has brought back (H3).
 	TicketAgain
-	// TicketNumber gives who redeems a ticket the giver's fence.
+	// TicketSnapshot redeems a ticket on a node that has restarted since the offer (H10).
+	TicketSnapshot
+	// TicketNumber gives the redeemer of a ticket no new fencing token.
 	TicketNumber
-	// LongTicket lets a holder rely on the keys that were to stand for a ticket.
+	// LongTicket leaves the keys of an offer that failed.
 	LongTicket
+	// TicketDeleted undoes a Redeem that failed by deleting the lock.
+	TicketDeleted
+	// SweepsUnrecorded takes any long key that cannot win for a dead ticket.
+	SweepsUnrecorded
+	// SweepsOffer deletes the keys of an offer, whose lease may go on.
+	SweepsOffer
+
+	// LateRecord writes a record without the lock's token.
+	LateRecord
+	// UnseenRecord replaces a record that its writer has not read.
+	UnseenRecord
+	// UnjudgedRecord begins a run that a majority took, whatever the others answer.
+	UnjudgedRecord
+	// EarlierTick runs a tick below the recorded one.
+	EarlierTick
+	// TickAhead records a tick far ahead of the nodes' clocks.
+	TickAhead
+	// LateAdmission does not check the validity after the steps of an admission.
+	LateAdmission
+	// OrderlyLoss deletes the crash marker of a lease that was lost.
+	OrderlyLoss
+	// AnyCrashMarker believes the crash marker of a node that has not taken the caller's lock.
+	AnyCrashMarker
 
 	// UnbackedRenewal counts a renewal on a node in quarantine whose backing has ended (H41).
 	UnbackedRenewal

@@ -1,0 +1,186 @@
+package guards_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/memnode"
+	"github.com/redlock-go/redlock/internal/testing/locktest"
+)
+
+// onThreeNodes runs a story in virtual time, on nodes that are ready.
+func onThreeNodes(t *testing.T, story func(t *testing.T, mems []*memnode.Node) string) (sin string) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) { sin = story(t, locktest.InitialisedNodes(t, 3)) })
+	return sin
+}
+
+// runOnce runs an empty job on a new host.
+func runOnce(t *testing.T, mems []*memnode.Node, opts ...redlock.LockOption) error {
+	return locktest.OverMem(t, mems, locktest.NoLog).Do(t.Context(), "job", func(context.Context) error { return nil }, opts...)
+}
+
+func writesRecord(calls []backend.Call) bool {
+	return slices.ContainsFunc(calls, func(c backend.Call) bool { return c.Write != nil && c.Token != "" })
+}
+
+// stallsAtRecord returns a host that stands still for d, just before or just after its first record reaches the nodes.
+func stallsAtRecord(t *testing.T, mems []*memnode.Node, d time.Duration, after bool) *redlock.Locker {
+	until := sync.OnceValue(func() time.Time { return time.Now().Add(d) })
+	return locktest.Through(t, mems, func(_ int, calls []backend.Call, replies []backend.Reply, next locktest.Run) error {
+		stall := func(now bool) {
+			if now && writesRecord(calls) {
+				time.Sleep(time.Until(until()))
+			}
+		}
+		stall(!after)
+		defer stall(after)
+		return next(calls, replies)
+	}, redlock.WithNodeTimeout(time.Minute))
+}
+
+// storyLateRecord: a host stands still before it writes its run, until its lease is long over. Then it gives up.
+func storyLateRecord(t *testing.T) string {
+	return onThreeNodes(t, func(t *testing.T, mems []*memnode.Node) string {
+		ctx, cancel := context.WithTimeout(t.Context(), 12*time.Second)
+		defer cancel()
+		_, err := stallsAtRecord(t, mems, 15*time.Second, false).Acquire(ctx, "job", redlock.WithOncePer(time.Hour), redlock.WithoutRenewal())
+		require.Error(t, err)
+		time.Sleep(time.Minute)
+		if slices.Contains(mems[0].Keys(), backend.HistoryPrefix+"lock:job") {
+			return "a holder that was late wrote a record"
+		}
+		return ""
+	})
+}
+
+// storyUnseenRun: a waiter has read nothing, another host runs the job, and the answers to the waiter's write are lost.
+func storyUnseenRun(t *testing.T) string {
+	return onThreeNodes(t, func(t *testing.T, mems []*memnode.Node) string {
+		tick := redlock.WithTick(time.Now())
+		waiter := locktest.Through(t, mems, func(_ int, calls []backend.Call, replies []backend.Reply, next locktest.Run) error {
+			if slices.ContainsFunc(calls, func(c backend.Call) bool { return c.Op == backend.Acquire }) {
+				time.Sleep(10 * time.Millisecond)
+			}
+			if err := next(calls, replies); err != nil || !writesRecord(calls) {
+				return err
+			}
+			for i := range replies {
+				if calls[i].Write != nil {
+					replies[i] = backend.Reply{Code: backend.Error, Err: io.ErrUnexpectedEOF}
+				}
+			}
+			return nil
+		})
+		time.AfterFunc(time.Millisecond, func() { require.NoError(t, runOnce(t, mems, tick)) })
+		_, err := waiter.TryAcquire(t.Context(), "job", tick)
+		require.ErrorIs(t, err, redlock.ErrNoQuorum)
+		time.Sleep(time.Minute)
+		return sinIfRuns(t, mems, tick)
+	})
+}
+
+func sinIfRuns(t *testing.T, mems []*memnode.Node, opts ...redlock.LockOption) string {
+	if err := runOnce(t, mems, opts...); !errors.Is(err, redlock.ErrDone) {
+		return fmt.Sprint("the job is not refused: ", err)
+	}
+	return ""
+}
+
+// storyOneRemembers: two nodes have lost the run, and the third is away for the first read alone.
+func storyOneRemembers(t *testing.T) string {
+	return onThreeNodes(t, func(t *testing.T, mems []*memnode.Node) string {
+		tick := redlock.WithTick(time.Now())
+		require.NoError(t, runOnce(t, mems, tick))
+		synctest.Wait()
+		mems[0].Delete(backend.HistoryPrefix + "lock:job")
+		mems[1].Delete(backend.HistoryPrefix + "lock:job")
+		host := locktest.Through(t, mems, func(node int, calls []backend.Call, replies []backend.Reply, next locktest.Run) error {
+			err := next(calls, replies)
+			for i := range calls {
+				if node == 2 && calls[i].Op == backend.Record && calls[i].Write == nil {
+					replies[i] = backend.Reply{Code: backend.Error, Err: io.ErrUnexpectedEOF}
+				}
+			}
+			return err
+		})
+		if _, err := host.TryAcquire(t.Context(), "job", tick); err == nil {
+			return "a tick ran twice, though a node answered that it had run"
+		}
+		return ""
+	})
+}
+
+// storyEarlierTick: a host comes for a tick that was missed, after the next one has run.
+func storyEarlierTick(t *testing.T) string {
+	return onThreeNodes(t, func(t *testing.T, mems []*memnode.Node) string {
+		require.NoError(t, runOnce(t, mems, redlock.WithTick(time.Now())))
+		return sinIfRuns(t, mems, redlock.WithTick(time.Now().Add(-time.Hour)))
+	})
+}
+
+// storyTickAhead: one host's clock is a year ahead.
+func storyTickAhead(t *testing.T) string {
+	return onThreeNodes(t, func(t *testing.T, mems []*memnode.Node) string {
+		_ = runOnce(t, mems, redlock.WithTick(time.Now().AddDate(1, 0, 0)))
+		if err := runOnce(t, mems, redlock.WithTick(time.Now())); err != nil {
+			return "a host with a wrong clock has stopped the job for all"
+		}
+		return ""
+	})
+}
+
+// storyLateAdmission: a host stands still after it has written its crash marker, until its lease is over.
+func storyLateAdmission(t *testing.T) string {
+	return onThreeNodes(t, func(t *testing.T, mems []*memnode.Node) string {
+		lease, err := stallsAtRecord(t, mems, 15*time.Second, true).TryAcquire(t.Context(), "job", redlock.WithCrashPause(time.Minute), redlock.WithoutRenewal())
+		if err == nil && lease.Err() != nil {
+			return "a caller was given a lease that had ended"
+		}
+		return ""
+	})
+}
+
+// storyPauseAfterMaxHold: a holder is told to stop in the middle of its work, and releases.
+func storyPauseAfterMaxHold(t *testing.T) string {
+	return onThreeNodes(t, func(t *testing.T, mems []*memnode.Node) string {
+		pause := redlock.WithCrashPause(time.Minute)
+		err := locktest.OverMem(t, mems).Do(t.Context(), "job", func(ctx context.Context) error {
+			<-ctx.Done()
+			return nil
+		}, pause, redlock.WithMaxHold(time.Second))
+		require.ErrorIs(t, err, redlock.ErrLost)
+		if runOnce(t, mems, pause, redlock.WithWait(0)) == nil {
+			return "no pause followed work that was cut short"
+		}
+		return ""
+	})
+}
+
+// storyFullDisk: one node stops taking writes while somebody holds the lock, and keeps the crash marker.
+func storyFullDisk(t *testing.T) string {
+	return onThreeNodes(t, func(t *testing.T, mems []*memnode.Node) string {
+		pause := redlock.WithCrashPause(time.Minute)
+		lease, err := locktest.OverMem(t, mems, locktest.NoLog).Acquire(t.Context(), "job", pause)
+		require.NoError(t, err)
+		for _, op := range []backend.Op{backend.Acquire, backend.Extend, backend.Release} {
+			mems[2].Refuse(op, errors.New("MISCONF Errors writing to the AOF file: No space left on device"))
+		}
+		require.NoError(t, lease.Release(t.Context()))
+		if runOnce(t, mems, pause, redlock.WithWait(0)) != nil {
+			return "a node that takes no writes began a pause"
+		}
+		return ""
+	})
+}

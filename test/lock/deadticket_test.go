@@ -1,0 +1,317 @@
+package lock_test
+
+import (
+	"context"
+	"errors"
+	"io"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/chaos/redisproc"
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/token"
+	"github.com/redlock-go/redlock/internal/memnode"
+	"github.com/redlock-go/redlock/internal/testing/locktest"
+	"github.com/redlock-go/redlock/internal/testing/redistest"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
+)
+
+// This file is tickets that outlast many TTLs, where nodes and calls fail.
+
+// longTicket returns a ticket of six hours for the lock x, of a process that has ended.
+func longTicket(t *testing.T, mems []*memnode.Node, opts ...redlock.LockOption) string {
+	t.Helper()
+	l := locktest.OverMem(t, mems, locktest.NoLog)
+	lease, err := l.Acquire(t.Context(), "x", opts...)
+	require.NoError(t, err)
+	ticket, err := lease.Ticket(t.Context(), 6*time.Hour)
+	require.NoError(t, errors.Join(err, l.Close()))
+	return ticket
+}
+
+// useUp redeems a ticket and releases the lease, in a process that then ends.
+func useUp(t *testing.T, mems []*memnode.Node, ticket string) {
+	t.Helper()
+	l := locktest.OverMem(t, mems, locktest.NoLog)
+	lease, err := l.Redeem(t.Context(), ticket)
+	require.NoError(t, err)
+	require.NoError(t, errors.Join(lease.Release(t.Context()), l.Close()))
+}
+
+// awaitQuarantine waits until every node that serves votes again.
+func awaitQuarantine(t *testing.T, mems []*memnode.Node) {
+	t.Helper()
+	l := locktest.OverMem(t, mems, locktest.NoLog)
+	for range 2 {
+		require.NoError(t, l.Do(t.Context(), "another", func(context.Context) error { return nil }))
+		time.Sleep(time.Minute)
+	}
+}
+
+// Every kind of call gets past the keys of a used ticket, at its first try.
+func TestAUsedTicketBlocksNoCall(t *testing.T) {
+	leftovers := map[string]func(t *testing.T, mems []*memnode.Node){
+		"one node missed the Redeem, and another is down": func(t *testing.T, mems []*memnode.Node) {
+			ticket := longTicket(t, mems)
+			mems[2].Kill()
+			useUp(t, mems, ticket)
+			mems[2].Start()
+			awaitQuarantine(t, mems)
+			mems[0].Kill()
+		},
+		"two nodes are back from snapshots": func(t *testing.T, mems []*memnode.Node) {
+			ticket := longTicket(t, mems)
+			old := mems[0].Snapshot()
+			older := mems[1].Snapshot()
+			useUp(t, mems, ticket)
+			mems[0].Restore(old)
+			mems[1].Restore(older)
+			mems[2].Forget()
+			awaitQuarantine(t, mems)
+		},
+	}
+	calls := map[string]func(ctx context.Context, l *redlock.Locker) (*redlock.Lease, error){
+		"Acquire": func(ctx context.Context, l *redlock.Locker) (*redlock.Lease, error) { return l.Acquire(ctx, "x") },
+		"fair": func(ctx context.Context, l *redlock.Locker) (*redlock.Lease, error) {
+			return l.Acquire(ctx, "x", redlock.WithFair())
+		},
+		"AcquireShared": func(ctx context.Context, l *redlock.Locker) (*redlock.Lease, error) { return l.AcquireShared(ctx, "x") },
+		"AcquireAll": func(ctx context.Context, l *redlock.Locker) (*redlock.Lease, error) {
+			return l.AcquireAll(ctx, []string{"w", "x"})
+		},
+	}
+	for name, leave := range leftovers {
+		for kind, call := range calls {
+			for _, wait := range []time.Duration{0, 2 * time.Second} {
+				t.Run(name+"/"+kind+"/"+wait.String(), func(t *testing.T) {
+					synctest.Test(t, func(t *testing.T) {
+						mems := locktest.InitialisedNodes(t, 3)
+						leave(t, mems)
+						_, err := call(t.Context(), locktest.OverMem(t, mems, locktest.NoLog, redlock.WithWait(wait)))
+						require.NoError(t, err)
+					})
+				})
+			}
+		}
+	}
+}
+
+// A holder frees a node from a used ticket, so that its lease outlives another node.
+func TestAHolderSweepsAUsedTicket(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mems := locktest.InitialisedNodes(t, 3)
+		ticket := longTicket(t, mems)
+		mems[2].Kill()
+		useUp(t, mems, ticket)
+		mems[2].Start()
+		awaitQuarantine(t, mems)
+		lease, err := locktest.OverMem(t, mems, locktest.NoLog).Acquire(t.Context(), "x")
+		require.NoError(t, err)
+		time.Sleep(2 * locktest.DefaultTTL)
+		mems[0].Kill()
+		time.Sleep(time.Minute)
+		require.NoError(t, lease.Release(t.Context()))
+	})
+}
+
+// The redeemer owes the delete to a node that was away.
+func TestTheRedeemerSpendsTheTicketOnANodeThatComesBack(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mems := locktest.InitialisedNodes(t, 3)
+		ticket := longTicket(t, mems)
+		mems[2].Kill()
+		lease, err := locktest.OverMem(t, mems, locktest.NoLog).Redeem(t.Context(), ticket)
+		require.NoError(t, err)
+		require.NoError(t, lease.Release(t.Context()))
+		time.Sleep(time.Minute)
+		mems[2].Start()
+		time.Sleep(locktest.DefaultTTL)
+		require.NotContains(t, mems[2].Keys(), "lock:x")
+	})
+}
+
+// A ticket stands on the slowest node too, and on one that refused the acquire. So it outlives the loss of any one.
+func TestATicketStandsOnAllNodes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mems := locktest.InitialisedNodes(t, 3)
+		mems[1].Delay(100 * time.Millisecond)
+		mems[2].Put("lock:x", "the last holder", 250*time.Millisecond)
+		ticket := longTicket(t, mems)
+		mems[0].Forget()
+		l := locktest.OverMem(t, mems, locktest.NoLog)
+		_, err := l.Acquire(t.Context(), "x", redlock.WithWait(10*time.Minute))
+		require.ErrorIs(t, err, redlock.ErrHeld)
+		_, err = l.Redeem(t.Context(), ticket)
+		require.NoError(t, err)
+	})
+}
+
+func TestARedeemWithoutAMajorityLeavesTheTicket(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mems := locktest.InitialisedNodes(t, 3)
+		ticket, l := longTicket(t, mems, redlock.WithLabel("web")), locktest.OverMem(t, mems, locktest.NoLog)
+		mems[0].RefuseNew(true)
+		mems[1].RefuseNew(true)
+		_, err := l.Redeem(t.Context(), ticket, redlock.WithLabel("worker"))
+		require.ErrorIs(t, err, redlock.ErrNoQuorum)
+		require.NotErrorIs(t, err, redlock.ErrRedeemUnknown)
+		label, ttl, _ := mems[2].Get(backend.LabelKey("lock:x"))
+		require.Equal(t, "web", label)
+		require.InDelta(t, 6*time.Hour, ttl, float64(time.Minute))
+		mems[0].RefuseNew(false)
+		time.Sleep(time.Minute)
+		_, err = l.Redeem(t.Context(), ticket)
+		require.NoError(t, err)
+	})
+}
+
+// Where its answers are lost, Redeem says so. Its undoing is owed, so the ticket is back if the nodes soon are.
+func TestARedeemWhoseAnswersAreLost(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mems := locktest.InitialisedNodes(t, 3)
+		ticket := longTicket(t, mems)
+		var cut [3]atomic.Bool
+		var mended atomic.Bool
+		l := locktest.Through(t, mems, func(node int, calls []backend.Call, replies []backend.Reply, next locktest.Run) error {
+			if !cut[node].Load() || mended.Load() {
+				err := next(calls, replies)
+				if mended.Load() || !slices.ContainsFunc(calls, func(c backend.Call) bool { return c.Step == backend.TicketTake }) {
+					return err
+				}
+			}
+			cut[node].Store(true)
+			clear(replies)
+			return io.EOF
+		})
+		_, err := l.Redeem(t.Context(), ticket)
+		require.ErrorIs(t, err, redlock.ErrRedeemUnknown)
+		require.ErrorIs(t, err, redlock.ErrNoQuorum)
+		mended.Store(true)
+		time.Sleep(time.Hour)
+		_, err = l.Redeem(t.Context(), ticket)
+		require.NoError(t, err)
+	})
+}
+
+// Two workers each reach another node first, while the third is down. One gets the lease.
+func TestRedeemersThatSplitTheNodes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mems := locktest.InitialisedNodes(t, 3)
+		ticket := longTicket(t, mems)
+		mems[2].Kill()
+		errs := make([]error, 2)
+		var workers sync.WaitGroup
+		for near := range errs {
+			l := locktest.Through(t, mems, func(node int, calls []backend.Call, replies []backend.Reply, next locktest.Run) error {
+				if node != near {
+					time.Sleep(40 * time.Millisecond)
+				}
+				return next(calls, replies)
+			})
+			workers.Go(func() { _, errs[near] = l.Redeem(t.Context(), ticket) })
+		}
+		workers.Wait()
+		require.ElementsMatch(t, []error{nil, &redlock.TicketError{Name: "x", Used: true}}, errs)
+	})
+}
+
+// A Ticket call that has failed is undone on a node that takes the offer late, and spoils no later call.
+func TestAFailedTicketIsUndoneLate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mems := locktest.InitialisedNodes(t, 3)
+		l := locktest.OverMem(t, mems, locktest.NoLog)
+		lease, err := l.Acquire(t.Context(), "x")
+		require.NoError(t, err)
+		synctest.Wait()
+		mems[0].LoseReplies(true)
+		mems[1].LoseReplies(true)
+		_, err = lease.Ticket(t.Context(), time.Hour)
+		require.ErrorIs(t, err, redlock.ErrNoQuorum)
+		mems[0].LoseReplies(false)
+		mems[1].LoseReplies(false)
+		time.Sleep(5 * time.Second)
+		for _, m := range mems {
+			_, ttl, _ := m.Get("lock:x")
+			require.LessOrEqual(t, ttl, locktest.DefaultTTL)
+		}
+		ticket, err := lease.Ticket(t.Context(), time.Hour)
+		require.NoError(t, err)
+		time.Sleep(50 * time.Minute)
+		useUp(t, mems, ticket)
+	})
+}
+
+// The rest of a min hold and the job's run go with the ticket.
+func TestATicketCarriesTheHoldAndTheRun(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mems := locktest.InitialisedNodes(t, 3)
+		l, once := locktest.OverMem(t, mems), redlock.WithOncePer(day)
+		for _, outcome := range []redlock.Outcome{redlock.RunWithdrawn, redlock.RunSucceeded} {
+			ticket := longTicket(t, mems, once, redlock.WithMinHold(8*time.Second))
+			_, err := l.TryAcquire(t.Context(), "x", once)
+			require.Equal(t, redlock.RunHandedOn, requireDone(t, err).Outcome)
+			lease, err := l.Redeem(t.Context(), ticket)
+			require.NoError(t, err)
+			end := map[redlock.Outcome]func(context.Context) error{redlock.RunWithdrawn: lease.Unmark, redlock.RunSucceeded: lease.MarkDone}[outcome]
+			require.NoError(t, errors.Join(end(t.Context()), lease.Release(t.Context())))
+			time.Sleep(7 * time.Second)
+			_, err = l.TryAcquire(t.Context(), "x")
+			require.ErrorIs(t, err, redlock.ErrHeld)
+			job, err := l.Job(t.Context(), "x")
+			require.NoError(t, err)
+			require.Equal(t, outcome, job.Runs[0].Outcome)
+			require.Equal(t, outcome == redlock.RunSucceeded, job.PeriodLeft > 0)
+		}
+	})
+}
+
+// A ticket of format 6 is a key that stands for long, without a record.
+func TestATicketWithoutARecord(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mems := locktest.InitialisedNodes(t, 3)
+		l := locktest.OverMem(t, mems)
+		for _, m := range mems {
+			m.Put("lock:x", "giver", time.Hour)
+		}
+		ticket := token.Ticket{Name: "x", Token: "giver", Place: `3 nodes, max TTL 10s, key prefix "lock:"`}
+		_, err := l.TryAcquire(t.Context(), "x")
+		require.ErrorIs(t, err, redlock.ErrHeld)
+		useUp(t, mems, ticket.Text())
+		_, err = l.Redeem(t.Context(), ticket.Text())
+		require.Equal(t, &redlock.TicketError{Name: "x", Used: true}, err)
+	})
+}
+
+// A real server saves a snapshot while a ticket stands, and crashes after the ticket was used.
+func TestATicketInASnapshotOfAServer(t *testing.T) {
+	testmain.Long(t)
+	t.Parallel()
+	servers := redistest.Start(t, 1, redisproc.Options{})
+	l := locktest.OverServers(t, servers, redlock.WithMaxTTL(2*time.Second), redlock.WithNodeTimeout(time.Second), redlock.WithFencing(), locktest.NoLog)
+	require.NoError(t, l.Init(t.Context()))
+	lease, err := l.Acquire(t.Context(), "x")
+	require.NoError(t, err)
+	ticket, err := lease.Ticket(t.Context(), 6*time.Hour)
+	require.NoError(t, err)
+	admin := redistest.Admin(t, servers[0])
+	require.NoError(t, admin.Save(t.Context()).Err())
+	lease, err = l.Redeem(t.Context(), ticket)
+	require.NoError(t, err)
+	require.NoError(t, lease.Release(t.Context()))
+
+	require.NoError(t, servers[0].Restart(t.Context(), false))
+	require.Greater(t, admin.PTTL(t.Context(), "lock:x").Val(), time.Hour, "the ticket is back")
+	next, err := l.Acquire(t.Context(), "x", redlock.WithWait(time.Minute))
+	require.NoError(t, err)
+	require.Greater(t, next.Fence(), lease.Fence())
+	require.NoError(t, next.Release(t.Context()))
+	_, err = l.Redeem(t.Context(), ticket)
+	require.ErrorIs(t, err, redlock.ErrTicket)
+}

@@ -1,0 +1,373 @@
+package lock_test
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/testing/locktest"
+)
+
+// every is a schedule whose ticks are the multiples of a duration.
+type every time.Duration
+
+func (e every) Next(t time.Time) time.Time { return t.Truncate(time.Duration(e)).Add(time.Duration(e)) }
+
+const day = 24 * time.Hour
+
+// runJob runs a job that ends at once with result.
+func runJob(t *testing.T, l *redlock.Locker, result error, opts ...redlock.LockOption) error {
+	return l.Do(t.Context(), "job", func(context.Context) error { return result }, opts...)
+}
+
+func requireDone(t *testing.T, err error) *redlock.DoneError {
+	t.Helper()
+	done, ok := errors.AsType[*redlock.DoneError](err)
+	require.True(t, ok, "%v", err)
+	return done
+}
+
+func jobOf(t *testing.T, l *redlock.Locker) redlock.JobStatus {
+	t.Helper()
+	job, err := l.Job(t.Context(), "job")
+	require.NoError(t, err)
+	return job
+}
+
+func outcomes(job redlock.JobStatus) (all []redlock.Outcome) {
+	for _, run := range job.Runs {
+		all = append(all, run.Outcome)
+	}
+	return all
+}
+
+// A run belongs to its tick: one that is late, or by hand, neither repeats the tick nor cancels the next.
+func TestARunBelongsToItsTick(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := locktest.OverMem(t, locktest.InitialisedNodes(t, 3))
+		nightly, first := redlock.WithSchedule(every(day)), time.Now()
+		time.Sleep(19 * time.Hour)
+		require.NoError(t, runJob(t, l, nil, nightly))
+		time.Sleep(4 * time.Hour)
+		done := requireDone(t, runJob(t, l, nil, nightly))
+		require.True(t, done.Tick.Equal(first))
+		require.NotErrorIs(t, done, redlock.ErrRunFailed)
+		require.ErrorContains(t, done, "for the tick of 2000-01-01T00:00:00Z")
+		time.Sleep(time.Hour - time.Minute - time.Second)
+		requireDone(t, runJob(t, l, nil, nightly))
+		time.Sleep(time.Second)
+		require.NoError(t, runJob(t, l, nil, nightly), "a minute early")
+		time.Sleep(time.Minute)
+		require.True(t, requireDone(t, runJob(t, l, nil, nightly)).Tick.Equal(first.Add(day)))
+	})
+}
+
+func TestMissedTicksAreReportedAndNotMadeUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var log bytes.Buffer
+		l := locktest.OverMem(t, locktest.InitialisedNodes(t, 3), redlock.WithLogger(slog.New(slog.NewTextHandler(&log, nil))))
+		hourly, first := redlock.WithSchedule(every(time.Hour)), time.Now()
+		for range 2 {
+			require.NoError(t, runJob(t, l, nil, hourly))
+			time.Sleep(time.Hour)
+		}
+		require.Empty(t, log.String())
+		time.Sleep(3 * time.Hour)
+		require.NoError(t, runJob(t, l, nil, hourly))
+		require.Contains(t, log.String(), "missed=3")
+		last := jobOf(t, l).Runs[0]
+		require.Equal(t, 3, last.Missed)
+		require.True(t, last.Previous.Equal(first.Add(time.Hour)))
+		requireDone(t, runJob(t, l, nil, redlock.WithTick(first.Add(3*time.Hour))))
+	})
+}
+
+// never is a schedule without ticks.
+type never struct{}
+
+func (never) Next(time.Time) time.Time { return time.Time{} }
+
+func TestTicksThatAreRefused(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mems := locktest.InitialisedNodes(t, 3)
+		l := locktest.OverMem(t, mems, locktest.NoLog)
+		for want, opt := range map[string]redlock.LockOption{
+			"6m0s ahead":   redlock.WithTick(time.Now().Add(6 * time.Minute)),
+			"ahead of":     redlock.WithTick(time.Now().AddDate(900, 0, 0)),
+			"366 days old": redlock.WithTick(time.Now().Add(-367 * day)),
+			"after 1970":   redlock.WithTick(time.Time{}),
+			"has no tick":  redlock.WithSchedule(never{}),
+			"nil":          redlock.WithSchedule(nil),
+		} {
+			err := runJob(t, l, nil, opt)
+			require.ErrorIs(t, err, redlock.ErrConfig, want)
+			require.ErrorContains(t, err, want)
+		}
+		require.Empty(t, jobOf(t, l).Runs)
+		mems[0].Kill()
+		mems[1].StepClock(-day)
+		require.NoError(t, runJob(t, l, nil, redlock.WithTick(time.Now().Add(5*time.Minute))), "one wrong clock refuses nothing")
+	})
+}
+
+// The last tick stays recorded, whatever else is run under the name.
+func TestHistoryIsBoundedAndKeepsTheLastTick(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mems := locktest.InitialisedNodes(t, 3)
+		l := locktest.OverMem(t, mems)
+		tick := redlock.WithTick(time.Now())
+		require.NoError(t, runJob(t, l, nil, tick))
+		for i := range 50 {
+			time.Sleep(time.Minute)
+			lease, err := l.Acquire(t.Context(), "job", redlock.WithTick(time.Now()), redlock.WithLabel(fmt.Sprint("host ", i)))
+			require.NoError(t, err)
+			require.NoError(t, errors.Join(lease.Unmark(t.Context()), lease.Release(t.Context())))
+		}
+		runs := jobOf(t, l).Runs
+		require.Len(t, runs, 20)
+		require.Equal(t, "host 49", runs[0].Label)
+		text, ttl, _ := mems[0].Get(backend.HistoryPrefix + "lock:job")
+		require.LessOrEqual(t, strings.Count(text, `"id"`), 22)
+		require.Equal(t, 400*day, ttl)
+		requireDone(t, runJob(t, l, nil, tick))
+
+		require.NoError(t, l.Do(t.Context(), "brief", func(context.Context) error { return nil }, redlock.WithOncePer(time.Minute)))
+		time.Sleep(3*day + time.Second)
+		require.NotContains(t, mems[0].Keys(), backend.HistoryPrefix+"lock:brief")
+	})
+}
+
+// The history tells how each run ended, and a skip tells how the run in its way did.
+func TestOutcomes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mems := locktest.InitialisedNodes(t, 3)
+		other, hourly := locktest.OverMem(t, mems), redlock.WithSchedule(every(time.Hour))
+		do := func(l *redlock.Locker, work func(context.Context) error, opts ...redlock.LockOption) {
+			defer func() { _ = recover() }()
+			_ = l.Do(t.Context(), "job", work, append(opts, hourly)...)
+		}
+		hold := func(l *redlock.Locker) *redlock.Lease {
+			lease, err := l.Acquire(t.Context(), "job", hourly)
+			require.NoError(t, err)
+			return lease
+		}
+		for _, c := range []struct {
+			outcome redlock.Outcome
+			reason  string
+			run     func(l *redlock.Locker)
+		}{
+			{redlock.RunSucceeded, "", func(l *redlock.Locker) { do(l, func(context.Context) error { return nil }) }},
+			{redlock.RunFailed, "", func(l *redlock.Locker) { do(l, func(context.Context) error { return errors.New("a secret") }) }},
+			{redlock.RunFailed, "panic", func(l *redlock.Locker) { do(l, func(context.Context) error { panic("!") }) }},
+			{redlock.RunFailed, "max hold", func(l *redlock.Locker) {
+				do(l, func(ctx context.Context) error { <-ctx.Done(); return nil }, redlock.WithMaxHold(time.Minute))
+			}},
+			{redlock.RunFailed, "exit code 3", func(l *redlock.Locker) {
+				do(l, func(ctx context.Context) error {
+					lease, _ := redlock.FromContext(ctx)
+					lease.MarkFailed("exit\ncode 3")
+					return nil
+				})
+			}},
+			{redlock.RunEnded, "", func(l *redlock.Locker) { _ = hold(l).Release(t.Context()) }},
+			{redlock.RunLost, "", func(l *redlock.Locker) { defer hold(l).Err(); _ = l.Close() }},
+			{redlock.RunRunning, "", func(l *redlock.Locker) { lease := hold(l); t.Cleanup(func() { _ = lease.Release(t.Context()) }) }},
+		} {
+			c.run(locktest.OverMem(t, mems, redlock.WithLabel("host 1")))
+			time.Sleep(time.Minute)
+			done, last := requireDone(t, runJob(t, other, nil, hourly)), jobOf(t, other).Runs[0]
+			require.Equal(t, []any{c.outcome, c.reason, c.outcome, c.reason, "host 1"}, []any{done.Outcome, done.Reason, last.Outcome, last.Reason, last.Label})
+			require.Equal(t, c.outcome.IsFailure(), errors.Is(done, redlock.ErrRunFailed))
+			require.Equal(t, c.outcome.IsFailure(), strings.Contains(done.Error(), "WithRerun"), "%v", done)
+			require.Equal(t, c.outcome == redlock.RunLost || c.outcome == redlock.RunRunning, last.End.IsZero())
+			time.Sleep(time.Hour)
+		}
+	})
+}
+
+func TestRerunOfATick(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := locktest.OverMem(t, locktest.InitialisedNodes(t, 3))
+		tick, rerun, broken := redlock.WithTick(time.Now()), redlock.WithRerun(), errors.New("broken")
+		require.ErrorIs(t, runJob(t, l, broken, tick, rerun), broken)
+		requireDone(t, runJob(t, l, nil, redlock.WithTick(time.Now().Add(-time.Hour)), rerun))
+		require.NoError(t, runJob(t, l, nil, tick, rerun))
+		requireDone(t, runJob(t, l, nil, tick, rerun))
+		require.Equal(t, []redlock.Outcome{redlock.RunSucceeded, redlock.RunFailed}, outcomes(jobOf(t, l)))
+	})
+}
+
+// A caller that is kept out by the run of its own tick or period is skipped. One that is kept out by an older holder
+// is told so.
+func TestAnOverdueHolder(t *testing.T) {
+	for name, opts := range map[string][]redlock.LockOption{
+		"tick":          {redlock.WithSchedule(every(time.Hour))},
+		"period":        {redlock.WithOncePer(30 * time.Minute)},
+		"tick, rerun":   {redlock.WithSchedule(every(time.Hour)), redlock.WithRerun()},
+		"period, rerun": {redlock.WithOncePer(30 * time.Minute), redlock.WithRerun()},
+	} {
+		for _, byHand := range []bool{false, true} {
+			t.Run(fmt.Sprint(name, ", by hand ", byHand), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					mems := locktest.InitialisedNodes(t, 3)
+					l, began, own := locktest.OverMem(t, mems, redlock.WithWait(time.Second)), time.Now(), opts
+					if byHand {
+						own = nil
+					}
+					hung, err := locktest.OverMem(t, mems).Acquire(t.Context(), "job", own...)
+					require.NoError(t, err)
+					time.Sleep(time.Minute)
+					var overdue *redlock.OverdueError
+					require.NotErrorAs(t, runJob(t, l, nil, opts...), &overdue)
+					time.Sleep(time.Hour)
+					err = runJob(t, l, nil, opts...)
+					require.ErrorAs(t, err, &overdue)
+					require.ErrorIs(t, err, redlock.ErrHeld)
+					require.True(t, overdue.Since.Equal(began))
+					require.NoError(t, hung.Release(t.Context()))
+				})
+			})
+		}
+	}
+}
+
+func TestAPeriodSaysWhereItDropsARun(t *testing.T) {
+	const hour = time.Hour
+	for name, c := range map[string]struct {
+		period time.Duration
+		runs   []time.Duration // before the call
+		want   bool
+	}{
+		"a late host":                  {12 * hour, []time.Duration{26 * hour, 2 * hour}, false},
+		"a late run the day before":    {12 * hour, []time.Duration{20 * hour, time.Minute}, false},
+		"the period is the interval":   {24 * hour, []time.Duration{24*hour - time.Second}, true},
+		"a run by hand in the evening": {12 * hour, []time.Duration{8 * hour}, true},
+		"a run by hand at night":       {12 * hour, []time.Duration{24 * hour, 3 * hour}, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				l, now := locktest.OverMem(t, locktest.InitialisedNodes(t, 3), redlock.WithOncePer(c.period)), time.Now().Add(2*day)
+				for _, before := range c.runs {
+					time.Sleep(time.Until(now.Add(-before)))
+					require.NoError(t, runJob(t, l, nil))
+				}
+				time.Sleep(time.Until(now))
+				done := requireDone(t, runJob(t, l, nil))
+				require.Equal(t, c.want, done.OffSchedule)
+				require.Equal(t, c.want, strings.Contains(done.Error(), "WithSchedule"))
+			})
+		})
+	}
+}
+
+func TestAShorterPeriodTakesEffect(t *testing.T) {
+	for _, older := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			mems := locktest.InitialisedNodes(t, 3)
+			l := locktest.OverMem(t, mems)
+			require.NoError(t, runJob(t, l, nil, redlock.WithOncePer(15*day)))
+			synctest.Wait()
+			if older { // an older client writes the marker alone
+				remove(mems, backend.HistoryPrefix+"lock:job")
+			}
+			time.Sleep(time.Minute)
+			require.Equal(t, 59*time.Minute, requireDone(t, runJob(t, l, nil, redlock.WithOncePer(time.Hour))).RetryAfter)
+			time.Sleep(59 * time.Minute)
+			require.NoError(t, runJob(t, l, nil, redlock.WithOncePer(time.Hour)))
+			require.Equal(t, time.Hour, jobOf(t, l).PeriodLeft)
+			done := requireDone(t, runJob(t, l, nil, redlock.WithOncePer(day)))
+			require.Equal(t, time.Hour, done.RetryAfter, "a longer one begins with the next run")
+			require.False(t, done.OffSchedule)
+		})
+	}
+}
+
+// Reset ends a period and a crash pause, also for a caller that waits, and a node that was away does not undo it.
+func TestReset(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mems := locktest.InitialisedNodes(t, 3)
+		once, pause, tick := redlock.WithOncePer(day), redlock.WithCrashPause(time.Hour), redlock.WithTick(time.Now())
+		host, l := locktest.OverMem(t, mems), locktest.OverMem(t, mems, locktest.NoLog, once, pause)
+		reset := func(want redlock.ResetResult) {
+			t.Helper()
+			ended, err := l.Reset(t.Context(), "job")
+			require.NoError(t, err)
+			require.Equal(t, want, ended)
+		}
+		reset(redlock.ResetResult{})
+		_, err := host.Acquire(t.Context(), "job", once, pause, tick)
+		require.NoError(t, err)
+		require.False(t, jobOf(t, l).Crashed)
+		_, err = l.Reset(t.Context(), "job", redlock.WithWait(0))
+		require.ErrorIs(t, err, redlock.ErrHeld)
+		require.NoError(t, host.Close())
+		time.Sleep(time.Minute)
+		require.True(t, jobOf(t, l).Crashed)
+
+		waited := make(chan error)
+		go func() { waited <- runJob(t, locktest.OverMem(t, mems, locktest.NoLog), nil, pause) }()
+		time.Sleep(time.Minute + time.Second)
+		job := jobOf(t, l)
+		require.Equal(t, []time.Duration{day - 121*time.Second, time.Hour - 61*time.Second}, []time.Duration{job.PeriodLeft, job.PauseLeft})
+		mems[2].Kill()
+		reset(redlock.ResetResult{Period: true, CrashPause: true})
+		began := time.Now()
+		require.NoError(t, <-waited)
+		require.Less(t, time.Since(began), 10*time.Second)
+
+		mems[2].Start()
+		time.Sleep(time.Minute)
+		require.True(t, jobOf(t, l).Runs[0].Reset)
+		requireDone(t, runJob(t, l, nil, tick))
+		require.NoError(t, runJob(t, locktest.OverMem(t, mems, locktest.NoLog), nil, once))
+	})
+}
+
+// The clocks of a host and of the nodes were a month ahead, and are put right.
+func TestResetCancelsATickOfWrongClocks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mems := locktest.InitialisedNodes(t, 1)
+		l := locktest.OverMem(t, mems)
+		mems[0].StepClock(30 * day)
+		require.NoError(t, runJob(t, l, nil, redlock.WithTick(time.Now().Add(30*day))))
+		mems[0].StepClock(-30 * day)
+		requireDone(t, runJob(t, l, nil, redlock.WithTick(time.Now())))
+		ended, err := l.Reset(t.Context(), "job")
+		require.NoError(t, err)
+		require.Equal(t, redlock.ResetResult{Tick: true}, ended)
+		require.NoError(t, runJob(t, l, nil, redlock.WithTick(time.Now())))
+	})
+}
+
+func TestJobs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mems := locktest.InitialisedNodes(t, 3)
+		l := locktest.OverMem(t, mems, locktest.NoLog)
+		for i := range 40 {
+			require.NoError(t, l.Do(t.Context(), fmt.Sprint("report:", 10+i), func(context.Context) error { return nil }, redlock.WithTick(time.Now())))
+		}
+		require.NoError(t, runJob(t, l, nil))
+		mems[1].Put(backend.RunPrefix+"lock:older", "token a host", time.Hour)
+		mems[0].Forget()
+		jobs, err := l.Jobs(t.Context(), "*")
+		require.NoError(t, err)
+		require.Len(t, jobs, 41)
+		require.Equal(t, redlock.JobStatus{Name: "older", Runs: []redlock.RunRecord{{Label: "a host", Outcome: redlock.RunUnknown}}, PeriodLeft: time.Hour}, jobs[0])
+		jobs, err = l.Jobs(t.Context(), "report:4?")
+		require.NoError(t, err)
+		require.Len(t, jobs, 10)
+		mems[1].Kill()
+		_, err = l.Jobs(t.Context(), "*")
+		require.ErrorIs(t, err, redlock.ErrNoQuorum)
+	})
+}
