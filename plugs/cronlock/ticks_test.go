@@ -107,6 +107,20 @@ func TestEachTickRunsOnce(t *testing.T) {
 	}
 }
 
+func TestARunByHandReadsACustomScheduleInTheCronsLocation(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, _ := redlocktest.NewLocker(t, 3)
+		zone := time.FixedZone("odd", 7*60)
+		schedule := cron.New(cron.WithLocation(zone), cron.WithParser(noon{}))
+		id, err := cronlock.AddJob(schedule, "noon", l, "job", cron.DiscardLogger, func(context.Context) error { return nil })
+		require.NoError(t, err)
+		schedule.Entry(id).Job.Run()
+		status, err := l.Job(t.Context(), "job")
+		require.NoError(t, err)
+		require.Equal(t, "12:00:00", status.Runs[0].Tick.In(zone).Format(time.TimeOnly))
+	})
+}
+
 func TestAddJobRefusesWhatHasNoTicks(t *testing.T) {
 	l, _ := redlocktest.NewLocker(t, 3)
 	schedule := cron.New()

@@ -47,6 +47,7 @@ func at(text string) time.Time {
 // host says how a scheduler differs from the documented one.
 type host struct {
 	late        time.Duration // its clock is behind by this
+	spread      time.Duration
 	task        func() error
 	unmonitored bool
 	monitor     gocron.MonitorStatus
@@ -56,7 +57,7 @@ type host struct {
 }
 
 func (f *fleet) start(job gocron.JobDefinition, h host) gocron.Scheduler {
-	locks := gocronlock.NewLocker(f.nodes.NewLocker(f.t), 0, h.lock...)
+	locks := gocronlock.NewLocker(f.nodes.NewLocker(f.t), h.spread, h.lock...)
 	locks.Notify(func(_ string, err error) {
 		f.mu.Lock()
 		defer f.mu.Unlock()
@@ -95,10 +96,14 @@ func (f *fleet) after(d time.Duration) (runs []string, trouble []error) {
 	return runs, trouble
 }
 
-func (f *fleet) outcomes() (outcomes []redlock.Outcome) {
+func (f *fleet) records() []redlock.RunRecord {
 	status, err := f.nodes.NewLocker(f.t).Job(f.t.Context(), "job")
 	require.NoError(f.t, err)
-	for _, run := range status.Runs {
+	return status.Runs
+}
+
+func (f *fleet) outcomes() (outcomes []redlock.Outcome) {
+	for _, run := range f.records() {
 		outcomes = append(outcomes, run.Outcome)
 	}
 	return outcomes
@@ -221,6 +226,18 @@ func TestTheUsersMonitorIsTold(t *testing.T) {
 	require.Equal(t, 3, n)
 }
 
+func TestTheResultOfAJobWithoutALockIsNoOutcome(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFleet(t, "01-02 00:00:00")
+		locks := gocronlock.NewLocker(f.nodes.NewLocker(t), 0, redlock.WithOncePer(time.Hour))
+		locks.Monitor(nil).RecordJobTimingWithStatus(time.Time{}, time.Time{}, uuid.Nil, "job", nil, gocron.Success, nil)
+		held, err := locks.Lock(t.Context(), "job")
+		require.NoError(t, err)
+		require.NoError(t, held.Unlock(t.Context()))
+		require.Equal(t, []redlock.Outcome{redlock.RunFailed}, f.outcomes())
+	})
+}
+
 // In singleton mode gocron keeps the ticks that it dropped as due. The next run belongs to its own tick all the same.
 func TestAHungJobAndItsMissedTicksAreTrouble(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -252,9 +269,10 @@ func TestAJobWithoutCommonTicksIsTrouble(t *testing.T) {
 				f.start(job, host{})
 				time.Sleep(time.Second)
 				f.start(job, host{late: time.Minute, lock: []redlock.LockOption{redlock.WithOncePer(time.Hour)}})
+				f.start(job, host{late: 2 * time.Minute, spread: time.Second, job: []gocron.JobOption{gocron.WithStartAt(gocron.WithStartDateTime(at("01-02 01:30:00")))}})
 				runs, trouble := f.after(90 * time.Minute)
-				require.Len(t, runs, 2)
-				require.Len(t, trouble, 1, "of the host without a period")
+				require.Len(t, runs, 3)
+				require.Len(t, trouble, 1, "of the host with neither a period nor a spread")
 				require.ErrorContains(t, trouble[0], "no ticks")
 			})
 		})
@@ -300,6 +318,10 @@ func TestTwoSchedulesOfOneName(t *testing.T) {
 		require.NoError(t, err)
 		_, trouble := f.after(2 * time.Hour)
 		require.Empty(t, trouble)
-		require.Len(t, f.outcomes(), 4)
+		runs := f.records()
+		require.Len(t, runs, 4)
+		for _, run := range runs {
+			require.WithinDuration(t, run.Start, run.Tick, time.Second)
+		}
 	})
 }
