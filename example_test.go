@@ -257,8 +257,9 @@ func ExampleWithOncePer() {
 	}
 
 	nightly := func() error {
-		err := locker.Do(ctx, "nightly-report", report, redlock.WithOncePer(12*time.Hour))
-		if errors.Is(err, redlock.ErrDone) {
+		today := time.Now().UTC().Truncate(24 * time.Hour)
+		err := locker.Do(ctx, "nightly-report", report, redlock.WithTick(today))
+		if errors.Is(err, redlock.ErrDone) && !errors.Is(err, redlock.ErrRunFailed) {
 			return nil // another host has run it
 		}
 		return err
@@ -709,6 +710,7 @@ func ExampleLocker_Redeem() {
 	if err != nil {
 		log.Fatal(err)
 	}
+	defer lease.Release(ctx)                        // frees the lock if there is no ticket, and else nothing
 	ticket, err := lease.Ticket(ctx, 5*time.Minute) // how long the message may wait in its queue
 	if err != nil {
 		log.Fatal(err)

@@ -44,7 +44,7 @@ type TicketError struct {
 }
 
 func (e *TicketError) Error() string {
-	why := "its time is up, too many nodes have restarted or failed over since, or it is of other nodes"
+	why := "its time is up, too many nodes have restarted or failed over since, a Redeem of it was cut short, or it is of other nodes"
 	if e.Used {
 		why = "somebody redeemed it before, or ended it with Break"
 	}
@@ -198,7 +198,8 @@ func (le *Lease) ending(err error) error {
 // [WithMinHold] and [WithoutRenewal]. A crash pause, period or tick comes with the ticket, and cannot be added here.
 //
 // A failed call puts the ticket back, and waits for that, also after ctx has ended. Errors:
-//   - a *[TicketError] if the ticket was already redeemed, has expired, or was lost by the nodes;
+//   - a *[TicketError] if the ticket was already redeemed, has expired, or was lost: by the nodes, or by a Redeem
+//     whose process stood still for its whole TTL;
 //   - a *[ConfigError] if the ticket was altered, or comes from a Locker with another number of nodes, max TTL or
 //     key prefix. The original can still be redeemed elsewhere;
 //   - a *[QuorumError] that matches [ErrNoQuorum] if too few nodes answered, or simultaneous callers kept splitting

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -293,5 +294,45 @@ func TestALeaseThatIsNotAdmittedLeavesNoTrace(t *testing.T) {
 		time.AfterFunc(time.Second, func() { require.NoError(t, runJob(t, locktest.OverMem(t, mems), nil, redlock.WithWait(0))) })
 		require.NoError(t, runJob(t, l, nil, redlock.WithCrashPause(time.Minute), redlock.WithMinHold(5*time.Second)))
 		require.Equal(t, []string{"acquired <nil>", "released"}, heard)
+	})
+}
+
+// Two near nodes have lost the run. A far one is heard if it answers within an eighth of the node timeout.
+func TestAFarNodeRemembersWithinTheTimeout(t *testing.T) {
+	for timeout, want := range map[time.Duration]error{250 * time.Millisecond: nil, time.Second: redlock.ErrDone} {
+		synctest.Test(t, func(t *testing.T) {
+			mems := locktest.InitialisedNodes(t, 3)
+			l, tick := locktest.OverMem(t, mems, redlock.WithNodeTimeout(timeout)), redlock.WithTick(time.Now())
+			require.NoError(t, runJob(t, l, nil, tick))
+			time.Sleep(time.Minute)
+			remove(mems[:2], backend.HistoryPrefix+"lock:job")
+			mems[2].Delay(50 * time.Millisecond)
+			require.ErrorIs(t, runJob(t, l, nil, tick), want)
+		})
+	}
+}
+
+// Only one node takes a host's run, and dies before the withdrawal. Back again, it cannot be told from the last node that
+// remembers a real run.
+func TestARunThatCannotBeWithdrawn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mems, once := locktest.InitialisedNodes(t, 3), redlock.WithOncePer(day)
+		l := locktest.Through(t, mems, func(node int, calls []backend.Call, replies []backend.Reply, next locktest.Run) error {
+			if !slices.ContainsFunc(calls, func(c backend.Call) bool { return c.Write != nil }) {
+				return next(calls, replies)
+			}
+			defer mems[node].Kill()
+			if node < 2 {
+				return io.EOF
+			}
+			return next(calls, replies)
+		})
+		require.ErrorIs(t, runJob(t, l, nil, once, redlock.WithWait(0)), redlock.ErrNoQuorum)
+		require.NoError(t, l.Close())
+		for _, m := range mems {
+			m.Start()
+		}
+		awaitQuarantine(t, mems)
+		require.ErrorIs(t, runJob(t, locktest.OverMem(t, mems), nil, once), redlock.ErrRunFailed)
 	})
 }

@@ -200,6 +200,26 @@ func TestARedeemWhoseAnswersAreLost(t *testing.T) {
 	})
 }
 
+// A redeemer stands still until its keys have expired. The ticket is lost, and nobody is told that it was used.
+func TestARedeemThatStandsStill(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mems := locktest.InitialisedNodes(t, 3)
+		ticket := longTicket(t, mems)
+		l := locktest.Through(t, mems, func(_ int, calls []backend.Call, replies []backend.Reply, next locktest.Run) error {
+			if calls[0].Step == backend.TicketTake {
+				defer time.Sleep(15 * time.Second)
+			}
+			return next(calls, replies)
+		}, redlock.WithNodeTimeout(time.Minute))
+		for range 2 {
+			_, err := l.Redeem(t.Context(), ticket)
+			require.Equal(t, &redlock.TicketError{Name: "x"}, err)
+		}
+		_, err := l.TryAcquire(t.Context(), "x")
+		require.NoError(t, err, "as the error advises")
+	})
+}
+
 // Two workers each reach another node first, while the third is down. One gets the lease.
 func TestRedeemersThatSplitTheNodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -92,6 +92,21 @@ func TestMissedTicksAreReportedAndNotMadeUp(t *testing.T) {
 	})
 }
 
+// Hosts that disagree about the tick each run their own, in rising order.
+func TestTicksThatDiffer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mems := locktest.InitialisedNodes(t, 3)
+		l, early := locktest.OverMem(t, mems), locktest.OverMem(t, mems, locktest.NoLog, redlock.WithClock(wrongClock(3*time.Minute)))
+		minutely := redlock.WithSchedule(every(time.Minute))
+		require.NoError(t, runJob(t, l, nil, minutely))
+		require.NoError(t, runJob(t, early, nil, minutely))
+		require.Equal(t, 2, jobOf(t, l).Runs[0].Missed)
+		time.Sleep(time.Minute)
+		requireDone(t, runJob(t, l, nil, minutely))
+		require.NoError(t, runJob(t, l, nil, redlock.WithOncePer(time.Hour)), "as an older host")
+	})
+}
+
 // never is a schedule without ticks.
 type never struct{}
 

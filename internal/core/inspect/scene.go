@@ -26,7 +26,7 @@ type occupant struct {
 	node  int
 	key   string
 	token string // "" of readers, who are one holder in this
-	left time.Duration
+	left  time.Duration
 }
 
 // StrangeKey is what stands on a node and is no lock.

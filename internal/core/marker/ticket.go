@@ -115,7 +115,7 @@ func (t *Ticket) judge(answers []node.Answer, needsRecord bool) (s TicketState) 
 			taking++
 		}
 		s.spent = s.spent || phase == backend.TicketUsed
-		s.Used = s.Used || s.spent || a.Code == backend.Broken || a.Code == backend.Gone && phase == backend.TicketTaken
+		s.Used = s.Used || s.spent || a.Code == backend.Broken && phase != backend.TicketTaken // a take may have expired without a lease
 		s.recorded = s.recorded || phase != ""
 		s.given = s.given || phase != "" && phase != backend.TicketOffered
 		s.remains = s.remains || a.Code == backend.Mine || a.Code == backend.Other
