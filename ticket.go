@@ -144,7 +144,9 @@ func (le *Lease) giveAway(ctx context.Context, record *marker.Ticket, offer stri
 		if s.Fence != nil {
 			t.Fence = s.Fence.Value
 		}
-		if o.marked {
+		if s.Redeems != nil {
+			t.Tenant = s.Redeems.CrashMarker
+		} else if o.marked {
 			t.Tenant = s.ID
 		}
 		le.end = s.Validity.Until()

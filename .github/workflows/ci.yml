@@ -20,6 +20,7 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
+          fetch-depth: 0 # a test builds the released client
 
       # The gate needs root on Debian: it installs packages, and .ci/servers fetches those of other Debian releases.
       # It starts a dockerd of its own, which needs the privileges, the host's cgroups, and a /tmp that is no overlay.

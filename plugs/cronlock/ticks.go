@@ -9,7 +9,7 @@ import (
 	"github.com/robfig/cron/v3"
 
 	"github.com/redlock-go/redlock"
-	"github.com/redlock-go/redlock/internal/cronspec"
+	"github.com/redlock-go/redlock/internal/core/marker"
 	"github.com/redlock-go/redlock/plugs/internal/jobs"
 )
 
@@ -55,7 +55,7 @@ func ticksOf(schedule *cron.Cron, spec string) (cron.Schedule, error) {
 			zone = schedule.Location()
 		}
 		utc.Location = time.UTC
-		return cronspec.InZone(&utc, zone), nil
+		return marker.InZone(&utc, zone), nil
 	default:
 		return inLocation{parsed, schedule.Location()}, nil
 	}

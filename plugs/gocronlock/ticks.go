@@ -11,7 +11,7 @@ import (
 	"github.com/robfig/cron/v3"
 
 	"github.com/redlock-go/redlock"
-	"github.com/redlock-go/redlock/internal/cronspec"
+	"github.com/redlock-go/redlock/internal/core/marker"
 )
 
 // UseTicks makes each tick of the scheduler's jobs run at most once among all hosts, however late a host is. Call it
@@ -119,7 +119,7 @@ func (t *timetable) crontab(crontab string) redlock.Schedule {
 		zone = utc.Location
 	}
 	utc.Location = time.UTC
-	return cronspec.InZone(utc, zone)
+	return marker.InZone(utc, zone)
 }
 
 // calendar returns nil for a longer interval than 1, which gocron counts from the first run on each host.

@@ -13,7 +13,7 @@ import (
 
 	cron "github.com/netresearch/go-cron"
 
-	"github.com/redlock-go/redlock/internal/cronspec"
+	"github.com/redlock-go/redlock/internal/core/marker"
 )
 
 const example = "'0 3 * * *'"
@@ -37,7 +37,7 @@ func Zone(name string) (*time.Location, error) {
 
 // Parse reads five cron fields, six with seconds first, or a descriptor such as @daily. A CRON_TZ= or TZ= prefix names the
 // time zone, and must agree with zone. If there is no prefix and zone is nil, the schedule is in the host's zone.
-func Parse(text string, zone *time.Location) (cronspec.Schedule, error) {
+func Parse(text string, zone *time.Location) (marker.Schedule, error) {
 	fields, zone, err := cutZone(strings.Fields(text), zone)
 	if err != nil {
 		return nil, err
@@ -60,7 +60,7 @@ func Parse(text string, zone *time.Location) (cronspec.Schedule, error) {
 	case utc.Next(time.Now()).IsZero():
 		return nil, errors.New("it never fires: none of its months has such a day")
 	}
-	return cronspec.InZone(utc, zone), nil
+	return marker.InZone(utc, zone), nil
 }
 
 // cutZone removes a zone prefix from the fields, and returns the zone that applies.

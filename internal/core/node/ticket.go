@@ -13,6 +13,7 @@ import (
 // Redemption is the ticket that an attempt takes.
 type Redemption struct {
 	From        string // the giver's token
+	CrashMarker string // the value of the lock's crash marker, which a further ticket has to name for older clients
 	NeedsRecord bool   // false for a ticket of a version that left none
 
 	// Won says that the attempt is a lease. Until then its undoing restores the ticket, instead of deleting the lock.

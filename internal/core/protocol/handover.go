@@ -60,5 +60,5 @@ func (s *State) GiveAway() {
 
 // Redeem lets the attempt take over the keys of a ticket.
 func (s *State) Redeem(t *token.Ticket) {
-	s.Redeems = &node.Redemption{From: t.Token, NeedsRecord: t.Recorded}
+	s.Redeems = &node.Redemption{From: t.Token, CrashMarker: t.Tenant, NeedsRecord: t.Recorded}
 }

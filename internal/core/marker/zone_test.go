@@ -1,4 +1,4 @@
-package cronspec_test
+package marker_test
 
 import (
 	"slices"
@@ -7,7 +7,7 @@ import (
 	"time"
 	_ "time/tzdata"
 
-	"github.com/redlock-go/redlock/internal/cronspec"
+	"github.com/redlock-go/redlock/internal/core/marker"
 )
 
 // daily fires at its minute of each of its hours, in UTC. No hours stands for all of them.
@@ -63,7 +63,7 @@ func TestTicksThroughDaylightSaving(t *testing.T) {
 			t.Fatal(err)
 		}
 		from, _ := time.ParseInLocation("2006-01-02 15:04", c.from, zone)
-		s, ticks, shown := cronspec.InZone(c.schedule, zone), []time.Time{}, []string{}
+		s, ticks, shown := marker.InZone(c.schedule, zone), []time.Time{}, []string{}
 		for tick := from; len(ticks) <= strings.Count(c.want, ","); {
 			tick = s.Next(tick)
 			ticks, shown = append(ticks, tick), append(shown, tick.Format("02 15:04-0700"))
@@ -91,7 +91,7 @@ func TestScheduleThatHasEnded(t *testing.T) {
 	berlin, _ := time.LoadLocation("Europe/Berlin")
 	end := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	for _, zone := range []*time.Location{time.UTC, berlin} {
-		if got := cronspec.InZone(daily{until: end}, zone).Next(end.Add(time.Hour)); !got.IsZero() {
+		if got := marker.InZone(daily{until: end}, zone).Next(end.Add(time.Hour)); !got.IsZero() {
 			t.Errorf("%v: a tick at %v", zone, got)
 		}
 	}

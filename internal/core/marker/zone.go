@@ -1,14 +1,10 @@
-// Package cronspec gives the ticks of a cron schedule in a time zone, through daylight saving.
-//
-// Cron parsers disagree about the hours that daylight saving skips or repeats, and some give a repeated time twice.
-// So the parser evaluates a schedule in UTC, where every time occurs once, and this package maps the result to the zone.
-// It imports only the standard library: the integrations use it, too.
-package cronspec
+package marker
 
 import "time"
 
-// Schedule gives the first tick after a time, or the zero time if there is none.
-type Schedule interface{ Next(time.Time) time.Time }
+// This file gives the ticks of a cron schedule in a time zone, through daylight saving. Cron parsers disagree about the
+// hours that are skipped or repeated, and some give a repeated time twice. So the parser evaluates a schedule in UTC,
+// where every time occurs once, and InZone maps the result to the zone.
 
 // InZone reads the ticks of utc, a schedule that is evaluated in UTC, as wall-clock times of the zone.
 //
