@@ -23,8 +23,12 @@ type check struct {
 var gateChecks = []check{
 	{model: "fence", scope: "3 nodes, 1 forgets and has a wrong clock"},
 	{model: "fence", scope: "3 nodes, all forget, clocks right", defines: []string{"FORGETFUL=3", "WRONG_CLOCKS=0"}},
+	{model: "ticket", scope: "3 nodes, all restart, 1 call of Ticket", defines: []string{"FORGETFUL=3", "GIVES=1"}},
 	{model: "node", scope: "1 node, 2 tokens, TTLs 2 to 3"},
 	{model: "lock", scope: "3 nodes, all forget, TTLs 1 to 2", defines: []string{"FORGETFUL=3"}},
+	{model: "ticket", scope: "3 nodes, 1 restarts, 2 calls of Ticket"},
+	{model: "record", scope: "3 nodes, 2 hosts, 2 ticks"},
+	{model: "record", scope: "a node loses what only one other has", defines: []string{"LOSSES=1"}, breaks: true},
 }
 
 // longChecks are those of make model-long.
@@ -35,9 +39,10 @@ var longChecks = []check{
 	{model: "fence", scope: "3 nodes, 1 with a clock a quarantine late", defines: []string{"LATE=4"}},
 	{model: "fence", scope: "a clock is early, then half a quarantine late", defines: []string{"LATE=2"}},
 	{model: "fence", scope: "2 nodes have wrong clocks", defines: []string{"FORGETFUL=2", "WRONG_CLOCKS=2"}, breaks: true},
+	{model: "ticket", scope: "3 nodes, all restart, 2 calls of Ticket", defines: []string{"FORGETFUL=3"}},
 }
 
-var models = []string{"node", "lock", "fence"}
+var models = []string{"node", "lock", "fence", "record", "ticket"}
 
 var (
 	guardList = regexp.MustCompile(`(?s)\nmtype = \{(.*?)\n\};`)
