@@ -145,6 +145,12 @@ func (c *simClient) Phase() string {
 
 // answer routes an answer to the machine of the token.
 func (c *simClient) answer(k *node.Call, a *node.Answer) {
+	if k.Op == backend.Ticket {
+		if k.Sink != nil {
+			k.Sink.Answered(k, a)
+		}
+		return
+	}
 	if k.Token == nil {
 		c.registered(k, a)
 		return
@@ -368,7 +374,7 @@ func (c *simClient) extendByHand(h *protocol.State, delay time.Duration) {
 // extendFor sends a round after which the keys stand for d.
 func (c *simClient) extendFor(h *protocol.State, d time.Duration) {
 	c.extends = c.g.Now()
-	seq := h.BeginExtend(min(d, TTL), c.moment())
+	seq := h.BeginExtend(d, c.moment())
 	for i := range c.nodes {
 		c.submit(i, &node.Call{Op: backend.Extend, Seq: seq, Token: &h.Token, TTL: d})
 	}

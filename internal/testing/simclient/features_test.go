@@ -28,6 +28,9 @@ func TestSimulationVerbs(t *testing.T) {
 			require.Empty(t, broken, "seed %d", seed)
 			require.Greater(t, grants, 2*played)
 			require.Greater(t, met[c.rare], played)
+			if c.verb == "Redeem" && played >= 15 {
+				require.Positive(t, met["redeemed a ticket after two TTLs"])
+			}
 			t.Logf("%d seeds, %d grants, %s %d times, in %v", played, grants, c.rare, met[c.rare], time.Since(start).Round(time.Millisecond))
 		})
 	}

@@ -44,29 +44,30 @@ type Simulation struct {
 	once    bool          // …but who waits already
 	zombie  bool          // a request may be executed late, and nobody knows
 
-	fences    map[string]int64         // by name: the latest grant's with one
-	kept      map[string]time.Duration // by name: not to be granted before
-	minima    map[string]*minimum      // by token
-	ended     map[string]time.Duration // by token: when Break had ended it on all nodes
-	several   bool                     // some callers want several names; see features.go
-	partly    bool                     // …and nodes grant a part of them
-	wakes     int                      // releases that woke somebody
-	forgives  bool                     // looks for two holders only
-	deletes   bool                     // keys are deleted by hand: two may hold the name, but not go on
-	sharp     bool                     // who waits tries again when the holder's keys end
-	keeps     bool                     // nothing happens that a lease would not survive
-	brief     bool                     // no lease is held for long
-	endures   bool                     // who has the name wants it for long
-	lapses    bool                     // no lease is renewed, and who has one keeps it to its end, or hands it on late
-	mixed     bool                     // attempts have TTLs of their own, and holders call Extend with others
-	queues    bool                     // some callers are fair; see fair.go
-	travels   bool                     // some leases are given away; see release.go
-	tickets   []*simTicket
-	backoff   int            // ms that a caller who polls waits at most
-	latest    string         // the token that was granted last
-	trouble   time.Duration  // for so long something goes wrong
-	apart     time.Duration  // how much longer than a quarantine wall clocks that differ keep a young process waiting
-	sometimes map[string]int // what happened how often, of what has to happen sometimes
+	fences     map[string]int64         // by name: the latest grant's with one
+	kept       map[string]time.Duration // by name: not to be granted before
+	minima     map[string]*minimum      // by token
+	ended      map[string]time.Duration // by token: when Break had ended it on all nodes
+	several    bool                     // some callers want several names; see features.go
+	partly     bool                     // …and nodes grant a part of them
+	wakes      int                      // releases that woke somebody
+	forgives   bool                     // looks for two holders only
+	deletes    bool                     // keys are deleted by hand: two may hold the name, but not go on
+	sharp      bool                     // who waits tries again when the holder's keys end
+	keeps      bool                     // nothing happens that a lease would not survive
+	brief      bool                     // no lease is held for long
+	endures    bool                     // who has the name wants it for long
+	lapses     bool                     // no lease is renewed, and who has one keeps it to its end, or hands it on late
+	mixed      bool                     // attempts have TTLs of their own, and holders call Extend with others
+	queues     bool                     // some callers are fair; see fair.go
+	offered    map[string]bool          // the tokens that were offered as tickets; nil unless leases are given away: see ticket.go
+	tickets    []*simTicket
+	ticketsEnd time.Duration  // when the keys of all tickets have expired
+	backoff    int            // ms that a caller who polls waits at most
+	latest     string         // the token that was granted last
+	trouble    time.Duration  // for so long something goes wrong
+	apart      time.Duration  // how much longer than a quarantine wall clocks that differ keep a young process waiting
+	sometimes  map[string]int // what happened how often, of what has to happen sometimes
 }
 
 // lossy says whether messages get lost yet.
@@ -153,7 +154,7 @@ func (g *Simulation) Play() {
 	// when nobody does, another grant is due.
 	calmed, idle := g.Now(), g.Now()
 	for g.last <= calmed && g.Broken == "" {
-		if g.Run(g.Now() + TTL/20); g.held() {
+		if g.Run(g.Now() + TTL/20); g.held() || g.Now() < g.ticketsEnd {
 			idle = g.Now()
 		}
 		if bound := g.patience(); g.Now() > idle+bound {
@@ -168,7 +169,7 @@ func (g *Simulation) Play() {
 		g.everySet()
 	}
 	g.stop = true
-	g.Run(g.Now() + 3*TTL)
+	g.Run(max(g.Now()+3*TTL, g.ticketsEnd))
 	g.Run(g.Now() + 2*TTL)
 	if g.queues {
 		g.Run(g.Now() + waiters.WaiterLease)
@@ -213,7 +214,7 @@ func (g *Simulation) auditToken(node int, token string) {
 		return
 	}
 	c := g.clients[owner]
-	if c.gone || g.away(token) {
+	if c.gone || g.offered[token] {
 		return // its keys end with their TTL
 	}
 	mine := func(h *protocol.State) bool { return h != nil && h.ID == token && !h.Dead() }
