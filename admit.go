@@ -52,8 +52,11 @@ func (r *request) prepareSteps(ctx context.Context) error {
 	if opts.crashPause > 0 && r.ticket == nil {
 		r.crash = marker.NewCrash(r.l.nodes, r.name, opts.bucket)
 	}
-	if !opts.isJob() || ctx.Err() != nil {
+	if !opts.isJob() {
 		return nil
+	}
+	if ctx.Err() != nil {
+		return r.gaveUp(ctx) // before anything is sent
 	}
 	tick := opts.tick
 	if tick.IsZero() && opts.schedule != nil {

@@ -114,8 +114,9 @@ func (t *Ticket) judge(answers []node.Answer, needsRecord bool) (s TicketState) 
 		case a.Code == backend.Held:
 			taking++
 		}
+		ownMark := phase == backend.TicketTaken || phase == backend.TicketVoid // of a take, which may have given no lease
 		s.spent = s.spent || phase == backend.TicketUsed
-		s.Used = s.Used || s.spent || a.Code == backend.Broken && phase != backend.TicketTaken // a take may have expired without a lease
+		s.Used = s.Used || s.spent || a.Code == backend.Broken && !ownMark
 		s.recorded = s.recorded || phase != ""
 		s.given = s.given || phase != "" && phase != backend.TicketOffered
 		s.remains = s.remains || a.Code == backend.Mine || a.Code == backend.Other
