@@ -1,0 +1,84 @@
+package simjobs
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
+)
+
+func playJobs(t *testing.T, set JobSettings) map[string]int {
+	t.Helper()
+	return playSeeds(t, func(seed uint64) Result { return Jobs(t, seed, set) })
+}
+
+func TestJobsOnTwentyHosts(t *testing.T) {
+	testmain.Plain(t)
+	if testmain.Short(t) {
+		playJobs(t, JobSettings{Ticks: 15})
+		return
+	}
+	counts := playJobs(t, JobSettings{Ticks: 500})
+	require.Greater(t, counts["ticks run"], 3*counts["ticks missed"])
+	for _, event := range []string{
+		paused, crashed, deaf, cutOff, cancelled, withdrawn, "start by hand", "ticks missed", "refused: tick far ahead",
+		"node killed", "node hangs", "node loses replies", "node refuses writes", "node restarts empty", "node restarts from a snapshot",
+	} {
+		require.Positive(t, counts[event], "never: %s", event)
+	}
+}
+
+func TestJobsMissNoTickWithoutFaults(t *testing.T) {
+	testmain.Plain(t)
+	require.Zero(t, playJobs(t, JobSettings{Ticks: testmain.Share(t, 40), Calm: true})["ticks missed"])
+}
+
+func TestJobsWithOptions(t *testing.T) {
+	testmain.Plain(t)
+	for variant, set := range map[string]JobSettings{
+		"rerun":        {Rerun: true},
+		"period":       {OncePer: true},
+		"period alone": {OncePer: true, NoSchedule: true},
+		"crash pause":  {CrashPause: true},
+	} {
+		set.Ticks = testmain.Share(t, 30)
+		t.Run(variant, func(t *testing.T) { require.Greater(t, playJobs(t, set)["runs"], set.Ticks/2) })
+	}
+}
+
+// Beyond the assumption about lost memory a tick does run twice, and the simulation has to notice.
+func TestJobsHaveTeeth(t *testing.T) {
+	require.Regexp(t, "ran twice|ran on .* after tick", Jobs(t, 0, JobSettings{Ticks: 200, Forgetful: true}).Violation)
+}
+
+// A host reads the records, and is paused while another host runs the tick. Its context ends while its own write is
+// out, so it hears no refusal. Its withdrawal must not replace the run that it has never seen.
+func TestWithdrawalKeepsAnUnseenRun(t *testing.T) {
+	play(t, 0, func(w *world) {
+		slow, other := w.start(0), w.start(0)
+		defer func() { _, _ = slow.Close(), other.Close() }()
+		tick := redlock.WithTick(time.Now())
+		ctx, cancel := context.WithCancel(w.t.Context())
+		defer cancel()
+		do := func(ctx context.Context, p *process) error {
+			return p.Do(ctx, name, func(context.Context) error { return nil }, tick, redlock.WithWait(0))
+		}
+		require.NoError(w.t, slow.Do(w.t.Context(), "warm", func(context.Context) error { return nil }))
+		var first error
+		slow.arm(&trap{fault: paused, requests: 3, lasts: 50 * time.Millisecond, sprung: func() {
+			slow.arm(&trap{fault: cancelled, atWrite: true, sprung: cancel})
+			w.tasks.Go(func() { first = do(w.t.Context(), other) })
+		}})
+		require.Error(w.t, do(ctx, slow))
+		w.tasks.Wait()
+		require.NoError(w.t, first)
+		time.Sleep(2 * ttl)
+		synctest.Wait()
+		require.ErrorIs(w.t, do(w.t.Context(), other), redlock.ErrDone)
+	})
+}
