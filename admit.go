@@ -30,7 +30,9 @@ func (r *request) loop(ctx context.Context) (*Lease, error) {
 		}
 		unfinished, err := r.admit(ctx, lease)
 		if err == nil {
-			r.reportMissed()
+			if r.job != nil {
+				r.reportGaps()
+			}
 			return lease, nil
 		}
 		lease.giveBack(ctx)
@@ -60,8 +62,12 @@ func (r *request) prepareSteps(ctx context.Context) error {
 	}
 	tick := opts.tick
 	if tick.IsZero() && opts.schedule != nil {
-		if tick = marker.TickAt(opts.schedule, r.l.settings.clock.Now()); tick.IsZero() {
+		now := r.l.settings.clock.Now()
+		if tick = marker.TickAt(opts.schedule, now); tick.IsZero() {
 			return &ConfigError{"schedule", "", "has no tick now, and had none in the last 366 days; check the schedule and this host's clock"}
+		}
+		if next := opts.schedule.Next(tick); next.After(now) {
+			opts.wait = min(opts.wait, next.Sub(now))
 		}
 	}
 	r.job = marker.NewJob(r.l.nodes, r.name, opts.bucket, marker.Want{Period: opts.period, Tick: tick, Schedule: opts.schedule, Rerun: opts.rerun, Label: opts.label})

@@ -26,7 +26,7 @@ const (
 	RunFailed    Outcome = "failed"    // [Lease.MarkFailed], an error or panic in Do, or the end of the max hold
 	RunLost      Outcome = "lost"      // no end was recorded: its host crashed, or lost the lease
 	RunEnded     Outcome = "ended"     // released without MarkDone or MarkFailed
-	RunHandedOn  Outcome = "handed on" // [Lease.Ticket], and no end from the process that redeemed it yet
+	RunHandedOn  Outcome = "handed on" // [Lease.Ticket]: the ticket, or the lease that it gave, still holds the lock
 	RunWithdrawn Outcome = "withdrawn" // [Lease.Unmark]
 	RunUnknown   Outcome = "unknown"   // of an older version, which records no outcome
 )
@@ -37,6 +37,7 @@ func (o Outcome) IsFailure() bool { return o == RunFailed || o == RunLost }
 // RunRecord is one run of a job.
 type RunRecord struct {
 	Label      string        // of the holder; see [WithLabel]
+	Host       string        // the name of its host and the id of its process
 	Tick       time.Time     // zero without [WithTick] or [WithSchedule]
 	Period     time.Duration // 0 without [WithOncePer]
 	Start, End time.Time     // by the clock of its host; End is zero if none was recorded
@@ -45,6 +46,7 @@ type RunRecord struct {
 	Reason     string    // of [Lease.MarkFailed]
 	Previous   time.Time // the tick that was recorded before this one; zero for none
 	Missed     int       // the ticks of WithSchedule between Previous and Tick, counted up to 10 000
+	AfterLoss  bool      // the run before this one was lost
 	Reset      bool      // [Locker.Reset] has ended its period, or cancelled its tick
 }
 
@@ -56,8 +58,8 @@ func recordOf(r *marker.Run) RunRecord {
 		return time.UnixMilli(ms)
 	}
 	return RunRecord{
-		Label: r.Label, Tick: at(r.Tick), Period: time.Duration(r.Period) * time.Millisecond, Start: token.Since(r.ID), End: at(r.End),
-		Rerun: r.Rerun, Outcome: Outcome(r.Outcome), Reason: r.Reason, Previous: at(r.Previous), Missed: r.Missed, Reset: r.Reset || r.Misdated,
+		Label: r.Label, Host: r.Host, Tick: at(r.Tick), Period: time.Duration(r.Period) * time.Millisecond, Start: token.Since(r.ID), End: at(r.End),
+		Rerun: r.Rerun, Outcome: Outcome(r.Outcome), Reason: r.Reason, Previous: at(r.Previous), Missed: r.Missed, AfterLoss: r.AfterLoss, Reset: r.Reset || r.Misdated,
 	}
 }
 
@@ -122,6 +124,10 @@ func (le *Lease) Unmark(ctx context.Context) error {
 	le.job.Conclude(marker.Withdrawn, "")
 	return le.saveRun(context.WithoutCancel(ctx))
 }
+
+// ownsRun reports whether the run of a job ends with this lease. A nested lease may mark the outer one's run, but its own
+// end says nothing of that.
+func (le *Lease) ownsRun() bool { return le.job != nil && le.handle == nil }
 
 // markOutcome records how the function of Do ended. lost is the error of the lease at that moment.
 func (le *Lease) markOutcome(ctx context.Context, fnErr, lost error) {

@@ -135,7 +135,7 @@ func (le *Lease) Extend(ctx context.Context, ttl time.Duration) error {
 //     and another call retries them;
 //   - [ErrReleased] if the lease was already released.
 func (le *Lease) Release(ctx context.Context) error {
-	if le.job != nil {
+	if le.ownsRun() {
 		le.endRun(ctx)
 	}
 	err := le.owner.release(ctx, le)
@@ -243,14 +243,16 @@ func (le *Lease) do(ctx context.Context, fn func(ctx context.Context) error) err
 	finished := false
 	defer func() {
 		if !finished { // a panic or Goexit goes on its way
-			le.MarkFailed("panic")
+			if le.ownsRun() {
+				le.MarkFailed("panic")
+			}
 			_ = le.Release(ctx)
 		}
 	}()
 	fnErr := le.run(ctx, fn)
 	finished = true
 	lost := le.Err()
-	if le.job != nil {
+	if le.ownsRun() {
 		le.markOutcome(ctx, fnErr, lost)
 	}
 	if gone, ok := errors.AsType[*LostError](le.Release(ctx)); ok && lost == nil {

@@ -62,8 +62,8 @@ type Schedule interface {
 
 // WithSchedule is [WithTick] for the tick that the call belongs to: the latest one at or before now plus a tolerance of
 // a minute, or of half the interval if that is less. It starts nothing; a timer or cron still does. Ticks that had no
-// run are counted in the next run's [RunRecord], and reported in the log. Together with WithTick, the schedule only
-// counts them.
+// run are counted in the next run's [RunRecord], and reported in the log. A wait ends when the next tick is due,
+// so that no run is made up. Together with WithTick, the schedule only counts the missed ticks.
 //
 // The ticks must not depend on when a program started, and all hosts must use the same time zone.
 func WithSchedule(schedule Schedule) LockOption {
@@ -122,7 +122,7 @@ type DoneError struct {
 	Outcome    Outcome
 	Reason     string // of [Lease.MarkFailed]
 	// OffSchedule says that a period probably drops a run that was due: the last run began more than half the period
-	// ago, or too soon after the run before it.
+	// ago, or too soon after the run before it. It is false where callers came all through the period.
 	OffSchedule bool
 }
 
@@ -175,22 +175,25 @@ func (r *request) doneBy(refusal *marker.Refusal) *DoneError {
 }
 
 // OverdueError reports that a job did not run because somebody has held its lock since before this period or tick,
-// such as an earlier run that hangs. It wraps the *[QuorumError], and so matches [ErrHeld].
+// such as an earlier run that hangs, or is no run at all. It wraps the *[QuorumError], and so matches [ErrHeld].
 type OverdueError struct {
 	Name  string
-	Since time.Time // when the holder began, by the clock of its host
+	Since time.Time // when the holder began, by the clock of its host; zero for readers and other libraries
 	Label string    // of the holder, if that is a recorded run
 
 	verdict error
 }
 
 func (e *OverdueError) Error() string {
-	by := ""
-	if e.Label != "" {
-		by = " by " + e.Label
+	holder := "by readers or another program"
+	if !e.Since.IsZero() {
+		holder = "since " + e.Since.UTC().Format(time.RFC3339)
 	}
-	return fmt.Sprintf("redlock: %q is held since %s%s, and no run began in this period or for this tick; see whether the holder hangs, and bound the runs (WithMaxHold, --max-hold)",
-		e.Name, e.Since.UTC().Format(time.RFC3339), by)
+	if e.Label != "" {
+		holder += " by " + e.Label
+	}
+	return fmt.Sprintf("redlock: %q is held %s, and no run began in this period or for this tick; see whether the holder hangs, and bound the runs (WithMaxHold, --max-hold)",
+		e.Name, holder)
 }
 
 // Unwrap returns the error of the last attempt.
@@ -207,12 +210,14 @@ func (r *request) explainOverdue(ctx context.Context, err error) error {
 	return err
 }
 
-// reportMissed warns of the ticks that had no run before the one that was just admitted.
-func (r *request) reportMissed() {
-	if r.job == nil {
-		return
+// reportGaps warns of what nobody else can tell: the ticks without a run before the one that was just admitted, and a
+// run before it whose host is gone.
+func (r *request) reportGaps() {
+	run := r.job.Record()
+	if run.AfterLoss {
+		r.l.log.Warn(r.name+" lost", "redlock: the last run of a job was lost: its host crashed or lost the lock", "name", r.name)
 	}
-	if run := r.job.Record(); run.Missed > 0 {
+	if run.Missed > 0 {
 		r.l.log.Warn(r.name+" missed", "redlock: ticks of a job were missed, and are not made up", "name", r.name, "missed", run.Missed,
 			"after", time.UnixMilli(run.Previous).UTC().Format(time.RFC3339), "before", time.UnixMilli(run.Tick).UTC().Format(time.RFC3339))
 	}

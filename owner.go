@@ -428,6 +428,9 @@ func (r *request) nest(ctx context.Context) (*Lease, error) {
 	o := outer.owner
 	o.mu.Lock()
 	origin := lockSettings{leaseOptions: o.opts.leaseOptions, holdOptions: holdOptions{o.maxHold, o.state.MinHold}}
+	if o.marked && origin.crashPause == 0 { // a ticket has brought the crash marker
+		origin.crashPause = opts.crashPause
+	}
 	o.mu.Unlock()
 	misfit := r.l.fitOptions(callNested, &opts, &origin) // it may log, so under no mutex
 	o.mu.Lock()
@@ -441,7 +444,7 @@ func (r *request) nest(ctx context.Context) (*Lease, error) {
 	}
 	g := &handle{owner: o}
 	o.handles.nested = append(o.handles.nested, g)
-	le := &Lease{owner: o, gen: o.state.Generation, base: ctx, handle: g, fence: outer.fence}
+	le := &Lease{owner: o, gen: o.state.Generation, base: ctx, handle: g, fence: outer.fence, job: outer.job, rerun: outer.rerun}
 	le.cleanup = runtime.AddCleanup(le, (*handle).abandon, g)
 	return le, nil
 }

@@ -44,7 +44,7 @@ type TicketError struct {
 }
 
 func (e *TicketError) Error() string {
-	why := "its time is up, too many nodes have restarted or failed over since, a Redeem of it was cut short, or it is of other nodes"
+	why := "its time is up, too many nodes have a new replication id since (a restart, a failover, a first replica or a backup), a Redeem of it was cut short, or it is of other nodes"
 	if e.Used {
 		why = "somebody redeemed it before, or ended it with Break"
 	}
@@ -64,9 +64,10 @@ const longestTicket = 24 * time.Hour
 //
 // The ticket is valid for the duration stands (above zero, at most 24 h), or for the rest of the TTL if that is
 // longer. After that the lock is free. This process may exit meanwhile. A quorum of the nodes must keep the
-// ticket. A node loses it with any restart or failover, also with its data, since it may have forgotten that the ticket
-// was used; and a node that is away during the call never gets it. So Ticket waits for all nodes that are not known to
-// fail, at most for the node timeout. The rest of a min hold, a crash marker and a job's run go with the ticket.
+// ticket. A node loses it whenever its replication id changes, since it may then have forgotten that the ticket was
+// used: by a restart, also with its data, a failover, a moved slot, a first replica or a backup with redis-cli --rdb.
+// A node that is away during the call never gets it. So Ticket waits for all nodes that are not known to fail, at most
+// for the node timeout. The rest of a min hold, a crash marker and a job's run go with the ticket.
 //
 // The ticket has about 300 bytes, and is safe for JSON, URLs and headers. Like a [Lease.Token] it is a secret:
 // anybody who has it can acquire or free the lock. Keep it out of logs. Inside [Locker.Do], Ticket also cancels
@@ -90,20 +91,24 @@ func (le *Lease) Ticket(ctx context.Context, stands time.Duration) (string, erro
 		return "", err
 	}
 	o := le.owner
-	record, offer := marker.NewTicket(o.l.nodes, o.state.Name, o.state.Spot, o.state.ID), o.l.token()
-	t, err := le.giveAway(ctx, record, offer, max(clock.CeilMillis(stands), o.state.TTL))
+	t, event, err := le.giveAway(ctx, max(clock.CeilMillis(stands), o.state.TTL))
 	if err != nil {
-		record.Revoke(offer)
 		return "", err
 	}
-	ctx = context.WithoutCancel(ctx)
-	record.Confirm(ctx, offer)
+	le.cleanup.Stop()
+	o.l.lines.Ended(&o.inLine, false)
+	o.l.tellReleased(ctx, event)
+	return t.Text(), nil
+}
+
+// handOnRun puts the run of the lease, if it has one, into its ticket.
+func (le *Lease) handOnRun(ctx context.Context, t *token.Ticket) {
 	if le.job != nil {
-		t.Run = le.job.Record().ID
+		run := le.job.Record()
+		t.Run, t.Tick, t.Period = run.ID, run.Tick, run.Period
 		le.job.Conclude(marker.HandedOn, "")
 		_ = le.job.Save(ctx, t.Token) // else the run reads as lost, until its redeemer records the end
 	}
-	return t.Text(), nil
 }
 
 // beginGiving lets one Ticket call of a lease go on at a time: the undoing of one would hit the offer of another.
@@ -124,19 +129,34 @@ func (le *Lease) beginGiving(ctx context.Context) (done func(), err error) {
 	return nil, &diag.Ended{Ctx: ctx.Err(), Cause: context.Cause(ctx)}
 }
 
-// giveAway offers the ticket to the nodes, and ends the lease if a quorum has it.
-func (le *Lease) giveAway(ctx context.Context, record *marker.Ticket, offer string, stands time.Duration) (*token.Ticket, error) {
+// giveAway offers the ticket to the nodes, and ends the lease if a quorum has it. Close waits for it, so that the offer
+// is confirmed or revoked.
+func (le *Lease) giveAway(ctx context.Context, stands time.Duration) (t token.Ticket, event ReleaseEvent, err error) {
 	o := le.owner
-	lacking, offerErr := record.Offer(ctx, &o.state.Token, offer, stands)
+	o.l.admissions.enter()
+	defer o.l.admissions.leave()
+	record, offer := marker.NewTicket(o.l.nodes, o.state.Name, o.state.Spot, o.state.ID), o.l.token()
+	lacking, err := record.Offer(ctx, &o.state.Token, offer, stands)
 	if lacking && o.extend(ctx, o.state.TTL, le.gen) == nil { // which sets the key where it is missing
-		_, offerErr = record.Offer(ctx, &o.state.Token, offer, stands)
+		_, err = record.Offer(ctx, &o.state.Token, offer, stands)
 	}
-	if offerErr != nil {
-		return nil, cmp.Or(le.Err(), offerErr)
+	if err == nil {
+		t, event, err = le.endForTicket()
 	}
-	var t token.Ticket
-	var event ReleaseEvent
-	err := le.givable(func() {
+	if err != nil {
+		record.Revoke(offer)
+		return t, event, cmp.Or(le.Err(), err)
+	}
+	ctx = context.WithoutCancel(ctx)
+	record.Confirm(ctx, offer)
+	le.handOnRun(ctx, &t)
+	return t, event, nil
+}
+
+// endForTicket ends the lease, if it still stands, and returns its ticket.
+func (le *Lease) endForTicket() (t token.Ticket, event ReleaseEvent, err error) {
+	o := le.owner
+	err = le.givable(func() {
 		s, now := &o.state, clock.Read(o.l.settings.clock)
 		event = ReleaseEvent{Names: s.Names(), Held: now.Mono - s.HeldSince.Mono, Left: s.Validity.Left(now.Instant)}
 		t = token.Ticket{Name: s.Name, Token: s.ID, Place: o.l.namespace(), Bucket: o.opts.bucket, Recorded: true}
@@ -156,13 +176,7 @@ func (le *Lease) giveAway(ctx context.Context, record *marker.Ticket, offer stri
 		o.wakeExtenders()
 	})
 	runtime.KeepAlive(le)
-	if err != nil {
-		return nil, err
-	}
-	le.cleanup.Stop()
-	o.l.lines.Ended(&o.inLine, false)
-	o.l.tellReleased(ctx, event)
-	return &t, nil
+	return t, event, err
 }
 
 // givable runs do under the mutex if the lease can be given away, or says why not.
@@ -284,7 +298,7 @@ func (r *request) takeTicket(ctx context.Context, record *marker.Ticket) (*Lease
 		lease.owner.markCrash()
 	}
 	if t.Run != "" {
-		lease.job = marker.Resume(l.nodes, t.Name, t.Bucket, t.Run)
+		lease.job = marker.Resume(l.nodes, t.Name, t.Bucket, marker.Run{ID: t.Run, Tick: t.Tick, Period: t.Period})
 	}
 	return lease, nil
 }

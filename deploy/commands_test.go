@@ -85,7 +85,9 @@ func TestCommandsInTheFiles(t *testing.T) {
 			continue // it would wait
 		}
 		name := regexp.MustCompile(`(\w+) -- `).FindStringSubmatch(line[1])[1]
-		out, err := h.run(t, fmt.Sprintf("redlock run %s -- %s", name, regexp.MustCompile(`--wait \w+`).ReplaceAllString(line[1], "--wait 100ms")))
+		brief := regexp.MustCompile(`--wait \w+`).ReplaceAllString(line[1], "--wait 100ms")
+		brief = regexp.MustCompile(`--schedule '.*?'`).ReplaceAllString(brief, "--schedule @yearly") // a new tick would make the holder overdue
+		out, err := h.run(t, fmt.Sprintf("redlock run %s -- %s", name, brief))
 		require.NoError(t, err, out)
 		require.Empty(t, out, "another has the name of %q", line[1])
 	}

@@ -28,6 +28,7 @@ type jobJSON struct {
 // recordJSON is redlock.RunRecord.
 type recordJSON struct {
 	Label    string          `json:"label,omitempty"`
+	Host     string          `json:"host,omitempty"`
 	Tick     time.Time       `json:"tick,omitzero"`
 	Period   string          `json:"period,omitempty"`
 	Start    time.Time       `json:"start,omitzero"`
@@ -44,7 +45,7 @@ func jobOf(s redlock.JobStatus, most int) jobJSON {
 	job := jobJSON{Name: s.Name, PeriodLeft: rounded(s.PeriodLeft), PauseLeft: rounded(s.PauseLeft), Crashed: s.Crashed, Runs: []recordJSON{}}
 	for _, r := range s.Runs[:min(most, len(s.Runs))] {
 		job.Runs = append(job.Runs, recordJSON{
-			Label: r.Label, Tick: r.Tick.UTC(), Period: rounded(r.Period), Start: r.Start.UTC(), End: r.End.UTC(),
+			Label: r.Label, Host: r.Host, Tick: r.Tick.UTC(), Period: rounded(r.Period), Start: r.Start.UTC(), End: r.End.UTC(),
 			Outcome: r.Outcome, Reason: r.Reason, Missed: r.Missed, Previous: r.Previous.UTC(), Reset: r.Reset,
 		})
 	}
@@ -82,7 +83,7 @@ func (r *recordJSON) result() string {
 	return text
 }
 
-func (r *recordJSON) who() string { return cmp.Or(clean(r.Label, 512), "-") }
+func (r *recordJSON) who() string { return clean(cmp.Or(r.Label, r.Host, "-"), 512) }
 
 func ticks(n int) string {
 	if n == 1 {

@@ -10,8 +10,9 @@ import (
 // outages are the warnings that all hosts would give alike, and that say nothing of two holders.
 var outages = []string{"redlock: a node does not vote", "redlock: no quorum while nodes are in quarantine"}
 
-// missedTicks begins the warning of ticks without a run. Only the host that runs the job gives it, so it is never kept back.
-const missedTicks = "redlock: ticks of a job were missed"
+// gaps begin the warnings of ticks without a run, and of a lost run. Only the host that runs the job gives them, so they are
+// never kept back.
+var gaps = []string{"redlock: ticks of a job were missed", "redlock: the last run of a job was lost"}
 
 // hush is a log that keeps warnings of outages back until it is known whether this host has the job.
 // Otherwise one node that is down would make cron send a mail from every host.
@@ -20,7 +21,7 @@ type hush struct {
 	w     io.Writer
 	kept  bytes.Buffer
 	open  bool
-	quiet bool // drop the warning of missed ticks
+	quiet bool // drop the warnings of gaps
 }
 
 // Write takes one line of the log.
@@ -28,7 +29,7 @@ func (h *hush) Write(line []byte) (int, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	says := func(text string) bool { return bytes.Contains(line, []byte(`msg="`+text)) }
-	if h.quiet && says(missedTicks) {
+	if h.quiet && slices.ContainsFunc(gaps, says) {
 		return len(line), nil
 	}
 	if !h.open && slices.ContainsFunc(outages, says) {

@@ -33,16 +33,35 @@ func (c *runCmd) checkJob(a *app) (err error) {
 	case !scheduled:
 		return nil
 	}
-	var zone *time.Location
-	if c.TimeZone != "" || a.given["time-zone"] {
-		if zone, err = crontab.Zone(c.TimeZone); err != nil {
-			return &usageError{a.source("time-zone") + " " + err.Error()}
-		}
+	zone, err := c.zone(a)
+	if err != nil {
+		return err
 	}
 	if c.schedule, err = crontab.Parse(c.Schedule, zone); err != nil {
 		return &usageError{fmt.Sprintf("%s %.100q: %s", a.source("schedule"), c.Schedule, clean(err.Error(), 400))}
 	}
 	return nil
+}
+
+// zone returns the time zone of a schedule that does not name its own; nil for the host's.
+func (c *runCmd) zone(a *app) (*time.Location, error) {
+	source, name := a.source("time-zone"), c.TimeZone
+	switch tz := strings.TrimPrefix(a.env["TZ"], ":"); {
+	case name != "" || a.given["time-zone"]:
+	case strings.Contains(c.Schedule, "TZ="):
+		return nil, nil //nolint:nilnil // the schedule's own
+	case a.env["CRON_TZ"] != "": // in which cron has read the line
+		source, name = "CRON_TZ", a.env["CRON_TZ"]
+	case tz != "" && !strings.HasPrefix(tz, "/"): // Go takes one that it cannot load for UTC
+		source, name = "TZ", tz
+	default:
+		return nil, nil //nolint:nilnil // the host's
+	}
+	zone, err := crontab.Zone(name)
+	if err != nil {
+		return nil, &usageError{source + " " + err.Error()}
+	}
+	return zone, nil
 }
 
 // source names the flag, or its variable if the value came from there.
@@ -141,10 +160,17 @@ func (c *runCmd) explain(done *redlock.DoneError, failed bool) string {
 		fmt.Fprintf(&b, "; the next run may begin in %v, or after %s", done.RetryAfter.Round(time.Second), resetLine(c.Name))
 	}
 	if done.OffSchedule {
-		b.WriteString("; that run probably belongs to an earlier tick, so this one is dropped: use --schedule, or give --once-per half of the time between two runs")
+		advice := "use --schedule, or give --once-per half of the time between two runs"
+		if c.schedule != nil {
+			advice = "leave --once-per out, once all hosts have --schedule"
+		}
+		b.WriteString("; that run probably belongs to an earlier tick, so this one is dropped: " + advice)
+	}
+	if failed && !period {
+		b.WriteString("; to run the job now, leave --schedule out")
 	}
 	if failed && !c.Rerun {
-		b.WriteString("; with --rerun on all hosts a failed run is repeated")
+		b.WriteString("; with --rerun on all hosts a later run that fails is repeated")
 	}
 	return b.String()
 }
@@ -173,11 +199,14 @@ func sinceBy(lead string, since time.Time, label string) (text string) {
 
 // hung describes a holder that should have ended, with the reason for thinking so.
 func (c *runCmd) hung(since time.Time, label, why string) string {
+	if since.IsZero() {
+		return fmt.Sprintf("%q is held by readers or another program, %s; redlock inspect shows who", c.Name, why)
+	}
 	return fmt.Sprintf("%q is held since %s%s, %s; if the holder hangs, end its process, and give every run a --max-hold",
 		c.Name, stamp(since), sinceBy("", time.Time{}, label), why)
 }
 
-// overstayError is an [redlock.ErrHeld] whose holder should have ended long ago.
+// overstayError is an [redlock.ErrHeld] that costs a run: the holder should have ended long ago, or a pause is in force.
 type overstayError struct{ retoldError }
 
 // tickTolerance is how long before its tick a run may begin, as in [redlock.WithSchedule].
@@ -241,6 +270,9 @@ func (c *runCmd) blameHolder(a *app, l *redlock.Locker, err error) error {
 	if c.CrashPause > 0 {
 		if job, jobErr := l.Job(a.ctx, c.Name); jobErr == nil && job.PauseLeft > 0 {
 			text := fmt.Sprintf("%q pauses after a crash for another %s, or until %s", c.Name, rounded(job.PauseLeft), resetLine(c.Name))
+			if c.schedule != nil || c.OncePer > 0 {
+				return &overstayError{retoldError{text + ", " + c.noRun(), err}}
+			}
 			return &retoldError{text, err}
 		}
 	}

@@ -72,6 +72,7 @@ func TestScheduleUsage(t *testing.T) {
 		require.Contains(t, r.err, want)
 	}
 	require.Contains(t, (&fleet{env: []string{"REDLOCK_SCHEDULE=daily"}}).job(t, "true").err, `REDLOCK_SCHEDULE "daily": this is systemd's`)
+	require.Contains(t, (&fleet{env: []string{"TZ=JST-9"}}).job(t, "true", "--schedule", "@daily").err, `TZ "JST-9" is no known`)
 }
 
 // A tick has one run. The host that runs it reports the ticks that had none, also with --exit-held 0.
@@ -83,14 +84,14 @@ func TestRunOnceForEachTick(t *testing.T) {
 	f.ranAt(t, "job", last.AddDate(0, 0, -3))
 	r := f.job(t, "echo $REDLOCK_TICK", cron...)
 	require.Equal(t, stamp(last)+"\n", r.out)
-	require.Contains(t, r.err, missedTicks)
+	require.Contains(t, r.err, "ticks of a job were missed")
 	require.Equal(t, said{}, f.job(t, "echo again", cron...))
 	require.Equal(t, exitHeld, f.job(t, "echo again", "--schedule", schedule).code)
 
-	require.Regexp(t, `^TICK +START +END +OUTCOME +WHO\n`+cell(last)+` .* succeeded +host 1\n[- ]+missed 2 ticks +-\n.* succeeded +-\n$`, call(t, f.env, "history", "job").out)
+	require.Regexp(t, `^TICK +START +END +OUTCOME +WHO\n`+cell(last)+` .* succeeded +host 1\n[- ]+missed 2 ticks +-\n.* succeeded +\S+ pid \d+\n$`, call(t, f.env, "history", "job").out)
 	runs := f.history(t)
 	require.Equal(t, recordJSON{
-		Label: "host 1", Tick: last, Start: runs[0].Start, End: runs[0].End, Outcome: redlock.RunSucceeded, Missed: 2, Previous: last.AddDate(0, 0, -3),
+		Label: "host 1", Host: runs[0].Host, Tick: last, Start: runs[0].Start, End: runs[0].End, Outcome: redlock.RunSucceeded, Missed: 2, Previous: last.AddDate(0, 0, -3),
 	}, runs[0])
 	require.Contains(t, call(t, f.env, "inspect", "job").out, "\noutcome: succeeded; tick "+stamp(last)+"; 2 ticks missed before it; run since ")
 
@@ -102,6 +103,16 @@ func TestRunOnceForEachTick(t *testing.T) {
 	require.Equal(t, []jobJSON{{Name: "job", Runs: runs[:1]}}, listed.Jobs)
 	require.Equal(t, said{out: "no job like \"x*\" has a recorded run\n"}, call(t, f.env, "ls", "--jobs", "x*"))
 	require.Equal(t, exitFailed, call(t, f.env, "history", "other").code)
+}
+
+// The zone of the crontab goes before the host's, and the schedule's own before both.
+func TestTheZoneOfASchedule(t *testing.T) {
+	t.Parallel()
+	f := longFleet(t)
+	f.env = append(f.env, "TZ=Asia/Tokyo", "CRON_TZ=Asia/Kolkata")
+	for schedule, want := range map[string]string{"0 3 * * *": "T21:30:00Z\n", "TZ=UTC 0 3 * * *": "T03:00:00Z\n"} {
+		require.Contains(t, run(t, f.env, "run", "--schedule", schedule, schedule, "--", "printenv", "REDLOCK_TICK").out, want)
+	}
 }
 
 // A nested run sees the outer tick without a warning, and is no job itself.
@@ -318,6 +329,8 @@ func TestResetEndsACrashPause(t *testing.T) {
 	require.Contains(t, call(t, f.env, "inspect", "job").out, "\ncrash marker: ")
 	next := func() said { return f.job(t, "echo ran", "--crash-pause", "1h", "--wait", "2s") }
 	require.Regexp(t, `^redlock: "job" pauses after a crash for another \S+, or until redlock reset job --yes\n$`, next().err)
+	r := f.job(t, "echo ran", "--crash-pause", "1h", "--once-per", "1h", "--wait", "2s", "--exit-held", "0")
+	require.Regexp(t, "pauses after a crash .*, and no run began in this period", r.err)
 	require.Contains(t, call(t, f.env, "inspect", "job").out, "\ncrash pause: ")
 	require.Contains(t, call(t, f.env, "inspect", "--json", "job").out, `"crash_pause_left"`)
 	require.Equal(t, said{out: "job: ended the crash pause\n"}, call(t, f.env, "reset", "job", "--yes"))

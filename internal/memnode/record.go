@@ -9,7 +9,10 @@ import (
 
 // record is record.lua.
 func (n *Node) record(c *backend.Call) backend.Reply {
-	holder, _, _ := n.text(c.Key)
+	holder, _, err := n.text(c.Key)
+	if err != nil {
+		holder = "(readers)"
+	}
 	marker, _, markerErr := n.text(c.MarkerKey)
 	history, _, err := n.text(c.RecordKey)
 	if err = cmp.Or(markerErr, err); err != nil {

@@ -72,8 +72,11 @@ func (t *ticketState) stand(ms int64) {
 	}
 }
 
-// free deletes the lock and its label.
-func (t *ticketState) free() {
+// free deletes the lock and its label, and of a used ticket the crash marker.
+func (t *ticketState) free(phase string) {
+	if phase == backend.TicketUsed {
+		t.put(t.c.MarkerKey, "", 0)
+	}
 	t.put(t.c.Key, "", 0)
 	t.put(t.c.LabelKey, "", 0)
 }
@@ -131,7 +134,7 @@ func (n *Node) ticket(c *backend.Call) backend.Reply {
 		t.put(c.RecordKey, t.before, left)
 		t.put(c.LabelKey, t.label, left)
 	case step == backend.TicketRestore && t.holder == c.Token:
-		t.free()
+		t.free(t.phase)
 	case step == backend.TicketSpend:
 		t.spend(max(left, keep))
 	}
@@ -148,6 +151,6 @@ func (t *ticketState) spend(ms int64) {
 		t.put(c.MarkKey, c.From, c.KeepFor.Milliseconds())
 	}
 	if t.holder == c.From {
-		t.free()
+		t.free(c.Token)
 	}
 }

@@ -19,7 +19,7 @@ import (
 //
 // The parser of schedule reads spec, so a seconds field, [cron.WithLocation] and a CRON_TZ prefix apply. All hosts must
 // use the same time zone. A time of day that daylight saving repeats runs once, and one that it skips runs at the moment
-// of the jump. A spec that fires in every hour follows real time.
+// of the jump. A spec whose minute or hour begins with a star follows real time.
 //
 // An "@every" counts from the start of the program, so the hosts have no ticks in common, and AddJob returns a
 // *[redlock.ConfigError]. The schedule of a custom parser is used as it is, and must give all hosts the same times.
@@ -55,7 +55,7 @@ func ticksOf(schedule *cron.Cron, spec string) (cron.Schedule, error) {
 			zone = schedule.Location()
 		}
 		utc.Location = time.UTC
-		return marker.InZone(&utc, zone), nil
+		return marker.InZone(&utc, spec, zone), nil
 	default:
 		return inLocation{parsed, schedule.Location()}, nil
 	}

@@ -169,7 +169,7 @@ func (k *lock) record(ctx context.Context, result error, returned bool) {
 	switch {
 	case !recorded:
 	case result != nil:
-		k.lease.MarkFailed(result.Error())
+		k.lease.MarkFailed("") // the error's text may hold secrets, and the record is kept for long
 	case !returned && k.locker.monitored.Load():
 		k.lease.MarkFailed("the job panicked, or a listener skipped it")
 	case returned || run.Rerun: // an unknown outcome stays unknown, unless that would repeat a job that ended well

@@ -119,7 +119,7 @@ func (t *timetable) crontab(crontab string) redlock.Schedule {
 		zone = utc.Location
 	}
 	utc.Location = time.UTC
-	return marker.InZone(utc, zone)
+	return marker.InZone(utc, crontab, zone)
 }
 
 // calendar returns nil for a longer interval than 1, which gocron counts from the first run on each host.

@@ -92,7 +92,8 @@ func storyLongTicket(t *testing.T) string {
 		time.Sleep(time.Minute)
 		require.NoError(t, lease.Err())
 		require.NoError(t, l.Close())
-		if _, err := locktest.OverMem(t, mems).Acquire(t.Context(), "x", redlock.WithWait(locktest.DefaultTTL+2*time.Second)); err != nil {
+		time.Sleep(locktest.DefaultTTL + time.Second)
+		if _, err := locktest.OverMem(t, mems).TryAcquire(t.Context(), "x"); err != nil {
 			return "a ticket that nobody has keeps the lock"
 		}
 		return ""

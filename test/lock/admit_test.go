@@ -336,3 +336,65 @@ func TestARunThatCannotBeWithdrawn(t *testing.T) {
 		require.ErrorIs(t, runJob(t, locktest.OverMem(t, mems), nil, once), redlock.ErrRunFailed)
 	})
 }
+
+// A node that was away shows a run whose withdrawal the others have long dropped from their history.
+func TestAWithdrawnRunDoesNotComeBack(t *testing.T) {
+	for _, step := range []string{"period", "tick"} {
+		synctest.Test(t, func(t *testing.T) {
+			mems := locktest.InitialisedNodes(t, 3)
+			l, once := locktest.OverMem(t, mems, locktest.NoLog), steps[step]()
+			for range 30 {
+				lease, err := l.Acquire(t.Context(), "job", once)
+				require.NoError(t, err)
+				mems[2].Kill()
+				require.NoError(t, errors.Join(lease.Unmark(t.Context()), lease.Release(t.Context())))
+			}
+			mems[2].Start()
+			awaitQuarantine(t, mems)
+			require.NoError(t, runJob(t, l, nil, once), step)
+		})
+	}
+}
+
+// The caller that begins or ends a pause lacks the lock on one node, as the winner of a split vote does.
+func TestOneCrashCostsOnePause(t *testing.T) {
+	for _, resets := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			mems := locktest.InitialisedNodes(t, 3)
+			l := locktest.OverMem(t, mems, redlock.WithCrashPause(time.Minute), redlock.WithWait(0))
+			for _, m := range mems {
+				m.Put(backend.CrashPrefix+"lock:job", "crashed", time.Hour)
+			}
+			mems[2].Put("lock:job", "a rival", time.Second)
+			if resets {
+				_, err := l.Reset(t.Context(), "job")
+				require.NoError(t, err)
+			} else {
+				require.ErrorIs(t, runJob(t, l, nil), redlock.ErrHeld)
+			}
+			time.Sleep(time.Minute + time.Second)
+			require.NoError(t, runJob(t, l, nil))
+		})
+	}
+}
+
+// A nested lease may mark the outer run, and its own end is not that of the run.
+func TestANestedLeaseAndTheRun(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := locktest.OverMem(t, locktest.InitialisedNodes(t, 3), redlock.WithReentry())
+		broken := errors.New("broken")
+		for want, inner := range map[redlock.Outcome]func(context.Context, *redlock.Lease) error{
+			redlock.RunFailed:    func(context.Context, *redlock.Lease) error { return nil },
+			redlock.RunWithdrawn: func(ctx context.Context, lease *redlock.Lease) error { return lease.Unmark(ctx) },
+		} {
+			time.Sleep(time.Hour)
+			require.ErrorIs(t, l.Do(t.Context(), "job", func(ctx context.Context) error {
+				return errors.Join(broken, l.Do(ctx, "job", func(ctx context.Context) error {
+					lease, _ := redlock.FromContext(ctx)
+					return inner(ctx, lease)
+				}))
+			}, redlock.WithTick(time.Now())), broken)
+			require.Equal(t, want, jobOf(t, l).Runs[0].Outcome)
+		}
+	})
+}

@@ -292,6 +292,101 @@ func TestATicketCarriesTheHoldAndTheRun(t *testing.T) {
 	})
 }
 
+// A run whose ticket expires, or whose redeemer crashes, is lost.
+func TestARunThatWasHandedOnCanBeLost(t *testing.T) {
+	for _, redeemed := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			mems, tick := locktest.InitialisedNodes(t, 3), time.Now()
+			ticket := longTicket(t, mems, redlock.WithTick(tick))
+			if redeemed {
+				worker := locktest.OverMem(t, mems)
+				lease, err := worker.Redeem(t.Context(), ticket)
+				require.NoError(t, errors.Join(err, worker.Close()))
+				run, _ := lease.Record()
+				require.True(t, run.Tick.Equal(tick))
+			}
+			time.Sleep(7 * time.Hour)
+			_, err := locktest.OverMem(t, mems).TryAcquire(t.Context(), "x", redlock.WithTick(tick))
+			require.ErrorIs(t, err, redlock.ErrRunFailed)
+		})
+	}
+}
+
+// The redeemer's lease has no key on one node, so its release deletes no crash marker there.
+func TestNoPauseFollowsATicketThatMissedANode(t *testing.T) {
+	for name, rival := range map[string]bool{"the take is not sent": false, "a rival has taken the node": true} {
+		synctest.Test(t, func(t *testing.T) {
+			mems, pause := locktest.InitialisedNodes(t, 3), redlock.WithCrashPause(time.Hour)
+			ticket := longTicket(t, mems, pause)
+			giver, _, _ := mems[2].Get("lock:x")
+			l := locktest.OverMem(t, mems, locktest.NoLog)
+			step := func(op backend.Op, step backend.TicketStep) {
+				c := locktest.NodesOf(l).Deployment.TicketCall(step, "lock:x", giver)
+				c.Op, c.Token, c.TTL, c.KeepFor = op, "rival", time.Second, time.Minute
+				require.NoError(t, mems[2].Exec(mems[2].NewSession(), []backend.Call{c}, make([]backend.Reply, 1)))
+			}
+			if rival {
+				step(backend.Acquire, backend.TicketTake)
+			} else {
+				mems[2].Refuse(backend.Acquire, errors.New("BUSY"))
+			}
+			lease, err := l.Redeem(t.Context(), ticket)
+			require.NoError(t, err)
+			inner, err := l.Acquire(lease.Context(), "x", pause, redlock.WithReentry())
+			require.NoError(t, err, "the ticket has brought the pause")
+			require.NoError(t, errors.Join(inner.Release(t.Context()), lease.Release(t.Context())))
+			synctest.Wait()
+			step(backend.Ticket, backend.TicketRestore)
+			mems[2].Refuse(backend.Acquire, nil)
+			_, err = l.TryAcquire(t.Context(), "x", pause)
+			require.NoError(t, err, name)
+		})
+	}
+}
+
+// No ticket was issued, and its process is gone before it could undo the offer: its answers were lost, or Close came.
+func TestAnOfferOfAProcessThatIsGone(t *testing.T) {
+	for _, closes := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			mems := locktest.InitialisedNodes(t, 3)
+			var offered [3]atomic.Bool
+			l := locktest.Through(t, mems, func(node int, calls []backend.Call, replies []backend.Reply, next locktest.Run) error {
+				if offered[node].Load() && !closes {
+					return io.EOF
+				}
+				err := next(calls, replies)
+				if calls[0].Step != backend.TicketOffer {
+					return err
+				}
+				offered[node].Store(true)
+				time.Sleep(10 * time.Millisecond)
+				if !closes {
+					clear(replies)
+					return io.EOF
+				}
+				return err
+			})
+			locktest.StopListWatch(l)
+			lease, err := l.Acquire(t.Context(), "x")
+			require.NoError(t, err)
+			synctest.Wait()
+			wait := locktest.DefaultTTL + 2*time.Second // for the cut
+			if closes {
+				wait = 0
+				time.AfterFunc(time.Millisecond, func() { _ = l.Close() })
+			}
+			_, err = lease.Ticket(t.Context(), 6*time.Hour)
+			require.Error(t, err)
+			if !closes {
+				require.NoError(t, l.Close())
+			}
+			time.Sleep(time.Minute)
+			_, err = locktest.OverMem(t, mems).Acquire(t.Context(), "x", redlock.WithWait(wait))
+			require.NoError(t, err)
+		})
+	}
+}
+
 // A ticket of format 6 is a key that stands for long, without a record.
 func TestATicketWithoutARecord(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

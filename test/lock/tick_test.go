@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"os"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -283,6 +284,53 @@ func TestAPeriodSaysWhereItDropsARun(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A period that limits how often a frequent caller runs a job drops nothing that was due.
+func TestAPeriodThatIsPolledSaysNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := locktest.OverMem(t, locktest.InitialisedNodes(t, 3), redlock.WithOncePer(time.Hour))
+		for range 50 {
+			if err := runJob(t, l, nil); err != nil {
+				require.False(t, requireDone(t, err).OffSchedule)
+			}
+			time.Sleep(5 * time.Minute)
+		}
+		require.Len(t, jobOf(t, l).Runs, 5)
+	})
+}
+
+// All hosts of a tick may have left before its run crashes. So the next run tells of it.
+func TestTheNextRunReportsALostOne(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var log bytes.Buffer
+		mems, hourly := locktest.InitialisedNodes(t, 3), redlock.WithSchedule(every(time.Hour))
+		host, l := locktest.OverMem(t, mems), locktest.OverMem(t, mems, redlock.WithLogger(slog.New(slog.NewTextHandler(&log, nil))))
+		_, err := host.Acquire(t.Context(), "job", hourly)
+		require.NoError(t, errors.Join(err, host.Close()))
+		for range 2 {
+			time.Sleep(time.Hour)
+			require.NoError(t, runJob(t, l, nil, hourly))
+			require.Equal(t, 1, strings.Count(log.String(), "was lost"))
+		}
+		require.Contains(t, jobOf(t, l).Runs[2].Host, fmt.Sprint("pid ", os.Getpid()))
+	})
+}
+
+// Callers do not pile up behind a long run, to run their ticks one after the other when it ends.
+func TestAWaitEndsWithItsTick(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mems := locktest.InitialisedNodes(t, 3)
+		l, began := locktest.OverMem(t, mems), time.Now()
+		reader, err := locktest.OverMem(t, mems).AcquireShared(t.Context(), "job")
+		require.NoError(t, err)
+		time.Sleep(time.Minute)
+		var overdue *redlock.OverdueError
+		require.ErrorAs(t, runJob(t, l, nil, redlock.WithSchedule(every(time.Hour))), &overdue)
+		require.ErrorContains(t, overdue, "by readers")
+		require.Equal(t, time.Hour, time.Since(began))
+		require.NoError(t, reader.Release(t.Context()))
+	})
 }
 
 func TestAShorterPeriodTakesEffect(t *testing.T) {

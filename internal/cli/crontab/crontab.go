@@ -60,7 +60,7 @@ func Parse(text string, zone *time.Location) (marker.Schedule, error) {
 	case utc.Next(time.Now()).IsZero():
 		return nil, errors.New("it never fires: none of its months has such a day")
 	}
-	return marker.InZone(utc, zone), nil
+	return marker.InZone(utc, text, zone), nil
 }
 
 // cutZone removes a zone prefix from the fields, and returns the zone that applies.

@@ -24,7 +24,7 @@ type RecordWrite struct {
 
 // Recorded is what a node showed to a Record. A key that is absent gives "".
 type Recorded struct {
-	Holder     string // the lock's token
+	Holder     string // the lock's token; "(readers)" for a key of another type
 	Marker     string
 	MarkerLeft time.Duration // as PTTL says it
 	History    string

@@ -1,7 +1,7 @@
 package backend
 
 // This file is the call Ticket (ticket.lua), and the Acquire that takes a ticket. Both are about the ticket of the token
-// From, whose record is at RecordKey, and need a SealKey, a LabelKey and the MarkKey of From.
+// From, whose record is at RecordKey, and need the keys that TicketCall sets.
 //
 // A Ticket answers with the state before the step. Reply.Value is the phase of the record, "" for none, and the Code is:
 //   - Mine: the ticket can be taken, or the token stands without a record;
@@ -30,7 +30,8 @@ const (
 	TicketTake TicketStep = "take"
 	// TicketRestore undoes the take of Token, while the lock is Token.
 	TicketRestore TicketStep = "restore"
-	// TicketSpend records the phase Token, for KeepFor at least, and deletes the lock if it is From.
+	// TicketSpend records the phase Token, for KeepFor at least, and deletes the lock if it is From. The crash
+	// marker goes with the lock of a used ticket.
 	TicketSpend TicketStep = "spend"
 )
 
@@ -47,6 +48,6 @@ const (
 func TicketCall(step TicketStep, key, from, sealKey string) Call {
 	return Call{
 		Op: Ticket, Step: step, Key: key, From: from, SealKey: sealKey,
-		RecordKey: OwnKeys + "g:" + key + ":" + from, MarkKey: MarkKey(key, from), LabelKey: LabelKey(key),
+		RecordKey: OwnKeys + "g:" + key + ":" + from, MarkKey: MarkKey(key, from), LabelKey: LabelKey(key), MarkerKey: CrashPrefix + key,
 	}
 }

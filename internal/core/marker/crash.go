@@ -47,11 +47,21 @@ func (c *Crash) Enter(ctx context.Context, token string, pause time.Duration) (l
 			w.Marker, w.MarkerTTL = r.Marker, left
 		}
 	}
-	if w.Marker == "" {
-		return 0, nil
+	if w.Marker != "" {
+		if _, err := c.ask(ctx, c.call(token, w), isHolding); err != nil { // also over the markers that were set a moment ago
+			return 0, err
+		}
 	}
-	_, err = c.ask(ctx, c.call(token, w), isHolding) // also over the markers that were set a moment ago
-	return w.MarkerTTL, err
+	c.settle(slices.DeleteFunc(markers(answers), func(m string) bool { return m == token || strings.HasPrefix(m, pausePrefix) }))
+	return w.MarkerTTL, nil
+}
+
+// settle deletes markers that have been dealt with from all nodes, so that one which lacks the caller's lock begins no
+// second pause. That needs no lock: such a marker never counts again.
+func (c *Crash) settle(markers []string) {
+	if len(markers) > 0 {
+		c.tellAll(c.call("", &backend.RecordWrite{Seen: markers}))
+	}
 }
 
 // Withdraw deletes the markers of this call, whose lease nobody was given. It waits for no node.
@@ -81,6 +91,9 @@ func (c *Crash) Reset(ctx context.Context, token string) (bool, error) {
 	if err != nil || len(seen) == 0 {
 		return false, err
 	}
-	_, err = c.ask(ctx, c.call(token, &backend.RecordWrite{Seen: seen}), hasWritten)
-	return err == nil, err
+	if _, err := c.ask(ctx, c.call(token, &backend.RecordWrite{Seen: seen}), hasWritten); err != nil {
+		return false, err
+	}
+	c.settle(seen)
+	return true, nil
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 )
 
-// This file is the history of a job as it stands on a node: a stamp, a space, and the runs as JSON. The stamp is a
-// digest of the runs. A write replaces only a history that its writer has merged, so no node loses a run by it.
+// This file is the history of a job as it stands on a node: a stamp, a space, and JSON. The stamp is a
+// digest of the JSON. A write replaces only a history that its writer has merged, so no node loses a run by it.
 
 // Outcome is how a run ended.
 type Outcome string
@@ -39,32 +39,38 @@ func (o Outcome) outranks(other Outcome) bool {
 
 // Run is the record of one run. Times are in milliseconds.
 type Run struct {
-	ID       string  `json:"id"` // a dated token, which says when the run began by its host's clock
-	Holder   string  `json:"holder,omitempty"`
-	Label    string  `json:"label,omitempty"`
-	Order    int64   `json:"order"` // above that of all earlier runs; it follows the nodes' clocks, so it rises where runs were lost
-	At       int64   `json:"at"`    // when the run began by the nodes' clocks
-	Period   int64   `json:"period,omitempty"`
-	Tick     int64   `json:"tick,omitempty"`
-	Previous int64   `json:"previous,omitempty"` // the tick that was recorded before
-	Missed   int     `json:"missed,omitempty"`   // how many ticks lie between Previous and Tick
-	Rerun    bool    `json:"rerun,omitempty"`
-	Outcome  Outcome `json:"outcome,omitempty"`
-	Reason   string  `json:"reason,omitempty"`
-	End      int64   `json:"end,omitempty"`      // by its host's clock
-	Reset    bool    `json:"reset,omitempty"`    // an operator has ended its period
-	Misdated bool    `json:"misdated,omitempty"` // an operator has cancelled its tick, which was far ahead
+	ID        string  `json:"id"` // a dated token, which says when the run began by its host's clock
+	Holder    string  `json:"holder,omitempty"`
+	Label     string  `json:"label,omitempty"`
+	Host      string  `json:"host,omitempty"`
+	Order     int64   `json:"order"` // above that of all earlier runs; it follows the nodes' clocks, so it rises where runs were lost
+	At        int64   `json:"at"`    // when the run began by the nodes' clocks
+	Period    int64   `json:"period,omitempty"`
+	Tick      int64   `json:"tick,omitempty"`
+	Previous  int64   `json:"previous,omitempty"`   // the tick that was recorded before
+	Missed    int     `json:"missed,omitempty"`     // how many ticks lie between Previous and Tick
+	AfterLoss bool    `json:"after_loss,omitempty"` // the run before this one was lost
+	Polled    bool    `json:"polled,omitempty"`     // callers come all through its period, so one that comes late has no run due
+	Rerun     bool    `json:"rerun,omitempty"`
+	Outcome   Outcome `json:"outcome,omitempty"`
+	Reason    string  `json:"reason,omitempty"`
+	End       int64   `json:"end,omitempty"`      // by its host's clock
+	Reset     bool    `json:"reset,omitempty"`    // an operator has ended its period
+	Misdated  bool    `json:"misdated,omitempty"` // an operator has cancelled its tick, which was far ahead
 }
 
 // isCancelled reports whether the run is as if it had never begun.
 func (r *Run) isCancelled() bool { return r.Misdated || r.Outcome == Withdrawn || r.Outcome == void }
+
+// isOpen reports whether no end of the run is recorded.
+func (r *Run) isOpen() bool { return r.Outcome == "" || r.Outcome == HandedOn }
 
 // counts reports whether the run has used up its period or tick.
 func (r *Run) counts() bool { return !r.isCancelled() && (!r.Rerun || r.Outcome == Succeeded) }
 
 // absorb adds what another record of the same run knows.
 func (r *Run) absorb(other *Run) {
-	r.Reset, r.Misdated = r.Reset || other.Reset, r.Misdated || other.Misdated
+	r.Reset, r.Misdated, r.Polled = r.Reset || other.Reset, r.Misdated || other.Misdated, r.Polled || other.Polled
 	if other.Outcome.outranks(r.Outcome) {
 		r.Outcome, r.Reason, r.End = other.Outcome, other.Reason, other.End
 	}
@@ -85,24 +91,34 @@ const (
 // history is the last runs of a job, the oldest first.
 type history struct {
 	runs   []*Run
+	floor  int64    // a run up to this Order that is not among runs was dropped, and no stale node brings it back
 	stamps []string // of the latest texts that runs comprises
+}
+
+// stored is the JSON of a history.
+type stored struct {
+	Floor int64  `json:"floor,omitempty"`
+	Runs  []*Run `json:"runs"`
 }
 
 // merge adds what a node showed. Text that is no history has only a stamp.
 func (h *history) merge(text string) {
 	h.remember(text)
-	_, list, _ := strings.Cut(text, " ")
-	var runs []Run
-	if json.Unmarshal([]byte(list), &runs) != nil {
+	_, data, _ := strings.Cut(text, " ")
+	var s stored
+	if json.Unmarshal([]byte(data), &s) != nil || slices.Contains(s.Runs, nil) {
 		return
 	}
-	for _, theirs := range runs {
-		if ours := h.find(theirs.ID); ours != nil {
-			ours.absorb(&theirs)
-		} else {
-			h.runs = append(h.runs, &theirs)
+	theirs := history{runs: s.Runs}
+	h.runs = slices.DeleteFunc(h.runs, func(r *Run) bool { return s.Floor > 0 && r.Order <= s.Floor && theirs.find(r.ID) == nil })
+	for _, r := range s.Runs {
+		if ours := h.find(r.ID); ours != nil {
+			ours.absorb(r)
+		} else if h.floor == 0 || r.Order > h.floor {
+			h.runs = append(h.runs, r)
 		}
 	}
+	h.floor = max(h.floor, s.Floor)
 	slices.SortFunc(h.runs, func(a, b *Run) int { return cmp.Or(cmp.Compare(a.Order, b.Order), cmp.Compare(a.ID, b.ID)) })
 }
 
@@ -146,6 +162,8 @@ func (h *history) trim(now int64, needed func(*Run) bool) {
 		}
 		if *room--; *room >= 0 && now-r.At < keptAtMost.Milliseconds() || needed(r) {
 			kept = append(kept, r)
+		} else if r.Outcome != void { // a claim may be newer than a run that its writer has not read
+			h.floor = max(h.floor, r.Order)
 		}
 	}
 	slices.Reverse(kept)
@@ -164,7 +182,7 @@ func (h *history) text() (string, time.Duration) {
 			life = keptAtMost
 		}
 	}
-	list, _ := json.Marshal(h.runs) //nolint:errchkjson // strings and numbers: it cannot fail
+	list, _ := json.Marshal(stored{h.floor, h.runs}) //nolint:errchkjson // strings and numbers: it cannot fail
 	digest := sha256.Sum256(list)
 	return hex.EncodeToString(digest[:12]) + " " + string(list), min(life, keptAtMost)
 }

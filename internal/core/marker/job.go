@@ -3,7 +3,10 @@ package marker
 import (
 	"cmp"
 	"context"
+	"fmt"
+	"os"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
@@ -71,6 +74,9 @@ func (j *Job) Check(ctx context.Context) (*Refusal, error) {
 	}) {
 		return nil, nil //nolint:nilnil // nothing is in the way
 	}
+	if r := j.find(refusal.Run.ID); r != nil && refusal.midPeriod {
+		r.Polled = true
+	}
 	j.spread()
 	return refusal, nil
 }
@@ -124,21 +130,35 @@ func (j *Job) Begin(ctx context.Context, token, id string) (*Refusal, error) {
 		if refusal := j.refusal(token); refusal != nil || err != nil {
 			return refusal, err
 		}
-		if j.noMajority(j.answers, took) == nil {
+		if j.noMajority(j.answers, took) == nil && j.find(id) != nil { // else a node has shown a floor above the run
 			return nil, nil //nolint:nilnil // the run has begun
 		}
 	}
-	return nil, j.noMajority(j.answers, took)
+	return nil, cmp.Or(j.noMajority(j.answers, took), j.set.NoMajority(j.name, 0, nil))
 }
+
+// thisHost says in a record who ran the job, also without a label.
+var thisHost = sync.OnceValue(func() string {
+	host, _ := os.Hostname() // without one the process id is still of use
+	return strings.TrimSpace(fmt.Sprint(host, " pid ", os.Getpid()))
+})
 
 // claim adds the caller's run to the history, or brings it up to date with what the nodes have shown since.
 func (j *Job) claim(token, id string) {
 	if j.run == nil {
-		j.run = &Run{ID: id, Holder: token, Label: j.want.Label, Period: j.want.Period.Milliseconds(), Tick: j.want.tick(), Rerun: j.want.Rerun}
-		j.runs, j.began = append(j.runs, j.run), clock.Read(j.set.Clock).Instant
+		j.run = &Run{ID: id, Holder: token, Label: j.want.Label, Host: thisHost(), Period: j.want.Period.Milliseconds(), Tick: j.want.tick(), Rerun: j.want.Rerun}
+		j.began = clock.Read(j.set.Clock).Instant
 	}
 	r := j.run
+	if j.find(id) == nil {
+		j.runs = append(j.runs, r)
+	}
 	r.At, r.Order = j.now(), j.nextOrder()
+	for _, before := range j.runs {
+		if before != r && before.Outcome != void {
+			r.AfterLoss = before.isOpen() // this caller has the lock now, so that run has no holder
+		}
+	}
 	if last := j.lastTick(r); last != nil && r.Tick != 0 {
 		r.Previous = last.Tick
 		if j.want.Schedule != nil {
@@ -149,7 +169,7 @@ func (j *Job) claim(token, id string) {
 
 // nextOrder returns the Order of a new run.
 func (j *Job) nextOrder() int64 {
-	order := j.now()
+	order := max(j.now(), j.floor+1)
 	for _, r := range j.runs {
 		order = max(order, r.Order+1)
 	}
@@ -186,9 +206,9 @@ func (j *Job) Withdraw(token string) (recorded bool) {
 }
 
 // Resume returns the Job of a run that a ticket has brought from another process.
-func Resume(set *nodeset.Set, name, bucket, id string) *Job {
+func Resume(set *nodeset.Set, name, bucket string, run Run) *Job {
 	j := NewJob(set, name, bucket, Want{})
-	j.run = &Run{ID: id, Outcome: HandedOn}
+	j.run, run.Outcome = &run, HandedOn
 	return j
 }
 

@@ -18,6 +18,8 @@ type Refusal struct {
 	ByTick      bool          // the run has the caller's tick or a later one; else its period is in force
 	Left        time.Duration // of the period
 	OffSchedule bool          // the run of the period seems to belong to an earlier tick than the caller
+
+	midPeriod bool // the caller came too late to be of the run's tick, and too early to be of the next
 }
 
 // refusal returns why the caller must not run the job, or nil. own is the token of its lease, if it has one.
@@ -33,7 +35,9 @@ func (j *Job) refusal(own string) *Refusal {
 	for _, p := range j.periods() {
 		age := j.ageOf(p)
 		if left := min(p.left, j.want.Period-age); p.run != j.run && left > 0 { // the caller's period may be the shorter
-			return &Refusal{Run: j.resolve(p.run, own), Left: left, OffSchedule: j.isOffSchedule(p.run, age)}
+			age -= j.since(j.came) // when the call began
+			off := j.isOffSchedule(p.run, age)
+			return &Refusal{Run: j.resolve(p.run, own), Left: left, OffSchedule: off && !p.run.Polled, midPeriod: !off && age >= j.want.Period/10}
 		}
 	}
 	// A run with Rerun that outlasts its period leaves no marker. It still stands for the callers that came in that
@@ -63,7 +67,7 @@ func (j *Job) ageOf(p period) time.Duration {
 // half its period, or if the caller comes one interval after the run before it, and the run came clearly sooner.
 func (j *Job) isOffSchedule(r *Run, age time.Duration) bool {
 	period := j.want.Period
-	if age -= j.since(j.came); age > period/2 {
+	if age > period/2 {
 		return true
 	}
 	var before *Run
@@ -106,11 +110,12 @@ func (v *view) ahead(ms int64) time.Duration {
 
 // Overdue is a holder that keeps a job from its next run.
 type Overdue struct {
-	Since time.Time
+	Since time.Time // zero if that is not known
 	Label string
 }
 
-// overdue returns the lock's holder if it has held the lock since before the caller's period or tick, and else nil.
+// overdue returns the lock's holder if it has held the lock since before the caller's period or tick, or is no run of
+// this library at all. Else it returns nil.
 func (j *Job) overdue() *Overdue {
 	var holder string
 	for i := range j.answers {
@@ -126,7 +131,8 @@ func (j *Job) overdue() *Overdue {
 	}
 	var late bool
 	switch tick := j.want.tick(); {
-	case run.At <= 0: // no holder, or one whose token has no date
+	case run.At <= 0: // a token without a date is that of readers, or of another library
+		late = holder != "" && j.refusal("") == nil
 	case tick != 0 && run.Tick != 0:
 		late = run.Tick < tick
 	case tick != 0:

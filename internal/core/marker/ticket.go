@@ -47,10 +47,11 @@ func (t *Ticket) Offer(ctx context.Context, lease *node.Token, id string, stands
 // Revoke undoes an offer. It waits for no node, and stays owed to those that do not answer.
 func (t *Ticket) Revoke(id string) { t.oweAll(t.step(backend.TicketRevoke, id)) }
 
-// Confirm records that the giver's lease has ended, so that the keys may be deleted once the ticket is dead. Without
-// that they are only cut to the max TTL.
+// Confirm records that the giver's lease has ended and that the ticket is issued. An offer without that may be cut to the
+// max TTL. So Confirm waits for a majority, and stays owed to the nodes that do not answer.
 func (t *Ticket) Confirm(ctx context.Context, id string) {
-	_, _ = t.ask(ctx, t.step(backend.TicketConfirm, id), isHeard)
+	c := t.step(backend.TicketConfirm, id)
+	_, _ = t.set.AskUntil(ctx, node.Call{Own: &c, Owed: true}, func(answers []node.Answer) bool { return nodeset.Count(answers, isHeard) >= t.set.Majority })
 }
 
 // Spend records that the ticket has given a lease, and deletes the giver's keys on the nodes that the redeemer has
@@ -140,19 +141,21 @@ func (t *Ticket) Bury(ctx context.Context, s TicketState) bool {
 	return true
 }
 
-// Sweep frees the lock from a token whose keys outlast the max TTL, if the nodes prove that it is a dead ticket. The
-// long locks of other libraries have no record, and stay. Sweep returns whether it has deleted keys.
+// Sweep frees the lock from a token whose keys outlast the max TTL, if the nodes prove that it is a dead ticket, or an
+// offer that was never confirmed. The long locks of other libraries have no record, and stay. Sweep returns whether it
+// has deleted keys.
 func (t *Ticket) Sweep(ctx context.Context) bool {
 	s := t.Read(ctx, false)
 	switch {
-	case !s.Dead || !s.recorded:
-		return false
+	case !s.recorded:
 	case s.spent:
 		return t.Bury(ctx, s)
-	case s.given:
+	case s.given && s.Dead:
 		// The nodes were read at different moments, some perhaps before the offer. Now it is known to be complete.
 		return t.Bury(ctx, t.Read(ctx, false))
+	case !s.given && len(t.set.Voters)-len(s.Unheard) >= t.set.Majority:
+		// The offer may have failed, and its lease go on. If it is confirmed after all, the keys get their time back.
+		t.tellAll(t.step(backend.TicketCut, ""))
 	}
-	t.tellAll(t.step(backend.TicketCut, "")) // the offer may have failed, and its lease go on
 	return false
 }

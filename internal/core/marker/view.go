@@ -1,6 +1,7 @@
 package marker
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -86,7 +87,8 @@ func (v *view) periods() (all []period) {
 			continue
 		}
 		p := period{v.runOf(r.Marker), r.Marker, (r.MarkerLeft - v.since(v.readAt)).Truncate(time.Millisecond)}
-		if p.left > 0 && !p.run.Reset && !p.run.isCancelled() && !v.hasExpired(p) {
+		dropped := v.find(p.run.ID) == nil && strings.Contains(r.History, p.run.ID) // by the others, while this node was away
+		if p.left > 0 && !dropped && !p.run.Reset && !p.run.isCancelled() && !v.hasExpired(p) {
 			all = append(all, p)
 		}
 	}
@@ -115,11 +117,13 @@ func (v *view) hasExpired(p period) bool {
 // resolve returns a copy of a run that has an outcome. own is the token of the caller's lease, if it has one.
 func (v *view) resolve(r *Run, own string) Run {
 	resolved := *r
-	if r.Outcome == "" {
-		resolved.Outcome = Lost
+	if r.isOpen() {
 		newest := !slices.ContainsFunc(v.runs, func(later *Run) bool { return later.Order > r.Order && later.Outcome != void })
-		if newest && r.Holder != own && v.showing(func(s *backend.Recorded) bool { return s.Holder == r.Holder }) > 0 {
-			resolved.Outcome = Running
+		held := v.showing(func(s *backend.Recorded) bool { // the token of a ticket's redeemer is not recorded
+			return s.Holder != own && s.Holder != "" && (s.Holder == r.Holder || r.Outcome == HandedOn)
+		})
+		if resolved.Outcome = cmp.Or(r.Outcome, Running); !newest || held == 0 {
+			resolved.Outcome = Lost
 		}
 	}
 	return resolved
@@ -140,7 +144,7 @@ func (v *view) current() *backend.RecordWrite {
 }
 
 // spread copies the records to the nodes that lack some, so that they outlive nodes that lose them one after the other.
-// It needs no lock and waits for no node: a copy replaces only what was read, and says nothing new.
+// It needs no lock and waits for no node: a copy replaces only what was read, and decides no run.
 func (v *view) spread() {
 	w := v.current()
 	c := v.call("", w)

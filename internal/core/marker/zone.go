@@ -1,21 +1,30 @@
 package marker
 
-import "time"
+import (
+	"strings"
+	"time"
+)
 
 // This file gives the ticks of a cron schedule in a time zone, through daylight saving. Cron parsers disagree about the
 // hours that are skipped or repeated, and some give a repeated time twice. So the parser evaluates a schedule in UTC,
 // where every time occurs once, and InZone maps the result to the zone.
 
-// InZone reads the ticks of utc, a schedule that is evaluated in UTC, as wall-clock times of the zone.
+// InZone reads the ticks of utc, the cron text spec evaluated in UTC, as wall-clock times of the zone.
 //
-// As in Vixie cron, a schedule with fixed hours has one tick for a time that daylight saving repeats (the first pass), and one
-// tick at the moment of the jump for the times that it skips. A schedule that fires in every hour of that day follows real
-// time: both passes of a repeated hour have ticks, and a skipped hour has none.
-func InZone(utc Schedule, zone *time.Location) Schedule { return zoned{utc, zone} }
+// As in Vixie cron, a schedule with a fixed minute and hour has one tick for a time that daylight saving repeats (the first
+// pass), and one tick at the moment of the jump for the times that it skips. One whose minute or hour begins with a star follows
+// real time: both passes of a repeated hour have ticks, and a skipped hour has none.
+func InZone(utc Schedule, spec string, zone *time.Location) Schedule {
+	fields := strings.Fields(spec) // a zone and the seconds may stand before the minute
+	n := len(fields)
+	realTime := n >= 5 && (fields[n-5][0] == '*' || fields[n-4][0] == '*') || n > 0 && strings.EqualFold(fields[n-1], "@hourly")
+	return zoned{utc, zone, realTime}
+}
 
 type zoned struct {
-	utc  Schedule
-	zone *time.Location
+	utc      Schedule
+	zone     *time.Location
+	realTime bool
 }
 
 const day = 24 * time.Hour
@@ -50,21 +59,10 @@ func (z zoned) searchFrom(after, start time.Time, off time.Duration) time.Time {
 	last := start.Add(-time.Nanosecond)
 	reached := last.UTC().Add(offset(last)) // what the clock showed just before the jump
 	repeated, skipped := wall.Before(reached), after.Before(start) && wall.After(reached)
-	if (repeated || skipped) && !z.hourly(start.UTC().Add(min(off, offset(last)))) {
+	if (repeated || skipped) && !z.realTime {
 		return reached
 	}
 	return wall
-}
-
-// hourly reports whether the schedule fires in every hour of the day of a wall-clock time.
-func (z zoned) hourly(wall time.Time) bool {
-	midnight := wall.Truncate(day)
-	for hour := midnight; hour.Before(midnight.Add(day)); hour = hour.Add(time.Hour) {
-		if !z.utc.Next(hour.Add(-time.Nanosecond)).Truncate(time.Hour).Equal(hour) {
-			return false
-		}
-	}
-	return true
 }
 
 func offset(t time.Time) time.Duration {

@@ -12,9 +12,10 @@ import (
 
 // daily fires at its minute of each of its hours, in UTC. No hours stands for all of them.
 type daily struct {
-	minute int
-	hours  []int
-	until  time.Time
+	minute  int
+	hours   []int
+	until   time.Time
+	starred bool // its text has a star, although not all hours fire
 }
 
 func (d daily) Next(after time.Time) time.Time {
@@ -26,6 +27,14 @@ func (d daily) Next(after time.Time) time.Time {
 		return time.Time{}
 	}
 	return t
+}
+
+// spec returns the crontab fields of the schedule, as far as InZone reads them.
+func (d daily) spec() string {
+	if d.hours == nil || d.starred {
+		return "CRON_TZ=UTC 0 */2 * * *"
+	}
+	return "* 0 2 * * *" // the first field is the seconds
 }
 
 func at(minute int, hours ...int) daily { return daily{minute: minute, hours: hours} }
@@ -44,6 +53,8 @@ func TestTicksThroughDaylightSaving(t *testing.T) {
 		{"Europe/Berlin", "2026-10-24 12:00", at(30, 2), "25 02:30+0200, 26 02:30+0100"},
 		{"Europe/Berlin", "2026-10-24 12:00", at(0, 2, 3), "25 02:00+0200, 25 03:00+0100, 26 02:00+0100"},
 		{"Europe/Berlin", "2026-10-25 01:00", ending, "25 01:30+0200, 25 02:30+0200, 25 02:30+0100, 25 03:30+0100"},
+		{"Europe/Berlin", "2026-10-25 01:00", daily{hours: []int{2, 4}, starred: true}, "25 02:00+0200, 25 02:00+0100, 25 04:00+0100"},
+		{"Europe/Berlin", "2026-03-29 01:00", daily{hours: []int{2, 4}, starred: true}, "29 04:00+0200"},
 		{"America/New_York", "2026-03-07 12:00", at(0, 2), "08 03:00-0400, 09 02:00-0400"},
 		{"America/New_York", "2026-10-31 12:00", at(30, 1), "01 01:30-0400, 02 01:30-0500"},
 		{"America/New_York", "2026-11-01 00:30", at(0), "01 01:00-0400, 01 01:00-0500, 01 02:00-0500"},
@@ -63,7 +74,7 @@ func TestTicksThroughDaylightSaving(t *testing.T) {
 			t.Fatal(err)
 		}
 		from, _ := time.ParseInLocation("2006-01-02 15:04", c.from, zone)
-		s, ticks, shown := marker.InZone(c.schedule, zone), []time.Time{}, []string{}
+		s, ticks, shown := marker.InZone(c.schedule, c.schedule.spec(), zone), []time.Time{}, []string{}
 		for tick := from; len(ticks) <= strings.Count(c.want, ","); {
 			tick = s.Next(tick)
 			ticks, shown = append(ticks, tick), append(shown, tick.Format("02 15:04-0700"))
@@ -91,7 +102,7 @@ func TestScheduleThatHasEnded(t *testing.T) {
 	berlin, _ := time.LoadLocation("Europe/Berlin")
 	end := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	for _, zone := range []*time.Location{time.UTC, berlin} {
-		if got := marker.InZone(daily{until: end}, zone).Next(end.Add(time.Hour)); !got.IsZero() {
+		if got := marker.InZone(daily{until: end}, "@hourly", zone).Next(end.Add(time.Hour)); !got.IsZero() {
 			t.Errorf("%v: a tick at %v", zone, got)
 		}
 	}

@@ -98,7 +98,7 @@ func (l *Pipeline) owes(c *Call) {
 		l.oweLeave(c)
 	case backend.Ticket:
 		if own := *c.Own; c.Owed {
-			l.owed.add(owedDelete{Token: own.From + " " + own.Token, call: &own})
+			l.owed.add(owedDelete{Token: own.From + " " + string(own.Step) + " " + own.Token, call: &own})
 		}
 	}
 }

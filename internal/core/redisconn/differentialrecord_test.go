@@ -41,6 +41,7 @@ func TestDifferentialTickets(t *testing.T) {
 		key := "lock:" + strconv.Itoa(i)
 		read := backend.TicketCall(backend.TicketRead, key, "giver", "redlock:seal:")
 		w.compare([]backend.Call{{Op: backend.Acquire, Key: key, Token: "giver", TTL: w.ttl(), LabelKey: read.LabelKey, Label: "the web"}})
+		w.compare([]backend.Call{{Op: backend.Claim, ClaimKey: read.MarkerKey, Token: "giver", TTL: w.ttl()}})
 		for range 8 {
 			c := w.ticketCall(steps[w.rnd.IntN(len(steps))], key, "giver", w.pick("id", 2))
 			switch w.rnd.IntN(20) {
@@ -54,7 +55,7 @@ func TestDifferentialTickets(t *testing.T) {
 				c = w.ticketCall(backend.TicketSpend, key, "giver", []string{backend.TicketUsed, backend.TicketVoid}[w.rnd.IntN(2)])
 			}
 			batch := []backend.Call{c, read}
-			for _, shown := range []string{key, read.RecordKey, read.MarkKey, read.LabelKey} {
+			for _, shown := range []string{key, read.RecordKey, read.MarkKey, read.LabelKey, read.MarkerKey} {
 				batch = append(batch, backend.Call{Op: backend.Inspect, Key: shown, LabelKey: "none"})
 			}
 			w.compare(batch)
@@ -80,6 +81,10 @@ func TestDifferentialRecords(t *testing.T) {
 		lock := backend.Call{Op: backend.Acquire, Key: c.Key, Token: w.pick("token", 2), TTL: w.ttl()}
 		if w.rnd.IntN(3) == 0 {
 			lock.Op, lock.MarkerKey, lock.LabelKey, lock.WakeKey = backend.Release, maybe(c.MarkerKey), maybe("redlock:l:lock:x"), maybe("redlock:w:lock:x")
+		}
+		lock.Shared, lock.ClaimKey, lock.QueueKey = lock.MarkerKey == "" && w.rnd.IntN(4) == 0, "redlock:c:lock:x", ""
+		if lock.Shared && lock.Op == backend.Acquire {
+			lock.QueueKey = "redlock:q:lock:x"
 		}
 		w.compare([]backend.Call{lock})
 		replies := w.ask([]backend.Call{c})

@@ -233,7 +233,7 @@ func (c *Conn) writeRecord(k *backend.Call) {
 
 // writeTicket calls ticket.lua.
 func (c *Conn) writeTicket(k *backend.Call) {
-	keys := present(k.Key, k.RecordKey, k.SealKey, k.MarkKey, k.LabelKey, k.FenceKey)
+	keys := present(k.Key, k.RecordKey, k.SealKey, k.MarkKey, k.LabelKey, k.MarkerKey, k.FenceKey)
 	needsRecord := 0
 	if k.NeedsRecord {
 		needsRecord = 1

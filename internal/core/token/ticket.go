@@ -18,6 +18,8 @@ type Ticket struct {
 	Fence  int64  `json:"f,omitempty"` // the last number that may have been used
 	Tenant string `json:"h,omitempty"` // the crash marker of WithCrashPause
 	Run    string `json:"r,omitempty"` // the id of the job's run
+	Tick   int64  `json:"k,omitempty"` // of that run, in ms
+	Period int64  `json:"d,omitempty"`
 
 	MinHold  int64 `json:"m,omitempty"` // the ms that were left of the giver's min hold
 	Recorded bool  `json:"g,omitempty"` // the nodes have a record of it, as older versions left none

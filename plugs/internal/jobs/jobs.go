@@ -19,7 +19,7 @@ const early = 250 * time.Millisecond
 // WithTick returns opts and the options that tie a run to its tick of s.
 //
 // due is the earliest time for which the scheduler may have started this run. The run belongs to the latest tick from
-// due until now, so a host that is late never takes the tick that comes next. Without such a tick, as for a run by
+// due until now, so a host that is late takes no tick that is not due yet. Without such a tick, as for a run by
 // hand, [redlock.WithSchedule] picks one.
 func WithTick(opts []redlock.LockOption, s redlock.Schedule, due time.Time) []redlock.LockOption {
 	opts = append(slices.Clone(opts), redlock.WithSchedule(s))
@@ -46,10 +46,14 @@ func Elsewhere(err error) bool {
 	return errors.Is(err, redlock.ErrHeld) || errors.Is(err, redlock.ErrDone)
 }
 
-// Missed returns an error if ticks had no run just before the run of the lease.
+// Missed returns an error if ticks had no run just before the run of the lease, or the run before it was lost.
 func Missed(name string, lease *redlock.Lease) error {
 	run, _ := lease.Record()
-	if run.Missed == 0 {
+	switch {
+	case run.Missed > 0:
+	case run.AfterLoss:
+		return fmt.Errorf("redlock: the last run of %q was lost: its host crashed or lost the lock", name)
+	default:
 		return nil
 	}
 	return fmt.Errorf("redlock: %q missed %d of its ticks between %s and %s; missed ticks are not made up",

@@ -9,7 +9,7 @@
 --        then as they were before: TIME µs, holder, marker, its pttl, history}
 local holder = redis.pcall('GET', KEYS[1])
 if type(holder) ~= 'string' then
-  holder = ''
+  holder = holder and '(readers)' or '' -- a key of another type
 end
 local marker = redis.call('GET', KEYS[2]) or ''
 local history = KEYS[3] and redis.call('GET', KEYS[3]) or ''

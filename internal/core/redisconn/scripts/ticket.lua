@@ -2,7 +2,7 @@
 --   <phase> <replication id> <id>, and while it is taken two more lines: the record and the label before.
 -- The phases are offered, given, taken, used and void. A ticket counts only under the replication id of its
 -- offer: a server that has restarted may have forgotten that the ticket was used.
--- KEYS: lock, record, seal, mark of the giver's token, label [, counter]
+-- KEYS: lock, record, seal, mark of the giver's token, label, crash marker [, counter]
 -- ARGV: step, the giver's token, id (of the offer, the new token, or the last phase), ttl ms, ms to keep;
 --       to take: label ('' = none), '1' if the ticket has a record, proposal, block, ms that the counter lives
 -- reply: to take as acquire_fenced.lua; else {state before, phase before}, where the state is 0 it can be taken,
@@ -30,6 +30,10 @@ local function stand(ms)
     redis.call('PEXPIRE', KEYS[5], ms)
   end
 end
+-- Where the lease of a used ticket has no key, its release cannot delete the crash marker.
+local function free(used)
+  redis.call('DEL', KEYS[1], KEYS[5], used and KEYS[6] or KEYS[5])
+end
 local function relabel(text, ms)
   if text == '' then
     redis.call('DEL', KEYS[5])
@@ -45,13 +49,13 @@ if step == 'take' then
     return {0, now}
   end
   local fence = 0
-  if KEYS[6] then
-    local last, proposed = tonumber(redis.call('GET', KEYS[6]) or 0), tonumber(ARGV[8])
+  if KEYS[7] then
+    local last, proposed = tonumber(redis.call('GET', KEYS[7]) or 0), tonumber(ARGV[8])
     if not last or last > 9006099743113216 then
-      return redis.error_reply('FENCE the counter ' .. KEYS[6] .. ' is no number below 2^53 - 2^40')
+      return redis.error_reply('FENCE the counter ' .. KEYS[7] .. ' is no number below 2^53 - 2^40')
     end
     fence = math.max(now, last + ARGV[9], proposed <= now + 1000000 and proposed or 0)
-    redis.call('SET', KEYS[6], string.format('%.0f', fence), 'PX', ARGV[10])
+    redis.call('SET', KEYS[7], string.format('%.0f', fence), 'PX', ARGV[10])
   end
   if holder ~= id then
     local was = record .. '\n' .. (redis.call('GET', KEYS[5]) or '')
@@ -83,14 +87,14 @@ elseif step == 'restore' and state == 1 and by == id then
   end
   relabel(label, ms)
 elseif step == 'restore' and holder == id then
-  redis.call('DEL', KEYS[1], KEYS[5])
+  free(phase == 'used')
 elseif step == 'spend' then
   redis.call('SET', KEYS[2], phase == 'used' and phase or id, 'PX', math.max(left(KEYS[2]), keep))
   if id == 'used' then
     redis.call('SET', KEYS[4], token, 'PX', keep)
   end
   if holder == token then
-    redis.call('DEL', KEYS[1], KEYS[5])
+    free(id == 'used')
   end
 end
 return {state, phase}
