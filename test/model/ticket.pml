@@ -219,7 +219,7 @@ inline bury(i) {
 	:: step(issued && offered(i) && !failed(n[i].record), confirm(i)) \
 	:: step(n[i].lasting && leases == 0, beginHealing()) \
 	:: step(healing, read(i)) \
-	:: step(dead && n[i].lasting && (offered(i) || !has(cut_offered)), cut(i)) \
+	:: step(shown == AN_OFFER && n[i].lasting && (offered(i) || !has(cut_offered)), cut(i)) \
 	:: step(dead && (n[i].owner == GIVER || taken(i)) && (shown == AN_END || !has(cut_only)), bury(i)) \
 	redeemsAt(0, i) redeemsAt(1, i)
 

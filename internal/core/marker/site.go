@@ -55,11 +55,11 @@ func (s *site) noMajority(answers []node.Answer, counts func(*node.Answer) bool)
 		switch a := &answers[i]; {
 		case counts(a):
 		case a.Err != nil:
-			failed = s.set.Failed(failed, s.set.Names[i], "record", a.Err)
+			failed = s.set.Failed(failed, s.set.Names[i], s.read.Op.String(), a.Err)
 		case a.Code == backend.Other && shown(a) != nil:
-			failed = s.set.Failed(failed, s.set.Names[i], "record", errChanged)
+			failed = s.set.Failed(failed, s.set.Names[i], s.read.Op.String(), errChanged)
 		default:
-			failed = s.set.Failed(failed, s.set.Names[i], "record", errNotHeld)
+			failed = s.set.Failed(failed, s.set.Names[i], s.read.Op.String(), errNotHeld)
 		}
 	}
 	return s.set.NoMajority(s.name, n, failed)

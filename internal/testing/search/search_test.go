@@ -82,7 +82,7 @@ var otherFields = map[string]string{
 
 // tokenFields are those of the embedded node.Token. None changes in a search, but for Newest, which follows seq.
 var tokenFields = []string{
-	"Name", "Key", "Spot", "ID", "From", "Label", "LabelKey", "WakeKey", "QueueKey", "EndsKey", "MinHold", "KeptTo",
+	"Name", "Key", "Spot", "ID", "Redeems", "CrashKey", "Label", "LabelKey", "WakeKey", "QueueKey", "EndsKey", "MinHold", "KeptTo",
 	"Several", "Shared", "Proposal", "InQueue", "Over", "Lasting", "Newest", "Sent",
 }
 
