@@ -240,7 +240,7 @@ func (a *admissions) leave() {
 	}
 }
 
-// await waits until none is open. Once the Locker is closed, only the round of a Redeem waits for nodes.
+// await waits until none is open. Once the Locker is closed, only the vote of a Redeem or a Ticket waits for nodes.
 func (a *admissions) await() {
 	none := make(chan struct{})
 	a.mu.Lock()

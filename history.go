@@ -46,7 +46,7 @@ type RunRecord struct {
 	Reason     string    // of [Lease.MarkFailed]
 	Previous   time.Time // the tick that was recorded before this one; zero for none
 	Missed     int       // the ticks of WithSchedule between Previous and Tick, counted up to 10 000
-	AfterLoss  bool      // the run before this one was lost
+	AfterLoss  bool      // the run before this one was lost, and this one does not repeat it
 	Reset      bool      // [Locker.Reset] has ended its period, or cancelled its tick
 }
 

@@ -73,7 +73,8 @@ const longestTicket = 24 * time.Hour
 // anybody who has it can acquire or free the lock. Keep it out of logs. Inside [Locker.Do], Ticket also cancels
 // the function's context, and Do returns ErrGivenAway.
 //
-// A failed call leaves the lease as it was. Errors:
+// A failed call leaves the lease as it was. If its answers are lost and the process ends, the next caller that finds
+// the keys cuts them to the max TTL. Errors:
 //   - a *[QuorumError] if no quorum confirmed the ticket in time;
 //   - the error of [Lease.Err] if the lease is already over;
 //   - a *[ConfigError] for a multi-lock, a read lock, a lease with nested leases, and a lease with [WithRerun],

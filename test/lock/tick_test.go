@@ -351,6 +351,9 @@ func TestAShorterPeriodTakesEffect(t *testing.T) {
 			done := requireDone(t, runJob(t, l, nil, redlock.WithOncePer(day)))
 			require.Equal(t, time.Hour, done.RetryAfter, "a longer one begins with the next run")
 			require.False(t, done.OffSchedule)
+			time.Sleep(time.Minute)
+			require.NoError(t, l.Do(t.Context(), "job", func(context.Context) error { time.Sleep(2 * time.Minute); return nil }, redlock.WithOncePer(time.Minute)))
+			require.Zero(t, jobOf(t, l).PeriodLeft, "after a run that outlasts its period")
 		})
 	}
 }

@@ -49,7 +49,7 @@ type Run struct {
 	Tick      int64   `json:"tick,omitempty"`
 	Previous  int64   `json:"previous,omitempty"`   // the tick that was recorded before
 	Missed    int     `json:"missed,omitempty"`     // how many ticks lie between Previous and Tick
-	AfterLoss bool    `json:"after_loss,omitempty"` // the run before this one was lost
+	AfterLoss bool    `json:"after_loss,omitempty"` // the run before this one was lost, and this one does not repeat it
 	Polled    bool    `json:"polled,omitempty"`     // callers come all through its period, so one that comes late has no run due
 	Rerun     bool    `json:"rerun,omitempty"`
 	Outcome   Outcome `json:"outcome,omitempty"`

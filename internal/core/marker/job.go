@@ -156,7 +156,8 @@ func (j *Job) claim(token, id string) {
 	r.At, r.Order = j.now(), j.nextOrder()
 	for _, before := range j.runs {
 		if before != r && before.Outcome != void {
-			r.AfterLoss = before.isOpen() // this caller has the lock now, so that run has no holder
+			repeats := before.Rerun && before.Tick == r.Tick && (r.Tick != 0 || r.At < before.At+before.Period)
+			r.AfterLoss = before.isOpen() && !repeats // this caller has the lock now, so that run has no holder
 		}
 	}
 	if last := j.lastTick(r); last != nil && r.Tick != 0 {
@@ -183,9 +184,10 @@ func (j *Job) change(token string) backend.Call {
 	case r == nil:
 	case r.isCancelled():
 		w.Seen = append(w.Seen, r.marker())
-	case r.counts() && j.began != clock.Instant{}:
-		if left := clock.CeilMillis(millis(r.Period) - j.since(j.began)); left > 0 {
-			w.Marker, w.MarkerTTL = r.marker(), left
+	case r.counts() && r.Period > 0 && j.began != clock.Instant{}:
+		w.Marker, w.MarkerTTL = r.marker(), clock.CeilMillis(millis(r.Period)-j.since(j.began))
+		if w.MarkerTTL <= 0 {
+			w.Marker, w.MarkerTTL = "", 0 // nor does the longer period come back that this run has replaced
 		}
 	}
 	return j.call(token, w)
