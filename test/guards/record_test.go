@@ -58,7 +58,9 @@ func storyLateRecord(t *testing.T) string {
 		_, err := stallsAtRecord(t, mems, 15*time.Second, false).Acquire(ctx, "job", redlock.WithOncePer(time.Hour), redlock.WithoutRenewal())
 		require.Error(t, err)
 		time.Sleep(time.Minute)
-		if slices.Contains(mems[0].Keys(), backend.HistoryPrefix+"lock:job") {
+		// The slowest node may get the acquire as late as the record, and then has the token.
+		lacking := slices.DeleteFunc(mems, func(m *memnode.Node) bool { return slices.Contains(m.Keys(), backend.HistoryPrefix+"lock:job") })
+		if len(lacking) < 2 {
 			return "a holder that was late wrote a record"
 		}
 		return ""
