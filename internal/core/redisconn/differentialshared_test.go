@@ -63,9 +63,11 @@ func (s *shareCalls) on(i int, c backend.Call) backend.Reply {
 
 // until repeats a call on each by itself, of which one may be a moment later.
 func (s *shareCalls) until(c backend.Call, over func(r backend.Reply) bool) {
+	began := time.Now()
 	for i := range s.w.conns {
 		require.Eventually(s.w.t, func() bool { return over(s.on(i, c)) }, 5*time.Second, 5*time.Millisecond)
 	}
+	s.w.slow = max(s.w.slow, time.Since(began)) // a key that the call sets may be so much older on the first
 }
 
 func (s *shareCalls) readers() []string {
@@ -171,9 +173,7 @@ func TestDifferentialSharedEnds(t *testing.T) {
 	// Somebody else's sorted set is left alone.
 	require.NoError(t, w.admin.Del(t.Context(), "k").Err())
 	w.mem.Delete("k")
-	for _, conn := range w.conns { // one like that, at the lock's key
-		require.NoError(t, backend.Do(conn, []backend.Call{{Op: backend.Register, WakeKey: "k", Channel: "x", TTL: time.Minute}}, make([]backend.Reply, 1)))
-	}
+	w.ask([]backend.Call{{Op: backend.Register, WakeKey: "k", Channel: "x", TTL: time.Minute}}) // one like that, at the lock's key
 	require.Equal(t, backend.Held, do(readCall("a")))
 	require.Equal(t, backend.Other, do(holdCall("a")))
 	require.Equal(t, backend.Gone, do(partCall("a")))
