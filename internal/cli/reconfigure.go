@@ -6,24 +6,6 @@ import (
 	"github.com/redlock-go/redlock"
 )
 
-// retire takes nodes out of their list.
-func (c *initCmd) retire(a *app) error {
-	nodes, err := a.nodesIn(c.Retire)
-	if err != nil {
-		return err
-	}
-	l, err := redlock.New(nodes, a.options()...)
-	if err != nil {
-		return err
-	}
-	defer l.Close()
-	if err := l.Retire(a.ctx); err != nil {
-		return err
-	}
-	fmt.Fprintln(a.stdout, "retired: no client counts its vote any more")
-	return nil
-}
-
 // reconfigureCmd moves a deployment to another list of nodes.
 type reconfigureCmd struct {
 	From []string `help:"All servers of the list that is in force." required:"" placeholder:"URL" sep:"none"`

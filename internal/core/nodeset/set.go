@@ -34,6 +34,7 @@ type Settings struct {
 	Clock    clock.Source
 	Majority int         // how many nodes make one
 	Holds    func() bool // reports whether the client holds leases
+	Carrier  Carrier
 
 	// Errors are users' to read, so the root package makes them.
 	Failed     func(all *multierror.Error, node, op string, err error) *multierror.Error
