@@ -2,7 +2,6 @@ package redlock
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"strconv"
 	"strings"
@@ -18,91 +17,8 @@ import (
 	"github.com/redlock-go/redlock/internal/core/token"
 )
 
-// This file is what operators do: seal the nodes, change their list, check their health, see who holds a lock,
+// This file is how operators look at a deployment: they check its nodes and its health, see who holds a lock,
 // and break one. Packages nodeset and inspect do the work.
-
-// Init prepares new nodes, so that they grant locks at once. It writes their seal, the key by which clients see
-// that a node has kept its data. The caller vouches that nobody can hold a lock there. Without Init a new
-// deployment grants no locks for one quarantine (max TTL plus 1 % and 2 s), which starts when every node has
-// answered the first request.
-//
-// The quarantine is skipped only if all nodes answer, none has a seal and none has keys under the prefix. If some
-// nodes have a seal, a node without one has lost its data: it gets the ordinary quarantine, and Init returns an
-// error that matches [ErrQuarantined]. If all nodes are already sealed for these settings, Init does nothing and
-// returns nil, so it may be repeated. Do not call it at start-up: nodes that all restarted empty look new.
-//
-// Other errors are a *[QuorumError] if a node does not answer, and [ErrConfig] for seals of other settings and
-// for keys under the prefix; nothing is written then. Concurrent calls with the same settings all succeed.
-func (l *Locker) Init(ctx context.Context) error { return l.nodes.Init(ctx, false) }
-
-// InitForce prepares new nodes as [Locker.Init] does, even if they have keys under the prefix. Use it for a
-// server that keeps other data there, or the locks of another library during a migration. The caller vouches that
-// no holder of this library's locks is alive.
-func (l *Locker) InitForce(ctx context.Context) error { return l.nodes.Init(ctx, true) }
-
-// Reseal changes a deployment's number of nodes or max TTL to this Locker's. It makes two passes over all nodes.
-// The first writes a seal that no client accepts, so that clients with the old settings get [ErrConfig]. The
-// second writes the new seal, with the longer of the old and the new quarantine. If a node does not answer,
-// Reseal stops with a *[QuorumError]; repeat it until it returns nil. No lock is granted until the quarantine
-// ends.
-func (l *Locker) Reseal(ctx context.Context) error { return l.nodes.Reseal(ctx) }
-
-// Reconfigure moves a deployment from another list of nodes to this Locker's. It has two phases, as joint
-// consensus does. First every node of both lists gets a seal that no client accepts, so that the old list grants
-// no more locks. Only then do the nodes of the new list get their seal, with a quarantine that outlasts every
-// lease of the old list, and the nodes that leave are retired. Neither list grants locks between the phases, so
-// clients of different lists never hold the same lock together.
-//
-// from is the complete old list. Every node of both lists must answer, except those in gone: nodes of the old
-// list that are shut down for good. They must be fewer than a quorum of the old list, and not in the new one. The
-// new list's version ([WithListVersion]) must be above the old one's; clients of the old list get [ErrConfig]
-// from then on. Existing leases end within their TTL, and no lock is granted until the quarantine ends.
-//
-// Repeat the call with the same arguments until it returns nil: an interrupted change resumes where it stopped,
-// and a finished one is left alone. Until the second phase begins, [Locker.UndoReconfigure] rolls the change
-// back. Give clients the new list only after Reconfigure has returned nil. If the new max TTL is below the old
-// one, a node that restarts during the quarantine learns its length from the others: do not restart all nodes
-// until it ends.
-//
-// Errors are a *[QuorumError] if a node does not answer, and [ErrConfig] for seals of neither list, for a version
-// that is not above the old one, and if the new list is already in use. Nothing was written then.
-func (l *Locker) Reconfigure(ctx context.Context, from []Node, gone ...Node) error {
-	if err := errors.Join(checkMoved(from), checkMoved(gone)); err != nil {
-		return err
-	}
-	return l.nodes.Reconfigure(ctx, sites(from), sites(gone))
-}
-
-// UndoReconfigure cancels a [Locker.Reconfigure] that has not reached its second phase. This Locker must have the
-// old list, with the old version. to is the list that Reconfigure was moving to, and gone are the nodes of either
-// list that are shut down for good. The undo has two phases as well, so that a Reconfigure that is still running
-// elsewhere cannot activate the new list meanwhile. The old list's nodes get their seal back, with a quarantine;
-// the others are retired, and a later Reconfigure may use them again. If no change was begun, UndoReconfigure
-// does nothing.
-//
-// It fails with [ErrConfig] if a node already has the new list's seal: finish the change then, and make another
-// one to go back.
-func (l *Locker) UndoReconfigure(ctx context.Context, to []Node, gone ...Node) error {
-	if err := errors.Join(checkMoved(to), checkMoved(gone)); err != nil {
-		return err
-	}
-	return l.nodes.UndoReconfigure(ctx, sites(to), sites(gone))
-}
-
-// Retire takes all nodes of this Locker out of whatever list they belonged to: each gets a seal that no client
-// accepts. Use it for a node that leaves its deployment but stays up. Clients that still list a retired node get
-// [ErrConfig] from every call, so give them the new list first, or at once. All nodes must answer, and the call
-// may be repeated. A retired node must not lose its data while clients of its old list still run: shut the node
-// down, or stop those clients.
-func (l *Locker) Retire(ctx context.Context) error { return l.nodes.Retire(ctx) }
-
-// checkMoved refuses what is no list of nodes; an empty one may be.
-func checkMoved(nodes []Node) error {
-	if len(nodes) == 0 {
-		return nil
-	}
-	return checkNodes(nodes)
-}
 
 // Severity says how much a Finding matters.
 type Severity int
