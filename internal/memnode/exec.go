@@ -3,7 +3,6 @@ package memnode
 import (
 	"errors"
 	"io"
-	"strings"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 )
@@ -87,15 +86,6 @@ func (n *Node) call(s *Session, c *backend.Call) backend.Reply {
 	case backend.Kill:
 		n.kill(s, c)
 		return backend.Reply{Code: backend.OK}
-	case backend.Holds:
-		for _, key := range n.withPrefix(c.Key, true) {
-			if key = strings.TrimPrefix(key, c.Tag); !strings.HasPrefix(key, backend.OwnKeys) {
-				return backend.Reply{Code: backend.OK, Values: []string{key}}
-			}
-		}
-		return backend.Reply{Code: backend.OK}
-	case backend.Seals:
-		return backend.Reply{Code: backend.OK, Values: n.withPrefix(backend.SealPrefix, false)}
 	case backend.Keys:
 		return n.keys(c)
 	case backend.Register:

@@ -1,10 +1,8 @@
 package memnode
 
 import (
-	"regexp"
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 )
@@ -12,20 +10,13 @@ import (
 // page is how many keys come at once. It is small, so that tests see several pages.
 const page = 10
 
-// bucketTag begins the keys of a Cluster.
-var bucketTag = regexp.MustCompile(`^\{b\d+-\d+\}`)
-
 // keys is SCAN, in the order of the keys: where to go on is the last one that came, and is
 // quoted, since a server's is no key either.
 func (n *Node) keys(c *backend.Call) backend.Reply {
 	after, _ := strconv.Unquote(c.Value)
 	r := backend.Reply{Code: backend.OK}
 	for key := range n.data {
-		rest := key
-		if tag := bucketTag.FindString(key); c.Tag != "" && tag != "" {
-			rest = c.Tag + key[len(tag):]
-		}
-		if _, ok := n.get(key); ok && key > after && strings.HasPrefix(rest, c.Key) {
+		if _, ok := n.get(key); ok && key > after && backend.GlobMatches(c.Match, key) {
 			r.Values = append(r.Values, key)
 		}
 	}

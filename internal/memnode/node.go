@@ -5,7 +5,6 @@ import (
 	"encoding/hex"
 	"fmt"
 	"sort"
-	"strings"
 	"sync"
 	"time"
 
@@ -217,18 +216,6 @@ func pttlOf(ms int64) time.Duration {
 		return time.Duration(ms)
 	}
 	return time.Duration(ms) * time.Millisecond
-}
-
-// withPrefix lists string keys by prefix, sorted, and sorted sets, if they are wanted.
-func (n *Node) withPrefix(prefix string, sets bool) []string {
-	var keys []string
-	for key := range n.data {
-		if e, ok := n.get(key); ok && !e.list && (sets || e.waiters == nil) && strings.HasPrefix(key, prefix) {
-			keys = append(keys, key)
-		}
-	}
-	sort.Strings(keys)
-	return keys
 }
 
 // Connections returns how many connections the node has accepted so far, and how many of them are open.

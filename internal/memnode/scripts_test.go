@@ -137,11 +137,9 @@ func TestScans(t *testing.T) {
 	b.Put("redlock:seal:a", "1", 0)
 	b.Put("lock:x", "1", time.Second)
 	b.PutList("lock:a")
-	require.Equal(t, []string{"lock:x"}, b.do(backend.Call{Op: backend.Holds, Key: "lock:"}).Values)
-	require.Equal(t, []string{"lock:x"}, b.do(backend.Call{Op: backend.Holds}).Values)
-	require.Equal(t, []string{"redlock:seal:a", "redlock:seal:b"}, b.do(backend.Call{Op: backend.Seals}).Values)
+	require.Equal(t, []string{"lock:a", "lock:x"}, b.do(backend.Call{Op: backend.Keys, Match: "lock:*"}).Values)
 	b.advance(2 * time.Second)
-	require.Equal(t, backend.Reply{Code: backend.OK}, b.do(backend.Call{Op: backend.Holds}))
+	require.Equal(t, []string{"lock:a", "redlock:seal:a", "redlock:seal:b"}, b.do(backend.Call{Op: backend.Keys, Match: "*"}).Values)
 }
 
 func TestAnotherTypeIsRefused(t *testing.T) {

@@ -138,8 +138,8 @@ func TestHeldPatterns(t *testing.T) {
 	})
 }
 
-// Many names come in many pages, and between them the servers have time for others.
-func TestHeldRestsBetweenPages(t *testing.T) {
+// Many locks are read in many batches, and between them the servers have time for others.
+func TestHeldRestsBetweenBatches(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mems := locktest.MemNodes(3)
 		l := locktest.OverMem(t, mems)
@@ -157,8 +157,8 @@ func TestHeldRestsBetweenPages(t *testing.T) {
 		all, err := l.Held(t.Context(), "")
 		require.NoError(t, err)
 		require.Len(t, all, names)
-		trips := names/10 + names/inspect.NamesAtOnce // pages of ten
-		require.Greater(t, time.Since(began), time.Duration(2*trips)*10*time.Millisecond, "half of the time is others'")
+		trips := names/10 + 2*(names/inspect.NamesAtOnce) // pages of ten, and batches with their rests
+		require.Greater(t, time.Since(began), time.Duration(trips)*10*time.Millisecond)
 	})
 }
 

@@ -78,11 +78,6 @@ const (
 	// calls in the server's buffer: CLIENT KILL ID ClientID ADDR Addr. Code
 	// OK whether or not it was still there; Error where it is refused.
 	Kill
-	// Holds is Keys for strings and sorted sets, other than those that begin with "redlock:"
-	// (SCAN … TYPE …). It lists one at most. Used by Init only.
-	Holds
-	// Seals is Keys for those that begin with "redlock:seal:". Used by Check only.
-	Seals
 	// Register puts Channel among those who wait at WakeKey, behind the
 	// others unless it is there already, and lets the list live for TTL
 	// (enlist.lua): OK. Full, with 10 000, it takes nobody: Other.
@@ -120,10 +115,9 @@ const (
 	// Reply.Time the node's TIME, Values each list and the ms of TIME at which it was
 	// in use last, and also where the set is refused Master, Replid and Former.
 	Lists
-	// Keys lists a page of the keys that begin with Key (SCAN): Code OK, Reply.Values. Value is
+	// Keys lists a page of the keys that match the glob Match (SCAN): Code OK, Reply.Values. Value is
 	// where to go on, "" for the beginning; Reply.Value is that of the next page, "" after the
-	// last. A key may come twice. Of a Cluster's master come the keys of all its buckets, each
-	// with its tag.
+	// last. A key may come twice.
 	Keys
 	// Members asks a node of a Cluster who owns which slots (CLUSTER NODES): Code OK, Reply.Value the text.
 	Members
@@ -161,7 +155,7 @@ func (o Op) String() string {
 		return "seal"
 	case Kill:
 		return "kill"
-	case Holds, Seals, Keys:
+	case Keys:
 		return "scan"
 	case Register, Unregister:
 		return "register"
@@ -210,8 +204,10 @@ type Call struct {
 	TermKey       string // "" = none
 	Term          string // Seal: what to write there, "" = nothing
 	Expect        string // Seal: what must stand there, "" = nothing
-	Value         string // Seal, Lists: what to write, "" = look only; Keys, Holds, Seals: where to go on
+	Value         string // Seal, Lists: what to write, "" = look only; Keys: where to go on
 	Force         bool   // Seal: do not compare
+
+	Match string // Keys
 
 	ClientID int64  // Kill
 	Addr     string // Kill
@@ -259,9 +255,6 @@ type Call struct {
 	// Spot is what decides in which bucket of a Cluster the call's keys lie; ""
 	// for Key.
 	Spot string
-	// Tag is what every key of the call begins with, already: the hash tag of
-	// a Cluster's bucket. Holds and Seals look behind it.
-	Tag string
 }
 
 // Code is the kind of an answer.
@@ -294,8 +287,8 @@ type Reply struct {
 
 	TTL    time.Duration // Probe, Inspect; Acquire with a QueueKey: until it may be free
 	Type   string        // Probe, Inspect
-	Value  string        // Inspect, Break, Members; Keys, Holds, Seals: where to go on
-	Values []string      // Keys, Holds, Seals, Lists; Inspect: who shares the lock, sorted, the first thousand
+	Value  string        // Inspect, Break, Members; Keys: where to go on
+	Values []string      // Keys, Lists; Inspect: who shares the lock, sorted, the first thousand
 	Label  string        // Inspect
 	Time   int64         // Extend that was Stale, Acquire with a FenceKey or a QueueKey, Lists: µs of the node's TIME
 	Fence  int64         // Acquire with a FenceKey: the end of the block

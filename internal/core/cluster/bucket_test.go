@@ -99,12 +99,8 @@ func TestTagsReachEveryKey(t *testing.T) {
 			require.Equal(t, "{b}k", v.Field(i).String(), f.Name)
 		}
 	}
-	require.Equal(t, "{b}", c.Tag)
 
 	c = backend.Call{Op: backend.Acquire, Key: "k"}
 	tagCall(&c, "{b}")
 	require.Empty(t, c.LabelKey, "no label stays no label")
-	c = backend.Call{Op: backend.Holds}
-	tagCall(&c, "{b}")
-	require.Equal(t, "{b}", c.Key, "an empty prefix is one too")
 }

@@ -78,10 +78,9 @@ func (c *bucketConn) Close() {
 // tagCall puts the tag before every key of a call. A test holds it to all fields
 // of a Call that are keys.
 func tagCall(c *backend.Call, tag string) {
-	c.Tag = tag
 	for _, key := range [...]*string{&c.Key, &c.LabelKey, &c.MarkKey, &c.SealKey, &c.QuarantineKey, &c.TermKey, &c.TryKey, &c.WakeKey, &c.FenceKey,
 		&c.QueueKey, &c.EndsKey, &c.TicketKey, &c.ClaimKey, &c.MarkerKey, &c.RecordKey} {
-		if *key != "" || key == &c.Key && c.Op == backend.Holds {
+		if *key != "" {
 			*key = tag + *key
 		}
 	}

@@ -38,9 +38,8 @@ func TestDifferentialHeld(t *testing.T) {
 			do(backend.Call{Op: backend.Register, WakeKey: backend.WakePrefix + "l?:001", Channel: channel, TTL: time.Minute})
 		}
 		keys := make(map[string]bool)
-		pages := 0
-		for at := ""; ; pages++ {
-			r := do(backend.Call{Op: backend.Keys, Key: "l?:", Value: at})
+		for at := ""; ; {
+			r := do(backend.Call{Op: backend.Keys, Match: `l\?:*`, Value: at})
 			for _, key := range r.Values {
 				keys[key] = true
 			}
@@ -49,7 +48,6 @@ func TestDifferentialHeld(t *testing.T) {
 			}
 		}
 		require.Len(t, keys, 700)
-		require.Positive(t, pages)
 		for _, name := range []string{"l?:001", "l?:002"} {
 			r := do(inspect.Call(name, ""))
 			for _, w := range r.Waiting {

@@ -34,22 +34,17 @@ func (f *buckets) submit(c *Call, now clock.Moment, inline bool) {
 	switch {
 	case c.Token != nil:
 		f.bucket(c.Token.Spot).Submit(c, now, inline)
-	case c.Own.Spot != "", c.Own.Key != "" && c.Own.Op != backend.Holds:
+	case c.Own.Spot != "", c.Own.Key != "":
 		f.bucket(cmp.Or(c.Own.Spot, c.Own.Key)).Submit(c, now, inline)
 	default:
 		f.all(c, now)
 	}
 }
 
-// all asks every bucket, and answers as the worst of them. The lists of seals
-// are asked of the first only: what they are for is the same on all.
+// all asks every bucket, and answers as the worst of them.
 func (f *buckets) all(c *Call, now clock.Moment) {
-	asked := f.parts
-	if c.Own.Op == backend.Seals {
-		asked = asked[:1]
-	}
-	w := &worst{c: c, buckets: f, open: len(asked), rank: -1}
-	for i, v := range asked {
+	w := &worst{c: c, buckets: f, open: len(f.parts), rank: -1}
+	for i, v := range f.parts {
 		own := *c.Own
 		v.Submit(&Call{Op: c.Op, Node: int32(i), Own: &own, Sink: w, Patient: c.Patient}, now, false) // #nosec G115 -- at most 64
 	}

@@ -107,30 +107,13 @@ func (s *Set) Check(ctx context.Context) []Report {
 	return reports
 }
 
-// sealKeys returns the keys of all seals on each node, or why it could not list them. Of a node with so many keys
-// that this takes longer than HandPatience it returns none.
+// sealKeys returns the keys of all seals on each node, and why it could not list them.
 func (s *Set) sealKeys(ctx context.Context) (keys [][]string, errs []error) {
-	keys, errs = make([][]string, len(s.Voters)), make([]error, len(s.Voters))
-	cursors := make([]string, len(s.Voters))
-	var nodes []int // nil stands for all
-	for begin := clock.Quick(s.Clock).Mono; nodes == nil || len(nodes) > 0 && clock.Quick(s.Clock).Mono-begin < HandPatience; {
-		answers, _ := s.Ask(ctx, nodes, func(i int) backend.Call { return backend.Call{Op: backend.Seals, Value: cursors[i]} })
-		nodes = []int{}
-		for i := range answers {
-			a := &answers[i]
-			if a.Err != nil {
-				keys[i], errs[i] = nil, a.Err
-			} else if a.Reply != nil {
-				keys[i], cursors[i] = append(keys[i], a.Reply.Values...), a.Reply.Value
-				if cursors[i] != "" {
-					nodes = append(nodes, i)
-				}
-			}
-		}
-	}
-	for _, i := range nodes {
-		keys[i] = nil
-	}
+	keys = make([][]string, len(s.Voters))
+	errs, _ = s.Scan(ctx, Search{Glob: backend.SealPrefix + "*", Found: func(at *node.Voter, key string) error {
+		keys[at.Config().Index] = append(keys[at.Config().Index], key)
+		return nil
+	}})
 	return keys, errs
 }
 

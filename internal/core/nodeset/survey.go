@@ -105,26 +105,14 @@ func (s *Set) askEach(ctx context.Context, nodes []int, callFor func(place int) 
 	}
 }
 
-// noKeys insists that no node holds keys of the prefix. It reads all their keys, a page at a time.
+// noKeys insists that no node holds a key of the prefix that could be a lock.
 func (s *Set) noKeys(ctx context.Context) error {
-	cursors := make([]string, len(s.Places))
-	for nodes := s.everyPlace(); len(nodes) > 0; nodes = slices.DeleteFunc(nodes, func(i int) bool { return cursors[i] == "" }) {
-		answers, err := s.askEach(ctx, nodes, func(i int) backend.Call { return backend.Call{Op: backend.Holds, Key: s.Prefix, Value: cursors[i]} })
-		if err != nil {
-			return err
-		}
-		for _, i := range nodes {
-			a := &answers[i]
-			switch {
-			case a.Err != nil:
-				return fmt.Errorf("redlock: init needs every node to answer: %w", s.Failed(nil, s.Deployment.Names[i], "scan", a.Err).Errors[0])
-			case len(a.Reply.Values) > 0:
-				return diag.Wrong("node "+s.Deployment.Names[i], "", fmt.Sprintf("has no seal but holds keys of the prefix %q (%.64q), so somebody may hold a lock there; "+
-					"let them expire, or say that they are no locks of this library (InitForce, redlock init --force)",
-					s.Prefix, a.Reply.Values[0]))
-			}
-			cursors[i] = a.Reply.Value
-		}
+	failed, err := s.Scan(ctx, Search{Glob: backend.GlobEscape(s.Prefix) + "*", Locks: true, Found: func(at *node.Voter, key string) error {
+		return diag.Wrong("node "+at.Config().Name, "", fmt.Sprintf("has no seal but holds keys of the prefix %q (%.64q), so somebody may hold a lock there; "+
+			"let them expire, or say that they are no locks of this library (InitForce, redlock init --force)", s.Prefix, key))
+	}})
+	if i := slices.IndexFunc(failed, func(why error) bool { return why != nil }); err == nil && i >= 0 {
+		return &unansweredError{"init", s.Failed(nil, s.Names[i], backend.Keys.String(), failed[i]).Errors[0]}
 	}
-	return nil
+	return err
 }

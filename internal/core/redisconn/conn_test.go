@@ -262,21 +262,6 @@ func TestConnKill(t *testing.T) {
 	require.Error(t, backend.Do(b, []backend.Call{checkOf()}, make([]backend.Reply, 1)))
 }
 
-func TestConnScan(t *testing.T) {
-	s := redistest.Start(t, 1, redisproc.Options{})[0]
-	admin := redistest.Admin(t, s)
-	c := connTo(t, &redis.Options{Addr: s.Addr()}, 5*time.Second)
-	require.NoError(t, admin.LPush(t.Context(), "lo[*]ck:list", "x").Err())
-	require.NoError(t, admin.MSet(t.Context(), "loc", "1", "lo*ck:x", "1", "redlock:seal:lo[*]ck:", "1", "redlock:q:x", "1").Err())
-	holds := backend.Call{Op: backend.Holds, Key: "lo[*]ck:"}
-	r := redistest.Do(t, c, holds, redistest.Acquire("lo[*]ck:x", "t"), holds, backend.Call{Op: backend.Holds, Key: "redlock:"}, backend.Call{Op: backend.Seals}, checkOf())
-	require.Equal(t, []backend.Code{backend.OK, backend.OK, backend.OK, backend.OK, backend.OK, backend.OK}, redistest.Codes(r))
-	require.Empty(t, r[0].Values)
-	require.Equal(t, []string{"lo[*]ck:x"}, r[2].Values, "in the order of the batch")
-	require.Empty(t, r[3].Values)
-	require.Equal(t, []string{"redlock:seal:lo[*]ck:"}, r[4].Values)
-}
-
 // tellWrites tells of every write on a connection.
 type tellWrites struct {
 	net.Conn

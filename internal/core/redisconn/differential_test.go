@@ -359,7 +359,6 @@ func (w *twins) state(ctx context.Context) {
 			w.compare([]backend.Call{{Op: backend.Inspect, Key: name, LabelKey: "none", Queue: backend.Queue{QueueKey: key, EndsKey: backend.EndsPrefix + name}}})
 		}
 	}
-	w.compare([]backend.Call{{Op: backend.Seals}})
 }
 
 // The in-memory node and a real server give the same replies to the same random

@@ -1,7 +1,6 @@
 package redisconn
 
 import (
-	"fmt"
 	"slices"
 	"testing"
 	"time"
@@ -28,39 +27,23 @@ func allPages(t *testing.T, c *Conn, call backend.Call) (keys []string, pages in
 	}
 }
 
-func TestHoldsAndSealsOverManyPages(t *testing.T) {
+// A server and backend.GlobMatches, by which the in-memory node lists its keys, read a glob alike.
+func TestKeysOverManyPages(t *testing.T) {
 	s := redistest.Start(t, 1, redisproc.Options{})[0]
 	admin := redistest.Admin(t, s)
 	c := connTo(t, &redis.Options{Addr: s.Addr()}, 5*time.Second)
-	require.NoError(t, admin.Eval(t.Context(), "for i = 1, ARGV[1] do redis.call('SET', 'other:' .. i, 1) end return 0", nil, 6*searchKeys).Err())
-	var seals []string
-	for i := range 10 {
-		seals = append(seals, fmt.Sprint(backend.SealPrefix, i))
-		require.NoError(t, admin.Set(t.Context(), seals[i], "seal", 0).Err())
-		require.NoError(t, admin.Set(t.Context(), fmt.Sprint("{b1}writer", i, ":x"), "t", 0).Err())
-		require.NoError(t, admin.ZAdd(t.Context(), fmt.Sprint("{b1}reader", i, ":x"), redis.Z{Member: "t"}).Err())
+	require.NoError(t, admin.Eval(t.Context(), "for i = 1, ARGV[1] do redis.call('SET', 'other:' .. i, 1) end return 0", nil, 6*backend.PageKeys).Err())
+	const odd = `l[*]?\é:`
+	keys := []string{odd, odd + "x", `l*x\é:x`, "redlock:f:" + odd + "a", "redlock:j:" + odd + "b/c", "redlock:l:" + odd + "a", "{b1}" + odd, "{b1}x}" + odd}
+	for _, key := range keys {
+		require.NoError(t, admin.Set(t.Context(), key, 1, 0).Err())
 	}
-	keys, pages := allPages(t, c, backend.Call{Op: backend.Seals})
-	require.Equal(t, seals, keys)
-	require.Greater(t, pages, 3)
-
-	keys, pages = allPages(t, c, backend.Call{Op: backend.Holds, Key: "redlock:"})
-	require.Empty(t, keys)
-	require.Greater(t, pages, 3)
-	for i := range 10 { // they lie on different pages
-		for _, kind := range []string{"writer", "reader"} {
-			prefix := fmt.Sprint(kind, i, ":")
-			keys, _ = allPages(t, c, backend.Call{Op: backend.Holds, Key: "{b1}" + prefix, Tag: "{b1}"})
-			require.Equal(t, []string{prefix + "x"}, keys)
-		}
+	prefix := backend.GlobEscape(odd)
+	for glob, n := range map[string]int{prefix: 1, prefix + "*": 2, "redlock:[fj]:" + prefix + "*": 2, "{b*}" + prefix + "*": 2, "{b*}x": 0} {
+		want := slices.DeleteFunc(slices.Clone(keys), func(key string) bool { return !backend.GlobMatches(glob, key) })
+		require.Len(t, want, n, glob)
+		got, pages := allPages(t, c, backend.Call{Op: backend.Keys, Match: glob})
+		require.ElementsMatch(t, want, got, glob)
+		require.Greater(t, pages, 3)
 	}
-}
-
-// The scan of one type may end before that of the other, and must not begin anew then.
-func TestHoldsGoesOnWithTheTypeThatIsLeft(t *testing.T) {
-	page := func(cursor string) string { return "*2\r\n" + bulk(cursor) + "*0\r\n" }
-	c, nc := scripted(page("0"), page("7"), page("9"), page("0"))
-	_, pages := allPages(t, c, backend.Call{Op: backend.Holds, Key: "lock:"})
-	require.Equal(t, 3, pages)
-	require.Len(t, nc.sent, 4)
 }

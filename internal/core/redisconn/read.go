@@ -27,12 +27,8 @@ func (c *Conn) read(k *backend.Call, r *backend.Reply) error {
 		return c.readLists(r)
 	case backend.Hello:
 		return c.readHello(k, r)
-	case backend.Holds:
-		return c.readHolds(k, r)
-	case backend.Seals:
-		return c.readKeys(r, k.Tag)
 	case backend.Keys:
-		return c.readKeys(r, "")
+		return c.readKeys(r)
 	}
 	if scriptless(k) {
 		return c.readScriptless(k, r)

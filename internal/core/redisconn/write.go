@@ -1,7 +1,6 @@
 package redisconn
 
 import (
-	"cmp"
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
@@ -133,10 +132,6 @@ func (c *Conn) writeLook(k *backend.Call) {
 		c.script(listsScript, 1, k.Key, k.Value, ms(k.TTL), k.NotAfter)
 	case backend.Hello:
 		c.writeHello(k)
-	case backend.Holds:
-		c.writeHolds(k)
-	case backend.Seals:
-		c.command("scan", cmp.Or(k.Value, "0"), "match", globEscape(k.Tag)+backend.SealPrefix+"*", "count", searchKeys, "type", "string")
 	case backend.Keys:
 		c.writeKeys(k)
 	}
