@@ -2,6 +2,7 @@ package redlock
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"strconv"
 	"strings"
@@ -93,7 +94,9 @@ type Health struct {
 	Leases  int          // leases that this Locker holds, not counting nested ones
 	Waiting int          // callers that are waiting for a lease
 
-	misfit error // a seal of another setting, which keeps every vote from counting
+	misfit error   // a seal of another setting, which keeps every vote from counting
+	ended  error   // why the nodes were not given their time: the context has ended, or the Locker is closed
+	groups []error // of a Sharded: why each group cannot lock, or nil
 }
 
 // NodeHealth says whether a node votes.
@@ -113,14 +116,20 @@ func (h Health) Voting() (n int) {
 }
 
 // Err returns nil while a quorum of the nodes votes, and otherwise the reason why no lock can be acquired. The
-// error matches [ErrNoQuorum] or [ErrConfig], and names the nodes that do not vote.
+// error matches [ErrNoQuorum] or [ErrConfig], and names the nodes that do not vote. It is that of the context, or
+// [ErrClosed], if that ended the check before a quorum had answered. For [Sharded.Health] it joins the errors of
+// all groups that cannot lock.
 func (h Health) Err() error {
 	need, voting := rules{}.Majority(len(h.Nodes)), h.Voting()
-	if h.misfit != nil {
+	switch {
+	case h.groups != nil:
+		return errors.Join(h.groups...)
+	case h.misfit != nil:
 		return h.misfit
-	}
-	if voting >= need {
+	case voting >= need:
 		return nil
+	case h.ended != nil:
+		return h.ended
 	}
 	var all *multierror.Error
 	for _, node := range h.Nodes {
@@ -132,34 +141,28 @@ func (h Health) Err() error {
 }
 
 // Health checks whether each node votes. It sends one small request on the connection that locks use, and none to
-// a node that is known to be down. It takes one round trip, or at most two node timeouts if a node hangs. On a
-// Cluster it checks one bucket of each vote. Like an acquire, it gives a new seal to nodes that lost theirs;
-// otherwise a service that locks only when it is ready would never become ready. After Close no node votes.
+// a node that is known to be down. The request has a write that changes nothing, so a node does not vote while it
+// refuses writes: it is full, lacks replicas or cannot save, or the user may not set a lock's key.
+//
+// Health takes one round trip, or at most two node timeouts if a node hangs. On a Cluster it checks one bucket of
+// each vote. Like an acquire, it gives a new seal to nodes that lost theirs; otherwise a service that locks only
+// when it is ready would never become ready. After Close no node votes.
 func (l *Locker) Health(ctx context.Context) Health {
 	l.nodes.Deployment.Want()
 	h := Health{Waiting: int(l.waiting.Load()), Leases: l.leases()}
-	answers, err := l.askFit(ctx)
+	try := backend.Call{Op: backend.Try, Key: l.settings.prefix + node.NewID(), Spot: l.nodes.Deployment.TryKey} // no lock has that key
+	answers, err := l.nodes.Ask(ctx, nil, func(int) backend.Call { return try })
 	servers := make(map[string]bool)
 	for i := range answers {
 		a := &answers[i]
-		switch {
-		case a.Err == nil && err != nil && a.Code == backend.None:
-			a.Err = err
-		case a.Err == nil && a.Server != "" && servers[a.Server]:
+		if a.Err == nil && a.Server != "" && servers[a.Server] {
 			a.Err = protocol.ErrTwin
 		}
 		servers[a.Server] = a.Err == nil || servers[a.Server]
 		h.Nodes = append(h.Nodes, NodeHealth{l.nodes.Names[i], a.Err})
 	}
-	h.misfit = l.nodes.Deployment.Misfit()
+	h.misfit, h.ended = l.nodes.Deployment.Misfit(), err
 	return h
-}
-
-// askFit asks every node once whether it votes.
-func (l *Locker) askFit(ctx context.Context) ([]node.Answer, error) {
-	return l.nodes.Ask(ctx, nil, func(int) backend.Call {
-		return backend.Call{Op: node.OpFit, Key: l.nodes.Deployment.TryKey}
-	})
 }
 
 // leases counts the leases that this Locker holds.
@@ -220,9 +223,12 @@ type NodeStatus struct {
 }
 
 // Inspect reads the holder and the waiters of the lock on name from every node. The result is a snapshot, and may
-// be out of date when Inspect returns. The error is that of ctx, [ErrClosed], or that of a bad name; nodes that
-// do not answer are reported in the Status. To inspect a lock that is acquired with [WithBucket], make the Locker
-// with that option.
+// be out of date when Inspect returns. Nodes that do not answer are reported in the Status. To inspect a lock that
+// is acquired with [WithBucket], make the Locker with that option.
+//
+// The error is that of ctx, [ErrClosed], or [ErrConfig] for a bad name and for a list of nodes that is not in force:
+// a node is retired, closed by an unfinished change, or sealed for a later list or another number of nodes. Nodes
+// without a seal, or with another max TTL, can be inspected.
 func (l *Locker) Inspect(ctx context.Context, name string) (Status, error) {
 	return l.inspectIn(ctx, name, l.settings.lock.bucket)
 }
@@ -234,17 +240,21 @@ func (l *Locker) inspectIn(ctx context.Context, name, bucket string) (Status, er
 	}
 	key := l.settings.prefix + name
 	spot := l.nodes.Spot(name, bucket)
-	answers, err := l.nodes.Ask(ctx, nil, func(int) backend.Call {
-		return inspect.Call(key, spot)
+	var answers []node.Answer
+	err := l.nodes.WhileInForce(ctx, name, bucket, func() (err error) {
+		answers, err = l.nodes.Ask(ctx, nil, func(int) backend.Call { return inspect.Call(key, spot) })
+		return err
 	})
-	if err != nil {
+	if err != nil && !errors.Is(err, ErrNoQuorum) {
 		return s, err
 	}
 	at := make([]*node.Voter, len(l.nodes.Voters))
 	for i, v := range l.nodes.Voters {
 		at[i] = v.Of(spot)
 	}
-	return l.statusOf(name, answers, at), nil
+	s = l.statusOf(name, answers, at)
+	s.Known = s.Known && err == nil // else too few nodes showed their seals
+	return s, nil
 }
 
 // nthLongest is the n-th longest of some times: what n of them reach.
@@ -321,7 +331,7 @@ func (l *Locker) statusOf(name string, answers []node.Answer, at []*node.Voter) 
 // only a minority of the nodes is not held, and is left out.
 //
 // Nodes that do not answer are skipped. If no quorum is left, the error is a *[QuorumError] with the pattern as
-// its Name.
+// its Name. A list of nodes that is not in force is an [ErrConfig], as for [Locker.Inspect].
 func (l *Locker) Held(ctx context.Context, pattern string) ([]Status, error) {
 	if err := checkPattern(pattern); err != nil {
 		return nil, err
@@ -332,6 +342,9 @@ func (l *Locker) Held(ctx context.Context, pattern string) ([]Status, error) {
 			held = append(held, s)
 		}
 	})
+	if err == nil {
+		err = l.nodes.RequireInForce(ctx, pattern, "") // afterwards, since a scan may outlast a change of the nodes
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -353,13 +366,17 @@ func checkPattern(pattern string) error {
 // Locker with that option.
 //
 // Break returns nil if a quorum confirms that this holder no longer holds the lock. It returns a *[QuorumError]
-// if another holder has the lock ([ErrHeld]) or no quorum answered ([ErrNoQuorum]).
+// if another holder has the lock ([ErrHeld]) or no quorum answered ([ErrNoQuorum]). It reads the seals first, and
+// writes nothing to a list of nodes that is not in force ([ErrConfig], as for [Locker.Inspect]).
 func (l *Locker) Break(ctx context.Context, name, token string) error {
 	if err := l.checkName(name); err != nil {
 		return err
 	}
 	if token == "" || len(token) > maxName {
 		return &ConfigError{"token", "", "must be the holder's; Inspect shows it"}
+	}
+	if err := l.nodes.RequireInForce(ctx, name, l.settings.lock.bucket); err != nil {
+		return err
 	}
 	key := l.settings.prefix + name
 	l.lines.Broken(name, token)

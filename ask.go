@@ -17,7 +17,8 @@ import (
 //
 // Only the current holder is asked; use [WithAsking] to ask each holder until you acquire the lock. For a lock
 // that is acquired with [WithBucket], make the Locker with that option. If too few nodes answered, the error is a
-// *[QuorumError] that matches [ErrNoQuorum].
+// *[QuorumError] that matches [ErrNoQuorum]. A list of nodes that is not in force is an [ErrConfig], as for
+// [Locker.Inspect].
 func (l *Locker) AskFor(ctx context.Context, name string) error {
 	_, err := l.askFor(ctx, name, l.settings.lock.bucket)
 	return err

@@ -180,13 +180,18 @@ type Run struct {
 }
 
 // LastRun returns the run that has used up the current period of a job of [WithOncePer], or nil if there is none.
-// The error matches [ErrNoQuorum] if too few nodes answered to tell. [Locker.Job] tells more.
+// The error matches [ErrNoQuorum] if too few nodes answered to tell, and [ErrConfig] if the list of nodes is not in
+// force (see [Locker.Inspect]). [Locker.Job] tells more.
 func (l *Locker) LastRun(ctx context.Context, name string) (*Run, error) {
 	if err := l.checkName(name); err != nil {
 		return nil, err
 	}
-	s, err := marker.ReadStatus(ctx, l.nodes, name, l.settings.lock.bucket)
-	if s.Period == nil {
+	var s marker.Status
+	err := l.nodes.WhileInForce(ctx, name, l.settings.lock.bucket, func() (err error) {
+		s, err = marker.ReadStatus(ctx, l.nodes, name, l.settings.lock.bucket)
+		return err
+	})
+	if s.Period == nil || err != nil && !errors.Is(err, ErrNoQuorum) { // one node's word for a run is enough
 		return nil, err
 	}
 	return &Run{Since: token.Since(s.Period.ID), Label: s.Period.Label, Left: s.Left}, nil
@@ -204,11 +209,24 @@ type JobStatus struct {
 }
 
 // Job returns the last runs of the job on name, and what holds its lock back. For a lock that is acquired with
-// [WithBucket], make the Locker with that option. The error matches [ErrNoQuorum] if too few nodes answered to tell.
+// [WithBucket], make the Locker with that option. The errors are those of [Locker.LastRun].
 func (l *Locker) Job(ctx context.Context, name string) (JobStatus, error) {
 	if err := l.checkName(name); err != nil {
 		return JobStatus{}, err
 	}
+	var job JobStatus
+	err := l.nodes.WhileInForce(ctx, name, l.settings.lock.bucket, func() (err error) {
+		job, err = l.readJob(ctx, name)
+		return err
+	})
+	if err != nil {
+		return JobStatus{}, err
+	}
+	return job, nil
+}
+
+// readJob reads the run records and the crash marker of a lock.
+func (l *Locker) readJob(ctx context.Context, name string) (JobStatus, error) {
 	s, err := marker.ReadStatus(ctx, l.nodes, name, l.settings.lock.bucket)
 	if err != nil {
 		return JobStatus{}, err
@@ -228,6 +246,9 @@ func (l *Locker) Jobs(ctx context.Context, pattern string) ([]JobStatus, error) 
 		return nil, err
 	}
 	names, err := inspect.Jobs(ctx, l.nodes, pattern)
+	if err == nil {
+		err = l.nodes.RequireInForce(ctx, pattern, "")
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -236,7 +257,7 @@ func (l *Locker) Jobs(ctx context.Context, pattern string) ([]JobStatus, error) 
 		jobs, errs := make([]JobStatus, len(some)), make([]error, len(some))
 		var reads sync.WaitGroup
 		for i, name := range some {
-			reads.Go(func() { jobs[i], errs[i] = l.Job(ctx, name) })
+			reads.Go(func() { jobs[i], errs[i] = l.readJob(ctx, name) })
 		}
 		reads.Wait()
 		for i, job := range jobs {
@@ -264,6 +285,10 @@ type ResetResult struct {
 // Reset holds the lock meanwhile. It waits for it as [Locker.Acquire] does, with the same options and errors, but no
 // period, tick or pause applies to it.
 func (l *Locker) Reset(ctx context.Context, name string, opts ...LockOption) (ended ResetResult, err error) {
+	// An acquire does not wait for the last node, which may be the retired one.
+	if err := l.nodes.RequireInForce(ctx, name, l.settings.lock.bucket); err != nil && !errors.Is(err, ErrNoQuorum) {
+		return ended, err
+	}
 	plain := lockOption(func(s *lockSettings) { s.jobOptions, s.crashPause, s.minHold = jobOptions{}, 0, 0 })
 	lease, err := l.Acquire(ctx, name, append(slices.Clone(opts), plain)...)
 	if err != nil {

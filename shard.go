@@ -15,8 +15,8 @@ import (
 
 // Sharded spreads locks over several independent groups of nodes; each lock belongs to one group. More groups
 // give more throughput, and a group that loses its quorum affects only its own locks. Sharded has the methods of
-// a [Locker], and is safe for concurrent use. To change the nodes of a group, call Reconfigure, UndoReconfigure
-// or Retire on that group's Locker.
+// a [Locker], and is safe for concurrent use. For a semaphore, or to change the nodes of a group, use that group's
+// Locker ([Sharded.Group]).
 //
 // A lock's group is found by rendezvous hashing over the group names ([WithGroupName]). So clients with the same
 // groups agree, in whatever order they list them, and a new group takes over its share of the locks (one in n)
@@ -67,6 +67,9 @@ func Shard(groups ...*Locker) *Sharded {
 func (l *Locker) GroupName() string {
 	return cmp.Or(l.settings.group, groupNameOf(l.nodes.Where))
 }
+
+// groupDigest stands for the group in a ticket. It is short, so that it does not give the addresses away.
+func (l *Locker) groupDigest() string { return fmt.Sprintf("%08x", fnv64(l.GroupName())>>32) }
 
 // groupNameOf is the same for the same servers in any order.
 func groupNameOf(where []string) string {
@@ -267,12 +270,73 @@ func (s *Sharded) all(f func(*Locker) error) error {
 		return s.err
 	}
 	errs := make([]error, len(s.groups))
+	s.each(func(i int, l *Locker) { errs[i] = s.inGroup(i, f(l)) })
+	return errors.Join(errs...)
+}
+
+// each calls f for every group at once, and waits for all.
+func (s *Sharded) each(f func(i int, l *Locker)) {
 	var wg sync.WaitGroup
 	for i, l := range s.groups {
-		wg.Go(func() { errs[i] = f(l) })
+		wg.Go(func() { f(i, l) })
 	}
 	wg.Wait()
-	return errors.Join(errs...)
+}
+
+// inGroup adds to an error of group i which group that is. It returns nil for nil.
+func (s *Sharded) inGroup(i int, err error) error {
+	switch name := s.groups[i].settings.group; {
+	case err == nil:
+		return nil
+	case name == "":
+		return fmt.Errorf("group %d: %w", i, err)
+	default:
+		return fmt.Errorf("group %d (%q): %w", i, name, err)
+	}
+}
+
+// Health checks all groups at once, as [Locker.Health] does. It lists their nodes in the order of the arguments of
+// [Shard], and sums their leases and waiters. [Health.Err] is nil only if every group can lock, and names each one
+// that cannot. For the group of one lock, ask its Locker ([Sharded.Group]).
+func (s *Sharded) Health(ctx context.Context) Health {
+	if s.err != nil {
+		return Health{misfit: s.err}
+	}
+	each := make([]Health, len(s.groups))
+	s.each(func(i int, l *Locker) { each[i] = l.Health(ctx) })
+	var all Health
+	for i, h := range each {
+		all.Nodes, all.groups = append(all.Nodes, h.Nodes...), append(all.groups, s.inGroup(i, h.Err()))
+		all.Leases, all.Waiting = all.Leases+h.Leases, all.Waiting+h.Waiting
+	}
+	return all
+}
+
+// Held returns the held locks of all groups, sorted by name, as [Locker.Held] does. If a group fails, it returns no
+// locks, and an error that names the group.
+func (s *Sharded) Held(ctx context.Context, pattern string) ([]Status, error) {
+	return listAll(s, func(l *Locker) ([]Status, error) { return l.Held(ctx, pattern) }, func(held Status) string { return held.Name })
+}
+
+// Jobs returns the jobs of all groups, sorted by name, as [Locker.Jobs] does. It treats a group that fails as Held
+// does. A job that has moved to a new group is listed for each group that has records of it.
+func (s *Sharded) Jobs(ctx context.Context, pattern string) ([]JobStatus, error) {
+	return listAll(s, func(l *Locker) ([]JobStatus, error) { return l.Jobs(ctx, pattern) }, func(job JobStatus) string { return job.Name })
+}
+
+// listAll merges the lists of all groups by name.
+func listAll[T Status | JobStatus](s *Sharded, list func(*Locker) ([]T, error), name func(T) string) ([]T, error) {
+	each := make([][]T, len(s.groups))
+	err := s.all(func(l *Locker) (err error) {
+		each[slices.Index(s.groups, l)], err = list(l)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	all := slices.Concat(each...)
+	slices.SortStableFunc(all, func(a, b T) int { return strings.Compare(name(a), name(b)) })
+	return all, nil
 }
 
 // Check tests the nodes of all groups at once, as [Locker.Check] does. The reports are in the order of the
@@ -284,38 +348,61 @@ func (s *Sharded) Check(ctx context.Context) []NodeReport {
 		return []NodeReport{r}
 	}
 	each := make([][]NodeReport, len(s.groups))
-	var wg sync.WaitGroup
-	for i, l := range s.groups {
-		wg.Go(func() { each[i] = l.Check(ctx) })
-	}
-	wg.Wait()
+	s.each(func(i int, l *Locker) { each[i] = l.Check(ctx) })
 	return slices.Concat(each...)
 }
 
 // Close closes all groups at once ([Locker.Close]), even if Shard had bad arguments.
 func (s *Sharded) Close() error {
-	var wg sync.WaitGroup
 	errs := make([]error, len(s.groups))
-	for i, l := range s.groups {
+	s.each(func(i int, l *Locker) {
 		if l != nil {
-			wg.Go(func() { errs[i] = l.Close() })
+			errs[i] = l.Close()
 		}
-	}
-	wg.Wait()
+	})
 	return errors.Join(errs...)
 }
 
-// Redeem turns a ticket into a lease in the group of the ticket's lock, as [Locker.Redeem] does.
+// Redeem turns a ticket into a lease in the group that gave it, as [Locker.Redeem] does. That need not be the group
+// of the lock's name (see [Sharded.AcquireAll]). A ticket of an older version, or of a group that has another name
+// by now, is tried in one group after the other. It is over only if all of them say so.
 func (s *Sharded) Redeem(ctx context.Context, ticket string, opts ...LockOption) (*Lease, error) {
 	t, err := token.ReadTicket(ticket)
 	if err != nil {
 		return nil, err
 	}
-	l, err := s.Group(t.Name)
-	if err != nil {
-		return nil, err
+	if s.err != nil {
+		return nil, s.err
 	}
-	return l.Redeem(ctx, ticket, opts...)
+	var over, undecided error
+	for _, l := range s.groupsOf(t) {
+		lease, err := l.Redeem(ctx, ticket, opts...)
+		switch e, isOver := errors.AsType[*TicketError](err); {
+		case err == nil, isOver && e.Used:
+			return lease, err
+		case isOver:
+			over = err
+		case undecided == nil, errors.Is(err, ErrRedeemUnknown):
+			undecided = err
+		}
+	}
+	return nil, cmp.Or(undecided, over)
+}
+
+// groupsOf returns the groups that may have given a ticket, that of its name first. If none can, it returns that one,
+// whose Redeem says why.
+func (s *Sharded) groupsOf(t *token.Ticket) []*Locker {
+	home := s.home(t.Name)
+	all := slices.Concat(s.groups[home:], s.groups[:home])
+	for _, mayHaveGiven := range []func(*Locker) bool{
+		func(l *Locker) bool { return l.groupDigest() == t.Group },
+		func(l *Locker) bool { return l.namespace() == t.Place },
+	} {
+		if slices.ContainsFunc(all, mayHaveGiven) {
+			return slices.DeleteFunc(all, func(l *Locker) bool { return !mayHaveGiven(l) })
+		}
+	}
+	return all[:1]
 }
 
 // AskFor asks the holder of the lock on name in its group to release it, as [Locker.AskFor] does.

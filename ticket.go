@@ -160,7 +160,7 @@ func (le *Lease) endForTicket() (t token.Ticket, event ReleaseEvent, err error) 
 	err = le.givable(func() {
 		s, now := &o.state, clock.Read(o.l.settings.clock)
 		event = ReleaseEvent{Names: s.Names(), Held: now.Mono - s.HeldSince.Mono, Left: s.Validity.Left(now.Instant)}
-		t = token.Ticket{Name: s.Name, Token: s.ID, Place: o.l.namespace(), Bucket: o.opts.bucket, Recorded: true}
+		t = token.Ticket{Name: s.Name, Token: s.ID, Place: o.l.namespace(), Group: o.l.groupDigest(), Bucket: o.opts.bucket, Recorded: true}
 		t.MinHold = max(0, clock.CeilMillis(s.MinHold-event.Held).Milliseconds())
 		if s.Fence != nil {
 			t.Fence = s.Fence.Value
@@ -218,7 +218,7 @@ func (le *Lease) ending(err error) error {
 //   - a *[TicketError] if the ticket was already redeemed, has expired, or was lost: by the nodes, or by a Redeem
 //     whose process stood still for its whole TTL;
 //   - a *[ConfigError] if the ticket was altered, or comes from a Locker with another number of nodes, max TTL or
-//     key prefix. The original can still be redeemed elsewhere;
+//     key prefix. The original can still be redeemed elsewhere. A list of nodes that is not in force is one, too;
 //   - a *[QuorumError] that matches [ErrNoQuorum] if too few nodes answered, or simultaneous callers kept splitting
 //     them, and the error of ctx if that ended. The ticket is as it was, so try again;
 //   - either of those with [ErrRedeemUnknown] if answers were lost, so that the ticket may be used up. Try again, too.
@@ -264,6 +264,9 @@ func (r *request) redeem(ctx context.Context) (*Lease, error) {
 		}
 		state := record.Read(context.WithoutCancel(ctx), t.Recorded) // behind the undoing, on each node
 		if state.Dead {
+			if err := l.nodes.RequireInForce(context.WithoutCancel(ctx), t.Name, t.Bucket); err != nil && !errors.Is(err, ErrNoQuorum) {
+				return nil, err // the ticket may stand on the list that is in force
+			}
 			record.Bury(ctx, state)
 			return nil, &TicketError{Name: t.Name, Used: state.Used}
 		}

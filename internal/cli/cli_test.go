@@ -170,6 +170,17 @@ func TestCLI08_TheHolderIsKnown(t *testing.T) {
 	wait()
 }
 
+func TestNoCommandAnswersFromRetiredNodes(t *testing.T) {
+	f := longFleet(t)
+	require.Equal(t, 0, call(t, f.env, "init", "--retire", strings.Join(f.addrs(), ",")).code)
+	for _, command := range []string{"inspect x", "ls", "ls --jobs", "top --count 1", "history x", "break x --token t --yes", "reset x --yes"} {
+		r := call(t, f.env, strings.Fields(command)...)
+		require.Equal(t, 78, r.code, command)
+		require.Contains(t, r.err, "retired", command)
+		require.Empty(t, r.out, command)
+	}
+}
+
 func mustNodes(t *testing.T, f *fleet) []redlock.Node {
 	t.Helper()
 	nodes, err := redlock.ParseNodes(config.Split(strings.TrimPrefix(f.env[0], "REDLOCK_NODES="))...)

@@ -69,6 +69,11 @@ func (n *Node) call(s *Session, c *backend.Call) backend.Reply {
 		return n.extend(c)
 	case backend.Release:
 		return n.release(c)
+	case backend.Try:
+		if err := n.writable(1); err != nil {
+			return refused(err)
+		}
+		return backend.Reply{Code: backend.OK}
 	case backend.Probe:
 		return n.probe(c)
 	case backend.Inspect:

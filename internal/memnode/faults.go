@@ -235,7 +235,7 @@ func (n *Node) silence() time.Duration {
 
 // plain says that a call writes without a script.
 func plain(c *backend.Call) bool {
-	return c.Op == backend.Unregister || c.Op == backend.Check && c.TryKey != "" ||
+	return c.Op == backend.Unregister || c.Op == backend.Try || c.Op == backend.Check && c.TryKey != "" ||
 		c.Op == backend.Acquire && c.LabelKey == "" && c.FenceKey == "" && c.QueueKey == "" && !c.Shared && len(c.Also) == 0
 }
 

@@ -1,13 +1,18 @@
 package lock_test
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/core/token"
+	"github.com/redlock-go/redlock/internal/memnode"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 )
 
@@ -46,4 +51,122 @@ func TestTwoGroupsOfOneName(t *testing.T) {
 	_, err := s.Group("x")
 	require.ErrorIs(t, err, redlock.ErrConfig)
 	require.ErrorContains(t, err, "give every group its own")
+}
+
+// groupsOver returns a group of one node for each of mems, named a, b, and so on.
+func groupsOver(t *testing.T, mems []*memnode.Node, opts ...redlock.Option) (groups []*redlock.Locker) {
+	t.Helper()
+	for i := range mems {
+		own := []redlock.Option{locktest.NoLog, redlock.WithGroupName(string(rune('a' + i)))}
+		groups = append(groups, locktest.OverList(t, locktest.NodesAt(mems, i), 0, append(own, opts...)...))
+	}
+	return groups
+}
+
+func TestShardedLooksAtAllGroups(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, mems := t.Context(), locktest.MemNodes(3)
+		s := redlock.Shard(groupsOver(t, mems)...)
+		require.NoError(t, s.Init(ctx))
+		var leases []*redlock.Lease
+		for i := range 9 {
+			require.NoError(t, s.Do(ctx, fmt.Sprint("job", i), func(context.Context) error { return nil }, redlock.WithOncePer(time.Hour)))
+			lease, err := s.Acquire(ctx, fmt.Sprint("x", i))
+			require.NoError(t, err)
+			leases = append(leases, lease)
+		}
+		held, err := s.Held(ctx, "x*")
+		require.NoError(t, err)
+		jobs, err := s.Jobs(ctx, "")
+		require.NoError(t, err)
+		require.Equal(t, []int{9, 9}, []int{len(held), len(jobs)})
+		for i := range 9 {
+			require.Equal(t, []string{fmt.Sprint("x", i), fmt.Sprint("job", i)}, []string{held[i].Name, jobs[i].Name})
+		}
+		h := s.Health(ctx)
+		require.NoError(t, h.Err())
+		require.Equal(t, []int{3, len(leases)}, []int{h.Voting(), h.Leases})
+		for _, lease := range leases {
+			require.NoError(t, lease.Release(ctx))
+		}
+
+		mems[1].Kill() // a minority of all nodes, and a whole group
+		_, heldErr := s.Held(ctx, "")
+		_, jobsErr := s.Jobs(ctx, "")
+		for _, err := range []error{s.Health(ctx).Err(), heldErr, jobsErr} {
+			require.ErrorIs(t, err, redlock.ErrNoQuorum)
+			require.ErrorContains(t, err, `group 1 ("b")`)
+			require.NotContains(t, err.Error(), "group 0")
+		}
+		require.ErrorIs(t, redlock.Shard().Health(ctx).Err(), redlock.ErrConfig)
+		_, err = redlock.Shard(nil).Held(ctx, "")
+		require.ErrorIs(t, err, redlock.ErrConfig)
+	})
+}
+
+// ticketsOf returns tickets of one group for names of all groups. With strip they name no group, as older versions'.
+func ticketsOf(t *testing.T, group *redlock.Locker, strip bool) (tickets []string) {
+	t.Helper()
+	for i := range 8 {
+		lease, err := group.Acquire(t.Context(), fmt.Sprint("item:", i), redlock.WithFencing())
+		require.NoError(t, err)
+		text, err := lease.Ticket(t.Context(), time.Hour)
+		require.NoError(t, err)
+		if strip {
+			ticket, err := token.ReadTicket(text)
+			require.NoError(t, err)
+			ticket.Group = ""
+			text = ticket.Text()
+		}
+		tickets = append(tickets, text)
+	}
+	return tickets
+}
+
+func TestShardedRedeemsInTheGroupThatGave(t *testing.T) {
+	for _, older := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			mems := locktest.MemNodes(3)
+			groups := groupsOver(t, mems)
+			s := redlock.Shard(groups...)
+			require.NoError(t, s.Init(t.Context()))
+			tickets, keys := ticketsOf(t, groups[1], older), mems[2].Keys()
+			mems[1].RefuseAll(errors.New("BUSY")) // a restart would end its tickets
+			for _, ticket := range tickets {
+				_, err := s.Redeem(t.Context(), ticket)
+				require.ErrorIs(t, err, redlock.ErrNoQuorum, "the other groups cannot tell that it is over")
+			}
+			mems[1].RefuseAll(nil)
+			mems[0].Kill()
+			time.Sleep(time.Second)
+			for _, ticket := range tickets {
+				lease, err := s.Redeem(t.Context(), ticket)
+				require.NoError(t, err)
+				require.NoError(t, lease.Release(t.Context()))
+				_, err = s.Redeem(t.Context(), ticket)
+				require.ErrorIs(t, err, redlock.ErrTicket)
+			}
+			require.Subset(t, keys, mems[2].Keys(), "nothing is left in a group that was tried in vain")
+		})
+	}
+}
+
+func TestAnExpiredTicketIsOverWhateverOtherGroupsSay(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mems := locktest.MemNodes(3)
+		groups := append(groupsOver(t, mems[:2]), locktest.OverMem(t, mems[2:], redlock.WithKeyPrefix("other:")))
+		s := redlock.Shard(groups...)
+		require.NoError(t, s.Init(t.Context()))
+		older := ticketsOf(t, groups[1], true)
+		time.Sleep(2 * time.Hour)
+		named := ticketsOf(t, groups[1], false)
+		time.Sleep(2 * time.Hour)
+		for _, tickets := range [][]string{older, named} {
+			for _, ticket := range tickets {
+				_, err := s.Redeem(t.Context(), ticket)
+				require.ErrorIs(t, err, redlock.ErrTicket)
+			}
+			mems[0].Kill() // a ticket that names its group does not need the others
+		}
+	})
 }

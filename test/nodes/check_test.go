@@ -125,8 +125,35 @@ func TestHealthFollowsTheNodes(t *testing.T) {
 		time.Sleep(time.Second)
 		require.NoError(t, l.Health(t.Context()).Err())
 		require.NoError(t, l.Close())
-		require.Error(t, l.Health(t.Context()).Err())
+		require.ErrorIs(t, l.Health(t.Context()).Err(), redlock.ErrClosed)
 	})
+}
+
+func TestHealthThatIsCutShortBlamesNoNode(t *testing.T) {
+	for _, want := range []error{context.Canceled, redlock.ErrClosed} {
+		synctest.Test(t, func(t *testing.T) {
+			mems := locktest.MemNodes(3)
+			l := locktest.OverMem(t, mems, locktest.NoLog)
+			require.NoError(t, l.Init(t.Context()))
+			for _, m := range mems {
+				m.Delay(locktest.NodeTimeoutOf(l) / 2)
+			}
+			ctx, cancel := context.WithCancel(t.Context())
+			defer cancel()
+			health := make(chan redlock.Health, 1)
+			go func() { health <- l.Health(ctx) }()
+			synctest.Wait()
+			if errors.Is(want, context.Canceled) {
+				cancel()
+			} else {
+				require.NoError(t, l.Close())
+			}
+			h := <-health
+			require.ErrorIs(t, h.Err(), want)
+			require.NotErrorIs(t, h.Err(), redlock.ErrNoQuorum)
+			require.ErrorIs(t, h.Nodes[0].Err, want)
+		})
+	}
 }
 
 // A service that locks nothing before it is ready still brings nodes that forgot out of
@@ -200,11 +227,35 @@ func TestHealthOfACluster(t *testing.T) {
 	})
 }
 
-// What a real server is asked is little, and on the connection that is there.
+// Health fails wherever a lock could not be written, and changes nothing itself.
 func TestHealthOfARealServer(t *testing.T) {
-	l := locktest.OverServers(t, redistest.Start(t, 3, redisproc.Options{}))
-	require.NoError(t, l.Init(t.Context()))
-	require.NoError(t, l.Health(t.Context()).Err())
+	ctx, servers := t.Context(), redistest.Start(t, 1, redisproc.Options{})
+	l := locktest.OverServers(t, servers, redlock.WithNodeTimeout(5*time.Second))
+	require.NoError(t, l.Init(ctx))
+	admin := redis.NewClient(&redis.Options{Addr: servers[0].Addr()})
+	defer admin.Close()
+	changes := func() string {
+		return admin.InfoMap(ctx, "persistence").Item("Persistence", "rdb_changes_since_last_save")
+	}
+	before := changes()
+	require.NotEmpty(t, before)
+	for _, c := range []struct {
+		bad, good []any
+		says      string
+	}{
+		{[]any{"config", "set", "maxmemory", 1}, []any{"config", "set", "maxmemory", 0}, "raise maxmemory"},
+		{[]any{"config", "set", "min-replicas-to-write", 1}, []any{"config", "set", "min-replicas-to-write", 0}, "bring its replicas back"},
+		{[]any{"acl", "setuser", "default", "-set"}, []any{"acl", "setuser", "default", "+@all"}, "redlock acl"},
+		{[]any{"acl", "setuser", "default", "resetkeys", "~redlock:*"}, []any{"acl", "setuser", "default", "allkeys"}, "redlock acl"},
+	} {
+		require.NoError(t, admin.Do(ctx, c.bad...).Err())
+		err := l.Health(ctx).Err()
+		require.ErrorIs(t, err, redlock.ErrNoQuorum, c.bad)
+		require.ErrorContains(t, err, c.says)
+		require.NoError(t, admin.Do(ctx, c.good...).Err())
+		require.NoError(t, l.Health(ctx).Err())
+	}
+	require.Equal(t, before, changes())
 }
 
 // A server that takes no writes is found by who locks and by Check, with the same advice, and

@@ -125,6 +125,9 @@ const (
 	Record
 	// Ticket is a step of a ticket: see ticket.go.
 	Ticket
+	// Try is a write that changes nothing where nothing stands at Key (SET key "" XX PX 1): OK, or Error where the
+	// server would refuse an Acquire. A DEL would not do, since a full server takes that.
+	Try
 
 	opsEnd // one more than the last
 )

@@ -174,10 +174,8 @@ func (l *Pipeline) add(b *Batch, c *Call, now clock.Moment) (check bool) {
 		b.Calls = append(b.Calls, *c.Own)
 		k := &b.Calls[len(b.Calls)-1]
 		l.n.Complete(k, now.Instant)
-		if k.Resumes = c.resumes; c.Op == OpFit {
-			k.Op = backend.Probe // as for a recheck
-		}
-		return c.Op == backend.Check || c.Op == OpFit || c.Op == backend.Record || c.Op == backend.Ticket
+		k.Resumes = c.resumes
+		return c.Op == backend.Check || c.Op == backend.Try || c.Op == backend.Record || c.Op == backend.Ticket
 	}
 	t := c.Token
 	k := backend.Call{Op: c.Op, Key: t.Key, Token: t.ID, LabelKey: t.LabelKey, Also: t.alsoKeys(), Shared: t.Shared}

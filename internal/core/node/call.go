@@ -16,10 +16,6 @@ import (
 // exists only inside a pipeline.
 const OpRecheck backend.Op = 255
 
-// OpFit asks whether the node votes. It rides on the closing check, too, and does not wait for
-// a node that is down.
-const OpFit backend.Op = 254
-
 // Call is one request on its way through a pipeline. One with a Token says what to do
 // with it, and the pipeline fills in the keys when it builds the batch; any other one
 // brings what is to be sent in Own.

@@ -157,7 +157,7 @@ func (l *Pipeline) read(b *Batch, c *Call, r *backend.Reply, st *eligibility, er
 			a.Clock = l.n.told(r.Time, b.sentAt, now)
 		}
 		l.readAcquire(c, &a, st)
-	case backend.Raise, OpFit:
+	case backend.Raise, backend.Try:
 		if !st.ok && a.Err == nil {
 			a.Code, a.Err = backend.Error, st.err
 		}

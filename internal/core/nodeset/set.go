@@ -226,20 +226,22 @@ func (s *Set) AskOf(ctx context.Context, who []*node.Voter, nodes []int, callFor
 	}
 	for _, i := range nodes {
 		own := callFor(i)
-		who[i].Submit(&node.Call{Op: own.Op, Node: int32(i), Own: &own, Sink: g, Patient: own.Op != node.OpFit}, clock.Quick(s.Clock), false)
+		who[i].Submit(&node.Call{Op: own.Op, Node: int32(i), Own: &own, Sink: g, Patient: own.Op != backend.Try}, clock.Quick(s.Clock), false)
 	}
 	return g.finish(nodes, s.await(ctx, g, who, nodes))
 }
 
-// finish returns the answers that have come, and takes no more. err is why the wait for them ended early, or nil.
-func (g *gather) finish(nodes []int, err error) ([]node.Answer, error) {
+// finish returns the answers that have come, and takes no more. ended is why the wait for them ended early, or nil;
+// a node that had not had its time by then is not called silent.
+func (g *gather) finish(nodes []int, ended error) ([]node.Answer, error) {
+	err := ended
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.over = true
 	for _, i := range nodes {
 		a := &g.answers[i]
 		if a.Code == backend.None && a.Err == nil {
-			a.Err = diag.ErrSilent
+			a.Err = cmp.Or(ended, diag.ErrSilent)
 		}
 		if err == nil && errors.Is(a.Err, diag.ErrClosed) {
 			err = diag.ErrClosed // the pipelines may say so before the select does

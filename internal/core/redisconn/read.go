@@ -38,6 +38,8 @@ func (c *Conn) read(k *backend.Call, r *backend.Reply) error {
 		return err
 	}
 	switch shape := shapeOf(k); {
+	case k.Op == backend.Try && v.kind == null:
+		r.Code = backend.OK
 	case shape == '+' && (v.kind == '+' || v.kind == null):
 		readSet(&v, r)
 	case v.kind != shape:
@@ -69,6 +71,8 @@ func shapeOf(k *backend.Call) byte {
 		return '*'
 	case backend.Members:
 		return '$'
+	case backend.Try:
+		return '+'
 	}
 	return ':'
 }

@@ -90,6 +90,8 @@ func (c *Conn) writeLook(k *backend.Call) {
 		if k.Evictions {
 			c.command("info", "stats")
 		}
+	case backend.Try:
+		c.command("set", k.Key, "", "xx", "px", 1)
 	case backend.Probe:
 		c.command("type", k.Key)
 		c.command("pttl", k.Key)

@@ -14,6 +14,7 @@ type Ticket struct {
 	Name   string `json:"n"`
 	Token  string `json:"t"`
 	Place  string `json:"p"`           // whose names it is about: nodes, max TTL and prefix
+	Group  string `json:"s,omitempty"` // a digest of the giver's group name; older versions write and read none
 	Bucket string `json:"b,omitempty"` // of WithBucket
 	Fence  int64  `json:"f,omitempty"` // the last number that may have been used
 	Tenant string `json:"h,omitempty"` // the crash marker of WithCrashPause

@@ -114,6 +114,7 @@ func (a *ACLServers) Queue(t *testing.T) {
 		{Op: backend.PassOn, WakeKey: wake, Channel: "redlock:wake:a", Key: "lock:q"},
 		{Op: backend.Unregister, WakeKey: wake, Channel: "redlock:wake:a"},
 		{Op: backend.Probe, Key: "lock:q"},
+		{Op: backend.Try, Key: "lock:none"},
 		{Op: backend.Release, Key: "lock:q", Token: "t", WakeKey: wake, Queue: q},
 		{Op: backend.Leave, Key: "lock:q", WakeKey: wake, Queue: q},
 		{Op: backend.Acquire, Key: "lock:q", Token: "r", TTL: time.Second, Shared: true, ClaimKey: backend.ClaimPrefix + "lock:q", Queue: q},

@@ -1,0 +1,57 @@
+package nodeset
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/hashicorp/go-multierror"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/seal"
+)
+
+// This file keeps the calls that need no vote from answering "free" or "done" for a list that is not in force. They
+// read the seals anew each time, since a connection outlives a change of the nodes.
+
+// RequireInForce returns a *diag.Config if a node's seal outdates this list, and the error of NoMajority if too few
+// nodes show theirs. One such seal is enough, so it waits for every node that is not known to be down. It writes
+// nothing. On a Cluster it reads the seals of the buckets of name.
+func (s *Set) RequireInForce(ctx context.Context, name, bucket string) error {
+	check := s.About(backend.Check)
+	check.Spot = s.Spot(name, bucket)
+	answers, err := s.AskUntil(ctx, node.Call{Own: &check}, nil)
+	shown := 0
+	var failed *multierror.Error
+	for i := range answers {
+		a := &answers[i]
+		if a.Code != backend.OK {
+			failed = s.Failed(failed, s.Names[i], check.Op.String(), a.Err)
+			continue
+		}
+		shown++
+		want := s.ServesAt(i, name, bucket).Spec()
+		if got, _ := seal.Parse(a.Reply.Seal); got.Outdates(want) {
+			return diag.Wrong("node "+s.Names[i], "", fmt.Sprintf("shows that this list of nodes is not in force: it has %s, this client has %s; %s",
+				got.Describe(a.Reply.Seal), want, got.Advice(want)))
+		}
+	}
+	if err == nil && shown < s.Majority {
+		return s.NoMajority(name, shown, failed)
+	}
+	return err
+}
+
+// WhileInForce runs read beside [Set.RequireInForce], so that both take one round trip. An outdated list explains
+// whatever read has met, so that error comes first.
+func (s *Set) WhileInForce(ctx context.Context, name, bucket string, read func() error) error {
+	sealed := make(chan error, 1)
+	go func() { sealed <- s.RequireInForce(ctx, name, bucket) }()
+	err := read()
+	sealErr := <-sealed
+	if _, outdated := sealErr.(*diag.Config); outdated || err == nil { //nolint:errorlint // not one among the errors of NoMajority
+		return sealErr
+	}
+	return err
+}
