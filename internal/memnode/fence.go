@@ -122,6 +122,14 @@ func (n *Node) acquireFresh(c *backend.Call) backend.Reply {
 	return backend.Reply{Code: backend.OK, Time: n.micros, Fence: c.Fence}
 }
 
+// isTooFar reports whether a write-back is too far ahead of the clock, or of a counter that is so far ahead itself.
+func (n *Node) isTooFar(c *backend.Call, last int64, isNumber bool) bool {
+	if isNumber && last > n.micros+c.Limit {
+		return c.Fence > last+c.Limit
+	}
+	return c.Fence > n.micros+c.Limit
+}
+
 // raise is raise.lua.
 func (n *Node) raise(c *backend.Call) backend.Reply {
 	if len(c.Also) > 0 {
@@ -140,7 +148,7 @@ func (n *Node) raise(c *backend.Call) backend.Reply {
 		return refused(err)
 	case ok && last >= c.Fence:
 		return backend.Reply{Code: backend.Mine}
-	case c.Fence > n.micros+c.Limit:
+	case n.isTooFar(c, last, ok):
 		return backend.Reply{Code: backend.Ahead}
 	}
 	if err := n.set(c.FenceKey, strconv.FormatInt(c.Fence, 10), c.FenceTTL.Milliseconds()); err != nil {

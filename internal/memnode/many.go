@@ -162,12 +162,13 @@ func (n *Node) raiseAll(c *backend.Call) backend.Reply {
 		if err != nil {
 			return refused(err)
 		}
-		if !ok || last < c.Fence {
-			low = append(low, names[i].FenceKey)
+		if ok && last >= c.Fence {
+			continue
 		}
-	}
-	if len(low) > 0 && c.Fence > n.micros+c.Limit {
-		return backend.Reply{Code: backend.Ahead}
+		if n.isTooFar(c, last, ok) {
+			return backend.Reply{Code: backend.Ahead}
+		}
+		low = append(low, names[i].FenceKey)
 	}
 	for _, key := range low {
 		if err := n.set(key, strconv.FormatInt(c.Fence, 10), c.FenceTTL.Milliseconds()); err != nil {

@@ -152,9 +152,10 @@ inline settle(i, j) {
 	fi
 }
 
-/* raise.lua */
+/* raise.lua. The limit is measured from a counter that is beyond it already. */
+#define limitFrom(i) (n[i].counter > n[i].clock + LIMIT -> n[i].counter : n[i].clock)
 #define mayRaise(i) (phase == writingBack && n[i].quarantineLeft == 0 && \
-	(n[i].counter >= value || value <= n[i].clock + LIMIT || !has(near_clocks)))
+	(n[i].counter >= value || value <= limitFrom(i) + LIMIT || !has(near_clocks)))
 
 inline raise(i) { printf("node %d takes the write-back\n", i); n[i].counter = max(n[i].counter, value); n[i].raised = true }
 

@@ -93,7 +93,8 @@ const (
 	// Raise lifts the counter at FenceKey to at least Fence, for FenceTTL, if the
 	// lock is Token (raise.lua): Mine when it stands; Other when the lock is not
 	// Token; Ahead, and nothing written, when Fence is more than Limit ahead of
-	// the node's TIME and does not stand there already.
+	// the node's TIME and does not stand there already. Of a counter that is so far ahead
+	// itself, Limit is measured from the counter.
 	Raise
 	// Leave takes Who out of the queue (leave.lua): OK. See queue.go.
 	Leave

@@ -87,6 +87,9 @@ func (e *spreadError) Error() string {
 	}
 	if e.what == "counter" {
 		mend = "after its clock was mended and longer than the nodes' quarantine has passed, delete " + e.key + " there"
+		if e.by < 0 {
+			mend = "the others' counters are ahead of the clocks, as after a move to slower clocks, and this node votes on the lock again when its clock has caught up"
+		}
 	}
 	return fmt.Sprintf("its %s is %v %s the median of the nodes, and a fence allows %v; %s",
 		e.what, e.by.Abs().Round(time.Millisecond), side, e.limit.Round(time.Millisecond), mend)

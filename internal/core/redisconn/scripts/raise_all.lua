@@ -10,16 +10,16 @@ for i = 1, n do
     return 0
   end
 end
-local low = {}
+local t = redis.call('TIME')
+local low, most = {}, t[1] * 1000000 + t[2] + ARGV[3]
 for i = n + 1, 2 * n do
   local last = tonumber(redis.call('GET', KEYS[i]) or '0')
   if not last or last < fence then
+    if fence > (last and last > most and last + ARGV[3] or most) then
+      return 2
+    end
     low[#low + 1] = KEYS[i]
   end
-end
-local t = redis.call('TIME')
-if #low > 0 and fence > tonumber(t[1]) * 1000000 + tonumber(t[2]) + tonumber(ARGV[3]) then
-  return 2
 end
 for _, key in ipairs(low) do
   redis.call('SET', key, ARGV[2], 'PX', ARGV[4])
