@@ -77,6 +77,7 @@ import (
 	"github.com/hashicorp/go-multierror"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/carry"
 	"github.com/redlock-go/redlock/internal/core/config"
 	"github.com/redlock-go/redlock/internal/core/events"
 	"github.com/redlock-go/redlock/internal/core/fencing"
@@ -171,7 +172,7 @@ func (s *settings) ofNodes(n int, holds func() bool) nodeset.Settings {
 	}
 	return nodeset.Settings{
 		Mode: mode, Prefix: s.prefix, MaxTTL: s.maxTTL, List: s.list, Timeout: s.nodeTimeout, Clock: s.clock, Failed: appendNode,
-		Majority: need, Holds: holds,
+		Majority: need, Holds: holds, Carrier: carry.Carrier{},
 		NoMajority: func(name string, granted int, nodes *multierror.Error) error {
 			return &QuorumError{Name: name, N: n, Need: need, Granted: granted, Failed: n - granted, Nodes: nodes}
 		},

@@ -247,7 +247,7 @@ func f(c chan int) { go f(nil); c <- 1; _ = time.Now(); _ = time.Second; _ = clo
 // it, and no other of this module.
 var layers = []string{
 	"clock", "vote", "diag", "backend", "seal", "config", "token", "schedule", "redisconn",
-	"node", "sentinel", "cluster", "events", "fencing", "nodeset", "marker", "inspect", "waiters", "protocol",
+	"node", "sentinel", "cluster", "events", "fencing", "nodeset", "marker", "carry", "inspect", "waiters", "protocol",
 }
 
 // upward are the imports of a build that do not run down.

@@ -44,10 +44,16 @@ const (
 	TicketVoid    = "void" // too few nodes could still redeem it
 )
 
+// TicketRecordPrefix begins the keys of tickets' records.
+const TicketRecordPrefix = OwnKeys + "g:"
+
+// TicketRecordKey returns where the record of the ticket of a token stands, for the lock at key.
+func TicketRecordKey(key, token string) string { return TicketRecordPrefix + key + ":" + token }
+
 // TicketCall returns a step of the ticket of the token from, for the lock at key.
 func TicketCall(step TicketStep, key, from, sealKey string) Call {
 	return Call{
 		Op: Ticket, Step: step, Key: key, From: from, SealKey: sealKey,
-		RecordKey: OwnKeys + "g:" + key + ":" + from, MarkKey: MarkKey(key, from), LabelKey: LabelKey(key), MarkerKey: CrashPrefix + key,
+		RecordKey: TicketRecordKey(key, from), MarkKey: MarkKey(key, from), LabelKey: LabelKey(key), MarkerKey: CrashPrefix + key,
 	}
 }

@@ -49,11 +49,19 @@ func bucketsOf(vote, votes int) (from, to int) {
 // BucketFor is where a key stands on a vote: on all votes equally far into their
 // part, so that the places of a name are apart also where there are more masters
 // than votes.
-func BucketFor(key string, vote, votes int) int {
+func BucketFor(key string, vote, votes int) int { return BucketAt(Share(key), vote, votes) }
+
+// Share returns how far into each vote's part a key stands, from 0 to below [Buckets].
+func Share(key string) int {
 	h := fnv.New64a()
 	_, _ = h.Write([]byte(key))
+	return int(h.Sum64() % Buckets) // #nosec G115 -- below 64
+}
+
+// BucketAt returns the bucket of a [Share] on a vote.
+func BucketAt(share, vote, votes int) int {
 	from, to := bucketsOf(vote, votes)
-	return from + int(h.Sum64()%Buckets)*(to-from)/Buckets // #nosec G115 -- below 64
+	return from + share*(to-from)/Buckets
 }
 
 // bucketName names a bucket for errors and logs.

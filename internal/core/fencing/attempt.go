@@ -10,10 +10,10 @@ import (
 	"github.com/redlock-go/redlock/internal/core/vote"
 )
 
-// counterLife is how long a counter lives at least after the last grant, and a quarantine
+// CounterLife is how long a counter lives at least after the last grant, and a quarantine
 // if that is longer: then the nodes' clocks take over, of which two that vote may be
 // half a quarantine apart.
-const counterLife = time.Hour
+const CounterLife = time.Hour
 
 // usualNodes is up to how many nodes their clocks are compared without an allocation.
 const usualNodes = 5
@@ -38,7 +38,7 @@ type answer struct {
 // NewAttempt begins an attempt that asks n nodes for a block of numbers. q is the quarantine.
 func NewAttempt(n int, key string, block int64, ttl, q time.Duration) Attempt {
 	return Attempt{
-		Proposal: node.Proposal{Key: key, Keep: max(10*ttl, counterLife, q), Block: block, Limit: q.Microseconds() / 4},
+		Proposal: node.Proposal{Key: key, Keep: max(10*ttl, CounterLife, q), Block: block, Limit: q.Microseconds() / 4},
 		nodes:    make([]answer, n), votes: make([]vote.Vote, n),
 	}
 }

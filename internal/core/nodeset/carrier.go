@@ -21,7 +21,10 @@ type Move struct {
 	// From is the old list without its nodes that are gone; its Majority is that of the whole old list. It may share
 	// servers with To, and is the same Set in a Reseal.
 	From, To *Set
+	N        int           // how many nodes the old list has
 	MaxTTL   time.Duration // of the old list
+	// Unused reports that To has granted nothing since From came into force, so what only To has is of an earlier life.
+	Unused bool
 	// EndsTickets reports that a ticket of the old list could not be redeemed afterwards.
 	EndsTickets bool
 }

@@ -1,0 +1,121 @@
+package carry
+
+import (
+	"context"
+	"slices"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/marker"
+	"github.com/redlock-go/redlock/internal/core/nodeset"
+)
+
+// Carrier is the [nodeset.Carrier] of a Locker.
+type Carrier struct{}
+
+// Check refuses a move that would end a ticket, or let fencing tokens fall.
+func (Carrier) Check(ctx context.Context, m nodeset.Move) error {
+	mv, err := prepare(ctx, m)
+	if err != nil {
+		return err
+	}
+	return mv.read(ctx, mv.counters, func(r *record) error {
+		_, err := mv.planCounter(r)
+		return err
+	})
+}
+
+// Copy gives the new list the counters, run records and crash markers of the old one. It waits for running jobs and
+// marked holders to release or expire: until then nobody knows what their records will say.
+func (Carrier) Copy(ctx context.Context, m nodeset.Move) error {
+	mv, err := prepare(ctx, m)
+	if err != nil {
+		return err
+	}
+	if err := mv.findStaleCrashes(ctx); err != nil {
+		return err
+	}
+	for _, k := range []*kind{mv.counters, mv.jobs, mv.crashes} {
+		if err := mv.copyAll(ctx, k); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// move is a [nodeset.Move] at work.
+type move struct {
+	nodeset.Move
+	*inventory
+	began clock.Instant
+}
+
+// prepare walks the old list, and refuses for its clocks and its tickets.
+func prepare(ctx context.Context, m nodeset.Move) (*move, error) {
+	mv := &move{Move: m, began: clock.Read(m.To.Clock).Instant}
+	old, err := greet(ctx, m.From)
+	if err != nil {
+		return nil, err
+	}
+	if err := mv.checkClocks(ctx, old); err != nil {
+		return nil, err
+	}
+	mv.inventory = newInventory(m.From, old, m.MaxTTL)
+	if err := mv.walk(ctx, m.EndsTickets, func(string) bool { return true }); err != nil {
+		return nil, err
+	}
+	standing, err := mv.standingTickets(ctx, m.N/2+1)
+	if err != nil {
+		return nil, err
+	}
+	if len(standing) > 0 {
+		return nil, ticketsError(standing, m.To.Clock.Now())
+	}
+	return mv, nil
+}
+
+// findStaleCrashes adds the crash markers that new servers have from an earlier life. A Reset leaves no trace, so only
+// the old list's silence tells that such a pause is over.
+func (mv *move) findStaleCrashes(ctx context.Context) error {
+	if !mv.Unused || !slices.ContainsFunc(mv.To.Where, func(where string) bool { return !slices.Contains(mv.From.Where, where) }) {
+		return nil
+	}
+	begins := backend.CrashPrefix + mv.To.Prefix
+	return scan(ctx, mv.To, backend.GlobEscape(begins)+"*", func(at place, key string) error {
+		s := mv.crashes.sitesOf(key[len(begins):])
+		s.stale = append(s.stale, at)
+		return nil
+	})
+}
+
+// Stock is how many locks have something on the nodes that outlives a lease.
+type Stock struct {
+	Jobs     int // with a run record
+	Pauses   int // with a crash pause, or the marker of a crash that will begin one
+	Tickets  int // with a ticket that stands
+	Counters int // with a fence counter
+}
+
+// Count returns the Stock of the locks whose names fit. It writes nothing, and needs every node.
+func Count(ctx context.Context, set *nodeset.Set, fits func(name string) bool) (Stock, error) {
+	hellos, err := greet(ctx, set)
+	if err != nil {
+		return Stock{}, err
+	}
+	mv := &move{Move: nodeset.Move{From: set, To: set, N: len(set.Voters)}, inventory: newInventory(set, hellos, set.MaxTTL)}
+	if err := mv.walk(ctx, true, fits); err != nil {
+		return Stock{}, err
+	}
+	standing, err := mv.standingTickets(ctx, set.Majority)
+	if err != nil {
+		return Stock{}, err
+	}
+	stock := Stock{Jobs: len(mv.jobs.names), Tickets: len(standing), Counters: len(mv.counters.names)}
+	err = mv.read(ctx, mv.crashes, func(r *record) error {
+		if w, isOpen := marker.MergeCrash(r.repliesOf(r.from)); w.Marker != "" && !isOpen {
+			stock.Pauses++
+		}
+		return nil
+	})
+	return stock, err
+}

@@ -1,0 +1,101 @@
+package carry
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/fencing"
+)
+
+// This file keeps fencing tokens from falling. A token is a time in µs, and a node without a counter goes on from its
+// clock. So a counter has to live until the new clocks have passed it. Each grant sets its life anew, to an hour at
+// least, and that bounds how far ahead it may be.
+
+// mostAhead is how far the old list's clocks and counters may be ahead of the new clocks, and for how long a copy lives
+// after those have passed it.
+const mostAhead = fencing.CounterLife / 2
+
+// oldQuorum returns on how many of the old nodes that are not gone a fencing token stands at least.
+func (mv *move) oldQuorum() int {
+	return max(1, mv.N/2+1-max(0, mv.N-len(mv.From.Voters)))
+}
+
+// lowerMedian sorts some clocks, and returns the highest that most of them have reached.
+func lowerMedian(times []int64) int64 {
+	slices.Sort(times)
+	return times[(len(times)-1)/2]
+}
+
+func micros(n int64) time.Duration {
+	return time.Duration(min(n, clock.Longest.Microseconds())) * time.Microsecond
+}
+
+// checkClocks refuses old clocks that are too far ahead: a lock whose counter has expired would go on from the new ones.
+func (mv *move) checkClocks(ctx context.Context, old map[place]*backend.Reply) error {
+	hellos, err := greet(ctx, mv.To)
+	if err != nil {
+		return err
+	}
+	from, to := make([]int64, len(mv.From.Voters)), make([]int64, len(mv.To.Voters))
+	for at, r := range old {
+		vote := at.Config().Index
+		from[vote] = max(from[vote], r.Facts.Time)
+	}
+	for at, r := range hellos {
+		if vote := at.Config().Index; to[vote] == 0 || r.Facts.Time < to[vote] {
+			to[vote] = r.Facts.Time
+		}
+	}
+	slices.Sort(from)
+	if ahead := micros(from[len(from)-mv.oldQuorum()] - lowerMedian(to)); ahead > mostAhead {
+		return diag.Wrong("clocks of the old nodes", "", fmt.Sprintf("are %v ahead of the new nodes' clocks, and above %v fencing tokens could fall; "+
+			"set the clocks that are wrong (NTP), and repeat", ahead.Round(time.Second), mostAhead))
+	}
+	return nil
+}
+
+// counterOf returns the number of a counter; 0 for none, and for what is no number.
+func counterOf(text string) int64 {
+	n, err := strconv.ParseInt(text, 10, 64)
+	if err != nil {
+		return 0
+	}
+	return n
+}
+
+// planCounter returns the writes that raise the new nodes' counters to the highest of any node. A counter that is too far
+// ahead refuses the move if a quorum has it. On fewer nodes it is of a wrong clock, gave no token, and is left behind.
+func (mv *move) planCounter(r *record) ([]write, error) {
+	var times []int64
+	for _, reply := range r.repliesOf(r.to) {
+		times = append(times, reply.Time)
+	}
+	now := lowerMedian(times)
+	isFar := func(reply *backend.Reply) bool { return counterOf(reply.Record.Marker) > now+mostAhead.Microseconds() }
+	var highest, farthest int64
+	var life time.Duration
+	far := 0
+	for i, reply := range r.replies {
+		switch n := counterOf(reply.Record.Marker); {
+		case !isFar(reply):
+			highest, life = max(highest, n), max(life, reply.Record.MarkerLeft)
+		case i < len(r.from):
+			far, farthest = far+1, max(farthest, n)
+		}
+	}
+	if far >= mv.oldQuorum() && slices.ContainsFunc(r.repliesOf(r.to), func(reply *backend.Reply) bool { return !isFar(reply) }) {
+		ahead := micros(farthest - now)
+		return nil, diag.Wrong("fencing token of the lock", strconv.Quote(r.name), fmt.Sprintf("is %v ahead of the new nodes' clocks, and above %v it could fall; "+
+			"set those clocks if they are wrong (NTP), or repeat in %v. Or delete %q on the old nodes, and reset the last token that the resource has seen",
+			ahead.Round(time.Second), mostAhead, (ahead-mostAhead).Truncate(time.Second)+time.Second, backend.FencePrefix+mv.From.Prefix+r.name))
+	}
+	life = max(life, clock.CeilMillis(micros(max(0, highest-now)))+mostAhead)
+	w := backend.RecordWrite{Marker: strconv.FormatInt(highest, 10), MarkerTTL: life}
+	return r.writesOf(w, func(s *backend.Recorded) bool { return counterOf(s.Marker) < highest }), nil
+}

@@ -1,0 +1,175 @@
+package carry
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/nodeset"
+)
+
+// place is where keys stand: a node, or a bucket of a Cluster.
+type place = *node.Voter
+
+// How many locks are asked for in one round. A history has a few kilobytes, and anything else a few bytes.
+const (
+	keysAtOnce = 2048
+	jobsAtOnce = 64
+)
+
+// kind is the records of one kind, and where they were found.
+type kind struct {
+	marker, history string // what stands before a lock's key; history is "" but for jobs
+	atOnce          int
+	names           map[string]*sites
+}
+
+// sites are the places that have a record of one lock.
+type sites struct {
+	found []place // of the old list
+	stale []place // of the new list
+}
+
+// sitesOf returns the sites of a name, which it adds if it is new.
+func (k *kind) sitesOf(name string) *sites {
+	if k.names[name] == nil {
+		k.names[name] = new(sites)
+	}
+	return k.names[name]
+}
+
+// inventory is what a walk of a list has found.
+type inventory struct {
+	set    *nodeset.Set
+	hellos map[place]*backend.Reply
+	maxTTL time.Duration
+
+	counters, jobs, crashes *kind
+	tickets                 map[ticket][]place // the tokens that may be tickets
+	unread                  []lockAt           // keys that may be tickets without a record
+}
+
+func newInventory(set *nodeset.Set, hellos map[place]*backend.Reply, maxTTL time.Duration) *inventory {
+	return &inventory{
+		set: set, hellos: hellos, maxTTL: maxTTL, tickets: make(map[ticket][]place),
+		counters: &kind{backend.FencePrefix, "", keysAtOnce, make(map[string]*sites)},
+		jobs:     &kind{backend.RunPrefix, backend.HistoryPrefix, jobsAtOnce, make(map[string]*sites)},
+		crashes:  &kind{backend.CrashPrefix, "", keysAtOnce, make(map[string]*sites)},
+	}
+}
+
+// walk finds the records of the names that fit, and their tickets if those are wanted. One glob matches the locks and
+// the keys beside them, so that each server is read once.
+func (inv *inventory) walk(ctx context.Context, tickets bool, fits func(name string) bool) error {
+	prefix := inv.set.Prefix
+	kinds := map[string]*kind{
+		backend.FencePrefix: inv.counters, backend.RunPrefix: inv.jobs, backend.HistoryPrefix: inv.jobs, backend.CrashPrefix: inv.crashes,
+	}
+	err := scan(ctx, inv.set, "*"+backend.GlobEscape(prefix)+"*", func(at place, key string) error {
+		head := ""
+		if strings.HasPrefix(key, backend.OwnKeys) {
+			head = key[:min(len(key), len(backend.FencePrefix))]
+		}
+		name, ok := strings.CutPrefix(key[len(head):], prefix)
+		switch k := kinds[head]; {
+		case !ok:
+		case k != nil && fits(name):
+			s := k.sitesOf(name)
+			s.found = appendNew(s.found, at)
+		case tickets && head == backend.TicketRecordPrefix:
+			if i := strings.LastIndexByte(name, ':'); i > 0 && fits(name[:i]) {
+				inv.addTicket(ticket{name[:i], name[i+1:]}, at)
+			}
+		case tickets && head == "" && fits(name):
+			if inv.unread = append(inv.unread, lockAt{name, at}); len(inv.unread) == keysAtOnce {
+				return inv.readLocks(ctx) // other people may have millions of keys under the prefix
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	return inv.readLocks(ctx)
+}
+
+// appendNew appends the places that are not in the list yet.
+func appendNew(list []place, more ...place) []place {
+	for _, at := range more {
+		if !slices.Contains(list, at) {
+			list = append(list, at)
+		}
+	}
+	return list
+}
+
+// scan hands all keys of a list that match a glob to found, and needs every node.
+func scan(ctx context.Context, set *nodeset.Set, glob string, found func(at place, key string) error) error {
+	failed, err := set.Scan(ctx, nodeset.Search{Glob: glob, Found: found})
+	if err != nil {
+		return err
+	}
+	if i := slices.IndexFunc(failed, func(err error) bool { return err != nil }); i >= 0 {
+		return nodeError(set, set.Names[i], backend.Keys, failed[i])
+	}
+	return nil
+}
+
+// greet returns the connection check of every place of a list.
+func greet(ctx context.Context, set *nodeset.Set) (map[place]*backend.Reply, error) {
+	replies, err := ask(ctx, set, set.Places, func(int) backend.Call { return set.About(backend.Hello) })
+	hellos := make(map[place]*backend.Reply)
+	for i, r := range replies {
+		hellos[set.Places[i]] = r
+	}
+	return hellos, err
+}
+
+// ask sends a call to each place, and returns the replies, whatever the seals say. Calls that got no answer are sent
+// again, until none has been answered for [nodeset.HandPatience].
+func ask(ctx context.Context, set *nodeset.Set, who []place, callFor func(i int) backend.Call) ([]*backend.Reply, error) {
+	replies := make([]*backend.Reply, len(who))
+	var open []int // nil for all
+	for answeredAt := clock.Read(set.Clock).Mono; ; {
+		answers, err := set.AskOf(ctx, who, open, callFor)
+		if err != nil {
+			return nil, err
+		}
+		open = nil
+		now := clock.Read(set.Clock).Mono
+		for i := range answers {
+			switch a := &answers[i]; {
+			case replies[i] != nil:
+			case a.Code == backend.Error:
+				return nil, nodeError(set, who[i].Config().Name, callFor(i).Op, a.Err)
+			case a.Code == backend.None:
+				open = append(open, i)
+			default:
+				replies[i], answeredAt = a.Reply, now
+			}
+		}
+		if len(open) == 0 {
+			return replies, nil
+		}
+		if i := open[0]; now-answeredAt >= nodeset.HandPatience {
+			return nil, nodeError(set, who[i].Config().Name, callFor(i).Op, cmp.Or(answers[i].Err, diag.ErrSilent))
+		}
+		if err := set.Rest(ctx, nodeset.HandPatience/20, nil); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// nodeError says that a node has failed where all are needed.
+func nodeError(set *nodeset.Set, name string, op backend.Op, err error) error {
+	n := len(set.Voters)
+	return fmt.Errorf("redlock: tickets, fence counters, run records and crash markers need every node: %w",
+		set.Missing(op.String(), n, n-1, 1, set.Failed(nil, name, op.String(), err)))
+}

@@ -1,0 +1,121 @@
+package carry
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/marker"
+	"github.com/redlock-go/redlock/internal/core/token"
+)
+
+// This file finds the tickets that stand.
+
+// ticket is a token that has a ticket's record, or whose key outlasts every lease.
+type ticket struct{ name, token string }
+
+// lockAt is a key under the prefix, and where it stands.
+type lockAt struct {
+	name string
+	at   place
+}
+
+// longestTicket is above the life of any ticket, also on a clock that was set back a little.
+const longestTicket = 25 * time.Hour
+
+func (inv *inventory) addTicket(t ticket, at place) { inv.tickets[t] = appendNew(inv.tickets[t], at) }
+
+// inspectCall returns the request for the value and the TTL of a key of any type.
+func inspectCall(key string) backend.Call {
+	return backend.Call{Op: backend.Inspect, Key: key, LabelKey: key}
+}
+
+// readLocks reads the unread keys, and keeps those that may be tickets of older clients, which leave no record.
+func (inv *inventory) readLocks(ctx context.Context) error {
+	locks := inv.unread
+	inv.unread = nil
+	who := make([]place, len(locks))
+	for i, l := range locks {
+		who[i] = l.at
+	}
+	// The TTL goes first, so that no value of other people's lasting keys is fetched.
+	probes, err := ask(ctx, inv.set, who, func(i int) backend.Call { return backend.Call{Op: backend.Probe, Key: inv.set.Prefix + locks[i].name} })
+	if err != nil {
+		return err
+	}
+	var long []lockAt
+	who = who[:0]
+	for i, r := range probes {
+		// While a long quarantine stands, leases of an earlier max TTL may, too, and their last renewal outlasts it.
+		if lease := max(inv.maxTTL, 2*inv.hellos[locks[i].at].QuarantineTTL); r.Type == "string" && r.TTL > lease && r.TTL < longestTicket {
+			long, who = append(long, locks[i]), append(who, locks[i].at)
+		}
+	}
+	values, err := ask(ctx, inv.set, who, func(i int) backend.Call { return inspectCall(inv.set.Prefix + long[i].name) })
+	for i, r := range values {
+		if !token.Since(r.Value).IsZero() {
+			inv.addTicket(ticket{long[i].name, r.Value}, long[i].at)
+		}
+	}
+	return err
+}
+
+// standingTickets returns for how long each lock has a ticket that a majority could still redeem.
+func (inv *inventory) standingTickets(ctx context.Context, majority int) (map[string]time.Duration, error) {
+	standing := make(map[string]time.Duration)
+	for some := range slices.Chunk(slices.Collect(maps.Keys(inv.tickets)), keysAtOnce/2) {
+		var who []place
+		var keys []string
+		for _, t := range some {
+			key := inv.set.Prefix + t.name
+			for _, at := range inv.tickets[t] {
+				who, keys = append(who, at, at), append(keys, key, backend.TicketRecordKey(key, t.token))
+			}
+		}
+		replies, err := ask(ctx, inv.set, who, func(i int) backend.Call { return inspectCall(keys[i]) })
+		if err != nil {
+			return nil, err
+		}
+		for _, t := range some {
+			var shown []marker.TicketKeys
+			for _, at := range inv.tickets[t] {
+				shown = append(shown, marker.TicketKeys{Lock: replies[0], Record: replies[1], Replid: inv.hellos[at].Replid})
+				replies = replies[2:]
+			}
+			if left := marker.TicketLeft(t.token, shown, majority); left > 0 {
+				standing[t.name] = max(standing[t.name], left)
+			}
+		}
+	}
+	return standing, nil
+}
+
+// namesShown is how many locks an error names.
+const namesShown = 3
+
+// ticketsError refuses a change for the tickets that stand.
+func ticketsError(standing map[string]time.Duration, now time.Time) error {
+	names := slices.Sorted(maps.Keys(standing))
+	var quoted []string
+	for _, name := range names[:min(len(names), namesShown)] {
+		quoted = append(quoted, strconv.Quote(name))
+	}
+	list := strings.Join(quoted, ", ")
+	if len(names) > namesShown {
+		list += fmt.Sprintf(" and %d more", len(names)-namesShown)
+	}
+	left := slices.Max(slices.Collect(maps.Values(standing))).Truncate(time.Second) + time.Second
+	until := fmt.Sprintf("until %s (%v from now)", now.Add(left).UTC().Format(time.RFC3339), left)
+	const ways = "with the old settings, or end %s there (Break, redlock break), or wait until then; then repeat"
+	if len(names) == 1 {
+		return diag.Wrong("a ticket for the lock", list, "stands "+until+", and nobody could redeem it after the change; redeem it "+fmt.Sprintf(ways, "it"))
+	}
+	return diag.Wrong(fmt.Sprintf("tickets for %d locks", len(names)), "("+list+")",
+		"stand, the last "+until+", and nobody could redeem them after the change; redeem them "+fmt.Sprintf(ways, "them"))
+}
