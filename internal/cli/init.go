@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -10,10 +11,16 @@ import (
 
 // initCmd declares nodes empty.
 type initCmd struct {
-	Replace bool     `help:"Change the number of servers, or the max TTL, to those given here. Then nobody gets a new lease for 12 seconds or more." xor:"how"`
+	Replace bool     `help:"Add servers to the list, or change the max TTL, to those given here. Then nobody gets a new lease for 12 seconds or more. For fewer or other servers use reconfigure." xor:"how"`
 	Force   bool     `help:"Do it although there are keys with the prefix. Say so only if none of them is a lock of redlock that somebody holds." xor:"how"`
-	Retire  []string `help:"Take this server out of the list for good, although it goes on running. Its vote counts no more." placeholder:"URL" xor:"how" sep:"none"`
+	Retire  []string `help:"Take this server out of the list for good, although it goes on running. Clients that list it get no new lease until they have another list." placeholder:"URL" xor:"how" sep:"none"`
 }
+
+// notAtStart is why init is no harmless habit.
+const notAtStart = "Do not put init into a start script: servers that have all restarted empty look new, so init would skip their quarantine, and two processes could hold one lock."
+
+// Help is for kong.
+func (c *initCmd) Help() string { return "Run it once, by hand. " + notAtStart }
 
 // Run is for kong.
 func (c *initCmd) Run(a *app) error {
@@ -25,28 +32,40 @@ func (c *initCmd) Run(a *app) error {
 		return err
 	}
 	defer l.Close()
+	seal := l.Init
 	switch {
 	case c.Replace:
-		err = l.Reseal(a.ctx)
+		seal = l.Reseal
 	case c.Force:
-		err = l.InitForce(a.ctx)
-	default:
-		err = l.Init(a.ctx)
+		seal = l.InitForce
 	}
+	idle, err := a.change(seal)
 	if errors.Is(err, redlock.ErrQuarantined) {
 		fmt.Fprintln(a.stderr, "redlock: notice:", err) // nothing is wrong: the node votes again by itself
+		fmt.Fprintln(a.stderr, "redlock: notice:", notAtStart)
 		return nil
 	}
 	if err != nil {
 		return err
 	}
-	// Sealed is not yet ready: who goes on to lock should know.
-	if s, err := l.Inspect(a.ctx, "redlock init"); err == nil && slices.ContainsFunc(s.Nodes, func(n redlock.NodeStatus) bool { return n.Quarantined }) {
-		fmt.Fprintln(a.stdout, "the nodes are sealed; some abstain from new locks for a while yet: redlock check says how long")
-		return nil
+	text := "the nodes are sealed"
+	if idle {
+		text = "nothing to do: the nodes are sealed already"
 	}
-	fmt.Fprintln(a.stdout, "the nodes are sealed")
+	if hasQuarantine(a.ctx, l) { // sealed is not yet ready: a caller that goes on to lock should know
+		text += "; some abstain from new locks for a while yet: redlock check says how long"
+	}
+	if idle {
+		text += ". " + notAtStart
+	}
+	fmt.Fprintln(a.stdout, text)
 	return nil
+}
+
+// hasQuarantine reports whether a node is known to be in quarantine.
+func hasQuarantine(ctx context.Context, l *redlock.Locker) bool {
+	s, err := l.Inspect(ctx, "redlock init")
+	return err == nil && slices.ContainsFunc(s.Nodes, func(n redlock.NodeStatus) bool { return n.Quarantined })
 }
 
 // retire takes nodes out of their list.
@@ -60,9 +79,14 @@ func (c *initCmd) retire(a *app) error {
 		return err
 	}
 	defer l.Close()
-	if err := l.Retire(a.ctx); err != nil {
+	idle, err := a.change(l.Retire)
+	switch {
+	case err != nil:
 		return err
+	case idle:
+		fmt.Fprintln(a.stdout, "nothing to do: it is retired already")
+	default:
+		fmt.Fprintln(a.stdout, "retired: no client counts its vote any more")
 	}
-	fmt.Fprintln(a.stdout, "retired: no client counts its vote any more")
 	return nil
 }

@@ -35,7 +35,9 @@ func (a *app) ended(end *supervise.End) error {
 // dieOfInterrupt ends this process by the signal if an interrupt ended its work.
 func (a *app) dieOfInterrupt() {
 	if a.interrupt != 0 {
-		a.aside.Flush(lastWords)
+		if a.aside != nil {
+			a.aside.Flush(lastWords)
+		}
 		supervise.DieOfInterrupt(a.interrupt == heardByOne)
 	}
 }

@@ -1,9 +1,14 @@
 package cli
 
 import (
+	"context"
+	"errors"
 	"fmt"
+	"strings"
+	"syscall"
 
 	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/core/nodeset"
 )
 
 // reconfigureCmd moves a deployment to another list of nodes.
@@ -38,16 +43,38 @@ func (c *reconfigureCmd) Run(a *app) error {
 		return err
 	}
 	defer l.Close()
+	move := l.Reconfigure
 	if c.Undo {
-		if err := l.UndoReconfigure(a.ctx, from, gone...); err != nil {
-			return err
-		}
-		fmt.Fprintf(a.stdout, "the old list is in force again, with list version %d, which all its clients have to have; redlock check says how long its nodes abstain\n", a.flags.ListVersion)
-		return nil
+		move = l.UndoReconfigure
 	}
-	if err := l.Reconfigure(a.ctx, from, gone...); err != nil {
+	idle, err := a.change(func(ctx context.Context) error { return move(ctx, from, gone...) })
+	if err != nil {
 		return err
 	}
-	fmt.Fprintf(a.stdout, "the new list is in force: give it to every client, with list version %d; redlock check says how long its nodes abstain\n", a.flags.ListVersion)
+	text := "the new list is in force: give it to every client, with list version %d; redlock check says how long its nodes abstain\n"
+	switch {
+	case c.Undo && idle:
+		text = "nothing to undo: no move is under way, and the old list is in force, with list version %d\n"
+	case c.Undo:
+		text = "the old list is in force again, with list version %d, which all its clients have to have; redlock check says how long its nodes abstain\n"
+	case idle:
+		text = "nothing to do: the new list is in force already, with list version %d\n"
+	}
+	fmt.Fprintf(a.stdout, text, a.flags.ListVersion)
 	return nil
+}
+
+// change runs a command that writes seals, and reports whether that had nothing to do. A signal ends the command with
+// its own error, which says where things stand.
+func (a *app) change(command func(context.Context) error) (idle bool, err error) {
+	ctx, stop := untilSignal(a.ctx)
+	defer stop()
+	err = command(nodeset.OnIdle(ctx, func() { idle = true }))
+	if by, ok := errors.AsType[*interrupted](err); ok {
+		if by.signal == syscall.SIGINT {
+			a.interrupt = heardByAll
+		}
+		err = &retoldError{strings.Replace(err.Error(), "redlock: "+context.Canceled.Error(), "ended by a signal ("+by.signal.String()+")", 1), err}
+	}
+	return idle, err
 }

@@ -154,7 +154,11 @@ func (n *Node) hello(s *Session, c *backend.Call) backend.Reply {
 	if err != nil {
 		return refused(err)
 	}
-	r := backend.Reply{Code: backend.OK, Master: !n.replica, Replid: n.replid, Term: term, Evicted: n.evicted}
+	record, _, err := n.text(c.ChangeKey)
+	if err != nil {
+		return refused(err)
+	}
+	r := backend.Reply{Code: backend.OK, Master: !n.replica, Replid: n.replid, Term: term, Change: record, Evicted: n.evicted}
 	n.sealed(c, stands, &r)
 	r.Facts = &backend.Facts{
 		ClientID: s.id, Addr: s.addr, RunID: n.runID, Version: "7.0.15", Mode: "standalone",

@@ -273,11 +273,20 @@ func (n *Node) seal(c *backend.Call) backend.Reply {
 	if err != nil {
 		return refused(err)
 	}
-	r := backend.Reply{Code: backend.Other}
-	if c.Value != "" && (c.Force || stands == c.Expect) {
-		if n.replica {
-			return refused(errReadOnly)
-		}
+	record, _, err := n.text(c.ChangeKey)
+	if err != nil {
+		return refused(err)
+	}
+	r := backend.Reply{Code: backend.Other, Change: record}
+	writes := stands == c.Expect && record == c.ExpectChange
+	if writes && n.replica && c.Value+c.Change != "" {
+		return refused(errReadOnly)
+	}
+	if writes && c.Change != "" {
+		r.Code, r.Change = backend.OK, c.Change
+		n.data[c.ChangeKey] = entry{value: c.Change}
+	}
+	if writes && c.Value != "" {
 		stands, r.Code = c.Value, backend.OK
 		n.data[c.SealKey] = entry{value: c.Value}
 		if ms := c.TTL.Milliseconds(); ms > 0 && n.pttl(c.QuarantineKey) < ms {

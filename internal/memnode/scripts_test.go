@@ -108,7 +108,7 @@ func TestSealAndCheck(t *testing.T) {
 	quarantined := backend.Reply{Code: backend.OK, Seal: "s2", Quarantined: true, QuarantineTTL: time.Second}
 	require.Equal(t, quarantined, b.do(c))
 	b.advance(time.Minute)
-	c.Expect, c.Force = "no", true
+	c.Expect = "s2"
 	require.Equal(t, quarantined, b.do(c))
 	check := backend.Call{Op: backend.Check, SealKey: "seal", QuarantineKey: "quarantine"}
 	require.Equal(t, backend.Reply{Code: backend.OK, Seal: "s2", Quarantined: true, Master: true, Replid: b.Replid()}, b.do(check))

@@ -69,8 +69,9 @@ const (
 	// stands at SealKey equals Expect ("" for nothing) and Value is not
 	// empty: SET SealKey Value, with TTL > 0 also SET QuarantineKey "1" PX TTL unless
 	// that has longer to live, and with a Term SET TermKey Term; Code OK. Otherwise it
-	// writes nothing: Code Other. With Force
-	// it does not compare. Always: Reply.Seal is what stands at SealKey
+	// writes nothing: Code Other. With a ChangeKey, ExpectChange has to stand there as well, and Change is
+	// written there, also without a Value; Reply.Change is what stands there afterwards.
+	// Always: Reply.Seal is what stands at SealKey
 	// afterwards, QuarantineTTL what is left of the quarantine (0 for none)
 	// and Quarantined whether there is one.
 	Seal
@@ -209,7 +210,9 @@ type Call struct {
 	Term          string // Seal: what to write there, "" = nothing
 	Expect        string // Seal: what must stand there, "" = nothing
 	Value         string // Seal, Lists: what to write, "" = look only; Keys: where to go on
-	Force         bool   // Seal: do not compare
+	ChangeKey     string // Hello, Seal: "" = none
+	ExpectChange  string // Seal: what must stand there, "" = nothing
+	Change        string // Seal: what to write there, "" = nothing
 
 	Match string // Keys
 
@@ -313,6 +316,7 @@ type Reply struct {
 	Replid        string        // master_replid now; "" where it is not shown
 	Former        string        // Lists only: master_replid2, under which it was a replica; "" = none
 	Term          string        // "" = none, or not asked for
+	Change        string        // Hello and Seal with a ChangeKey; "" = none
 	Evicted       int64         // Hello, and Check with Evictions: evicted_keys; -1 where INFO does not show it
 
 	Facts  *Facts    // Hello

@@ -2,6 +2,7 @@ package node
 
 import (
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -99,7 +100,7 @@ func (d *Deployment) SawForeign(i int, spec seal.Spec, got seal.Seal, text strin
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.notForeign(i)
-	d.foreign[i] = foreignSeal{err, !got.LeftOver(spec)}
+	d.foreign[i] = foreignSeal{err, !got.LeftOver(spec), got.Mode == seal.Retired && got.List == spec.List}
 	if d.foreign[i].ends {
 		d.nForeign.Add(1)
 	}
@@ -109,8 +110,9 @@ func (d *Deployment) SawForeign(i int, spec seal.Spec, got seal.Seal, text strin
 
 // foreignSeal is a seal of another setting.
 type foreignSeal struct {
-	err  error // the ConfigError that it makes; nil for none
-	ends bool  // no vote counts anywhere
+	err     error // the ConfigError that it makes; nil for none
+	ends    bool  // no vote counts anywhere
+	retired bool  // the node was taken out of this list, which goes on with another in its place
 }
 
 // rewritten records that node i bears another seal now.
@@ -143,6 +145,14 @@ func (d *Deployment) ForeignError() error {
 		}
 	}
 	return nil
+}
+
+// allowsRenewals reports whether all foreign seals are of nodes that were retired from this list. A majority of the
+// other nodes is one of the next list too, so leases may go on there.
+func (d *Deployment) allowsRenewals() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return !slices.ContainsFunc(d.foreign, func(f foreignSeal) bool { return f.ends && !f.retired })
 }
 
 // ForeignNodes lists the nodes that bore such a seal when last asked, or one that would

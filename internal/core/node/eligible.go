@@ -23,6 +23,7 @@ type eligibility struct {
 	left        time.Duration
 	quarantined bool
 	foreign     bool
+	renews      bool // an extend counts, though nothing else does
 	drop        bool // the connection leads to something that is no master
 }
 
@@ -59,7 +60,7 @@ func (n *State) judge(r *backend.Reply, now clock.Moment) (s eligibility, read b
 	s = n.readSeal(r, now)
 	if err := n.Deployment.ForeignError(); err != nil {
 		// A foreign seal anywhere: no vote counts anywhere (promise P2).
-		return eligibility{vote: vote.Foreign, err: err, foreign: true}, true
+		return eligibility{vote: vote.Foreign, err: err, foreign: true, renews: s.ok && n.Deployment.allowsRenewals()}, true
 	}
 	return s, true
 }

@@ -238,7 +238,7 @@ func (l *Pipeline) readExtend(c *Call, a *Answer, st *eligibility, sent clock.In
 			return true
 		}
 	}
-	if st.ok || a.Err != nil {
+	if st.ok || st.renews || a.Err != nil {
 		return false
 	}
 	switch {

@@ -63,7 +63,8 @@ func (n *State) readQuarantine(r *backend.Reply, now clock.Moment) {
 		return
 	}
 	n.wantTime = got.At-n.Deployment.wall(now) > r.QuarantineTTL
-	if left := min(r.QuarantineTTL, got.At+n.Quarantine()-now.Wall) - n.GoesOn(); left > n.Deployment.Quarantine {
+	stands := min(r.QuarantineTTL, got.At+n.Quarantine()-now.Wall)
+	if left := got.QuarantineAfter(stands, n.GoesOn()) - n.GoesOn(); left > n.Deployment.Quarantine {
 		n.Deployment.abstainsUntil(now.Mono + left)
 	}
 }

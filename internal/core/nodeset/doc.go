@@ -4,9 +4,9 @@
 // through package node. What is done here concerns the deployment as a whole, and mostly needs an
 // answer from everybody:
 //
-//   - [Set.Init] seals new nodes, [Set.Reseal] changes what they are sealed for.
-//   - [Set.Reconfigure] moves to another list of nodes. Between its two phases neither list can
-//     grant anything, so that clients of both never hold one name together.
+//   - [Set.Init] seals new nodes.
+//   - [Set.Reseal], [Set.Reconfigure], its undo and [Set.Retire] are one state machine (change.go). It closes the
+//     old list before it opens the new one, so that clients of both never hold one lock together.
 //   - [Set.Check] reports on each node: what is wrong, and what to do.
 //   - [Lists] finds out, while leases are held, that another client votes on other servers.
 //

@@ -24,13 +24,18 @@ const initSteps = 12
 // Init seals nodes that have no seal yet. With force it does not mind keys of the prefix.
 func (s *Set) Init(ctx context.Context, force bool) error {
 	defer s.sealByHand()()
-	for begin := clock.Quick(s.Clock).Mono; ; {
+	for begin, first := clock.Quick(s.Clock).Mono, true; ; first = false {
 		seen, fresh, err := s.unsealed(ctx)
-		if err != nil || len(fresh) == 0 {
+		if err != nil {
 			return err
 		}
 		waited := clock.Quick(s.Clock).Mono - begin
 		switch {
+		case len(fresh) == 0:
+			if first { // else an Init beside this one has just sealed them
+				tellIdle(ctx)
+			}
+			return nil
 		case len(fresh) == len(seen):
 			if err = s.initNew(ctx, fresh, seen, force); err == nil || !errors.Is(err, errSealedMeanwhile) || waited > HandPatience+initSteps*s.RoundTrip() {
 				return err
@@ -79,12 +84,13 @@ func (s *Set) initNew(ctx context.Context, fresh []int, seen []node.Answer, forc
 	})
 }
 
-// initForgetful gives the nodes that forgot the ordinary quarantine.
+// initForgetful gives the nodes that forgot a quarantine.
 func (s *Set) initForgetful(ctx context.Context, nodes []int, seen []node.Answer) error {
+	q := s.quarantineAfter(seen)
 	err := s.writeSeals(ctx, "init", nodes, func(i int) backend.Call {
 		return backend.Call{
-			Value: s.Places[i].SealOf(s.Places[i].Spec(), clock.Read(s.Clock).Wall, seen[i].Reply.Replid),
-			TTL:   clock.CeilMillis(s.Places[i].Quarantine()),
+			Value: s.Places[i].SealOf(s.Places[i].Spec(), clock.Read(s.Clock).Wall+q-s.Places[i].Quarantine(), seen[i].Reply.Replid),
+			TTL:   clock.CeilMillis(q),
 		}
 	})
 	if err != nil && !errors.Is(err, errSealedMeanwhile) {
@@ -93,7 +99,7 @@ func (s *Set) initForgetful(ctx context.Context, nodes []int, seen []node.Answer
 	var all *multierror.Error
 	for _, i := range nodes {
 		all = s.Failed(all, s.Deployment.Names[i], "init", &diag.Quarantined{
-			Left: s.Places[i].Quarantine(), Why: "it had no seal while others have one, so it is a node that forgot, not a new one",
+			Left: q, Why: "it had no seal while others have one, so it is a node that forgot, not a new one",
 		})
 	}
 	return all

@@ -4,17 +4,19 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/hashicorp/go-multierror"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/seal"
 )
 
 // This file writes seals by hand, around the pipelines.
 
 // errSealedMeanwhile is a seal that somebody else wrote first.
-var errSealedMeanwhile = errors.New("another client wrote the seal at the same time; look again")
+var errSealedMeanwhile = errors.New("another client or command wrote the seal at the same time; look again")
 
 // writeSeals writes a seal on every node given, each with the value that callFor
 // gives it.
@@ -37,6 +39,19 @@ func (s *Set) writeSeals(ctx context.Context, op string, nodes []int, callFor fu
 		return nil
 	}
 	return fmt.Errorf("redlock: %s is not complete, and may be repeated: %w", op, all)
+}
+
+// quarantineAfter returns the quarantine that outlasts every lease of which the places show a sign, and is no shorter
+// than their own. seen has an answer to a Hello for each place, or the zero answer.
+func (s *Set) quarantineAfter(seen []node.Answer) (q time.Duration) {
+	for i, v := range s.Places {
+		q = max(q, v.Quarantine())
+		if r := seen[i].Reply; r != nil {
+			got, _ := seal.Parse(r.Seal)
+			q = max(q, got.QuarantineAfter(r.QuarantineTTL, v.Quarantine()-s.Deployment.Quarantine))
+		}
+	}
+	return q
 }
 
 // sealed takes a place's answer to a Seal call, or says why the seal does not stand there.

@@ -33,7 +33,7 @@ func (s *Set) survey(ctx context.Context, op string, excused func(place int) boo
 	if excused != nil {
 		nodes = slices.DeleteFunc(nodes, excused)
 	}
-	answers, err := s.askEach(ctx, nodes, func(int) backend.Call { return s.About(backend.Hello) })
+	answers, err := s.askEach(ctx, nodes, func(int) backend.Call { return s.aboutChange(backend.Hello) })
 	if err != nil {
 		return nil, err
 	}

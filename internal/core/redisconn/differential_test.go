@@ -146,7 +146,7 @@ func difference(a, b *backend.Reply, slack time.Duration) string {
 		return "queue"
 	case a.Seal != b.Seal:
 		return "seal"
-	case a.Term != b.Term:
+	case a.Term != b.Term || a.Change != b.Change:
 		return "term"
 	case a.Quarantined != b.Quarantined:
 		return "quarantined"
@@ -242,7 +242,9 @@ func (w *twins) one() backend.Call {
 		if w.rnd.IntN(2) == 0 {
 			c.TTL = 0
 		}
-		c.Force = w.rnd.IntN(5) == 0
+		if w.rnd.IntN(2) == 0 {
+			c.ChangeKey, c.ExpectChange, c.Change = backend.ChangePrefix, [...]string{"", "x", "y"}[w.rnd.IntN(3)], [...]string{"", "x", "y"}[w.rnd.IntN(3)]
+		}
 	case 11:
 		c.Op = backend.Check
 	case 12, 13, 14:

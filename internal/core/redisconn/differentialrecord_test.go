@@ -46,7 +46,7 @@ func TestDifferentialTickets(t *testing.T) {
 			c := w.ticketCall(steps[w.rnd.IntN(len(steps))], key, "giver", w.pick("id", 2))
 			switch w.rnd.IntN(20) {
 			case 0, 1:
-				c = backend.Call{Op: backend.Seal, SealKey: read.SealKey, QuarantineKey: "redlock:quarantine:", Force: true, Value: w.pick("v1|c64/3|replid", 2) + w.pick("/e", 2)}
+				c = backend.Call{Op: backend.Claim, ClaimKey: read.SealKey, TTL: 1000 * time.Hour, Token: w.pick("v1|c64/3|replid", 2) + w.pick("/e", 2)}
 			case 2:
 				c = backend.Call{Op: backend.Break, Key: key, Token: "giver", MarkKey: read.MarkKey, LabelKey: read.LabelKey, TTL: w.ttl()}
 			case 3:

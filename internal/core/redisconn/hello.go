@@ -46,9 +46,12 @@ func (c *Conn) writeHello(k *backend.Call) {
 		c.command("evalsha", idleScript.sha, 0)
 		return
 	}
-	if k.TermKey == "" {
+	switch {
+	case k.ChangeKey != "":
+		c.writeSeal(k) // without a Value and a Change it only reads
+	case k.TermKey == "":
 		c.command("eval", lookScript.source, 2, k.SealKey, k.QuarantineKey)
-	} else {
+	default:
 		c.command("eval", lookScript.source, 3, k.SealKey, k.QuarantineKey, k.TermKey)
 	}
 	c.command("evalsha", lookScript.sha, 2, k.SealKey, k.QuarantineKey)
@@ -103,7 +106,7 @@ func readGreeting(said [helloReplies]value, sealed bool, r *backend.Reply) {
 		}
 	}
 	seal := &said[8] // with the term, where that was asked for
-	if sealed && len(seal.list) != 3 && len(seal.list) != 4 {
+	if sealed && (len(seal.list) < 3 || len(seal.list) > 5) {
 		strange(backend.Hello, r)
 		return
 	}
@@ -182,6 +185,9 @@ func readSealed(v []value, r *backend.Reply) {
 	r.Quarantined = v[2].num > 0
 	if len(v) > 3 {
 		r.Term = v[3].word()
+	}
+	if len(v) > 4 {
+		r.Change = v[4].word()
 	}
 }
 

@@ -161,7 +161,7 @@ func (c *Conn) readList(k *backend.Call, v *value, r *backend.Reply) {
 		case 2:
 			r.Code, r.Value = backend.Other, v.list[1].word()
 		}
-	case k.Op == backend.Seal && (len(v.list) == 3 && k.TermKey == "" || len(v.list) == 4 && k.TermKey != ""):
+	case k.Op == backend.Seal && len(v.list) == 5:
 		*r = backend.Reply{Code: backend.Other}
 		if v.list[0].num == 1 {
 			r.Code = backend.OK

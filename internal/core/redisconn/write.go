@@ -106,16 +106,7 @@ func (c *Conn) writeLook(k *backend.Call) {
 		}
 		c.script(inspectScript, 5, k.Key, k.LabelKey, k.QueueKey, k.EndsKey, k.WakeKey)
 	case backend.Seal:
-		delete(c.known, sealScript.sha) // a seal is rare, and is never left unfinished
-		force := 0
-		if k.Force {
-			force = 1
-		}
-		if k.TermKey == "" {
-			c.script(sealScript, 2, k.SealKey, k.QuarantineKey, k.Expect, k.Value, ms(k.TTL), force)
-			return
-		}
-		c.script(sealScript, 3, k.SealKey, k.QuarantineKey, k.TermKey, k.Expect, k.Value, ms(k.TTL), force, k.Term)
+		c.writeSeal(k)
 	case backend.Kill:
 		if k.Addr == "" {
 			c.command("client", "kill", "id", k.ClientID)
@@ -137,6 +128,18 @@ func (c *Conn) writeLook(k *backend.Call) {
 	case backend.Keys:
 		c.writeKeys(k)
 	}
+}
+
+// writeSeal calls seal.lua.
+func (c *Conn) writeSeal(k *backend.Call) {
+	delete(c.known, sealScript.sha) // a seal is rare, and is never left unfinished
+	words := present(k.SealKey, k.QuarantineKey, k.TermKey, k.ChangeKey)
+	keys := len(words)
+	words = append(words, k.Expect, k.Value, ms(k.TTL), k.Term)
+	if k.ChangeKey != "" {
+		words = append(words, k.ExpectChange, k.Change)
+	}
+	c.script(sealScript, keys, words...)
 }
 
 func (c *Conn) writeAcquire(k *backend.Call) {

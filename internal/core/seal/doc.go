@@ -17,5 +17,7 @@
 // c64/votes: into how many buckets and votes names are divided. A plus before the time says that
 // a term stands beside the seal.
 //
+// Beside the seal stands the record of the last change of the nodes: see [Change].
+//
 // This package reads and writes text. It knows no connection, and does not decide who may seal.
 package seal

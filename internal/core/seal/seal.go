@@ -11,9 +11,8 @@ import (
 const (
 	Strict     = "strict"
 	BestEffort = "best-effort"
-	Void       = "void" // the first pass of Reseal
-	// Moving is the first phase of Reconfigure. Its N, list version and max TTL are those of
-	// the list that is moved to.
+	Void       = "void" // closed by Reseal
+	// Moving is closed by Reconfigure or its undo. Its N and list version are those of the list that is to be opened.
 	Moving  = "moving"
 	Retired = "retired" // the node left its list
 )
@@ -43,6 +42,9 @@ func (s Spec) String() string {
 	}
 	return fmt.Sprintf("%s, N=%d%s, max TTL %v, db %d", s.Mode, s.N, list, s.MaxTTL, s.DB)
 }
+
+// IsInForce reports whether the seal counts for the clients that have its settings.
+func (s Spec) IsInForce() bool { return s.Mode == Strict || s.Mode == BestEffort }
 
 // Text is the seal as it stands on a node.
 func (s Spec) Text(at time.Duration, replid string) string {
@@ -145,7 +147,7 @@ func (s Seal) Corrects(text string) bool {
 // own vote: the list's nodes are the same, so whoever it counts for has no majority.
 // After another N that is not so.
 func (s Seal) LeftOver(want Spec) bool {
-	return (s.Mode == Strict || s.Mode == BestEffort) && s.Votes == want.Votes && s.DB == want.DB &&
+	return s.IsInForce() && s.Votes == want.Votes && s.DB == want.DB &&
 		(s.List < want.List || s.List == want.List && s.N == want.N)
 }
 
@@ -164,19 +166,35 @@ func (s Seal) Describe(text string) string {
 	return s.String()
 }
 
-// Advice says what a client of want does about the seal of another setting.
+// Advice says what a client of want does about the seal of another setting. It names Reseal only for what that may change.
 func (s Seal) Advice(want Spec) string {
 	switch {
 	case s.Mode == Moving:
 		return "repeat the change until it is done, or take it back with --undo and the old list's --list-version (redlock reconfigure)"
+	case s.Mode == Void:
+		return "repeat the change until it is done, or run it with the old nodes and settings (redlock init --replace)"
 	case s.Mode == Retired:
 		return "take the node off the list, or give this client the list that is in force"
-	case s.List > want.List:
-		return "this client's list of nodes is out of date: give it the one in force, and its version (WithListVersion, --list-version)"
 	case s.Mode == "":
 		return "a newer version wrote it: update this client to the one that the others have"
+	case s.List > want.List:
+		return "this client's list of nodes is out of date: give it the one in force, and its version (WithListVersion, --list-version)"
+	case s.List < want.List:
+		return "nobody has moved the deployment to this client's list version: give it the version in force, or move first (redlock reconfigure)"
+	case s.N > want.N && s.Votes == want.Votes:
+		return "give this client all nodes of the list in force; init takes none away, so to have fewer, move the deployment (redlock reconfigure)"
 	}
 	return "set every client alike, or change the deployment with Reseal (redlock init --replace)"
+}
+
+// QuarantineAfter returns how long a node has to abstain that cannot know the leases under this seal. left is the
+// quarantine that still stands beside it, which may be for longer leases of a setting before. lag is how long a master
+// that was replaced may go on granting. Every quarantine that is written beside another node's seal comes from here.
+func (s Seal) QuarantineAfter(left, lag time.Duration) time.Duration {
+	if s.Mode == Moving { // its max TTL covers the lag of both lists
+		lag = 0
+	}
+	return max(Quarantine(s.MaxTTL)+lag, left)
 }
 
 // Quarantine is Q: how long a node abstains that may have forgotten leases

@@ -1,0 +1,295 @@
+package nodeset
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/hashicorp/go-multierror"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/seal"
+)
+
+// This file is the state machine of a change of the nodes. A run reads all nodes (changeread.go), judges what they show
+// (changejudge.go), and makes four passes: it closes both lists, commits to the new one, opens that, and retires the
+// nodes that leave. A pass begins only when all writes of the one before have succeeded. Each write is conditional on the
+// seal and the record that the run has read or written last, so of two runs that share a node one at most gets on.
+// test/model/change.pml is its model.
+
+// The commands, as errors name them.
+const (
+	opReseal = "reseal"
+	opMove   = "reconfigure"
+	opUndo   = "undo reconfigure"
+	opRetire = "retire"
+)
+
+// Reseal changes the deployment on these nodes to this Set's settings.
+func (s *Set) Reseal(ctx context.Context) error { return s.runChange(ctx, opReseal, nil, nil) }
+
+// Reconfigure moves a deployment from another list of nodes to this one.
+func (s *Set) Reconfigure(ctx context.Context, from, gone []Site) error {
+	return s.runChange(ctx, opMove, from, gone)
+}
+
+// UndoReconfigure takes back a move from this list to another one that has not been opened.
+func (s *Set) UndoReconfigure(ctx context.Context, to, gone []Site) error {
+	return s.runChange(ctx, opUndo, to, gone)
+}
+
+// Retire takes all nodes out of whatever list they belonged to.
+func (s *Set) Retire(ctx context.Context) error { return s.runChange(ctx, opRetire, nil, nil) }
+
+// change is one run of a command.
+type change struct {
+	op, run string
+	set     *Set   // whose list is in force afterwards
+	other   []Site // the other list: the old one of a move, the new one of an undo
+	rest    *Set   // the nodes that only the other list has; nil for none
+	gone    map[string]bool
+	posts   []*post
+
+	quarantine time.Duration
+	was        seal.Seal   // of the old list; zero if no node tells
+	open       []seal.List // the lists that may grant, or be opened
+	stands     string      // where things stand if the run ends now; "" while no change is under way
+}
+
+// Where things stand when a run ends early.
+const (
+	standsClosed = "nodes may be closed, and clients are refused until the command has been repeated"
+	standsOpened = "the old list is closed and the new one is not ready, so repeat the command before you give clients the new list"
+	replaceDead  = "; if a node of the new list is dead for good, shut it down and list an empty server in its place"
+)
+
+// runChange runs a command, and says where things stand if it does not come to its end.
+func (s *Set) runChange(ctx context.Context, op string, other, gone []Site) error {
+	c := s.newChange(op, other, gone)
+	defer c.end()
+	err := c.advance(ctx)
+	_, ended := errors.AsType[*diag.Ended](err)
+	switch {
+	case err != nil && c.stands != "":
+		return fmt.Errorf("redlock: %s is not complete, and must be repeated: %w; as things stand, %s", op, err, c.stands)
+	case ended && op != opRetire:
+		return fmt.Errorf("redlock: %s has written nothing: %w", op, err)
+	}
+	return err
+}
+
+// advance takes the deployment from wherever it stands to the end of the change.
+func (c *change) advance(ctx context.Context) error {
+	if err := c.read(ctx); err != nil {
+		return err
+	}
+	if c.op == opRetire {
+		return c.writeLast(ctx, c.retireByHand)
+	}
+	opened, err := c.judge()
+	if err != nil {
+		return err
+	}
+	if !opened {
+		if err := c.closeLists(ctx); err != nil {
+			return err
+		}
+		if err := c.write(ctx, c.commit); err != nil {
+			return err
+		}
+		c.stands = standsOpened + replaceDead
+		if err := c.write(ctx, c.openNew); err != nil {
+			return err
+		}
+	}
+	c.stands = standsOpened + replaceDead
+	return c.writeLast(ctx, c.finish)
+}
+
+// closeLists is the first pass, and takes along what outlives a lease.
+func (c *change) closeLists(ctx context.Context) error {
+	closing := standsClosed + replaceDead + c.wayBack()
+	if c.op == opUndo { // the old list has lost nothing
+		c.stands = closing
+		return c.write(ctx, c.closeNode)
+	}
+	move := Move{From: c.set, To: c.set, N: c.was.N, MaxTTL: c.was.MaxTTL, EndsTickets: c.endsTickets()}
+	if c.was.Mode == "" { // an older version has closed all nodes
+		move.N, move.MaxTTL = c.oldList().N, maxTTLOf(c.quarantine)
+	}
+	if c.op == opMove {
+		move.From, move.Unused = c.newSetOf(func(Site) bool { return true }), c.isUnused()
+		defer move.From.close()
+	}
+	if c.count((*post).isClosed) > 0 {
+		c.stands = closing
+	}
+	if c.set.Carrier == nil {
+		c.stands = closing
+		return c.write(ctx, c.closeNode)
+	}
+	if err := c.set.Carrier.Check(ctx, move); err != nil {
+		return err
+	}
+	c.stands = closing
+	if err := c.write(ctx, c.closeNode); err != nil {
+		return err
+	}
+	return c.set.Carrier.Copy(ctx, move)
+}
+
+// wayBack is the advice on how to give a change up while the new list is not open.
+func (c *change) wayBack() string {
+	switch {
+	case c.op == opUndo, c.op == opMove && c.count((*post).isOpened) > 0:
+		return ""
+	case c.op == opReseal:
+		return "; to go back, run it with the old nodes and settings"
+	case c.was.Mode == "":
+		return "; to go back, add --undo and give the old list's --list-version (UndoReconfigure)"
+	}
+	return fmt.Sprintf("; to go back, add --undo and give --list-version %d (UndoReconfigure)", c.was.List)
+}
+
+// step is what a pass writes on one node.
+type step struct {
+	phase      seal.Phase // "" leaves the node out
+	seal       string     // "" keeps the one that stands
+	quarantine time.Duration
+}
+
+// closeNode is the first pass. The seal has the whole quarantine as its max TTL, for whoever goes on with the change.
+func (c *change) closeNode(p *post) step {
+	if p.isRetired() && !p.stays {
+		return step{}
+	}
+	spec := p.voter().Spec()
+	spec.Mode, spec.N, spec.List, spec.MaxTTL = seal.Moving, c.set.Deployment.N, c.set.List, maxTTLOf(c.quarantine)
+	if c.op == opReseal {
+		spec.Mode, spec.MaxTTL = seal.Void, maxTTLOf(c.quarantine-p.lag())
+	}
+	return step{phase: seal.Closed, seal: p.sealOf(spec, 0)}
+}
+
+// commit is the second pass. After it the old list comes back only to a run that closes the new one.
+func (c *change) commit(p *post) step {
+	if p.isRetired() {
+		return step{}
+	}
+	return step{phase: seal.Committed}
+}
+
+// openNew is the third pass.
+func (c *change) openNew(p *post) step {
+	if !p.stays {
+		return step{}
+	}
+	return step{seal.Committed, p.sealOf(p.voter().Spec(), c.quarantine-p.voter().Quarantine()), clock.CeilMillis(c.quarantine)}
+}
+
+// finish is the last pass.
+func (c *change) finish(p *post) step {
+	switch {
+	case p.stays && p.record != nil && p.record.Phase == seal.Committed:
+		return step{phase: seal.Done}
+	case p.stays, p.isRetired():
+		return step{}
+	}
+	spec := p.voter().Spec()
+	spec.Mode, spec.N, spec.List = seal.Retired, c.set.Deployment.N, c.set.List
+	return step{phase: seal.Done, seal: p.sealOf(spec, 0)}
+}
+
+// retireByHand is the one pass of Retire. The seal keeps the node's list version, by which clients know it as theirs.
+func (c *change) retireByHand(p *post) step {
+	if p.isRetired() {
+		return step{}
+	}
+	spec := p.voter().Spec()
+	if spec.Mode = seal.Retired; p.seal.IsInForce() {
+		spec.List = p.seal.List
+	}
+	return step{phase: seal.ByHand, seal: p.sealOf(spec, 0)}
+}
+
+// maxTTLOf returns a max TTL whose quarantine is q at least.
+func maxTTLOf(q time.Duration) time.Duration {
+	return clock.CeilMillis(max(seal.LeastTTL, (q-2*time.Second)*100/101)) + time.Millisecond
+}
+
+// writeLast makes the pass that ends a command. If that leaves out every node, the command had nothing to do.
+func (c *change) writeLast(ctx context.Context, pass func(*post) step) error {
+	if c.count(func(p *post) bool { return pass(p).phase != "" }) == 0 {
+		tellIdle(ctx)
+	}
+	return c.write(ctx, pass)
+}
+
+// write makes a pass.
+func (c *change) write(ctx context.Context, pass func(*post) step) error {
+	var posts []*post
+	var voters []*node.Voter
+	var calls []backend.Call
+	for _, p := range c.posts {
+		if s := pass(p); !p.away && s.phase != "" {
+			posts, voters, calls = append(posts, p), append(voters, p.voter()), append(calls, c.callFor(p, s))
+		}
+	}
+	answers, err := c.set.AskOf(ctx, voters, nil, func(i int) backend.Call { return calls[i] })
+	if err != nil {
+		return err
+	}
+	var all *multierror.Error
+	for i, p := range posts {
+		if err := p.set.sealed(p.i, &answers[i]); err != nil {
+			all = c.set.Failed(all, p.name(), c.op, err)
+			continue
+		}
+		p.take(answers[i].Reply)
+	}
+	return all.ErrorOrNil()
+}
+
+// callFor returns the conditional write of a step.
+func (c *change) callFor(p *post, s step) backend.Call {
+	record := seal.Change{Run: c.run, Phase: s.phase, Names: p.names, To: c.target(), Seal: s.seal}
+	if s.seal == "" {
+		record.Seal = p.text
+	}
+	if c.was.Mode != "" {
+		record.Was = c.was.Text(0, "")
+	}
+	switch s.phase {
+	case seal.Closed:
+		record.Open = c.open
+	case seal.Committed:
+		record.Open = []seal.List{record.To}
+	case seal.Done, seal.ByHand:
+	}
+	call := p.set.aboutChange(backend.Seal)
+	call.Expect, call.Value, call.TTL = p.text, s.seal, s.quarantine
+	call.ExpectChange, call.Change = p.recordText, record.Text()
+	return call
+}
+
+// target is the list that is in force afterwards.
+func (c *change) target() seal.List { return seal.List{N: len(c.set.Where), Nodes: c.set.Where} }
+
+// idleKey is the key of the function that OnIdle puts into a context.
+type idleKey struct{}
+
+// OnIdle returns a context under which Init and the changes call idle if they find nothing to do. They return nil then,
+// as they always have, and a command has to tell that from success.
+func OnIdle(ctx context.Context, idle func()) context.Context {
+	return context.WithValue(ctx, idleKey{}, idle)
+}
+
+func tellIdle(ctx context.Context) {
+	if idle, ok := ctx.Value(idleKey{}).(func()); ok {
+		idle()
+	}
+}

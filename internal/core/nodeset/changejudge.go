@@ -1,0 +1,347 @@
+package nodeset
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+
+	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/seal"
+)
+
+// This file decides, before anything is written, whether a change is safe. Its one rule: a list is opened only by a run
+// that has closed a majority of every list that some node stands for (judgeLists). The other checks tell a command that
+// is out of date, or meant for other nodes, from one that goes on with a change.
+
+// lastResort is the way out where a majority of a list is lost.
+const lastResort = "If most nodes of a list are gone for good, begin anew: shut the rest down or retire them (redlock init --retire), " +
+	"and seal empty servers with a quarantine (redlock init --replace, with the old max TTL); run records, crash pauses and tickets are lost then"
+
+// judge refuses a change that is not safe. opened says that only the last pass is left.
+func (c *change) judge() (opened bool, err error) {
+	c.was = c.oldSeal()
+	judgeNode := map[string]func(*post) error{opReseal: c.judgeReseal, opMove: c.judgeMove, opUndo: c.judgeUndo}[c.op]
+	for _, check := range []func(*post) error{c.judgeVersion, c.judgeDone, judgeNode} {
+		for _, p := range c.posts {
+			if p.text == "" {
+				continue
+			}
+			if err := check(p); err != nil {
+				return false, err
+			}
+		}
+	}
+	if c.op == opUndo {
+		for _, p := range c.posts {
+			p.away = p.away || p.stays && p.isRetired() // the operator took it out, and an undo does not bring it back
+		}
+	}
+	if err := c.judgeLists(); err != nil {
+		return false, err
+	}
+	return c.judgeProgress()
+}
+
+// isOld reports whether a post is of the old list, and shows something of it.
+func (c *change) isOld(p *post) bool {
+	if c.op == opMove {
+		return p.other && !p.isOpened()
+	}
+	return p.stays
+}
+
+// oldSeal returns the seal that most nodes of the old list bear, or bore before they were closed, at the highest version.
+func (c *change) oldSeal() (old seal.Seal) {
+	bearers := make(map[seal.Spec]int)
+	for _, p := range c.posts {
+		s := p.seal
+		if p.record != nil && (p.isClosed() || p.record.Phase == seal.Committed) {
+			s, _ = seal.Parse(p.record.Was)
+		}
+		if !c.isOld(p) || !s.IsInForce() {
+			continue
+		}
+		if bearers[s.Spec]++; old.Mode == "" || s.List > old.List || s.List == old.List && bearers[s.Spec] > bearers[old.Spec] {
+			old = s
+		}
+	}
+	return old
+}
+
+// endsTickets reports whether the change makes the old list's tickets useless, and can still be given up for their sake.
+func (c *change) endsTickets() bool {
+	if c.count((*post).isOpened) > 0 && c.count(func(p *post) bool { return p.seal.IsInForce() && !p.isOpened() }) == 0 {
+		return false
+	}
+	return c.op == opMove || c.was.Mode != "" && (c.was.N != c.set.Deployment.N || c.was.MaxTTL != c.set.Deployment.Spec(0).MaxTTL)
+}
+
+// isUnused reports whether no run can have opened the new list: only the old one may grant, and no node shows a commit.
+func (c *change) isUnused() bool {
+	return len(c.open) == 1 && c.count(func(p *post) bool {
+		return p.isOpened() || c.wasMovedHere(p) || p.isClosed() && (p.record == nil || slices.ContainsFunc(p.record.Open, p.record.To.Equals))
+	}) == 0
+}
+
+// refuse returns the error about a node.
+func (p *post) refuse(format string, args ...any) error {
+	return diag.Wrong("node "+p.name(), "", fmt.Sprintf(format, args...))
+}
+
+// wrongVersion returns the error about the command's list version.
+func (c *change) wrongVersion(format string, args ...any) error {
+	return diag.Wrong("list version", strconv.Itoa(c.set.List), fmt.Sprintf(format, args...))
+}
+
+// movedTo says where the move went that wrote a post's seal, as far as its record tells.
+func (p *post) movedTo() string {
+	if p.record == nil {
+		return fmt.Sprintf("list version %d", p.seal.List)
+	}
+	return fmt.Sprintf("%.300q, list version %d", p.record.To, p.seal.List)
+}
+
+// judgeVersion refuses a command that a later change has overtaken.
+func (c *change) judgeVersion(p *post) error {
+	switch {
+	case p.seal.Mode == "" || !p.seal.IsInForce() && !p.isClosed() && !p.isRetired():
+		return p.refuse("has %s; %s", p.seal.Describe(p.text), seal.Seal{}.Advice(p.voter().Spec()))
+	case p.seal.List <= c.set.List, p.isRetired() && !p.isMovedOut():
+		return nil
+	case p.seal.Mode == seal.Moving && c.op == opUndo:
+		return nil
+	case p.seal.Mode == seal.Moving:
+		return p.refuse("is closed by a move to %s, which was begun and not finished; %s", p.movedTo(), p.seal.Advice(p.voter().Spec()))
+	case c.op == opUndo && p.other && !p.isRetired():
+		return p.refuse("bears the new list's seal, so clients of it may be at work; finish the change, and move back with the next version")
+	case p.isRetired():
+		return p.refuse("was retired by a move to %s, so this command is out of date; for another change, move from the list in force with a higher version (redlock reconfigure)", p.movedTo())
+	case c.op == opMove && p.other:
+		return c.versionNotAbove(p.seal.List)
+	}
+	return p.refuse("is in force with list version %d, and this command has %d, so it is out of date; give it the nodes and the version that are in force (--list-version)", p.seal.List, c.set.List)
+}
+
+func (c *change) versionNotAbove(old int) error {
+	return c.wrongVersion("must be above the old list's, which is %d; if this command is repeated from an earlier change, there is nothing to do; else take %d, and give it to the clients of the new list", old, old+1)
+}
+
+// judgeDone refuses to give the seal of a finished change to other nodes than it went to. Both lists would have the same
+// seal, and majorities that do not meet.
+func (c *change) judgeDone(p *post) error {
+	same := p.isOpened() || c.op == opMove && p.other && p.seal.List == c.set.List
+	if !same || c.op == opUndo || p.record == nil || p.record.Phase != seal.Done {
+		return nil
+	}
+	// A node that clients have sealed is one that has replaced another since.
+	strangers := c.count(func(q *post) bool { return q.stays && !q.isIn(p.record.To) && (!q.isOpened() || q.record != nil) })
+	if strangers == 0 && p.record.To.N == c.set.Deployment.N {
+		return nil
+	}
+	return p.refuse("is of a finished change to other nodes: %s. %s", p.movedTo(), c.replaceOrMove())
+}
+
+func (c *change) replaceOrMove() string {
+	return fmt.Sprintf("An empty server in the place of one that is shut down needs no command: give clients the list, and they seal it. "+
+		"For anything else, move from the list in force with list version %d (redlock reconfigure)", c.set.List+1)
+}
+
+// isIn reports whether a list has the post's node.
+func (p *post) isIn(l seal.List) bool {
+	return slices.ContainsFunc(p.names, func(name string) bool { return slices.Contains(l.Nodes, name) })
+}
+
+// judgeReseal refuses a seal that Reseal must not replace.
+func (c *change) judgeReseal(p *post) error {
+	switch {
+	case p.seal.Mode == seal.Moving:
+		return p.refuse("has %s; %s", p.seal.Describe(p.text), p.seal.Advice(p.voter().Spec()))
+	case p.isRetired():
+		return p.refuse("was retired from its list, and another list may be in force; leave it out, or move to it from the list in force (redlock reconfigure)")
+	case c.count(func(q *post) bool { return q.text != "" && q.seal.List == c.set.List }) == 0:
+		return c.wrongVersion("is not that of the seals, which is %d, and only a move raises it, since that closes the old list (redlock reconfigure); to change these nodes alone, give %[1]d", max(c.was.List, p.seal.List))
+	case p.seal.IsInForce() && p.seal.List == c.set.List && p.seal.N > len(votesOf(c.posts)):
+		return p.refuse("is sealed for a list of %d nodes, and this command reaches %d, so the others would keep that seal and could go on granting locks; "+
+			"to have fewer nodes, move the deployment (redlock --list-version %d reconfigure --from ALL --to FEWER)", p.seal.N, len(votesOf(c.posts)), c.set.List+1)
+	}
+	return nil
+}
+
+// votesOf returns the names of the votes that some posts stand for, each once.
+func votesOf(posts []*post) (names []string) {
+	for _, p := range posts {
+		names = append(names, p.votes()...)
+	}
+	return slices.Compact(slices.Sorted(slices.Values(names)))
+}
+
+// judgeMove refuses a seal that Reconfigure must not replace.
+func (c *change) judgeMove(p *post) error {
+	want := p.voter().Spec()
+	switch s := p.seal; {
+	case s.Mode == seal.Void:
+		return p.unfinishedReseal()
+	case p.isClosed() && p.record == nil:
+		return c.judgeUnrecorded(p)
+	case p.isClosed() && p.other && c.was.Mode != "" && c.was.List >= c.set.List:
+		return c.versionNotAbove(c.was.List)
+	case c.wasMovedHere(p) && c.count(func(q *post) bool { return q.isOpened() || q.stays && q.isClosed() && p.record != nil }) == 0:
+		return p.refuse("was retired by a finished move to %s, and no node of this command's new list shows it. If they are that list and have all restarted empty, "+
+			"there is nothing to do: clients seal them. Else this command is out of date; move from the list in force with a higher version", p.movedTo())
+	case !s.IsInForce(), p.isOpened():
+	case !p.other:
+		return p.refuse("is new to the list, but has a seal of its own (%s); if nobody locks there, retire it (redlock init --retire), and repeat this command", s.Spec)
+	case s.List >= c.set.List:
+		return c.versionNotAbove(s.List)
+	case s.List == c.was.List && s.N != len(c.other):
+		return p.refuse("is sealed for a list of %d nodes, and the old list of this command has %d; give all nodes of the list in force (--from), also those that are gone", s.N, len(c.other))
+	case s.List == c.was.List && s.Mode != want.Mode:
+		return p.refuse("is sealed as %s, and this command is %s; move with the old list's mode (--best-effort), and change that afterwards", s.Mode, want.Mode)
+	}
+	return nil
+}
+
+// wasMovedHere reports whether a post is of the old list, and was retired by a move to this command's version.
+func (c *change) wasMovedHere(p *post) bool {
+	return c.op == opMove && p.other && p.isMovedOut() && p.seal.List == c.set.List
+}
+
+// judgeUnrecorded judges the seal of a move, or an undo, that an older version has begun. It tells only the size and the
+// version of its list. That version wrote to the new list first, so a move without a trace there was another one.
+func (c *change) judgeUnrecorded(p *post) error {
+	moving := p.seal.N == c.set.Deployment.N && p.seal.List == c.set.List
+	undoing := p.seal.N == len(c.other) && p.seal.List < c.set.List
+	if moving && c.count(func(q *post) bool { return q.stays && q.text != "" && !q.isRetired() }) > 0 || undoing {
+		return nil
+	}
+	return p.refuse("has %s, and the new list of this command shows nothing of it; give the list and the version of that move, to finish it or to take it back (--undo)", p.seal.Describe(p.text))
+}
+
+// judgeUndo refuses a seal that UndoReconfigure must not replace.
+func (c *change) judgeUndo(p *post) error {
+	switch s := p.seal; {
+	case s.Mode == seal.Void:
+		return p.unfinishedReseal()
+	case c.was.Mode != "" && c.was.List != c.set.List:
+		return c.wrongVersion("is not the old list's, which is %d; an undo needs that", c.was.List)
+	case !s.IsInForce(), p.isOpened(), p.stays && s.List < c.set.List:
+	case p.stays:
+		return p.refuse("is sealed for %s, and this command has %s; an undo needs the old list, and its settings", s.Spec, p.voter().Spec())
+	case c.count((*post).isClosed) > 0:
+		return p.refuse("has a seal of its own (%s), so the move did not go there; give the list that it went to (--to)", s.Spec)
+	}
+	return nil
+}
+
+func (p *post) unfinishedReseal() error {
+	return p.refuse("has %s; repeat that command first, or run it with the old nodes and settings", p.seal.Describe(p.text))
+}
+
+// judgeLists finds the lists that the nodes stand for, and refuses unless this run can close a majority of each.
+func (c *change) judgeLists() error {
+	for _, p := range c.posts {
+		switch {
+		case p.away:
+		case p.isClosed() && p.record != nil:
+			for _, l := range p.record.Open {
+				if !c.hasMajority(l) {
+					return p.refuse("is closed by an unfinished change to %s, and this command does not reach a majority of %.300q; finish that change, or take it back. "+
+						"If another change has overtaken it, retire this node (redlock init --retire). %s", p.movedTo(), l, lastResort)
+				}
+				c.addOpen(l)
+			}
+		case p.seal.IsInForce() && p.seal.List >= c.was.List && (p.stays || c.op == opMove):
+			lists := c.listsOf(p)
+			i := slices.IndexFunc(lists, c.hasMajority)
+			if i < 0 {
+				return p.refuse("is sealed for a list of %d nodes, and only %d of this command's nodes bear that seal, so the others could go on granting locks. "+
+					"Move from the whole list in force (redlock reconfigure --from … --to …). If nodes of that list have restarted empty, lock any name with it first: that seals them. %s",
+					p.seal.N, len(lists[0].Nodes), lastResort)
+			}
+			if old := c.oldList(); i == 0 && c.isOld(p) && old.N == p.seal.N && p.seal.Votes == p.voter().Config().Votes {
+				lists[0] = old // its empty nodes get closed too, and count for a later run
+			}
+			c.addOpen(lists[i])
+		}
+	}
+	return nil
+}
+
+// oldList is the old list as the command names it. For a Reseal that holds only if the number of nodes stays.
+func (c *change) oldList() seal.List {
+	if c.op == opMove {
+		return c.otherList()
+	}
+	return c.target()
+}
+
+func (c *change) addOpen(l seal.List) {
+	if !slices.ContainsFunc(c.open, l.Equals) {
+		c.open = append(c.open, l)
+	}
+}
+
+// listsOf returns what is known of the list whose seal in force a post bears. First come the nodes that bear it too, or
+// were closed without a record. Then come the lists that records name, by which empty and closed nodes count as well.
+func (c *change) listsOf(p *post) []seal.List {
+	isSame := func(s seal.Seal) bool { return s.IsInForce() && s.N == p.seal.N && s.List == p.seal.List }
+	var bearers []*post
+	var lists []seal.List
+	for _, q := range c.posts {
+		switch {
+		case isSame(q.seal), q.isClosed() && q.record == nil && (c.isOld(q) || p.isOpened() && q.stays), c.wasMovedHere(q) && !p.isOpened():
+			bearers = append(bearers, q)
+		case q.isClosed() && q.record != nil:
+			if was, _ := seal.Parse(q.record.Was); isSame(was) {
+				lists = append(lists, q.record.Open...)
+			}
+		}
+		if isSame(q.seal) && q.record != nil {
+			lists = append(lists, q.record.To)
+		}
+	}
+	lists = slices.Insert(lists, 0, seal.List{N: p.seal.N, Nodes: votesOf(bearers)})
+	return slices.DeleteFunc(lists, func(l seal.List) bool { return l.N != p.seal.N || !p.isIn(l) })
+}
+
+// hasMajority reports whether this run has most nodes of a list. A retired node does not count, since another server
+// may have taken its place, unless this very move has retired it.
+func (c *change) hasMajority(l seal.List) bool {
+	n := 0
+	for _, name := range l.Nodes {
+		n += min(1, c.count(func(p *post) bool { return slices.Contains(p.names, name) && (!p.isRetired() || c.wasMovedHere(p)) }))
+	}
+	return 2*n > l.N
+}
+
+// judgeProgress reports whether the new list has been opened, so that a repeated command opens nothing again.
+func (c *change) judgeProgress() (opened bool, err error) {
+	closed, recorded := c.count((*post).isClosed), c.count(func(p *post) bool { return p.isOpened() && p.record != nil })
+	switch {
+	case c.op == opReseal:
+		return false, nil
+	case len(c.open) == 0 && closed == 0 && c.op == opMove:
+		return false, diag.Wrong("old list", "", "has no node with a seal in force, so there is nothing to move; give the list in force (--from). If there is none, seal the new list with Init (redlock init)")
+	case len(c.open) == 0 && closed == 0:
+		return false, diag.Wrong("old list", "", "has no node with a seal in force, and no node shows a move, so there is nothing to undo; redlock check says what the nodes need")
+	case c.op == opUndo && closed == 0 && recorded == 0:
+		return true, nil
+	case c.count((*post).isOpened) == 0,
+		c.count(func(p *post) bool {
+			return !p.isOpened() && (p.seal.IsInForce() && (p.stays || c.op == opMove) || p.stays && p.text != "")
+		}) > 0,
+		closed > 0 && recorded == 0 && c.count(c.wasMovedHere) == 0: // an older version has opened it, and took nothing along
+		return false, nil
+	}
+	for _, p := range c.posts {
+		named := c.count(func(q *post) bool { return q.isOpened() && q.record != nil && p.isIn(q.record.To) }) > 0
+		switch {
+		case p.away || !p.stays || p.text != "" || named:
+		case closed+c.count(func(q *post) bool { return q.record != nil && q.record.Phase == seal.Committed }) > 0:
+			return false, nil // it takes the place of a node that died during the change
+		case c.op == opMove:
+			return false, p.refuse("is empty, and list version %d is in force on other nodes already, which may have another list. %s", c.set.List, c.replaceOrMove())
+		}
+	}
+	return true, nil
+}

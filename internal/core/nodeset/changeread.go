@@ -1,0 +1,218 @@
+package nodeset
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/seal"
+)
+
+// This file is how a change reads the nodes of both lists.
+
+// post is a place of either list where a seal stands: a node, or a bucket of a Cluster.
+type post struct {
+	set   *Set
+	i     int    // of the Set's places
+	where string // the node's address
+	stays bool   // it is in the list that is in force afterwards
+	other bool   // it is in the other list
+	away  bool   // the change leaves it out: it is shut down for good, or an undo finds it retired
+
+	replid           string
+	text, recordText string       // what a write expects
+	seal             seal.Seal    // zero for none, and for one of an unknown format
+	record           *seal.Change // nil for none
+	names            []string     // by which lists know the node: its address, and those that earlier runs had for it
+}
+
+func (p *post) voter() *node.Voter { return p.set.Places[p.i] }
+func (p *post) name() string       { return p.set.Deployment.Names[p.i] }
+
+// lag is how long a master that this one has replaced may go on granting.
+func (p *post) lag() time.Duration { return p.voter().Quarantine() - p.set.Deployment.Quarantine }
+
+func (p *post) isClosed() bool  { return p.seal.Mode == seal.Moving || p.seal.Mode == seal.Void }
+func (p *post) isRetired() bool { return p.seal.Mode == seal.Retired }
+
+// isOpened reports whether the node has the seal that the change is to give it.
+func (p *post) isOpened() bool { return p.stays && p.seal.Spec == p.voter().Spec() }
+
+// isMovedOut reports whether a move has retired the node. Older versions do not tell that from Retire.
+func (p *post) isMovedOut() bool {
+	return p.isRetired() && (p.record == nil || p.record.Phase != seal.ByHand)
+}
+
+// sealOf returns a seal for the node whose time is so far from now.
+func (p *post) sealOf(spec seal.Spec, ahead time.Duration) string {
+	return p.voter().SealOf(spec, clock.Read(p.set.Clock).Wall+ahead, p.replid)
+}
+
+// take records the seal and the record that the node shows.
+func (p *post) take(r *backend.Reply) {
+	p.text, p.recordText, p.record = r.Seal, r.Change, seal.ParseChange(r.Change, r.Seal)
+	p.seal, _ = seal.Parse(r.Seal)
+}
+
+// votes returns the names of the votes that the node's seal stands for. Another number of votes on a Cluster divides the
+// same buckets anew, and a change has all of them.
+func (p *post) votes() []string {
+	if p.seal.Votes == 0 || p.seal.Votes == p.voter().Config().Votes || p.voter().Config().Votes == 0 {
+		return []string{p.where}
+	}
+	names := make([]string, min(p.seal.Votes, len(p.set.Places)))
+	for k := range names {
+		names[k] = fmt.Sprintf("%s/%d", p.set.Where[p.set.Deployment.Groups[p.i]], k)
+	}
+	return names
+}
+
+// newChange puts a run together. It does no I/O. The pipelines leave sealing to it until end.
+func (s *Set) newChange(op string, other, gone []Site) *change {
+	c := &change{op: op, run: node.NewID(), set: s, other: other, gone: make(map[string]bool)}
+	for _, n := range gone {
+		c.gone[n.Where] = true
+	}
+	s.Deployment.BeginByHand()
+	c.rest = c.newSetOf(func(n Site) bool { return !slices.Contains(s.Where, n.Where) })
+	for _, set := range c.sets() {
+		for i, v := range set.Places {
+			where := set.Where[v.Config().Index]
+			c.posts = append(c.posts, &post{set: set, i: i, where: where, stays: set == s, other: slices.Contains(c.otherList().Nodes, where), away: c.gone[where]})
+		}
+	}
+	return c
+}
+
+// newSetOf returns a Set of the other list's nodes that fit and are not gone, or nil if there are none. Nobody locks
+// through it, so its pipelines write no seal.
+func (c *change) newSetOf(fits func(Site) bool) *Set {
+	sites := slices.DeleteFunc(slices.Clone(c.other), func(n Site) bool { return c.gone[n.Where] || !fits(n) })
+	if len(sites) == 0 {
+		return nil
+	}
+	settings := c.set.Settings
+	settings.Majority = len(c.other)/2 + 1
+	s := New(sites, settings, func(*node.Voter, node.Note) {})
+	s.Deployment.N = len(c.other)
+	return s
+}
+
+// end lets the pipelines seal again, and closes what was opened for the run.
+func (c *change) end() {
+	if c.rest != nil {
+		c.rest.close()
+	}
+	c.set.Deployment.EndByHand()
+	c.set.askedAll()
+}
+
+func (c *change) sets() []*Set {
+	if c.rest == nil {
+		return []*Set{c.set}
+	}
+	return []*Set{c.set, c.rest}
+}
+
+func (c *change) otherList() seal.List {
+	l := seal.List{N: len(c.other)}
+	for _, n := range c.other {
+		l.Nodes = append(l.Nodes, n.Where)
+	}
+	return l
+}
+
+// count returns how many posts fit, of those that are not left out.
+func (c *change) count(fits func(*post) bool) (n int) {
+	for _, p := range c.posts {
+		if !p.away && fits(p) {
+			n++
+		}
+	}
+	return n
+}
+
+// aboutChange is a call that is about a node's seal and the record beside it.
+func (s *Set) aboutChange(op backend.Op) backend.Call {
+	call := s.About(op)
+	call.ChangeKey = backend.ChangePrefix + s.Prefix
+	return call
+}
+
+// read reads every node that is not gone.
+func (c *change) read(ctx context.Context) error {
+	if err := c.checkGone(); err != nil {
+		return err
+	}
+	servers := make(map[string]*post)
+	for _, s := range c.sets() {
+		posts := slices.DeleteFunc(slices.Clone(c.posts), func(p *post) bool { return p.set != s })
+		isAway := func(i int) bool { return posts[i].away }
+		hellos, err := s.survey(ctx, c.op, isAway)
+		if err != nil {
+			return c.explainSilence(s, err)
+		}
+		for _, i := range slices.DeleteFunc(s.everyPlace(), isAway) {
+			p, id := posts[i], hellos[i].Reply.Facts.RunID
+			if q := servers[id]; q != nil && (q.set != s || p.voter().Config().Votes == 0) {
+				return twice(p, q)
+			}
+			servers[id], p.replid = p, hellos[i].Reply.Replid
+			p.take(hellos[i].Reply)
+			if p.names = append(p.votes(), p.where); p.record != nil {
+				p.names = append(p.names, p.record.Names...)
+			}
+			p.names = slices.Compact(slices.Sorted(slices.Values(p.names)))
+		}
+		c.quarantine = max(c.quarantine, s.quarantineAfter(hellos))
+	}
+	return nil
+}
+
+// checkGone refuses nodes that a change cannot do without.
+func (c *change) checkGone() error {
+	for _, l := range []seal.List{c.otherList(), c.target()} {
+		away := len(l.Nodes) - len(slices.DeleteFunc(slices.Clone(l.Nodes), func(where string) bool { return c.gone[where] }))
+		if away > 0 && 2*(l.N-away) <= l.N {
+			return diag.Wrong("gone nodes", fmt.Sprintf("%d of %d", away, l.N), "are too many: a majority of either list is needed; bring nodes back. "+lastResort)
+		}
+	}
+	if i := slices.IndexFunc(c.posts, func(p *post) bool { return p.away }); i >= 0 && c.op == opMove {
+		return diag.Wrong("node "+c.posts[i].name(), "", "is to be gone and in the new list; list an empty server in its place there (--to)")
+	}
+	return nil
+}
+
+// explainSilence adds to the error of a survey of s what to do about a node that does not come back.
+func (c *change) explainSilence(s *Set, err error) error {
+	const asGone = "a node that leaves and is off for good need not answer: name it as gone (--gone)"
+	_, silent := errors.AsType[*unansweredError](err)
+	switch {
+	case !silent || c.op == opRetire:
+		return err
+	case s == c.rest || c.op == opUndo:
+		return fmt.Errorf("%w; %s", err, asGone)
+	}
+	return fmt.Errorf("%w%s", err, replaceDead)
+}
+
+// twice refuses a server that is in both lists and written in two ways. Its seal would have two posts, one of which stays
+// while the other leaves. That goes for a whole Cluster, which may have moved buckets between the two questions: any
+// master of it in both tells.
+func twice(p, q *post) error {
+	what, other := "node "+p.name(), q.name()
+	if p.voter().Config().IsGroup() != q.voter().Config().IsGroup() {
+		return diag.Wrong(what, "", "is the same server as "+other+"; write it alike in both lists: a master that gets sentinels stays in its list, and only the address that clients have for it changes")
+	}
+	if p.voter().Config().Votes == 0 || q.voter().Config().Votes == 0 {
+		return diag.Wrong(what, "", "is the same server as "+other+", under another address; write it alike in both lists")
+	}
+	return diag.Wrong(what, "", "is in the same Cluster as "+other+", with other addresses or another number of votes; write it alike in both lists: "+
+		"to change the votes of one Cluster, give all clients the new number and make it valid with Reseal (redlock init --replace), by itself")
+}
