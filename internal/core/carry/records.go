@@ -105,7 +105,9 @@ func (mv *move) plan(k *kind, r *record) (writes []write, isOpen bool, err error
 		writes, err = mv.planCounter(r)
 	case mv.jobs:
 		w, isOpen = marker.MergeJob(mv.From, old, r.replies[len(old):])
-		writes = r.writesOf(w, func(s *backend.Recorded) bool { return s.Marker != w.Marker || w.History != "" && s.History != w.History })
+		writes = r.writesOf(w, func(s *backend.Recorded) bool {
+			return s.Marker != w.Marker || w.History != "" && s.History != w.History
+		})
 	default:
 		w, isOpen = marker.MergeCrash(old)
 		writes = r.writesOf(w, func(s *backend.Recorded) bool { return s.Marker != w.Marker && (s.Marker == "" || mv.Unused) })

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/go-multierror"
@@ -57,7 +58,8 @@ type change struct {
 	quarantine time.Duration
 	was        seal.Seal   // of the old list; zero if no node tells
 	open       []seal.List // the lists that may grant, or be opened
-	stands     string      // where things stand if the run ends now; "" while no change is under way
+	stands     string      // where things stand if the run ends now
+	underWay   bool        // a node is closed, or may have taken a write of this run
 }
 
 // Where things stand when a run ends early.
@@ -74,9 +76,9 @@ func (s *Set) runChange(ctx context.Context, op string, other, gone []Site) erro
 	err := c.advance(ctx)
 	_, ended := errors.AsType[*diag.Ended](err)
 	switch {
-	case err != nil && c.stands != "":
+	case err != nil && c.underWay && c.stands != "":
 		return fmt.Errorf("redlock: %s is not complete, and must be repeated: %w; as things stand, %s", op, err, c.stands)
-	case ended && op != opRetire:
+	case (ended || errors.Is(err, errSealedMeanwhile)) && !c.underWay:
 		return fmt.Errorf("redlock: %s has written nothing: %w", op, err)
 	}
 	return err
@@ -112,9 +114,8 @@ func (c *change) advance(ctx context.Context) error {
 
 // closeLists is the first pass, and takes along what outlives a lease.
 func (c *change) closeLists(ctx context.Context) error {
-	closing := standsClosed + replaceDead + c.wayBack()
+	c.stands, c.underWay = standsClosed+replaceDead+c.wayBack(), c.count((*post).isClosed) > 0
 	if c.op == opUndo { // the old list has lost nothing
-		c.stands = closing
 		return c.write(ctx, c.closeNode)
 	}
 	move := Move{From: c.set, To: c.set, N: c.was.N, MaxTTL: c.was.MaxTTL, EndsTickets: c.endsTickets()}
@@ -125,17 +126,12 @@ func (c *change) closeLists(ctx context.Context) error {
 		move.From, move.Unused = c.newSetOf(func(Site) bool { return true }), c.isUnused()
 		defer move.From.close()
 	}
-	if c.count((*post).isClosed) > 0 {
-		c.stands = closing
-	}
 	if c.set.Carrier == nil {
-		c.stands = closing
 		return c.write(ctx, c.closeNode)
 	}
 	if err := c.set.Carrier.Check(ctx, move); err != nil {
 		return err
 	}
-	c.stands = closing
 	if err := c.write(ctx, c.closeNode); err != nil {
 		return err
 	}
@@ -196,7 +192,7 @@ func (c *change) finish(p *post) step {
 	switch {
 	case p.stays && p.record != nil && p.record.Phase == seal.Committed:
 		return step{phase: seal.Done}
-	case p.stays, p.isRetired():
+	case p.stays, p.isRetired(), c.op == opUndo && !p.isClosed():
 		return step{}
 	}
 	spec := p.voter().Spec()
@@ -240,6 +236,7 @@ func (c *change) write(ctx context.Context, pass func(*post) step) error {
 		}
 	}
 	answers, err := c.set.AskOf(ctx, voters, nil, func(i int) backend.Call { return calls[i] })
+	c.underWay = c.underWay || slices.ContainsFunc(answers, func(a node.Answer) bool { return a.Code != backend.Other })
 	if err != nil {
 		return err
 	}

@@ -35,6 +35,9 @@ func (c *change) judge() (opened bool, err error) {
 		for _, p := range c.posts {
 			p.away = p.away || p.stays && p.isRetired() // the operator took it out, and an undo does not bring it back
 		}
+		if !c.isMost(c.target(), func(*post) bool { return true }) {
+			return false, diag.Wrong("old list", "", "is retired on most of its nodes, so there is no going back to it; finish the move, or leave the list in force as it is")
+		}
 	}
 	if err := c.judgeLists(); err != nil {
 		return false, err
@@ -54,8 +57,8 @@ func (c *change) isOld(p *post) bool {
 func (c *change) oldSeal() (old seal.Seal) {
 	bearers := make(map[seal.Spec]int)
 	for _, p := range c.posts {
-		s := p.seal
-		if p.record != nil && (p.isClosed() || p.record.Phase == seal.Committed) {
+		s := p.lastInForce()
+		if p.record != nil && p.record.Phase == seal.Committed {
 			s, _ = seal.Parse(p.record.Was)
 		}
 		if !c.isOld(p) || !s.IsInForce() {
@@ -138,12 +141,17 @@ func (c *change) judgeDone(p *post) error {
 	if strangers == 0 && p.record.To.N == c.set.Deployment.N {
 		return nil
 	}
-	return p.refuse("is of a finished change to other nodes: %s. %s", p.movedTo(), c.replaceOrMove())
+	return p.refuse("is of a finished change to other nodes: %s. %s", p.movedTo(), c.replaceOrMove(c.isMost(p.record.To, (*post).isOpened)))
 }
 
-func (c *change) replaceOrMove() string {
-	return fmt.Sprintf("An empty server in the place of one that is shut down needs no command: give clients the list, and they seal it. "+
-		"For anything else, move from the list in force with list version %d (redlock reconfigure)", c.set.List+1)
+// replaceOrMove is the advice for a command that comes when its list version is in force. sharesMost says that most
+// nodes of the command's list have that seal.
+func (c *change) replaceOrMove(sharesMost bool) string {
+	move := fmt.Sprintf("move from the list in force with list version %d (redlock reconfigure)", c.set.List+1)
+	if !sharesMost {
+		return "Give no client this command's list, since both would grant locks. To have it, " + move
+	}
+	return "If an empty server replaces one that is shut down for good, no command is needed: give clients the list, and they seal it. Else " + move
 }
 
 // isIn reports whether a list has the post's node.
@@ -153,16 +161,16 @@ func (p *post) isIn(l seal.List) bool {
 
 // judgeReseal refuses a seal that Reseal must not replace.
 func (c *change) judgeReseal(p *post) error {
-	switch {
+	switch was := p.lastInForce(); {
 	case p.seal.Mode == seal.Moving:
 		return p.refuse("has %s; %s", p.seal.Describe(p.text), p.seal.Advice(p.voter().Spec()))
 	case p.isRetired():
 		return p.refuse("was retired from its list, and another list may be in force; leave it out, or move to it from the list in force (redlock reconfigure)")
 	case c.count(func(q *post) bool { return q.text != "" && q.seal.List == c.set.List }) == 0:
 		return c.wrongVersion("is not that of the seals, which is %d, and only a move raises it, since that closes the old list (redlock reconfigure); to change these nodes alone, give %[1]d", max(c.was.List, p.seal.List))
-	case p.seal.IsInForce() && p.seal.List == c.set.List && p.seal.N > len(votesOf(c.posts)):
+	case was.List == c.set.List && was.N > len(votesOf(c.posts)):
 		return p.refuse("is sealed for a list of %d nodes, and this command reaches %d, so the others would keep that seal and could go on granting locks; "+
-			"to have fewer nodes, move the deployment (redlock --list-version %d reconfigure --from ALL --to FEWER)", p.seal.N, len(votesOf(c.posts)), c.set.List+1)
+			"to have fewer nodes, move the deployment (redlock --list-version %d reconfigure --from ALL --to FEWER)", was.N, len(votesOf(c.posts)), c.set.List+1)
 	}
 	return nil
 }
@@ -179,7 +187,7 @@ func votesOf(posts []*post) (names []string) {
 func (c *change) judgeMove(p *post) error {
 	want := p.voter().Spec()
 	switch s := p.seal; {
-	case s.Mode == seal.Void:
+	case s.Mode == seal.Void && p.record == nil:
 		return p.unfinishedReseal()
 	case p.isClosed() && p.record == nil:
 		return c.judgeUnrecorded(p)
@@ -220,7 +228,7 @@ func (c *change) judgeUnrecorded(p *post) error {
 // judgeUndo refuses a seal that UndoReconfigure must not replace.
 func (c *change) judgeUndo(p *post) error {
 	switch s := p.seal; {
-	case s.Mode == seal.Void:
+	case s.Mode == seal.Void && p.record == nil:
 		return p.unfinishedReseal()
 	case c.was.Mode != "" && c.was.List != c.set.List:
 		return c.wrongVersion("is not the old list's, which is %d; an undo needs that", c.was.List)
@@ -282,21 +290,20 @@ func (c *change) addOpen(l seal.List) {
 }
 
 // listsOf returns what is known of the list whose seal in force a post bears. First come the nodes that bear it too, or
-// were closed without a record. Then come the lists that records name, by which empty and closed nodes count as well.
+// bore it last. Then come the lists that records name, by which empty nodes count as well.
 func (c *change) listsOf(p *post) []seal.List {
 	isSame := func(s seal.Seal) bool { return s.IsInForce() && s.N == p.seal.N && s.List == p.seal.List }
 	var bearers []*post
 	var lists []seal.List
 	for _, q := range c.posts {
-		switch {
-		case isSame(q.seal), q.isClosed() && q.record == nil && (c.isOld(q) || p.isOpened() && q.stays), c.wasMovedHere(q) && !p.isOpened():
+		same, unrecorded := isSame(q.lastInForce()), q.isClosed() && q.record == nil
+		if same && (!q.isClosed() || c.isOld(q)) || unrecorded && (c.isOld(q) || p.isOpened() && q.stays) || c.wasMovedHere(q) && !p.isOpened() {
 			bearers = append(bearers, q)
-		case q.isClosed() && q.record != nil:
-			if was, _ := seal.Parse(q.record.Was); isSame(was) {
-				lists = append(lists, q.record.Open...)
-			}
 		}
-		if isSame(q.seal) && q.record != nil {
+		switch {
+		case same && q.isClosed():
+			lists = append(lists, q.record.Open...)
+		case same && q.record != nil:
 			lists = append(lists, q.record.To)
 		}
 	}
@@ -304,14 +311,38 @@ func (c *change) listsOf(p *post) []seal.List {
 	return slices.DeleteFunc(lists, func(l seal.List) bool { return l.N != p.seal.N || !p.isIn(l) })
 }
 
-// hasMajority reports whether this run has most nodes of a list. A retired node does not count, since another server
-// may have taken its place, unless this very move has retired it.
+// hasMajority reports whether this run has most nodes of a list. Another server may have taken the place of a retired
+// node, so that counts only if the run has the list that has replaced it.
 func (c *change) hasMajority(l seal.List) bool {
+	isServing := func(p *post) bool { return !p.isRetired() }
+	return c.isMost(l, func(p *post) bool {
+		return isServing(p) || p.record == nil && c.wasMovedHere(p) || p.record != nil && p.record.Phase == seal.Done && c.isMost(p.record.To, isServing)
+	})
+}
+
+// isMost reports whether most nodes of a list are among the posts that fit.
+func (c *change) isMost(l seal.List, fits func(*post) bool) bool {
 	n := 0
 	for _, name := range l.Nodes {
-		n += min(1, c.count(func(p *post) bool { return slices.Contains(p.names, name) && (!p.isRetired() || c.wasMovedHere(p)) }))
+		n += min(1, c.count(func(p *post) bool { return slices.Contains(p.names, name) && fits(p) }))
 	}
 	return 2*n > l.N
+}
+
+// isTarget reports whether a list of a record is the one that this run is to open.
+func (c *change) isTarget(l seal.List) bool {
+	return l.N == c.set.Deployment.N && c.count(func(p *post) bool { return p.stays && !p.isIn(l) }) == 0
+}
+
+// blocksFinish reports whether a post needs more than the last pass.
+func (c *change) blocksFinish(p *post) bool {
+	switch {
+	case p.stays:
+		return p.text != "" && !p.isOpened()
+	case p.isClosed():
+		return p.record != nil && (p.record.Phase != seal.Committed || !c.isTarget(p.record.To))
+	}
+	return p.seal.IsInForce() && c.op == opMove
 }
 
 // judgeProgress reports whether the new list has been opened, so that a repeated command opens nothing again.
@@ -326,10 +357,7 @@ func (c *change) judgeProgress() (opened bool, err error) {
 		return false, diag.Wrong("old list", "", "has no node with a seal in force, and no node shows a move, so there is nothing to undo; redlock check says what the nodes need")
 	case c.op == opUndo && closed == 0 && recorded == 0:
 		return true, nil
-	case c.count((*post).isOpened) == 0,
-		c.count(func(p *post) bool {
-			return !p.isOpened() && (p.seal.IsInForce() && (p.stays || c.op == opMove) || p.stays && p.text != "")
-		}) > 0,
+	case c.count((*post).isOpened) == 0, c.count(c.blocksFinish) > 0,
 		closed > 0 && recorded == 0 && c.count(c.wasMovedHere) == 0: // an older version has opened it, and took nothing along
 		return false, nil
 	}
@@ -340,7 +368,7 @@ func (c *change) judgeProgress() (opened bool, err error) {
 		case closed+c.count(func(q *post) bool { return q.record != nil && q.record.Phase == seal.Committed }) > 0:
 			return false, nil // it takes the place of a node that died during the change
 		case c.op == opMove:
-			return false, p.refuse("is empty, and list version %d is in force on other nodes already, which may have another list. %s", c.set.List, c.replaceOrMove())
+			return false, p.refuse("is empty, and list version %d is in force on other nodes already, which may have another list. %s", c.set.List, c.replaceOrMove(c.isMost(c.target(), (*post).isOpened)))
 		}
 	}
 	return true, nil

@@ -49,6 +49,17 @@ func (p *post) isMovedOut() bool {
 	return p.isRetired() && (p.record == nil || p.record.Phase != seal.ByHand)
 }
 
+// lastInForce returns the node's seal in force, or that of the old list while it is closed; zero if that is not known.
+func (p *post) lastInForce() (s seal.Seal) {
+	switch {
+	case p.seal.IsInForce():
+		return p.seal
+	case p.isClosed() && p.record != nil:
+		s, _ = seal.Parse(p.record.Was)
+	}
+	return s
+}
+
 // sealOf returns a seal for the node whose time is so far from now.
 func (p *post) sealOf(spec seal.Spec, ahead time.Duration) string {
 	return p.voter().SealOf(spec, clock.Read(p.set.Clock).Wall+ahead, p.replid)
@@ -63,10 +74,11 @@ func (p *post) take(r *backend.Reply) {
 // votes returns the names of the votes that the node's seal stands for. Another number of votes on a Cluster divides the
 // same buckets anew, and a change has all of them.
 func (p *post) votes() []string {
-	if p.seal.Votes == 0 || p.seal.Votes == p.voter().Config().Votes || p.voter().Config().Votes == 0 {
+	was, now := p.lastInForce().Votes, p.voter().Config().Votes
+	if was == 0 || now == 0 || was == now {
 		return []string{p.where}
 	}
-	names := make([]string, min(p.seal.Votes, len(p.set.Places)))
+	names := make([]string, min(was, len(p.set.Places)))
 	for k := range names {
 		names[k] = fmt.Sprintf("%s/%d", p.set.Where[p.set.Deployment.Groups[p.i]], k)
 	}
