@@ -165,6 +165,12 @@ var mutantCases = []mutantCase{
 	{m: mutant.LateReader, name: "a reader's late acquire shortens its entry", seeds: 3000, set: simclient.ManagedRun, with: simclient.Both(simclient.Detours(2*simclient.TTL, backend.Acquire), simclient.OneReader), story: storyLateReader},
 	{m: mutant.RepeatRefused, name: "a repeated acquire is refused by its own key", story: storyRepeatRefused},
 	{m: mutant.DroppedConn, name: "the oldest of many broken connections is forgotten", story: storyDroppedConn},
+	{m: mutant.EndsTickets, name: "the nodes change while a ticket stands", story: storyTicketInAMove},
+	{m: mutant.CountersStay, name: "a move leaves the counters behind", story: storyMoveToSlowerClocks},
+	{m: mutant.ShortCopy, name: "a copied counter expires before the new clocks have passed it", story: storyShortCopy},
+	{m: mutant.SlowClocks, name: "a move goes to clocks that are hours behind", story: storySlowClocks},
+	{m: mutant.FarCopy, name: "a move copies the counter of one wrong clock", story: storyFarCopy},
+	{m: mutant.StalePause, name: "a pause from an earlier life of the new nodes counts", story: storyStalePause},
 }
 
 // moreStories are further situations in which a guard of mutantCases is needed.

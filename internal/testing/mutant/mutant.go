@@ -284,6 +284,18 @@ const (
 	RepeatRefused
 	// DroppedConn forgets the oldest broken connection when there are too many (H1).
 	DroppedConn
+	// EndsTickets changes the nodes while a ticket stands (H21).
+	EndsTickets
+	// CountersStay leaves the fence counters on the old nodes (H35).
+	CountersStay
+	// ShortCopy lets the copy of a counter expire before the new clocks have passed it (H35).
+	ShortCopy
+	// SlowClocks moves to nodes however far their clocks are behind (H35).
+	SlowClocks
+	// FarCopy copies a counter that one wrong clock has made (H35).
+	FarCopy
+	// StalePause believes a crash pause from an earlier life of the new nodes (H21).
+	StalePause
 
 	// End is one more than the last.
 	End
