@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/redlock-go/redlock/internal/core/carry"
 	"github.com/redlock-go/redlock/internal/core/token"
 )
 
@@ -24,6 +25,11 @@ import (
 // differ, even in the spelling of an address, then do not exclude each other on the locks that moved. So name the
 // groups before you replace or move a node. To add, remove or rename a group, stop all clients, or let the leases
 // of the old list end before the first client with the new list starts.
+//
+// A lock that moves to another group takes nothing along. Its job may run again in the same period or for the same
+// tick, and its crash pause is over. Its ticket no longer keeps other callers out, and can still be redeemed beside
+// them. Its fencing tokens start from the clocks of the new group, so they fall if those are behind.
+// [Sharded.Init] and [Sharded.Check] count such locks.
 type Sharded struct {
 	groups []*Locker
 	seeds  []uint64 // the groups' parts of the weights
@@ -249,28 +255,54 @@ func (s *Sharded) Break(ctx context.Context, name, token string) error {
 
 // Init prepares the new nodes of all groups at once, as [Locker.Init] does. It joins the errors of the groups
 // that failed; the other groups are still initialised, and Init may be repeated.
-func (s *Sharded) Init(ctx context.Context) error {
-	return s.all(func(l *Locker) error { return l.Init(ctx) })
-}
+//
+// If it seals a new group beside used ones, it reads their keys, and logs a warning with the counts of what the
+// locks that move leave behind (see [Sharded]).
+func (s *Sharded) Init(ctx context.Context) error { return s.initAll(ctx, (*Locker).Init) }
 
 // InitForce prepares all groups as Init does, even if they have keys under the prefix ([Locker.InitForce]).
-func (s *Sharded) InitForce(ctx context.Context) error {
-	return s.all(func(l *Locker) error { return l.InitForce(ctx) })
+func (s *Sharded) InitForce(ctx context.Context) error { return s.initAll(ctx, (*Locker).InitForce) }
+
+// initAll seals all groups, and warns of what the new ones do not get from the others.
+func (s *Sharded) initAll(ctx context.Context, seal func(*Locker, context.Context) error) error {
+	added := make([]bool, len(s.groups))
+	err := s.all(func(i int, l *Locker) error {
+		isNew := l.nodes.IsUnsealed(ctx)
+		err := seal(l, ctx)
+		added[i] = isNew && err == nil
+		return err
+	})
+	if !slices.Contains(added, true) {
+		return err
+	}
+	s.each(func(i int, l *Locker) {
+		if added[i] {
+			return
+		}
+		const warning = "redlock: locks move to a new group, and leave their records behind"
+		switch left, err := carry.Count(ctx, l.nodes, func(name string) bool { return added[s.home(name)] }); {
+		case err != nil:
+			l.log.Warn(warning, warning, "from_group", i, "error", err)
+		case left != carry.Stock{}:
+			l.log.Warn(warning, warning, "from_group", i, "jobs", left.Jobs, "crash_pauses", left.Pauses, "tickets", left.Tickets, "fencing_counters", left.Counters)
+		}
+	})
+	return err
 }
 
 // Reseal changes the number of nodes or the max TTL of all groups at once, as [Locker.Reseal] does. It
 // treats groups that fail as Init does.
 func (s *Sharded) Reseal(ctx context.Context) error {
-	return s.all(func(l *Locker) error { return l.Reseal(ctx) })
+	return s.all(func(_ int, l *Locker) error { return l.Reseal(ctx) })
 }
 
-// all calls f for every group at once.
-func (s *Sharded) all(f func(*Locker) error) error {
+// all calls f for every group at once, and joins the errors.
+func (s *Sharded) all(f func(i int, l *Locker) error) error {
 	if s.err != nil {
 		return s.err
 	}
 	errs := make([]error, len(s.groups))
-	s.each(func(i int, l *Locker) { errs[i] = s.inGroup(i, f(l)) })
+	s.each(func(i int, l *Locker) { errs[i] = s.inGroup(i, f(i, l)) })
 	return errors.Join(errs...)
 }
 
@@ -327,8 +359,8 @@ func (s *Sharded) Jobs(ctx context.Context, pattern string) ([]JobStatus, error)
 // listAll merges the lists of all groups by name.
 func listAll[T Status | JobStatus](s *Sharded, list func(*Locker) ([]T, error), name func(T) string) ([]T, error) {
 	each := make([][]T, len(s.groups))
-	err := s.all(func(l *Locker) (err error) {
-		each[slices.Index(s.groups, l)], err = list(l)
+	err := s.all(func(i int, l *Locker) (err error) {
+		each[i], err = list(l)
 		return err
 	})
 	if err != nil {
@@ -341,6 +373,9 @@ func listAll[T Status | JobStatus](s *Sharded, list func(*Locker) ([]T, error), 
 
 // Check tests the nodes of all groups at once, as [Locker.Check] does. The reports are in the order of the
 // arguments of [Shard]. If those arguments were bad, Check returns one report without a node, with that finding.
+//
+// Check also reads the keys of each group, and counts what locks of other groups have there (see [Sharded]). That
+// is a [Warning] in the report of the group's first node.
 func (s *Sharded) Check(ctx context.Context) []NodeReport {
 	if s.err != nil {
 		r := NodeReport{}
@@ -348,8 +383,25 @@ func (s *Sharded) Check(ctx context.Context) []NodeReport {
 		return []NodeReport{r}
 	}
 	each := make([][]NodeReport, len(s.groups))
-	s.each(func(i int, l *Locker) { each[i] = l.Check(ctx) })
+	s.each(func(i int, l *Locker) {
+		if each[i] = l.Check(ctx); len(s.groups) > 1 {
+			s.checkLeftBehind(ctx, i, &each[i][0])
+		}
+	})
 	return slices.Concat(each...)
+}
+
+// checkLeftBehind reports what stands in group i for locks whose names belong to another group.
+func (s *Sharded) checkLeftBehind(ctx context.Context, i int, r *NodeReport) {
+	switch left, err := carry.Count(ctx, s.groups[i].nodes, func(name string) bool { return s.home(name) != i }); {
+	case err != nil:
+		r.add(Warning, "the records that moved locks have left in its group could not be counted: "+err.Error(), "check again when all nodes of the group answer")
+	case left != carry.Stock{}:
+		r.add(Warning, fmt.Sprintf("its group has records of locks that belong to another group, where they do not count "+
+			"(jobs: %d, crash pauses: %d, tickets: %d, fencing counters: %d)", left.Jobs, left.Pauses, left.Tickets, left.Counters),
+			"nothing, if those locks are always acquired through Sharded.Group. If a group was added, have the tickets redeemed and "+
+				"let the periods and pauses end before clients use it, and keep the clocks of all groups close")
+	}
 }
 
 // Close closes all groups at once ([Locker.Close]), even if Shard had bad arguments.

@@ -1,9 +1,12 @@
 package lock_test
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -11,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/token"
 	"github.com/redlock-go/redlock/internal/memnode"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
@@ -169,4 +173,73 @@ func TestAnExpiredTicketIsOverWhateverOtherGroupsSay(t *testing.T) {
 			mems[0].Kill() // a ticket that names its group does not need the others
 		}
 	})
+}
+
+// warningsOf returns the warnings of Check about the records of moved locks.
+func warningsOf(t *testing.T, s *redlock.Sharded) (text string) {
+	t.Helper()
+	for _, r := range s.Check(t.Context()) {
+		for _, f := range r.Findings {
+			if f.Severity == redlock.Warning && strings.Contains(f.What, "its group") {
+				text += r.Node + ": " + f.What + "\n"
+			}
+		}
+	}
+	return text
+}
+
+func TestANewGroupSaysWhatItDoesNotGet(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var log bytes.Buffer
+		ctx, mems := t.Context(), locktest.MemNodes(3)
+		groups := groupsOver(t, mems, redlock.WithLogger(slog.New(slog.NewTextHandler(&log, nil))))
+		was, now := redlock.Shard(groups[0]), redlock.Shard(groups[:2]...)
+		require.NoError(t, was.Init(ctx))
+		for kind, moving := range map[string]int{"job": 1, "crash": 2, "ticket": 3, "fence": 4} {
+			for i := 0; moving > 0; i++ {
+				name := fmt.Sprint(kind, i)
+				leaveRecord(t, was, kind, name)
+				if home, _ := now.Group(name); home == groups[1] {
+					moving--
+				}
+			}
+		}
+		time.Sleep(time.Minute)
+		require.Empty(t, warningsOf(t, was))
+		log.Reset()
+
+		require.NoError(t, now.Init(ctx))
+		require.Contains(t, log.String(), "from_group=0 jobs=1 crash_pauses=2 tickets=3 fencing_counters=4")
+		require.Regexp(t, `^mem0: .*\(jobs: 1, crash pauses: 2, tickets: 3, fencing counters: 4\)\n$`, warningsOf(t, now))
+		time.Sleep(time.Minute)
+		log.Reset()
+		require.NoError(t, now.Init(ctx))
+		require.Empty(t, log.String(), "no group is new")
+
+		mems[0].Refuse(backend.Keys, errors.New("BUSY"))
+		require.Contains(t, warningsOf(t, now), "could not be counted")
+		require.NoError(t, redlock.Shard(groups...).Init(ctx))
+		require.Regexp(t, `leave their records behind" from_group=0 error=.*BUSY`, log.String())
+		require.NotContains(t, log.String(), "from_group=1", "it has no records")
+	})
+}
+
+// leaveRecord uses a lock so that a record of that kind outlives the lease.
+func leaveRecord(t *testing.T, s *redlock.Sharded, kind, name string) {
+	t.Helper()
+	lease, err := s.Acquire(t.Context(), name, map[string][]redlock.LockOption{
+		"job":   {redlock.WithOncePer(time.Hour)},
+		"crash": {redlock.WithCrashPause(time.Hour), redlock.WithoutRenewal()},
+		"fence": {redlock.WithFencing()},
+	}[kind]...)
+	require.NoError(t, err)
+	switch kind {
+	case "crash":
+		<-lease.Context().Done()
+	case "ticket":
+		_, err = lease.Ticket(t.Context(), time.Hour)
+	default:
+		err = lease.Release(t.Context())
+	}
+	require.NoError(t, err)
 }

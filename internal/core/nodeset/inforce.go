@@ -19,15 +19,13 @@ import (
 // nodes show theirs. One such seal is enough, so it waits for every node that is not known to be down. It writes
 // nothing. On a Cluster it reads the seals of the buckets of name.
 func (s *Set) RequireInForce(ctx context.Context, name, bucket string) error {
-	check := s.About(backend.Check)
-	check.Spot = s.Spot(name, bucket)
-	answers, err := s.AskUntil(ctx, node.Call{Own: &check}, nil)
+	answers, err := s.askSeals(ctx, name, bucket)
 	shown := 0
 	var failed *multierror.Error
 	for i := range answers {
 		a := &answers[i]
 		if a.Code != backend.OK {
-			failed = s.Failed(failed, s.Names[i], check.Op.String(), a.Err)
+			failed = s.Failed(failed, s.Names[i], backend.Check.String(), a.Err)
 			continue
 		}
 		shown++
@@ -54,4 +52,17 @@ func (s *Set) WhileInForce(ctx context.Context, name, bucket string, read func()
 		return sealErr
 	}
 	return err
+}
+
+// IsUnsealed reports whether every node answers, and none has a seal.
+func (s *Set) IsUnsealed(ctx context.Context) bool {
+	answers, _ := s.askSeals(ctx, "any", "")
+	return Count(answers, func(a *node.Answer) bool { return a.Code == backend.OK && a.Reply.Seal == "" }) == len(answers)
+}
+
+// askSeals reads the seal that stands beside the keys of name, on every node that is not known to be down.
+func (s *Set) askSeals(ctx context.Context, name, bucket string) ([]node.Answer, error) {
+	check := s.About(backend.Check)
+	check.Spot = s.Spot(name, bucket)
+	return s.AskUntil(ctx, node.Call{Own: &check}, nil)
 }
