@@ -609,3 +609,20 @@ func TestAMoveOfRealServersUnderTheACL(t *testing.T) {
 	}
 	require.Empty(t, a.Refused(t))
 }
+
+// The buckets of the earlier number of votes keep their keys.
+func TestTheVotesOfBeforeReviveNoPause(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := otherVotes(1, 3)
+		was := c.start(t)
+		beginPause(t, was, "x", hoursPause)
+		require.NoError(t, was.Close())
+		now := c.changed(t)
+		ended, err := now.Reset(t.Context(), "x")
+		require.NoError(t, err)
+		require.True(t, ended.CrashPause)
+		require.NoError(t, now.Close())
+		c.from, c.to = c.to, c.from
+		require.NoError(t, tryOnce(t, c.changed(t), "x", hoursPause))
+	})
+}

@@ -12,7 +12,7 @@ type Carrier interface {
 	Check(ctx context.Context, m Move) error
 	// Copy runs while both lists are closed. It refuses as Check does, since clients were at work until then, and gives
 	// every node of the new list what any node of the old one has. It may be repeated, and never lowers or drops what
-	// stands on the new list.
+	// stands on the new list, but for records that are over or of an earlier life.
 	Copy(ctx context.Context, m Move) error
 }
 

@@ -118,16 +118,13 @@ func (c *change) closeLists(ctx context.Context) error {
 	if c.op == opUndo { // the old list has lost nothing
 		return c.write(ctx, c.closeNode)
 	}
-	move := Move{From: c.set, To: c.set, N: c.was.N, MaxTTL: c.was.MaxTTL, EndsTickets: c.endsTickets()}
+	move := Move{From: c.set, To: c.set, N: c.was.N, MaxTTL: c.was.MaxTTL, EndsTickets: c.endsTickets(), Unused: c.isUnused()}
 	if c.was.Mode == "" { // an older version has closed all nodes
 		move.N, move.MaxTTL = c.oldList().N, maxTTLOf(c.quarantine)
 	}
 	if c.op == opMove {
-		move.From, move.Unused = c.newSetOf(func(Site) bool { return true }), c.isUnused()
+		move.From = c.newSetOf(func(Site) bool { return true })
 		defer move.From.close()
-	}
-	if c.set.Carrier == nil {
-		return c.write(ctx, c.closeNode)
 	}
 	if err := c.set.Carrier.Check(ctx, move); err != nil {
 		return err
