@@ -67,9 +67,9 @@ func (r *NodeReport) add(s Severity, what, do string) {
 //   - lets the user run the commands that the lock needs, which Check tries.
 //
 // Check also finds clients that use other servers, addresses that lead to several servers, and locks in other
-// databases. It writes nothing. If it finds a different list of nodes that may be out of use, it takes up to a
-// third of the max TTL or 16 s. The reports are in the order of the Locker's nodes. If ctx ends early, the
-// remaining nodes are reported as unreachable.
+// databases. It writes nothing. It scans the servers' keys once, as [Locker.Held] does. If it finds a different list
+// of nodes that may be out of use, it takes up to a third of the max TTL or 16 s longer. The reports are in the order
+// of the Locker's nodes. A check that could not be made, as when ctx ends early, is a Finding that says so.
 func (l *Locker) Check(ctx context.Context) []NodeReport {
 	all := l.nodes.Check(ctx)
 	reports := make([]NodeReport, len(all))
@@ -326,9 +326,9 @@ func (l *Locker) statusOf(name string, answers []node.Answer, at []*node.Voter) 
 // any text, ? matches one character, and a backslash escapes either; "" means "*". With WithKeyPrefix("") any key
 // may be a lock, so the pattern must begin with the text that the lock names begin with.
 //
-// Held reads every node's keys page by page (SCAN), and pauses after each page for as long as the page took, so a
-// busy server gets fewer requests. It may or may not see changes that happen meanwhile. A lock whose key is on
-// only a minority of the nodes is not held, and is left out.
+// With a wildcard Held reads every server's keys page by page (SCAN), on a connection of its own, and leaves the
+// server at least half of its time. A pattern without a wildcard needs no scan. Held may or may not see changes that
+// happen meanwhile. A lock whose key is on only a minority of the nodes is not held, and is left out.
 //
 // Nodes that do not answer are skipped. If no quorum is left, the error is a *[QuorumError] with the pattern as
 // its Name. A list of nodes that is not in force is an [ErrConfig], as for [Locker.Inspect].

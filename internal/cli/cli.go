@@ -164,6 +164,10 @@ func Run(ctx context.Context, args, environ []string, stdin io.Reader, stdout, s
 	}
 	a.given = given(parsed)
 	a.defaults()
+	if a.live() {
+		line := &statusLine{w: a.stderr}
+		a.stderr, a.ctx = line, withProgress(a.ctx, line.show)
+	}
 	a.warnOfPasswords(args)
 	for _, text := range a.env.misspelt(parsed.Model) {
 		fmt.Fprintln(a.stderr, "redlock: warning:", text)

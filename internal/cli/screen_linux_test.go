@@ -2,6 +2,7 @@ package cli
 
 import (
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
@@ -36,4 +37,19 @@ func TestTopLeavesTheTerminalAsItWas(t *testing.T) {
 	c.sees("status 124")
 	c.types("TERM=dumb $redlock top --count 1\n")
 	c.sees("voting=3/3 held=1")
+}
+
+// A terminal shows the progress of a scan, and top shows it in its title.
+func TestProgressOnATerminal(t *testing.T) {
+	testmain.Long(t)
+	_, addr := usedServer(t, 20_000, 50*time.Millisecond)
+	c := newShell(t, &fleet{env: []string{"REDLOCK_NODES=" + addr, "REDLOCK_NODE_TIMEOUT=2s", "TERM=xterm"}})
+	c.types("$redlock init; echo status $?\n")
+	c.sees("redlock: scanning: ")
+	c.sees("status 0")
+	c.types("$redlock ls --json; echo status $?\n")
+	require.NotContains(t, c.sees("status 0"), "scanning")
+	c.types("$redlock top --count 1; echo status $?\n")
+	c.sees("(q quits)  scanning: ")
+	c.sees("status 0")
 }

@@ -52,8 +52,10 @@ func (c *topCmd) Run(a *app) error {
 	screen, ctx := a.openScreen(ctx)
 	defer screen.close()
 	var opts []redlock.Option
-	if screen != nil { // where a line of the log would stand across it
+	shown := []string{"redlock top  (q quits)"}
+	if screen != nil { // where a line of the log, or of progress, would stand across it
 		opts = append(opts, redlock.WithLogger(slog.New(slog.DiscardHandler)))
+		ctx = withProgress(ctx, func(text string) { screen.draw(slices.Concat([]string{shown[0] + "  " + text}, shown[1:])) })
 	}
 	l, err := a.locker(opts...)
 	if err != nil {
@@ -70,7 +72,8 @@ func (c *topCmd) Run(a *app) error {
 			return endOfTop(ctx)
 		}
 		if screen != nil {
-			screen.draw(now.lines(c.Pattern))
+			shown = now.lines(c.Pattern)
+			screen.draw(shown)
 		} else if err := a.printLook(now); err != nil {
 			return err
 		}

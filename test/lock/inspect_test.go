@@ -13,6 +13,7 @@ import (
 
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/cli/acl"
+	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/inspect"
 	"github.com/redlock-go/redlock/internal/memnode"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
@@ -181,9 +182,14 @@ func TestHeldOnACluster(t *testing.T) {
 		all, err := l.Held(t.Context(), "")
 		require.NoError(t, err)
 		require.Equal(t, append(want, "with a bucket"), namesOf(all))
-		all, err = l.Held(t.Context(), "with*")
-		require.NoError(t, err)
-		require.Equal(t, []string{"with a bucket"}, namesOf(all))
+		for _, pattern := range []string{"with*", "with a bucket"} {
+			all, err = l.Held(t.Context(), pattern)
+			require.NoError(t, err)
+			require.Equal(t, []string{"with a bucket"}, namesOf(all))
+			for _, mem := range f.Mems {
+				mem.Refuse(backend.Keys, errors.New("ERR an exact name needs no scan"))
+			}
+		}
 	})
 }
 

@@ -18,6 +18,7 @@ import (
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
 	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/memnode"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 	"github.com/redlock-go/redlock/internal/testing/redistest"
 )
@@ -89,6 +90,72 @@ func TestCheckFindsWhatIsWrong(t *testing.T) {
 	}
 	servers[0].Kill()
 	require.Contains(t, found(l.Check(t.Context())[0], redlock.Problem), "-> no server listens there: start it")
+}
+
+// A check that could not be made is a finding.
+func TestCheckSaysWhatItCouldNotCheck(t *testing.T) {
+	refuse := func(op backend.Op) func(*memnode.Node) {
+		return func(m *memnode.Node) { m.Refuse(op, errors.New("ERR not now")) }
+	}
+	for i, c := range []struct {
+		fault func(*memnode.Node)
+		says  string
+	}{
+		{refuse(backend.Keys), "the seals of other prefixes: ERR not now"},
+		{refuse(backend.Rights), "the user's rights: ERR not now"},
+		{refuse(backend.Kill), "the user's rights: ERR not now"},
+		{refuse(backend.Check), "the user's rights: ERR not now"},
+		{refuse(backend.Lists), "whether other clients vote on the same servers"},
+		{refuse(backend.Identify), "whether several servers answer at its address: ERR not now"},
+		{func(m *memnode.Node) { m.RefuseNew(true) }, "the user's rights"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			mems := locktest.MemNodes(3)
+			l := locktest.OverMem(t, mems, locktest.NoLog)
+			require.NoError(t, l.Init(t.Context()))
+			c.fault(mems[1])
+			r := l.Check(t.Context())
+			require.Contains(t, found(r[1], redlock.Warning), "not checked: "+c.says, i)
+			require.Empty(t, found(r[2], redlock.Warning), i)
+		})
+	}
+}
+
+// Whenever ctx ends, no node is reported as healthy without a word.
+func TestCheckThatIsCutShort(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mems := locktest.InitialisedNodes(t, 3)
+		for _, mem := range mems {
+			mem.Delay(10 * time.Millisecond)
+		}
+		l := locktest.OverMem(t, mems)
+		for limit := 5 * time.Millisecond; ; limit += 10 * time.Millisecond {
+			ctx, stop := context.WithTimeout(t.Context(), limit)
+			reports, cut := l.Check(ctx), ctx.Err() != nil
+			stop()
+			if !cut {
+				return
+			}
+			for _, r := range reports {
+				require.Regexp(t, "not checked: .*deadline exceeded -> check again", found(r, redlock.Warning)+found(r, redlock.Problem), limit)
+			}
+		}
+	})
+}
+
+// The user of redlock acl may not look into other databases. Behind an endpoint Check does look.
+func TestCheckOfOtherDatabases(t *testing.T) {
+	server := redistest.Start(t, 1, redisproc.Options{})[0]
+	admin := redistest.Admin(t, server)
+	other := redis.NewClient(&redis.Options{Addr: server.Addr(), DB: 3})
+	defer other.Close()
+	require.NoError(t, other.Set(t.Context(), backend.SealPrefix+locktest.DefaultPrefix, "v", 0).Err())
+	nodes, err := redlock.ParseNodes("redis+endpoint://" + server.Addr())
+	require.NoError(t, err)
+	l := locktest.OverRealGroup(t, nodes, redlock.WithNodeTimeout(5*time.Second))
+	require.Contains(t, found(l.Check(t.Context())[0], redlock.Warning), "database 3 has a seal, too")
+	require.NoError(t, admin.Do(t.Context(), "acl", "setuser", "default", "-select").Err())
+	require.Contains(t, found(l.Check(t.Context())[0], redlock.Info), "not checked: the server's other databases")
 }
 
 func TestHealthFollowsTheNodes(t *testing.T) {

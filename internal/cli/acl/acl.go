@@ -21,7 +21,7 @@ const commands = "+ping +time +info +client|setname +client|id +client|info +cli
 	" +get +mget +set +del +exists +type +pttl +pexpire" +
 	" +zadd +zrem +zscore +zcard +zrange +zrangebyscore +zpopmin" + // who waits
 	" +publish +subscribe" + // wake-ups
-	" +scan" // Init and Check: which keys of the prefix, and which seals, there are
+	" +scan" // which keys of the prefix, and which seals, there are
 
 // Rules are the arguments of ACL SETUSER behind the user's name and password: what
 // the user may do, and nothing else. Servers differ: one that does not know a

@@ -2,8 +2,8 @@
 //
 //   - [Look] gives the [Scene] after an attempt that lost: a holder, callers who split the votes, or a
 //     key that is no lock.
-//   - [Names] finds all names that are held. It reads the keys page by page and rests in between, so
-//     it does a busy server no harm.
+//   - [Names] finds all names that are held. It scans the servers' keys, unless the pattern is one
+//     exact name.
 //   - [Queue] and [Waiters] read who waits from the answers to a [Call].
 //
 // What it reports may be over when it returns. So it only tells a caller when to try again, and an

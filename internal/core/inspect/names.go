@@ -22,12 +22,8 @@ type search struct{ *nodeset.Set }
 
 // Names finds the names that fit a pattern and have a key on a majority of the nodes, in sorted order.
 func Names(ctx context.Context, set *nodeset.Set, pattern string, each Found) error {
-	begins, fits, err := readPattern(set.Prefix, pattern)
-	if err != nil {
-		return err
-	}
 	s := search{set}
-	found, err := s.findKeys(ctx, pattern, "", 0, begins, fits)
+	found, err := s.findKeys(ctx, pattern, "", "")
 	if err != nil {
 		return err
 	}
@@ -46,16 +42,10 @@ func Names(ctx context.Context, set *nodeset.Set, pattern string, each Found) er
 
 // Jobs returns the names that fit a pattern and have a run record on any node, in sorted order.
 func Jobs(ctx context.Context, set *nodeset.Set, pattern string) ([]string, error) {
-	begins, fits, err := readPattern(set.Prefix, pattern)
-	if err != nil {
-		return nil, err
-	}
-	found, err := search{set}.findKeys(ctx, pattern, jobKeys, len(backend.RunPrefix), begins, fits)
+	// Older clients write no history.
+	found, err := search{set}.findKeys(ctx, pattern, backend.OwnKeys+"[jr]:", backend.HistoryPrefix, backend.RunPrefix)
 	return slices.Sorted(maps.Keys(found)), err
 }
-
-// jobKeys matches [backend.HistoryPrefix] and, as older clients write no history, [backend.RunPrefix].
-const jobKeys = backend.OwnKeys + "[jr]:"
 
 // NamesAtOnce is of how many names a node is asked in one batch.
 const NamesAtOnce = 32
@@ -63,19 +53,30 @@ const NamesAtOnce = 32
 // foundAt is, per vote, the voter at which a name's key stands; nil for none.
 type foundAt []*node.Voter
 
-// findKeys returns the names that fit, by their keys. kind is the glob of what stands before a lock's key, and skip how
-// long that is; "" and 0 for the lock itself.
-func (s search) findKeys(ctx context.Context, pattern, kind string, skip int, begins string, fits func(string) bool) (map[string]foundAt, error) {
+// findKeys returns the names that fit a pattern, by their keys. kinds are what stands before a lock's key, all of one
+// length, and "" for the lock itself; glob matches them.
+func (s search) findKeys(ctx context.Context, pattern, glob string, kinds ...string) (map[string]foundAt, error) {
+	want, err := readPattern(s.Prefix, pattern)
+	if err != nil {
+		return nil, err
+	}
 	found := make(map[string]foundAt)
-	failed, err := s.Scan(ctx, nodeset.Search{Glob: kind + backend.GlobEscape(s.Prefix+begins) + "*", Found: func(at *node.Voter, key string) error {
-		if name := key[skip+len(s.Prefix):]; !strings.HasPrefix(key[skip:], backend.OwnKeys) && fits(name) {
+	add := func(at *node.Voter, key string) error {
+		key = key[len(kinds[0]):]
+		if name := strings.TrimPrefix(key, s.Prefix); !strings.HasPrefix(key, backend.OwnKeys) && want.fits(name) {
 			if found[name] == nil {
 				found[name] = make(foundAt, len(s.Voters))
 			}
 			found[name][at.Config().Index] = at
 		}
 		return nil
-	}})
+	}
+	var failed []error
+	if want.exact {
+		failed, err = s.probe(ctx, kinds, s.Prefix+want.begins, add)
+	} else {
+		failed, err = s.Scan(ctx, nodeset.Search{Glob: glob + backend.GlobEscape(s.Prefix+want.begins) + "*", Found: add})
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -92,6 +93,27 @@ func (s search) findKeys(ctx context.Context, pattern, kind string, skip int, be
 		return nil, s.NoMajority(pattern, complete, all)
 	}
 	return found, nil
+}
+
+// probe is [nodeset.Set.Scan] for the keys of one lock. It asks every bucket of a Cluster, since whoever acquired the
+// lock may have chosen any.
+func (s search) probe(ctx context.Context, kinds []string, key string, found func(*node.Voter, string) error) ([]error, error) {
+	failed := make([]error, len(s.Voters))
+	for _, kind := range kinds {
+		answers, err := s.AskOf(ctx, s.Places, nil, func(int) backend.Call { return backend.Call{Op: backend.Probe, Key: kind + key} })
+		for i, at := range s.Places {
+			switch {
+			case answers[i].Err != nil:
+				failed[at.Config().Index] = answers[i].Err
+			case err == nil && answers[i].Reply.Type != "none":
+				err = found(at, kind+key)
+			}
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	return failed, nil
 }
 
 // known is on how many nodes the key was found.

@@ -8,8 +8,16 @@ import (
 	"github.com/redlock-go/redlock/internal/core/diag"
 )
 
-// readPattern makes of a pattern what all keys begin with that fit it, and a test for names.
-func readPattern(prefix, pattern string) (begins string, fits func(string) bool, err error) {
+// wanted is the names that fit a pattern.
+type wanted struct {
+	begins string // what all of them begin with
+	exact  bool   // begins is the only one
+	fits   func(name string) bool
+}
+
+// readPattern reads a pattern for the names under a key prefix.
+func readPattern(prefix, pattern string) (wanted, error) {
+	begins := ""
 	if pattern == "" {
 		pattern = "*"
 	}
@@ -36,7 +44,7 @@ func readPattern(prefix, pattern string) (begins string, fits func(string) bool,
 		escaped = false
 	}
 	if prefix+begins == "" {
-		return "", nil, diag.Wrong("pattern", strconv.Quote(pattern), "must say what the names begin with, as in invoice:*: without a key prefix every key of the server could be a lock")
+		return wanted{}, diag.Wrong("pattern", strconv.Quote(pattern), "must say what the names begin with, as in invoice:*: without a key prefix every key of the server could be a lock")
 	}
-	return begins, regexp.MustCompile(text.String() + `\z`).MatchString, nil
+	return wanted{begins, literal, regexp.MustCompile(text.String() + `\z`).MatchString}, nil
 }

@@ -1,25 +1,32 @@
 package nodeset
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"strings"
 	"sync"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/node"
 )
 
 // This file finds addresses that lead to several servers, as a balancer does, a service of
 // Kubernetes, or a name with many addresses: each caller may have the name from another one.
 
-// manyServers returns the nodes whose address leads to several servers.
-func (s *Set) manyServers(ctx context.Context) (nodes []int) {
-	many := make([]bool, len(s.Voters))
+// manyServers returns the nodes whose address leads to several servers, and per node why that is not known.
+func (s *Set) manyServers(ctx context.Context) (nodes []int, errs []error) {
+	many, errs := make([]bool, len(s.Voters)), make([]error, len(s.Voters))
 	var wg sync.WaitGroup
 	for i, v := range s.Voters {
-		if v.Config().Kind == node.Plain && v.Serves() { // of the others somebody tells which server has the vote
-			wg.Go(func() { many[i] = s.isManyServers(ctx, i) })
+		switch {
+		case v.Config().Kind != node.Plain: // somebody tells which server has the vote
+		case v.Serves():
+			wg.Go(func() { many[i], errs[i] = s.isManyServers(ctx, i) })
+		default:
+			errs[i] = diag.ErrSilent
 		}
 	}
 	wg.Wait()
@@ -28,27 +35,32 @@ func (s *Set) manyServers(ctx context.Context) (nodes []int) {
 			nodes = append(nodes, i)
 		}
 	}
-	return nodes
+	return nodes, errs
 }
 
+var errNoRunID = errors.New("INFO shows no run_id; see to it yourself that the address leads to one server")
+
 // isManyServers reports whether a new connection meets another server than the node's own led to before, and leads to
-// still. A server that restarted is not taken for that, nor one that took another's place. No lock needs the new
-// connection, so a failure is no finding.
-func (s *Set) isManyServers(ctx context.Context, i int) bool {
+// still. A server that restarted is not taken for that, nor one that took another's place.
+func (s *Set) isManyServers(ctx context.Context, i int) (bool, error) {
 	led := s.Voters[i].LeadsTo()
 	conn, err := s.Voters[i].Dialer().Dial(ctx, s.Timeout)
 	if err != nil {
-		return false
+		return false, diag.Explain(err)
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, conn.Close)()
 	identify := backend.Call{Op: backend.Identify}
-	var other [1]backend.Reply
-	if backend.Do(conn, []backend.Call{identify}, other[:]) != nil || led == "" || runID(&other[0]) == "" || runID(&other[0]) == led {
-		return false
+	switch other, err := do(conn, identify); {
+	case err != nil || other[0].Err != nil:
+		return false, diag.Explain(cmp.Or(err, other[0].Err))
+	case runID(&other[0]) == "":
+		return false, errNoRunID
+	case led == "" || runID(&other[0]) == led:
+		return false, nil
 	}
-	answers, err := s.Ask(ctx, []int{i}, func(int) backend.Call { return identify })
-	return err == nil && runID(answers[i].Reply) == led
+	answers, _ := s.Ask(ctx, []int{i}, func(int) backend.Call { return identify })
+	return runID(answers[i].Reply) == led, answers[i].Err
 }
 
 // runID returns which server gave a reply to Identify; "" if that is not known.
@@ -62,7 +74,8 @@ func runID(r *backend.Reply) string {
 // compareAddresses warns of nodes that are several servers.
 func (w *Lists) compareAddresses() {
 	var names []string
-	for _, i := range w.manyServers(w.following) {
+	many, _ := w.manyServers(w.following) // no lock needs the new connection, so its failure is no warning
+	for _, i := range many {
 		names = append(names, w.Names[i])
 	}
 	if len(names) > 0 && mayWarn(&w.warned[1], clock.Quick(w.Clock).Mono) {

@@ -1,6 +1,7 @@
 package nodeset
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -44,6 +45,17 @@ func (r *Report) add(s Severity, what, do string) {
 	r.OK = r.OK && s != Problem
 }
 
+const giveTime = "check again, and give the check more time"
+
+// unchecked reports a check that could not be made, and why: no finding must not read as a good result.
+func (r *Report) unchecked(ctx context.Context, what string, why error) {
+	text, do := diag.Advice(diag.Timeout(why), "check again")
+	if ctx.Err() != nil {
+		text, do = ctx.Err().Error(), giveTime
+	}
+	r.add(Warning, "not checked: "+what+": "+text, do)
+}
+
 // Check asks every node whether it is fit to vote.
 func (s *Set) Check(ctx context.Context) []Report {
 	answers, err := s.Ask(ctx, nil, func(int) backend.Call { return s.About(backend.Hello) })
@@ -55,7 +67,6 @@ func (s *Set) Check(ctx context.Context) []Report {
 		mend = "make another Locker: this one was closed"
 	}
 	now := clock.Read(s.Clock)
-	seals, scanErrs := s.sealKeys(ctx)
 	reports := make([]Report, len(s.Voters))
 	var offsets []time.Duration
 	var answered []int
@@ -64,21 +75,16 @@ func (s *Set) Check(ctx context.Context) []Report {
 		r.Node, r.OK = s.Names[i], true
 		a := &answers[i]
 		if a.Code != backend.OK || a.Reply == nil || a.Reply.Facts == nil {
-			why := a.Err
-			if why == nil {
-				why = diag.ErrSilent
+			what, do := diag.Advice(cmp.Or(a.Err, diag.ErrSilent), mend)
+			if ctx.Err() != nil && errors.Is(a.Err, ctx.Err()) {
+				what, do = "not checked: it had not answered yet: "+ctx.Err().Error(), giveTime
 			}
-			what, do := diag.Advice(why, mend)
 			r.add(Problem, what, do)
 			continue
 		}
 		answered = append(answered, i)
 		s.CheckServer(r, i, a.Reply)
 		s.checkSeal(r, i, a.Reply, now)
-		s.checkPrefixes(r, seals[i])
-		if diag.LacksRight(scanErrs[i]) {
-			r.add(Warning, "SCAN is refused, so Init cannot see whether the node was used, nor Check whose seals it bears", diag.TakeRights)
-		}
 		s.checkRoundTrip(r, i)
 		offset := time.Duration(a.Reply.Facts.Time)*time.Microsecond - now.Wall
 		offsets = append(offsets, offset)
@@ -89,8 +95,11 @@ func (s *Set) Check(ctx context.Context) []Report {
 		s.checkDatabases(ctx, reports, answered)
 	}
 	s.checkHosts(reports)
-	s.checkAddresses(ctx, reports)
+	s.checkAddresses(ctx, reports, answered)
 	s.checkLists(ctx, reports, answers)
+	if len(answered) > 0 {
+		s.checkOtherSeals(ctx, reports, answered) // last, since it may take all the time that ctx has
+	}
 	if n := len(reports); n > 0 {
 		if n%2 == 0 {
 			reports[0].add(Warning, fmt.Sprintf("N = %d is even: it survives no more losses than %d would", n, n-1),
@@ -107,14 +116,28 @@ func (s *Set) Check(ctx context.Context) []Report {
 	return reports
 }
 
-// sealKeys returns the keys of all seals on each node, and why it could not list them.
-func (s *Set) sealKeys(ctx context.Context) (keys [][]string, errs []error) {
-	keys = make([][]string, len(s.Voters))
-	errs, _ = s.Scan(ctx, Search{Glob: backend.SealPrefix + "*", Found: func(at *node.Voter, key string) error {
-		keys[at.Config().Index] = append(keys[at.Config().Index], key)
+// checkOtherSeals reads the keys of all seals on each node, and reports on their prefixes. A node that has seals for
+// other prefixes alone may be new to ours, or ours is not the one that is meant.
+func (s *Set) checkOtherSeals(ctx context.Context, reports []Report, nodes []int) {
+	prefixes := make([][]string, len(s.Voters))
+	failed, _ := s.Scan(ctx, Search{Glob: backend.SealPrefix + "*", Found: func(at *node.Voter, key string) error {
+		i := at.Config().Index
+		prefixes[i] = append(prefixes[i], strings.TrimPrefix(key, backend.SealPrefix))
 		return nil
 	}})
-	return keys, errs
+	for _, i := range nodes {
+		r, all := &reports[i], slices.Compact(slices.Sorted(slices.Values(prefixes[i])))
+		switch {
+		case diag.LacksRight(failed[i]):
+			r.add(Warning, "SCAN is refused, so Init cannot see whether the node was used, nor Check whose seals it bears", diag.TakeRights)
+		case failed[i] != nil:
+			r.unchecked(ctx, "the seals of other prefixes", failed[i])
+		case len(all) > 0 && !slices.Contains(all, s.Prefix):
+			r.add(Warning, fmt.Sprintf("it is sealed for the prefix %q, and not for %q: clients with different prefixes do not exclude each other",
+				all[0], s.Prefix), "give every client the same prefix (WithKeyPrefix, --prefix), unless this is a deployment of its own")
+		}
+		s.checkPrefixes(r, all)
+	}
 }
 
 // checkRoundTrip reports how far away a node is, and warns if its answers come close to the node timeout.
@@ -213,16 +236,10 @@ func (s *Set) sealsNext(i int, byHand string) string {
 	return byHand + "lock any name: that seals it; it then abstains for " + s.Voters[i].Quarantine().String()
 }
 
-// checkPrefixes reports seals whose prefix begins with ours or the other way
-// round: their clients can write the same key under two seals. A node that has seals
-// for other prefixes alone may be new to ours, or ours is not the one that is meant.
-func (s *Set) checkPrefixes(r *Report, keys []string) {
-	if len(keys) > 0 && !slices.Contains(keys, s.Deployment.SealKey) {
-		r.add(Warning, fmt.Sprintf("it is sealed for the prefix %q, and not for %q: clients with different prefixes do not exclude each other",
-			strings.TrimPrefix(keys[0], backend.SealPrefix), s.Prefix), "give every client the same prefix (WithKeyPrefix, --prefix), unless this is a deployment of its own")
-	}
-	for _, key := range slices.Compact(slices.Sorted(slices.Values(keys))) { // a SCAN may show a key twice
-		other := strings.TrimPrefix(key, backend.SealPrefix)
+// checkPrefixes reports prefixes that begin with ours or the other way round: their clients can write the same key
+// under two seals.
+func (s *Set) checkPrefixes(r *Report, prefixes []string) {
+	for _, other := range prefixes {
 		if other != s.Prefix && (strings.HasPrefix(other, s.Prefix) || strings.HasPrefix(s.Prefix, other)) {
 			r.add(Warning, fmt.Sprintf("it is also sealed for the prefix %q, and one of that and %q begins with the other: "+
 				"the same key can be locked under both", other, s.Prefix), "use one prefix, or prefixes that do not begin with one another")

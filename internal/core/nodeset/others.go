@@ -2,6 +2,7 @@ package nodeset
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -10,6 +11,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/redisconn"
+	"github.com/redlock-go/redlock/internal/core/sentinel"
 )
 
 // This file is what Check finds of clients that exclude no others although each of them is
@@ -47,11 +49,21 @@ func (s *Set) checkLists(ctx context.Context, reports []Report, hellos []node.An
 			_, lacks := own.clash(all, upSince(at, own.places, hellos), at, max(ListsEvery, s.MaxTTL/3)+listsWindow)
 			open = open || len(lacks) > 0
 		}
-		if !open || !allOK(reports) || !s.Pause(ctx, listsWindow) {
+		if !open || !allOK(reports) {
+			for i := range reports {
+				if reports[i].OK && !slices.Contains(own.places, i) && s.Deployment.ForeignError() == nil {
+					reports[i].unchecked(ctx, "whether other clients vote on the same servers", errUnmet)
+				}
+			}
 			return
 		}
+		s.Pause(ctx, listsWindow) // after the end of ctx no node is met
 	}
 }
+
+// errUnmet is why a node is left out of the comparison of lists.
+var errUnmet = errors.New("the nodes did not all tell within a second which servers they are; check again when all answer. " +
+	"Nodes that are a second away, or hide master_replid, cannot be compared")
 
 // upSince is since when the servers run, by the clock of one of them: it may be that who
 // does not vote on one that runs for longer votes by an old list. No order is to be proved, so
@@ -72,31 +84,48 @@ func allOK(reports []Report) bool {
 
 // checkAddresses reports nodes at whose address several servers answer. Who spreads
 // connections may lead one to the same server again, so several are tried.
-func (s *Set) checkAddresses(ctx context.Context, reports []Report) {
-	for tries := 3; tries > 0; tries-- {
-		if !allOK(reports) {
-			tries = 1
-		}
-		nodes := s.manyServers(ctx)
-		for _, i := range nodes {
-			reports[i].add(Problem, "several servers answer at its address, so several callers may hold one name", oneServer)
-		}
-		if len(nodes) > 0 {
-			return
-		}
+func (s *Set) checkAddresses(ctx context.Context, reports []Report, answered []int) {
+	var many []int
+	var errs []error
+	for tries := 0; tries == 0 || tries < 3 && len(many) == 0 && allOK(reports); tries++ {
+		many, errs = s.manyServers(ctx)
+		answered = slices.DeleteFunc(slices.Clone(answered), func(i int) bool { return errs[i] == nil })
+	}
+	for _, i := range many {
+		reports[i].add(Problem, "several servers answer at its address, so several callers may hold one name", oneServer)
+	}
+	for _, i := range answered { // those for which every try has failed
+		reports[i].unchecked(ctx, "whether several servers answer at its address", errs[i])
 	}
 }
 
 // checkDatabases reports databases of the same servers in which there are locks, too.
 func (s *Set) checkDatabases(ctx context.Context, reports []Report, nodes []int) {
 	for _, i := range nodes {
-		d, ok := s.Voters[i].Dialer().(*redisconn.Dialer)
-		if !ok {
-			continue
-		}
-		for _, db := range d.SealedElsewhere(ctx, s.Deployment.SealKey, s.Timeout) {
-			reports[i].add(Warning, fmt.Sprintf("database %d has a seal, too: who locks there and who locks in database %d do not exclude each other", db, d.Options.DB),
+		r := &reports[i]
+		dbs, err := s.sealedElsewhere(ctx, i)
+		for _, db := range dbs {
+			r.add(Warning, fmt.Sprintf("database %d has a seal, too: who locks there and who locks in database %d do not exclude each other", db, s.Voters[i].Config().DB),
 				"give every client the same database number; another --prefix keeps apart what is to be apart")
 		}
+		switch {
+		case err == nil:
+		case diag.LacksRight(diag.Explain(err)): // the lock needs no such right, so this is as it should be
+			r.add(Info, "not checked: the server's other databases: the user may not read them", "check once as a user who may run SELECT")
+		default:
+			r.unchecked(ctx, "the server's other databases", diag.Explain(err))
+		}
 	}
+}
+
+// sealedElsewhere returns the other databases of node i that have our seal. A Cluster has no other.
+func (s *Set) sealedElsewhere(ctx context.Context, i int) (dbs []int, err error) {
+	d := s.Voters[i].Dialer()
+	if w, ok := d.(*sentinel.Watch); ok {
+		d, err = w.MasterDialer()
+	}
+	if server, ok := d.(*redisconn.Dialer); ok && err == nil {
+		return server.SealedElsewhere(ctx, s.Deployment.SealKey, s.Timeout)
+	}
+	return nil, err
 }

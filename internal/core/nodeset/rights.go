@@ -40,9 +40,6 @@ func (s *Set) checkRights(ctx context.Context, reports []Report, nodes []int) {
 	killed, _ := s.Ask(ctx, nodes, func(int) backend.Call { return backend.Call{Op: backend.Kill, Key: key, ClientID: 1 << 62} })
 	for _, i := range nodes {
 		r := &reports[i]
-		if w, ok := s.Voters[i].Dialer().(*sentinel.Watch); ok && w.Deaf() {
-			r.add(Warning, "SUBSCRIBE is refused by a sentinel, so a switch of masters may be heard of a second later", sentinel.TakeRights)
-		}
 		if a := &tried[i]; a.Reply != nil {
 			for _, what := range a.Reply.Values {
 				if why, ok := strings.CutPrefix(what, backend.Unwilling); ok {
@@ -52,33 +49,56 @@ func (s *Set) checkRights(ctx context.Context, reports []Report, nodes []int) {
 				r.add(Problem, "the user may not "+strings.ReplaceAll(what, name, "…"), diag.TakeRights)
 			}
 		}
-		if e, ok := errors.AsType[*diag.Hinted](written[i].Err); ok {
-			r.checkWilling(e.Err.Error())
-		}
+		open := [...]error{tried[i].Err, written[i].Err, killed[i].Err, s.checkSubscriptions(ctx, r, i, backend.ChannelPrefix+name)}
 		if diag.LacksRight(tried[i].Err) {
 			what, do := diag.Advice(tried[i].Err, diag.TakeRights)
 			r.add(Problem, what, do)
+			open[0] = nil
+		}
+		if e, ok := errors.AsType[*diag.Hinted](written[i].Err); ok && written[i].Code == backend.Error {
+			r.checkWilling(e.Err.Error())
+			open[1] = nil
+		} else if diag.LacksRight(written[i].Err) && !r.OK {
+			open[1] = nil // the script has named the right
 		}
 		refusal := s.Voters[i].KillRefused()
 		if diag.LacksRight(killed[i].Err) {
-			refusal = killed[i].Err
+			refusal, open[2] = killed[i].Err, nil
 		}
 		if refusal != nil {
 			_, do := diag.Advice(diag.Explain(refusal), diag.TakeRights)
 			r.add(Warning, "CLIENT KILL, CLIENT ID or CLIENT INFO is refused, so what a hung node still holds of ours is cleaned up by repeated deletes instead", do)
 		}
-		subscriptions, ok := s.Voters[i].Dialer().(backend.Listener)
-		if !ok || ctx.Err() != nil {
-			continue
-		}
-		subscription, err := subscriptions.Listen(ctx, backend.ChannelPrefix+name, s.Timeout)
-		if err == nil {
-			subscription.Close()
-		} else if err = diag.Explain(err); diag.LacksRight(err) {
-			_, do := diag.Advice(err, diag.TakeRights)
-			r.add(Warning, "SUBSCRIBE is refused, so who waits is not woken and polls", do)
+		if why := cmp.Or(open[:]...); why != nil {
+			r.unchecked(ctx, "the user's rights", why)
 		}
 	}
+}
+
+// checkSubscriptions tries SUBSCRIBE on node i and on its sentinels. It returns why it could not.
+func (s *Set) checkSubscriptions(ctx context.Context, r *Report, i int, channel string) error {
+	if w, ok := s.Voters[i].Dialer().(*sentinel.Watch); ok {
+		if deaf, err := w.Deaf(); deaf {
+			r.add(Warning, "SUBSCRIBE is refused by a sentinel, so a switch of masters may be heard of a second later", sentinel.TakeRights)
+		} else if err != nil {
+			r.unchecked(ctx, "the user's rights on a sentinel", err)
+		}
+	}
+	subscriptions, ok := s.Voters[i].Dialer().(backend.Listener)
+	if !ok || ctx.Err() != nil {
+		return ctx.Err()
+	}
+	subscription, err := subscriptions.Listen(ctx, channel, s.Timeout)
+	if err == nil {
+		subscription.Close()
+		return nil
+	}
+	if err = diag.Explain(err); !diag.LacksRight(err) {
+		return err
+	}
+	_, do := diag.Advice(err, diag.TakeRights)
+	r.add(Warning, "SUBSCRIBE is refused, so who waits is not woken and polls", do)
+	return nil
 }
 
 const noReplica = "it has no replica in sync, so it refuses to grant"

@@ -176,25 +176,27 @@ func (c *Client) Close() {
 	_ = c.client.Close()
 }
 
-// SealedElsewhere are the other databases of the server that have a seal at the key, as
-// far as the user may look there.
-func (d *Dialer) SealedElsewhere(ctx context.Context, key string, timeout time.Duration) (dbs []int) {
+// SealedElsewhere returns the other databases of the server that have a seal at the key, and why it could not look
+// into all of them.
+func (d *Dialer) SealedElsewhere(ctx context.Context, key string, timeout time.Duration) (dbs []int, err error) {
 	c, err := d.Connect(ctx, timeout)
 	if err != nil {
-		return nil
+		return nil, err
 	}
 	defer c.Close()
 	info := redis.NewStringCmd(ctx, "info", "keyspace")
-	_ = c.Run(ctx, info) // without an answer there are no lines
+	err = c.Run(ctx, info)
 	for line := range strings.Lines(info.Val()) {
 		var db int
 		if _, err := fmt.Sscanf(line, "db%d:", &db); err != nil || db == d.Options.DB {
 			continue
 		}
 		exists := redis.NewIntCmd(ctx, "exists", key)
-		if c.Run(ctx, redis.NewStatusCmd(ctx, "select", db), exists) == nil && exists.Val() > 0 {
+		if why := c.Run(ctx, redis.NewStatusCmd(ctx, "select", db), exists); why != nil {
+			err = cmp.Or(err, why)
+		} else if exists.Val() > 0 {
 			dbs = append(dbs, db)
 		}
 	}
-	return dbs
+	return dbs, err
 }

@@ -302,27 +302,40 @@ func (w *Watch) Hears() (n int) {
 	return n
 }
 
-// Deaf says that one of the given sentinels does not let us hear of switches.
-func (w *Watch) Deaf() bool {
+// Deaf reports whether one of the given sentinels does not let us hear of switches. err is why one could not be asked.
+func (w *Watch) Deaf() (deaf bool, err error) {
 	if w.g.Endpoint != nil {
-		return false
+		return false, nil
 	}
-	refused := make(chan bool, len(w.g.Addrs))
+	failures := make(chan error, len(w.g.Addrs))
 	for _, addr := range w.g.Addrs {
 		go func() {
 			subscription, err := w.wire.Listen(w.ctx, addr, w.timeout)
 			if err == nil {
 				subscription.Close()
 			}
-			e, ok := errors.AsType[*diag.Config](Refusal(err))
-			refused <- ok && e.Rule == TakeRights
+			failures <- err
 		}()
 	}
-	deaf := false
 	for range w.g.Addrs {
-		deaf = <-refused || deaf
+		why := <-failures
+		if e, ok := errors.AsType[*diag.Config](Refusal(why)); ok && e.Rule == TakeRights {
+			deaf = true
+		} else if why != nil {
+			err = Refusal(why)
+		}
 	}
-	return deaf
+	return deaf, err
+}
+
+// MasterDialer returns the way to the server that has the vote now.
+func (w *Watch) MasterDialer() (backend.Dialer, error) {
+	r, ok := w.wire.(*Redis)
+	if !ok {
+		return w.g.Endpoint, nil // nil for a test's sentinels
+	}
+	m, err := w.Master(node.ViewFresh)
+	return r.dialer(r.Master, m.Addr), err
 }
 
 // Close ends all questions and subscriptions.
