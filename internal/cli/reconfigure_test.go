@@ -159,6 +159,20 @@ func TestReconfigureGoesOnAndBack(t *testing.T) {
 	require.Equal(t, 0, call(t, back, "run", "job", "--wait", "15s", "--", "true").code)
 }
 
+// Commands that find nothing to do do not read as if they had done something.
+func TestChangesWithNothingToDo(t *testing.T) {
+	f := longFleet(t)
+	list := strings.Join(f.addrs(), ",")
+	require.Equal(t, said{0, "nothing to do: the nodes are sealed already. " + notAtStart + "\n", ""}, call(t, f.env, "init"))
+	require.Contains(t, call(t, f.env, "reconfigure", "--undo", "--from", list, "--to", list).out, "nothing to undo")
+	for _, begins := range []string{"the new list is in force", "nothing to do"} {
+		require.Regexp(t, "^"+begins, call(t, f.under("1", f.addrs()), "reconfigure", "--from", list, "--to", list).out)
+	}
+	for _, begins := range []string{"retired", "nothing to do"} {
+		require.Regexp(t, "^"+begins, call(t, f.env, "init", "--retire", f.addrs()[1]).out)
+	}
+}
+
 func TestInitRetires(t *testing.T) {
 	f := longFleet(t)
 	require.Equal(t, said{0, "retired: no client counts its vote any more\n", ""}, call(t, f.env, "init", "--retire", f.addrs()[1]))

@@ -118,7 +118,7 @@ func (c *change) judgeVersion(p *post) error {
 	case c.op == opUndo && p.other && !p.isRetired():
 		return p.refuse("bears the new list's seal, so clients of it may be at work; finish the change, and move back with the next version")
 	case p.isRetired():
-		return p.refuse("was retired by a move to %s, so this command is out of date; for another change, move from the list in force with a higher version (redlock reconfigure)", p.movedTo())
+		return p.refuse("was retired by a move to %s, so this command is out of date; for another change, move from the list in force with a version above %d (redlock reconfigure)", p.movedTo(), p.seal.List)
 	case c.op == opMove && p.other:
 		return c.versionNotAbove(p.seal.List)
 	}

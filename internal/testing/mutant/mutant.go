@@ -174,6 +174,20 @@ const (
 	// UndoAtOnce lets UndoReconfigure open the old list without closing the
 	// new one first.
 	UndoAtOnce
+	// BlindWrite lets a change write over whatever seal and record stand (H21).
+	BlindWrite
+	// NoCommit opens a list without the pass that commits the old nodes to it (H21).
+	NoCommit
+	// AnyMinority takes any part of a list for its majority (H21).
+	AnyMinority
+	// OpenForgotten closes nodes with a record that names the old list only (H21).
+	OpenForgotten
+	// DoneTwice lets a change give the seal of a finished one to other nodes (H21).
+	DoneTwice
+	// ResealShrinks lets Reseal reach fewer nodes than the old list has (H21).
+	ResealShrinks
+	// QuarantineForgotten computes a quarantine from the max TTL of the seals alone (H21).
+	QuarantineForgotten
 	// AnyGroup locks several names in the group of the first, wherever the
 	// others belong.
 	AnyGroup

@@ -1,0 +1,85 @@
+package guards_test
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/testing/locktest"
+)
+
+// The stories of commands that meet each other, in virtual time. Each begins with the list "012".
+
+// twoLists plays a story, which returns whether two lists grant at its end.
+func twoLists(t *testing.T, story func(t *testing.T, f *locktest.Fleet) bool) (sin string) {
+	synctest.Test(t, func(t *testing.T) {
+		if story(t, locktest.NewFleet(t, "012")) {
+			sin = "two lists grant locks"
+		}
+	})
+	return sin
+}
+
+// storyLateWrite: a whole move runs while the first write of a Reseal is on its way.
+func storyLateWrite(t *testing.T) string {
+	return twoLists(t, func(t *testing.T, f *locktest.Fleet) bool {
+		_ = f.Meanwhile(locktest.Close, func() { require.NoError(t, f.Move("012", "345", 1)) }).Reseal("012", 0)
+		return f.Grants("012", 0) && f.Grants("345", 1)
+	})
+}
+
+// storyMovedElsewhere: a move has opened its list and retired no node yet, and another operator moves the old list too.
+func storyMovedElsewhere(t *testing.T) string {
+	return twoLists(t, func(t *testing.T, f *locktest.Fleet) bool {
+		require.Error(t, f.Cut(locktest.Finish, "012").Move("012", "345", 1))
+		return f.Move("012", "678", 1) == nil && f.Grants("345", 1) && f.Grants("678", 1)
+	})
+}
+
+// storyOpenForgotten: an undo has closed only the old nodes again, while the move's open seals are on their way.
+func storyOpenForgotten(t *testing.T) string {
+	return twoLists(t, func(t *testing.T, f *locktest.Fleet) bool {
+		_ = f.Meanwhile(locktest.Open, func() { require.Error(t, f.Cut(locktest.Close, "345").Undo("012", "345", 0)) }).Move("012", "345", 1)
+		return f.Move("012", "678", 1) == nil && f.Grants("345", 1) && f.Grants("678", 1)
+	})
+}
+
+// storyGrowsTwice: two operators add different servers to one list.
+func storyGrowsTwice(t *testing.T) string {
+	return twoLists(t, func(t *testing.T, f *locktest.Fleet) bool {
+		require.NoError(t, f.Reseal("01234", 0))
+		return f.Reseal("01256", 0) == nil && f.Grants("01234", 0) && f.Grants("01256", 0)
+	})
+}
+
+// storyResealShrinks: Reseal is given two nodes of three. One of them restarts empty, and the other is cut off from a
+// client of the old list.
+func storyResealShrinks(t *testing.T) string {
+	return twoLists(t, func(_ *testing.T, f *locktest.Fleet) bool {
+		if f.Reseal("01", 0) != nil {
+			return false
+		}
+		f.Forget("0")
+		f.Mems[1].Kill()
+		return f.Grants("012", 0)
+	})
+}
+
+// storyQuarantineForgotten: a move follows a Reseal to a shorter max TTL.
+func storyQuarantineForgotten(t *testing.T) (sin string) {
+	synctest.Test(t, func(t *testing.T) {
+		long := []redlock.Option{redlock.WithMaxTTL(20 * time.Second), redlock.WithTTL(20 * time.Second)}
+		f := locktest.NewFleet(t, "012", long...)
+		held, err := f.Client("012", 0, long...).Acquire(t.Context(), "granted", redlock.WithoutRenewal())
+		require.NoError(t, err)
+		require.NoError(t, f.Reseal("012", 0))
+		require.NoError(t, f.Move("012", "345", 1))
+		if f.Grants("345", 1) && held.Err() == nil {
+			sin = "the new list granted a lock that a lease of two settings before still held"
+		}
+	})
+	return sin
+}

@@ -1,0 +1,440 @@
+package nodes_test
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/nodeset"
+	"github.com/redlock-go/redlock/internal/testing/locktest"
+)
+
+// Commands that meet each other: repeated late, run by two operators, or given other nodes than they began with.
+
+type fleet = locktest.Fleet
+
+// leaveSeals puts a seal of an older version, which has no record, on some servers.
+func leaveSeals(f *fleet, servers, mode, list string) {
+	for _, server := range servers {
+		m := f.Mems[server-'0']
+		m.Put(backend.SealPrefix+"lock:", fmt.Sprintf("v1|%s|%s|1000|0|0|%s", mode, list, m.Replid()), 0)
+	}
+}
+
+// refusal is a command that is not safe. past leads to it from the list "012", and advice follows the error to a list
+// that grants.
+type refusal struct {
+	past    func(t *testing.T, f *fleet)
+	command func(f *fleet) error
+	says    string
+	advice  func(f *fleet) error
+	list    string
+	version int
+}
+
+func moved(from, to string, version int) func(*testing.T, *fleet) {
+	return func(t *testing.T, f *fleet) { require.NoError(t, f.Move(from, to, version)) }
+}
+
+func cutMove(pass locktest.Pass, servers string) func(*testing.T, *fleet) {
+	return func(t *testing.T, f *fleet) {
+		require.ErrorContains(t, f.Cut(pass, servers).Move("012", "345", 1), "must be repeated")
+	}
+}
+
+func move(from, to string, version int) func(*fleet) error {
+	return func(f *fleet) error { return f.Move(from, to, version) }
+}
+
+func undo(from, to string, version int) func(*fleet) error {
+	return func(f *fleet) error { return f.Undo(from, to, version) }
+}
+
+func reseal(list string, version int) func(*fleet) error {
+	return func(f *fleet) error { return f.Reseal(list, version) }
+}
+
+func retireAnd(list string, then func(*fleet) error) func(*fleet) error {
+	return func(f *fleet) error {
+		if err := f.Retire(list); err != nil {
+			return err
+		}
+		return then(f)
+	}
+}
+
+var refusals = map[string]refusal{
+	"a second operator moves the list elsewhere": {moved("012", "345", 1), move("012", "678", 1), `"mem3,mem4,mem5", list version 1. Give no client`, move("345", "678", 2), "678", 2},
+	"and takes the next version":                 {moved("012", "345", 1), move("012", "678", 2), "nothing to move", move("345", "678", 2), "678", 2},
+	"to a list that shares most nodes":           {moved("012", "345", 1), move("012", "346", 1), "finished change to other nodes", move("345", "346", 2), "346", 2},
+	"a list grows twice":                         {moved("012", "01234", 1), move("012", "01256", 1), "finished change to other nodes", move("01234", "01256", 2), "01256", 2},
+	"and by Reseal": {
+		func(t *testing.T, f *fleet) { require.NoError(t, f.Reseal("01234", 0)) }, reseal("01256", 0), "finished change to other nodes", move("01234", "01256", 1), "01256", 1,
+	},
+	"a move is repeated after the next one": {
+		func(t *testing.T, f *fleet) { moved("012", "345", 1)(t, f); moved("345", "678", 2)(t, f) }, move("012", "345", 1), "out of date", nil, "678", 2,
+	},
+	"and its servers were emptied": {
+		func(t *testing.T, f *fleet) {
+			moved("012", "345", 1)(t, f)
+			moved("345", "678", 2)(t, f)
+			f.Forget("345")
+		}, move("012", "345", 1), "no node of this command's new list shows it", nil, "678", 2,
+	},
+	"and it had not retired the old nodes": {
+		func(t *testing.T, f *fleet) { cutMove(locktest.Finish, "012")(t, f); moved("345", "678", 2)(t, f) }, move("012", "345", 1), "out of date", nil, "678", 2,
+	},
+	"a move is repeated after the move back": {
+		func(t *testing.T, f *fleet) { moved("012", "345", 1)(t, f); moved("345", "012", 2)(t, f) }, move("012", "345", 1), "a version above 2", move("012", "345", 3), "345", 3,
+	},
+	"another move after one that was opened": {cutMove(locktest.Open, "5"), move("012", "678", 1), `does not reach a majority of "mem3,mem4,mem5"`, move("012", "345", 1), "345", 1},
+	"an undo with another list":              {cutMove(locktest.Open, "5"), undo("012", "678", 0), `"mem3,mem4,mem5"`, move("012", "345", 1), "345", 1},
+	"an undo with another version":           {cutMove(locktest.Commit, "5"), undo("012", "345", 1), "which is 0", undo("012", "345", 0), "012", 0},
+	"an undo with other settings": {
+		cutMove(locktest.Close, "0"), func(f *fleet) error {
+			return f.Client("012", 0, redlock.WithMaxTTL(2*time.Second)).UndoReconfigure(context.Background(), f.Nodes("345"))
+		}, "its settings", undo("012", "345", 0), "012", 0,
+	},
+	"an undo with the list of somebody else": {
+		func(t *testing.T, f *fleet) {
+			cutMove(locktest.Commit, "012345")(t, f)
+			leaveSeals(f, "678", "strict", "3")
+		},
+		undo("012", "678", 0), "the move did not go there", undo("012", "345", 0), "012", 0,
+	},
+	"an undo to nodes that were retired": {
+		func(t *testing.T, f *fleet) { cutMove(locktest.Commit, "5")(t, f); require.NoError(t, f.Retire("01")) },
+		undo("012", "345", 0), "no going back", nil, "", 0,
+	},
+	"an undo after the new servers were emptied": {
+		func(t *testing.T, f *fleet) { moved("012", "345", 1)(t, f); f.Forget("345") }, undo("012", "345", 0), "retired by a move", nil, "345", 1,
+	},
+	"an undo on empty servers": {nil, undo("678", "345", 0), "nothing to undo", nil, "012", 0},
+	"a move from the list of an undone move": {
+		func(t *testing.T, f *fleet) {
+			cutMove(locktest.Commit, "5")(t, f)
+			require.NoError(t, f.Undo("012", "345", 0))
+		},
+		move("345", "678", 2), "nothing to move", move("012", "678", 2), "678", 2,
+	},
+	"a lower version than that of the unfinished move": {
+		func(t *testing.T, f *fleet) { require.Error(t, f.Cut(locktest.Commit, "5").Move("012", "345", 2)) }, move("012", "345", 1), "begun and not finished", move("012", "345", 2), "345", 2,
+	},
+	"the old version after an undo was begun": {
+		func(t *testing.T, f *fleet) {
+			cutMove(locktest.Commit, "5")(t, f)
+			require.Error(t, f.Cut(locktest.Commit, "5").Undo("012", "345", 0))
+		}, move("012", "345", 0), "take 1", move("012", "345", 1), "345", 1,
+	},
+	"the new servers had Init": {
+		func(t *testing.T, f *fleet) { require.NoError(t, f.Client("345", 0).Init(t.Context())) },
+		move("012", "345", 1), "retire it (redlock init --retire)", retireAnd("345", move("012", "345", 1)), "345", 1,
+	},
+	"a part of the old list": {nil, move("01", "345", 1), "give all nodes", move("012", "345", 1), "345", 1},
+	"another mode": {
+		nil, func(f *fleet) error {
+			return f.Client("345", 1, redlock.WithBestEffort()).Reconfigure(context.Background(), f.Nodes("012"))
+		}, "the old list's mode", move("012", "345", 1), "345", 1,
+	},
+	"an old list with most nodes of no list": {nil, move("067", "345", 1), "only 1 of this command's nodes", move("012", "345", 1), "345", 1},
+	"an old list whose nodes were replaced": {
+		func(t *testing.T, f *fleet) {
+			moved("012", "012", 1)(t, f)
+			require.NoError(t, f.Retire("12"))
+			leaveSeals(f, "67", "strict", "3@1")
+		}, move("012", "345", 2), "only 1 of this command's nodes", move("067", "345", 2), "345", 2,
+	},
+	"most of the old list restarted empty": {
+		func(_ *testing.T, f *fleet) { f.Forget("12") }, move("012", "345", 1), "lock any name",
+		func(f *fleet) error { f.Grants("012", 0); return f.Move("012", "345", 1) }, "345", 1,
+	},
+	"most of the old list is gone for good": {
+		func(_ *testing.T, f *fleet) { f.Mems[1].Kill(); f.Mems[2].Kill() },
+		func(f *fleet) error { return f.Move("012", "345", 1, f.Nodes("12")...) }, "begin anew", retireAnd("0", reseal("345", 0)), "345", 0,
+	},
+	"Reseal to one node":       {nil, reseal("0", 0), "reconfigure --from ALL --to FEWER", move("012", "0", 1), "0", 1},
+	"Reseal to a majority":     {nil, reseal("01", 0), "reconfigure --from ALL --to FEWER", move("012", "01", 1), "01", 1},
+	"Reseal to other nodes":    {nil, reseal("034", 0), "only 1 of this command's nodes", move("012", "034", 1), "034", 1},
+	"Reseal to a new version":  {nil, reseal("012", 1), "only a move raises it", move("012", "012", 1), "012", 1},
+	"Reseal of an old version": {moved("012", "012", 1), reseal("012", 0), "out of date", reseal("012", 1), "012", 1},
+	"Reseal of retired nodes":  {moved("012", "345", 1), reseal("012", 1), "was retired", move("345", "012", 2), "012", 2},
+	"Reseal during a move":     {cutMove(locktest.Commit, "5"), reseal("345", 1), "begun and not finished", move("012", "345", 1), "345", 1},
+	"Reseal to fewer nodes after one that was cut": {
+		func(t *testing.T, f *fleet) { require.Error(t, f.Cut(locktest.Commit, "012").Reseal("012", 0)) }, reseal("01", 0), "FEWER", reseal("012", 0), "012", 0,
+	},
+	"the seal of a newer version": {
+		func(_ *testing.T, f *fleet) { f.Mems[3].Put(backend.SealPrefix+"lock:", "v9|?", 0) }, move("012", "345", 1), "a newer version wrote it", move("012", "456", 1), "456", 1,
+	},
+	"an older version has moved the list elsewhere": {
+		func(_ *testing.T, f *fleet) {
+			leaveSeals(f, "012", "retired", "3@1")
+			leaveSeals(f, "345", "strict", "3@1")
+		}, move("012", "678", 1), "finished move", nil, "345", 1,
+	},
+	"an older version is moving it elsewhere": {
+		func(_ *testing.T, f *fleet) {
+			leaveSeals(f, "012", "moving", "3@1")
+			leaveSeals(f, "345", "strict", "3@1")
+		},
+		move("012", "678", 1), "shows nothing of it", move("012", "345", 1), "345", 1,
+	},
+	"an older version has let it grow": {
+		func(_ *testing.T, f *fleet) { leaveSeals(f, "01234", "strict", "5@1") }, move("012", "01256", 1), "in force on other nodes already", move("01234", "01256", 2), "01256", 2,
+	},
+	"an older version has begun a Reseal": {
+		func(_ *testing.T, f *fleet) { leaveSeals(f, "0", "void", "3") }, move("012", "345", 1), "repeat that command first", reseal("012", 0), "012", 0,
+	},
+}
+
+// An unsafe command writes nothing, and what its error advises leads to a list in force.
+func TestAChangeIsRefusedWithAdvice(t *testing.T) {
+	for name, c := range refusals {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f := locktest.NewFleet(t, "012")
+				if c.past != nil {
+					c.past(t, f)
+				}
+				before := f.Seals()
+				err := c.command(f)
+				require.ErrorIs(t, err, redlock.ErrConfig)
+				require.ErrorContains(t, err, c.says)
+				require.Equal(t, before, f.Seals())
+				if c.advice != nil {
+					require.NoError(t, c.advice(f))
+				}
+				require.True(t, c.list == "" || f.Grants(c.list, c.version))
+			})
+		})
+	}
+}
+
+// cuts are the ways in which a pass may stop: on one node, on the old list, on the new one, on all.
+func cuts(each func(pass locktest.Pass, servers string)) {
+	for _, pass := range []locktest.Pass{locktest.Close, locktest.Commit, locktest.Open, locktest.Finish} {
+		for _, servers := range []string{"0", "2", "4", "012", "34", "01234"} {
+			each(pass, servers)
+		}
+	}
+}
+
+// A change that was cut anywhere is finished by its repetition, also after any one node has restarted empty.
+func TestAChangeIsRepeated(t *testing.T) {
+	for name, c := range map[string]struct {
+		command func(*fleet) error
+		list    string
+		version int
+	}{
+		"a move": {move("012", "234", 1), "234", 1}, "growth": {move("012", "01234", 1), "01234", 1}, "a Reseal": {reseal("01234", 0), "01234", 0},
+	} {
+		cuts(func(pass locktest.Pass, servers string) {
+			for _, forgets := range []string{"", "0", "4"} {
+				synctest.Test(t, func(t *testing.T) {
+					what := fmt.Sprintf("%s, cut in %s on %s, and %q forgets", name, pass, servers, forgets)
+					f := locktest.NewFleet(t, "012")
+					_ = c.command(f.Cut(pass, servers))
+					f.Forget(forgets)
+					require.NoError(t, c.command(f), what)
+					require.True(t, f.Grants(c.list, c.version), what)
+					require.False(t, f.Grants("012", 0), what)
+				})
+			}
+		})
+	}
+}
+
+// An undo that was cut anywhere is finished by its repetition, or overtaken by the move.
+func TestAnUndoIsRepeated(t *testing.T) {
+	cuts(func(pass locktest.Pass, servers string) {
+		for _, back := range []bool{true, false} {
+			synctest.Test(t, func(t *testing.T) {
+				f := locktest.NewFleet(t, "012")
+				require.Error(t, f.Cut(locktest.Open, "234").Move("012", "234", 1))
+				_ = f.Cut(pass, servers).Undo("012", "234", 0)
+				if back {
+					require.NoError(t, f.Undo("012", "234", 0), "%s on %s", pass, servers)
+				} else {
+					require.NoError(t, f.Move("012", "234", 1), "%s on %s", pass, servers)
+				}
+				require.Equal(t, []bool{back, !back}, []bool{f.Grants("012", 0), f.Grants("234", 1)}, "%s on %s", pass, servers)
+			})
+		}
+	})
+}
+
+// A whole command runs between two passes of another: exactly one of them succeeds, and one list grants.
+func TestTwoOperators(t *testing.T) {
+	for _, pass := range []locktest.Pass{locktest.Close, locktest.Commit, locktest.Open, locktest.Finish} {
+		for name, first := range map[string]func(*fleet) error{"a move": move("012", "678", 1), "a Reseal": reseal("01267", 0)} {
+			synctest.Test(t, func(t *testing.T) {
+				f := locktest.NewFleet(t, "012")
+				var second error
+				err := first(f.Meanwhile(pass, func() { second = f.Move("012", "345", 1) }))
+				require.True(t, err == nil != (second == nil), "%s, before %s: %v; %v", name, pass, err, second)
+				if second == nil {
+					require.True(t, f.Grants("345", 1))
+					require.False(t, f.Grants("01267", 0))
+					require.ErrorIs(t, first(f), redlock.ErrConfig)
+				}
+			})
+		}
+	}
+}
+
+// A Reseal and a move that have each closed some nodes leave a way out.
+func TestAMoveOvertakesAReseal(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := locktest.NewFleet(t, "012")
+		require.Error(t, f.Cut(locktest.Close, "02").Reseal("012", 0))
+		require.Error(t, f.Cut(locktest.Close, "12").Move("012", "345", 1))
+		require.NoError(t, f.Move("012", "345", 1))
+		require.True(t, f.Grants("345", 1))
+	})
+}
+
+func TestANewServerDiesDuringAChange(t *testing.T) {
+	for _, pass := range []locktest.Pass{locktest.Close, locktest.Commit, locktest.Open} {
+		for _, lists := range [][2]string{{"345", "346"}, {"01245", "01246"}} {
+			synctest.Test(t, func(t *testing.T) {
+				f := locktest.NewFleet(t, "012")
+				require.ErrorContains(t, f.Cut(pass, "5").Move("012", lists[0], 1), "list an empty server in its place")
+				f.Mems[5].Kill()
+				require.ErrorContains(t, f.Move("012", lists[0], 1), "list an empty server in its place")
+				require.ErrorContains(t, f.Move("012", lists[0], 1, f.Nodes("5")...), "list an empty server in its place")
+				require.NoError(t, f.Move("012", lists[1], 1))
+				require.NotEmpty(t, f.Seals()[6])
+				require.True(t, f.Grants(lists[1], 1))
+			})
+		}
+	}
+}
+
+// A node that was named as gone comes back with the old seal, and is retired by the repeated command.
+func TestAGoneNodeComesBack(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := locktest.NewFleet(t, "012")
+		f.Mems[2].Kill()
+		require.NoError(t, f.Move("012", "345", 1, f.Nodes("2")...))
+		f.Mems[2].Start()
+		require.NoError(t, f.Move("012", "345", 1))
+		require.Contains(t, f.Seals()[2], "|retired|")
+	})
+}
+
+// A repeated command may write the addresses in another way and order, and name a server that has replaced another.
+func TestAMoveIsRepeatedWithOtherAddresses(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := locktest.NewFleet(t, "012")
+		cutMove(locktest.Open, "5")(t, f)
+		all := f.Nodes("210543")
+		for i := range all {
+			locktest.SetAddress(&all[i], fmt.Sprint("alias", i))
+		}
+		require.NoError(t, locktest.OverList(t, all[3:], 1).Reconfigure(t.Context(), all[:3]))
+		f.Mems[5].Kill()
+		require.True(t, f.Grants("346", 1))
+		require.NoError(t, f.Move("012", "346", 1))
+	})
+}
+
+// Commands that find nothing to do say so, and write nothing.
+func TestAChangeWithNothingToDo(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := locktest.NewFleet(t, "012")
+		isIdle := func(command func(context.Context) error) (idle bool) {
+			before := f.Seals()
+			require.NoError(t, command(nodeset.OnIdle(t.Context(), func() { idle = true })))
+			require.Equal(t, idle, slices.Equal(before, f.Seals()))
+			return idle
+		}
+		require.True(t, isIdle(f.Client("012", 0).Init))
+		require.False(t, isIdle(f.Client("678", 0).Init))
+		require.True(t, isIdle(func(ctx context.Context) error { return f.Client("012", 0).UndoReconfigure(ctx, f.Nodes("678")) }))
+		for _, idle := range []bool{false, true} {
+			require.Equal(t, idle, isIdle(func(ctx context.Context) error { return f.Client("234", 1).Reconfigure(ctx, f.Nodes("012")) }))
+			require.Equal(t, idle, isIdle(f.Client("6", 0).Retire))
+		}
+	})
+}
+
+// An error says whether anything was written.
+func TestAChangeThatEndsEarlySaysWhereThingsStand(t *testing.T) {
+	for pass, says := range map[locktest.Pass]string{"": "has written nothing", locktest.Commit: "--undo and give --list-version 0", locktest.Finish: "before you give clients the new list"} {
+		synctest.Test(t, func(t *testing.T) {
+			f := locktest.NewFleet(t, "012")
+			ctx, cancel := context.WithCancel(t.Context())
+			defer cancel()
+			if pass == "" {
+				f.Mems[3].Hang()
+				time.AfterFunc(time.Millisecond, cancel)
+			}
+			f.Meanwhile(pass, func() { cancel(); time.Sleep(time.Millisecond) })
+			err := f.Client("345", 1).Reconfigure(ctx, f.Nodes("012"))
+			require.ErrorIs(t, err, context.Canceled)
+			require.ErrorContains(t, err, says)
+		})
+	}
+}
+
+// After a Reseal to a shorter max TTL, every command keeps the quarantine for the longer leases.
+func TestALongQuarantineOutlastsTheNextCommand(t *testing.T) {
+	long := []redlock.Option{redlock.WithMaxTTL(40 * time.Second), redlock.WithTTL(40 * time.Second)}
+	for name, next := range map[string]func(*testing.T, *fleet) (list string, version int){
+		"a move": func(t *testing.T, f *fleet) (string, int) { moved("012", "345", 1)(t, f); return "345", 1 },
+		"a Reseal": func(t *testing.T, f *fleet) (string, int) {
+			require.NoError(t, f.Reseal("01234", 0))
+			return "01234", 0
+		},
+		"a move that is cut, and whose new nodes restart": func(t *testing.T, f *fleet) (string, int) {
+			cutMove(locktest.Open, "345")(t, f)
+			f.Forget("345")
+			moved("012", "345", 1)(t, f)
+			return "345", 1
+		},
+		"Init": func(t *testing.T, f *fleet) (string, int) {
+			f.Forget("12")
+			require.ErrorIs(t, f.Client("012", 0).Init(t.Context()), redlock.ErrQuarantined)
+			return "012", 0
+		},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			f := locktest.NewFleet(t, "012", long...)
+			held, err := f.Client("012", 0, long...).Acquire(t.Context(), "granted", redlock.WithoutRenewal())
+			require.NoError(t, err)
+			require.NoError(t, f.Reseal("012", 0))
+			require.True(t, f.Grants(next(t, f)), name)
+			require.Error(t, held.Err(), name)
+		})
+	}
+}
+
+// A lease outlives the retirement of a minority, and no other foreign seal.
+func TestRetireEndsNoLease(t *testing.T) {
+	for seal, lives := range map[string]bool{"": true, "retired|3@1": false, "strict|5": false} {
+		synctest.Test(t, func(t *testing.T) {
+			f := locktest.NewFleet(t, "012")
+			l := f.Client("012", 0)
+			lease, err := l.Acquire(t.Context(), "x")
+			require.NoError(t, err)
+			require.NoError(t, f.Retire("2"))
+			if seal != "" {
+				f.Mems[2].Put(backend.SealPrefix+"lock:", "v1|"+seal+"|1000|0|0|"+f.Mems[2].Replid(), 0)
+			}
+			time.Sleep(time.Minute)
+			require.Equal(t, lives, lease.Err() == nil, seal)
+			_, err = l.TryAcquire(t.Context(), "y")
+			require.ErrorIs(t, err, redlock.ErrConfig)
+			if lives {
+				_, err = f.Client("013", 0).TryAcquire(t.Context(), "x")
+				require.ErrorIs(t, err, redlock.ErrHeld)
+			}
+		})
+	}
+}
