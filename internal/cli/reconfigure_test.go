@@ -1,10 +1,13 @@
 package cli
 
 import (
+	"bytes"
 	"context"
+	"net"
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -171,6 +174,25 @@ func TestChangesWithNothingToDo(t *testing.T) {
 	for _, begins := range []string{"retired", "nothing to do"} {
 		require.Regexp(t, "^"+begins, call(t, f.env, "init", "--retire", f.addrs()[1]).out)
 	}
+}
+
+// A signal ends a change with a word on where things stand.
+func TestReconfigureEndsByASignal(t *testing.T) {
+	f := longFleet(t)
+	silent, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	defer silent.Close()
+	cmd := process(t, f.under("1", f.addrs()), "--node-timeout", "20s", "--ttl", "2m", "--max-ttl", "2m", "reconfigure", "--from", strings.Join(f.addrs(), ","), "--to", silent.Addr().String())
+	var said bytes.Buffer
+	cmd.Stderr = &said
+	require.NoError(t, cmd.Start())
+	conn, err := silent.Accept() // so signals are heard
+	require.NoError(t, err)
+	defer conn.Close()
+	require.NoError(t, cmd.Process.Signal(syscall.SIGTERM))
+	_ = cmd.Wait()
+	require.Equal(t, exitSignal+int(syscall.SIGTERM), cmd.ProcessState.ExitCode())
+	require.Equal(t, "redlock: reconfigure has written nothing: ended by a signal (terminated)\n", said.String())
 }
 
 func TestInitRetires(t *testing.T) {

@@ -94,9 +94,27 @@ var refusals = map[string]refusal{
 	"a move is repeated after the move back": {
 		func(t *testing.T, f *fleet) { moved("012", "345", 1)(t, f); moved("345", "012", 2)(t, f) }, move("012", "345", 1), "a version above 2", move("012", "345", 3), "345", 3,
 	},
+	"a move is repeated after another has overtaken it": {
+		func(t *testing.T, f *fleet) {
+			require.Error(t, f.Cut(locktest.Commit, "012").Move("012", "678", 2))
+			require.NoError(t, f.Undo("012", "345", 0))
+			moved("012", "345", 1)(t, f)
+		},
+		move("012", "678", 2), "If another change has overtaken it", retireAnd("678", move("345", "678", 2)), "678", 2,
+	},
+	"a move is repeated after one of its nodes was retired": {
+		func(t *testing.T, f *fleet) { moved("012", "345", 1)(t, f); require.NoError(t, f.Retire("5")) }, move("012", "345", 1), "retired by hand", nil, "346", 1,
+	},
+	"a move is repeated during the next one": {
+		func(t *testing.T, f *fleet) {
+			moved("012", "345", 1)(t, f)
+			require.Error(t, f.Cut(locktest.Close, "45").Reseal("345", 1))
+		},
+		move("012", "345", 1), "take 2", reseal("345", 1), "345", 1,
+	},
 	"another move after one that was opened": {cutMove(locktest.Open, "5"), move("012", "678", 1), `does not reach a majority of "mem3,mem4,mem5"`, move("012", "345", 1), "345", 1},
 	"an undo with another list":              {cutMove(locktest.Open, "5"), undo("012", "678", 0), `"mem3,mem4,mem5"`, move("012", "345", 1), "345", 1},
-	"an undo with another version":           {cutMove(locktest.Commit, "5"), undo("012", "345", 1), "which is 0", undo("012", "345", 0), "012", 0},
+	"an undo with another version":           {cutMove(locktest.Commit, "0"), undo("012", "345", 1), "which is 0", undo("012", "345", 0), "012", 0},
 	"an undo with other settings": {
 		cutMove(locktest.Close, "0"), func(f *fleet) error {
 			return f.Client("012", 0, redlock.WithMaxTTL(2*time.Second)).UndoReconfigure(context.Background(), f.Nodes("345"))
@@ -110,26 +128,26 @@ var refusals = map[string]refusal{
 		undo("012", "678", 0), "the move did not go there", undo("012", "345", 0), "012", 0,
 	},
 	"an undo to nodes that were retired": {
-		func(t *testing.T, f *fleet) { cutMove(locktest.Commit, "5")(t, f); require.NoError(t, f.Retire("01")) },
+		func(t *testing.T, f *fleet) { cutMove(locktest.Commit, "0")(t, f); require.NoError(t, f.Retire("01")) },
 		undo("012", "345", 0), "no going back", nil, "", 0,
 	},
 	"an undo after the new servers were emptied": {
-		func(t *testing.T, f *fleet) { moved("012", "345", 1)(t, f); f.Forget("345") }, undo("012", "345", 0), "retired by a move", nil, "345", 1,
+		func(t *testing.T, f *fleet) { moved("012", "345", 1)(t, f); f.Forget("345") }, undo("012", "345", 0), "has opened its list", nil, "345", 1,
 	},
 	"an undo on empty servers": {nil, undo("678", "345", 0), "nothing to undo", nil, "012", 0},
 	"a move from the list of an undone move": {
 		func(t *testing.T, f *fleet) {
-			cutMove(locktest.Commit, "5")(t, f)
+			cutMove(locktest.Commit, "0")(t, f)
 			require.NoError(t, f.Undo("012", "345", 0))
 		},
 		move("345", "678", 2), "nothing to move", move("012", "678", 2), "678", 2,
 	},
 	"a lower version than that of the unfinished move": {
-		func(t *testing.T, f *fleet) { require.Error(t, f.Cut(locktest.Commit, "5").Move("012", "345", 2)) }, move("012", "345", 1), "begun and not finished", move("012", "345", 2), "345", 2,
+		func(t *testing.T, f *fleet) { require.Error(t, f.Cut(locktest.Commit, "0").Move("012", "345", 2)) }, move("012", "345", 1), "begun and not finished", move("012", "345", 2), "345", 2,
 	},
 	"the old version after an undo was begun": {
 		func(t *testing.T, f *fleet) {
-			cutMove(locktest.Commit, "5")(t, f)
+			cutMove(locktest.Commit, "0")(t, f)
 			require.Error(t, f.Cut(locktest.Commit, "5").Undo("012", "345", 0))
 		}, move("012", "345", 0), "take 1", move("012", "345", 1), "345", 1,
 	},
@@ -165,7 +183,7 @@ var refusals = map[string]refusal{
 	"Reseal to a new version":  {nil, reseal("012", 1), "only a move raises it", move("012", "012", 1), "012", 1},
 	"Reseal of an old version": {moved("012", "012", 1), reseal("012", 0), "out of date", reseal("012", 1), "012", 1},
 	"Reseal of retired nodes":  {moved("012", "345", 1), reseal("012", 1), "was retired", move("345", "012", 2), "012", 2},
-	"Reseal during a move":     {cutMove(locktest.Commit, "5"), reseal("345", 1), "begun and not finished", move("012", "345", 1), "345", 1},
+	"Reseal during a move":     {cutMove(locktest.Commit, "0"), reseal("345", 1), "begun and not finished", move("012", "345", 1), "345", 1},
 	"Reseal to fewer nodes after one that was cut": {
 		func(t *testing.T, f *fleet) { require.Error(t, f.Cut(locktest.Commit, "012").Reseal("012", 0)) }, reseal("01", 0), "FEWER", reseal("012", 0), "012", 0,
 	},

@@ -187,7 +187,7 @@ func (c *change) openNew(p *post) step {
 // finish is the last pass.
 func (c *change) finish(p *post) step {
 	switch {
-	case p.stays && p.record != nil && p.record.Phase == seal.Committed:
+	case p.stays && p.has(seal.Committed):
 		return step{phase: seal.Done}
 	case p.stays, p.isRetired(), c.op == opUndo && !p.isClosed():
 		return step{}
@@ -257,12 +257,11 @@ func (c *change) callFor(p *post, s step) backend.Call {
 	if c.was.Mode != "" {
 		record.Was = c.was.Text(0, "")
 	}
-	switch s.phase {
-	case seal.Closed:
+	if s.phase == seal.Closed {
 		record.Open = c.open
-	case seal.Committed:
-		record.Open = []seal.List{record.To}
-	case seal.Done, seal.ByHand:
+	}
+	if s.phase == seal.Committed && s.seal == "" { // other nodes may not have committed yet, so the old lists stay
+		record.Open = withList(c.open, record.To)
 	}
 	call := p.set.aboutChange(backend.Seal)
 	call.Expect, call.Value, call.TTL = p.text, s.seal, s.quarantine

@@ -56,9 +56,10 @@ func (c *change) isOld(p *post) bool {
 // oldSeal returns the seal that most nodes of the old list bear, or bore before they were closed, at the highest version.
 func (c *change) oldSeal() (old seal.Seal) {
 	bearers := make(map[seal.Spec]int)
+	done := c.count(func(p *post) bool { return p.seal.IsInForce() && p.has(seal.Done) }) > 0
 	for _, p := range c.posts {
 		s := p.lastInForce()
-		if p.record != nil && p.record.Phase == seal.Committed {
+		if p.has(seal.Committed) && !done { // its list is not in force yet
 			s, _ = seal.Parse(p.record.Was)
 		}
 		if !c.isOld(p) || !s.IsInForce() {
@@ -115,8 +116,8 @@ func (c *change) judgeVersion(p *post) error {
 		return nil
 	case p.seal.Mode == seal.Moving:
 		return p.refuse("is closed by a move to %s, which was begun and not finished; %s", p.movedTo(), p.seal.Advice(p.voter().Spec()))
-	case c.op == opUndo && p.other && !p.isRetired():
-		return p.refuse("bears the new list's seal, so clients of it may be at work; finish the change, and move back with the next version")
+	case c.op == opUndo:
+		return p.refuse("shows that a move to %s has opened its list, so clients of it may be at work; finish the change, and move back with the next version", p.movedTo())
 	case p.isRetired():
 		return p.refuse("was retired by a move to %s, so this command is out of date; for another change, move from the list in force with a version above %d (redlock reconfigure)", p.movedTo(), p.seal.List)
 	case c.op == opMove && p.other:
@@ -133,7 +134,7 @@ func (c *change) versionNotAbove(old int) error {
 // seal, and majorities that do not meet.
 func (c *change) judgeDone(p *post) error {
 	same := p.isOpened() || c.op == opMove && p.other && p.seal.List == c.set.List
-	if !same || c.op == opUndo || p.record == nil || p.record.Phase != seal.Done {
+	if !same || c.op == opUndo || !p.has(seal.Done) {
 		return nil
 	}
 	// A node that clients have sealed is one that has replaced another since.
@@ -191,8 +192,10 @@ func (c *change) judgeMove(p *post) error {
 		return p.unfinishedReseal()
 	case p.isClosed() && p.record == nil:
 		return c.judgeUnrecorded(p)
-	case p.isClosed() && p.other && c.was.Mode != "" && c.was.List >= c.set.List:
-		return c.versionNotAbove(c.was.List)
+	case p.isClosed() && p.lastInForce().Mode != "" && p.lastInForce().List >= c.set.List:
+		return c.versionNotAbove(p.lastInForce().List)
+	case p.stays && p.has(seal.ByHand) && c.count((*post).isOpened) > 0:
+		return p.refuse("was retired by hand, and list version %d is in force on other nodes, so this command is out of date. %s", c.set.List, c.replaceOrMove(false))
 	case c.wasMovedHere(p) && c.count(func(q *post) bool { return q.isOpened() || q.stays && q.isClosed() && p.record != nil }) == 0:
 		return p.refuse("was retired by a finished move to %s, and no node of this command's new list shows it. If they are that list and have all restarted empty, "+
 			"there is nothing to do: clients seal them. Else this command is out of date; move from the list in force with a higher version", p.movedTo())
@@ -256,7 +259,7 @@ func (c *change) judgeLists() error {
 					return p.refuse("is closed by an unfinished change to %s, and this command does not reach a majority of %.300q; finish that change, or take it back. "+
 						"If another change has overtaken it, retire this node (redlock init --retire). %s", p.movedTo(), l, lastResort)
 				}
-				c.addOpen(l)
+				c.open = withList(c.open, l)
 			}
 		case p.seal.IsInForce() && p.seal.List >= c.was.List && (p.stays || c.op == opMove):
 			lists := c.listsOf(p)
@@ -269,7 +272,7 @@ func (c *change) judgeLists() error {
 			if old := c.oldList(); i == 0 && c.isOld(p) && old.N == p.seal.N && p.seal.Votes == p.voter().Config().Votes {
 				lists[0] = old // its empty nodes get closed too, and count for a later run
 			}
-			c.addOpen(lists[i])
+			c.open = withList(c.open, lists[i])
 		}
 	}
 	return nil
@@ -283,10 +286,12 @@ func (c *change) oldList() seal.List {
 	return c.target()
 }
 
-func (c *change) addOpen(l seal.List) {
-	if !slices.ContainsFunc(c.open, l.Equals) {
-		c.open = append(c.open, l)
+// withList returns lists that have l, once.
+func withList(lists []seal.List, l seal.List) []seal.List {
+	if slices.ContainsFunc(lists, l.Equals) {
+		return lists
 	}
+	return append(slices.Clip(lists), l)
 }
 
 // listsOf returns what is known of the list whose seal in force a post bears. First come the nodes that bear it too, or
@@ -316,7 +321,7 @@ func (c *change) listsOf(p *post) []seal.List {
 func (c *change) hasMajority(l seal.List) bool {
 	isServing := func(p *post) bool { return !p.isRetired() }
 	return c.isMost(l, func(p *post) bool {
-		return isServing(p) || p.record == nil && c.wasMovedHere(p) || p.record != nil && p.record.Phase == seal.Done && c.isMost(p.record.To, isServing)
+		return isServing(p) || p.record == nil && c.wasMovedHere(p) || p.has(seal.Done) && c.isMost(p.record.To, isServing)
 	})
 }
 
@@ -329,18 +334,14 @@ func (c *change) isMost(l seal.List, fits func(*post) bool) bool {
 	return 2*n > l.N
 }
 
-// isTarget reports whether a list of a record is the one that this run is to open.
-func (c *change) isTarget(l seal.List) bool {
-	return l.N == c.set.Deployment.N && c.count(func(p *post) bool { return p.stays && !p.isIn(l) }) == 0
-}
-
 // blocksFinish reports whether a post needs more than the last pass.
 func (c *change) blocksFinish(p *post) bool {
 	switch {
 	case p.stays:
 		return p.text != "" && !p.isOpened()
 	case p.isClosed():
-		return p.record != nil && (p.record.Phase != seal.Committed || !c.isTarget(p.record.To))
+		wasOpened := func(q *post) bool { return q.isOpened() && q.record != nil && q.record.To.Equals(p.record.To) }
+		return p.record != nil && (!p.has(seal.Committed) || c.count(wasOpened) == 0)
 	}
 	return p.seal.IsInForce() && c.op == opMove
 }
@@ -365,7 +366,7 @@ func (c *change) judgeProgress() (opened bool, err error) {
 		named := c.count(func(q *post) bool { return q.isOpened() && q.record != nil && p.isIn(q.record.To) }) > 0
 		switch {
 		case p.away || !p.stays || p.text != "" || named:
-		case closed+c.count(func(q *post) bool { return q.record != nil && q.record.Phase == seal.Committed }) > 0:
+		case closed+c.count(func(q *post) bool { return q.has(seal.Committed) }) > 0:
 			return false, nil // it takes the place of a node that died during the change
 		case c.op == opMove:
 			return false, p.refuse("is empty, and list version %d is in force on other nodes already, which may have another list. %s", c.set.List, c.replaceOrMove(c.isMost(c.target(), (*post).isOpened)))

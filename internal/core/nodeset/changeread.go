@@ -45,9 +45,10 @@ func (p *post) isRetired() bool { return p.seal.Mode == seal.Retired }
 func (p *post) isOpened() bool { return p.stays && p.seal.Spec == p.voter().Spec() }
 
 // isMovedOut reports whether a move has retired the node. Older versions do not tell that from Retire.
-func (p *post) isMovedOut() bool {
-	return p.isRetired() && (p.record == nil || p.record.Phase != seal.ByHand)
-}
+func (p *post) isMovedOut() bool { return p.isRetired() && !p.has(seal.ByHand) }
+
+// has reports whether the node's record is in a phase.
+func (p *post) has(phase seal.Phase) bool { return p.record != nil && p.record.Phase == phase }
 
 // lastInForce returns the node's seal in force, or that of the old list while it is closed; zero if that is not known.
 func (p *post) lastInForce() (s seal.Seal) {

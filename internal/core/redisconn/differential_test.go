@@ -229,22 +229,7 @@ func (w *twins) one() backend.Call {
 	case 9:
 		c.Op, c.LabelKey = backend.Break, "redlock:l:"+key
 	case 10:
-		c.Op, c.Value, c.Expect = backend.Seal, pick("seal", 3), pick("seal", 3)
-		if w.rnd.IntN(2) == 0 {
-			c.Term = pick("term", 3)
-		}
-		if w.rnd.IntN(3) == 0 {
-			c.Expect = ""
-		}
-		if w.rnd.IntN(3) == 0 {
-			c.Value = ""
-		}
-		if w.rnd.IntN(2) == 0 {
-			c.TTL = 0
-		}
-		if w.rnd.IntN(2) == 0 {
-			c.ChangeKey, c.ExpectChange, c.Change = backend.ChangePrefix, [...]string{"", "x", "y"}[w.rnd.IntN(3)], [...]string{"", "x", "y"}[w.rnd.IntN(3)]
-		}
+		w.seal(&c)
 	case 11:
 		c.Op = backend.Check
 	case 12, 13, 14:
@@ -252,6 +237,18 @@ func (w *twins) one() backend.Call {
 		c.WakeKey, c.Channel = backend.WakePrefix+key, pick("channel", 4)
 	}
 	return c
+}
+
+// seal makes a call one that writes a seal, a record of a change, both or neither.
+func (w *twins) seal(c *backend.Call) {
+	orNone := func(what string) string { return [...]string{"", what + "0", what + "1"}[w.rnd.IntN(3)] }
+	c.Op, c.Value, c.Expect, c.Term = backend.Seal, orNone("seal"), orNone("seal"), orNone("term")
+	if w.rnd.IntN(2) == 0 {
+		c.TTL = 0
+	}
+	if w.rnd.IntN(2) == 0 {
+		c.ChangeKey, c.ExpectChange, c.Change = backend.ChangePrefix, orNone("change"), orNone("change")
+	}
 }
 
 // upset does something to both from outside.

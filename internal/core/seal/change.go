@@ -17,7 +17,7 @@ type Phase string
 // The phases.
 const (
 	Closed    Phase = "closed"    // the node grants nothing, but other nodes of the lists in Open may
-	Committed Phase = "committed" // all lists but To were closed, and To may have been opened
+	Committed Phase = "committed" // all lists were closed, and To may have been opened
 	Done      Phase = "done"      // To was opened on all its nodes, and clients may have it
 	ByHand    Phase = "by hand"   // the node was retired alone, and no list was opened
 )
@@ -41,7 +41,7 @@ type Change struct {
 	Phase Phase    `json:"phase"`
 	Names []string `json:"names"` // by which the lists know this node
 	To    List     `json:"to"`
-	Open  []List   `json:"open,omitempty"` // the lists that may still grant, or be opened
+	Open  []List   `json:"open,omitempty"` // of a closed node: the lists that may still grant, or be opened
 	Was   string   `json:"was,omitempty"`  // a seal of the old list
 	Seal  string   `json:"seal"`           // beside which the record was written
 }
