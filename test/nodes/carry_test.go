@@ -18,6 +18,7 @@ import (
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/carry"
+	"github.com/redlock-go/redlock/internal/core/seal"
 	"github.com/redlock-go/redlock/internal/core/sentinel"
 	"github.com/redlock-go/redlock/internal/memnode"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
@@ -624,5 +625,44 @@ func TestTheVotesOfBeforeReviveNoPause(t *testing.T) {
 		require.NoError(t, now.Close())
 		c.from, c.to = c.to, c.from
 		require.NoError(t, tryOnce(t, c.changed(t), "x", hoursPause))
+	})
+}
+
+// A node that stays has a clock that was set back, and so keeps a marker whose period is over.
+func TestAMoveRevivesNoPeriodThatIsOver(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, mems := plainLists([]int{0, 1, 2}, []int{0, 3, 4})
+		require.NoError(t, tryOnce(t, c.start(t), "job", hourly))
+		synctest.Wait()
+		mems[0].StepClock(-20 * time.Minute)
+		time.Sleep(61 * time.Minute)
+		require.NoError(t, tryOnce(t, c.changed(t), "job", hourly))
+	})
+}
+
+// Most of the new list was open when the first run failed, so a pause that only it has may be new.
+func TestARepeatKeepsThePausesOfTheNewList(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, mems := plainLists([]int{0, 1, 2}, []int{3, 4, 5})
+		abandon(t, c.start(t), "x", hoursPause)
+		opens := func(c backend.Call) bool { s, _ := seal.Parse(c.Value); return c.Op == backend.Seal && s.IsInForce() }
+		first := locktest.Through(t, mems[3:], func(i int, calls []backend.Call, replies []backend.Reply, next locktest.Run) error {
+			if i == 2 && slices.ContainsFunc(calls, opens) {
+				return errors.New("cut off")
+			}
+			return next(calls, replies)
+		}, redlock.WithMaxTTL(time.Second), redlock.WithTTL(time.Second), redlock.WithListVersion(1))
+		require.Error(t, first.Reconfigure(t.Context(), c.from))
+		require.NoError(t, first.Close())
+		for _, m := range mems[3:5] {
+			m.Put("redlock:h:lock:x", "pause after that crash", time.Hour)
+			m.Put("redlock:h:lock:y", "pause after a new crash", time.Hour)
+		}
+		now := c.changed(t)
+		for _, name := range []string{"x", "y"} {
+			status, err := now.Job(t.Context(), name)
+			require.NoError(t, err)
+			require.Positive(t, status.PauseLeft, name)
+		}
 	})
 }

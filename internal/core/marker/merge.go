@@ -70,7 +70,8 @@ func MergeCrash(old []*backend.Reply) (w backend.RecordWrite, isOpen bool) {
 		}
 	}
 	for m, n := range nodes {
-		if cmp.Or(cmp.Compare(n, nodes[w.Marker]), cmp.Compare(strings.TrimPrefix(m, pausePrefix), strings.TrimPrefix(w.Marker, pausePrefix)), cmp.Compare(m, w.Marker)) > 0 {
+		newer := cmp.Compare(strings.TrimPrefix(m, pausePrefix), strings.TrimPrefix(w.Marker, pausePrefix)) // tokens begin with their time
+		if cmp.Or(cmp.Compare(n, nodes[w.Marker]), newer, cmp.Compare(m, w.Marker)) > 0 {
 			w.Marker = m
 		}
 	}
