@@ -68,6 +68,9 @@ func TestNothingAnswersForAListThatIsNotInForce(t *testing.T) {
 		for method := range answering(t.Context(), "") {
 			t.Run(what+"/"+method, func(t *testing.T) {
 				for _, first := range []int{0, 2} { // all nodes, or only the one that answers last
+					if what == "a later list" && first == 0 && method != "Redeem" {
+						continue // the client has the list in force, and only votes need its version
+					}
 					synctest.Test(t, func(t *testing.T) {
 						mems, connected, ticket := usedList(t)
 						for _, m := range mems[first:] {
@@ -106,6 +109,11 @@ func TestOtherSealsKeepNobodyFromLooking(t *testing.T) {
 		"no seals": func(_ *testing.T, mems []*memnode.Node) {
 			for _, m := range mems {
 				m.Delete(backend.SealPrefix + locktest.DefaultPrefix)
+			}
+		},
+		"a later version of the same list": func(t *testing.T, mems []*memnode.Node) {
+			for _, m := range mems {
+				editSeal(t, m, func(s *seal.Spec) { s.List++ })
 			}
 		},
 		"another max TTL": func(t *testing.T, mems []*memnode.Node) {

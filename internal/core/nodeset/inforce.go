@@ -29,16 +29,33 @@ func (s *Set) RequireInForce(ctx context.Context, name, bucket string) error {
 			continue
 		}
 		shown++
-		want := s.ServesAt(i, name, bucket).Spec()
-		if got, _ := seal.Parse(a.Reply.Seal); got.Outdates(want) {
+		own := s.ServesAt(i, name, bucket).Spec()
+		want := own
+		got, _ := seal.Parse(a.Reply.Seal)
+		alike := func(b *node.Answer) bool {
+			other, _ := seal.Parse(shownSeal(b))
+			return other.IsInForce() && other.List == got.List
+		}
+		if got.List > want.List && Count(answers, alike) >= s.Majority {
+			want.List = got.List // the list is the one in force, and a caller that does not vote needs no version
+		}
+		if got.Outdates(want) {
 			return diag.Wrong("node "+s.Names[i], "", fmt.Sprintf("shows that this list of nodes is not in force: it has %s, this client has %s; %s",
-				got.Describe(a.Reply.Seal), want, got.Advice(want)))
+				got.Describe(a.Reply.Seal), own, got.Advice(own)))
 		}
 	}
 	if err == nil && shown < s.Majority {
 		return s.NoMajority(name, shown, failed)
 	}
 	return err
+}
+
+// shownSeal returns the seal in an answer to askSeals, and "" if the node gave none.
+func shownSeal(a *node.Answer) string {
+	if a.Code != backend.OK {
+		return ""
+	}
+	return a.Reply.Seal
 }
 
 // WhileInForce runs read beside [Set.RequireInForce], so that both take one round trip. An outdated list explains
