@@ -226,7 +226,8 @@ func sites(which []Node) []nodeset.Site {
 // The quarantine is skipped only if all nodes answer, none has a seal and none has keys under the prefix. If some
 // nodes have a seal, a node without one has lost its data: it gets the ordinary quarantine, and Init returns an
 // error that matches [ErrQuarantined]. If all nodes are already sealed for these settings, Init does nothing and
-// returns nil, so it may be repeated. Do not call it at start-up: nodes that all restarted empty look new.
+// returns nil. Still, do not call it at start-up: nodes that have all restarted empty look new, so Init would skip
+// their quarantine, and two processes could hold one lock.
 //
 // Other errors are a *[QuorumError] if a node does not answer, and [ErrConfig] for seals of other settings and
 // for keys under the prefix; nothing is written then. Concurrent calls with the same settings all succeed.
@@ -237,32 +238,34 @@ func (l *Locker) Init(ctx context.Context) error { return l.nodes.Init(ctx, fals
 // no holder of this library's locks is alive.
 func (l *Locker) InitForce(ctx context.Context) error { return l.nodes.Init(ctx, true) }
 
-// Reseal changes a deployment's number of nodes or max TTL to this Locker's. It makes two passes over all nodes.
-// The first writes a seal that no client accepts, so that clients with the old settings get [ErrConfig]. The
-// second writes the new seal, with the longer of the old and the new quarantine. If a node does not answer,
-// Reseal stops with a *[QuorumError]; repeat it until it returns nil. No lock is granted until the quarantine
-// ends.
+// Reseal adds nodes to a deployment, or changes its max TTL or mode, to those of this Locker. It is a
+// [Locker.Reconfigure] that keeps the list version and all old nodes, and it is repeated in the same way. To go
+// back before it is complete, call it with the old nodes and settings. No lock is granted until the quarantine
+// ends, and clients with the old settings get [ErrConfig]. On empty nodes it begins a deployment with a quarantine.
+//
+// Errors are a *[QuorumError] if a node does not answer, and [ErrConfig] for fewer nodes than the seals name, for
+// another list version, for retired nodes, and while a ticket stands that the new settings could not redeem.
 func (l *Locker) Reseal(ctx context.Context) error { return l.nodes.Reseal(ctx) }
 
-// Reconfigure moves a deployment from another list of nodes to this Locker's. It has two phases, as joint
-// consensus does. First every node of both lists gets a seal that no client accepts, so that the old list grants
-// no more locks. Only then do the nodes of the new list get their seal, with a quarantine that outlasts every
-// lease of the old list, and the nodes that leave are retired. Neither list grants locks between the phases, so
-// clients of different lists never hold the same lock together.
+// Reconfigure moves a deployment from another list of nodes to this Locker's. It closes every node of both lists,
+// and copies fencing counters, run records and crash pauses to the new one. Then it opens the new list, with a
+// quarantine that outlasts every lease of the old one, and retires the nodes that leave. So clients of different
+// lists never hold the same lock together. Existing leases end within their TTL.
 //
 // from is the complete old list. Every node of both lists must answer, except those in gone: nodes of the old
 // list that are shut down for good. They must be fewer than a quorum of the old list, and not in the new one. The
 // new list's version ([WithListVersion]) must be above the old one's; clients of the old list get [ErrConfig]
-// from then on. Existing leases end within their TTL, and no lock is granted until the quarantine ends.
+// from then on.
 //
-// Repeat the call with the same arguments until it returns nil: an interrupted change resumes where it stopped,
-// and a finished one is left alone. Until the second phase begins, [Locker.UndoReconfigure] rolls the change
-// back. Give clients the new list only after Reconfigure has returned nil. If the new max TTL is below the old
-// one, a node that restarts during the quarantine learns its length from the others: do not restart all nodes
-// until it ends.
+// Repeat the call until it returns nil, and give clients the new list only then. A finished change is left alone.
+// If a new node dies meanwhile, shut it down and repeat the call with an empty server in its place. Until the new
+// list is opened, [Locker.UndoReconfigure] rolls the change back. If the new max TTL is below the old one, a node
+// that restarts during the quarantine learns its length from the others: do not restart all nodes until it ends.
 //
-// Errors are a *[QuorumError] if a node does not answer, and [ErrConfig] for seals of neither list, for a version
-// that is not above the old one, and if the new list is already in use. Nothing was written then.
+// Errors are a *[QuorumError] if a node does not answer, and [ErrConfig] if the change is not safe: the old list
+// has moved elsewhere, a later change has overtaken this one, a new node has a seal of its own, a ticket stands,
+// or the new clocks are so far behind that fencing tokens would fall. The error says what to do, and whether
+// nodes are closed.
 func (l *Locker) Reconfigure(ctx context.Context, from []Node, gone ...Node) error {
 	if err := errors.Join(checkMoved(from), checkMoved(gone)); err != nil {
 		return err
@@ -270,15 +273,14 @@ func (l *Locker) Reconfigure(ctx context.Context, from []Node, gone ...Node) err
 	return l.nodes.Reconfigure(ctx, sites(from), sites(gone))
 }
 
-// UndoReconfigure cancels a [Locker.Reconfigure] that has not reached its second phase. This Locker must have the
-// old list, with the old version. to is the list that Reconfigure was moving to, and gone are the nodes of either
-// list that are shut down for good. The undo has two phases as well, so that a Reconfigure that is still running
-// elsewhere cannot activate the new list meanwhile. The old list's nodes get their seal back, with a quarantine;
-// the others are retired, and a later Reconfigure may use them again. If no change was begun, UndoReconfigure
-// does nothing.
+// UndoReconfigure cancels a [Locker.Reconfigure] that has not opened the new list. This Locker must have the old
+// list, with the old version. to is the list that Reconfigure was moving to, and gone are the nodes of either
+// list that are shut down for good. The undo closes both lists first, so that a Reconfigure that is still running
+// elsewhere cannot open the new one meanwhile. The old list's nodes get their seal back, with a quarantine; the
+// others are retired, and a later Reconfigure may use them again. If no change was begun, it does nothing.
 //
-// It fails with [ErrConfig] if a node already has the new list's seal: finish the change then, and make another
-// one to go back.
+// It returns nil only if the old list is in force. It fails with [ErrConfig] if the new list was opened: finish
+// the change then, and make another one to go back.
 func (l *Locker) UndoReconfigure(ctx context.Context, to []Node, gone ...Node) error {
 	if err := errors.Join(checkMoved(to), checkMoved(gone)); err != nil {
 		return err
@@ -287,10 +289,12 @@ func (l *Locker) UndoReconfigure(ctx context.Context, to []Node, gone ...Node) e
 }
 
 // Retire takes all nodes of this Locker out of whatever list they belonged to: each gets a seal that no client
-// accepts. Use it for a node that leaves its deployment but stays up. Clients that still list a retired node get
-// [ErrConfig] from every call, so give them the new list first, or at once. All nodes must answer, and the call
-// may be repeated. A retired node must not lose its data while clients of its old list still run: shut the node
-// down, or stop those clients.
+// accepts. Use it for a node that leaves its deployment but stays up. Retire the node first, and give clients the
+// new list afterwards: while both lists have all their nodes, two clients can hold one lock. A client that lists a
+// retired node acquires no lock ([ErrConfig]) until it has the new list; its leases go on while a quorum is left.
+//
+// All nodes must answer, and the call may be repeated. A retired node must not lose its data while clients of its
+// old list still run: shut the node down, or stop those clients.
 func (l *Locker) Retire(ctx context.Context) error { return l.nodes.Retire(ctx) }
 
 // checkMoved refuses what is no list of nodes; an empty one may be.

@@ -79,6 +79,7 @@ var recipes = []struct{ page, heading, before, after, says string }{
 	{"changing-nodes", "Replace a server", three + "ssh redis3 systemctl disable --now redis-server\n", sound, "locked"},
 	{"changing-nodes", "From one Redis to three", "REDLOCK_NODES=redis1:6379 redlock init\n", sound, "locked"},
 	{"changing-nodes", "Move to another list", three, sound, "locked"},
+	{"changing-nodes", "Most servers are gone for good", three + "for s in redis2 redis3; do ssh $s systemctl disable --now redis-server; done\n", sound, "locked"},
 	{"changing-nodes", "Take out a server that stays up", three, "redlock check || true\n", "the node was retired from its list"},
 	{"operations", "What is wrong, and what do I do?", three, "", "WHAT TO DO"},
 	{"operations", "Who holds what?", three + "redlock run backup -- ", "", "backup"},
