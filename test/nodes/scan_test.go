@@ -65,12 +65,12 @@ func TestScanOutlastsFaults(t *testing.T) {
 			time.Sleep(nodeset.HandPatience / 2)
 			return os.ErrDeadlineExceeded
 		}},
-		"the connection breaks":                               {keys: 100, fault: at(4, (*memnode.Node).Reset)},
-		"the server restarts":                                 {keys: 130, fault: at(4, func(m *memnode.Node) { m.Kill(); m.Start() })},
-		"the server gets another's keys under the connection": {keys: 200, fault: at(4, func(m *memnode.Node) { m.Restore(m.Snapshot()) })},
-		"the server becomes a replica":                        {keys: 30, fails: "it is a replica", fault: at(4, func(m *memnode.Node) { m.Demote(); m.Reset() })},
-		"the server hangs":                                    {keys: 30, fails: "no answer", fault: at(4, (*memnode.Node).Hang)},
-		"the server refuses":                                  {keys: 30, fails: "BUSY", fault: at(4, func(m *memnode.Node) { m.Refuse(backend.Keys, errors.New("BUSY")) })},
+		"the connection breaks":                               {keys: 100, fault: aheadOf(4, (*memnode.Node).Reset)},
+		"the server restarts":                                 {keys: 130, fault: aheadOf(4, func(m *memnode.Node) { m.Kill(); m.Start() })},
+		"the server gets another's keys under the connection": {keys: 200, fault: aheadOf(4, func(m *memnode.Node) { m.Restore(m.Snapshot()) })},
+		"the server becomes a replica":                        {keys: 30, fails: "it is a replica", fault: aheadOf(4, func(m *memnode.Node) { m.Demote(); m.Reset() })},
+		"the server hangs":                                    {keys: 30, fails: "no answer", fault: aheadOf(4, (*memnode.Node).Hang)},
+		"the server refuses":                                  {keys: 30, fails: "BUSY", fault: aheadOf(4, func(m *memnode.Node) { m.Refuse(backend.Keys, errors.New("BUSY")) })},
 		"the server restarts again and again": {keys: 40, fails: "EOF", fault: func(page int, m *memnode.Node) error {
 			if page%2 == 1 {
 				return nil
@@ -96,14 +96,41 @@ func TestScanOutlastsFaults(t *testing.T) {
 	}
 }
 
-// at does something to the node ahead of one page.
-func at(page int, do func(*memnode.Node)) func(int, *memnode.Node) error {
+// aheadOf does something to the node ahead of one page.
+func aheadOf(page int, do func(*memnode.Node)) func(int, *memnode.Node) error {
 	return func(now int, mem *memnode.Node) error {
 		if now == page {
 			do(mem)
 		}
 		return nil
 	}
+}
+
+// A node that served is tried again if the scan's very first request is slow. A server that does not tell which it
+// is may be another one on each connection.
+func TestScanOfASlowServerWithoutAnID(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mems := locktest.InitialisedNodes(t, 1)
+		for i := range 30 {
+			mems[0].Put(fmt.Sprint("k", i), "v", 0)
+		}
+		var asked [backend.Ops]atomic.Int32
+		l := locktest.Through(t, mems, func(_ int, calls []backend.Call, replies []backend.Reply, next locktest.Run) error {
+			op := calls[0].Op
+			if n := asked[op].Add(1); op == backend.Identify && n == 1 || op == backend.Keys && n == 2 {
+				return os.ErrDeadlineExceeded
+			}
+			err := next(calls, replies)
+			if op == backend.Identify {
+				replies[0].Replid, replies[0].Facts = "", &backend.Facts{}
+			}
+			return err
+		})
+		require.NoError(t, l.Health(t.Context()).Err())
+		keys, failed := scanned(t.Context(), t, l, "k*")
+		require.NoError(t, failed[0])
+		require.Len(t, keys, 10+30)
+	})
 }
 
 func TestScanDoesNotWaitForANodeThatIsDown(t *testing.T) {

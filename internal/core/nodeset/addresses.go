@@ -51,7 +51,7 @@ func (s *Set) isManyServers(ctx context.Context, i int) (bool, error) {
 	defer conn.Close()
 	defer context.AfterFunc(ctx, conn.Close)()
 	identify := backend.Call{Op: backend.Identify}
-	switch other, err := do(conn, identify); {
+	switch other, err := exchange(conn, identify); {
 	case err != nil || other[0].Err != nil:
 		return false, diag.Explain(cmp.Or(err, other[0].Err))
 	case runID(&other[0]) == "":

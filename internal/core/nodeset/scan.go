@@ -184,7 +184,7 @@ func (w *walk) resume(ctx context.Context) (refusal, err error) {
 	defer conn.Close()
 	defer context.AfterFunc(ctx, conn.Close)()
 	began := time.Now()
-	r, err := do(conn, identify)
+	r, err := exchange(conn, identify)
 	switch {
 	case err != nil:
 		return nil, err
@@ -207,7 +207,7 @@ func (w *walk) resume(ctx context.Context) (refusal, err error) {
 			return nil, diag.ErrClosed
 		}
 	}
-	if r, err = do(conn, identify); err == nil && serverOf(&r[0]) != w.server {
+	if r, err = exchange(conn, identify); err == nil && serverOf(&r[0]) != w.server {
 		w.server, err = "", errOtherServer // a master that was made a replica keeps its connections, and drops its keys
 	}
 	return nil, err
@@ -216,8 +216,8 @@ func (w *walk) resume(ctx context.Context) (refusal, err error) {
 // serverOf tells a server, and the history of its keys, from all others.
 func serverOf(r *backend.Reply) string { return runID(r) + " " + r.Replid }
 
-// do runs calls on a connection that nobody else uses.
-func do(conn backend.Conn, calls ...backend.Call) ([]backend.Reply, error) {
+// exchange runs calls on a connection that nobody else uses.
+func exchange(conn backend.Conn, calls ...backend.Call) ([]backend.Reply, error) {
 	replies := make([]backend.Reply, len(calls))
 	return replies, backend.Do(conn, calls, replies)
 }
@@ -257,7 +257,7 @@ func (w *walk) readPage(conn backend.Conn) (refusal, err error) {
 	if w.owners != nil {
 		glob = "{b*}" + glob
 	}
-	page, err := do(conn, backend.Call{Op: backend.Keys, Match: glob, Value: w.cursor})
+	page, err := exchange(conn, backend.Call{Op: backend.Keys, Match: glob, Value: w.cursor})
 	if err != nil {
 		return nil, err
 	}
@@ -277,7 +277,7 @@ func (w *walk) readPage(conn backend.Conn) (refusal, err error) {
 	}
 	var types []backend.Reply
 	if len(probes) > 0 {
-		if types, err = do(conn, probes...); err != nil {
+		if types, err = exchange(conn, probes...); err != nil {
 			return nil, err
 		}
 	}
