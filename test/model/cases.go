@@ -42,7 +42,7 @@ var longChecks = []check{
 	{model: "ticket", scope: "3 nodes, all restart, 2 calls of Ticket", defines: []string{"FORGETFUL=3"}},
 }
 
-var models = []string{"node", "lock", "fence", "record", "ticket"}
+var models = []string{"node", "lock", "fence", "record", "ticket", "change"}
 
 var (
 	guardList = regexp.MustCompile(`(?s)\nmtype = \{(.*?)\n\};`)
@@ -60,7 +60,7 @@ func guardsOf(source []byte) (guards []string) {
 }
 
 // guardChecks takes each guard of each model away. A model's default scope lies within one of gateChecks,
-// so a counterexample is due to the missing guard.
+// as those of changeGuards do within changeChecks, so a counterexample is due to the missing guard.
 func guardChecks() (checks []check, err error) {
 	for _, model := range models {
 		source, err := sources.ReadFile(model + ".pml")
@@ -68,7 +68,11 @@ func guardChecks() (checks []check, err error) {
 			return nil, err
 		}
 		for _, guard := range guardsOf(source) {
-			checks = append(checks, check{model: model, scope: "without " + guard, defines: []string{"WITHOUT=" + guard}, breaks: true})
+			c := check{model: model, scope: "without " + guard, defines: []string{"WITHOUT=" + guard}, breaks: true}
+			if model == "change" {
+				c.defines = append(c.defines, changeGuards[guard]...)
+			}
+			checks = append(checks, c)
 		}
 	}
 	return checks, nil

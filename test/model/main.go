@@ -44,9 +44,9 @@ func selectChecks(long bool, only string) ([]check, error) {
 	if err != nil {
 		return nil, err
 	}
-	checks := slices.Concat(gateChecks, guards)
+	checks := slices.Concat(gateChecks, changeChecks, guards)
 	if long {
-		checks = slices.Clone(longChecks)
+		checks = slices.Concat(longChecks, longChangeChecks)
 	}
 	checks = slices.DeleteFunc(checks, func(c check) bool { return !strings.Contains(c.model+".pml "+c.scope, only) })
 	if len(checks) == 0 {

@@ -2,6 +2,7 @@ package main
 
 import (
 	"io"
+	"maps"
 	"regexp"
 	"slices"
 	"testing"
@@ -26,6 +27,12 @@ func TestEveryGuardOfAModelIsTakenAway(t *testing.T) {
 		require.NotEmpty(t, used, model)
 		require.ElementsMatch(t, slices.Compact(slices.Sorted(slices.Values(used))), guardsOf(source), model)
 	}
+}
+
+func TestEveryGuardOfAChangeHasAScope(t *testing.T) {
+	source, err := sources.ReadFile("change.pml")
+	require.NoError(t, err)
+	require.ElementsMatch(t, guardsOf(source), slices.Collect(maps.Keys(changeGuards)))
 }
 
 func TestAnUnfinishedSearchIsNoProof(t *testing.T) {

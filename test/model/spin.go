@@ -32,8 +32,11 @@ func (c *check) search(ctx context.Context) (r result, err error) {
 	if err := os.CopyFS(dir, sources); err != nil {
 		return r, err
 	}
-	optimize := "-O1"
-	if c.breaks {
+	optimize, table := "-O1", "-w24"
+	switch {
+	case c.model == "change": // much code, and few states
+		optimize, table = "-O0", "-w20"
+	case c.breaks:
 		optimize = "-O0" // most of these end before an optimizer would
 	}
 	if _, err := c.spin(ctx, dir, "-a"); err != nil {
@@ -43,7 +46,7 @@ func (c *check) search(ctx context.Context) (r result, err error) {
 	if _, err := run(ctx, dir, "gcc", optimize, "-w", "-DBFS", "-DSAFETY", "-DNOREDUCE", "-DMEMLIM=8192", "-o", "pan", "pan.c"); err != nil {
 		return r, err
 	}
-	report, err := run(ctx, dir, "./pan", "-w24")
+	report, err := run(ctx, dir, "./pan", table)
 	if err != nil {
 		return r, err
 	}
