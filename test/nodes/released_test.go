@@ -26,27 +26,38 @@ import (
 // releasedCommit is the last release whose run records and tickets were not written under the lock's token.
 const releasedCommit = "2cf286d"
 
-// buildClients builds testdata/client against the library of releasedCommit and against this one.
-func buildClients(t *testing.T) (released, present string) {
+func runIn(t *testing.T, dir, program string, args ...string) {
+	t.Helper()
+	cmd := exec.CommandContext(t.Context(), program, args...)
+	cmd.Dir = dir
+	out, err := cmd.CombinedOutput()
+	require.NoError(t, err, "%s %v: %s", program, args, out)
+}
+
+// raceFlag builds a program as this test was built, so that the dependencies are compiled already.
+func raceFlag() string { return fmt.Sprint("-race=", testmain.Race()) }
+
+// buildReleased builds a main package of releasedCommit. testdata/client is there as ./client.
+func buildReleased(t *testing.T, pkg string) (program string) {
 	t.Helper()
 	if err := exec.CommandContext(t.Context(), "git", "cat-file", "-e", releasedCommit+"^{commit}").Run(); err != nil {
 		t.Skipf("commit %s is not in this checkout (git fetch --unshallow): %v", releasedCommit, err)
 	}
-	run := func(dir, program string, args ...string) {
-		cmd := exec.CommandContext(t.Context(), program, args...)
-		cmd.Dir = dir
-		out, err := cmd.CombinedOutput()
-		require.NoError(t, err, "%s %v: %s", program, args, out)
-	}
 	tree, bin := t.TempDir(), t.TempDir()
-	run("../..", "git", "archive", "-o", filepath.Join(bin, "tree.tar"), releasedCommit)
-	run(tree, "tar", "-xf", filepath.Join(bin, "tree.tar"))
+	runIn(t, "../..", "git", "archive", "-o", filepath.Join(bin, "tree.tar"), releasedCommit)
+	runIn(t, tree, "tar", "-xf", filepath.Join(bin, "tree.tar"))
 	require.NoError(t, os.CopyFS(filepath.Join(tree, "client"), os.DirFS("testdata/client")))
-	race := fmt.Sprint("-race=", testmain.Race()) // as this test was built, so that the dependencies are compiled already
-	released, present = filepath.Join(bin, "released"), filepath.Join(bin, "present")
+	program = filepath.Join(bin, "released")
 	// The temporary folder is in no cache, so its packages are compiled on every run, and without optimization.
-	run(tree, "go", "build", race, "-buildvcs=false", "-ldflags=-w", "-gcflags=github.com/redlock-go/...=-N -l -dwarf=false", "-o", released, "./client")
-	run(".", "go", "build", race, "-buildvcs=false", "-ldflags=-w", "-o", present, "./testdata/client")
+	runIn(t, tree, "go", "build", raceFlag(), "-buildvcs=false", "-ldflags=-w", "-gcflags=github.com/redlock-go/...=-N -l -dwarf=false", "-o", program, pkg)
+	return program
+}
+
+// buildClients builds testdata/client against the library of releasedCommit and against this one.
+func buildClients(t *testing.T) (released, present string) {
+	t.Helper()
+	released, present = buildReleased(t, "./client"), filepath.Join(t.TempDir(), "present")
+	runIn(t, ".", "go", "build", raceFlag(), "-buildvcs=false", "-ldflags=-w", "-o", present, "./testdata/client")
 	return released, present
 }
 
