@@ -239,8 +239,8 @@ func (l *Locker) Init(ctx context.Context) error { return l.nodes.Init(ctx, fals
 func (l *Locker) InitForce(ctx context.Context) error { return l.nodes.Init(ctx, true) }
 
 // Reseal adds nodes to a deployment, or changes its max TTL or mode, to those of this Locker. It is a
-// [Locker.Reconfigure] that keeps the list version and all old nodes, and it is repeated in the same way. To go
-// back before it is complete, call it with the old nodes and settings. No lock is granted until the quarantine
+// [Locker.Reconfigure] that keeps the list version and all old nodes. Repeat it until it returns nil; each call
+// begins a quarantine. To go back before it is complete, call it with the old nodes and settings. No lock is granted until the quarantine
 // ends, and clients with the old settings get [ErrConfig]. On empty nodes it begins a deployment with a quarantine.
 //
 // Errors are a *[QuorumError] if a node does not answer, and [ErrConfig] for fewer nodes than the seals name, for
@@ -251,6 +251,8 @@ func (l *Locker) Reseal(ctx context.Context) error { return l.nodes.Reseal(ctx) 
 // and copies fencing counters, run records and crash pauses to the new one. Then it opens the new list, with a
 // quarantine that outlasts every lease of the old one, and retires the nodes that leave. So clients of different
 // lists never hold the same lock together. Existing leases end within their TTL.
+//
+// In a move to a Cluster, the records of a lock with [WithBucket] reach their bucket only if this Locker has that option.
 //
 // from is the complete old list. Every node of both lists must answer, except those in gone: nodes of the old
 // list that are shut down for good. They must be fewer than a quorum of the old list, and not in the new one. The

@@ -156,7 +156,7 @@ func (o *owner) roundError(late error) error {
 	switch misfit := o.l.nodes.Deployment.Misfit(); {
 	case s.Round.Verdict == vote.Undecided:
 		return nil
-	case misfit != nil && (s.Round.Verdict == vote.BadConfig || s.Round.Verdict == vote.NoQuorum):
+	case misfit != nil && (late != nil || s.Round.Verdict == vote.BadConfig || s.Round.Verdict == vote.NoQuorum):
 		// While the other nodes do not vote, a round ends before the node with the foreign seal has
 		// answered. Without this the caller would wait for ever.
 		return misfit

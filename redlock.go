@@ -171,7 +171,7 @@ func (s *settings) ofNodes(n int, holds func() bool) nodeset.Settings {
 		mode = seal.BestEffort
 	}
 	return nodeset.Settings{
-		Mode: mode, Prefix: s.prefix, MaxTTL: s.maxTTL, List: s.list, Timeout: s.nodeTimeout, Clock: s.clock, Failed: appendNode,
+		Mode: mode, Prefix: s.prefix, Bucket: s.lock.bucket, MaxTTL: s.maxTTL, List: s.list, Timeout: s.nodeTimeout, Clock: s.clock, Failed: appendNode,
 		Majority: need, Holds: holds, Carrier: carry.Carrier{},
 		NoMajority: func(name string, granted int, nodes *multierror.Error) error {
 			return &QuorumError{Name: name, N: n, Need: need, Granted: granted, Failed: n - granted, Nodes: nodes}

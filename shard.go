@@ -290,9 +290,12 @@ func (s *Sharded) initAll(ctx context.Context, seal func(*Locker, context.Contex
 	return err
 }
 
-// Reseal changes the number of nodes or the max TTL of all groups at once, as [Locker.Reseal] does. It
-// treats groups that fail as Init does.
+// Reseal adds nodes to all groups at once, or changes their max TTL, as [Locker.Reseal] does. If one group refuses
+// ([ErrConfig]), as for a ticket, no group is changed. It treats groups that fail otherwise as Init does.
 func (s *Sharded) Reseal(ctx context.Context) error {
+	if err := s.all(func(_ int, l *Locker) error { return l.nodes.JudgeReseal(ctx) }); errors.Is(err, ErrConfig) {
+		return err
+	}
 	return s.all(func(_ int, l *Locker) error { return l.Reseal(ctx) })
 }
 

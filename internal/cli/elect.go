@@ -74,11 +74,18 @@ type candidate struct {
 	l       *redlock.Locker
 	renewed chan struct{}
 	again   bool   // the last term ended by a loss
+	refused bool   // the nodes' refusal has been told since the last term
 	stop    func() // ends the wait for a term
 }
 
 // stand stands for election, term after term.
 func (p *candidate) stand(e *election.Election) error {
+	e.Notify(func(err error) { // the election waits until the nodes are mended, so nothing else shows a host with an old list
+		if errors.Is(err, redlock.ErrConfig) && !errors.Is(err, redlock.ErrLost) && !p.refused {
+			p.refused = true
+			p.tell(electEvent{Event: "waiting", Name: p.run.Name, Reason: failureOf(err).Text})
+		}
+	})
 	p.wait()
 	defer func() { p.stop() }()
 	for {
@@ -100,6 +107,7 @@ func (p *candidate) wait() {
 // no renewal came until the grace, is a loss too.
 func (p *candidate) lead(ctx context.Context, term election.Term) error {
 	p.stop()
+	p.refused = false
 	lease, _ := redlock.FromContext(ctx)
 	cmd := p.run.under(p.a, lease, p.renewed)
 	cmd.Started = func() { p.tell(electEvent{Event: "elected", Name: term.Name, Fence: term.Fence}) }

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -144,4 +145,18 @@ func TestElectRefusesBeforeItStands(t *testing.T) {
 	f := longFleet(t)
 	require.Equal(t, 127, run(t, f.env, "elect", "boss", "--", "/no/such/command").code)
 	f.free(t)
+}
+
+// A candidate whose list was retired waits, and says why: it may be the host that was forgotten.
+func TestElectTellsOfARetiredList(t *testing.T) {
+	testmain.Long(t)
+	t.Parallel()
+	f := midFleet(t)
+	s := elect(t, f, "exec sleep 100")
+	require.Equal(t, "elected", s.event(t).Event)
+	require.Zero(t, call(t, f.env, "init", "--retire", strings.Join(f.addrs(), ",")).code)
+	defer time.AfterFunc(3*waitFor, func() { _ = s.cmd.Process.Kill() }).Stop() // which ends the events
+	for e := s.event(t); e.Event != "waiting" || !strings.Contains(e.Reason, "is sealed for another setting"); {
+		e = s.event(t)
+	}
 }

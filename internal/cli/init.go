@@ -39,7 +39,7 @@ func (c *initCmd) Run(a *app) error {
 	case c.Force:
 		seal = l.InitForce
 	}
-	idle, err := a.change(seal)
+	did, err := a.change(seal)
 	if errors.Is(err, redlock.ErrQuarantined) {
 		fmt.Fprintln(a.stderr, "redlock: notice:", err) // nothing is wrong: the node votes again by itself
 		fmt.Fprintln(a.stderr, "redlock: notice:", notAtStart)
@@ -49,13 +49,13 @@ func (c *initCmd) Run(a *app) error {
 		return err
 	}
 	text := "the nodes are sealed"
-	if idle {
+	if did.Idle {
 		text = "nothing to do: the nodes are sealed already"
 	}
 	if hasQuarantine(a.ctx, l) { // sealed is not yet ready: a caller that goes on to lock should know
 		text += "; some abstain from new locks for a while yet: redlock check says how long"
 	}
-	if idle {
+	if did.Idle {
 		text += ". " + notAtStart
 	}
 	fmt.Fprintln(a.stdout, text)
@@ -79,12 +79,15 @@ func (c *initCmd) retire(a *app) error {
 		return err
 	}
 	defer l.Close()
-	idle, err := a.change(l.Retire)
+	did, err := a.change(l.Retire)
 	switch {
 	case err != nil:
 		return err
-	case idle:
+	case did.Idle:
 		fmt.Fprintln(a.stdout, "nothing to do: it is retired already")
+	case did.Unsealed:
+		fmt.Fprintf(a.stdout, "retired for the prefix %q, for which it had no seal in this database: if clients use this server, they still count its vote, "+
+			"so repeat this with their --prefix and database\n", a.flags.Prefix)
 	default:
 		fmt.Fprintln(a.stdout, "retired: no client counts its vote any more")
 	}

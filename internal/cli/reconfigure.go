@@ -47,34 +47,34 @@ func (c *reconfigureCmd) Run(a *app) error {
 	if c.Undo {
 		move = l.UndoReconfigure
 	}
-	idle, err := a.change(func(ctx context.Context) error { return move(ctx, from, gone...) })
+	did, err := a.change(func(ctx context.Context) error { return move(ctx, from, gone...) })
 	if err != nil {
 		return err
 	}
 	text := "the new list is in force: give it to every client, with list version %d; redlock check says how long its nodes abstain\n"
 	switch {
-	case c.Undo && idle:
+	case c.Undo && did.Idle:
 		text = "nothing to undo: no move is under way, and the old list is in force, with list version %d\n"
 	case c.Undo:
 		text = "the old list is in force again, with list version %d, which all its clients have to have; redlock check says how long its nodes abstain\n"
-	case idle:
+	case did.Idle:
 		text = "nothing to do: the new list is in force already, with list version %d\n"
 	}
 	fmt.Fprintf(a.stdout, text, a.flags.ListVersion)
 	return nil
 }
 
-// change runs a command that writes seals, and reports whether that had nothing to do. A signal ends the command with
+// change runs a command that writes seals, and returns what that did. A signal ends the command with
 // its own error, which says where things stand.
-func (a *app) change(command func(context.Context) error) (idle bool, err error) {
+func (a *app) change(command func(context.Context) error) (did nodeset.Outcome, err error) {
 	ctx, stop := untilSignal(a.ctx)
 	defer stop()
-	err = command(nodeset.OnIdle(ctx, func() { idle = true }))
+	err = command(nodeset.WithOutcome(ctx, &did))
 	if by, ok := errors.AsType[*interrupted](err); ok {
 		if by.signal == syscall.SIGINT {
 			a.interrupt = heardByAll
 		}
 		err = &retoldError{strings.Replace(err.Error(), "redlock: "+context.Canceled.Error(), "ended by a signal ("+by.signal.String()+")", 1), err}
 	}
-	return idle, err
+	return did, err
 }

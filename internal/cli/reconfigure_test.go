@@ -162,7 +162,7 @@ func TestReconfigureGoesOnAndBack(t *testing.T) {
 	require.Equal(t, 0, call(t, back, "run", "job", "--wait", "15s", "--", "true").code)
 }
 
-// Commands that find nothing to do do not read as if they had done something.
+// Commands with nothing to do never read as if they had done something.
 func TestChangesWithNothingToDo(t *testing.T) {
 	f := longFleet(t)
 	list := strings.Join(f.addrs(), ",")
@@ -171,7 +171,8 @@ func TestChangesWithNothingToDo(t *testing.T) {
 	for _, begins := range []string{"the new list is in force", "nothing to do"} {
 		require.Regexp(t, "^"+begins, call(t, f.under("1", f.addrs()), "reconfigure", "--from", list, "--to", list).out)
 	}
-	for _, begins := range []string{"retired", "nothing to do"} {
+	require.Contains(t, call(t, f.env, "--prefix", "other:", "init", "--retire", f.addrs()[1]).out, "they still count its vote")
+	for _, begins := range []string{"retired:", "nothing to do"} {
 		require.Regexp(t, "^"+begins, call(t, f.env, "init", "--retire", f.addrs()[1]).out)
 	}
 }

@@ -76,6 +76,8 @@ func (n *Node) call(s *Session, c *backend.Call) backend.Reply {
 		return backend.Reply{Code: backend.OK}
 	case backend.Probe:
 		return n.probe(c)
+	case backend.Peek:
+		return n.peek(c)
 	case backend.Inspect:
 		return n.inspect(c)
 	case backend.Break:

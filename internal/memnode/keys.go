@@ -35,3 +35,12 @@ func (n *Node) waitingAt(key string) (all []backend.Waiter) {
 	}
 	return all
 }
+
+// peek is peek.lua.
+func (n *Node) peek(c *backend.Call) backend.Reply {
+	value, _, _ := n.text(c.Key) // a key of another type has none
+	if left := n.pttl(c.Key); left <= c.TTL.Milliseconds() || left >= c.KeepFor.Milliseconds() || len(value) > 64 {
+		value = ""
+	}
+	return backend.Reply{Code: backend.OK, Value: value}
+}

@@ -582,6 +582,25 @@ func TestCountSaysWhatOutlivesALease(t *testing.T) {
 	})
 }
 
+// Without a prefix every key may be a ticket. Other people's values stay on the server, and an older client's ticket is found.
+func TestAChangeFetchesNoLargeValue(t *testing.T) {
+	const keys, size = 200, 50_000
+	a := locktest.StartACL(t, 1)
+	nodes, err := redlock.ParseNodes(a.Servers[0].Addr())
+	require.NoError(t, err)
+	opts := []redlock.Option{redlock.WithKeyPrefix(""), redlock.WithNodeTimeout(locktest.RealTimeout), redlock.WithMaxTTL(5 * time.Second), redlock.WithTTL(5 * time.Second), locktest.NoLog}
+	was := locktest.OverList(t, nodes, 0, opts...)
+	require.NoError(t, was.Init(t.Context()))
+	const fill = `for i = 1, ARGV[1] do redis.call('SET', 'cache:' .. i, string.rep('v', ARGV[2]), 'EX', 3600) end return 0`
+	require.NoError(t, a.Admins[0].Eval(t.Context(), fill, nil, keys, size).Err())
+	_, token := ticketFor(t, was, "x", time.Hour)
+	require.NoError(t, a.Admins[0].Del(t.Context(), backend.TicketRecordKey("x", token)).Err())
+	require.ErrorContains(t, locktest.OverList(t, nodes, 0, append(opts, redlock.WithMaxTTL(time.Minute))...).Reseal(t.Context()), `a ticket for the lock "x"`)
+	sent, err := strconv.Atoi(a.Admins[0].InfoMap(t.Context(), "stats").Item("Stats", "total_net_output_bytes"))
+	require.NoError(t, err)
+	require.Less(t, sent, keys*size/10)
+}
+
 func TestAMoveOfRealServersUnderTheACL(t *testing.T) {
 	testmain.Long(t)
 	const counters = 5000
@@ -664,5 +683,39 @@ func TestARepeatKeepsThePausesOfTheNewList(t *testing.T) {
 			require.NoError(t, err)
 			require.Positive(t, status.PauseLeft, name)
 		}
+	})
+}
+
+// The keys of a deployment with a longer prefix look like ours.
+func TestAMoveLeavesThePausesOfALongerPrefixAlone(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, _ := otherServers()
+		c.start(t)
+		longer := redlock.WithKeyPrefix("lock:billing:")
+		was := locktest.OverList(t, c.from, 0, longer, locktest.NoLog)
+		require.NoError(t, was.Init(t.Context()))
+		beginPause(t, was, "old", hoursPause)
+		now := locktest.OverList(t, c.to, 1, longer, locktest.NoLog)
+		require.NoError(t, now.Reconfigure(t.Context(), c.from))
+		_, err := now.Reset(t.Context(), "old")
+		require.NoError(t, err)
+		beginPause(t, now, "new", hoursPause)
+		c.changed(t)
+		require.ErrorIs(t, tryOnce(t, now, "new", hoursPause), redlock.ErrHeld)
+		require.NoError(t, tryOnce(t, now, "old", hoursPause))
+	})
+}
+
+// Only the Locker knows the bucket in which a Cluster is to have what other servers had.
+func TestAMoveToAClusterUsesTheLockersBucket(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		from, bucket := locktest.ListOf(otherMems("m", 3), oldList), redlock.WithBucket("tenant")
+		was := locktest.OverList(t, from, 0, bucket, locktest.NoLog)
+		require.NoError(t, was.Init(t.Context()))
+		beginPause(t, was, "x", hoursPause)
+		now := locktest.OverList(t, locktest.NewFakeCluster(3, 3).Votes(3), 1, bucket, locktest.NoLog)
+		require.NoError(t, now.Reconfigure(t.Context(), from))
+		time.Sleep(time.Minute)
+		require.ErrorIs(t, tryOnce(t, now, "x", hoursPause), redlock.ErrHeld)
 	})
 }

@@ -2,6 +2,7 @@ package nodes_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"testing"
@@ -41,6 +42,19 @@ type refusal struct {
 
 func moved(from, to string, version int) func(*testing.T, *fleet) {
 	return func(t *testing.T, f *fleet) { require.NoError(t, f.Move(from, to, version)) }
+}
+
+func retired(list string) func(*testing.T, *fleet) {
+	return func(t *testing.T, f *fleet) { require.NoError(t, f.Retire(list)) }
+}
+
+func unseal(servers string) func(*fleet) error {
+	return func(f *fleet) error {
+		for _, server := range servers {
+			f.Mems[server-'0'].Delete(backend.SealPrefix + "lock:")
+		}
+		return nil
+	}
 }
 
 func cutMove(pass locktest.Pass, servers string) func(*testing.T, *fleet) {
@@ -112,11 +126,46 @@ var refusals = map[string]refusal{
 		},
 		move("012", "345", 1), "take 2", reseal("345", 1), "345", 1,
 	},
+	"a repeat with another old list": {
+		func(t *testing.T, f *fleet) { require.Error(t, f.Cut(locktest.Close, "4").Move("012", "01234", 1)) },
+		move("678", "01234", 1), `which is "mem0,mem1,mem2"`, move("012", "01234", 1), "01234", 1,
+	},
+	"a repeat without the old list": {
+		func(t *testing.T, f *fleet) { require.Error(t, f.Cut(locktest.Commit, "4").Move("012", "01234", 1)) },
+		move("", "01234", 1), "is empty", move("012", "01234", 1), "01234", 1,
+	},
+	"Reseal after all nodes were retired by mistake": {retired("012"), reseal("012", 0), `delete the key "redlock:seal:lock:"`, unseal("012"), "012", 0},
+	"a move after all nodes were retired by mistake": {retired("012"), move("012", "012", 1), `delete the key "redlock:seal:lock:"`, unseal("012"), "012", 0},
+	"a move after most were retired by mistake":      {retired("12"), move("012", "012", 1), `delete the key "redlock:seal:lock:"`, unseal("12"), "012", 0},
+	"an undo with the lists swapped":                 {cutMove(locktest.Commit, "012345"), undo("345", "012", 0), "the same --from and --to", undo("012", "345", 0), "012", 0},
+	"an undo with a part of the old list":            {cutMove(locktest.Commit, "012345"), undo("01", "345", 0), "the same --from and --to", undo("012", "345", 0), "012", 0},
+	"an undo with a stranger in the old list":        {cutMove(locktest.Commit, "012345"), undo("016", "345", 0), "the same --from and --to", undo("012", "345", 0), "012", 0},
+	"a move with the lists swapped":                  {nil, move("345", "012", 1), "nothing to move", move("012", "345", 1), "345", 1},
+	"Reseal with another server in the place of one": {nil, reseal("013", 0), "replaces one that is shut down", move("012", "013", 1), "013", 1},
+	"most of the old list dies during a move": {
+		func(t *testing.T, f *fleet) { cutMove(locktest.Commit, "0")(t, f); f.Mems[1].Kill(); f.Mems[2].Kill() }, reseal("345", 0), "counts as empty without the key",
+		retireAnd("0", func(f *fleet) error { return errors.Join(unseal("345")(f), f.Reseal("345", 0)) }), "345", 0,
+	},
+	"most of the new list dies during a move of an older version": {
+		func(_ *testing.T, f *fleet) { leaveSeals(f, "012", "moving", "3@1") }, func(f *fleet) error { return f.Undo("012", "345", 0, f.Nodes("45")...) }, "are too many", undo("012", "345", 0), "012", 0,
+	},
+	"most of the new list dies after the commit": {
+		cutMove(locktest.Open, "345"), func(f *fleet) error { return f.Undo("012", "345", 0, f.Nodes("45")...) }, "does not reach a majority",
+		func(f *fleet) error { return errors.Join(f.Retire("3"), unseal("012")(f), f.Reseal("012", 0)) }, "012", 0,
+	},
+	"an old list whose replaced servers are back empty": {
+		func(t *testing.T, f *fleet) {
+			moved("012", "012", 1)(t, f)
+			f.Forget("12")
+			leaveSeals(f, "67", "strict", "3@1")
+		},
+		move("012", "345", 2), "only 1 of this command's nodes", move("067", "345", 2), "345", 2,
+	},
 	"another move after one that was opened": {cutMove(locktest.Open, "5"), move("012", "678", 1), `does not reach a majority of "mem3,mem4,mem5"`, move("012", "345", 1), "345", 1},
 	"an undo with another list":              {cutMove(locktest.Open, "5"), undo("012", "678", 0), `"mem3,mem4,mem5"`, move("012", "345", 1), "345", 1},
 	"an undo with another version":           {cutMove(locktest.Commit, "0"), undo("012", "345", 1), "which is 0", undo("012", "345", 0), "012", 0},
 	"an undo with other settings": {
-		cutMove(locktest.Close, "0"), func(f *fleet) error {
+		cutMove(locktest.Commit, "0"), func(f *fleet) error {
 			return f.Client("012", 0, redlock.WithMaxTTL(2*time.Second)).UndoReconfigure(context.Background(), f.Nodes("345"))
 		}, "its settings", undo("012", "345", 0), "012", 0,
 	},
@@ -170,7 +219,7 @@ var refusals = map[string]refusal{
 		}, move("012", "345", 2), "only 1 of this command's nodes", move("067", "345", 2), "345", 2,
 	},
 	"most of the old list restarted empty": {
-		func(_ *testing.T, f *fleet) { f.Forget("12") }, move("012", "345", 1), "lock any name",
+		func(_ *testing.T, f *fleet) { f.Forget("12") }, move("012", "345", 1), "wait until a client of it has sealed them",
 		func(f *fleet) error { f.Grants("012", 0); return f.Move("012", "345", 1) }, "345", 1,
 	},
 	"most of the old list is gone for good": {
@@ -295,7 +344,7 @@ func TestTwoOperators(t *testing.T) {
 				f := locktest.NewFleet(t, "012")
 				var second error
 				err := first(f.Meanwhile(pass, func() { second = f.Move("012", "345", 1) }))
-				require.True(t, err == nil != (second == nil), "%s, before %s: %v; %v", name, pass, err, second)
+				require.NotEqual(t, err == nil, second == nil, "%s, before %s: %v; %v", name, pass, err, second)
 				if second == nil {
 					require.True(t, f.Grants("345", 1))
 					require.False(t, f.Grants("01267", 0))
@@ -334,6 +383,24 @@ func TestANewServerDiesDuringAChange(t *testing.T) {
 	}
 }
 
+// Before the commit an undo needs nothing of the new list.
+func TestAnUndoWithoutTheNewList(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := locktest.NewFleet(t, "012")
+		cutMove(locktest.Close, "5")(t, f)
+		require.NoError(t, f.Undo("012", "345", 0, f.Nodes("345")...))
+		require.True(t, f.Grants("012", 0))
+	})
+}
+
+func TestAMoveKeepsTheDatabaseOfAServer(t *testing.T) {
+	from, err := redlock.ParseNodes("redis://127.0.0.1:1/0")
+	require.NoError(t, err)
+	to, err := redlock.ParseNodes("redis://127.0.0.1:1/1")
+	require.NoError(t, err)
+	require.ErrorContains(t, locktest.OverList(t, to, 1).Reconfigure(t.Context(), from), "different databases")
+}
+
 // A node that was named as gone comes back with the old seal, and is retired by the repeated command.
 func TestAGoneNodeComesBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -341,6 +408,7 @@ func TestAGoneNodeComesBack(t *testing.T) {
 		f.Mems[2].Kill()
 		require.NoError(t, f.Move("012", "345", 1, f.Nodes("2")...))
 		f.Mems[2].Start()
+		require.Error(t, f.Cut(locktest.Close, "3").Move("012", "345", 1))
 		require.NoError(t, f.Move("012", "345", 1))
 		require.Contains(t, f.Seals()[2], "|retired|")
 	})
@@ -366,11 +434,11 @@ func TestAMoveIsRepeatedWithOtherAddresses(t *testing.T) {
 func TestAChangeWithNothingToDo(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := locktest.NewFleet(t, "012")
-		isIdle := func(command func(context.Context) error) (idle bool) {
-			before := f.Seals()
-			require.NoError(t, command(nodeset.OnIdle(t.Context(), func() { idle = true })))
-			require.Equal(t, idle, slices.Equal(before, f.Seals()))
-			return idle
+		isIdle := func(command func(context.Context) error) bool {
+			before, did := f.Seals(), nodeset.Outcome{}
+			require.NoError(t, command(nodeset.WithOutcome(t.Context(), &did)))
+			require.Equal(t, did.Idle, slices.Equal(before, f.Seals()))
+			return did.Idle
 		}
 		require.True(t, isIdle(f.Client("012", 0).Init))
 		require.False(t, isIdle(f.Client("678", 0).Init))
@@ -399,6 +467,38 @@ func TestAChangeThatEndsEarlySaysWhereThingsStand(t *testing.T) {
 			require.ErrorContains(t, err, says)
 		})
 	}
+}
+
+// A Locker that is closed while it scans the old list does not go on to close that.
+func TestCloseEndsAChange(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := locktest.NewFleet(t, "012")
+		for _, m := range f.Mems[:3] {
+			for i := range 500 {
+				m.Put(fmt.Sprint("lock:cache:", i), "v", 0)
+			}
+			m.Delay(10 * time.Millisecond)
+		}
+		before, l := f.Seals(), f.Client("345", 1)
+		time.AfterFunc(200*time.Millisecond, func() { _ = l.Close() })
+		err := l.Reconfigure(t.Context(), f.Nodes("012"))
+		require.ErrorIs(t, err, redlock.ErrClosed)
+		require.ErrorContains(t, err, "has written nothing")
+		time.Sleep(time.Minute)
+		require.Equal(t, before, f.Seals())
+	})
+}
+
+// A ticket in one group keeps all groups of a Shard as they are.
+func TestAShardIsResealedWholeOrNotAtAll(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := locktest.NewFleet(t, "012")
+		require.NoError(t, f.Client("345", 0).Init(t.Context()))
+		ticketFor(t, f.Client("012", 0), "x", time.Hour)
+		before, longer := f.Seals(), redlock.WithMaxTTL(2*time.Second)
+		require.ErrorContains(t, redlock.Shard(f.Client("012", 0, longer), f.Client("345", 0, longer)).Reseal(t.Context()), "a ticket")
+		require.Equal(t, before, f.Seals())
+	})
 }
 
 // After a Reseal to a shorter max TTL, every command keeps the quarantine for the longer leases.

@@ -130,6 +130,9 @@ const (
 	// Try is a write that changes nothing where nothing stands at Key (SET key "" XX PX 1): OK, or Error where the
 	// server would refuse an Acquire. A DEL would not do, since a full server takes that.
 	Try
+	// Peek reads the string at Key if it has at most 64 bytes, and lives for more than TTL and less than KeepFor
+	// (peek.lua): Code OK, Reply.Value the string or "".
+	Peek
 
 	opsEnd // one more than the last
 )
@@ -146,7 +149,7 @@ func (o Op) String() string {
 		return "extend"
 	case Release:
 		return "release"
-	case Probe:
+	case Probe, Peek:
 		return "probe"
 	case Inspect:
 		return "inspect"

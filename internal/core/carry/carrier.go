@@ -2,7 +2,9 @@ package carry
 
 import (
 	"context"
+	"maps"
 	"slices"
+	"strings"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
@@ -75,17 +77,27 @@ func prepare(ctx context.Context, m nodeset.Move) (*move, error) {
 }
 
 // findStaleCrashes adds the crash markers that new servers have from an earlier life. A Reset leaves no trace, so only
-// the old list's silence tells that such a pause is over.
+// the old list's silence tells that such a pause is over. It leaves out the markers of a deployment on the new servers
+// whose prefix begins with ours: there the old list knows nothing.
 func (mv *move) findStaleCrashes(ctx context.Context) error {
-	if !mv.Unused || !slices.ContainsFunc(mv.To.Where, func(where string) bool { return !slices.Contains(mv.From.Where, where) }) {
+	if !slices.ContainsFunc(mv.To.Where, func(where string) bool { return !slices.Contains(mv.From.Where, where) }) {
 		return nil
 	}
-	begins := backend.CrashPrefix + mv.To.Prefix
-	return scan(ctx, mv.To, backend.GlobEscape(begins)+"*", func(at place, key string) error {
-		s := mv.crashes.sitesOf(key[len(begins):])
-		s.stale = append(s.stale, at)
+	var longer []string
+	err := scan(ctx, mv.To, nodeset.Search{Glob: backend.OwnKeys + "*" + backend.GlobEscape(mv.To.Prefix) + "*", Found: func(at place, key string) error {
+		if rest, ok := strings.CutPrefix(key, backend.SealPrefix+mv.To.Prefix); ok && rest != "" {
+			longer = append(longer, rest)
+		}
+		if name, ok := strings.CutPrefix(key, backend.CrashPrefix+mv.To.Prefix); ok && mv.Unused {
+			s := mv.crashes.sitesOf(name)
+			s.stale = append(s.stale, at)
+		}
 		return nil
+	}})
+	maps.DeleteFunc(mv.crashes.names, func(name string, _ *sites) bool {
+		return slices.ContainsFunc(longer, func(rest string) bool { return strings.HasPrefix(name, rest) })
 	})
+	return err
 }
 
 // Stock is how many locks have something on the nodes that outlives a lease.

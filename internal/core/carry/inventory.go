@@ -13,6 +13,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/nodeset"
+	"github.com/redlock-go/redlock/internal/core/token"
 )
 
 // place is where keys stand: a node, or a bucket of a Cluster.
@@ -53,7 +54,6 @@ type inventory struct {
 
 	counters, jobs, crashes *kind
 	tickets                 map[ticket][]place // the tokens that may be tickets
-	unread                  []lockAt           // keys that may be tickets without a record
 }
 
 func newInventory(set *nodeset.Set, hellos map[place]*backend.Reply, maxTTL time.Duration) *inventory {
@@ -72,7 +72,19 @@ func (inv *inventory) walk(ctx context.Context, tickets bool, fits func(name str
 	kinds := map[string]*kind{
 		backend.FencePrefix: inv.counters, backend.RunPrefix: inv.jobs, backend.HistoryPrefix: inv.jobs, backend.CrashPrefix: inv.crashes,
 	}
-	err := scan(ctx, inv.set, "*"+backend.GlobEscape(prefix)+"*", func(at place, key string) error {
+	q := nodeset.Search{Glob: "*" + backend.GlobEscape(prefix) + "*"}
+	q.Peek = func(at place, key string) *backend.Call {
+		if name, ok := strings.CutPrefix(key, prefix); !ok || !tickets || strings.HasPrefix(key, backend.OwnKeys) || !fits(name) {
+			return nil
+		}
+		return inv.peekCall(at)
+	}
+	q.Peeked = func(at place, key, value string) {
+		if !token.Since(value).IsZero() {
+			inv.addTicket(ticket{key[len(prefix):], value}, at)
+		}
+	}
+	q.Found = func(at place, key string) error {
 		head := ""
 		if strings.HasPrefix(key, backend.OwnKeys) {
 			head = key[:min(len(key), len(backend.FencePrefix))]
@@ -87,17 +99,10 @@ func (inv *inventory) walk(ctx context.Context, tickets bool, fits func(name str
 			if i := strings.LastIndexByte(name, ':'); i > 0 && fits(name[:i]) {
 				inv.addTicket(ticket{name[:i], name[i+1:]}, at)
 			}
-		case tickets && head == "" && fits(name):
-			if inv.unread = append(inv.unread, lockAt{name, at}); len(inv.unread) == keysAtOnce {
-				return inv.readLocks(ctx) // other people may have millions of keys under the prefix
-			}
 		}
 		return nil
-	})
-	if err != nil {
-		return err
 	}
-	return inv.readLocks(ctx)
+	return scan(ctx, inv.set, q)
 }
 
 // appendNew appends the places that are not in the list yet.
@@ -110,9 +115,9 @@ func appendNew(list []place, more ...place) []place {
 	return list
 }
 
-// scan hands all keys of a list that match a glob to found, and needs every node.
-func scan(ctx context.Context, set *nodeset.Set, glob string, found func(at place, key string) error) error {
-	failed, err := set.Scan(ctx, nodeset.Search{Glob: glob, Found: found})
+// scan hands all keys of a list to a search, and needs every node.
+func scan(ctx context.Context, set *nodeset.Set, q nodeset.Search) error {
+	failed, err := set.Scan(ctx, q)
 	if err != nil {
 		return err
 	}
@@ -148,7 +153,7 @@ func ask(ctx context.Context, set *nodeset.Set, who []place, callFor func(i int)
 			switch a := &answers[i]; {
 			case replies[i] != nil:
 			case a.Code == backend.Error:
-				return nil, nodeError(set, who[i].Config().Name, callFor(i).Op, a.Err)
+				return nil, nodeError(set, who[i].Config().Name, callFor(i).Op, fmt.Errorf("at the key %.200q: %w", cmp.Or(callFor(i).MarkerKey, callFor(i).Key, callFor(i).SealKey), a.Err))
 			case a.Code == backend.None:
 				open = append(open, i)
 			default:

@@ -12,19 +12,12 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/marker"
-	"github.com/redlock-go/redlock/internal/core/token"
 )
 
 // This file finds the tickets that stand.
 
 // ticket is a token that has a ticket's record, or whose key outlasts every lease.
 type ticket struct{ name, token string }
-
-// lockAt is a key under the prefix, and where it stands.
-type lockAt struct {
-	name string
-	at   place
-}
 
 // longestTicket is above the life of any ticket, also on a clock that was set back a little.
 const longestTicket = 25 * time.Hour
@@ -36,34 +29,10 @@ func inspectCall(key string) backend.Call {
 	return backend.Call{Op: backend.Inspect, Key: key, LabelKey: key}
 }
 
-// readLocks reads the unread keys, and keeps those that may be tickets of older clients, which leave no record.
-func (inv *inventory) readLocks(ctx context.Context) error {
-	locks := inv.unread
-	inv.unread = nil
-	who := make([]place, len(locks))
-	for i, l := range locks {
-		who[i] = l.at
-	}
-	// The TTL goes first, so that no value of other people's lasting keys is fetched.
-	probes, err := ask(ctx, inv.set, who, func(i int) backend.Call { return backend.Call{Op: backend.Probe, Key: inv.set.Prefix + locks[i].name} })
-	if err != nil {
-		return err
-	}
-	var long []lockAt
-	who = who[:0]
-	for i, r := range probes {
-		// While a long quarantine stands, leases of an earlier max TTL may, too, and their last renewal outlasts it.
-		if lease := max(inv.maxTTL, 2*inv.hellos[locks[i].at].QuarantineTTL); r.Type == "string" && r.TTL > lease && r.TTL < longestTicket {
-			long, who = append(long, locks[i]), append(who, locks[i].at)
-		}
-	}
-	values, err := ask(ctx, inv.set, who, func(i int) backend.Call { return inspectCall(inv.set.Prefix + long[i].name) })
-	for i, r := range values {
-		if !token.Since(r.Value).IsZero() {
-			inv.addTicket(ticket{long[i].name, r.Value}, long[i].at)
-		}
-	}
-	return err
+// peekCall returns the request for a key that may be the ticket of an older client, which leaves no record. While a long
+// quarantine stands, leases of an earlier max TTL may, too, and their last renewal outlasts it.
+func (inv *inventory) peekCall(at place) *backend.Call {
+	return &backend.Call{Op: backend.Peek, TTL: max(inv.maxTTL, 2*inv.hellos[at].QuarantineTTL), KeepFor: longestTicket}
 }
 
 // standingTickets returns for how long each lock has a ticket that a majority could still redeem.

@@ -17,12 +17,12 @@ type wanted struct {
 
 // readPattern reads a pattern for the names under a key prefix.
 func readPattern(prefix, pattern string) (wanted, error) {
-	begins := ""
 	if pattern == "" {
 		pattern = "*"
 	}
 	var text strings.Builder
 	text.WriteString(`(?s)\A`)
+	var plain strings.Builder // what stands before the first wildcard
 	literal, escaped := true, false
 	for _, r := range pattern {
 		switch {
@@ -38,11 +38,12 @@ func readPattern(prefix, pattern string) (wanted, error) {
 		default:
 			text.WriteString(regexp.QuoteMeta(string(r)))
 			if literal {
-				begins += string(r)
+				plain.WriteRune(r)
 			}
 		}
 		escaped = false
 	}
+	begins := plain.String()
 	if prefix+begins == "" {
 		return wanted{}, diag.Wrong("pattern", strconv.Quote(pattern), "must say what the names begin with, as in invoice:*: without a key prefix every key of the server could be a lock")
 	}

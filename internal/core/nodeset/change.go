@@ -33,6 +33,19 @@ const (
 // Reseal changes the deployment on these nodes to this Set's settings.
 func (s *Set) Reseal(ctx context.Context) error { return s.runChange(ctx, opReseal, nil, nil) }
 
+// JudgeReseal returns the error with which Reseal would refuse now, and writes nothing.
+func (s *Set) JudgeReseal(ctx context.Context) error {
+	c := s.newChange(opReseal, nil, nil)
+	defer c.end()
+	if err := c.read(ctx); err != nil {
+		return err
+	}
+	if _, err := c.judge(); err != nil {
+		return err
+	}
+	return s.Carrier.Check(ctx, c.move())
+}
+
 // Reconfigure moves a deployment from another list of nodes to this one.
 func (s *Set) Reconfigure(ctx context.Context, from, gone []Site) error {
 	return s.runChange(ctx, opMove, from, gone)
@@ -57,6 +70,7 @@ type change struct {
 
 	quarantine time.Duration
 	was        seal.Seal   // of the old list; zero if no node tells
+	from       seal.List   // the old list
 	open       []seal.List // the lists that may grant, or be opened
 	stands     string      // where things stand if the run ends now
 	underWay   bool        // a node is closed, or may have taken a write of this run
@@ -73,8 +87,14 @@ const (
 func (s *Set) runChange(ctx context.Context, op string, other, gone []Site) error {
 	c := s.newChange(op, other, gone)
 	defer c.end()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(s.following, cancel)() // Close does not reach the other list's connections
 	err := c.advance(ctx)
 	_, ended := errors.AsType[*diag.Ended](err)
+	if ended && s.following.Err() != nil {
+		err = diag.ErrClosed
+	}
 	switch {
 	case err != nil && c.underWay && c.stands != "":
 		return fmt.Errorf("redlock: %s is not complete, and must be repeated: %w; as things stand, %s", op, err, c.stands)
@@ -90,6 +110,7 @@ func (c *change) advance(ctx context.Context) error {
 		return err
 	}
 	if c.op == opRetire {
+		outcomeOf(ctx).Unsealed = c.count(func(p *post) bool { return p.text == "" }) > 0
 		return c.writeLast(ctx, c.retireByHand)
 	}
 	opened, err := c.judge()
@@ -118,10 +139,7 @@ func (c *change) closeLists(ctx context.Context) error {
 	if c.op == opUndo { // the old list has lost nothing
 		return c.write(ctx, c.closeNode)
 	}
-	move := Move{From: c.set, To: c.set, N: c.was.N, MaxTTL: c.was.MaxTTL, EndsTickets: c.endsTickets(), Unused: c.isUnused()}
-	if c.was.Mode == "" { // an older version has closed all nodes
-		move.N, move.MaxTTL = c.oldList().N, maxTTLOf(c.quarantine)
-	}
+	move := c.move()
 	if c.op == opMove {
 		move.From = c.newSetOf(func(Site) bool { return true })
 		defer move.From.close()
@@ -135,6 +153,15 @@ func (c *change) closeLists(ctx context.Context) error {
 	return c.set.Carrier.Copy(ctx, move)
 }
 
+// move returns the change as the Carrier needs it, with this Set as both lists.
+func (c *change) move() Move {
+	m := Move{From: c.set, To: c.set, N: c.was.N, MaxTTL: c.was.MaxTTL, EndsTickets: c.endsTickets(), Unused: c.isUnused()}
+	if c.was.Mode == "" { // an older version has closed all nodes
+		m.N, m.MaxTTL = c.oldList().N, maxTTLOf(c.quarantine)
+	}
+	return m
+}
+
 // wayBack is the advice on how to give a change up while the new list is not open.
 func (c *change) wayBack() string {
 	switch {
@@ -145,7 +172,7 @@ func (c *change) wayBack() string {
 	case c.was.Mode == "":
 		return "; to go back, add --undo and give the old list's --list-version (UndoReconfigure)"
 	}
-	return fmt.Sprintf("; to go back, add --undo and give --list-version %d (UndoReconfigure)", c.was.List)
+	return fmt.Sprintf("; to go back, add --undo and give --list-version %d --max-ttl %v (UndoReconfigure)", c.was.List, c.was.MaxTTL)
 }
 
 // step is what a pass writes on one node.
@@ -216,14 +243,15 @@ func maxTTLOf(q time.Duration) time.Duration {
 
 // writeLast makes the pass that ends a command. If that leaves out every node, the command had nothing to do.
 func (c *change) writeLast(ctx context.Context, pass func(*post) step) error {
-	if c.count(func(p *post) bool { return pass(p).phase != "" }) == 0 {
-		tellIdle(ctx)
-	}
+	outcomeOf(ctx).Idle = c.count(func(p *post) bool { return pass(p).phase != "" }) == 0
 	return c.write(ctx, pass)
 }
 
 // write makes a pass.
 func (c *change) write(ctx context.Context, pass func(*post) step) error {
+	if ctx.Err() != nil { // AskOf would send first
+		return &diag.Ended{Ctx: ctx.Err(), Cause: context.Cause(ctx)}
+	}
 	var posts []*post
 	var voters []*node.Voter
 	var calls []backend.Call
@@ -250,7 +278,7 @@ func (c *change) write(ctx context.Context, pass func(*post) step) error {
 
 // callFor returns the conditional write of a step.
 func (c *change) callFor(p *post, s step) backend.Call {
-	record := seal.Change{Run: c.run, Phase: s.phase, Names: p.names, To: c.target(), Seal: s.seal}
+	record := seal.Change{Run: c.run, Phase: s.phase, Names: p.names, From: c.from, To: c.target(), Seal: s.seal}
 	if s.seal == "" {
 		record.Seal = p.text
 	}
@@ -272,17 +300,22 @@ func (c *change) callFor(p *post, s step) backend.Call {
 // target is the list that is in force afterwards.
 func (c *change) target() seal.List { return seal.List{N: len(c.set.Where), Nodes: c.set.Where} }
 
-// idleKey is the key of the function that OnIdle puts into a context.
-type idleKey struct{}
-
-// OnIdle returns a context under which Init and the changes call idle if they find nothing to do. They return nil then,
-// as they always have, and a command has to tell that from success.
-func OnIdle(ctx context.Context, idle func()) context.Context {
-	return context.WithValue(ctx, idleKey{}, idle)
+// Outcome is what a command has to tell of an Init or a change that returns nil.
+type Outcome struct {
+	Idle     bool // there was nothing to do
+	Unsealed bool // Retire found a node without a seal, so its clients may use another prefix or database
 }
 
-func tellIdle(ctx context.Context) {
-	if idle, ok := ctx.Value(idleKey{}).(func()); ok {
-		idle()
+type outcomeKey struct{}
+
+// WithOutcome returns a context under which one call fills in o. The released signatures have no room for it.
+func WithOutcome(ctx context.Context, o *Outcome) context.Context {
+	return context.WithValue(ctx, outcomeKey{}, o)
+}
+
+func outcomeOf(ctx context.Context) *Outcome {
+	if o, ok := ctx.Value(outcomeKey{}).(*Outcome); ok {
+		return o
 	}
+	return &Outcome{}
 }

@@ -14,12 +14,15 @@ import (
 // is out of date, or meant for other nodes, from one that goes on with a change.
 
 // lastResort is the way out where a majority of a list is lost.
-const lastResort = "If most nodes of a list are gone for good, begin anew: shut the rest down or retire them (redlock init --retire), " +
-	"and seal empty servers with a quarantine (redlock init --replace, with the old max TTL); run records, crash pauses and tickets are lost then"
+func (c *change) lastResort() string {
+	return fmt.Sprintf("If most nodes of a list are gone for good, begin anew: shut the rest down or retire them (redlock init --retire), and seal empty servers "+
+		"with a quarantine (redlock init --replace, with the old max TTL). A server counts as empty without the key %q. Nothing is taken along then", c.set.Deployment.SealKey)
+}
 
 // judge refuses a change that is not safe. opened says that only the last pass is left.
 func (c *change) judge() (opened bool, err error) {
 	c.was = c.oldSeal()
+	c.from = c.recordedOldList()
 	judgeNode := map[string]func(*post) error{opReseal: c.judgeReseal, opMove: c.judgeMove, opUndo: c.judgeUndo}[c.op]
 	for _, check := range []func(*post) error{c.judgeVersion, c.judgeDone, judgeNode} {
 		for _, p := range c.posts {
@@ -35,12 +38,18 @@ func (c *change) judge() (opened bool, err error) {
 		for _, p := range c.posts {
 			p.away = p.away || p.stays && p.isRetired() // the operator took it out, and an undo does not bring it back
 		}
-		if !c.isMost(c.target(), func(*post) bool { return true }) {
+		if c.count(func(p *post) bool { return p.isClosed() && p.record == nil }) > 0 && !c.isMost(c.otherList(), anyPost) {
+			return false, c.tooManyGone(c.otherList()) // without a record nobody knows whether that list was opened
+		}
+		if !c.isMost(c.target(), anyPost) {
 			return false, diag.Wrong("old list", "", "is retired on most of its nodes, so there is no going back to it; finish the move, or leave the list in force as it is")
 		}
 	}
 	if err := c.judgeLists(); err != nil {
 		return false, err
+	}
+	if c.op == opMove && c.isUnused() && !c.isMost(c.open[0], func(p *post) bool { return p.other }) { // nothing would be taken along
+		return false, diag.Wrong("old list", "", fmt.Sprintf("is not the one that the nodes name, which is %.300q; give that (--from)", c.open[0]))
 	}
 	return c.judgeProgress()
 }
@@ -70,6 +79,19 @@ func (c *change) oldSeal() (old seal.Seal) {
 		}
 	}
 	return old
+}
+
+// recordedOldList returns the old list as the run that began the change has named it, or else as this one does.
+func (c *change) recordedOldList() seal.List {
+	for _, p := range c.posts {
+		if (p.isClosed() || p.has(seal.Committed)) && p.record != nil && p.record.Was == c.was.Text(0, "") {
+			return p.record.From
+		}
+	}
+	if old := c.oldList(); old.N == c.was.N || c.op != opReseal {
+		return old
+	}
+	return seal.List{N: c.was.N}
 }
 
 // endsTickets reports whether the change makes the old list's tickets useless, and can still be given up for their sake.
@@ -115,7 +137,7 @@ func (c *change) judgeVersion(p *post) error {
 	case p.seal.Mode == seal.Moving && c.op == opUndo:
 		return nil
 	case p.seal.Mode == seal.Moving:
-		return p.refuse("is closed by a move to %s, which was begun and not finished; %s", p.movedTo(), p.seal.Advice(p.voter().Spec()))
+		return p.refuse("is closed by a move to %s, which was begun and not finished; %s. %s", p.movedTo(), p.seal.Advice(p.voter().Spec()), c.lastResort())
 	case c.op == opUndo:
 		return p.refuse("shows that a move to %s has opened its list, so clients of it may be at work; finish the change, and move back with the next version", p.movedTo())
 	case p.isRetired():
@@ -164,9 +186,9 @@ func (p *post) isIn(l seal.List) bool {
 func (c *change) judgeReseal(p *post) error {
 	switch was := p.lastInForce(); {
 	case p.seal.Mode == seal.Moving:
-		return p.refuse("has %s; %s", p.seal.Describe(p.text), p.seal.Advice(p.voter().Spec()))
+		return p.refuse("has %s; %s. %s", p.seal.Describe(p.text), p.seal.Advice(p.voter().Spec()), c.lastResort())
 	case p.isRetired():
-		return p.refuse("was retired from its list, and another list may be in force; leave it out, or move to it from the list in force (redlock reconfigure)")
+		return p.refuse("was retired from its list, and another list may be in force; leave it out, or move to it from the list in force (redlock reconfigure)%s", c.unretire())
 	case c.count(func(q *post) bool { return q.text != "" && q.seal.List == c.set.List }) == 0:
 		return c.wrongVersion("is not that of the seals, which is %d, and only a move raises it, since that closes the old list (redlock reconfigure); to change these nodes alone, give %[1]d", max(c.was.List, p.seal.List))
 	case was.List == c.set.List && was.N > len(votesOf(c.posts)):
@@ -174,6 +196,15 @@ func (c *change) judgeReseal(p *post) error {
 			"to have fewer nodes, move the deployment (redlock --list-version %d reconfigure --from ALL --to FEWER)", was.N, len(votesOf(c.posts)), c.set.List+1)
 	}
 	return nil
+}
+
+// unretire is the advice for nodes that were retired by mistake; "" if the run has read none. No command takes that
+// back, since the nodes cannot tell whether other servers have taken their place.
+func (c *change) unretire() string {
+	if c.count(func(p *post) bool { return p.isRetired() && !p.has(seal.Done) }) == 0 {
+		return ""
+	}
+	return fmt.Sprintf(". If a node was retired by mistake, and no server has taken its place, delete the key %q there: clients then seal it, with a quarantine", c.set.Deployment.SealKey)
 }
 
 // votesOf returns the names of the votes that some posts stand for, each once.
@@ -200,6 +231,8 @@ func (c *change) judgeMove(p *post) error {
 		return p.refuse("was retired by a finished move to %s, and no node of this command's new list shows it. If they are that list and have all restarted empty, "+
 			"there is nothing to do: clients seal them. Else this command is out of date; move from the list in force with a higher version", p.movedTo())
 	case !s.IsInForce(), p.isOpened():
+	case !p.other && c.count(func(q *post) bool { return q.other && (q.seal.IsInForce() || q.isClosed()) }) == 0:
+		return c.nothingToMove()
 	case !p.other:
 		return p.refuse("is new to the list, but has a seal of its own (%s); if nobody locks there, retire it (redlock init --retire), and repeat this command", s.Spec)
 	case s.List >= c.set.List:
@@ -230,14 +263,17 @@ func (c *change) judgeUnrecorded(p *post) error {
 
 // judgeUndo refuses a seal that UndoReconfigure must not replace.
 func (c *change) judgeUndo(p *post) error {
+	want := p.voter().Spec()
 	switch s := p.seal; {
 	case s.Mode == seal.Void && p.record == nil:
 		return p.unfinishedReseal()
 	case c.was.Mode != "" && c.was.List != c.set.List:
 		return c.wrongVersion("is not the old list's, which is %d; an undo needs that", c.was.List)
-	case !s.IsInForce(), p.isOpened(), p.stays && s.List < c.set.List:
-	case p.stays:
-		return p.refuse("is sealed for %s, and this command has %s; an undo needs the old list, and its settings", s.Spec, p.voter().Spec())
+	case len(c.from.Nodes) > 0 && (c.from.N != c.set.Deployment.N || slices.ContainsFunc(c.posts, func(q *post) bool { return q.stays && !q.away && !q.isIn(c.from) })):
+		return diag.Wrong("old list", "", fmt.Sprintf("is not the one that the move began with, which is %.300q; an undo has the same --from and --to as its move", c.from))
+	case c.was.Mode != "" && (c.was.N != want.N || c.was.MaxTTL != want.MaxTTL || c.was.Mode != want.Mode):
+		return p.refuse("is of a list that was sealed for %s, and this command has %s; an undo needs the old list, and its settings", c.was.Spec, want)
+	case !s.IsInForce(), p.stays:
 	case c.count((*post).isClosed) > 0:
 		return p.refuse("has a seal of its own (%s), so the move did not go there; give the list that it went to (--to)", s.Spec)
 	}
@@ -257,7 +293,7 @@ func (c *change) judgeLists() error {
 			for _, l := range p.record.Open {
 				if !c.hasMajority(l) {
 					return p.refuse("is closed by an unfinished change to %s, and this command does not reach a majority of %.300q; finish that change, or take it back. "+
-						"If another change has overtaken it, retire this node (redlock init --retire). %s", p.movedTo(), l, lastResort)
+						"If another change has overtaken it, retire this node (redlock init --retire). %s", p.movedTo(), l, c.lastResort())
 				}
 				c.open = withList(c.open, l)
 			}
@@ -266,8 +302,8 @@ func (c *change) judgeLists() error {
 			i := slices.IndexFunc(lists, c.hasMajority)
 			if i < 0 {
 				return p.refuse("is sealed for a list of %d nodes, and only %d of this command's nodes bear that seal, so the others could go on granting locks. "+
-					"Move from the whole list in force (redlock reconfigure --from … --to …). If nodes of that list have restarted empty, lock any name with it first: that seals them. %s",
-					p.seal.N, len(lists[0].Nodes), lastResort)
+					"Move from the whole list in force (redlock reconfigure --from … --to …). If nodes of that list have restarted empty, wait until a client of it has sealed them%s. %s",
+					p.seal.N, len(lists[0].Nodes), c.unretire(), c.lastResort())
 			}
 			if old := c.oldList(); i == 0 && c.isOld(p) && old.N == p.seal.N && p.seal.Votes == p.voter().Config().Votes {
 				lists[0] = old // its empty nodes get closed too, and count for a later run
@@ -295,20 +331,22 @@ func withList(lists []seal.List, l seal.List) []seal.List {
 }
 
 // listsOf returns what is known of the list whose seal in force a post bears. First come the nodes that bear it too, or
-// bore it last. Then come the lists that records name, by which empty nodes count as well.
+// bore it last. Then come the lists of an unfinished change, by which empty nodes count as well. The list of a finished one
+// may be out of date, since replacing a server writes no record.
 func (c *change) listsOf(p *post) []seal.List {
 	isSame := func(s seal.Seal) bool { return s.IsInForce() && s.N == p.seal.N && s.List == p.seal.List }
 	var bearers []*post
 	var lists []seal.List
 	for _, q := range c.posts {
 		same, unrecorded := isSame(q.lastInForce()), q.isClosed() && q.record == nil
-		if same && (!q.isClosed() || c.isOld(q)) || unrecorded && (c.isOld(q) || p.isOpened() && q.stays) || c.wasMovedHere(q) && !p.isOpened() {
+		reclosed := p.isOpened() && q.stays && q.isClosed() && (unrecorded || c.op == opMove && q.seal.List == p.seal.List)
+		if same && !q.isClosed() || (same || unrecorded) && c.isOld(q) || reclosed || c.wasMovedHere(q) && !p.isOpened() {
 			bearers = append(bearers, q)
 		}
 		switch {
 		case same && q.isClosed():
 			lists = append(lists, q.record.Open...)
-		case same && q.record != nil:
+		case same && q.has(seal.Committed):
 			lists = append(lists, q.record.To)
 		}
 	}
@@ -350,11 +388,9 @@ func (c *change) blocksFinish(p *post) bool {
 func (c *change) judgeProgress() (opened bool, err error) {
 	closed, recorded := c.count((*post).isClosed), c.count(func(p *post) bool { return p.isOpened() && p.record != nil })
 	switch {
-	case c.op == opReseal:
-		return false, nil
 	case len(c.open) == 0 && closed == 0 && c.op == opMove:
-		return false, diag.Wrong("old list", "", "has no node with a seal in force, so there is nothing to move; give the list in force (--from). If there is none, seal the new list with Init (redlock init)")
-	case len(c.open) == 0 && closed == 0:
+		return false, c.nothingToMove()
+	case len(c.open) == 0 && closed == 0 && c.op == opUndo:
 		return false, diag.Wrong("old list", "", "has no node with a seal in force, and no node shows a move, so there is nothing to undo; redlock check says what the nodes need")
 	case c.op == opUndo && closed == 0 && recorded == 0:
 		return true, nil
@@ -368,9 +404,21 @@ func (c *change) judgeProgress() (opened bool, err error) {
 		case p.away || !p.stays || p.text != "" || named:
 		case closed+c.count(func(q *post) bool { return q.has(seal.Committed) }) > 0:
 			return false, nil // it takes the place of a node that died during the change
-		case c.op == opMove:
+		case c.op != opUndo:
 			return false, p.refuse("is empty, and list version %d is in force on other nodes already, which may have another list. %s", c.set.List, c.replaceOrMove(c.isMost(c.target(), (*post).isOpened)))
 		}
 	}
-	return true, nil
+	return c.op != opReseal, nil // which always begins a quarantine
+}
+
+// nothingToMove is the error of a move whose old list is not in force. It advises no command that opens a list, since
+// one may be in force elsewhere.
+func (c *change) nothingToMove() error {
+	for _, p := range c.posts {
+		if p.other && p.isRetired() && p.has(seal.Done) {
+			return p.refuse("was retired by a change to %s, so there is nothing to move here; move from the list in force (--from)", p.movedTo())
+		}
+	}
+	return diag.Wrong("old list", "", fmt.Sprintf("has no node with a seal in force for the prefix %q, so there is nothing to move; "+
+		"give the list in force as the old one (--from), with its prefix and database. If its nodes have restarted empty, wait until a client of it has sealed them%s", c.set.Prefix, c.unretire()))
 }

@@ -97,7 +97,7 @@ func (s *Set) newChange(op string, other, gone []Site) *change {
 	for _, set := range c.sets() {
 		for i, v := range set.Places {
 			where := set.Where[v.Config().Index]
-			c.posts = append(c.posts, &post{set: set, i: i, where: where, stays: set == s, other: slices.Contains(c.otherList().Nodes, where), away: c.gone[where]})
+			c.posts = append(c.posts, &post{set: set, i: i, where: where, names: []string{where}, stays: set == s, other: slices.Contains(c.otherList().Nodes, where), away: c.gone[where]})
 		}
 	}
 	return c
@@ -160,7 +160,7 @@ func (s *Set) aboutChange(op backend.Op) backend.Call {
 
 // read reads every node that is not gone.
 func (c *change) read(ctx context.Context) error {
-	if err := c.checkGone(); err != nil {
+	if err := c.checkLists(); err != nil {
 		return err
 	}
 	servers := make(map[string]*post)
@@ -188,18 +188,30 @@ func (c *change) read(ctx context.Context) error {
 	return nil
 }
 
-// checkGone refuses nodes that a change cannot do without.
-func (c *change) checkGone() error {
-	for _, l := range []seal.List{c.otherList(), c.target()} {
-		away := len(l.Nodes) - len(slices.DeleteFunc(slices.Clone(l.Nodes), func(where string) bool { return c.gone[where] }))
-		if away > 0 && 2*(l.N-away) <= l.N {
-			return diag.Wrong("gone nodes", fmt.Sprintf("%d of %d", away, l.N), "are too many: a majority of either list is needed; bring nodes back. "+lastResort)
+// checkLists refuses arguments that no state of the nodes makes right. An undo may need nothing of the new list.
+func (c *change) checkLists() error {
+	if c.op == opMove && len(c.other) == 0 {
+		return diag.Wrong("old list", "", "is empty, so there is nothing to move; give all nodes of the list in force")
+	}
+	for _, n := range c.other {
+		if i := slices.Index(c.set.Where, n.Where); i >= 0 && c.set.Voters[i].Config().DB != n.Dialer.DB() {
+			return diag.Wrong("node "+c.set.Names[i], "", "is in both lists with different databases, and a change cannot close one and open the other; keep its database")
 		}
+	}
+	if old := c.oldList(); c.op != opRetire && !c.isMost(old, anyPost) {
+		return c.tooManyGone(old)
 	}
 	if i := slices.IndexFunc(c.posts, func(p *post) bool { return p.away }); i >= 0 && c.op == opMove {
 		return diag.Wrong("node "+c.posts[i].name(), "", "is to be gone and in the new list; list an empty server in its place there (--to)")
 	}
 	return nil
+}
+
+func anyPost(*post) bool { return true }
+
+func (c *change) tooManyGone(l seal.List) error {
+	away := len(slices.DeleteFunc(slices.Clone(l.Nodes), func(where string) bool { return !c.gone[where] }))
+	return diag.Wrong("gone nodes", fmt.Sprintf("%d of %d", away, l.N), "are too many: a majority of their list is needed; bring nodes back. "+c.lastResort())
 }
 
 // explainSilence adds to the error of a survey of s what to do about a node that does not come back.

@@ -32,9 +32,7 @@ func (s *Set) Init(ctx context.Context, force bool) error {
 		waited := clock.Quick(s.Clock).Mono - begin
 		switch {
 		case len(fresh) == 0:
-			if first { // else an Init beside this one has just sealed them
-				tellIdle(ctx)
-			}
+			outcomeOf(ctx).Idle = first // else an Init beside this one has just sealed them
 			return nil
 		case len(fresh) == len(seen):
 			if err = s.initNew(ctx, fresh, seen, force); err == nil || !errors.Is(err, errSealedMeanwhile) || waited > HandPatience+initSteps*s.RoundTrip() {

@@ -23,6 +23,10 @@ type Search struct {
 	Glob string
 	// Locks leaves out the keys that cannot be locks, by their name or their type.
 	Locks bool
+	// Peek, if it is not nil, returns a Peek call for a key, without its Key, or nil. It runs on the scan's own connection,
+	// and Peeked gets the key in place of Found, with the value, if there is one.
+	Peek   func(at *node.Voter, key string) *backend.Call
+	Peeked func(at *node.Voter, key, value string)
 	// Found gets each key, without a bucket's tag, and the place at which it stands: at.Config().Index is the vote. One
 	// call runs at a time. A key may come twice. An error ends the scan.
 	Found func(at *node.Voter, key string) error
@@ -218,6 +222,9 @@ func serverOf(r *backend.Reply) string { return runID(r) + " " + r.Replid }
 
 // exchange runs calls on a connection that nobody else uses.
 func exchange(conn backend.Conn, calls ...backend.Call) ([]backend.Reply, error) {
+	if len(calls) == 0 {
+		return nil, nil
+	}
 	replies := make([]backend.Reply, len(calls))
 	return replies, backend.Do(conn, calls, replies)
 }
@@ -265,24 +272,57 @@ func (w *walk) readPage(conn backend.Conn) (refusal, err error) {
 		return diag.Explain(page[0].Err), nil
 	}
 	var hits []hit
-	var probes []backend.Call
+	var probes, peeks []backend.Call
+	var peeked []hit
 	for _, key := range page[0].Values {
 		h := w.place(key)
 		if h.at == nil || w.Locks && strings.HasPrefix(h.key, backend.OwnKeys) {
+			continue
+		}
+		if peek := w.peekAt(h); peek != nil {
+			peek.Key = key
+			peeked, peeks = append(peeked, h), append(peeks, *peek)
 			continue
 		}
 		if hits = append(hits, h); w.Locks {
 			probes = append(probes, backend.Call{Op: backend.Probe, Key: key})
 		}
 	}
-	var types []backend.Reply
-	if len(probes) > 0 {
-		if types, err = exchange(conn, probes...); err != nil {
-			return nil, err
-		}
+	types, err := exchange(conn, probes...)
+	if err != nil {
+		return nil, err
+	}
+	if refusal, err = w.peek(conn, peeked, peeks); refusal != nil || err != nil {
+		return refusal, err
 	}
 	w.cursor, w.read, w.stuck = page[0].Value, page[0].Value == "", time.Time{}
 	w.deliver(hits, types)
+	return nil, nil
+}
+
+func (w *walk) peekAt(h hit) *backend.Call {
+	if w.Peek == nil {
+		return nil
+	}
+	return w.Peek(h.at, h.key)
+}
+
+// peek runs the Peek calls of a page, and hands the values to Peeked.
+func (w *walk) peek(conn backend.Conn, hits []hit, calls []backend.Call) (refusal, err error) {
+	values, err := exchange(conn, calls...)
+	if err != nil {
+		return nil, err
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for i := range values {
+		if values[i].Err != nil {
+			return diag.Explain(values[i].Err), nil
+		}
+		if values[i].Value != "" {
+			w.Peeked(hits[i].at, hits[i].key, values[i].Value)
+		}
+	}
 	return nil, nil
 }
 

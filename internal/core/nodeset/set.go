@@ -28,6 +28,7 @@ type Site struct {
 type Settings struct {
 	Mode     string // of the seal
 	Prefix   string
+	Bucket   string // the client's default for WithBucket
 	MaxTTL   time.Duration
 	List     int // its version
 	Timeout  time.Duration

@@ -222,7 +222,7 @@ func (w *twins) one() backend.Call {
 		w.also(&c)
 		w.queue(&c, key)
 	case 7:
-		c.Op = backend.Probe
+		c.Op, c.TTL, c.KeepFor = [...]backend.Op{backend.Probe, backend.Peek}[w.rnd.IntN(2)], 0, time.Duration(w.rnd.IntN(2))*1000*time.Hour
 	case 8:
 		c.Op, c.LabelKey = backend.Inspect, "redlock:l:"+key
 		w.queue(&c, key)

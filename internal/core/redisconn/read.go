@@ -69,7 +69,7 @@ func shapeOf(k *backend.Call) byte {
 		return '+' // or null
 	case backend.Extend, backend.Inspect, backend.Break, backend.Seal, backend.Rights, backend.Record, backend.Ticket:
 		return '*'
-	case backend.Members:
+	case backend.Members, backend.Peek:
 		return '$'
 	case backend.Try:
 		return '+'

@@ -52,6 +52,8 @@ var (
 	sealSource string
 	//go:embed scripts/rights.lua
 	rightsSource string
+	//go:embed scripts/peek.lua
+	peekSource string
 	//go:embed scripts/enlist.lua
 	enlistSource string
 	//go:embed scripts/passon.lua
@@ -121,6 +123,7 @@ var (
 	breakScript   = newScript(sharedSource + breakSource)
 	sealScript    = newScript(sealSource)
 	rightsScript  = newScript(rightsSource)
+	peekScript    = newScript(peekSource)
 	listsScript   = newScript(listsSource)
 	enlistScript  = newScript(enlistSource)
 	passOnScript  = newScript(passOnSource)

@@ -18,7 +18,7 @@ import (
 
 func allScripts() []script {
 	return []script{
-		acquireScript, ticketScript, extendScript, releaseScript, inspectScript, breakScript, sealScript, rightsScript, listsScript,
+		acquireScript, ticketScript, extendScript, releaseScript, inspectScript, breakScript, sealScript, rightsScript, peekScript, listsScript,
 		enlistScript, passOnScript, fencedScript, raiseScript, deletesScript, lookScript, idleScript,
 		acquireAllScript, extendAllScript, releaseAllScript, raiseAllScript, releaseManyScript, fairScript, leaveScript,
 		acquireSharedScript, extendSharedScript, releaseSharedScript, claimScript, recordScript,

@@ -118,6 +118,8 @@ func (c *Conn) writeLook(k *backend.Call) {
 	case backend.Identify:
 		c.command("info", "server")
 		c.command("info", "replication")
+	case backend.Peek:
+		c.script(peekScript, 1, k.Key, ms(k.TTL), ms(k.KeepFor))
 	case backend.Members:
 		c.command("cluster", "nodes")
 	case backend.Lists:

@@ -40,6 +40,7 @@ type Change struct {
 	Run   string   `json:"run"` // of one command, so that no two write the same record
 	Phase Phase    `json:"phase"`
 	Names []string `json:"names"` // by which the lists know this node
+	From  List     `json:"from"`  // the old list; without addresses where a Reseal adds nodes
 	To    List     `json:"to"`
 	Open  []List   `json:"open,omitempty"` // of a closed node: the lists that may still grant, or be opened
 	Was   string   `json:"was,omitempty"`  // a seal of the old list
