@@ -556,3 +556,75 @@ func TestRetireEndsNoLease(t *testing.T) {
 		})
 	}
 }
+
+// Beside a retired node, a renewal still counts only on nodes that have kept their data.
+func TestRetireSparesNoLeaseThatIsForgotten(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := locktest.NewFleet(t, "012")
+		lease, err := f.Client("012", 0).Acquire(t.Context(), "x")
+		require.NoError(t, err)
+		require.NoError(t, f.Retire("2"))
+		time.Sleep(time.Second)
+		f.Forget("1")
+		time.Sleep(2 * time.Second)
+		require.ErrorIs(t, lease.Err(), redlock.ErrLost)
+	})
+}
+
+// Once one node has recorded a Reseal as done, its list is the old one of the next change.
+func TestAMoveAfterAResealWhoseLastPassWasCut(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := locktest.NewFleet(t, "012")
+		require.Error(t, f.Cut(locktest.Finish, "012").Reseal("01234", 0))
+		require.Error(t, f.Cut(locktest.Commit, "6").Move("01234", "678", 1))
+		require.NoError(t, f.Undo("01234", "678", 0))
+	})
+}
+
+// A move that has opened its list cannot be undone, so no ticket may keep it from its end.
+func TestATicketDoesNotBlockAnOpenedMove(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := locktest.NewFleet(t, "012")
+		ticketFor(t, f.Client("012", 0), "x", time.Hour)
+		leaveSeals(f, "01245", "moving", "3@1")
+		require.ErrorContains(t, f.Move("012", "345", 1), "to go back, add --undo")
+		leaveSeals(f, "3", "strict", "3@1")
+		require.NoError(t, f.Move("012", "345", 1))
+	})
+}
+
+func TestAChangeNeedsTheKeysOfEveryOldNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := locktest.NewFleet(t, "012")
+		before := f.Seals()
+		f.Mems[1].Refuse(backend.Keys, errors.New("ERR unknown command 'scan'"))
+		require.ErrorContains(t, f.Move("012", "345", 1), "mem1: scan")
+		require.Equal(t, before, f.Seals())
+	})
+}
+
+// A counter on one node may have given a token together with a node that is gone.
+func TestACounterOfOneNodeCountsWhereAnotherIsGone(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := locktest.NewFleet(t, "012")
+		f.Mems[0].Put(backend.FencePrefix+"lock:x", fmt.Sprint(time.Now().Add(time.Hour).UnixMicro()), time.Hour)
+		require.ErrorContains(t, f.Move("012", "345", 1, f.Nodes("2")...), `fencing token of the lock "x"`)
+		require.NoError(t, f.Move("012", "345", 1))
+	})
+}
+
+func TestACopyGivesUpOnARecordThatKeepsChanging(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := locktest.NewFleet(t, "012")
+		f.Mems[0].Put(backend.FencePrefix+"lock:x", "1000", time.Hour)
+		changes := 0
+		l := locktest.Through(t, f.Mems[3:4], func(_ int, calls []backend.Call, replies []backend.Reply, next locktest.Run) error {
+			if slices.ContainsFunc(calls, func(c backend.Call) bool { return c.Write != nil }) {
+				changes++
+				f.Mems[3].Put(backend.FencePrefix+"lock:x", fmt.Sprint(changes), time.Hour)
+			}
+			return next(calls, replies)
+		}, redlock.WithListVersion(1))
+		require.ErrorContains(t, l.Reconfigure(t.Context(), f.Nodes("012")), "keeps changing")
+	})
+}

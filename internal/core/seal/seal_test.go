@@ -48,3 +48,24 @@ func TestQuarantineOutlastsEveryLease(t *testing.T) {
 	require.Equal(t, 12100*time.Millisecond, Quarantine(10*time.Second))
 	require.Equal(t, 3010*time.Millisecond, Quarantine(time.Second))
 }
+
+func TestARecordIsBoundToItsSeal(t *testing.T) {
+	const closed, open = "v1|moving|3@1|1000|0|5|abc", "v1|strict|3@1|1000|0|5|abc"
+	for _, c := range []struct {
+		beside, stands string
+		holds          bool
+	}{
+		{closed, closed, true},
+		{closed, "v1|moving|3@1|1000|0|6|abc", false},
+		{closed, open, false},
+		{open, "v1|strict|3@1|1000|0|0|restarted", true},
+		{open, "v1|strict|3@2|1000|0|5|abc", false},
+		{open, "", false},
+	} {
+		record := &Change{Run: "r", Phase: Done, Seal: c.beside}
+		require.Equal(t, c.holds, ParseChange(record.Text(), c.stands) != nil, "%+v", c)
+	}
+	for _, text := range []string{"", "x1|", "x1|[]", `x2|{"seal":"` + open + `"}`} {
+		require.Nil(t, ParseChange(text, open), text)
+	}
+}
