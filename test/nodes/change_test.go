@@ -628,3 +628,15 @@ func TestACopyGivesUpOnARecordThatKeepsChanging(t *testing.T) {
 		require.ErrorContains(t, l.Reconfigure(t.Context(), f.Nodes("012")), "keeps changing")
 	})
 }
+
+// A forgotten client has sealed the one node of its list again. The repeated Reseal repairs that.
+func TestAResealRepairsWhatAForgottenClientSealed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := locktest.NewFleet(t, "0")
+		require.NoError(t, f.Reseal("012", 0))
+		f.Forget("0")
+		require.True(t, f.Grants("0", 0), "a list of one has no witness")
+		require.NoError(t, f.Reseal("012", 0))
+		require.Equal(t, []bool{false, true}, []bool{f.Grants("0", 0), f.Grants("012", 0)})
+	})
+}
