@@ -24,10 +24,13 @@ var (
 	rivals   = history("RIVALS", "RUNS=3 LOSSES=0")
 	singles  = history("SINGLES", "RUNS=4 LOSSES=0 MISTAKES=1 WAY_OUT=0")
 	twins    = history("TWINS", "RUNS=2 OPERATORS=1 FAULTS=7")
-	onward   = history("ONWARD", "RUNS=4 OPERATORS=1")
+	onward   = history("ONWARD", "RUNS=5 OPERATORS=1")
 	replace  = history("REPLACE", "RUNS=2 OPERATORS=1 FAULTS=7")
 	shrink   = history("SHRINK", "RUNS=2 OPERATORS=1")
 	mistaken = history("MISTAKEN", "RUNS=2 OPERATORS=1 MISTAKES=1 WAY_OUT=0")
+	swap     = history("SWAP", "RUNS=1 OPERATORS=1 LOSSES=0 MISTAKES=1 WAY_OUT=0")
+	misundo  = history("WRONG_UNDO", "RUNS=3 OPERATORS=1 LOSSES=0 MISTAKES=1 WAY_OUT=0")
+	stale    = history("STALE", "RUNS=2 OPERATORS=1 LOSSES=0 MISTAKES=1 WAY_OUT=0")
 	leases   = history("DISJOINT", "RUNS=1 OPERATORS=1 LEASES=1 WAY_OUT=0")
 )
 
@@ -43,6 +46,11 @@ var changeChecks = []check{
 	{model: "change", scope: "a server is replaced, and moves", defines: replace},
 	{model: "change", scope: "init --replace from 5 nodes to 3", defines: shrink},
 	{model: "change", scope: "a wrong old list", defines: mistaken},
+	{model: "change", scope: "init --replace swaps a live server", defines: swap},
+	{model: "change", scope: "an undo to another list", defines: misundo},
+	{model: "change", scope: "a stale old list", defines: stale},
+	{model: "change", scope: "a swap during an unfinished change", defines: narrowed(swap, "RUNS=2"), breaks: true},
+	{model: "change", scope: "an idle undo is taken for a list", defines: narrowed(misundo, "MISTAKES=2"), breaks: true},
 	{model: "change", scope: "a move, with leases", defines: leases},
 	{model: "change", scope: "a majority of the old list forgets", defines: history("GROW", "RUNS=1 OPERATORS=1 MAJORITY=1 WAY_OUT=0"), breaks: true},
 	{model: "change", scope: "init on servers that forgot", defines: narrowed(leases, "MAJORITY=1 LOSSES=3 INIT=1"), breaks: true},
@@ -66,9 +74,9 @@ var changeGuards = map[string][]string{
 	"commit":        narrowed(singles, "RUNS=3"),
 	"commit_first":  singles,
 	"keep_old":      narrowed(singles, "OPERATORS=1"),
-	"carry_open":    narrowed(singles, "RUNS=3"),
+	"carry_open":    singles,
 	"report_last":   narrowed(twins, "LOSSES=0 WAY_OUT=0"),
-	"seal_majority": mistaken,
+	"seal_majority": stale,
 	"open_majority": narrowed(singles, "OPERATORS=1"),
 	"not_retired":   narrowed(singles, "RUNS=3"),
 	"some_list":     narrowed(singles, "OPERATORS=1"),
@@ -77,7 +85,10 @@ var changeGuards = map[string][]string{
 	"stay_retired":  narrowed(replace, "FAULTS=2 WAY_OUT=0"),
 	"quarantine":    leases,
 	"successor":     rivals,
-	"by_address":    narrowed(overlap, "OPERATORS=1"),
+	"by_address":    overlap,
+	"not_done":      stale,
+	"same_old":      misundo,
+	"no_swap":       swap,
 	"open_first":    overlap,
 	"version_rises": onward,
 	"only_finish":   twins,

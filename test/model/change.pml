@@ -31,7 +31,10 @@ mtype = {
 	stay_retired,  /* an undo, or a repeated move, opens no node that was retired by hand */
 	quarantine,    /* a node that is opened does not vote until the old leases have expired */
 	successor,     /* a retired node counts if the command reaches the list that has replaced it */
-	by_address,    /* where a record names a list, its empty nodes count */
+	by_address,    /* where an unfinished change names a list, its empty nodes count */
+	not_done,      /* those of a finished change's list do not */
+	same_old,      /* an undo goes back to the list and the settings that its move began with */
+	no_swap,       /* init --replace that changes no setting takes in no empty node that no record names */
 	open_first,    /* no node is retired or done before all of the new list are open */
 	version_rises, /* a move is refused where its version is, or was, in force for another list */
 	only_finish    /* a repeated command opens nothing again */
@@ -66,7 +69,7 @@ mtype = {
 #define INIT 0      /* 1: somebody runs init on A whenever all its nodes are empty */
 #endif
 #ifndef MISTAKES
-#define MISTAKES 0  /* 1: a move or an undo may name an old list that clients were never given */
+#define MISTAKES 0  /* 1: a move or an undo may name an old list that clients were never given; 2: they get it from an idle undo */
 #endif
 #ifndef WAY_OUT
 #define WAY_OUT 1   /* 0: only the first claim is checked */
@@ -107,7 +110,8 @@ typedef Node {
 	byte to;    /* the list whose setting the seal has; with a record, also its target */
 	byte phase; /* 0 without a record */
 	byte open;  /* the set of lists that may still grant, or be opened */
-	byte was    /* the old list, while a change is under way */
+	byte was;   /* the list whose setting the old seal had, while a change is under way */
+	byte old    /* the record's From, for as long */
 };
 Node n[NODES];
 
@@ -119,7 +123,7 @@ typedef Operator {
 	byte nodes;    /* the nodes that later passes write; none once a write of this pass is bound to fail */
 	byte same;     /* the nodes that are as the command last saw them */
 	byte sawEmpty;
-	byte open, was
+	byte open, was, old
 #if TORN
 	; Node view[NODES]
 #endif
@@ -140,12 +144,12 @@ bool held, twoOpen, stuck;
 #define SAFE !(twoOpen || stuck)
 
 /* Scratch, 0 between two steps. From seen on they are sets of nodes. */
-byte i, j, l, m, a, b, c, kind, from, to, was, found, verdict, votes[3], try, out, seal0, phase0;
+byte i, j, l, m, a, b, c, kind, from, to, was, old, found, verdict, votes[3], try, out, seal0, phase0;
 byte seen, stays, other, sealed, inForce, closed, retired, movedHere, opened, recorded, committed, hand;
 bool bad;
 
 inline clearScratch() {
-	i = 0; j = 0; l = 0; m = 0; a = 0; b = 0; c = 0; kind = 0; from = 0; to = 0; was = 0; found = 0; verdict = 0; bad = false;
+	i = 0; j = 0; l = 0; m = 0; a = 0; b = 0; c = 0; kind = 0; from = 0; to = 0; was = 0; old = 0; found = 0; verdict = 0; bad = false;
 	seen = 0; stays = 0; other = 0; sealed = 0; inForce = 0; closed = 0; retired = 0; movedHere = 0; opened = 0; recorded = 0;
 	committed = 0; hand = 0
 }
@@ -180,12 +184,13 @@ inline checkLists() {
 }
 
 inline stop(x) {
-	op[x].cmd = 0; op[x].pass = IDLE; op[x].todo = 0; op[x].nodes = 0; op[x].same = 0; op[x].sawEmpty = 0; op[x].open = 0; op[x].was = 0
+	op[x].cmd = 0; op[x].pass = IDLE; op[x].todo = 0; op[x].nodes = 0; op[x].same = 0; op[x].sawEmpty = 0; op[x].open = 0; op[x].was = 0; op[x].old = 0
 }
 
 /* put writes node i, and tells the operators, but for the writer. */
 inline put(writer, seal_, to_, phase_, open_, was_) {
 	n[i].seal = seal_; n[i].to = to_; n[i].phase = phase_; n[i].open = open_; n[i].was = was_;
+	n[i].old = (phase_ == CLOSE || phase_ == COMMIT -> me.old : 0);
 	for (k : 0 .. 1) {
 		if
 		:: k != writer && op[k].pass != IDLE && has(conditional) ->
@@ -211,7 +216,7 @@ inline put(writer, seal_, to_, phase_, open_, was_) {
 inline sortNodes() {
 	kind = kinds[c]; from = froms[c]; to = tos[c];
 	seen = (members[from] | members[to]) & ~dead; stays = members[to] & seen; other = (kind == RESEAL -> 0 : members[from] & seen);
-	bad = !most(seen, from) || !most(seen, to) || kind != UNDO && stays != members[to];
+	bad = !most(seen, (kind == MOVE -> from : to)) || kind != UNDO && stays != members[to];
 	sealed = 0; inForce = 0; closed = 0; retired = 0; movedHere = 0; opened = 0; recorded = 0; committed = 0;
 	eachNode(i) {
 		if
@@ -239,6 +244,14 @@ inline oldSeal() {
 		fi
 	};
 	votes[A] = 0; votes[B] = 0; votes[C] = 0
+}
+
+inline recordedOldList() {
+	old = (kind == MOVE -> from : (kind == UNDO || was != NO_LIST && size[was] == size[to] -> to : NO_LIST));
+	eachNode(j) {
+		i = NODES - 1 - j; /* the first record wins */
+		when(in(i, closed | committed) && (was == NO_LIST || v[i].was == NO_LIST -> was == v[i].was : sameSeal(v[i].was, was)), old = v[i].old)
+	}
 }
 
 /* The next five judge node i, whose seal is that of list l. */
@@ -275,7 +288,8 @@ inline judgeMove() {
 
 inline judgeUndo() {
 	refuse(was != NO_LIST && version[was] != version[to]);
-	refuse(in(i, inForce & ~opened) && (in(i, stays) -> version[l] >= version[to] : closed != 0))
+	guard(has(same_old), old != NO_LIST && (size[old] != size[to] || (stays & ~members[old])) || was != NO_LIST && !sameSeal(was, to));
+	refuse(in(i, inForce & ~stays) && closed)
 }
 
 /* A list of which a command knows only some addresses is taken for the whole one here. */
@@ -292,8 +306,9 @@ inline judgeLists() {
 		:: in(i, inForce) && (was == NO_LIST || version[l] >= version[was]) && (in(i, stays) || kind == MOVE) ->
 			a = (in(i, opened) -> 0 : movedHere); b = 0;
 			eachNode(j) {
+				add(a, j, kind != UNDO && in(i, opened) && in(j, stays & closed) && version[v[j].to] == version[l]); /* closed again */
 				if
-				:: in(j, inForce) && alike(v[j].to, l) -> add(a, j, 1); add(b, v[j].to, in(j, recorded))
+				:: in(j, inForce) && alike(v[j].to, l) -> add(a, j, 1); add(b, v[j].to, in(j, (has(not_done) -> committed : recorded)))
 				:: in(j, closed) && v[j].was != NO_LIST && alike(v[j].was, l) -> b = b | v[j].open; add(a, j, isOld(j))
 				:: else
 				fi
@@ -312,12 +327,19 @@ inline judgeLists() {
 	}
 }
 
+/* A move that has not committed needs the old list that the nodes name. */
+inline judgeUnused() {
+	a = opened | movedHere;
+	eachNode(i) { add(a, i, in(i, closed) && in(v[i].to, v[i].open)) };
+	eachList(m) { refuse(kind == MOVE && !a && found == one(m) && !most(other, m)) }
+}
+
 inline judgeProgress() {
 	guard(has(some_list), kind != RESEAL && !found && !closed);
 	if
 	:: kind == UNDO && !closed && !(opened & recorded) -> verdict = FINISH
 	:: else ->
-		verdict = (kind == RESEAL || !has(only_finish) || !opened || (~opened & (stays & sealed | (kind == MOVE -> inForce : 0))) ||
+		verdict = (kind != RESEAL && !has(only_finish) || !opened || (~opened & (stays & sealed | (kind == MOVE -> inForce : 0))) ||
 			closed && !(opened & recorded) && !movedHere -> CLOSE : FINISH);
 		a = stays & ~sealed;
 		eachNode(i) { when(in(i, opened & recorded), a = a & ~members[v[i].to]) };
@@ -325,7 +347,8 @@ inline judgeProgress() {
 		eachNode(i) { add(b, v[i].to, in(i, opened & recorded)) };
 		eachNode(i) { when(in(i, closed) && !(in(i, committed) && in(v[i].to, b)), verdict = CLOSE) };
 		when(a && (closed | committed), verdict = CLOSE);
-		refuse(a && verdict == FINISH && kind == MOVE)
+		refuse(a && verdict == FINISH && (kind == MOVE || kind == RESEAL && has(no_swap)));
+		when(kind == RESEAL, verdict = CLOSE)
 	fi
 }
 
@@ -333,6 +356,7 @@ inline judgeProgress() {
 inline judge() {
 	sortNodes();
 	oldSeal();
+	recordedOldList();
 	eachNode(i) {
 		if
 		:: in(i, sealed) && !bad ->
@@ -344,7 +368,7 @@ inline judge() {
 		fi
 	};
 	when(kind == UNDO && has(stay_retired), seen = seen & ~(stays & retired); stays = stays & seen; refuse(!most(stays, to)));
-	when(!bad, judgeLists(); judgeProgress());
+	when(!bad, judgeLists(); judgeUnused(); judgeProgress());
 	when(bad, verdict = IDLE)
 }
 
@@ -352,13 +376,13 @@ inline read() {
 	add(me.same, i, 1);
 	add(me.sawEmpty, i, n[i].seal == EMPTY && losses < LOSSES);
 #if TORN
-	v[i].seal = n[i].seal; v[i].to = n[i].to; v[i].phase = n[i].phase; v[i].open = n[i].open; v[i].was = n[i].was
+	v[i].seal = n[i].seal; v[i].to = n[i].to; v[i].phase = n[i].phase; v[i].open = n[i].open; v[i].was = n[i].was; v[i].old = n[i].old
 #endif
 }
 
 inline clearView() {
 #if TORN
-	eachNode(i) { v[i].seal = 0; v[i].to = 0; v[i].phase = 0; v[i].open = 0; v[i].was = 0 };
+	eachNode(i) { v[i].seal = 0; v[i].to = 0; v[i].phase = 0; v[i].open = 0; v[i].was = 0; v[i].old = 0 };
 #endif
 	skip
 }
@@ -382,9 +406,10 @@ inline begin() {
 		fi;
 		me.nodes = seen & ~stays & (kind == UNDO && verdict == FINISH -> closed : ~retired) | (verdict == CLOSE -> stays : stays & committed);
 		me.pass = verdict; me.todo = me.nodes; me.same = me.same & me.nodes; me.sawEmpty = me.sawEmpty & me.nodes;
-		when(verdict == CLOSE, me.open = found; me.was = was);
+		when(verdict == CLOSE, me.open = found; me.was = was; me.old = old);
 		when(RUNS && me.nodes, runs++);
-		when(!me.nodes, report())
+		when(!me.nodes && kind == UNDO && MISTAKES < 2, stop(who)); /* there was nothing to undo */
+		when(me.pass != IDLE && !me.nodes, report())
 	fi
 }
 
@@ -502,6 +527,7 @@ inline setUp() {
 	SETUP
 	eachList(l) { size[l] = count(members[l]) };
 	eachNode(i) { n[i].seal = (in(i, members[A]) -> IN_FORCE : EMPTY) };
+	PAST
 	makeNextMove(A, A)
 }
 

@@ -28,6 +28,9 @@
 #define REPLACE 11
 #define SHRINK 12
 #define MISTAKEN 13
+#define SWAP 14
+#define WRONG_UNDO 15
+#define STALE 16
 
 #define list(l, nodes, version_, ttl_) members[l] = nodes; version[l] = version_; ttl[l] = ttl_;
 #define command(kind_, from_, to_) kinds[commands] = kind_; froms[commands] = from_; tos[commands] = to_; commands++;
@@ -117,6 +120,29 @@
 #define SETUP list(A, three(0, 1, 2), 0, 0) list(B, three(2, 3, 4), 0, 0) list(C, one(3), 1, 0) \
 	reseal(B) move(A, C) command(MOVE, B, C)
 
+#elif HISTORY == SWAP /* init --replace with another server in the place of a live one. */
+#define NODES 4
+#define CHOICES 4
+#define SETUP list(A, three(0, 1, 2), 0, 0) list(B, three(0, 1, 3), 0, 0) \
+	reseal(A) reseal(B)
+
+#elif HISTORY == WRONG_UNDO /* An undo whose --from is not the old list. */
+#define NODES 5
+#define CHOICES 5
+#define SETUP list(A, three(0, 1, 2), 0, 0) list(B, one(3), 1, 0) list(C, three(0, 1, 4), 0, 0) \
+	move(A, B) command(UNDO, B, C)
+
+#elif HISTORY == STALE /* A change has ended with B. Two servers were replaced since, which gave A, and are back empty. */
+#define NODES 5
+#define CHOICES 5
+#define SETUP list(A, three(0, 3, 4), 0, 0) list(B, three(0, 1, 2), 0, 0) list(C, one(1), 1, 0) \
+	command(MOVE, A, C) command(MOVE, B, C)
+#define PAST n[0].to = B; n[0].phase = FINISH;
+
+#endif
+
+#ifndef PAST
+#define PAST /* the records that the nodes have at first */
 #endif
 
 #ifndef MORTAL

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -638,5 +639,21 @@ func TestAResealRepairsWhatAForgottenClientSealed(t *testing.T) {
 		require.True(t, f.Grants("0", 0), "a list of one has no witness")
 		require.NoError(t, f.Reseal("012", 0))
 		require.Equal(t, []bool{false, true}, []bool{f.Grants("0", 0), f.Grants("012", 0)})
+	})
+}
+
+// Two runs of one Reseal stop each other, and a node restarts. No client has the new list yet, so none seals that node.
+func TestAResealThatWasClosedAgainCanBeFinished(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := locktest.NewFleet(t, "0")
+		require.Error(t, f.Cut(locktest.Finish, "012").Reseal("012", 0))
+		require.Error(t, f.Cut(locktest.Close, "01").Reseal("012", 0))
+		const key = backend.ChangePrefix + "lock:"
+		record, _, _ := f.Mems[0].Get(key)
+		require.Contains(t, record, `"committed"`)
+		f.Mems[0].Put(key, strings.Replace(record, `"committed"`, `"done"`, 1), 0) // the first run's last write comes late
+		f.Forget("1")
+		require.NoError(t, f.Reseal("012", 0))
+		require.True(t, f.Grants("012", 0))
 	})
 }

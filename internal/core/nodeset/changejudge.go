@@ -339,7 +339,7 @@ func (c *change) listsOf(p *post) []seal.List {
 	var lists []seal.List
 	for _, q := range c.posts {
 		same, unrecorded := isSame(q.lastInForce()), q.isClosed() && q.record == nil
-		reclosed := p.isOpened() && q.stays && q.isClosed() && (unrecorded || c.op == opMove && q.seal.List == p.seal.List)
+		reclosed := p.isOpened() && q.stays && q.isClosed() && (unrecorded || c.op != opUndo && q.seal.List == p.seal.List)
 		if same && !q.isClosed() || (same || unrecorded) && c.isOld(q) || reclosed || c.wasMovedHere(q) && !p.isOpened() {
 			bearers = append(bearers, q)
 		}

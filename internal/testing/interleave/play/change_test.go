@@ -112,6 +112,7 @@ func (w *world) settles(p *process, apply func() error) {
 	defer w.calling("the last Acquire")()
 	ctx, cancel := context.WithTimeout(context.Background(), 3*long)
 	defer cancel()
+	var refusal error
 	for {
 		lease, err := p.l.Acquire(ctx, "a")
 		switch {
@@ -119,10 +120,10 @@ func (w *world) settles(p *process, apply func() error) {
 			_ = lease.Release(context.Background())
 			return
 		case errors.Is(err, redlock.ErrConfig) && ctx.Err() == nil:
-			_ = apply()
+			refusal = apply()
 			interleave.Sleep(ttl)
 		default:
-			w.violated("nobody gets in any more: %v", err)
+			w.violated("nobody gets in any more: %v; the repeated change: %v", err, refusal)
 			return
 		}
 	}
