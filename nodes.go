@@ -281,7 +281,7 @@ func (l *Locker) Reconfigure(ctx context.Context, from []Node, gone ...Node) err
 // elsewhere cannot open the new one meanwhile. The old list's nodes get their seal back, with a quarantine; the
 // others are retired, and a later Reconfigure may use them again. If no change was begun, it does nothing.
 //
-// It returns nil only if the old list is in force. It fails with [ErrConfig] if the new list was opened: finish
+// It returns nil only if most nodes of the old list have its seal in force. It fails with [ErrConfig] if the new list was opened: finish
 // the change then, and make another one to go back.
 func (l *Locker) UndoReconfigure(ctx context.Context, to []Node, gone ...Node) error {
 	if err := errors.Join(checkMoved(to), checkMoved(gone)); err != nil {

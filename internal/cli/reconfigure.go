@@ -54,7 +54,7 @@ func (c *reconfigureCmd) Run(a *app) error {
 	text := "the new list is in force: give it to every client, with list version %d; redlock check says how long its nodes abstain\n"
 	switch {
 	case c.Undo && did.Idle:
-		text = "nothing to undo: no move is under way, and the old list is in force, with list version %d\n"
+		text = "nothing to undo: these nodes show no unfinished move from list version %d\n"
 	case c.Undo:
 		text = "the old list is in force again, with list version %d, which all its clients have to have; redlock check says how long its nodes abstain\n"
 	case did.Idle:

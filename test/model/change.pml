@@ -260,8 +260,10 @@ inline judgeVersion() {
 }
 
 inline judgeDone() {
+	a = 0;
+	eachNode(j) { add(a, j, in(j, closed) && v[j].was != NO_LIST && sameSeal(v[j].was, to)) };
 	guard(has(same_target), kind != UNDO && v[i].phase == FINISH && (in(i, opened) || kind == MOVE && in(i, other) && version[l] == version[to]) &&
-		(size[l] != size[to] || (stays & ~members[l] & (~opened | recorded))))
+		(size[l] != size[to] || (stays & ~members[l] & ~a & (~opened | recorded))))
 }
 
 inline judgeReseal() {

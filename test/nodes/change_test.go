@@ -657,3 +657,30 @@ func TestAResealThatWasClosedAgainCanBeFinished(t *testing.T) {
 		require.True(t, f.Grants("012", 0))
 	})
 }
+
+// A server has replaced another since the last change, so that change's record does not name it.
+func TestAResealIsRepeatedAfterAReplacement(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := locktest.NewFleet(t, "0")
+		require.NoError(t, f.Reseal("012", 0))
+		f.Mems[2].Kill()
+		require.True(t, f.Grants("013", 0))
+		require.ErrorContains(t, f.Cut(locktest.Close, "0").Reseal("013", 0, redlock.WithMaxTTL(2*time.Second)), "to go back")
+		require.NoError(t, f.Reseal("013", 0))
+		require.True(t, f.Grants("013", 0))
+	})
+}
+
+// Most nodes restart empty, and one with the seal of an earlier max TTL. Only the repeated Reseal leads out.
+func TestAResealIsRepeatedAfterAnOldSnapshot(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		longer := redlock.WithMaxTTL(2 * time.Second)
+		f := locktest.NewFleet(t, "01234")
+		require.NoError(t, f.Reseal("01234", 0, longer))
+		f.Forget("1234")
+		leaveSeals(f, "1", "strict", "5")
+		require.False(t, f.Grants("01234", 0, longer))
+		require.NoError(t, f.Reseal("01234", 0, longer))
+		require.True(t, f.Grants("01234", 0, longer))
+	})
+}

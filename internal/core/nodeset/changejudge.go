@@ -159,8 +159,11 @@ func (c *change) judgeDone(p *post) error {
 	if !same || c.op == opUndo || !p.has(seal.Done) {
 		return nil
 	}
-	// A node that clients have sealed is one that has replaced another since.
-	strangers := c.count(func(q *post) bool { return q.stays && !q.isIn(p.record.To) && (!q.isOpened() || q.record != nil) })
+	// A node that clients have sealed has replaced another since. It bears the seal without a record, or did until it was closed.
+	hasReplaced := func(q *post) bool {
+		return q.isOpened() && q.record == nil || q.isClosed() && q.lastInForce().Spec == q.voter().Spec()
+	}
+	strangers := c.count(func(q *post) bool { return q.stays && !q.isIn(p.record.To) && !hasReplaced(q) })
 	if strangers == 0 && p.record.To.N == c.set.Deployment.N {
 		return nil
 	}
@@ -335,6 +338,8 @@ func withList(lists []seal.List, l seal.List) []seal.List {
 // may be out of date, since replacing a server writes no record.
 func (c *change) listsOf(p *post) []seal.List {
 	isSame := func(s seal.Seal) bool { return s.IsInForce() && s.N == p.seal.N && s.List == p.seal.List }
+	// Beside a seal from an old snapshot no client seals empty nodes, so a repeated command has to.
+	leftOver := c.count(func(q *post) bool { return q.stays && isSame(q.seal) && !q.isOpened() }) > 0
 	var bearers []*post
 	var lists []seal.List
 	for _, q := range c.posts {
@@ -346,7 +351,7 @@ func (c *change) listsOf(p *post) []seal.List {
 		switch {
 		case same && q.isClosed():
 			lists = append(lists, q.record.Open...)
-		case same && q.has(seal.Committed):
+		case same && q.has(seal.Committed), same && q.has(seal.Done) && q.isOpened() && leftOver:
 			lists = append(lists, q.record.To)
 		}
 	}
