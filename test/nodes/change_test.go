@@ -684,3 +684,15 @@ func TestAResealIsRepeatedAfterAnOldSnapshot(t *testing.T) {
 		require.True(t, f.Grants("01234", 0, longer))
 	})
 }
+
+// The Cluster of a mixed list has its fewer votes already, and another node is still closed.
+func TestAResealToFewerVotesIsRepeated(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f, c := locktest.NewFleet(t, "9"), otherFake("c", 3)
+		require.NoError(t, locktest.OverList(t, append(c.Votes(3), f.Nodes("01")...), 0).Init(t.Context()))
+		cut := locktest.OverList(t, append(c.Votes(1), f.Cut(locktest.Open, "1").Nodes("01")...), 0)
+		require.ErrorContains(t, cut.Reseal(t.Context()), "must be repeated")
+		f.Hook = nil
+		require.NoError(t, locktest.OverList(t, append(c.Votes(1), f.Nodes("01")...), 0).Reseal(t.Context()))
+	})
+}

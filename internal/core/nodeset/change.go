@@ -121,6 +121,9 @@ func (c *change) advance(ctx context.Context) error {
 		if err := c.closeLists(ctx); err != nil {
 			return err
 		}
+		if c.op == opReseal { // going back would now need a majority of the new list
+			c.stands = standsClosed + replaceDead
+		}
 		if err := c.write(ctx, c.commit); err != nil {
 			return err
 		}
@@ -129,7 +132,7 @@ func (c *change) advance(ctx context.Context) error {
 			return err
 		}
 	}
-	c.stands = standsOpened + replaceDead
+	c.stands = standsOpened
 	return c.writeLast(ctx, c.finish)
 }
 

@@ -187,6 +187,7 @@ func (p *post) isIn(l seal.List) bool {
 
 // judgeReseal refuses a seal that Reseal must not replace.
 func (c *change) judgeReseal(p *post) error {
+	goesOn := p.isClosed() && p.record != nil && p.record.To.N == c.set.Deployment.N // opened buckets do not tell their old votes
 	switch was := p.lastInForce(); {
 	case p.seal.Mode == seal.Moving:
 		return p.refuse("has %s; %s. %s", p.seal.Describe(p.text), p.seal.Advice(p.voter().Spec()), c.lastResort())
@@ -194,7 +195,7 @@ func (c *change) judgeReseal(p *post) error {
 		return p.refuse("was retired from its list, and another list may be in force; leave it out, or move to it from the list in force (redlock reconfigure)%s", c.unretire())
 	case c.count(func(q *post) bool { return q.text != "" && q.seal.List == c.set.List }) == 0:
 		return c.wrongVersion("is not that of the seals, which is %d, and only a move raises it, since that closes the old list (redlock reconfigure); to change these nodes alone, give %[1]d", max(c.was.List, p.seal.List))
-	case was.List == c.set.List && was.N > len(votesOf(c.posts)):
+	case was.List == c.set.List && was.N > len(votesOf(c.posts)) && !goesOn:
 		return p.refuse("is sealed for a list of %d nodes, and this command reaches %d, so the others would keep that seal and could go on granting locks; "+
 			"to have fewer nodes, move the deployment (redlock --list-version %d reconfigure --from ALL --to FEWER)", was.N, len(votesOf(c.posts)), c.set.List+1)
 	}
