@@ -308,7 +308,7 @@ inline judgeLists() {
 		:: in(i, inForce) && (was == NO_LIST || version[l] >= version[was]) && (in(i, stays) || kind == MOVE) ->
 			a = (in(i, opened) -> 0 : movedHere); b = 0;
 			eachNode(j) {
-				add(a, j, kind != UNDO && in(i, opened) && in(j, stays & closed) && version[v[j].to] == version[l]); /* closed again */
+				add(b, l, in(j, closed) && v[i].phase == FINISH && in(l, v[j].open)); /* closed again */
 				if
 				:: in(j, inForce) && alike(v[j].to, l) -> add(a, j, 1); add(b, v[j].to, in(j, (has(not_done) -> committed : recorded)))
 				:: in(j, closed) && v[j].was != NO_LIST && alike(v[j].was, l) -> b = b | v[j].open; add(a, j, isOld(j))

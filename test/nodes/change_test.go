@@ -696,3 +696,19 @@ func TestAResealToFewerVotesIsRepeated(t *testing.T) {
 		require.NoError(t, locktest.OverList(t, append(c.Votes(1), f.Nodes("01")...), 0).Reseal(t.Context()))
 	})
 }
+
+// A second run and an undo have each closed one new node while the first run ends, and another node restarts.
+func TestAMoveIsFinishedAfterThreeRunsHaveStoppedEachOther(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := locktest.NewFleet(t, "012")
+		require.Error(t, f.Cut(locktest.Open, "034").Move("012", "034", 1))
+		require.Error(t, f.Cut(locktest.Close, "0123").Undo("012", "034", 0))
+		undoing := f.Mems[4].Snapshot()
+		require.NoError(t, f.Move("012", "034", 1))
+		f.Mems[4].KeepSnapshots()
+		f.Mems[4].Restore(undoing)
+		f.Forget("3")
+		require.NoError(t, f.Move("012", "034", 1))
+		require.True(t, f.Grants("034", 1))
+	})
+}

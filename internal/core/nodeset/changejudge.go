@@ -345,13 +345,14 @@ func (c *change) listsOf(p *post) []seal.List {
 	var lists []seal.List
 	for _, q := range c.posts {
 		same, unrecorded := isSame(q.lastInForce()), q.isClosed() && q.record == nil
-		reclosed := p.isOpened() && q.stays && q.isClosed() && (unrecorded || c.op != opUndo && q.seal.List == p.seal.List)
-		if same && !q.isClosed() || (same || unrecorded) && c.isOld(q) || reclosed || c.wasMovedHere(q) && !p.isOpened() {
+		if same && !q.isClosed() || (same || unrecorded) && c.isOld(q) || unrecorded && p.isOpened() && q.stays || c.wasMovedHere(q) && !p.isOpened() {
 			bearers = append(bearers, q)
 		}
 		switch {
 		case same && q.isClosed():
 			lists = append(lists, q.record.Open...)
+		case q.isClosed() && q.record != nil: // a run that has found p's list has closed q again
+			lists = append(lists, slices.DeleteFunc(slices.Clone(q.record.Open), func(l seal.List) bool { return !p.has(seal.Done) || !p.record.To.Has(l) })...)
 		case same && q.has(seal.Committed), same && q.has(seal.Done) && q.isOpened() && leftOver:
 			lists = append(lists, q.record.To)
 		}

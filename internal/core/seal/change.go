@@ -28,8 +28,13 @@ type List struct {
 	Nodes []string `json:"nodes"` // the addresses, as far as they are known
 }
 
-// Equals reports whether two lists are written alike.
-func (l List) Equals(other List) bool { return l.N == other.N && slices.Equal(l.Nodes, other.Nodes) }
+// Has reports whether a list has the size of another one, and all its addresses.
+func (l List) Has(other List) bool {
+	return l.N == other.N && !slices.ContainsFunc(other.Nodes, func(n string) bool { return !slices.Contains(l.Nodes, n) })
+}
+
+// Equals reports whether two lists have the same addresses, in whatever order.
+func (l List) Equals(other List) bool { return l.Has(other) && other.Has(l) }
 
 func (l List) String() string {
 	return strings.NewReplacer("tcp ", "", "unix ", "").Replace(strings.Join(l.Nodes, ","))
