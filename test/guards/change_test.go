@@ -47,11 +47,11 @@ func storyOpenForgotten(t *testing.T) string {
 	})
 }
 
-// storyGrowsTwice: two operators add different servers to one list.
-func storyGrowsTwice(t *testing.T) string {
+// storyFinishedTwice: a node that was gone comes back, and a finished move is repeated with another new server.
+func storyFinishedTwice(t *testing.T) string {
 	return twoLists(t, func(t *testing.T, f *locktest.Fleet) bool {
-		require.NoError(t, f.Reseal("01234", 0))
-		return f.Reseal("01256", 0) == nil && f.Grants("01234", 0) && f.Grants("01256", 0)
+		require.NoError(t, f.Move("012", "345", 1, f.Nodes("2")...))
+		return f.Move("012", "346", 1) == nil && f.Grants("345", 1) && f.Grants("346", 1)
 	})
 }
 

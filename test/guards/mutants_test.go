@@ -131,7 +131,7 @@ var mutantCases = []mutantCase{
 	{m: mutant.NoCommit, name: "a list is opened before the old nodes know of it", story: storyMovedElsewhere},
 	{m: mutant.AnyMinority, name: "a list is opened although another one may have a majority", story: storyMovedElsewhere},
 	{m: mutant.OpenForgotten, name: "a change that goes on with another forgets which list that may open", story: storyOpenForgotten},
-	{m: mutant.DoneTwice, name: "the seal of a finished change is given to other nodes", story: storyGrowsTwice},
+	{m: mutant.DoneTwice, name: "the seal of a finished change is given to other nodes", story: storyFinishedTwice},
 	{m: mutant.ResealShrinks, name: "Reseal leaves nodes with the old seal behind", story: storyResealShrinks},
 	{m: mutant.QuarantineForgotten, name: "a change forgets a longer quarantine that stands", story: storyQuarantineForgotten},
 	{m: mutant.AnyGroup, name: "several names are locked in the first one's group", story: storyAnyGroup},

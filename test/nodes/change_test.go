@@ -678,6 +678,7 @@ func TestAResealIsRepeatedAfterAnOldSnapshot(t *testing.T) {
 		f := locktest.NewFleet(t, "01234")
 		require.NoError(t, f.Reseal("01234", 0, longer))
 		f.Forget("1234")
+		f.Mems[0].Delete(backend.ChangePrefix + "lock:") // as if a client had sealed it
 		leaveSeals(f, "1", "strict", "5")
 		require.False(t, f.Grants("01234", 0, longer))
 		require.NoError(t, f.Reseal("01234", 0, longer))

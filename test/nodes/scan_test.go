@@ -298,6 +298,8 @@ func TestScanOfInit(t *testing.T) {
 		mems[0].Delete("z")
 		mems[0].Refuse(backend.Keys, errors.New("BUSY"))
 		require.ErrorContains(t, l.Init(t.Context()), "init needs every node to answer: mem0: scan: BUSY")
+		mems[0].Refuse(backend.Keys, os.ErrDeadlineExceeded)
+		require.ErrorIs(t, l.Init(t.Context()), redlock.ErrNoQuorum, "as for any node that does not answer")
 		mems[0].Refuse(backend.Keys, nil)
 		require.NoError(t, l.Init(t.Context()))
 	})

@@ -339,8 +339,6 @@ func withList(lists []seal.List, l seal.List) []seal.List {
 // may be out of date, since replacing a server writes no record.
 func (c *change) listsOf(p *post) []seal.List {
 	isSame := func(s seal.Seal) bool { return s.IsInForce() && s.N == p.seal.N && s.List == p.seal.List }
-	// Beside a seal from an old snapshot no client seals empty nodes, so a repeated command has to.
-	leftOver := c.count(func(q *post) bool { return q.stays && isSame(q.seal) && !q.isOpened() }) > 0
 	var bearers []*post
 	var lists []seal.List
 	for _, q := range c.posts {
@@ -353,9 +351,14 @@ func (c *change) listsOf(p *post) []seal.List {
 			lists = append(lists, q.record.Open...)
 		case q.isClosed() && q.record != nil: // a run that has found p's list has closed q again
 			lists = append(lists, slices.DeleteFunc(slices.Clone(q.record.Open), func(l seal.List) bool { return !p.has(seal.Done) || !p.record.To.Has(l) })...)
-		case same && q.has(seal.Committed), same && q.has(seal.Done) && q.isOpened() && leftOver:
+		case same && q.has(seal.Committed):
 			lists = append(lists, q.record.To)
 		}
+	}
+	// Beside a seal from an old snapshot no client seals empty nodes, so a repeated Reseal has to.
+	opened := c.count(func(q *post) bool { return isSame(q.seal) && q.isOpened() })
+	if c.op == opReseal && opened > 0 && opened < c.count(func(q *post) bool { return isSame(q.seal) }) {
+		lists = append(lists, c.target())
 	}
 	lists = slices.Insert(lists, 0, seal.List{N: p.seal.N, Nodes: votesOf(bearers)})
 	return slices.DeleteFunc(lists, func(l seal.List) bool { return l.N != p.seal.N || !p.isIn(l) })

@@ -165,7 +165,7 @@ func (w *walk) run(ctx context.Context) error {
 		if w.stuck.IsZero() {
 			w.stuck = time.Now()
 		}
-		answers := w.servers > 0 || served && diag.IsTimeout(err)
+		answers := w.servers > 0 || served && errors.Is(diag.Timeout(err), diag.ErrSilent)
 		if !answers || w.servers > mostServers || time.Since(w.stuck) >= HandPatience || !w.Pause(ctx, HandPatience/100) {
 			return err
 		}

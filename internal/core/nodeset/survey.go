@@ -112,7 +112,11 @@ func (s *Set) noKeys(ctx context.Context) error {
 			"let them expire, or say that they are no locks of this library (InitForce, redlock init --force)", s.Prefix, key))
 	}})
 	if i := slices.IndexFunc(failed, func(why error) bool { return why != nil }); err == nil && i >= 0 {
-		return &unansweredError{"init", s.Failed(nil, s.Names[i], backend.Keys.String(), failed[i]).Errors[0]}
+		nodes, n := s.Failed(nil, s.Names[i], backend.Keys.String(), failed[i]), len(s.Voters)
+		if errors.Is(failed[i], diag.ErrSilent) {
+			return &unansweredError{"init", s.Missing("init", n, n-1, 1, nodes)}
+		}
+		return &unansweredError{"init", nodes.Errors[0]}
 	}
 	return err
 }
