@@ -78,7 +78,8 @@ func movedPorts(t *testing.T) *strings.Replacer {
 	return strings.NewReplacer(pairs...)
 }
 
-// runCompose runs the block as a project of its own, on other ports.
+// runCompose runs the block as a project of its own, on other ports. A master restarts right after init, which is what
+// a late first replica or a failover on a busy machine look like.
 func runCompose(t *testing.T, lines string) {
 	t.Helper()
 	own := "export REDLOCK_REDIS_IMAGE=" + localImage + " COMPOSE_FILE=docker-compose.yml COMPOSE_PROJECT_NAME=" + dockerName(t) + "\n"
@@ -91,6 +92,7 @@ func runCompose(t *testing.T, lines string) {
 	rows := table(page(t, "docs/which-redis.md"), "^`sentinels`$")
 	require.Len(t, rows, 1)
 	nodes := regexp.MustCompile("[^` ]+").FindString(rows[0][2])
-	lines = changed(t, lines, "…", moved.Replace(nodes), "--wait 5s", "--wait 2m")
+	lines = changed(t, lines, "…", moved.Replace(nodes), "--wait 5s", "--wait 2m",
+		"are in sync\n", "are in sync\ndocker-compose --profile sentinels restart group1-redis1\n")
 	require.Contains(t, sh(t, dir, dir, own+bounded+lines+"touch finished", "REDLOCK_MAX_TTL=4s", "REDLOCK_NODE_TIMEOUT=2s"), "the other two groups go on\n")
 }
