@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -18,6 +19,7 @@ import (
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/carry"
+	"github.com/redlock-go/redlock/internal/core/nodeset"
 	"github.com/redlock-go/redlock/internal/core/seal"
 	"github.com/redlock-go/redlock/internal/core/sentinel"
 	"github.com/redlock-go/redlock/internal/memnode"
@@ -306,6 +308,26 @@ func TestACopyThatFailsIsRepeated(t *testing.T) {
 		require.ErrorIs(t, tryOnce(t, now, "job", hourly), redlock.ErrConfig, "the new list is not open")
 		mems[4].Refuse(backend.Record, nil)
 		require.ErrorIs(t, tryOnce(t, c.changed(t), "job", hourly), redlock.ErrDone)
+	})
+}
+
+// A call of the copy gets a second try, also where the first has taken longer than the whole patience.
+func TestACopyAsksASilentNodeAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, mems := otherServers()
+		require.NoError(t, tryOnce(t, c.start(t), "job", hourly))
+		var asked [3]atomic.Int32
+		now := locktest.Through(t, mems[3:], func(i int, calls []backend.Call, replies []backend.Reply, next locktest.Run) error {
+			if slices.ContainsFunc(calls, func(c backend.Call) bool { return c.Write != nil }) && asked[i].Add(1) == 1 {
+				time.Sleep(nodeset.HandPatience + time.Second)
+				return os.ErrDeadlineExceeded
+			}
+			return next(calls, replies)
+		}, redlock.WithNodeTimeout(3*time.Second), redlock.WithMaxTTL(time.Minute), redlock.WithTTL(time.Minute), redlock.WithListVersion(1))
+		require.NoError(t, now.Reconfigure(t.Context(), c.from))
+		require.Greater(t, asked[0].Load(), int32(1))
+		require.NoError(t, now.Do(t.Context(), "the quarantine is over", nothingToDo))
+		require.ErrorIs(t, tryOnce(t, now, "job", hourly), redlock.ErrDone)
 	})
 }
 

@@ -58,16 +58,17 @@ func TestInitWaitsForNobodyElseInVain(t *testing.T) {
 // silent ends it in a bounded time, with nothing written anywhere.
 func TestInitAsksASlowNodeAgain(t *testing.T) {
 	for name, c := range map[string]struct {
-		hangs time.Duration
-		fails bool
+		timeout, hangs time.Duration
+		fails          bool
 	}{
-		"slow":   {hangs: 600 * time.Millisecond},
-		"silent": {hangs: time.Hour, fails: true},
+		"slow":                     {timeout: 200 * time.Millisecond, hangs: 600 * time.Millisecond},
+		"slow, with long timeouts": {timeout: 3 * time.Second, hangs: 4 * time.Second},
+		"silent":                   {timeout: 200 * time.Millisecond, hangs: time.Hour, fails: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				mems := locktest.MemNodes(3)
-				l := locktest.OverMem(t, mems, redlock.WithNodeTimeout(200*time.Millisecond))
+				l := locktest.OverMem(t, mems, redlock.WithNodeTimeout(c.timeout), redlock.WithMaxTTL(time.Minute), redlock.WithTTL(time.Minute))
 				mems[2].Hang()
 				stop := time.AfterFunc(c.hangs, mems[2].Resume).Stop
 				defer stop()
@@ -79,7 +80,7 @@ func TestInitAsksASlowNodeAgain(t *testing.T) {
 				}
 				require.ErrorAs(t, err, new(*redlock.QuorumError))
 				require.ErrorContains(t, err, "needs every node to answer")
-				require.LessOrEqual(t, time.Since(begin), nodeset.HandPatience+2*200*time.Millisecond)
+				require.LessOrEqual(t, time.Since(begin), nodeset.HandPatience+2*2*c.timeout, "the patience, and a try before and after it")
 				for _, m := range mems {
 					seal, _, _ := m.Get(locktest.NodesOf(l).Deployment.SealKey)
 					require.Empty(t, seal, "%s was sealed", m)
@@ -88,4 +89,16 @@ func TestInitAsksASlowNodeAgain(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The patience for the nodes that are left begins anew with each one that answers.
+func TestInitWaitsWhileNodesComeBack(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mems := locktest.MemNodes(3)
+		for i, m := range mems {
+			m.Hang()
+			time.AfterFunc(time.Duration(i+1)*nodeset.HandPatience*3/4, m.Resume)
+		}
+		require.NoError(t, locktest.OverMem(t, mems, locktest.NoLog).Init(t.Context()))
+	})
 }

@@ -9,8 +9,6 @@ import (
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
-	"github.com/redlock-go/redlock/internal/core/clock"
-	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/nodeset"
 	"github.com/redlock-go/redlock/internal/core/token"
@@ -138,38 +136,23 @@ func greet(ctx context.Context, set *nodeset.Set) (map[place]*backend.Reply, err
 }
 
 // ask sends a call to each place, and returns the replies, whatever the seals say. Calls that got no answer are sent
-// again, until none has been answered for [nodeset.HandPatience].
+// again.
 func ask(ctx context.Context, set *nodeset.Set, who []place, callFor func(i int) backend.Call) ([]*backend.Reply, error) {
-	replies := make([]*backend.Reply, len(who))
-	var open []int // nil for all
-	for answeredAt := clock.Read(set.Clock).Mono; ; {
-		answers, err := set.AskOf(ctx, who, open, callFor)
-		if err != nil {
-			return nil, err
-		}
-		open = nil
-		now := clock.Read(set.Clock).Mono
-		for i := range answers {
-			switch a := &answers[i]; {
-			case replies[i] != nil:
-			case a.Code == backend.Error:
-				return nil, nodeError(set, who[i].Config().Name, callFor(i).Op, fmt.Errorf("at the key %.200q: %w", cmp.Or(callFor(i).MarkerKey, callFor(i).Key, callFor(i).SealKey), a.Err))
-			case a.Code == backend.None:
-				open = append(open, i)
-			default:
-				replies[i], answeredAt = a.Reply, now
-			}
-		}
-		if len(open) == 0 {
-			return replies, nil
-		}
-		if i := open[0]; now-answeredAt >= nodeset.HandPatience {
-			return nil, nodeError(set, who[i].Config().Name, callFor(i).Op, cmp.Or(answers[i].Err, diag.ErrSilent))
-		}
-		if err := set.Rest(ctx, nodeset.HandPatience/20, nil); err != nil {
-			return nil, err
-		}
+	answers, err := set.Insist(ctx, who, nil, func(a *node.Answer) bool { return a.Code == backend.None }, callFor)
+	if err != nil {
+		return nil, err
 	}
+	replies := make([]*backend.Reply, len(who))
+	for i, a := range answers {
+		if a.Code == backend.Error {
+			a.Err = fmt.Errorf("at the key %.200q: %w", cmp.Or(callFor(i).MarkerKey, callFor(i).Key, callFor(i).SealKey), a.Err)
+		}
+		if a.Code == backend.Error || a.Code == backend.None {
+			return nil, nodeError(set, who[i].Config().Name, callFor(i).Op, a.Err)
+		}
+		replies[i] = a.Reply
+	}
+	return replies, nil
 }
 
 // nodeError says that a node has failed where all are needed.

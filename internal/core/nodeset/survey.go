@@ -33,7 +33,7 @@ func (s *Set) survey(ctx context.Context, op string, excused func(place int) boo
 	if excused != nil {
 		nodes = slices.DeleteFunc(nodes, excused)
 	}
-	answers, err := s.askEach(ctx, nodes, func(int) backend.Call { return s.aboutChange(backend.Hello) })
+	answers, err := s.Insist(ctx, s.Places, nodes, isSlow, func(int) backend.Call { return s.aboutChange(backend.Hello) })
 	if err != nil {
 		return nil, err
 	}
@@ -79,31 +79,47 @@ func (e *unansweredError) Error() string {
 
 func (e *unansweredError) Unwrap() error { return e.err }
 
-// HandPatience is how long a place that has to answer is asked again and again before
-// it counts as silent. Each question has its whole time, however far the place is.
+// HandPatience is how long a place that has to answer is asked again before it counts as silent. It runs from the end
+// of the first try, so there is a second one however long a try takes.
 const HandPatience = 2 * time.Second
 
-// askEach asks places of which every one has to answer, those that were not in time
-// again: an operator's command must not fail for one slow moment of one node. The
-// call only reads, so that asking twice does not matter.
-func (s *Set) askEach(ctx context.Context, nodes []int, callFor func(place int) backend.Call) ([]node.Answer, error) {
-	answers := make([]node.Answer, len(s.Places))
-	for begin := clock.Quick(s.Clock).Mono; ; {
-		again, err := s.AskOf(ctx, s.Places, nodes, callFor)
+// Insist is [Set.AskOf] for a command that needs every answer, and must not fail for one bad moment of one node. It
+// repeats each call for whose answer again is true, until no other has been answered for [HandPatience]. A call may
+// therefore run twice.
+func (s *Set) Insist(ctx context.Context, who []*node.Voter, nodes []int, again func(*node.Answer) bool, callFor func(i int) backend.Call) ([]node.Answer, error) {
+	answers, err := s.AskOf(ctx, who, nodes, callFor)
+	if err != nil {
+		return nil, err
+	}
+	open := slices.Clone(nodes)
+	if nodes == nil {
+		for i := range who {
+			open = append(open, i)
+		}
+	}
+	for stuck := clock.Quick(s.Clock).Mono; ; {
+		before, now := len(open), clock.Quick(s.Clock).Mono
+		if open = slices.DeleteFunc(open, func(i int) bool { return !again(&answers[i]) }); len(open) < before {
+			stuck = now
+		}
+		if len(open) == 0 || now-stuck >= HandPatience {
+			return answers, nil
+		}
+		if err := s.Rest(ctx, HandPatience/20, nil); err != nil {
+			return nil, err
+		}
+		next, err := s.AskOf(ctx, who, open, callFor)
 		if err != nil {
 			return nil, err
 		}
-		var slow []int
-		for _, i := range nodes {
-			if answers[i] = again[i]; diag.IsTimeout(again[i].Err) || errors.Is(again[i].Err, diag.ErrSilent) {
-				slow = append(slow, i)
-			}
-		}
-		if nodes = slow; len(slow) == 0 || clock.Quick(s.Clock).Mono-begin >= HandPatience {
-			return answers, nil
+		for _, i := range open {
+			answers[i] = next[i]
 		}
 	}
 }
+
+// isSlow reports an answer that did not come in time. A node that refuses the connection is not slow.
+func isSlow(a *node.Answer) bool { return diag.IsTimeout(a.Err) || errors.Is(a.Err, diag.ErrSilent) }
 
 // noKeys insists that no node holds a key of the prefix that could be a lock.
 func (s *Set) noKeys(ctx context.Context) error {
