@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -15,6 +16,7 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock"
@@ -191,6 +193,33 @@ func TestFenceWriteBackFails(t *testing.T) {
 		}
 		_, err = l.Acquire(ctx, "x")
 		require.ErrorIs(t, err, context.DeadlineExceeded)
+	})
+}
+
+// The nodes are retired between the vote and the write-back. The error names that, and not the fence.
+func TestFenceWriteBackMeetsRetiredNodes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mems := locktest.InitialisedNodes(t, 3)
+		for i, n := range mems {
+			n.Put("redlock:f:lock:x", fmt.Sprint(time.Now().Add(time.Duration(i+1)*100*time.Millisecond).UnixMicro()), time.Hour)
+		}
+		var retiring atomic.Bool
+		retired := make(chan struct{})
+		l := locktest.Through(t, mems, func(_ int, calls []backend.Call, replies []backend.Reply, next locktest.Run) error {
+			if slices.ContainsFunc(calls, func(c backend.Call) bool { return c.Op == backend.Raise }) {
+				if !retiring.Swap(true) {
+					assert.NoError(t, locktest.OverMem(t, mems).Retire(t.Context()))
+					close(retired)
+				}
+				<-retired
+			}
+			return next(calls, replies)
+		})
+		_, err := l.TryAcquire(t.Context(), "x", redlock.WithFencing())
+		require.True(t, retiring.Load(), "no write-back: %v", err)
+		require.ErrorIs(t, err, redlock.ErrConfig)
+		require.NotErrorIs(t, err, redlock.ErrNoQuorum)
+		require.ErrorContains(t, err, "retired")
 	})
 }
 

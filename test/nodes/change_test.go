@@ -470,6 +470,34 @@ func TestAChangeThatEndsEarlySaysWhereThingsStand(t *testing.T) {
 	}
 }
 
+// endsAfterCheck is a Carrier whose caller gives up just as the checks have passed.
+type endsAfterCheck struct {
+	nodeset.Carrier
+	cancel context.CancelFunc
+}
+
+func (c endsAfterCheck) Check(ctx context.Context, m nodeset.Move) error {
+	defer c.cancel()
+	return c.Carrier.Check(ctx, m)
+}
+
+// Ctrl-C between the last read and the first write closes no node.
+func TestAChangeThatEndsBeforeItsFirstPass(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := locktest.NewFleet(t, "012")
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		before, l := f.Seals(), f.Client("345", 1)
+		set := locktest.NodesOf(l)
+		set.Carrier = endsAfterCheck{set.Carrier, cancel}
+		err := l.Reconfigure(ctx, f.Nodes("012"))
+		require.ErrorIs(t, err, context.Canceled)
+		require.ErrorContains(t, err, "has written nothing")
+		synctest.Wait()
+		require.Equal(t, before, f.Seals())
+	})
+}
+
 // A Locker that is closed while it scans the old list does not go on to close that.
 func TestCloseEndsAChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -106,8 +106,32 @@ func aheadOf(page int, do func(*memnode.Node)) func(int, *memnode.Node) error {
 	}
 }
 
-// A node that served is tried again if the scan's very first request is slow. A server that does not tell which it
-// is may be another one on each connection.
+// A node that has served is tried again if the scan's very first request is slow, and not if it is gone.
+func TestScanOfANodeThatFailsAtOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mems := locktest.InitialisedNodes(t, 3)
+		var stalled atomic.Bool
+		l := locktest.Through(t, mems, func(i int, calls []backend.Call, replies []backend.Reply, next locktest.Run) error {
+			if i == 0 && calls[0].Op == backend.Identify && !stalled.Swap(true) {
+				time.Sleep(nodeset.HandPatience / 2) // the scan gives up before the connection does
+			}
+			return next(calls, replies)
+		})
+		require.NoError(t, l.Health(t.Context()).Err())
+		synctest.Wait()
+		mems[1].Kill()
+		mems[2].Hang()
+		time.AfterFunc(nodeset.HandPatience/2, mems[2].Resume)
+		began := time.Now()
+		_, failed := scanned(t.Context(), t, l, "*")
+		require.Less(t, time.Since(began), nodeset.HandPatience)
+		require.NoError(t, failed[0])
+		require.Error(t, failed[1])
+		require.NoError(t, failed[2])
+	})
+}
+
+// A server that does not tell which it is may be another one on each connection.
 func TestScanOfASlowServerWithoutAnID(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mems := locktest.InitialisedNodes(t, 1)
