@@ -49,6 +49,18 @@ func retired(list string) func(*testing.T, *fleet) {
 	return func(t *testing.T, f *fleet) { require.NoError(t, f.Retire(list)) }
 }
 
+var longerMaxTTL = redlock.WithMaxTTL(2 * time.Second)
+
+// backFromASnapshot leads to the list "01234", whose server 1 has the seal of an earlier max TTL.
+func backFromASnapshot(t *testing.T, f *fleet) {
+	require.NoError(t, f.Reseal("01234", 0, longerMaxTTL))
+	f.Mems[1].Delete(backend.ChangePrefix + "lock:") // as if Init had sealed it
+	old := f.Mems[1].Snapshot()
+	require.NoError(t, f.Reseal("01234", 0))
+	f.Mems[1].KeepSnapshots()
+	f.Mems[1].Restore(old)
+}
+
 func unseal(servers string) func(*fleet) error {
 	return func(f *fleet) error {
 		for _, server := range servers {
@@ -92,6 +104,12 @@ var refusals = map[string]refusal{
 	"a list grows twice":                         {moved("012", "01234", 1), move("012", "01256", 1), "finished change to other nodes", move("01234", "01256", 2), "01256", 2},
 	"and by Reseal": {
 		func(t *testing.T, f *fleet) { require.NoError(t, f.Reseal("01234", 0)) }, reseal("01256", 0), "finished change to other nodes", move("01234", "01256", 1), "01256", 1,
+	},
+	"most nodes restart empty, and one from an old snapshot": {
+		func(t *testing.T, f *fleet) { backFromASnapshot(t, f); f.Forget("234") }, reseal("01234", 0), "first restart that one empty", unseal("1"), "01234", 0,
+	},
+	"a Reseal to other nodes takes that snapshot's settings": {
+		backFromASnapshot, func(f *fleet) error { return f.Reseal("01567", 0, longerMaxTTL) }, "only 2 of this command's nodes bear that seal", unseal("1"), "01234", 0,
 	},
 	"a move is repeated after the next one": {
 		func(t *testing.T, f *fleet) { moved("012", "345", 1)(t, f); moved("345", "678", 2)(t, f) }, move("012", "345", 1), "out of date", nil, "678", 2,
@@ -696,21 +714,6 @@ func TestAResealIsRepeatedAfterAReplacement(t *testing.T) {
 		require.ErrorContains(t, f.Cut(locktest.Close, "0").Reseal("013", 0, redlock.WithMaxTTL(2*time.Second)), "to go back")
 		require.NoError(t, f.Reseal("013", 0))
 		require.True(t, f.Grants("013", 0))
-	})
-}
-
-// Most nodes restart empty, and one with the seal of an earlier max TTL. Only the repeated Reseal leads out.
-func TestAResealIsRepeatedAfterAnOldSnapshot(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		longer := redlock.WithMaxTTL(2 * time.Second)
-		f := locktest.NewFleet(t, "01234")
-		require.NoError(t, f.Reseal("01234", 0, longer))
-		f.Forget("1234")
-		f.Mems[0].Delete(backend.ChangePrefix + "lock:") // as if a client had sealed it
-		leaveSeals(f, "1", "strict", "5")
-		require.False(t, f.Grants("01234", 0, longer))
-		require.NoError(t, f.Reseal("01234", 0, longer))
-		require.True(t, f.Grants("01234", 0, longer))
 	})
 }
 

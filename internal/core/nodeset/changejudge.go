@@ -306,8 +306,8 @@ func (c *change) judgeLists() error {
 			i := slices.IndexFunc(lists, c.hasMajority)
 			if i < 0 {
 				return p.refuse("is sealed for a list of %d nodes, and only %d of this command's nodes bear that seal, so the others could go on granting locks. "+
-					"Move from the whole list in force (redlock reconfigure --from … --to …). If nodes of that list have restarted empty, wait until a client of it has sealed them%s. %s",
-					p.seal.N, len(lists[0].Nodes), c.unretire(), c.lastResort())
+					"Move from the whole list in force (redlock reconfigure --from … --to …). If nodes of that list have restarted empty, wait until a client of it has sealed them%s%s. %s",
+					p.seal.N, len(lists[0].Nodes), c.oldSnapshot(p), c.unretire(), c.lastResort())
 			}
 			if old := c.oldList(); i == 0 && c.isOld(p) && old.N == p.seal.N && p.seal.Votes == p.voter().Config().Votes {
 				lists[0] = old // its empty nodes get closed too, and count for a later run
@@ -316,6 +316,17 @@ func (c *change) judgeLists() error {
 		}
 	}
 	return nil
+}
+
+// oldSnapshot is the advice where a node's seal differs from a post's, since no client seals empty nodes then; else "".
+// A Reseal must not seal them either: it cannot tell which seal is the old one, nor whether they are of its list.
+func (c *change) oldSnapshot(p *post) string {
+	if c.count(func(q *post) bool {
+		return q.seal.IsInForce() && (q.seal.MaxTTL != p.seal.MaxTTL || q.seal.Mode != p.seal.Mode)
+	}) == 0 {
+		return ""
+	}
+	return ". The nodes' seals differ: if one is back from an old snapshot, first restart that one empty"
 }
 
 // oldList is the old list as the command names it. For a Reseal that holds only if the number of nodes stays.
@@ -354,11 +365,6 @@ func (c *change) listsOf(p *post) []seal.List {
 		case same && q.has(seal.Committed):
 			lists = append(lists, q.record.To)
 		}
-	}
-	// Beside a seal from an old snapshot no client seals empty nodes, so a repeated Reseal has to.
-	opened := c.count(func(q *post) bool { return isSame(q.seal) && q.isOpened() })
-	if c.op == opReseal && opened > 0 && opened < c.count(func(q *post) bool { return isSame(q.seal) }) {
-		lists = append(lists, c.target())
 	}
 	lists = slices.Insert(lists, 0, seal.List{N: p.seal.N, Nodes: votesOf(bearers)})
 	return slices.DeleteFunc(lists, func(l seal.List) bool { return l.N != p.seal.N || !p.isIn(l) })

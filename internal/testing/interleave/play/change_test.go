@@ -73,15 +73,10 @@ func (w *world) playChange() {
 // change. One of those that the old setting has too remembers the new one: when none does,
 // nobody can tell which it was.
 func (w *world) forget(old int, saved *[]memnode.Snapshot) {
-	knows := func(i int) bool {
-		seal, _, _ := w.nodes[i].Get("redlock:seal:lock:")
-		f := strings.Split(seal, "|")
-		return len(f) > 3 && f[2] == w.seal[2] && f[3] == w.seal[3]
-	}
 	for _, i := range w.rand.Perm(len(w.nodes))[:w.rand.IntN(4)] {
 		others := 0
 		for k := range old {
-			if k != i && knows(k) {
+			if k != i && w.knows(k) {
 				others++
 			}
 		}
@@ -97,6 +92,13 @@ func (w *world) forget(old int, saved *[]memnode.Snapshot) {
 	}
 }
 
+// knows reports whether a node has the seal of the new setting.
+func (w *world) knows(i int) bool {
+	seal, _, _ := w.nodes[i].Get("redlock:seal:lock:")
+	f := strings.Split(seal, "|")
+	return len(f) > 3 && f[2] == w.seal[2] && f[3] == w.seal[3]
+}
+
 // changing is a process among others: it ends after a while, whatever it holds.
 func (p *process) changing(start func(func())) {
 	for range 2 {
@@ -107,7 +109,7 @@ func (p *process) changing(start func(func())) {
 }
 
 // settles insists that a deployment works again when its nodes do. What came back with an
-// older seal is the operator's to change again.
+// older seal is the operator's to change again, or to restart empty where the refusal says so.
 func (w *world) settles(p *process, apply func() error) {
 	defer w.calling("the last Acquire")()
 	ctx, cancel := context.WithTimeout(context.Background(), 3*long)
@@ -120,7 +122,13 @@ func (w *world) settles(p *process, apply func() error) {
 			_ = lease.Release(context.Background())
 			return
 		case errors.Is(err, redlock.ErrConfig) && ctx.Err() == nil:
-			refusal = apply()
+			if refusal = apply(); refusal != nil && strings.Contains(refusal.Error(), "restart that one empty") {
+				for i, n := range w.nodes {
+					if !w.knows(i) {
+						n.Forget()
+					}
+				}
+			}
 			interleave.Sleep(ttl)
 		default:
 			w.violated("nobody gets in any more: %v; the repeated change: %v", err, refusal)
