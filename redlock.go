@@ -141,7 +141,9 @@ func New(which []Node, opts ...Option) (*Locker, error) {
 
 // Close shuts the Locker down. Waiters get [ErrClosed]. The Context of every lease is cancelled ([LostClosed])
 // and its renewal stops; its keys are left to expire. Pending commands are still sent to the nodes that answer,
-// and Close waits for them, for at most a few node timeouts. It may be called more than once.
+// and Close waits for them, for at most a few node timeouts. If the Locker has tried to lock, Close also waits up to
+// twelve node timeouts for a node that is still connecting or needs a seal, so that a restarted node begins its
+// quarantine. It may be called more than once.
 func (l *Locker) Close() error {
 	l.closing.Do(func() {
 		l.lists.Finish()

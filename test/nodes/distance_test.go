@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -114,6 +115,36 @@ func TestAFirstTryWaitsForTheConnection(t *testing.T) {
 		start := time.Now()
 		require.NoError(t, l.Close())
 		require.LessOrEqual(t, time.Since(start), farTrip)
+	})
+}
+
+// A process that locks once has its quorum of near nodes before a far one is connected. It still begins that one's
+// quarantine, which no other process may be there to do. For a node that hangs it waits one node timeout.
+func TestAShortProcessSealsAFarNode(t *testing.T) {
+	eachKind(t, func(t *testing.T, d farDeployment) {
+		d.each((*memnode.Node).Forget)
+		near := locktest.ListOf(locktest.MemNodes(7), []int{3, 4, 5, 6})
+		begin := func() *redlock.Locker {
+			l, err := redlock.New(append(d.nodes(), near...), locktest.NoLog)
+			require.NoError(t, err)
+			t.Cleanup(func() { _ = l.Close() })
+			return l
+		}
+		require.NoError(t, begin().Init(t.Context()))
+		d.each((*memnode.Node).Forget)
+		d.moveAway()
+		l := begin()
+		pairTimes(t, l, "x")
+		require.NoError(t, l.Close())
+		for _, m := range d.mems {
+			require.True(t, slices.ContainsFunc(m.Keys(), func(key string) bool { return strings.Contains(key, backend.SealPrefix) }), "a master has no seal")
+		}
+
+		d.each((*memnode.Node).Hang)
+		l, start := begin(), time.Now()
+		pairTimes(t, l, "y")
+		require.NoError(t, l.Close())
+		require.LessOrEqual(t, time.Since(start), locktest.NodeTimeoutOf(l)+time.Millisecond)
 	})
 }
 

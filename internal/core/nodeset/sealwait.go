@@ -13,17 +13,15 @@ import (
 // write once all nodes were asked. A node's quarantine begins with its seal: where every
 // client ends sooner, as a command does that gives up at once, it would never begin.
 
-// AwaitSeals returns when no seal is on its way any more. A node that is still connecting, and may want one, has one
-// node timeout to say so. A node that wants one has sealSteps.
+// AwaitSeals returns when no seal is on its way any more, and after sealSteps at the latest. It also waits for a node that
+// is still connecting, since that may want one. Connecting ends at a node's first silence.
 func (s *Set) AwaitSeals(ctx context.Context) {
 	if !s.Deployment.IsWanted() {
 		return
 	}
-	start := time.Now()
-	for {
-		waited := time.Since(start)
-		sealing := waited < sealSteps*s.Timeout && s.Deployment.SealsSoon() && slices.ContainsFunc(s.Places, (*node.Voter).AwaitsSeal)
-		if !sealing && (waited >= s.Timeout || !slices.ContainsFunc(s.Places, (*node.Voter).IsConnecting)) {
+	for start := time.Now(); time.Since(start) < sealSteps*s.Timeout; {
+		sealing := s.Deployment.SealsSoon() && slices.ContainsFunc(s.Places, (*node.Voter).AwaitsSeal)
+		if !sealing && !slices.ContainsFunc(s.Places, (*node.Voter).IsConnecting) {
 			return
 		}
 		select {
@@ -34,8 +32,9 @@ func (s *Set) AwaitSeals(ctx context.Context) {
 	}
 }
 
-// sealSteps is how many node timeouts a seal may take: the other nodes connect and are asked, and then it is written.
-const sealSteps = 4
+// sealSteps is how many node timeouts a seal may take: the node connects, in up to ten round trips, the others are
+// asked, and then it is written.
+const sealSteps = 12
 
 // Recheck asks the nodes that bore a foreign seal whether they still do.
 func (s *Set) Recheck(ctx context.Context, nodes []int) {
