@@ -16,7 +16,6 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock"
@@ -204,11 +203,12 @@ func TestFenceWriteBackMeetsRetiredNodes(t *testing.T) {
 			n.Put("redlock:f:lock:x", fmt.Sprint(time.Now().Add(time.Duration(i+1)*100*time.Millisecond).UnixMicro()), time.Hour)
 		}
 		var retiring atomic.Bool
-		retired := make(chan struct{})
+		var retireErr error
+		operator, retired := locktest.OverMem(t, mems), make(chan struct{})
 		l := locktest.Through(t, mems, func(_ int, calls []backend.Call, replies []backend.Reply, next locktest.Run) error {
 			if slices.ContainsFunc(calls, func(c backend.Call) bool { return c.Op == backend.Raise }) {
 				if !retiring.Swap(true) {
-					assert.NoError(t, locktest.OverMem(t, mems).Retire(t.Context()))
+					retireErr = operator.Retire(t.Context())
 					close(retired)
 				}
 				<-retired
@@ -217,6 +217,8 @@ func TestFenceWriteBackMeetsRetiredNodes(t *testing.T) {
 		})
 		_, err := l.TryAcquire(t.Context(), "x", redlock.WithFencing())
 		require.True(t, retiring.Load(), "no write-back: %v", err)
+		<-retired
+		require.NoError(t, retireErr)
 		require.ErrorIs(t, err, redlock.ErrConfig)
 		require.NotErrorIs(t, err, redlock.ErrNoQuorum)
 		require.ErrorContains(t, err, "retired")

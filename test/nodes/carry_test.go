@@ -301,6 +301,13 @@ func TestACopyThatFailsIsRepeated(t *testing.T) {
 		was := c.start(t)
 		require.NoError(t, tryOnce(t, was, "job", hourly))
 		mems[4].Refuse(backend.Record, errors.New("OOM command not allowed"))
+		silent := locktest.Through(t, mems[3:], func(i int, calls []backend.Call, replies []backend.Reply, next locktest.Run) error {
+			if i == 0 && slices.ContainsFunc(calls, func(c backend.Call) bool { return c.Op == backend.Record }) {
+				return os.ErrDeadlineExceeded
+			}
+			return next(calls, replies)
+		}, redlock.WithMaxTTL(time.Second), redlock.WithTTL(time.Second), redlock.WithListVersion(1))
+		require.ErrorContains(t, silent.Reconfigure(t.Context(), c.from), "OOM", "a silent node does not hide a refusal")
 		now, err := c.change(t)
 		require.ErrorIs(t, err, redlock.ErrNoQuorum)
 		require.ErrorContains(t, err, "OOM")

@@ -142,12 +142,13 @@ func ask(ctx context.Context, set *nodeset.Set, who []place, callFor func(i int)
 	if err != nil {
 		return nil, err
 	}
+	if i := slices.IndexFunc(answers, func(a node.Answer) bool { return a.Code == backend.Error }); i >= 0 { // it says more than silence
+		c := callFor(i)
+		return nil, nodeError(set, who[i].Config().Name, c.Op, fmt.Errorf("at the key %.200q: %w", cmp.Or(c.MarkerKey, c.Key, c.SealKey), answers[i].Err))
+	}
 	replies := make([]*backend.Reply, len(who))
 	for i, a := range answers {
-		if a.Code == backend.Error {
-			a.Err = fmt.Errorf("at the key %.200q: %w", cmp.Or(callFor(i).MarkerKey, callFor(i).Key, callFor(i).SealKey), a.Err)
-		}
-		if a.Code == backend.Error || a.Code == backend.None {
+		if a.Code == backend.None {
 			return nil, nodeError(set, who[i].Config().Name, callFor(i).Op, a.Err)
 		}
 		replies[i] = a.Reply
