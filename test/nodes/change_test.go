@@ -106,7 +106,8 @@ var refusals = map[string]refusal{
 		func(t *testing.T, f *fleet) { require.NoError(t, f.Reseal("01234", 0)) }, reseal("01256", 0), "finished change to other nodes", move("01234", "01256", 1), "01256", 1,
 	},
 	"most nodes restart empty, and one from an old snapshot": {
-		func(t *testing.T, f *fleet) { backFromASnapshot(t, f); f.Forget("234") }, reseal("01234", 0), "first restart that one empty", unseal("1"), "01234", 0,
+		func(t *testing.T, f *fleet) { backFromASnapshot(t, f); f.Forget("234") }, reseal("01234", 0),
+		"max TTL 1s, db 0, and mem1 has strict, N=5, max TTL 2s, db 0: if one is back from an old snapshot", unseal("1"), "01234", 0,
 	},
 	"a Reseal to other nodes takes that snapshot's settings": {
 		backFromASnapshot, func(f *fleet) error { return f.Reseal("01567", 0, longerMaxTTL) }, "only 2 of this command's nodes bear that seal", unseal("1"), "01234", 0,

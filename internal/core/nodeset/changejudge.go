@@ -321,12 +321,13 @@ func (c *change) judgeLists() error {
 // oldSnapshot is the advice where a node's seal differs from a post's, since no client seals empty nodes then; else "".
 // A Reseal must not seal them either: it cannot tell which seal is the old one, nor whether they are of its list.
 func (c *change) oldSnapshot(p *post) string {
-	if c.count(func(q *post) bool {
+	i := slices.IndexFunc(c.posts, func(q *post) bool {
 		return q.seal.IsInForce() && (q.seal.MaxTTL != p.seal.MaxTTL || q.seal.Mode != p.seal.Mode)
-	}) == 0 {
+	})
+	if i < 0 {
 		return ""
 	}
-	return ". The nodes' seals differ: if one is back from an old snapshot, first restart that one empty"
+	return fmt.Sprintf(". It has %s, and %s has %s: if one is back from an old snapshot, first restart that one empty", p.seal.Spec, c.posts[i].name(), c.posts[i].seal.Spec)
 }
 
 // oldList is the old list as the command names it. For a Reseal that holds only if the number of nodes stays.
