@@ -14,7 +14,7 @@ import (
 // client ends sooner, as a command does that gives up at once, it would never begin.
 
 // AwaitSeals returns when no seal is on its way any more, and after sealSteps at the latest. It also waits for a node that
-// is still connecting, since that may want one. Connecting ends at a node's first silence.
+// is still connecting, since that may want one. A node that hangs fails to connect at its first request's timeout.
 func (s *Set) AwaitSeals(ctx context.Context) {
 	if !s.Deployment.IsWanted() {
 		return
