@@ -243,6 +243,8 @@ func (l *Locker) InitForce(ctx context.Context) error { return l.nodes.Init(ctx,
 // begins a quarantine. To go back before it is complete, call it with the old nodes and settings. No lock is granted until the quarantine
 // ends, and clients with the old settings get [ErrConfig]. On empty nodes it begins a deployment with a quarantine.
 //
+// An old node that is missing from the list is taken for dead. If it still runs, two processes could hold one lock.
+//
 // Errors are a *[QuorumError] if a node does not answer, and [ErrConfig] for fewer nodes than the seals name, for
 // another list version, for retired nodes, and while a ticket stands that the new settings could not redeem.
 func (l *Locker) Reseal(ctx context.Context) error { return l.nodes.Reseal(ctx) }

@@ -29,6 +29,7 @@ var (
 	shrink   = history("SHRINK", "RUNS=2 OPERATORS=1")
 	mistaken = history("MISTAKEN", "RUNS=2 OPERATORS=1 MISTAKES=1 WAY_OUT=0")
 	swap     = history("SWAP", "RUNS=1 OPERATORS=1 LOSSES=0 MISTAKES=1 WAY_OUT=0")
+	leftOut  = narrowed(swap, "HISTORY=LEFT_OUT")
 	misundo  = history("WRONG_UNDO", "RUNS=3 OPERATORS=1 LOSSES=0 MISTAKES=1 WAY_OUT=0")
 	stale    = history("STALE", "RUNS=2 OPERATORS=1 LOSSES=0 MISTAKES=1 WAY_OUT=0")
 	leases   = history("DISJOINT", "RUNS=1 OPERATORS=1 LEASES=1 WAY_OUT=0")
@@ -50,6 +51,8 @@ var changeChecks = []check{
 	{model: "change", scope: "an undo to another list", defines: misundo},
 	{model: "change", scope: "a stale old list", defines: stale},
 	{model: "change", scope: "a swap during an unfinished change", defines: narrowed(swap, "RUNS=2"), breaks: true},
+	{model: "change", scope: "a live server is left out", defines: leftOut},
+	{model: "change", scope: "the same, and a node restarts empty", defines: narrowed(leftOut, "LOSSES=1"), breaks: true},
 	{model: "change", scope: "an idle undo is taken for a list", defines: narrowed(misundo, "MISTAKES=2"), breaks: true},
 	{model: "change", scope: "a move, with leases", defines: leases},
 	{model: "change", scope: "a majority of the old list forgets", defines: history("GROW", "RUNS=1 OPERATORS=1 MAJORITY=1 WAY_OUT=0"), breaks: true},

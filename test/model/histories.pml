@@ -31,6 +31,7 @@
 #define SWAP 14
 #define WRONG_UNDO 15
 #define STALE 16
+#define LEFT_OUT 17
 
 #define list(l, nodes, version_, ttl_) members[l] = nodes; version[l] = version_; ttl[l] = ttl_;
 #define command(kind_, from_, to_) kinds[commands] = kind_; froms[commands] = from_; tos[commands] = to_; commands++;
@@ -125,6 +126,12 @@
 #define CHOICES 4
 #define SETUP list(A, three(0, 1, 2), 0, 0) list(B, three(0, 1, 3), 0, 0) \
 	reseal(A) reseal(B)
+
+#elif HISTORY == LEFT_OUT /* The same, with another max TTL. */
+#define NODES 4
+#define CHOICES 4
+#define SETUP list(A, three(0, 1, 2), 0, 0) list(B, three(0, 1, 3), 0, 1) \
+	reseal(B)
 
 #elif HISTORY == WRONG_UNDO /* An undo whose --from is not the old list. */
 #define NODES 5
