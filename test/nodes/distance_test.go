@@ -148,6 +148,26 @@ func TestAShortProcessSealsAFarNode(t *testing.T) {
 	})
 }
 
+// endlessDialer connects for as long as it may.
+type endlessDialer struct{ backend.Dialer }
+
+func (endlessDialer) Dial(ctx context.Context, _ time.Duration) (backend.Conn, error) {
+	<-ctx.Done()
+	return nil, ctx.Err()
+}
+
+func TestCloseGivesUpOnANodeThatNeverConnects(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mems := locktest.InitialisedNodes(t, 3)
+		l, err := redlock.New(append(locktest.ListOf(mems, []int{0, 1}), redlock.NodeOver(endlessDialer{mems[2].Dialer()})), locktest.NoLog)
+		require.NoError(t, err)
+		pairTimes(t, l, "x")
+		start := time.Now()
+		require.NoError(t, l.Close())
+		require.Equal(t, (12+1)*locktest.NodeTimeoutOf(l), time.Since(start), "the wait for seals, and that for pending commands")
+	})
+}
+
 func TestOperatorsWaitForTheConnection(t *testing.T) {
 	eachKind(t, func(t *testing.T, d farDeployment) {
 		d.moveAway()
