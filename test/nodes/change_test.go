@@ -489,6 +489,38 @@ func TestAChangeThatEndsEarlySaysWhereThingsStand(t *testing.T) {
 	}
 }
 
+// A record counts only beside the very seal that it names. So a client may take the time out of its own list's seal
+// alone, and not out of one that it has met in a write.
+func TestClientsLeaveClosedAndRetiredSealsAlone(t *testing.T) {
+	for name, meet := range map[string]func(*testing.T, *fleet) *redlock.Locker{
+		"the Locker of a change that has stopped": func(t *testing.T, f *fleet) *redlock.Locker {
+			l := f.Cut(locktest.Commit, "012345").Client("345", 1)
+			require.Error(t, l.Reconfigure(t.Context(), f.Nodes("012")))
+			return l
+		},
+		"a client that watches a quarantine": func(t *testing.T, f *fleet) *redlock.Locker {
+			require.NoError(t, f.Reseal("012", 0))
+			l := f.Client("012", 0)
+			require.ErrorIs(t, tryOnce(t, l, "x"), redlock.ErrQuarantined)
+			require.NoError(t, f.Move("012", "345", 1))
+			return l
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f := locktest.NewFleet(t, "012")
+				l := meet(t, f)
+				before := f.Seals()
+				for range 3 {
+					time.Sleep(time.Minute)
+					require.ErrorIs(t, tryOnce(t, l, "x"), redlock.ErrConfig)
+				}
+				require.Equal(t, before, f.Seals())
+			})
+		})
+	}
+}
+
 // endsAfterCheck is a Carrier whose caller gives up just as the checks have passed.
 type endsAfterCheck struct {
 	nodeset.Carrier

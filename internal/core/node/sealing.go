@@ -37,7 +37,9 @@ func (n *State) sealed(r *backend.Reply, now clock.Moment) {
 			n.sealText, n.sealTerm, n.sealYoung = r.Seal, r.Term, got.At != 0 && n.sealYoung
 		} else if ok && r.Seal != n.sealText {
 			n.sealText, n.sealReplid, n.sealTerm = r.Seal, got.Replid, r.Term
-			n.sealSeen, n.sealAfter, n.sealPassed, n.sealYoung = now.Instant, n.sealRead, false, got.At != 0
+			n.sealSeen, n.sealAfter, n.sealPassed = now.Instant, n.sealRead, false
+			// Only our own seal is written anew. A change's record is bound to the exact text of a closed or retired one.
+			n.sealYoung = got.At != 0 && got.Spec == n.Spec()
 		}
 		return
 	}
