@@ -498,8 +498,8 @@ func TestClientsLeaveClosedAndRetiredSealsAlone(t *testing.T) {
 			require.Error(t, l.Reconfigure(t.Context(), f.Nodes("012")))
 			return l
 		},
-		"a client that watches a quarantine": func(t *testing.T, f *fleet) *redlock.Locker {
-			require.NoError(t, f.Reseal("012", 0))
+		"a client that has begun a quarantine": func(t *testing.T, f *fleet) *redlock.Locker {
+			f.Forget("012")
 			l := f.Client("012", 0)
 			require.ErrorIs(t, tryOnce(t, l, "x"), redlock.ErrQuarantined)
 			require.NoError(t, f.Move("012", "345", 1))
