@@ -606,6 +606,7 @@ func TestALongQuarantineOutlastsTheNextCommand(t *testing.T) {
 			f := locktest.NewFleet(t, "012", long...)
 			held, err := f.Client("012", 0, long...).Acquire(t.Context(), "granted", redlock.WithoutRenewal())
 			require.NoError(t, err)
+			synctest.Wait() // a holder that is still connecting would seal a majority that forgets
 			require.NoError(t, f.Reseal("012", 0))
 			require.True(t, f.Grants(next(t, f)), name)
 			require.Error(t, held.Err(), name)
