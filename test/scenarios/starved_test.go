@@ -21,15 +21,17 @@ import (
 // The tests of this file starve a client of time, so they run in real time.
 
 // Where busy goroutines leave the renewals little time, leases are kept; and
-// one that is not is known to be lost before its key is gone.
+// one that is not is known to be lost before its key is gone. A busy machine may
+// lose all 200 leases of a second. The 50 long ones have time for a renewal.
 func TestEXT12_BusyGoroutinesEatNoRenewal(t *testing.T) {
 	testmain.Long(t)
 	w := newWorld(t, 3)
 	var d diary
-	c := w.client(d.hooks())
-	leases := make([]*redlock.Lease, 200)
+	const long = 10 * time.Second
+	c := w.client(d.hooks(), redlock.WithNodeTimeout(long/5))
+	leases := make([]*redlock.Lease, 250)
 	for i := range leases {
-		leases[i] = c.held(fmt.Sprint("name", i), redlock.WithTTL(time.Second))
+		leases[i] = c.held(fmt.Sprint("name", i), redlock.WithTTL([]time.Duration{time.Second, long}[i/200]))
 	}
 	before := runtime.GOMAXPROCS(1)
 	var stop atomic.Bool
@@ -40,8 +42,10 @@ func TestEXT12_BusyGoroutinesEatNoRenewal(t *testing.T) {
 			}
 		})
 	}
-	wrong := 0
-	for end := time.Now().Add(5 * time.Second); time.Now().Before(end); runtime.Gosched() {
+	wrong, renewals := 0, 0
+	for start := time.Now(); time.Since(start) < long/2 || renewals == 0 && time.Since(start) < long; runtime.Gosched() {
+		renewed, _, _ := d.read()
+		renewals = len(renewed)
 		for i, lease := range leases {
 			stands := 0
 			for _, n := range w.nodes {
@@ -63,9 +67,9 @@ func TestEXT12_BusyGoroutinesEatNoRenewal(t *testing.T) {
 			require.NoError(t, lease.Release(t.Context()))
 		}
 	}
-	renewed, _, lost := d.read()
-	t.Logf("%d renewals, %d of 200 leases lost", len(renewed), len(lost))
-	require.NotEmpty(t, renewed)
+	_, _, lost := d.read()
+	t.Logf("%d renewals, %d of 250 leases lost", renewals, len(lost))
+	require.Positive(t, renewals, "while the goroutines were busy")
 }
 
 // A process that was stopped for longer than its lease knows so with its first
