@@ -276,9 +276,13 @@ func TestRealWake_TheDesignatedNodeFails(t *testing.T) {
 			})
 			t.Logf("%v", took)
 			require.Less(t, took, time.Second+3*locktest.RealTimeout, "the poll, and a timeout each for the release, the look and the attempt")
-			// The next waiter is registered at the next node.
-			took = pass(t, a, b, func(node int) { require.NotEqual(t, broken, node) })
-			require.Less(t, took, 500*time.Millisecond)
+			// The next waiters are registered at the next node. One that is woken before the release has reached
+			// both live nodes waits a timeout for the third one's vote. One that polls is never quick.
+			took = time.Hour
+			for range 5 {
+				took = min(took, pass(t, a, b, func(node int) { require.NotEqual(t, broken, node) }))
+			}
+			require.Less(t, took, locktest.RealTimeout, "that is no wake-up, but the poll")
 			c.mend(servers[broken])
 		})
 	}
