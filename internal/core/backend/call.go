@@ -346,4 +346,6 @@ type Facts struct {
 	MinReplicas  int           // min_slaves_good_slaves; -1 where INFO does not show it
 	KillRefused  error         // why CLIENT KILL will not work, where that is known
 	UptimeSecond int64
+	Clients      int // connections that count against MaxClients
+	MaxClients   int // maxclients; 0 where INFO does not show it
 }

@@ -161,6 +161,7 @@ func (s *Set) CheckServer(r *Report, i int, reply *backend.Reply) {
 	case !node.AtLeast(f.Version, 6, 2):
 		r.add(Warning, strings.TrimSpace(f.Kind+" version "+f.Version)+" is older than 6.2", "use Redis 6.2 or newer, or Valkey; older ones get no fixes, and few of our tests")
 	}
+	checkConnections(r, f, s.Voters[i].Config().Kind)
 	if s.Voters[i].Config().IsGroup() {
 		switch {
 		case f.MinReplicas < 0 && s.Voters[i].Config().Kind == node.Endpoint:

@@ -35,6 +35,7 @@ const helloReplies = 10
 // writeHello adds the connection check. It runs one script by EVAL and by EVALSHA, since the right to one is not the
 // right to the other.
 func (c *Conn) writeHello(k *backend.Call) {
+	c.command("info", "clients")
 	c.command("client", "id")
 	c.command("client", "info")
 	c.command("time")
@@ -60,6 +61,11 @@ func (c *Conn) writeHello(k *backend.Call) {
 
 // readHello reads the connection check.
 func (c *Conn) readHello(k *backend.Call, r *backend.Reply) error {
+	load, err := c.next(c.net) // only Check needs it, so it may be refused
+	if err != nil {
+		return err
+	}
+	clients := infoText(load.clone().text)
 	var said [helloReplies]value
 	for i := range said {
 		v, err := c.next(c.net)
@@ -77,7 +83,10 @@ func (c *Conn) readHello(k *backend.Call, r *backend.Reply) error {
 			c.deletes.Store(&command)
 		}
 	}
-	readGreeting(said, k.SealKey != "", r)
+	if readGreeting(said, k.SealKey != "", r); r.Facts != nil {
+		r.Facts.Clients = int(clients.number("connected_clients") + clients.number("cluster_connections"))
+		r.Facts.MaxClients = int(clients.number("maxclients"))
+	}
 	return nil
 }
 

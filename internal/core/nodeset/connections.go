@@ -1,0 +1,21 @@
+package nodeset
+
+import (
+	"fmt"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/node"
+)
+
+// checkConnections warns of a server that has a tenth of its connections left, or less.
+func checkConnections(r *Report, f *backend.Facts, kind node.Kind) {
+	if f.MaxClients == 0 || 10*f.Clients < 9*f.MaxClients {
+		return
+	}
+	then := "no client can connect or reconnect"
+	if kind == node.Endpoint {
+		then = fmt.Sprintf("it stops voting within %v, also for leases that are held, since only a new connection shows where its address leads", node.HeardFor)
+	}
+	r.add(Warning, fmt.Sprintf("it has %d of at most %d connections (maxclients): at the limit %s", f.Clients, f.MaxClients, then),
+		"raise maxclients, or end connections that nobody needs")
+}
