@@ -58,13 +58,16 @@ func NodeOver(d backend.Dialer) Node {
 //
 // See [Endpoint], [Sentinel] and [Cluster] for those deployments. valkey:// and valkeys:// are aliases of
 // redis:// and rediss://. Characters that are special in a URL must be percent-encoded in a password. TLS takes
-// the parameters ca_file, cert_file with key_file (PEM files, which ParseNodes reads), server_name, and
-// skip_verify=true, which trusts every certificate.
+// the parameters ca_file, cert_file with key_file (PEM files), server_name, and skip_verify=true, which trusts
+// every certificate. Every address takes password_file in place of a password.
+//
+// ParseNodes reads these files, and each new connection reads them again, so secrets can be rotated without a
+// restart. While a file is missing, empty or cannot be parsed, its last good content is used. A pipe is read once.
 //
 // For a Sentinel group these parameters, the user and the password apply to the master. The sentinels' own
-// credentials are the parameters sentinel_username and sentinel_password. The sentinels use the master's TLS
-// settings, unless sentinel_tls is true or false, or sentinel_ca_file, sentinel_server_name and so on are given;
-// then only those apply.
+// credentials are the parameters sentinel_username, and sentinel_password or sentinel_password_file. The sentinels
+// use the master's TLS settings, unless sentinel_tls is true or false, or sentinel_ca_file, sentinel_server_name
+// and so on are given; then only those apply.
 //
 // ParseNodes does no network I/O. All bad addresses are reported together, each as a *[ConfigError] with its
 // index in the list, counted from 0. No error shows a user name, a password or the value of a parameter.
@@ -101,7 +104,7 @@ func parseNode(url string) ([]Node, error) {
 		nodes = Cluster(a.Cluster, a.Votes)
 	case a.Group != nil:
 		nodes = []Node{Sentinel(a.Group, func(s *sentinelSettings) {
-			if a.OwnTLS {
+			if s.credentials = a.SentinelCredentials; a.OwnTLS {
 				s.tls = a.SentinelTLS
 			}
 		})}

@@ -231,7 +231,8 @@ func printable(s string) bool {
 //	REDLOCK_BEST_EFFORT         WithBestEffort, if true
 //
 // REDLOCK_PASSWORD_FILE and REDLOCK_SENTINEL_PASSWORD_FILE name files that contain the passwords, and take
-// precedence. An empty variable counts as unset. An option in opts overrides its variable.
+// precedence. Each new connection reads them again. An empty variable counts as unset. An option in opts
+// overrides its variable.
 //
 // FromEnv does no network I/O. All bad values are reported together, each as a *[ConfigError] that names the
 // variable and shows no password. A variable that looks misspelt is logged.

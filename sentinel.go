@@ -66,7 +66,7 @@ func Sentinel(opt *redis.FailoverOptions, s ...SentinelOption) Node {
 		},
 		Sentinel: redis.Options{
 			ClientName: opt.ClientName, Dialer: opt.Dialer,
-			Username: opt.SentinelUsername, Password: opt.SentinelPassword, TLSConfig: set.tls,
+			Username: opt.SentinelUsername, Password: opt.SentinelPassword, CredentialsProvider: set.credentials, TLSConfig: set.tls,
 			ReadBufferSize: sentinelBuffer, WriteBufferSize: sentinelBuffer,
 		},
 	}
@@ -77,7 +77,10 @@ func Sentinel(opt *redis.FailoverOptions, s ...SentinelOption) Node {
 // SentinelOption is a setting of [Sentinel] for which redis.FailoverOptions has no field.
 type SentinelOption func(*sentinelSettings)
 
-type sentinelSettings struct{ tls *tls.Config }
+type sentinelSettings struct {
+	tls         *tls.Config
+	credentials func() (username, password string)
+}
 
 // SentinelTLS sets the TLS configuration of the connections to the sentinels; nil turns TLS off. By default they
 // use the masters' configuration.

@@ -22,6 +22,8 @@ type Address struct {
 	Group       *redis.FailoverOptions
 	OwnTLS      bool // the sentinels are not reached as the masters are, but with…
 	SentinelTLS *tls.Config
+	// SentinelCredentials reads the sentinels' password from its file; nil without one.
+	SentinelCredentials func() (username, password string)
 
 	Cluster *redis.ClusterOptions
 	Votes   int
@@ -93,14 +95,17 @@ func parseServer(s string) (*redis.Options, error) {
 	if opt.DB, err = databaseNumber(strings.TrimPrefix(u.Path, "/")); err != nil {
 		return nil, err
 	}
-	opt.Username, opt.Password = credentials(u)
 	params, err := parameters(u)
 	if err != nil {
 		return nil, err
 	}
+	opt.Username, opt.Password = credentials(u)
+	if opt.CredentialsProvider, err = passwordFile(params, opt.Username, &opt.Password); err != nil {
+		return nil, err
+	}
 	if !secure {
 		if len(params) > 0 {
-			return nil, errors.New("has parameters, and only rediss:// (TLS) takes some; the database is written as /1")
+			return nil, errors.New("has parameters, and only rediss:// (TLS) takes some besides password_file; the database is written as /1")
 		}
 		return opt, nil
 	}
@@ -117,15 +122,18 @@ func parseUnix(rest string) (*redis.Options, error) {
 		return nil, errors.New("a socket is written unix:///path/to/socket, with three slashes")
 	}
 	opt := &redis.Options{Network: "unix", Addr: u.Path}
-	opt.Username, opt.Password = credentials(u)
 	params, err := parameters(u)
 	if err != nil {
+		return nil, err
+	}
+	opt.Username, opt.Password = credentials(u)
+	if opt.CredentialsProvider, err = passwordFile(params, opt.Username, &opt.Password); err != nil {
 		return nil, err
 	}
 	opt.DB, err = databaseNumber(params["db"])
 	delete(params, "db")
 	if len(params) > 0 {
-		return nil, errors.New("has a parameter that is not known; a socket takes db=1 and no other")
+		return nil, errors.New("has a parameter that is not known; a socket takes db=1 and password_file")
 	}
 	return opt, err
 }

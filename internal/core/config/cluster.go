@@ -20,6 +20,9 @@ func parseCluster(s string, secure bool) (*redis.ClusterOptions, int, error) {
 		return nil, 0, errors.New("has a database, and a Cluster has none but 0; leave it out")
 	}
 	opt.Username, opt.Password = credentials(list.first)
+	if opt.CredentialsProvider, err = passwordFile(list.params, opt.Username, &opt.Password); err != nil {
+		return nil, 0, err
+	}
 	votes, err := clusterVotes(list.params)
 	if err != nil {
 		return nil, 0, err
@@ -30,7 +33,7 @@ func parseCluster(s string, secure bool) (*redis.ClusterOptions, int, error) {
 			return nil, 0, err
 		}
 	case len(list.params) > 0:
-		return nil, 0, errors.New("has a parameter that is not known; a Cluster takes votes=3, and with rediss+cluster:// those of TLS")
+		return nil, 0, errors.New("has a parameter that is not known; a Cluster takes votes=3 and password_file, and with rediss+cluster:// those of TLS")
 	}
 	return opt, votes, nil
 }

@@ -98,10 +98,10 @@ func TestPasswordsComeFromVariablesAndFiles(t *testing.T) {
 		"REDLOCK_PASSWORD_FILE": file, "REDLOCK_PASSWORD": "x", "REDLOCK_SENTINEL_PASSWORD": "y",
 	}.Passwords()
 	require.NoError(t, err)
-	require.Equal(t, config.Passwords{"from file", "y"}, got)
+	require.Equal(t, config.Passwords{Node: "from file", NodeFile: file, Sentinel: "y"}, got)
 	got, err = config.Variables{"REDLOCK_SENTINEL_PASSWORD_FILE": file}.Passwords()
 	require.NoError(t, err)
-	require.Equal(t, config.Passwords{"", "from file"}, got)
+	require.Equal(t, config.Passwords{Sentinel: "from file", SentinelFile: file}, got)
 }
 
 // A password's file is as editors and shells save it, also on Windows.

@@ -3,6 +3,7 @@ package config
 import (
 	"bytes"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"net/netip"
 	"net/url"
@@ -14,7 +15,10 @@ import (
 )
 
 // Passwords are what addresses without one of their own get.
-type Passwords struct{ Node, Sentinel string }
+type Passwords struct {
+	Node, Sentinel         string
+	NodeFile, SentinelFile string // where they stand, if that can be read again
+}
 
 // The variables with passwords; each has a twin with _FILE that names a file.
 const (
@@ -36,6 +40,7 @@ func (v Variables) Passwords() (p Passwords, err error) {
 		return p, err
 	}
 	p.Sentinel, err = v.Password(SentinelPassword)
+	p.NodeFile, p.SentinelFile = lasting(v[NodePassword+InFile]), lasting(v[SentinelPassword+InFile])
 	return p, err
 }
 
@@ -49,11 +54,45 @@ func (v Variables) Password(name string) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("%s cannot be read; name a file that this user may read", name+InFile)
 	}
-	text, ok := plainText(data)
+	password, err := parsePassword([][]byte{data})
+	if err != nil {
+		return "", fmt.Errorf("%s %w", name+InFile, err)
+	}
+	return password, nil
+}
+
+func parsePassword(texts [][]byte) (string, error) {
+	text, ok := plainText(texts[0])
 	if !ok {
-		return "", fmt.Errorf("%s is no text; save the password alone, as UTF-8", name+InFile)
+		return "", errors.New("is no text; save the password alone, as UTF-8")
 	}
 	return strings.TrimRightFunc(text, unicode.IsSpace), nil
+}
+
+// isWholePassword refuses an empty file, which is what a writer leaves first. A server that has dropped its password
+// takes the old one, too.
+func isWholePassword(text []byte) bool {
+	password, _ := parsePassword([][]byte{text})
+	return password != ""
+}
+
+// passwordFile takes password_file out of the parameters, and sets password to what stands there. The provider reads
+// the file anew; it is nil without the parameter.
+func passwordFile(params map[string]string, username string, password *string) (provider func() (string, string), err error) {
+	path := params["password_file"]
+	delete(params, "password_file")
+	switch {
+	case path == "":
+		return provider, nil
+	case *password != "":
+		return nil, errors.New("has both a password and password_file; leave out one of them")
+	}
+	s, err := newSecret(parsePassword, isWholePassword, path)
+	if err != nil {
+		return nil, fmt.Errorf("password_file %w", err)
+	}
+	*password = s.value
+	return func() (string, string) { return username, s.current() }, nil
 }
 
 // plainText is what an editor saved: UTF-8, or UTF-16 with its mark, as on Windows.
@@ -94,10 +133,20 @@ func cutScheme(node string) (scheme, rest string) {
 	return "", node
 }
 
-// Apply puts passwords into an address that has none.
+// ownFile and ownOfSentinels find the parameters by which an address has passwords of its own.
+var (
+	ownFile        = regexp.MustCompile(`[?&]password_file=`)
+	ownOfSentinels = regexp.MustCompile(`[?&]sentinel_password(_file)?=`)
+)
+
+// Apply puts passwords into an address that has none, or the names of their files.
 func (p Passwords) Apply(node string) string {
 	scheme, rest := cutScheme(node)
-	if strings.HasSuffix(scheme, "sentinel://") && p.Sentinel != "" && !strings.Contains(rest, "sentinel_password=") {
+	switch {
+	case !strings.HasSuffix(scheme, "sentinel://"), ownOfSentinels.MatchString(rest):
+	case p.SentinelFile != "":
+		rest = withParameter(rest, "sentinel_password_file", p.SentinelFile)
+	case p.Sentinel != "":
 		rest = withParameter(rest, "sentinel_password", p.Sentinel)
 	}
 	end := strings.IndexAny(rest, "/?#")
@@ -108,7 +157,7 @@ func (p Passwords) Apply(node string) string {
 	if i := strings.LastIndexByte(host, '@'); i >= 0 {
 		user, host = host[:i], host[i+1:]
 	}
-	if p.Node == "" || strings.Contains(user, ":") {
+	if p.Node+p.NodeFile == "" || strings.Contains(user, ":") || ownFile.MatchString(rest) {
 		return scheme + rest
 	}
 	switch at, err := netip.ParseAddr(host); {
@@ -119,6 +168,9 @@ func (p Passwords) Apply(node string) string {
 		if scheme = "redis://"; err == nil && at.Is6() {
 			host = "[" + host + "]"
 		}
+	}
+	if p.NodeFile != "" {
+		return scheme + withParameter(strings.TrimPrefix(user+"@", "@")+host+rest[end:], "password_file", p.NodeFile)
 	}
 	return scheme + user + url.UserPassword("", p.Node).String() + "@" + host + rest[end:]
 }

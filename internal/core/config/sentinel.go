@@ -25,6 +25,9 @@ func (a *Address) parseSentinel(s string, secure bool) error {
 	}
 	opt.Username, opt.Password = credentials(list.first)
 	params, own := splitSentinel(list.params)
+	if opt.CredentialsProvider, err = passwordFile(params, opt.Username, &opt.Password); err != nil {
+		return err
+	}
 	if opt.DB, err = databaseNumber(params["db"]); err != nil {
 		return err
 	}
@@ -32,14 +35,17 @@ func (a *Address) parseSentinel(s string, secure bool) error {
 	opt.SentinelUsername, opt.SentinelPassword = own["username"], own["password"]
 	delete(own, "username")
 	delete(own, "password")
+	if a.SentinelCredentials, err = passwordFile(own, opt.SentinelUsername, &opt.SentinelPassword); err != nil {
+		return fmt.Errorf("of the sentinels: %w", err)
+	}
 	switch {
 	case secure:
 		if opt.TLSConfig, err = parseTLS("", params); err != nil {
 			return err
 		}
 	case len(params) > 0:
-		return errors.New("has a parameter that is not known; a group takes db, sentinel_username, sentinel_password and " +
-			"sentinel_tls, and with rediss+sentinel:// those of TLS")
+		return errors.New("has a parameter that is not known; a group takes db, password_file, sentinel_username, sentinel_password, " +
+			"sentinel_password_file and sentinel_tls, and with rediss+sentinel:// those of TLS")
 	}
 	a.Group = opt
 	a.SentinelTLS, a.OwnTLS, err = sentinelTLS(own, secure)

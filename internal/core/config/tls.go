@@ -1,8 +1,10 @@
 package config
 
 import (
+	"bytes"
 	"crypto/tls"
 	"crypto/x509"
+	"encoding/pem"
 	"errors"
 	"fmt"
 	"os"
@@ -15,7 +17,7 @@ func parseTLS(host string, params map[string]string) (*tls.Config, error) {
 	for name := range params {
 		if !slices.Contains([]string{"ca_file", "cert_file", "key_file", "server_name", "skip_verify"}, name) {
 			return nil, errors.New("has a parameter that is not known; TLS takes ca_file, cert_file, key_file, server_name and skip_verify, " +
-				"a Cluster votes besides, and a Sentinel group db and those that begin with sentinel_")
+				"any address password_file, a Cluster votes besides, and a Sentinel group db and those that begin with sentinel_")
 		}
 	}
 	c := &tls.Config{MinVersion: tls.VersionTLS12, ServerName: host}
@@ -29,29 +31,82 @@ func parseTLS(host string, params map[string]string) (*tls.Config, error) {
 	default:
 		return nil, errors.New("skip_verify is true or false")
 	}
-	if file := params["ca_file"]; file != "" {
-		pem, err := os.ReadFile(file) // #nosec G304 -- the user names the file
-		if err != nil {
-			return nil, fmt.Errorf("ca_file cannot be read: %w", withoutPath(err))
-		}
-		c.RootCAs = x509.NewCertPool()
-		if !c.RootCAs.AppendCertsFromPEM(pem) {
-			return nil, errors.New("ca_file holds no PEM certificate")
-		}
-	}
-	cert, key := params["cert_file"], params["key_file"]
-	if (cert == "") != (key == "") {
-		return nil, errors.New("cert_file and key_file go together")
-	}
-	if cert != "" {
-		pair, err := tls.LoadX509KeyPair(cert, key)
-		if err != nil {
-			return nil, fmt.Errorf("cert_file and key_file cannot be used: %w", withoutPath(err))
-		}
-		c.Certificates = []tls.Certificate{pair}
+	if err := useFiles(c, params["ca_file"], params["cert_file"], params["key_file"]); err != nil {
+		return nil, err
 	}
 	return c, nil
 }
+
+// useFiles puts the certificates of the files into c, and the means to read them again.
+func useFiles(c *tls.Config, ca, cert, key string) (err error) {
+	var files tlsFiles
+	if ca != "" {
+		if files.roots, err = newSecret(parseRoots, isWholePEM, ca); err != nil {
+			return fmt.Errorf("ca_file %w", err)
+		}
+	}
+	if (cert == "") != (key == "") {
+		return errors.New("cert_file and key_file go together")
+	}
+	if cert != "" {
+		if files.pair, err = newSecret(parsePair, isWholePEM, cert, key); err != nil {
+			return fmt.Errorf("cert_file and key_file %w", err)
+		}
+	}
+	if files != (tlsFiles{}) {
+		files.Renew(c)
+		c.ClientSessionCache, c.SessionTicketsDisabled = files, true
+	}
+	return nil
+}
+
+func parseRoots(texts [][]byte) (*x509.CertPool, error) {
+	roots := x509.NewCertPool()
+	if !roots.AppendCertsFromPEM(texts[0]) {
+		return nil, errors.New("holds no PEM certificate")
+	}
+	return roots, nil
+}
+
+func parsePair(texts [][]byte) (tls.Certificate, error) {
+	pair, err := tls.X509KeyPair(texts[0], texts[1])
+	if err != nil {
+		return pair, fmt.Errorf("cannot be used: %w", err)
+	}
+	return pair, nil
+}
+
+// isWholePEM reports whether the last block has its end. Parsers take the first certificates of a bundle that is cut off.
+func isWholePEM(text []byte) bool {
+	block, _ := pem.Decode(text[max(0, bytes.LastIndex(text, []byte("-----BEGIN"))):])
+	return block != nil
+}
+
+// tlsFiles are the files behind a tls.Config, which package redisconn reads for each connection.
+//
+// A tls.Config has no callback for its RootCAs, and one that verifies by itself is not told an IP address. So the files
+// travel as its session cache, which every copy of the options keeps. That cache stays empty: a resumed session would
+// skip the certificates.
+type tlsFiles struct {
+	roots *secret[*x509.CertPool]
+	pair  *secret[tls.Certificate]
+}
+
+// Renew puts into c what the files say now.
+func (f tlsFiles) Renew(c *tls.Config) {
+	if f.roots != nil {
+		c.RootCAs = f.roots.current()
+	}
+	if f.pair != nil {
+		c.Certificates = []tls.Certificate{f.pair.current()}
+	}
+}
+
+// Get finds no session.
+func (tlsFiles) Get(string) (*tls.ClientSessionState, bool) { return nil, false }
+
+// Put keeps no session.
+func (tlsFiles) Put(string, *tls.ClientSessionState) {}
 
 // withoutPath leaves the reason of a failed read: where a URL was misread, the
 // path may be anything.

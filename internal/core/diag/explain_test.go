@@ -13,6 +13,7 @@ func TestAdviceForARefusal(t *testing.T) {
 		"NOAUTH Authentication required.":                                                       "REDLOCK_PASSWORD",
 		"NOPERM this user has no permissions to run the 'select' command":                       "--db",
 		"NOPERM this user has no permissions to run the 'cluster|nodes' command":                "--cluster",
+		"remote error: tls: expired certificate":                                                "renew the client's certificate",
 		"ERR DB index is out of range":                                                          "give one below its setting databases",
 		"ERR SELECT is not allowed in cluster mode":                                             "redis+cluster://",
 		"ERR Unknown Redis command called from script":                                          "rename-command",

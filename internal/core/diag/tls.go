@@ -1,6 +1,22 @@
 package diag
 
-import "strings"
+import (
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"strings"
+)
+
+const noNames = "it has no subjectAltName with a host name or an IP address"
+
+// Nameless adds to an error of TLS that the server's certificate is for no host at all, where that is so. The text
+// of the error does not tell that from a certificate for another host.
+func Nameless(err error) error {
+	if e, ok := errors.AsType[x509.HostnameError](err); ok && len(e.Certificate.DNSNames)+len(e.Certificate.IPAddresses) == 0 {
+		return fmt.Errorf("%w (%s)", err, noNames)
+	}
+	return err
+}
 
 const strangersCert = "the server does not trust the client's certificate; give one that its tls-ca-cert-file has signed"
 
@@ -15,6 +31,9 @@ func TLSAdvice(text string) (do string, ok bool) {
 		{"remote error: tls: unknown certificate authority", strangersCert},
 		{"remote error: tls: error decrypting message", strangersCert}, // …one of the same name has signed it
 		{"remote error: tls: bad certificate", strangersCert},
+		{"remote error: tls: expired certificate", "renew the client's certificate in cert_file and key_file (TLSConfig.Certificates)"},
+		{noNames, "issue the server's certificate anew with its host as subjectAltName, since a Common Name does not count " +
+			"(openssl req -addext subjectAltName=DNS:HOST, or IP:ADDRESS); until then only skip_verify=true connects, which trusts every certificate"},
 		{"has expired or is not yet valid", "renew the server's certificate, or set this machine's clock"},
 		{"certificate is valid for", "give the name that stands in the server's certificate as server_name (TLSConfig.ServerName)"},
 		{"doesn't contain any IP SANs", "give the name that stands in the server's certificate as server_name (TLSConfig.ServerName)"},

@@ -74,14 +74,16 @@ func (d *Dialer) open(ctx context.Context, timeout time.Duration) (*socket, erro
 	case diag.IsTimeout(err) && opt.TLSConfig != nil:
 		return nil, &diag.Hinted{Err: err, Do: "see whether it hangs or is cut off, or speaks no TLS on its port, where it waits for more: then give its TLS port, or use redis://"}
 	}
-	return nil, noServer(err)
+	return nil, noServer(diag.Nameless(err))
 }
 
 // encrypt runs the handshake of TLS.
 func (s *socket) encrypt(ctx context.Context, opt *redis.Options) error {
-	config := opt.TLSConfig
+	config := opt.TLSConfig.Clone()
+	if files, ok := config.ClientSessionCache.(interface{ Renew(*tls.Config) }); ok { // of a URL (package config)
+		files.Renew(config)
+	}
 	if config.ServerName == "" {
-		config = config.Clone()
 		config.ServerName, _, _ = net.SplitHostPort(opt.Addr)
 	}
 	secure := tls.Client(s.paced, config)
