@@ -247,7 +247,7 @@ type request struct {
 	attempts  int
 	verdict   error     // the error of the last round
 	oneHolder bool      // the last round lost to a holder, and not to a split vote
-	swept     bool      // the keys of a dead ticket stood in the way of one, and are deleted
+	cleared   bool      // what stood in the way of one is gone: the keys of a dead ticket, or a quarantine
 	probed    time.Time // when the nodes were last asked what stands in the way
 	beaten    *owner    // the last attempt, while nobody has asked who holds the lock
 	last      *owner    // the last attempt of a fair call, or of a call that does not wait
@@ -335,8 +335,8 @@ func (r *request) attempt(ctx context.Context, firstNode int) (*Lease, error) {
 	if err == nil {
 		return r.startLease(ctx, o)
 	}
-	first := !r.swept
-	if err = r.explainLoss(ctx, o, err); first && r.swept {
+	first := !r.cleared
+	if err = r.explainLoss(ctx, o, err); first && r.cleared {
 		return r.attempt(ctx, allAtOnce)
 	}
 	return nil, err

@@ -217,7 +217,7 @@ func (r *request) probe(ctx context.Context, o *owner, q *QuorumError) {
 		// The release of a holder wakes the caller only if its key also stands at the node where the caller is registered.
 		r.oneHolder = s.HasHolder(r.l.nodes.Majority, at)
 		if r.l.sweepTickets(ctx, s, o.state.Spot) {
-			r.swept, r.oneHolder, q.RetryAfter = true, false, 0
+			r.cleared, r.oneHolder, q.RetryAfter = true, false, 0
 		}
 		if s.Readers && r.waiter != nil {
 			r.claims(claimFor(r.l.nodes.RoundTrip()))
@@ -265,16 +265,19 @@ func (r *request) registersNext() (yes bool) {
 func (r *request) quarantined(ctx context.Context, q *QuorumError) {
 	if r.opts.wait == 0 {
 		r.l.nodes.AwaitSeals(ctx)
-		r.l.retell(q, r.l.nodes.Spot(r.name, r.opts.bucket))
+		if r.l.retell(q, r.l.nodes.Spot(r.name, r.opts.bucket)) && !r.cleared {
+			r.cleared = true
+			return
+		}
 	}
 	r.l.log.Warn("quarantine", "redlock: no quorum while nodes are in quarantine; it ends by itself", "name", r.name, "for", q.RetryAfter.Round(100*time.Millisecond))
 }
 
 // retell brings the quarantines in a verdict up to date: whether their time runs by now, and
-// if not, why.
-func (l *Locker) retell(q *QuorumError, spot string) {
+// if not, why. It returns whether the word of an old master has ended one of them.
+func (l *Locker) retell(q *QuorumError, spot string) (ended bool) {
 	if q.Nodes == nil {
-		return
+		return false
 	}
 	for at, err := range q.Nodes.Errors {
 		e, ok := errors.AsType[*NodeError](err)
@@ -285,9 +288,13 @@ func (l *Locker) retell(q *QuorumError, spot string) {
 			if name != e.Node {
 				continue
 			}
-			if now := l.nodes.Voters[i].Of(spot).Abstains(); now != nil {
+			v := l.nodes.Voters[i].Of(spot)
+			if now := v.Abstains(); now != nil {
 				q.Nodes.Errors[at] = ofNode(e.Node, e.Op, now.Err)
+			} else if v.HasInquired() {
+				ended = true
 			}
 		}
 	}
+	return ended
 }

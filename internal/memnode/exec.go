@@ -85,7 +85,7 @@ func (n *Node) call(s *Session, c *backend.Call) backend.Reply {
 	case backend.Check:
 		return n.check(c)
 	case backend.Identify:
-		return backend.Reply{Code: backend.OK, Master: !n.replica, Replid: n.replid, Facts: &backend.Facts{RunID: n.runID, Silence: n.silence()}}
+		return n.identify(c)
 	case backend.Hello:
 		return n.hello(s, c)
 	case backend.Seal:
@@ -160,7 +160,11 @@ func (n *Node) hello(s *Session, c *backend.Call) backend.Reply {
 	if err != nil {
 		return refused(err)
 	}
-	r := backend.Reply{Code: backend.OK, Master: !n.replica, Replid: n.replid, Term: term, Change: record, Evicted: n.evicted}
+	origin, _, err := n.text(c.OriginKey)
+	if err != nil {
+		return refused(err)
+	}
+	r := backend.Reply{Code: backend.OK, Master: !n.replica, Replid: n.replid, Former: n.former, Term: term, Origin: origin, Change: record, Evicted: n.evicted}
 	n.sealed(c, stands, &r)
 	r.Facts = &backend.Facts{
 		ClientID: s.id, Addr: s.addr, RunID: n.runID, Version: "7.0.15", Mode: "standalone",

@@ -22,7 +22,9 @@ type Node struct {
 	history  int // replication histories so far
 	runID    string
 	replid   string
-	former   string // master_replid2
+	former   string   // master_replid2
+	fork     Snapshot // the data with which it left that history
+	listed   []string // the addresses of its replicas
 	replica  bool
 	heir     bool      // it was promoted
 	unheard  time.Time // since when its replica is silent, in true time; zero for never
@@ -85,14 +87,14 @@ func (n *Node) reborn() {
 	n.born = n.now()
 	n.runID = ident("run", n.name, n.life)
 	n.lastID = 0
-	n.replica, n.heir, n.evicted = false, false, 0
+	n.replica, n.heir, n.evicted, n.listed = false, false, 0, nil
 	n.newHistory("")
 }
 
 // newHistory is one that goes on from another, or from none.
 func (n *Node) newHistory(former string) {
 	n.history++
-	n.former = former
+	n.former, n.fork = former, Snapshot{}
 	n.replid = ident("repl", n.name, n.history)
 }
 

@@ -277,7 +277,11 @@ func (n *Node) seal(c *backend.Call) backend.Reply {
 	if err != nil {
 		return refused(err)
 	}
-	r := backend.Reply{Code: backend.Other, Change: record}
+	origin, _, err := n.text(c.OriginKey)
+	if err != nil {
+		return refused(err)
+	}
+	r := backend.Reply{Code: backend.Other, Change: record, Origin: origin}
 	writes := stands == c.Expect && record == c.ExpectChange
 	if writes && n.replica && c.Value+c.Change != "" {
 		return refused(errReadOnly)
@@ -289,8 +293,10 @@ func (n *Node) seal(c *backend.Call) backend.Reply {
 	if writes && c.Value != "" {
 		stands, r.Code = c.Value, backend.OK
 		n.data[c.SealKey] = entry{value: c.Value}
-		if ms := c.TTL.Milliseconds(); ms > 0 && n.pttl(c.QuarantineKey) < ms {
-			n.data[c.QuarantineKey] = entry{value: "1", at: n.millis() + ms}
+		n.quarantine(c)
+		if c.OriginKey != "" && c.Origin != "" {
+			r.Origin = c.Origin
+			n.data[c.OriginKey] = entry{value: c.Origin}
 		}
 		if c.TermKey != "" && c.Term != "" {
 			term = c.Term
@@ -300,6 +306,16 @@ func (n *Node) seal(c *backend.Call) backend.Reply {
 	n.sealed(c, stands, &r)
 	r.Term = term
 	return r
+}
+
+// quarantine begins or shortens the quarantine that goes with a seal.
+func (n *Node) quarantine(c *backend.Call) {
+	switch ms, left := c.TTL.Milliseconds(), n.pttl(c.QuarantineKey); {
+	case c.Shortens && ms == 0:
+		delete(n.data, c.QuarantineKey)
+	case c.Shortens && left > ms, !c.Shortens && ms > 0 && left < ms:
+		n.data[c.QuarantineKey] = entry{value: "1", at: n.millis() + ms}
+	}
 }
 
 // sealed fills in the seal and what is left of the quarantine. As in seal.lua, a

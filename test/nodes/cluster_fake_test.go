@@ -237,7 +237,7 @@ func TestClusterHungMaster(t *testing.T) {
 		synctest.Wait()
 		for _, m := range f.Mems {
 			for _, key := range m.Keys() {
-				require.Regexp(t, "redlock:(seal|m):", key, "nothing else is left")
+				require.Regexp(t, "redlock:(seal|m|o):", key, "nothing else is left")
 			}
 		}
 	})

@@ -63,13 +63,14 @@ const (
 	// again once a minute: CLIENT ID, CLIENT INFO, TIME, INFO server, memory,
 	// replication and persistence, and look.lua.
 	// Code OK with Reply.Facts, and Seal, Quarantined, QuarantineTTL, Master, Replid as in
-	// Seal. Without a SealKey it touches no key, and shows no seal.
+	// Seal, Former and Origin too. Without a SealKey it touches no key, and shows no seal.
 	Hello
 	// Seal writes the seal and starts the quarantine (seal.lua). If what
 	// stands at SealKey equals Expect ("" for nothing) and Value is not
 	// empty: SET SealKey Value, with TTL > 0 also SET QuarantineKey "1" PX TTL unless
-	// that has longer to live, and with a Term SET TermKey Term; Code OK. Otherwise it
-	// writes nothing: Code Other. With a ChangeKey, ExpectChange has to stand there as well, and Change is
+	// that has longer to live, with a Term SET TermKey Term, and with an Origin SET OriginKey Origin; Code OK. Otherwise it
+	// writes nothing: Code Other. With Shortens no quarantine begins, and one that stands is left TTL at most, which may be 0.
+	// With a ChangeKey, ExpectChange has to stand there as well, and Change is
 	// written there, also without a Value; Reply.Change is what stands there afterwards.
 	// Always: Reply.Seal is what stands at SealKey
 	// afterwards, QuarantineTTL what is left of the quarantine (0 for none)
@@ -109,7 +110,8 @@ const (
 	// and of a caller that asks a holder to release.
 	Claim
 	// Identify tells which server this is (INFO server and replication): Code OK, Reply.Master,
-	// Replid, and of Facts RunID and Silence.
+	// Replid, Former, Values (the addresses of its replicas), and of Facts RunID, Silence and ForkOffset. With
+	// Evictions also Reply.Evicted, and Reply.Time, which is read last.
 	Identify
 	// Lists reads by which lists of nodes clients vote, from the sorted set at Key (lists.lua),
 	// and what the server is. With a Value that one is written as in use now, for TTL, unless it is
@@ -211,6 +213,9 @@ type Call struct {
 	QuarantineKey string
 	TermKey       string // "" = none
 	Term          string // Seal: what to write there, "" = nothing
+	OriginKey     string // Hello, Seal: "" = none
+	Origin        string // Seal: what to write there, "" = nothing
+	Shortens      bool   // Seal
 	Expect        string // Seal: what must stand there, "" = nothing
 	Value         string // Seal, Lists: what to write, "" = look only; Keys: where to go on
 	ChangeKey     string // Hello, Seal: "" = none
@@ -257,7 +262,7 @@ type Call struct {
 
 	Queue // Acquire, Release, Inspect, Leave; without a QueueKey there is none
 
-	Evictions bool // Check: Reply.Evicted is wanted, too
+	Evictions bool // Check, Identify: Reply.Evicted is wanted, too
 
 	TryKey  string // Check: where nothing stands
 	WakeKey string // Release, Leave ("" = wake nobody), Register, Unregister, PassOn, Inspect
@@ -317,8 +322,9 @@ type Reply struct {
 	Master        bool          // Check, Hello and Lists only
 	Roleless      bool          // INFO shows no role, so it is not known whether it is one
 	Replid        string        // master_replid now; "" where it is not shown
-	Former        string        // Lists only: master_replid2, under which it was a replica; "" = none
+	Former        string        // Hello, Identify, Lists: master_replid2, the history that its own goes on from; "" = none
 	Term          string        // "" = none, or not asked for
+	Origin        string        // Hello and Seal with an OriginKey; "" = none
 	Change        string        // Hello and Seal with a ChangeKey; "" = none
 	Evicted       int64         // Hello, and Check with Evictions: evicted_keys; -1 where INFO does not show it
 
@@ -342,7 +348,8 @@ type Facts struct {
 	AOF          bool          // aof_enabled
 	Replicas     int           // connected_slaves
 	Silence      time.Duration // Identify: for how long a replica was not heard of that had been in sync; 0 for none
-	Promoted     bool          // it was a replica, and its master has not come back to it since (master_replid2)
+	Promoted     bool          // this process was a replica, and still shows that (master_replid2)
+	ForkOffset   int64         // Identify: at which byte it left the Former history (second_repl_offset)
 	MinReplicas  int           // min_slaves_good_slaves; -1 where INFO does not show it
 	KillRefused  error         // why CLIENT KILL will not work, where that is known
 	UptimeSecond int64

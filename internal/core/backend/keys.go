@@ -11,6 +11,7 @@ const (
 	SealPrefix       = OwnKeys + "seal:"       // which deployment the node belongs to, and what it has to remember
 	QuarantinePrefix = OwnKeys + "quarantine:" // stands for as long as the node abstains
 	TermPrefix       = OwnKeys + "m:"          // of a server that may be replaced: under which epoch it was sealed
+	OriginPrefix     = OwnKeys + "o:"          // which process was sealed, and whom it has replaced
 	ChangePrefix     = OwnKeys + "x:"          // the record of the last change of the nodes
 	ListsPrefix      = OwnKeys + "v:"          // by which lists of nodes clients vote
 	// TryPrefix is of a key at which nothing ever stands. Where scripts may write what plain

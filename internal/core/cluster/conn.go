@@ -78,7 +78,7 @@ func (c *bucketConn) Close() {
 // tagCall puts the tag before every key of a call. A test holds it to all fields
 // of a Call that are keys.
 func tagCall(c *backend.Call, tag string) {
-	for _, key := range [...]*string{&c.Key, &c.LabelKey, &c.MarkKey, &c.SealKey, &c.QuarantineKey, &c.TermKey, &c.ChangeKey, &c.TryKey, &c.WakeKey, &c.FenceKey,
+	for _, key := range [...]*string{&c.Key, &c.LabelKey, &c.MarkKey, &c.SealKey, &c.QuarantineKey, &c.TermKey, &c.OriginKey, &c.ChangeKey, &c.TryKey, &c.WakeKey, &c.FenceKey,
 		&c.QueueKey, &c.EndsKey, &c.TicketKey, &c.ClaimKey, &c.MarkerKey, &c.RecordKey} {
 		if *key != "" {
 			*key = tag + *key

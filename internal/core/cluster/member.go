@@ -8,6 +8,7 @@ import (
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/node"
 )
 
 // member is one server of the Cluster, which up to 64 buckets share. After a failover they all want the same of it,
@@ -25,10 +26,15 @@ type member struct {
 	asking chan struct{} // one question of ownView at a time; it guards view
 	asked  atomic.Uint64 // how many were begun
 	view   *View         // the answer to the last one, nil without
+
+	inquiring chan struct{} // one round of askKin at a time; it guards kin and kinAt
+	inquired  atomic.Uint64 // how many were begun
+	kin       node.Kin      // what the last one found…
+	kinAt     []string      // …at these addresses
 }
 
 func newMember(f *Owners, addr string) *member {
-	return &member{f: f, addr: addr, dialing: make(chan struct{}, 1), asking: make(chan struct{}, 1)}
+	return &member{f: f, addr: addr, dialing: make(chan struct{}, 1), asking: make(chan struct{}, 1), inquiring: make(chan struct{}, 1)}
 }
 
 // connect returns the connection to the server, and whether it is new. All who wait share a dial's outcome.

@@ -18,6 +18,7 @@ type View struct {
 	said      []string          // the ids of the nodes that answered
 	serving   int               // the most masters with slots that one of them named
 	aliases   map[string]string // where a node was asked that announces another address, and that address
+	listed    map[listing]bool  // every node, as each answer has it
 	late      bool              // another one might have, with more time
 }
 
@@ -39,6 +40,7 @@ func (v *View) Learn(addr, text string) error {
 		epoch, err := strconv.ParseInt(f[6], 10, 64)
 		at, ok := nodeAddr(f[1], addr, v.hostnames)
 		flags := "," + f[2] + ","
+		v.list(f, at, epoch)
 		if err != nil || !ok || strings.Contains(flags, ",noaddr,") || strings.Contains(flags, ",handshake,") {
 			continue
 		}
@@ -87,19 +89,23 @@ func (v *View) claim(o BucketOwner, ranges []string) {
 		if has.ID != "" && has.Epoch >= o.Epoch {
 			continue
 		}
-		slot := BucketSlot(k)
-		for _, r := range ranges {
-			from, to, isRange := strings.Cut(r, "-")
-			if !isRange {
-				to = from
-			}
-			a, err1 := strconv.Atoi(from)
-			b, err2 := strconv.Atoi(to)
-			if err1 == nil && err2 == nil && a <= slot && slot <= b { // "[93-<-id]" is a slot on the move
-				*has = o
-			}
+		if hasSlot(ranges, BucketSlot(k)) {
+			*has = o
 		}
 	}
+}
+
+// hasSlot reports whether a slot lies in one of the ranges of CLUSTER NODES.
+func hasSlot(ranges []string, slot int) bool {
+	return slices.ContainsFunc(ranges, func(r string) bool {
+		from, to, isRange := strings.Cut(r, "-")
+		if !isRange {
+			to = from
+		}
+		a, err1 := strconv.Atoi(from)
+		b, err2 := strconv.Atoi(to)
+		return err1 == nil && err2 == nil && a <= slot && slot <= b // "[93-<-id]" is a slot on the move
+	})
 }
 
 // masters are those that own buckets, and how many of them answered.

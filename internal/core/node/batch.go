@@ -82,6 +82,9 @@ func (l *Pipeline) hasRoom() bool {
 // nextBatch returns the next step of an open pipeline.
 func (l *Pipeline) nextBatch(now clock.Moment) Step {
 	n := l.n
+	if n.isInquiryDue(now) && !l.closing {
+		return n.beginInquiry()
+	}
 	if !l.hasRoom() {
 		return Step{}
 	}

@@ -22,6 +22,7 @@ type Deployment struct {
 	Quarantine time.Duration // Q
 	// Where the seal and the quarantine stand on every node, and on some the term.
 	SealKey, QuarantineKey, termKey string
+	originKey                       string // "" with best effort, which has no quarantine
 	TryKey                          string // where nothing does
 	ListsKey                        string // where clients say by which list they vote
 
@@ -43,12 +44,16 @@ type Deployment struct {
 // NewDeployment is one that has asked no node yet.
 func NewDeployment(names []string, mode, prefix string, maxTTL time.Duration) *Deployment {
 	n := len(names)
-	return &Deployment{
+	d := &Deployment{
 		Mode: mode, N: n, MaxTTL: maxTTL, Quarantine: seal.Quarantine(maxTTL),
 		SealKey: backend.SealPrefix + prefix, QuarantineKey: backend.QuarantinePrefix + prefix, termKey: backend.TermPrefix + prefix, TryKey: backend.TryPrefix + prefix,
 		ListsKey: backend.ListsPrefix + prefix,
 		sights:   make([]sight, n), runIDs: make([]string, n), Names: names, foreign: make([]foreignSeal, n),
 	}
+	if mode == seal.Strict {
+		d.originKey = backend.OriginPrefix + prefix
+	}
+	return d
 }
 
 // Want says that somebody wants to lock: nodes may be sealed now.

@@ -24,6 +24,8 @@ type eligibility struct {
 	quarantined bool
 	foreign     bool
 	renews      bool // an extend counts, though nothing else does
+	calm        bool // in this quarantine no old master goes on granting
+	doubts      bool // a connection check has to tell whether the server has lost anything
 	drop        bool // the connection leads to something that is no master
 }
 
@@ -90,26 +92,23 @@ func (n *State) readSeal(r *backend.Reply, now clock.Moment) eligibility {
 	if kind == seal.Foreign {
 		return n.foreign(spec, got, r.Seal)
 	}
-	why := "it has no seal: it forgot everything, or it is new" + sparedByInit
-	if kind == seal.Stale {
-		why, n.evicted = WhyStale(got.Replid, r.Replid), evictedSince(got.Replid, r.Replid)
+	bestEffort := n.Deployment.Mode == seal.BestEffort
+	if shown == seal.Stale && !bestEffort && r.Facts == nil && !n.isMet(r.Replid) {
+		s := n.quarantined(n.Quarantine(), WhyStale(got.Replid, r.Replid))
+		s.doubts = true
+		return s
 	}
 	back := kind == seal.Ours && n.replacedSince(got, r)
-	if back {
-		kind, why = seal.Stale, "it is back after another one had taken its place, and does not know what that one granted"
-	}
-	anew := kind != seal.Ours && (!n.needSeal || n.expect != r.Seal || n.replid != r.Replid)
-	n.shows(shown, anew, back)
-	bestEffort := n.Deployment.Mode == seal.BestEffort
-	if kind != seal.Ours {
-		if n.Kind == Endpoint {
-			n.term.epoch = n.term.from + 1
-		}
-		n.needSeal, n.expect, n.replid, n.sealPassed = true, r.Seal, r.Replid, false
+	wants := kind != seal.Ours || back
+	n.shows(shown, wants && (!n.needSeal || n.expect != r.Seal || n.replid != r.Replid), back)
+	if wants {
+		n.wantSeal(shown, got, r, before, now)
 		if bestEffort {
 			return eligibility{ok: true}
 		}
-		return n.quarantined(n.Quarantine(), why)
+		s := n.quarantined(n.quarantineOf(n.cause), whyUnsealed(kind, got, r))
+		s.calm = n.cause.calm
+		return s
 	}
 	if n.needSeal = false; !r.Quarantined {
 		n.sealWhy, n.sealWait = nil, 0 // another client wrote it
@@ -129,17 +128,49 @@ func (n *State) readSeal(r *backend.Reply, now clock.Moment) eligibility {
 	if r.Quarantined {
 		left := n.quarantineLeft(now.Instant)
 		if left <= 0 {
-			left, n.wantLook = n.Quarantine(), true
+			left, n.wantLook = n.sealedFor(), true
 		}
-		return n.quarantined(left, n.orEvicted("it restarted, was promoted or lost its data"))
+		s := n.quarantined(left, n.orEvicted("it restarted, was promoted or lost its data"))
+		s.calm = n.originOf(r.Seal).calm && n.unproven(r, now.Instant) == 0
+		return s
 	}
 	if left := n.unproven(r, now.Instant); left > 0 {
 		n.sealPassed = false // or the next check would not ask again
 		return n.quarantined(left, "its sentinels do not know for long that it is the master, and it may have been replaced before")
 	}
 	s := n.outlived(got, now)
-	n.wantTerm = s.ok && n.renewsTerm(r, now.Instant)
+	s.calm = n.originOf(r.Seal).calm
+	n.wantTerm = s.ok && (n.renewsTerm(r, now.Instant) || n.renewsOrigin(r))
 	return s
+}
+
+// wantSeal records that the node needs a new seal. shown is what it has, and before is when a seal was read last.
+func (n *State) wantSeal(shown seal.Kind, got seal.Seal, r *backend.Reply, before clock.Instant, now clock.Moment) {
+	switch {
+	case r.Seal == n.sealText:
+		n.staleAfter = n.sealAfter
+	case !n.needSeal || r.Seal != n.expect:
+		n.staleAfter = before
+	}
+	n.needSeal, n.expect, n.replid, n.sealPassed, n.cause = true, r.Seal, r.Replid, false, origin{}
+	if shown == seal.Stale {
+		n.evicted, n.cause = evictedSince(got.Replid, r.Replid), n.explain(got, r, now)
+	}
+	if n.Kind == Endpoint && !n.cause.calm {
+		n.term.epoch = max(n.term.from+1, n.Deployment.wall(now).Milliseconds())
+	}
+}
+
+// whyUnsealed is why a node needs a new seal.
+func whyUnsealed(kind seal.Kind, got seal.Seal, r *backend.Reply) string {
+	switch kind {
+	case seal.Stale:
+		return WhyStale(got.Replid, r.Replid)
+	case seal.Ours:
+		return "it is back after another one had taken its place, and does not know what that one granted"
+	case seal.Missing, seal.Foreign:
+	}
+	return "it has no seal: it forgot everything, or it is new" + sparedByInit
 }
 
 // foreign is what a seal of another setting makes of the vote, or of all of them.
@@ -157,7 +188,7 @@ func (n *State) foreign(spec seal.Spec, got seal.Seal, text string) eligibility 
 // seal's time, or we must have watched this very seal for as long. Wall clocks of two clients may be
 // far apart: a seal that we saw appear is no older than what stood there before.
 func (n *State) outlived(s seal.Seal, now clock.Moment) eligibility {
-	q := n.Quarantine()
+	q := n.sealedFor()
 	if n.sealPassed {
 		return eligibility{ok: true}
 	}
@@ -212,12 +243,12 @@ func (n *State) Abstains(now clock.Moment) *Answer {
 	}
 	left := n.quarantineLeft(now.Instant)
 	if n.needSeal {
-		left = n.Quarantine()
+		left = n.quarantineOf(n.cause)
 	}
 	if left <= 0 {
 		return nil
 	}
-	s := n.quarantined(left, n.orEvicted("it restarted, was promoted, got its first replica, lost its data or is new"+sparedByInit))
+	s := n.quarantined(left, n.orEvicted("it restarted, was promoted, lost its data or is new"+sparedByInit))
 	return &Answer{Vote: s.vote, Err: s.err, Left: left, Quarantined: true}
 }
 

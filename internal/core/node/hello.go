@@ -137,9 +137,14 @@ const HiddenReplid = "hidden"
 // readIdentities makes of what the server says of itself what a seal is to name.
 func (n *State) readIdentities(calls []backend.Call, replies []backend.Reply) {
 	for i := range replies {
-		if c := &calls[i]; c.Op == backend.Check || c.Op == backend.Hello {
-			n.assume(&replies[i])
-			n.addEvictions(c, &replies[i])
+		c, r := &calls[i], &replies[i]
+		if c.Op == backend.Hello || c.Op == backend.Seal {
+			n.readOrigin(c, r)
+		}
+		if c.Op == backend.Hello || c.Op == backend.Check {
+			n.assume(r)
+			n.keepID(r)
+			n.addEvictions(c, r)
 		}
 	}
 }
@@ -190,11 +195,11 @@ func (n *State) addEvictions(c *backend.Call, r *backend.Reply) {
 		return
 	}
 	if r.Facts != nil {
-		n.evicts = Evicts(r.Facts)
+		n.evicts = Evicts(r.Facts) || r.Evicted > 0 // its policy may have been set right since
 	}
 	n.sealedByCount = strings.Contains(r.Seal, byCount)
 	switch {
-	case !n.evicts && !n.sealedByCount: // also where it did evict, before its policy was set right
+	case !n.evicts && !n.sealedByCount:
 	case r.Facts == nil && (!c.Evictions || r.Evicted < 0):
 		r.Replid = "" // the next check asks
 	case r.Evicted > 0:
@@ -207,14 +212,25 @@ func WhyStale(sealed, replid string) string {
 	if evictedSince(sealed, replid) {
 		return whyEvicted
 	}
-	return "it restarted, was promoted or got its first replica, and may have forgotten leases"
+	return "it restarted or was promoted, and may have forgotten leases"
 }
 
 // evictedSince says that a seal is stale because of evictions, and for no other reason.
 func evictedSince(sealed, replid string) bool {
-	was, _, _ := strings.Cut(sealed, byCount)
-	is, _, _ := strings.Cut(replid, byCount)
-	return was == is && sealed != replid
+	return bareID(sealed) == bareID(replid) && sealed != replid
+}
+
+// bareID is a replication id without the evictions.
+func bareID(replid string) string {
+	id, _, _ := strings.Cut(replid, byCount)
+	return id
+}
+
+// evictions is the count in a replication id.
+func evictions(replid string) int64 {
+	_, count, _ := strings.Cut(replid, byCount)
+	n, _ := strconv.ParseInt(count, 10, 64) // 0 without one
+	return n
 }
 
 // What follows is what a vote knows of its master's replicas. One of them may be promoted while

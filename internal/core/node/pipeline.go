@@ -53,6 +53,7 @@ const (
 	WantNothing Want = iota // until a call or a reply comes, or until WakeAt
 	WantDial                // connect, and call Dialled
 	WantConfirm             // ask who the vote's master is, and call Confirmed; go on meanwhile
+	WantInquiry             // put the Question to the servers of the vote's group, and call Inquired; go on meanwhile
 	WantSend                // send the Batch, and call Replied for each batch in the order of sending
 	WantHangUp              // close the connection, on which no batch is out any more
 )
@@ -61,6 +62,7 @@ const (
 type Step struct {
 	Want      Want
 	Batch     *Batch   // for WantSend
+	Question  Question // for WantInquiry
 	Cancelled []Result // calls that need no sending any more
 }
 
@@ -83,7 +85,7 @@ type Pipeline struct {
 	lost     []lostConn // connections of unknown remains, to be killed
 	owed     ledger
 	settling bool // a batch in flight carries kills or owed deletes
-	fresh    bool // the connection is new: what is owed goes out before anything asks
+	fresh    bool // the connection is new, or is to be checked anew: what is owed goes out before anything asks
 
 	hangUp bool  // nothing more is sent on the connection, and it is closed when its batches are back
 	broken bool  // a batch has failed on it
@@ -148,7 +150,7 @@ func (l *Pipeline) Next(now clock.Moment) Step {
 // hasWork reports whether Next, or WakeAt, may have something new to say after a batch has come back.
 func (l *Pipeline) hasWork(now clock.Moment) bool {
 	n := l.n
-	if len(l.queue) > 0 || !l.Serves() || l.closing || n.wantsSeal(now) || n.Deployment.looksAt(n.Place) {
+	if len(l.queue) > 0 || !l.Serves() || l.closing || l.fresh || n.wantsSeal(now) || n.Deployment.looksAt(n.Place) {
 		return true
 	}
 	_, later := n.sealLater()

@@ -35,7 +35,7 @@ type Predecessors struct {
 const MaxOld = 8
 
 // ErrOldMaster is why an extend does not count on a master that has replaced another.
-var ErrOldMaster = errors.New("its master was replaced, or seems so after a restart or an eviction, and an old one may go on granting; " +
+var ErrOldMaster = errors.New("its master was replaced, or seems so after a restart, and an old one may go on granting; " +
 	"an extend counts here again when that one says that it is no master any more, or with the end of the quarantine")
 
 // Replaces records that a master is one no more, and who is instead, where that is known.

@@ -46,7 +46,7 @@ func (l *Pipeline) Replied(err error, now clock.Moment) []Result {
 	var again []*Call
 	for i, c := range b.Out {
 		r := &b.Replies[b.outAt+i]
-		if l.resume(b, i) || r.Code == backend.None && l.repeat(c, err) {
+		if l.resume(b, i) || st.doubts && l.askAgain(b, i) || r.Code == backend.None && l.repeat(c, err) {
 			again = append(again, c)
 			continue
 		}
@@ -84,6 +84,9 @@ func (l *Pipeline) readChecks(b *Batch, now clock.Moment) (st eligibility) {
 	case b.checkAt >= 0:
 		st = l.n.assess(&b.Replies[b.checkAt], now)
 		l.hangUp = l.hangUp || st.drop
+		if st.doubts {
+			l.checked, l.fresh = clock.Instant{}, true
+		}
 	}
 	if b.sealAt >= 0 {
 		r := &b.Replies[b.sealAt]
@@ -103,6 +106,18 @@ func (l *Pipeline) resume(b *Batch, i int) bool {
 	}
 	c.resumes |= r.Unfinished
 	c.deleted = c.deleted || r.Code == backend.Deleted
+	return true
+}
+
+// askAgain prepares call i of a batch for another run behind a connection check, if it is a vote that would count
+// should that find nothing lost, and returns whether it did.
+func (l *Pipeline) askAgain(b *Batch, i int) bool {
+	c, code := b.Out[i], b.Replies[b.outAt+i].Code
+	votes := c.Op == backend.Acquire && code == backend.OK || c.Op == backend.Extend && code == backend.Mine
+	if !votes || c.retried || c.Token == nil || c.Token.Over.Load() || l.isOvertaken(c, b.Out[i+1:]) {
+		return false
+	}
+	c.retried = true
 	return true
 }
 
@@ -245,7 +260,7 @@ func (l *Pipeline) readExtend(c *Call, a *Answer, st *eligibility, sent clock.In
 	case !st.quarantined:
 		a.Err = st.err // on a node in quarantine an extend may count, on no other that does not vote
 		a.Code = backend.Error
-	case l.n.mayHaveReplaced() && !l.n.Before.Retired():
+	case l.n.mayHaveReplaced() && !st.calm && !l.n.Before.Retired():
 		a.Err = ErrOldMaster
 		if has := len(l.n.notes); has == 0 || !l.n.notes[has-1].Old {
 			l.n.notes = append(l.n.notes, Note{Old: true})

@@ -65,8 +65,9 @@ func (n *State) readQuarantine(r *backend.Reply, now clock.Moment) {
 		return
 	}
 	n.wantTime = got.At-n.Deployment.wall(now) > r.QuarantineTTL
-	stands := min(r.QuarantineTTL, got.At+n.Quarantine()-now.Wall)
-	if left := got.QuarantineAfter(stands, n.GoesOn()) - n.GoesOn(); left > n.Deployment.Quarantine {
+	q := n.quarantineOf(n.originOf(r.Seal))
+	stands, lag := min(r.QuarantineTTL, got.At+q-now.Wall), q-n.Deployment.Quarantine
+	if left := got.QuarantineAfter(stands, lag) - lag; left > n.Deployment.Quarantine {
 		n.Deployment.abstainsUntil(now.Mono + left)
 	}
 }
@@ -78,6 +79,8 @@ func (n *State) sealLater() (time.Duration, bool) {
 		return 0, false
 	case n.wantLook, n.needSeal && n.Deployment.MaySeal():
 		return n.sealNext.Mono, n.sealWait > 0
+	case n.isCuttable():
+		return n.inquiry.next, !n.inquiry.out
 	case n.sealYoung && !n.needSeal && n.Deployment.mayRenew():
 		return n.outgrown(), true
 	}
@@ -110,10 +113,15 @@ func (n *State) beginSeal(now clock.Moment) backend.Call {
 		c.Expect = n.expect
 		c.Value = n.SealOf(n.Spec(), n.Deployment.wall(now)+beyond, n.replid)
 		if n.Deployment.Mode == seal.Strict {
-			c.TTL = clock.CeilMillis(n.Quarantine() + beyond)
+			c.TTL = clock.CeilMillis(n.quarantineOf(n.cause) + beyond)
 		}
-		c.Term = n.termText(n.term.epoch, c.Value, now.Instant)
-	case !n.needSeal && !n.wantLook:
+		if beyond > 0 {
+			n.cause.former = former{} // the old master's word says nothing of the longer leases
+		}
+		c.Term, c.Origin = n.termText(n.term.epoch, c.Value, now.Instant), n.originText(n.cause, c.Value)
+	case n.wantLook:
+		return n.shorten(c, now)
+	case !n.needSeal:
 		n.renewing = true
 		return n.renewal(c, now)
 	}
@@ -125,7 +133,7 @@ func (n *State) isSealOutgrown(now clock.Moment) bool { return n.sealYoung && no
 
 // outgrown is when we will have watched the seal for a quarantine.
 func (n *State) outgrown() time.Duration {
-	return max(n.sealSeen.Mono+n.Quarantine(), n.quarFrom.Mono+n.quarLen)
+	return max(n.sealSeen.Mono+n.sealedFor(), n.quarFrom.Mono+n.quarLen)
 }
 
 // renewal is a Seal that only keeps a good seal good for others. Its time has passed once
@@ -141,10 +149,11 @@ func (n *State) renewal(c backend.Call, now clock.Moment) backend.Call {
 	case n.wantTime:
 		at := n.Deployment.wall(now)
 		if left := n.quarantineLeft(now.Instant); left > 0 {
-			at += left - n.Quarantine() // its time is past with the quarantine
+			at += left - n.sealedFor() // its time is past with the quarantine
 		}
 		c.Value = n.SealOf(got.Spec, at, got.Replid)
 	}
 	c.Term = n.termText(n.renewedEpoch(n.sealTerm, n.sealText), c.Value, now.Instant)
+	c.Origin = n.originText(n.originOf(n.sealText), c.Value)
 	return c
 }

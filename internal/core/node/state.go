@@ -58,6 +58,7 @@ type State struct {
 	needSeal bool   // a seal is to be written…
 	expect   string // …over this one…
 	replid   string // …for this replid
+	cause    origin // …with what is known of its quarantine
 	wantLook bool   // a quarantine was seen, and nobody knows how much is left
 	wantTerm bool   // the seal is good, and what stands beside it is not
 	wantTime bool   // …and its time has not come yet, so it was written by a clock that was ahead
@@ -66,6 +67,11 @@ type State struct {
 	sealWhy  error  // the last one was refused, or its answer lost…
 	sealWait time.Duration
 	sealNext clock.Instant // …so the next one waits until then
+
+	staleAfter clock.Instant // sealAfter, of the seal that is to be replaced
+	origin     origin        // as it was read last
+	process    process
+	inquiry    inquiry
 
 	quarFrom clock.Instant // a quarantine of quarLen was seen then
 	quarLen  time.Duration
@@ -147,7 +153,8 @@ func (n *State) Spec() seal.Spec {
 
 // About is a call that is about the node's seal.
 func (n *State) About(op backend.Op) backend.Call {
-	return backend.Call{Op: op, SealKey: n.Deployment.SealKey, QuarantineKey: n.Deployment.QuarantineKey, TermKey: n.termKey()}
+	d := n.Deployment
+	return backend.Call{Op: op, SealKey: d.SealKey, QuarantineKey: d.QuarantineKey, TermKey: n.termKey(), OriginKey: d.originKey}
 }
 
 // RunID returns the run_id of the server that the node was connected to last.

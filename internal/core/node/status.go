@@ -96,6 +96,19 @@ func (v *Voter) IsConnecting() bool {
 	})
 }
 
+// IsInquiring reports whether the first round of an inquiry may still cut the node's quarantine.
+func (v *Voter) IsInquiring() bool {
+	return guarded(v, func(n *State, _ clock.Moment) bool {
+		first := n.inquiry.wait == 0 || n.inquiry.wait == firstInquiryWait && n.wantLook
+		return first && n.isCuttable() && n.sealWhy == nil && n.Pipeline.Serves()
+	})
+}
+
+// HasInquired reports whether the server's predecessor was asked for its word.
+func (v *Voter) HasInquired() bool {
+	return guarded(v, func(n *State, _ clock.Moment) bool { return n.inquiry.wait > 0 })
+}
+
 // AwaitsSeal reports whether the node is connected and wants a seal, and has not refused one.
 func (v *Voter) AwaitsSeal() bool {
 	return guarded(v, func(n *State, _ clock.Moment) bool { return n.needSeal && n.sealWhy == nil && n.Pipeline.Serves() })

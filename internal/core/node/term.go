@@ -82,9 +82,10 @@ func (n *State) replacedSince(got seal.Seal, r *backend.Reply) bool {
 	return ok && t.epoch < n.term.from || !ok && got.Termed
 }
 
-// countSwitches learns how often an address that fails over has led to another server. Nobody counts
-// that but who seals them: each new seal has one more than the highest that was seen. So a
-// master to which the address leads back is known to those who have seen its successor.
+// countSwitches learns the latest term of an address that fails over. Nobody counts its failovers but who
+// seals its servers, and that one may never have seen the server before. So a new term is the wall clock in
+// ms, and above the highest that was seen. A master to which the address leads back is then known to those who
+// have seen its successor.
 func (n *State) countSwitches(r *backend.Reply) {
 	if t, ok := parseTerm(r.Term, r.Seal); n.Kind == Endpoint && ok && t.epoch >= n.term.from {
 		n.term.epoch, n.term.from = t.epoch, t.epoch
@@ -138,13 +139,13 @@ func (n *State) SealOf(s seal.Spec, at time.Duration, replid string) string {
 	return strings.Join(f, "|")
 }
 
-// Complete adds the term to a call that was made for any node.
+// Complete adds the term and the origin to a call that was made for any node.
 func (n *State) Complete(c *backend.Call, now clock.Instant) {
-	if c.SealKey == "" || n.Lag == 0 {
+	if c.SealKey == "" {
 		return
 	}
-	c.TermKey = n.Deployment.termKey
+	c.TermKey, c.OriginKey = n.termKey(), n.Deployment.originKey
 	if c.Op == backend.Seal && c.Value != "" {
-		c.Term = n.termText(n.term.epoch, c.Value, now)
+		c.Term, c.Origin = n.termText(n.term.epoch, c.Value, now), n.originText(origin{}, c.Value)
 	}
 }

@@ -56,6 +56,8 @@ type Follower interface {
 	Confirm(ctx context.Context, timeout time.Duration) error
 	// Retired asks an old master whether it is no master any more, or is the one that votes now.
 	Retired(ctx context.Context, old OldMaster, timeout time.Duration) bool
+	// Kin asks the master, and the other servers of its group.
+	Kin(ctx context.Context, q Question, timeout time.Duration) Kin
 }
 
 // sharedConn is a Conn that other nodes use, too.
@@ -213,6 +215,9 @@ func (v *Voter) nextTurn(inline, stepped bool) (t turn) {
 		v.serves.Store(false)
 	case WantConfirm:
 		v.wg.Go(v.confirm)
+	case WantInquiry:
+		q := t.Question
+		v.wg.Go(func() { v.askKin(q) })
 	case WantNothing:
 		if t.leaves = inline && l.hasWork(now); t.leaves {
 			break
@@ -329,6 +334,12 @@ func (v *Voter) confirm() {
 	err := v.dialer.(Follower).Confirm(v.ctx, v.state.Timeout)
 	v.update(func(l *Pipeline, now clock.Moment) []Result { return l.Confirmed(err, now) })
 	v.Poke()
+}
+
+// askKin is a round of an inquiry.
+func (v *Voter) askKin(q Question) {
+	kin := v.dialer.(Follower).Kin(v.ctx, q, v.state.Timeout)
+	v.change(func(l *Pipeline) { l.Inquired(q, kin, clock.Quick(v.clock)) })
 }
 
 // inquire asks the old masters, unless they were asked less than a second ago.

@@ -21,7 +21,7 @@ func (s *Set) AwaitSeals(ctx context.Context) {
 	}
 	for start := time.Now(); time.Since(start) < sealSteps*s.Timeout; {
 		sealing := s.Deployment.SealsSoon() && slices.ContainsFunc(s.Places, (*node.Voter).AwaitsSeal)
-		if !sealing && !slices.ContainsFunc(s.Places, (*node.Voter).IsConnecting) {
+		if !sealing && !slices.ContainsFunc(s.Places, (*node.Voter).IsConnecting) && !slices.ContainsFunc(s.Places, (*node.Voter).IsInquiring) {
 			return
 		}
 		select {

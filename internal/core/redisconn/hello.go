@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"net"
 	"strconv"
 	"strings"
 	"time"
@@ -47,15 +48,13 @@ func (c *Conn) writeHello(k *backend.Call) {
 		c.command("evalsha", idleScript.sha, 0)
 		return
 	}
-	switch {
-	case k.ChangeKey != "":
+	none := k.QuarantineKey
+	if k.ChangeKey != "" {
 		c.writeSeal(k) // without a Value and a Change it only reads
-	case k.TermKey == "":
-		c.command("eval", lookScript.source, 2, k.SealKey, k.QuarantineKey)
-	default:
-		c.command("eval", lookScript.source, 3, k.SealKey, k.QuarantineKey, k.TermKey)
+	} else {
+		c.command("eval", lookScript.source, 4, k.SealKey, none, cmp.Or(k.TermKey, none), cmp.Or(k.OriginKey, none))
 	}
-	c.command("evalsha", lookScript.sha, 2, k.SealKey, k.QuarantineKey)
+	c.command("evalsha", lookScript.sha, 4, k.SealKey, none, none, none)
 	c.command("eval", deletesScript.source, 1, k.SealKey)
 }
 
@@ -114,8 +113,8 @@ func readGreeting(said [helloReplies]value, sealed bool, r *backend.Reply) {
 			return
 		}
 	}
-	seal := &said[8] // with the term, where that was asked for
-	if sealed && (len(seal.list) < 3 || len(seal.list) > 5) {
+	seal := &said[8]
+	if sealed && len(seal.list) != 5 && len(seal.list) != 6 {
 		strange(backend.Hello, r)
 		return
 	}
@@ -126,7 +125,8 @@ func readGreeting(said [helloReplies]value, sealed bool, r *backend.Reply) {
 	}
 	f.AOF = persistence.text("aof_enabled") == "1"
 	f.Replicas = int(replication.number("connected_slaves"))
-	f.Promoted = former(replication) != ""
+	// A master that has restarted from its snapshot shows a former id, too, but has never read from another one.
+	f.Promoted = former(replication) != "" && infoText(said[7].text).text("total_net_repl_input_bytes") != "0"
 	if replication.text("min_slaves_good_slaves") != "" {
 		f.MinReplicas = int(replication.number("min_slaves_good_slaves"))
 	}
@@ -138,9 +138,22 @@ func readGreeting(said [helloReplies]value, sealed bool, r *backend.Reply) {
 	r.Evicted = evicted(said[7].text)
 }
 
+// writeIdentify asks which server it is.
+func (c *Conn) writeIdentify(k *backend.Call) {
+	c.command("info", "server")
+	c.command("info", "replication")
+	if k.Evictions {
+		c.command("info", "stats")
+		c.command("time")
+	}
+}
+
 // readIdentify reads which server it is.
-func (c *Conn) readIdentify(r *backend.Reply) error {
-	var said [2]value
+func (c *Conn) readIdentify(k *backend.Call, r *backend.Reply) error {
+	said := make([]value, 2, 4)
+	if k.Evictions {
+		said = said[:4]
+	}
 	for i := range said {
 		v, err := c.next(c.net)
 		if err != nil {
@@ -148,11 +161,19 @@ func (c *Conn) readIdentify(r *backend.Reply) error {
 		}
 		said[i] = v.clone()
 	}
-	if refused(&said[0], r) || refused(&said[1], r) {
-		return nil
+	for i := range said {
+		if refused(&said[i], r) {
+			return nil
+		}
+	}
+	if k.Evictions {
+		r.Evicted, r.Time = evicted(said[2].text), timeOf(&said[3])
 	}
 	server, replication := infoText(said[0].text), infoText(said[1].text)
-	r.Code, r.Facts = backend.OK, &backend.Facts{Silence: silence(replication)}
+	r.Code, r.Facts = backend.OK, &backend.Facts{Silence: silence(replication), ForkOffset: replication.number("second_repl_offset")}
+	for _, replica := range replicas(replication) {
+		r.Values = append(r.Values, net.JoinHostPort(replica["ip"], replica["port"]))
+	}
 	readServer(server, r.Facts)
 	readRole(replication, r)
 	return nil
@@ -161,7 +182,7 @@ func (c *Conn) readIdentify(r *backend.Reply) error {
 // readRole takes from INFO replication what a check of any kind shows.
 func readRole(replication infoText, r *backend.Reply) {
 	role := replication.text("role")
-	r.Master, r.Roleless, r.Replid = role == "master", role == "", replication.text("master_replid")
+	r.Master, r.Roleless, r.Replid, r.Former = role == "master", role == "", replication.text("master_replid"), former(replication)
 }
 
 // former is the replication id under which a server was a replica, "" where it was none: then
@@ -192,11 +213,9 @@ func readSealed(v []value, r *backend.Reply) {
 	r.Seal = v[1].word()
 	r.QuarantineTTL = time.Duration(v[2].num) * time.Millisecond
 	r.Quarantined = v[2].num > 0
-	if len(v) > 3 {
-		r.Term = v[3].word()
-	}
-	if len(v) > 4 {
-		r.Change = v[4].word()
+	r.Term, r.Origin = v[3].word(), v[4].word()
+	if len(v) > 5 {
+		r.Change = v[5].word()
 	}
 }
 
@@ -227,6 +246,17 @@ func clientAddr(info string) string {
 // but of the first replica of a master that had nothing to tell: then the backlog begins with 1.
 func silence(replication infoText) (longest time.Duration) {
 	first := replication.text("repl_backlog_first_byte_offset") == "1"
+	for _, fields := range replicas(replication) {
+		lag, err := strconv.ParseUint(fields["lag"], 10, 31)
+		if err == nil && fields["state"] == "online" && (first || fields["offset"] != "0") {
+			longest = max(longest, time.Duration(lag)*time.Second)
+		}
+	}
+	return longest
+}
+
+// replicas returns the fields of each replica that INFO replication lists.
+func replicas(replication infoText) (all []map[string]string) {
 	for i := range maxReplicas {
 		text := replication.text("slave" + strconv.Itoa(i))
 		if text == "" {
@@ -237,12 +267,9 @@ func silence(replication infoText) (longest time.Duration) {
 			name, value, _ := strings.Cut(word, "=")
 			fields[name] = value
 		}
-		lag, err := strconv.ParseUint(fields["lag"], 10, 31)
-		if err == nil && fields["state"] == "online" && (first || fields["offset"] != "0") {
-			longest = max(longest, time.Duration(lag)*time.Second)
-		}
+		all = append(all, fields)
 	}
-	return longest
+	return all
 }
 
 // maxReplicas bounds those that are looked at.

@@ -22,7 +22,7 @@ func (c *Conn) read(k *backend.Call, r *backend.Reply) error {
 	case backend.Probe:
 		return c.readProbe(r)
 	case backend.Identify:
-		return c.readIdentify(r)
+		return c.readIdentify(k, r)
 	case backend.Lists:
 		return c.readLists(r)
 	case backend.Hello:
@@ -161,7 +161,7 @@ func (c *Conn) readList(k *backend.Call, v *value, r *backend.Reply) {
 		case 2:
 			r.Code, r.Value = backend.Other, v.list[1].word()
 		}
-	case k.Op == backend.Seal && len(v.list) == 5:
+	case k.Op == backend.Seal && len(v.list) == 6:
 		*r = backend.Reply{Code: backend.Other}
 		if v.list[0].num == 1 {
 			r.Code = backend.OK
@@ -337,7 +337,6 @@ func (c *Conn) readLists(r *backend.Reply) error {
 	bad := refused(&v, r)
 	if info := infoText(v.text); !bad {
 		readRole(info, r)
-		r.Former = former(info)
 	}
 	if v, err = c.next(c.net); err != nil || bad || refused(&v, r) {
 		return err

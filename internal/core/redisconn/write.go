@@ -1,6 +1,7 @@
 package redisconn
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
@@ -116,8 +117,7 @@ func (c *Conn) writeLook(k *backend.Call) {
 	case backend.Rights:
 		c.script(rightsScript, 9, k.Key, k.LabelKey, k.MarkKey, k.WakeKey, k.FenceKey, k.QueueKey, k.EndsKey, k.TicketKey, k.ClaimKey, k.Channel)
 	case backend.Identify:
-		c.command("info", "server")
-		c.command("info", "replication")
+		c.writeIdentify(k)
 	case backend.Peek:
 		c.script(peekScript, 1, k.Key, ms(k.TTL), ms(k.KeepFor))
 	case backend.Members:
@@ -135,13 +135,13 @@ func (c *Conn) writeLook(k *backend.Call) {
 // writeSeal calls seal.lua.
 func (c *Conn) writeSeal(k *backend.Call) {
 	delete(c.known, sealScript.sha) // a seal is rare, and is never left unfinished
-	words := present(k.SealKey, k.QuarantineKey, k.TermKey, k.ChangeKey)
-	keys := len(words)
-	words = append(words, k.Expect, k.Value, ms(k.TTL), k.Term)
-	if k.ChangeKey != "" {
-		words = append(words, k.ExpectChange, k.Change)
+	shortens := ""
+	if k.Shortens {
+		shortens = "1"
 	}
-	c.script(sealScript, keys, words...)
+	none := k.QuarantineKey
+	c.script(sealScript, 5, k.SealKey, none, cmp.Or(k.TermKey, none), cmp.Or(k.OriginKey, none), cmp.Or(k.ChangeKey, none),
+		k.Expect, ms(k.TTL), shortens, k.ExpectChange, k.Value, k.Term, k.Origin, k.Change)
 }
 
 func (c *Conn) writeAcquire(k *backend.Call) {

@@ -378,14 +378,8 @@ func (w *Watch) Retired(ctx context.Context, old node.OldMaster, timeout time.Du
 	if backend.Do(conn, []backend.Call{{Op: backend.Identify}}, r[:]) != nil { // which it answers while it loads its successor's data
 		return false
 	}
-	select {
-	case w.look <- struct{}{}:
-	case <-w.ctx.Done():
-		return false
-	}
-	follows := w.follow.Now.Addr
-	<-w.look
-	return RetiredMaster(&r[0], old, follows)
+	follows, open := w.follows()
+	return open && RetiredMaster(&r[0], old, follows)
 }
 
 // NewWatch returns the watch of a group, with a voter that dials through it. holds reports whether the Locker holds leases.

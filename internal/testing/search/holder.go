@@ -186,7 +186,7 @@ func (h *holder) drive(dialErr error) holderOutput {
 		output.calls = h.send(step.Batch)
 	case node.WantHangUp:
 		h.broken, h.deleted = nil, nil
-	case node.WantNothing, node.WantConfirm: // a plain node is never confirmed
+	case node.WantNothing, node.WantConfirm, node.WantInquiry: // a plain node is never confirmed
 	}
 	return output
 }

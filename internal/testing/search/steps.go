@@ -108,7 +108,7 @@ func (p *pipelineSearch) drive(s *pipelineState) bool {
 		}
 		s.unrun[p.newest(s)] += output.calls
 		p.dropDeadCalls(s)
-	case node.WantNothing, node.WantHangUp, node.WantConfirm:
+	case node.WantNothing, node.WantHangUp, node.WantConfirm, node.WantInquiry:
 	}
 	return true
 }

@@ -40,6 +40,8 @@ func (c *simClient) step(i int, l *node.Pipeline) bool {
 		c.dial(i, l)
 	case node.WantConfirm:
 		c.confirm(i, func(err error) { c.answerAll(l.Confirmed(err, c.moment())) })
+	case node.WantInquiry:
+		l.Inquired(step.Question, node.Kin{}, c.moment())
 	case node.WantSend:
 		c.send(i, step.Batch)
 	case node.WantHangUp:

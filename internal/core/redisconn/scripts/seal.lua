@@ -1,31 +1,36 @@
 -- Compare-and-set of the seal, with the quarantine that goes with it, so that
--- many clients agree on when it began (hazard H8). A quarantine that stands is never
--- shortened: it may be for leases of a setting before.
--- KEYS: seal, quarantine; where the server may be replaced also the term; in a change of the nodes, last, its record
--- ARGV: expected seal ('' = none), new seal ('' = as it is), quarantine ms (0 = none), new term ('' = as it is);
---       in a change also the expected record ('' = none), and the new one ('' = as it is)
--- reply: {1 written or 0, the seal that stands now, ms of quarantine left, the term, the record}
-local recordKey = ARGV[5] and KEYS[#KEYS]
-local termKey = KEYS[3] ~= recordKey and KEYS[3]
-local function get(key)
-  return key and redis.call('GET', key) or ''
+-- many clients agree on when it began (hazard H8). A quarantine that stands may be for leases
+-- of a setting before, so it is shortened only by who says so.
+-- KEYS: seal, quarantine, term, origin, the record of a change. The quarantine's key stands in for one that is not wanted.
+-- ARGV: expected seal ('' = none), quarantine ms, '1' if that is its most and not its least, expected record ('' = none);
+--       then the new seal, term, origin and record ('' = as it is)
+-- reply: {1 written or 0, the seal that stands now, ms of quarantine left, the term, the origin, the record}
+local function get(i)
+  return KEYS[i] ~= KEYS[2] and redis.call('GET', KEYS[i]) or ''
 end
-local seal, term, record, written = get(KEYS[1]), get(termKey), get(recordKey), 0
-local function set(key, text, was)
-  if not key or text == '' then
+local seal, term, origin, record, written = get(1), get(3), get(4), get(5), 0
+local function set(i, text, was)
+  if KEYS[i] == KEYS[2] or text == '' then
     return was
   end
-  redis.call('SET', key, text)
+  redis.call('SET', KEYS[i], text)
   written = 1
   return text
 end
-if seal == ARGV[1] and record == (ARGV[5] or '') then
-  seal, record = set(KEYS[1], ARGV[2], seal), set(recordKey, ARGV[6], record)
-  if ARGV[2] ~= '' then
-    term = set(termKey, ARGV[4], term)
-    if ARGV[3] ~= '0' and redis.call('PTTL', KEYS[2]) < tonumber(ARGV[3]) then
-      redis.call('SET', KEYS[2], '1', 'PX', ARGV[3])
+if seal == ARGV[1] and record == ARGV[4] then
+  seal, record = set(1, ARGV[5], seal), set(5, ARGV[8], record)
+  if ARGV[5] ~= '' then
+    term, origin = set(3, ARGV[6], term), set(4, ARGV[7], origin)
+    local ms, left = tonumber(ARGV[2]), redis.call('PTTL', KEYS[2])
+    if ARGV[3] ~= '1' then
+      if ms > 0 and left < ms then
+        redis.call('SET', KEYS[2], '1', 'PX', ARGV[2])
+      end
+    elseif ms == 0 then
+      redis.call('DEL', KEYS[2])
+    elseif left > ms then
+      redis.call('PEXPIRE', KEYS[2], ARGV[2])
     end
   end
 end
-return {written, seal, math.max(0, redis.call('PTTL', KEYS[2])), term, record}
+return {written, seal, math.max(0, redis.call('PTTL', KEYS[2])), term, origin, record}

@@ -1,0 +1,41 @@
+package node
+
+import (
+	"sync"
+	"time"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/clock"
+)
+
+// This file asks the servers of a group what inquiry.go judges.
+
+// Describe is the question to each of them.
+func Describe() []backend.Call { return []backend.Call{{Op: backend.Identify, Evictions: true}} }
+
+// Asker sends [Describe] to one server, over one connection. It returns the zero reply if none came.
+type Asker func() backend.Reply
+
+// clockSamples is how often two clocks are compared at most. A busy client or server makes them look further apart.
+const clockSamples = 4
+
+// AskKin asks the other servers at once, and then compares the clock of each that may have handed over with the
+// master's. first is what the master has said already.
+func AskKin(master Asker, first backend.Reply, others []Asker) Kin {
+	kin := Kin{Master: first, Others: make([]Relative, len(others))}
+	var all sync.WaitGroup
+	for i, ask := range others {
+		all.Go(func() { kin.Others[i] = Relative{Reply: ask(), Behind: clock.Longest} })
+	}
+	all.Wait()
+	for i, ask := range others {
+		r := &kin.Others[i]
+		for n := 0; n < clockSamples && r.Behind > MostAhead && r.isReplica() && first.Code == backend.OK && r.goesOnWith(&first); n++ {
+			// The master's clock is read later, so the time in between counts against it.
+			if old, heir := ask(), master(); old.Time > 0 && heir.Time > 0 && old.Replid == r.Replid && heir.Replid == first.Replid {
+				r.Behind = min(r.Behind, time.Duration(heir.Time-old.Time)*time.Microsecond)
+			}
+		}
+	}
+	return kin
+}

@@ -1,0 +1,100 @@
+package sentinel
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/node"
+)
+
+// This file finds the old master among the replicas of the new one, so that a client which never met it can ask it.
+
+// replicaDialer is the Dialer of an endpoint that reaches the replicas which its server lists.
+type replicaDialer interface {
+	// ReplicaAt returns nil for an address that must not be dialled.
+	ReplicaAt(addr string) backend.Dialer
+}
+
+// Kin asks the master and the replicas that it lists. Behind an endpoint those may be out of reach, so the connection
+// that was kept to the old master is tried as well.
+func (w *Watch) Kin(ctx context.Context, q node.Question, timeout time.Duration) node.Kin {
+	addr, ok := w.follows()
+	if !ok {
+		return node.Kin{}
+	}
+	var all []*server
+	defer func() {
+		for _, s := range all {
+			s.hangUp()
+		}
+	}()
+	at := func(dial func() (backend.Conn, error)) node.Asker {
+		s := &server{ctx: ctx, dial: dial}
+		all = append(all, s)
+		return s.ask
+	}
+	master := at(func() (backend.Conn, error) { return w.wire.Dial(ctx, addr, timeout) })
+	first := master()
+	var others []node.Asker
+	if w.g.Endpoint != nil {
+		others = append(others, at(func() (backend.Conn, error) { return w.wire.Dial(ctx, q.Former, timeout) }))
+	}
+	for _, replica := range first.Values[:min(len(first.Values), MaxSentinels)] {
+		others = append(others, at(func() (backend.Conn, error) { return w.dialReplica(ctx, replica, timeout) }))
+	}
+	return node.AskKin(master, first, others)
+}
+
+// follows returns the master that a majority named last; false once the Watch is closed.
+func (w *Watch) follows() (string, bool) {
+	select {
+	case w.look <- struct{}{}:
+	case <-w.ctx.Done():
+		return "", false
+	}
+	defer func() { <-w.look }()
+	return w.follow.Now.Addr, true
+}
+
+func (w *Watch) dialReplica(ctx context.Context, addr string, timeout time.Duration) (backend.Conn, error) {
+	if w.g.Endpoint == nil {
+		return w.wire.Dial(ctx, addr, timeout)
+	}
+	if d, ok := w.g.Endpoint.(replicaDialer); ok {
+		if replica := d.ReplicaAt(addr); replica != nil {
+			return replica.Dial(ctx, timeout)
+		}
+	}
+	return nil, errors.ErrUnsupported
+}
+
+// server is one that is asked several times, over one connection.
+type server struct {
+	ctx  context.Context
+	dial func() (backend.Conn, error)
+	conn backend.Conn
+	err  error
+}
+
+func (s *server) ask() backend.Reply {
+	if s.conn == nil && s.err == nil {
+		s.conn, s.err = s.dial()
+	}
+	var r [1]backend.Reply
+	if s.err != nil || s.ctx.Err() != nil {
+		return r[0]
+	}
+	defer context.AfterFunc(s.ctx, s.conn.Close)()
+	if s.err = backend.Do(s.conn, node.Describe(), r[:]); s.err != nil {
+		return backend.Reply{}
+	}
+	return r[0]
+}
+
+func (s *server) hangUp() {
+	if s.conn != nil {
+		s.conn.Close()
+	}
+}
