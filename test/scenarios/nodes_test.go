@@ -267,3 +267,32 @@ func TestSYS12_OutOfMemory(t *testing.T) {
 		require.Eventually(t, func() bool { return s.admin.Exists(t.Context(), "lock:x").Val() == 0 }, 5*time.Second, time.Millisecond)
 	}
 }
+
+// A full server renews every kind of lease, also where the key's time needs no change. It lets no new reader in.
+func TestAFullServerRenewsEveryKindOfLease(t *testing.T) {
+	servers := realServers(t)[:1]
+	l := overReal(t, servers)
+	require.NoError(t, l.Init(t.Context()))
+	label := redlock.WithLabel("me")
+	leases := make(map[string]*redlock.Lease)
+	hold := func(lease *redlock.Lease, err error) {
+		require.NoError(t, err)
+		leases[lease.Names()[0]] = lease
+	}
+	hold(l.AcquireShared(t.Context(), "shared"))
+	hold(l.Acquire(t.Context(), "labelled", label))
+	hold(l.Acquire(t.Context(), "fenced", redlock.WithFencing()))
+	hold(l.Acquire(t.Context(), "fair", redlock.WithFair()))
+	hold(l.Acquire(t.Context(), "job", redlock.WithOncePer(time.Hour), redlock.WithCrashPause(time.Minute)))
+	hold(l.AcquireAll(t.Context(), []string{"several", "several too"}, label))
+	require.NoError(t, servers[0].admin.ConfigSet(t.Context(), "maxmemory", "1").Err())
+
+	_, err := l.AcquireShared(t.Context(), "shared", redlock.WithWait(0))
+	require.ErrorContains(t, err, "OOM")
+	for kind, lease := range leases {
+		require.NoError(t, lease.Extend(t.Context(), 10*time.Second), kind)
+		require.NoError(t, lease.Extend(t.Context(), 5*time.Second), kind)
+		require.Greater(t, servers[0].admin.PTTL(t.Context(), "lock:"+kind).Val(), 5*time.Second, kind)
+		require.NoError(t, lease.Release(t.Context()), kind)
+	}
+}

@@ -18,9 +18,8 @@ if type(holder) == 'table' and not string.find(holder['err'], 'WRONGTYPE') then
 end
 local code = 1
 if holder == ARGV[1] then
-  if redis.call('PTTL', KEYS[1]) < ttl then
-    redis.call('PEXPIRE', KEYS[1], ttl)
-  end
+  -- Always: a full server takes PEXPIRE, and the label only from a script that has written.
+  redis.call('PEXPIRE', KEYS[1], math.max(ttl, redis.call('PTTL', KEYS[1])))
 elseif holder then
   return {0}
 elseif redis.call('GET', KEYS[2]) == ARGV[1] then

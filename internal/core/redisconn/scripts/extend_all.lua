@@ -32,8 +32,8 @@ for i = 1, n do
   if not mine[i] then
     redis.call('SET', KEYS[i], ARGV[1], 'PX', ttl)
     code = 2
-  elseif redis.call('PTTL', KEYS[i]) < ttl then
-    redis.call('PEXPIRE', KEYS[i], ttl)
+  else
+    redis.call('PEXPIRE', KEYS[i], math.max(ttl, redis.call('PTTL', KEYS[i])))
   end
   if KEYS[2 * n + i] then
     redis.call('SET', KEYS[2 * n + i], ARGV[5], 'PX', math.max(ttl, redis.call('PTTL', KEYS[i])))

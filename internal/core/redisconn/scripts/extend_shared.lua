@@ -18,5 +18,8 @@ local had = what == 'shared' and redis.call('ZSCORE', KEYS[1], SHARED .. ARGV[1]
 if not had and redis.call('GET', KEYS[2]) == ARGV[1] then
   return {4}
 end
+if had then -- a full server takes PEXPIRE, and ZADD only from a script that has written
+  redis.call('PEXPIRE', KEYS[1], math.max(ttl, redis.call('PTTL', KEYS[1])))
+end
 read(KEYS[1], ARGV[1], math.max(now + ttl, tonumber(had or '0')), ttl)
 return {had and 1 or 2}
