@@ -136,7 +136,8 @@ type LostError struct {
 	Names  []string
 	Reason LostReason
 	Until  time.Time // the end of the last validity that was confirmed
-	// Nodes has the errors of the nodes in the last round, each a *NodeError, or is nil.
+	// Nodes has the errors of the nodes in the last round, each a *NodeError, or is nil. With [LostNoQuorum] it is
+	// never nil: it tells of the last renewal that failed, or of the one that was not answered.
 	Nodes *multierror.Error
 }
 

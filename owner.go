@@ -294,7 +294,9 @@ func (o *owner) end(reason LostReason) (n effects) {
 		return n
 	}
 	now := clock.Quick(o.l.settings.clock)
-	o.lost = o.lostError(reason, "extend")
+	if o.lost = o.lostError(reason, "extend"); reason == LostNoQuorum {
+		o.lost.Nodes = o.whyUnrenewed()
+	}
 	s.End(ending(reason))
 	n.lost, n.held, n.silent = o.lost, now.Mono-s.HeldSince.Mono, o.unannounced
 	o.cancelAll(n.lost)

@@ -1,8 +1,12 @@
 package redlock
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"time"
+
+	"github.com/hashicorp/go-multierror"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
@@ -136,6 +140,31 @@ func (o *owner) extendDecided(outcome protocol.ExtendOutcome) (n effects) {
 		}
 	}
 	return n
+}
+
+// Why a node did not keep a lease alive, if it has reported no error.
+var (
+	errUnanswered = errors.New("it had not answered the renewal when the lease ended")
+	errTooLate    = errors.New("its answer to the renewal came too late")
+)
+
+// whyUnrenewed returns what the nodes answered to a lease that has run out for want of a quorum. A round that is still
+// out shows only some answers, so the one that failed before it is preferred. The mutex is held.
+func (o *owner) whyUnrenewed() (all *multierror.Error) {
+	s := &o.state
+	if failed, ok := asQuorum(s.ExtendErr); s.InFlight && ok && failed.Nodes != nil {
+		return failed.Nodes
+	}
+	granted, _, _, _ := s.ExtendCounts()
+	for i := range s.Nodes {
+		switch n := &s.Nodes[i]; {
+		case !n.Counted:
+			all = appendNode(all, o.l.nodes.Names[i], "extend", cmp.Or(n.Err, errUnanswered))
+		case granted >= s.Round.Need: // the round had failed by then
+			all = appendNode(all, o.l.nodes.Names[i], "extend", errTooLate)
+		}
+	}
+	return all
 }
 
 // wakeExtenders wakes everybody who waits for an extend round.

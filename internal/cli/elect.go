@@ -48,8 +48,8 @@ func (c *electCmd) Run(a *app) error {
 	}
 	s := supervise.Start(a.ctx, a.aside)
 	defer s.Close()
-	renewed, hook := renewals()
-	l, err := a.locker(hook)
+	r.renewals = newRenewals(time.Duration(r.Grace))
+	l, err := a.locker(r.renewals.hook())
 	if err != nil {
 		return r.moved(a, err)
 	}
@@ -61,7 +61,7 @@ func (c *electCmd) Run(a *app) error {
 	if c.MaxTerm > 0 {
 		opts = append(opts, redlock.WithMaxHold(time.Duration(c.MaxTerm)))
 	}
-	p := &candidate{a: a, run: r, s: s, l: l, renewed: renewed}
+	p := &candidate{a: a, run: r, s: s, l: l}
 	return p.result(p.stand(election.New(l, c.Name, opts...)))
 }
 
@@ -72,7 +72,6 @@ type candidate struct {
 	run     *runCmd
 	s       *supervise.Supervisor
 	l       *redlock.Locker
-	renewed chan struct{}
 	again   bool   // the last term ended by a loss
 	refused bool   // the nodes' refusal has been told since the last term
 	stop    func() // ends the wait for a term
@@ -109,7 +108,7 @@ func (p *candidate) lead(ctx context.Context, term election.Term) error {
 	p.stop()
 	p.refused = false
 	lease, _ := redlock.FromContext(ctx)
-	cmd := p.run.under(p.a, lease, p.renewed)
+	cmd := p.run.under(p.a, lease)
 	cmd.Started = func() { p.tell(electEvent{Event: "elected", Name: term.Name, Fence: term.Fence}) }
 	end, err := p.s.Run(cmd)
 	if errors.Is(err, redlock.ErrLost) {
@@ -119,7 +118,7 @@ func (p *candidate) lead(ctx context.Context, term election.Term) error {
 	if err != nil {
 		return p.a.startFailure(err)
 	}
-	lost := lossOf(lease, end)
+	lost := p.run.renewals.lossOf(lease, end)
 	if lost == nil {
 		p.again = false
 		p.tell(electEvent{Event: "resigned", Name: term.Name, Fence: term.Fence})

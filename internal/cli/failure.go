@@ -20,6 +20,7 @@ type failure struct {
 	Status int    `json:"status"` // of the process
 
 	Outcome redlock.Outcome `json:"outcome,omitempty"` // with the kind done: how the run in the way ended
+	Nodes   []nodeJSON      `json:"nodes,omitempty"`   // with the kind lost: the error of each node that did not count
 }
 
 // retoldError is an error of the library in the command's words. It keeps its kind and exit code.
@@ -72,7 +73,7 @@ func failureOf(err error) failure {
 	case usage:
 		f.Kind, f.Status = "usage", exitUsage
 	case errors.Is(err, redlock.ErrLost):
-		f.Kind, f.Status = "lost", exitLost
+		f.Kind, f.Status, f.Nodes = "lost", exitLost, lostNodes(err)
 	case errors.Is(err, redlock.ErrDone):
 		f.Kind, f.Status = "done", exitHeld
 	case errors.Is(err, redlock.ErrHeld):
@@ -83,4 +84,18 @@ func failureOf(err error) failure {
 		f.Kind, f.Status = "config", exitConfig
 	}
 	return f
+}
+
+// lostNodes returns what the nodes answered to a lease that was lost.
+func lostNodes(err error) (nodes []nodeJSON) {
+	lost, ok := errors.AsType[*redlock.LostError](err)
+	if !ok {
+		return nil
+	}
+	for _, one := range lost.Nodes.WrappedErrors() {
+		if e, ok := errors.AsType[*redlock.NodeError](one); ok {
+			nodes = append(nodes, nodeJSON{Node: e.Node, Error: e.Err.Error()})
+		}
+	}
+	return nodes
 }

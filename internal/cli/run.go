@@ -42,6 +42,7 @@ type runCmd struct {
 	ExitConfig   int  `help:"Exit status when this host has another setting than the servers, or a wrong one. 78 by default." default:"78" placeholder:"N"`
 
 	schedule redlock.Schedule // Schedule, parsed; nil without one
+	renewals *renewals
 }
 
 // check refuses what cannot work before anything is locked.
@@ -93,9 +94,9 @@ func (c *runCmd) Run(a *app) error {
 	}
 	s := supervise.Start(a.ctx, a.aside)
 	defer s.Close()
-	renewed, hook := renewals()
+	c.renewals = newRenewals(time.Duration(c.Grace))
 	log := &hush{w: a.stderr, open: !c.hushed(), quiet: c.Quiet}
-	l, err := a.locker(hook, redlock.WithLogger(logTo(log)))
+	l, err := a.locker(c.renewals.hook(), redlock.WithLogger(logTo(log)))
 	if err != nil {
 		return c.moved(a, err)
 	}
@@ -110,23 +111,12 @@ func (c *runCmd) Run(a *app) error {
 	if err != nil {
 		return c.moved(a, err)
 	}
-	end, err := s.Run(c.under(a, lease, renewed))
+	end, err := s.Run(c.under(a, lease))
 	if err != nil {
 		c.giveBack(a, l, lease)
 		return c.moved(a, a.startFailure(err))
 	}
 	return c.ended(a, lease, end)
-}
-
-// renewals tells of every renewal, so that the watchdog hears of it at once.
-func renewals() (chan struct{}, redlock.Option) {
-	renewed := make(chan struct{}, 1)
-	return renewed, redlock.WithHooks(redlock.Hooks{Renewed: func(redlock.RenewEvent) {
-		select {
-		case renewed <- struct{}{}:
-		default: // it is still to be looked at, and this with it
-		}
-	}})
 }
 
 // moved gives an error the exit code that the flags want for it.
@@ -242,7 +232,7 @@ func clean(text string, most int) string {
 }
 
 // under is the command under its lease.
-func (c *runCmd) under(a *app, lease *redlock.Lease, renewed chan struct{}) supervise.Command {
+func (c *runCmd) under(a *app, lease *redlock.Lease) supervise.Command {
 	fence := ""
 	if !c.Shared {
 		fence = fmt.Sprint(lease.Fence())
@@ -251,7 +241,7 @@ func (c *runCmd) under(a *app, lease *redlock.Lease, renewed chan struct{}) supe
 	return supervise.Command{
 		Argv: a.command, Env: append(c.jobEnv(a, lease), "REDLOCK_NAME="+c.Name, "REDLOCK_FENCE="+fence, until), Mark: until,
 		Stdin: a.stdin, Stdout: a.out.w, Stderr: a.rawStderr,
-		Lease: lease, TTL: time.Duration(a.flags.TTL), Grace: time.Duration(c.Grace), All: c.All, Renewed: renewed,
+		Lease: lease, TTL: time.Duration(a.flags.TTL), Grace: time.Duration(c.Grace), All: c.All, Renewed: c.renewals.begin(),
 	}
 }
 
@@ -281,7 +271,7 @@ func (a *app) startFailure(err error) error {
 
 // ended releases the name, and gives the command's exit status or the loss.
 func (c *runCmd) ended(a *app, lease *redlock.Lease, end *supervise.End) error {
-	lost := lossOf(lease, end)
+	lost := c.renewals.lossOf(lease, end)
 	if end.Finished { // the lease's end came too late to stop anything, and Release tells whether the lock was held to the end
 		lost = nil
 	}
@@ -308,25 +298,6 @@ func (a *app) tellBackground(end *supervise.End) {
 		fmt.Fprintf(a.stderr, "redlock: notice: the command has ended, and goes on in the background without the lock: %s; with --all the lock is kept for it\n", left)
 	}
 }
-
-// lossOf is why a command was stopped, nil for one that ended by itself.
-func lossOf(lease *redlock.Lease, end *supervise.End) error {
-	if end.Cut && end.Why == nil {
-		return unrenewedError{&redlock.LostError{Names: lease.Names(), Reason: redlock.LostNoQuorum, Until: lease.Until()}}
-	}
-	return end.Why
-}
-
-// unrenewedError is a command that was stopped because its lease was about to expire. It counts as a loss, but
-// names no end of the validity: the lease may still be valid, and a late renewal may have extended it.
-type unrenewedError struct{ lost *redlock.LostError }
-
-func (e unrenewedError) Error() string {
-	return fmt.Sprintf("redlock: the command was stopped, since the lease of %q was about to expire (%v in time); redlock check shows the nodes, and a longer --ttl outlasts a longer outage",
-		strings.Join(e.lost.Names, ", "), e.lost.Reason)
-}
-
-func (e unrenewedError) Unwrap() error { return e.lost }
 
 // startCode is the shell's code for a command that could not be started.
 func startCode(err error) int {

@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/memnode"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
@@ -342,4 +343,57 @@ func TestARenewalGoesOutAsSoonAsANodeIsBack(t *testing.T) {
 			require.NoError(t, lease.Release(t.Context()))
 		})
 	}
+}
+
+// A lease that runs out says what the nodes answered, also if a renewal is out at that moment.
+func TestALostLeaseSaysWhatTheNodesAnswered(t *testing.T) {
+	refuse := func(m *memnode.Node) { m.RefuseAll(errors.New("NOREPLICAS Not enough good replicas to write.")) }
+	for name, c := range map[string]struct {
+		fault func(*memnode.Node)
+		ttl   time.Duration
+		says  string
+	}{
+		"refusals":              {refuse, 10 * time.Second, "NOREPLICAS"},
+		"refusals from afar":    {func(m *memnode.Node) { refuse(m); m.Delay(600 * time.Millisecond) }, 10 * time.Second, "NOREPLICAS"},
+		"silence":               {(*memnode.Node).Hang, 10 * time.Second, "no answer"},
+		"the first one is open": {(*memnode.Node).Hang, 2500 * time.Millisecond, "had not answered the renewal"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				mems := locktest.InitialisedNodes(t, 3)
+				lease, err := locktest.OverMem(t, mems, locktest.NoLog, redlock.WithNodeTimeout(2*time.Second)).Acquire(t.Context(), "x", redlock.WithTTL(c.ttl))
+				require.NoError(t, err)
+				synctest.Wait()
+				c.fault(mems[0])
+				c.fault(mems[1])
+				<-lease.Context().Done()
+				for _, err := range []error{context.Cause(lease.Context()), lease.Err(), lease.Extend(t.Context(), time.Second), lease.Release(t.Context())} {
+					require.ErrorIs(t, err, redlock.ErrLost)
+					require.Regexp(t, "mem0: extend: .*"+c.says+".*mem1: extend: .*"+c.says, err.Error())
+					require.NotContains(t, err.Error(), "mem2")
+				}
+			})
+		})
+	}
+}
+
+// Answers that came after their round had failed are no errors, and the loss still names the nodes.
+func TestALostLeaseNamesNodesThatAnsweredTooLate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mems := locktest.InitialisedNodes(t, 1)
+		stalled := new(atomic.Bool)
+		l := locktest.Through(t, mems, func(_ int, calls []backend.Call, replies []backend.Reply, next locktest.Run) error {
+			err := next(calls, replies)
+			if stalled.Load() {
+				time.Sleep(3100 * time.Millisecond)
+			}
+			return err
+		}, locktest.NoLog, redlock.WithMaxTTL(locktest.DefaultTTL), redlock.WithTTL(locktest.DefaultTTL), redlock.WithNodeTimeout(time.Second))
+		lease, err := l.Acquire(t.Context(), "x", redlock.WithoutRenewal())
+		require.NoError(t, err)
+		stalled.Store(true)
+		require.ErrorIs(t, lease.Extend(t.Context(), time.Second), redlock.ErrNoQuorum)
+		<-lease.Context().Done()
+		require.ErrorContains(t, lease.Err(), "mem0: extend: its answer to the renewal came too late")
+	})
 }
