@@ -526,6 +526,24 @@ func ExampleLocker_Check() {
 	// mem1 false it is a replica, and a vote on it would be lost at the next sync
 }
 
+// After a restart Seal begins the quarantine, so that the next acquire does not have to wait for it.
+func ExampleLocker_Seal() {
+	locker, nodes := example()
+	defer locker.Close()
+	nodes.At(1).Flush()
+
+	reports, err := locker.Seal(context.Background(), 30*time.Second)
+	for _, r := range reports {
+		fmt.Println(r.Node, r.Sealed, r.Quarantine > 0)
+	}
+	fmt.Println(err)
+	// Output:
+	// mem0 false false
+	// mem1 true true
+	// mem2 false false
+	// <nil>
+}
+
 // A readiness probe says what is wrong.
 func ExampleLocker_Health() {
 	locker, nodes := example()

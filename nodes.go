@@ -5,7 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"time"
 
+	"github.com/hashicorp/go-multierror"
 	"github.com/redis/go-redis/v9"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
@@ -240,6 +242,39 @@ func (l *Locker) Init(ctx context.Context) error { return l.nodes.Init(ctx, fals
 // server that keeps other data there, or the locks of another library during a migration. The caller vouches that
 // no holder of this library's locks is alive.
 func (l *Locker) InitForce(ctx context.Context) error { return l.nodes.Init(ctx, true) }
+
+// SealReport is the result of [Locker.Seal] for one node. For a vote on a Cluster it covers all buckets of the vote.
+type SealReport struct {
+	Node       string
+	Sealed     bool          // true if it got a new seal during the call; false if there was nothing to do, or see Err
+	Quarantine time.Duration // what is left of its quarantine; 0 without one
+	Err        error         // why it may still need a seal; nil if it has one
+}
+
+// Seal gives a new seal to every node, and every bucket of a Cluster, that needs one. Call it after a restart or a
+// failover: the quarantine then begins at once, and not with the next acquire, which would have to wait for it.
+// Seal takes no lock. It is safe at any time, and repeating it does not prolong a quarantine. New nodes get a
+// quarantine too, since they look like nodes that restarted empty; call [Locker.Init] first to spare them that.
+//
+// While a node does not answer, is loading its data or refuses its seal, Seal tries again for as long as wait. It
+// does not wait for a wrong setting ([ErrConfig]), nor for a quarantine to end.
+//
+// The reports are in the order of the Locker's nodes. The error is nil if all nodes have their seals, and else
+// has a *[NodeError] for each that may not. If ctx ends or the Locker is closed, there are no reports.
+func (l *Locker) Seal(ctx context.Context, wait time.Duration) ([]SealReport, error) {
+	all, err := l.nodes.SealAll(ctx, wait)
+	if err != nil {
+		return nil, err
+	}
+	reports := make([]SealReport, len(all))
+	var failed *multierror.Error
+	for i, r := range all {
+		if reports[i] = SealReport(r); r.Err != nil {
+			failed = appendNode(failed, r.Node, "seal", r.Err)
+		}
+	}
+	return reports, failed.ErrorOrNil()
+}
 
 // Reseal adds nodes to a deployment, or changes its max TTL or mode, to those of this Locker. It is a
 // [Locker.Reconfigure] that keeps the list version and all old nodes. Repeat it until it returns nil; each call

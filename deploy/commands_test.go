@@ -27,8 +27,9 @@ func TestMain(m *testing.M) {
 
 // host is a folder with redlock and the programs that files name, and the environment to call them in.
 type host struct {
-	dir string
-	env []string
+	server *redisproc.Server
+	dir    string
+	env    []string
 }
 
 func newHost(t *testing.T) *host {
@@ -38,7 +39,7 @@ func newHost(t *testing.T) *host {
 		t.Skip(err)
 	}
 	t.Cleanup(func() { _ = server.Close() })
-	h := &host{dir: t.TempDir()}
+	h := &host{server: server, dir: t.TempDir()}
 	self, err := os.Executable()
 	require.NoError(t, err)
 	require.NoError(t, os.Symlink(self, filepath.Join(h.dir, "redlock")))
@@ -132,6 +133,9 @@ func TestUnits(t *testing.T) {
 		require.NoError(t, os.WriteFile(copied, []byte(text), 0o600))
 		args = append(args, copied)
 	}
+	redis := filepath.Join(dir, "redis.service") // and the drop-in for it
+	require.NoError(t, os.WriteFile(redis, []byte("[Service]\nExecStart=/bin/true\n"+read(t, "systemd/redlock-seal.conf")), 0o600))
+	args = append(args, redis)
 	out, err := exec.CommandContext(t.Context(), verify, args...).CombinedOutput()
 	require.NoError(t, err, "%s", out)
 	require.NotContains(t, string(out), "Unknown", "%s", out)

@@ -84,7 +84,8 @@ func (r *release) deb(arch string, binary []byte) ([]byte, error) {
 		return nil, err
 	}
 	license[0].name = "copyright"
-	examples, err := r.documents("deploy/cron/redlock.cron", "deploy/systemd/scheduler.service", "deploy/systemd/backup.service", "deploy/systemd/backup.timer", "deploy/systemd/redlock.env")
+	examples, err := r.documents("deploy/cron/redlock.cron", "deploy/systemd/scheduler.service", "deploy/systemd/backup.service", "deploy/systemd/backup.timer", "deploy/systemd/redlock.env",
+		"deploy/cron/redlock-seal.cron", "deploy/systemd/redlock-seal.conf", "deploy/sentinel/redlock-seal.sh")
 	if err != nil {
 		return nil, err
 	}

@@ -205,10 +205,19 @@ func shortDuration(d time.Duration) string {
 }
 
 // checkCmd reports on the nodes.
-type checkCmd struct{}
+type checkCmd struct {
+	Seal bool     `help:"Check nothing else, but seal each server that restarted or was promoted, so that its quarantine begins now and not with the next lock. It takes no lock, and may be repeated. Exit status: 0 all have their seals, in quarantine or not, 1 not."`
+	Wait duration `help:"With --seal: how long to try again while a server is down, is loading its data or refuses its seal." default:"0s" placeholder:"D"`
+}
 
 // Run is for kong.
 func (c *checkCmd) Run(a *app) error {
+	switch {
+	case c.Seal:
+		return c.seal(a)
+	case a.given["wait"]: // REDLOCK_WAIT may be there for run
+		return &usageError{"--wait is for --seal; to wait until all nodes vote, repeat redlock check until it exits with 0"}
+	}
 	l, err := a.locker()
 	if err != nil {
 		return err

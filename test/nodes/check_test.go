@@ -50,6 +50,19 @@ func TestCheckFindsClocks(t *testing.T) {
 	})
 }
 
+// A far node reads its clock later than a near one, and that is no difference of the clocks.
+func TestCheckAllowsForTheRoundTrip(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mems := locktest.InitialisedNodes(t, 3)
+		nodes := locktest.ListOf(mems, []int{0, 1, 2})
+		nodes[2] = redlock.NodeOver(locktest.FarDialer{Dialer: mems[2].Dialer(), Trip: func() time.Duration { return 1100 * time.Millisecond }})
+		l := locktest.OverFake(t, nodes, redlock.WithMaxTTL(locktest.DefaultTTL), redlock.WithTTL(locktest.DefaultTTL), redlock.WithNodeTimeout(3*time.Second))
+		require.NotContains(t, fmt.Sprint(l.Check(t.Context())), "clock")
+		mems[1].StepClock(4 * time.Second)
+		require.Contains(t, found(l.Check(t.Context())[0], redlock.Warning), "the nodes' clocks are 4s apart")
+	})
+}
+
 // Each finding says what was found and what to do.
 func TestCheckFindsWhatIsWrong(t *testing.T) {
 	servers := redistest.Start(t, 5, redisproc.Options{})
@@ -409,7 +422,7 @@ func TestAdviceForAnotherSeal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mems := locktest.MemNodes(5)
 		was := locktest.OverList(t, locktest.ListOf(mems, oldList), 0)
-		require.Contains(t, found(was.Check(t.Context())[0], redlock.Problem), "redlock init, if no node of the list was ever used; else lock any name")
+		require.Contains(t, found(was.Check(t.Context())[0], redlock.Problem), "redlock init, if no node of the list was ever used; else run redlock check --seal")
 		require.NoError(t, was.Init(t.Context()))
 		other := locktest.OverMem(t, mems[:1], redlock.WithKeyPrefix("other:"))
 		require.Contains(t, found(other.Check(t.Context())[0], redlock.Warning), `it is sealed for the prefix "lock:", and not for "other:"`)

@@ -20,6 +20,7 @@ func TestClosedLockerSaysSo(t *testing.T) {
 		"Break":           func() error { return l.Break(t.Context(), "x", "3723d0c0-7e52-47d6-93de-dba9dbdabe60") },
 		"Init":            func() error { return l.Init(t.Context()) },
 		"InitForce":       func() error { return l.InitForce(t.Context()) },
+		"Seal":            func() error { _, err := l.Seal(t.Context(), 0); return err },
 		"Reseal":          func() error { return l.Reseal(t.Context()) },
 		"Retire":          func() error { return l.Retire(t.Context()) },
 		"Reconfigure":     func() error { return l.Reconfigure(t.Context(), to) },

@@ -57,8 +57,8 @@ func TestNODE02_AMinorityInTroubleIsNoEvent(t *testing.T) {
 			require.NoError(t, s.admin.ConfigSet(t.Context(), "busy-reply-threshold", "1").Err())
 			busy(t, s)
 			return s.Addr()
-		}, "BUSY"},
-		"loading": {func(t *testing.T, s *realServer) string { t.Helper(); loading(t, s); return s.Addr() }, "LOADING"},
+		}, "SCRIPT KILL or FUNCTION KILL"},
+		"loading": {func(t *testing.T, s *realServer) string { t.Helper(); loading(t, s); return s.Addr() }, "in memory wait: the server is reading its data"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			servers, l := overReal3With(t, "--save", "3600 1")

@@ -77,6 +77,8 @@ func Explain(err error) error {
 	}
 	for _, hint := range [...]struct{ word, do string }{
 		{"OOM ", "raise maxmemory, or free some"},
+		{"LOADING ", "wait: the server is reading its data"},
+		{"BUSY ", "another client's script or function blocks the server: wait, or end it with SCRIPT KILL or FUNCTION KILL"},
 		{"MISCONF ", "the server cannot save; see its log and disk"},
 		{"NOREPLICAS ", "bring its replicas back, or lower min-replicas-to-write"},
 		{"ERR max number of clients", "raise maxclients, or end connections that nobody needs"},

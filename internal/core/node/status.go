@@ -114,6 +114,13 @@ func (v *Voter) AwaitsSeal() bool {
 	return guarded(v, func(n *State, _ clock.Moment) bool { return n.needSeal && n.sealWhy == nil && n.Pipeline.Serves() })
 }
 
+// NeedsSeal reports whether the node needed a seal when it was last asked, and returns why it has refused one.
+func (v *Voter) NeedsSeal() (needs bool, refused error) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return v.state.needSeal, v.state.sealWhy
+}
+
 // HelloError is [State.HelloError]. It is nil for a Cluster's vote, which is judged bucket by bucket.
 func (v *Voter) HelloError(r *backend.Reply) error {
 	if v.buckets != nil {

@@ -68,7 +68,6 @@ func (s *Set) Check(ctx context.Context) []Report {
 	}
 	now := clock.Read(s.Clock)
 	reports := make([]Report, len(s.Voters))
-	var offsets []time.Duration
 	var answered []int
 	for i := range reports {
 		r := &reports[i]
@@ -86,11 +85,9 @@ func (s *Set) Check(ctx context.Context) []Report {
 		s.CheckServer(r, i, a.Reply)
 		s.checkSeal(r, i, a.Reply, now)
 		s.checkRoundTrip(r, i)
-		offset := time.Duration(a.Reply.Facts.Time)*time.Microsecond - now.Wall
-		offsets = append(offsets, offset)
-		checkClock(r, offset)
 	}
 	if len(answered) > 0 {
+		s.checkClocks(ctx, reports, answered)
 		s.checkRights(ctx, reports, answered)
 		s.checkDatabases(ctx, reports, answered)
 	}
@@ -100,18 +97,9 @@ func (s *Set) Check(ctx context.Context) []Report {
 	if len(answered) > 0 {
 		s.checkOtherSeals(ctx, reports, answered) // last, since it may take all the time that ctx has
 	}
-	if n := len(reports); n > 0 {
-		if n%2 == 0 {
-			reports[0].add(Warning, fmt.Sprintf("N = %d is even: it survives no more losses than %d would", n, n-1),
-				"use an odd number of nodes, three or five")
-		}
-		if spread := spreadOf(offsets); spread > time.Second {
-			what := fmt.Sprintf("the nodes' clocks are %v apart", spread.Round(time.Millisecond))
-			if most := s.Deployment.Quarantine / 4; spread > most {
-				what += fmt.Sprintf(", and a node that is more than %v from the middle has no vote on fences", most.Round(time.Millisecond))
-			}
-			reports[0].add(Warning, what, "let NTP discipline every server; never step a clock under a running lock")
-		}
+	if n := len(reports); n > 0 && n%2 == 0 {
+		reports[0].add(Warning, fmt.Sprintf("N = %d is even: it survives no more losses than %d would", n, n-1),
+			"use an odd number of nodes, three or five")
 	}
 	return reports
 }
@@ -234,7 +222,7 @@ func (s *Set) sealsNext(i int, byHand string) string {
 		_, do := diag.Advice(err, "")
 		return byHand + do
 	}
-	return byHand + "lock any name: that seals it; it then abstains for " + s.Voters[i].Quarantine().String()
+	return byHand + "run redlock check --seal (Locker.Seal); it then abstains for " + s.Voters[i].Quarantine().String()
 }
 
 // checkPrefixes reports prefixes that begin with ours or the other way round: their clients can write the same key
@@ -246,24 +234,4 @@ func (s *Set) checkPrefixes(r *Report, prefixes []string) {
 				"the same key can be locked under both", other, s.Prefix), "use one prefix, or prefixes that do not begin with one another")
 		}
 	}
-}
-
-// checkClock reports a node whose clock is far from ours.
-func checkClock(r *Report, offset time.Duration) {
-	if offset > 10*time.Second || offset < -10*time.Second {
-		r.add(Warning, fmt.Sprintf("its clock is %v from this machine's", offset.Round(time.Millisecond)),
-			"let NTP discipline both")
-	}
-}
-
-// spreadOf is the distance between the least and the largest.
-func spreadOf(times []time.Duration) time.Duration {
-	if len(times) == 0 {
-		return 0
-	}
-	lo, hi := times[0], times[0]
-	for _, t := range times {
-		lo, hi = min(lo, t), max(hi, t)
-	}
-	return hi - lo
 }

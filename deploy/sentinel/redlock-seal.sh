@@ -1,0 +1,13 @@
+#!/bin/sh
+# /usr/local/bin/redlock-seal.sh, on every sentinel's host: a new master's quarantine begins with the failover, and
+# not with the next lock. In each sentinel.conf:
+#
+#   sentinel client-reconfig-script mymaster /usr/local/bin/redlock-seal.sh
+#
+# Every sentinel needs it, since the first one calls it while the others still name the old master.
+# If the sentinel's unit has NoExecPaths, add this file, /bin/sh and /usr/bin/redlock to its ExecPaths.
+export REDLOCK_NODES='redis+sentinel://sentinel1,sentinel2,sentinel3/mymaster'
+#export REDLOCK_PASSWORD_FILE=/etc/redlock.password
+
+# A sentinel kills a script after 60 s, and repeats one that exits with 1.
+exec /usr/bin/redlock check --seal --wait 30s

@@ -1,0 +1,36 @@
+package cli
+
+import (
+	"encoding/json"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// check --seal says of each node what it did. A quarantine is no failure; a node that it cannot seal is one.
+func TestCheckSeal(t *testing.T) {
+	f := longFleet(t)
+	require.NoError(t, f.servers[1].Restart(t.Context(), true))
+	r := call(t, f.env, "check", "--seal", "--wait", "30s")
+	require.Equal(t, said{exitOK, r.out, ""}, r)
+	require.Contains(t, r.out, f.servers[0].Addr()+": nothing to do: it has its seal\n")
+	require.Contains(t, r.out, f.servers[1].Addr()+": sealed now; its quarantine ends in ")
+
+	f.servers[2].Kill()
+	r = call(t, f.env, "check", "--seal")
+	require.Equal(t, exitFailed, r.code)
+	require.Equal(t, 2, strings.Count(r.out, "nothing to do"), r.out)
+	require.Regexp(t, "^redlock: "+f.servers[2].Addr()+": not sealed: .*refused.*\n$", r.err)
+
+	r = call(t, f.env, "check", "--seal", "--json")
+	require.Equal(t, exitFailed, r.code)
+	var out sealJSON
+	require.NoError(t, json.Unmarshal([]byte(r.out), &out))
+	require.False(t, out.Complete)
+	require.Equal(t, sealNodeJSON{Node: f.servers[0].Addr()}, out.Nodes[0])
+	require.Contains(t, out.Nodes[2].Error, "refused")
+
+	require.Equal(t, exitUsage, call(t, f.env, "check", "--wait", "1s").code)
+	require.Contains(t, call(t, append(f.env, "REDLOCK_WAIT=1h"), "check").out, "WHAT TO DO", "the variable may be there for run")
+}

@@ -1,0 +1,42 @@
+package nodeset
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/clock"
+)
+
+// checkClocks reports clocks that are far from ours, or from each other. A node reads its clock at some moment between
+// request and reply, so only what that time cannot explain is a finding. The nodes are asked anew, since the first
+// request also waited for connections and for silent nodes.
+func (s *Set) checkClocks(ctx context.Context, reports []Report, nodes []int) {
+	sent := clock.Read(s.Clock)
+	answers, _ := s.Ask(ctx, nodes, func(int) backend.Call { return s.About(backend.Hello) }) // each answer has the error
+	took := clock.Read(s.Clock).Mono - sent.Mono
+	var offsets []time.Duration
+	for _, i := range nodes {
+		a := &answers[i]
+		if a.Err != nil {
+			reports[i].unchecked(ctx, "its clock", a.Err)
+			continue
+		}
+		offset := time.Duration(a.Reply.Facts.Time)*time.Microsecond - sent.Wall - took/2
+		if offsets = append(offsets, offset); offset.Abs()-took/2 > 10*time.Second {
+			reports[i].add(Warning, fmt.Sprintf("its clock is %v from this machine's", offset.Round(time.Millisecond)), "let NTP discipline both")
+		}
+	}
+	if len(offsets) == 0 {
+		return
+	}
+	if spread := slices.Max(offsets) - slices.Min(offsets); spread-took > time.Second {
+		what := fmt.Sprintf("the nodes' clocks are %v apart", spread.Round(time.Millisecond))
+		if most := s.Deployment.Quarantine / 4; spread > most {
+			what += fmt.Sprintf(", and a node that is more than %v from the middle has no vote on fences", most.Round(time.Millisecond))
+		}
+		reports[0].add(Warning, what, "let NTP discipline every server; never step a clock under a running lock")
+	}
+}

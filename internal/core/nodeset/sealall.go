@@ -1,0 +1,113 @@
+package nodeset
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/seal"
+)
+
+// This file has the pipelines seal every place that needs it, as they do for a lock, and reports what came of that.
+// It writes nothing itself, so every rule on when a node may be sealed holds here too.
+
+// SealReport is what SealAll says of one node. Of a Cluster's vote it covers all buckets.
+type SealReport struct {
+	Node       string
+	Sealed     bool          // it got a new seal during the call
+	Quarantine time.Duration // what is left of it
+	Err        error         // why it may still need a seal
+}
+
+// sealAgain is the pause before the places are asked again. It limits no request.
+const sealAgain = 250 * time.Millisecond
+
+var errNotSealedYet = errors.New("it needs a seal, which is not written yet; try again")
+
+// SealAll gives a seal to every place that needs one. It tries again for as long as wait, unless only wrong settings
+// are in the way. The error is that of ctx, or ErrClosed.
+func (s *Set) SealAll(ctx context.Context, wait time.Duration) ([]SealReport, error) {
+	began := clock.Read(s.Clock)
+	hello := func(int) backend.Call { return s.About(backend.Hello) }
+	before, err := s.AskOf(ctx, s.Places, nil, hello)
+	if err != nil {
+		return nil, err
+	}
+	s.Deployment.Want()
+	s.askedAll()
+	for {
+		s.AwaitSeals(ctx)
+		after, err := s.AskOf(ctx, s.Places, nil, hello)
+		if err != nil {
+			return nil, err
+		}
+		reports := s.sealReports(before, after, began.Wall)
+		left := wait - (clock.Quick(s.Clock).Mono - began.Mono)
+		if left <= 0 || !slices.ContainsFunc(reports, isTransient) {
+			return reports, nil
+		}
+		if err := s.Rest(ctx, min(left, sealAgain), nil); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// isTransient reports a failure that may end by itself.
+func isTransient(r SealReport) bool { return r.Err != nil && !errors.Is(r.Err, diag.ErrConfig) }
+
+// sealReports compares what the places showed before and after they could be sealed. began is the wall time of before.
+func (s *Set) sealReports(before, after []node.Answer, began time.Duration) []SealReport {
+	reports := make([]SealReport, len(s.Voters))
+	for i, v := range s.Places {
+		vote := v.Config().Index
+		r, a := &reports[vote], &after[i]
+		r.Node = s.Names[vote]
+		if err := s.whyUnsealed(i, a); err != nil {
+			r.Err = cmp.Or(r.Err, err)
+			continue
+		}
+		r.Sealed = r.Sealed || isNewSeal(&before[i], a.Reply.Seal, began)
+		if s.Deployment.Mode == seal.Strict {
+			r.Quarantine = max(r.Quarantine, a.Reply.QuarantineTTL, v.Unproven(a.Reply))
+		}
+	}
+	return reports
+}
+
+// isNewSeal reports whether a place got its seal after it gave the answer before. If that is no answer, the seal's own
+// time has to tell. A seal whose time was only corrected is not new.
+func isNewSeal(before *node.Answer, text string, began time.Duration) bool {
+	got, _ := seal.Parse(text)
+	if before.Code != backend.OK {
+		return got.At >= began.Truncate(time.Millisecond)
+	}
+	return !got.Corrects(before.Reply.Seal)
+}
+
+// whyUnsealed returns why a place that gave this answer to a Hello may still need a seal, and nil if it needs none.
+func (s *Set) whyUnsealed(place int, a *node.Answer) error {
+	v := s.Places[place]
+	if a.Err != nil {
+		return a.Err
+	}
+	if err := v.HelloError(a.Reply); err != nil {
+		return err
+	}
+	kind, got := v.Spec().Kind(a.Reply.Seal, a.Reply.Replid)
+	switch {
+	case kind == seal.Foreign:
+		return s.Deployment.SawForeign(place, v.Spec(), got, a.Reply.Seal)
+	case kind == seal.Ours && a.Reply.Quarantined:
+		return nil
+	}
+	if needs, refused := v.NeedsSeal(); needs || kind != seal.Ours {
+		return cmp.Or(refused, s.Deployment.Misfit(), s.Deployment.Unvouched(), errNotSealedYet)
+	}
+	return nil
+}
