@@ -259,6 +259,7 @@ func (n *Node) Restore(s Snapshot) {
 	defer n.mu.Unlock()
 	n.data = maps.Clone(s.data)
 	n.newHistory(s.replid)
+	n.fork = s
 }
 
 // MoveTo gives another node all keys, with what is left of their time, as MIGRATE does.

@@ -1,6 +1,7 @@
 package locktest
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -36,6 +37,7 @@ type FakeCluster struct {
 	slow  []time.Duration              // of a node's answer to CLUSTER NODES
 	asks  []int                        // how often each was asked
 	say   map[int]string               // what a node answers about a bucket instead of serving it
+	roles map[int]fakeRole             // of nodes without slots
 	Alias string                       // tells it from another Cluster in a list
 }
 
@@ -44,11 +46,30 @@ type fakeOwner struct {
 	epoch int64
 }
 
+type fakeRole struct {
+	master string // its id; "" for none
+	epoch  int64
+}
+
+// ListReplica lets all nodes list one as the replica of another.
+func (f *FakeCluster) ListReplica(node, of int) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.roles[node] = fakeRole{master: fmt.Sprint("id", of)}
+}
+
+// ListDeposed lets all nodes list one as a master that had slots under that epoch.
+func (f *FakeCluster) ListDeposed(node int, epoch int64) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.roles[node] = fakeRole{epoch: epoch}
+}
+
 // NewFakeCluster makes n nodes, with the slots spread evenly over the first of them.
 func NewFakeCluster(n, masters int) *FakeCluster {
 	f := &FakeCluster{
 		Mems: MemNodes(n), views: make([][cluster.Buckets]fakeOwner, n),
-		slow: make([]time.Duration, n), asks: make([]int, n), say: make(map[int]string),
+		slow: make([]time.Duration, n), asks: make([]int, n), say: make(map[int]string), roles: make(map[int]fakeRole),
 	}
 	for i := range f.views {
 		for k := range cluster.Buckets {
@@ -114,7 +135,7 @@ func (f *FakeCluster) Refuse(k int, words string) {
 	f.say[k] = words
 }
 
-// members is CLUSTER NODES of one node. A node that owns nothing is a master too.
+// members is CLUSTER NODES of one node. A node that owns nothing is a master too, unless ListReplica has named it.
 func (f *FakeCluster) members(i int, timeout time.Duration) (string, error) {
 	f.mu.Lock()
 	f.asks[i]++
@@ -127,9 +148,12 @@ func (f *FakeCluster) members(i int, timeout time.Duration) (string, error) {
 	defer f.mu.Unlock()
 	var b strings.Builder
 	for j := range f.Mems {
-		flags, slots, epoch := "master", "", int64(0)
+		flags, slots, epoch := "master", "", f.roles[j].epoch
+		if f.roles[j].master != "" {
+			flags = "slave"
+		}
 		if j == i {
-			flags = "myself,master"
+			flags = "myself," + flags
 		}
 		for k, o := range f.views[i] {
 			if o.node == j {
@@ -137,7 +161,7 @@ func (f *FakeCluster) members(i int, timeout time.Duration) (string, error) {
 				epoch = max(epoch, o.epoch)
 			}
 		}
-		fmt.Fprintf(&b, "id%d %s@16379 %s - 0 0 %d connected%s\n", j, FakeAddr(j), flags, epoch, slots)
+		fmt.Fprintf(&b, "id%d %s@16379 %s %s 0 0 %d connected%s\n", j, FakeAddr(j), flags, cmp.Or(f.roles[j].master, "-"), epoch, slots)
 	}
 	return b.String(), nil
 }

@@ -46,7 +46,7 @@ func (a *MovingAddress) Dial(ctx context.Context, timeout time.Duration) (backen
 }
 
 // OverEndpoint makes a Locker over one endpoint, with a max TTL of a second.
-func OverEndpoint(t *testing.T, a *MovingAddress, opts ...redlock.Option) *redlock.Locker {
+func OverEndpoint(t *testing.T, a backend.Dialer, opts ...redlock.Option) *redlock.Locker {
 	t.Helper()
 	l, err := redlock.New([]redlock.Node{redlock.NodeOver(&sentinel.Group{Name: a.Node(), Addrs: []string{a.Node()}, Database: a.DB(), Endpoint: a})}, append([]redlock.Option{redlock.WithMaxTTL(time.Second), redlock.WithTTL(time.Second)}, opts...)...)
 	require.NoError(t, err)

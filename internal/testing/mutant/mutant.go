@@ -311,6 +311,57 @@ const (
 	// StalePause believes a crash pause from an earlier life of the new nodes (H21).
 	StalePause
 
+	// AnyProcess lets another process go on under the sealed id (H8).
+	AnyProcess
+	// OnceReplica lets a process that was a replica meanwhile go on under the sealed id (H11).
+	OnceReplica
+	// UncheckedID takes a new replication id for that of the process without a connection check (H8).
+	UncheckedID
+	// AnyOrigin believes what an origin says of the quarantine of another seal (H12).
+	AnyOrigin
+	// CalmOldTerm waits for no old master after an eviction on a master that is back (H12).
+	CalmOldTerm
+	// CalmUnproven does the same where its sentinels have forgotten the failover (H12).
+	CalmUnproven
+	// CalmEarly lets an eviction end the wait for an old master (H12).
+	CalmEarly
+	// PolicyNow counts evictions only while the policy allows them (H14).
+	PolicyNow
+	// OtherHistory asks the sealed process although the new master took over from another (H12).
+	OtherHistory
+	// RestartedHeir takes a restart from a snapshot for a promotion (H10).
+	RestartedHeir
+	// CopiedQuarantine cuts a quarantine although the old master was in one itself (H8).
+	CopiedQuarantine
+	// LongerLeases cuts a quarantine that is for the longer leases of another setting (H21).
+	LongerLeases
+	// SkippedEpoch asks the sealed master although sentinels have counted two failovers (H11).
+	SkippedEpoch
+	// AnyReplica takes any replica's word for the old master's (H12).
+	AnyReplica
+	// StillMaster takes any answer of the old master for its standing down (H12).
+	StillMaster
+	// MasterBetween cuts the quarantine of a bucket although another server of its shard is a master (H12).
+	MasterBetween
+	// ReplicaBetween ends it although another one was the master in between (H11).
+	ReplicaBetween
+	// SlotlessUnasked does not ask the masters that have no slots (H12).
+	SlotlessUnasked
+	// StrayUnasked does not ask their replicas (H11).
+	StrayUnasked
+	// OwnHistory ends a quarantine although the old master does not follow the new one (H11).
+	OwnHistory
+	// FullSync ends it although the old master had to load everything anew (H11).
+	FullSync
+	// NoFork ends it where neither of them shows a former id any more (H11).
+	NoFork
+	// OldEvicted ends it although the old master has evicted keys (H14).
+	OldEvicted
+	// HeirEvicted ends it although the new master has evicted keys (H14).
+	HeirEvicted
+	// HeirAhead ends it although the new master's clock is ahead (H22).
+	HeirAhead
+
 	// End is one more than the last.
 	End
 )
