@@ -83,7 +83,8 @@ func TestAttackReplicas(t *testing.T) {
 				}
 			}
 			promotions := 0
-			for _, k := range []chaos.Kind{chaos.FailoverByHand, chaos.KillMaster, chaos.StopMaster, chaos.LaggingReplica, chaos.IsolateMaster, chaos.MoveSlots} {
+			for _, k := range []chaos.Kind{chaos.FailoverByHand, chaos.KillMaster, chaos.StopMaster, chaos.LaggingReplica, chaos.IsolateMaster, chaos.MoveSlots,
+				chaos.PlannedFailover, chaos.RollingUpgrade, chaos.AddMaster, chaos.RemoveMaster} {
 				promotions += out.FaultCounts[k]
 			}
 			if promotions < 2 || out.Grants == 0 || !out.ProgressJudged {

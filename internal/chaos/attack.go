@@ -41,6 +41,11 @@ type Config struct {
 	Elections   bool          // workers are candidates for the names, and a hold is a term
 	Seed        uint64        // of the schedule
 
+	// Faults are the kinds that a run of profile Assume is made of; all that fit, if it is empty.
+	Faults []Kind
+	// UpgradeTo is the path of the server binary that a RollingUpgrade starts; the same again, if it is empty.
+	UpgradeTo string
+
 	// Dir is where the history is kept, whatever the verdict. Without it, only that of a run
 	// which did not end as its profile expects is kept, in a new temporary folder.
 	Dir string
@@ -108,7 +113,7 @@ func (c Config) check() error {
 	case min(c.Clients, c.Workers, c.Names) < 1 || c.TTL < 100*time.Millisecond || c.For < 2*time.Second || c.Quiet < 0 || c.Quiet >= c.For:
 		return errors.New("attack: at least one client, worker and name, a TTL of 100ms, and 2s with a quiet part that is shorter")
 	}
-	return errors.Join(c.checkDeployment(), c.checkProfile())
+	return errors.Join(c.checkDeployment(), c.checkProfile(), c.CheckFaults())
 }
 
 // lingers says whether clients hold for about a TTL, and do not renew. They take their
@@ -145,12 +150,14 @@ type run struct {
 	field    *field
 	fleet    *fleet
 	schedule []Fault
-	began    time.Duration // of the schedule, on the clock
+	began    time.Duration           // of the schedule, on the clock
+	abort    context.CancelCauseFunc // ends the run without a verdict
 
 	mu      sync.Mutex
 	phase   string
 	busy    []int // by how many faults each node counts as faulty
 	upset   bool  // a fault of a Cluster's own is on
+	grown   bool  // a Cluster has the added master, or is getting it
 	active  int
 	done    []FaultRecord
 	skipped int
@@ -160,6 +167,11 @@ type run struct {
 // Run attacks, and says what came of it. An error means that there is no
 // verdict; a violation is none.
 func Run(ctx context.Context, c Config) (Result, error) {
+	return attack(ctx, c, func(ctx context.Context, r *run) { r.storm(ctx) })
+}
+
+// attack is Run with the faults that storm makes.
+func attack(ctx context.Context, c Config, storm func(context.Context, *run)) (Result, error) {
 	c = c.withDefaults()
 	if err := c.check(); err != nil {
 		return Result{}, err
@@ -194,20 +206,21 @@ func Run(ctx context.Context, c Config) (Result, error) {
 	defer r.fleet.close()
 	stop := r.report()
 	defer stop()
-	return r.play(ctx)
+	return r.play(ctx, storm)
 }
 
 // play is the run from the first client to the verdict.
-func (r *run) play(ctx context.Context) (Result, error) {
+func (r *run) play(ctx context.Context, storm func(context.Context, *run)) (Result, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
+	r.abort = cancel
 	r.fleet.onDeath = cancel // a client that dies by itself ends the run
 	if err := r.fleet.startAll(ctx); err != nil {
 		return Result{}, err
 	}
 	r.began = r.clock.now()
 	r.enter("faults")
-	r.storm(ctx)
+	storm(ctx, r)
 	r.enter("quiet")
 	// The quiet part is not cut short by faults that took longer to undo.
 	quiet := r.quiet(ctx, max(r.c.For-(r.clock.now()-r.began), r.c.Quiet))

@@ -45,6 +45,7 @@ func (c Config) quarantine() time.Duration {
 
 // crew is the servers of a vote that is more than one master.
 type crew interface {
+	operator
 	hit(ctx context.Context, f *Fault) error
 	// undo ends a fault, and waits until the servers are whole again and agree on
 	// who is master.

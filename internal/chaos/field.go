@@ -49,7 +49,8 @@ type field struct {
 	members []*member
 	prefix  string
 	kind    string
-	locker  *redlock.Locker // directly to the nodes; for Init and Check
+	cluster *redisproc.Cluster // if the votes lie on one
+	locker  *redlock.Locker    // directly to the nodes; for Init and Check
 
 	urls  []string     // of all votes, directly
 	doors [2][]doorway // for the clients of either side
@@ -80,7 +81,7 @@ func newField(ctx context.Context, c Config) (_ *field, err error) {
 		err = f.startGroups(ctx, c.Nodes)
 	case c.Deployment == Cluster:
 		f.kind = "votes on a Cluster"
-		err = f.startCluster(ctx, c.Nodes)
+		err = f.startCluster(ctx, c.Nodes, c.Profile == Assume && c.makes(AddMaster))
 	default:
 		err = f.start(ctx, c.Nodes)
 	}
@@ -234,7 +235,7 @@ func (f *field) keys(ctx context.Context, c *redis.Client) ([]string, error) {
 // leftovers are the keys that are on the nodes now.
 func (f *field) leftovers(ctx context.Context, now clock) ([]judge.Leftover, error) {
 	var left []judge.Leftover
-	for _, m := range f.members {
+	for _, m := range slices.Concat(f.members, f.added()) {
 		if m.crew != nil {
 			addr, err := m.crew.master(ctx)
 			if err != nil {

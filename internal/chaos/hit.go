@@ -21,6 +21,9 @@ func (r *run) hit(ctx context.Context, f *Fault, i int) error {
 		return r.fleet.replace(i)
 	}
 	m := r.field.members[i]
+	if f.Kind.ordinary() {
+		return r.operate(ctx, f.Kind, m)
+	}
 	ask := func(args ...any) error {
 		return with(m.opt, func(c *redis.Client) error { return c.Do(ctx, args...).Err() })
 	}
@@ -105,7 +108,7 @@ func (r *run) cross(m *member, f *Fault) {
 
 // undo ends a fault at one node, or client.
 func (r *run) undo(ctx context.Context, f *Fault, i int) error {
-	if len(f.Nodes) == 0 {
+	if len(f.Nodes) == 0 || f.Kind.ordinary() {
 		if f.Kind == PauseClient {
 			r.fleet.resume(i)
 		}

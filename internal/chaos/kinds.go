@@ -1,6 +1,9 @@
 package chaos
 
-import "slices"
+import (
+	"fmt"
+	"slices"
+)
 
 // Kind is what goes wrong.
 type Kind string
@@ -29,6 +32,16 @@ const (
 	LaggingReplica Kind = "lagging_replica_promoted" // a replica that lacks what was granted last is promoted
 	IsolateMaster  Kind = "master_isolated"          // a group's master is cut off, half of the clients with it
 	MoveSlots      Kind = "slots_moved"              // the locks' slots go to another master of the Cluster, and back
+)
+
+// What operators do on an ordinary day.
+const (
+	Backup          Kind = "backup"           // a snapshot is fetched as by redis-cli --rdb
+	FreeBacklog     Kind = "backlog_freed"    // a master is without replicas until it frees its backlog
+	PlannedFailover Kind = "planned_failover" // FAILOVER, SENTINEL FAILOVER … COORDINATED, CLUSTER FAILOVER
+	RollingUpgrade  Kind = "rolling_upgrade"  // replicas restart, one takes over, the old master restarts
+	AddMaster       Kind = "master_added"     // the Cluster gets one more shard and is rebalanced; so it stays
+	RemoveMaster    Kind = "master_removed"   // that shard gives its slots back and leaves
 )
 
 // What is done to a user's nodes, by a command that the user names.
@@ -67,6 +80,7 @@ type needs int
 
 const (
 	nothing  needs = iota // but a way to the node
+	ours                  // servers of our own, of any deployment
 	servers               // masters of our own
 	clocks                // the same, whose clocks can be set
 	peers                 // masters of our own, of which two may fail at a time
@@ -84,6 +98,7 @@ type trait struct {
 	least, most int
 	needs       needs
 	forgets     bool   // the node abstains for the quarantine afterwards
+	ordinary    bool   // see operate; its length is what the work is expected to take
 	only        []file // persistence that the node must have; any, if empty
 }
 
@@ -106,6 +121,12 @@ var nodeTraits = []trait{
 	{kind: LaggingReplica, least: 1500, most: 4000, forgets: true, needs: replicas},
 	{kind: IsolateMaster, least: 3000, most: 12000, forgets: true, needs: groups},
 	{kind: MoveSlots, least: 200, most: 2000, forgets: true, needs: slots},
+	{kind: Backup, ordinary: true, needs: ours},
+	{kind: FreeBacklog, least: 3000, most: 3000, ordinary: true, needs: ours},
+	{kind: PlannedFailover, least: 1000, most: 1000, ordinary: true, forgets: true, needs: replicas},
+	{kind: RollingUpgrade, least: 4000, most: 4000, ordinary: true, forgets: true, needs: replicas},
+	{kind: AddMaster, least: 4000, most: 4000, ordinary: true, forgets: true, needs: slots},
+	{kind: RemoveMaster, least: 2000, most: 2000, ordinary: true, forgets: true, needs: slots},
 	{kind: CommandKill, least: 200, most: 2000, forgets: true, needs: killing},
 	{kind: CommandStop, least: 200, most: 2500, needs: stopping},
 	{kind: BlackholeUp, least: 200, most: 2500},
@@ -122,6 +143,8 @@ var nodeTraits = []trait{
 // can reports whether a kind of fault can be made in this run.
 func (c Config) can(n needs) bool {
 	switch n {
+	case ours:
+		return c.own()
 	case servers:
 		return c.own() && !c.replicated()
 	case clocks:
@@ -157,6 +180,25 @@ func (c Config) upsets(k Kind) bool {
 	return c.Deployment == Cluster && slices.ContainsFunc(nodeTraits, func(t trait) bool { return t.kind == k && t.needs.promotes() == 1 })
 }
 
+// everywhere reports whether a kind of fault is made on all votes together. It loses nothing, so it may.
+func (c Config) everywhere(k Kind) bool {
+	return c.Deployment == Cluster && (k == AddMaster || k == RemoveMaster || k == RollingUpgrade)
+}
+
+// ordinary reports whether the kind is work that is over when it is done.
+func (k Kind) ordinary() bool {
+	return slices.ContainsFunc(nodeTraits, func(t trait) bool { return t.kind == k && t.ordinary })
+}
+
+// resize reports whether a Cluster has the added master after a fault, and whether the fault can be made: one
+// master is added at most, and only that one is removed.
+func (k Kind) resize(grown bool) (after, possible bool) {
+	if k != AddMaster && k != RemoveMaster {
+		return grown, true
+	}
+	return k == AddMaster, grown == (k == RemoveMaster)
+}
+
 // commanded reports whether the user's command is for an action.
 func (c Config) commanded(action string) bool {
 	return !c.own() && c.NodeCommand != "" && (len(c.NodeActions) == 0 || slices.Contains(c.NodeActions, action))
@@ -173,44 +215,74 @@ func (c Config) kinds() []Kind {
 			kinds = append(kinds, t.kind)
 		}
 	}
-	return kinds
+	return slices.DeleteFunc(kinds, func(k Kind) bool { return len(c.Faults) > 0 && !slices.Contains(c.Faults, k) })
+}
+
+// makes reports whether a run of profile Assume has a kind of fault.
+func (c Config) makes(k Kind) bool { return slices.Contains(c.kinds(), k) }
+
+// CheckFaults returns an error if Faults or UpgradeTo ask for what the run cannot do.
+func (c Config) CheckFaults() error {
+	c = c.withDefaults()
+	for _, k := range c.Faults {
+		if c.Profile != Assume {
+			return fmt.Errorf("profile %s has faults of its own; they can be chosen only in profile %s", c.Profile, Assume)
+		}
+		if !c.makes(k) {
+			c.Faults = nil
+			return fmt.Errorf("%q is no fault of this run; there are %v", k, c.kinds())
+		}
+	}
+	switch {
+	case c.makes(RemoveMaster) && !c.makes(AddMaster):
+		return fmt.Errorf("%s removes the master of %s; choose both", RemoveMaster, AddMaster)
+	case c.UpgradeTo != "" && (c.Profile != Assume || !c.makes(RollingUpgrade)):
+		return fmt.Errorf("a server to upgrade to needs the fault %s, which Sentinel groups and a Cluster have in profile %s", RollingUpgrade, Assume)
+	}
+	return nil
 }
 
 // says is each kind in words, for a reader of the page.
 var says = map[Kind]string{
-	KillEmpty:      "the server is killed (SIGKILL) and comes back without its data",
-	KillEverySec:   "the server is killed and comes back with a file that is synced once a second",
-	KillAlways:     "the server is killed and comes back with a file that is always synced",
-	KillWrongClock: "the server is killed and comes back empty, with a clock that is behind and is put right while the node abstains",
-	StopServer:     "the server hangs (SIGSTOP): it accepts what is sent and answers nothing",
-	FlushAll:       "FLUSHALL: the server forgets everything",
-	ScriptFlush:    "SCRIPT FLUSH: the server forgets the scripts",
-	MaxMemory:      "maxmemory 1: the server refuses writes",
-	Eviction:       "the server has a policy by which it may evict keys",
-	ReplicaNowhere: "the server is made a replica of nobody that answers, and a master again",
-	ReplicaPeer:    "the server is made a replica of another node, whose data it takes, and a master again",
-	ClockRate:      "the server's clock runs up to 0.4 % fast or slow",
-	FailoverByHand: "a replica is promoted by order, although nothing is wrong (SENTINEL FAILOVER, CLUSTER FAILOVER)",
-	KillMaster:     "the vote's master is killed, a replica promoted, and the old one comes back without its data",
-	StopMaster:     "the vote's master hangs (SIGSTOP) and wakes as a master, though it may have been replaced",
-	LaggingReplica: "a replica is promoted that lacks what its master granted last",
-	IsolateMaster:  "the group's master is cut off from its replicas and sentinels, and half of the clients with it; a replica is promoted on the other side",
-	MoveSlots:      "the slots of the locks are moved to another master of the Cluster, and back",
-	CommandKill:    "the node is killed and started by the command that was given",
-	CommandStop:    "the node is stopped and let go on by the command that was given",
-	BlackholeUp:    "what clients send to the node is lost",
-	BlackholeDown:  "the node's replies are lost",
-	HoldUp:         "what clients send to the node comes late, all at the end of the fault",
-	HoldDown:       "the node's replies come late, all at the end of the fault",
-	Delay:          "both ways to the node and back take longer",
-	Reset:          "all connections to the node are reset",
-	CutReply:       "connections are reset in the middle of a reply",
-	DropReplies:    "some replies are lost, then the connections are reset",
-	Refuse:         "connections to the node are reset, and new ones refused",
-	PauseClient:    "a client process stands still (SIGSTOP)",
-	KillClient:     "a client process is killed, and another one started in its place",
-	DeleteKeys:     "somebody deletes the locks' keys on a majority of the nodes",
-	ClockForward:   "the clocks of a majority are put forward by two TTLs",
+	KillEmpty:       "the server is killed (SIGKILL) and comes back without its data",
+	KillEverySec:    "the server is killed and comes back with a file that is synced once a second",
+	KillAlways:      "the server is killed and comes back with a file that is always synced",
+	KillWrongClock:  "the server is killed and comes back empty, with a clock that is behind and is put right while the node abstains",
+	StopServer:      "the server hangs (SIGSTOP): it accepts what is sent and answers nothing",
+	FlushAll:        "FLUSHALL: the server forgets everything",
+	ScriptFlush:     "SCRIPT FLUSH: the server forgets the scripts",
+	MaxMemory:       "maxmemory 1: the server refuses writes",
+	Eviction:        "the server has a policy by which it may evict keys",
+	ReplicaNowhere:  "the server is made a replica of nobody that answers, and a master again",
+	ReplicaPeer:     "the server is made a replica of another node, whose data it takes, and a master again",
+	ClockRate:       "the server's clock runs up to 0.4 % fast or slow",
+	FailoverByHand:  "a replica is promoted by order, although nothing is wrong (SENTINEL FAILOVER, CLUSTER FAILOVER)",
+	KillMaster:      "the vote's master is killed, a replica promoted, and the old one comes back without its data",
+	StopMaster:      "the vote's master hangs (SIGSTOP) and wakes as a master, though it may have been replaced",
+	LaggingReplica:  "a replica is promoted that lacks what its master granted last",
+	IsolateMaster:   "the group's master is cut off from its replicas and sentinels, and half of the clients with it; a replica is promoted on the other side",
+	MoveSlots:       "the slots of the locks are moved to another master of the Cluster, and back",
+	Backup:          "a snapshot is fetched from the master, as by redis-cli --rdb",
+	FreeBacklog:     "after a backup the master is without replicas until it frees its backlog, and so changes its replication id",
+	PlannedFailover: "the master hands over to a replica that has all its writes (FAILOVER, SENTINEL FAILOVER COORDINATED, CLUSTER FAILOVER)",
+	RollingUpgrade:  "the replicas restart one by one, one takes over by a planned failover, and the old master restarts; in a Cluster shard by shard",
+	AddMaster:       "the Cluster gets one more master, which takes the lowest slots of each other one and keeps them",
+	RemoveMaster:    "the added master gives its slots back and leaves the Cluster",
+	CommandKill:     "the node is killed and started by the command that was given",
+	CommandStop:     "the node is stopped and let go on by the command that was given",
+	BlackholeUp:     "what clients send to the node is lost",
+	BlackholeDown:   "the node's replies are lost",
+	HoldUp:          "what clients send to the node comes late, all at the end of the fault",
+	HoldDown:        "the node's replies come late, all at the end of the fault",
+	Delay:           "both ways to the node and back take longer",
+	Reset:           "all connections to the node are reset",
+	CutReply:        "connections are reset in the middle of a reply",
+	DropReplies:     "some replies are lost, then the connections are reset",
+	Refuse:          "connections to the node are reset, and new ones refused",
+	PauseClient:     "a client process stands still (SIGSTOP)",
+	KillClient:      "a client process is killed, and another one started in its place",
+	DeleteKeys:      "somebody deletes the locks' keys on a majority of the nodes",
+	ClockForward:    "the clocks of a majority are put forward by two TTLs",
 }
 
 // Says is the kind in words.

@@ -42,7 +42,8 @@ func minority(n int) int { return (n - 1) / 2 }
 
 // Schedule is what goes wrong in a run, in order of time. It depends on nothing
 // but the seed and the Config. In profile Assume at most a minority of the nodes
-// is faulty at any time, and no node is hit before it is sound again.
+// is faulty at any time, and no node is hit before it is sound again. Work on a whole
+// Cluster counts as a fault of all its nodes, and is the only one at its time.
 func Schedule(seed uint64, c Config) []Fault {
 	c = c.withDefaults()
 	p := &plan{
@@ -68,6 +69,7 @@ type plan struct {
 	faults         []Fault
 	deck           []trait       // kinds that have not had their turn yet
 	agreed         time.Duration // from when a Cluster agrees on its masters again
+	grown          bool          // a Cluster has the added master
 	heirs          []bool        // nodes that were a replica, and are a master again
 }
 
@@ -97,7 +99,7 @@ func (p *plan) hitSomeNode(t time.Duration) {
 	if len(p.deck) <= 1 { // the last may have to wait for its moment, which others bring
 		var next []trait
 		for _, k := range nodeTraits {
-			if p.c.can(k.needs) && (len(p.deck) == 0 || p.deck[0].kind != k.kind) {
+			if p.c.makes(k.kind) && (len(p.deck) == 0 || p.deck[0].kind != k.kind) {
 				next = append(next, k)
 			}
 		}
@@ -108,9 +110,16 @@ func (p *plan) hitSomeNode(t time.Duration) {
 		p.deck = append(p.deck, next...)
 	}
 	for i, k := range p.deck {
+		grown, possible := k.kind.resize(p.grown)
+		if !possible {
+			continue
+		}
 		if p.hitNode(t, k) {
-			p.deck = slices.Delete(p.deck, i, i+1)
+			p.deck, p.grown = slices.Delete(p.deck, i, i+1), grown
 			return
+		}
+		if p.c.everywhere(k.kind) {
+			return // among other faults it would never find all nodes sound
 		}
 	}
 }
@@ -148,7 +157,7 @@ func (p *plan) length(t time.Duration, least, most int) time.Duration {
 func (p *plan) hitClient(t time.Duration) bool {
 	i := p.rnd.IntN(len(p.clients))
 	kill := p.c.own() && p.chance(25)
-	if p.clients[i] > t || t >= p.end {
+	if p.clients[i] > t || t >= p.end || kill && !p.c.makes(KillClient) || !kill && !p.c.makes(PauseClient) {
 		return false
 	}
 	f := Fault{At: t, Kind: KillClient, Client: i, Peer: -1}
@@ -193,7 +202,7 @@ func (p *plan) hitNode(t time.Duration, k trait) bool {
 			free = append(free, i)
 		}
 	}
-	if faulty >= minority(p.n) || len(free) == 0 || p.c.upsets(k.kind) && t < p.agreed {
+	if faulty >= minority(p.n) || len(free) == 0 || p.c.upsets(k.kind) && t < p.agreed || p.c.everywhere(k.kind) && faulty > 0 {
 		return false
 	}
 	i := free[p.rnd.IntN(len(free))]
@@ -233,7 +242,12 @@ func (p *plan) hitNode(t time.Duration, k trait) bool {
 	if p.c.upsets(k.kind) {
 		p.agreed = t + f.For + whole
 	}
-	p.nodes[i], p.undone[i] = t+f.Faulty, t+f.For
+	if p.c.everywhere(k.kind) {
+		f.Nodes = free
+	}
+	for _, i := range f.Nodes {
+		p.nodes[i], p.undone[i] = t+f.Faulty, t+f.For
+	}
 	p.faults = append(p.faults, f)
 	return true
 }

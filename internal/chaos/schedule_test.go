@@ -1,6 +1,7 @@
 package chaos
 
 import (
+	"maps"
 	"slices"
 	"testing"
 	"time"
@@ -23,7 +24,7 @@ func TestAScheduleIsAFunctionOfItsSeed(t *testing.T) {
 
 // forgetting are the kinds after which a node has to abstain.
 var forgetting = []Kind{KillEmpty, KillEverySec, KillAlways, KillWrongClock, CommandKill, FlushAll, ReplicaNowhere, ReplicaPeer,
-	FailoverByHand, KillMaster, StopMaster, LaggingReplica, IsolateMaster, MoveSlots}
+	FailoverByHand, KillMaster, StopMaster, LaggingReplica, IsolateMaster, MoveSlots, PlannedFailover, RollingUpgrade, AddMaster, RemoveMaster}
 
 func TestAssumeBreaksAMinorityAtATime(t *testing.T) {
 	for seed := range uint64(200) {
@@ -37,7 +38,11 @@ func TestAssumeBreaksAMinorityAtATime(t *testing.T) {
 				require.Less(t, f.Client, c.Clients)
 				continue
 			}
-			require.Len(t, f.Nodes, 1)
+			if c.everywhere(f.Kind) {
+				require.Len(t, f.Nodes, c.Nodes)
+			} else {
+				require.Len(t, f.Nodes, 1)
+			}
 			least := f.For
 			if slices.Contains(forgetting, f.Kind) {
 				least += c.quarantine()
@@ -61,6 +66,9 @@ func TestAssumeBreaksAMinorityAtATime(t *testing.T) {
 			for _, e := range faults[:i] {
 				if c.upsets(e.Kind) && c.upsets(f.Kind) {
 					require.GreaterOrEqual(t, f.At, e.At+e.For+whole, "a Cluster agrees on one thing at a time")
+				}
+				if len(e.Nodes) > 0 && (c.everywhere(e.Kind) || c.everywhere(f.Kind)) {
+					require.GreaterOrEqual(t, f.At, e.At+e.Faulty, "work on a whole Cluster is alone")
 				}
 				if e.Kind == ReplicaPeer && e.At+e.Faulty > f.At && !slices.Contains(faulty, e.Peer) {
 					faulty = append(faulty, e.Peer) // its replid changed
@@ -88,6 +96,27 @@ func TestEveryKindOccurs(t *testing.T) {
 		}
 	}
 	require.Greater(t, len(Schedule(1, Config{Nodes: 5})), 20)
+}
+
+func TestOnlyAnAddedMasterIsRemoved(t *testing.T) {
+	for seed := range uint64(20) {
+		var sizes []Kind
+		for _, f := range Schedule(seed, Config{Nodes: 3, Deployment: Cluster, For: 10 * time.Minute}) {
+			if f.Kind == AddMaster || f.Kind == RemoveMaster {
+				require.Equal(t, []Kind{AddMaster, RemoveMaster}[len(sizes)%2], f.Kind, "seed %d after %v", seed, sizes)
+				sizes = append(sizes, f.Kind)
+			}
+		}
+		require.Greater(t, len(sizes), 2, "seed %d", seed)
+	}
+}
+
+func TestOnlyChosenFaultsAreMade(t *testing.T) {
+	for _, chosen := range [][]Kind{{Backup}, {KillClient}, {PauseClient, Reset}, {AddMaster}, {AddMaster, RemoveMaster, RollingUpgrade}} {
+		c := Config{Nodes: 3, Deployment: Cluster, For: 3 * time.Minute, Faults: chosen}
+		require.NoError(t, c.CheckFaults())
+		require.ElementsMatch(t, chosen, slices.Collect(maps.Keys(countKinds(Schedule(1, c)))))
+	}
 }
 
 func countKinds(faults []Fault) map[Kind]int {
@@ -137,8 +166,8 @@ func TestReplicasAreForEachDeploymentsFaults(t *testing.T) {
 		}
 		return own
 	}
-	require.Equal(t, []Kind{FailoverByHand, KillMaster, StopMaster, LaggingReplica, IsolateMaster}, only(Sentinel))
-	require.Equal(t, []Kind{FailoverByHand, KillMaster, StopMaster, LaggingReplica, MoveSlots}, only(Cluster))
+	require.Equal(t, []Kind{FailoverByHand, KillMaster, StopMaster, LaggingReplica, IsolateMaster, Backup, FreeBacklog, PlannedFailover, RollingUpgrade}, only(Sentinel))
+	require.Equal(t, []Kind{FailoverByHand, KillMaster, StopMaster, LaggingReplica, MoveSlots, Backup, FreeBacklog, PlannedFailover, RollingUpgrade, AddMaster, RemoveMaster}, only(Cluster))
 	for _, d := range Deployments()[1:] {
 		faults := Schedule(1, Config{Nodes: 3, Deployment: d, Profile: BeyondForget, For: 30 * time.Second})
 		lagging := countKinds(faults)[LaggingReplica]

@@ -21,20 +21,21 @@ type shard struct {
 	f       *field
 	cluster *redisproc.Cluster
 	i       int
+	slot    int               // that is never moved
 	away    *redisproc.Server // whom a fault has hit
 	moved   []int             // slots that are with another master
 }
 
-// startCluster starts a Cluster of n masters with a replica each.
-func (f *field) startCluster(ctx context.Context, n int) error {
+// startCluster starts a Cluster of n masters with a replica each, and spares if it is to grow.
+func (f *field) startCluster(ctx context.Context, n int, grows bool) error {
 	c, err := redisproc.StartCluster(ctx, n, 1, "--cluster-require-full-coverage", "no")
 	if err != nil {
 		return err
 	}
-	f.tag = "{b*}"
+	f.tag, f.cluster = "{b*}", c
 	d := doorway{Votes: n, Addrs: c.Addrs(), Ways: make(map[string]string)}
 	for i := range n {
-		m := &member{name: fmt.Sprint("shard", i+1), crew: &shard{f: f, cluster: c, i: i}}
+		m := &member{name: fmt.Sprint("shard", i+1), crew: &shard{f: f, cluster: c, i: i, slot: (i+1)*clusterSlots/n - 1}}
 		f.members = append(f.members, m)
 		servers := make(map[string]string)
 		for _, s := range append([]*redisproc.Server{c.Masters[i]}, c.Replicas[i]...) {
@@ -47,16 +48,25 @@ func (f *field) startCluster(ctx context.Context, n int) error {
 		m.ways = slices.Collect(maps.Values(all))
 		maps.Copy(d.Ways, through(all))
 	}
+	if grows {
+		spares, err := c.StartSpares(ctx)
+		if err != nil {
+			return err
+		}
+		for _, s := range spares {
+			d.Ways[s.Addr()] = s.Addr() // no fault hits them: some locks have all their votes there
+		}
+	}
 	f.doors = [2][]doorway{{d}, {d}}
 	f.urls = []string{fmt.Sprintf("redis+cluster://%s?votes=%d", strings.Join(c.Addrs(), ","), n)}
 	return nil
 }
 
-// roles are who is master of a shard now, and who is not. The slot that tells is one
-// that no bucket lies in, so it is never moved.
+// roles are who is master of a shard now, and who is not. Its last slot tells: no bucket
+// lies in it, and a rebalance takes the first ones.
 func (s *shard) roles(ctx context.Context) (master, replica *redisproc.Server, err error) {
 	master, replica = s.cluster.Masters[s.i], s.cluster.Replicas[s.i][0]
-	switch s.cluster.Owner(ctx, s.i*clusterSlots/len(s.cluster.Masters)+1) {
+	switch s.cluster.Owner(ctx, s.slot) {
 	case master:
 		return master, replica, nil
 	case replica:
@@ -81,21 +91,16 @@ func (s *shard) hit(ctx context.Context, f *Fault) error {
 	case LaggingReplica:
 		// It loses its link and cannot log in again, and is promoted at the end.
 		s.away = replica
-		return errors.Join(login(ctx, replica, "nobody", "nothing"), tell(ctx, master.Addr(), "client", "kill", "type", "replica"))
+		return errors.Join(replica.Login(ctx, "nobody", "nothing"), master.DropReplicas(ctx))
 	case MoveSlots:
 		return s.move(ctx, master, f.Peer)
 	}
 	return nil
 }
 
-// login is what a replica says to its master.
-func login(ctx context.Context, s *redisproc.Server, user, password string) error {
-	return errors.Join(tell(ctx, s.Addr(), "config", "set", "masteruser", user), tell(ctx, s.Addr(), "config", "set", "masterauth", password))
-}
-
 // move gives the slots of the attack's locks to another shard.
 func (s *shard) move(ctx context.Context, master *redisproc.Server, peer int) error {
-	to, _, err := (&shard{cluster: s.cluster, i: peer}).roles(ctx)
+	to, _, err := s.f.members[peer].crew.servers(ctx)
 	if err != nil {
 		return err
 	}
@@ -131,7 +136,7 @@ func (s *shard) undo(ctx context.Context, f *Fault) error {
 		s.away.Cont()
 	case LaggingReplica:
 		err := persist(ctx, func() error { return tell(ctx, s.away.Addr(), "cluster", "failover", "takeover") })
-		if err = errors.Join(err, login(ctx, s.away, "", "")); err != nil {
+		if err = errors.Join(err, s.away.Login(ctx, "", "")); err != nil {
 			return err
 		}
 	case MoveSlots:
@@ -163,6 +168,15 @@ func (s *shard) master(ctx context.Context) (string, error) {
 		return "", err
 	}
 	return master.Addr(), nil
+}
+
+// added is the shard that a Cluster has grown by, if it has. It is no vote, but has keys of all votes.
+func (f *field) added() []*member {
+	n := len(f.members)
+	if f.cluster == nil || len(f.cluster.Masters) == n {
+		return nil
+	}
+	return []*member{{name: fmt.Sprint("shard", n+1), crew: &shard{f: f, cluster: f.cluster, i: n, slot: 1}}}
 }
 
 // close ends the whole Cluster, which the first shard does for all.

@@ -86,10 +86,12 @@ func (r *run) admit(f *Fault) bool {
 		}
 	}
 	upsets := r.c.upsets(f.Kind)
-	if r.c.Profile == Assume && len(f.Nodes) > 0 && faulty > minority(len(r.busy)) || upsets && r.upset {
+	grown, possible := f.Kind.resize(r.grown)
+	tooMany := r.c.Profile == Assume && len(f.Nodes) > 0 && faulty > minority(len(r.busy)) && !r.c.everywhere(f.Kind)
+	if tooMany || !possible || upsets && r.upset {
 		return false
 	}
-	r.upset = r.upset || upsets
+	r.upset, r.grown = r.upset || upsets, grown
 	for _, i := range affected {
 		r.busy[i]++
 	}
@@ -109,7 +111,9 @@ func (f *Fault) affected() []int {
 func (r *run) strike(ctx context.Context, f *Fault) {
 	rec := FaultRecord{AtMillis: r.clock.now().Milliseconds(), Kind: f.Kind, Node: r.nodeNames(f), Client: r.clientName(f), Hit: f.Nodes}
 	err := r.each(f, func(i int) error { return r.hit(ctx, f, i) })
-	_ = sleep(ctx, f.For)
+	if !f.Kind.ordinary() {
+		_ = sleep(ctx, f.For)
+	}
 	// A run that is cancelled leaves no server hanging either, but for groups and Clusters,
 	// which end with it and take long to be whole again.
 	after, cancel := context.WithTimeout(context.WithoutCancel(ctx), undoing)
@@ -136,6 +140,9 @@ func (r *run) strike(ctx context.Context, f *Fault) {
 func (r *run) each(f *Fault, do func(int) error) error {
 	if len(f.Nodes) == 0 {
 		return do(f.Client)
+	}
+	if r.c.everywhere(f.Kind) {
+		return do(0) // the first shard does it for all
 	}
 	errs := make([]error, len(f.Nodes))
 	var wg sync.WaitGroup

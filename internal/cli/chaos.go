@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"os/exec"
 	"slices"
 	"strings"
 	"time"
@@ -21,6 +22,9 @@ type chaosCmd struct {
 	Clients    int      `help:"How many client processes there are, with four workers each." default:"4" placeholder:"4"`
 	HTML       string   `help:"Write a page that shows who held what during which fault." placeholder:"FILE" name:"html"`
 	Keep       string   `help:"Write the history and the result to this folder, so that others can judge the run. By default only a run that fails is kept, in a new temporary folder." placeholder:"DIR"`
+
+	Faults    []string `help:"Make only these faults; by default all that fit. The ordinary days are backup and backlog_freed, with --as sentinel or cluster also planned_failover and rolling_upgrade, and with --as cluster master_added and master_removed. The error for an unknown name lists all." placeholder:"NAME"`
+	UpgradeTo string   `help:"The server binary that a rolling_upgrade starts. By default the servers restart from the redis-server that they ran." placeholder:"FILE" name:"upgrade-to"`
 
 	AllowNodeFaults string   `help:"With --nodes: break your servers, too, a minority at a time, with this shell command. It finds what to do in REDLOCK_ACTION (kill, start, stop, cont), and the server in REDLOCK_NODE, REDLOCK_HOST, REDLOCK_PORT and REDLOCK_INDEX (from 1). With --node-faults kill this is one: 'docker $REDLOCK_ACTION redis$REDLOCK_INDEX'. Others who use the servers notice." placeholder:"COMMAND" name:"allow-node-faults"`
 	NodeFaults      []string `help:"What --allow-node-faults may do: kill (and start), stop (and cont)." enum:"kill,stop" default:"kill,stop" placeholder:"kill,stop" name:"node-faults"`
@@ -70,7 +74,23 @@ func (c *chaosCmd) config(a *app) (chaos.Config, error) {
 	case c.Clients < 1 || c.Clients > 64:
 		return cfg, &usageError{fmt.Sprintf("--clients %d must be from 1 to 64", c.Clients)}
 	}
-	return cfg, nil
+	return cfg, c.chooseFaults(&cfg)
+}
+
+// chooseFaults adds what --faults and --upgrade-to ask for.
+func (c *chaosCmd) chooseFaults(cfg *chaos.Config) (err error) {
+	for _, name := range c.Faults {
+		cfg.Faults = append(cfg.Faults, chaos.Kind(name))
+	}
+	if c.UpgradeTo != "" {
+		if cfg.UpgradeTo, err = exec.LookPath(c.UpgradeTo); err != nil {
+			return &usageError{fmt.Sprintf("--upgrade-to must name a server binary: %v", err)}
+		}
+	}
+	if err := cfg.CheckFaults(); err != nil {
+		return &usageError{err.Error()}
+	}
+	return nil
 }
 
 // Run is for kong.
@@ -199,8 +219,8 @@ func kinds(faults []chaos.FaultRecord) string {
 	return ": " + strings.Join(parts, ", ")
 }
 
-// missed are the kinds that could have been made and were not: a run that is
-// long enough has none.
+// missed are the kinds that could have been made and were not, of which a run that is
+// long enough has none, and the faults that failed.
 func missed(out *chaos.Result) string {
 	var never []string
 	for k, n := range out.FaultCounts {
@@ -212,6 +232,12 @@ func missed(out *chaos.Result) string {
 	if len(never) > 0 {
 		slices.Sort(never)
 		text = "; never " + strings.Join(never, ", ")
+	}
+	for _, f := range out.Faults {
+		if f.Error != "" {
+			why, _, _ := strings.Cut(f.Error, "\n")
+			text += fmt.Sprintf("; %s of %s%s failed: %s", f.Kind, f.Node, f.Client, why)
+		}
 	}
 	if out.NoClocks != "" {
 		text += "; clocks are left alone: " + out.NoClocks

@@ -96,6 +96,16 @@ func TestChaosStartsThreeOfWhatIsLarge(t *testing.T) {
 	require.Contains(t, cmd.again(&chaos.Result{Nodes: 3, Deployment: chaos.Sentinel}), "redlock chaos --self-hosted 3 --as sentinel --for")
 }
 
+func TestChaosFaultsCanBeChosen(t *testing.T) {
+	a, cmd := parse(t, nil, "chaos", "--as", "cluster", "--faults", "backup,rolling_upgrade", "--upgrade-to", "sh")
+	cfg, err := cmd.config(a)
+	require.NoError(t, err)
+	require.Equal(t, []chaos.Kind{chaos.Backup, chaos.RollingUpgrade}, cfg.Faults)
+	require.FileExists(t, cfg.UpgradeTo)
+	require.Contains(t, cmd.again(&chaos.Result{Deployment: chaos.Cluster}), "--as cluster --faults backup,rolling_upgrade --upgrade-to sh")
+	require.Contains(t, call(t, nil, "chaos", "--faults", "hope").err, "backlog_freed", "the error lists the names")
+}
+
 func TestChaosProgressIsALine(t *testing.T) {
 	line := bar(chaos.Snapshot{Phase: "faults", Elapsed: 15 * time.Second, For: time.Minute, Grants: 120, Faults: 7, Active: 2})
 	require.Equal(t, "██████░░░░░░░░░░░░░░░░░░  15 of 60 s, faults: 120 grants, 7 faults (2 now)", line)
@@ -107,6 +117,8 @@ func TestChaosSaysWhatItDidNotMeet(t *testing.T) {
 	out := &chaos.Result{FaultCounts: map[chaos.Kind]int{chaos.Reset: 1, chaos.FlushAll: 0, chaos.Delay: 0}}
 	require.Equal(t, "; never delay, flushall", missed(out))
 	require.Empty(t, missed(&chaos.Result{FaultCounts: map[chaos.Kind]int{chaos.Reset: 1}}))
+	failed := []chaos.FaultRecord{{Kind: chaos.Reset}, {Kind: chaos.Backup, Node: "group1", Error: "EOF\nits log"}}
+	require.Equal(t, "; backup of group1 failed: EOF", missed(&chaos.Result{Faults: failed}))
 	require.Contains(t, missed(&chaos.Result{NoClocks: "no compiler"}), "no compiler")
 }
 
@@ -126,6 +138,14 @@ func TestChaosRefuses(t *testing.T) {
 		{"--nodes", "a:1,b:1,c:1", "chaos", "--allow-node-faults", "true", "--node-faults", "burn"},
 		{"chaos", "--allow-node-faults", "true"},
 		{"chaos", "--as", "hope"},
+		{"chaos", "--faults", "hope"},
+		{"chaos", "--faults", "master_added"},
+		{"chaos", "--as", "cluster", "--faults", "master_removed"},
+		{"chaos", "--faults", "backup", "--profile", "beyond"},
+		{"--nodes", "a:1,b:1,c:1", "chaos", "--faults", "backup"},
+		{"chaos", "--upgrade-to", "sh"},
+		{"chaos", "--as", "cluster", "--upgrade-to", "/no/such/server"},
+		{"chaos", "--as", "cluster", "--upgrade-to", "sh", "--faults", "backup"},
 		{"--nodes", "a:1,b:1,c:1", "chaos", "--as", "cluster"},
 		{"chaos", "--as", "sentinel", "--profile", "beyond-clock"},
 	} {

@@ -84,5 +84,11 @@ func (c *chaosCmd) again(out *chaos.Result) string {
 			where += " --allow-node-faults … --node-faults " + strings.Join(c.NodeFaults, ",")
 		}
 	}
+	if len(c.Faults) > 0 {
+		where += " --faults " + strings.Join(c.Faults, ",")
+	}
+	if c.UpgradeTo != "" {
+		where += " --upgrade-to " + c.UpgradeTo
+	}
 	return fmt.Sprintf("%s --for %v --profile %s --seed %d --clients %d", where, time.Duration(c.For), out.Profile, out.Seed, out.Clients)
 }

@@ -18,6 +18,9 @@ type Cluster struct {
 	// and Replicas[i] are those of master i. A failover changes roles, not the lists.
 	Masters  []*Server
 	Replicas [][]*Server
+
+	args   []string  // of each server
+	spares []*Server // that are no part of it now
 }
 
 // nodeTimeout is the cluster-node-timeout: a master that is gone is replaced
@@ -31,7 +34,7 @@ const clusterSlots = 16384
 // every node knows it and every replica is in sync, which takes two seconds or so.
 // The args are more arguments of each redis-server.
 func StartCluster(ctx context.Context, masters, replicas int, args ...string) (*Cluster, error) {
-	c := &Cluster{Replicas: make([][]*Server, masters)}
+	c := &Cluster{Replicas: make([][]*Server, masters), args: args}
 	for i := range masters * (1 + replicas) {
 		s, err := startMember(ctx, args)
 		if err != nil {
@@ -89,7 +92,7 @@ func (c *Cluster) Addrs() []string {
 // Close kills the servers and removes their folders.
 func (c *Cluster) Close() error {
 	var errs []error
-	for _, s := range c.Servers() {
+	for _, s := range append(c.Servers(), c.spares...) {
 		errs = append(errs, s.Close())
 	}
 	return errors.Join(errs...)
@@ -112,27 +115,40 @@ func (c *Cluster) join(ctx context.Context) error {
 		if s == first {
 			continue
 		}
-		bus, err := first.busPort(ctx)
-		if err != nil {
-			return err
-		}
-		if err := tell(ctx, s, "cluster", "meet", "127.0.0.1", first.port, bus); err != nil {
+		if err := c.meet(ctx, s); err != nil {
 			return err
 		}
 	}
-	for i, replicas := range c.Replicas {
-		id, err := query(ctx, c.Masters[i], "cluster", "myid")
-		if err != nil {
+	for i := range n {
+		if err := c.replicate(ctx, i); err != nil {
 			return err
-		}
-		for _, s := range replicas {
-			// It has to have heard of its master first.
-			if err := untilFine(ctx, func() error { return tell(ctx, s, "cluster", "replicate", id) }); err != nil {
-				return err
-			}
 		}
 	}
 	return c.Settled(ctx)
+}
+
+// meet introduces a server to the first one.
+func (c *Cluster) meet(ctx context.Context, s *Server) error {
+	bus, err := c.Masters[0].busPort(ctx)
+	if err != nil {
+		return err
+	}
+	return tell(ctx, s, "cluster", "meet", "127.0.0.1", c.Masters[0].port, bus)
+}
+
+// replicate makes Replicas[i] replicas of their master.
+func (c *Cluster) replicate(ctx context.Context, i int) error {
+	id, err := query(ctx, c.Masters[i], "cluster", "myid")
+	if err != nil {
+		return err
+	}
+	for _, s := range c.Replicas[i] {
+		// It has to have heard of its master first.
+		if err := untilFine(ctx, func() error { return tell(ctx, s, "cluster", "replicate", id) }); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // busPort is the port of the server's cluster bus, from its own line of CLUSTER
@@ -235,16 +251,20 @@ func serves(ranges []string, slot int) bool {
 	return false
 }
 
+// failoverTimeout is when a master gives up a failover that it was to agree to, and takes writes again.
+const failoverTimeout = 5 * time.Second
+
 // Failover makes a replica the master, in agreement with the one that is, and
-// waits until it is and all know.
+// waits until it is and all know. A failover that was given up is ordered again.
 func (c *Cluster) Failover(ctx context.Context, replica *Server) error {
-	if err := tell(ctx, replica, "cluster", "failover"); err != nil {
-		return err
-	}
+	var ordered time.Time
 	err := untilFine(ctx, func() error {
-		info, err := query(ctx, replica, "info", "replication")
-		if err == nil && !strings.Contains(info, "role:master") {
-			err = fmt.Errorf("%s is no master yet", replica.Addr())
+		err := replica.shows(ctx, "role:master")
+		if err != nil && time.Since(ordered) > failoverTimeout {
+			if err := tell(ctx, replica, "cluster", "failover"); err != nil {
+				return err
+			}
+			ordered = time.Now()
 		}
 		return err
 	})
@@ -261,6 +281,11 @@ func (c *Cluster) Migrate(ctx context.Context, slot int, from, to *Server, durin
 	if during == nil {
 		during = func(string) {}
 	}
+	return c.migrate(ctx, slot, slot+1, from, to, during)
+}
+
+// migrate is Migrate for the slots from first to below end.
+func (c *Cluster) migrate(ctx context.Context, first, end int, from, to *Server, during func(step string)) error {
 	fromID, err := query(ctx, from, "cluster", "myid")
 	if err != nil {
 		return err
@@ -269,30 +294,15 @@ func (c *Cluster) Migrate(ctx context.Context, slot int, from, to *Server, durin
 	if err != nil {
 		return err
 	}
-	if err := tell(ctx, to, "cluster", "setslot", slot, "importing", fromID); err != nil {
+	if err := to.setSlots(ctx, first, end, "importing", fromID); err != nil {
 		return err
 	}
-	if err := tell(ctx, from, "cluster", "setslot", slot, "migrating", toID); err != nil {
+	if err := from.setSlots(ctx, first, end, "migrating", toID); err != nil {
 		return err
 	}
 	during("begun")
-	cl := from.member()
-	defer cl.Close()
-	for {
-		keys, err := cl.ClusterGetKeysInSlot(ctx, slot, 100).Result()
-		if err != nil {
-			return err
-		}
-		if len(keys) == 0 {
-			break
-		}
-		args := []any{"migrate", "127.0.0.1", to.port, "", 0, 5000, "keys"}
-		for _, k := range keys {
-			args = append(args, k)
-		}
-		if err := tell(ctx, from, args...); err != nil {
-			return err
-		}
+	if err := from.moveKeys(ctx, first, end, to); err != nil {
+		return err
 	}
 	during("moved")
 	for _, s := range append([]*Server{to, from}, c.Masters...) {
@@ -300,7 +310,45 @@ func (c *Cluster) Migrate(ctx context.Context, slot int, from, to *Server, durin
 			continue
 		}
 		// One that is a replica by now hears of it from its master.
-		if err := tell(ctx, s, "cluster", "setslot", slot, "node", toID); err != nil && !strings.Contains(err.Error(), "only with masters") {
+		if err := s.setSlots(ctx, first, end, "node", toID); err != nil && !strings.Contains(err.Error(), "SETSLOT only with") {
+			return err
+		}
+	}
+	return nil
+}
+
+// setSlots sends CLUSTER SETSLOT for the slots from first to below end.
+func (s *Server) setSlots(ctx context.Context, first, end int, state, id string) error {
+	cl := s.member()
+	defer cl.Close()
+	pipe := cl.Pipeline()
+	for slot := first; slot < end; slot++ {
+		pipe.Do(ctx, "cluster", "setslot", slot, state, id)
+	}
+	if _, err := pipe.Exec(ctx); err != nil {
+		return fmt.Errorf("%s: cluster setslot %s: %w", s.Addr(), state, err)
+	}
+	return nil
+}
+
+// moveKeys migrates the keys of the slots from first to below end.
+func (s *Server) moveKeys(ctx context.Context, first, end int, to *Server) error {
+	cl := s.member()
+	defer cl.Close()
+	for slot := first; slot < end; {
+		keys, err := cl.ClusterGetKeysInSlot(ctx, slot, 100).Result()
+		if err != nil {
+			return err
+		}
+		if len(keys) == 0 {
+			slot++
+			continue
+		}
+		args := []any{"migrate", "127.0.0.1", to.port, "", 0, 5000, "keys"}
+		for _, k := range keys {
+			args = append(args, k)
+		}
+		if err := tell(ctx, s, args...); err != nil {
 			return err
 		}
 	}

@@ -133,8 +133,8 @@ func (s *Server) PID() int {
 // as a server whose arguments are wrong ends before it has opened a logfile.
 func (s *Server) logPath() string { return filepath.Join(s.dir, "redis.log") }
 
-// start runs the process and waits for PONG.
-func (s *Server) start(ctx context.Context) error {
+// start runs the process, with more arguments for this once, and waits for PONG.
+func (s *Server) start(ctx context.Context, more ...string) error {
 	log, err := os.OpenFile(s.logPath(), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
 	if err != nil {
 		return err
@@ -148,7 +148,7 @@ func (s *Server) start(ctx context.Context) error {
 	if s.opt.AppendOnly {
 		args = append(args[:len(args)-1], "yes", "--appendfsync", "always")
 	}
-	args = append(args, s.opt.Args...)
+	args = append(append(args, s.opt.Args...), more...)
 	if s.opt.Sentinel != "" {
 		if args, err = s.sentinelArgs(); err != nil {
 			return err

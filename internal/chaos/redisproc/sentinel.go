@@ -134,7 +134,8 @@ func (g *Group) Settled(ctx context.Context) error {
 			if err != nil {
 				return err
 			}
-			if f["num-slaves"] != strconv.Itoa(len(g.Replicas)) || f["num-other-sentinels"] != strconv.Itoa(len(g.Sentinels)-1) || f["flags"] != "master" {
+			// A sentinel that looks during a backup lists that as one more replica, for good.
+			if known, _ := strconv.Atoi(f["num-slaves"]); known < len(g.Replicas) || f["num-other-sentinels"] != strconv.Itoa(len(g.Sentinels)-1) || f["flags"] != "master" {
 				return fmt.Errorf("%s: does not know all: %v", s.Addr(), f)
 			}
 			addr := f["ip"] + ":" + f["port"]
@@ -171,10 +172,15 @@ func (g *Group) at(addr string) *Server {
 
 // Failover has a replica promoted, and waits until the group has settled on it. Sentinels give a
 // failover up that takes too long, or undo one of which they heard late: then it is ordered again.
-func (g *Group) Failover(ctx context.Context) (err error) {
+func (g *Group) Failover(ctx context.Context) error {
+	return g.failover(ctx, func() error { return g.OrderFailover(ctx, 0) })
+}
+
+// failover orders one until the group has settled on another master.
+func (g *Group) failover(ctx context.Context, order func() error) (err error) {
 	old := g.Master
 	for range failoverOrders {
-		if err = g.OrderFailover(ctx, 0); err != nil {
+		if err = order(); err != nil {
 			return err
 		}
 		if err = g.Settled(ctx); err != nil || g.Master != old {
@@ -189,8 +195,16 @@ const failoverOrders = 5
 // OrderFailover tells the sentinel with the given index to promote a replica, although
 // nothing is wrong. It returns once the sentinel has chosen one, and does not wait for the promotion.
 func (g *Group) OrderFailover(ctx context.Context, sentinel int) error {
-	s := g.Sentinels[sentinel]
+	return g.order(ctx, g.Sentinels[sentinel], nil)
+}
+
+// order sends SENTINEL FAILOVER with the options, after prepare unless that is nil. It sends none if the
+// sentinels have failed over by themselves meanwhile.
+func (g *Group) order(ctx context.Context, s *Server, prepare func() error, options ...any) error {
 	before, err := s.watched(ctx, g.Name)
+	if err == nil && prepare != nil {
+		err = prepare()
+	}
 	if err != nil {
 		return err
 	}
@@ -203,7 +217,7 @@ func (g *Group) OrderFailover(ctx context.Context, sentinel int) error {
 		case "send_slaveof_noone", "wait_promotion":
 			return nil
 		case "": // none was ordered, or it was given up because the replica's last INFO was too old
-			err = tell(ctx, s, "sentinel", "failover", g.Name)
+			err = tell(ctx, s, append([]any{"sentinel", "failover", g.Name}, options...)...)
 		}
 		return errors.Join(errors.New("the sentinel has chosen no replica"), err)
 	})

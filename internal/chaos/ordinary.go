@@ -1,0 +1,79 @@
+package chaos
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/redlock-go/redlock/internal/chaos/redisproc"
+)
+
+// This file is what operators do on an ordinary day. Nothing is lost by it, and nothing has to be undone.
+
+// operator is what a crew's servers do together on such a day.
+type operator interface {
+	// servers are the master of the vote now, and its replicas.
+	servers(ctx context.Context) (master *redisproc.Server, replicas []*redisproc.Server, err error)
+	plannedFailover(ctx context.Context) error
+	upgrade(ctx context.Context, binary string) error
+}
+
+// operate does an ordinary day's work on a vote, or on the whole Cluster.
+func (r *run) operate(ctx context.Context, kind Kind, m *member) (err error) {
+	switch kind {
+	case PlannedFailover:
+		return m.crew.plannedFailover(ctx)
+	case RollingUpgrade:
+		err = m.crew.upgrade(ctx, r.c.UpgradeTo)
+	case AddMaster:
+		err = r.field.cluster.Grow(ctx)
+	case RemoveMaster:
+		err = r.field.cluster.Shrink(ctx)
+	default:
+		return m.backup(ctx, kind)
+	}
+	if err != nil { // servers that are left half way are not what the run claims to attack
+		r.abort(fmt.Errorf("attack: %s could not be finished: %w", kind, err))
+	}
+	return err
+}
+
+// backup makes a Backup of the vote's master, or has it free its backlog.
+func (m *member) backup(ctx context.Context, kind Kind) (err error) {
+	master, replicas := m.server, []*redisproc.Server(nil)
+	if m.crew != nil {
+		if master, replicas, err = m.crew.servers(ctx); err != nil {
+			return err
+		}
+	}
+	if kind == FreeBacklog {
+		return master.FreeBacklog(ctx, replicas...)
+	}
+	return master.Backup(ctx)
+}
+
+func (g *group) servers(ctx context.Context) (*redisproc.Server, []*redisproc.Server, error) {
+	err := g.Settled(ctx)
+	return g.Master, g.Replicas, err
+}
+
+func (g *group) plannedFailover(ctx context.Context) error { return g.PlannedFailover(ctx) }
+
+func (g *group) upgrade(ctx context.Context, binary string) error { return g.Upgrade(ctx, binary) }
+
+func (s *shard) servers(ctx context.Context) (*redisproc.Server, []*redisproc.Server, error) {
+	master, replica, err := s.roles(ctx)
+	return master, []*redisproc.Server{replica}, err
+}
+
+func (s *shard) plannedFailover(ctx context.Context) error {
+	_, replica, err := s.roles(ctx)
+	if err != nil {
+		return err
+	}
+	return s.cluster.Failover(ctx, replica)
+}
+
+// upgrade upgrades all shards, because keys cannot migrate from a newer server to an older one.
+func (s *shard) upgrade(ctx context.Context, binary string) error {
+	return s.cluster.Upgrade(ctx, binary)
+}

@@ -1,0 +1,165 @@
+package chaos
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock/internal/chaos/redisproc"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
+)
+
+// Faults come late where servers are slow, so the order of the schedule is not enough.
+func TestWorkOnAWholeClusterWaitsForItsTurn(t *testing.T) {
+	r := &run{c: Config{Profile: Assume, Deployment: Cluster}, busy: []int{0, 0, 0}}
+	add, remove := &Fault{Kind: AddMaster, Nodes: []int{0, 1, 2}}, &Fault{Kind: RemoveMaster, Nodes: []int{0, 1, 2}}
+	require.False(t, r.admit(remove), "none was added")
+	r.busy[1]++
+	require.False(t, r.admit(add), "a node is faulty")
+	r.busy[1]--
+	require.True(t, r.admit(add))
+	require.False(t, r.admit(&Fault{Kind: Reset, Nodes: []int{0}}))
+	r.busy, r.upset = []int{0, 0, 0}, false
+	require.False(t, r.admit(add), "it is there")
+	require.True(t, r.admit(remove))
+}
+
+// day makes one fault after the other on the first vote, without waiting for quarantines, and reads on the
+// servers what came of each.
+type day struct {
+	t *testing.T
+	r *run
+}
+
+// ordinaryDay is a run with clients, whose faults work makes.
+func ordinaryDay(t *testing.T, c Config, work func(day)) {
+	t.Helper()
+	testmain.Long(t)
+	needServers(t)
+	c.Nodes, c.Clients, c.For, c.Quiet, c.NodeTimeout = 3, 2, 2*time.Second, time.Second, nodeTimeout
+	out, err := attack(t.Context(), c, func(ctx context.Context, r *run) {
+		require.Eventually(t, func() bool { return r.fleet.grants() > 0 }, time.Minute, 10*time.Millisecond)
+		work(day{t, r})
+		require.NoError(t, context.Cause(ctx))
+	})
+	require.NoError(t, err)
+	require.Equal(t, Clean, out.Verdict, "kept in %s: %+v", out.Kept, out.Violations)
+}
+
+// info is the INFO of a server.
+func (d day) info(s *redisproc.Server) map[string]string {
+	fields := make(map[string]string)
+	require.NoError(d.t, with(&redis.Options{Addr: s.Addr()}, func(c *redis.Client) error {
+		text, err := c.Info(d.t.Context()).Result()
+		for line := range strings.Lines(text) {
+			name, value, _ := strings.Cut(strings.TrimSpace(line), ":")
+			fields[name] = value
+		}
+		return err
+	}))
+	return fields
+}
+
+func (d day) master() *redisproc.Server {
+	m := d.r.field.members[0]
+	if m.crew == nil {
+		return m.server
+	}
+	master, _, err := m.crew.servers(d.t.Context())
+	require.NoError(d.t, err)
+	return master
+}
+
+// strike makes a fault, and returns its error.
+func (d day) strike(k Kind) string {
+	d.r.strike(d.t.Context(), &Fault{Kind: k, Nodes: []int{0}})
+	return d.r.done[len(d.r.done)-1].Error
+}
+
+// show makes a fault until the INFO of the master before it and of the master after it show it. On a busy
+// machine a failover that nobody ordered may come between.
+func (d day) show(k Kind, shown func(old *redisproc.Server, before, after map[string]string) bool) {
+	var failed string
+	for range 5 {
+		old := d.master()
+		before := d.info(old)
+		if failed = d.strike(k); failed == "" && shown(old, before, d.info(d.master())) {
+			return
+		}
+	}
+	require.Fail(d.t, "the servers do not show "+string(k), failed)
+}
+
+func (d day) backups() {
+	d.show(Backup, func(_ *redisproc.Server, before, after map[string]string) bool {
+		return before["run_id"] == after["run_id"] && before["sync_full"] != after["sync_full"]
+	})
+	d.show(FreeBacklog, func(_ *redisproc.Server, before, after map[string]string) bool {
+		return before["run_id"] == after["run_id"] && before["master_replid"] != after["master_replid"]
+	})
+}
+
+// plannedFailover demands that the history of the new master begins at the byte at which that of the old one ends.
+func (d day) plannedFailover() {
+	d.show(PlannedFailover, func(old *redisproc.Server, before, after map[string]string) bool {
+		return before["run_id"] != after["run_id"] && before["master_replid"] == after["master_replid2"] &&
+			d.info(old)["second_repl_offset"] == after["second_repl_offset"]
+	})
+}
+
+// newServer is a redis-server whose INFO tells it from the others.
+func newServer(t *testing.T) string {
+	path := filepath.Join(t.TempDir(), "new-server")
+	require.NoError(t, os.WriteFile(path, []byte("#!/bin/sh\nexec redis-server \"$@\" --hz 11\n"), 0o700)) // #nosec G306 -- it is run
+	return path
+}
+
+func (d day) upgrade(servers []*redisproc.Server) {
+	d.show(RollingUpgrade, func(_ *redisproc.Server, before, after map[string]string) bool {
+		return before["tcp_port"] != after["tcp_port"] && before["master_replid"] == after["master_replid2"]
+	})
+	for _, s := range servers {
+		require.Equal(d.t, "11", d.info(s)["configured_hz"], s.Addr())
+	}
+}
+
+// cluster demands that the Cluster has so many shards, and which master has the first slot.
+func (d day) cluster(shards, first int) {
+	c := d.r.field.cluster
+	require.NoError(d.t, with(&redis.Options{Addr: d.master().Addr()}, func(cl *redis.Client) error {
+		info, err := cl.ClusterInfo(d.t.Context()).Result()
+		require.Contains(d.t, info, fmt.Sprintf("cluster_known_nodes:%d\r\ncluster_size:%d\r\n", 2*shards, shards))
+		return err
+	}))
+	require.Contains(d.t, append(c.Replicas[first], c.Masters[first]), c.Owner(d.t.Context(), 0))
+}
+
+func TestAnOrdinaryDayOfMasters(t *testing.T) { ordinaryDay(t, Config{}, day.backups) }
+
+func TestAnOrdinaryDayOfSentinelGroups(t *testing.T) {
+	ordinaryDay(t, Config{Deployment: Sentinel, UpgradeTo: newServer(t)}, func(d day) {
+		d.backups()
+		d.plannedFailover()
+		d.upgrade(d.r.field.members[0].crew.(*group).Servers())
+	})
+}
+
+func TestAnOrdinaryDayOfACluster(t *testing.T) {
+	ordinaryDay(t, Config{Deployment: Cluster, UpgradeTo: newServer(t)}, func(d day) {
+		d.backups()
+		d.plannedFailover()
+		require.Empty(t, d.strike(AddMaster))
+		d.cluster(4, 3)
+		require.Len(t, d.r.field.added(), 1, "it is searched for leftovers, too")
+		d.upgrade(d.r.field.cluster.Servers())
+		require.Empty(t, d.strike(RemoveMaster))
+		d.cluster(3, 0)
+	})
+}
