@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 )
 
 // Group is a master, its replicas and the sentinels that watch them.
@@ -17,6 +18,9 @@ type Group struct {
 	Replicas  []*Server
 	Sentinels []*Server
 }
+
+// downAfter is how long a server may be silent before a sentinel takes it for down.
+const downAfter = 500 * time.Millisecond
 
 // StartGroup starts a master with replicas, and sentinels of which a majority has
 // to agree, and waits until all know each other. The sentinels look around more
@@ -53,8 +57,8 @@ func StartGroupBehind(ctx context.Context, name string, replicas, sentinels int,
 	}
 	for range sentinels {
 		s, err := Start(ctx, Options{Sentinel: fmt.Sprintf("sentinel monitor %s %s %s %d\n"+
-			"sentinel down-after-milliseconds %s 500\nsentinel failover-timeout %s 2000\n",
-			name, host, port, sentinels/2+1, name, name)})
+			"sentinel down-after-milliseconds %s %d\nsentinel failover-timeout %s 2000\n",
+			name, host, port, sentinels/2+1, name, downAfter.Milliseconds(), name)})
 		if err != nil {
 			return fail(err)
 		}

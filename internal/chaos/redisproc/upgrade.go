@@ -8,6 +8,7 @@ import (
 	"net"
 	"slices"
 	"strings"
+	"time"
 )
 
 // upgrade shuts a replica down with a snapshot, starts it from another binary, or from its own if that is "",
@@ -86,7 +87,7 @@ func (c *Cluster) Upgrade(ctx context.Context, binary string) error {
 // PlannedFailover has a replica take over that has all the master's writes, and waits until the group has
 // settled on it. Sentinels that have SENTINEL FAILOVER … COORDINATED do it. Otherwise the master hands over by
 // FAILOVER, and the sentinels are told afterwards.
-func (g *Group) PlannedFailover(ctx context.Context) error {
+func (g *Group) PlannedFailover(ctx context.Context) (err error) {
 	cl := g.Sentinels[0].member()
 	defer cl.Close()
 	help, err := cl.Do(ctx, "sentinel", "help").StringSlice()
@@ -96,10 +97,24 @@ func (g *Group) PlannedFailover(ctx context.Context) error {
 	if err := g.Settled(ctx); err != nil {
 		return err
 	}
+	// A coordinated failover closes the sentinels' connections, and they take a second to come back. Ours would
+	// have replaced the new master by then.
+	defer func() { err = errors.Join(err, g.setDownAfter(ctx, downAfter)) }()
+	if err := g.setDownAfter(ctx, 2*failoverTimeout); err != nil {
+		return err
+	}
 	if strings.Contains(strings.Join(help, "\n"), "COORDINATED") {
 		return g.failover(ctx, func() error { return g.order(ctx, g.Sentinels[0], nil, "coordinated") })
 	}
 	return g.failover(ctx, func() error { return g.handOver(ctx, g.Replicas[0]) })
+}
+
+// setDownAfter tells the sentinels how long a server may be silent.
+func (g *Group) setDownAfter(ctx context.Context, d time.Duration) (err error) {
+	for _, s := range g.Sentinels {
+		err = errors.Join(err, tell(ctx, s, "sentinel", "set", g.Name, "down-after-milliseconds", d.Milliseconds()))
+	}
+	return err
 }
 
 // handOver sends FAILOVER to the master, and has the sentinels "promote" the heir, which is the master by then.
