@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 )
 
 // StartSpares starts a master and a replica for [Cluster.Grow]. They are no part of the Cluster yet, but their
@@ -80,7 +81,7 @@ func (c *Cluster) Shrink(ctx context.Context) error {
 }
 
 // slotsAtOnce is how many slots are on the move together. One by one, a rebalance would take minutes.
-const slotsAtOnce = 128
+const slotsAtOnce = 32
 
 // rebalance moves the slots that shard i gives to the last shard, from one of the two to the other.
 func (c *Cluster) rebalance(ctx context.Context, i, from, to int) error {
@@ -95,12 +96,35 @@ func (c *Cluster) rebalance(ctx context.Context, i, from, to int) error {
 	if err != nil {
 		return err
 	}
+	if err := c.moveRange(ctx, first, end, source, target); err != nil {
+		return err
+	}
+	return c.Settled(ctx) // the next target has to know this one's epoch
+}
+
+// moveRange moves the slots from first to below end: by Valkey's CLUSTER MIGRATESLOTS where there is that, and
+// else key by key.
+func (c *Cluster) moveRange(ctx context.Context, first, end int, from, to *Server) error {
+	id, err := query(ctx, to, "cluster", "myid")
+	if err != nil {
+		return err
+	}
+	order := func() error { return tell(ctx, from, "cluster", "migrateslots", "slotsrange", first, end-1, "node", id) }
+	if err := order(); err == nil || !strings.Contains(err.Error(), "nknown subcommand") {
+		return untilFine(ctx, func() error {
+			if c.Owner(ctx, first) == to {
+				return nil
+			}
+			// An order is refused while one is under way, and takes the place of one that failed.
+			return errors.Join(fmt.Errorf("%s does not have slot %d yet", to.Addr(), first), order())
+		})
+	}
 	for ; first < end; first += slotsAtOnce {
-		if err := c.migrate(ctx, first, min(first+slotsAtOnce, end), source, target, func(string) {}); err != nil {
+		if err := c.migrate(ctx, first, min(first+slotsAtOnce, end), from, to, func(string) {}); err != nil {
 			return err
 		}
 	}
-	return c.Settled(ctx) // the next target has to know this one's epoch
+	return nil
 }
 
 // shard is Masters[i] and its replicas.
