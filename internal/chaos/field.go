@@ -280,7 +280,7 @@ func (f *field) leftover(ctx context.Context, c *redis.Client, key string) (l ju
 		return l, true, nil // by which list of nodes clients voted, which is remembered for a while
 	case strings.HasPrefix(bare, "redlock:w:") && l.TTL > 0 && l.TTL <= 5*time.Second:
 		return l, true, nil // of a waiter that was killed
-	case strings.HasPrefix(bare, "redlock:m:"):
+	case strings.HasPrefix(bare, "redlock:m:"), strings.HasPrefix(bare, backend.OriginPrefix):
 		return l, true, nil // it belongs to the seal, which stays as long as the node
 	case strings.HasPrefix(bare, "redlock:f:") && l.TTL > 0 && l.TTL <= time.Hour:
 		return l, true, nil // a fence's counter outlives its leases, so that it does not go back
