@@ -64,7 +64,7 @@ func (n *Node) has(s Snapshot) bool {
 func (n *Node) identify(c *backend.Call) backend.Reply {
 	r := backend.Reply{
 		Code: backend.OK, Master: !n.replica, Replid: n.replid, Former: n.former, Values: slices.Clone(n.listed),
-		Facts: &backend.Facts{RunID: n.runID, Silence: n.silence(), ForkOffset: -1},
+		Facts: &backend.Facts{RunID: n.runID, Silence: n.silence(), ForkOffset: -1, UptimeSecond: int64(n.now().Sub(n.born).Seconds())},
 	}
 	if n.former != "" {
 		r.Facts.ForkOffset = 1

@@ -169,8 +169,11 @@ func (e *led) lead(s *redisproc.Server) {
 }
 
 func (e *led) node() redlock.Node {
-	return redlock.Endpoint(&redis.Options{Addr: "cache:6379", Dialer: func(ctx context.Context, network, _ string) (net.Conn, error) {
-		return new(net.Dialer).DialContext(ctx, network, *e.to.Load())
+	return redlock.Endpoint(&redis.Options{Addr: "cache:6379", Dialer: func(ctx context.Context, network, addr string) (net.Conn, error) {
+		if addr == "cache:6379" {
+			addr = *e.to.Load()
+		}
+		return new(net.Dialer).DialContext(ctx, network, addr)
 	}})
 }
 

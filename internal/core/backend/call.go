@@ -110,7 +110,7 @@ const (
 	// and of a caller that asks a holder to release.
 	Claim
 	// Identify tells which server this is (INFO server and replication): Code OK, Reply.Master,
-	// Replid, Former, Values (the addresses of its replicas), and of Facts RunID, Silence and ForkOffset. With
+	// Replid, Former, Values (the addresses of its replicas), and of Facts RunID, UptimeSecond, Silence and ForkOffset. With
 	// Evictions also Reply.Evicted, and Reply.Time, which is read last.
 	Identify
 	// Lists reads by which lists of nodes clients vote, from the sorted set at Key (lists.lua),

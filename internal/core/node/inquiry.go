@@ -100,6 +100,7 @@ func (n *State) judgeKin(o origin, kin Kin) cut {
 	switch {
 	case heir.Code != backend.OK || heir.Replid != o.replid || !old.goesOnWith(heir):
 	case between && slices.ContainsFunc(kin.Others, func(r Relative) bool { return !r.hasFollowed(heir) }):
+	case between && slices.ContainsFunc(kin.Others, func(r Relative) bool { return r.Facts.RunID != o.former.run && r.isYounger(n.Quarantine()) }):
 	case old.Evicted != o.former.evicted || evictions(got.Replid) > 0:
 	case old.Behind > MostAhead:
 	default:
@@ -116,6 +117,11 @@ func (r *Relative) isReplica() bool {
 // promoted in between shows the old master's as its former one, too, but an id of its own.
 func (r *Relative) hasFollowed(master *backend.Reply) bool {
 	return r.Replid == master.Former || r.Replid == master.Replid && r.Former == master.Former
+}
+
+// isYounger reports whether the process may have started less than d ago. Its snapshot may then hide that it was promoted.
+func (r *Relative) isYounger(d time.Duration) bool {
+	return r.Facts.UptimeSecond <= int64(d.Seconds())+1
 }
 
 // goesOnWith reports whether the replica has followed the master from the very byte at which that one was promoted.

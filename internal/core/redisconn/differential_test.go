@@ -146,7 +146,7 @@ func difference(a, b *backend.Reply, slack time.Duration) string {
 		return "queue"
 	case a.Seal != b.Seal:
 		return "seal"
-	case a.Term != b.Term || a.Change != b.Change:
+	case a.Term != b.Term || a.Origin != b.Origin || a.Change != b.Change:
 		return "term"
 	case a.Quarantined != b.Quarantined:
 		return "quarantined"
