@@ -30,7 +30,7 @@
 //
 // Each node has a seal, a key that shows whether the server has kept its data. A node that is new, restarted, was
 // promoted or lost its data does not vote until every lease that it may have forgotten has expired. This
-// quarantine lasts about 12 s by default, and 24 s with Sentinel, Cluster or Endpoint after a failover. So on new
+// quarantine lasts about 12 s by default, and up to 24 s with Sentinel, Cluster or Endpoint. So on new
 // servers Do and Acquire wait at first, and TryAcquire fails. To skip that wait, run "redlock init" or
 // [Locker.Init] once, before the first lock (not at every start).
 //

@@ -44,7 +44,7 @@ type TicketError struct {
 }
 
 func (e *TicketError) Error() string {
-	why := "its time is up, too many nodes have a new replication id since (a restart, a failover, a first replica or a backup), a Redeem of it was cut short, or it is of other nodes"
+	why := "its time is up, too many nodes have restarted or failed over since, a Redeem of it was cut short, or it is of other nodes"
 	if e.Used {
 		why = "somebody redeemed it before, or ended it with Break"
 	}
@@ -64,8 +64,8 @@ const longestTicket = 24 * time.Hour
 //
 // The ticket is valid for the duration stands (above zero, at most 24 h), or for the rest of the TTL if that is
 // longer. After that the lock is free. This process may exit meanwhile. A quorum of the nodes must keep the
-// ticket. A node loses it whenever its replication id changes, since it may then have forgotten that the ticket was
-// used: by a restart, also with its data, a failover, a moved slot, a first replica or a backup with redis-cli --rdb.
+// ticket. A node loses it whenever it may have forgotten that the ticket was used: by a restart, also with its data,
+// a failover, also a planned one, or a moved slot.
 // A node that is away during the call never gets it. So Ticket waits for all nodes that are not known to fail, at most
 // for the node timeout. The rest of a min hold, a crash marker and a job's run go with the ticket.
 //

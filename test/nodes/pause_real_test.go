@@ -172,3 +172,33 @@ func realClusterDays(t *testing.T) {
 	s.await(s.replica, "role", "master")
 	s.pauses("CLUSTER FAILOVER", 0, shortPause)
 }
+
+// playOrigins is a story of TestTheReleasedClient, which knows no origin: it takes a seal whose quarantine the present
+// client has ended, and its own quarantine after a backup holds for both.
+func playOrigins(t *testing.T, released, present string) {
+	servers := redistest.Start(t, 2, redisproc.Options{Args: []string{"--repl-diskless-sync-delay", "0"}})
+	old, heir := redistest.Admin(t, servers[0]), redistest.Admin(t, servers[1])
+	on := func(program, name string, server *redis.Client) *clientProcess {
+		return startClientOf(t, program, name, "redis+endpoint://", []*redis.Client{server})
+	}
+	locktest.MakeReplica(t, heir, servers[0])
+	on(released, "-", old).gets("ok", "init")
+	on(present, "first", old).acquire()
+	s := realShard{t: t}
+	require.Eventually(t, func() bool { return heir.Exists(context.Background(), "redlock:o:lock:").Val() == 1 }, redisproc.Patience, 2*time.Millisecond)
+	require.NoError(t, old.Do(t.Context(), "failover").Err())
+	s.await(heir, "role", "master")
+	s.await(old, "master_link_status", "up")
+
+	on(present, "a", heir).acquire()
+	require.Contains(t, heir.Get(t.Context(), "redlock:seal:lock:").Val(), "|+0|")
+	on(released, "a", heir).gets("held", "acquire")
+	on(released, "b", heir).gets("ok", "acquire")
+	on(present, "b", heir).gets("held", "acquire")
+
+	require.NoError(t, old.ReplicaOf(t.Context(), "no", "one").Err())
+	require.NoError(t, heir.ConfigSet(t.Context(), "repl-backlog-ttl", "1").Err())
+	s.await(heir, "repl_backlog_active", "0")
+	require.Contains(t, on(released, "c", heir).gets("error", "acquire"), "quarantined")
+	require.Contains(t, on(present, "c", heir).gets("error", "acquire"), "quarantined")
+}

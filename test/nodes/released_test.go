@@ -73,9 +73,15 @@ type clientProcess struct {
 
 func startClient(t *testing.T, program, name string, servers []*redis.Client) *clientProcess {
 	t.Helper()
+	return startClientOf(t, program, name, "", servers)
+}
+
+// startClientOf writes scheme before each server's address.
+func startClientOf(t *testing.T, program, name, scheme string, servers []*redis.Client) *clientProcess {
+	t.Helper()
 	cmd := exec.CommandContext(t.Context(), program)
 	for _, s := range servers {
-		cmd.Args = append(cmd.Args, s.Options().Addr)
+		cmd.Args = append(cmd.Args, scheme+s.Options().Addr)
 	}
 	cmd.Stderr = t.Output()
 	in, err := cmd.StdinPipe()
@@ -301,6 +307,7 @@ func TestTheReleasedClient(t *testing.T) {
 	released, present := buildClients(t)
 	startClient(t, released, "-", servers).gets("ok", "init")
 	var stories sync.WaitGroup
+	stories.Go(func() { t.Run("origins", func(t *testing.T) { playOrigins(t, released, present) }) })
 	places := make(chan struct{}, 6) // more than t.Parallel has on two cores: most of the time passes in waiting for a TTL
 	for first, programs := range map[string][2]string{"released": {released, present}, "present": {present, released}} {
 		for story, play := range mixedStories {

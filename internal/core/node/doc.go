@@ -15,7 +15,8 @@
 //     shows its seal (package seal). Without that answer the batch counts for nothing (eligible.go).
 //   - The confirmation. A master that may be replaced votes only while others name it (succession.go).
 //   - The quarantine. A server that forgot leases, or took the place of one that goes on granting,
-//     abstains until all of them have ended (sealing.go, witness.go, predecessor.go, term.go).
+//     abstains until all of them have ended (sealing.go, witness.go, predecessor.go, term.go). It is left out or cut short only
+//     where the servers show that they have forgotten less (origin.go, inquiry.go).
 //
 // This package does not know how many votes make a majority, what a lease is, or who waits for one.
 package node

@@ -177,7 +177,7 @@ func (s *Set) CheckServer(r *Report, i int, reply *backend.Reply) {
 		r.add(Info, "it keeps no append-only file: after a crash it forgets its locks and abstains for "+s.Voters[i].Quarantine().String(),
 			"nothing; or appendonly yes, to lose less when several restart")
 	}
-	checkEviction(r, f, reply.Evicted, s.Voters[i].Quarantine())
+	checkEviction(r, f, reply.Evicted, s.Deployment.Quarantine)
 }
 
 // checkSeal reports on the node's seal and quarantine.

@@ -247,6 +247,9 @@ func (w *twins) seal(c *backend.Call) {
 		c.TTL = 0
 	}
 	if w.rnd.IntN(2) == 0 {
+		c.OriginKey, c.Origin, c.Shortens = backend.OriginPrefix, orNone("origin"), w.rnd.IntN(2) == 0
+	}
+	if w.rnd.IntN(2) == 0 {
 		c.ChangeKey, c.ExpectChange, c.Change = backend.ChangePrefix, orNone("change"), orNone("change")
 	}
 }

@@ -75,3 +75,14 @@ func TestAHelloWithoutASealKeyTouchesNoKey(t *testing.T) {
 		}
 	}
 }
+
+// A master that had a backlog shows a former id when it is back from its snapshot, as a promoted replica does.
+func TestARestartIsNoPromotion(t *testing.T) {
+	for bytesRead, promoted := range map[string]bool{"total_net_repl_input_bytes:0\r\n": false, "total_net_repl_input_bytes:204\r\n": true, "": true} {
+		var said [helloReplies]value
+		said[6].text, said[7].text = []byte("role:master\r\nmaster_replid2:4ed6032a\r\n"), []byte(bytesRead)
+		var r backend.Reply
+		readGreeting(said, false, &r)
+		require.Equal(t, promoted, r.Facts.Promoted, bytesRead)
+	}
+}

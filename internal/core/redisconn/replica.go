@@ -18,7 +18,7 @@ func (d *Dialer) ReplicaAt(addr string) backend.Dialer {
 	}
 	theirs, _, _ := net.SplitHostPort(addr)
 	secret := o.Password != "" || o.CredentialsProvider != nil || o.CredentialsProviderContext != nil || o.OnConnect != nil
-	checked := o.Dialer == nil && o.TLSConfig != nil && (!o.TLSConfig.InsecureSkipVerify || o.TLSConfig.VerifyConnection != nil)
+	checked := o.Dialer == nil && o.TLSConfig != nil && !o.TLSConfig.InsecureSkipVerify
 	if secret && !checked && theirs != ours {
 		return nil
 	}
