@@ -101,7 +101,8 @@ const sentinelBuffer = 4 << 10
 // connection has reached the old server for 6 s. A promoted replica may lack locks that its master had granted,
 // so it does not vote until they have expired: max TTL plus 1 % and 2 s, and 12 s more, in which the old master
 // may still grant locks to clients that still reach it. A restart causes the same quarantine. Existing leases
-// continue meanwhile if the old master confirms that it is no longer a master, as after a manual failover.
+// continue meanwhile if the old master confirms that it is no longer a master, as after a manual failover. It is asked
+// over a spare connection, which must have survived. Restart a replaced server before the address leads back to it.
 //
 // A master that has not heard from a replica for 5 s, according to INFO replication, may have been replaced. It
 // does not vote until the replica is back or the server has dropped it (repl-timeout, 60 s). With

@@ -91,6 +91,8 @@ var mutantCases = []mutantCase{
 	{m: mutant.LaxScripts, name: "an old master's scripts write although its plain commands may not", story: storyLaxScripts},
 	{m: mutant.SilentReplica, name: "an address that fails over is believed although the server's replica fell silent", seeds: 200, set: simclient.EndpointRun(simclient.TogetherRun(0)), story: storySilentReplica},
 	{m: mutant.LedBack, name: "an address that fails over is believed when it leads back to a master that was replaced", seeds: 200, set: simclient.EndpointRun(simclient.BackRun), story: storyLedBack},
+	{m: mutant.SealLeft, name: "a master keeps its seal when the address moves on", story: storyRolledBack},
+	{m: mutant.NoSpare, name: "no spare connection to the server behind an address", story: storyEarlyHandOver},
 	{m: mutant.CopyCounts, name: "an extend counts on a promoted copy while its old master may grant", seeds: 300, set: simclient.SwiftRun(), with: simclient.Endures, story: storyCopyCounts},
 	{m: mutant.LastAsked, name: "an extend counts on a promoted copy although only the last of several old masters has stood down", story: storyLastAsked},
 	{m: mutant.AnyRetired, name: "an extend counts on a promoted copy when somebody else answers at the old master's address", story: storyAnyRetired},

@@ -75,7 +75,7 @@ func TestEndpointKeepsALeaseWhereTheOldMasterStandsDown(t *testing.T) {
 		p := locktest.NewPromotion(t)
 		held, err := p.A.Acquire(t.Context(), "x")
 		require.NoError(t, err)
-		time.Sleep(2 * node.ConfirmEvery) // a connection is left to ask by
+		time.Sleep(2 * node.ConfirmEvery) // the spare connection is replaced meanwhile
 		p.Promote()
 		p.Old.Demote()
 		p.One.Lead(p.Heir)
@@ -257,7 +257,7 @@ func TestEndpointFailsOverByHand(t *testing.T) {
 	require.NoError(t, l.Init(t.Context()))
 	held, err := l.Acquire(t.Context(), "x")
 	require.NoError(t, err)
-	pause(2 * node.ConfirmEvery) // until a connection is left to ask the old one by
+	pause(2 * node.ConfirmEvery) // the spare connection is there by then
 	require.Eventually(t, func() bool { return redistest.Admin(t, replica).Exists(context.Background(), "lock:x").Val() == 1 }, 5*time.Second, 10*time.Millisecond)
 	host, port, err := net.SplitHostPort(replica.Addr())
 	require.NoError(t, err)

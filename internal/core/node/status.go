@@ -19,6 +19,9 @@ func (v *Voter) Dialer() backend.Dialer { return v.dialer }
 // Spec returns the seal that the node should bear.
 func (v *Voter) Spec() seal.Spec { return v.state.Spec() }
 
+// About returns a call that is about the node's seal.
+func (v *Voter) About(op backend.Op) backend.Call { return v.state.About(op) }
+
 // ClockAhead is [State.ClockAhead].
 func (v *Voter) ClockAhead() int64 { return v.state.ClockAhead() }
 

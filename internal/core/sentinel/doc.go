@@ -7,7 +7,8 @@
 // the connection to the old master is dropped. A [View] counts what they say, without connection or clock.
 //
 // An address that fails over, as the primary endpoint of a managed Redis, has no sentinels. It is asked in
-// their place: where a new connection leads to is what the one and only sentinel would say.
+// their place: where a new connection leads to is what the one and only sentinel would say. A connection
+// to each server is kept, since it is the only way to one that the address has left.
 //
 // This package does not decide whether the master's answers count: package node does.
 package sentinel

@@ -23,38 +23,60 @@ const silentFor = 5 * time.Second
 // which the address is the only one; a master's address is the run_id of the server.
 type endpoint struct {
 	backend.Dialer
-	lasts time.Duration // how long somebody may ask for an old master
+	lasts time.Duration   // how long somebody may ask for an old master
+	ctx   context.Context // of the spares' dials; it ends with the Watch…
+	asked *sync.WaitGroup // …which waits for them
 
 	mu     sync.Mutex
 	leads  string // to which server
-	kept   map[string]keptConn
+	kept   map[string]*keptConn
 	closed bool
 }
 
-// keptConn is the connection that showed a server last. One to an old master is the only way
+// keptConn is the newest connection to a server that nobody else has. One to an old master is the only way
 // left to that one.
 type keptConn struct {
 	backend.Conn
-	at time.Time
+	turn  chan struct{} // one borrower at a time
+	shown time.Time     // when it showed where the address leads; zero for a spare
+	left  time.Time     // when the address was seen to lead elsewhere
+}
+
+func newKept(conn backend.Conn, shown time.Time) *keptConn {
+	return &keptConn{Conn: conn, turn: make(chan struct{}, 1), shown: shown, left: time.Now()}
 }
 
 // Ask connects anew, and says which server answers.
 func (e *endpoint) Ask(ctx context.Context, _, _ string, timeout time.Duration) (said Said, err error) {
-	conn, err := e.Dialer.Dial(ctx, timeout)
+	conn, r, err := e.identify(ctx, timeout)
 	if err != nil {
 		return said, err
 	}
-	var r [1]backend.Reply
-	if err = backend.Do(conn, []backend.Call{{Op: backend.Identify}}, r[:]); err == nil {
-		said, err = ReadIdentity(&r[0])
-	}
-	if err != nil {
+	if said, err = ReadIdentity(r); err != nil {
 		conn.Close()
 		return said, err
 	}
 	e.keep(said.Master, conn)
 	return said, nil
 }
+
+// identify connects to the server that the address leads to, and asks it which it is.
+func (e *endpoint) identify(ctx context.Context, timeout time.Duration) (backend.Conn, *backend.Reply, error) {
+	conn, err := e.Dialer.Dial(ctx, timeout)
+	if err != nil {
+		return nil, nil, err
+	}
+	defer context.AfterFunc(ctx, conn.Close)()
+	var r [1]backend.Reply
+	if err = backend.Do(conn, []backend.Call{{Op: backend.Identify}}, r[:]); err != nil {
+		conn.Close()
+		return nil, nil, err
+	}
+	return conn, &r[0], nil
+}
+
+// identity is what stands for the address of a server that has answered an Identify.
+func identity(r *backend.Reply) string { return cmp.Or(r.Facts.RunID, r.Replid, node.HiddenReplid) }
 
 // ReadIdentity makes of a server what a sentinel would say of it.
 func ReadIdentity(r *backend.Reply) (said Said, err error) {
@@ -67,7 +89,7 @@ func ReadIdentity(r *backend.Reply) (said Said, err error) {
 		return said, fmt.Errorf("a replica was not heard of for %v, and may have been promoted in its place; "+
 			"the vote is back with the replica, or when the server has given it up (repl-timeout)", r.Facts.Silence)
 	}
-	return Said{Known: true, Master: cmp.Or(r.Facts.RunID, r.Replid, node.HiddenReplid), Age: clock.Longest}, nil
+	return Said{Known: true, Master: identity(r), Age: clock.Longest}, nil
 }
 
 // keep has the newest connection to a server, and lets go of those that nobody asks for.
@@ -78,42 +100,81 @@ func (e *endpoint) keep(id string, conn backend.Conn) {
 		conn.Close()
 		return
 	}
-	if old, ok := e.kept[id]; ok {
-		old.Close()
+	if k := e.kept[e.leads]; k != nil {
+		k.left = time.Now() // an idle client learns of a switch late, and needs the old master then
 	}
 	for other, k := range e.kept {
-		if time.Since(k.at) > e.lasts {
+		if other == id || time.Since(k.left) > e.lasts {
 			k.Close()
 			delete(e.kept, other)
 		}
 	}
-	e.leads, e.kept[id] = id, keptConn{conn, time.Now()}
+	e.leads, e.kept[id] = id, newKept(conn, time.Now())
 }
 
 // Dial connects to the server that the address leads to: by the connection that has shown it,
 // if that was just now. To an old master the one that is left is lent.
 func (e *endpoint) Dial(ctx context.Context, id string, timeout time.Duration) (backend.Conn, error) {
-	e.mu.Lock()
-	k, ok := e.kept[id]
-	if id != e.leads {
-		e.mu.Unlock()
-		if !ok {
-			return nil, errors.New("there is no connection left to the old master")
-		}
-		return lent{k.Conn}, nil
+	conn, leads := e.take(id)
+	switch {
+	case conn != nil:
+		e.asked.Go(func() { e.addSpare(id, timeout) })
+		return conn, nil
+	case leads:
+		return e.Dialer.Dial(ctx, timeout)
 	}
-	if ok = ok && time.Since(k.at) < node.ViewFresh; ok {
-		delete(e.kept, id)
+	if conn, ok := e.lend(id); ok {
+		return conn, nil
 	}
-	e.mu.Unlock()
-	if ok {
-		return k.Conn, nil
-	}
-	return e.Dialer.Dial(ctx, timeout)
+	return nil, errors.New("there is no connection left to the old master")
 }
 
-// lent is a connection that is not its user's to close.
-type lent struct{ backend.Conn }
+// take reports whether the address leads to a server, and gives away the connection that has shown that just now.
+func (e *endpoint) take(id string) (conn backend.Conn, leads bool) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if k := e.kept[id]; id == e.leads && k != nil && time.Since(k.shown) < node.ViewFresh {
+		delete(e.kept, id)
+		conn = k.Conn
+	}
+	return conn, id == e.leads
+}
+
+// addSpare replaces a connection that was given away, since the server may be an old master before the next Ask.
+// Nobody waits for it, so the first lock is no slower.
+func (e *endpoint) addSpare(id string, timeout time.Duration) {
+	conn, r, err := e.identify(e.ctx, timeout)
+	if err != nil {
+		return
+	}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.closed || e.kept[id] != nil || r.Code != backend.OK || identity(r) != id {
+		conn.Close()
+		return
+	}
+	e.kept[id] = newKept(conn, time.Time{})
+}
+
+// lend returns the connection that was kept to a server. Several may borrow it at once.
+func (e *endpoint) lend(id string) (backend.Conn, bool) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	k, ok := e.kept[id]
+	return lent{k}, ok
+}
+
+// lent is a connection that is not its user's to close. A batch is sent when its replies are wanted, so that no
+// other borrower's comes in between.
+type lent struct{ kept *keptConn }
+
+func (lent) Send([]backend.Call) {}
+
+func (l lent) Receive(calls []backend.Call, replies []backend.Reply) error {
+	l.kept.turn <- struct{}{}
+	defer func() { <-l.kept.turn }()
+	return backend.Do(l.kept.Conn, calls, replies)
+}
 
 func (lent) Close() {}
 

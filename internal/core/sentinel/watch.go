@@ -108,6 +108,7 @@ func (w *Watch) Master(fresh time.Duration) (node.Named, error) {
 		old, heir := node.OldMaster{Addr: was.Addr}, ""
 		if w.g.Endpoint != nil {
 			old.ID, heir = was.Addr, m.Addr
+			w.asked.Go(func() { w.makeStale(was.Addr) })
 		}
 		w.v.Replaced(old, heir)
 	}
@@ -394,7 +395,7 @@ func NewWatch(g *Group, c node.Config, source clock.Source, watcher node.Watcher
 		w.wire = &Redis{Master: r.Master, Sentinel: r.Sentinel, kept: make(map[string]*redisconn.Client)}
 	}
 	if g.Endpoint != nil {
-		c.Kind, w.wire = node.Endpoint, &endpoint{Dialer: g.Endpoint, lasts: w.lasts, kept: make(map[string]keptConn)}
+		c.Kind, w.wire = node.Endpoint, &endpoint{Dialer: g.Endpoint, lasts: w.lasts, ctx: w.ctx, asked: &w.asked, kept: make(map[string]*keptConn)}
 	}
 	w.v = node.NewVoter(c, w, source, watcher)
 	return w

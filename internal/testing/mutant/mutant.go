@@ -240,6 +240,10 @@ const (
 	SilentReplica
 	// LedBack takes the seal of a master to which an address that fails over leads back (H11).
 	LedBack
+	// SealLeft leaves the seal of a master good from which an address has moved on (H11).
+	SealLeft
+	// NoSpare keeps no connection to the server behind an address until the second check of that address.
+	NoSpare
 	// NobodyGoesOn lets all give their votes back who split them.
 	NobodyGoesOn
 	// AllGoOn lets nobody do that.

@@ -1,0 +1,161 @@
+package sentinel
+
+import (
+	"context"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/seal"
+	"github.com/redlock-go/redlock/internal/memnode"
+)
+
+// address leads to one of two masters. before, if not nil, runs before each batch, and returns where that goes.
+type address struct {
+	backend.Dialer
+	old, heir *memnode.Node
+	moved     atomic.Bool
+	before    func(calls []backend.Call, conn backend.Conn) backend.Conn
+}
+
+func (a *address) Dial(ctx context.Context, timeout time.Duration) (backend.Conn, error) {
+	if a.moved.Load() {
+		return a.heir.Dialer().Dial(ctx, timeout)
+	}
+	conn, err := a.old.Dialer().Dial(ctx, timeout)
+	return &watched{conn, a}, err
+}
+
+type watched struct {
+	backend.Conn
+	by *address
+}
+
+func (c *watched) Send(calls []backend.Call) {
+	if c.by.before != nil {
+		c.Conn = c.by.before(calls, c.Conn)
+	}
+	c.Conn.Send(calls)
+}
+
+// watchOf returns a Watch that has met the old master of a new address.
+func watchOf(t *testing.T, mode string) (*Watch, *address) {
+	t.Helper()
+	a := &address{old: memnode.New("old", nil), heir: memnode.New("heir", nil)}
+	a.Dialer = a.old.Dialer()
+	c := node.Config{Timeout: time.Second, Lag: node.DeposedFor, Deployment: node.NewDeployment([]string{"a"}, mode, "p:", time.Second)}
+	w := NewWatch(&Group{Name: "a", Addrs: []string{"a"}, Endpoint: a}, c, clock.System(), node.Watcher{}, nil)
+	t.Cleanup(func() {
+		w.v.Close()
+		w.Close()
+		w.Wait()
+	})
+	require.NoError(t, w.Confirm(t.Context(), time.Second))
+	return w, a
+}
+
+func (a *address) move(t *testing.T, w *Watch) {
+	t.Helper()
+	a.moved.Store(true)
+	require.NoError(t, w.Confirm(t.Context(), time.Second))
+	synctest.Wait()
+}
+
+func TestBorrowersGetTheirOwnReplies(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, a := watchOf(t, seal.Strict)
+		a.move(t, w)
+		a.old.Delay(time.Millisecond)
+		var all sync.WaitGroup
+		for _, key := range []string{"a", "b", "c", "d"} {
+			a.old.Put(key, key, 0)
+			conn, err := w.wire.Dial(t.Context(), a.old.RunID(), time.Second)
+			require.NoError(t, err)
+			calls, r := []backend.Call{{Op: backend.Seal, SealKey: key, QuarantineKey: "q"}}, make([]backend.Reply, 1)
+			conn.Send(calls)
+			all.Go(func() {
+				defer conn.Close()
+				time.Sleep(time.Duration('d'-key[0]) * time.Microsecond) // the last to send is the first to read
+				assert.NoError(t, conn.Receive(calls, r))
+				assert.Equal(t, key, r[0].Seal)
+			})
+		}
+		all.Wait()
+	})
+}
+
+func TestWhoseSealIsMadeStale(t *testing.T) {
+	const key, termKey = backend.SealPrefix + "p:", backend.TermPrefix + "p:"
+	const ours, stale = "v1|strict|1|1000|0|+7|id/e3", "v1|strict|1|1000|0|+7|replaced"
+	for name, c := range map[string]struct {
+		stands, want string
+		reader       bool
+		then         func(a *address)
+	}{
+		"our own":               {stands: ours, want: stale},
+		"none":                  {},
+		"of another setting":    {stands: "v1|strict|3|1000|0|+7|id"},
+		"of best effort":        {stands: "v1|best-effort|1|1000|0|+7|id"},
+		"the client only reads": {stands: ours, reader: true},
+		"of a replica": {stands: ours, then: func(a *address) {
+			a.old.Demote()
+			a.before = func(calls []backend.Call, conn backend.Conn) backend.Conn {
+				assert.Empty(t, calls[0].Value, "which may be writable")
+				return conn
+			}
+		}},
+		"a proxy has moved the connection": {stands: ours, then: func(a *address) {
+			conn, _ := a.heir.Dialer().Dial(context.Background(), time.Second)
+			a.before = func([]backend.Call, backend.Conn) backend.Conn { return conn }
+		}},
+		"it is renewed in between": {stands: "v1|strict|1|1000|0|+9|id", want: stale, then: func(a *address) {
+			a.before = func(calls []backend.Call, conn backend.Conn) backend.Conn {
+				if calls[0].Value != "" && calls[0].Expect != ours {
+					a.old.Put(key, ours, 0)
+					a.old.Put(termKey, "t1|5|6|"+ours, 0)
+				}
+				return conn
+			}
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				mode := seal.Strict
+				if strings.Contains(c.stands, seal.BestEffort) {
+					mode = seal.BestEffort
+				}
+				w, a := watchOf(t, mode)
+				if !c.reader {
+					w.v.Config().Deployment.Want()
+				}
+				if c.stands != "" {
+					a.heir.Put(key, c.stands, 0)
+					a.old.Put(key, c.stands, 0)
+					a.old.Put(termKey, "t1|5|6|"+c.stands, 0)
+				}
+				if c.then != nil {
+					c.then(a)
+				}
+				a.move(t, w)
+				got, _, _ := a.heir.Get(key)
+				require.Equal(t, c.stands, got, "the successor's")
+				if got, _, _ = a.old.Get(key); c.want == "" {
+					require.Equal(t, c.stands, got)
+					return
+				}
+				require.Equal(t, c.want, got)
+				got, _, _ = a.old.Get(termKey)
+				require.Equal(t, "t1|5|6|"+c.want, got)
+			})
+		})
+	}
+}

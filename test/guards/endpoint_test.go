@@ -1,0 +1,57 @@
+package guards_test
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/testing/locktest"
+)
+
+// storyRolledBack is an address that is led back to the old master, which ran on. The client that asks there
+// first has never met the successor.
+func storyRolledBack(t *testing.T) (sin string) {
+	synctest.Test(t, func(t *testing.T) {
+		p := locktest.NewPromotion(t)
+		locktest.TimeToAcquire(t, p.A, "warm")
+		synctest.Wait() // for the spare connection
+		p.Promote()
+		p.One.Lead(p.Heir)
+		time.Sleep(time.Minute) // idle for longer than a quarantine
+		held, err := p.A.Acquire(t.Context(), "x")
+		require.NoError(t, err)
+		p.One.Lead(p.Old)
+		if second, err := p.B.TryAcquire(t.Context(), "x"); err == nil {
+			if held.Err() == nil {
+				sin = "an old master gave a newcomer the lock that its successor had given to another"
+			}
+			require.NoError(t, second.Release(t.Context()))
+		} else {
+			require.ErrorIs(t, err, redlock.ErrQuarantined)
+		}
+		_ = held.Release(t.Context()) // on whichever server
+	})
+	return sin
+}
+
+// storyEarlyHandOver is a failover by hand right after the holder has connected.
+func storyEarlyHandOver(t *testing.T) (sin string) {
+	synctest.Test(t, func(t *testing.T) {
+		p := locktest.NewPromotion(t)
+		held, err := p.A.Acquire(t.Context(), "x")
+		require.NoError(t, err)
+		synctest.Wait()
+		p.Promote()
+		p.Old.Demote()
+		p.One.Lead(p.Heir)
+		time.Sleep(5 * time.Second)
+		if held.Err() != nil {
+			sin = "a lease was lost, since no connection was left to ask the old master by"
+		}
+		_ = held.Release(t.Context()) // which may be lost
+	})
+	return sin
+}
