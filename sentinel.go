@@ -105,7 +105,8 @@ const sentinelBuffer = 4 << 10
 // over a spare connection, which must have survived. Restart a replaced server before the address leads back to it.
 //
 // A master that has not heard from a replica for 5 s, according to INFO replication, may have been replaced. It
-// does not vote until the replica is back or the server has dropped it (repl-timeout, 60 s). With
+// does not vote until the replica is back or the server has dropped it (repl-timeout, 60 s). If a full
+// output buffer makes the server drop it sooner, a Locker that saw the silence waits for the rest of the minute. With
 // min-replicas-to-write the server itself refuses locks while it has no replica: set that if the service allows
 // it. Without it, an old master that keeps running must be unreachable for new connections within 6 s after the
 // address first led any client to its successor.

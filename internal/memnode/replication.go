@@ -3,6 +3,7 @@ package memnode
 import (
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 )
@@ -46,6 +47,13 @@ func (n *Node) list(addr string) (now, fork Snapshot) {
 	defer n.mu.Unlock()
 	n.listed = append(n.listed, addr)
 	return Snapshot{maps.Clone(n.data), n.replid}, n.fork
+}
+
+// DropReplicas gives up the node's replicas at once, silent ones too, as a full output buffer makes a server do.
+func (n *Node) DropReplicas() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.listed, n.unheard = nil, time.Time{}
 }
 
 // has reports whether nothing was written since the snapshot.

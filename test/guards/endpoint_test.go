@@ -55,3 +55,27 @@ func storyEarlyHandOver(t *testing.T) (sin string) {
 	})
 	return sin
 }
+
+// storyDroppedReplica is a cut in which the old master drops its silent replica long before repl-timeout.
+func storyDroppedReplica(t *testing.T) (sin string) {
+	synctest.Test(t, func(t *testing.T) {
+		p := locktest.NewPromotion(t)
+		locktest.TimeToAcquire(t, p.A, "warm")
+		p.Heir.Follow(p.Old, "heir:6379")
+		p.Old.Cut(true)
+		p.Promote()
+		p.Two.Lead(p.Heir)
+		held, err := p.B.Acquire(t.Context(), "x")
+		require.NoError(t, err)
+		_, err = p.A.TryAcquire(t.Context(), "x")
+		require.ErrorContains(t, err, "a replica was not heard of")
+		p.Old.DropReplicas()
+		time.Sleep(10 * time.Second)
+		if second, err := p.A.TryAcquire(t.Context(), "x"); err == nil {
+			sin = "an old master that had dropped its replica gave away what that one had given"
+			require.NoError(t, second.Release(t.Context()))
+		}
+		require.NoError(t, held.Release(t.Context()))
+	})
+	return sin
+}

@@ -90,6 +90,7 @@ var mutantCases = []mutantCase{
 	{m: mutant.PlainHeir, name: "a promoted master that is listed as one by itself has no longer quarantine", story: storyPlainHeir},
 	{m: mutant.LaxScripts, name: "an old master's scripts write although its plain commands may not", story: storyLaxScripts},
 	{m: mutant.SilentReplica, name: "an address that fails over is believed although the server's replica fell silent", seeds: 200, set: simclient.EndpointRun(simclient.TogetherRun(0)), story: storySilentReplica},
+	{m: mutant.DroppedReplica, name: "an address is believed again when its server drops the silent replica", story: storyDroppedReplica},
 	{m: mutant.LedBack, name: "an address that fails over is believed when it leads back to a master that was replaced", seeds: 200, set: simclient.EndpointRun(simclient.BackRun), story: storyLedBack},
 	{m: mutant.SealLeft, name: "a master keeps its seal when the address moves on", story: storyRolledBack},
 	{m: mutant.NoSpare, name: "no spare connection to the server behind an address", story: storyEarlyHandOver},

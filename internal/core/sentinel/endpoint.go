@@ -27,6 +27,8 @@ type endpoint struct {
 	ctx   context.Context // of the spares' dials; it ends with the Watch…
 	asked *sync.WaitGroup // …which waits for them
 
+	silent silences // of Ask, which has one question out at a time
+
 	mu     sync.Mutex
 	leads  string // to which server
 	kept   map[string]*keptConn
@@ -52,9 +54,13 @@ func (e *endpoint) Ask(ctx context.Context, _, _ string, timeout time.Duration) 
 	if err != nil {
 		return said, err
 	}
-	if said, err = ReadIdentity(r); err != nil {
+	said, err = ReadIdentity(r)
+	if r.Code == backend.OK && r.Facts != nil {
+		err = cmp.Or(err, e.silent.read(r, time.Now()))
+	}
+	if err != nil {
 		conn.Close()
-		return said, err
+		return Said{}, err
 	}
 	e.keep(said.Master, conn)
 	return said, nil

@@ -395,7 +395,7 @@ func NewWatch(g *Group, c node.Config, source clock.Source, watcher node.Watcher
 		w.wire = &Redis{Master: r.Master, Sentinel: r.Sentinel, kept: make(map[string]*redisconn.Client)}
 	}
 	if g.Endpoint != nil {
-		c.Kind, w.wire = node.Endpoint, &endpoint{Dialer: g.Endpoint, lasts: w.lasts, ctx: w.ctx, asked: &w.asked, kept: make(map[string]*keptConn)}
+		c.Kind, w.wire = node.Endpoint, &endpoint{Dialer: g.Endpoint, lasts: w.lasts, ctx: w.ctx, asked: &w.asked, silent: silences{}, kept: make(map[string]*keptConn)}
 	}
 	w.v = node.NewVoter(c, w, source, watcher)
 	return w

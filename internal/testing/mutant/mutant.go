@@ -238,6 +238,8 @@ const (
 	// SilentReplica trusts the server that an address leads to although its replica fell
 	// silent, and may have been promoted elsewhere (H12).
 	SilentReplica
+	// DroppedReplica trusts that server again as soon as it has dropped the silent replica (H12).
+	DroppedReplica
 	// LedBack takes the seal of a master to which an address that fails over leads back (H11).
 	LedBack
 	// SealLeft leaves the seal of a master good from which an address has moved on (H11).

@@ -1,0 +1,45 @@
+package sentinel
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+)
+
+// givenUpAfter is the default of repl-timeout: for so long a master lists a silent replica, unless that one's output
+// buffer fills first.
+const givenUpAfter = time.Minute
+
+// silences are the servers that were seen with a silent replica, by their ids. A replica that is dropped before it
+// answers may have been promoted just the same, and the server shows nothing of it any more (hazard H12). It is a
+// state machine without connection or clock.
+type silences map[string]silence
+
+type silence struct {
+	replicas []string // all that the server listed then, one of which was silent
+	until    time.Time
+}
+
+// read takes a server's answer to an Identify, and returns why the server has no vote although no replica is silent.
+func (all silences) read(r *backend.Reply, now time.Time) error {
+	maps.DeleteFunc(all, func(_ string, s silence) bool { return !now.Before(s.until) })
+	id := identity(r)
+	s := all[id]
+	if r.Facts.Silence >= silentFor {
+		s.replicas = slices.Compact(slices.Sorted(slices.Values(slices.Concat(s.replicas, r.Values))))
+		if until := now.Add(givenUpAfter - r.Facts.Silence); until.After(s.until) {
+			s.until = until
+		}
+		all[id] = s
+		return nil
+	}
+	if slices.ContainsFunc(s.replicas, func(addr string) bool { return !slices.Contains(r.Values, addr) }) {
+		return fmt.Errorf("a replica fell silent and was dropped, and may have been promoted in its place; "+
+			"the vote is back with the replica, or in %v", s.until.Sub(now).Round(time.Second))
+	}
+	delete(all, id)
+	return nil
+}
