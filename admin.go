@@ -152,14 +152,8 @@ func (l *Locker) Health(ctx context.Context) Health {
 	h := Health{Waiting: int(l.waiting.Load()), Leases: l.leases()}
 	try := backend.Call{Op: backend.Try, Key: l.settings.prefix + node.NewID(), Spot: l.nodes.Deployment.TryKey} // no lock has that key
 	answers, err := l.nodes.Ask(ctx, nil, func(int) backend.Call { return try })
-	servers := make(map[string]bool)
 	for i := range answers {
-		a := &answers[i]
-		if a.Err == nil && a.Server != "" && servers[a.Server] {
-			a.Err = protocol.ErrTwin
-		}
-		servers[a.Server] = a.Err == nil || servers[a.Server]
-		h.Nodes = append(h.Nodes, NodeHealth{l.nodes.Names[i], a.Err})
+		h.Nodes = append(h.Nodes, NodeHealth{l.nodes.Names[i], answers[i].Err})
 	}
 	h.misfit, h.ended = l.nodes.Deployment.Misfit(), err
 	return h

@@ -55,7 +55,7 @@ func NodeOver(d backend.Dialer) Node {
 //	rediss+endpoint://host:port/db?…             the same over TLS
 //	redis+sentinel://h1:26379,h2,h3/name?db=1    a Sentinel group by master name, one vote; default port 26379
 //	rediss+sentinel://h1,h2,h3/name?…            the same over TLS
-//	redis+cluster://host:port,host:port?votes=3  votes on distinct masters of a Redis Cluster; 3 by default
+//	redis+cluster://host:port,host:port?votes=3  votes on a Redis Cluster; 3 by default
 //	rediss+cluster://host:port,host:port?…       the same over TLS
 //
 // See [Endpoint], [Sentinel] and [Cluster] for those deployments. valkey:// and valkeys:// are aliases of
@@ -169,15 +169,16 @@ func (n Node) Options() (*redis.Options, bool) {
 	return &opt, true
 }
 
-// Cluster returns votes on distinct masters of one Redis Cluster. Pass them to [New] alone, or together with the
-// nodes of other Clusters, Sentinel groups and masters. With three votes on a Cluster of three or more masters
-// the lock survives the loss of one master; with one vote on each of three Clusters it survives more.
+// Cluster returns votes on one Redis Cluster. Pass them to [New] alone, or together with the nodes of other
+// Clusters, Sentinel groups and masters. With three votes on three masters a lock survives the loss of one master;
+// with one vote on each of three Clusters it survives more.
 //
 // Lock names are divided into 64 fixed buckets, each a hash tag in an equal part of the slots. With v votes,
-// bucket k belongs to vote k·v/64. So if the slots are spread as redis-cli spreads them, the votes of a lock are
-// on v different masters, and clients never disagree on where they are. If slots were moved so that two votes of
-// a lock are on one master (every answer carries its run_id), only one of them counts, and the error says to
-// rebalance.
+// bucket k belongs to vote k·v/64. So if the slots are spread as redis-cli --cluster create spreads them, the votes
+// of a lock are on v different masters, and clients never disagree on where they are. After a resharding, or with
+// fewer masters than votes, several votes of a lock may be on one master. They all count, and fail together: at
+// worst the lock behaves as with one vote. [Locker.Check] says for which share of the names that is so, and which
+// slots to move.
 //
 // A bucket that moves to another master, or whose master is replaced by its replica, does not vote until every
 // lease that it may have lost has expired, since the replica may lag. That quarantine lasts max TTL plus 1 % and
@@ -194,8 +195,7 @@ func (n Node) Options() (*redis.Options, bool) {
 // Cluster copies opt, and uses Addrs, the credentials, TLSConfig, Dialer, OnConnect and ClientName; it discovers
 // the other servers from Addrs. The Locker has its own timeouts and pools, and NewClient and ClusterSlots are not
 // used. [New] reports a *[ConfigError] for votes outside 1 to 64, for empty Addrs, and for ReadOnly,
-// RouteByLatency and RouteRandomly, which send commands to replicas, and replicas do not vote. More votes than
-// the Cluster has masters is a ConfigError too, reported on first use.
+// RouteByLatency and RouteRandomly, which send commands to replicas, and replicas do not vote.
 func Cluster(opt *redis.ClusterOptions, votes int) []Node {
 	c, err := cluster.New(opt, votes)
 	if err != nil {

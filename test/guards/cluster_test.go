@@ -142,36 +142,21 @@ func deposed(t *testing.T, warm bool) (sin string) {
 func storyFirstView(t *testing.T) string { return deposed(t, false) }
 func storyOldMaster(t *testing.T) string { return deposed(t, true) }
 
-// storyTwin is hazard H19: slots were moved, so that two of three votes lie on
-// one master, and the third is down.
-func storyTwin(t *testing.T) (sin string) {
-	synctest.Test(t, func(t *testing.T) {
-		f := locktest.NewFakeCluster(3, 3)
-		a := locktest.OverFake(t, f.Votes(3))
-		f.Give(f.Those(1), 0, 9)
-		f.Give([]int{63}, 1, 10) // it keeps one, so that there are three masters yet
-		require.NoError(t, a.Init(t.Context()))
-		f.Mems[2].Kill()
-		lease, err := a.TryAcquire(t.Context(), "x")
-		if err == nil {
-			require.NoError(t, lease.Release(t.Context()))
-			sin = "one master was a majority"
-			return
-		}
-		require.ErrorIs(t, err, redlock.ErrNoQuorum)
-		require.ErrorContains(t, err, "same master")
-	})
-	return sin
-}
-
 // storyForcedFailover is hazard H12: a master is cut off together with a client that keeps it busy, and the operator
 // answers with CLUSTER FAILOVER FORCE. The old master goes on granting for as long as its settings let it.
-func storyForcedFailover(t *testing.T) (sin string) {
+func storyForcedFailover(t *testing.T) string { return forcedFailover(t, 1, 3) }
+
+// storyLopsided is the same where that master has all buckets, and so all three votes (hazard H19). The two masters that
+// elect its successor have slots without a bucket.
+func storyLopsided(t *testing.T) string { return forcedFailover(t, 3, 1, 1, 2) }
+
+func forcedFailover(t *testing.T, votes, masters int, small ...int) (sin string) {
 	synctest.Test(t, func(t *testing.T) {
-		f := locktest.NewFakeCluster(4, 3)
+		f := locktest.NewFakeCluster(4, masters)
+		f.Small = small
 		side := &clusterSide{FakeCluster: f}
-		a := locktest.OverFake(t, f.Votes(1, 1, 2))
-		b := locktest.OverFake(t, locktest.ClusterVotes(&cluster.Cluster{Votes: 1, Wire: side, Addrs: []string{locktest.FakeAddr(0)}}), locktest.NoLog)
+		a := locktest.OverFake(t, f.Votes(votes, 1, 2))
+		b := locktest.OverFake(t, locktest.ClusterVotes(&cluster.Cluster{Votes: votes, Wire: side, Addrs: []string{locktest.FakeAddr(0)}}), locktest.NoLog)
 		require.NoError(t, b.Init(t.Context()))
 		name := locktest.NameInBucket(t, 3) // of master 0
 		side.cut.Store(true)

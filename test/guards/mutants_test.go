@@ -100,7 +100,7 @@ var mutantCases = []mutantCase{
 	{m: mutant.EarlyWord, name: "an extend counts on a promoted copy because the old master stood down in an earlier failover", story: storyEarlyWord},
 	{m: mutant.FirstView, name: "the first node says who owns a slot", story: storyFirstView},
 	{m: mutant.OldMaster, name: "a Cluster's master votes although no majority confirms it", story: storyOldMaster},
-	{m: mutant.TwinCounts, name: "one master of a Cluster, two votes", story: storyTwin},
+	{m: mutant.OwnersAlone, name: "only masters with buckets say who owns a slot", story: storyLopsided},
 	{m: mutant.BucketSeal, name: "a bucket's seal is not checked", story: storyBucketSeal},
 	{m: mutant.InnerFrees, name: "a nested Release frees the name", story: storyInnerFrees},
 	{m: mutant.ReleasedTwice, name: "a handle is released twice", story: storyReleasedTwice},

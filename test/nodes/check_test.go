@@ -301,8 +301,8 @@ func TestHealthOfACluster(t *testing.T) {
 		_ = l.Health(t.Context())
 		time.Sleep(time.Minute)
 		h := l.Health(t.Context())
-		require.Equal(t, 2, h.Voting(), "two votes on one master are one")
-		f.Mems[2].Kill()
+		require.Equal(t, 3, h.Voting(), "two votes on one master are two")
+		f.Mems[0].Kill()
 		require.ErrorIs(t, l.Health(t.Context()).Err(), redlock.ErrNoQuorum)
 	})
 }

@@ -158,23 +158,6 @@ func TestClusterVotesArePartOfTheSeal(t *testing.T) {
 	})
 }
 
-func TestClusterMoreVotesThanMasters(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		f := locktest.NewFakeCluster(4, 3)
-		a := locktest.OverFake(t, f.Votes(5))
-		for range 2 {
-			_, err := a.TryAcquire(t.Context(), "x")
-			require.ErrorIs(t, err, redlock.ErrConfig)
-			require.ErrorContains(t, err, "more than the Cluster has masters (3)")
-		}
-		require.ErrorIs(t, a.Init(t.Context()), redlock.ErrConfig)
-		for _, r := range a.Check(t.Context()) {
-			require.False(t, r.OK)
-			require.Contains(t, r.Findings[0].What, "more than the Cluster has masters")
-		}
-	})
-}
-
 // One vote each on three Clusters, or on two and a master, is a quorum too.
 func TestClusterVotesMix(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

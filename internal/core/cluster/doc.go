@@ -2,8 +2,8 @@
 //
 // Names are divided into 64 fixed buckets, each a hash tag in an even part of the slots. A [Vote] has
 // an equal share of the buckets, in the same part of the slots for every name, so the votes of a name lie on
-// different masters as long as the slots are spread evenly. Each bucket has a seal of its own, since it can
-// move to another master by itself.
+// different masters as long as each master has one even range of slots. Each bucket has a seal of its own, since it can
+// move to another master by itself. So votes on one master all count; [Placement] says where they would fail together.
 //
 // [Owners] knows which master has which bucket. It believes a majority of the masters: one alone may be an old
 // one that has not heard yet that it was replaced. A bucket votes only while such a majority has

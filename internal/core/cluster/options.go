@@ -36,7 +36,7 @@ func checkOptions(opt *redis.ClusterOptions, votes int) *diag.Config {
 	case len(opt.Addrs) > MaxAddrs:
 		return diag.Wrong("Cluster", "", fmt.Sprintf("has more than %d Addrs; two or three are enough, the others are learned", MaxAddrs))
 	case votes < 1 || votes > Buckets:
-		return diag.Wrong("votes", fmt.Sprint(votes), fmt.Sprintf("must be from 1 to the number of the Cluster's masters, and at most %d", Buckets))
+		return diag.Wrong("votes", fmt.Sprint(votes), fmt.Sprintf("must be from 1 to %d; give 3, unless the Cluster has five masters or more and two may fail at once", Buckets))
 	case opt.ReadOnly, opt.RouteByLatency, opt.RouteRandomly:
 		return diag.Wrong("Cluster", "ReadOnly, RouteByLatency, RouteRandomly", "send commands to replicas, and a replica has no vote; leave them out")
 	}

@@ -31,9 +31,8 @@ type Owners struct {
 	began, ended time.Time     // of the last one
 	err          error
 	aliases      map[string]string // see View.aliases
-	most         int               // masters that the Cluster had at a time: fewer are a failover, no mistake
 
-	usable atomic.Pointer[usableView] // nil unless the last look-up has succeeded, and found enough masters
+	usable atomic.Pointer[usableView] // nil unless the last look-up has succeeded
 
 	mu      sync.Mutex
 	conns   [Buckets]*bucketConn // nil without
@@ -42,8 +41,8 @@ type Owners struct {
 
 // usableView is what a look-up has found, for buckets that do not wait for the turn to look.
 type usableView struct {
-	owners [Buckets]BucketOwner
-	asked  clock.Moment
+	*View
+	asked clock.Moment
 }
 
 // NewOwners begins the work with a Cluster. timeout is the node timeout.
@@ -113,16 +112,13 @@ func (f *Owners) Owner(k int) (BucketOwner, error) {
 // still vote by serves, also while the next look-up is out, unless it names doubted, or nobody.
 func (f *Owners) ownerBut(k int, doubted BucketOwner) (o BucketOwner, asked clock.Moment, err error) {
 	if s := f.usable.Load(); s != nil && clock.Quick(f.clock).Since(s.asked.Instant) < node.HeardFor-node.ConfirmEvery {
-		if o = s.owners[k]; o != doubted && o.ID != "" {
+		if o = s.Owners[k]; o != doubted && o.ID != "" {
 			return o, s.asked, nil
 		}
 	}
 	came := time.Now()
 	err = f.looking(func() error {
 		if err := f.refresh(came); err != nil {
-			return err
-		}
-		if err := f.tooFewMasters(); err != nil {
 			return err
 		}
 		if o, asked = f.view.Owners[k], f.viewAsked; o.ID == "" {
@@ -164,11 +160,7 @@ func (f *Owners) refresh(came time.Time) error {
 		return err
 	}
 	f.view, f.viewAsked = view, asked
-	usable := &usableView{view.Owners, asked}
-	if f.tooFewMasters() != nil {
-		usable = nil
-	}
-	f.usable.Store(usable)
+	f.usable.Store(&usableView{view, asked})
 	for k := range Buckets {
 		f.tell(k)
 	}
@@ -188,21 +180,6 @@ func (f *Owners) tell(k int) {
 		f.buckets[k].Stays(o.Epoch, f.viewAsked)
 	default:
 		f.buckets[k].Drop()
-	}
-}
-
-// tooFewMasters tells of more votes than masters. Safety does not rest on it: the replies of one
-// master count once (hazard H19).
-func (f *Owners) tooFewMasters() error {
-	all, known := f.view.size()
-	f.most = max(f.most, all)
-	switch {
-	case !known || f.Cluster.Votes <= all:
-		return nil
-	case f.Cluster.Votes <= f.most:
-		return diag.LookUp{Text: fmt.Sprintf("the Cluster has %d masters now, and had %d: votes must lie on different ones; bring the others back", all, f.most)}
-	default:
-		return diag.Wrong("votes", fmt.Sprint(f.Cluster.Votes), fmt.Sprintf("is more than the Cluster has masters (%d); votes must lie on different ones, so give at most %d, and an odd number", all, all))
 	}
 }
 

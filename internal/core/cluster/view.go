@@ -16,7 +16,7 @@ type View struct {
 	Owners    [Buckets]BucketOwner
 	addrs     []string          // of all nodes, bounded
 	said      []string          // the ids of the nodes that answered
-	serving   int               // the most masters with slots that one of them named
+	small     []BucketOwner     // masters whose slots hold no bucket, bounded
 	aliases   map[string]string // where a node was asked that announces another address, and that address
 	listed    map[listing]bool  // every node, as each answer has it
 	late      bool              // another one might have, with more time
@@ -31,7 +31,7 @@ type BucketOwner struct {
 // Learn takes what the node at addr answered to CLUSTER NODES. The text comes
 // from a server and is not trusted.
 func (v *View) Learn(addr, text string) error {
-	known, serving := 0, 0
+	known := 0
 	for line := range strings.Lines(text) {
 		f := strings.Fields(line)
 		if len(f) < 8 {
@@ -53,12 +53,8 @@ func (v *View) Learn(addr, text string) error {
 		v.meet(at)
 		if strings.Contains(flags, ",master,") {
 			v.claim(BucketOwner{f[0], at, epoch}, f[8:])
-			if len(f) > 8 && f[8][0] != '[' {
-				serving++
-			}
 		}
 	}
-	v.serving = max(v.serving, serving)
 	if known == 0 {
 		return fmt.Errorf("%s answered CLUSTER NODES in a shape that is not known", addr)
 	}
@@ -84,14 +80,18 @@ func (v *View) meet(addr string) {
 
 // claim gives a master the buckets in its slots, unless a newer one has them.
 func (v *View) claim(o BucketOwner, ranges []string) {
+	small := len(ranges) > 0 && ranges[0][0] != '['
 	for k := range v.Owners {
 		has := &v.Owners[k]
-		if has.ID != "" && has.Epoch >= o.Epoch {
-			continue
+		newer := has.ID == "" || has.Epoch < o.Epoch
+		if (newer || small) && hasSlot(ranges, BucketSlot(k)) {
+			if small = false; newer {
+				*has = o
+			}
 		}
-		if hasSlot(ranges, BucketSlot(k)) {
-			*has = o
-		}
+	}
+	if small && len(v.small) < Buckets && !hasID(v.small, o.ID) {
+		v.small = append(v.small, o)
 	}
 }
 
@@ -108,38 +108,35 @@ func hasSlot(ranges []string, slot int) bool {
 	})
 }
 
-// masters are those that own buckets, and how many of them answered.
-func (v *View) masters() (all, said int) {
-	seen := make(map[string]bool)
-	for _, o := range v.Owners {
-		if o.ID != "" && !seen[o.ID] {
-			seen[o.ID] = true
-			all++
+func hasID(masters []BucketOwner, id string) bool {
+	return slices.ContainsFunc(masters, func(o BucketOwner) bool { return o.ID == id })
+}
+
+// serving returns the masters that have slots, 64 at most, and first those with buckets. The others belong to them
+// because they vote in a failover, too (hazard H12).
+func (v *View) serving() (all []BucketOwner) {
+	for _, o := range slices.Concat(v.Owners[:], v.small) {
+		if o.ID != "" && len(all) < Buckets && !hasID(all, o.ID) {
+			all = append(all, o)
 		}
 	}
-	for _, id := range v.said {
-		if seen[id] {
-			seen[id] = false
+	return all
+}
+
+// masters returns how many masters have slots, and how many of them answered.
+func (v *View) masters() (all, said int) {
+	for _, o := range v.serving() {
+		if all++; slices.Contains(v.said, o.ID) {
 			said++
 		}
 	}
 	return all, said
 }
 
-// size is how many masters serve slots, with buckets or without. It is not known while a bucket
-// has no owner, as in the middle of a failover.
-func (v *View) size() (masters int, known bool) {
-	owners, _ := v.masters()
-	return max(owners, v.serving), !slices.Contains(v.Owners[:], BucketOwner{})
-}
-
 // masterAddrs are where the masters are.
-func (v *View) masterAddrs() []string {
-	var addrs []string
-	for _, o := range v.Owners {
-		if o.ID != "" && !slices.Contains(addrs, o.Addr) {
-			addrs = append(addrs, o.Addr)
-		}
+func (v *View) masterAddrs() (addrs []string) {
+	for _, o := range v.serving() {
+		addrs = append(addrs, o.Addr)
 	}
 	return addrs
 }

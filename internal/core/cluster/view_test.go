@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -45,10 +46,22 @@ func TestAMasterWithoutBucketsIsOneOfTheCluster(t *testing.T) {
 			"eee 10.0.0.5:7000@17000 master - 0 0 7 connected [93-<-aaa]",
 		}, "\n")))
 	}
-	require.Len(t, v.masterAddrs(), 2)
-	size, known := v.size()
-	require.True(t, known)
-	require.Equal(t, 3, size)
+	require.Equal(t, []string{"10.0.0.1:7000", "10.0.0.2:7000", "10.0.0.3:7000"}, v.masterAddrs())
+	require.False(t, v.Settled())
+	require.NoError(t, v.Learn("10.0.0.3:7000", "ccc 10.0.0.3:7000@17000 myself,master - 0 0 5 connected 1"))
+	require.True(t, v.Settled())
+}
+
+// A look-up asks a bounded number of nodes, so a majority must not need more.
+func TestOfManyMastersThoseWithBucketsCount(t *testing.T) {
+	const masters = 512
+	var text strings.Builder
+	for i := range masters {
+		fmt.Fprintf(&text, "id%d 10.0.0.1:%d@1 master - 0 0 1 connected %d-%d\n", i, 1+i, i*slotCount/masters, (i+1)*slotCount/masters-1)
+	}
+	v := &View{}
+	require.NoError(t, v.Learn("10.0.0.1:1", text.String()))
+	require.Equal(t, v.Owners[:], v.serving())
 }
 
 // Who was the owner of a slot speaks for itself, and nobody else does.

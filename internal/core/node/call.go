@@ -52,7 +52,6 @@ type Answer struct {
 	Quarantined bool           // the node is in quarantine
 	foreign     bool           // the node has a foreign seal: nothing it says counts
 	Clock       int64          // its TIME − our monotonic clock, µs; of acquires with a fence
-	Server      string         // the run_id of a Cluster's master; "" for a server of its own
 	Reply       *backend.Reply // what the node said; nil when it said nothing
 }
 

@@ -156,9 +156,6 @@ func (l *Pipeline) read(b *Batch, c *Call, r *backend.Reply, st *eligibility, er
 		r.Code = backend.Deleted
 	}
 	a = Answer{Code: r.Code, Reply: r, Quarantined: st.quarantined, foreign: st.foreign, Left: st.left}
-	if l.n.Kind == Bucket {
-		a.Server = l.conn.RunID
-	}
 	switch r.Code {
 	case backend.Error:
 		a.Err = diag.Explain(r.Err)

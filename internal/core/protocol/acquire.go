@@ -24,11 +24,8 @@ func (s *State) RecordVote(i int, a *node.Answer) vote.Verdict {
 		s.Queue.Told(i, a)
 	}
 	v := a.Vote
-	if v == vote.Granted && s.hasTwin(i, a.Server) {
-		v, s.Nodes[i].Err = vote.Misconfigured, ErrTwin
-	}
 	if v == vote.Granted {
-		s.Nodes[i].Confirmed, s.Nodes[i].server = true, masterOf(a.Server)
+		s.Nodes[i].Confirmed = true
 		if s.Seq == 0 { // after that RoundStart is that of a renewal, which this node may never get
 			s.recordBacking(i, s.TTL)
 		}
@@ -79,33 +76,6 @@ func (s *State) Fail() {
 	}
 	s.Lasting.Store(false)
 	s.Over.Store(true)
-}
-
-// ErrTwin is why the second vote of one Cluster master does not count.
-var ErrTwin = diag.Wrong("vote", "", "comes from the same master of the Cluster as another vote for this name, so only one of them counts; "+
-	"spread the slots evenly over the masters, in order (redis-cli --cluster rebalance), or ask for fewer votes")
-
-// hasTwin reports whether server has answered for another node than i in this round. Two votes of a Cluster may
-// come to lie on one master when slots are moved, and would be lost with it together (hazards H17, H19).
-func (s *State) hasTwin(i int, server string) bool {
-	if server == "" {
-		return false
-	}
-	for j := range s.Nodes {
-		if other := s.Nodes[j].server; j != i && other != nil && *other == server {
-			return true
-		}
-	}
-	return false
-}
-
-// masterOf returns the value for Node.server: nil, without an allocation, for a server that is in no Cluster.
-func masterOf(server string) *string {
-	if server == "" {
-		return nil
-	}
-	kept := server
-	return &kept
 }
 
 // SplitVote returns the nodes that refused an attempt which has some votes but no quorum, and the number of nodes

@@ -93,7 +93,7 @@ func (s *State) BeginExtend(ttl time.Duration, now clock.Moment) uint32 {
 	s.InFlight, s.RoundStart, s.SentTTL = true, now, ttl
 	for i := range s.Nodes {
 		n := &s.Nodes[i]
-		n.Code, n.Counted, n.Err, n.server = backend.None, false, nil, nil
+		n.Code, n.Counted, n.Err = backend.None, false, nil
 	}
 	return s.Seq
 }
@@ -111,9 +111,7 @@ func (s *State) RecordExtend(i int, seq uint32, a *node.Answer, now clock.Moment
 		return ExtendOpen
 	}
 	n.Code, n.Err = a.Code, s.whyUncounted(i, a, now.Instant)
-	if n.Counted = n.Err == nil; n.Counted {
-		n.server = masterOf(a.Server)
-	}
+	n.Counted = n.Err == nil
 	// A node that restarted goes on backing the token from the renewal that sets the key again.
 	restored := a.Code == backend.Readded && a.Err == nil && n.Backing.Lasts(now.Instant)
 	if n.Counted || restored {
@@ -143,8 +141,6 @@ func (s *State) whyUncounted(i int, a *node.Answer, now clock.Instant) error {
 		// Somebody deleted the key, so another client may have held the lock meanwhile (hazard H29). A round
 		// has to succeed without this node first.
 		return errReaddedEarlier
-	case s.hasTwin(i, a.Server):
-		return ErrTwin
 	}
 	return nil
 }

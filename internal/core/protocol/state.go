@@ -69,7 +69,6 @@ type Node struct {
 	Counted   bool         // its answer to the latest extend round counts
 	ReaddedIn uint32       // the round that was out when it reported a key that somebody had deleted; 0 for none
 	Err       error        // why its answer does not count
-	server    *string      // the master of a Cluster that answered; nil for a server of its own
 }
 
 // Names returns the names of the locks that the token is for.

@@ -38,6 +38,7 @@ type FakeCluster struct {
 	asks  []int                        // how often each was asked
 	say   map[int]string               // what a node answers about a bucket instead of serving it
 	roles map[int]fakeRole             // of nodes without slots
+	Small []int                        // nodes that have a slot in which no bucket lies
 	Alias string                       // tells it from another Cluster in a list
 }
 
@@ -102,6 +103,27 @@ func (f *FakeCluster) Give(buckets []int, to int, epoch int64, eyes ...int) {
 	}
 }
 
+// Migrate moves buckets to a node as a resharding does: with their string keys, and under a new epoch.
+func (f *FakeCluster) Migrate(buckets []int, to int) {
+	f.mu.Lock()
+	var epoch int64
+	view := f.views[to]
+	f.mu.Unlock()
+	for _, o := range view {
+		epoch = max(epoch, o.epoch)
+	}
+	for _, k := range buckets {
+		from := f.Mems[view[k].node]
+		for _, key := range from.Keys() {
+			if value, ttl, ok := from.Get(key); ok && strings.HasPrefix(key, cluster.BucketTags()[k]) {
+				from.Delete(key)
+				f.Mems[to].Put(key, value, ttl)
+			}
+		}
+	}
+	f.Give(buckets, to, epoch+1)
+}
+
 // Those are the buckets for which a node owns them, in its own eyes.
 func (f *FakeCluster) Those(node int) (ks []int) {
 	f.mu.Lock()
@@ -160,6 +182,9 @@ func (f *FakeCluster) members(i int, timeout time.Duration) (string, error) {
 				slots += fmt.Sprintf(" %d-%d", 256*k, 256*k+255)
 				epoch = max(epoch, o.epoch)
 			}
+		}
+		if slices.Contains(f.Small, j) {
+			slots += fmt.Sprint(" ", 1+j)
 		}
 		fmt.Fprintf(&b, "id%d %s@16379 %s %s 0 0 %d connected%s\n", j, FakeAddr(j), flags, cmp.Or(f.roles[j].master, "-"), epoch, slots)
 	}

@@ -115,8 +115,8 @@ const (
 	FirstView
 	// OldMaster trusts a Cluster's master however long no majority has confirmed it (H12).
 	OldMaster
-	// TwinCounts lets one master of a Cluster vote twice for a name (H19).
-	TwinCounts
+	// OwnersAlone leaves masters whose slots hold no bucket out of the majority that confirms a master (H12).
+	OwnersAlone
 	// BucketSeal takes a Cluster's vote whatever the seal of the bucket says (H11).
 	BucketSeal
 

@@ -77,7 +77,6 @@ var otherFields = map[string]string{
 	"Queue":         "queues are not searched",
 	"Quarantines":   "for error messages",
 	"Nodes.owed":    "releases are not searched",
-	"Nodes.server":  "Clusters are not searched",
 }
 
 // tokenFields are those of the embedded node.Token. None changes in a search, but for Newest, which follows seq.

@@ -1,0 +1,57 @@
+package nodeset
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/redlock-go/redlock/internal/core/cluster"
+	"github.com/redlock-go/redlock/internal/core/node"
+)
+
+// checkPlacements warns, at the first vote of each Cluster, of names that have several votes on one master. Each such
+// name survives fewer failures than the list promises, unless the list promises none.
+func (s *Set) checkPlacements(reports []Report) {
+	spare := len(s.Voters) - s.Majority
+	for _, owners := range s.Owners {
+		p := owners.Placement()
+		shared := percentAbove(&p, 1)
+		if shared == 0 || spare == 0 {
+			continue
+		}
+		what := fmt.Sprintf("%d %% of the lock names have less redundancy than %d votes should give: several of their votes are on one master of the Cluster", shared, p.Votes)
+		if stopped := percentAbove(&p, spare); stopped > 0 {
+			what += fmt.Sprintf(". That is safe, but for %d %% of the names the failure of one master ends the leases, and pauses the lock", stopped)
+		}
+		first := slices.IndexFunc(s.Voters, func(v *node.Voter) bool {
+			vote, ok := v.Dialer().(*cluster.PlacedVote)
+			return ok && vote.Owners == owners
+		})
+		reports[first].add(Warning, what, spreadAdvice(&p))
+	}
+}
+
+// percentAbove returns the share of the names that have more than so many votes on one master, rounded.
+func percentAbove(p *cluster.Placement, votes int) int {
+	n := 0
+	for _, together := range p.Together {
+		if together > votes {
+			n++
+		}
+	}
+	return (100*n + cluster.Buckets/2) / cluster.Buckets
+}
+
+// spreadAdvice says how every vote gets a master of its own. redis-cli --cluster rebalance does not do that: it evens
+// out how many slots the masters have, whichever they are.
+func spreadAdvice(p *cluster.Placement) string {
+	if len(p.Moves) == 0 {
+		return fmt.Sprintf("nothing, if that will do; or give slots to %d masters or more (now: %d), and check again", p.Votes, p.Masters)
+	}
+	var moves []string
+	for _, m := range p.Moves {
+		moves = append(moves, fmt.Sprintf("%s from %s to %s", strings.Trim(fmt.Sprint(m.Slots), "[]"), m.From, m.To))
+	}
+	return "move the slots " + strings.Join(moves, ", then ") + ". For each slot send CLUSTER SETSLOT slot IMPORTING source-id to the target, " +
+		"and CLUSTER SETSLOT slot MIGRATING target-id to the source; redis-cli --cluster fix then moves the keys"
+}
