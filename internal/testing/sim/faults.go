@@ -145,6 +145,9 @@ func (w *World) swarm() swarm {
 			}
 		}
 	}
+	if w.set.Everyday {
+		s.nodes, s.overlap = append(s.nodes, slices.Repeat([]fault{eviction}, max(len(s.nodes), 1))...), true
+	}
 	s.slow = []int{10, 20, 20, 60}[w.Rand.IntN(4)]
 	s.lost = []int{30, 100, 100, 1000}[w.Rand.IntN(4)]
 	s.reset = []int{50, 200, 200, 1000}[w.Rand.IntN(4)]
@@ -171,6 +174,9 @@ func (w *World) Faults(until time.Duration) {
 	if w.set.Groups > 0 {
 		w.next(2, until, w.groupFault)
 	}
+	if w.set.Everyday {
+		w.After(w.rest(), w.backUp)
+	}
 	if w.set.Slots > 0 {
 		w.next(2, until, w.slotFault)
 	}
@@ -188,6 +194,9 @@ func (w *World) next(k int, until time.Duration, do func()) {
 	pause := time.Duration(w.Rand.Int64N(int64(w.odds.pause)))
 	if k == 0 && !w.odds.overlap {
 		pause += max(0, slices.Max(w.trouble)-w.now)
+	}
+	if w.set.Everyday && k != 1 {
+		pause += w.rest()
 	}
 	w.After(pause, func() {
 		if w.now >= until || w.calm {

@@ -28,8 +28,7 @@ func (w *World) flap(which []int) {
 			w.lose(g)
 			w.then(elect, func() {
 				w.name(i, 1-g.old)
-				w.Nodes[i].Restore(copied)
-				w.Nodes[i].Promote()
+				w.Nodes[i].TakeOver(copied)
 				w.then(reign, func() {
 					w.lose(g)
 					w.then(back, func() {

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"errors"
+	"strconv"
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
@@ -140,6 +141,9 @@ func (w *World) Ask(c, i, sentinel int, answered func(server int, epoch int64, a
 // groupFault befalls one group, or all at once.
 func (w *World) groupFault() {
 	kind := GroupFaultNames()[[]int{0, 0, 0, 1, 2}[w.Rand.IntN(5)]]
+	if w.set.Everyday && w.Rand.IntN(3) > 0 {
+		kind = planned
+	}
 	if w.set.Only != "" {
 		kind = w.set.Only
 	}
@@ -195,8 +199,11 @@ func (w *World) failover(i int, kind string, sides []side) {
 	if w.set.Swift {
 		lag, elect = lag/8, elect/32
 	}
-	if kind == Isolated {
+	switch kind {
+	case Isolated:
 		back += 20 * time.Second
+	case planned:
+		lag, elect, back = 0, 0, back/32
 	}
 	w.trouble[i] = max(w.trouble[i], w.now+lag+elect+back+20*time.Second+w.unsure(i))
 	w.then(lag, func() {
@@ -252,8 +259,10 @@ func (w *World) promote(i int, copied memnode.Snapshot, kind string, back time.D
 	w.lead(g)
 	w.Nodes[i] = g.servers[g.serves]
 	w.Nodes[i].Start()
-	w.Nodes[i].Restore(copied)
-	w.Nodes[i].Promote()
+	w.Nodes[i].TakeOver(copied)
+	if kind == planned && w.Rand.IntN(3) > 0 { // else it takes writes until it is told
+		old.Demote()
+	}
 	w.revived[i] = w.now
 	leader := (g.alone + 1) % Sentinels
 	g.says[leader] = g0
@@ -275,10 +284,9 @@ func (w *World) promote(i int, copied memnode.Snapshot, kind string, back time.D
 // depose makes the old master a replica of the new one.
 func (w *World) depose(g *group, old *memnode.Node, now said) {
 	w.Note("%s is told", old.RunID()[:6])
-	old.Demote()
 	old.Cut(false)
 	old.Reset()
-	old.Restore(g.servers[g.serves].Snapshot())
+	old.Follow(g.servers[g.serves], strconv.Itoa(1-g.serves))
 	for _, op := range writes {
 		old.Refuse(op, nil)
 	}

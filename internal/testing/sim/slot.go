@@ -81,6 +81,10 @@ func (w *World) slotFault() {
 		if s == nil || s.busy || only >= 0 && i != only {
 			continue
 		}
+		if w.set.Everyday {
+			w.shardFailover(i)
+			continue
+		}
 		w.happens(Moved, "slot", i)
 		s.busy = true
 		w.trouble[i] = max(w.trouble[i], w.now+back+w.unsure(i)+w.set.TTL)

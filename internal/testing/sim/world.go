@@ -70,6 +70,8 @@ type Settings struct {
 	Endpoint bool
 	// Swift lets groups have a successor before a lease ends.
 	Swift bool
+	// Everyday adds backups, evictions and planned failovers, and leaves time between faults for quarantines to end.
+	Everyday bool
 }
 
 // World is one run. It is not safe for concurrent use.
@@ -166,6 +168,9 @@ func New(seed uint64, set Settings) *World {
 		if set.NoKill {
 			n.Refuse(backend.Kill, errNoKill)
 		}
+		if set.Everyday {
+			n.SetMaxMemory(1<<20, "allkeys-lru")
+		}
 		return n
 	}
 	for i := range set.Nodes {
@@ -177,6 +182,9 @@ func New(seed uint64, set Settings) *World {
 	}
 	for i := range set.Slots {
 		w.slots[i] = newSlot(w.Nodes[i], server(fmt.Sprint("other", i)), server(fmt.Sprint("replica", i)))
+		if set.Everyday {
+			w.slots[i].replicate()
+		}
 	}
 	return w
 }

@@ -29,6 +29,27 @@ func TestSimulationEndpoint(t *testing.T) {
 	}
 }
 
+// TestSimulationEveryday plays backups, evictions and planned failovers among the other faults, and wants each way to
+// a shorter pause taken: `go test ./internal/testing/simclient -run TestSimulationEveryday -sim.seeds 10000`.
+func TestSimulationEveryday(t *testing.T) {
+	testmain.Long(t)
+	testmain.Plain(t)
+	for name, set := range map[string]sim.Settings{
+		"sentinels": groupRun(node.DeposedFor), "endpoints": EndpointRun(groupRun(0)), "slots": {Slots: 2},
+	} {
+		t.Run(name, func(t *testing.T) {
+			set.Nodes, set.Everyday = 3, true
+			played, broken, seed, met, grants := PlaySeeds(*FirstSeed, max(*Seeds/10, 1), set)
+			require.Empty(t, broken, "seed %d", seed)
+			require.Greater(t, grants, played)
+			for _, cut := range []string{spared, calm, shortened, ended} {
+				require.True(t, met[cut] > 0 || played < 15, "never: %s", cut)
+				t.Logf("%s: %d times in %d seeds", cut, met[cut], played)
+			}
+		})
+	}
+}
+
 // groupRun is a run in which votes are Sentinel groups; alone is how long a master
 // without a replica takes writes.
 func groupRun(alone time.Duration) sim.Settings {

@@ -165,6 +165,9 @@ const late = 3*simTimeout + time.Minute/100
 // executed looks at what a node did.
 func (g *Simulation) executed(client, node int, calls []backend.Call, replies []backend.Reply, age time.Duration) {
 	for i := range calls {
+		if calls[i].Op == backend.Seal && replies[i].Code == backend.OK {
+			g.countCut(node, &calls[i])
+		}
 		if g.partly {
 			g.grantPart(node, &calls[i], replies[i].Code)
 		}

@@ -110,6 +110,9 @@ func New(seed uint64, set sim.Settings) *Simulation {
 	}
 	if set.Slots > 0 {
 		g.trouble, g.zombie = simSlotFaults, true
+		if set.Everyday {
+			g.trouble *= 2 // its faults are further apart
+		}
 	}
 	g.Executed, g.Invariant, g.mixed = g.executed, g.checkLemma, seed%5 < 2
 	var names []string

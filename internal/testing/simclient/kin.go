@@ -1,0 +1,94 @@
+package simclient
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/seal"
+)
+
+// This file is how the simulated processes ask the servers of a group or a shard after a failover, as node.AskKin does,
+// but without goroutines.
+
+// askKin runs a round of an inquiry: it asks the master, and then each of the others and the master again.
+func (c *simClient) askKin(i int, then func(node.Kin)) {
+	addr := c.owners[i].Addr
+	if w := c.watches[i]; w != nil {
+		addr = w.follow.Now.Addr
+	}
+	master := c.watches[i].server(addr)
+	c.describe(i, master, func(first backend.Reply) {
+		kin := node.Kin{Master: first}
+		var ask func(server int)
+		ask = func(server int) {
+			switch listed := slices.Contains(first.Values, strconv.Itoa(server)); {
+			case server == c.g.Servers(i):
+				then(kin)
+			case server == master, c.nodes[i].Kind == node.Sentinel && !listed:
+				ask(server + 1)
+			default:
+				c.compare(i, server, master, func(r node.Relative) {
+					kin.Others = append(kin.Others, r)
+					ask(server + 1)
+				})
+			}
+		}
+		ask(0)
+	})
+}
+
+// compare asks a server, and then the master for its clock.
+func (c *simClient) compare(i, server, master int, then func(node.Relative)) {
+	c.describe(i, server, func(other backend.Reply) {
+		c.describe(i, master, func(heir backend.Reply) {
+			r := node.Relative{Reply: other, Behind: clock.Longest}
+			if other.Time > 0 && heir.Time > 0 && heir.Replid == other.Replid {
+				r.Behind = time.Duration(heir.Time-other.Time) * time.Microsecond
+			}
+			then(r)
+		})
+	})
+}
+
+// describe asks one server. The reply is zero if none comes in time.
+func (c *simClient) describe(i, server int, then func(backend.Reply)) {
+	over := false
+	end := func(r backend.Reply) {
+		if !over {
+			over = true
+			then(r)
+		}
+	}
+	c.after(simTimeout, func() { end(backend.Reply{}) })
+	c.g.Describe(c.id, i, server, node.Describe(), end)
+}
+
+// The ways in which a node pauses for less than a whole quarantine.
+const (
+	spared    = "went on after a backup"
+	calm      = "waited for no old master after an eviction"
+	shortened = "shortened a quarantine on the old master's word"
+	ended     = "ended a quarantine after a handover"
+)
+
+// countCut records which of them a Seal shows that was written on vote i.
+func (g *Simulation) countCut(i int, c *backend.Call) {
+	if !g.Group(i) && !g.Slot(i) {
+		return
+	}
+	switch origin := strings.Split(c.Origin, "|"); {
+	case c.Shortens && c.TTL == 0:
+		g.sometimes[ended]++
+	case c.Shortens:
+		g.sometimes[shortened]++
+	case c.TTL == clock.CeilMillis(seal.Quarantine(TTL)):
+		g.sometimes[calm]++
+	case c.Value == c.Expect && len(origin) > 2 && !strings.Contains(c.Value, origin[2]): // it names a newer replication id
+		g.sometimes[spared]++
+	}
+}
