@@ -198,6 +198,7 @@ var mutantCases = []mutantCase{
 	{m: mutant.StillMaster, name: "an old master that answers has stood down", story: stillMaster.story},
 	{m: mutant.MasterBetween, name: "another master of the shard is overlooked", story: masterBetween.story},
 	{m: mutant.ReplicaBetween, name: "a replica that was the master in between is overlooked", story: replicaBetween.story},
+	{m: mutant.RestartedBetween, name: "a restart hides that a replica was the master in between", story: restartedBetween.story},
 	{m: mutant.SlotlessUnasked, name: "masters without slots are not asked", story: masterBetween.story},
 	{m: mutant.StrayUnasked, name: "replicas of a deposed master are not asked", story: strayReplica.story},
 	{m: mutant.OwnHistory, name: "an old master with a history of its own has handed over", story: ownHistory.story},

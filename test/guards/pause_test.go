@@ -150,6 +150,17 @@ var (
 		s.members.ListReplica(1, 2)
 		return rival
 	}}
+	restartedBetween = pause{node.Bucket, func(s *shard) *redlock.Locker {
+		s.b.TakeOver(s.early)
+		s.grants(s.b, 2)
+		s.b.Forget()
+		s.b.Follow(s.a, locktest.FakeAddr(1)) // as its snapshot has it
+		s.handsOver(s.early)
+		rival := s.client(s.c, 3)
+		s.members.ListReplica(0, 2)
+		s.members.ListReplica(1, 2)
+		return rival
+	}}
 	strayReplica = pause{node.Bucket, func(s *shard) *redlock.Locker {
 		rival := s.deposedBetween()
 		s.members.ListDeposed(0, 1)
@@ -220,6 +231,7 @@ func (p pause) story(t *testing.T) (sin string) {
 	synctest.Test(t, func(t *testing.T) {
 		mems := locktest.MemNodes(3)
 		s := &shard{t: t, kind: p.kind, servers: mems, a: mems[0], b: mems[1], c: mems[2]}
+		time.Sleep(time.Minute) // no server has just started
 		first := s.client(s.a, 1)
 		require.NoError(t, first.Init(t.Context()))
 		s.tries(first)

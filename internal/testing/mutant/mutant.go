@@ -351,6 +351,8 @@ const (
 	MasterBetween
 	// ReplicaBetween ends it although another one was the master in between (H11).
 	ReplicaBetween
+	// RestartedBetween ends it although a replica has restarted, and may hide that it was (H11).
+	RestartedBetween
 	// SlotlessUnasked does not ask the masters that have no slots (H12).
 	SlotlessUnasked
 	// StrayUnasked does not ask their replicas (H11).
