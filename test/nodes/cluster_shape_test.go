@@ -158,7 +158,7 @@ func TestVotesOnOneMasterAreForgottenTogether(t *testing.T) {
 				a, b := locktest.OverFake(t, f.Votes(3, 0, 1), locktest.NoLog), locktest.OverFake(t, f.Votes(3, 0, 1), locktest.NoLog)
 				require.NoError(t, a.Init(t.Context()))
 				then := forget(f)
-				first, err := a.Acquire(t.Context(), "x", redlock.WithFencing())
+				first, err := a.Acquire(t.Context(), "x", redlock.WithFencing(), redlock.WithoutRenewal())
 				require.NoError(t, err)
 				then()
 				second, err := b.Acquire(t.Context(), "x", redlock.WithFencing(), redlock.WithWait(2*locktest.ClusterQuarantine))
