@@ -115,7 +115,7 @@ func TestWantedOfAnOlderClient(t *testing.T) {
 		older(backend.Deleted, backend.Call{Op: backend.Release})
 		time.Sleep(locktest.DefaultTTL)
 		for _, n := range nodes {
-			require.Len(t, n.Keys(), 2, "the seal and the list of nodes: %v", n.Keys())
+			require.Len(t, n.Keys(), 3, "the seal, its origin and the list of nodes: %v", n.Keys())
 		}
 	})
 }
