@@ -182,7 +182,7 @@ var mutantCases = []mutantCase{
 	{m: mutant.FarCopy, name: "a move copies the counter of one wrong clock", story: storyFarCopy},
 	{m: mutant.StalePause, name: "a pause from an earlier life of the new nodes counts", story: storyStalePause},
 	{m: mutant.AnyProcess, name: "a restart is taken for a backup", story: restartedServer.story},
-	{m: mutant.OnceReplica, name: "a time as a replica is taken for a backup", story: replicaMeanwhile.story},
+	{m: mutant.OnceReplica, name: "a time as a replica is taken for a backup", seeds: 200, set: simclient.ShardRun, with: simclient.Both(simclient.Eagerly, simclient.Lapse), story: replicaMeanwhile.story},
 	{m: mutant.UncheckedID, name: "a restart behind a proxy is taken for a backup", story: restartBehindProxy.story},
 	{m: mutant.AnyOrigin, name: "an origin speaks for an older client's quarantine", story: olderClientSeals.story},
 	{m: mutant.CalmOldTerm, name: "an eviction hides that a master was replaced and is back", story: evictedAndBack.story},
@@ -202,11 +202,11 @@ var mutantCases = []mutantCase{
 	{m: mutant.SlotlessUnasked, name: "masters without slots are not asked", story: masterBetween.story},
 	{m: mutant.StrayUnasked, name: "replicas of a deposed master are not asked", story: strayReplica.story},
 	{m: mutant.OwnHistory, name: "an old master with a history of its own has handed over", story: ownHistory.story},
-	{m: mutant.FullSync, name: "an old master that loaded everything anew has handed over", story: laggingHeir.story},
+	{m: mutant.FullSync, name: "an old master that loaded everything anew has handed over", seeds: 200, set: simclient.HandoverRun, with: simclient.Both(simclient.Eagerly, simclient.Lapse), story: laggingHeir.story},
 	{m: mutant.NoFork, name: "two servers without a former id have the same one", story: freedBacklog.story},
 	{m: mutant.OldEvicted, name: "a handover hides the old master's evictions", story: oldEvicted.story},
 	{m: mutant.HeirEvicted, name: "a handover hides the new master's evictions", story: heirEvicted.story},
-	{m: mutant.HeirAhead, name: "a handover goes to a clock that is ahead", story: heirAhead.story},
+	{m: mutant.HeirAhead, name: "a handover goes to a clock that is ahead", seeds: 200, set: simclient.HandoverRun, with: simclient.Both(simclient.Eagerly, simclient.Lapse), story: heirAhead.story},
 }
 
 // moreStories are further situations in which a guard of mutantCases is needed.

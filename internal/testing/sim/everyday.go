@@ -9,8 +9,8 @@ import (
 
 // This file is what befalls servers in everyday use, and costs less than a whole quarantine: see Settings.Everyday.
 
-// planned is a failover to a replica that has caught up, mostly.
-const planned = "planned failover"
+// Planned is a failover to a replica that has caught up, mostly.
+const Planned = "planned failover"
 
 // eviction is every other fault of a node in such runs.
 var eviction = fault{"eviction", func(w *World, n int) time.Duration {
@@ -39,7 +39,7 @@ func (w *World) rest() time.Duration { return w.upTo(w.set.Q + w.set.Lag) }
 // shardFailover promotes another server of slot i. Each of the others follows it sooner or later, so the next one to be
 // promoted may never have.
 func (w *World) shardFailover(i int) {
-	w.happens(planned, "slot", i)
+	w.happens(Planned, "slot", i)
 	s := w.slots[i]
 	s.busy = true
 	old, heir := w.Nodes[i], (s.serves+1+w.Rand.IntN(2))%len(s.servers)

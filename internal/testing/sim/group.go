@@ -142,7 +142,7 @@ func (w *World) Ask(c, i, sentinel int, answered func(server int, epoch int64, a
 func (w *World) groupFault() {
 	kind := GroupFaultNames()[[]int{0, 0, 0, 1, 2}[w.Rand.IntN(5)]]
 	if w.set.Everyday && w.Rand.IntN(3) > 0 {
-		kind = planned
+		kind = Planned
 	}
 	if w.set.Only != "" {
 		kind = w.set.Only
@@ -202,7 +202,7 @@ func (w *World) failover(i int, kind string, sides []side) {
 	switch kind {
 	case Isolated:
 		back += 20 * time.Second
-	case planned:
+	case Planned:
 		lag, elect, back = 0, 0, back/32
 	}
 	w.trouble[i] = max(w.trouble[i], w.now+lag+elect+back+20*time.Second+w.unsure(i))
@@ -260,7 +260,7 @@ func (w *World) promote(i int, copied memnode.Snapshot, kind string, back time.D
 	w.Nodes[i] = g.servers[g.serves]
 	w.Nodes[i].Start()
 	w.Nodes[i].TakeOver(copied)
-	if kind == planned && w.Rand.IntN(3) > 0 { // else it takes writes until it is told
+	if kind == Planned && w.Rand.IntN(3) > 0 { // else it takes writes until it is told
 		old.Demote()
 	}
 	w.revived[i] = w.now

@@ -10,6 +10,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/seal"
+	"github.com/redlock-go/redlock/internal/testing/sim"
 )
 
 // This file is how the simulated processes ask the servers of a group or a shard after a failover, as node.AskKin does,
@@ -67,6 +68,12 @@ func (c *simClient) describe(i, server int, then func(backend.Reply)) {
 	c.after(simTimeout, func() { end(backend.Reply{}) })
 	c.g.Describe(c.id, i, server, node.Describe(), end)
 }
+
+// Runs with planned failovers, of three groups or of two slots, in which nothing befalls the network or the clients.
+var (
+	HandoverRun = sim.Settings{Nodes: 3, Groups: 3, Alone: node.DeposedFor, Everyday: true, Steady: true, Only: sim.Planned}
+	ShardRun    = sim.Settings{Nodes: 3, Slots: 2, Everyday: true, Steady: true}
+)
 
 // The ways in which a node pauses for less than a whole quarantine.
 const (
