@@ -18,30 +18,30 @@ import (
 // This file has a story for each condition under which a quarantine is spared, shortened or ended. In each, all other
 // conditions hold, and a rival gets the name of a lease unless the whole quarantine is kept.
 
-// pause is such a story. play begins with one vote, whose master a is sealed, and returns the rival.
-type pause struct {
-	kind node.Kind
-	play func(s *shard) (rival *redlock.Locker)
-}
-
 const (
 	originKey     = backend.OriginPrefix + locktest.DefaultPrefix
 	quarantineKey = "redlock:quarantine:" + locktest.DefaultPrefix
 	lockKey       = locktest.DefaultPrefix + "x"
 )
 
-var (
-	restartedServer = pause{node.Plain, func(s *shard) *redlock.Locker {
+func storyRestartedServer(t *testing.T) string {
+	return playPause(t, node.Plain, func(s *shard) *redlock.Locker {
 		s.grants(s.a, 1)
 		s.restartsWithoutLock(s.a)
 		return s.client(s.a, 1)
-	}}
-	replicaMeanwhile = pause{node.Plain, func(s *shard) *redlock.Locker {
+	})
+}
+
+func storyReplicaMeanwhile(t *testing.T) string {
+	return playPause(t, node.Plain, func(s *shard) *redlock.Locker {
 		s.grants(s.a, 1)
 		s.a.Restore(s.early)
 		return s.client(s.a, 1)
-	}}
-	restartBehindProxy = pause{node.Plain, func(s *shard) *redlock.Locker {
+	})
+}
+
+func storyRestartBehindProxy(t *testing.T) string {
+	return playPause(t, node.Plain, func(s *shard) *redlock.Locker {
 		rival := locktest.Through(s.t, s.servers[:1], func(_ int, calls []backend.Call, replies []backend.Reply, _ locktest.Run) error {
 			return s.a.Exec(s.a.NewSession(), calls, replies)
 		}, redlock.WithMaxTTL(time.Second), redlock.WithTTL(time.Second))
@@ -49,17 +49,22 @@ var (
 		s.grants(s.a, 1)
 		s.restartsWithoutLock(s.a)
 		return rival
-	}}
-	policySetRight = pause{node.Plain, func(s *shard) *redlock.Locker {
+	})
+}
+
+func storyPolicySetRight(t *testing.T) string {
+	return playPause(t, node.Plain, func(s *shard) *redlock.Locker {
 		s.grants(s.a, 1)
 		s.evicts(s.a, lockKey)
 		s.a.SetMaxMemory(0, "noeviction")
 		return s.client(s.a, 1)
-	}}
+	})
+}
 
-	// An eviction is no reason to wait for an old master, and none to stop waiting for one.
+// An eviction is no reason to wait for an old master, and none to stop waiting for one.
 
-	olderClientSeals = pause{node.Sentinel, func(s *shard) *redlock.Locker {
+func storyOlderClientSeals(t *testing.T) string {
+	return playPause(t, node.Sentinel, func(s *shard) *redlock.Locker {
 		s.evicts(s.a, "other")
 		s.goesOn(s.a, 1)
 		s.c.TakeOver(s.a.Snapshot())
@@ -68,39 +73,53 @@ var (
 		s.c.Put(originKey, calm, 0) // as a client leaves it that writes none
 		s.evicts(s.c, quarantineKey)
 		return s.client(s.c, 2)
-	}}
-	evictedAndBack = pause{node.Sentinel, func(s *shard) *redlock.Locker {
+	})
+}
+
+func storyEvictedAndBack(t *testing.T) string {
+	return playPause(t, node.Sentinel, func(s *shard) *redlock.Locker {
 		s.b.TakeOver(s.early)
 		s.goesOn(s.b, 2)
 		s.evicts(s.a, "other")
 		return s.client(s.a, 3)
-	}}
-	evictedAndNamedAnew = pause{node.Sentinel, func(s *shard) *redlock.Locker {
+	})
+}
+
+func storyEvictedAndNamedAnew(t *testing.T) string {
+	return playPause(t, node.Sentinel, func(s *shard) *redlock.Locker {
 		s.b.TakeOver(s.early)
 		s.goesOn(s.b, 2)
 		s.evicts(s.a, "other")
 		rival := s.client(s.a, 1)
 		s.sentinels.Now()
 		return rival
-	}}
-	evictedQuarantine = pause{node.Sentinel, func(s *shard) *redlock.Locker {
+	})
+}
+
+func storyEvictedQuarantine(t *testing.T) string {
+	return playPause(t, node.Sentinel, func(s *shard) *redlock.Locker {
 		s.goesOn(s.a, 1)
 		s.c.TakeOver(s.early)
 		s.tries(s.client(s.c, 2))
 		s.evicts(s.c, quarantineKey)
 		return s.client(s.c, 2)
-	}}
+	})
+}
 
-	// The master whose seal was copied is not the only one to wait for.
+// The master whose seal was copied is not the only one to wait for.
 
-	tookOverFromAnother = pause{node.Endpoint, func(s *shard) *redlock.Locker {
+func storyTookOverFromAnother(t *testing.T) string {
+	return playPause(t, node.Endpoint, func(s *shard) *redlock.Locker {
 		s.b.TakeOver(s.early)
 		unsealed := s.b.Snapshot()
 		s.goesOn(s.b, 2)
 		s.handsOver(unsealed)
 		return s.client(s.c, 3)
-	}}
-	heirFromSnapshot = pause{node.Sentinel, func(s *shard) *redlock.Locker {
+	})
+}
+
+func storyHeirFromSnapshot(t *testing.T) string {
+	return playPause(t, node.Sentinel, func(s *shard) *redlock.Locker {
 		s.a.Demote()
 		s.c.TakeOver(s.early)
 		s.grants(s.c, 2)
@@ -108,15 +127,21 @@ var (
 		s.c.Restore(s.early)
 		s.follows(s.a)
 		return s.client(s.c, 2)
-	}}
-	failoverInQuarantine = pause{node.Sentinel, func(s *shard) *redlock.Locker {
+	})
+}
+
+func storyFailoverInQuarantine(t *testing.T) string {
+	return playPause(t, node.Sentinel, func(s *shard) *redlock.Locker {
 		s.grants(s.a, 1)
 		s.restartsWithoutLock(s.a)
 		s.tries(s.client(s.a, 1))
 		s.handsOver(s.a.Snapshot())
 		return s.client(s.c, 2)
-	}}
-	longerLeases = pause{node.Sentinel, func(s *shard) *redlock.Locker {
+	})
+}
+
+func storyLongerLeases(t *testing.T) string {
+	return playPause(t, node.Sentinel, func(s *shard) *redlock.Locker {
 		long := s.client(s.a, 1, redlock.WithMaxTTL(time.Minute), redlock.WithTTL(time.Minute))
 		require.NoError(s.t, long.Reseal(s.t.Context()))
 		s.holds(long, redlock.WithoutRenewal())
@@ -128,14 +153,20 @@ var (
 		time.Sleep(node.HeardFor)
 		_, _ = rival.Inspect(s.t.Context(), "x") // an acquire is not sent to a node that abstains
 		return rival
-	}}
-	twoFailovers = pause{node.Sentinel, func(s *shard) *redlock.Locker {
+	})
+}
+
+func storyTwoFailovers(t *testing.T) string {
+	return playPause(t, node.Sentinel, func(s *shard) *redlock.Locker {
 		s.b.TakeOver(s.early)
 		s.grants(s.b, 2)
 		s.handsOver(s.early)
 		return s.client(s.c, 3)
-	}}
-	masterBetween = pause{node.Bucket, func(s *shard) *redlock.Locker {
+	})
+}
+
+func storyMasterBetween(t *testing.T) string {
+	return playPause(t, node.Bucket, func(s *shard) *redlock.Locker {
 		s.b.TakeOver(s.early)
 		s.goesOn(s.b, 2)
 		s.handsOver(s.early)
@@ -143,14 +174,20 @@ var (
 		s.members.ListReplica(0, 2)
 		s.members.ListDeposed(1, 2)
 		return rival
-	}}
-	replicaBetween = pause{node.Bucket, func(s *shard) *redlock.Locker {
+	})
+}
+
+func storyReplicaBetween(t *testing.T) string {
+	return playPause(t, node.Bucket, func(s *shard) *redlock.Locker {
 		rival := s.deposedBetween()
 		s.members.ListReplica(0, 2)
 		s.members.ListReplica(1, 2)
 		return rival
-	}}
-	restartedBetween = pause{node.Bucket, func(s *shard) *redlock.Locker {
+	})
+}
+
+func storyRestartedBetween(t *testing.T) string {
+	return playPause(t, node.Bucket, func(s *shard) *redlock.Locker {
 		s.b.TakeOver(s.early)
 		s.grants(s.b, 2)
 		s.b.Forget()
@@ -160,83 +197,109 @@ var (
 		s.members.ListReplica(0, 2)
 		s.members.ListReplica(1, 2)
 		return rival
-	}}
-	strayReplica = pause{node.Bucket, func(s *shard) *redlock.Locker {
+	})
+}
+
+func storyStrayReplica(t *testing.T) string {
+	return playPause(t, node.Bucket, func(s *shard) *redlock.Locker {
 		rival := s.deposedBetween()
 		s.members.ListDeposed(0, 1)
 		s.members.ListReplica(1, 0)
 		return rival
-	}}
+	})
+}
 
-	// The old master has not stood down.
+// The old master has not stood down.
 
-	anotherReplica = pause{node.Sentinel, func(s *shard) *redlock.Locker {
+func storyAnotherReplica(t *testing.T) string {
+	return playPause(t, node.Sentinel, func(s *shard) *redlock.Locker {
 		s.goesOn(s.a, 1)
 		s.c.TakeOver(s.early)
 		s.follows(s.b)
 		return s.client(s.c, 2)
-	}}
-	stillMaster = pause{node.Sentinel, func(s *shard) *redlock.Locker {
+	})
+}
+
+func storyStillMaster(t *testing.T) string {
+	return playPause(t, node.Sentinel, func(s *shard) *redlock.Locker {
 		s.goesOn(s.a, 1)
 		s.c.TakeOver(s.early)
 		s.b.Follow(s.c, locktest.FakeAddr(0)) // it announces the old master's address
 		return s.client(s.c, 2)
-	}}
+	})
+}
 
-	// It has, and the new master lacks a lease all the same.
+// It has, and the new master lacks a lease all the same.
 
-	ownHistory = pause{node.Endpoint, func(s *shard) *redlock.Locker {
+func storyOwnHistory(t *testing.T) string {
+	return playPause(t, node.Endpoint, func(s *shard) *redlock.Locker {
 		s.a.TakeOver(s.early)
 		s.grants(s.a, 2)
 		s.a.Demote()
 		s.c.TakeOver(s.early)
 		s.b.Follow(s.c, locktest.FakeAddr(0))
 		return s.client(s.c, 3)
-	}}
-	laggingHeir = pause{node.Sentinel, func(s *shard) *redlock.Locker {
+	})
+}
+
+func storyLaggingHeir(t *testing.T) string {
+	return playPause(t, node.Sentinel, func(s *shard) *redlock.Locker {
 		s.grants(s.a, 1)
 		s.handsOver(s.early)
 		return s.client(s.c, 2)
-	}}
-	freedBacklog = pause{node.Sentinel, func(s *shard) *redlock.Locker {
+	})
+}
+
+func storyFreedBacklog(t *testing.T) string {
+	return playPause(t, node.Sentinel, func(s *shard) *redlock.Locker {
 		s.grants(s.a, 1)
 		s.c.TakeOver(s.early)
 		s.tries(s.client(s.c, 2))
 		s.c.BackUp()
 		s.follows(s.a)
 		return s.client(s.c, 2)
-	}}
-	oldEvicted = pause{node.Sentinel, func(s *shard) *redlock.Locker {
+	})
+}
+
+func storyOldEvicted(t *testing.T) string {
+	return playPause(t, node.Sentinel, func(s *shard) *redlock.Locker {
 		s.grants(s.a, 1)
 		s.evicts(s.a, lockKey)
 		s.handsOver(s.a.Snapshot())
 		return s.client(s.c, 2)
-	}}
-	heirEvicted = pause{node.Sentinel, func(s *shard) *redlock.Locker {
+	})
+}
+
+func storyHeirEvicted(t *testing.T) string {
+	return playPause(t, node.Sentinel, func(s *shard) *redlock.Locker {
 		s.grants(s.a, 1)
 		s.handsOver(s.a.Snapshot())
 		s.evicts(s.c, lockKey)
 		return s.client(s.c, 2)
-	}}
-	heirAhead = pause{node.Sentinel, func(s *shard) *redlock.Locker {
+	})
+}
+
+func storyHeirAhead(t *testing.T) string {
+	return playPause(t, node.Sentinel, func(s *shard) *redlock.Locker {
 		s.c.StepClock(time.Second / 2)
 		s.grants(s.a, 1)
 		s.handsOver(s.a.Snapshot())
 		return s.client(s.c, 2)
-	}}
-)
+	})
+}
 
-// story plays p, and lets the rival try for as long as the clients of an old master stay with it.
-func (p pause) story(t *testing.T) (sin string) {
+// playPause begins with one vote, whose master a is sealed. The rival that play returns tries for as long as the clients
+// of an old master stay with it.
+func playPause(t *testing.T, kind node.Kind, play func(*shard) *redlock.Locker) (sin string) {
 	synctest.Test(t, func(t *testing.T) {
 		mems := locktest.MemNodes(3)
-		s := &shard{t: t, kind: p.kind, servers: mems, a: mems[0], b: mems[1], c: mems[2]}
+		s := &shard{t: t, kind: kind, servers: mems, a: mems[0], b: mems[1], c: mems[2]}
 		time.Sleep(time.Minute) // no server has just started
 		first := s.client(s.a, 1)
 		require.NoError(t, first.Init(t.Context()))
 		s.tries(first)
 		s.early = s.a.Snapshot()
-		rival := p.play(s)
+		rival := play(s)
 		require.NoError(t, s.held.Err(), "the lease has ended before its rival came")
 		for began := time.Now(); s.held.Err() == nil && time.Since(began) < node.HeardFor; time.Sleep(50 * time.Millisecond) {
 			if _, err := rival.TryAcquire(t.Context(), "x"); err == nil && s.held.Err() == nil {
