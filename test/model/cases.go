@@ -42,7 +42,10 @@ var longChecks = []check{
 	{model: "ticket", scope: "3 nodes, all restart, 2 calls of Ticket", defines: []string{"FORGETFUL=3"}},
 }
 
-var models = []string{"node", "lock", "fence", "record", "ticket", "change"}
+var models = []string{"node", "lock", "fence", "record", "ticket", "change", "failover"}
+
+// guardScopes has the scope of each guard, for the models in which no one scope needs them all.
+var guardScopes = map[string]map[string][]string{"change": changeGuards, "failover": failoverGuards}
 
 var (
 	guardList = regexp.MustCompile(`(?s)\nmtype = \{(.*?)\n\};`)
@@ -60,7 +63,7 @@ func guardsOf(source []byte) (guards []string) {
 }
 
 // guardChecks takes each guard of each model away. A model's default scope lies within one of gateChecks,
-// as those of changeGuards do within changeChecks, so a counterexample is due to the missing guard.
+// as those of guardScopes do within scopes that hold, so a counterexample is due to the missing guard.
 func guardChecks() (checks []check, err error) {
 	for _, model := range models {
 		source, err := sources.ReadFile(model + ".pml")
@@ -69,9 +72,7 @@ func guardChecks() (checks []check, err error) {
 		}
 		for _, guard := range guardsOf(source) {
 			c := check{model: model, scope: "without " + guard, defines: []string{"WITHOUT=" + guard}, breaks: true}
-			if model == "change" {
-				c.defines = append(c.defines, changeGuards[guard]...)
-			}
+			c.defines = append(c.defines, guardScopes[model][guard]...)
 			checks = append(checks, c)
 		}
 	}

@@ -44,9 +44,9 @@ func selectChecks(long bool, only string) ([]check, error) {
 	if err != nil {
 		return nil, err
 	}
-	checks := slices.Concat(gateChecks, changeChecks, guards)
+	checks := slices.Concat(gateChecks, changeChecks, failoverChecks, guards)
 	if long {
-		checks = slices.Concat(longChecks, longChangeChecks)
+		checks = slices.Concat(longChecks, longChangeChecks, longFailoverChecks)
 	}
 	checks = slices.DeleteFunc(checks, func(c check) bool { return !strings.Contains(c.model+".pml "+c.scope, only) })
 	if len(checks) == 0 {
@@ -94,7 +94,7 @@ func (c *check) report(out io.Writer, r result, verbose bool) error {
 	if broke {
 		outcome = fmt.Sprintf("counterexample of %d steps", len(r.counterexample))
 	}
-	fmt.Fprintf(out, "%-10s %-48s %10d states %6.1f s  %s\n", c.model+".pml", c.scope, r.states, r.took.Seconds(), outcome)
+	fmt.Fprintf(out, "%-12s %-48s %10d states %6.1f s  %s\n", c.model+".pml", c.scope, r.states, r.took.Seconds(), outcome)
 	if broke && (verbose || !c.breaks) {
 		fmt.Fprintf(out, "    %s\n", strings.Join(r.counterexample, "\n    "))
 	}

@@ -29,10 +29,12 @@ func TestEveryGuardOfAModelIsTakenAway(t *testing.T) {
 	}
 }
 
-func TestEveryGuardOfAChangeHasAScope(t *testing.T) {
-	source, err := sources.ReadFile("change.pml")
-	require.NoError(t, err)
-	require.ElementsMatch(t, guardsOf(source), slices.Collect(maps.Keys(changeGuards)))
+func TestEveryGuardHasItsScope(t *testing.T) {
+	for model, scopes := range guardScopes {
+		source, err := sources.ReadFile(model + ".pml")
+		require.NoError(t, err)
+		require.ElementsMatch(t, guardsOf(source), slices.Collect(maps.Keys(scopes)), model)
+	}
 }
 
 func TestAnUnfinishedSearchIsNoProof(t *testing.T) {
