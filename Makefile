@@ -243,7 +243,7 @@ sim: ## the simulator on many seeds (SEEDS=10000, FAIRSEEDS=1000, from FIRSTSEED
 	go test -count=1 -vet=off -run 'TestSimulationLists|TestAimedRunsKeepTheirGuards' -timeout 0 -v ./test/guards -sim.seeds $(SEEDS) -sim.first $(FIRSTSEED)
 
 .PHONY: model
-model: cc spin ## search the models in test/model, and the lease's own state machine, to the end: about two minutes
+model: cc spin ## search the models in test/model, and the lease's own state machine, to the end: about three minutes
 	@$(call search,,gate)
 
 .PHONY: model-long

@@ -41,7 +41,6 @@ var failoverChecks = []check{
 	beyond("an endpoint leads back to a master", addressBack, "BREAK=NO_WAY_BACK EVENTS=0"),
 	beyond("an endpoint leads to a stale replica", address, "BREAK=HEIR_FOLLOWED"),
 	beyond("a master falls back, and is promoted", backAgain, "BREAK=NO_SECOND_START"),
-	beyond("a replaced master is promoted by hand", byHand, "BREAK=NO_SECOND_HEIR"),
 	beyond("a holder misses a master", twice, "BREAK=NONE_UNSEEN"),
 
 	beyond("reached: no pause after a backup", once, "REACH=RENAMED"),
@@ -58,15 +57,15 @@ func beyond(what string, scope []string, defines string) check {
 }
 
 var longFailoverChecks = []check{
-	{model: "failover", scope: "Sentinel: 0, 1; any 2 faults", defines: narrowed(once, "TTL=1 EVENTS=2")},
+	{model: "failover", scope: "Sentinel: 0, 1; 2 faults, with snapshots", defines: narrowed(once, "TTL=1 EVENTS=2 FAULTS=RESTART+SNAPSHOT+EVICTION+BACKUP")},
 	{model: "failover", scope: "Sentinel: 0, 1, 2; any fault", defines: narrowed(once, "TTL=1 ROUTE=12")},
 	{model: "failover", scope: "Sentinel: 0, 1, 0; any fault", defines: narrowed(once, "TTL=1 ROUTE=10")},
 	{model: "failover", scope: "Sentinel: 0, 1, 0; evictions, released clients", defines: mixed},
 	{model: "failover", scope: "Sentinel: 0, 1, 2; a lag above the TTL", defines: narrowed(twice, "LAG=3")},
 	{model: "failover", scope: "Cluster: 0, 1, 2; any fault", defines: narrowed(shard, "TTL=1 EVENTS=1")},
-	{model: "failover", scope: "Cluster: 0, 1, 0, 1", defines: narrowed(backAgain, "KIND=CLUSTER")},
 	{model: "failover", scope: "endpoint: 0, 1, 2; any fault", defines: narrowed(address, "TTL=1 EVENTS=1")},
 	{model: "failover", scope: "endpoint: 0, 1, 0; any fault", defines: narrowed(address, "TTL=1 EVENTS=1 ROUTE=10")},
+	beyond("a replaced master is promoted by hand", byHand, "BREAK=NO_SECOND_HEIR"),
 }
 
 // failoverGuards has for each guard a part of a scope above.

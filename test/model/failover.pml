@@ -178,7 +178,7 @@ inline promote() {
 #define mayContinue (n[s].id == n[a].id || n[s].id == n[a].id2 && (n[s].short1 || !n[a].short2))
 
 inline sync(partial) {
-	n[s].fellBack = n[s].fellBack || n[a].id < n[s].id;
+	n[s].fellBack = n[s].fellBack || n[a].id < n[s].id || lastLed(a) > 0 && lastLed(a) < lastLed(s);
 	if
 	:: partial -> printf("server %d catches up with server %d\n", s, a); if :: n[s].id != n[a].id -> shiftId() :: else fi
 	:: else -> printf("server %d copies server %d in full\n", s, a); clearId2()
