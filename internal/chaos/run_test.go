@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -28,6 +29,23 @@ func TestAPeerCountsAsFaulty(t *testing.T) {
 	r := &run{c: Config{Profile: Assume}, busy: make([]int, 5)}
 	require.True(t, r.admit(&Fault{Kind: ReplicaPeer, Nodes: []int{0}, Peer: 1}))
 	require.False(t, r.admit(&Fault{Kind: KillEmpty, Nodes: []int{2}, Peer: -1}), "three of five")
+}
+
+func TestALateFaultDoesNotWaitForTheNextOne(t *testing.T) {
+	testmain.Long(t)
+	reset := Fault{Kind: Reset, Nodes: []int{0}, Peer: -1}
+	r := &run{c: Config{Profile: Beyond, For: time.Hour}, busy: []int{0}, field: &field{members: []*member{{}}}, schedule: []Fault{reset, reset}}
+	r.began = r.clock.now()
+	ctx, cancel := context.WithCancel(t.Context())
+	var storm sync.WaitGroup
+	defer storm.Wait()
+	defer cancel()
+	storm.Go(func() { r.storm(ctx) })
+	require.Eventually(t, func() bool {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		return len(r.done) == 2
+	}, time.Minute, 10*time.Millisecond)
 }
 
 func TestAShortAttackIsClean(t *testing.T) {

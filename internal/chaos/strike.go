@@ -32,23 +32,35 @@ func (r *run) storm(ctx context.Context) {
 		})
 		return true
 	}
+	// until waits for a time of the schedule. Late faults do not wait for it: with few kinds it may be far.
+	until := func(at time.Duration) error {
+		for {
+			left := at - (r.clock.now() - r.began)
+			if err := sleep(ctx, min(left, settle)); err != nil {
+				return err
+			}
+			owed = slices.ContainsFunc(late, firstOfKind)
+			late = slices.DeleteFunc(late, func(f *Fault) bool { return f.Peer < 0 && r.inTime(f) && begin(f) })
+			if left <= settle {
+				return nil
+			}
+		}
+	}
 	for i := range r.schedule {
 		f := &r.schedule[i]
-		if sleep(ctx, f.At-(r.clock.now()-r.began)) != nil {
+		if until(f.At) != nil {
 			r.skipped += len(r.schedule) - i
 			break
 		}
 		if f.Kind == ReplicaPeer && made[f.Kind] == 0 && r.insist(ctx, f, begin) {
 			continue
 		}
-		owed = slices.ContainsFunc(late, firstOfKind)
-		late = slices.DeleteFunc(late, func(f *Fault) bool { return f.Peer < 0 && r.inTime(f) && begin(f) })
 		if !begin(f) {
 			late = append(late, f)
 		}
 	}
+	_ = until(r.c.For - r.c.Quiet)
 	r.skipped += len(late)
-	_ = sleep(ctx, r.c.For-r.c.Quiet-(r.clock.now()-r.began))
 	striking.Wait()
 	cancel() // from now on nothing is hit, so nobody asks who is sound
 	recovering.Wait()
