@@ -139,7 +139,8 @@ func (n *Node) check(c *backend.Call) backend.Reply {
 	seal, _, _ := n.text(c.SealKey)
 	quarantine, _, _ := n.text(c.QuarantineKey)
 	term, _, _ := n.text(c.TermKey)
-	r := backend.Reply{Code: backend.OK, Seal: seal, Quarantined: quarantine != "", Master: !n.replica, Replid: n.replid, Term: term}
+	origin, _, _ := n.text(c.OriginKey)
+	r := backend.Reply{Code: backend.OK, Seal: seal, Quarantined: quarantine != "", Master: !n.replica, Replid: n.replid, Term: term, Origin: origin}
 	if c.Evictions {
 		r.Evicted = n.evicted
 	}

@@ -109,8 +109,14 @@ func TestABackupCostsNothing(t *testing.T) {
 			s.old.BackUp()
 			requireFree(t, s.client(), opts...)
 		}
-		s.old.BackUp()
-		require.NoError(t, s.client().Health(t.Context()).Err())
+		other := s.client()
+		for range 2 {
+			_, err := other.TryAcquire(t.Context(), "held")
+			require.ErrorIs(t, err, redlock.ErrHeld)
+			require.NoError(t, other.Health(t.Context()).Err())
+			s.old.BackUp()
+		}
+		require.NoError(t, other.Health(t.Context()).Err())
 		requireHeld()
 	})
 }
@@ -119,6 +125,7 @@ func TestABackupEndsNoTicket(t *testing.T) {
 	eachShard(t, func(t *testing.T, s shard, l *redlock.Locker) {
 		lease, err := l.Acquire(t.Context(), "x")
 		require.NoError(t, err)
+		s.old.BackUp()
 		ticket, err := lease.Ticket(t.Context(), time.Hour)
 		require.NoError(t, err)
 		s.old.BackUp()
@@ -156,6 +163,32 @@ func TestAnEvictionWaitsForNoOldMaster(t *testing.T) {
 		}
 		require.InDelta(t, shortPause.Seconds(), locktest.TimeToAcquire(t, s.client(), "x").Seconds(), 0.6) // a waiter asks twice a second
 		requireFree(t, l)
+		requireHeld()
+	})
+}
+
+// A full cache evicts again and again, and now one client seals it and now another.
+func TestEvictionsThatOthersSeal(t *testing.T) {
+	eachShard(t, func(t *testing.T, s shard, _ *redlock.Locker) {
+		s.old.SetMaxMemory(1<<20, "allkeys-lru")
+		rested := s.client()
+		requireFree(t, rested)
+		requireHeld := holdThrough(t, s.client())
+		for range 30 {
+			other := s.client()
+			s.old.Put("cached", "1", 0)
+			s.old.Evict("cached")
+			_, err := other.TryAcquire(t.Context(), "x")
+			require.ErrorIs(t, err, redlock.ErrQuarantined)
+			require.NoError(t, other.Close())
+			s.old.Put("cached", "1", 0)
+			s.old.Evict("cached")
+			time.Sleep(700 * time.Millisecond)
+		}
+		_, err := s.client().Seal(t.Context(), 0)
+		require.NoError(t, err)
+		time.Sleep(shortPause + time.Second)
+		requireFree(t, rested)
 		requireHeld()
 	})
 }
@@ -202,6 +235,51 @@ func TestAnotherClientEndsTheQuarantine(t *testing.T) {
 		for _, l := range waiters {
 			require.Less(t, locktest.TimeToAcquire(t, l, "x"), time.Second)
 		}
+	})
+}
+
+// Another client ends the quarantine, and the holder's renewal sees that before its own inquiry does.
+func TestARenewalFindsTheQuarantineEnded(t *testing.T) {
+	eachShard(t, func(t *testing.T, s shard, l *redlock.Locker) {
+		held, err := l.Acquire(t.Context(), "held")
+		require.NoError(t, err)
+		s.old.Demote()
+		s.heir.TakeOver(s.old.Snapshot())
+		s.old.Reset()
+		s.name()
+		time.Sleep(time.Second)
+		for range 2 { // the first may go to the old master
+			_, err = l.TryAcquire(t.Context(), "x")
+			require.Error(t, err)
+			time.Sleep(250 * time.Millisecond)
+		}
+		s.old.Follow(s.heir, locktest.FakeAddr(0))
+		requireFree(t, s.client())
+		require.NoError(t, held.Extend(t.Context(), pauseTTL))
+		require.Less(t, locktest.TimeToAcquire(t, l, "x"), time.Second)
+	})
+}
+
+// While clients change from a plain address to an endpoint's, the plain ones meet the others' origins.
+func TestAPlainClientLearnsOfAHandover(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mems := locktest.MemNodes(2)
+		a := listingAddress{new(locktest.MovingAddress), mems[0]}
+		a.Lead(mems[0])
+		l := locktest.OverEndpoint(t, a, locktest.NoLog)
+		require.NoError(t, l.Init(t.Context()))
+		mems[0].Demote()
+		mems[1].TakeOver(mems[0].Snapshot())
+		mems[0].Reset()
+		a.Lead(mems[1])
+		time.Sleep(time.Second)
+		plain := locktest.OverMem(t, mems[1:], redlock.WithMaxTTL(time.Second), locktest.NoLog)
+		for _, client := range []*redlock.Locker{l, plain} {
+			_, err := client.TryAcquire(t.Context(), "x")
+			require.ErrorIs(t, err, redlock.ErrQuarantined)
+		}
+		mems[0].Follow(mems[1], locktest.FakeAddr(0))
+		require.Less(t, locktest.TimeToAcquire(t, plain, "x"), time.Second)
 	})
 }
 

@@ -56,14 +56,14 @@ const (
 	Break
 	// Check is the closing check of a batch: MGET SealKey QuarantineKey and
 	// INFO replication. Code OK; Reply.Seal, Quarantined, Master, Replid. Here, in Hello
-	// and in Seal a TermKey asks for Reply.Term, too. With a TryKey, where nothing stands, a
+	// and in Seal a TermKey asks for Reply.Term, too, and an OriginKey for Reply.Origin. With a TryKey, where nothing stands, a
 	// DEL of it goes first: Error where the server takes no plain write.
 	Check
 	// Hello is the connection check, the first call on every connection and
 	// again once a minute: CLIENT ID, CLIENT INFO, TIME, INFO server, memory,
 	// replication and persistence, and look.lua.
 	// Code OK with Reply.Facts, and Seal, Quarantined, QuarantineTTL, Master, Replid as in
-	// Seal, Former and Origin too. Without a SealKey it touches no key, and shows no seal.
+	// Seal, and Former. Without a SealKey it touches no key, and shows no seal.
 	Hello
 	// Seal writes the seal and starts the quarantine (seal.lua). If what
 	// stands at SealKey equals Expect ("" for nothing) and Value is not
@@ -213,7 +213,7 @@ type Call struct {
 	QuarantineKey string
 	TermKey       string // "" = none
 	Term          string // Seal: what to write there, "" = nothing
-	OriginKey     string // Hello, Seal: "" = none
+	OriginKey     string // Check, Hello, Seal: "" = none
 	Origin        string // Seal: what to write there, "" = nothing
 	Shortens      bool   // Seal
 	Expect        string // Seal: what must stand there, "" = nothing
@@ -324,7 +324,7 @@ type Reply struct {
 	Replid        string        // master_replid now; "" where it is not shown
 	Former        string        // Hello, Identify, Lists: master_replid2, the history that its own goes on from; "" = none
 	Term          string        // "" = none, or not asked for
-	Origin        string        // Hello and Seal with an OriginKey; "" = none
+	Origin        string        // with an OriginKey; "" = none
 	Change        string        // Hello and Seal with a ChangeKey; "" = none
 	Evicted       int64         // Hello, and Check with Evictions: evicted_keys; -1 where INFO does not show it
 

@@ -118,6 +118,9 @@ func (n *State) readSeal(r *backend.Reply, now clock.Moment) eligibility {
 		return eligibility{ok: true}
 	}
 	n.sealTerm, n.termNew = r.Term, false
+	if r.Facts == nil && r.Seal != n.sealText && n.quarantineLeft(now.Instant) > 0 {
+		n.wantLook = true // another client may have cut it
+	}
 	if r.Replid == n.sealReplid && r.Seal != n.sealText && got.Corrects(n.sealText) {
 		n.sealText = r.Seal
 	}
@@ -265,6 +268,9 @@ func failVote(err error) vote.Vote {
 func (n *State) closingCheck(hello bool) backend.Call {
 	c := n.About(backend.Check)
 	c.Evictions = n.evicts || n.sealedByCount || hello
+	if n.sealPassed && !c.Evictions {
+		c.OriginKey = "" // it tells of short quarantines, which follow an eviction or come with a new connection
+	}
 	if n.scriptsBypass {
 		c.TryKey = n.Deployment.TryKey
 	}

@@ -138,8 +138,8 @@ const HiddenReplid = "hidden"
 func (n *State) readIdentities(calls []backend.Call, replies []backend.Reply) {
 	for i := range replies {
 		c, r := &calls[i], &replies[i]
-		if c.Op == backend.Hello || c.Op == backend.Seal {
-			n.readOrigin(c, r)
+		if c.OriginKey != "" {
+			n.readOrigin(r)
 		}
 		if c.Op == backend.Hello || c.Op == backend.Check {
 			n.assume(r)

@@ -66,16 +66,19 @@ type process struct {
 	promoted    bool
 }
 
-// readOrigin takes the origin from a connection check or a Seal, and the process from the first.
-func (n *State) readOrigin(c *backend.Call, r *backend.Reply) {
-	if c.OriginKey == "" || r.Code != backend.OK && r.Code != backend.Other {
+// readOrigin takes the origin from a reply to a call that asked for it, and the process from a connection check.
+func (n *State) readOrigin(r *backend.Reply) {
+	if r.Code != backend.OK && r.Code != backend.Other {
 		return
 	}
-	o := parseOrigin(r.Origin)
-	if o.replid != n.origin.replid {
-		n.inquiry = inquiry{out: n.inquiry.out}
+	if r.Origin != n.originRead {
+		o := parseOrigin(r.Origin)
+		if o.replid != n.origin.replid {
+			n.inquiry = inquiry{out: n.inquiry.out}
+		}
+		n.origin, n.originRead = o, r.Origin
 	}
-	if n.origin = o; r.Facts != nil {
+	if r.Facts != nil {
 		p := process{r.Facts.RunID, r.Replid, r.Former, r.Facts.Promoted}
 		n.process, n.termNew = p, n.termNew || p != n.process
 	}

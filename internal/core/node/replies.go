@@ -109,17 +109,23 @@ func (l *Pipeline) resume(b *Batch, i int) bool {
 	return true
 }
 
-// askAgain prepares call i of a batch for another run behind a connection check, if it is a vote that would count
-// should that find nothing lost, and returns whether it did.
+// askAgain prepares call i of a batch for another run behind a connection check, if its answer would count should
+// that find nothing lost, and returns whether it did. Each of these calls may run twice, as after a broken connection.
+// An extend that had to set the key again stays as it is, since a second one would hide that.
 func (l *Pipeline) askAgain(b *Batch, i int) bool {
 	c, code := b.Out[i], b.Replies[b.outAt+i].Code
-	votes := c.Op == backend.Acquire && code == backend.OK || c.Op == backend.Extend && code == backend.Mine
-	if !votes || c.retried || c.Token == nil || c.Token.Over.Load() || l.isOvertaken(c, b.Out[i+1:]) {
+	if code == backend.None || code == backend.Error || code == backend.Readded || !slices.Contains(checkedOps, c.Op) {
+		return false
+	}
+	if c.retried || c.Token != nil && c.Token.Over.Load() || l.isOvertaken(c, b.Out[i+1:]) {
 		return false
 	}
 	c.retried = true
 	return true
 }
+
+// checkedOps are the calls whose answers count only by the closing check.
+var checkedOps = []backend.Op{backend.Acquire, backend.Extend, backend.Raise, backend.Record, backend.Ticket, backend.Try, backend.Check}
 
 // isOvertaken reports whether a call that undoes c was sent behind it: in the rest of its batch, or in a later one.
 func (l *Pipeline) isOvertaken(c *Call, rest []*Call) bool {

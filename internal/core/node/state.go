@@ -70,6 +70,7 @@ type State struct {
 
 	staleAfter clock.Instant // sealAfter, of the seal that is to be replaced
 	origin     origin        // as it was read last
+	originRead string        // …and its text
 	process    process
 	inquiry    inquiry
 

@@ -336,9 +336,12 @@ func (v *Voter) confirm() {
 	v.Poke()
 }
 
-// askKin is a round of an inquiry.
+// askKin is a round of an inquiry. A client that lists the server as a plain one asks nobody, and learns what others find.
 func (v *Voter) askKin(q Question) {
-	kin := v.dialer.(Follower).Kin(v.ctx, q, v.state.Timeout)
+	var kin Kin
+	if d, ok := v.dialer.(Follower); ok {
+		kin = d.Kin(v.ctx, q, v.state.Timeout)
+	}
 	v.change(func(l *Pipeline) { l.Inquired(q, kin, clock.Quick(v.clock)) })
 }
 

@@ -29,10 +29,10 @@ type Conn struct {
 	writeErr error
 
 	// Of the receiver.
-	hungUp             func(error) error // explains a connection that ends before its first reply; nil after that
-	readErr            error
-	seal, replid, term kept
-	nums               []int64
+	hungUp                     func(error) error // explains a connection that ends before its first reply; nil after that
+	readErr                    error
+	seal, replid, term, origin kept
+	nums                       []int64
 }
 
 // plan is how a batch was written, which its receiver has to know.

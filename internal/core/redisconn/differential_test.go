@@ -184,6 +184,9 @@ func (w *twins) one() backend.Call {
 	if w.rnd.IntN(2) == 0 {
 		c.TermKey = backend.TermPrefix
 	}
+	if w.rnd.IntN(2) == 0 {
+		c.OriginKey = backend.OriginPrefix
+	}
 	switch w.rnd.IntN(22) {
 	case 21:
 		w.list(&c)
@@ -246,9 +249,7 @@ func (w *twins) seal(c *backend.Call) {
 	if w.rnd.IntN(2) == 0 {
 		c.TTL = 0
 	}
-	if w.rnd.IntN(2) == 0 {
-		c.OriginKey, c.Origin, c.Shortens = backend.OriginPrefix, orNone("origin"), w.rnd.IntN(2) == 0
-	}
+	c.Origin, c.Shortens = orNone("origin"), w.rnd.IntN(3) == 0
 	if w.rnd.IntN(2) == 0 {
 		c.ChangeKey, c.ExpectChange, c.Change = backend.ChangePrefix, orNone("change"), orNone("change")
 	}

@@ -272,7 +272,9 @@ func (c *Conn) readProbe(r *backend.Reply) error {
 // readCheck reads MGET and INFO replication.
 func (c *Conn) readCheck(k *backend.Call, r *backend.Reply) error {
 	keys, bad := 2, false
-	if k.TermKey != "" {
+	if k.OriginKey != "" {
+		keys = 4
+	} else if k.TermKey != "" {
 		keys = 3
 	}
 	if k.TryKey != "" {
@@ -290,13 +292,16 @@ func (c *Conn) readCheck(k *backend.Call, r *backend.Reply) error {
 	if !bad && len(v.list) != keys {
 		return errProtocol
 	}
-	var seal, term string
+	var seal, term, origin string
 	quarantined := false
 	if !bad {
 		seal, quarantined = c.seal.of(v.list[0].text), len(v.list[1].text) > 0
 	}
-	if !bad && keys > 2 {
+	if !bad && k.TermKey != "" {
 		term = c.term.of(v.list[2].text)
+	}
+	if !bad && k.OriginKey != "" {
+		origin = c.origin.of(v.list[3].text)
 	}
 	if v, err = c.next(c.net); err != nil {
 		return err
@@ -305,7 +310,7 @@ func (c *Conn) readCheck(k *backend.Call, r *backend.Reply) error {
 		if v.kind != '$' {
 			return errProtocol
 		}
-		r.Code, r.Seal, r.Quarantined, r.Term = backend.OK, seal, quarantined, term
+		r.Code, r.Seal, r.Quarantined, r.Term, r.Origin = backend.OK, seal, quarantined, term, origin
 		role := string(field(v.text, "role"))
 		r.Master, r.Roleless = role == "master", role == ""
 		r.Replid = c.replid.of(field(v.text, "master_replid"))

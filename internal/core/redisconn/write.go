@@ -82,10 +82,13 @@ func (c *Conn) writeLook(k *backend.Call) {
 		if k.TryKey != "" {
 			c.command("del", k.TryKey)
 		}
-		if k.TermKey == "" {
-			c.command("mget", k.SealKey, k.QuarantineKey)
-		} else {
+		switch {
+		case k.OriginKey != "":
+			c.command("mget", k.SealKey, k.QuarantineKey, cmp.Or(k.TermKey, k.QuarantineKey), k.OriginKey)
+		case k.TermKey != "":
 			c.command("mget", k.SealKey, k.QuarantineKey, k.TermKey)
+		default:
+			c.command("mget", k.SealKey, k.QuarantineKey)
 		}
 		c.command("info", "replication")
 		if k.Evictions {
