@@ -109,7 +109,9 @@ func (c *Cluster) moveRange(ctx context.Context, first, end int, from, to *Serve
 	if err != nil {
 		return err
 	}
-	order := func() error { return tell(ctx, from, "cluster", "migrateslots", "slotsrange", first, end-1, "node", id) }
+	order := func() error {
+		return tell(ctx, from, "cluster", "migrateslots", "slotsrange", first, end-1, "node", id)
+	}
 	if err := order(); err == nil || !strings.Contains(err.Error(), "nknown subcommand") {
 		return untilFine(ctx, func() error {
 			if c.Owner(ctx, first) == to {
