@@ -75,6 +75,7 @@ type Pipeline struct {
 	ahead    int      // so many calls at the head of the queue have been sent before
 	out      []*Batch // in flight, the oldest first
 	inFlight int      // calls in them
+	handing  int      // batches that are read, and whose answers the shell still hands out
 	spare    []*Batch
 
 	// What the connection check said of the connection that is open, or was.
@@ -296,7 +297,7 @@ func (l *Pipeline) isConnecting() bool {
 // that hangs costs one timeout.
 func (l *Pipeline) Patience(now clock.Moment) time.Duration {
 	switch {
-	case len(l.queue)+l.inFlight == 0, diag.IsTimeout(l.failure):
+	case len(l.queue)+l.inFlight+l.handing == 0, diag.IsTimeout(l.failure):
 		return 0
 	case l.isConnecting(), l.confirming && l.n.isUnconfirmed(now), l.hangUp && len(l.out) == 0:
 		return l.n.Timeout // each of its steps has a timeout, so the call gets an answer

@@ -291,9 +291,13 @@ func (v *Voter) nextUnread() (backend.Conn, *Batch) {
 // receive reads the replies to the oldest batch, and hands out the answers.
 func (v *Voter) receive(conn backend.Conn, b *Batch) {
 	err := conn.Receive(b.Calls, b.Replies)
-	v.update(func(l *Pipeline, now clock.Moment) []Result { return l.Replied(err, now) })
+	v.update(func(l *Pipeline, now clock.Moment) []Result {
+		l.handing++
+		return l.Replied(err, now)
+	})
 	v.mu.Lock()
 	defer v.mu.Unlock()
+	v.state.Pipeline.handing--
 	v.state.Pipeline.recycle(b)
 }
 

@@ -98,6 +98,19 @@ func TestACallFromWithinAnAnswerNeedsNoNewConnection(t *testing.T) {
 	}
 }
 
+// A caller's timeout may run out between the reading of its answer and its delivery.
+func TestAnAnswerThatIsHandedOutKeepsItsCallerWaiting(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newShell(t, far)
+		patience, c := make(chan time.Duration, 1), acquire("a")
+		c.Sink = answered(func(*Answer) { patience <- s.v.Patience() })
+		s.submit(c)
+		require.Positive(t, <-patience)
+		synctest.Wait()
+		require.Zero(t, s.v.Patience())
+	})
+}
+
 func TestOnlyAnOnlyNodesConnectionIsSole(t *testing.T) {
 	for _, names := range [][]string{{"a"}, {"a", "b", "c"}} {
 		synctest.Test(t, func(t *testing.T) {
