@@ -77,6 +77,15 @@ func lasting(path string) string {
 	if err != nil || abs == "/dev/stdin" || strings.HasPrefix(abs, "/dev/fd/") {
 		return ""
 	}
+	if strings.Contains(path, "..") { // Abs drops a link that stands before it
+		dir, name := filepath.Split(path)
+		if dir, err = filepath.EvalSymlinks(dir + "."); err == nil {
+			abs, err = filepath.Abs(filepath.Join(dir, name))
+		}
+		if err != nil {
+			return ""
+		}
+	}
 	if info, err := os.Stat(abs); err != nil || !info.Mode().IsRegular() {
 		return ""
 	}

@@ -81,6 +81,7 @@ func TestAnAddressKeepsItsOwnPassword(t *testing.T) {
 	}
 	for node, want := range map[string]string{
 		"redis://:secret@h?password_file=own":          "leave out one of them",
+		"redis://h?password_file=":                     "empty password_file",
 		"redis://h?password_file=secret":               "password_file cannot be read",
 		"sentinel://h/m?sentinel_password_file=secret": "of the sentinels: password_file cannot be read",
 	} {
@@ -91,6 +92,16 @@ func TestAnAddressKeepsItsOwnPassword(t *testing.T) {
 }
 
 // REDLOCK_PASSWORD_FILE=<(command) serves every node, though it can be read only once.
+func TestAPathGoesThroughItsLinks(t *testing.T) {
+	t.Chdir(t.TempDir())
+	require.NoError(t, os.MkdirAll("far/below", 0o700))
+	require.NoError(t, os.Symlink("far/below", "link"))
+	save(t, "p", []byte("wrong"))
+	save(t, "far/p", []byte("right"))
+	_, password := parseWith(t, config.NodePassword, "link/../p", "h").Server.CredentialsProvider()
+	require.Equal(t, "right", password)
+}
+
 func TestAPipeIsReadOnce(t *testing.T) {
 	r, w, err := os.Pipe()
 	require.NoError(t, err)

@@ -79,11 +79,13 @@ func isWholePassword(text []byte) bool {
 // passwordFile takes password_file out of the parameters, and sets password to what stands there. The provider reads
 // the file anew; it is nil without the parameter.
 func passwordFile(params map[string]string, username string, password *string) (provider func() (string, string), err error) {
-	path := params["password_file"]
+	path, given := params["password_file"]
 	delete(params, "password_file")
 	switch {
-	case path == "":
+	case !given:
 		return provider, nil
+	case path == "":
+		return nil, errors.New("has an empty password_file; give the file's path, or leave the parameter out")
 	case *password != "":
 		return nil, errors.New("has both a password and password_file; leave out one of them")
 	}
