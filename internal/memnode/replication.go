@@ -74,6 +74,10 @@ func (n *Node) identify(c *backend.Call) backend.Reply {
 		Code: backend.OK, Master: !n.replica, Replid: n.replid, Former: n.former, Values: slices.Clone(n.listed),
 		Facts: &backend.Facts{RunID: n.runID, Silence: n.silence(), ForkOffset: -1, UptimeSecond: int64(n.now().Sub(n.born).Seconds())},
 	}
+	r.Facts.Silences = make(map[string]time.Duration)
+	for _, addr := range n.listed {
+		r.Facts.Silences[addr] = n.silence()
+	}
 	if n.former != "" {
 		r.Facts.ForkOffset = 1
 	}

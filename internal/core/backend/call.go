@@ -339,19 +339,20 @@ type Facts struct {
 	ClientID     int64  // of this connection
 	Addr         string // of this connection, as the server sees it; "" where it does not tell
 	RunID        string
-	Version      string        // of Redis, or of the Redis that it is compatible with: "7.0.15"
-	Kind         string        // what it is, when it says that it is no Redis: "valkey 8.0.1"
-	Mode         string        // "standalone", "cluster", "sentinel"
-	Time         int64         // µs of the node's TIME
-	MaxMemory    int64         // 0 = no limit; -1 where INFO does not show it
-	Policy       string        // maxmemory_policy
-	AOF          bool          // aof_enabled
-	Replicas     int           // connected_slaves
-	Silence      time.Duration // Identify: for how long a replica was not heard of that had been in sync; 0 for none
-	Promoted     bool          // this process was a replica, and still shows that (master_replid2)
-	ForkOffset   int64         // Identify: at which byte it left the Former history (second_repl_offset)
-	MinReplicas  int           // min_slaves_good_slaves; -1 where INFO does not show it
-	KillRefused  error         // why CLIENT KILL will not work, where that is known
+	Version      string                   // of Redis, or of the Redis that it is compatible with: "7.0.15"
+	Kind         string                   // what it is, when it says that it is no Redis: "valkey 8.0.1"
+	Mode         string                   // "standalone", "cluster", "sentinel"
+	Time         int64                    // µs of the node's TIME
+	MaxMemory    int64                    // 0 = no limit; -1 where INFO does not show it
+	Policy       string                   // maxmemory_policy
+	AOF          bool                     // aof_enabled
+	Replicas     int                      // connected_slaves
+	Silence      time.Duration            // Identify: for how long a replica was not heard of that had been in sync; 0 for none
+	Silences     map[string]time.Duration // Identify: the same for each such replica, by its address
+	Promoted     bool                     // this process was a replica, and still shows that (master_replid2)
+	ForkOffset   int64                    // Identify: at which byte it left the Former history (second_repl_offset)
+	MinReplicas  int                      // min_slaves_good_slaves; -1 where INFO does not show it
+	KillRefused  error                    // why CLIENT KILL will not work, where that is known
 	UptimeSecond int64
 	Clients      int // connections that count against MaxClients
 	MaxClients   int // maxclients; 0 where INFO does not show it

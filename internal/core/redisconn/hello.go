@@ -150,9 +150,9 @@ func (c *Conn) writeIdentify(k *backend.Call) {
 
 // readIdentify reads which server it is.
 func (c *Conn) readIdentify(k *backend.Call, r *backend.Reply) error {
-	said := make([]value, 2, 4)
-	if k.Evictions {
-		said = said[:4]
+	said := make([]value, 4)
+	if !k.Evictions {
+		said = said[:2]
 	}
 	for i := range said {
 		v, err := c.next(c.net)
@@ -170,7 +170,7 @@ func (c *Conn) readIdentify(k *backend.Call, r *backend.Reply) error {
 		r.Evicted, r.Time = evicted(said[2].text), timeOf(&said[3])
 	}
 	server, replication := infoText(said[0].text), infoText(said[1].text)
-	r.Code, r.Facts = backend.OK, &backend.Facts{Silence: silence(replication), ForkOffset: replication.number("second_repl_offset")}
+	r.Code, r.Facts = backend.OK, &backend.Facts{Silence: silence(replication), Silences: silences(replication), ForkOffset: replication.number("second_repl_offset")}
 	for _, replica := range replicas(replication) {
 		r.Values = append(r.Values, net.JoinHostPort(replica["ip"], replica["port"]))
 	}
@@ -245,14 +245,24 @@ func clientAddr(info string) string {
 // acknowledged nothing yet is new, loads its data and is promoted by nobody. Offset 0 says so,
 // but of the first replica of a master that had nothing to tell: then the backlog begins with 1.
 func silence(replication infoText) (longest time.Duration) {
+	for _, d := range silences(replication) {
+		longest = max(longest, d)
+	}
+	return longest
+}
+
+// silences is silence for each replica, by its address.
+func silences(replication infoText) map[string]time.Duration {
+	all := make(map[string]time.Duration)
 	first := replication.text("repl_backlog_first_byte_offset") == "1"
 	for _, fields := range replicas(replication) {
 		lag, err := strconv.ParseUint(fields["lag"], 10, 31)
 		if err == nil && fields["state"] == "online" && (first || fields["offset"] != "0") {
-			longest = max(longest, time.Duration(lag)*time.Second)
+			addr := net.JoinHostPort(fields["ip"], fields["port"])
+			all[addr] = max(all[addr], time.Duration(lag)*time.Second)
 		}
 	}
-	return longest
+	return all
 }
 
 // replicas returns the fields of each replica that INFO replication lists.

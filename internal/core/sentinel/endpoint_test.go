@@ -85,8 +85,9 @@ func TestBorrowersGetTheirOwnReplies(t *testing.T) {
 			all.Go(func() {
 				defer conn.Close()
 				time.Sleep(time.Duration('d'-key[0]) * time.Microsecond) // the last to send is the first to read
-				assert.NoError(t, conn.Receive(calls, r))
-				assert.Equal(t, key, r[0].Seal)
+				if assert.NoError(t, conn.Receive(calls, r)) {
+					assert.Equal(t, key, r[0].Seal)
+				}
 			})
 		}
 		all.Wait()

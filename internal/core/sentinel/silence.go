@@ -19,7 +19,7 @@ const givenUpAfter = time.Minute
 type silences map[string]silence
 
 type silence struct {
-	replicas []string // all that the server listed then, one of which was silent
+	replicas []string // that were silent
 	until    time.Time
 }
 
@@ -29,7 +29,11 @@ func (all silences) read(r *backend.Reply, now time.Time) error {
 	id := identity(r)
 	s := all[id]
 	if r.Facts.Silence >= silentFor {
-		s.replicas = slices.Compact(slices.Sorted(slices.Values(slices.Concat(s.replicas, r.Values))))
+		for addr, d := range r.Facts.Silences {
+			if d >= silentFor && !slices.Contains(s.replicas, addr) {
+				s.replicas = append(s.replicas, addr)
+			}
+		}
 		if until := now.Add(givenUpAfter - r.Facts.Silence); until.After(s.until) {
 			s.until = until
 		}

@@ -12,8 +12,8 @@ import (
 
 func TestASilentReplicaIsRemembered(t *testing.T) {
 	type answer struct {
-		at, silent       int // seconds
-		server, replicas string
+		at, silent       int    // seconds
+		server, replicas string // the first of them is the silent one
 		refused          bool
 	}
 	for name, answers := range map[string][]answer{
@@ -24,11 +24,15 @@ func TestASilentReplicaIsRemembered(t *testing.T) {
 		"it was not silent":        {{4, 4, "a", "x", false}, {6, 0, "a", "", false}},
 		"the address leads on":     {{5, 5, "a", "x", false}, {7, 0, "b", "", false}, {9, 0, "a", "", true}},
 		"one of two answers again": {{9, 9, "a", "x y", false}, {11, 5, "a", "y", false}, {13, 0, "a", "y", true}},
+		"a healthy one leaves":     {{5, 5, "a", "x y", false}, {7, 0, "a", "x", false}},
 		"a second one is dropped":  {{5, 5, "a", "x y", false}, {50, 5, "a", "y", false}, {104, 0, "a", "", true}},
 	} {
 		all, start := silences{}, time.Now()
 		for _, a := range answers {
 			r := backend.Reply{Values: strings.Fields(a.replicas), Facts: &backend.Facts{RunID: a.server, Silence: time.Duration(a.silent) * time.Second}}
+			for _, addr := range r.Values[:min(1, len(r.Values))] {
+				r.Facts.Silences = map[string]time.Duration{addr: r.Facts.Silence}
+			}
 			err := all.read(&r, start.Add(time.Duration(a.at)*time.Second))
 			require.Equal(t, a.refused, err != nil, "%s, after %d s: %v", name, a.at, err)
 		}
