@@ -155,7 +155,8 @@ func (o *owner) whyUnrenewed() (all *multierror.Error) {
 	if failed, ok := asQuorum(s.ExtendErr); s.InFlight && ok && failed.Nodes != nil {
 		return failed.Nodes
 	}
-	granted, _, _, _ := s.ExtendCounts()
+	_, held, failed, pending := s.ExtendCounts()
+	granted := len(s.Nodes) - held - failed - pending
 	for i := range s.Nodes {
 		switch n := &s.Nodes[i]; {
 		case !n.Counted:

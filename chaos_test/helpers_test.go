@@ -69,7 +69,7 @@ func admin(t *testing.T, addr string) *redis.Client {
 func lockKeys(ctx context.Context, c *redis.Client) ([]string, error) {
 	keys, err := c.Keys(ctx, "*").Result()
 	return slices.DeleteFunc(keys, func(k string) bool {
-		return strings.HasPrefix(k, "redlock:seal:") || strings.HasPrefix(k, "redlock:quarantine:") || strings.HasPrefix(k, "redlock:v:")
+		return strings.HasPrefix(k, "redlock:seal:") || strings.HasPrefix(k, "redlock:o:") || strings.HasPrefix(k, "redlock:quarantine:") || strings.HasPrefix(k, "redlock:v:")
 	}), err
 }
 

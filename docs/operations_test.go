@@ -103,7 +103,9 @@ func TestOperationsNames(t *testing.T) {
 func TestAddressesAreTaken(t *testing.T) {
 	spans := regexp.MustCompile("`([a-z+]+://[^`…]+)`").FindAllStringSubmatch(page(t, "docs/which-redis.md"), -1)
 	require.Greater(t, len(spans), 10)
-	example := strings.NewReplacer(":PORT", ":6379", "ca_file=/etc/redis/ca.crt", "skip_verify=true")
+	password := filepath.Join(t.TempDir(), "password")
+	require.NoError(t, os.WriteFile(password, []byte("hunter2"), 0o600))
+	example := strings.NewReplacer(":PORT", ":6379", "ca_file=/etc/redis/ca.crt", "skip_verify=true", "/etc/redis1.password", password)
 	for _, m := range spans {
 		if strings.HasSuffix(m[1], "://") {
 			continue // a scheme alone

@@ -328,7 +328,7 @@ func TestFencedNamesLeaveNothingForGood(t *testing.T) {
 	require.NoError(t, clock.Set(time.Hour+time.Minute, 1)) // a counter lives for an hour
 	for i, s := range servers {
 		c := redis.NewClient(&redis.Options{Addr: s.Addr()})
-		require.Eventually(t, func() bool { return c.DBSize(t.Context()).Val() == 1 }, time.Minute, 50*time.Millisecond, "more than the seal stays")
+		require.Eventually(t, func() bool { return c.DBSize(t.Context()).Val() == 2 }, time.Minute, 50*time.Millisecond, "more than the seal and its origin stay")
 		require.NoError(t, c.Close())
 		after := datasetOf(t, s)
 		t.Logf("%s: %d KiB of data before, %d with the counters, %d after", s.Addr(), before[i]>>10, full[i]>>10, after>>10)
@@ -345,7 +345,7 @@ func countersThatEnd(t *testing.T, s *redisproc.Server) (counters int) {
 	iter := c.Scan(t.Context(), 0, "*", 10_000).Iterator()
 	for iter.Next(t.Context()) {
 		key := iter.Val()
-		if strings.HasPrefix(key, "redlock:seal:") {
+		if strings.HasPrefix(key, "redlock:seal:") || strings.HasPrefix(key, "redlock:o:") {
 			continue
 		}
 		ttl, err := c.PTTL(t.Context(), key).Result()

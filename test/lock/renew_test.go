@@ -347,7 +347,7 @@ func TestARenewalGoesOutAsSoonAsANodeIsBack(t *testing.T) {
 
 // A lease that runs out says what the nodes answered, also if a renewal is out at that moment.
 func TestALostLeaseSaysWhatTheNodesAnswered(t *testing.T) {
-	refuse := func(m *memnode.Node) { m.RefuseAll(errors.New("NOREPLICAS Not enough good replicas to write.")) }
+	refuse := func(m *memnode.Node) { m.RefuseAll(errors.New("NOREPLICAS Not enough good replicas to write")) }
 	for name, c := range map[string]struct {
 		fault func(*memnode.Node)
 		ttl   time.Duration

@@ -142,6 +142,18 @@ func TestCheckCountsTheNamesThatOneMasterStops(t *testing.T) {
 	})
 }
 
+func TestCheckWarnsOfAMasterThatConfirmsItself(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := locktest.NewFakeCluster(2, 1)
+		warnings := func() string { return found(locktest.OverFake(t, f.Votes(1)).Check(t.Context())[0], redlock.Warning) }
+		require.NotContains(t, warnings(), "one master")
+		f.Mems[1].Follow(f.Mems[0], locktest.FakeAddr(1))
+		require.Regexp(t, "has one master.*min-replicas-to-write", warnings())
+		f.Mems[0].MinReplicas(true)
+		require.NotContains(t, warnings(), "one master")
+	})
+}
+
 // One master has all three votes, and loses them at once. That must be no worse than with one vote.
 func TestVotesOnOneMasterAreForgottenTogether(t *testing.T) {
 	for name, forget := range map[string]func(f *locktest.FakeCluster) (then func()){

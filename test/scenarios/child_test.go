@@ -81,7 +81,7 @@ func mortal(t *testing.T, s *realServer) (n int) {
 	keys, err := s.admin.Keys(t.Context(), "*").Result()
 	require.NoError(t, err)
 	for _, key := range keys {
-		if strings.HasPrefix(key, "redlock:seal:") || strings.HasPrefix(key, "redlock:v:") {
+		if strings.HasPrefix(key, "redlock:seal:") || strings.HasPrefix(key, "redlock:o:") || strings.HasPrefix(key, "redlock:v:") {
 			continue // the node's own
 		}
 		ttl, err := s.admin.PTTL(t.Context(), key).Result()

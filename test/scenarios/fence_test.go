@@ -108,7 +108,7 @@ func TestFEN02_CountersExpire(t *testing.T) {
 		for _, n := range w.nodes {
 			require.GreaterOrEqual(t, len(n.Keys()), 1001, "a counter per name")
 			for _, key := range n.Keys() {
-				if _, ttl, _ := n.Get(key); !strings.HasPrefix(key, "redlock:seal:") {
+				if _, ttl, _ := n.Get(key); !strings.HasPrefix(key, "redlock:seal:") && !strings.HasPrefix(key, "redlock:o:") {
 					require.Positive(t, ttl, "%s has no TTL", key)
 					require.LessOrEqual(t, ttl, time.Hour, key)
 				}
@@ -116,7 +116,7 @@ func TestFEN02_CountersExpire(t *testing.T) {
 		}
 		w.pass(time.Hour + time.Minute)
 		for _, n := range w.nodes {
-			require.Len(t, n.Keys(), 1, "%v: the seal is all that stays", n.Keys())
+			require.Len(t, n.Keys(), 2, "%v: the seal and its origin are all that stays", n.Keys())
 		}
 		next := a.held("x")
 		require.Greater(t, next.Fence(), last.Fence())

@@ -117,6 +117,11 @@ func (n *State) readSeal(r *backend.Reply, now clock.Moment) eligibility {
 		n.sealText, n.sealReplid, n.sealTerm, n.sealPassed = r.Seal, r.Replid, r.Term, true
 		return eligibility{ok: true}
 	}
+	return n.readOurs(got, r, before, now)
+}
+
+// readOurs judges the quarantine beside a good seal. before is when a seal was read last.
+func (n *State) readOurs(got seal.Seal, r *backend.Reply, before clock.Instant, now clock.Moment) eligibility {
 	n.sealTerm, n.termNew = r.Term, false
 	if r.Facts == nil && r.Seal != n.sealText && n.quarantineLeft(now.Instant) > 0 {
 		n.wantLook = true // another client may have cut it

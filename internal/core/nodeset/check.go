@@ -92,7 +92,7 @@ func (s *Set) Check(ctx context.Context) []Report {
 		s.checkDatabases(ctx, reports, answered)
 	}
 	s.checkHosts(reports)
-	s.checkPlacements(reports)
+	s.checkPlacements(reports, answers)
 	s.checkAddresses(ctx, reports, answered)
 	s.checkLists(ctx, reports, answers)
 	if len(answered) > 0 {

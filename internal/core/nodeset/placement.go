@@ -11,22 +11,26 @@ import (
 
 // checkPlacements warns, at the first vote of each Cluster, of names that have several votes on one master. Each such
 // name survives fewer failures than the list promises, unless the list promises none.
-func (s *Set) checkPlacements(reports []Report) {
+// answers are those to a Hello.
+func (s *Set) checkPlacements(reports []Report, answers []node.Answer) {
 	spare := len(s.Voters) - s.Majority
 	for _, owners := range s.Owners {
 		p := owners.Placement()
+		first := slices.IndexFunc(s.Voters, func(v *node.Voter) bool {
+			vote, ok := v.Dialer().(*cluster.PlacedVote)
+			return ok && vote.Owners == owners
+		})
+		if r := answers[first].Reply; p.Masters == 1 && r != nil && r.Facts != nil && r.Facts.Replicas > 0 && r.Facts.MinReplicas < 0 {
+			reports[first].add(Warning, "the Cluster has one master, so no majority tells clients that its replica was promoted: if it runs on then, two may hold one name", node.MinReplicas)
+		}
 		shared := percentAbove(&p, 1)
 		if shared == 0 || spare == 0 {
 			continue
 		}
 		what := fmt.Sprintf("%d %% of the lock names have less redundancy than %d votes should give: several of their votes are on one master of the Cluster", shared, p.Votes)
 		if stopped := percentAbove(&p, spare); stopped > 0 {
-			what += fmt.Sprintf(". That is safe, but for %d %% of the names the failure of one master ends the leases, and pauses the lock", stopped)
+			what += fmt.Sprintf(". For %d %% of the names the failure of one master ends the leases, and pauses the lock", stopped)
 		}
-		first := slices.IndexFunc(s.Voters, func(v *node.Voter) bool {
-			vote, ok := v.Dialer().(*cluster.PlacedVote)
-			return ok && vote.Owners == owners
-		})
 		reports[first].add(Warning, what, spreadAdvice(&p))
 	}
 }
