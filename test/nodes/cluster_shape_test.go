@@ -83,7 +83,7 @@ func TestAClusterOfAnyShapeLocksEveryName(t *testing.T) {
 	}{
 		"a fourth master": {
 			func(f *locktest.FakeCluster) { f.Migrate(fourthMasters, 3) },
-			`^25 % of the lock names .* for 25 % of the names .* -> move the slots 0 256 512 768 1024 1280 from 10.0.0.4:6379 to 10.0.0.1:6379, then 5632 `,
+			`^25 % of the lock names .* For 25 % of the names .* -> move the slots 0 256 512 768 1024 1280 from 10.0.0.4:6379 to 10.0.0.1:6379, then 5632 `,
 		},
 		"one bucket moved": {
 			func(f *locktest.FakeCluster) { f.Migrate([]int{63}, 0) },
