@@ -61,8 +61,7 @@ x-member: &member
 # a replica of. The file is written once: Sentinel rewrites it after a failover.
 # - min-replicas-to-write: a master that is cut off stops granting within
 #   min-replicas-max-lag. One, of two replicas, so that a group that lost a server still votes.
-# - repl-backlog-ttl 0: a master that is without replicas for an hour must not
-#   look like a promoted one.
+# - repl-backlog-ttl 0: a master that was a replica goes on showing that.
 x-server: &server |
   [ -e redis.conf ] || {
     printf '%s\n' "port $$0" 'bind 0.0.0.0' 'protected-mode no' 'save ""' \

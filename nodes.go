@@ -186,11 +186,14 @@ func (n Node) Options() (*redis.Options, bool) {
 // master meanwhile. Those extensions count once the old master has confirmed that it no longer owns the slot, as
 // it does after a slot migration and after CLUSTER FAILOVER. If the old master is gone, they count only after the
 // quarantine, and the other votes keep the leases alive.
+// The quarantine is shorter once the old master says that it is a replica, and ends at once if the new master has
+// all that the old one granted.
 //
 // Redirections are not followed: a master that no longer owns a slot has not voted, and the owner is looked up
 // again from a majority of the masters. A bucket votes only if such a majority has named its master within the
 // last 6 s. The masters are asked every 2 s while calls are made, and before the first call after a rest. A Locker
-// keeps one connection to each master, and one goroutine for each bucket that it has used.
+// keeps one connection to each master, and one goroutine for each bucket that it has used. A Cluster's only master
+// confirms itself, so it needs min-replicas-to-write.
 //
 // Cluster copies opt, and uses Addrs, the credentials, TLSConfig, Dialer, OnConnect and ClientName; it discovers
 // the other servers from Addrs. The Locker has its own timeouts and pools, and NewClient and ClusterSlots are not

@@ -31,6 +31,8 @@ import (
 // until every such lease has expired: max TTL plus 1 % and 2 s, and 12 s more, in which the old master may still
 // grant locks. The old master stops by then only if min-replicas-to-write is set and min-replicas-max-lag is at
 // most 10 s; otherwise [Locker.Check] fails and the log warns once.
+// The quarantine is shorter once the old master says that it is a replica, and ends at once if the new master has
+// all that the old one granted.
 //
 // Existing leases are extended on the new master during that quarantine. The extensions count once the old
 // master, which is polled once a second, confirms that it is no longer a master; after SENTINEL FAILOVER the
@@ -103,6 +105,8 @@ const sentinelBuffer = 4 << 10
 // may still grant locks to clients that still reach it. A restart causes the same quarantine. Existing leases
 // continue meanwhile if the old master confirms that it is no longer a master, as after a manual failover. It is asked
 // over a spare connection, which must have survived. Restart a replaced server before the address leads back to it.
+// The quarantine is shorter once the old master says that it is a replica, and ends at once if the new master has
+// all that the old one granted.
 //
 // A master that has not heard from a replica for 5 s, according to INFO replication, may have been replaced. It
 // does not vote until the replica is back or the server has dropped it (repl-timeout, 60 s). If a full

@@ -107,7 +107,7 @@ func TestRealPauses(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
 	for name, play := range map[string]func(*testing.T){
-		"backup": realBackup, "FAILOVER": realFailover, "REPLICAOF": realStandDown, "Sentinel": realSentinelDays, "Cluster": realClusterDays,
+		"backup": realBackup, "restart": realRestart, "FAILOVER": realFailover, "REPLICAOF": realStandDown, "Sentinel": realSentinelDays, "Cluster": realClusterDays,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -127,6 +127,24 @@ func realBackup(t *testing.T) {
 	s.await(s.master, "repl_backlog_active", "0")
 	s.pauses("a backup, and its backlog freed", 0, shortPause)
 	s.evict()
+}
+
+func realRestart(t *testing.T) {
+	servers := redistest.Start(t, 1, redisproc.Options{})
+	require.NoError(t, locktest.OverServers(t, servers).Close())
+	require.NoError(t, servers[0].Restart(t.Context(), true))
+	client := func() *redlock.Locker {
+		return locktest.OverRealGroup(t, []redlock.Node{redlock.Master(&redis.Options{Addr: servers[0].Addr()})}, redlock.WithNodeTimeout(2*time.Second))
+	}
+	hook, admin := client(), redistest.Admin(t, servers[0])
+	_, err := hook.Seal(t.Context(), redisproc.Patience)
+	require.NoError(t, err)
+	require.NoError(t, hook.Close())
+	require.Eventually(t, func() bool { return admin.Exists(context.Background(), "redlock:quarantine:lock:").Val() == 0 }, 2*shortPause, 10*time.Millisecond)
+	pause(100 * time.Millisecond) // the seal's own time ends a moment later
+	began := time.Now()
+	requireFree(t, client())
+	t.Logf("a restart that was sealed: the next lease after %v", time.Since(began).Round(time.Millisecond))
 }
 
 func realFailover(t *testing.T) {

@@ -73,18 +73,16 @@ func readAll(paths []string) (texts [][]byte, err error) {
 // lasting returns a path under which a file can be read again, from any working directory. It returns "" for a pipe,
 // which would be empty or block then, and for a file descriptor. Links stay unresolved: Kubernetes swaps them.
 func lasting(path string) string {
-	abs, err := filepath.Abs(path)
-	if err != nil || abs == "/dev/stdin" || strings.HasPrefix(abs, "/dev/fd/") {
-		return ""
-	}
-	if strings.Contains(path, "..") { // Abs drops a link that stands before it
-		dir, name := filepath.Split(path)
-		if dir, err = filepath.EvalSymlinks(dir + "."); err == nil {
-			abs, err = filepath.Abs(filepath.Join(dir, name))
-		}
+	abs := path
+	if !filepath.IsAbs(path) { // filepath.Abs would drop a link that stands before a ".."
+		dir, err := os.Getwd()
 		if err != nil {
 			return ""
 		}
+		abs = dir + string(filepath.Separator) + path
+	}
+	if clean := filepath.Clean(abs); clean == "/dev/stdin" || strings.HasPrefix(clean, "/dev/fd/") {
+		return ""
 	}
 	if info, err := os.Stat(abs); err != nil || !info.Mode().IsRegular() {
 		return ""

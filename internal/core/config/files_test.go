@@ -91,17 +91,25 @@ func TestAnAddressKeepsItsOwnPassword(t *testing.T) {
 	}
 }
 
-// REDLOCK_PASSWORD_FILE=<(command) serves every node, though it can be read only once.
 func TestAPathGoesThroughItsLinks(t *testing.T) {
 	t.Chdir(t.TempDir())
 	require.NoError(t, os.MkdirAll("far/below", 0o700))
 	require.NoError(t, os.Symlink("far/below", "link"))
 	save(t, "p", []byte("wrong"))
 	save(t, "far/p", []byte("right"))
-	_, password := parseWith(t, config.NodePassword, "link/../p", "h").Server.CredentialsProvider()
+	provider := parseWith(t, config.NodePassword, "link/../p", "h").Server.CredentialsProvider
+	_, password := provider()
 	require.Equal(t, "right", password)
+
+	require.NoError(t, os.MkdirAll("next/below", 0o700))
+	save(t, "next/p", []byte("rotated"))
+	require.NoError(t, os.Remove("link"))
+	require.NoError(t, os.Symlink("next/below", "link"))
+	_, password = provider()
+	require.Equal(t, "rotated", password)
 }
 
+// REDLOCK_PASSWORD_FILE=<(command) serves every node, though it can be read only once.
 func TestAPipeIsReadOnce(t *testing.T) {
 	r, w, err := os.Pipe()
 	require.NoError(t, err)
