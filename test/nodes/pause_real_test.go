@@ -141,10 +141,9 @@ func realRestart(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, hook.Close())
 	require.Eventually(t, func() bool { return admin.Exists(context.Background(), "redlock:quarantine:lock:").Val() == 0 }, 2*shortPause, 10*time.Millisecond)
-	pause(100 * time.Millisecond) // the seal's own time ends a moment later
-	began := time.Now()
-	requireFree(t, client())
-	t.Logf("a restart that was sealed: the next lease after %v", time.Since(began).Round(time.Millisecond))
+	took := locktest.TimeToAcquire(t, client(), "x")
+	t.Logf("a restart that was sealed: the next lease after %v", took.Round(time.Millisecond))
+	require.Less(t, took, shortPause)
 }
 
 func realFailover(t *testing.T) {
