@@ -19,7 +19,7 @@ func (r *run) storm(ctx context.Context) {
 	watch, cancel := context.WithCancel(ctx)
 	made := make(map[Kind]int)
 	var late []*Fault // whose servers were not sound again in time
-	firstOfKind := func(f *Fault) bool { return made[f.Kind] == 0 && f.Peer < 0 && r.inTime(f) }
+	firstOfKind := func(f *Fault) bool { return made[f.Kind] == 0 && f.Kind != ReplicaPeer && r.inTime(f) }
 	owed := false // a kind still waits for its first turn, so no fault of a node is repeated
 	begin := func(f *Fault) bool {
 		if owed && len(f.Nodes) > 0 && made[f.Kind] > 0 || !r.admit(f) {
@@ -40,7 +40,7 @@ func (r *run) storm(ctx context.Context) {
 				return err
 			}
 			owed = slices.ContainsFunc(late, firstOfKind)
-			late = slices.DeleteFunc(late, func(f *Fault) bool { return f.Peer < 0 && r.inTime(f) && begin(f) })
+			late = slices.DeleteFunc(late, func(f *Fault) bool { return f.Kind != ReplicaPeer && r.inTime(f) && begin(f) })
 			if left <= settle {
 				return nil
 			}
