@@ -51,6 +51,7 @@ func TestClusterUnderLoad(t *testing.T) {
 	moved.high, moved.seen = monotonic(t), time.Now()
 	time.Sleep(time.Until(moved.seen.Add(groupsQ + groupsProgress)))
 
+	silence(t, c.Masters[0])
 	first := promotion(t, c.Replicas[0][0], nil, func() error { return c.Failover(t.Context(), c.Replicas[0][0]) })
 	time.Sleep(time.Until(first.seen.Add(groupsProgress))) // progress by the two others
 	second := promotion(t, c.Replicas[1][0], c.Masters[1], nil)

@@ -55,6 +55,14 @@ func failOver(t *testing.T, g *redisproc.Group, kill bool) failover {
 	return promotion(t, g.Replicas[0], nil, func() error { return g.OrderFailover(t.Context(), 0) })
 }
 
+// silence keeps a master that is about to be replaced from shortening its successor's quarantine: an inquiry asks for its TIME.
+func silence(t *testing.T, old *redisproc.Server) {
+	t.Helper()
+	if err := admin(t, old.Addr()).Do(t.Context(), "acl", "setuser", "default", "-time").Err(); err != nil {
+		t.Fatal(err)
+	}
+}
+
 // promotion waits until heir is a master: because old is killed, or order asks for it.
 func promotion(t *testing.T, heir, old *redisproc.Server, order func() error) (f failover) {
 	t.Helper()
@@ -155,6 +163,7 @@ func TestThreeGroupsUnderLoad(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	silence(t, groups[rounds%3].Master)
 	first := failOver(t, groups[rounds%3], false)
 	time.Sleep(time.Until(first.seen.Add(groupsProgress))) // progress by the two others
 	second := failOver(t, groups[(rounds+1)%3], true)

@@ -68,8 +68,8 @@ func TestDemoRemovesItsOwnKeysOnly(t *testing.T) {
 	f := newFleet(t)
 	c := redis.NewClient(&redis.Options{Addr: f.servers[0].Addr()})
 	defer c.Close()
-	theirs := []string{"redlock:seal:lock:", "lock:product:0", "redlock:w:lock:product:0", "demo-2:product:0", "x:demo-1:", "redlock:l:x:demo-1:"}
-	keys := append([]string{"redlock:seal:demo-1:", "redlock:quarantine:demo-1:", "demo-1:product:0"}, theirs[1:]...)
+	theirs := []string{"redlock:seal:lock:", "redlock:o:lock:", "lock:product:0", "redlock:w:lock:product:0", "demo-2:product:0", "x:demo-1:", "redlock:l:x:demo-1:"}
+	keys := append([]string{"redlock:seal:demo-1:", "redlock:quarantine:demo-1:", "demo-1:product:0"}, theirs[2:]...)
 	for kind := 'a'; kind <= 'z'; kind++ {
 		keys = append(keys, "redlock:"+string(kind)+":demo-1:product:0")
 	}

@@ -344,9 +344,8 @@ func overClusters(tb testing.TB, clusters []*redisproc.Cluster, opts ...redlock.
 }
 
 // TestOneVoteOfEachCluster is three real Clusters that are one vote each: a
-// failover of one, and the end of another, cost one vote; a failover while a vote
-// is missing stops new locks for that vote's quarantine, and never gives a name to
-// two. Leases that stand go on.
+// failover of one, and the end of another, cost one vote; a planned failover while a vote
+// is missing gives no name to two. Leases that stand go on.
 func TestOneVoteOfEachCluster(t *testing.T) {
 	testmain.Long(t)
 	// Not parallel: a failover makes all buckets of both clients connect at once.
@@ -385,16 +384,11 @@ func TestOneVoteOfEachCluster(t *testing.T) {
 		require.NoError(t, lease.Extend(t.Context(), ttl))
 	}
 	require.NoError(t, clusters[0].Failover(t.Context(), clusters[0].Masters[0]))
-	require.Eventually(t, func() bool { // a first answer may be late, and the quarantine begins with it
-		_, err := b.TryAcquire(t.Context(), "fresh")
-		require.ErrorIs(t, err, redlock.ErrNoQuorum, "one vote is dead and one in quarantine")
-		return errors.Is(err, redlock.ErrQuarantined)
-	}, 2*quarantine, 10*time.Millisecond)
 	require.Eventually(t, func() bool {
 		lease, err := b.TryAcquire(t.Context(), "fresh")
 		return err == nil && lease.Release(t.Context()) == nil
-	}, quarantine+5*time.Second, 50*time.Millisecond, "it votes again after its quarantine")
-	require.GreaterOrEqual(t, load.standstill(), quarantine/2, "nothing new was locked meanwhile")
+	}, quarantine+5*time.Second, 50*time.Millisecond, "it votes again")
+	pause(ttl) // so the leases were renewed there
 	load.stop()
 	s.alive(t, "a failover by hand while a Cluster was gone")
 	for _, lease := range s.leases {
