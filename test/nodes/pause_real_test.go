@@ -23,21 +23,22 @@ import (
 
 // This file is pause_test.go on real servers, with the default max TTL. With -v it prints the table of docs/which-redis.md.
 
-// realShard is the only vote of a client, which holds "held".
+// realShard is the only vote of a client, which holds a lease.
 type realShard struct {
 	t               *testing.T
 	master, replica *redis.Client
-	tag             string // of keys that stand on the master
+	tag             string // of the held lease's slot: newer servers pick a slot at random, and evict there
 	l               *redlock.Locker
 	held            *redlock.Lease
 }
 
 func newRealShard(t *testing.T, nodes []redlock.Node, master, replica *redisproc.Server) *realShard {
 	t.Helper()
-	s := &realShard{t: t, master: redistest.Admin(t, master), replica: redistest.Admin(t, replica), tag: cluster.BucketTags()[0]}
+	s := &realShard{t: t, master: redistest.Admin(t, master), replica: redistest.Admin(t, replica), tag: cluster.BucketTags()[1]}
 	require.NoError(t, s.master.ConfigSet(t.Context(), "maxmemory-policy", "volatile-ttl").Err())
 	require.NoError(t, s.master.ConfigSet(t.Context(), "maxmemory", "1gb").Err())
-	s.l = locktest.OverRealGroup(t, nodes, redlock.WithNodeTimeout(2*time.Second), locktest.NoLog)
+	require.NoError(t, s.master.ConfigSet(t.Context(), "lazyfree-lazy-eviction", "no").Err())
+	s.l = locktest.OverRealGroup(t, nodes, locktest.NoLog)
 	require.NoError(t, s.l.Init(t.Context()))
 	var err error
 	s.held, err = s.l.Acquire(t.Context(), locktest.NameInBucket(t, 1))
@@ -79,6 +80,7 @@ func (s *realShard) evict() {
 		p.PExpire(ctx, s.tag+"cached", time.Second)
 		p.ConfigSet(ctx, "maxmemory", strconv.Itoa(used+2<<20))
 		p.Ping(ctx)
+		p.ConfigSet(ctx, "maxmemory", "1gb")
 		return nil
 	})
 	require.NoError(s.t, err)
@@ -134,7 +136,7 @@ func realRestart(t *testing.T) {
 	require.NoError(t, locktest.OverServers(t, servers).Close())
 	require.NoError(t, servers[0].Restart(t.Context(), true))
 	client := func() *redlock.Locker {
-		return locktest.OverRealGroup(t, []redlock.Node{redlock.Master(&redis.Options{Addr: servers[0].Addr()})}, redlock.WithNodeTimeout(2*time.Second))
+		return locktest.OverRealGroup(t, []redlock.Node{redlock.Master(&redis.Options{Addr: servers[0].Addr()})})
 	}
 	hook, admin := client(), redistest.Admin(t, servers[0])
 	_, err := hook.Seal(t.Context(), redisproc.Patience)
