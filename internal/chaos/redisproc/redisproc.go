@@ -284,8 +284,25 @@ func (s *Server) signal(sig syscall.Signal) {
 	}
 }
 
-// Stop stops the server with SIGSTOP: it hangs until Cont.
-func (s *Server) Stop() { s.signal(sigStop) }
+// Stop stops the server with SIGSTOP: it hangs until Cont. A signal takes effect some time after it is sent,
+// so Stop waits for that, for a second at most.
+func (s *Server) Stop() {
+	s.signal(sigStop)
+	for end := time.Now().Add(time.Second); s.isAwake() && time.Now().Before(end); {
+		<-time.After(100 * time.Microsecond)
+	}
+}
+
+// isAwake reports whether /proc shows that the server's main thread runs or sleeps.
+func (s *Server) isAwake() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.proc == nil {
+		return false
+	}
+	stat, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", s.proc.cmd.Process.Pid))
+	return strings.Contains(string(stat), ") R ") || strings.Contains(string(stat), ") S ") || strings.Contains(string(stat), ") D ")
+}
 
 // Cont lets a stopped server go on.
 func (s *Server) Cont() { s.signal(sigCont) }
