@@ -111,11 +111,11 @@ chaos: cc image ## the tests that break real servers in containers
 	go -C chaos_test test -race -v $(TESTFLAGS) ./...
 
 .PHONY: bench
-bench: redis ## measure against the peers: over a network, then on loopback; about five minutes
+bench: redis ## measure against the peers: over a network, then on loopback; about six minutes
 	go -C bench run .
 
 .PHONY: bench-network
-bench-network: redis ## the first table alone: round trips over links with a delay, in 50 s
+bench-network: redis ## the first table alone: round trips over links with a delay, in 100 s
 	go -C bench run . -run '^N'
 
 .PHONY: bench-full

@@ -26,10 +26,10 @@ import (
 // which lasts until it is released or lost, its max hold is up or the Locker is closed. The lease's Context
 // carries the values of ctx.
 //
-// Waiters are woken by the release. The callers of one Locker queue per lock, and the first of them registers at
-// one node; a release wakes the process that has waited there longest. A poll, at most a second later, covers a
-// lost wake-up. [WithBackoff] sets the delay where no wake-up can come, and [Lease.Release] describes the
-// hand-over between callers of one Locker.
+// Processes get the lock in the order of their arrival. The callers of one Locker stand in a line, which has one entry
+// in the lock's queue on the nodes; a release reserves the lock for the first entry, and wakes that process. A poll
+// every 667 ms covers a lost wake-up, and a waiter that died delays the others by 2 s at most. [Lease.Release]
+// describes the hand-over between callers of one Locker, and [WithFair] a strict order of all callers.
 //
 // Errors:
 //   - a *[QuorumError] that matches [ErrHeld] or [ErrNoQuorum] when the time of WithWait is up, and the same
@@ -54,19 +54,18 @@ func (l *Locker) TryAcquire(ctx context.Context, name string, opts ...LockOption
 	return r.acquire(ctx)
 }
 
-// runRound is the Redlock algorithm: one attempt, with a token of its own. It returns nil if the lease was won.
-func (o *owner) runRound(ctx context.Context, firstNode int) error {
+// runRound is the Redlock algorithm: one attempt, with a token of its own. It returns nil if the lease was won. settleBy is the
+// end of the caller's wait, or zero.
+func (o *owner) runRound(ctx context.Context, settleBy time.Time) error {
 	// 1. Take the time. The validity counts from here, before the first byte is sent.
 	o.state.RoundStart = clock.Read(o.l.settings.clock)
 
 	// 2. Ask all nodes at once: SET key token NX PX ttl.
-	if err := o.askNodes(ctx, firstNode); err != nil {
-		return err // one node was asked alone and refused, so there is nothing to undo
-	}
+	o.askNodes(ctx)
 
 	// 3. Count the votes until a quorum has granted the lock, or cannot any more (quorum.go).
 	ctxErr := o.awaitVerdict(ctx)
-	for ctxErr == nil && o.retrySplitVote(ctx) {
+	for ctxErr == nil && o.retrySplitVote(ctx, settleBy) {
 		ctxErr = o.awaitVerdict(ctx)
 	}
 	if ctxErr == nil {
@@ -83,30 +82,17 @@ func (o *owner) runRound(ctx context.Context, firstNode int) error {
 	return err
 }
 
-// allAtOnce is the firstNode of a round that asks no node before the others.
-const allAtOnce = -1
-
-// askNodes sends the acquire to every node. A waiter that was woken names the node that woke it as firstNode: that
-// node is asked alone at first, and its refusal ends the round with errRefusedFirst.
-func (o *owner) askNodes(ctx context.Context, firstNode int) error {
+// askNodes sends the acquire to every node.
+func (o *owner) askNodes(ctx context.Context) {
 	nodes := o.l.nodes
 	o.proposeFence()
 	calls := nodes.CallSet()
 	ask := node.Call{Op: backend.Acquire, Token: &o.state.Token, TTL: o.state.TTL, Sink: o, Patient: nodes.Serving() < nodes.Majority}
-	if len(nodes.Voters) == 1 { // the caller's goroutine does the I/O, unless it has to mind a deadline
-		nodes.Voters[0].Submit(calls.Put(0, ask), o.state.RoundStart, !endsSoon(ctx, o.l.settings.nodeTimeout))
-		return nil
-	}
-	if firstNode != allAtOnce && !o.askFirstNode(ctx, firstNode, calls.Put(firstNode, ask)) {
-		calls.Done(len(nodes.Voters) - 1)
-		return errRefusedFirst
-	}
+	// With one node the caller's goroutine does the I/O, unless it has to mind a deadline.
+	inline := len(nodes.Voters) == 1 && !endsSoon(ctx, o.l.settings.nodeTimeout)
 	for i, v := range nodes.Voters {
-		if i != firstNode {
-			v.Submit(calls.Put(i, ask), o.state.RoundStart, false)
-		}
+		v.Submit(calls.Put(i, ask), o.state.RoundStart, inline)
 	}
-	return nil
 }
 
 // endsSoon reports whether the deadline of ctx is less than wait away.
@@ -214,7 +200,7 @@ func (r *request) applyOptions(ctx context.Context, opts []LockOption) error {
 	if r.noWait || r.opts.wait == 0 {
 		_ = r.l.fitOptions(callTry, &r.opts, &noOptions) // this column refuses nothing
 	}
-	r.outer = r.outerIn(ctx)
+	r.outer = r.l.leaseIn(ctx, r.name)
 	if err := r.sharedIn(); err != nil {
 		return err
 	}
@@ -234,10 +220,12 @@ type request struct {
 	noWait   bool // of TryAcquire
 
 	// The kind of call.
-	outer  *Lease        // the lease of this lock that the context carries; nil for none
-	names  []string      // of AcquireAll; nil for one lock
-	shared bool          // of AcquireShared
-	ticket *token.Ticket // of Redeem
+	outer     *Lease        // the lease of this lock that the context carries; nil for none
+	names     []string      // the locks of AcquireAll, or the permits of a semaphore; nil for one lock
+	semaphore bool          // it wants one of names
+	turn      *node.Turn    // by which a semaphore's caller tries this permit; nil for none
+	shared    bool          // of AcquireShared
+	ticket    *token.Ticket // of Redeem
 
 	// What admits a lease that was won (admit.go).
 	job   *marker.Job   // nil without a period or tick
@@ -245,26 +233,18 @@ type request struct {
 
 	// The attempts so far.
 	attempts  int
-	verdict   error     // the error of the last round
-	oneHolder bool      // the last round lost to a holder, and not to a split vote
-	cleared   bool      // what stood in the way of one is gone: the keys of a dead ticket, or a quarantine
-	probed    time.Time // when the nodes were last asked what stands in the way
-	beaten    *owner    // the last attempt, while nobody has asked who holds the lock
-	last      *owner    // the last attempt of a fair call, or of a call that does not wait
-	dead      []string  // tokens that stand on some nodes, and whose owners do not go on
+	verdict   error      // the error of the last round
+	oneHolder bool       // the last round lost to a holder, and not to a split vote
+	cleared   bool       // what stood in the way of one is gone: the keys of a dead ticket, or a quarantine
+	last      *owner     // the last attempt of a call that does not wait
+	split     *splitVote // of such a call; nil unless it has given way in a split vote
+	settleBy  time.Time  // the end of WithWait, which shortens a split vote; zero for none
 
-	waitState
-}
-
-// waitState is one wait of a request, until an attempt wins.
-type waitState struct {
-	waiter         *waiter          // the call's entry in the line of this process; nil if it stands in none
-	queued         *waiters.Queued  // a fair call's entry in the queue on the nodes
-	claimed        string           // the token of the claim that keeps new readers out; "" for none
-	backoffAttempt int              // the attempt for which backoffDelay was computed
-	backoffDelay   time.Duration    // cached, so that Backoff is called once per attempt
-	limit          <-chan time.Time // fires at the end of WithWait; nil for Forever
-	until          time.Time        // the end of WithWait; zero for Forever
+	// The wait.
+	waiter *waiter       // the call in its line; nil while it stands in none
+	joined chan struct{} // gets a signal once it stands in the queue; nil if nobody cares
+	pauses int           // how often Backoff was called
+	until  time.Time     // the end of WithWait; zero for Forever, and for a call that does not wait
 }
 
 // acquire runs a call whose options are checked, and tells the hooks.
@@ -286,58 +266,69 @@ func (r *request) acquire(ctx context.Context) (*Lease, error) {
 	started := l.tellAcquire(ctx, r.name)
 	start := clock.Quick(l.settings.clock).Mono
 	lease, err := r.loop(ctx)
-	l.tellAcquired(started, AcquireEvent{
-		Name: r.name, Names: r.names, Shared: r.shared, Attempts: r.attempts, Waited: clock.Quick(l.settings.clock).Mono - start, Err: err,
-	})
+	e := AcquireEvent{Name: r.name, Shared: r.shared, Attempts: r.attempts, Waited: clock.Quick(l.settings.clock).Mono - start, Err: err}
+	switch {
+	case !r.semaphore:
+		e.Names = r.names
+	case lease != nil:
+		e.Name = lease.owner.state.Name
+	}
+	l.tellAcquired(started, e)
 	return lease, err
 }
 
-// wait chooses how the call waits between its attempts, and makes attempts until one wins or the wait is over.
+// wait makes attempts until one wins or the wait is over.
 func (r *request) wait(ctx context.Context) (*Lease, error) {
-	if ctx.Err() != nil {
+	switch {
+	case ctx.Err() != nil:
 		return nil, r.gaveUp(ctx) // before anything is sent
-	}
-	if r.ticket != nil {
+	case r.ticket != nil:
 		return r.redeem(ctx)
-	}
-	if r.opts.wait == 0 && !r.opts.fair {
+	case r.opts.wait == 0 && r.semaphore:
+		return r.inLine(ctx)
+	case r.opts.wait == 0:
 		return r.withoutWait(ctx)
 	}
-	if r.names != nil || r.shared {
-		return r.byBackoff(ctx)
+	r.until = r.opts.deadline()
+	r.settleBy = r.until
+	if kind := r.want().Kind; kind == waiters.Shared || kind == waiters.Multi { // these need no line until they are refused
+		if lease, err := r.attempt(ctx, r.firstTurn()); err == nil || final(err) {
+			return lease, err
+		}
+		if err := r.ended(ctx); err != nil {
+			return nil, err
+		}
 	}
-	if r.opts.wait != 0 && r.opts.wait != Forever {
-		t := time.NewTimer(r.opts.wait)
-		defer t.Stop()
-		r.limit, r.until = t.C, time.Now().Add(r.opts.wait)
-	}
-	if r.opts.fair {
-		return r.queue(ctx)
-	}
-	r.waiter = r.l.lines.Enter(r.name, r.opts.bucket, &r.opts)
-	defer r.leave()
-	defer r.unclaim()
 	lease, err := r.inLine(ctx)
-	if errors.Is(err, errUnheard) {
-		return r.attempt(ctx, allAtOnce)
+	if errors.Is(err, errUnheard) { // the caller is owed a verdict
+		r.opts.wait, r.until = 0, time.Time{}
+		return r.wait(ctx)
 	}
 	return lease, err
+}
+
+// firstTurn returns the turn of an attempt outside a line: nil for a plain SET NX, else one that gives way to waiters.
+func (r *request) firstTurn() *node.Turn {
+	if r.opts.fair || r.shared || r.names != nil && r.l.lines.HasYielded(r.name) {
+		return &node.Turn{}
+	}
+	return r.turn
 }
 
 // attempt runs one round, and returns its lease or why it gave none.
-func (r *request) attempt(ctx context.Context, firstNode int) (*Lease, error) {
+func (r *request) attempt(ctx context.Context, turn *node.Turn) (*Lease, error) {
 	if r.l.nodes.IsClosed() {
 		return nil, ErrClosed
 	}
 	r.l.prepareNodes(ctx)
-	o := r.newAttempt()
-	err := o.runRound(ctx, firstNode)
+	o := r.newAttempt(turn)
+	err := o.runRound(ctx, r.settleBy)
 	if err == nil {
 		return r.startLease(ctx, o)
 	}
 	first := !r.cleared
 	if err = r.explainLoss(ctx, o, err); first && r.cleared {
-		return r.attempt(ctx, allAtOnce)
+		return r.attempt(ctx, turn)
 	}
 	return nil, err
 }
@@ -352,22 +343,18 @@ func (l *Locker) prepareNodes(ctx context.Context) {
 }
 
 // newAttempt returns the owner of a new token, set up for the kind of call.
-func (r *request) newAttempt() *owner {
+func (r *request) newAttempt(turn *node.Turn) *owner {
 	r.attempts++
 	o := r.l.newOwner(r.name, r.leaseSettings())
-	o.state.Shared, o.unannounced = r.shared, r.hasSteps()
+	o.state.Shared, o.state.Turn, o.unannounced = r.shared, turn, r.hasSteps()
 	if r.opts.wait == 0 {
 		r.last, o.noWait = o, true
 	}
-	if r.dead != nil {
-		o.splitVote = &splitVote{dead: r.dead}
+	if r.split != nil {
+		o.splitVote = &splitVote{dead: r.split.dead, until: r.split.until}
 	}
 	if r.names != nil {
 		o.state.JoinNames(r.l.settings.prefix, r.names)
-	}
-	if r.queued != nil {
-		r.last = o
-		o.state.EnterQueue(r.queued)
 	}
 	if r.ticket != nil {
 		o.state.Redeem(r.ticket)
@@ -387,9 +374,7 @@ func (r *request) leaseSettings() *lockSettings {
 
 // startLease begins the renewal of a lease that was won, and returns the caller's handle on it.
 func (r *request) startLease(ctx context.Context, o *owner) (*Lease, error) {
-	if r.names == nil && r.queued == nil && !r.shared {
-		r.l.lines.Won(&o.inLine, r.opts.bucket) // callers of this process wait behind it, and may be handed it
-	}
+	r.l.lines.Won(&o.inLine, r.waiter) // callers of this process wait behind it, and may be handed it
 	o.watch()
 	if err := o.confirmValid(); err != nil {
 		return nil, r.explainLoss(ctx, o, err)
@@ -411,6 +396,6 @@ func (o *owner) confirmValid() error {
 	o.l.sched.Drop(&o.due)
 	o.mu.Unlock()
 	o.undo()
-	o.l.lines.Ended(&o.inLine, false)
+	o.l.lines.Ended(&o.inLine)
 	return err
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/hashicorp/go-multierror"
@@ -187,15 +186,19 @@ type Status struct {
 	// Shared lists the tokens of the readers (AcquireShared) that a quorum of the nodes has, sorted, or is nil. If
 	// there are readers, Token is "".
 	Shared []string
-	// Queue lists the waiters of [WithFair] that a quorum of the nodes has, head first, at most 1 000. An entry has
-	// the identity of the process, a number, and the label.
+	// Queue has an item for each caller that waits with [WithFair], at most 1 000. The first caller of each process comes
+	// first, in their order: the ID of its entry in Waiting and, after a space, its label. The nodes know only how many
+	// further callers there are, so these follow as bare IDs.
 	Queue []string
 	// Since is when the holder's process acquired the lock, by its own clock; with several readers, the earliest
 	// time. It is zero if the token has no time, like those of other libraries and of earlier versions.
 	Since time.Time
-	// Waiting lists the processes that wait for the lock, longest wait first. Waiters of [WithFair] are in Queue.
+	// Waiting lists every waiter that a quorum of the nodes has, in the order in which they get the lock. Older
+	// clients' waiters without [WithFair] have no place in that order, and come last, longest wait first.
 	Waiting []Waiting
-	Nodes   []NodeStatus // in the order of the Locker's nodes
+	// Unlisted is how many further waiters there are. A node lists only the first 1 000 of its queue.
+	Unlisted int
+	Nodes    []NodeStatus // in the order of the Locker's nodes
 }
 
 // NodeStatus describes a lock on one node.
@@ -210,7 +213,8 @@ type NodeStatus struct {
 	Type string
 	// Shared lists the tokens of the readers on this node, sorted.
 	Shared []string
-	// Reserved is the waiter in the FIFO queue for which a release has reserved the lock. Nobody holds the lock then.
+	// Reserved is the waiter for which a release has reserved the lock, in the form of [Status.Queue]. Nobody holds
+	// the lock then.
 	Reserved    string
 	Quarantined bool
 	Err         error // why the node did not answer
@@ -218,7 +222,8 @@ type NodeStatus struct {
 
 // Inspect reads the holder and the waiters of the lock on name from every node. The result is a snapshot, and may
 // be out of date when Inspect returns. Nodes that do not answer are reported in the Status. To inspect a lock that
-// is acquired with [WithBucket], make the Locker with that option.
+// is acquired with [WithBucket], make the Locker with that option. The waiters of a [Semaphore] are those of
+// its name followed by "#*".
 //
 // The error is that of ctx, [ErrClosed], or [ErrConfig] for a bad name and for a list of nodes that is not in force:
 // a node is retired, closed by an unfinished change, or sealed for a later list or another number of nodes. Nodes
@@ -257,10 +262,39 @@ func nthLongest(times []time.Duration, n int) time.Duration {
 	return times[len(times)-n]
 }
 
-// Waiting is a process that waits for a lock.
+// Waiting is a process that waits for a lock, with all its callers that wait in the same way. A process whose callers
+// wait in different ways, such as readers and writers, is listed once for each. A process reports its callers about
+// every 0.7 s, so a shorter wait behind a holder of the same [Locker] may not show.
 type Waiting struct {
 	Process string    // identifies the process; changes with every start
-	Since   time.Time // when it began to wait, by the clock of the node at which it waits
+	Since   time.Time // when the first of the callers began to wait, by its clock; for older clients, by a node's
+	// ID is Process, a dot and a number. A waiter of [Locker.AcquireAll] has the same ID at all its locks. ID is ""
+	// for an older client's waiter without [WithFair].
+	ID      string
+	Label   string // of the first caller, see [WithLabel]
+	Callers int    // how many callers wait; 1 for older clients, which do not say
+	Shared  bool   // the callers are readers
+	Fair    bool   // the callers wait with [WithFair]
+}
+
+// maxQueueListed is how many items Status.Queue has at most.
+const maxQueueListed = 1000
+
+// setWaiters sets the fields of s that describe the waiters.
+func (s *Status) setWaiters(answers []node.Answer, need int) {
+	var all []inspect.Waiter
+	all, s.Unlisted = inspect.Waiters(answers, need)
+	for _, w := range all {
+		s.Waiting = append(s.Waiting, Waiting(w))
+		if w.Fair {
+			s.Queue = append(s.Queue, w.String())
+		}
+	}
+	for _, w := range all {
+		if w.Fair {
+			s.Queue = append(s.Queue, slices.Repeat([]string{w.ID}, max(0, min(w.Callers-1, maxQueueListed-len(s.Queue))))...)
+		}
+	}
 }
 
 // statusOf is how a name stands, by the answers of the voters, of which at are those that
@@ -280,8 +314,8 @@ func (l *Locker) statusOf(name string, answers []node.Answer, at []*node.Voter) 
 				known++ // a node that may have forgotten says nothing by having no key
 			}
 			ns.Token, ns.Label, ns.TTL, ns.Type = a.Reply.Value, a.Reply.Label, a.Reply.TTL, a.Reply.Type
-			if who, kept := strings.CutPrefix(ns.Token, backend.Reserved); kept {
-				ns.Token, ns.Reserved = "", strings.TrimPrefix(who, backend.ChannelPrefix)
+			if w, reserved := inspect.ReservedFor(a.Reply); reserved {
+				ns.Token, ns.Reserved = "", w.String()
 			}
 			ns.Shared = a.Reply.Values
 			for _, id := range ns.Shared {
@@ -295,10 +329,8 @@ func (l *Locker) statusOf(name string, answers []node.Answer, at []*node.Voter) 
 		ns.Quarantined = abstains
 		s.Nodes = append(s.Nodes, ns)
 	}
-	s.Known, s.Queue = known >= need, inspect.Queue(answers, need)
-	for _, w := range inspect.Waiters(answers) {
-		s.Waiting = append(s.Waiting, Waiting(w))
-	}
+	s.Known = known >= need
+	s.setWaiters(answers, need)
 	for id, left := range ttls {
 		if len(left) >= need {
 			s.Held, s.Token, s.Label, s.TTL, s.Since = true, id, labels[id], nthLongest(left, need), token.Since(id)
@@ -327,13 +359,31 @@ func (l *Locker) statusOf(name string, answers []node.Answer, at []*node.Voter) 
 // Nodes that do not answer are skipped. If no quorum is left, the error is a *[QuorumError] with the pattern as
 // its Name. A list of nodes that is not in force is an [ErrConfig], as for [Locker.Inspect].
 func (l *Locker) Held(ctx context.Context, pattern string) ([]Status, error) {
+	return l.list(ctx, pattern, inspect.Names, func(s Status) bool { return s.Held })
+}
+
+// Busy is [Locker.Held], but also returns the locks that have waiters and no holder. So a contended lock is listed
+// between two holders, too. The waiters of a [Semaphore] are listed under its name followed by "#*", and its permits
+// as locks of their own.
+func (l *Locker) Busy(ctx context.Context, pattern string) ([]Status, error) {
+	return l.list(ctx, pattern, inspect.Busy, func(s Status) bool { return s.Held || len(s.Waiting) > 0 })
+}
+
+// Busy returns the locks of all groups that are held or have waiters, as [Locker.Busy] does. It treats a group that
+// fails as [Sharded.Held] does.
+func (s *Sharded) Busy(ctx context.Context, pattern string) ([]Status, error) {
+	return listAll(s, func(l *Locker) ([]Status, error) { return l.Busy(ctx, pattern) }, func(busy Status) string { return busy.Name })
+}
+
+// list returns the wanted ones of the locks that find finds.
+func (l *Locker) list(ctx context.Context, pattern string, find func(context.Context, *nodeset.Set, string, inspect.Found) error, wanted func(Status) bool) ([]Status, error) {
 	if err := checkPattern(pattern); err != nil {
 		return nil, err
 	}
-	var held []Status
-	err := inspect.Names(ctx, l.nodes, pattern, func(name string, answers []node.Answer, at []*node.Voter) {
-		if s := l.statusOf(name, answers, at); s.Held && l.checkName(name) == nil {
-			held = append(held, s)
+	var all []Status
+	err := find(ctx, l.nodes, pattern, func(name string, answers []node.Answer, at []*node.Voter) {
+		if s := l.statusOf(name, answers, at); wanted(s) && l.checkName(name) == nil {
+			all = append(all, s)
 		}
 	})
 	if err == nil {
@@ -342,7 +392,7 @@ func (l *Locker) Held(ctx context.Context, pattern string) ([]Status, error) {
 	if err != nil {
 		return nil, err
 	}
-	return held, nil
+	return all, nil
 }
 
 // checkPattern refuses a pattern that no name could fit.

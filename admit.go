@@ -51,7 +51,7 @@ func (r *request) hasSteps() bool { return r.job != nil || r.crash != nil }
 // prepareSteps sets up the steps that the options ask for. It turns the caller of a job that has run away at once.
 func (r *request) prepareSteps(ctx context.Context) error {
 	opts := &r.opts
-	if opts.crashPause > 0 && r.ticket == nil {
+	if opts.crashPause > 0 && r.ticket == nil && !r.semaphore {
 		r.crash = marker.NewCrash(r.l.nodes, r.name, opts.bucket)
 	}
 	if !opts.isJob() {
@@ -90,9 +90,11 @@ func (r *request) win(ctx context.Context) (*Lease, error) {
 func (r *request) waitWithWatchers(ctx context.Context) (lease *Lease, err error) {
 	waits, stop := context.WithCancelCause(ctx)
 	var watchers sync.WaitGroup
-	var asked []string // the tokens that were asked last
+	var asked map[string]string // the token that was asked last, by name
 	if r.opts.asking {
-		watchers.Go(func() { asked = r.askHolders(waits) })
+		r.joined = make(chan struct{}, 1)
+		names := r.namesToAsk(ctx)
+		watchers.Go(func() { asked = r.askHolders(waits, names) })
 	}
 	if r.job != nil {
 		watchers.Go(func() {
@@ -184,7 +186,7 @@ func (r *request) restAfter(ctx context.Context, verdict error, tries int, until
 	if err := r.l.nodes.Rest(ctx, max(rest, min(q.RetryAfter, pausePoll)), verdict); err != nil {
 		return err
 	}
-	r.verdict, r.waitState = verdict, waitState{}
+	r.verdict, r.split = verdict, nil
 	if !until.IsZero() {
 		r.opts.wait = max(0, time.Until(until))
 	}

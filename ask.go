@@ -2,6 +2,7 @@ package redlock
 
 import (
 	"context"
+	"math/rand/v2"
 	"slices"
 	"time"
 
@@ -15,31 +16,38 @@ import (
 // ([Lease.Wanted]) is notified within a third of its TTL, and decides for itself. AskFor also returns nil if the
 // lock is free. Readers are not asked.
 //
-// Only the current holder is asked; use [WithAsking] to ask each holder until you acquire the lock. For a lock
+// A caller of this Locker that waits for the lock, or begins to within the max TTL, goes before other processes' waiters as
+// with WithAsking. After its release the lock is kept from the other waiters for up to two node timeouts, so ask only for
+// a lock that you will acquire. Only the current holder is asked; use [WithAsking] to ask each holder until you acquire the lock. For a lock
 // that is acquired with [WithBucket], make the Locker with that option. If too few nodes answered, the error is a
 // *[QuorumError] that matches [ErrNoQuorum]. A list of nodes that is not in force is an [ErrConfig], as for
 // [Locker.Inspect].
 func (l *Locker) AskFor(ctx context.Context, name string) error {
-	_, err := l.askFor(ctx, name, l.settings.lock.bucket)
-	return err
+	bucket := l.settings.lock.bucket
+	token, err := l.holderOf(ctx, name, bucket)
+	if token == "" {
+		return err
+	}
+	l.lines.Asked(name, l.settings.maxTTL) // first, since the holder may release at once
+	return marker.NewWish(l.nodes, name, bucket).Make(ctx, token)
 }
 
-// askFor says whom it asked, also where that may have failed.
-func (l *Locker) askFor(ctx context.Context, name, bucket string) (token string, err error) {
+// holderOf returns the token of the holder to ask, and "" for none.
+func (l *Locker) holderOf(ctx context.Context, name, bucket string) (token string, err error) {
 	s, err := l.inspectIn(ctx, name, bucket)
 	switch {
-	case err != nil || s.Known && s.Token == "":
+	case err != nil:
 		return "", err
-	case s.Token == "":
+	case s.Token == "" && !s.Known:
 		return "", l.nodes.NoMajority(name, 0, nil)
 	}
-	return s.Token, marker.NewWish(l.nodes, name, bucket).Make(ctx, s.Token)
+	return s.Token, nil
 }
 
 // WithAsking makes Acquire ask each holder that it waits for to release the lock, once a second, as
-// [Locker.AskFor] does. Together with [WithFair] the caller also acquires the lock next, before all waiters
-// without WithFair; a preferred leader works this way. A caller of a [Semaphore] asks the holder of one permit. By
-// default no holder is asked.
+// [Locker.AskFor] does. The caller also goes to the front of the queue: it stays behind earlier callers with
+// WithAsking or [WithFair], and behind those who waited before these. A preferred leader works this way. A caller of
+// a [Semaphore] asks the holder of one permit. By default no holder is asked.
 func WithAsking() LockOption {
 	return lockOption(func(s *lockSettings) { s.asking, s.given = true, s.given|optAsking })
 }
@@ -52,15 +60,30 @@ func (r *request) lockNames() []string {
 	return r.names
 }
 
-// askHolders asks the holders until ctx ends, and returns the token that it asked last for each lock. Its pause of a
-// second begins after the last answer, so it bounds no round trip.
-func (r *request) askHolders(ctx context.Context) (asked []string) {
-	names := r.lockNames()
-	asked = make([]string, len(names))
+// namesToAsk returns the locks whose holders the call asks: all that it wants, or one permit that ctx does not carry.
+func (r *request) namesToAsk(ctx context.Context) []string {
+	if !r.semaphore {
+		return r.lockNames()
+	}
+	others := slices.DeleteFunc(slices.Clone(r.names), func(name string) bool { return r.l.leaseIn(ctx, name) != nil })
+	return []string{others[rand.IntN(len(others))]} // #nosec G404 -- any will do
+}
+
+// askHolders asks the holders until ctx ends, and returns the token that it asked last for each lock. It begins when the
+// call stands in the queue, so that the release is for it. Its pause of a second begins after the last answer, so it
+// bounds no round trip.
+func (r *request) askHolders(ctx context.Context, names []string) (asked map[string]string) {
+	select {
+	case <-r.joined:
+	case <-ctx.Done():
+		return nil
+	}
+	asked = make(map[string]string)
 	for more := true; more; more = r.l.nodes.Pause(ctx, time.Second) {
-		for i, name := range names {
-			if token, _ := r.l.askFor(ctx, name, r.opts.bucket); token != "" {
-				asked[i] = token
+		for _, name := range names {
+			if token, _ := r.l.holderOf(ctx, name, r.opts.bucket); token != "" {
+				asked[name] = token
+				_ = marker.NewWish(r.l.nodes, name, r.opts.bucket).Make(ctx, token) // the next round asks again
 			}
 		}
 	}
@@ -68,18 +91,17 @@ func (r *request) askHolders(ctx context.Context) (asked []string) {
 }
 
 // unask takes the request back where it has reached the caller's own lease, which may be nil.
-func (r *request) unask(ctx context.Context, lease *Lease, asked []string) {
-	if lease == nil || !slices.Contains(asked, lease.Token()) {
-		return
-	}
-	for _, name := range r.lockNames() {
-		marker.NewWish(r.l.nodes, name, r.opts.bucket).TakeBack(context.WithoutCancel(ctx), lease.Token())
+func (r *request) unask(ctx context.Context, lease *Lease, asked map[string]string) {
+	for name, token := range asked {
+		if lease != nil && token == lease.Token() {
+			marker.NewWish(r.l.nodes, name, r.opts.bucket).TakeBack(context.WithoutCancel(ctx), token)
+		}
 	}
 }
 
 // Wanted returns a channel that is closed within a third of the TTL after somebody asks for the lock, or for one
 // lock of a multi-lock ([Locker.AskFor], [WithAsking]). The lease continues until its holder releases it; the
-// lock then goes to another process, and is not handed over to a caller in this one. From the first call of
+// lock then goes to the process that asked, and is not handed over to a caller in this one. From the first call of
 // Wanted on, the nodes are polled as often as for a renewal.
 func (le *Lease) Wanted() <-chan struct{} {
 	o := le.owner

@@ -73,7 +73,7 @@ var optionTable = [...]struct {
 	{optMinHold, "WithMinHold", "min hold", uses{applies, carried, applies, applies, applies, applies}, fieldOf(func(s *lockSettings) *time.Duration { return &s.minHold })},
 	{optWait, "WithWait", "wait", uses{warned, applies, applies, applies, applies, warned}, fieldOf(func(s *lockSettings) *time.Duration { return &s.wait })},
 	{optBackoff, "WithBackoff", "backoff", uses{applies, applies, applies, applies, applies, applies}, optionField{}},
-	{optFair, "WithFair", "fair", uses{applies, applies, refused, skipped, applies, warned}, fieldOf(func(s *lockSettings) *bool { return &s.fair })},
+	{optFair, "WithFair", "fair", uses{applies, applies, refused, skipped, warned, warned}, fieldOf(func(s *lockSettings) *bool { return &s.fair })},
 	{optAsking, "WithAsking", "asking", uses{warned, applies, applies, applies, applies, warned}, fieldOf(func(s *lockSettings) *bool { return &s.asking })},
 	{optReentry, "WithReentry", "reentry", uses{applies, applies, warned, skipped, applies, warned}, fieldOf(func(s *lockSettings) *bool { return &s.reentry })},
 	{optCrashPause, "WithCrashPause", "crash pause", uses{applies, carried, refused, skipped, applies, carried}, fieldOf(func(s *lockSettings) *time.Duration { return &s.crashPause })},
@@ -88,7 +88,7 @@ func whyRefused(option optionSet) string {
 	case optFencing:
 		return "readers have no order among each other"
 	case optFair:
-		return "several have no queue, and readers do not queue"
+		return "readers and multi-locks wait in the order of their processes anyway, and in no stricter one"
 	case optReentry:
 		return "a reader can use the lease of the outer call (FromContext)"
 	}

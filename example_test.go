@@ -773,3 +773,19 @@ func ExampleLocker_AskFor() {
 	// Output:
 	// released at the holder's leisure: <nil>
 }
+
+func ExampleLocker_Busy() {
+	locker, _ := example()
+	defer locker.Close()
+	err := locker.Do(context.Background(), "sale", func(ctx context.Context) error {
+		busy, err := locker.Busy(ctx, "*") // the locks that are held or have waiters
+		for _, s := range busy {
+			fmt.Println(s.Name, s.Held, len(s.Waiting))
+		}
+		return err
+	})
+	fmt.Println(err)
+	// Output:
+	// sale true 0
+	// <nil>
+}

@@ -142,6 +142,9 @@ func (l *Locker) noted(v *node.Voter, n node.Note) {
 	if !n.Up && !n.Replaceable {
 		l.subscriptions.Lost(v.Config().Index)
 	}
+	if n.Moved {
+		return
+	}
 	if n.Replaceable {
 		what, do := "redlock: a master has replicas, or was one, and nobody said what happens when one is promoted", node.Declare
 		if v.Config().IsGroup() {

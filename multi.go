@@ -4,25 +4,24 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"time"
 
-	"github.com/redlock-go/redlock/internal/core/backend"
-	"github.com/redlock-go/redlock/internal/core/clock"
-	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/waiters"
 )
 
 // This file is the leases that are not one name for one holder: several names at once, and one name
 // for several readers.
 
 // maxNames is how many names one lease may hold.
-const maxNames = 128
+const maxNames = waiters.MaxLocks
 
 // AcquireAll acquires several locks as one lease, all or none (a multi-lock). It takes at most 128 different
 // names. Each node grants all of the locks or none, so callers that list them in different orders do not
 // deadlock.
 //
-// AcquireAll waits as [Locker.Acquire] does, but it retries after the backoff and does not queue, so it may
-// starve while others keep acquiring one of the locks, for writing or reading. With [WithFencing] the fencing
+// AcquireAll waits as [Locker.Acquire] does, in the queue of one lock that is held. When its turn has come there, it
+// keeps that while it waits for the other locks: for 30 ms at first, and twice as long at each turn, up to a second. Then it
+// lets others pass. Like any writer it keeps new readers out of the lock that it waits for. So it does not deadlock
+// with callers that take the locks one by one, but it may starve among holds of over a second. With [WithFencing] the fencing
 // token is above every earlier token of every one of the locks. On a Redis Cluster the names must be in one
 // bucket, which [WithBucket] ensures; otherwise the error is a *[ConfigError] that names the buckets. The other
 // errors are those of Acquire.
@@ -86,23 +85,15 @@ func (l *Locker) DoAll(ctx context.Context, names []string, fn func(ctx context.
 	return lease.do(ctx, fn)
 }
 
-// claimFor returns how long a waiting writer keeps new readers out with one claim, and so how long a writer that
-// died does. The writer renews the claim with each poll, which takes waiters.PollEvery and a tenth at most, and
-// three round trips: to register, to try, and to check whether the readers have left. Two more allow
-// for calls that wait behind others.
-func claimFor(roundTrip time.Duration) time.Duration {
-	return 2*time.Second + (5 * roundTrip).Truncate(time.Millisecond)
-}
-
 // AcquireShared acquires the read lock on name. Any number of readers hold the lock at once, or one writer does,
-// through [Locker.Acquire], [Locker.TryAcquire] or [Locker.AcquireAll]. A writer that waits in Acquire blocks new
-// readers within a second, so readers cannot starve it; a stream of writers starves readers. (A waiting
-// AcquireAll blocks nobody.) A reader's lease needs a quorum, and is renewed, lost, extended and released like
+// through [Locker.Acquire], [Locker.TryAcquire] or [Locker.AcquireAll]. Readers and writers wait in
+// one queue, so neither starves the other: a writer that waits keeps new readers out, and a release wakes all readers that
+// stand before the next writer. A reader's lease needs a quorum, and is renewed, lost, extended and released like
 // any other, so no writer acquires the lock while a reader may rely on it.
 //
-// AcquireShared waits as Acquire does, but it retries after the backoff and does not queue. A reader's label is
+// AcquireShared waits as Acquire does. The label of a reader is
 // not shown. [WithFencing], [WithFair] and [WithReentry] as defaults of the Locker do not apply to readers, whose
-// Fence is 0. Callers in the queue of WithFair go before new readers. Clients older than this method wait for
+// Fence is 0. Clients older than this method wait for
 // readers as for any holder, and warn of a key of another type.
 //
 // Passing WithFencing, WithFair or WithReentry to the call is a *[ConfigError]. So is a context that carries a
@@ -127,28 +118,6 @@ func (l *Locker) DoShared(ctx context.Context, name string, fn func(ctx context.
 		return err
 	}
 	return lease.do(ctx, fn)
-}
-
-// claims keeps new readers out while a writer waits; with 0 it lets them in again. It
-// waits for no answer: it is a courtesy to the writer, and no vote rests on it.
-func (r *request) claims(d time.Duration) {
-	l := r.l
-	if r.claimed == "" {
-		r.claimed = l.token()
-	}
-	key := l.settings.prefix + r.name
-	spot := r.opts.bucket
-	for i, v := range l.nodes.Voters {
-		own := &backend.Call{Op: backend.Claim, Key: key, Spot: spot, ClaimKey: backend.ClaimPrefix + key, Token: r.claimed, TTL: d}
-		v.Submit(&node.Call{Op: backend.Claim, Node: int32(i), Own: own}, clock.Quick(l.settings.clock), false) // #nosec G115 -- a few nodes
-	}
-}
-
-// unclaim ends what claims began.
-func (r *request) unclaim() {
-	if r.claimed != "" {
-		r.claims(0)
-	}
 }
 
 // sharedIn refuses to write under a lease that reads: the call would wait for itself,

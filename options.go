@@ -175,14 +175,15 @@ func WithTTL(d time.Duration) LockOption {
 }
 
 // WithWait bounds how long Acquire waits. With 0, Acquire does not wait for a holder, like TryAcquire. The
-// default is [Forever]: until the context ends.
+// default is [Forever]: until the context ends. An attempt that is under way when the time is up is finished, which
+// takes a node timeout if nodes hang. A split vote gets a node timeout and eight round trips to be settled.
 func WithWait(d time.Duration) LockOption {
 	return lockOption(func(s *lockSettings) { s.wait, s.given = d, s.given|optWait })
 }
 
 // WithBackoff sets the delay between a waiter's attempts where no wake-up can come: after an attempt without a
-// quorum, after a split vote, and while the Locker cannot subscribe to any node. A caller that waits for a holder
-// is woken by the release instead, and polls once a second. The default is [FullJitter] from 10 ms to 500 ms.
+// quorum, and while the Locker cannot subscribe to any node. A waiter that stands in the queue pauses for 667 ms at
+// most. The default is [FullJitter] from 10 ms to 500 ms.
 func WithBackoff(b Backoff) LockOption {
 	return lockOption(func(s *lockSettings) { s.backoff, s.given = b, s.given|optBackoff })
 }
@@ -338,8 +339,8 @@ func (opts *lockSettings) deadline() time.Time {
 }
 
 // Backoff returns the delay before the given attempt is retried; the first attempt is 1. It must be safe for
-// concurrent use, so derive the delay from attempt and keep no state in the function. It may be slow, and may use
-// the Locker.
+// concurrent use, so derive the delay from attempt and keep no state in the function. It may use the Locker. It should be
+// quick, since its caller keeps its place in the queue meanwhile.
 type Backoff func(attempt int) time.Duration
 
 // FullJitter returns a Backoff with a random delay between zero and a ceiling, so that callers that collided
@@ -358,23 +359,21 @@ func FullJitter(first, most time.Duration) Backoff {
 	}
 }
 
-// WithFair makes the lock FIFO (fair) across all processes: a caller that has joined the queue, which costs two
-// round trips, acquires the lock before any caller that asks later. The order of simultaneous callers is
-// undefined. The queue is stored on the nodes, and survives the loss of a minority of them.
+// WithFair makes the lock strictly FIFO (fair). All waiting processes get a lock in the order of their arrival, but the
+// plain callers of one process share a place, and hand a lease over among themselves. With WithFair each caller has a
+// place of its own: once it has joined the queue, which takes up to four round trips, it acquires the lock before any
+// caller with WithFair that comes later, in whichever process. The order of simultaneous callers is undefined. The
+// queue is stored on the nodes, and survives the loss of a minority of them.
+// A caller goes to the back if three of its attempts fail for a cause of its own, such as a TTL that is too short.
 //
-// A place in the queue lasts 2 s, and the waiting call renews it after a pause of at most 667 ms. So a waiter that
-// died or was cut off delays the others by at most 2 s, and many that fail together delay them no longer than one.
-// (Where a round trip takes over 250 ms, a place lasts eight round trips instead.) A release, even by a caller
-// without WithFair, reserves the lock for the head of the queue. If the lock became free without a release (its
-// holder crashed, or its lease expired or was ended by Break), a caller without WithFair may get in first. Such
-// callers also hand a lease over inside their process, at most eight times in a row, regardless of the queue. A fair
-// lease is never handed over: each caller acquires it from the nodes.
+// A fair lease is never handed over, and a fair caller never passes a waiter. Callers without WithFair may: they hand a
+// lease over inside their process, at most eight times in a row, and one that has just come may get a lock that became
+// free without a release (its holder crashed, or its lease expired or was ended by Break).
 //
-// While callers keep queueing, a caller without WithFair may starve, as may AcquireAll and AcquireShared.
-//
-// A queue has 10 000 places; a further caller gets a *[QueueFullError]. TryAcquire, and a wait of 0, do not join
-// the queue, and acquire the lock only if the queue is empty. AcquireAll has no queue: WithFair with several
-// names is a *[ConfigError]. By default there is no queue.
+// A queue has 10 000 places, for the other waiting processes and the fair callers of this one; a further fair caller
+// gets a *[QueueFullError]. TryAcquire, and a wait of 0, do not join the queue, and acquire the lock only if the queue
+// is empty. With several names in AcquireAll, WithFair is a *[ConfigError]. It has no effect on a [Semaphore], whose
+// waiting processes always take turns.
 func WithFair() LockOption {
 	return lockOption(func(s *lockSettings) { s.fair, s.given = true, s.given|optFair })
 }

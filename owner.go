@@ -36,19 +36,17 @@ type owner struct {
 	freed   chan struct{} // closed once a Release is over; made by whoever waits for another's
 	left    time.Duration // validity that was left when Release was first called
 
-	cancel        context.CancelCauseFunc // of the Context, once somebody asked for it
-	handles       handles                 // by which callers have it
-	maxHold       time.Duration           // of whoever holds it now; 0 = none
-	renew         bool
-	result        protocol.ReleaseOutcome
-	watched       bool // renewed by the scheduler
-	told          bool // the hooks were told of a Release
-	askedOneFirst bool // the acquire asked one node first
-	wokeNobody    bool // the release woke nobody, as the designated node said
-	noWait        bool // its caller waits for nobody
-	asked         bool // somebody asked its holder for the name
-	marked        bool // the token has a crash marker on the nodes
-	unannounced   bool // no caller was given the lease yet, so the hooks hear nothing of its end
+	cancel      context.CancelCauseFunc // of the Context, once somebody asked for it
+	handles     handles                 // by which callers have it
+	maxHold     time.Duration           // of whoever holds it now; 0 = none
+	renew       bool
+	result      protocol.ReleaseOutcome
+	watched     bool // renewed by the scheduler
+	told        bool // the hooks were told of a Release
+	noWait      bool // its caller waits for nobody
+	asked       bool // somebody asked its holder for the name
+	marked      bool // the token has a crash marker on the nodes
+	unannounced bool // no caller was given the lease yet, so the hooks hear nothing of its end
 
 	sweeping atomic.Bool // a key that refuses the renewals is being looked at
 
@@ -106,7 +104,7 @@ func (o *owner) Answered(c *node.Call, a *node.Answer) {
 	switch c.Op {
 	case backend.Acquire:
 		open := o.state.Round.Verdict == vote.Undecided
-		if outcome := o.state.RecordVote(i, a); open && (outcome != vote.Undecided || o.askedOneFirst) {
+		if outcome := o.state.RecordVote(i, a); open && outcome != vote.Undecided {
 			o.signal()
 		}
 	case backend.Extend:
@@ -117,9 +115,7 @@ func (o *owner) Answered(c *node.Call, a *node.Answer) {
 		}
 	case backend.Release, node.OpRecheck:
 		if a.Reply != nil && a.Reply.Woken {
-			o.l.lines.Woke(o.state.Name)
-		} else if o.state.IsLastHandOver() && a.Code == backend.Deleted && i == o.l.subscriptions.Designated(o.state.Name, o.opts.bucket) {
-			o.wokeNobody = true
+			o.l.lines.WokeOlder(&o.inLine)
 		}
 		if f := o.state.RecordRelease(i, c.Seq, a); f != protocol.ReleaseOpen && o.result == protocol.ReleaseOpen {
 			o.result = f
@@ -266,7 +262,7 @@ func (o *owner) apply(n *effects) {
 		o.undo()
 	}
 	if n.free || n.over {
-		o.l.lines.Ended(&o.inLine, false)
+		o.l.lines.Ended(&o.inLine)
 	}
 	if n.lost != nil && !n.silent {
 		o.l.tellLost(LostEvent{Names: n.lost.Names, Err: n.lost, Held: n.held})
@@ -414,12 +410,12 @@ func (g *handles) drop(one *handle) {
 	}
 }
 
-// outerIn is the lease in ctx that the call would wait for; nil for none.
-func (r *request) outerIn(ctx context.Context) *Lease {
+// leaseIn returns the lease on name that ctx carries, which a call would wait for; nil for none.
+func (l *Locker) leaseIn(ctx context.Context, name string) *Lease {
 	if _, under := FromContext(ctx); !under {
 		return nil
 	}
-	le, _ := ctx.Value(heldKey{r.l, r.name}).(*Lease)
+	le, _ := ctx.Value(heldKey{l, name}).(*Lease)
 	return le
 }
 

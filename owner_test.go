@@ -1,20 +1,19 @@
 package redlock
 
 import (
-	"context"
 	"fmt"
 	"log/slog"
 	"reflect"
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/schedule"
+	"github.com/redlock-go/redlock/internal/core/waiters"
 )
 
 // jumpClock is the machine's clock, which a test sets ahead.
@@ -33,9 +32,10 @@ func TestHandOverEndsTheOldContextFirst(t *testing.T) {
 		lease, err := l.Acquire(t.Context(), "x")
 		require.NoError(t, err)
 		old, b := lease.Context(), lease.owner
-		first := l.lines.Enter("x", "", &l.settings.lock) // one who is about to contend stands before it
-		second := l.lines.Enter("x", "", &l.settings.lock)
-		require.Nil(t, l.lines.Exit("x", first))
+		seat := waiters.Seat[*owner, *lockSettings]{Wants: &l.settings.lock}
+		first := l.lines.Enter("x", nil, waiters.Want{Locks: 1}, seat)
+		second := l.lines.Enter("x", nil, waiters.Want{Locks: 1}, seat)
+		require.Nil(t, l.lines.Exit(first, false))
 
 		b.mu.Lock()
 		heir := b.handOver(clock.Read(l.settings.clock))
@@ -48,33 +48,12 @@ func TestHandOverEndsTheOldContextFirst(t *testing.T) {
 		require.Same(t, second, heir)
 		var wg sync.WaitGroup
 		wg.Go(func() { b.handed(heir) })
-		_, got := l.lines.Step("x", second, 0)
+		got := l.lines.Step(second).Heir
 		wg.Wait()
 		require.Same(t, b, got.Lease)
-		require.Nil(t, l.lines.Exit("x", second))
+		require.Nil(t, l.lines.Exit(second, true))
 		l.decline(b)
 	}
-}
-
-// The node that was asked first answers in the very moment in which it is waited for no
-// longer: that is no verdict.
-func TestAGateThatAnswersLate(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		mems := memNodes(3)
-		l := overMem(t, mems)
-		require.NoError(t, l.Init(t.Context()))
-		require.NoError(t, l.Do(t.Context(), "x", func(context.Context) error { return nil }))
-		synctest.Wait()
-		for _, n := range mems {
-			n.Delay(firstNodePatience)
-		}
-		for range 200 {
-			b := l.newOwner("x", &l.settings.lock)
-			require.NoError(t, b.runRound(t.Context(), 0))
-			b.watch()
-			require.NoError(t, newLease(t.Context(), b).Release(t.Context()))
-		}
-	})
 }
 
 // Where many leases end at once the scheduler ends all of them before it frees any: their

@@ -88,6 +88,8 @@ type QuorumError struct {
 	N, Need int    // the number of nodes, and the size of a quorum
 	// How the nodes answered; the four add up to N.
 	Granted, Held, Failed, Pending int
+	// Holder is the label of the holder ([WithLabel]), if it has one and the call has learnt it without asking further.
+	Holder string
 	// RetryAfter is the earliest that a retry may succeed: the rest of the holder's lease, or of a quarantine. It is
 	// zero if unknown.
 	RetryAfter time.Duration
@@ -110,6 +112,9 @@ func (e *QuorumError) Error() string {
 			e.Name, e.RetryAfter.Round(time.Millisecond))
 	case e.held():
 		fmt.Fprintf(&b, "redlock: %q is held by another", e.Name)
+		if e.Holder != "" {
+			fmt.Fprintf(&b, ": %q", e.Holder)
+		}
 	case e.Name == "": // it is about the nodes
 		b.WriteString("redlock: no quorum")
 	default:

@@ -134,7 +134,7 @@ func New(which []Node, opts ...Option) (*Locker, error) {
 	l.events = events.NewDispatcher(l.log)
 	l.nodes = nodeset.New(sites(which), set.ofNodes(len(which), l.sched.HasLeases), l.noted)
 	l.subscriptions = waiters.NewSubscriptions(l.nodes)
-	l.lines = waiters.NewLines[*owner, *lockSettings](l.subscriptions, set.lock.bucket, retryAfter)
+	l.lines = waiters.NewLines[*owner, *lockSettings](l.subscriptions, set.places)
 	l.lists = nodeset.Lists{Set: l.nodes, Warn: l.log.Warn, Tell: l.tellOtherServers}
 	return l, nil
 }
@@ -155,6 +155,7 @@ func (l *Locker) Close() error {
 			o.mu.Unlock()
 			o.apply(&n)
 		}
+		l.lines.Close()
 		l.admissions.await()
 		l.nodes.AwaitSeals(context.Background())
 		l.nodes.Unfollow()

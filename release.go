@@ -145,17 +145,26 @@ func (o *owner) beginFree(p *releasePlan) {
 
 // free sends the deletes and waits for the verdict.
 func (o *owner) free(ctx context.Context, p *releasePlan, now clock.Moment) error {
-	s := &o.state
-	calls := o.l.nodes.CallSet()
-	alone := len(o.l.nodes.Voters) == 1
-	for i, v := range o.l.nodes.Voters {
-		v.Submit(calls.Put(i, node.Call{Op: backend.Release, Seq: p.seq, Token: &s.Token, Sink: o}), now, alone)
-	}
+	o.sendDeletes(p.seq, now, len(o.l.nodes.Voters) == 1)
 	_ = o.await(context.Background()) // it ignores the cancellation of ctx: hazard H32
 	err := o.freedResult(p.left)
-	o.l.lines.Ended(&o.inLine, o.standsBack())
+	o.l.lines.Ended(&o.inLine)
 	o.tellReleased(ctx, p, err)
 	return err
+}
+
+// sendDeletes sends the release to every node, between the calls that decide who is next. With inline the caller's
+// goroutine may do the I/O. The mutex is not held.
+func (o *owner) sendDeletes(seq uint32, now clock.Moment, inline bool) {
+	o.mu.Lock()
+	asked := o.asked
+	o.mu.Unlock()
+	o.l.lines.Releasing(&o.inLine, o.opts.bucket, asked)
+	calls := o.l.nodes.CallSet()
+	for i, v := range o.l.nodes.Voters {
+		v.Submit(calls.Put(i, node.Call{Op: backend.Release, Seq: seq, Token: &o.state.Token, Sink: o}), now, inline)
+	}
+	o.l.lines.Released(&o.inLine, o.opts.bucket)
 }
 
 // freedResult settles a Release and wakes the others who wait for it.
@@ -205,7 +214,7 @@ func (o *owner) freedResult(left time.Duration) error {
 // The token keeps its owner all the time, so the pipelines and the owed deletes see no change. What
 // changes, in one step under its mutex, is which Lease it answers to.
 func (o *owner) handOver(now clock.Moment) *waiter {
-	if o.asked || !o.state.CanHandOver(now) || o.l.nodes.IsClosed() {
+	if o.asked || o.opts.fair || !o.state.CanHandOver(now) || o.l.nodes.IsClosed() {
 		return nil
 	}
 	t := o.l.lines.HeirOf(&o.inLine, func(wants *lockSettings) bool { return wants.leaseOptions == o.opts.leaseOptions })
@@ -214,9 +223,9 @@ func (o *owner) handOver(now clock.Moment) *waiter {
 	}
 	o.cancelAll(ErrReleased) // before the next one has it
 	o.cancel, o.handles, o.unannounced = nil, handles{}, false
-	o.state.HandOver(now, t.Wants.minHold)
+	o.state.HandOver(now, t.Data.Wants.minHold)
 	o.wanted = nil // who listens now has another channel
-	o.maxHold = t.Wants.maxHold
+	o.maxHold = t.Data.Wants.maxHold
 	o.wakeExtenders()
 	o.schedule()
 	return t
@@ -280,16 +289,6 @@ func (l *Locker) decline(o *owner) {
 		o.handed(heir)
 		return
 	}
-	for i, v := range l.nodes.Voters {
-		v.Submit(&node.Call{Op: backend.Release, Node: int32(i), Seq: seq, Token: &s.Token, Sink: o}, now, false)
-	}
-	l.lines.Ended(&o.inLine, o.standsBack())
-}
-
-// standsBack says whether, after a release, this process leaves the name to others
-// even if none of them is known to have been woken.
-func (o *owner) standsBack() bool {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return (o.asked || o.state.IsLastHandOver()) && !o.wokeNobody
+	o.sendDeletes(seq, now, false)
+	l.lines.Ended(&o.inLine)
 }

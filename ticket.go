@@ -97,7 +97,7 @@ func (le *Lease) Ticket(ctx context.Context, stands time.Duration) (string, erro
 		return "", err
 	}
 	le.cleanup.Stop()
-	o.l.lines.Ended(&o.inLine, false)
+	o.l.lines.Ended(&o.inLine)
 	o.l.tellReleased(ctx, event)
 	return t.Text(), nil
 }
@@ -293,7 +293,7 @@ func (r *request) takeTicket(ctx context.Context, record *marker.Ticket) (*Lease
 	l, t := r.l, r.ticket
 	l.admissions.enter()
 	defer l.admissions.leave()
-	lease, err := r.attempt(ctx, allAtOnce)
+	lease, err := r.attempt(ctx, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -308,9 +308,9 @@ func (r *request) takeTicket(ctx context.Context, record *marker.Ticket) (*Lease
 }
 
 // sweepTickets deletes the keys of dead tickets that stand in a caller's way, and returns whether there were any.
-func (l *Locker) sweepTickets(ctx context.Context, s *inspect.Scene, spot string) (swept bool) {
+func (l *Locker) sweepTickets(ctx context.Context, s *inspect.Scene, bucket string) (swept bool) {
 	for _, long := range s.Outlasting(l.settings.maxTTL) {
-		swept = marker.NewTicket(l.nodes, strings.TrimPrefix(long.Key, l.settings.prefix), spot, long.Token).Sweep(ctx) || swept
+		swept = marker.NewTicket(l.nodes, strings.TrimPrefix(long.Key, l.settings.prefix), cmp.Or(bucket, long.Key), long.Token).Sweep(ctx) || swept
 	}
 	return swept
 }
@@ -319,7 +319,7 @@ func (l *Locker) sweepTickets(ctx context.Context, s *inspect.Scene, spot string
 func (o *owner) sweepAt(i int) {
 	defer o.sweeping.Store(false)
 	if s := inspect.Look(context.Background(), o.l.nodes, &o.state.Token, []int{i}); s != nil {
-		o.l.sweepTickets(context.Background(), s, o.state.Spot)
+		o.l.sweepTickets(context.Background(), s, o.opts.bucket)
 	}
 }
 

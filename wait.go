@@ -5,258 +5,134 @@ import (
 	"errors"
 	"time"
 
-	"github.com/redlock-go/redlock/internal/core/backend"
-	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/diag"
-	"github.com/redlock-go/redlock/internal/core/node"
-	"github.com/redlock-go/redlock/internal/core/vote"
 	"github.com/redlock-go/redlock/internal/core/waiters"
 )
 
-// This file is how a call waits between its rounds: in the line of its process, in the queue on the
-// nodes (WithFair), or by its Backoff alone. Package waiters decides what is next.
+// This file is how a call of any kind waits between its attempts: it stands in a line of its process, which has one
+// entry in the queue on the nodes. Package waiters decides when it tries.
 
-// waiter is a place in the line of a name.
+// waiter is a call in its line.
 type waiter = waiters.Waiter[*owner, *lockSettings]
 
-// inLine does what the front of the line wants, until the wait is over.
-func (r *request) inLine(ctx context.Context) (*Lease, error) {
+// want returns which line the call belongs in.
+func (r *request) want() waiters.Want {
+	w := waiters.Want{Locks: max(1, len(r.names)), Bucket: r.opts.bucket, Fair: r.opts.fair, Asking: r.opts.asking, NoWait: r.opts.wait == 0}
+	switch {
+	case r.semaphore:
+		w.Kind = waiters.Permit
+	case r.names != nil:
+		w.Kind = waiters.Multi
+	case r.shared:
+		w.Kind = waiters.Shared
+	}
+	return w
+}
+
+// inLine does what the line wants of the call, until it has a lease or the wait is over.
+func (r *request) inLine(ctx context.Context) (lease *Lease, err error) {
+	lines := r.l.lines
+	r.waiter = lines.Enter(r.name, r.names, r.want(), waiters.Seat[*owner, *lockSettings]{
+		Wants: &r.opts, Label: r.opts.label, Joined: r.joined, Lapses: !r.opts.renew && r.opts.ttl < waiters.PollEvery,
+	})
+	defer func() { // also when the caller's Backoff panics
+		if heir := lines.Exit(r.waiter, lease != nil); heir != nil {
+			r.l.decline(heir.Lease)
+		}
+		r.waiter = nil
+	}()
 	for {
-		m, heir := r.l.lines.Step(r.name, r.waiter, r.backoff())
-		switch {
-		case heir != nil:
-			if lease := r.take(ctx, heir.Lease); lease != nil {
+		switch m := lines.Step(r.waiter); {
+		case m.Heir != nil:
+			if lease := r.take(ctx, m.Heir.Lease); lease != nil {
 				return lease, nil
 			}
-		case m.Kind == waiters.MoveRest:
-			if over, err := r.rest(ctx, m.Wait); over {
+		case m.Try:
+			if lease, err = r.tryInLine(ctx, m); err == nil || final(err) || r.isLastTry(err) {
+				return lease, err
+			}
+			lines.Lost(r.waiter, err, r.lossOf(err))
+		case m.Full > 0:
+			return nil, &QueueFullError{Name: r.name, Places: lines.Capacity, N: len(r.l.nodes.Voters), Full: m.Full, verdict: r.l.taken(r.name, 0)}
+		case m.Report != nil:
+			if err := r.readReport(ctx, m.Report); err != nil {
+				return nil, err
+			}
+		default:
+			if err := r.rest(ctx); err != nil {
 				return nil, err
 			}
 			continue
-		case m.Kind == waiters.MoveEnlist:
-			bounded, cancel := r.bound(ctx)
-			r.l.lines.Enlist(bounded, r.name, r.waiter, m.Node, r.backoff())
-			cancel()
-		case m.Kind == waiters.MoveLook:
-			r.look(ctx)
-		default:
-			lease, err := r.attempt(ctx, m.Node)
-			if err == nil || final(err) {
-				return lease, err
-			}
-			r.lost(err)
 		}
-		if over, err := r.ended(ctx); over {
+		if err := r.ended(ctx); err != nil {
 			return nil, err
 		}
 	}
 }
 
-// rest waits for something to happen, and at most for d; below zero it has no end.
-func (r *request) rest(ctx context.Context, d time.Duration) (over bool, err error) {
-	var expired <-chan time.Time
-	if d >= 0 {
-		t := r.l.getTimer(d)
-		defer r.l.putTimer(t)
-		expired = t.C
+// tryInLine makes the attempt that the line has asked for.
+func (r *request) tryInLine(ctx context.Context, m waiters.Move[*owner]) (*Lease, error) {
+	if r.semaphore {
+		return r.tryPermit(ctx, m.Permit, m.Turn)
 	}
-	select {
-	case <-r.waiter.Woken:
-		return false, nil
-	case <-expired:
-		r.l.lines.Slept(r.name)
-		return false, nil
-	case <-ctx.Done():
-		return true, r.gaveUp(ctx)
-	case <-r.l.nodes.Closed:
-		return true, ErrClosed
-	case <-r.limit:
-		return true, r.timedOut()
-	}
+	return r.attempt(ctx, m.Turn)
 }
 
-// leave gives the place in the line up. Who leaves at the very moment at which it
-// was handed the lease hands it on.
-func (r *request) leave() {
-	if heir := r.l.lines.Exit(r.name, r.waiter); heir != nil {
-		r.l.decline(heir.Lease)
+// lossOf returns what the line needs to know of an attempt that did not win.
+func (r *request) lossOf(err error) waiters.Loss {
+	loss := waiters.Loss{RetryAfter: retryAfter(err), Backoff: r.backoff()}
+	if q, ok := asQuorum(err); ok {
+		loss.Refused, loss.Paused, loss.Late = q.held(), q.paused, q.late
 	}
+	return loss
 }
 
-// backoff is the pause that the caller wants after the last round, none before the first.
-// Its function is asked once a round, and under no mutex: it may take its time, use the
-// Locker, or panic.
-func (r *request) backoff() time.Duration {
-	if r.backoffAttempt != r.attempts {
-		r.backoffAttempt, r.backoffDelay = r.attempts, r.opts.backoff(r.attempts)
-	}
-	return r.backoffDelay
+// isLastTry reports whether a call that does not wait is over after this error: another permit would not do better.
+func (r *request) isLastTry(err error) bool {
+	return r.opts.wait == 0 && (!errors.Is(err, ErrHeld) || r.attempts >= len(r.names))
 }
 
-// lost tells the line of a round that did not win.
-func (r *request) lost(err error) {
-	verdict := r.verdict
-	if errors.Is(err, errRefusedFirst) {
-		verdict = nil
-	}
-	r.l.lines.Lost(r.name, r.waiter, r.backoff(), verdict, r.oneHolder)
-}
-
-// errRefusedFirst ends a round, without a verdict, at the node that was asked first. No caller sees it.
-var errRefusedFirst = errors.New("redlock: the designated node refused")
-
-// askFirstNode asks the node that woke the caller, and returns whether the others are to be asked, too. A refusal
-// ends the round at the cost of one call: a faster rival holds the lock, or gets it without a split vote.
-func (o *owner) askFirstNode(ctx context.Context, firstNode int, c *node.Call) bool {
-	o.mu.Lock()
-	o.askedOneFirst = true
-	o.mu.Unlock()
-	v := o.l.nodes.Voters[firstNode]
-	v.Submit(c, o.state.RoundStart, false)
-	o.awaitFirstNode(ctx, v)
-	o.mu.Lock()
-	o.askedOneFirst = false
-	refused := o.state.Round.Votes[firstNode] == vote.Held
-	select {
-	case <-o.decided: // the first node's, if it answered after the wait for it had ended
-	default:
-	}
-	if o.state.Round.Verdict != vote.Undecided {
-		o.signal()
-	}
-	if refused {
-		o.state.Fail()
-		o.dropSignal()
-	}
-	o.mu.Unlock()
-	return !refused
-}
-
-// awaitFirstNode waits for the first node, for two of its usual round trips.
-func (o *owner) awaitFirstNode(ctx context.Context, v *node.Voter) {
-	t := o.l.getTimer(max(2*v.RoundTrip(), firstNodePatience))
-	defer o.l.putTimer(t)
-	select {
-	case <-o.decided:
-	case <-t.C:
-	case <-ctx.Done():
-	}
-}
-
-// firstNodePatience is what the machine's scheduling may add to two round trips.
-const firstNodePatience = 500 * time.Microsecond
-
-// queue is the wait of a fair call: it stands in the queue on the nodes, and each try
-// refreshes its entry there. With WithWait(0) it is one round, and no entry.
-func (r *request) queue(ctx context.Context) (*Lease, error) {
-	l := r.l
-	who := l.subscriptions.Fair.Enter(r.opts.label)
-	defer l.subscriptions.Fair.Exit(who)
-	r.queued = waiters.NewQueued(who, len(l.nodes.Voters), l.settings.places)
-	defer func() { // also when the caller's Backoff panics
-		if r.last != nil && r.queued.Ticket > 0 {
-			l.leave(r.last)
-		}
-	}()
-	return r.inQueue(ctx)
-}
-
-func (r *request) inQueue(ctx context.Context) (*Lease, error) {
+// readReport tells the line what a poll has found in the way. It returns that to a call that does not wait.
+func (r *request) readReport(ctx context.Context, report *waiters.Report) error {
 	bounded, cancel := r.bound(ctx)
 	defer cancel()
-	for {
-		lease, err := r.attempt(ctx, allAtOnce)
-		if err == nil || r.opts.wait == 0 || final(err) {
-			return lease, err
-		}
-		pause, err := r.missed()
-		if err != nil {
-			return nil, err
-		}
-		if r.l.subscriptions.Fair.Listen(bounded, r.queued, r.name, r.opts.bucket) {
-			pause = 0 // what happened before was not heard
-		}
-		if pause > 0 {
-			if over, err := r.stand(ctx, pause); over {
-				return nil, err
-			}
-		}
-		if over, err := r.ended(ctx); over {
-			return nil, err
-		}
+	verdict, cleared := r.explainPoll(bounded, report)
+	if r.verdict = verdict; r.opts.wait == 0 && (!cleared || r.cleared) {
+		return verdict
 	}
+	r.cleared = r.cleared || cleared
+	pause := waiters.PollEvery
+	if report.Deaf || r.pauses == 0 { // the first one is for a subscription that may yet fail
+		pause = r.backoff()
+	}
+	r.l.lines.Reported(r.waiter, verdict, pause, cleared)
+	return nil
 }
 
-// missed takes what the last try heard of the queue.
-func (r *request) missed() (pause time.Duration, err error) {
-	o := r.last
-	r.queued.RoundTrip = r.l.nodes.RoundTrip()
-	backoff := r.opts.backoff(r.queued.Tries + 1) // under no mutex: see request.backoff
-	o.mu.Lock()
-	pause, full := r.queued.Lost(o.state.Queue, r.oneHolder, retryAfter(r.verdict), backoff)
-	o.mu.Unlock()
-	if full > 0 {
-		return 0, &QueueFullError{Name: r.name, Places: r.queued.Places, N: len(r.l.nodes.Voters), Full: full, verdict: r.verdict}
-	}
-	return pause, nil
+// backoff returns the caller's next pause. Its function runs under no mutex: it may take its time, use the Locker, or
+// panic.
+func (r *request) backoff() time.Duration {
+	r.pauses++
+	return r.opts.backoff(r.pauses)
 }
 
-// queueWait is, of a try in a queue, when the next one may win.
-func (o *owner) queueWait(q *QuorumError) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if q.held() {
-		q.RetryAfter = o.state.Round.RetryAfter(o.state.Queue.Lefts())
+// rest waits until the line has something for the call. The error says why the wait is over instead.
+func (r *request) rest(ctx context.Context) error {
+	var limit <-chan time.Time
+	if !r.until.IsZero() {
+		t := r.l.getTimer(time.Until(r.until))
+		defer r.l.putTimer(t)
+		limit = t.C
 	}
-}
-
-// stand waits for something to happen, and at most for d.
-func (r *request) stand(ctx context.Context, d time.Duration) (over bool, err error) {
-	l := r.l
-	_, sig := l.subscriptions.Fair.Listens(r.queued.Who)
-	t := l.getTimer(d)
-	defer l.putTimer(t)
 	select {
-	case <-sig:
-	case <-t.C:
+	case <-r.waiter.Data.Woken:
+		return nil
 	case <-ctx.Done():
-		return true, r.gaveUp(ctx)
-	case <-l.nodes.Closed:
-		return true, ErrClosed
-	case <-r.limit:
-		return true, r.verdict
-	}
-	if woken, _ := l.subscriptions.Fair.News(r.queued.Who); woken >= 0 {
-		r.queued.Woken(woken)
-	}
-	return false, nil
-}
-
-// leave takes the entry of a waiter off every node that was ever sent it, without
-// waiting for them.
-func (l *Locker) leave(o *owner) {
-	now := clock.Quick(l.settings.clock)
-	for i, v := range l.nodes.Voters {
-		v.Submit(&node.Call{Op: backend.Leave, Node: int32(i), Token: &o.state.Token}, now, false)
-	}
-}
-
-// byBackoff tries until one round wins.
-func (r *request) byBackoff(ctx context.Context) (*Lease, error) {
-	r.until = r.opts.deadline()
-	for {
-		lease, err := r.attempt(ctx, allAtOnce)
-		if err == nil || final(err) {
-			return lease, err
-		}
-		pause := max(r.opts.backoff(r.attempts), time.Millisecond)
-		if !r.until.IsZero() {
-			pause = min(pause, time.Until(r.until))
-		}
-		r.l.nodes.Pause(ctx, pause)
-		if over, err := r.ended(ctx); over {
-			return nil, err
-		}
+		return r.gaveUp(ctx)
+	case <-r.l.nodes.Closed:
+		return ErrClosed
+	case <-limit:
+		return r.timedOut()
 	}
 }
 
@@ -268,48 +144,47 @@ func (r *request) bound(ctx context.Context) (context.Context, context.CancelFun
 	return context.WithDeadline(ctx, r.until)
 }
 
-// ended says whether the wait is over.
-func (r *request) ended(ctx context.Context) (over bool, err error) {
+// ended returns why the wait is over, and nil if it is not.
+func (r *request) ended(ctx context.Context) error {
 	switch {
 	case ctx.Err() != nil:
-		return true, r.gaveUp(ctx)
+		return r.gaveUp(ctx)
 	case r.l.nodes.IsClosed():
-		return true, ErrClosed
+		return ErrClosed
 	case !r.until.IsZero() && !time.Now().Before(r.until):
-		return true, r.timedOut()
+		return r.timedOut()
 	}
-	return false, nil
+	return nil
 }
 
-// timedOut is the last verdict, at the end of WithWait; that of whoever contends
-// for the process, where this call never did.
+// timedOut returns the error at the end of WithWait.
 func (r *request) timedOut() error {
-	if r.verdict == nil {
-		r.verdict = r.lineVerdict()
+	if verdict := r.latestVerdict(); verdict != nil {
+		return verdict
 	}
-	if r.verdict == nil {
-		return errUnheard
-	}
-	return r.verdict
+	return errUnheard
 }
 
-// errUnheard is the end of a wait in which nobody in the line has heard a verdict:
-// one round gives it. No caller sees it.
+// errUnheard is the end of a wait in which no node has answered the line yet. No caller sees it.
 var errUnheard = errors.New("redlock: no verdict yet")
 
-// gaveUp is the error of a wait that ctx ended.
+// gaveUp returns the error of a wait that ctx has ended.
 func (r *request) gaveUp(ctx context.Context) error {
-	if r.verdict == nil && r.waiter != nil {
-		r.verdict = r.lineVerdict()
-	}
-	return &diag.Ended{Ctx: ctx.Err(), Cause: context.Cause(ctx), Verdict: r.verdict}
+	return &diag.Ended{Ctx: ctx.Err(), Cause: context.Cause(ctx), Verdict: r.latestVerdict()}
 }
 
-// lineVerdict is what whoever contends for the name heard last.
-func (r *request) lineVerdict() error {
-	heldHere, verdict := r.l.lines.Verdict(r.name)
-	if heldHere {
-		return r.l.taken(r.name, 0)
+// latestVerdict returns what the call's line has last heard, or else the call itself; nil for nothing.
+func (r *request) latestVerdict() error {
+	if r.waiter == nil {
+		return r.verdict
 	}
-	return verdict
+	switch own, verdict := r.l.lines.Verdict(r.waiter); {
+	case own != nil:
+		taken := r.l.taken(r.name, 0)
+		taken.Holder = own.Label
+		return taken
+	case verdict != nil:
+		return verdict
+	}
+	return r.verdict
 }

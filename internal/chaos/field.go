@@ -278,7 +278,7 @@ func (f *field) leftover(ctx context.Context, c *redis.Client, key string) (l ju
 		return l, true, nil // it ended between the two commands
 	case strings.HasPrefix(bare, "redlock:v:") && l.TTL > 0 && l.TTL <= 3*time.Minute:
 		return l, true, nil // by which list of nodes clients voted, which is remembered for a while
-	case strings.HasPrefix(bare, "redlock:w:") && l.TTL > 0 && l.TTL <= 5*time.Second:
+	case isOfQueue(bare, c.Get(ctx, key).Val()) && l.TTL > 0 && l.TTL <= 5*time.Second:
 		return l, true, nil // of a waiter that was killed
 	case strings.HasPrefix(bare, "redlock:m:"), strings.HasPrefix(bare, backend.OriginPrefix):
 		return l, true, nil // it belongs to the seal, which stays as long as the node
@@ -288,6 +288,12 @@ func (f *field) leftover(ctx context.Context, c *redis.Client, key string) (l ju
 		l.Token = c.Get(ctx, key).Val()
 	}
 	return l, false, nil
+}
+
+// isOfQueue reports whether a key with this value belongs to a lock's waiters.
+func isOfQueue(key, value string) bool {
+	return strings.HasPrefix(value, backend.Reserved) || strings.HasPrefix(key, backend.QueuePrefix) ||
+		strings.HasPrefix(key, backend.EndsPrefix) || strings.HasPrefix(key, backend.TicketPrefix)
 }
 
 // sound says which nodes are sealed, out of quarantine and answer.

@@ -3,13 +3,14 @@ package cli
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/redlock-go/redlock"
 )
 
-// inspectCmd shows who holds a name.
+// inspectCmd shows the holder and the waiters of a lock.
 type inspectCmd struct {
 	Name string `arg:"" help:"The name to look at."`
 }
@@ -24,6 +25,7 @@ type statusJSON struct {
 	Run     *runJSON   `json:"last_run,omitempty"` // of run --once-per
 	Job     *jobJSON   `json:"job,omitempty"`      // with the newest run only
 	Nodes   []nodeJSON `json:"nodes"`
+	waitersJSON
 }
 
 type runJSON struct {
@@ -38,6 +40,7 @@ type nodeJSON struct {
 	Label       string `json:"label,omitempty"`
 	Left        string `json:"left,omitempty"`
 	Type        string `json:"type,omitempty"`
+	Reserved    string `json:"reserved,omitempty"` // the id of the waiter
 	Quarantined bool   `json:"quarantined,omitempty"`
 	Error       string `json:"error,omitempty"`
 }
@@ -66,7 +69,8 @@ func (c *inspectCmd) Run(a *app) error {
 	if a.flags.JSON {
 		err = a.printJSON(out)
 	} else {
-		a.printStatus(out)
+		a.printStatus(out, isSemaphore(s))
+		a.printWaiters(s, time.Now())
 		err = a.out.err
 	}
 	if err != nil { // status 1 would say that the name is free
@@ -87,10 +91,11 @@ const noEnd = "for ever: no TTL, so no lease"
 
 // describe puts a status into words.
 func describe(s redlock.Status) statusJSON {
-	out := statusJSON{Name: s.Name, Token: s.Token, Label: s.Label, Verdict: "free"}
+	out := statusJSON{Name: s.Name, Token: s.Token, Label: s.Label, Verdict: "free", waitersJSON: waitersOf(s)}
 	stuck, taken := 0, 0
 	for _, n := range s.Nodes {
 		j := nodeJSON{Node: n.Node, Token: n.Token, Label: n.Label, Quarantined: n.Quarantined}
+		j.Reserved, _, _ = strings.Cut(n.Reserved, " ")
 		switch {
 		case n.Err != nil:
 			j.Error = n.Err.Error()
@@ -128,47 +133,67 @@ func describe(s redlock.Status) statusJSON {
 	return out
 }
 
-func (a *app) printStatus(s statusJSON) {
-	fmt.Fprintf(a.stdout, "%s: %s", s.Name, s.Verdict)
+// printStatus prints a lock's state, its job and its nodes. It names each label once.
+func (a *app) printStatus(s statusJSON, semaphore bool) {
+	line := s.Name + ": " + s.Verdict
 	switch {
+	case s.Verdict == "split":
+		line += ": nobody holds it, and nobody can before some of these keys end"
+	case semaphore && s.Verdict == "free":
+		line = s.Name + ": the queue of a semaphore; redlock ls shows the holders of its permits"
+	case s.Verdict == "free" && len(s.Waiting) > 0:
+		line += ", but its waiters come first"
 	case s.Token == "":
 	case s.Left == noEnd:
-		fmt.Fprintf(a.stdout, " by %s %s; free it with redlock break if nobody needs it", s.Token, s.Left)
+		line += fmt.Sprintf(" by %s %s; free it with redlock break if nobody needs it", s.Token, s.Left)
 	default:
-		fmt.Fprintf(a.stdout, " by %s, %s left", s.Token, s.Left)
+		line += fmt.Sprintf(" by %s, %s left", s.Token, s.Left)
 	}
 	if s.Label != "" {
-		fmt.Fprintf(a.stdout, " (%s)", s.Label)
+		line += " (" + s.Label + ")"
 	}
-	if s.Verdict == "split" {
-		fmt.Fprint(a.stdout, ": nobody holds it, and nobody can before some of these keys end")
-	}
-	fmt.Fprintln(a.stdout)
+	fmt.Fprintln(a.stdout, clean(line, len(line)))
+	named := []string{s.Label}
 	if s.Run != nil {
-		by := cmp.Or(s.Run.Label, "somebody")
+		by := cmp.Or(clean(s.Run.Label, mostShown), "somebody")
+		if s.Label != "" && s.Run.Label == s.Label {
+			by = "the holder"
+		}
 		if s.Run.Since != "" && !strings.Contains(by, " since ") {
 			by += " since " + s.Run.Since
 		}
 		fmt.Fprintf(a.stdout, "last run: by %s; the next may begin in %s\n", by, s.Run.Left)
+		named = append(named, s.Run.Label)
 	}
 	if s.Job != nil {
-		a.printJob(s.Job)
+		a.printJob(s.Job, named)
 	}
+	a.table(nodeRows(s))
+}
+
+// nodeRows is the table of what each node has of a lock.
+func nodeRows(s statusJSON) [][]string {
 	rows := [][]string{{"NODE", "HOLDER", "LEFT", "NOTE"}}
 	for _, n := range s.Nodes {
-		holder, note := n.Token, n.Error
+		holder, note := clean(n.Token, len(n.Token)), n.Error
 		if holder == "" && n.Error == "" {
 			holder = "-"
 		}
 		if n.Type != "" {
 			note = "the key is a " + n.Type + ", not a lock"
 		}
+		if n.Reserved != "" {
+			note = "reserved for a waiter"
+			if i := slices.IndexFunc(s.Waiting, func(w waitingJSON) bool { return w.ID == n.Reserved }); i >= 0 {
+				note = fmt.Sprint("reserved for the waiter in place ", i+1)
+			}
+		}
 		if n.Quarantined {
 			note = "quarantined " + note
 		}
 		rows = append(rows, []string{n.Node, holder, n.Left, note})
 	}
-	a.table(rows)
+	return rows
 }
 
 // breakCmd frees a name from one holder.

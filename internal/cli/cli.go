@@ -48,10 +48,10 @@ type grammar struct {
 	Demo        demoCmd        `cmd:"" help:"Show a sale of few items to many buyers, without and with the lock, while nodes fail. It needs no server."`
 	Run         runCmd         `cmd:"" help:"Run a command on one host at a time: redlock run NAME -- CMD…"`
 	Elect       electCmd       `cmd:"" help:"Keep a command running on one host of many: redlock elect NAME -- CMD…"`
-	Inspect     inspectCmd     `cmd:"" help:"Show who holds a name, node by node. Exit status: 0 held, 1 free, 69 unknown."`
-	Ls          lsCmd          `cmd:"" help:"List the names that are held: by whom, since when, and how many wait. With --jobs, the jobs and their last runs."`
+	Inspect     inspectCmd     `cmd:"" help:"Show the holder of a lock, node by node, and its waiters. Exit status: 0 held, 1 free, 69 unknown."`
+	Ls          lsCmd          `cmd:"" help:"List the locks that are held or have waiters: the holder, since when, how many callers wait, and who is next. With --jobs, the jobs and their last runs."`
 	History     historyCmd     `cmd:"" help:"Show the last runs of a job, and the ticks that it missed. Exit status: 0, or 1 if no run is recorded."`
-	Top         topCmd         `cmd:"" help:"Show the names that are held, live. q ends it. In a pipe it prints a line for each look."`
+	Top         topCmd         `cmd:"" help:"Show the locks live, those with most waiting callers first. q ends it. In a pipe it prints a line for each look."`
 	Break       breakCmd       `cmd:"" help:"Take a name from the holder with the given token, and from no other."`
 	Reset       resetCmd       `cmd:"" help:"End a job's period or a crash pause early. Exit status: 0 ended, 1 nothing to end, 75 the lock is held."`
 	Init        initCmd        `cmd:"" help:"Prepare new servers, once, before anybody locks anything."`

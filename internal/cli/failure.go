@@ -20,6 +20,7 @@ type failure struct {
 	Status int    `json:"status"` // of the process
 
 	Outcome redlock.Outcome `json:"outcome,omitempty"` // with the kind done: how the run in the way ended
+	Holder  string          `json:"holder,omitempty"`  // with the kind held: the label, if it is known
 	Nodes   []nodeJSON      `json:"nodes,omitempty"`   // with the kind lost: the error of each node that did not count
 }
 
@@ -78,6 +79,9 @@ func failureOf(err error) failure {
 		f.Kind, f.Status = "done", exitHeld
 	case errors.Is(err, redlock.ErrHeld):
 		f.Kind, f.Status = "held", exitHeld
+		if q, ok := errors.AsType[*redlock.QuorumError](err); ok {
+			f.Holder = q.Holder
+		}
 	case errors.Is(err, redlock.ErrNoQuorum):
 		f.Kind, f.Status = "no_quorum", exitNoQuorum
 	case errors.Is(err, redlock.ErrConfig):

@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -134,9 +135,12 @@ func historyRows(runs []recordJSON) [][]string {
 	return rows
 }
 
-// printJob prints what inspect shows of a job.
-func (a *app) printJob(job *jobJSON) {
+// printJob prints what inspect shows of a job, without the labels that it has named already.
+func (a *app) printJob(job *jobJSON, named []string) {
 	for _, r := range job.Runs {
+		if slices.Contains(named, r.Label) {
+			r.Label = ""
+		}
 		parts := []string{"outcome: " + r.result()}
 		if !r.Tick.IsZero() {
 			parts = append(parts, "tick "+stamp(r.Tick))
@@ -147,7 +151,10 @@ func (a *app) printJob(job *jobJSON) {
 		if r.Period != "" {
 			parts = append(parts, "period "+r.Period)
 		}
-		fmt.Fprintf(a.stdout, "%s; run%s\n", strings.Join(parts, "; "), sinceBy(" since ", r.Start, r.Label))
+		if by := sinceBy(" since ", r.Start, r.Label); by != "" {
+			parts = append(parts, "run"+by)
+		}
+		fmt.Fprintln(a.stdout, strings.Join(parts, "; "))
 	}
 	a.printObstacles(job)
 }

@@ -250,6 +250,7 @@ func (c *runCmd) overdue(ctx context.Context, a *app, l *redlock.Locker) string 
 }
 
 // blameHolder explains the error of a host that gave up, if the holder is overdue, has long exceeded --max-hold, or has crashed.
+// Otherwise the error names the holder.
 func (c *runCmd) blameHolder(a *app, l *redlock.Locker, err error) error {
 	if !errors.Is(err, redlock.ErrHeld) {
 		return err
@@ -275,6 +276,11 @@ func (c *runCmd) blameHolder(a *app, l *redlock.Locker, err error) error {
 			}
 			return &retoldError{text, err}
 		}
+	}
+	// A refusal of one round does not show the label. A host that keeps silent has no use for it.
+	if q, ok := errors.AsType[*redlock.QuorumError](err); ok && q.Holder == "" && (!c.silent() || a.flags.JSON) {
+		s, _ := l.Inspect(a.ctx, c.Name)
+		q.Holder = s.Label
 	}
 	return err
 }

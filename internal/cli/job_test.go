@@ -141,7 +141,7 @@ func TestSkipAfterAFailedRun(t *testing.T) {
 	}
 	require.Equal(t, said{code: 75}, retry("--exit-done", "0", "--quiet"))
 	require.Regexp(t, `(?s)"kind": "done".*"status": 75,\s+"outcome": "failed"`, retry("--json").err)
-	require.Regexp(t, `\nlast run: .*\noutcome: failed \(exit code 3\); period 12h0m0s; run by .*\nperiod: \S+ left; redlock reset job --yes ends it\n`, call(t, f.env, "inspect", "job").out)
+	require.Regexp(t, `\nlast run: .*\noutcome: failed \(exit code 3\); period 12h0m0s; run since \S+\nperiod: \S+ left; redlock reset job --yes ends it\n`, call(t, f.env, "inspect", "job").out)
 }
 
 // With --rerun a tick is repeated until a run succeeds, and every try is recorded with its cause.

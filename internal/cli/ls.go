@@ -2,35 +2,46 @@ package cli
 
 import (
 	"fmt"
-	"strings"
+	"slices"
 	"time"
 
 	"github.com/redlock-go/redlock"
 )
 
-// lsCmd lists the names that are held.
+// lsCmd lists the locks that are held or have waiters.
 type lsCmd struct {
 	Pattern string `arg:"" optional:"" help:"Which names. * stands for any text, ? for one character. Put it in quotes, or the shell reads it first." default:"*"`
 	Jobs    bool   `help:"List the jobs of run --schedule and --once-per instead, each with its last run."`
 }
 
-// heldJSON is a name that somebody holds, with times that people and programs read.
+// heldJSON is a lock that is held or has waiters, with times that people and programs read.
 type heldJSON struct {
-	Name    string        `json:"name"`
-	Token   string        `json:"token,omitempty"`
-	Label   string        `json:"label,omitempty"`
-	Shared  []string      `json:"shared,omitempty"` // the tokens of who reads
-	Since   *time.Time    `json:"since,omitempty"`
-	For     string        `json:"for,omitempty"`
-	Left    string        `json:"left"`
-	Waiting []waitingJSON `json:"waiting"`
+	Name   string     `json:"name"`
+	Token  string     `json:"token,omitempty"`
+	Label  string     `json:"label,omitempty"`
+	Shared []string   `json:"shared,omitempty"` // the tokens of who reads
+	Since  *time.Time `json:"since,omitempty"`
+	For    string     `json:"for,omitempty"`
+	Left   string     `json:"left,omitempty"`
+	waitersJSON
 }
 
-// waitingJSON is who waits. Of those who queue the label is known, of the others since when.
-type waitingJSON struct {
-	Process string     `json:"process"`
-	Label   string     `json:"label,omitempty"`
-	Since   *time.Time `json:"since,omitempty"`
+// locksJSON is the locks of ls and top. Scripts take each of Held for held, so the others have a list of their own.
+type locksJSON struct {
+	Held    []heldJSON `json:"held"`
+	Awaited []heldJSON `json:"awaited"` // with waiters, and without a holder
+}
+
+func locksAt(all []redlock.Status, now time.Time) locksJSON {
+	j := locksJSON{[]heldJSON{}, []heldJSON{}}
+	for _, s := range all {
+		if s.Held {
+			j.Held = append(j.Held, heldAt(s, now))
+		} else {
+			j.Awaited = append(j.Awaited, heldJSON{Name: s.Name, waitersJSON: waitersOf(s)})
+		}
+	}
+	return j
 }
 
 // Run is for kong.
@@ -43,29 +54,19 @@ func (c *lsCmd) Run(a *app) error {
 	if c.Jobs {
 		return c.listJobs(a, l)
 	}
-	all, err := l.Held(a.ctx, c.Pattern)
+	all, err := l.Busy(a.ctx, c.Pattern)
 	if err != nil {
 		return err
 	}
 	now := time.Now()
 	if a.flags.JSON {
-		held := make([]heldJSON, 0, len(all))
-		for _, s := range all {
-			held = append(held, heldAt(s, now))
-		}
-		return a.printJSON(struct {
-			Held []heldJSON `json:"held"`
-		}{held})
+		return a.printJSON(locksAt(all, now))
 	}
 	if len(all) == 0 {
 		fmt.Fprintf(a.stdout, "no name%s is held\n", c.like())
 		return nil
 	}
-	rows := [][]string{heldColumns}
-	for _, s := range all {
-		rows = append(rows, heldRow(s, now))
-	}
-	a.table(rows)
+	a.table(lockRows(all, now, mostShown))
 	return nil
 }
 
@@ -78,49 +79,66 @@ func (c *lsCmd) like() string {
 }
 
 func heldAt(s redlock.Status, now time.Time) heldJSON {
-	j := heldJSON{Name: s.Name, Token: s.Token, Label: s.Label, Shared: s.Shared, Left: left(s), Waiting: []waitingJSON{}}
+	j := heldJSON{Name: s.Name, Token: s.Token, Label: s.Label, Shared: s.Shared, Left: left(s), waitersJSON: waitersOf(s)}
 	if !s.Since.IsZero() {
 		since := s.Since.UTC()
 		j.Since, j.For = &since, heldFor(s, now)
 	}
-	for _, w := range s.Waiting {
-		since := w.Since.UTC()
-		j.Waiting = append(j.Waiting, waitingJSON{Process: w.Process, Since: &since})
-	}
-	for _, who := range s.Queue {
-		who, label, _ := strings.Cut(who, " ")
-		process, _, _ := strings.Cut(who, ".") // it may queue several times
-		j.Waiting = append(j.Waiting, waitingJSON{Process: process, Label: label})
-	}
 	return j
 }
 
-var heldColumns = []string{"NAME", "SINCE", "FOR", "LEFT", "WAITING", "HOLDER"}
+// mostShown is how many bytes of a name or a label are printed.
+const mostShown = 512
 
-// heldRow is a name as a line of a table.
+// lockRows is the table of ls and top. If any lock has waiters, a last column names the next one, and holders are cut
+// to holderWidth characters to make room for it.
+func lockRows(all []redlock.Status, now time.Time, holderWidth int) [][]string {
+	rows := [][]string{{"NAME", "SINCE", "FOR", "LEFT", "WAITING", "HOLDER"}}
+	contended := slices.ContainsFunc(all, func(s redlock.Status) bool { return len(s.Waiting) > 0 })
+	if contended {
+		rows[0] = append(rows[0], "NEXT")
+	}
+	for _, s := range all {
+		row := heldRow(s, now)
+		if contended {
+			row = append(row[:len(row)-1], shorten(row[len(row)-1], holderWidth), nextWaiter(s))
+		}
+		rows = append(rows, row)
+	}
+	return rows
+}
+
+// heldRow is a lock as a line of a table.
 func heldRow(s redlock.Status, now time.Time) []string {
-	since, holder := "-", clean(s.Label, 512)
+	since, ttl, holder := "-", left(s), clean(s.Label, mostShown)
 	if !s.Since.IsZero() {
 		since = s.Since.Local().Format(time.DateTime)
 	}
 	switch {
+	case isSemaphore(s):
+		ttl, holder = "-", "semaphore: see its permits"
+	case !s.Held:
+		ttl, holder = "-", "-"
 	case len(s.Shared) == 1:
-		holder = "a reader, " + s.Shared[0]
+		holder = "a reader, " + clean(s.Shared[0], 64)
 	case len(s.Shared) > 1:
 		holder = fmt.Sprint(len(s.Shared), " readers")
 	case holder == "":
 		holder = "no label, token " + clean(s.Token, 64)
 	}
-	return []string{clean(s.Name, 512), since, heldFor(s, now), left(s), waits(s, now), holder}
+	return []string{clean(s.Name, mostShown), since, heldFor(s, now), ttl, waits(s, now), holder}
 }
 
-// heldFor is for how long a name has been held. The holder's clock may be ahead of ours.
+// heldFor is for how long a lock has been held.
 func heldFor(s redlock.Status, now time.Time) string {
 	if s.Since.IsZero() {
 		return "-"
 	}
-	return max(now.Sub(s.Since), 0).Round(time.Second).String()
+	return age(s.Since, now)
 }
+
+// age is how long ago since was. The clock that told it may be ahead of ours.
+func age(since, now time.Time) string { return max(now.Sub(since), 0).Round(time.Second).String() }
 
 // left is when a name is free at the latest, if its holder does not renew it.
 func left(s redlock.Status) string {
@@ -128,16 +146,4 @@ func left(s redlock.Status) string {
 		return "for ever"
 	}
 	return s.TTL.Round(100 * time.Millisecond).String()
-}
-
-// waits is how many wait for a name, and for how long the first of them.
-func waits(s redlock.Status, now time.Time) string {
-	n := len(s.Waiting) + len(s.Queue)
-	switch {
-	case n == 0:
-		return "-"
-	case len(s.Waiting) == 0:
-		return fmt.Sprint(n)
-	}
-	return fmt.Sprintf("%d, for %v", n, max(now.Sub(s.Waiting[0].Since), 0).Round(time.Second))
 }

@@ -32,7 +32,7 @@ func TestLsShowsWhatIsHeld(t *testing.T) {
 	require.WithinDuration(t, time.Now(), *list.Held[0].Since, waitFor)
 
 	require.Equal(t, "no name like \"x*\" is held\n", call(t, f.env, "ls", "x*").out)
-	require.JSONEq(t, `{"held": []}`, call(t, f.env, "ls", "x*", "--json").out)
+	require.JSONEq(t, `{"held": [], "awaited": []}`, call(t, f.env, "ls", "x*", "--json").out)
 	require.Equal(t, 78, call(t, f.env, "ls", "--prefix", "").code, "any key could be a lock")
 	require.Equal(t, 69, call(t, []string{"REDLOCK_NODES=127.0.0.1:1"}, "ls").code)
 }
@@ -40,21 +40,61 @@ func TestLsShowsWhatIsHeld(t *testing.T) {
 func TestLsShowsWhoeverHolds(t *testing.T) {
 	now := time.Date(2026, 12, 23, 4, 5, 6, 0, time.Local)
 	since := now.Add(-90 * time.Second)
+	waiting := []redlock.Waiting{{Label: "web\x1b[2J\u202e1", Since: now, Callers: 200}, {Process: "0123456789", Since: since, Callers: 1, Fair: true}}
 	for what, c := range map[string]struct {
 		s    redlock.Status
 		want []string
 	}{
 		"with all that is known": {
-			redlock.Status{Name: "a", Token: "t", Label: "me", TTL: 3210 * time.Millisecond, Since: since, Waiting: []redlock.Waiting{{Process: "p", Since: since}}, Queue: []string{"q.1 x"}},
-			[]string{"a", "2026-12-23 04:03:36", "1m30s", "3.2s", "2, for 1m30s", "me"},
+			redlock.Status{Name: "a", Held: true, Token: "t", Label: "me", TTL: 3210 * time.Millisecond, Since: since, Waiting: waiting, Queue: []string{"q.1 x"}},
+			[]string{"a", "2026-12-23 04:03:36", "1m30s", "3.2s", "201, for 1m30s", "me", "web [2J 1 (200 callers), then 1 more"},
 		},
-		"of another library":      {redlock.Status{Name: "a", Token: "t\x1b[2J", TTL: -1}, []string{"a", "-", "-", "for ever", "-", "no label, token t [2J"}},
-		"whose clock is ahead":    {redlock.Status{Name: "a", Token: "t", Label: "x\ny", Since: now.Add(time.Minute)}, []string{"a", "2026-12-23 04:06:06", "0s", "0s", "-", "x y"}},
-		"one of whom reads":       {redlock.Status{Name: "a", Shared: []string{"t"}, Queue: []string{"q.1"}}, []string{"a", "-", "-", "0s", "1", "a reader, t"}},
-		"several of whom read it": {redlock.Status{Name: "a", Shared: []string{"t", "u"}}, []string{"a", "-", "-", "0s", "-", "2 readers"}},
+		"of another library":      {redlock.Status{Name: "a", Held: true, Token: "t\x1b[2J", TTL: -1}, []string{"a", "-", "-", "for ever", "-", "no label, token t [2J"}},
+		"whose clock is ahead":    {redlock.Status{Name: "a", Held: true, Token: "t", Label: "x\ny", Since: now.Add(time.Minute)}, []string{"a", "2026-12-23 04:06:06", "0s", "0s", "-", "x y"}},
+		"one of whom reads":       {redlock.Status{Name: "a", Held: true, Shared: []string{"t"}}, []string{"a", "-", "-", "0s", "-", "a reader, t"}},
+		"several of whom read it": {redlock.Status{Name: "a", Held: true, Shared: []string{"t", "u"}}, []string{"a", "-", "-", "0s", "-", "2 readers"}},
+		"between two holders":     {redlock.Status{Name: "a", Waiting: waiting[1:]}, []string{"a", "-", "-", "-", "1, for 1m30s", "-", "no label, process 01234567"}},
+		"of a crowded semaphore": {
+			redlock.Status{Name: "a#*", Waiting: waiting[1:], Unlisted: 9},
+			[]string{"a#*", "-", "-", "-", "10+, for 1m30s", "semaphore: see its permits", "no label, process 01234567, then 9 more"},
+		},
 	} {
-		require.Equal(t, c.want, heldRow(c.s, now), what)
+		require.Equal(t, c.want, lockRows([]redlock.Status{c.s}, now, mostShown)[1], what)
 	}
-	j := heldAt(redlock.Status{Queue: []string{"process.12 me at home"}}, now)
-	require.Equal(t, []waitingJSON{{Process: "process", Label: "me at home"}}, j.Waiting)
+}
+
+// Scripts take what is under "held" for held.
+func TestLsKeepsLocksWithoutAHolderApart(t *testing.T) {
+	w := redlock.Waiting{Process: "p", ID: "p.1", Label: "me", Since: time.Unix(0, 0), Callers: 3, Fair: true}
+	text, err := json.Marshal(locksAt([]redlock.Status{{Name: "a", Held: true, Token: "t"}, {Name: "b", Waiting: []redlock.Waiting{w}, Queue: []string{"p.1 me"}}}, time.Now()))
+	require.NoError(t, err)
+	require.JSONEq(t, `{"held": [{"name": "a", "token": "t", "left": "0s", "waiting": [], "callers": 0}], "awaited": [{"name": "b", "callers": 3,
+		"waiting": [{"process": "p", "id": "p.1", "label": "me", "since": "1970-01-01T00:00:00Z", "callers": 3, "fair": true}]}]}`, string(text))
+}
+
+func TestInspectNamesEachLabelOnce(t *testing.T) {
+	now := time.Now()
+	s := redlock.Status{
+		Name: "a", Known: true, Held: true, Token: "t\x1b", Label: "holder\u202e1",
+		Waiting: []redlock.Waiting{{ID: "p.1", Label: "web\x1b1", Callers: 200, Since: now}, {ID: "q.1", Label: "web 2", Callers: 2, Shared: true, Since: now}, {Process: "old", Callers: 1, Since: now}},
+		Nodes:   []redlock.NodeStatus{{Node: "n1", Type: "string", Token: "t\x1b"}, {Node: "n2", Type: "string", Reserved: "p.1 web\x1b1"}},
+	}
+	out := describe(s)
+	out.Run, out.Job = &runJSON{Label: s.Label, Left: "1h"}, &jobJSON{Runs: []recordJSON{{Outcome: redlock.RunRunning, Label: s.Label}}}
+	var b strings.Builder
+	a := &app{stdout: &b}
+	a.printStatus(out, false)
+	a.printWaiters(s, now)
+	require.Equal(t, `a: held by t , 0s left (holder 1)
+last run: by the holder; the next may begin in 1h
+outcome: running
+NODE  HOLDER  LEFT  NOTE
+n1    t       0s
+n2    -             reserved for the waiter in place 1
+
+PLACE  CALLERS  KIND          FOR  WAITER
+1      200      plain         0s   web 1
+2      2        reader        0s   web 2
+-      1+       older client  0s   no label, process old
+`, b.String())
 }

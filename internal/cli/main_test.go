@@ -185,7 +185,7 @@ func (f *fleet) waitedFor(t *testing.T) bool {
 	t.Helper()
 	for _, s := range f.servers {
 		c := redis.NewClient(&redis.Options{Addr: s.Addr()})
-		keys, err := c.Keys(t.Context(), "redlock:w:*").Result()
+		keys, err := c.Keys(t.Context(), "redlock:q:*").Result()
 		require.NoError(t, err)
 		require.NoError(t, c.Close())
 		if len(keys) > 0 {

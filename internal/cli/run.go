@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"strings"
 	"time"
+	"unicode"
 
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/cli/supervise"
@@ -217,10 +218,11 @@ func (c *runCmd) label(a *app) string {
 	return clean(text, 200)
 }
 
-// clean makes a label of any text: printable, and cut to so many bytes.
+// clean makes a label of any text: without characters that steer a terminal or turn the line round, and cut to so
+// many bytes.
 func clean(text string, most int) string {
 	text = strings.Map(func(r rune) rune {
-		if r < ' ' || r == 0x7f || r >= 0x80 && r < 0xa0 {
+		if unicode.In(r, unicode.Cc, unicode.Bidi_Control, unicode.Zl, unicode.Zp) {
 			return ' '
 		}
 		return r

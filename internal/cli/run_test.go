@@ -102,7 +102,7 @@ func TestCLI03_AWaitEndsWithASignal(t *testing.T) {
 	_ = cmd.Wait()
 	require.Equal(t, 143, cmd.ProcessState.ExitCode())
 	require.NoFileExists(t, never)
-	require.Eventually(t, func() bool { return !f.waitedFor(t) }, 2*time.Second, tick, "it still stands in the list, which lives for 5 s")
+	require.False(t, f.waitedFor(t), "it has ended, and still stands in the queue")
 	release()
 	f.free(t)
 }
@@ -145,7 +145,9 @@ func TestCLI04_OwnCodesCanBeMoved(t *testing.T) {
 	defer f.hold(t, "job")()
 	r := call(t, f.env, "run", "--wait", "0s", "job", "--", "true")
 	require.Equal(t, 75, r.code)
-	require.Contains(t, r.err, "held by another")
+	require.Contains(t, r.err, `held by another: "somebody"`)
+	require.Equal(t, 1, strings.Count(r.err, "somebody"))
+	require.Contains(t, call(t, f.env, "--json", "run", "--wait", "0s", "job", "--", "true").err, `"holder": "somebody"`)
 	require.Equal(t, 3, call(t, f.env, "run", "--wait", "0s", "--exit-held", "3", "job", "--", "true").code)
 	require.Equal(t, 64, call(t, f.env, "run", "--exit-held", "256", "job", "--", "true").code)
 	// cron would send a mail for a word, from every host but one.

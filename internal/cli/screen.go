@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"strings"
+	"unicode/utf8"
 
 	"golang.org/x/term"
 )
@@ -86,17 +87,15 @@ func frame(lines []string, width, height int) string {
 	var b strings.Builder
 	b.WriteString(top)
 	for i, line := range lines {
-		runes := []rune(line)
-		if len(runes) > width {
-			line = string(runes[:width-1]) + "…"
-		}
+		line = shorten(line, width)
+		full := utf8.RuneCountInString(line) == width
 		if i == 0 {
 			line = bold + line + plain
 		} else {
 			b.WriteString("\r\n")
 		}
 		b.WriteString(line)
-		if len(runes) < width { // in a full line the cursor stays on the last character, which would be erased
+		if !full { // in a full line the cursor stays on the last character, which would be erased
 			b.WriteString(restOfLine)
 		}
 	}
@@ -104,4 +103,12 @@ func frame(lines []string, width, height int) string {
 		b.WriteString("\r\n" + restBelow)
 	}
 	return b.String()
+}
+
+// shorten cuts text to width characters, and shows that it did.
+func shorten(text string, width int) string {
+	if runes := []rune(text); len(runes) > width {
+		return string(runes[:width-1]) + "…"
+	}
+	return text
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/redlock-go/redlock"
 )
 
-// topCmd shows the names that are held, again and again.
+// topCmd shows the locks that are held or have waiters, again and again.
 type topCmd struct {
 	Pattern string   `arg:"" optional:"" help:"Which names. * stands for any text, ? for one character. Put it in quotes, or the shell reads it first." default:"*"`
 	Every   duration `help:"How long from one look to the next. With many keys it takes longer." default:"2s" placeholder:"2s"`
@@ -22,21 +22,23 @@ type topCmd struct {
 // look is what the nodes showed at a moment.
 type look struct {
 	at     time.Time
-	held   []redlock.Status
+	locks  []redlock.Status // most callers first
 	nodes  []redlock.NodeStatus
-	grants float64 // a second since the last look, at least; -1 for the first, and with err
+	fresh  int     // holders that the last look did not show
+	grants float64 // fresh for each second since that look; -1 for the first, and with err
 	err    error
 }
 
 // lookJSON is a look, as a line of --json.
 type lookJSON struct {
-	Time    time.Time  `json:"time"`
-	Voting  int        `json:"voting"` // how many nodes vote
-	Nodes   int        `json:"nodes"`
-	Waiting int        `json:"waiting"`
-	Grants  *float64   `json:"grants_per_second,omitempty"` // at least; none for the first look, or one that failed
-	Held    []heldJSON `json:"held"`
-	Error   string     `json:"error,omitempty"`
+	Time    time.Time `json:"time"`
+	Voting  int       `json:"voting"` // how many nodes vote
+	Nodes   int       `json:"nodes"`
+	Waiting int       `json:"waiting"`
+	Callers int       `json:"callers"`
+	Grants  *float64  `json:"grants_per_second,omitempty"` // at least; none for the first look, or one that failed
+	locksJSON
+	Error string `json:"error,omitempty"`
 }
 
 // Run is for kong.
@@ -105,16 +107,14 @@ func (c *topCmd) look(ctx context.Context, l *redlock.Locker, seen *grantCounter
 	now := look{at: time.Now(), grants: -1}
 	s, err := l.Inspect(ctx, "redlock top") // which nodes vote, although nothing may be held
 	if now.nodes = s.Nodes; err == nil {
-		now.held, err = l.Held(ctx, c.Pattern)
+		now.locks, err = l.Busy(ctx, c.Pattern)
 	}
 	if now.err = err; err == nil {
-		now.grants = seen.next(now.held, now.at)
+		now.fresh, now.grants = seen.next(now.locks, now.at)
 	}
-	slices.SortStableFunc(now.held, func(a, b redlock.Status) int { return cmp.Compare(waiters(b), waiters(a)) })
+	slices.SortStableFunc(now.locks, func(a, b redlock.Status) int { return cmp.Compare(callers(b), callers(a)) })
 	return now
 }
-
-func waiters(s redlock.Status) int { return len(s.Waiting) + len(s.Queue) }
 
 // grantCounter knows the tokens of the last look.
 type grantCounter struct {
@@ -122,12 +122,11 @@ type grantCounter struct {
 	seen map[string]bool
 }
 
-// next is how many grants a second there were since the last look, -1 for the first one: as many
-// as there are tokens that were not there. Who came and went in between was not seen.
-func (g *grantCounter) next(held []redlock.Status, at time.Time) float64 {
+// next returns how many tokens were not there at the last look, and how many that is a second, or -1 at the first
+// look. That is a lower bound of the grants: of all that held a lock in between it sees one.
+func (g *grantCounter) next(held []redlock.Status, at time.Time) (fresh int, perSecond float64) {
 	last := *g
 	*g = grantCounter{at, make(map[string]bool)}
-	fresh := 0
 	for _, s := range held {
 		for _, token := range slices.Concat(s.Shared, []string{s.Token}) {
 			if token != "" && !g.seen[token] {
@@ -139,9 +138,9 @@ func (g *grantCounter) next(held []redlock.Status, at time.Time) float64 {
 		}
 	}
 	if last.seen == nil || !at.After(last.at) {
-		return -1
+		return 0, -1
 	}
-	return float64(fresh) / at.Sub(last.at).Seconds()
+	return fresh, float64(fresh) / at.Sub(last.at).Seconds()
 }
 
 // voting is how many nodes vote.
@@ -154,22 +153,31 @@ func (k look) voting() (n int) {
 	return n
 }
 
-func (k look) waiting() (n int) {
-	for _, s := range k.held {
-		n += waiters(s)
+// totals counts the held locks, the waiters and their callers. A waiter for several locks counts once.
+func (k look) totals() (held, waiting, callers int) {
+	seen := make(map[string]bool)
+	for _, s := range k.locks {
+		if s.Held {
+			held++
+		}
+		waiting, callers = waiting+s.Unlisted, callers+s.Unlisted
+		for _, w := range s.Waiting {
+			if w.ID == "" || !seen[w.ID] {
+				seen[w.ID] = true
+				waiting, callers = waiting+1, callers+w.Callers
+			}
+		}
 	}
-	return n
+	return held, waiting, callers
 }
 
 // printLook prints a look as one line.
 func (a *app) printLook(k look) error {
+	held, waiting, callers := k.totals()
 	if a.flags.JSON {
-		j := lookJSON{Time: k.at.UTC(), Voting: k.voting(), Nodes: len(k.nodes), Waiting: k.waiting(), Held: []heldJSON{}}
+		j := lookJSON{Time: k.at.UTC(), Voting: k.voting(), Nodes: len(k.nodes), Waiting: waiting, Callers: callers, locksJSON: locksAt(k.locks, k.at)}
 		if k.grants >= 0 {
 			j.Grants = &k.grants
-		}
-		for _, s := range k.held {
-			j.Held = append(j.Held, heldAt(s, k.at))
 		}
 		if k.err != nil {
 			j.Error = k.err.Error()
@@ -181,9 +189,9 @@ func (a *app) printLook(k look) error {
 	case k.err != nil:
 		line += fmt.Sprintf(" error=%q", k.err)
 	case k.grants < 0:
-		line += fmt.Sprintf(" held=%d waiting=%d", len(k.held), k.waiting())
+		line += fmt.Sprintf(" held=%d waiting=%d callers=%d", held, waiting, callers)
 	default:
-		line += fmt.Sprintf(" held=%d waiting=%d grants/s=%.1f", len(k.held), k.waiting(), k.grants)
+		line += fmt.Sprintf(" held=%d waiting=%d grants/s=%.1f callers=%d", held, waiting, k.grants, callers)
 	}
 	_, err := fmt.Fprintln(a.stdout, line)
 	return err
@@ -197,9 +205,10 @@ func (k look) lines(pattern string) []string {
 	}
 	lines := []string{title + "  (q quits)"}
 	if k.err == nil {
-		figures := fmt.Sprintf("%d held  %d waiting", len(k.held), k.waiting())
-		if k.grants >= 0 {
-			figures += fmt.Sprintf("  at least %.1f grants/s", k.grants)
+		held, _, callers := k.totals()
+		figures := fmt.Sprintf("%d held  %d waiting", held, callers)
+		if k.grants >= 0 { // a rate would pass for the throughput, which may be a thousand times as high
+			figures += fmt.Sprintf("  new holders since the last poll: %d", k.fresh)
 		}
 		lines = append(lines, figures)
 	}
@@ -214,9 +223,8 @@ func (k look) lines(pattern string) []string {
 	if k.err != nil {
 		return append(lines, "", clean(k.err.Error(), 512))
 	}
-	rows := [][]string{heldColumns}
-	for _, s := range k.held {
-		rows = append(rows, heldRow(s, k.at))
-	}
-	return append(append(lines, ""), columns(rows)...)
+	return append(append(lines, ""), columns(lockRows(k.locks, k.at, holderOnScreen))...)
 }
+
+// holderOnScreen is enough characters for the user, host and pid of a default label.
+const holderOnScreen = 28

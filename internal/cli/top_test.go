@@ -1,9 +1,11 @@
 package cli
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -17,7 +19,7 @@ func TestTopInAPipePrintsLines(t *testing.T) {
 	defer f.hold(t, "backup")()
 	r := call(t, append(f.env, "TERM=xterm"), "top", "--every", "100ms", "--count", "2")
 	require.Equal(t, 0, r.code, r.err)
-	require.Regexp(t, `^20\S+ voting=3/3 held=1 waiting=0\n20\S+ voting=3/3 held=1 waiting=0 grants/s=0\.0\n$`, r.out)
+	require.Regexp(t, `^20\S+ voting=3/3 held=1 waiting=0 callers=0\n20\S+ voting=3/3 held=1 waiting=0 grants/s=0\.0 callers=0\n$`, r.out)
 
 	r = call(t, f.env, "top", "--json", "--count", "1")
 	require.Equal(t, 1, strings.Count(r.out, "\n"))
@@ -27,6 +29,45 @@ func TestTopInAPipePrintsLines(t *testing.T) {
 	require.Nil(t, j.Grants, "one look sees no grants")
 	require.Equal(t, 64, call(t, f.env, "top", "--every", "1ms").code)
 	require.Equal(t, 64, call(t, f.env, "top", "--count=-1").code)
+}
+
+// The callers of one process outweigh two processes with one caller each.
+func TestTopPutsTheMostContendedLockFirst(t *testing.T) {
+	f := longFleet(t)
+	defer f.hold(t, "backup")()
+	defer f.hold(t, "sale")()
+	ctx, cancel := context.WithCancel(t.Context())
+	var waiting sync.WaitGroup
+	defer waiting.Wait()
+	defer cancel()
+	for _, p := range []struct {
+		name, label string
+		callers     int
+	}{{"backup", "db1", 1}, {"backup", "db2", 1}, {"sale", "web1", 200}} {
+		l, err := redlock.New(mustNodes(t, f), redlock.WithNodeTimeout(time.Second))
+		require.NoError(t, err)
+		t.Cleanup(func() { _ = l.Close() })
+		for range p.callers {
+			waiting.Go(func() { _, _ = l.Acquire(ctx, p.name, redlock.WithLabel(p.label)) })
+		}
+	}
+	var j lookJSON
+	require.Eventually(t, func() bool {
+		j = lookJSON{}
+		return json.Unmarshal([]byte(call(t, f.env, "top", "--json", "--count", "1").out), &j) == nil && j.Callers == 202
+	}, waitFor, tick)
+	require.Equal(t, 3, j.Waiting)
+	require.Equal(t, "sale", j.Held[0].Name)
+	require.Equal(t, "web1", j.Held[0].Waiting[0].Label)
+	require.Regexp(t, `\nbackup .* 2, for \S+ +somebody +db\d, then 1 more\nsale .* 200, for \S+ +somebody +web1 \(200 callers\)\n`, call(t, f.env, "ls").out)
+	require.Regexp(t, `\n1 +1 +plain +\S+ +db\d\n2 +1 +plain +\S+ +db\d\n$`, call(t, f.env, "inspect", "backup").out)
+}
+
+func TestTopCountsAWaiterForSeveralLocksOnce(t *testing.T) {
+	both, older := redlock.Waiting{ID: "p.1", Callers: 5}, redlock.Waiting{Process: "old", Callers: 1}
+	k := look{locks: []redlock.Status{{Held: true, Waiting: []redlock.Waiting{both, older}}, {Waiting: []redlock.Waiting{both, older}, Unlisted: 10}}}
+	held, waiting, callers := k.totals()
+	require.Equal(t, []int{1, 13, 17}, []int{held, waiting, callers})
 }
 
 // An outage is what somebody wants to see, so it ends nothing.
@@ -48,19 +89,23 @@ func TestTopCountsGrants(t *testing.T) {
 		return all
 	}
 	var g grantCounter
-	require.InDelta(t, -1, g.next(held("a"), at), 0)
-	require.InDelta(t, 1, g.next(append(held("a", "b"), redlock.Status{Shared: []string{"r"}}), at.Add(2*time.Second)), 0)
-	require.Zero(t, g.next(held("b"), at.Add(3*time.Second)))
-	require.Zero(t, g.next(nil, at.Add(4*time.Second)))
-	require.InDelta(t, 0.5, g.next(held("b"), at.Add(6*time.Second)), 0)
+	rate := func(held []redlock.Status, at time.Time) float64 {
+		_, perSecond := g.next(held, at)
+		return perSecond
+	}
+	require.InDelta(t, -1, rate(held("a"), at), 0)
+	require.InDelta(t, 1, rate(append(held("a", "b"), redlock.Status{Shared: []string{"r"}}), at.Add(2*time.Second)), 0)
+	require.Zero(t, rate(held("b"), at.Add(3*time.Second)))
+	require.Zero(t, rate(nil, at.Add(4*time.Second)))
+	require.InDelta(t, 0.5, rate(held("b"), at.Add(6*time.Second)), 0)
 }
 
 func TestTopNamesTheNodesThatDoNotVote(t *testing.T) {
-	k := look{nodes: []redlock.NodeStatus{{Node: "a"}, {Node: "b", Err: errors.New("no\nway")}, {Node: "c", Quarantined: true}}, grants: 1.5}
+	k := look{nodes: []redlock.NodeStatus{{Node: "a"}, {Node: "b", Err: errors.New("no\nway")}, {Node: "c", Quarantined: true}}, fresh: 3, grants: 1.5}
 	lines := k.lines("x*")
 	require.Contains(t, lines[0], "1 of 3 nodes vote  x*  (q quits)")
 	require.Less(t, len(lines[0]), 80, "the way out shows on a usual terminal")
-	require.Equal(t, "0 held  0 waiting  at least 1.5 grants/s", lines[1])
+	require.Equal(t, "0 held  0 waiting  new holders since the last poll: 3", lines[1])
 	require.Equal(t, "b: no way", lines[2])
 	require.Contains(t, lines[3], "c: in quarantine")
 	k.err = errors.New("none left")

@@ -51,10 +51,8 @@ func (n *Node) cut(s *Session) {
 		s.dead = true
 		close(s.gone)
 		delete(n.sessions, s)
-		for e := range n.subscriptions {
-			if e.c.s == s {
-				delete(n.subscriptions, e)
-			}
+		for channel := range n.subscriptions {
+			n.unsubscribe(channel, func(e *subscription) bool { return e.c.s == s })
 		}
 	}
 }

@@ -60,6 +60,14 @@ func (n *Node) refusal(op backend.Op) error {
 
 func refused(err error) backend.Reply { return backend.Reply{Code: backend.Error, Err: err} }
 
+// answer is the reply of a call that has nothing to tell.
+func answer(err error) backend.Reply {
+	if err != nil {
+		return refused(err)
+	}
+	return backend.Reply{Code: backend.OK}
+}
+
 // call runs one call.
 func (n *Node) call(s *Session, c *backend.Call) backend.Reply {
 	switch c.Op {
@@ -70,10 +78,7 @@ func (n *Node) call(s *Session, c *backend.Call) backend.Reply {
 	case backend.Release:
 		return n.release(c)
 	case backend.Try:
-		if err := n.writable(1); err != nil {
-			return refused(err)
-		}
-		return backend.Reply{Code: backend.OK}
+		return answer(n.writable(1))
 	case backend.Probe:
 		return n.probe(c)
 	case backend.Peek:
@@ -96,15 +101,17 @@ func (n *Node) call(s *Session, c *backend.Call) backend.Reply {
 	case backend.Keys:
 		return n.keys(c)
 	case backend.Register:
-		return n.enlist(c)
-	case backend.Unregister:
-		return n.unlist(c)
-	case backend.PassOn:
-		return n.passOn(c)
+		return n.register(c)
+	case backend.Yield:
+		return answer(n.yield(c))
+	case backend.Notify:
+		return answer(n.notify(c))
+	case backend.Read:
+		return n.readAll(c)
 	case backend.Raise:
 		return n.raise(c)
 	case backend.Leave:
-		return n.leave(c)
+		return answer(n.leave(c))
 	case backend.Claim:
 		return n.claim(c)
 	case backend.Record:
@@ -127,7 +134,7 @@ func (n *Node) probe(c *backend.Call) backend.Reply {
 		kind = "none"
 	case e.list:
 		kind = "list"
-	case e.waiters != nil:
+	case e.set != nil:
 		kind = "zset"
 	}
 	return backend.Reply{Code: backend.OK, Type: kind, TTL: pttlOf(n.pttl(c.Key))}

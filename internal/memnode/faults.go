@@ -80,7 +80,7 @@ func (n *Node) FlushScripts(ops ...backend.Op) {
 	if len(ops) == 0 {
 		ops = []backend.Op{
 			backend.Acquire, backend.Extend, backend.Release, backend.Raise, backend.Leave, backend.Claim,
-			backend.Register, backend.PassOn, backend.Inspect, backend.Break, backend.Lists, backend.Rights,
+			backend.Register, backend.Yield, backend.Notify, backend.Read, backend.Inspect, backend.Break, backend.Lists, backend.Rights,
 		}
 	}
 	n.mu.Lock()
@@ -235,8 +235,8 @@ func (n *Node) silence() time.Duration {
 
 // plain says that a call writes without a script.
 func plain(c *backend.Call) bool {
-	return c.Op == backend.Unregister || c.Op == backend.Try || c.Op == backend.Check && c.TryKey != "" ||
-		c.Op == backend.Acquire && c.LabelKey == "" && c.FenceKey == "" && c.QueueKey == "" && !c.Shared && len(c.Also) == 0
+	return c.Op == backend.Try || c.Op == backend.Check && c.TryKey != "" ||
+		c.Op == backend.Acquire && c.LabelKey == "" && c.FenceKey == "" && !c.InTurn && !c.Shared && len(c.Also) == 0
 }
 
 // Snapshot is a copy of the data set.
@@ -249,7 +249,7 @@ type Snapshot struct {
 func (n *Node) Snapshot() Snapshot {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return Snapshot{maps.Clone(n.data), n.replid}
+	return Snapshot{copyOf(n.data), n.replid}
 }
 
 // Restore is REPLICAOF a lagging copy and back: the copy's data under a new
@@ -257,7 +257,7 @@ func (n *Node) Snapshot() Snapshot {
 func (n *Node) Restore(s Snapshot) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.data = maps.Clone(s.data)
+	n.data = copyOf(s.data)
 	n.newHistory(s.replid)
 	n.fork = s
 }

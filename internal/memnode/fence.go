@@ -42,10 +42,10 @@ func (n *Node) nextFence(c *backend.Call) (int64, error) {
 
 // acquireFenced is acquire_fenced.lua.
 func (n *Node) acquireFenced(c *backend.Call) backend.Reply {
-	if c.Fresh {
+	if c.Fresh && !c.InTurn {
 		return n.acquireFresh(c)
 	}
-	if c.Known > 0 {
+	if c.Known > 0 && !c.InTurn {
 		last, ok, err := n.counter(c.FenceKey)
 		return n.acquireKnown(c, ok && err == nil && last == c.Known)
 	}

@@ -31,7 +31,7 @@ func (n *Node) keys(c *backend.Call) backend.Reply {
 func (n *Node) waitingAt(key string) (all []backend.Waiter) {
 	waiters, _ := n.waiting(key) // a key of another type has none
 	for _, w := range waiters[:min(len(waiters), 1000)] {
-		all = append(all, backend.Waiter{Who: w.channel, Ticket: w.score})
+		all = append(all, backend.Waiter{Who: w.channel, Number: w.score})
 	}
 	return all
 }

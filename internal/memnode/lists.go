@@ -30,7 +30,7 @@ func (n *Node) lists(c *backend.Call) backend.Reply {
 		all = append(all, waiter{c.Value, now})
 		slices.SortFunc(all, order)
 		all = all[max(0, len(all)-maxLists):]
-		n.data[c.Key] = entry{waiters: all, at: now + ms}
+		n.data[c.Key] = entry{set: newZset(all), at: now + ms}
 	}
 	r.Code, r.Time = backend.OK, n.micros
 	for _, w := range all[max(0, len(all)-maxLists):] {

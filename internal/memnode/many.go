@@ -26,17 +26,14 @@ func (n *Node) acquireAll(c *backend.Call) backend.Reply {
 		}
 	}
 	var free []backend.Names
-	for _, k := range names {
-		if n.bears(k.Key, c.Token) {
-			continue
+	var seen []backend.Sight
+	for i, k := range names {
+		if !n.bears(k.Key, c.Token) {
+			free, seen = append(free, k), n.appendSight(seen, c, i, &k)
 		}
-		switch what, err := n.kind(k.Key); {
-		case err != nil:
-			return refused(err)
-		case what != "none":
-			return backend.Reply{Code: backend.Held, Time: n.micros}
-		}
-		free = append(free, k)
+	}
+	if len(seen) > 0 {
+		return backend.Reply{Code: backend.Held, Time: n.micros, Seen: seen}
 	}
 	if err := n.setAll(c, free, fence); err != nil {
 		return refused(err)
@@ -133,7 +130,7 @@ func (n *Node) releaseAll(c *backend.Call) backend.Reply {
 		return r
 	}
 	for i := range names {
-		one := backend.Call{Key: names[i].Key, WakeKey: names[i].WakeKey}
+		one := backend.Call{Key: names[i].Key, Token: c.Token, WakeKey: names[i].WakeKey}
 		if c.QueueKey != "" {
 			one.QueueKey, one.EndsKey = names[i].QueueKey, names[i].EndsKey
 		}

@@ -56,7 +56,7 @@ type Node struct {
 	policy    string
 	snapshots bool // it says that it has no append-only file
 
-	subscriptions map[*subscription]struct{} // who listens; guarded by mu
+	subscriptions map[string][]*subscription // by channel; guarded by mu
 }
 
 // entry is one key.
@@ -65,7 +65,7 @@ type entry struct {
 	list  bool  // a type that is no lock
 	at    int64 // ms of the node's time; 0 = no TTL
 
-	waiters []waiter // a sorted set; never changed in place, snapshots share it
+	set *zset // nil for any other type
 }
 
 // New starts a node with empty memory. now is true time; nil for time.Now.
@@ -75,7 +75,7 @@ func New(name string, now func() time.Time) *Node {
 	}
 	n := &Node{
 		name: name, now: now, data: make(map[string]entry), sessions: make(map[*Session]struct{}),
-		refuse: make(map[backend.Op]error), subscriptions: make(map[*subscription]struct{}), rate: 1, policy: "noeviction", base: now(),
+		refuse: make(map[backend.Op]error), subscriptions: make(map[string][]*subscription), rate: 1, policy: "noeviction", base: now(),
 	}
 	n.reborn()
 	return n

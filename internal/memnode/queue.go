@@ -1,270 +1,277 @@
 package memnode
 
 import (
-	"cmp"
-	"errors"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 )
 
-// This file is the scripts of a queue: next.lua and those that use it.
+// This file is queue.lua, rouse.lua, and the scripts that move the turn.
 
-// order is that of a sorted set.
-func order(a, b waiter) int {
-	return cmp.Or(cmp.Compare(a.score, b.score), strings.Compare(a.channel, b.channel))
+// pause is the member at a queue's EndsKey that says until when its pause lasts. With a colon and a token it says whose that is.
+const pause = "yield"
+
+// first is that of queue.lua: the first entry that lives, "" for none, and until when.
+func (n *Node) first(c *backend.Call) (who string, till int64, err error) {
+	for {
+		ends, err := n.waiting(c.EndsKey)
+		if err != nil {
+			return "", 0, err
+		}
+		if len(ends) == 0 || ends[0].score >= n.millis() {
+			break
+		}
+		if err := n.drop(c, ends[0].channel); err != nil {
+			return "", 0, err
+		}
+	}
+	for {
+		queue, err := n.waiting(c.QueueKey)
+		if len(queue) == 0 {
+			return "", 0, err
+		}
+		if till, ok := n.score(c.EndsKey, queue[0].channel); ok {
+			return queue[0].channel, till, nil
+		}
+		if err := n.take(c.QueueKey, queue[0].channel); err != nil {
+			return "", 0, err
+		}
+	}
 }
 
-// score is ZSCORE.
-func score(set []waiter, who string) (at int64, ok bool) {
-	i := slices.IndexFunc(set, func(w waiter) bool { return w.channel == who })
-	if i < 0 {
-		return 0, false
-	}
-	return set[i].score, true
-}
-
-// put is ZADD, which keeps the time that the key has.
-func (n *Node) put(key, who string, at int64) error {
-	set, err := n.waiting(key)
-	switch {
-	case n.replica:
-		return errReadOnly
-	case err != nil:
-		return err
-	}
-	set = slices.DeleteFunc(slices.Clone(set), func(w waiter) bool { return w.channel == who })
-	set = append(set, waiter{who, at})
-	slices.SortFunc(set, order)
-	e, _ := n.get(key)
-	e.waiters = set
-	n.data[key] = e
-	return nil
-}
-
-// take is ZREM.
-func (n *Node) take(key, who string) error {
-	set, err := n.waiting(key)
-	switch {
-	case n.replica:
-		return errReadOnly
-	case err != nil:
-		return err
-	}
-	if _, ok := score(set, who); ok {
-		n.remove(key, who)
-	}
-	return nil
-}
-
-// leaves takes one out of a queue. A key that is no set ends the script there.
-func (n *Node) leaves(c *backend.Call, who string) error {
+// drop takes a member out of both sets of a queue.
+func (n *Node) drop(c *backend.Call, who string) error {
 	if err := n.take(c.QueueKey, who); err != nil {
 		return err
 	}
 	return n.take(c.EndsKey, who)
 }
 
-// first is who stands first and lives, "" for nobody, and until when.
-func (n *Node) first(c *backend.Call) (who string, till int64, err error) {
-	ends, err := n.waiting(c.EndsKey)
-	if err != nil {
-		return "", 0, err
-	}
-	for _, w := range ends {
-		if w.score >= n.millis() {
-			break
-		}
-		if err := n.leaves(c, w.channel); err != nil {
-			return "", 0, err
-		}
-	}
-	queue, err := n.waiting(c.QueueKey)
-	if err != nil {
-		return "", 0, err
-	}
-	ends, _ = n.waiting(c.EndsKey)
+// hasQueue reports whether one of a queue's two sets stands.
+func (n *Node) hasQueue(c *backend.Call) bool {
+	return n.pttl(c.QueueKey) != -2 || n.pttl(c.EndsKey) != -2
+}
+
+func isReserved(value string) bool { return strings.HasPrefix(value, backend.Reserved) }
+
+// reads reports whether an entry is a reader's.
+func reads(who string) bool {
+	_, line, _ := strings.Cut(who, ".")
+	return len(line) > 1 && strings.TrimLeft(line, "0123456789") == string(backend.RoleReader)
+}
+
+// front is that of queue.lua: it visits the readers at the front until visit returns true, and returns false if another
+// kind of entry came first.
+func (n *Node) front(c *backend.Call, visit func(who string) bool) bool {
+	queue, _ := n.waiting(c.QueueKey)
 	for _, w := range queue {
-		if till, ok := score(ends, w.channel); ok {
-			return w.channel, till, nil
-		}
-		if err := n.take(c.QueueKey, w.channel); err != nil {
-			return "", 0, err
-		}
-	}
-	return "", 0, nil
-}
-
-// tell tells whoever is next that a name is free: reserve, or else wake.
-func (n *Node) tell(c *backend.Call) (woken bool) {
-	if c.QueueKey != "" {
-		if heard, queued := n.reserve(c); queued {
-			return heard
+		if reads(w.channel) {
+			if visit(w.channel) {
+				return true
+			}
+		} else if _, lives := n.score(c.EndsKey, w.channel); lives {
+			return false
 		}
 	}
-	return n.wake(c.WakeKey, "", "0"+c.Key)
+	return true
 }
 
-// reserve keeps a free lock for who stands first, and wakes it.
-func (n *Node) reserve(c *backend.Call) (heard, queued bool) {
-	if _, ok := n.get(c.QueueKey); !ok {
-		return false, false
+// isAmongFront reports whether only readers stand before the caller's entry, or in the queue if it has none.
+func (n *Node) isAmongFront(c *backend.Call) bool {
+	return n.front(c, func(who string) bool { return who == c.Who })
+}
+
+func channelOf(who string) string {
+	channel, _, _ := strings.Cut(who, ".")
+	return channel
+}
+
+// callUp wakes an entry.
+func (n *Node) callUp(who string) { n.publish(channelOf(who), backend.WakeUp+who) }
+
+// rouse wakes the first entry, and with a reader all readers that have the turn.
+func (n *Node) rouse(c *backend.Call, head string) {
+	if !reads(head) {
+		n.callUp(head)
+		return
+	}
+	n.front(c, func(who string) bool {
+		n.callUp(who)
+		return false
+	})
+}
+
+// tell is that of next.lua. It returns whether an older client's waiter was woken.
+func (n *Node) tell(c *backend.Call) bool { return n.reserve(c) && n.wake(c) }
+
+// reserve is that of next.lua. A refused command leaves the lock open.
+func (n *Node) reserve(c *backend.Call) (open bool) {
+	if c.QueueKey == "" || !n.hasQueue(c) {
+		return true
 	}
 	who, till, err := n.first(c)
+	_, paused := n.score(c.EndsKey, pause)
+	if _, own := n.score(c.EndsKey, pause+":"+c.Token); err == nil && paused && !own {
+		paused, err = false, n.take(c.EndsKey, pause)
+	}
 	if err != nil || who == "" {
-		return false, false
+		return true
 	}
-	holder, held, err := n.text(c.Key)
-	if err != nil {
-		return false, false
-	}
-	if !held || strings.HasPrefix(holder, backend.Reserved) {
+	open = paused || c.Shared && reads(who)
+	if holder, held, err := n.text(c.Key); !open && err == nil && (!held || isReserved(holder)) {
 		if n.set(c.Key, backend.Reserved+who, max(till-n.millis(), 1)) != nil {
-			return false, false
+			return true
 		}
 	}
-	channel, _, _ := strings.Cut(who, ".")
-	return n.publish(channel, "2"+who) > 0, true
+	n.rouse(c, who)
+	return open
 }
 
-// acquireFair is acquire_fair.lua.
-func (n *Node) acquireFair(c *backend.Call) backend.Reply {
-	r := backend.Reply{Code: backend.Held, Time: n.micros}
-	var fence int64
-	if c.FenceKey != "" {
-		last, ok, err := n.counter(c.FenceKey)
-		switch {
-		case err != nil:
-			return refused(err)
-		case !ok || last > mostFence:
-			return refused(errors.New("FENCE the counter " + c.FenceKey + " is no number below 2^53 - 2^40"))
-		}
-		if fence = max(n.micros, last+c.Block); c.Fence <= n.micros+aheadMost {
-			fence = max(fence, c.Fence)
-		}
-	}
-	head, till, err := n.place(c, &r)
+// pass is pass.lua.
+func (n *Node) pass(c *backend.Call, led bool) error {
+	head, till, err := n.first(c)
 	if err != nil {
-		return refused(err)
+		return err
 	}
-	if r.Code == backend.Full {
-		return r
-	}
-	holder, held, err := n.text(c.Key)
-	mine := held && holder == c.Token
+	seen, stands := n.sight(c.Key, "")
+	kept := seen.Token == backend.Reserved+c.Who
 	switch {
-	case mine:
-	case err != nil:
-		if r.TTL = pttlOf(n.pttl(c.Key)); r.TTL <= 0 || n.probe(c).Type != "zset" {
-			r.TTL = -3
+	case kept && head == "":
+		if err = n.del(c.Key); err == nil && c.WakeKey != "" {
+			n.wake(c)
 		}
-		return r
-	case held && !strings.HasPrefix(holder, backend.Reserved):
-		r.TTL = pttlOf(n.pttl(c.Key))
-		return r
-	case head != "" && head != c.Who:
-		if held && holder == backend.Reserved+c.Who {
-			err = n.expire(c.Key, c.Lease.Milliseconds())
-		}
-		if err != nil {
-			return refused(err)
-		}
-		r.TTL = pttlOf(till - n.millis())
-		return r
-	default:
-		err = n.set(c.Key, c.Token, c.TTL.Milliseconds())
+	case kept:
+		err = n.set(c.Key, backend.Reserved+head, max(min(n.pttl(c.Key), till-n.millis()), 1))
 	}
-	if err == nil && c.FenceKey != "" {
-		err = n.set(c.FenceKey, strconv.FormatInt(fence, 10), c.FenceTTL.Milliseconds())
+	if err != nil || head == "" || !led && !kept || led && reads(c.Who) && reads(head) {
+		return err
 	}
-	if err == nil && c.LabelKey != "" && !mine {
-		err = n.set(c.LabelKey, c.Label, c.TTL.Milliseconds())
+	if !stands || isReserved(seen.Token) || seen.Type == shared && reads(head) {
+		n.rouse(c, head)
 	}
-	if err != nil {
-		return refused(err)
-	}
-	r.Code, r.Fence = backend.OK, fence
-	return r
-}
-
-// place is the part of acquire_fair.lua that keeps the queue.
-func (n *Node) place(c *backend.Call, r *backend.Reply) (head string, till int64, err error) {
-	if head, till, err = n.first(c); err != nil {
-		return "", 0, err
-	}
-	last, ok, err := n.counter(c.TicketKey)
-	if err != nil {
-		return "", 0, err
-	}
-	if last = min(last, mostFence); !ok {
-		last = 0
-	}
-	queue, _ := n.waiting(c.QueueKey)
-	r.Ticket, r.Length = max(n.micros, last+1), len(queue)
-	if c.Ticket <= 0 {
-		return head, till, nil
-	}
-	if _, ok := score(queue, c.Who); !ok {
-		if len(queue) >= c.Places {
-			r.Code = backend.Full
-			return "", 0, nil
-		}
-		if err := n.put(c.QueueKey, c.Who, c.Ticket); err != nil {
-			return "", 0, err
-		}
-		r.Length++
-	}
-	lease := c.Lease.Milliseconds()
-	if err := n.put(c.EndsKey, c.Who, n.millis()+lease); err != nil {
-		return "", 0, err
-	}
-	for _, key := range []string{c.QueueKey, c.EndsKey} {
-		if err := n.expire(key, max(lease, n.pttl(key))); err != nil {
-			return "", 0, err
-		}
-	}
-	if err := n.set(c.TicketKey, strconv.FormatInt(max(last, c.Ticket), 10), c.TicketTTL.Milliseconds()); err != nil {
-		return "", 0, err
-	}
-	return n.first(c)
+	return nil
 }
 
 // leave is leave.lua.
-func (n *Node) leave(c *backend.Call) backend.Reply {
-	if err := n.leaves(c, c.Who); err != nil {
-		return refused(err)
+func (n *Node) leave(c *backend.Call) error {
+	head, _, err := n.first(c)
+	if err == nil {
+		err = n.drop(c, c.Who)
 	}
-	r := backend.Reply{Code: backend.OK}
-	holder, held, err := n.text(c.Key)
-	switch {
-	case err != nil:
-		return r // of another type: readers share it
-	case held && holder == backend.Reserved+c.Who:
-		if err := n.del(c.Key); err != nil {
-			return refused(err)
-		}
-	case held:
-		return r
+	if err == nil {
+		err = n.take(c.EndsKey, c.LastNote)
 	}
-	r.Woken = n.tell(c)
-	return r
+	if err != nil {
+		return err
+	}
+	return n.pass(c, head != "" && head == c.Who)
 }
 
-// queued is who queues and lives, as inspect.lua tells it.
-func (n *Node) queued(c *backend.Call) []backend.Waiter { return n.living(c, n.millis()) }
+// yield is yield.lua.
+func (n *Node) yield(c *backend.Call) error {
+	head, _, err := n.first(c)
+	if err != nil {
+		return err
+	}
+	if c.Channel != "" && head != "" && channelOf(head) != c.Channel {
+		number, _ := n.score(c.QueueKey, head)
+		if counter, _, err := n.counter(c.CounterKey); c.CounterKey == "" || err != nil || number <= counter {
+			return err
+		}
+	}
+	ms := c.TTL.Milliseconds()
+	if err := n.put(c.EndsKey, pause, n.millis()+ms); err != nil {
+		return err
+	}
+	return n.putFor(c.EndsKey, pause+":"+c.Token, n.millis()+ms, ms)
+}
 
-func (n *Node) living(c *backend.Call, until int64) (all []backend.Waiter) {
-	queue, err := n.waiting(c.QueueKey)
-	ends, other := n.waiting(c.EndsKey)
-	if err != nil || other != nil {
+// notify is notify.lua.
+func (n *Node) notify(c *backend.Call) error {
+	if _, stands := n.get(c.QueueKey); !stands || c.Count <= 0 {
 		return nil
 	}
+	if _, _, err := n.first(c); err != nil {
+		return err
+	}
+	queue, _ := n.waiting(c.QueueKey)
+	for _, w := range queue[:min(len(queue), c.Count)] {
+		n.callUp(w.channel)
+	}
+	return nil
+}
+
+// isQueued is turn.lua.
+func (n *Node) isQueued(c *backend.Call) (bool, error) {
+	if _, claimed := n.get(c.ClaimKey); claimed && c.Shared {
+		return false, nil
+	}
+	var needed []backend.Names // the locks at which the caller needs the turn
+	for _, k := range c.Names() {
+		what, err := n.kind(k.Key)
+		holder, held, _ := n.text(k.Key)
+		_, among := n.score(k.Key, reader+c.Token)
+		switch {
+		case err != nil:
+			return false, err
+		case isReserved(holder) || what == "none" || c.Shared && what == shared && !among:
+			needed = append(needed, k)
+		case !held || holder != c.Token:
+			return false, nil
+		}
+	}
+	one := backend.Call{Shared: c.Shared, Queue: c.Queue}
+	for _, k := range needed {
+		one.Key, one.QueueKey, one.EndsKey = k.Key, k.QueueKey, k.EndsKey
+		if turn, err := n.hasTurn(&one); err != nil || !turn {
+			return true, err
+		}
+	}
+	for _, k := range slices.DeleteFunc(needed, func(k backend.Names) bool { return !isReserved(n.data[k.Key].value) }) {
+		if err := n.del(k.Key); err != nil {
+			return false, err
+		}
+	}
+	return false, nil
+}
+
+// hasTurn is has_turn of turn.lua.
+func (n *Node) hasTurn(c *backend.Call) (bool, error) {
+	head, _, err := n.first(c)
+	_, taken := n.get(c.Key)
+	_, paused := n.score(c.EndsKey, pause)
+	number, stands := n.score(c.QueueKey, c.Who)
+	if err != nil || paused && !taken || stands && number < c.Number {
+		return false, err
+	}
+	return head == "" || head == c.Who || c.Shared && n.isAmongFront(c), nil
+}
+
+// inspectQueue is the part of inspect.lua that reads the queue.
+func (n *Node) inspectQueue(c *backend.Call, r *backend.Reply) {
+	queue, _ := n.waiting(c.QueueKey) // a key of another type has none
+	ends, _ := n.waiting(c.EndsKey)
+	noteOf := make(map[string]string)
+	for _, w := range ends {
+		if who, _, isNote := strings.Cut(w.channel, "\n"); isNote && w.score >= n.millis() {
+			noteOf[who] = w.channel
+		}
+	}
+	r.Queue, r.Unlisted = n.living(c, n.millis()), max(len(queue)-1000, 0)
+	for _, entry := range r.Queue {
+		if note, ok := noteOf[entry.Who]; ok {
+			r.Notes = append(r.Notes, note)
+		}
+	}
+}
+
+func (n *Node) living(c *backend.Call, until int64) (all []backend.Waiter) {
+	queue, _ := n.waiting(c.QueueKey) // a key of another type has none
 	for _, w := range queue[:min(len(queue), 1000)] {
-		if till, ok := score(ends, w.channel); ok && till >= until {
-			all = append(all, backend.Waiter{Who: w.channel, Ticket: w.score})
+		if till, ok := n.score(c.EndsKey, w.channel); ok && till >= until {
+			all = append(all, backend.Waiter{Who: w.channel, Number: w.score})
 		}
 	}
 	return all

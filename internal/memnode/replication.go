@@ -22,7 +22,7 @@ func (n *Node) BackUp() {
 func (n *Node) TakeOver(s Snapshot) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.data, n.replica, n.heir, n.listed = maps.Clone(s.data), false, true, nil
+	n.data, n.replica, n.heir, n.listed = copyOf(s.data), false, true, nil
 	n.newHistory(s.replid)
 	n.fork = s
 }
@@ -46,7 +46,7 @@ func (n *Node) list(addr string) (now, fork Snapshot) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.listed = append(n.listed, addr)
-	return Snapshot{maps.Clone(n.data), n.replid}, n.fork
+	return Snapshot{copyOf(n.data), n.replid}, n.fork
 }
 
 // DropReplicas gives up the node's replicas at once, silent ones too, as a full output buffer makes a server do.
@@ -64,7 +64,7 @@ func (n *Node) has(s Snapshot) bool {
 		return data
 	}
 	return maps.EqualFunc(live(n.data), live(s.data), func(a, b entry) bool {
-		return a.value == b.value && a.at == b.at && slices.Equal(a.waiters, b.waiters)
+		return a.value == b.value && a.at == b.at && slices.Equal(a.set.all(), b.set.all())
 	})
 }
 

@@ -10,8 +10,16 @@ import (
 // is refused ends the script and leaves what was written before it, as on a
 // server.
 
-// acquire is SET NX PX, or acquire.lua with a label or when it is repeated. SET looks at NX last.
+// acquire is SET NX PX, or acquire.lua with a label, in turn or repeated. SET looks at NX last.
 func (n *Node) acquire(c *backend.Call) backend.Reply {
+	if (c.InTurn || c.Shared) && c.From == "" {
+		switch queued, err := n.isQueued(c); {
+		case err != nil:
+			return refused(err)
+		case queued:
+			return backend.Reply{Code: backend.Held, Queued: true}
+		}
+	}
 	if c.Shared {
 		return n.acquireShared(c)
 	}
@@ -21,9 +29,6 @@ func (n *Node) acquire(c *backend.Call) backend.Reply {
 	if c.From != "" {
 		return n.takeTicket(c)
 	}
-	if c.QueueKey != "" {
-		return n.acquireFair(c)
-	}
 	if c.FenceKey != "" {
 		return n.acquireFenced(c)
 	}
@@ -31,7 +36,7 @@ func (n *Node) acquire(c *backend.Call) backend.Reply {
 	if err := n.writable(ms); err != nil {
 		return refused(err)
 	}
-	if (c.Repeated || c.LabelKey != "") && n.bears(c.Key, c.Token) {
+	if (c.Repeated || c.InTurn || c.LabelKey != "") && n.bears(c.Key, c.Token) {
 		return backend.Reply{Code: backend.OK}
 	}
 	if _, held := n.get(c.Key); held {
@@ -95,7 +100,7 @@ func (n *Node) del(keys ...string) error {
 // text is GET.
 func (n *Node) text(key string) (value string, ok bool, err error) {
 	e, ok := n.get(key)
-	if e.list || e.waiters != nil {
+	if e.list || e.set != nil {
 		return "", false, errWrongType
 	}
 	return e.value, ok, nil
@@ -172,25 +177,9 @@ func (n *Node) release(c *backend.Call) backend.Reply {
 		r.Code = backend.Deleted
 	}
 	if c.KeepFor == 0 && c.WakeKey != "" {
-		if n.mayQueue(c) {
-			r.Woken = n.tell(c)
-		} else {
-			r.Woken = n.wake(c.WakeKey, "", "0"+c.Key)
-		}
+		r.Woken = n.tell(c)
 	}
 	return r
-}
-
-// mayQueue is the look of release.lua: a queue is two keys, so where it finds fewer of
-// the three than two nobody queues.
-func (n *Node) mayQueue(c *backend.Call) bool {
-	found := 0
-	for _, key := range []string{c.WakeKey, c.QueueKey, c.EndsKey} {
-		if _, ok := n.get(key); ok {
-			found++
-		}
-	}
-	return c.QueueKey != "" && found > 1
 }
 
 // free deletes a lock, its label and its crash marker, or lets them stand for as long as the call says.
@@ -226,7 +215,7 @@ func (n *Node) inspect(c *backend.Call) backend.Reply {
 		r.Label, _, _ = n.text(c.LabelKey) // one of another type is no label
 	}
 	if c.QueueKey != "" {
-		r.Queue = n.queued(c)
+		n.inspectQueue(c, &r)
 	}
 	if c.WakeKey != "" {
 		r.Waiting = n.waitingAt(c.WakeKey)

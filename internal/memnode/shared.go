@@ -13,7 +13,7 @@ import (
 
 // shared is the kind of a set of readers, and begins each one's member.
 const (
-	shared = "shared"
+	shared = backend.Readers
 	reader = "shared:"
 )
 
@@ -24,11 +24,11 @@ func (n *Node) kind(key string) (string, error) {
 	if what != "zset" || !strings.HasPrefix(all[0].channel, reader) {
 		return what, nil
 	}
-	for _, w := range all {
-		if w.score >= n.millis() {
+	for ; len(all) > 0; all, _ = n.waiting(key) {
+		if all[0].score >= n.millis() {
 			return shared, nil
 		}
-		if err := n.take(key, w.channel); err != nil {
+		if err := n.take(key, all[0].channel); err != nil {
 			return "", err
 		}
 	}
@@ -37,10 +37,7 @@ func (n *Node) kind(key string) (string, error) {
 
 // read is that of shared.lua.
 func (n *Node) read(c *backend.Call, till, ms int64) error {
-	if err := n.put(c.Key, reader+c.Token, till); err != nil || n.pttl(c.Key) >= ms {
-		return err
-	}
-	return n.expire(c.Key, ms)
+	return n.putFor(c.Key, reader+c.Token, till, ms)
 }
 
 // acquireShared is acquire_shared.lua.
@@ -49,13 +46,11 @@ func (n *Node) acquireShared(c *backend.Call) backend.Reply {
 	if err != nil {
 		return refused(err)
 	}
-	all, _ := n.waiting(c.Key)
-	if _, reads := score(all, reader+c.Token); reads && what == shared {
+	if _, reads := n.score(c.Key, reader+c.Token); reads && what == shared {
 		return backend.Reply{Code: backend.OK}
 	}
 	_, claimed := n.get(c.ClaimKey)
-	_, queued := n.get(c.QueueKey)
-	if what != "none" && what != shared || claimed || queued {
+	if what != "none" && what != shared || claimed {
 		return backend.Reply{Code: backend.Held}
 	}
 	ms := c.TTL.Milliseconds()
@@ -77,9 +72,8 @@ func (n *Node) extendShared(c *backend.Call) backend.Reply {
 	case what != "none" && what != shared:
 		return backend.Reply{Code: backend.Other}
 	}
-	all, _ := n.waiting(c.Key)
 	code, ms := backend.Mine, c.TTL.Milliseconds()
-	had, ok := score(all, reader+c.Token)
+	had, ok := n.score(c.Key, reader+c.Token)
 	if !ok {
 		switch mark, marked, err := n.text(c.MarkKey); {
 		case err != nil:
@@ -102,11 +96,8 @@ func (n *Node) releaseShared(c *backend.Call) backend.Reply {
 		return refused(err)
 	}
 	r, keep := backend.Reply{Code: backend.Gone}, c.KeepFor.Milliseconds()
-	var all []waiter
-	if what == shared {
-		all, _ = n.waiting(c.Key)
-	}
-	if _, ok := score(all, reader+c.Token); ok {
+	all, _ := n.waiting(c.Key)
+	if _, ok := n.score(c.Key, reader+c.Token); ok && what == shared {
 		r.Code = backend.Deleted
 		if keep == 0 {
 			err = n.take(c.Key, reader+c.Token)
@@ -125,9 +116,8 @@ func (n *Node) releaseShared(c *backend.Call) backend.Reply {
 
 // breakShared is the part of break.lua that is about readers.
 func (n *Node) breakShared(c *backend.Call) backend.Reply {
-	all, _ := n.waiting(c.Key)
 	r := backend.Reply{Code: backend.Gone}
-	if _, ok := score(all, reader+c.Token); ok {
+	if _, ok := n.score(c.Key, reader+c.Token); ok {
 		r.Code = backend.Deleted
 	}
 	if err := n.take(c.Key, reader+c.Token); err != nil {

@@ -1,7 +1,6 @@
 package memnode
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -13,116 +12,64 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 )
 
-// waiter is a member of the sorted set of those who wait for a name.
-type waiter struct {
-	channel string
-	score   int64
-}
-
-// maxWaiters is how many enlist.lua takes.
-const maxWaiters = 10_000
-
-// waiting is the set at a key.
-func (n *Node) waiting(key string) ([]waiter, error) {
-	e, ok := n.get(key)
-	if ok && e.waiters == nil {
-		return nil, errWrongType
-	}
-	return e.waiters, nil
-}
-
-// enlist is enlist.lua.
-func (n *Node) enlist(c *backend.Call) backend.Reply {
-	all, err := n.waiting(c.WakeKey)
-	known := slices.ContainsFunc(all, func(w waiter) bool { return w.channel == c.Channel })
-	switch {
-	case err != nil:
-		return refused(err)
-	case !known && len(all) >= maxWaiters:
-		return backend.Reply{Code: backend.Other}
-	case n.replica:
-		return refused(errReadOnly)
-	}
+// Enlist plays an older client's waiter: it puts the channel into the list at wakeKey, behind the others unless it is
+// there already, and lets the list live for at least ttl.
+func (n *Node) Enlist(wakeKey, channel string, ttl time.Duration) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.tick()
+	since, known := n.score(wakeKey, channel)
 	if !known {
-		all = append(slices.Clone(all), waiter{c.Channel, n.micros})
-		// A server needs more than a microsecond for a script, so there who came first has the lower score.
-		slices.SortStableFunc(all, func(a, b waiter) int { return cmp.Compare(a.score, b.score) })
+		// A server needs more than a microsecond for a script, so there the earlier waiter has the lower score.
+		since = max(n.micros, n.edge(wakeKey, true)+1)
 	}
-	if ms := c.TTL.Milliseconds(); ms > 0 {
-		n.data[c.WakeKey] = entry{waiters: all, at: n.millis() + ms}
-	} else {
-		delete(n.data, c.WakeKey)
-	}
-	return backend.Reply{Code: backend.OK}
+	_ = n.putFor(wakeKey, channel, since, ttl.Milliseconds()) // a replica, or a key of another type, takes nobody
 }
 
-// unlist is ZREM.
-func (n *Node) unlist(c *backend.Call) backend.Reply {
-	_, err := n.waiting(c.WakeKey)
-	switch {
-	case n.replica:
-		return refused(errReadOnly)
-	case err != nil:
-		return refused(err)
-	}
-	n.remove(c.WakeKey, c.Channel)
-	return backend.Reply{Code: backend.OK}
+// Unlist takes an older client's waiter off the list at wakeKey.
+func (n *Node) Unlist(wakeKey, channel string) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.tick()
+	_ = n.take(wakeKey, channel) // as in Enlist
 }
 
-// remove takes a member out; the last takes the key along.
-func (n *Node) remove(key, channel string) {
-	e, ok := n.get(key)
-	if !ok {
-		return
-	}
-	e.waiters = slices.DeleteFunc(slices.Clone(e.waiters), func(w waiter) bool { return w.channel == channel })
-	if n.data[key] = e; len(e.waiters) == 0 {
-		delete(n.data, key)
-	}
-}
+// inBucket is a lock of a Cluster.
+var inBucket = regexp.MustCompile(`^\{b\d+-\d+\}`)
 
-// passOn is passon.lua.
-func (n *Node) passOn(c *backend.Call) backend.Reply {
-	all, err := n.waiting(c.WakeKey)
-	switch {
-	case err != nil:
-		return refused(err)
-	case n.replica && slices.ContainsFunc(all, func(w waiter) bool { return w.channel != c.Channel }):
-		return refused(errReadOnly)
-	}
-	return backend.Reply{Code: backend.OK, Woken: n.wake(c.WakeKey, c.Channel, "1"+c.Key)}
-}
-
-// inBucket is a message about a lock of a Cluster.
-var inBucket = regexp.MustCompile(`^.\{b\d+-\d+\}`)
-
-// wake publishes a message to the first at a key who listens, other than except.
-func (n *Node) wake(key, except, message string) bool {
-	all, err := n.waiting(key)
-	if err != nil || n.replica {
-		return false
-	}
-	for _, w := range all {
-		if w.channel == except {
-			continue
+// wake is wake.lua.
+func (n *Node) wake(c *backend.Call) bool {
+	for {
+		all, _ := n.waiting(c.WakeKey)
+		if len(all) == 0 {
+			return false
 		}
-		n.remove(key, w.channel)
-		if n.publish(w.channel, message) > 0 || inBucket.MatchString(message) {
+		channel := all[0].channel
+		if n.take(c.WakeKey, channel) != nil {
+			return false
+		}
+		if n.publish(channel, "0"+c.Key) || inBucket.MatchString(c.Key) {
 			return true
 		}
 	}
-	return false
 }
 
-// publish is PUBLISH.
-func (n *Node) publish(channel, message string) (heard int) {
-	for e := range n.subscriptions {
-		if e.channel == channel && !e.c.s.dead {
-			heard++
+// publish is PUBLISH. It returns whether anybody listens.
+func (n *Node) publish(channel, message string) (heard bool) {
+	for _, e := range n.subscriptions[channel] {
+		if !e.c.s.dead {
+			heard = true
 			e.hear(message)
 		}
 	}
 	return heard
+}
+
+// unsubscribe removes some subscriptions of a channel.
+func (n *Node) unsubscribe(channel string, gone func(*subscription) bool) {
+	if n.subscriptions[channel] = slices.DeleteFunc(n.subscriptions[channel], gone); len(n.subscriptions[channel]) == 0 {
+		delete(n.subscriptions, channel)
+	}
 }
 
 // Subscribe is the server's side of a subscription, for simulators: what is published on
@@ -132,7 +79,7 @@ func (n *Node) Subscribe(s *Session, channel string, hear func(message string)) 
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if !s.dead {
-		n.subscriptions[&subscription{c: &conn{n: n, s: s}, channel: channel, tell: hear}] = struct{}{}
+		n.subscriptions[channel] = append(n.subscriptions[channel], &subscription{c: &conn{n: n, s: s}, channel: channel, tell: hear})
 	}
 }
 
@@ -156,7 +103,7 @@ func (d dialer) Listen(ctx context.Context, channel string, timeout time.Duratio
 	if e.c.s.dead {
 		return nil, fmt.Errorf("dial %s: %w", n.name, syscall.ECONNRESET)
 	}
-	n.subscriptions[e] = struct{}{}
+	n.subscriptions[channel] = append(n.subscriptions[channel], e)
 	return e, nil
 }
 
@@ -207,8 +154,9 @@ func (e *subscription) Next() (string, error) {
 
 // Close ends the connection.
 func (e *subscription) Close() {
-	e.c.n.mu.Lock()
-	delete(e.c.n.subscriptions, e)
-	e.c.n.mu.Unlock()
+	n := e.c.n
+	n.mu.Lock()
+	n.unsubscribe(e.channel, func(other *subscription) bool { return other == e })
+	n.mu.Unlock()
 	e.c.Close()
 }

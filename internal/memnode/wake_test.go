@@ -15,10 +15,10 @@ func TestWaitersOfOneMomentAreWokenAsTheyCame(t *testing.T) {
 	var woken []string
 	for _, channel := range came {
 		b.Subscribe(b.s, channel, func(string) { woken = append(woken, channel) })
-		b.do(backend.Call{Op: backend.Register, WakeKey: "w", Channel: channel, TTL: time.Minute})
+		b.Enlist("w", channel, time.Minute)
 	}
 	for range came {
-		b.do(backend.Call{Op: backend.PassOn, WakeKey: "w", Key: "k"})
+		b.do(backend.Call{Op: backend.Release, WakeKey: "w", Key: "k"})
 	}
 	require.Equal(t, came, woken)
 }

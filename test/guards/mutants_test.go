@@ -76,16 +76,15 @@ var mutantCases = []mutantCase{
 	{m: mutant.NoMargin, name: "the Context lives until the very end", seeds: 1000, story: storyNoMargin},
 	{m: mutant.OneClock, name: "validity by the clock that stands still in suspend", story: storyOneClock},
 	{m: mutant.NoBreakMark, name: "a renewal brings back what Break freed", seeds: 1000, set: simclient.CalmRun, with: simclient.Breaking, story: storyBreakMark},
-	{m: mutant.GatedPolls, name: "first tries and polls ask one node first", seeds: 1000, with: simclient.StaleKey, story: storyGatedPolls},
 	{m: mutant.Ownerless, name: "a token without owner during a hand-over", story: storyOwnerless},
 	{m: mutant.OldHandle, name: "a lease that was handed over still releases", story: storyOldHandle},
-	{m: mutant.UndoWakes, name: "the undoing of an attempt wakes a waiter", story: storyUndoWakes},
-	{m: mutant.NoPassOn, name: "a wake-up dies with who could not use it", story: storyNoPassOn},
-	{m: mutant.NoPoll, name: "who waits for a wake-up never polls", story: storyNoPoll},
+	{m: mutant.UndoWakes, name: "the undoing of an attempt reserves the lock", story: storyUndoWakes},
+	{m: mutant.NoPassOn, name: "a waiter that leaves does not pass its turn on", story: storyWokenWaiterLeaves},
+	{m: mutant.NoPoll, name: "a waiter in the queue never polls", story: storyNoPoll},
 	{m: mutant.StaleGift, name: "a hand-over without a look at the validity", seeds: 200, set: simclient.CalmRun, with: simclient.Stops("handing over"), story: storyStaleGift},
 	{m: mutant.BlindGift, name: "a lease is handed on however long ago the nodes were asked", story: storyBlindGift},
 	{m: mutant.BriefGift, name: "a lease is handed on whose key ends before the new holder's min hold", story: storyBriefGift},
-	{m: mutant.NoStandBack, name: "hand-overs without end, no standing back", story: storyNoStandBack},
+	{m: mutant.NoStandBack, name: "hand-overs without end", story: storyNoStandBack},
 	{m: mutant.NoLag, name: "a Sentinel vote with the quarantine of a plain master", seeds: 200, set: simclient.TogetherRun(node.DeposedFor), story: storyNoLag},
 	{m: mutant.PlainHeir, name: "a promoted master that is listed as one by itself has no longer quarantine", story: storyPlainHeir},
 	{m: mutant.LaxScripts, name: "an old master's scripts write although its plain commands may not", story: storyLaxScripts},
@@ -139,17 +138,30 @@ var mutantCases = []mutantCase{
 	{m: mutant.QuarantineForgotten, name: "a change forgets a longer quarantine that stands", story: storyQuarantineForgotten},
 	{m: mutant.AnyGroup, name: "several names are locked in the first one's group", story: storyAnyGroup},
 	{m: mutant.JoinsReaders, name: "a writer is granted where readers stand", seeds: 1000, with: simclient.Readily, story: storyJoinsReaders},
-	{m: mutant.NoClaim, name: "a writer that waits keeps no reader out", story: storyNoClaim},
+	{m: mutant.ReadersPass, name: "readers pass a writer in the queue", story: storyReadersPass},
 	{m: mutant.UnsharedDebt, name: "a delete that is owed for a reader is sent as a writer's", seeds: 1000, with: simclient.Readily, story: storyUnsharedDebt},
 	{m: mutant.Upgrades, name: "a writer nests in a lease that reads", story: storyUpgrades},
 	{m: mutant.SealAtOnce, name: "a refused seal is written again at once", story: storySealAtOnce},
 	{m: mutant.NoPrune, name: "an entry in a queue outlives its waiter", story: storyNoPrune},
-	{m: mutant.ArrivalTicket, name: "a place number by arrival, on each node its own", story: storyArrivalTicket},
-	{m: mutant.FreshTicket, name: "an entry that was lost is made again with another number", story: storyFreshTicket},
-	{m: mutant.ReleaseDeletes, name: "a release deletes where callers queue", story: storyReleaseDeletes},
-	{m: mutant.ReservedVote, name: "a name that is kept for us counts as a vote", story: storyReservedVote},
+	{m: mutant.ArrivalTicket, name: "each node numbers the waiters by itself", story: storyArrivalTicket},
+	{m: mutant.FreshTicket, name: "a waiter draws a new number when it polls", story: storyFreshTicket},
+	{m: mutant.ReleaseDeletes, name: "a release does not reserve the lock", story: storyReleaseDeletes},
+	{m: mutant.ReservedVote, name: "a wake-up counts as a vote", story: storyReservedVote},
+	{m: mutant.NoLeave, name: "a waiter that gives up stays in the queue", story: storyWokenWaiterLeaves},
+	{m: mutant.KeepsPlace, name: "a process stays first after its turn", story: storyKeepsPlace},
+	{m: mutant.HopelessFirst, name: "a plain caller that can never win stays first", story: storyHopelessFirst},
+	{m: mutant.InheritedNumber, name: "a fair entry does not move to its next caller's number", story: storyInheritedNumber},
+	{m: mutant.DepartedTurn, name: "a caller tries with the turn of one that has left", story: storyDepartedTurn},
+	{m: mutant.EndlessGather, name: "a multi-lock keeps its turn for ever", story: storyNestedLocking},
+	{m: mutant.NoGather, name: "a multi-lock keeps no turn while it waits for its other locks", story: storyBusyLocks},
+	{m: mutant.AskerBehind, name: "a caller that asks queues behind plain waiters", story: storyAskerBehind},
+	{m: mutant.NoYield, name: "a holder that was asked releases to its own process", story: storyNoYield},
+	{m: mutant.OlderIgnored, name: "an older client's waiter gets no turn", story: storyOlderWaiter},
+	{m: mutant.NoNotify, name: "the release of a permit wakes nobody", story: storyNoNotify},
 	{m: mutant.NobodyGoesOn, name: "callers who split the votes all give way", story: storyMeeting},
 	{m: mutant.AllGoOn, name: "callers who split the votes all go on", story: storyMeeting},
+	{m: mutant.HastyBurial, name: "a rival that waits for a node is taken for dead", story: storyMeetingWhileANodeHangs},
+	{m: mutant.FightsReservations, name: "a newcomer goes on against reservations", story: storyReservedForOthers},
 	{m: mutant.ListsUnsaid, name: "nobody says by which list of nodes it votes", story: storyLists},
 	{m: mutant.ListsUndated, name: "a client's list of before a restart or a change is taken for one in use", story: storyLists},
 	{m: mutant.AnyTicket, name: "a ticket takes the name from whoever has it", seeds: 100, with: simclient.Travelling},
@@ -172,7 +184,7 @@ var mutantCases = []mutantCase{
 	{m: mutant.LateGrant, name: "a late grant is dated by a renewal", seeds: 3000, set: simclient.DistantRun, with: simclient.Detours(simclient.TTL, backend.Extend), story: storyLateGrant},
 	{m: mutant.LateUndo, name: "an uncounted grant is deleted while its token can still win", seeds: 1000, set: simclient.ManagedRun, with: simclient.Both(simclient.Detours(2*simclient.TTL, backend.Release), simclient.RefusesChecks), story: storyLateDelete},
 	{m: mutant.DeleteAhead, name: "a delete goes ahead of a repeated acquire", seeds: 3000, set: simclient.ManagedRun, with: simclient.Detours(2*simclient.TTL, backend.Release), story: storyLateRepeat},
-	{m: mutant.LateReader, name: "a reader's late acquire shortens its entry", seeds: 3000, set: simclient.ManagedRun, with: simclient.Both(simclient.Detours(2*simclient.TTL, backend.Acquire), simclient.OneReader), story: storyLateReader},
+	{m: mutant.LateReader, name: "a reader's late acquire shortens its entry", story: storyLateReader},
 	{m: mutant.RepeatRefused, name: "a repeated acquire is refused by its own key", story: storyRepeatRefused},
 	{m: mutant.DroppedConn, name: "the oldest of many broken connections is forgotten", story: storyDroppedConn},
 	{m: mutant.EndsTickets, name: "the nodes change while a ticket stands", story: storyTicketInAMove},
@@ -217,9 +229,6 @@ var moreStories = []mutantCase{
 	{m: mutant.UnbackedRenewal, name: "an Extend is shorter than what is left", story: storyShortExtend},
 	{m: mutant.UnbackedRenewal, name: "a lease had ended on an old master before that stood down", story: storyAnyHeir},
 	{m: mutant.NoInfo, name: "a replica's role is not read", story: storyReplica},
-	{m: mutant.NoDebts, name: "a waiter leaves its queue while the node is away", story: storyOwedLeave},
-	{m: mutant.NoStandBack, name: "a process asks again right after it has woken another", story: storyNoGap},
-	{m: mutant.NoPassOn, name: "a woken caller loses or gives up", story: storyWokenInVain},
 }
 
 // TestStoriesEndWell plays every story with all guards on. It needs no switches, so it has the race detector.
@@ -393,14 +402,14 @@ var controls = []control{
 	{"a delete is late at a real server", mutant.LateUndo, failsOnServers(storyRealLateDelete)},
 	{"readers and writers without quarantine", mutant.NoQuarantine, mixes},
 	{"readers and writers who join them", mutant.JoinsReaders, mixes},
-	{"writers who ask for no way", mutant.NoClaim, func(t *testing.T) {
+	{"readers that pass writers while nodes fail", mutant.ReadersPass, func(t *testing.T) {
 		for _, nodes := range []int{3, 5} {
 			_, vain := starved(t, nodes)
 			require.NotZero(t, vain)
 		}
 	}},
 	{"who overtakes in a queue is seen as such, not only by what follows", mutant.FreshTicket, func(t *testing.T) {
-		for seed := uint64(25); seed < 300; seed++ { // the first that shows it is 26
+		for seed := range uint64(300) {
 			g := simclient.New(seed, sim.Settings{})
 			simclient.Fairly(g)
 			if g.Play(); strings.Contains(g.Broken, "stood in the queue") {
@@ -408,13 +417,13 @@ var controls = []control{
 				return
 			}
 		}
-		t.Fatal("entries that were lost are made again behind others, and nobody noticed")
+		t.Fatal("waiters lose their places, and nobody noticed")
 	}},
 	{"a queue whose entries outlive their waiters", mutant.NoPrune, queues(300)},
-	{"a queue with a ticket by arrival, on each node its own", mutant.ArrivalTicket, queues(3000)},
-	{"a queue where an entry that was lost is made again with another ticket", mutant.FreshTicket, queues(3000)},
+	{"a queue where each node numbers the waiters by itself", mutant.ArrivalTicket, queues(3000)},
+	{"a queue where a waiter draws a new number when it polls", mutant.FreshTicket, queues(3000)},
 	{"a queue where a release deletes", mutant.ReleaseDeletes, queues(3000)},
-	{"a queue where a name that is kept for us counts as a vote", mutant.ReservedVote, queues(300)},
+	{"a queue where a wake-up counts as a vote", mutant.ReservedVote, queues(300)},
 
 	// Two guards keep an old master's clients from a second truth: see TestSimulationSentinelBeyond.
 	{"unheard sentinels, but min-replicas", mutant.Unheard, func(t *testing.T) { simclient.CutHolds(t, node.DeposedFor) }},

@@ -14,7 +14,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock"
@@ -205,23 +204,6 @@ func storyDroppedConn(t *testing.T) (sin string) {
 	return sin
 }
 
-// storyOwedLeave: a fair waiter gives up while its node cannot be reached.
-func storyOwedLeave(t *testing.T) (sin string) {
-	overFaultyLink(t, func(t *testing.T, l *redlock.Locker, link *faultyLink, n *memnode.Node) {
-		n.Put("lock:x", "the holder", time.Minute)
-		time.AfterFunc(100*time.Millisecond, func() { link.setCut(true) })
-		_, err := l.Acquire(t.Context(), "x", redlock.WithFair(), redlock.WithWait(200*time.Millisecond))
-		require.Error(t, err)
-		time.Sleep(50 * time.Millisecond)
-		link.setCut(false)
-		time.Sleep(time.Second) // less than an entry lives
-		if len(n.Queued(backend.QueuePrefix+"lock:x", backend.EndsPrefix+"lock:x", 0)) > 0 {
-			sin = "the entry of a waiter that gave up was left in the queue"
-		}
-	})
-	return sin
-}
-
 // storyShortDebts: the old connection cannot be killed, so one answered delete proves nothing.
 func storyShortDebts(t *testing.T) (sin string) {
 	overFaultyLink(t, func(t *testing.T, l *redlock.Locker, link *faultyLink, n *memnode.Node) {
@@ -324,23 +306,20 @@ func storyResumedAfterRelease(t *testing.T) (sin string) {
 	return sin
 }
 
-// storyResumedLate: the far node answers a fair acquire with NOSCRIPT, when its waiter has won and left the queue.
+// storyResumedLate: the far node answers a poll with NOSCRIPT, when its waiters have given up and left the queue.
 func storyResumedLate(t *testing.T) (sin string) {
 	overFarNodes(t, func(t *testing.T, l *redlock.Locker, far *memnode.Node) {
-		first, err := l.Acquire(t.Context(), "x", redlock.WithFair())
-		require.NoError(t, err)
-		far.Put("lock:x", "a key that was left", time.Minute) // so that an acquire there joins the queue
-		time.AfterFunc(time.Second, func() {
-			far.FlushScripts(backend.Acquire)
-			assert.NoError(t, first.Release(t.Context()))
-		})
-		second, err := l.Acquire(t.Context(), "x", redlock.WithFair())
-		require.NoError(t, err)
+		defer hold(t, l, "x").Release(t.Context())
+		ctx, cancel := context.WithCancel(t.Context())
+		join(ctx, l.Acquire, fair...)
+		time.Sleep(15 * farTrip)
+		far.FlushScripts(backend.Register)
+		time.AfterFunc(farTrip/2, cancel)
+		join(ctx, l.Acquire, fair...) // a fair caller begins a poll
 		time.Sleep(10 * farTrip)
 		if len(far.Queued(backend.QueuePrefix+"lock:x", backend.EndsPrefix+"lock:x", 0)) > 0 {
 			sin = "a waiter that had left was put into the queue again"
 		}
-		require.NoError(t, second.Release(t.Context()))
 	})
 	return sin
 }

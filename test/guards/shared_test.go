@@ -48,7 +48,7 @@ func havoc(ctx context.Context, rnd *rand.Rand, mems []*memnode.Node) {
 		case 5:
 			n.Flush()
 		}
-		time.Sleep(seal.Quarantine(time.Second)) // faults of a minority: the next comes when this one is out of quarantine
+		time.Sleep(seal.Quarantine(time.Second)) // or the next fault would meet this node's quarantine
 	}
 }
 
@@ -56,7 +56,8 @@ func havoc(ctx context.Context, rnd *rand.Rand, mems []*memnode.Node) {
 type sharing struct {
 	mu            sync.Mutex
 	live          []given
-	reads, writes int
+	forgot        bool // all nodes have, in this seed
+	reads, writes int  // since then
 	sin           string
 }
 
@@ -76,9 +77,11 @@ func (s *sharing) granted(lease *redlock.Lease, writes bool) {
 		}
 	}
 	s.live = append(s.live, given{lease, writes})
-	if writes {
+	switch {
+	case !s.forgot:
+	case writes:
 		s.writes++
-	} else {
+	default:
 		s.reads++
 	}
 }
@@ -107,10 +110,29 @@ func (s *sharing) client(ctx context.Context, rnd *rand.Rand, l *redlock.Locker)
 	}
 }
 
+// forgetTogether has all nodes lose their data at once, now and then, so that only the quarantine keeps a second
+// holder out. One node's loss matters only to a lease with a bare majority, and such leases are rare.
+func (s *sharing) forgetTogether(ctx context.Context, rnd *rand.Rand, mems []*memnode.Node) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(time.Duration(10_000+rnd.IntN(10_000)) * time.Millisecond):
+		}
+		for _, n := range mems {
+			n.Forget()
+		}
+		s.mu.Lock()
+		s.forgot = true
+		s.mu.Unlock()
+	}
+}
+
 // share plays seeds, and stops at the first sin.
 func share(t *testing.T, seeds uint64) (s *sharing) {
 	s = &sharing{}
 	for seed := range seeds {
+		s.forgot = false
 		synctest.Test(t, func(t *testing.T) {
 			mems := locktest.MemNodes(3 + 2*int(seed%2))
 			opts := []redlock.Option{redlock.WithMaxTTL(time.Second), redlock.WithTTL(time.Second), redlock.WithLogger(slog.New(slog.DiscardHandler))}
@@ -123,6 +145,7 @@ func share(t *testing.T, seeds uint64) (s *sharing) {
 				wg.Go(func() { s.client(ctx, rand.New(rand.NewPCG(seed, i)), l) })
 			}
 			wg.Go(func() { havoc(ctx, rand.New(rand.NewPCG(seed, 99)), mems) })
+			wg.Go(func() { s.forgetTogether(ctx, rand.New(rand.NewPCG(seed, 98)), mems) })
 			wg.Wait()
 		})
 		if s.sin != "" {
@@ -132,8 +155,8 @@ func share(t *testing.T, seeds uint64) (s *sharing) {
 	return s
 }
 
-// TestNoWriterWithReaders is random readers and writers of one name while nodes fail: as
-// long as anybody may rely on a lease, nobody has one that excludes it.
+// TestNoWriterWithReaders is random readers and writers of one name while nodes fail, and all of them forget: as
+// long as anybody may rely on a lease, nobody has one that excludes it. And both kinds go on getting the lock.
 func TestNoWriterWithReaders(t *testing.T) {
 	testmain.Long(t)
 	s := share(t, 6)
@@ -172,7 +195,7 @@ func starved(t *testing.T, nodes int) (writes, vain int) {
 	return writes, vain
 }
 
-// A writer's word keeps new readers out until it had its turn.
+// A writer's entry in the queue keeps new readers out until it had its turn.
 func TestNoWriterIsStarvedUnderFaults(t *testing.T) {
 	for _, nodes := range []int{3, 5} {
 		writes, vain := starved(t, nodes)
@@ -182,7 +205,7 @@ func TestNoWriterIsStarvedUnderFaults(t *testing.T) {
 	}
 }
 
-func storyNoClaim(t *testing.T) string {
+func storyReadersPass(t *testing.T) string {
 	return locktest.Story(t, func(t *testing.T, _ []*memnode.Node, a, b *redlock.Locker) (sin string) {
 		stop := locktest.StartReaders(t, a)
 		defer stop()

@@ -107,19 +107,15 @@ var unmended = []struct {
 		Was: "if GONE { heap.Pop(&s.queue) } else { heap.Fix(&s.queue, 0) }",
 	}, nil},
 	{"a lease that was won late is undone under its mutex", weave.Change{
-		File: "acquire.go", Is: "o.mu.Unlock()\n\to.undo()\n\to.l.lines.Ended(&o.inLine, false)\n\treturn err",
-		Was: "if !GONE { o.mu.Unlock() }\n\to.undo()\n\tif GONE { o.mu.Unlock() }\n\to.l.lines.Ended(&o.inLine, false)\n\treturn err",
+		File: "acquire.go", Is: "o.mu.Unlock()\n\to.undo()\n\to.l.lines.Ended(&o.inLine)\n\treturn err",
+		Was: "if !GONE { o.mu.Unlock() }\n\to.undo()\n\tif GONE { o.mu.Unlock() }\n\to.l.lines.Ended(&o.inLine)\n\treturn err",
 	}, nil},
 	{"a caller who drives a pipeline leaves it idle after Close", weave.Change{
 		File: "node/voter.go", Is: "inline && l.hasWork(now); t.leaves", Was: "inline && l.hasWork(now) && !(GONE && l.closing); t.leaves",
 	}, []string{"-brief"}},
 	{"the caller's Backoff runs under the mutex of the lines", weave.Change{
-		File: "wait.go", Is: "r.backoffAttempt, r.backoffDelay = r.attempts, r.opts.backoff(r.attempts)",
-		Was: "if GONE { r.l.lines.Mutex().Lock(); defer r.l.lines.Mutex().Unlock() }\n\t\tr.backoffAttempt, r.backoffDelay = r.attempts, r.opts.backoff(r.attempts)",
-	}, nil},
-	{"the Backoff of a fair call runs under the mutex of its attempt", weave.Change{
-		File: "wait.go", Is: "backoff := r.opts.backoff(r.queued.Tries + 1) // under no mutex: see request.backoff\n\to.mu.Lock()",
-		Was: "if GONE { o.mu.Lock() }\n\tbackoff := r.opts.backoff(r.queued.Tries + 1)\n\tif !GONE { o.mu.Lock() }",
+		File: "wait.go", Is: "return r.opts.backoff(r.pauses)",
+		Was: "if GONE { r.l.lines.Mutex().Lock(); defer r.l.lines.Mutex().Unlock() }\n\treturn r.opts.backoff(r.pauses)",
 	}, nil},
 }
 
@@ -154,6 +150,7 @@ func TestInterleavings(t *testing.T) {
 	}{
 		{"usual", *playFor, nil},
 		{"brief", (*playFor + 9) / 10, []string{"-brief"}},
+		{"kinds", (*playFor + 3) / 4, []string{"-kinds"}},
 		{"change", (*playFor + 9) / 10, []string{"-change"}},
 		{"tickets", (*playFor + 9) / 10, []string{"-tickets"}},
 	} {

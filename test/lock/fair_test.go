@@ -69,7 +69,11 @@ func TestFair_InTheOrderOfTheQueue(t *testing.T) {
 			s, err := all[1].Inspect(t.Context(), "x")
 			require.NoError(t, err)
 			require.Len(t, s.Queue, callers)
-			for i, who := range s.Queue {
+			require.Len(t, s.Waiting, len(all))
+			for _, process := range s.Waiting {
+				require.Equal(t, callers/len(all), process.Callers)
+			}
+			for i, who := range s.Queue[:len(all)] { // a process shows the label of its first caller
 				require.True(t, strings.HasSuffix(who, fmt.Sprint(" caller ", i)), "%s at %d", who, i)
 			}
 			start := time.Now()
@@ -173,8 +177,8 @@ func TestFair_TheDeadCostOneLease(t *testing.T) {
 		q.Queue(t.Context(), all[1], 0)
 		require.NoError(t, held.Release(t.Context()))
 		require.Equal(t, []int{0}, q.Took(1))
-		require.Less(t, time.Since(died), waiters.WaiterLease+4*waiters.WaiterLeast)
-		require.Greater(t, time.Since(died), waiters.WaiterLease-50*time.Millisecond)
+		require.Less(t, time.Since(died), waiters.EntryLife+40*time.Millisecond)
+		require.Greater(t, time.Since(died), waiters.EntryLife-50*time.Millisecond)
 	})
 }
 
@@ -203,7 +207,7 @@ func TestFair_WithTheOtherOptions(t *testing.T) {
 		l := all[0]
 		_, err := l.AcquireAll(t.Context(), []string{"a", "b"}, redlock.WithFair())
 		require.ErrorIs(t, err, redlock.ErrConfig)
-		require.ErrorContains(t, err, "several have no queue")
+		require.ErrorContains(t, err, "is not for AcquireAll with several names")
 		one, err := l.AcquireAll(t.Context(), []string{"x"}, redlock.WithFair(), redlock.WithFencing())
 		require.NoError(t, err)
 		inner, err := l.Acquire(one.Context(), "x", redlock.WithFair(), redlock.WithReentry())
@@ -230,7 +234,7 @@ func TestFair_WithTheOtherOptions(t *testing.T) {
 		}
 		time.Sleep(100 * time.Millisecond)
 		require.Empty(t, leftOf(mems))
-		require.Empty(t, locktest.SubscriptionsOf(l).Fair.Entries())
+		require.False(t, locktest.IsQueued(l, "x"))
 	})
 }
 
@@ -262,7 +266,7 @@ func TestFairAReleaseMeetsWhoEnters(t *testing.T) {
 			time.Sleep(time.Millisecond) // the first round is answered, and the entry made, just now
 			require.NoError(t, held.Release(t.Context()))
 			lease := <-got
-			require.Less(t, time.Since(began), waiters.WaiterPoll/2)
+			require.Less(t, time.Since(began), waiters.PollEvery/2)
 			require.NoError(t, lease.Release(t.Context()))
 			time.Sleep(time.Second)
 		}
@@ -294,8 +298,8 @@ func realFair(t *testing.T, all []*redlock.Locker, callers int, trouble func(i i
 			}
 		})
 		require.Eventually(t, func() bool {
-			s, err := all[0].Inspect(t.Context(), "x")
-			return err == nil && len(s.Queue) == i+1
+			joined, waiting := locktest.LinesOf(all[i%len(all)]).Entries("x")
+			return len(joined) == 1 && waiting == i/len(all)+1
 		}, 20*time.Second, time.Millisecond, "caller %d", i)
 	}
 	require.NoError(t, held.Release(context.Background()))
@@ -325,7 +329,7 @@ func TestRealFair_InTheOrderOfTheQueue(t *testing.T) {
 	}
 	slices.Sort(gaps)
 	t.Logf("from grant to grant: p50 %v p90 %v most %v", gaps[len(gaps)/2], gaps[len(gaps)*9/10], gaps[len(gaps)-1])
-	require.Less(t, gaps[len(gaps)/2], waiters.WaiterPoll/2, "that is no wake-up, but the poll")
+	require.Less(t, gaps[len(gaps)/2], waiters.PollEvery/2, "that is no wake-up, but the poll")
 }
 
 func TestRealFair_OnACluster(t *testing.T) {
@@ -366,14 +370,14 @@ func TestRealFair_HandOverCost(t *testing.T) {
 	_, a, b := realPair(t, 3)
 	var plain, fair []time.Duration
 	for range 50 {
-		plain = append(plain, pass(t, a, b, func(int) {}))
+		plain = append(plain, pass(t, a, b, func() {}))
 		fair = append(fair, passFair(t, a, b))
 		a, b = b, a
 	}
 	slices.Sort(plain)
 	slices.Sort(fair)
 	t.Logf("plain p50 %v p90 %v, fair p50 %v p90 %v: %.2f", plain[25], plain[45], fair[25], fair[45], float64(fair[25])/float64(plain[25]))
-	require.Less(t, fair[25], waiters.WaiterPoll/2, "that is no wake-up, but the poll")
+	require.Less(t, fair[25], waiters.PollEvery/2, "that is no wake-up, but the poll")
 }
 
 // passFair is pass with a queue.
@@ -391,13 +395,7 @@ func passFair(t *testing.T, a, b *redlock.Locker) time.Duration {
 		}
 		done <- lease
 	}()
-	for shown := 0; shown < 3; { // its entry stands; it has looked why it lost, too, and sleeps
-		s, err := b.Inspect(t.Context(), "x")
-		require.NoError(t, err)
-		if len(s.Queue) == 1 {
-			shown++
-		}
-	}
+	asleep(t, b)
 	released := time.Now()
 	require.NoError(t, held.Release(t.Context()))
 	lease := <-done

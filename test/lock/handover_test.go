@@ -203,15 +203,18 @@ func TestHandOver_OnlyToWhoWantsTheSame(t *testing.T) {
 	}
 }
 
-// While the process holds a name itself, its waiters send nothing.
+// While the process holds a lock itself, its waiters do not try for it. Only a long wait is shown on the nodes.
 func TestHandOver_NobodyContendsWithItsOwnProcess(t *testing.T) {
 	locktest.WakeWorld(t, func(t *testing.T, mems []*memnode.Node, a, _ *redlock.Locker) {
 		held, err := a.Acquire(t.Context(), "x", redlock.WithTTL(10*time.Second), redlock.WithoutRenewal())
 		require.NoError(t, err)
 		before := mems[0].Commands()
-		_, err = a.Acquire(t.Context(), "x", redlock.WithWait(5*time.Second))
+		_, err = a.Acquire(t.Context(), "x", redlock.WithWait(500*time.Millisecond))
 		require.ErrorIs(t, err, redlock.ErrHeld)
 		require.Equal(t, before, mems[0].Commands())
+		_, err = a.Acquire(t.Context(), "x", redlock.WithWait(5*time.Second))
+		require.ErrorIs(t, err, redlock.ErrHeld)
+		require.LessOrEqual(t, mems[0].Commands()-before, 10, "a poll every 667 ms, and the entry's removal")
 		require.NoError(t, held.Release(t.Context()))
 	})
 }
@@ -263,8 +266,8 @@ func TestHandOver_UnderAnExtend(t *testing.T) {
 
 func TestRealHandOver_ManyWaitersPassInOrder(t *testing.T) {
 	testmain.Long(t)
-	const waiters = 300
-	_, a, _ := realPair(t, 3)
+	const nodes, waiters = 3, 300
+	_, a, _ := realPair(t, nodes)
 	held, err := a.Acquire(t.Context(), "x")
 	require.NoError(t, err)
 	before := runtime.NumGoroutine()
@@ -287,11 +290,13 @@ func TestRealHandOver_ManyWaitersPassInOrder(t *testing.T) {
 			}
 		})
 		require.Eventually(t, func() bool {
-			_, in := locktest.LinesOf(a).Front("x")
+			_, in := locktest.LinesOf(a).Entries("x")
 			return in == i+1
 		}, 10*time.Second, 50*time.Microsecond)
 	}
-	require.LessOrEqual(t, runtime.NumGoroutine()-before, waiters+1, "the waiters' own, and none beside")
+	// The first poll opens a subscription at each node. A poll's own goroutines end, and one more runs this condition.
+	require.Eventually(t, func() bool { return runtime.NumGoroutine()-before <= waiters+nodes+1 }, 10*time.Second, time.Millisecond,
+		"the waiters' own, and one for each node")
 	require.NoError(t, held.Release(t.Context()))
 	wg.Wait()
 	require.True(t, slices.IsSorted(order), "%v", order)

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -53,7 +55,7 @@ func TestHeldFindsWhoHoldsAndWhoWaits(t *testing.T) {
 		require.WithinDuration(t, began, job.Since, time.Millisecond)
 		require.Greater(t, job.TTL, 6*time.Second)
 		require.Len(t, job.Nodes, 3)
-		require.Len(t, job.Waiting, 1)
+		require.Len(t, job.Waiting, 2)
 		require.WithinDuration(t, began, job.Waiting[0].Since, 2*time.Second)
 		require.Len(t, job.Queue, 1)
 		require.Contains(t, job.Queue[0], "next")
@@ -69,6 +71,148 @@ func TestHeldFindsWhoHoldsAndWhoWaits(t *testing.T) {
 		require.NoError(t, err)
 		require.Empty(t, all)
 	})
+}
+
+// Waiters are listed in the order in which they get the lock, each process once for each way in which it waits.
+func TestInspectListsWaitersInOrder(t *testing.T) {
+	locktest.FairWorld(t, 3, 3, func(t *testing.T, _ []*memnode.Node, all []*redlock.Locker) {
+		held, err := all[0].Acquire(t.Context(), "x")
+		require.NoError(t, err)
+		got := make(chan string, 300)
+		var callers sync.WaitGroup
+		wait := func(n int, kind string, acquire func(context.Context, string, ...redlock.LockOption) (*redlock.Lease, error), opts ...redlock.LockOption) {
+			for range n {
+				callers.Go(func() {
+					if lease, err := acquire(t.Context(), "x", opts...); err == nil {
+						got <- kind
+						time.Sleep(time.Millisecond)
+						_ = lease.Release(t.Context())
+					}
+				})
+			}
+			time.Sleep(2 * time.Second)
+		}
+		began := time.Now()
+		wait(1, "fair", all[2].Acquire, redlock.WithLabel("fair one"), redlock.WithFair())
+		wait(200, "plain", all[1].Acquire, redlock.WithLabel("web 1"))
+		wait(3, "reader", all[2].AcquireShared)
+		s, err := all[0].Inspect(t.Context(), "x")
+		require.NoError(t, err)
+		require.Len(t, s.Waiting, 3)
+		require.Equal(t, []string{s.Waiting[0].ID + " fair one"}, s.Queue)
+		require.Equal(t, s.Waiting[0].Process, s.Waiting[2].Process)
+		for i, want := range []redlock.Waiting{{Label: "fair one", Callers: 1, Fair: true}, {Label: "web 1", Callers: 200}, {Callers: 3, Shared: true}} {
+			w := s.Waiting[i]
+			require.WithinDuration(t, began.Add(time.Duration(i)*2*time.Second), w.Since, 100*time.Millisecond)
+			require.Regexp(t, "^"+w.Process+`\.\d+$`, w.ID)
+			want.Process, want.ID, want.Since = w.Process, w.ID, w.Since
+			require.Equal(t, want, w)
+		}
+		require.NoError(t, held.Release(t.Context()))
+		callers.Wait()
+		var order []string
+		for len(got) > 0 {
+			if kind := <-got; !slices.Contains(order, kind) {
+				order = append(order, kind)
+			}
+		}
+		require.Equal(t, []string{"fair", "plain", "reader"}, order)
+	})
+}
+
+// A lock that passes from holder to holder is in every list, with about all its callers.
+func TestBusyCountsCallersWhileHoldersChange(t *testing.T) {
+	for _, processes := range []int{1, 2} {
+		locktest.FairWorld(t, 3, 3, func(t *testing.T, mems []*memnode.Node, all []*redlock.Locker) {
+			for i, m := range mems {
+				m.Delay(time.Duration(i+1) * time.Millisecond)
+			}
+			ctx, stop := context.WithCancel(t.Context())
+			var callers sync.WaitGroup
+			defer callers.Wait()
+			defer stop()
+			for i := range 200 {
+				callers.Go(func() {
+					for ctx.Err() == nil {
+						_ = all[i%processes].Do(ctx, "x", func(context.Context) error { time.Sleep(20 * time.Millisecond); return nil })
+					}
+				})
+			}
+			time.Sleep(2 * time.Second)
+			for range 200 {
+				busy, err := all[2].Busy(t.Context(), "")
+				require.NoError(t, err)
+				require.Equal(t, []string{"x"}, namesOf(busy))
+				n := 0
+				for _, w := range busy[0].Waiting {
+					n += w.Callers
+				}
+				require.InDelta(t, 200, n, 2, "%d processes: %+v", processes, busy[0].Waiting)
+			}
+		})
+	}
+}
+
+// A lock that is reserved for a waiter has no holder, and is busy all the same.
+func TestBusyListsAReservedLock(t *testing.T) {
+	locktest.FairWorld(t, 3, 2, func(t *testing.T, _ []*memnode.Node, all []*redlock.Locker) {
+		lease, err := all[0].Acquire(t.Context(), "x")
+		require.NoError(t, err)
+		locktest.EnqueueDeadWaiter(t, all[1], "silent.1", 1)
+		require.NoError(t, lease.Release(t.Context()))
+		synctest.Wait()
+		held, err := all[1].Held(t.Context(), "")
+		require.NoError(t, err)
+		require.Empty(t, held)
+		busy, err := all[1].Busy(t.Context(), "")
+		require.NoError(t, err)
+		require.Equal(t, []string{"x"}, namesOf(busy))
+		require.Len(t, busy[0].Waiting, 1)
+		require.Equal(t, busy[0].Waiting[0].ID, busy[0].Nodes[0].Reserved)
+	})
+}
+
+// Busy finds waiters without a holder, such as those of a semaphore, wherever their queue lies. Held does not.
+func TestBusyFindsWaitersWithoutAHolder(t *testing.T) {
+	for _, cluster := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			mems, f := locktest.MemNodes(3), locktest.NewFakeCluster(4, 4)
+			l, other := locktest.OverMem(t, mems), locktest.OverMem(t, mems)
+			if cluster {
+				l, other = locktest.OverFake(t, f.Votes(3)), locktest.OverFake(t, f.Votes(3))
+			}
+			require.NoError(t, l.Init(t.Context()))
+			permit, err := redlock.NewSemaphore(l, "pool", 1).Acquire(t.Context())
+			require.NoError(t, err)
+			defer func() { _ = permit.Release(context.Background()) }()
+			ctx, stop := context.WithCancel(t.Context())
+			var callers sync.WaitGroup
+			defer callers.Wait()
+			defer stop()
+			pool := redlock.NewSemaphore(other, "pool", 1)
+			for range 30 {
+				callers.Go(func() { _, _ = pool.Acquire(ctx, redlock.WithLabel("worker")) })
+			}
+			time.Sleep(2 * time.Second)
+			for pattern, want := range map[string][]string{"": {"pool#*", "pool#0"}, "po*": {"pool#*", "pool#0"}, `pool#\*`: {"pool#*"}, "ool*": nil, "q*": nil} {
+				busy, err := l.Busy(t.Context(), pattern)
+				require.NoError(t, err)
+				require.Equal(t, want, namesOf(busy), pattern)
+			}
+			s, err := l.Inspect(t.Context(), "pool#*")
+			require.NoError(t, err)
+			require.False(t, s.Held)
+			require.Len(t, s.Waiting, 1)
+			require.Equal(t, "worker", s.Waiting[0].Label)
+			require.Equal(t, 30, s.Waiting[0].Callers)
+			held, err := l.Held(t.Context(), "")
+			require.NoError(t, err)
+			require.Equal(t, []string{"pool#0"}, namesOf(held))
+			busy, err := redlock.Shard(l).Busy(t.Context(), "")
+			require.NoError(t, err)
+			require.Len(t, busy, 2)
+		})
+	}
 }
 
 // A name counts where a majority has it, whichever nodes those are.

@@ -132,7 +132,13 @@ var effects = map[string]effect{
 		c.behindAHolder(func(*redlock.Lease) {})
 		return backoffCalls.Load() > before
 	}},
-	"WithFair": {redlock.WithFair, func(c *cell) bool { return locktest.IsFair(c.lease()) }},
+	"WithFair": {redlock.WithFair, func(c *cell) bool {
+		locktest.EnqueueDeadWaiterFor(c.T, c.other, cellLock, "dead.1w", 1)
+		ctx, cancel := context.WithTimeout(c.Context(), time.Second)
+		defer cancel()
+		lease, err := c.call(ctx)
+		return err != nil || lease.Release(ctx) != nil // it does not pass the waiter, although the lock is free
+	}},
 	"WithAsking": {redlock.WithAsking, func(c *cell) bool {
 		var wanted <-chan struct{}
 		c.behindAHolder(func(holder *redlock.Lease) { wanted = holder.Wanted() })

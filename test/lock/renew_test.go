@@ -90,7 +90,7 @@ func TestRenewalsThatAreDueTogether(t *testing.T) {
 				if e.Err != nil {
 					failed.Add(1)
 				}
-				renewed.Add(1)
+				renewed.Add(1 + int32(e.Dropped)) // a busy machine lets the hooks' queue overflow
 			},
 			Lost: func(redlock.LostEvent) { lost.Add(1) },
 		}))

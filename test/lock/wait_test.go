@@ -14,7 +14,9 @@ import (
 
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
+	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/cluster"
+	"github.com/redlock-go/redlock/internal/core/sentinel"
 	"github.com/redlock-go/redlock/internal/core/waiters"
 	"github.com/redlock-go/redlock/internal/memnode"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
@@ -33,9 +35,14 @@ func TestBackoffOfTheCallers(t *testing.T) {
 			lease, err := other.Acquire(t.Context(), "x")
 			require.NoError(t, err)
 			acquire := func(b redlock.Backoff) error {
-				ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
+				ctx, cancel := context.WithCancel(t.Context())
 				defer cancel()
-				_, err := l.Acquire(ctx, "x", append([]redlock.LockOption{redlock.WithBackoff(b)}, opts...)...)
+				once := func(attempt int) time.Duration { // the wait ends when b has returned
+					pause := b(attempt)
+					cancel()
+					return pause
+				}
+				_, err := l.Acquire(ctx, "x", append([]redlock.LockOption{redlock.WithBackoff(once)}, opts...)...)
 				return err
 			}
 			soon := func(what string, f func()) {
@@ -59,7 +66,7 @@ func TestBackoffOfTheCallers(t *testing.T) {
 					_, err := l.TryAcquire(t.Context(), "x")
 					require.ErrorIs(t, err, redlock.ErrHeld)
 					return time.Millisecond
-				}), context.DeadlineExceeded)
+				}), context.Canceled)
 			})
 			require.NotZero(t, asked)
 
@@ -94,72 +101,97 @@ func TestWake_ReleaseWakesAWaiterInAnotherProcess(t *testing.T) {
 	})
 }
 
-// A waiter moves to the next node of the ranking when the one where it is
-// registered goes, and is woken there.
-func TestWake_MovesWhenTheDesignatedNodeDies(t *testing.T) {
-	locktest.WakeWorld(t, func(t *testing.T, mems []*memnode.Node, a, b *redlock.Locker) {
-		held, err := a.Acquire(t.Context(), "x")
-		require.NoError(t, err)
-		done := locktest.WaitInBackground(t.Context(), b, "x")
-		time.Sleep(100 * time.Millisecond)
-		first := locktest.RegisteredAt(b, "x")
-		require.GreaterOrEqual(t, first, 0)
-		mems[first].Kill()
-		time.Sleep(100 * time.Millisecond)
-		second := locktest.RegisteredAt(b, "x")
-		require.GreaterOrEqual(t, second, 0)
-		require.NotEqual(t, first, second)
-		start := time.Now()
-		require.NoError(t, held.Release(t.Context()))
-		require.NoError(t, <-done)
-		require.Less(t, time.Since(start), 10*time.Millisecond)
-	})
+func TestWake_AnyOneNodeMayDie(t *testing.T) {
+	for dead := range 3 {
+		locktest.WakeWorld(t, func(t *testing.T, mems []*memnode.Node, a, b *redlock.Locker) {
+			held, err := a.Acquire(t.Context(), "x")
+			require.NoError(t, err)
+			done := locktest.WaitInBackground(t.Context(), b, "x")
+			time.Sleep(100 * time.Millisecond)
+			require.True(t, locktest.IsQueued(b, "x"))
+			mems[dead].Kill()
+			time.Sleep(100 * time.Millisecond)
+			start := time.Now()
+			require.NoError(t, held.Release(t.Context()))
+			require.NoError(t, <-done)
+			require.Less(t, time.Since(start), 10*time.Millisecond)
+		})
+	}
 }
 
-// A release that has been at the designated node wakes nobody who registers there
-// later: while it is on its way to the others, whoever finds the name held there must
-// not rely on being woken.
-func TestWake_DoesNotWaitForAReleaseThatPassed(t *testing.T) {
-	locktest.WakeWorld(t, func(t *testing.T, mems []*memnode.Node, a, b *redlock.Locker) {
-		held, err := a.Acquire(t.Context(), "x", redlock.WithoutRenewal())
-		require.NoError(t, err)
-		there := locktest.SubscriptionsOf(b).Designated("x", "")
-		mems[there].Delete("lock:x")
-		done := locktest.WaitInBackground(t.Context(), b, "x")
-		time.Sleep(5 * time.Millisecond)
-		for i, n := range mems {
-			if i != there {
-				n.Delete("lock:x")
+// A release that has passed one node wakes nobody who registers there later. The other nodes do.
+func TestWake_ByAReleaseThatHasPassedOneNode(t *testing.T) {
+	for passed := range 3 {
+		locktest.WakeWorld(t, func(t *testing.T, mems []*memnode.Node, a, b *redlock.Locker) {
+			held, err := a.Acquire(t.Context(), "x", redlock.WithoutRenewal())
+			require.NoError(t, err)
+			time.Sleep(time.Millisecond)
+			mems[passed].Delete("lock:x")
+			done := locktest.WaitInBackground(t.Context(), b, "x")
+			time.Sleep(5 * time.Millisecond)
+			start := time.Now()
+			require.NoError(t, held.Release(t.Context()))
+			require.NoError(t, <-done)
+			require.Less(t, time.Since(start), 10*time.Millisecond, "it waited for the poll")
+		})
+	}
+}
+
+// slowToSubscribe is a Sentinel group whose first subscription takes a while.
+type slowToSubscribe struct {
+	*locktest.FakeGroup
+	ready time.Time
+}
+
+func (g slowToSubscribe) ListenMaster(ctx context.Context, addr, channel string, timeout time.Duration) (backend.Subscription, error) {
+	time.Sleep(time.Until(g.ready))
+	return g.FakeGroup.ListenMaster(ctx, addr, channel, timeout)
+}
+
+// The old master goes on running, so its connections do not break. The failover comes after the subscription, or
+// during its dial.
+func TestWake_ByTheNewMasterOfASentinelGroup(t *testing.T) {
+	for _, dial := range []time.Duration{0, 3 * time.Second} {
+		synctest.Test(t, func(t *testing.T) {
+			f := locktest.NewFakeGroup(locktest.MemNodes(2)).Names(0, 1)
+			g := &sentinel.Group{Name: "g", Addrs: []string{locktest.FakeAddr(0), locktest.FakeAddr(1), locktest.FakeAddr(2)}, Wire: slowToSubscribe{f, time.Now().Add(dial)}}
+			a := locktest.OverGroup(t, f)
+			b := locktest.OverRealGroup(t, []redlock.Node{redlock.NodeOver(g)}, redlock.WithMaxTTL(time.Second), redlock.WithTTL(time.Second))
+			require.NoError(t, a.Init(t.Context()))
+			for _, mem := range f.Mems {
+				mem.Put(locktest.DefaultPrefix+"other", "held", 2*time.Minute)
 			}
-		}
-		start := time.Now()
-		require.NoError(t, <-done)
-		require.Less(t, time.Since(start), 510*time.Millisecond, "it waited for the poll")
-		require.Error(t, held.Release(t.Context()))
-	})
+			waiting := locktest.WaitInBackground(t.Context(), b, "other") // so the subscription is never idle
+			time.Sleep(time.Second)
+			f.Names(1, 2).Now()
+			time.Sleep(time.Minute)
+
+			held, err := a.Acquire(t.Context(), "x")
+			require.NoError(t, err)
+			done := locktest.WaitInBackground(t.Context(), b, "x")
+			time.Sleep(waiters.PollEvery / 2)
+			start := time.Now()
+			require.NoError(t, held.Release(t.Context()))
+			require.NoError(t, <-done)
+			require.Less(t, time.Since(start), 10*time.Millisecond, "after a dial of %v it waited for the poll", dial)
+			require.NoError(t, <-waiting)
+		})
+	}
 }
 
-// The connection that wakes exists only while somebody waits, and a little longer.
-func TestWake_EarsCloseWhenNobodyWaits(t *testing.T) {
+// The subscriptions exist only while somebody waits, and a little longer.
+func TestWake_SubscriptionsCloseWhenNobodyWaits(t *testing.T) {
 	locktest.WakeWorld(t, func(t *testing.T, _ []*memnode.Node, a, b *redlock.Locker) {
-		open := func() (n int) {
-			for i := range locktest.NodesOf(b).Voters {
-				if locktest.SubscriptionsOf(b).Hears(i) {
-					n++
-				}
-			}
-			return n
-		}
-		require.Zero(t, open())
+		require.Zero(t, subscriptions(b))
 		held, err := a.Acquire(t.Context(), "x")
 		require.NoError(t, err)
 		done := locktest.WaitInBackground(t.Context(), b, "x")
 		time.Sleep(20 * time.Second)
-		require.Equal(t, 1, open())
+		require.Equal(t, 3, subscriptions(b))
 		require.NoError(t, held.Release(t.Context()))
 		require.NoError(t, <-done)
 		time.Sleep(3 * waiters.Linger)
-		require.Zero(t, open())
+		require.Zero(t, subscriptions(b))
 	})
 }
 
@@ -205,18 +237,26 @@ func realPair(t *testing.T, n int) (servers []*redisproc.Server, a, b *redlock.L
 	return servers, a, b
 }
 
-// asleep waits until a Locker is registered for x, and says where.
-func asleep(t *testing.T, l *redlock.Locker) (node int) {
+// asleep waits until a Locker stands in the queue of x, and a quorum can wake it.
+func asleep(t *testing.T, l *redlock.Locker) {
 	t.Helper()
 	require.Eventually(t, func() bool {
-		node = locktest.RegisteredAt(l, "x")
-		return node >= 0
+		return locktest.IsQueued(l, "x") && subscriptions(l) >= locktest.NodesOf(l).Majority
 	}, 10*time.Second, 100*time.Microsecond)
-	return node
+}
+
+// subscriptions returns how many nodes can wake a Locker.
+func subscriptions(l *redlock.Locker) (n int) {
+	for i := range locktest.NodesOf(l).Voters {
+		if locktest.SubscriptionsOf(l).Hears(i) {
+			n++
+		}
+	}
+	return n
 }
 
 // pass lets b wait for what a holds, releases it, and says how long that took.
-func pass(t *testing.T, a, b *redlock.Locker, trouble func(node int)) time.Duration {
+func pass(t *testing.T, a, b *redlock.Locker, trouble func()) time.Duration {
 	t.Helper()
 	held, err := a.Acquire(t.Context(), "x")
 	require.NoError(t, err)
@@ -230,8 +270,8 @@ func pass(t *testing.T, a, b *redlock.Locker, trouble func(node int)) time.Durat
 		}
 		done <- lease
 	}()
-	node := asleep(t, b)
-	trouble(node)
+	asleep(t, b)
+	trouble()
 	released := time.Now()
 	require.NoError(t, held.Release(t.Context()))
 	lease := <-done
@@ -248,7 +288,7 @@ func TestRealWake_TheOtherProcessHasItAtOnce(t *testing.T) {
 		_, a, b := realPair(t, n)
 		var all []time.Duration
 		for range 100 {
-			all = append(all, pass(t, a, b, func(int) {}))
+			all = append(all, pass(t, a, b, func() {}))
 			a, b = b, a
 		}
 		slices.Sort(all)
@@ -257,7 +297,7 @@ func TestRealWake_TheOtherProcessHasItAtOnce(t *testing.T) {
 	}
 }
 
-func TestRealWake_TheDesignatedNodeFails(t *testing.T) {
+func TestRealWake_ANodeFails(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
 	for name, c := range map[string]struct {
@@ -268,22 +308,18 @@ func TestRealWake_TheDesignatedNodeFails(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			servers, a, b := realPair(t, 3)
-			pass(t, a, b, func(int) {})
-			var broken int
-			took := pass(t, a, b, func(node int) {
-				broken = node
-				c.trouble(servers[node])
-			})
+			pass(t, a, b, func() {})
+			took := pass(t, a, b, func() { c.trouble(servers[0]) })
 			t.Logf("%v", took)
 			require.Less(t, took, time.Second+3*locktest.RealTimeout, "the poll, and a timeout each for the release, the look and the attempt")
-			// The next waiters are registered at the next node. One that is woken before the release has reached
-			// both live nodes waits a timeout for the third one's vote. One that polls is never quick.
+			// A waiter that tries before the release has reached both live nodes waits a timeout for the third
+			// one's vote. One that polls is never quick.
 			took = time.Hour
 			for range 5 {
-				took = min(took, pass(t, a, b, func(node int) { require.NotEqual(t, broken, node) }))
+				took = min(took, pass(t, a, b, func() {}))
 			}
 			require.Less(t, took, locktest.RealTimeout, "that is no wake-up, but the poll")
-			c.mend(servers[broken])
+			c.mend(servers[0])
 		})
 	}
 }
@@ -349,7 +385,7 @@ func TestRealWake_ThroughACluster(t *testing.T) {
 		require.NoError(t, a.Init(t.Context()))
 		var all []time.Duration
 		for range 10 {
-			all = append(all, pass(t, a, b, func(int) {}))
+			all = append(all, pass(t, a, b, func() {}))
 			a, b = b, a
 		}
 		slices.Sort(all)

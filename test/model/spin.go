@@ -34,7 +34,7 @@ func (c *check) search(ctx context.Context) (r result, err error) {
 	}
 	optimize, table := "-O1", "-w24"
 	switch {
-	case c.model == "change", c.model == "failover" && c.breaks: // much code, and few states
+	case c.model == "change", (c.model == "failover" || c.model == "queue") && c.breaks: // much code, and few states
 		optimize, table = "-O0", "-w20"
 	case c.breaks, c.model == "failover":
 		optimize = "-O0" // most of these end before an optimizer would

@@ -297,7 +297,7 @@ var mixedStories = map[string]func(t *testing.T, a, a2, b *clientProcess){
 	},
 }
 
-// Binaries of the last release and of this commit share periods, crash pauses and tickets on real servers.
+// Binaries of the last release and of this commit share periods, crash pauses, tickets and queues on real servers.
 func TestTheReleasedClient(t *testing.T) {
 	testmain.Long(t)
 	var servers []*redis.Client
@@ -322,4 +322,5 @@ func TestTheReleasedClient(t *testing.T) {
 		}
 	}
 	stories.Wait()
+	t.Run("waiting", func(t *testing.T) { playWaiting(t, released, present, servers) })
 }

@@ -26,7 +26,8 @@ func TestACQ03_NobodyLeavesSplitVotesBehind(t *testing.T) {
 		w.put("lock:x", "B", 30*time.Second, 1)
 		a.fault(2, fault{lose: map[backend.Op]bool{backend.Acquire: true}})
 		var err error
-		require.LessOrEqual(t, took(func() { _, err = a.TryAcquire(t.Context(), "x") }), 300*time.Millisecond)
+		// One node timeout for the silent node, and two for B, which may be a simultaneous caller that is about to give way.
+		require.LessOrEqual(t, took(func() { _, err = a.TryAcquire(t.Context(), "x") }), 800*time.Millisecond)
 		require.ErrorIs(t, err, redlock.ErrHeld)
 		require.NotZero(t, a.count(backend.Acquire))
 		time.Sleep(300 * time.Millisecond)

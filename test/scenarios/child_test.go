@@ -90,8 +90,8 @@ func mortal(t *testing.T, s *realServer) (n int) {
 			continue // it died between the two questions
 		}
 		require.GreaterOrEqual(t, ttl, time.Duration(0), "%s has no TTL", key)
-		if strings.HasPrefix(key, "redlock:w:") {
-			require.LessOrEqual(t, ttl, 5*time.Second, "%s outlives its waiters", key)
+		if strings.HasPrefix(key, "redlock:q:") || strings.HasPrefix(key, "redlock:e:") || strings.HasPrefix(s.admin.Get(t.Context(), key).Val(), "reserved:") {
+			require.LessOrEqual(t, ttl, 3*time.Second, "%s outlives its waiters", key)
 			continue
 		}
 		require.LessOrEqual(t, ttl, time.Second, "%s outlives the largest TTL", key)

@@ -231,12 +231,12 @@ func TestERR04_WhatTheSentinelsSay(t *testing.T) {
 }
 
 // Wake-ups are lost again and again: the connections that wait for them are killed
-// five times a second, or nobody may publish. A key that ends by its TTL is free for
-// who waits by then, and one that is released by the next poll, which is a second.
+// five times a second, or nobody may publish. The waiter gets a lock that expires, and one
+// that is released long before its TTL. TestLostWakeUpsCostOnePollAtMost has how soon, in virtual time.
 func TestPERF03_LostWakeUps(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
-	const ttl = time.Second
+	const ttl, longTTL = time.Second, 30 * time.Second
 	for name, user := range map[string][]any{
 		"subscriptions are killed": nil,
 		"no PUBLISH":               {"acl", "setuser", "u", "on", ">p", "~*", "&*", "+@all", "-publish"},
@@ -254,7 +254,7 @@ func TestPERF03_LostWakeUps(t *testing.T) {
 				nodes = append(nodes, redlock.Master(opt))
 			}
 			client := func() *redlock.Locker {
-				l, err := redlock.New(nodes, redlock.WithLogger(slog.New(slog.DiscardHandler)), redlock.WithMaxTTL(ttl), redlock.WithTTL(ttl), redlock.WithNodeTimeout(ttl/2))
+				l, err := redlock.New(nodes, redlock.WithLogger(slog.New(slog.DiscardHandler)), redlock.WithMaxTTL(longTTL), redlock.WithTTL(longTTL), redlock.WithNodeTimeout(ttl/2))
 				require.NoError(t, err)
 				return l
 			}
@@ -269,26 +269,22 @@ func TestPERF03_LostWakeUps(t *testing.T) {
 				defer cancel()
 				wg.Go(func() { killEars(ctx, servers) })
 			}
-			for i := range 4 {
-				lease, err := a.Acquire(t.Context(), "x", redlock.WithoutRenewal())
+			for _, lasts := range []time.Duration{ttl, longTTL, ttl, longTTL} {
+				lease, err := a.Acquire(t.Context(), "x", redlock.WithoutRenewal(), redlock.WithTTL(lasts))
 				require.NoError(t, err)
-				start := time.Now()
 				got := make(chan error, 1)
 				go func() {
-					lease, err := b.Acquire(context.Background(), "x")
+					lease, err := b.Acquire(context.Background(), "x", redlock.WithWait(longTTL/3))
 					if err == nil {
 						err = lease.Release(context.Background())
 					}
 					got <- err
 				}()
-				if i%2 == 1 {
+				if lasts == longTTL {
 					<-time.After(ttl / 4)
 					require.NoError(t, lease.Release(t.Context()))
 				}
-				require.NoError(t, <-got)
-				took := time.Since(start)
-				t.Logf("%v, released: %v", took, i%2 == 1)
-				require.Less(t, took, ttl+100*time.Millisecond+500*time.Millisecond, "with half a second for a busy machine")
+				require.NoError(t, <-got, "behind a TTL of %v", lasts)
 			}
 		})
 	}

@@ -153,7 +153,8 @@ func TestTIM05_AWaitEndsWhateverTheNodesDo(t *testing.T) {
 // Whenever a wait ends, the nodes do not list the waiter any more: a release would
 // wake nobody there first.
 func TestCLI03_NobodyWaitsAfterTheEnd(t *testing.T) {
-	for list, opts := range map[string][]redlock.LockOption{"redlock:w:lock:x": nil, "redlock:q:lock:x": {redlock.WithFair()}} {
+	const list = "redlock:q:lock:x"
+	for _, opts := range [][]redlock.LockOption{nil, {redlock.WithFair()}} {
 		virtual(t, 3, func(t *testing.T, w *world) {
 			w.first(3, func(n *memnode.Node) { n.Delay(10 * time.Millisecond) })
 			lease, a := w.client().held("x"), w.client()
@@ -272,7 +273,7 @@ func TestTIM09_AnEndlessWaitKeepsNothing(t *testing.T) {
 		require.ErrorIs(t, err, context.DeadlineExceeded)
 		require.ErrorIs(t, err, redlock.ErrHeld)
 		require.Less(t, len(err.Error()), 500, "the last round, not every one")
-		require.Greater(t, a.count(backend.Acquire), 40_000)
+		require.Greater(t, a.count(backend.Register), 40_000)
 		require.NoError(t, lease.Release(t.Context()))
 	})
 	virtual(t, 3, func(t *testing.T, w *world) {

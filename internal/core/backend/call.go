@@ -21,9 +21,9 @@ const (
 	// node's TIME, what it was plus Block, and Fence if that is at most a second
 	// ahead of TIME, for FenceTTL; Reply.Fence is that, and Reply.Time the TIME,
 	// also when Held. A counter that is no number, or near 2^53, is an Error. With
-	// a QueueKey callers queue: see queue.go. With From it takes a ticket: see ticket.go.
+	// InTurn it heeds the queue: see queue.go. With From it takes a ticket: see ticket.go.
 	// An Acquire that runs as a script is OK, too, where the lock is Token already, and leaves
-	// its expiry as it is.
+	// its expiry as it is. One of several names that is Held says in Reply.Seen what stands in its way.
 	Acquire Op = iota + 1
 	// Extend holds on to a lock (extend.lua): later than NotAfter → Stale,
 	// nothing written, Reply.Time says the node's TIME; ours → PEXPIRE to
@@ -37,9 +37,8 @@ const (
 	// the label goes too. With KeepFor > 0 the delete becomes a
 	// compare-and-PEXPIRE to that time, and still
 	// answers Deleted. With a WakeKey, and unless the lock is kept, it then
-	// wakes the waiter that is registered there for longest, as PassOn does:
-	// Reply.Woken says whether there was one. With a QueueKey those who queue
-	// come first: see queue.go. A MarkerKey goes with the lock, as the label does.
+	// wakes the next waiter: see queue.go. Reply.Woken says whether that was an older client's.
+	// A MarkerKey goes with the lock, as the label does.
 	Release
 	// Probe tells what stands at Key: Reply.Type as TYPE says it ("none",
 	// "string", "list", …) and Reply.TTL as PTTL does: -1 (one nanosecond
@@ -80,18 +79,12 @@ const (
 	// calls in the server's buffer: CLIENT KILL ID ClientID ADDR Addr. Code
 	// OK whether or not it was still there; Error where it is refused.
 	Kill
-	// Register puts Channel among those who wait at WakeKey, behind the
-	// others unless it is there already, and lets the list live for TTL
-	// (enlist.lua): OK. Full, with 10 000, it takes nobody: Other.
+	// Register writes or refreshes an entry of the queue: see queue.go.
 	Register
-	// Unregister takes Channel off the list at WakeKey (ZREM): OK.
-	Unregister
-	// PassOn wakes the one at WakeKey who waits for longest and is not Channel
-	// itself (passon.lua): takes it off and publishes "1" and Key on its
-	// channel; who does not listen any more is skipped for the next. OK;
-	// Reply.Woken says whether anybody was. (What a Release publishes begins
-	// with "0".)
-	PassOn
+	// Yield leaves the lock to callers that are not in the queue: see queue.go.
+	Yield
+	// Notify wakes the first entries of the queue: see queue.go.
+	Notify
 	// Raise lifts the counter at FenceKey to at least Fence, for FenceTTL, if the
 	// lock is Token (raise.lua): Mine when it stands; Other when the lock is not
 	// Token; Ahead, and nothing written, when Fence is more than Limit ahead of
@@ -106,8 +99,7 @@ const (
 	// Used by Check only.
 	Rights
 	// Claim sets ClaimKey to Token for TTL, whatever stands there; without a TTL it
-	// deletes it if it is Token (claim.lua): OK. Of a writer who waits for readers (see shared.go),
-	// and of a caller that asks a holder to release.
+	// deletes it if it is Token (claim.lua): OK. Of a caller that asks a holder to release.
 	Claim
 	// Identify tells which server this is (INFO server and replication): Code OK, Reply.Master,
 	// Replid, Former, Values (the addresses of its replicas), and of Facts RunID, UptimeSecond, Silence and ForkOffset. With
@@ -135,6 +127,9 @@ const (
 	// Peek reads the string at Key if it has at most 64 bytes, and lives for more than TTL and less than KeepFor
 	// (peek.lua): Code OK, Reply.Value the string or "".
 	Peek
+	// Read tells what stands at the locks of [Call.Names] (read.lua), and writes nothing: Code OK, and in Reply.Seen
+	// the locks that are not free, in their order. Readers whose time is up count as gone.
+	Read
 
 	opsEnd // one more than the last
 )
@@ -151,7 +146,7 @@ func (o Op) String() string {
 		return "extend"
 	case Release:
 		return "release"
-	case Probe, Peek:
+	case Probe, Peek, Read:
 		return "probe"
 	case Inspect:
 		return "inspect"
@@ -167,9 +162,9 @@ func (o Op) String() string {
 		return "kill"
 	case Keys:
 		return "scan"
-	case Register, Unregister:
+	case Register:
 		return "register"
-	case PassOn:
+	case Yield, Notify:
 		return "wake"
 	case Raise:
 		return "fence"
@@ -199,7 +194,7 @@ type Call struct {
 	LabelKey string // "" where the lease has no label
 	MarkKey  string // Break leaves it, Extend looks at it
 
-	// Also are the further names of an Acquire, Extend, Release or Raise of several
+	// Also are the further names of an Acquire, Extend, Release, Raise or Read of several
 	// at once (the _all scripts): an Acquire sets all or none; Extend and Raise need
 	// all of them; Release frees those that are Token and is Deleted if all were. Of
 	// Call itself a key that is empty counts for all names.
@@ -258,15 +253,15 @@ type Call struct {
 	Write     *RecordWrite // Record: nil = read only
 
 	Shared   bool   // Acquire, Extend, Release: of a reader; see shared.go
-	ClaimKey string // Acquire that is Shared, Claim, Rights
+	ClaimKey string // Acquire that is Shared, Register of a reader, Claim, Rights
 
-	Queue // Acquire, Release, Inspect, Leave; without a QueueKey there is none
+	Queue // Acquire, Release, Inspect, Register, Leave, Yield, Notify; without a QueueKey there is none
 
 	Evictions bool // Check, Identify: Reply.Evicted is wanted, too
 
 	TryKey  string // Check: where nothing stands
-	WakeKey string // Release, Leave ("" = wake nobody), Register, Unregister, PassOn, Inspect
-	Channel string // Register, Unregister, PassOn: whose
+	WakeKey string // Release ("" = wake nobody), Leave, Register, Inspect
+	Channel string // Yield, Rights
 	// Spot is what decides in which bucket of a Cluster the call's keys lie; ""
 	// for Key.
 	Spot string
@@ -290,7 +285,6 @@ const (
 	Gone    // Release, Break: not there, or another's
 	Error   // the server refused: Reply.Err says why
 	Ahead   // Raise: too far ahead of the node's TIME, nothing written
-	Full    // Acquire: no place in the queue, nothing written
 )
 
 // Reply is the answer to the call of the same index.
@@ -300,17 +294,22 @@ type Reply struct {
 
 	Unfinished Unfinished // why the call needs another run; 0 if it does not
 
-	TTL    time.Duration // Probe, Inspect; Acquire with a QueueKey: until it may be free
+	TTL    time.Duration // Probe, Inspect
 	Type   string        // Probe, Inspect
 	Value  string        // Inspect, Break, Members; Keys: where to go on
 	Values []string      // Keys, Lists; Inspect: who shares the lock, sorted, the first thousand
 	Label  string        // Inspect
-	Time   int64         // Extend that was Stale, Acquire with a FenceKey or a QueueKey, Lists: µs of the node's TIME
+	Time   int64         // Extend that was Stale, Acquire with a FenceKey, Lists: µs of the node's TIME
 	Fence  int64         // Acquire with a FenceKey: the end of the block
 
-	Ticket int64    // Acquire with a QueueKey: what one who came now would get
-	Length int      // Acquire with a QueueKey: how many queue
+	Queued bool     // Acquire that was Held: another waiter has the turn
+	Seen   []Sight  // Read, Register, Acquire of several names: the locks that are not free
+	Place  *Place   // Register
 	Queue  []Waiter // Inspect with a QueueKey: who queues, the first one first
+	// Notes has the note that lives longest for each entry of Queue that has one. Unlisted is how many entries stand
+	// behind the first thousand, expired ones included until a script removes them.
+	Notes    []string
+	Unlisted int
 	// Waiting are the channels of who waits, and since which µs of the node's TIME, the first
 	// one first: Inspect with a WakeKey.
 	Waiting []Waiter
@@ -331,7 +330,7 @@ type Reply struct {
 	Facts  *Facts    // Hello
 	Record *Recorded // Record
 
-	Woken bool // Release, PassOn, Leave: a waiter received the wake-up
+	Woken bool // Release: an older client's waiter received the wake-up
 }
 
 // Facts is what the connection check learns of a server.

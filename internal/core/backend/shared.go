@@ -8,13 +8,13 @@ package backend
 // somebody else's, and is left alone.
 //
 //   - Acquire (acquire_shared.lua): OK, and one more reader for TTL; Held where a writer
-//     or anything else stands, or a key at ClaimKey or QueueKey, which a writer that
-//     waits has put there.
+//     or anything else stands, or a key at ClaimKey, which an older client's waiting writer
+//     has put there. It is always InTurn: see queue.go.
 //   - Extend (extend_shared.lua): as for a writer; a reader that is not in the set is
 //     absent. Neither claim nor queue matter.
 //   - Release (release_shared.lua): takes away the one reader: Deleted, or Gone. With
 //     KeepFor > 0 it stands for that long instead. With a WakeKey, and where nothing stands
-//     at the lock then, whoever is next is told, as in a writer's Release.
+//     at the lock then, the next waiter is woken: see queue.go.
 //
 // Neither has a label or a fence, nor several names. To a writer's Extend and Release a
 // set is another's: Other and Gone. Break takes away the reader whose token it names.

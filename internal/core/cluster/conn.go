@@ -3,7 +3,6 @@ package cluster
 import (
 	"context"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -79,7 +78,7 @@ func (c *bucketConn) Close() {
 // of a Call that are keys.
 func tagCall(c *backend.Call, tag string) {
 	for _, key := range [...]*string{&c.Key, &c.LabelKey, &c.MarkKey, &c.SealKey, &c.QuarantineKey, &c.TermKey, &c.OriginKey, &c.ChangeKey, &c.TryKey, &c.WakeKey, &c.FenceKey,
-		&c.QueueKey, &c.EndsKey, &c.TicketKey, &c.ClaimKey, &c.MarkerKey, &c.RecordKey} {
+		&c.QueueKey, &c.EndsKey, &c.CounterKey, &c.ClaimKey, &c.MarkerKey, &c.RecordKey} {
 		if *key != "" {
 			*key = tag + *key
 		}
@@ -110,23 +109,7 @@ func (v *PlacedVote) Listen(ctx context.Context, channel string, timeout time.Du
 	if err != nil {
 		return nil, err
 	}
-	subscription, err := v.Cluster.Wire.Listen(ctx, owner.Addr, channel, timeout)
-	if err != nil {
-		return nil, err
-	}
-	return bucketSubscription{subscription}, nil
-}
-
-// bucketSubscription takes the buckets' tags off the lock keys that it hears of.
-type bucketSubscription struct{ backend.Subscription }
-
-// Next is the next message.
-func (e bucketSubscription) Next() (string, error) {
-	m, err := e.Subscription.Next()
-	if len(m) > 1 && m[1] == '{' {
-		m = m[:1] + m[strings.IndexByte(m, '}')+1:]
-	}
-	return m, err
+	return v.Cluster.Wire.Listen(ctx, owner.Addr, channel, timeout)
 }
 
 // WantsNames says that certificates are checked against the nodes' names.

@@ -2,9 +2,9 @@
 //
 //   - [Look] gives the [Scene] after an attempt that lost: a holder, callers who split the votes, or a
 //     key that is no lock.
-//   - [Names] finds all names that are held. It scans the servers' keys, unless the pattern is one
-//     exact name.
-//   - [Queue] and [Waiters] read who waits from the answers to a [Call].
+//   - [Names] finds the locks that may be held, and [Busy] those that may have waiters, too. Both scan the
+//     servers' keys, unless the pattern is one exact name.
+//   - [Waiters] reads the waiters from the answers to a [Call].
 //
 // What it reports may be over when it returns. So it only tells a caller when to try again, and an
 // operator what goes on: no lease is ever given by it.

@@ -14,7 +14,8 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/redistest"
 )
 
-// A real server and the in-memory one list the same keys, and the same who waits.
+// A real server and the in-memory one list the same keys, and the same waiters: the first thousand, each with the
+// note that lives longest.
 func TestDifferentialHeld(t *testing.T) {
 	servers := redistest.Start(t, 1, redisproc.Options{})
 	mem := locktest.MemNodes(1)[0]
@@ -34,9 +35,21 @@ func TestDifferentialHeld(t *testing.T) {
 			do(backend.Call{Op: backend.Acquire, Key: fmt.Sprintf("l?:%03d", k), Token: "t", TTL: time.Minute})
 		}
 		do(backend.Call{Op: backend.Acquire, Key: "lx:1", Token: "t", TTL: time.Minute})
-		for _, channel := range []string{"b", "a"} {
-			do(backend.Call{Op: backend.Register, WakeKey: backend.WakePrefix + "l?:001", Channel: channel, TTL: time.Minute})
+		entry := func(k int) string { return backend.Entry("p", uint64(k), backend.RoleOther) }
+		register := func(k int, lease time.Duration, callers int) {
+			c := inspect.Call("l?:001", "")
+			c.Op, c.CounterKey, c.Count, c.Who, c.Number, c.Lease = backend.Register, "counter", 1, entry(k), int64(k+1), lease
+			if callers > 0 {
+				c.Note = backend.Note{Who: c.Who, Since: time.UnixMilli(5), Callers: callers, Label: "a b"}.Member()
+			}
+			do(c)
 		}
+		for k := range 1003 {
+			register(k, time.Hour, 0)
+		}
+		register(1, 3*time.Hour, 7)
+		register(1, 2*time.Hour, 8)
+		register(1002, time.Hour, 9)
 		keys := make(map[string]bool)
 		for at := ""; ; {
 			r := do(backend.Call{Op: backend.Keys, Match: `l\?:*`, Value: at})
@@ -50,14 +63,13 @@ func TestDifferentialHeld(t *testing.T) {
 		require.Len(t, keys, 700)
 		for _, name := range []string{"l?:001", "l?:002"} {
 			r := do(inspect.Call(name, ""))
-			for _, w := range r.Waiting {
-				require.Positive(t, w.Ticket)
-				got[i] = append(got[i], w.Who)
+			if r.TTL = 0; name == "l?:001" {
+				require.Len(t, r.Queue, 1000)
+				require.Equal(t, 3, r.Unlisted)
+				require.Equal(t, []string{entry(1) + "\n5 7 a b"}, r.Notes)
 			}
-			r.Waiting, r.TTL = nil, 0
 			got[i] = append(got[i], fmt.Sprintf("%+v", r))
 		}
 	}
 	require.Equal(t, got[0], got[1])
-	require.Equal(t, []string{"b", "a"}, got[0][:2])
 }

@@ -28,6 +28,22 @@ func Names(ctx context.Context, set *nodeset.Set, pattern string, each Found) er
 		return err
 	}
 	maps.DeleteFunc(found, func(_ string, at foundAt) bool { return at.known() < set.Majority })
+	return s.lookAtAll(ctx, found, each)
+}
+
+// Busy finds the names that fit a pattern and have a key, a queue or older clients' waiters on any node, in sorted
+// order. It takes one scan, as Names does.
+func Busy(ctx context.Context, set *nodeset.Set, pattern string, each Found) error {
+	s := search{set}
+	found, err := s.findKeys(ctx, pattern, "*", "", backend.QueuePrefix, backend.WakePrefix)
+	if err != nil {
+		return err
+	}
+	return s.lookAtAll(ctx, found, each)
+}
+
+// lookAtAll inspects names in batches, and leaves the servers half of their time.
+func (s search) lookAtAll(ctx context.Context, found map[string]foundAt, each Found) error {
 	for names := range slices.Chunk(slices.Sorted(maps.Keys(found)), NamesAtOnce) {
 		began := time.Now()
 		if err := s.lookAt(ctx, names, found, each); err != nil {
@@ -53,8 +69,8 @@ const NamesAtOnce = 32
 // foundAt is, per vote, the voter at which a name's key stands; nil for none.
 type foundAt []*node.Voter
 
-// findKeys returns the names that fit a pattern, by their keys. kinds are what stands before a lock's key, all of one
-// length, and "" for the lock itself; glob matches them.
+// findKeys returns the names that fit a pattern, by their keys. kinds are what stands before a lock's key, and ""
+// for the lock itself; glob matches them, and may match more.
 func (s search) findKeys(ctx context.Context, pattern, glob string, kinds ...string) (map[string]foundAt, error) {
 	want, err := readPattern(s.Prefix, pattern)
 	if err != nil {
@@ -62,8 +78,11 @@ func (s search) findKeys(ctx context.Context, pattern, glob string, kinds ...str
 	}
 	found := make(map[string]foundAt)
 	add := func(at *node.Voter, key string) error {
-		key = key[len(kinds[0]):]
-		if name := strings.TrimPrefix(key, s.Prefix); !strings.HasPrefix(key, backend.OwnKeys) && want.fits(name) {
+		for _, kind := range kinds {
+			name, ok := strings.CutPrefix(key, kind+s.Prefix)
+			if !ok || strings.HasPrefix(key[len(kind):], backend.OwnKeys) || !want.fits(name) {
+				continue
+			}
 			if found[name] == nil {
 				found[name] = make(foundAt, len(s.Voters))
 			}

@@ -3,30 +3,30 @@ package inspect
 import (
 	"context"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/nodeset"
 	"github.com/redlock-go/redlock/internal/core/token"
 )
 
-// Scene is what stands in an attempt's way.
+// Scene is what stands in a caller's way, on the nodes that were read.
 type Scene struct {
-	stands  []occupant
-	Free    []time.Duration // when a node will be, by its index; -1 where that is not known
 	Strange []StrangeKey
-	Readers bool // there are some
+
+	keys   []string
+	nodes  []int        // those that answered
+	stands [][]occupant // by lock
 }
 
-// occupant is a holder's key on a node.
+// occupant is a key on a node.
 type occupant struct {
-	node  int
-	key   string
-	token string // "" of readers, who are one holder in this
-	left  time.Duration
+	backend.Sight // the Token is "" for readers, who count as one holder
+
+	node int
 }
 
 // StrangeKey is what stands on a node and is no lock.
@@ -35,84 +35,138 @@ type StrangeKey struct {
 	Err  *ForeignKeyError
 }
 
-// Look asks nodes who stands in an attempt's way. It returns nil when ctx ended before they
-// had answered.
-func Look(ctx context.Context, set *nodeset.Set, t *node.Token, at []int) *Scene {
-	if t.Several == nil {
-		return lookAt(ctx, set, t.Spot, at, t.Key)
-	}
-	found := make([]*Scene, len(t.Several.Names))
-	var asked sync.WaitGroup
-	for i, name := range t.Several.Names {
-		asked.Go(func() { found[i] = lookAt(ctx, set, t.Spot, at, set.Prefix+name) })
-	}
-	asked.Wait()
-	s := found[0]
-	for _, f := range found[1:] {
-		if s == nil || f == nil {
-			return nil
-		}
-		s.stands, s.Strange, s.Readers = append(s.stands, f.stands...), append(s.Strange, f.Strange...), s.Readers || f.Readers
-		for i, d := range f.Free {
-			if d < 0 || s.Free[i] < 0 {
-				s.Free[i] = -1 // nor is it known when all names are free
-			} else {
-				s.Free[i] = max(s.Free[i], d)
-			}
-		}
-	}
-	return s
+// NewScene returns the scene of these locks before any node has answered.
+func NewScene(keys []string) *Scene {
+	return &Scene{keys: keys, stands: make([][]occupant, len(keys))}
 }
 
-// lookAt asks nodes for one key.
-func lookAt(ctx context.Context, set *nodeset.Set, spot string, at []int, key string) *Scene {
-	answers, err := set.Ask(ctx, at, func(int) backend.Call {
-		return backend.Call{Op: backend.Inspect, Key: key, Spot: spot, LabelKey: backend.LabelKey(key)}
-	})
+// Look reads the locks of an attempt on some nodes, with one call each. It returns nil when ctx ended before they
+// had answered.
+func Look(ctx context.Context, set *nodeset.Set, t *node.Token, at []int) *Scene {
+	read := ReadCall(t.LockKeys(), t.Spot)
+	answers, err := set.Ask(ctx, at, func(int) backend.Call { return read })
 	if err != nil {
 		return nil
 	}
-	s := &Scene{Free: make([]time.Duration, len(answers))}
-	for i := range answers {
-		if s.Free[i] = -1; slices.Contains(at, i) && answers[i].Code == backend.OK && answers[i].Err == nil {
-			s.Add(i, key, answers[i].Reply)
+	s := NewScene(t.LockKeys())
+	for _, i := range at {
+		if answers[i].Code == backend.OK && answers[i].Err == nil {
+			s.Add(i, answers[i].Reply.Seen)
 		}
 	}
 	return s
 }
 
-// Add takes what a node says of a key.
-func (s *Scene) Add(node int, key string, r *backend.Reply) {
-	switch {
-	case r.Type == "none":
-		s.Free[node] = 0
-		return
-	case len(r.Values) > 0:
-		s.Readers = true
-	case r.Type != "string":
-		s.Strange = append(s.Strange, StrangeKey{node, &ForeignKeyError{key: key, kind: r.Type}})
-		return
-	case r.TTL < 0:
-		s.Strange = append(s.Strange, StrangeKey{node, &ForeignKeyError{key: key}})
-		return
+// ReadCall returns the call that reads these locks and their labels.
+func ReadCall(keys []string, spot string) backend.Call {
+	c := backend.Call{Op: backend.Read, Key: keys[0], LabelKey: backend.LabelKey(keys[0]), Spot: spot}
+	for _, key := range keys[1:] {
+		c.Also = append(c.Also, backend.Names{Key: key, LabelKey: backend.LabelKey(key)})
 	}
-	s.Free[node] = max(r.TTL, time.Millisecond) // its last one is told as 0, which is what a key has that is gone
-	s.stands = append(s.stands, occupant{node, key, r.Value, r.TTL})
+	return c
 }
 
-// HasHolder says that one and the same holder has so many votes, and that of the node at, unless that
-// is -1.
-func (s *Scene) HasHolder(votes, at int) bool {
-	return slices.ContainsFunc(s.stands, func(who occupant) bool {
-		n, here := 0, at < 0
-		for _, x := range s.stands {
-			if x.key == who.key && x.token == who.token {
+// Add takes the answer of a node: the locks that are not free there.
+func (s *Scene) Add(node int, seen []backend.Sight) {
+	s.nodes = append(s.nodes, node)
+	for _, x := range seen {
+		if x.Index < 0 || x.Index >= len(s.keys) {
+			continue
+		}
+		switch key := s.keys[x.Index]; {
+		case x.Type != "string" && x.Type != backend.Readers:
+			s.Strange, x.TTL = append(s.Strange, StrangeKey{node, &ForeignKeyError{key: key, kind: x.Type}}), -1
+		case x.TTL < 0:
+			s.Strange = append(s.Strange, StrangeKey{node, &ForeignKeyError{key: key}})
+		}
+		s.stands[x.Index] = append(s.stands[x.Index], occupant{x, node})
+	}
+}
+
+// holder returns who has so many votes for a lock, and nil if nobody has.
+func (s *Scene) holder(lock, votes int) *occupant {
+	for i, who := range s.stands[lock] {
+		n := 0
+		for _, x := range s.stands[lock] {
+			if x.TTL >= 0 && x.Token == who.Token {
 				n++
-				here = here || x.node == at
 			}
 		}
-		return n >= votes && here
-	})
+		if n >= votes && who.TTL >= 0 {
+			return &s.stands[lock][i]
+		}
+	}
+	return nil
+}
+
+// Held returns how many of the locks have one holder, or one reservation, with so many votes.
+func (s *Scene) Held(votes int) (locks int) {
+	for lock := range s.stands {
+		if s.holder(lock, votes) != nil {
+			locks++
+		}
+	}
+	return locks
+}
+
+// Token returns the token that has so many votes for a lock, and "" for none.
+func (s *Scene) Token(lock, votes int) string {
+	if who := s.holder(lock, votes); who != nil {
+		return who.Token
+	}
+	return ""
+}
+
+// Reserved returns on how many nodes one of the locks is kept for a waiter.
+func (s *Scene) Reserved() (nodes int) {
+	all := slices.Concat(s.stands...)
+	for _, node := range s.nodes {
+		if slices.ContainsFunc(all, func(x occupant) bool { return x.node == node && x.IsReservation() }) {
+			nodes++
+		}
+	}
+	return nodes
+}
+
+// Label returns the label of the first holder that has so many votes, and "" for none.
+func (s *Scene) Label(votes int) string {
+	for lock := range s.stands {
+		if who := s.holder(lock, votes); who != nil && !who.IsReservation() {
+			return who.Label
+		}
+	}
+	return ""
+}
+
+// UntilAllFree returns how long it takes until all locks have expired on so many nodes; 0 if that is not known.
+func (s *Scene) UntilAllFree(nodes int) time.Duration { return untilFree(s.nodes, s.stands, nodes) }
+
+// UntilOneFree returns the same for the lock that expires first.
+func (s *Scene) UntilOneFree(nodes int) (least time.Duration) {
+	for lock := range s.stands {
+		if d := untilFree(s.nodes, s.stands[lock:lock+1], nodes); d > 0 && (least == 0 || d < least) {
+			least = d
+		}
+	}
+	return least
+}
+
+func untilFree(nodes []int, locks [][]occupant, need int) time.Duration {
+	left := make([]time.Duration, len(nodes))
+	for _, stands := range locks {
+		for _, x := range stands {
+			ttl := max(x.TTL, time.Millisecond) // the last ms of a key is told as 0
+			if x.TTL < 0 {
+				ttl = clock.Longest
+			}
+			i := slices.Index(nodes, x.node)
+			left[i] = max(left[i], ttl)
+		}
+	}
+	if slices.Sort(left); need < 1 || need > len(left) || left[need-1] == clock.Longest {
+		return 0
+	}
+	return left[need-1]
 }
 
 // Holder is a token at a key.
@@ -120,9 +174,11 @@ type Holder struct{ Key, Token string }
 
 // Outlasting returns the tokens that stand for longer than ttl on some node.
 func (s *Scene) Outlasting(ttl time.Duration) (all []Holder) {
-	for _, x := range s.stands {
-		if long := (Holder{x.key, x.token}); x.token != "" && x.left > ttl && !slices.Contains(all, long) {
-			all = append(all, long)
+	for lock, stands := range s.stands {
+		for _, x := range stands {
+			if long := (Holder{s.keys[lock], x.Token}); x.isAttempt() && x.TTL > ttl && !slices.Contains(all, long) {
+				all = append(all, long)
+			}
 		}
 	}
 	return all
@@ -141,12 +197,20 @@ func (e *ForeignKeyError) Error() string {
 		diag.OtherKey + ", or free it if it is a stuck lock (Break, redlock break)"
 }
 
-// Rivals are the tokens there that come before one, but for those whose owners are known not to go on.
-func (s *Scene) Rivals(own string, dead []string) (smaller []string) {
-	for _, x := range s.stands {
-		if x.token != "" && token.ComesFirst(x.token, own) && !slices.Contains(dead, x.token) {
-			smaller = append(smaller, x.token)
+// Attempts returns the tokens that stand there, but for those whose owners are known not to go on.
+func (s *Scene) Attempts(dead []string) (tokens []string) {
+	for _, x := range slices.Concat(s.stands...) {
+		if x.isAttempt() && !slices.Contains(dead, x.Token) {
+			tokens = append(tokens, x.Token)
 		}
 	}
-	return smaller
+	return tokens
 }
+
+// Rivals returns those of the Attempts that come before the token own.
+func (s *Scene) Rivals(own string, dead []string) []string {
+	return slices.DeleteFunc(s.Attempts(dead), func(other string) bool { return !token.ComesFirst(other, own) })
+}
+
+// isAttempt reports whether the key is a token that expires: no reservation, no readers and nothing strange.
+func (x *occupant) isAttempt() bool { return x.Token != "" && x.TTL >= 0 && !x.IsReservation() }

@@ -18,61 +18,118 @@ func Call(key, spot string) backend.Call {
 	}
 }
 
-// Waiter is a process that waits for a name.
+// Waiter is the callers of one process that wait together for a lock.
 type Waiter struct {
-	Process string
-	Since   time.Time
+	Process      string
+	Since        time.Time
+	ID           string // of its entry, without the role: "identity.number"; "" for an older client's plain waiter
+	Label        string
+	Callers      int
+	Shared, Fair bool
 }
 
-// Waiters is who waits, by what the nodes say. Each waits at one node at a time, and may be
-// on the list of another one yet.
-func Waiters(answers []node.Answer) (all []Waiter) {
-	at := make(map[string]int)
-	for i := range answers {
-		if answers[i].Code != backend.OK {
-			continue
-		}
-		for _, w := range answers[i].Reply.Waiting {
-			who, since := strings.TrimPrefix(w.Who, backend.ChannelPrefix), time.UnixMicro(w.Ticket)
-			if k, ok := at[who]; !ok {
-				at[who] = len(all)
-				all = append(all, Waiter{who, since})
-			} else if since.Before(all[k].Since) {
-				all[k].Since = since
-			}
+// String returns the ID and the label, as the entries of older clients have them.
+func (w Waiter) String() string {
+	if w.Label == "" {
+		return w.ID
+	}
+	return w.ID + " " + w.Label
+}
+
+// waiterOf reads an entry of a queue. Without a note it stands for one caller, who came at about its number.
+func waiterOf(entry backend.Waiter, notes map[string]backend.Note) Waiter {
+	w := Waiter{Since: time.UnixMicro(entry.Number), Callers: 1, Fair: true}
+	w.ID, w.Label, _ = strings.Cut(strings.TrimPrefix(entry.Who, backend.ChannelPrefix), " ")
+	process, line, _ := strings.Cut(w.ID, ".")
+	w.Process = process
+	if role := strings.TrimLeft(line, "0123456789"); len(role) == 1 {
+		w.ID = strings.TrimSuffix(w.ID, role)
+		w.Shared, w.Fair = backend.Role(role[0]) == backend.RoleReader, backend.Role(role[0]) == backend.RoleFair
+	}
+	if note, ok := notes[entry.Who]; ok {
+		w.Since, w.Label, w.Callers = note.Since, note.Label, note.Callers
+	}
+	return w
+}
+
+// readNotes adds the notes of a reply to those by entry.
+func readNotes(notes map[string]backend.Note, r *backend.Reply) {
+	for _, member := range r.Notes {
+		if note, ok := backend.ParseNote(member); ok {
+			notes[note.Who] = note
 		}
 	}
-	slices.SortFunc(all, func(a, b Waiter) int {
-		return cmp.Or(a.Since.Compare(b.Since), strings.Compare(a.Process, b.Process))
-	})
+}
+
+// ReservedFor returns the waiter for which a node has reserved the lock, if it has.
+func ReservedFor(r *backend.Reply) (w Waiter, reserved bool) {
+	who, reserved := strings.CutPrefix(r.Value, backend.Reserved)
+	if !reserved {
+		return Waiter{}, false
+	}
+	notes := make(map[string]backend.Note)
+	readNotes(notes, r)
+	return waiterOf(backend.Waiter{Who: who}, notes), true
+}
+
+// Waiters returns the entries that need of the nodes have, in the order of their turns, and then older clients' plain
+// waiters. unlisted is how many further entries so many nodes have behind the first thousand.
+func Waiters(answers []node.Answer, need int) (all []Waiter, unlisted int) {
+	var replies []*backend.Reply
+	var beyond []int
+	for i := range answers {
+		if a := &answers[i]; a.Code == backend.OK {
+			replies, beyond = append(replies, a.Reply), append(beyond, a.Reply.Unlisted)
+		}
+	}
+	if slices.Sort(beyond); len(beyond) >= need {
+		unlisted = beyond[len(beyond)-need]
+	}
+	return append(queued(replies, need), olderWaiters(replies)...), unlisted
+}
+
+// queued returns the entries that need of the replies have. The nodes differ in the number of an entry that is just
+// moving back: it stands where a quorum would give it the turn.
+func queued(replies []*backend.Reply, need int) (all []Waiter) {
+	numbers, notes := make(map[string][]int64), make(map[string]backend.Note)
+	for _, r := range replies {
+		for _, e := range r.Queue {
+			numbers[e.Who] = append(numbers[e.Who], e.Number)
+		}
+		readNotes(notes, r)
+	}
+	var entries []backend.Waiter
+	for who, each := range numbers {
+		if slices.Sort(each); len(each) >= need {
+			entries = append(entries, backend.Waiter{Who: who, Number: each[need-1]})
+		}
+	}
+	slices.SortFunc(entries, byNumber)
+	for _, e := range entries {
+		all = append(all, waiterOf(e, notes))
+	}
 	return all
 }
 
-// Queue is who queues, by what the nodes say: those that a majority of them has,
-// by ticket. What begins every entry is left out.
-func Queue(answers []node.Answer, need int) (all []string) {
-	type entry struct {
-		who    string
-		ticket int64
+// olderWaiters returns the plain waiters of older clients, longest wait first. Each waits at one node at a time, and
+// may still be on the list of another.
+func olderWaiters(replies []*backend.Reply) (all []Waiter) {
+	var entries []backend.Waiter
+	for _, r := range replies {
+		entries = append(entries, r.Waiting...)
 	}
-	seen := make(map[entry]int)
-	var order []entry
-	for i := range answers {
-		if answers[i].Code != backend.OK {
-			continue
+	slices.SortFunc(entries, byNumber)
+	seen := make(map[string]bool)
+	for _, e := range entries {
+		if !seen[e.Who] {
+			seen[e.Who] = true
+			all = append(all, Waiter{Process: strings.TrimPrefix(e.Who, backend.ChannelPrefix), Since: time.UnixMicro(e.Number), Callers: 1})
 		}
-		for _, q := range answers[i].Reply.Queue {
-			e := entry{q.Who, q.Ticket}
-			if seen[e]++; seen[e] == need {
-				order = append(order, e)
-			}
-		}
-	}
-	slices.SortFunc(order, func(a, b entry) int {
-		return cmp.Or(cmp.Compare(a.ticket, b.ticket), strings.Compare(a.who, b.who))
-	})
-	for _, e := range order {
-		all = append(all, strings.TrimPrefix(e.who, backend.ChannelPrefix))
 	}
 	return all
+}
+
+// byNumber is the order of a sorted set.
+func byNumber(a, b backend.Waiter) int {
+	return cmp.Or(cmp.Compare(a.Number, b.Number), strings.Compare(a.Who, b.Who))
 }

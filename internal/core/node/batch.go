@@ -164,8 +164,6 @@ func (l *Pipeline) needless(c *Call) bool {
 		return c.Token.Over.Load() // promise P8, at the last moment before the bytes go out
 	case c.Op == backend.Release && c.Undo:
 		return !c.Token.Sent[l.n.Index]
-	case c.Op == backend.Leave:
-		return !c.Token.InQueue.Sent[l.n.Index]
 	}
 	return false
 }
@@ -186,7 +184,7 @@ func (l *Pipeline) add(b *Batch, c *Call, now clock.Moment) (check bool) {
 	case backend.Acquire:
 		k.TTL, k.Label, k.Repeated = c.TTL, t.Label, c.retried
 		if t.Shared {
-			k.ClaimKey, k.QueueKey = backend.ClaimPrefix+t.Key, backend.QueuePrefix+t.Key
+			k.ClaimKey = backend.ClaimPrefix + t.Key
 		}
 		if t.Redeems != nil {
 			k = l.n.Deployment.takeCall(t, c.TTL)
@@ -194,9 +192,8 @@ func (l *Pipeline) add(b *Batch, c *Call, now clock.Moment) (check bool) {
 		if t.Proposal != nil {
 			l.n.fence(&k, t, now.Instant)
 		}
-		if p := t.InQueue; p != nil {
-			k.Queue = p.call(t)
-			p.Sent[l.n.Index] = p.Sent[l.n.Index] || k.Ticket > 0
+		if turn := t.Turn; turn != nil {
+			k.Queue = backend.Queue{QueueKey: t.QueueKey, EndsKey: t.EndsKey, InTurn: true, Who: turn.Who, Number: turn.Number}
 		}
 		t.Sent[l.n.Index] = true
 		check = true
@@ -218,8 +215,6 @@ func (l *Pipeline) add(b *Batch, c *Call, now clock.Moment) (check bool) {
 		if restore := l.n.Deployment.restoreCall(t); restore != nil {
 			k = *restore
 		}
-	case backend.Leave:
-		k = leaveCall(t)
 	case OpRecheck:
 		// Rides on the check and needs no call of its own; a Probe keeps the
 		// replies in step with the calls.

@@ -42,7 +42,7 @@ func (n *State) told(time int64, sent clock.Instant, now clock.Moment) (ahead in
 func (n *State) fence(k *backend.Call, t *Token, now clock.Instant) {
 	f := t.Proposal
 	k.FenceKey, k.Fence, k.Block, k.FenceTTL = f.Key, f.Propose, f.Block, f.Keep
-	if k.Repeated || t.Redeems != nil || t.LabelKey != "" || t.InQueue != nil || t.Shared || len(t.alsoKeys()) > 0 || n.rtt.least() > NearLink {
+	if k.Repeated || t.Redeems != nil || t.LabelKey != "" || t.Turn != nil || t.Shared || len(t.alsoKeys()) > 0 || n.rtt.least() > NearLink {
 		return
 	}
 	at := n.timeAt(now)

@@ -21,7 +21,7 @@ type owedDelete struct {
 	shared               bool
 	kept                 time.Duration      // monotonic: until then the name stays taken (WithMinHold)
 	until                time.Duration      // monotonic: drop it then; 0 = when it is answered
-	call                 *backend.Call      // what is sent instead of a delete: a Leave, or a step of a ticket
+	call                 *backend.Call      // what is sent instead of a delete: a step of a ticket
 	resumes              backend.Unfinished // why its last run was unfinished
 	struck               bool               // it was paid another way
 }
@@ -94,31 +94,11 @@ func (l *Pipeline) owes(c *Call) {
 	switch c.Op {
 	case backend.Release, OpRecheck:
 		l.owe(c)
-	case backend.Leave:
-		l.oweLeave(c)
 	case backend.Ticket:
 		if own := *c.Own; c.Owed {
 			l.owed.add(owedDelete{Token: own.From + " " + string(own.Step) + " " + own.Token, call: &own})
 		}
 	}
-}
-
-// oweLeave makes an owed delete of a Leave. An entry that was never sent owes nothing.
-func (l *Pipeline) oweLeave(c *Call) {
-	if c.Token == nil || !c.Token.InQueue.Sent[l.n.Index] {
-		return
-	}
-	leave := leaveCall(c.Token)
-	l.owed.add(owedDelete{Token: c.Token.InQueue.Who, call: &leave})
-}
-
-// readLeave keeps what a Leave still owes.
-func (l *Pipeline) readLeave(c *Call, code backend.Code) {
-	if c.Token != nil && code == backend.OK && len(l.lost) == 0 {
-		l.owed.strike(c.Token.InQueue.Who)
-		return
-	}
-	l.oweLeave(c)
 }
 
 // owe makes an owed delete of a release. An undo of something that was never sent owes

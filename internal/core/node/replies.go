@@ -131,17 +131,20 @@ var checkedOps = []backend.Op{backend.Acquire, backend.Extend, backend.Raise, ba
 func (l *Pipeline) isOvertaken(c *Call, rest []*Call) bool {
 	var undoes func(later *Call) bool
 	switch {
-	case c.Op == backend.Register:
-		undoes = func(later *Call) bool { return later.Op == backend.Unregister && later.Own.WakeKey == c.Own.WakeKey }
+	case isOfEntry(c):
+		undoes = func(later *Call) bool {
+			return isOfEntry(later) && later.Own.Who == c.Own.Who && later.Own.QueueKey == c.Own.QueueKey
+		}
 	case c.Op == backend.Claim:
 		undoes = func(later *Call) bool { return later.Op == backend.Claim && later.Own.ClaimKey == c.Own.ClaimKey }
-	case c.Op == backend.Acquire && c.Token != nil && c.Token.InQueue != nil:
-		undoes = func(later *Call) bool { return later.Op == backend.Leave && later.Token == c.Token }
 	default:
 		return false
 	}
 	return slices.ContainsFunc(rest, undoes) || slices.ContainsFunc(l.out, func(b *Batch) bool { return slices.ContainsFunc(b.Out, undoes) })
 }
+
+// isOfEntry reports whether a call writes or removes an entry of a queue.
+func isOfEntry(c *Call) bool { return c.Op == backend.Register || c.Op == backend.Leave }
 
 // repeat returns whether a call goes out once more on the next connection, and marks it so: its own
 // broke, as an idle one does when the server was restarted, and that is no
@@ -152,7 +155,7 @@ func (l *Pipeline) repeat(c *Call, err error) bool {
 	if err == nil || c.retried || diag.IsTimeout(err) {
 		return false
 	}
-	c.retried = c.Token == nil || c.Op == backend.Release || c.Op == backend.Leave || c.Op == OpRecheck || !c.Token.Over.Load()
+	c.retried = c.Token == nil || c.Op == backend.Release || c.Op == OpRecheck || !c.Token.Over.Load()
 	return c.retried
 }
 
@@ -188,8 +191,6 @@ func (l *Pipeline) read(b *Batch, c *Call, r *backend.Reply, st *eligibility, er
 		again = l.readExtend(c, &a, st, b.sentAt, now)
 	case backend.Release:
 		again = l.readRelease(c, r.Code, b.checkAt >= 0)
-	case backend.Leave:
-		l.readLeave(c, r.Code)
 	case backend.Hello:
 		if r.Code == backend.OK && l.unfit == nil {
 			_ = l.readHello(r, b.sentAt, now) // whoever asked judges it, too
@@ -230,7 +231,7 @@ func (l *Pipeline) readAcquire(c *Call, a *Answer, st *eligibility) {
 	switch a.Code {
 	case backend.OK:
 		a.Vote = vote.Granted
-	case backend.Held, backend.Full:
+	case backend.Held:
 		a.Vote = vote.Held
 		if c.Token != nil && !c.retried && c.Token.Newest.Load() == 0 { // an extend may be in flight, and set the key
 			c.Token.Sent[l.n.Index] = false // it left nothing, so an undoing that waits already need not go out

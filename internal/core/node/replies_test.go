@@ -47,17 +47,12 @@ func TestACallIsNotResumedBehindItsTokensRelease(t *testing.T) {
 // undoings return a call about a name, and the call that undoes it.
 var undoings = map[string]func(name string) (do, undo *Call){
 	"Register": func(name string) (do, undo *Call) {
-		return own(backend.Call{Op: backend.Register, WakeKey: name, Channel: "c", TTL: time.Minute}),
-			own(backend.Call{Op: backend.Unregister, WakeKey: name, Channel: "c"})
+		queue := backend.Queue{QueueKey: "q" + name, EndsKey: "e" + name, CounterKey: "t" + name, Who: "c.1w", Number: 1, Lease: time.Minute, Count: 1}
+		return own(backend.Call{Op: backend.Register, Key: name, Queue: queue}), own(backend.Call{Op: backend.Leave, Key: name, Queue: queue})
 	},
 	"Claim": func(name string) (do, undo *Call) {
 		return own(backend.Call{Op: backend.Claim, ClaimKey: name, Token: "t", TTL: time.Minute}),
 			own(backend.Call{Op: backend.Claim, ClaimKey: name, Token: "t"})
-	},
-	"a fair acquire": func(name string) (do, undo *Call) {
-		do = acquire(name)
-		do.Token.InQueue = &QueueEntry{Key: "tickets", Who: name, Ticket: 1, Lease: time.Minute, Counts: time.Minute, Places: 5, Sent: []bool{true}}
-		return do, &Call{Op: backend.Leave, Token: do.Token}
 	},
 }
 

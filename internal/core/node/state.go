@@ -106,6 +106,7 @@ type Note struct {
 	Up          bool
 	Replaceable bool // it is a master that may be replaced and go on granting: nobody said what stops it then
 	Seal        bool // it refused its seal, for Err
+	Moved       bool // another server is its master now
 	Old         bool // the master that it replaced is to be asked
 	Err         error
 }

@@ -181,6 +181,7 @@ func (v *Voter) Vouched(m Named, moved bool, asked clock.Moment) {
 	v.change(func(l *Pipeline) {
 		if l.n.Vouched(m, moved, asked, clock.Quick(v.clock)); moved {
 			l.Drop()
+			l.n.notes = append(l.n.notes, Note{Moved: true})
 		}
 	})
 }

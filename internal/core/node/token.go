@@ -31,7 +31,7 @@ type Token struct {
 	Several  *Several      // of AcquireAll; nil for one name
 	Shared   bool          // of AcquireShared
 	Proposal *Proposal     // of a fence; nil without WithFencing
-	InQueue  *QueueEntry   // in a queue; nil without WithFair
+	Turn     *Turn         // nil unless its acquire heeds the queue
 
 	// Over: no acquire and no extend of this token may be sent any more
 	// (promise P8). The pipelines look at it when they build a batch, which is the
@@ -73,6 +73,15 @@ func (t *Token) alsoKeys() []backend.Names {
 	return t.Several.Also
 }
 
+// LockKeys returns the keys of all its locks.
+func (t *Token) LockKeys() []string {
+	keys := []string{t.Key}
+	for _, n := range t.alsoKeys() {
+		keys = append(keys, n.Key)
+	}
+	return keys
+}
+
 // Dead says that the token is over and that what it left may be deleted. No delete is sent before.
 func (t *Token) Dead() bool { return t.Over.Load() && !t.Lasting.Load() }
 
@@ -91,31 +100,8 @@ func NewID() string {
 	return u.String()
 }
 
-// QueueEntry is what an attempt says of its place in a queue.
-type QueueEntry struct {
-	Key    string // of the counter of tickets
+// Turn is by which entry of the queue an attempt has the turn. The zero Turn has it where nobody queues.
+type Turn struct {
 	Who    string
-	Ticket int64 // 0: it wants no entry
-	Lease  time.Duration
-	Counts time.Duration // how long the counter lives after this try
-	Places int
-	Sent   []bool // whether it ever went out, per node; guarded by the node
-}
-
-// call is the part of an acquire that is about the queue.
-func (p *QueueEntry) call(t *Token) backend.Queue {
-	return backend.Queue{
-		QueueKey: t.QueueKey, EndsKey: t.EndsKey, TicketKey: p.Key, Who: p.Who, Ticket: p.Ticket,
-		Lease: p.Lease, TicketTTL: p.Counts, Places: p.Places,
-	}
-}
-
-// leaveCall takes the entry of a waiter away, and lets the next one have what was kept
-// for it: a release may have kept the name on a node where who has won it since came
-// too early. Where the lock is somebody's, nothing else happens.
-func leaveCall(t *Token) backend.Call {
-	return backend.Call{
-		Op: backend.Leave, Key: t.Key, WakeKey: t.WakeKey,
-		Queue: backend.Queue{QueueKey: t.QueueKey, EndsKey: t.EndsKey, Who: t.InQueue.Who},
-	}
+	Number int64
 }

@@ -9,7 +9,6 @@ import (
 	"github.com/redlock-go/redlock/internal/core/inspect"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/vote"
-	"github.com/redlock-go/redlock/internal/core/waiters"
 )
 
 // RecordVote takes the answer of node i to the acquire, and returns the verdict.
@@ -19,9 +18,9 @@ func (s *State) RecordVote(i int, a *node.Answer) vote.Verdict {
 		if a.Left > 0 {
 			s.Quarantines = append(s.Quarantines, a.Left)
 		}
-	}
-	if s.Queue != nil {
-		s.Queue.Told(i, a)
+		if a.Vote == vote.Held && a.Reply != nil {
+			s.recordRefusal(i, a.Reply)
+		}
 	}
 	v := a.Vote
 	if v == vote.Granted {
@@ -34,6 +33,47 @@ func (s *State) RecordVote(i int, a *node.Answer) vote.Verdict {
 		return s.castFenced(i, v, a)
 	}
 	return s.Round.Cast(i, v)
+}
+
+// recordRefusal keeps the reason that node i gave for its refusal.
+func (s *State) recordRefusal(i int, r *backend.Reply) {
+	s.Nodes[i].Queued = r.Queued
+	if len(r.Seen) == 0 {
+		return
+	}
+	if s.Refusals == nil {
+		s.Refusals = inspect.NewScene(s.LockKeys())
+	}
+	s.Refusals.Add(i, r.Seen)
+}
+
+// IsBeaten reports whether the refusals alone show that the vote was not split: they name a holder, or the queue
+// leaves the attempt no quorum among the nodes that answer.
+func (s *State) IsBeaten() bool {
+	queued := 0
+	for i := range s.Nodes {
+		if s.Nodes[i].Queued {
+			queued++
+		}
+	}
+	return s.lacksQuorumWithout(queued) || s.Refusals != nil && s.Refusals.Held(s.Round.Need) > 0
+}
+
+// IsShutOut reports whether a read shows that the vote was not split: somebody holds the lock, or reservations leave no
+// quorum to an attempt that cannot take them.
+func (s *State) IsShutOut(scene *inspect.Scene) bool {
+	return scene.Held(s.Round.Need) > 0 || s.Turn == nil && s.lacksQuorumWithout(scene.Reserved())
+}
+
+// lacksQuorumWithout reports whether the nodes that answer make no quorum because some of them are kept for waiters.
+func (s *State) lacksQuorumWithout(kept int) bool {
+	open := -kept
+	for i := range s.Nodes {
+		if s.Nodes[i].Err == nil {
+			open++
+		}
+	}
+	return kept > 0 && open < s.Round.Need
 }
 
 // ExpireAcquire decides an open round at the end of the node timeout. Silent nodes have no vote.
@@ -78,32 +118,30 @@ func (s *State) Fail() {
 	s.Over.Store(true)
 }
 
-// SplitVote returns the nodes that refused an attempt which has some votes but no quorum, and the number of nodes
-// that did not vote. With noWait, pending votes count as ours: a rival may already have seen our key on those
-// nodes and given way.
-func (s *State) SplitVote(noWait bool) (refused []int, silent int) {
+// SplitVote returns the nodes that refused an attempt which has some votes but no quorum. With noWait, pending votes
+// count as ours: a rival may already have seen our key on those nodes and given way. A reader always gives way.
+func (s *State) SplitVote(noWait bool) (refused []int) {
 	votes := s.Round.Granted
 	if noWait {
 		votes += s.Round.Pending
 	}
-	if s.Round.Verdict != vote.Refused || votes == 0 || s.Queue != nil || s.Shared || s.Redeems != nil {
-		return nil, 0
+	if s.Round.Verdict != vote.Refused || votes == 0 || s.IsBeaten() || s.Shared || s.Redeems != nil {
+		return nil
 	}
-	refused = s.Round.Refusers()
-	return refused, len(s.Nodes) - votes - len(refused)
+	return s.Round.Refusers()
 }
 
-// ShouldGoOn reports whether this attempt is the one that goes on after a split vote: nobody holds the lock, and
-// no rival has a smaller token. dead are tokens whose owners are known not to go on.
+// ShouldGoOn reports whether this attempt is the one that goes on after a split vote: it has a vote, it is not
+// shut out, and no rival has a smaller token. dead are tokens whose owners are known not to go on.
 func (s *State) ShouldGoOn(scene *inspect.Scene, dead []string) bool {
-	return !scene.HasHolder(s.Round.Need, -1) && len(scene.Rivals(s.ID, dead)) == 0
+	return s.Round.Granted > 0 && !s.IsShutOut(scene) && len(scene.Rivals(s.ID, dead)) == 0
 }
 
 // Reopen lets a refused round go on, and returns the nodes to ask again.
 func (s *State) Reopen() (refused []int) {
-	refused = s.Round.Reopen()
-	if s.Fence != nil {
-		for _, i := range refused {
+	refused, s.Refusals = s.Round.Reopen(), nil
+	for _, i := range refused {
+		if s.Nodes[i].Queued = false; s.Fence != nil {
 			s.Fence.Reopen(i)
 		}
 	}
@@ -128,16 +166,4 @@ func (s *State) JoinNames(prefix string, all []string) {
 		s.Several.Also = append(s.Several.Also, n)
 	}
 	s.Name = strings.Join(all, ", ")
-}
-
-// EnterQueue makes the attempt one of a waiter in the FIFO queue.
-func (s *State) EnterQueue(q *waiters.Queued) {
-	p := &waiters.Place{
-		QueueEntry: node.QueueEntry{
-			Key: backend.TicketPrefix + s.Key, Who: q.Who, Ticket: q.Ticket,
-			Lease: q.Lease(), Counts: waiters.TicketLife(q.Lease()), Places: q.Places, Sent: q.Sent,
-		},
-		Heard: make([]waiters.PlaceVote, len(s.Nodes)),
-	}
-	s.Queue, s.InQueue = p, &p.QueueEntry
 }

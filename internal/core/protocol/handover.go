@@ -32,11 +32,6 @@ func (s *State) HandOver(now clock.Moment, minHold time.Duration) {
 	s.MinHold, s.HeldSince = minHold, now.Instant
 }
 
-// IsLastHandOver reports whether no more hand-overs follow, whoever waits.
-func (s *State) IsLastHandOver() bool {
-	return s.HandOvers >= MaxHandOvers || s.HandOvers > 0 && s.isBlockSpent()
-}
-
 // CheckHandOver tells the receiver of a hand-over whether the lease still stands, and whether it has to be extended
 // first: because the nodes were asked too long ago, or because the key would expire within the receiver's min hold.
 func (s *State) CheckHandOver(now clock.Moment) (alive, extendFirst bool) {

@@ -6,9 +6,9 @@ import (
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/inspect"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/vote"
-	"github.com/redlock-go/redlock/internal/core/waiters"
 )
 
 // Rules say who wins a round, and for how long. Package redlock has the only implementation.
@@ -37,8 +37,7 @@ const (
 type State struct {
 	node.Token
 	Rules      Rules
-	Fence      *Fence         // nil without WithFencing
-	Queue      *waiters.Place // nil without WithFair
+	Fence      *Fence // nil without WithFencing
 	TTL        time.Duration
 	Phase      Phase
 	InFlight   bool         // the latest extend round is not decided
@@ -49,6 +48,7 @@ type State struct {
 	// While acquiring.
 	Round       vote.Round
 	Quarantines []time.Duration // the time that is left of each quarantine that a node reported
+	Refusals    *inspect.Scene  // what the nodes said with their refusals of several locks; nil for none
 
 	// While held.
 	Validity      Validity
@@ -65,6 +65,7 @@ type Node struct {
 	Backing   Backing
 	Confirmed bool         // its answer counted in the last round that succeeded
 	owed      bool         // a delete of ours may reach it late, so the answer Gone proves nothing
+	Queued    bool         // it refused the acquire since another waiter has the turn
 	Code      backend.Code // its answer in the latest round
 	Counted   bool         // its answer to the latest extend round counts
 	ReaddedIn uint32       // the round that was out when it reported a key that somebody had deleted; 0 for none

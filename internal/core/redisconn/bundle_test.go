@@ -86,9 +86,8 @@ func TestDifferentialBundles(t *testing.T) {
 			case 0, 1:
 				c = redistest.Acquire(key, token)
 			case 2:
-				c.Op, c.Ticket = backend.Acquire, int64(rnd.IntN(3))
-				c.TTL, c.TicketKey, c.Who, c.Lease, c.TicketTTL, c.Places = time.Minute, backend.TicketPrefix+key, fmt.Sprint("channel.", rnd.IntN(3)), time.Minute, time.Minute, 5
-				c.WakeKey = ""
+				c.Op, c.InTurn = [...]backend.Op{backend.Acquire, backend.Register}[rnd.IntN(2)], true
+				c.TTL, c.Who, c.Number, c.Lease = time.Minute, fmt.Sprint("channel.", rnd.IntN(3), "w"), int64(rnd.IntN(3)), time.Minute
 			}
 			calls = append(calls, c)
 		}

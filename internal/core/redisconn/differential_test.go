@@ -140,9 +140,11 @@ func difference(a, b *backend.Reply, slack time.Duration) string {
 		return "time"
 	case a.Fence != b.Fence && (a.Fence == 0 || b.Fence == 0 || (time.Duration(a.Fence-b.Fence)*time.Microsecond).Abs() > slack):
 		return "fence"
-	case (a.Ticket > 0) != (b.Ticket > 0) || (time.Duration(a.Ticket-b.Ticket)*time.Microsecond).Abs() > slack:
-		return "ticket"
-	case a.Length != b.Length || !slices.Equal(a.Queue, b.Queue):
+	case !samePlace(a.Place, b.Place, slack):
+		return "place"
+	case !slices.EqualFunc(a.Seen, b.Seen, func(x, y backend.Sight) bool { return sameSight(x, y, slack) }):
+		return "seen"
+	case a.Queued != b.Queued || !slices.Equal(a.Queue, b.Queue) || len(a.Notes) != len(b.Notes):
 		return "queue"
 	case a.Seal != b.Seal:
 		return "seal"
@@ -201,9 +203,6 @@ func (w *twins) one() backend.Call {
 		w.queue(&c, key)
 		w.scriptless(&c)
 		w.takes(&c, key)
-	case 16:
-		c.Op = backend.Leave
-		w.queue(&c, key)
 	case 15:
 		c.Op, c.LabelKey = backend.Raise, ""
 		w.fence(&c, key)
@@ -235,9 +234,8 @@ func (w *twins) one() backend.Call {
 		w.seal(&c)
 	case 11:
 		c.Op = backend.Check
-	case 12, 13, 14:
-		c.Op = [...]backend.Op{backend.Register, backend.Unregister, backend.PassOn}[w.rnd.IntN(3)]
-		c.WakeKey, c.Channel = backend.WakePrefix+key, pick("channel", 4)
+	case 12, 13, 14, 16:
+		w.waiter(&c, key)
 	}
 	return c
 }
@@ -258,7 +256,9 @@ func (w *twins) seal(c *backend.Call) {
 // upset does something to both from outside.
 func (w *twins) upset(ctx context.Context) {
 	key := "lock:" + strconv.Itoa(w.rnd.IntN(4))
-	switch w.rnd.IntN(9) {
+	switch w.rnd.IntN(10) {
+	case 9:
+		w.enlist(backend.WakePrefix+key, fmt.Sprint("channel", w.rnd.IntN(4)))
 	case 8:
 		w.strayQueue(key)
 	case 0:
@@ -292,7 +292,7 @@ func (w *twins) forgetScripts(ctx context.Context) {
 	for seen := map[backend.Op]bool{}; len(seen) < 8; {
 		c := w.one()
 		switch c.Op {
-		case backend.Extend, backend.Release, backend.Inspect, backend.Break, backend.Seal, backend.Register, backend.PassOn:
+		case backend.Extend, backend.Release, backend.Inspect, backend.Break, backend.Seal, backend.Register, backend.Leave:
 		case backend.Acquire:
 			if c.LabelKey == "" {
 				continue
@@ -358,6 +358,8 @@ func (w *twins) state(ctx context.Context) {
 	require.ElementsMatch(w.t, keys, w.mem.Keys(), "%s", strings.Join(w.log, "\n"))
 	for _, key := range keys {
 		w.compare([]backend.Call{{Op: backend.Inspect, Key: key, LabelKey: "none"}})
+		members, _ := w.admin.ZRange(ctx, key, 0, -1).Result() // a key of another type has none
+		require.ElementsMatch(w.t, members, w.mem.Members(key), "%s\n%s", key, strings.Join(w.log, "\n"))
 		if name, ok := strings.CutPrefix(key, backend.QueuePrefix); ok {
 			w.compare([]backend.Call{{Op: backend.Inspect, Key: name, LabelKey: "none", Queue: backend.Queue{QueueKey: key, EndsKey: backend.EndsPrefix + name}}})
 		}

@@ -15,5 +15,8 @@ func (w *twins) also(c *backend.Call) {
 	if key == c.Key {
 		return
 	}
-	c.Also = []backend.Names{{Key: key, LabelKey: backend.LabelKey(key), MarkKey: "redlock:b:" + key, FenceKey: backend.FencePrefix + key, WakeKey: backend.WakePrefix + key}}
+	c.Also = []backend.Names{{
+		Key: key, LabelKey: backend.LabelKey(key), MarkKey: "redlock:b:" + key, FenceKey: backend.FencePrefix + key, WakeKey: backend.WakePrefix + key,
+		QueueKey: backend.QueuePrefix + key, EndsKey: backend.EndsPrefix + key,
+	}}
 }

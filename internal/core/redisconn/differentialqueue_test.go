@@ -8,28 +8,50 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
-// queue gives half of the calls that may have one a queue, with few waiters, of which
-// one is deaf, and tickets in another order than the calls.
+// entry returns one of few waiters for a lock, some of them deaf, with numbers in another order than the calls.
+func (w *twins) entry(key string) backend.Queue {
+	q := backend.Queue{
+		QueueKey: backend.QueuePrefix + key, EndsKey: backend.EndsPrefix + key, CounterKey: backend.TicketPrefix + key, InTurn: true,
+		Who:   fmt.Sprintf("channel%d.1%s", w.rnd.IntN(4), [...]string{"w", "r", "r", " older"}[w.rnd.IntN(4)]),
+		Lease: w.ttl(), Count: 1 + w.rnd.IntN(4), Number: [...]int64{0, 1, 2, 3, 4, 1<<52 + 1}[w.rnd.IntN(6)],
+		Highest: [...]int64{0, 0, 3, 1<<52 + 7}[w.rnd.IntN(4)],
+	}
+	notes := [...]string{"", q.Who + "\n1 1 a", q.Who + "\n1 2 a"}
+	q.Note, q.LastNote = notes[w.rnd.IntN(3)], notes[w.rnd.IntN(3)]
+	return q
+}
+
+// queue gives half of the calls that may have one a queue.
 func (w *twins) queue(c *backend.Call, key string) {
-	if c.Op != backend.Leave && w.rnd.IntN(2) == 0 || len(c.Also) > 0 {
-		return
+	if w.rnd.IntN(2) == 0 {
+		c.Queue = w.entry(key)
 	}
-	c.Queue = backend.Queue{
-		QueueKey: backend.QueuePrefix + key, EndsKey: backend.EndsPrefix + key, TicketKey: backend.TicketPrefix + key,
-		Who: fmt.Sprintf("channel%d.%d label.", w.rnd.IntN(4), w.rnd.IntN(2)), Lease: w.ttl(), TicketTTL: w.ttl(), Places: 5,
+}
+
+// waiter makes a call one that only waiters send.
+func (w *twins) waiter(c *backend.Call, key string) {
+	c.Op = [...]backend.Op{backend.Register, backend.Register, backend.Leave, backend.Leave, backend.Leave, backend.Yield, backend.Notify, backend.Read}[w.rnd.IntN(8)]
+	c.Queue = w.entry(key)
+	if w.rnd.IntN(4) > 0 {
+		c.WakeKey, c.ClaimKey = backend.WakePrefix+key, backend.ClaimPrefix+key
 	}
-	switch w.rnd.IntN(4) {
-	case 0:
-		c.Who = ""
-	case 1:
-		c.Ticket = 1<<50 + int64(w.rnd.IntN(1000))
-	default:
-		c.Ticket = 1 + int64(w.rnd.IntN(5))
+	switch {
+	case c.Op == backend.Read:
+		w.also(c)
+	case c.Op == backend.Yield && w.rnd.IntN(2) == 0:
+		c.Channel = w.pick("channel", 4)
+	case c.Op == backend.Leave && w.rnd.IntN(2) == 0:
+		w.lead(c)
 	}
-	if c.Op == backend.Leave {
-		c.WakeKey = backend.WakePrefix + key
+}
+
+// lead makes a call that of the first entry, which a random waiter seldom is.
+func (w *twins) lead(c *backend.Call) {
+	if queue := w.mem.Members(c.QueueKey); len(queue) > 0 {
+		c.Who = queue[0]
 	}
 }
 
@@ -45,99 +67,76 @@ func (w *twins) strayQueue(key string) {
 	}
 }
 
-// queueCalls are calls about one queue, on both.
-func (w *twins) queueCalls() (do func(c backend.Call) backend.Reply, try func(token, who string, ticket int64) backend.Call, queue func() []string, value func() string) {
-	t := w.t
-	do = func(c backend.Call) backend.Reply {
-		t.Helper()
-		if c.Key == "" {
-			c.Key = "k"
-		}
-		c.QueueKey, c.EndsKey, c.TicketKey = "q", "e", "t"
-		c.TTL, c.TicketTTL, c.Places = time.Minute, time.Minute, 3
-		if c.Lease == 0 {
-			c.Lease = 30 * time.Second
-		}
-		replies := w.ask([]backend.Call{c})
-		require.Empty(t, difference(&replies[0][0], &replies[1][0], w.slack()), "%+v", replies)
-		return replies[0][0]
+// samePlace says whether two places differ in nothing but their clocks.
+func samePlace(a, b *backend.Place, slack time.Duration) bool {
+	if a == nil || b == nil {
+		return a == b
 	}
-	try = func(token, who string, ticket int64) backend.Call {
-		return backend.Call{Op: backend.Acquire, Token: token, Queue: backend.Queue{Who: who, Ticket: ticket}}
-	}
-	value = func() string { return do(backend.Call{Op: backend.Inspect}).Value }
-	queue = func() (all []string) {
-		for _, q := range do(backend.Call{Op: backend.Inspect}).Queue {
-			all = append(all, q.Who)
-		}
-		return all
-	}
-	return do, try, queue, value
+	near := func(x, y int64) bool { return x == y || x < 1<<52 && max(x-y, y-x) <= slack.Microseconds() }
+	return a.Counter == b.Counter && a.Length == b.Length && a.Ahead == b.Ahead && near(a.Offer, b.Offer) && near(a.Older, b.Older) && (a.Wait-b.Wait).Abs() <= slack
 }
 
-// The rules of a queue, one by one, on both.
+// sameSight says whether two sights differ in nothing but their clocks.
+func sameSight(a, b backend.Sight, slack time.Duration) bool {
+	if a.TTL >= 0 && b.TTL >= 0 && (a.TTL-b.TTL).Abs() <= slack {
+		a.TTL = b.TTL
+	}
+	return a == b
+}
+
+// contender returns a random call of a lock's holders and waiters.
+func (w *twins) contender() backend.Call {
+	key := w.pick("lock:", 2)
+	c := backend.Call{Key: key, Token: w.pick("token", 2), TTL: w.ttl(), Queue: w.entry(key), WakeKey: backend.WakePrefix + key, ClaimKey: backend.ClaimPrefix + key}
+	switch w.rnd.IntN(20) {
+	case 0, 1, 2, 3, 4:
+		c.Op = backend.Acquire
+		if w.rnd.IntN(2) == 0 {
+			w.lead(&c)
+		}
+	case 5, 6, 7, 8, 9, 10:
+		c.Op = backend.Release
+	case 11:
+		c.Op, c.Token, c.TTL = backend.Claim, "writer", time.Duration(w.rnd.IntN(4)/3)*c.TTL
+		return c
+	default:
+		if w.waiter(&c, key); c.Op == backend.Register && w.rnd.IntN(3) == 0 {
+			w.lead(&c)
+		}
+		return c
+	}
+	if c.Shared = w.rnd.IntN(3) == 0; c.Shared {
+		return c
+	}
+	if w.also(&c); w.rnd.IntN(2) == 0 {
+		c.LabelKey, c.Label = backend.LabelKey(key), w.pick("label", 2)
+	}
+	if c.Op == backend.Acquire {
+		w.fence(&c, key)
+	}
+	return c
+}
+
+// Among all calls those of a queue seldom meet, so here they are alone.
 func TestDifferentialQueue(t *testing.T) {
-	w := newTwins(t, 1)
-	do, try, queue, value := w.queueCalls()
-	require.Equal(t, backend.OK, do(try("holder", "", 0)).Code, "nobody queues")
-	require.Equal(t, backend.Held, do(try("t1", "b.1", 20)).Code)
-	require.Equal(t, backend.Held, do(try("t2", "a.1", 20)).Code)
-	r := do(try("t3", "c.1", 10))
-	require.Equal(t, backend.Held, r.Code)
-	require.Equal(t, 3, r.Length)
-	require.Greater(t, r.TTL, 50*time.Second, "what is left of the lock")
-	require.Equal(t, []string{"c.1", "a.1", "b.1"}, queue(), "by ticket, then by name")
-	require.Equal(t, backend.Full, do(try("t4", "d.1", 30)).Code)
-	require.Equal(t, backend.Held, do(try("t3", "c.1", 99)).Code)
-	require.Equal(t, []string{"c.1", "a.1", "b.1"}, queue(), "who has a place keeps it")
-
-	release := backend.Call{Op: backend.Release, Token: "holder", WakeKey: "w"}
-	require.Equal(t, backend.Deleted, do(release).Code)
-	require.Equal(t, "reserved:c.1", value())
-	require.Equal(t, backend.Held, do(try("t5", "", 0)).Code, "it is kept")
-	require.Equal(t, backend.Held, do(try("t2", "a.1", 20)).Code)
-	do(backend.Call{Op: backend.Leave, WakeKey: "w", Queue: backend.Queue{Who: "c.1"}})
-	require.Equal(t, "reserved:a.1", value(), "it is kept for the next")
-	require.Equal(t, backend.OK, do(try("t6", "0.1", 5)).Code, "the first takes what was kept for another")
-	do(backend.Call{Op: backend.Leave, WakeKey: "w", Queue: backend.Queue{Who: "0.1"}})
-	require.Equal(t, []string{"a.1", "b.1"}, queue())
-	require.Equal(t, "t6", value(), "a Leave after the name was won changes nothing else")
-	require.Equal(t, backend.Gone, do(backend.Call{Op: backend.Release, Token: "other"}).Code)
-	require.Equal(t, "t6", value())
-	require.Equal(t, backend.Deleted, do(backend.Call{Op: backend.Release, Token: "t6"}).Code)
-	require.Empty(t, value(), "an undo keeps it for nobody")
-
-	// Far ahead of the clock, so that the next ticket is the counter's.
-	require.Equal(t, backend.Held, do(try("t7", "far.1", 1<<52)).Code)
-	require.EqualValues(t, 1<<52+1, do(try("t8", "", 0)).Ticket)
-	do(backend.Call{Op: backend.Leave, WakeKey: "w", Queue: backend.Queue{Who: "far.1"}})
-
-	// The dead are removed all together, and what was kept for them is free.
-	soon := try("t9", "dead.1", 1)
-	soon.Lease = 200 * time.Millisecond
-	require.Equal(t, backend.OK, do(try("blocks", "a.1", 20)).Code)
-	do(soon)
-	do(backend.Call{Op: backend.Release, Token: "blocks", WakeKey: "w"})
-	require.Equal(t, "reserved:dead.1", value())
-	require.Eventually(t, func() bool {
-		left, err := w.admin.Exists(t.Context(), "k").Result()
-		_, _, stands := w.mem.Get("k")
-		return err == nil && left == 0 && !stands
-	}, 5*time.Second, time.Millisecond, "what is kept for a waiter lives as long as its entry")
-	require.Equal(t, backend.OK, do(try("t10", "a.1", 20)).Code)
-	require.Equal(t, []string{"a.1", "b.1"}, queue())
-	w.state(t.Context())
-}
-
-// A queue's key that is no set ends a Leave there, with what stands behind it as it was.
-func TestDifferentialLeaveOfABrokenQueue(t *testing.T) {
-	w := newTwins(t, 1)
-	do, try, _, _ := w.queueCalls()
-	require.Equal(t, backend.OK, do(try("holder", "a.1", 5)).Code)
-	require.NoError(t, w.admin.Del(t.Context(), "q").Err())
-	require.NoError(t, w.admin.RPush(t.Context(), "q", "x").Err())
-	w.mem.PutList("q")
-	require.Equal(t, backend.Error, do(backend.Call{Op: backend.Leave, WakeKey: "w", Queue: backend.Queue{Who: "a.1"}}).Code)
-	require.Contains(t, w.mem.Keys(), "e")
-	w.state(t.Context())
+	for seed := range uint64(testmain.Share(t, 4)) {
+		w := newTwins(t, seed)
+		w.listen()
+		for i := range 2000 {
+			if i%40 == 0 {
+				w.heard()
+				w.state(t.Context())
+				w.enlist(backend.WakePrefix+w.pick("lock:", 2), w.pick("channel", 4))
+			}
+			switch i % 200 {
+			case 0:
+				require.NoError(t, w.admin.FlushAll(t.Context()).Err())
+				w.mem.Flush()
+			case 160:
+				w.strayQueue(w.pick("lock:", 2))
+			}
+			w.compare([]backend.Call{w.contender()})
+		}
+		w.heard()
+	}
 }

@@ -14,14 +14,14 @@ import (
 func TestDifferentialRepeatedAcquire(t *testing.T) {
 	w := newTwins(t, 1)
 	const short = 20 * time.Millisecond
-	queue := backend.Queue{QueueKey: "q", EndsKey: "e", TicketKey: "t", Lease: time.Minute, TicketTTL: time.Minute, Places: 5}
+	queue := backend.Queue{QueueKey: "q", EndsKey: "e", InTurn: true}
 	for key, call := range map[string]backend.Call{
 		"plain":   {},
 		"label":   {LabelKey: "l1", Label: "me"},
 		"fencing": {LabelKey: "l2", Label: "me", FenceKey: "f", Block: 1, FenceTTL: time.Minute},
-		"fair":    {LabelKey: "l3", Label: "me", Queue: queue},
+		"in turn": {LabelKey: "l3", Label: "me", Queue: queue},
 		"all":     {LabelKey: "l4", Label: "me", Also: []backend.Names{{Key: "other", LabelKey: "l5", MarkKey: "m"}}},
-		"shared":  {Shared: true, ClaimKey: "c", Queue: backend.Queue{QueueKey: "q"}},
+		"shared":  {Shared: true, ClaimKey: "c", Queue: queue},
 	} {
 		call.Op, call.Key, call.MarkKey, call.Token, call.TTL, call.Repeated = backend.Acquire, key, "m", "mine", time.Minute, true
 		extend, late, stranger := call, call, call

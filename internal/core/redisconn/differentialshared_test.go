@@ -16,7 +16,7 @@ func (w *twins) reader(c *backend.Call, key string) {
 	c.Shared, c.LabelKey, c.Label = true, "", ""
 	switch c.Op {
 	case backend.Acquire:
-		c.ClaimKey, c.QueueKey = backend.ClaimPrefix+key, backend.QueuePrefix+key
+		c.ClaimKey, c.Queue = backend.ClaimPrefix+key, w.entry(key)
 	case backend.Extend:
 		if w.rnd.IntN(4) == 0 {
 			c.NotAfter = 1
@@ -48,7 +48,7 @@ func (s *shareCalls) do(c backend.Call) backend.Code {
 		c.TTL = time.Minute
 	}
 	if c.Shared && c.Op == backend.Acquire {
-		c.QueueKey = "q"
+		c.QueueKey, c.EndsKey, c.InTurn = "q", "e", true
 	}
 	a, b := s.on(0, c), s.on(1, c)
 	require.Empty(t, difference(&a, &b, 5*time.Second), "%+v\n%+v", a, b)
@@ -173,7 +173,7 @@ func TestDifferentialSharedEnds(t *testing.T) {
 	// Somebody else's sorted set is left alone.
 	require.NoError(t, w.admin.Del(t.Context(), "k").Err())
 	w.mem.Delete("k")
-	w.ask([]backend.Call{{Op: backend.Register, WakeKey: "k", Channel: "x", TTL: time.Minute}}) // one like that, at the lock's key
+	w.enlist("k", "x") // one like that, at the lock's key
 	require.Equal(t, backend.Held, do(readCall("a")))
 	require.Equal(t, backend.Other, do(holdCall("a")))
 	require.Equal(t, backend.Gone, do(partCall("a")))

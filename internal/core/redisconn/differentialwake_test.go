@@ -20,6 +20,17 @@ type twinEar struct {
 	done  chan struct{}
 }
 
+// enlist puts an older client's waiter into a list on both, as that client's script does.
+func (w *twins) enlist(key, channel string) {
+	const script = `local t = redis.call('TIME')
+		redis.call('ZADD', KEYS[1], 'NX', t[1] * 1000000 + t[2], ARGV[1])
+		return redis.call('PEXPIRE', KEYS[1], 60000)`
+	began := time.Now()
+	require.NoError(w.t, w.admin.Eval(w.t.Context(), script, []string{key}, channel).Err())
+	w.mem.Enlist(key, channel, time.Minute)
+	w.slow = max(w.slow, time.Since(began))
+}
+
 // listen opens subscriptions for three of the four channels on both; the fourth belongs to
 // a process that died.
 func (w *twins) listen() {
@@ -96,19 +107,14 @@ func TestDifferentialWakeInABucket(t *testing.T) {
 	const tag = "{b7-13741}" // as a Cluster's buckets have
 	lock := tag + "lock:x"
 	wake := tag + backend.WakePrefix + "lock:x"
-	began := time.Now()
-	for _, conn := range w.conns {
-		for _, channel := range []string{"gone", "gone too", "channel0"} {
-			r := redistest.Do(t, conn, backend.Call{Op: backend.Register, WakeKey: wake, Channel: channel, TTL: time.Minute})
-			require.Equal(t, backend.OK, r[0].Code)
-		}
-		r := redistest.Do(t, conn, backend.Call{Op: backend.PassOn, WakeKey: wake, Key: lock, Channel: "other"})
-		require.True(t, r[0].Woken, "nobody listens here, and somebody may elsewhere")
-		r = redistest.Do(t, conn, redistest.Acquire(lock, "t"), backend.Call{Op: backend.Release, Key: lock, Token: "t", WakeKey: wake})
-		require.Equal(t, []backend.Code{backend.OK, backend.Deleted}, redistest.Codes(r))
-		require.True(t, r[1].Woken)
+	for _, channel := range []string{"gone", "channel0"} {
+		w.enlist(wake, channel)
 	}
-	w.slow = max(w.slow, time.Since(began))
-	w.heard() // by neither: two others stood before it
+	for _, r := range w.ask([]backend.Call{redistest.Acquire(lock, "t"), {Op: backend.Release, Key: lock, Token: "t", WakeKey: wake}}) {
+		require.Equal(t, []backend.Code{backend.OK, backend.Deleted}, redistest.Codes(r))
+		require.True(t, r[1].Woken, "nobody listens here, and somebody may elsewhere")
+	}
+	require.Equal(t, []string{"channel0"}, w.mem.Members(wake))
+	w.heard() // by neither: another stood before it
 	w.state(t.Context())
 }

@@ -22,11 +22,22 @@ const crowded = 100
 // planPlain appends to plain whether each call goes out as a plain release. A release does not where another call
 // for the name stands behind it: that call would come before the script, and so before the waiters.
 func (c *Conn) planPlain(calls []backend.Call, plain []bool) []bool {
+	for i := range calls {
+		if meetsWaiters(&calls[i]) {
+			c.crowd.Store(crowded)
+		}
+	}
 	able := c.deletes.Load() != nil && c.crowd.Load() == 0
 	for i := range calls {
 		plain = append(plain, able && isPlain(&calls[i]) && !sharesName(calls[i+1:], &calls[i]))
 	}
 	return plain
+}
+
+// meetsWaiters says whether a call shows that callers wait. A plain release would then leave the lock free for a round
+// trip before the script reserves it, and anybody could take it out of turn.
+func meetsWaiters(k *backend.Call) bool {
+	return k.Op == backend.Yield || k.Number > 0 && (k.Op == backend.Register || k.InTurn)
 }
 
 // sharesName says whether a call is about a name that one of the others is about.

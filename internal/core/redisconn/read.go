@@ -3,7 +3,6 @@ package redisconn
 import (
 	"bytes"
 	"fmt"
-	"math"
 	"strconv"
 	"time"
 
@@ -40,6 +39,8 @@ func (c *Conn) read(k *backend.Call, r *backend.Reply) error {
 	switch shape := shapeOf(k); {
 	case k.Op == backend.Try && v.kind == null:
 		r.Code = backend.OK
+	case heedsQueue(k) && v.kind == '+' && string(v.text) == "QUEUED":
+		r.Code, r.Queued = backend.Held, true
 	case shape == '+' && (v.kind == '+' || v.kind == null):
 		readSet(&v, r)
 	case v.kind != shape:
@@ -61,13 +62,13 @@ func shapeOf(k *backend.Call) byte {
 		switch {
 		case k.Shared:
 			return ':'
-		case len(k.Also) > 0 || k.QueueKey != "" || k.FenceKey != "" || k.From != "":
+		case len(k.Also) > 0 || k.FenceKey != "" || k.From != "":
 			return '*'
-		case k.LabelKey != "" || k.Repeated:
+		case k.LabelKey != "" || k.Repeated || k.InTurn:
 			return ':'
 		}
 		return '+' // or null
-	case backend.Extend, backend.Inspect, backend.Break, backend.Seal, backend.Rights, backend.Record, backend.Ticket:
+	case backend.Extend, backend.Inspect, backend.Break, backend.Seal, backend.Rights, backend.Record, backend.Ticket, backend.Register, backend.Read:
 		return '*'
 	case backend.Members, backend.Peek:
 		return '$'
@@ -118,23 +119,17 @@ func pttlOf(ms int64) time.Duration {
 	return time.Duration(ms) * time.Millisecond
 }
 
-// readCode reads what the scripts answer with a small number, and ZREM.
+// readCode reads what the scripts answer with a small number.
 func readCode(op backend.Op, v int64, r *backend.Reply) {
 	switch {
 	case op == backend.Acquire && (v == 0 || v == 1):
 		r.Code = [...]backend.Code{backend.Held, backend.OK}[v]
 	case op == backend.Release && v >= 0 && v <= 3:
 		readFreed(v, r)
-	case op == backend.Register && (v == 0 || v == 1):
-		r.Code = [...]backend.Code{backend.Other, backend.OK}[v]
 	case op == backend.Raise && v >= 0 && v <= 2:
 		r.Code = [...]backend.Code{backend.Other, backend.Mine, backend.Ahead}[v]
-	case op == backend.Unregister, op == backend.Claim, op == backend.Kill:
+	case op == backend.Leave, op == backend.Yield, op == backend.Notify, op == backend.Claim, op == backend.Kill:
 		r.Code = backend.OK
-	case op == backend.Leave && (v == 0 || v == 2):
-		r.Code, r.Woken = backend.OK, v == 2
-	case op == backend.PassOn && (v == 0 || v == 1):
-		r.Code, r.Woken = backend.OK, v == 1
 	default:
 		strange(op, r)
 	}
@@ -145,8 +140,12 @@ func (c *Conn) readList(k *backend.Call, v *value, r *backend.Reply) {
 	nums, ok := v.ints(c.nums[:0])
 	c.nums = nums[:0]
 	switch {
-	case k.Op == backend.Acquire && ok && len(k.Also) == 0 && k.QueueKey != "":
-		readFair(nums, r)
+	case k.Op == backend.Register:
+		readPlace(v.list, r)
+	case k.Op == backend.Read:
+		readSeen(v, 1+len(k.Also), backend.Reply{Code: backend.OK}, r)
+	case k.Op == backend.Acquire && !ok && len(k.Also) > 0:
+		readBlocked(v.list, 1+len(k.Also), r)
 	case k.Op == backend.Acquire && ok:
 		readFenced(nums, r)
 	case k.Op == backend.Extend && ok:
@@ -190,17 +189,6 @@ func readFenced(v []int64, r *backend.Reply) {
 	}
 }
 
-// readFair reads an Acquire with a queue.
-func readFair(v []int64, r *backend.Reply) {
-	if len(v) != 6 || v[0] < 0 || v[0] > 2 || v[5] < 0 || v[5] >= 1<<53 || v[4] < 0 || v[4] > math.MaxInt32 {
-		return
-	}
-	*r = backend.Reply{
-		Code: [...]backend.Code{backend.Held, backend.OK, backend.Full}[v[0]],
-		Time: v[1], Ticket: v[2], TTL: pttlOf(v[3]), Length: int(v[4]), Fence: v[5],
-	}
-}
-
 func readExtended(v []int64, r *backend.Reply) {
 	switch {
 	case len(v) == 2 && v[0] == 3:
@@ -211,18 +199,12 @@ func readExtended(v []int64, r *backend.Reply) {
 }
 
 func readInspect(v []value, r *backend.Reply) {
-	if len(v) < 4 || len(v) > 7 || v[0].word() == "" {
+	if len(v) != 9 || v[0].word() == "" {
 		return
 	}
-	*r = backend.Reply{Code: backend.OK, Type: v[0].word(), TTL: pttlOf(v[1].num), Value: v[2].word(), Label: v[3].word()}
-	if len(v) > 4 {
-		r.Queue = readQueue(v[4].list)
-	}
-	if len(v) > 5 {
-		r.Values = v[5].words()
-	}
-	if len(v) > 6 {
-		r.Waiting = readQueue(v[6].list)
+	*r = backend.Reply{
+		Code: backend.OK, Type: v[0].word(), TTL: pttlOf(v[1].num), Value: v[2].word(), Label: v[3].word(),
+		Queue: readQueue(v[4].list), Values: v[5].words(), Waiting: readQueue(v[6].list), Notes: v[7].words(), Unlisted: int(v[8].num),
 	}
 }
 
@@ -240,13 +222,13 @@ func readTicket(v []value, r *backend.Reply) {
 	}
 }
 
-// readQueue reads who queues: pairs of a waiter and its ticket.
+// readQueue reads who queues: pairs of a waiter and its number.
 func readQueue(pairs []value) []backend.Waiter {
 	var queue []backend.Waiter
 	for i := 0; i+1 < len(pairs); i += 2 {
 		who := pairs[i].word()
-		if ticket, err := strconv.ParseInt(pairs[i+1].word(), 10, 64); err == nil && who != "" {
-			queue = append(queue, backend.Waiter{Who: who, Ticket: ticket})
+		if number, err := strconv.ParseInt(pairs[i+1].word(), 10, 64); err == nil && who != "" {
+			queue = append(queue, backend.Waiter{Who: who, Number: number})
 		}
 	}
 	return queue
@@ -370,5 +352,5 @@ func field(info []byte, name string) []byte {
 
 // scriptless says whether a call is an Acquire that gets its fencing token by plain commands (counter.go).
 func scriptless(k *backend.Call) bool {
-	return (k.Fresh || k.Known > 0) && k.Resumes&backend.NeedsScript == 0
+	return (k.Fresh || k.Known > 0) && k.Resumes&backend.NeedsScript == 0 && !k.InTurn
 }

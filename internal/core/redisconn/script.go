@@ -54,10 +54,6 @@ var (
 	rightsSource string
 	//go:embed scripts/peek.lua
 	peekSource string
-	//go:embed scripts/enlist.lua
-	enlistSource string
-	//go:embed scripts/passon.lua
-	passOnSource string
 	//go:embed scripts/acquire_fenced.lua
 	fencedSource string
 	//go:embed scripts/acquire_all.lua
@@ -72,8 +68,24 @@ var (
 	wakeSource string
 	//go:embed scripts/next.lua
 	nextSource string
-	//go:embed scripts/acquire_fair.lua
-	fairSource string
+	//go:embed scripts/queue.lua
+	queueSource string
+	//go:embed scripts/rouse.lua
+	rouseSource string
+	//go:embed scripts/sight.lua
+	sightSource string
+	//go:embed scripts/pass.lua
+	passSource string
+	//go:embed scripts/turn.lua
+	turnSource string
+	//go:embed scripts/register.lua
+	registerSource string
+	//go:embed scripts/read.lua
+	readSource string
+	//go:embed scripts/yield.lua
+	yieldSource string
+	//go:embed scripts/notify.lua
+	notifySource string
 	//go:embed scripts/leave.lua
 	leaveSource string
 	//go:embed scripts/shared.lua
@@ -100,33 +112,35 @@ var (
 	recordSource string
 )
 
-// withNext is a release with wake.lua and next.lua where it says so: to make the
-// functions of next.lua costs a release a tenth or more, and it needs them only where
-// callers queue.
-func withNext(source string) string {
-	both := strings.NewReplacer("-- Here stands wake.lua.\n", wakeSource, "-- Here stands next.lua.\n", nextSource)
-	return both.Replace(source)
+// tellSource is next.lua with all that it needs.
+var tellSource = wakeSource + queueSource + rouseSource + nextSource
+
+// withParts is a script with other files where it says so. To make their functions costs a release a tenth or
+// more, so they stand behind the point at which a call without waiters returns.
+func withParts(source string) string {
+	return strings.NewReplacer(
+		"-- Here stands next.lua.\n", tellSource,
+		"-- Here stands queue.lua.\n", queueSource,
+		"-- Here stands rouse.lua.\n", rouseSource,
+		"-- Here stands sight.lua.\n", sightSource,
+	).Replace(source)
 }
 
-// withShared is a script with shared.lua where it says so.
-func withShared(source string) string {
-	return strings.Replace(source, "-- Here stands shared.lua.\n", sharedSource, 1)
-}
+// inTurn is an acquire that heeds the queue.
+func inTurn(acquire string) string { return withParts(sharedSource + turnSource + acquire) }
 
 // The scripts are never written after they are made.
 var (
 	acquireScript = newScript(acquireSource)
 	ticketScript  = newScript(ticketSource)
 	extendScript  = newScript(extendSource)
-	releaseScript = newScript(withNext(releaseSource))
+	releaseScript = newScript(withParts(releaseSource))
 	inspectScript = newScript(sharedSource + inspectSource)
 	breakScript   = newScript(sharedSource + breakSource)
 	sealScript    = newScript(sealSource)
 	rightsScript  = newScript(rightsSource)
 	peekScript    = newScript(peekSource)
 	listsScript   = newScript(listsSource)
-	enlistScript  = newScript(enlistSource)
-	passOnScript  = newScript(passOnSource)
 	fencedScript  = newScript(fencedSource)
 	raiseScript   = newScript(raiseSource)
 	deletesScript = newScript(deletesSource)
@@ -134,17 +148,24 @@ var (
 	recordScript  = newScript(recordSource)
 	idleScript    = newScript("return 0")
 
-	acquireAllScript  = newScript(withShared(acquireAllSource))
+	acquireAllScript  = newScript(withParts(acquireAllSource))
 	extendAllScript   = newScript(extendAllSource)
-	releaseAllScript  = newScript(wakeSource + nextSource + releaseAllSource)
+	releaseAllScript  = newScript(tellSource + releaseAllSource)
 	raiseAllScript    = newScript(raiseAllSource)
-	releaseManyScript = newScript(withNext(releaseManySource))
+	releaseManyScript = newScript(withParts(releaseManySource))
 
-	fairScript  = newScript(wakeSource + nextSource + fairSource)
-	leaveScript = newScript(wakeSource + nextSource + leaveSource)
+	acquireInTurnScript = newScript(inTurn(acquireSource))
+	fencedInTurnScript  = newScript(inTurn(fencedSource))
+	allInTurnScript     = newScript(inTurn(acquireAllSource))
 
-	acquireSharedScript = newScript(sharedSource + acquireSharedSource)
+	registerScript = newScript(wakeSource + queueSource + rouseSource + sightSource + passSource + registerSource)
+	leaveScript    = newScript(wakeSource + queueSource + rouseSource + sightSource + passSource + leaveSource)
+	yieldScript    = newScript(queueSource + yieldSource)
+	notifyScript   = newScript(withParts(notifySource))
+	readScript     = newScript(sightSource + readSource)
+
+	acquireSharedScript = newScript(inTurn(acquireSharedSource))
 	extendSharedScript  = newScript(sharedSource + extendSharedSource)
-	releaseSharedScript = newScript(wakeSource + nextSource + sharedSource + releaseSharedSource)
+	releaseSharedScript = newScript(sharedSource + withParts(releaseSharedSource))
 	claimScript         = newScript(claimSource)
 )

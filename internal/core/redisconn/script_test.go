@@ -19,8 +19,9 @@ import (
 func allScripts() []script {
 	return []script{
 		acquireScript, ticketScript, extendScript, releaseScript, inspectScript, breakScript, sealScript, rightsScript, peekScript, listsScript,
-		enlistScript, passOnScript, fencedScript, raiseScript, deletesScript, lookScript, idleScript,
-		acquireAllScript, extendAllScript, releaseAllScript, raiseAllScript, releaseManyScript, fairScript, leaveScript,
+		fencedScript, raiseScript, deletesScript, lookScript, idleScript,
+		acquireAllScript, extendAllScript, releaseAllScript, raiseAllScript, releaseManyScript,
+		acquireInTurnScript, fencedInTurnScript, allInTurnScript, registerScript, leaveScript, yieldScript, notifyScript, readScript,
 		acquireSharedScript, extendSharedScript, releaseSharedScript, claimScript, recordScript,
 	}
 }

@@ -33,13 +33,16 @@ func (c *Conn) scriptHead(sc script, keys, words int) {
 // write adds the commands of a call.
 func (c *Conn) write(k *backend.Call) {
 	switch {
+	case isOfQueue(k):
+		c.writeQueue(k)
+		return
 	case k.Shared:
 		c.writeShared(k)
 		return
 	case k.From != "":
 		c.writeTicket(k)
 		return
-	case len(k.Also) > 0:
+	case len(k.Also) > 0 || k.Op == backend.Read:
 		c.writeMany(k)
 		return
 	}
@@ -62,14 +65,6 @@ func (c *Conn) write(k *backend.Call) {
 		c.script(claimScript, 1, k.ClaimKey, k.Token, ms(k.TTL))
 	case backend.Record:
 		c.writeRecord(k)
-	case backend.Leave:
-		c.script(leaveScript, 4, k.QueueKey, k.EndsKey, k.Key, k.WakeKey, k.Who)
-	case backend.Register:
-		c.script(enlistScript, 1, k.WakeKey, k.Channel, ms(k.TTL))
-	case backend.Unregister:
-		c.command("zrem", k.WakeKey, k.Channel)
-	case backend.PassOn:
-		c.script(passOnScript, 1, k.WakeKey, k.Channel, k.Key)
 	default:
 		c.writeLook(k)
 	}
@@ -118,7 +113,7 @@ func (c *Conn) writeLook(k *backend.Call) {
 		}
 		c.command("client", "kill", "id", k.ClientID, "addr", k.Addr)
 	case backend.Rights:
-		c.script(rightsScript, 9, k.Key, k.LabelKey, k.MarkKey, k.WakeKey, k.FenceKey, k.QueueKey, k.EndsKey, k.TicketKey, k.ClaimKey, k.Channel)
+		c.script(rightsScript, 9, k.Key, k.LabelKey, k.MarkKey, k.WakeKey, k.FenceKey, k.QueueKey, k.EndsKey, k.CounterKey, k.ClaimKey, k.Channel)
 	case backend.Identify:
 		c.writeIdentify(k)
 	case backend.Peek:
@@ -164,17 +159,6 @@ func (c *Conn) writeAcquire(k *backend.Call) {
 		c.command("set", k.Key, k.Token, "nx", "px", ms(k.TTL))
 		c.command("set", k.FenceKey, k.Fence, "nx", "px", ms(k.FenceTTL))
 		c.command("time")
-	case k.QueueKey != "":
-		keys := []any{k.Key, k.QueueKey, k.EndsKey, k.TicketKey}
-		life := int64(0)
-		if k.FenceKey != "" {
-			keys, life = append(keys, k.FenceKey), ms(k.FenceTTL)
-		}
-		if k.LabelKey != "" {
-			keys = append(keys, k.LabelKey)
-		}
-		c.script(fairScript, len(keys), append(keys, k.Token, ms(k.TTL), k.Who, k.Ticket, ms(k.Lease), ms(k.TicketTTL),
-			k.Places, life, k.Fence, k.Block, k.Label)...)
 	case k.FenceKey != "" && k.LabelKey != "":
 		c.script(fencedScript, 3, k.Key, k.FenceKey, k.LabelKey, k.Token, ms(k.TTL), k.Fence, k.Block, ms(k.FenceTTL), k.Label)
 	case k.FenceKey != "":
@@ -246,11 +230,9 @@ func (c *Conn) writeTicket(k *backend.Call) {
 	c.script(ticketScript, len(keys), append(keys, string(k.Step), k.From, k.Token, ms(k.TTL), ms(k.KeepFor), k.Label, needsRecord, k.Fence, k.Block, ms(k.FenceTTL))...)
 }
 
-// writeShared adds a reader's call.
+// writeShared adds a reader's Extend or Release.
 func (c *Conn) writeShared(k *backend.Call) {
 	switch k.Op {
-	case backend.Acquire:
-		c.script(acquireSharedScript, 3, k.Key, k.ClaimKey, k.QueueKey, k.Token, ms(k.TTL))
 	case backend.Extend:
 		c.script(extendSharedScript, 2, k.Key, k.MarkKey, k.Token, ms(k.TTL), k.NotAfter)
 	default:
@@ -289,7 +271,17 @@ func (c *Conn) writeMany(k *backend.Call) {
 		if k.LabelKey != "" {
 			add(label)
 		}
-		c.script(acquireAllScript, len(keys), append(keys, k.Token, ms(k.TTL), n, life, k.Fence, k.Block, k.Label)...)
+		args := []any{k.Token, ms(k.TTL), n, life, k.Fence, k.Block, k.Label}
+		if k.InTurn {
+			c.writeInTurn(k, allInTurnScript, keys, args...)
+			return
+		}
+		c.script(acquireAllScript, len(keys), append(keys, args...)...)
+	case backend.Read:
+		if k.LabelKey != "" {
+			add(label)
+		}
+		c.script(readScript, len(keys), append(keys, n)...)
 	case backend.Extend:
 		add(func(n *backend.Names) string { return n.MarkKey })
 		if k.LabelKey != "" {

@@ -111,6 +111,16 @@ func (r *Round) Refusers() (nodes []int) {
 	return nodes
 }
 
+// Voters returns the nodes that voted, for whomever.
+func (r *Round) Voters() (nodes []int) {
+	for i, v := range r.Votes {
+		if v == Granted || v == Held {
+			nodes = append(nodes, i)
+		}
+	}
+	return nodes
+}
+
 // Reopen lets the nodes that voted for somebody else vote again, and returns them.
 func (r *Round) Reopen() (nodes []int) {
 	nodes = r.Refusers()

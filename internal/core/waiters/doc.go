@@ -1,18 +1,16 @@
-// Package waiters decides what a process does next while it waits for a name.
+// Package waiters decides what a process does while it waits for a lock.
 //
-// Whoever releases a name wakes one process, through a node at which that one is registered. A wake-up
-// is a hint and never a vote: it may be lost, late, or come for nobody. That costs time, and a poll each
-// second ends it.
+// Every kind of waiter stands in one queue on the nodes (backend/queue.go). The callers of a process that want the
+// same form a [Line], which has one entry there. The entry has the same number on all nodes, so all nodes reserve the
+// lock for the same process, and wake it. A caller then acquires the lock by an ordinary round of votes.
 //
-//   - A [Front] is the caller who stands first in the line of its process. The others wait behind it.
-//   - A [Queued] is a caller in the queue that stands on the nodes (WithFair). Its ticket is the largest
-//     that a majority offered, so whoever comes later gets a larger one.
+// Wake-ups and reservations are hints, and never votes: they may be lost, late, or for nobody. That costs time, which
+// the polls bound. A poll refreshes the entry and reads the lock. It sets no lock, so it cannot split a vote.
 //
-// Both are state machines without goroutine, channel or clock. The simulator drives them, and in a
-// Locker these do:
+// A Line and its [Entry] have no goroutine, channel or clock. The simulator drives them, and in a Locker these do:
 //
-//   - [Lines] has a line for each name, and picks who is handed a lease that is released in this process.
-//   - [Subscriptions] are the connections by which nodes wake the lines and the [FairCallers].
+//   - [Lines] runs the lines, and picks the caller that is handed a lease which is released in this process.
+//   - [Subscriptions] are the connections by which the nodes wake the lines.
 //
 // This package never asks a node for the lock, and counts no votes.
 package waiters

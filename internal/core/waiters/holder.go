@@ -1,121 +1,248 @@
 package waiters
 
 import (
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/node"
 )
 
+// This file is what the holders of a process mean for its lines, and to whom they leave the lock.
+
 // Holder is what the lines know of a lease. It is a part of the lease, so it costs no allocation.
 type Holder[L any] struct {
-	Lease  L
-	Token  *node.Token
-	broken bool // Break was called for it here: not to be handed over
-	owes   bool // after it the name is left to who was woken before it
+	Lease L
+	Token *node.Token
+
+	served Want // the line whose caller has it; zero for none
+	broken bool // it is known to be gone from the nodes, so it is not handed over, and nobody here waits for it
+	yields bool // an older client's waiter is next
 }
 
-// Won makes h the one who holds a name here.
-func (ls *Lines[L, W]) Won(h *Holder[L], bucket string) {
-	name := h.Token.Name
+// Won makes h a holder in this process. w is the caller that won it, and nil if that stands in no line.
+func (ls *Lines[L, W]) Won(h *Holder[L], w *Waiter[L, W]) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
-	ls.held[name] = h
-	if li := ls.byName[name]; li != nil {
-		h.owes, li.late = li.late, false
-		ls.subs.sendUnregister(name, bucket, li.front.Won())
-	}
-}
-
-// Ended tells the first of a name's line that h, a lease of this process, ended.
-// With back it leaves the name to other processes for a moment.
-func (ls *Lines[L, W]) Ended(h *Holder[L], back bool) {
-	if h.Token.Several != nil {
-		for _, name := range h.Token.Several.Names {
-			ls.with(name, func(li *line[L, W]) {
-				if len(li.queue) > 0 {
-					li.front.Freed(back || li.front.Back)
-					li.queue[0].poke()
-				}
-			})
-		}
-	}
-	name := h.Token.Name
-	ls.mu.Lock()
-	defer ls.mu.Unlock()
-	if ls.held[name] == h {
-		delete(ls.held, name)
-	}
-	li := ls.byName[name]
-	if li == nil || len(li.queue) == 0 {
-		if h.owes {
-			ls.makeWay(name)
-		}
+	t := h.Token
+	if delete(ls.memos, memo{t.Name, asked}); t.Shared {
 		return
 	}
-	li.front.Freed(back || h.owes || li.front.Back)
-	li.queue[0].poke()
+	if t.Several == nil {
+		ls.held[t.Name] = h
+	} else {
+		for _, name := range t.Several.Names {
+			delete(ls.memos, memo{name, asked})
+		}
+	}
+	if w != nil {
+		h.served = w.Data.line.Want
+	}
+	if w != nil && w.Data.line.HasPolled() {
+		h.yields = w.Data.line.SeesOlderWaiter()
+	} else if len(ls.memos) > 0 {
+		h.yields = ls.recalls(memo{t.Name, wokeOlder}, ls.now()) // it was faster than the waiter that it woke
+	}
 }
 
-// Woke tells that a release woke another process, which is to have the name next. The
-// node that says so may be the last to answer, when we are trying again already, or
-// have the name: then it is left to others after that.
-func (ls *Lines[L, W]) Woke(name string) {
+// Releasing sends what has to reach the nodes before the release of h. wanted says that its holder was asked for it.
+func (ls *Lines[L, W]) Releasing(h *Holder[L], bucket string, wanted bool) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
-	li, h := ls.byName[name], ls.held[name]
-	waits := li != nil && len(li.queue) > 0
-	switch {
-	case waits && h != nil:
-		li.front.Back = true // taken up when the release is over
-	case waits:
-		li.late = true
-	case h != nil:
-		h.owes = true
-	default:
-		ls.makeWay(name)
-	}
-}
-
-// makeWay has this process leave a name to others for a moment. The mutex is held.
-func (ls *Lines[L, W]) makeWay(name string) {
-	now := ls.now()
-	if len(ls.back) >= maxBacks {
-		for k, until := range ls.back {
-			if until <= now {
-				delete(ls.back, k)
+	for li := ls.byName[h.Token.Name]; li != nil && !ls.closed; li = li.next {
+		if li.Callers[0].asking && li.HasEntry() {
+			wanted = false // the queue lets an asker of this process go first, as it does any other
+		}
+		if li.Kind == Exclusive {
+			s := ls.situation(li, ls.now())
+			if p := li.Releasing(s, li.Want == h.served); p != nil {
+				ls.sendPoll(li, p)
 			}
 		}
-		if len(ls.back) >= maxBacks {
-			return
-		}
 	}
-	ls.back[name] = now + StandBack + 2*ls.set.RoundTrip()
+	if !wanted && !h.yields {
+		return
+	}
+	for _, key := range h.Token.LockKeys() {
+		c := QueueCall(backend.Yield, key, bucket)
+		if c.Token, c.TTL = h.Token.ID, ls.pauseFor(); wanted {
+			// A process that has asked and is first gets the lock at once. Else it may need two round trips to join the queue.
+			c.Channel, c.CounterKey, c.TTL = ls.subs.channel, backend.TicketPrefix+key, c.TTL+clock.CeilMillis(ls.set.Timeout)
+		}
+		ls.tellAll(c)
+		ls.remember(memo{key[len(ls.set.Prefix):], yielded}, c.TTL)
+	}
 }
 
-// maxBacks bounds the names that a process leaves to others.
-const maxBacks = 256
+// pauseFor returns how long a lock is left to a caller that is not in the queue. Its round trip may be anything up to
+// the node timeout.
+func (ls *Lines[L, W]) pauseFor() time.Duration {
+	return clock.CeilMillis(ls.set.Timeout + 2*ls.set.RoundTrip())
+}
 
-// HeirOf picks who gets the lease that h gives up: the first in line, if it
-// waits and asked for nothing else. From here on that waiter owns it.
+// Released sends what has to follow the release of h.
+func (ls *Lines[L, W]) Released(h *Holder[L], bucket string) {
+	t := h.Token
+	kept := t.KeptTo != 0 && t.KeptTo > clock.Quick(ls.set.Clock).Mono
+	ls.followRelease(t.Key, bucket, kept)
+	if t.Several != nil {
+		for _, key := range t.LockKeys()[1:] {
+			ls.followRelease(key, bucket, kept)
+		}
+	}
+}
+
+// followRelease wakes the waiters that the release of one lock does not. A permit is an ordinary lock, so only its name
+// tells that the waiters of a semaphore may want it.
+func (ls *Lines[L, W]) followRelease(key, bucket string, kept bool) {
+	if kept {
+		ls.notify(key, bucket, 1) // the first waiter has to read when the min hold ends
+	}
+	if at := strings.LastIndexByte(key, '#'); at >= 0 {
+		if permit, err := strconv.ParseUint(key[at+1:], 10, 64); err == nil && permit < MaxLocks {
+			ls.notify(key[:at]+PermitsQueue, bucket, 1)
+		}
+	}
+}
+
+// WokeOlder tells that the release of h has woken an older client's waiter. That one has no reservation, and the node
+// may say so only when this process holds the lock again.
+func (ls *Lines[L, W]) WokeOlder(h *Holder[L]) {
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+	if now := ls.held[h.Token.Name]; now != nil && now != h {
+		now.yields = true
+		return
+	}
+	ls.remember(memo{h.Token.Name, wokeOlder}, ls.pauseFor())
+}
+
+// Ended tells the lines that h, a lease of this process, has ended.
+func (ls *Lines[L, W]) Ended(h *Holder[L]) {
+	name := h.Token.Name
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+	if ls.held[name] != h {
+		return
+	}
+	delete(ls.held, name)
+	ls.tellFreed(name)
+}
+
+// holderOf returns the holder in this process for which a line waits, and nil for none. The mutex is held.
+func (ls *Lines[L, W]) holderOf(li *line[L, W]) *Holder[L] {
+	if h := ls.held[li.name]; h != nil && !h.broken && li.Kind == Exclusive {
+		return h
+	}
+	return nil
+}
+
+// tellFreed lets the lines go on that waited for a holder in this process. The mutex is held.
+func (ls *Lines[L, W]) tellFreed(name string) {
+	for li := ls.byName[name]; li != nil; li = li.next {
+		if now := ls.now(); li.Kind == Exclusive {
+			li.Freed(ls.situation(li, now))
+			ls.advance(li, now)
+		}
+	}
+}
+
+// Asked tells that this process has asked the holder of a lock to release it. Its next caller goes before the plain
+// waiters, if it comes within d.
+func (ls *Lines[L, W]) Asked(name string, d time.Duration) {
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+	ls.remember(memo{name, asked}, d)
+	for _, li := range ls.byName {
+		for ; li != nil; li = li.next {
+			if li.name == name || li.Kind == Multi && slices.Contains(li.names, name) {
+				li.Promote()
+				ls.advance(li, ls.now())
+			}
+		}
+	}
+}
+
+// hasAsked reports whether this process has asked for a lock that the line waits for. The mutex is held.
+func (ls *Lines[L, W]) hasAsked(li *line[L, W], now time.Duration) bool {
+	isAsked := func(name string) bool { return ls.recalls(memo{name, asked}, now) }
+	return isAsked(li.name) || li.Kind == Multi && slices.ContainsFunc(li.names, isAsked)
+}
+
+// HasYielded reports whether this process has just left the lock to others.
+func (ls *Lines[L, W]) HasYielded(name string) bool {
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+	return ls.recalls(memo{name, yielded}, ls.now())
+}
+
+// HeirOf picks the caller that gets the lease which h gives up: the first plain one, if it rests and wants just that.
+// From here on that caller owns the lease.
 func (ls *Lines[L, W]) HeirOf(h *Holder[L], fits func(W) bool) *Waiter[L, W] {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
-	li := ls.byName[h.Token.Name]
-	if li == nil || len(li.queue) == 0 || ls.held[h.Token.Name] != h {
+	if h.broken || ls.held[h.Token.Name] != h {
 		return nil
 	}
-	w := li.queue[0]
-	if h.broken || !w.waiting || w.heir != nil || !fits(w.Wants) {
-		return nil
+	for li := ls.byName[h.Token.Name]; li != nil; li = li.next {
+		w := li.Callers[0]
+		if li.Kind == Exclusive && !li.Fair && w.Data.resting && !w.Trying && w.Data.heir == nil && fits(w.Data.Wants) {
+			w.Data.heir, h.served = h, li.Want
+			return w
+		}
 	}
-	w.heir = h
-	return w
+	return nil
 }
 
-// Broken keeps a lease that Break names from being handed over: its next renewal
-// finds that it is lost.
+// Poke wakes a caller.
+func (ls *Lines[L, W]) Poke(w *Waiter[L, W]) {
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+	Nudge(w.Data.Woken)
+}
+
+// Broken keeps a lease that Break names from being handed over: its next renewal finds that it is lost.
 func (ls *Lines[L, W]) Broken(name, token string) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
 	if h := ls.held[name]; h != nil && h.Token.ID == token {
 		h.broken = true
+		ls.tellFreed(name)
 	}
+}
+
+// memo is something that a process has done about a lock, and that matters for a while, also without a line.
+type memo struct {
+	name string
+	what deed
+}
+
+type deed uint8
+
+const (
+	yielded   deed = iota // it has left the lock to others, so even its first attempt heeds the queue
+	wokeOlder             // its release has woken an older client's waiter
+	asked                 // it has asked the holder for the lock
+)
+
+// maxMemos bounds the memos. One that is not kept costs a waiter one turn.
+const maxMemos = 1024
+
+// remember keeps a memo for d. The mutex is held.
+func (ls *Lines[L, W]) remember(m memo, d time.Duration) {
+	now := ls.now()
+	if len(ls.memos) >= maxMemos {
+		maps.DeleteFunc(ls.memos, func(_ memo, until time.Duration) bool { return until <= now })
+	}
+	if len(ls.memos) < maxMemos {
+		ls.memos[m] = now + d
+	}
+}
+
+func (ls *Lines[L, W]) recalls(m memo, now time.Duration) bool {
+	return len(ls.memos) > 0 && now < ls.memos[m]
 }

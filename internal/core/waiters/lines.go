@@ -1,67 +1,78 @@
 package waiters
 
 import (
-	"context"
-	"slices"
+	"math/rand/v2"
+	"strings"
 	"sync"
 	"time"
 
-	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/nodeset"
 )
 
-// Lines are the callers of one Locker that wait for a name: they queue up
-// locally, first come first served, so that one of them contends for the
-// process, and who holds a name here hands it to the first. A name has a line
-// only while somebody waits for it or asks for it. L is a lease, and W what a caller wants of one.
+// Lines are the lines of one Locker. A line exists only while it has callers. L is a lease, and W what a caller wants
+// of one.
 //
-// The mutex may be taken under a lease's; a voter's, and that of the subscriptions, may
-// be taken under it; never the other way round.
+// The mutex may be taken under a lease's. That of a voter, and that of the subscriptions, may be taken under it.
 type Lines[L, W any] struct {
-	set        *nodeset.Set
-	subs       *Subscriptions
-	bucket     string // of a name for which nobody waits here
-	retryAfter func(verdict error) time.Duration
-	mu         sync.Mutex
-	byName     map[string]*line[L, W]
-	held       map[string]*Holder[L]    // who holds a name in this process
-	back       map[string]time.Duration // until when it leaves a name to whom it woke
-	unused     []*line[L, W]
+	Capacity int // how many fair callers may queue for a lock
+
+	set    *nodeset.Set
+	subs   *Subscriptions
+	began  time.Time
+	mu     sync.Mutex
+	byName map[string]*line[L, W] // the first of the lines for a name
+	byWho  map[string]*line[L, W] // those that have polled
+	held   map[string]*Holder[L]  // the holders in this process
+	memos  map[memo]time.Duration // until when each one holds
+	unused []*line[L, W]
+	made   uint64    // how many entries
+	seen   Situation // saves an allocation
+	closed bool
 }
 
-// NewLines makes lines that are woken through subs. retryAfter reads from a verdict when another round may win.
-func NewLines[L, W any](subs *Subscriptions, bucket string, retryAfter func(verdict error) time.Duration) *Lines[L, W] {
+// NewLines makes lines that are woken through subs.
+func NewLines[L, W any](subs *Subscriptions, capacity int) *Lines[L, W] {
 	ls := &Lines[L, W]{
-		set: subs.set, subs: subs, bucket: bucket, retryAfter: retryAfter,
-		byName: make(map[string]*line[L, W]), held: make(map[string]*Holder[L]), back: make(map[string]time.Duration),
+		Capacity: capacity, set: subs.set, subs: subs, began: time.Now(), byName: make(map[string]*line[L, W]), byWho: make(map[string]*line[L, W]),
+		held: make(map[string]*Holder[L]), memos: make(map[memo]time.Duration),
 	}
 	subs.lines = ls
 	return ls
 }
 
-// line is the queue for one name.
+// line is a Line at work.
 type line[L, W any] struct {
-	queue   []*Waiter[L, W]
-	verdict error // the last round's of whoever contends, for those who never got to
-	firm    bool  // one holder had the name in that round
-	late    bool  // we were trying already when we heard that our release had woken somebody
-	front   Front
+	Line[Seat[L, W]]
+
+	name    string
+	names   []string    // of a multi-lock, or the permits
+	next    *line[L, W] // another line for the same name
+	entry   *Entry      // nil before the first poll
+	timer   *time.Timer
+	timerAt time.Duration
+	verdict error // why the callers wait, as one of them last found
 }
 
-// Waiter is a place in a line.
-type Waiter[L, W any] struct {
-	Wants   W
-	bucket  string
-	waiting bool          // its owner waits for Woken: a lease may be handed to it
-	Woken   chan struct{} // something happened; nil until its owner waits
-	heir    *Holder[L]    // the lease that was handed to it
+// Waiter is a caller in a line.
+type Waiter[L, W any] = Caller[Seat[L, W]]
+
+// Seat is what Lines keep with a caller.
+type Seat[L, W any] struct {
+	Wants  W
+	Label  string
+	Lapses bool          // its lease may expire before the next waiter polls
+	Woken  chan struct{} // has a signal when there is something to do; nil until the caller rests
+	Joined chan struct{} // gets a signal once the caller stands in the queue; may be nil
+
+	line    *line[L, W]
+	resting bool // the caller waits for Woken, so a lease may be handed to it
+	told    bool // it knows that it has joined
+	heir    *Holder[L]
+	report  *Report
 }
 
-// poke wakes a waiter, if it waits. The mutex of the lines is held.
-func (w *Waiter[L, W]) poke() { Nudge(w.Woken) }
-
-// Nudge leaves a sign in a channel that holds one, unless nobody has looked at the last one yet, or
-// there is no channel.
+// Nudge leaves a signal in a channel that holds one, unless it has one already, or there is no channel.
 func Nudge(at chan struct{}) {
 	select {
 	case at <- struct{}{}:
@@ -69,242 +80,258 @@ func Nudge(at chan struct{}) {
 	}
 }
 
-func (ls *Lines[L, W]) now() time.Duration { return clock.Quick(ls.set.Clock).Mono }
+// now returns the time by which waits are planned. It is that of the timers, and not the Clock that leases trust.
+func (ls *Lines[L, W]) now() time.Duration { return time.Since(ls.began) }
 
-// Enter takes a place in the line of a name.
-func (ls *Lines[L, W]) Enter(name, bucket string, wants W) *Waiter[L, W] {
+// Enter puts a caller into its line. names are the locks of a multi-lock, or the permits of the semaphore name.
+func (ls *Lines[L, W]) Enter(name string, names []string, want Want, seat Seat[L, W]) *Waiter[L, W] {
+	switch want.Kind {
+	case Multi:
+		name = strings.Join(names, "\n")
+	case Permit:
+		name += PermitsQueue
+	}
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
 	li := ls.byName[name]
-	if li == nil {
-		li = ls.newLine()
-		ls.byName[name] = li
-		if len(ls.back) > 0 {
-			if until, ok := ls.back[name]; ok {
-				delete(ls.back, name)
-				if ls.now() < until {
-					li.front.Freed(true)
-				}
-			}
-		}
+	for li != nil && (li.Want != want || want.NoWait) {
+		li = li.next
 	}
-	w := &Waiter[L, W]{Wants: wants, bucket: bucket, waiting: len(li.queue) > 0}
-	li.queue = append(li.queue, w)
+	if li == nil {
+		li = ls.newLine(name, names, want)
+	}
+	w := &Waiter[L, W]{Data: seat}
+	w.Data.line, w.Data.resting = li, true
+	now := ls.now()
+	li.Add(w, now)
+	if len(li.Callers) == 1 && ls.hasAsked(li, now) {
+		li.Promote()
+	}
+	if li.Fair || li.Asking || len(li.Callers) == li.trying+1 { // any other caller changes nothing but a count
+		ls.advance(li, now)
+	}
 	return w
 }
 
 // maxUnused bounds the lines that are kept for the next name: most have one caller, for one round trip.
 const maxUnused = 64
 
-func (ls *Lines[L, W]) newLine() *line[L, W] {
-	last := len(ls.unused) - 1
-	if last < 0 {
-		return &line[L, W]{front: NewFront()}
+func (ls *Lines[L, W]) newLine(name string, names []string, want Want) (li *line[L, W]) {
+	if last := len(ls.unused) - 1; last >= 0 {
+		li, ls.unused = ls.unused[last], ls.unused[:last]
+	} else {
+		li = new(line[L, W])
 	}
-	li := ls.unused[last]
-	ls.unused = slices.Delete(ls.unused, last, last+1)
+	li.Line = NewLine(want, len(ls.set.Voters), ls.set.Majority, ls.Capacity, li.Callers)
+	li.name, li.names, li.next, li.timerAt, li.verdict = name, names, ls.byName[name], Never, nil
+	ls.byName[name] = li
 	return li
 }
 
-// recycle keeps a line that is empty, unless a crowd has made it large.
-func (ls *Lines[L, W]) recycle(li *line[L, W]) {
-	if len(ls.unused) < maxUnused && cap(li.queue) == 1 {
-		*li = line[L, W]{front: NewFront(), queue: li.queue}
+// Exit takes a caller out of its line. It returns a lease that was handed to the caller at that very moment, which
+// the caller has to pass on.
+func (ls *Lines[L, W]) Exit(w *Waiter[L, W], won bool) (heir *Holder[L]) {
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+	li, now := w.Data.line, ls.now()
+	matters := w.Trying || w == li.Callers[0]
+	switch li.Remove(w, won, now); {
+	case len(li.Callers) == 0:
+		ls.end(li)
+	case matters:
+		ls.advance(li, now)
+	}
+	if won && w.Data.Lapses && li.HasEntry() && !ls.closed {
+		for _, key := range li.entry.nextQueues() {
+			ls.notify(key, li.Bucket, 1) // the next waiter has to read when the lease expires
+		}
+	}
+	return w.Data.heir
+}
+
+// end forgets a line without callers.
+func (ls *Lines[L, W]) end(li *line[L, W]) {
+	switch first := ls.byName[li.name]; {
+	case first != li:
+		for first.next != li {
+			first = first.next
+		}
+		first.next = li.next
+	case li.next != nil:
+		ls.byName[li.name] = li.next
+	default:
+		delete(ls.byName, li.name)
+	}
+	ls.withdraw(li)
+	if li.next = nil; li.entry == nil && len(ls.unused) < maxUnused && cap(li.Callers) <= 2 {
 		ls.unused = append(ls.unused, li)
 	}
 }
 
-// Exit gives the place up. A lease that was handed over at that very moment is
-// returned: whoever gets it has to see to it.
-func (ls *Lines[L, W]) Exit(name string, w *Waiter[L, W]) (heir *Holder[L]) {
-	ls.mu.Lock()
-	defer ls.mu.Unlock()
-	li := ls.byName[name]
-	heir, w.heir = w.heir, nil
-	for i, q := range li.queue {
-		if q == w {
-			li.queue = slices.Delete(li.queue, i, i+1)
-			break
+// withdraw ends the polls of a line, and takes its entry out of the queues.
+func (ls *Lines[L, W]) withdraw(li *line[L, W]) {
+	if li.timer != nil {
+		li.timer.Stop()
+	}
+	if li.entry != nil {
+		delete(ls.byWho, li.Who)
+		for _, ask := range li.entry.Leave() {
+			ls.tellAll(ask.Call)
 		}
 	}
-	if len(li.queue) > 0 {
-		li.queue[0].poke()
-		return heir
-	}
-	registered, pass := li.front.Over()
-	ls.subs.sendUnregister(name, w.bucket, registered)
-	if ls.held[name] == nil { // else the release wakes the next
-		ls.subs.sendPassOn(name, w.bucket, pass)
-	}
-	delete(ls.byName, name)
-	ls.recycle(li)
-	return heir
 }
 
-// Poke wakes a waiter.
-func (ls *Lines[L, W]) Poke(w *Waiter[L, W]) {
+// Close takes all entries out of the queues, while the connections still stand. No line polls after it.
+func (ls *Lines[L, W]) Close() {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
-	w.poke()
-}
-
-// Step says what a waiter does next. backoff is the pause that its caller
-// wants by now.
-func (ls *Lines[L, W]) Step(name string, w *Waiter[L, W], backoff time.Duration) (m Move, heir *Holder[L]) {
-	ls.mu.Lock()
-	defer ls.mu.Unlock()
-	if w.heir != nil {
-		heir, w.heir, w.waiting = w.heir, nil, false
-		return Move{}, heir
-	}
-	li := ls.byName[name]
-	m = Move{Kind: MoveRest, Wait: -1}
-	if li.queue[0] == w {
-		c := ls.situation(name, li, w, backoff)
-		m = li.front.Next(&c)
-	}
-	if w.waiting = m.Kind == MoveRest; w.waiting && w.Woken == nil {
-		w.Woken = make(chan struct{}, 1)
-	}
-	return m, nil
-}
-
-// situation is what a line's front sees. The mutex is held.
-func (ls *Lines[L, W]) situation(name string, li *line[L, W], w *Waiter[L, W], backoff time.Duration) Situation {
-	c := Situation{Own: ls.held[name] != nil, Designated: -1, Firm: li.firm}
-	if v := &li.front; v.Stage != StageTry || v.Rounds > 0 || c.Own { // not on the way to a free name
-		c.Now, c.Designated, c.Poll = ls.now(), ls.subs.Designated(name, w.bucket), jitter(PollEvery)
-		c.Down = v.Node >= 0 && !ls.set.ServesAt(v.Node, name, w.bucket).Serves()
-		c.Backoff = backoff
-		c.RetryAfter = ls.retryAfter(li.verdict)
-		if v.Back {
-			c.RoundTrip = ls.set.RoundTrip()
-		}
-	}
-	return c
-}
-
-// with runs a step of a line's front; nothing happens when the line is gone.
-func (ls *Lines[L, W]) with(name string, f func(li *line[L, W])) {
-	ls.mu.Lock()
-	defer ls.mu.Unlock()
-	if li := ls.byName[name]; li != nil {
-		f(li)
-	}
-}
-
-// Lost tells of a round that did not win. verdict is nil for one that ended at the
-// gate.
-func (ls *Lines[L, W]) Lost(name string, w *Waiter[L, W], backoff time.Duration, verdict error, firm bool) {
-	ls.mu.Lock()
-	defer ls.mu.Unlock()
-	li := ls.byName[name]
-	if li.late = false; verdict != nil {
-		li.verdict, li.firm = verdict, firm
-	}
-	li.front.Rounds = max(li.front.Rounds, 1)
-	c := ls.situation(name, li, w, backoff)
-	if li.front.Lost(&c) {
-		ls.subs.sendPassOn(name, w.bucket, li.front.Gate)
-	}
-}
-
-// Looked tells who was found to have the name.
-func (ls *Lines[L, W]) Looked(name string, w *Waiter[L, W], backoff time.Duration, verdict error, firm bool) {
-	ls.mu.Lock()
-	defer ls.mu.Unlock()
-	li := ls.byName[name]
-	if verdict != nil {
-		li.verdict = verdict
-	}
-	li.firm = firm
-	c := ls.situation(name, li, w, backoff)
-	li.front.Looked(&c)
-}
-
-// Heard is a wake-up for a name. What nobody here waits for goes to the next.
-func (ls *Lines[L, W]) Heard(name string, node int, spent bool) {
-	ls.mu.Lock()
-	defer ls.mu.Unlock()
-	li := ls.byName[name]
-	switch {
-	case li != nil && len(li.queue) > 0:
-		li.front.Woken(node, spent)
-		li.queue[0].poke()
-	case ls.held[name] == nil:
-		ls.subs.sendPassOn(name, ls.bucket, node)
-	}
-}
-
-// Deafened tells all who are registered at a node that it will not wake them.
-func (ls *Lines[L, W]) Deafened(node int) {
-	ls.mu.Lock()
-	defer ls.mu.Unlock()
+	ls.closed = true
 	for _, li := range ls.byName {
-		if li.front.Deafened(node) && len(li.queue) > 0 {
-			li.queue[0].poke()
+		for ; li != nil; li = li.next {
+			ls.withdraw(li)
 		}
 	}
 }
 
-// Listening says whether anybody is registered at a node.
-func (ls *Lines[L, W]) Listening(node int) bool {
-	ls.mu.Lock()
-	defer ls.mu.Unlock()
-	for _, li := range ls.byName {
-		if li.front.Node == node || li.front.Stage == StageEnlist {
-			return true
-		}
+// situation returns what a line sees, and subscribes if it has an entry. The mutex is held, and the result is valid
+// for as long.
+func (ls *Lines[L, W]) situation(li *line[L, W], now time.Duration) *Situation {
+	s := &ls.seen
+	*s = Situation{Now: now, Own: ls.holderOf(li) != nil, Random: rand.Uint32()} // #nosec G404 -- a jitter
+
+	if li.HasPolled() { // a free lock does not pay for these
+		s.RoundTrip, s.Deaf = ls.set.RoundTrip(), li.HasEntry() && !ls.subs.Open()
 	}
-	return false
+	return s
 }
 
-// Verdict is what whoever contends for the name heard last. While this process
-// holds it, nobody asks.
-func (ls *Lines[L, W]) Verdict(name string) (heldHere bool, verdict error) {
-	ls.mu.Lock()
-	defer ls.mu.Unlock()
-	if li := ls.byName[name]; li != nil {
-		verdict = li.verdict
-	}
-	return ls.held[name] != nil, verdict
-}
-
-// Front is a copy of the state of a name's first waiter, and how many stand in the line.
-func (ls *Lines[L, W]) Front(name string) (front Front, waiters int) {
-	front = NewFront()
-	ls.with(name, func(li *line[L, W]) { front, waiters = li.front, len(li.queue) })
-	return front, waiters
-}
-
-// Slept tells that the first waiter's rest ran out.
-func (ls *Lines[L, W]) Slept(name string) {
-	ls.with(name, func(li *line[L, W]) { li.front.Slept() })
-}
-
-// Enlist registers the process at a node, so that a release there wakes it.
-func (ls *Lines[L, W]) Enlist(ctx context.Context, name string, w *Waiter[L, W], at int, backoff time.Duration) {
-	sent := ls.subs.Open(ctx, at)
-	ok := sent && ls.subs.register(ctx, name, w.bucket, at)
-	over := ctx.Err() != nil || ls.set.IsClosed()
-	switch {
-	case over && !sent:
+// advance does what a line wants now. The mutex is held, so the calls about an entry reach each node in their order.
+func (ls *Lines[L, W]) advance(li *line[L, W], now time.Duration) {
+	if ls.closed || len(li.Callers) == 0 {
 		return
-	case !ok && !over:
-		ls.subs.shun(at)
 	}
-	ls.with(name, func(li *line[L, W]) {
-		front := &li.front
-		if old := front.Node; old >= 0 && old != at {
-			ls.subs.sendUnregister(name, w.bucket, old)
-			front.Node = -1
+	step := li.Next(ls.situation(li, now))
+	if step.Poll != nil {
+		ls.sendPoll(li, step.Poll)
+	}
+	if step.Notify > 0 {
+		ls.notify(ls.set.Prefix+li.name, li.Bucket, step.Notify)
+	}
+	for _, w := range step.Try {
+		if w.Turn == nil && li.Kind != Permit && ls.recalls(memo{li.name, yielded}, now) {
+			w.Turn = &node.Turn{}
 		}
-		switch {
-		case over: // the node may have us on its list all the same: who leaves last takes us off
-			front.Node = at
-		case ok:
-			c := ls.situation(name, li, w, backoff)
-			front.Enlisted(at, &c)
+		Nudge(w.Data.Woken)
+	}
+	if first := li.Callers[0]; step.Report != nil {
+		first.Data.report = step.Report
+		Nudge(first.Data.Woken)
+	}
+	if li.Fair || li.Asking {
+		li.tellJoined()
+	}
+	ls.setTimer(li, step.At, now)
+}
+
+// tellJoined tells the callers that came last whether they stand in the queue, or have no place in it.
+func (li *line[L, W]) tellJoined() {
+	joined := li.HasJoined()
+	for i := len(li.Callers) - 1; i >= 0 && !li.Callers[i].Data.told; i-- {
+		w := li.Callers[i]
+		if w.Full > 0 {
+			Nudge(w.Data.Woken)
+		} else if w.Data.told = joined; joined {
+			Nudge(w.Data.Joined)
 		}
+	}
+}
+
+func (ls *Lines[L, W]) setTimer(li *line[L, W], at, now time.Duration) {
+	if at == Never || at >= li.timerAt { // a timer that comes too early does no harm
+		return
+	}
+	if li.timerAt = at; li.timer != nil {
+		li.timer.Reset(at - now)
+		return
+	}
+	li.timer = time.AfterFunc(at-now, func() {
+		ls.mu.Lock()
+		defer ls.mu.Unlock()
+		li.timerAt = Never
+		ls.advance(li, ls.now())
 	})
+}
+
+// Move is what a caller does next. The zero Move is to rest until its Woken has a signal.
+type Move[L any] struct {
+	Heir   *Holder[L] // a lease that was handed to the caller
+	Full   int        // on how many nodes the queue has no place for it
+	Report *Report    // to be read, and answered by Reported
+	Try    bool       // to make an attempt, and to tell its result by Exit or Lost
+	Turn   *node.Turn // of the attempt
+	Permit int        // of the attempt
+}
+
+// Step returns what a caller does next.
+func (ls *Lines[L, W]) Step(w *Waiter[L, W]) (m Move[L]) {
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+	seat := &w.Data
+	switch {
+	case seat.heir != nil:
+		m.Heir = seat.heir
+	case w.Trying:
+		m.Try, m.Turn, m.Permit = true, w.Turn, w.Permit
+	default:
+		m.Full, m.Report = w.Full, seat.report
+	}
+	seat.heir, seat.report = nil, nil
+	if seat.resting = m == (Move[L]{}); seat.resting && seat.Woken == nil {
+		seat.Woken = make(chan struct{}, 1)
+	}
+	return m
+}
+
+// Lost takes the result of a caller's attempt that did not win.
+func (ls *Lines[L, W]) Lost(w *Waiter[L, W], verdict error, loss Loss) {
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+	li, now := w.Data.line, ls.now()
+	li.verdict, w.Data.resting = verdict, true
+	li.Lost(w, loss, now)
+	ls.advance(li, now)
+}
+
+// Reported takes what a caller has made of a Report, and the pause that it wants before the next poll at most.
+func (ls *Lines[L, W]) Reported(w *Waiter[L, W], verdict error, backoff time.Duration, again bool) {
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+	li, now := w.Data.line, ls.now()
+	li.verdict, w.Data.resting = verdict, true
+	li.Reported(backoff, again, now)
+	ls.advance(li, now)
+}
+
+// Verdict returns why the callers of a line wait, or the holder if that is this process. Both are nil if nobody has
+// asked the nodes yet.
+func (ls *Lines[L, W]) Verdict(w *Waiter[L, W]) (own *node.Token, verdict error) {
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+	li := w.Data.line
+	if h := ls.holderOf(li); h != nil {
+		own = h.Token
+	}
+	return own, li.verdict
+}
+
+// Entries returns the entries that the lines for a name have in its queue, and how many callers these lines have.
+func (ls *Lines[L, W]) Entries(name string) (joined []string, callers int) {
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+	for li := ls.byName[name]; li != nil; li = li.next {
+		if callers += len(li.Callers); li.HasEntry() && li.HasJoined() {
+			joined = append(joined, li.Who)
+		}
+	}
+	return joined, callers
 }

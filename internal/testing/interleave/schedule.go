@@ -34,7 +34,7 @@ type Schedule struct {
 	calm    bool
 	over    bool
 	steps   int
-	due     map[time.Time]bool // when there is a timer of AfterFunc
+	timers  int // how many AfterFunc has made
 	digest  uint64
 
 	// Trace, when set, hears of each goroutine that goes on, and where.
@@ -49,6 +49,7 @@ type task struct {
 	wake  chan bool     // true to go on, false to say its number
 	told  chan struct{} // …which it did
 	id    int           // …as the runtime counts
+	timer int           // the number of the timer that began it; 0 for none
 	where string        // for Trace
 }
 
@@ -60,7 +61,7 @@ var now *Schedule
 
 // New makes the schedule of a seed.
 func New(seed uint64, odds Odds) *Schedule {
-	return &Schedule{rand: rand.New(rand.NewPCG(seed, 2)), odds: odds, due: make(map[time.Time]bool), arrived: make(chan struct{}, 1)}
+	return &Schedule{rand: rand.New(rand.NewPCG(seed, 2)), odds: odds, arrived: make(chan struct{}, 1)}
 }
 
 // Play runs body, and all that it starts, until it returns; false when it has not after
@@ -150,7 +151,7 @@ func (s *Schedule) line() {
 		t.wake <- false
 		<-t.told
 	}
-	slices.SortFunc(fresh, func(a, b *task) int { return cmp.Compare(a.id, b.id) })
+	slices.SortFunc(fresh, func(a, b *task) int { return cmp.Or(cmp.Compare(a.timer, b.timer), cmp.Compare(a.id, b.id)) })
 }
 
 // stall draws how long a stop takes, once in so many times.
@@ -200,12 +201,14 @@ func (s *Schedule) Abandon() { s.over = true }
 func Stop() { park(nil) }
 
 // park stops until the schedule lets this goroutine on, which it does when ready says so.
-func park(ready func() bool) {
+func park(ready func() bool) { parkTask(&task{ready: ready}) }
+
+func parkTask(t *task) {
 	s := now
 	if s == nil {
 		return
 	}
-	t := &task{ready: ready, wake: make(chan bool), told: make(chan struct{})}
+	t.wake, t.told = make(chan bool), make(chan struct{})
 	if s.Trace != nil {
 		t.where = caller()
 	}

@@ -99,19 +99,16 @@ func Sleep(d time.Duration) {
 	Stop()
 }
 
-// AfterFunc is time.AfterFunc. No two are due at one moment: a bubble would draw which of
-// them is first.
+// AfterFunc is time.AfterFunc. Timers that fire at one moment come to the schedule in the order in which they were
+// made: a bubble would draw which of them is first.
 func AfterFunc(d time.Duration, f func()) *time.Timer {
+	var timer int
 	if now != nil {
-		at := time.Now().Add(d)
-		for now.due[at] {
-			at = at.Add(1)
-		}
-		now.due[at] = true
-		d = time.Until(at)
+		now.timers++
+		timer = now.timers
 	}
 	return time.AfterFunc(d, func() {
-		Stop()
+		parkTask(&task{timer: timer})
 		f()
 	})
 }
@@ -125,8 +122,8 @@ func Int64N(n int64) int64 { return now.rand.Int64N(n) }
 // N is rand.N.
 func N[T ~int64](n T) T { return T(now.rand.Int64N(int64(n))) }
 
-// Perm is rand.Perm.
-func Perm(n int) []int { return now.rand.Perm(n) }
+// Uint32 is rand.Uint32.
+func Uint32() uint32 { return now.rand.Uint32() }
 
 // Read is rand.Read.
 func Read(b []byte) (int, error) {

@@ -102,17 +102,17 @@ func (a *ACLServers) Queue(t *testing.T) {
 	require.NoError(t, err)
 	defer conn.Close()
 	q := backend.Queue{
-		QueueKey: backend.QueuePrefix + "lock:q", EndsKey: backend.EndsPrefix + "lock:q", TicketKey: backend.TicketPrefix + "lock:q",
-		Who: "redlock:wake:nobody.1", Lease: time.Second, TicketTTL: time.Minute, Places: 9,
+		QueueKey: backend.QueuePrefix + "lock:q", EndsKey: backend.EndsPrefix + "lock:q", CounterKey: backend.TicketPrefix + "lock:q",
+		Who: "redlock:wake:nobody.1w", InTurn: true, Number: 1, Highest: 1, Lease: time.Second, Count: 1,
 	}
 	wake := backend.WakePrefix + "lock:q"
 	calls := []backend.Call{
 		{Op: backend.Acquire, Key: "lock:q", Token: "t", TTL: time.Second, Queue: q},
 		{Op: backend.Inspect, Key: "lock:q", LabelKey: backend.LabelKey("lock:q"), Queue: q},
-		{Op: backend.Register, WakeKey: wake, Channel: "redlock:wake:a", TTL: time.Second},
-		{Op: backend.Register, WakeKey: wake, Channel: "redlock:wake:b", TTL: time.Second},
-		{Op: backend.PassOn, WakeKey: wake, Channel: "redlock:wake:a", Key: "lock:q"},
-		{Op: backend.Unregister, WakeKey: wake, Channel: "redlock:wake:a"},
+		{Op: backend.Register, Key: "lock:q", LabelKey: backend.LabelKey("lock:q"), WakeKey: wake, Queue: q},
+		{Op: backend.Notify, Key: "lock:q", Queue: q},
+		{Op: backend.Yield, Key: "lock:q", Token: "u", TTL: time.Millisecond, Queue: q},
+		{Op: backend.Read, Key: "lock:q", LabelKey: backend.LabelKey("lock:q")},
 		{Op: backend.Probe, Key: "lock:q"},
 		{Op: backend.Try, Key: "lock:none"},
 		{Op: backend.Release, Key: "lock:q", Token: "t", WakeKey: wake, Queue: q},

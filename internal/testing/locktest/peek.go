@@ -59,8 +59,8 @@ func SubscriptionsOf(l *redlock.Locker) *waiters.Subscriptions {
 
 // waitingLines is what tests use of [waiters.Lines], whose type arguments are private.
 type waitingLines interface {
-	Front(name string) (front waiters.Front, waiting int)
-	Heard(name string, node int, spent bool)
+	Entries(name string) (joined []string, callers int)
+	Woken(who string, node int)
 }
 
 // LinesOf returns the lines in which a Locker's callers wait.
@@ -77,7 +77,9 @@ func StopListWatch(lockers ...*redlock.Locker) {
 }
 
 // SetQueueCapacity sets how many callers may wait in a FIFO queue, as far as this Locker is concerned.
-func SetQueueCapacity(l *redlock.Locker, n int) { *peek[int](l, "settings", "places") = n }
+func SetQueueCapacity(l *redlock.Locker, n int) {
+	privateField(l, "lines").Elem().FieldByName("Capacity").SetInt(int64(n))
+}
 
 // DialerOf returns the way to a node.
 func DialerOf(n redlock.Node) backend.Dialer { return *peek[backend.Dialer](&n, "dialer") }
@@ -117,8 +119,3 @@ func SeemNear(l *redlock.Locker) {
 
 // SpotOf returns what decides the bucket of a lease's keys in a Cluster.
 func SpotOf(lease *redlock.Lease) string { return *peek[string](lease, "owner", "state", "Spot") }
-
-// IsFair reports whether a lease was acquired through the queue of WithFair.
-func IsFair(lease *redlock.Lease) bool {
-	return !privateField(lease, "owner", "state", "Queue").IsNil()
-}

@@ -79,19 +79,23 @@ func (q *FairTurns) Took(n int) (order []int) {
 }
 
 // EnqueueDeadWaiter puts a waiter that is dead into the queue of x, on all nodes.
-func EnqueueDeadWaiter(t *testing.T, l *redlock.Locker, who string, ticket int64) {
+func EnqueueDeadWaiter(t *testing.T, l *redlock.Locker, who string, number int64) {
+	t.Helper()
+	EnqueueDeadWaiterFor(t, l, "x", who, number)
+}
+
+// EnqueueDeadWaiterFor is EnqueueDeadWaiter for any lock.
+func EnqueueDeadWaiterFor(t *testing.T, l *redlock.Locker, name, who string, number int64) {
 	t.Helper()
 	answers, err := NodesOf(l).Ask(t.Context(), nil, func(int) backend.Call {
-		c := backend.Call{Op: backend.Acquire, Key: "lock:x", Token: "of the dead", TTL: time.Second}
-		c.Queue = backend.Queue{
-			QueueKey: backend.QueuePrefix + c.Key, EndsKey: backend.EndsPrefix + c.Key, TicketKey: backend.TicketPrefix + c.Key,
-			Who: backend.ChannelPrefix + who, Ticket: ticket, Lease: waiters.WaiterLease, TicketTTL: waiters.TicketLife(waiters.WaiterLease), Places: QueueCapacity,
-		}
+		c := waiters.QueueCall(backend.Register, DefaultPrefix+name, "")
+		c.CounterKey, c.LabelKey = backend.TicketPrefix+c.Key, backend.LabelKey(c.Key)
+		c.Who, c.Number, c.Highest, c.Lease, c.Count = backend.ChannelPrefix+who, number, number, waiters.EntryLife, 1
 		return c
 	})
 	require.NoError(t, err)
 	for _, a := range answers {
-		require.Equal(t, backend.Held, a.Code)
+		require.Equal(t, backend.OK, a.Code)
 	}
 }
 
@@ -178,12 +182,10 @@ func WaitInBackground(ctx context.Context, l *redlock.Locker, name string) <-cha
 	return done
 }
 
-// RegisteredAt is the node where l is registered and rests, -1 for none.
-func RegisteredAt(l *redlock.Locker, name string) (node int) {
-	if front, _ := LinesOf(l).Front(name); front.Stage == waiters.StageRest {
-		return front.Node
-	}
-	return -1
+// IsQueued reports whether l has an entry in the queue of a lock, and no poll in flight.
+func IsQueued(l *redlock.Locker, name string) bool {
+	joined, _ := LinesOf(l).Entries(name)
+	return len(joined) > 0
 }
 
 // FarWorld runs f in virtual time, over three nodes and one connected Locker for each of roundTrips. The node
@@ -194,39 +196,73 @@ func FarWorld(t *testing.T, roundTrips []time.Duration, f func(t *testing.T, mem
 		mems := InitialisedNodes(t, 3)
 		var all []*redlock.Locker
 		for _, roundTrip := range roundTrips {
-			var nodes []redlock.Node
-			for _, n := range mems {
-				nodes = append(nodes, redlock.NodeOver(farListener{FarDialer{Dialer: n.Dialer(), Trip: func() time.Duration { return roundTrip / 2 }}}))
-			}
-			l, err := redlock.New(nodes, redlock.WithNodeTimeout(roundTrip*5/4), NoLog)
-			require.NoError(t, err)
-			t.Cleanup(func() { _ = l.Close() })
-			StopListWatch(l)
-			require.NoError(t, l.Do(t.Context(), "warm", func(context.Context) error { return nil }))
-			all = append(all, l)
+			all = append(all, Far(t, mems, func(int) time.Duration { return roundTrip }, nil, redlock.WithNodeTimeout(roundTrip*5/4)))
 		}
 		f(t, mems, all)
 	})
 }
 
-// farListener is a FarDialer whose node wakes waiters, with the same delay.
-type farListener struct{ FarDialer }
+// Far returns a connected Locker without a log, which has a round trip of its own to each node, and is woken with the same
+// delay. sent, which may be nil, sees each batch of calls that the Locker sends.
+func Far(t *testing.T, mems []*memnode.Node, roundTrip func(node int) time.Duration, sent func(node int, calls []backend.Call), opts ...redlock.Option) *redlock.Locker {
+	t.Helper()
+	var nodes []redlock.Node
+	for i, n := range mems {
+		far := FarDialer{Dialer: n.Dialer(), Trip: func() time.Duration { return roundTrip(i) / 2 }}
+		d := farListener{Dialer: far, far: far}
+		if sent != nil {
+			d.Dialer = interceptedDialer{far, func(calls []backend.Call, replies []backend.Reply, next Run) error {
+				sent(i, calls)
+				return next(calls, replies)
+			}}
+		}
+		nodes = append(nodes, redlock.NodeOver(d))
+	}
+	l, err := redlock.New(nodes, append(opts, NoLog)...)
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = l.Close() })
+	StopListWatch(l)
+	require.NoError(t, l.Do(t.Context(), "warm", func(context.Context) error { return nil }))
+	return l
+}
+
+// farListener is a way to a node that wakes waiters, with the delay of far.
+type farListener struct {
+	backend.Dialer
+	far FarDialer
+}
 
 func (f farListener) Listen(ctx context.Context, channel string, timeout time.Duration) (backend.Subscription, error) {
-	time.Sleep(2 * f.Trip())
-	s, err := f.Dialer.(backend.Listener).Listen(ctx, channel, timeout)
+	time.Sleep(2 * f.far.Trip())
+	s, err := f.far.Dialer.(backend.Listener).Listen(ctx, channel, timeout)
 	if err != nil {
 		return nil, err
 	}
-	return &farSubscription{s, f.Trip}, nil
+	far := &farSubscription{s, make(chan farMessage, 1024)}
+	go func() {
+		for err == nil {
+			var text string
+			text, err = s.Next()
+			far.underWay <- farMessage{text, err, time.Now().Add(f.far.Trip())}
+		}
+	}()
+	return far, nil
 }
 
+// farSubscription delays each message by itself, so a burst arrives as a burst.
 type farSubscription struct {
 	backend.Subscription
-	trip func() time.Duration
+	underWay chan farMessage
+}
+
+type farMessage struct {
+	text    string
+	err     error
+	arrives time.Time
 }
 
 func (s *farSubscription) Next() (string, error) {
-	defer time.Sleep(s.trip())
-	return s.Subscription.Next()
+	m := <-s.underWay
+	time.Sleep(time.Until(m.arrives))
+	return m.text, m.err
 }

@@ -80,17 +80,15 @@ const (
 	OneClock
 	// NoBreakMark lets a renewal bring back what Break freed.
 	NoBreakMark
-	// GatedPolls asks one node first also on first tries and polls.
-	GatedPolls
 	// Ownerless lets a token have no owner for a moment during a hand-over.
 	Ownerless
 	// OldHandle lets a lease that was handed over still release.
 	OldHandle
-	// UndoWakes lets the undoing of a failed attempt wake a waiter.
+	// UndoWakes lets the undoing of a failed attempt reserve the lock and wake a waiter.
 	UndoWakes
-	// NoPassOn lets a wake-up die with who could not use it.
+	// NoPassOn lets a waiter leave the queue without passing its turn on.
 	NoPassOn
-	// NoPoll lets who waits for a wake-up wait for nothing else (H38).
+	// NoPoll lets a waiter in the queue wait for a wake-up alone (H38).
 	NoPoll
 	// StaleGift hands a lease over without looking whether it still stands.
 	StaleGift
@@ -98,7 +96,7 @@ const (
 	BlindGift
 	// BriefGift hands a lease on whose key ends before the new holder's min hold.
 	BriefGift
-	// NoStandBack hands over without end, and stands back for nobody.
+	// NoStandBack hands a lease over within its process without end.
 	NoStandBack
 
 	// NoLag gives a Sentinel or Cluster vote the quarantine of a plain master (H12).
@@ -194,19 +192,41 @@ const (
 
 	// NoPrune lets an entry in a queue live on without its waiter (H37).
 	NoPrune
-	// ArrivalTicket takes on each node the ticket that this one offered (H36).
+	// ArrivalTicket lets each node number the waiters by itself (H36).
 	ArrivalTicket
-	// FreshTicket makes an entry that was lost again with another ticket.
+	// FreshTicket lets a waiter draw a new number with each periodic poll.
 	FreshTicket
 	// ReleaseDeletes frees the lock although somebody queues (H39).
 	ReleaseDeletes
-	// ReservedVote takes a node's word that the lock is kept for us for its vote.
+	// ReservedVote takes a wake-up for the votes of the attempt that follows it.
 	ReservedVote
+	// NoLeave leaves the entry of a line without callers in the queue.
+	NoLeave
+	// KeepsPlace leaves a process at the front of the queue after its turn.
+	KeepsPlace
+	// HopelessFirst leaves a plain caller at the front although its attempts never win.
+	HopelessFirst
+	// InheritedNumber gives a fair caller the number of the one before it in its line.
+	InheritedNumber
+	// DepartedTurn lets a caller try with the turn of one that has left its line.
+	DepartedTurn
+	// EndlessGather lets a multi-lock keep its turn at some locks until it has all.
+	EndlessGather
+	// NoGather lets a multi-lock keep no turn while it waits for its other locks.
+	NoGather
+	// AskerBehind queues a caller that asks for the lock behind the plain waiters.
+	AskerBehind
+	// NoYield lets a holder that was asked for the lock release it to its own process.
+	NoYield
+	// OlderIgnored leaves the lock to no older client's waiter.
+	OlderIgnored
+	// NoNotify wakes nobody when a permit is released.
+	NoNotify
 
 	// JoinsReaders grants a writer on a node where readers stand.
 	JoinsReaders
-	// NoClaim lets readers come for ever while a writer waits.
-	NoClaim
+	// ReadersPass lets readers pass a writer in the queue.
+	ReadersPass
 	// UnsharedDebt pays a reader's owed delete as if it were a writer's.
 	UnsharedDebt
 	// Upgrades lets a writer nest in a lease that reads.
@@ -250,6 +270,10 @@ const (
 	NobodyGoesOn
 	// AllGoOn lets nobody do that.
 	AllGoOn
+	// HastyBurial takes a rival for dead that is only waiting for a node.
+	HastyBurial
+	// FightsReservations lets an attempt go on that needs nodes which are kept for waiters.
+	FightsReservations
 
 	// ListsUnsaid lets clients vote on other servers without a word (H21).
 	ListsUnsaid

@@ -74,7 +74,8 @@ var otherFields = map[string]string{
 	"Generation":    "hand-overs are not searched",
 	"HandOvers":     "hand-overs are not searched",
 	"Fence":         "fencing tokens are not searched",
-	"Queue":         "queues are not searched",
+	"Refusals":      "read after a split vote, which is not searched",
+	"Nodes.Queued":  "read after a split vote, which is not searched",
 	"Quarantines":   "for error messages",
 	"Nodes.owed":    "releases are not searched",
 }
@@ -82,7 +83,7 @@ var otherFields = map[string]string{
 // tokenFields are those of the embedded node.Token. None changes in a search, but for Newest, which follows seq.
 var tokenFields = []string{
 	"Name", "Key", "Spot", "ID", "Redeems", "CrashKey", "Label", "LabelKey", "WakeKey", "QueueKey", "EndsKey", "MinHold", "KeptTo",
-	"Several", "Shared", "Proposal", "InQueue", "Over", "Lasting", "Newest", "Sent",
+	"Several", "Shared", "Proposal", "Turn", "Over", "Lasting", "Newest", "Sent",
 }
 
 // fieldPaths lists the fields of a type, with those of the Token, the Round and protocol's own structs inside it.

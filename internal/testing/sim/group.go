@@ -63,7 +63,7 @@ var ErrNoReplicas = errors.New("NOREPLICAS Not enough good replicas to write")
 // writes are the calls that such a master refuses.
 var writes = []backend.Op{
 	backend.Acquire, backend.Extend, backend.Release, backend.Break, backend.Seal, backend.Register,
-	backend.Unregister, backend.PassOn, backend.Raise, backend.Leave,
+	backend.Yield, backend.Raise, backend.Leave,
 }
 
 // newGroup makes a group of a server and its replica.

@@ -125,6 +125,16 @@ func (m *message) arrive() {
 	}
 }
 
+// exec lets the server of a connection execute calls.
+func (w *World) exec(s *memnode.Session, calls []backend.Call, replies []backend.Reply) error {
+	if w.Executing != nil {
+		if after := w.Executing(w.host[s], calls); after != nil {
+			defer after()
+		}
+	}
+	return w.host[s].Exec(s, calls, replies)
+}
+
 func (m *message) execute() {
 	w, i := m.w, m.node
 	calls, cut := m.calls, w.chance(w.odds.reset) && m.answered != nil
@@ -137,7 +147,7 @@ func (m *message) execute() {
 		w.met(flushed, m.phase)
 		host.FlushScripts()
 	}
-	err := host.Exec(m.s, calls, replies)
+	err := w.exec(m.s, calls, replies)
 	w.Note("node %d executes %d calls: %v", i, len(calls), err)
 	if w.Trace != nil {
 		for k := range calls {

@@ -82,6 +82,8 @@ type World struct {
 	Broken string
 	// Met counts how often a fault met a phase, as "hang/held".
 	Met map[string]int
+	// Executing, when set, is called before a server executes a batch, and what it returns, unless nil, right after.
+	Executing func(host *memnode.Node, calls []backend.Call) (after func())
 	// Executed, when set, hears what a node made of a batch that was sent so long ago.
 	Executed func(client, node int, calls []backend.Call, replies []backend.Reply, age time.Duration)
 	// Detour, when set, returns how much longer a batch takes to its node while there are faults.

@@ -40,25 +40,21 @@ type simClient struct {
 	minHold    time.Duration
 
 	// Waiting: see wait.go.
-	front         waiters.Front
-	line          []int           // the callers that wait, first come first served
-	idle          int             // the callers that do something else
-	busy          bool            // a try or a registration of the first is out
-	try           *protocol.State // …the try
-	gate          int             // …the node that it asked first, -1 for none
-	rests         int             // how often it rested: a timer of an earlier rest is void
-	rounds        int
+	wish          simWish
+	callers       []*simCaller    // those that want the lock
+	idle          int             // how many do something else
+	line          *simLine        // nil while no caller stands in one
+	lines         uint64          // how many it has had
+	try           *protocol.State // the attempt that is under way
+	trier         *simCaller      // whose that is
+	ticket        *simTicket      // which that redeems; nil for none
 	split         *protocol.State // the try that goes on with votes that were split…
 	splitAt       time.Duration   // …since when
-	subscriptions []*memnode.Session
-	queues        bool // it waits by WithFair: see fair.go
-	stay          *simStay
-	turns         int
-	wish          *simWish // it waits by trying again: see features.go
-	holding       bool     // a caller has the lease; not while it is handed over
-	renewals      int      // how often a renewal was scheduled: only the last one is due
-	manual        bool     // the lease is renewed only by Extend, as with WithoutRenewal
-	kept          func()   // once the extend round that is out was won
+	subscriptions []simSubscription
+	holding       bool   // a caller has the lease; not while it is handed over
+	renewals      int    // how often a renewal was scheduled: only the last one is due
+	manual        bool   // the lease is renewed only by Extend, as with WithoutRenewal
+	kept          func() // once the extend round that is out was won
 
 	// What the judge needs: see invariants.go.
 	told    *protocol.State // a lease that ran out, of whose Until the holder was told
@@ -83,8 +79,7 @@ func newSimClient(g *Simulation, names []string) *simClient {
 		rate: g.Rate(), offset: time.Duration(g.Rand.IntN(1000)) * time.Millisecond,
 		session: make([]*memnode.Session, n), flights: make([][]*simFlight, n), wake: make([]time.Duration, n),
 	}
-	c.subscriptions, c.front, c.gate = make([]*memnode.Session, n), waiters.NewFront(), -1
-	c.idle = 1 + g.Rand.IntN(3)
+	c.subscriptions, c.wish, c.idle = make([]simSubscription, n), plainWish, 1+g.Rand.IntN(mostCallers)
 	c.deployment.Want()
 	for k := range n {
 		c.nodes = append(c.nodes, node.NewState(node.Config{Index: k, Place: k, Name: names[k], Deployment: c.deployment, Timeout: simTimeout}))
@@ -123,7 +118,7 @@ func (c *simClient) takes(d time.Duration) time.Duration { return time.Duration(
 func (c *simClient) Phase() string {
 	h := c.h
 	switch {
-	case h == nil && c.try == nil && (len(c.line) > 0 || c.stay != nil || c.wish != nil && c.wish.wants):
+	case h == nil && c.try == nil && len(c.callers) > 0:
 		return simPhases[5]
 	case c.try != nil && c.try.Fence != nil && c.try.Fence.WriteBack.Votes != nil && c.try.Fence.WriteBack.Verdict == vote.Undecided:
 		return simPhases[6]
@@ -145,19 +140,9 @@ func (c *simClient) Phase() string {
 
 // answer routes an answer to the machine of the token.
 func (c *simClient) answer(k *node.Call, a *node.Answer) {
-	if k.Op == backend.Ticket {
-		if k.Sink != nil {
-			k.Sink.Answered(k, a)
-		}
+	if k.Sink != nil {
+		k.Sink.Answered(k, a)
 		return
-	}
-	if k.Token == nil {
-		c.registered(k, a)
-		return
-	}
-	if a.Reply != nil && a.Reply.Woken {
-		c.g.wakes++
-		c.left()
 	}
 	h := c.h
 	if h == nil || k.Token != &h.Token {
@@ -235,6 +220,7 @@ func (c *simClient) lose(why redlock.LostReason) {
 		ending, c.told = protocol.RanOut, h // nobody else may hold the lock before the instant that the holder was told
 	}
 	h.End(ending)
+	c.g.released = 0
 	c.g.Note("client %d lost %s: %v", c.id, h.ID, why)
 	c.freeLost(h)
 }
@@ -251,7 +237,7 @@ func (c *simClient) freeLost(h *protocol.State) {
 	}
 	h.Lasting.Store(false)
 	c.undo(h)
-	c.over(h, false)
+	c.over(h)
 }
 
 // stillHeld insists that a lease that was given up at once was not there any
@@ -286,22 +272,19 @@ func (c *simClient) Restart() {
 	g.Note("the process of client %d ends", c.id)
 	g.End(c.id)
 	for _, s := range c.subscriptions {
-		if s != nil {
-			g.Host(s).Sever(s)
+		if s.session != nil {
+			g.Host(s.session).Sever(s.session)
 		}
 	}
 	n := newSimClient(g, c.deployment.Names)
 	n.rate, n.base, n.since, n.offset = c.rate, c.base, c.since, c.offset // the machine's clock goes on
 	n.deployment.Mode, n.deployment.N, n.deployment.List = c.deployment.Mode, c.deployment.N, c.deployment.List
 	n.deployment.MaxTTL, n.deployment.Quarantine = c.deployment.MaxTTL, c.deployment.Quarantine
-	n.foreign, n.fenced, n.queues, n.minHold = c.foreign, c.fenced, c.queues, c.minHold
-	if c.wish != nil {
-		n.wish = &simWish{names: c.wish.names, reads: c.wish.reads, redeems: c.wish.redeems}
-	}
-	if n.queues || n.wish != nil {
+	n.foreign, n.fenced, n.wish, n.minHold = c.foreign, c.fenced, c.wish, c.minHold
+	if n.wish.Kind != waiters.Exclusive || n.wish.eager {
 		n.idle = 1
 	}
-	c.h, c.try, c.told, c.stay, c.wish, c.line, c.idle = nil, nil, nil, nil, nil, nil, 0
+	c.h, c.try, c.told, c.line, c.callers, c.idle = nil, nil, nil, nil, nil, 0
 	c.gone, c.holding = true, false
 	g.clients = append(g.clients, n)
 	n.begin()

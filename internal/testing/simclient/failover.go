@@ -354,7 +354,7 @@ var SlotRun = sim.Settings{Nodes: 3, Slots: 2, Together: true, Only: sim.Moved, 
 // Eagerly lets all callers try again soon, whatever they hear.
 func Eagerly(g *Simulation) {
 	for _, c := range g.clients {
-		c.wish = &simWish{}
+		c.wish.eager, c.idle = true, 1
 	}
 }
 

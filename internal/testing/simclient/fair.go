@@ -1,40 +1,38 @@
 package simclient
 
 import (
-	"fmt"
+	"cmp"
+	"math"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
-	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/protocol"
-	"github.com/redlock-go/redlock/internal/core/vote"
 	"github.com/redlock-go/redlock/internal/core/waiters"
-	"github.com/redlock-go/redlock/internal/testing/locktest"
+	"github.com/redlock-go/redlock/internal/memnode"
 )
 
-// This file is the simulated callers of WithFair: they stand in the queue on the nodes
-// by the real machine, stay, among others that wait by the line and the wake-ups.
+// This file judges the queue: who is served before whom, that everybody is, and that nothing stays behind.
 
-// simStay is a fair caller's wait.
+// simStay is what the judge knows of a caller.
 type simStay struct {
-	s       *waiters.Queued
-	last    *protocol.State
-	began   time.Duration   // before the first byte was sent
-	in      time.Duration   // when a majority was known to have its entry; 0 = not yet
-	since   []time.Duration // per node: since when its entry has stood there, -1 for nowhere
-	node    int             // where it listens, -1 for nowhere
-	woken   int             // the node that woke it during a try, -1 for none
-	waiting int             // a timer of an earlier wait is void
+	began time.Duration // before the first byte was sent
+	in    time.Duration // when a quorum was known to have its number; 0 = not yet
+}
+
+// simPlace is what the judge knows of a line's entry.
+type simPlace struct {
+	since    []time.Duration // by node: since when it has stood there; 0 = it does not
+	poll     waiters.Poll    // the latest
+	answers  int             // to that poll, without an error
+	numbered time.Duration   // since when all nodes have its number; 0 = not yet
 }
 
 // Fairly makes a run one of fair callers, and some others.
 func Fairly(g *Simulation) {
-	g.queues = true
 	for i, c := range g.clients {
-		if c.queues = i < 2 || g.Rand.IntN(3) > 0; c.queues {
-			c.idle = 1
-		}
+		c.wish.Fair = i < 2 || g.Rand.IntN(3) > 0
 	}
 	g.After(0, g.watchQueue)
 }
@@ -50,180 +48,118 @@ func (g *Simulation) watchQueue() {
 // lookAtQueue notes since when whose entries stand where.
 func (g *Simulation) lookAtQueue() {
 	for i, n := range g.Nodes {
-		stands := make(map[string]bool)
-		// One that is about to end counts as gone: it could end, and be made again,
-		// between two looks.
-		for _, w := range n.Queued(backend.QueuePrefix+"lock:x", backend.EndsPrefix+"lock:x", 5*watchQueueEvery) {
-			stands[w.Who] = true
-		}
+		// An entry that is about to expire counts as gone: it could expire, and be written again, between two checks.
+		queue := n.Queued(backend.QueuePrefix+"lock:x", backend.EndsPrefix+"lock:x", 5*watchQueueEvery)
 		for _, c := range g.clients {
-			switch st := c.stay; {
-			case st == nil:
-			case !stands[st.s.Who]:
-				st.since[i] = -1
-			case st.since[i] < 0:
-				st.since[i] = g.Now()
+			switch l := c.line; {
+			case l == nil:
+			case !slices.ContainsFunc(queue, func(w backend.Waiter) bool { return w.Who == l.Who }):
+				l.since[i] = 0
+			case l.since[i] == 0:
+				l.since[i] = g.Now()
 			}
 		}
 	}
 }
 
 // stood says whether an entry has stood on a majority since then.
-func (st *simStay) stood(since time.Duration) bool {
+func (p *simPlace) stood(since time.Duration) bool {
 	n := 0
-	for _, at := range st.since {
-		if at >= 0 && at <= since {
+	for _, at := range p.since {
+		if at > 0 && at <= since {
 			n++
 		}
 	}
-	return n >= majority(len(st.since))
+	return n >= majority(len(p.since))
 }
 
-// enqueue begins a wait. The process may have a lease of an earlier one yet.
-func (c *simClient) enqueue() {
-	if c.h != nil || c.g.stop {
-		c.idle++
-		if !c.g.stop {
-			c.after(5*time.Millisecond, c.next)
-		}
-		return
+// notePoll looks at a poll that is about to be sent.
+func (c *simClient) notePoll(p *waiters.Poll) {
+	l := c.line
+	if p.Number != l.poll.Number && l.poll.Number != 0 {
+		l.numbered = 0
+		c.g.sometimes["entry got another number"]++
 	}
-	n := len(c.nodes)
-	c.turns++
-	st := &simStay{began: c.g.Now(), since: make([]time.Duration, n), node: -1, woken: -1}
-	for i := range st.since {
-		st.since[i] = -1
+	l.poll, l.answers = *p, 0
+	if p.Anchor != waiters.NoAnchor {
+		c.g.sometimes["stood in one queue of several"]++
 	}
-	st.s = waiters.NewQueued(fmt.Sprintf("%s.%d", c.channel(), c.turns), n, locktest.QueueCapacity)
-	c.stay = st
-	c.queueTry(st)
 }
 
-func (c *simClient) queueTry(st *simStay) {
-	if c.stay != st || c.busy {
-		return
-	}
-	if c.g.stop {
-		c.quit()
-		return
-	}
-	st.waiting++
-	c.attempt(-1)
-}
-
-// stands makes an attempt one of a waiter's.
-func (c *simClient) stands(h *protocol.State) {
-	st := c.stay
-	if st == nil {
-		return
-	}
-	if h.Fence != nil {
-		h.Fence.Block = 1
-	}
-	h.EnterQueue(st.s)
-	st.last = h
-}
-
-// queueLost is a try that did not win.
-func (c *simClient) queueLost(h *protocol.State) {
-	st := c.stay
-	c.busy, c.try = false, nil
-	if st == nil || st.last != h {
-		return
-	}
-	var after time.Duration
-	if h.Round.Verdict == vote.Refused {
-		after = h.Round.RetryAfter(h.Queue.Lefts())
-	}
-	v := c.view()
-	pause, full := st.s.Lost(h.Queue, !st.s.Hasty() && v.Firm, after, v.Backoff)
-	if full > 0 {
-		c.g.Violated("client %d finds a full queue", c.id)
-	}
-	if st.s.In && st.in == 0 {
-		st.in = c.g.Now()
-	}
-	switch {
-	case st.woken >= 0:
-		st.s.Woken(st.woken)
-		st.woken, pause = -1, 0
-	case st.node < 0 && st.s.In && c.subscribe(st):
-		return // and tries at once: what happened before was not heard
-	}
-	st.waiting++
-	waiting := st.waiting
-	c.after(pause, func() {
-		if st.waiting == waiting {
-			c.queueTry(st)
-		}
-	})
-}
-
-// subscribe begins to listen to the node through which this client is woken.
-func (c *simClient) subscribe(st *simStay) bool {
-	node := c.designated()
-	if node < 0 {
-		return false
-	}
-	listens := func() {
-		c.busy = false
-		if c.stay == st && c.subscriptions[node] != nil {
-			st.node = node
-		}
-		if c.stay != nil { // another one, where that was cancelled meanwhile
-			c.queueTry(c.stay)
+// noteAnswer looks at a node's answer to a poll.
+func (c *simClient) noteAnswer(p *waiters.Poll, view *waiters.View) {
+	switch l := c.line; {
+	case view.Err != nil:
+		c.g.sometimes["could not register"]++
+	case p.Seq == l.poll.Seq:
+		if l.answers++; l.answers == len(c.nodes) && p.Number != 0 {
+			l.numbered = cmp.Or(l.numbered, c.g.Now())
 		}
 	}
-	c.busy = true
-	if c.subscriptions[node] != nil {
-		listens()
-		return true
-	}
-	c.server(node, func(server int, err error) {
-		c.g.Carry(c.id, func() {
-			if s, ok := c.g.Connect(c.id, node, server); err == nil && ok {
-				c.g.Host(s).Subscribe(s, c.channel(), func(m string) { c.g.deliver(c, node, m) })
-				c.subscriptions[node] = s
-			}
-			listens()
-		})
-	})
-	return true
 }
 
-// called is a wake-up for the one of a queue.
-func (c *simClient) called(node int, who string) {
-	st := c.stay
-	switch {
-	case st == nil || st.s.Who != who:
-		c.g.sometimes["woken after it had left the queue"]++
-	case c.busy:
-		st.woken = node
-	default:
-		c.g.sometimes["woken in the queue"]++
-		st.s.Woken(node)
-		c.queueTry(st)
-	}
-}
-
-// queueWon is a fair caller that has the name.
-func (c *simClient) queueWon(h *protocol.State) {
-	st := c.stay
-	c.g.lookAtQueue()
-	for _, o := range c.g.clients {
-		// Who stood in the queue before this one came, and on a majority during all of
-		// its last try, is before it on a node that granted.
-		if a := o.stay; o != c && a != nil && a.in > 0 && a.in < st.began && a.stood(c.began) {
-			c.g.Violated("client %d came %v after client %d stood in the queue, and has %s before it", c.id, st.began-a.in, o.id, h.ID)
-		} else if o != c && a != nil && a.in > 0 && a.in < st.began {
-			c.g.sometimes["overtook who had lost its place"]++
+// noteJoined notes which fair callers have their place. HasJoined is also true after a poll without a quorum.
+func (c *simClient) noteJoined() {
+	if l := c.line; l.Fair && l.HasEntry() && l.HasJoined() && l.answers >= majority(len(c.nodes)) {
+		for _, w := range l.Callers {
+			w.Data.in = cmp.Or(w.Data.in, c.g.Now())
 		}
 	}
-	if st.in > 0 {
-		c.g.sometimes["won from the queue"]++
+}
+
+// judgeTurn looks at a win in a run without faults. The winner has not waited for a poll, and has not passed a process
+// that queued before the release with a smaller number. Readers go together, and the other kinds promise no such order.
+func (c *simClient) judgeTurn(h *protocol.State, number int64) {
+	g := c.g
+	if g.released == 0 {
+		return
 	}
-	c.stay = nil
-	c.leaveQueue(h)
+	if late := g.Now() - max(g.released, c.trier.Data.began); late > waiters.PollEvery/2 {
+		g.Violated("client %d was not woken: it has %s %v after the release", c.id, h.ID, late)
+	}
+	for _, o := range g.clients {
+		l := o.line
+		if o == c || l == nil || l.numbered == 0 || l.numbered >= g.released {
+			continue
+		}
+		if kinds := []waiters.Kind{l.Kind, c.wish.Kind}; slices.Min(kinds) != waiters.Exclusive || slices.Max(kinds) > waiters.Shared {
+			continue
+		}
+		if g.sometimes["served before a later number"]++; l.poll.Number < number {
+			g.Violated("client %d has %s out of order: client %d queued with a smaller number before the release", c.id, h.ID, o.id)
+		}
+	}
+}
+
+// judgeOrder looks at who still waits when a caller has won.
+func (c *simClient) judgeOrder(h *protocol.State) {
+	g, number := c.g, int64(math.MaxInt64)
+	if h.Turn != nil && h.Turn.Number != 0 {
+		number = h.Turn.Number
+		g.sometimes["won from the queue"]++
+	}
+	if g.faultless {
+		c.judgeTurn(h, number)
+	}
+	if !c.wish.Fair {
+		return
+	}
+	g.lookAtQueue()
+	for _, o := range g.clients {
+		l := o.line
+		if o == c || l == nil {
+			continue
+		}
+		// A fair caller that stood in the queue before this one came, and on a majority during all of this attempt, is
+		// before it on a node that granted.
+		switch in, began := l.Callers[0].Data.in, c.trier.Data.began; {
+		case in == 0 || in >= began:
+		case l.stood(c.began):
+			g.Violated("client %d came %v after client %d stood in the queue, and has %s before it", c.id, began-in, o.id, h.ID)
+		default:
+			g.sometimes["overtook who had lost its place"]++
+		}
+	}
 }
 
 // keptFor counts releases that keep the name for the first of the queue.
@@ -239,57 +175,42 @@ func (g *Simulation) keptFor() {
 	}
 }
 
-// leaveQueue takes the entry off all nodes.
-func (c *simClient) leaveQueue(h *protocol.State) {
-	for i := range c.nodes {
-		c.submit(i, &node.Call{Op: backend.Leave, Token: &h.Token})
+// watchPolls returns the check that follows a batch: without a call for a token, it sets no lock and reserves none.
+func (g *Simulation) watchPolls(n *memnode.Node, calls []backend.Call) (check func()) {
+	polls := slices.ContainsFunc(calls, func(k backend.Call) bool { return k.Op == backend.Register })
+	if !polls || slices.ContainsFunc(calls, func(k backend.Call) bool { return k.Token != "" }) {
+		return nil
+	}
+	stands := func(key string) bool { _, _, ok := n.Get(key); return ok }
+	free := slices.DeleteFunc(append(slices.Clone(g.keys), permitsKey), stands)
+	return func() {
+		if i := slices.IndexFunc(free, stands); i >= 0 {
+			g.Violated("a poll has set %s", free[i])
+		}
 	}
 }
 
-// quit gives the wait up.
-func (c *simClient) quit() {
-	st := c.stay
-	if h := c.try; h != nil {
-		h.Phase = protocol.Failed
-		c.undo(h)
-		c.busy, c.try = false, nil
-	}
-	c.stay = nil
-	if st.last != nil {
-		c.leaveQueue(st.last)
-	}
-	c.pause(50)
-}
-
-// everyone lets all who wait in the queue have their turn, once there is no trouble.
+// everyone requires that each caller who waits after the faults gets its lock in time, while the others keep coming
+// back. Holds are short from here on, since a multi-lock may starve among long ones.
 func (g *Simulation) everyone() {
-	var waiting []*simClient
-	stays := make(map[*simClient]*simStay)
-	for _, c := range g.clients {
-		if c.stay != nil {
-			waiting, stays[c] = append(waiting, c), c.stay
+	g.brief, g.closing = true, true
+	// A hold of up to three TTLs is under way, and entries of dead processes expire. Then each caller may have to wait
+	// for a turn of every process, with its hand-overs or its min hold.
+	bound := g.patience() + 3*TTL + waiters.Lease(g.roundTrip)
+	var waiting []*simCaller
+	for _, c := range g.running() {
+		bound += mostCallers * (c.minHold + (protocol.MaxHandOvers+1)*(briefHold+g.roundTrip))
+		if !c.foreign && !c.wish.eager {
+			waiting = append(waiting, c.callers...)
 		}
 	}
-	idle, grants := g.Now(), g.grants
-	for g.Broken == "" {
-		left := 0
-		for _, c := range waiting {
-			if c.stay == stays[c] {
-				left++
+	end := max(g.Now(), g.ticketsEnd) + bound
+	for _, c := range g.running() {
+		for g.Broken == "" && slices.ContainsFunc(c.callers, func(w *simCaller) bool { return slices.Contains(waiting, w) }) {
+			if g.Run(g.Now() + TTL/20); g.Now() > end {
+				g.Violated("no progress: a caller of client %d still waits, %v after the faults had stopped", c.id, bound)
+				return
 			}
-		}
-		if left == 0 {
-			return
-		}
-		n := g.grants
-		if g.Run(g.Now() + TTL/20); g.held() || g.grants > n {
-			idle = g.Now()
-		}
-		switch bound := g.patience() + 2*waiters.WaiterLease; {
-		case g.Now() > idle+bound:
-			g.Violated("no progress: %d wait in the queue, and nobody got the name in %v", left, bound)
-		case g.grants > grants+4*len(g.clients)+8:
-			g.Violated("%d wait in the queue, and starve: %d others got the name", left, g.grants-grants)
 		}
 	}
 }

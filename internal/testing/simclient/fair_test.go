@@ -2,12 +2,15 @@ package simclient
 
 import (
 	"flag"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/memnode"
 	"github.com/redlock-go/redlock/internal/testing/sim"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
@@ -34,6 +37,24 @@ func TestSimulationFair(t *testing.T) {
 	t.Log("\n" + out.String())
 }
 
+// Without faults a release wakes the next process at once, and processes get the lock in the order of their numbers.
+func TestSimulationInOrder(t *testing.T) {
+	for _, c := range []struct {
+		with func(*Simulation)
+		rare string
+	}{
+		{func(*Simulation) {}, "served before a later number"},
+		{Fairly, "served before a later number"},
+		{Readily, "read beside another"},
+		{Severally, "stood in one queue of several"},
+		{Permitting, "had a permit beside another"},
+	} {
+		_, broken, seed, met, _ := PlaySeeds(*FirstSeed, max(*Seeds/30, 5), sim.Settings{Calm: true}, c.with)
+		require.Empty(t, broken, "%s, seed %d", c.rare, seed)
+		require.Positive(t, met[c.rare], c.rare)
+	}
+}
+
 func TestSimulationFairReplaysExactly(t *testing.T) {
 	for seed := range uint64(6) {
 		var digests []string
@@ -45,5 +66,46 @@ func TestSimulationFairReplaysExactly(t *testing.T) {
 			digests = append(digests, g.Digest())
 		}
 		require.Equal(t, digests[0], digests[1], "seed %d is not the same run twice", seed)
+	}
+}
+
+// Each check of the queue rejects nodes that break its rule.
+func TestSimulationQueueChecksHaveTeeth(t *testing.T) {
+	for want, spoil := range map[string]func(n *memnode.Node, poll *backend.Call){
+		"a poll has set": func(n *memnode.Node, _ *backend.Call) { n.Put(permitsKey, somebody, TTL) },
+		"was not woken": func(n *memnode.Node, poll *backend.Call) {
+			dead := *poll
+			dead.Who, dead.Number, dead.Note, dead.LastNote = "dead.1w", 1, "dead.1w\n", ""
+			if poll.Number == 0 {
+				_ = n.Exec(n.NewSession(), []backend.Call{dead}, make([]backend.Reply, 1))
+			}
+		},
+		"out of order": func(n *memnode.Node, poll *backend.Call) { n.Delete(poll.QueueKey) },
+		"still waits": func(n *memnode.Node, poll *backend.Call) {
+			if strings.HasPrefix(poll.Who, backend.ChannelPrefix+"0.") {
+				leave := *poll
+				leave.Op, leave.LastNote = backend.Leave, poll.Note
+				_ = n.Exec(n.NewSession(), []backend.Call{leave}, make([]backend.Reply, 1))
+			}
+		},
+	} {
+		seen := false
+		for seed := uint64(0); seed < 50 && !seen; seed++ { // another check may be the first to object
+			g := New(seed, sim.Settings{Calm: true})
+			g.faultless, g.zombie = want != "still waits", true
+			g.Executing = func(n *memnode.Node, calls []backend.Call) func() {
+				check := g.watchPolls(n, calls)
+				if check == nil {
+					return nil
+				}
+				return func() {
+					spoil(n, &calls[slices.IndexFunc(calls, func(k backend.Call) bool { return k.Op == backend.Register })])
+					check()
+				}
+			}
+			g.Play()
+			seen = strings.Contains(g.Broken, want)
+		}
+		require.True(t, seen, "never: %s", want)
 	}
 }

@@ -19,6 +19,8 @@ func TestSimulationVerbs(t *testing.T) {
 	}{
 		{"AcquireAll", "had several names", sim.Settings{}, Severally},
 		{"AcquireShared", "read beside another", sim.Settings{}, Readily},
+		{"Semaphore", "had a permit beside another", sim.Settings{}, Permitting},
+		{"WithFencing", "fence that an earlier lease left", NearRun, Seldom},
 		{"Break", "ended by Break", CalmRun, Breaking},
 		{"Redeem", "redeemed a ticket", sim.Settings{}, Travelling},
 	} {
@@ -36,9 +38,9 @@ func TestSimulationVerbs(t *testing.T) {
 	}
 }
 
-// Names that are granted one by one end in callers who have a part each.
+// Locks that are granted one by one end in callers who have a part each, unless the queue keeps those apart.
 func TestSimulationSeesADeadlock(t *testing.T) {
-	played, broken, seed, _, _ := PlaySeeds(0, 1000, sim.Settings{}, Severally, func(g *Simulation) { g.partly, g.zombie = true, true })
+	played, broken, seed, _, _ := PlaySeeds(0, 100, sim.Settings{}, Severally, Eagerly, func(g *Simulation) { g.partly, g.zombie = true, true })
 	require.Contains(t, broken, "no progress")
 	t.Logf("seed %d, of %d: %s", seed, played, broken)
 }

@@ -6,6 +6,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/protocol"
+	"github.com/redlock-go/redlock/internal/core/waiters"
 )
 
 // This file is the end of a simulated hold: the lease goes to another caller of the
@@ -14,20 +15,20 @@ import (
 // release is the end of a caller's hold: the lease is handed to the next caller of
 // the process, or freed. A handle whose lease was handed over does nothing.
 func (c *simClient) release(h *protocol.State, gen uint32) {
-	if c.h != h || h.Phase != protocol.Held || gen != h.Generation {
+	if c.h != h || h.Phase != protocol.Held || gen != h.Generation || !c.holding {
 		return
 	}
 	c.holding = false
 	if c.gives(h) {
 		return
 	}
-	if !c.g.stop && len(c.line) > 0 && !c.busy && h.CanHandOver(c.moment()) {
-		c.line = c.line[1:]
+	if c.line != nil && !c.wish.Fair && h.CanHandOver(c.moment()) {
+		c.exit(c.line.Callers[0], true)
 		h.HandOver(c.moment(), c.minHold)
 		c.start = c.g.Now()
 		c.pause(20)
 		d := time.Duration(c.g.Rand.IntN(3)) * time.Millisecond
-		if c.g.lapses || c.g.Rand.IntN(20) == 0 {
+		if !c.g.closing && (c.g.lapses || c.g.Rand.IntN(20) == 0) {
 			d = time.Duration(c.g.Rand.Int64N(int64(2 * TTL))) // the machine lets it wait
 		}
 		c.after(d, func() { c.take(h) })
@@ -79,8 +80,14 @@ func (c *simClient) free(h *protocol.State) {
 	c.keeps(h)
 	seq := h.BeginRelease()
 	c.g.Note("client %d releases %s", c.id, h.ID)
+	if c.g.released = c.g.Now(); c.line != nil {
+		c.poll(c.line.Releasing(c.situation(), true))
+	}
 	for i := range c.nodes {
 		c.submit(i, &node.Call{Op: backend.Release, Seq: seq, Token: &h.Token})
+	}
+	if c.wish.Kind == waiters.Permit {
+		c.notify(1)
 	}
 	c.after(simTimeout, func() {
 		if c.h == h && h.Phase == protocol.Releasing {
@@ -92,14 +99,12 @@ func (c *simClient) free(h *protocol.State) {
 func (c *simClient) freed() {
 	h := c.h
 	h.Phase = protocol.Released
-	if c.g.queues {
-		c.g.keptFor()
-	}
-	c.over(h, h.IsLastHandOver())
+	c.g.keptFor()
+	c.over(h)
 }
 
 // over is the end of a lease, whatever ended it.
-func (c *simClient) over(h *protocol.State, back bool) {
+func (c *simClient) over(h *protocol.State) {
 	if c.h != h {
 		return
 	}
@@ -107,15 +112,8 @@ func (c *simClient) over(h *protocol.State, back bool) {
 		c.pause(2)
 	}
 	c.h, c.holding, c.kept = nil, false, nil
-	if len(c.line) > 0 {
-		c.front.Freed(back || c.front.Back)
+	if c.line != nil {
+		c.line.Freed(c.situation())
 	}
 	c.advance()
-}
-
-// left is a release that woke another process.
-func (c *simClient) left() {
-	if c.h != nil {
-		c.front.Back = true
-	}
 }

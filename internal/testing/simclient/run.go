@@ -1,6 +1,7 @@
 package simclient
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
 	"runtime"
@@ -13,7 +14,6 @@ import (
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/protocol"
 	"github.com/redlock-go/redlock/internal/core/seal"
-	"github.com/redlock-go/redlock/internal/core/waiters"
 	"github.com/redlock-go/redlock/internal/memnode"
 	"github.com/redlock-go/redlock/internal/testing/sim"
 )
@@ -25,7 +25,11 @@ const (
 	simFaults  = 10 * time.Second // for so long something goes wrong…
 	// …and with Sentinel groups, whose failovers take long, so that two can come.
 	simGroupFaults = 70 * time.Second
+	briefHold      = TTL / 20
 )
+
+// mostCallers is how many callers a process may have.
+const mostCallers = 3
 
 // The seeds that the tests play.
 var (
@@ -40,26 +44,26 @@ type Simulation struct {
 	keys    []string // of the locks
 	grants  int
 	last    time.Duration // the latest grant
-	stop    bool          // nobody begins another attempt
-	once    bool          // …but who waits already
+	stop    bool          // all calls have ended
+	closing bool          // the faults are over, and no holder takes its time or gives a ticket
 	zombie  bool          // a request may be executed late, and nobody knows
 
 	fences     map[string]int64         // by name: the latest grant's with one
 	kept       map[string]time.Duration // by name: not to be granted before
 	minima     map[string]*minimum      // by token
 	ended      map[string]time.Duration // by token: when Break had ended it on all nodes
-	several    bool                     // some callers want several names; see features.go
-	partly     bool                     // …and nodes grant a part of them
-	wakes      int                      // releases that woke somebody
+	partly     bool                     // nodes grant a part of the locks of a multi-lock
+	faultless  bool                     // nothing goes wrong, and no wake-up is lost
+	released   time.Duration            // when the latest release began; 0 if a lease was lost since
+	roundTrip  time.Duration            // what the lines take a round trip to be
 	forgives   bool                     // looks for two holders only
 	deletes    bool                     // keys are deleted by hand: two may hold the name, but not go on
-	sharp      bool                     // who waits tries again when the holder's keys end
 	keeps      bool                     // nothing happens that a lease would not survive
 	brief      bool                     // no lease is held for long
+	seldom     bool                     // callers often stay away for long
 	endures    bool                     // who has the name wants it for long
 	lapses     bool                     // no lease is renewed, and who has one keeps it to its end, or hands it on late
 	mixed      bool                     // attempts have TTLs of their own, and holders call Extend with others
-	queues     bool                     // some callers are fair; see fair.go
 	offered    map[string]bool          // the tokens that were offered as tickets; nil unless leases are given away: see ticket.go
 	tickets    []*simTicket
 	ticketsEnd time.Duration  // when the keys of all tickets have expired
@@ -71,7 +75,7 @@ type Simulation struct {
 }
 
 // lossy says whether messages get lost yet.
-func (g *Simulation) lossy() bool { return g.Now() < g.trouble }
+func (g *Simulation) lossy() bool { return g.Now() < g.trouble && !g.faultless }
 
 // drawTTL returns the TTL of an attempt or of an Extend.
 func (g *Simulation) drawTTL() time.Duration {
@@ -114,6 +118,7 @@ func New(seed uint64, set sim.Settings) *Simulation {
 			g.trouble *= 2 // its faults are further apart
 		}
 	}
+	g.Executing, g.faultless, g.roundTrip = g.watchPolls, set.Calm, cmp.Or(set.Far, 2*time.Millisecond)
 	g.Executed, g.Invariant, g.mixed = g.executed, g.checkLemma, seed%5 < 2
 	var names []string
 	for i := range g.Nodes {
@@ -165,19 +170,18 @@ func (g *Simulation) Play() {
 			break
 		}
 	}
-	if g.queues {
-		g.everyone()
-	}
-	if g.several {
-		g.everySet()
-	}
+	g.everyone()
 	g.stop = true
+	for _, c := range g.running() {
+		g.For(c.id, 0, func() {
+			for len(c.callers) > 0 {
+				c.Cancel()
+			}
+		})
+	}
 	g.Run(max(g.Now()+3*TTL, g.ticketsEnd))
 	g.Run(g.Now() + 2*TTL)
-	if g.queues {
-		g.Run(g.Now() + waiters.WaiterLease)
-		g.unqueued()
-	}
+	g.unqueued()
 	for i, n := range g.Nodes {
 		for _, token := range g.tokens(n) {
 			if token != somebody && g.Broken == "" {

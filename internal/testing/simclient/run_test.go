@@ -20,10 +20,10 @@ import (
 // simRare has to happen sometimes.
 var simRare = []string{
 	"sent a batch behind one in flight", "handed over", "extended before it was taken", "lost while handed over", "waits for its own process",
-	"a new connection overtook an old one", "gated try", "refused at the gate", "woken and won", "wake-up passed on", "wake-up lost", "wake-up late",
-	"woken for nobody", "woken while its process holds", "designated node died under a waiter",
-	"grant after a renewal began", "extended with another TTL", "moved to another node", "could not register",
-	"fence in one round", "fence of a name that looked new", "fence that an earlier lease left", "fence written back", "fence not written back",
+	"a new connection overtook an old one", "won from the queue", "lost in its turn", "entry got another number", "wake-up lost", "wake-up late",
+	"woken after it had left the queue", "woken while its process holds", "subscription lost", "went on with votes that were split",
+	"grant after a renewal began", "extended with another TTL", "could not register",
+	"fence in one round", "fence of a name that looked new", "fence written back", "fence not written back",
 }
 
 func TestSimulationReplaysExactly(t *testing.T) {

@@ -11,7 +11,6 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/seal"
-	"github.com/redlock-go/redlock/internal/core/waiters"
 	"github.com/redlock-go/redlock/internal/testing/sim"
 )
 
@@ -28,10 +27,8 @@ func (g *Simulation) every(most time.Duration, do func()) {
 	})
 }
 
-// EdgeClocks run as far apart as the drift allows, and who waits does so to the end of
-// the holder's keys.
+// EdgeClocks run as far apart as the drift allows.
 func EdgeClocks(g *Simulation) {
-	g.sharp = true
 	for _, n := range g.Nodes {
 		n.DriftClock(1.0045)
 	}
@@ -49,30 +46,6 @@ func Evicting(g *Simulation) {
 
 // somebody is nobody's token.
 const somebody = "somebody"
-
-// StaleKey puts a key of nobody's on the node through which clients are woken, again
-// whenever it is lost.
-func StaleKey(g *Simulation) {
-	g.zombie = true
-	n := g.Nodes[g.clients[0].favourite()]
-	put := func() {
-		if _, _, ok := n.Get("lock:x"); !ok {
-			n.Put("lock:x", somebody, 0)
-		}
-	}
-	put()
-	g.every(TTL/10, put)
-}
-
-// favourite is the node through which this client is woken while all are well.
-func (c *simClient) favourite() (best int) {
-	for i, n := range c.nodes {
-		if waiters.Rank(n.Name, "x") > waiters.Rank(c.nodes[best].Name, "x") {
-			best = i
-		}
-	}
-	return best
-}
 
 // Deletes lets somebody delete keys by hand. Two may hold the name then, but who lost
 // it must not go on with it.
@@ -98,11 +71,17 @@ func Alternately(g *Simulation) {
 	}
 }
 
+// Seldom is Alternately with callers that often stay away, so that a process gets the lock twice in a row.
+func Seldom(g *Simulation) {
+	Alternately(g)
+	g.seldom = true
+}
+
 // Both has the one and the other in it.
 func Both(a, b func(g *Simulation)) func(g *Simulation) { return func(g *Simulation) { a(g); b(g) } }
 
 // Lapse lets every lease end by its time, with somebody who waits for just that.
-func Lapse(g *Simulation) { g.sharp, g.lapses = true, true }
+func Lapse(g *Simulation) { g.lapses = true }
 
 // Stops lets processes stand still in a phase, for about as long as a lease lasts.
 func Stops(phase string) func(g *Simulation) {
@@ -169,7 +148,10 @@ var CalmRun = sim.Settings{Only: "connections reset", Steady: true}
 // FencedRun is one in which clocks are near enough for fences.
 var FencedRun = sim.Settings{Only: "connections reset", Steady: true, Clocks: 350 * time.Millisecond}
 
-// CalmThree is that with three nodes, where two majorities meet in one.
+// NearRun has such clocks, all faults, and nodes so near that a process reuses the fencing tokens that it has left.
+var NearRun = sim.Settings{Clocks: FencedRun.Clocks, Far: node.NearLink / 3}
+
+// CalmThree is CalmRun with three nodes, where two majorities meet in one.
 var CalmThree = sim.Settings{Only: "connections reset", Steady: true, Nodes: 3}
 
 // RestartRun has restarts of one node at a time, of which a lease survives any number.
@@ -222,12 +204,6 @@ func RefusesChecks(g *Simulation) {
 	refusals := []error{nil, errors.New("BUSY Redis is busy running a script")}
 	g.every(TTL/5, func() { g.Nodes[0].Refuse(backend.Check, refusals[g.Rand.IntN(2)]) })
 	g.After(g.trouble, func() { g.Nodes[0].Refuse(backend.Check, nil) })
-}
-
-// OneReader lets the first client read, beside callers of AcquireAll, which remove a reader whose time is up.
-func OneReader(g *Simulation) {
-	Severally(g)
-	g.clients[0].wish, g.clients[0].fenced = &simWish{reads: true}, false
 }
 
 // CutRun has two Sentinel groups among the votes, whose masters are cut off, in a network

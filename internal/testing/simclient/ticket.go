@@ -26,7 +26,7 @@ type simTicket struct {
 // Travelling lets callers give their leases away, and has others redeem the tickets.
 func Travelling(g *Simulation) {
 	g.offered = make(map[string]bool)
-	wishing(g, func(*simClient) *simWish { return &simWish{redeems: true} })
+	wishing(g, func(*simClient) simWish { return simWish{names: plainWish.names, eager: true, redeems: true} })
 }
 
 // simOffer collects the answers to an offer.
@@ -65,7 +65,7 @@ func (c *simClient) tellAll(k node.Call) {
 // lease released.
 func (c *simClient) gives(h *protocol.State) bool {
 	g := c.g
-	if g.offered == nil || g.stop || g.Rand.IntN(3) == 0 {
+	if g.offered == nil || g.closing || g.Rand.IntN(3) == 0 {
 		return false
 	}
 	c.pause(20)
@@ -113,12 +113,12 @@ func (c *simClient) giveAway(h *protocol.State, offer string, stands time.Durati
 			g.Save(i)
 		}
 	}
-	c.over(h, false)
+	c.over(h)
 }
 
 // redeems makes an attempt one for a ticket, which others may have redeemed.
 func (c *simClient) redeems(h *protocol.State) {
-	c.wish.ticket = nil
+	c.ticket = nil
 	tickets := c.g.tickets[max(0, len(c.g.tickets)-3):]
 	if len(tickets) == 0 || c.g.Rand.IntN(4) == 0 {
 		return
@@ -132,12 +132,12 @@ func (c *simClient) redeems(h *protocol.State) {
 		c.fencing(h)
 	}
 	h.Redeem(&t.Ticket)
-	c.wish.ticket = t
+	c.ticket = t
 }
 
 // redeemed looks at a lease that a ticket gave, before it is anybody's.
 func (c *simClient) redeemed(h *protocol.State) {
-	t := c.wish.ticket
+	t := c.ticket
 	switch {
 	case t == nil:
 		return

@@ -2,7 +2,7 @@
 -- KEYS: n locks [, n counters] [, n labels]
 -- ARGV: token, ttl ms, n, ms that the counters live (0 = no fence), proposal in µs
 --       (0 = none), size of the block, label
--- reply: {1, TIME µs, block's end} all are the caller's, {0, TIME µs} something else stands at one
+-- reply: {1, TIME µs, block's end} all are the caller's, {0, TIME µs, {sight, …}} something else stands at those
 local n, life = tonumber(ARGV[3]), tonumber(ARGV[4])
 local t = redis.call('TIME')
 local now = tonumber(t[1]) * 1000000 + tonumber(t[2])
@@ -21,15 +21,16 @@ if life > 0 then
     fence = math.max(fence, last + tonumber(ARGV[6]))
   end
 end
-local mine = {} -- of an acquire that is repeated: these keep their expiry
+local mine, seen = {}, {} -- mine are of an acquire that is repeated: these keep their expiry
 for i = 1, n do
   if redis.call('EXISTS', KEYS[i]) == 1 then
-    -- Here stands shared.lua.
+    -- Here stands sight.lua.
     mine[i] = redis.pcall('GET', KEYS[i]) == ARGV[1]
-    if not mine[i] and kind(KEYS[i], math.floor(now / 1000)) ~= 'none' then -- readers that are gone keep nobody out
-      return {0, now}
-    end
+    seen[#seen + 1] = not mine[i] and sight(i - 1, KEYS[i], KEYS[rest + i]) or nil
   end
+end
+if #seen > 0 then
+  return {0, now, seen}
 end
 for i = 1, n do
   if not mine[i] then

@@ -1,5 +1,4 @@
--- A writer that waits for readers to leave says so, lest new ones come for ever; or
--- takes that back, unless another writer said it since.
+-- A caller asks a holder to release; or takes that back, unless another caller has asked since.
 -- KEYS: claim
 -- ARGV: who, ms that it stands (0 = take it back)
 -- reply: 1

@@ -2,9 +2,9 @@
 -- the last one the lock, which would keep writers out for as long as one who left early
 -- might have read.
 -- KEYS: lock, label [, queue, ends [, waiters]]
--- reply: {type, pttl, token, label [, {who, ticket, …} of the first thousand [, {token, …}
---        of those who share it, the first thousand [, {channel, µs since when it waits, …}
---        of the first thousand]]]}; token is empty where the type is not string
+-- reply: {type, pttl, token, label, {entry, number, …}, {a reader's token, …},
+--        {an older client's channel, µs since when it waits, …}, {note, …}, further entries}
+--        Each list has the first thousand. token is empty where the type is not string.
 local now = clock()
 local looked, what = pcall(kind, KEYS[1], now)
 if not looked or what == 'shared' then -- a server that takes no writes says what stands there
@@ -17,18 +17,27 @@ if what == 'string' then
     label = redis.call('GET', KEYS[2])
   end
 end
-local reply = {what, redis.call('PTTL', KEYS[1]), token, label}
-if KEYS[3] then
-  local queue = {}
-  local all = redis.pcall('ZRANGE', KEYS[3], 0, 999, 'WITHSCORES')
-  for i = 1, #all, 2 do
-    local till = redis.pcall('ZSCORE', KEYS[4], all[i])
-    if type(till) == 'string' and tonumber(till) >= now then
-      queue[#queue + 1] = all[i]
-      queue[#queue + 1] = string.format('%.0f', tonumber(all[i + 1]))
+local reply = {what, redis.call('PTTL', KEYS[1]), token, label, {}, {}, {}, {}, 0}
+local entries = KEYS[3] and redis.pcall('ZRANGE', KEYS[3], 0, 999, 'WITHSCORES') or {}
+if #entries > 0 then
+  local lives, noteOf = {}, {}
+  for _, member in ipairs(redis.pcall('ZRANGEBYSCORE', KEYS[4], string.format('%.0f', now), '+inf')) do
+    local cut = string.find(member, '\n', 1, true)
+    if cut then
+      noteOf[string.sub(member, 1, cut - 1)] = member -- the one that lives longest comes last
+    else
+      lives[member] = true
     end
   end
-  reply[5] = queue
+  local queue, notes = reply[5], reply[8]
+  for i = 1, #entries, 2 do
+    if lives[entries[i]] then
+      queue[#queue + 1] = entries[i]
+      queue[#queue + 1] = string.format('%.0f', tonumber(entries[i + 1]))
+      notes[#notes + 1] = noteOf[entries[i]]
+    end
+  end
+  reply[9] = redis.call('ZCARD', KEYS[3]) - #entries / 2
 end
 if what == 'zset' then
   local readers = {}
@@ -38,13 +47,13 @@ if what == 'zset' then
     end
   end
   table.sort(readers)
-  reply[5], reply[6] = reply[5] or {}, readers
+  reply[6] = readers
 end
 if KEYS[5] then
   local waiting = redis.pcall('ZRANGE', KEYS[5], 0, 999, 'WITHSCORES')
   for i = 2, #waiting, 2 do
     waiting[i] = string.format('%.0f', tonumber(waiting[i]))
   end
-  reply[6], reply[7] = reply[6] or {}, waiting['err'] and {} or waiting
+  reply[7] = waiting['err'] and {} or waiting
 end
 return reply

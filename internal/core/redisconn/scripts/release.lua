@@ -5,7 +5,7 @@
 -- KEYS: lock [, label] [, waiters [, queue, ends]]
 -- ARGV: token, ms to keep (0 = delete; else it stands for that long, for WithMinHold),
 --       how many of KEYS are the lock's
--- reply: 1 freed, 0 absent or another's; and 2 more if somebody was woken
+-- reply: 1 freed, 0 absent or another's; and 2 more if an older client's waiter was woken
 local freed, keep, mine = 0, ARGV[2], tonumber(ARGV[3])
 local holder = redis.pcall('GET', KEYS[1])
 if type(holder) == 'table' and not string.find(holder['err'], 'WRONGTYPE') then
@@ -24,21 +24,9 @@ end
 if keep ~= '0' or #KEYS == mine then
   return freed
 end
--- A queue is two keys that live, so where one look finds fewer of the three than two
--- nobody queues. Where looking is not allowed the reply is no number, and says nothing.
-local found = 1
-if #KEYS > mine + 1 then
-  found = redis.pcall('EXISTS', unpack(KEYS, mine + 1))
-  if found == 0 then
-    return freed
-  end
-end
--- Here stands wake.lua.
-if found == 1 then
-  return wake(KEYS[mine + 1], KEYS[1]) > 0 and freed + 2 or freed
+-- Where looking is not allowed the reply is no number, and says nothing.
+if redis.pcall('EXISTS', unpack(KEYS, mine + 1)) == 0 then
+  return freed
 end
 -- Here stands next.lua.
-if tell(KEYS[1], KEYS[mine + 1], KEYS[mine + 2], KEYS[mine + 3]) > 0 then
-  return freed + 2
-end
-return freed
+return freed + tell(KEYS[1], KEYS[mine + 1], KEYS[mine + 2], KEYS[mine + 3], ARGV[1])

@@ -1,7 +1,7 @@
 -- Free several locks at once: release.lua, once for each.
 -- KEYS: n locks [, n labels] [, n waiters [, n queues, n ends]]
 -- ARGV: token, ms to keep (0 = delete; else they stand for that long), n, how many labels
--- reply: 1 all were the caller's, 0 not; and 2 more if somebody was woken
+-- reply: 1 all were the caller's, 0 not; and 2 more if an older client's waiter was woken
 local keep, n, labels = tonumber(ARGV[2]), tonumber(ARGV[3]), tonumber(ARGV[4])
 local function free(key)
   if keep == 0 then
@@ -30,8 +30,6 @@ if keep > 0 or #KEYS == rest then
   return freed
 end
 for i = 1, n do
-  if tell(KEYS[i], KEYS[rest + i], KEYS[rest + n + i], KEYS[rest + 2 * n + i]) > 0 then
-    woken = 2
-  end
+  woken = math.max(woken, tell(KEYS[i], KEYS[rest + i], KEYS[rest + n + i], KEYS[rest + 2 * n + i], ARGV[1]))
 end
 return freed + woken

@@ -3,7 +3,7 @@
 -- more than what is done in it.
 -- KEYS: for each, lock, waiters, queue, ends
 -- ARGV: for each, token
--- reply: for each, 1 freed, 0 absent or another's; and 2 more if somebody was woken
+-- reply: for each, 1 freed, 0 absent or another's; and 2 more if an older client's waiter was woken
 local reply = {}
 for n = 1, #ARGV do
   local at, freed = 4 * n - 3, 0
@@ -15,15 +15,9 @@ for n = 1, #ARGV do
     redis.call('DEL', KEYS[at])
     freed = 1
   end
-  local found = redis.pcall('EXISTS', KEYS[at + 1], KEYS[at + 2], KEYS[at + 3])
-  if found ~= 0 then
-    -- Here stands wake.lua.
-    if found == 1 then
-      freed = wake(KEYS[at + 1], KEYS[at]) > 0 and freed + 2 or freed
-    else
-      -- Here stands next.lua.
-      freed = tell(KEYS[at], KEYS[at + 1], KEYS[at + 2], KEYS[at + 3]) > 0 and freed + 2 or freed
-    end
+  if redis.pcall('EXISTS', KEYS[at + 1], KEYS[at + 2], KEYS[at + 3]) ~= 0 then
+    -- Here stands next.lua.
+    freed = freed + tell(KEYS[at], KEYS[at + 1], KEYS[at + 2], KEYS[at + 3], ARGV[n])
   end
   reply[n] = freed
 end

@@ -2,7 +2,7 @@
 -- is next is told when the lock is free.
 -- KEYS: lock [, waiters [, queue, ends]]
 -- ARGV: token, ms to keep (0 = leave; else it reads for that long)
--- reply: 1 it was there, 0 not; and 2 more if somebody was woken
+-- reply: 1 it was there, 0 not; and 2 more if an older client's waiter was woken
 local now, keep, freed = clock(), tonumber(ARGV[2]), 0
 local what = kind(KEYS[1], now)
 local till = what == 'shared' and redis.call('ZSCORE', KEYS[1], SHARED .. ARGV[1])
@@ -20,4 +20,5 @@ end
 if keep > 0 or #KEYS == 1 or redis.call('EXISTS', KEYS[1]) == 1 then
   return freed
 end
-return tell(KEYS[1], KEYS[2], KEYS[3], KEYS[4]) > 0 and freed + 2 or freed
+-- Here stands next.lua.
+return freed + tell(KEYS[1], KEYS[2], KEYS[3], KEYS[4], ARGV[1], true)

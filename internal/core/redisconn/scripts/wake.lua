@@ -1,5 +1,5 @@
--- Wake the plain waiter that is registered for longest; who does not listen any more
--- is skipped. A member of a Cluster, where a lock begins with the tag of its bucket,
+-- Wake the older client's waiter that is registered for longest; one that does not listen
+-- any more is skipped. A member of a Cluster, where a lock begins with the tag of its bucket,
 -- does not count who hears it through another member: there nobody is skipped. The
 -- reply is 1 if somebody was woken.
 local function wake(waiters, lock)

@@ -24,6 +24,7 @@ var (
 	unmended = flag.Int("unmended", 0, "the mend that is taken away, by its place in interleave_test.go")
 	brief    = flag.Bool("brief", false, "processes end soon, and others follow")
 	tickets  = flag.Bool("tickets", false, "some leases are given away, and others redeem the tickets")
+	allKinds = flag.Bool("kinds", false, "callers also read, ask, and want several locks or a permit")
 	tame     = flag.Bool("tame", false, "no caller has code of its own that blocks, calls back or panics")
 	trace    = flag.Bool("trace", false, "print who goes on, step by step")
 	stacks   = flag.Bool("stacks", false, "print all goroutines with a violation")

@@ -24,6 +24,18 @@ const (
 	kinds
 )
 
+// wish is what a call wants.
+type wish int
+
+const (
+	oneLock wish = iota
+	askedLock
+	readLock
+	bothLocks
+	permit
+	wishes
+)
+
 // process is one Locker and its callers.
 type process struct {
 	w     *world
@@ -35,7 +47,6 @@ type process struct {
 	cut   []bool // no way to these nodes
 }
 
-// play is a whole run.
 // live lets a process work until it ends, and the next one after it where they are brief.
 func (w *world) live(p *process) {
 	for range 2 + w.rand.IntN(2) {
@@ -58,6 +69,7 @@ func (w *world) live(p *process) {
 	})
 }
 
+// play is a whole run.
 func (w *world) play() {
 	w.serve(1 + 2*w.rand.IntN(2))
 	for range 1 + w.rand.IntN(2) {
@@ -105,13 +117,17 @@ func (p *process) close() {
 func (p *process) caller() {
 	for {
 		name := []string{"a", "b"}[p.w.rand.IntN(2)]
-		lease, err := p.acquire(name)
+		kind := oneLock
+		if *allKinds {
+			kind = wish(p.w.rand.IntN(int(wishes)))
+		}
+		lease, err := p.acquire(name, kind)
 		if errors.Is(err, redlock.ErrClosed) {
 			return
 		}
 		pause := ttl / 10
 		if lease != nil {
-			p.hold(lease, name)
+			p.hold(lease, kind == readLock)
 		} else if errors.Is(err, redlock.ErrConfig) {
 			pause = 10 * ttl // somebody has to see to that first
 		}
@@ -120,13 +136,13 @@ func (p *process) caller() {
 }
 
 // acquire is one call.
-func (p *process) acquire(name string) (lease *redlock.Lease, err error) {
+func (p *process) acquire(name string, kind wish) (lease *redlock.Lease, err error) {
 	w := p.w
 	defer func() { _ = recover() }() // as a server does around its handlers
 	ctx, cancel := context.WithTimeout(context.Background(), w.upTo(10*ttl))
 	defer cancel()
 	var opts []redlock.LockOption
-	if w.rand.IntN(4) == 0 {
+	if w.rand.IntN(4) == 0 && kind <= askedLock {
 		opts = append(opts, redlock.WithFair())
 	}
 	if w.rand.IntN(4) == 0 {
@@ -140,7 +156,17 @@ func (p *process) acquire(name string) (lease *redlock.Lease, err error) {
 	}
 	defer w.calling("Acquire of %s by %d", name, p.id)()
 	if w.rand.IntN(4) == 0 {
-		return p.l.TryAcquire(ctx, name, opts...)
+		opts = append(opts, redlock.WithWait(0))
+	} else if kind == askedLock {
+		opts = append(opts, redlock.WithAsking())
+	}
+	switch kind {
+	case readLock:
+		return p.l.AcquireShared(ctx, name, opts...)
+	case bothLocks:
+		return p.l.AcquireAll(ctx, []string{"a", "b"}, opts...)
+	case permit:
+		return redlock.NewSemaphore(p.l, "s", 2).Acquire(ctx, opts...)
 	}
 	return p.l.Acquire(ctx, name, opts...)
 }
@@ -173,9 +199,13 @@ func (p *process) backoff(int) time.Duration {
 }
 
 // hold is what a caller does with a lease.
-func (p *process) hold(lease *redlock.Lease, name string) {
+func (p *process) hold(lease *redlock.Lease, reads bool) {
 	w := p.w
-	g := w.granted(p, lease, name)
+	g := w.granted(p, lease, reads)
+	name := g.name
+	if *allKinds {
+		lease.Wanted() // so that it hears of those who ask
+	}
 	interleave.Sleep(w.upTo([]time.Duration{p.set.ttl / 20, 4 * p.set.ttl}[w.rand.IntN(2)]))
 	if w.rand.IntN(4) == 0 {
 		end := w.calling("Extend of %s by %d", name, p.id)

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/redlock-go/redlock"
@@ -38,13 +39,20 @@ type world struct {
 // grant is a lease whose holder works.
 type grant struct {
 	p     *process
-	name  string
+	name  string // of all its locks
+	reads bool
 	lease *redlock.Lease
 	ctx   context.Context
 }
 
 // stands says whether its holder may rely on it.
 func (g *grant) stands() bool { return !over(g.ctx) && time.Now().Before(g.lease.Until()) }
+
+// excludes reports whether the two leases have a lock in common, which not both only read.
+func (g *grant) excludes(o *grant) bool {
+	shares := func(name string) bool { return slices.Contains(o.lease.Names(), name) }
+	return (!g.reads || !o.reads) && slices.ContainsFunc(g.lease.Names(), shares)
+}
 
 func newWorld(seed uint64) *world {
 	r := rand.New(rand.NewPCG(seed, 3))
@@ -163,14 +171,15 @@ func (w *world) hang() {
 }
 
 // granted looks at a new lease: nobody else may rely on one of the name.
-func (w *world) granted(p *process, lease *redlock.Lease, name string) *grant {
+func (w *world) granted(p *process, lease *redlock.Lease, reads bool) *grant {
+	name := strings.Join(lease.Names(), ", ")
 	if !w.changed.IsZero() && p.set != w.is && p.began.After(w.changed) {
 		w.violated("process %d has %s by a setting that is not in force", p.id, name)
 	}
-	g := &grant{p: p, name: name, lease: lease, ctx: lease.Context()}
+	g := &grant{p: p, name: name, reads: reads, lease: lease, ctx: lease.Context()}
 	for _, o := range slices.Clone(w.held) { // others may run at every look, and give up
 		// In this order: the new one stood before, too, if it still does.
-		if o.name == name && o.stands() && g.stands() {
+		if g.excludes(o) && o.stands() && g.stands() {
 			w.violated("process %d has %s, while process %d relies on it", p.id, name, o.p.id)
 		}
 	}

@@ -102,12 +102,7 @@ func (w *weaver) edits(n ast.Node) (all []edit) {
 				put(f, "interleave.Close")
 			}
 		case *ast.GoStmt:
-			f, ok := n.Call.Fun.(*ast.FuncLit)
-			if !ok {
-				w.errs = append(w.errs, fmt.Errorf("at byte %d: a go statement has to begin a function literal", n.Pos()-w.base))
-				return false
-			}
-			all = append(all, edit{f.Body.Lbrace + 1, f.Body.Lbrace + 1, " interleave.Stop();"})
+			all = append(all, w.start(n, done)...)
 		case *ast.RangeStmt:
 			if x, ok := n.X.(*ast.SelectorExpr); ok && w.maps[x.Sel.Name] {
 				put(x, "interleave.Sorted("+w.of(x)+")")
@@ -119,6 +114,18 @@ func (w *weaver) edits(n ast.Node) (all []edit) {
 		return true
 	})
 	return all
+}
+
+// start lets a new goroutine stop before it does anything.
+func (w *weaver) start(s *ast.GoStmt, done map[ast.Node]bool) []edit {
+	if f, ok := s.Call.Fun.(*ast.FuncLit); ok {
+		return []edit{{f.Body.Lbrace + 1, f.Body.Lbrace + 1, " interleave.Stop();"}}
+	}
+	if done[s.Call] = true; len(s.Call.Args) > 0 {
+		w.errs = append(w.errs, fmt.Errorf("at byte %d: a go statement with arguments has to begin a function literal", s.Pos()-w.base))
+		return nil
+	}
+	return []edit{{s.Call.Pos(), s.Call.End(), "func(f func()) { interleave.Stop(); f() }(" + w.of(s.Call.Fun) + ")"}}
 }
 
 // choice makes a switch of a select:

@@ -19,7 +19,7 @@ var swapped = map[string]map[string]string{
 	"sync":         {"Mutex": "Mutex", "Once": "Once", "Pool": "Pool", "WaitGroup": "WaitGroup"},
 	"time":         {"Now": "Now", "AfterFunc": "AfterFunc"},
 	"runtime":      {"Gosched": "Stop"},
-	"math/rand/v2": {"IntN": "IntN", "Int64N": "Int64N", "N": "N", "Perm": "Perm"},
+	"math/rand/v2": {"IntN": "IntN", "Int64N": "Int64N", "N": "N", "Uint32": "Uint32"},
 	"crypto/rand":  {"Read": "Read"},
 }
 

@@ -80,7 +80,7 @@ func (s *s) f(done <-chan struct{}) int {
 
 // What it does not know how to stop is an error, or the schedule would not have it.
 func TestPackageRefuses(t *testing.T) {
-	_, err := weave(t, "package a\n\nfunc f() { go f() }\n")
+	_, err := weave(t, "package a\n\nfunc f(n int) { go f(n) }\n")
 	require.ErrorContains(t, err, "function literal")
 	_, err = weave(t, "package a\n\nfunc f( {\n")
 	require.Error(t, err)

@@ -11,8 +11,12 @@ import (
 	"log"
 	"log/slog"
 	"os"
+	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
+
+	"github.com/redis/go-redis/v9"
 
 	"github.com/redlock-go/redlock"
 )
@@ -23,6 +27,7 @@ var options = map[string]redlock.LockOption{
 	"pause":       redlock.WithCrashPause(time.Hour),
 	"short-pause": redlock.WithCrashPause(time.Second),
 	"short-ttl":   redlock.WithTTL(2 * time.Second),
+	"fair":        redlock.WithFair(),
 	"fencing":     redlock.WithFencing(),
 	"wait":        redlock.WithWait(30 * time.Second),
 }
@@ -36,7 +41,7 @@ func main() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	c := client{l, map[string]*redlock.Lease{}}
+	c := &client{locker: l, leases: map[string]*redlock.Lease{}, witness: redis.NewClient(&redis.Options{Addr: os.Args[1], ReadTimeout: time.Minute, MaxRetries: -1})}
 	for in := bufio.NewScanner(os.Stdin); in.Scan(); {
 		words := strings.Fields(in.Text())
 		result, err := c.do(context.Background(), words[0], words[1], words[2:])
@@ -56,26 +61,24 @@ func main() {
 }
 
 type client struct {
-	locker *redlock.Locker
-	leases map[string]*redlock.Lease
+	locker  *redlock.Locker
+	leases  map[string]*redlock.Lease
+	witness *redis.Client // counts the holders and the turns of all processes
+	resting atomic.Bool
+	callers chan error // of demand: how each has ended
 }
 
-// do carries out "verb name arguments". The arguments are keys of options; those of redeem begin with the ticket.
-func (c client) do(ctx context.Context, verb, name string, args []string) (result string, err error) {
-	var opts []redlock.LockOption
-	for _, arg := range args {
-		if option, ok := options[arg]; ok {
-			opts = append(opts, option)
-		}
-	}
+// do carries out "verb name arguments". The arguments are keys of options, or a kind of lock that acquire knows. Those of
+// redeem begin with the ticket.
+func (c *client) do(ctx context.Context, verb, name string, args []string) (result string, err error) {
 	lease := c.leases[name]
 	switch verb {
 	case "init":
 		return "", c.locker.Init(ctx)
 	case "acquire":
-		lease, err = c.locker.Acquire(ctx, name, append([]redlock.LockOption{redlock.WithWait(0)}, opts...)...)
+		lease, err = c.acquire(ctx, name, args)
 	case "redeem":
-		lease, err = c.locker.Redeem(ctx, args[0], opts...)
+		lease, err = c.locker.Redeem(ctx, args[0], optionsOf(args)...)
 	case "fence":
 		return fmt.Sprint(lease.Fence()), nil
 	case "ticket":
@@ -86,6 +89,14 @@ func (c client) do(ctx context.Context, verb, name string, args []string) (resul
 		return "", lease.Unmark(ctx)
 	case "release":
 		return "", lease.Release(ctx)
+	case "turn":
+		return "", c.turn(ctx, name, args)
+	case "demand":
+		c.demand(ctx, name, args)
+		return "", nil
+	case "rest":
+		c.resting.Store(true)
+		return "", errors.Join(<-c.callers, <-c.callers)
 	default:
 		return "", errors.New("no such verb")
 	}
@@ -93,4 +104,65 @@ func (c client) do(ctx context.Context, verb, name string, args []string) (resul
 		c.leases[name] = lease
 	}
 	return "", err
+}
+
+func optionsOf(args []string) (opts []redlock.LockOption) {
+	for _, arg := range args {
+		if option, ok := options[arg]; ok {
+			opts = append(opts, option)
+		}
+	}
+	return opts
+}
+
+func (c *client) acquire(ctx context.Context, name string, args []string) (*redlock.Lease, error) {
+	opts := append([]redlock.LockOption{redlock.WithWait(0)}, optionsOf(args)...)
+	switch {
+	case slices.Contains(args, "reader"):
+		return c.locker.AcquireShared(ctx, name, opts...)
+	case slices.Contains(args, "multi-lock"):
+		return c.locker.AcquireAll(ctx, []string{name, name + "-too"}, opts...)
+	case slices.Contains(args, "semaphore"):
+		return redlock.NewSemaphore(c.locker, name, 2).Acquire(ctx, opts...)
+	}
+	return c.locker.Acquire(ctx, name, opts...)
+}
+
+// turn acquires the lock, holds it for a moment, and releases it. It fails if the witness knows of another holder.
+func (c *client) turn(ctx context.Context, name string, args []string) error {
+	lease, err := c.acquire(ctx, name, args)
+	if err != nil {
+		return err
+	}
+	const writer = 1000 // outweighs all readers
+	holders, weight := "holders:"+name, int64(writer)
+	switch {
+	case slices.Contains(args, "reader"):
+		weight = 1
+	case slices.Contains(args, "semaphore"):
+		holders = "holders:" + lease.Names()[0]
+	}
+	sum, err := c.witness.IncrBy(ctx, holders, weight).Result()
+	if sum > writer {
+		return fmt.Errorf("a writer and another holder at once: %s is %d", holders, sum)
+	}
+	<-time.After(10 * time.Millisecond)
+	return errors.Join(err, c.witness.DecrBy(ctx, holders, weight).Err(), c.witness.Incr(ctx, "turns:"+name).Err(), lease.Release(ctx))
+}
+
+// demand starts two callers that take turns without a pause, until rest.
+func (c *client) demand(ctx context.Context, name string, args []string) {
+	c.callers = make(chan error, 2)
+	for range cap(c.callers) {
+		go func() {
+			var err error
+			for err == nil && !c.resting.Load() {
+				err = c.turn(ctx, name, args)
+			}
+			if err != nil {
+				log.Print(err) // the test may fail before it sends rest
+			}
+			c.callers <- err
+		}()
+	}
 }

@@ -1,0 +1,115 @@
+package cli
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/redlock-go/redlock"
+)
+
+// This file is how ls, top and inspect show the waiters of a lock.
+
+// waitersJSON is the waiters of a lock, in the order of their turns.
+type waitersJSON struct {
+	Waiting  []waitingJSON `json:"waiting"`
+	Callers  int           `json:"callers"`
+	Unlisted int           `json:"unlisted,omitempty"`
+}
+
+// waitingJSON is redlock.Waiting.
+type waitingJSON struct {
+	Process string    `json:"process"`
+	ID      string    `json:"id,omitempty"`
+	Label   string    `json:"label,omitempty"`
+	Since   time.Time `json:"since"`
+	Callers int       `json:"callers"`
+	Shared  bool      `json:"shared,omitempty"`
+	Fair    bool      `json:"fair,omitempty"`
+}
+
+func waitersOf(s redlock.Status) waitersJSON {
+	j := waitersJSON{Waiting: []waitingJSON{}, Callers: callers(s), Unlisted: s.Unlisted}
+	for _, w := range s.Waiting {
+		j.Waiting = append(j.Waiting, waitingJSON{w.Process, w.ID, w.Label, w.Since.UTC(), w.Callers, w.Shared, w.Fair})
+	}
+	return j
+}
+
+// callers is how many callers wait for a lock. A waiter that is not listed counts as one.
+func callers(s redlock.Status) int {
+	n := s.Unlisted
+	for _, w := range s.Waiting {
+		n += w.Callers
+	}
+	return n
+}
+
+// isSemaphore reports whether s is the queue of a semaphore, whose holders have the permits' names.
+func isSemaphore(s redlock.Status) bool { return !s.Held && strings.HasSuffix(s.Name, "#*") }
+
+// waits is how many callers wait for a lock, and the longest of their waits.
+func waits(s redlock.Status, now time.Time) string {
+	if len(s.Waiting) == 0 {
+		return "-"
+	}
+	since, more := now, ""
+	for _, w := range s.Waiting {
+		if w.Since.Before(since) {
+			since = w.Since
+		}
+	}
+	if s.Unlisted > 0 {
+		more = "+"
+	}
+	return fmt.Sprintf("%d%s, for %s", callers(s), more, age(since, now))
+}
+
+// nextWaiter names the first waiter of a lock, and says how many stand behind it.
+func nextWaiter(s redlock.Status) string {
+	if len(s.Waiting) == 0 {
+		return "-"
+	}
+	text := waiterName(s.Waiting[0])
+	if n := s.Waiting[0].Callers; n > 1 {
+		text += fmt.Sprintf(" (%d callers)", n)
+	}
+	if behind := len(s.Waiting) - 1 + s.Unlisted; behind > 0 {
+		text += fmt.Sprintf(", then %d more", behind)
+	}
+	return text
+}
+
+// waiterName is a waiter's label, or enough of its identity to tell it from others.
+func waiterName(w redlock.Waiting) string {
+	if w.Label == "" {
+		return "no label, process " + clean(w.Process, 8)
+	}
+	return clean(w.Label, mostShown)
+}
+
+// printWaiters prints the table of inspect, with a row for each waiter.
+func (a *app) printWaiters(s redlock.Status, now time.Time) {
+	if len(s.Waiting) == 0 {
+		return
+	}
+	rows := [][]string{{"PLACE", "CALLERS", "KIND", "FOR", "WAITER"}}
+	for i, w := range s.Waiting {
+		place, count, kind := strconv.Itoa(i+1), strconv.Itoa(w.Callers), "plain"
+		switch {
+		case w.ID == "":
+			place, count, kind = "-", "1+", "older client"
+		case w.Shared:
+			kind = "reader"
+		case w.Fair:
+			kind = "fair"
+		}
+		rows = append(rows, []string{place, count, kind, age(w.Since, now), waiterName(w)})
+	}
+	fmt.Fprintln(a.stdout)
+	a.table(rows)
+	if s.Unlisted > 0 {
+		fmt.Fprintf(a.stdout, "and %d more waiters\n", s.Unlisted)
+	}
+}

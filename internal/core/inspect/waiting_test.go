@@ -1,0 +1,75 @@
+package inspect_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/inspect"
+	"github.com/redlock-go/redlock/internal/core/node"
+)
+
+const channel = backend.ChannelPrefix
+
+func at(who string, number int64) backend.Waiter {
+	return backend.Waiter{Who: channel + who, Number: number}
+}
+
+func answersOf(replies ...backend.Reply) []node.Answer {
+	answers := make([]node.Answer, len(replies))
+	for i := range replies {
+		answers[i].Code, answers[i].Reply = backend.OK, &replies[i]
+	}
+	return answers
+}
+
+func TestWaitersOfEveryKind(t *testing.T) {
+	since := time.UnixMilli(77)
+	r := backend.Reply{
+		Value:   backend.Reserved + channel + "af.1w",
+		Queue:   []backend.Waiter{at("af.1w", 1), at("af.2r", 2), at("b.3f", 3), at("old.4 an older f", 4), at("old.5", 5)},
+		Notes:   []string{backend.Note{Who: channel + "af.1w", Since: since, Callers: 200, Label: "web 1"}.Member(), channel + "b.3f\nno note"},
+		Waiting: []backend.Waiter{at("plain", 0)},
+	}
+	all, unlisted := inspect.Waiters(answersOf(r, r, r), 2)
+	require.Zero(t, unlisted)
+	require.Equal(t, []inspect.Waiter{
+		{Process: "af", ID: "af.1", Since: since, Label: "web 1", Callers: 200},
+		{Process: "af", ID: "af.2", Since: time.UnixMicro(2), Callers: 1, Shared: true},
+		{Process: "b", ID: "b.3", Since: time.UnixMicro(3), Callers: 1, Fair: true},
+		{Process: "old", ID: "old.4", Since: time.UnixMicro(4), Label: "an older f", Callers: 1, Fair: true},
+		{Process: "old", ID: "old.5", Since: time.UnixMicro(5), Callers: 1, Fair: true},
+		{Process: "plain", Since: time.UnixMicro(0), Callers: 1},
+	}, all)
+	w, reserved := inspect.ReservedFor(&r)
+	require.True(t, reserved)
+	require.Equal(t, "af.1 web 1", w.String())
+	require.Equal(t, "old.5", all[4].String())
+}
+
+// An entry that moves to the back is listed once, whichever nodes know of that. One that a minority has is not.
+func TestWaitersWhereNodesDiffer(t *testing.T) {
+	before := backend.Reply{Queue: []backend.Waiter{at("a.1w", 1), at("b.1w", 2)}, Unlisted: 5}
+	after := backend.Reply{Queue: []backend.Waiter{at("b.1w", 2), at("a.1w", 3)}, Unlisted: 7}
+	further := backend.Reply{Queue: []backend.Waiter{at("b.1w", 2), at("a.1w", 3), at("c.1w", 4)}, Unlisted: 9}
+	for what, c := range map[string]struct {
+		answers  []node.Answer
+		order    string
+		unlisted int
+	}{
+		"a minority knows": {answersOf(before, before, further), "ab", 5},
+		"a majority knows": {answersOf(before, after, further), "ba", 7},
+		"a node is down":   {append(answersOf(before, after), node.Answer{}), "ba", 5},
+		"no quorum":        {append(answersOf(before), node.Answer{}, node.Answer{}), "", 0},
+	} {
+		all, unlisted := inspect.Waiters(c.answers, 2)
+		order := ""
+		for _, w := range all {
+			order += w.Process
+		}
+		require.Equal(t, c.order, order, what)
+		require.Equal(t, c.unlisted, unlisted, what)
+	}
+}

@@ -1,0 +1,61 @@
+-- A waiter's poll: write or refresh its entry, and tell its place and what stands at the lock.
+-- KEYS: lock, queue, ends, counter, waiters, claim, label. The queue's key stands in for one of the last four that is not wanted.
+-- ARGV: entry, number (0 = write none), ms that it lives, note, last note ('' = none),
+--       what the counter is raised to (0 = leave it), up to which entries ahead are counted
+-- reply: {offer, counter, length, entries ahead, ms to wait for them, since when an older client waits, {sight}}
+local MOST = 9006099743113216 -- a Lua number counts without gaps well beyond it
+local lock, queue, ends, who, lease = KEYS[1], KEYS[2], KEYS[3], ARGV[1], tonumber(ARGV[3])
+local function key(i)
+  return KEYS[i] ~= queue and KEYS[i]
+end
+-- The score of a set's first or last member, 0 for none.
+local function edge(set, at)
+  return math.min(tonumber(redis.pcall('ZRANGE', set, at, at, 'WITHSCORES')[2]) or 0, MOST)
+end
+
+local t = redis.call('TIME')
+local micros = t[1] * 1000000 + t[2]
+local now = math.floor(micros / 1000)
+local head, till = first(queue, ends, now)
+local counter = math.max(0, math.min(MOST, tonumber(key(4) and redis.call('GET', KEYS[4]) or 0) or 0))
+if ARGV[6] ~= '0' and key(4) then
+  counter = math.max(counter, tonumber(ARGV[6]))
+  redis.call('SET', KEYS[4], string.format('%.0f', counter), 'PX', math.max(2 * lease, redis.call('PTTL', KEYS[4])))
+end
+if ARGV[2] ~= '0' then
+  local led, expiry = head == who, string.format('%.0f', now + lease)
+  redis.call('ZADD', queue, ARGV[2], who)
+  redis.call('ZADD', ends, expiry, who, expiry, ARGV[4] ~= '' and ARGV[4] or who)
+  if ARGV[5] ~= '' and ARGV[5] ~= ARGV[4] then
+    redis.call('ZREM', ends, ARGV[5])
+  end
+  for i = 2, 3 do
+    if redis.call('PTTL', KEYS[i]) < lease then
+      redis.call('PEXPIRE', KEYS[i], lease)
+    end
+  end
+  head, till = first(queue, ends, now)
+  if led and head ~= who then
+    pass(lock, key(5), queue, ends, who, true, now)
+  end
+end
+
+local seen, ahead = sight(0, lock, key(7)), 0
+if not reads(who) then
+  for _, other in ipairs(redis.call('ZRANGE', queue, 0, ARGV[7] - 1)) do
+    if other == who then
+      break
+    end
+    ahead = ahead + 1
+  end
+elseif key(6) and redis.call('EXISTS', KEYS[6]) == 1 or head and not reads(head) then
+  ahead = 1
+elseif not seen or seen[2] == 'shared' or reserved(seen[4]) then -- behind a writer a crowd of readers is not walked at each poll
+  ahead = front(queue, ends, function(other) return other == who end) and 0 or 1
+end
+local pause = not seen and redis.call('ZSCORE', ends, 'yield')
+if pause then
+  ahead, till = math.max(ahead, 1), tonumber(pause)
+end
+local offer = math.max(micros, counter + 1, edge(queue, -1) + 1)
+return {offer, counter, redis.call('ZCARD', queue), ahead, ahead > 0 and till and till - now + 1 or 0, key(5) and edge(KEYS[5], 0) or 0, {seen}}

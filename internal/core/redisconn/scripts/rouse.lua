@@ -1,0 +1,16 @@
+-- What the scripts share that wake entries. It stands behind queue.lua.
+
+-- Wake an entry, if the user may publish.
+local function call(who)
+  redis.pcall('PUBLISH', string.match(who, '^[^.]*'), '2' .. who)
+end
+
+-- Wake the first entry, and with a reader all readers that have the turn.
+local function rouse(queue, ends, head)
+  if reads(head) then
+    front(queue, ends, call)
+  else
+    call(head)
+  end
+end
+

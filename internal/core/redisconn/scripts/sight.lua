@@ -1,0 +1,19 @@
+-- What stands at a lock: {index, type, pttl, token, label}, or nil if the lock is free. It writes nothing, and
+-- of readers it looks at the first, as shared.lua does, and at the one that may read for longest.
+local function sight(index, lock, labelled)
+  local what, token, label = redis.call('TYPE', lock)['ok'], '', ''
+  if what == 'none' then
+    return nil
+  elseif what == 'string' then
+    token = string.sub(redis.call('GET', lock), 1, 256)
+    label = labelled and redis.pcall('GET', labelled)
+  elseif what == 'zset' and string.sub(redis.call('ZRANGE', lock, 0, 0)[1], 1, 7) == 'shared:' then
+    local t = redis.call('TIME')
+    if tonumber(redis.call('ZRANGE', lock, -1, -1, 'WITHSCORES')[2]) < t[1] * 1000 + math.floor(t[2] / 1000) then
+      return nil
+    end
+    what = 'shared'
+  end
+  return {index, what, redis.call('PTTL', lock), token, type(label) == 'string' and label or ''}
+end
+

@@ -1,0 +1,55 @@
+-- What stands in front of an acquire that heeds the queue, behind shared.lua. It lets the acquire run only
+-- where the caller has the turn or will be refused anyway, and deletes reservations only in the first case.
+-- KEYS: those of the acquire, which begin with its n locks; then for each lock queue, ends
+-- ARGV: those of the acquire; then entry, number, n, '1' for a reader
+-- reply: the status QUEUED, or that of the acquire
+local keys, who, number, n, reader = KEYS, unpack(ARGV, #ARGV - 3)
+local KEYS, ARGV = {unpack(keys, 1, #keys - 2 * n)}, {unpack(ARGV, 1, #ARGV - 4)}
+reader = reader == '1'
+-- Most readers meet neither a queue nor a reservation, and what follows would double their cost.
+if not reader or redis.call('EXISTS', keys[3], keys[4]) > 0 or redis.call('TYPE', keys[1])['ok'] == 'string' then
+  -- Here stands queue.lua.
+
+  local function has_turn(queue, ends, free, now)
+    if redis.call('EXISTS', queue, ends) == 0 then
+      return true
+    end
+    local head = first(queue, ends, now)
+    local stands = redis.call('ZSCORE', queue, who)
+    if free and redis.call('ZSCORE', ends, 'yield') or stands and tonumber(stands) < tonumber(number) then
+      return false
+    end
+    return not head or head == who or reader and front(queue, ends, function(other) return other == who end)
+  end
+
+  local function is_queued()
+    local now, kinds, kept = clock(), {}, {}
+    if reader and redis.call('EXISTS', KEYS[2]) == 1 then
+      return false
+    end
+    for i = 1, n do
+      local what = kind(KEYS[i], now)
+      local holder = what == 'string' and redis.call('GET', KEYS[i])
+      if reserved(holder) then
+        kinds[i], kept[#kept + 1] = what, KEYS[i]
+      elseif what == 'none' or reader and what == 'shared' and not redis.call('ZSCORE', KEYS[i], SHARED .. ARGV[1]) then
+        kinds[i] = what
+      elseif holder ~= ARGV[1] then
+        return false
+      end
+    end
+    for i = 1, n do
+      if kinds[i] and not has_turn(keys[#KEYS + 2 * i - 1], keys[#KEYS + 2 * i], kinds[i] == 'none', now) then
+        return true
+      end
+    end
+    for _, lock in ipairs(kept) do
+      redis.call('DEL', lock)
+    end
+    return false
+  end
+
+  if is_queued() then
+    return redis.status_reply('QUEUED')
+  end
+end

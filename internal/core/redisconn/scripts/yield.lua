@@ -1,0 +1,18 @@
+-- Begin a pause, in which a free lock is left to callers that are not in the queue.
+-- KEYS: queue, ends [, counter]
+-- ARGV: the holder's token, ms, channel ('' = whichever entry is first)
+-- reply: 1
+local now, ms = clock(), tonumber(ARGV[2])
+local head = first(KEYS[1], KEYS[2], now)
+-- Only waiters that ask, and fair ones, raise the counter to their number.
+local function plain()
+  return KEYS[3] and tonumber(redis.call('ZSCORE', KEYS[1], head)) > (tonumber(redis.call('GET', KEYS[3]) or 0) or 0)
+end
+if ARGV[3] == '' or not head or string.match(head, '^[^.]*') == ARGV[3] or plain() then
+  local till = string.format('%.0f', now + ms)
+  redis.call('ZADD', KEYS[2], till, 'yield', till, 'yield:' .. ARGV[1])
+  if redis.call('PTTL', KEYS[2]) < ms then
+    redis.call('PEXPIRE', KEYS[2], ms)
+  end
+end
+return 1

@@ -1,0 +1,164 @@
+package waiters
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/inspect"
+	"github.com/redlock-go/redlock/internal/core/node"
+)
+
+// This file is the calls by which a line stands in the queues, and how their replies become a View.
+
+// PermitsQueue ends the name under which the waiters of a semaphore queue. No lock stands there.
+const PermitsQueue = "#*"
+
+// Entry is a line as the nodes know it.
+type Entry struct {
+	Want
+	Who    string
+	Keys   []string // of the locks or permits
+	Queues []string // the keys of the locks in whose queues it may stand: Keys, and behind them the one of a semaphore
+
+	notes []string // by queue: the note that stands there; "" where it has no entry
+}
+
+// Role returns the role of the entry of a line.
+func (w Want) Role() backend.Role {
+	switch {
+	case w.Kind == Shared:
+		return backend.RoleReader
+	case w.Fair:
+		return backend.RoleFair
+	}
+	return backend.RoleOther
+}
+
+// Ask is one call of a poll.
+type Ask struct {
+	backend.Call
+
+	Locks []int // which of the entry's Keys it reads, by the Index of a Sight
+	Aside bool  // its answer says nothing that the line needs
+}
+
+// QueueCall returns a call about the queue of the lock at key.
+func QueueCall(op backend.Op, key, bucket string) backend.Call {
+	return backend.Call{
+		Op: op, Key: key, Spot: bucket, WakeKey: backend.WakePrefix + key,
+		Queue: backend.Queue{QueueKey: backend.QueuePrefix + key, EndsKey: backend.EndsPrefix + key},
+	}
+}
+
+// Poll returns the calls of a poll that are the same for all nodes. [Entry.ReadPermits] has the rest for a semaphore.
+func (e *Entry) Poll(p *Poll, note backend.Note, lease time.Duration) (asks []Ask) {
+	if e.notes == nil {
+		e.notes = make([]string, len(e.Queues))
+	}
+	note.Who = e.Who
+	for i, key := range e.Queues {
+		if !e.standsIn(i, p.Anchor) {
+			asks = e.leave(asks, i)
+			continue
+		}
+		a := Ask{Call: QueueCall(backend.Register, key, e.Bucket), Locks: []int{i}}
+		a.CounterKey, a.LabelKey = backend.TicketPrefix+key, backend.LabelKey(key)
+		a.Who, a.Number, a.Highest, a.Lease, a.Count = e.Who, p.Number, p.Highest, lease, 1
+		switch e.Kind {
+		case Shared:
+			a.ClaimKey = backend.ClaimPrefix + key
+		case Permit:
+			a.Count, a.Locks, a.Aside = MaxLocks, nil, i < e.Locks
+		}
+		if p.Number != 0 {
+			a.Note, a.LastNote = note.Member(), e.notes[i]
+			e.notes[i] = a.Note
+		}
+		asks = append(asks, a)
+	}
+	return asks
+}
+
+// standsIn reports whether the entry belongs in a queue.
+func (e *Entry) standsIn(queue, anchor int) bool {
+	if e.Kind == Permit {
+		return queue == anchor || queue == e.Locks
+	}
+	return queue == anchor || anchor == NoAnchor
+}
+
+// nextQueues returns the queues in which the waiters behind this entry stand.
+func (e *Entry) nextQueues() []string {
+	if e.Kind == Multi {
+		return e.Queues
+	}
+	return e.Queues[len(e.Keys):]
+}
+
+// ReadPermits returns the calls that read the permits of a semaphore on one node. home says in which part of the node
+// a key lies: on a Cluster one call cannot read several buckets.
+func (e *Entry) ReadPermits(home func(spot string) int) (asks []Ask) {
+	if e.Kind != Permit {
+		return nil
+	}
+	var keys [][]string
+	at := make(map[int]int)
+	for i, key := range e.Keys {
+		part := home(cmp.Or(e.Bucket, key))
+		if _, ok := at[part]; !ok {
+			at[part], keys, asks = len(asks), append(keys, nil), append(asks, Ask{})
+		}
+		k := at[part]
+		keys[k], asks[k].Locks = append(keys[k], key), append(asks[k].Locks, i)
+	}
+	for k := range asks {
+		asks[k].Call = inspect.ReadCall(keys[k], e.Bucket)
+		asks[k].Who, asks[k].LabelKey = e.Who, "" // a semaphore names no holder
+	}
+	return asks
+}
+
+// Leave returns the calls that take the entry out of all queues.
+func (e *Entry) Leave() (asks []Ask) {
+	for i := range e.notes {
+		asks = e.leave(asks, i)
+	}
+	return asks
+}
+
+func (e *Entry) leave(asks []Ask, queue int) []Ask {
+	if e.notes[queue] == "" {
+		return asks
+	}
+	a := Ask{Call: QueueCall(backend.Leave, e.Queues[queue], e.Bucket), Aside: true}
+	a.Who, a.LastNote, e.notes[queue] = e.Who, e.notes[queue], ""
+	return append(asks, a)
+}
+
+// Add takes a node's answer to one call of a poll for a line of this kind.
+func (v *View) Add(kind Kind, ask *Ask, a *node.Answer) {
+	switch {
+	case ask.Aside, ask.Locks == nil && a.Code != backend.OK: // permits can be had without their queue
+		return
+	case a.Err != nil || a.Code != backend.OK:
+		v.Err = cmp.Or(v.Err, a.Err, node.ErrNoReply)
+		return
+	}
+	if p := a.Reply.Place; p != nil {
+		v.Offer, v.Counter, v.Length = max(v.Offer, p.Offer), max(v.Counter, p.Counter), max(v.Length, p.Length)
+		v.Ahead, v.Wait, v.Older = max(v.Ahead, p.Ahead), max(v.Wait, p.Wait), max(v.Older, p.Older)
+		for _, lock := range ask.Locks {
+			v.Blocked[lock] = p.Ahead > 0
+		}
+	}
+	for _, x := range a.Reply.Seen {
+		if x.Index < 0 || x.Index >= len(ask.Locks) {
+			continue
+		}
+		x.Index = ask.Locks[x.Index]
+		v.Seen = append(v.Seen, x)
+		open := kind != Permit && x.IsReservation() || x.Token == backend.Reserved+ask.Who || kind == Shared && x.Type == backend.Readers
+		v.Blocked[x.Index] = v.Blocked[x.Index] || !open
+	}
+}

@@ -1,0 +1,278 @@
+package waiters
+
+import (
+	"slices"
+	"time"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/inspect"
+)
+
+// This file is what a line makes of the answers to a poll: whether it has the turn, and else how long it rests.
+
+// MaxLocks is how many locks or permits a line may wait for.
+const MaxLocks = 128
+
+// View is the answer of one node to a poll. It is not changed once a line has it.
+type View struct {
+	backend.Place // of a multi-lock, the worst over its locks
+
+	Err     error           // why the answer does not count
+	Seen    []backend.Sight // the locks that are not free
+	Blocked [MaxLocks]bool  // the locks that the line could not acquire there
+}
+
+// Report is why the callers of a line have to go on waiting.
+type Report struct {
+	Views []*View // by node; nil for one that has not answered
+	Deaf  bool    // the caller's backoff decides when the next poll is
+}
+
+// Scene returns what stands in the way. keys are those of the line's locks.
+func (r *Report) Scene(keys []string) *inspect.Scene {
+	s := inspect.NewScene(keys)
+	for i, v := range r.Views {
+		if v != nil && v.Err == nil {
+			s.Add(i, v.Seen)
+		}
+	}
+	return s
+}
+
+// report returns the result of a poll that let nobody try, once.
+func (l *Line[T]) report(s *Situation) *Report {
+	switch {
+	case l.answers < l.need || l.reported || s.Own || l.tryAt != Never:
+		return nil
+	case l.NoWait && s.Now < l.pollAt && l.mayFindPermit(s.Now):
+		return nil
+	}
+	l.reported = true
+	return &Report{Views: slices.Clone(l.views), Deaf: s.Deaf || l.failed}
+}
+
+// hasTurn reports whether a quorum has woken the line, or has shown that it could acquire its locks.
+func (l *Line[T]) hasTurn(s *Situation) bool {
+	// A wake-up is about one lock, and does not say whether an older client still waits.
+	wakeIsEnough := l.Kind != Multi && !l.SeesOlderWaiter()
+	open := 0
+	for i, v := range l.views {
+		if l.woken[i] && wakeIsEnough || v != nil && v.Err == nil && !slices.Contains(v.Blocked[:l.Locks], true) {
+			open++
+		}
+	}
+	if l.Kind == Multi {
+		return l.moveAnchor(open >= l.need, s)
+	}
+	return open >= l.need || wakeIsEnough && l.wakes >= l.need
+}
+
+// gatherFor returns how long a multi-lock keeps its turn at some locks while it waits for the others: briefly at first,
+// since that may be in vain, and twice as long each time, up to a second.
+func (l *Line[T]) gatherFor(s *Situation) time.Duration {
+	return time.Second>>max(0, 5-l.gathers) + 4*s.RoundTrip
+}
+
+// moveAnchor decides in which queues a multi-lock stands, and returns whether it may try. It waits in the queue of one
+// lock that blocks it. With the turn there it enters all its queues, but only for a while: the holder of one lock may
+// be waiting for another one, and would never get it.
+func (l *Line[T]) moveAnchor(open bool, s *Situation) bool {
+	switch {
+	case l.polledAnchor != NoAnchor:
+		if l.anchor != NoAnchor && (open || l.wakes >= l.need) {
+			l.anchor, l.gatherUntil = NoAnchor, s.Now+l.gatherFor(s)
+			l.gathers++
+		}
+		return false
+	case !open && l.answers >= l.need && s.Now >= l.gatherUntil:
+		most := -1
+		for lock := range l.Locks {
+			if n := l.count(func(v *View) bool { return v.Blocked[lock] }); n > most {
+				l.anchor, most = lock, n
+			}
+		}
+	case open:
+		l.anchor = NoAnchor
+	}
+	return open
+}
+
+// showsWriter reports whether the last poll has met a writer that holds the lock. Without one a reader has nobody to ask,
+// and would only pass the writers that wait.
+func (l *Line[T]) showsWriter() bool {
+	return l.count(func(v *View) bool { return len(v.Seen) > 0 && v.Seen[0].Token != "" && !v.Seen[0].IsReservation() }) > 0
+}
+
+// showsGone reports whether the last poll leaves the holder with this token no quorum.
+func (l *Line[T]) showsGone(token string) bool {
+	lacks := func(v *View) bool { return v.Err == nil && (len(v.Seen) == 0 || v.Seen[0].Token != token) }
+	return l.count(lacks) > l.nodes-l.need
+}
+
+// isNext reports whether the line is first on a quorum.
+func (l *Line[T]) isNext() bool {
+	return l.count(func(v *View) bool { return v.Err == nil && v.Ahead == 0 }) >= l.need
+}
+
+func (l *Line[T]) scene() *inspect.Scene {
+	return (&Report{Views: l.views}).Scene(make([]string, l.Locks))
+}
+
+// isHeld reports whether the line waits for other waiters, or for holders whose release will wake it.
+func (l *Line[T]) isHeld() bool {
+	if !l.isNext() {
+		return true
+	}
+	held := l.scene().Held(l.need)
+	return held == l.Locks || held > 0 && l.Kind != Permit
+}
+
+// pause returns how long after the last answers the line polls again, unless it is woken.
+func (l *Line[T]) pause(s *Situation) time.Duration {
+	if l.NoWait {
+		return Never
+	}
+	d, expires := Never, time.Duration(0)
+	if s.Deaf || l.failed {
+		d = max(l.backoff, time.Millisecond)
+	}
+	if l.gatherUntil > l.heardAt && l.anchor == NoAnchor {
+		d = min(d, l.gatherUntil-l.heardAt)
+	}
+	switch {
+	case !l.isNext():
+		for _, v := range l.views {
+			if v != nil && v.Wait > 0 && (expires == 0 || v.Wait < expires) {
+				expires = v.Wait // the first entry may be dead
+			}
+		}
+	case !l.isHeld():
+		return min(d, l.settlePause()) // the callers of a split vote undo their keys without a word
+	case l.Kind == Permit:
+		expires = l.scene().UntilOneFree(l.need)
+	default:
+		expires = l.scene().UntilAllFree(l.need)
+	}
+	if expires > 0 {
+		d = min(d, expires+2*time.Millisecond) // a key goes in the millisecond after its end
+	}
+	return d
+}
+
+// freePermits returns the permits that are free on so many nodes, and that no caller of the line tries or avoids.
+func (l *Line[T]) freePermits(votes int, now time.Duration) (free []int) {
+	var taken [MaxLocks]bool
+	for _, c := range l.Callers {
+		taken[c.Permit] = taken[c.Permit] || c.Trying
+	}
+	for permit := range l.Locks {
+		if !taken[permit] && now >= l.avoid[permit] && l.count(func(v *View) bool { return v.Err == nil && !v.Blocked[permit] }) >= votes {
+			free = append(free, permit)
+		}
+	}
+	return free
+}
+
+// mayFindPermit reports whether the nodes that have not answered could still make a permit free.
+func (l *Line[T]) mayFindPermit(now time.Duration) bool {
+	silent := l.nodes - l.count(func(*View) bool { return true })
+	return len(l.freePermits(max(1, l.need-silent), now)) > len(l.freePermits(l.need, now))
+}
+
+// pickPermits gives the free permits that are due to this process to its callers. The waiting processes take one each
+// in the order of the queue, and then again, so processes that see the same try different permits.
+func (l *Line[T]) pickPermits(s *Situation) (try []*Caller[T], notify int) {
+	if l.answers < l.need {
+		return nil, 0
+	}
+	var aheads []int
+	processes := 0
+	for _, v := range l.views {
+		if v != nil && v.Err == nil {
+			aheads, processes = append(aheads, v.Ahead), max(processes, v.Length)
+		}
+	}
+	slices.Sort(aheads)
+	free := l.freePermits(l.need, s.Now)
+	ahead := aheads[l.need-1]
+	due := free[min(ahead, len(free)):]
+	if len(due) == 0 {
+		due = l.takeUnclaimed(free, ahead, s)
+	}
+	start := 0
+	if l.written == 0 { // other newcomers see the same permits
+		processes, start = processes+1, int(s.Random%MaxLocks)
+	}
+	next := 0
+	for _, c := range l.Callers {
+		if !c.Trying && next < len(due) {
+			c.Permit, try = due[(start+next)%len(due)], append(try, c)
+			next += max(processes, 1)
+		}
+	}
+	if l.written != 0 && len(due) == len(free) && min(len(free), processes) > 1 {
+		notify = min(len(free), processes) // releases wake only the first entry
+	}
+	return try, notify
+}
+
+// offered is the free permits that a line has left to the processes before it.
+type offered struct {
+	permits []int
+	ahead   int           // how many processes
+	at      time.Duration // since when
+}
+
+// takeUnclaimed returns those of the free permits that the processes ahead have had time to take, without one of them
+// moving on: they are dead, or were given a smaller n.
+func (l *Line[T]) takeUnclaimed(free []int, ahead int, s *Situation) (permits []int) {
+	if last := l.offered; len(last.permits) > 0 && last.ahead == ahead && ahead < MaxLocks {
+		if l.heardAt-last.at < PollEvery/2+8*s.RoundTrip {
+			return nil
+		}
+		permits = slices.DeleteFunc(slices.Clone(free), func(permit int) bool { return !slices.Contains(last.permits, permit) })
+	}
+	l.offered = offered{free, ahead, l.heardAt}
+	return permits
+}
+
+// pickAnyPermit gives the first caller a permit to try although no quorum could be read, and returns whether one is left.
+func (l *Line[T]) pickAnyPermit(s *Situation) bool {
+	permits := l.freePermits(0, s.Now)
+	if len(permits) == 0 {
+		l.tryAt = Never
+		return false
+	}
+	l.Callers[0].Permit = permits[int(s.Random%MaxLocks)%len(permits)]
+	return true
+}
+
+// watchPermits lets the first line of a semaphore stand in the queue of a permit that has changed hands before its eyes.
+// Older clients know only the queues of the permits, and would pass that one among themselves for ever.
+func (l *Line[T]) watchPermits() {
+	if l.Kind != Permit {
+		return
+	}
+	before := l.holders
+	if l.holders = nil; l.written == 0 || !l.isNext() {
+		l.anchor = NoAnchor
+		return
+	}
+	scene := l.scene()
+	for permit := range l.Locks {
+		l.holders = append(l.holders, scene.Token(permit, l.need))
+		if before != nil && before[permit] != l.holders[permit] && l.holders[permit] != "" && l.anchor == NoAnchor && l.trying == 0 {
+			l.anchor = permit
+		}
+	}
+}
+
+// avoidPermit keeps the line off a permit that looks free during its crash pause, or that a NoWait line has tried.
+func (l *Line[T]) avoidPermit(permit int, d, now time.Duration) {
+	if l.avoid == nil {
+		l.avoid = make(map[int]time.Duration)
+	}
+	if l.avoid[permit] = now + min(d, EntryLife); l.NoWait {
+		l.avoid[permit] = Never
+	}
+}

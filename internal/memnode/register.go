@@ -1,0 +1,141 @@
+package memnode
+
+import (
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+)
+
+// This file is what a waiter's poll runs: sight.lua, read.lua and register.lua.
+
+// sight is sight.lua. It returns false for a free lock.
+func (n *Node) sight(key, labelKey string) (s backend.Sight, stands bool) {
+	probed := n.probe(&backend.Call{Key: key})
+	s.Type, s.TTL = probed.Type, probed.TTL
+	all, _ := n.waiting(key)
+	switch {
+	case s.Type == "string":
+		token, _, _ := n.text(key)
+		s.Token = token[:min(len(token), 256)]
+		s.Label, _, _ = n.text(labelKey) // one of another type is no label
+	case s.Type == "zset" && strings.HasPrefix(all[0].channel, reader):
+		s.Type = shared
+		return s, all[len(all)-1].score >= n.millis()
+	}
+	return s, s.Type != "none"
+}
+
+// appendSight appends what stands at the i-th lock of a call, unless that is free.
+func (n *Node) appendSight(seen []backend.Sight, c *backend.Call, i int, k *backend.Names) []backend.Sight {
+	labelKey := k.LabelKey
+	if c.LabelKey == "" {
+		labelKey = ""
+	}
+	s, stands := n.sight(k.Key, labelKey)
+	if s.Index = i; !stands {
+		return seen
+	}
+	return append(seen, s)
+}
+
+// readAll is read.lua.
+func (n *Node) readAll(c *backend.Call) backend.Reply {
+	r := backend.Reply{Code: backend.OK}
+	for i, k := range c.Names() {
+		r.Seen = n.appendSight(r.Seen, c, i, &k)
+	}
+	return r
+}
+
+// edge is the score of a set's first or last member, 0 for none.
+func (n *Node) edge(key string, last bool) int64 {
+	all, _ := n.waiting(key)
+	switch {
+	case len(all) == 0:
+		return 0
+	case last:
+		return min(all[len(all)-1].score, mostFence)
+	}
+	return min(all[0].score, mostFence)
+}
+
+// register is register.lua.
+func (n *Node) register(c *backend.Call) backend.Reply {
+	p := new(backend.Place)
+	head, till, err := n.first(c)
+	if err == nil {
+		p.Counter, err = n.raiseCounter(c)
+	}
+	if err == nil && c.Number != 0 {
+		head, till, err = n.enter(c, head == c.Who)
+	}
+	if err != nil {
+		return refused(err)
+	}
+	seen := n.appendSight(nil, c, 0, &backend.Names{Key: c.Key, LabelKey: c.LabelKey})
+	p.Ahead = n.ahead(c, head, seen)
+	if end, paused := n.score(c.EndsKey, pause); paused && seen == nil {
+		p.Ahead, till = max(p.Ahead, 1), end
+	}
+	if p.Ahead > 0 && till > 0 {
+		p.Wait = time.Duration(till-n.millis()+1) * time.Millisecond
+	}
+	queue, _ := n.waiting(c.QueueKey)
+	p.Offer, p.Length, p.Older = max(n.micros, p.Counter+1, n.edge(c.QueueKey, true)+1), len(queue), n.edge(c.WakeKey, false)
+	return backend.Reply{Code: backend.OK, Place: p, Seen: seen}
+}
+
+// raiseCounter returns the counter of a queue, raised as the call says.
+func (n *Node) raiseCounter(c *backend.Call) (int64, error) {
+	counter, ok, err := n.counter(c.CounterKey)
+	if counter = max(0, min(counter, mostFence)); !ok {
+		counter = 0
+	}
+	if err != nil || c.Highest == 0 || c.CounterKey == "" {
+		return counter, err
+	}
+	counter = max(counter, c.Highest)
+	return counter, n.set(c.CounterKey, strconv.FormatInt(counter, 10), max(2*c.Lease.Milliseconds(), n.pttl(c.CounterKey)))
+}
+
+// enter writes an entry and its note, and returns the first entry then.
+func (n *Node) enter(c *backend.Call, led bool) (head string, till int64, err error) {
+	lease := c.Lease.Milliseconds()
+	if err := n.putFor(c.QueueKey, c.Who, c.Number, lease); err != nil {
+		return "", 0, err
+	}
+	// The caller's first() has found a set at EndsKey, or nothing, and the node takes writes.
+	_ = n.putFor(c.EndsKey, c.Who, n.millis()+lease, lease)
+	if c.Note != "" {
+		_ = n.put(c.EndsKey, c.Note, n.millis()+lease)
+	}
+	if c.LastNote != c.Note {
+		_ = n.take(c.EndsKey, c.LastNote)
+	}
+	if head, till, err = n.first(c); err == nil && led && head != c.Who {
+		err = n.pass(c, true)
+	}
+	return head, till, err
+}
+
+// ahead is Place.Ahead, but for a pause.
+func (n *Node) ahead(c *backend.Call, head string, seen []backend.Sight) int {
+	if !reads(c.Who) {
+		queue, _ := n.waiting(c.QueueKey)
+		queue = queue[:min(len(queue), max(c.Count, 1))]
+		for i, w := range queue {
+			if w.channel == c.Who {
+				return i
+			}
+		}
+		return len(queue)
+	}
+	_, claimed := n.get(c.ClaimKey)
+	open := seen == nil || seen[0].Type == shared || isReserved(seen[0].Token)
+	if claimed || head != "" && !reads(head) || open && !n.isAmongFront(c) {
+		return 1
+	}
+	return 0
+}

@@ -1,0 +1,157 @@
+package memnode
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+)
+
+// waiter is a member of a sorted set.
+type waiter struct {
+	channel string
+	score   int64
+}
+
+// order is that of a sorted set.
+func order(a, b waiter) int {
+	if a.score != b.score {
+		return cmp.Compare(a.score, b.score)
+	}
+	return strings.Compare(a.channel, b.channel)
+}
+
+// zset is a sorted set, which is changed in place. A nil one is empty.
+type zset struct {
+	sorted []waiter
+	scores map[string]int64
+}
+
+// newZset returns the set of these members, which are in order.
+func newZset(sorted []waiter) *zset {
+	z := &zset{sorted: sorted, scores: make(map[string]int64, len(sorted))}
+	for _, w := range sorted {
+		z.scores[w.channel] = w.score
+	}
+	return z
+}
+
+// all returns the members in order. The slice is good until the set changes.
+func (z *zset) all() []waiter {
+	if z == nil {
+		return nil
+	}
+	return z.sorted
+}
+
+// remove takes a member out.
+func (z *zset) remove(who string) {
+	score, ok := z.scores[who]
+	if !ok {
+		return
+	}
+	delete(z.scores, who)
+	if i, _ := slices.BinarySearchFunc(z.sorted, waiter{who, score}, order); i < len(z.sorted)/2 {
+		copy(z.sorted[1:], z.sorted[:i]) // members mostly leave near the front, so the shorter side moves
+		z.sorted = z.sorted[1:]
+	} else {
+		z.sorted = slices.Delete(z.sorted, i, i+1)
+	}
+}
+
+// add puts a member in, or moves it.
+func (z *zset) add(who string, score int64) {
+	if had, ok := z.scores[who]; ok && had == score {
+		return
+	}
+	z.remove(who)
+	i, _ := slices.BinarySearchFunc(z.sorted, waiter{who, score}, order)
+	z.sorted, z.scores[who] = slices.Insert(z.sorted, i, waiter{who, score}), score
+}
+
+// copyOf returns a data set that shares nothing with data.
+func copyOf(data map[string]entry) map[string]entry {
+	data = maps.Clone(data)
+	for key, e := range data {
+		if e.set != nil {
+			e.set = newZset(slices.Clone(e.set.sorted))
+			data[key] = e
+		}
+	}
+	return data
+}
+
+// waiting is ZRANGE of all members. The slice is good until the set changes.
+func (n *Node) waiting(key string) ([]waiter, error) {
+	e, ok := n.get(key)
+	if ok && e.set == nil {
+		return nil, errWrongType
+	}
+	return e.set.all(), nil
+}
+
+// Members returns the members of the sorted set at a key, in their order.
+func (n *Node) Members(key string) (members []string) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.tick()
+	all, _ := n.waiting(key) // a key of another type has none
+	for _, w := range all {
+		members = append(members, w.channel)
+	}
+	return members
+}
+
+// score is ZSCORE, for which a key of another type has no members.
+func (n *Node) score(key, who string) (at int64, ok bool) {
+	if e, _ := n.get(key); e.set != nil {
+		at, ok = e.set.scores[who]
+	}
+	return at, ok
+}
+
+// changeable returns the entry of a sorted set that is to be written. Its set is nil where there is no key.
+func (n *Node) changeable(key string) (entry, error) {
+	e, ok := n.get(key)
+	switch {
+	case n.replica:
+		return e, errReadOnly
+	case ok && e.set == nil:
+		return e, errWrongType
+	}
+	return e, nil
+}
+
+// put is ZADD, which keeps the time that the key has.
+func (n *Node) put(key, who string, at int64) error {
+	e, err := n.changeable(key)
+	if err != nil {
+		return err
+	}
+	if e.set == nil {
+		e.set = newZset(nil)
+		n.data[key] = e
+	}
+	e.set.add(who, at)
+	return nil
+}
+
+// putFor is ZADD, and lets the key live for at least so long.
+func (n *Node) putFor(key, who string, at, ms int64) error {
+	if err := n.put(key, who, at); err != nil || n.pttl(key) >= ms {
+		return err
+	}
+	return n.expire(key, ms)
+}
+
+// take is ZREM. The last member takes the key along.
+func (n *Node) take(key, who string) error {
+	e, err := n.changeable(key)
+	if err != nil || e.set == nil {
+		return err
+	}
+	if e.set.remove(who); len(e.set.sorted) == 0 {
+		delete(n.data, key)
+	}
+	return nil
+}

@@ -1,0 +1,355 @@
+package guards_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/waiters"
+	"github.com/redlock-go/redlock/internal/memnode"
+	"github.com/redlock-go/redlock/internal/testing/locktest"
+)
+
+// This file is the stories of the queue's guards.
+
+// moment is time for a few round trips, and far too little for a periodic poll.
+const moment = 50 * time.Millisecond
+
+// queueStory runs f over three nodes that take a millisecond, and three processes.
+func queueStory(t *testing.T, f func(t *testing.T, mems []*memnode.Node, a, b, c *redlock.Locker) string) (sin string) {
+	locktest.FairWorld(t, 3, 3, func(t *testing.T, mems []*memnode.Node, all []*redlock.Locker) {
+		sin = f(t, mems, all[0], all[1], all[2])
+	})
+	return sin
+}
+
+// hold takes a lock on all nodes. Acquire returns with a majority, and the next caller could be first at the last node.
+func hold(t *testing.T, l *redlock.Locker, name string, opts ...redlock.LockOption) *redlock.Lease {
+	t.Helper()
+	lease, err := l.Acquire(t.Context(), name, opts...)
+	require.NoError(t, err)
+	synctest.Wait()
+	return lease
+}
+
+// acquirer is Locker.Acquire, or a call of another kind.
+type acquirer func(ctx context.Context, name string, opts ...redlock.LockOption) (*redlock.Lease, error)
+
+// join lets a caller wait for x, for 10 s at most, and returns when it stands in the queue. The channel gets its
+// lease, or nil.
+func join(ctx context.Context, acquire acquirer, opts ...redlock.LockOption) <-chan *redlock.Lease {
+	got := make(chan *redlock.Lease, 1)
+	go func() {
+		lease, _ := acquire(ctx, "x", append(opts, redlock.WithWait(10*time.Second))...)
+		got <- lease
+	}()
+	time.Sleep(moment)
+	return got
+}
+
+// isServed reports whether a caller gets its lease within d, and releases that.
+func isServed(got <-chan *redlock.Lease, d time.Duration) bool {
+	select {
+	case lease := <-got:
+		return lease != nil && lease.Release(context.Background()) == nil
+	case <-time.After(d):
+		return false
+	}
+}
+
+func unless(ok bool, sin string) string {
+	if ok {
+		return ""
+	}
+	return sin
+}
+
+func loseQueue(n *memnode.Node) {
+	for _, prefix := range []string{backend.QueuePrefix, backend.EndsPrefix, backend.TicketPrefix} {
+		n.Delete(prefix + "lock:x")
+	}
+}
+
+// storyUndoWakes: a failed attempt, which a minority granted, is undone while somebody waits.
+func storyUndoWakes(t *testing.T) string {
+	return queueStory(t, func(t *testing.T, mems []*memnode.Node, a, b, c *redlock.Locker) string {
+		defer hold(t, a, "x").Release(t.Context())
+		join(t.Context(), b.Acquire)
+		mems[0].Delete("lock:x")
+		_, err := c.TryAcquire(t.Context(), "x")
+		require.ErrorIs(t, err, redlock.ErrHeld)
+		time.Sleep(moment)
+		value, _, _ := mems[0].Get("lock:x")
+		return unless(!strings.HasPrefix(value, backend.Reserved), "a node keeps the lock for a waiter while another holds it")
+	})
+}
+
+// storyWokenWaiterLeaves: the first waiter gives up while the release that wakes it is on its way.
+func storyWokenWaiterLeaves(t *testing.T) string {
+	return queueStory(t, func(t *testing.T, _ []*memnode.Node, a, b, c *redlock.Locker) string {
+		held := hold(t, a, "x")
+		ctx, cancel := context.WithCancel(t.Context())
+		first, second := join(ctx, b.Acquire), join(t.Context(), c.Acquire)
+		time.AfterFunc(100*time.Microsecond, cancel)
+		require.NoError(t, held.Release(t.Context()))
+		require.Nil(t, <-first)
+		return unless(isServed(second, moment), "the next waiter slept beside a lock that nobody held")
+	})
+}
+
+// storyNoPoll: the lock is free, and no release has told anybody.
+func storyNoPoll(t *testing.T) string {
+	return queueStory(t, func(t *testing.T, mems []*memnode.Node, a, _, _ *redlock.Locker) string {
+		for _, n := range mems {
+			n.Put("lock:x", "another", 9*time.Second)
+		}
+		got := join(t.Context(), a.Acquire)
+		for _, n := range mems {
+			n.Delete("lock:x")
+		}
+		return unless(isServed(got, time.Second), "a waiter that was not woken slept beside a free lock")
+	})
+}
+
+// storyNoPrune: the first of the queue is gone without a word.
+func storyNoPrune(t *testing.T) string {
+	return queueStory(t, func(t *testing.T, mems []*memnode.Node, a, b, c *redlock.Locker) string {
+		held := hold(t, a, "x")
+		join(t.Context(), b.Acquire)
+		second := join(t.Context(), c.Acquire)
+		for _, n := range mems {
+			n.Refuse(backend.Leave, errors.New("ERR refused"))
+		}
+		require.NoError(t, b.Close())
+		require.NoError(t, held.Release(t.Context()))
+		return unless(isServed(second, waiters.EntryLife+moment), "a dead waiter blocks the queue")
+	})
+}
+
+// storyArrivalTicket: one node loses the queue before the second waiter comes, and another node goes down.
+func storyArrivalTicket(t *testing.T) string {
+	return queueStory(t, func(t *testing.T, mems []*memnode.Node, a, b, c *redlock.Locker) string {
+		held := hold(t, a, "x")
+		first := join(t.Context(), b.Acquire)
+		loseQueue(mems[1])
+		second := join(t.Context(), c.Acquire)
+		time.Sleep(2 * waiters.PollEvery)
+		mems[2].Kill()
+		require.NoError(t, held.Release(t.Context()))
+		return unless(isServed(first, moment) && isServed(second, moment), "the nodes do not agree on who is first")
+	})
+}
+
+// storyFreshTicket: two of three nodes lose the queue while two wait, and the first waiter is the last to poll.
+func storyFreshTicket(t *testing.T) string {
+	return queueStory(t, func(t *testing.T, mems []*memnode.Node, a, b, c *redlock.Locker) string {
+		held := hold(t, a, "x")
+		first := join(t.Context(), b.Acquire, fair...)
+		time.Sleep(waiters.PollEvery/2 - moment)
+		second := join(t.Context(), c.Acquire, fair...)
+		time.Sleep(waiters.PollEvery*3/4 - moment) // the first has just polled, the second is next
+		loseQueue(mems[0])
+		loseQueue(mems[1])
+		time.Sleep(waiters.PollEvery)
+		require.NoError(t, held.Release(t.Context()))
+		return unless(isServed(first, moment) && isServed(second, moment), "the first waiter has lost its place")
+	})
+}
+
+// storyReleaseDeletes: somebody tries while the first waiter is slow to take its turn.
+func storyReleaseDeletes(t *testing.T) string {
+	return queueStory(t, func(t *testing.T, _ []*memnode.Node, a, b, _ *redlock.Locker) string {
+		held := hold(t, a, "x")
+		locktest.EnqueueDeadWaiter(t, b, "slow.1", 1)
+		require.NoError(t, held.Release(t.Context()))
+		_, err := b.TryAcquire(t.Context(), "x")
+		return unless(err != nil, "somebody got in before the first of the queue")
+	})
+}
+
+// storyReservedVote: wake-ups arrive late, when another holds the lock on a quorum.
+func storyReservedVote(t *testing.T) string {
+	return queueStory(t, func(t *testing.T, mems []*memnode.Node, a, _, _ *redlock.Locker) string {
+		for _, n := range mems[1:] {
+			n.Put("lock:x", "another", 9*time.Second)
+		}
+		got := join(t.Context(), a.Acquire)
+		entries, _ := locktest.LinesOf(a).Entries("x")
+		require.Len(t, entries, 1)
+		for i := range mems {
+			locktest.LinesOf(a).Woken(entries[0], i)
+		}
+		time.Sleep(moment)
+		return unless(len(got) == 0, "a waiter got a lock that another holds on a quorum")
+	})
+}
+
+// storyKeepsPlace: two callers of one process came before that of another. Their TTLs differ, so there is no hand-over.
+func storyKeepsPlace(t *testing.T) string {
+	return queueStory(t, func(t *testing.T, _ []*memnode.Node, a, b, c *redlock.Locker) string {
+		held := hold(t, a, "x")
+		first := join(t.Context(), b.Acquire)
+		join(t.Context(), b.Acquire, redlock.WithTTL(time.Second))
+		other := join(t.Context(), c.Acquire)
+		require.NoError(t, held.Release(t.Context()))
+		return unless(isServed(first, moment) && isServed(other, moment), "a process had two turns in a row while another waited")
+	})
+}
+
+// storyHopelessFirst: the TTL of the first waiter is shorter than its round trip.
+func storyHopelessFirst(t *testing.T) (sin string) {
+	trips := []time.Duration{time.Millisecond, 15 * time.Millisecond, time.Millisecond}
+	locktest.FarWorld(t, trips, func(t *testing.T, _ []*memnode.Node, all []*redlock.Locker) {
+		held := hold(t, all[0], "x")
+		join(t.Context(), all[1].Acquire, redlock.WithTTL(10*time.Millisecond))
+		second := join(t.Context(), all[2].Acquire)
+		require.NoError(t, held.Release(t.Context()))
+		sin = unless(isServed(second, 5*time.Second), "a caller that cannot win holds up the queue")
+	})
+	return sin
+}
+
+// storyInheritedNumber: a fair caller of another process comes between two of one process.
+func storyInheritedNumber(t *testing.T) string {
+	return queueStory(t, func(t *testing.T, _ []*memnode.Node, a, b, c *redlock.Locker) string {
+		held := hold(t, a, "x")
+		q := locktest.NewFairTurns(t)
+		for i, l := range []*redlock.Locker{b, c, b} {
+			q.Queue(t.Context(), l, i)
+		}
+		require.NoError(t, held.Release(t.Context()))
+		order := q.Took(3)
+		return unless(slices.IsSorted(order), fmt.Sprint("fair callers got the lock in the order ", order))
+	})
+}
+
+// storyDepartedTurn: the same, and the first one gives up just before the wake-up. Its line is waiting for the answers
+// to a poll, so the nodes still have its number.
+func storyDepartedTurn(t *testing.T) string {
+	return queueStory(t, func(t *testing.T, _ []*memnode.Node, a, b, c *redlock.Locker) string {
+		held := hold(t, a, "x")
+		ctx, cancel := context.WithCancel(t.Context())
+		join(ctx, b.Acquire, fair...)
+		second := join(t.Context(), c.Acquire, fair...)
+		join(t.Context(), b.Acquire, fair...)
+		time.AfterFunc(100*time.Microsecond, func() { _, _ = b.Acquire(t.Context(), "x", fair...) })
+		time.AfterFunc(200*time.Microsecond, cancel)
+		require.NoError(t, held.Release(t.Context()))
+		return unless(isServed(second, moment), "a fair caller went before one that came earlier")
+	})
+}
+
+// withY is a multi-lock of the name and y.
+func withY(l *redlock.Locker) acquirer {
+	return func(ctx context.Context, name string, opts ...redlock.LockOption) (*redlock.Lease, error) {
+		return l.AcquireAll(ctx, []string{name, "y"}, opts...)
+	}
+}
+
+// storyNestedLocking: a multi-lock has the turn at x and waits for y, whose holder then wants x.
+func storyNestedLocking(t *testing.T) string {
+	return queueStory(t, func(t *testing.T, _ []*memnode.Node, a, b, c *redlock.Locker) string {
+		x, y := hold(t, a, "x"), hold(t, b, "y")
+		both := join(t.Context(), withY(c))
+		require.NoError(t, x.Release(t.Context()))
+		if !isServed(join(t.Context(), b.Acquire), 3*time.Second) {
+			return "a multi-lock and a caller that takes its locks one by one are in a deadlock"
+		}
+		require.NoError(t, y.Release(t.Context()))
+		require.True(t, isServed(both, time.Second))
+		return ""
+	})
+}
+
+// storyBusyLocks: two processes take turns at both locks of a multi-lock, so that the two are never free together.
+func storyBusyLocks(t *testing.T) string {
+	return queueStory(t, func(t *testing.T, _ []*memnode.Node, a, b, c *redlock.Locker) string {
+		ctx, cancel := context.WithCancel(t.Context())
+		var all sync.WaitGroup
+		defer all.Wait()
+		defer cancel()
+		for _, name := range []string{"x", "y"} {
+			for _, l := range []*redlock.Locker{a, b} {
+				all.Go(func() {
+					for ctx.Err() == nil {
+						_ = l.Do(ctx, name, func(context.Context) error { time.Sleep(4 * moment); return nil })
+					}
+				})
+			}
+			time.Sleep(2 * moment)
+		}
+		return unless(isServed(join(ctx, withY(c)), 3*time.Second), "a multi-lock starves among short holds")
+	})
+}
+
+// storyAskerBehind: a plain caller waits already when another asks for the lock.
+func storyAskerBehind(t *testing.T) string {
+	return queueStory(t, func(t *testing.T, _ []*memnode.Node, a, b, c *redlock.Locker) string {
+		held := hold(t, a, "x")
+		join(t.Context(), b.Acquire)
+		asker := join(t.Context(), c.Acquire, redlock.WithAsking())
+		<-held.Wanted()
+		require.NoError(t, held.Release(t.Context()))
+		return unless(isServed(asker, moment), "the lock went to a caller that had not asked for it")
+	})
+}
+
+// storyNoYield: the process that asked stands in no queue, and another caller of the holder's process waits.
+func storyNoYield(t *testing.T) string {
+	return queueStory(t, func(t *testing.T, _ []*memnode.Node, a, b, _ *redlock.Locker) string {
+		held := hold(t, a, "x")
+		join(t.Context(), a.Acquire)
+		require.NoError(t, b.AskFor(t.Context(), "x"))
+		<-held.Wanted()
+		require.NoError(t, held.Release(t.Context()))
+		return unless(isServed(tryLater(t, b), moment), "the lock stayed in the process that was asked for it")
+	})
+}
+
+// tryLater is a caller that stands in no queue, and sends a plain SET NX after a moment.
+func tryLater(t *testing.T, l *redlock.Locker) <-chan *redlock.Lease {
+	time.Sleep(moment)
+	got := make(chan *redlock.Lease, 1)
+	lease, _ := l.TryAcquire(t.Context(), "x")
+	got <- lease
+	return got
+}
+
+// storyOlderWaiter: an older client's waiter has waited for longest, and the queue is never empty.
+func storyOlderWaiter(t *testing.T) string {
+	return queueStory(t, func(t *testing.T, mems []*memnode.Node, a, b, c *redlock.Locker) string {
+		held := hold(t, a, "x")
+		mems[0].Enlist(backend.WakePrefix+"lock:x", backend.ChannelPrefix+"older", time.Minute)
+		first := join(t.Context(), b.Acquire)
+		require.NoError(t, held.Release(t.Context()))
+		join(t.Context(), a.Acquire)
+		require.True(t, isServed(first, moment))
+		return unless(isServed(tryLater(t, c), moment), "newer clients pass the lock among themselves")
+	})
+}
+
+// storyNoNotify: a caller waits for a semaphore, and one of the permits is released.
+func storyNoNotify(t *testing.T) string {
+	return queueStory(t, func(t *testing.T, _ []*memnode.Node, a, b, _ *redlock.Locker) string {
+		permit := func(l *redlock.Locker) acquirer {
+			return func(ctx context.Context, name string, opts ...redlock.LockOption) (*redlock.Lease, error) {
+				return redlock.NewSemaphore(l, name, 2).Acquire(ctx, opts...)
+			}
+		}
+		one, two := join(t.Context(), permit(a)), join(t.Context(), permit(a))
+		third := join(t.Context(), permit(b))
+		defer isServed(one, moment)
+		require.True(t, isServed(two, moment))
+		return unless(isServed(third, moment), "a waiter slept beside a free permit")
+	})
+}
