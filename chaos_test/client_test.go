@@ -34,6 +34,7 @@ type clientOrder struct {
 	End        time.Duration // of the run, by the clock of the histories
 	TTL        time.Duration
 	Early      bool // the run may end before End: when standard input does
+	Cancels    bool // an early end cancels the waits, as End does
 }
 
 // begun counts the names that a client has locked. When it has had each of them it is at work on all
@@ -99,15 +100,20 @@ func clientMain(text string) error {
 		return err
 	}
 	base := runtime.NumGoroutine()
+	ctx, cancel := context.WithTimeout(context.Background(), o.End-now)
+	defer cancel()
 	var stop atomic.Bool
 	if o.Early {
 		go func() {
 			_, _ = io.Copy(io.Discard, os.Stdin)
 			stop.Store(true)
+			if o.Cancels {
+				cancel()
+			}
 		}()
 	}
 	var saw records
-	err = lockAway(&o, &saw, o.End-now, &stop)
+	err = lockAway(ctx, &o, &saw, &stop)
 	if left := settle(base); left > base {
 		err = errors.Join(err, fmt.Errorf("%d goroutines after Close, %d before New", left, base))
 	}
@@ -132,7 +138,7 @@ func settle(base int) int {
 
 // lockAway is the run of one client. Stopped, it ends what it began, and begins
 // nothing more.
-func lockAway(o *clientOrder, saw *records, length time.Duration, stop *atomic.Bool) error {
+func lockAway(ctx context.Context, o *clientOrder, saw *records, stop *atomic.Bool) error {
 	nodes := masters(o.Addrs)
 	if o.URLs != nil {
 		var err error
@@ -144,8 +150,6 @@ func lockAway(o *clientOrder, saw *records, length time.Duration, stop *atomic.B
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), length)
-	defer cancel()
 	errs := make([]error, o.Goroutines)
 	first := begun{names: make(map[string]bool)}
 	var wg sync.WaitGroup

@@ -18,20 +18,22 @@ func TestContainersKilledAndStartedAgain(t *testing.T) {
 	testmain.Long(t)
 	lightQueue.join(t)
 	const (
-		ttl    = time.Second
-		q      = ttl + ttl/100 + 2*time.Second
-		length = 16 * time.Second
+		ttl   = time.Second
+		q     = ttl + ttl/100 + 2*time.Second
+		phase = 4 * time.Second // of work before the kill, without the two, and with them again
 	)
 	nodes, addrs := startNodes(t, 5)
 	initNodes(t, addrs, settings(ttl)...)
-	clients := startClients(t, 3, length, clientOrder{Addrs: addrs, Names: 4, Goroutines: 4, TTL: ttl})
+	// The clients work until they are told to end: their requests begin the quarantine of a node that is back,
+	// and a busy engine brings it back late. The length is for a test that does not get that far.
+	clients := startClients(t, 3, 2*time.Minute, clientOrder{Addrs: addrs, Names: 4, Goroutines: 4, TTL: ttl, Early: true, Cancels: true})
 
-	time.Sleep(length / 4)
+	time.Sleep(phase)
 	nodes[1].kill()
 	nodes[3].kill()
 	t.Logf("killed %s and %s", addrs[1], addrs[3])
 
-	time.Sleep(length / 4)
+	time.Sleep(phase)
 	nodes[1].start()
 	back := time.Now()
 	nodes[3].start()
@@ -47,6 +49,7 @@ func TestContainersKilledAndStartedAgain(t *testing.T) {
 		t.Errorf("the nodes that came back abstained for %v only", abstained)
 	}
 
+	time.Sleep(phase)
 	clients.end(t)
 	clients.judged(t, judge.Patience{Late: time.Second, Gap: 3 * time.Second, Grants: 200}, judge.Options{})
 

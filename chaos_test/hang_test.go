@@ -5,7 +5,6 @@ import (
 	"errors"
 	"runtime"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -27,7 +26,7 @@ func TestHungNodeCostsNothing(t *testing.T) {
 	for range 20 {
 		pair(t, l)
 	}
-	base, lanes := goroutines()
+	base := runtime.NumGoroutine()
 	most := base
 	var took []time.Duration
 
@@ -35,17 +34,13 @@ func TestHungNodeCostsNothing(t *testing.T) {
 	defer servers[2].Cont()
 	for range pairs {
 		took = append(took, pair(t, l))
-		other, lane := goroutines()
-		most, lanes = max(most, other), max(lanes, lane)
+		most = max(most, runtime.NumGoroutine())
 	}
 	slices.Sort(took)
-	t.Logf("%d pairs with a hung node: p50 %v, p99 %v, slowest %v; goroutines %d before, at most %d, and at most %d lanes",
-		pairs, took[pairs/2], took[pairs*99/100], took[pairs-1], base, most, lanes)
+	t.Logf("%d pairs with a hung node: p50 %v, p99 %v, slowest %v; goroutines %d before, at most %d",
+		pairs, took[pairs/2], took[pairs*99/100], took[pairs-1], base, most)
 	if most > base+2*n {
 		t.Errorf("goroutines grew from %d to %d, by more than 2N", base, most)
-	}
-	if lanes > 2*8*n { // of two Lockers
-		t.Errorf("%d lanes, more than 8 per node and Locker", lanes)
 	}
 
 	servers[2].Cont()
@@ -68,15 +63,6 @@ func TestHungNodeCostsNothing(t *testing.T) {
 		mustBeClean(t, a)
 	}
 	mustVoteAgain(t, servers[0].Stop, servers[0].Cont, servers[4].Stop, servers[4].Cont, l)
-}
-
-// goroutines counts them, those of pipelines apart: a machine that is slow enough for
-// a round trip of 0.3 ms gets more pipelines, up to eight per node, hung or not.
-func goroutines() (others, lanes int) {
-	buf := make([]byte, 1<<20)
-	stacks := string(buf[:runtime.Stack(buf, true)])
-	lanes = strings.Count(stacks, ".(*runner).work(")
-	return strings.Count(stacks, "\ngoroutine ") + 1 - lanes, lanes
 }
 
 // pair is one acquire and release, both of which have to succeed.

@@ -3,6 +3,7 @@ package chaos_test
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -83,7 +84,11 @@ func mustBeClean(t *testing.T, addr string) {
 	c, begin := admin(t, addr), time.Now()
 	for {
 		keys, err := lockKeys(t.Context(), c)
-		waiters := slices.DeleteFunc(slices.Clone(keys), func(k string) bool { return !strings.HasPrefix(k, "redlock:w:") })
+		waiters := slices.DeleteFunc(slices.Clone(keys), func(k string) bool {
+			value, err := c.Get(t.Context(), k).Result()
+			gone := errors.Is(err, redis.Nil)
+			return !gone && !strings.HasPrefix(value, "reserved:") && !strings.HasPrefix(k, "redlock:q:") && !strings.HasPrefix(k, "redlock:e:")
+		})
 		switch {
 		case err == nil && len(keys) == 0:
 			return
@@ -190,6 +195,9 @@ func startClients(t *testing.T, n int, length time.Duration, o clientOrder) *run
 func (r *run) end(t *testing.T) judge.History {
 	t.Helper()
 	r.over = true
+	if r.order.Cancels {
+		r.order.End = monotonic(t)
+	}
 	for _, in := range r.inputs {
 		_ = in.Close()
 	}
@@ -206,7 +214,7 @@ func (r *run) end(t *testing.T) judge.History {
 func (r *run) judged(t *testing.T, p judge.Patience, o judge.Options) {
 	t.Helper()
 	p.End, o.TTL, o.Patience = r.order.End, r.order.TTL, &p
-	if r.order.Early { // whoever waited got the name
+	if r.order.Early && !r.order.Cancels { // whoever waited got the name
 		p.End = 0
 		for i := range r.saw {
 			p.End = max(p.End, r.saw[i].End+1)
