@@ -24,6 +24,9 @@ type capacity struct {
 	load   time.Duration // of acquisitions and releases, and for how long leases are kept
 	leases int           // that are kept meanwhile
 	ttl    time.Duration // of those, which are renewed every third of it
+
+	waiting, permits int           // processes that wait for one lock; permits where that is a semaphore
+	settle, window   time.Duration // after which they only poll, and for how long that is measured
 }
 
 // costs are one node's, per operation.
@@ -32,10 +35,22 @@ type costs struct {
 	renewal    float64 // µs of CPU
 	memory     float64 // bytes of a lease that stands
 	pairs      int64   // that were counted, of the 64 callers
+
+	waiting []waitCost
+}
+
+// waitCost is what one waiting process costs a node in a second.
+type waitCost struct {
+	kind                          string
+	cpu, commands, sent, received float64 // µs, a count, and bytes
+	connections                   float64 // that stay open
 }
 
 func newCapacity() capacity {
-	return capacity{nodes: 3, load: 5 * time.Second, leases: 5000, ttl: 3 * time.Second}
+	return capacity{
+		nodes: 3, load: 5 * time.Second, leases: 5000, ttl: 3 * time.Second,
+		waiting: 200, permits: 100, settle: 2 * time.Second, window: 6 * time.Second,
+	}
 }
 
 // usage is what a node says of itself.
@@ -89,7 +104,39 @@ func (c capacity) measure(ctx context.Context) (out costs, err error) {
 	if out.busy, out.pairs, err = srv.perPair(ctx, mine, crowd, c.load, "busy"); err != nil {
 		return out, err
 	}
-	return out, c.keep(ctx, srv, mine, &out)
+	if err := c.keep(ctx, srv, mine, &out); err != nil {
+		return out, err
+	}
+	for _, k := range waitKinds(c.permits) {
+		cost, err := c.wait(ctx, srv, k)
+		if err != nil {
+			return out, fmt.Errorf("waiters in %s: %w", k.name, err)
+		}
+		out.waiting = append(out.waiting, cost)
+	}
+	return out, nil
+}
+
+// wait measures processes of one caller each that wait for a lock which stays held.
+func (c capacity) wait(ctx context.Context, srv *servers, k waitKind) (cost waitCost, err error) {
+	d := &deployment{kind: kindPlain, servers: srv.addrs, given: srv.addrs}
+	r, stop, err := k.start(ctx, d, 0, "wait-"+k.name, c.waiting, 1)
+	if err != nil {
+		return cost, err
+	}
+	defer func() { err = errors.Join(err, stop()) }()
+	pause(ctx, c.settle)
+	before, err := srv.used(ctx)
+	if err != nil {
+		return cost, err
+	}
+	counted, start := r.totals(), time.Now()
+	pause(ctx, c.window)
+	after, err := srv.used(ctx)
+	t, seconds := r.since(counted), float64(c.waiting)*time.Since(start).Seconds()
+	all := seconds * float64(c.nodes)
+	open := float64(r.most(func(l *link) int64 { return l.open.Load() })) / float64(c.waiting)
+	return waitCost{k.name, (after.cpu - before.cpu) / seconds, t.commands / all, t.sent / all, t.received / all, open}, err
 }
 
 // perPair is the CPU time that a node spends on a pair of callers on distinct names.
@@ -161,7 +208,12 @@ func (c costs) print(w io.Writer) {
 	row("renewal", fmt.Sprintf("%.1f µs", c.renewal), perSecond(c.renewal))
 	row("lease of 10 s kept", fmt.Sprintf("%.0f bytes", c.memory), fmt.Sprintf("%.0f leases, renewed every 3.3 s", 10.0/3*1e6/c.renewal))
 	_ = t.Flush()
-	_, _ = fmt.Fprintf(w, "%d pairs of 64 callers were counted\n", c.pairs)
+	_, _ = fmt.Fprintf(w, "%d pairs of 64 callers were counted\n\n", c.pairs)
+	row("a process that waits in", "commands/s", "bytes/s sent", "bytes/s received", "CPU µs/s", "connections", "so a core carries at most")
+	for _, k := range c.waiting {
+		_, _ = fmt.Fprintf(t, "%s\t%.1f\t%.0f\t%.0f\t%.0f\t%.1f\t%.0f processes\n", k.kind, k.commands, k.sent, k.received, k.cpu, k.connections, 1e6/k.cpu)
+	}
+	_ = t.Flush()
 }
 
 // runCapacity is "bench -capacity".

@@ -236,14 +236,24 @@ func (r *route) most(count func(*link) int64) (n int64) {
 	return n
 }
 
-// totals are the connections opened and the commands sent so far, to all servers.
-func (r *route) totals() (opened, commands int64) {
+// traffic is the counts of a route's links, added up over all servers.
+type traffic struct{ opened, commands, polls, sent, received float64 }
+
+// since is the traffic that has passed after an earlier count. After the zero value that is all of it.
+func (r *route) since(before traffic) traffic {
+	t := traffic{-before.opened, -before.commands, -before.polls, -before.sent, -before.received}
 	for _, l := range r.links {
-		opened += l.opened.Load()
-		commands += l.commands.Load()
+		t.opened += float64(l.opened.Load())
+		t.commands += float64(l.commands.Load())
+		t.polls += float64(l.polls.Load())
+		t.sent += float64(l.sent.Load())
+		t.received += float64(l.received.Load())
 	}
-	return opened, commands
+	return t
 }
+
+// totals is the traffic so far.
+func (r *route) totals() traffic { return r.since(traffic{}) }
 
 func (r *route) close() {
 	for _, l := range r.links {

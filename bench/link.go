@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"io"
+	"math/rand/v2"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -15,11 +16,14 @@ import (
 // time however many are in flight: a distant server, not an overloaded one.
 type link struct {
 	out, back time.Duration // the delay towards the server, and from it
+	jitter    atomic.Bool   // each delay varies by a tenth; bytes keep their order
 	ln        net.Listener
 	wg        sync.WaitGroup
 
 	opened, open   atomic.Int64 // connections: all so far, and those that the client has not closed
 	sent, commands atomic.Int64 // from clients; over TLS only the bytes mean something
+	polls          atomic.Int64 // commands that repeat the one before them on their connection, byte for byte
+	received       atomic.Int64 // bytes from the server
 
 	mu     sync.Mutex
 	conns  map[net.Conn]struct{}
@@ -75,8 +79,8 @@ func (l *link) serve(ctx context.Context, client net.Conn, addr string) {
 	l.opened.Add(1)
 	l.open.Add(1)
 	var up sync.WaitGroup
-	up.Go(func() { forward(server, &meter{link: l, client: client}, l.out) })
-	forward(client, server, l.back)
+	up.Go(func() { l.forward(server, &meter{link: l, client: client}, l.out, &l.sent) })
+	l.forward(client, server, l.back, &l.received)
 	up.Wait()
 }
 
@@ -115,9 +119,9 @@ type chunk struct {
 	due  time.Time
 }
 
-// forward copies one direction of a connection, its end included. It reads on after a
-// failed write, so that the sender's end is always seen.
-func forward(to net.Conn, from io.Reader, delay time.Duration) {
+// forward copies one direction of a connection, its end included, and adds the bytes to count. It reads on
+// after a failed write, so that the sender's end is always seen.
+func (l *link) forward(to net.Conn, from io.Reader, delay time.Duration, count *atomic.Int64) {
 	deliver := func(c *chunk) {
 		time.Sleep(time.Until(c.due))
 		if len(c.data) == 0 {
@@ -142,14 +146,19 @@ func forward(to net.Conn, from io.Reader, delay time.Duration) {
 	buf := make([]byte, 16<<10)
 	for {
 		n, err := from.Read(buf)
-		send(&chunk{bytes.Clone(buf[:n]), time.Now().Add(delay)})
+		count.Add(int64(n))
+		due := time.Now().Add(delay)
+		if l.jitter.Load() {
+			due = due.Add(rand.N(delay/5+1) - delay/10)
+		}
+		send(&chunk{bytes.Clone(buf[:n]), due})
 		if err != nil {
 			return
 		}
 	}
 }
 
-// meter adds what it reads from a client to the counts of the link. It follows
+// meter adds the commands that it reads from a client to the counts of the link. It follows
 // RESP just far enough to tell the star that begins a command from one in an argument.
 type meter struct {
 	link    *link
@@ -157,6 +166,9 @@ type meter struct {
 	header  byte // the type of the line that is being read; 0 between lines
 	length  int  // the number in that line so far
 	payload int  // bytes of an argument that are still to come
+	missing int  // arguments of the command that have not ended yet
+
+	command, last []byte // so far, and the one before
 }
 
 // Read implements io.Reader.
@@ -165,11 +177,13 @@ func (m *meter) Read(p []byte) (int, error) {
 	if err != nil {
 		m.link.open.Add(-1)
 	}
-	var commands int64
 	for _, b := range p[:n] {
+		m.command = append(m.command, b)
 		switch {
 		case m.payload > 0:
-			m.payload--
+			if m.payload--; m.payload == 0 {
+				m.endArgument()
+			}
 		case m.header == 0:
 			m.header, m.length = b, 0
 		case b >= '0' && b <= '9':
@@ -177,13 +191,22 @@ func (m *meter) Read(p []byte) (int, error) {
 		case b == '\n' && m.header == '$':
 			m.header, m.payload = 0, m.length+len("\r\n")
 		case b == '\n':
-			m.header = 0
-			commands++
+			m.header, m.missing = 0, m.length
 		}
 	}
-	m.link.sent.Add(int64(n))
-	m.link.commands.Add(commands)
 	return n, err
+}
+
+// endArgument counts the command if that argument was its last.
+func (m *meter) endArgument() {
+	if m.missing--; m.missing != 0 {
+		return
+	}
+	m.link.commands.Add(1)
+	if bytes.Equal(m.command, m.last) {
+		m.link.polls.Add(1)
+	}
+	m.command, m.last = m.last[:0], m.command
 }
 
 // pause sleeps, and reports whether ctx has lasted.

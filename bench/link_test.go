@@ -42,9 +42,9 @@ func TestLink(t *testing.T) {
 	if got, err := io.ReadAll(conn); err != nil || string(got) != twoCommands {
 		t.Errorf("echo: %q, %v", got, err)
 	}
-	got := [...]int64{l.opened.Load(), l.open.Load(), l.commands.Load(), l.sent.Load()}
-	if want := [...]int64{1, 0, 2, int64(len(twoCommands))}; got != want {
-		t.Errorf("opened, open, commands, sent = %v, want %v", got, want)
+	got := [...]int64{l.opened.Load(), l.open.Load(), l.commands.Load(), l.sent.Load(), l.received.Load()}
+	if want := [...]int64{1, 0, 2, int64(len(twoCommands)), int64(len(twoCommands))}; got != want {
+		t.Errorf("opened, open, commands, sent, received = %v, want %v", got, want)
 	}
 	l.close()
 	if _, err := l.dial(t.Context()); !errors.Is(err, syscall.ECONNREFUSED) {
@@ -57,5 +57,14 @@ func TestMeterCountsSplitCommands(t *testing.T) {
 	io.Copy(io.Discard, &meter{link: &l, client: iotest.OneByteReader(strings.NewReader(twoCommands))})
 	if got := l.commands.Load(); got != 2 {
 		t.Errorf("%d commands, want 2", got)
+	}
+}
+
+func TestMeterCountsRepeatsAsPolls(t *testing.T) {
+	const a, b = "*2\r\n$3\r\nGET\r\n$1\r\na\r\n", "*2\r\n$3\r\nGET\r\n$1\r\nb\r\n"
+	var l link
+	io.Copy(io.Discard, &meter{link: &l, client: iotest.HalfReader(strings.NewReader(a + a + a + b + a))})
+	if commands, polls := l.commands.Load(), l.polls.Load(); commands != 5 || polls != 2 {
+		t.Errorf("%d commands and %d polls, want 5 and 2", commands, polls)
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"sync"
 	"time"
@@ -107,8 +106,8 @@ func overtaken(s []stay) (n int) {
 	return n
 }
 
-// siege is a fight for one name by several processes while the node through
-// which they are woken is killed, comes back empty, and the next such node hangs.
+// siege is a fight for one name by several processes while a node
+// is killed, comes back empty, and another one hangs.
 type siege struct {
 	contest
 	phase time.Duration // between one event and the next
@@ -130,7 +129,7 @@ func runL3(ctx context.Context, p *plan, n int) (*record, error) {
 	var errs [2]error
 	var wg sync.WaitGroup
 	wg.Go(func() { o, errs[0] = x.fight(ctx, s.contest, "L3", 7*s.phase) })
-	wg.Go(func() { errs[1] = s.strike(ctx, srv, "lock:L3") })
+	wg.Go(func() { errs[1] = s.strike(ctx, srv) })
 	wg.Wait()
 	if err := errors.Join(errs[:]...); err != nil {
 		return r, err
@@ -145,25 +144,15 @@ func runL3(ctx context.Context, p *plan, n int) (*record, error) {
 }
 
 // strike does what happens to the nodes, an event a phase.
-func (s siege) strike(ctx context.Context, srv *servers, key string) error {
-	hit, start := -1, time.Now()
+func (s siege) strike(ctx context.Context, srv *servers) error {
+	start, killed, stopped := time.Now(), srv.procs[0], srv.procs[1]
 	for i, event := range []func() error{
-		func() (err error) {
-			if hit, err = srv.designated(ctx, key); err == nil {
-				srv.procs[hit].Kill()
-			}
-			return err
-		},
+		func() error { killed.Kill(); return nil },
 		func() error { return nil }, // it stays away for another phase
-		func() error { return srv.procs[hit].Restart(ctx, true) },
-		func() (err error) {
-			if hit, err = srv.designated(ctx, key); err == nil {
-				srv.procs[hit].Stop()
-			}
-			return err
-		},
+		func() error { return killed.Restart(ctx, true) },
+		func() error { stopped.Stop(); return nil },
 		func() error { return nil },
-		func() error { srv.procs[hit].Cont(); return nil },
+		func() error { stopped.Cont(); return nil },
 	} {
 		select {
 		case <-time.After(time.Duration(i+1)*s.phase - time.Since(start)): // the fight does not wait for a slow event
@@ -175,29 +164,4 @@ func (s siege) strike(ctx context.Context, srv *servers, key string) error {
 		}
 	}
 	return nil
-}
-
-// designated is the node at which most processes are registered for a name,
-// looked at for a tenth of a second, or until somebody waits: after an event, and on a
-// busy machine, all of them may be about to register.
-func (s *servers) designated(ctx context.Context, key string) (int, error) {
-	seen := make([]int64, len(s.admin))
-	for start := time.Now(); time.Since(start) < time.Second/10 || slices.Max(seen) == 0 && time.Since(start) < lease; {
-		for i, c := range s.admin {
-			if s.procs[i].PID() == 0 {
-				continue
-			}
-			n, err := c.ZCard(ctx, "redlock:w:"+key).Result()
-			if err != nil {
-				return 0, fmt.Errorf("looking for waiters on %s: %w", s.addrs[i], err)
-			}
-			seen[i] += n
-		}
-		time.Sleep(time.Millisecond)
-	}
-	most := slices.Max(seen)
-	if most == 0 {
-		return 0, fmt.Errorf("nobody waits at any node for %s", key)
-	}
-	return slices.Index(seen, most), nil
 }

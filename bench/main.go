@@ -56,7 +56,7 @@ func parse(args []string, stderr io.Writer) (*options, error) {
 	f.BoolVar(&o.hung, "hung", false, "also measure one pair of redsync's defaults in S4: half a minute")
 	f.BoolVar(&o.full, "full", false, "all scenarios at all numbers of nodes, -hung, and more pairs: about half an hour")
 	f.BoolVar(&o.long, "long", false, "the long scenarios of this library instead: three minutes")
-	f.BoolVar(&o.capacity, "capacity", false, "what an acquisition, a renewal and a lease cost a node, instead: a quarter of a minute")
+	f.BoolVar(&o.capacity, "capacity", false, "what an acquisition, a renewal, a lease and a waiter cost a node, instead: a minute")
 	err := f.Parse(args)
 	o.hung = o.hung || o.full
 	switch {

@@ -15,11 +15,15 @@ import (
 type networkPlan struct {
 	rtt, far     time.Duration // the round trip of the links; far is that of N4
 	few, many    int           // callers
+	crowds       [2]int        // processes that want one lock in N8
+	readers      [2]int        // that hold one lock in N10
+	permits      int           // of a semaphore
+	waiters      int           // callers of one process in N11
 	warm, window int           // round trips before callers count, and in which they do
 	repeats      int           // of what is over in an instant; the median counts
 	rest         time.Duration // after which a client is idle
 	tick         time.Duration // between the locks of N6
-	ticks        int           // that N6 and N7 measure, after the rest
+	ticks        int           // that N6, N7 and N11 measure, after the rest
 	limit        time.Duration // of a lock and its release, after which they have failed
 }
 
@@ -27,6 +31,7 @@ func newNetworkPlan() networkPlan {
 	return networkPlan{
 		rtt: 40 * time.Millisecond, far: 200 * time.Millisecond, few: 64, many: 512, warm: 25, window: 50, repeats: 3,
 		rest: 15 * time.Second, tick: time.Second, ticks: 15, limit: 5 * time.Second,
+		crowds: [2]int{20, 200}, readers: [2]int{10, 1000}, permits: 100, waiters: 100,
 	}
 }
 
@@ -65,6 +70,10 @@ func networkScenarios() []networkScenario {
 		{"N5", (*network).addConnections},
 		{"N6", (*network).addRareLocks},
 		{"N7", (*network).addIdle},
+		{"N8", (*network).addHotLock},
+		{"N9", (*network).addFullSemaphore},
+		{"N10", (*network).addRefusedReader},
+		{"N11", (*network).addWaiters},
 	}
 }
 
@@ -162,6 +171,9 @@ func connect(ctx context.Context, impl string, d *deployment, s settings, rtts .
 	return c, r, func() { c.close(); r.close() }, nil
 }
 
+// fresh is the name of a lock that nobody has held.
+func (n *network) fresh() string { return "N-" + strconv.FormatInt(n.locks.Add(1), 10) }
+
 // timing is the latency of an acquire and of its release.
 type timing struct{ acquire, release time.Duration }
 
@@ -169,7 +181,7 @@ type timing struct{ acquire, release time.Duration }
 func (n *network) pair(ctx context.Context, c remote, hold time.Duration) (t timing, err error) {
 	ctx, cancel := context.WithTimeout(ctx, n.limit+hold)
 	defer cancel()
-	name := "N-" + strconv.FormatInt(n.locks.Add(1), 10)
+	name := n.fresh()
 	start := time.Now()
 	release, err := c.acquire(ctx, name)
 	if err != nil {

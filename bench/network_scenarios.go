@@ -16,6 +16,8 @@ import (
 const (
 	unitTrips     = "RTT"
 	unitKB        = "KB"
+	unitBytes     = "bytes"
+	unitFactor    = "×"
 	unitCount     = ""
 	unitPerSecond = "/s"
 )
@@ -339,9 +341,9 @@ func (n *network) addIdle(id string) {
 		}
 		pause(ctx, n.rest)
 		window := time.Duration(n.ticks) * n.tick
-		opened, commands := r.totals()
+		before := r.totals()
 		pause(ctx, window)
-		openedAfter, commandsAfter := r.totals()
-		return []float64{float64(openedAfter-opened) / window.Seconds(), float64(commandsAfter-commands) / window.Seconds()}, nil
+		passed := r.since(before)
+		return []float64{passed.opened / window.Seconds(), passed.commands / window.Seconds()}, nil
 	})...)
 }

@@ -21,6 +21,7 @@ func TestNetwork(t *testing.T) {
 	p.network = networkPlan{
 		rtt: time.Millisecond, far: 2 * time.Millisecond, few: 2, many: 3, warm: 2, window: 2, repeats: 1,
 		rest: time.Millisecond, tick: time.Millisecond, ticks: 2, limit: patience,
+		crowds: [2]int{2, 3}, readers: [2]int{1, 3}, permits: 3, waiters: 3,
 	}
 	report, err := p.runNetwork(t.Context(), regexp.MustCompile("^N"))
 	if err != nil {
@@ -36,7 +37,7 @@ func TestNetwork(t *testing.T) {
 				t.Logf("%s, %s: %s", r.Metric, impl, f.Error)
 			case f.Error != "" || f.Value == nil:
 				t.Errorf("%s, %s: no figure: %s", r.Metric, impl, f.Error)
-			case *f.Value == 0 && (r.Unit == unitKB || r.Scenario == "N1" || r.Scenario == "N5"):
+			case *f.Value == 0 && (r.Unit == unitKB || r.Unit == unitBytes || r.Scenario == "N1" || r.Scenario == "N5"):
 				t.Errorf("%s, %s: nothing passed the links", r.Metric, impl)
 			}
 		}
@@ -66,6 +67,16 @@ func TestNeverLockingIsMissed(t *testing.T) {
 	}))
 	if f := r.Figures[nameRedlock]; r.verdict() != "no" || f.cell() != "failed" || !strings.Contains(f.Error, "pairs failed") {
 		t.Errorf("reached: %q, with %+v", r.verdict(), f)
+	}
+}
+
+func TestOvertakes(t *testing.T) {
+	at := func(s int64) time.Time { return time.Unix(s, 0) }
+	h := hotLock{slack: 2 * time.Second, waiting: map[int]time.Time{0: at(10), 1: at(12), 2: at(13)}}
+	for process, want := range []bool{false, false, true} {
+		if got := h.overtakes(process); got != want {
+			t.Errorf("process %d overtakes: %v, want %v", process, got, want)
+		}
 	}
 }
 

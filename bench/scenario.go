@@ -94,7 +94,7 @@ func longScenarios() []scenario {
 	return []scenario{
 		{"L1", "10 000 leases, kept for a minute", five, nil, runL1},
 		{"L2", "2 000 waiters on a name that is held for a minute", five, nil, runL2},
-		{"L3", "4 processes of 8 waiters; the node that wakes them is killed, then one hangs", five, nil, runL3},
+		{"L3", "4 processes of 8 waiters; a node is killed, then another one hangs", five, nil, runL3},
 	}
 }
 
