@@ -242,8 +242,10 @@ func storyDepartedTurn(t *testing.T) string {
 		join(ctx, b.Acquire, fair...)
 		second := join(t.Context(), c.Acquire, fair...)
 		join(t.Context(), b.Acquire, fair...)
-		time.AfterFunc(100*time.Microsecond, func() { _, _ = b.Acquire(t.Context(), "x", fair...) })
-		time.AfterFunc(200*time.Microsecond, cancel)
+		go func() { _, _ = b.Acquire(t.Context(), "x", fair...) }() // it begins a poll, which takes a millisecond
+		synctest.Wait()
+		cancel()
+		synctest.Wait()
 		require.NoError(t, held.Release(t.Context()))
 		return unless(isServed(second, moment), "a fair caller went before one that came earlier")
 	})
