@@ -88,7 +88,7 @@ func storyShortCopy(t *testing.T) string {
 func storyFarCopy(t *testing.T) string {
 	return moveStory(t, 0, func(t *testing.T, mems []*memnode.Node, was, now *redlock.Locker, move func() error) string {
 		mems[0].SkewClock(365*24*time.Hour, 1)
-		locktest.GrantedFence(t, was)
+		require.NoError(t, hold(t, was, "x").Release(t.Context()))
 		synctest.Wait()
 		require.NoError(t, move())
 		last := locktest.GrantedFence(t, now)

@@ -340,8 +340,7 @@ func storyNestedUnfenced(t *testing.T) string {
 // storyKeptNot: a majority hangs at the Release of a short job that is to keep its name.
 func storyKeptNot(t *testing.T) string {
 	return locktest.Story(t, func(t *testing.T, mems []*memnode.Node, a, b *redlock.Locker) string {
-		lease, err := a.Acquire(t.Context(), "job", redlock.WithMinHold(800*time.Millisecond))
-		require.NoError(t, err)
+		lease := hold(t, a, "job", redlock.WithMinHold(800*time.Millisecond))
 		got := time.Now()
 		for _, n := range mems[:2] {
 			n.Hang()
@@ -350,6 +349,7 @@ func storyKeptNot(t *testing.T) string {
 		for _, n := range mems[:2] {
 			n.Resume()
 		}
+		time.Sleep(700*time.Millisecond - time.Since(got)) // a waiter's next poll may come after the min hold
 		second, err := b.Acquire(t.Context(), "job")
 		require.NoError(t, err)
 		defer func() { require.NoError(t, second.Release(t.Context())) }()
