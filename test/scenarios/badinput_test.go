@@ -149,6 +149,9 @@ func overReal3(t *testing.T) ([]*realServer, *redlock.Locker) {
 	return servers, l
 }
 
+// unknownHost is longer than a label of the DNS may be, so the resolver says "no such host" and asks no name server.
+const unknownHost = "no-such-host-since-no-label-may-have-more-than-sixty-three-characters"
+
 func TestBadInput_AnUnreachableMajority(t *testing.T) {
 	virtual(t, 3, func(t *testing.T, w *world) {
 		w.first(2, func(n *memnode.Node) { n.Kill() })
@@ -164,15 +167,10 @@ func TestBadInput_AnUnreachableMajority(t *testing.T) {
 		w.gone("lock:x")
 	})
 	for addr, do := range map[string]string{
-		"127.0.0.1:%d": "no server listens there: start it, or correct the address", "node%d.invalid:6379": "correct the host's name",
+		"127.0.0.1:%d": "no server listens there: start it, or correct the address", unknownHost + "%d:6379": "correct the host's name",
 	} {
 		l := overAddrs(t, []string{fmt.Sprintf(addr, 1), fmt.Sprintf(addr, 2), fmt.Sprintf(addr, 3)}, redlock.WithNodeTimeout(5*time.Second))
-		var err error
-		for range 6 { // the machine's name server may be slow
-			if _, err = l.TryAcquire(t.Context(), "x"); err == nil || strings.Contains(err.Error(), do) {
-				break
-			}
-		}
+		_, err := l.TryAcquire(t.Context(), "x")
 		require.ErrorIs(t, err, redlock.ErrNoQuorum)
 		require.ErrorContains(t, err, do)
 	}

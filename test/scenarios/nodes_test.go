@@ -41,7 +41,7 @@ func TestNODE02_AMinorityInTroubleIsNoEvent(t *testing.T) {
 		word  string // of the finding
 	}{
 		"refused":        {func(_ *testing.T, s *realServer) string { s.Kill(); return s.Addr() }, "connection refused"},
-		"no such host":   {func(*testing.T, *realServer) string { return "no-such-host.invalid:6379" }, "no-such-host"},
+		"no such host":   {func(*testing.T, *realServer) string { return unknownHost + ":6379" }, "no-such-host"},
 		"hung":           {func(_ *testing.T, s *realServer) string { s.Stop(); return s.Addr() }, ""},
 		"OOM":            {set("maxmemory", "1"), ""},
 		"MISCONF":        {func(t *testing.T, s *realServer) string { t.Helper(); failToSave(t, s); return s.Addr() }, ""},
