@@ -269,6 +269,7 @@ func (f *field) leftovers(ctx context.Context, now clock) ([]judge.Leftover, err
 // leftover looks at a key. stays: it may be there, or is not any more.
 func (f *field) leftover(ctx context.Context, c *redis.Client, key string) (l judge.Leftover, stays bool, err error) {
 	l.Key = key
+	value := c.Get(ctx, key).Val() // before the TTL, which tells whether the key has ended meanwhile
 	if l.TTL, err = c.PTTL(ctx, key).Result(); err != nil {
 		return l, false, err
 	}
@@ -278,14 +279,14 @@ func (f *field) leftover(ctx context.Context, c *redis.Client, key string) (l ju
 		return l, true, nil // it ended between the two commands
 	case strings.HasPrefix(bare, "redlock:v:") && l.TTL > 0 && l.TTL <= 3*time.Minute:
 		return l, true, nil // by which list of nodes clients voted, which is remembered for a while
-	case isOfQueue(bare, c.Get(ctx, key).Val()) && l.TTL > 0 && l.TTL <= 5*time.Second:
+	case isOfQueue(bare, value) && l.TTL > 0 && l.TTL <= 5*time.Second:
 		return l, true, nil // of a waiter that was killed
 	case strings.HasPrefix(bare, "redlock:m:"), strings.HasPrefix(bare, backend.OriginPrefix):
 		return l, true, nil // it belongs to the seal, which stays as long as the node
 	case strings.HasPrefix(bare, "redlock:f:") && l.TTL > 0 && l.TTL <= time.Hour:
 		return l, true, nil // a fence's counter outlives its leases, so that it does not go back
 	case strings.HasPrefix(bare, f.prefix):
-		l.Token = c.Get(ctx, key).Val()
+		l.Token = value
 	}
 	return l, false, nil
 }

@@ -1,0 +1,44 @@
+package chaos
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock/internal/chaos/redisproc"
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/testing/redistest"
+)
+
+// afterEachRead is a client's hook that runs after each GET and PTTL.
+type afterEachRead func()
+
+func (afterEachRead) DialHook(next redis.DialHook) redis.DialHook { return next }
+
+func (afterEachRead) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+	return next
+}
+
+func (f afterEachRead) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
+	return func(ctx context.Context, cmd redis.Cmder) error {
+		if cmd.Name() == "get" || cmd.Name() == "pttl" {
+			defer f()
+		}
+		return next(ctx, cmd)
+	}
+}
+
+func TestAReservationThatEndsWhileItIsReadIsNoLeftover(t *testing.T) {
+	server := redistest.Start(t, 1, redisproc.Options{})[0]
+	c := redis.NewClient(&redis.Options{Addr: server.Addr()})
+	defer func() { require.NoError(t, c.Close()) }()
+	require.NoError(t, c.Set(t.Context(), "lock:x", backend.Reserved+"waiter", 5*time.Second).Err())
+	c.AddHook(afterEachRead(func() { require.NoError(t, c.Del(t.Context(), "lock:x").Err()) }))
+
+	_, stays, err := (&field{prefix: "lock:"}).leftover(t.Context(), c, "lock:x")
+	require.NoError(t, err)
+	require.True(t, stays)
+}
