@@ -99,17 +99,22 @@ func (h *hotLock) want(ctx context.Context, process int, c remote, name string, 
 	}
 }
 
-// next waits for a grant, and returns the cost since the last call.
-func (h *hotLock) next(ctx context.Context, limit time.Duration) (cost hotCost, err error) {
+// awaitGrant waits for the next grant.
+func (h *hotLock) awaitGrant(ctx context.Context, limit time.Duration) error {
 	select {
 	case <-h.granted:
-		h.locked(func() { cost, h.cost = h.cost, hotCost{} })
-		return cost, nil
+		return nil
 	case <-time.After(limit):
-		return cost, fmt.Errorf("nobody acquired the lock for %v", limit)
+		return fmt.Errorf("nobody acquired the lock for %v", limit)
 	case <-ctx.Done():
-		return cost, ctx.Err()
+		return ctx.Err()
 	}
+}
+
+// takeCost returns the cost since the last call.
+func (h *hotLock) takeCost() (cost hotCost) {
+	h.locked(func() { cost, h.cost = h.cost, hotCost{} })
+	return cost
 }
 
 // hotLock lets the processes arrive while one more holds the lock: at a free lock split votes would blur their order.
@@ -153,10 +158,15 @@ func (n *network) hotLock(ctx context.Context, impl string, processes int) (cost
 	pause(ctx, warm)
 	_ = release()
 	pause(ctx, warm)
-	_, firstErr := h.next(ctx, 2*n.limit)
+	if err := h.awaitGrant(ctx, 2*n.limit); err != nil {
+		return cost, err
+	}
+	h.takeCost()
 	before := r.totals()
+	err = h.awaitGrant(ctx, 2*n.limit) // so that a release is counted, even if the machine stalls for the whole pause
 	pause(ctx, time.Duration(3*n.window)*n.rtt)
-	cost, err = h.next(ctx, 2*n.limit)
+	err = cmp.Or(err, h.awaitGrant(ctx, 2*n.limit))
+	cost = h.takeCost()
 	cost.traffic = r.since(before)
-	return cost, cmp.Or(firstErr, err)
+	return cost, err
 }
