@@ -147,6 +147,7 @@ func (o *owner) beginFree(p *releasePlan) {
 func (o *owner) free(ctx context.Context, p *releasePlan, now clock.Moment) error {
 	o.sendDeletes(p.seq, now, len(o.l.nodes.Voters) == 1)
 	_ = o.await(context.Background()) // it ignores the cancellation of ctx: hazard H32
+	o.l.lines.ReleaseAnswered(&o.inLine, o.opts.bucket)
 	err := o.freedResult(p.left)
 	o.l.lines.Ended(&o.inLine)
 	o.tellReleased(ctx, p, err)

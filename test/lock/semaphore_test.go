@@ -281,6 +281,30 @@ func TestSemaphore_OnACluster(t *testing.T) {
 	}
 }
 
+// A permit and the queue of its semaphore lie in different buckets, each with a connection of its own.
+func TestSemaphore_OnAClusterAWakeUpThatPassesTheReleaseIsRepeated(t *testing.T) {
+	const roundTrip = 5 * time.Millisecond
+	for _, votes := range []int{1, 3} {
+		synctest.Test(t, func(t *testing.T) {
+			f := locktest.NewFakeCluster(4, 4)
+			a, b := locktest.OverFake(t, f.Votes(votes)), locktest.OverFake(t, f.Votes(votes))
+			require.NoError(t, a.Init(t.Context()))
+			w := &world{T: t, ctx: t.Context()}
+			lease := w.fill(a, 1)[0]
+			w.start(0, b, permitOf(1), 0)
+			time.Sleep(100 * time.Millisecond)
+			for _, n := range f.Mems {
+				n.Delay(roundTrip)
+			}
+			go func() { _ = lease.Extend(w.ctx, time.Second) }() // the release has to wait for its answers
+			synctest.Wait()
+			released := w.release(lease)
+			w.callers.Wait()
+			require.LessOrEqual(t, w.granted()[0].at.Sub(released), 6*roundTrip)
+		})
+	}
+}
+
 func TestRealQueue_EveryKindOnACluster(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()

@@ -96,17 +96,35 @@ func (ls *Lines[L, W]) Released(h *Holder[L], bucket string) {
 	}
 }
 
-// followRelease wakes the waiters that the release of one lock does not. A permit is an ordinary lock, so only its name
-// tells that the waiters of a semaphore may want it.
+// followRelease wakes the waiters that the release of one lock does not.
 func (ls *Lines[L, W]) followRelease(key, bucket string, kept bool) {
 	if kept {
 		ls.notify(key, bucket, 1) // the first waiter has to read when the min hold ends
 	}
+	if queue := semaphoreQueueOf(key); queue != "" {
+		ls.notify(queue, bucket, 1)
+	}
+}
+
+// ReleaseAnswered repeats the wake-up of a semaphore's waiters if it may have passed the release of h: on a Cluster
+// their queue and the permit lie in different buckets, each with a pipeline of its own.
+func (ls *Lines[L, W]) ReleaseAnswered(h *Holder[L], bucket string) {
+	key := h.Token.Key
+	queue := semaphoreQueueOf(key)
+	if queue != "" && bucket == "" && slices.ContainsFunc(ls.set.Voters, func(v *node.Voter) bool { return v.Of(key) != v.Of(queue) }) {
+		ls.notify(queue, bucket, 1)
+	}
+}
+
+// semaphoreQueueOf returns the key under which the waiters for a permit queue, and "" for the key of another lock. A
+// permit is an ordinary lock, so only its name tells that it is one.
+func semaphoreQueueOf(key string) string {
 	if at := strings.LastIndexByte(key, '#'); at >= 0 {
 		if permit, err := strconv.ParseUint(key[at+1:], 10, 64); err == nil && permit < MaxLocks {
-			ls.notify(key[:at]+PermitsQueue, bucket, 1)
+			return key[:at] + PermitsQueue
 		}
 	}
+	return ""
 }
 
 // WokeOlder tells that the release of h has woken an older client's waiter. That one has no reservation, and the node
