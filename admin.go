@@ -432,6 +432,7 @@ func (l *Locker) Break(ctx context.Context, name, token string) error {
 	if err != nil {
 		return err
 	}
+	l.lines.NotifySemaphore(key, l.settings.lock.bucket)
 	e := &QuorumError{Name: name, N: len(l.nodes.Voters), Need: l.nodes.Majority}
 	var all *multierror.Error
 	for i := range answers {

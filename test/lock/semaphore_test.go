@@ -3,6 +3,7 @@ package lock_test
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -281,28 +282,67 @@ func TestSemaphore_OnACluster(t *testing.T) {
 	}
 }
 
-// A permit and the queue of its semaphore lie in different buckets, each with a connection of its own.
-func TestSemaphore_OnAClusterAWakeUpThatPassesTheReleaseIsRepeated(t *testing.T) {
-	const roundTrip = 5 * time.Millisecond
-	for _, votes := range []int{1, 3} {
-		synctest.Test(t, func(t *testing.T) {
-			f := locktest.NewFakeCluster(4, 4)
-			a, b := locktest.OverFake(t, f.Votes(votes)), locktest.OverFake(t, f.Votes(votes))
-			require.NoError(t, a.Init(t.Context()))
-			w := &world{T: t, ctx: t.Context()}
-			lease := w.fill(a, 1)[0]
-			w.start(0, b, permitOf(1), 0)
-			time.Sleep(100 * time.Millisecond)
-			for _, n := range f.Mems {
-				n.Delay(roundTrip)
-			}
-			go func() { _ = lease.Extend(w.ctx, time.Second) }() // the release has to wait for its answers
-			synctest.Wait()
-			released := w.release(lease)
-			w.callers.Wait()
-			require.LessOrEqual(t, w.granted()[0].at.Sub(released), 6*roundTrip)
+// A permit and the queue of its semaphore lie in different buckets, so a wake-up can pass a release that is slow.
+func TestSemaphore_OnAClusterTheWakeUpFollowsTheRelease(t *testing.T) {
+	const slow = 5 * time.Millisecond
+	for _, c := range []struct {
+		name           string
+		votes, wakeUps int // the latter for each vote
+		held           []string
+		opts           []redlock.Option
+	}{
+		{"one vote", 1, 2, []string{"s#0"}, nil},
+		{"three votes", 3, 2, []string{"s#0"}, nil},
+		{"the second lock of a multi-lock", 1, 2, []string{"~", "s#0"}, nil},
+		{"all in one bucket", 1, 1, []string{"s#0"}, []redlock.Option{redlock.WithBucket("b")}},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var wakeUps atomic.Int32
+				f := locktest.NewFakeCluster(c.votes, c.votes) // its masters pass no message on to each other
+				f.Before = func(calls []backend.Call) {
+					for _, call := range calls {
+						if call.Op == backend.Notify {
+							wakeUps.Add(1)
+						} else if call.Op == backend.Release {
+							time.Sleep(slow)
+						}
+					}
+				}
+				a, b := locktest.OverFake(t, f.Votes(c.votes), c.opts...), locktest.OverFake(t, f.Votes(c.votes), c.opts...)
+				require.NoError(t, a.Init(t.Context()))
+				w := &world{T: t, ctx: t.Context()}
+				defer w.callers.Wait()
+				lease, err := a.AcquireAll(w.ctx, c.held)
+				require.NoError(t, err)
+				w.start(0, b, permitOf(1), time.Second)
+				time.Sleep(100 * time.Millisecond)
+				w.release(lease)
+				time.Sleep(slow)
+				require.Len(t, w.granted(), 1, "it was not woken")
+				require.EqualValues(t, c.wakeUps*c.votes, wakeUps.Load())
+			})
 		})
 	}
+}
+
+func TestSemaphore_OnMastersOneWakeUpIsEnough(t *testing.T) {
+	inWorld(t, 30*time.Millisecond, func(w *world) {
+		l := w.process()
+		w.release(w.fill(l, 1)[0])
+		w.settle()
+		require.Len(w, slices.DeleteFunc(w.sentBy(l), func(c backend.Call) bool { return c.Op != backend.Notify }), 1)
+	})
+}
+
+func TestSemaphore_BreakWakesAWaiter(t *testing.T) {
+	inWorld(t, time.Millisecond, func(w *world) {
+		operator, lease := w.process(), w.fill(w.process(), 1)[0]
+		w.join(0, w.process(), permitOf(1))
+		require.NoError(w, operator.Break(w.ctx, "s#0", lease.Token()))
+		w.settle()
+		require.Len(w, w.granted(), 1)
+	})
 }
 
 func TestRealQueue_EveryKindOnACluster(t *testing.T) {

@@ -84,34 +84,41 @@ func (ls *Lines[L, W]) pauseFor() time.Duration {
 	return clock.CeilMillis(ls.set.Timeout + 2*ls.set.RoundTrip())
 }
 
-// Released sends what has to follow the release of h.
+// Released wakes the waiters that the release of h does not.
 func (ls *Lines[L, W]) Released(h *Holder[L], bucket string) {
-	t := h.Token
-	kept := t.KeptTo != 0 && t.KeptTo > clock.Quick(ls.set.Clock).Mono
-	ls.followRelease(t.Key, bucket, kept)
-	if t.Several != nil {
-		for _, key := range t.LockKeys()[1:] {
-			ls.followRelease(key, bucket, kept)
+	kept := h.Token.KeptTo != 0 && h.Token.KeptTo > clock.Quick(ls.set.Clock).Mono
+	h.forEachKey(func(key string) {
+		if kept {
+			ls.notify(key, bucket, 1) // the first waiter has to read when the min hold ends
 		}
-	}
-}
-
-// followRelease wakes the waiters that the release of one lock does not.
-func (ls *Lines[L, W]) followRelease(key, bucket string, kept bool) {
-	if kept {
-		ls.notify(key, bucket, 1) // the first waiter has to read when the min hold ends
-	}
-	if queue := semaphoreQueueOf(key); queue != "" {
-		ls.notify(queue, bucket, 1)
-	}
+		ls.NotifySemaphore(key, bucket)
+	})
 }
 
 // ReleaseAnswered repeats the wake-up of a semaphore's waiters if it may have passed the release of h: on a Cluster
 // their queue and the permit lie in different buckets, each with a pipeline of its own.
 func (ls *Lines[L, W]) ReleaseAnswered(h *Holder[L], bucket string) {
-	key := h.Token.Key
-	queue := semaphoreQueueOf(key)
-	if queue != "" && bucket == "" && slices.ContainsFunc(ls.set.Voters, func(v *node.Voter) bool { return v.Of(key) != v.Of(queue) }) {
+	h.forEachKey(func(key string) {
+		queue := semaphoreQueueOf(key)
+		if queue != "" && bucket == "" && slices.ContainsFunc(ls.set.Voters, func(v *node.Voter) bool { return v.Of(key) != v.Of(queue) }) {
+			ls.notify(queue, bucket, 1)
+		}
+	})
+}
+
+// forEachKey calls f with the key of each lock of h. It allocates nothing for a single lock.
+func (h *Holder[L]) forEachKey(f func(key string)) {
+	f(h.Token.Key)
+	if h.Token.Several != nil {
+		for _, key := range h.Token.LockKeys()[1:] {
+			f(key)
+		}
+	}
+}
+
+// NotifySemaphore wakes the first waiter of a semaphore, if the lock at key is one of its permits.
+func (ls *Lines[L, W]) NotifySemaphore(key, bucket string) {
+	if queue := semaphoreQueueOf(key); queue != "" {
 		ls.notify(queue, bucket, 1)
 	}
 }

@@ -30,7 +30,8 @@ func (f *FakeCluster) FailOver(from, to int, epoch int64, eyes ...int) {
 // FakeCluster is a Cluster of in-memory nodes, in which every node has a view of
 // its own on who owns what, as real ones do for a while.
 type FakeCluster struct {
-	Mems []*memnode.Node
+	Mems   []*memnode.Node
+	Before func(calls []backend.Call) // is called before a batch runs, and may delay it; to be set before the first one
 
 	mu    sync.Mutex
 	views [][cluster.Buckets]fakeOwner // per node
@@ -210,6 +211,9 @@ func (f *FakeCluster) Listen(ctx context.Context, addr, channel string, timeout 
 
 // serve runs a batch on a node that answers for its own buckets only.
 func (f *FakeCluster) serve(node int, timeout time.Duration, calls []backend.Call, replies []backend.Reply, next Run) error {
+	if f.Before != nil {
+		f.Before(calls)
+	}
 	var mine []backend.Call
 	var where []int
 	for i := range calls {
