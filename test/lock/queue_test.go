@@ -17,6 +17,7 @@ import (
 
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/waiters"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
@@ -124,12 +125,17 @@ func TestQueue_AReleaseWakesEveryKind(t *testing.T) {
 			require.NoError(w, err)
 			w.join(i, l, k)
 			w.sleep(time.Duration(i) * 430 * time.Millisecond)
+			w.sentBy(l)
 			freed := w.release(held)
-			limit := 2.0 // the release and the wake-up, and the round
-			if k.name == multiKind.name || k.name == permitKind.name {
+			took, limit := w.lastGrant().Sub(freed), 2.0 // the release and the wake-up, and the round
+			polled := slices.ContainsFunc(w.sentBy(l), func(c backend.Call) bool { return c.Op == backend.Register })
+			switch {
+			case k.name == multiKind.name || k.name == permitKind.name:
 				limit += 2 // these read all their locks first, perhaps behind a poll that is under way
+			case polled && w.roundTrip <= node.NearLink:
+				limit++ // there one batch is in flight at a time, and a poll fell due just then
 			}
-			w.within(limit, w.lastGrant().Sub(freed), "from the release to the grant")
+			w.within(limit, took, "from the release to the grant")
 		}
 	})
 }
