@@ -145,10 +145,13 @@ func (n *Node) pass(c *backend.Call, led bool) error {
 	case kept:
 		err = n.set(c.Key, backend.Reserved+head, max(min(n.pttl(c.Key), till-n.millis()), 1))
 	}
-	if err != nil || head == "" || !led && !kept || led && reads(c.Who) && reads(head) {
+	open := !stands || isReserved(seen.Token) || seen.Type == shared && reads(head)
+	if err != nil || head == "" || !led && !kept || !open {
 		return err
 	}
-	if !stands || isReserved(seen.Token) || seen.Type == shared && reads(head) {
+	if led && reads(c.Who) {
+		n.callUp(head)
+	} else {
 		n.rouse(c, head)
 	}
 	return nil

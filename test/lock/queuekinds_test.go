@@ -34,6 +34,23 @@ func TestReaders_AreWokenTogether(t *testing.T) {
 	})
 }
 
+// The release wakes only the first reader. The second gets the turn when the writer between them gives up.
+func TestReaders_OneBehindAWriterThatGivesUpIsWoken(t *testing.T) {
+	inWorld(t, 10*time.Millisecond, func(w *world) {
+		held, all := w.hold(hot), w.processes(3)
+		ctx, giveUp := context.WithCancel(w.ctx)
+		w.start(0, all[0], readerKind, time.Second)
+		w.settle()
+		w.callers.Go(func() { _ = w.use(ctx, 1, all[1], plainKind, 0) })
+		w.settle()
+		w.join(2, all[2], readerKind)
+		freed := w.release(held)
+		giveUp()
+		require.Equal(w, []int{0, 2}, w.order())
+		w.within(5, w.lastGrant().Sub(freed), "from the release to the second reader")
+	})
+}
+
 // longestWait returns the longest time without a grant to who, from since until now.
 func (w *world) longestWait(who int, since time.Time) (longest time.Duration) {
 	for _, g := range append(w.granted(), grant{who, time.Now()}) {

@@ -401,7 +401,7 @@ func TestReadersHaveTheTurnTogether(t *testing.T) {
 		q.do(leaving(who))
 	}
 	q.do(freeing("r1"))
-	q.woken() // neither readers that had the turn, nor a writer under readers
+	q.woken(calls[1:]...) // each reader the next one only, and no writer under readers
 	q.do(leaving("c.1 older writer"))
 	q.woken("2c.99r")
 	q.granted(trying("r3", "", 0), "only readers queue")

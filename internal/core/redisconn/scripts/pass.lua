@@ -1,7 +1,7 @@
 -- What leave.lua and register.lua share. It stands behind wake.lua, queue.lua, rouse.lua and sight.lua.
 
--- Pass on what an entry had: its reservation, and its turn if it led the queue. A reader behind a reader
--- had the turn already. To wake it again would cost n readers n * n messages.
+-- Pass on what an entry had: its reservation, and its turn if it led the queue. A reader wakes only the next
+-- reader, which may have stood behind a writer that has left. To wake all would cost n readers n * n messages.
 local function pass(lock, waiters, queue, ends, who, led, now)
   local head, till = first(queue, ends, now)
   local seen = sight(0, lock)
@@ -14,10 +14,13 @@ local function pass(lock, waiters, queue, ends, who, led, now)
   elseif kept then
     redis.call('SET', lock, RESERVED .. head, 'PX', math.max(math.min(seen[3], till - now), 1))
   end
-  if not head or not (led or kept) or led and reads(who) and reads(head) then
+  local open = not seen or reserved(seen[4]) or seen[2] == 'shared' and head and reads(head)
+  if not head or not (led or kept) or not open then
     return
   end
-  if not seen or reserved(seen[4]) or seen[2] == 'shared' and reads(head) then
+  if led and reads(who) then
+    call(head)
+  else
     rouse(queue, ends, head)
   end
 end
