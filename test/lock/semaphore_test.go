@@ -304,7 +304,8 @@ func TestSemaphore_OnAClusterTheWakeUpFollowsTheRelease(t *testing.T) {
 					for _, call := range calls {
 						if call.Op == backend.Notify {
 							wakeUps.Add(1)
-						} else if call.Op == backend.Release {
+						}
+						if call.Op == backend.Release {
 							time.Sleep(slow)
 						}
 					}

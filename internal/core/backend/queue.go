@@ -14,7 +14,7 @@ import (
 // the turn if only readers' entries stand before it.
 //
 // To wake an entry is to publish [WakeUp] and the entry on the channel that the entry begins with, up to its first dot.
-// If the first entry is a reader's, all readers' entries with the turn are woken together.
+// If the first entry is a reader's, all readers' entries with the turn are woken together, except as Leave says.
 //
 //   - Register (register.lua) writes the entry Who with Number, which replaces an earlier number, and its Note in the
 //     place of LastNote. Both live for Lease. With Number 0 it writes neither. With Highest it raises the counter at
@@ -23,8 +23,8 @@ import (
 //   - Leave (leave.lua) removes the entry Who and its LastNote: OK. A reservation for Who passes to the first entry, with
 //     the time that the reservation has left, and no longer than that entry lives; without entries it is deleted, and an
 //     older client's waiter is woken. If Who was first or had the reservation, the first entry is woken, provided that the
-//     lock is free or reserved, or held by readers and the entry is a reader's. A reader that was first wakes no reader,
-//     since that had the turn already. A free lock is not reserved.
+//     lock is free or reserved, or held by readers and the entry is a reader's. A reader that was first wakes only the new
+//     first entry, so readers behind a writer that gave up wake each other in turn. A free lock is not reserved.
 //   - Acquire with InTurn is Held, with Reply.Queued, unless the caller has the turn at all its locks. A caller has the
 //     turn if the queue is empty, or Who has it and stands there with Number or a later one. A reader without an entry
 //     has it if only readers queue. During a pause nobody has the turn at a lock where nothing stands. For a caller with

@@ -1,7 +1,7 @@
 -- What leave.lua and register.lua share. It stands behind wake.lua, queue.lua, rouse.lua and sight.lua.
 
 -- Pass on what an entry had: its reservation, and its turn if it led the queue. A reader wakes only the next
--- reader, which may have stood behind a writer that has left. To wake all would cost n readers n * n messages.
+-- entry, which may have stood behind a writer that has left. To wake all would cost n readers n * n messages.
 local function pass(lock, waiters, queue, ends, who, led, now)
   local head, till = first(queue, ends, now)
   local seen = sight(0, lock)
