@@ -101,9 +101,11 @@ func TestARollOut(t *testing.T) {
 	next := start(t, "next", nodes, data)
 	require.Eventually(t, func() bool { code, _ := next.get(t, "/readyz"); return code == 200 }, 10*time.Second, 10*time.Millisecond)
 	require.False(t, next.has("migrated"), "nothing was left to do")
+	require.Eventually(t, func() bool { // it is ready before it stands for election
+		_, text := next.get(t, "/metrics")
+		return strings.Contains(text, "redlock_waiting 1")
+	}, 10*time.Second, 10*time.Millisecond)
 	require.False(t, next.has("leads"), "one at a time")
-	_, text := next.get(t, "/metrics")
-	require.Contains(t, text, "redlock_waiting 1")
 
 	began := time.Now()
 	old.stop()
@@ -111,7 +113,7 @@ func TestARollOut(t *testing.T) {
 	require.Less(t, time.Since(began), 8*time.Second, "handed over, not waited for")
 	nodes.At(0).Kill()
 	nodes.At(1).Kill()
-	code, text = next.get(t, "/readyz")
+	code, text := next.get(t, "/readyz")
 	require.Equal(t, 503, code)
 	require.Contains(t, text, "no quorum")
 	code, _ = next.get(t, "/livez")
