@@ -237,6 +237,24 @@ func TestScanTellsItsProgressAndEnds(t *testing.T) {
 	})
 }
 
+// Close ends a scan at once, though it goes on to wait for a node that is still connecting.
+func TestScanDuringASlowClose(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mems := locktest.InitialisedNodes(t, 3)
+		mems[2].Hang()
+		l := locktest.OverMem(t, mems, locktest.NoLog)
+		locktest.StopListWatch(l)
+		_, err := l.TryAcquire(t.Context(), "job") // only a Locker that locks waits for its nodes
+		require.NoError(t, err)
+		mems[0].Delay(2 * time.Millisecond)
+		closed := make(chan error)
+		time.AfterFunc(time.Millisecond, func() { closed <- l.Close() })
+		_, err = locktest.NodesOf(l).Scan(t.Context(), nodeset.Search{Glob: "k*", Found: func(*node.Voter, string) error { return nil }})
+		require.NoError(t, <-closed)
+		require.ErrorIs(t, err, redlock.ErrClosed)
+	})
+}
+
 func TestScanOfACluster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := locktest.NewFakeCluster(4, 4)

@@ -59,7 +59,7 @@ func (s *Set) Scan(ctx context.Context, q Search) (failed []error, err error) {
 	switch {
 	case ctx.Err() != nil:
 		return sc.failed, &diag.Ended{Ctx: ctx.Err(), Cause: context.Cause(ctx)}
-	case s.following.Err() != nil:
+	case s.IsClosed():
 		return sc.failed, diag.ErrClosed
 	}
 	return sc.failed, sc.err
