@@ -45,7 +45,7 @@ func newHost(t *testing.T) *host {
 	require.NoError(t, os.Symlink(self, filepath.Join(h.dir, "redlock")))
 	for _, program := range []string{"backup", "nightly", "scheduler"} {
 		text := "#!/bin/sh\necho " + program + " ran for \"$REDLOCK_NAME\"\n"
-		require.NoError(t, os.WriteFile(filepath.Join(h.dir, program), []byte(text), 0o700))
+		testmain.WriteProgram(t, filepath.Join(h.dir, program), text)
 	}
 	h.env = append(os.Environ(), "PATH="+h.dir+":"+os.Getenv("PATH"), "REDLOCK_NODES="+server.Addr(), "GORACE=atexit_sleep_ms=0", "REDLOCK_TEST_MAIN=1")
 	out, err := h.run(t, "redlock init")

@@ -41,14 +41,14 @@ func TestSealAfterAFailover(t *testing.T) {
 	testmain.Long(t)
 	h := newHost(t)
 	script := filepath.Join(h.dir, "redlock-seal.sh")
-	require.NoError(t, os.WriteFile(script, nil, 0o700)) // a sentinel wants it at its start
+	testmain.WriteProgram(t, script, "") // a sentinel wants it at its start
 	g := groupWithScript(t, script)
 	nodes := "redis+sentinel://" + strings.Join(g.Addrs(), ",") + "/" + g.Name
 	text := regexp.MustCompile(`REDLOCK_NODES='.*'`).ReplaceAllString(read(t, "sentinel/redlock-seal.sh"), "REDLOCK_TEST_MAIN=1 REDLOCK_NODES="+nodes)
 	ended := filepath.Join(h.dir, "ended") // a line for each run, so that none outlives the test
 	require.NoError(t, os.WriteFile(ended, nil, 0o600))
 	text = strings.Replace(text, "exec /usr/bin/", "trap 'echo >>"+ended+"' EXIT; "+h.dir+"/", 1)
-	require.NoError(t, os.WriteFile(script, []byte(text), 0o700))
+	testmain.WriteProgram(t, script, text)
 	require.Eventually(t, func() bool {
 		_, err := h.run(t, "redlock init --nodes "+nodes) // the master takes writes once its replica is in sync
 		return err == nil

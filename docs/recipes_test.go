@@ -33,7 +33,7 @@ func newFleet(t *testing.T) *fleet {
 	}
 	f.address = strings.NewReplacer(names...)
 	const ssh = "#!/bin/sh\ncd \"${0%/*}\"\necho \"$*\" >orders\ncat done\n"
-	require.NoError(t, os.WriteFile(filepath.Join(f.dir, "ssh"), []byte(ssh), 0o700))
+	testmain.WriteProgram(t, filepath.Join(f.dir, "ssh"), ssh)
 	for _, pipe := range []string{"orders", "done"} {
 		require.NoError(t, syscall.Mkfifo(filepath.Join(f.dir, pipe), 0o600))
 	}

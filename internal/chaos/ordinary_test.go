@@ -3,7 +3,6 @@ package chaos
 import (
 	"context"
 	"fmt"
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -117,7 +116,7 @@ func (d day) plannedFailover() {
 // newServer is a redis-server whose INFO tells it from the others.
 func newServer(t *testing.T) string {
 	path := filepath.Join(t.TempDir(), "new-server")
-	require.NoError(t, os.WriteFile(path, []byte("#!/bin/sh\nexec redis-server \"$@\" --hz 11\n"), 0o700)) // #nosec G306 -- it is run
+	testmain.WriteProgram(t, path, "#!/bin/sh\nexec redis-server \"$@\" --hz 11\n")
 	return path
 }
 

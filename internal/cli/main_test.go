@@ -3,7 +3,6 @@ package cli
 import (
 	"bytes"
 	"context"
-	"fmt"
 	"os"
 	"os/exec"
 	"os/signal"
@@ -213,6 +212,6 @@ func (f *fleet) free(t *testing.T) {
 func script(t *testing.T, text string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "script.sh")
-	require.NoError(t, os.WriteFile(path, fmt.Appendf(nil, "#!/bin/bash\n%s\n", text), 0o700))
+	testmain.WriteProgram(t, path, "#!/bin/bash\n"+text+"\n")
 	return path
 }

@@ -70,7 +70,7 @@ func TestRunOnceAfterACrash(t *testing.T) {
 	t.Parallel()
 	f := midFleet(t)
 	orphan := filepath.Join(t.TempDir(), "orphan")
-	require.NoError(t, os.WriteFile(orphan, []byte("#!/no/such/interpreter\n"), 0o700))
+	testmain.WriteProgram(t, orphan, "#!/no/such/interpreter\n")
 	require.Equal(t, 127, call(t, f.env, "run", "--once-per", "12h", "job", "--", orphan).code)
 	wait, pid, _ := started(t, f, "exec sleep 100", "--once-per", "12h")
 	require.NoError(t, syscall.Kill(pid, syscall.SIGKILL))

@@ -114,7 +114,7 @@ func TestCLI04_ExitCodesPassThrough(t *testing.T) {
 		require.Equal(t, code, run(t, f.env, "run", "job", "--", script(t, text)).code, text)
 	}
 	orphan := filepath.Join(t.TempDir(), "orphan")
-	require.NoError(t, os.WriteFile(orphan, []byte("#!/no/such/interpreter\n"), 0o700))
+	testmain.WriteProgram(t, orphan, "#!/no/such/interpreter\n")
 	require.Equal(t, 127, run(t, f.env, "run", "--hold-at-least", "10s", "job", "--", orphan).code, "and another host may run it")
 	f.free(t)
 	plain := filepath.Join(t.TempDir(), "plain")

@@ -64,7 +64,7 @@ func TestAScriptWithoutAnInterpreterInTheWorkingDirectory(t *testing.T) {
 	cmd := process(t, f.env, "run", "job", "--", "plain", "a b")
 	cmd.Dir = t.TempDir()
 	cmd.Env = append(cmd.Env, "PATH="+os.Getenv("PATH")+":")
-	require.NoError(t, os.WriteFile(filepath.Join(cmd.Dir, "plain"), []byte("echo \"ran $1\"\n"), 0o700))
+	testmain.WriteProgram(t, filepath.Join(cmd.Dir, "plain"), "echo \"ran $1\"\n")
 	out, err := cmd.Output()
 	require.NoError(t, err)
 	require.Equal(t, "ran a b\n", string(out))
@@ -137,7 +137,7 @@ func TestWhatCannotBeKilledIsTold(t *testing.T) {
 	for name, from := range map[string]string{"sudo": setpriv, "redlock": os.Args[0]} {
 		text, err := os.ReadFile(from)
 		require.NoError(t, err)
-		require.NoError(t, os.WriteFile(filepath.Join(dir, name), text, 0o755))
+		testmain.WriteProgram(t, filepath.Join(dir, name), string(text))
 	}
 	require.NoError(t, os.Chmod(filepath.Join(dir, "sudo"), 0o755|os.ModeSetuid))
 	cmd := process(t, f.env, "run", "job", "--", filepath.Join(dir, "sudo"), "--reuid=0", "sh", "-c", "echo $$; exec sleep 100")

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 func TestStartAndClose(t *testing.T) {
@@ -78,7 +80,7 @@ func wrapper(t *testing.T, script string) {
 	require.NoError(t, err)
 	dir := t.TempDir()
 	file := filepath.Join(dir, "redis-server")
-	require.NoError(t, os.WriteFile(file, []byte("#!/bin/sh\n"+script+"\n"), 0o700))
+	testmain.WriteProgram(t, file, "#!/bin/sh\n"+script+"\n")
 	t.Setenv("REAL", path)
 	t.Setenv("PATH", dir+string(os.PathListSeparator)+os.Getenv("PATH"))
 }
