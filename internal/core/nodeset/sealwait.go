@@ -19,17 +19,20 @@ func (s *Set) AwaitSeals(ctx context.Context) {
 	if !s.Deployment.IsWanted() {
 		return
 	}
-	for start := time.Now(); time.Since(start) < sealSteps*s.Timeout; {
-		sealing := s.Deployment.SealsSoon() && slices.ContainsFunc(s.Places, (*node.Voter).AwaitsSeal)
-		if !sealing && !slices.ContainsFunc(s.Places, (*node.Voter).IsConnecting) && !slices.ContainsFunc(s.Places, (*node.Voter).IsInquiring) {
-			return
-		}
+	for start := time.Now(); time.Since(start) < sealSteps*s.Timeout && s.isSealOnItsWay(); {
 		select {
 		case <-time.After(time.Millisecond): // it asks no node
 		case <-ctx.Done():
 			return
 		}
 	}
+}
+
+// isSealOnItsWay reads the steps of a seal in their order, so it misses no node that goes on to the next meanwhile.
+func (s *Set) isSealOnItsWay() bool {
+	return slices.ContainsFunc(s.Places, (*node.Voter).IsConnecting) ||
+		slices.ContainsFunc(s.Places, (*node.Voter).AwaitsSeal) && s.Deployment.SealsSoon() ||
+		slices.ContainsFunc(s.Places, (*node.Voter).IsInquiring)
 }
 
 // sealSteps is how many node timeouts a seal may take: the node connects, in up to ten round trips, the others are
