@@ -134,8 +134,7 @@ func (l *link) drop() {
 	l.pop(n)
 }
 
-// write empties the queue as the fault in force says, until the end is
-// delivered or the pair ends.
+// write empties the queue as the fault in force says, until the pair ends. A reset may follow the FIN.
 func (l *link) write() {
 	for l.pair.ctx.Err() == nil {
 		data, end, wait := l.next()
@@ -146,7 +145,6 @@ func (l *link) write() {
 		case end == fin:
 			_ = l.dst.CloseWrite()
 			l.finish()
-			return
 		case end == rst:
 			l.pair.p.mu.Lock()
 			l.pair.abort(false) // it is the sender that reset it
@@ -245,10 +243,6 @@ func (l *link) receiverGone() {
 	if l.dir == up {
 		back = l.pair.down
 	}
-	if back.finished {
-		l.pair.abort(false)
-		return
-	}
 	back.pushLocked(chunk{end: rst})
 }
 
@@ -257,5 +251,6 @@ func (l *link) finish() {
 	l.pair.p.mu.Lock()
 	defer l.pair.p.mu.Unlock()
 	l.finished = true
+	l.pop(0)
 	l.pair.finish()
 }
