@@ -28,7 +28,8 @@ func TestForgetLeavesTheNextNumber(t *testing.T) {
 			waiting.Go(do)
 			require.Eventually(t, func() bool { return queued(&g, "a") == users }, time.Minute, time.Millisecond)
 		}
-		enter(1, func() { _ = g.Do("a", 35, func() error { <-free; return nil }) })
+		enter(1, func() { _ = g.Do("a", 35, func() error { <-free; <-free; return nil }) })
+		free <- struct{}{} // it has its turn, and does not only stand in line
 		enter(2, func() { g.Forget("a") })
 		enter(3, func() { _ = g.Do("a", 36, func() error { return nil }) })
 		close(free)

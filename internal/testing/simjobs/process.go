@@ -47,6 +47,8 @@ type process struct {
 	*redlock.Locker
 	skew atomic.Int64 // of its clock, in ns
 
+	springing sync.Mutex // so that no request passes between the one that springs a trap and the fault
+
 	mu    sync.Mutex
 	trap  *trap
 	fault string
@@ -159,9 +161,11 @@ func (l link) Dial(ctx context.Context, timeout time.Duration) (backend.Conn, er
 		var t *trap
 		isWork := slices.ContainsFunc(calls, func(c backend.Call) bool { return c.Key == key })
 		if isWork {
+			l.p.springing.Lock()
 			t = l.p.due(calls)
+			l.p.spring(t, false)
+			l.p.springing.Unlock()
 		}
-		l.p.spring(t, false)
 		if !l.passes(l.p.has(cutOff), timeout) {
 			return os.ErrDeadlineExceeded
 		}
