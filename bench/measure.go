@@ -118,7 +118,7 @@ func parallel(ctx context.Context, l locker, k int, d time.Duration, prefix stri
 	for g := range k {
 		mine := prefix + strconv.Itoa(g) + "-"
 		wg.Go(func() {
-			for i := 0; time.Now().Before(end); i++ {
+			for i := 0; i == 0 || time.Now().Before(end); i++ {
 				if err := l.pair(ctx, mine+strconv.Itoa(i), false); err != nil {
 					failed.Add(1)
 					first.CompareAndSwap(nil, &err)

@@ -176,9 +176,9 @@ func runS3e(ctx context.Context, p *plan, n int) (*record, error) {
 	})
 }
 
-// handOvers are k of them.
+// handOvers returns the gaps of k hand-overs. A try in which a process woke too late to wait has none, and is repeated.
 func (p *party) handOvers(r *record, round, k int) (gaps []time.Duration, err error) {
-	for i := range k {
+	for i := 0; len(gaps) < k && i < 10*k; i++ {
 		gap, err := p.handOver(r, round, i)
 		if err != nil {
 			return nil, err
