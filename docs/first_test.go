@@ -46,7 +46,7 @@ func shell(t *testing.T, path string, changes ...string) string {
 			script.WriteString("sleep 0.2\n") // who copies the next block needs longer
 		}
 	}
-	return sh(t, withRedlock(t), "", changed(t, script.String(), changes...))
+	return sh(t, withRedlock(t), "", changed(t, script.String(), changes...), "REDLOCK_NODE_TIMEOUT=1s")
 }
 
 // sh runs lines where bin has the command redlock, and returns what they print.
@@ -85,7 +85,9 @@ func TestGettingStarted(t *testing.T) {
 			_ = exec.Command("redis-cli", "-p", port, "shutdown", "nosave").Run()
 		}
 	})
-	out := shell(t, "docs/getting-started.md", "7001", p[0], "7002", p[1], "7003", p[2], "7004", p[3], "sleep 10", "sleep 0.5", "--daemonize", "--bind 127.0.0.1 --daemonize")
+	// A daemon returns before it listens. Who types the next line needs longer than that.
+	const start = `start() { redis-server "$@" --bind 127.0.0.1; for _ in $(seq 200); do redis-cli -p $2 ping >/dev/null 2>&1 && break; sleep 0.05; done; }; start --port`
+	out := shell(t, "docs/getting-started.md", "7001", p[0], "7002", p[1], "7003", p[2], "7004", p[3], "sleep 10", "sleep 0.5", "redis-server --port", start)
 	told := regexp.MustCompile(`(?s)my turn.*the backup runs.*was run already.*invoice 42 is sent.*two are enough.*it is quarantined for another \d`)
 	require.Regexp(t, told, out)
 	require.NotContains(t, out, "never printed")

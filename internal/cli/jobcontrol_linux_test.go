@@ -289,10 +289,13 @@ func TestTheCommandOfAStoppedWrapperCanCleanUp(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
 	f := midFleet(t)
-	cmd := process(t, f.env, "run", "--grace", "1500ms", "job", "--", script(t, "trap 'n=$((n+1)); echo told-$n' TERM; echo $$; while :; do sleep 0.01; done"))
+	cmd := process(t, f.env, "run", "--grace", "1500ms", "job", "--", script(t, "trap 'n=$((n+1)); echo told-$n' TERM; trap 'echo $$' WINCH; echo; while :; do sleep 0.01; done"))
 	out, err := cmd.StdoutPipe()
 	require.NoError(t, err)
 	require.NoError(t, cmd.Start())
+	_, err = fmt.Fscanln(out)
+	require.NoError(t, err)
+	require.NoError(t, cmd.Process.Signal(syscall.SIGWINCH)) // passed on once the watchdog knows the command
 	var pid int
 	_, err = fmt.Fscanln(out, &pid)
 	require.NoError(t, err)

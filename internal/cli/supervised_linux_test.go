@@ -114,7 +114,7 @@ func TestTheEndReachesAllOfTheCommand(t *testing.T) {
 	require.NoError(t, err)
 	ssh := filepath.Join(t.TempDir(), "ssh")
 	require.NoError(t, os.Symlink(sleep, ssh))
-	pid, out, errs := lose(t, f, process(t, f.env, "run", "--grace", "500ms", "job", "--", script(t, "trap 'echo cleaned; exit' TERM\n"+ssh+" 100 &\n"+
+	pid, out, errs := lose(t, f, process(t, f.env, "run", "--grace", "1s", "job", "--", script(t, "trap 'echo cleaned; exit' TERM\n"+ssh+" 100 &\n"+
 		"setsid sh -c 'trap \"\" TERM; echo $$; while :; do sleep 0.01; done' &\nkill -STOP $$; while :; do sleep 0.01; done")))
 	require.Equal(t, "cleaned\n", out, errs)
 	require.True(t, zombie(pid), "it goes on without the lock")
@@ -152,7 +152,7 @@ func TestWhatGoesOnInTheBackground(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
 	f := longFleet(t)
-	r := run(t, f.env, "run", "job", "--", script(t, "sleep 100 >/dev/null 2>&1 & echo $!"))
+	r := run(t, f.env, "run", "job", "--", script(t, "sleep 100 >/dev/null 2>&1 &\nuntil grep -qx sleep /proc/$!/comm; do :; done; echo $!"))
 	require.Equal(t, 0, r.code, r.err)
 	require.Contains(t, r.err, "goes on in the background without the lock: sleep (pid "+strings.TrimSpace(r.out)+")")
 	pid, err := strconv.Atoi(strings.TrimSpace(r.out))
@@ -174,15 +174,19 @@ func TestWhatAllAreToldIsNotToldTwice(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, cmd.Start())
 	lines := bufio.NewReader(out)
-	_, err = lines.ReadString('\n')
+	var command int
+	_, err = fmt.Fscanln(lines, &command)
 	require.NoError(t, err)
-	all := []int{cmd.Process.Pid}
-	for pid := range childrenOf(t, cmd.Process.Pid) {
-		all = append(all, pid)
-	}
-	require.Len(t, all, 3, "the wrapper, its watchdog and the command")
-	for _, pid := range all {
-		require.NoError(t, syscall.Kill(pid, syscall.SIGTERM))
+	children := childrenOf(t, cmd.Process.Pid)
+	delete(children, command)
+	require.Len(t, children, 1, "the watchdog")
+	for watchdog := range children {
+		// The wrapper is told first. The watchdog must not answer it before this test has told the others.
+		require.NoError(t, syscall.Kill(watchdog, syscall.SIGSTOP))
+		for _, pid := range []int{cmd.Process.Pid, watchdog, command} {
+			require.NoError(t, syscall.Kill(pid, syscall.SIGTERM))
+		}
+		require.NoError(t, syscall.Kill(watchdog, syscall.SIGCONT))
 	}
 	require.NoError(t, cmd.Process.Signal(syscall.SIGWINCH)) // of several that wait bash hears the lower number first
 	times, err := io.ReadAll(lines)

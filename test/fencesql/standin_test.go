@@ -21,6 +21,20 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
+// afterSale is a store that calls sold after each sale of a holder by Redis.
+type afterSale struct {
+	standin.Store
+	sold func()
+}
+
+func (s afterSale) Sell(ctx context.Context, t standin.Turn, left int64) error {
+	err := s.Store.Sell(ctx, t, left)
+	if err == nil {
+		s.sold()
+	}
+	return err
+}
+
 // TestTheDatabaseTakesOver sells the last items by four clients of three real Redis
 // servers, of which two are killed partway: the stock of the real database is exact,
 // and both locks had a part in it.
@@ -47,7 +61,7 @@ func TestTheDatabaseTakesOver(t *testing.T) {
 		for range 4 {
 			nodes, err := redlock.ParseNodes(addrs...)
 			require.NoError(t, err)
-			l, err := redlock.New(nodes, redlock.WithLogger(slog.New(slog.DiscardHandler)))
+			l, err := redlock.New(nodes, redlock.WithNodeTimeout(2*time.Second), redlock.WithLogger(slog.New(slog.DiscardHandler)))
 			require.NoError(t, err)
 			t.Cleanup(func() { _ = l.Close() })
 			lockers = append(lockers, l)
@@ -57,11 +71,17 @@ func TestTheDatabaseTakesOver(t *testing.T) {
 		defer cancel()
 
 		var redis, base, none atomic.Int64
-		var outage sync.Once
+		var sales atomic.Int64
+		withOutage := afterSale{store, func() { // under the lock, so that nobody sells between the two
+			if sales.Add(1) == before {
+				servers[0].Kill()
+				servers[1].Kill()
+			}
+		}}
 		var wg sync.WaitGroup
 		for i := range buyers {
 			wg.Go(func() {
-				desk := &standin.Desk{Locker: lockers[i%len(lockers)], Store: store, Think: 5 * time.Millisecond, Wait: 500 * time.Millisecond}
+				desk := &standin.Desk{Locker: lockers[i%len(lockers)], Store: withOutage, Think: 5 * time.Millisecond, Wait: 500 * time.Millisecond}
 				how, err := desk.Sell(ctx, "poster")
 				for errors.Is(err, redlock.ErrHeld) {
 					how, err = desk.Sell(ctx, "poster")
@@ -73,11 +93,8 @@ func TestTheDatabaseTakesOver(t *testing.T) {
 					t.Error(err)
 				case how == standin.ByDatabase:
 					base.Add(1)
-				case redis.Add(1) >= before:
-					outage.Do(func() {
-						servers[0].Kill()
-						servers[1].Kill()
-					})
+				default:
+					redis.Add(1)
 				}
 			})
 		}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock"
@@ -238,7 +239,9 @@ func TestMinReplicasBindsScripts(t *testing.T) {
 	require.NoError(t, err)
 	replica.Stop()
 	defer replica.Cont()
-	require.Eventually(t, func() bool { return held.Extend(context.Background(), time.Second) != nil }, 8*time.Second, 100*time.Millisecond)
+	require.EventuallyWithT(t, func(t *assert.CollectT) {
+		assert.ErrorContains(t, held.Extend(context.Background(), time.Second), "NOREPLICAS")
+	}, 8*time.Second, 100*time.Millisecond)
 	_, err = l.TryAcquire(t.Context(), "y", redlock.WithLabel("me"))
 	require.ErrorIs(t, err, redlock.ErrNoQuorum)
 	require.ErrorContains(t, err, "NOREPLICAS")

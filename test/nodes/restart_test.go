@@ -111,6 +111,7 @@ func TestASealThatIsLeftOverCostsOneVote(t *testing.T) {
 				require.False(t, locktest.NodesOf(l).Voters[1].Quarantined())
 				_, err := old.TryAcquire(t.Context(), "x")
 				require.ErrorIs(t, err, redlock.ErrConfig) // beside a dead node, the order of the answers would decide the kind
+				synctest.Wait()                            // its attempt is undone
 				mems[0].Kill()
 				works()
 			})
