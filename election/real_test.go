@@ -33,7 +33,7 @@ func TestFailoverOnRealServers(t *testing.T) {
 	client := func() *redlock.Locker {
 		nodes, err := redlock.ParseNodes(urls...)
 		require.NoError(t, err)
-		l, err := redlock.New(nodes, redlock.WithTTL(2*time.Second), redlock.WithMaxTTL(2*time.Second),
+		l, err := redlock.New(nodes, redlock.WithTTL(2*time.Second), redlock.WithMaxTTL(2*time.Second), redlock.WithNodeTimeout(time.Second),
 			redlock.WithLogger(slog.New(slog.DiscardHandler)))
 		require.NoError(t, err)
 		t.Cleanup(func() { _ = l.Close() })

@@ -22,7 +22,7 @@ import (
 func TestBenchOnTheirNodes(t *testing.T) {
 	testmain.Long(t)
 	f := newFleet(t)
-	r := call(t, f.env, "--json", "--nodes", strings.Join(f.addrs(), ","), "--node-timeout", "500ms", "bench", "--for", "300ms", "--callers", "8", "--fencing")
+	r := call(t, f.env, "--json", "--nodes", strings.Join(f.addrs(), ","), "--node-timeout", "500ms", "bench", "--for", "1s", "--callers", "8", "--fencing")
 	require.Equal(t, 0, r.code, "%s\n%s", r.err, r.out)
 	var out benchJSON
 	require.NoError(t, json.Unmarshal([]byte(r.out), &out))

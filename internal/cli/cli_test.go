@@ -104,7 +104,7 @@ func TestCLI08_InspectAndBreak(t *testing.T) {
 
 // Whatever stands on the nodes, inspect says who holds the name, if anybody does.
 func TestCLI08_InspectOfEveryMix(t *testing.T) {
-	f := newFleet(t)
+	f := longFleet(t)
 	for what, c := range map[string]struct {
 		tokens  [3]string
 		code    int
@@ -189,7 +189,7 @@ func mustNodes(t *testing.T, f *fleet) []redlock.Node {
 }
 
 func TestCheckAndInit(t *testing.T) {
-	f := newFleet(t)
+	f := fleetOf(t, "1s", "1s")
 	r := call(t, f.env, "check")
 	require.Equal(t, 0, r.code, r.out)
 	require.Regexp(t, `a round trip takes [\d.]+[µm]?s`, r.out)

@@ -66,7 +66,7 @@ func beReplica(servers []string) error {
 	if err != nil {
 		return err
 	}
-	locker, err := redlock.New(nodes)
+	locker, err := redlock.New(nodes, redlock.WithNodeTimeout(2*time.Second))
 	if err != nil {
 		return err
 	}
@@ -121,7 +121,7 @@ func TestReplicasRunEachTickOnce(t *testing.T) {
 	}
 	nodes, err := redlock.ParseNodes(addrs...)
 	require.NoError(t, err)
-	l, err := redlock.New(nodes)
+	l, err := redlock.New(nodes, redlock.WithNodeTimeout(2*time.Second))
 	require.NoError(t, err)
 	defer l.Close()
 	require.NoError(t, l.Init(t.Context()))

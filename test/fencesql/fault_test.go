@@ -62,7 +62,7 @@ func TestSQLiteEndsTheTransactionOfAnInterruptedStatement(t *testing.T) {
 	_, err := g.db.ExecContext(t.Context(), "CREATE TABLE notes (n INT)")
 	require.NoError(t, err)
 	err = g.gate.Do(t.Context(), "a", 36, func(ctx context.Context, tx *sql.Tx) error {
-		short, cancel := context.WithTimeout(ctx, 20*time.Millisecond)
+		short, cancel := context.WithTimeout(ctx, time.Second) // the statement must have begun
 		defer cancel()
 		_, err := tx.ExecContext(short, "INSERT INTO notes WITH RECURSIVE c(n) AS (SELECT 1 UNION ALL SELECT n+1 FROM c) SELECT n FROM c")
 		require.Error(t, err)

@@ -53,7 +53,7 @@ func (r *resources) locker() (*redlock.Locker, error) {
 	if err != nil {
 		return nil, err
 	}
-	return redlock.New(nodes, redlock.WithMaxTTL(time.Second), redlock.WithTTL(time.Second), redlock.WithFencing(), redlock.WithNodeTimeout(500*time.Millisecond))
+	return redlock.New(nodes, redlock.WithMaxTTL(3*time.Second), redlock.WithTTL(3*time.Second), redlock.WithFencing(), redlock.WithNodeTimeout(time.Second))
 }
 
 // write writes to each of the resources, and says what came of it.

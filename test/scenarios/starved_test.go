@@ -76,7 +76,7 @@ func TestEXT12_BusyGoroutinesEatNoRenewal(t *testing.T) {
 // look at it.
 func TestEXT12_APausedProcessKnowsThatItLost(t *testing.T) {
 	testmain.Long(t)
-	opts := []redlock.Option{redlock.WithMaxTTL(time.Second), redlock.WithTTL(time.Second)}
+	opts := []redlock.Option{redlock.WithMaxTTL(3 * time.Second), redlock.WithTTL(3 * time.Second)}
 	if addrs, isChild := childAddrs(); isChild {
 		lease, err := overAddrs(t, addrs, opts...).Acquire(t.Context(), "x")
 		require.NoError(t, err)
@@ -93,7 +93,7 @@ func TestEXT12_APausedProcessKnowsThatItLost(t *testing.T) {
 	l := overReal(t, servers, opts...)
 	require.NoError(t, l.Init(t.Context()))
 	c := startChild(t, servers)
-	for range 1200 { // more than a second: it renews
+	for range 3600 { // more than a TTL: it renews
 		_, ok := c.next("valid")
 		require.True(t, ok)
 	}

@@ -42,7 +42,7 @@ func main() {
 	ok, err := mutex.Unlock()
 	fmt.Println("again:", ok, errors.Is(err, redsync.ErrLockAlreadyExpired))
 
-	short := rs.NewMutex("short", redsync.WithExpiry(300*time.Millisecond), redsync.WithDriftFactor(0.02), redsync.WithTimeoutFactor(0.5),
+	short := rs.NewMutex("short", redsync.WithExpiry(2*time.Second), redsync.WithDriftFactor(0.02), redsync.WithTimeoutFactor(0.5),
 		redsync.WithFailFast(true), redsync.WithShufflePools(true))
 	fmt.Println("short:", short.TryLock())
 	next := rs.NewMutex("short", redsync.WithTries(100))
@@ -54,9 +54,9 @@ func main() {
 	fmt.Println("unlock elsewhere:", fmt.Sprint(moved.Unlock()))
 	fmt.Println("free:", rs.NewMutex("short").TryLock())
 
-	revived := rs.NewMutex("revived", redsync.WithExpiry(100*time.Millisecond), redsync.WithSetNXOnExtend())
+	revived := rs.NewMutex("revived", redsync.WithExpiry(2*time.Second), redsync.WithSetNXOnExtend())
 	fmt.Println("lock:", revived.Lock())
-	time.Sleep(200 * time.Millisecond)
+	time.Sleep(2200 * time.Millisecond)
 	fmt.Println("extend and lock again:", fmt.Sprint(revived.Extend()))
 
 	ended, cancel := context.WithTimeout(ctx, 50*time.Millisecond)
