@@ -149,6 +149,23 @@ func TestReceiverGone(t *testing.T) {
 	until(t, p, func(s Stats) bool { return s.Open == 0 })
 }
 
+// Neither direction can deliver the other's reset, and the pair ends all the same.
+func TestBothReceiversGone(t *testing.T) {
+	b := serve(t)
+	p := start(t, b.Addr().String())
+	for range 20 {
+		client, server := b.connect(t, p)
+		p.Set(Fault{HoldUp: true, HoldDown: true})
+		send(t, client, "a")
+		send(t, server, "b")
+		until(t, p, func(s Stats) bool { return s.Up.Waiting == 1 && s.Down.Waiting == 1 })
+		reset(client)
+		reset(server)
+		p.Set(Fault{})
+		until(t, p, func(s Stats) bool { return s.Open == 0 })
+	}
+}
+
 func TestTargetDown(t *testing.T) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)

@@ -243,6 +243,10 @@ func (l *link) receiverGone() {
 	if l.dir == up {
 		back = l.pair.down
 	}
+	if back.dead { // nobody is left to hear it
+		l.pair.abort(false)
+		return
+	}
 	back.pushLocked(chunk{end: rst})
 }
 
