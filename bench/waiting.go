@@ -169,16 +169,19 @@ func runS3e(ctx context.Context, p *plan, n int) (*record, error) {
 			return err
 		}
 		for i := 0; i < max(k/4, 1) && err == nil; i++ {
-			_, err = x.handOver(r, round, k+i)
+			_, err = x.handOver(r, round, triesPerGap*k+i)
 		}
 		w.count(r, x.m.name, max(k/4, 1))
 		return err
 	})
 }
 
+// triesPerGap bounds the tries of handOvers, and so the names that it uses.
+const triesPerGap = 10
+
 // handOvers returns the gaps of k hand-overs. A try in which a process woke too late to wait has none, and is repeated.
 func (p *party) handOvers(r *record, round, k int) (gaps []time.Duration, err error) {
-	for i := 0; len(gaps) < k && i < 10*k; i++ {
+	for i := 0; len(gaps) < k && i < triesPerGap*k; i++ {
 		gap, err := p.handOver(r, round, i)
 		if err != nil {
 			return nil, err

@@ -75,6 +75,14 @@ func TestBenchRow(t *testing.T) {
 	require.Equal(t, benchRow{}, row(make([]taken, 2), time.Second))
 }
 
+func TestACallerThatBeginsAfterTheEndIsMeasuredOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := locktest.OverMem(t, locktest.InitialisedNodes(t, 3))
+		m := &meter{ctx: t.Context()} // a row of no time
+		require.Equal(t, 4, m.pairs(l, 4).Count)
+	})
+}
+
 // appWithTimeout is an invocation with --node-timeout and no other flag.
 func appWithTimeout(t *testing.T, nodeTimeout time.Duration) *app {
 	t.Helper()

@@ -85,11 +85,11 @@ func (m *meter) during(callers int, do func(caller int, until time.Time, s *take
 // fencedNames is over how many names fenced callers are spread: each leaves a counter.
 const fencedNames = 64
 
-// pairs measures acquisitions with their releases, of names that nobody else wants.
+// pairs measures acquisitions with their releases, of names that nobody else wants. Each caller makes one at least.
 func (m *meter) pairs(l *redlock.Locker, callers int) benchRow {
 	each := max(1, fencedNames/callers)
 	return m.during(callers, func(caller int, until time.Time, s *taken) {
-		for i := 0; m.ctx.Err() == nil && time.Now().Before(until); i++ {
+		for i := 0; m.ctx.Err() == nil && (i == 0 || time.Now().Before(until)); i++ {
 			n := i
 			if len(m.opts) > 0 {
 				n %= each
