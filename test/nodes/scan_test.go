@@ -237,7 +237,7 @@ func TestScanTellsItsProgressAndEnds(t *testing.T) {
 	})
 }
 
-// Close ends a scan at once, though it goes on to wait for a node that is still connecting.
+// A scan that Close cuts short ends with ErrClosed, also while Close waits for a node that is still connecting.
 func TestScanDuringASlowClose(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mems := locktest.InitialisedNodes(t, 3)
