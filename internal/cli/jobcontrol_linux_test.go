@@ -9,6 +9,7 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -293,6 +294,9 @@ func TestTheCommandOfAStoppedWrapperCanCleanUp(t *testing.T) {
 	out, err := cmd.StdoutPipe()
 	require.NoError(t, err)
 	require.NoError(t, cmd.Start())
+	kill := func() { _ = cmd.Process.Kill() } // its watchdog ends the command, and with it every read below
+	defer kill()
+	defer time.AfterFunc(time.Minute, kill).Stop()
 	_, err = fmt.Fscanln(out)
 	require.NoError(t, err)
 	require.NoError(t, cmd.Process.Signal(syscall.SIGWINCH)) // passed on once the watchdog knows the command

@@ -54,7 +54,7 @@ func TestRunOncePer(t *testing.T) {
 func TestRunRerun(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
-	f := fleetOf(t, "2s", "750ms") // a wait of 3 s is told
+	f := fleetOf(t, "2s", "750ms") // a wait of 3 s for the killed run's lease would print a notice
 	flags := []string{"run", "--once-per", "12h", "--rerun", "job", "--"}
 	require.Equal(t, 3, call(t, f.env, append(flags, script(t, "exit 3"))...).code)
 	wait, pid, _ := started(t, f, "exec sleep 100", "--once-per", "12h", "--rerun")

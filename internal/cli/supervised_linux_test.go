@@ -152,7 +152,7 @@ func TestWhatGoesOnInTheBackground(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
 	f := longFleet(t)
-	r := run(t, f.env, "run", "job", "--", script(t, "sleep 100 >/dev/null 2>&1 &\nuntil grep -qx sleep /proc/$!/comm; do :; done; echo $!"))
+	r := run(t, f.env, "run", "job", "--", script(t, "sleep 100 >/dev/null 2>&1 &\nfor _ in $(seq 1000); do grep -qx sleep /proc/$!/comm && break; sleep 0.01; done; echo $!"))
 	require.Equal(t, 0, r.code, r.err)
 	require.Contains(t, r.err, "goes on in the background without the lock: sleep (pid "+strings.TrimSpace(r.out)+")")
 	pid, err := strconv.Atoi(strings.TrimSpace(r.out))
@@ -169,7 +169,7 @@ func TestWhatGoesOnInTheBackground(t *testing.T) {
 func TestWhatAllAreToldIsNotToldTwice(t *testing.T) {
 	t.Parallel()
 	f := longFleet(t)
-	cmd := process(t, f.env, "run", "job", "--", script(t, "n=0; trap 'n=$((n+1))' TERM; trap 'echo $n; exit 0' WINCH\necho $$; while :; do sleep 0.01; done"))
+	cmd := process(t, f.env, "run", "job", "--", script(t, "n=0; trap 'n=$((n+1)); echo' TERM; trap 'echo $n; exit 0' WINCH\necho $$; while :; do sleep 0.01; done"))
 	out, err := cmd.StdoutPipe()
 	require.NoError(t, err)
 	require.NoError(t, cmd.Start())
@@ -180,10 +180,13 @@ func TestWhatAllAreToldIsNotToldTwice(t *testing.T) {
 	children := childrenOf(t, cmd.Process.Pid)
 	delete(children, command)
 	require.Len(t, children, 1, "the watchdog")
+	require.NoError(t, syscall.Kill(command, syscall.SIGTERM))
+	_, err = lines.ReadString('\n') // it has heard that one, so a second cannot merge with it
+	require.NoError(t, err)
 	for watchdog := range children {
-		// The wrapper is told first. The watchdog must not answer it before this test has told the others.
+		// The wrapper is told before the watchdog, which must not answer it in between.
 		require.NoError(t, syscall.Kill(watchdog, syscall.SIGSTOP))
-		for _, pid := range []int{cmd.Process.Pid, watchdog, command} {
+		for _, pid := range []int{cmd.Process.Pid, watchdog} {
 			require.NoError(t, syscall.Kill(pid, syscall.SIGTERM))
 		}
 		require.NoError(t, syscall.Kill(watchdog, syscall.SIGCONT))
