@@ -9,9 +9,7 @@ import (
 	"os/exec"
 	"os/user"
 	"path/filepath"
-	"strings"
 	"time"
-	"unicode"
 
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/cli/supervise"
@@ -216,21 +214,6 @@ func (c *runCmd) label(a *app) string {
 	}
 	text := fmt.Sprintf("%s@%s pid %d since %s: %s", name, host, os.Getpid(), time.Now().UTC().Format(time.RFC3339), filepath.Base(a.command[0]))
 	return clean(text, 200)
-}
-
-// clean makes a label of any text: without characters that steer a terminal or turn the line round, and cut to so
-// many bytes.
-func clean(text string, most int) string {
-	text = strings.Map(func(r rune) rune {
-		if unicode.In(r, unicode.Cc, unicode.Bidi_Control, unicode.Zl, unicode.Zp) {
-			return ' '
-		}
-		return r
-	}, strings.ToValidUTF8(text, "?"))
-	if len(text) > most {
-		text = strings.ToValidUTF8(text[:most], "")
-	}
-	return text
 }
 
 // under is the command under its lease.
