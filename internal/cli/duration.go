@@ -9,7 +9,7 @@ import (
 // duration is a time.Duration that insists on its unit.
 type duration time.Duration
 
-// UnmarshalText reads a duration with a unit, as 300ms or 1m30s.
+// UnmarshalText reads a duration with a unit, as 300ms, 1m30s or 1d.
 func (d *duration) UnmarshalText(text []byte) error {
 	v, err := config.Duration(string(text))
 	if err != nil {

@@ -3,7 +3,6 @@ package config
 import (
 	"fmt"
 	"strings"
-	"time"
 	"unicode/utf8"
 )
 
@@ -66,15 +65,6 @@ func unwrapped(value string) string {
 		return value[1 : n-1]
 	}
 	return value
-}
-
-// Duration reads one that insists on its unit.
-func Duration(text string) (time.Duration, error) {
-	d, err := time.ParseDuration(text)
-	if err != nil {
-		return 0, fmt.Errorf("%q is no duration: write a number and its unit, as in 300ms, 5s or 1m30s", text)
-	}
-	return d, nil
 }
 
 // Bool reads a flag that is on or off.

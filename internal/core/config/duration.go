@@ -1,0 +1,65 @@
+package config
+
+import (
+	"fmt"
+	"math"
+	"regexp"
+	"strings"
+	"time"
+)
+
+// unit is a multiple of a unit that time.ParseDuration knows.
+type unit struct {
+	times time.Duration
+	of    string
+}
+
+// unitNamed knows Go's units, days and weeks, and how systemd spells them. Months and years have no
+// fixed length, and so no unit.
+func unitNamed(name string) (u unit, known bool) {
+	switch name {
+	case "ns", "us", "µs", "μs", "ms":
+		return unit{1, name}, true
+	case "msec":
+		return unit{1, "ms"}, true
+	case "s", "sec", "second", "seconds":
+		return unit{1, "s"}, true
+	case "m", "min", "minute", "minutes":
+		return unit{1, "m"}, true
+	case "h", "hr", "hour", "hours":
+		return unit{1, "h"}, true
+	case "d", "day", "days":
+		return unit{24, "h"}, true
+	case "w", "week", "weeks":
+		return unit{7 * 24, "h"}, true
+	}
+	return unit{}, false
+}
+
+// Duration reads numbers with their units, as 300ms, 1.5d, 1d12h or "1h 30min". A day is always 24 hours.
+// A number without a unit is refused, except 0.
+func Duration(text string) (time.Duration, error) {
+	if d, err := time.ParseDuration(text); err == nil {
+		return d, nil
+	}
+	const term = `(\d+\.?\d*|\.\d+) *(\pL+) *`
+	if !regexp.MustCompile(`^[-+]?(` + term + `)+$`).MatchString(text) {
+		return 0, fmt.Errorf("%q is no duration: write a number and its unit, as in 300ms, 5s, 1m30s or 1d", text)
+	}
+	var sum time.Duration
+	for _, m := range regexp.MustCompile(term).FindAllStringSubmatch(text, -1) {
+		u, known := unitNamed(m[2])
+		if !known {
+			return 0, fmt.Errorf("%q is no duration: %q is no unit; use ms, s, m, h, d (24h) or w (7d)", text, m[2])
+		}
+		d, err := time.ParseDuration(m[1] + u.of) // number and unit are valid, so an error is an overflow
+		if err != nil || d > (math.MaxInt64-sum)/u.times {
+			return 0, fmt.Errorf("%q is too long: a duration has at most 106751d, which is 292 years", text)
+		}
+		sum += d * u.times
+	}
+	if strings.HasPrefix(text, "-") {
+		return -sum, nil
+	}
+	return sum, nil
+}
