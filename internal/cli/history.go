@@ -95,7 +95,7 @@ func ticks(n int) string {
 
 // Run is for kong.
 func (c *historyCmd) Run(a *app) error {
-	l, err := a.locker()
+	l, err := a.observer()
 	if err != nil {
 		return err
 	}

@@ -47,7 +47,7 @@ type nodeJSON struct {
 
 // Run is for kong.
 func (c *inspectCmd) Run(a *app) error {
-	l, err := a.locker()
+	l, err := a.observer()
 	if err != nil {
 		return err
 	}

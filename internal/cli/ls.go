@@ -46,7 +46,7 @@ func locksAt(all []redlock.Status, now time.Time) locksJSON {
 
 // Run is for kong.
 func (c *lsCmd) Run(a *app) error {
-	l, err := a.locker()
+	l, err := a.observer()
 	if err != nil {
 		return err
 	}

@@ -59,7 +59,7 @@ func (c *topCmd) Run(a *app) error {
 		opts = append(opts, redlock.WithLogger(slog.New(slog.DiscardHandler)))
 		ctx = withProgress(ctx, func(text string) { screen.draw(slices.Concat([]string{shown[0] + "  " + text}, shown[1:])) })
 	}
-	l, err := a.locker(opts...)
+	l, err := a.observer(opts...)
 	if err != nil {
 		return err
 	}

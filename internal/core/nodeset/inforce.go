@@ -20,6 +20,7 @@ import (
 // nothing. On a Cluster it reads the seals of the buckets of name.
 func (s *Set) RequireInForce(ctx context.Context, name, bucket string) error {
 	answers, err := s.askSeals(ctx, name, bucket)
+	reportSealedTTL(ctx, answers)
 	shown := 0
 	var failed *multierror.Error
 	for i := range answers {

@@ -1,0 +1,58 @@
+package cli
+
+import (
+	"cmp"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/config"
+	"github.com/redlock-go/redlock/internal/core/nodeset"
+)
+
+// This file lets the commands that only read take the max TTL from the seals.
+
+// defaultNodeTimeout is that of the default TTL. A short max TTL in the seals must not shorten it, or a distant host
+// could no longer read.
+const defaultNodeTimeout = duration(250 * time.Millisecond)
+
+// observer is [app.locker] for a command that only reads. Unless the user has set the max TTL, it changes
+// a.flags.MaxTTL to that of the seals. The Locker must not be used for Health or to lock: both seal empty nodes.
+func (a *app) observer(more ...redlock.Option) (*redlock.Locker, error) {
+	nodes, err := a.nodes() // once, since a password may come through a pipe
+	if err != nil {
+		return nil, err
+	}
+	switch sealed, own := a.sealedMaxTTL(nodes), clock.CeilMillis(time.Duration(a.flags.MaxTTL)); {
+	case sealed == 0, sealed == own:
+	case a.isSet("max-ttl"):
+		fmt.Fprintf(a.stderr, "redlock: warning: the nodes are sealed for a max TTL of %v, not %v; correct --max-ttl or REDLOCK_MAX_TTL\n", sealed, own)
+	case a.isSet("ttl"):
+		a.flags.MaxTTL = duration(sealed)
+	default:
+		a.flags.MaxTTL, a.flags.TTL = duration(sealed), duration(sealed)
+		a.flags.NodeTimeout = cmp.Or(a.flags.NodeTimeout, defaultNodeTimeout)
+	}
+	return redlock.New(nodes, append(a.options(), more...)...)
+}
+
+// isSet reports whether the user has set a flag, on the command line or by its variable.
+func (a *app) isSet(flag string) bool {
+	value, _ := config.Variables(a.env).Value(flag) // a wrong one has been refused
+	return a.given[flag] || value != ""
+}
+
+// sealedMaxTTL returns the max TTL that the nodes are sealed for, and 0 if none shows one. It reports no failure, since
+// the command meets the same ones.
+func (a *app) sealedMaxTTL(nodes []redlock.Node) (sealed time.Duration) {
+	anyTTL := redlock.WithMaxTTL(time.Duration(max(a.flags.MaxTTL, a.flags.TTL)))
+	l, err := redlock.New(nodes, append(a.options(), anyTTL, redlock.WithLogger(slog.New(slog.DiscardHandler)))...)
+	if err != nil {
+		return 0
+	}
+	defer l.Close()
+	_, _ = l.Inspect(nodeset.WithSealedTTL(a.ctx, func(d time.Duration) { sealed = d }), "max TTL")
+	return sealed
+}

@@ -1,0 +1,96 @@
+package cli
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/require"
+)
+
+// withoutTTLs is the fleet's environment on a host that has set neither the TTL nor the max TTL.
+func (f *fleet) withoutTTLs(more ...string) []string {
+	return append(slices.DeleteFunc(slices.Clone(f.env), func(v string) bool { return strings.Contains(v, "TTL=") }), more...)
+}
+
+func TestReadingCommandsTakeTheMaxTTLFromTheSeals(t *testing.T) {
+	for _, ttl := range []string{"1m", "5s"} { // on either side of the default
+		f := fleetOf(t, ttl, "2s")
+		require.Zero(t, run(t, f.env, "run", "--once-per", "1h", "job", "--", "true").code)
+		for _, env := range [][]string{f.withoutTTLs(), f.withoutTTLs("REDLOCK_TTL="+ttl, "REDLOCK_MAX_TTL=\r")} {
+			for line, says := range map[string]string{
+				"history job": "succeeded", "ls --jobs": "succeeded", "inspect job --json": "succeeded", "top --count 1": "voting=3/3",
+			} {
+				r := call(t, env, strings.Fields(line)...)
+				require.Contains(t, r.out, says, "%s: %s", line, r.err)
+				require.Empty(t, r.err, line)
+			}
+		}
+	}
+}
+
+func TestAMaxTTLThatIsSetIsNotReplaced(t *testing.T) {
+	f := fleetOf(t, "1m", "2s")
+	const warning = "sealed for a max TTL of 1m0s, not 10s"
+	for _, line := range []string{"inspect job", "ls", "top --count 1"} {
+		require.Equal(t, 1, strings.Count(call(t, f.withoutTTLs("REDLOCK_MAX_TTL=10s"), strings.Fields(line)...).err, warning), line)
+		require.Empty(t, call(t, f.env, strings.Fields(line)...).err, line)
+	}
+	r := call(t, f.withoutTTLs(), "--max-ttl", "10s", "history", "job")
+	require.Equal(t, exitNoQuorum, r.code)
+	require.Contains(t, r.err, "is sealed for another setting")
+}
+
+func TestOnlyReadingCommandsTakeTheMaxTTLFromTheSeals(t *testing.T) {
+	f := fleetOf(t, "1m", "2s")
+	require.NoError(t, f.servers[2].Restart(t.Context(), true))
+	for _, line := range []string{"inspect job", "ls", "ls --jobs", "history job", "top --count 1", "check"} {
+		call(t, f.withoutTTLs(), strings.Fields(line)...)
+		require.Empty(t, f.seal(t, 2), line)
+	}
+	for _, line := range []string{"check --seal", "init", "reset --yes job", "run --wait 0s job -- true"} {
+		r := call(t, f.withoutTTLs(), strings.Fields(line)...)
+		require.NotZero(t, r.code, line)
+		require.Contains(t, r.err, "another setting", line)
+		require.Empty(t, f.seal(t, 2), line)
+	}
+}
+
+func TestTheMaxTTLOfMostSealsCounts(t *testing.T) {
+	f := fleetOf(t, "1m", "2s")
+	ours := f.seal(t, 0)
+	with := func(old, text string) string { return strings.Replace(ours, old, text, 1) }
+	for name, seals := range map[string][3]string{
+		"an old snapshot": {with("|60000|", "|90000|"), ours, ours},
+		"not in force":    {with("strict|3|60000", "void|3|90000"), "nonsense", ours},
+		"out of range":    {with("|60000|", "|1|"), with("|60000|", "|999999999999|"), ours},
+	} {
+		for i, text := range seals {
+			c := redis.NewClient(&redis.Options{Addr: f.servers[i].Addr()})
+			require.NoError(t, c.Set(t.Context(), "redlock:seal:lock:", text, 0).Err())
+			require.NoError(t, c.Close())
+		}
+		a, err := read(t, f.withoutTTLs()...)
+		require.NoError(t, err)
+		a.ctx = t.Context()
+		l, err := a.observer()
+		require.NoError(t, err)
+		require.NoError(t, l.Close())
+		require.Equal(t, duration(time.Minute), a.flags.MaxTTL, name)
+	}
+}
+
+func TestAShortSealedMaxTTLKeepsTheNodeTimeout(t *testing.T) {
+	f := fleetOf(t, "100ms", "2s")
+	require.Eventually(t, func() bool { // a busy machine may miss the default node timeout
+		a, err := read(t, f.env[0])
+		require.NoError(t, err)
+		a.ctx = t.Context()
+		l, err := a.observer()
+		require.NoError(t, err)
+		require.NoError(t, l.Close())
+		return a.flags.MaxTTL == duration(100*time.Millisecond) && a.flags.NodeTimeout == defaultNodeTimeout
+	}, waitFor, tick)
+}
