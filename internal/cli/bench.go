@@ -124,14 +124,14 @@ func (c *benchCmd) measure(a *app, clients []*redlock.Locker, out *benchJSON) er
 		{"hand-over", func() benchRow { return m.handOver(clients) }},
 	} {
 		if live {
-			fmt.Fprintf(a.stderr, "\r\x1b[Kmeasuring: %s", step.what)
+			fmt.Fprintf(a.errs, "\r\x1b[Kmeasuring: %s", step.what)
 		}
 		row := step.take()
 		row.What = step.what
 		out.Rows = append(out.Rows, row)
 	}
 	if live {
-		fmt.Fprint(a.stderr, "\r\x1b[K")
+		fmt.Fprint(a.errs, "\r\x1b[K")
 	}
 	out.Overlaps = int(m.overlaps.Load())
 	return context.Cause(a.ctx)
@@ -143,7 +143,8 @@ func (c *benchCmd) print(a *app, out *benchJSON) {
 	if c.Fencing {
 		fencing = ", fenced"
 	}
-	fmt.Fprintf(a.stdout, "%d %s, leases of %s%s, %v a row.\n\n", out.Nodes, out.Kind, out.TTL, fencing, time.Duration(c.For))
+	fmt.Fprintf(a.stdout, "%d %s, leases of %s%s, %v a row.\n", out.Nodes, out.Kind, out.TTL, fencing, time.Duration(c.For))
+	fmt.Fprintln(a.stdout)
 	rows := [][]string{{"", "A SECOND", "P50", "P90", "P99", "LONGEST", "FAILED"}}
 	ms := func(us float64) string { return fmt.Sprintf("%.2f ms", us/1000) }
 	for _, r := range out.Rows {
@@ -152,8 +153,9 @@ func (c *benchCmd) print(a *app, out *benchJSON) {
 		})
 	}
 	a.table(rows)
-	fmt.Fprintln(a.stdout, "\nThe callers take and free names of their own; hand-over is from a release to the next holder, who waited in"+
-		"\nanother client.")
+	fmt.Fprintln(a.stdout)
+	fmt.Fprintln(a.stdout, "The callers take and free names of their own; hand-over is from a release to the next holder, who waited in")
+	fmt.Fprintln(a.stdout, "another client.")
 	for _, r := range out.Rows {
 		if r.Error != "" {
 			fmt.Fprintf(a.stdout, "%s: the first of %d that failed: %s\n", r.What, r.Failed, r.Error)

@@ -110,15 +110,15 @@ func (c *chaosCmd) Run(a *app) error {
 		defer page.drop()
 	}
 	if a.live() {
-		cfg.Progress = func(s chaos.Snapshot) { fmt.Fprint(a.stderr, "\r\x1b[K", bar(s)) }
-		defer fmt.Fprint(a.stderr, "\r\x1b[K")
+		cfg.Progress = func(s chaos.Snapshot) { fmt.Fprint(a.errs, "\r\x1b[K", bar(s)) }
+		defer fmt.Fprint(a.errs, "\r\x1b[K")
 	}
 	out, err := chaos.Run(ctx, cfg)
 	if err != nil {
 		return orInterrupted(ctx, err)
 	}
 	if cfg.Progress != nil {
-		fmt.Fprint(a.stderr, "\r\x1b[K")
+		fmt.Fprint(a.errs, "\r\x1b[K")
 	}
 	if page != nil {
 		if err := errors.Join(c.write(page.file, &out), page.done()); err != nil {

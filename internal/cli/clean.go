@@ -1,15 +1,12 @@
 package cli
 
-import (
-	"strings"
-	"unicode"
-)
+import "strings"
 
-// clean makes a label of any text: without characters that steer a terminal or turn the line round, and cut to so
-// many bytes.
+// clean makes a label that the nodes can store of any text: characters that steer become spaces, and the rest is cut
+// to most bytes. Text that is only printed needs no cleaning: see lineWriter.
 func clean(text string, most int) string {
 	text = strings.Map(func(r rune) rune {
-		if unicode.In(r, unicode.Cc, unicode.Bidi_Control, unicode.Zl, unicode.Zp) {
+		if steers(r) {
 			return ' '
 		}
 		return r

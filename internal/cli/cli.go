@@ -39,8 +39,9 @@ type app struct {
 	dashes         bool     // there was a "--"
 	given          map[string]bool
 	stdin          io.Reader
-	stdout, stderr io.Writer
-	out            *output   // what stdout is
+	stdout, stderr io.Writer // lineWriters, for all text
+	out            *output   // what stands behind stdout, for JSON and the child
+	errs           io.Writer // what stands behind stderr, for JSON and lines of progress
 	rawStderr      io.Writer // as it was given, for the child and the terminal
 	flags          *grammar
 	aside          *supervise.Aside // what stderr is beside a command, which nothing may hold up
@@ -81,14 +82,15 @@ func Run(ctx context.Context, args, environ []string, stdin io.Reader, stdout, s
 	}
 	out := &output{w: stdout}
 	a := &app{
-		ctx: ctx, env: newEnvironment(environ), stdin: stdin, stdout: out, out: out,
-		stderr: &lockedWriter{w: stderr}, rawStderr: stderr, flags: &grammar{},
+		ctx: ctx, env: newEnvironment(environ), stdin: stdin, stdout: lineWriter{out}, out: out,
+		rawStderr: stderr, flags: &grammar{},
 	}
+	a.setStderr(&lockedWriter{w: stderr})
 	if i := beforeCommand(args); i >= 0 {
 		// The command after it is nobody's business but the child's.
 		args, a.command, a.dashes = args[:i], args[i+1:], true
 		a.aside = supervise.NewAside(stderr)
-		a.stderr = a.aside
+		a.setStderr(a.aside)
 		defer a.aside.Flush(lastWords) // what dieOfInterrupt did not wait for
 	}
 	defer func() {
@@ -120,8 +122,9 @@ func Run(ctx context.Context, args, environ []string, stdin io.Reader, stdout, s
 	a.given = given(parsed)
 	a.defaults()
 	if a.live() {
-		line := &statusLine{w: a.stderr}
-		a.stderr, a.ctx = line, withProgress(a.ctx, line.show)
+		line := &statusLine{w: a.errs}
+		a.setStderr(line)
+		a.ctx = withProgress(a.ctx, line.show)
 	}
 	a.warnOfPasswords(args)
 	for _, text := range a.env.misspelt(parsed.Model) {
@@ -131,6 +134,9 @@ func Run(ctx context.Context, args, environ []string, stdin io.Reader, stdout, s
 	a.dieOfInterrupt()
 	return code
 }
+
+// setStderr sends errors, notices and the log to w.
+func (a *app) setStderr(w io.Writer) { a.stderr, a.errs = lineWriter{w}, w }
 
 // defaults sees to it that a default breaks no rule.
 func (a *app) defaults() {

@@ -1,11 +1,8 @@
 package cli
 
 import (
-	"encoding/json"
-	"fmt"
 	"io"
 	"log/slog"
-	"strings"
 	"time"
 
 	"github.com/redlock-go/redlock"
@@ -68,50 +65,6 @@ func (a *app) options() []redlock.Option {
 // logTo is a log of warnings.
 func logTo(w io.Writer) *slog.Logger {
 	return slog.New(slog.NewTextHandler(w, &slog.HandlerOptions{Level: slog.LevelWarn}))
-}
-
-// printJSON prints one object on stdout.
-func (a *app) printJSON(v any) error { return encodeJSON(a.stdout, v) }
-
-func encodeJSON(w io.Writer, v any) error {
-	enc := json.NewEncoder(w)
-	enc.SetIndent("", "  ")
-	return enc.Encode(v)
-}
-
-// printLine prints one object on a line of its own.
-func (a *app) printLine(v any) error { return json.NewEncoder(a.stdout).Encode(v) }
-
-// table prints rows in columns as wide as they need.
-func (a *app) table(rows [][]string) {
-	for _, line := range columns(rows) {
-		fmt.Fprintln(a.stdout, line)
-	}
-}
-
-// columns are rows as lines, in which every column is as wide as it needs.
-func columns(rows [][]string) (lines []string) {
-	var widths []int
-	for _, row := range rows {
-		for i, cell := range row {
-			if i == len(widths) {
-				widths = append(widths, 0)
-			}
-			widths[i] = max(widths[i], len([]rune(cell)))
-		}
-	}
-	for _, row := range rows {
-		var b strings.Builder
-		for i, cell := range row {
-			if i == len(row)-1 {
-				b.WriteString(cell)
-				break
-			}
-			fmt.Fprintf(&b, "%-*s  ", widths[i], cell)
-		}
-		lines = append(lines, strings.TrimRight(b.String(), " "))
-	}
-	return lines
 }
 
 // live says that progress is for somebody who watches it.

@@ -198,7 +198,8 @@ func (c *demoCmd) breakNodes(ctx context.Context, f *field, s *shop) <-chan []fa
 
 // print is the closing table.
 func (c *demoCmd) print(a *app, out *demoJSON) {
-	fmt.Fprintf(a.stdout, "%d buyers want the last %d items of %d products, at %d servers.\n\n", out.Buyers, out.Stock, out.Products, demoServers)
+	fmt.Fprintf(a.stdout, "%d buyers want the last %d items of %d products, at %d servers.\n", out.Buyers, out.Stock, out.Products, demoServers)
+	fmt.Fprintln(a.stdout)
 	verdict := func(sold int) string {
 		switch {
 		case sold > out.Stock:
@@ -243,11 +244,11 @@ func (p *progress) show(what string, s *shop) {
 		tick := time.NewTicker(50 * time.Millisecond)
 		defer tick.Stop()
 		for {
-			fmt.Fprintf(p.a.stderr, "\r\x1b[K%s: %d sold", what, s.sold())
+			fmt.Fprintf(p.a.errs, "\r\x1b[K%s: %d sold", what, s.sold())
 			select {
 			case <-tick.C:
 			case <-p.quit:
-				fmt.Fprint(p.a.stderr, "\r\x1b[K")
+				fmt.Fprint(p.a.errs, "\r\x1b[K")
 				return
 			}
 		}

@@ -51,14 +51,15 @@ func (a *app) exit(err error) int {
 // the other stream.
 func (a *app) fail(f failure) {
 	f.Text += a.missed(f.Text)
+	line := strings.ReplaceAll(f.Text, "\n", "; ") // errors.Join gives each error a line
 	switch {
 	case !a.flags.JSON:
-		fmt.Fprintln(a.stderr, "redlock:", f.Text)
+		fmt.Fprintln(a.stderr, "redlock:", line)
 	case a.dashes:
-		_ = encodeJSON(a.stderr, failureJSON{f})
+		_ = encodeJSON(a.errs, failureJSON{f}, "  ")
 	default:
 		if err := a.printJSON(failureJSON{f}); err != nil { // then on the stream that may still be read
-			fmt.Fprintln(a.stderr, "redlock:", f.Text)
+			fmt.Fprintln(a.stderr, "redlock:", line)
 		}
 	}
 }

@@ -74,9 +74,9 @@ func cell(t time.Time) string {
 
 // result is the outcome with its reason.
 func (r *recordJSON) result() string {
-	text := clean(string(r.Outcome), 20)
+	text := string(r.Outcome)
 	if r.Reason != "" {
-		text += " (" + clean(r.Reason, 200) + ")"
+		text += " (" + r.Reason + ")"
 	}
 	if r.Reset {
 		text += ", reset"
@@ -84,7 +84,7 @@ func (r *recordJSON) result() string {
 	return text
 }
 
-func (r *recordJSON) who() string { return clean(cmp.Or(r.Label, r.Host, "-"), 512) }
+func (r *recordJSON) who() string { return cmp.Or(r.Label, r.Host, "-") }
 
 func ticks(n int) string {
 	if n == 1 {
@@ -186,7 +186,7 @@ func (c *lsCmd) listJobs(a *app, l *redlock.Locker) error {
 			last = job.Runs[0]
 		}
 		jobs = append(jobs, job)
-		rows = append(rows, []string{clean(job.Name, 512), cell(last.Tick), cell(last.Start), last.result(), cmp.Or(job.PeriodLeft, "-"), last.who()})
+		rows = append(rows, []string{job.Name, cell(last.Tick), cell(last.Start), last.result(), cmp.Or(job.PeriodLeft, "-"), last.who()})
 	}
 	switch {
 	case a.flags.JSON:

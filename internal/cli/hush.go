@@ -43,5 +43,8 @@ func (h *hush) speak() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.open = true
-	_, _ = h.kept.WriteTo(h.w) // a log has nobody to tell that it failed
+	for line := range bytes.Lines(h.kept.Bytes()) {
+		_, _ = h.w.Write(line) // a log has nobody to tell that it failed
+	}
+	h.kept.Reset()
 }

@@ -29,8 +29,9 @@ func TestHushKeepsOnlyOutagesBack(t *testing.T) {
 	require.False(t, (&runCmd{}).hushed(), "it may wait for ever")
 	require.False(t, (&runCmd{ExitHeld: exitHeld, Wait: new(duration)}).hushed(), "it speaks anyway")
 	var out strings.Builder
-	h := &hush{w: &out}
+	h := &hush{w: lineWriter{&out}}
 	log := logTo(h)
+	log.Warn(outages[1])
 	log.Warn(outages[1])
 	require.Empty(t, out.String())
 	log.Warn("redlock: another client votes on other servers, so both may hold one name")
@@ -38,4 +39,5 @@ func TestHushKeepsOnlyOutagesBack(t *testing.T) {
 	h.speak()
 	log.Warn(outages[0])
 	require.Regexp(t, "(?s)"+outages[1]+".*"+outages[0], out.String())
+	require.Equal(t, 4, strings.Count(out.String(), "\n"), "each warning has its own line")
 }

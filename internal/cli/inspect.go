@@ -145,17 +145,17 @@ func (a *app) printStatus(s statusJSON, semaphore bool) {
 		line += ", but its waiters come first"
 	case s.Token == "":
 	case s.Left == noEnd:
-		line += fmt.Sprintf(" by %s %s; free it with redlock break if nobody needs it", s.Token, s.Left)
+		line += fmt.Sprintf(" by %s %s; free it with redlock break if nobody needs it", printed(s.Token), s.Left)
 	default:
-		line += fmt.Sprintf(" by %s, %s left", s.Token, s.Left)
+		line += fmt.Sprintf(" by %s, %s left", printed(s.Token), s.Left)
 	}
 	if s.Label != "" {
-		line += " (" + s.Label + ")"
+		line += " (" + printed(s.Label) + ")"
 	}
-	fmt.Fprintln(a.stdout, clean(line, len(line)))
+	fmt.Fprintln(a.stdout, line)
 	named := []string{s.Label}
 	if s.Run != nil {
-		by := cmp.Or(clean(s.Run.Label, mostShown), "somebody")
+		by := cmp.Or(s.Run.Label, "somebody")
 		if s.Label != "" && s.Run.Label == s.Label {
 			by = "the holder"
 		}
@@ -175,7 +175,7 @@ func (a *app) printStatus(s statusJSON, semaphore bool) {
 func nodeRows(s statusJSON) [][]string {
 	rows := [][]string{{"NODE", "HOLDER", "LEFT", "NOTE"}}
 	for _, n := range s.Nodes {
-		holder, note := clean(n.Token, len(n.Token)), n.Error
+		holder, note := n.Token, n.Error
 		if holder == "" && n.Error == "" {
 			holder = "-"
 		}

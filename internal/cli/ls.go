@@ -66,7 +66,7 @@ func (c *lsCmd) Run(a *app) error {
 		fmt.Fprintf(a.stdout, "no name%s is held\n", c.like())
 		return nil
 	}
-	a.table(lockRows(all, now, mostShown))
+	a.table(lockRows(all, now, widestCell))
 	return nil
 }
 
@@ -87,9 +87,6 @@ func heldAt(s redlock.Status, now time.Time) heldJSON {
 	return j
 }
 
-// mostShown is how many bytes of a name or a label are printed.
-const mostShown = 512
-
 // lockRows is the table of ls and top. If any lock has waiters, a last column names the next one, and holders are cut
 // to holderWidth characters to make room for it.
 func lockRows(all []redlock.Status, now time.Time, holderWidth int) [][]string {
@@ -101,7 +98,7 @@ func lockRows(all []redlock.Status, now time.Time, holderWidth int) [][]string {
 	for _, s := range all {
 		row := heldRow(s, now)
 		if contended {
-			row = append(row[:len(row)-1], shorten(row[len(row)-1], holderWidth), nextWaiter(s))
+			row = append(row[:len(row)-1], shorten(escape(row[len(row)-1]), holderWidth), nextWaiter(s))
 		}
 		rows = append(rows, row)
 	}
@@ -110,7 +107,7 @@ func lockRows(all []redlock.Status, now time.Time, holderWidth int) [][]string {
 
 // heldRow is a lock as a line of a table.
 func heldRow(s redlock.Status, now time.Time) []string {
-	since, ttl, holder := "-", left(s), clean(s.Label, mostShown)
+	since, ttl, holder := "-", left(s), s.Label
 	if !s.Since.IsZero() {
 		since = s.Since.Local().Format(time.DateTime)
 	}
@@ -120,13 +117,13 @@ func heldRow(s redlock.Status, now time.Time) []string {
 	case !s.Held:
 		ttl, holder = "-", "-"
 	case len(s.Shared) == 1:
-		holder = "a reader, " + clean(s.Shared[0], 64)
+		holder = "a reader, " + s.Shared[0]
 	case len(s.Shared) > 1:
 		holder = fmt.Sprint(len(s.Shared), " readers")
 	case holder == "":
-		holder = "no label, token " + clean(s.Token, 64)
+		holder = "no label, token " + s.Token
 	}
-	return []string{clean(s.Name, mostShown), since, heldFor(s, now), ttl, waits(s, now), holder}
+	return []string{s.Name, since, heldFor(s, now), ttl, waits(s, now), holder}
 }
 
 // heldFor is for how long a lock has been held.

@@ -47,10 +47,10 @@ func TestLsShowsWhoeverHolds(t *testing.T) {
 	}{
 		"with all that is known": {
 			redlock.Status{Name: "a", Held: true, Token: "t", Label: "me", TTL: 3210 * time.Millisecond, Since: since, Waiting: waiting, Queue: []string{"q.1 x"}},
-			[]string{"a", "2026-12-23 04:03:36", "1m30s", "3.2s", "201, for 1m30s", "me", "web [2J 1 (200 callers), then 1 more"},
+			[]string{"a", "2026-12-23 04:03:36", "1m30s", "3.2s", "201, for 1m30s", "me", "web\x1b[2J\u202e1 (200 callers), then 1 more"},
 		},
-		"of another library":      {redlock.Status{Name: "a", Held: true, Token: "t\x1b[2J", TTL: -1}, []string{"a", "-", "-", "for ever", "-", "no label, token t [2J"}},
-		"whose clock is ahead":    {redlock.Status{Name: "a", Held: true, Token: "t", Label: "x\ny", Since: now.Add(time.Minute)}, []string{"a", "2026-12-23 04:06:06", "0s", "0s", "-", "x y"}},
+		"of another library":      {redlock.Status{Name: "a", Held: true, Token: "t\x1b[2J", TTL: -1}, []string{"a", "-", "-", "for ever", "-", "no label, token t\x1b[2J"}},
+		"whose clock is ahead":    {redlock.Status{Name: "a", Held: true, Token: "t", Label: "x\ny", Since: now.Add(time.Minute)}, []string{"a", "2026-12-23 04:06:06", "0s", "0s", "-", "x\ny"}},
 		"one of whom reads":       {redlock.Status{Name: "a", Held: true, Shared: []string{"t"}}, []string{"a", "-", "-", "0s", "-", "a reader, t"}},
 		"several of whom read it": {redlock.Status{Name: "a", Held: true, Shared: []string{"t", "u"}}, []string{"a", "-", "-", "0s", "-", "2 readers"}},
 		"between two holders":     {redlock.Status{Name: "a", Waiting: waiting[1:]}, []string{"a", "-", "-", "-", "1, for 1m30s", "-", "no label, process 01234567"}},
@@ -59,7 +59,7 @@ func TestLsShowsWhoeverHolds(t *testing.T) {
 			[]string{"a#*", "-", "-", "-", "10+, for 1m30s", "semaphore: see its permits", "no label, process 01234567, then 9 more"},
 		},
 	} {
-		require.Equal(t, c.want, lockRows([]redlock.Status{c.s}, now, mostShown)[1], what)
+		require.Equal(t, c.want, lockRows([]redlock.Status{c.s}, now, widestCell)[1], what)
 	}
 }
 
@@ -82,18 +82,18 @@ func TestInspectNamesEachLabelOnce(t *testing.T) {
 	out := describe(s)
 	out.Run, out.Job = &runJSON{Label: s.Label, Left: "1h"}, &jobJSON{Runs: []recordJSON{{Outcome: redlock.RunRunning, Label: s.Label}}}
 	var b strings.Builder
-	a := &app{stdout: &b}
+	a := &app{stdout: lineWriter{&b}}
 	a.printStatus(out, false)
 	a.printWaiters(s, now)
-	require.Equal(t, `a: held by t , 0s left (holder 1)
+	require.Equal(t, `a: held by t\x1b, 0s left (holder\u202e1)
 last run: by the holder; the next may begin in 1h
 outcome: running
 NODE  HOLDER  LEFT  NOTE
-n1    t       0s
+n1    t\x1b   0s
 n2    -             reserved for the waiter in place 1
 
 PLACE  CALLERS  KIND          FOR  WAITER
-1      200      plain         0s   web 1
+1      200      plain         0s   web\x1b1
 2      2        reader        0s   web 2
 -      1+       older client  0s   no label, process old
 `, b.String())

@@ -46,7 +46,7 @@ func (c *resetCmd) Run(a *app) error {
 			return err
 		}
 	} else {
-		fmt.Fprintf(a.stdout, "%s: %s\n", clean(c.Name, 512), resetText(ended))
+		fmt.Fprintf(a.stdout, "%s: %s\n", c.Name, resetText(ended))
 	}
 	if ended == (redlock.ResetResult{}) {
 		return exitError(exitFailed)

@@ -6,7 +6,6 @@ import (
 	"io"
 	"os"
 	"strings"
-	"unicode/utf8"
 
 	"golang.org/x/term"
 )
@@ -87,8 +86,8 @@ func frame(lines []string, width, height int) string {
 	var b strings.Builder
 	b.WriteString(top)
 	for i, line := range lines {
-		line = shorten(line, width)
-		full := utf8.RuneCountInString(line) == width
+		line = shorten(escape(line), width)
+		full := textWidth(line) == width
 		if i == 0 {
 			line = bold + line + plain
 		} else {
@@ -103,12 +102,4 @@ func frame(lines []string, width, height int) string {
 		b.WriteString("\r\n" + restBelow)
 	}
 	return b.String()
-}
-
-// shorten cuts text to width characters, and shows that it did.
-func shorten(text string, width int) string {
-	if runes := []rune(text); len(runes) > width {
-		return string(runes[:width-1]) + "…"
-	}
-	return text
 }

@@ -54,10 +54,10 @@ func (c *topCmd) Run(a *app) error {
 	screen, ctx := a.openScreen(ctx)
 	defer screen.close()
 	var opts []redlock.Option
-	shown := []string{"redlock top  (q quits)"}
+	drawn := []string{"redlock top  (q quits)"}
 	if screen != nil { // where a line of the log, or of progress, would stand across it
 		opts = append(opts, redlock.WithLogger(slog.New(slog.DiscardHandler)))
-		ctx = withProgress(ctx, func(text string) { screen.draw(slices.Concat([]string{shown[0] + "  " + text}, shown[1:])) })
+		ctx = withProgress(ctx, func(text string) { screen.draw(slices.Concat([]string{drawn[0] + "  " + text}, drawn[1:])) })
 	}
 	l, err := a.observer(opts...)
 	if err != nil {
@@ -74,8 +74,8 @@ func (c *topCmd) Run(a *app) error {
 			return endOfTop(ctx)
 		}
 		if screen != nil {
-			shown = now.lines(c.Pattern)
-			screen.draw(shown)
+			drawn = now.lines(c.Pattern)
+			screen.draw(drawn)
 		} else if err := a.printLook(now); err != nil {
 			return err
 		}
@@ -182,7 +182,7 @@ func (a *app) printLook(k look) error {
 		if k.err != nil {
 			j.Error = k.err.Error()
 		}
-		return a.printLine(j)
+		return encodeJSON(a.out, j, "")
 	}
 	line := fmt.Sprintf("%s voting=%d/%d", k.at.Format(time.RFC3339), k.voting(), len(k.nodes))
 	switch {
@@ -201,7 +201,7 @@ func (a *app) printLook(k look) error {
 func (k look) lines(pattern string) []string {
 	title := fmt.Sprintf("redlock top  %s  %d of %d nodes vote", k.at.Format(time.TimeOnly), k.voting(), len(k.nodes))
 	if pattern != "*" {
-		title += "  " + clean(pattern, 80)
+		title += "  " + pattern
 	}
 	lines := []string{title + "  (q quits)"}
 	if k.err == nil {
@@ -215,13 +215,13 @@ func (k look) lines(pattern string) []string {
 	for _, node := range k.nodes {
 		switch {
 		case node.Err != nil:
-			lines = append(lines, clean(node.Node+": "+node.Err.Error(), 512))
+			lines = append(lines, node.Node+": "+node.Err.Error())
 		case node.Quarantined:
-			lines = append(lines, clean(node.Node, 512)+": in quarantine, gives no new locks; redlock check says for how long")
+			lines = append(lines, node.Node+": in quarantine, gives no new locks; redlock check says for how long")
 		}
 	}
 	if k.err != nil {
-		return append(lines, "", clean(k.err.Error(), 512))
+		return append(lines, "", k.err.Error())
 	}
 	return append(append(lines, ""), columns(lockRows(k.locks, k.at, holderOnScreen))...)
 }

@@ -106,7 +106,7 @@ func TestTopNamesTheNodesThatDoNotVote(t *testing.T) {
 	require.Contains(t, lines[0], "1 of 3 nodes vote  x*  (q quits)")
 	require.Less(t, len(lines[0]), 80, "the way out shows on a usual terminal")
 	require.Equal(t, "0 held  0 waiting  new holders since the last poll: 3", lines[1])
-	require.Equal(t, "b: no way", lines[2])
+	require.Equal(t, "b: no\nway", lines[2])
 	require.Contains(t, lines[3], "c: in quarantine")
 	k.err = errors.New("none left")
 	lines = k.lines("*")
@@ -116,6 +116,7 @@ func TestTopNamesTheNodesThatDoNotVote(t *testing.T) {
 
 func TestScreenHasRoomForSoMuch(t *testing.T) {
 	text := frame([]string{"title", "äöüäöü", "x", "y", "z"}, 5, 4)
-	require.Equal(t, top+bold+"title"+plain+"\r\näöüä…\r\nx"+restOfLine+"\r\n… an…", text)
+	require.Equal(t, top+bold+"title"+plain+"\r\näö…öü\r\nx"+restOfLine+"\r\n… …re", text)
+	require.Equal(t, top+bold+`\x1b[J`+plain+"\r\n日本語", frame([]string{"\x1b[J", "日本語"}, 6, 2))
 	require.Equal(t, top+bold+"title"+plain+"\r\n"+restBelow, frame([]string{"title"}, 5, 4))
 }

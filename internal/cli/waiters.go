@@ -84,9 +84,9 @@ func nextWaiter(s redlock.Status) string {
 // waiterName is a waiter's label, or enough of its identity to tell it from others.
 func waiterName(w redlock.Waiting) string {
 	if w.Label == "" {
-		return "no label, process " + clean(w.Process, 8)
+		return fmt.Sprintf("no label, process %.8s", w.Process)
 	}
-	return clean(w.Label, mostShown)
+	return w.Label
 }
 
 // printWaiters prints the table of inspect, with a row for each waiter.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"unicode"
 )
 
 // Need is whose rights are asked for.
@@ -98,10 +99,24 @@ func escape(s string) string {
 	return strings.NewReplacer(`\`, `\\`, `*`, `\*`, `?`, `\?`, `[`, `\[`, `]`, `\]`).Replace(s)
 }
 
-// quote writes a rule so that redis-cli reads it as one word.
+// quote writes a rule so that redis-cli reads it as one word. Characters that a terminal would not show, such as
+// bidi controls, are written as bytes.
 func quote(rule string) string {
-	if strings.ContainsAny(rule, " \t\"'\\") {
-		return `"` + strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace(rule) + `"`
+	var b strings.Builder
+	for _, r := range rule {
+		switch {
+		case r == '"' || r == '\\':
+			b.WriteString(`\` + string(r))
+		case unicode.IsGraphic(r):
+			b.WriteRune(r)
+		default:
+			for _, c := range []byte(string(r)) {
+				fmt.Fprintf(&b, `\x%02x`, c)
+			}
+		}
+	}
+	if b.String() != rule || strings.ContainsAny(rule, " '") {
+		return `"` + b.String() + `"`
 	}
 	return rule
 }

@@ -1,0 +1,128 @@
+package cli
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"io"
+	"strconv"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+)
+
+// This file is the way of all text to the terminal. Names, labels, tokens and errors come from servers and users, so
+// no command prints them as they are.
+
+// longestLine is how many columns of a line are printed. It has room for an error that names 15 nodes.
+const longestLine = 8000
+
+// lineWriter is the standard output and the standard error of every command. Each Write is one line: lineWriter
+// escapes what could steer a terminal or forge another line, and cuts what is longer than longestLine. Print a text of
+// several lines with a Write for each; a text that is all our own, such as a script, may go to app.out instead.
+type lineWriter struct{ w io.Writer }
+
+func (l lineWriter) Write(p []byte) (int, error) {
+	text, ended := strings.CutSuffix(string(p), "\n")
+	text = shorten(escape(text), longestLine)
+	if ended {
+		text += "\n"
+	}
+	if _, err := io.WriteString(l.w, text); err != nil {
+		return 0, err
+	}
+	return len(p), nil
+}
+
+// steers reports whether a character controls a terminal, ends a line, or turns one round.
+func steers(r rune) bool {
+	return unicode.In(r, unicode.Cc, unicode.Bidi_Control, unicode.Zl, unicode.Zp)
+}
+
+// escape replaces invalid UTF-8, and each character that steers, by an escape that bash reads inside $'…'. From DEL
+// upwards that is \uXXXX, which JSON reads too.
+func escape(text string) string {
+	var b strings.Builder
+	for text != "" {
+		r, size := utf8.DecodeRuneInString(text)
+		switch {
+		case r < ' ' || r == utf8.RuneError && size == 1:
+			b.WriteString(strings.Trim(strconv.Quote(text[:size]), `"`))
+		case steers(r):
+			fmt.Fprintf(&b, `\u%04x`, r)
+		default:
+			b.WriteString(text[:size])
+		}
+		text = text[size:]
+	}
+	return b.String()
+}
+
+// printJSON prints one object on stdout.
+func (a *app) printJSON(v any) error { return encodeJSON(a.out, v, "  ") }
+
+// encodeJSON writes one object, on a single line if indent is "". w must be no lineWriter, since values stay whole.
+func encodeJSON(w io.Writer, v any, indent string) error {
+	var plain, escaped bytes.Buffer
+	enc := json.NewEncoder(&plain)
+	enc.SetIndent("", indent)
+	if err := enc.Encode(v); err != nil {
+		return err
+	}
+	for line := range strings.Lines(plain.String()) { // package json leaves C1 and bidi controls as they are
+		escaped.WriteString(escape(strings.TrimSuffix(line, "\n")) + "\n")
+	}
+	_, err := escaped.WriteTo(w)
+	return err
+}
+
+// wide has the blocks of characters that take two columns: East Asian scripts and emoji.
+var wide = &unicode.RangeTable{
+	R16: []unicode.Range16{
+		{Lo: 0x1100, Hi: 0x115f, Stride: 1}, {Lo: 0x2e80, Hi: 0xa4cf, Stride: 1}, {Lo: 0xac00, Hi: 0xd7a3, Stride: 1},
+		{Lo: 0xf900, Hi: 0xfaff, Stride: 1}, {Lo: 0xfe30, Hi: 0xfe6f, Stride: 1}, {Lo: 0xff01, Hi: 0xff60, Stride: 1},
+	},
+	R32: []unicode.Range32{
+		{Lo: 0x1f300, Hi: 0x1f64f, Stride: 1}, {Lo: 0x1f680, Hi: 0x1f6ff, Stride: 1}, {Lo: 0x1f900, Hi: 0x1faff, Stride: 1},
+		{Lo: 0x20000, Hi: 0x3fffd, Stride: 1},
+	},
+}
+
+// runeWidth is how many columns of a terminal a character takes.
+func runeWidth(r rune) int {
+	switch {
+	case r < 0x300:
+		return 1
+	case unicode.In(r, unicode.Mn, unicode.Me, unicode.Cf):
+		return 0
+	case unicode.Is(wide, r):
+		return 2
+	}
+	return 1
+}
+
+// textWidth is how many columns of a terminal an escaped text takes.
+func textWidth(text string) (width int) {
+	for _, r := range text {
+		width += runeWidth(r)
+	}
+	return width
+}
+
+// shorten cuts the middle out of an escaped text that is wider than width. The end stays, since it tells invoice:41
+// from invoice:42, and has the command of a label and the cause of an error.
+func shorten(text string, width int) string {
+	most := 4 * width // characters, since a run of combining marks has no width
+	if textWidth(text) <= width && utf8.RuneCountInString(text) <= most {
+		return text
+	}
+	runes := []rune(text)
+	head, tail, left := 0, len(runes), width-1
+	for ; head < most/2 && left-runeWidth(runes[head]) >= width/2; head++ {
+		left -= runeWidth(runes[head])
+	}
+	for ; len(runes)-tail < most/2-1 && left >= runeWidth(runes[tail-1]); tail-- {
+		left -= runeWidth(runes[tail-1])
+	}
+	return string(runes[:head]) + "…" + string(runes[tail:])
+}
