@@ -221,7 +221,7 @@ func printable(s string) bool {
 // FromEnv returns a Locker configured by the environment variables that the redlock command reads, so that a
 // service and its operators share one configuration:
 //
-//	REDLOCK_NODES               the nodes, separated by commas, in the syntax of ParseNodes
+//	REDLOCK_NODES               the nodes, separated by commas or line ends, in the syntax of ParseNodes
 //	REDLOCK_PASSWORD            the password of the nodes that have none in their address
 //	REDLOCK_SENTINEL_PASSWORD   the password of their sentinels
 //	REDLOCK_PREFIX              WithKeyPrefix
@@ -233,14 +233,15 @@ func printable(s string) bool {
 //
 // REDLOCK_PASSWORD_FILE and REDLOCK_SENTINEL_PASSWORD_FILE name files that contain the passwords, and take
 // precedence. Each new connection reads them again. An empty variable counts as unset. An option in opts
-// overrides its variable.
+// overrides its variable. A REDLOCK_PREFIX that looks like an accident of a file or a template (quotes, a comment,
+// a blank at one end, ${NAME}) is refused, since clients with different prefixes do not exclude each other.
 //
 // FromEnv does no network I/O. All bad values are reported together, each as a *[ConfigError] that names the
 // variable and shows no password. A variable that looks misspelt is logged.
 func FromEnv(opts ...Option) (*Locker, error) {
 	vars := config.Of(os.Environ())
 	nodes, err := envNodes(vars)
-	own, more := envOptions(vars)
+	own, more := envOptions(vars, opts)
 	if err = errors.Join(err, more); err != nil {
 		return nil, err
 	}
@@ -281,10 +282,25 @@ func envNodes(vars config.Variables) ([]Node, error) {
 	return nodes, nil
 }
 
-// envOptions are those whose variables are set.
-func envOptions(vars config.Variables) (opts []Option, err error) {
+// setsPrefix reports whether one of the options is WithKeyPrefix.
+func setsPrefix(opts []Option) bool {
+	const unset = "\x00" // no prefix may have a control character
+	set := settings{prefix: unset}
+	for _, o := range opts {
+		if o != nil {
+			o.applyLocker(&set)
+		}
+	}
+	return set.prefix != unset
+}
+
+// envOptions are those whose variables are set. The prefix's variable is not read if given overrides it.
+func envOptions(vars config.Variables, given []Option) (opts []Option, err error) {
 	var errs []error
 	for _, setting := range envSettings[1:] {
+		if setting == config.Prefix && setsPrefix(given) {
+			continue
+		}
 		text, err := vars.Value(setting)
 		if text != "" && err == nil {
 			var option Option
@@ -292,8 +308,8 @@ func envOptions(vars config.Variables) (opts []Option, err error) {
 				opts = append(opts, option)
 			}
 		}
-		if _, quoted := errors.AsType[*config.QuotedError](err); quoted {
-			err = fmt.Errorf("%w, or give WithKeyPrefix if they belong there", err)
+		if odd, ok := errors.AsType[*config.PrefixError](err); ok && odd.IsUsable() {
+			err = fmt.Errorf("%w, or if all clients use exactly this prefix, give WithKeyPrefix(%q)", err, odd.Value)
 		}
 		if err != nil {
 			errs = append(errs, &ConfigError{config.Name(setting), "", err.Error()})

@@ -2,7 +2,9 @@ package cli
 
 import (
 	"fmt"
+	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/redlock-go/redlock/internal/core/config"
@@ -15,9 +17,8 @@ func (e environment) secret(name string) bool {
 	switch name {
 	case config.NodePassword, config.NodePassword + config.InFile, config.SentinelPassword, config.SentinelPassword + config.InFile:
 		return true
-	case "REDLOCK_NODES":
-		// The whole list: where a password contains a comma, none of its parts may show it.
-		return config.HasPassword(e[name]) || slices.ContainsFunc(config.Split(e[name]), config.HasPassword)
+	case "REDLOCK_NODES", "REDLOCK_FROM", "REDLOCK_TO", "REDLOCK_GONE", "REDLOCK_RETIRE":
+		return config.HasPassword(e[name])
 	}
 	return false
 }
@@ -26,12 +27,12 @@ func (e environment) secret(name string) bool {
 func (e environment) forChild(more ...string) []string {
 	var child []string
 	hidden := e[config.Kept] != "" // by the redlock around this one
-	for name, value := range e {
+	for _, name := range slices.Sorted(maps.Keys(e)) {
 		switch {
 		case e.secret(name):
 			hidden = true
 		case name != config.Kept:
-			child = append(child, name+"="+value)
+			child = append(child, name+"="+e[name])
 		}
 	}
 	if hidden {
@@ -60,7 +61,7 @@ func (a *app) missed(text string) string {
 func (a *app) warnOfPasswords(args []string) {
 	for _, list := range a.flags.Nodes {
 		given := slices.ContainsFunc(args, func(arg string) bool { return strings.HasSuffix(arg, list) })
-		if given && slices.ContainsFunc(config.Split(list), config.HasPassword) {
+		if given && config.HasPassword(list) {
 			fmt.Fprintln(a.stderr, "redlock: warning: a password on the command line can be read by every user of this machine; "+
 				"use REDLOCK_PASSWORD or REDLOCK_PASSWORD_FILE, and of sentinels REDLOCK_SENTINEL_PASSWORD")
 			return
@@ -72,7 +73,8 @@ func (a *app) warnOfPasswords(args []string) {
 func hide(text string, args []string) string {
 	for _, arg := range args {
 		if config.HasPassword(arg) {
-			text = strings.ReplaceAll(text, arg, "(an address with a password)")
+			const hidden = "(an address with a password)"
+			text = strings.NewReplacer(strconv.Quote(arg), hidden, arg, hidden).Replace(text) // quoted, a line end reads otherwise
 		}
 	}
 	return text

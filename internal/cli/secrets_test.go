@@ -98,3 +98,24 @@ func TestERR05_NoSecretLeavesTheProcess(t *testing.T) {
 	require.NotContains(t, r.out, secret)
 	require.NotContains(t, r.out, "PASSWORD")
 }
+
+func TestAChildGetsItsVariablesInOrderAndNoListWithAPassword(t *testing.T) {
+	var env []string
+	for _, name := range "ABCDEFGHIJKLMNOP" {
+		env = append(env, string(name)+"=1")
+	}
+	require.Equal(t, env, newEnvironment(env).forChild())
+	for _, name := range []string{"REDLOCK_NODES", "REDLOCK_FROM", "REDLOCK_TO", "REDLOCK_GONE", "REDLOCK_RETIRE"} {
+		require.Equal(t, []string{"REDLOCK_KEPT=credentials"}, environment{name: "u:p@a\r\nREDIS://b"}.forChild(), name)
+		require.Equal(t, []string{name + "=a\nb"}, environment{name: "a\nb"}.forChild())
+	}
+}
+
+func TestAListInTheWrongPlaceShowsNoPassword(t *testing.T) {
+	const list = "u:S3CRET@a\nREDIS://b"
+	for _, args := range [][]string{{list, "check"}, {"--ttl", list, "check"}} {
+		r := call(t, nil, args...)
+		require.Equal(t, exitUsage, r.code)
+		require.NotContains(t, r.err, "S3CRET")
+	}
+}

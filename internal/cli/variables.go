@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"unicode"
 
 	"github.com/alecthomas/kong"
 
@@ -27,13 +28,22 @@ func (e environment) Resolve(_ *kong.Context, _ *kong.Path, flag *kong.Flag) (an
 		return nil, nil //nolint:nilnil // kong reads it as: no value here
 	}
 	value, err := config.Variables(e).Value(flag.Name)
-	if quoted, ok := errors.AsType[*config.QuotedError](err); ok {
-		return nil, fmt.Errorf("%w, or say --prefix %q if they belong there", quoted, quoted.Value)
+	if odd, ok := errors.AsType[*config.PrefixError](err); ok && odd.IsUsable() {
+		return nil, fmt.Errorf("%w, or if all clients use exactly this prefix, give it with %s", err, prefixFlag(odd.Value))
 	}
 	if value == "" || err != nil {
 		return nil, err
 	}
 	return value, nil
+}
+
+// prefixFlag returns the flag for a prefix as it is typed in a shell, and the bare flag if the prefix cannot be copied
+// from a terminal.
+func prefixFlag(prefix string) string {
+	if strings.ContainsFunc(prefix, func(r rune) bool { return !unicode.IsPrint(r) }) {
+		return "--prefix"
+	}
+	return "--prefix='" + strings.ReplaceAll(prefix, "'", `'\''`) + "'"
 }
 
 // atFlag is a text that begins with the flag whose value was wrong.

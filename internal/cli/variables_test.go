@@ -2,6 +2,8 @@ package cli
 
 import (
 	"os"
+	"os/exec"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -41,7 +43,7 @@ func TestAVariableIsReadAsAFileSavesIt(t *testing.T) {
 		if wrapped == "%" {
 			require.NoError(t, err)
 		} else {
-			require.ErrorContains(t, err, "--prefix", "%q: whether it belongs there is not ours to guess", wrapped)
+			require.ErrorContains(t, err, "correct the variable", "%q: whether it belongs there is not ours to guess", wrapped)
 		}
 	}
 }
@@ -86,8 +88,8 @@ func TestWhatIsNoUTF8IsRefused(t *testing.T) {
 func TestAServiceReadsWhatTheCommandReads(t *testing.T) {
 	for name, values := range map[string][]string{
 		"REDLOCK_TTL": {"", "5s", "5", "1m", "-1s", "0s", `"5s"`}, "REDLOCK_MAX_TTL": {"", "1m", "x", "5s"}, "REDLOCK_NODE_TIMEOUT": {"", "0s", "20ms", "20"},
-		"REDLOCK_PREFIX": {"", "a:", "'a:'", "a:\r", "\xff", "redlock:"}, "REDLOCK_LIST_VERSION": {"", "0", "7", "-1", "x", "1.5", "9999999"},
-		"REDLOCK_BEST_EFFORT": {"", "true", "FALSE", "1", "yes", "no", "on", "t"}, "REDLOCK_NODES": {"h", "h,h2:1,", "h:x", "h,h", `"h,h2"`, ","},
+		"REDLOCK_PREFIX": {"", "a:", "'a:'", "a:\r", "\xff", "redlock:", "a: # why", "${X}", "{a}:"}, "REDLOCK_LIST_VERSION": {"", "0", "7", "-1", "x", "1.5", "9999999"},
+		"REDLOCK_BEST_EFFORT": {"", "true", "FALSE", "1", "yes", "no", "on", "t"}, "REDLOCK_NODES": {"h", "h,h2:1,", "h:x", "h,h", `"h,h2"`, ",", "h\r\nh2\r\n", "REDIS://h,REDIS://h2"},
 		"REDLOCK_PASSWORD_FILE": {"", "/no/such"},
 	} {
 		for _, value := range values {
@@ -110,4 +112,20 @@ func TestAServiceReadsWhatTheCommandReads(t *testing.T) {
 		}
 		t.Setenv(name, "")
 	}
+}
+
+// The advice for a refused prefix is typed into a shell, with the variable still set.
+func TestTheAdviceForARefusedPrefixWorks(t *testing.T) {
+	for _, prefix := range []string{"lock: ", "# empty", "${HOME}:", "'a:'", `-"a"`} {
+		env := []string{"REDLOCK_PREFIX=" + prefix}
+		r := call(t, env, "acl")
+		require.Equal(t, exitUsage, r.code)
+		flag := regexp.MustCompile(`--prefix='.*'`).FindString(r.err)
+		typed, err := exec.Command("sh", "-c", "printf %s "+flag).Output()
+		require.NoError(t, err)
+		require.Equal(t, "--prefix="+prefix, string(typed))
+		require.Zero(t, call(t, env, string(typed), "acl").code)
+	}
+	require.NotContains(t, call(t, []string{"REDLOCK_PREFIX=\ufeffa:"}, "acl").err, "--prefix=", "a copy would lack the mark")
+	require.NotContains(t, call(t, []string{"REDLOCK_PREFIX=a:\r"}, "acl").err, "--prefix", "no prefix may have a line end")
 }

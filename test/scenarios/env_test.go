@@ -79,6 +79,49 @@ func TestFromEnvReadsAll(t *testing.T) {
 	require.NoError(t, lease.Release(t.Context()))
 }
 
+func TestWithKeyPrefixOverridesARefusedVariable(t *testing.T) {
+	setenv(t, map[string]string{"REDLOCK_NODES": "h", "REDLOCK_PREFIX": "a: # why"})
+	_, err := redlock.FromEnv(redlock.WithLabel("shop"), nil)
+	configError(t, err, "a comment", `WithKeyPrefix("a: # why")`)
+	for _, prefix := range []string{"a: # why", "lock:", ""} {
+		l, err := redlock.FromEnv(redlock.WithKeyPrefix(prefix))
+		require.NoError(t, err)
+		require.NoError(t, l.Close())
+	}
+}
+
+// A password is sent as it is. If the server refuses it, the error names what a file may have added.
+func TestARefusedPasswordNamesWhatAFileAdded(t *testing.T) {
+	server, err := redisproc.Start(t.Context(), redisproc.Options{})
+	require.NoError(t, err)
+	defer server.Close()
+	admin := redis.NewClient(&redis.Options{Addr: server.Addr(), PoolSize: 1})
+	defer admin.Close()
+	file := filepath.Join(t.TempDir(), "password")
+	inspect := func(variable, value, serverWants, rotated string) error {
+		require.NoError(t, admin.ConfigSet(t.Context(), "requirepass", serverWants).Err())
+		setenv(t, map[string]string{"REDLOCK_NODES": server.Addr(), "REDLOCK_NODE_TIMEOUT": "5s", variable: value})
+		require.NoError(t, os.WriteFile(file, []byte("old"), 0o600))
+		l, err := redlock.FromEnv(redlock.WithLogger(slog.New(slog.DiscardHandler)))
+		require.NoError(t, err)
+		defer l.Close()
+		require.NoError(t, os.WriteFile(file, []byte(rotated), 0o600))
+		status, _ := l.Inspect(t.Context(), "x")
+		return status.Nodes[0].Err
+	}
+	for password, has := range map[string]string{
+		"S3CRET\n": "a line end", "S3CRET\r": "a line end", `"S3CRET"`: "quotes", "'S3CRET'": "quotes", "S3CRET ": "a blank", "\ufeffS3CRET": "a byte order mark",
+	} {
+		err := inspect("REDLOCK_PASSWORD", password, "S3CRET", "")
+		require.ErrorIs(t, err, redlock.ErrConfig)
+		require.ErrorContains(t, err, "the password has "+has)
+		require.NotContains(t, err.Error(), "S3CRET")
+		require.NoError(t, inspect("REDLOCK_PASSWORD", password, password, ""))
+	}
+	require.ErrorContains(t, inspect("REDLOCK_PASSWORD_FILE", file, "S3CRET", "'S3CRET'\n"), "the password has quotes")
+	require.NotContains(t, inspect("REDLOCK_PASSWORD", "wrong", "S3CRET", "").Error(), "the password has")
+}
+
 func TestBadInput_Variables(t *testing.T) {
 	for name, c := range map[string]struct {
 		vars  map[string]string

@@ -48,6 +48,9 @@ func Parse(s string) (a Address, err error) {
 	default:
 		a.Server, err = parseServer(s)
 	}
+	if errors.Is(err, errNotURL) && strings.ContainsAny(s, "\r\n") {
+		err = errLineEnd
+	}
 	return a, err
 }
 
@@ -56,13 +59,16 @@ func Parse(s string) (a Address, err error) {
 var errNotURL = errors.New("is not an address; write host:port or redis://user:password@host:port/db, " +
 	"with characters like / ? # % @ percent-encoded in the password, and an IPv6 address in brackets")
 
+// errLineEnd replaces errNotURL where the cause is likely a line end.
+var errLineEnd = errors.New("has a line end in it, as a password has that was pasted from a file; take it out, or write %0A if it belongs there")
+
 // splitScheme takes a bare address for redis://. "unix:/path", as a node's name
 // shows it, is also understood.
 func splitScheme(s string) (scheme, rest string) {
 	if before, after, ok := strings.Cut(s, "://"); ok {
 		return strings.ToLower(before), after
 	}
-	if after, ok := strings.CutPrefix(s, "unix:/"); ok {
+	if before, after, ok := strings.Cut(s, ":/"); ok && strings.EqualFold(before, "unix") {
 		return "unix", "/" + after
 	}
 	if a, err := netip.ParseAddr(s); err == nil && a.Is6() {

@@ -27,17 +27,6 @@ func Name(setting string) string {
 	return ofOurs + strings.ToUpper(strings.ReplaceAll(setting, "-", "_"))
 }
 
-// Prefix is the setting whose value may have quotes of its own.
-const Prefix = "prefix"
-
-// QuotedError is a prefix with what a file of variables may leave around a value. Who has used such a
-// prefix shares its locks with nobody who has not, so it is not ours to guess.
-type QuotedError struct{ Name, Value string }
-
-func (e *QuotedError) Error() string {
-	return fmt.Sprintf("%s is %q, with the quotes or line end of a file in it; take them out", e.Name, e.Value)
-}
-
 // Value is what a setting's variable says. An empty one is not set: a compose file makes it so
 // that hands on what its host does not have.
 func (v Variables) Value(setting string) (string, error) {
@@ -50,17 +39,16 @@ func (v Variables) Value(setting string) (string, error) {
 	default:
 		return "", fmt.Errorf("%s is no valid UTF-8: %q", name, value)
 	}
-	plain := unwrapped(value)
-	if plain != value && setting == Prefix {
-		return "", &QuotedError{name, value}
+	if setting == Prefix {
+		return value, checkPrefix(value)
 	}
-	return plain, nil
+	return unwrapped(value), nil
 }
 
 // unwrapped is a value without what a file of variables may leave around it: quotes, which
-// docker run --env-file keeps, and the line ends of Windows.
+// docker run --env-file keeps, and the line ends and byte order mark of Windows.
 func unwrapped(value string) string {
-	value = strings.TrimRight(value, "\r\n")
+	value = strings.TrimRight(strings.TrimPrefix(value, "\ufeff"), "\r\n")
 	if n := len(value); n > 1 && value[0] == value[n-1] && (value[0] == '"' || value[0] == '\'') {
 		return value[1 : n-1]
 	}

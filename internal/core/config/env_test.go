@@ -1,8 +1,10 @@
 package config_test
 
 import (
+	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -24,6 +26,15 @@ func TestSplitNodes(t *testing.T) {
 		"redis://h:1/2,rediss://g:2":    {"redis://h:1/2", "rediss://g:2"},
 		"redis+sentinel://a:1,b:2/name": {"redis+sentinel://a:1,b:2/name"},
 		"redis+sentinel://a:1,b:2/n,redis+cluster://c:1,d:2?votes=3,redis://e:1": {"redis+sentinel://a:1,b:2/n", "redis+cluster://c:1,d:2?votes=3", "redis://e:1"},
+		"a:1\nb:2\r\n\r\n  c,\n":                    {"a:1", "b:2", "c"},
+		",redis://a,\n,redis://b , c:1 ,d":          {"redis://a", "redis://b", "c:1", "d"},
+		"redis://a,b:1\nu:p@c,\nu:p@d":              {"redis://a", "b:1", "u:p@c", "u:p@d"},
+		"REDIS://a,Rediss://:p,w@b":                 {"REDIS://a", "Rediss://:p,w@b"},
+		"sentinel://a,\n  b/n\nsentinel://c,d/n":    {"sentinel://a,\n  b/n", "sentinel://c,d/n"},
+		"cluster://a,b\nc:1":                        {"cluster://a,b", "c:1"},
+		"redis://u:123\n@h":                         {"redis://u:123\n@h"},
+		"sentinel://a/n?sentinel_password=p\n&db=1": {"sentinel://a/n?sentinel_password=p\n&db=1"},
+		" ,\n":                                         nil,
 		"unix:///a,b.sock,c:1":                         {"unix:///a,b.sock", "c:1"},
 		"redis1,redis2, redis3/1":                      {"redis1", "redis2", "redis3/1"},
 		"redis1,redis2:1,redis://:p,w@h,g":             {"redis1", "redis2:1", "redis://:p,w@h", "g"},
@@ -39,7 +50,7 @@ func TestSplitNodes(t *testing.T) {
 }
 
 func FuzzSplit(f *testing.F) {
-	for _, s := range []string{"a:1,b:2", "redis://u:p,w@h:1,h2:2", "redis+sentinel://a:1,b:2/n,c:1", ",,", ""} {
+	for _, s := range []string{"a:1,b:2", "redis://u:p,w@h:1,h2:2", "redis+sentinel://a:1,b:2/n,c:1", ",,", "", "a\r\n b,\n", "REDIS://:p\n@a,REDIS://b", "cluster://a,\nb\n,c"} {
 		f.Add(s)
 	}
 	f.Fuzz(func(t *testing.T, s string) {
@@ -53,6 +64,78 @@ func FuzzSplit(f *testing.F) {
 			t.Fatalf("%q became %q", s, nodes)
 		}
 	})
+}
+
+// FuzzListLayout writes addresses into a list in any layout: they come out as they went in, each with its password.
+func FuzzListLayout(f *testing.F) {
+	addresses := []string{
+		"redis://h:1", "REDIS://:p,w@h/1", "Rediss://u:p@h?server_name=x", "VALKEY://h", "VALKEYS://h", "UNIX:///a,b.sock", "REDIS+ENDPOINT://h",
+		"REDIS+SENTINEL://a,b:2/n", "Sentinel://a,\r\n\tb/n?SENTINEL_USERNAME=u", "rediss+sentinel://a/n?sentinel_password=p,w",
+		"REDIS+CLUSTER://:p@a:1,b:2", "cluster://a,\n  b?votes=1",
+		"h", "h:1/2", "[::1]:7", "u:p,w@h:1", "UNIX:/a.sock", // without a scheme
+	}
+	separators := []string{"\n", "\r\n", "\r", "\n\n  ", " \t\r\n\t", ",", ", ", ",\n", " ,\r\n\r\n  ", "\n, "}
+	const lineEnds = 5 // the separators without a comma come first
+	seeded := rand.NewChaCha8([32]byte{})
+	for i := range 300 {
+		choices := make([]byte, 2+i%12)
+		_, _ = seeded.Read(choices)
+		f.Add(choices)
+	}
+	f.Fuzz(func(t *testing.T, choices []byte) {
+		var want []string
+		list := ""
+		for ; len(choices) > 1; choices = choices[2:] {
+			address, separator := addresses[int(choices[0])%len(addresses)], int(choices[1])%len(separators)
+			if !strings.Contains(address, "://") {
+				separator %= lineEnds // behind a comma it may be one more host, or a piece of a password
+			}
+			want, list = append(want, address), list+separators[separator]+address
+		}
+		for _, end := range separators {
+			require.Equal(t, want, config.Split(list+end), "%q", list+end)
+		}
+		if slices.ContainsFunc(want, config.HasPassword) {
+			require.True(t, config.HasPassword(list), "%q", list)
+		}
+	})
+}
+
+func TestSchemesInCapitals(t *testing.T) {
+	vars := config.Variables{config.NodePassword: "p", config.SentinelPassword: "s"}
+	urls, err := vars.URLs("REDIS+SENTINEL://a,b/n,REDIS+CLUSTER://a,b\nUNIX:/a.sock")
+	require.NoError(t, err)
+	var got [3]config.Address
+	for i := range got {
+		got[i], err = config.Parse(urls[i])
+		require.NoError(t, err)
+	}
+	require.Equal(t, []string{"p", "s", "p", "p"}, []string{got[0].Group.Password, got[0].Group.SentinelPassword, got[1].Cluster.Password, got[2].Server.Password})
+	socket, err := config.Parse("UNIX:/a.sock")
+	require.NoError(t, err)
+	require.Equal(t, "/a.sock", socket.Server.Addr)
+}
+
+func TestALineEndInAnAddressIsNamed(t *testing.T) {
+	for _, list := range []string{"redis://u:54321\n@h", "cluster://:54321\r\n@a,b", "sentinel://a/n?sentinel_password=54321\n&db=1"} {
+		_, err := redlock.ParseNodes(config.Split(list)...)
+		require.ErrorContains(t, err, "has a line end")
+		require.NotContains(t, err.Error(), "54321")
+	}
+}
+
+func TestValuesLoseWhatAFileAdds(t *testing.T) {
+	t.Chdir(t.TempDir())
+	save(t, "file", []byte("p"))
+	vars := config.Variables{"REDLOCK_NODES": "\ufeffa\r\nb\r\n", "REDLOCK_PASSWORD_FILE": "\"file\"\r", config.SentinelPassword: "\"s\"\n"}
+	list, err := vars.Value("nodes")
+	require.NoError(t, err)
+	require.Equal(t, "a\r\nb", list)
+	got, err := vars.Passwords()
+	require.NoError(t, err)
+	require.Equal(t, "p", got.Node)
+	require.Equal(t, "file", filepath.Base(got.NodeFile))
+	require.Equal(t, "\"s\"\n", got.Sentinel, "a password may have such characters")
 }
 
 func TestPasswordsReachAddresses(t *testing.T) {
@@ -126,7 +209,7 @@ func TestAPasswordFileIsReadAsItIsSaved(t *testing.T) {
 func TestHasPassword(t *testing.T) {
 	for _, text := range []string{
 		"redis://u:p@h:1", "redis://:p@h", "u:p@h:1", ":p@h", "redis://u:p/w@h", "redis+sentinel://h/n?sentinel_password=p",
-		"redis+sentinel://h/n?db=1&sentinel_password=p", "--nodes=redis://u:p@h",
+		"redis+sentinel://h/n?db=1&sentinel_password=p", "--nodes=redis://u:p@h", "u:p@h\nREDIS://g", "redis://u:p,h:1,w@h",
 	} {
 		require.True(t, config.HasPassword(text), text)
 	}

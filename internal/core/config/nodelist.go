@@ -6,38 +6,45 @@ import (
 )
 
 var (
-	scheme       = regexp.MustCompile(`^[a-z][a-z0-9+]*://`)
-	bareHostPort = regexp.MustCompile(`^(\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9_.-]+):[0-9]+(/[0-9]+)?(,|$)`)
-	bareHost     = regexp.MustCompile(`^(\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9_.-]+)(/[0-9]+)?(,|$)`)
+	scheme       = regexp.MustCompile(`(?i)^[a-z][a-z0-9+]*://`)
+	gap          = regexp.MustCompile(`\s*,\s*|\s*[\r\n]\s*`)
+	bareHostPort = regexp.MustCompile(`^(\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9_.-]+):[0-9]+(/[0-9]+)?([ \t]*[,\r\n]|$)`)
+	bareHost     = regexp.MustCompile(`^(\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9_.-]+)(/[0-9]+)?([ \t]*[,\r\n]|$)`)
 )
 
-// Split splits a list at the commas between addresses: passwords and the URLs
-// of Sentinel groups and Clusters contain commas too. A list that has neither is split
-// at all of them.
-func Split(list string) []string {
-	var nodes []string
-	begin, plain := 0, !strings.Contains(list, "://") && !strings.Contains(list, "@")
-	for i := range len(list) {
-		if list[i] == ',' && (plain || endsAt(strings.ToLower(strings.TrimSpace(list[begin:i])), strings.TrimLeft(list[i+1:], " \t\n"))) {
-			nodes = append(nodes, strings.TrimSpace(list[begin:i]))
-			begin = i + 1
+// Split splits a list at the commas and line ends between addresses, and leaves out empty entries. Passwords and the
+// URLs of Sentinel groups and Clusters contain commas too. A list that has neither is split at all of them.
+func Split(list string) (nodes []string) {
+	add := func(node string) {
+		if node = strings.TrimSpace(node); node != "" {
+			nodes = append(nodes, node)
 		}
 	}
-	nodes = append(nodes, strings.TrimSpace(list[begin:]))
-	if last := len(nodes) - 1; last > 0 && nodes[last] == "" {
-		nodes = nodes[:last] // a comma at the end
+	list = strings.TrimSpace(list)
+	begin, plain := 0, !strings.Contains(list, "://") && !strings.Contains(list, "@")
+	for _, at := range gap.FindAllStringIndex(list, -1) {
+		if plain || endsAt(strings.ToLower(list[begin:at[0]]), list[at[0]:at[1]], list[at[1]:]) {
+			add(list[begin:at[0]])
+			begin = at[1]
+		}
 	}
+	add(list[begin:])
 	return nodes
 }
 
-// endsAt says that an address ends before a comma, behind which comes rest.
-func endsAt(node, rest string) bool {
-	if strings.TrimSpace(rest) == "" || scheme.MatchString(rest) {
+// endsAt reports whether an address ends at a separator, behind which comes rest.
+func endsAt(node, separator, rest string) bool {
+	if node == "" || rest == "" || scheme.MatchString(rest) {
 		return true
 	}
 	kind, hosts, ok := strings.Cut(node, "://")
-	if ok && (strings.HasSuffix(kind, "sentinel") || strings.HasSuffix(kind, "cluster")) && !strings.ContainsAny(hosts, "/?") {
+	if ok && (strings.HasSuffix(kind, "sentinel") || strings.HasSuffix(kind, "cluster")) && !strings.ContainsAny(hosts, "/?") &&
+		strings.Contains(separator, ",") {
 		return false // one more of its hosts
+	}
+	if strings.ContainsAny(separator, "\r\n") {
+		// A template may paste a password with its line end. Cut there, the password would be shown as a host or a port.
+		return rest[0] != '@' && rest[0] != '&'
 	}
 	if bareHostPort.MatchString(rest) {
 		return true
@@ -56,9 +63,7 @@ func (v Variables) URLs(lists ...string) ([]string, error) {
 	var urls []string
 	for _, list := range lists {
 		for _, node := range Split(list) {
-			if node != "" {
-				urls = append(urls, given.Apply(node))
-			}
+			urls = append(urls, given.Apply(node))
 		}
 	}
 	return urls, nil

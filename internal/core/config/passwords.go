@@ -9,6 +9,7 @@ import (
 	"net/url"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf16"
@@ -40,13 +41,14 @@ func (v Variables) Passwords() (p Passwords, err error) {
 		return p, err
 	}
 	p.Sentinel, err = v.Password(SentinelPassword)
-	p.NodeFile, p.SentinelFile = lasting(v[NodePassword+InFile]), lasting(v[SentinelPassword+InFile])
+	p.NodeFile, p.SentinelFile = lasting(v.passwordPath(NodePassword)), lasting(v.passwordPath(SentinelPassword))
 	return p, err
 }
 
-// Password is the value of a variable, or what stands in the file that its twin names.
+// Password is the value of a variable, or what stands in the file that its twin names. Quotes stay, and so does the line
+// end of a variable: they may belong to the password. If a server refuses it, package redisconn names them.
 func (v Variables) Password(name string) (string, error) {
-	file := v[name+InFile]
+	file := v.passwordPath(name)
 	if file == "" {
 		return v[name], nil
 	}
@@ -60,6 +62,9 @@ func (v Variables) Password(name string) (string, error) {
 	}
 	return password, nil
 }
+
+// passwordPath returns the path that the twin of a password's variable names.
+func (v Variables) passwordPath(name string) string { return unwrapped(v[name+InFile]) }
 
 func parsePassword(texts [][]byte) (string, error) {
 	text, ok := plainText(texts[0])
@@ -119,9 +124,14 @@ func plainText(data []byte) (text string, ok bool) {
 // inParameter finds a password among an address's parameters.
 var inParameter = regexp.MustCompile(`(?i)[?&][a-z_]*password=[^&]`)
 
-// HasPassword says whether what may be an address contains a password. What is
+// HasPassword says whether what may be an address, or a list of them, contains a password. What is
 // special in one should be percent-encoded, but it is a secret also where it is not.
 func HasPassword(text string) bool {
+	// The whole text counts, too: where a password contains a comma, none of the parts may show it.
+	return hasPassword(text) || slices.ContainsFunc(Split(text), hasPassword)
+}
+
+func hasPassword(text string) bool {
 	_, rest := cutScheme(text)
 	user := strings.LastIndexByte(rest, '@')
 	return user >= 0 && strings.Contains(rest[:user], ":") || inParameter.MatchString(text)
@@ -145,7 +155,7 @@ var (
 func (p Passwords) Apply(node string) string {
 	scheme, rest := cutScheme(node)
 	switch {
-	case !strings.HasSuffix(scheme, "sentinel://"), ownOfSentinels.MatchString(rest):
+	case !strings.HasSuffix(strings.ToLower(scheme), "sentinel://"), ownOfSentinels.MatchString(rest):
 	case p.SentinelFile != "":
 		rest = withParameter(rest, "sentinel_password_file", p.SentinelFile)
 	case p.Sentinel != "":
@@ -164,7 +174,7 @@ func (p Passwords) Apply(node string) string {
 	}
 	switch at, err := netip.ParseAddr(host); {
 	case scheme != "":
-	case host == "unix:": // as a node's name shows it
+	case strings.EqualFold(host, "unix:"): // as a node's name shows it
 		scheme, host = "unix://", ""
 	default:
 		if scheme = "redis://"; err == nil && at.Is6() {

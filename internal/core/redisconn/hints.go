@@ -21,7 +21,7 @@ import (
 // that a client without TLS could read.
 func (d *Dialer) hungUp(ctx context.Context, timeout time.Duration, err error) error {
 	if !errors.Is(err, io.EOF) && !errors.Is(err, syscall.ECONNRESET) && !errors.Is(err, syscall.EPIPE) {
-		return err
+		return d.refusedPassword(err)
 	}
 	if d.Options.TLSConfig != nil {
 		return fmt.Errorf("%w; over TLS a server hangs up like this on a client without a certificate that it trusts: "+
@@ -35,6 +35,32 @@ func (d *Dialer) hungUp(ctx context.Context, timeout time.Duration, err error) e
 	}
 	return fmt.Errorf("%w; a proxy hangs up like this when its server is down, and a server when its port speaks TLS: "+
 		"start it, or use rediss:// (Options.TLSConfig)", err)
+}
+
+// refusedPassword adds to the refusal of a password what a file may have left around that. The password is sent as it
+// is, since such characters may belong to it.
+func (d *Dialer) refusedPassword(err error) error {
+	if err == nil || !strings.Contains(err.Error(), "WRONGPASS") {
+		return err
+	}
+	password := d.Options.Password
+	if d.Options.CredentialsProvider != nil {
+		_, password = d.Options.CredentialsProvider()
+	}
+	var has string
+	switch {
+	case strings.ContainsAny(password, "\r\n"):
+		has = "a line end"
+	case strings.HasPrefix(password, "\ufeff"):
+		has = "a byte order mark"
+	case strings.TrimSpace(password) != password:
+		has = "a blank at one end"
+	case strings.Trim(password, "\"'") != password:
+		has = "quotes"
+	default:
+		return err
+	}
+	return fmt.Errorf("%w (the password has %s: remove what a file or a template has added)", err, has)
 }
 
 // lastWords are what a server has against us that hangs up at once: it is in protected
