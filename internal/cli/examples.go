@@ -1,0 +1,75 @@
+package cli
+
+// examples stand at the top of each help, and in the man page. The key is the command; "redlock" is the top level.
+var examples = map[string][]helpRow{
+	"redlock": {
+		{"redlock demo", "See the lock at work. This needs no server."},
+		{"export REDLOCK_NODES=localhost:6379; redlock init", "Name your servers, and prepare them once."},
+		{"redlock run backup -- ./backup.sh", "Run a command on one host at a time."},
+	},
+	"demo": {
+		{"redlock demo", "Use nodes in memory."},
+		{"redlock demo --self-hosted 5", "Start five real servers, and use these."},
+	},
+	"run": {
+		{"redlock run backup -- ./backup.sh --full", `Wait for the lock "backup", then run the script.`},
+		{"redlock run --wait 0s backup -- ./backup.sh", "Exit with 75 at once if the lock is held."},
+		{"redlock run --schedule @daily --wait 20s --exit-held 0 nightly -- ./report.sh", "As a daily job in every host's crontab: only one host runs it."},
+	},
+	"elect": {
+		{"redlock elect scheduler -- ./scheduler", "Start this on every host. Only the leader runs the program."},
+		{"redlock elect --max-term 1d scheduler -- ./scheduler", "Resign after a day, and campaign again."},
+	},
+	"inspect": {
+		{"redlock inspect backup", "Show the holder, its token and the waiters."},
+		{"redlock inspect --json backup | jq -r .token", "Print only the holder's token."},
+	},
+	"ls": {
+		{"redlock ls", "List all locks."},
+		{"redlock ls 'invoice:*'", `List those whose names begin with "invoice:".`},
+		{"redlock ls --jobs", "List the jobs, each with its last run."},
+	},
+	"history": {
+		{"redlock history nightly", "Show when the job ran, on which host, and how it ended."},
+	},
+	"top": {
+		{"redlock top", "Watch all locks."},
+		{"redlock top --every 10s --count 6 'invoice:*'", "Poll some of them six times, and exit."},
+	},
+	"break": {
+		{"redlock inspect backup", "Find the holder's token."},
+		{"redlock break backup --token TOKEN --yes", "Take the lock from that holder."},
+	},
+	"reset": {
+		{"redlock reset nightly --yes", "Let the job run again in its present period."},
+	},
+	"init": {
+		{"redlock init --nodes redis1:6379,redis2:6379,redis3:6379", "Prepare three new servers."},
+		{"redlock init --replace --max-ttl 1m", "Change the max TTL. All clients then need the new value."},
+	},
+	"reconfigure": {
+		{"redlock reconfigure --list-version 1 --from a,b,c --to d,e,f", "Move from the hosts a, b and c to the hosts d, e and f."},
+	},
+	"check": {
+		{"redlock check", "Check the servers in REDLOCK_NODES."},
+		{"redlock check --seal --wait 30s", "After a server's restart, begin its quarantine now."},
+	},
+	"acl": {
+		{"redlock acl --server-version 7.0", "Print the rights for Redis 7.0."},
+		{"redlock acl --cluster --user locks", `Print those of the user "locks" in a Cluster.`},
+	},
+	"bench": {
+		{"redlock bench", "Measure the servers in REDLOCK_NODES."},
+		{"redlock bench --self-hosted 3 --for 10s", "Start three servers on this machine, and measure these."},
+	},
+	"chaos": {
+		{"redlock chaos --self-hosted 5 --for 30s --html chaos.html", "Start five servers, break them for 30 seconds, and write a report."},
+		{"redlock chaos --self-hosted 3 --as sentinel --seed 7", "Use Sentinel groups, with faults that can be repeated."},
+	},
+	"version": {
+		{"redlock version --json | jq -r .version", "Print only the version."},
+	},
+	"help": {
+		{"redlock help run", "Show the examples and flags of run."},
+	},
+}
