@@ -86,6 +86,9 @@ func Run(ctx context.Context, args, environ []string, stdin io.Reader, stdout, s
 		rawStderr: stderr, flags: &grammar{},
 	}
 	a.setStderr(&lockedWriter{w: stderr})
+	if asksToComplete(args) {
+		return a.exit(a.complete(args))
+	}
 	if i := beforeCommand(args); i >= 0 {
 		// The command after it is nobody's business but the child's.
 		args, a.command, a.dashes = args[:i], args[i+1:], true

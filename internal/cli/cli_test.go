@@ -23,7 +23,7 @@ import (
 var update = flag.Bool("update", false, "write the golden files anew")
 
 func TestHelpIsGolden(t *testing.T) {
-	for _, cmd := range []string{"", "demo", "run", "elect", "inspect", "ls", "history", "top", "break", "reset", "init", "reconfigure", "check", "acl", "version", "bench", "chaos", "help"} {
+	for _, cmd := range []string{"", "demo", "run", "elect", "inspect", "ls", "history", "top", "break", "reset", "init", "reconfigure", "check", "acl", "version", "bench", "chaos", "completion", "man", "help"} {
 		args := []string{"--help"}
 		if cmd != "" {
 			args = []string{cmd, "--help"}

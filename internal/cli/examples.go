@@ -69,6 +69,14 @@ var examples = map[string][]helpRow{
 	"version": {
 		{"redlock version --json | jq -r .version", "Print only the version."},
 	},
+	"completion": {
+		{"source <(redlock completion bash)", "In ~/.bashrc."},
+		{"source <(redlock completion zsh)", "In ~/.zshrc, after compinit."},
+		{"redlock completion fish | source", "In ~/.config/fish/config.fish."},
+	},
+	"man": {
+		{"redlock man | man -l -", "Read the page without installing it."},
+	},
 	"help": {
 		{"redlock help run", "Show the examples and flags of run."},
 	},

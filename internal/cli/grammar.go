@@ -34,6 +34,8 @@ type grammar struct {
 	Bench       benchCmd       `cmd:"" help:"Measure the lock's latency and throughput on your servers. It uses lock names of its own. Exit code: 0, or 1 if two callers held one lock."`
 	Chaos       chaosCmd       `cmd:"" help:"Inject faults, and judge whether two clients ever held one lock. It uses keys of its own. Exit code: 0 as the profile wants, 1 not."`
 	Version     versionCmd     `cmd:"" help:"Print the version, the commit and the version of Go."`
+	Completion  completionCmd  `cmd:"" novariables:"" help:"Print the completion script for bash, zsh or fish."`
+	Man         manCmd         `cmd:"" novariables:"" help:"Print the man page."`
 	Help        helpCmd        `cmd:"" novariables:"" help:"Show the help of a command, with examples."`
 }
 

@@ -103,6 +103,9 @@ func commandRows(root *kong.Node) (rows []helpRow) {
 	return rows
 }
 
+// takesCommand reports whether "-- CMD" follows. kong does not know: beforeCommand keeps that part from it.
+func takesCommand(node *kong.Node) bool { return node.Name == "run" || node.Name == "elect" }
+
 func argumentRows(command *kong.Node) (rows []helpRow) {
 	for _, argument := range command.Positional {
 		term := strings.ToUpper(argument.Name)
@@ -111,7 +114,7 @@ func argumentRows(command *kong.Node) (rows []helpRow) {
 		}
 		rows = append(rows, helpRow{term, argument.Help})
 	}
-	if command.Name == "run" || command.Name == "elect" { // beforeCommand keeps this part from kong
+	if takesCommand(command) {
 		rows = append(rows, helpRow{"-- CMD [ARG…]", "The command to run, and its arguments. No shell reads them."})
 	}
 	return rows

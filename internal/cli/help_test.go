@@ -35,13 +35,15 @@ func TestHelpOfAMisspeltCommand(t *testing.T) {
 }
 
 func TestHelpWorksWhileAVariableIsWrong(t *testing.T) {
-	require.Equal(t, call(t, nil, "help", "run"), call(t, []string{"REDLOCK_TTL=10"}, "help", "run"))
+	for _, args := range [][]string{{"help", "run"}, {"completion", "zsh"}, {"man"}} {
+		require.Equal(t, call(t, nil, args...), call(t, []string{"REDLOCK_TTL=10"}, args...))
+	}
 }
 
 func TestALockMayHaveTheNameOfACommand(t *testing.T) {
 	f := longFleet(t)
-	for _, name := range []string{"help"} {
-		r := call(t, f.env, "run", name, "--", "sh", "-c", `echo "$REDLOCK_NAME" "$0"`, name)
+	for _, name := range []string{"help", "completion", "__complete"} {
+		r := call(t, append(f.env, "COMP_LINE=redlock ru", "COMP_POINT=10"), "run", name, "--", "sh", "-c", `echo "$REDLOCK_NAME" "$0"`, name)
 		require.Equal(t, name+" "+name+"\n", r.out, r.err)
 	}
 }
