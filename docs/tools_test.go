@@ -100,7 +100,7 @@ func runRelease(t *testing.T, lines string) {
 	t.Helper()
 	needs(t, "command -v sha256sum")
 	dir := release(t, lines)
-	sh(t, dir, dir+"/bin/release", "set -e\nsha256sum -c SHA256SUMS\nls redlock_*_amd64.deb redlock_*.image.tar\ntar -xzf redlock_*_linux_*.tar.gz redlock")
+	sh(t, dir, dir+"/bin/release", "set -e\nsha256sum -c SHA256SUMS\nls redlock_*_amd64.deb redlock_*.image.tar\ntar -xzf redlock_*_linux_*.tar.gz redlock share")
 }
 
 // runService has systemctl enable the unit under a root of its own. No systemd runs there, so the

@@ -136,7 +136,11 @@ func (r *release) pack(t target, binary []byte) error {
 	if t.os == "windows" {
 		return r.zip(name+".zip", append([]entry{{"redlock.exe", binary, 0o755}}, docs...))
 	}
-	if err := r.write(name+".tar.gz", gzipped(r.tar(append([]entry{{"redlock", binary, 0o755}}, docs...)))); err != nil || t.os != "linux" {
+	shared, err := share("share/", "site-functions")
+	if err != nil {
+		return err
+	}
+	if err := r.write(name+".tar.gz", gzipped(r.tar(slices.Concat([]entry{{"redlock", binary, 0o755}}, docs, shared)))); err != nil || t.os != "linux" {
 		return err
 	}
 	deb, err := r.deb(t.arch, binary)
@@ -159,6 +163,9 @@ func (r *release) documents(names ...string) (all []entry, err error) {
 		text, err := os.ReadFile(name)
 		if err != nil {
 			return nil, err
+		}
+		if strings.HasSuffix(name, ".md") {
+			text = r.linkedOnline(text)
 		}
 		all = append(all, entry{filepath.Base(name), text, 0o644})
 	}

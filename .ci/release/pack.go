@@ -78,7 +78,11 @@ func debVersion(v string) string {
 // are among its examples.
 func (r *release) deb(arch string, binary []byte) ([]byte, error) {
 	const doc = "./usr/share/doc/redlock/"
-	files := []entry{{"./usr/bin/redlock", binary, 0o755}}
+	shared, err := share("./usr/share/", "vendor-completions")
+	if err != nil {
+		return nil, err
+	}
+	files := append([]entry{{"./usr/bin/redlock", binary, 0o755}}, shared...)
 	license, err := r.documents("LICENSE", "CHANGELOG.md", "README.md")
 	if err != nil {
 		return nil, err
@@ -106,10 +110,11 @@ Maintainer: The redlock authors <noreply@users.noreply.github.com>
 Installed-Size: %d
 Section: admin
 Priority: optional
+Suggests: bash-completion
 Homepage: https://github.com/redlock-go/redlock
 Description: run a command on one host of many, under a lock in Redis
- redlock holds a name on a majority of independent Redis servers while a
- command runs, and ends the command before another host can have the name.
+ redlock holds a lock on a majority of independent Redis servers while a
+ command runs, and ends the command before another host can acquire the lock.
 `, debVersion(r.version), arch, (size+1023)/1024)
 	var b bytes.Buffer
 	b.WriteString("!<arch>\n")

@@ -1,0 +1,43 @@
+package main
+
+import (
+	"os"
+	"os/exec"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestLinksLeadToTheRepository(t *testing.T) {
+	const page = "[a](docs/run.md#in-cron) ![b](docs/b.svg) [c](#here) [d](https://example.org/d)"
+	const home = "https://github.com/redlock-go/redlock/"
+	for ref, r := range map[string]release{"abc": {version: "v1.2.3", commit: "abc+changes"}, "v1.2.3": {version: "v1.2.3"}} {
+		require.Equal(t, "[a]("+home+"blob/"+ref+"/docs/run.md#in-cron) ![b]("+home+"raw/"+ref+"/docs/b.svg) [c](#here) [d](https://example.org/d)",
+			string(r.linkedOnline([]byte(page))))
+	}
+}
+
+func TestPackagesHaveTheManPageAndCompletion(t *testing.T) {
+	if _, err := exec.LookPath("dpkg-deb"); err != nil && os.Getenv("CI") != "true" {
+		t.Skip(err)
+	}
+	t.Chdir("../..")
+	r, again := release{version: "v1.2.3", out: t.TempDir()}, release{version: "v1.2.3", out: t.TempDir()}
+	for _, r := range []*release{&r, &again} {
+		require.NoError(t, r.pack(target{"linux", "amd64"}, []byte("binary")))
+	}
+	cmd := exec.CommandContext(t.Context(), "sh", "-ec", `diff -r . "$0"
+dpkg-deb -x *.deb .
+tar -xzf *.tar.gz
+for share in share usr/share; do
+	gzip -dc $share/man/man1/redlock.1.gz | grep -q '^.TH REDLOCK 1'
+	grep -q '^# bash completion' $share/bash-completion/completions/redlock
+	grep -q '^# fish completion' $share/fish/vendor_completions.d/redlock.fish
+done
+grep -q '^#compdef redlock' share/zsh/site-functions/_redlock
+cmp share/zsh/site-functions/_redlock usr/share/zsh/vendor-completions/_redlock
+! grep -F '](docs/' README.md usr/share/doc/redlock/*.md`, again.out)
+	cmd.Dir = r.out
+	out, err := cmd.CombinedOutput()
+	require.NoError(t, err, "%s", out)
+}
