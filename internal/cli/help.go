@@ -132,7 +132,7 @@ func flagRows(node *kong.Node) (rows []helpRow) {
 		if flag.Short != 0 {
 			short = fmt.Sprintf("-%c, ", flag.Short)
 		}
-		rows = append(rows, helpRow{short + flag.Value.Summary(), flag.Help})
+		rows = append(rows, helpRow{short + flag.Summary(), flag.Help})
 	}
 	return rows
 }

@@ -33,7 +33,9 @@ func TestManShowsAllThatTheHelpSays(t *testing.T) {
 	}
 	for _, row := range rows {
 		want := strings.ReplaceAll(strings.TrimSpace(row.term)+" "+row.text, "…", "...")
-		require.True(t, strings.Contains(page, want), "the man page lacks %q", want)
+		if !strings.Contains(page, want) { // require.Contains would print the whole page
+			t.Errorf("the man page lacks %q", want)
+		}
 	}
 	require.Contains(t, page, variablesNote)
 	for _, code := range []int{exitOK, exitFailed, exitUsage, exitNoQuorum, exitLost, exitHeld, exitConfig} {

@@ -10,7 +10,7 @@ import (
 
 // unit is a multiple of a unit that time.ParseDuration knows.
 type unit struct {
-	times time.Duration
+	times int64
 	of    string
 }
 
@@ -53,10 +53,10 @@ func Duration(text string) (time.Duration, error) {
 			return 0, fmt.Errorf("%q is no duration: %q is no unit; use ms, s, m, h, d (24h) or w (7d)", text, m[2])
 		}
 		d, err := time.ParseDuration(m[1] + u.of) // number and unit are valid, so an error is an overflow
-		if err != nil || d > (math.MaxInt64-sum)/u.times {
+		if err != nil || int64(d) > int64(math.MaxInt64-sum)/u.times {
 			return 0, fmt.Errorf("%q is too long: a duration has at most 106751d, which is 292 years", text)
 		}
-		sum += d * u.times
+		sum += time.Duration(int64(d) * u.times)
 	}
 	if strings.HasPrefix(text, "-") {
 		return -sum, nil
