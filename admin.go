@@ -409,9 +409,12 @@ func checkPattern(pattern string) error {
 // hand the lease over to another of its callers. To break a lock that is acquired with [WithBucket], make the
 // Locker with that option.
 //
-// Break returns nil if a quorum confirms that this holder no longer holds the lock. It returns a *[QuorumError]
-// if another holder has the lock ([ErrHeld]) or no quorum answered ([ErrNoQuorum]). It reads the seals first, and
-// writes nothing to a list of nodes that is not in force ([ErrConfig], as for [Locker.Inspect]).
+// Break wakes the lock's first waiter. Unlike a release it does not reserve the lock for that waiter.
+//
+// Break returns nil if a quorum confirms that this holder does not hold the lock, whether or not it did before.
+// It returns a *[QuorumError] if another holder has the lock ([ErrHeld]) or no quorum answered ([ErrNoQuorum]). It
+// reads the seals first, and writes nothing to a list of nodes that is not in force ([ErrConfig], as for
+// [Locker.Inspect]).
 func (l *Locker) Break(ctx context.Context, name, token string) error {
 	if err := l.checkName(name); err != nil {
 		return err
@@ -432,7 +435,7 @@ func (l *Locker) Break(ctx context.Context, name, token string) error {
 	if err != nil {
 		return err
 	}
-	l.lines.NotifySemaphore(key, l.settings.lock.bucket)
+	l.lines.NotifyBroken(key, l.settings.lock.bucket)
 	e := &QuorumError{Name: name, N: len(l.nodes.Voters), Need: l.nodes.Majority}
 	var all *multierror.Error
 	for i := range answers {

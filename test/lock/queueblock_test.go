@@ -139,6 +139,20 @@ func TestAWaiterBehindALostLeaseOfItsProcessHoldsNobodyUp(t *testing.T) {
 	})
 }
 
+func TestBreakWakesTheWaiters(t *testing.T) {
+	forEachKind(t, func(w *world, k kind) {
+		operator := w.process()
+		lease, err := rivalOf(k).acquire(w.ctx, w.process(), redlock.WithoutRenewal())
+		require.NoError(w, err)
+		defer func() { _ = lease.Release(context.Background()) }()
+		w.join(0, w.process(), k)
+		require.NoError(w, operator.Break(w.ctx, lease.Names()[0], lease.Token()))
+		require.NoError(w, operator.Close(), "as the command does at once")
+		w.settle()
+		require.Len(w, w.granted(), 1)
+	})
+}
+
 func TestALongBackoffHoldsNobodyUp(t *testing.T) {
 	t.Run("after a poll that failed", func(t *testing.T) {
 		forEachKind(t, func(w *world, k kind) {

@@ -336,16 +336,6 @@ func TestSemaphore_OnMastersOneWakeUpIsEnough(t *testing.T) {
 	})
 }
 
-func TestSemaphore_BreakWakesAWaiter(t *testing.T) {
-	inWorld(t, time.Millisecond, func(w *world) {
-		operator, lease := w.process(), w.fill(w.process(), 1)[0]
-		w.join(0, w.process(), permitOf(1))
-		require.NoError(w, operator.Break(w.ctx, "s#0", lease.Token()))
-		w.settle()
-		require.Len(w, w.granted(), 1)
-	})
-}
-
 func TestRealQueue_EveryKindOnACluster(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()

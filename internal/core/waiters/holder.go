@@ -91,7 +91,7 @@ func (ls *Lines[L, W]) Released(h *Holder[L], bucket string) {
 		if kept {
 			ls.notify(key, bucket, 1) // the first waiter has to read when the min hold ends
 		}
-		ls.NotifySemaphore(key, bucket)
+		ls.notifySemaphore(key, bucket)
 	})
 }
 
@@ -116,8 +116,15 @@ func (h *Holder[L]) forEachKey(f func(key string)) {
 	}
 }
 
-// NotifySemaphore wakes the first waiter of a semaphore, if the lock at key is one of its permits.
-func (ls *Lines[L, W]) NotifySemaphore(key, bucket string) {
+// NotifyBroken wakes the first waiter of the lock at key after Break. The waiter then polls, so a wake-up for a lock
+// that is still held does no harm.
+func (ls *Lines[L, W]) NotifyBroken(key, bucket string) {
+	ls.notify(key, bucket, 1)
+	ls.notifySemaphore(key, bucket)
+}
+
+// notifySemaphore wakes the first waiter of a semaphore, if the lock at key is one of its permits.
+func (ls *Lines[L, W]) notifySemaphore(key, bucket string) {
 	if queue := semaphoreQueueOf(key); queue != "" {
 		ls.notify(queue, bucket, 1)
 	}
