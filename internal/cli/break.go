@@ -1,29 +1,141 @@
 package cli
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/redlock-go/redlock"
 )
 
-// breakCmd frees a name from one holder.
+// breakCmd takes a lock from one holder.
 type breakCmd struct {
 	Name  string `arg:"" help:"The name to free."`
 	Token string `help:"The holder's token. redlock inspect NAME shows it." required:"" placeholder:"T"`
 	Yes   bool   `help:"Do it. A holder that still works finds out with its next renewal, some seconds later."`
 }
 
+// breakJSON says what break did.
+type breakJSON struct {
+	Name     string `json:"name"`
+	Released bool   `json:"released"`         // the token held the lock, and does not any more
+	Label    string `json:"label,omitempty"`  // of that holder
+	Shared   bool   `json:"shared,omitempty"` // that holder was a reader
+	Removed  int    `json:"removed"`          // how many nodes had the token, and confirm that it is gone
+}
+
 // Run is for kong.
 func (c *breakCmd) Run(a *app) error {
 	if !c.Yes {
-		return &usageError{fmt.Sprintf("would free %q from the holder with token %s, whose work may still go on; say --yes to do it", c.Name, c.Token)}
+		return &usageError{fmt.Sprintf("would take %q from the holder with token %s, whose work may still go on; say --yes to do it", c.Name, c.Token)}
 	}
 	l, err := a.locker()
 	if err != nil {
 		return err
 	}
 	defer l.Close()
-	if err := l.Break(a.ctx, c.Name, c.Token); err != nil {
+	// Break also returns nil for a token that no node has, so the states before and after it tell what it did. It is
+	// called for such a token too: a holder whose keys were lost must not set them again.
+	before, err := l.Inspect(a.ctx, c.Name)
+	if err != nil {
 		return err
 	}
-	fmt.Fprintf(a.stdout, "%s: that holder does not have it any more\n", c.Name)
-	return nil
+	if describe(before).Verdict == noLocks && !slices.ContainsFunc(before.Nodes, c.isOn) { // Break would fail on other types
+		return a.refuse(before, fmt.Sprintf("nothing was released: %q is %s; redlock inspect shows them", c.Name, noLocks))
+	}
+	broke := l.Break(a.ctx, c.Name, c.Token)
+	if errors.Is(broke, redlock.ErrNoQuorum) {
+		return &retoldError{fmt.Sprintf("%q may still be held, so repeat this when more nodes answer: %s", c.Name, failureOf(broke).Text), broke}
+	} else if broke != nil && !errors.Is(broke, redlock.ErrHeld) {
+		return broke
+	}
+	after, err := l.Inspect(a.ctx, c.Name)
+	if err != nil {
+		return err
+	}
+	return c.report(a, before, after, broke == nil)
+}
+
+// report prints what has changed between two states of the lock, and returns the exit code. confirmed is whether Break
+// returned nil.
+func (c *breakCmd) report(a *app, before, after redlock.Status, confirmed bool) error {
+	did, unsure := c.compare(before, after)
+	did.Released = did.Released && confirmed
+	removed := fmt.Sprintf("removed that token from %d of %d nodes", did.Removed, len(after.Nodes))
+	if did.Removed == 0 {
+		removed = "nothing was released"
+	}
+	code, text := exitOK, ""
+	switch obstacle := obstacleOf(after); {
+	case did.Released:
+		text = fmt.Sprintf("released %q, held by %s", c.Name, holderName(before))
+		if others := len(before.Shared) - 1; others > 0 {
+			text += fmt.Sprintf("; readers that still hold it: %d", others)
+		}
+	case obstacle != "" || !confirmed:
+		return a.refuse(after, fmt.Sprintf("%s: %q is %s; redlock inspect shows the tokens", removed, c.Name, cmp.Or(obstacle, "taken by other tokens")))
+	case !before.Known:
+		return &retoldError{fmt.Sprintf("%s: too few nodes vote to tell whether %q is held; redlock check says why", removed, c.Name), redlock.ErrNoQuorum}
+	case did.Removed > 0:
+		text = fmt.Sprintf("%s, too few to hold %q", removed, c.Name)
+	default:
+		code, text = exitFailed, fmt.Sprintf("%s: %q is not held; redlock ls lists the locks that are", removed, c.Name)
+	}
+	if len(unsure) > 0 && code == exitOK {
+		text += "; the key may stay until it expires on " + strings.Join(unsure, ", ")
+	}
+	if !a.flags.JSON {
+		fmt.Fprintln(a.stdout, text)
+	} else if err := a.printJSON(did); err != nil {
+		return err
+	}
+	return exitError(code)
+}
+
+// compare returns what became of the token, and the nodes that do not confirm that it is gone.
+func (c *breakCmd) compare(before, after redlock.Status) (did breakJSON, unsure []string) {
+	did = breakJSON{Name: c.Name, Shared: slices.Contains(before.Shared, c.Token)}
+	if did.Released = did.Shared || before.Token == c.Token; did.Released {
+		did.Label = before.Label
+	}
+	for i, n := range after.Nodes {
+		if n.Err != nil || c.isOn(n) {
+			unsure = append(unsure, n.Node)
+		} else if c.isOn(before.Nodes[i]) {
+			did.Removed++
+		}
+	}
+	return did, unsure
+}
+
+// isOn reports whether a node has the token.
+func (c *breakCmd) isOn(n redlock.NodeStatus) bool {
+	return n.Token == c.Token || slices.Contains(n.Shared, c.Token)
+}
+
+// refuse ends break for a lock that something else has.
+func (a *app) refuse(s redlock.Status, text string) error {
+	a.fail(failure{Kind: "held", Text: text, Status: exitHeld, Holder: s.Label})
+	return exitError(exitHeld)
+}
+
+// obstacleOf says what has a lock that the given token does not hold; "" for nothing.
+func obstacleOf(s redlock.Status) string {
+	switch {
+	case s.Held:
+		return "held with another token, by " + holderName(s)
+	case slices.ContainsFunc(s.Nodes, func(n redlock.NodeStatus) bool { return n.Reserved != "" }):
+		return "reserved for its next waiter"
+	}
+	return ""
+}
+
+// holderName names the holder of a lock without its token.
+func holderName(s redlock.Status) string {
+	if len(s.Shared) > 0 {
+		return "a reader"
+	}
+	return cmp.Or(printed(s.Label), "a holder without a label")
 }

@@ -89,6 +89,9 @@ func (c *inspectCmd) Run(a *app) error {
 // noEnd is what is left of a key that no holder would leave.
 const noEnd = "for ever: no TTL, so no lease"
 
+// noLocks is the verdict on a lock that other programs' keys keep everybody from.
+const noLocks = "taken by keys that are no locks"
+
 // describe puts a status into words.
 func describe(s redlock.Status) statusJSON {
 	out := statusJSON{Name: s.Name, Token: s.Token, Label: s.Label, Verdict: "free", waitersJSON: waitersOf(s)}
@@ -126,7 +129,7 @@ func describe(s redlock.Status) statusJSON {
 	case !s.Known:
 		out.Verdict = "unknown"
 	case stuck > most:
-		out.Verdict = "taken by keys that are no locks"
+		out.Verdict = noLocks
 	case stuck+taken > most:
 		out.Verdict = "split"
 	}
