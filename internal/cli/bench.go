@@ -24,6 +24,7 @@ type benchJSON struct {
 	Nodes    int        `json:"nodes"`
 	Kind     string     `json:"kind"`
 	TTL      string     `json:"ttl"`
+	TTLMS    *int64     `json:"ttl_ms"`
 	Fencing  bool       `json:"fencing"`
 	Overlaps int        `json:"overlaps"`
 	Rows     []benchRow `json:"rows"`
@@ -75,7 +76,8 @@ func (c *benchCmd) Run(a *app) (err error) {
 			return err
 		}
 	}
-	out := &benchJSON{Nodes: len(f.nodes), Kind: f.kind, TTL: time.Duration(a.flags.TTL).String(), Fencing: c.Fencing}
+	ttl := time.Duration(a.flags.TTL)
+	out := &benchJSON{Nodes: len(f.nodes), Kind: f.kind, TTL: ttl.String(), TTLMS: millis(ttl), Fencing: c.Fencing}
 	if err := c.measure(a, clients, out); err != nil {
 		return err
 	}

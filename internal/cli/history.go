@@ -19,11 +19,13 @@ type historyCmd struct {
 
 // jobJSON is redlock.JobStatus with times that people and programs read.
 type jobJSON struct {
-	Name       string       `json:"name"`
-	PeriodLeft string       `json:"period_left,omitempty"`
-	PauseLeft  string       `json:"crash_pause_left,omitempty"`
-	Crashed    bool         `json:"crash_marker,omitempty"` // the next caller with --crash-pause begins a pause
-	Runs       []recordJSON `json:"runs"`                   // newest first
+	Name         string       `json:"name"`
+	PeriodLeft   string       `json:"period_left,omitempty"`
+	PeriodLeftMS *int64       `json:"period_left_ms,omitempty"`
+	PauseLeft    string       `json:"crash_pause_left,omitempty"`
+	PauseLeftMS  *int64       `json:"crash_pause_left_ms,omitempty"`
+	Crashed      bool         `json:"crash_marker,omitempty"` // the next caller with --crash-pause begins a pause
+	Runs         []recordJSON `json:"runs"`                   // newest first
 }
 
 // recordJSON is redlock.RunRecord.
@@ -32,6 +34,7 @@ type recordJSON struct {
 	Host     string          `json:"host,omitempty"`
 	Tick     time.Time       `json:"tick,omitzero"`
 	Period   string          `json:"period,omitempty"`
+	PeriodMS *int64          `json:"period_ms,omitempty"`
 	Start    time.Time       `json:"start,omitzero"`
 	End      time.Time       `json:"end,omitzero"`
 	Outcome  redlock.Outcome `json:"outcome"`
@@ -43,14 +46,25 @@ type recordJSON struct {
 
 // jobOf converts a job with at most so many of its runs.
 func jobOf(s redlock.JobStatus, most int) jobJSON {
-	job := jobJSON{Name: s.Name, PeriodLeft: rounded(s.PeriodLeft), PauseLeft: rounded(s.PauseLeft), Crashed: s.Crashed, Runs: []recordJSON{}}
+	job := jobJSON{Name: s.Name, Crashed: s.Crashed, Runs: []recordJSON{}}
+	job.PeriodLeft, job.PeriodLeftMS = optional(s.PeriodLeft)
+	job.PauseLeft, job.PauseLeftMS = optional(s.PauseLeft)
 	for _, r := range s.Runs[:min(most, len(s.Runs))] {
+		period, ms := optional(r.Period)
 		job.Runs = append(job.Runs, recordJSON{
-			Label: r.Label, Host: r.Host, Tick: r.Tick.UTC(), Period: rounded(r.Period), Start: r.Start.UTC(), End: r.End.UTC(),
+			Label: r.Label, Host: r.Host, Tick: r.Tick.UTC(), Period: period, PeriodMS: ms, Start: r.Start.UTC(), End: r.End.UTC(),
 			Outcome: r.Outcome, Reason: r.Reason, Missed: r.Missed, Previous: r.Previous.UTC(), Reset: r.Reset,
 		})
 	}
 	return job
+}
+
+// optional returns the text and the number of a duration that JSON leaves out if there is none.
+func optional(d time.Duration) (string, *int64) {
+	if d <= 0 {
+		return "", nil
+	}
+	return rounded(d), millis(d)
 }
 
 // rounded prints a duration in whole seconds, at least one; "" for none.

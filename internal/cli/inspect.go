@@ -22,6 +22,7 @@ type statusJSON struct {
 	Token   string     `json:"token,omitempty"`
 	Label   string     `json:"label,omitempty"`
 	Left    string     `json:"left,omitempty"`
+	LeftMS  *int64     `json:"left_ms,omitempty"`
 	Run     *runJSON   `json:"last_run,omitempty"` // of run --once-per
 	Job     *jobJSON   `json:"job,omitempty"`      // with the newest run only
 	Nodes   []nodeJSON `json:"nodes"`
@@ -29,9 +30,10 @@ type statusJSON struct {
 }
 
 type runJSON struct {
-	Since string `json:"since,omitempty"`
-	Label string `json:"label,omitempty"`
-	Left  string `json:"left"` // of its period
+	Since  string `json:"since,omitempty"`
+	Label  string `json:"label,omitempty"`
+	Left   string `json:"left"` // of its period
+	LeftMS *int64 `json:"left_ms,omitempty"`
 }
 
 type nodeJSON struct {
@@ -39,6 +41,7 @@ type nodeJSON struct {
 	Token       string `json:"token,omitempty"`
 	Label       string `json:"label,omitempty"`
 	Left        string `json:"left,omitempty"`
+	LeftMS      *int64 `json:"left_ms,omitempty"`
 	Type        string `json:"type,omitempty"`
 	Reserved    string `json:"reserved,omitempty"` // the id of the waiter
 	Quarantined bool   `json:"quarantined,omitempty"`
@@ -58,7 +61,7 @@ func (c *inspectCmd) Run(a *app) error {
 	}
 	out := describe(s)
 	if run, err := l.LastRun(a.ctx, c.Name); err == nil && run != nil { // who holds the name is known without it
-		out.Run = &runJSON{Label: run.Label, Left: run.Left.Round(time.Second).String()}
+		out.Run = &runJSON{Label: run.Label, Left: run.Left.Round(time.Second).String(), LeftMS: millis(run.Left)}
 		if !run.Since.IsZero() {
 			out.Run.Since = run.Since.UTC().Format(time.RFC3339)
 		}
@@ -114,12 +117,15 @@ func describe(s redlock.Status) statusJSON {
 			j.Left = n.TTL.Round(time.Millisecond).String()
 			taken++
 		}
+		if j.Left != "" {
+			j.LeftMS = millis(n.TTL)
+		}
 		out.Nodes = append(out.Nodes, j)
 	}
 	most := (len(s.Nodes) - 1) / 2 // of the nodes may be taken while somebody can still have the name
 	switch {
 	case s.Held:
-		out.Verdict, out.Left = "held", s.TTL.Round(time.Millisecond).String()
+		out.Verdict, out.Left, out.LeftMS = "held", s.TTL.Round(time.Millisecond).String(), millis(s.TTL)
 		if s.TTL < 0 {
 			out.Left = noEnd
 		}

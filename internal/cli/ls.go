@@ -22,7 +22,9 @@ type heldJSON struct {
 	Shared []string   `json:"shared,omitempty"` // the tokens of who reads
 	Since  *time.Time `json:"since,omitempty"`
 	For    string     `json:"for,omitempty"`
+	ForMS  *int64     `json:"for_ms,omitempty"`
 	Left   string     `json:"left,omitempty"`
+	LeftMS *int64     `json:"left_ms,omitempty"`
 	waitersJSON
 }
 
@@ -79,10 +81,10 @@ func (c *lsCmd) like() string {
 }
 
 func heldAt(s redlock.Status, now time.Time) heldJSON {
-	j := heldJSON{Name: s.Name, Token: s.Token, Label: s.Label, Shared: s.Shared, Left: left(s), waitersJSON: waitersOf(s)}
+	j := heldJSON{Name: s.Name, Token: s.Token, Label: s.Label, Shared: s.Shared, Left: left(s), LeftMS: millis(s.TTL), waitersJSON: waitersOf(s)}
 	if !s.Since.IsZero() {
 		since := s.Since.UTC()
-		j.Since, j.For = &since, heldFor(s, now)
+		j.Since, j.For, j.ForMS = &since, heldFor(s, now), millis(max(now.Sub(since), 0))
 	}
 	return j
 }

@@ -68,7 +68,7 @@ func TestLsKeepsLocksWithoutAHolderApart(t *testing.T) {
 	w := redlock.Waiting{Process: "p", ID: "p.1", Label: "me", Since: time.Unix(0, 0), Callers: 3, Fair: true}
 	text, err := json.Marshal(locksAt([]redlock.Status{{Name: "a", Held: true, Token: "t"}, {Name: "b", Waiting: []redlock.Waiting{w}, Queue: []string{"p.1 me"}}}, time.Now()))
 	require.NoError(t, err)
-	require.JSONEq(t, `{"held": [{"name": "a", "token": "t", "left": "0s", "waiting": [], "callers": 0}], "awaited": [{"name": "b", "callers": 3,
+	require.JSONEq(t, `{"held": [{"name": "a", "token": "t", "left": "0s", "left_ms": 0, "waiting": [], "callers": 0}], "awaited": [{"name": "b", "callers": 3,
 		"waiting": [{"process": "p", "id": "p.1", "label": "me", "since": "1970-01-01T00:00:00Z", "callers": 3, "fair": true}]}]}`, string(text))
 }
 

@@ -7,6 +7,7 @@ import (
 	"io"
 	"strconv"
 	"strings"
+	"time"
 	"unicode"
 	"unicode/utf8"
 )
@@ -74,6 +75,15 @@ func encodeJSON(w io.Writer, v any, indent string) error {
 	}
 	_, err := escaped.WriteTo(w)
 	return err
+}
+
+// millis is the number that JSON has beside a duration's text, in a field that ends with _ms. It is -1 for a key
+// without expiry, as PTTL is.
+func millis(d time.Duration) *int64 {
+	if d < 0 {
+		return new(int64(-1))
+	}
+	return new(d.Round(time.Millisecond).Milliseconds())
 }
 
 // wide has the blocks of characters that take two columns: East Asian scripts and emoji.

@@ -3,6 +3,7 @@ package cli
 import (
 	"encoding/json"
 	"fmt"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -100,4 +101,31 @@ func TestNoCommandPrintsHostileText(t *testing.T) {
 	require.Contains(t, call(t, f.env, "inspect", "labelled").out, escape(hostile))
 	require.Contains(t, call(t, nil, "acl", "--prefix", "a\u202e").out, ` "~a\xe2\x80\xae*" `, "as redis-cli reads it")
 	require.Equal(t, said{0, hostile, hostile}, run(t, f.env, "run", "x", "--", "sh", "-c", `printf %s "$0"; printf %s "$0" >&2`, hostile), "the command's own streams")
+}
+
+// Each field with a duration's text has a number beside it.
+func TestDurationsHaveNumbers(t *testing.T) {
+	f := longFleet(t)
+	l, err := redlock.New(mustNodes(t, f), redlock.WithNodeTimeout(time.Second))
+	require.NoError(t, err)
+	defer l.Close()
+	lease, err := l.Acquire(t.Context(), "job", redlock.WithOncePer(time.Hour))
+	require.NoError(t, err)
+	defer func() { require.NoError(t, lease.Release(t.Context())) }()
+	var all strings.Builder
+	for _, line := range []string{"ls", "ls --jobs", "top --count 1", "inspect job", "history job"} {
+		all.WriteString(call(t, f.env, append(strings.Fields(line), "--json")...).out)
+	}
+	require.NoError(t, encodeJSON(&all, jobOf(redlock.JobStatus{PauseLeft: time.Minute}, 1), ""))
+	fields := regexp.MustCompile(`"(\w+)": ?"(\d[\d.hm]*s)"(?:,\s*"(\w+)": ?(\d+))?`).FindAllStringSubmatch(all.String(), -1)
+	require.Greater(t, len(fields), 10)
+	for _, field := range fields {
+		require.Equal(t, field[1]+"_ms", field[3])
+		text, err := time.ParseDuration(field[2])
+		require.NoError(t, err)
+		number, err := time.ParseDuration(field[4] + "ms")
+		require.NoError(t, err)
+		require.InDelta(t, text, number, float64(time.Second), field[0])
+	}
+	require.Equal(t, int64(-1), *millis(-1), "a key without expiry")
 }
