@@ -60,17 +60,36 @@ func (c *lsCmd) Run(a *app) error {
 	if err != nil {
 		return err
 	}
-	now := time.Now()
-	if a.flags.JSON {
-		return a.printJSON(locksAt(all, now))
+	nodes, err := l.Inspect(a.ctx, "redlock ls") // Busy does not say whether the nodes that answered vote
+	if err != nil {
+		return err
 	}
-	if len(all) == 0 {
-		fmt.Fprintf(a.stdout, "no name%s is held\n", c.like())
-		return nil
+	var unknown *failure
+	if !nodes.Known {
+		unknown = new(failureOf(&retoldError{tooFewVote + "; redlock check says why", redlock.ErrNoQuorum}))
 	}
-	a.table(lockRows(all, now, widestCell))
-	return nil
+	switch now := time.Now(); {
+	case a.flags.JSON:
+		err = a.printJSON(struct {
+			locksJSON
+			Error *failure `json:"error,omitempty"`
+		}{locksAt(all, now), unknown})
+	case len(all) > 0:
+		a.table(lockRows(all, now, widestCell))
+	case unknown == nil:
+		fmt.Fprintf(a.stdout, "no lock%s is held\n", c.like())
+	}
+	if err != nil || unknown == nil {
+		return err
+	}
+	if !a.flags.JSON {
+		a.fail(*unknown)
+	}
+	return exitError(unknown.Status)
 }
+
+// tooFewVote is said while no quorum votes: a node in quarantine may have lost the keys of locks that are still held.
+const tooFewVote = "too few nodes vote to tell which locks are held"
 
 // like names the pattern in a sentence, unless it matches everything.
 func (c *lsCmd) like() string {

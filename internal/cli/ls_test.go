@@ -13,7 +13,7 @@ import (
 
 func TestLsShowsWhatIsHeld(t *testing.T) {
 	f := longFleet(t)
-	require.Equal(t, said{0, "no name is held\n", ""}, call(t, f.env, "ls"))
+	require.Equal(t, said{0, "no lock is held\n", ""}, call(t, f.env, "ls"))
 	defer f.hold(t, "backup")()
 	defer f.hold(t, "report")()
 	r := call(t, f.env, "ls")
@@ -31,10 +31,35 @@ func TestLsShowsWhatIsHeld(t *testing.T) {
 	require.Equal(t, "report", list.Held[0].Name)
 	require.WithinDuration(t, time.Now(), *list.Held[0].Since, waitFor)
 
-	require.Equal(t, "no name like \"x*\" is held\n", call(t, f.env, "ls", "x*").out)
+	require.Equal(t, "no lock like \"x*\" is held\n", call(t, f.env, "ls", "x*").out)
 	require.JSONEq(t, `{"held": [], "awaited": []}`, call(t, f.env, "ls", "x*", "--json").out)
 	require.Equal(t, 78, call(t, f.env, "ls", "--prefix", "").code, "any key could be a lock")
 	require.Equal(t, 69, call(t, []string{"REDLOCK_NODES=127.0.0.1:1"}, "ls").code)
+}
+
+// Nodes that restarted empty do not show the locks that are still held.
+func TestLsDoesNotTakeAQuarantineForNoLocks(t *testing.T) {
+	f := longFleet(t)
+	require.NoError(t, f.servers[0].Restart(t.Context(), true))
+	require.Equal(t, "no lock is held\n", call(t, f.env, "ls").out, "a quorum votes")
+	require.NoError(t, f.servers[1].Restart(t.Context(), true))
+	r := call(t, f.env, "ls")
+	require.Equal(t, said{69, "", r.err}, r)
+	require.Contains(t, r.err, tooFewVote)
+
+	f.lay(t, "a", "a", "a")
+	r = call(t, f.env, "ls")
+	require.Equal(t, 69, r.code)
+	require.Contains(t, r.out, "host a", "what is known is listed")
+	r = call(t, f.env, "ls", "--json")
+	require.Equal(t, 69, r.code)
+	var list struct {
+		Held  []heldJSON
+		Error failure
+	}
+	require.NoError(t, json.Unmarshal([]byte(r.out), &list))
+	require.Len(t, list.Held, 1)
+	require.Equal(t, "no_quorum", list.Error.Kind)
 }
 
 func TestLsShowsWhoeverHolds(t *testing.T) {

@@ -211,13 +211,16 @@ func (k look) lines(pattern string) []string {
 			figures += fmt.Sprintf("  new holders since the last poll: %d", k.fresh)
 		}
 		lines = append(lines, figures)
+		if k.voting() <= len(k.nodes)/2 {
+			lines[1] = tooFewVote
+		}
 	}
 	for _, node := range k.nodes {
 		switch {
 		case node.Err != nil:
 			lines = append(lines, node.Node+": "+node.Err.Error())
 		case node.Quarantined:
-			lines = append(lines, node.Node+": in quarantine, gives no new locks; redlock check says for how long")
+			lines = append(lines, node.Node+": in quarantine; redlock check says for how long")
 		}
 	}
 	if k.err != nil {
