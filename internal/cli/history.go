@@ -86,6 +86,19 @@ func cell(t time.Time) string {
 	return t.Local().Format(time.DateTime)
 }
 
+// cell prints a time without its day if that is the day of left, the time in the column before. A terse one lacks the
+// current year, too.
+func (b brevity) cell(t, left time.Time) string {
+	switch t = t.Local(); {
+	case b == whole || t.IsZero():
+	case t.Format(time.DateOnly) == left.Local().Format(time.DateOnly):
+		return t.Format(time.TimeOnly)
+	case b == terse && t.Year() == time.Now().Year():
+		return t.Format("01-02 15:04:05")
+	}
+	return cell(t)
+}
+
 // result is the outcome with its reason.
 func (r *recordJSON) result() string {
 	text := string(r.Outcome)
@@ -128,7 +141,7 @@ func (c *historyCmd) Run(a *app) error {
 		fmt.Fprintf(a.stdout, "no run of %q is recorded: only runs with --schedule or --once-per are, and redlock ls --jobs lists them\n", c.Name)
 		a.printObstacles(&job)
 	default:
-		a.table(historyRows(job.Runs))
+		a.printLines(fit(a.room(), func(b brevity) [][]string { return historyRows(job.Runs, b) }))
 		a.printObstacles(&job)
 	}
 	if len(job.Runs) == 0 {
@@ -138,10 +151,10 @@ func (c *historyCmd) Run(a *app) error {
 }
 
 // historyRows has a row for each run, and one for the ticks that were missed before it.
-func historyRows(runs []recordJSON) [][]string {
+func historyRows(runs []recordJSON, b brevity) [][]string {
 	rows := [][]string{{"TICK", "START", "END", "OUTCOME", "WHO"}}
 	for _, r := range runs {
-		rows = append(rows, []string{cell(r.Tick), cell(r.Start), cell(r.End), r.result(), r.who()})
+		rows = append(rows, []string{b.cell(r.Tick, time.Time{}), b.cell(r.Start, r.Tick), b.cell(r.End, r.Start), r.result(), b.label(r.who())})
 		if r.Missed > 0 && r.Outcome != redlock.RunWithdrawn { // the next run counts those of a withdrawn one again
 			rows = append(rows, []string{"-", "-", "-", "missed " + ticks(r.Missed), "-"})
 		}
@@ -193,14 +206,8 @@ func (c *lsCmd) listJobs(a *app, l *redlock.Locker) error {
 		return err
 	}
 	jobs := make([]jobJSON, 0, len(all))
-	rows := [][]string{{"NAME", "TICK", "START", "OUTCOME", "PERIOD LEFT", "WHO"}}
 	for _, s := range all {
-		job, last := jobOf(s, 1), recordJSON{Outcome: redlock.RunUnknown}
-		if len(job.Runs) > 0 {
-			last = job.Runs[0]
-		}
-		jobs = append(jobs, job)
-		rows = append(rows, []string{job.Name, cell(last.Tick), cell(last.Start), last.result(), cmp.Or(job.PeriodLeft, "-"), last.who()})
+		jobs = append(jobs, jobOf(s, 1))
 	}
 	switch {
 	case a.flags.JSON:
@@ -210,7 +217,25 @@ func (c *lsCmd) listJobs(a *app, l *redlock.Locker) error {
 	case len(jobs) == 0:
 		fmt.Fprintf(a.stdout, "no job%s has a recorded run\n", c.like())
 	default:
-		a.table(rows)
+		a.printLines(fit(a.room(), func(b brevity) [][]string { return jobRows(jobs, b) }))
 	}
 	return nil
+}
+
+// jobRows has a row for each job, with its last run.
+func jobRows(jobs []jobJSON, b brevity) [][]string {
+	rows := [][]string{{"NAME", "TICK", "START", "OUTCOME", "PERIOD LEFT", "WHO"}}
+	for _, job := range jobs {
+		last := recordJSON{Outcome: redlock.RunUnknown}
+		if len(job.Runs) > 0 {
+			last = job.Runs[0]
+		}
+		rows = append(rows, []string{
+			job.Name, b.cell(last.Tick, time.Time{}), b.cell(last.Start, time.Time{}), last.result(), cmp.Or(job.PeriodLeft, "-"), b.label(last.who()),
+		})
+	}
+	if b == terse {
+		return without("TICK", rows)
+	}
+	return rows
 }

@@ -158,10 +158,14 @@ func (a *app) printStatus(s statusJSON, semaphore bool) {
 	default:
 		line += fmt.Sprintf(" by %s, %s left", printed(s.Token), s.Left)
 	}
-	if s.Label != "" {
-		line += " (" + printed(s.Label) + ")"
+	switch label := "(" + printed(s.Label) + ")"; {
+	case s.Label == "":
+		fmt.Fprintln(a.stdout, line)
+	case textWidth(line+" "+label) <= a.room():
+		fmt.Fprintln(a.stdout, line, label)
+	default:
+		a.printLines([]string{line, label})
 	}
-	fmt.Fprintln(a.stdout, line)
 	named := []string{s.Label}
 	if s.Run != nil {
 		by := cmp.Or(s.Run.Label, "somebody")
@@ -177,7 +181,22 @@ func (a *app) printStatus(s statusJSON, semaphore bool) {
 	if s.Job != nil {
 		a.printJob(s.Job, named)
 	}
-	a.table(nodeRows(s))
+	a.printLines(nodeLines(nodeRows(s), a.room()))
+}
+
+// nodeLines is the table of the nodes. If it has no room, the notes stand below it. Nothing is cut, since break needs
+// the whole token.
+func nodeLines(rows [][]string, room int) []string {
+	if lineWidth(widthsOf(rows)) <= room {
+		return columns(rows)
+	}
+	var notes []string
+	for _, row := range rows[1:] {
+		if node, note := row[0], row[len(row)-1]; note != "" {
+			notes = append(notes, node+": "+note)
+		}
+	}
+	return append(columns(without("NOTE", rows)), notes...)
 }
 
 // nodeRows is the table of what each node has of a lock.

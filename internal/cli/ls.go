@@ -75,7 +75,7 @@ func (c *lsCmd) Run(a *app) error {
 			Error *failure `json:"error,omitempty"`
 		}{locksAt(all, now), unknown})
 	case len(all) > 0:
-		a.table(lockRows(all, now, widestCell))
+		a.printLines(lockLines(all, now, a.room()))
 	case unknown == nil:
 		fmt.Fprintf(a.stdout, "no lock%s is held\n", c.like())
 	}
@@ -108,20 +108,28 @@ func heldAt(s redlock.Status, now time.Time) heldJSON {
 	return j
 }
 
-// lockRows is the table of ls and top. If any lock has waiters, a last column names the next one, and holders are cut
-// to holderWidth characters to make room for it.
-func lockRows(all []redlock.Status, now time.Time, holderWidth int) [][]string {
+// lockLines is the table of ls and top.
+func lockLines(all []redlock.Status, now time.Time, room int) []string {
+	return fit(room, func(b brevity) [][]string { return lockRows(all, now, b) })
+}
+
+// lockRows has a row for each lock. If any lock has waiters, a last column names the next one.
+func lockRows(all []redlock.Status, now time.Time, b brevity) [][]string {
 	rows := [][]string{{"NAME", "SINCE", "FOR", "LEFT", "WAITING", "HOLDER"}}
 	contended := slices.ContainsFunc(all, func(s redlock.Status) bool { return len(s.Waiting) > 0 })
 	if contended {
 		rows[0] = append(rows[0], "NEXT")
 	}
 	for _, s := range all {
+		s.Label = b.label(s.Label)
 		row := heldRow(s, now)
 		if contended {
-			row = append(row[:len(row)-1], shorten(escape(row[len(row)-1]), holderWidth), nextWaiter(s))
+			row = append(row, nextWaiter(s, b))
 		}
 		rows = append(rows, row)
+	}
+	if b > whole {
+		return without("SINCE", rows)
 	}
 	return rows
 }

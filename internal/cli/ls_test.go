@@ -84,7 +84,7 @@ func TestLsShowsWhoeverHolds(t *testing.T) {
 			[]string{"a#*", "-", "-", "-", "10+, for 1m30s", "semaphore: see its permits", "no label, process 01234567, then 9 more"},
 		},
 	} {
-		require.Equal(t, c.want, lockRows([]redlock.Status{c.s}, now, widestCell)[1], what)
+		require.Equal(t, c.want, lockRows([]redlock.Status{c.s}, now, whole)[1], what)
 	}
 }
 
@@ -107,7 +107,7 @@ func TestInspectNamesEachLabelOnce(t *testing.T) {
 	out := describe(s)
 	out.Run, out.Job = &runJSON{Label: s.Label, Left: "1h"}, &jobJSON{Runs: []recordJSON{{Outcome: redlock.RunRunning, Label: s.Label}}}
 	var b strings.Builder
-	a := &app{stdout: lineWriter{&b}}
+	a := &app{stdout: lineWriter{&b}, out: &output{w: &b}}
 	a.printStatus(out, false)
 	a.printWaiters(s, now)
 	require.Equal(t, `a: held by t\x1b, 0s left (holder\u202e1)

@@ -2,15 +2,60 @@ package cli
 
 import (
 	"fmt"
+	"math"
+	"os"
+	"regexp"
+	"slices"
 	"strings"
+
+	"golang.org/x/term"
 )
 
 // widestCell is how many columns of a cell are printed. Every name, token and label of redlock's own fits.
 const widestCell = 1024
 
+// brevity is how much a table leaves out to fit a terminal.
+type brevity int
+
+const (
+	whole brevity = iota
+	brief         // without what another column says too
+	terse         // without details that inspect shows
+)
+
+// Both match in the default label of run and elect.
+var (
+	labelTime = regexp.MustCompile(`^(\S+ pid \d+) since \S+(: )`)
+	labelPid  = regexp.MustCompile(`^(\S+) pid \d+ since \S+(: )`)
+)
+
+// label shortens a default label, so that its host and its command fit. Other labels stay as they are.
+func (b brevity) label(text string) string {
+	switch b {
+	case brief:
+		return labelTime.ReplaceAllString(text, "$1$2")
+	case terse:
+		return labelPid.ReplaceAllString(text, "$1$2")
+	default:
+		return text
+	}
+}
+
+// room is how many columns the standard output has. A pipe or a file has no limit.
+func (a *app) room() int {
+	if f, ok := a.out.w.(*os.File); ok {
+		if width, _, err := term.GetSize(int(f.Fd())); err == nil && width > 0 {
+			return width
+		}
+	}
+	return math.MaxInt
+}
+
 // table prints rows in columns as wide as they need.
-func (a *app) table(rows [][]string) {
-	for _, line := range columns(rows) {
+func (a *app) table(rows [][]string) { a.printLines(columns(rows)) }
+
+func (a *app) printLines(lines []string) {
+	for _, line := range lines {
 		fmt.Fprintln(a.stdout, line)
 	}
 }
@@ -19,8 +64,36 @@ func (a *app) table(rows [][]string) {
 func printed(value string) string { return shorten(escape(value), widestCell) }
 
 // columns are rows as lines, in which every column is as wide as it needs.
-func columns(rows [][]string) (lines []string) {
+func columns(rows [][]string) []string { return align(rows, widthsOf(rows)) }
+
+// fit returns the lines of the fullest form of a table that has room. If none has, it cuts the widest columns.
+func fit(room int, form func(brevity) [][]string) []string {
+	var rows [][]string
 	var widths []int
+	for b := whole; b <= terse; b++ {
+		rows = form(b)
+		if widths = widthsOf(rows); lineWidth(widths) <= room {
+			break
+		}
+	}
+	for lineWidth(widths) > room && slices.Max(widths) > 1 {
+		widths[slices.Index(widths, slices.Max(widths))]--
+	}
+	return align(rows, widths)
+}
+
+// gap is how many spaces stand between two columns.
+const gap = 2
+
+func lineWidth(widths []int) int {
+	sum := -gap
+	for _, width := range widths {
+		sum += width + gap
+	}
+	return sum
+}
+
+func widthsOf(rows [][]string) (widths []int) {
 	for _, row := range rows {
 		for i, cell := range row {
 			if i == len(widths) {
@@ -29,13 +102,27 @@ func columns(rows [][]string) (lines []string) {
 			widths[i] = max(widths[i], textWidth(printed(cell)))
 		}
 	}
+	return widths
+}
+
+// align cuts or pads each cell to the width of its column.
+func align(rows [][]string, widths []int) (lines []string) {
 	for _, row := range rows {
 		var b strings.Builder
 		for i, cell := range row {
-			cell = printed(cell)
-			b.WriteString(cell + strings.Repeat(" ", widths[i]-textWidth(cell)+2))
+			cell = shorten(escape(cell), widths[i])
+			b.WriteString(cell + strings.Repeat(" ", widths[i]-textWidth(cell)+gap))
 		}
 		lines = append(lines, strings.TrimRight(b.String(), " "))
 	}
 	return lines
+}
+
+// without returns a table without the column that has this heading.
+func without(heading string, rows [][]string) [][]string {
+	at := slices.Index(rows[0], heading)
+	for i, row := range rows {
+		rows[i] = slices.Delete(row, at, at+1)
+	}
+	return rows
 }

@@ -74,7 +74,7 @@ func (c *topCmd) Run(a *app) error {
 			return endOfTop(ctx)
 		}
 		if screen != nil {
-			drawn = now.lines(c.Pattern)
+			drawn = now.lines(c.Pattern, a.room())
 			screen.draw(drawn)
 		} else if err := a.printLook(now); err != nil {
 			return err
@@ -198,7 +198,7 @@ func (a *app) printLook(k look) error {
 }
 
 // lines are a look as it stands on a screen, the title first.
-func (k look) lines(pattern string) []string {
+func (k look) lines(pattern string, room int) []string {
 	title := fmt.Sprintf("redlock top  %s  %d of %d nodes vote", k.at.Format(time.TimeOnly), k.voting(), len(k.nodes))
 	if pattern != "*" {
 		title += "  " + pattern
@@ -226,8 +226,5 @@ func (k look) lines(pattern string) []string {
 	if k.err != nil {
 		return append(lines, "", k.err.Error())
 	}
-	return append(append(lines, ""), columns(lockRows(k.locks, k.at, holderOnScreen))...)
+	return append(append(lines, ""), lockLines(k.locks, k.at, room)...)
 }
-
-// holderOnScreen is enough characters for the user, host and pid of a default label.
-const holderOnScreen = 28

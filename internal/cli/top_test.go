@@ -102,15 +102,15 @@ func TestTopCountsGrants(t *testing.T) {
 
 func TestTopNamesTheNodesThatDoNotVote(t *testing.T) {
 	k := look{nodes: []redlock.NodeStatus{{Node: "a"}, {Node: "b", Err: errors.New("no\nway")}, {Node: "c", Quarantined: true}}, fresh: 3, grants: 1.5}
-	lines := k.lines("x*")
+	lines := k.lines("x*", 80)
 	require.Contains(t, lines[0], "1 of 3 nodes vote  x*  (q quits)")
 	require.Less(t, len(lines[0]), 80, "the way out shows on a usual terminal")
 	require.Equal(t, tooFewVote, lines[1])
-	require.Equal(t, "0 held  0 waiting  new holders since the last poll: 3", look{nodes: k.nodes[:1], fresh: 3}.lines("*")[1])
+	require.Equal(t, "0 held  0 waiting  new holders since the last poll: 3", look{nodes: k.nodes[:1], fresh: 3}.lines("*", 80)[1])
 	require.Equal(t, "b: no\nway", lines[2])
 	require.Contains(t, lines[3], "c: in quarantine")
 	k.err = errors.New("none left")
-	lines = k.lines("*")
+	lines = k.lines("*", 80)
 	require.Equal(t, "none left", lines[len(lines)-1])
 	require.NotContains(t, strings.Join(lines, "\n"), "held")
 }

@@ -67,11 +67,14 @@ func waits(s redlock.Status, now time.Time) string {
 }
 
 // nextWaiter names the first waiter of a lock, and says how many stand behind it.
-func nextWaiter(s redlock.Status) string {
+func nextWaiter(s redlock.Status, b brevity) string {
 	if len(s.Waiting) == 0 {
 		return "-"
 	}
-	text := waiterName(s.Waiting[0])
+	text := b.label(waiterName(s.Waiting[0]))
+	if b == terse {
+		return text
+	}
 	if n := s.Waiting[0].Callers; n > 1 {
 		text += fmt.Sprintf(" (%d callers)", n)
 	}
@@ -94,6 +97,14 @@ func (a *app) printWaiters(s redlock.Status, now time.Time) {
 	if len(s.Waiting) == 0 {
 		return
 	}
+	fmt.Fprintln(a.stdout)
+	a.printLines(fit(a.room(), func(b brevity) [][]string { return waiterRows(s, now, b) }))
+	if s.Unlisted > 0 {
+		fmt.Fprintf(a.stdout, "and %d more waiters\n", s.Unlisted)
+	}
+}
+
+func waiterRows(s redlock.Status, now time.Time, b brevity) [][]string {
 	rows := [][]string{{"PLACE", "CALLERS", "KIND", "FOR", "WAITER"}}
 	for i, w := range s.Waiting {
 		place, count, kind := strconv.Itoa(i+1), strconv.Itoa(w.Callers), "plain"
@@ -105,11 +116,7 @@ func (a *app) printWaiters(s redlock.Status, now time.Time) {
 		case w.Fair:
 			kind = "fair"
 		}
-		rows = append(rows, []string{place, count, kind, age(w.Since, now), waiterName(w)})
+		rows = append(rows, []string{place, count, kind, age(w.Since, now), b.label(waiterName(w))})
 	}
-	fmt.Fprintln(a.stdout)
-	a.table(rows)
-	if s.Unlisted > 0 {
-		fmt.Fprintf(a.stdout, "and %d more waiters\n", s.Unlisted)
-	}
+	return rows
 }
