@@ -50,6 +50,9 @@ type NodeReport struct {
 	Findings []Finding
 	// RoundTrip is the shortest of the node's latest round trips; 0 if it did not answer.
 	RoundTrip time.Duration
+	// OtherPrefixes are the other key prefixes for which the node has a seal, sorted. If a Finding says that they were
+	// not checked, some may be missing.
+	OtherPrefixes []string
 }
 
 func (r *NodeReport) add(s Severity, what, do string) {
@@ -65,8 +68,8 @@ func (r *NodeReport) add(s Severity, what, do string) {
 //   - has a clock close to those of the other nodes;
 //   - lets the user run the commands that the lock needs, which Check tries.
 //
-// Check also finds clients that use other servers, addresses that lead to several servers, and locks in other
-// databases. It writes nothing. It scans the servers' keys once, as [Locker.Held] does. If it finds a different list
+// Check also finds clients that use other servers, addresses that lead to several servers, locks in other databases,
+// and other prefixes. It writes nothing. It scans the servers' keys once, as [Locker.Held] does. If it finds a different list
 // of nodes that may be out of use, it takes up to a third of the max TTL or 16 s longer. The reports are in the order
 // of the Locker's nodes. A check that could not be made, as when ctx ends early, is a Finding that says so.
 func (l *Locker) Check(ctx context.Context) []NodeReport {
@@ -79,7 +82,7 @@ func (l *Locker) Check(ctx context.Context) []NodeReport {
 }
 
 func reportOf(r nodeset.Report) NodeReport {
-	report := NodeReport{Node: r.Node, OK: r.OK, RoundTrip: r.RoundTrip}
+	report := NodeReport{Node: r.Node, OK: r.OK, RoundTrip: r.RoundTrip, OtherPrefixes: r.OtherPrefixes}
 	for _, f := range r.Findings {
 		// Package nodeset numbers the severities in the same order.
 		report.Findings = append(report.Findings, Finding{Severity(f.Severity), f.What, f.Do})

@@ -81,7 +81,7 @@ var recipes = []struct{ page, heading, before, after, says string }{
 	{"changing-nodes", "Move to another list", three, sound, "locked"},
 	{"changing-nodes", "Most servers are gone for good", three + "for s in redis2 redis3; do ssh $s systemctl disable --now redis-server; done\n", sound, "locked"},
 	{"changing-nodes", "Take out a server that stays up", three, "redlock check || true\n", "the node was retired from its list"},
-	{"operations", "What is wrong, and what do I do?", three, "", "WHAT TO DO"},
+	{"operations", "What is wrong, and what do I do?", three, "", "ROUND TRIP"},
 	{"operations", "Begin a quarantine early", three + "ssh redis2 systemctl restart redis-server\n", "", "sealed now; its quarantine ends in"},
 	{"operations", "Who holds what?", three + "redlock run backup -- ", "", "backup"},
 	{"settings", "Every server", "", "", "ACL SETUSER redlock"},

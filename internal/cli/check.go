@@ -1,13 +1,33 @@
 package cli
 
 import (
+	"cmp"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/term"
+
 	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/core/nodeset"
 )
 
 // checkCmd reports on the nodes.
 type checkCmd struct {
 	Seal bool     `help:"Check nothing else, but seal each server that restarted or was promoted, so that its quarantine begins now and not with the next lock. It takes no lock, and may be repeated. Exit status: 0 all have their seals, in quarantine or not, 1 not."`
 	Wait duration `help:"With --seal: how long to try again while a server is down, is loading its data or refuses its seal." default:"0s" placeholder:"D"`
+
+	ScanFor duration `help:"How long to scan the servers' keys for the seals of other prefixes. 0s is no limit." default:"5s" placeholder:"5s"`
+}
+
+// checkJSON is what check --json prints.
+type checkJSON struct {
+	Sound          bool                 `json:"sound"`
+	MaxTTLFromSeal bool                 `json:"max_ttl_from_seal,omitempty"` // this host's own max TTL cannot lock
+	Nodes          []redlock.NodeReport `json:"nodes"`
 }
 
 // Run is for kong.
@@ -17,39 +37,108 @@ func (c *checkCmd) Run(a *app) error {
 		return c.seal(a)
 	case a.given["wait"]: // REDLOCK_WAIT may be there for run
 		return &usageError{"--wait is for --seal; to wait until all nodes vote, repeat redlock check until it exits with 0"}
+	case c.ScanFor < 0:
+		return &usageError{"--scan-for must be above 0s, or 0s for no limit"}
 	}
-	l, err := a.locker()
+	own := a.flags.MaxTTL
+	l, err := a.observer(redlock.WithLogger(logTo(io.Discard))) // the log would repeat the findings
 	if err != nil {
 		return err
 	}
 	defer l.Close()
-	reports := l.Check(a.ctx)
-	sound := true
-	rows := [][]string{{"NODE", "SEVERITY", "FINDING", "WHAT TO DO"}}
-	for _, r := range reports {
-		sound = sound && r.OK
-		if len(r.Findings) == 0 {
-			rows = append(rows, []string{r.Node, "sound", "", ""})
-		}
-		for _, f := range r.Findings {
-			rows = append(rows, []string{r.Node, f.Severity.String(), f.What, f.Do})
-		}
-		if r.RoundTrip > 0 {
-			rows = append(rows, []string{r.Node, redlock.Info.String(), "a round trip takes " + shortDuration(r.RoundTrip), ""})
+	out := checkJSON{Sound: true, MaxTTLFromSeal: a.flags.MaxTTL != own, Nodes: l.Check(nodeset.WithScanLimit(a.ctx, time.Duration(c.ScanFor)))}
+	for i := range out.Nodes {
+		r := &out.Nodes[i]
+		out.Sound = out.Sound && r.OK
+		if out.MaxTTLFromSeal {
+			r.Findings = slices.Insert(r.Findings, 0, borrowedMaxTTL(time.Duration(own), time.Duration(a.flags.MaxTTL)))
 		}
 	}
 	if a.flags.JSON {
-		if err := a.printJSON(struct {
-			Sound bool                 `json:"sound"`
-			Nodes []redlock.NodeReport `json:"nodes"`
-		}{sound, reports}); err != nil {
-			return err
-		}
+		err = a.printJSON(out)
 	} else {
-		a.table(rows)
+		for _, line := range checkLines(out.Nodes, a.proseWidth()) {
+			fmt.Fprintln(a.stdout, line)
+		}
 	}
-	if !sound {
+	if err == nil && !out.Sound {
 		return exitError(exitFailed)
 	}
-	return nil
+	return err
+}
+
+// borrowedMaxTTL is the finding for a check that took the max TTL from the seals.
+func borrowedMaxTTL(own, sealed time.Duration) redlock.Finding {
+	return redlock.Finding{
+		Severity: redlock.Warning,
+		What:     fmt.Sprintf("this host cannot lock with its default max TTL of %v: the check took the max TTL of %v from the seals", own, sealed),
+		Do:       fmt.Sprintf("to lock from here, set REDLOCK_MAX_TTL=%v or give --max-ttl %v", sealed, sealed),
+	}
+}
+
+// checkLines returns a table of the nodes, and then each finding once, with the nodes that have it. The most severe
+// findings come first.
+func checkLines(reports []redlock.NodeReport, width int) []string {
+	rows := [][]string{{"STATE", "ROUND TRIP", "NODE"}} // the node is last, since a Sentinel group's name is long
+	var findings []redlock.Finding
+	nodesOf := make(map[redlock.Finding][]string)
+	for _, r := range reports {
+		state, trip := "healthy", "-"
+		if !r.OK {
+			state = redlock.Problem.String()
+		}
+		if r.RoundTrip > 0 {
+			trip = shortDuration(r.RoundTrip)
+		}
+		rows = append(rows, []string{state, trip, r.Node})
+		for _, f := range r.Findings {
+			if nodesOf[f] == nil {
+				findings = append(findings, f)
+			}
+			nodesOf[f] = append(nodesOf[f], r.Node)
+		}
+	}
+	var lines []string
+	table := columns(rows)
+	nodeColumn := strings.Index(table[0], "NODE")
+	for i, row := range rows {
+		lines = append(lines, wrap(string([]rune(table[i])[:nodeColumn]), row[2], width)...)
+	}
+	slices.SortStableFunc(findings, func(a, b redlock.Finding) int { return cmp.Compare(b.Severity, a.Severity) })
+	for _, f := range findings {
+		nodes := strings.Join(nodesOf[f], ", ")
+		if len(reports) > 1 && len(nodesOf[f]) == len(reports) {
+			nodes = "all nodes"
+		}
+		lines = slices.Concat(lines, []string{""}, wrap(f.Severity.String()+": ", nodes, width), wrap("  ", f.What, width), wrap("  do: ", f.Do, width))
+	}
+	return lines
+}
+
+// proseWidth returns the width for sentences: the terminal's, within what is easy to read. It is 80 in a pipe, which
+// often ends in a terminal, too.
+func (a *app) proseWidth() int {
+	if out, ok := a.out.w.(*os.File); ok {
+		if width, _, err := term.GetSize(int(out.Fd())); err == nil && width > 0 {
+			return min(max(width, 40), 100)
+		}
+	}
+	return 80
+}
+
+// wrap breaks text into lines of at most width columns. The first begins with lead, and the others are indented as far.
+// A line ends at a blank; within a longer word, behind a comma or where it is full.
+func wrap(lead, text string, width int) (lines []string) {
+	indent := textWidth(lead)
+	for text = shorten(escape(text), longestLine); text != ""; lead = strings.Repeat(" ", indent) {
+		end, room := len(text), width-indent
+		for i, r := range text {
+			if room -= runeWidth(r); room < 0 {
+				end = cmp.Or(strings.LastIndexByte(text[:i+1], ' ')+1, strings.LastIndexByte(text[:i], ',')+1, i)
+				break
+			}
+		}
+		lines, text = append(lines, strings.TrimRight(lead+text[:end], " ")), text[end:]
+	}
+	return lines
 }

@@ -192,7 +192,7 @@ func TestCheckAndInit(t *testing.T) {
 	f := fleetOf(t, "1s", "1s")
 	r := call(t, f.env, "check")
 	require.Equal(t, 0, r.code, r.out)
-	require.Regexp(t, `a round trip takes [\d.]+[µm]?s`, r.out)
+	require.Regexp(t, `healthy +[\d.]+[µm]?s`, r.out)
 	require.Equal(t, 0, call(t, f.env, "init").code, "may be repeated")
 	require.NoError(t, f.servers[0].Restart(t.Context(), true))
 	require.Equal(t, 1, call(t, f.env, "check").code)

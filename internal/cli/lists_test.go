@@ -85,7 +85,7 @@ func TestHostsWithOtherListsAreTold(t *testing.T) {
 			for _, env := range [][]string{f.env, late} {
 				r := call(t, env, "check")
 				require.Equal(t, 1, r.code, r.out)
-				require.Contains(t, r.out, "did not vote on it but on")
+				require.Contains(t, r.unwrapped(), "did not vote on it but on")
 			}
 		})
 	}
@@ -105,13 +105,13 @@ func TestReplacingANodeByTheBookIsNoOtherList(t *testing.T) {
 	a2 := startJob(t, renewed, "a")
 	require.Eventually(t, func() bool {
 		r := call(t, renewed, "check")
-		require.NotContains(t, r.out, "did not vote on it")
+		require.NotContains(t, r.unwrapped(), "did not vote on it")
 		return r.code == 0
 	}, time.Minute, 100*time.Millisecond)
 	b.end()
 	b2 := startJob(t, renewed, "b")
 	require.Never(t, func() bool {
-		require.NotContains(t, call(t, renewed, "check").out, "did not vote on it")
+		require.NotContains(t, call(t, renewed, "check").unwrapped(), "did not vote on it")
 		return a.warned() || b.warned() || a2.warned() || b2.warned()
 	}, 20*time.Second, time.Second)
 }

@@ -71,7 +71,7 @@ func TestCommandsOnAUsedServer(t *testing.T) {
 		walks      int
 	}{
 		{"init", "sealed", 1},
-		{"check", `also sealed for the prefix "lock:x:"`, 1},
+		{"check --scan-for 0s", `also sealed for the prefix "lock:x:"`, 1},
 		{"run backup --once-per 1h -- echo ran", "ran", 0},
 		{"ls --jobs", "backup", 1},
 		{"ls --jobs backup", "backup", 0},

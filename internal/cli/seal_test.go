@@ -32,5 +32,5 @@ func TestCheckSeal(t *testing.T) {
 	require.Contains(t, out.Nodes[2].Error, "refused")
 
 	require.Equal(t, exitUsage, call(t, f.env, "check", "--wait", "1s").code)
-	require.Contains(t, call(t, append(f.env, "REDLOCK_WAIT=1h"), "check").out, "WHAT TO DO", "the variable may be there for run")
+	require.Contains(t, call(t, append(f.env, "REDLOCK_WAIT=1h"), "check").out, "ROUND TRIP", "the variable may be there for run")
 }

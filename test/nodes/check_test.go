@@ -500,3 +500,36 @@ func TestServersThatHideThings(t *testing.T) {
 		})
 	}
 }
+
+func TestCheckNamesOtherPrefixes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mems, cluster := locktest.MemNodes(3), locktest.NewFakeCluster(3, 3)
+		for _, under := range []func(prefix string) *redlock.Locker{
+			func(prefix string) *redlock.Locker { return locktest.OverMem(t, mems, redlock.WithKeyPrefix(prefix)) },
+			func(prefix string) *redlock.Locker {
+				return locktest.OverFake(t, cluster.Votes(3), redlock.WithKeyPrefix(prefix))
+			},
+		} {
+			l := under("lock:")
+			require.NoError(t, l.Init(t.Context()))
+			require.NotContains(t, fmt.Sprint(l.Check(t.Context())), "prefix")
+			for _, prefix := range []string{"b:", "{a}:"} {
+				require.NoError(t, under(prefix).Init(t.Context()))
+			}
+			for _, r := range l.Check(t.Context()) {
+				require.True(t, r.OK)
+				require.Equal(t, []string{"b:", "{a}:"}, r.OtherPrefixes)
+				require.Contains(t, found(r, redlock.Info), `also sealed for the prefixes "b:", "{a}:": `)
+				require.NotContains(t, found(r, redlock.Warning), "prefix")
+			}
+			for i := range 10 {
+				require.NoError(t, under(fmt.Sprint("lock:", i)).Init(t.Context()))
+			}
+			r := l.Check(t.Context())[0]
+			require.Len(t, r.OtherPrefixes, 12)
+			require.Contains(t, found(r, redlock.Info), `"lock:8" and 2 more`)
+			require.Contains(t, found(r, redlock.Warning), `under "lock:" and under the prefixes "lock:0", `)
+			require.Contains(t, found(under("lock:0").Check(t.Context())[0], redlock.Warning), `under "lock:0" and under the prefix "lock:", `)
+		}
+	})
+}

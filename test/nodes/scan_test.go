@@ -346,3 +346,27 @@ func TestScanOfInit(t *testing.T) {
 		require.NoError(t, l.Init(t.Context()))
 	})
 }
+
+// A scan that reaches its limit keeps what it has found, says that it stopped, and concludes nothing from what it lacks.
+func TestScanOfCheckHasALimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, pages := withPages(t, func(_ int, mem *memnode.Node) error {
+			for i := range 100 { // so that the first pages have other seals, and the last has ours
+				mem.Put(fmt.Sprintf("%sa%03d:", backend.SealPrefix, i), "v", 0)
+			}
+			time.Sleep(20 * time.Millisecond)
+			return nil
+		})
+		all := l.Check(nodeset.WithScanLimit(t.Context(), 0))[0]
+		require.Len(t, all.OtherPrefixes, 100)
+		require.Empty(t, found(all, redlock.Warning))
+		whole := pages.Swap(0)
+
+		part := l.Check(nodeset.WithScanLimit(t.Context(), time.Duration(whole)*30*time.Millisecond))[0]
+		require.Less(t, pages.Load(), whole)
+		require.True(t, part.OK)
+		require.NotEmpty(t, part.OtherPrefixes)
+		require.Contains(t, found(part, redlock.Warning), "not checked: the seals of other prefixes: the scan of its keys was stopped")
+		require.NotContains(t, found(part, redlock.Warning), "and not for")
+	})
+}

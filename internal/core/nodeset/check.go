@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -34,10 +33,11 @@ type Finding struct {
 
 // Report is what a check says of one node.
 type Report struct {
-	Node      string
-	OK        bool // no finding is a problem
-	Findings  []Finding
-	RoundTrip time.Duration // 0 if it did not answer
+	Node          string
+	OK            bool // no finding is a problem
+	Findings      []Finding
+	RoundTrip     time.Duration // 0 if it did not answer
+	OtherPrefixes []string      // for which it has seals, sorted
 }
 
 func (r *Report) add(s Severity, what, do string) {
@@ -96,37 +96,13 @@ func (s *Set) Check(ctx context.Context) []Report {
 	s.checkAddresses(ctx, reports, answered)
 	s.checkLists(ctx, reports, answers)
 	if len(answered) > 0 {
-		s.checkOtherSeals(ctx, reports, answered) // last, since it may take all the time that ctx has
+		s.checkPrefixes(ctx, reports, answered) // last, since it may take all the time that ctx has
 	}
 	if n := len(reports); n > 0 && n%2 == 0 {
 		reports[0].add(Warning, fmt.Sprintf("N = %d is even: it survives no more losses than %d would", n, n-1),
 			"use an odd number of nodes, three or five")
 	}
 	return reports
-}
-
-// checkOtherSeals reads the keys of all seals on each node, and reports on their prefixes. A node that has seals for
-// other prefixes alone may be new to ours, or ours is not the one that is meant.
-func (s *Set) checkOtherSeals(ctx context.Context, reports []Report, nodes []int) {
-	prefixes := make([][]string, len(s.Voters))
-	failed, _ := s.Scan(ctx, Search{Glob: backend.SealPrefix + "*", Found: func(at *node.Voter, key string) error {
-		i := at.Config().Index
-		prefixes[i] = append(prefixes[i], strings.TrimPrefix(key, backend.SealPrefix))
-		return nil
-	}})
-	for _, i := range nodes {
-		r, all := &reports[i], slices.Compact(slices.Sorted(slices.Values(prefixes[i])))
-		switch {
-		case diag.LacksRight(failed[i]):
-			r.add(Warning, "SCAN is refused, so Init cannot see whether the node was used, nor Check whose seals it bears", diag.TakeRights)
-		case failed[i] != nil:
-			r.unchecked(ctx, "the seals of other prefixes", failed[i])
-		case len(all) > 0 && !slices.Contains(all, s.Prefix):
-			r.add(Warning, fmt.Sprintf("it is sealed for the prefix %q, and not for %q: clients with different prefixes do not exclude each other",
-				all[0], s.Prefix), "give every client the same prefix (WithKeyPrefix, --prefix), unless this is a deployment of its own")
-		}
-		s.checkPrefixes(r, all)
-	}
 }
 
 // checkRoundTrip reports how far away a node is, and warns if its answers come close to the node timeout.
@@ -224,15 +200,4 @@ func (s *Set) sealsNext(i int, byHand string) string {
 		return byHand + do
 	}
 	return byHand + "run redlock check --seal (Locker.Seal); it then abstains for " + s.Voters[i].Quarantine().String()
-}
-
-// checkPrefixes reports prefixes that begin with ours or the other way round: their clients can write the same key
-// under two seals.
-func (s *Set) checkPrefixes(r *Report, prefixes []string) {
-	for _, other := range prefixes {
-		if other != s.Prefix && (strings.HasPrefix(other, s.Prefix) || strings.HasPrefix(s.Prefix, other)) {
-			r.add(Warning, fmt.Sprintf("it is also sealed for the prefix %q, and one of that and %q begins with the other: "+
-				"the same key can be locked under both", other, s.Prefix), "use one prefix, or prefixes that do not begin with one another")
-		}
-	}
 }

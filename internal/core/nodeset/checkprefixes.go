@@ -1,0 +1,101 @@
+package nodeset
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/node"
+)
+
+// This file finds the other prefixes that are sealed on the nodes. No key lists them, so it takes a scan.
+
+type scanLimitKey struct{}
+
+// WithScanLimit returns a context under which [Set.Check] scans for at most limit; 0 is no limit. A scan takes a round
+// trip for each page, which adds up to minutes on a large and distant server.
+func WithScanLimit(ctx context.Context, limit time.Duration) context.Context {
+	return context.WithValue(ctx, scanLimitKey{}, limit)
+}
+
+// checkPrefixes reads the keys of all seals on each node, and reports on their prefixes. A scan that ends early is a
+// finding, beside what it has found until then.
+func (s *Set) checkPrefixes(ctx context.Context, reports []Report, nodes []int) {
+	limited := ctx
+	limit, _ := ctx.Value(scanLimitKey{}).(time.Duration)
+	if limit > 0 {
+		var cancel context.CancelFunc
+		limited, cancel = context.WithTimeout(ctx, limit)
+		defer cancel()
+	}
+	ours := make([]bool, len(s.Voters))
+	others := make([][]string, len(s.Voters))
+	failed, _ := s.Scan(limited, Search{Glob: backend.SealPrefix + "*", Found: func(at *node.Voter, key string) error {
+		if i := at.Config().Index; key == s.Deployment.SealKey {
+			ours[i] = true
+		} else {
+			others[i] = append(others[i], strings.TrimPrefix(key, backend.SealPrefix))
+		}
+		return nil
+	}})
+	for _, i := range nodes {
+		r := &reports[i]
+		switch {
+		case failed[i] == nil:
+		case diag.LacksRight(failed[i]):
+			r.add(Warning, "SCAN is refused, so Init cannot see whether the node was used, nor Check whose seals it bears", diag.TakeRights)
+		case limited.Err() != nil && ctx.Err() == nil:
+			r.add(Warning, fmt.Sprintf("not checked: the seals of other prefixes: the scan of its keys was stopped after %v, so it may have missed some", limit),
+				"run redlock check --scan-for 0s once, which reads all keys")
+		default:
+			r.unchecked(ctx, "the seals of other prefixes", failed[i])
+		}
+		r.OtherPrefixes = slices.Compact(slices.Sorted(slices.Values(others[i])))
+		s.judgePrefixes(r, !ours[i] && failed[i] == nil)
+	}
+}
+
+// judgePrefixes adds the findings on r.OtherPrefixes. lacksOurs says that the node has no seal for our prefix: it is
+// new to that, or ours is not the one that is meant.
+func (s *Set) judgePrefixes(r *Report, lacksOurs bool) {
+	if len(r.OtherPrefixes) == 0 {
+		return
+	}
+	const apart = ": clients with different prefixes do not exclude each other"
+	const alike = "give all clients that share locks the same prefix (WithKeyPrefix, --prefix)"
+	if lacksOurs {
+		r.add(Warning, fmt.Sprintf("it is sealed for %s, and not for %q", listPrefixes(r.OtherPrefixes), s.Prefix)+apart, alike)
+	} else {
+		r.add(Info, "it is also sealed for "+listPrefixes(r.OtherPrefixes)+apart, "nothing, for other applications or environments; else "+alike)
+	}
+	nested := slices.DeleteFunc(slices.Clone(r.OtherPrefixes), func(other string) bool {
+		return !strings.HasPrefix(other, s.Prefix) && !strings.HasPrefix(s.Prefix, other)
+	})
+	if len(nested) > 0 {
+		r.add(Warning, fmt.Sprintf("the same key can be locked under %q and under %s, since one begins with the other", s.Prefix, listPrefixes(nested)),
+			"use one prefix, or prefixes that do not begin with one another")
+	}
+}
+
+// mostPrefixesNamed is how many prefixes the text of a finding names.
+const mostPrefixesNamed = 10
+
+// listPrefixes names one prefix or more in a sentence.
+func listPrefixes(prefixes []string) string {
+	if len(prefixes) == 1 {
+		return fmt.Sprintf("the prefix %.128q", prefixes[0])
+	}
+	var named []string
+	for _, prefix := range prefixes[:min(len(prefixes), mostPrefixesNamed)] {
+		named = append(named, fmt.Sprintf("%.128q", prefix))
+	}
+	text := "the prefixes " + strings.Join(named, ", ")
+	if more := len(prefixes) - len(named); more > 0 {
+		text += fmt.Sprintf(" and %d more", more)
+	}
+	return text
+}
