@@ -67,7 +67,8 @@ func (c *breakCmd) report(a *app, before, after redlock.Status, confirmed bool) 
 	if did.Removed == 0 {
 		removed = "nothing was released"
 	}
-	code, text := exitOK, ""
+	var text string
+	code := exitOK
 	switch obstacle := obstacleOf(after); {
 	case did.Released:
 		text = fmt.Sprintf("released %q, held by %s", c.Name, holderName(before))
