@@ -4,12 +4,10 @@ import (
 	"cmp"
 	"fmt"
 	"io"
-	"os"
+	"math"
 	"slices"
 	"strings"
 	"time"
-
-	"golang.org/x/term"
 
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/core/nodeset"
@@ -118,10 +116,8 @@ func checkLines(reports []redlock.NodeReport, width int) []string {
 // proseWidth returns the width for sentences: the terminal's, within what is easy to read. It is 80 in a pipe, which
 // often ends in a terminal, too.
 func (a *app) proseWidth() int {
-	if out, ok := a.out.w.(*os.File); ok {
-		if width, _, err := term.GetSize(int(out.Fd())); err == nil && width > 0 {
-			return min(max(width, 40), 100)
-		}
+	if width := a.room(); width < math.MaxInt {
+		return min(max(width, 40), 100)
 	}
 	return 80
 }

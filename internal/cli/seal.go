@@ -16,10 +16,11 @@ type sealJSON struct {
 }
 
 type sealNodeJSON struct {
-	Node       string `json:"node"`
-	Sealed     bool   `json:"sealed"` // during this call
-	Quarantine string `json:"quarantine,omitempty"`
-	Error      string `json:"error,omitempty"`
+	Node         string `json:"node"`
+	Sealed       bool   `json:"sealed"` // during this call
+	Quarantine   string `json:"quarantine,omitempty"`
+	QuarantineMS *int64 `json:"quarantine_ms,omitempty"`
+	Error        string `json:"error,omitempty"`
 }
 
 // String says what was done to the node.
@@ -54,7 +55,7 @@ func (c *checkCmd) seal(a *app) error {
 	for _, r := range reports {
 		n := sealNodeJSON{Node: r.Node, Sealed: r.Sealed}
 		if r.Quarantine > 0 {
-			n.Quarantine = r.Quarantine.Round(time.Millisecond).String()
+			n.Quarantine, n.QuarantineMS = r.Quarantine.Round(time.Millisecond).String(), millis(r.Quarantine)
 		}
 		if r.Err != nil {
 			n.Error = strings.TrimPrefix(r.Err.Error(), "redlock: ")

@@ -34,3 +34,9 @@ func TestCheckSeal(t *testing.T) {
 	require.Equal(t, exitUsage, call(t, f.env, "check", "--wait", "1s").code)
 	require.Contains(t, call(t, append(f.env, "REDLOCK_WAIT=1h"), "check").out, "ROUND TRIP", "the variable may be there for run")
 }
+
+func TestSealGivesTheQuarantineAsANumber(t *testing.T) {
+	f := fleetOf(t, "1m", "2s")
+	require.NoError(t, f.servers[0].Restart(t.Context(), true))
+	require.Regexp(t, `"quarantine": "[^"]+",\s*"quarantine_ms": \d+`, call(t, f.env, "check", "--seal", "--json").out)
+}
