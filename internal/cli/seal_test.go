@@ -29,6 +29,7 @@ func TestCheckSeal(t *testing.T) {
 	require.NoError(t, json.Unmarshal([]byte(r.out), &out))
 	require.False(t, out.Complete)
 	require.Equal(t, sealNodeJSON{Node: f.servers[0].Addr()}, out.Nodes[0])
+	require.Positive(t, *out.Nodes[1].QuarantineMS)
 	require.Contains(t, out.Nodes[2].Error, "refused")
 
 	require.Equal(t, exitUsage, call(t, f.env, "check", "--wait", "1s").code)
