@@ -14,6 +14,10 @@ spec:
     spec:
       # TERM reaches redlock, which tells the program, keeps the name until that has ended, and hands it over.
       terminationGracePeriodSeconds: 30
+      securityContext: {runAsNonRoot: true, runAsUser: 65534, runAsGroup: 65534}
+      # A standby on the leader's host would die with it.
+      topologySpreadConstraints:
+        - {maxSkew: 1, topologyKey: kubernetes.io/hostname, whenUnsatisfiable: ScheduleAnyway, labelSelector: {matchLabels: {app: scheduler}}}
       initContainers:
         - name: migrate
           image: scheduler

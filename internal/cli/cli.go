@@ -74,7 +74,7 @@ func (e exitError) Error() string { return fmt.Sprintf("exit status %d", int(e))
 // program's name, environ as os.Environ gives it.
 func Run(ctx context.Context, args, environ []string, stdin io.Reader, stdout, stderr io.Writer) (code int) {
 	redis.SetLogger(noLog{})
-	if chaos.ChildMain() || supervise.Watchdog(args, stdin, stdout, stderr) {
+	if chaos.ChildMain() || supervise.Watchdog(args) {
 		return exitOK
 	}
 	if _, ok := stderr.(*os.File); !ok {

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"time"
@@ -14,10 +13,11 @@ import (
 
 // electCmd runs a command on one host of many: while this process leads.
 type electCmd struct {
-	Name    string   `arg:"" help:"The name of the election. It is a lock's name like any other."`
-	Grace   duration `help:"How long the command has to end by itself, if the lease is lost: from TERM to the end of the lease. It is killed just before that. A fifth of the TTL by default." default:"0s" placeholder:"D"`
-	MaxTerm duration `help:"End the command after this time, and stand for election again." default:"0s" placeholder:"D" name:"max-term"`
-	Label   string   `help:"What others see of this leader. By default user, host, process and command." placeholder:"TEXT"`
+	Name        string    `arg:"" help:"The name of the election. It is a lock's name like any other."`
+	Grace       duration  `help:"How long the command has to end by itself, if the lease is lost: from TERM to the end of the lease. It is killed just before that. A fifth of the TTL by default." default:"0s" placeholder:"D"`
+	MaxTerm     duration  `help:"End the command after this time, and stand for election again." default:"0s" placeholder:"D" name:"max-term"`
+	Label       string    `help:"What others see of this leader. By default user, host, process and command." placeholder:"TEXT"`
+	StopTimeout *duration `help:"How long the processes that the command leaves have to end, under the lock, before they are killed. 0s is no limit. 30s by default." placeholder:"D" name:"stop-timeout"`
 
 	ExitLost   int `help:"Exit status when the lease was lost as the command ended. 70 by default." default:"70" placeholder:"N"`
 	ExitConfig int `help:"Exit status when this host has another setting than the servers, or a wrong one. 78 by default." default:"78" placeholder:"N"`
@@ -40,13 +40,13 @@ func (c *electCmd) Run(a *app) error {
 		return &usageError{"--max-term must be above zero"}
 	}
 	r := &runCmd{
-		Name: c.Name, Grace: c.Grace, Label: c.Label,
+		Name: c.Name, Grace: c.Grace, Label: c.Label, StopTimeout: c.StopTimeout, rest: supervise.StopRest,
 		ExitHeld: exitHeld, ExitNoQuorum: exitNoQuorum, ExitLost: c.ExitLost, ExitConfig: c.ExitConfig,
 	}
 	if err := r.check(a); err != nil {
 		return err
 	}
-	s := supervise.Start(a.ctx, a.aside)
+	s := supervise.Start(a.ctx, a.aside, a.stderr)
 	defer s.Close()
 	r.renewals = newRenewals(time.Duration(r.Grace))
 	l, err := a.locker(r.renewals.hook())
@@ -122,14 +122,11 @@ func (p *candidate) lead(ctx context.Context, term election.Term) error {
 	if lost == nil {
 		p.again = false
 		p.tell(electEvent{Event: "resigned", Name: term.Name, Fence: term.Fence})
-		p.a.tellBackground(end)
 		return p.a.ended(end)
 	}
 	p.again = true
 	p.tell(electEvent{Event: "lost", Name: term.Name, Fence: term.Fence, Reason: lost.Error()})
-	if end.Left {
-		end.Gone(p.s.Context()) // or this host would run it twice
-	}
+	end.AwaitUnkillable(p.s.Context()) // or this host would run it twice
 	p.wait()
 	return lost
 }
@@ -153,7 +150,7 @@ func (p *candidate) result(err error) error {
 func (p *candidate) tell(e electEvent) {
 	switch {
 	case p.a.flags.JSON:
-		_ = json.NewEncoder(p.a.stderr).Encode(e) //nolint:errchkjson // a stream that is closed leaves nobody to tell
+		_ = encodeJSON(p.a.errs, e, "") // a stream that is closed leaves nobody to tell
 	case e.Event == "waiting":
 		fmt.Fprintf(p.a.stderr, "redlock: notice: %s\n", e.Reason)
 	case e.Reason != "":

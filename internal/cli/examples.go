@@ -13,7 +13,9 @@ var examples = map[string][]helpRow{
 	},
 	"run": {
 		{"redlock run backup -- ./backup.sh --full", `Wait for the lock "backup", then run the script.`},
-		{"redlock run --wait 0s backup -- ./backup.sh", "Exit with 75 at once if the lock is held."},
+		{"redlock run -n backup -- ./backup.sh", "Exit with 75 at once if the lock is held."},
+		{"redlock run -w 5 -v backup -- ./backup.sh", "Wait for at most 5 s, and log the grant and the release."},
+		{"redlock run --permits 3 encode -- ./encode.sh", "Run on at most three hosts at a time."},
 		{"redlock run --schedule @daily --wait 20s --exit-held 0 nightly -- ./report.sh", "As a daily job in every host's crontab: only one host runs it."},
 	},
 	"elect": {

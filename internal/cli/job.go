@@ -22,6 +22,10 @@ import (
 func (c *runCmd) checkJob(a *app) (err error) {
 	scheduled := c.Schedule != "" || a.given["schedule"] // an empty one, as from an unset shell variable, must not run the job on every host
 	switch {
+	case c.OncePer == 0 && (a.given["once-per"] || a.env[config.Name("once-per")] != ""): // as from a sum that went wrong; 0s has been the default
+		fmt.Fprintf(a.stderr, "redlock: warning: %s is 0, so there is no period and every host may run the command; give a period, or leave it out\n", a.source("once-per"))
+	}
+	switch {
 	case c.Rerun && c.OncePer == 0 && !scheduled:
 		return &usageError{"--rerun is about the runs of --schedule or --once-per; give one of them, too"}
 	case c.Shared && c.OncePer != 0:

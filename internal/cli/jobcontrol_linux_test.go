@@ -221,7 +221,7 @@ func TestTerminalTheScriptGoesOn(t *testing.T) {
 	f := longFleet(t)
 	c := newShell(t, f)
 	c.types("bash " + script(t, `$redlock run job -- sh -c 'exit 130'; echo on-$?
-$redlock run job -- sh -c 'kill -9 $PPID; exec sleep 100' 2>/dev/null; echo on-$?
+$redlock run job -- sh -c 'kill -9 $(ps -o ppid= $PPID); exec sleep 100' 2>/dev/null; echo on-$?
 until [ $(ps -o tpgid= $$) = $(ps -o pgid= $$) ]; do sleep 0.01; done
 read -p again a; echo "answer-$a"`) + "\n")
 	c.sees("on-130")

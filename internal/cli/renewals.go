@@ -55,17 +55,23 @@ func (r *renewals) lossOf(lease *redlock.Lease, end *supervise.End) error {
 	if failure := r.failure.Load(); failure != nil {
 		lost.Nodes = failure.Nodes
 	}
-	return unrenewedError{lost}
+	return unrenewedError{lost: lost, killed: end.Killed && time.Until(lost.Until) < r.grace}
 }
 
 // unrenewedError is a command that was stopped because its lease was about to expire. It counts as a loss, but
 // names no end of the validity: the lease may still be valid, and a late renewal may have extended it.
-type unrenewedError struct{ lost *redlock.LostError }
+type unrenewedError struct {
+	lost   *redlock.LostError
+	killed bool // at the end of the validity, which no renewal has moved: only then is that named
+}
 
 func (e unrenewedError) Error() string {
 	answers := "no node refused a renewal, so this process or the nodes were slow"
 	if e.lost.Nodes != nil {
 		answers = e.lost.Nodes.Error()
+	}
+	if e.killed {
+		answers += "; it did not end on TERM and was killed, with the lease valid until " + e.lost.Until.Format(time.RFC3339Nano)
 	}
 	return fmt.Sprintf("redlock: the command was stopped, since the lease of %q was about to expire (%v in time); %s; a longer --ttl outlasts a longer outage",
 		strings.Join(e.lost.Names, ", "), e.lost.Reason, answers)

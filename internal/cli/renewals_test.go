@@ -35,13 +35,13 @@ func TestAStoppedCommandIsToldWhatTheNodesAnswered(t *testing.T) {
 				defer time.AfterFunc(c.outage, func() { mems[0].Refuse(backend.Extend, nil) }).Stop()
 				time.Sleep(9 * time.Second)
 
-				f := failureOf(r.lossOf(lease, &supervise.End{Cut: true}))
+				f := failureOf(r.lossOf(lease, &supervise.End{Outcome: supervise.Outcome{Cut: true}}))
 				require.NoError(t, lease.Release(t.Context()))
 				if c.told {
 					require.Contains(t, f.Text, "mem0: extend: "+refusal)
 					require.Equal(t, []nodeJSON{{Node: "mem0", Error: refusal + " (bring its replicas back, or lower min-replicas-to-write)"}}, f.Nodes)
 					r.begin() // the next term of elect
-					f = failureOf(r.lossOf(lease, &supervise.End{Cut: true}))
+					f = failureOf(r.lossOf(lease, &supervise.End{Outcome: supervise.Outcome{Cut: true}}))
 				}
 				require.Contains(t, f.Text, "no node refused a renewal")
 				require.Empty(t, f.Nodes)

@@ -19,6 +19,9 @@ import (
 type runCmd struct {
 	Name        string    `arg:"" help:"The name to lock."`
 	Wait        *duration `help:"How long to wait while another holds the name. 0s does not wait. Without this flag it waits for ever." placeholder:"D"`
+	Nonblock    bool      `help:"Do not wait: flock's -n, the same as --wait 0s." short:"n"`
+	WaitSeconds *seconds  `help:"flock's -w: the same as --wait, but a bare number means seconds." short:"w" placeholder:"S" name:"wait-seconds"`
+	Permits     *int      `help:"Let up to N hosts run at a time, from 1 to 128: a semaphore. All must give the same N." placeholder:"N"`
 	Grace       duration  `help:"How long the command has to end by itself, if the lease is lost: from TERM to the end of the lease. It is killed just before that. A fifth of the TTL by default." default:"0s" placeholder:"D"`
 	MaxHold     duration  `help:"End the command after this time." default:"0s" placeholder:"D" name:"max-hold"`
 	HoldAtLeast duration  `help:"Keep the name for this long, even if the command ends sooner. So a short job runs once, though several hosts start it at about the same time. At most the TTL." default:"0s" placeholder:"D" name:"hold-at-least"`
@@ -29,6 +32,8 @@ type runCmd struct {
 	CrashPause  duration  `help:"After a crash of the holder nobody gets the name for this long, since its work elsewhere may go on. Give it on all hosts." default:"0s" placeholder:"D" name:"crash-pause"`
 	Fair        bool      `help:"First come, first served, among all hosts that say --fair."`
 	All         bool      `help:"Keep the name until all that the command began has ended, too."`
+	StopTimeout *duration `help:"How long the processes that a stopped command leaves have to end, under the lock, before they are killed. 0s is no limit. 30s by default, and with --all no limit." placeholder:"D" name:"stop-timeout"`
+	Verbose     bool      `help:"Log the grant and the release of the lock." short:"v"`
 	Quiet       bool      `help:"No notices, and no word of missed ticks, or when another holds the lock or ran the command." short:"q"`
 	Shared      bool      `help:"Share the name with others who say --shared. Who does not say it has the name alone. There is no label, and REDLOCK_FENCE is empty."`
 	Label       string    `help:"What others see of this holder. By default user, host, process and command." placeholder:"TEXT"`
@@ -42,6 +47,8 @@ type runCmd struct {
 
 	schedule redlock.Schedule // Schedule, parsed; nil without one
 	renewals *renewals
+	rest     supervise.Rest // without --all
+	granted  time.Time
 }
 
 // check refuses what cannot work before anything is locked.
@@ -55,6 +62,8 @@ func (c *runCmd) check(a *app) error {
 			time.Duration(c.Grace), supervise.LeastGrace, supervise.KillBefore)}
 	case ttl > 0 && time.Duration(c.Grace) > ttl/2: // of other TTLs New says what is wrong
 		return &usageError{fmt.Sprintf("--grace %v must be from 0s to half the TTL, %v, so that two renewals may fail before it", time.Duration(c.Grace), ttl/2)}
+	case c.StopTimeout != nil && *c.StopTimeout < 0:
+		return &usageError{"--stop-timeout must be above zero, or 0s for no limit"}
 	case c.MaxHold < 0:
 		return &usageError{"--max-hold must be above zero"}
 	case c.Shared && c.Fair:
@@ -83,6 +92,9 @@ func (c *runCmd) check(a *app) error {
 	if code := *c.ExitFailed; code < 0 || code > 255 { // last, since its default is another flag's value
 		return &usageError{fmt.Sprintf("--exit-failed %d must be from 0 to 255", code)}
 	}
+	if err := c.checkWait(a); err != nil {
+		return err
+	}
 	return c.checkJob(a)
 }
 
@@ -91,7 +103,7 @@ func (c *runCmd) Run(a *app) error {
 	if err := c.check(a); err != nil {
 		return err
 	}
-	s := supervise.Start(a.ctx, a.aside)
+	s := supervise.Start(a.ctx, a.aside, a.stderr)
 	defer s.Close()
 	c.renewals = newRenewals(time.Duration(c.Grace))
 	log := &hush{w: a.stderr, open: !c.hushed(), quiet: c.Quiet}
@@ -103,6 +115,7 @@ func (c *runCmd) Run(a *app) error {
 	if err := supervise.Startable(a.command[0]); err != nil {
 		return a.startFailure(err)
 	}
+	begin := time.Now()
 	lease, err := c.acquire(a, l, s)
 	if err == nil || failureOf(err).Status != exitHeld {
 		log.speak()
@@ -110,6 +123,7 @@ func (c *runCmd) Run(a *app) error {
 	if err != nil {
 		return c.moved(a, err)
 	}
+	c.logGrant(a, lease, begin)
 	end, err := s.Run(c.under(a, lease))
 	if err != nil {
 		c.giveBack(a, l, lease)
@@ -148,6 +162,11 @@ func (c *runCmd) acquire(a *app, l *redlock.Locker, s *supervise.Supervisor) (*r
 	} else {
 		opts = append(opts, redlock.WithLabel(c.label(a)), redlock.WithFencing())
 	}
+	if c.Permits != nil {
+		acquire = func(ctx context.Context, name string, opts ...redlock.LockOption) (*redlock.Lease, error) {
+			return redlock.NewSemaphore(l, name, *c.Permits).Acquire(ctx, opts...)
+		}
+	}
 	if c.Fair {
 		opts = append(opts, redlock.WithFair())
 	}
@@ -170,6 +189,9 @@ func (c *runCmd) acquire(a *app, l *redlock.Locker, s *supervise.Supervisor) (*r
 		opts = append(opts, redlock.WithMaxHold(time.Duration(c.MaxHold)))
 	}
 	stop := a.tellWait(l, c.Name, func(text string) {
+		if c.Permits != nil { // the name itself is no lock
+			text = fmt.Sprintf("waiting for one of the %d permits of %q", *c.Permits, c.Name)
+		}
 		if !c.silent() {
 			fmt.Fprintf(a.stderr, "redlock: notice: %s\n", text)
 		}
@@ -224,10 +246,25 @@ func (c *runCmd) under(a *app, lease *redlock.Lease) supervise.Command {
 	}
 	until := "REDLOCK_UNTIL=" + lease.Until().Format(time.RFC3339Nano)
 	return supervise.Command{
-		Argv: a.command, Env: append(c.jobEnv(a, lease), "REDLOCK_NAME="+c.Name, "REDLOCK_FENCE="+fence, until), Mark: until,
+		Argv: a.command, Env: append(c.jobEnv(a, lease), "REDLOCK_NAME="+lease.Names()[0], "REDLOCK_FENCE="+fence, until),
 		Stdin: a.stdin, Stdout: a.out.w, Stderr: a.rawStderr,
-		Lease: lease, TTL: time.Duration(a.flags.TTL), Grace: time.Duration(c.Grace), All: c.All, Renewed: c.renewals.begin(),
+		Lease: lease, TTL: time.Duration(a.flags.TTL), Rules: c.rules(), Renewed: c.renewals.begin(), Quiet: c.Quiet,
 	}
+}
+
+// stopTimeout is the default of --stop-timeout, and the time that the files in deploy/ give to a stop.
+const stopTimeout = 30 * time.Second
+
+// rules say how the job ends.
+func (c *runCmd) rules() supervise.Rules {
+	r := supervise.Rules{Grace: time.Duration(c.Grace), Rest: c.rest, StopTimeout: stopTimeout}
+	if c.All { // then the rest is the job itself, whose stop has no limit either
+		r.Rest, r.StopTimeout = supervise.AwaitRest, 0
+	}
+	if c.StopTimeout != nil {
+		r.StopTimeout = time.Duration(*c.StopTimeout)
+	}
+	return r
 }
 
 // giveBack withdraws the run of a command that was not started, and frees the lock at once, also from --hold-at-least:
@@ -238,7 +275,7 @@ func (c *runCmd) giveBack(a *app, l *redlock.Locker, lease *redlock.Lease) {
 	}
 	_ = lease.Release(a.ctx)
 	if c.HoldAtLeast > 0 {
-		_ = l.Break(a.ctx, c.Name, lease.Token())
+		_ = l.Break(a.ctx, lease.Names()[0], lease.Token())
 	}
 }
 
@@ -262,6 +299,9 @@ func (c *runCmd) ended(a *app, lease *redlock.Lease, end *supervise.End) error {
 	}
 	c.record(a, lease, end, lost)
 	err := lease.Release(a.ctx)
+	if err == nil {
+		c.logRelease(a, end)
+	}
 	switch {
 	case lost != nil:
 		return c.moved(a, lost)
@@ -271,17 +311,11 @@ func (c *runCmd) ended(a *app, lease *redlock.Lease, end *supervise.End) error {
 	case err != nil:
 		fmt.Fprintln(a.stderr, "redlock: notice: the command is done, but the name could not be released and ends with its TTL:", err)
 	}
-	if !c.Quiet {
-		a.tellBackground(end)
+	if end.Background != "" && !c.Quiet { // flock(1) would keep the lock for them
+		fmt.Fprintf(a.stderr, "redlock: notice: the command has ended, and goes on in the background without the lock: %s; "+
+			"with --all the lock is kept for it, and --quiet omits this notice\n", end.Background)
 	}
 	return a.ended(end)
-}
-
-// tellBackground names what goes on without the lock. flock(1) would keep it for them.
-func (a *app) tellBackground(end *supervise.End) {
-	if left := end.Background(); left != "" {
-		fmt.Fprintf(a.stderr, "redlock: notice: the command has ended, and goes on in the background without the lock: %s; with --all the lock is kept for it\n", left)
-	}
 }
 
 // startCode is the shell's code for a command that could not be started.

@@ -349,7 +349,7 @@ func TestAStoppedCommandIsNotToldOfAFutureLoss(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		lease, err := locktest.OverMem(t, locktest.InitialisedNodes(t, 3)).Acquire(t.Context(), "job")
 		require.NoError(t, err)
-		err = newRenewals(0).lossOf(lease, &supervise.End{Cut: true})
+		err = newRenewals(0).lossOf(lease, &supervise.End{Outcome: supervise.Outcome{Cut: true}})
 		require.NoError(t, lease.Release(t.Context()))
 
 		f := failureOf(err)

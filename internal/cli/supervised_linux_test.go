@@ -178,18 +178,17 @@ func TestWhatAllAreToldIsNotToldTwice(t *testing.T) {
 	_, err = fmt.Fscanln(lines, &command)
 	require.NoError(t, err)
 	children := childrenOf(t, cmd.Process.Pid)
-	delete(children, command)
 	require.Len(t, children, 1, "the watchdog")
 	require.NoError(t, syscall.Kill(command, syscall.SIGTERM))
 	_, err = lines.ReadString('\n') // it has heard that one, so a second cannot merge with it
 	require.NoError(t, err)
 	for watchdog := range children {
-		// The wrapper is told before the watchdog, which must not answer it in between.
-		require.NoError(t, syscall.Kill(watchdog, syscall.SIGSTOP))
-		for _, pid := range []int{cmd.Process.Pid, watchdog} {
-			require.NoError(t, syscall.Kill(pid, syscall.SIGTERM))
-		}
+		// The wrapper is stopped meanwhile, so that a slow test cannot make two signals of one.
+		require.NoError(t, cmd.Process.Signal(syscall.SIGSTOP))
+		require.NoError(t, cmd.Process.Signal(syscall.SIGTERM))
+		require.NoError(t, syscall.Kill(watchdog, syscall.SIGTERM))
 		require.NoError(t, syscall.Kill(watchdog, syscall.SIGCONT))
+		require.NoError(t, cmd.Process.Signal(syscall.SIGCONT))
 	}
 	require.NoError(t, cmd.Process.Signal(syscall.SIGWINCH)) // of several that wait bash hears the lower number first
 	times, err := io.ReadAll(lines)
@@ -219,7 +218,7 @@ func childrenOf(t *testing.T, parent int) map[int]bool {
 	return children
 }
 
-// What the command leaves is handed to its wrapper, as everything is to process 1 of a container.
+// What the command leaves is handed to its watchdog, as everything is to process 1 of a container.
 func TestNoZombiesPileUp(t *testing.T) {
 	t.Parallel()
 	f := longFleet(t)
@@ -231,7 +230,8 @@ func TestNoZombiesPileUp(t *testing.T) {
 	require.NoError(t, cmd.Start())
 	_, err = out.Read(make([]byte, 1))
 	require.NoError(t, err)
-	require.Eventually(t, func() bool { return len(childrenOf(t, cmd.Process.Pid)) == 2 }, waitFor, tick, "the watchdog and the command")
+	watchdog := watchdogOf(t, cmd.Process.Pid)
+	require.Eventually(t, func() bool { return len(childrenOf(t, watchdog)) == 1 }, waitFor, tick, "the command")
 	require.NoError(t, in.Close())
 	_ = cmd.Wait()
 }

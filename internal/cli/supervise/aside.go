@@ -72,7 +72,8 @@ func (a *Aside) write(done chan struct{}) {
 	})
 }
 
-// Flush waits until all is written, at most for so long.
+// Flush waits until all is written. It gives up after so long if the reader stands still, but not if this process is
+// merely slow.
 func (a *Aside) Flush(most time.Duration) {
 	a.mu.Lock()
 	done := a.work
@@ -80,10 +81,14 @@ func (a *Aside) Flush(most time.Duration) {
 	if done == nil {
 		return
 	}
-	t := time.NewTimer(most)
-	defer t.Stop()
-	select {
-	case <-done:
-	case <-t.C:
+	for {
+		select {
+		case <-done:
+			return
+		case <-time.After(most):
+			if !writable(a.w) {
+				return
+			}
+		}
 	}
 }

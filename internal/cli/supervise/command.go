@@ -6,279 +6,290 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"os/exec"
-	"os/signal"
 	"runtime"
-	"slices"
-	"strings"
+	"strconv"
+	"sync"
 	"syscall"
 	"time"
-
-	"golang.org/x/sys/unix"
 )
 
-// End is how a command ended.
-type End struct {
-	Cut   bool  // it was told to end, or killed, because its lease ended
-	Why   error // the reason for that, where there is another than a renewal that did not come
-	Left  bool  // what cannot be killed goes on
-	Front bool  // it had the terminal to the end
-
-	// Finished reports that the command ended by itself, although Cut or Why may be set: no signal for the lease's end reached it.
-	// With All, the same holds for every process that it started.
-	Finished bool
-
-	status syscall.WaitStatus
-	c      *command
-}
-
-// Code is the exit status as a shell gives it.
-func (e *End) Code() int {
-	if e.status.Signaled() {
-		return 128 + int(e.status.Signal())
-	}
-	return e.status.ExitStatus()
-}
-
-// String says how the command ended: "exit code 3", or "signal 9 (killed)".
-func (e *End) String() string {
-	if e.status.Signaled() {
-		return fmt.Sprintf("signal %d (%v)", e.status.Signal(), e.status.Signal())
-	}
-	return fmt.Sprint("exit code ", e.Code())
-}
-
-// By says whether a signal ended the command.
-func (e *End) By(s syscall.Signal) bool { return e.status.Signaled() && e.status.Signal() == s }
-
-// Background names the processes that go on after their command has ended, "" for none. Some
-// only need a moment: a tee that writes its last line.
-func (e *End) Background() string {
-	for range 10 {
-		if e.c.s.reap() || len(e.c.rest()) == 0 {
-			return ""
-		}
-		<-time.After(10 * time.Millisecond)
-	}
-	return list(e.c.rest())
-}
-
-// Gone waits until nothing of the command is left, or ctx is done.
-func (e *End) Gone(ctx context.Context) {
-	for len(e.c.rest()) > 0 {
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(lookAgain):
-		}
-	}
-}
-
-// command is one that runs, in a process group of its own.
+// command is one that runs, as the supervisor sees it: through the watchdog.
 type command struct {
 	Command
-	s        *Supervisor
-	guard    *guard
-	cmd      *exec.Cmd
-	pid      int                // of the command, and of its group
-	status   syscall.WaitStatus // how it ended
-	reaped   bool               // it has ended; from then on another may have its number
-	tty      int                // the controlling terminal; -1 for none
-	front    bool               // the command is the terminal's foreground
-	hadFront bool               // it was, when it ended
-	dog      *watchdog
-	since    uint64   // the command's processes began then, or later
-	away     []string // programs of the command whose work is done elsewhere
+	s    *Supervisor
+	path string // of its program
+	dog  *exec.Cmd
+	link *link[report, order]
+
+	signals chan syscall.Signal // for the job
+	told    chan syscall.Signal // to stop, or to go on
+	stopped chan syscall.Signal // what stopped the command
+
+	pid      int       // 0 until it runs
+	group    int       // its process group
+	until    time.Time // the end of the lease that the watchdog knows
+	why      error     // the lease was lost, or is not wanted any more
+	expired  bool      // that was noticed after a pause, so no grace is left
+	tty      int       // the controlling terminal; -1 for none
+	front    bool      // the command is the terminal's foreground
+	hadFront bool      // it was, when it ended
 }
 
-// Run runs a command until it has ended, at the latest when its lease does. An error means that
-// it was not started: the lease's if that had ended, or the [Signal] that came before.
+// Run runs a command until its job is over, at the latest when its lease is. An error means that
+// it was not started: the lease's if that had ended, or the [SignalError] that came before.
 func (s *Supervisor) Run(cmd Command) (*End, error) {
-	c := &command{Command: cmd, s: s, tty: controllingTerminal()}
+	c := &command{
+		Command: cmd, s: s, tty: controllingTerminal(),
+		signals: make(chan syscall.Signal, 64), told: make(chan syscall.Signal, 16), stopped: make(chan syscall.Signal, 1),
+	}
 	defer closeTerminal(c.tty)
-	c.guard = &guard{
-		body: c, lease: cmd.Lease, grace: cmd.Grace, all: cmd.All, now: now,
-		ended: make(chan struct{}), changed: make(chan struct{}, 1), stopped: make(chan syscall.Signal, 1),
-		signals: make(chan syscall.Signal, 64), told: make(chan syscall.Signal, 16),
-	}
-	if cmd.Renewed != nil {
-		c.guard.changed = cmd.Renewed
-	}
-	if err := c.start(); err != nil {
-		c.leaveTerminal()
-		c.dog.dismiss()
+	var err error
+	if c.path, err = find(c.Argv[0]); err != nil {
 		return nil, err
 	}
-	if c.Started != nil {
-		c.Started()
+	if err := c.startWatchdog(); err != nil {
+		return nil, fmt.Errorf("redlock cannot start itself once more, as the command's watchdog: %v", err) //nolint:errorlint // the cause is not the command's, and must not give its status
 	}
-	cut, left, why := c.guard.run(s.parent)
+	outcome, err := c.run()
 	c.leaveTerminal()
-	if len(left) == 0 {
-		<-c.guard.ended
-		_ = c.cmd.Wait() // for the streams
-	}
 	s.mu.Lock()
 	s.cmd = nil
 	s.mu.Unlock()
-	cut = cut || c.dog.told()
-	finished := !cut || c.dog.found() == foundNothing || c.dog.found() == foundRest && !c.All
-	c.dog.dismiss()
-	if len(left) > 0 {
-		fmt.Fprint(s.say, Unkillable(list(left)))
+	gone := make(chan struct{})
+	go c.awaitWatchdog(gone)
+	if err != nil {
+		_ = c.link.socket.Close()
+		<-gone
+		return nil, err
 	}
-	if cut && len(c.away) > 0 {
-		s.warn("%s was ended with the lease, but work that it began elsewhere may go on without the lock: end it there", strings.Join(c.away, ", "))
+	if outcome.Unkillable == "" {
+		<-gone
+	} else {
+		s.warn("%s", unkillableWarning(outcome.Unkillable))
 	}
-	return &End{Cut: cut, Why: why, Left: len(left) > 0, Front: c.hadFront, Finished: finished, status: c.status, c: c}, nil
+	if outcome.Cut && outcome.Elsewhere != "" {
+		s.warn("%s was ended with the lease, but work that it began elsewhere may go on without the lock: end it there", outcome.Elsewhere)
+	}
+	if outcome.Cut && runtime.GOOS != "linux" {
+		s.warn("on this system only the command's process group was ended: what has left it may go on without the lock")
+	}
+	return &End{Outcome: outcome, Why: c.why, Front: c.hadFront, gone: gone}, nil
 }
 
-// Unkillable tells of processes that go on without the lock.
-func Unkillable(names string) string {
-	return "redlock: warning: STILL RUNNING WITHOUT THE LOCK: " + names + ": this user may not kill it, or it waits for a disk. " +
-		"End it by hand; and where the command changes its user, run redlock as that user: sudo redlock run …, not redlock run … sudo\n"
-}
-
-// start starts the command, unless the lease has ended or a signal has come.
-func (c *command) start() error {
-	s := c.s
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if by, ok := errors.AsType[SignalError](context.Cause(s.ctx)); ok {
-		return by
+// startWatchdog starts the watchdog in a process group of its own. Its socket keeps the number that it has here, since
+// the command is to inherit descriptor 3 and all others as this process did.
+func (c *command) startWatchdog() error {
+	self, err := ownProgram()
+	if err != nil {
+		return err
+	}
+	sockets, err := syscall.Socketpair(syscall.AF_UNIX, syscall.SOCK_STREAM, 0)
+	if err != nil {
+		return err
+	}
+	defer syscall.Close(sockets[1]) //nolint:errcheck // the watchdog's end
+	c.link = newLink[report, order](sockets[0])
+	c.dog = &exec.Cmd{
+		Path: self, Args: []string{watchdogName, watchdogArg, strconv.Itoa(sockets[1])},
+		Stdin: c.Stdin, Stdout: c.Stdout, Stderr: c.Stderr, SysProcAttr: &syscall.SysProcAttr{Setpgid: true},
+		WaitDelay: time.Second, // a daemon that keeps a pipe open does not keep the lock
 	}
 	adopt()
-	signal.Notify(s.died, syscall.SIGCHLD)
-	dog, err := newWatchdog(c.Mark, now()+remains(c.Lease.Until()), c.Grace, c.Stderr)
-	if err == nil {
-		// On a busy machine two processes can take longer to start than the first validity lasts.
-		stop := dog.follow(c.Lease, c.Renewed)
-		defer stop()
-		err = dog.start()
+	c.s.mu.Lock()
+	defer c.s.mu.Unlock()
+	if err := c.dog.Start(); err != nil {
+		c.link.close()
+		return err
 	}
-	if err == nil {
-		c.dog = dog
-	} else {
-		s.notice("no watchdog, so the command outlives its lease if this process is stopped: %v", err)
+	c.s.dog, c.group = c.dog.Process.Pid, c.dog.Process.Pid
+	return nil
+}
+
+// awaitWatchdog reaps the watchdog, and then closes gone. From then on its number is no longer ours.
+func (c *command) awaitWatchdog(gone chan<- struct{}) {
+	defer close(gone)
+	for range c.link.in { //nolint:revive // until the watchdog ends
+	}
+	c.link.close()
+	_ = c.dog.Wait()
+	c.s.mu.Lock()
+	c.s.dog = 0
+	c.s.mu.Unlock()
+	c.s.reap()
+}
+
+// run has the watchdog start the command, and returns when the job is over.
+func (c *command) run() (Outcome, error) {
+	if _, ready := <-c.link.in; !ready {
+		return c.orphaned()
+	}
+	if err := c.start(); err != nil {
+		return Outcome{}, err
+	}
+	stop := c.backUp()
+	outcome, err := c.follow()
+	killed := stop()
+	switch {
+	case err != nil:
+		return Outcome{}, err
+	case outcome == nil:
+		return c.orphaned()
+	case killed && outcome.By(syscall.SIGKILL):
+		outcome.Cut, outcome.Killed, outcome.Finished = true, true, false
+	}
+	return *outcome, nil
+}
+
+// start orders the command's start, unless the lease has ended or a signal has come.
+func (c *command) start() error {
+	c.s.reap() // which notes the strangers
+	c.s.mu.Lock()
+	defer c.s.mu.Unlock()
+	if by, ok := errors.AsType[SignalError](context.Cause(c.s.ctx)); ok {
+		return by
 	}
 	if err := c.Lease.Err(); err != nil { // this process was stopped, say, and goes on too late
 		return err
 	}
-	// In a pipe another may need the terminal, as less does; there the command gets it when it
-	// asks.
+	if runtime.GOOS == "linux" && !treeVisible() {
+		c.s.notice("/proc does not list the children of this process, so what leaves the command's process group cannot be ended with the lease; mount a /proc of this PID namespace")
+	}
+	// In a pipe another may need the terminal, as less does; there the command gets it when it asks.
 	c.front = c.tty >= 0 && Terminal(c.Stdin) && !pipe(c.Stdout)
-	started := make(chan error)
-	go func() {
-		// The kernel sends the death signal when the *thread* that forked ends, so this one
-		// is kept for as long as the command lives.
-		runtime.LockOSThread()
-		err := c.launch(c.Argv)
-		started <- err
-		if err == nil {
-			<-c.guard.ended
-		}
-	}()
-	if err := <-started; err != nil {
-		return err
-	}
-	c.since = beganAt(c.pid)
-	s.cmd = c
+	c.s.cmd = c
+	env := (&exec.Cmd{Env: c.Env}).Environ() // of two variables with one name, the last
+	c.send(order{Start: &launch{Rules: c.Rules, Path: c.path, Argv: c.Argv, Env: env, Front: c.front, Home: syscall.Getpgrp()}})
 	return nil
 }
 
-// Startable says why a program could not be started now, in the words of its start: nobody has to
-// wait for a lock to learn of a slip of the pen.
-func Startable(program string) error {
-	cmd := exec.Command(program) //nolint:noctx // it is not run
-	if cmd.Err != nil && !errors.Is(cmd.Err, exec.ErrDot) {
-		return cmd.Err
-	}
-	err := unix.Faccessat(unix.AT_FDCWD, cmd.Path, unix.X_OK, unix.AT_EACCESS)
-	if info, _ := os.Stat(cmd.Path); err == nil && info != nil && info.IsDir() {
-		err = syscall.EACCES
-	}
-	if err != nil {
-		return &os.PathError{Op: "fork/exec", Path: cmd.Path, Err: err}
-	}
-	return nil
-}
-
-// launch starts a program. One without a format that the kernel knows is a script for sh, as it
-// is to execvp(3) and every shell.
-func (c *command) launch(argv []string) error {
-	c.cmd = exec.Command(argv[0], argv[1:]...) //nolint:noctx // running it is what the user asks for; the lease bounds it
-	if errors.Is(c.cmd.Err, exec.ErrDot) {
-		c.cmd.Err = nil // who has the working directory in PATH wants it so
-	}
-	c.cmd.Env, c.cmd.Stdin, c.cmd.Stdout, c.cmd.Stderr = c.Env, c.Stdin, c.Stdout, c.Stderr
-	c.cmd.WaitDelay = time.Second // a grandchild that keeps a pipe open does not keep the lock
-	c.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	if c.front {
-		c.cmd.SysProcAttr.Foreground, c.cmd.SysProcAttr.Ctty = true, c.tty
-	}
-	dieWithParent(c.cmd.SysProcAttr)
-	err := c.cmd.Start()
-	if errors.Is(err, syscall.ENOEXEC) && argv[0] != shell {
-		return c.launch(append([]string{shell, c.cmd.Path}, argv[1:]...))
-	}
-	if err == nil {
-		c.pid = c.cmd.Process.Pid
-		c.dog.guards(c.pid)
-	}
-	return err
-}
-
-const shell = "/bin/sh"
-
-// until tells the watchdog of the end of the validity.
-func (c *command) until(end time.Duration) (told bool) {
-	c.dog.until(end)
-	return c.dog.told()
-}
-
-// finish tells the command to end, and the watchdog that this is done: many take a second TERM for
-// "at once".
-func (c *command) finish() {
-	c.dog.tells()
-	rest := c.rest()
-	c.dog.noteFound(c.pid, rest)
-	c.askToEnd(syscall.SIGTERM, rest)
-}
-
-// signal sends a signal to the command's process group. One that asks it to end goes to those
-// that have left the group, too.
-func (c *command) signal(sig syscall.Signal) {
-	if !Ends(sig) {
-		_ = syscall.Kill(-c.pid, sig)
-		return
-	}
-	c.askToEnd(sig, c.rest())
-}
-
-// askToEnd sends a signal that asks for an end, and remembers the programs whose work may go on elsewhere.
-func (c *command) askToEnd(sig syscall.Signal, rest []process) {
-	ask(sig, c.pid, rest)
-	for _, p := range rest {
-		if slices.Contains(elsewhere, p.name) && !slices.Contains(c.away, p.name) {
-			c.away = append(c.away, p.name)
+// follow passes on to the watchdog what happens here, until that reports the outcome. There is none if it has died.
+func (c *command) follow() (*Outcome, error) {
+	lost, done := c.Lease.Context().Done(), c.s.parent.Done()
+	tick := time.NewTicker(lookAgain)
+	defer tick.Stop()
+	for {
+		select {
+		case r, ok := <-c.link.in:
+			if r.Errno != 0 {
+				return nil, startError(c.path, r.Errno)
+			}
+			if !ok || r.Outcome != nil {
+				return r.Outcome, nil
+			}
+			c.take(r)
+		case sig := <-c.signals:
+			c.send(order{Heard: sig})
+		case sig := <-c.told:
+			if c.Lease.Err() == nil {
+				c.hear(sig)
+			}
+		case by := <-c.stopped:
+			if !c.pause(by) {
+				c.expired = true
+				c.cut(c.Lease.Err())
+			}
+		case <-done:
+			done = nil
+			c.cut(c.s.parent.Err())
+		case <-lost:
+			lost = nil
+			c.cut(c.Lease.Err())
+		case <-c.Renewed:
+		case <-tick.C:
+			c.s.reap()
+		}
+		if !c.Lease.Until().Equal(c.until) {
+			c.send(order{})
 		}
 	}
 }
 
-func (c *command) sift(signals []syscall.Signal) []syscall.Signal { return c.dog.sift(signals) }
-
-// rest is what of the command has not ended: its processes, and what they left to this one.
-func (c *command) rest() []process {
-	all := processes()
-	if len(all) == 0 { // no /proc: of the others nobody knows
-		if errors.Is(syscall.Kill(-c.pid, 0), syscall.ESRCH) {
-			return nil
+// take acts on a report that is not the last.
+func (c *command) take(r report) {
+	switch {
+	case r.Started != 0:
+		if c.pid = r.Started; c.Started != nil {
+			c.Started()
 		}
-		return []process{{pid: -c.pid, group: c.pid, name: "its process group"}}
+	case r.Group != 0:
+		c.moveTerminal(r.Group)
+	case r.Stopped != 0:
+		put(c.stopped, r.Stopped)
+	case r.Ended:
+		c.leaveTerminal()
+	case r.Warning != "":
+		c.s.warn("%s", r.Warning)
+	case !c.Quiet:
+		c.s.notice("%s", r.Notice)
 	}
-	self := os.Getpid()
-	return kin(all, func(p process) bool { return p.parent == self && p.began >= c.since && !c.dog.is(p.pid) })
 }
 
-func (c *command) kill() []process { return hunt(c.pid, c.rest) }
+// send gives the watchdog an order, with the lease as it stands.
+func (c *command) send(o order) {
+	c.until = c.Lease.Until()
+	if o.Cut = c.why != nil; !c.expired {
+		o.End = now() + remains(c.until)
+	}
+	c.link.send(o)
+}
+
+// cut has the job ended.
+func (c *command) cut(why error) {
+	c.why = why
+	c.send(order{})
+}
+
+// control has a signal of job control sent to the command's process group.
+func (c *command) control(sig syscall.Signal) { c.send(order{Control: sig}) }
+
+// backUp kills the job at the very end of the lease if the watchdog has not, since a debugger holds it, say. stop reports
+// whether that was so.
+func (c *command) backUp() (stop func() (killed bool)) {
+	dog, stopped, killed := c.dog.Process.Pid, make(chan struct{}), false
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		for left := time.Duration(1); left > 0; left = remains(c.Lease.Until()) - KillBefore/2 {
+			select {
+			case <-stopped:
+				return
+			case <-time.After(min(left, lookAgain)):
+			}
+		}
+		killed = true
+		_ = syscall.Kill(-dog, syscall.SIGKILL)
+		hunt(func() ([]process, bool) {
+			all := below(dog, childrenOf(dog))
+			return all, len(all) > 0
+		})
+	})
+	return func() bool {
+		close(stopped)
+		wg.Wait()
+		return killed
+	}
+}
+
+// orphaned ends the job of a watchdog that has ended without an outcome. The job cannot go on: nothing would end it if this
+// process were stopped, and its orphans would mix with strangers.
+func (c *command) orphaned() (Outcome, error) {
+	status, unkillable := c.s.killOrphans(c.pid)
+	if by, ok := errors.AsType[SignalError](context.Cause(c.s.ctx)); ok && c.s.cmd == nil {
+		return Outcome{}, by // it was sent to all, before the watchdog could catch it
+	}
+	switch {
+	case c.s.cmd == nil:
+		return Outcome{}, errors.New("its watchdog ended before it")
+	case c.pid == 0 && c.why != nil:
+		return Outcome{}, c.why
+	}
+	c.s.warn("the command's watchdog was killed, so the command was killed with all that it began")
+	return Outcome{Status: status, Cut: c.why != nil, Unkillable: unkillable}, nil
+}
+
+// remains is the time until a moment, by the clock that went furthest: the monotonic one stands
+// still while the machine sleeps.
+func remains(until time.Time) time.Duration {
+	now := time.Now()
+	return min(until.Sub(now), until.Round(0).Sub(now.Round(0)))
+}

@@ -3,166 +3,156 @@
 package supervise
 
 import (
-	"context"
+	"fmt"
 	"slices"
 	"syscall"
 	"time"
 )
 
-// body is the command, with all that it began, as its guard sees it.
+// body is the job as its guard sees it. See job for the methods.
 type body interface {
-	until(end time.Duration) (told bool)            // tells the watchdog, and whether that has told the command to end
-	finish()                                        // tells all of it to end, because the lease does
-	signal(s syscall.Signal)                        // to all of it
-	sift(signals []syscall.Signal) []syscall.Signal // those that the command has not had itself; it takes a moment
-	hear(s syscall.Signal)                          // what a shell or a terminal told this process
-	pause(by syscall.Signal) bool                   // the command was stopped; false if the lease ended meanwhile
-	rest() []process                                // what has not ended
-	kill() (unkillable []process)                   // all of it
-	leaveTerminal()                                 // the command itself has ended
+	signal(sig syscall.Signal)
+	ask(sig syscall.Signal, r reach)
+	assume(sig syscall.Signal)
+	askRest(r reach)
+	kill(r reach) (unkillable string)
+	running(r reach) bool
+	names(r reach) string
 }
 
-// moment is how long after this process a command may hear of the same signal from the same
-// sender: systemd tells all processes of a unit, one after the other.
-const moment = 50 * time.Millisecond
+// linger is how long the processes that a command leaves have to end by themselves, as a tee does that writes its last
+// line. A stop signal that ended the command reaches the watchdog in that time, too.
+const linger = 2 * moment
 
-// guard waits for a command and stops it in time when its lease ends.
+// guard decides which signals a job gets, and when its lock may be released. It never sleeps: the watchdog tells it what
+// happens, and calls step.
 type guard struct {
+	Rules
 	body  body
-	lease Lease
-	grace time.Duration
-	all   bool                 // until all that the command began has ended
 	now   func() time.Duration // a clock that never stands still
+	say   func(report)
+	leash leash
+	relay relay
 
-	ended   chan struct{}       // closed when the command itself has ended
-	signals chan syscall.Signal // for the command
-	told    chan syscall.Signal // to stop, or to go on
-	stopped chan syscall.Signal // what stopped the command
-	changed chan struct{}       // the lease was renewed, or a process ended
+	stopping bool           // the job was asked to end, so the lock is kept until it has
+	hangup   time.Duration  // until when an end of the command is taken for the effect of a HUP
+	over     bool           // the command has ended
+	overAt   time.Duration  // when it did
+	fatal    syscall.Signal // the signal that it died of, if any
+
+	rest    phase         // of the stop of what the command has left
+	restAt  time.Duration // when that began
+	outcome Outcome
 }
 
-// turn is the state of a guard.
-type turn struct {
-	leash
-	why   error         // the command was told to end, if not that no renewal came
-	asked bool          // a signal told it to end
-	over  bool          // the command itself has ended
-	since time.Duration // when it had
+// phase says how far the stop of a job's last processes has come.
+type phase int
+
+const (
+	notAsked phase = iota
+	asked
+	announced // a notice has named them
+	killed
+)
+
+// hear takes a signal that the supervisor or the watchdog had.
+func (g *guard) hear(sig syscall.Signal, by hearers) {
+	g.relay.hear(sig, by, g.now())
+	g.stopping = g.stopping || Ends(sig) && sig != syscall.SIGHUP
 }
 
-// run returns when the command has ended, or what is left of it cannot be ended.
-func (g *guard) run(ctx context.Context) (cut bool, left []process, why error) {
-	t := turn{leash: leash{grace: g.grace}}
-	news, quit := make(chan told), make(chan struct{})
-	defer close(quit)
-	go g.sift(news, quit)
-	ended, lease, done := g.ended, g.lease.Context().Done(), ctx.Done()
-	timer := time.NewTimer(0)
-	defer timer.Stop()
-	for {
-		select {
-		case <-ended:
-			ended, t.over, t.since = nil, true, g.now()
-			g.body.leaveTerminal()
-		case s := <-news:
-			t.asked = t.asked || Ends(s.Signal)
-			if s.news {
-				g.body.signal(s.Signal)
-			}
-		case s := <-g.told:
-			if g.lease.Err() == nil {
-				g.body.hear(s)
-			}
-		case by := <-g.stopped:
-			if !g.body.pause(by) {
-				t.why, t.told, t.last = g.lease.Err(), true, 0
-			}
-		case <-done:
-			done, t.cut, t.why = nil, true, ctx.Err()
-		case <-lease:
-			lease, t.cut, t.why = nil, true, g.lease.Err()
-		case <-g.changed:
-		case <-timer.C:
-		}
-		if over, left := g.turn(&t, timer); over {
-			return t.told, left, t.why
-		}
+// commandEnded takes the end of the command.
+func (g *guard) commandEnded(status syscall.WaitStatus) {
+	g.over, g.overAt = true, g.now()
+	if status.Signaled() {
+		g.fatal = status.Signal()
 	}
+	g.stopping = g.stopping || g.Rest == StopRest || Ends(g.fatal) || g.overAt < g.hangup
 }
 
-// told is a signal that this process had.
-type told struct {
-	syscall.Signal
-	news bool // to the command
-}
-
-// sift takes the signals of a moment together, and finds out what is news to the command. Who asks
-// it to end once more is in earnest.
-func (g *guard) sift(out chan<- told, quit <-chan struct{}) {
-	asked := false
-	for {
-		var all []syscall.Signal
-		select {
-		case s := <-g.signals:
-			all = append(all, s)
-		case <-quit:
-			return
+// step does what is due. It reports whether the job is over, or else how long the next step can wait if nothing happens.
+func (g *guard) step() (wait time.Duration, over bool) {
+	g.passSignals()
+	if g.over && !g.keepsLock() {
+		if g.outcome.Finished = g.outcome.Finished || !g.outcome.Cut; g.body.running(withDaemons) {
+			g.outcome.Background = g.body.names(withDaemons)
 		}
-		for len(g.signals) > 0 {
-			if s := <-g.signals; !slices.Contains(all, s) { // as the kernel does with those that wait
-				all = append(all, s)
-			}
-		}
-		ending, news := slices.ContainsFunc(all, Ends), all
-		if !asked || !ending {
-			news = g.body.sift(slices.Clone(all))
-		}
-		asked = asked || ending
-		for _, s := range all {
-			select {
-			case out <- told{s, slices.Contains(news, s)}:
-			case <-quit:
-				return
-			}
-		}
+		return 0, true
 	}
-}
-
-// turn does what is due now.
-func (g *guard) turn(t *turn, timer *time.Timer) (over bool, left []process) {
-	now := g.now()
-	t.end = now + remains(g.lease.Until())
-	if g.body.until(t.end) && !t.told { // while this process stood still
-		t.told, t.last = true, now+g.grace
+	what, wait := g.leash.due(g.now())
+	if what != goOn && !g.outcome.Cut {
+		g.outcome.Cut, g.outcome.Finished = true, g.over && g.Rest == LeaveRest && !g.stopping
 	}
-	if t.over && g.leaves(t, now) {
-		return true, nil
-	}
-	what, wait := t.due(now)
 	switch what {
 	case endNow:
-		g.body.finish()
+		begin := g.now()
+		g.body.ask(syscall.SIGTERM, withDaemons)
+		g.leash.lead = min(2*(g.now()-begin), g.Grace/2)
 	case killNow:
-		t.told = true
-		return true, g.body.kill()
+		g.outcome.Killed, g.outcome.Unkillable = true, g.body.kill(withDaemons)
+		return 0, true
 	case goOn:
+		if before := g.rest; g.stopRest() != before {
+			wait = 0
+		}
 	}
-	timer.Reset(wait)
-	return false, nil
+	if len(g.relay.waiting) > 0 || g.over && g.now() < g.overAt+linger {
+		wait = min(wait, moment/5)
+	}
+	return wait, false
 }
 
-// leaves says whether a command that has ended itself leaves nothing that is to be waited for.
-// What it left in the background is, if it has to end: for as long as it may take for that.
-func (g *guard) leaves(t *turn, now time.Duration) bool {
-	if !t.told && !g.all && (!t.asked || now >= t.since+g.grace) {
-		return true
+// passSignals gives the job the signals that are due.
+func (g *guard) passSignals() {
+	pass, had := g.relay.take(g.now(), g.fatal)
+	for _, sig := range had {
+		g.body.assume(sig)
 	}
-	return len(g.body.rest()) == 0
+	for _, sig := range pass {
+		if !Ends(sig) {
+			g.body.signal(sig)
+			continue
+		}
+		g.body.ask(sig, g.Rest == AwaitRest)
+		if sig == syscall.SIGHUP {
+			g.hangup = g.now() + doubt
+		}
+	}
 }
 
-// remains is the time until a moment, by the clock that went furthest: the monotonic one stands
-// still while the machine sleeps.
-func remains(until time.Time) time.Duration {
-	now := time.Now()
-	return min(until.Sub(now), until.Round(0).Sub(now.Round(0)))
+// keepsLock reports whether the lock is kept for something that the command has left.
+func (g *guard) keepsLock() bool {
+	if g.outcome.Cut || g.now() < g.overAt+linger {
+		return g.body.running(withDaemons)
+	}
+	return (g.stopping || g.Rest == AwaitRest) && g.body.running(g.reach())
+}
+
+// reach says whether daemons keep the lock.
+func (g *guard) reach() reach { return g.Rest != LeaveRest }
+
+// stopRest brings what the command has left to an end: by TERM, and after the stop timeout by KILL. It returns the
+// phase that is reached.
+func (g *guard) stopRest() phase {
+	now := g.now()
+	held := slices.ContainsFunc(g.relay.waiting, func(h heard) bool { return Ends(h.sig) })
+	switch {
+	case !g.over || !g.stopping || g.outcome.Cut || now < g.overAt+linger:
+	case g.rest == notAsked:
+		if !held {
+			g.rest, g.restAt = asked, now
+			g.body.askRest(g.reach())
+		}
+	case g.rest != killed && g.StopTimeout > 0 && now >= g.restAt+g.StopTimeout:
+		g.rest = killed
+		text := fmt.Sprintf("the command has ended, and what it left did not end within --stop-timeout %v, so it is killed: %s", g.StopTimeout, g.body.names(g.reach()))
+		if left := g.body.kill(g.reach()); left != "" {
+			text = "the command has ended, and what it left cannot be killed, so the lock is kept until that ends: " + left
+		}
+		g.say(report{Warning: text})
+	case g.rest == asked && now >= g.restAt+doubt:
+		g.rest = announced
+		g.say(report{Notice: "the command has ended, and the lock is kept until what it left has stopped: " + g.body.names(g.reach())})
+	}
+	return g.rest
 }

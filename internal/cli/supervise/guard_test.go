@@ -1,292 +1,127 @@
 package supervise
 
 import (
-	"context"
-	"errors"
-	"slices"
-	"sync"
-	"sync/atomic"
+	"fmt"
 	"syscall"
 	"testing"
-	"testing/synctest"
 	"time"
 
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
-// stage is a command, its lease and its watchdog in a bubble of virtual time.
+// stage is a job on a clock of its own.
 type stage struct {
-	begin time.Time
-
-	mu      sync.Mutex
-	end     time.Time // of the lease
-	told    []string  // what the command heard, and when
-	watched time.Duration
-	left    []process       // what goes on when the command has ended
-	known   syscall.Signal  // what the command has had by itself
-	ctx     context.Context //nolint:containedctx // the lease's
-	lose    context.CancelCauseFunc
-	paused  error       // how the lease ended while the command stood still
-	deaf    bool        // the command does not end when it is told to
-	barked  atomic.Bool // the watchdog has told the command to end
-	guard   *guard
+	*guard
+	clock           time.Duration
+	log             []string // what the job got, and when
+	workers, daemon bool     // what runs beside the command
+	slow            time.Duration
 }
 
-var errLost = errors.New("lost")
+func (s *stage) note(what string, r reach) {
+	if r == withDaemons {
+		what += " all"
+	}
+	s.log = append(s.log, fmt.Sprint(what, " ", s.clock))
+}
 
-func play(t *testing.T, ttl, grace time.Duration) *stage {
-	t.Helper()
-	s := &stage{begin: time.Now(), end: time.Now().Add(ttl)}
-	s.ctx, s.lose = context.WithCancelCause(t.Context())
+func (s *stage) signal(sig syscall.Signal) { s.note(sig.String(), butDaemons) }
+func (s *stage) assume(syscall.Signal)     {}
+func (s *stage) askRest(r reach)           { s.note("rest", r) }
+func (s *stage) names(reach) string        { return "some" }
+func (s *stage) running(r reach) bool      { return !s.over || s.workers || s.daemon && r == withDaemons }
+
+func (s *stage) ask(sig syscall.Signal, r reach) {
+	s.note(sig.String(), r)
+	s.clock += s.slow
+}
+
+func (s *stage) kill(r reach) string {
+	s.note("killed", r)
+	s.workers, s.daemon = false, s.daemon && r == butDaemons
+	return ""
+}
+
+// events happen at so many seconds.
+type events map[int]func(*stage)
+
+// play steps the guard of a job with a lease of a minute until the job is over.
+func play(rest Rest, at events) *stage {
+	s := &stage{}
 	s.guard = &guard{
-		body: s, lease: s, grace: grace, now: func() time.Duration { return time.Since(s.begin) },
-		ended: make(chan struct{}), signals: make(chan syscall.Signal, 8), told: make(chan syscall.Signal, 8),
-		stopped: make(chan syscall.Signal, 1), changed: make(chan struct{}, 1),
+		Rules: Rules{Grace: 2 * time.Second, Rest: rest, StopTimeout: 30 * time.Second}, body: s,
+		now: func() time.Duration { return s.clock }, say: func(report) {}, leash: leash{end: time.Minute, grace: 2 * time.Second},
 	}
-	return s
-}
-
-func (s *stage) note(what string) {
-	s.told = append(s.told, what+" "+time.Since(s.begin).String())
-}
-
-func (s *stage) over() {
-	select {
-	case <-s.guard.ended:
-	default:
-		close(s.guard.ended)
+	for {
+		if f := at[int(s.clock/time.Second)]; f != nil && s.clock%time.Second == 0 {
+			delete(at, int(s.clock/time.Second))
+			f(s)
+		}
+		wait, over := s.step()
+		if over {
+			s.note("over", butDaemons)
+			return s
+		}
+		s.clock += min(wait, time.Second-s.clock%time.Second)
 	}
 }
 
-// As a lease.
-
-func (s *stage) Until() time.Time {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.end
-}
-func (s *stage) Err() error                                  { return context.Cause(s.ctx) }
-func (s *stage) Context() context.Context                    { return s.ctx }
-func (s *stage) Extend(context.Context, time.Duration) error { return nil }
-
-// As a command.
-
-func (s *stage) until(end time.Duration) (told bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.watched = end
-	return s.barked.Load()
-}
-
-func (s *stage) finish() { s.signal(syscall.SIGTERM) }
-
-func (s *stage) leaveTerminal()      {}
-func (s *stage) hear(syscall.Signal) {}
-func (s *stage) signal(sig syscall.Signal) {
-	s.note(sig.String())
-	if !s.deaf {
-		s.over()
+func hears(by hearers, signals ...syscall.Signal) func(*stage) {
+	return func(s *stage) {
+		for _, sig := range signals {
+			for _, one := range []hearers{bySupervisor, byWatchdog} {
+				if by&one != 0 {
+					s.hear(sig, one)
+				}
+			}
+		}
 	}
 }
 
-func (s *stage) sift(all []syscall.Signal) []syscall.Signal {
-	return slices.DeleteFunc(all, func(sig syscall.Signal) bool { return sig == s.known })
-}
-
-func (s *stage) pause(syscall.Signal) bool {
-	if s.paused != nil {
-		s.lose(s.paused)
+func ends(fatal syscall.Signal, workers, daemon bool) func(*stage) {
+	return func(s *stage) {
+		s.workers, s.daemon = workers, daemon
+		s.commandEnded(syscall.WaitStatus(fatal))
 	}
-	return s.paused == nil
 }
 
-func (s *stage) rest() []process {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.left
-}
-
-func (s *stage) kill() []process {
-	s.note("killed")
-	s.over()
-	return nil
-}
-
-func (s *stage) renew(d time.Duration) {
-	s.mu.Lock()
-	s.end = time.Now().Add(d)
-	s.mu.Unlock()
-	s.guard.changed <- struct{}{}
-	synctest.Wait()
-}
-
-func TestACommandEndsBeforeItsLease(t *testing.T) {
-	const ttl, grace = 10 * time.Second, 2 * time.Second
+func TestHowAJobEnds(t *testing.T) {
+	const term, hup, cont = syscall.SIGTERM, syscall.SIGHUP, syscall.SIGCONT
+	exits, gone := ends(0, false, false), func(s *stage) { s.workers, s.daemon = false, false }
 	for name, c := range map[string]struct {
-		deaf bool
-		do   func(s *stage)
-		want []string
-		why  error
+		rest Rest
+		at   events
+		want string
+		cut  bool
 	}{
-		"no renewal":                 {want: []string{"terminated 8s"}},
-		"no renewal, deaf":           {deaf: true, want: []string{"terminated 8s", "killed 9.98s"}},
-		"renewed in the last moment": {do: func(s *stage) { time.Sleep(7999 * time.Millisecond); s.renew(ttl) }, want: []string{"terminated 15.999s"}},
-		"told by the watchdog":       {deaf: true, do: func(s *stage) { time.Sleep(time.Second); s.barked.Store(true); s.renew(ttl) }, want: []string{"killed 3s"}},
-		"renewed after it was told":  {deaf: true, do: func(s *stage) { time.Sleep(9 * time.Second); s.renew(ttl) }, want: []string{"terminated 8s", "killed 10s"}},
-		"lost":                       {deaf: true, do: func(s *stage) { time.Sleep(time.Second); s.lose(errLost) }, want: []string{"terminated 1s", "killed 3s"}, why: errLost},
+		"no renewal":     {at: events{59: exits}, want: "[terminated all 58s over 59s]", cut: true},
+		"deaf":           {want: "[terminated all 58s killed all 59.98s over 59.98s]", cut: true},
+		"many processes": {at: events{1: func(s *stage) { s.slow = 100 * time.Millisecond }}, want: "[terminated all 58s killed all 59.78s over 59.78s]", cut: true},
+		"renewed":        {at: events{57: func(s *stage) { s.leash.end = time.Hour }, 70: exits}, want: "[over 1m10s]"},
+		"renewed late":   {at: events{59: func(s *stage) { s.leash.end = time.Hour }}, want: "[terminated all 58s killed all 1m0s over 1m0s]", cut: true},
+		"lost":           {at: events{1: func(s *stage) { s.leash.cut = true }, 2: ends(term, false, true)}, want: "[terminated all 1s killed all 3s over 3s]", cut: true},
+		"expired unseen": {at: events{1: func(s *stage) { s.leash.end = 0 }}, want: "[killed all 1s over 1s]", cut: true},
+
+		"background is left":     {at: events{1: ends(0, true, true)}, want: "[over 1.1s]"},
+		"background is awaited":  {rest: AwaitRest, at: events{1: ends(0, false, true), 40: gone}, want: "[over 40s]"},
+		"background is stopped":  {rest: StopRest, at: events{1: ends(0, false, true)}, want: "[rest all 1.1s killed all 31.25s over 31.25s]"},
+		"a clean stop has time":  {at: events{1: hears(bySupervisor, term), 2: ends(0, true, false), 9: gone}, want: "[terminated 1.05s rest 2.1s over 9s]"},
+		"a stop spares a daemon": {at: events{1: hears(bySupervisor, term), 2: ends(term, true, true)}, want: "[terminated 1.05s rest 2.1s killed 32.25s over 32.25s]"},
+		"stopped behind us":      {at: events{1: ends(term, true, false), 5: gone}, want: "[rest 1.1s over 5s]"},
+		"HUP as a stop":          {at: events{1: hears(bySupervisor, hup), 2: ends(0, true, false), 5: gone}, want: "[hangup 1.05s rest 2.1s over 5s]"},
+		"HUP as a reload":        {at: events{1: hears(bySupervisor, hup), 9: ends(0, true, false)}, want: "[hangup 1.05s over 9.1s]"},
+
+		"TERM to the watchdog":   {at: events{1: hears(byWatchdog, term), 9: exits}, want: "[terminated 1.25s over 9s]"},
+		"TERM by pidof":          {at: events{1: hears(byBoth, term), 9: exits}, want: "[terminated 3s over 9s]"},
+		"TERM by systemd":        {at: events{1: hears(byBoth, term, cont), 9: exits}, want: "[over 9s]"},
+		"TERM that killed it":    {at: events{1: hears(byBoth, term), 2: ends(term, true, false), 9: gone}, want: "[rest 2.1s over 9s]"},
+		"TERM again, in earnest": {at: events{1: hears(byBoth, term, cont), 3: hears(bySupervisor, term), 9: exits}, want: "[terminated 3.05s over 9s]"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				s := play(t, ttl, grace)
-				s.deaf = c.deaf
-				if c.do != nil {
-					go c.do(s)
-				}
-				cut, left, why := s.guard.run(t.Context())
-				require.True(t, cut)
-				require.Empty(t, left)
-				require.Equal(t, c.want, s.told)
-				require.Equal(t, c.why, why)
-			})
+			s := play(c.rest, c.at)
+			require.Equal(t, c.want, fmt.Sprint(s.log))
+			require.Equal(t, c.cut, s.outcome.Cut)
+			require.Equal(t, !c.cut, s.outcome.Finished)
 		})
 	}
-}
-
-func TestALeaseThatEndedInAPauseLeavesNoGrace(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := play(t, time.Minute, time.Second)
-		s.deaf = true
-		go func() {
-			time.Sleep(time.Second)
-			s.paused = errLost
-			s.guard.stopped <- syscall.SIGTSTP
-		}()
-		cut, _, why := s.guard.run(t.Context())
-		require.True(t, cut)
-		require.Equal(t, errLost, why)
-		require.Equal(t, []string{"killed 1s"}, s.told)
-	})
-}
-
-// The watchdog knows of every renewal at once, and never of a later end than the lease's.
-func TestTheWatchdogIsToldOfEveryRenewal(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := play(t, 10*time.Second, LeastGrace)
-		go func() {
-			for range 5 {
-				time.Sleep(9960 * time.Millisecond)
-				s.renew(10 * time.Second)
-				s.mu.Lock()
-				assert.Equal(t, time.Since(s.begin)+10*time.Second, s.watched)
-				s.mu.Unlock()
-			}
-			s.over()
-		}()
-		cut, _, _ := s.guard.run(t.Context())
-		require.False(t, cut)
-		require.Empty(t, s.told)
-	})
-}
-
-// What a command leaves in the background is waited for if it has to end, or if that is wanted.
-func TestWhatIsLeftInTheBackground(t *testing.T) {
-	for name, c := range map[string]struct {
-		all  bool
-		stop syscall.Signal
-		want time.Duration
-	}{
-		"by default":          {want: 0},
-		"told to end":         {stop: syscall.SIGTERM, want: time.Second},
-		"until all has ended": {all: true, want: 5 * time.Second},
-	} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				s := play(t, time.Minute, time.Second)
-				s.guard.all, s.left = c.all, []process{{pid: 7}}
-				go func() {
-					time.Sleep(5 * time.Second)
-					s.mu.Lock()
-					s.left = nil
-					s.mu.Unlock()
-					put(s.guard.changed, struct{}{}) // as the end of a process does
-				}()
-				if c.stop != 0 {
-					s.guard.signals <- c.stop
-				} else {
-					s.over()
-				}
-				cut, _, _ := s.guard.run(t.Context())
-				require.False(t, cut)
-				require.Equal(t, c.want, time.Since(s.begin))
-				time.Sleep(time.Minute)
-			})
-		})
-	}
-}
-
-func TestASignalThatTheCommandHasHadIsNotPassedOn(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := play(t, time.Minute, time.Second)
-		s.deaf, s.known = true, syscall.SIGTERM
-		go func() {
-			for _, sig := range []syscall.Signal{syscall.SIGTERM, syscall.SIGHUP, syscall.SIGTERM} {
-				s.guard.signals <- sig
-				time.Sleep(time.Second)
-			}
-			s.over()
-		}()
-		_, _, _ = s.guard.run(t.Context())
-		require.Equal(t, []string{"hangup 1s", "terminated 2s"}, s.told, "who asks again is in earnest")
-
-		// It was asked to end all the same, so what it leaves has its time for that.
-		s = play(t, time.Minute, time.Second)
-		s.known, s.left = syscall.SIGTERM, []process{{pid: 7}}
-		go func() {
-			s.guard.signals <- syscall.SIGTERM
-			time.Sleep(time.Second)
-			s.over()
-		}()
-		_, _, _ = s.guard.run(t.Context())
-		require.Equal(t, 2*time.Second, time.Since(s.begin))
-	})
-}
-
-func TestALeaseThatEndedUnseenIsCut(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := play(t, 0, time.Second)
-		cut, _, _ := s.guard.run(t.Context())
-		require.True(t, cut)
-		require.Equal(t, []string{"killed 0s"}, s.told)
-	})
-}
-
-// The watchdog's clock is one that the machine's sleep does not stop, and its timers are not.
-func TestTheWatchdogWakesSoonAfterASuspension(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		begin := time.Now()
-		clock := func() time.Duration {
-			if t := time.Since(begin); t < time.Second {
-				return t
-			}
-			return time.Since(begin) + time.Hour
-		}
-		gone := make(chan struct{})
-		require.False(t, watch(gone, func() (end, grace time.Duration) { return 10 * time.Second, 0 }, nil, clock))
-		require.LessOrEqual(t, time.Since(begin), time.Second+lookAgain)
-
-		begin = time.Now()
-		renewed := func() (end, grace time.Duration) {
-			if time.Since(begin) < 8*time.Second {
-				return 10 * time.Second, time.Second
-			}
-			return 20 * time.Second, time.Second
-		}
-		var told time.Duration
-		require.False(t, watch(gone, renewed, func() { told = time.Since(begin) }, func() time.Duration { return time.Since(begin) }))
-		require.Equal(t, 19*time.Second, told)
-		require.Equal(t, 20*time.Second-KillBefore, time.Since(begin))
-		close(gone)
-		require.True(t, watch(gone, func() (end, grace time.Duration) { return time.Hour, 0 }, nil, func() time.Duration { return 0 }))
-	})
 }

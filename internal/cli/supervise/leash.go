@@ -14,13 +14,13 @@ const LeastGrace = KillBefore + 10*time.Millisecond
 // clock but not the timers.
 const lookAgain = 250 * time.Millisecond
 
-// order is what a command has to hear now.
-type order int
+// action is what a job has to hear now.
+type action int
 
 const (
-	goOn    order = iota
-	endNow        // TERM
-	killNow       // KILL
+	goOn    action = iota
+	endNow         // TERM
+	killNow        // KILL
 )
 
 // leash says how long a command may go on. All times are those of one clock that does not
@@ -32,11 +32,12 @@ type leash struct {
 
 	told bool          // the command was told to end, for good
 	last time.Duration // when it is killed, then
+	lead time.Duration // how much earlier the killing begins, since the job has many processes
 }
 
 // due is what the command has to hear, and how long that answer holds at most.
-func (l *leash) due(now time.Duration) (order, time.Duration) {
-	kill := l.end - KillBefore
+func (l *leash) due(now time.Duration) (action, time.Duration) {
+	kill := l.end - KillBefore - l.lead
 	if !l.told && (l.cut || now >= l.end-l.grace) && now < kill {
 		l.told, l.last = true, now+l.grace
 		return endNow, 0

@@ -5,6 +5,7 @@ package supervise
 import (
 	"context"
 	"fmt"
+	"io"
 	"os"
 	"os/signal"
 	"slices"
@@ -13,11 +14,11 @@ import (
 	"time"
 )
 
-// Supervisor is this process as the parent of commands: it hears the signals, and is told of
-// every process that ends. There is one in a process, from [Start] to Close, and it runs one
-// command at a time.
+// Supervisor is this process as the holder of a job's lease: it hears the signals, and reaps all
+// children. There is one in a process, from [Start] to Close, and it runs one command at a time.
 type Supervisor struct {
-	say    *Aside
+	aside  *Aside
+	say    io.Writer
 	parent context.Context //nolint:containedctx // of the invocation
 	ctx    context.Context //nolint:containedctx // it says whether this process is to end
 	cancel context.CancelCauseFunc
@@ -26,8 +27,10 @@ type Supervisor struct {
 	closed chan struct{}
 	wg     sync.WaitGroup
 
-	mu  sync.Mutex // held while a command starts: its end must not pass for a stranger's
-	cmd *command   // the one that runs
+	mu        sync.Mutex
+	cmd       *command // the one that runs
+	dog       int      // the watchdog, which its command reaps; 0 for none
+	strangers []int    // the children that are not the job's, should the watchdog die now
 }
 
 // forwarded are the signals that the command gets when this process does, as far as whoever
@@ -39,26 +42,35 @@ func forwarded() []os.Signal {
 	}, more()...)
 }
 
+// catch sends to c the signals that are forwarded, and those of job control. A caught signal is back to its default in a
+// child, and an ignored one stays ignored.
+func catch(c chan<- os.Signal) {
+	signal.Notify(c, slices.Concat(slices.DeleteFunc(forwarded(), ignored()), stops(), []os.Signal{syscall.SIGCONT})...)
+}
+
+// isStop reports whether a signal is one by which a shell or a terminal stops a process.
+func isStop(s syscall.Signal) bool {
+	return s == syscall.SIGTSTP || s == syscall.SIGTTIN || s == syscall.SIGTTOU
+}
+
 // Ends says whether a signal asks a process to end.
 func Ends(s syscall.Signal) bool {
 	return s == syscall.SIGINT || s == syscall.SIGTERM || s == syscall.SIGHUP || s == syscall.SIGQUIT
 }
 
-// Start makes this process a supervisor that says its notices to a stream.
-func Start(ctx context.Context, say *Aside) *Supervisor {
+// Start makes this process a supervisor that says its notices to say, which leads to aside.
+func Start(ctx context.Context, aside *Aside, say io.Writer) *Supervisor {
 	s := &Supervisor{
-		say: say, parent: ctx, heard: make(chan os.Signal, 64), died: make(chan os.Signal, 1), closed: make(chan struct{}),
+		aside: aside, say: say, parent: ctx, heard: make(chan os.Signal, 64), died: make(chan os.Signal, 1), closed: make(chan struct{}),
 	}
 	s.ctx, s.cancel = context.WithCancelCause(ctx)
-	signal.Notify(s.heard, append(slices.DeleteFunc(forwarded(), ignored()), syscall.SIGCONT)...)
-	if stops := stops(); len(stops) > 0 { // of none at all Notify would make every signal
-		signal.Notify(s.heard, stops...)
-	}
+	catch(s.heard)
+	signal.Notify(s.died, syscall.SIGCHLD)
 	s.wg.Go(s.listen)
 	return s
 }
 
-// Context is done when a signal came that ends this process, with a [Signal] as its cause.
+// Context is done when a signal came that ends this process, with a [SignalError] as its cause.
 func (s *Supervisor) Context() context.Context { return s.ctx }
 
 // Close ends the supervision. Signals do again what they do by default.
@@ -87,21 +99,22 @@ func (s *Supervisor) listen() {
 func (s *Supervisor) take(sig syscall.Signal) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	stop := slices.Contains([]syscall.Signal{syscall.SIGTSTP, syscall.SIGTTIN, syscall.SIGTTOU}, sig)
+	stop := isStop(sig)
 	switch c := s.cmd; {
 	case c != nil && (stop || sig == syscall.SIGCONT):
-		put(c.guard.told, sig)
+		put(c.told, sig)
 	case c != nil:
-		put(c.guard.signals, sig)
+		put(c.signals, sig)
 	case stop && watched(syscall.Getppid()):
 		_ = syscall.Kill(syscall.Getpid(), syscall.SIGSTOP) // once caught, the others do not stop a Go program
 	}
-	if Ends(sig) {
+	// A command may take HUP for "reload". If it ends of it, that is an end like any other.
+	if Ends(sig) && (sig != syscall.SIGHUP || s.cmd == nil) {
 		s.cancel(SignalError(sig))
 	}
 }
 
-// put leaves something for a guard that may be busy.
+// put leaves something for a goroutine that may be busy.
 func put[T any](c chan T, v T) {
 	select {
 	case c <- v:
@@ -109,30 +122,52 @@ func put[T any](c chan T, v T) {
 	}
 }
 
-// reap takes notice of every process that ended: the command, the watchdog, and what others
-// left to this process, as they do to process 1 of a container. It reports whether no process is
-// left.
-func (s *Supervisor) reap() (none bool) {
+// reap reaps the children that have ended, and notes the others as strangers: what this process inherited through exec, and
+// what others leave to it, as they do to process 1 of a container. It also wakes a watchdog that somebody has stopped.
+func (s *Supervisor) reap() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for {
-		var status syscall.WaitStatus
-		pid, err := syscall.Wait4(-1, &status, syscall.WNOHANG|syscall.WUNTRACED, nil)
-		switch {
-		case err == syscall.EINTR:
-			continue
-		case err != nil || pid <= 0:
-			return err == syscall.ECHILD
-		case s.cmd == nil:
-		case pid != s.cmd.pid || s.cmd.reaped:
-			put(s.cmd.guard.changed, struct{}{})
-		case status.Stopped():
-			put(s.cmd.guard.stopped, status.StopSignal())
-		default:
-			s.cmd.status, s.cmd.reaped = status, true
-			close(s.cmd.guard.ended)
+	if s.dog == 0 {
+		for c, _ := wait(-1, syscall.WNOHANG); c.pid != 0; c, _ = wait(-1, syscall.WNOHANG) { //nolint:revive // the condition reaps
 		}
+		return
 	}
+	children := childrenOf(os.Getpid())
+	dog, ok := processOf(s.dog) // after the list: a watchdog that lives now has left no orphan in it
+	if !ok || dog.exiting {
+		return
+	}
+	s.strangers = slices.DeleteFunc(children, func(pid int) bool {
+		if pid == s.dog {
+			return true
+		}
+		c, _ := wait(pid, syscall.WNOHANG)
+		return c.pid != 0
+	})
+	if dog.stopped {
+		_ = syscall.Kill(s.dog, syscall.SIGCONT)
+	}
+}
+
+// killOrphans kills the job of a watchdog that has died, and returns the command's status if it could reap that.
+func (s *Supervisor) killOrphans(command int) (status syscall.WaitStatus, unkillable string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	status = syscall.WaitStatus(syscall.SIGKILL)
+	_ = syscall.Kill(-s.dog, syscall.SIGKILL)
+	awaitExit(s.dog) // only then have all of its children come here
+	unkillable = hunt(func() ([]process, bool) {
+		orphans := slices.DeleteFunc(childrenOf(os.Getpid()), func(pid int) bool { return pid == s.dog || slices.Contains(s.strangers, pid) })
+		running := len(orphans) > 0 // also for one that is reaped now: it may have left another
+		return below(os.Getpid(), slices.DeleteFunc(orphans, func(pid int) bool {
+			c, _ := wait(pid, syscall.WNOHANG)
+			if c.pid != 0 && pid == command {
+				status = c.status
+			}
+			return c.pid != 0
+		})), running
+	})
+	return status, unkillable
 }
 
 func (s *Supervisor) notice(format string, args ...any) {
@@ -144,4 +179,4 @@ func (s *Supervisor) warn(format string, args ...any) {
 }
 
 // flush gives what was said a moment to be read, where nothing is waited for meanwhile.
-func (s *Supervisor) flush() { s.say.Flush(100 * time.Millisecond) }
+func (s *Supervisor) flush() { s.aside.Flush(100 * time.Millisecond) }

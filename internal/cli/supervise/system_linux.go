@@ -1,7 +1,6 @@
 package supervise
 
 import (
-	"fmt"
 	"os"
 	"runtime"
 	"strconv"
@@ -21,20 +20,10 @@ func now() time.Duration {
 	return time.Duration(ts.Nano())
 }
 
-// sharedFile is memory without a place in any file system: the root may be read-only.
-func sharedFile() (*os.File, error) {
-	fd, err := unix.MemfdCreate("redlock", unix.MFD_CLOEXEC)
-	if err != nil {
-		return nil, fmt.Errorf("memfd_create: %w", err)
-	}
-	return os.NewFile(uintptr(fd), "slate"), nil
-}
-
-// adopt makes this process the parent of what the command's own processes leave behind, so
-// that it can be found, and ended with the command.
+// adopt makes this process the parent of the orphans below it.
 func adopt() { _ = unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0) }
 
-// dieWithParent lets the kernel kill the command when this process is killed.
+// dieWithParent lets the kernel kill the command when the thread that started it ends.
 func dieWithParent(attr *syscall.SysProcAttr) { attr.Pdeathsig = syscall.SIGKILL }
 
 // more are signals that only this system has. Go cannot catch SIGRTMIN, 34.
@@ -69,4 +58,10 @@ func ignoredByKernel() (has func(syscall.Signal) bool) {
 		bits, _ = strconv.ParseUint(strings.TrimSpace(line), 16, 64)
 	}
 	return func(s syscall.Signal) bool { return bits>>(uint(s)-1)&1 == 1 }
+}
+
+// awaitExit waits until a child has ended, and does not reap it.
+func awaitExit(pid int) {
+	for unix.Waitid(unix.P_PID, pid, new(unix.Siginfo), unix.WEXITED|unix.WNOWAIT, nil) == unix.EINTR { //nolint:revive // the condition waits
+	}
 }

@@ -9,21 +9,15 @@ import (
 	"time"
 )
 
-// This file is what other systems than Linux have in place of system_linux.go. There a command
-// outlives a wrapper that is killed together with its watchdog, and what left the command's
-// process group is not followed.
+// This file is what other systems than Linux have in place of system_linux.go and tree_linux.go. There the job is the
+// command's process group: what has left that is not followed. And the command outlives a supervisor that is killed
+// together with its watchdog.
 
 func now() time.Duration { return time.Duration(time.Now().UnixNano()) }
 
-func sharedFile() (*os.File, error) {
-	f, err := os.CreateTemp("", "redlock")
-	if err == nil {
-		_ = os.Remove(f.Name())
-	}
-	return f, err
-}
-
 func adopt() {}
+
+func awaitExit(int) {}
 
 func dieWithParent(*syscall.SysProcAttr) {}
 
@@ -42,12 +36,18 @@ func ignoredByKernel() func(syscall.Signal) bool {
 	return func(syscall.Signal) bool { return false }
 }
 
-func processes() []process { return nil }
+func treeVisible() bool { return false }
 
-func zombie(int) bool { return false }
+func childrenOf(int) []int { return nil }
 
-func beganAt(int) uint64 { return 0 }
+func processOf(int) (process, bool) { return process{}, false }
 
-func marked(int, string) bool { return false }
+type pidfd struct{}
+
+func pin(process) (pidfd, error) { return pidfd{}, syscall.ENOSYS }
+
+func (pidfd) signal(syscall.Signal) error { return syscall.ENOSYS }
+
+func (pidfd) close() {}
 
 func userOf(int) string { return "" }

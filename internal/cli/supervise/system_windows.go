@@ -6,7 +6,6 @@ import (
 	"io"
 	"os"
 	"os/signal"
-	"syscall"
 
 	"golang.org/x/term"
 )
@@ -25,7 +24,7 @@ type Supervisor struct {
 }
 
 // Start begins to hear them.
-func Start(ctx context.Context, _ *Aside) *Supervisor {
+func Start(ctx context.Context, _ *Aside, _ io.Writer) *Supervisor {
 	ctx, cancel := signal.NotifyContext(ctx, os.Interrupt)
 	return &Supervisor{ctx, cancel}
 }
@@ -42,32 +41,8 @@ func (s *Supervisor) Run(Command) (*End, error) { return nil, errWindows }
 // Startable says that nothing is, before anybody waits for a lock.
 func Startable(string) error { return errWindows }
 
-// End is how a command ended: none did.
-type End struct {
-	Cut, Left, Front, Finished bool
-	Why                        error
-}
-
-// Code is the exit status.
-func (*End) Code() int { return 0 }
-
-// String says how the command ended.
-func (*End) String() string { return "" }
-
-// By says whether a signal ended the command.
-func (*End) By(syscall.Signal) bool { return false }
-
-// Background names what goes on after its command.
-func (*End) Background() string { return "" }
-
-// Gone waits until nothing of the command is left.
-func (*End) Gone(context.Context) {}
-
-// Unkillable says what cannot be ended.
-func Unkillable(string) string { return "" }
-
 // Watchdog says that this process is none.
-func Watchdog([]string, io.Reader, io.Writer, io.Writer) bool { return false }
+func Watchdog([]string) bool { return false }
 
 // Terminal says whether a stream is a terminal.
 func Terminal(stream any) bool {
@@ -79,3 +54,5 @@ func Terminal(stream any) bool {
 func DieOfInterrupt(bool) {}
 
 func withoutStop(_ chan<- os.Signal, f func()) { f() }
+
+func writable(io.Writer) bool { return false }

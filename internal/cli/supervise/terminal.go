@@ -3,9 +3,7 @@
 package supervise
 
 import (
-	"bytes"
 	"context"
-	"fmt"
 	"io"
 	"os"
 	"os/signal"
@@ -76,21 +74,37 @@ func closeTerminal(tty int) {
 
 // bring makes a process group the terminal's foreground. Who is in the background when it asks
 // would be stopped for it.
-func bring(tty, group int, heard chan<- os.Signal) {
+func bring(tty, group int, heard chan<- os.Signal) (err error) {
 	withoutStop(heard, func() {
-		for unix.IoctlSetPointerInt(tty, unix.TIOCSPGRP, group) == unix.EINTR {
+		for err = unix.EINTR; err == unix.EINTR; { //nolint:errorlint // an Errno
+			err = unix.IoctlSetPointerInt(tty, unix.TIOCSPGRP, group)
 		}
 	})
+	return err
 }
 
-// give makes the command the terminal's foreground, or this process again.
+// give makes the command the terminal's foreground, or this process again. A command in a session of its own cannot be;
+// then this process hears Ctrl-C for it.
 func (c *command) give(front bool) {
-	group := syscall.Getpgrp()
-	if front {
-		group = c.pid
+	if c.front = front && bring(c.tty, c.group, c.s.heard) == nil; !c.front {
+		_ = bring(c.tty, syscall.Getpgrp(), c.s.heard)
 	}
-	c.front = front
-	bring(c.tty, group, c.s.heard)
+}
+
+// moveTerminal lets the terminal follow a command that has founded a process group, as timeout(1) does. The command may
+// have been stopped for reading meanwhile.
+func (c *command) moveTerminal(group int) {
+	stayed := c.hasTerminal()
+	if c.group = group; stayed {
+		c.give(true)
+		c.control(syscall.SIGCONT)
+	}
+}
+
+// hasTerminal reports whether the command's process group is the terminal's foreground.
+func (c *command) hasTerminal() bool {
+	front, ok := foregroundOf(c.tty)
+	return ok && front == c.group
 }
 
 // leaveTerminal takes the terminal back when the command has ended.
@@ -109,11 +123,11 @@ func (c *command) hear(s syscall.Signal) {
 		_ = syscall.Kill(0, syscall.SIGCONT)
 		return
 	}
-	_ = syscall.Kill(-c.pid, s)
+	c.control(s)
 	if s != syscall.SIGCONT {
 		time.AfterFunc(4*moment, func() {
 			if c.stuck() {
-				put(c.guard.stopped, s)
+				put(c.stopped, s)
 			}
 		})
 	}
@@ -122,8 +136,8 @@ func (c *command) hear(s syscall.Signal) {
 // stuck says that the command waits in the kernel for a process that it was about to start, and
 // that was stopped: dash does not hear of a Ctrl-Z then, nor does its parent of dash.
 func (c *command) stuck() bool {
-	rest := c.rest()
-	return slices.ContainsFunc(rest, func(p process) bool { return p.group == c.pid && p.stopped }) &&
+	rest := below(c.dog.Process.Pid, childrenOf(c.dog.Process.Pid))
+	return slices.ContainsFunc(rest, func(p process) bool { return p.group == c.group && p.stopped }) &&
 		slices.ContainsFunc(rest, func(p process) bool { return p.pid == c.pid && !p.stopped })
 }
 
@@ -135,16 +149,16 @@ func (c *command) pause(by syscall.Signal) bool {
 	asks := by == syscall.SIGTTIN || by == syscall.SIGTTOU
 	had := c.front
 	switch {
-	case asks && !had && foreground(c.tty):
+	case asks && (c.hasTerminal() || !had && foreground(c.tty)): // the first, if it asked just before moveTerminal
 		c.give(true)
-		_ = syscall.Kill(-c.pid, syscall.SIGCONT)
+		c.control(syscall.SIGCONT)
 		return true
 	case by == syscall.SIGSTOP && !had:
 		return true // no shell waits for an answer to that, and the lease is kept
 	case by == syscall.SIGSTOP:
 		by = syscall.SIGTSTP
 	}
-	_ = syscall.Kill(-c.pid, syscall.SIGSTOP) // the rest of its group, if it did not listen
+	c.control(syscall.SIGSTOP) // the rest of its group, if it did not listen
 	if had {
 		c.give(false)
 	}
@@ -164,9 +178,9 @@ func (c *command) pause(by syscall.Signal) bool {
 	case asks && !stands:
 		// Nobody is there who could bring it to the foreground: what the
 		// kernel does to a group that is left behind stopped.
-		_ = syscall.Kill(-c.pid, syscall.SIGHUP)
+		c.control(syscall.SIGHUP)
 	}
-	_ = syscall.Kill(-c.pid, syscall.SIGCONT)
+	c.control(syscall.SIGCONT)
 	return true
 }
 
@@ -174,8 +188,8 @@ func (c *command) pause(by syscall.Signal) bool {
 // on.
 func (c *command) stand(all bool, by syscall.Signal) {
 	c.s.flush()
-	for len(c.guard.told) > 0 {
-		<-c.guard.told
+	for len(c.told) > 0 {
+		<-c.told
 	}
 	if all {
 		signal.Ignore(by)
@@ -184,7 +198,7 @@ func (c *command) stand(all bool, by syscall.Signal) {
 	}
 	// Once caught, the others no longer stop a Go program.
 	_ = syscall.Kill(syscall.Getpid(), syscall.SIGSTOP)
-	for s := range c.guard.told {
+	for s := range c.told {
 		if s == syscall.SIGCONT {
 			return
 		}
@@ -200,7 +214,6 @@ func (c *command) renewed() bool {
 	ctx, cancel := context.WithDeadline(context.Background(), c.Lease.Until())
 	defer cancel()
 	_ = c.Lease.Extend(ctx, c.TTL) // of a failure the lease tells
-	c.until(now() + remains(c.Lease.Until()))
 	return c.Lease.Err() == nil
 }
 
@@ -217,15 +230,8 @@ func watched(parent int) bool {
 		ours, _ := unix.Getsid(0)
 		return err == nil && theirs == ours
 	}
-	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", parent)) // a script, say, whose own parent counts
-	if err != nil {
-		return true // not Linux
-	}
-	var state string
-	if _, err := fmt.Sscan(string(stat[bytes.LastIndexByte(stat, ')')+1:]), &state, &parent); err != nil {
-		return false
-	}
-	return watched(parent)
+	p, ok := processOf(parent) // a script, say, whose own parent counts
+	return !ok || watched(p.parent)
 }
 
 // DieOfInterrupt ends this process by SIGINT if it is in the foreground of a terminal. A shell
@@ -257,4 +263,15 @@ func pipe(w io.Writer) bool {
 	}
 	info, err := f.Stat()
 	return err == nil && info.Mode()&os.ModeNamedPipe != 0
+}
+
+// writable reports whether a stream would take a write now.
+func writable(w io.Writer) bool {
+	f, ok := w.(*os.File)
+	if !ok {
+		return false
+	}
+	fds := []unix.PollFd{{Fd: int32(f.Fd()), Events: unix.POLLOUT}}
+	_, err := unix.Poll(fds, 0)
+	return err == unix.EINTR || fds[0].Revents == unix.POLLOUT //nolint:errorlint // an Errno
 }

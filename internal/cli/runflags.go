@@ -1,0 +1,65 @@
+package cli
+
+import (
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/cli/supervise"
+)
+
+// This file has what run does for flock's -n and -w, for --permits and for --verbose.
+
+// seconds is a duration whose unit may be left out, as for flock -w.
+type seconds duration
+
+// UnmarshalText reads 5, 0.5 or 1m.
+func (s *seconds) UnmarshalText(text []byte) error {
+	if _, err := strconv.ParseFloat(string(text), 64); err == nil {
+		text = []byte(string(text) + "s")
+	}
+	return (*duration)(s).UnmarshalText(text)
+}
+
+// checkWait turns -n and -w into --wait, over whose variable they prevail, and refuses what does not go with --permits.
+func (c *runCmd) checkWait(a *app) error {
+	given := 0
+	for _, flag := range []string{"wait", "nonblock", "wait-seconds"} {
+		if a.given[flag] {
+			given++
+		}
+	}
+	switch {
+	case given > 1:
+		return &usageError{"--wait, -n and -w exclude each other; give one of them"}
+	case a.given["wait"]:
+	case c.Nonblock && !a.given["wait-seconds"]:
+		c.Wait = new(duration)
+	case c.WaitSeconds != nil:
+		c.Wait = (*duration)(c.WaitSeconds)
+	}
+	if c.Permits != nil && (c.Shared || c.OncePer != 0 || c.Schedule != "" || c.CrashPause != 0) {
+		return &usageError{"--permits excludes --shared, --schedule, --once-per and --crash-pause, which are about one lock; leave one out"}
+	}
+	return nil
+}
+
+// logGrant tells of the grant with --verbose. begin is when the wait began.
+func (c *runCmd) logGrant(a *app, lease *redlock.Lease, begin time.Time) {
+	if c.granted = time.Now(); !c.Verbose {
+		return
+	}
+	fence := ""
+	if !c.Shared {
+		fence = fmt.Sprint(", fencing token ", lease.Fence())
+	}
+	fmt.Fprintf(a.stderr, "redlock: acquired %q after %v%s\n", lease.Names()[0], c.granted.Sub(begin).Round(time.Millisecond), fence)
+}
+
+// logRelease tells of the release with --verbose.
+func (c *runCmd) logRelease(a *app, end *supervise.End) {
+	if c.Verbose {
+		fmt.Fprintf(a.stderr, "redlock: released %q after %v; the command ended with %v\n", c.Name, time.Since(c.granted).Round(time.Millisecond), end)
+	}
+}

@@ -1,0 +1,39 @@
+package supervise
+
+import (
+	"bytes"
+	"io"
+	"os"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock/internal/testing/testmain"
+)
+
+func TestMain(m *testing.M) { testmain.Run(m) }
+
+// A reader that stands still holds up nobody.
+func TestAsideWaitsForNobody(t *testing.T) {
+	r, w, err := os.Pipe()
+	require.NoError(t, err)
+	a := NewAside(w)
+	line := bytes.Repeat([]byte("x"), 1000)
+	for range 3 * mostLines { // more than a pipe takes
+		_, err := a.Write(line)
+		require.NoError(t, err)
+	}
+	a.Flush(10 * time.Millisecond)
+	var seen bytes.Buffer
+	read := make(chan struct{})
+	go func() {
+		defer close(read)
+		_, _ = io.Copy(&seen, r)
+	}()
+	a.Flush(10 * time.Second)
+	require.NoError(t, w.Close())
+	<-read
+	require.Contains(t, seen.String(), "lines before this one found no reader")
+	require.Greater(t, seen.Len(), mostLines*len(line))
+}

@@ -1,0 +1,79 @@
+//go:build unix
+
+package supervise
+
+import (
+	"errors"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+)
+
+// Startable says why a program could not be started now, in the words of its start: nobody has to
+// wait for a lock to learn of a slip of the pen.
+func Startable(program string) error {
+	path, err := find(program)
+	if err != nil {
+		return err
+	}
+	err = unix.Faccessat(unix.AT_FDCWD, path, unix.X_OK, unix.AT_EACCESS)
+	if info, _ := os.Stat(path); err == nil && info != nil && info.IsDir() {
+		err = syscall.EACCES
+	}
+	if err != nil {
+		return startError(path, err)
+	}
+	return nil
+}
+
+func startError(path string, err error) error {
+	return &os.PathError{Op: "fork/exec", Path: path, Err: err}
+}
+
+// find looks for a program as execvp(3) does.
+func find(program string) (string, error) {
+	if strings.Contains(program, "/") {
+		return program, nil
+	}
+	if _, set := os.LookupEnv("PATH"); !set {
+		for _, dir := range []string{"/bin", "/usr/bin"} {
+			if path, err := exec.LookPath(filepath.Join(dir, program)); err == nil {
+				return path, nil
+			}
+		}
+	}
+	path, err := exec.LookPath(program)
+	if errors.Is(err, exec.ErrDot) { // who has the working directory in PATH wants it so
+		return path, nil
+	}
+	return path, err
+}
+
+// ownProgram returns the file from which this program can be started once more. The link in /proc still leads to it
+// after an upgrade has replaced it.
+func ownProgram() (string, error) {
+	const link = "/proc/self/exe"
+	if _, err := os.Stat(link); err == nil {
+		return link, nil
+	}
+	if path, err := os.Executable(); err == nil {
+		return path, nil
+	}
+	return find(os.Args[0])
+}
+
+// execute starts a program with this process's streams. One without a format that the kernel knows is a script for sh,
+// as it is to execvp(3) and every shell.
+func execute(path string, argv, env []string, sys *syscall.SysProcAttr) (pid int, err error) {
+	const shell = "/bin/sh"
+	attr := &syscall.ProcAttr{Env: env, Files: []uintptr{0, 1, 2}, Sys: sys}
+	pid, err = syscall.ForkExec(path, argv, attr)
+	if errors.Is(err, syscall.ENOEXEC) {
+		return syscall.ForkExec(shell, append([]string{shell, path}, argv[1:]...), attr)
+	}
+	return pid, err
+}

@@ -1,0 +1,115 @@
+package supervise
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"os/user"
+	"strconv"
+	"strings"
+	"sync"
+	"syscall"
+	"unicode"
+
+	"golang.org/x/sys/unix"
+)
+
+// treeVisible reports whether /proc lists children, and by the numbers of this process's PID namespace.
+var treeVisible = sync.OnceValue(func() bool {
+	pid := strconv.Itoa(os.Getpid())
+	self, _ := os.Readlink("/proc/self")
+	_, err := os.Stat("/proc/self/task/" + pid + "/children")
+	return self == pid && err == nil
+})
+
+// childrenOf returns the children of all threads of a process.
+func childrenOf(pid int) (children []int) {
+	if !treeVisible() {
+		return nil
+	}
+	dir := fmt.Sprintf("/proc/%d/task/", pid)
+	threads, _ := os.ReadDir(dir)
+	for _, thread := range threads {
+		text, _ := os.ReadFile(dir + thread.Name() + "/children")
+		for field := range strings.FieldsSeq(string(text)) {
+			if child, err := strconv.Atoi(field); err == nil {
+				children = append(children, child)
+			}
+		}
+	}
+	return children
+}
+
+// processOf reads /proc/PID/stat.
+func processOf(pid int) (p process, ok bool) {
+	if !treeVisible() {
+		return p, false
+	}
+	stat, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
+	return parseStat(pid, stat)
+}
+
+// parseStat reads the fields that proc_pid_stat(5) describes. The name among them may contain anything, also ") ".
+func parseStat(pid int, stat []byte) (p process, ok bool) {
+	open, closed := bytes.IndexByte(stat, '('), bytes.LastIndexByte(stat, ')')
+	fields := strings.Fields(string(stat[closed+1:]))
+	if open < 0 || closed < open || len(fields) < 31 {
+		return p, false
+	}
+	field := func(n int) uint64 {
+		v, _ := strconv.ParseUint(fields[n-3], 10, 64)
+		return v
+	}
+	name := strings.Map(func(r rune) rune { // it is for notices, and anybody's text
+		if unicode.IsPrint(r) {
+			return r
+		}
+		return '?'
+	}, string(stat[open+1:closed]))
+	const exiting = 0x4 // PF_EXITING
+	return process{
+		pid: pid, name: name, parent: int(field(4)), group: int(field(5)), began: field(22), ignored: field(33),
+		exiting: field(9)&exiting != 0, stopped: fields[0] == "T",
+		ended: (fields[0] == "Z" || fields[0] == "X") && field(20) <= 1, // other threads may outlive the first
+	}, true
+}
+
+// pidfd stands for one process, whatever becomes of its number.
+type pidfd int
+
+// pin opens p. It fails with ESRCH if another process has its number by now.
+func pin(p process) (pidfd, error) {
+	if p.began == 0 {
+		return 0, syscall.EPERM // hidden, so nothing tells it from another
+	}
+	fd, err := unix.PidfdOpen(p.pid, 0)
+	if err != nil {
+		return 0, err
+	}
+	if again, _ := processOf(p.pid); again.began != p.began {
+		pidfd(fd).close()
+		return 0, syscall.ESRCH
+	}
+	return pidfd(fd), nil
+}
+
+func (fd pidfd) signal(sig syscall.Signal) error { return unix.PidfdSendSignal(int(fd), sig, nil, 0) }
+
+func (fd pidfd) close() { _ = unix.Close(int(fd)) }
+
+// userOf names the user of a process if it is not this one.
+func userOf(pid int) string {
+	info, err := os.Stat(fmt.Sprintf("/proc/%d", pid))
+	if err != nil {
+		return ""
+	}
+	stat, ok := info.Sys().(*syscall.Stat_t)
+	if !ok || int(stat.Uid) == os.Geteuid() {
+		return ""
+	}
+	id := strconv.Itoa(int(stat.Uid))
+	if u, err := user.LookupId(id); err == nil {
+		return u.Username
+	}
+	return "user " + id
+}
