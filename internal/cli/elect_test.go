@@ -160,3 +160,14 @@ func TestElectTellsOfARetiredList(t *testing.T) {
 		e = s.event(t)
 	}
 }
+
+// A command that takes HUP for "reload" has not asked for the end of its candidate.
+func TestElectCampaignsAgainAfterAReload(t *testing.T) {
+	testmain.Long(t)
+	t.Parallel()
+	a := elect(t, longFleet(t), "trap 'echo 0' HUP; echo $REDLOCK_FENCE; while :; do sleep 0.01; done 2>/dev/null", "--max-term", "3s")
+	first := a.number(t)
+	require.NoError(t, a.cmd.Process.Signal(syscall.SIGHUP))
+	require.Zero(t, a.number(t))
+	require.Greater(t, a.number(t), first)
+}

@@ -21,8 +21,7 @@ import (
 // checkJob refuses flags of a job that do not fit together, and parses the schedule.
 func (c *runCmd) checkJob(a *app) (err error) {
 	scheduled := c.Schedule != "" || a.given["schedule"] // an empty one, as from an unset shell variable, must not run the job on every host
-	switch {
-	case c.OncePer == 0 && (a.given["once-per"] || a.env[config.Name("once-per")] != ""): // as from a sum that went wrong; 0s has been the default
+	if c.OncePer == 0 && (a.given["once-per"] || a.env[config.Name("once-per")] != "") { // as from a sum that went wrong; 0s has been the default
 		fmt.Fprintf(a.stderr, "redlock: warning: %s is 0, so there is no period and every host may run the command; give a period, or leave it out\n", a.source("once-per"))
 	}
 	switch {

@@ -121,3 +121,12 @@ func TestRunWithoutPathOrFiles(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, "ran\n", string(out))
 }
+
+// A watchdog that somebody has stopped would pass no signal on, and end nothing.
+func TestAStoppedWatchdogIsWoken(t *testing.T) {
+	t.Parallel()
+	cmd := process(t, longFleet(t).env, "run", "job", "--", script(t, "kill -STOP $PPID; echo $$; exec sleep 100"))
+	pid, _ := launched(t, cmd)
+	require.NoError(t, cmd.Process.Signal(syscall.SIGTERM))
+	require.Eventually(t, func() bool { return zombie(pid) }, waitFor, tick)
+}

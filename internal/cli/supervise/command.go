@@ -88,7 +88,7 @@ func (c *command) startWatchdog() error {
 	if err != nil {
 		return err
 	}
-	defer syscall.Close(sockets[1]) //nolint:errcheck // the watchdog's end
+	defer syscall.Close(sockets[1]) // the watchdog's end
 	c.link = newLink[report, order](sockets[0])
 	c.dog = &exec.Cmd{
 		Path: self, Args: []string{watchdogName, watchdogArg, strconv.Itoa(sockets[1])},
@@ -109,7 +109,7 @@ func (c *command) startWatchdog() error {
 // awaitWatchdog reaps the watchdog, and then closes gone. From then on its number is no longer ours.
 func (c *command) awaitWatchdog(gone chan<- struct{}) {
 	defer close(gone)
-	for range c.link.in { //nolint:revive // until the watchdog ends
+	for range c.link.in { // until the watchdog ends
 	}
 	c.link.close()
 	_ = c.dog.Wait()

@@ -72,7 +72,7 @@ type child struct {
 
 // wait is wait4(2).
 func wait(pid, options int) (c child, err error) {
-	for err = syscall.EINTR; err == syscall.EINTR; { //nolint:errorlint // an Errno
+	for err = syscall.EINTR; err == syscall.EINTR; {
 		c.pid, err = syscall.Wait4(pid, &c.status, options, nil)
 	}
 	c.pid = max(c.pid, 0)

@@ -71,6 +71,6 @@ func (l *link[In, Out]) send(message Out) { _ = l.out.Encode(message) }
 
 func (l *link[In, Out]) close() {
 	_ = l.socket.Close()
-	for range l.in { //nolint:revive // the reader ends once nobody keeps it waiting
+	for range l.in { // the reader ends once nobody keeps it waiting
 	}
 }

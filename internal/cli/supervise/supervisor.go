@@ -128,7 +128,7 @@ func (s *Supervisor) reap() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.dog == 0 {
-		for c, _ := wait(-1, syscall.WNOHANG); c.pid != 0; c, _ = wait(-1, syscall.WNOHANG) { //nolint:revive // the condition reaps
+		for c, _ := wait(-1, syscall.WNOHANG); c.pid != 0; c, _ = wait(-1, syscall.WNOHANG) { // the condition reaps
 		}
 		return
 	}

@@ -62,6 +62,6 @@ func ignoredByKernel() (has func(syscall.Signal) bool) {
 
 // awaitExit waits until a child has ended, and does not reap it.
 func awaitExit(pid int) {
-	for unix.Waitid(unix.P_PID, pid, new(unix.Siginfo), unix.WEXITED|unix.WNOWAIT, nil) == unix.EINTR { //nolint:revive // the condition waits
+	for unix.Waitid(unix.P_PID, pid, new(unix.Siginfo), unix.WEXITED|unix.WNOWAIT, nil) == unix.EINTR { // the condition waits
 	}
 }

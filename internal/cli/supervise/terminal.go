@@ -76,7 +76,7 @@ func closeTerminal(tty int) {
 // would be stopped for it.
 func bring(tty, group int, heard chan<- os.Signal) (err error) {
 	withoutStop(heard, func() {
-		for err = unix.EINTR; err == unix.EINTR; { //nolint:errorlint // an Errno
+		for err = unix.EINTR; err == unix.EINTR; {
 			err = unix.IoctlSetPointerInt(tty, unix.TIOCSPGRP, group)
 		}
 	})
@@ -273,5 +273,5 @@ func writable(w io.Writer) bool {
 	}
 	fds := []unix.PollFd{{Fd: int32(f.Fd()), Events: unix.POLLOUT}}
 	_, err := unix.Poll(fds, 0)
-	return err == unix.EINTR || fds[0].Revents == unix.POLLOUT //nolint:errorlint // an Errno
+	return err == unix.EINTR || fds[0].Revents == unix.POLLOUT
 }
