@@ -20,7 +20,7 @@ import (
 
 // checkJob refuses flags of a job that do not fit together, and parses the schedule.
 func (c *runCmd) checkJob(a *app) (err error) {
-	scheduled := c.Schedule != "" || a.given["schedule"] // an empty one, as from an unset shell variable, must not run the job on every host
+	scheduled := c.Schedule != "" || a.given["schedule"]                                 // an empty one, as from an unset shell variable, must not run the job on every host
 	if c.OncePer == 0 && (a.given["once-per"] || a.env[config.Name("once-per")] != "") { // as from a sum that went wrong; 0s has been the default
 		fmt.Fprintf(a.stderr, "redlock: warning: %s is 0, so there is no period and every host may run the command; give a period, or leave it out\n", a.source("once-per"))
 	}
@@ -78,10 +78,11 @@ func (a *app) source(flag string) string {
 // jobEnv is the command's environment, with the tick. The variables that made this run a job are left out: a nested redlock
 // would apply them to its own lock, and skip its command.
 func (c *runCmd) jobEnv(a *app, lease *redlock.Lease) []string {
-	if c.schedule == nil {
-		return a.env.forChild()
-	}
 	env := maps.Clone(a.env)
+	delete(env, config.Name("permits")) // a nested lock would become a semaphore
+	if c.schedule == nil {
+		return env.forChild()
+	}
 	for _, flag := range []string{"schedule", "once-per", "rerun"} {
 		delete(env, config.Name(flag))
 	}

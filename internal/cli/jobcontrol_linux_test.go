@@ -344,3 +344,15 @@ func TestAWatchdogThatStartsSlowlyEndsNoCommand(t *testing.T) {
 	require.Equal(t, 0, r.code, r.err)
 	require.Equal(t, "done\n", r.out)
 }
+
+// timeout(1) and an interactive shell found a process group, and the shell gives the terminal back before an exec.
+func TestTerminalFollowsTheCommandsGroup(t *testing.T) {
+	t.Parallel()
+	c := newShell(t, longFleet(t))
+	for _, line := range []string{"timeout 1h sed 's/^/got-/;q'", `bash --norc -ic 'sleep 0.3; exec sed "s/^/got-/;q"'`} {
+		c.types("$redlock run job -- " + line + "\n")
+		c.types("it\n")
+		c.sees("got-it")
+		c.sees("> ")
+	}
+}

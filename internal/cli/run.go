@@ -300,7 +300,7 @@ func (c *runCmd) ended(a *app, lease *redlock.Lease, end *supervise.End) error {
 	c.record(a, lease, end, lost)
 	err := lease.Release(a.ctx)
 	if err == nil {
-		c.logRelease(a, end)
+		c.logRelease(a, lease, end)
 	}
 	switch {
 	case lost != nil:

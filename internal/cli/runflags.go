@@ -58,8 +58,13 @@ func (c *runCmd) logGrant(a *app, lease *redlock.Lease, begin time.Time) {
 }
 
 // logRelease tells of the release with --verbose.
-func (c *runCmd) logRelease(a *app, end *supervise.End) {
-	if c.Verbose {
-		fmt.Fprintf(a.stderr, "redlock: released %q after %v; the command ended with %v\n", c.Name, time.Since(c.granted).Round(time.Millisecond), end)
+func (c *runCmd) logRelease(a *app, lease *redlock.Lease, end *supervise.End) {
+	if !c.Verbose {
+		return
 	}
+	held, kept := time.Since(c.granted), ""
+	if held < time.Duration(c.HoldAtLeast) {
+		kept = ", but for --hold-at-least"
+	}
+	fmt.Fprintf(a.stderr, "redlock: released %q after %v%s; the command ended with %v\n", lease.Names()[0], held.Round(time.Millisecond), kept, end)
 }

@@ -14,9 +14,9 @@ func TestFlocksFlagsAndPermits(t *testing.T) {
 	require.Equal(t, exitHeld, run(t, f.env, "run", "-w", "0.1", "--permits", "1", "job", "--", "true").code)
 	require.Equal(t, exitUsage, run(t, f.env, "run", "-n", "-w", "1m", "job", "--", "true").code)
 	require.Equal(t, exitUsage, run(t, f.env, "run", "--permits", "2", "--shared", "job", "--", "true").code)
-	r := run(t, f.env, "run", "-v", "--permits", "2", "job", "--", "printenv", "REDLOCK_NAME")
+	r := run(t, append(f.env, "REDLOCK_PERMITS=2"), "run", "-v", "job", "--", "sh", "-c", "echo $REDLOCK_NAME$REDLOCK_PERMITS")
 	require.Equal(t, "job#1\n", r.out, r.err)
-	require.Regexp(t, `(?s)acquired "job#1" after .*fencing token \d+\n.*released "job" after .*exit code 0`, r.err)
+	require.Regexp(t, `(?s)acquired "job#1" after .*fencing token \d+\n.*released "job#1" after .*exit code 0`, r.err)
 }
 
 func TestAPeriodOfZeroIsTold(t *testing.T) {

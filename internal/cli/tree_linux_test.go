@@ -130,3 +130,24 @@ func TestAStoppedWatchdogIsWoken(t *testing.T) {
 	require.NoError(t, cmd.Process.Signal(syscall.SIGTERM))
 	require.Eventually(t, func() bool { return zombie(pid) }, waitFor, tick)
 }
+
+func TestRunWithoutProc(t *testing.T) {
+	t.Parallel()
+	if exec.Command("unshare", "-m", "mount", "-t", "tmpfs", "none", "/proc").Run() != nil {
+		t.Skip("needs the right to make a mount namespace")
+	}
+	cmd := process(t, longFleet(t).env, "run", "job", "--", "echo", "ran")
+	cmd.Path = script(t, `exec unshare -m sh -c 'mount -t tmpfs none /proc; exec "$0" "$@"' `+os.Args[0]+` "$@"`)
+	out, _ := cmd.CombinedOutput()
+	require.Contains(t, string(out), "/proc does not list the children")
+	require.Contains(t, string(out), "ran\n")
+}
+
+func TestAStoppedRestIsNoSuccess(t *testing.T) {
+	t.Parallel()
+	cmd := process(t, longFleet(t).env, "run", "--all", "job", "--", script(t, "(while [ -e /proc/$$ ]; do sleep 0.01; done; echo 1; exec sleep 100) &"))
+	launched(t, cmd)
+	require.NoError(t, cmd.Process.Signal(syscall.SIGTERM))
+	_ = cmd.Wait()
+	require.Equal(t, 143, cmd.ProcessState.ExitCode())
+}

@@ -159,7 +159,7 @@ func (c *command) start() error {
 	c.front = c.tty >= 0 && Terminal(c.Stdin) && !pipe(c.Stdout)
 	c.s.cmd = c
 	env := (&exec.Cmd{Env: c.Env}).Environ() // of two variables with one name, the last
-	c.send(order{Start: &launch{Rules: c.Rules, Path: c.path, Argv: c.Argv, Env: env, Front: c.front, Home: syscall.Getpgrp()}})
+	c.send(order{Start: &launch{Rules: c.Rules, Self: c.dog.Path, Path: c.path, Argv: c.Argv, Env: env, Front: c.front, Home: syscall.Getpgrp()}})
 	return nil
 }
 
@@ -198,6 +198,7 @@ func (c *command) follow() (*Outcome, error) {
 		case <-c.Renewed:
 		case <-tick.C:
 			c.s.reap()
+			c.moveTerminal()
 		}
 		if !c.Lease.Until().Equal(c.until) {
 			c.send(order{})
@@ -213,7 +214,8 @@ func (c *command) take(r report) {
 			c.Started()
 		}
 	case r.Group != 0:
-		c.moveTerminal(r.Group)
+		c.group = r.Group
+		c.moveTerminal()
 	case r.Stopped != 0:
 		put(c.stopped, r.Stopped)
 	case r.Ended:

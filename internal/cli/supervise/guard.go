@@ -58,7 +58,12 @@ const (
 // hear takes a signal that the supervisor or the watchdog had.
 func (g *guard) hear(sig syscall.Signal, by hearers) {
 	g.relay.hear(sig, by, g.now())
-	g.stopping = g.stopping || Ends(sig) && sig != syscall.SIGHUP
+	if !Ends(sig) || sig == syscall.SIGHUP {
+		return
+	}
+	if g.stopping = true; g.over && g.Rest == AwaitRest { // the command's success says nothing of the work that is stopped now
+		g.outcome.Status = syscall.WaitStatus(sig)
+	}
 }
 
 // commandEnded takes the end of the command.

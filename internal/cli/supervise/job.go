@@ -3,6 +3,7 @@
 package supervise
 
 import (
+	"cmp"
 	"os"
 	"slices"
 	"strings"
@@ -41,11 +42,7 @@ type job struct {
 // group, be it STOP or KILL, does not hit the watchdog.
 func startJob(l *launch, tty int) (*job, error) {
 	// A process can only move to a group that exists, and its own number is taken. A child founds one, and never runs.
-	self, err := ownProgram()
-	if err != nil {
-		return nil, err
-	}
-	founder, err := syscall.ForkExec(self, []string{watchdogName, "--version"}, &syscall.ProcAttr{Env: os.Environ(), Sys: &syscall.SysProcAttr{Setpgid: true}})
+	founder, err := syscall.ForkExec(l.Self, []string{watchdogName, "--version"}, &syscall.ProcAttr{Env: os.Environ(), Sys: &syscall.SysProcAttr{Setpgid: true}})
 	if err != nil {
 		return nil, err
 	}
@@ -209,6 +206,6 @@ func (j *job) kill(r reach) (unkillable string) {
 
 // outcome completes what the guard knows.
 func (j *job) outcome(o Outcome) *Outcome {
-	o.Status, o.Elsewhere = j.status, strings.Join(j.away, ", ")
+	o.Status, o.Elsewhere = cmp.Or(j.status, o.Status), strings.Join(j.away, ", ")
 	return &o
 }

@@ -22,6 +22,7 @@ type order struct {
 // the command would find it.
 type launch struct {
 	Rules
+	Self      string // this program's file, which a watchdog cannot find by its own name
 	Path      string
 	Argv, Env []string
 	Front     bool // the command gets the terminal

@@ -91,11 +91,10 @@ func (c *command) give(front bool) {
 	}
 }
 
-// moveTerminal lets the terminal follow a command that has founded a process group, as timeout(1) does. The command may
-// have been stopped for reading meanwhile.
-func (c *command) moveTerminal(group int) {
-	stayed := c.hasTerminal()
-	if c.group = group; stayed {
+// moveTerminal lets the terminal follow a command that has founded a process group, as timeout(1) does, also after a shell
+// has given it back to the first group for an exec. The command may have been stopped for reading meanwhile.
+func (c *command) moveTerminal() {
+	if front, _ := foregroundOf(c.tty); c.front && front == c.dog.Process.Pid && front != c.group {
 		c.give(true)
 		c.control(syscall.SIGCONT)
 	}
@@ -146,6 +145,7 @@ func (c *command) stuck() bool {
 // and so does all that the shell takes for the same job; when it goes on, so does the
 // command, unless the lease has ended. The result says whether it has not.
 func (c *command) pause(by syscall.Signal) bool {
+	c.moveTerminal()
 	asks := by == syscall.SIGTTIN || by == syscall.SIGTTOU
 	had := c.front
 	switch {
