@@ -106,7 +106,8 @@ func TestRecipes(t *testing.T) {
 			block = strings.NewReplacer("--token TOKEN", "--token "+token, "/etc/redlock.password", "password",
 				"/usr/local/bin/backup", "true", "/usr/local/bin/scheduler", "true", "./migrate.sh", "echo migrated",
 				"/usr/local/bin/prune", "sh -c 'echo pruned under $REDLOCK_NAME'").Replace(block)
-			require.Contains(t, newFleet(t).follow(t, c.before+block+c.after), c.says)
+			said := newFleet(t).follow(t, c.before+block+c.after)
+			require.Contains(t, said+strings.Join(strings.Fields(said), " "), c.says) // check wraps its lines
 		})
 	}
 }
