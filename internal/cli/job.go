@@ -187,7 +187,10 @@ func resetLine(name string) string {
 	if plainWord.MatchString(name) {
 		return "redlock reset " + name + " --yes"
 	}
-	return "redlock reset --yes -- '" + strings.ReplaceAll(clean(name, 512), "'", `'\''`) + "'"
+	if escape(name) != name {
+		return "redlock reset --yes -- $'" + escape(strings.NewReplacer(`\`, `\\`, "'", `\'`).Replace(name)) + "'"
+	}
+	return "redlock reset --yes -- '" + strings.ReplaceAll(name, "'", `'\''`) + "'"
 }
 
 // sinceBy says since when and by whom, as far as that is known. The default label has the time already.

@@ -293,7 +293,8 @@ func TestAlarmingSkips(t *testing.T) {
 		require.Equal(t, exitError(0), cmd.moved(&app{stderr: &errs, flags: &grammar{}}, c.err))
 		require.Regexp(t, c.want, errs.String())
 	}
-	require.Equal(t, `redlock reset --yes -- '-it'\''s '`, resetLine("-it's\n"))
+	require.Equal(t, `redlock reset --yes -- '-it'\''s '`, resetLine("-it's "))
+	require.Equal(t, `redlock reset --yes -- $'-it\'s\\\u202e\n'`, resetLine("-it's\\\u202e\n"))
 }
 
 func TestReset(t *testing.T) {
