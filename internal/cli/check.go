@@ -47,10 +47,11 @@ func (c *checkCmd) Run(a *app) error {
 	out := checkJSON{Sound: true, MaxTTLFromSeal: a.flags.MaxTTL != own, Nodes: l.Check(nodeset.WithScanLimit(a.ctx, time.Duration(c.ScanFor)))}
 	for i := range out.Nodes {
 		r := &out.Nodes[i]
-		out.Sound = out.Sound && r.OK
 		if out.MaxTTLFromSeal {
+			r.OK = false
 			r.Findings = slices.Insert(r.Findings, 0, borrowedMaxTTL(time.Duration(own), time.Duration(a.flags.MaxTTL)))
 		}
+		out.Sound = out.Sound && r.OK
 	}
 	if a.flags.JSON {
 		err = a.printJSON(out)
@@ -65,10 +66,11 @@ func (c *checkCmd) Run(a *app) error {
 	return err
 }
 
-// borrowedMaxTTL is the finding for a check that took the max TTL from the seals.
+// borrowedMaxTTL is the finding for a check that took the max TTL from the seals. It is a problem, since no node
+// votes for this host.
 func borrowedMaxTTL(own, sealed time.Duration) redlock.Finding {
 	return redlock.Finding{
-		Severity: redlock.Warning,
+		Severity: redlock.Problem,
 		What:     fmt.Sprintf("this host cannot lock with its default max TTL of %v: the check took the max TTL of %v from the seals", own, sealed),
 		Do:       fmt.Sprintf("to lock from here, set REDLOCK_MAX_TTL=%v or give --max-ttl %v", sealed, sealed),
 	}

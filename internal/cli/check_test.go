@@ -80,14 +80,18 @@ func TestCheckReportsADeadNodeOnce(t *testing.T) {
 func TestCheckSaysThatTheMaxTTLCameFromTheSeals(t *testing.T) {
 	f := fleetOf(t, "1m", "2s")
 	r := call(t, f.withoutTTLs(), "check")
-	require.Zero(t, r.code, r.out)
-	require.Contains(t, r.unwrapped(), "warning: all nodes this host cannot lock with its default max TTL of 10s")
+	require.Equal(t, exitFailed, r.code, r.out)
+	require.NotContains(t, r.out, "healthy")
+	require.NotContains(t, r.unwrapped(), "sealed for another setting")
+	require.Contains(t, r.unwrapped(), "problem: all nodes this host cannot lock with its default max TTL of 10s")
 	require.Contains(t, r.unwrapped(), "REDLOCK_MAX_TTL=1m0s")
 	var out struct {
 		FromSeal bool `json:"max_ttl_from_seal"`
+		Sound    bool `json:"sound"`
 	}
 	require.NoError(t, json.Unmarshal([]byte(call(t, f.withoutTTLs(), "check", "--json").out), &out))
 	require.True(t, out.FromSeal)
+	require.False(t, out.Sound)
 
 	require.NotContains(t, call(t, f.env, "check").unwrapped(), "cannot lock")
 	r = call(t, f.withoutTTLs(), "check", "--max-ttl", "10s")
