@@ -29,7 +29,7 @@ func (a *app) observer(more ...redlock.Option) (*redlock.Locker, error) {
 	case sealed == 0, sealed == own:
 	case a.isSet("max-ttl"):
 		fmt.Fprintf(a.stderr, "redlock: warning: the nodes are sealed for a max TTL of %v, not %v; correct --max-ttl or REDLOCK_MAX_TTL\n", sealed, own)
-	case a.isSet("ttl"):
+	case a.isSet("ttl") && a.flags.TTL <= duration(sealed): // a longer one would be refused, though nothing is locked
 		a.flags.MaxTTL = duration(sealed)
 	default:
 		a.flags.MaxTTL, a.flags.TTL = duration(sealed), duration(sealed)

@@ -19,7 +19,7 @@ func TestReadingCommandsTakeTheMaxTTLFromTheSeals(t *testing.T) {
 	for _, ttl := range []string{"1m", "5s"} { // on either side of the default
 		f := fleetOf(t, ttl, "2s")
 		require.Zero(t, run(t, f.env, "run", "--once-per", "1h", "job", "--", "true").code)
-		for _, env := range [][]string{f.withoutTTLs(), f.withoutTTLs("REDLOCK_TTL="+ttl, "REDLOCK_MAX_TTL=\r")} {
+		for _, env := range [][]string{f.withoutTTLs(), f.withoutTTLs("REDLOCK_TTL="+ttl, "REDLOCK_MAX_TTL=\r"), f.withoutTTLs("REDLOCK_TTL=8s")} {
 			for line, says := range map[string]string{
 				"history job": "succeeded", "ls --jobs": "succeeded", "inspect job --json": "succeeded", "top --count 1": "voting=3/3",
 			} {
