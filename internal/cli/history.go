@@ -205,21 +205,26 @@ func (c *lsCmd) listJobs(a *app, l *redlock.Locker) error {
 	if err != nil {
 		return err
 	}
+	unknown, err := a.unlessQuorumVotes(l, "too few nodes vote to tell which jobs have run")
+	if err != nil {
+		return err
+	}
 	jobs := make([]jobJSON, 0, len(all))
 	for _, s := range all {
 		jobs = append(jobs, jobOf(s, 1))
 	}
 	switch {
 	case a.flags.JSON:
-		return a.printJSON(struct {
-			Jobs []jobJSON `json:"jobs"`
-		}{jobs})
-	case len(jobs) == 0:
-		fmt.Fprintf(a.stdout, "no job%s has a recorded run\n", c.like())
-	default:
+		err = a.printJSON(struct {
+			Jobs  []jobJSON `json:"jobs"`
+			Error *failure  `json:"error,omitempty"`
+		}{jobs, unknown})
+	case len(jobs) > 0:
 		a.printLines(fit(a.room(), func(b brevity) [][]string { return jobRows(jobs, b) }))
+	case unknown == nil:
+		fmt.Fprintf(a.stdout, "no job%s has a recorded run\n", c.like())
 	}
-	return nil
+	return a.endList(unknown, err)
 }
 
 // jobRows has a row for each job, with its last run.

@@ -60,13 +60,9 @@ func (c *lsCmd) Run(a *app) error {
 	if err != nil {
 		return err
 	}
-	nodes, err := l.Inspect(a.ctx, "redlock ls") // Busy does not say whether the nodes that answered vote
+	unknown, err := a.unlessQuorumVotes(l, tooFewVote)
 	if err != nil {
 		return err
-	}
-	var unknown *failure
-	if !nodes.Known {
-		unknown = new(failureOf(&retoldError{tooFewVote + "; redlock check says why", redlock.ErrNoQuorum}))
 	}
 	switch now := time.Now(); {
 	case a.flags.JSON:
@@ -79,6 +75,21 @@ func (c *lsCmd) Run(a *app) error {
 	case unknown == nil:
 		fmt.Fprintf(a.stdout, "no lock%s is held\n", c.like())
 	}
+	return a.endList(unknown, err)
+}
+
+// unlessQuorumVotes returns a failure with this text while no quorum votes. Busy and Jobs do not say whether the nodes
+// that answered vote.
+func (a *app) unlessQuorumVotes(l *redlock.Locker, text string) (unknown *failure, err error) {
+	nodes, err := l.Inspect(a.ctx, "redlock ls")
+	if err == nil && !nodes.Known {
+		unknown = new(failureOf(&retoldError{text + "; redlock check says why", redlock.ErrNoQuorum}))
+	}
+	return unknown, err
+}
+
+// endList ends ls after its list. unknown says why the list may be incomplete, and err is that of printing it.
+func (a *app) endList(unknown *failure, err error) error {
 	if err != nil || unknown == nil {
 		return err
 	}

@@ -46,6 +46,9 @@ func TestLsDoesNotTakeAQuarantineForNoLocks(t *testing.T) {
 	r := call(t, f.env, "ls")
 	require.Equal(t, said{69, "", r.err}, r)
 	require.Contains(t, r.err, tooFewVote)
+	r = call(t, f.env, "ls", "--jobs")
+	require.Equal(t, said{69, "", r.err}, r)
+	require.Contains(t, call(t, f.env, "ls", "--jobs", "--json").out, "which jobs have run")
 
 	f.lay(t, "a", "a", "a")
 	r = call(t, f.env, "ls")
