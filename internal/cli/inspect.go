@@ -46,6 +46,8 @@ type nodeJSON struct {
 	Reserved    string `json:"reserved,omitempty"` // the id of the waiter
 	Quarantined bool   `json:"quarantined,omitempty"`
 	Error       string `json:"error,omitempty"`
+
+	readers []string // the tokens that Token joins
 }
 
 // Run is for kong.
@@ -106,7 +108,7 @@ func describe(s redlock.Status) statusJSON {
 		case n.Err != nil:
 			j.Error = n.Err.Error()
 		case len(n.Shared) > 0:
-			j.Token, j.Left = strings.Join(n.Shared, " "), n.TTL.Round(time.Millisecond).String()
+			j.readers, j.Token, j.Left = n.Shared, strings.Join(n.Shared, " "), n.TTL.Round(time.Millisecond).String()
 		case n.Type != "none" && n.Type != "string":
 			j.Type = n.Type
 			stuck++
@@ -153,6 +155,8 @@ func (a *app) printStatus(s statusJSON, semaphore bool) {
 	case s.Verdict == "free" && len(s.Waiting) > 0:
 		line += ", but its waiters come first"
 	case s.Token == "":
+	case s.Verdict == "shared" && strings.Contains(s.Token, " "):
+		line += fmt.Sprintf(" by %d readers, %s left", len(strings.Fields(s.Token)), s.Left)
 	case s.Left == noEnd:
 		line += fmt.Sprintf(" by %s %s; free it with redlock break if nobody needs it", printed(s.Token), s.Left)
 	default:
@@ -199,7 +203,7 @@ func nodeLines(rows [][]string, room int) []string {
 	return append(columns(without("NOTE", rows)), notes...)
 }
 
-// nodeRows is the table of what each node has of a lock.
+// nodeRows is the table of what each node has of a lock. Each reader has a row.
 func nodeRows(s statusJSON) [][]string {
 	rows := [][]string{{"NODE", "HOLDER", "LEFT", "NOTE"}}
 	for _, n := range s.Nodes {
@@ -219,7 +223,14 @@ func nodeRows(s statusJSON) [][]string {
 		if n.Quarantined {
 			note = "quarantined " + note
 		}
+		var more []string
+		if len(n.readers) > 0 {
+			holder, more = n.readers[0], n.readers[1:]
+		}
 		rows = append(rows, []string{n.Node, holder, n.Left, note})
+		for _, reader := range more {
+			rows = append(rows, []string{n.Node, reader, "", ""})
+		}
 	}
 	return rows
 }

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"encoding/json"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -98,6 +99,22 @@ func TestLsKeepsLocksWithoutAHolderApart(t *testing.T) {
 	require.NoError(t, err)
 	require.JSONEq(t, `{"held": [{"name": "a", "token": "t", "left": "0s", "left_ms": 0, "waiting": [], "callers": 0}], "awaited": [{"name": "b", "callers": 3,
 		"waiting": [{"process": "p", "id": "p.1", "label": "me", "since": "1970-01-01T00:00:00Z", "callers": 3, "fair": true}]}]}`, string(text))
+}
+
+// break needs a reader's whole token.
+func TestInspectShowsEveryReader(t *testing.T) {
+	var readers []string
+	for i := range 40 {
+		readers = append(readers, fmt.Sprintf("%036d", i))
+	}
+	s := redlock.Status{Name: "a", Known: true, Held: true, Shared: readers, Nodes: []redlock.NodeStatus{{Node: "n1", Shared: readers}}}
+	var b strings.Builder
+	a := &app{stdout: lineWriter{&b}, out: &output{w: &b}}
+	a.printStatus(describe(s), false)
+	require.Contains(t, b.String(), "a: shared by 40 readers")
+	for _, reader := range readers {
+		require.Contains(t, b.String(), "\nn1    "+reader)
+	}
 }
 
 func TestInspectNamesEachLabelOnce(t *testing.T) {
