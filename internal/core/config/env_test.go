@@ -26,14 +26,15 @@ func TestSplitNodes(t *testing.T) {
 		"redis://h:1/2,rediss://g:2":    {"redis://h:1/2", "rediss://g:2"},
 		"redis+sentinel://a:1,b:2/name": {"redis+sentinel://a:1,b:2/name"},
 		"redis+sentinel://a:1,b:2/n,redis+cluster://c:1,d:2?votes=3,redis://e:1": {"redis+sentinel://a:1,b:2/n", "redis+cluster://c:1,d:2?votes=3", "redis://e:1"},
-		"a:1\nb:2\r\n\r\n  c,\n":                    {"a:1", "b:2", "c"},
-		",redis://a,\n,redis://b , c:1 ,d":          {"redis://a", "redis://b", "c:1", "d"},
-		"redis://a,b:1\nu:p@c,\nu:p@d":              {"redis://a", "b:1", "u:p@c", "u:p@d"},
-		"REDIS://a,Rediss://:p,w@b":                 {"REDIS://a", "Rediss://:p,w@b"},
-		"sentinel://a,\n  b/n\nsentinel://c,d/n":    {"sentinel://a,\n  b/n", "sentinel://c,d/n"},
-		"cluster://a,b\nc:1":                        {"cluster://a,b", "c:1"},
-		"redis://u:123\n@h":                         {"redis://u:123\n@h"},
-		"sentinel://a/n?sentinel_password=p\n&db=1": {"sentinel://a/n?sentinel_password=p\n&db=1"},
+		"a:1\nb:2\r\n\r\n  c,\n":                               {"a:1", "b:2", "c"},
+		",redis://a,\n,redis://b , c:1 ,d":                     {"redis://a", "redis://b", "c:1", "d"},
+		"redis://a,b:1\nu:p@c,\nu:p@d":                         {"redis://a", "b:1", "u:p@c", "u:p@d"},
+		"REDIS://a,Rediss://:p,w@b":                            {"REDIS://a", "Rediss://:p,w@b"},
+		"sentinel://a,\n  b/n\nsentinel://c,d/n":               {"sentinel://a,\n  b/n", "sentinel://c,d/n"},
+		"cluster://a,b\nc:1":                                   {"cluster://a,b", "c:1"},
+		"redis://u:123\n@h":                                    {"redis://u:123\n@h"},
+		"sentinel://a/n?sentinel_password=p\n&db=1":            {"sentinel://a/n?sentinel_password=p\n&db=1"},
+		"redis://a:1\nb\nredis://[::1]:2\nc\nredis://d:1/2\ne": {"redis://a:1", "b", "redis://[::1]:2", "c", "redis://d:1/2", "e"},
 		" ,\n":                                         nil,
 		"unix:///a,b.sock,c:1":                         {"unix:///a,b.sock", "c:1"},
 		"redis1,redis2, redis3/1":                      {"redis1", "redis2", "redis3/1"},
@@ -117,7 +118,10 @@ func TestSchemesInCapitals(t *testing.T) {
 }
 
 func TestALineEndInAnAddressIsNamed(t *testing.T) {
-	for _, list := range []string{"redis://u:54321\n@h", "cluster://:54321\r\n@a,b", "sentinel://a/n?sentinel_password=54321\n&db=1"} {
+	for _, list := range []string{
+		"redis://u:54321\n@h", "cluster://:54321\r\n@a,b", "sentinel://a/n?sentinel_password=54321\n&db=1",
+		"redis://u:1a\n54321+\nb@h", "redis://:1\r\n54321+\r\nb@h:1\nredis://g",
+	} {
 		_, err := redlock.ParseNodes(config.Split(list)...)
 		require.ErrorContains(t, err, "has a line end")
 		require.NotContains(t, err.Error(), "54321")

@@ -8,6 +8,7 @@ import (
 var (
 	scheme       = regexp.MustCompile(`(?i)^[a-z][a-z0-9+]*://`)
 	gap          = regexp.MustCompile(`\s*,\s*|\s*[\r\n]\s*`)
+	openPassword = regexp.MustCompile(`://(:|[^@:/?,\[]+:[0-9]*[^0-9@/?,\s])[^@]*$`) // behind the colon stands no port
 	bareHostPort = regexp.MustCompile(`^(\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9_.-]+):[0-9]+(/[0-9]+)?([ \t]*[,\r\n]|$)`)
 	bareHost     = regexp.MustCompile(`^(\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9_.-]+)(/[0-9]+)?([ \t]*[,\r\n]|$)`)
 )
@@ -43,8 +44,9 @@ func endsAt(node, separator, rest string) bool {
 		return false // one more of its hosts
 	}
 	if strings.ContainsAny(separator, "\r\n") {
-		// A template may paste a password with its line end. Cut there, the password would be shown as a host or a port.
-		return rest[0] != '@' && rest[0] != '&'
+		// A template may paste a password with its line end, or wrapped as base64 wraps it. Cut there, the password
+		// would be shown as a host or a port.
+		return rest[0] != '@' && rest[0] != '&' && !openPassword.MatchString(node)
 	}
 	if bareHostPort.MatchString(rest) {
 		return true
