@@ -25,6 +25,14 @@ type target struct{ os, arch string }
 
 func (t target) String() string { return t.os + "/" + t.arch }
 
+// goCommand runs go for the target, whatever the caller's environment says.
+func (t target) goCommand(args ...string) *exec.Cmd {
+	cmd := exec.Command("go", args...)
+	cmd.Env = append(os.Environ(), "GOOS="+t.os, "GOARCH="+t.arch, "CGO_ENABLED=0", "GOFLAGS=", "GOAMD64=v1", "GOARM64=v8.0", "GOWORK=off")
+	cmd.Stderr = os.Stderr
+	return cmd
+}
+
 var targets = []target{
 	{"linux", "amd64"}, {"linux", "arm64"}, {"darwin", "amd64"}, {"darwin", "arm64"}, {"windows", "amd64"}, {"windows", "arm64"},
 }
@@ -116,10 +124,8 @@ func (r *release) build(t target) ([]byte, error) {
 	}
 	defer os.RemoveAll(dir)
 	file := filepath.Join(dir, "redlock")
-	cmd := exec.Command("go", "build", "-trimpath", "-buildvcs=false", "-o", file,
+	cmd := t.goCommand("build", "-trimpath", "-buildvcs=false", "-o", file,
 		"-ldflags", fmt.Sprintf("-s -w -buildid= -X %s.release=%s -X %s.revision=%s", cli, r.version, cli, r.commit), "./cmd/redlock")
-	cmd.Env = append(os.Environ(), "GOOS="+t.os, "GOARCH="+t.arch, "CGO_ENABLED=0", "GOFLAGS=", "GOAMD64=v1", "GOARM64=v8.0", "GOWORK=off")
-	cmd.Stderr = os.Stderr
 	if err := cmd.Run(); err != nil {
 		return nil, err
 	}
@@ -132,6 +138,11 @@ func (r *release) pack(t target, binary []byte) error {
 	if err != nil {
 		return err
 	}
+	others, err := licenses(t)
+	if err != nil {
+		return err
+	}
+	docs = append(docs, others)
 	name := fmt.Sprintf("redlock_%s_%s_%s", r.version, t.os, t.arch)
 	if t.os == "windows" {
 		return r.zip(name+".zip", append([]entry{{"redlock.exe", binary, 0o755}}, docs...))
@@ -143,14 +154,14 @@ func (r *release) pack(t target, binary []byte) error {
 	if err := r.write(name+".tar.gz", gzipped(r.tar(slices.Concat([]entry{{"redlock", binary, 0o755}}, docs, shared)))); err != nil || t.os != "linux" {
 		return err
 	}
-	deb, err := r.deb(t.arch, binary)
+	deb, err := r.deb(t.arch, binary, others)
 	if err != nil {
 		return err
 	}
 	if err := r.write(fmt.Sprintf("redlock_%s_%s.deb", debVersion(r.version), t.arch), deb); err != nil {
 		return err
 	}
-	image, err := r.image(t.arch, binary)
+	image, err := r.image(t.arch, binary, docs[0], others)
 	if err != nil {
 		return err
 	}

@@ -76,7 +76,7 @@ func debVersion(v string) string {
 
 // deb writes a Debian package: an ar archive of two tar files. The files of deploy/ that a host needs
 // are among its examples.
-func (r *release) deb(arch string, binary []byte) ([]byte, error) {
+func (r *release) deb(arch string, binary []byte, others entry) ([]byte, error) {
 	const doc = "./usr/share/doc/redlock/"
 	shared, err := share("./usr/share/", "vendor-completions")
 	if err != nil {
@@ -93,7 +93,7 @@ func (r *release) deb(arch string, binary []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	for _, f := range license {
+	for _, f := range append(license, others) {
 		files = append(files, entry{doc + f.name, f.data, f.mode})
 	}
 	for _, f := range examples {
@@ -148,10 +148,12 @@ func withFolders(files []entry) (all []entry) {
 	return append([]entry{{"./", nil, 0o755}}, all...)
 }
 
-// image writes what docker load and podman load read: one layer with the command, users and a
+// image writes what docker load and podman load read: one layer with the command, its licences, users and a
 // folder for temporary files.
-func (r *release) image(arch string, binary []byte) ([]byte, error) {
+func (r *release) image(arch string, binary []byte, license, others entry) ([]byte, error) {
 	layer := r.tar([]entry{
+		license,
+		others,
 		{"etc/", nil, 0o755},
 		{"etc/group", []byte("root:x:0:\nnobody:x:65534:\n"), 0o644},
 		{"etc/passwd", []byte("root:x:0:0:root:/:/redlock\nnobody:x:65534:65534:nobody:/:/redlock\n"), 0o644},

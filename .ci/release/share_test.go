@@ -17,7 +17,7 @@ func TestLinksLeadToTheRepository(t *testing.T) {
 	}
 }
 
-func TestPackagesHaveTheManPageAndCompletion(t *testing.T) {
+func TestPackagesHaveTheManPageCompletionAndLicences(t *testing.T) {
 	if _, err := exec.LookPath("dpkg-deb"); err != nil && os.Getenv("CI") != "true" {
 		t.Skip(err)
 	}
@@ -36,6 +36,12 @@ for share in share usr/share; do
 done
 grep -q '^#compdef redlock' share/zsh/site-functions/_redlock
 cmp share/zsh/site-functions/_redlock usr/share/zsh/vendor-completions/_redlock
+grep -A3 '^===== github.com/spf13/cobra@' THIRD_PARTY_LICENSES | grep -q 'Apache License'
+grep -q '^===== golang.org/x/sys@.*: LICENSE' THIRD_PARTY_LICENSES
+cmp THIRD_PARTY_LICENSES usr/share/doc/redlock/THIRD_PARTY_LICENSES
+for name in LICENSE THIRD_PARTY_LICENSES; do
+	tar -xOf *.image.tar layer.tar | tar -xO $name | cmp - $name
+done
 ! grep -F '](docs/' README.md usr/share/doc/redlock/*.md`, again.out)
 	cmd.Dir = r.out
 	out, err := cmd.CombinedOutput()
