@@ -1,7 +1,13 @@
 package cli
 
 import (
+	"fmt"
+	"math"
+	"regexp"
+	"strconv"
 	"time"
+
+	"github.com/alecthomas/kong"
 
 	"github.com/redlock-go/redlock/internal/core/config"
 )
@@ -9,12 +15,44 @@ import (
 // duration is a time.Duration that insists on its unit.
 type duration time.Duration
 
-// UnmarshalText reads a duration with a unit, as 300ms, 1m30s or 1d.
-func (d *duration) UnmarshalText(text []byte) error {
-	v, err := config.Duration(string(text))
+// Decode reads a duration with a unit, as 300ms, 1m30s or 1d.
+func (d *duration) Decode(ctx *kong.DecodeContext) error {
+	text, err := popDuration(ctx.Scan)
 	if err != nil {
 		return err
 	}
+	return d.set(text)
+}
+
+func (d *duration) set(text string) error {
+	v, err := config.Duration(text)
 	*d = duration(v)
-	return nil
+	return err
+}
+
+// seconds is a duration whose unit may be left out, as for flock -w.
+type seconds duration
+
+// Decode reads 5, 0.5, 1e3 or 1m.
+func (s *seconds) Decode(ctx *kong.DecodeContext) error {
+	text, err := popDuration(ctx.Scan)
+	if err != nil {
+		return err
+	}
+	if n, err := strconv.ParseFloat(text, 64); err == nil && !math.IsInf(n, 0) && !math.IsNaN(n) {
+		text = strconv.FormatFloat(n, 'f', -1, 64) + "s"
+	}
+	return (*duration)(s).set(text)
+}
+
+// negative matches the start of a number below zero.
+var negative = regexp.MustCompile(`^-\.?\d`)
+
+// popDuration takes a flag's value from the command line. kong alone would take -1s for a flag, and advise to quote it.
+func popDuration(scan *kong.Scanner) (text string, err error) {
+	if next := scan.Peek(); !next.IsValue() && negative.MatchString(next.String()) {
+		return "", fmt.Errorf("%q is below zero, which no duration here may be", next)
+	}
+	err = scan.PopValueInto("duration", &text)
+	return text, err
 }

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"fmt"
-	"strconv"
 	"time"
 
 	"github.com/redlock-go/redlock"
@@ -10,17 +9,6 @@ import (
 )
 
 // This file has what run does for flock's -n and -w, for --permits and for --verbose.
-
-// seconds is a duration whose unit may be left out, as for flock -w.
-type seconds duration
-
-// UnmarshalText reads 5, 0.5 or 1m.
-func (s *seconds) UnmarshalText(text []byte) error {
-	if _, err := strconv.ParseFloat(string(text), 64); err == nil {
-		text = []byte(string(text) + "s")
-	}
-	return (*duration)(s).UnmarshalText(text)
-}
 
 // checkWait turns -n and -w into --wait, over whose variable they prevail, and refuses what does not go with --permits.
 func (c *runCmd) checkWait(a *app) error {
