@@ -19,8 +19,8 @@ type electCmd struct {
 	Label       string    `help:"What others see of this leader. By default user, host, process and command." placeholder:"TEXT"`
 	StopTimeout *duration `help:"How long the processes that the command leaves have to end, under the lock, before they are killed. 0s is no limit. 30s by default." placeholder:"D" name:"stop-timeout"`
 
-	ExitLost   int `help:"Exit status when the lease was lost as the command ended. 70 by default." default:"70" placeholder:"N"`
-	ExitConfig int `help:"Exit status when this host has another setting than the servers, or a wrong one. 78 by default." default:"78" placeholder:"N"`
+	ExitLost   int `help:"Exit code when the lease was lost as the command ended. 70 by default." default:"70" placeholder:"N"`
+	ExitConfig int `help:"Exit code when this host has another setting than the servers, or a wrong one. 78 by default." default:"78" placeholder:"N"`
 }
 
 // electEvent is what --json prints of a term, one object a line.

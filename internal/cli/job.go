@@ -41,7 +41,7 @@ func (c *runCmd) checkJob(a *app) (err error) {
 		return err
 	}
 	if c.schedule, err = crontab.Parse(c.Schedule, zone); err != nil {
-		return &usageError{fmt.Sprintf("%s %.100q: %s", a.source("schedule"), c.Schedule, clean(err.Error(), 400))}
+		return &usageError{fmt.Sprintf("%s %.100q: %s", a.source("schedule"), c.Schedule, err)}
 	}
 	return nil
 }
@@ -158,7 +158,7 @@ func (c *runCmd) explain(done *redlock.DoneError, failed bool) string {
 	if done.Outcome == redlock.RunLost {
 		b.WriteString(", and that run was lost: its host recorded no end")
 	} else if failed {
-		fmt.Fprintf(&b, ", and that run failed (%s)", cmp.Or(clean(done.Reason, 200), "no reason given"))
+		fmt.Fprintf(&b, ", and that run failed (%s)", cmp.Or(done.Reason, "no reason given"))
 	}
 	if period {
 		fmt.Fprintf(&b, "; the next run may begin in %v, or after %s", done.RetryAfter.Round(time.Second), resetLine(c.Name))
@@ -199,7 +199,7 @@ func sinceBy(lead string, since time.Time, label string) (text string) {
 		text = lead + stamp(since)
 	}
 	if label != "" {
-		text += " by " + clean(label, 200)
+		text += " by " + label
 	}
 	return text
 }

@@ -17,33 +17,33 @@ import (
 
 // runCmd is flock(1) for a fleet.
 type runCmd struct {
-	Name        string    `arg:"" help:"The name to lock."`
-	Wait        *duration `help:"How long to wait while another holds the name. 0s does not wait. Without this flag it waits for ever." placeholder:"D"`
+	Name        string    `arg:"" help:"The lock's name."`
+	Wait        *duration `help:"How long to wait while another holds the lock. 0s does not wait. Without this flag it waits for ever." placeholder:"D"`
 	Nonblock    bool      `help:"Do not wait: flock's -n, the same as --wait 0s." short:"n"`
 	WaitSeconds *seconds  `help:"flock's -w: the same as --wait, but a bare number means seconds." short:"w" placeholder:"S" name:"wait-seconds"`
 	Permits     *int      `help:"Let up to N hosts run at a time, from 1 to 128: a semaphore. All must give the same N." placeholder:"N"`
 	Grace       duration  `help:"How long the command has to end by itself, if the lease is lost: from TERM to the end of the lease. It is killed just before that. A fifth of the TTL by default." default:"0s" placeholder:"D"`
 	MaxHold     duration  `help:"End the command after this time." default:"0s" placeholder:"D" name:"max-hold"`
-	HoldAtLeast duration  `help:"Keep the name for this long, even if the command ends sooner. So a short job runs once, though several hosts start it at about the same time. At most the TTL." default:"0s" placeholder:"D" name:"hold-at-least"`
+	HoldAtLeast duration  `help:"Keep the lock for this long, even if the command ends sooner. So a short job runs once, though several hosts start it at about the same time. At most the TTL." default:"0s" placeholder:"D" name:"hold-at-least"`
 	Schedule    string    `help:"Run the command once for each tick of this cron schedule, on one of all hosts. It starts nothing: give the times at which cron or a timer starts redlock, as in '0 3 * * *'." placeholder:"CRON"`
 	TimeZone    string    `help:"The time zone of --schedule, as in Europe/Berlin. All hosts must agree. By default the host's." placeholder:"ZONE" name:"time-zone"`
 	OncePer     duration  `help:"Run the command once in this time, on one of all hosts. The time begins with the last run. Give half of the time between two runs: 12h for a daily job." default:"0s" placeholder:"D" name:"once-per"`
 	Rerun       bool      `help:"With --schedule or --once-per: if a run fails, the next host that comes, or waits, runs the command again."`
-	CrashPause  duration  `help:"After a crash of the holder nobody gets the name for this long, since its work elsewhere may go on. Give it on all hosts." default:"0s" placeholder:"D" name:"crash-pause"`
-	Fair        bool      `help:"First come, first served, among all hosts that say --fair."`
-	All         bool      `help:"Keep the name until all that the command began has ended, too."`
+	CrashPause  duration  `help:"After a crash of the holder nobody gets the lock for this long, since its work elsewhere may go on. Give it on all hosts." default:"0s" placeholder:"D" name:"crash-pause"`
+	Fair        bool      `help:"FIFO order among all hosts that say --fair."`
+	All         bool      `help:"Keep the lock until all that the command began has ended, too."`
 	StopTimeout *duration `help:"How long the processes that a stopped command leaves have to end, under the lock, before they are killed. 0s is no limit. 30s by default, and with --all no limit." placeholder:"D" name:"stop-timeout"`
 	Verbose     bool      `help:"Log the grant and the release of the lock." short:"v"`
 	Quiet       bool      `help:"No notices, and no word of missed ticks, or when another holds the lock or ran the command." short:"q"`
-	Shared      bool      `help:"Share the name with others who say --shared. Who does not say it has the name alone. There is no label, and REDLOCK_FENCE is empty."`
+	Shared      bool      `help:"Share the lock with others who say --shared. A run without the flag holds it alone. There is no label, and REDLOCK_FENCE is empty."`
 	Label       string    `help:"What others see of this holder. By default user, host, process and command." placeholder:"TEXT"`
 
-	ExitHeld     int  `help:"Exit status when another holds the name. 75 by default." default:"75" placeholder:"N"`
-	ExitDone     *int `help:"Exit status when the command had its run for this tick or period. By default that of --exit-held." placeholder:"N"`
-	ExitFailed   *int `help:"Exit status when that run failed or was lost. By default that of --exit-done, or 75 if that is 0." placeholder:"N"`
-	ExitNoQuorum int  `help:"Exit status when most of the servers give no vote. 69 by default." default:"69" placeholder:"N"`
-	ExitLost     int  `help:"Exit status when the lease was lost while the command ran. 70 by default." default:"70" placeholder:"N"`
-	ExitConfig   int  `help:"Exit status when this host has another setting than the servers, or a wrong one. 78 by default." default:"78" placeholder:"N"`
+	ExitHeld     int  `help:"Exit code when another holds the lock. 75 by default." default:"75" placeholder:"N"`
+	ExitDone     *int `help:"Exit code when the command had its run for this tick or period. By default that of --exit-held." placeholder:"N"`
+	ExitFailed   *int `help:"Exit code when that run failed or was lost. By default that of --exit-done, or 75 if that is 0." placeholder:"N"`
+	ExitNoQuorum int  `help:"Exit code when most of the servers give no vote. 69 by default." default:"69" placeholder:"N"`
+	ExitLost     int  `help:"Exit code when the lease was lost while the command ran. 70 by default." default:"70" placeholder:"N"`
+	ExitConfig   int  `help:"Exit code when this host has another setting than the servers, or a wrong one. 78 by default." default:"78" placeholder:"N"`
 
 	schedule redlock.Schedule // Schedule, parsed; nil without one
 	renewals *renewals
@@ -67,7 +67,7 @@ func (c *runCmd) check(a *app) error {
 	case c.MaxHold < 0:
 		return &usageError{"--max-hold must be above zero"}
 	case c.Shared && c.Fair:
-		return &usageError{"--shared and --fair exclude each other: who shares a name does not queue; leave one out"}
+		return &usageError{"--shared and --fair exclude each other: readers have no order among them; leave one out"}
 	case c.Shared && c.CrashPause != 0:
 		return &usageError{"--shared and --crash-pause exclude each other; leave one out"}
 	case ttl > 0 && ttl < 5*supervise.LeastGrace:
@@ -154,7 +154,7 @@ func (c *runCmd) moved(a *app, err error) error {
 	return exitError(f.Status)
 }
 
-// acquire waits for the name until a signal ends that.
+// acquire waits for the lock until a signal ends that.
 func (c *runCmd) acquire(a *app, l *redlock.Locker, s *supervise.Supervisor) (*redlock.Lease, error) {
 	acquire, opts := l.Acquire, []redlock.LockOption{redlock.WithMinHold(time.Duration(c.HoldAtLeast))}
 	if c.Shared {
@@ -279,7 +279,7 @@ func (c *runCmd) giveBack(a *app, l *redlock.Locker, lease *redlock.Lease) {
 	}
 }
 
-// startFailure is the exit status for a command that was not started.
+// startFailure is the exit code for a command that was not started.
 func (a *app) startFailure(err error) error {
 	if by, ok := errors.AsType[supervise.SignalError](err); ok {
 		return a.endedBy(by)
@@ -291,7 +291,7 @@ func (a *app) startFailure(err error) error {
 	return exitError(startCode(err))
 }
 
-// ended releases the name, and gives the command's exit status or the loss.
+// ended releases the lock, and gives the command's exit code or the loss.
 func (c *runCmd) ended(a *app, lease *redlock.Lease, end *supervise.End) error {
 	lost := c.renewals.lossOf(lease, end)
 	if end.Finished { // the lease's end came too late to stop anything, and Release tells whether the lock was held to the end
@@ -309,7 +309,7 @@ func (c *runCmd) ended(a *app, lease *redlock.Lease, end *supervise.End) error {
 	case errors.Is(err, redlock.ErrLost):
 		return c.moved(a, err)
 	case err != nil:
-		fmt.Fprintln(a.stderr, "redlock: notice: the command is done, but the name could not be released and ends with its TTL:", err)
+		fmt.Fprintln(a.stderr, "redlock: notice: the command is done, but the lock could not be released and expires with its TTL:", err)
 	}
 	if end.Background != "" && !c.Quiet { // flock(1) would keep the lock for them
 		fmt.Fprintf(a.stderr, "redlock: notice: the command has ended, and goes on in the background without the lock: %s; "+

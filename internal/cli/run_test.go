@@ -135,7 +135,7 @@ func TestCLI04_AFailedReleaseIsANotice(t *testing.T) {
 	}()
 	r := run(t, f.env, "run", "job", "--", script(t, fmt.Sprintf("kill -STOP %d %d", f.servers[0].PID(), f.servers[1].PID())))
 	require.Equal(t, 0, r.code)
-	require.Contains(t, r.err, "notice: the command is done, but the name could not be released and ends with its TTL")
+	require.Contains(t, r.err, "notice: the command is done, but the lock could not be released and expires with its TTL")
 }
 
 func TestCLI04_OwnCodesCanBeMoved(t *testing.T) {

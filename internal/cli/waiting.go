@@ -41,13 +41,13 @@ func (a *app) tellWait(l *redlock.Locker, name string, tell func(text string)) (
 	}
 }
 
-// holderOf says who has a name, as far as it is known.
+// holderOf says who holds a lock, as far as it is known.
 func holderOf(s redlock.Status) string {
 	switch {
 	case !s.Known:
 		return ": too few nodes vote; redlock check says why"
 	case s.Label != "":
-		return ", held by " + clean(s.Label, 200)
+		return ", held by " + s.Label
 	case len(s.Shared) > 0:
 		return fmt.Sprintf(", shared by %d others", len(s.Shared))
 	case s.Held:
