@@ -121,26 +121,38 @@ func TestTheEndReachesAllOfTheCommand(t *testing.T) {
 	require.Contains(t, errs, "ssh was ended with the lease, but work that it began elsewhere may go on")
 }
 
-// What runs as another user cannot be killed, and that is said.
-func TestWhatCannotBeKilledIsTold(t *testing.T) {
-	testmain.Long(t)
-	t.Parallel()
-	setpriv, err := exec.LookPath("setpriv")
-	if err != nil || os.Geteuid() != 0 {
-		t.Skip("needs root, and setpriv in place of sudo")
+// programsForAll copies redlock and some other programs into a directory that the user nobody may enter.
+func programsForAll(t *testing.T, programs ...string) (dir string) {
+	t.Helper()
+	if os.Geteuid() != 0 {
+		t.Skip("needs root")
 	}
-	f := midFleet(t)
 	dir, err := os.MkdirTemp("", "redlock") //nolint:usetesting // nobody may not go into the test's own
 	require.NoError(t, err)
-	defer os.RemoveAll(dir)
+	t.Cleanup(func() { require.NoError(t, os.RemoveAll(dir)) })
 	require.NoError(t, os.Chmod(dir, 0o755))
-	for name, from := range map[string]string{"sudo": setpriv, "redlock": os.Args[0]} {
+	paths := map[string]string{"redlock": os.Args[0]}
+	for _, name := range programs {
+		if paths[name], err = exec.LookPath(name); err != nil {
+			t.Skip(err)
+		}
+	}
+	for name, from := range paths {
 		text, err := os.ReadFile(from)
 		require.NoError(t, err)
 		testmain.WriteProgram(t, filepath.Join(dir, name), string(text))
 	}
-	require.NoError(t, os.Chmod(filepath.Join(dir, "sudo"), 0o755|os.ModeSetuid))
-	cmd := process(t, f.env, "run", "job", "--", filepath.Join(dir, "sudo"), "--reuid=0", "sh", "-c", "echo $$; exec sleep 100")
+	return dir
+}
+
+// What runs as another user cannot be killed, and that is said.
+func TestWhatCannotBeKilledIsTold(t *testing.T) {
+	testmain.Long(t)
+	t.Parallel()
+	dir := programsForAll(t, "setpriv")
+	f := midFleet(t)
+	require.NoError(t, os.Chmod(filepath.Join(dir, "setpriv"), 0o755|os.ModeSetuid)) // in place of sudo
+	cmd := process(t, f.env, "run", "job", "--", filepath.Join(dir, "setpriv"), "--reuid=0", "sh", "-c", "echo $$; exec sleep 100")
 	cmd.Path, cmd.Dir = filepath.Join(dir, "redlock"), "/"
 	cmd.SysProcAttr.Credential = &syscall.Credential{Uid: 65534, Gid: 65534}
 	pid, _, errs := lose(t, f, cmd)

@@ -5,11 +5,17 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
+	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 
 	"github.com/stretchr/testify/require"
+	"golang.org/x/sys/unix"
+
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 // watchdogOf returns the only child of a redlock.
@@ -131,16 +137,102 @@ func TestAStoppedWatchdogIsWoken(t *testing.T) {
 	require.Eventually(t, func() bool { return zombie(pid) }, waitFor, tick)
 }
 
-func TestRunWithoutProc(t *testing.T) {
-	t.Parallel()
-	if exec.Command("unshare", "-m", "mount", "-t", "tmpfs", "none", "/proc").Run() != nil {
-		t.Skip("needs the right to make a mount namespace")
+// holdByDebugger stops every thread of a process as a debugger does, so that no CONT wakes it, until release is called.
+func holdByDebugger(t *testing.T, pid int) (release func()) {
+	t.Helper()
+	held, released, gone := make(chan error), make(chan struct{}), make(chan struct{})
+	go func() {
+		defer close(gone)
+		runtime.LockOSThread() // the tracer is a thread
+		defer runtime.UnlockOSThread()
+		threads, err := os.ReadDir(fmt.Sprintf("/proc/%d/task", pid))
+		var seized []int
+		for _, thread := range threads {
+			id, _ := strconv.Atoi(thread.Name())
+			if err = unix.PtraceSeize(id); err != nil {
+				break
+			}
+			seized = append(seized, id)
+			_ = unix.PtraceInterrupt(id)
+			_, _ = unix.Wait4(id, nil, unix.WALL, nil)
+		}
+		held <- err
+		<-released
+		for _, id := range seized {
+			_ = unix.PtraceDetach(id)
+		}
+	}()
+	release = sync.OnceFunc(func() {
+		close(released)
+		<-gone
+	})
+	t.Cleanup(release)
+	if err := <-held; err != nil {
+		t.Skip("needs the right to trace a process: ", err)
 	}
-	cmd := process(t, longFleet(t).env, "run", "job", "--", "echo", "ran")
-	cmd.Path = script(t, `exec unshare -m sh -c 'mount -t tmpfs none /proc; exec "$0" "$@"' `+os.Args[0]+` "$@"`)
-	out, _ := cmd.CombinedOutput()
-	require.Contains(t, string(out), "/proc does not list the children")
-	require.Contains(t, string(out), "ran\n")
+	return release
+}
+
+func TestTheJobEndsWithTheLeaseThoughADebuggerHoldsTheWatchdog(t *testing.T) {
+	testmain.Long(t)
+	t.Parallel()
+	f := midFleet(t)
+	cmd := process(t, f.env, "run", "job", "--", script(t, hermit+"wait"))
+	pid, errs := launched(t, cmd)
+	watchdog := watchdogOf(t, cmd.Process.Pid)
+	require.Eventually(t, func() bool {
+		group, _ := syscall.Getpgid(watchdog)
+		return group != watchdog
+	}, waitFor, tick, "it never left the job's group")
+	release := holdByDebugger(t, watchdog)
+	for _, s := range f.servers {
+		require.NoError(t, s.Close())
+	}
+	require.Eventually(t, func() bool { return zombie(pid) }, waitFor, tick)
+	release()
+	_ = cmd.Wait()
+	require.Equal(t, exitLost, cmd.ProcessState.ExitCode(), errs())
+}
+
+// needNamespaces skips a test that may not have a /proc of its own.
+func needNamespaces(t *testing.T) {
+	t.Helper()
+	if exec.Command("unshare", "--pid", "--fork", "--mount-proc", "true").Run() != nil {
+		t.Skip("needs the right to make namespaces")
+	}
+}
+
+// The numbers in the /proc of another PID namespace are those of strangers.
+func TestRunWithoutAProcOfItsOwn(t *testing.T) {
+	t.Parallel()
+	needNamespaces(t)
+	f := longFleet(t)
+	for _, wrapper := range []string{`unshare -m sh -c 'mount -t tmpfs none /proc; exec "$0" "$@"'`, "unshare --pid --fork"} {
+		cmd := process(t, f.env, "run", "job", "--", "echo", "ran")
+		cmd.Path = script(t, "exec "+wrapper+" "+os.Args[0]+` "$@"`)
+		out, err := cmd.CombinedOutput()
+		require.NoError(t, err, "%s", out)
+		require.Contains(t, string(out), "/proc does not list the children", wrapper)
+		require.Contains(t, string(out), "ran\n", wrapper)
+	}
+}
+
+// With hidepid, as under systemd's ProtectProc, a user does not see even a process of its own if it may not read the program.
+func TestAHiddenProcessEndsWithTheLease(t *testing.T) {
+	testmain.Long(t)
+	t.Parallel()
+	needNamespaces(t)
+	dir := programsForAll(t, "setpriv", "bash")
+	require.NoError(t, os.Chmod(dir+"/bash", 0o711))
+	f := midFleet(t)
+	cmd := process(t, f.env, "run", "job", "--", "sh", "-c", "setsid "+dir+"/bash -c 'echo $$; while sleep 0.1; do :; done' & wait")
+	cmd.Dir = "/"
+	cmd.Path = script(t, `exec unshare -m sh -c 'mount -t proc -o hidepid=2 proc /proc && exec setpriv --reuid=65534 --regid=65534 --clear-groups "$0" "$@"' `+dir+`/redlock "$@"`)
+	pid, _, errs := lose(t, f, cmd)
+	if !zombie(pid) {
+		require.NoError(t, syscall.Kill(pid, syscall.SIGKILL))
+		t.Fatal("the hidden process outlived the lease: ", errs)
+	}
 }
 
 func TestAStoppedRestIsNoSuccess(t *testing.T) {

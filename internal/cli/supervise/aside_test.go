@@ -5,6 +5,7 @@ import (
 	"io"
 	"os"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -36,4 +37,21 @@ func TestAsideWaitsForNobody(t *testing.T) {
 	<-read
 	require.Contains(t, seen.String(), "lines before this one found no reader")
 	require.Greater(t, seen.Len(), mostLines*len(line))
+}
+
+// On a busy machine the last lines are late, although the reader takes them at once.
+func TestFlushOutlastsAWriterThatIsMerelySlow(t *testing.T) {
+	file, err := os.CreateTemp(t.TempDir(), "stderr")
+	require.NoError(t, err)
+	defer file.Close()
+	synctest.Test(t, func(t *testing.T) {
+		a := &Aside{w: file, lines: [][]byte{[]byte("last\n")}, work: make(chan struct{})}
+		work := a.work
+		late := time.AfterFunc(time.Minute, func() { a.write(work) })
+		defer late.Stop()
+		a.Flush(time.Second)
+		text, err := os.ReadFile(file.Name())
+		require.NoError(t, err)
+		require.Equal(t, "last\n", string(text))
+	})
 }
