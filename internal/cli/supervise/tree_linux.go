@@ -18,7 +18,7 @@ import (
 var treeVisible = sync.OnceValue(func() bool {
 	pid := strconv.Itoa(os.Getpid())
 	self, _ := os.Readlink("/proc/self")
-	_, err := os.Stat("/proc/self/task/" + pid + "/children")
+	_, err := os.Stat("/proc/" + pid + "/task/" + pid + "/children")
 	return self == pid && err == nil
 })
 
