@@ -33,10 +33,10 @@ type grammar struct {
 	ACL         aclCmd         `cmd:"" name:"acl" help:"Print the ACL SETUSER command for the lock's Redis user. The user gets the rights that the lock needs, and no others."`
 	Bench       benchCmd       `cmd:"" help:"Measure the lock's latency and throughput on your servers. It uses lock names of its own. Exit code: 0, or 1 if two callers held one lock."`
 	Chaos       chaosCmd       `cmd:"" help:"Inject faults, and judge whether two clients ever held one lock. It uses keys of its own. Exit code: 0 as the profile wants, 1 not."`
-	Version     versionCmd     `cmd:"" help:"Print the version, the commit and the version of Go."`
-	Completion  completionCmd  `cmd:"" novariables:"" help:"Print the completion script for bash, zsh or fish."`
-	Man         manCmd         `cmd:"" novariables:"" help:"Print the man page."`
-	Help        helpCmd        `cmd:"" novariables:"" help:"Show the help of a command, with examples."`
+	Version     versionCmd     `cmd:"" variable:"json" help:"Print the version, the commit and the version of Go."`
+	Completion  completionCmd  `cmd:"" variable:"" help:"Print the completion script for bash, zsh or fish."`
+	Man         manCmd         `cmd:"" variable:"" help:"Print the man page."`
+	Help        helpCmd        `cmd:"" variable:"" help:"Show the help of a command, with examples."`
 }
 
 // parser reads the command line into the flags.
@@ -51,10 +51,10 @@ func (a *app) parser() (*kong.Kong, error) {
 	)
 }
 
-// resolve gives kong the value of a flag's variable. Commands that only print documentation read none, so
-// that they work while a variable is wrong.
+// resolve gives kong the value of a flag's variable. A command with the tag "variable" reads only the one that the tag
+// names, if any, so that help and version work while a variable is wrong.
 func (a *app) resolve(ctx *kong.Context, path *kong.Path, flag *kong.Flag) (any, error) {
-	if command := ctx.Selected(); command != nil && command.Tag.Has("novariables") {
+	if command := ctx.Selected(); command != nil && command.Tag.Has("variable") && command.Tag.Get("variable") != flag.Name {
 		return nil, nil //nolint:nilnil // kong reads it as: no value here
 	}
 	return a.env.Resolve(ctx, path, flag)

@@ -35,9 +35,10 @@ func TestHelpOfAMisspeltCommand(t *testing.T) {
 }
 
 func TestHelpWorksWhileAVariableIsWrong(t *testing.T) {
-	for _, args := range [][]string{{"help", "run"}, {"completion", "zsh"}, {"man"}} {
+	for _, args := range [][]string{{"help", "run"}, {"completion", "zsh"}, {"man"}, {"version"}} {
 		require.Equal(t, call(t, nil, args...), call(t, []string{"REDLOCK_TTL=10"}, args...))
 	}
+	require.Equal(t, call(t, nil, "version", "--json"), call(t, []string{"REDLOCK_JSON=1"}, "version"))
 }
 
 func TestALockMayHaveTheNameOfACommand(t *testing.T) {
