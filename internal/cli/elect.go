@@ -97,8 +97,8 @@ func (p *candidate) stand(e *election.Election) error {
 
 // wait begins a wait for a term, which is explained if it takes long.
 func (p *candidate) wait() {
-	p.stop = p.a.tellWait(p.l, p.run.Name, func(text string) {
-		p.tell(electEvent{Event: "waiting", Name: p.run.Name, Reason: text})
+	p.stop = p.a.tellWait(p.l, p.run.Name, func(s redlock.Status) {
+		p.tell(electEvent{Event: "waiting", Name: p.run.Name, Reason: p.run.waitingFor(s)})
 	})
 }
 

@@ -262,6 +262,9 @@ func (c *runCmd) blameHolder(a *app, l *redlock.Locker, err error) error {
 	if !errors.Is(err, redlock.ErrHeld) {
 		return err
 	}
+	if c.Permits != nil {
+		return &retoldError{fmt.Sprintf("no permit of %q is free (--permits %d); redlock ls shows the holders", c.Name, *c.Permits), err}
+	}
 	if overdue, ok := errors.AsType[*redlock.OverdueError](err); ok {
 		label := overdue.Label
 		if label == "" { // the holder is no recorded run, but may have a label all the same

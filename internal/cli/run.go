@@ -92,7 +92,7 @@ func (c *runCmd) check(a *app) error {
 	if code := *c.ExitFailed; code < 0 || code > 255 { // last, since its default is another flag's value
 		return &usageError{fmt.Sprintf("--exit-failed %d must be from 0 to 255", code)}
 	}
-	if err := c.checkWait(a); err != nil {
+	if err := cmp.Or(c.checkWait(a), c.checkPermits()); err != nil {
 		return err
 	}
 	return c.checkJob(a)
@@ -188,12 +188,9 @@ func (c *runCmd) acquire(a *app, l *redlock.Locker, s *supervise.Supervisor) (*r
 	if c.MaxHold > 0 {
 		opts = append(opts, redlock.WithMaxHold(time.Duration(c.MaxHold)))
 	}
-	stop := a.tellWait(l, c.Name, func(text string) {
-		if c.Permits != nil { // the name itself is no lock
-			text = fmt.Sprintf("waiting for one of the %d permits of %q", *c.Permits, c.Name)
-		}
+	stop := a.tellWait(l, c.Name, func(s redlock.Status) {
 		if !c.silent() {
-			fmt.Fprintf(a.stderr, "redlock: notice: %s\n", text)
+			fmt.Fprintf(a.stderr, "redlock: notice: %s\n", c.waitingFor(s))
 		}
 	})
 	stopWatch := c.watchHolder(a, l)

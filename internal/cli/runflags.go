@@ -10,7 +10,7 @@ import (
 
 // This file has what run does for flock's -n and -w, for --permits and for --verbose.
 
-// checkWait turns -n and -w into --wait, over whose variable they prevail, and refuses what does not go with --permits.
+// checkWait turns -n and -w into --wait, over whose variable they prevail.
 func (c *runCmd) checkWait(a *app) error {
 	given := 0
 	for _, flag := range []string{"wait", "nonblock", "wait-seconds"} {
@@ -27,10 +27,30 @@ func (c *runCmd) checkWait(a *app) error {
 	case c.WaitSeconds != nil:
 		c.Wait = (*duration)(c.WaitSeconds)
 	}
-	if c.Permits != nil && (c.Shared || c.OncePer != 0 || c.Schedule != "" || c.CrashPause != 0) {
-		return &usageError{"--permits excludes --shared, --schedule, --once-per and --crash-pause, which are about one lock; leave one out"}
+	return nil
+}
+
+// mostPermits is the limit of [redlock.NewSemaphore].
+const mostPermits = 128
+
+// checkPermits refuses a semaphore that cannot work.
+func (c *runCmd) checkPermits() error {
+	switch {
+	case c.Permits == nil:
+	case *c.Permits < 1 || *c.Permits > mostPermits:
+		return &usageError{fmt.Sprintf("--permits %d must be from 1 to %d", *c.Permits, mostPermits)}
+	case c.Shared || c.Fair || c.OncePer != 0 || c.Schedule != "" || c.CrashPause != 0:
+		return &usageError{"--permits excludes --shared, --fair, --schedule, --once-per and --crash-pause, which are about one lock; leave one out"}
 	}
 	return nil
+}
+
+// waitingFor says what a run waits for. With --permits the name itself is no lock, so its status tells only of the nodes.
+func (c *runCmd) waitingFor(s redlock.Status) string {
+	if c.Permits != nil && s.Known {
+		return fmt.Sprintf("waiting for a permit of %q (--permits %d)", c.Name, *c.Permits)
+	}
+	return fmt.Sprintf("waiting for %q%s", c.Name, holderOf(s))
 }
 
 // logGrant tells of the grant with --verbose. begin is when the wait began.
@@ -54,5 +74,5 @@ func (c *runCmd) logRelease(a *app, lease *redlock.Lease, end *supervise.End) {
 	if held < time.Duration(c.HoldAtLeast) {
 		kept = ", but for --hold-at-least"
 	}
-	fmt.Fprintf(a.stderr, "redlock: released %q after %v%s; the command ended with %v\n", lease.Names()[0], held.Round(time.Millisecond), kept, end)
+	fmt.Fprintf(a.stderr, "redlock: released %q after %v%s; the job ended with %v\n", lease.Names()[0], held.Round(time.Millisecond), kept, end)
 }

@@ -1,9 +1,12 @@
 package cli
 
 import (
+	"strconv"
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock"
 )
 
 func TestFlocksFlagsAndPermits(t *testing.T) {
@@ -11,12 +14,23 @@ func TestFlocksFlagsAndPermits(t *testing.T) {
 	f := longFleet(t)
 	defer f.hold(t, "job#0")()
 	require.Equal(t, exitHeld, run(t, f.env, "run", "-n", "job#0", "--", "true").code)
-	require.Equal(t, exitHeld, run(t, f.env, "run", "-w", "0.1", "--permits", "1", "job", "--", "true").code)
+	require.Equal(t, said{code: exitHeld, err: "redlock: no permit of \"job\" is free (--permits 1); redlock ls shows the holders\n"},
+		run(t, f.env, "run", "-w", "0.1", "--permits", "1", "job", "--", "true"))
 	require.Equal(t, exitUsage, run(t, f.env, "run", "-n", "-w", "1m", "job", "--", "true").code)
-	require.Equal(t, exitUsage, run(t, f.env, "run", "--permits", "2", "--shared", "job", "--", "true").code)
+	for _, flag := range []string{"--shared", "--fair", "--permits=0", "--permits=129"} {
+		require.Equal(t, exitUsage, run(t, f.env, "run", "--permits", "2", flag, "job", "--", "true").code, flag)
+	}
+	require.Zero(t, run(t, f.env, "run", "--permits", strconv.Itoa(mostPermits), "job", "--", "true").code)
 	r := run(t, append(f.env, "REDLOCK_PERMITS=2"), "run", "-v", "job", "--", "sh", "-c", "echo $REDLOCK_NAME$REDLOCK_PERMITS")
 	require.Equal(t, "job#1\n", r.out, r.err)
 	require.Regexp(t, `(?s)acquired "job#1" after .*fencing token \d+\n.*released "job#1" after .*exit code 0`, r.err)
+}
+
+func TestAWaitForAPermitNamesItsCause(t *testing.T) {
+	t.Parallel()
+	c := &runCmd{Name: "job", Permits: new(2)}
+	require.Equal(t, `waiting for a permit of "job" (--permits 2)`, c.waitingFor(redlock.Status{Known: true}))
+	require.Contains(t, c.waitingFor(redlock.Status{}), "too few nodes vote")
 }
 
 func TestAPeriodOfZeroIsTold(t *testing.T) {

@@ -16,7 +16,7 @@ const (
 )
 
 // tellWait says why somebody waits, if it takes long. The end of stop is the end of it.
-func (a *app) tellWait(l *redlock.Locker, name string, tell func(text string)) (stop func()) {
+func (a *app) tellWait(l *redlock.Locker, name string, tell func(redlock.Status)) (stop func()) {
 	ctx, cancel := context.WithCancel(a.ctx)
 	done := make(chan struct{})
 	go func() {
@@ -32,7 +32,7 @@ func (a *app) tellWait(l *redlock.Locker, name string, tell func(text string)) (
 			}
 		}
 		if status, err := l.Inspect(ctx, name); err == nil && ctx.Err() == nil {
-			tell(fmt.Sprintf("waiting for %q%s", name, holderOf(status)))
+			tell(status)
 		}
 	}()
 	return func() {
