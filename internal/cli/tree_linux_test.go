@@ -131,10 +131,44 @@ func TestRunWithoutPathOrFiles(t *testing.T) {
 // A watchdog that somebody has stopped would pass no signal on, and end nothing.
 func TestAStoppedWatchdogIsWoken(t *testing.T) {
 	t.Parallel()
-	cmd := process(t, longFleet(t).env, "run", "job", "--", script(t, "kill -STOP $PPID; echo $$; exec sleep 100"))
-	pid, _ := launched(t, cmd)
-	require.NoError(t, cmd.Process.Signal(syscall.SIGTERM))
-	require.Eventually(t, func() bool { return zombie(pid) }, waitFor, tick)
+	f := longFleet(t)
+	for name, wrapper := range map[string]string{"plain": "", "without /proc": withoutProc} {
+		t.Run(name, func(t *testing.T) {
+			if wrapper != "" {
+				needNamespaces(t)
+			}
+			cmd := process(t, f.env, "run", name, "--", script(t, "kill -STOP $PPID; echo $$; exec sleep 100"))
+			cmd.Path = script(t, "exec "+wrapper+" "+os.Args[0]+` "$@"`)
+			pid, _ := launched(t, cmd)
+			require.NoError(t, cmd.Process.Signal(syscall.SIGTERM))
+			require.Eventually(t, func() bool { return zombie(pid) }, waitFor, tick)
+		})
+	}
+}
+
+// A signal to all processes may reach a new watchdog first, and before that catches signals.
+func TestAStopThatEndsANewWatchdogIsNoFailureToStart(t *testing.T) {
+	t.Parallel()
+	cmd := process(t, append(longFleet(t).env, slowWatchdog+"=1h"), "run", "job", "--", "true")
+	require.NoError(t, cmd.Start())
+	require.Eventually(t, func() bool {
+		for pid := range childrenOf(t, cmd.Process.Pid) {
+			if args, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid)); strings.HasPrefix(string(args), "watchdog") {
+				return syscall.Kill(pid, syscall.SIGTERM) == nil
+			}
+		}
+		return false
+	}, waitFor, tick)
+	_ = cmd.Wait()
+	require.Equal(t, 143, cmd.ProcessState.ExitCode())
+}
+
+func TestCtrlZAfterTheCommandStopsNothing(t *testing.T) {
+	t.Parallel()
+	cmd := process(t, longFleet(t).env, "run", "--all", "job", "--", script(t, "(while [ -e /proc/$$ ]; do sleep 0.01; done; echo 1; sleep 1) &"))
+	launched(t, cmd)
+	require.NoError(t, cmd.Process.Signal(syscall.SIGTSTP))
+	require.Eventually(t, func() bool { return zombie(cmd.Process.Pid) }, waitFor, tick)
 }
 
 // holdByDebugger stops every thread of a process as a debugger does, so that no CONT wakes it, until release is called.
@@ -194,6 +228,9 @@ func TestTheJobEndsWithTheLeaseThoughADebuggerHoldsTheWatchdog(t *testing.T) {
 	require.Equal(t, exitLost, cmd.ProcessState.ExitCode(), errs())
 }
 
+// withoutProc is the start of a command line that runs the rest of it without a /proc.
+const withoutProc = `unshare -m sh -c 'mount -t tmpfs none /proc; exec "$0" "$@"'`
+
 // needNamespaces skips a test that may not have a /proc of its own.
 func needNamespaces(t *testing.T) {
 	t.Helper()
@@ -207,7 +244,7 @@ func TestRunWithoutAProcOfItsOwn(t *testing.T) {
 	t.Parallel()
 	needNamespaces(t)
 	f := longFleet(t)
-	for _, wrapper := range []string{`unshare -m sh -c 'mount -t tmpfs none /proc; exec "$0" "$@"'`, "unshare --pid --fork"} {
+	for _, wrapper := range []string{withoutProc, "unshare --pid --fork"} {
 		cmd := process(t, f.env, "run", "job", "--", "echo", "ran")
 		cmd.Path = script(t, "exec "+wrapper+" "+os.Args[0]+` "$@"`)
 		out, err := cmd.CombinedOutput()

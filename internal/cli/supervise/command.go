@@ -36,6 +36,9 @@ type command struct {
 	hadFront bool      // it was, when it ended
 }
 
+// groupOnly is the warning for a job that was ended where its tree cannot be seen.
+const groupOnly = "on this system only the command's process group was ended: what has left it may go on without the lock"
+
 // Run runs a command until its job is over, at the latest when its lease is. An error means that
 // it was not started: the lease's if that had ended, or the [SignalError] that came before.
 func (s *Supervisor) Run(cmd Command) (*End, error) {
@@ -61,6 +64,9 @@ func (s *Supervisor) Run(cmd Command) (*End, error) {
 	if err != nil {
 		_ = c.link.socket.Close()
 		<-gone
+		if status, ok := c.dog.ProcessState.Sys().(syscall.WaitStatus); ok && Ends(status.Signal()) {
+			return nil, SignalError(status.Signal()) // the watchdog had it before it could catch it, and before this process
+		}
 		return nil, err
 	}
 	if outcome.Unkillable == "" {
@@ -71,8 +77,8 @@ func (s *Supervisor) Run(cmd Command) (*End, error) {
 	if outcome.Cut && outcome.Elsewhere != "" {
 		s.warn("%s was ended with the lease, but work that it began elsewhere may go on without the lock: end it there", outcome.Elsewhere)
 	}
-	if outcome.Cut && runtime.GOOS != "linux" {
-		s.warn("on this system only the command's process group was ended: what has left it may go on without the lock")
+	if outcome.Cut && !treeVisible() {
+		s.warn(groupOnly)
 	}
 	return &End{Outcome: outcome, Why: c.why, Front: c.hadFront, gone: gone}, nil
 }
@@ -285,7 +291,9 @@ func (c *command) orphaned() (Outcome, error) {
 	case c.pid == 0 && c.why != nil:
 		return Outcome{}, c.why
 	}
-	c.s.warn("the command's watchdog was killed, so the command was killed with all that it began")
+	if c.s.warn("the command's watchdog was killed, so the job was killed"); c.why == nil && !treeVisible() {
+		c.s.warn(groupOnly)
+	}
 	return Outcome{Status: status, Cut: c.why != nil, Unkillable: unkillable}, nil
 }
 

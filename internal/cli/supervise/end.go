@@ -17,7 +17,7 @@ type End struct {
 
 // Outcome is what the watchdog knows of a job's end.
 type Outcome struct {
-	Status syscall.WaitStatus // the command's
+	Status syscall.WaitStatus // the command's; in place of a success, the signal that stopped work which the lock was kept for
 	Cut    bool               // the job was told to end, or killed, because its lease ended
 	Killed bool               // that took KILL
 
@@ -38,7 +38,7 @@ func (o Outcome) Code() int {
 	return o.Status.ExitStatus()
 }
 
-// String says how the command ended: "exit code 3", or "signal 9 (killed)".
+// String says how the job ended: "exit code 3", or "signal 9 (killed)".
 func (o Outcome) String() string {
 	if o.Status.Signaled() {
 		return fmt.Sprintf("signal %d (%v)", o.Status.Signal(), o.Status.Signal())

@@ -35,7 +35,8 @@ type guard struct {
 	relay relay
 
 	stopping bool           // the job was asked to end, so the lock is kept until it has
-	hangup   time.Duration  // until when an end of the command is taken for the effect of a HUP
+	askedBy  syscall.Signal // the last signal that may have asked for that
+	hangup   time.Duration  // until when an end is taken for the effect of a HUP
 	over     bool           // the command has ended
 	overAt   time.Duration  // when it did
 	fatal    syscall.Signal // the signal that it died of, if any
@@ -58,11 +59,11 @@ const (
 // hear takes a signal that the supervisor or the watchdog had.
 func (g *guard) hear(sig syscall.Signal, by hearers) {
 	g.relay.hear(sig, by, g.now())
-	if !Ends(sig) || sig == syscall.SIGHUP {
-		return
-	}
-	if g.stopping = true; g.over && g.Rest == AwaitRest { // the command's success says nothing of the work that is stopped now
-		g.outcome.Status = syscall.WaitStatus(sig)
+	switch {
+	case sig == syscall.SIGHUP: // the job may have had it already
+		g.askedBy, g.hangup = sig, g.now()+doubt
+	case Ends(sig):
+		g.askedBy, g.stopping = sig, true
 	}
 }
 
@@ -81,6 +82,9 @@ func (g *guard) step() (wait time.Duration, over bool) {
 	if g.over && !g.keepsLock() {
 		if g.outcome.Finished = g.outcome.Finished || !g.outcome.Cut; g.body.running(withDaemons) {
 			g.outcome.Background = g.body.names(withDaemons)
+		}
+		if g.Rest == AwaitRest && (g.stopping || g.now() < g.hangup) { // the command's success says nothing of the other processes
+			g.outcome.Status = syscall.WaitStatus(g.askedBy)
 		}
 		return 0, true
 	}
@@ -149,7 +153,9 @@ func (g *guard) stopRest() phase {
 			g.body.askRest(g.reach())
 		}
 	case g.rest != killed && g.StopTimeout > 0 && now >= g.restAt+g.StopTimeout:
-		g.rest = killed
+		if g.rest = killed; g.Rest == LeaveRest {
+			g.outcome.Status = syscall.WaitStatus(syscall.SIGKILL)
+		}
 		text := fmt.Sprintf("the command has ended, and what it left did not end within --stop-timeout %v, so it is killed: %s", g.StopTimeout, g.body.names(g.reach()))
 		if left := g.body.kill(g.reach()); left != "" {
 			text = "the command has ended, and what it left cannot be killed, so the lock is kept until that ends: " + left

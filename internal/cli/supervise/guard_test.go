@@ -110,12 +110,14 @@ func TestHowAJobEnds(t *testing.T) {
 		"stopped behind us":      {at: events{1: ends(term, true, false), 5: gone}, want: "[rest 1.1s over 5s]"},
 		"HUP as a stop":          {at: events{1: hears(bySupervisor, hup), 2: ends(0, true, false), 5: gone}, want: "[hangup 1.05s rest 2.1s over 5s]"},
 		"HUP as a reload":        {at: events{1: hears(bySupervisor, hup), 9: ends(0, true, false)}, want: "[hangup 1.05s over 9.1s]"},
+		"HUP to all":             {at: events{1: hears(byBoth, hup, cont), 2: ends(0, true, false), 5: gone}, want: "[rest 2.1s over 5s]"},
 
-		"TERM to the watchdog":   {at: events{1: hears(byWatchdog, term), 9: exits}, want: "[terminated 1.25s over 9s]"},
-		"TERM by pidof":          {at: events{1: hears(byBoth, term), 9: exits}, want: "[terminated 3s over 9s]"},
-		"TERM by systemd":        {at: events{1: hears(byBoth, term, cont), 9: exits}, want: "[over 9s]"},
-		"TERM that killed it":    {at: events{1: hears(byBoth, term), 2: ends(term, true, false), 9: gone}, want: "[rest 2.1s over 9s]"},
-		"TERM again, in earnest": {at: events{1: hears(byBoth, term, cont), 3: hears(bySupervisor, term), 9: exits}, want: "[terminated 3.05s over 9s]"},
+		"TERM to all at the start": {at: events{0: hears(byBoth, term, cont), 9: exits}, want: "[terminated 2s over 9s]"},
+		"TERM to the watchdog":     {at: events{1: hears(byWatchdog, term), 9: exits}, want: "[terminated 1.25s over 9s]"},
+		"TERM by pidof":            {at: events{1: hears(byBoth, term), 9: exits}, want: "[terminated 3s over 9s]"},
+		"TERM by systemd":          {at: events{1: hears(byBoth, term, cont), 9: exits}, want: "[over 9s]"},
+		"TERM that killed it":      {at: events{1: hears(byBoth, term), 2: ends(term, true, false), 9: gone}, want: "[rest 2.1s over 9s]"},
+		"TERM again, in earnest":   {at: events{1: hears(byBoth, term, cont), 3: hears(bySupervisor, term), 9: exits}, want: "[terminated 3.05s over 9s]"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := play(c.rest, c.at)
@@ -123,5 +125,27 @@ func TestHowAJobEnds(t *testing.T) {
 			require.Equal(t, c.cut, s.outcome.Cut)
 			require.Equal(t, !c.cut, s.outcome.Finished)
 		})
+	}
+}
+
+// The command exits with 0 in each case.
+func TestStoppedWorkIsNoSuccess(t *testing.T) {
+	term, hup := hears(bySupervisor, syscall.SIGTERM), hears(bySupervisor, syscall.SIGHUP)
+	leaves, gone := ends(0, true, false), func(s *stage) { s.workers = false }
+	for name, c := range map[string]struct {
+		rest Rest
+		at   events
+		want int
+	}{
+		"awaited":                {AwaitRest, events{1: leaves, 9: gone}, 0},
+		"TERM after the command": {AwaitRest, events{1: leaves, 2: term, 9: gone}, 143},
+		"TERM that it trapped":   {AwaitRest, events{1: term, 2: leaves, 9: gone}, 143},
+		"HUP as a stop":          {AwaitRest, events{1: leaves, 2: hup, 3: gone}, 129},
+		"HUP as a reload":        {AwaitRest, events{1: leaves, 2: hup, 9: gone}, 0},
+		"a clean stop":           {LeaveRest, events{1: term, 2: leaves, 9: gone}, 0},
+		"killed at the timeout":  {LeaveRest, events{1: term, 2: leaves}, 137},
+		"what a leader leaves":   {StopRest, events{1: leaves}, 0},
+	} {
+		require.Equal(t, c.want, play(c.rest, c.at).outcome.Code(), name)
 	}
 }

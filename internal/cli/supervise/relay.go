@@ -33,6 +33,7 @@ const (
 // signal is passed on late, unless it proves to have reached the job.
 type relay struct {
 	waiting   []heard
+	began     time.Duration // when the command was started
 	continued time.Duration // when the watchdog last had CONT; 0 for never
 }
 
@@ -64,9 +65,10 @@ func (r *relay) hear(sig syscall.Signal, by hearers, now time.Duration) {
 
 // take returns the signals that are to be passed on now, and those that have reached the job without us. The proof of that
 // is the command's death by the signal (fatal), or a CONT along with it: systemd and killall5(8) send one to all.
+// A CONT just after the start proves nothing: its sender may have listed the processes before there was a command.
 func (r *relay) take(now time.Duration, fatal syscall.Signal) (pass, had []syscall.Signal) {
 	r.waiting = slices.DeleteFunc(r.waiting, func(h heard) bool {
-		continued := r.continued != 0 && (r.continued-h.at).Abs() <= 5*moment
+		continued := r.continued != 0 && (r.continued-h.at).Abs() <= 5*moment && h.at > r.began+5*moment
 		switch {
 		case h.by == byBoth && (h.sig == fatal || continued && Ends(h.sig)):
 			had = append(had, h.sig)

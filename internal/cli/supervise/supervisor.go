@@ -132,6 +132,9 @@ func (s *Supervisor) reap() {
 		}
 		return
 	}
+	if hasStopped(s.dog) {
+		_ = syscall.Kill(s.dog, syscall.SIGCONT)
+	}
 	children := childrenOf(os.Getpid())
 	dog, ok := processOf(s.dog) // after the list: a watchdog that lives now has left no orphan in it
 	if !ok || dog.exiting {
@@ -144,9 +147,6 @@ func (s *Supervisor) reap() {
 		c, _ := wait(pid, syscall.WNOHANG)
 		return c.pid != 0
 	})
-	if dog.stopped {
-		_ = syscall.Kill(s.dog, syscall.SIGCONT)
-	}
 }
 
 // killOrphans kills the job of a watchdog that has died, and returns the command's status if it could reap that.

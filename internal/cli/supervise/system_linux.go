@@ -65,3 +65,9 @@ func awaitExit(pid int) {
 	for unix.Waitid(unix.P_PID, pid, new(unix.Siginfo), unix.WEXITED|unix.WNOWAIT, nil) == unix.EINTR { // the condition waits
 	}
 }
+
+// hasStopped reports whether a signal has stopped a child. It needs no /proc.
+func hasStopped(pid int) bool {
+	var info unix.Siginfo
+	return unix.Waitid(unix.P_PID, pid, &info, unix.WSTOPPED|unix.WNOHANG|unix.WNOWAIT, nil) == nil && info.Signo != 0
+}

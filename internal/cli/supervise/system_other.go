@@ -51,3 +51,5 @@ func (pidfd) signal(syscall.Signal) error { return syscall.ENOSYS }
 func (pidfd) close() {}
 
 func userOf(int) string { return "" }
+
+func hasStopped(int) bool { return false }

@@ -86,7 +86,10 @@ func (w *watchdog) start() bool {
 			return false
 		}
 		w.home = l.Home
-		w.guard = &guard{Rules: l.Rules, body: w.job, now: now, say: func(r report) { put(w.reports, r) }, leash: leash{end: o.End, grace: l.Grace}}
+		w.guard = &guard{
+			Rules: l.Rules, body: w.job, now: now, say: func(r report) { put(w.reports, r) },
+			leash: leash{end: o.End, grace: l.Grace}, relay: relay{began: now()},
+		}
 		w.reports <- report{Started: w.job.command}
 		return true
 	}
@@ -154,7 +157,8 @@ func (w *watchdog) obey(o order) {
 	if o.Heard != 0 {
 		w.guard.hear(o.Heard, bySupervisor)
 	}
-	if o.Control != 0 {
+	// Only the command's stop is noticed. Processes that stopped after its end would keep the lock for ever.
+	if o.Control == syscall.SIGCONT || o.Control != 0 && !w.guard.over {
 		w.job.signal(o.Control)
 	}
 }
