@@ -6,6 +6,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -192,8 +193,15 @@ func holdByDebugger(t *testing.T, pid int) (release func()) {
 		}
 		held <- err
 		<-released
+		// The process may exit as soon as one thread runs. The tracer then has to reap those that it still holds, and could
+		// not reap the main thread before the others.
+		if i := slices.Index(seized, pid); i > 0 {
+			seized[0], seized[i] = pid, seized[0]
+		}
 		for _, id := range seized {
-			_ = unix.PtraceDetach(id)
+			if unix.PtraceDetach(id) != nil && id != pid {
+				_, _ = unix.Wait4(id, nil, unix.WALL, nil)
+			}
 		}
 	}()
 	release = sync.OnceFunc(func() {

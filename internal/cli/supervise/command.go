@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os/exec"
 	"runtime"
+	"slices"
 	"strconv"
 	"sync"
 	"syscall"
@@ -267,8 +268,9 @@ func (c *command) backUp() (stop func() (killed bool)) {
 		killed = true
 		_ = syscall.Kill(-dog, syscall.SIGKILL)
 		hunt(func() ([]process, bool) {
-			all := below(dog, childrenOf(dog))
-			return all, len(all) > 0
+			children := childrenOf(dog)
+			all := below(dog, children)
+			return all, len(all) > 0 || !slices.Equal(children, childrenOf(dog)) // one that died meanwhile has left orphans
 		})
 	})
 	return func() bool {

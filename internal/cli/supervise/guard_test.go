@@ -88,6 +88,7 @@ func ends(fatal syscall.Signal, workers, daemon bool) func(*stage) {
 func TestHowAJobEnds(t *testing.T) {
 	const term, hup, cont = syscall.SIGTERM, syscall.SIGHUP, syscall.SIGCONT
 	exits, gone := ends(0, false, false), func(s *stage) { s.workers, s.daemon = false, false }
+	startsLate := func(s *stage) { s.relay.began = time.Second }
 	for name, c := range map[string]struct {
 		rest Rest
 		at   events
@@ -112,7 +113,7 @@ func TestHowAJobEnds(t *testing.T) {
 		"HUP as a reload":        {at: events{1: hears(bySupervisor, hup), 9: ends(0, true, false)}, want: "[hangup 1.05s over 9.1s]"},
 		"HUP to all":             {at: events{1: hears(byBoth, hup, cont), 2: ends(0, true, false), 5: gone}, want: "[rest 2.1s over 5s]"},
 
-		"TERM to all at the start": {at: events{0: hears(byBoth, term, cont), 9: exits}, want: "[terminated 2s over 9s]"},
+		"TERM to all at the start": {at: events{0: startsLate, 1: hears(byBoth, term, cont), 9: exits}, want: "[terminated 3s over 9s]"},
 		"TERM to the watchdog":     {at: events{1: hears(byWatchdog, term), 9: exits}, want: "[terminated 1.25s over 9s]"},
 		"TERM by pidof":            {at: events{1: hears(byBoth, term), 9: exits}, want: "[terminated 3s over 9s]"},
 		"TERM by systemd":          {at: events{1: hears(byBoth, term, cont), 9: exits}, want: "[over 9s]"},
