@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/testing/locktest"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
@@ -23,7 +24,7 @@ func TestFAIR01_ManyProcessesInOneOrder(t *testing.T) {
 	t.Parallel()
 	const processes, callers = 4, 64
 	if addrs, isChild := childAddrs(); isChild {
-		queueAsTold(t, overAddrs(t, addrs))
+		queueAsTold(t, overAddrs(t, addrs), sayJoined)
 		return
 	}
 	servers, l := overReal3(t)
@@ -44,6 +45,8 @@ func TestFAIR01_ManyProcessesInOneOrder(t *testing.T) {
 		}
 		_, err := fmt.Fprintln(children[i%processes].tell, i)
 		require.NoError(t, err)
+		_, joined := children[i%processes].next("joined")
+		require.True(t, joined)
 		queued(t, l, i+1)
 	}
 	start := time.Now()
@@ -93,11 +96,11 @@ func queued(t *testing.T, l *redlock.Locker, n int) {
 	}
 }
 
-// queueAsTold lets a caller queue for every number that is read.
-func queueAsTold(t *testing.T, l *redlock.Locker) {
+// queueAsTold lets a caller queue for every number that is read, and then calls each of after.
+func queueAsTold(t *testing.T, l *redlock.Locker, after ...func(t *testing.T, l *redlock.Locker, callers int)) {
 	t.Helper()
 	lines := bufio.NewScanner(os.Stdin)
-	for lines.Scan() {
+	for callers := 1; lines.Scan(); callers++ {
 		n := lines.Text()
 		go func() {
 			lease, err := l.Acquire(context.Background(), "x", redlock.WithFair(), redlock.WithFencing(), redlock.WithLabel(n))
@@ -108,7 +111,21 @@ func queueAsTold(t *testing.T, l *redlock.Locker) {
 			fmt.Println("got", n, uint64(lease.Fence()))
 			_ = lease.Release(context.Background())
 		}()
+		for _, f := range after {
+			f(t, l, callers)
+		}
 	}
+}
+
+// sayJoined prints a line once so many callers have their places in the queue of x. Inspect cannot tell that: it counts
+// a caller from the poll that asks for its number, and the next caller could still get a lower one.
+func sayJoined(t *testing.T, l *redlock.Locker, callers int) {
+	t.Helper()
+	require.Eventually(t, func() bool {
+		joined, waiting := locktest.LinesOf(l).Entries("x")
+		return len(joined) == 1 && waiting == callers
+	}, 20*time.Second, time.Millisecond)
+	fmt.Println("joined", callers)
 }
 
 // The first of the queue is killed: the next one has its turn within a waiter's lease.
