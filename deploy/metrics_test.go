@@ -15,6 +15,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/promredlock"
 	"github.com/redlock-go/redlock/redlocktest"
 )
@@ -25,13 +26,19 @@ func metrics(t *testing.T) map[string]bool {
 	m := promredlock.New()
 	l, _ := redlocktest.NewLocker(t, 1)
 	m.Watch(l)
+	h := m.Hooks() // a metric is served from its first event on
+	h.AcquireDone(t.Context(), redlock.AcquireEvent{})
+	h.Released(t.Context(), redlock.ReleaseEvent{})
+	h.Renewed(redlock.RenewEvent{})
+	h.Lost(redlock.LostEvent{})
+	h.OtherServers(redlock.OtherServersEvent{Nodes: []string{"x"}})
 	w := httptest.NewRecorder()
 	m.ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/", nil))
 	names := make(map[string]bool)
 	for _, line := range regexp.MustCompile(`(?m)^# TYPE (\w+) (\w+)$`).FindAllStringSubmatch(w.Body.String(), -1) {
 		names[line[1]] = true
 		if line[2] == "histogram" {
-			names[line[1]+"_bucket"], names[line[1]+"_count"] = true, true
+			names[line[1]+"_bucket"], names[line[1]+"_count"], names[line[1]+"_sum"] = true, true, true
 		}
 	}
 	return names

@@ -1,11 +1,10 @@
-// Package promredlock serves the lock's metrics to Prometheus. It writes the text format itself,
-// so your program gets no further library.
+// Package promredlock has the lock's metrics for Prometheus, as a [prometheus.Collector].
 //
 //	metrics := promredlock.New()
 //	locker, err := redlock.New(nodes, redlock.WithHooks(metrics.Hooks()))
 //	…
 //	metrics.Watch(locker)
-//	http.Handle("/metrics", metrics)
+//	prometheus.MustRegister(metrics) // or, without a registry: http.Handle("/metrics", metrics)
 //
 // These are the metrics, with their labels. Times are in seconds.
 //
@@ -21,66 +20,106 @@
 //	redlock_waiting                    gauge      callers that want a lease and have none yet
 //	redlock_node_votes                 gauge      1 for a node that votes, 0 for one that does not; redlock_node
 //
-// The gauges need [Metrics.Watch]. Module otelredlock has the same names and labels in Prometheus,
-// so one dashboard and one file of alert rules fit both (deploy/grafana, deploy/prometheus).
+// The gauges need [Metrics.Watch], and [WithNames] adds a label for classes of locks. Module otelredlock has the same
+// names, labels and buckets in Prometheus, so one dashboard and one file of alert rules fit both (deploy/grafana,
+// deploy/prometheus).
 package promredlock
 
 import (
 	"context"
+	"net/http"
 	"strconv"
-	"sync"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/redlock-go/redlock"
 )
 
-// Metrics counts what Lockers do, and serves the figures as an http.Handler. It is made by
-// [New]. The figures of several Lockers add up.
-type Metrics struct {
-	wait, attempts, held, left, renewal *histogram
-	losses, other, dropped              *counter
+// The labels.
+const (
+	outcomeLabel = "redlock_outcome"
+	sharedLabel  = "redlock_shared"
+	reasonLabel  = "redlock_reason"
+	nodeLabel    = "redlock_node"
+	nameLabel    = "redlock_name"
+)
 
-	mu      sync.Mutex
-	lockers []*redlock.Locker
+// The upper bounds of the histograms' buckets.
+var (
+	seconds = []float64{0.0002, 0.0005, 0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1, 2, 5, 10, 20, 60, 300}
+	rounds  = []float64{1, 2, 3, 5, 10, 20, 50, 100, 1000}
+)
+
+// Metrics counts what Lockers do. It is a [prometheus.Collector] for a program's registry, and an [http.Handler] for a
+// program that has none. It is made by [New].
+//
+// The figures of several Lockers add up. To keep them apart in one registry, give each Locker its own Metrics, and
+// register each with a label ([prometheus.WrapRegistererWith]).
+type Metrics struct {
+	wait, attempts, held, left, renewal *prometheus.HistogramVec
+	losses, other, dropped              *prometheus.CounterVec
+
+	gauges  *gauges
+	classes classes
+	handler http.Handler
 }
 
-// New makes Metrics. Give its Hooks to a Locker, and serve it at /metrics.
-func New() *Metrics {
-	return &Metrics{
-		wait:     newHistogram("redlock_acquire_duration_seconds", "From the call to its result.", seconds),
-		attempts: newHistogram("redlock_acquire_attempts", "Rounds of an acquire.", rounds),
-		held:     newHistogram("redlock_lease_held_seconds", "From the grant to the release.", seconds),
-		left:     newHistogram("redlock_lease_left_seconds", "Validity that was left at the release.", seconds),
-		renewal:  newHistogram("redlock_renewal_duration_seconds", "How long a renewal round took.", seconds),
-		losses:   newCounter("redlock_leases_lost_total", "Leases that ended before their release."),
-		other:    newCounter("redlock_servers_other_total", "Times that a client was found to vote on other servers."),
-		dropped:  newCounter("redlock_events_dropped_total", "Events lost because the hooks were too slow."),
+// Option is an argument of [New].
+type Option func(*Metrics)
+
+// New makes Metrics, and registers them nowhere. Give their Hooks to a Locker.
+func New(opts ...Option) *Metrics {
+	m := &Metrics{gauges: newGauges(), classes: classes{seen: make(map[string]bool)}}
+	for _, o := range opts {
+		o(m)
 	}
+	histogram := func(name, help string, bounds []float64, labels []string) *prometheus.HistogramVec {
+		return prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: name, Help: help, Buckets: bounds}, labels)
+	}
+	counter := func(name, help string, labels []string) *prometheus.CounterVec {
+		return prometheus.NewCounterVec(prometheus.CounterOpts{Name: name, Help: help}, labels)
+	}
+	ofAcquire, ofRelease := m.classes.labels(outcomeLabel, sharedLabel), m.classes.labels(outcomeLabel)
+	m.wait = histogram("redlock_acquire_duration_seconds", "From the call to its result.", seconds, ofAcquire)
+	m.attempts = histogram("redlock_acquire_attempts", "Rounds of an acquire.", rounds, ofAcquire)
+	m.held = histogram("redlock_lease_held_seconds", "From the grant to the release.", seconds, ofRelease)
+	m.left = histogram("redlock_lease_left_seconds", "Validity that was left at the release.", seconds, ofRelease)
+	m.renewal = histogram("redlock_renewal_duration_seconds", "How long a renewal round took.", seconds, []string{outcomeLabel})
+	m.losses = counter("redlock_leases_lost_total", "Leases that ended before their release.", m.classes.labels(reasonLabel))
+	m.other = counter("redlock_servers_other_total", "Times that a client was found to vote on other servers.", []string{nodeLabel})
+	m.dropped = counter("redlock_events_dropped_total", "Events lost because the hooks were too slow.", nil)
+
+	own := prometheus.NewRegistry()
+	own.MustRegister(m)
+	m.handler = promhttp.HandlerFor(own, promhttp.HandlerOpts{})
+	return m
 }
 
 // Hooks counts what a Locker does: give them to it with [redlock.WithHooks].
 func (m *Metrics) Hooks() redlock.Hooks {
 	return redlock.Hooks{
 		AcquireDone: func(_ context.Context, e redlock.AcquireEvent) {
-			with := labels("redlock_outcome", outcome(e.Err, "acquired"), "redlock_shared", strconv.FormatBool(e.Shared))
-			m.wait.observe(with, e.Waited.Seconds())
-			m.attempts.observe(with, float64(e.Attempts))
+			with := m.classes.values(e.Name, outcome(e.Err, "acquired"), strconv.FormatBool(e.Shared))
+			m.wait.WithLabelValues(with...).Observe(e.Waited.Seconds())
+			m.attempts.WithLabelValues(with...).Observe(float64(e.Attempts))
 		},
 		Released: func(_ context.Context, e redlock.ReleaseEvent) {
-			with := labels("redlock_outcome", outcome(e.Err, "released"))
-			m.held.observe(with, e.Held.Seconds())
-			m.left.observe(with, max(e.Left, 0).Seconds())
+			with := m.classes.values(first(e.Names), outcome(e.Err, "released"))
+			m.held.WithLabelValues(with...).Observe(e.Held.Seconds())
+			m.left.WithLabelValues(with...).Observe(max(e.Left, 0).Seconds())
 		},
 		Renewed: func(e redlock.RenewEvent) {
 			m.drops(e.Dropped)
-			m.renewal.observe(labels("redlock_outcome", outcome(e.Err, "renewed")), e.Took.Seconds())
+			m.renewal.WithLabelValues(outcome(e.Err, "renewed")).Observe(e.Took.Seconds())
 		},
 		Lost: func(e redlock.LostEvent) {
 			m.drops(e.Dropped)
-			m.losses.add(labels("redlock_reason", reason(e.Err)), 1)
+			m.losses.WithLabelValues(m.classes.values(first(e.Names), reason(e.Err))...).Inc()
 		},
 		OtherServers: func(e redlock.OtherServersEvent) {
 			for _, node := range e.Nodes {
-				m.other.add(labels("redlock_node", node), 1)
+				m.other.WithLabelValues(valid(node)).Inc()
 			}
 		},
 	}
@@ -88,45 +127,31 @@ func (m *Metrics) Hooks() redlock.Hooks {
 
 func (m *Metrics) drops(n int) {
 	if n > 0 {
-		m.dropped.add("", float64(n))
+		m.dropped.WithLabelValues().Add(float64(n))
 	}
 }
 
-// Watch adds the gauges of Lockers: leases, waiting callers and nodes. Each scrape asks them
-// ([redlock.Locker.Health]).
-func (m *Metrics) Watch(lockers ...*redlock.Locker) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.lockers = append(m.lockers, lockers...)
+// Watch adds the gauges of Lockers: leases, waiting callers and nodes. Each scrape calls [redlock.Locker.Health], so it
+// takes a round trip to the nodes, or two node timeouts if one hangs. The nodes of a closed Locker are left out.
+func (m *Metrics) Watch(lockers ...*redlock.Locker) { m.gauges.watch(lockers) }
+
+// Describe implements [prometheus.Collector].
+func (m *Metrics) Describe(ch chan<- *prometheus.Desc) {
+	for _, part := range m.parts() {
+		part.Describe(ch)
+	}
 }
 
-// gauges asks the Lockers how they stand, all at once.
-func (m *Metrics) gauges(ctx context.Context) []*counter {
-	m.mu.Lock()
-	lockers := m.lockers
-	m.mu.Unlock()
-	if len(lockers) == 0 {
-		return nil
+// Collect implements [prometheus.Collector].
+func (m *Metrics) Collect(ch chan<- prometheus.Metric) {
+	for _, part := range m.parts() {
+		part.Collect(ch)
 	}
-	leases := newGauge("redlock_leases", "Leases that stand.")
-	waiting := newGauge("redlock_waiting", "Callers that want a lease and have none yet.")
-	votes := newGauge("redlock_node_votes", "1 for a node that votes, 0 for one that does not.")
-	health := make([]redlock.Health, len(lockers))
-	var wg sync.WaitGroup
-	for i, l := range lockers {
-		wg.Go(func() { health[i] = l.Health(ctx) })
-	}
-	wg.Wait()
-	for _, h := range health {
-		leases.add("", float64(h.Leases))
-		waiting.add("", float64(h.Waiting))
-		for _, node := range h.Nodes {
-			vote := 1.0
-			if node.Err != nil {
-				vote = 0
-			}
-			votes.lower(labels("redlock_node", node.Node), vote)
-		}
-	}
-	return []*counter{leases, waiting, votes}
 }
+
+func (m *Metrics) parts() []prometheus.Collector {
+	return []prometheus.Collector{m.wait, m.attempts, m.held, m.left, m.renewal, m.losses, m.other, m.dropped, m.gauges}
+}
+
+// ServeHTTP answers a scrape of Prometheus with these metrics alone.
+func (m *Metrics) ServeHTTP(w http.ResponseWriter, r *http.Request) { m.handler.ServeHTTP(w, r) }

@@ -3,14 +3,21 @@ package promredlock_test
 import (
 	"context"
 	"fmt"
+	"io"
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
+	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/collectors"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
+	"github.com/prometheus/client_golang/prometheus/testutil/promlint"
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock"
@@ -22,20 +29,36 @@ import (
 func TestMain(m *testing.M) { testmain.Run(m) }
 
 // scrape is what Prometheus would get.
-func scrape(t *testing.T, m *promredlock.Metrics) string {
+func scrape(t *testing.T, m http.Handler) string {
 	t.Helper()
 	w := httptest.NewRecorder()
 	m.ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/metrics", nil))
 	require.Equal(t, http.StatusOK, w.Code)
-	require.Equal(t, "text/plain; version=0.0.4; charset=utf-8", w.Header().Get("Content-Type"))
+	require.Contains(t, w.Header().Get("Content-Type"), "text/plain; version=0.0.4; charset=utf-8")
 	return w.Body.String()
+}
+
+func requireLines(t *testing.T, got string, lines ...string) {
+	t.Helper()
+	for _, line := range lines {
+		require.Contains(t, got, "\n"+line+"\n")
+	}
+}
+
+var quiet = redlock.WithLogger(slog.New(slog.DiscardHandler))
+
+func nothing(context.Context) error { return nil }
+
+func prefix(name string) string {
+	class, _, _ := strings.Cut(name, ":")
+	return class
 }
 
 func TestTheLifeOfALease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := promredlock.New()
 		require.NotContains(t, scrape(t, m), "redlock_leases ", "no gauges without a Locker")
-		l, nodes := redlocktest.NewLocker(t, 3, redlock.WithHooks(m.Hooks()), redlock.WithLogger(slog.New(slog.DiscardHandler)))
+		l, nodes := redlocktest.NewLocker(t, 3, redlock.WithHooks(m.Hooks()), quiet)
 		m.Watch(l)
 		lease, err := l.Acquire(t.Context(), "a")
 		require.NoError(t, err)
@@ -46,17 +69,15 @@ func TestTheLifeOfALease(t *testing.T) {
 		time.Sleep(4 * time.Second)
 		nodes.At(1).Kill()
 		got := scrape(t, m)
-		for _, line := range []string{
+		requireLines(t, got,
 			`redlock_acquire_duration_seconds_bucket{redlock_outcome="acquired",redlock_shared="false",le="+Inf"} 1`,
 			`redlock_acquire_duration_seconds_count{redlock_outcome="held",redlock_shared="false"} 1`,
 			`redlock_acquire_attempts_bucket{redlock_outcome="acquired",redlock_shared="false",le="1"} 1`,
 			`redlock_renewal_duration_seconds_count{redlock_outcome="renewed"} 1`,
 			`redlock_leases 1`, `redlock_waiting 1`,
 			`redlock_node_votes{redlock_node="mem0"} 1`, `redlock_node_votes{redlock_node="mem1"} 0`,
-			"# TYPE redlock_leases gauge", "# TYPE redlock_leases_lost_total counter", "# TYPE redlock_acquire_attempts histogram",
-		} {
-			require.Contains(t, got, "\n"+line+"\n")
-		}
+			"# TYPE redlock_leases gauge", "# TYPE redlock_acquire_duration_seconds histogram",
+		)
 		stop()
 		nodes.At(1).Start()
 		require.NoError(t, lease.Release(t.Context()))
@@ -65,34 +86,142 @@ func TestTheLifeOfALease(t *testing.T) {
 		time.Sleep(2 * time.Second)
 		require.ErrorIs(t, lease.Err(), redlock.ErrLost)
 		got = scrape(t, m)
-		for _, line := range []string{
+		requireLines(t, got,
 			`redlock_lease_held_seconds_bucket{redlock_outcome="released",le="2"} 0`,
 			`redlock_lease_held_seconds_bucket{redlock_outcome="released",le="5"} 1`,
 			`redlock_lease_held_seconds_sum{redlock_outcome="released"} 4`,
 			`redlock_leases_lost_total{redlock_reason="max_hold"} 1`,
-			`redlock_leases 0`, `redlock_waiting 0`,
-		} {
-			require.Contains(t, got, "\n"+line+"\n")
-		}
+			`redlock_leases 0`, `redlock_waiting 0`, "# TYPE redlock_leases_lost_total counter",
+		)
 	})
 }
 
-// A node that one of several Lockers cannot reach does not vote, and its name cannot end a line.
+// The figures of two Lockers add up, and a node that one of them cannot reach does not vote.
 func TestSeveralLockers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		quiet := redlock.WithLogger(slog.New(slog.DiscardHandler))
-		nodes := redlocktest.NewNamedNodes("a\"\n\\", 1)
 		m := promredlock.New()
-		one, two := nodes.NewLocker(t, quiet), nodes.NewLocker(t, quiet)
-		m.Watch(one, two)
-		for _, l := range []*redlock.Locker{one, two} {
-			lease, err := l.Acquire(t.Context(), fmt.Sprintf("%p", l))
+		here, there := redlocktest.NewNodes(3), redlocktest.NewNodes(3) // their nodes have the same names
+		lockers := []*redlock.Locker{here.NewLocker(t, quiet, redlock.WithHooks(m.Hooks())), there.NewLocker(t, quiet, redlock.WithHooks(m.Hooks()))}
+		m.Watch(lockers...)
+		for _, l := range lockers {
+			lease, err := l.Acquire(t.Context(), "a")
 			require.NoError(t, err)
 			defer func() { _ = lease.Release(context.Background()) }()
 		}
-		require.Contains(t, scrape(t, m), "\nredlock_leases 2\n")
+		here.At(0).Kill()
+		there.At(1).Kill()
+		requireLines(t, scrape(t, m), `redlock_leases 2`,
+			`redlock_acquire_attempts_count{redlock_outcome="acquired",redlock_shared="false"} 2`,
+			`redlock_node_votes{redlock_node="mem0"} 0`, `redlock_node_votes{redlock_node="mem1"} 0`, `redlock_node_votes{redlock_node="mem2"} 1`)
+	})
+}
+
+// A process may outlive a Locker. Nodes that seemed not to vote would raise RedlockNoQuorum.
+func TestAClosedLockerReportsNoNodes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := promredlock.New()
+		one, nodes := redlocktest.NewLocker(t, 1)
+		two := nodes.NewLocker(t)
+		m.Watch(one, two)
+		require.NoError(t, one.Close())
+		requireLines(t, scrape(t, m), `redlock_node_votes{redlock_node="mem0"} 1`)
 		require.NoError(t, two.Close())
-		require.Contains(t, scrape(t, m), `redlock_node_votes{redlock_node="a\"\n\\0"} 0`+"\n")
+		require.NotContains(t, scrape(t, m), "redlock_node_votes")
+	})
+}
+
+// everything makes Metrics in which every metric has a series.
+func everything(t *testing.T, opts ...promredlock.Option) *promredlock.Metrics {
+	t.Helper()
+	m := promredlock.New(opts...)
+	l, _ := redlocktest.NewLocker(t, 1, redlock.WithHooks(m.Hooks()))
+	m.Watch(l)
+	require.NoError(t, l.Do(t.Context(), "order:1", nothing))
+	h := m.Hooks()
+	h.Renewed(redlock.RenewEvent{Dropped: 1})
+	h.Lost(redlock.LostEvent{Names: []string{"order:2"}, Err: &redlock.LostError{Reason: redlock.LostTaken}})
+	h.OtherServers(redlock.OtherServersEvent{Nodes: []string{"x"}})
+	return m
+}
+
+func TestBesideOtherCollectors(t *testing.T) {
+	for name, opts := range map[string][]promredlock.Option{"plain": nil, "classes": {promredlock.WithNames(prefix)}} {
+		t.Run(name, func(t *testing.T) {
+			m, registry := everything(t, opts...), prometheus.NewPedanticRegistry()
+			registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), m)
+			server := httptest.NewServer(promhttp.HandlerFor(registry, promhttp.HandlerOpts{}))
+			defer server.Close()
+			request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, server.URL, nil)
+			require.NoError(t, err)
+			response, err := server.Client().Do(request)
+			require.NoError(t, err)
+			defer response.Body.Close()
+			body, err := io.ReadAll(response.Body)
+			require.NoError(t, err)
+			require.Equal(t, http.StatusOK, response.StatusCode, "%s", body)
+			require.True(t, response.Uncompressed, "the answer came with gzip")
+			requireLines(t, string(body), "# TYPE go_goroutines gauge", "redlock_leases 0")
+			require.Equal(t, 11, strings.Count(string(body), "# TYPE redlock_"))
+
+			own := scrape(t, m)
+			require.Contains(t, string(body), own, "the handler serves what the registry gets")
+			require.NotContains(t, own, "go_goroutines")
+			problems, err := promlint.New(strings.NewReader(own)).Lint()
+			require.NoError(t, err)
+			require.Empty(t, problems)
+		})
+	}
+}
+
+func TestLockersKeptApartInOneRegistry(t *testing.T) {
+	registry := prometheus.NewPedanticRegistry()
+	for _, name := range []string{"jobs", "orders"} {
+		require.NoError(t, prometheus.WrapRegistererWith(prometheus.Labels{"locker": name}, registry).Register(everything(t)))
+	}
+	requireLines(t, scrape(t, promhttp.HandlerFor(registry, promhttp.HandlerOpts{})),
+		`redlock_leases_lost_total{locker="jobs",redlock_reason="taken"} 1`, `redlock_node_votes{locker="orders",redlock_node="mem0"} 1`)
+}
+
+func TestClassesOfNames(t *testing.T) {
+	requireLines(t, scrape(t, everything(t, promredlock.WithNames(prefix))),
+		`redlock_acquire_duration_seconds_count{redlock_name="order",redlock_outcome="acquired",redlock_shared="false"} 1`,
+		`redlock_acquire_attempts_count{redlock_name="order",redlock_outcome="acquired",redlock_shared="false"} 1`,
+		`redlock_lease_held_seconds_count{redlock_name="order",redlock_outcome="released"} 1`,
+		`redlock_lease_left_seconds_count{redlock_name="order",redlock_outcome="released"} 1`,
+		`redlock_leases_lost_total{redlock_name="order",redlock_reason="taken"} 1`,
+		`redlock_renewal_duration_seconds_count{redlock_outcome="renewed"} 1`)
+	require.NotContains(t, scrape(t, everything(t)), "redlock_name")
+}
+
+// Names without a colon are their own classes here, so there is no end of them.
+func TestClassesHaveALimit(t *testing.T) {
+	m := promredlock.New(promredlock.WithNames(prefix))
+	var wg sync.WaitGroup
+	m.Hooks().Lost(redlock.LostEvent{Names: []string{"order:1"}})
+	for i := range 300 {
+		wg.Go(func() { m.Hooks().Lost(redlock.LostEvent{Names: []string{strconv.Itoa(i)}}) })
+	}
+	wg.Wait()
+	m.Hooks().Lost(redlock.LostEvent{Names: []string{"order:2"}})
+	got := scrape(t, m)
+	require.Equal(t, 101, strings.Count(got, "\nredlock_leases_lost_total{"))
+	requireLines(t, got, `redlock_leases_lost_total{redlock_name="order",redlock_reason="other"} 2`,
+		`redlock_leases_lost_total{redlock_name="other",redlock_reason="other"} 201`)
+}
+
+// No name of a lock or of a node breaks a scrape, not even a class that ends in the middle of a character.
+func TestNamesWithOddBytes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := promredlock.New(promredlock.WithNames(func(name string) string { return name[:3] }))
+		l := redlocktest.NewNamedNodes("a\"\n\\\xff", 1).NewLocker(t, redlock.WithHooks(m.Hooks()))
+		other := redlocktest.NewNamedNodes("a\"\n\\\xfe", 1).NewLocker(t) // the same label
+		require.NoError(t, l.Init(t.Context()))
+		require.NoError(t, other.Init(t.Context()))
+		m.Watch(l, other)
+		require.NoError(t, l.Do(t.Context(), `"\ü`, nothing))
+		m.Hooks().OtherServers(redlock.OtherServersEvent{Nodes: []string{"\xff"}})
+		requireLines(t, scrape(t, m), `redlock_node_votes{redlock_node="a\"\n\\?0"} 1`, `redlock_servers_other_total{redlock_node="?"} 1`,
+			`redlock_lease_held_seconds_count{redlock_name="\"\\?",redlock_outcome="released"} 1`)
 	})
 }
 
@@ -102,9 +231,7 @@ func TestHooksCountWhatIsRare(t *testing.T) {
 	h.OtherServers(redlock.OtherServersEvent{Nodes: []string{"x", "y"}})
 	h.Lost(redlock.LostEvent{Err: &redlock.LostError{Reason: redlock.LostTaken}, Dropped: 7})
 	got := scrape(t, m)
-	for _, line := range []string{`redlock_servers_other_total{redlock_node="y"} 1`, `redlock_leases_lost_total{redlock_reason="taken"} 1`, `redlock_events_dropped_total 7`} {
-		require.Contains(t, got, "\n"+line+"\n")
-	}
+	requireLines(t, got, `redlock_servers_other_total{redlock_node="y"} 1`, `redlock_leases_lost_total{redlock_reason="taken"} 1`, `redlock_events_dropped_total 7`)
 }
 
 func ExampleMetrics() {

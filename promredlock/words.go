@@ -3,6 +3,7 @@ package promredlock
 import (
 	"context"
 	"errors"
+	"strings"
 
 	"github.com/redlock-go/redlock"
 )
@@ -48,3 +49,6 @@ func reason(err *redlock.LostError) string {
 	}
 	return "other"
 }
+
+// valid makes UTF-8 of a label's value. client_golang panics at other bytes.
+func valid(value string) string { return strings.ToValidUTF8(value, "?") }

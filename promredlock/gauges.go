@@ -1,0 +1,89 @@
+package promredlock
+
+import (
+	"context"
+	"errors"
+	"sync"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/redlock-go/redlock"
+)
+
+// gauges is the Collector of the metrics that Lockers are asked for at each scrape.
+type gauges struct {
+	leases, waiting, votes *prometheus.Desc
+
+	mu      sync.Mutex
+	lockers []*redlock.Locker
+}
+
+func newGauges() *gauges {
+	return &gauges{
+		leases:  prometheus.NewDesc("redlock_leases", "Leases that stand.", nil, nil),
+		waiting: prometheus.NewDesc("redlock_waiting", "Callers that want a lease and have none yet.", nil, nil),
+		votes:   prometheus.NewDesc("redlock_node_votes", "1 for a node that votes, 0 for one that does not.", []string{nodeLabel}, nil),
+	}
+}
+
+func (g *gauges) watch(lockers []*redlock.Locker) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.lockers = append(g.lockers, lockers...)
+}
+
+func (g *gauges) watched() []*redlock.Locker {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.lockers
+}
+
+// Describe implements [prometheus.Collector].
+func (g *gauges) Describe(ch chan<- *prometheus.Desc) {
+	ch <- g.leases
+	ch <- g.waiting
+	ch <- g.votes
+}
+
+// Collect implements [prometheus.Collector].
+func (g *gauges) Collect(ch chan<- prometheus.Metric) {
+	lockers := g.watched()
+	if len(lockers) == 0 {
+		return
+	}
+	all, nodes := standing(context.Background(), lockers) // Health has a time limit of its own
+	ch <- prometheus.MustNewConstMetric(g.leases, prometheus.GaugeValue, float64(all.Leases))
+	ch <- prometheus.MustNewConstMetric(g.waiting, prometheus.GaugeValue, float64(all.Waiting))
+	for name, vote := range nodes {
+		ch <- prometheus.MustNewConstMetric(g.votes, prometheus.GaugeValue, vote, name)
+	}
+}
+
+// standing asks all Lockers at once. A node votes if it does for each Locker that is open: a closed one says nothing
+// about its nodes, and must not raise the alert for a lost quorum.
+func standing(ctx context.Context, lockers []*redlock.Locker) (all redlock.Health, nodes map[string]float64) {
+	health := make([]redlock.Health, len(lockers))
+	var wg sync.WaitGroup
+	for i, l := range lockers {
+		wg.Go(func() { health[i] = l.Health(ctx) })
+	}
+	wg.Wait()
+	nodes = make(map[string]float64)
+	for _, h := range health {
+		all.Leases += h.Leases
+		all.Waiting += h.Waiting
+		if errors.Is(h.Err(), redlock.ErrClosed) {
+			continue
+		}
+		for _, n := range h.Nodes {
+			name := valid(n.Node)
+			switch _, seen := nodes[name]; {
+			case n.Err != nil:
+				nodes[name] = 0
+			case !seen:
+				nodes[name] = 1
+			}
+		}
+	}
+	return all, nodes
+}
