@@ -250,11 +250,11 @@ type request struct {
 // acquire runs a call whose options are checked, and tells the hooks.
 func (r *request) acquire(ctx context.Context) (*Lease, error) {
 	l := r.l
-	l.waiting.Add(1)
-	defer l.waiting.Add(-1)
-	if l.nodes.IsClosed() {
-		return nil, ErrClosed
+	if l.isStopping() {
+		return nil, ErrClosed // and is not counted: a flood of new calls must not hold up Shutdown
 	}
+	l.waiting.enter()
+	defer l.waiting.leave()
 	if r.outer != nil && ctx.Err() == nil {
 		if lease, err := r.nest(ctx); lease != nil || err != nil {
 			return lease, err
@@ -263,7 +263,8 @@ func (r *request) acquire(ctx context.Context) (*Lease, error) {
 	if l.settings.hooks == nil {
 		return r.loop(ctx)
 	}
-	started := l.tellAcquire(ctx, r.name)
+	var few [4]context.Context // spares an allocation
+	started := l.tellAcquire(ctx, r.name, few[:0])
 	start := clock.Quick(l.settings.clock).Mono
 	lease, err := r.loop(ctx)
 	e := AcquireEvent{Name: r.name, Shared: r.shared, Attempts: r.attempts, Waited: clock.Quick(l.settings.clock).Mono - start, Err: err}
@@ -317,7 +318,7 @@ func (r *request) firstTurn() *node.Turn {
 
 // attempt runs one round, and returns its lease or why it gave none.
 func (r *request) attempt(ctx context.Context, turn *node.Turn) (*Lease, error) {
-	if r.l.nodes.IsClosed() {
+	if r.l.isStopping() {
 		return nil, ErrClosed
 	}
 	r.l.prepareNodes(ctx)
@@ -387,7 +388,7 @@ func (r *request) startLease(ctx context.Context, o *owner) (*Lease, error) {
 func (o *owner) confirmValid() error {
 	o.mu.Lock()
 	s := &o.state
-	if s.IsAlive(clock.Read(o.l.settings.clock).Instant) && !o.l.nodes.IsClosed() {
+	if s.IsAlive(clock.Read(o.l.settings.clock).Instant) && !o.l.isStopping() {
 		o.mu.Unlock()
 		return nil
 	}

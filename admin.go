@@ -151,7 +151,7 @@ func (h Health) Err() error {
 // when it is ready would never become ready. After Close no node votes.
 func (l *Locker) Health(ctx context.Context) Health {
 	l.nodes.Deployment.Want()
-	h := Health{Waiting: int(l.waiting.Load()), Leases: l.leases()}
+	h := Health{Waiting: int(l.waiting.open.Load()), Leases: l.leases()}
 	try := backend.Call{Op: backend.Try, Key: l.settings.prefix + node.NewID(), Spot: l.nodes.Deployment.TryKey} // no lock has that key
 	answers, err := l.nodes.Ask(ctx, nil, func(int) backend.Call { return try })
 	for i := range answers {

@@ -122,12 +122,12 @@ func (r *request) admit(ctx context.Context, lease *Lease) (unfinished bool, err
 	l.admissions.enter()
 	defer l.admissions.leave()
 	marked := o.announce(lease.gen, false)
-	if !l.nodes.IsClosed() {
+	if !l.isStopping() {
 		err = r.runSteps(ctx, lease.Token(), marked)
 	}
 	lost := lease.Err()
 	switch {
-	case l.nodes.IsClosed():
+	case l.isStopping():
 		err = ErrClosed
 	case err == nil && lost == nil:
 		if r.crash != nil {
@@ -183,8 +183,14 @@ func (r *request) restAfter(ctx context.Context, verdict error, tries int, until
 	if !until.IsZero() && time.Until(until) < max(rest, q.RetryAfter) && !again {
 		return verdict
 	}
-	if err := r.l.nodes.Rest(ctx, max(rest, min(q.RetryAfter, pausePoll)), verdict); err != nil {
-		return err
+	timer := time.NewTimer(max(rest, min(q.RetryAfter, pausePoll)))
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+	case <-ctx.Done():
+		return &diag.Ended{Ctx: ctx.Err(), Cause: context.Cause(ctx), Verdict: verdict}
+	case <-r.l.stopping:
+		return ErrClosed
 	}
 	r.verdict, r.split = verdict, nil
 	if !until.IsZero() {
@@ -217,40 +223,4 @@ func (o *owner) endInOrder() {
 	if o.marked && o.lost == nil && o.state.CrashKey == "" {
 		o.state.CrashKey = backend.CrashPrefix + o.state.Key
 	}
-}
-
-// admissions are the calls that may have to take back what they wrote. Close waits for them, so that this is
-// still sent.
-type admissions struct {
-	mu   sync.Mutex
-	open int
-	none chan struct{} // closed with the last one; made by Close
-}
-
-func (a *admissions) enter() {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.open++
-}
-
-func (a *admissions) leave() {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if a.open--; a.open == 0 && a.none != nil {
-		close(a.none)
-		a.none = nil
-	}
-}
-
-// await waits until none is open. Once the Locker is closed, only the vote of a Redeem or a Ticket waits for nodes.
-func (a *admissions) await() {
-	none := make(chan struct{})
-	a.mu.Lock()
-	if a.open == 0 {
-		close(none)
-	} else {
-		a.none = none
-	}
-	a.mu.Unlock()
-	<-none
 }

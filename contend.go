@@ -40,7 +40,7 @@ func (r *request) explainLoss(ctx context.Context, o *owner, err error) error {
 			r.quarantined(ctx, q)
 		}
 	}
-	if r.l.nodes.IsClosed() {
+	if r.l.isStopping() {
 		return ErrClosed
 	}
 	r.verdict = err

@@ -81,59 +81,93 @@ type OtherServersEvent struct {
 	Instead []string
 }
 
-// hearsRenewed says whether anybody wants to know of renewals.
-func (l *Locker) hearsRenewed() bool {
-	return l.settings.hooks != nil && l.settings.hooks.Renewed != nil
+// hookSets are the Hooks of all WithHooks options, in their order. A panic in one set does not silence the others.
+type hookSets []Hooks
+
+// hasHook reports whether any set has the hook that pick selects.
+func hasHook[E any](sets hookSets, pick func(*Hooks) func(E)) bool {
+	for i := range sets {
+		if pick(&sets[i]) != nil {
+			return true
+		}
+	}
+	return false
 }
+
+// callEach returns a function that gives e to the hook that pick selects, in every set.
+func callEach[E any](l *Locker, pick func(*Hooks) func(E), e E) func() {
+	return func() {
+		for i := range l.settings.hooks {
+			if hook := pick(&l.settings.hooks[i]); hook != nil {
+				l.events.Guard(func() { hook(e) })
+			}
+		}
+	}
+}
+
+func renewedHook(h *Hooks) func(RenewEvent)             { return h.Renewed }
+func lostHook(h *Hooks) func(LostEvent)                 { return h.Lost }
+func nodeDownHook(h *Hooks) func(NodeEvent)             { return h.NodeDown }
+func nodeUpHook(h *Hooks) func(NodeEvent)               { return h.NodeUp }
+func otherServersHook(h *Hooks) func(OtherServersEvent) { return h.OtherServers }
+
+// hearsRenewed says whether anybody wants to know of renewals.
+func (l *Locker) hearsRenewed() bool { return hasHook(l.settings.hooks, renewedHook) }
 
 func (l *Locker) tellRenewed(e RenewEvent) {
 	l.events.Post(func(dropped int) func() {
 		e.Dropped = dropped
-		return func() { l.settings.hooks.Renewed(e) }
+		return callEach(l, renewedHook, e)
 	})
 }
 
 func (l *Locker) tellLost(e LostEvent) {
-	if l.settings.hooks == nil || l.settings.hooks.Lost == nil {
+	if !hasHook(l.settings.hooks, lostHook) {
 		return
 	}
 	l.events.Post(func(dropped int) func() {
 		e.Dropped = dropped
-		return func() { l.settings.hooks.Lost(e) }
+		return callEach(l, lostHook, e)
 	})
 }
 
 func (l *Locker) tellOtherServers(nodes, instead []string) {
-	e := OtherServersEvent{Nodes: nodes, Instead: instead}
-	if l.settings.hooks == nil || l.settings.hooks.OtherServers == nil {
-		return
+	if hasHook(l.settings.hooks, otherServersHook) {
+		l.events.Post(func(int) func() {
+			return callEach(l, otherServersHook, OtherServersEvent{Nodes: nodes, Instead: instead})
+		})
 	}
-	l.events.Post(func(int) func() { return func() { l.settings.hooks.OtherServers(e) } })
 }
 
 func (l *Locker) tellReleased(ctx context.Context, e ReleaseEvent) {
-	if h := l.settings.hooks; h != nil && h.Released != nil {
-		l.events.Guard(func() { h.Released(ctx, e) })
+	for i := range l.settings.hooks {
+		if hook := l.settings.hooks[i].Released; hook != nil {
+			l.events.Guard(func() { hook(ctx, e) })
+		}
 	}
 }
 
-// tellAcquire calls AcquireStart and returns the context for AcquireDone.
-func (l *Locker) tellAcquire(ctx context.Context, name string) context.Context {
-	h := l.settings.hooks
-	if h == nil || h.AcquireStart == nil {
-		return ctx
-	}
-	var started context.Context
-	l.events.Guard(func() { started = h.AcquireStart(ctx, name) }) //nolint:fatcontext // it runs once, now
-	if started == nil {
-		return ctx
+// tellAcquire calls AcquireStart of every set, and appends the contexts for their AcquireDone to started.
+func (l *Locker) tellAcquire(ctx context.Context, name string, started []context.Context) []context.Context {
+	for i := range l.settings.hooks {
+		var own context.Context
+		if hook := l.settings.hooks[i].AcquireStart; hook != nil {
+			l.events.Guard(func() { own = hook(ctx, name) }) //nolint:fatcontext // it runs once, now
+		}
+		if own == nil {
+			own = ctx //nolint:fatcontext // nothing is derived
+		}
+		started = append(started, own)
 	}
 	return started
 }
 
-func (l *Locker) tellAcquired(ctx context.Context, e AcquireEvent) {
-	if h := l.settings.hooks; h != nil && h.AcquireDone != nil {
-		l.events.Guard(func() { h.AcquireDone(ctx, e) })
+// tellAcquired calls AcquireDone of every set, with the context that its AcquireStart returned.
+func (l *Locker) tellAcquired(started []context.Context, e AcquireEvent) {
+	for i, ctx := range started {
+		if hook := l.settings.hooks[i].AcquireDone; hook != nil {
+			l.events.Guard(func() { hook(ctx, e) })
+		}
 	}
 }
 
@@ -168,17 +202,16 @@ func (l *Locker) noted(v *node.Voter, n node.Note) {
 }
 
 func (l *Locker) tellNode(v *node.Voter, up bool, e NodeEvent) {
-	h := l.settings.hooks
-	if h == nil {
+	if l.settings.hooks == nil {
 		return
 	}
-	tell, hook := l.events.NodeDown, h.NodeDown
+	tell, pick := l.events.NodeDown, nodeDownHook
 	if up {
-		tell, hook = l.events.NodeUp, h.NodeUp
+		tell, pick = l.events.NodeUp, nodeUpHook
 	}
-	if hook == nil {
+	if !hasHook(l.settings.hooks, pick) {
 		tell(v, nil) // the other hook needs to know
 		return
 	}
-	tell(v, func() { hook(e) })
+	tell(v, callEach(l, pick, e))
 }

@@ -144,9 +144,9 @@ func (le *Lease) Release(ctx context.Context) error {
 	return le.ending(err)
 }
 
-// Context returns a context that is done when the lease is released or lost. Its cause ([context.Cause]) is a
-// *[LostError] or [ErrReleased]. It carries the values of the context that was passed to Acquire, but not its
-// cancellation. It is done before [Lease.Until], whatever the network does.
+// Context returns a context that is done when the lease is released or lost, or [Locker.Shutdown] asks its holder to
+// stop. Its cause ([context.Cause]) is [ErrReleased], a *[LostError] or [ErrShutdown]. It carries the values of the
+// context that was passed to Acquire, but not its cancellation. It is done before [Lease.Until], whatever the network does.
 //
 // Waiting on this context keeps the lease alive: as long as a derived context is not cancelled, or a function of
 // [context.AfterFunc] is not stopped, the lease is renewed even if the program no longer refers to the Lease.
@@ -164,6 +164,8 @@ func (le *Lease) Context() context.Context {
 			cancel(o.lost)
 		case o.state.Phase != protocol.Held:
 			cancel(ErrReleased)
+		case o.l.shutDown.Load():
+			cancel(ErrShutdown)
 		case le.handle != nil:
 			le.handle.cancel = cancel
 		default:

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/marker"
 	"github.com/redlock-go/redlock/internal/core/seal"
 )
 
@@ -48,7 +49,7 @@ type settings struct {
 	drift       Drift
 	clock       Clock
 	prefix      string
-	hooks       *Hooks
+	hooks       hookSets
 	logger      *slog.Logger
 	bestEffort  bool
 	list        int
@@ -133,9 +134,10 @@ func WithKeyPrefix(prefix string) Option {
 	return lockerOption(func(s *settings) { s.prefix = prefix })
 }
 
-// WithHooks sets the callbacks for metrics and traces.
+// WithHooks adds callbacks for metrics and traces. Hooks add up: with several WithHooks options every set is called,
+// in the order of the options, and each AcquireDone gets the context of its own AcquireStart.
 func WithHooks(h Hooks) Option {
-	return lockerOption(func(s *settings) { s.hooks = &h })
+	return lockerOption(func(s *settings) { s.hooks = append(s.hooks, h) })
 }
 
 // WithLogger sets the logger for warnings. The default is slog.Default(). Nothing is logged while all is healthy,
@@ -233,6 +235,10 @@ func WithMinHold(d time.Duration) LockOption {
 func WithLabel(label string) LockOption {
 	return lockOption(func(s *lockSettings) { s.label, s.given = label, s.given|optLabel })
 }
+
+// WithProcessLabel labels leases with this host's name and the process id, as in "web-7 pid 12": it is [WithLabel] with
+// that text. It is not the default, since a label turns the acquire's plain SET into a script that writes a second key.
+func WithProcessLabel() LockOption { return WithLabel(marker.ThisProcess()) }
 
 // defaults are the settings before any option.
 func defaults() settings {

@@ -12,6 +12,7 @@
 //	})
 //
 // [Locker.Acquire] and [Locker.TryAcquire] return the held lock as a [Lease], which you release yourself.
+// A service ends with [Locker.Shutdown], so that its locks pass to another process at once.
 //
 // # How it works
 //
@@ -63,7 +64,6 @@
 package redlock
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -95,7 +95,7 @@ import (
 type Locker struct {
 	settings      settings
 	rules         protocol.Rules
-	waiting       atomic.Int64 // callers without a lease yet
+	waiting       activity     // callers without a lease yet
 	nodeBackAt    atomic.Int64 // when a node came back last, on the monotonic clock
 	renewalFailed atomic.Bool  // since then
 	nodes         *nodeset.Set
@@ -110,7 +110,11 @@ type Locker struct {
 	timers        sync.Pool // of *time.Timer
 	signals       sync.Pool // of chan struct{}
 
-	admissions admissions
+	admissions activity      // calls that may have to take back what they wrote; Close waits, so that this is still sent
+	releases   activity      // whose deletes are not answered yet
+	stopping   chan struct{} // closed once Shutdown or Close has begun
+	shutDown   atomic.Bool   // Shutdown has begun
+	stopOnce   sync.Once
 	closing    sync.Once
 }
 
@@ -128,7 +132,7 @@ func New(which []Node, opts ...Option) (*Locker, error) {
 	if err := errors.Join(checkNodes(which), set.complete()); err != nil {
 		return nil, err
 	}
-	l := &Locker{settings: set, rules: rules{set.drift}, token: token.Dated(set.clock)}
+	l := &Locker{settings: set, rules: rules{set.drift}, token: token.Dated(set.clock), stopping: make(chan struct{})}
 	l.sched = schedule.New[*owner](set.clock)
 	l.log = events.NewLog(set.logger, set.clock)
 	l.events = events.NewDispatcher(l.log)
@@ -137,34 +141,6 @@ func New(which []Node, opts ...Option) (*Locker, error) {
 	l.lines = waiters.NewLines[*owner, *lockSettings](l.subscriptions, set.places)
 	l.lists = nodeset.Lists{Set: l.nodes, Warn: l.log.Warn, Tell: l.tellOtherServers}
 	return l, nil
-}
-
-// Close shuts the Locker down. Waiters get [ErrClosed]. The Context of every lease is cancelled ([LostClosed])
-// and its renewal stops; its keys are left to expire. Pending commands are still sent to the nodes that answer,
-// and Close waits for them, for at most a few node timeouts. If the Locker has tried to lock, Close also waits up to
-// twelve node timeouts for a node that is still connecting or needs a seal, so that a restarted node begins its
-// quarantine. It may be called more than once.
-func (l *Locker) Close() error {
-	l.closing.Do(func() {
-		l.lists.Finish()
-		close(l.nodes.Closed)
-		for _, e := range l.sched.Close() {
-			o := e.Lease
-			o.mu.Lock()
-			n := o.end(LostClosed)
-			o.mu.Unlock()
-			o.apply(&n)
-		}
-		l.lines.Close()
-		l.admissions.await()
-		l.nodes.AwaitSeals(context.Background())
-		l.nodes.Unfollow()
-		l.subscriptions.Close()
-		l.lists.Looks.Wait()
-		l.nodes.HangUp()
-		l.events.Close()
-	})
-	return nil
 }
 
 // ofNodes are the settings that concern the nodes.

@@ -140,6 +140,7 @@ func (o *owner) beginFree(p *releasePlan) {
 	o.decided = o.l.newSignal()
 	o.wakeExtenders()
 	o.cancelAll(ErrReleased)
+	o.l.releases.enter() // before the scheduler forgets the lease, so that Shutdown always knows of it
 	o.l.sched.Drop(&o.due)
 }
 
@@ -150,6 +151,7 @@ func (o *owner) free(ctx context.Context, p *releasePlan, now clock.Moment) erro
 	o.l.lines.ReleaseAnswered(&o.inLine, o.opts.bucket)
 	err := o.freedResult(p.left)
 	o.l.lines.Ended(&o.inLine)
+	o.l.releases.leave()
 	o.tellReleased(ctx, p, err)
 	return err
 }
@@ -215,7 +217,7 @@ func (o *owner) freedResult(left time.Duration) error {
 // The token keeps its owner all the time, so the pipelines and the owed deletes see no change. What
 // changes, in one step under its mutex, is which Lease it answers to.
 func (o *owner) handOver(now clock.Moment) *waiter {
-	if o.asked || o.opts.fair || !o.state.CanHandOver(now) || o.l.nodes.IsClosed() {
+	if o.asked || o.opts.fair || !o.state.CanHandOver(now) || o.l.isStopping() {
 		return nil
 	}
 	t := o.l.lines.HeirOf(&o.inLine, func(wants *lockSettings) bool { return wants.leaseOptions == o.opts.leaseOptions })

@@ -418,6 +418,17 @@ func (s *Sharded) Close() error {
 	return errors.Join(errs...)
 }
 
+// Shutdown ends all groups in order and at the same time ([Locker.Shutdown]).
+func (s *Sharded) Shutdown(ctx context.Context) error {
+	errs := make([]error, len(s.groups))
+	s.each(func(i int, l *Locker) {
+		if l != nil {
+			errs[i] = l.Shutdown(ctx)
+		}
+	})
+	return errors.Join(errs...)
+}
+
 // Redeem turns a ticket into a lease in the group that gave it, as [Locker.Redeem] does. That need not be the group
 // of the lock's name (see [Sharded.AcquireAll]). A ticket of an older version, or of a group that has another name
 // by now, is tried in one group after the other. It is over only if all of them say so.

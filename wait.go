@@ -129,7 +129,7 @@ func (r *request) rest(ctx context.Context) error {
 		return nil
 	case <-ctx.Done():
 		return r.gaveUp(ctx)
-	case <-r.l.nodes.Closed:
+	case <-r.l.stopping:
 		return ErrClosed
 	case <-limit:
 		return r.timedOut()
@@ -149,7 +149,7 @@ func (r *request) ended(ctx context.Context) error {
 	switch {
 	case ctx.Err() != nil:
 		return r.gaveUp(ctx)
-	case r.l.nodes.IsClosed():
+	case r.l.isStopping():
 		return ErrClosed
 	case !r.until.IsZero() && !time.Now().Before(r.until):
 		return r.timedOut()

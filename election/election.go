@@ -99,8 +99,8 @@ func (e *Election) Notify(f func(err error)) { e.notify = f }
 //   - With [ErrDone]: Run ends.
 //   - With [ErrYield]: Run stands again, behind those who wait.
 //
-// Run also ends with ctx, when the Locker is closed ([redlock.ErrClosed]), for bad arguments, and
-// if the deployment is [redlock.ErrConfig] when it begins. If the deployment becomes so later, Run
+// Run also ends with ctx, when the Locker is closed or shut down ([redlock.ErrClosed]), for bad
+// arguments, and if the deployment is [redlock.ErrConfig] when it begins. If the deployment becomes so later, Run
 // waits until that is mended.
 func (e *Election) Run(ctx context.Context, lead func(ctx context.Context, term Term) error) error {
 	if lead == nil {
@@ -124,6 +124,8 @@ func (e *Election) Run(ctx context.Context, lead func(ctx context.Context, term 
 		case t.led && errors.Is(t.err, ErrYield): // where ctx has ended, the next round says so
 		case ctx.Err() != nil:
 			return err
+		case t.led && t.shutDown && t.onlyStopped():
+			return redlock.ErrShutdown
 		case t.led && t.outage:
 			e.tell(t.err)
 		case t.led && !t.onlyLost():
@@ -173,7 +175,8 @@ type term struct {
 	err  error              // lead's
 	lost *redlock.LostError // of the term's own lease, if lead could know of it
 
-	outage bool // lead returned what an outage did to a lock inside it, and the term's lease is next
+	shutDown bool // the Locker's Shutdown has asked lead to stop
+	outage   bool // lead returned what an outage did to a lock inside it, and the term's lease is next
 }
 
 func (t *term) run(ctx context.Context, lead func(context.Context, Term) error) error {
@@ -183,6 +186,7 @@ func (t *term) run(ctx context.Context, lead func(context.Context, Term) error) 
 	switch {
 	case ctx.Err() != nil:
 		t.lost, _ = errors.AsType[*redlock.LostError](lease.Err())
+		t.shutDown = errors.Is(context.Cause(ctx), redlock.ErrShutdown)
 	case errors.Is(t.err, redlock.ErrLost) || errors.Is(t.err, redlock.ErrNoQuorum):
 		// Leases are renewed at moments of their own, so another one may be lost first. 10 ms is the
 		// least TTL that Extend takes, and no deadline.
@@ -193,10 +197,10 @@ func (t *term) run(ctx context.Context, lead func(context.Context, Term) error) 
 
 // onlyLost reports whether a term ended by the loss of its lease, and lead had nothing
 // else to tell.
-func (t *term) onlyLost() bool {
-	if t.lost == nil {
-		return false
-	}
+func (t *term) onlyLost() bool { return t.lost != nil && t.onlyStopped() }
+
+// onlyStopped reports whether lead returned nothing but what the end of its context brings about.
+func (t *term) onlyStopped() bool {
 	if child, ok := errors.AsType[*exec.ExitError](t.err); ok && !child.Exited() {
 		return true
 	}

@@ -283,3 +283,45 @@ func TestLeaderStandsDownAtTheEnd(t *testing.T) {
 		require.NotErrorIs(t, err, election.ErrYield)
 	})
 }
+
+// Shutdown alone ends a campaign, whatever lead makes of its context, and the successor leads at once.
+func TestShutdownEndsTheTermAndTheCampaign(t *testing.T) {
+	own := errors.New("the last write failed")
+	for _, c := range []struct {
+		result func(context.Context) error
+		want   error
+	}{
+		{func(context.Context) error { return nil }, redlock.ErrClosed},
+		{context.Context.Err, redlock.ErrClosed},
+		{context.Cause, redlock.ErrClosed},
+		{func(context.Context) error { return own }, own},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			old, nodes := redlocktest.NewLocker(t, 3)
+			ended := make(chan error, 2)
+			go func() {
+				ended <- election.New(old, "x").Run(t.Context(), func(ctx context.Context, _ election.Term) error {
+					<-ctx.Done()
+					time.Sleep(time.Second)
+					return c.result(ctx)
+				})
+			}()
+			time.Sleep(time.Second)
+			var led time.Time
+			next := nodes.NewLocker(t)
+			go func() {
+				ended <- election.New(next, "x").Run(t.Context(), func(context.Context, election.Term) error {
+					led = time.Now()
+					time.Sleep(time.Second)
+					return election.ErrDone
+				})
+			}()
+			time.Sleep(time.Second)
+			began := time.Now()
+			require.NoError(t, old.Shutdown(t.Context()))
+			require.ErrorIs(t, <-ended, c.want)
+			require.NoError(t, <-ended)
+			require.Equal(t, time.Second, led.Sub(began))
+		})
+	}
+}

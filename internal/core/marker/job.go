@@ -137,8 +137,8 @@ func (j *Job) Begin(ctx context.Context, token, id string) (*Refusal, error) {
 	return nil, cmp.Or(j.noMajority(j.answers, took), j.set.NoMajority(j.name, 0, nil))
 }
 
-// thisHost says in a record who ran the job, also without a label.
-var thisHost = sync.OnceValue(func() string {
+// ThisProcess returns the host's name and the process id. A record says by it who ran the job, also without a label.
+var ThisProcess = sync.OnceValue(func() string {
 	host, _ := os.Hostname() // without one the process id is still of use
 	return strings.TrimSpace(fmt.Sprint(host, " pid ", os.Getpid()))
 })
@@ -146,7 +146,7 @@ var thisHost = sync.OnceValue(func() string {
 // claim adds the caller's run to the history, or brings it up to date with what the nodes have shown since.
 func (j *Job) claim(token, id string) {
 	if j.run == nil {
-		j.run = &Run{ID: id, Holder: token, Label: j.want.Label, Host: thisHost(), Period: j.want.Period.Milliseconds(), Tick: j.want.tick(), Rerun: j.want.Rerun}
+		j.run = &Run{ID: id, Holder: token, Label: j.want.Label, Host: ThisProcess(), Period: j.want.Period.Milliseconds(), Tick: j.want.tick(), Rerun: j.want.Rerun}
 		j.began = clock.Read(j.set.Clock).Instant
 	}
 	r := j.run

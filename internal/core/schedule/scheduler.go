@@ -41,6 +41,7 @@ type Scheduler[L Lease] struct {
 	closed bool
 	idle   sync.Cond     // firing is over
 	last   clock.Instant // when it fired last
+	empty  chan struct{} // closed once no lease is left; nil while nobody waits for that
 }
 
 // glance is how often the clocks are compared while a lease stands: a machine
@@ -109,6 +110,27 @@ func (s *Scheduler[L]) Drop(e *Entry[L]) {
 	defer s.mu.Unlock()
 	if e.slot != 0 {
 		heap.Remove(&s.queue, e.slot-1)
+		s.wakeIfEmpty()
+	}
+}
+
+// Emptied returns a channel that is closed once the Scheduler keeps no lease.
+func (s *Scheduler[L]) Emptied() <-chan struct{} {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.empty == nil {
+		s.empty = make(chan struct{})
+	}
+	empty := s.empty
+	s.wakeIfEmpty()
+	return empty
+}
+
+// wakeIfEmpty closes the channel of Emptied if no lease is left. s.mu must be held.
+func (s *Scheduler[L]) wakeIfEmpty() {
+	if s.empty != nil && len(s.queue) == 0 {
+		close(s.empty)
+		s.empty = nil
 	}
 }
 
@@ -220,6 +242,7 @@ func (s *Scheduler[L]) Close() []*Entry[L] {
 	}
 	left := s.queue
 	s.queue = nil
+	s.wakeIfEmpty()
 	for _, e := range left {
 		e.slot = 0
 	}

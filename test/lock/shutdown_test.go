@@ -1,0 +1,240 @@
+package lock_test
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/redlocktest"
+)
+
+const shutdownHop = 10 * time.Millisecond
+
+// twoReplicas returns the Lockers of two processes, whose three nodes take shutdownHop for an answer.
+func twoReplicas(t *testing.T, opts ...redlock.Option) (old, next *redlock.Locker, nodes *redlocktest.Nodes) {
+	t.Helper()
+	old, nodes = redlocktest.NewLocker(t, 3, opts...)
+	for i := range nodes.Len() {
+		nodes.At(i).Delay(shutdownHop)
+	}
+	return old, nodes.NewLocker(t), nodes
+}
+
+// holds has the ways to hold a lock, each until its context ends and finish has returned.
+var holds = map[string]func(ctx context.Context, l *redlock.Locker, finish func(context.Context)) error{
+	"Do": func(ctx context.Context, l *redlock.Locker, finish func(context.Context)) error {
+		return l.Do(ctx, "x", func(ctx context.Context) error { finish(ctx); return nil })
+	},
+	"nested": func(ctx context.Context, l *redlock.Locker, finish func(context.Context)) error {
+		return l.Do(ctx, "x", func(ctx context.Context) error {
+			inner, err := l.Acquire(ctx, "x", redlock.WithReentry())
+			return holdLease(ctx, inner, err, finish)
+		})
+	},
+	"reader": func(ctx context.Context, l *redlock.Locker, finish func(context.Context)) error {
+		lease, err := l.AcquireShared(ctx, "x")
+		return holdLease(ctx, lease, err, finish)
+	},
+	"multi-lock": func(ctx context.Context, l *redlock.Locker, finish func(context.Context)) error {
+		lease, err := l.AcquireAll(ctx, []string{"w", "x"})
+		return holdLease(ctx, lease, err, finish)
+	},
+	"crash pause, fair and fenced": func(ctx context.Context, l *redlock.Locker, finish func(context.Context)) error {
+		lease, err := l.Acquire(ctx, "x", redlock.WithCrashPause(time.Hour), redlock.WithFair(), redlock.WithFencing())
+		return holdLease(ctx, lease, err, finish)
+	},
+}
+
+func holdLease(ctx context.Context, lease *redlock.Lease, err error, finish func(context.Context)) error {
+	if err != nil {
+		return err
+	}
+	finish(lease.Context())
+	return lease.Release(ctx)
+}
+
+// The holder takes three TTLs to finish, and keeps its lock for all that time. The successor has it at once afterwards,
+// although a waiter of the old process stood before it in the queue.
+func TestShutdownWaitsForHoldersAndPassesTheLockOn(t *testing.T) {
+	for name, hold := range holds {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var lost int
+				old, next, _ := twoReplicas(t, redlock.WithHooks(redlock.Hooks{Lost: func(redlock.LostEvent) { lost++ }}))
+				var all sync.WaitGroup
+				var cause, held, waited error
+				var finished, succeeded time.Time
+				all.Go(func() {
+					held = hold(t.Context(), old, func(ctx context.Context) {
+						<-ctx.Done()
+						cause = context.Cause(ctx)
+						time.Sleep(30 * time.Second)
+						finished = time.Now()
+					})
+				})
+				time.Sleep(time.Second)
+				all.Go(func() { _, waited = old.Acquire(t.Context(), "x") })
+				time.Sleep(time.Second)
+				all.Go(func() {
+					_ = next.Do(t.Context(), "x", func(context.Context) error { succeeded = time.Now(); return nil }, redlock.WithCrashPause(time.Hour))
+				})
+				time.Sleep(time.Second)
+
+				require.NoError(t, old.Shutdown(t.Context()))
+				ended := time.Now()
+				all.Wait()
+				require.ErrorIs(t, cause, redlock.ErrShutdown)
+				require.ErrorIs(t, cause, redlock.ErrClosed)
+				require.NoError(t, held)
+				require.ErrorIs(t, waited, redlock.ErrClosed)
+				require.WithinRange(t, ended, finished, finished.Add(10*shutdownHop))
+				require.WithinRange(t, succeeded, finished, finished.Add(10*shutdownHop))
+				require.Zero(t, lost, "an orderly end is no loss")
+				_, err := old.TryAcquire(t.Context(), "y")
+				require.ErrorIs(t, err, redlock.ErrClosed)
+				require.NoError(t, old.Shutdown(t.Context()), "again")
+			})
+		})
+	}
+}
+
+// A holder that does not stop may still be working, so its keys stay.
+func TestShutdownLeavesTheLockOfAHolderThatDoesNotStop(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		old, next, _ := twoReplicas(t)
+		var leases []*redlock.Lease
+		for i := range 7 {
+			lease, err := old.Acquire(t.Context(), fmt.Sprint("x", i))
+			require.NoError(t, err)
+			leases = append(leases, lease)
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		go func() {
+			time.Sleep(time.Second)
+			if ctx := leases[0].Context(); ctx.Err() != nil { // also a context that is asked for only now
+				_ = leases[0].Release(ctx)
+			}
+		}()
+
+		err := old.Shutdown(ctx)
+		var late *redlock.ShutdownError
+		require.ErrorAs(t, err, &late)
+		require.Equal(t, []string{"x1", "x2", "x3", "x4", "x5", "x6"}, late.Held)
+		require.ErrorIs(t, err, context.DeadlineExceeded)
+		require.ErrorContains(t, err, `"x5"] and 1 more were not released`)
+		require.ErrorIs(t, leases[1].Err(), redlock.ErrLost)
+		_, err = next.TryAcquire(t.Context(), "x1")
+		require.ErrorIs(t, err, redlock.ErrHeld)
+	})
+}
+
+// Whenever the holder releases, and whichever acquire is under way, no key is left behind.
+func TestShutdownAtAnyMoment(t *testing.T) {
+	for at := time.Duration(0); at < 20*shutdownHop; at += shutdownHop / 4 {
+		synctest.Test(t, func(t *testing.T) {
+			old, next, _ := twoReplicas(t)
+			var all sync.WaitGroup
+			for _, name := range []string{"x", "x", "x", "y"} { // the callers of x hand over
+				all.Go(func() {
+					for old.Do(t.Context(), name, func(context.Context) error { time.Sleep(shutdownHop); return nil }) == nil {
+						continue
+					}
+				})
+			}
+			time.Sleep(at)
+			require.NoError(t, old.Shutdown(t.Context()))
+			all.Wait()
+			lease, err := next.AcquireAll(t.Context(), []string{"x", "y"}, redlock.WithWait(0))
+			require.NoError(t, err, at)
+			require.NoError(t, lease.Release(t.Context()))
+		})
+	}
+}
+
+// Close alone would hang up before the deletes of a Release that has begun are sent.
+func TestShutdownWaitsForAReleaseUnderWay(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		old, _, _ := twoReplicas(t)
+		lease, err := old.Acquire(t.Context(), "x")
+		require.NoError(t, err)
+		released := make(chan error, 1)
+		go func() { released <- lease.Release(t.Context()) }()
+		synctest.Wait()
+		require.NoError(t, old.Shutdown(t.Context()))
+		require.NoError(t, <-released)
+	})
+}
+
+func TestShutdownWaitsForNoLeaseThatIsOver(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		old, next, _ := twoReplicas(t, redlock.WithLogger(slog.New(slog.DiscardHandler)))
+		expired, err := old.Acquire(t.Context(), "expired", redlock.WithoutRenewal(), redlock.WithTTL(time.Second))
+		require.NoError(t, err)
+		time.Sleep(2 * time.Second)
+		given, err := old.Acquire(t.Context(), "given")
+		require.NoError(t, err)
+		ticket, err := given.Ticket(t.Context(), time.Minute)
+		require.NoError(t, err)
+
+		began := time.Now()
+		require.NoError(t, old.Shutdown(t.Context()))
+		require.Less(t, time.Since(began), 10*shutdownHop)
+		require.ErrorIs(t, expired.Err(), redlock.ErrLost)
+		lease, err := next.Redeem(t.Context(), ticket)
+		require.NoError(t, err)
+		require.NoError(t, lease.Release(t.Context()))
+	})
+}
+
+func TestShutdownEndsTheWaitForACrashPause(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		crashed, waiting, _ := twoReplicas(t)
+		_, err := crashed.Acquire(t.Context(), "x", redlock.WithCrashPause(time.Hour))
+		require.NoError(t, err)
+		require.NoError(t, crashed.Close())
+		waited := make(chan error, 1)
+		go func() {
+			_, err := waiting.Acquire(t.Context(), "x", redlock.WithCrashPause(time.Hour))
+			waited <- err
+		}()
+		time.Sleep(12 * time.Second)
+
+		began := time.Now()
+		require.NoError(t, waiting.Shutdown(t.Context()))
+		require.Less(t, time.Since(began), 10*shutdownHop)
+		require.ErrorIs(t, <-waited, redlock.ErrClosed)
+	})
+}
+
+func TestShutdownOfAllGroups(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var groups []*redlock.Locker
+		for _, name := range []string{"a", "b"} {
+			l := redlocktest.NewNamedNodes(name, 1).NewLocker(t)
+			require.NoError(t, l.Init(t.Context()))
+			groups = append(groups, l)
+		}
+		sharded := redlock.Shard(groups...)
+		ended := make(chan error, len(groups))
+		for _, l := range groups {
+			go func() {
+				ended <- l.Do(t.Context(), "x", func(ctx context.Context) error { <-ctx.Done(); return context.Cause(ctx) })
+			}()
+		}
+		time.Sleep(time.Second)
+		require.NoError(t, sharded.Shutdown(t.Context()))
+		for range groups {
+			err := <-ended
+			require.ErrorIs(t, err, redlock.ErrShutdown)
+			require.NotErrorIs(t, err, redlock.ErrLost)
+		}
+	})
+}
