@@ -21,8 +21,8 @@ import (
 // nodeset does the work.
 
 // Node is one vote in the quorum: an independent Redis master, or a deployment that acts as one. Make it with
-// [Master], [Client], [Endpoint], [Sentinel], [Cluster] or [ParseNodes], and pass it to [New]. A Node has no
-// connection of its own, and does no I/O before the Locker's first call.
+// [Master], [Client], [Universal], [Endpoint], [Sentinel], [Cluster] or [ParseNodes], and pass it to [New]. A Node
+// has no connection of its own, and does no I/O before the Locker's first call.
 type Node struct {
 	dialer backend.Dialer
 	// where is the network and address, for finding one that is listed twice.
@@ -146,16 +146,75 @@ func Client(c *redis.Client) Node {
 	}
 	opt := c.Options()
 	if opt.Addr == "FailoverClient" {
-		return Node{err: &ConfigError{
-			"node", "failover client",
-			"hides which master it talks to, so its vote cannot be trusted; give the group with Sentinel (redis+sentinel://)",
-		}}
+		return Node{err: &ConfigError{"node", "failover client", hidesMaster}}
 	}
 	own := *opt
 	if redisconn.IsDefaultDialer(own.Dialer) {
 		own.Dialer = nil
 	}
 	return Master(&own)
+}
+
+// hidesMaster is why a failover client is refused.
+const hidesMaster = "hides which master it talks to, so its vote cannot be trusted; " +
+	"give the group with Sentinel (redis+sentinel://), or the client's options with UniversalOptions"
+
+// Universal returns the nodes for the deployment that c connects to: that of [Client] for a single server, and three
+// votes for a [Cluster] of any size, as redis+cluster:// gives the command. Read routing (ReadOnly, RouteByLatency,
+// RouteRandomly) is cleared in the copy of the options. A struct that embeds a client stands for that client.
+//
+// c itself is neither used nor closed, so its hooks and the methods of an embedding struct do not see the lock's
+// commands: a key prefix that they add has to be given with [WithKeyPrefix].
+//
+// [New] reports a *[ConfigError] for nil, for a Ring, and for a failover client, which hides its sentinels: use
+// [UniversalOptions] for those.
+func Universal(c redis.UniversalClient) []Node {
+	refuse := func(value, rule string) []Node { return []Node{{err: &ConfigError{"node", value, rule}}} }
+	switch inner := redisconn.Unwrap(c).(type) {
+	case nil:
+		return refuse("nil client", "give a client of redis.NewUniversalClient, or its options with UniversalOptions")
+	case *redis.Client:
+		return []Node{Client(inner)}
+	case *redis.ClusterClient:
+		if inner.Options().ClusterSlots != nil {
+			return refuse("failover client, or one with ClusterSlots", hidesMaster+", or a Redis Cluster with Cluster")
+		}
+		return clusterOfMasters(*inner.Options())
+	case *redis.Ring:
+		return refuse("Ring", "moves keys to another shard while one is down, so two could hold one lock; give one of its servers, or three, each with Master")
+	default:
+		return refuse(fmt.Sprintf("%T", inner), "does not show its servers; give the *redis.Client or *redis.ClusterClient inside it, or its options with UniversalOptions")
+	}
+}
+
+// UniversalOptions returns the nodes for the deployment that redis.NewUniversalClient(opt) would connect to:
+//
+//	a MasterName                       a Sentinel group, one vote
+//	several Addrs, or IsClusterMode    a Cluster, three votes
+//	otherwise                          a Master
+//
+// So several Addrs are never independent masters; list those with [Master] or [ParseNodes], and a managed primary
+// with [Endpoint]. opt is copied, and read routing (ReadOnly, RouteByLatency, RouteRandomly) is cleared in the
+// copy. [New] reports what is wrong with the options.
+func UniversalOptions(opt *redis.UniversalOptions) []Node {
+	if opt == nil {
+		return []Node{Master(nil)}
+	}
+	own := *opt // Failover and Cluster write a default into Addrs
+	switch {
+	case own.MasterName != "":
+		own.ReadOnly, own.RouteByLatency, own.RouteRandomly = false, false, false
+		return []Node{Sentinel(own.Failover())}
+	case len(own.Addrs) > 1 || own.IsClusterMode:
+		return clusterOfMasters(*own.Cluster())
+	}
+	return []Node{Master(own.Simple())}
+}
+
+// clusterOfMasters returns the default votes on a Cluster, without the routing of a service's own reads.
+func clusterOfMasters(opt redis.ClusterOptions) []Node {
+	opt.ReadOnly, opt.RouteByLatency, opt.RouteRandomly = false, false, false
+	return Cluster(&opt, config.DefaultVotes)
 }
 
 // Options returns a copy of the node's connection options, credentials included. It returns false for a node that

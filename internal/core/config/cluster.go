@@ -38,12 +38,16 @@ func parseCluster(s string, secure bool) (*redis.ClusterOptions, int, error) {
 	return opt, votes, nil
 }
 
-// clusterVotes takes the votes out of the parameters: 3 unless given.
+// DefaultVotes is how many votes a Cluster has unless its client says otherwise. The number is part of the seal, so it
+// does not depend on how many masters there are.
+const DefaultVotes = 3
+
+// clusterVotes takes the votes out of the parameters.
 func clusterVotes(params map[string]string) (int, error) {
 	text, ok := params["votes"]
 	delete(params, "votes")
 	if !ok {
-		return 3, nil
+		return DefaultVotes, nil
 	}
 	n, err := strconv.ParseUint(text, 10, 16)
 	if err != nil {
