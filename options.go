@@ -52,6 +52,7 @@ type settings struct {
 	hooks       hookSets
 	logger      *slog.Logger
 	bestEffort  bool
+	testMode    bool
 	list        int
 	group       string // its name, for Shard
 	places      int    // how many may queue for a name
@@ -160,6 +161,17 @@ func WithGroupName(name string) Option {
 // option cannot share a deployment.
 func WithBestEffort() Option {
 	return lockerOption(func(s *settings) { s.bestEffort = true })
+}
+
+// WithUnsafeTestMode makes throw-away servers grant locks at once: a Redis that is new, restarted or flushed, or
+// miniredis. It is not for production, since two processes can hold one lock after a server has lost its data.
+//
+// The Locker needs no seal and writes none, so Lockers of any max TTL can use one server, and [Locker.Init] has
+// nothing to do. The quarantine that a client without the option has just begun there is ignored, with a warning in
+// the log. Servers of a real deployment are refused with a *[ConfigError], for the life of the Locker; so are Reseal,
+// Reconfigure and Retire. The option overrides [WithBestEffort]. See docs/testing.md.
+func WithUnsafeTestMode() Option {
+	return lockerOption(func(s *settings) { s.testMode = true })
 }
 
 // WithListVersion sets the version of the list of nodes, which is part of the seal: clients of an older list are

@@ -33,7 +33,7 @@
 // promoted or lost its data does not vote until every lease that it may have forgotten has expired. This
 // quarantine lasts about 12 s by default, and up to 24 s with Sentinel, Cluster or Endpoint. So on new
 // servers Do and Acquire wait at first, and TryAcquire fails. To skip that wait, run "redlock init" or
-// [Locker.Init] once, before the first lock (not at every start).
+// [Locker.Init] once, before the first lock (not at every start). In tests use [WithUnsafeTestMode].
 //
 // # Guarantee and assumptions
 //
@@ -146,7 +146,10 @@ func New(which []Node, opts ...Option) (*Locker, error) {
 // ofNodes are the settings that concern the nodes.
 func (s *settings) ofNodes(n int, holds func() bool) nodeset.Settings {
 	need, mode := rules{}.Majority(n), seal.Strict
-	if s.bestEffort {
+	switch {
+	case s.testMode:
+		mode = seal.Test
+	case s.bestEffort:
 		mode = seal.BestEffort
 	}
 	return nodeset.Settings{
@@ -206,6 +209,7 @@ func printable(s string) bool {
 //	REDLOCK_NODE_TIMEOUT        WithNodeTimeout
 //	REDLOCK_LIST_VERSION        WithListVersion
 //	REDLOCK_BEST_EFFORT         WithBestEffort, if true
+//	REDLOCK_UNSAFE_TEST_MODE    WithUnsafeTestMode, if true, with a warning in the log
 //
 // REDLOCK_PASSWORD_FILE and REDLOCK_SENTINEL_PASSWORD_FILE name files that contain the passwords, and take
 // precedence. Each new connection reads them again. An empty variable counts as unset. An option in opts
@@ -228,11 +232,14 @@ func FromEnv(opts ...Option) (*Locker, error) {
 	for _, text := range vars.Misspelt(envSettings) {
 		l.settings.logger.Warn("redlock: " + text)
 	}
+	if on, _ := vars.Value(config.TestMode); on != "" && l.settings.testMode {
+		l.settings.logger.Warn("redlock: " + config.TestModeWarning)
+	}
 	return l, nil
 }
 
 // envSettings are the flags whose variables count for a service, too.
-var envSettings = []string{"nodes", config.Prefix, "ttl", "max-ttl", "node-timeout", "list-version", "best-effort"}
+var envSettings = []string{"nodes", config.Prefix, "ttl", "max-ttl", "node-timeout", "list-version", "best-effort", config.TestMode}
 
 func envNodes(vars config.Variables) ([]Node, error) {
 	name := config.Name("nodes")
@@ -306,11 +313,9 @@ func envOption(setting, text string) (Option, error) {
 		}
 		return WithListVersion(n), nil
 	case "best-effort":
-		on, err := config.Bool(text)
-		if !on || err != nil {
-			return nil, err
-		}
-		return WithBestEffort(), nil
+		return ifTrue(text, WithBestEffort())
+	case config.TestMode:
+		return ifTrue(text, WithUnsafeTestMode())
 	}
 	d, err := config.Duration(text)
 	switch {
@@ -324,4 +329,13 @@ func envOption(setting, text string) (Option, error) {
 		return nil, nil //nolint:nilnil // as said above
 	}
 	return WithNodeTimeout(d), nil
+}
+
+// ifTrue returns the option of a variable that is on, and nil for one that is off.
+func ifTrue(text string, option Option) (Option, error) {
+	on, err := config.Bool(text)
+	if !on {
+		return nil, err
+	}
+	return option, nil
 }

@@ -102,7 +102,10 @@ func Run(ctx context.Context, args, environ []string, stdin io.Reader, stdout, s
 			if !ok {
 				panic(p)
 			}
-			code = a.written(int(helped))
+			if a.flags.TestMode {
+		fmt.Fprintln(a.stderr, "redlock: warning:", config.TestModeWarning)
+	}
+	code = a.written(int(helped))
 		}
 	}()
 	parser, err := a.parser()

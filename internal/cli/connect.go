@@ -59,6 +59,9 @@ func (a *app) options() []redlock.Option {
 	if f.BestEffort {
 		opts = append(opts, redlock.WithBestEffort())
 	}
+	if f.TestMode {
+		opts = append(opts, redlock.WithUnsafeTestMode())
+	}
 	return opts
 }
 

@@ -14,6 +14,7 @@ type grammar struct {
 	NodeTimeout duration `help:"How long one server may take to answer. 0s stands for a tenth of the TTL, from 5ms to 250ms." default:"0s" placeholder:"D"`
 	ListVersion int      `help:"The version of the list of servers. Each reconfigure adds one. It must be the same for all clients." default:"0" placeholder:"0"`
 	BestEffort  bool     `help:"Count servers that may have forgotten their locks. After a restart two clients may hold one lock."`
+	TestMode    bool     `help:"For tests: new, restarted and flushed servers grant locks at once. Servers of a real deployment are refused." name:"unsafe-test-mode"`
 	JSON        bool     `help:"Print JSON instead of text." name:"json"`
 
 	ShowVersion versionFlag `help:"Print the version." name:"version"`

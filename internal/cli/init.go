@@ -48,6 +48,10 @@ func (c *initCmd) Run(a *app) error {
 	if err != nil {
 		return err
 	}
+	if a.flags.TestMode {
+		fmt.Fprintln(a.stdout, "nothing to do: the test mode needs no seals, and none was written")
+		return nil
+	}
 	text := "the nodes are sealed"
 	if did.Idle {
 		text = "nothing to do: the nodes are sealed already"

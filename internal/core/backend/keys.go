@@ -14,6 +14,7 @@ const (
 	OriginPrefix     = OwnKeys + "o:"          // which process was sealed, and whom it has replaced
 	ChangePrefix     = OwnKeys + "x:"          // the record of the last change of the nodes
 	ListsPrefix      = OwnKeys + "v:"          // by which lists of nodes clients vote
+	UnsafePrefix     = OwnKeys + "u:"          // a copy of the seal that the test mode has passed over
 	// TryPrefix is of a key at which nothing ever stands. Where scripts may write what plain
 	// commands may not, the closing check deletes it: what a script has set or extended counts
 	// only if the server would have let anybody write.

@@ -22,6 +22,12 @@ func Of(environ []string) Variables {
 
 const ofOurs = "REDLOCK_"
 
+// TestMode is the setting of the unsafe test mode.
+const TestMode = "unsafe-test-mode"
+
+// TestModeWarning is logged wherever that mode comes from outside a program, since a variable may leak.
+const TestModeWarning = "unsafe test mode is on (REDLOCK_UNSAFE_TEST_MODE): two may hold one lock after a server restarts; never use it in production"
+
 // Name is the variable of a setting, which has the name of its flag.
 func Name(setting string) string {
 	return ofOurs + strings.ToUpper(strings.ReplaceAll(setting, "-", "_"))

@@ -25,6 +25,9 @@ const howPassword = " (Options.Password, or REDLOCK_PASSWORD for the command)" /
 // would lock nobody else out.
 const OtherKey = "use another name, or another prefix on every client alike (WithKeyPrefix, --prefix)"
 
+// TestMode is the line that makes a throw-away server vote at once.
+const TestMode = "WithUnsafeTestMode() or REDLOCK_UNSAFE_TEST_MODE=true"
+
 // noRedis is for servers that speak like Redis and lack what a vote rests on.
 const noRedis = "a node must be a Redis server, or one that answers as Redis does; in unit tests use redlocktest.NewLocker, which needs none"
 
@@ -58,7 +61,7 @@ func Explain(err error) error {
 		{"invalid password", "give the node's password" + howPassword},
 		{"without any password configured", "the node has no password; give none"},
 		{"unknown command", TakeCommand},
-		{"not supported", noRedis}, // INFO's sections, of a Redis in the test's own process
+		{"not supported", noRedis},
 		{"nknown subcommand", TakeCommand},
 		{"nknown Redis command", TakeCommand}, // in a script
 		{"DB index is out of range", "the server has no database with this number; give one below its setting databases, which is 16 unless somebody changed it"},

@@ -22,7 +22,7 @@ type Deployment struct {
 	Quarantine time.Duration // Q
 	// Where the seal and the quarantine stand on every node, and on some the term.
 	SealKey, QuarantineKey, termKey string
-	originKey                       string // "" with best effort, which has no quarantine
+	originKey                       string // "" with best effort, which has no quarantine; in test mode that of a seal's copy
 	TryKey                          string // where nothing does
 	ListsKey                        string // where clients say by which list they vote
 
@@ -50,8 +50,11 @@ func NewDeployment(names []string, mode, prefix string, maxTTL time.Duration) *D
 		ListsKey: backend.ListsPrefix + prefix,
 		sights:   make([]sight, n), runIDs: make([]string, n), Names: names, foreign: make([]foreignSeal, n),
 	}
-	if mode == seal.Strict {
+	switch mode {
+	case seal.Strict:
 		d.originKey = backend.OriginPrefix + prefix
+	case seal.Test:
+		d.originKey = backend.UnsafePrefix + prefix
 	}
 	return d
 }
@@ -102,15 +105,19 @@ func (d *Deployment) part(i int) {
 // is left over (see seal.LeftOver) costs the node's own vote.
 func (d *Deployment) SawForeign(i int, spec seal.Spec, got seal.Seal, text string) error {
 	err := diag.Wrong("node "+d.Names[i], "", fmt.Sprintf("is sealed for another setting: it has %s, this client has %s; %s", got.Describe(text), spec, got.Advice(spec)))
+	d.setForeign(i, foreignSeal{err, !got.LeftOver(spec), got.Mode == seal.Retired && got.List == spec.List})
+	return err
+}
+
+// setForeign records the foreign seal on node i.
+func (d *Deployment) setForeign(i int, f foreignSeal) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.notForeign(i)
-	d.foreign[i] = foreignSeal{err, !got.LeftOver(spec), got.Mode == seal.Retired && got.List == spec.List}
-	if d.foreign[i].ends {
+	if d.foreign[i] = f; f.ends {
 		d.nForeign.Add(1)
 	}
 	d.unsettled.Store(true)
-	return err
 }
 
 // foreignSeal is a seal of another setting.

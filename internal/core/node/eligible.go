@@ -42,7 +42,7 @@ func (n *State) assess(r *backend.Reply, now clock.Moment) eligibility {
 
 // sparedByInit is advice for a user who meets the quarantine of a new deployment. Once it has begun
 // nothing but time ends it.
-const sparedByInit = " (redlock init, before the first lock, spares new nodes this)"
+const sparedByInit = " (redlock init, before the first lock, spares new nodes this; in tests use " + diag.TestMode + ")"
 
 // judge is assess, and says whether there was a seal to read.
 func (n *State) judge(r *backend.Reply, now clock.Moment) (s eligibility, read bool) {
@@ -74,6 +74,9 @@ var (
 
 // readSeal judges the seal and the quarantine of a check.
 func (n *State) readSeal(r *backend.Reply, now clock.Moment) eligibility {
+	if n.Deployment.Mode == seal.Test {
+		return n.readInTestMode(r, now)
+	}
 	before := n.sealRead
 	n.sealRead = now.Instant
 	if n.sealPassed && r.Seal == n.sealText && r.Replid == n.sealReplid && r.Term == n.sealTerm && !n.termNew && !r.Quarantined {
@@ -246,7 +249,7 @@ func (n *State) quarantineLeft(now clock.Instant) time.Duration {
 // Abstains is the answer to an acquire that need not be sent, because the node
 // is known to be in quarantine; nil when it may vote.
 func (n *State) Abstains(now clock.Moment) *Answer {
-	if n.Deployment.Mode == seal.BestEffort {
+	if n.Deployment.Mode != seal.Strict {
 		return nil
 	}
 	left := n.quarantineLeft(now.Instant)

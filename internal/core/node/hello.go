@@ -149,9 +149,9 @@ func (n *State) readIdentities(calls []backend.Call, replies []backend.Reply) {
 	}
 }
 
-// assume fills in what a server hides, where best effort is all that was asked for.
+// assume fills in what a server hides, where no vote rests on it.
 func (n *State) assume(r *backend.Reply) {
-	if n.Deployment.Mode != seal.BestEffort {
+	if n.Deployment.Mode == seal.Strict {
 		return
 	}
 	if r.Roleless {
@@ -164,8 +164,9 @@ func (n *State) assume(r *backend.Reply) {
 
 // hides is the error of a server whose INFO lacks a field.
 func (n *State) hides(field, without string) error {
-	return diag.Wrong("node "+n.Name, "", "shows no "+field+" in INFO (as Redis Cloud, Redis Enterprise, Azure Managed Redis or Upstash), without which "+without+"; "+
-		"lock on a server that shows it, or with best effort, which lets two hold a name after a restart or a failover (WithBestEffort, --best-effort)")
+	return diag.Wrong("node "+n.Name, "", "shows no "+field+" in INFO (as Redis Cloud, Redis Enterprise, Azure Managed Redis, Upstash or miniredis), without which "+without+"; "+
+		"lock on a server that shows it, or with best effort, which lets two hold a name after a restart or a failover (WithBestEffort, --best-effort), "+
+		"or in tests with "+diag.TestMode)
 }
 
 // What follows is about servers that delete keys to make room, as most services' do by default.
@@ -191,7 +192,7 @@ func (n *State) orEvicted(why string) string {
 
 // addEvictions adds the evictions to what a server says of itself.
 func (n *State) addEvictions(c *backend.Call, r *backend.Reply) {
-	if r.Replid == "" || n.Deployment.Mode == seal.BestEffort {
+	if r.Replid == "" || n.Deployment.Mode != seal.Strict {
 		return
 	}
 	if r.Facts != nil {

@@ -108,6 +108,8 @@ func (n *State) beginSeal(now clock.Moment) backend.Call {
 	c := n.About(backend.Seal)
 	n.sealing = true
 	switch {
+	case n.Deployment.Mode == seal.Test:
+		return n.copySeal(c)
 	case n.needSeal && n.Deployment.MaySeal():
 		beyond := n.Deployment.beyond(now.Mono)
 		c.Expect = n.expect

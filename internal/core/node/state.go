@@ -96,6 +96,9 @@ type State struct {
 	evicted       bool // …and did
 	sealedByCount bool // …or might when it was sealed
 
+	production error // why the test mode refuses it
+	passedOver bool  // there is a Note that the test mode has PassedOver its seal
+
 	heard  clock.Instant // when those were asked of whom a majority named this server last
 	Before Predecessors  // whom the master of a Sentinel group or a Cluster replaced
 	term   term          // …and under which epoch it has the vote
@@ -106,6 +109,7 @@ type Note struct {
 	Up          bool
 	Replaceable bool // it is a master that may be replaced and go on granting: nobody said what stops it then
 	Seal        bool // it refused its seal, for Err
+	PassedOver  bool // it has another client's seal, which the test mode does not heed
 	Moved       bool // another server is its master now
 	Old         bool // the master that it replaced is to be asked
 	Err         error

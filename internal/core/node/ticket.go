@@ -20,10 +20,10 @@ type Redemption struct {
 	Won atomic.Bool
 }
 
-// TicketCall returns a step of the ticket of the token from, for the lock at key. With best effort a ticket is bound
-// to no seal, as no vote is.
+// TicketCall returns a step of the ticket of the token from, for the lock at key. With best effort and in test mode
+// a ticket is bound to no seal, as no vote is.
 func (d *Deployment) TicketCall(step backend.TicketStep, key, from string) backend.Call {
-	if d.Mode == seal.BestEffort {
+	if d.Mode != seal.Strict {
 		return backend.TicketCall(step, key, from, d.TryKey)
 	}
 	return backend.TicketCall(step, key, from, d.SealKey)

@@ -160,6 +160,9 @@ func (s *Set) aboutChange(op backend.Op) backend.Call {
 
 // read reads every node that is not gone.
 func (c *change) read(ctx context.Context) error {
+	if c.set.Mode == seal.Test {
+		return diag.Wrong(c.op, "", "changes seals, and the test mode neither needs nor writes any; for a real deployment leave out "+diag.TestMode)
+	}
 	if err := c.checkLists(); err != nil {
 		return err
 	}

@@ -143,6 +143,10 @@ func (s *Set) CheckServer(r *Report, i int, reply *backend.Reply) {
 	if !s.Voters[i].Config().IsGroup() && s.Voters[i].Config().Kind != node.Bucket {
 		checkReplicas(r, f)
 	}
+	if s.Deployment.Mode == seal.Test {
+		r.add(Warning, "unsafe test mode: two may hold one lock after it restarts, fails over or is flushed", "nothing on a throw-away server; anywhere else leave out "+diag.TestMode)
+		return
+	}
 	if s.Deployment.Mode == seal.BestEffort {
 		r.add(Info, "best effort: two may hold one name after it restarts or fails over", "nothing, if that is what you chose")
 		if node.Evicts(f) {
@@ -159,6 +163,13 @@ func (s *Set) CheckServer(r *Report, i int, reply *backend.Reply) {
 
 // checkSeal reports on the node's seal and quarantine.
 func (s *Set) checkSeal(r *Report, i int, reply *backend.Reply, now clock.Moment) {
+	if s.Deployment.Mode == seal.Test {
+		if err := s.Voters[i].Production(); err != nil {
+			what, do := diag.Advice(err, "")
+			r.add(Problem, what, do)
+		}
+		return
+	}
 	spec := s.Voters[i].Spec()
 	switch kind, got := spec.Kind(reply.Seal, reply.Replid); kind {
 	case seal.Foreign:
@@ -170,7 +181,7 @@ func (s *Set) checkSeal(r *Report, i int, reply *backend.Reply, now clock.Moment
 		r.add(Problem, fmt.Sprintf("it is sealed for another setting: it has %s, this client has %s", got.Describe(reply.Seal), spec),
 			got.Advice(spec))
 	case seal.Missing:
-		r.add(Problem, "it has no seal: it is new, or it forgot everything", s.sealsNext(i, "redlock init, if no node of the list was ever used; else "))
+		r.add(Problem, "it has no seal: it is new, or it forgot everything", s.sealsNext(i, "redlock init, if no node of the list was ever used; else ")+"; in tests use "+diag.TestMode)
 	case seal.Stale:
 		r.add(Problem, node.WhyStale(got.Replid, reply.Replid)+"; it is not sealed again yet", s.sealsNext(i, ""))
 	case seal.Ours:

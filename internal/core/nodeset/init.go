@@ -23,6 +23,9 @@ const initSteps = 12
 
 // Init seals nodes that have no seal yet. With force it does not mind keys of the prefix.
 func (s *Set) Init(ctx context.Context, force bool) error {
+	if s.Deployment.Mode == seal.Test {
+		return s.initInTestMode(ctx)
+	}
 	defer s.sealByHand()()
 	for begin, first := clock.Quick(s.Clock).Mono, true; ; first = false {
 		seen, fresh, err := s.unsealed(ctx)
@@ -47,6 +50,15 @@ func (s *Set) Init(ctx context.Context, force bool) error {
 			return s.initForgetful(ctx, fresh, seen)
 		}
 	}
+}
+
+// initInTestMode writes nothing, and fails where a lock would.
+func (s *Set) initInTestMode(ctx context.Context) error {
+	outcomeOf(ctx).Idle = true
+	if _, err := s.survey(ctx, "init", nil); err != nil {
+		return err
+	}
+	return s.Deployment.ForeignError()
 }
 
 // unsealed asks all nodes for their seals, and says which have none.

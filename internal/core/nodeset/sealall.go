@@ -72,7 +72,7 @@ func (s *Set) sealReports(before, after []node.Answer, began time.Duration) []Se
 			r.Err = cmp.Or(r.Err, err)
 			continue
 		}
-		r.Sealed = r.Sealed || isNewSeal(&before[i], a.Reply.Seal, began)
+		r.Sealed = r.Sealed || s.Deployment.Mode != seal.Test && isNewSeal(&before[i], a.Reply.Seal, began)
 		if s.Deployment.Mode == seal.Strict {
 			r.Quarantine = max(r.Quarantine, a.Reply.QuarantineTTL, v.Unproven(a.Reply))
 		}
@@ -98,6 +98,9 @@ func (s *Set) whyUnsealed(place int, a *node.Answer) error {
 	}
 	if err := v.HelloError(a.Reply); err != nil {
 		return err
+	}
+	if s.Deployment.Mode == seal.Test {
+		return v.Production()
 	}
 	kind, got := v.Spec().Kind(a.Reply.Seal, a.Reply.Replid)
 	switch {

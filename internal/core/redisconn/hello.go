@@ -1,6 +1,7 @@
 package redisconn
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -28,6 +29,16 @@ func (i infoText) number(name string) int64 {
 		return 0
 	}
 	return n
+}
+
+// nextOfInfo reads a reply that may be one to INFO. Redis answers for a section that it does not know with an empty
+// text, and miniredis with an error, which means the same.
+func (c *Conn) nextOfInfo() (value, error) {
+	v, err := c.next(c.net)
+	if v.kind == '-' && bytes.Contains(v.text, []byte("section (")) && bytes.HasSuffix(v.text, []byte(") is not supported")) {
+		return value{kind: '$'}, err
+	}
+	return v, err
 }
 
 // helloReplies are those to the commands of every connection check.
@@ -67,7 +78,7 @@ func (c *Conn) readHello(k *backend.Call, r *backend.Reply) error {
 	clients := infoText(load.clone().text)
 	var said [helloReplies]value
 	for i := range said {
-		v, err := c.next(c.net)
+		v, err := c.nextOfInfo()
 		if err != nil {
 			return err
 		}
@@ -155,7 +166,7 @@ func (c *Conn) readIdentify(k *backend.Call, r *backend.Reply) error {
 		said = said[:2]
 	}
 	for i := range said {
-		v, err := c.next(c.net)
+		v, err := c.nextOfInfo()
 		if err != nil {
 			return err
 		}

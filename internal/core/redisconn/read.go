@@ -285,7 +285,7 @@ func (c *Conn) readCheck(k *backend.Call, r *backend.Reply) error {
 	if !bad && k.OriginKey != "" {
 		origin = c.origin.of(v.list[3].text)
 	}
-	if v, err = c.next(c.net); err != nil {
+	if v, err = c.nextOfInfo(); err != nil {
 		return err
 	}
 	if bad = bad || refused(&v, r); !bad {
@@ -317,7 +317,7 @@ func evicted(stats []byte) int64 {
 
 // readLists reads INFO replication and lists.lua.
 func (c *Conn) readLists(r *backend.Reply) error {
-	v, err := c.next(c.net)
+	v, err := c.nextOfInfo()
 	if err != nil {
 		return err
 	}

@@ -17,6 +17,9 @@ const (
 	Retired = "retired" // the node left its list
 )
 
+// Test is the mode of clients that need no seal and write none. It stands on no node.
+const Test = "unsafe-test"
+
 const format = "v1"
 
 // LeastTTL is the shortest that a lease may have.
