@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/events"
 	"github.com/redlock-go/redlock/internal/core/fencing"
 	"github.com/redlock-go/redlock/internal/core/marker"
 	"github.com/redlock-go/redlock/internal/core/protocol"
@@ -202,6 +203,8 @@ func (c *leaseContext) Value(key any) any {
 	switch k := key.(type) {
 	case leaseKey:
 		return c.lease
+	case events.LogKey:
+		return c.lease.owner.l.log
 	case heldKey:
 		if k.l == c.lease.owner.l && slices.Contains(c.lease.owner.state.Names(), k.name) && c.lease.Err() == nil {
 			return c.lease

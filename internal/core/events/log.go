@@ -1,6 +1,7 @@
 package events
 
 import (
+	"context"
 	"log/slog"
 	"maps"
 	"sync"
@@ -25,6 +26,15 @@ type Log struct {
 // NewLog makes a Log that writes to out.
 func NewLog(out *slog.Logger, c clock.Source) *Log {
 	return &Log{out: out, clock: c, last: make(map[string]time.Time)}
+}
+
+// LogKey is the key under which the context of a lease has the Log of its Locker.
+type LogKey struct{}
+
+// LogOf returns the Log of the Locker whose lease ctx derives from, so that integrations warn where the Locker does.
+func LogOf(ctx context.Context) *Log {
+	log, _ := ctx.Value(LogKey{}).(*Log)
+	return log
 }
 
 // Warn writes a warning, unless one about the subject was written lately.

@@ -3,7 +3,7 @@
 //
 // [redlock.Locker.Do] returns an error whenever the lock was lost. A queue or a client would take that error for a
 // reason to repeat the work, but a second run undoes no overlap. So the handler's own result stands, unless the
-// handler only gave up because the lock ended its context. The Locker reports each loss to its hooks and its log.
+// handler only gave up because the lock ended its context.
 package outcome
 
 import (
@@ -11,6 +11,7 @@ import (
 	"errors"
 
 	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/core/events"
 )
 
 // Verdict is what became of a handler's work.
@@ -34,46 +35,77 @@ const (
 type Result struct {
 	Verdict Verdict
 	// Err is the error of the acquire for NotBegun, nil for Succeeded, and the handler's error, unchanged, for Failed.
-	// For Stopped it is the *[redlock.LostError].
+	// For Stopped it is the error of [Loss].
 	Err error
+	// Lost says how the lock was lost under the handler, whatever the verdict. It is nil if the lock was kept, as it is
+	// through a Shutdown.
+	Lost *redlock.LostError
 }
 
-// Run calls handler under the lock on name, as [redlock.Locker.Do] does. A release that fails changes no verdict.
+// Run calls handler under the lock on name, as [redlock.Locker.Do] does. A release that fails changes no verdict. A
+// loss goes to the Locker's log, and the success of a job is recorded in spite of it ([RecordSuccess]).
 //
 // Where a library's handlers give up in another way than by their context's error, such as by writing no answer or
 // by a status code, handler returns the error of [Loss].
 func Run(ctx context.Context, l *redlock.Locker, name string, handler func(context.Context) error, opts ...redlock.LockOption) Result {
-	result := Result{Verdict: NotBegun}
+	var (
+		result Result
+		lease  *redlock.Lease
+		log    *events.Log
+		run    redlock.RunRecord
+	)
 	err := l.Do(ctx, name, func(ctx context.Context) error {
+		lease, _ = redlock.FromContext(ctx)
+		log = events.LogOf(ctx)
 		err := handler(ctx)
 		result = Judge(ctx, err)
+		run, _ = lease.Record()
 		return err
 	}, opts...)
-	if result.Verdict == NotBegun {
-		result.Err = err
+	if lease == nil {
+		return Result{Verdict: NotBegun, Err: err}
+	}
+	// The handler's own error may be the loss of another lock.
+	if lost, ok := errors.AsType[*redlock.LostError](err); ok && result.Verdict == Succeeded {
+		result.Lost = lost
+	} else if lost, ok := errors.AsType[*redlock.LostError](lease.Err()); ok {
+		result.Lost = lost
+	}
+	if result.Lost == nil {
+		return result
+	}
+	log.Warn("handler "+string(result.Verdict), "redlock: a lock was lost under its handler, whose work may have overlapped with another holder's",
+		"name", name, "handler", string(result.Verdict), "error", result.Lost)
+	if result.Verdict == Succeeded {
+		RecordSuccess(ctx, l, name, run, opts)
 	}
 	return result
 }
 
-// Judge returns the result of a handler that has just returned err. ctx is the handler's context.
+// Judge returns the verdict on a handler that has just returned err. ctx is the handler's context.
 func Judge(ctx context.Context, err error) Result {
 	if err == nil {
 		return Result{Verdict: Succeeded}
 	}
-	if loss := Loss(ctx); loss != nil && (errors.Is(err, context.Canceled) || errors.Is(err, redlock.ErrLost)) {
-		return Result{Stopped, loss}
+	if loss := Loss(ctx); loss != nil && (errors.Is(err, context.Canceled) || isOfLock(err)) {
+		return Result{Verdict: Stopped, Err: loss}
 	}
-	return Result{Failed, err}
+	return Result{Verdict: Failed, Err: err}
 }
 
-// Loss returns the *[redlock.LostError] that has ended a handler's context. It returns nil if the context lasts, or if
-// the caller ended it first.
+// Loss returns the cause with which the lock has ended a handler's context: a *[redlock.LostError], or the
+// [redlock.ErrClosed] of a Shutdown. It returns nil if the context lasts, or if the caller ended it first.
 func Loss(ctx context.Context) error {
 	if ctx.Err() == nil { // Err reads the lease's clock, and so sets the cause even if a timer is late
 		return nil
 	}
-	if lost, ok := errors.AsType[*redlock.LostError](context.Cause(ctx)); ok {
-		return lost
+	if cause := context.Cause(ctx); isOfLock(cause) {
+		return cause
 	}
 	return nil
+}
+
+// isOfLock reports whether err is one with which a Locker stops its holders.
+func isOfLock(err error) bool {
+	return errors.Is(err, redlock.ErrLost) || errors.Is(err, redlock.ErrClosed)
 }

@@ -1,7 +1,11 @@
 package outcome_test
 
 import (
+	"bytes"
 	"context"
+	"errors"
+	"log/slog"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -21,7 +25,8 @@ func TestTheTable(t *testing.T) {
 	for _, cell := range outcometest.Cells() {
 		t.Run(cell.String(), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				stage := outcometest.NewStage(t, cell)
+				var log bytes.Buffer
+				stage := outcometest.NewStage(t, cell, redlock.WithLogger(slog.New(slog.NewTextHandler(&log, nil))))
 				var got outcome.Result
 				run := func() { got = outcome.Run(t.Context(), stage.Locker, "order", stage.Handle) }
 				if cell.Act == outcometest.Panics {
@@ -31,15 +36,80 @@ func TestTheTable(t *testing.T) {
 					require.Equal(t, cell.Want, got.Verdict)
 					require.Equal(t, cell.Want == outcome.Succeeded, got.Err == nil)
 					require.Equal(t, cell.Act == outcometest.Fails, got.Err == outcometest.ErrOwn) //nolint:errorlint // unchanged
-				}
-				if cell.Want == outcome.Stopped {
-					require.ErrorIs(t, got.Err, redlock.ErrLost)
+					require.Equal(t, cell.Fate.IsLoss(), got.Lost != nil)
+					require.NoError(t, stage.Locker.Close())
+					require.Equal(t, cell.Fate.IsLoss(), strings.Contains(log.String(), "lost under its handler"))
 				}
 				retry := outcome.Run(t.Context(), stage.Successor, "order", stage.Handle, redlock.WithWait(time.Minute))
 				require.Equal(t, outcome.Result{Verdict: outcome.Succeeded}, retry)
 			})
 		})
 	}
+}
+
+// A success uses up its period or tick in spite of a loss, and nothing else does.
+func TestTheTableForJobs(t *testing.T) {
+	for kind, once := range map[string]func() redlock.LockOption{
+		"period": func() redlock.LockOption { return redlock.WithOncePer(time.Hour) },
+		"tick":   func() redlock.LockOption { return redlock.WithTick(time.Now()) },
+	} {
+		for _, cell := range outcometest.Cells() {
+			t.Run(kind+", "+cell.String(), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					stage := outcometest.NewStage(t, cell)
+					opts := []redlock.LockOption{once(), redlock.WithRerun()}
+					func() {
+						defer func() { _ = recover() }()
+						outcome.Run(t.Context(), stage.Locker, "report", stage.Handle, opts...)
+					}()
+					time.Sleep(time.Minute)
+					next := outcome.Run(t.Context(), stage.Successor, "report", stage.Handle, opts...)
+					require.Equal(t, cell.CountsAsDone(), errors.Is(next.Err, redlock.ErrDone), next.Err)
+					require.Equal(t, cell.CountsAsDone(), stage.Calls() == 1)
+				})
+			})
+		}
+	}
+}
+
+func TestASuccessAfterALossKeepsItsPeriod(t *testing.T) {
+	for name, c := range map[string]struct {
+		takes, endsAt time.Duration
+		mark          func(*redlock.Lease)
+	}{
+		"it counts from the start": {20 * time.Minute, time.Hour, func(*redlock.Lease) {}},
+		"the period is over":       {2 * time.Hour, 2 * time.Hour, func(*redlock.Lease) {}},
+		"marked as failed":         {20 * time.Minute, 20 * time.Minute, func(le *redlock.Lease) { le.MarkFailed("") }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				l, _ := redlocktest.NewLocker(t, 1)
+				start := time.Now()
+				got := outcome.Run(t.Context(), l, "report", func(ctx context.Context) error {
+					lease, _ := redlock.FromContext(ctx)
+					c.mark(lease)
+					time.Sleep(c.takes - time.Second)
+					require.NoError(t, l.Break(ctx, "report", lease.Token()))
+					time.Sleep(time.Second)
+					return nil
+				}, redlock.WithOncePer(time.Hour), redlock.WithRerun(), redlock.WithTTL(time.Second))
+				require.NotNil(t, got.Lost)
+				job, err := l.Job(t.Context(), "report")
+				require.NoError(t, err)
+				require.InDelta(t, c.endsAt, time.Since(start)+job.PeriodLeft, float64(10*time.Millisecond))
+			})
+		})
+	}
+}
+
+// The handler's own error is the loss of another lock.
+func TestAnInnerLossIsAFailure(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, _ := redlocktest.NewLocker(t, 1)
+		inner := &redlock.LostError{Names: []string{"stock"}}
+		got := outcome.Run(t.Context(), l, "order", func(context.Context) error { return inner })
+		require.Equal(t, outcome.Result{Verdict: outcome.Failed, Err: inner}, got)
+	})
 }
 
 func TestARefusalIsNotBegun(t *testing.T) {
@@ -57,7 +127,8 @@ func TestAReleaseThatFailsIsNoFailure(t *testing.T) {
 		l, nodes := redlocktest.NewLocker(t, 1)
 		for _, mishap := range []func(){nodes.At(0).Flush, nodes.At(0).Kill} {
 			got := outcome.Run(t.Context(), l, "order", func(context.Context) error { mishap(); return nil })
-			require.Equal(t, outcome.Result{Verdict: outcome.Succeeded}, got)
+			require.Equal(t, outcome.Succeeded, got.Verdict)
+			require.NoError(t, got.Err)
 		}
 	})
 }
@@ -82,6 +153,7 @@ func TestTheCallerThatCancelsFirstGetsItsOwnError(t *testing.T) {
 			require.NoError(t, l.Close())
 			return ctx.Err()
 		})
-		require.Equal(t, outcome.Result{Verdict: outcome.Failed, Err: context.Canceled}, got)
+		require.Equal(t, outcome.Failed, got.Verdict)
+		require.Equal(t, context.Canceled, got.Err)
 	})
 }

@@ -12,6 +12,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"sync/atomic"
 	"testing"
 
@@ -30,7 +31,14 @@ const (
 	Forgotten   Fate = "server forgot"    // it restarts empty
 	Unreachable Fate = "server went away" // it comes back with its data once the lease is lost
 	Closed      Fate = "Locker closed"
+	ShutDown    Fate = "Locker shut down" // the lock is held until the handler returns, and the Locker is closed then
 )
+
+// IsLoss reports whether the lease is lost.
+func (f Fate) IsLoss() bool { return f != Kept && f != ShutDown }
+
+// EndsLocker reports whether a retry needs the Successor.
+func (f Fate) EndsLocker() bool { return f == Closed || f == ShutDown }
 
 // Act is what the handler does after the lock has met its fate.
 type Act string
@@ -56,10 +64,14 @@ type Cell struct {
 // String returns the name of the cell's subtest.
 func (c Cell) String() string { return fmt.Sprintf("%s, %s", c.Fate, c.Act) }
 
+// CountsAsDone reports whether the run uses up a period or tick that only a success uses up. A Locker that was closed
+// cannot record its success.
+func (c Cell) CountsAsDone() bool { return c.Want == outcome.Succeeded && c.Fate != Closed }
+
 // Cells returns the whole table.
 func Cells() []Cell {
 	cells := []Cell{{Kept, Succeeds, outcome.Succeeded}, {Kept, Fails, outcome.Failed}, {Kept, Stops, outcome.Failed}, {Kept, Panics, outcome.Failed}}
-	for _, lost := range []Fate{Broken, Forgotten, Unreachable, Closed} {
+	for _, lost := range []Fate{Broken, Forgotten, Unreachable, Closed, ShutDown} {
 		cells = append(cells,
 			Cell{lost, Succeeds, outcome.Succeeded}, Cell{lost, Fails, outcome.Failed}, Cell{lost, Stops, outcome.Stopped}, Cell{lost, Panics, outcome.Failed})
 	}
@@ -72,21 +84,24 @@ type Stage struct {
 	Locker    *redlock.Locker // meets the cell's fate
 	Successor *redlock.Locker // of another process on the same node
 
-	tb    testing.TB
-	cell  Cell
-	node  *redlocktest.Node
-	calls atomic.Int32
+	tb       testing.TB
+	cell     Cell
+	node     *redlocktest.Node
+	calls    atomic.Int32
+	shutdown sync.WaitGroup
 }
 
 // NewStage returns the stage of a cell. Both Lockers get opts, and are closed when the test ends.
 func NewStage(tb testing.TB, cell Cell, opts ...redlock.Option) *Stage {
 	tb.Helper()
 	l, nodes := redlocktest.NewLocker(tb, 1, opts...)
-	return &Stage{Locker: l, Successor: nodes.NewLocker(tb, opts...), tb: tb, cell: cell, node: nodes.At(0)}
+	s := &Stage{Locker: l, Successor: nodes.NewLocker(tb, opts...), tb: tb, cell: cell, node: nodes.At(0)}
+	tb.Cleanup(s.shutdown.Wait)
+	return s
 }
 
 // Handle is the handler, to be called with the context that the integration gives it. The first call lets the lock meet
-// its fate, waits until a loss has ended ctx, and does the cell's act. Later calls are retries, and succeed.
+// its fate, waits until that has ended ctx, and does the cell's act. Later calls are retries, and succeed.
 func (s *Stage) Handle(ctx context.Context) error {
 	if s.calls.Add(1) > 1 {
 		return nil
@@ -126,6 +141,8 @@ func (s *Stage) meetFate(ctx context.Context) {
 		defer s.node.Start()
 	case Closed:
 		err = s.Locker.Close()
+	case ShutDown:
+		s.shutdown.Go(func() { _ = s.Locker.Shutdown(s.tb.Context()) }) // its error only says that the test has ended first
 	}
 	if err != nil {
 		s.tb.Errorf("%s: %v", s.cell.Fate, err)
