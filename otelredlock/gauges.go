@@ -13,7 +13,7 @@ import (
 
 // Watch adds gauges of Lockers, until stop is called. They are asked whenever metrics are
 // collected ([redlock.Locker.Health]). Call it once, with all Lockers: their figures add up. Of
-// the options only the MeterProvider counts.
+// the options only the MeterProvider counts. The nodes of a closed Locker are left out.
 //
 //	redlock.leases      gauge  leases that stand
 //	redlock.waiting     gauge  callers that want a lease and have none yet
@@ -51,7 +51,8 @@ func Watch(lockers []*redlock.Locker, opts ...Option) (stop func() error, err er
 	return r.Unregister, nil
 }
 
-// standing asks all Lockers at once. A node votes if it does for each of them.
+// standing asks all Lockers at once. A node votes if it does for each Locker that is open: a closed one says nothing
+// about its nodes, and must not raise the alert for a lost quorum.
 func standing(ctx context.Context, lockers []*redlock.Locker) (all redlock.Health, nodes map[string]int64) {
 	health := make([]redlock.Health, len(lockers))
 	var wg sync.WaitGroup
@@ -63,12 +64,16 @@ func standing(ctx context.Context, lockers []*redlock.Locker) (all redlock.Healt
 	for _, h := range health {
 		all.Leases += h.Leases
 		all.Waiting += h.Waiting
+		if errors.Is(h.Err(), redlock.ErrClosed) {
+			continue
+		}
 		for _, n := range h.Nodes {
-			switch _, seen := nodes[n.Node]; {
+			name := valid(n.Node)
+			switch _, seen := nodes[name]; {
 			case n.Err != nil:
-				nodes[n.Node] = 0
+				nodes[name] = 0
 			case !seen:
-				nodes[n.Node] = 1
+				nodes[name] = 1
 			}
 		}
 	}

@@ -32,6 +32,13 @@ const (
 	namesKey    = attribute.Key("redlock.names")
 	sharedKey   = attribute.Key("redlock.shared")
 	attemptsKey = attribute.Key("redlock.attempts")
+	errorKey    = attribute.Key("error.type") // of the semantic conventions
+)
+
+// The upper bounds of the histograms' buckets, which are those of promredlock.
+var (
+	secondBounds = []float64{0.0002, 0.0005, 0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1, 2, 5, 10, 20, 60, 300}
+	roundBounds  = []float64{1, 2, 3, 5, 10, 20, 50, 100, 1000}
 )
 
 type settings struct {
@@ -75,7 +82,9 @@ func WithNames(class func(name string) string) Option { return func(s *settings)
 //	  - redlock.reason is expired, taken, broken, no_quorum, max_hold or closed
 //
 // A span is called redlock.acquire and lasts as long as the call. It has the name, the rounds and
-// the outcome. A release is an event of the span that its context bears.
+// the outcome. A failure has the status Error, and its outcome as error.type. A lock that another
+// caller holds is no failure, even if the context ended the wait for it; nor is a job that had its run.
+// A release is an event of the span that its context bears.
 func Hooks(opts ...Option) (redlock.Hooks, error) {
 	s := settings{meters: otel.GetMeterProvider(), tracers: otel.GetTracerProvider()}
 	for _, o := range opts {
@@ -111,14 +120,15 @@ type observer struct {
 func (o *observer) instruments(m metric.Meter) error {
 	seconds := func(name, about string) (metric.Float64Histogram, error) {
 		return m.Float64Histogram(name, metric.WithDescription(about), metric.WithUnit("s"),
-			metric.WithExplicitBucketBoundaries(0.0002, 0.0005, 0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1, 2, 5, 10, 20, 60, 300))
+			metric.WithExplicitBucketBoundaries(secondBounds...))
 	}
 	var errs [9]error
 	o.wait, errs[0] = seconds("redlock.acquire.duration", "From the call to its result.")
 	o.held, errs[1] = seconds("redlock.lease.held", "From the grant to the release.")
 	o.left, errs[2] = seconds("redlock.lease.left", "Validity that was left at the release.")
 	o.renewal, errs[3] = seconds("redlock.renewal.duration", "How long a renewal round took.")
-	o.attempts, errs[4] = m.Int64Histogram("redlock.acquire.attempts", metric.WithDescription("Rounds of an acquire."), metric.WithUnit("{round}"))
+	o.attempts, errs[4] = m.Int64Histogram("redlock.acquire.attempts", metric.WithDescription("Rounds of an acquire."), metric.WithUnit("{round}"),
+		metric.WithExplicitBucketBoundaries(roundBounds...))
 	o.losses, errs[5] = m.Int64Counter("redlock.leases.lost", metric.WithDescription("Leases that ended before their release."), metric.WithUnit("{lease}"))
 	o.dropped, errs[6] = m.Int64Counter("redlock.events.dropped", metric.WithDescription("Events lost because the hooks were too slow."), metric.WithUnit("{event}"))
 	o.down, errs[7] = m.Int64UpDownCounter("redlock.nodes.down", metric.WithDescription("Nodes that do not vote."), metric.WithUnit("{node}"))
@@ -129,14 +139,14 @@ func (o *observer) instruments(m metric.Meter) error {
 // named are attributes, and the class of the name where that is wanted.
 func (o *observer) named(name string, with ...attribute.KeyValue) metric.MeasurementOption {
 	if o.class != nil {
-		with = append(with, nameKey.String(o.class(name)))
+		with = append(with, nameKey.String(valid(o.class(name))))
 	}
 	return metric.WithAttributes(with...)
 }
 
 func (o *observer) started(ctx context.Context, name string) context.Context {
 	ctx, _ = o.tracer.Start( //nolint:spancheck // acquired ends it
-		ctx, "redlock.acquire", trace.WithSpanKind(trace.SpanKindClient), trace.WithAttributes(nameKey.String(name)))
+		ctx, "redlock.acquire", trace.WithSpanKind(trace.SpanKindClient), trace.WithAttributes(nameKey.String(valid(name))))
 	return ctx
 }
 
@@ -148,9 +158,10 @@ func (o *observer) acquired(ctx context.Context, e redlock.AcquireEvent) {
 	span := trace.SpanFromContext(ctx)
 	span.SetAttributes(outcomeKey.String(result), attemptsKey.Int(e.Attempts), sharedKey.Bool(e.Shared))
 	if len(e.Names) > 0 {
-		span.SetAttributes(namesKey.StringSlice(e.Names))
+		span.SetAttributes(allNames(e.Names))
 	}
-	if e.Err != nil && !errors.Is(e.Err, redlock.ErrDone) { // every host but one skips each run of a job
+	if isFailure(e.Err) {
+		span.SetAttributes(errorKey.String(result))
 		span.RecordError(e.Err)
 		span.SetStatus(codes.Error, result)
 	}
@@ -162,7 +173,7 @@ func (o *observer) released(ctx context.Context, e redlock.ReleaseEvent) {
 	with := o.named(first(e.Names), outcomeKey.String(result))
 	o.held.Record(ctx, e.Held.Seconds(), with)
 	o.left.Record(ctx, max(e.Left, 0).Seconds(), with)
-	trace.SpanFromContext(ctx).AddEvent("redlock.release", trace.WithAttributes(namesKey.StringSlice(e.Names), outcomeKey.String(result)))
+	trace.SpanFromContext(ctx).AddEvent("redlock.release", trace.WithAttributes(allNames(e.Names), outcomeKey.String(result)))
 }
 
 func (o *observer) renewed(e redlock.RenewEvent) {
@@ -178,12 +189,12 @@ func (o *observer) lost(e redlock.LostEvent) {
 }
 
 func (o *observer) node(name string, d int64) {
-	o.down.Add(context.Background(), d, metric.WithAttributes(nodeKey.String(name)))
+	o.down.Add(context.Background(), d, metric.WithAttributes(nodeKey.String(valid(name))))
 }
 
 func (o *observer) others(e redlock.OtherServersEvent) {
 	for _, name := range e.Nodes {
-		o.other.Add(context.Background(), 1, metric.WithAttributes(nodeKey.String(name)))
+		o.other.Add(context.Background(), 1, metric.WithAttributes(nodeKey.String(valid(name))))
 	}
 }
 
@@ -193,57 +204,18 @@ func (o *observer) drops(ctx context.Context, n int) {
 	}
 }
 
+// allNames is the attribute with the names of a lease.
+func allNames(names []string) attribute.KeyValue {
+	values := make([]string, len(names))
+	for i, name := range names {
+		values[i] = valid(name)
+	}
+	return namesKey.StringSlice(values)
+}
+
 func first(names []string) string {
 	if len(names) == 0 {
 		return ""
 	}
 	return names[0]
-}
-
-// outcome is the word for an error; good for none.
-func outcome(err error, good string) string {
-	if err == nil {
-		return good
-	}
-	for _, rule := range [...]struct {
-		is   error
-		word string
-	}{
-		{redlock.ErrQueueFull, "queue_full"}, // which is ErrHeld, too
-		{redlock.ErrClosed, "closed"},
-		{context.Canceled, "cancelled"}, // beside the last verdict
-		{context.DeadlineExceeded, "cancelled"},
-		{redlock.ErrLost, "lost"},
-		{redlock.ErrHeld, "held"},
-		{redlock.ErrDone, "held"}, // another caller had the run of this period or tick
-		{redlock.ErrNoQuorum, "no_quorum"},
-		{redlock.ErrConfig, "config"},
-	} {
-		if errors.Is(err, rule.is) {
-			return rule.word
-		}
-	}
-	return "other"
-}
-
-// reason is why a lease was lost.
-func reason(err *redlock.LostError) string {
-	if err == nil {
-		return "other"
-	}
-	switch err.Reason {
-	case redlock.LostExpired:
-		return "expired"
-	case redlock.LostTaken:
-		return "taken"
-	case redlock.LostBroken:
-		return "broken"
-	case redlock.LostNoQuorum:
-		return "no_quorum"
-	case redlock.LostMaxHold:
-		return "max_hold"
-	case redlock.LostClosed:
-		return "closed"
-	}
-	return "other"
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -26,6 +27,8 @@ import (
 )
 
 func TestMain(m *testing.M) { testmain.Run(m) }
+
+var quiet = redlock.WithLogger(slog.New(slog.DiscardHandler))
 
 // watch is what OpenTelemetry was told.
 type watch struct {
@@ -145,10 +148,93 @@ func TestSpans(t *testing.T) {
 		require.Contains(t, spans[0].Attributes(), attribute.StringSlice("redlock.names", []string{"a", "b"}))
 		require.Contains(t, spans[0].Attributes(), attribute.String("redlock.outcome", "acquired"))
 		require.Equal(t, codes.Unset, spans[0].Status().Code)
-		require.Equal(t, codes.Error, spans[1].Status().Code)
-		require.Equal(t, "held", spans[1].Status().Description)
-		require.Len(t, spans[1].Events(), 1, "the error")
+		require.Contains(t, spans[1].Attributes(), attribute.String("redlock.outcome", "held"))
 	})
+}
+
+// lastSpan is the span of the acquire that ended last.
+func (w *watch) lastSpan() sdktrace.ReadOnlySpan {
+	spans := w.spans.Ended()
+	require.NotEmpty(w.t, spans)
+	return spans[len(spans)-1]
+}
+
+func requireNoErrorSpan(t *testing.T, span sdktrace.ReadOnlySpan) {
+	t.Helper()
+	require.Equal(t, codes.Unset, span.Status().Code, "%v", span.Events())
+	require.Empty(t, span.Events())
+	attributes := attribute.NewSet(span.Attributes()...)
+	require.False(t, attributes.HasValue("error.type"))
+}
+
+func TestAHeldLockIsNoErrorSpan(t *testing.T) {
+	type acquire func(*redlock.Locker, context.Context, string, ...redlock.LockOption) (*redlock.Lease, error)
+	for name, c := range map[string]struct {
+		acquire acquire
+		opts    []redlock.LockOption
+		outcome string
+	}{
+		"try":              {(*redlock.Locker).TryAcquire, nil, "held"},
+		"wait is up":       {(*redlock.Locker).Acquire, []redlock.LockOption{redlock.WithWait(time.Second)}, "held"},
+		"deadline":         {(*redlock.Locker).Acquire, nil, "cancelled"},
+		"deadline, fair":   {(*redlock.Locker).Acquire, []redlock.LockOption{redlock.WithFair()}, "cancelled"},
+		"deadline, reader": {(*redlock.Locker).AcquireShared, nil, "cancelled"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := newWatch(t)
+				l, nodes := redlocktest.NewLocker(t, 3, w.hooks)
+				for _, holder := range []*redlock.Locker{l, nodes.NewLocker(t)} {
+					lease, err := holder.Acquire(t.Context(), "a")
+					require.NoError(t, err)
+					ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
+					_, err = c.acquire(l, ctx, "a", c.opts...)
+					cancel()
+					require.Error(t, err)
+					require.Contains(t, w.lastSpan().Attributes(), attribute.String("redlock.outcome", c.outcome))
+					requireNoErrorSpan(t, w.lastSpan())
+					require.NoError(t, lease.Release(t.Context()))
+				}
+			})
+		})
+	}
+}
+
+func TestAFailureIsAnErrorSpan(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWatch(t)
+		requireError := func(kind string) {
+			t.Helper()
+			span := w.lastSpan()
+			require.Equal(t, sdktrace.Status{Code: codes.Error, Description: kind}, span.Status())
+			require.Contains(t, span.Attributes(), attribute.String("error.type", kind))
+			require.Len(t, span.Events(), 1, "the exception")
+		}
+		l, nodes := redlocktest.NewLocker(t, 1, w.hooks, quiet)
+		nodes.At(0).Kill()
+		_, err := l.TryAcquire(t.Context(), "a")
+		require.ErrorIs(t, err, redlock.ErrNoQuorum)
+		requireError("no_quorum")
+
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		_, err = l.Acquire(ctx, "a")
+		require.ErrorIs(t, err, context.DeadlineExceeded)
+		requireError("cancelled")
+
+		w.told.AcquireDone(w.told.AcquireStart(t.Context(), "a"), redlock.AcquireEvent{Err: errors.Join(redlock.ErrQueueFull, redlock.ErrHeld)})
+		requireError("queue_full")
+	})
+}
+
+// One string that is no UTF-8 would cost an OTLP exporter its whole batch.
+func TestNamesWithOddBytes(t *testing.T) {
+	w := newWatch(t, otelredlock.WithNames(func(name string) string { return name[:2] }))
+	names := []string{"aü\xff", "b"}
+	w.told.AcquireDone(w.told.AcquireStart(t.Context(), names[0]), redlock.AcquireEvent{Name: names[0], Names: names})
+	require.Contains(t, w.lastSpan().Attributes(), attribute.String("redlock.name", "aü?"))
+	require.Contains(t, w.lastSpan().Attributes(), attribute.StringSlice("redlock.names", []string{"aü?", "b"}))
+	require.Contains(t, w.series(), "redlock.acquire.attempts redlock.name=a?,redlock.outcome=acquired,redlock.shared=false")
 }
 
 func TestAJobThatHadItsRunCountsAsHeld(t *testing.T) {
@@ -159,9 +245,8 @@ func TestAJobThatHadItsRunCountsAsHeld(t *testing.T) {
 		require.NoError(t, l.Do(t.Context(), "job", work))
 		require.ErrorIs(t, l.Do(t.Context(), "job", work), redlock.ErrDone)
 		require.EqualValues(t, 1, w.series()["redlock.acquire.duration redlock.outcome=held,redlock.shared=false"])
-		skipped := w.spans.Ended()[1]
-		require.Equal(t, codes.Unset, skipped.Status().Code)
-		require.Empty(t, skipped.Events())
+		require.Len(t, w.spans.Ended(), 2)
+		requireNoErrorSpan(t, w.lastSpan())
 	})
 }
 

@@ -8,8 +8,7 @@ import (
 	"github.com/redlock-go/redlock"
 )
 
-// The words stand in module otelredlock, too, and a test there compares them. To share the code,
-// one of the two would have to export it.
+// The words stand in module otelredlock, too, and a test there holds them equal.
 
 // outcome is the word for an error; good for none.
 func outcome(err error, good string) string {

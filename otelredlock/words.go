@@ -1,0 +1,70 @@
+package otelredlock
+
+import (
+	"context"
+	"errors"
+	"strings"
+
+	"github.com/redlock-go/redlock"
+)
+
+// The words stand in package promredlock, too, and TestPromredlockHasTheSameSeries holds them equal. An internal
+// package would tie this module to one version of the library.
+
+// outcome is the word for an error; good for none.
+func outcome(err error, good string) string {
+	if err == nil {
+		return good
+	}
+	for _, rule := range [...]struct {
+		is   error
+		word string
+	}{
+		{redlock.ErrQueueFull, "queue_full"}, // which is ErrHeld, too
+		{redlock.ErrClosed, "closed"},
+		{context.Canceled, "cancelled"}, // beside the last verdict
+		{context.DeadlineExceeded, "cancelled"},
+		{redlock.ErrLost, "lost"},
+		{redlock.ErrHeld, "held"},
+		{redlock.ErrDone, "held"}, // another caller had the run of this period or tick
+		{redlock.ErrNoQuorum, "no_quorum"},
+		{redlock.ErrConfig, "config"},
+	} {
+		if errors.Is(err, rule.is) {
+			return rule.word
+		}
+	}
+	return "other"
+}
+
+// reason is why a lease was lost.
+func reason(err *redlock.LostError) string {
+	if err == nil {
+		return "other"
+	}
+	switch err.Reason {
+	case redlock.LostExpired:
+		return "expired"
+	case redlock.LostTaken:
+		return "taken"
+	case redlock.LostBroken:
+		return "broken"
+	case redlock.LostNoQuorum:
+		return "no_quorum"
+	case redlock.LostMaxHold:
+		return "max_hold"
+	case redlock.LostClosed:
+		return "closed"
+	}
+	return "other"
+}
+
+// isFailure reports whether an acquire failed. A lock that another caller holds, however the wait for it ended, and a job
+// that had its run are the lock at work: every replica but one gets these answers.
+func isFailure(err error) bool {
+	held := errors.Is(err, redlock.ErrHeld) && !errors.Is(err, redlock.ErrQueueFull)
+	return err != nil && !held && !errors.Is(err, redlock.ErrDone)
+}
+
+// valid makes UTF-8 of an attribute's value. OTLP is protobuf, whose strings may have no other bytes.
+func valid(value string) string { return strings.ToValidUTF8(value, "?") }
