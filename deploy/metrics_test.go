@@ -102,6 +102,32 @@ func TestTheDashboardShowsAFirstLoss(t *testing.T) {
 	play(t, file)
 }
 
+// Twenty callers wait for orders all the time, and half a caller for reports, whose callers are refused more often.
+func TestTheDashboardShowsContentionByClass(t *testing.T) {
+	queries := regexp.MustCompile(`"expr": "(sum by \(redlock_name\).*)"`).FindAllStringSubmatch(read(t, "grafana/redlock.json"), -1)
+	require.Len(t, queries, 2)
+	fill := strings.NewReplacer("$job", "a", "$__rate_interval", "4m0s")
+	text := `tests:
+  - interval: 1m
+    input_series:
+      - {series: 'redlock_acquire_duration_seconds_sum{job="a",redlock_name="order",redlock_outcome="acquired"}', values: 0+960x10}
+      - {series: 'redlock_acquire_duration_seconds_sum{job="a",redlock_name="order",redlock_outcome="cancelled"}', values: 0+240x10}
+      - {series: 'redlock_acquire_duration_seconds_sum{job="a",redlock_name="report",redlock_outcome="held"}', values: 0+30x10}
+      - {series: 'redlock_acquire_duration_seconds_count{job="a",redlock_name="order",redlock_outcome="acquired"}', values: 0+600x10}
+      - {series: 'redlock_acquire_duration_seconds_count{job="a",redlock_name="report",redlock_outcome="held"}', values: 0+120x10}
+    promql_expr_test:
+      - expr: "` + fill.Replace(queries[0][1]) + `"
+        eval_time: 8m
+        exp_samples: [{labels: '{redlock_name="order"}', value: 20}, {labels: '{redlock_name="report"}', value: 0.5}]
+      - expr: "` + fill.Replace(queries[1][1]) + `"
+        eval_time: 8m
+        exp_samples: [{labels: '{redlock_name="report"}', value: 2}]
+`
+	file := filepath.Join(t.TempDir(), "test.yml")
+	require.NoError(t, os.WriteFile(file, []byte(text), 0o600))
+	play(t, file)
+}
+
 // play runs a file of tests for Prometheus.
 func play(t *testing.T, file string) {
 	t.Helper()

@@ -74,4 +74,31 @@ tests:
           - exp_labels: {job: web, severity: warning}
             exp_annotations:
               summary: One in twenty callers of web waits for a lock for more than 58s
-              description: Work under the lock got slower, or more callers came. redlock top shows the names with most waiters.
+              description: Work under the lock got slower, or more callers came. With WithNames, the dashboard shows which class of locks is waited for most.
+
+  - name: with classes, a busy lock that is quick does not hide a slow one
+    interval: 15s
+    input_series:
+      - {series: 'redlock_acquire_duration_seconds_bucket{job="web", redlock_name="order", redlock_outcome="acquired", le="20"}', values: '0+1000x80'}
+      - {series: 'redlock_acquire_duration_seconds_bucket{job="web", redlock_name="order", redlock_outcome="acquired", le="60"}', values: '0+1000x80'}
+      - {series: 'redlock_acquire_duration_seconds_bucket{job="web", redlock_name="order", redlock_outcome="acquired", le="+Inf"}', values: '0+1000x80'}
+      - {series: 'redlock_acquire_duration_seconds_bucket{job="web", redlock_name="report", redlock_outcome="acquired", le="20"}', values: '0x80'}
+      - {series: 'redlock_acquire_duration_seconds_bucket{job="web", redlock_name="report", redlock_outcome="acquired", le="60"}', values: '0+10x80'}
+      - {series: 'redlock_acquire_duration_seconds_bucket{job="web", redlock_name="report", redlock_outcome="acquired", le="+Inf"}', values: '0+10x80'}
+      - {series: 'redlock_leases_lost_total{job="web", redlock_name="order", redlock_reason="taken"}', values: '_x8 1x40'}
+      - {series: 'redlock_leases_lost_total{job="web", redlock_name="report", redlock_reason="closed"}', values: '_x8 1x40'}
+    alert_rule_test:
+      - eval_time: 3m
+        alertname: RedlockLeaseLost
+        exp_alerts:
+          - exp_labels: {job: web, redlock_name: order, redlock_reason: taken, severity: warning}
+            exp_annotations:
+              summary: web lost leases of order before their release (taken)
+              description: "Work that did not stop with its context may have met somebody else's. expired: the process stood still; no_quorum: no majority answered; taken, broken: somebody deleted keys."
+      - eval_time: 12m
+        alertname: RedlockWaitsLong
+        exp_alerts:
+          - exp_labels: {job: web, redlock_name: report, severity: warning}
+            exp_annotations:
+              summary: One in twenty callers of web waits for a lock of report for more than 58s
+              description: Work under the lock got slower, or more callers came. With WithNames, the dashboard shows which class of locks is waited for most.

@@ -1,4 +1,5 @@
 # Alert rules for redlock, for the metrics of promredlock and of otelredlock in Prometheus.
+# With WithNames, the alerts for lost leases and long waits name the class of locks.
 # In prometheus.yml: rule_files: [redlock.rules.yml]
 groups:
   - name: redlock
@@ -22,13 +23,13 @@ groups:
       # A series that begins above 0 has no increase, so it counts by itself.
       - alert: RedlockLeaseLost
         expr: >-
-          sum by (job, redlock_reason) (
+          sum by (job, redlock_name, redlock_reason) (
             (redlock_leases_lost_total{redlock_reason!~"max_hold|closed"} unless redlock_leases_lost_total offset 5m)
             or increase(redlock_leases_lost_total{redlock_reason!~"max_hold|closed"}[5m])
           ) > 0
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.job }} lost leases before their release ({{ $labels.redlock_reason }})"
+          summary: "{{ $labels.job }} lost leases{{ with $labels.redlock_name }} of {{ . }}{{ end }} before their release ({{ $labels.redlock_reason }})"
           description: "Work that did not stop with its context may have met somebody else's. expired: the process stood still; no_quorum: no majority answered; taken, broken: somebody deleted keys."
 
       - alert: RedlockOtherServers
@@ -52,9 +53,9 @@ groups:
 
       # How long is too long is yours to say: 30 s here.
       - alert: RedlockWaitsLong
-        expr: histogram_quantile(0.95, sum by (job, le) (rate(redlock_acquire_duration_seconds_bucket{redlock_outcome="acquired"}[5m]))) > 30
+        expr: histogram_quantile(0.95, sum by (job, redlock_name, le) (rate(redlock_acquire_duration_seconds_bucket{redlock_outcome="acquired"}[5m]))) > 30
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "One in twenty callers of {{ $labels.job }} waits for a lock for more than {{ $value | humanizeDuration }}"
-          description: "Work under the lock got slower, or more callers came. redlock top shows the names with most waiters."
+          summary: "One in twenty callers of {{ $labels.job }} waits for a lock{{ with $labels.redlock_name }} of {{ . }}{{ end }} for more than {{ $value | humanizeDuration }}"
+          description: "Work under the lock got slower, or more callers came. With WithNames, the dashboard shows which class of locks is waited for most."
