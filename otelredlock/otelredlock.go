@@ -83,8 +83,8 @@ func WithNames(class func(name string) string) Option { return func(s *settings)
 //
 // A span is called redlock.acquire and lasts as long as the call. It has the name, the rounds and
 // the outcome. A failure has the status Error, and its outcome as error.type. A lock that another
-// caller holds is no failure, even if the context ended the wait for it; nor is a job that had its run.
-// A release is an event of the span that its context bears.
+// caller holds is no failure, even if the context ended the wait for it; nor is a job that had its run,
+// or a wait that Shutdown or Close ended. A release is an event of the span that its context bears.
 func Hooks(opts ...Option) (redlock.Hooks, error) {
 	s := settings{meters: otel.GetMeterProvider(), tracers: otel.GetTracerProvider()}
 	for _, o := range opts {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -60,7 +61,7 @@ func (w *watch) inPrometheus() map[string]point {
 	return points
 }
 
-// gathered are the counters and histograms of promredlock.
+// gathered are the series of promredlock.
 func gathered(t *testing.T, m *promredlock.Metrics) map[string]point {
 	t.Helper()
 	registry := prometheus.NewPedanticRegistry()
@@ -74,7 +75,7 @@ func gathered(t *testing.T, m *promredlock.Metrics) map[string]point {
 			for _, label := range one.GetLabel() {
 				name += " " + label.GetName() + "=" + label.GetValue()
 			}
-			p := point{value: one.GetCounter().GetValue() + float64(one.GetHistogram().GetSampleCount())}
+			p := point{value: one.GetCounter().GetValue() + one.GetGauge().GetValue() + float64(one.GetHistogram().GetSampleCount())}
 			for _, bucket := range one.GetHistogram().GetBucket() {
 				p.bounds = append(p.bounds, bucket.GetUpperBound())
 			}
@@ -138,4 +139,42 @@ func TestTracesAndMetricsTogether(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A holder needs some renewals to finish its step, and a caller waits. Nothing of that is for an alert to see.
+func TestAnOrderlyShutdownIsNoFault(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, m, standing := newWatch(t), promredlock.New(), promredlock.New()
+		l, _ := redlocktest.NewLocker(t, 1, w.hooks, redlock.WithHooks(m.Hooks()))
+		standing.Watch(l)
+		work := func(ctx context.Context) error { <-ctx.Done(); time.Sleep(15 * time.Second); return ctx.Err() }
+		for range 2 {
+			go func() { _ = l.Do(t.Context(), "a", work) }()
+			synctest.Wait()
+		}
+		done := make(chan error)
+		go func() { done <- l.Shutdown(t.Context()) }()
+		time.Sleep(12 * time.Second)
+		require.Equal(t, map[string]point{"redlock_leases": {value: 1}, "redlock_waiting": {}, "redlock_node_votes redlock_node=mem0": {value: 1}},
+			gathered(t, standing))
+		require.NoError(t, <-done)
+		synctest.Wait()
+
+		require.Equal(t, map[string]point{"redlock_leases": {}, "redlock_waiting": {}}, gathered(t, standing))
+		got := gathered(t, m)
+		require.Equal(t, w.inPrometheus(), got)
+		require.Equal(t, []string{
+			"redlock_acquire_attempts redlock_outcome=acquired redlock_shared=false",
+			"redlock_acquire_attempts redlock_outcome=closed redlock_shared=false",
+			"redlock_acquire_duration_seconds redlock_outcome=acquired redlock_shared=false",
+			"redlock_acquire_duration_seconds redlock_outcome=closed redlock_shared=false",
+			"redlock_lease_held_seconds redlock_outcome=released",
+			"redlock_lease_left_seconds redlock_outcome=released",
+			"redlock_renewal_duration_seconds redlock_outcome=renewed",
+		}, slices.Sorted(maps.Keys(got)))
+		require.Len(t, w.spans.Ended(), 2)
+		for _, span := range w.spans.Ended() {
+			requireNoErrorSpan(t, span)
+		}
+	})
 }

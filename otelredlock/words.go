@@ -60,10 +60,11 @@ func reason(err *redlock.LostError) string {
 }
 
 // isFailure reports whether an acquire failed. A lock that another caller holds, however the wait for it ended, and a job
-// that had its run are the lock at work: every replica but one gets these answers.
+// that had its run are the lock at work: every replica but one gets these answers. Nor does a wait fail that a
+// shutdown ends, as it does for each follower of an election.
 func isFailure(err error) bool {
 	held := errors.Is(err, redlock.ErrHeld) && !errors.Is(err, redlock.ErrQueueFull)
-	return err != nil && !held && !errors.Is(err, redlock.ErrDone)
+	return err != nil && !held && !errors.Is(err, redlock.ErrDone) && !errors.Is(err, redlock.ErrClosed)
 }
 
 // valid makes UTF-8 of an attribute's value. OTLP is protobuf, whose strings may have no other bytes.

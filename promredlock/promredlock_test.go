@@ -259,6 +259,35 @@ func ExampleMetrics() {
 	// redlock_node_votes{redlock_node="mem2"} 1
 }
 
+func ExampleWithNames() {
+	registry := prometheus.NewRegistry() // or prometheus.DefaultRegisterer
+	nodes := redlocktest.NewNodes(3).Nodes()
+
+	metrics := promredlock.New(promredlock.WithNames(func(name string) string {
+		class, _, _ := strings.Cut(name, ":") // "order" of "order:4711"
+		return class
+	}))
+	locker, err := redlock.New(nodes, redlock.WithHooks(metrics.Hooks()))
+	if err != nil {
+		panic(err)
+	}
+	defer locker.Close()
+	metrics.Watch(locker) // the gauges
+	registry.MustRegister(metrics)
+
+	_ = locker.Init(context.Background())
+	_ = locker.Do(context.Background(), "order:4711", func(context.Context) error { return nil })
+	w := httptest.NewRecorder()
+	promhttp.HandlerFor(registry, promhttp.HandlerOpts{}).ServeHTTP(w, httptest.NewRequestWithContext(context.Background(), http.MethodGet, "/metrics", nil))
+	for line := range strings.Lines(w.Body.String()) {
+		if strings.HasPrefix(line, "redlock_lease_held_seconds_count") {
+			fmt.Print(line)
+		}
+	}
+	// Output:
+	// redlock_lease_held_seconds_count{redlock_name="order",redlock_outcome="released"} 1
+}
+
 func TestAJobThatHadItsRunCountsAsHeld(t *testing.T) {
 	m := promredlock.New()
 	m.Hooks().AcquireDone(t.Context(), redlock.AcquireEvent{Err: &redlock.DoneError{Name: "job"}})
