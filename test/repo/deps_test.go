@@ -172,6 +172,16 @@ func TestBesideTheRootOnlyThePublicAPI(t *testing.T) {
 	}
 }
 
+// client_golang is in go.mod for promredlock alone. TestDependencies keeps it from the root.
+func TestOnlyPromredlockReachesPrometheus(t *testing.T) {
+	const client = "github.com/prometheus/client_golang/prometheus"
+	for _, dir := range []string{"cmd/redlock", "election", "fence", "redlocktest", "redsync", "plugs/httplock", "promredlock"} {
+		if _, reaches := listDeps(t, "linux", self+"/"+dir)[client]; reaches != (dir == "promredlock") {
+			t.Errorf("%s reaches %s: %t", dir, client, reaches)
+		}
+	}
+}
+
 // impure are the lines of a file that know more than they should: a Redis, a
 // server, the network, a goroutine, channel or clock. allowed are the imports beside the standard library.
 func impure(t *testing.T, name string, src any, allowed []string) []string {
