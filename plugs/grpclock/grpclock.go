@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"time"
 
 	"google.golang.org/genproto/googleapis/rpc/errdetails"
@@ -16,18 +17,23 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/plugs/internal/outcome"
 )
 
 // Unary serves calls of one name in turn. name computes the name from the request. Calls for which
-// it is "" need no lock. The handler's context ends with the lock.
+// it is "" need no lock.
+//
+// The handler's context ends with the lock. If the handler then returns the context's error or cause,
+// wrapped or as a status, the call is answered with Aborted and a RetryInfo. A response stands, and so
+// does any other error.
 //
 // A call that does not get the lock is answered with a status:
 //
-//   - Aborted: another call has the name, or had it in the period of redlock.WithOncePer. A
+//   - Aborted: another call holds the lock, or held it in the period of redlock.WithOncePer. A
 //     RetryInfo says when to try again
 //   - FailedPrecondition: the call that used up the period failed, with a RetryInfo for the rest of
 //     the period. With redlock.WithRerun the call is served instead
-//   - Unavailable: too few nodes vote now, with a RetryInfo, too
+//   - Unavailable: too few nodes vote now, or the Locker is closed; with a RetryInfo, too
 //   - InvalidArgument: the request makes a name that no lock can have
 //   - Internal: the lock is set up wrongly
 //   - Canceled or DeadlineExceeded: the call itself has ended
@@ -36,7 +42,11 @@ import (
 // call's deadline.
 func Unary(l *redlock.Locker, name func(ctx context.Context, request any) string, opts ...redlock.LockOption) grpc.UnaryServerInterceptor {
 	return func(ctx context.Context, request any, _ *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (response any, err error) {
-		err = under(ctx, l, name(ctx, request), opts, func(ctx context.Context) (err error) {
+		name := name(ctx, request)
+		if name == "" {
+			return handler(ctx, request)
+		}
+		err = under(ctx, l, name, opts, func(ctx context.Context) (err error) {
 			response, err = handler(ctx, request)
 			return err
 		})
@@ -46,38 +56,56 @@ func Unary(l *redlock.Locker, name func(ctx context.Context, request any) string
 
 // Stream does what [Unary] does for a stream, and holds the lock until the stream ends. The name
 // comes from what is known before the first message, such as the method and the metadata.
+//
+// When the lock ends, Recv and Send return Aborted, even while they are blocked. The stream then ends
+// with Aborted, whatever the handler returns. Only SendAndClose still goes through, unless a Recv was
+// refused: it is the response to work that is done. A handler that returns nil without a refusal has
+// succeeded, so one that gives up with its context must return the context's error.
 func Stream(l *redlock.Locker, name func(ctx context.Context, info *grpc.StreamServerInfo) string, opts ...redlock.LockOption) grpc.StreamServerInterceptor {
 	return func(server any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
-		return under(stream.Context(), l, name(stream.Context(), info), opts, func(ctx context.Context) error {
-			return handler(server, &underLock{stream, ctx})
+		name := name(stream.Context(), info)
+		if name == "" {
+			return handler(server, stream)
+		}
+		return under(stream.Context(), l, name, opts, func(ctx context.Context) error {
+			lease, _ := redlock.FromContext(ctx)
+			locked := &lockedStream{ServerStream: stream, ctx: ctx, held: lease.Context(), oneResponse: info.IsClientStream && !info.IsServerStream}
+			err := handler(server, locked)
+			if locked.refused.Load() {
+				return stopped()
+			}
+			return err
 		})
 	}
 }
 
-// underLock is a stream whose context ends with the lock.
-type underLock struct {
-	grpc.ServerStream
-	ctx context.Context //nolint:containedctx // a stream has one
-}
-
-func (s *underLock) Context() context.Context { return s.ctx }
-
-// under serves a call, and says what it says.
-func under(ctx context.Context, l *redlock.Locker, name string, opts []redlock.LockOption, serve func(context.Context) error) (served error) {
-	if name == "" {
-		return serve(ctx)
-	}
-	began := false
-	err := l.Do(ctx, name, func(ctx context.Context) error {
-		began = true
-		served = serve(ctx)
-		return served
+// under serves a call while it holds the lock, and returns the call's status.
+func under(ctx context.Context, l *redlock.Locker, name string, opts []redlock.LockOption, serve func(context.Context) error) error {
+	result := outcome.Run(ctx, l, name, func(ctx context.Context) error {
+		err := serve(ctx)
+		if loss := outcome.Loss(ctx); loss != nil && isCancellation(err, loss) {
+			return loss
+		}
+		return err
 	}, slices.Concat([]redlock.LockOption{redlock.WithWait(0)}, opts)...)
-	if began {
-		return served // a lock that ended meanwhile has ended its context; hooks tell, too
+	switch result.Verdict {
+	case outcome.NotBegun:
+		return refusal(ctx, result.Err)
+	case outcome.Stopped:
+		return stopped()
 	}
-	return refusal(ctx, err)
+	return result.Err
 }
+
+// isCancellation reports whether err is a status made of the error or the cause of a context that loss has ended. A
+// status keeps no chain of errors, only a code and a text.
+func isCancellation(err, loss error) bool {
+	s := status.Convert(err)
+	return s.Code() == codes.Canceled || strings.HasSuffix(s.Message(), context.Canceled.Error()) || strings.HasSuffix(s.Message(), loss.Error())
+}
+
+// stopped is the status of a call whose lock ended before its work did.
+func stopped() error { return retry(codes.Aborted, "the call's lock has ended", time.Second) }
 
 // refusal is the status of a call that was not served. Its delays are advice to the client, and no deadlines.
 func refusal(ctx context.Context, err error) error {

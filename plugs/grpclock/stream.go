@@ -1,0 +1,95 @@
+package grpclock
+
+import (
+	"context"
+	"reflect"
+	"sync/atomic"
+
+	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
+)
+
+// lockedStream is a stream that ends with its lock. gRPC's own Recv and Send fail when a stream's context ends, so
+// many handlers never look at the context.
+type lockedStream struct {
+	grpc.ServerStream
+	ctx         context.Context // the handler's
+	held        context.Context // the lease's: an interceptor in front may end ctx while the stream goes on
+	oneResponse bool            // only the client streams
+	refused     atomic.Bool     // a Recv or a Send
+}
+
+// Context returns a context that ends with the lock.
+func (s *lockedStream) Context() context.Context { return s.ctx }
+
+// RecvMsg receives a message, unless the lock ends before the message is there.
+func (s *lockedStream) RecvMsg(m any) error {
+	spare, deliver := standIn(m)
+	err := s.whileLocked(func() error { return s.ServerStream.RecvMsg(spare) })
+	if s.held.Err() != nil {
+		return s.refuse()
+	}
+	if err == nil {
+		deliver()
+	}
+	return err
+}
+
+// SendMsg sends a message, unless the lock ends first. To refuse the one response would have finished work repeated.
+func (s *lockedStream) SendMsg(m any) error {
+	if s.oneResponse && !s.refused.Load() {
+		return s.ServerStream.SendMsg(m)
+	}
+	return s.whileLocked(func() error { return s.ServerStream.SendMsg(m) })
+}
+
+func (s *lockedStream) refuse() error {
+	s.refused.Store(true)
+	return stopped()
+}
+
+// whileLocked waits for op, but no longer than the lock lasts. Only the end of the stream interrupts gRPC's calls, so op
+// has a goroutine of its own, which ends at the latest when the handler has returned.
+func (s *lockedStream) whileLocked(op func() error) error {
+	if s.held.Err() != nil {
+		return s.refuse()
+	}
+	var (
+		err      error
+		panicked any
+		done     = make(chan struct{})
+	)
+	go func() {
+		defer close(done)
+		defer func() { panicked = recover() }()
+		err = op()
+	}()
+	select {
+	case <-done:
+	case <-s.held.Done():
+		return s.refuse()
+	}
+	if panicked != nil {
+		panic(panicked) // on the handler's goroutine, where an interceptor can recover it
+	}
+	return err
+}
+
+// standIn returns a copy of m to receive into, and a function that moves its content to m. A receive that was given up
+// may still get a message, and must not write to the handler's memory then.
+func standIn(m any) (spare any, deliver func()) {
+	if message, ok := m.(proto.Message); ok {
+		clone := proto.Clone(message)
+		return clone, func() {
+			proto.Reset(message)
+			proto.Merge(message, clone)
+		}
+	}
+	target := reflect.ValueOf(m) // of another codec
+	if target.Kind() != reflect.Pointer || target.IsNil() {
+		return m, func() {}
+	}
+	clone := reflect.New(target.Type().Elem())
+	clone.Elem().Set(target.Elem())
+	return clone.Interface(), func() { target.Elem().Set(clone.Elem()) }
+}

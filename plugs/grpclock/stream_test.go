@@ -1,0 +1,219 @@
+package grpclock_test
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"net"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/status"
+	"google.golang.org/grpc/test/bufconn"
+	"google.golang.org/protobuf/types/known/wrapperspb"
+
+	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/plugs/grpclock"
+	"github.com/redlock-go/redlock/redlocktest"
+)
+
+var (
+	bothWays = grpc.StreamDesc{StreamName: "Write", ClientStreams: true, ServerStreams: true}
+	upload   = grpc.StreamDesc{StreamName: "Write", ClientStreams: true}
+)
+
+func ledger(context.Context, *grpc.StreamServerInfo) string { return "ledger" }
+
+// open serves handler under the lock, behind the interceptors of opts, and returns a client's stream to it.
+func open(t *testing.T, l *redlock.Locker, desc grpc.StreamDesc, handler func(grpc.ServerStream) error, opts ...grpc.ServerOption) grpc.ClientStream {
+	desc.Handler = func(_ any, s grpc.ServerStream) error { return handler(s) }
+	server := grpc.NewServer(append(opts, grpc.ChainStreamInterceptor(grpclock.Stream(l, ledger)))...)
+	server.RegisterService(&grpc.ServiceDesc{ServiceName: "Ledger", Streams: []grpc.StreamDesc{desc}}, nil)
+	listener := bufconn.Listen(1 << 16)
+	go server.Serve(listener)
+	t.Cleanup(server.Stop)
+	conn, err := grpc.NewClient("passthrough:", grpc.WithTransportCredentials(insecure.NewCredentials()),
+		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return listener.DialContext(ctx) }))
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = conn.Close() })
+	ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+	t.Cleanup(cancel)
+	stream, err := conn.NewStream(ctx, &desc, "/Ledger/Write")
+	require.NoError(t, err)
+	return stream
+}
+
+func recv(s interface{ RecvMsg(m any) error }) (string, error) {
+	entry := new(wrapperspb.StringValue)
+	err := s.RecvMsg(entry)
+	return entry.GetValue(), err
+}
+
+// echoing is the usual handler of a stream, which never looks at its context.
+func echoing(s grpc.ServerStream) error {
+	for {
+		entry, err := recv(s)
+		if err == nil {
+			err = s.SendMsg(wrapperspb.String(entry))
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+// inFront returns an interceptor that wraps the stream before the lock does.
+func inFront(wrap func(grpc.ServerStream) grpc.ServerStream) grpc.ServerOption {
+	return grpc.ChainStreamInterceptor(func(server any, s grpc.ServerStream, _ *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
+		return handler(server, wrap(s))
+	})
+}
+
+type withContext struct {
+	grpc.ServerStream
+	ctx context.Context
+}
+
+func (s withContext) Context() context.Context { return s.ctx }
+
+func TestABlockedRecvEndsWithTheLock(t *testing.T) {
+	for name, handler := range map[string]func(grpc.ServerStream) error{
+		"returns the error":  echoing,
+		"swallows the error": func(s grpc.ServerStream) error { _ = echoing(s); return nil },
+		"hides the error":    func(s grpc.ServerStream) error { return status.Error(codes.Internal, echoing(s).Error()) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				l, nodes := redlocktest.NewLocker(t, 1)
+				stream := open(t, l, bothWays, handler, inFront(func(s grpc.ServerStream) grpc.ServerStream {
+					ctx, cancel := context.WithTimeout(s.Context(), time.Second) // ends first, and stops no Recv
+					t.Cleanup(cancel)
+					return withContext{s, ctx}
+				}))
+				require.NoError(t, stream.SendMsg(wrapperspb.String("entry")))
+				entry, err := recv(stream)
+				require.NoError(t, err)
+				require.Equal(t, "entry", entry)
+				time.Sleep(time.Minute)
+				nodes.At(0).Forget()
+				forgot := time.Now()
+				_, err = recv(stream)
+				requireRetry(t, codes.Aborted, err)
+				require.LessOrEqual(t, time.Since(forgot), 10*time.Second, "the TTL")
+			})
+		})
+	}
+}
+
+func TestABlockedSendEndsWithTheLock(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, _ := redlocktest.NewLocker(t, 1)
+		ended := make(chan error, 1)
+		stream := open(t, l, bothWays, func(s grpc.ServerStream) error {
+			for {
+				if err := s.SendMsg(wrapperspb.String(strings.Repeat("x", 1<<15))); err != nil {
+					ended <- err
+					return nil
+				}
+			}
+		})
+		synctest.Wait() // the client reads nothing
+		require.NoError(t, l.Close())
+		requireRetry(t, codes.Aborted, <-ended)
+		var err error
+		for err == nil {
+			_, err = recv(stream)
+		}
+		requireRetry(t, codes.Aborted, err)
+	})
+}
+
+func TestNothingIsSentWithoutTheLock(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, _ := redlocktest.NewLocker(t, 1)
+		stream := open(t, l, bothWays, func(s grpc.ServerStream) error {
+			_ = l.Close()
+			_ = s.SendMsg(wrapperspb.String("late"))
+			synctest.Wait()
+			return nil
+		})
+		_, err := recv(stream)
+		requireRetry(t, codes.Aborted, err)
+	})
+}
+
+// The response to an upload stands if the handler had read all of it, and only then.
+func TestAnUploadThatLosesItsLock(t *testing.T) {
+	for _, whole := range []bool{true, false} {
+		synctest.Test(t, func(t *testing.T) {
+			l, _ := redlocktest.NewLocker(t, 1)
+			stream := open(t, l, upload, func(s grpc.ServerStream) error {
+				_, _ = recv(s) // takes any error for the end
+				<-s.Context().Done()
+				return s.SendMsg(wrapperspb.String("committed"))
+			})
+			if whole {
+				require.NoError(t, stream.CloseSend())
+			}
+			synctest.Wait()
+			require.NoError(t, l.Close())
+			response, err := recv(stream)
+			if whole {
+				require.NoError(t, err)
+				require.Equal(t, "committed", response)
+			} else {
+				requireRetry(t, codes.Aborted, err)
+			}
+		})
+	}
+}
+
+// receiving is a stream whose RecvMsg is a function.
+type receiving struct {
+	grpc.ServerStream
+	recv func(m any) error
+}
+
+func (s receiving) RecvMsg(m any) error { return s.recv(m) }
+
+// intercept runs handler under the lock, on a stream that receives by recv.
+func intercept(t *testing.T, l *redlock.Locker, recv func(any) error, handler func(grpc.ServerStream) error) error {
+	stream := receiving{withContext{ctx: t.Context()}, recv}
+	return grpclock.Stream(l, ledger)(nil, stream, &grpc.StreamServerInfo{}, func(_ any, s grpc.ServerStream) error { return handler(s) })
+}
+
+func TestALateMessageLeavesTheHandlersMemoryAlone(t *testing.T) {
+	type ofAnotherCodec struct{ Value string }
+	plain, message := new(ofAnotherCodec), new(wrapperspb.StringValue)
+	for m, value := range map[any]*string{plain: &plain.Value, message: &message.Value} {
+		synctest.Test(t, func(t *testing.T) {
+			l, _ := redlocktest.NewLocker(t, 1)
+			next := make(chan string, 1)
+			decode := func(m any) error { return json.Unmarshal([]byte(<-next), m) }
+			err := intercept(t, l, decode, func(s grpc.ServerStream) error {
+				next <- `{"value":"in time"}`
+				require.NoError(t, s.RecvMsg(m))
+				time.AfterFunc(time.Second, func() { _ = l.Close() })
+				return s.RecvMsg(m)
+			})
+			requireRetry(t, codes.Aborted, err)
+			next <- `{"value":"late"}`
+			synctest.Wait()
+			require.Equal(t, "in time", *value)
+		})
+	}
+}
+
+func TestRecvKeepsItsErrorsAndPanics(t *testing.T) {
+	l, _ := redlocktest.NewLocker(t, 1)
+	require.Equal(t, io.EOF, intercept(t, l, func(any) error { return io.EOF }, echoing))
+	broken := errors.New("a codec is broken")
+	require.PanicsWithValue(t, broken, func() { _ = intercept(t, l, func(any) error { panic(broken) }, echoing) })
+}
