@@ -42,6 +42,20 @@ func ExampleOneAtATime() {
 	// Output: 200 paid order 7
 }
 
+type userKey struct{}
+
+// authenticate stands for the authentication of a service.
+func authenticate(next http.Handler) http.Handler {
+	users := map[string]string{"Bearer token-of-ann": "ann"}
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if id, ok := users[r.Header.Get("Authorization")]; ok {
+			next.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), userKey{}, id)))
+		} else {
+			w.WriteHeader(http.StatusUnauthorized)
+		}
+	})
+}
+
 func ExampleIdempotent() {
 	locker := newLocker()
 	defer locker.Close()
@@ -54,11 +68,13 @@ func ExampleIdempotent() {
 	}
 
 	answers := httplock.NewMemory(24 * time.Hour) // for several servers: redisanswers.New(client, 24*time.Hour)
-	user := func(r *http.Request) string { u, _, _ := r.BasicAuth(); return u }
-	mux.Handle("POST /orders", httplock.Idempotent(locker, answers, user)(create))
+	// authenticate verifies the request's credentials, and puts the user's id into its context.
+	user := func(r *http.Request) string { id, _ := r.Context().Value(userKey{}).(string); return id }
+	mux.Handle("POST /orders", authenticate(httplock.Idempotent(locker, answers, user)(create)))
 
 	for range 2 { // the client did not get the first answer
 		r := httptest.NewRequest(http.MethodPost, "/orders", strings.NewReader("a book"))
+		r.Header.Set("Authorization", "Bearer token-of-ann")
 		r.Header.Set(httplock.KeyHeader, "8e03978e-40d5")
 		w := httptest.NewRecorder()
 		mux.ServeHTTP(w, r)
@@ -67,4 +83,18 @@ func ExampleIdempotent() {
 	// Output:
 	// 201 order 1
 	// 201 order 1
+}
+
+func ExampleIdempotentWithOptions() {
+	locker := newLocker()
+	defer locker.Close()
+	user := func(*http.Request) string { return "the only client" }
+
+	answers := httplock.NewMemoryWithLimits(24*time.Hour, httplock.Limits{Bytes: 1 << 30}) // or redisanswers.NewWithLimits
+	idempotent := httplock.IdempotentWithOptions(locker, answers, user, httplock.Options{RequireKey: true, MaxAnswerBytes: 8 << 20})
+
+	w := httptest.NewRecorder()
+	idempotent(http.NotFoundHandler()).ServeHTTP(w, httptest.NewRequest(http.MethodPost, "/orders", nil))
+	fmt.Print(w.Code, " ", w.Body)
+	// Output: 400 Idempotency-Key must have 1 to 255 bytes: send a new UUID, and the same one with each retry
 }

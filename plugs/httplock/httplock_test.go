@@ -1,6 +1,7 @@
 package httplock_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -90,7 +91,7 @@ func counting(status int) http.HandlerFunc {
 }
 
 // alice is who sends requests, unless they say otherwise.
-func alice(r *http.Request) string { return r.Header.Get("User") }
+func alice(r *http.Request) string { return cmp.Or(r.Header.Get("User"), "alice") }
 
 func TestIdempotent(t *testing.T) {
 	l, _ := redlocktest.NewLocker(t, 3)
@@ -120,6 +121,7 @@ func TestAnswersThatAreNotKept(t *testing.T) {
 	l, _ := redlocktest.NewLocker(t, 3)
 	for status, kept := range map[int]bool{
 		http.StatusOK: true, http.StatusNotFound: true, http.StatusPreconditionFailed: true,
+		http.StatusUnauthorized: false, http.StatusForbidden: false, http.StatusProxyAuthRequired: false, http.StatusRequestTimeout: false, http.StatusTooEarly: false,
 		http.StatusConflict: false, http.StatusTooManyRequests: false, http.StatusInternalServerError: false, http.StatusServiceUnavailable: false,
 	} {
 		h := httplock.Idempotent(l, httplock.NewMemory(time.Hour), alice)(counting(status))
@@ -155,24 +157,6 @@ func TestIdempotentWhileItIsServed(t *testing.T) {
 	close(end)
 	<-served
 	require.Equal(t, "done", post(h, "/", "", httplock.KeyHeader, "k").Body.String())
-}
-
-func TestMemoryForgets(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		m := httplock.NewMemory(time.Hour)
-		have := func(key string) bool {
-			a, err := m.Get(t.Context(), key)
-			require.NoError(t, err)
-			return a != nil
-		}
-		require.NoError(t, m.Put(t.Context(), "a", new(httplock.Answer)))
-		time.Sleep(time.Hour - time.Second)
-		require.NoError(t, m.Put(t.Context(), "b", new(httplock.Answer)))
-		require.True(t, have("a"))
-		time.Sleep(time.Second)
-		require.False(t, have("a"))
-		require.True(t, have("b"))
-	})
 }
 
 // broken cannot be read.

@@ -1,11 +1,18 @@
-// Package redisanswers keeps the answers of [httplock.Idempotent] on a Redis, for any number of
+// Package redisanswers stores the answers of [httplock.Idempotent] on a Redis, for any number of
 // servers.
+//
+// Each answer is a string key of its own. Two sorted sets, idempotency:{limits}:keys and
+// idempotency:{limits}:bytes, count the answers for [httplock.Limits]. All stores on one database share them.
 package redisanswers
 
 import (
+	"cmp"
 	"context"
+	_ "embed"
 	"encoding/json"
 	"errors"
+	"log/slog"
+	"strconv"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -13,24 +20,98 @@ import (
 	"github.com/redlock-go/redlock/plugs/httplock"
 )
 
-// Answers keeps the answers of [httplock.Idempotent] in Redis. It is made by [New] and safe for concurrent use.
+// The hash tag puts both sets on one server of a Cluster or a Ring.
+const (
+	keysSet  = "idempotency:{limits}:keys"
+	bytesSet = "idempotency:{limits}:bytes"
+)
+
+//go:embed count.lua
+var countSource string
+
+var countScript = redis.NewScript(countSource)
+
+// Answers stores the answers of [httplock.Idempotent] in Redis. It is made by [New] or [NewWithLimits], and is safe for
+// concurrent use.
 type Answers struct {
 	client  redis.UniversalClient
 	lasting time.Duration
+	limits  httplock.Limits
 }
 
-// New keeps each answer for the given time, on any Redis. It need not be one of the lock's. If it
-// loses its data, requests that come again are carried out again.
+// New stores each answer for the given time, on any Redis, within the default [httplock.Limits]. The Redis need not be
+// one of the lock's. If it loses its data, requests that come again are carried out again.
 func New(client redis.UniversalClient, lasting time.Duration) *Answers {
-	return &Answers{client, lasting}
+	return NewWithLimits(client, lasting, httplock.Limits{})
 }
 
-// Get returns a kept answer to [httplock.Idempotent].
+// NewWithLimits is [New] with other limits. Bytes counts an answer as it is stored: as JSON, with the body in base64.
+func NewWithLimits(client redis.UniversalClient, lasting time.Duration, limits httplock.Limits) *Answers {
+	limits.Bytes = cmp.Or(max(limits.Bytes, 0), httplock.DefaultLimitBytes)
+	limits.Keys = cmp.Or(max(limits.Keys, 0), httplock.DefaultLimitKeys)
+	return &Answers{client, lasting, limits}
+}
+
+// Get returns a stored answer to [httplock.Idempotent].
 func (a *Answers) Get(ctx context.Context, key string) (*httplock.Answer, error) {
-	text, err := a.client.Get(ctx, key).Bytes()
-	if errors.Is(err, redis.Nil) {
-		return nil, nil //nolint:nilnil // as Answers wants it
+	pipe := a.client.Pipeline()
+	get, keys := pipe.Get(ctx, key), pipe.ZCount(ctx, keysSet, strconv.FormatInt(time.Now().UnixMilli(), 10), "+inf")
+	_, _ = pipe.Exec(ctx) // each command has its own error, and that of the count is no reason to refuse a request
+	switch {
+	case !errors.Is(get.Err(), redis.Nil):
+		return decode(get)
+	case keys.Val() >= int64(a.limits.Keys):
+		return nil, httplock.ErrFull
 	}
+	return nil, nil //nolint:nilnil // as Answers wants it
+}
+
+// Put stores an answer for [httplock.Idempotent].
+func (a *Answers) Put(ctx context.Context, key string, answer *httplock.Answer) error {
+	text, err := json.Marshal(answer)
+	if err == nil && len(text) > a.limits.Bytes { // it would displace all others, and then itself
+		text, err = json.Marshal(answer.Receipt())
+	}
+	if err != nil {
+		return err
+	}
+	if err := a.client.Set(ctx, key, text, a.lasting).Err(); err != nil {
+		return err
+	}
+	if err := a.count(ctx, key, len(text)); err != nil {
+		slog.Warn("redlock: an answer is stored, but the limits of the store could not be applied; "+
+			"they need scripts and sorted sets on the keys idempotency:*", "error", err)
+	}
+	return nil
+}
+
+// count adds an answer to the sets, and replaces the answers that it displaces by their receipts.
+func (a *Answers) count(ctx context.Context, key string, size int) error {
+	displaced, err := countScript.Run(ctx, a.client, []string{keysSet, bytesSet},
+		key, size, a.limits.Bytes, time.Now().UnixMilli(), a.lasting.Milliseconds()).StringSlice()
+	if err != nil {
+		return err
+	}
+	reads, writes := a.client.Pipeline(), a.client.Pipeline()
+	gets := make([]*redis.StringCmd, len(displaced))
+	for i, key := range displaced {
+		gets[i] = reads.Get(ctx, key)
+	}
+	_, _ = reads.Exec(ctx) // each command has its own error
+	var failed error
+	for i, key := range displaced {
+		if receipt, err := receiptOf(gets[i]); err == nil {
+			writes.SetXX(ctx, key, receipt, redis.KeepTTL)
+		} else if !errors.Is(err, redis.Nil) {
+			failed = err
+		}
+	}
+	_, err = writes.Exec(ctx)
+	return errors.Join(failed, err)
+}
+
+func decode(get *redis.StringCmd) (*httplock.Answer, error) {
+	text, err := get.Bytes()
 	if err != nil {
 		return nil, err
 	}
@@ -38,11 +119,10 @@ func (a *Answers) Get(ctx context.Context, key string) (*httplock.Answer, error)
 	return answer, json.Unmarshal(text, answer)
 }
 
-// Put keeps an answer for [httplock.Idempotent].
-func (a *Answers) Put(ctx context.Context, key string, answer *httplock.Answer) error {
-	text, err := json.Marshal(answer)
+func receiptOf(get *redis.StringCmd) ([]byte, error) {
+	answer, err := decode(get)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	return a.client.Set(ctx, key, text, a.lasting).Err()
+	return json.Marshal(answer.Receipt())
 }

@@ -1,8 +1,11 @@
 package redisanswers_test
 
 import (
+	"crypto/sha256"
+	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"strconv"
 	"testing"
 	"time"
 
@@ -14,6 +17,7 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 	"github.com/redlock-go/redlock/plugs/httplock"
 	"github.com/redlock-go/redlock/plugs/httplock/redisanswers"
+	"github.com/redlock-go/redlock/redlocktest"
 )
 
 func TestMain(m *testing.M) { testmain.Run(m) }
@@ -50,7 +54,7 @@ func TestAnswersBesideLocksWithoutAPrefix(t *testing.T) {
 	require.NoError(t, err)
 	defer l.Close()
 	require.NoError(t, l.Init(t.Context()))
-	anybody := func(*http.Request) string { return "" }
+	anybody := func(*http.Request) string { return "anybody" }
 	h := httplock.Idempotent(l, redisanswers.New(client, time.Hour), anybody, redlock.WithWait(time.Minute))(http.NotFoundHandler())
 	for _, replayed := range []string{"", "true"} {
 		w, r := httptest.NewRecorder(), httptest.NewRequest(http.MethodPost, "/", nil)
@@ -58,4 +62,104 @@ func TestAnswersBesideLocksWithoutAPrefix(t *testing.T) {
 		h.ServeHTTP(w, r)
 		require.Equal(t, []any{http.StatusNotFound, replayed}, []any{w.Code, w.Header().Get(httplock.ReplayedHeader)})
 	}
+}
+
+func newClient(t *testing.T) *redis.Client {
+	server, err := redisproc.Start(t.Context(), redisproc.Options{})
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = server.Close() })
+	client := redis.NewClient(&redis.Options{Addr: server.Addr()})
+	t.Cleanup(func() { _ = client.Close() })
+	return client
+}
+
+// playLimits fills a store past both of its limits.
+func playLimits(t *testing.T, client redis.UniversalClient) {
+	answers := redisanswers.NewWithLimits(client, time.Hour, httplock.Limits{Bytes: 2500, Keys: 5})
+	sizes := []int{1000, 1000, 1000, 1000, 3000} // a third more in base64
+	for key, size := range sizes {
+		a, err := answers.Get(t.Context(), strconv.Itoa(key))
+		require.NoError(t, err)
+		require.Nil(t, a)
+		for range 2 { // a Put that is repeated counts once
+			require.NoError(t, answers.Put(t.Context(), strconv.Itoa(key), &httplock.Answer{Request: "r", Password: "p", Status: 201, Body: make([]byte, size)}))
+		}
+	}
+	var statuses []int
+	for key := range sizes {
+		a, err := answers.Get(t.Context(), strconv.Itoa(key))
+		require.NoError(t, err)
+		require.Equal(t, "rp", a.Request+a.Password)
+		statuses = append(statuses, a.Status)
+	}
+	require.Equal(t, []int{410, 410, 410, 201, 410}, statuses)
+	_, err := answers.Get(t.Context(), "new")
+	require.ErrorIs(t, err, httplock.ErrFull)
+	for _, key := range []string{"0", "idempotency:{limits}:keys", "idempotency:{limits}:bytes"} {
+		require.Equal(t, time.Hour, client.TTL(t.Context(), key).Val().Round(time.Hour), key)
+	}
+}
+
+func TestLimits(t *testing.T) { playLimits(t, newClient(t)) }
+
+func TestLimitsOnACluster(t *testing.T) {
+	testmain.Long(t)
+	cluster, err := redisproc.StartCluster(t.Context(), 3, 0)
+	require.NoError(t, err)
+	defer cluster.Close()
+	client := redis.NewClusterClient(&redis.ClusterOptions{Addrs: cluster.Addrs()})
+	defer client.Close()
+	playLimits(t, client)
+}
+
+func TestAnswersThatExpiredMakeRoom(t *testing.T) {
+	client, limits := newClient(t), httplock.Limits{Bytes: 3000, Keys: 2}
+	lasting, brief := redisanswers.NewWithLimits(client, time.Hour, limits), redisanswers.NewWithLimits(client, time.Millisecond, limits)
+	require.NoError(t, lasting.Put(t.Context(), "stays", new(httplock.Answer)))
+	require.NoError(t, brief.Put(t.Context(), "k", &httplock.Answer{Body: make([]byte, 1500)}))
+	require.Eventually(t, func() bool {
+		a, err := lasting.Get(t.Context(), "k")
+		return a == nil && err == nil
+	}, time.Minute, time.Millisecond)
+	require.NoError(t, lasting.Put(t.Context(), "k", &httplock.Answer{Status: 201, Body: make([]byte, 1600)}))
+	a, err := lasting.Get(t.Context(), "k")
+	require.NoError(t, err)
+	require.Equal(t, 201, a.Status, "the key's new answer is not displaced with its old one")
+}
+
+// Earlier versions needed no other commands.
+func TestAUserWithOnlyGetAndSet(t *testing.T) {
+	admin := newClient(t)
+	require.NoError(t, admin.Do(t.Context(), "ACL", "SETUSER", "shop", "on", ">secret", "~*", "+get", "+set").Err())
+	client := redis.NewClient(&redis.Options{Addr: admin.Options().Addr, Username: "shop", Password: "secret"})
+	defer client.Close()
+	answers := redisanswers.New(client, time.Hour)
+	a, err := answers.Get(t.Context(), "k")
+	require.NoError(t, err)
+	require.Nil(t, a)
+	require.NoError(t, answers.Put(t.Context(), "k", &httplock.Answer{Status: 201}))
+	a, err = answers.Get(t.Context(), "k")
+	require.NoError(t, err)
+	require.Equal(t, 201, a.Status)
+}
+
+// Earlier versions stored cookies and a 401, too.
+func TestAnswersOfEarlierVersions(t *testing.T) {
+	client := newClient(t)
+	l, _ := redlocktest.NewLocker(t, 1)
+	h := httplock.Idempotent(l, redisanswers.New(client, time.Hour), func(*http.Request) string { return "ann" })(http.NotFoundHandler())
+	replay := func(status int) *httptest.ResponseRecorder {
+		key := fmt.Sprintf("idempotency:%x", sha256.Sum256([]byte("3:ann1:k")))
+		text := fmt.Sprintf(`{"request":"%x","status":%d,"header":{"Location":["/7"],"Set-Cookie":["a=b"]},"body":"cGFpZA=="}`,
+			sha256.Sum256([]byte("4:POST1:/0:")), status)
+		require.NoError(t, client.Set(t.Context(), key, text, time.Hour).Err())
+		w, r := httptest.NewRecorder(), httptest.NewRequest(http.MethodPost, "/", nil)
+		r.Header.Set(httplock.KeyHeader, "k")
+		r.SetBasicAuth("ann", "right")
+		h.ServeHTTP(w, r)
+		return w
+	}
+	w := replay(http.StatusCreated)
+	require.Equal(t, []any{http.StatusCreated, "paid", http.Header{"Location": {"/7"}, httplock.ReplayedHeader: {"true"}}}, []any{w.Code, w.Body.String(), w.Header()})
+	require.Equal(t, http.StatusNotFound, replay(http.StatusUnauthorized).Code)
 }

@@ -1,0 +1,73 @@
+package httplock_test
+
+import (
+	"net/http"
+	"strconv"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock/plugs/httplock"
+	"github.com/redlock-go/redlock/redlocktest"
+)
+
+func TestMemoryForgets(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := httplock.NewMemory(time.Hour)
+		have := func(key string) bool {
+			a, err := m.Get(t.Context(), key)
+			require.NoError(t, err)
+			return a != nil
+		}
+		require.NoError(t, m.Put(t.Context(), "a", new(httplock.Answer)))
+		time.Sleep(time.Hour - time.Second)
+		require.NoError(t, m.Put(t.Context(), "b", new(httplock.Answer)))
+		require.True(t, have("a"))
+		time.Sleep(time.Second)
+		require.False(t, have("a"))
+		require.True(t, have("b"))
+	})
+}
+
+func TestMemoryKeepsReceiptsOfTheOldestAnswers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, _ := redlocktest.NewLocker(t, 1)
+		h := httplock.Idempotent(l, httplock.NewMemoryWithLimits(time.Hour, httplock.Limits{Bytes: 2500}), alice)(counting(http.StatusCreated))
+		sizes := []int{1000, 1000, 1000, 3000}
+		all := func() (statuses []int) {
+			for key, size := range sizes {
+				statuses = append(statuses, post(h, "/", strings.Repeat("x", size), httplock.KeyHeader, strconv.Itoa(key)).Code)
+			}
+			return statuses
+		}
+		for range 2 { // answers that expire make room
+			require.Equal(t, []int{201, 201, 201, 201}, all())
+			require.Equal(t, []int{410, 201, 201, 410}, all())
+			time.Sleep(time.Hour)
+		}
+	})
+}
+
+func TestAFullMemoryRefusesNewKeysBeforeTheWork(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, _ := redlocktest.NewLocker(t, 1)
+		h := httplock.Idempotent(l, httplock.NewMemoryWithLimits(time.Hour, httplock.Limits{Keys: 1}), alice)(counting(http.StatusCreated))
+		post(h, "/", "", httplock.KeyHeader, "old")
+		require.Equal(t, http.StatusServiceUnavailable, post(h, "/", "", httplock.KeyHeader, "new").Code)
+		require.Equal(t, " 1", post(h, "/", "", httplock.KeyHeader, "old").Body.String())
+		time.Sleep(time.Hour)
+		require.Equal(t, " 2", post(h, "/", "", httplock.KeyHeader, "new").Body.String())
+	})
+}
+
+func TestMemoryHasALimitByDefault(t *testing.T) {
+	m, half := httplock.NewMemory(time.Hour), &httplock.Answer{Status: http.StatusOK, Body: make([]byte, httplock.DefaultLimitBytes/2+1)}
+	require.NoError(t, m.Put(t.Context(), "a", half))
+	require.NoError(t, m.Put(t.Context(), "b", half))
+	a, err := m.Get(t.Context(), "a")
+	require.NoError(t, err)
+	require.Equal(t, http.StatusGone, a.Status)
+}

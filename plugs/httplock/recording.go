@@ -1,0 +1,95 @@
+package httplock
+
+import (
+	"bytes"
+	"net/http"
+	"slices"
+)
+
+// recording is the copy of an answer that is to be stored. It holds the body back until release, so that the answer is
+// stored before the client has it, and a slow client holds no lock. A flush or a body above the limit releases it early.
+//
+// A nil recording records nothing; write and answer need a real one.
+type recording struct {
+	client    http.ResponseWriter
+	limit     int
+	front     http.Header // as middleware in front has left it
+	changed   http.Header // by the handler; no values for a header that it deleted
+	body      []byte
+	released  bool // the body goes to the client as it is written
+	abandoned bool // body is not the whole answer
+}
+
+func newRecording(client http.ResponseWriter, limit int) *recording {
+	_, underGin := beneath[ginWriter](client) // its handlers ask gin's own writer whether anything was written
+	return &recording{client: client, limit: limit, front: client.Header().Clone(), released: underGin}
+}
+
+// noteHeader keeps what the handler has changed. The other headers belong to this request, and a retry has its own.
+func (r *recording) noteHeader(final http.Header) {
+	if r == nil {
+		return
+	}
+	r.changed = make(http.Header)
+	for name := range r.front {
+		if _, ok := final[name]; !ok {
+			r.changed[name] = nil
+		}
+	}
+	for name, values := range final {
+		if before, ok := r.front[name]; !ok || !slices.Equal(before, values) {
+			r.changed[name] = slices.Clone(values)
+		}
+	}
+}
+
+func (r *recording) write(p []byte) (int, error) {
+	if len(r.body)+len(p) > r.limit {
+		r.abandon()
+	}
+	if r.abandoned {
+		return r.client.Write(p)
+	}
+	r.body = append(r.body, p...)
+	if r.released {
+		_, _ = r.client.Write(p) // see excuse
+	}
+	return len(p), nil
+}
+
+// excuse hides the error of a client that has gone: the handler is to finish the answer, for the retry.
+func (r *recording) excuse(err error) error {
+	if r != nil && !r.abandoned {
+		return nil
+	}
+	return err
+}
+
+// release sends what was held back.
+func (r *recording) release() {
+	if r == nil || r.released {
+		return
+	}
+	r.released = true
+	if len(r.body) > 0 {
+		_, _ = r.client.Write(r.body) // a client that has gone comes again
+	}
+}
+
+// abandon gives up the copy of the body.
+func (r *recording) abandon() {
+	if r != nil {
+		r.release()
+		r.body, r.abandoned = nil, true
+	}
+}
+
+// answer returns what is to be stored: the answer without its cookies, or its receipt if that is not to be had whole.
+func (r *recording) answer(asked Answer, status int) *Answer {
+	asked.Status, asked.Header, asked.Body = status, withoutCookies(r.changed), bytes.Clone(r.body)
+	gin, underGin := beneath[ginWriter](r.client)
+	if bypassed := underGin && gin.Size() > 0 && len(r.body) == 0; bypassed || r.abandoned || asked.size() > r.limit {
+		return asked.Receipt()
+	}
+	return &asked
+}
