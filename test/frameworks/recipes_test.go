@@ -1,0 +1,73 @@
+package frameworks
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net/http"
+
+	"github.com/gin-gonic/gin"
+	"github.com/labstack/echo/v4"
+	echo5 "github.com/labstack/echo/v5"
+)
+
+// docs/plugs.md shows the recipes of this file.
+
+func forEcho(middleware func(http.Handler) http.Handler) echo.MiddlewareFunc {
+	return func(next echo.HandlerFunc) echo.HandlerFunc {
+		return echo.WrapMiddleware(middleware)(func(c echo.Context) error {
+			err := next(c)
+			switch stopped := c.Request().Context().Err() != nil; {
+			case stopped && (err == nil || errors.Is(err, context.Canceled)):
+				return err // httplock answers, unless the handler has
+			case err != nil:
+				c.Echo().HTTPErrorHandler(err, c) // in echo v5: (c, err)
+			default:
+				_, _ = c.Response().Write(nil) // 200, unless the handler has answered
+			}
+			return err
+		})
+	}
+}
+
+func forEcho5(middleware func(http.Handler) http.Handler) echo5.MiddlewareFunc {
+	return func(next echo5.HandlerFunc) echo5.HandlerFunc {
+		return echo5.WrapMiddleware(middleware)(func(c *echo5.Context) error {
+			err := next(c)
+			switch stopped := c.Request().Context().Err() != nil; {
+			case stopped && (err == nil || errors.Is(err, context.Canceled)):
+				return err
+			case err != nil:
+				c.Echo().HTTPErrorHandler(c, err)
+			default:
+				_, _ = c.Response().Write(nil)
+			}
+			return err
+		})
+	}
+}
+
+func forGin(middleware func(http.Handler) http.Handler) gin.HandlerFunc {
+	return func(c *gin.Context) {
+		writer, request := c.Writer, c.Request
+		defer func() { c.Writer, c.Request = writer, request }()
+		middleware(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			c.Writer, c.Request = through{writer, w}, r
+			c.Next()
+			if len(c.Errors) == 0 && r.Context().Err() == nil {
+				w.WriteHeader(writer.Status()) // 200, unless the handler has answered
+			}
+		})).ServeHTTP(writer, request)
+		c.Abort() // after a refusal or a replay the handler must not run
+	}
+}
+
+// through has gin write to w.
+type through struct {
+	gin.ResponseWriter
+	w http.ResponseWriter
+}
+
+func (t through) WriteHeader(status int)            { t.w.WriteHeader(status) }
+func (t through) Write(p []byte) (int, error)       { return t.w.Write(p) }
+func (t through) WriteString(s string) (int, error) { return io.WriteString(t.w, s) }
