@@ -42,8 +42,9 @@ export GORACE ?= atexit_sleep_ms=0
 # no inlining, and the collector runs less often. What the tests build themselves inherits this.
 # Big modules that the tests hardly run are not optimized either. SQLite is translated C, with memory of its own
 # that the race detector does not watch.
-BULKY := google.golang.org go.opentelemetry.io modernc.org golang.org/x/crypto golang.org/x/net $(addprefix github.com/, \
-	compose-spec felixge hibiken jackc klauspost moby redis/rueidis riverqueue testcontainers)
+BULKY := go.mongodb.org google.golang.org go.opentelemetry.io modernc.org golang.org/x/crypto golang.org/x/net $(addprefix github.com/, \
+	compose-spec felixge hibiken jackc klauspost moby redis/rueidis riverqueue testcontainers \
+	gabriel-vasile go-playground goccy leodido pelletier quic-go ugorji)
 CHECKS := test test-all test-tools servers race flakes chaos cover sim model model-long interleavings mutants vet golangci actionlint
 $(CHECKS): export GOGC ?= 400
 $(CHECKS): export GOFLAGS := $(shell go env GOFLAGS) '-gcflags=all=-dwarf=false -l' -gcflags=std=-dwarf=false \

@@ -47,7 +47,7 @@ func TestSnippetsAreThoseOfExamples(t *testing.T) {
 			return err
 		}
 		text, err := os.ReadFile(path)
-		if strings.HasPrefix(filepath.ToSlash(path), "examples/") {
+		if path := filepath.ToSlash(path); strings.HasPrefix(path, "examples/") || path == "test/frameworks/recipes_test.go" {
 			examples = append(examples, string(text))
 		} else if strings.HasSuffix(path, "_test.go") {
 			examples = append(examples, body.FindAllString(string(text), -1)...)
