@@ -26,6 +26,9 @@ import (
 // which lasts until it is released or lost, its max hold is up or the Locker is closed. The lease's Context
 // carries the values of ctx.
 //
+// Keep the Lease: one that the program has dropped is not renewed after the next garbage collection, and ends with
+// its TTL. For a lock that lasts as long as the process, use [Locker.Do] or package election.
+//
 // Processes get the lock in the order of their arrival. The callers of one Locker stand in a line, which has one entry
 // in the lock's queue on the nodes; a release reserves the lock for the first entry, and wakes that process. A poll
 // every 667 ms covers a lost wake-up, and a waiter that died delays the others by 2 s at most. [Lease.Release]

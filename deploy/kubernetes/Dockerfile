@@ -1,5 +1,5 @@
 # The service of worker.yaml:
-#   CGO_ENABLED=0 go build -o deploy/kubernetes/worker ./examples/worker
+#   CGO_ENABLED=0 go -C examples/worker build -o ../../deploy/kubernetes/worker .
 #   docker build -t worker deploy/kubernetes
 FROM scratch
 COPY worker /worker

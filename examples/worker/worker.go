@@ -3,71 +3,92 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
+	"log"
 	"net"
 	"net/http"
 	"sync/atomic"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
 	"github.com/redis/go-redis/v9"
 
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/election"
 	"github.com/redlock-go/redlock/fence/fenceredis"
+	"github.com/redlock-go/redlock/plugs/httplock"
 )
 
 // The keys of the data, in one slot where that is a Cluster.
 const (
 	schemaKey  = "{worker}:schema"
 	reportsKey = "{worker}:reports"
+	sentKey    = "{worker}:sent"
 )
 
 // worker is one replica.
 type worker struct {
 	locker   *redlock.Locker
-	data     *redis.Client
-	host     string
-	say      func(format string, args ...any)
+	data     redis.UniversalClient
+	registry prometheus.Gatherer
 	migrated atomic.Bool
 }
 
-// serve migrates, answers and stands for election until ctx ends, and then leaves in order: the
-// next leader begins as soon as this one has stopped, and not after a TTL.
-func (w *worker) serve(ctx context.Context, l net.Listener, metrics http.Handler) error {
-	server := &http.Server{Handler: w.handler(ctx, metrics), ReadHeaderTimeout: 5 * time.Second}
-	served := make(chan error, 1)
-	go func() { served <- server.Serve(l) }()
-	err := w.migrate(ctx)
-	if err == nil {
-		err = election.New(w.locker, "reports").Run(ctx, w.lead)
+// serve answers requests and runs the background work until signalled ends or one of them fails. Then it leaves in
+// order, so that the next leader begins as soon as this one has stopped, and not after a TTL.
+func (w *worker) serve(signalled context.Context, listener net.Listener) (err error) {
+	server := &http.Server{Handler: w.handler(), ReadHeaderTimeout: 5 * time.Second}
+	background := context.WithoutCancel(signalled) // the leader leads on while the requests finish
+	ended := make(chan error, 2)
+	go func() { ended <- server.Serve(listener) }()
+	go func() { ended <- w.work(background) }()
+	select {
+	case <-signalled.Done():
+	case err = <-ended:
 	}
-	late, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
+
+	ctx, cancel := context.WithTimeout(background, 20*time.Second) // below the grace period of whoever sent the signal
 	defer cancel()
-	err = errors.Join(err, server.Shutdown(late))
-	if stopped := <-served; !errors.Is(stopped, http.ErrServerClosed) {
-		err = errors.Join(err, stopped)
-	}
-	return err
+	err = errors.Join(err, server.Shutdown(ctx))    // first the requests, which may need locks
+	return errors.Join(err, w.locker.Shutdown(ctx)) // then the holders: they are told to stop, and release
 }
 
-// handler answers the probes. The process lives as long as it answers at all: to restart it mends no
-// Redis. It is ready when the data is migrated and a majority of the nodes votes.
-func (w *worker) handler(ctx context.Context, metrics http.Handler) http.Handler {
+// work migrates the data, and then campaigns until the Locker is shut down.
+func (w *worker) work(ctx context.Context) error {
+	if err := w.migrate(ctx); err != nil {
+		return err
+	}
+	return election.New(w.locker, "reports").Run(ctx, w.lead)
+}
+
+// handler has the service's routes.
+func (w *worker) handler() http.Handler {
 	mux := http.NewServeMux()
-	mux.Handle("GET /metrics", metrics)
-	mux.HandleFunc("GET /livez", func(http.ResponseWriter, *http.Request) {})
+	mux.Handle("GET /metrics", promhttp.HandlerFor(w.registry, promhttp.HandlerOpts{}))
+	mux.HandleFunc("GET /livez", func(http.ResponseWriter, *http.Request) {}) // a restart of the process fixes no Redis
 	mux.HandleFunc("GET /readyz", func(rw http.ResponseWriter, r *http.Request) {
 		err := w.locker.Health(r.Context()).Err()
-		switch {
-		case ctx.Err() != nil:
-			err = errors.New("shutting down")
-		case !w.migrated.Load():
+		if !w.migrated.Load() {
 			err = errors.Join(errors.New("the data is not migrated yet"), err)
 		}
 		if err != nil {
 			http.Error(rw, err.Error(), http.StatusServiceUnavailable)
 		}
 	})
+	perInvoice := httplock.OneAtATime(w.locker, func(r *http.Request) string { return "invoice:" + r.PathValue("id") })
+	mux.Handle("POST /invoices/{id}/send", perInvoice(http.HandlerFunc(w.sendInvoice)))
 	return mux
+}
+
+// sendInvoice runs under the invoice's lock. The request's context ends if that lock is lost.
+func (w *worker) sendInvoice(rw http.ResponseWriter, r *http.Request) {
+	times, err := w.data.HIncrBy(r.Context(), sentKey, r.PathValue("id"), 1).Result()
+	if err != nil {
+		http.Error(rw, "the invoice may not have been sent", http.StatusServiceUnavailable)
+		return
+	}
+	fmt.Fprintf(rw, "sent %d times\n", times)
 }
 
 // migrations bring the data from one version to the next.
@@ -77,7 +98,7 @@ var migrations = [][]any{
 }
 
 // migrate is done by the first replica; the others wait for it, and find nothing to do. A step may be
-// repeated after a crash. The number of the lease keeps out a replica that stood still meanwhile.
+// repeated after a crash. The fencing token keeps out a replica that stood still meanwhile.
 func (w *worker) migrate(ctx context.Context) error {
 	err := w.locker.Do(ctx, "migrations", func(ctx context.Context) error {
 		lease, _ := redlock.FromContext(ctx)
@@ -93,7 +114,7 @@ func (w *worker) migrate(ctx context.Context) error {
 			if _, err := fenceredis.Do(ctx, w.data, schemaKey, n, "SET", schemaKey, version+1); err != nil {
 				return err
 			}
-			w.say("%s migrated the data to version %d", w.host, version+1)
+			log.Printf("migrated the data to version %d", version+1)
 		}
 		return nil
 	}, redlock.WithFencing())
@@ -103,8 +124,8 @@ func (w *worker) migrate(ctx context.Context) error {
 
 // lead writes a report every second, while no other replica does.
 func (w *worker) lead(ctx context.Context, term election.Term) error {
-	w.say("%s leads, term %d", w.host, term.Fence)
-	defer w.say("%s has stopped", w.host)
+	log.Printf("leading, term %d", term.Fence)
+	defer log.Print("stopped leading")
 	for every := time.NewTicker(time.Second); ; {
 		select {
 		case <-ctx.Done():
@@ -113,7 +134,7 @@ func (w *worker) lead(ctx context.Context, term election.Term) error {
 		case <-every.C:
 		}
 		if _, err := fenceredis.Do(ctx, w.data, reportsKey, uint64(term.Fence), "INCR", reportsKey); err != nil && ctx.Err() == nil {
-			w.say("a report failed: %v", err)
+			log.Printf("a report failed: %v", err)
 		}
 	}
 }

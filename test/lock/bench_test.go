@@ -1,10 +1,12 @@
 package lock_test
 
 import (
+	"strconv"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 	"github.com/redlock-go/redlock/internal/testing/redistest"
@@ -27,6 +29,34 @@ func BenchmarkPair(b *testing.B) {
 					b.Fatal(err)
 				}
 			}
+		})
+	}
+}
+
+// BenchmarkLabel shows what a label costs an acquire and its release, also in the server's processor time.
+func BenchmarkLabel(b *testing.B) {
+	for name, opts := range map[string][]redlock.Option{"without": nil, "with": {redlock.WithProcessLabel()}} {
+		b.Run(name, func(b *testing.B) {
+			servers := redistest.Start(b, 1, redisproc.Options{})
+			l, admin := locktest.OverServers(b, servers, opts...), redistest.Admin(b, servers[0])
+			require.NoError(b, l.Init(b.Context()))
+			serverSeconds := func() (sum float64) {
+				info := admin.Info(b.Context(), "cpu").Val()
+				for _, field := range []string{"used_cpu_user", "used_cpu_sys"} {
+					seconds, err := strconv.ParseFloat(redistest.Info(info, field), 64)
+					require.NoError(b, err)
+					sum += seconds
+				}
+				return sum
+			}
+			before := serverSeconds()
+			for b.Loop() {
+				lease, err := l.TryAcquire(b.Context(), "x")
+				if err != nil || lease.Release(b.Context()) != nil {
+					b.Fatal("no acquire, or no release: ", err)
+				}
+			}
+			b.ReportMetric((serverSeconds()-before)*1e6/float64(b.N), "server-µs/op")
 		})
 	}
 }
