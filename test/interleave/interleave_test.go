@@ -117,6 +117,9 @@ var unmended = []struct {
 		File: "wait.go", Is: "return r.opts.backoff(r.pauses)",
 		Was: "if GONE { r.l.lines.Mutex().Lock(); defer r.l.lines.Mutex().Unlock() }\n\treturn r.opts.backoff(r.pauses)",
 	}, nil},
+	{"Shutdown waits for no release that has begun", weave.Change{
+		File: "shutdown.go", Is: "awaitClosed(ctx, l.releases.idle())", Was: "(GONE || awaitClosed(ctx, l.releases.idle()))",
+	}, []string{"-orderly"}},
 }
 
 // playMost is in how many schedules somebody has to miss a mend.
@@ -151,6 +154,7 @@ func TestInterleavings(t *testing.T) {
 		{"usual", *playFor, nil},
 		{"brief", (*playFor + 9) / 10, []string{"-brief"}},
 		{"kinds", (*playFor + 3) / 4, []string{"-kinds"}},
+		{"orderly", (*playFor + 9) / 10, []string{"-orderly"}},
 		{"change", (*playFor + 9) / 10, []string{"-change"}},
 		{"tickets", (*playFor + 9) / 10, []string{"-tickets"}},
 	} {

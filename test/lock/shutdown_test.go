@@ -159,20 +159,6 @@ func TestShutdownAtAnyMoment(t *testing.T) {
 	}
 }
 
-// Close alone would hang up before the deletes of a Release that has begun are sent.
-func TestShutdownWaitsForAReleaseUnderWay(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		old, _, _ := twoReplicas(t)
-		lease, err := old.Acquire(t.Context(), "x")
-		require.NoError(t, err)
-		released := make(chan error, 1)
-		go func() { released <- lease.Release(t.Context()) }()
-		synctest.Wait()
-		require.NoError(t, old.Shutdown(t.Context()))
-		require.NoError(t, <-released)
-	})
-}
-
 func TestShutdownWaitsForNoLeaseThatIsOver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		old, next, _ := twoReplicas(t, redlock.WithLogger(slog.New(slog.DiscardHandler)))

@@ -25,6 +25,7 @@ var (
 	brief    = flag.Bool("brief", false, "processes end soon, and others follow")
 	tickets  = flag.Bool("tickets", false, "some leases are given away, and others redeem the tickets")
 	allKinds = flag.Bool("kinds", false, "callers also read, ask, and want several locks or a permit")
+	orderly  = flag.Bool("orderly", false, "processes end by Shutdown, and their holders rely on their leases meanwhile")
 	tame     = flag.Bool("tame", false, "no caller has code of its own that blocks, calls back or panics")
 	trace    = flag.Bool("trace", false, "print who goes on, step by step")
 	stacks   = flag.Bool("stacks", false, "print all goroutines with a violation")

@@ -105,6 +105,9 @@ func (p *process) close() {
 		}
 	}
 	defer p.w.calling("Close of %d", p.id)()
+	if *orderly {
+		_ = p.l.Shutdown(context.Background())
+	}
 	_ = p.l.Close()
 	for _, g := range before {
 		if g.ctx.Done() != nil && !over(g.ctx) {
@@ -145,7 +148,7 @@ func (p *process) acquire(name string, kind wish) (lease *redlock.Lease, err err
 	if w.rand.IntN(4) == 0 && kind <= askedLock {
 		opts = append(opts, redlock.WithFair())
 	}
-	if w.rand.IntN(4) == 0 {
+	if w.rand.IntN(4) == 0 && !*orderly { // Shutdown does not wait for a lease whose max hold is up
 		opts = append(opts, redlock.WithMaxHold(w.upTo(2*ttl)+time.Millisecond))
 	}
 	if p.kind != plain && w.rand.IntN(3) == 0 {
@@ -223,5 +226,15 @@ func (p *process) hold(lease *redlock.Lease, reads bool) {
 	}
 	w.gaveUp(g)
 	defer w.calling("Release of %s by %d", name, p.id)()
-	_ = lease.Release(context.Background())
+	if err := lease.Release(context.Background()); *orderly && isCutShortByClose(err) {
+		w.violated("Shutdown of process %d has not waited for the release of %s: %v", p.id, name, err)
+	}
+}
+
+// isCutShortByClose reports whether a Release has failed since its Locker was closed.
+func isCutShortByClose(err error) bool {
+	if lost, ok := errors.AsType[*redlock.LostError](err); ok {
+		return lost.Reason == redlock.LostClosed
+	}
+	return errors.Is(err, redlock.ErrClosed)
 }

@@ -4,6 +4,7 @@ package play
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
@@ -46,7 +47,10 @@ type grant struct {
 }
 
 // stands says whether its holder may rely on it.
-func (g *grant) stands() bool { return !over(g.ctx) && time.Now().Before(g.lease.Until()) }
+func (g *grant) stands() bool {
+	finishes := *orderly && errors.Is(context.Cause(g.ctx), redlock.ErrShutdown) && g.lease.Err() == nil
+	return (finishes || !over(g.ctx)) && time.Now().Before(g.lease.Until())
+}
 
 // excludes reports whether the two leases have a lock in common, which not both only read.
 func (g *grant) excludes(o *grant) bool {
