@@ -2,6 +2,7 @@ package lock_test
 
 import (
 	"strconv"
+	"sync/atomic"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -33,7 +34,7 @@ func BenchmarkPair(b *testing.B) {
 	}
 }
 
-// BenchmarkLabel shows what a label costs an acquire and its release, also in the server's processor time.
+// BenchmarkLabel shows what a label costs an acquire and its release with 32 callers for each core, also in the server's processor time.
 func BenchmarkLabel(b *testing.B) {
 	for name, opts := range map[string][]redlock.Option{"without": nil, "with": {redlock.WithProcessLabel()}} {
 		b.Run(name, func(b *testing.B) {
@@ -49,13 +50,18 @@ func BenchmarkLabel(b *testing.B) {
 				}
 				return sum
 			}
+			var callers atomic.Int64
 			before := serverSeconds()
-			for b.Loop() {
-				lease, err := l.TryAcquire(b.Context(), "x")
-				if err != nil || lease.Release(b.Context()) != nil {
-					b.Fatal("no acquire, or no release: ", err)
+			b.SetParallelism(32)
+			b.ResetTimer()
+			b.RunParallel(func(pb *testing.PB) {
+				name := strconv.FormatInt(callers.Add(1), 10)
+				for pb.Next() {
+					if lease, err := l.TryAcquire(b.Context(), name); err != nil || lease.Release(b.Context()) != nil {
+						b.Error("no acquire, or no release: ", err)
+					}
 				}
-			}
+			})
 			b.ReportMetric((serverSeconds()-before)*1e6/float64(b.N), "server-µs/op")
 		})
 	}
