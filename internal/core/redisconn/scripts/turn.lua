@@ -5,7 +5,7 @@
 -- reply: the status QUEUED, or that of the acquire
 local keys, who, number, n, reader = KEYS, unpack(ARGV, #ARGV - 3)
 local KEYS, ARGV = {unpack(keys, 1, #keys - 2 * n)}, {unpack(ARGV, 1, #ARGV - 4)}
-reader = reader == '1'
+n, reader = tonumber(n), reader == '1' -- the Lua of miniredis takes no text as the end of a loop
 -- Most readers meet neither a queue nor a reservation, and what follows would double their cost.
 if not reader or redis.call('EXISTS', keys[3], keys[4]) > 0 or redis.call('TYPE', keys[1])['ok'] == 'string' then
   -- Here stands queue.lua.
