@@ -7,6 +7,8 @@
 //
 // Inside a testing/synctest bubble the clock is virtual, so an hour under the lock takes no time.
 // The nodes answer as redis-server 7.0 does, and a test of this module holds the two equal.
+//
+// For a throw-away Redis or miniredis use [redlock.WithUnsafeTestMode] instead.
 package redlocktest
 
 import (
@@ -65,7 +67,8 @@ func (ns *Nodes) Nodes() []redlock.Node {
 }
 
 // NewLocker makes one more Locker over the same nodes, as another process would. It is closed when
-// the test ends.
+// the test ends. Like that process it needs the max TTL of the others, unless all have
+// [redlock.WithUnsafeTestMode].
 func (ns *Nodes) NewLocker(tb testing.TB, opts ...redlock.Option) *redlock.Locker {
 	tb.Helper()
 	l, err := redlock.New(ns.Nodes(), opts...)

@@ -102,10 +102,7 @@ func Run(ctx context.Context, args, environ []string, stdin io.Reader, stdout, s
 			if !ok {
 				panic(p)
 			}
-			if a.flags.TestMode {
-		fmt.Fprintln(a.stderr, "redlock: warning:", config.TestModeWarning)
-	}
-	code = a.written(int(helped))
+			code = a.written(int(helped))
 		}
 	}()
 	parser, err := a.parser()
@@ -135,6 +132,9 @@ func Run(ctx context.Context, args, environ []string, stdin io.Reader, stdout, s
 	a.warnOfPasswords(args)
 	for _, text := range a.env.misspelt(parsed.Model) {
 		fmt.Fprintln(a.stderr, "redlock: warning:", text)
+	}
+	if a.flags.TestMode {
+		fmt.Fprintln(a.stderr, "redlock: warning:", config.TestModeWarning)
 	}
 	code = a.written(a.exit(parsed.Run()))
 	a.dieOfInterrupt()

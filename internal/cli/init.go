@@ -19,6 +19,9 @@ type initCmd struct {
 // notAtStart is why init is no harmless habit.
 const notAtStart = "Do not put init into a start script: servers that have all restarted empty look new, so init would skip their quarantine, and two processes could hold one lock."
 
+// noSealsInTestMode is what the commands that seal say instead.
+const noSealsInTestMode = "nothing to do: the test mode needs no seal, and none was written"
+
 // Help is for kong.
 func (c *initCmd) Help() string { return "Run it once, by hand. " + notAtStart }
 
@@ -49,7 +52,7 @@ func (c *initCmd) Run(a *app) error {
 		return err
 	}
 	if a.flags.TestMode {
-		fmt.Fprintln(a.stdout, "nothing to do: the test mode needs no seals, and none was written")
+		fmt.Fprintln(a.stdout, noSealsInTestMode)
 		return nil
 	}
 	text := "the nodes are sealed"

@@ -65,6 +65,8 @@ func (c *checkCmd) seal(a *app) error {
 		case a.flags.JSON:
 		case r.Err != nil:
 			fmt.Fprintf(a.stderr, "redlock: %s: %v\n", n.Node, n)
+		case a.flags.TestMode:
+			fmt.Fprintf(a.stdout, "%s: %s\n", n.Node, noSealsInTestMode)
 		default:
 			fmt.Fprintf(a.stdout, "%s: %v\n", n.Node, n)
 		}

@@ -41,3 +41,22 @@ func TestSealGivesTheQuarantineAsANumber(t *testing.T) {
 	require.NoError(t, f.servers[0].Restart(t.Context(), true))
 	require.Regexp(t, `"quarantine": "[^"]+",\s*"quarantine_ms": \d+`, call(t, f.env, "check", "--seal", "--json").out)
 }
+
+func TestUnsafeTestMode(t *testing.T) {
+	f := longFleet(t)
+	leaked := call(t, append(f.env, "REDLOCK_UNSAFE_TEST_MODE=true"), "run", "job", "--", "true")
+	require.Equal(t, exitConfig, leaked.code, leaked.err)
+	require.Contains(t, leaked.err, "belongs to a real deployment")
+
+	for _, server := range f.servers {
+		require.NoError(t, server.Restart(t.Context(), true))
+	}
+	require.Contains(t, strings.Join(strings.Fields(call(t, f.env, "check").out), " "), "REDLOCK_UNSAFE_TEST_MODE=true")
+	for command, says := range map[string]string{"init": noSealsInTestMode, "check --seal": noSealsInTestMode, "check": "unsafe test mode", "run --wait 0s job -- echo ran": "ran"} {
+		r := run(t, f.env, strings.Fields("--unsafe-test-mode "+command)...)
+		require.Equal(t, exitOK, r.code, r.err)
+		require.Contains(t, r.out, says)
+		require.Contains(t, r.err, "warning: unsafe test mode is on")
+	}
+	require.NotContains(t, f.keys(t, 0), "redlock:seal:lock:")
+}

@@ -2,6 +2,7 @@ package interop
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -242,6 +243,18 @@ func TestMiniredisClock(t *testing.T) {
 	m.FastForward(time.Millisecond)
 	m.must(l.Acquire(m.ctx, "job"))
 
+	require.NoError(t, m.must(l.TryAcquire(m.ctx, "short", redlock.WithMinHold(10*time.Second))).Release(m.ctx))
+	m.isHeld(l.TryAcquire(m.ctx, "short"))
+	crashed, pause := m.locker(), redlock.WithCrashPause(time.Hour)
+	m.must(crashed.TryAcquire(m.ctx, "risky", pause))
+	require.NoError(t, crashed.Close())
+	m.FastForward(10 * time.Second)
+	m.must(l.TryAcquire(m.ctx, "short"))
+	_, err := l.TryAcquire(m.ctx, "risky", pause)
+	require.Error(t, err)
+	m.FastForward(time.Hour)
+	m.must(l.TryAcquire(m.ctx, "risky", pause))
+
 	daily := func() error {
 		return l.Do(m.ctx, "report", func(context.Context) error { return nil }, redlock.WithOncePer(24*time.Hour))
 	}
@@ -252,6 +265,24 @@ func TestMiniredisClock(t *testing.T) {
 
 	tick := redlock.WithTick(time.Now().Truncate(time.Hour))
 	require.NoError(t, m.must(l.TryAcquire(m.ctx, "hourly", tick)).Release(m.ctx))
-	_, err := l.TryAcquire(m.ctx, "hourly", tick)
+	_, err = l.TryAcquire(m.ctx, "hourly", tick)
 	require.ErrorIs(t, err, redlock.ErrDone)
+}
+
+func Example_miniredis() {
+	server, err := miniredis.Run()
+	if err != nil {
+		panic(err)
+	}
+	defer server.Close()
+	rdb := redis.NewClient(&redis.Options{Addr: server.Addr()})
+	defer rdb.Close()
+
+	locker, err := redlock.New(redlock.Universal(rdb), redlock.WithUnsafeTestMode())
+	if err != nil {
+		panic(err)
+	}
+	defer locker.Close()
+	fmt.Println(locker.Do(context.Background(), "job", func(context.Context) error { return nil }))
+	// Output: <nil>
 }

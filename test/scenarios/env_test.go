@@ -31,12 +31,38 @@ func ExampleFromEnv() {
 // setenv sets variables until the test ends, and empties those that it does not name.
 func setenv(t *testing.T, vars map[string]string) {
 	t.Helper()
-	for _, name := range []string{"NODES", "PASSWORD", "PASSWORD_FILE", "SENTINEL_PASSWORD", "SENTINEL_PASSWORD_FILE", "PREFIX", "TTL", "MAX_TTL", "NODE_TIMEOUT", "LIST_VERSION", "BEST_EFFORT", "KEPT"} {
+	for _, name := range []string{"NODES", "PASSWORD", "PASSWORD_FILE", "SENTINEL_PASSWORD", "SENTINEL_PASSWORD_FILE", "PREFIX", "TTL", "MAX_TTL", "NODE_TIMEOUT", "LIST_VERSION", "BEST_EFFORT", "UNSAFE_TEST_MODE", "KEPT"} {
 		t.Setenv("REDLOCK_"+name, "")
 	}
 	for name, value := range vars {
 		t.Setenv(name, value)
 	}
+}
+
+// The variable may have leaked, so it is never silent.
+func TestFromEnvInTestMode(t *testing.T) {
+	server, err := redisproc.Start(t.Context(), redisproc.Options{})
+	require.NoError(t, err)
+	defer server.Close()
+	try := func(mode string) (string, error) {
+		setenv(t, map[string]string{"REDLOCK_NODES": server.Addr(), "REDLOCK_NODE_TIMEOUT": "2s", "REDLOCK_UNSAFE_TEST_MODE": mode})
+		var log bytes.Buffer
+		l, err := redlock.FromEnv(redlock.WithLogger(slog.New(slog.NewTextHandler(&log, nil))))
+		if err != nil {
+			return "", err
+		}
+		_, err = l.TryAcquire(t.Context(), mode)
+		require.NoError(t, l.Close())
+		return log.String(), err
+	}
+	log, err := try("true")
+	require.NoError(t, err)
+	require.Contains(t, log, "unsafe test mode is on")
+	log, err = try("false")
+	require.ErrorIs(t, err, redlock.ErrQuarantined)
+	require.NotContains(t, log, "unsafe test mode is on")
+	_, err = try("maybe")
+	require.ErrorContains(t, err, `REDLOCK_UNSAFE_TEST_MODE: "maybe"`)
 }
 
 // A service locks as the command does that has the same variables.
