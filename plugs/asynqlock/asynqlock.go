@@ -10,7 +10,6 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"slices"
 	"time"
 
 	"github.com/hibiken/asynq"
@@ -20,47 +19,59 @@ import (
 	"github.com/redlock-go/redlock/plugs/internal/jobs"
 )
 
-// NotYetError says that a task did not run yet, and is to be retried: another one has the lock
-// ([redlock.ErrHeld]), or too few nodes vote ([redlock.ErrNoQuorum]).
+// NotYetError says that a task is not done through no fault of its own, and is to be retried. Another task holds the
+// lock ([redlock.ErrHeld]), too few nodes vote ([redlock.ErrNoQuorum]), the Locker is closed ([redlock.ErrClosed]), or
+// the loss of the lock has stopped the handler ([redlock.ErrLost]).
 type NotYetError struct {
 	Name string // of the lock
 	Err  error
 }
 
-func (e *NotYetError) Error() string { return fmt.Sprintf("asynqlock: not run yet: %v", e.Err) }
+func (e *NotYetError) Error() string { return fmt.Sprintf("asynqlock: not done yet: %v", e.Err) }
 
 // Unwrap gives the error of the lock.
 func (e *NotYetError) Unwrap() error { return e.Err }
 
-// OneAtATime runs tasks of one name in turn. name computes the name from the task. Tasks for which
-// it is "" need no lock. The handler's context ends with the lock.
+// OneAtATime runs tasks of one name in turn, in no particular order. name computes the name from the task. Tasks for
+// which it is "" need no lock.
 //
-// A task that finds the name taken goes back to the queue with a *[NotYetError], so the worker is
-// free for others. For that the server's Config needs [IsFailure] and [RetryDelay]. With
-// redlock.WithWait the worker waits for that long first. A task with no retry left cannot go back,
-// so its worker waits, until the task's timeout.
+// A task waits a second for its lock, or as long as redlock.WithWait says. Then it goes back to the queue with a
+// *[NotYetError], so that the worker is free for others. The server's Config needs [IsFailure] and [RetryDelay] for that.
+//
+// The handler's context ends when the lock is lost or the Locker shuts down. If the handler then returns the context's
+// error or cause, the task goes back in the same way; after redlock.WithMaxHold it has failed. Any other result stands:
+// nil completes the task, and an error keeps its meaning, as does one that wraps [asynq.SkipRetry] or [asynq.RevokeTask].
+//
+// asynq archives a task that goes back with no retry left. So such a task stays with its worker, which waits for the
+// lock and calls the handler again, until the task's timeout. If the Locker is closed, the worker waits for the
+// server's Shutdown, which requeues the task after its ShutdownTimeout.
 //
 // With redlock.WithOncePer a task is completed without the handler if a task of its name has
 // succeeded in this period. redlock.WithRerun is implied, so the retry of a failed task runs.
 func OneAtATime(l *redlock.Locker, name func(*asynq.Task) string, opts ...redlock.LockOption) asynq.MiddlewareFunc {
-	opts = slices.Concat([]redlock.LockOption{redlock.WithWait(0)}, opts)
+	tasks := jobs.NewTasks(l, isOrder, opts)
 	return func(next asynq.Handler) asynq.Handler {
 		return asynq.HandlerFunc(func(ctx context.Context, task *asynq.Task) error {
 			name := name(task)
 			if name == "" {
 				return next.ProcessTask(ctx, task)
 			}
-			opts := opts
+			do := tasks.Do
 			if lastTry(ctx) {
-				opts = append(slices.Clone(opts), redlock.WithWait(redlock.Forever))
+				do = tasks.Insist
 			}
-			began, err := jobs.DoTask(ctx, l, name, func(ctx context.Context) error { return next.ProcessTask(ctx, task) }, opts)
-			if !began && (errors.Is(err, redlock.ErrHeld) || errors.Is(err, redlock.ErrNoQuorum)) {
+			again, err := do(ctx, name, func(ctx context.Context) error { return next.ProcessTask(ctx, task) })
+			if again {
 				return &NotYetError{name, err}
 			}
 			return err
 		})
 	}
+}
+
+// isOrder reports whether a handler's error tells asynq what to do with the task.
+func isOrder(err error) bool {
+	return errors.Is(err, asynq.SkipRetry) || errors.Is(err, asynq.RevokeTask)
 }
 
 // lastTry says that asynq archives the task after any error, whatever IsFailure says.
@@ -71,7 +82,7 @@ func lastTry(ctx context.Context) bool {
 }
 
 // IsFailure lets a task wait for its turn without using up its retries: put it into
-// [asynq.Config].
+// [asynq.Config]. asynq calls its ErrorHandler for such a task, too, so let that report only what IsFailure accepts.
 func IsFailure(err error) bool {
 	_, notYet := errors.AsType[*NotYetError](err)
 	return err != nil && !notYet
@@ -79,7 +90,7 @@ func IsFailure(err error) bool {
 
 // RetryDelay brings a task that waits for its turn back after one to two seconds: put it into
 // [asynq.Config] as the RetryDelayFunc. All other delays are those of other, or asynq's own if
-// that is nil.
+// that is nil. asynq looks for due tasks only once per DelayedTaskCheckInterval, 5 s by default.
 func RetryDelay(other asynq.RetryDelayFunc) asynq.RetryDelayFunc {
 	if other == nil {
 		other = asynq.DefaultRetryDelayFunc

@@ -53,7 +53,7 @@ func TestTasksOfOneNameRunInTurn(t *testing.T) {
 	all := make(chan struct{})
 	another := make(chan struct{}, 1000) // a task was refused
 	mux := asynq.NewServeMux()
-	mux.Use(asynqlock.OneAtATime(l, (*asynq.Task).Type))
+	mux.Use(asynqlock.OneAtATime(l, (*asynq.Task).Type, redlock.WithWait(0)))
 	mux.HandleFunc("same", func(context.Context, *asynq.Task) error {
 		if inside.Add(1) > 1 {
 			overlaps.Add(1)
@@ -114,7 +114,7 @@ func TestTheLastTryWaitsForItsTurn(t *testing.T) {
 	l, redis, stop := deployment()
 	defer stop()
 	ended := make(chan error, 1)
-	h := asynqlock.OneAtATime(l, (*asynq.Task).Type)(asynq.HandlerFunc(func(context.Context, *asynq.Task) error { return nil }))
+	h := asynqlock.OneAtATime(l, (*asynq.Task).Type, redlock.WithWait(0))(asynq.HandlerFunc(func(context.Context, *asynq.Task) error { return nil }))
 	s := asynq.NewServer(redis, asynq.Config{LogLevel: asynq.FatalLevel, IsFailure: asynqlock.IsFailure, TaskCheckInterval: 10 * time.Millisecond})
 	require.NoError(t, s.Start(asynq.HandlerFunc(func(ctx context.Context, task *asynq.Task) error {
 		lease, err := l.Acquire(ctx, task.Type())
@@ -149,4 +149,15 @@ func TestATaskIsDoneOnlyAfterASuccessfulRun(t *testing.T) {
 	require.NoError(t, h.ProcessTask(t.Context(), task))
 	require.NoError(t, h.ProcessTask(t.Context(), task))
 	require.Equal(t, 2, calls)
+}
+
+func TestAStoppedHandlerMayGiveOrders(t *testing.T) {
+	for _, order := range []error{asynq.SkipRetry, asynq.RevokeTask} {
+		l, _ := redlocktest.NewLocker(t, 1)
+		err := asynqlock.OneAtATime(l, (*asynq.Task).Type)(asynq.HandlerFunc(func(ctx context.Context, _ *asynq.Task) error {
+			require.NoError(t, l.Close())
+			return errors.Join(ctx.Err(), order)
+		})).ProcessTask(t.Context(), asynq.NewTask("charge", nil))
+		require.ErrorIs(t, err, order)
+	}
 }

@@ -3,6 +3,8 @@ package asynqlock_test
 import (
 	"context"
 	"fmt"
+	"log/slog"
+	"time"
 
 	"github.com/hibiken/asynq"
 
@@ -25,9 +27,15 @@ func ExampleOneAtATime() {
 	mux.Use(asynqlock.OneAtATime(locker, account)) // no two tasks of one account
 	mux.HandleFunc("charge", charge)
 	server := asynq.NewServer(redis, asynq.Config{
-		IsFailure:      asynqlock.IsFailure, // to wait for the lock uses up no retry
-		RetryDelayFunc: asynqlock.RetryDelay(nil),
-		LogLevel:       asynq.FatalLevel,
+		IsFailure:                asynqlock.IsFailure, // to wait for the lock uses up no retry
+		RetryDelayFunc:           asynqlock.RetryDelay(nil),
+		DelayedTaskCheckInterval: time.Second, // how soon a task comes back; 5 s by default
+		ErrorHandler: asynq.ErrorHandlerFunc(func(_ context.Context, task *asynq.Task, err error) {
+			if asynqlock.IsFailure(err) { // else the task has only gone back
+				slog.Error("task failed", "type", task.Type(), "error", err)
+			}
+		}),
+		LogLevel: asynq.FatalLevel,
 	})
 	if err := server.Start(mux); err != nil {
 		panic(err)

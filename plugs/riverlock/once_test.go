@@ -2,9 +2,11 @@ package riverlock_test
 
 import (
 	"context"
+	"errors"
 	"testing"
 	"time"
 
+	"github.com/riverqueue/river"
 	"github.com/riverqueue/river/rivertype"
 	"github.com/stretchr/testify/require"
 
@@ -24,4 +26,15 @@ func TestAJobIsDoneOnlyAfterASuccessfulRun(t *testing.T) {
 		require.NoError(t, m.Work(t.Context(), job, func(context.Context) error { calls++; return nil }))
 	}
 	require.Equal(t, 1, calls)
+}
+
+func TestAStoppedWorkerMayGiveOrders(t *testing.T) {
+	for _, order := range []error{river.JobCancel(context.Canceled), errors.Join(context.Canceled, river.JobSnooze(time.Hour))} {
+		l, _ := redlocktest.NewLocker(t, 1)
+		err := riverlock.OneAtATime(l, perKind).Work(t.Context(), &rivertype.JobRow{Kind: "charge"}, func(context.Context) error {
+			require.NoError(t, l.Close())
+			return order
+		})
+		require.Equal(t, order, err)
+	}
 }

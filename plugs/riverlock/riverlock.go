@@ -9,7 +9,6 @@ import (
 	"context"
 	"errors"
 	"math/rand/v2"
-	"slices"
 	"time"
 
 	"github.com/riverqueue/river"
@@ -19,26 +18,36 @@ import (
 	"github.com/redlock-go/redlock/plugs/internal/jobs"
 )
 
-// OneAtATime runs jobs of one name in turn. name computes the name from the job. Jobs for which it
-// is "" need no lock. The worker's context ends with the lock.
+// OneAtATime runs jobs of one name in turn, in no particular order. name computes the name from the job. Jobs for which
+// it is "" need no lock.
 //
-// A job that finds the name taken ([redlock.ErrHeld]), or too few nodes that vote
-// ([redlock.ErrNoQuorum]), is snoozed for one to two seconds. That uses up no attempt, and the
-// client is free for other jobs. With redlock.WithWait the client waits for that long first.
+// A job waits a second for its lock, or as long as redlock.WithWait says. If another job still holds the lock, too few
+// nodes vote or the Locker is closed, the job is snoozed for one to two seconds. That uses up no attempt.
+//
+// The worker's context ends when the lock is lost or the Locker shuts down. If the worker then returns the context's
+// error or cause, the job is snoozed, too, also on its last attempt; after redlock.WithMaxHold it has failed. Any other
+// result stands: nil completes the job, and an error keeps its meaning, as do [river.JobCancel] and [river.JobSnooze].
 //
 // With redlock.WithOncePer a job is completed without the worker if a job of its name has succeeded
 // in this period. redlock.WithRerun is implied, so a job that failed or snoozed itself runs again.
 func OneAtATime(l *redlock.Locker, name func(*rivertype.JobRow) string, opts ...redlock.LockOption) rivertype.WorkerMiddleware {
-	opts = slices.Concat([]redlock.LockOption{redlock.WithWait(0)}, opts)
+	tasks := jobs.NewTasks(l, isOrder, opts)
 	return river.WorkerMiddlewareFunc(func(ctx context.Context, job *rivertype.JobRow, work func(context.Context) error) error {
 		name := name(job)
 		if name == "" {
 			return work(ctx)
 		}
-		began, err := jobs.DoTask(ctx, l, name, work, opts)
-		if !began && (errors.Is(err, redlock.ErrHeld) || errors.Is(err, redlock.ErrNoQuorum)) {
+		again, err := tasks.Do(ctx, name, work)
+		if again {
 			return river.JobSnooze(time.Second + rand.N(time.Second)) // a pause, which bounds no round trip
 		}
 		return err
 	})
+}
+
+// isOrder reports whether a worker's error tells river what to do with the job.
+func isOrder(err error) bool {
+	_, cancels := errors.AsType[*rivertype.JobCancelError](err)
+	_, snoozes := errors.AsType[*rivertype.JobSnoozeError](err)
+	return cancels || snoozes
 }

@@ -121,7 +121,7 @@ func TestJobsOfOneNameRunInTurn(t *testing.T) {
 		workers := river.NewWorkers()
 		river.AddWorker(workers, worker)
 		client, err := river.NewClient(riversqlite.New(db), &river.Config{
-			Middleware: []rivertype.Middleware{riverlock.OneAtATime(nodes.NewLocker(t), func(job *rivertype.JobRow) string { return job.Kind })},
+			Middleware: []rivertype.Middleware{riverlock.OneAtATime(nodes.NewLocker(t), perKind)},
 			Queues:     map[string]river.QueueConfig{river.QueueDefault: {MaxWorkers: 5}},
 			Workers:    workers, Logger: quiet, FetchPollInterval: 50 * time.Millisecond, FetchCooldown: 10 * time.Millisecond,
 		})

@@ -1,9 +1,8 @@
 // Package jobs holds what the integrations for schedulers and queues have in common: the tick that a run belongs to,
-// which skipped runs are trouble, and when a task counts as done.
+// which skipped runs are trouble, and when a task is done or goes back to its queue.
 package jobs
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -58,29 +57,4 @@ func Missed(name string, lease *redlock.Lease) error {
 	}
 	return fmt.Errorf("redlock: %q missed %d of its ticks between %s and %s; missed ticks are not made up",
 		name, run.Missed, run.Previous.UTC().Format(time.RFC3339), run.Tick.UTC().Format(time.RFC3339))
-}
-
-// DoTask runs the handler of a queue's task under the lock. If opts have a period, only a successful run uses it up,
-// so that the retry of a failed task runs its handler.
-//
-// began says that the handler was called. Otherwise a nil error means that the period had its run, and the task is done.
-// A run that has failed, or may yet fail, is never taken for that.
-func DoTask(ctx context.Context, l *redlock.Locker, name string, handler func(context.Context) error, opts []redlock.LockOption) (began bool, err error) {
-	work := func(ctx context.Context) error {
-		began = true
-		return handler(ctx)
-	}
-	err = l.Do(ctx, name, work, append(slices.Clone(opts), redlock.WithRerun())...)
-	// Options are opaque, so only this refusal, which asks no node, tells that they have no period.
-	if wrong, ok := errors.AsType[*redlock.ConfigError](err); ok && !began && wrong.What == "rerun" {
-		err = l.Do(ctx, name, work, opts...)
-	}
-	done, ok := errors.AsType[*redlock.DoneError](err)
-	switch {
-	case began, !ok, done.Outcome.IsFailure():
-		return began, err
-	case done.Outcome == redlock.RunRunning: // of a caller without WithRerun
-		return false, fmt.Errorf("%w: the run of %q in this period has not ended", redlock.ErrHeld, name)
-	}
-	return false, nil
 }

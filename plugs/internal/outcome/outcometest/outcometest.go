@@ -78,6 +78,16 @@ func Cells() []Cell {
 	return cells
 }
 
+// SideBySide runs play as a subtest for each cell, all at once, since cells that take real time mostly wait.
+func SideBySide(t *testing.T, cells []Cell, play func(*testing.T, Cell)) {
+	t.Helper()
+	var all sync.WaitGroup
+	for _, cell := range cells {
+		all.Go(func() { t.Run(cell.String(), func(t *testing.T) { play(t, cell) }) })
+	}
+	all.Wait()
+}
+
 // Stage plays one cell on a node in memory, in real or in virtual time. A loss takes up to a TTL, and the node then
 // grants no lock for up to a quarantine.
 type Stage struct {

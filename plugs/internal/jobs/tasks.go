@@ -1,0 +1,111 @@
+package jobs
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/plugs/internal/outcome"
+)
+
+// patience is how long a task waits for its lock by default. A queue brings tasks back in batches, seconds apart, so
+// without a wait only one task of each batch would run. It bounds no round trip.
+const patience = time.Second
+
+// Tasks runs the handlers of a queue's tasks under their locks. It is safe for concurrent use.
+type Tasks struct {
+	locker  *redlock.Locker
+	opts    []redlock.LockOption
+	isOrder func(error) bool
+	// crowded has the names for which a wait has just been in vain. Their tasks do not wait, so that the backlog of one
+	// name does not keep the workers from all others.
+	crowded sync.Map
+}
+
+// NewTasks returns the Tasks of one middleware. isOrder reports whether a handler's error tells the queue what to do
+// with the task; such an error stands even if the lock stopped the handler.
+func NewTasks(l *redlock.Locker, isOrder func(error) bool, opts []redlock.LockOption) *Tasks {
+	return &Tasks{locker: l, opts: slices.Clone(opts), isOrder: isOrder}
+}
+
+// Do runs the handler of a task under the lock on name.
+//
+// again says that the task is not done through no fault of its own, and goes back without using up an attempt; err says
+// why. Otherwise err is the task's result. If the options have a period, only a successful run uses it up, and the
+// period's other tasks are done without their handler.
+func (t *Tasks) Do(ctx context.Context, name string, handler func(context.Context) error) (again bool, err error) {
+	wait := patience
+	if _, crowded := t.crowded.Load(name); crowded {
+		wait = 0
+	}
+	again, err = t.attempt(ctx, name, handler, slices.Concat([]redlock.LockOption{redlock.WithWait(wait)}, t.opts))
+	if again && wait > 0 {
+		if _, crowded := t.crowded.LoadOrStore(name, true); !crowded {
+			time.AfterFunc(patience, func() { t.crowded.Delete(name) })
+		}
+	}
+	return again, err
+}
+
+// Insist is [Tasks.Do] for a task that cannot go back. It waits for the lock, and calls a handler that was stopped
+// again, until ctx ends. If the Locker is closed, Insist only waits for that end.
+func (t *Tasks) Insist(ctx context.Context, name string, handler func(context.Context) error) (again bool, err error) {
+	opts := append(slices.Clone(t.opts), redlock.WithWait(redlock.Forever))
+	for {
+		if again, err = t.attempt(ctx, name, handler, opts); !again {
+			return false, err
+		}
+		select {
+		case <-ctx.Done():
+			return true, err
+		case <-time.After(patience):
+		}
+	}
+}
+
+// attempt asks for the lock once, and turns the verdict into the results of Do.
+func (t *Tasks) attempt(ctx context.Context, name string, handler func(context.Context) error, opts []redlock.LockOption) (again bool, err error) {
+	var returned error
+	work := func(ctx context.Context) error {
+		returned = handler(ctx)
+		return returned
+	}
+	result := outcome.Run(ctx, t.locker, name, work, append(slices.Clone(opts), redlock.WithRerun())...)
+	// Options are opaque, so only this refusal, which asks no node, tells that they have no period.
+	if wrong, ok := errors.AsType[*redlock.ConfigError](result.Err); ok && result.Verdict == outcome.NotBegun && wrong.What == "rerun" {
+		result = outcome.Run(ctx, t.locker, name, work, opts...)
+	}
+	switch {
+	case result.Verdict == outcome.NotBegun:
+		return judgeRefusal(name, result.Err)
+	case result.Verdict == outcome.Stopped && !t.isOrder(returned):
+		return !isOutOfTime(result.Err), result.Err
+	}
+	return false, returned
+}
+
+// judgeRefusal returns the results of Do for a task whose handler was not called. A run of the period that has failed, or
+// may yet fail, completes no task.
+func judgeRefusal(name string, refusal error) (again bool, err error) {
+	done, ok := errors.AsType[*redlock.DoneError](refusal)
+	switch {
+	case !ok:
+		return errors.Is(refusal, redlock.ErrHeld) || errors.Is(refusal, redlock.ErrNoQuorum) || errors.Is(refusal, redlock.ErrClosed), refusal
+	case done.Outcome.IsFailure():
+		return false, refusal
+	case done.Outcome == redlock.RunRunning: // of a caller without WithRerun
+		return true, fmt.Errorf("%w: the run of %q in this period has not ended", redlock.ErrHeld, name)
+	}
+	return false, nil
+}
+
+// isOutOfTime reports whether a handler was stopped because it took longer than its options allow. That uses up an
+// attempt, or a task that is always too slow would come again for ever.
+func isOutOfTime(loss error) bool {
+	lost, ok := errors.AsType[*redlock.LostError](loss)
+	return ok && (lost.Reason == redlock.LostMaxHold || lost.Reason == redlock.LostExpired)
+}
