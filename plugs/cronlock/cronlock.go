@@ -10,6 +10,7 @@ package cronlock
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -18,6 +19,7 @@ import (
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/election"
 	"github.com/redlock-go/redlock/plugs/internal/jobs"
+	"github.com/redlock-go/redlock/plugs/internal/outcome"
 )
 
 // Job runs work on one host each time that the schedule wants it. The context of work ends with
@@ -29,8 +31,9 @@ import (
 // between two runs. It is at most the TTL, 10 s by default.
 //
 // The logger is told when another host has the job (Info), and of errors of work and of the lock
-// (Error). If the lock ended before the job did, the job may have run twice. A skip is an error,
-// too, if it follows a failed run ([redlock.ErrRunFailed]) or the holder should long have finished
+// (Error). If the lock ended before the job did, the job may have run twice; a run that returned nil
+// still counts for its period or tick. A skip is an error, too,
+// if it follows a failed run ([redlock.ErrRunFailed]) or the holder should long have finished
 // (*[redlock.OverdueError]).
 func Job(l *redlock.Locker, name string, spread time.Duration, logger cron.Logger, work func(context.Context) error, opts ...redlock.LockOption) cron.Job {
 	opts = append(slices.Clone(opts), redlock.WithMinHold(spread), redlock.WithWait(0))
@@ -39,32 +42,35 @@ func Job(l *redlock.Locker, name string, spread time.Duration, logger cron.Logge
 
 // run makes one attempt at a job, and tells the logger how it went.
 func run(l *redlock.Locker, name string, logger cron.Logger, work func(context.Context) error, opts []redlock.LockOption) {
-	began := false
-	err := l.Do(context.Background(), name, func(ctx context.Context) error {
-		began = true
+	result := outcome.Run(context.Background(), l, name, func(ctx context.Context) error {
 		lease, _ := redlock.FromContext(ctx)
 		if err := jobs.Missed(name, lease); err != nil {
-			logger.Error(err, "trouble with a job", "job", name, "began", began)
+			tellTrouble(logger, name, err)
 		}
 		return work(ctx)
 	}, opts...)
 	switch {
-	case err == nil:
-	case !began && jobs.Elsewhere(err):
-		logger.Info("skip: another replica has it", "job", name)
-	default:
-		logger.Error(err, "trouble with a job", "job", name, "began", began)
+	case result.Verdict == outcome.NotBegun:
+		tellRefusal(logger, name, result.Err)
+	case result.Lost != nil && !errors.Is(result.Err, result.Lost):
+		tellTrouble(logger, name, errors.Join(result.Err, result.Lost))
+	case result.Err != nil:
+		tellTrouble(logger, name, result.Err)
 	}
 }
 
-// Wrapper does what [Job] does for the jobs of a [cron.NewChain], which have no context.
-func Wrapper(l *redlock.Locker, name string, spread time.Duration, logger cron.Logger, opts ...redlock.LockOption) cron.JobWrapper {
-	return func(job cron.Job) cron.Job {
-		return Job(l, name, spread, logger, func(context.Context) error {
-			job.Run()
-			return nil
-		}, opts...)
+// tellRefusal tells the logger why a job did not begin.
+func tellRefusal(logger cron.Logger, name string, err error) {
+	if jobs.Elsewhere(err) {
+		logger.Info("skip: another replica has it", "job", name)
+	} else {
+		logger.Error(err, "trouble with a job", "job", name, "began", false)
 	}
+}
+
+// tellTrouble tells the logger of trouble with a job that has begun.
+func tellTrouble(logger cron.Logger, name string, err error) {
+	logger.Error(err, "trouble with a job", "job", name, "began", true)
 }
 
 // Lead runs the whole schedule on one host, until ctx ends. When a term ends it waits for the jobs
