@@ -36,6 +36,7 @@ type Election struct {
 	name   string
 	opts   []redlock.LockOption
 	notify func(error)
+	waits  func()
 }
 
 // New makes an election of that name over l. It sends nothing. A bad name or option is the
@@ -81,6 +82,14 @@ var ErrYield = errors.New("election: stood down")
 //
 // Call it before Run. Several calls of Run may call f at once.
 func (e *Election) Notify(f func(err error)) { e.notify = f }
+
+// WhenWaiting returns a copy of e whose Run calls f if its first round does not make this process the leader, because
+// another one leads or too few nodes vote. Until Run has called f or lead, it is not known whether this process leads.
+func (e *Election) WhenWaiting(f func()) *Election {
+	with := *e
+	with.waits = f
+	return &with
+}
 
 // Run waits until this process leads, and then runs lead. The context of lead ends when the term
 // does, or with ctx, and has the cause. It carries the lease ([redlock.FromContext]). Run waits
@@ -133,6 +142,9 @@ func (e *Election) Run(ctx context.Context, lead func(ctx context.Context, term 
 		case t.led:
 			e.tell(t.lost)
 		case first && isVerdict(err): // it can be waited for
+			if e.waits != nil {
+				e.waits()
+			}
 		case !first && (isVerdict(err) || ofDeployment(err)): // a full queue, or nodes that are set up badly now
 			e.tell(err)
 			if !pause(ctx) {

@@ -325,3 +325,20 @@ func TestShutdownEndsTheTermAndTheCampaign(t *testing.T) {
 		})
 	}
 }
+
+func TestWhenWaitingTellsOfALostFirstRound(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, nodes := redlocktest.NewLocker(t, 3)
+		var waits int
+		e := election.New(l, "x").WhenWaiting(func() { waits++ })
+		done := func(context.Context, election.Term) error { return election.ErrDone }
+		require.NoError(t, e.Run(t.Context(), done))
+		require.Zero(t, waits)
+
+		other, err := nodes.NewLocker(t).Acquire(t.Context(), "x")
+		require.NoError(t, err)
+		time.AfterFunc(time.Minute, func() { _ = other.Release(t.Context()) })
+		require.NoError(t, e.Run(t.Context(), done))
+		require.Equal(t, 1, waits)
+	})
+}

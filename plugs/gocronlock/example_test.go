@@ -105,7 +105,7 @@ func ExampleStand() {
 	}
 	defer locker.Close()
 	ran := make(chan struct{}, 1)
-	poll := func() {
+	poll := func(context.Context) {
 		select {
 		case ran <- struct{}{}:
 		default:
@@ -119,7 +119,11 @@ func ExampleStand() {
 		panic(err)
 	}
 	defer scheduler.Shutdown()
-	_, err = scheduler.NewJob(gocron.DurationJob(10*time.Millisecond), gocron.NewTask(poll))
+	_, err = scheduler.NewJob(gocron.DurationJob(time.Hour), gocron.NewTask(func(ctx context.Context) {
+		ctx, cancel := elector.Context(ctx) // ends with the term
+		defer cancel()
+		poll(ctx)
+	}), gocron.WithStartAt(gocron.WithStartImmediately()))
 	if err != nil {
 		panic(err)
 	}

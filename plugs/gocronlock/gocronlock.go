@@ -28,6 +28,7 @@ import (
 
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/plugs/internal/jobs"
+	"github.com/redlock-go/redlock/plugs/internal/outcome"
 )
 
 // Locker gives each job of a schedule to one host at a time: give it to
@@ -56,7 +57,8 @@ type Locker struct {
 //
 // With [Locker.UseTicks] or [redlock.WithOncePer] the hosts may ask at any time, and spread is 0.
 // [redlock.WithRerun] repeats a run whose host crashed or lost the lock. It repeats a run that
-// returned an error only with [Locker.Monitor]; without that, a run that returned counts as done.
+// returned an error only with [Locker.Monitor]; without that, a run counts as done if it returned
+// before the lock was lost or shut down. With Monitor a success counts in either case.
 func NewLocker(l *redlock.Locker, spread time.Duration, opts ...redlock.LockOption) *Locker {
 	return &Locker{
 		locker: l, spread: spread, opts: append(slices.Clone(opts), redlock.WithMinHold(spread)),
@@ -73,7 +75,8 @@ func NewLocker(l *redlock.Locker, spread time.Duration, opts ...redlock.LockOpti
 //   - a job was skipped after a failed run ([redlock.ErrRunFailed]), or for a holder that should long
 //     have finished (*[redlock.OverdueError]);
 //   - no host ran some ticks of a job, or the hosts have no ticks in common;
-//   - a lock ended before its job did ([redlock.ErrLost]). Such a job may have run twice.
+//   - a lock ended before its job did ([redlock.ErrLost]). Such a job may have run twice;
+//   - a job called [Locker.Context] without holding its lock.
 //
 // Without Notify the default logger is told. Call it before the scheduler starts.
 func (l *Locker) Notify(f func(job string, err error)) { l.notify = f }
@@ -122,21 +125,44 @@ func (l *Locker) acquire(ctx context.Context, job string) (*redlock.Lease, error
 
 // Context gives a job a context that ends with its lock, which gocron does not. Call it in the job
 // with the job's name, and cancel it at the end. If the job's lock is not held here, the context
-// has ended already.
+// has ended already, and Notify is told. That is so for every job of a scheduler with an [Elector].
+// [redlock.FromContext] finds the lease in the context.
 func (l *Locker) Context(ctx context.Context, job string) (context.Context, context.CancelFunc) {
-	ctx, cancel := context.WithCancelCause(ctx)
 	l.mu.Lock()
 	lease := l.held[job]
 	l.mu.Unlock()
+	if lease == nil {
+		l.notify(job, fmt.Errorf("gocronlock: the job %q runs without its lock, so its context has ended; pass the name of gocron.WithName, "+
+			"and in a scheduler with an Elector, which asks no Locker, use Elector.Context or redlock.Locker.Do", job))
+	}
+	return endWith(ctx, lease)
+}
+
+// endWith returns a context that ends with ctx or with lease, and at once if lease is nil.
+func endWith(ctx context.Context, lease *redlock.Lease) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancelCause(ctx)
 	if lease == nil {
 		cancel(redlock.ErrReleased)
 		return ctx, func() {}
 	}
 	stop := context.AfterFunc(lease.Context(), func() { cancel(context.Cause(lease.Context())) })
-	return ctx, func() {
+	return withLease{ctx, lease}, func() {
 		stop()
 		cancel(nil)
 	}
+}
+
+// withLease is a job's context in which [redlock.FromContext] finds the lease, and so the fencing token.
+type withLease struct {
+	context.Context //nolint:containedctx // it is a context
+	lease           *redlock.Lease
+}
+
+func (c withLease) Value(key any) any {
+	if value := c.Context.Value(key); value != nil {
+		return value
+	}
+	return c.lease.Context().Value(key)
 }
 
 // lock is a job that runs here.
@@ -155,10 +181,14 @@ func (k *lock) Unlock(ctx context.Context) error {
 	result, returned := k.locker.ended[k.job]
 	delete(k.locker.ended, k.job)
 	k.locker.mu.Unlock()
+	run, _ := k.lease.Record()
 	k.record(ctx, result, returned)
 	err := k.lease.Release(ctx)
 	if errors.Is(err, redlock.ErrLost) {
 		k.locker.notify(k.job, err)
+		if returned && result == nil {
+			outcome.RecordSuccess(ctx, k.locker.locker, k.job, run, k.locker.opts)
+		}
 	}
 	return err
 }
@@ -172,6 +202,7 @@ func (k *lock) record(ctx context.Context, result error, returned bool) {
 		k.lease.MarkFailed("") // the error's text may hold secrets, and the record is kept for long
 	case !returned && k.locker.monitored.Load():
 		k.lease.MarkFailed("the job panicked, or a listener skipped it")
+	case !returned && outcome.Loss(k.lease.Context()) != nil: // the job may have been stopped
 	case returned || run.Rerun: // an unknown outcome stays unknown, unless that would repeat a job that ended well
 		if err := k.lease.MarkDone(ctx); err != nil && !errors.Is(err, redlock.ErrLost) { // Unlock tells of a lost lock
 			k.locker.notify(k.job, err)

@@ -205,5 +205,6 @@ func TestNotify(t *testing.T) {
 		ctx, cancel = locks.Context(t.Context(), "job")
 		defer cancel()
 		require.Error(t, ctx.Err(), "a job without its lock does not begin")
+		require.ErrorContains(t, told[2], "Elector.Context")
 	})
 }
