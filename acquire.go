@@ -288,6 +288,8 @@ func (r *request) wait(ctx context.Context) (*Lease, error) {
 		return nil, r.gaveUp(ctx) // before anything is sent
 	case r.ticket != nil:
 		return r.redeem(ctx)
+	case r.opts.byValue != nil && r.opts.byValue.Adopts:
+		return r.adopt(ctx)
 	case r.opts.wait == 0 && r.semaphore:
 		return r.inLine(ctx)
 	case r.opts.wait == 0:
@@ -378,7 +380,9 @@ func (r *request) leaseSettings() *lockSettings {
 
 // startLease begins the renewal of a lease that was won, and returns the caller's handle on it.
 func (r *request) startLease(ctx context.Context, o *owner) (*Lease, error) {
-	r.l.lines.Won(&o.inLine, r.waiter) // callers of this process wait behind it, and may be handed it
+	if r.opts.byValue == nil {
+		r.l.lines.Won(&o.inLine, r.waiter) // callers of this process wait behind it, and may be handed it
+	}
 	o.watch()
 	if err := o.confirmValid(); err != nil {
 		return nil, r.explainLoss(ctx, o, err)

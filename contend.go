@@ -76,7 +76,16 @@ func (v *splitVote) begin(l *Locker, settleBy time.Time) {
 
 // settleTime returns how long live callers take to settle a split vote. Each may wait a node timeout for a node that
 // hangs, and its attempt, reads and requests take up to eight round trips.
-func (l *Locker) settleTime() time.Duration { return l.settings.nodeTimeout + 8*l.nodes.RoundTrip() }
+//
+// The Lockers of package redsync take node timeouts of seconds from their clients. A TryLock must not last that long for a
+// holder that has lost a node, so they give up on a slow rival instead.
+func (l *Locker) settleTime() time.Duration {
+	hang := l.settings.nodeTimeout
+	if l.settings.lock.byValue != nil {
+		hang = min(hang, usualNodeTimeout)
+	}
+	return hang + 8*l.nodes.RoundTrip()
+}
 
 // retrySplitVote asks the nodes that refused again, if the vote was split and this attempt is the one that goes
 // on. It returns whether it did. It reads the nodes first, and may pause.

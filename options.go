@@ -12,6 +12,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/marker"
 	"github.com/redlock-go/redlock/internal/core/seal"
+	"github.com/redlock-go/redlock/internal/core/token"
 )
 
 // Forever makes [WithWait] wait until the context ends. It is the default.
@@ -20,6 +21,8 @@ const Forever = time.Duration(math.MaxInt64)
 const (
 	defaultTTL    = 10 * time.Second
 	defaultPrefix = "lock:"
+
+	usualNodeTimeout = 250 * time.Millisecond // the default, but for a short TTL
 )
 
 // Option configures a Locker in [New]. Every [LockOption] is an Option too, and then sets the default for all
@@ -78,7 +81,8 @@ type leaseOptions struct {
 	renew   bool
 	fencing bool
 
-	crashPause time.Duration // 0 for none
+	crashPause time.Duration  // 0 for none
+	byValue    *token.ByValue // nil but for package redsync
 }
 
 // holdOptions are each holder's own, also after a hand-over.
@@ -283,7 +287,7 @@ func (s *settings) complete() error {
 		bad("list version", strconv.Itoa(s.list), "must be from 0 to 1000000; each Reconfigure takes the next one")
 	}
 	if s.nodeTimeout == 0 {
-		s.nodeTimeout = max(5*time.Millisecond, min(250*time.Millisecond, s.lock.ttl/10))
+		s.nodeTimeout = max(5*time.Millisecond, min(usualNodeTimeout, s.lock.ttl/10))
 	}
 	if s.nodeTimeout < time.Millisecond || s.nodeTimeout > time.Minute {
 		bad("node timeout", s.nodeTimeout.String(), "must be from 1ms to 1m")
@@ -326,7 +330,7 @@ func (opts *lockSettings) check(s *settings) error {
 		return opts.err
 	case opts.ttl < seal.LeastTTL:
 		return &ConfigError{"TTL", opts.ttl.String(), "must be at least " + seal.LeastTTL.String()}
-	case opts.ttl > s.maxTTL:
+	case opts.ttl > s.maxTTL && opts.byValue == nil:
 		return &ConfigError{"TTL", opts.ttl.String(), "must be at most the max TTL, " + s.maxTTL.String() +
 			"; take a shorter one, which is renewed for as long as the lease is held, or change the deployment's: " +
 			"WithMaxTTL (--max-ttl) on every client alike, and Reseal (redlock init --replace)"}

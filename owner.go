@@ -77,6 +77,9 @@ func (l *Locker) newOwner(name string, opts *lockSettings) *owner {
 	s.ID = l.token()
 	s.Spot = cmp.Or(opts.bucket, s.Key)
 	s.TTL, s.Rules, s.MinHold = opts.ttl, l.rules, opts.minHold
+	if opts.byValue != nil {
+		s.TakeValue(opts.byValue)
+	}
 	if opts.label != "" {
 		s.Label, s.LabelKey = opts.label, backend.LabelKey(s.Key)
 	}
@@ -239,6 +242,11 @@ func (o *owner) abandon() {
 	}
 	held := o.state.Phase == protocol.Held
 	o.renew = false
+	if held && o.opts.byValue != nil { // it is meant to stand until it expires, and needs no memory for that
+		o.state.End(protocol.Stopped)
+		o.l.sched.Drop(&o.due)
+		held = false
+	}
 	o.mu.Unlock()
 	if held {
 		o.l.log.Warn("abandoned", "redlock: a lease became unreachable without Release; it is not renewed any more and ends with its TTL",
@@ -293,7 +301,7 @@ func (o *owner) end(reason LostReason) (n effects) {
 	if o.lost = o.lostError(reason, "extend"); reason == LostNoQuorum {
 		o.lost.Nodes = o.whyUnrenewed()
 	}
-	s.End(ending(reason))
+	s.End(o.ending(reason))
 	n.lost, n.held, n.silent = o.lost, now.Mono-s.HeldSince.Mono, o.unannounced
 	o.cancelAll(n.lost)
 	o.wakeExtenders()
@@ -312,7 +320,10 @@ func (o *owner) lostError(reason LostReason, op string) *LostError {
 }
 
 // ending returns what becomes of the keys of a lease that is lost for this reason.
-func ending(reason LostReason) protocol.Ending {
+func (o *owner) ending(reason LostReason) protocol.Ending {
+	if o.opts.byValue != nil {
+		return protocol.Stopped
+	}
 	switch reason {
 	case LostExpired, LostNoQuorum:
 		return protocol.RanOut

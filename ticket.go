@@ -10,10 +10,13 @@ import (
 	"strings"
 	"time"
 
+	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/inspect"
 	"github.com/redlock-go/redlock/internal/core/marker"
+	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/protocol"
 	"github.com/redlock-go/redlock/internal/core/token"
 )
 
@@ -25,6 +28,8 @@ import (
 // The keys of a ticket outlast the max TTL, so nothing of it can be left to expire. A record beside the lock says what
 // has become of the ticket (package marker). Each step has its own undoing, which stays owed to a node that misses it,
 // and any caller may delete the keys of a ticket that the records prove dead.
+//
+// Package redsync passes a lock on by its bare value instead (token.ByValue), which is at the end of this file.
 
 var (
 	// ErrGivenAway means that [Lease.Ticket] gave the lease away. It matches [ErrReleased].
@@ -74,7 +79,7 @@ const longestTicket = 24 * time.Hour
 // the function's context, and Do returns ErrGivenAway.
 //
 // A failed call leaves the lease as it was. If its answers are lost and the process ends, the next caller that finds
-// the keys cuts them to the max TTL. Errors:
+// the keys cuts them to the max TTL. So a longer lease, which only package redsync makes, is left with the max TTL. Errors:
 //   - a *[QuorumError] if no quorum confirmed the ticket in time;
 //   - the error of [Lease.Err] if the lease is already over;
 //   - a *[ConfigError] for a multi-lock, a read lock, a lease with nested leases, and a lease with [WithRerun],
@@ -137,6 +142,8 @@ func (le *Lease) giveAway(ctx context.Context, stands time.Duration) (t token.Ti
 	o.l.admissions.enter()
 	defer o.l.admissions.leave()
 	record, offer := marker.NewTicket(o.l.nodes, o.state.Name, o.state.Spot, o.state.ID), o.l.token()
+	record.LeaseTTL = o.state.TTL
+	began := clock.Read(o.l.settings.clock)
 	lacking, err := record.Offer(ctx, &o.state.Token, offer, stands)
 	if lacking && o.extend(ctx, o.state.TTL, le.gen) == nil { // which sets the key where it is missing
 		_, err = record.Offer(ctx, &o.state.Token, offer, stands)
@@ -146,12 +153,24 @@ func (le *Lease) giveAway(ctx context.Context, stands time.Duration) (t token.Ti
 	}
 	if err != nil {
 		record.Revoke(offer)
+		o.cutToMaxTTL(began)
 		return t, event, cmp.Or(le.Err(), err)
 	}
 	ctx = context.WithoutCancel(ctx)
 	record.Confirm(ctx, offer)
 	le.handOnRun(ctx, &t)
 	return t, event, nil
+}
+
+// cutToMaxTTL shortens the validity after an offer that failed, since any caller may have cut its keys. Only a lease of
+// package redsync is that long.
+func (o *owner) cutToMaxTTL(offered clock.Moment) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if most := o.l.settings.maxTTL; o.state.TTL > most {
+		o.state.Shorten(offered, most)
+		o.schedule()
+	}
 }
 
 // endForTicket ends the lease, if it still stands, and returns its ticket.
@@ -327,4 +346,46 @@ func (o *owner) sweepAt(i int) {
 // namespace is what lockers have alike that may redeem each other's tickets.
 func (l *Locker) namespace() string {
 	return fmt.Sprintf("%d nodes, max TTL %v, key prefix %q", len(l.nodes.Voters), l.settings.maxTTL, l.settings.prefix)
+}
+
+// ByValue returns the option with these terms added. It is for package redsync, which finds the method by a type
+// assertion. No program can name its argument, so none can give up the quarantine's protection by an option.
+func (f lockOption) ByValue(terms *token.ByValue) LockOption {
+	return lockOption(func(s *lockSettings) {
+		f(s)
+		if s.byValue = terms; terms.Value != "" {
+			s.label = "" // an acquire with a label takes a key that has the same value for its own
+		}
+		if terms.Adopts { // it is no new grant
+			s.fencing, s.crashPause, s.jobOptions = false, 0, jobOptions{}
+		}
+	})
+}
+
+// adopt makes a lease of the keys that have the call's value, by one round of extends. A failure is not undone: the keys
+// may be those of a holder elsewhere.
+func (r *request) adopt(ctx context.Context) (*Lease, error) {
+	l := r.l
+	l.prepareNodes(ctx)
+	o := r.newAttempt(nil)
+	o.state.RoundStart = clock.Read(l.settings.clock)
+	for i, v := range l.nodes.Voters {
+		v.Submit(&node.Call{Op: backend.Extend, Node: int32(i), Token: &o.state.Token, TTL: o.state.TTL, Sink: adoption{o}, Patient: true}, o.state.RoundStart, false)
+	}
+	if err := o.decide(ctx, o.awaitVerdict(ctx)); err != nil {
+		return nil, err
+	}
+	if err := l.nodes.Deployment.ForeignError(); err != nil { // nodes may go on renewing then, but give no new lease
+		return nil, err
+	}
+	o.watch()
+	return newLease(ctx, o), nil
+}
+
+// adoption counts the answers to the extends of adopt as the votes of an acquire.
+type adoption struct{ owner *owner }
+
+// Answered takes the answer of one node.
+func (a adoption) Answered(c *node.Call, answer *node.Answer) {
+	a.owner.Answered(&node.Call{Op: backend.Acquire, Node: c.Node}, protocol.AdoptionVote(answer))
 }

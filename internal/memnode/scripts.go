@@ -154,7 +154,7 @@ func (n *Node) holdOn(c *backend.Call) (backend.Code, error) {
 	switch {
 	case err != nil:
 		return backend.Error, err
-	case marked && mark == c.Token:
+	case marked && mark == c.Token, c.MarkKey == c.Key:
 		return backend.Broken, nil
 	}
 	return backend.Readded, n.set(c.Key, c.Token, ms)

@@ -30,7 +30,7 @@ const (
 	// the larger of what it has and TTL → Mine; absent and Token marked by
 	// Break → Broken, nothing written; absent → set again for TTL → Readded;
 	// anything else → Other. With a LabelKey the label is refreshed, or set
-	// again, beside it.
+	// again, beside it. If MarkKey is Key, a single lock that is absent is always Broken.
 	Extend
 	// Release deletes the lock if its value is Token (release.lua):
 	// Deleted, or Gone when the key is absent or another's. With a LabelKey

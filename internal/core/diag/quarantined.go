@@ -9,6 +9,7 @@ import (
 type Quarantined struct {
 	Left     time.Duration
 	Why      string
+	Evicted  bool  // the cause is an eviction, which a full cache repeats before the quarantine ends
 	Unsealed error // why its seal could not be written, from which the time counts
 }
 

@@ -14,19 +14,21 @@ import (
 // the two votes, that of the giver's lease and that of the redeemer's.
 type Ticket struct {
 	site
+
+	LeaseTTL time.Duration // of the giver; above the max TTL only with package redsync
 }
 
 // NewTicket returns the Ticket of a token that holds, or held, the lock on name. spot is that of the token.
 func NewTicket(set *nodeset.Set, name, spot, token string) *Ticket {
 	read := set.Deployment.TicketCall(backend.TicketRead, set.Prefix+name, token)
 	read.Spot = spot
-	return &Ticket{site{set, name, read}}
+	return &Ticket{site: site{set, name, read}}
 }
 
 // step returns a request. Whatever it shortens stands for the max TTL yet, since a lease may rest on it.
 func (t *Ticket) step(step backend.TicketStep, id string) backend.Call {
 	c := t.read
-	c.Step, c.Token, c.KeepFor = step, id, t.set.MaxTTL
+	c.Step, c.Token, c.KeepFor = step, id, max(t.set.MaxTTL, t.LeaseTTL)
 	return c
 }
 

@@ -203,6 +203,9 @@ func (l *Pipeline) add(b *Batch, c *Call, now clock.Moment) (check bool) {
 		check = true
 	case backend.Extend:
 		k.TTL, k.Label, k.MarkKey = c.TTL, t.Label, backend.MarkKey(t.Key, t.ID)
+		if t.OnlyMine {
+			k.MarkKey = t.Key
+		}
 		k.NotAfter = l.n.stamp(now.Instant)
 		t.Sent[l.n.Index] = true
 		check = true

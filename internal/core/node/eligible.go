@@ -231,7 +231,7 @@ func (n *State) quarantined(left time.Duration, why string) eligibility {
 	if unsealed == nil && n.needSeal {
 		unsealed = n.Deployment.Unvouched()
 	}
-	var err error = &diag.Quarantined{Left: left, Why: why, Unsealed: unsealed}
+	var err error = &diag.Quarantined{Left: left, Why: why, Evicted: n.evicted, Unsealed: unsealed}
 	if c, ok := errors.AsType[*diag.Config](n.sealWhy); ok { // no waiting mends that
 		err = diag.Wrong("quarantined, and its seal was refused:", c.Value, c.Rule)
 	}

@@ -30,6 +30,8 @@ type Token struct {
 	KeptTo   time.Duration // monotonic: until when the name stays taken after its Release; written before that is sent
 	Several  *Several      // of AcquireAll; nil for one name
 	Shared   bool          // of AcquireShared
+	Recurs   bool          // a later lease may have the same ID, so no delete of it is owed
+	OnlyMine bool          // its extends set no key that is absent
 	Proposal *Proposal     // of a fence; nil without WithFencing
 	Turn     *Turn         // nil unless its acquire heeds the queue
 

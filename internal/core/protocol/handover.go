@@ -1,11 +1,15 @@
 package protocol
 
 import (
+	"cmp"
 	"time"
 
+	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/token"
+	"github.com/redlock-go/redlock/internal/core/vote"
 )
 
 // MaxHandOvers is how often in a row a lease passes on inside a process. Then it is released, whether or not
@@ -56,4 +60,25 @@ func (s *State) GiveAway() {
 // Redeem lets the attempt take over the keys of a ticket.
 func (s *State) Redeem(t *token.Ticket) {
 	s.Redeems = &node.Redemption{From: t.Token, CrashMarker: t.Tenant, NeedsRecord: t.Recorded}
+}
+
+// TakeValue makes the attempt one of package redsync.
+func (s *State) TakeValue(terms *token.ByValue) {
+	s.ID, s.Recurs, s.OnlyMine = cmp.Or(terms.Value, s.ID), terms.MayRecur(), terms.Adopts && !terms.SetsAgain
+}
+
+// AdoptionVote returns the vote of a node that was asked to extend a key which the caller knows only by its value. A
+// node in quarantine has none: the caller has no earlier vote of it that could still back the key.
+func AdoptionVote(a *node.Answer) *node.Answer {
+	switch {
+	case a.Err != nil:
+		return &node.Answer{Code: a.Code, Vote: vote.Failed, Err: a.Err}
+	case a.Quarantined:
+		return &node.Answer{Code: a.Code, Vote: vote.Failed, Err: &diag.Quarantined{Left: a.Left, Why: "it may have forgotten another holder"}, Left: a.Left}
+	case a.Code == backend.Mine, a.Code == backend.Readded:
+		return &node.Answer{Code: a.Code, Vote: vote.Granted}
+	case a.Code == backend.Other, a.Code == backend.Broken:
+		return &node.Answer{Code: a.Code, Vote: vote.Held}
+	}
+	return &node.Answer{Code: a.Code, Vote: vote.Failed, Err: extendError(a.Code)}
 }

@@ -36,6 +36,13 @@ func (s *State) validFrom(from clock.Moment, ttl time.Duration) Validity {
 	return Validity{From: from, Length: s.Rules.ValidFor(ttl)}
 }
 
+// Shorten lets the validity end no later than that of a round for ttl which began at from.
+func (s *State) Shorten(from clock.Moment, ttl time.Duration) {
+	if short := s.validFrom(from, ttl); short.End() < s.Validity.End() {
+		s.Validity = short
+	}
+}
+
 // Backing is the time for which a token may rely on one node: from the start of a round in which the
 // node's answer counted, for that round's TTL less the drift. Exclusion rests on one lemma: no node
 // backs two conflicting tokens at once (docs/safety.md).

@@ -212,7 +212,9 @@ func (w *twins) one() backend.Call {
 		if w.rnd.IntN(4) == 0 {
 			c.NotAfter = 1
 		}
-		w.also(&c)
+		if w.also(&c); len(c.Also) == 0 && w.rnd.IntN(4) == 0 {
+			c.MarkKey = key
+		}
 	case 5, 6:
 		c.Op = backend.Release
 		if w.rnd.IntN(3) == 0 {

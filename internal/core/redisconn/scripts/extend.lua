@@ -1,6 +1,6 @@
 -- Hold on to a lock. A renewal that was stuck in a hung server must not revive
 -- a key, hence the not-after stamp (hazards H3, H4).
--- KEYS: lock, mark [, label]
+-- KEYS: lock, mark (the lock again, if an absent key is never to be set) [, label]
 -- ARGV: token, ttl ms, not-after in µs of this server's TIME (0 = none) [, label]
 -- reply: {1} mine, {2} set again, {0} another's, {3, TIME µs} stale, {4} broken
 local stamp = tonumber(ARGV[3])
@@ -22,7 +22,7 @@ if holder == ARGV[1] then
   redis.call('PEXPIRE', KEYS[1], math.max(ttl, redis.call('PTTL', KEYS[1])))
 elseif holder then
   return {0}
-elseif redis.call('GET', KEYS[2]) == ARGV[1] then
+elseif KEYS[2] == KEYS[1] or redis.call('GET', KEYS[2]) == ARGV[1] then
   return {4}
 else
   redis.call('SET', KEYS[1], ARGV[1], 'PX', ttl)
