@@ -1,7 +1,6 @@
 package redsync
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -12,13 +11,14 @@ import (
 var (
 	// ErrFailed says that the context ended before the lock was free.
 	ErrFailed = errors.New("redsync: failed to acquire lock")
-	// ErrExtendFailed says that the lock has ended and could not be extended.
+	// ErrExtendFailed says that the lock was not extended.
 	ErrExtendFailed = errors.New("redsync: failed to extend lock")
 	// ErrLockAlreadyExpired says that the lock had ended before Unlock.
 	ErrLockAlreadyExpired = errors.New("redsync: failed to unlock, lock was already expired")
 )
 
-// ErrTaken says that somebody else has the lock. It Is [redlock.ErrHeld].
+// ErrTaken says that somebody else has the lock, and then matches [redlock.ErrHeld]. From Extend it also says, as in
+// redsync, that the lock has ended.
 type ErrTaken struct { //nolint:errname // redsync's name
 	Nodes []int // the pools that voted, counted from 0
 	err   error
@@ -56,32 +56,58 @@ type quorumError struct {
 func (e *quorumError) Unwrap() []error { return append([]error{e.error}, e.nodes...) }
 
 // failure says an error of the lock as redsync does.
-func (r *Redsync) failure(ctx context.Context, err error) error {
-	quorum, ok := errors.AsType[*redlock.QuorumError](err)
-	if ctx != nil && ctx.Err() != nil {
-		return errors.Join(ErrFailed, err)
-	}
-	if !ok {
+func (k *link) failure(err error) error {
+	if _, ok := errors.AsType[*redlock.QuorumError](err); !ok {
 		return err
 	}
-	var silent []int
+	if errors.Is(err, redlock.ErrHeld) {
+		return k.taken(err)
+	}
 	failed := &quorumError{error: err}
-	if quorum.Nodes != nil {
-		for _, err := range quorum.Nodes.Errors {
-			if node, ok := errors.AsType[*redlock.NodeError](err); ok {
-				silent = append(silent, slices.Index(r.nodes, node.Node))
-				failed.nodes = append(failed.nodes, &RedisError{Node: silent[len(silent)-1], Err: node})
-			}
-		}
+	for _, node := range k.silent(err) {
+		failed.nodes = append(failed.nodes, node)
 	}
-	if !errors.Is(err, redlock.ErrHeld) {
-		return failed
-	}
-	taken := &ErrTaken{err: err}
-	for i := range r.nodes {
-		if !slices.Contains(silent, i) {
+	return failed
+}
+
+// taken returns the error for a lock that is somebody else's, with the nodes of which err does not complain.
+func (k *link) taken(err error) error {
+	taken, silent := &ErrTaken{err: err}, k.silent(err)
+	for i := range k.nodes {
+		if !slices.ContainsFunc(silent, func(e *RedisError) bool { return e.Node == i }) {
 			taken.Nodes = append(taken.Nodes, i)
 		}
 	}
 	return taken
+}
+
+// silent returns the nodes that gave no vote in the round that err is about.
+func (k *link) silent(err error) (nodes []*RedisError) {
+	quorum, ok := errors.AsType[*redlock.QuorumError](err)
+	if !ok || quorum.Nodes == nil {
+		return nil
+	}
+	for _, err := range quorum.Nodes.Errors {
+		if node, ok := errors.AsType[*redlock.NodeError](err); ok {
+			nodes = append(nodes, &RedisError{Node: slices.Index(k.nodes, node.Node), Err: node})
+		}
+	}
+	return nodes
+}
+
+// unknown returns a *RedisError for every node that did not answer a read. A node in quarantine has answered.
+func (k *link) unknown(found redlock.Status) error {
+	var errs []error
+	for _, node := range found.Nodes {
+		if node.Err != nil {
+			errs = append(errs, &RedisError{Node: slices.Index(k.nodes, node.Node), Err: node.Err})
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// wasLost reports whether err is that of a lease that was lost for one of the reasons.
+func wasLost(err error, reasons ...redlock.LostReason) bool {
+	lost, ok := errors.AsType[*redlock.LostError](err)
+	return ok && slices.Contains(reasons, lost.Reason)
 }

@@ -3,39 +3,34 @@ package redsync
 import (
 	"context"
 	"errors"
-	"runtime"
 	"sync"
 	"time"
 
 	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/core/token"
 )
 
-const (
-	longestKey = 10 * time.Second // the longest expiry that is a key's TTL; above, the lock is renewed
-	ownDrift   = 0.01             // what the lock itself allows for clocks
-	forEver    = 24 * time.Hour   // who would wait for longer waits without an end
+// A mutex holds a lease that is not renewed, with the expiry as its TTL. The servers have the last word, since others may
+// extend or free the lock by its value. So where the lease has run out, or there is none, a mutex goes by the value.
 
-	countedTries = 1000             // whose delays are asked for; later ones count as their mean
-	shortestTry  = time.Millisecond // the least that a delay counts for; no wait cuts a try short
-)
-
-var errElsewhere = errors.New("redsync: a mutex of WithValue can unlock, but not extend; hand the lock on with redlock's Lease.Ticket")
+// ownDrift is what the lock itself allows for clocks.
+const ownDrift = 0.01
 
 // Mutex is a lock on one name. It is made by [Redsync.NewMutex].
 type Mutex struct {
-	redsync *Redsync
-	name    string
-	expiry  time.Duration
-	tries   int
-	delay   DelayFunc
-	drift   float64
-	again   bool
+	redsync       *Redsync
+	name          string
+	expiry        time.Duration
+	tries         int
+	delay         DelayFunc
+	drift         float64
+	timeoutFactor float64                // zero for none
+	newValue      func() (string, error) // nil for the lock's own tokens
+	again         bool                   // WithSetNXOnExtend
 
 	mu    sync.Mutex
 	value string // of the lock that was had last, or was given
 	lease *redlock.Lease
-	end   *time.Timer // of a lock that is renewed
-	until time.Time   // …the same as a time
 }
 
 // Name is the mutex's name, which is the key on the servers.
@@ -43,191 +38,232 @@ func (m *Mutex) Name() string { return m.name }
 
 // Value is the lock's token on the servers, "" before the first Lock.
 func (m *Mutex) Value() string {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.value
+	_, value := m.last()
+	return value
 }
 
-// Until is when the lock may pass to somebody else, zero before the first Lock. For an expiry
-// above 10 s it moves on with each renewal: ask again, or use the context of [Mutex.Lease].
+// Until is when the lock may pass to somebody else: the expiry after the last Lock or Extend of this mutex, less the
+// drift. It is zero before the first of those.
 func (m *Mutex) Until() time.Time {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.lease == nil {
+	lease := m.Lease()
+	if lease == nil {
 		return time.Time{}
 	}
-	until := m.lease.Until().Add(-m.margin(min(m.expiry, longestKey)))
-	if end := m.until.Add(-m.margin(m.expiry)); m.end != nil && end.Before(until) {
-		return end
-	}
-	return until
+	return lease.Until().Add(-time.Duration((m.drift - ownDrift) * float64(m.expiry)))
 }
 
-// margin is what the drift factor takes from a time, beyond what the lock takes itself.
-func (m *Mutex) margin(of time.Duration) time.Duration {
-	return time.Duration((m.drift - ownDrift) * float64(of))
-}
-
-// Lease gives you the lease of this lock, for what redsync has no name for, such as a context that
-// ends with it. It is nil before the first Lock. Unlock the mutex, and do not release the lease.
+// Lease returns the lease of this lock, for what redsync has no name for, such as a context that ends with the expiry.
+// It is nil before the first Lock or Extend. The lease is not renewed, so it learns of a loss only by an Extend. After it
+// has ended, an Extend that succeeds makes a new one. Extend and unlock the mutex, not the lease.
 func (m *Mutex) Lease() *redlock.Lease {
+	lease, _ := m.last()
+	return lease
+}
+
+// last returns the lease and the value of the lock that was had last.
+func (m *Mutex) last() (*redlock.Lease, string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.lease
+	return m.lease, m.value
 }
 
-// Lock is LockContext without a context.
-func (m *Mutex) Lock() error { return m.LockContext(context.Background()) }
-
-// TryLock is TryLockContext without a context.
-func (m *Mutex) TryLock() error { return m.TryLockContext(context.Background()) }
-
-// LockContext takes the lock, and waits for it as long as its tries take. The error is an
-// *[ErrTaken], a *[RedisError] for every server that gave no vote, or [ErrFailed] where ctx ended.
-func (m *Mutex) LockContext(ctx context.Context) error { return m.lock(ctx, m.tries) }
-
-// TryLockContext takes the lock if it is free, and waits for nobody.
-func (m *Mutex) TryLockContext(ctx context.Context) error { return m.lock(ctx, 1) }
-
-func (m *Mutex) lock(ctx context.Context, tries int) error {
-	if m.redsync.err != nil {
-		return m.redsync.err
+// hold makes a lease that of the mutex.
+func (m *Mutex) hold(k *link, lease *redlock.Lease) {
+	if m.redsync.given == nil {
+		shared.keep(k, lease)
 	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.lease, m.value = lease, lease.Token()
+}
+
+// call runs f with an open link, and with a context that also ends with Close. It refuses clients that change keys.
+func (m *Mutex) call(ctx context.Context, f func(ctx context.Context, k *link) error) error {
+	r := m.redsync
 	if ctx == nil {
 		ctx = context.Background()
 	}
-	opts := []redlock.LockOption{redlock.WithWait(m.patience(tries)), redlock.WithBackoff(redlock.Backoff(m.delay))}
-	if m.expiry <= longestKey {
-		opts = append(opts, redlock.WithTTL(m.expiry), redlock.WithoutRenewal())
+	if r.given != nil {
+		return f(ctx, r.given)
 	}
-	lease, err := m.redsync.locker.Acquire(ctx, m.name, opts...)
+	k, err := shared.enter(r, r.nodeTimeout(time.Duration(min(m.timeoutFactor*float64(m.expiry), float64(mostTimeout)))))
 	if err != nil {
-		return m.redsync.failure(ctx, err)
+		return err
 	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.lease, m.value, m.end = lease, lease.Token(), nil
-	if m.expiry > longestKey {
-		m.until = time.Now().Add(m.expiry)
-		end := time.AfterFunc(m.expiry, func() { _ = lease.Release(context.Background()) })
-		m.end = end
-		context.AfterFunc(lease.Context(), func() {
-			end.Stop()
-			runtime.KeepAlive(m) // a program may forget a lock that is to last
-		})
+	defer shared.exit(k)
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(r.open, cancel)()
+	if err := r.checkKeys(ctx, k, m.name); errors.Is(err, redlock.ErrConfig) {
+		return err // what else is wrong, f finds out
 	}
-	return nil
+	if err = f(ctx, k); err != nil && r.open.Err() != nil {
+		return redlock.ErrClosed
+	}
+	return err
 }
 
-// patience is how long so many tries take.
-func (m *Mutex) patience(tries int) time.Duration {
-	if tries <= 1 {
-		return 0
+// byValue returns the option for a lease on redsync's terms.
+func byValue(terms token.ByValue) redlock.LockOption {
+	type maker interface {
+		ByValue(terms *token.ByValue) redlock.LockOption
 	}
-	wait, counted := 0.0, min(tries-1, countedTries)
-	for i := 1; i <= counted && wait <= float64(forEver); i++ {
-		wait += float64(max(m.delay(i), shortestTry))
-	}
-	if wait *= float64(tries-1) / float64(counted); wait > float64(forEver) {
-		return redlock.Forever
-	}
-	return time.Duration(wait)
+	return redlock.WithoutRenewal().(maker).ByValue(&terms) //nolint:forcetypeassert // every LockOption is one
 }
 
 // Unlock is UnlockContext without a context.
 func (m *Mutex) Unlock() (bool, error) { return m.UnlockContext(context.Background()) }
 
-// UnlockContext frees the lock. It is false with [ErrLockAlreadyExpired] if the lock had ended
-// before, so that somebody else may have had it meanwhile.
+// UnlockContext frees the lock, also if ctx has ended. It is false with [ErrLockAlreadyExpired] if the lock had ended
+// before, so that somebody else may have had it meanwhile. If somebody else has it now, the error is an *[ErrTaken], too.
 func (m *Mutex) UnlockContext(ctx context.Context) (bool, error) {
-	if m.redsync.err != nil {
-		return false, m.redsync.err
-	}
-	m.mu.Lock()
-	lease, value := m.lease, m.value
-	if m.end != nil {
-		m.end.Stop()
-	}
-	m.mu.Unlock()
-	var err error
-	switch {
-	case lease != nil:
-		err = lease.Release(ctx)
-	case value != "":
-		err = m.unlockElsewhere(ctx, value)
-	default:
-		err = redlock.ErrReleased
-	}
-	if errors.Is(err, redlock.ErrLost) || errors.Is(err, redlock.ErrReleased) {
-		return false, errors.Join(ErrLockAlreadyExpired, err)
-	}
-	if err != nil {
-		return false, m.redsync.failure(ctx, err)
-	}
-	return true, nil
+	err := m.call(ctx, m.unlock)
+	return err == nil, err
 }
 
-// unlockElsewhere frees a lock by its value.
-func (m *Mutex) unlockElsewhere(ctx context.Context, value string) error {
-	status, err := m.redsync.locker.Inspect(ctx, m.name)
-	if err == nil && status.Known && status.Token != value {
-		return redlock.ErrReleased
+func (m *Mutex) unlock(ctx context.Context, k *link) error {
+	lease, value := m.last()
+	var ended error
+	switch {
+	case lease != nil:
+		if ended = lease.Err(); !errors.Is(ended, redlock.ErrLost) {
+			ended = lease.Release(ctx)
+		}
+	case value == "":
+		ended = redlock.ErrReleased
 	}
-	return errors.Join(err, m.redsync.locker.Break(ctx, m.name, value))
+	switch {
+	case errors.Is(ended, redlock.ErrReleased):
+		return errors.Join(ErrLockAlreadyExpired, ended)
+	case lease != nil && !errors.Is(ended, redlock.ErrLost):
+		return k.failure(ended)
+	}
+	found, err := m.free(ctx, k, value)
+	switch {
+	case err != nil && ended == nil:
+		return k.failure(err)
+	case err == nil && found.Token == value && !wasTaken(ended):
+		return nil
+	case found.Held && found.Token != value:
+		return k.taken(errors.Join(ErrLockAlreadyExpired, ended, redlock.ErrHeld))
+	case ended == nil:
+		ended = redlock.ErrReleased
+	}
+	return errors.Join(ErrLockAlreadyExpired, ended, k.failure(err))
 }
+
+// free deletes the keys that have the value, and returns what stood on the servers before.
+func (m *Mutex) free(ctx context.Context, k *link, value string) (redlock.Status, error) {
+	ctx = context.WithoutCancel(ctx)
+	found, err := k.locker.Inspect(ctx, m.name)
+	if err != nil {
+		return found, err
+	}
+	for _, node := range found.Nodes {
+		if node.Token == value || node.Err != nil && !found.Known {
+			if err = k.locker.Break(ctx, m.name, value); errors.Is(err, redlock.ErrHeld) {
+				err = nil // another holder has the lock, so this one has not
+			}
+			break
+		}
+	}
+	return found, err
+}
+
+// wasTaken reports whether a lease has ended because the servers no longer had its key. The Extend that found this
+// may have set the key again, so the key proves nothing.
+func wasTaken(err error) bool { return wasLost(err, redlock.LostTaken, redlock.LostBroken) }
 
 // Extend is ExtendContext without a context.
 func (m *Mutex) Extend() (bool, error) { return m.ExtendContext(context.Background()) }
 
-// ExtendContext lets the expiry begin anew. It is false with [ErrExtendFailed] if the lock has
-// ended, or was taken elsewhere.
+// ExtendContext lets the lock stand for the expiry from now. It never shortens the lock, on whose end another mutex may
+// rely. Every error matches [ErrExtendFailed]. It is an *[ErrTaken] if the lock has ended.
 func (m *Mutex) ExtendContext(ctx context.Context) (bool, error) {
-	if m.redsync.err != nil {
-		return false, m.redsync.err
+	err := m.call(ctx, func(ctx context.Context, k *link) error {
+		switch err := m.extend(ctx, k); {
+		case errors.Is(err, redlock.ErrLost), errors.Is(err, redlock.ErrReleased), errors.Is(err, redlock.ErrHeld):
+			return k.taken(errors.Join(ErrExtendFailed, err))
+		default:
+			return k.failure(err)
+		}
+	})
+	if err != nil && !errors.Is(err, ErrExtendFailed) {
+		err = errors.Join(ErrExtendFailed, err)
 	}
-	m.mu.Lock()
-	lease, end, value := m.lease, m.end, m.value
-	m.mu.Unlock()
-	err := redlock.ErrReleased
-	if lease != nil {
-		err = lease.Err()
-	}
+	return err == nil, err
+}
+
+func (m *Mutex) extend(ctx context.Context, k *link) error {
+	lease, value := m.last()
 	switch {
-	case err == nil && end == nil:
-		err = lease.Extend(ctx, m.expiry)
-	case err == nil && end.Stop(): // else it ends at this moment
-		m.mu.Lock()
-		m.until = time.Now().Add(m.expiry)
-		m.mu.Unlock()
-		end.Reset(m.expiry)
-	case err == nil:
-		err = redlock.ErrReleased
+	case value == "" && m.again:
+		return m.lock(ctx, k, 0, false)
+	case value == "":
+		return redlock.ErrReleased
+	case lease == nil:
+		return m.adopt(ctx, k, value)
 	}
-	if err != nil && m.again && (errors.Is(err, redlock.ErrLost) || errors.Is(err, redlock.ErrReleased)) {
-		err = m.lock(ctx, 1)
+	switch err := lease.Extend(ctx, m.expiry); {
+	case err == nil, errors.Is(err, redlock.ErrGivenAway):
+		return err
+	case m.again, wasLost(err, redlock.LostExpired, redlock.LostNoQuorum, redlock.LostClosed):
+		return m.adopt(ctx, k, value)
+	case wasTaken(err):
+		_, _ = m.free(ctx, k, value) // now, since a program may exit at this error
+		return err
+	default:
+		return err
 	}
-	if err != nil && lease == nil && value != "" {
-		err = errors.Join(errElsewhere, err)
+}
+
+// adopt extends the lock by its value, and holds the new lease.
+func (m *Mutex) adopt(ctx context.Context, k *link, value string) error {
+	if err := checkValue(value); err != nil {
+		return err
 	}
-	if err != nil {
-		return false, errors.Join(ErrExtendFailed, err)
+	lease, err := k.locker.TryAcquire(outside{ctx}, m.name, redlock.WithTTL(m.expiry), byValue(token.ByValue{Value: value, Adopts: true, SetsAgain: m.again}))
+	if err == nil {
+		err = m.redsync.checkKeys(ctx, k, m.name)
 	}
-	return true, nil
+	if err == nil {
+		m.hold(k, lease)
+	}
+	return err
+}
+
+// outside is a context that carries no lease. Under one of the same lock, adopt would count as a nested acquire.
+type outside struct{ context.Context }
+
+// Value hides the leases among the values.
+func (c outside) Value(key any) any {
+	value := c.Context.Value(key)
+	if _, ok := value.(*redlock.Lease); ok {
+		return nil
+	}
+	return value
 }
 
 // Valid is ValidContext without a context.
 func (m *Mutex) Valid() (bool, error) { return m.ValidContext(context.Background()) }
 
-// ValidContext says whether the lock is held. It asks the servers only of one that was taken
-// elsewhere ([WithValue]).
-func (m *Mutex) ValidContext(ctx context.Context) (bool, error) {
-	if lease := m.Lease(); lease != nil {
-		return lease.Err() == nil, nil
-	}
-	value := m.Value()
-	if value == "" || m.redsync.err != nil {
-		return false, m.redsync.err
-	}
-	status, err := m.redsync.locker.Inspect(ctx, m.name)
-	return status.Held && status.Token == value, err
+// ValidContext asks the servers whether a quorum of them has the lock with this mutex's value.
+func (m *Mutex) ValidContext(ctx context.Context) (valid bool, err error) {
+	err = m.call(ctx, func(ctx context.Context, k *link) error {
+		lease, value := m.last()
+		if value == "" {
+			return nil
+		}
+		if lease != nil {
+			if ended := lease.Err(); wasTaken(ended) || errors.Is(ended, redlock.ErrReleased) {
+				return nil
+			}
+		}
+		found, err := k.locker.Inspect(ctx, m.name)
+		if valid = found.Held && found.Token == value; err != nil || found.Known {
+			return err
+		}
+		return k.unknown(found)
+	})
+	return valid, err
 }

@@ -1,135 +1,96 @@
-// Package redsync lets a program that uses github.com/go-redsync/redsync/v4 have this lock by
+// Package redsync lets a program that uses github.com/go-redsync/redsync/v4 with go-redis v9 have this lock by
 // changing its imports:
 //
 //	sed -i 's|github.com/go-redsync/redsync/v4|github.com/redlock-go/redlock/redsync|' *.go
 //
-// Old and new programs exclude each other. docs/redsync.md has the steps, and what is
-// different. Above all, a server that restarts gives no locks for 12 s, and the lock of a process
-// that has gone ends after 10 s, even if its expiry is longer.
+// With another client library, [Address] takes the place of its pool.
+//
+// As with redsync, the whole expiry stands on the servers, and a lock belongs to whoever has its value. Old and new
+// programs exclude each other, except on a Cluster. Unlike with redsync, a server that is new, has restarted or has
+// evicted keys grants no locks for 12 s. That protects locks of up to 10 s, the max TTL; for a longer one a restart is
+// as unsafe as with redsync.
+//
+// In tests set REDLOCK_UNSAFE_TEST_MODE=true before New: new, flushed and miniredis servers then grant locks at once.
+// docs/redsync.md has the steps, and all differences.
 package redsync
 
 import (
-	"errors"
-	"math/rand/v2"
-	"runtime"
+	"context"
+	"log/slog"
+	"os"
+	"slices"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/core/config"
+	"github.com/redlock-go/redlock/redsync/internal/source"
 	"github.com/redlock-go/redlock/redsync/redis"
 )
 
-// Redsync makes mutexes. Make one for each process, with [New] or [Over]. It is safe for
-// concurrent use.
+// Redsync makes mutexes. Make it with [New] or [Over]. It is safe for concurrent use.
 type Redsync struct {
-	locker *redlock.Locker
-	err    error    // of New's arguments, which every Lock returns
-	nodes  []string // as errors name them; nil where the Locker was given
+	given  *link     // the Locker of Over; nil after New
+	warned sync.Once // of an option that the given Locker overrules
+
+	pools    []redis.Pool
+	testMode string          // the variable's value at New
+	id       string          // equal for Redsyncs that share their Lockers
+	checked  atomic.Bool     // its clients leave keys as they are
+	links    []*link         // that it has used; guarded by registry.mu
+	open     context.Context // ends with Close
+	end      context.CancelFunc
 }
 
-// New makes a Redsync over pools, each of which has one vote. A single pool of a Cluster has
-// three. It sends nothing: what is wrong with the pools is the error of every Lock.
+// New makes a Redsync over pools, each of which has one vote. A single pool of a Cluster has three. New sends nothing:
+// what is wrong with the pools is the error of every call, a *[redlock.ConfigError].
 //
-// It connects with the first Lock. The connections last until Close, or until it and its mutexes
-// are garbage.
+// All Redsyncs over the same clients or addresses share their connections, so one for each request costs little. The
+// connections open with the first call, and close after a minute without a call or a held lock.
 func New(pools ...redis.Pool) *Redsync {
-	var nodes []redlock.Node
-	var errs []error
-	for _, pool := range pools {
-		voters, err := pool.Voters(len(pools) == 1)
-		nodes, errs = append(nodes, voters...), append(errs, err)
-	}
-	r := &Redsync{err: errors.Join(errs...)}
-	if r.err != nil {
-		return r
-	}
-	if r.locker, r.err = redlock.New(nodes, redlock.WithKeyPrefix("")); r.err != nil {
-		return r
-	}
-	for _, node := range nodes {
-		r.nodes = append(r.nodes, node.String())
-	}
-	runtime.AddCleanup(r, func(l *redlock.Locker) { go l.Close() }, r.locker)
+	r := &Redsync{pools: slices.Clone(pools), testMode: os.Getenv(config.Name(config.TestMode))}
+	r.id = r.identify()
+	r.open, r.end = context.WithCancel(context.Background())
 	return r
 }
 
-// Over makes a Redsync over a Locker with options of yours. To exclude programs with the old
-// library, the Locker needs redlock.WithKeyPrefix("").
-func Over(l *redlock.Locker) *Redsync { return &Redsync{locker: l} }
+// Address makes a pool of an address, for programs whose client library has no pool here, such as go-redis v8 or
+// redigo, and for Sentinel groups and managed primaries. The syntax is that of [redlock.ParseNodes], as in
+// "localhost:6379" or "rediss://user:password@host:6379/2".
+func Address(address string) redis.Pool {
+	return &source.Pool{ID: address, Nodes: func(bool) ([]redlock.Node, error) { return redlock.ParseNodes(address) }}
+}
 
-// Close ends the locks and the connections of a Redsync that [New] made. It leaves the Locker of
-// [Over] alone.
+// Over makes a Redsync over a Locker with options of yours. To exclude programs with the old library, the Locker needs
+// redlock.WithKeyPrefix("").
+func Over(l *redlock.Locker) *Redsync {
+	return &Redsync{given: &link{locker: l}, open: context.Background()}
+}
+
+// Close ends a Redsync that [New] made: its waiting and later calls get [redlock.ErrClosed]. Its connections close,
+// unless another Redsync is using them. Held locks stand until they expire. Close leaves the Locker of [Over] alone.
 func (r *Redsync) Close() error {
-	if r.nodes == nil {
+	if r.given != nil {
 		return nil
 	}
-	return r.locker.Close()
+	r.end()
+	for _, k := range shared.leave(r) {
+		_ = k.locker.Close() // it has no error
+	}
+	return nil
 }
 
 // NewMutex makes a mutex of that name. It sends nothing.
 func (r *Redsync) NewMutex(name string, options ...Option) *Mutex {
-	m := &Mutex{
-		redsync: r, name: name, expiry: 8 * time.Second, tries: 32, drift: ownDrift,
-		delay: func(int) time.Duration { return 50*time.Millisecond + rand.N(200*time.Millisecond) },
-	}
+	m := &Mutex{redsync: r, name: name, expiry: 8 * time.Second, tries: 32, drift: ownDrift, delay: usualDelay}
 	for _, option := range options {
 		option.Apply(m)
 	}
+	if r.given != nil && m.timeoutFactor != 0 {
+		r.warned.Do(func() {
+			slog.Warn("redsync: WithTimeoutFactor has no effect on the Locker of Over; give that redlock.WithNodeTimeout")
+		})
+	}
 	return m
 }
-
-// Option is an argument of [Redsync.NewMutex].
-type Option interface {
-	Apply(m *Mutex)
-}
-
-// OptionFunc is a function that is an Option.
-type OptionFunc func(m *Mutex)
-
-// Apply sets the option on a mutex. NewMutex calls it.
-func (f OptionFunc) Apply(m *Mutex) { f(m) }
-
-// DelayFunc says how long to wait after a try, counted from 1.
-type DelayFunc func(tries int) time.Duration
-
-// WithExpiry sets when the lock ends without Unlock or Extend. Default 8 s. An expiry above 10 s
-// is renewed by the process until it is over.
-func WithExpiry(expiry time.Duration) Option {
-	return OptionFunc(func(m *Mutex) { m.expiry = expiry })
-}
-
-// WithTries sets how long Lock waits: for the delays between so many tries. It asks less often
-// than that, because a release wakes it. Default 32.
-func WithTries(tries int) Option { return OptionFunc(func(m *Mutex) { m.tries = tries }) }
-
-// WithRetryDelay sets the delay between two tries. Default 50 to 250 ms.
-func WithRetryDelay(delay time.Duration) Option {
-	return WithRetryDelayFunc(func(int) time.Duration { return delay })
-}
-
-// WithRetryDelayFunc sets the delay after each try.
-func WithRetryDelayFunc(delay DelayFunc) Option {
-	return OptionFunc(func(m *Mutex) { m.delay = delay })
-}
-
-// WithDriftFactor sets how much earlier than the expiry Until is, as a share of the expiry.
-// Default 0.01, and never less.
-func WithDriftFactor(factor float64) Option {
-	return OptionFunc(func(m *Mutex) { m.drift = max(factor, ownDrift) })
-}
-
-// WithValue lets Unlock free a lock that was taken elsewhere, by its Value, and Valid look at it.
-// Extend cannot prolong it.
-func WithValue(value string) Option { return OptionFunc(func(m *Mutex) { m.value = value }) }
-
-// WithSetNXOnExtend lets Extend take a lock again that has ended, if nobody else has it.
-func WithSetNXOnExtend() Option { return OptionFunc(func(m *Mutex) { m.again = true }) }
-
-// WithTimeoutFactor does nothing: the Locker bounds how long a node may take
-// (redlock.WithNodeTimeout).
-func WithTimeoutFactor(float64) Option { return OptionFunc(func(*Mutex) {}) }
-
-// WithFailFast does nothing: no call waits for more nodes than it needs.
-func WithFailFast(bool) Option { return OptionFunc(func(*Mutex) {}) }
-
-// WithShufflePools does nothing: every node is asked at once.
-func WithShufflePools(bool) Option { return OptionFunc(func(*Mutex) {}) }

@@ -2,9 +2,9 @@ package redsync_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math"
-	"runtime"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -33,58 +33,63 @@ func ExampleNew() {
 	// Output: my-global-mutex
 }
 
+func ExampleAddress() {
+	rs := redsync.New(redsync.Address("redis://localhost:6379/0"))
+	defer rs.Close()
+
+	fmt.Println(rs.NewMutex("my-global-mutex").Name())
+	// Output: my-global-mutex
+}
+
+// succeeds checks the results of an Unlock, Extend or Valid.
+func succeeds(t *testing.T) func(bool, error) {
+	return func(ok bool, err error) {
+		t.Helper()
+		require.NoError(t, err)
+		require.True(t, ok)
+	}
+}
+
+// fails checks them for a failure; with nil, for a Valid that is false.
+func fails(t *testing.T, want error) func(bool, error) {
+	return func(ok bool, err error) {
+		t.Helper()
+		require.ErrorIs(t, err, want)
+		require.False(t, ok)
+	}
+}
+
+// locked returns a mutex that holds its lock on every node that is up.
+func locked(t *testing.T, rs *redsync.Redsync, name string, options ...redsync.Option) *redsync.Mutex {
+	t.Helper()
+	m := rs.NewMutex(name, options...)
+	require.NoError(t, m.Lock())
+	synctest.Wait()
+	return m
+}
+
+// requireKey checks the value of a key on all nodes, and how long it stands. "" and 0 are no key.
+func requireKey(t *testing.T, nodes *redlocktest.Nodes, key, value string, left time.Duration) {
+	t.Helper()
+	synctest.Wait()
+	for i := range nodes.Len() {
+		got, ttl, _ := nodes.At(i).Get(key)
+		require.Equal(t, value, got)
+		require.Equal(t, left, ttl.Round(time.Second))
+	}
+}
+
+// onAll does something to every node.
+func onAll(nodes *redlocktest.Nodes, do func(*redlocktest.Node)) {
+	for i := range nodes.Len() {
+		do(nodes.At(i))
+	}
+}
+
 // two are a Redsync of each of two processes, and their nodes.
 func two(t *testing.T) (a, b *redsync.Redsync, nodes *redlocktest.Nodes) {
 	l, nodes := redlocktest.NewLocker(t, 3, redlock.WithKeyPrefix(""))
 	return redsync.Over(l), redsync.Over(nodes.NewLocker(t, redlock.WithKeyPrefix(""))), nodes
-}
-
-// An expiry above the max TTL holds as long as the process lives, and no longer than it says.
-func TestALongExpiry(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		a, b, _ := two(t)
-		m := a.NewMutex("job", redsync.WithExpiry(10*time.Minute))
-		other := b.NewMutex("job")
-		start := time.Now()
-		require.NoError(t, m.Lock())
-		time.Sleep(9 * time.Minute)
-		require.ErrorIs(t, other.TryLock(), redlock.ErrHeld)
-		require.Greater(t, time.Until(m.Until()), 5*time.Second)
-		time.Sleep(55 * time.Second)
-		require.False(t, m.Until().After(start.Add(10*time.Minute)), "the end is known")
-		ok, err := m.Extend()
-		require.NoError(t, err)
-		require.True(t, ok)
-		time.Sleep(9 * time.Minute)
-		require.ErrorIs(t, other.TryLock(), redlock.ErrHeld)
-		time.Sleep(61 * time.Second)
-		require.NoError(t, other.TryLock())
-		valid, err := m.Valid()
-		require.NoError(t, err)
-		require.False(t, valid)
-		ok, err = m.Extend()
-		require.ErrorIs(t, err, redsync.ErrExtendFailed)
-		require.False(t, ok)
-		ok, err = m.Unlock()
-		require.ErrorIs(t, err, redsync.ErrLockAlreadyExpired)
-		require.False(t, ok)
-	})
-}
-
-// Programs lock for an hour and forget the mutex, so that something happens once an hour.
-func TestALockThatIsForgotten(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		a, b, _ := two(t)
-		require.NoError(t, a.NewMutex("hourly", redsync.WithExpiry(time.Hour)).Lock())
-		other := b.NewMutex("hourly")
-		for range 5 {
-			runtime.GC()
-			time.Sleep(11 * time.Minute)
-			require.ErrorIs(t, other.TryLock(), redlock.ErrHeld)
-		}
-		time.Sleep(6 * time.Minute)
-		require.NoError(t, other.TryLock())
-	})
 }
 
 // Lock waits for as long as redsync's tries take, and is woken by a release.
@@ -119,7 +124,7 @@ func TestHowLongLockWaits(t *testing.T) {
 
 func TestServersThatAreSilent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a, _, nodes := two(t)
+		a, b, nodes := two(t)
 		m := a.NewMutex("job")
 		require.NoError(t, m.Lock())
 		for i := range 2 {
@@ -132,36 +137,18 @@ func TestServersThatAreSilent(t *testing.T) {
 		var silent *redsync.RedisError
 		require.ErrorAs(t, err, &silent)
 		require.ErrorIs(t, err, redlock.ErrNoQuorum)
+		valid, err := b.NewMutex("job", redsync.WithValue(m.Value())).Valid()
+		require.False(t, valid)
+		require.ErrorAs(t, err, &silent)
 	})
 }
 
-// What is wrong with the pools is said by each call, and names the pool.
-func TestPoolsThatCannotBe(t *testing.T) {
-	ring := goredislib.NewRing(&goredislib.RingOptions{Addrs: map[string]string{"a": "127.0.0.1:1"}})
-	defer ring.Close()
-	for name, pools := range map[string]*redsync.Redsync{
-		"*redis.Ring": redsync.New(goredis.NewPool(ring)),
-		"nil client":  redsync.New(goredis.NewPool((*goredislib.Client)(nil))),
-		"node":        redsync.New(),
-	} {
-		m := pools.NewMutex("job")
-		require.ErrorIs(t, m.LockContext(context.Background()), redlock.ErrConfig)
-		require.ErrorContains(t, m.Lock(), name)
-		_, err := m.Unlock()
-		require.ErrorIs(t, err, redlock.ErrConfig)
-		_, err = m.Extend()
-		require.ErrorIs(t, err, redlock.ErrConfig)
-		require.NoError(t, pools.Close())
-	}
-}
-
-// A drift factor takes no more from Until than its share of what the servers hold.
 func TestDriftOfALongExpiry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, _, _ := two(t)
 		m := a.NewMutex("job", redsync.WithExpiry(time.Hour), redsync.WithDriftFactor(0.02))
 		require.NoError(t, m.Lock())
-		require.Equal(t, 9800*time.Millisecond, time.Until(m.Until()).Round(10*time.Millisecond))
+		require.Equal(t, time.Hour*98/100, time.Until(m.Until()).Round(10*time.Millisecond))
 	})
 }
 
@@ -182,18 +169,152 @@ func TestTriesWithoutEnd(t *testing.T) {
 	})
 }
 
-func TestALockThatWasTakenElsewhere(t *testing.T) {
+// The whole expiry stands on the servers, so the lock outlasts a cut, and the exit of its process.
+func TestALongExpiry(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, nodes := redlocktest.NewLocker(t, 3, redlock.WithKeyPrefix(""))
+		other := redsync.Over(nodes.NewLocker(t, redlock.WithKeyPrefix(""))).NewMutex("job")
+		m := locked(t, redsync.Over(l), "job", redsync.WithExpiry(10*time.Minute))
+		requireKey(t, nodes, "job", m.Value(), 10*time.Minute)
+		until := m.Until()
+		require.Equal(t, 594*time.Second, time.Until(until).Round(time.Second))
+
+		onAll(nodes, (*redlocktest.Node).Hang)
+		fails(t, redlock.ErrNoQuorum)(m.Extend())
+		time.Sleep(time.Minute)
+		onAll(nodes, (*redlocktest.Node).Resume)
+		time.Sleep(time.Minute)
+		require.Equal(t, until, m.Until())
+		require.ErrorIs(t, other.TryLock(), redlock.ErrHeld)
+
+		succeeds(t)(m.Extend())
+		requireKey(t, nodes, "job", m.Value(), 10*time.Minute)
+		require.NoError(t, l.Close())
+		time.Sleep(time.Until(m.Until()))
+		require.ErrorIs(t, other.TryLock(), redlock.ErrHeld)
+		time.Sleep(7 * time.Second)
+		require.NoError(t, other.TryLock())
+	})
+}
+
+func TestAnExpiryWithoutEnd(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a, _, _ := two(t)
+		require.Greater(t, time.Until(locked(t, a, "job", redsync.WithExpiry(math.MaxInt64)).Until()), 9*365*24*time.Hour)
+	})
+}
+
+func TestALockThatHasExpired(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a, b, nodes := two(t)
+		m := locked(t, a, "job")
+		time.Sleep(9 * time.Second)
+		fails(t, nil)(m.Valid())
+		ok, err := m.Extend()
+		fails(t, redsync.ErrExtendFailed)(ok, err)
+		require.IsType(t, &redsync.ErrTaken{}, err)
+		requireKey(t, nodes, "job", "", 0)
+		var taken *redsync.ErrTaken
+		ok, err = m.Unlock()
+		fails(t, redsync.ErrLockAlreadyExpired)(ok, err)
+		require.NotErrorAs(t, err, &taken)
+
+		next := locked(t, b, "job")
+		ok, err = m.Unlock()
+		fails(t, redsync.ErrLockAlreadyExpired)(ok, err)
+		require.ErrorAs(t, err, &taken)
+		requireKey(t, nodes, "job", next.Value(), 8*time.Second)
+	})
+}
+
+// A waiter of the same process gets a value and an expiry of its own, and not the rest of its predecessor's.
+func TestNoLockIsHandedOver(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a, _, nodes := two(t)
+		hour := redsync.WithExpiry(time.Hour)
+		m, next := locked(t, a, "job", hour), a.NewMutex("job", hour)
+		time.AfterFunc(2*time.Second, func() { _, _ = m.Unlock() })
+		require.NoError(t, next.Lock())
+		require.NotEqual(t, m.Value(), next.Value())
+		requireKey(t, nodes, "job", next.Value(), time.Hour)
+	})
+}
+
+func TestLockSitsOutAQuarantine(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a, _, nodes := two(t)
+		for _, tries := range []int{1, 32} {
+			m := a.NewMutex("job", redsync.WithTries(tries))
+			onAll(nodes, (*redlocktest.Node).Flush)
+			start := time.Now()
+			require.ErrorIs(t, m.TryLock(), redlock.ErrQuarantined)
+			ctx, cancel := context.WithTimeout(t.Context(), 6*time.Second)
+			require.Same(t, redsync.ErrFailed, m.LockContext(ctx))
+			cancel()
+			require.NoError(t, m.Lock())
+			require.Equal(t, 12*time.Second, time.Since(start).Round(time.Second))
+		}
+	})
+}
+
+// Programs compare ErrFailed with ==.
+func TestAContextThatEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, b, _ := two(t)
-		m := a.NewMutex("job")
-		require.NoError(t, m.Lock())
-		for value, want := range map[string]bool{m.Value(): true, "another": false, "": false} {
-			valid, err := b.NewMutex("job", redsync.WithValue(value)).Valid()
-			require.NoError(t, err)
-			require.Equal(t, want, valid)
+		m := locked(t, a, "job")
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		require.Same(t, redsync.ErrFailed, b.NewMutex("job").LockContext(ctx))
+		err := b.NewMutex("job").TryLockContext(ctx)
+		require.ErrorIs(t, err, redsync.ErrFailed)
+		require.ErrorIs(t, err, context.DeadlineExceeded)
+		succeeds(t)(b.NewMutex("job", redsync.WithValue(m.Value())).UnlockContext(ctx))
+	})
+}
+
+func TestValuesOfTheProgram(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a, b, nodes := two(t)
+		made := 0
+		counted := redsync.WithGenValueFunc(func() (string, error) { made++; return fmt.Sprint("request ", made), nil })
+		locked(t, a, "job", counted)
+		requireKey(t, nodes, "job", "request 1", 8*time.Second)
+		require.Equal(t, "request 2", locked(t, b, "job", counted, redsync.WithTries(100)).Value())
+		succeeds(t)(a.NewMutex("job", redsync.WithValue("request 2")).Unlock())
+
+		for _, bad := range []string{"", "reserved:1", string(make([]byte, 513))} {
+			require.ErrorIs(t, a.NewMutex("job", valued(bad)).Lock(), redlock.ErrConfig)
 		}
-		_, err := b.NewMutex("job", redsync.WithValue(m.Value())).Extend()
-		require.ErrorIs(t, err, redsync.ErrExtendFailed)
-		require.ErrorContains(t, err, "Lease.Ticket")
+		failure := errors.New("no value")
+		require.Same(t, failure, a.NewMutex("job", redsync.WithGenValueFunc(func() (string, error) { return "", failure })).Lock())
+	})
+}
+
+func valued(value string) redsync.Option {
+	return redsync.WithGenValueFunc(func() (string, error) { return value, nil })
+}
+
+// An acquire with a label would take the holder's key for its own.
+func TestAnEqualValueIsNoGrant(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, nodes := redlocktest.NewLocker(t, 3, redlock.WithKeyPrefix(""), redlock.WithLabel("host"))
+		locked(t, redsync.Over(l), "job", valued("same"))
+		require.ErrorIs(t, redsync.Over(l).NewMutex("job", valued("same")).TryLock(), redlock.ErrHeld)
+		requireKey(t, nodes, "job", "same", 8*time.Second)
+	})
+}
+
+// A delete that had no answer is not made good later, when the value may be another holder's.
+func TestNoLateDeleteOfAValueThatRecurs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, nodes := redlocktest.NewLocker(t, 1, redlock.WithKeyPrefix(""))
+		m := locked(t, redsync.Over(l), "job", valued("same"))
+		nodes.At(0).LoseReplies(true)
+		fails(t, redlock.ErrNoQuorum)(m.Unlock())
+		nodes.At(0).Put("job", "same", time.Hour)
+		nodes.At(0).LoseReplies(false)
+		time.Sleep(time.Minute)
+		locked(t, redsync.Over(l), "another")
+		requireKey(t, nodes, "job", "same", 59*time.Minute)
 	})
 }

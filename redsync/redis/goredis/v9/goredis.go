@@ -3,34 +3,64 @@ package goredis
 
 import (
 	"fmt"
+	"time"
 
 	goredis "github.com/redis/go-redis/v9"
 
 	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/core/redisconn"
+	"github.com/redlock-go/redlock/redsync/internal/source"
 	"github.com/redlock-go/redlock/redsync/redis"
 )
 
-// NewPool makes a pool of a client. It takes over the client's options, and has connections of its
-// own. A client of a Cluster has one vote beside other pools, and three when it is the only one.
-func NewPool(delegate goredis.UniversalClient) redis.Pool { return pool{delegate} }
+// NewPool makes a pool of a client: that of one server, of a Cluster, a Ring of one shard, or a struct that embeds one
+// of these. A Cluster has one vote beside other pools, and three when it is the only one.
+//
+// The lock takes over the client's options, and has connections of its own, so the client's hooks do not see its
+// commands. Every call is refused with the reason if they change keys, and for a failover client or a larger Ring.
+func NewPool(delegate goredis.UniversalClient) redis.Pool {
+	inner := redisconn.Unwrap(delegate)
+	return &source.Pool{
+		ID: fmt.Sprintf("%p", inner), Client: delegate, ReadTimeout: readTimeout(inner),
+		Nodes: func(alone bool) ([]redlock.Node, error) { return voters(inner, alone) },
+	}
+}
 
-type pool struct{ client goredis.UniversalClient }
-
-// Voters is for redsync.New.
-func (p pool) Voters(alone bool) ([]redlock.Node, error) {
-	switch client := p.client.(type) {
+func readTimeout(c goredis.UniversalClient) time.Duration {
+	switch c := c.(type) {
 	case *goredis.Client:
-		return []redlock.Node{redlock.Client(client)}, nil
+		return c.Options().ReadTimeout
 	case *goredis.ClusterClient:
-		votes := 1
-		if alone {
-			votes = 3
+		return c.Options().ReadTimeout
+	case *goredis.Ring:
+		return c.Options().ReadTimeout
+	}
+	return 0
+}
+
+func voters(c goredis.UniversalClient, alone bool) ([]redlock.Node, error) {
+	switch c := c.(type) {
+	case *goredis.Client:
+		if c.Options().Addr == "FailoverClient" {
+			return nil, &redlock.ConfigError{
+				What: "pool", Value: "failover client",
+				Rule: `hides which master it talks to; write redsync.Address("redis+sentinel://host1:26379,host2:26379,host3:26379/name") in its place`,
+			}
 		}
-		return redlock.Cluster(client.Options(), votes), nil
-	default:
+	case *goredis.ClusterClient:
+		if opt := *c.Options(); !alone {
+			opt.ReadOnly, opt.RouteByLatency, opt.RouteRandomly = false, false, false // they are for the program's own reads
+			return redlock.Cluster(&opt, 1), nil
+		}
+	case *goredis.Ring:
+		if shards := c.GetShardClients(); len(shards) == 1 && len(c.Options().Addrs) <= 1 {
+			return redlock.Universal(shards[0]), nil
+		}
 		return nil, &redlock.ConfigError{
-			What: "pool", Value: fmt.Sprintf("%T", client),
-			Rule: "must be a *redis.Client or *redis.ClusterClient, whose servers can be told apart",
+			What: "pool", Value: "*redis.Ring",
+			Rule: "must have one shard, which is up: with several, two could hold one lock while a shard is down; " +
+				"stop the old programs, and give the new ones one redsync.Address for each server",
 		}
 	}
+	return redlock.Universal(c), nil
 }

@@ -1,0 +1,250 @@
+package redsync_test
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	goredislib "github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/chaos/faultproxy"
+	"github.com/redlock-go/redlock/internal/chaos/redisproc"
+	"github.com/redlock-go/redlock/internal/testing/redistest"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
+	"github.com/redlock-go/redlock/redsync"
+	"github.com/redlock-go/redlock/redsync/redis"
+	"github.com/redlock-go/redlock/redsync/redis/goredis/v9"
+)
+
+// This file is the clients that programs have, on real servers.
+
+const testMode = "REDLOCK_UNSAFE_TEST_MODE"
+
+// lockerOf returns a Locker with redsync's keys.
+func lockerOf(t *testing.T, address string, opts ...redlock.Option) *redlock.Locker {
+	nodes, err := redlock.ParseNodes(address)
+	require.NoError(t, err)
+	l, err := redlock.New(nodes, append(opts, redlock.WithKeyPrefix(""), redlock.WithNodeTimeout(5*time.Second))...)
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = l.Close() })
+	return l
+}
+
+// declared starts a server that votes.
+func declared(t *testing.T) string {
+	addr := redistest.Start(t, 1, redisproc.Options{})[0].Addr()
+	l := lockerOf(t, addr)
+	require.NoError(t, l.Init(t.Context()))
+	require.NoError(t, l.Close())
+	return addr
+}
+
+func closing[C goredislib.UniversalClient](t *testing.T, c C) C {
+	t.Cleanup(func() { _ = c.Close() })
+	return c
+}
+
+func clientOf(t *testing.T, addr string) *goredislib.Client {
+	return closing(t, goredislib.NewClient(&goredislib.Options{Addr: addr}))
+}
+
+func over(t *testing.T, pools ...redis.Pool) *redsync.Redsync {
+	rs := redsync.New(pools...)
+	t.Cleanup(func() { _ = rs.Close() })
+	return rs
+}
+
+type wrapped struct{ goredislib.UniversalClient }
+
+func TestPoolsThatWork(t *testing.T) {
+	addr := declared(t)
+	admin, closed := clientOf(t, addr), clientOf(t, addr)
+	require.NoError(t, closed.Close())
+	traced := clientOf(t, addr)
+	traced.AddHook(prefixing(""))
+	for name, pool := range map[string]redis.Pool{
+		"client":  goredis.NewPool(admin),
+		"wrapped": goredis.NewPool(wrapped{admin}),
+		"traced":  goredis.NewPool(traced),
+		"closed":  goredis.NewPool(closed),
+		"ring":    goredis.NewPool(closing(t, goredislib.NewRing(&goredislib.RingOptions{Addrs: map[string]string{"one": addr}}))),
+		"address": redsync.Address("redis://" + addr + "/0"),
+	} {
+		value := strings.Repeat("\x00\xff \n", 128)
+		m := over(t, pool).NewMutex(name, redsync.WithExpiry(time.Hour), valued(value))
+		require.NoError(t, m.TryLock(), name)
+		require.Equal(t, value, admin.Get(t.Context(), name).Val())
+		require.Greater(t, admin.PTTL(t.Context(), name).Val(), time.Until(m.Until()))
+		elsewhere := over(t, pool).NewMutex(name, redsync.WithValue(value))
+		succeeds(t)(elsewhere.Valid())
+		succeeds(t)(elsewhere.Unlock())
+	}
+}
+
+// What is wrong with the pools is said by each call, with the reason.
+func TestPoolsThatCannotBe(t *testing.T) {
+	ring := goredislib.NewRing(&goredislib.RingOptions{Addrs: map[string]string{"a": "127.0.0.1:1", "b": "127.0.0.1:2"}})
+	failover := goredislib.NewFailoverClient(&goredislib.FailoverOptions{MasterName: "m", SentinelAddrs: []string{"127.0.0.1:1"}})
+	for reason, rs := range map[string]*redsync.Redsync{
+		"must have one shard": over(t, goredis.NewPool(closing(t, ring))),
+		"redis+sentinel://":   over(t, goredis.NewPool(closing(t, failover))),
+		"nil client":          over(t, goredis.NewPool((*goredislib.Client)(nil))),
+		"pool nil":            over(t, nil),
+		"nodes none":          over(t),
+		"node 0":              over(t, redsync.Address("http://localhost")),
+	} {
+		m := rs.NewMutex("job")
+		require.ErrorIs(t, m.Lock(), redlock.ErrConfig)
+		require.ErrorContains(t, m.Lock(), reason)
+		fails(t, redlock.ErrConfig)(m.Unlock())
+		fails(t, redlock.ErrConfig)(m.Extend())
+		fails(t, redlock.ErrConfig)(m.Valid())
+	}
+}
+
+func TestAClusterThatReadsFromReplicas(t *testing.T) {
+	testmain.Long(t)
+	t.Setenv(testMode, "true")
+	cluster, err := redisproc.StartCluster(t.Context(), 1, 0)
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = cluster.Close() })
+	pool := goredis.NewPool(closing(t, goredislib.NewClusterClient(&goredislib.ClusterOptions{Addrs: cluster.Addrs(), RouteByLatency: true})))
+	beside := redsync.Address(redistest.Start(t, 1, redisproc.Options{})[0].Addr())
+	for name, rs := range map[string]*redsync.Redsync{"alone": over(t, pool), "beside another": over(t, pool, beside)} {
+		m := rs.NewMutex(name)
+		require.NoError(t, m.Lock())
+		elsewhere := rs.NewMutex(name, redsync.WithValue(m.Value()), redsync.WithExpiry(time.Hour))
+		succeeds(t)(elsewhere.Extend())
+		succeeds(t)(elsewhere.Unlock())
+	}
+}
+
+// prefixing is a hook that puts a text before the keys of scripts.
+type prefixing string
+
+func (prefixing) DialHook(next goredislib.DialHook) goredislib.DialHook { return next }
+
+func (prefixing) ProcessPipelineHook(next goredislib.ProcessPipelineHook) goredislib.ProcessPipelineHook {
+	return next
+}
+
+func (p prefixing) ProcessHook(next goredislib.ProcessHook) goredislib.ProcessHook {
+	return func(ctx context.Context, cmd goredislib.Cmder) error {
+		if args := cmd.Args(); cmd.Name() == "eval" {
+			args[3] = fmt.Sprint(p, args[3])
+		}
+		return next(ctx, cmd)
+	}
+}
+
+// namespaced does the same in a method. It fails its first calls, as a client does whose server comes up late.
+type namespaced struct {
+	*goredislib.Client
+
+	failures *int
+}
+
+func (c namespaced) Eval(ctx context.Context, script string, keys []string, args ...any) *goredislib.Cmd {
+	if *c.failures--; *c.failures >= 0 {
+		return goredislib.NewCmdResult(nil, context.DeadlineExceeded)
+	}
+	return c.Client.Eval(ctx, script, []string{"shop:" + keys[0]}, args...)
+}
+
+func TestAClientThatChangesKeys(t *testing.T) {
+	addr := declared(t)
+	plain, hooked := clientOf(t, addr), clientOf(t, addr)
+	hooked.AddHook(prefixing("shop:"))
+	require.NoError(t, over(t, goredis.NewPool(plain)).NewMutex("free").Lock())
+	for _, client := range []goredislib.UniversalClient{hooked, namespaced{plain, new(0)}, namespaced{plain, new(1)}} {
+		rs := over(t, goredis.NewPool(client))
+		err := rs.NewMutex("order:7").Lock()
+		require.ErrorIs(t, err, redlock.ErrConfig)
+		require.ErrorContains(t, err, `"order:7" into "shop:order:7"`)
+		require.Zero(t, plain.Exists(t.Context(), "order:7").Val())
+		fails(t, redlock.ErrConfig)(rs.NewMutex("order:7", redsync.WithValue("old")).Unlock())
+	}
+	var silent *redsync.RedisError
+	require.ErrorAs(t, over(t, goredis.NewPool(namespaced{plain, new(2)})).NewMutex("order:7").Lock(), &silent)
+}
+
+func TestOneRedsyncForEachRequest(t *testing.T) {
+	client := clientOf(t, declared(t))
+	connections := func() string { return redistest.Info(client.Info(t.Context()).Val(), "total_connections_received") }
+	var first string
+	for i := range 50 {
+		m := over(t, goredis.NewPool(client)).NewMutex("job")
+		require.NoError(t, m.Lock())
+		succeeds(t)(m.Unlock())
+		if i == 0 {
+			first = connections()
+		}
+	}
+	require.Equal(t, first, connections())
+}
+
+func TestTheSwitchForTests(t *testing.T) {
+	client := clientOf(t, redistest.Start(t, 1, redisproc.Options{})[0].Addr())
+	t.Setenv(testMode, "true")
+	m := over(t, goredis.NewPool(client)).NewMutex("job")
+	require.NoError(t, m.TryLock())
+	require.NoError(t, client.FlushDB(t.Context()).Err())
+	require.NoError(t, m.TryLock())
+
+	t.Setenv(testMode, "false")
+	require.ErrorIs(t, over(t, goredis.NewPool(client)).NewMutex("other").TryLock(), redlock.ErrQuarantined)
+	t.Setenv(testMode, "perhaps")
+	require.ErrorContains(t, over(t, goredis.NewPool(client)).NewMutex("other").TryLock(), testMode)
+}
+
+// A full cache is refused with the reason, and no quarantine is sat out. Best effort locks there as redsync does.
+func TestTheRedisOfACache(t *testing.T) {
+	fill := func(addr string) {
+		client := clientOf(t, addr)
+		require.NoError(t, client.ConfigSet(t.Context(), "maxmemory-policy", "volatile-lru").Err())
+		require.NoError(t, client.ConfigSet(t.Context(), "maxmemory", "4mb").Err())
+		for i := range 100 {
+			require.NoError(t, client.Set(t.Context(), fmt.Sprint("page:", i), make([]byte, 64<<10), time.Hour).Err())
+		}
+	}
+	addr := declared(t)
+	fill(addr)
+	err := over(t, redsync.Address(addr)).NewMutex("job", redsync.WithTries(2)).Lock()
+	require.ErrorContains(t, err, "it deleted keys to make room")
+
+	addr = redistest.Start(t, 1, redisproc.Options{})[0].Addr()
+	fill(addr)
+	require.NoError(t, redsync.Over(lockerOf(t, addr, redlock.WithBestEffort())).NewMutex("job").TryLock())
+}
+
+// An acquire is sent again after its connection broke, and then takes a key with its value for its own.
+func TestAnOlderKeyWithTheSameValue(t *testing.T) {
+	addr := declared(t)
+	proxy, err := faultproxy.New(addr)
+	require.NoError(t, err)
+	t.Cleanup(proxy.Close)
+	rs, admin := over(t, redsync.Address(proxy.Addr())), clientOf(t, addr)
+	require.NoError(t, rs.NewMutex("connects").Lock())
+	require.NoError(t, admin.Set(t.Context(), "job", "host", time.Minute).Err())
+	m := rs.NewMutex("job", valued("host"), redsync.WithExpiry(time.Hour))
+	require.Eventually(t, func() bool { // the lost reply may be that of another call
+		proxy.Set(faultproxy.Fault{DropReplies: 1, DropThenReset: true})
+		return m.TryLock() == nil
+	}, 30*time.Second, 10*time.Millisecond)
+	require.Greater(t, admin.PTTL(t.Context(), "job").Val(), time.Until(m.Until()))
+}
+
+func TestAFarServer(t *testing.T) {
+	testmain.Long(t)
+	proxy, err := faultproxy.New(declared(t))
+	require.NoError(t, err)
+	t.Cleanup(proxy.Close)
+	proxy.Set(faultproxy.Fault{DelayUp: 150 * time.Millisecond, DelayDown: 150 * time.Millisecond})
+	m := over(t, goredis.NewPool(clientOf(t, proxy.Addr()))).NewMutex("job")
+	require.NoError(t, m.TryLock())
+	succeeds(t)(m.Unlock())
+}

@@ -1,0 +1,104 @@
+package redsync
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	goredis "github.com/redis/go-redis/v9"
+
+	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/redsync/internal/source"
+	"github.com/redlock-go/redlock/redsync/redis"
+)
+
+// This file finds clients whose hooks change keys. redsync's commands pass those hooks and the lock's do not, so old and
+// new programs would hold different keys.
+
+// checkKeys returns a *redlock.ConfigError if a client changes the key name, and other errors if that is not known. Clients
+// that have passed are not checked again.
+func (r *Redsync) checkKeys(ctx context.Context, k *link, name string) error {
+	if r.given != nil || r.checked.Load() {
+		return nil
+	}
+	bare := !slices.ContainsFunc(r.pools, isWrapped)
+	if !bare || !k.checked.Load() {
+		if err := askForKeys(ctx, r.pools, name); err != nil {
+			return err
+		}
+	}
+	if r.checked.Store(true); bare {
+		k.checked.Store(true)
+	}
+	return nil
+}
+
+// isWrapped reports whether a pool's client is inside a struct of the program, whose methods may change keys, too.
+func isWrapped(pool redis.Pool) bool {
+	p, ok := pool.(*source.Pool)
+	if !ok {
+		return false
+	}
+	switch p.Client.(type) {
+	case nil, *goredis.Client, *goredis.ClusterClient, *goredis.Ring:
+		return false
+	}
+	return true
+}
+
+// askForKeys asks the servers, through the program's own clients, under which key they get name. A quorum has to answer.
+func askForKeys(ctx context.Context, pools []redis.Pool, name string) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	results := make(chan error, len(pools))
+	for i, pool := range pools {
+		go func() { results <- askForKey(ctx, i, pool, name) }()
+	}
+	var silent []error
+	var enough <-chan time.Time // a minority that hangs holds nobody up
+	for passed := 0; passed+len(silent) < len(pools); {
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-enough:
+			return nil
+		case err := <-results:
+			if errors.Is(err, redlock.ErrConfig) {
+				return err
+			}
+			if err != nil {
+				silent = append(silent, err)
+			} else if passed++; passed == len(pools)/2+1 {
+				enough = time.After(leastTimeout)
+			}
+		}
+	}
+	if enough != nil {
+		return nil
+	}
+	return errors.Join(silent...)
+}
+
+// askForKey asks through pool i. A script's key passes the same hooks as that of redsync's Unlock.
+func askForKey(ctx context.Context, i int, pool redis.Pool, name string) error {
+	p, ok := pool.(*source.Pool)
+	if !ok || p.Client == nil {
+		return nil
+	}
+	key, err := p.Client.Eval(ctx, "return KEYS[1]", []string{name}).Text()
+	switch {
+	case errors.Is(err, goredis.ErrClosed): // the client only gave its options, and locks nothing in an old program either
+		return nil
+	case err != nil:
+		return &RedisError{Node: i, Err: err}
+	case key == name:
+		return nil
+	}
+	return &redlock.ConfigError{
+		What: fmt.Sprintf("pool %d", i),
+		Rule: fmt.Sprintf("has a client that turns the key %q into %q, and the lock's commands do not pass its hooks; "+
+			"put that into the mutex's name and give a client without the hook, or use redsync.Over with redlock.WithKeyPrefix", name, key),
+	}
+}

@@ -1,0 +1,22 @@
+// Package source is the pool that package goredis and redsync.Address make. It has what package redsync needs of a
+// pool beyond its voters.
+package source
+
+import (
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/redlock-go/redlock"
+)
+
+// Pool is a way to one deployment.
+type Pool struct {
+	ID          string                // equal for pools that may share a Locker
+	Client      redis.UniversalClient // the program's own, with its hooks; nil for an address
+	ReadTimeout time.Duration         // zero or less if none is set
+	Nodes       func(alone bool) ([]redlock.Node, error)
+}
+
+// Voters returns the nodes behind the pool. alone says that there is no other pool.
+func (p *Pool) Voters(alone bool) ([]redlock.Node, error) { return p.Nodes(alone) }

@@ -1,0 +1,123 @@
+package redsync
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"time"
+
+	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/token"
+)
+
+// This file is Lock and TryLock.
+
+const (
+	forEver      = 24 * time.Hour   // a longer wait has no end
+	countedTries = 1000             // whose delays are asked for; later ones count as their mean
+	shortestTry  = time.Millisecond // the least that a delay counts for; no wait cuts a try short
+	longestValue = 512              // that Locker.Break takes
+)
+
+// Lock is LockContext without a context.
+func (m *Mutex) Lock() error { return m.LockContext(context.Background()) }
+
+// TryLock is TryLockContext without a context.
+func (m *Mutex) TryLock() error { return m.TryLockContext(context.Background()) }
+
+// LockContext takes the lock, and waits for it as long as its tries take. If the servers are in quarantine then, it
+// waits for the end of that, once, and has its tries again; but not after an eviction, which a full cache repeats for
+// ever. The error is an *[ErrTaken], has a *[RedisError] for every server that gave no vote, or is [ErrFailed]
+// itself where ctx has ended.
+func (m *Mutex) LockContext(ctx context.Context) error {
+	return m.call(ctx, func(ctx context.Context, k *link) error {
+		err := m.lock(ctx, k, m.patience(), true)
+		if err != nil && ctx.Err() != nil {
+			return ErrFailed
+		}
+		return k.failure(err)
+	})
+}
+
+// TryLockContext takes the lock if it is free, and waits for no holder and no quarantine. Where ctx has ended, the error
+// matches [ErrFailed] and that of ctx.
+func (m *Mutex) TryLockContext(ctx context.Context) error {
+	return m.call(ctx, func(ctx context.Context, k *link) error {
+		err := m.lock(ctx, k, 0, false)
+		if err != nil && ctx.Err() != nil {
+			return errors.Join(ErrFailed, err)
+		}
+		return k.failure(err)
+	})
+}
+
+func (m *Mutex) lock(ctx context.Context, k *link, wait time.Duration, sitsOut bool) error {
+	terms := token.ByValue{SetsAgain: m.again}
+	if m.newValue != nil {
+		var err error
+		if terms.Value, err = m.newValue(); err != nil {
+			return err
+		}
+		if err := checkValue(terms.Value); err != nil {
+			return err
+		}
+	}
+	acquire := func(wait time.Duration) (*redlock.Lease, error) {
+		return k.locker.Acquire(ctx, m.name, redlock.WithTTL(m.expiry), byValue(terms), redlock.WithWait(wait), redlock.WithBackoff(redlock.Backoff(m.delay)))
+	}
+	lease, err := acquire(wait)
+	if left := quarantineLeft(err); sitsOut && left > 0 && ctx.Err() == nil {
+		lease, err = acquire(left + max(wait, time.Second))
+	}
+	if err != nil {
+		return err
+	}
+	if err = m.redsync.checkKeys(ctx, k, m.name); err == nil && terms.Value != "" {
+		// An acquire that is sent twice takes a key with its value for its own. That may be an older one, with less time left.
+		err = lease.Extend(ctx, m.expiry)
+	}
+	if err != nil {
+		_ = lease.Release(ctx)
+		return err
+	}
+	m.hold(k, lease)
+	return nil
+}
+
+// quarantineLeft returns for how long an acquire will fail as with err because of a quarantine, and zero if that is
+// not the cause or its end is unknown.
+func quarantineLeft(err error) time.Duration {
+	quorum, ok := errors.AsType[*redlock.QuorumError](err)
+	if !ok || !errors.Is(err, redlock.ErrNoQuorum) {
+		return 0
+	}
+	if q, ok := errors.AsType[*diag.Quarantined](err); !ok || q.Unsealed != nil || q.Evicted {
+		return 0
+	}
+	return quorum.RetryAfter
+}
+
+// patience is how long the tries take.
+func (m *Mutex) patience() time.Duration {
+	if m.tries <= 1 {
+		return 0
+	}
+	wait, counted := 0.0, min(m.tries-1, countedTries)
+	for i := 1; i <= counted && wait <= float64(forEver); i++ {
+		wait += float64(max(m.delay(i), shortestTry))
+	}
+	if wait *= float64(m.tries-1) / float64(counted); wait > float64(forEver) {
+		return redlock.Forever
+	}
+	return time.Duration(wait)
+}
+
+// checkValue refuses a value that could not be told from a free lock, or not be unlocked. It shows none: it is a secret.
+func checkValue(value string) error {
+	if value == "" || len(value) > longestValue || strings.HasPrefix(value, backend.Reserved) {
+		return &redlock.ConfigError{What: "the lock's value", Rule: `must have 1 to 512 bytes, and not begin with "` + backend.Reserved + `"`}
+	}
+	return nil
+}

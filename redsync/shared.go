@@ -1,0 +1,236 @@
+package redsync
+
+import (
+	"crypto/rand"
+	"errors"
+	"log/slog"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+	"weak"
+
+	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/core/config"
+	"github.com/redlock-go/redlock/internal/core/token"
+	"github.com/redlock-go/redlock/redsync/internal/source"
+	"github.com/redlock-go/redlock/redsync/redis"
+)
+
+// This file opens and closes the Lockers that Redsyncs share. Programs close nothing in redsync, so a Locker's life
+// follows its use. Closing one is always safe: the keys stay, and the next call opens another.
+
+const (
+	idleFor = time.Minute // after which a Locker is closed
+	maxIdle = 16          // how many Lockers wait for that, in a program that makes a client for each request
+
+	leastTimeout = 250 * time.Millisecond
+	usualTimeout = 5 * time.Second // the ReadTimeout of go-redis
+	mostTimeout  = time.Minute
+)
+
+// link is a Locker, and what is known of its use.
+type link struct {
+	key     linkKey
+	locker  *redlock.Locker
+	nodes   []string     // as errors name them; nil for the Locker of Over
+	pools   []redis.Pool // they keep the clients alive whose addresses in memory are in key
+	checked atomic.Bool  // the hooks of the clients leave keys as they are
+
+	// Guarded by registry.mu.
+	calls  int
+	users  int // Redsyncs that have used it, and are not closed
+	usedAt time.Time
+	leases []weak.Pointer[redlock.Lease] // weak, since a lock that is left to expire needs no Locker
+	timer  *time.Timer
+}
+
+type linkKey struct {
+	pools   string
+	timeout time.Duration
+}
+
+// registry has the open links.
+type registry struct {
+	mu    sync.Mutex
+	links map[linkKey]*link
+}
+
+var shared = registry{links: make(map[linkKey]*link)}
+
+// identify returns what Redsyncs have in common that may share a Locker. Nothing is known of a program's own Pool.
+func (r *Redsync) identify() string {
+	ids := []string{strconv.Quote(r.testMode)}
+	for _, pool := range r.pools {
+		p, ok := pool.(*source.Pool)
+		if !ok {
+			return rand.Text()
+		}
+		ids = append(ids, strconv.Quote(p.ID))
+	}
+	return strings.Join(ids, " ")
+}
+
+// nodeTimeout returns how long a server may take. wanted is what WithTimeoutFactor asks for, or zero. Rounding that up
+// keeps the number of Lockers small.
+func (r *Redsync) nodeTimeout(wanted time.Duration) time.Duration {
+	timeout := leastTimeout
+	if wanted != 0 {
+		for timeout < min(wanted, mostTimeout) {
+			timeout *= 2
+		}
+		return min(timeout, mostTimeout)
+	}
+	for _, pool := range r.pools {
+		if p, ok := pool.(*source.Pool); ok && p.ReadTimeout > 0 {
+			timeout = max(timeout, p.ReadTimeout)
+		} else {
+			timeout = max(timeout, usualTimeout)
+		}
+	}
+	return min(timeout, mostTimeout)
+}
+
+// newLink makes a Locker over the pools. It does no I/O.
+func (r *Redsync) newLink(key linkKey) (*link, error) {
+	var nodes []redlock.Node
+	var errs []error
+	for _, pool := range r.pools {
+		if pool == nil {
+			return nil, &redlock.ConfigError{What: "pool", Value: "nil", Rule: "make it with goredis.NewPool or redsync.Address"}
+		}
+		voters, err := pool.Voters(len(r.pools) == 1)
+		nodes, errs = append(nodes, voters...), append(errs, err)
+	}
+	opts := []redlock.Option{redlock.WithKeyPrefix(""), redlock.WithNodeTimeout(key.timeout), byValue(token.ByValue{})}
+	if r.testMode != "" {
+		switch on, err := config.Bool(r.testMode); {
+		case err != nil:
+			errs = append(errs, &redlock.ConfigError{What: config.Name(config.TestMode), Rule: err.Error()})
+		case on:
+			opts = append(opts, redlock.WithUnsafeTestMode())
+			warnOfTestMode()
+		}
+	}
+	if err := errors.Join(errs...); err != nil {
+		return nil, err
+	}
+	locker, err := redlock.New(nodes, opts...)
+	if err != nil {
+		return nil, err
+	}
+	k := &link{key: key, locker: locker, pools: r.pools}
+	for _, node := range nodes {
+		k.nodes = append(k.nodes, node.String())
+	}
+	return k, nil
+}
+
+var warnOfTestMode = sync.OnceFunc(func() { slog.Warn("redsync: " + config.TestModeWarning) })
+
+// enter returns the link for a call of r, which stays open until exit.
+func (g *registry) enter(r *Redsync, timeout time.Duration) (*link, error) {
+	key := linkKey{r.id, timeout}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if r.open.Err() != nil {
+		return nil, redlock.ErrClosed
+	}
+	k := g.links[key]
+	if k == nil {
+		var err error
+		if k, err = r.newLink(key); err != nil {
+			return nil, err
+		}
+		g.thinOut()
+		g.links[key], k.timer = k, time.AfterFunc(idleFor, func() { g.closeIfUnused(k) })
+	}
+	if !slices.Contains(r.links, k) {
+		r.links = append(slices.DeleteFunc(r.links, func(old *link) bool { return g.links[old.key] != old }), k)
+		k.users++
+	}
+	k.calls++
+	return k, nil
+}
+
+// exit ends a call.
+func (g *registry) exit(k *link) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	k.calls, k.usedAt = k.calls-1, time.Now()
+}
+
+// keep keeps a link open while the lease lasts.
+func (g *registry) keep(k *link, lease *redlock.Lease) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if len(k.leases) == cap(k.leases) {
+		k.leases = slices.DeleteFunc(k.leases, hasEnded)
+		k.leases = slices.Grow(k.leases, len(k.leases)) // so that many held locks are not looked at for each new one
+	}
+	k.leases = append(k.leases, weak.Make(lease))
+}
+
+// hasEnded reports whether a lease is over, or the program has dropped it.
+func hasEnded(p weak.Pointer[redlock.Lease]) bool {
+	lease := p.Value()
+	return lease == nil || lease.Err() != nil
+}
+
+// isIdle reports whether no call and no lease needs the link.
+func (k *link) isIdle() bool {
+	return k.calls == 0 && !slices.ContainsFunc(k.leases, func(p weak.Pointer[redlock.Lease]) bool { return !hasEnded(p) })
+}
+
+// remove takes a link out of use. The caller closes its Locker.
+func (g *registry) remove(k *link) {
+	delete(g.links, k.key)
+	k.timer.Stop()
+}
+
+// closeIfUnused is the timer of a link.
+func (g *registry) closeIfUnused(k *link) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	switch left := idleFor - time.Since(k.usedAt); {
+	case g.links[k.key] != k:
+	case !k.isIdle():
+		k.timer.Reset(idleFor)
+	case left > 0:
+		k.timer.Reset(left)
+	default:
+		g.remove(k)
+		go k.locker.Close()
+	}
+}
+
+// thinOut closes the links that have been idle longest, if too many are.
+func (g *registry) thinOut() {
+	var idle []*link
+	for _, k := range g.links {
+		if k.isIdle() {
+			idle = append(idle, k)
+		}
+	}
+	slices.SortFunc(idle, func(a, b *link) int { return a.usedAt.Compare(b.usedAt) })
+	for _, k := range idle[:max(0, len(idle)-maxIdle+1)] {
+		g.remove(k)
+		go k.locker.Close()
+	}
+}
+
+// leave is the Close of r. It returns the links that nobody else needs, for the caller to close.
+func (g *registry) leave(r *Redsync) (unused []*link) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for _, k := range r.links {
+		if k.users--; g.links[k.key] == k && (k.users == 0 || k.isIdle()) {
+			g.remove(k)
+			unused = append(unused, k)
+		}
+	}
+	r.links = nil
+	return unused
+}

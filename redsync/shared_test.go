@@ -1,0 +1,137 @@
+package redsync_test
+
+import (
+	"fmt"
+	"runtime"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/redlocktest"
+	"github.com/redlock-go/redlock/redsync"
+	"github.com/redlock-go/redlock/redsync/internal/source"
+)
+
+// memory is a deployment in memory, which counts the Lockers that were made over it.
+type memory struct {
+	*redlocktest.Nodes
+
+	t       *testing.T
+	lockers int
+}
+
+func newMemory(t *testing.T, n int) *memory {
+	_, nodes := redlocktest.NewLocker(t, n, redlock.WithKeyPrefix(""))
+	return &memory{Nodes: nodes, t: t}
+}
+
+// redsync is a new Redsync over the client of that name.
+func (d *memory) redsync(client string) *redsync.Redsync {
+	rs := redsync.New(&source.Pool{ID: d.t.Name() + client, Nodes: func(bool) ([]redlock.Node, error) {
+		d.lockers++
+		return d.Nodes.Nodes(), nil
+	}})
+	d.t.Cleanup(func() { _ = rs.Close() })
+	return rs
+}
+
+// request locks and unlocks with a Redsync of its own.
+func (d *memory) request(client string) {
+	succeeds(d.t)(locked(d.t, d.redsync(client), "job").Unlock())
+}
+
+func TestALockerLastsWhileItIsUsed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := newMemory(t, 1)
+		for range 10 {
+			d.request("a")
+			time.Sleep(59 * time.Second)
+		}
+		m := locked(t, d.redsync("a"), "job", redsync.WithExpiry(time.Hour))
+		time.Sleep(50 * time.Minute)
+		require.NoError(t, m.Lease().Err())
+		succeeds(t)(m.Unlock())
+		require.Equal(t, 1, d.lockers)
+
+		time.Sleep(61 * time.Second)
+		require.NoError(t, m.Lock())
+		require.Equal(t, 2, d.lockers)
+	})
+}
+
+// A program that makes a client for each request would keep a minute's worth of connections.
+func TestFewLockersAreIdle(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := newMemory(t, 1)
+		held := locked(t, d.redsync("holder"), "held", redsync.WithExpiry(time.Hour))
+		for i := range 17 {
+			d.request(fmt.Sprint(i))
+			time.Sleep(time.Millisecond)
+		}
+		d.request("1")
+		require.Equal(t, 18, d.lockers)
+		d.request("0")
+		require.Equal(t, 19, d.lockers)
+		require.NoError(t, held.Lease().Err())
+	})
+}
+
+// Programs lock for an hour and forget the mutex, so that something happens once an hour. That takes no memory.
+func TestALockThatIsForgotten(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, nodes := redlocktest.NewLocker(t, 3, redlock.WithKeyPrefix(""))
+		value := locked(t, redsync.Over(l), "hourly", redsync.WithExpiry(time.Hour)).Value()
+		for tries := 0; l.Health(t.Context()).Leases > 0; tries++ {
+			require.Less(t, tries, 1000)
+			runtime.GC()
+		}
+		time.Sleep(59 * time.Minute)
+		requireKey(t, nodes, "hourly", value, time.Minute)
+	})
+}
+
+func TestClose(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := newMemory(t, 1)
+		a, b := d.redsync("a"), d.redsync("a")
+		m := locked(t, a, "job", redsync.WithExpiry(time.Hour))
+		time.AfterFunc(time.Second, func() { _ = b.Close() })
+		require.ErrorIs(t, b.NewMutex("job").Lock(), redlock.ErrClosed)
+		require.ErrorIs(t, b.NewMutex("free").Lock(), redlock.ErrClosed)
+		require.NoError(t, m.Lease().Err())
+
+		require.NoError(t, a.Close())
+		require.ErrorIs(t, m.Lease().Err(), redlock.ErrLost)
+		requireKey(t, d.Nodes, "job", m.Value(), time.Hour-time.Second)
+	})
+}
+
+func TestHowLongAServerMayTake(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := newMemory(t, 1)
+		d.At(0).Delay(700 * time.Millisecond)
+		try := func(name string, options ...redsync.Option) error {
+			return d.redsync("a").NewMutex(name, append(options, redsync.WithExpiry(time.Minute))...).TryLock()
+		}
+		require.NoError(t, try("default"))
+		require.NoError(t, try("900 ms", redsync.WithTimeoutFactor(0.015)))
+		require.ErrorIs(t, try("300 ms", redsync.WithTimeoutFactor(0.005)), redlock.ErrNoQuorum)
+		d.At(0).Delay(6 * time.Second)
+		require.ErrorIs(t, try("default, slower"), redlock.ErrNoQuorum)
+	})
+}
+
+// A holder with one live node of three looks like a rival in a split vote.
+func TestTryLockDoesNotTakeTheClientsTimeout(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := newMemory(t, 3)
+		d.At(0).Put("job", "the holder's value", time.Hour)
+		d.At(1).Kill()
+		start := time.Now()
+		require.ErrorIs(t, d.redsync("a").NewMutex("job").TryLock(), redlock.ErrHeld)
+		require.Less(t, time.Since(start), time.Second)
+	})
+}
