@@ -1,13 +1,18 @@
 package interop
 
 import (
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/alicebob/miniredis/v2"
+	"github.com/go-redsync/redsync/v4"
+	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock"
@@ -98,4 +103,56 @@ func TestOldAndNewNamesExcludeEachOther(t *testing.T) {
 		_, err = old.Unlock()
 		require.NoError(t, err)
 	})
+}
+
+// A lock passes between old and new programs by its value, in both directions.
+func TestOldAndNewNamesShareAValue(t *testing.T) {
+	b := newBoth(t, 1)
+	server := b.nodes[0]
+	rs := ourredsync.New(ourredsync.Address(server.Options().Addr))
+	defer rs.Close()
+	succeeds := func(ok bool, err error) {
+		t.Helper()
+		require.NoError(t, err)
+		require.True(t, ok)
+	}
+
+	old := b.mutex("job")
+	require.NoError(t, old.Lock())
+	moved := rs.NewMutex("job", ourredsync.WithValue(old.Value()), ourredsync.WithExpiry(time.Hour))
+	succeeds(moved.Extend())
+	require.Greater(t, server.PTTL(t.Context(), "job").Val(), time.Until(moved.Until()))
+	succeeds(moved.Unlock())
+
+	require.NoError(t, moved.Lock())
+	require.Error(t, old.TryLock())
+	old = b.theirs.NewMutex("job", redsync.WithValue(moved.Value()), redsync.WithExpiry(2*time.Hour))
+	succeeds(old.Extend())
+	succeeds(old.Unlock())
+	require.NoError(t, rs.NewMutex("job").Lock())
+}
+
+// Code that takes nothing but a client is tested on miniredis, whose time passes only when the test says so.
+func TestMiniredis(t *testing.T) {
+	t.Setenv("REDLOCK_UNSAFE_TEST_MODE", "true")
+	server := miniredis.RunT(t)
+	client := redis.NewClient(&redis.Options{Addr: server.Addr()})
+	defer client.Close()
+	rs := ourredsync.New(ourgoredis.NewPool(client))
+	defer rs.Close()
+
+	m, next := rs.NewMutex("job", ourredsync.WithExpiry(time.Minute)), rs.NewMutex("job", ourredsync.WithTries(3))
+	require.NoError(t, m.TryLock())
+	require.IsType(t, &ourredsync.ErrTaken{}, next.Lock())
+	server.FastForward(59 * time.Second)
+	require.Equal(t, "true <nil>", fmt.Sprint(m.Extend()))
+	require.Equal(t, time.Minute, server.TTL("job"))
+	server.FastForward(time.Minute)
+	require.NoError(t, next.Lock())
+	require.Equal(t, "false <nil>", fmt.Sprint(m.Valid()))
+	require.Equal(t, "true <nil>", fmt.Sprint(rs.NewMutex("job", ourredsync.WithValue(next.Value())).Unlock()))
+	require.NoError(t, m.Lock())
+	server.FlushAll()
+	require.NoError(t, next.TryLock())
+	require.Equal(t, "true <nil>", fmt.Sprint(next.Unlock()))
 }

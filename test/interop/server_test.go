@@ -3,6 +3,8 @@ package interop
 import (
 	"testing"
 
+	"github.com/redis/go-redis/v9"
+
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
 )
 
@@ -19,4 +21,12 @@ func startRedis(t *testing.T) string {
 		}
 	})
 	return s.Addr()
+}
+
+// clientOf returns a client that ends with the test.
+func clientOf(t *testing.T, addr string) *redis.Client {
+	t.Helper()
+	c := redis.NewClient(&redis.Options{Addr: addr})
+	t.Cleanup(func() { _ = c.Close() })
+	return c
 }

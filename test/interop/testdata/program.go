@@ -61,5 +61,32 @@ func main() {
 
 	ended, cancel := context.WithTimeout(ctx, 50*time.Millisecond)
 	defer cancel()
-	fmt.Println("a context that ends:", errors.Is(rs.NewMutex("short").LockContext(ended), redsync.ErrFailed))
+	fmt.Println("a context that ends:", rs.NewMutex("short").LockContext(ended) == redsync.ErrFailed)
+
+	byValue(rs, goredislib.NewClient(&goredislib.Options{Addr: os.Args[1]}))
+}
+
+// byValue passes a long lock on by a value of its own.
+func byValue(rs *redsync.Redsync, client *goredislib.Client) {
+	defer client.Close()
+	ctx := context.Background()
+	shown := func() string {
+		time.Sleep(200 * time.Millisecond) // a call may return before this server has answered
+		return fmt.Sprint(client.Get(ctx, "state").Val(), client.PTTL(ctx, "state").Val().Round(time.Hour))
+	}
+	first := rs.NewMutex("state", redsync.WithExpiry(time.Hour), redsync.WithGenValueFunc(func() (string, error) { return "request 7", nil }))
+	fmt.Println("own value:", first.Lock(), first.Value(), shown())
+	second := rs.NewMutex("state", redsync.WithExpiry(12*time.Hour), redsync.WithValue("request 7"))
+	fmt.Println("extend by value:", fmt.Sprint(second.Extend()), time.Until(second.Until()).Round(time.Minute), shown())
+	fmt.Println("unlock by value:", fmt.Sprint(second.Unlock()), shown())
+	valid, _ := first.Valid()
+	fmt.Println("valid after that:", valid)
+	fmt.Println("extend after that:", isTaken(first.Extend()), shown())
+	fmt.Println("next:", rs.NewMutex("state").Lock())
+	fmt.Println("unlock of another's:", isTaken(first.Unlock()))
+}
+
+func isTaken(ok bool, err error) bool {
+	_, taken := err.(*redsync.ErrTaken)
+	return !ok && taken
 }
