@@ -180,11 +180,16 @@ type Status struct {
 	// Known reports that a quorum of the nodes answered. A node that is in quarantine and has no key does not count,
 	// since it may have lost the key.
 	Known bool
-	// Held reports that a quorum of the nodes has the token of one holder, or the tokens of readers.
+	// Held reports that a quorum of the nodes has the token of one holder, the tokens of readers, or a foreign key.
 	Held bool
+	// Foreign is the Redis type of the key if a foreign client holds the lock with a key that has no token, such as
+	// Redisson's "hash". Token is "" then, and [Locker.Break] cannot release the lock. A foreign client that writes a
+	// token is shown like any other holder.
+	Foreign string
 	// Token and Label are the holder's, and empty without a holder.
 	Token, Label string
-	// TTL is the least time for which a quorum keeps the lock if it is not renewed; zero without a holder.
+	// TTL is the least time for which a quorum keeps the lock if it is not renewed; zero without a holder, and
+	// negative if a foreign client's keys never expire.
 	TTL time.Duration
 	// Shared lists the tokens of the readers (AcquireShared) that a quorum of the nodes has, sorted, or is nil. If
 	// there are readers, Token is "".
@@ -211,8 +216,8 @@ type NodeStatus struct {
 	Label string
 	// TTL is the key's remaining time. It is negative for a key without expiry, which this library never writes.
 	TTL time.Duration
-	// Type is the Redis type of the key: "none", "string", or another type. A key of another type is not a lock,
-	// unless Shared lists readers.
+	// Type is the Redis type of the key: "none", "string", or another type. A key of another type is a foreign
+	// client's, unless Shared lists readers.
 	Type string
 	// Shared lists the tokens of the readers on this node, sorted.
 	Shared []string
@@ -259,10 +264,14 @@ func (l *Locker) inspectIn(ctx context.Context, name, bucket string) (Status, er
 	return s, nil
 }
 
-// nthLongest is the n-th longest of some times: what n of them reach.
-func nthLongest(times []time.Duration, n int) time.Duration {
-	slices.Sort(times)
-	return times[len(times)-n]
+// nthLongest is the n-th longest of some TTLs: what n of them reach. A negative one never ends.
+func nthLongest(ttls []time.Duration, n int) time.Duration {
+	slices.Sort(ttls)
+	endless, _ := slices.BinarySearch(ttls, 0)
+	if endless >= n {
+		return ttls[0]
+	}
+	return ttls[len(ttls)-(n-endless)]
 }
 
 // Waiting is a process that waits for a lock, with all its callers that wait in the same way. A process whose callers
@@ -308,12 +317,14 @@ func (l *Locker) statusOf(name string, answers []node.Answer, at []*node.Voter) 
 	ttls := make(map[string][]time.Duration)
 	shared := make(map[string][]time.Duration)
 	labels := make(map[string]string)
+	var foreign []time.Duration
+	var foreignType string
 	for i := range answers {
 		a := &answers[i]
 		ns := NodeStatus{Node: l.nodes.Names[i], Err: a.Err}
 		abstains := at[i].Quarantined()
 		if a.Code == backend.OK {
-			if !abstains || a.Reply.Value != "" || len(a.Reply.Values) > 0 {
+			if !abstains || a.Reply.Type != "none" {
 				known++ // a node that may have forgotten says nothing by having no key
 			}
 			ns.Token, ns.Label, ns.TTL, ns.Type = a.Reply.Value, a.Reply.Label, a.Reply.TTL, a.Reply.Type
@@ -324,9 +335,12 @@ func (l *Locker) statusOf(name string, answers []node.Answer, at []*node.Voter) 
 			for _, id := range ns.Shared {
 				shared[id] = append(shared[id], ns.TTL)
 			}
-			if ns.Token != "" {
+			switch {
+			case ns.Token != "":
 				ttls[ns.Token] = append(ttls[ns.Token], ns.TTL)
 				labels[ns.Token] = ns.Label
+			case ns.Type != "none" && ns.Reserved == "" && len(ns.Shared) == 0:
+				foreign, foreignType = append(foreign, ns.TTL), ns.Type
 			}
 		}
 		ns.Quarantined = abstains
@@ -334,6 +348,9 @@ func (l *Locker) statusOf(name string, answers []node.Answer, at []*node.Voter) 
 	}
 	s.Known = known >= need
 	s.setWaiters(answers, need)
+	if len(foreign) >= need {
+		s.Held, s.Foreign, s.TTL = true, foreignType, nthLongest(foreign, need)
+	}
 	for id, left := range ttls {
 		if len(left) >= need {
 			s.Held, s.Token, s.Label, s.TTL, s.Since = true, id, labels[id], nthLongest(left, need), token.Since(id)
@@ -411,6 +428,9 @@ func checkPattern(pattern string) error {
 // lasts until its TTL is over. For a hundredth of the TTL after the last renewal, the holder's process may still
 // hand the lease over to another of its callers. To break a lock that is acquired with [WithBucket], make the
 // Locker with that option.
+//
+// Break also deletes a foreign client's key that has the token, but that client is not told. It never deletes a key
+// without a token ([Status.Foreign]).
 //
 // Break wakes the lock's first waiter. Unlike a release it does not reserve the lock for that waiter.
 //

@@ -153,7 +153,7 @@ func (r *request) abandoned(ctx context.Context, q *QuorumError) bool {
 		voters := o.state.Round.Voters()
 		o.mu.Unlock()
 		s := inspect.Look(ctx, l.nodes, &o.state.Token, voters)
-		if s == nil || len(s.Strange) > 0 {
+		if s == nil || len(s.Foreign) > 0 {
 			return false
 		}
 		o.mu.Lock()
@@ -228,15 +228,15 @@ func (r *request) explainPoll(ctx context.Context, report *waiters.Report) (q *Q
 	if q.RetryAfter = s.UntilAllFree(q.Need); r.semaphore {
 		q.RetryAfter = s.UntilOneFree(q.Need)
 	}
-	if len(s.Strange) > 0 && r.opts.wait > 0 {
-		l.log.Warn(r.name, "redlock: something that is no lease stands in the way", "name", r.name, "error", s.Strange[0].Err)
+	if endless := s.Endless(); endless != nil && r.opts.wait > 0 {
+		l.log.Warn(r.name, "redlock: something that is no lease stands in the way", "name", r.name, "error", endless)
 	}
 	return q, r.describe(ctx, s, q)
 }
 
 // describe adds the holder's label and foreign keys to q. It deletes the keys of dead tickets, and returns whether it did.
 func (r *request) describe(ctx context.Context, s *inspect.Scene, q *QuorumError) (cleared bool) {
-	for _, k := range s.Strange {
+	for _, k := range s.Foreign {
 		q.Nodes = appendNode(q.Nodes, r.l.nodes.Names[k.Node], "acquire", k.Err)
 	}
 	if !r.semaphore {

@@ -185,7 +185,7 @@ type OverdueError struct {
 }
 
 func (e *OverdueError) Error() string {
-	holder := "by readers or another program"
+	holder := "by readers or a foreign client"
 	if !e.Since.IsZero() {
 		holder = "since " + e.Since.UTC().Format(time.RFC3339)
 	}

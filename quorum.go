@@ -93,8 +93,8 @@ type QuorumError struct {
 	// RetryAfter is the earliest that a retry may succeed: the rest of the holder's lease, or of a quarantine. It is
 	// zero if unknown.
 	RetryAfter time.Duration
-	// Nodes has a *NodeError for every node that did not vote, and for a key that no holder would have written. It is
-	// nil if there is none.
+	// Nodes has a *NodeError for every node that did not vote, and for a foreign client's key that has no token or
+	// no TTL. It is nil if there is none.
 	Nodes *multierror.Error
 
 	late   bool // a majority was won, after the validity had ended

@@ -128,7 +128,7 @@ func (n *Node) SetMaxMemory(bytes int64, policy string) { n.mem.SetMaxMemory(byt
 // Put sets a string key. With a ttl of 0 it has none.
 func (n *Node) Put(key, value string, ttl time.Duration) { n.mem.Put(key, value, ttl) }
 
-// PutList sets a key that is a list, and so no lock.
+// PutList sets a key that is a list. Under a lock's key it counts as a foreign client's lock.
 func (n *Node) PutList(key string) { n.mem.PutList(key) }
 
 // Delete removes a key, as somebody with redis-cli would.

@@ -42,9 +42,6 @@ func (c *breakCmd) Run(a *app) error {
 	if err != nil {
 		return err
 	}
-	if describe(before).Verdict == noLocks && !slices.ContainsFunc(before.Nodes, c.isOn) { // Break would fail on other types
-		return a.refuse(before, fmt.Sprintf("nothing was released: %q is %s; redlock inspect shows them", c.Name, noLocks))
-	}
 	broke := l.Break(a.ctx, c.Name, c.Token)
 	if errors.Is(broke, redlock.ErrNoQuorum) {
 		return &retoldError{fmt.Sprintf("%q may still be held, so repeat this when more nodes answer: %s", c.Name, failureOf(broke).Text), broke}
@@ -75,6 +72,9 @@ func (c *breakCmd) report(a *app, before, after redlock.Status, confirmed bool) 
 		if others := len(before.Shared) - 1; others > 0 {
 			text += fmt.Sprintf("; readers that still hold it: %d", others)
 		}
+	case after.Foreign != "":
+		return a.refuse(after, fmt.Sprintf("%s: %q is held by %s, and break deletes only a key that has the token; %s",
+			removed, c.Name, foreignHolder(after.Foreign), foreignAdvice(after.TTL < 0)))
 	case obstacle != "" || !confirmed:
 		return a.refuse(after, fmt.Sprintf("%s: %q is %s; redlock inspect shows the tokens", removed, c.Name, cmp.Or(obstacle, "taken by other tokens")))
 	case !before.Known:

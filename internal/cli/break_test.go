@@ -52,7 +52,8 @@ func TestBreakSaysWhatItDid(t *testing.T) {
 		"a reservation":     {[]string{"reserved:p.1", "reserved:p.1", "reserved:p.1"}, 75, `"job" is reserved for its next waiter`, ""},
 		"a reader":          {[]string{"r:ab", "r:ab", "r:ab"}, 0, `held by a reader; readers that still hold it: 1`, `{"name":"job","released":true,"shared":true,"removed":3}`},
 		"other readers":     {[]string{"r:b", "r:b", "r:b"}, 75, `"job" is held with another token, by a reader;`, ""},
-		"another type":      {[]string{"hash", "hash", "hash"}, 75, `"job" is taken by keys that are no locks`, ""},
+		"another type":      {[]string{"hash", "hash", "hash"}, 75, `nothing was released: "job" is held by a foreign client (a hash), and break deletes only a key that has the token; the key has no TTL`, ""},
+		"one other type":    {[]string{"a", "hash", "a"}, 0, `released "job", held by host a` + "\n", `{"name":"job","released":true,"label":"host a","removed":2}`},
 	} {
 		t.Run(what, func(t *testing.T) {
 			f.lay(t, c.keys...)

@@ -26,7 +26,7 @@ type grammar struct {
 	Ls          lsCmd          `cmd:"" help:"List the locks that are held or have waiters. It shows the holder, since when, how many callers wait, and who is next. With --jobs it lists the jobs and their last runs."`
 	History     historyCmd     `cmd:"" help:"Show the last runs of a job, and the ticks that it missed. Exit code: 0, or 1 if no run is recorded."`
 	Top         topCmd         `cmd:"" help:"Show the locks live, those with most waiting callers first. Press q to quit. In a pipe it prints a line for each poll."`
-	Break       breakCmd       `cmd:"" help:"Take a lock from the holder with the given token. No other holder is affected. Exit code: 0 released, 1 not held, 75 held with another token."`
+	Break       breakCmd       `cmd:"" help:"Take a lock from the holder with the given token. No other holder is affected. A foreign client is not told, and a key without a token, such as Redisson's hash, is never deleted. Exit code: 0 released, 1 not held, 75 held by another."`
 	Reset       resetCmd       `cmd:"" help:"End a job's period or a crash pause early. Exit code: 0 ended, 1 nothing to end, 75 the lock is held."`
 	Init        initCmd        `cmd:"" help:"Prepare new servers, once, before anybody locks anything."`
 	Reconfigure reconfigureCmd `cmd:"" help:"Move to another list of servers. Meanwhile no lock is granted, for 12 seconds or more."`

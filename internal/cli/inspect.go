@@ -21,6 +21,7 @@ type statusJSON struct {
 	Verdict string     `json:"verdict"`
 	Token   string     `json:"token,omitempty"`
 	Label   string     `json:"label,omitempty"`
+	Foreign string     `json:"foreign,omitempty"` // the type of a foreign client's key that has no token
 	Left    string     `json:"left,omitempty"`
 	LeftMS  *int64     `json:"left_ms,omitempty"`
 	Run     *runJSON   `json:"last_run,omitempty"` // of run --once-per
@@ -94,12 +95,23 @@ func (c *inspectCmd) Run(a *app) error {
 // noEnd is what is left of a key that no holder would leave.
 const noEnd = "for ever: no TTL, so no lease"
 
-// noLocks is the verdict on a lock that other programs' keys keep everybody from.
+// noLocks is the verdict on a lock that nobody holds, and that keys without a TTL keep everybody from.
 const noLocks = "taken by keys that are no locks"
+
+// foreignHolder names the holder of a key that has this type, and no token.
+func foreignHolder(keyType string) string { return "a foreign client (a " + keyType + ")" }
+
+// foreignAdvice says how a lock becomes free whose key has no token.
+func foreignAdvice(endless bool) string {
+	if endless {
+		return "the key has no TTL: if it is a lock whose holder has stopped, delete it on every node (DEL)"
+	}
+	return "stop that client, and the key expires"
+}
 
 // describe puts a status into words.
 func describe(s redlock.Status) statusJSON {
-	out := statusJSON{Name: s.Name, Token: s.Token, Label: s.Label, Verdict: "free", waitersJSON: waitersOf(s)}
+	out := statusJSON{Name: s.Name, Token: s.Token, Label: s.Label, Foreign: s.Foreign, Verdict: "free", waitersJSON: waitersOf(s)}
 	stuck, taken := 0, 0
 	for _, n := range s.Nodes {
 		j := nodeJSON{Node: n.Node, Token: n.Token, Label: n.Label, Quarantined: n.Quarantined}
@@ -109,15 +121,16 @@ func describe(s redlock.Status) statusJSON {
 			j.Error = n.Err.Error()
 		case len(n.Shared) > 0:
 			j.readers, j.Token, j.Left = n.Shared, strings.Join(n.Shared, " "), n.TTL.Round(time.Millisecond).String()
-		case n.Type != "none" && n.Type != "string":
-			j.Type = n.Type
-			stuck++
-		case n.Token != "" && n.TTL < 0:
+		case n.Type == "none" || n.Reserved != "":
+		case n.TTL < 0:
 			j.Left = noEnd
 			stuck++
-		case n.Token != "":
+		default:
 			j.Left = n.TTL.Round(time.Millisecond).String()
 			taken++
+		}
+		if j.Left != "" && j.Token == "" {
+			j.Type = n.Type
 		}
 		if j.Left != "" {
 			j.LeftMS = millis(n.TTL)
@@ -154,11 +167,15 @@ func (a *app) printStatus(s statusJSON, semaphore bool) {
 		line = s.Name + ": the queue of a semaphore; redlock ls shows the holders of its permits"
 	case s.Verdict == "free" && len(s.Waiting) > 0:
 		line += ", but its waiters come first"
+	case s.Foreign != "" && s.Left == noEnd:
+		line += fmt.Sprintf(" by %s; %s", foreignHolder(s.Foreign), foreignAdvice(true))
+	case s.Foreign != "":
+		line += fmt.Sprintf(" by %s, %s left", foreignHolder(s.Foreign), s.Left)
 	case s.Token == "":
 	case s.Verdict == "shared" && strings.Contains(s.Token, " "):
 		line += fmt.Sprintf(" by %d readers, %s left", len(strings.Fields(s.Token)), s.Left)
 	case s.Left == noEnd:
-		line += fmt.Sprintf(" by %s %s; free it with redlock break if nobody needs it", printed(s.Token), s.Left)
+		line += fmt.Sprintf(" by %s %s; free it with redlock break if that foreign client has stopped", printed(s.Token), s.Left)
 	default:
 		line += fmt.Sprintf(" by %s, %s left", printed(s.Token), s.Left)
 	}
@@ -212,7 +229,7 @@ func nodeRows(s statusJSON) [][]string {
 			holder = "-"
 		}
 		if n.Type != "" {
-			note = "the key is a " + n.Type + ", not a lock"
+			note = foreignHolder(n.Type)
 		}
 		if n.Reserved != "" {
 			note = "reserved for a waiter"

@@ -207,7 +207,7 @@ func sinceBy(lead string, since time.Time, label string) (text string) {
 // hung describes a holder that should have ended, with the reason for thinking so.
 func (c *runCmd) hung(since time.Time, label, why string) string {
 	if since.IsZero() {
-		return fmt.Sprintf("%q is held by readers or another program, %s; redlock inspect shows who", c.Name, why)
+		return fmt.Sprintf("%q is held by readers or a foreign client, %s; redlock inspect shows who", c.Name, why)
 	}
 	return fmt.Sprintf("%q is held since %s%s, %s; if the holder hangs, end its process, and give every run a --max-hold",
 		c.Name, stamp(since), sinceBy("", time.Time{}, label), why)

@@ -16,15 +16,16 @@ type lsCmd struct {
 
 // heldJSON is a lock that is held or has waiters, with times that people and programs read.
 type heldJSON struct {
-	Name   string     `json:"name"`
-	Token  string     `json:"token,omitempty"`
-	Label  string     `json:"label,omitempty"`
-	Shared []string   `json:"shared,omitempty"` // the tokens of who reads
-	Since  *time.Time `json:"since,omitempty"`
-	For    string     `json:"for,omitempty"`
-	ForMS  *int64     `json:"for_ms,omitempty"`
-	Left   string     `json:"left,omitempty"`
-	LeftMS *int64     `json:"left_ms,omitempty"`
+	Name    string     `json:"name"`
+	Token   string     `json:"token,omitempty"`
+	Label   string     `json:"label,omitempty"`
+	Shared  []string   `json:"shared,omitempty"`  // the tokens of who reads
+	Foreign string     `json:"foreign,omitempty"` // the type of a foreign client's key that has no token
+	Since   *time.Time `json:"since,omitempty"`
+	For     string     `json:"for,omitempty"`
+	ForMS   *int64     `json:"for_ms,omitempty"`
+	Left    string     `json:"left,omitempty"`
+	LeftMS  *int64     `json:"left_ms,omitempty"`
 	waitersJSON
 }
 
@@ -111,7 +112,7 @@ func (c *lsCmd) like() string {
 }
 
 func heldAt(s redlock.Status, now time.Time) heldJSON {
-	j := heldJSON{Name: s.Name, Token: s.Token, Label: s.Label, Shared: s.Shared, Left: left(s), LeftMS: millis(s.TTL), waitersJSON: waitersOf(s)}
+	j := heldJSON{Name: s.Name, Token: s.Token, Label: s.Label, Shared: s.Shared, Foreign: s.Foreign, Left: left(s), LeftMS: millis(s.TTL), waitersJSON: waitersOf(s)}
 	if !s.Since.IsZero() {
 		since := s.Since.UTC()
 		j.Since, j.For, j.ForMS = &since, heldFor(s, now), millis(max(now.Sub(since), 0))
@@ -156,6 +157,8 @@ func heldRow(s redlock.Status, now time.Time) []string {
 		ttl, holder = "-", "semaphore: see its permits"
 	case !s.Held:
 		ttl, holder = "-", "-"
+	case s.Foreign != "":
+		holder = foreignHolder(s.Foreign)
 	case len(s.Shared) == 1:
 		holder = "a reader, " + s.Shared[0]
 	case len(s.Shared) > 1:

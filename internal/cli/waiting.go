@@ -48,6 +48,8 @@ func holderOf(s redlock.Status) string {
 		return ": too few nodes vote; redlock check says why"
 	case s.Label != "":
 		return ", held by " + s.Label
+	case s.Foreign != "":
+		return ", held by " + foreignHolder(s.Foreign)
 	case len(s.Shared) > 0:
 		return fmt.Sprintf(", shared by %d others", len(s.Shared))
 	case s.Held:

@@ -132,8 +132,8 @@ func (n *Node) probe(c *backend.Call) backend.Reply {
 	switch e, ok := n.get(c.Key); {
 	case !ok:
 		kind = "none"
-	case e.list:
-		kind = "list"
+	case e.other != "":
+		kind = e.other
 	case e.set != nil:
 		kind = "zset"
 	}

@@ -135,11 +135,7 @@ func (n *Node) raise(c *backend.Call) backend.Reply {
 	if len(c.Also) > 0 {
 		return n.raiseAll(c)
 	}
-	holder, held, err := n.text(c.Key)
-	if err != nil {
-		return refused(err)
-	}
-	if !held || holder != c.Token {
+	if !n.bears(c.Key, c.Token) {
 		return backend.Reply{Code: backend.Other}
 	}
 	last, ok, err := n.counter(c.FenceKey)

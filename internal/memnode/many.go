@@ -145,11 +145,7 @@ func (n *Node) releaseAll(c *backend.Call) backend.Reply {
 func (n *Node) raiseAll(c *backend.Call) backend.Reply {
 	names := c.Names()
 	for i := range names {
-		holder, held, err := n.text(names[i].Key)
-		switch {
-		case err != nil:
-			return refused(err)
-		case !held || holder != c.Token:
+		if !n.bears(names[i].Key, c.Token) {
 			return backend.Reply{Code: backend.Other}
 		}
 	}

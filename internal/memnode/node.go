@@ -62,8 +62,8 @@ type Node struct {
 // entry is one key.
 type entry struct {
 	value string
-	list  bool  // a type that is no lock
-	at    int64 // ms of the node's time; 0 = no TTL
+	other string // the type, if it is neither a string nor a sorted set
+	at    int64  // ms of the node's time; 0 = no TTL
 
 	set *zset // nil for any other type
 }
@@ -138,22 +138,22 @@ func (n *Node) pttl(key string) int64 {
 }
 
 // Put sets a string key from outside; a ttl of 0 sets none.
-func (n *Node) Put(key, value string, ttl time.Duration) {
+func (n *Node) Put(key, value string, ttl time.Duration) { n.putEntry(key, entry{value: value}, ttl) }
+
+// PutList sets a key that is a list, without a TTL.
+func (n *Node) PutList(key string) { n.PutType(key, "list", 0) }
+
+// PutType sets a key of a type that the lock never writes, such as "hash"; a ttl of 0 sets none.
+func (n *Node) PutType(key, kind string, ttl time.Duration) { n.putEntry(key, entry{other: kind}, ttl) }
+
+func (n *Node) putEntry(key string, e entry, ttl time.Duration) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.tick()
-	e := entry{value: value}
 	if ttl > 0 {
 		e.at = n.millis() + ttl.Milliseconds()
 	}
 	n.data[key] = e
-}
-
-// PutList sets a key that is a list.
-func (n *Node) PutList(key string) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.data[key] = entry{list: true}
 }
 
 // Delete removes a key.

@@ -100,7 +100,7 @@ func (n *Node) del(keys ...string) error {
 // text is GET.
 func (n *Node) text(key string) (value string, ok bool, err error) {
 	e, ok := n.get(key)
-	if e.list || e.set != nil {
+	if e.other != "" || e.set != nil {
 		return "", false, errWrongType
 	}
 	return e.value, ok, nil
@@ -240,7 +240,7 @@ func (n *Node) breakUp(c *backend.Call) backend.Reply {
 	holder, held, err := n.text(c.Key)
 	switch {
 	case err != nil:
-		return refused(err)
+		return backend.Reply{Code: backend.Other}
 	case !held:
 		return backend.Reply{Code: backend.Gone}
 	case holder != c.Token:

@@ -147,7 +147,6 @@ func TestAnotherTypeIsRefused(t *testing.T) {
 	b.PutList("list")
 	for _, c := range []backend.Call{
 		{Op: backend.Extend, Key: "none", MarkKey: "list", TTL: time.Second},
-		{Op: backend.Break, Key: "list", MarkKey: "mark", TTL: time.Second},
 		{Op: backend.Seal, SealKey: "list", Value: "s"},
 		{Op: backend.Hello, SealKey: "list"},
 	} {
@@ -155,7 +154,9 @@ func TestAnotherTypeIsRefused(t *testing.T) {
 		require.Equal(t, backend.Error, r.Code, "%v", c.Op)
 		require.ErrorContains(t, r.Err, "WRONGTYPE", "%v", c.Op)
 	}
-	// Extend and release take it for another's, as a name that readers share is.
+	// Calls on a lock take it for another holder's.
+	require.Equal(t, backend.Other, b.do(backend.Call{Op: backend.Break, Key: "list", MarkKey: "mark", TTL: time.Second}).Code)
+	require.Equal(t, backend.Other, b.do(backend.Call{Op: backend.Raise, Key: "list"}).Code)
 	require.Equal(t, backend.Gone, b.do(backend.Call{Op: backend.Release, Key: "list"}).Code)
 	require.Equal(t, backend.Other, b.do(backend.Call{Op: backend.Extend, Key: "list", TTL: time.Second}).Code)
 	require.Equal(t, []string{"list", "mark"}, b.Keys()) // break.lua marks first

@@ -172,7 +172,7 @@ func TestACQ06_AKeyThatIsNoLockIsNamed(t *testing.T) {
 	require.Nil(t, lease)
 	require.ErrorIs(t, err, redlock.ErrHeld)
 	require.ErrorContains(t, err, "key orders is a list")
-	require.ErrorContains(t, err, "WithKeyPrefix")
+	require.NotContains(t, err.Error(), "prefix", "it may be the lock of a foreign client")
 	_, err = bare.TryAcquire(t.Context(), "user:1")
 	require.ErrorIs(t, err, redlock.ErrHeld)
 	require.ErrorContains(t, err, "key user:1 has no TTL")

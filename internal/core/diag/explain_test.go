@@ -19,7 +19,7 @@ func TestAdviceForARefusal(t *testing.T) {
 		"ERR Unknown Redis command called from script":                                          "rename-command",
 		"ERR max number of clients reached":                                                     "raise maxclients",
 		"MISCONF Redis is configured to save RDB snapshots":                                     "see its log and disk",
-		"WRONGTYPE Operation against a key holding the wrong kind of value":                     "every client alike",
+		"WRONGTYPE Operation against a key holding the wrong kind of value":                     "a foreign client",
 		`redis: invalid reply: "<!DOCTYPE HTML>\n"`:                                             "no Redis server",
 		"tls: x509: cannot validate certificate for ::1 because it doesn't contain any IP SANs": "server_name",
 	} {

@@ -21,10 +21,6 @@ const TakeCommand = "the server does not know this command, or has it under anot
 // howPassword says where a node's password is given.
 const howPassword = " (Options.Password, or REDLOCK_PASSWORD for the command)" // #nosec G101 -- the words alone
 
-// OtherKey is what does who meets a key that is no lock. A prefix of one client's own
-// would lock nobody else out.
-const OtherKey = "use another name, or another prefix on every client alike (WithKeyPrefix, --prefix)"
-
 // TestMode is the line that makes a throw-away server vote at once.
 const TestMode = "WithUnsafeTestMode() or REDLOCK_UNSAFE_TEST_MODE=true"
 
@@ -86,7 +82,7 @@ func Explain(err error) error {
 		{"NOREPLICAS ", "bring its replicas back, or lower min-replicas-to-write"},
 		{"ERR max number of clients", "raise maxclients, or end connections that nobody needs"},
 		{"redis: invalid reply", "what answers there is no Redis server; see what listens at that address"},
-		{"WRONGTYPE ", "a key of another kind stands there; " + OtherKey},
+		{"WRONGTYPE ", "a foreign client has written a key of another type where the lock keeps its own (docs/keys.md); stop that client, then delete its key"},
 	} {
 		if strings.HasPrefix(text, hint.word) {
 			return &Hinted{err, hint.do}

@@ -7,7 +7,6 @@ import (
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
-	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/nodeset"
 	"github.com/redlock-go/redlock/internal/core/token"
@@ -15,7 +14,7 @@ import (
 
 // Scene is what stands in a caller's way, on the nodes that were read.
 type Scene struct {
-	Strange []StrangeKey
+	Foreign []ForeignKey
 
 	keys   []string
 	nodes  []int        // those that answered
@@ -24,15 +23,9 @@ type Scene struct {
 
 // occupant is a key on a node.
 type occupant struct {
-	backend.Sight // the Token is "" for readers, who count as one holder
+	backend.Sight // the Token is "" for readers and for foreign keys without one; each kind counts as one holder
 
 	node int
-}
-
-// StrangeKey is what stands on a node and is no lock.
-type StrangeKey struct {
-	Node int
-	Err  *ForeignKeyError
 }
 
 // NewScene returns the scene of these locks before any node has answered.
@@ -73,11 +66,8 @@ func (s *Scene) Add(node int, seen []backend.Sight) {
 		if x.Index < 0 || x.Index >= len(s.keys) {
 			continue
 		}
-		switch key := s.keys[x.Index]; {
-		case x.Type != "string" && x.Type != backend.Readers:
-			s.Strange, x.TTL = append(s.Strange, StrangeKey{node, &ForeignKeyError{key: key, kind: x.Type}}), -1
-		case x.TTL < 0:
-			s.Strange = append(s.Strange, StrangeKey{node, &ForeignKeyError{key: key}})
+		if x.TTL < 0 || x.Token == "" && x.Type != backend.Readers {
+			s.Foreign = append(s.Foreign, ForeignKey{node, &ForeignKeyError{s.keys[x.Index], x}})
 		}
 		s.stands[x.Index] = append(s.stands[x.Index], occupant{x, node})
 	}
@@ -88,11 +78,11 @@ func (s *Scene) holder(lock, votes int) *occupant {
 	for i, who := range s.stands[lock] {
 		n := 0
 		for _, x := range s.stands[lock] {
-			if x.TTL >= 0 && x.Token == who.Token {
+			if x.Token == who.Token && (x.Type == backend.Readers) == (who.Type == backend.Readers) {
 				n++
 			}
 		}
-		if n >= votes && who.TTL >= 0 {
+		if n >= votes {
 			return &s.stands[lock][i]
 		}
 	}
@@ -184,19 +174,6 @@ func (s *Scene) Outlasting(ttl time.Duration) (all []Holder) {
 	return all
 }
 
-// ForeignKeyError is a key that no lock would leave (hazards H16, H40).
-type ForeignKeyError struct {
-	key, kind string
-}
-
-func (e *ForeignKeyError) Error() string {
-	if e.kind != "" {
-		return "key " + e.key + " is a " + e.kind + " of somebody else's, not a lock; " + diag.OtherKey
-	}
-	return "key " + e.key + " has no TTL, so it is no lease of this lock and will not end by itself; " +
-		diag.OtherKey + ", or free it if it is a stuck lock (Break, redlock break)"
-}
-
 // Attempts returns the tokens that stand there, but for those whose owners are known not to go on.
 func (s *Scene) Attempts(dead []string) (tokens []string) {
 	for _, x := range slices.Concat(s.stands...) {
@@ -212,5 +189,5 @@ func (s *Scene) Rivals(own string, dead []string) []string {
 	return slices.DeleteFunc(s.Attempts(dead), func(other string) bool { return !token.ComesFirst(other, own) })
 }
 
-// isAttempt reports whether the key is a token that expires: no reservation, no readers and nothing strange.
+// isAttempt reports whether the key is a token that expires: no reservation, no readers and no foreign key.
 func (x *occupant) isAttempt() bool { return x.Token != "" && x.TTL >= 0 && !x.IsReservation() }

@@ -270,9 +270,7 @@ func (w *twins) upset(ctx context.Context) {
 		require.NoError(w.t, w.admin.Del(ctx, key).Err())
 		w.mem.Delete(key)
 	case 2:
-		require.NoError(w.t, w.admin.Del(ctx, key).Err())
-		require.NoError(w.t, w.admin.RPush(ctx, key, "x").Err())
-		w.mem.PutList(key)
+		w.putForeign(key, [...]string{"list", "hash", "set"}[w.rnd.IntN(3)], time.Duration(w.rnd.IntN(2))*w.ttl())
 	case 3:
 		require.NoError(w.t, w.admin.Set(ctx, key, "for ever", 0).Err())
 		w.mem.Put(key, "for ever", 0)
@@ -285,6 +283,14 @@ func (w *twins) upset(ctx context.Context) {
 	case 7:
 		w.replica(ctx)
 	}
+}
+
+// putForeign gives both a key of another type; a ttl of 0 sets none.
+func (w *twins) putForeign(key, kind string, ttl time.Duration) {
+	began := time.Now()
+	redistest.PutType(w.t, w.admin, key, kind, ttl)
+	w.mem.PutType(key, kind, ttl)
+	w.slow = max(w.slow, time.Since(began))
 }
 
 // forgetScripts is SCRIPT FLUSH: a resumed call must get the usual answer. It runs behind

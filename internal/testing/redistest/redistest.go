@@ -80,3 +80,31 @@ func Info(info, name string) string {
 	}
 	return ""
 }
+
+// PutType replaces a key by one of this Redis type that has no token; a ttl of 0 sets none.
+func PutType(tb testing.TB, admin *redis.Client, key, kind string, ttl time.Duration) {
+	tb.Helper()
+	ctx := tb.Context()
+	_, err := admin.TxPipelined(ctx, func(p redis.Pipeliner) error {
+		p.Del(ctx, key)
+		switch kind {
+		case "hash":
+			p.HSet(ctx, key, "client:thread", 1)
+		case "list":
+			p.RPush(ctx, key, "x")
+		case "set":
+			p.SAdd(ctx, key, "x")
+		case "zset":
+			p.ZAdd(ctx, key, redis.Z{Score: 1, Member: "x"})
+		case "string":
+			p.Set(ctx, key, "", 0)
+		default:
+			tb.Fatalf("no key of type %q can be made", kind)
+		}
+		if ttl > 0 {
+			p.PExpire(ctx, key, ttl)
+		}
+		return nil
+	})
+	require.NoError(tb, err)
+}

@@ -3,15 +3,18 @@
 -- keeps a renewal that crosses this from bringing the lock back.
 -- KEYS: lock, mark, label
 -- ARGV: token, ms the mark lives
--- reply: {1, ''} deleted, {0, ''} absent, {2, holder} another's
+-- reply: {1, ''} deleted, {0, ''} absent, {2, holder} another's, which is '' for a key of another type
 redis.call('SET', KEYS[2], ARGV[1], 'PX', ARGV[2])
-if kind(KEYS[1], clock()) == 'shared' then
+local what = kind(KEYS[1], clock())
+if what == 'none' then
+  return {0, ''}
+elseif what == 'shared' then
   return {redis.call('ZREM', KEYS[1], SHARED .. ARGV[1]), ''}
+elseif what ~= 'string' then
+  return {2, ''}
 end
 local holder = redis.call('GET', KEYS[1])
-if not holder then
-  return {0, ''}
-elseif holder ~= ARGV[1] then
+if holder ~= ARGV[1] then
   return {2, holder}
 end
 redis.call('DEL', KEYS[1], KEYS[3])

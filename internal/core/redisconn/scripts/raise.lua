@@ -5,7 +5,7 @@
 -- KEYS: lock, counter
 -- ARGV: token, fence, µs that it may be ahead of this server's TIME, ms that the counter lives
 -- reply: 1 it stands, 0 the lock is not the caller's, 2 too far ahead
-if redis.call('GET', KEYS[1]) ~= ARGV[1] then
+if redis.pcall('GET', KEYS[1]) ~= ARGV[1] then
   return 0
 end
 local fence = tonumber(ARGV[2])

@@ -6,7 +6,7 @@
 -- reply: 1 it stands, 0 a lock is not the caller's, 2 too far ahead
 local n, fence = tonumber(ARGV[5]), tonumber(ARGV[2])
 for i = 1, n do
-  if redis.call('GET', KEYS[i]) ~= ARGV[1] then
+  if redis.pcall('GET', KEYS[i]) ~= ARGV[1] then
     return 0
   end
 end

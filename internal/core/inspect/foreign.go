@@ -1,0 +1,38 @@
+package inspect
+
+import "github.com/redlock-go/redlock/internal/core/backend"
+
+// ForeignKey is a lock's key on a node that this library cannot have written: it has no token, or no TTL.
+type ForeignKey struct {
+	Node int
+	Err  *ForeignKeyError
+}
+
+// ForeignKeyError describes a [ForeignKey] (hazards H16, H40). Its client may be at work, so it never advises another
+// name or prefix: that would end the exclusion.
+type ForeignKeyError struct {
+	key  string
+	seen backend.Sight
+}
+
+func (e *ForeignKeyError) Error() string {
+	const stuck = "; if it is a lock whose holder has stopped, "
+	if e.seen.Token != "" {
+		return "key " + e.key + " has no TTL, and is held by a foreign client" + stuck + "free it (Break, redlock break)"
+	}
+	text := "key " + e.key + " is a " + e.seen.Type + ", held by a foreign client"
+	if e.seen.TTL < 0 {
+		text += ", and has no TTL" + stuck + "delete it (DEL)"
+	}
+	return text
+}
+
+// Endless returns the error of the first key without a TTL, and nil if every key expires.
+func (s *Scene) Endless() error {
+	for _, k := range s.Foreign {
+		if k.Err.seen.TTL < 0 {
+			return k.Err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,30 @@
+package inspect_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/inspect"
+)
+
+func TestForeignKeysAreOneHolder(t *testing.T) {
+	hash, readers := backend.Sight{Type: "hash", TTL: time.Second}, backend.Sight{Type: backend.Readers, TTL: time.Second}
+	endless := backend.Sight{Type: "string", Token: "a", TTL: -1}
+	for what, c := range map[string]struct {
+		first, second backend.Sight
+		held          int
+	}{
+		"two hashes":            {hash, hash, 1},
+		"a token without a TTL": {endless, endless, 1},
+		"a hash and readers":    {hash, readers, 0},
+		"a hash and a token":    {hash, endless, 0},
+	} {
+		s := inspect.NewScene([]string{"lock:x"})
+		s.Add(0, []backend.Sight{c.first})
+		s.Add(1, []backend.Sight{c.second})
+		require.Equal(t, c.held, s.Held(2), what)
+	}
+}
