@@ -88,7 +88,7 @@ func gathered(t *testing.T, m *promredlock.Metrics) map[string]point {
 // Both packages have the same names, labels, words and buckets in Prometheus, so one dashboard fits both.
 func TestPromredlockHasTheSameSeries(t *testing.T) {
 	for _, class := range []func(string) string{nil, strings.ToUpper} {
-		w, m := newWatch(t, otelredlock.WithNames(class)), promredlock.New(promredlock.WithNames(class))
+		w, m := newWatch(t, otelredlock.WithNames(class)), promredlock.NewWithNames(class)
 		for _, h := range []redlock.Hooks{w.told, m.Hooks()} {
 			for i, err := range []error{
 				nil, redlock.ErrHeld, redlock.ErrNoQuorum, redlock.ErrLost, redlock.ErrConfig, redlock.ErrClosed, &redlock.DoneError{},

@@ -6,18 +6,9 @@ import "sync"
 // each for the life of the process.
 const maxClasses = 100
 
-// WithNames adds the label redlock_name to the metrics of acquires, leases and losses. class makes its value of a lock's
-// name, as "order" of "order:4711", and is called from many goroutines. A multi-lock counts under its first name.
-//
-// Each class makes series of its own. So the first 100 classes keep their value, and later ones count as "other".
-// Default: no such label.
-func WithNames(class func(name string) string) Option {
-	return func(m *Metrics) { m.classes.of = class }
-}
-
 // classes turns the names of locks into a limited number of values for the label redlock_name.
 type classes struct {
-	of func(name string) string // nil without WithNames
+	of func(name string) string // nil without classes
 
 	mu   sync.Mutex
 	seen map[string]bool

@@ -20,7 +20,7 @@
 //	redlock_waiting                    gauge      callers that want a lease and have none yet
 //	redlock_node_votes                 gauge      1 for a node that votes, 0 for one that does not; redlock_node
 //
-// The gauges need [Metrics.Watch], and [WithNames] adds a label for classes of locks. Module otelredlock has the same
+// The gauges need [Metrics.Watch], and [NewWithNames] adds a label for classes of locks. Module otelredlock has the same
 // names, labels and buckets in Prometheus, so one dashboard and one file of alert rules fit both (deploy/grafana,
 // deploy/prometheus).
 package promredlock
@@ -65,15 +65,16 @@ type Metrics struct {
 	handler http.Handler
 }
 
-// Option is an argument of [New].
-type Option func(*Metrics)
-
 // New makes Metrics, and registers them nowhere. Give their Hooks to a Locker.
-func New(opts ...Option) *Metrics {
-	m := &Metrics{gauges: newGauges(), classes: classes{seen: make(map[string]bool)}}
-	for _, o := range opts {
-		o(m)
-	}
+func New() *Metrics { return NewWithNames(nil) }
+
+// NewWithNames is [New] with the label redlock_name on the metrics of acquires, leases and losses. class makes its value
+// of a lock's name, as "order" of "order:4711", and is called from many goroutines. A multi-lock counts under its first
+// name. A nil class adds no label.
+//
+// Each class makes series of its own. So the first 100 classes keep their value, and later ones count as "other".
+func NewWithNames(class func(name string) string) *Metrics {
+	m := &Metrics{gauges: newGauges(), classes: classes{of: class, seen: make(map[string]bool)}}
 	histogram := func(name, help string, bounds []float64, labels []string) *prometheus.HistogramVec {
 		return prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: name, Help: help, Buckets: bounds}, labels)
 	}

@@ -131,9 +131,9 @@ func TestAClosedLockerReportsNoNodes(t *testing.T) {
 }
 
 // everything makes Metrics in which every metric has a series.
-func everything(t *testing.T, opts ...promredlock.Option) *promredlock.Metrics {
+func everything(t *testing.T, class func(string) string) *promredlock.Metrics {
 	t.Helper()
-	m := promredlock.New(opts...)
+	m := promredlock.NewWithNames(class)
 	l, _ := redlocktest.NewLocker(t, 1, redlock.WithHooks(m.Hooks()))
 	m.Watch(l)
 	require.NoError(t, l.Do(t.Context(), "order:1", nothing))
@@ -145,9 +145,9 @@ func everything(t *testing.T, opts ...promredlock.Option) *promredlock.Metrics {
 }
 
 func TestBesideOtherCollectors(t *testing.T) {
-	for name, opts := range map[string][]promredlock.Option{"plain": nil, "classes": {promredlock.WithNames(prefix)}} {
+	for name, class := range map[string]func(string) string{"plain": nil, "classes": prefix} {
 		t.Run(name, func(t *testing.T) {
-			m, registry := everything(t, opts...), prometheus.NewPedanticRegistry()
+			m, registry := everything(t, class), prometheus.NewPedanticRegistry()
 			registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), m)
 			server := httptest.NewServer(promhttp.HandlerFor(registry, promhttp.HandlerOpts{}))
 			defer server.Close()
@@ -176,26 +176,26 @@ func TestBesideOtherCollectors(t *testing.T) {
 func TestLockersKeptApartInOneRegistry(t *testing.T) {
 	registry := prometheus.NewPedanticRegistry()
 	for _, name := range []string{"jobs", "orders"} {
-		require.NoError(t, prometheus.WrapRegistererWith(prometheus.Labels{"locker": name}, registry).Register(everything(t)))
+		require.NoError(t, prometheus.WrapRegistererWith(prometheus.Labels{"locker": name}, registry).Register(everything(t, nil)))
 	}
 	requireLines(t, scrape(t, promhttp.HandlerFor(registry, promhttp.HandlerOpts{})),
 		`redlock_leases_lost_total{locker="jobs",redlock_reason="taken"} 1`, `redlock_node_votes{locker="orders",redlock_node="mem0"} 1`)
 }
 
 func TestClassesOfNames(t *testing.T) {
-	requireLines(t, scrape(t, everything(t, promredlock.WithNames(prefix))),
+	requireLines(t, scrape(t, everything(t, prefix)),
 		`redlock_acquire_duration_seconds_count{redlock_name="order",redlock_outcome="acquired",redlock_shared="false"} 1`,
 		`redlock_acquire_attempts_count{redlock_name="order",redlock_outcome="acquired",redlock_shared="false"} 1`,
 		`redlock_lease_held_seconds_count{redlock_name="order",redlock_outcome="released"} 1`,
 		`redlock_lease_left_seconds_count{redlock_name="order",redlock_outcome="released"} 1`,
 		`redlock_leases_lost_total{redlock_name="order",redlock_reason="taken"} 1`,
 		`redlock_renewal_duration_seconds_count{redlock_outcome="renewed"} 1`)
-	require.NotContains(t, scrape(t, everything(t)), "redlock_name")
+	require.NotContains(t, scrape(t, everything(t, nil)), "redlock_name")
 }
 
 // Names without a colon are their own classes here, so there is no end of them.
 func TestClassesHaveALimit(t *testing.T) {
-	m := promredlock.New(promredlock.WithNames(prefix))
+	m := promredlock.NewWithNames(prefix)
 	var wg sync.WaitGroup
 	m.Hooks().Lost(redlock.LostEvent{Names: []string{"order:1"}})
 	for i := range 300 {
@@ -212,7 +212,7 @@ func TestClassesHaveALimit(t *testing.T) {
 // No name of a lock or of a node breaks a scrape, not even a class that ends in the middle of a character.
 func TestNamesWithOddBytes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m := promredlock.New(promredlock.WithNames(func(name string) string { return name[:3] }))
+		m := promredlock.NewWithNames(func(name string) string { return name[:3] })
 		l := redlocktest.NewNamedNodes("a\"\n\\\xff", 1).NewLocker(t, redlock.WithHooks(m.Hooks()))
 		other := redlocktest.NewNamedNodes("a\"\n\\\xfe", 1).NewLocker(t) // the same label
 		require.NoError(t, l.Init(t.Context()))
@@ -259,14 +259,14 @@ func ExampleMetrics() {
 	// redlock_node_votes{redlock_node="mem2"} 1
 }
 
-func ExampleWithNames() {
+func ExampleNewWithNames() {
 	registry := prometheus.NewRegistry() // or prometheus.DefaultRegisterer
 	nodes := redlocktest.NewNodes(3).Nodes()
 
-	metrics := promredlock.New(promredlock.WithNames(func(name string) string {
+	metrics := promredlock.NewWithNames(func(name string) string {
 		class, _, _ := strings.Cut(name, ":") // "order" of "order:4711"
 		return class
-	}))
+	})
 	locker, err := redlock.New(nodes, redlock.WithHooks(metrics.Hooks()))
 	if err != nil {
 		panic(err)

@@ -74,7 +74,7 @@ tests:
           - exp_labels: {job: web, severity: warning}
             exp_annotations:
               summary: One in twenty callers of web waits for a lock for more than 58s
-              description: Work under the lock got slower, or more callers came. With WithNames, the dashboard shows which class of locks is waited for most.
+              description: Work under the lock got slower, or more callers came. With classes of names, the dashboard shows which class of locks is waited for most.
 
   - name: with classes, a busy lock that is quick does not hide a slow one
     interval: 15s
@@ -101,4 +101,4 @@ tests:
           - exp_labels: {job: web, redlock_name: report, severity: warning}
             exp_annotations:
               summary: One in twenty callers of web waits for a lock of report for more than 58s
-              description: Work under the lock got slower, or more callers came. With WithNames, the dashboard shows which class of locks is waited for most.
+              description: Work under the lock got slower, or more callers came. With classes of names, the dashboard shows which class of locks is waited for most.

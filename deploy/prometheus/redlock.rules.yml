@@ -1,5 +1,5 @@
 # Alert rules for redlock, for the metrics of promredlock and of otelredlock in Prometheus.
-# With WithNames, the alerts for lost leases and long waits name the class of locks.
+# With classes of names, the alerts for lost leases and long waits name the class of locks.
 # In prometheus.yml: rule_files: [redlock.rules.yml]
 groups:
   - name: redlock
@@ -58,4 +58,4 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "One in twenty callers of {{ $labels.job }} waits for a lock{{ with $labels.redlock_name }} of {{ . }}{{ end }} for more than {{ $value | humanizeDuration }}"
-          description: "Work under the lock got slower, or more callers came. With WithNames, the dashboard shows which class of locks is waited for most."
+          description: "Work under the lock got slower, or more callers came. With classes of names, the dashboard shows which class of locks is waited for most."

@@ -65,10 +65,10 @@ func run(signalled context.Context) error {
 
 // newLocker makes the process's one Locker, which reports to the service's registry and to its global tracer.
 func newLocker(rdb redis.UniversalClient, registry prometheus.Registerer, environment string) (*redlock.Locker, error) {
-	metrics := promredlock.New(promredlock.WithNames(func(name string) string {
+	metrics := promredlock.NewWithNames(func(name string) string {
 		class, _, _ := strings.Cut(name, ":") // "invoice" for "invoice:42"
 		return class
-	}))
+	})
 	traces, err := otelredlock.Hooks()
 	if err != nil {
 		return nil, err
