@@ -5,11 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	goredislib "github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock"
@@ -237,6 +239,64 @@ func TestNoLockIsHandedOver(t *testing.T) {
 		require.NoError(t, next.Lock())
 		require.NotEqual(t, m.Value(), next.Value())
 		requireKey(t, nodes, "job", next.Value(), time.Hour)
+	})
+}
+
+// All callers stand in their line before the first has won, so none of them was ever refused.
+func TestCallersThatComeTogether(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a, _, nodes := two(t)
+		onAll(nodes, func(n *redlocktest.Node) { n.Delay(time.Millisecond) })
+		start := time.Now()
+		var all sync.WaitGroup
+		for range 20 {
+			all.Go(func() {
+				m := a.NewMutex("job", redsync.WithExpiry(time.Hour))
+				assert.NoError(t, m.Lock())
+				time.Sleep(10 * time.Millisecond)
+				_, err := m.Unlock()
+				assert.NoError(t, err)
+			})
+		}
+		all.Wait()
+		require.Less(t, time.Since(start), 500*time.Millisecond, "each is woken, and waits for no poll")
+	})
+}
+
+// The options of a given Locker are for new grants. An Extend by value is none.
+func TestExtendByValueOverALockerWithOptions(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, _ := redlocktest.NewLocker(t, 3, redlock.WithKeyPrefix(""), redlock.WithFencing(), redlock.WithCrashPause(time.Minute))
+		m := locked(t, redsync.Over(l), "job")
+		require.NotZero(t, m.Lease().Fence())
+		succeeds(t)(redsync.Over(l).NewMutex("job", redsync.WithValue(m.Value())).Extend())
+	})
+}
+
+// A client that lists a retired node keeps its leases, and gets no new one.
+func TestNoNewLockBesideARetiredNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a, _, nodes := two(t)
+		retiring, err := redlock.New(nodes.Nodes()[:1], redlock.WithKeyPrefix(""))
+		require.NoError(t, err)
+		defer retiring.Close()
+		locked(t, a, "connects")
+		require.NoError(t, retiring.Retire(t.Context()))
+		_ = a.NewMutex("finds the seal").TryLock()
+		synctest.Wait()
+		require.ErrorIs(t, a.NewMutex("job").TryLock(), redlock.ErrConfig)
+		fails(t, redlock.ErrConfig)(a.NewMutex("job", redsync.WithValue("old"), redsync.WithSetNXOnExtend()).Extend())
+	})
+}
+
+// The quarantine of new servers begins when all have answered.
+func TestLockSitsOutNoQuarantineWithoutEnd(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		nodes := redlocktest.NewNodes(3)
+		nodes.At(0).Kill()
+		start := time.Now()
+		require.ErrorIs(t, redsync.Over(nodes.NewLocker(t)).NewMutex("job").Lock(), redlock.ErrQuarantined)
+		require.Less(t, time.Since(start), 8*time.Second)
 	})
 }
 

@@ -1,18 +1,24 @@
 package interop
 
 import (
+	"context"
+	"crypto/rand"
 	"fmt"
+	"math"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/alicebob/miniredis/v2"
 	"github.com/go-redsync/redsync/v4"
 	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock"
@@ -103,6 +109,44 @@ func TestOldAndNewNamesExcludeEachOther(t *testing.T) {
 		_, err = old.Unlock()
 		require.NoError(t, err)
 	})
+}
+
+// Old programs, new ones, and the goroutines of one new program fight for one long lock.
+func TestOldAndNewNamesContend(t *testing.T) {
+	b := newBoth(t, 3)
+	var pools []ourredis.Pool
+	for _, node := range b.nodes {
+		pools = append(pools, ourgoredis.NewPool(node))
+	}
+	rs := ourredsync.New(pools...)
+	defer rs.Close()
+	ownValues := ourredsync.WithGenValueFunc(func() (string, error) { return rand.Text(), nil })
+	type mutex interface {
+		LockContext(ctx context.Context) error
+		Unlock() (bool, error)
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	var inside atomic.Int32
+	var all sync.WaitGroup
+	for range 3 {
+		for _, m := range []mutex{
+			b.theirs.NewMutex("job", redsync.WithExpiry(time.Hour), redsync.WithTries(math.MaxInt)),
+			rs.NewMutex("job", ourredsync.WithExpiry(time.Hour), ourredsync.WithTries(math.MaxInt)),
+			rs.NewMutex("job", ourredsync.WithExpiry(time.Hour), ourredsync.WithTries(math.MaxInt), ownValues),
+		} {
+			all.Go(func() {
+				for turn := 0; turn < 10 && assert.NoError(t, m.LockContext(ctx)); turn++ {
+					assert.Equal(t, int32(1), inside.Add(1))
+					assert.NoError(t, b.nodes[0].Ping(ctx).Err())
+					inside.Add(-1)
+					ok, err := m.Unlock()
+					assert.True(t, ok, err)
+				}
+			})
+		}
+	}
+	all.Wait()
 }
 
 // A lock passes between old and new programs by its value, in both directions.

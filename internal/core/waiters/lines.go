@@ -138,6 +138,9 @@ func (ls *Lines[L, W]) Exit(w *Waiter[L, W], won bool) (heir *Holder[L]) {
 	switch li.Remove(w, won, now); {
 	case len(li.Callers) == 0:
 		ls.end(li)
+	case won && li.Kind == Exclusive && ls.holderOf(li) == nil: // no Ended will follow, so the others have to ask the nodes
+		li.Freed(ls.situation(li, now))
+		ls.advance(li, now)
 	case matters:
 		ls.advance(li, now)
 	}
