@@ -155,7 +155,7 @@ func (l *Locker) tellAcquire(ctx context.Context, name string, started []context
 			l.events.Guard(func() { own = hook(ctx, name) }) //nolint:fatcontext // it runs once, now
 		}
 		if own == nil {
-			own = ctx //nolint:fatcontext // nothing is derived
+			own = ctx
 		}
 		started = append(started, own)
 	}

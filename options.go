@@ -252,9 +252,9 @@ func WithLabel(label string) LockOption {
 	return lockOption(func(s *lockSettings) { s.label, s.given = label, s.given|optLabel })
 }
 
-// WithProcessLabel labels leases with this host's name and the process id, as in "web-7 pid 12": it is [WithLabel] with
+// WithProcessLabel labels all leases with this host's name and the process id, as in "web-7 pid 12": it is [WithLabel] with
 // that text. It is not the default, since a label turns the acquire's plain SET into a script that writes a second key.
-func WithProcessLabel() LockOption { return WithLabel(marker.ThisProcess()) }
+func WithProcessLabel() Option { return WithLabel(marker.ThisProcess()) }
 
 // defaults are the settings before any option.
 func defaults() settings {

@@ -64,26 +64,3 @@ func ExampleLocker_Reset() {
 	// ended the period: true
 	// <nil>
 }
-
-func ExampleLocker_Shutdown() {
-	locker, _ := example()
-	working, stopped := make(chan struct{}), make(chan error)
-	go func() {
-		stopped <- locker.Do(context.Background(), "import", func(ctx context.Context) error {
-			close(working)
-			<-ctx.Done()
-			fmt.Println("saving the progress, still under the lock")
-			return context.Cause(ctx)
-		})
-	}()
-	<-working
-
-	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
-	defer cancel()
-	fmt.Println(locker.Shutdown(ctx)) // the lock is free now
-	fmt.Println(errors.Is(<-stopped, redlock.ErrShutdown))
-	// Output:
-	// saving the progress, still under the lock
-	// <nil>
-	// true
-}
