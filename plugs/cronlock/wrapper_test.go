@@ -75,3 +75,19 @@ func TestTheLoggerOfAChainIsTold(t *testing.T) {
 		time.Sleep(time.Minute)
 	})
 }
+
+// The lock of a short job stands for its spread, and must not keep this host's next job out.
+func TestAJobRunsWithinTheSpreadOfAnother(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, _ := redlocktest.NewLocker(t, 1)
+		wrap := cronlock.Wrapper(l, "jobs", 5*time.Second, cron.DiscardLogger)
+		runs := 0
+		count := cron.FuncJob(func() { runs++ })
+		first, second := wrap(count), wrap(count)
+		first.Run()
+		time.Sleep(time.Second)
+		second.Run()
+		time.Sleep(time.Minute)
+		require.Equal(t, 2, runs)
+	})
+}

@@ -3,6 +3,7 @@ package jobs_test
 import (
 	"context"
 	"errors"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -141,5 +142,21 @@ func TestABacklogDoesNotKeepTheWorkers(t *testing.T) {
 		require.Equal(t, 6*time.Second, sendBack(newTasks(l, redlock.WithWait(3*time.Second)), 2), "the caller's wait always applies")
 		require.Zero(t, sendBack(newTasks(l, redlock.WithWait(0)), 2))
 		require.NoError(t, long.Release(t.Context()))
+	})
+}
+
+func TestARefusedTaskGoesBack(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, nodes := redlocktest.NewLocker(t, 1)
+		refused := func(name string, why error) (again bool) {
+			again, err := newTasks(l).Do(t.Context(), name, func(context.Context) error { panic("called") })
+			require.ErrorIs(t, err, why)
+			return again
+		}
+		require.False(t, refused(strings.Repeat("x", 1<<20), redlock.ErrConfig), "no retry makes the name valid")
+		nodes.At(0).Kill()
+		require.True(t, refused("task", redlock.ErrNoQuorum))
+		require.NoError(t, l.Shutdown(t.Context()))
+		require.True(t, refused("task", redlock.ErrClosed))
 	})
 }
