@@ -120,7 +120,7 @@ func TestABlockedSendEndsWithTheLock(t *testing.T) {
 			for {
 				if err := s.SendMsg(wrapperspb.String(strings.Repeat("x", 1<<15))); err != nil {
 					ended <- err
-					return nil
+					return err
 				}
 			}
 		})

@@ -35,7 +35,7 @@ type Limits struct {
 // Answer is an answer that is stored, to be given again.
 type Answer struct {
 	Request  string      `json:"request"`            // a digest of the request
-	Password string      `json:"password,omitempty"` // a salted digest of the user's password, with Basic authentication
+	Verifier string      `json:"verifier,omitempty"` // a salted digest of the user's password, with Basic authentication
 	Status   int         `json:"status"`
 	Header   http.Header `json:"header"`
 	Body     []byte      `json:"body"`
@@ -62,7 +62,7 @@ func (a *Answer) Receipt() *Answer {
 		header.Set("Location", location)
 	}
 	return &Answer{
-		Request: a.Request, Password: a.Password, Status: http.StatusGone, Header: header,
+		Request: a.Request, Verifier: a.Verifier, Status: http.StatusGone, Header: header,
 		Body: []byte("the request was carried out, but its answer is not stored\n"),
 	}
 }

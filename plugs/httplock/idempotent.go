@@ -113,7 +113,7 @@ type idempotent struct {
 // call is a request with a key.
 type call struct {
 	key   string // in the store
-	asked Answer // with Request and Password alone
+	asked Answer // with Request and Verifier alone
 	body  []byte
 }
 
@@ -150,7 +150,7 @@ func (m *idempotent) admit(w http.ResponseWriter, r *http.Request) *call {
 			refuse(w, err)
 			return nil
 		}
-		c.asked.Password = hex.EncodeToString(sum)
+		c.asked.Verifier = hex.EncodeToString(sum)
 	}
 	return c
 }
@@ -166,7 +166,7 @@ func (m *idempotent) answerFromStore(ctx context.Context, w http.ResponseWriter,
 		refuse(w, nil)
 	case stored == nil:
 		return false
-	case stored.Password != "" && stored.Password != c.asked.Password:
+	case stored.Verifier != "" && stored.Verifier != c.asked.Verifier:
 		http.Error(w, KeyHeader+" came with another password before", http.StatusForbidden)
 	case stored.Request != c.asked.Request:
 		http.Error(w, KeyHeader+" came with another request before: take a new one", http.StatusUnprocessableEntity)

@@ -41,10 +41,13 @@ func hijacking(w http.ResponseWriter, _ *http.Request) {
 
 func TestHandlersAnswerAsWithoutTheLock(t *testing.T) {
 	for name, handler := range map[string]http.HandlerFunc{
-		"nothing":     func(http.ResponseWriter, *http.Request) {},
-		"sniffed":     func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "<html>"); w.Header().Set("Late", "1") },
-		"early hints": func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(103); w.WriteHeader(201) },
-		"hijacked":    hijacking,
+		"nothing": func(http.ResponseWriter, *http.Request) {},
+		"sniffed": func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "<html>"); w.Header().Set("Late", "1") },
+		"early hints": func(w http.ResponseWriter, _ *http.Request) {
+			w.WriteHeader(http.StatusEarlyHints)
+			w.WriteHeader(http.StatusCreated)
+		},
+		"hijacked": hijacking,
 		"headers in front": func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Add("Set-Cookie", "cart=empty")
 			fmt.Fprint(w, w.Header().Get("Request-Id"))

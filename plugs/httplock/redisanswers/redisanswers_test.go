@@ -82,14 +82,14 @@ func playLimits(t *testing.T, client redis.UniversalClient) {
 		require.NoError(t, err)
 		require.Nil(t, a)
 		for range 2 { // a Put that is repeated counts once
-			require.NoError(t, answers.Put(t.Context(), strconv.Itoa(key), &httplock.Answer{Request: "r", Password: "p", Status: 201, Body: make([]byte, size)}))
+			require.NoError(t, answers.Put(t.Context(), strconv.Itoa(key), &httplock.Answer{Request: "r", Verifier: "p", Status: 201, Body: make([]byte, size)}))
 		}
 	}
 	var statuses []int
 	for key := range sizes {
 		a, err := answers.Get(t.Context(), strconv.Itoa(key))
 		require.NoError(t, err)
-		require.Equal(t, "rp", a.Request+a.Password)
+		require.Equal(t, "rp", a.Request+a.Verifier)
 		statuses = append(statuses, a.Status)
 	}
 	require.Equal(t, []int{410, 410, 410, 201, 410}, statuses)
