@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -97,11 +98,11 @@ func TestABlockedRecvEndsWithTheLock(t *testing.T) {
 					t.Cleanup(cancel)
 					return withContext{s, ctx}
 				}))
+				time.Sleep(time.Minute)
 				require.NoError(t, stream.SendMsg(wrapperspb.String("entry")))
 				entry, err := recv(stream)
 				require.NoError(t, err)
 				require.Equal(t, "entry", entry)
-				time.Sleep(time.Minute)
 				nodes.At(0).Forget()
 				forgot := time.Now()
 				_, err = recv(stream)
@@ -154,10 +155,12 @@ func TestAnUploadThatLosesItsLock(t *testing.T) {
 	for _, whole := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {
 			l, _ := redlocktest.NewLocker(t, 1)
+			sent := make(chan error, 1)
 			stream := open(t, l, upload, func(s grpc.ServerStream) error {
 				_, _ = recv(s) // takes any error for the end
 				<-s.Context().Done()
-				return s.SendMsg(wrapperspb.String("committed"))
+				sent <- s.SendMsg(wrapperspb.String("committed"))
+				return nil
 			})
 			if whole {
 				require.NoError(t, stream.CloseSend())
@@ -165,6 +168,7 @@ func TestAnUploadThatLosesItsLock(t *testing.T) {
 			synctest.Wait()
 			require.NoError(t, l.Close())
 			response, err := recv(stream)
+			require.Equal(t, whole, <-sent == nil)
 			if whole {
 				require.NoError(t, err)
 				require.Equal(t, "committed", response)
@@ -216,4 +220,23 @@ func TestRecvKeepsItsErrorsAndPanics(t *testing.T) {
 	require.Equal(t, io.EOF, intercept(t, l, func(any) error { return io.EOF }, echoing))
 	broken := errors.New("a codec is broken")
 	require.PanicsWithValue(t, broken, func() { _ = intercept(t, l, func(any) error { panic(broken) }, echoing) })
+}
+
+// pausing is the clock of a process that can be paused: its time jumps, and its timers are late.
+type pausing struct{ paused atomic.Int64 }
+
+func (c *pausing) Now() time.Time                                { return time.Now().Add(time.Duration(c.paused.Load())) }
+func (*pausing) AfterFunc(d time.Duration, f func()) func() bool { return time.AfterFunc(d, f).Stop }
+
+func TestAMessageAfterAPauseIsRefused(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		clock := new(pausing)
+		l, _ := redlocktest.NewLocker(t, 1, redlock.WithClock(clock))
+		pause := func(any) error { clock.paused.Add(int64(time.Minute)); return nil }
+		requireRetry(t, codes.Aborted, intercept(t, l, pause, func(s grpc.ServerStream) error {
+			synctest.Wait()
+			_, err := recv(s)
+			return err
+		}))
+	})
 }
