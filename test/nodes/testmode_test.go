@@ -219,6 +219,9 @@ func TestTestModeBesideAClientThatAskedFirst(t *testing.T) {
 		require.ErrorIs(t, err, redlock.ErrQuarantined)
 		synctest.Wait()
 		before := lastingKeys(nodes)
+		for i := range nodes.Len() {
+			nodes.At(i).Delay(time.Duration(i+1) * 50 * time.Millisecond)
+		}
 
 		var log strings.Builder
 		l := nodes.NewLocker(t, redlock.WithUnsafeTestMode(), redlock.WithLogger(slog.New(slog.NewTextHandler(&log, nil))))
@@ -254,6 +257,19 @@ func TestTestModeAfterAFailedRun(t *testing.T) {
 		require.NoError(t, first.Close())
 		time.Sleep(10 * time.Minute)
 		locksAtOnce(t, nodes.NewLocker(t, redlock.WithUnsafeTestMode(), silently))
+	})
+}
+
+func TestTestModeWaitersOutlastAFlush(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, nodes := redlocktest.NewLocker(t, 1, redlock.WithUnsafeTestMode(), silently)
+		lease, err := l.Acquire(t.Context(), "job", redlock.WithoutRenewal())
+		require.NoError(t, err)
+		time.AfterFunc(time.Second, nodes.At(0).Flush)
+		next, err := nodes.NewLocker(t, redlock.WithUnsafeTestMode()).Acquire(t.Context(), "job", redlock.WithWait(3*time.Second))
+		require.NoError(t, err)
+		require.NoError(t, next.Release(t.Context()))
+		require.ErrorIs(t, lease.Release(t.Context()), redlock.ErrLost)
 	})
 }
 

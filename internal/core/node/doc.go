@@ -18,5 +18,7 @@
 //     abstains until all of them have ended (sealing.go, witness.go, predecessor.go, term.go). It is left out or cut short only
 //     where the servers show that they have forgotten less (origin.go, inquiry.go).
 //
+// The unsafe test mode does without seal and quarantine, and refuses the servers of real deployments (testmode.go).
+//
 // This package does not know how many votes make a majority, what a lease is, or who waits for one.
 package node
