@@ -30,7 +30,17 @@ func startMini(t *testing.T) mini {
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 	t.Cleanup(cancel)
-	return mini{miniredis.RunT(t), t, ctx}
+	return mini{runMiniredis(t), t, ctx}
+}
+
+// runMiniredis starts a server that is closed only after its last connection, since it panics on a command that it
+// reads while it closes.
+func runMiniredis(t *testing.T) *miniredis.Miniredis {
+	server := miniredis.RunT(t)
+	t.Cleanup(func() {
+		require.Eventually(t, func() bool { return server.CurrentConnectionCount() == 0 }, time.Minute, time.Millisecond)
+	})
+	return server
 }
 
 // locker returns one more process in test mode.
@@ -183,7 +193,7 @@ func TestMiniredisReadersAndPermits(t *testing.T) {
 
 func TestMiniredisThreeServers(t *testing.T) {
 	m := startMini(t)
-	nodes, err := redlock.ParseNodes(m.Addr(), miniredis.RunT(t).Addr(), miniredis.RunT(t).Addr())
+	nodes, err := redlock.ParseNodes(m.Addr(), runMiniredis(t).Addr(), runMiniredis(t).Addr())
 	require.NoError(t, err)
 	l := m.over(nodes, redlock.WithUnsafeTestMode(), redlock.WithFencing())
 	var last redlock.Fence
@@ -208,9 +218,8 @@ func TestMiniredisElection(t *testing.T) {
 	a, b := m.locker(redlock.WithLabel("a")), m.locker(redlock.WithLabel("b"))
 	second := make(chan error, 1)
 	leads := func(label string) {
-		leader, err := election.New(m.locker(), "job").Leader(m.ctx)
-		assert.NoError(t, err)
-		assert.Equal(t, label, leader.Label)
+		leader, err := election.New(a, "job").Leader(m.ctx)
+		assert.Equal(t, label, leader.Label, "%v", err)
 	}
 	require.NoError(t, election.New(a, "job").Run(m.ctx, func(context.Context, election.Term) error {
 		go func() {

@@ -38,7 +38,7 @@ func refusedInTestMode(t *testing.T, l *redlock.Locker) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	_, err := l.Acquire(ctx, "job")
+	_, err := l.Acquire(ctx, "refused")
 	require.ErrorIs(t, err, redlock.ErrConfig)
 	require.NotErrorIs(t, err, context.DeadlineExceeded)
 	require.ErrorContains(t, err, refusedReal)
