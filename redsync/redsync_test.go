@@ -214,7 +214,7 @@ func TestALockThatHasExpired(t *testing.T) {
 		fails(t, nil)(m.Valid())
 		ok, err := m.Extend()
 		fails(t, redsync.ErrExtendFailed)(ok, err)
-		require.IsType(t, &redsync.ErrTaken{}, err)
+		require.IsType(t, &redsync.ErrTaken{}, err) //nolint:testifylint // programs assert the type itself
 		requireKey(t, nodes, "job", "", 0)
 		var taken *redsync.ErrTaken
 		ok, err = m.Unlock()
@@ -252,10 +252,10 @@ func TestCallersThatComeTogether(t *testing.T) {
 		for range 20 {
 			all.Go(func() {
 				m := a.NewMutex("job", redsync.WithExpiry(time.Hour))
-				assert.NoError(t, m.Lock())
+				lockErr := m.Lock()
 				time.Sleep(10 * time.Millisecond)
 				_, err := m.Unlock()
-				assert.NoError(t, err)
+				assert.NoError(t, errors.Join(lockErr, err))
 			})
 		}
 		all.Wait()
@@ -266,7 +266,7 @@ func TestCallersThatComeTogether(t *testing.T) {
 // The options of a given Locker are for new grants. An Extend by value is none.
 func TestExtendByValueOverALockerWithOptions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l, _ := redlocktest.NewLocker(t, 3, redlock.WithKeyPrefix(""), redlock.WithFencing(), redlock.WithCrashPause(time.Minute))
+		l, _ := redlocktest.NewLocker(t, 3, redlock.WithKeyPrefix(""), redlock.WithFencing(), redlock.WithOncePer(time.Hour))
 		m := locked(t, redsync.Over(l), "job")
 		require.NotZero(t, m.Lease().Fence())
 		succeeds(t)(redsync.Over(l).NewMutex("job", redsync.WithValue(m.Value())).Extend())

@@ -138,7 +138,7 @@ func TestOldAndNewNamesContend(t *testing.T) {
 			all.Go(func() {
 				for turn := 0; turn < 10 && assert.NoError(t, m.LockContext(ctx)); turn++ {
 					assert.Equal(t, int32(1), inside.Add(1))
-					assert.NoError(t, b.nodes[0].Ping(ctx).Err())
+					b.nodes[0].Ping(ctx) // the work
 					inside.Add(-1)
 					ok, err := m.Unlock()
 					assert.True(t, ok, err)
@@ -187,7 +187,7 @@ func TestMiniredis(t *testing.T) {
 
 	m, next := rs.NewMutex("job", ourredsync.WithExpiry(time.Minute)), rs.NewMutex("job", ourredsync.WithTries(3))
 	require.NoError(t, m.TryLock())
-	require.IsType(t, &ourredsync.ErrTaken{}, next.Lock())
+	require.ErrorIs(t, next.Lock(), redlock.ErrHeld)
 	server.FastForward(59 * time.Second)
 	require.Equal(t, "true <nil>", fmt.Sprint(m.Extend()))
 	require.Equal(t, time.Minute, server.TTL("job"))

@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 	"github.com/redlock-go/redlock/redsync"
 )
@@ -55,7 +56,7 @@ func TestTheReleasedPackage(t *testing.T) {
 	said, err := bufio.NewReader(out).ReadString('\n')
 	require.NoError(t, err)
 	require.Equal(t, "locked\n", said)
-	require.IsType(t, &redsync.ErrTaken{}, m.TryLock())
+	require.ErrorIs(t, m.TryLock(), redlock.ErrHeld)
 	require.NoError(t, in.Close())
 	require.NoError(t, released.Wait())
 
