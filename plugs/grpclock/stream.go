@@ -40,6 +40,9 @@ func (s *lockedStream) SendMsg(m any) error {
 	if s.oneResponse && !s.refused.Load() {
 		return s.ServerStream.SendMsg(m)
 	}
+	if message, ok := m.(proto.Message); ok {
+		m = proto.Clone(message) // a send that was given up may still read it, when the handler has reused its memory
+	}
 	return s.whileLocked(func() error { return s.ServerStream.SendMsg(m) })
 }
 

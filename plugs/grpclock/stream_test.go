@@ -215,6 +215,33 @@ func TestALateMessageLeavesTheHandlersMemoryAlone(t *testing.T) {
 	}
 }
 
+// sending is a stream whose SendMsg is a function.
+type sending struct {
+	grpc.ServerStream
+	send func(m any) error
+}
+
+func (s sending) SendMsg(m any) error { return s.send(m) }
+
+// The handler may put its buffer back into a pool, from which another client's stream takes it.
+func TestASendThatWasGivenUpLeavesTheHandlersMemoryAlone(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, _ := redlocktest.NewLocker(t, 1)
+		buffer, sent := []byte("ann"), make(chan string, 1)
+		throttled := sending{withContext{ctx: t.Context()}, func(m any) error {
+			time.Sleep(time.Minute)
+			sent <- string(m.(*wrapperspb.BytesValue).GetValue())
+			return nil
+		}}
+		time.AfterFunc(time.Second, func() { _ = l.Close() })
+		requireRetry(t, codes.Aborted, grpclock.Stream(l, ledger)(nil, throttled, &grpc.StreamServerInfo{}, func(_ any, s grpc.ServerStream) error {
+			defer copy(buffer, "bob")
+			return s.SendMsg(wrapperspb.Bytes(buffer))
+		}))
+		require.Equal(t, "ann", <-sent)
+	})
+}
+
 func TestRecvKeepsItsErrorsAndPanics(t *testing.T) {
 	l, _ := redlocktest.NewLocker(t, 1)
 	require.Equal(t, io.EOF, intercept(t, l, func(any) error { return io.EOF }, echoing))
