@@ -7,23 +7,27 @@ import (
 	"time"
 )
 
+// smallAnswer is the size up to which an answer takes about as much room as its receipt.
+const smallAnswer = 256
+
 // Memory stores the answers of [Idempotent] for a service of one process. It is made by [NewMemory]
 // or [NewMemoryWithLimits], and is safe for concurrent use.
 type Memory struct {
 	lasting time.Duration
 	limits  Limits
 
-	mu       sync.Mutex
-	byKey    map[string]*entry
-	order    []*entry // the oldest first
-	receipts int      // how many of the oldest entries are receipts by now
-	bytes    int      // of the other entries
+	mu     sync.Mutex
+	byKey  map[string]*entry
+	order  []*entry // the oldest first
+	shrunk int      // how many of the oldest entries have no bytes to give up
+	bytes  int      // the sum of the entries' bytes
 }
 
 type entry struct {
 	key    string
 	answer *Answer
 	end    time.Time
+	bytes  int // that count against the limit
 }
 
 // NewMemory returns a Memory that stores each answer for the given time, within the default [Limits].
@@ -54,15 +58,20 @@ func (m *Memory) Put(_ context.Context, key string, a *Answer) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.expire()
-	if a.size() > m.limits.Bytes { // it would displace all others, and then itself
-		a = a.Receipt()
+	e := &entry{key: key, answer: a, end: time.Now().Add(m.lasting)}
+	switch size := a.size(); {
+	case size <= smallAnswer:
+	case size > m.limits.Bytes: // it would displace all others, and then itself
+		e.answer = a.Receipt()
+	default:
+		e.bytes = size
 	}
-	e := &entry{key, a, time.Now().Add(m.lasting)}
 	m.byKey[key], m.order = e, append(m.order, e)
-	for m.bytes += a.size(); m.bytes > m.limits.Bytes; m.receipts++ {
-		oldest := m.order[m.receipts]
-		m.bytes -= oldest.answer.size()
-		oldest.answer = oldest.answer.Receipt()
+	for m.bytes += e.bytes; m.bytes > m.limits.Bytes; m.shrunk++ {
+		if oldest := m.order[m.shrunk]; oldest.bytes > 0 {
+			m.bytes -= oldest.bytes
+			oldest.answer, oldest.bytes = oldest.answer.Receipt(), 0
+		}
 	}
 	return nil
 }
@@ -74,11 +83,7 @@ func (m *Memory) expire() {
 		if m.byKey[oldest.key] == oldest {
 			delete(m.byKey, oldest.key)
 		}
-		if m.receipts > 0 {
-			m.receipts--
-		} else {
-			m.bytes -= oldest.answer.size()
-		}
+		m.shrunk, m.bytes = max(m.shrunk-1, 0), m.bytes-oldest.bytes
 		m.order[0], m.order = nil, m.order[1:]
 	}
 }

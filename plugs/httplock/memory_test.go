@@ -36,7 +36,7 @@ func TestMemoryKeepsReceiptsOfTheOldestAnswers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, _ := redlocktest.NewLocker(t, 1)
 		h := httplock.Idempotent(l, httplock.NewMemoryWithLimits(time.Hour, httplock.Limits{Bytes: 2500}), alice)(counting(http.StatusCreated))
-		sizes := []int{1000, 1000, 1000, 3000}
+		sizes := []int{10, 1000, 1000, 1000, 3000} // a receipt would save nothing on the first
 		all := func() (statuses []int) {
 			for key, size := range sizes {
 				statuses = append(statuses, post(h, "/", strings.Repeat("x", size), httplock.KeyHeader, strconv.Itoa(key)).Code)
@@ -44,8 +44,8 @@ func TestMemoryKeepsReceiptsOfTheOldestAnswers(t *testing.T) {
 			return statuses
 		}
 		for range 2 { // answers that expire make room
-			require.Equal(t, []int{201, 201, 201, 201}, all())
-			require.Equal(t, []int{410, 201, 201, 410}, all())
+			require.Equal(t, []int{201, 201, 201, 201, 201}, all())
+			require.Equal(t, []int{201, 410, 201, 201, 410}, all())
 			time.Sleep(time.Hour)
 		}
 	})

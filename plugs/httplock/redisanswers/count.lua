@@ -2,6 +2,7 @@
 --
 -- Both sets are scored by the ms at which an answer expires. The first has every key. The second has "SIZE KEY" for
 -- each answer that is stored whole, and before them the member "total", whose score is minus the sum of the sizes.
+-- An answer of size 0 is too small to be replaced, and is in the first set alone.
 -- The sum lives in the set, so that an eviction cannot take one without the other.
 local keys, bytes = KEYS[1], KEYS[2]
 local key, size, limit, now, lasting = ARGV[1], ARGV[2], tonumber(ARGV[3]), tonumber(ARGV[4]), tonumber(ARGV[5])
@@ -9,7 +10,7 @@ local expiry = lasting > 0 and string.format('%d', now + lasting) or '+inf'
 
 redis.call('ZREMRANGEBYSCORE', keys, '-inf', ARGV[4])
 redis.call('ZADD', keys, expiry, key)
-local added = redis.call('ZADD', bytes, expiry, size .. ' ' .. key)
+local added = size == '0' and 0 or redis.call('ZADD', bytes, expiry, size .. ' ' .. key)
 local total = -redis.call('ZINCRBY', bytes, -added * size, 'total')
 
 local displaced = {}

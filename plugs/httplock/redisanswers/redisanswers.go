@@ -26,6 +26,9 @@ const (
 	bytesSet = "idempotency:{limits}:bytes"
 )
 
+// smallAnswer is the size of the JSON up to which an answer takes about as much room as its receipt.
+const smallAnswer = 512
+
 //go:embed count.lua
 var countSource string
 
@@ -56,8 +59,10 @@ func NewWithLimits(client redis.UniversalClient, lasting time.Duration, limits h
 func (a *Answers) Get(ctx context.Context, key string) (*httplock.Answer, error) {
 	pipe := a.client.Pipeline()
 	get, keys := pipe.Get(ctx, key), pipe.ZCount(ctx, keysSet, strconv.FormatInt(time.Now().UnixMilli(), 10), "+inf")
-	_, _ = pipe.Exec(ctx) // each command has its own error, and that of the count is no reason to refuse a request
+	_, err := pipe.Exec(ctx) // an error of the count alone is no reason to refuse a request
 	switch {
+	case err != nil && get.Err() == nil && get.Val() == "": // go-redis gives a refused login to no command
+		return nil, err
 	case !errors.Is(get.Err(), redis.Nil):
 		return decode(get)
 	case keys.Val() >= int64(a.limits.Keys):
@@ -69,7 +74,7 @@ func (a *Answers) Get(ctx context.Context, key string) (*httplock.Answer, error)
 // Put stores an answer for [httplock.Idempotent].
 func (a *Answers) Put(ctx context.Context, key string, answer *httplock.Answer) error {
 	text, err := json.Marshal(answer)
-	if err == nil && len(text) > a.limits.Bytes { // it would displace all others, and then itself
+	if err == nil && len(text) > max(a.limits.Bytes, smallAnswer) { // it would displace all others, and then itself
 		text, err = json.Marshal(answer.Receipt())
 	}
 	if err != nil {
@@ -87,6 +92,9 @@ func (a *Answers) Put(ctx context.Context, key string, answer *httplock.Answer) 
 
 // count adds an answer to the sets, and replaces the answers that it displaces by their receipts.
 func (a *Answers) count(ctx context.Context, key string, size int) error {
+	if size <= smallAnswer {
+		size = 0
+	}
 	displaced, err := countScript.Run(ctx, a.client, []string{keysSet, bytesSet},
 		key, size, a.limits.Bytes, time.Now().UnixMilli(), a.lasting.Milliseconds()).StringSlice()
 	if err != nil {

@@ -75,8 +75,8 @@ func newClient(t *testing.T) *redis.Client {
 
 // playLimits fills a store past both of its limits.
 func playLimits(t *testing.T, client redis.UniversalClient) {
-	answers := redisanswers.NewWithLimits(client, time.Hour, httplock.Limits{Bytes: 2500, Keys: 5})
-	sizes := []int{1000, 1000, 1000, 1000, 3000} // a third more in base64
+	answers := redisanswers.NewWithLimits(client, time.Hour, httplock.Limits{Bytes: 2500, Keys: 6})
+	sizes := []int{10, 1000, 1000, 1000, 1000, 3000} // a third more in base64; a receipt would save nothing on the first
 	for key, size := range sizes {
 		a, err := answers.Get(t.Context(), strconv.Itoa(key))
 		require.NoError(t, err)
@@ -92,7 +92,7 @@ func playLimits(t *testing.T, client redis.UniversalClient) {
 		require.Equal(t, "rp", a.Request+a.Verifier)
 		statuses = append(statuses, a.Status)
 	}
-	require.Equal(t, []int{410, 410, 410, 201, 410}, statuses)
+	require.Equal(t, []int{201, 410, 410, 410, 201, 410}, statuses)
 	_, err := answers.Get(t.Context(), "new")
 	require.ErrorIs(t, err, httplock.ErrFull)
 	for _, key := range []string{"0", "idempotency:{limits}:keys", "idempotency:{limits}:bytes"} {
@@ -141,6 +141,13 @@ func TestAUserWithOnlyGetAndSet(t *testing.T) {
 	a, err = answers.Get(t.Context(), "k")
 	require.NoError(t, err)
 	require.Equal(t, 201, a.Status)
+}
+
+func TestAWrongPasswordIsNamed(t *testing.T) {
+	client := redis.NewClient(&redis.Options{Addr: newClient(t).Options().Addr, Username: "shop", Password: "wrong"})
+	defer client.Close()
+	_, err := redisanswers.New(client, time.Hour).Get(t.Context(), "k")
+	require.ErrorContains(t, err, "WRONGPASS")
 }
 
 // Earlier versions stored cookies and a 401, too.
