@@ -205,6 +205,8 @@ func (c *leaseContext) Value(key any) any {
 		return c.lease
 	case events.LogKey:
 		return c.lease.owner.l.log
+	case events.ClosedKey:
+		return c.lease.owner.l.nodes.Closed
 	case heldKey:
 		if k.l == c.lease.owner.l && slices.Contains(c.lease.owner.state.Names(), k.name) && c.lease.Err() == nil {
 			return c.lease

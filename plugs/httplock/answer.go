@@ -25,7 +25,8 @@ var ErrFull = errors.New("redlock: the store of answers has reached its limit of
 // Limits bounds all answers of a store together. A store never forgets a key early, since a retry would repeat the work.
 type Limits struct {
 	// Bytes bounds the headers and bodies of the answers that are stored whole. Beyond it the oldest answers are
-	// replaced by their receipts ([Answer.Receipt]). Zero or less means [DefaultLimitBytes].
+	// replaced by their receipts ([Answer.Receipt]). Answers of up to about 256 bytes do not count, and stay whole:
+	// a receipt would take as much room. Zero or less means [DefaultLimitBytes].
 	Bytes int
 	// Keys bounds the number of keys, each of which takes up to about 1 KiB beside Bytes. At the limit, requests with a
 	// new key are refused until old keys expire; those that have begun are still stored. Zero or less means [DefaultLimitKeys].
@@ -98,7 +99,7 @@ func withoutCookies(header http.Header) http.Header {
 func isFinal(status int) bool {
 	switch status {
 	case http.StatusUnauthorized, http.StatusForbidden, http.StatusProxyAuthRequired,
-		http.StatusRequestTimeout, http.StatusConflict, http.StatusTooEarly, http.StatusTooManyRequests:
+		http.StatusRequestTimeout, http.StatusConflict, http.StatusFailedDependency, http.StatusTooEarly, http.StatusTooManyRequests:
 		return false
 	}
 	return status < http.StatusInternalServerError

@@ -122,7 +122,7 @@ func TestAnswersThatAreNotKept(t *testing.T) {
 	for status, kept := range map[int]bool{
 		http.StatusOK: true, http.StatusNotFound: true, http.StatusPreconditionFailed: true,
 		http.StatusUnauthorized: false, http.StatusForbidden: false, http.StatusProxyAuthRequired: false, http.StatusRequestTimeout: false, http.StatusTooEarly: false,
-		http.StatusConflict: false, http.StatusTooManyRequests: false, http.StatusInternalServerError: false, http.StatusServiceUnavailable: false,
+		http.StatusConflict: false, http.StatusFailedDependency: false, http.StatusTooManyRequests: false, http.StatusInternalServerError: false, http.StatusServiceUnavailable: false,
 	} {
 		h := httplock.Idempotent(l, httplock.NewMemory(time.Hour), alice)(counting(status))
 		post(h, "/", "", httplock.KeyHeader, "k")

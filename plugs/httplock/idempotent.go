@@ -63,13 +63,14 @@ type Options struct {
 //   - 503 Service Unavailable: the store fails or is full, or the handler's context ended and it
 //     wrote nothing
 //
-// The handler's context ends with the lock and at the request's deadline. It does not end when the
-// client goes, because that one comes again for the answer. The body is sent once it is stored,
-// unless the handler flushes it or it is above 1 MiB.
+// The handler's context ends with the lock, with that of a [OneAtATime] in front, and at the request's
+// deadline. It does not end when the client goes, because that one comes again for the answer. The
+// body is sent once it is stored, unless the handler flushes it or it is above 1 MiB.
 //
-// These answers are not stored, so a retry runs the handler: 401, 403, 407, 408, 409, 425, 429, 5xx,
-// and any 4xx after the handler's context has ended. If the store fails to take an answer, that is
-// tried again for an hour; meanwhile this process gives the answer, and others 409.
+// These answers are not stored, so a retry runs the handler: 401, 403, 407, 408, 409, 424, 425, 429,
+// 5xx, and any 4xx after the handler's context has ended. If the store fails to take an answer, that is
+// tried again for an hour, or until the Locker is closed; meanwhile this process gives the answer, and
+// others 409.
 //
 // If a server crashes after the work and before the answer is stored, or loses the lock while a retry
 // reaches another server, the request is carried out twice. Where that must not happen, write the
@@ -86,7 +87,7 @@ func IdempotentWithOptions(
 	options.MaxAnswerBytes = cmp.Or(max(options.MaxAnswerBytes, 0), defaultMaxBody)
 	m := &idempotent{
 		locker: l, opts: withoutWait(opts), user: user, options: options,
-		store: store{answers: answers, unsaved: make(map[string]*Answer)},
+		store: store{answers: answers, locker: l, unsaved: make(map[string]*Answer)},
 	}
 	return func(next http.Handler) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -197,28 +198,51 @@ func (m *idempotent) carryOut(w http.ResponseWriter, r *http.Request, next http.
 		}
 		r := r.WithContext(ctx)
 		r.Body = io.NopCloser(bytes.NewReader(c.body))
-		next.ServeHTTP(watched, r)
-		if err := watched.result(ctx); err != nil {
-			return err
-		}
-		watched.commit()
-		// Once the context has ended, a 4xx may be no more than the handler's word for that.
-		if isFinal(watched.status) && (watched.status < http.StatusBadRequest || ctx.Err() == nil) {
-			m.store.put(ctx, c.key, watched.recording.answer(c.asked, watched.status))
-		}
-		return nil
+		return m.serve(watched, r, next, c)
 	}, m.opts...)
 	if result.Err != nil && watched.status == 0 && !errors.Is(result.Err, errAnswersLater) {
 		watched.refuse(result.Err)
 	}
 }
 
-// withoutClient has the values and the deadline of a request, and does not end when its client goes.
-func withoutClient(ctx context.Context) (context.Context, context.CancelFunc) {
-	if deadline, ok := ctx.Deadline(); ok {
-		return context.WithDeadline(context.WithoutCancel(ctx), deadline)
+// serve calls the handler, and stores its answer if that is final.
+func (m *idempotent) serve(w *writer, r *http.Request, next http.Handler, c *call) error {
+	ctx, answered := r.Context(), false
+	defer func() {
+		// A handler may panic because its client takes no more of the body, as httputil.ReverseProxy does.
+		// Once the context has ended, a 4xx may be no more than the handler's word for that.
+		if (answered || w.recording.cutOff) && isFinal(w.status) && (w.status < http.StatusBadRequest || ctx.Err() == nil) {
+			m.store.put(ctx, c.key, w.recording.answer(c.asked, w.status))
+		}
+	}()
+	next.ServeHTTP(w, r)
+	if err := w.result(ctx); err != nil {
+		return err
 	}
-	return context.WithCancel(context.WithoutCancel(ctx))
+	w.commit()
+	answered = true
+	return nil
+}
+
+// withoutClient has the values and the deadline of a request, and ends with a lock that middleware in front holds. It
+// does not end when the client goes.
+func withoutClient(request context.Context) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancelCause(context.WithoutCancel(request))
+	held := request
+	if lease, ok := redlock.FromContext(request); ok {
+		held = lease.Context() // the request's context tells of no loss once the client has gone
+	}
+	passOnLoss := func() {
+		if loss := cmp.Or(outcome.Loss(request), outcome.Loss(held)); loss != nil {
+			cancel(loss)
+		}
+	}
+	stopRequest, stopHeld := context.AfterFunc(request, passOnLoss), context.AfterFunc(held, passOnLoss)
+	stopTimer := func() {}
+	if deadline, ok := request.Deadline(); ok {
+		ctx, stopTimer = context.WithDeadline(ctx, deadline)
+	}
+	return ctx, func() { stopRequest(); stopHeld(); stopTimer(); cancel(nil) }
 }
 
 // digest is one text of several, which no others make.

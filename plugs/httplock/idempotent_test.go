@@ -139,6 +139,19 @@ func TestAnAnswerThatTheStoreRefusesIsNotRepeated(t *testing.T) {
 	})
 }
 
+func TestALateWriteFreesTheLock(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, _ := redlocktest.NewLocker(t, 1)
+		answers := &flaky{Answers: httplock.NewMemory(time.Minute)}
+		h := httplock.Idempotent(l, answers, alice)(counting(http.StatusCreated))
+		answers.down.Store(true)
+		post(h, "/", "", httplock.KeyHeader, "k")
+		answers.down.Store(false)
+		time.Sleep(2 * time.Minute) // the answer has expired
+		require.Equal(t, " 2", post(h, "/", "", httplock.KeyHeader, "k").Body.String())
+	})
+}
+
 func TestAnAnswerThatIsTooLargeForTheStoreLeavesAReceipt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, _ := redlocktest.NewLocker(t, 1)
@@ -163,6 +176,19 @@ func TestAStoreThatTakesNothingStopsNewWork(t *testing.T) {
 		answers.down.Store(false)
 		time.Sleep(2 * time.Second)
 		require.Equal(t, " 65", post(h, "/", "", httplock.KeyHeader, "new").Body.String())
+	})
+}
+
+func TestAClosedLockerLeavesTheStoreAlone(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, nodes := redlocktest.NewLocker(t, 1)
+		answers, work := &flaky{Answers: httplock.NewMemory(time.Hour)}, counting(http.StatusCreated)
+		answers.down.Store(true)
+		post(httplock.Idempotent(l, answers, alice)(work), "/", "", httplock.KeyHeader, "k")
+		require.NoError(t, l.Shutdown(t.Context()))
+		time.Sleep(time.Minute)
+		require.EqualValues(t, 1, answers.attempts.Load())
+		require.Equal(t, http.StatusConflict, post(httplock.Idempotent(nodes.NewLocker(t), answers, alice)(work), "/", "", httplock.KeyHeader, "k").Code)
 	})
 }
 

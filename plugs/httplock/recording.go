@@ -18,6 +18,7 @@ type recording struct {
 	body      []byte
 	released  bool // the body goes to the client as it is written
 	abandoned bool // body is not the whole answer
+	cutOff    bool // the handler was told that its client takes no more
 }
 
 func newRecording(client http.ResponseWriter, limit int) *recording {
@@ -48,7 +49,8 @@ func (r *recording) write(p []byte) (int, error) {
 		r.abandon()
 	}
 	if r.abandoned {
-		return r.client.Write(p)
+		n, err := r.client.Write(p)
+		return n, r.excuse(err)
 	}
 	r.body = append(r.body, p...)
 	if r.released {
@@ -57,11 +59,16 @@ func (r *recording) write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// excuse hides the error of a client that has gone: the handler is to finish the answer, for the retry.
+// excuse hides the error of a client that has gone: the handler is to finish the answer, for the retry. An answer that is
+// not stored whole has no such use, and may be endless.
 func (r *recording) excuse(err error) error {
-	if r != nil && !r.abandoned {
+	if r == nil {
+		return err
+	}
+	if err == nil || !r.abandoned {
 		return nil
 	}
+	r.cutOff = true
 	return err
 }
 

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/core/events"
 )
 
 const (
@@ -24,6 +25,7 @@ var errUnsaved = errors.New("redlock: too many answers wait for their store, whi
 // that could not be written yet. Without those, a lost lock or a failed Put would let a retry repeat the work.
 type store struct {
 	answers Answers
+	locker  *redlock.Locker
 	running sync.Map // of keys
 	mu      sync.Mutex
 	unsaved map[string]*Answer
@@ -57,10 +59,36 @@ func (s *store) put(ctx context.Context, key string, answer *Answer) {
 	}
 	slog.Error("redlock: an answer could not be stored; trying again in the background", "error", err)
 	s.setUnsaved(key, answer)
-	s.putLater(ctx, key, answer, time.Now())
 	lease, _ := redlock.FromContext(ctx)
-	if _, err := lease.Ticket(ctx, giveUpAfter); err != nil { // a ticket that nobody redeems outlasts this process, too
+	ticket, err := lease.Ticket(ctx, giveUpAfter) // a ticket that nobody redeems outlasts this process, too
+	if err != nil {
 		slog.Error("redlock: until that answer is stored, another server may carry out its request again", "error", err)
+	}
+	go func() {
+		defer s.clearUnsaved(key)
+		if err := s.keepTrying(ctx, key, answer); err != nil {
+			slog.Error("redlock: an answer is given up; once its lock is free, a retry would carry out its request again", "error", err)
+		} else if lease, err := s.locker.Redeem(ctx, ticket); err == nil { // else the ticket expires
+			_ = lease.Release(ctx)
+		}
+	}()
+}
+
+// keepTrying writes an answer until the store takes it, the time is up, or the Locker is closed.
+func (s *store) keepTrying(ctx context.Context, key string, answer *Answer) error {
+	for since := time.Now(); ; {
+		select {
+		case <-events.ClosedOf(ctx):
+			return redlock.ErrClosed
+		case <-time.After(saveAgain):
+		}
+		err := s.putOnce(ctx, key, answer)
+		if err != nil && time.Since(since) >= receiptAfter {
+			err = s.putOnce(ctx, key, answer.Receipt())
+		}
+		if err == nil || time.Since(since) >= giveUpAfter {
+			return err
+		}
 	}
 }
 
@@ -68,23 +96,6 @@ func (s *store) putOnce(ctx context.Context, key string, answer *Answer) error {
 	ctx, cancel := context.WithTimeout(ctx, saveTime)
 	defer cancel()
 	return s.answers.Put(ctx, key, answer)
-}
-
-func (s *store) putLater(ctx context.Context, key string, answer *Answer, since time.Time) {
-	time.AfterFunc(saveAgain, func() {
-		err := s.putOnce(ctx, key, answer)
-		if err != nil && time.Since(since) >= receiptAfter {
-			err = s.putOnce(ctx, key, answer.Receipt())
-		}
-		if err != nil && time.Since(since) < giveUpAfter {
-			s.putLater(ctx, key, answer, since)
-			return
-		}
-		if err != nil {
-			slog.Error("redlock: an answer is given up, and a retry would carry out its request again", "error", err)
-		}
-		s.clearUnsaved(key)
-	})
 }
 
 func (s *store) lookUpUnsaved(key string) (answer *Answer, waiting int) {

@@ -108,15 +108,19 @@ func (w *writer) Write(p []byte) (int, error) {
 	if w.refused {
 		return len(p), nil
 	}
+	w.beginBody()
 	if w.recording == nil {
-		w.commit()
 		return w.inner.Write(p)
 	}
-	if w.status == 0 { // the server must not see headers that are set while the body is held back
+	return w.recording.write(p)
+}
+
+// beginBody fixes the status and the headers here and in the writer beneath, which may get the body much later.
+func (w *writer) beginBody() {
+	if w.status == 0 && w.recording != nil {
 		w.WriteHeader(http.StatusOK)
 	}
 	w.commit()
-	return w.recording.write(p)
 }
 
 // WriteString serves handlers that ask for an [io.StringWriter].
@@ -132,7 +136,7 @@ func (w *writer) ReadFrom(r io.Reader) (int64, error) {
 
 // FlushError serves [http.ResponseController].
 func (w *writer) FlushError() error {
-	w.commit()
+	w.beginBody()
 	w.recording.release()
 	return w.recording.excuse(http.NewResponseController(w.inner).Flush())
 }
@@ -160,8 +164,11 @@ func (w *writer) Push(target string, opts *http.PushOptions) error {
 	return http.ErrNotSupported
 }
 
-// CloseNotify serves gin, whose streams panic without it.
+// CloseNotify serves gin, whose streams panic without it. A handler whose answer is stored is to finish it, for the retry.
 func (w *writer) CloseNotify() <-chan bool {
+	if w.recording != nil {
+		return make(chan bool)
+	}
 	if notifier, ok := beneath[interface{ CloseNotify() <-chan bool }](w.inner); ok {
 		return notifier.CloseNotify()
 	}

@@ -1,7 +1,6 @@
 package httplock_test
 
 import (
-	"context"
 	"fmt"
 	"io"
 	"net/http"
@@ -135,12 +134,7 @@ func TestTheAnswerOutlastsAClientThatHangsUp(t *testing.T) {
 				}
 			}
 		}))
-		ctx, hangUp := context.WithCancel(t.Context())
-		response, err := begin(ctx, t, h)
-		require.NoError(t, err)
-		hangUp()
-		response.Body.Close()
-		time.Sleep(time.Minute)
+		hangUpOn(t, h)
 		again := send(t, h)
 		require.Equal(t, []any{"true", 5 * len(part)}, []any{again.header.Get(httplock.ReplayedHeader), len(again.body)})
 	})

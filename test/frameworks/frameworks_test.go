@@ -176,6 +176,43 @@ func TestALostLock(t *testing.T) {
 	}
 }
 
+// An http.Client fails with the cause of its context, and not with context.Canceled.
+func TestEchoHandlersThatReturnTheCause(t *testing.T) {
+	stop := func(l *redlock.Locker, r *http.Request) error {
+		_ = l.Close()
+		<-r.Context().Done()
+		return fmt.Errorf("bank: %w", context.Cause(r.Context()))
+	}
+	l, _ := redlocktest.NewLocker(t, 1)
+	e := echo.New()
+	e.POST("/pay", func(c echo.Context) error { return stop(l, c.Request()) }, forEcho(httplock.OneAtATime(l, ann)))
+	l5, _ := redlocktest.NewLocker(t, 1)
+	e5 := echo5.New()
+	e5.POST("/pay", func(c *echo5.Context) error { return stop(l5, c.Request()) }, forEcho5(httplock.OneAtATime(l5, ann)))
+	require.Equal(t, []int{http.StatusServiceUnavailable, http.StatusServiceUnavailable}, []int{pay(t, e).status, pay(t, e5).status})
+}
+
+// gone is the writer for a client that has hung up.
+type gone struct{ *httptest.ResponseRecorder }
+
+func (gone) CloseNotify() <-chan bool {
+	closed := make(chan bool)
+	close(closed)
+	return closed
+}
+
+func TestAGinStreamIsStoredWholeForAClientThatHasGone(t *testing.T) {
+	l, _ := redlocktest.NewLocker(t, 1)
+	g := gin.New()
+	g.POST("/pay", forGin(httplock.Idempotent(l, httplock.NewMemory(time.Hour), ann)), func(c *gin.Context) {
+		c.Stream(func(w io.Writer) bool { fmt.Fprint(w, "paid"); return false })
+	})
+	r := httptest.NewRequest(http.MethodPost, "/pay", nil)
+	r.Header.Set(httplock.KeyHeader, "k")
+	g.ServeHTTP(gone{httptest.NewRecorder()}, r)
+	require.Equal(t, "paid", pay(t, g).body)
+}
+
 func TestARefusalRunsNoHandler(t *testing.T) {
 	l, _ := redlocktest.NewLocker(t, 1)
 	lease, err := l.Acquire(t.Context(), "ann")

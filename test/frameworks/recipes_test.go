@@ -17,8 +17,8 @@ func forEcho(middleware func(http.Handler) http.Handler) echo.MiddlewareFunc {
 	return func(next echo.HandlerFunc) echo.HandlerFunc {
 		return echo.WrapMiddleware(middleware)(func(c echo.Context) error {
 			err := next(c)
-			switch stopped := c.Request().Context().Err() != nil; {
-			case stopped && (err == nil || errors.Is(err, context.Canceled)):
+			switch cause := context.Cause(c.Request().Context()); {
+			case cause != nil && (err == nil || errors.Is(err, context.Canceled) || errors.Is(err, cause)):
 				return err // httplock answers, unless the handler has
 			case err != nil:
 				c.Echo().HTTPErrorHandler(err, c) // in echo v5: (c, err)
@@ -34,8 +34,8 @@ func forEcho5(middleware func(http.Handler) http.Handler) echo5.MiddlewareFunc {
 	return func(next echo5.HandlerFunc) echo5.HandlerFunc {
 		return echo5.WrapMiddleware(middleware)(func(c *echo5.Context) error {
 			err := next(c)
-			switch stopped := c.Request().Context().Err() != nil; {
-			case stopped && (err == nil || errors.Is(err, context.Canceled)):
+			switch cause := context.Cause(c.Request().Context()); {
+			case cause != nil && (err == nil || errors.Is(err, context.Canceled) || errors.Is(err, cause)):
 				return err
 			case err != nil:
 				c.Echo().HTTPErrorHandler(c, err)
@@ -71,3 +71,7 @@ type through struct {
 func (t through) WriteHeader(status int)            { t.w.WriteHeader(status) }
 func (t through) Write(p []byte) (int, error)       { return t.w.Write(p) }
 func (t through) WriteString(s string) (int, error) { return io.WriteString(t.w, s) }
+
+func (t through) CloseNotify() <-chan bool {
+	return t.w.(interface{ CloseNotify() <-chan bool }).CloseNotify()
+}

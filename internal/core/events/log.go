@@ -37,6 +37,16 @@ func LogOf(ctx context.Context) *Log {
 	return log
 }
 
+// ClosedKey is the key under which the context of a lease has the channel of [ClosedOf].
+type ClosedKey struct{}
+
+// ClosedOf returns a channel that is closed with the Locker whose lease ctx derives from. It ends work of an
+// integration that outlasts the lease.
+func ClosedOf(ctx context.Context) <-chan struct{} {
+	closed, _ := ctx.Value(ClosedKey{}).(chan struct{})
+	return closed
+}
+
 // Warn writes a warning, unless one about the subject was written lately.
 func (g *Log) Warn(subject, text string, args ...any) {
 	now := g.clock.Now()
