@@ -4,8 +4,9 @@
 // The first replica migrates the data, all replicas answer HTTP, and one does the work that only one may do.
 //
 //	DATA           the service's Redis, as redis://host:6379
-//	ENVIRONMENT    production unless given; each has its own locks, and "test" takes a throw-away server
-//	REDLOCK_NODES  the lock's own servers, if it has any; redlock.FromEnv then reads all of the lock's settings
+//	ENVIRONMENT    production unless given; each has its own locks and data, and "test" takes a throw-away server
+//	REDLOCK_NODES  the lock's own servers, if it has any; redlock.FromEnv then reads all of the lock's settings,
+//	               so any environment but production needs a REDLOCK_PREFIX
 //	ADDR           where to listen, :8080 unless given
 package main
 
@@ -29,6 +30,8 @@ import (
 	"github.com/redlock-go/redlock/promredlock"
 )
 
+const production = "production"
+
 func main() {
 	signalled, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
@@ -48,7 +51,8 @@ func run(signalled context.Context) error {
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(collectors.NewGoCollector())
 
-	locker, err := newLocker(rdb, registry, cmp.Or(os.Getenv("ENVIRONMENT"), "production"))
+	environment := cmp.Or(os.Getenv("ENVIRONMENT"), production)
+	locker, err := newLocker(rdb, registry, environment)
 	if err != nil {
 		return err
 	}
@@ -59,7 +63,7 @@ func run(signalled context.Context) error {
 		return err
 	}
 	log.Printf("listening on %s", listener.Addr())
-	w := &worker{locker: locker, data: rdb, registry: registry}
+	w := &worker{locker: locker, data: rdb, registry: registry, environment: environment, drain: requestsGrace}
 	return w.serve(signalled, listener)
 }
 
@@ -90,6 +94,9 @@ func newLocker(rdb redis.UniversalClient, registry prometheus.Registerer, enviro
 // connect returns a Locker on the lock's own servers if there are any, and else on the service's Redis.
 func connect(rdb redis.UniversalClient, environment string, opts []redlock.Option) (*redlock.Locker, error) {
 	if os.Getenv("REDLOCK_NODES") != "" {
+		if environment != production && os.Getenv("REDLOCK_PREFIX") == "" {
+			return nil, fmt.Errorf("ENVIRONMENT=%s would take production's locks on REDLOCK_NODES; set REDLOCK_PREFIX=worker:%[1]s: for it", environment)
+		}
 		return redlock.FromEnv(opts...)
 	}
 	opts = append(opts, redlock.WithKeyPrefix("worker:"+environment+":"))

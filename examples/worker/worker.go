@@ -20,19 +20,30 @@ import (
 	"github.com/redlock-go/redlock/plugs/httplock"
 )
 
-// The keys of the data, in one slot where that is a Cluster.
+// How long a shutdown waits for the requests, and then for the holders. Together they stay below the grace period of
+// whoever sends the signal, which is 30 s in Kubernetes.
 const (
-	schemaKey  = "{worker}:schema"
-	reportsKey = "{worker}:reports"
-	sentKey    = "{worker}:sent"
+	requestsGrace = 15 * time.Second
+	holdersGrace  = 5 * time.Second
 )
 
 // worker is one replica.
 type worker struct {
-	locker   *redlock.Locker
-	data     redis.UniversalClient
-	registry prometheus.Gatherer
-	migrated atomic.Bool
+	locker      *redlock.Locker
+	data        redis.UniversalClient
+	registry    prometheus.Gatherer
+	environment string
+	drain       time.Duration // how long a shutdown waits for requests
+	migrated    atomic.Bool
+}
+
+// key returns the key of an item of the data. Environments have locks of their own, so they must not share data. The keys
+// of one environment are in one slot of a Cluster.
+func (w *worker) key(item string) string {
+	if w.environment == production {
+		return "{worker}:" + item
+	}
+	return "{worker:" + w.environment + "}:" + item
 }
 
 // serve answers requests and runs the background work until signalled ends or one of them fails. Then it leaves in
@@ -48,10 +59,13 @@ func (w *worker) serve(signalled context.Context, listener net.Listener) (err er
 	case err = <-ended:
 	}
 
-	ctx, cancel := context.WithTimeout(background, 20*time.Second) // below the grace period of whoever sent the signal
+	requests, cancel := context.WithTimeout(background, w.drain)
 	defer cancel()
-	err = errors.Join(err, server.Shutdown(ctx))    // first the requests, which may need locks
-	return errors.Join(err, w.locker.Shutdown(ctx)) // then the holders: they are told to stop, and release
+	err = errors.Join(err, server.Shutdown(requests)) // first the requests, which may need locks
+
+	holders, cancel := context.WithTimeout(background, holdersGrace) // a request that hangs must not use up their time
+	defer cancel()
+	return errors.Join(err, w.locker.Shutdown(holders)) // then the holders: they are told to stop, and release
 }
 
 // work migrates the data, and then campaigns until the Locker is shut down.
@@ -83,7 +97,7 @@ func (w *worker) handler() http.Handler {
 
 // sendInvoice runs under the invoice's lock. The request's context ends if that lock is lost.
 func (w *worker) sendInvoice(rw http.ResponseWriter, r *http.Request) {
-	times, err := w.data.HIncrBy(r.Context(), sentKey, r.PathValue("id"), 1).Result()
+	times, err := w.data.HIncrBy(r.Context(), w.key("sent"), r.PathValue("id"), 1).Result()
 	if err != nil {
 		http.Error(rw, "the invoice may not have been sent", http.StatusServiceUnavailable)
 		return
@@ -91,15 +105,14 @@ func (w *worker) sendInvoice(rw http.ResponseWriter, r *http.Request) {
 	fmt.Fprintf(rw, "sent %d times\n", times)
 }
 
-// migrations bring the data from one version to the next.
-var migrations = [][]any{
-	{"SET", reportsKey, 0, "NX"},
-	{"PERSIST", reportsKey},
-}
-
 // migrate is done by the first replica; the others wait for it, and find nothing to do. A step may be
 // repeated after a crash. The fencing token keeps out a replica that stood still meanwhile.
 func (w *worker) migrate(ctx context.Context) error {
+	schemaKey := w.key("schema")
+	migrations := [][]any{ // each brings the data from one version to the next
+		{"SET", w.key("reports"), 0, "NX"},
+		{"PERSIST", w.key("reports")},
+	}
 	err := w.locker.Do(ctx, "migrations", func(ctx context.Context) error {
 		lease, _ := redlock.FromContext(ctx)
 		n := uint64(lease.Fence())
@@ -126,6 +139,7 @@ func (w *worker) migrate(ctx context.Context) error {
 func (w *worker) lead(ctx context.Context, term election.Term) error {
 	log.Printf("leading, term %d", term.Fence)
 	defer log.Print("stopped leading")
+	reportsKey := w.key("reports")
 	for every := time.NewTicker(time.Second); ; {
 		select {
 		case <-ctx.Done():

@@ -5,6 +5,8 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"log"
+	"net"
 	"net/http"
 	"os"
 	"os/exec"
@@ -224,6 +226,59 @@ func TestOnTheServicesOwnRedis(t *testing.T) {
 	require.EqualValues(t, 1, redistest.Admin(t, server).Exists(t.Context(), "worker:test:reports").Val())
 	test.stop(t)
 	staging.stop(t)
+}
+
+// With shared data, the fencing token of one environment's leader would shut out the other's.
+func TestEnvironmentsShareNoData(t *testing.T) {
+	server := redistest.Start(t, 1, redisproc.Options{})[0]
+	for _, environment := range []string{"production", "staging"} {
+		r := start(t, "DATA=redis://"+server.Addr(), "ENVIRONMENT="+environment, "REDLOCK_NODES="+server.Addr(),
+			"REDLOCK_PREFIX=worker:"+environment+":", "REDLOCK_UNSAFE_TEST_MODE=true", "REDLOCK_NODE_TIMEOUT=2s")
+		r.await(t, "leading, term")
+		require.NotZero(t, r.logged("migrated the data to version 2"), environment)
+		require.Equal(t, "200 OK\nsent 1 times\n", r.ask("POST", "/invoices/42/send"), environment)
+		r.stop(t)
+	}
+}
+
+func TestStagingDoesNotTakeProductionsLocks(t *testing.T) {
+	t.Setenv("REDLOCK_NODES", redistest.Start(t, 1, redisproc.Options{})[0].Addr())
+	t.Setenv("REDLOCK_PREFIX", "")
+	_, err := newLocker(nil, prometheus.NewRegistry(), "staging")
+	require.ErrorContains(t, err, "set REDLOCK_PREFIX=worker:staging:")
+}
+
+func TestTheLeaderResignsAfterARequestThatHangs(t *testing.T) {
+	server := redistest.Start(t, 1, redisproc.Options{})[0]
+	rdb := redistest.Admin(t, server)
+	locker, err := redlock.New(redlock.Universal(rdb), redlock.WithUnsafeTestMode(), redlock.WithKeyPrefix("lock:"), redlock.WithNodeTimeout(2*time.Second))
+	require.NoError(t, err)
+	defer locker.Close()
+	log.SetOutput(io.Discard)
+	defer log.SetOutput(os.Stderr)
+	listener, err := (&net.ListenConfig{}).Listen(t.Context(), "tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	signalled, signal := context.WithCancel(t.Context())
+	defer signal()
+	ended := make(chan error, 1)
+	go func() {
+		ended <- (&worker{locker: locker, data: rdb, environment: production, drain: time.Millisecond}).serve(signalled, listener)
+	}()
+
+	client, err := (&net.Dialer{}).DialContext(t.Context(), "tcp", listener.Addr().String())
+	require.NoError(t, err)
+	defer client.Close()
+	_, err = io.WriteString(client, "POST /invoices/42/send HTTP/1.1\r\nHost: worker\r\nContent-Length: 1\r\n\r\n") // and no body
+	require.NoError(t, err)
+	require.Eventually(t, func() bool {
+		return rdb.Exists(t.Context(), "lock:reports", "{worker}:sent").Val() == 2
+	}, patience, time.Millisecond)
+
+	signal()
+	err = <-ended
+	require.ErrorIs(t, err, context.DeadlineExceeded, "of the request")
+	require.NotErrorAs(t, err, new(*redlock.ShutdownError))
+	require.Zero(t, rdb.Exists(t.Context(), "lock:reports").Val())
 }
 
 func TestMetricsAndTracesTogether(t *testing.T) {
