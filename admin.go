@@ -96,6 +96,7 @@ type Health struct {
 	Leases  int          // leases that this Locker holds, not counting nested ones
 	Waiting int          // callers that are waiting for a lease
 
+	closed bool    // Shutdown or Close has begun
 	misfit error   // a seal of another setting, which keeps every vote from counting
 	ended  error   // why the nodes were not given their time: the context has ended, or the Locker is closed
 	groups []error // of a Sharded: why each group cannot lock, or nil
@@ -118,14 +119,16 @@ func (h Health) Voting() (n int) {
 }
 
 // Err returns nil while a quorum of the nodes votes, and otherwise the reason why no lock can be acquired. The
-// error matches [ErrNoQuorum] or [ErrConfig], and names the nodes that do not vote. It is that of the context, or
-// [ErrClosed], if that ended the check before a quorum had answered. For [Sharded.Health] it joins the errors of
-// all groups that cannot lock.
+// error matches [ErrNoQuorum] or [ErrConfig], and names the nodes that do not vote. It is that of the context if that
+// ended the check before a quorum had answered, and [ErrClosed] once Shutdown or Close has begun. For [Sharded.Health] it
+// joins the errors of all groups that cannot lock.
 func (h Health) Err() error {
 	need, voting := rules{}.Majority(len(h.Nodes)), h.Voting()
 	switch {
 	case h.groups != nil:
 		return errors.Join(h.groups...)
+	case h.closed:
+		return ErrClosed
 	case h.misfit != nil:
 		return h.misfit
 	case voting >= need:
@@ -157,7 +160,7 @@ func (l *Locker) Health(ctx context.Context) Health {
 	for i := range answers {
 		h.Nodes = append(h.Nodes, NodeHealth{l.nodes.Names[i], answers[i].Err})
 	}
-	h.misfit, h.ended = l.nodes.Deployment.Misfit(), err
+	h.closed, h.misfit, h.ended = l.isStopping(), l.nodes.Deployment.Misfit(), err
 	return h
 }
 

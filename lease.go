@@ -186,13 +186,15 @@ type leaseContext struct {
 	cancel context.CancelCauseFunc
 }
 
-// Err is the context's, and Canceled as soon as the lease does not stand.
+// Err is the context's, and Canceled as soon as the lease does not stand or Shutdown has begun.
 func (c *leaseContext) Err() error {
 	if err := c.Context.Err(); err != nil {
 		return err
 	}
 	if err := c.lease.Err(); err != nil {
 		c.cancel(err)
+	} else if c.lease.owner.l.shutDown.Load() {
+		c.cancel(ErrShutdown)
 	}
 	return c.Context.Err()
 }
@@ -237,6 +239,9 @@ func FromContext(ctx context.Context) (*Lease, bool) {
 // fn, joined with the *[LostError] if the lease was lost. It does not report a release that reached no quorum:
 // the key expires with its TTL, and the Released hook gets the error. An error of [Locker.Acquire] is returned
 // unchanged, and fn does not run.
+//
+// [Locker.Shutdown] ends the context of fn and not the lease, so nil from fn still means that the work is done, also in
+// a job's run record. A function that stops early returns its context's error.
 func (l *Locker) Do(ctx context.Context, name string, fn func(ctx context.Context) error, opts ...LockOption) error {
 	lease, err := l.Acquire(ctx, name, opts...)
 	if err != nil {

@@ -111,11 +111,12 @@ type Locker struct {
 	signals       sync.Pool // of chan struct{}
 
 	admissions activity      // calls that may have to take back what they wrote; Close waits, so that this is still sent
-	releases   activity      // whose deletes are not answered yet
+	releases   activity      // Release and Ticket calls whose nodes or hooks have not finished
 	stopping   chan struct{} // closed once Shutdown or Close has begun
 	shutDown   atomic.Bool   // Shutdown has begun
 	stopOnce   sync.Once
 	closing    sync.Once
+	unreleased []string // the locks that were held at Close; written under closing
 }
 
 // New returns a Locker over the given nodes. A lock needs a quorum (a majority) of them. One node is enough;

@@ -146,12 +146,12 @@ func (o *owner) beginFree(p *releasePlan) {
 
 // free sends the deletes and waits for the verdict.
 func (o *owner) free(ctx context.Context, p *releasePlan, now clock.Moment) error {
+	defer o.l.releases.leave() // after the hooks, since the process may exit once Shutdown returns
 	o.sendDeletes(p.seq, now, len(o.l.nodes.Voters) == 1)
 	_ = o.await(context.Background()) // it ignores the cancellation of ctx: hazard H32
 	o.l.lines.ReleaseAnswered(&o.inLine, o.opts.bucket)
 	err := o.freedResult(p.left)
 	o.l.lines.Ended(&o.inLine)
-	o.l.releases.leave()
 	o.tellReleased(ctx, p, err)
 	return err
 }

@@ -1,6 +1,7 @@
 package redlock
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -18,16 +19,17 @@ var ErrShutdown = fmt.Errorf("%w: the holder is asked to stop and release, for a
 
 // Shutdown ends the Locker in order, so that other processes get its locks at once and not after their TTL:
 //
-//  1. Waiting and new acquires get [ErrClosed].
+//  1. Waiting and new acquires get [ErrClosed], and [Locker.Health] reports it.
 //  2. The Context of every lease, and the context of every function under [Locker.Do], is cancelled with the cause
 //     [ErrShutdown]. The leases stay valid and are still renewed, so a holder may finish its step in safety.
 //  3. Shutdown waits until every lease is released or lost. Do releases when its function returns; whoever called
-//     Acquire calls [Lease.Release].
+//     Acquire calls [Lease.Release]. It also waits for the Released hooks of those releases.
 //  4. Shutdown calls [Locker.Close].
 //
 // If ctx ends first, Shutdown closes the Locker and returns a *[ShutdownError] that names the locks that were still
 // held. Their keys are left to expire, since their holders may still be working. So give it a context with a deadline,
-// and not the one that the signal has cancelled. It may be called more than once, and beside Close.
+// and not the one that the signal has cancelled. It may be called more than once, and beside Close; each call reports
+// the locks that Close has left. A holder or a hook that calls Shutdown waits for itself, so call it in a new goroutine there.
 func (l *Locker) Shutdown(ctx context.Context) error {
 	l.shutDown.Store(true)
 	l.stop()
@@ -35,19 +37,19 @@ func (l *Locker) Shutdown(ctx context.Context) error {
 		e.Lease.askToStop()
 	}
 	// In this order, since a call may still begin a lease that it has to give back, and a lease ends with a release.
-	finished := awaitClosed(ctx, l.waiting.idle()) && awaitClosed(ctx, l.sched.Emptied()) && awaitClosed(ctx, l.releases.idle())
-	held := l.heldNames()
+	_ = awaitClosed(ctx, l.waiting.idle()) && awaitClosed(ctx, l.sched.Emptied()) && awaitClosed(ctx, l.releases.idle())
+	why := cmp.Or(ctx.Err(), ErrClosed)
 	_ = l.Close() // it has no error
-	if finished || len(held) == 0 {
+	if len(l.unreleased) == 0 {
 		return nil
 	}
-	return &ShutdownError{Held: held, Err: ctx.Err()}
+	return &ShutdownError{Held: slices.Compact(slices.Sorted(slices.Values(l.unreleased))), Err: why}
 }
 
-// ShutdownError reports that the context of [Locker.Shutdown] ended while locks were still held.
+// ShutdownError reports that locks were still held when the context of [Locker.Shutdown] ended, or [Locker.Close] was called.
 type ShutdownError struct {
 	Held []string // the names of those locks, sorted
-	Err  error    // the context's error
+	Err  error    // the context's error, or else ErrClosed
 }
 
 func (e *ShutdownError) Error() string {
@@ -60,7 +62,7 @@ func (e *ShutdownError) Error() string {
 		"let holders watch their context and release, or give Shutdown more time", e.Err, names)
 }
 
-// Unwrap returns the context's error.
+// Unwrap returns Err.
 func (e *ShutdownError) Unwrap() error { return e.Err }
 
 // Close ends the Locker without waiting for holders; [Locker.Shutdown] waits for them. Waiters get [ErrClosed]. The Context of every lease is cancelled ([LostClosed])
@@ -79,6 +81,9 @@ func (l *Locker) Close() error {
 			n := o.end(LostClosed)
 			o.mu.Unlock()
 			o.apply(&n)
+			if n.lost != nil {
+				l.unreleased = append(l.unreleased, n.lost.Names...)
+			}
 		}
 		l.lines.Close()
 		<-l.admissions.idle() // by now only the vote of a Redeem or a Ticket waits for nodes
@@ -112,20 +117,6 @@ func (o *owner) askToStop() {
 	if o.state.Phase == protocol.Held {
 		o.cancelAll(ErrShutdown)
 	}
-}
-
-// heldNames returns the names of all locks that are held, sorted.
-func (l *Locker) heldNames() (names []string) {
-	for _, e := range l.sched.All() {
-		o := e.Lease
-		o.mu.Lock()
-		if o.state.Phase == protocol.Held {
-			names = append(names, o.state.Names()...)
-		}
-		o.mu.Unlock()
-	}
-	slices.Sort(names)
-	return slices.Compact(names)
 }
 
 // awaitClosed waits for done, and reports whether done was closed before ctx ended.

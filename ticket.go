@@ -97,6 +97,8 @@ func (le *Lease) Ticket(ctx context.Context, stands time.Duration) (string, erro
 		return "", err
 	}
 	o := le.owner
+	o.l.releases.enter()
+	defer o.l.releases.leave()
 	t, event, err := le.giveAway(ctx, max(clock.CeilMillis(stands), o.state.TTL))
 	if err != nil {
 		return "", err

@@ -326,6 +326,22 @@ func TestShutdownEndsTheTermAndTheCampaign(t *testing.T) {
 	}
 }
 
+// The lease's own context ends a moment before that of lead. Run must not take the end for one that lead chose.
+func TestShutdownOfALeaderThatWatchesItsLease(t *testing.T) {
+	for range 50 {
+		synctest.Test(t, func(t *testing.T) {
+			l, _ := redlocktest.NewLocker(t, 1)
+			time.AfterFunc(time.Second, func() { _ = l.Shutdown(t.Context()) })
+			err := election.New(l, "x").Run(t.Context(), func(ctx context.Context, _ election.Term) error {
+				lease, _ := redlock.FromContext(ctx)
+				<-lease.Context().Done()
+				return nil
+			})
+			require.ErrorIs(t, err, redlock.ErrClosed)
+		})
+	}
+}
+
 func TestWhenWaitingTellsOfALostFirstRound(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, nodes := redlocktest.NewLocker(t, 3)

@@ -64,7 +64,7 @@ func standing(ctx context.Context, lockers []*redlock.Locker) (all redlock.Healt
 	for _, h := range health {
 		all.Leases += h.Leases
 		all.Waiting += h.Waiting
-		if errors.Is(h.Err(), redlock.ErrClosed) {
+		if errors.Is(h.Err(), redlock.ErrClosed) && h.Voting() <= len(h.Nodes)/2 { // during a Shutdown the nodes still answer
 			continue
 		}
 		for _, n := range h.Nodes {

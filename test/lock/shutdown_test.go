@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -223,4 +224,98 @@ func TestShutdownOfAllGroups(t *testing.T) {
 			require.NotErrorIs(t, err, redlock.ErrLost)
 		}
 	})
+}
+
+// A service flushes its metrics and traces after Shutdown, and exits.
+func TestShutdownWaitsForTheHooksOfARelease(t *testing.T) {
+	for name, end := range map[string]func(context.Context, *redlock.Lease) error{
+		"Release": func(ctx context.Context, lease *redlock.Lease) error { return lease.Release(ctx) },
+		"Ticket": func(ctx context.Context, lease *redlock.Lease) error {
+			_, err := lease.Ticket(ctx, time.Minute)
+			return err
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var told atomic.Bool
+				old, _, _ := twoReplicas(t, redlock.WithHooks(redlock.Hooks{
+					Released: func(context.Context, redlock.ReleaseEvent) { time.Sleep(time.Second); told.Store(true) },
+				}))
+				lease, err := old.Acquire(t.Context(), "x")
+				require.NoError(t, err)
+				ended := make(chan error, 1)
+				go func() { <-lease.Context().Done(); ended <- end(t.Context(), lease) }()
+
+				require.NoError(t, old.Shutdown(t.Context()))
+				inTime := told.Load()
+				require.NoError(t, <-ended)
+				require.True(t, inTime)
+			})
+		})
+	}
+}
+
+// A second signal often calls Close. The lock was not passed on then, and no Shutdown may say that it was.
+func TestShutdownReportsTheLocksThatCloseHasLeft(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		old, _, _ := twoReplicas(t)
+		lease, err := old.Acquire(t.Context(), "x")
+		require.NoError(t, err)
+		time.AfterFunc(time.Second, func() { _ = old.Close() })
+
+		for _, when := range []string{"beside Close", "after Close"} {
+			err := old.Shutdown(t.Context())
+			var left *redlock.ShutdownError
+			require.ErrorAs(t, err, &left, when)
+			require.Equal(t, []string{"x"}, left.Held, when)
+			require.ErrorIs(t, err, redlock.ErrClosed, when)
+		}
+		require.ErrorIs(t, lease.Err(), redlock.ErrLost)
+	})
+}
+
+func TestShutdownFailsTheReadinessProbe(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		old, _, _ := twoReplicas(t)
+		lease, err := old.Acquire(t.Context(), "x")
+		require.NoError(t, err)
+		ended := make(chan error, 1)
+		go func() { ended <- old.Shutdown(t.Context()) }()
+		<-lease.Context().Done()
+
+		health := old.Health(t.Context())
+		require.NoError(t, lease.Release(t.Context()))
+		require.NoError(t, <-ended)
+		require.ErrorIs(t, health.Err(), redlock.ErrClosed)
+		require.Equal(t, 1, health.Leases)
+	})
+}
+
+// A holder may hear of the shutdown from an acquire that is refused. Its own context must not say otherwise, or stopped work
+// would count as failed. The other leases widen the moment in which the holder is not told yet.
+func TestShutdownShowsInTheContextOfDoOnceAcquiresAreRefused(t *testing.T) {
+	for range 20 {
+		synctest.Test(t, func(t *testing.T) {
+			old, _ := redlocktest.NewLocker(t, 1)
+			causes := make([]error, 20)
+			var all sync.WaitGroup
+			for i := range causes {
+				all.Go(func() {
+					_ = old.Do(t.Context(), fmt.Sprint("x", i), func(ctx context.Context) error {
+						_, _ = old.Acquire(t.Context(), fmt.Sprint("x", i)) // it waits until it is refused
+						if ctx.Err() != nil {
+							causes[i] = context.Cause(ctx)
+						}
+						return nil
+					})
+				})
+			}
+			time.Sleep(time.Second)
+			require.NoError(t, old.Shutdown(t.Context()))
+			all.Wait()
+			for _, cause := range causes {
+				require.ErrorIs(t, cause, redlock.ErrShutdown)
+			}
+		})
+	}
 }
