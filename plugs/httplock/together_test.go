@@ -78,7 +78,8 @@ func TestAReplayHasTheFirstStatusBehindATimeoutHandler(t *testing.T) {
 			_ = http.NewResponseController(w).Flush()
 			w.WriteHeader(http.StatusPaymentRequired)
 		})), time.Minute, "")
-		require.Equal(t, send(t, h).status, send(t, h).status)
+		first := send(t, h)
+		require.Equal(t, first.status, send(t, h).status)
 	})
 }
 
