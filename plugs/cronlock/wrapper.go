@@ -1,6 +1,7 @@
 package cronlock
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -10,14 +11,17 @@ import (
 	"github.com/robfig/cron/v3"
 
 	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/plugs/internal/outcome"
 )
 
 // Wrapper does what [Job] does for the jobs of a [cron.NewChain], which have no context.
 //
-// A Wrapper has one lock. If it wraps several jobs, as it does in [cron.WithChain], the host that holds the lock runs all
-// of them that come due meanwhile, and releases it when each has finished and has had its spread. The jobs may overlap
-// with each other, but none with itself. A period or tick would count for all of them together, so the logger is told
-// of such an option as an error. [AddJob] gives each job a lock, a context and run records of its own.
+// A Wrapper has one lock, and the jobs under it never overlap. If it wraps several, as it does in [cron.WithChain], the
+// host that holds the lock runs all of them that come due meanwhile, one after the other. A job that waits or runs skips
+// its further ticks. The host releases the lock when each job has finished and has had its spread.
+//
+// A period or tick counts for all jobs of a Wrapper together, so the logger is told of such an option as an error.
+// [AddJob] gives each job a lock, a context and run records of its own, and so lets jobs run side by side.
 func Wrapper(l *redlock.Locker, name string, spread time.Duration, logger cron.Logger, opts ...redlock.LockOption) cron.JobWrapper {
 	shared := &sharedLock{
 		locker: l, name: name, spread: spread, logger: logger,
@@ -58,29 +62,38 @@ type sharedLock struct {
 
 // turn is one lease of a sharedLock.
 type turn struct {
-	lease *redlock.Lease
-	jobs  map[int64]bool // the jobs that run or are within their spread; guarded by sharedLock.busy
+	lease   *redlock.Lease
+	jobs    map[int64]bool // the jobs that wait, run or are within their spread; guarded by sharedLock.busy
+	running chan struct{}  // full while a job runs
 }
 
-// run runs a job if this host holds the lock or acquires it.
+// run runs a job if this host holds the lock or acquires it, after the jobs that came due before.
 func (s *sharedLock) run(id int64, job cron.Job) {
 	t, err := s.join(id)
 	if err != nil {
 		tellRefusal(s.logger, s.name, err)
 		return
 	}
-	until := time.Now().Add(s.spread)
-	defer func() { time.AfterFunc(time.Until(until), func() { s.leave(t, id) }) }()
-	if _, recorded := t.lease.Record(); recorded {
+	defer s.leaveAt(time.Now().Add(s.spread), t, id)
+	t.running <- struct{}{}
+	defer func() { <-t.running }()
+	if ctx := t.lease.Context(); ctx.Err() != nil {
+		tellRefusal(s.logger, s.name, context.Cause(ctx))
+		return
+	}
+	run, recorded := t.lease.Record()
+	if recorded {
 		tellTrouble(s.logger, s.name, errSharedRecord)
 	}
+	defer t.lease.MarkFailed("panic") // it does nothing after MarkDone
 	job.Run()
-	if err := t.lease.Err(); err != nil {
+	if err := cmp.Or(t.lease.MarkDone(context.Background()), t.lease.Err()); err != nil {
 		tellTrouble(s.logger, s.name, err)
+		outcome.RecordSuccess(context.Background(), s.locker, s.name, run, s.opts)
 	}
 }
 
-// join adds a job to the turn of this host, and begins one if there is none.
+// join adds a job to the turn of this host, and begins one if there is none. A lease that has a run record is for one job.
 func (s *sharedLock) join(id int64) (*turn, error) {
 	s.busy <- struct{}{}
 	defer func() { <-s.busy }()
@@ -89,13 +102,22 @@ func (s *sharedLock) join(id int64) (*turn, error) {
 		if err != nil {
 			return nil, err
 		}
-		s.last = &turn{lease, make(map[int64]bool)}
-	}
-	if s.last.jobs[id] {
+		s.last = &turn{lease, make(map[int64]bool), make(chan struct{}, 1)}
+	} else if _, recorded := s.last.lease.Record(); recorded || s.last.jobs[id] {
 		return nil, redlock.ErrHeld
 	}
 	s.last.jobs[id] = true
 	return s.last, nil
+}
+
+// leaveAt takes a job out of its turn when its spread ends. If that is past, it does so before it returns, since the
+// program may exit then.
+func (s *sharedLock) leaveAt(end time.Time, t *turn, id int64) {
+	if left := time.Until(end); left > 0 {
+		time.AfterFunc(left, func() { s.leave(t, id) })
+	} else {
+		s.leave(t, id)
+	}
 }
 
 // leave takes a job out of its turn. The last one releases the lock.
