@@ -157,3 +157,32 @@ func TestTheCallerThatCancelsFirstGetsItsOwnError(t *testing.T) {
 		require.Equal(t, context.Canceled, got.Err)
 	})
 }
+
+// The record waits for most of the period. It must not reach into the next one, whose run would be dropped.
+func TestALateRecordDoesNotProlongThePeriod(t *testing.T) {
+	for away, recorded := range map[time.Duration]bool{25 * time.Second: true, 45 * time.Second: false} {
+		synctest.Test(t, func(t *testing.T) {
+			l, nodes := redlocktest.NewLocker(t, 1)
+			nodes.At(0).Delay(5 * time.Millisecond)
+			other := nodes.NewLocker(t)
+			opts := []redlock.LockOption{redlock.WithOncePer(40 * time.Second), redlock.WithRerun()}
+			start := time.Now()
+			got := outcome.Run(t.Context(), l, "report", func(ctx context.Context) error {
+				lease, _ := redlock.FromContext(ctx)
+				require.NoError(t, other.Break(ctx, "report", lease.Token()))
+				byHand, err := other.Acquire(t.Context(), "report")
+				require.NoError(t, err)
+				time.AfterFunc(away, func() { _ = byHand.Release(t.Context()) })
+				<-ctx.Done()
+				return nil
+			}, opts...)
+			require.Equal(t, outcome.Succeeded, got.Verdict)
+			time.Sleep(time.Until(start.Add(away + 5*time.Second)))
+			run, err := other.LastRun(t.Context(), "report")
+			require.NoError(t, err)
+			require.Equal(t, recorded, run != nil)
+			time.Sleep(time.Until(start.Add(42 * time.Second)))
+			require.NoError(t, other.Do(t.Context(), "report", func(context.Context) error { return nil }, opts...))
+		})
+	}
+}

@@ -9,9 +9,14 @@ import (
 	"github.com/redlock-go/redlock"
 )
 
-// leastPatience is how long RecordSuccess waits for the lock at least, while the period lasts. It covers the
-// quarantine of a server that has restarted.
-const leastPatience = time.Minute
+const (
+	// leastPatience is how long RecordSuccess waits for the lock at least, while the period lasts. It covers the
+	// quarantine of a server that has restarted.
+	leastPatience = time.Minute
+	// shortestPeriod is that of [redlock.WithOncePer]. A record's period begins when the lock is acquired, so this is
+	// also the longest wait of one try: the most by which the period can end too late.
+	shortestPeriod = time.Second
+)
 
 // RecordSuccess makes the run of a job count that succeeded after its lock was lost, so that no later caller repeats
 // the work. run is the lease's record from before the release, and opts are the options of its acquire. RecordSuccess
@@ -19,29 +24,39 @@ const leastPatience = time.Minute
 //
 // Only a holder writes run records. So RecordSuccess acquires the lock again, and records an empty run for the same
 // tick or the rest of the period. If the lock is not free at once, a goroutine waits for it: the caller has to report
-// the success now, or a timeout would repeat the work. The wait ends when the Locker is closed, and prolongs the period,
-// so it lasts a minute or a twentieth of the period at most. A caller that gets the lock first still runs the job again.
+// the success now, or a timeout would repeat the work. The wait ends with the period, when the Locker is closed, or after
+// a minute or a twentieth of the period, whichever is longer. A caller that gets the lock first still runs the job again.
 func RecordSuccess(ctx context.Context, l *redlock.Locker, name string, run redlock.RunRecord, opts []redlock.LockOption) {
 	if run.Outcome != redlock.RunRunning && run.Outcome != redlock.RunSucceeded {
 		return
 	}
-	opts = append(slices.Clone(opts), redlock.WithMinHold(0))
+	ctx = context.WithoutCancel(ctx)
+	if !tryToRecord(ctx, l, name, run, opts, 0) {
+		return
+	}
+	go func() { // if it gives up, the run reads as lost, which the log has said
+		pace := time.NewTicker(shortestPeriod)
+		defer pace.Stop()
+		until := time.Now().Add(max(leastPatience, run.Period/20))
+		for tryToRecord(ctx, l, name, run, opts, shortestPeriod) && time.Now().Before(until) {
+			<-pace.C
+		}
+	}()
+}
+
+// tryToRecord records an empty run for the tick of run and the rest of its period. again says that a later try may succeed.
+func tryToRecord(ctx context.Context, l *redlock.Locker, name string, run redlock.RunRecord, opts []redlock.LockOption, wait time.Duration) (again bool) {
+	opts = append(slices.Clone(opts), redlock.WithMinHold(0), redlock.WithWait(wait))
 	if !run.Tick.IsZero() {
 		opts = append(opts, redlock.WithTick(run.Tick))
 	}
-	patience := max(leastPatience, run.Period/20)
 	if run.Period > 0 {
-		left := max(time.Second, run.Period-time.Since(run.Start)) // the shortest period
-		if left == time.Second && run.Tick.IsZero() {
-			return
+		left := run.Period - time.Since(run.Start)
+		if left < shortestPeriod && run.Tick.IsZero() {
+			return false
 		}
-		opts, patience = append(opts, redlock.WithOncePer(left)), min(patience, left)
+		opts = append(opts, redlock.WithOncePer(max(shortestPeriod, left)))
 	}
-	ctx = context.WithoutCancel(ctx)
-	record := func(wait time.Duration) error {
-		return l.Do(ctx, name, func(context.Context) error { return nil }, append(opts, redlock.WithWait(wait))...)
-	}
-	if err := record(0); errors.Is(err, redlock.ErrHeld) || errors.Is(err, redlock.ErrNoQuorum) {
-		go func() { _ = record(patience) }() // without it the run reads as lost, which the log has said
-	}
+	err := l.Do(ctx, name, func(context.Context) error { return nil }, opts...)
+	return errors.Is(err, redlock.ErrHeld) || errors.Is(err, redlock.ErrNoQuorum)
 }
