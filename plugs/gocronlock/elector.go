@@ -21,9 +21,9 @@ type Elector struct {
 	done   chan struct{}
 	err    error // why it stands no more, when done is closed
 
-	mu    sync.Mutex
-	lease *redlock.Lease // of the term, nil without one
-	jobs  sync.WaitGroup // the contexts of the term that are not cancelled yet
+	mu   sync.Mutex
+	term context.Context //nolint:containedctx // it ends with the term, and is nil without one
+	jobs sync.WaitGroup  // the contexts of the term that are not cancelled yet
 }
 
 // Stand makes this host a candidate, until ctx ends or Close is called. What you gave to e.Notify
@@ -41,11 +41,10 @@ func Stand(ctx context.Context, e *election.Election) *Elector {
 		defer know()
 		defer close(el.done)
 		el.err = e.WhenWaiting(know).Run(ctx, func(ctx context.Context, _ election.Term) error {
-			lease, _ := redlock.FromContext(ctx)
-			el.setLease(lease)
+			el.setTerm(ctx)
 			know()
 			<-ctx.Done()
-			el.setLease(nil)
+			el.setTerm(nil) //nolint:staticcheck // nil is no term
 			el.jobs.Wait()
 			return context.Cause(ctx)
 		})
@@ -59,26 +58,30 @@ func Stand(ctx context.Context, e *election.Election) *Elector {
 	return el
 }
 
-func (el *Elector) setLease(lease *redlock.Lease) {
+func (el *Elector) setTerm(term context.Context) {
 	el.mu.Lock()
 	defer el.mu.Unlock()
-	el.lease = lease
+	el.term = term
 }
 
-func (el *Elector) currentLease() *redlock.Lease {
+// currentLease returns the lease of the term, and nil without one.
+func (el *Elector) currentLease() (lease *redlock.Lease) {
 	el.mu.Lock()
 	defer el.mu.Unlock()
-	return el.lease
+	if el.term != nil {
+		lease, _ = redlock.FromContext(el.term)
+	}
+	return lease
 }
 
-// Context gives a job a context that ends with ctx, when the term is lost, or when the Locker shuts down. Call it in
+// Context gives a job a context that ends with ctx or with the term: by a loss, a Shutdown or a resignation. Call it in
 // the job, and cancel it at the end: the host does not resign before, so no successor begins beside the job. If this
 // host does not lead, the context has ended already. [redlock.FromContext] finds the lease of the term in it.
 func (el *Elector) Context(ctx context.Context) (context.Context, context.CancelFunc) {
 	el.mu.Lock()
 	defer el.mu.Unlock()
-	ctx, cancel := endWith(ctx, el.lease)
-	if el.lease == nil {
+	ctx, cancel := endWith(ctx, el.term)
+	if el.term == nil {
 		return ctx, cancel
 	}
 	el.jobs.Add(1)

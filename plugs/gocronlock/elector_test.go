@@ -146,3 +146,20 @@ func TestALockInsideTheTaskOutlastsTheTerm(t *testing.T) {
 		require.EqualValues(t, 1, runs.Load())
 	})
 }
+
+// The host resigns only after its jobs, so they have to be told.
+func TestAJobsContextEndsWhenTheHostResigns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, _ := redlocktest.NewLocker(t, 1)
+		signal, stop := context.WithCancel(t.Context())
+		elector := gocronlock.Stand(signal, election.New(l, "scheduler"))
+		require.NoError(t, elector.IsLeader(t.Context()))
+		ctx, cancel := elector.Context(t.Context())
+		stop()
+		synctest.Wait()
+		stopped := ctx.Err()
+		cancel()
+		require.NoError(t, elector.Close())
+		require.Error(t, stopped)
+	})
+}

@@ -58,7 +58,8 @@ type Locker struct {
 // With [Locker.UseTicks] or [redlock.WithOncePer] the hosts may ask at any time, and spread is 0.
 // [redlock.WithRerun] repeats a run whose host crashed or lost the lock. It repeats a run that
 // returned an error only with [Locker.Monitor]; without that, a run counts as done if it returned
-// before the lock was lost or shut down. With Monitor a success counts in either case.
+// before its context ended. With Monitor a success counts in either case, so a task that gives
+// up has to return an error.
 func NewLocker(l *redlock.Locker, spread time.Duration, opts ...redlock.LockOption) *Locker {
 	return &Locker{
 		locker: l, spread: spread, opts: append(slices.Clone(opts), redlock.WithMinHold(spread)),
@@ -96,7 +97,7 @@ func (l *Locker) Lock(ctx context.Context, job string) (gocron.Lock, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.held[job] = lease
-	return &lock{l, job, lease}, nil
+	return &lock{l, job, lease, ctx.Err}, nil
 }
 
 // acquire takes the lock of a job, for its tick where that is known.
@@ -134,18 +135,24 @@ func (l *Locker) Context(ctx context.Context, job string) (context.Context, cont
 	if lease == nil {
 		l.notify(job, fmt.Errorf("gocronlock: the job %q runs without its lock, so its context has ended; pass the name of gocron.WithName, "+
 			"and in a scheduler with an Elector, which asks no Locker, use Elector.Context or redlock.Locker.Do", job))
+		return endWith(ctx, nil)
 	}
-	return endWith(ctx, lease)
+	return endWith(ctx, lease.Context())
 }
 
-// endWith returns a context that ends with ctx or with lease, and at once if lease is nil.
-func endWith(ctx context.Context, lease *redlock.Lease) (context.Context, context.CancelFunc) {
+// endWith returns a context that ends with ctx or with held, the context of a lease or a term. It has ended already if
+// held has, or is nil.
+func endWith(ctx, held context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
-	if lease == nil {
+	if held == nil {
 		cancel(redlock.ErrReleased)
 		return ctx, func() {}
 	}
-	stop := context.AfterFunc(lease.Context(), func() { cancel(context.Cause(lease.Context())) })
+	if held.Err() != nil {
+		cancel(context.Cause(held))
+	}
+	stop := context.AfterFunc(held, func() { cancel(context.Cause(held)) })
+	lease, _ := redlock.FromContext(held)
 	return withLease{ctx, lease}, func() {
 		stop()
 		cancel(nil)
@@ -170,6 +177,7 @@ type lock struct {
 	locker *Locker
 	job    string
 	lease  *redlock.Lease
+	stop   func() error // returns an error once the scheduler has ended the job's context
 }
 
 // Unlock is called by gocron.
@@ -202,7 +210,7 @@ func (k *lock) record(ctx context.Context, result error, returned bool) {
 		k.lease.MarkFailed("") // the error's text may hold secrets, and the record is kept for long
 	case !returned && k.locker.monitored.Load():
 		k.lease.MarkFailed("the job panicked, or a listener skipped it")
-	case !returned && outcome.Loss(k.lease.Context()) != nil: // the job may have been stopped
+	case !returned && (k.stop() != nil || outcome.Loss(k.lease.Context()) != nil): // the job may have been stopped
 	case returned || run.Rerun: // an unknown outcome stays unknown, unless that would repeat a job that ended well
 		if err := k.lease.MarkDone(ctx); err != nil && !errors.Is(err, redlock.ErrLost) { // Unlock tells of a lost lock
 			k.locker.notify(k.job, err)

@@ -14,6 +14,7 @@ import (
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/plugs/gocronlock"
 	"github.com/redlock-go/redlock/plugs/internal/outcome/outcometest"
+	"github.com/redlock-go/redlock/redlocktest"
 )
 
 // playTick runs the cell at a tick. A minute later the successor asks for the same tick, by hand. playTick returns the
@@ -74,4 +75,37 @@ func TestTheTableWithoutAMonitor(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A service shuts its scheduler down before its Locker.
+func TestAJobThatItsSchedulerStoppedIsNotDone(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, _ := redlocktest.NewLocker(t, 1)
+		runs := 0
+		for range 2 {
+			s, err := gocron.NewScheduler(gocron.WithDistributedLocker(gocronlock.NewLocker(l, 0, redlock.WithOncePer(time.Hour), redlock.WithRerun())))
+			require.NoError(t, err)
+			_, err = s.NewJob(gocron.DurationJob(time.Hour), gocron.NewTask(func(ctx context.Context) error { runs++; <-ctx.Done(); return ctx.Err() }),
+				gocron.WithName("report"), gocron.WithStartAt(gocron.WithStartImmediately()))
+			require.NoError(t, err)
+			s.Start()
+			time.Sleep(time.Minute)
+			require.NoError(t, s.Shutdown())
+		}
+		require.Equal(t, 2, runs)
+	})
+}
+
+func TestTheContextOfALostLockHasEndedAlready(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, nodes := redlocktest.NewLocker(t, 1)
+		locks := gocronlock.NewLocker(l, 0)
+		_, err := locks.Lock(t.Context(), "report")
+		require.NoError(t, err)
+		nodes.At(0).Forget()
+		time.Sleep(time.Minute)
+		ctx, cancel := locks.Context(t.Context(), "report")
+		defer cancel()
+		require.ErrorIs(t, context.Cause(ctx), redlock.ErrLost)
+	})
 }
