@@ -97,7 +97,7 @@ func judgeRefusal(name string, refusal error) (again bool, err error) {
 		return errors.Is(refusal, redlock.ErrHeld) || errors.Is(refusal, redlock.ErrNoQuorum) || errors.Is(refusal, redlock.ErrClosed), refusal
 	case done.Outcome.IsFailure():
 		return false, refusal
-	case done.Outcome == redlock.RunRunning: // of a caller without WithRerun
+	case done.Outcome == redlock.RunRunning || done.Outcome == redlock.RunHandedOn: // of a caller without WithRerun
 		return true, fmt.Errorf("%w: the run of %q in this period has not ended", redlock.ErrHeld, name)
 	}
 	return false, nil

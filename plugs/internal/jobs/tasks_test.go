@@ -160,3 +160,16 @@ func TestARefusedTaskGoesBack(t *testing.T) {
 		require.True(t, refused("task", redlock.ErrClosed))
 	})
 }
+
+func TestATaskIsNotDoneByARunThatWasHandedOn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, nodes := redlocktest.NewLocker(t, 1)
+		lease, err := nodes.NewLocker(t).Acquire(t.Context(), "task", hourly...)
+		require.NoError(t, err)
+		_, err = lease.Ticket(t.Context(), time.Minute)
+		require.NoError(t, err)
+		again, err := newTasks(l, hourly...).Do(t.Context(), "task", succeed)
+		require.True(t, again)
+		require.ErrorIs(t, err, redlock.ErrHeld)
+	})
+}
