@@ -97,7 +97,7 @@ type LostReason int
 
 // The reasons of a [LostError].
 const (
-	// LostExpired means that the validity ended and the lease was not being renewed.
+	// LostExpired means that the validity ended and the lease was not being renewed, or its process had stalled.
 	LostExpired LostReason = iota + 1
 	// LostTaken means that a majority of the nodes that had confirmed the lease no longer has its key: the key was
 	// deleted by hand, evicted, or lost.
@@ -139,6 +139,9 @@ type LostError struct {
 	// Nodes has the errors of the nodes in the last round, each a *NodeError, or is nil. With [LostNoQuorum] it is
 	// never nil: it tells of the last renewal that failed, or of the one that was not answered.
 	Nodes *multierror.Error
+	// Stalled says of a [LostExpired] that the lease was to be renewed, but this process did not run in time: it was
+	// paused, suspended or overloaded.
+	Stalled bool
 }
 
 func (e *LostError) Error() string {

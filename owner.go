@@ -316,7 +316,7 @@ func (o *owner) end(reason LostReason) (n effects) {
 
 // lostError returns the error of a lease that was lost in a round of op. o.mu must be held.
 func (o *owner) lostError(reason LostReason, op string) *LostError {
-	return &LostError{Names: o.state.Names(), Reason: reason, Until: o.state.Validity.Until(), Nodes: o.nodeErrors(op)}
+	return &LostError{Names: o.state.Names(), Reason: reason, Until: o.state.Validity.Until(), Nodes: o.nodeErrors(op), Stalled: reason == LostExpired && o.renew}
 }
 
 // ending returns what becomes of the keys of a lease that is lost for this reason.

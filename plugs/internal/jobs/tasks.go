@@ -107,5 +107,5 @@ func judgeRefusal(name string, refusal error) (again bool, err error) {
 // attempt, or a task that is always too slow would come again for ever.
 func isOutOfTime(loss error) bool {
 	lost, ok := errors.AsType[*redlock.LostError](loss)
-	return ok && (lost.Reason == redlock.LostMaxHold || lost.Reason == redlock.LostExpired)
+	return ok && (lost.Reason == redlock.LostMaxHold || lost.Reason == redlock.LostExpired && !lost.Stalled)
 }

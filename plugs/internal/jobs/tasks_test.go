@@ -5,6 +5,7 @@ import (
 	"errors"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -171,5 +172,26 @@ func TestATaskIsNotDoneByARunThatWasHandedOn(t *testing.T) {
 		again, err := newTasks(l, hourly...).Do(t.Context(), "task", succeed)
 		require.True(t, again)
 		require.ErrorIs(t, err, redlock.ErrHeld)
+	})
+}
+
+// stalling is a clock that jumps, as it does for a process that was paused.
+type stalling struct{ by atomic.Int64 }
+
+func (c *stalling) Now() time.Time { return time.Now().Add(time.Duration(c.by.Load())) }
+
+func (*stalling) AfterFunc(d time.Duration, f func()) func() bool { return time.AfterFunc(d, f).Stop }
+
+// The lease expires as one without renewal does, but the task was not too slow.
+func TestATaskWhoseProcessStalledGoesBack(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var clock stalling
+		l, _ := redlocktest.NewLocker(t, 1, redlock.WithClock(&clock))
+		again, err := newTasks(l).Do(t.Context(), "task", func(ctx context.Context) error {
+			clock.by.Store(int64(time.Minute))
+			return ctx.Err()
+		})
+		require.ErrorContains(t, err, "(expired)")
+		require.True(t, again)
 	})
 }
