@@ -4,11 +4,12 @@ import (
 	"context"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hibiken/asynq"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock"
@@ -16,6 +17,7 @@ import (
 	"github.com/redlock-go/redlock/plugs/asynqlock"
 	"github.com/redlock-go/redlock/plugs/internal/outcome"
 	"github.com/redlock-go/redlock/plugs/internal/outcome/outcometest"
+	"github.com/redlock-go/redlock/redlocktest"
 )
 
 // The bounds of a wait for a task. It may take a TTL, a quarantine, asynq's ShutdownTimeout and several of its checks.
@@ -91,63 +93,52 @@ func (q *testQueue) play(cell outcometest.Cell, taskOpts []asynq.Option, opts ..
 	return stage
 }
 
+// The cells mostly wait, so all three kinds of task play them at once.
 func TestTheTable(t *testing.T) {
 	testmain.Long(t)
-	t.Parallel()
 	_, redis, stop := deployment()
 	defer stop()
-	outcometest.SideBySide(t, outcometest.Cells(), func(t *testing.T, cell outcometest.Cell) { newQueue(t, redis).play(cell, nil) })
+	all := outcometest.Cells()
+	var kinds sync.WaitGroup
+	defer kinds.Wait()
+	kind := func(name string, cells []outcometest.Cell, play func(*testQueue, outcometest.Cell)) {
+		kinds.Go(func() {
+			t.Run(name, func(t *testing.T) {
+				outcometest.SideBySide(t, cells, func(t *testing.T, cell outcometest.Cell) { play(newQueue(t, redis), cell) })
+			})
+		})
+	}
+	kind("defaults", all, func(q *testQueue, cell outcometest.Cell) { q.play(cell, nil) })
+	kind("a period", all, (*testQueue).playWithAPeriod)
+	kind("no retry left", slices.DeleteFunc(outcometest.Cells(), func(c outcometest.Cell) bool { return c.Want == outcome.Failed }),
+		func(q *testQueue, cell outcometest.Cell) { q.play(cell, []asynq.Option{asynq.MaxRetry(0)}) })
 }
 
-// After the task is completed, the period's next task is completed without the handler.
-func TestTheTableWithAPeriod(t *testing.T) {
-	testmain.Long(t)
-	t.Parallel()
-	_, redis, stop := deployment()
-	defer stop()
-	outcometest.SideBySide(t, outcometest.Cells(), func(t *testing.T, cell outcometest.Cell) {
-		q := newQueue(t, redis)
-		stage := q.play(cell, nil, redlock.WithOncePer(time.Hour))
-		if cell.Want == outcome.Succeeded && !cell.CountsAsDone() {
-			return
-		}
-		require.Eventually(t, func() bool { run, _ := stage.Successor.LastRun(t.Context(), "charge"); return run != nil }, atMost, poll)
-		calls := stage.Calls()
-		q.awaitCompleted(q.enqueue())
-		require.Equal(t, calls, stage.Calls())
-	})
+// playWithAPeriod is play, after which the period's next task is completed without the handler.
+func (q *testQueue) playWithAPeriod(cell outcometest.Cell) {
+	stage := q.play(cell, nil, redlock.WithOncePer(time.Hour))
+	if cell.Want == outcome.Succeeded && !cell.CountsAsDone() {
+		return
+	}
+	require.Eventually(q.t, func() bool { run, _ := stage.Successor.LastRun(q.t.Context(), "charge"); return run != nil }, atMost, poll)
+	calls := stage.Calls()
+	q.awaitCompleted(q.enqueue())
+	require.Equal(q.t, calls, stage.Calls())
 }
 
-func TestTheTableWithNoRetryLeft(t *testing.T) {
-	testmain.Long(t)
-	t.Parallel()
-	_, redis, stop := deployment()
-	defer stop()
-	cells := slices.DeleteFunc(outcometest.Cells(), func(c outcometest.Cell) bool { return c.Want == outcome.Failed })
-	outcometest.SideBySide(t, cells, func(t *testing.T, cell outcometest.Cell) {
-		newQueue(t, redis).play(cell, []asynq.Option{asynq.MaxRetry(0)})
-	})
-}
-
-// asynq's default Concurrency is the number of cores, so a task has few others in front of it.
+// asynq hands the tasks of a name to its workers at once.
 func TestShortTasksOfOneNameDoNotGoBack(t *testing.T) {
-	testmain.Long(t)
-	l, redis, stop := deployment()
-	t.Cleanup(stop)
-	q := newQueue(t, redis)
-	const tasks = 20
-	var ids []string
-	for range tasks {
-		ids = append(ids, q.enqueue())
-	}
-	var calls atomic.Int32
-	q.serve(l, func(context.Context) error { calls.Add(1); <-time.After(10 * time.Millisecond); return nil })
-	wentBack := 0
-	for _, id := range ids {
-		if q.awaitCompleted(id).LastErr != "" {
-			wentBack++
+	synctest.Test(t, func(t *testing.T) {
+		l, nodes := redlocktest.NewLocker(t, 1)
+		nodes.At(0).Delay(5 * time.Millisecond)
+		handler := asynqlock.OneAtATime(l, (*asynq.Task).Type)(asynq.HandlerFunc(func(context.Context, *asynq.Task) error {
+			time.Sleep(10 * time.Millisecond)
+			return nil
+		}))
+		var workers sync.WaitGroup
+		for range 20 {
+			workers.Go(func() { assert.NoError(t, handler.ProcessTask(t.Context(), asynq.NewTask("charge", nil))) })
 		}
-	}
-	require.EqualValues(t, tasks, calls.Load())
-	require.Less(t, wentBack, tasks/2)
+		workers.Wait()
+	})
 }
