@@ -219,6 +219,9 @@ var mutantCases = []mutantCase{
 	{m: mutant.OldEvicted, name: "a handover hides the old master's evictions", story: storyOldEvicted},
 	{m: mutant.HeirEvicted, name: "a handover hides the new master's evictions", story: storyHeirEvicted},
 	{m: mutant.HeirAhead, name: "a handover goes to a clock that is ahead", seeds: 200, set: simclient.HandoverRun, with: simclient.Both(simclient.Eagerly, simclient.Lapse), story: storyHeirAhead},
+	{m: mutant.TestModeAnywhere, name: "the test mode votes on a real deployment", seeds: 20, set: simclient.CalmThree, with: simclient.Both(simclient.Rebooted, simclient.InTestMode), story: storyTestModeAnywhere},
+	{m: mutant.RefusalForgotten, name: "the test mode forgets a real deployment when its server is silent", story: storyRefusalForgotten},
+	{m: mutant.EndlessCopy, name: "the copy of a seal admits the test mode for ever", story: storyEndlessCopy},
 }
 
 // moreStories are further situations in which a guard of mutantCases is needed.

@@ -308,6 +308,7 @@ func TestTheReleasedClient(t *testing.T) {
 	startClient(t, released, "-", servers).gets("ok", "init")
 	var stories sync.WaitGroup
 	stories.Go(func() { t.Run("origins", func(t *testing.T) { playOrigins(t, released, present) }) })
+	stories.Go(func() { t.Run("test mode", func(t *testing.T) { playTestMode(t, released) }) })
 	places := make(chan struct{}, 6) // more than t.Parallel has on two cores: most of the time passes in waiting for a TTL
 	for first, programs := range map[string][2]string{"released": {released, present}, "present": {present, released}} {
 		for story, play := range mixedStories {

@@ -135,6 +135,17 @@ func TestTestModeLeavesNothingThatLasts(t *testing.T) {
 	})
 }
 
+// servesForAMinute plays a service without the test mode that outlasts the quarantine.
+func servesForAMinute(t *testing.T, nodes *redlocktest.Nodes) {
+	t.Helper()
+	l := nodes.NewLocker(t, silently)
+	for range 2 { // the first lock needs only a quorum out of quarantine
+		require.NoError(t, l.Do(t.Context(), "other", func(context.Context) error { return nil }))
+		time.Sleep(30 * time.Second)
+	}
+	require.NoError(t, l.Close())
+}
+
 func TestTestModeRefusesARealDeployment(t *testing.T) {
 	initialised := func(opts ...redlock.Option) func(*testing.T, *redlocktest.Nodes) {
 		return func(t *testing.T, nodes *redlocktest.Nodes) {
@@ -152,13 +163,17 @@ func TestTestModeRefusesARealDeployment(t *testing.T) {
 		"of another maxTTL": initialised(redlock.WithMaxTTL(time.Minute)),
 		"of best effort":    func(t *testing.T, nodes *redlocktest.Nodes) { askedOnce(t, nodes, redlock.WithBestEffort()) },
 		"of a later list":   func(t *testing.T, nodes *redlocktest.Nodes) { askedOnce(t, nodes, redlock.WithListVersion(2)) },
-		"by a service that sat out the quarantine": func(t *testing.T, nodes *redlocktest.Nodes) {
-			require.NoError(t, nodes.NewLocker(t, silently).Do(t.Context(), "other", func(context.Context) error { return nil }))
-			time.Sleep(time.Minute)
-		},
+		"by a service that sat out the quarantine": servesForAMinute,
 		"by jobs that never waited": func(t *testing.T, nodes *redlocktest.Nodes) {
 			askedOnce(t, nodes)
 			time.Sleep(2 * time.Hour)
+		},
+		"by a service that a test met a day ago": func(t *testing.T, nodes *redlocktest.Nodes) {
+			askedOnce(t, nodes)
+			askedOnce(t, nodes, redlock.WithUnsafeTestMode(), silently)
+			require.Contains(t, lastingKeys(nodes)[0], "redlock:u:lock:")
+			servesForAMinute(t, nodes)
+			time.Sleep(25 * time.Hour)
 		},
 		"restarted with their data": func(t *testing.T, nodes *redlocktest.Nodes) {
 			initialised()(t, nodes)
@@ -211,6 +226,42 @@ func TestTestModeStaysRefusedAfterARestart(t *testing.T) {
 	})
 }
 
+// The one server that has shown a real deployment speaks for the others, also when it is gone.
+func TestTestModeStaysRefusedWithoutTheServerThatTold(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		nodes := redlocktest.NewNodes(3)
+		production := nodes.NewLocker(t)
+		require.NoError(t, production.Init(t.Context()))
+		require.NoError(t, production.Close())
+		nodes.At(1).Forget()
+		nodes.At(2).Forget()
+		l := nodes.NewLocker(t, redlock.WithUnsafeTestMode(), silently)
+		require.ErrorContains(t, l.Init(t.Context()), refusedReal)
+		nodes.At(0).Kill()
+		for range 3 {
+			refusedInTestMode(t, l)
+			time.Sleep(time.Minute)
+		}
+	})
+}
+
+// A test that cleans up must not take locks from the holders of a real deployment.
+func TestTestModeBreaksNoRealLock(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		production, nodes := redlocktest.NewLocker(t, 3)
+		lease, err := production.Acquire(t.Context(), "job")
+		require.NoError(t, err)
+		inTest := func() *redlock.Locker { return nodes.NewLocker(t, redlock.WithUnsafeTestMode(), silently) }
+		err = inTest().Break(t.Context(), "job", lease.Token())
+		require.ErrorIs(t, err, redlock.ErrConfig)
+		require.ErrorContains(t, err, refusedReal)
+		_, err = inTest().Inspect(t.Context(), "job")
+		require.ErrorContains(t, err, refusedReal)
+		time.Sleep(time.Minute)
+		require.NoError(t, lease.Release(t.Context()))
+	})
+}
+
 func TestTestModeBesideAClientThatAskedFirst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nodes := redlocktest.NewNodes(3)
@@ -255,8 +306,12 @@ func TestTestModeAfterAFailedRun(t *testing.T) {
 		_, err := first.TryAcquire(t.Context(), "job")
 		require.ErrorContains(t, err, testModeLine)
 		require.NoError(t, first.Close())
-		time.Sleep(10 * time.Minute)
-		locksAtOnce(t, nodes.NewLocker(t, redlock.WithUnsafeTestMode(), silently))
+		for _, pause := range []time.Duration{10 * time.Minute, 30 * 24 * time.Hour} {
+			time.Sleep(pause)
+			l := nodes.NewLocker(t, redlock.WithUnsafeTestMode(), silently)
+			locksAtOnce(t, l)
+			require.NoError(t, l.Close())
+		}
 	})
 }
 
@@ -284,4 +339,54 @@ func TestTestModeLosesALeaseToAFlush(t *testing.T) {
 		require.ErrorIs(t, context.Cause(lease.Context()), redlock.ErrLost)
 		locksAtOnce(t, l)
 	})
+}
+
+// playTestMode is the part of TestTheReleasedClient in which the released client meets the test mode and its key.
+func playTestMode(t *testing.T, released string) {
+	const sealKey, copyKey = "redlock:seal:lock:", "redlock:u:lock:"
+	server := redistest.Start(t, 1, redisproc.Options{})[0]
+	admin := redistest.Admin(t, server)
+	get := func(key string) string { return admin.Get(t.Context(), key).Val() }
+	await := func(is func() bool) { require.Eventually(t, is, time.Minute, 5*time.Millisecond) }
+	inTest := func() *redlock.Locker {
+		return locktest.OverRealGroup(t, redlock.Universal(admin), redlock.WithUnsafeTestMode(), silently)
+	}
+	on := func(name string) *clientProcess { return startClient(t, released, name, []*redis.Client{admin}) }
+
+	// The released client asks first. The test mode leaves its seal and its quarantine as they are.
+	service, later := on("of-service"), on("of-test")
+	require.Contains(t, service.gets("error", "acquire"), "quarantined")
+	await(func() bool { return get(sealKey) != "" })
+	fresh := get(sealKey)
+	test := inTest()
+	_, err := test.TryAcquire(t.Context(), "of-test")
+	require.NoError(t, err)
+	await(func() bool { return get(copyKey) == fresh })
+	require.Equal(t, fresh, get(sealKey))
+	require.Positive(t, admin.PTTL(t.Context(), "redlock:quarantine:lock:").Val())
+	require.Contains(t, later.gets("error", "acquire"), "quarantined")
+
+	// After the quarantine they exclude each other, also once the released client has taken the time from the seal.
+	service.acquire()
+	later.gets("held", "acquire")
+	await(func() bool { return get(sealKey) != fresh })
+	_, err = inTest().TryAcquire(t.Context(), "of-service")
+	require.ErrorIs(t, err, redlock.ErrHeld)
+	service.release()
+	require.NoError(t, test.Close())
+
+	// The copy alone stands on a restarted server. It spares no quarantine, and hides no real deployment.
+	restart := func() {
+		require.NoError(t, server.Restart(t.Context(), true))
+		require.NoError(t, admin.Set(t.Context(), copyKey, fresh, 0).Err())
+	}
+	for _, c := range []*clientProcess{service, later} {
+		require.NoError(t, c.cmd.Process.Kill())
+	}
+	restart()
+	on("-").gets("ok", "init")
+	refusedInTestMode(t, inTest())
+	on("job").gets("ok", "acquire")
+	restart()
+	require.Contains(t, on("job").gets("error", "acquire"), "quarantined")
 }

@@ -105,7 +105,7 @@ func (d *Deployment) part(i int) {
 // is left over (see seal.LeftOver) costs the node's own vote.
 func (d *Deployment) SawForeign(i int, spec seal.Spec, got seal.Seal, text string) error {
 	err := diag.Wrong("node "+d.Names[i], "", fmt.Sprintf("is sealed for another setting: it has %s, this client has %s; %s", got.Describe(text), spec, got.Advice(spec)))
-	d.setForeign(i, foreignSeal{err, !got.LeftOver(spec), got.Mode == seal.Retired && got.List == spec.List})
+	d.setForeign(i, foreignSeal{err: err, ends: !got.LeftOver(spec), retired: got.Mode == seal.Retired && got.List == spec.List})
 	return err
 }
 
@@ -125,6 +125,7 @@ type foreignSeal struct {
 	err     error // the ConfigError that it makes; nil for none
 	ends    bool  // no vote counts anywhere
 	retired bool  // the node was taken out of this list, which goes on with another in its place
+	lasts   bool  // it stands whatever the node shows later, and while the node is silent
 }
 
 // rewritten records that node i bears another seal now.
@@ -137,6 +138,9 @@ func (d *Deployment) rewritten(i int) {
 // notForeign records that node i bears no foreign seal (any more), or cannot be asked
 // for it. The mutex is held.
 func (d *Deployment) notForeign(i int) {
+	if d.foreign[i].lasts {
+		return
+	}
 	if d.foreign[i].ends {
 		d.nForeign.Add(-1)
 	}

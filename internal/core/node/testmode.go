@@ -14,40 +14,54 @@ import (
 // This file is the unsafe test mode. Its clients need no seal and write none, so they leave nothing that another
 // setting could trip over. A seal that they find is another client's, and shows one of two things:
 //
-//   - A real deployment. The node is refused for the life of the Locker, since after a restart it would look new.
+//   - A real deployment. No vote counts for the life of the Locker, since after a restart its servers would look new.
 //   - A client that asked a throw-away server first. Its seal is fresh, and is passed over with a warning. That client
-//     may go on to outlast the quarantine, after which its seal is like a real deployment's. So a copy of the fresh
-//     seal is left under a key of the mode's own, which stands where other modes have the origin.
+//     may go on to outlast the quarantine, which takes the time from its seal. So a copy of the fresh seal is left
+//     under a key of the mode's own, which stands where other modes have the origin. No other mode reads that key.
 
-// freshFor is how long after its quarantine a seal is taken for that of a client that asked first: time enough for
-// a person to read the error and try again.
-const freshFor = time.Hour
+// How long after its quarantine a seal is taken for that of a client that asked first. No round trip matters to them.
+const (
+	freshFor  = time.Hour      // time enough for a person to read the error and try again
+	copiedFor = 24 * time.Hour // longer than tests run beside such a client; after that it is a service in earnest
+)
 
-// isFresh reports whether a seal was begun by a request a short while ago. Init writes no time, and a client that has
-// outlasted the quarantine takes the time away.
-func isFresh(s seal.Seal, wall time.Duration) bool {
-	return s.Mode == seal.Strict && s.List == 0 && wall < s.At+seal.Quarantine(s.MaxTTL)+freshFor
+// isBegunWithin reports whether a request began the seal, and its quarantine ended less than span ago. Init writes no
+// time, and a client that has outlasted the quarantine takes the time away.
+func isBegunWithin(s seal.Seal, span, wall time.Duration) bool {
+	return s.Mode == seal.Strict && s.List == 0 && wall < s.At+seal.Quarantine(s.MaxTTL)+span
+}
+
+// isReal reports whether a check shows a real deployment.
+func isReal(r *backend.Reply, wall time.Duration) bool {
+	if r.Seal == "" || r.Seal == r.Origin { // no other client has come, or stayed
+		return false
+	}
+	got, _ := seal.Parse(r.Seal)
+	if got.Corrects(r.Origin) {
+		copied, _ := seal.Parse(r.Origin)
+		return !isBegunWithin(copied, copiedFor, wall)
+	}
+	return !isBegunWithin(got, freshFor, wall)
 }
 
 // readInTestMode is readSeal for the test mode.
 func (n *State) readInTestMode(r *backend.Reply, now clock.Moment) eligibility {
 	got, _ := seal.Parse(r.Seal)
-	copied := got.Corrects(r.Origin)
-	if n.production == nil && r.Seal != "" && !copied && !isFresh(got, now.Wall) {
+	if n.production == nil && isReal(r, now.Wall) {
 		n.production = diag.Wrong("node "+n.Name, "", fmt.Sprintf("belongs to a real deployment, which test mode would make unsafe: it has %s; "+
 			"leave out %s, or if it is a throw-away server, give all its clients the test mode, flush it and start them again", got.Describe(r.Seal), diag.TestMode))
+		n.Deployment.setForeign(n.Place, foreignSeal{err: n.production, ends: true, lasts: true})
 	}
 	if n.production != nil {
 		n.needSeal = false
 		n.shows(seal.Foreign, false, false)
-		n.Deployment.setForeign(n.Place, foreignSeal{err: n.production, ends: true})
 		return eligibility{vote: vote.Foreign, foreign: true, err: n.production}
 	}
 	if r.Seal != "" && !n.passedOver {
 		n.passedOver, n.notes = true, append(n.notes, Note{PassedOver: true})
 	}
 	// The copy waits for the other nodes as a seal does: one of them may show a real deployment.
-	wants, shown := r.Seal != "" && !copied, seal.Ours
+	wants, shown := r.Seal != "" && !got.Corrects(r.Origin), seal.Ours
 	if wants {
 		shown = seal.Missing
 	}

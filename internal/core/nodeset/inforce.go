@@ -17,10 +17,13 @@ import (
 
 // RequireInForce returns a *diag.Config if a node's seal outdates this list, and the error of NoMajority if too few
 // nodes show theirs. One such seal is enough, so it waits for every node that is not known to be down. It writes
-// nothing. On a Cluster it reads the seals of the buckets of name.
+// nothing. On a Cluster it reads the seals of the buckets of name. For the test mode no real deployment is in force.
 func (s *Set) RequireInForce(ctx context.Context, name, bucket string) error {
 	answers, err := s.askSeals(ctx, name, bucket)
 	reportSealedTTL(ctx, answers)
+	if refusal := s.Deployment.ForeignError(); refusal != nil && s.Mode == seal.Test {
+		return refusal
+	}
 	shown := 0
 	var failed *multierror.Error
 	for i := range answers {

@@ -394,6 +394,13 @@ const (
 	// HeirAhead ends it although the new master's clock is ahead (H22).
 	HeirAhead
 
+	// TestModeAnywhere lets the test mode vote on the servers of a real deployment (H43).
+	TestModeAnywhere
+	// RefusalForgotten lets it vote when the server that showed a real deployment is silent (H43).
+	RefusalForgotten
+	// EndlessCopy lets the copy of a seal admit it beside a service for ever (H43).
+	EndlessCopy
+
 	// End is one more than the last.
 	End
 )

@@ -232,6 +232,12 @@ func Endures(g *Simulation) { g.endures = true }
 // Others adds a client that lists three of the five nodes.
 func Others(g *Simulation) { g.stranger(3, TTL) }
 
+// InTestMode adds a client in the unsafe test mode, which must never get a lock.
+func InTestMode(g *Simulation) {
+	g.stranger(len(g.Nodes), TTL)
+	g.clients[len(g.clients)-1].deployment.Mode = seal.Test
+}
+
 // mutantRuns is from how many first seeds MedianSeeds looks for a fault.
 var mutantRuns = flag.Int("mutant.runs", 1, "from how many starts the simulator looks for a mutant; the median is printed")
 
