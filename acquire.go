@@ -332,6 +332,7 @@ func (r *request) attempt(ctx context.Context, turn *node.Turn) (*Lease, error) 
 	if err == nil {
 		return r.startLease(ctx, o)
 	}
+	o.awaitUndo(ctx)
 	first := !r.cleared
 	if err = r.explainLoss(ctx, o, err); first && r.cleared {
 		return r.attempt(ctx, turn)
@@ -384,6 +385,7 @@ func (r *request) startLease(ctx context.Context, o *owner) (*Lease, error) {
 		r.l.lines.Won(&o.inLine, r.waiter) // callers of this process wait behind it, and may be handed it
 	}
 	o.watch()
+	o.spread(ctx)
 	if err := o.confirmValid(); err != nil {
 		return nil, r.explainLoss(ctx, o, err)
 	}

@@ -112,6 +112,9 @@ func (o *owner) Answered(c *node.Call, a *node.Answer) {
 		}
 	case backend.Extend:
 		n = o.extendDecided(o.state.RecordExtend(i, c.Seq, a, clock.Read(o.l.settings.clock)))
+		if s := &o.state; o.decided != nil && (s.Phase == protocol.Left || s.Phase == protocol.Held && !s.AwaitsAny()) {
+			o.signal() // only spread waits in these phases
+		}
 	case backend.Raise:
 		if o.state.Phase == protocol.Acquiring && o.state.Fence.WriteBack.Verdict == vote.Undecided && o.state.RecordWriteBack(i, a) != vote.Undecided {
 			o.signal()

@@ -105,7 +105,13 @@ func (o *owner) sendExtends(round uint32, ttl time.Duration, now clock.Moment, r
 	o.l.lists.Votes()
 	calls := o.l.nodes.CallSet()
 	for i, v := range o.l.nodes.Voters {
-		v.Submit(calls.Put(i, node.Call{Op: backend.Extend, Seq: round, Token: &o.state.Token, TTL: ttl, Sink: o, Patient: redial}), now, false)
+		c := node.Call{Op: backend.Extend, Seq: round, Token: &o.state.Token, TTL: ttl, Sink: o, Patient: redial}
+		if o.state.OnlyMine {
+			o.mu.Lock()
+			c.Refills = o.state.MayRefill(i)
+			o.mu.Unlock()
+		}
+		v.Submit(calls.Put(i, c), now, false)
 	}
 }
 

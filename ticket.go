@@ -169,8 +169,8 @@ func (le *Lease) giveAway(ctx context.Context, stands time.Duration) (t token.Ti
 func (o *owner) cutToMaxTTL(offered clock.Moment) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if most := o.l.settings.maxTTL; o.state.TTL > most {
-		o.state.Shorten(offered, most)
+	if o.isLong() {
+		o.state.Shorten(offered, o.l.settings.maxTTL)
 		o.schedule()
 	}
 }
@@ -381,7 +381,49 @@ func (r *request) adopt(ctx context.Context) (*Lease, error) {
 		return nil, err
 	}
 	o.watch()
+	o.spread(ctx)
 	return newLease(ctx, o), nil
+}
+
+// isLong reports whether the token's keys outlast a quarantine, as only those of package redsync can.
+func (o *owner) isLong() bool { return o.state.TTL > o.l.settings.maxTTL }
+
+// spread writes a long lease that was just won to the nodes beyond its quorum, by a round of extends. Only their keys let
+// it outlast the restart of a node. A node in quarantine got no acquire, and a slow one gets none if the program exits. So
+// spread waits for all, for at most a twentieth of the TTL, as redsync does. No caller has the lease yet.
+func (o *owner) spread(ctx context.Context) {
+	if !o.isLong() || len(o.state.Nodes) == 1 {
+		return
+	}
+	o.mu.Lock()
+	o.decided = o.l.newSignal()
+	o.mu.Unlock()
+	if sent, _ := o.beginExtend(o.state.TTL, o.state.Generation); sent && !o.opts.byValue.FailsFast {
+		ctx, cancel := context.WithTimeout(ctx, o.state.TTL/20)
+		defer cancel()
+		_ = o.await(ctx) // the lease stands without them
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.dropSignal()
+}
+
+// awaitUndo waits until the nodes that had set the long key of a failed attempt have run its undoing: a program may exit at the error.
+func (o *owner) awaitUndo(ctx context.Context) {
+	if !o.isLong() {
+		return
+	}
+	var set []int
+	o.mu.Lock()
+	for i := range o.state.Nodes {
+		if o.state.Nodes[i].Code == backend.OK {
+			set = append(set, i)
+		}
+	}
+	o.mu.Unlock()
+	if set != nil { // a node runs its calls in order
+		inspect.Look(ctx, o.l.nodes, &o.state.Token, set)
+	}
 }
 
 // adoption counts the answers to the extends of adopt as the votes of an acquire.

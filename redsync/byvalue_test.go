@@ -190,3 +190,76 @@ func TestATicketThatFails(t *testing.T) {
 		requireKey(t, nodes, "job", m.Value(), time.Hour)
 	})
 }
+
+// An Extend that arrives after the expiry does not bring the lock back, which somebody else has had meanwhile.
+func TestAnExtendThatComesLate(t *testing.T) {
+	for _, n := range []int{1, 3} {
+		synctest.Test(t, func(t *testing.T) {
+			d := newMemory(t, n)
+			m := locked(t, d.redsync("a"), "job")
+			time.Sleep(7 * time.Second)
+			onAll(d.Nodes, (*redlocktest.Node).Hang)
+			time.AfterFunc(2*time.Second, func() { onAll(d.Nodes, (*redlocktest.Node).Resume) })
+			fails(t, redsync.ErrExtendFailed)(m.Extend())
+			requireKey(t, d.Nodes, "job", "", 0)
+			fails(t, redsync.ErrLockAlreadyExpired)(m.Unlock())
+		})
+	}
+}
+
+// No quarantine protects a long lock, so it has to stand on every server when Lock or an Extend by value returns.
+func TestALongLockStandsEverywhere(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := newMemory(t, 3)
+		rs, hour := d.redsync("a"), redsync.WithExpiry(time.Hour)
+		isLongOnThird := func(name string) bool {
+			_, left, _ := d.At(2).Get(name)
+			return left > 59*time.Minute
+		}
+		short := locked(t, rs, "extended")
+		d.At(2).Delay(time.Second)
+		succeeds(t)(d.redsync("b").NewMutex("extended", redsync.WithValue(short.Value()), hour).Extend())
+		require.True(t, isLongOnThird("extended"))
+		require.NoError(t, d.redsync("c").NewMutex("far", hour).Lock())
+		require.True(t, isLongOnThird("far"))
+
+		d.At(2).Delay(0)
+		d.At(2).Flush()
+		locked(t, rs, "finds the quarantine")
+		require.NoError(t, rs.NewMutex("in quarantine", hour).Lock())
+		require.True(t, isLongOnThird("in quarantine"))
+	})
+}
+
+func TestHowLongLockWaitsForAServerThatHangs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := newMemory(t, 3)
+		rs := d.redsync("a")
+		took := func(name string, options ...redsync.Option) time.Duration {
+			start := time.Now()
+			locked(t, rs, name, options...)
+			return time.Since(start)
+		}
+		require.Zero(t, took("healthy", redsync.WithExpiry(time.Hour)))
+		d.At(2).Hang()
+		require.Zero(t, took("short"))
+		require.Zero(t, took("fails fast", redsync.WithExpiry(time.Hour), redsync.WithFailFast(true)))
+		require.Equal(t, time.Second, took("long", redsync.WithExpiry(20*time.Second)))
+	})
+}
+
+// A program that exits at the error would leave the key for the whole expiry.
+func TestAFailedLockLeavesNoLongKey(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := newMemory(t, 3)
+		d.At(0).Delay(10 * time.Millisecond)
+		d.At(1).Delay(50 * time.Millisecond)
+		d.At(2).Delay(50 * time.Millisecond)
+		rs := d.redsync("a")
+		locked(t, rs, "connects")
+		d.At(1).Demote()
+		d.At(2).Demote()
+		require.ErrorIs(t, rs.NewMutex("job", redsync.WithExpiry(time.Hour)).TryLock(), redlock.ErrNoQuorum)
+		require.NotContains(t, d.At(0).Keys(), "job")
+	})
+}

@@ -54,7 +54,7 @@ func (m *Mutex) TryLockContext(ctx context.Context) error {
 }
 
 func (m *Mutex) lock(ctx context.Context, k *link, wait time.Duration, sitsOut bool) error {
-	terms := token.ByValue{SetsAgain: m.again}
+	terms := token.ByValue{SetsAgain: m.again, FailsFast: m.failFast}
 	if m.newValue != nil {
 		var err error
 		if terms.Value, err = m.newValue(); err != nil {
@@ -82,7 +82,9 @@ func (m *Mutex) lock(ctx context.Context, k *link, wait time.Duration, sitsOut b
 		_ = lease.Release(ctx)
 		return err
 	}
-	m.hold(k, lease)
+	if err := m.hold(k, lease); err != nil { // its keys expire about now
+		return errors.Join(ErrFailed, err)
+	}
 	return nil
 }
 

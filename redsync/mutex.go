@@ -27,6 +27,7 @@ type Mutex struct {
 	timeoutFactor float64                // zero for none
 	newValue      func() (string, error) // nil for the lock's own tokens
 	again         bool                   // WithSetNXOnExtend
+	failFast      bool
 
 	mu    sync.Mutex
 	value string // of the lock that was had last, or was given
@@ -67,14 +68,18 @@ func (m *Mutex) last() (*redlock.Lease, string) {
 	return m.lease, m.value
 }
 
-// hold makes a lease that of the mutex.
-func (m *Mutex) hold(k *link, lease *redlock.Lease) {
+// hold makes a lease that of the mutex, unless it has ended: the check of the clients may take longer than the expiry.
+func (m *Mutex) hold(k *link, lease *redlock.Lease) error {
+	if err := lease.Err(); err != nil {
+		return err
+	}
 	if m.redsync.given == nil {
 		shared.keep(k, lease)
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.lease, m.value = lease, lease.Token()
+	return nil
 }
 
 // call runs f with an open link, and with a context that also ends with Close. It refuses clients that change keys.
@@ -129,6 +134,9 @@ func (m *Mutex) unlock(ctx context.Context, k *link) error {
 		if ended = lease.Err(); !errors.Is(ended, redlock.ErrLost) {
 			ended = lease.Release(ctx)
 		}
+		if errors.Is(ended, redlock.ErrClosed) && !errors.Is(ended, redlock.ErrLost) {
+			lease, ended = nil, nil // an earlier Unlock failed, and its Locker has closed since
+		}
 	case value == "":
 		ended = redlock.ErrReleased
 	}
@@ -171,7 +179,7 @@ func (m *Mutex) free(ctx context.Context, k *link, value string) (redlock.Status
 }
 
 // wasTaken reports whether a lease has ended because the servers no longer had its key. The Extend that found this
-// may have set the key again, so the key proves nothing.
+// may have set the key again on some of them, so the key proves nothing.
 func wasTaken(err error) bool { return wasLost(err, redlock.LostTaken, redlock.LostBroken) }
 
 // Extend is ExtendContext without a context.
@@ -222,14 +230,15 @@ func (m *Mutex) adopt(ctx context.Context, k *link, value string) error {
 	if err := checkValue(value); err != nil {
 		return err
 	}
-	lease, err := k.locker.TryAcquire(outside{ctx}, m.name, redlock.WithTTL(m.expiry), byValue(token.ByValue{Value: value, Adopts: true, SetsAgain: m.again}))
+	terms := token.ByValue{Value: value, Adopts: true, SetsAgain: m.again, FailsFast: m.failFast}
+	lease, err := k.locker.TryAcquire(outside{ctx}, m.name, redlock.WithTTL(m.expiry), byValue(terms))
 	if err == nil {
 		err = m.redsync.checkKeys(ctx, k, m.name)
 	}
-	if err == nil {
-		m.hold(k, lease)
+	if err != nil {
+		return err
 	}
-	return err
+	return m.hold(k, lease)
 }
 
 // outside is a context that carries no lease. Under one of the same lock, adopt would count as a nested acquire.

@@ -70,9 +70,10 @@ func WithTimeoutFactor(factor float64) Option {
 	return OptionFunc(func(m *Mutex) { m.timeoutFactor = factor })
 }
 
-// WithFailFast asks for what Lock, Extend and Unlock always do for a mutex that holds its lock: they return once a
-// quorum has answered, and the other servers still get the command. So false changes nothing.
-func WithFailFast(bool) Option { return OptionFunc(func(*Mutex) {}) }
+// WithFailFast lets Lock return once a quorum has answered, also with an expiry above the max TTL, for which it would wait
+// for all servers. The other servers still get the lock, unless the program exits first. With a shorter expiry Lock
+// always returns then, as do Extend and Unlock of a mutex that holds its lock.
+func WithFailFast(failFast bool) Option { return OptionFunc(func(m *Mutex) { m.failFast = failFast }) }
 
 // WithShufflePools asks that no server is always the first. That is always so, since all are asked at once.
 func WithShufflePools(bool) Option { return OptionFunc(func(*Mutex) {}) }

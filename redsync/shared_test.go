@@ -1,12 +1,14 @@
 package redsync_test
 
 import (
+	"context"
 	"fmt"
 	"runtime"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	goredislib "github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock"
@@ -133,5 +135,49 @@ func TestTryLockDoesNotTakeTheClientsTimeout(t *testing.T) {
 		start := time.Now()
 		require.ErrorIs(t, d.redsync("a").NewMutex("job").TryLock(), redlock.ErrHeld)
 		require.Less(t, time.Since(start), time.Second)
+	})
+}
+
+// The Locker of the first Unlock has closed during the outage, with the deletes that it owed.
+func TestUnlockAgainAfterAnOutage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := newMemory(t, 1)
+		m := locked(t, d.redsync("a"), "job", redsync.WithExpiry(time.Hour))
+		d.At(0).Kill()
+		fails(t, redlock.ErrNoQuorum)(m.Unlock())
+		time.Sleep(3 * time.Minute)
+		d.At(0).Start()
+		d.At(0).Put("job", m.Value(), time.Hour)
+		time.Sleep(time.Second)
+		succeeds(t)(m.Unlock())
+		requireKey(t, d.Nodes, "job", "", 0)
+	})
+}
+
+// busy is a client whose connections are all in use: its first call fails, and the second takes 9 s.
+type busy struct {
+	goredislib.UniversalClient
+
+	calls int
+}
+
+func (c *busy) Eval(_ context.Context, _ string, keys []string, _ ...any) *goredislib.Cmd {
+	if c.calls++; c.calls == 1 {
+		return goredislib.NewCmdResult(nil, goredislib.ErrPoolTimeout)
+	}
+	time.Sleep(9 * time.Second)
+	return goredislib.NewCmdResult(keys[0], nil)
+}
+
+func TestALockThatExpiresDuringTheCheckOfItsClient(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := newMemory(t, 1)
+		mutex := func(options ...redsync.Option) *redsync.Mutex {
+			nodes := func(bool) ([]redlock.Node, error) { return d.Nodes.Nodes(), nil }
+			return over(t, &source.Pool{ID: t.Name(), Client: &busy{}, Nodes: nodes}).NewMutex("job", options...)
+		}
+		require.ErrorIs(t, mutex().Lock(), redsync.ErrFailed)
+		d.At(0).Put("job", "old", time.Second)
+		fails(t, redsync.ErrExtendFailed)(mutex(redsync.WithValue("old")).Extend())
 	})
 }

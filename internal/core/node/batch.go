@@ -203,7 +203,7 @@ func (l *Pipeline) add(b *Batch, c *Call, now clock.Moment) (check bool) {
 		check = true
 	case backend.Extend:
 		k.TTL, k.Label, k.MarkKey = c.TTL, t.Label, backend.MarkKey(t.Key, t.ID)
-		if t.OnlyMine {
+		if t.OnlyMine && !c.Refills {
 			k.MarkKey = t.Key
 		}
 		k.NotAfter = l.n.stamp(now.Instant)

@@ -34,6 +34,7 @@ type Call struct {
 	retried bool               // it had its second chance: a connection that broke, an extend that was Stale
 	Patient bool               // the caller has nothing better to ask: wait for a probe instead of failing fast
 	Owed    bool               // Own is sent again, as an owed delete is, until the node has run it
+	Refills bool               // an Extend sets an absent key, although its Token is OnlyMine
 	Undo    bool               // a release of an attempt that failed: needed only where something was sent
 }
 

@@ -31,7 +31,7 @@ type Token struct {
 	Several  *Several      // of AcquireAll; nil for one name
 	Shared   bool          // of AcquireShared
 	Recurs   bool          // a later lease may have the same ID, so no delete of it is owed
-	OnlyMine bool          // its extends set no key that is absent
+	OnlyMine bool          // its extends set no key that is absent, but for one that Refills
 	Proposal *Proposal     // of a fence; nil without WithFencing
 	Turn     *Turn         // nil unless its acquire heeds the queue
 

@@ -28,6 +28,7 @@ var (
 	errReaddedEarlier = errors.New("the key had been set again and does not count yet")
 	errOther          = errors.New("another holder has the key")
 	errBroken         = errors.New("the lease was freed with Break")
+	errAbsent         = errors.New("the key is gone")
 	errStale          = errors.New("the extend reached the node too late, so it wrote nothing")
 )
 
@@ -131,6 +132,8 @@ func (s *State) whyUncounted(i int, a *node.Answer, now clock.Instant) error {
 	switch n := &s.Nodes[i]; {
 	case a.Err != nil:
 		return a.Err
+	case a.Code == backend.Broken && s.OnlyMine:
+		return errAbsent
 	case a.Code != backend.Mine:
 		return extendError(a.Code)
 	case a.Quarantined && !n.Backing.Lasts(now):

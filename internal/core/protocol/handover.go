@@ -64,8 +64,13 @@ func (s *State) Redeem(t *token.Ticket) {
 
 // TakeValue makes the attempt one of package redsync.
 func (s *State) TakeValue(terms *token.ByValue) {
-	s.ID, s.Recurs, s.OnlyMine = cmp.Or(terms.Value, s.ID), terms.MayRecur(), terms.Adopts && !terms.SetsAgain
+	s.ID, s.Recurs, s.OnlyMine = cmp.Or(terms.Value, s.ID), terms.MayRecur(), !terms.SetsAgain
 }
+
+// MayRefill reports whether an extend of a token that is OnlyMine may set an absent key on node i. That is so where the
+// node did not count in the last round that succeeded, and so on no quorum. Whoever has the value takes a quorum of its keys
+// for an unbroken lock, and an extend may arrive after the expiry, when another holder has come and gone.
+func (s *State) MayRefill(i int) bool { return !s.Nodes[i].Confirmed }
 
 // AdoptionVote returns the vote of a node that was asked to extend a key which the caller knows only by its value. A
 // node in quarantine has none: the caller has no earlier vote of it that could still back the key.

@@ -129,8 +129,19 @@ func (s *State) ShouldUndo(i int) bool {
 }
 
 // HasSeenBreak reports whether a node's latest answer was that Break, or a ticket's redeemer, has ended the token.
+// To a token that is OnlyMine every absent key gives that answer, so it learns of no Break.
 func (s *State) HasSeenBreak() bool {
-	return slices.ContainsFunc(s.Nodes, func(n Node) bool { return n.Code == backend.Broken })
+	return !s.OnlyMine && slices.ContainsFunc(s.Nodes, func(n Node) bool { return n.Code == backend.Broken })
+}
+
+// AwaitsAny reports whether the latest round still lacks the answer of some node.
+func (s *State) AwaitsAny() bool {
+	for i := range s.Nodes {
+		if s.Awaits(i) {
+			return true
+		}
+	}
+	return false
 }
 
 // Awaits reports whether the round that is open still lacks the answer of node i.
