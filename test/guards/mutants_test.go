@@ -222,6 +222,15 @@ var mutantCases = []mutantCase{
 	{m: mutant.TestModeAnywhere, name: "the test mode votes on a real deployment", seeds: 20, set: simclient.CalmThree, with: simclient.Both(simclient.Rebooted, simclient.InTestMode), story: storyTestModeAnywhere},
 	{m: mutant.RefusalForgotten, name: "the test mode forgets a real deployment when its server is silent", story: storyRefusalForgotten},
 	{m: mutant.EndlessCopy, name: "the copy of a seal admits the test mode for ever", story: storyEndlessCopy},
+	{m: mutant.ExpiryDeletes, name: "a mutex deletes at its expiry what another has extended", story: storyExtendedElsewhere},
+	{m: mutant.RecurringDebt, name: "a delete is owed for a value that recurs", story: storyValueRecurs},
+	{m: mutant.LabelledValue, name: "an acquire takes an equal value for its own", story: storyEqualValues},
+	{m: mutant.AdoptsAbsent, name: "an Extend by value sets an absent key", story: storyOldValue},
+	{m: mutant.RefillsQuorum, name: "a late Extend brings a mutex's lock back", story: storyExtendAfterExpiry},
+	{m: mutant.AdoptsInQuarantine, name: "an Extend by value counts in quarantine", story: storyAdoptedInQuarantine},
+	{m: mutant.AdoptionUndone, name: "an Extend by value that failed is undone", story: storyAdoptionGivenUp},
+	{m: mutant.BareQuorum, name: "a long lock stands only where it had a vote", story: storyLongLockInRestarts},
+	{m: mutant.LongAfterOffer, name: "a long lock relies on keys that an offer has exposed to a cut", story: storyLongOfferSwept},
 }
 
 // moreStories are further situations in which a guard of mutantCases is needed.

@@ -401,6 +401,25 @@ const (
 	// EndlessCopy lets the copy of a seal admit it beside a service for ever (H43).
 	EndlessCopy
 
+	// ExpiryDeletes deletes the keys of a redsync mutex at its own expiry (H42).
+	ExpiryDeletes
+	// RecurringDebt owes the delete of a value that the next holder may have (H2).
+	RecurringDebt
+	// LabelledValue labels an acquire with a program's value, which then takes an equal one for its own (H2).
+	LabelledValue
+	// AdoptsAbsent lets an extend by value set a key that is absent (H4).
+	AdoptsAbsent
+	// RefillsQuorum lets the extend of a redsync mutex set absent keys on a quorum (H4).
+	RefillsQuorum
+	// AdoptsInQuarantine counts an extend by value on a node in quarantine (H8).
+	AdoptsInQuarantine
+	// AdoptionUndone deletes the keys after an extend by value has failed (H42).
+	AdoptionUndone
+	// BareQuorum leaves a lock above the max TTL on the nodes that voted for it (H8).
+	BareQuorum
+	// LongAfterOffer keeps a validity above the max TTL after an offer that failed (H16).
+	LongAfterOffer
+
 	// End is one more than the last.
 	End
 )
