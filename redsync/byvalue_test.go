@@ -263,3 +263,24 @@ func TestAFailedLockLeavesNoLongKey(t *testing.T) {
 		require.NotContains(t, d.At(0).Keys(), "job")
 	})
 }
+
+// An eviction of another key begins a quarantine, and the lock's keys are still there.
+func TestExtendInAQuarantine(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := newMemory(t, 3)
+		a, b, nodes := d.redsync("a"), d.redsync("b"), d.Nodes
+		onAll(nodes, func(n *redlocktest.Node) { n.SetMaxMemory(1<<20, "allkeys-lru") })
+		m := locked(t, a, "job", redsync.WithExpiry(time.Minute))
+		onAll(nodes, func(n *redlocktest.Node) {
+			n.Put("page", "text", time.Hour)
+			n.Evict("page")
+		})
+		time.Sleep(2 * time.Second)
+		elsewhere := b.NewMutex("job", redsync.WithValue(m.Value()))
+		fails(t, redlock.ErrQuarantined)(elsewhere.Extend())
+		succeeds(t)(m.Extend())
+		succeeds(t)(m.Valid())
+		succeeds(t)(elsewhere.Unlock())
+		requireKey(t, nodes, "job", "", 0)
+	})
+}

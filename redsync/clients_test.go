@@ -3,6 +3,7 @@ package redsync_test
 import (
 	"context"
 	"fmt"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -174,17 +175,18 @@ func TestAClientThatChangesKeys(t *testing.T) {
 
 func TestOneRedsyncForEachRequest(t *testing.T) {
 	client := clientOf(t, declared(t))
-	connections := func() string { return redistest.Info(client.Info(t.Context()).Val(), "total_connections_received") }
-	var first string
-	for i := range 50 {
+	connections := func() int {
+		n, err := strconv.Atoi(redistest.Info(client.Info(t.Context()).Val(), "total_connections_received"))
+		require.NoError(t, err)
+		return n
+	}
+	before := connections()
+	for range 50 {
 		m := over(t, goredis.NewPool(client)).NewMutex("job")
 		require.NoError(t, m.Lock())
 		succeeds(t)(m.Unlock())
-		if i == 0 {
-			first = connections()
-		}
 	}
-	require.Equal(t, first, connections())
+	require.Less(t, connections()-before, 10, "those of one Locker, some of which open in the background")
 }
 
 func TestTheSwitchForTests(t *testing.T) {

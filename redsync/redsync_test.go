@@ -232,8 +232,8 @@ func TestALockThatHasExpired(t *testing.T) {
 // A waiter of the same process gets a value and an expiry of its own, and not the rest of its predecessor's.
 func TestNoLockIsHandedOver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a, _, nodes := two(t)
-		hour := redsync.WithExpiry(time.Hour)
+		l, nodes := redlocktest.NewLocker(t, 1, redlock.WithKeyPrefix("")) // of three, the release may reach one after the waiter
+		a, hour := redsync.Over(l), redsync.WithExpiry(time.Hour)
 		m, next := locked(t, a, "job", hour), a.NewMutex("job", hour)
 		time.AfterFunc(2*time.Second, func() { _, _ = m.Unlock() })
 		require.NoError(t, next.Lock())
@@ -302,8 +302,8 @@ func TestLockSitsOutNoQuarantineWithoutEnd(t *testing.T) {
 
 func TestLockSitsOutAQuarantine(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a, _, nodes := two(t)
 		for _, tries := range []int{1, 32} {
+			a, _, nodes := two(t) // anew: the third node may still be in quarantine, where nobody would see its second flush
 			m := a.NewMutex("job", redsync.WithTries(tries))
 			onAll(nodes, (*redlocktest.Node).Flush)
 			start := time.Now()

@@ -103,6 +103,7 @@ func TestClose(t *testing.T) {
 		time.AfterFunc(time.Second, func() { _ = b.Close() })
 		require.ErrorIs(t, b.NewMutex("job").Lock(), redlock.ErrClosed)
 		require.ErrorIs(t, b.NewMutex("free").Lock(), redlock.ErrClosed)
+		synctest.Wait() // until that Close has returned
 		require.NoError(t, m.Lease().Err())
 
 		require.NoError(t, a.Close())
