@@ -359,7 +359,7 @@ func playTestMode(t *testing.T, released string) {
 	await(func() bool { return get(sealKey) != "" })
 	fresh := get(sealKey)
 	test := inTest()
-	_, err := test.TryAcquire(t.Context(), "of-test")
+	lease, err := test.TryAcquire(t.Context(), "of-test")
 	require.NoError(t, err)
 	await(func() bool { return get(copyKey) == fresh })
 	require.Equal(t, fresh, get(sealKey))
@@ -373,6 +373,7 @@ func playTestMode(t *testing.T, released string) {
 	_, err = inTest().TryAcquire(t.Context(), "of-service")
 	require.ErrorIs(t, err, redlock.ErrHeld)
 	service.release()
+	require.NoError(t, lease.Release(t.Context()))
 	require.NoError(t, test.Close())
 
 	// The copy alone stands on a restarted server. It spares no quarantine, and hides no real deployment.
