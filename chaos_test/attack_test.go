@@ -38,9 +38,10 @@ func attacked(t *testing.T, c chaos.Config) chaos.Result {
 
 var attackSeed = flag.Uint64("attack.seed", 1, "the schedule of TestAttackAssume and TestAttackReplicas")
 
-// attackLength gives each kind of fault its turn, and one that comes too late for its place another: by the
-// schedule of seed 1 all have had one within 70 s.
-const attackLength = 130 * time.Second
+// attackLength gives each kind of fault its turn, and one that comes too late for its place another. Most kinds
+// keep one of two places busy for a quarantine, so by the schedule of seed 1 the last has its turn after about 100 s.
+// An overloaded machine makes a quarter fewer faults in that time.
+const attackLength = 180 * time.Second
 
 // TestAttackAssume is faults of a minority at a time, of each kind.
 func TestAttackAssume(t *testing.T) {
