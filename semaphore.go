@@ -14,7 +14,7 @@ const maxPermits = waiters.MaxLocks
 
 // Semaphore is a distributed semaphore: at most n of its permits are held at a time. The permits are n ordinary
 // locks, name#0 to name#(n-1), so a semaphore has the same guarantee as a lock. (A counter on each node would
-// not: see docs/decisions.md.)
+// not: see docs/design/decisions.md.)
 //
 // All clients of a semaphore must use the same n; while they differ, the largest n is the limit, and
 // its further permits are taken more slowly while clients with a smaller n wait. Make a Semaphore

@@ -23,7 +23,7 @@ import (
 // names of these tests begin with TestHouse so that they run with every change.
 
 // proofPages are the pages that cite tests, mutants and commands.
-var proofPages = []string{"docs/safety.md", "docs/proof.md", "docs/models.md", "docs/guards.md", "docs/once.md", "docs/decisions.md",
+var proofPages = []string{"docs/safety.md", "docs/design/proof.md", "docs/design/models.md", "docs/design/guards.md", "docs/once.md", "docs/design/decisions.md",
 	"docs/performance.md", "bench/README.md", "chaos_test/README.md", "README.md", "CONTRIBUTING.md"}
 
 func page(t *testing.T, path string) string {
@@ -145,7 +145,7 @@ func table(text, first string) (rows [][]string) {
 func TestHouseProofPromises(t *testing.T) {
 	const promises = 11
 	tests := testsByFolder(t)["test/scenarios"]
-	for _, path := range []string{"docs/safety.md", "docs/guards.md"} {
+	for _, path := range []string{"docs/safety.md", "docs/design/guards.md"} {
 		rows := table(page(t, path), `^P\d+$`)
 		for i, cells := range rows {
 			require.Equal(t, "P"+strconv.Itoa(i+1), cells[0], path)
@@ -156,7 +156,7 @@ func TestHouseProofPromises(t *testing.T) {
 	for i := range promises {
 		name := fmt.Sprintf("TestP%02d_", i+1)
 		require.True(t, slices.ContainsFunc(tests, func(f string) bool { return strings.HasPrefix(f, name) }), name)
-		require.Contains(t, page(t, "docs/guards.md"), "`"+name+"…`")
+		require.Contains(t, page(t, "docs/design/guards.md"), "`"+name+"…`")
 	}
 }
 
@@ -201,7 +201,7 @@ func guards(t *testing.T) (all []guard) {
 // TestHouseProofMutants: the table of guards is the list of
 // mutants, each with what catches it.
 func TestHouseProofMutants(t *testing.T) {
-	_, rest, ok := strings.Cut(page(t, "docs/guards.md"), "\n## Guard by guard\n")
+	_, rest, ok := strings.Cut(page(t, "docs/design/guards.md"), "\n## Guard by guard\n")
 	require.True(t, ok)
 	section, _, _ := strings.Cut(rest, "\n## ")
 	rows := make(map[string][]string)
@@ -219,20 +219,20 @@ func TestHouseProofMutants(t *testing.T) {
 		}
 		want := strings.Join(by, ", ")
 		if cells := rows[g.name]; cells == nil {
-			t.Errorf("the mutant %q has no row under \"Guard by guard\" in docs/guards.md: add | %s | hazard | %s |", g.name, g.name, want)
+			t.Errorf("the mutant %q has no row under \"Guard by guard\" in docs/design/guards.md: add | %s | hazard | %s |", g.name, g.name, want)
 		} else if !strings.HasPrefix(cells[2], by[0]) || !strings.Contains(cells[2], by[len(by)-1]) {
-			t.Errorf("docs/guards.md: %q is caught by %s, not by %s", g.name, want, cells[2])
+			t.Errorf("docs/design/guards.md: %q is caught by %s, not by %s", g.name, want, cells[2])
 		}
 		delete(rows, g.name)
 	}
-	require.Empty(t, slices.Collect(maps.Keys(rows)), "rows of docs/guards.md that are no mutants")
+	require.Empty(t, slices.Collect(maps.Keys(rows)), "rows of docs/design/guards.md that are no mutants")
 }
 
 // TestHouseProofHazards: who meets a hazard's number in the code or on a page
 // finds it explained on the page of the guards.
 func TestHouseProofHazards(t *testing.T) {
 	known := make(map[string]bool)
-	for _, cells := range table(page(t, "docs/guards.md"), `^H\d+$`) {
+	for _, cells := range table(page(t, "docs/design/guards.md"), `^H\d+$`) {
 		require.False(t, known[cells[0]], "%s twice", cells[0])
 		require.NotContains(t, cells, "", cells[0])
 		known[cells[0]] = true
@@ -242,7 +242,7 @@ func TestHouseProofHazards(t *testing.T) {
 	linesOf(t, "H", func(path, line string) {
 		for _, h := range number.FindAllString(line, -1) {
 			if !known[h] {
-				t.Errorf("%s cites hazard %s, which docs/guards.md does not explain", path, h)
+				t.Errorf("%s cites hazard %s, which docs/design/guards.md does not explain", path, h)
 			}
 		}
 	}, ".go", ".md", ".lua")

@@ -1,5 +1,5 @@
 // Command model searches the Promela models in this folder with Spin, and prints a row for each search. It fails
-// if a model has a counterexample, or has none when a guard is taken away. docs/models.md explains the models.
+// if a model has a counterexample, or has none when a guard is taken away. docs/design/models.md explains the models.
 //
 //	go run ./test/model                       what make model searches
 //	go run ./test/model -long                 larger scopes

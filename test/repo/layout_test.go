@@ -64,7 +64,7 @@ func TestGoDocShowsConstructorsWithTheirTypes(t *testing.T) {
 	require.Contains(t, goCommand(t, "doc", ".", "Node"), "\nfunc ParseNodes(")
 }
 
-// The numbers of docs/guards.md are for maintainers, and say nothing to a reader of go doc.
+// The numbers of docs/design/guards.md are for maintainers, and say nothing to a reader of go doc.
 func TestGoDocCitesNoNumbers(t *testing.T) {
 	citation := regexp.MustCompile(`(?i:promise|hazard)s?[\s/]+[PH]\d+`)
 	for _, folder := range []string{".", "./election", "./fence", "./redlocktest", "./redsync", "./promredlock", "./plugs/httplock"} {

@@ -10,7 +10,7 @@ import (
 )
 
 // This file is Redis' protocol, RESP2, as far as a lock needs it. go-redis makes the
-// connections; docs/decisions.md says why its commands are not used on them.
+// connections; docs/design/decisions.md says why its commands are not used on them.
 
 // resp writes commands to a connection and reads what is answered.
 type resp struct {

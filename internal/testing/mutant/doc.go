@@ -7,7 +7,7 @@
 // that no case runs fails the tests, too ([Unreached]).
 //
 // To add one: a constant here, its lines in switches.diff, a case in test/guards/mutants_test.go,
-// and a row in docs/guards.md. When a guard's lines change, the build of the switches fails and
+// and a row in docs/design/guards.md. When a guard's lines change, the build of the switches fails and
 // shows what it did not find. Before a rename or a move run make switches-apply, which puts the
 // switches into the source, and afterwards make switches-save.
 package mutant
