@@ -23,7 +23,7 @@ import (
 // names of these tests begin with TestHouse so that they run with every change.
 
 // proofPages are the pages that cite tests, mutants and commands.
-var proofPages = []string{"docs/safety.md", "docs/design/proof.md", "docs/design/models.md", "docs/design/guards.md", "docs/once.md", "docs/design/decisions.md",
+var proofPages = []string{"docs/design/safety.md", "docs/design/proof.md", "docs/design/models.md", "docs/design/guards.md", "docs/design/decisions.md",
 	"docs/performance.md", "bench/README.md", "chaos_test/README.md", "README.md", "CONTRIBUTING.md"}
 
 func page(t *testing.T, path string) string {
@@ -145,7 +145,7 @@ func table(text, first string) (rows [][]string) {
 func TestHouseProofPromises(t *testing.T) {
 	const promises = 11
 	tests := testsByFolder(t)["test/scenarios"]
-	for _, path := range []string{"docs/safety.md", "docs/design/guards.md"} {
+	for _, path := range []string{"docs/design/safety.md", "docs/design/guards.md"} {
 		rows := table(page(t, path), `^P\d+$`)
 		for i, cells := range rows {
 			require.Equal(t, "P"+strconv.Itoa(i+1), cells[0], path)
