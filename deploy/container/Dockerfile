@@ -1,5 +1,5 @@
-# A program that runs in one container of many, wherever these are. redlock is process 1: it passes signals
-# on, reaps what others leave, and needs no tini. "make release" builds redlock:latest; docker load reads it.
+# Runs a program in one container of many (leader election). redlock is process 1: it forwards signals and reaps
+# orphans, so tini is not needed. "make release" builds the image redlock:latest; import it with docker load.
 #
 #   docker build -t scheduler deploy/container
 #   docker run -e REDLOCK_NODES=redis1:6379,redis2:6379,redis3:6379 scheduler
@@ -9,8 +9,8 @@ FROM redlock:latest AS redlock
 FROM $BASE
 COPY --from=redlock /redlock /usr/local/bin/redlock
 COPY scheduler.sh /usr/local/bin/scheduler
-# docker stop sends TERM, and KILL after 10 s: give a program that needs longer more with -t, or with
-# stop_grace_period in a compose file.
+# docker stop sends TERM, and KILL after 10 s: if the program needs longer, use -t, or
+# stop_grace_period in a compose file. After KILL the lock is free only when its TTL expires.
 STOPSIGNAL SIGTERM
 ENTRYPOINT ["redlock", "elect", "scheduler", "--"]
 CMD ["scheduler"]

@@ -1,9 +1,9 @@
-# What all clients of the lock have in common: kubectl apply -f redlock.yaml
+# The settings that all clients share: kubectl apply -f redlock.yaml
 apiVersion: v1
 kind: ConfigMap
 metadata:
   name: redlock
 data:
-  # Each server by a name of its own. A Service in front of several would spread connections over servers
-  # that know nothing of each other; the pods of a StatefulSet have names, as here.
+  # List each server by its own name, such as a StatefulSet's pod name. A Service in front of several would spread
+  # connections over independent servers, and two clients could hold one lock.
   REDLOCK_NODES: redis-0.redis:6379,redis-1.redis:6379,redis-2.redis:6379

@@ -1,5 +1,5 @@
-# Any program, under the command redlock, in the image of deploy/container. Before it, one replica after the
-# other runs the migration: the first does the work, the others find nothing to do.
+# Runs any program under redlock elect, in the image of deploy/container. Every replica first runs the migration, one
+# at a time, so the migration must detect that there is nothing left to do.
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -12,7 +12,7 @@ spec:
     metadata:
       labels: {app: scheduler}
     spec:
-      # TERM reaches redlock, which tells the program, keeps the name until that has ended, and hands it over.
+      # redlock forwards TERM to the program, and releases the lock when the program has exited.
       terminationGracePeriodSeconds: 30
       securityContext: {runAsNonRoot: true, runAsUser: 65534, runAsGroup: 65534}
       # A standby on the leader's host would die with it.
@@ -32,4 +32,4 @@ spec:
           envFrom: [{configMapRef: {name: redlock}}]
           resources: {requests: {cpu: 50m, memory: 64Mi}}
           # No readiness probe: nobody sends requests here, and a standby is as good as the leader. No liveness
-          # probe either: redlock ends with its program, and the kubelet starts both again.
+          # probe either: redlock exits when its program does, and the kubelet restarts both.

@@ -1,5 +1,5 @@
-# A service that locks by itself, with package redlock: examples/worker. The first replica migrates the
-# data, all of them answer, one does the work that only one may do, and the others stand by.
+# A Go service that uses package redlock: examples/worker. The first replica migrates the data, all replicas serve
+# requests, and the elected leader does the background work.
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -7,7 +7,7 @@ metadata:
 spec:
   replicas: 2
   selector: {matchLabels: {app: worker}}
-  # A new replica is ready, and stands by, before an old one is told to end. Then it takes over at once.
+  # A new replica is ready before an old one is stopped, so it can take over at once.
   strategy: {rollingUpdate: {maxSurge: 1, maxUnavailable: 0}}
   template:
     metadata:
@@ -22,7 +22,7 @@ spec:
           envFrom: [{configMapRef: {name: redlock}}]
           env: [{name: DATA, value: "redis://data:6379"}]
           ports: [{name: http, containerPort: 8080}]
-          # Ready is who can lock. To restart a pod mends no Redis, so the liveness probe does not ask for it.
+          # A pod is ready if it can lock. Liveness does not check that: restarting the pod does not fix Redis.
           readinessProbe: {httpGet: {path: /readyz, port: http}, periodSeconds: 5, timeoutSeconds: 2}
           livenessProbe: {httpGet: {path: /livez, port: http}, periodSeconds: 10, timeoutSeconds: 2, failureThreshold: 6}
           securityContext: {runAsNonRoot: true, runAsUser: 65534, readOnlyRootFilesystem: true, allowPrivilegeEscalation: false}

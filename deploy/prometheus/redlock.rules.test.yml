@@ -16,14 +16,14 @@ tests:
           - exp_labels: {job: web, redlock_node: redis3, severity: warning}
             exp_annotations:
               summary: redis3 does not vote
-              description: Locks go on while a majority of the nodes votes. redlock check says what to do.
+              description: Locking continues while a quorum of the nodes votes. redlock check says what to do.
       - {eval_time: 5m, alertname: RedlockNoQuorum}
       - eval_time: 6m
         alertname: RedlockNoQuorum
         exp_alerts:
           - exp_labels: {job: web, instance: a, severity: critical}
             exp_annotations:
-              summary: "a can lock nothing: 1 of its nodes vote"
+              summary: "a has no quorum: 1 of its nodes vote"
               description: redlock check says what is wrong with each node, and what to do.
 
   - name: the first loss of a process counts, too, and the end of max hold does not
@@ -40,14 +40,14 @@ tests:
           - exp_labels: {job: web, redlock_reason: expired, severity: warning}
             exp_annotations:
               summary: web lost leases before their release (expired)
-              description: "Work that did not stop with its context may have met somebody else's. expired: the process stood still; no_quorum: no majority answered; taken, broken: somebody deleted keys."
+              description: "Work that ignored its context may have overlapped with the next holder. expired: the process stalled; no_quorum: too few nodes answered; taken: the keys were deleted or lost; broken: redlock break was used."
       - {eval_time: 9m, alertname: RedlockLeaseLost}
       - eval_time: 3m
         alertname: RedlockOtherServers
         exp_alerts:
           - exp_labels: {job: web, redlock_node: redis1, severity: critical}
             exp_annotations:
-              summary: "A client does not vote on redis1, but elsewhere: two may hold one name"
+              summary: "A client does not vote on redis1 but on other servers: a lock may have two holders"
               description: Give every client the same list of nodes. The log of web names the other servers.
       - {eval_time: 15m, alertname: RedlockOtherServers}
 
@@ -67,14 +67,14 @@ tests:
           - exp_labels: {job: web, instance: a, severity: warning}
             exp_annotations:
               summary: Renewals of a fail
-              description: A lease stands until its validity ends, whatever one renewal says. If they go on failing it is lost.
+              description: A lease survives a failed renewal, but is lost if renewals keep failing until it expires. Run redlock check.
       - eval_time: 12m
         alertname: RedlockWaitsLong
         exp_alerts:
           - exp_labels: {job: web, severity: warning}
             exp_annotations:
-              summary: One in twenty callers of web waits for a lock for more than 58s
-              description: Work under the lock got slower, or more callers came. With classes of names, the dashboard shows which class of locks is waited for most.
+              summary: 5 % of the callers of web wait for a lock for more than 58s
+              description: Work under the lock is slower, or there are more callers. redlock top shows the locks with the most waiters.
 
   - name: with classes, a busy lock that is quick does not hide a slow one
     interval: 15s
@@ -94,11 +94,11 @@ tests:
           - exp_labels: {job: web, redlock_name: order, redlock_reason: taken, severity: warning}
             exp_annotations:
               summary: web lost leases of order before their release (taken)
-              description: "Work that did not stop with its context may have met somebody else's. expired: the process stood still; no_quorum: no majority answered; taken, broken: somebody deleted keys."
+              description: "Work that ignored its context may have overlapped with the next holder. expired: the process stalled; no_quorum: too few nodes answered; taken: the keys were deleted or lost; broken: redlock break was used."
       - eval_time: 12m
         alertname: RedlockWaitsLong
         exp_alerts:
           - exp_labels: {job: web, redlock_name: report, severity: warning}
             exp_annotations:
-              summary: One in twenty callers of web waits for a lock of report for more than 58s
-              description: Work under the lock got slower, or more callers came. With classes of names, the dashboard shows which class of locks is waited for most.
+              summary: 5 % of the callers of web wait for a lock of report for more than 58s
+              description: Work under the lock is slower, or there are more callers. redlock top shows the locks with the most waiters.

@@ -1,15 +1,16 @@
 # Alert rules for redlock, for the metrics of promredlock and of otelredlock in Prometheus.
 # With classes of names, the alerts for lost leases and long waits name the class of locks.
+# docs/troubleshooting.md#alerts has the cause and the remedy for each alert.
 # In prometheus.yml: rule_files: [redlock.rules.yml]
 groups:
   - name: redlock
     rules:
       - alert: RedlockNoQuorum
         expr: sum by (job, instance) (redlock_node_votes) <= count by (job, instance) (redlock_node_votes) / 2
-        for: 30s # the quarantine after a restart of all nodes ends by itself in 12 s, and in 24 s after failovers
+        for: 30s # longer than the default quarantine after a restart or failover; raise it with the max TTL
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} can lock nothing: {{ $value }} of its nodes vote"
+          summary: "{{ $labels.instance }} has no quorum: {{ $value }} of its nodes vote"
           description: "redlock check says what is wrong with each node, and what to do."
 
       - alert: RedlockNodeDown
@@ -18,9 +19,9 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.redlock_node }} does not vote"
-          description: "Locks go on while a majority of the nodes votes. redlock check says what to do."
+          description: "Locking continues while a quorum of the nodes votes. redlock check says what to do."
 
-      # A series that begins above 0 has no increase, so it counts by itself.
+      # increase() misses the first sample of a new series, so the unless clause counts that one.
       - alert: RedlockLeaseLost
         expr: >-
           sum by (job, redlock_name, redlock_reason) (
@@ -30,7 +31,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.job }} lost leases{{ with $labels.redlock_name }} of {{ . }}{{ end }} before their release ({{ $labels.redlock_reason }})"
-          description: "Work that did not stop with its context may have met somebody else's. expired: the process stood still; no_quorum: no majority answered; taken, broken: somebody deleted keys."
+          description: "Work that ignored its context may have overlapped with the next holder. expired: the process stalled; no_quorum: too few nodes answered; taken: the keys were deleted or lost; broken: redlock break was used."
 
       - alert: RedlockOtherServers
         expr: >-
@@ -40,7 +41,7 @@ groups:
           ) > 0
         labels: {severity: critical}
         annotations:
-          summary: "A client does not vote on {{ $labels.redlock_node }}, but elsewhere: two may hold one name"
+          summary: "A client does not vote on {{ $labels.redlock_node }} but on other servers: a lock may have two holders"
           description: "Give every client the same list of nodes. The log of {{ $labels.job }} names the other servers."
 
       - alert: RedlockRenewalsFail
@@ -49,13 +50,13 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Renewals of {{ $labels.instance }} fail"
-          description: "A lease stands until its validity ends, whatever one renewal says. If they go on failing it is lost."
+          description: "A lease survives a failed renewal, but is lost if renewals keep failing until it expires. Run redlock check."
 
-      # How long is too long is yours to say: 30 s here.
+      # Adjust the threshold of 30 s to your workload.
       - alert: RedlockWaitsLong
         expr: histogram_quantile(0.95, sum by (job, redlock_name, le) (rate(redlock_acquire_duration_seconds_bucket{redlock_outcome="acquired"}[5m]))) > 30
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "One in twenty callers of {{ $labels.job }} waits for a lock{{ with $labels.redlock_name }} of {{ . }}{{ end }} for more than {{ $value | humanizeDuration }}"
-          description: "Work under the lock got slower, or more callers came. With classes of names, the dashboard shows which class of locks is waited for most."
+          summary: "5 % of the callers of {{ $labels.job }} wait for a lock{{ with $labels.redlock_name }} of {{ . }}{{ end }} for more than {{ $value | humanizeDuration }}"
+          description: "Work under the lock is slower, or there are more callers. redlock top shows the locks with the most waiters."

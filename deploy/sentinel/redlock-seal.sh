@@ -1,6 +1,6 @@
 #!/bin/sh
-# /usr/local/bin/redlock-seal.sh, on every sentinel's host: a new master's quarantine begins with the failover, and
-# not with the next lock. In each sentinel.conf:
+# /usr/local/bin/redlock-seal.sh, on every sentinel's host. It starts a new master's quarantine at the failover, so
+# that the next lock need not wait for it. In each sentinel.conf:
 #
 #   sentinel client-reconfig-script mymaster /usr/local/bin/redlock-seal.sh
 #
