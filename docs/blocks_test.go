@@ -46,12 +46,12 @@ var toolBlocks = []struct {
 	run           func(t *testing.T, lines string)
 }{
 	{"which-redis", "Try one on this machine", runCompose},
-	{"install", "How do I install it, and where do I run it?", runRelease},
-	{"install", "In a container", runContainer},
+	{"command-line", "Installing", runRelease},
+	{"command-line", "Containers and Kubernetes", runContainer},
 	{"install", "The library", importing(".", "github.com/redlock-go/redlock")},
 	{"plugs", "How does the lock fit into what I already use?", importing("plugs/gocronlock", "github.com/redlock-go/redlock/plugs/gocronlock")},
 	{"redsync", "Change only the imports", importing(".", "github.com/go-redsync/redsync/v4", "github.com/go-redsync/redsync/v4/redis/goredis/v9")},
-	{"run", "As a service", runService},
+	{"command-line", "systemd", runService},
 	{"capacity", "How much do the servers carry?", runCapacity},
 }
 
@@ -78,7 +78,7 @@ func notRun(text string, headings []string) []shellBlock {
 // A page that gets a shell block needs a test that runs it. TestReadme and TestGettingStarted run
 // all blocks of their pages, new ones too.
 func TestHouseShellBlocksAreRun(t *testing.T) {
-	run := map[string][]string{"install": {bareDebian}}
+	run := map[string][]string{"command-line": {bareDebian}}
 	for _, c := range recipes {
 		run[c.page] = append(run[c.page], c.heading)
 	}

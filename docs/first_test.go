@@ -93,12 +93,12 @@ func TestGettingStarted(t *testing.T) {
 	require.NotContains(t, out, "never printed")
 }
 
-const bareDebian = "From a bare Debian to a locked cron job"
+const bareDebian = "A first cron job on Debian"
 
 // The way from a bare Debian leads to a job that runs once. The test stands in for apt and cron.
 func TestFromABareDebian(t *testing.T) {
 	server := redistest.Start(t, 1, redisproc.Options{})[0]
-	block := blockUnder(t, "install", bareDebian)
+	block := blockUnder(t, "command-line", bareDebian)
 	lines := regexp.MustCompile(`(?m)^(apt-get|redis-server|cron) .*\n`).ReplaceAllString(block, "")
 	lines = strings.NewReplacer("localhost:6379", server.Addr(), "/etc/cron.d/hello", "table", "/tmp/", "", "redlock top", "redlock top --count 1").Replace(lines)
 	const cron = `env "$(head -1 table)" sh -c "$(sed -n 's/^[* ]* root //p' table)"` + "\n"

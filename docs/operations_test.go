@@ -38,7 +38,7 @@ func sources(t *testing.T, folders ...string) string {
 func operatorsPages(t *testing.T) string {
 	t.Helper()
 	var all strings.Builder
-	for _, name := range []string{"which-redis", "install", "run", "operations", "changing-nodes", "settings", "capacity", "keys", "reference", "getting-started"} {
+	for _, name := range []string{"which-redis", "command-line", "operations", "design/supervision", "design/run-records", "design/node-changes", "settings", "capacity", "keys", "reference", "getting-started"} {
 		all.WriteString(page(t, "docs/"+name+".md"))
 	}
 	return all.String()
@@ -132,7 +132,7 @@ func TestOperationsHasEachAlertAndLoss(t *testing.T) {
 func TestTheCrontabIsThatOfTheFile(t *testing.T) {
 	jobs := regexp.MustCompile(`redlock run .*`).FindAllString(page(t, "deploy/cron/redlock.cron"), -1)
 	require.NotEmpty(t, jobs)
-	_, crontab, _ := strings.Cut(page(t, "docs/run.md"), "```crontab\n")
+	_, crontab, _ := strings.Cut(page(t, "docs/command-line.md"), "```crontab\n")
 	crontab, _, _ = strings.Cut(crontab, "```")
 	require.Equal(t, jobs, regexp.MustCompile(`redlock run .*`).FindAllString(crontab, -1))
 }
