@@ -16,8 +16,8 @@ import (
 	"github.com/redlock-go/redlock/redlocktest"
 )
 
-// example is a Locker over three nodes in memory, declared empty with Init. On
-// real servers it is redlock.ParseNodes and redlock.New.
+// example returns a Locker on three initialised in-memory nodes. For real servers, use redlock.ParseNodes and
+// redlock.New.
 func example(opts ...redlock.Option) (*redlock.Locker, *redlocktest.Nodes) {
 	nodes := redlocktest.NewNodes(3)
 	quiet := redlock.WithLogger(slog.New(slog.DiscardHandler))
@@ -35,7 +35,7 @@ func Example() {
 	locker, nodes := example()
 	defer locker.Close()
 
-	nodes.At(2).Kill() // two of three still make a majority
+	nodes.At(2).Kill() // two of three are still a quorum
 	err := locker.Do(context.Background(), "invoice:42", func(context.Context) error {
 		fmt.Println("sending the invoice, and nobody else is")
 		return nil
@@ -61,7 +61,7 @@ func ExampleNew() {
 	// [redis1:6379 redis2:6379 redis3:6379]
 }
 
-// A bad argument is an error before anything is sent, and says what to do.
+// New rejects an invalid argument before it sends anything, and the error says how to fix it.
 func ExampleNew_badArgument() {
 	nodes, err := redlock.ParseNodes("redis1:6379", "redis2:6379", "redis3:6379")
 	if err != nil {
@@ -107,8 +107,8 @@ func ExampleLocker_Do() {
 		return nil
 	}
 
-	err := locker.Do(ctx, "invoice:42", func(ctx context.Context) error { // waits while another holds the lock
-		return send(ctx) // ctx ends when the lock does
+	err := locker.Do(ctx, "invoice:42", func(ctx context.Context) error { // waits for the lock
+		return send(ctx) // ctx is cancelled if the lock is lost
 	})
 	fmt.Println(err)
 	// Output:
@@ -122,11 +122,11 @@ func ExampleLocker_Acquire() {
 	ctx := context.Background()
 	edit := func(ctx context.Context) { fmt.Println("editing:", ctx.Err()) }
 
-	lease, err := locker.Acquire(ctx, "document:42") // waits while another holds the lock
+	lease, err := locker.Acquire(ctx, "document:42") // waits for the lock
 	if err != nil {
 		log.Fatal(err)
 	}
-	edit(lease.Context()) // which ends when the lock does; ctx does not
+	edit(lease.Context()) // cancelled if the lock is lost, unlike ctx
 	if err := lease.Release(ctx); errors.Is(err, redlock.ErrLost) {
 		fmt.Println("somebody else may have edited it, too")
 	}
@@ -140,14 +140,14 @@ func ExampleLocker_TryAcquire() {
 	ctx := context.Background()
 
 	for range 2 {
-		lease, err := locker.TryAcquire(ctx, "cache") // waits for no holder
+		lease, err := locker.TryAcquire(ctx, "cache") // does not wait for a holder
 		switch {
 		case err == nil:
 			defer lease.Release(ctx)
 			fmt.Println("building the cache")
 		case errors.Is(err, redlock.ErrHeld):
 			fmt.Println("somebody else builds it")
-		default: // as redlock.ErrNoQuorum: too few nodes answer
+		default: // such as redlock.ErrNoQuorum
 			log.Fatal(err)
 		}
 	}
@@ -228,7 +228,7 @@ func ExampleWithWait() {
 	}
 	defer lease.Release(ctx)
 
-	_, err = locker.Acquire(ctx, "invoice:42", redlock.WithWait(50*time.Millisecond)) // for a holder; WithTTL is another matter
+	_, err = locker.Acquire(ctx, "invoice:42", redlock.WithWait(50*time.Millisecond)) // limits the wait, not the lease
 	fmt.Println(errors.Is(err, redlock.ErrHeld))
 	// Output:
 	// true
@@ -290,7 +290,7 @@ func ExampleLocker_LastRun() {
 	// done by host1
 }
 
-// The last items of a sale: the lock is for the stock, and the bank is asked without it.
+// Selling the last items: the lock protects the stock, and the slow payment happens outside it.
 func Example_sale() {
 	locker, _ := example()
 	defer locker.Close()
@@ -318,7 +318,7 @@ func Example_sale() {
 	// sold out
 }
 
-// Two orders of one customer are charged in turn. Those of different customers do not wait for each other.
+// Two orders of one customer are charged one after the other. Different customers do not wait for each other.
 func ExampleGuard() {
 	locker, _ := example()
 	defer locker.Close()
@@ -374,11 +374,11 @@ func ExampleLocker_DoShared() {
 	read := func(context.Context) error { fmt.Println("reading"); return nil }
 	write := func(context.Context) error { fmt.Println("writing"); return nil }
 
-	err := locker.DoShared(ctx, "catalogue", read) // beside other readers
+	err := locker.DoShared(ctx, "catalogue", read) // shared with other readers
 	if err != nil {
 		log.Fatal(err)
 	}
-	err = locker.Do(ctx, "catalogue", write) // alone
+	err = locker.Do(ctx, "catalogue", write) // exclusive
 	fmt.Println(err)
 	// Output:
 	// reading
@@ -430,7 +430,7 @@ func ExampleWithFencing() {
 	for range 3 {
 		err := locker.Do(ctx, "order:7", func(ctx context.Context) error {
 			lease, _ := redlock.FromContext(ctx)
-			fmt.Println(lease.Fence() > last) // it rises from holder to holder
+			fmt.Println(lease.Fence() > last) // each holder's token is higher
 			last = lease.Fence()
 			return nil
 		})
@@ -448,7 +448,7 @@ func ExampleWithReentry() {
 	locker, _ := example()
 	defer locker.Close()
 
-	audit := func(ctx context.Context) error { // is called with the lock, and without
+	audit := func(ctx context.Context) error { // the caller may already hold the lock
 		return locker.Do(ctx, "invoice:42", func(context.Context) error {
 			fmt.Println("auditing")
 			return nil
@@ -470,14 +470,14 @@ func ExampleWithCrashPause() {
 	ctx := context.Background()
 	label := func(context.Context) error { fmt.Println("printing"); return nil }
 
-	err := locker.Do(ctx, "printer", label, redlock.WithCrashPause(time.Minute)) // alike in every program
+	err := locker.Do(ctx, "printer", label, redlock.WithCrashPause(time.Minute)) // the same in every program
 	fmt.Println(err)
 	// Output:
 	// printing
 	// <nil>
 }
 
-// First come, first served, in every process.
+// Callers acquire the lock in FIFO order, across all processes.
 func ExampleWithFair() {
 	locker, _ := example()
 	defer locker.Close()
@@ -491,7 +491,7 @@ func ExampleWithFair() {
 	// <nil>
 }
 
-// Once for new servers, and by hand: it says that nobody holds a lock there. The command is redlock init.
+// Init declares that new servers hold no locks. Run it once, by hand, usually as the command redlock init.
 func ExampleLocker_Init() {
 	nodes := redlocktest.NewNodes(3)
 	locker, err := redlock.New(nodes.Nodes())
@@ -505,7 +505,7 @@ func ExampleLocker_Init() {
 		log.Fatal(err)
 	}
 	_, err = locker.TryAcquire(ctx, "invoice:42")
-	fmt.Println(err) // without Init: too few votes, for about 12 s
+	fmt.Println(err) // without Init: no quorum until the quarantine ends
 	// Output:
 	// <nil>
 }
@@ -544,7 +544,7 @@ func ExampleLocker_Seal() {
 	// <nil>
 }
 
-// A readiness probe says what is wrong.
+// A readiness probe that reports why the service cannot lock.
 func ExampleLocker_Health() {
 	locker, nodes := example()
 	defer locker.Close()
@@ -612,7 +612,7 @@ func ExampleLocker_Break() {
 	}
 
 	s, _ := locker.Inspect(context.Background(), "invoice:42")
-	fmt.Println(locker.Break(context.Background(), "invoice:42", s.Token)) // this holder, no other
+	fmt.Println(locker.Break(context.Background(), "invoice:42", s.Token)) // breaks only this holder's lease
 	<-lease.Context().Done()
 	var lost *redlock.LostError
 	fmt.Println(errors.As(lease.Err(), &lost), lost.Reason)
@@ -623,7 +623,7 @@ func ExampleLocker_Break() {
 
 func ExampleShard() {
 	quiet := redlock.WithLogger(slog.New(slog.DiscardHandler))
-	var groups []*redlock.Locker // of independent nodes: more of them carry more names
+	var groups []*redlock.Locker // each has its own nodes, so more groups handle more locks
 	for _, name := range []string{"east", "west"} {
 		group, err := redlock.New(redlocktest.NewNamedNodes(name, 3).Nodes(), quiet)
 		if err != nil {
@@ -638,11 +638,11 @@ func ExampleShard() {
 	}
 
 	fmt.Println(locks.Do(context.Background(), "invoice:42", func(context.Context) error {
-		fmt.Println("the name lives in one group")
+		fmt.Println("the lock lives in one group")
 		return nil
 	}))
 	// Output:
-	// the name lives in one group
+	// the lock lives in one group
 	// <nil>
 }
 
@@ -666,18 +666,18 @@ func ExampleLocker_Reseal() {
 	}
 	defer longer.Close()
 
-	_, err = longer.TryAcquire(context.Background(), "invoice:42") // the nodes are sealed for 10 s
+	_, err = longer.TryAcquire(context.Background(), "invoice:42") // the nodes' seal has a max TTL of 10 s
 	fmt.Println(errors.Is(err, redlock.ErrConfig))
 	fmt.Println(longer.Reseal(context.Background()))
 	_, err = longer.TryAcquire(context.Background(), "invoice:42")
-	fmt.Println(errors.Is(err, redlock.ErrQuarantined), "until the leases of before have ended")
+	fmt.Println(errors.Is(err, redlock.ErrQuarantined), "until the earlier leases have expired")
 	_, err = locker.TryAcquire(context.Background(), "invoice:42")
-	fmt.Println(errors.Is(err, redlock.ErrConfig), "for those that still have the old setting")
+	fmt.Println(errors.Is(err, redlock.ErrConfig), "for clients that still have the old setting")
 	// Output:
 	// true
 	// <nil>
-	// true until the leases of before have ended
-	// true for those that still have the old setting
+	// true until the earlier leases have expired
+	// true for clients that still have the old setting
 }
 
 func ExampleLocker_Reconfigure() {
@@ -694,11 +694,11 @@ func ExampleLocker_Reconfigure() {
 	_, err = old.TryAcquire(context.Background(), "invoice:42")
 	fmt.Println(errors.Is(err, redlock.ErrConfig), "for clients of the old list")
 	_, err = locker.TryAcquire(context.Background(), "invoice:42")
-	fmt.Println(errors.Is(err, redlock.ErrQuarantined), "until the leases of the old list have ended")
+	fmt.Println(errors.Is(err, redlock.ErrQuarantined), "until the leases of the old list have expired")
 	// Output:
 	// <nil>
 	// true for clients of the old list
-	// true until the leases of the old list have ended
+	// true until the leases of the old list have expired
 }
 
 func ExampleLocker_Retire() {
@@ -712,13 +712,13 @@ func ExampleLocker_Retire() {
 
 	fmt.Println(leaves.Retire(context.Background()))
 	_, err = leaves.TryAcquire(context.Background(), "invoice:42")
-	fmt.Println(errors.Is(err, redlock.ErrConfig), "for whoever still lists the node")
+	fmt.Println(errors.Is(err, redlock.ErrConfig), "for clients that still list the node")
 	// Output:
 	// <nil>
-	// true for whoever still lists the node
+	// true for clients that still list the node
 }
 
-// A request takes the lock and leaves the work to another process.
+// A request acquires the lock and leaves the work to another process.
 func ExampleLocker_Redeem() {
 	web, nodes := example()
 	defer web.Close()
@@ -728,13 +728,13 @@ func ExampleLocker_Redeem() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	defer lease.Release(ctx)                        // frees the lock if there is no ticket, and else nothing
+	defer lease.Release(ctx)                        // does nothing once there is a ticket
 	ticket, err := lease.Ticket(ctx, 5*time.Minute) // how long the message may wait in its queue
 	if err != nil {
 		log.Fatal(err)
 	}
 	_, err = web.TryAcquire(ctx, "report:7")
-	fmt.Println("held until somebody comes for it:", errors.Is(err, redlock.ErrHeld))
+	fmt.Println("held until the ticket is redeemed:", errors.Is(err, redlock.ErrHeld))
 
 	worker, _ := redlock.New(nodes.Nodes())
 	defer worker.Close()
@@ -742,13 +742,13 @@ func ExampleLocker_Redeem() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	fmt.Println("the worker has", lease.Names())
+	fmt.Println("the worker holds", lease.Names())
 	_, err = worker.Redeem(ctx, ticket)
 	fmt.Println("once:", errors.Is(err, redlock.ErrTicket))
 	fmt.Println(lease.Release(ctx))
 	// Output:
-	// held until somebody comes for it: true
-	// the worker has [report:7]
+	// held until the ticket is redeemed: true
+	// the worker holds [report:7]
 	// once: true
 	// <nil>
 }
@@ -762,16 +762,16 @@ func ExampleLocker_AskFor() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	if err := locker.AskFor(ctx, "scheduler"); err != nil { // somebody wants a turn, mostly elsewhere
+	if err := locker.AskFor(ctx, "scheduler"); err != nil { // usually called by another process
 		log.Fatal(err)
 	}
 	select {
 	case <-lease.Wanted():
-		fmt.Println("released at the holder's leisure:", lease.Release(ctx))
+		fmt.Println("released when the holder is ready:", lease.Release(ctx))
 	case <-lease.Context().Done():
 	}
 	// Output:
-	// released at the holder's leisure: <nil>
+	// released when the holder is ready: <nil>
 }
 
 func ExampleLocker_Busy() {

@@ -30,17 +30,17 @@ func ExampleElection_Run() {
 	defer locker.Close()
 	ctx := context.Background()
 	schedule := func(_ context.Context, fence redlock.Fence) error {
-		fmt.Println("leading, with a fence:", fence > 0)
+		fmt.Println("leading, with a fencing token:", fence > 0)
 		return nil
 	}
 
 	e := election.New(locker, "scheduler")
 	err := e.Run(ctx, func(ctx context.Context, term election.Term) error { // waits until this process leads
-		return schedule(ctx, term.Fence) // until ctx ends; to return earlier is to resign
+		return schedule(ctx, term.Fence) // runs until ctx is cancelled
 	})
 	fmt.Println(err)
 	// Output:
-	// leading, with a fence: true
+	// leading, with a fencing token: true
 	// <nil>
 }
 
@@ -60,11 +60,11 @@ func ExampleElection_Leader() {
 	// <nil>
 }
 
-// One host is to lead whenever it can. The others stand down for it.
+// A preferred host leads whenever it is up. Other leaders resign when it asks.
 func ExampleElection_Run_preferred() {
 	nodes := redlocktest.NewNodes(3)
 	host := func() *redlock.Locker {
-		locker, err := redlock.New(nodes.Nodes(), redlock.WithTTL(3*time.Second)) // so short for the example
+		locker, err := redlock.New(nodes.Nodes(), redlock.WithTTL(3*time.Second)) // short, to keep the example quick
 		if err == nil {
 			err = locker.Init(context.Background())
 		}
@@ -84,7 +84,7 @@ func ExampleElection_Run_preferred() {
 		lease, _ := redlock.FromContext(ctx)
 		select {
 		case <-lease.Wanted(): // the preferred host wants to lead
-			return election.ErrYield // stand down, and stand again behind it
+			return election.ErrYield // resign, and queue behind it
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
@@ -105,7 +105,7 @@ func ExampleElection_Run_preferred() {
 	// <nil> true
 }
 
-// A candidate that stays until its command has done its work, whatever else ends a term.
+// A candidate that keeps campaigning until its command has succeeded.
 func ExampleElection_Run_command() {
 	host := func(ctx context.Context, locker *redlock.Locker) error {
 		e := election.New(locker, "import")
@@ -115,9 +115,9 @@ func ExampleElection_Run_command() {
 				err := exec.CommandContext(ctx, "import-orders").Run() // killed when the term ends
 				switch {
 				case ctx.Err() != nil:
-					return context.Cause(ctx) // and Run stands again
+					return context.Cause(ctx) // Run campaigns again
 				case err == nil:
-					return election.ErrDone // nobody here has to lead again
+					return election.ErrDone // this process need not lead again
 				}
 				slog.Warn("trying again in 5 s", "error", err)
 				select {

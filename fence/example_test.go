@@ -12,25 +12,25 @@ import (
 )
 
 func ExampleGate() {
-	var gate fence.Gate // of the process that owns the resource
+	var gate fence.Gate // in the process that owns the resource
 	write := func(text string) func() error {
 		return func() error {
 			fmt.Println("written:", text)
 			return nil
 		}
 	}
-	_ = gate.Do("invoice:42", 7, write("by the holder with number 7")) // lease.Fence()
+	_ = gate.Do("invoice:42", 7, write("by the holder with token 7")) // lease.Fence()
 	_ = gate.Do("invoice:42", 8, write("by the next holder"))
-	err := gate.Do("invoice:42", 7, write("too late")) // it was paused, and its lease had ended
+	err := gate.Do("invoice:42", 7, write("too late")) // it was paused, and its lease has expired
 	fmt.Println(errors.Is(err, fence.ErrStale))
 	// Output:
-	// written: by the holder with number 7
+	// written: by the holder with token 7
 	// written: by the next holder
 	// true
 }
 
-// stock keeps the numbers of its gate with its data, so that a process which starts again
-// knows them. A file or a table takes the map's place.
+// stock saves its gate's fencing tokens with its data, so that they survive a restart. A real program would use a
+// file or a table instead of the map.
 type stock struct {
 	*fence.Gate
 
@@ -38,7 +38,7 @@ type stock struct {
 	numbers map[string]uint64
 }
 
-// Do raises the gate to what was kept, and keeps the number before it writes.
+// Do raises the gate to the saved token, and saves the new token before it writes.
 func (s *stock) Do(key string, n uint64, write func() error) error {
 	s.mu.Lock()
 	kept := s.numbers[key]
@@ -73,7 +73,7 @@ func ExampleMiddleware() {
 			next.ServeHTTP(w, r)
 		})
 	}
-	// Who may not write has to be refused before the gate, and a time-out belongs there, too.
+	// Authentication and the timeout both belong before the gate.
 	gated := fence.Middleware(new(fence.Gate), invoice)(store)
 	service := signedIn(http.TimeoutHandler(gated, time.Minute, "too slow"))
 

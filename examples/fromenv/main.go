@@ -24,7 +24,7 @@ func bill(ctx context.Context) error {
 	defer locker.Close()
 
 	return locker.Do(ctx, "invoice:42", func(ctx context.Context) error {
-		return send(ctx) // ctx ends when the lock does
+		return send(ctx) // ctx is cancelled if the lock is lost
 	})
 }
 

@@ -50,7 +50,7 @@ func (w *worker) key(item string) string {
 // order, so that the next leader begins as soon as this one has stopped, and not after a TTL.
 func (w *worker) serve(signalled context.Context, listener net.Listener) (err error) {
 	server := &http.Server{Handler: w.handler(), ReadHeaderTimeout: 5 * time.Second}
-	background := context.WithoutCancel(signalled) // the leader leads on while the requests finish
+	background := context.WithoutCancel(signalled) // the leader keeps leading while requests drain
 	ended := make(chan error, 2)
 	go func() { ended <- server.Serve(listener) }()
 	go func() { ended <- w.work(background) }()
@@ -61,11 +61,11 @@ func (w *worker) serve(signalled context.Context, listener net.Listener) (err er
 
 	requests, cancel := context.WithTimeout(background, w.drain)
 	defer cancel()
-	err = errors.Join(err, server.Shutdown(requests)) // first the requests, which may need locks
+	err = errors.Join(err, server.Shutdown(requests)) // requests first: they may need locks
 
-	holders, cancel := context.WithTimeout(background, holdersGrace) // a request that hangs must not use up their time
+	holders, cancel := context.WithTimeout(background, holdersGrace) // separate, in case a request hangs
 	defer cancel()
-	return errors.Join(err, w.locker.Shutdown(holders)) // then the holders: they are told to stop, and release
+	return errors.Join(err, w.locker.Shutdown(holders)) // tells the holders to stop, and waits for them
 }
 
 // work migrates the data, and then campaigns until the Locker is shut down.

@@ -24,14 +24,14 @@ func ExampleOneAtATime() {
 
 	account := func(task *asynq.Task) string { return "account:" + string(task.Payload()) }
 	mux := asynq.NewServeMux()
-	mux.Use(asynqlock.OneAtATime(locker, account)) // no two tasks of one account
+	mux.Use(asynqlock.OneAtATime(locker, account)) // one task per account at a time
 	mux.HandleFunc("charge", charge)
 	server := asynq.NewServer(redis, asynq.Config{
-		IsFailure:                asynqlock.IsFailure, // to wait for the lock uses up no retry
+		IsFailure:                asynqlock.IsFailure, // waiting for the lock uses up no retry
 		RetryDelayFunc:           asynqlock.RetryDelay(nil),
-		DelayedTaskCheckInterval: time.Second, // how soon a task comes back; 5 s by default
+		DelayedTaskCheckInterval: time.Second, // how soon a requeued task runs; 5 s by default
 		ErrorHandler: asynq.ErrorHandlerFunc(func(_ context.Context, task *asynq.Task, err error) {
-			if asynqlock.IsFailure(err) { // else the task has only gone back
+			if asynqlock.IsFailure(err) { // otherwise the task was only requeued
 				slog.Error("task failed", "type", task.Type(), "error", err)
 			}
 		}),

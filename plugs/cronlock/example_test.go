@@ -31,7 +31,7 @@ func ExampleAddJob() {
 
 	schedule := cron.New()
 	_, err := cronlock.AddJob(schedule, "0 3 * * *", locker, "report", cron.DefaultLogger, func(ctx context.Context) error {
-		fmt.Println("written:", ctx.Err()) // ctx ends with the lock
+		fmt.Println("written:", ctx.Err()) // ctx is cancelled if the lock is lost
 		return nil
 	})
 	if err != nil {
@@ -40,7 +40,7 @@ func ExampleAddJob() {
 	schedule.Start()
 	defer schedule.Stop()
 
-	schedule.Entries()[0].Job.Run() // the run of the latest tick, which no host has had
+	schedule.Entries()[0].Job.Run() // counts as the latest tick, which no host has run
 	// Output: written: <nil>
 }
 
@@ -50,7 +50,7 @@ func ExampleJob() {
 
 	schedule := cron.New()
 	report := cronlock.Job(locker, "report", 5*time.Second, cron.DefaultLogger, func(ctx context.Context) error {
-		fmt.Println("written:", ctx.Err()) // ctx ends with the lock
+		fmt.Println("written:", ctx.Err()) // ctx is cancelled if the lock is lost
 		return nil
 	})
 	if _, err := schedule.AddJob("0 3 * * *", report); err != nil {
@@ -59,7 +59,7 @@ func ExampleJob() {
 	schedule.Start()
 	defer schedule.Stop()
 
-	schedule.Entries()[0].Job.Run() // nobody wants to wait until three
+	schedule.Entries()[0].Job.Run() // run now, for the example
 	// Output: written: <nil>
 }
 

@@ -13,7 +13,7 @@ import (
 	"github.com/redlock-go/redlock/redlocktest"
 )
 
-// nodes stand for three servers that are initialised.
+// nodes are in-memory stand-ins for three initialised servers.
 func nodes() []redlock.Node {
 	all := redlocktest.NewNodes(3)
 	l, err := redlock.New(all.Nodes())
@@ -46,7 +46,7 @@ func ExampleNewLocker() {
 		panic(err)
 	}
 	_, err = scheduler.NewJob(gocron.CronJob("0 3 * * *", false), gocron.NewTask(func(ctx context.Context) error {
-		ctx, cancel := locks.Context(ctx, "report") // ends with the lock
+		ctx, cancel := locks.Context(ctx, "report") // cancelled if the lock is lost
 		defer cancel()
 		return report(ctx)
 	}), gocron.WithName("report"))
@@ -56,7 +56,7 @@ func ExampleNewLocker() {
 	scheduler.Start()
 	defer scheduler.Shutdown()
 
-	_ = scheduler.Jobs()[0].RunNow() // nobody wants to wait until three
+	_ = scheduler.Jobs()[0].RunNow() // run now, for the example
 	<-done
 	// Output: the report is written: <nil>
 }
@@ -83,7 +83,7 @@ func ExampleLocker_UseTicks() {
 		panic(err)
 	}
 	_, err = scheduler.NewJob(gocron.CronJob("0 3 * * *", false), gocron.NewTask(func(ctx context.Context) error {
-		ctx, cancel := locks.Context(ctx, "report") // ends with the lock
+		ctx, cancel := locks.Context(ctx, "report") // cancelled if the lock is lost
 		defer cancel()
 		return report(ctx)
 	}), gocron.WithName("report"))
@@ -93,7 +93,7 @@ func ExampleLocker_UseTicks() {
 	scheduler.Start()
 	defer scheduler.Shutdown()
 
-	_ = scheduler.Jobs()[0].RunNow() // the run of the latest tick, which no host has had
+	_ = scheduler.Jobs()[0].RunNow() // counts as the latest tick, which no host has run
 	<-done
 	// Output: the report is written: <nil>
 }
@@ -120,7 +120,7 @@ func ExampleStand() {
 	}
 	defer scheduler.Shutdown()
 	_, err = scheduler.NewJob(gocron.DurationJob(time.Hour), gocron.NewTask(func(ctx context.Context) {
-		ctx, cancel := elector.Context(ctx) // ends with the term
+		ctx, cancel := elector.Context(ctx) // cancelled when the term ends
 		defer cancel()
 		poll(ctx)
 	}), gocron.WithStartAt(gocron.WithStartImmediately()))

@@ -34,7 +34,7 @@ func ExampleOneAtATime() {
 	}
 
 	order := func(r *http.Request) string { return "order:" + r.PathValue("id") }
-	mux.Handle("POST /orders/{id}/pay", httplock.OneAtATime(locker, order)(pay)) // else 409, or 503, with Retry-After
+	mux.Handle("POST /orders/{id}/pay", httplock.OneAtATime(locker, order)(pay)) // 409 while the lock is held
 
 	w := httptest.NewRecorder()
 	mux.ServeHTTP(w, httptest.NewRequest(http.MethodPost, "/orders/7/pay", nil))

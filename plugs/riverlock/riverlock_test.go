@@ -72,7 +72,7 @@ func ExampleOneAtATime() {
 	}))
 
 	driver := riversqlite.New(db)
-	perKind := func(job *rivertype.JobRow) string { return job.Kind } // no two jobs of a kind
+	perKind := func(job *rivertype.JobRow) string { return job.Kind } // one job per kind at a time
 	client, err := river.NewClient(driver, &river.Config{
 		Middleware: []rivertype.Middleware{riverlock.OneAtATime(locker, perKind)},
 		Queues:     map[string]river.QueueConfig{river.QueueDefault: {MaxWorkers: 10}},

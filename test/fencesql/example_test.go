@@ -46,7 +46,7 @@ func Example_gate() {
 	if err != nil {
 		panic(err)
 	}
-	if err := gate.Create(ctx); err != nil { // the table, unless it is there
+	if err := gate.Create(ctx); err != nil { // creates the table if it does not exist
 		panic(err)
 	}
 

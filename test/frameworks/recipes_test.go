@@ -11,8 +11,16 @@ import (
 	echo5 "github.com/labstack/echo/v5"
 )
 
-// docs/plugs.md shows the recipes of this file.
+// This file has the adapters that docs/integrations.md tells users of echo and gin to copy. Both frameworks respond to
+// a handler's error only after the middleware has returned, so httplock would not see that response. Put
+// forEcho(httplock.Idempotent(…)) or forGin(httplock.OneAtATime(…)) on a route, after its authentication.
+//
+// With a plain echo.WrapMiddleware or gwatts/gin-adapter, clients get the right status too. But then only what the
+// handler writes itself is stored, so a retry runs the handler again after a returned error, or after a success that
+// wrote nothing. The same goes for a net/http handler inside echo.WrapHandler or gin.WrapH.
 
+// forEcho adapts httplock's middleware to echo v4. A custom HTTPErrorHandler is called twice, so it must check
+// Committed, as echo's own does.
 func forEcho(middleware func(http.Handler) http.Handler) echo.MiddlewareFunc {
 	return func(next echo.HandlerFunc) echo.HandlerFunc {
 		return echo.WrapMiddleware(middleware)(func(c echo.Context) error {
@@ -21,7 +29,7 @@ func forEcho(middleware func(http.Handler) http.Handler) echo.MiddlewareFunc {
 			case cause != nil && (err == nil || errors.Is(err, context.Canceled) || errors.Is(err, cause)):
 				return err // httplock answers, unless the handler has
 			case err != nil:
-				c.Echo().HTTPErrorHandler(err, c) // in echo v5: (c, err)
+				c.Echo().HTTPErrorHandler(err, c)
 			default:
 				_, _ = c.Response().Write(nil) // 200, unless the handler has answered
 			}
@@ -30,6 +38,7 @@ func forEcho(middleware func(http.Handler) http.Handler) echo.MiddlewareFunc {
 	}
 }
 
+// forEcho5 is forEcho for echo v5.
 func forEcho5(middleware func(http.Handler) http.Handler) echo5.MiddlewareFunc {
 	return func(next echo5.HandlerFunc) echo5.HandlerFunc {
 		return echo5.WrapMiddleware(middleware)(func(c *echo5.Context) error {
@@ -47,6 +56,8 @@ func forEcho5(middleware func(http.Handler) http.Handler) echo5.MiddlewareFunc {
 	}
 }
 
+// forGin adapts httplock's middleware to gin. Middleware that turns c.Errors into a response goes after forGin, if
+// that response is to be stored.
 func forGin(middleware func(http.Handler) http.Handler) gin.HandlerFunc {
 	return func(c *gin.Context) {
 		writer, request := c.Writer, c.Request
@@ -62,7 +73,7 @@ func forGin(middleware func(http.Handler) http.Handler) gin.HandlerFunc {
 	}
 }
 
-// through has gin write to w.
+// through redirects gin's writes to w.
 type through struct {
 	gin.ResponseWriter
 	w http.ResponseWriter

@@ -85,7 +85,7 @@ func Example_after() {
 		}
 		defer locker.Close()
 		return locker.Do(ctx, "order:7", func(ctx context.Context) error {
-			return bill(ctx, "order:7") // ctx ends when the lock does
+			return bill(ctx, "order:7") // ctx is cancelled if the lock is lost
 		})
 	}(context.Background())
 	fmt.Println(err)
