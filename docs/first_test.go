@@ -38,7 +38,7 @@ func shell(t *testing.T, path string, changes ...string) string {
 	var script strings.Builder
 	for _, block := range shellBlocks(page(t, path)) {
 		for line := range strings.Lines(block.lines) {
-			if !regexp.MustCompile(`^(go install|go mod edit|go get|make test |export PATH)`).MatchString(line) {
+			if !regexp.MustCompile(`^(go install|go mod |go get|make test |export PATH)`).MatchString(line) {
 				script.WriteString(line)
 			}
 		}
@@ -88,7 +88,7 @@ func TestGettingStarted(t *testing.T) {
 	// A daemon returns before it listens. Who types the next line needs longer than that.
 	const start = `start() { redis-server "$@" --bind 127.0.0.1; for _ in $(seq 200); do redis-cli -p $2 ping >/dev/null 2>&1 && break; sleep 0.05; done; }; start --port`
 	out := shell(t, "docs/getting-started.md", "7001", p[0], "7002", p[1], "7003", p[2], "7004", p[3], "sleep 10", "sleep 0.5", "redis-server --port", start)
-	told := regexp.MustCompile(`(?s)my turn.*the backup runs.*was run already.*invoice 42 is sent.*two are enough.*it is quarantined for another \d`)
+	told := regexp.MustCompile(`(?s)invoice 42 is sent.*my turn.*the backup runs.*was run already.*two are enough.*it is quarantined for another \d`)
 	require.Regexp(t, told, out)
 	require.NotContains(t, out, "never printed")
 }

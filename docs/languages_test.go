@@ -22,7 +22,7 @@ import (
 )
 
 const (
-	languagesPage = "docs/other-languages.md"
+	languagesPage = "docs/integrations.md"
 	// debianPython is the interpreter that python3-redis is installed for. Another one may come first in PATH.
 	debianPython = "/usr/bin/python3"
 )
@@ -333,7 +333,7 @@ var traps = map[string]func(t *testing.T, code string){
 }
 
 func TestTrapsOfOtherLanguages(t *testing.T) {
-	_, table, _ := strings.Cut(page(t, languagesPage), "\n## Traps\n")
+	_, table, _ := strings.Cut(page(t, languagesPage), "\n### Common mistakes\n")
 	rows := regexp.MustCompile("(?m)^\\| ([^|`]*`([^`]+)`[^|]*?) \\|").FindAllStringSubmatch(table, -1)
 	require.Len(t, rows, len(traps))
 	for _, row := range rows {

@@ -92,7 +92,7 @@ var recipes = []struct{ page, heading, before, after, says string }{
 	{"operations", "Ending a period or a crash pause", three + "redlock run --once-per 12h nightly -- true\n", "redlock run --once-per 12h nightly -- echo again\n", "ended the period\nagain"},
 	{"command-line", "Two jobs under one lock", three, "", "pruned under repository"},
 	{"command-line", "The command's environment", three + "echo >password\n", "", "migrated"},
-	{"redsync", "The steps", "", "", "the nodes are sealed"},
+	{"redsync", "Prepare the servers", "", "", "the nodes are sealed"},
 }
 
 // TestRecipes follows the recipes of the operators' pages to their ends, as they stand there.

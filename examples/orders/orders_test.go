@@ -111,7 +111,7 @@ func TestNoLockNoWork(t *testing.T) {
 }
 
 func TestTheLockOutlivesANode(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) { // an hour takes no time in here
+	synctest.Test(t, func(t *testing.T) { // virtual time: the hour passes at once
 		locker, nodes := redlocktest.NewLocker(t, 3)
 		err := locker.Do(t.Context(), "order:7", func(ctx context.Context) error {
 			nodes.At(0).Kill() // two of three still vote

@@ -1,5 +1,5 @@
 // Package httplock serves HTTP requests about one thing in turn, on all servers, and carries out a
-// request once that is sent twice. It is middleware for net/http; docs/plugs.md has recipes for echo
+// request once that is sent twice. It is middleware for net/http; docs/integrations.md has recipes for echo
 // and gin.
 //
 //	mux.Handle("POST /orders/{id}/pay", httplock.OneAtATime(locker, order)(pay))
