@@ -18,9 +18,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The papers of the proof must not cite what is not there, nor leave out what is:
-// a page that says "a test stands for it" is worth what its names are worth. The
-// names of these tests begin with TestHouse so that they run with every change.
+// These tests check that the design pages cite only tests, mutants and commands that exist, and omit no promise,
+// hazard or mutant. They are named like the other style tests, so that they run with every change.
 
 // proofPages are the pages that cite tests, mutants and commands.
 var proofPages = []string{"docs/design/safety.md", "docs/design/proof.md", "docs/design/models.md", "docs/design/guards.md", "docs/design/decisions.md",
@@ -33,8 +32,8 @@ func page(t *testing.T, path string) string {
 	return string(text)
 }
 
-// linesOf calls do with the lines that have a word, in all files of the repository with one
-// of the endings. A pattern is for those lines only: over every file it takes seconds.
+// linesOf calls do for each line that contains word, in all files of the repository with one of the endings.
+// Callers match their patterns against those lines only, because matching whole files takes seconds.
 func linesOf(t *testing.T, word string, do func(path, line string), endings ...string) {
 	t.Helper()
 	require.NoError(t, filepath.WalkDir(".", func(path string, d fs.DirEntry, err error) error {
@@ -56,7 +55,7 @@ func linesOf(t *testing.T, word string, do func(path, line string), endings ...s
 	}))
 }
 
-// testsByFolder are the names of all tests, examples and stories of the repository.
+// testsByFolder returns the names of all tests, examples and stories of the repository.
 func testsByFolder(t *testing.T) map[string][]string {
 	t.Helper()
 	declared := regexp.MustCompile(`^func ((?:Test|Fuzz|Benchmark|Example|story)[A-Z]\w*)\(`)
@@ -73,7 +72,7 @@ func testsByFolder(t *testing.T) map[string][]string {
 func TestHouseProofNames(t *testing.T) {
 	all := slices.Concat(slices.Collect(maps.Values(testsByFolder(t)))...)
 	named := regexp.MustCompile(`\b(?:Test|story)[A-Z]\w*…?`)
-	pattern := regexp.MustCompile("-run (?:\"[^\"]+\"|[^ `\n]+)") // TestHouseProofCommands looks at those
+	pattern := regexp.MustCompile("-run (?:\"[^\"]+\"|[^ `\n]+)") // TestHouseProofCommands checks these
 	cited := 0
 	for _, path := range proofPages {
 		for _, name := range named.FindAllString(pattern.ReplaceAllString(page(t, path), ""), -1) {
@@ -126,7 +125,7 @@ func TestHouseProofCommands(t *testing.T) {
 	require.Greater(t, cited, 8)
 }
 
-// table are the rows of a page whose first cell the pattern matches, as cells.
+// table returns the cells of the table rows in text whose first cell matches the pattern first.
 func table(text, first string) (rows [][]string) {
 	for line := range strings.Lines(text) {
 		cells := strings.Split(strings.Trim(strings.TrimSpace(line), "|"), "|")
@@ -160,13 +159,13 @@ func TestHouseProofPromises(t *testing.T) {
 	}
 }
 
-// guard is what the tests of mutants say of one: its name, and what notices that it is gone.
+// guard is a case of the mutation tests: the mutant's name, and the tests that catch it.
 type guard struct {
 	name, story string
 	simulated   bool
 }
 
-// guards are the cases of mutants_test.go.
+// guards parses the cases of test/guards/mutants_test.go.
 func guards(t *testing.T) (all []guard) {
 	t.Helper()
 	file, err := parser.ParseFile(token.NewFileSet(), "test/guards/mutants_test.go", nil, parser.SkipObjectResolution)
@@ -201,11 +200,11 @@ func guards(t *testing.T) (all []guard) {
 // TestHouseProofMutants: the table of guards is the list of
 // mutants, each with what catches it.
 func TestHouseProofMutants(t *testing.T) {
-	_, rest, ok := strings.Cut(page(t, "docs/design/guards.md"), "\n## Guard by guard\n")
+	_, rest, ok := strings.Cut(page(t, "docs/design/guards.md"), "\n## Mutants\n")
 	require.True(t, ok)
 	section, _, _ := strings.Cut(rest, "\n## ")
 	rows := make(map[string][]string)
-	for _, cells := range table(section, `.`)[2:] { // less the head
+	for _, cells := range table(section, `.`)[2:] { // skip the header
 		require.NotContains(t, rows, cells[0], "twice")
 		rows[cells[0]] = cells
 	}
@@ -219,7 +218,7 @@ func TestHouseProofMutants(t *testing.T) {
 		}
 		want := strings.Join(by, ", ")
 		if cells := rows[g.name]; cells == nil {
-			t.Errorf("the mutant %q has no row under \"Guard by guard\" in docs/design/guards.md: add | %s | hazard | %s |", g.name, g.name, want)
+			t.Errorf("the mutant %q has no row under \"Mutants\" in docs/design/guards.md: add | %s | hazard | %s |", g.name, g.name, want)
 		} else if !strings.HasPrefix(cells[2], by[0]) || !strings.Contains(cells[2], by[len(by)-1]) {
 			t.Errorf("docs/design/guards.md: %q is caught by %s, not by %s", g.name, want, cells[2])
 		}
@@ -228,8 +227,8 @@ func TestHouseProofMutants(t *testing.T) {
 	require.Empty(t, slices.Collect(maps.Keys(rows)), "rows of docs/design/guards.md that are no mutants")
 }
 
-// TestHouseProofHazards: who meets a hazard's number in the code or on a page
-// finds it explained on the page of the guards.
+// TestHouseProofHazards: every hazard number in the code or on a page
+// is explained in docs/design/guards.md.
 func TestHouseProofHazards(t *testing.T) {
 	known := make(map[string]bool)
 	for _, cells := range table(page(t, "docs/design/guards.md"), `^H\d+$`) {
