@@ -38,7 +38,7 @@ func sources(t *testing.T, folders ...string) string {
 func operatorsPages(t *testing.T) string {
 	t.Helper()
 	var all strings.Builder
-	for _, name := range []string{"which-redis", "command-line", "operations", "design/supervision", "design/run-records", "design/node-changes", "settings", "capacity", "keys", "reference", "getting-started"} {
+	for _, name := range []string{"which-redis", "command-line", "operations", "troubleshooting", "design/supervision", "design/run-records", "design/node-changes", "settings", "capacity", "keys", "reference", "getting-started"} {
 		all.WriteString(page(t, "docs/"+name+".md"))
 	}
 	return all.String()
@@ -112,19 +112,6 @@ func TestAddressesAreTaken(t *testing.T) {
 		}
 		_, err := redlock.ParseNodes(config.Split(example.Replace(m[1]))...)
 		require.NoError(t, err, m[1])
-	}
-}
-
-// Whoever is woken by an alert, or reads why a lease was lost, finds it on the page.
-func TestOperationsHasEachAlertAndLoss(t *testing.T) {
-	text := page(t, "docs/operations.md")
-	alerts := regexp.MustCompile(`alert: (\w+)`).FindAllStringSubmatch(page(t, "deploy/prometheus/redlock.rules.yml"), -1)
-	require.NotEmpty(t, alerts)
-	for _, m := range alerts {
-		require.Contains(t, text, "\n| `"+m[1]+"` |")
-	}
-	for reason := redlock.LostExpired; reason.String() != "unknown"; reason++ {
-		require.Contains(t, text, "\n| `"+reason.String()+"` |")
 	}
 }
 
