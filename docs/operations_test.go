@@ -89,7 +89,7 @@ func TestOperationsNames(t *testing.T) {
 		if !ok {
 			member = m[1]
 		}
-		declared := regexp.MustCompile(`^(func (\([^)]*\) )?|\s+|type )` + member + `\b`)
+		declared := regexp.MustCompile(`^(func (\([^)]*\) )?|\s+|type |var )` + member + `\b`)
 		require.True(t, slices.ContainsFunc(lines, func(line string) bool {
 			return strings.Contains(line, member) && declared.MatchString(line)
 		}), m[1])
