@@ -160,7 +160,7 @@ func (l *Locker) Health(ctx context.Context) Health {
 	for i := range answers {
 		h.Nodes = append(h.Nodes, NodeHealth{l.nodes.Names[i], answers[i].Err})
 	}
-	h.closed, h.misfit, h.ended = l.isStopping(), l.nodes.Deployment.Misfit(), err
+	h.closed, h.misfit, h.ended = l.isStopping(), l.nodes.Deployment.SealMismatch(), err
 	return h
 }
 

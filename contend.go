@@ -278,7 +278,7 @@ func (l *Locker) retell(q *QuorumError, spot string) (ended bool) {
 				continue
 			}
 			v := l.nodes.Voters[i].Of(spot)
-			if now := v.Abstains(); now != nil {
+			if now := v.QuarantineAnswer(); now != nil {
 				q.Nodes.Errors[at] = ofNode(e.Node, e.Op, now.Err)
 			} else if v.HasInquired() {
 				ended = true

@@ -172,7 +172,7 @@ func (l *Locker) tellAcquired(started []context.Context, e AcquireEvent) {
 }
 
 // noted tells the log and the hooks of a node that went down or came back.
-func (l *Locker) noted(v *node.Voter, n node.Note) {
+func (l *Locker) noted(v *node.Voter, n node.Event) {
 	if n.PassedOver {
 		name := l.nodes.Names[v.Config().Index]
 		l.log.Warn(name+" test mode", "redlock: unsafe test mode ignores the seal and quarantine of another client, so both may hold one lock",

@@ -73,7 +73,7 @@ func (l *Locker) newOwner(name string, opts *lockSettings) *owner {
 	o := &owner{l: l, opts: opts, maxHold: opts.maxHold, renew: opts.renew, decided: l.newSignal()}
 	s := &o.state
 	o.due.Lease, o.inLine.Lease, o.inLine.Token = o, o, &s.Token
-	s.Keys(l.settings.prefix, name)
+	s.SetKeys(l.settings.prefix, name)
 	s.ID = l.token()
 	s.Spot = cmp.Or(opts.bucket, s.Key)
 	s.TTL, s.Rules, s.MinHold = opts.ttl, l.rules, opts.minHold
@@ -130,7 +130,7 @@ func (o *owner) Answered(c *node.Call, a *node.Answer) {
 	}
 	o.mu.Unlock()
 	o.apply(&n)
-	if c.Op == backend.Extend && a.Code == backend.Other && !o.state.Over.Load() && !o.sweeping.Swap(true) {
+	if c.Op == backend.Extend && a.Code == backend.Other && !o.state.Ended.Load() && !o.sweeping.Swap(true) {
 		go func() { o.sweepAt(i) }()
 	}
 }
@@ -308,7 +308,7 @@ func (o *owner) end(reason LostReason) (n effects) {
 	n.lost, n.held, n.silent = o.lost, now.Mono-s.HeldSince.Mono, o.unannounced
 	o.cancelAll(n.lost)
 	o.wakeExtenders()
-	if s.Lasting.Load() {
+	if s.KeepUntilExpiry.Load() {
 		o.l.sched.Set(&o.due, s.Validity.End(), s.Validity.End())
 		return n
 	}
@@ -356,12 +356,12 @@ func (o *owner) Expire(now clock.Moment) bool {
 // which the holder may rely; before that it schedules another call. o.mu must be held.
 func (o *owner) takeExpiredKeys(now clock.Moment) (free bool) {
 	s := &o.state
-	if s.Lasting.Load() && s.Validity.Left(now.Instant) > 0 {
+	if s.KeepUntilExpiry.Load() && s.Validity.Left(now.Instant) > 0 {
 		o.l.sched.Set(&o.due, s.Validity.End(), s.Validity.End())
 		return false
 	}
 	o.l.sched.Drop(&o.due)
-	return s.Lasting.Swap(false)
+	return s.KeepUntilExpiry.Swap(false)
 }
 
 // check finds out, from the clock, whether the lease still stands: timers may

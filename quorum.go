@@ -158,7 +158,7 @@ var (
 // late says why a round that was won gave none. o.mu must be held.
 func (o *owner) roundError(late error) error {
 	s := &o.state
-	switch misfit := o.l.nodes.Deployment.Misfit(); {
+	switch misfit := o.l.nodes.Deployment.SealMismatch(); {
 	case s.Round.Verdict == vote.Undecided:
 		return nil
 	case misfit != nil && (late != nil || s.Round.Verdict == vote.BadConfig || s.Round.Verdict == vote.NoQuorum):

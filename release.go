@@ -127,7 +127,7 @@ func (o *owner) beginFree(p *releasePlan) {
 		o.left = p.left
 		o.endInOrder()
 		if s.MinHold > 0 {
-			s.KeptTo = s.HeldSince.Mono + s.MinHold
+			s.KeepUntil = s.HeldSince.Mono + s.MinHold
 		}
 		if s.Fence != nil {
 			s.Fence.Leave(&o.l.leftovers, s.HandOvers) // now: from here on it is not handed over any more

@@ -137,7 +137,7 @@ func storySealEarly(t *testing.T) string {
 
 func storySameServer(_ *testing.T) string {
 	w := node.NewDeployment([]string{"redis1", "localhost"}, seal.Strict, locktest.DefaultPrefix, time.Second)
-	if w.Meet(0, "run-1") == nil && w.Meet(1, "run-1") == nil {
+	if w.RecordRunID(0, "run-1") == nil && w.RecordRunID(1, "run-1") == nil {
 		return "one server was taken for two"
 	}
 	return ""

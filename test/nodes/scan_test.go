@@ -269,7 +269,7 @@ func TestScanOfACluster(t *testing.T) {
 		}
 		keys := 0
 		failed, err := set.Scan(t.Context(), nodeset.Search{Glob: "k*", Found: func(at *node.Voter, key string) error {
-			if keys++; key != fmt.Sprint("k", at.Config().Place) {
+			if keys++; key != fmt.Sprint("k", at.Config().SealIndex) {
 				return errors.New(key + " at " + at.Config().Name)
 			}
 			return nil

@@ -52,8 +52,8 @@ func (v *View) Bystanders(k int, epoch int64) (addrs []string) {
 	return slices.Compact(addrs)
 }
 
-// Kin asks the bucket's master and its bystanders.
-func (d *bucketDialer) Kin(_ context.Context, q node.Question, _ time.Duration) node.Kin {
+// Peers asks the bucket's master and its bystanders.
+func (d *bucketDialer) Peers(_ context.Context, q node.Question, _ time.Duration) node.Peers {
 	f, came := d.f, time.Now()
 	var master string
 	var others []string
@@ -65,7 +65,7 @@ func (d *bucketDialer) Kin(_ context.Context, q node.Question, _ time.Duration) 
 		return nil
 	})
 	if err != nil || master == "" || len(others) > MaxAddrs || slices.Contains(others, "") {
-		return node.Kin{}
+		return node.Peers{}
 	}
 	m := f.use(master)
 	defer f.release(m)
@@ -74,7 +74,7 @@ func (d *bucketDialer) Kin(_ context.Context, q node.Question, _ time.Duration) 
 
 // askKin asks the server and those at the addresses. All buckets that wait share the next round: each for itself, they
 // would keep the servers so busy that their clocks seemed far apart.
-func (m *member) askKin(addrs []string) node.Kin {
+func (m *member) askKin(addrs []string) node.Peers {
 	before := m.inquired.Load()
 	m.inquiring <- struct{}{}
 	defer func() { <-m.inquiring }()
@@ -88,7 +88,7 @@ func (m *member) askKin(addrs []string) node.Kin {
 		defer m.f.release(other)
 		others[i] = other.describe
 	}
-	m.kin, m.kinAt = node.AskKin(m.describe, m.describe(), others), addrs
+	m.kin, m.kinAt = node.AskPeers(m.describe, m.describe(), others), addrs
 	return m.kin
 }
 

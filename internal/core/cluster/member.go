@@ -29,7 +29,7 @@ type member struct {
 
 	inquiring chan struct{} // one round of askKin at a time; it guards kin and kinAt
 	inquired  atomic.Uint64 // how many were begun
-	kin       node.Kin      // what the last one found…
+	kin       node.Peers    // what the last one found…
 	kinAt     []string      // …at these addresses
 }
 

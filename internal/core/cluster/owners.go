@@ -58,7 +58,7 @@ func (f *Owners) Join(vote *Vote, c node.Config, w node.Watcher) (all *node.Vote
 	from, to := bucketsOf(vote.Index, c.Votes)
 	for k := from; k < to; k++ {
 		part := c
-		part.Name, part.Place = bucketName(c.Name, k), c.Place+k-from
+		part.Name, part.SealIndex = bucketName(c.Name, k), c.SealIndex+k-from
 		f.buckets[k] = node.NewVoter(part, &bucketDialer{f: f, k: k, name: part.Name}, f.clock, w)
 	}
 	parts = f.buckets[from:to]
@@ -177,7 +177,7 @@ func (f *Owners) tell(k int) {
 	switch o := f.view.Owners[k]; {
 	case c == nil:
 	case o.ID == c.owner.ID && o.Addr == c.owner.Addr:
-		f.buckets[k].Stays(o.Epoch, f.viewAsked)
+		f.buckets[k].ConfirmEpoch(o.Epoch, f.viewAsked)
 	default:
 		f.buckets[k].Drop()
 	}

@@ -113,7 +113,7 @@ func bucketsAtWork(t *testing.T, f *Owners) []*node.Voter {
 	d := node.NewDeployment(vote.BucketNames(), seal.Strict, "lock:", time.Second)
 	d.Groups = make([]int, Buckets)
 	c := node.Config{Name: vote.Node(), Deployment: d, Timeout: time.Second, Lag: node.DeposedFor, HeardFor: node.HeardFor}
-	_, parts := f.Join(vote, c, node.Watcher{Noted: func(*node.Voter, node.Note) {}, Asked: func() {}})
+	_, parts := f.Join(vote, c, node.Watcher{OnEvent: func(*node.Voter, node.Event) {}, Asked: func() {}})
 	t.Cleanup(func() {
 		f.Unfollow()
 		for _, v := range parts {

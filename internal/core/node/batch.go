@@ -88,7 +88,7 @@ func (l *Pipeline) nextBatch(now clock.Moment) Step {
 	if !l.hasRoom() {
 		return Step{}
 	}
-	looks, seals := n.Deployment.looksAt(n.Place), n.wantsSeal(now)
+	looks, seals := n.Deployment.looksAt(n.SealIndex), n.wantsSeal(now)
 	begins := l.fresh && (l.checked == clock.Instant{} || len(l.lost)+len(l.owed.of) > 0)
 	switch {
 	case len(l.queue) == 0 && !seals && !begins && (!looks || len(l.out) > 0):
@@ -127,7 +127,7 @@ func (l *Pipeline) nextBatch(now clock.Moment) Step {
 // addWaiting moves calls from the queue into a batch. It returns whether one of them needs the closing check, and
 // the answers to those that need no sending any more.
 func (l *Pipeline) addWaiting(b *Batch, now clock.Moment) (check bool, cancelled []Result) {
-	abstains := l.n.Abstains(now) // known only since the calls were queued
+	abstains := l.n.QuarantineAnswer(now) // known only since the calls were queued
 	taken := 0
 	b.outAt = len(b.Calls)
 	for _, c := range l.queue {
@@ -161,7 +161,7 @@ func (l *Pipeline) needless(c *Call) bool {
 	case c.Op == backend.Extend && c.Seq < c.Token.Newest.Load():
 		return true
 	case c.Op == backend.Acquire || c.Op == backend.Extend || c.Op == backend.Raise || c.Op == backend.Ticket:
-		return c.Token.Over.Load() // promise P8, at the last moment before the bytes go out
+		return c.Token.Ended.Load() // promise P8, at the last moment before the bytes go out
 	case c.Op == backend.Release && c.Undo:
 		return !c.Token.Sent[l.n.Index]
 	}

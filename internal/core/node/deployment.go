@@ -80,9 +80,9 @@ func (d *Deployment) Spec(db int) seal.Spec {
 	return seal.Spec{Mode: d.Mode, N: d.N, List: d.List, MaxTTL: d.MaxTTL.Truncate(time.Millisecond), DB: db}
 }
 
-// Meet records that node i is the server RunID, and says which other node of
+// RecordRunID records that node i is the server RunID, and says which other node of
 // the list that server is already (hazard H17).
-func (d *Deployment) Meet(i int, runID string) error {
+func (d *Deployment) RecordRunID(i int, runID string) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for j, id := range d.runIDs {
@@ -189,8 +189,8 @@ func (d *Deployment) ForeignNodes() []int {
 	return nodes
 }
 
-// Misfit is the foreign seal that explains why a call failed, of those nodes.
-func (d *Deployment) Misfit() error {
+// SealMismatch is the foreign seal that explains why a call failed, of those nodes.
+func (d *Deployment) SealMismatch() error {
 	if err := d.ForeignError(); err != nil || !d.unsettled.Load() {
 		return err
 	}

@@ -52,7 +52,7 @@ func (n *State) judge(r *backend.Reply, now clock.Moment) (s eligibility, read b
 	case r.Code != backend.OK:
 		err := diag.Explain(r.Err)
 		return eligibility{vote: failVote(err), err: err, drop: DropsConn(r.Err)}, false
-	case n.Unheard(now):
+	case n.IsUnconfirmed(now):
 		return eligibility{vote: vote.Failed, err: n.whyUnconfirmed(), drop: true}, false
 	case !r.Master:
 		return eligibility{vote: vote.Failed, err: ErrReplica, drop: true}, false
@@ -187,7 +187,7 @@ func whyUnsealed(kind seal.Kind, got seal.Seal, r *backend.Reply) string {
 // foreign is what a seal of another setting makes of the vote, or of all of them.
 func (n *State) foreign(spec seal.Spec, got seal.Seal, text string) eligibility {
 	n.shows(seal.Foreign, false, false)
-	err := n.Deployment.SawForeign(n.Place, spec, got, text)
+	err := n.Deployment.SawForeign(n.SealIndex, spec, got, text)
 	if got.LeftOver(spec) {
 		return eligibility{vote: vote.Misconfigured, err: err}
 	}
@@ -246,9 +246,9 @@ func (n *State) quarantineLeft(now clock.Instant) time.Duration {
 	return n.quarLen - (now.Mono - n.quarFrom.Mono)
 }
 
-// Abstains is the answer to an acquire that need not be sent, because the node
+// QuarantineAnswer is the answer to an acquire that need not be sent, because the node
 // is known to be in quarantine; nil when it may vote.
-func (n *State) Abstains(now clock.Moment) *Answer {
+func (n *State) QuarantineAnswer(now clock.Moment) *Answer {
 	if n.Deployment.Mode != seal.Strict {
 		return nil
 	}

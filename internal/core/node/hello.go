@@ -43,7 +43,7 @@ func (n *State) HelloError(r *backend.Reply) error {
 	if r.Replid == "" {
 		return n.hides("master_replid", "nobody can tell that it restarted and forgot its locks")
 	}
-	if err := n.Deployment.Meet(n.Place, f.RunID); err != nil {
+	if err := n.Deployment.RecordRunID(n.SealIndex, f.RunID); err != nil {
 		return err
 	}
 	if n.Deployment.Mode == seal.Strict && Evicts(f) && r.Evicted < 0 {
@@ -253,7 +253,7 @@ func (n *State) replaceable(f *backend.Facts) {
 	}
 	if n.IsGroup() && f.MinReplicas < 0 || !n.IsGroup() && (f.Replicas > 0 || f.Promoted) {
 		n.warned = true
-		n.notes = append(n.notes, Note{Replaceable: true})
+		n.notes = append(n.notes, Event{Replaceable: true})
 	}
 }
 

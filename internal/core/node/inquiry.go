@@ -30,14 +30,14 @@ type Question struct {
 	seal   string
 }
 
-// Kin is what the servers of a group have said of themselves, each in reply to [Describe].
-type Kin struct {
+// Peers is what the servers of a group have said of themselves, each in reply to [Describe].
+type Peers struct {
 	Master backend.Reply
-	Others []Relative
+	Others []Peer
 }
 
-// Relative is a server that is, or should be, a replica of the master.
-type Relative struct {
+// Peer is a server that is, or should be, a replica of the master.
+type Peer struct {
 	backend.Reply
 	Behind time.Duration // the most that its clock is behind the master's
 }
@@ -78,7 +78,7 @@ func (n *State) beginInquiry() Step {
 }
 
 // Inquired ends a WantInquiry. The seal is looked at in any case, since another client may have had the proof.
-func (l *Pipeline) Inquired(q Question, kin Kin, now clock.Moment) {
+func (l *Pipeline) Inquired(q Question, kin Peers, now clock.Moment) {
 	n := l.n
 	wait := min(max(n.inquiry.wait*5/4, firstInquiryWait), mostInquiryWait)
 	n.inquiry, n.wantLook = inquiry{wait: wait, next: now.Mono + wait, of: q.seal}, true
@@ -86,21 +86,21 @@ func (l *Pipeline) Inquired(q Question, kin Kin, now clock.Moment) {
 }
 
 // judgeKin returns what the servers' words prove of the quarantine with this origin.
-func (n *State) judgeKin(o origin, kin Kin) cut {
-	at := slices.IndexFunc(kin.Others, func(r Relative) bool { return r.isReplica() && r.Facts.RunID == o.former.run })
+func (n *State) judgeKin(o origin, kin Peers) cut {
+	at := slices.IndexFunc(kin.Others, func(r Peer) bool { return r.isReplica() && r.Facts.RunID == o.former.run })
 	if o.former.run == "" || at < 0 {
 		return noCut
 	}
 	between := n.Kind == Bucket // any other server of the shard may have been its master in between
-	if between && slices.ContainsFunc(kin.Others, func(r Relative) bool { return !r.isReplica() }) {
+	if between && slices.ContainsFunc(kin.Others, func(r Peer) bool { return !r.isReplica() }) {
 		return noCut
 	}
 	old, heir := &kin.Others[at], &kin.Master
 	got, _ := seal.Parse(o.seal)
 	switch {
 	case heir.Code != backend.OK || heir.Replid != o.replid || !old.goesOnWith(heir):
-	case between && slices.ContainsFunc(kin.Others, func(r Relative) bool { return !r.hasFollowed(heir) }):
-	case between && slices.ContainsFunc(kin.Others, func(r Relative) bool { return r.Facts.RunID != o.former.run && r.isYounger(n.Quarantine()) }):
+	case between && slices.ContainsFunc(kin.Others, func(r Peer) bool { return !r.hasFollowed(heir) }):
+	case between && slices.ContainsFunc(kin.Others, func(r Peer) bool { return r.Facts.RunID != o.former.run && r.isYounger(n.Quarantine()) }):
 	case old.Evicted != o.former.evicted || evictions(got.Replid) > 0:
 	case old.Behind > MostAhead:
 	default:
@@ -109,24 +109,24 @@ func (n *State) judgeKin(o origin, kin Kin) cut {
 	return stoodDown
 }
 
-func (r *Relative) isReplica() bool {
+func (r *Peer) isReplica() bool {
 	return r.Code == backend.OK && r.Facts != nil && !r.Master && !r.Roleless
 }
 
 // hasFollowed reports whether the replica has had no history but the old master's and the new one's. One that was
 // promoted in between shows the old master's as its former one, too, but an id of its own.
-func (r *Relative) hasFollowed(master *backend.Reply) bool {
+func (r *Peer) hasFollowed(master *backend.Reply) bool {
 	return r.Replid == master.Former || r.Replid == master.Replid && r.Former == master.Former
 }
 
 // isYounger reports whether the process may have started less than d ago. Its snapshot may then hide that it was promoted.
-func (r *Relative) isYounger(d time.Duration) bool {
+func (r *Peer) isYounger(d time.Duration) bool {
 	return r.Facts.UptimeSecond <= int64(d.Seconds())+1
 }
 
 // goesOnWith reports whether the replica has followed the master from the very byte at which that one was promoted.
 // Had it taken one more write before, it would have had to load everything anew, and would show no former id.
-func (r *Relative) goesOnWith(master *backend.Reply) bool {
+func (r *Peer) goesOnWith(master *backend.Reply) bool {
 	return r.Replid == master.Replid && r.Former != "" && r.Former == master.Former && r.Facts.ForkOffset == master.Facts.ForkOffset
 }
 

@@ -19,13 +19,13 @@ type Asker func() backend.Reply
 // clockSamples is how often two clocks are compared at most. A busy client or server makes them look further apart.
 const clockSamples = 4
 
-// AskKin asks the other servers at once, and then compares the clock of each that may have handed over with the
+// AskPeers asks the other servers at once, and then compares the clock of each that may have handed over with the
 // master's. first is what the master has said already.
-func AskKin(master Asker, first backend.Reply, others []Asker) Kin {
-	kin := Kin{Master: first, Others: make([]Relative, len(others))}
+func AskPeers(master Asker, first backend.Reply, others []Asker) Peers {
+	kin := Peers{Master: first, Others: make([]Peer, len(others))}
 	var all sync.WaitGroup
 	for i, ask := range others {
-		all.Go(func() { kin.Others[i] = Relative{Reply: ask(), Behind: clock.Longest} })
+		all.Go(func() { kin.Others[i] = Peer{Reply: ask(), Behind: clock.Longest} })
 	}
 	all.Wait()
 	for i, ask := range others {

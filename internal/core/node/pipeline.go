@@ -117,7 +117,7 @@ func (l *Pipeline) Submit(c *Call, now clock.Moment) *Answer {
 		l.owes(c)
 		return &Answer{Vote: vote.Failed, Err: errQueueFull}
 	case c.Op == backend.Acquire:
-		if a := l.n.Abstains(now); a != nil {
+		if a := l.n.QuarantineAnswer(now); a != nil {
 			return a
 		}
 	}
@@ -151,7 +151,7 @@ func (l *Pipeline) Next(now clock.Moment) Step {
 // hasWork reports whether Next, or WakeAt, may have something new to say after a batch has come back.
 func (l *Pipeline) hasWork(now clock.Moment) bool {
 	n := l.n
-	if len(l.queue) > 0 || !l.Serves() || l.closing || l.fresh || n.wantsSeal(now) || n.Deployment.looksAt(n.Place) {
+	if len(l.queue) > 0 || !l.Serves() || l.closing || l.fresh || n.wantsSeal(now) || n.Deployment.looksAt(n.SealIndex) {
 		return true
 	}
 	_, later := n.sealLater()
@@ -192,7 +192,7 @@ func (l *Pipeline) opened(f *backend.Facts, now clock.Moment) {
 	l.n.sealPassed = false              // compared anew on every connection
 	if !l.n.up {
 		l.n.up = true
-		l.n.notes = append(l.n.notes, Note{Up: true})
+		l.n.notes = append(l.n.notes, Event{Up: true})
 	}
 }
 
@@ -201,7 +201,7 @@ func (l *Pipeline) opened(f *backend.Facts, now clock.Moment) {
 func (l *Pipeline) down(err error, now clock.Moment, results []Result) []Result {
 	n := l.n
 	if l.phase == phaseOpen {
-		n.Deployment.part(n.Place)
+		n.Deployment.part(n.SealIndex)
 		l.dialledAt = now.Mono
 	}
 	n.silent(now.Instant)
@@ -214,7 +214,7 @@ func (l *Pipeline) down(err error, now clock.Moment, results []Result) []Result 
 	}
 	l.queue, l.ahead = nil, 0
 	n.up = false
-	n.notes = append(n.notes, Note{Err: l.failure})
+	n.notes = append(n.notes, Event{Err: l.failure})
 	return results
 }
 
@@ -254,7 +254,7 @@ const (
 func (l *Pipeline) endConnection() {
 	l.hangUp, l.broken, l.adopted, l.unfit = false, false, false, nil
 	if l.phase == phaseOpen {
-		l.n.Deployment.part(l.n.Place)
+		l.n.Deployment.part(l.n.SealIndex)
 		l.phase, l.probe = phaseCold, true
 	}
 }

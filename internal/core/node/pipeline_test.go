@@ -69,7 +69,7 @@ func newRig(t *testing.T, kind Kind, trip time.Duration) *rig {
 
 func (r *rig) at() clock.Moment { return at(r.now) }
 
-func (r *rig) vouch() { r.n.Vouched(Named{Epoch: 1, Age: time.Hour}, false, r.at(), r.at()) }
+func (r *rig) vouch() { r.n.ConfirmMaster(Named{Epoch: 1, Age: time.Hour}, false, r.at(), r.at()) }
 
 func (r *rig) dial(shared *Greeting) {
 	r.t.Helper()
@@ -139,13 +139,13 @@ func (r *rig) reply(forgotten ...int) []Result {
 
 func acquire(name string) *Call {
 	token := &Token{ID: "token of " + name, Sent: make([]bool, 1)}
-	token.Keys("lock:", name)
+	token.SetKeys("lock:", name)
 	return &Call{Op: backend.Acquire, TTL: time.Minute, Token: token}
 }
 
 // release ends the token of a call, and returns its release.
 func release(c *Call) *Call {
-	c.Token.Over.Store(true)
+	c.Token.Ended.Store(true)
 	return &Call{Op: backend.Release, Token: c.Token}
 }
 

@@ -117,7 +117,7 @@ func (l *Pipeline) askAgain(b *Batch, i int) bool {
 	if code == backend.None || code == backend.Error || code == backend.Readded || !slices.Contains(checkedOps, c.Op) {
 		return false
 	}
-	if c.retried || c.Token != nil && c.Token.Over.Load() || l.isOvertaken(c, b.Out[i+1:]) {
+	if c.retried || c.Token != nil && c.Token.Ended.Load() || l.isOvertaken(c, b.Out[i+1:]) {
 		return false
 	}
 	c.retried = true
@@ -155,7 +155,7 @@ func (l *Pipeline) repeat(c *Call, err error) bool {
 	if err == nil || c.retried || diag.IsTimeout(err) {
 		return false
 	}
-	c.retried = c.Token == nil || c.Op == backend.Release || c.Op == OpRecheck || !c.Token.Over.Load()
+	c.retried = c.Token == nil || c.Op == backend.Release || c.Op == OpRecheck || !c.Token.Ended.Load()
 	return c.retried
 }
 
@@ -252,7 +252,7 @@ func (l *Pipeline) readAcquire(c *Call, a *Answer, st *eligibility) {
 func (l *Pipeline) readExtend(c *Call, a *Answer, st *eligibility, sent clock.Instant, now clock.Moment) (again bool) {
 	if a.Code == backend.Stale {
 		l.n.correct(a.Reply.Time, sent, now.Instant)
-		if !c.retried && !c.Token.Over.Load() {
+		if !c.retried && !c.Token.Ended.Load() {
 			c.retried = true
 			return true
 		}
@@ -267,7 +267,7 @@ func (l *Pipeline) readExtend(c *Call, a *Answer, st *eligibility, sent clock.In
 	case l.n.mayHaveReplaced() && !st.calm && !l.n.Before.Retired():
 		a.Err = ErrOldMaster
 		if has := len(l.n.notes); has == 0 || !l.n.notes[has-1].Old {
-			l.n.notes = append(l.n.notes, Note{Old: true})
+			l.n.notes = append(l.n.notes, Event{Old: true})
 		}
 	}
 	return false

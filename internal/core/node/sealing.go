@@ -50,7 +50,7 @@ func (n *State) sealed(r *backend.Reply, now clock.Moment) {
 	n.sealWhy = ErrNoReply
 	if r.Code == backend.Error {
 		n.sealWhy = diag.Explain(r.Err)
-		n.notes = append(n.notes, Note{Seal: true, Err: n.sealWhy})
+		n.notes = append(n.notes, Event{Seal: true, Err: n.sealWhy})
 	}
 	n.sealWait = min(max(2*n.sealWait, firstWait), MostSealWait)
 	n.sealNext = now.Instant

@@ -24,7 +24,7 @@ const (
 type Config struct {
 	Kind       Kind
 	Index      int // of its vote
-	Place      int // in the deployment: the index, but for a Cluster's buckets, of which a vote has many
+	SealIndex  int // in the deployment: the index, but for a Cluster's buckets, of which a vote has many
 	Votes      int // of the Cluster that the node is a bucket of, 0 for other kinds
 	Name       string
 	DB         int
@@ -86,7 +86,7 @@ type State struct {
 
 	askedLast     bool // the others have to look again: they may be sealed now, or are to be asked
 	killRefused   error
-	notes         []Note // what happened, for the shell to log and tell
+	notes         []Event // what happened, for the shell to log and tell
 	up            bool
 	warned        bool // there is a Note that it is Replaceable
 	wasReplica    bool // it was one, and nobody said whose: the old master may go on granting
@@ -104,8 +104,8 @@ type State struct {
 	term   term          // …and under which epoch it has the vote
 }
 
-// Note is a node that went down or came back, or that there is something to say of.
-type Note struct {
+// Event is a node that went down or came back, or that there is something to say of.
+type Event struct {
 	Up          bool
 	Replaceable bool // it is a master that may be replaced and go on granting: nobody said what stops it then
 	Seal        bool // it refused its seal, for Err
@@ -122,8 +122,8 @@ func NewState(c Config) *State {
 	return n
 }
 
-// TakeNotes returns what has happened to the node since the last call, and whether the other nodes have to look again.
-func (n *State) TakeNotes() (notes []Note, asked bool) {
+// TakeEvents returns what has happened to the node since the last call, and whether the other nodes have to look again.
+func (n *State) TakeEvents() (notes []Event, asked bool) {
 	notes, asked = n.notes, n.askedLast
 	n.notes, n.askedLast = nil, false
 	return notes, asked
@@ -133,12 +133,12 @@ func (n *State) TakeNotes() (notes []Note, asked bool) {
 // Locker's Q, and the time for which a deposed master of this vote may go on
 // granting (hazard H12).
 func (n *State) Quarantine() time.Duration {
-	return n.Deployment.Quarantine + n.GoesOn()
+	return n.Deployment.Quarantine + n.PredecessorLag()
 }
 
-// GoesOn is how long the server that this one may have replaced may go on granting. Of a
+// PredecessorLag is how long the server that this one may have replaced may go on granting. Of a
 // master by itself that was a replica nobody has said that it would ever be promoted.
-func (n *State) GoesOn() time.Duration {
+func (n *State) PredecessorLag() time.Duration {
 	if n.wasReplica && n.Lag == 0 {
 		return DeposedFor
 	}
@@ -148,7 +148,7 @@ func (n *State) GoesOn() time.Duration {
 // mayHaveReplaced says that the vote's server may have replaced one that goes on granting. No
 // extend counts while it is in quarantine, unless the old one has said that it is no
 // master any more (predecessor.go): the other votes have to carry the lease.
-func (n *State) mayHaveReplaced() bool { return n.GoesOn() > 0 }
+func (n *State) mayHaveReplaced() bool { return n.PredecessorLag() > 0 }
 
 // Spec is the seal that the node should bear.
 func (n *State) Spec() seal.Spec {

@@ -71,19 +71,19 @@ func (v *Voter) Quarantine() time.Duration {
 	return guarded(v, func(n *State, _ clock.Moment) time.Duration { return n.Quarantine() })
 }
 
-// Abstains is [State.Abstains].
-func (v *Voter) Abstains() *Answer { return guarded(v, (*State).Abstains) }
+// QuarantineAnswer is [State.QuarantineAnswer].
+func (v *Voter) QuarantineAnswer() *Answer { return guarded(v, (*State).QuarantineAnswer) }
 
 // Quarantined reports whether the node is known to be in quarantine.
-func (v *Voter) Quarantined() bool { return v.Abstains() != nil }
+func (v *Voter) Quarantined() bool { return v.QuarantineAnswer() != nil }
 
 // WasSent reports whether the node may have got an acquire or extend of the token that left a key.
 func (v *Voter) WasSent(t *Token) bool {
 	return guarded(v.Of(t.Spot), func(n *State, _ clock.Moment) bool { return t.Sent[n.Index] })
 }
 
-// Unheard is [State.Unheard].
-func (v *Voter) Unheard() bool { return guarded(v, (*State).Unheard) }
+// IsUnconfirmed is [State.IsUnconfirmed].
+func (v *Voter) IsUnconfirmed() bool { return guarded(v, (*State).IsUnconfirmed) }
 
 // LeadsTo is [State.RunID].
 func (v *Voter) LeadsTo() string {
@@ -161,12 +161,12 @@ func (v *Voter) SealOf(s seal.Spec, at time.Duration, replid string) string {
 func (v *Voter) Resealed(r *backend.Reply) {
 	v.change(func(l *Pipeline) {
 		l.n.sealed(r, clock.Quick(v.clock))
-		l.n.Deployment.rewritten(l.n.Place)
+		l.n.Deployment.rewritten(l.n.SealIndex)
 	})
 }
 
-// Poke makes the pipeline look again at what it wants, since another node was asked.
-func (v *Voter) Poke() { v.change(func(*Pipeline) {}) }
+// Notify makes the pipeline look again at what it wants, since another node was asked.
+func (v *Voter) Notify() { v.change(func(*Pipeline) {}) }
 
 // Start connects a node that nobody has asked yet.
 func (v *Voter) Start() {
@@ -176,12 +176,12 @@ func (v *Voter) Start() {
 // Drop is [Pipeline.Drop].
 func (v *Voter) Drop() { v.change((*Pipeline).Drop) }
 
-// Vouched is [State.Vouched].
-func (v *Voter) Vouched(m Named, moved bool, asked clock.Moment) {
+// ConfirmMaster is [State.ConfirmMaster].
+func (v *Voter) ConfirmMaster(m Named, moved bool, asked clock.Moment) {
 	v.change(func(l *Pipeline) {
-		if l.n.Vouched(m, moved, asked, clock.Quick(v.clock)); moved {
+		if l.n.ConfirmMaster(m, moved, asked, clock.Quick(v.clock)); moved {
 			l.Drop()
-			l.n.notes = append(l.n.notes, Note{Moved: true})
+			l.n.notes = append(l.n.notes, Event{Moved: true})
 		}
 	})
 }
@@ -191,9 +191,9 @@ func (v *Voter) Owned(epoch int64, same bool, asked clock.Moment) {
 	v.change(func(l *Pipeline) { l.n.Owned(epoch, same, asked, clock.Quick(v.clock)) })
 }
 
-// Stays is [State.Stays].
-func (v *Voter) Stays(epoch int64, asked clock.Moment) {
-	v.change(func(l *Pipeline) { l.n.Stays(epoch, asked, clock.Quick(v.clock)) })
+// ConfirmEpoch is [State.ConfirmEpoch].
+func (v *Voter) ConfirmEpoch(epoch int64, asked clock.Moment) {
+	v.change(func(l *Pipeline) { l.n.ConfirmEpoch(epoch, asked, clock.Quick(v.clock)) })
 }
 
 // Replaced records that the vote's master is another one now, and asks the old one. heir is the id of the new one, or

@@ -46,15 +46,15 @@ func (n *State) whyUnconfirmed() error {
 	return [...]error{Sentinel: ErrUnnamed, Endpoint: errLedAway, Bucket: errDisowned}[n.Kind]
 }
 
-// Unheard reports whether the master was not confirmed for so long that its answers do not count.
-func (n *State) Unheard(now clock.Moment) bool {
+// IsUnconfirmed reports whether the master was not confirmed for so long that its answers do not count.
+func (n *State) IsUnconfirmed(now clock.Moment) bool {
 	return n.Kind != Plain && now.Since(n.heard) > n.HeardFor
 }
 
 // isUnconfirmed reports whether a batch has to wait for a confirmation, since its answers might come too late to count.
 func (n *State) isUnconfirmed(now clock.Moment) bool {
 	now.Mono += min(n.Timeout, n.HeardFor/3)
-	return n.Unheard(now)
+	return n.IsUnconfirmed(now)
 }
 
 func (n *State) confirmEvery() time.Duration {
@@ -97,9 +97,9 @@ func (n *State) hear(asked, now clock.Moment) {
 	n.heard = asked.Instant
 }
 
-// Vouched records that a majority of the sentinels that were asked then has named the master. moved says that it is
+// ConfirmMaster records that a majority of the sentinels that were asked then has named the master. moved says that it is
 // another one than before.
-func (n *State) Vouched(m Named, moved bool, asked, now clock.Moment) {
+func (n *State) ConfirmMaster(m Named, moved bool, asked, now clock.Moment) {
 	defer n.hear(asked, now)
 	if n.Kind == Endpoint { // nobody counts its epochs but the servers themselves (term.go)
 		n.term.known, n.term.age, n.term.told = true, clock.Longest, clock.Longest
@@ -133,11 +133,11 @@ func (n *State) Owned(epoch int64, same bool, asked, now clock.Moment) {
 	t.known, t.age, t.told = true, clock.Longest, clock.Longest // a Cluster forgets no epoch
 }
 
-// Stays records that a majority of the masters still names the bucket's, and under which epoch. A bucket that moves away,
+// ConfirmEpoch records that a majority of the masters still names the bucket's, and under which epoch. A bucket that moves away,
 // fails over and comes back takes longer than Lag. So where two looks are closer than that, a higher epoch only means
 // that the master was given other slots. The term beside the seal is renewed then, or later clients would take the
 // master for one that was replaced and is back. After a longer gap the bucket is opened anew, and Owned decides.
-func (n *State) Stays(epoch int64, asked, now clock.Moment) {
+func (n *State) ConfirmEpoch(epoch int64, asked, now clock.Moment) {
 	t := &n.term
 	if epoch > t.epoch && now.Since(t.at) > n.Lag {
 		n.Pipeline.Drop()

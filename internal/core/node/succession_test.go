@@ -20,10 +20,10 @@ func TestAMasterThatStaysHasItsTermRenewed(t *testing.T) {
 		n := NewState(Config{Kind: Bucket, Name: "bucket", Deployment: d, Timeout: time.Second, Lag: DeposedFor, HeardFor: HeardFor})
 		n.Pipeline.phase = phaseOpen
 		n.Owned(1, false, at(time.Hour), at(time.Hour))
-		n.Stays(1, at(time.Hour), at(time.Hour))
+		n.ConfirmEpoch(1, at(time.Hour), at(time.Hour))
 		n.termNew = false
 		next := at(time.Hour + n.Lag + gap)
-		n.Stays(2, next, next)
+		n.ConfirmEpoch(2, next, next)
 		require.Equal(t, stayed, n.termNew, "%v more than the lag later", gap)
 		require.Equal(t, stayed, n.term.epoch == 2)
 		require.Equal(t, stayed, n.Pipeline.Serves())

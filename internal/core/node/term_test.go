@@ -52,7 +52,7 @@ func TestSentinelsWordEnds(t *testing.T) {
 		r := newRig(t, Sentinel, near)
 		r.vouch()
 		r.now += after
-		require.Equal(t, over, r.n.Unheard(r.at()), after)
+		require.Equal(t, over, r.n.IsUnconfirmed(r.at()), after)
 		s := r.n.assess(&backend.Reply{Code: backend.OK, Master: true, Replid: "r"}, r.at())
 		require.Equal(t, over, errors.Is(s.err, ErrUnnamed), after)
 		require.Equal(t, over, s.drop, after)
@@ -71,7 +71,7 @@ func TestAnOldMasterWantsTheOthersAsked(t *testing.T) {
 	w := NewDeployment([]string{"a", "b"}, seal.Strict, "lock:", time.Second)
 	w.wanted.Store(true)
 	n := NewState(Config{Name: "a", Deployment: w, Timeout: time.Second})
-	other := NewState(Config{Index: 1, Place: 1, Name: "b", Deployment: w, Timeout: time.Second})
+	other := NewState(Config{Index: 1, SealIndex: 1, Name: "b", Deployment: w, Timeout: time.Second})
 	other.shows(seal.Ours, false, false)
 	n.Lag, n.asked = DeposedFor, time.Minute
 	n.Owned(3, false, clock.Moment{}, clock.Moment{})

@@ -50,7 +50,7 @@ func (n *State) readInTestMode(r *backend.Reply, now clock.Moment) eligibility {
 	if n.production == nil && isReal(r, now.Wall) {
 		n.production = diag.Wrong("node "+n.Name, "", fmt.Sprintf("belongs to a real deployment, which test mode would make unsafe: it has %s; "+
 			"leave out %s, or if it is a throw-away server, give all its clients the test mode, flush it and start them again", got.Describe(r.Seal), diag.TestMode))
-		n.Deployment.setForeign(n.Place, foreignSeal{err: n.production, ends: true, lasts: true})
+		n.Deployment.setForeign(n.SealIndex, foreignSeal{err: n.production, ends: true, lasts: true})
 	}
 	if n.production != nil {
 		n.needSeal = false
@@ -58,7 +58,7 @@ func (n *State) readInTestMode(r *backend.Reply, now clock.Moment) eligibility {
 		return eligibility{vote: vote.Foreign, foreign: true, err: n.production}
 	}
 	if r.Seal != "" && !n.passedOver {
-		n.passedOver, n.notes = true, append(n.notes, Note{PassedOver: true})
+		n.passedOver, n.notes = true, append(n.notes, Event{PassedOver: true})
 	}
 	// The copy waits for the other nodes as a seal does: one of them may show a real deployment.
 	wants, shown := r.Seal != "" && !got.Corrects(r.Origin), seal.Ours

@@ -15,33 +15,33 @@ import (
 // the last delete. Every attempt has a token of its own, so a late release of
 // an earlier attempt can never free a later one (hazard H2).
 type Token struct {
-	Name     string
-	Key      string // prefix + name
-	Spot     string // what decides the bucket of a Cluster: the key, or WithBucket's
-	ID       string
-	Redeems  *Redemption // nil unless its acquire takes a ticket
-	Label    string
-	LabelKey string // backend.LabelKey, "" without label
-	WakeKey  string // who waits for a release; "" where that wakes nobody
-	QueueKey string // who queues for it, for a release to heed…
-	EndsKey  string // …and until when
-	CrashKey string // the crash marker, which its Release deletes; written before that is sent
-	MinHold  time.Duration
-	KeptTo   time.Duration // monotonic: until when the name stays taken after its Release; written before that is sent
-	Several  *Several      // of AcquireAll; nil for one name
-	Shared   bool          // of AcquireShared
-	Recurs   bool          // a later lease may have the same ID, so no delete of it is owed
-	OnlyMine bool          // its extends set no key that is absent, but for one that Refills
-	Proposal *Proposal     // of a fence; nil without WithFencing
-	Turn     *Turn         // nil unless its acquire heeds the queue
+	Name      string
+	Key       string // prefix + name
+	Spot      string // what decides the bucket of a Cluster: the key, or WithBucket's
+	ID        string
+	Redeems   *Redemption // nil unless its acquire takes a ticket
+	Label     string
+	LabelKey  string // backend.LabelKey, "" without label
+	WakeKey   string // who waits for a release; "" where that wakes nobody
+	QueueKey  string // who queues for it, for a release to heed…
+	EndsKey   string // …and until when
+	CrashKey  string // the crash marker, which its Release deletes; written before that is sent
+	MinHold   time.Duration
+	KeepUntil time.Duration // monotonic: until when the name stays taken after its Release; written before that is sent
+	Several   *Several      // of AcquireAll; nil for one name
+	Shared    bool          // of AcquireShared
+	Recurs    bool          // a later lease may have the same ID, so no delete of it is owed
+	OnlyMine  bool          // its extends set no key that is absent, but for one that Refills
+	Proposal  *Proposal     // of a fence; nil without WithFencing
+	Turn      *Turn         // nil unless its acquire heeds the queue
 
-	// Over: no acquire and no extend of this token may be sent any more
+	// Ended: no acquire and no extend of this token may be sent any more
 	// (promise P8). The pipelines look at it when they build a batch, which is the
 	// last moment before the bytes go out.
-	Over atomic.Bool
-	// Lasting: it is over because its time ran out, and the validity that its
+	Ended atomic.Bool
+	// KeepUntilExpiry: it is over because its time ran out, and the validity that its
 	// holder was told has not ended yet: what stands on the nodes stays until then.
-	Lasting atomic.Bool
+	KeepUntilExpiry atomic.Bool
 	// Newest is the last extend round: an extend of an earlier one that still waits in a
 	// pipeline is not sent any more, since one of this round stands behind it.
 	Newest atomic.Uint32
@@ -51,8 +51,8 @@ type Token struct {
 	Sent []bool
 }
 
-// Keys sets the name and its keys, which share one allocation.
-func (t *Token) Keys(prefix, name string) {
+// SetKeys sets the name and its keys, which share one allocation.
+func (t *Token) SetKeys(prefix, name string) {
 	all := backend.WakePrefix + prefix + name + backend.QueuePrefix + prefix + name + backend.EndsPrefix + prefix + name
 	key := len(prefix) + len(name)
 	t.Name, t.WakeKey = name, all[:len(backend.WakePrefix)+key]
@@ -85,11 +85,11 @@ func (t *Token) LockKeys() []string {
 }
 
 // Dead says that the token is over and that what it left may be deleted. No delete is sent before.
-func (t *Token) Dead() bool { return t.Over.Load() && !t.Lasting.Load() }
+func (t *Token) Dead() bool { return t.Ended.Load() && !t.KeepUntilExpiry.Load() }
 
 // keepFor is for how long a delete that goes out now leaves the name taken.
 func (t *Token) keepFor(now time.Duration) time.Duration {
-	return max(0, clock.CeilMillis(t.KeptTo-now))
+	return max(0, clock.CeilMillis(t.KeepUntil-now))
 }
 
 // NewID is a random UUID. Unlike uuid.NewString it reads crypto/rand here, where TestInterleavings

@@ -45,9 +45,9 @@ type Voter struct {
 
 // Watcher is told what happens to a node. No mutex of the node is held then.
 type Watcher struct {
-	Noted     func(*Voter, Note) // the node went down or came back, or there is something to warn of
-	Asked     func()             // the last node was asked for its seal
-	NeedsSeal func()             // the node wants a seal; may be nil
+	OnEvent   func(*Voter, Event) // the node went down or came back, or there is something to warn of
+	Asked     func()              // the last node was asked for its seal
+	NeedsSeal func()              // the node wants a seal; may be nil
 }
 
 // Follower is the Dialer of a node that is not [Plain].
@@ -56,8 +56,8 @@ type Follower interface {
 	Confirm(ctx context.Context, timeout time.Duration) error
 	// Retired asks an old master whether it is no master any more, or is the one that votes now.
 	Retired(ctx context.Context, old OldMaster, timeout time.Duration) bool
-	// Kin asks the master, and the other servers of its group.
-	Kin(ctx context.Context, q Question, timeout time.Duration) Kin
+	// Peers asks the master, and the other servers of its group.
+	Peers(ctx context.Context, q Question, timeout time.Duration) Peers
 }
 
 // sharedConn is a Conn that other nodes use, too.
@@ -137,7 +137,7 @@ func (v *Voter) work() {
 		select {
 		case <-v.kick:
 		case <-timer.C:
-			v.Poke()
+			v.Notify()
 			continue
 		}
 		wake := v.drive(false)
@@ -306,7 +306,7 @@ func (v *Voter) update(f func(l *Pipeline, now clock.Moment) []Result) {
 	v.mu.Lock()
 	n := v.state
 	results := f(&n.Pipeline, clock.Quick(v.clock))
-	notes, asked := n.TakeNotes()
+	notes, asked := n.TakeEvents()
 	closing := n.Pipeline.closing
 	v.serves.Store(n.Pipeline.phase == phaseOpen)
 	v.needsSeal.Store(n.needSeal)
@@ -318,7 +318,7 @@ func (v *Voter) update(f func(l *Pipeline, now clock.Moment) []Result) {
 		case note.Old:
 			v.inquire()
 		default:
-			v.watcher.Noted(v, note)
+			v.watcher.OnEvent(v, note)
 		}
 	}
 	if asked {
@@ -337,14 +337,14 @@ func (v *Voter) tellNeed() {
 func (v *Voter) confirm() {
 	err := v.dialer.(Follower).Confirm(v.ctx, v.state.Timeout)
 	v.update(func(l *Pipeline, now clock.Moment) []Result { return l.Confirmed(err, now) })
-	v.Poke()
+	v.Notify()
 }
 
 // askKin is a round of an inquiry. A client that lists the server as a plain one asks nobody, and learns what others find.
 func (v *Voter) askKin(q Question) {
-	var kin Kin
+	var kin Peers
 	if d, ok := v.dialer.(Follower); ok {
-		kin = d.Kin(v.ctx, q, v.state.Timeout)
+		kin = d.Peers(v.ctx, q, v.state.Timeout)
 	}
 	v.change(func(l *Pipeline) { l.Inquired(q, kin, clock.Quick(v.clock)) })
 }

@@ -197,7 +197,7 @@ func (d *Deployment) wall(now clock.Moment) time.Duration {
 
 // silent records that the node does not answer.
 func (n *State) silent(now clock.Instant) {
-	if n.Deployment.sees(n.Place, sight{asked: now.Mono}, false, 0) {
+	if n.Deployment.sees(n.SealIndex, sight{asked: now.Mono}, false, 0) {
 		n.askedLast = true
 	}
 }
@@ -208,7 +208,7 @@ func (n *State) shows(kind seal.Kind, anew, back bool) {
 	if ahead := n.ahead.Load(); ahead != 0 {
 		s.ahead = time.Duration(ahead) * time.Microsecond
 	}
-	if n.Deployment.sees(n.Place, s, anew, n.Timeout) {
+	if n.Deployment.sees(n.SealIndex, s, anew, n.Timeout) {
 		n.askedLast = true
 	}
 }

@@ -112,7 +112,7 @@ func (c *change) newSetOf(fits func(Site) bool) *Set {
 	}
 	settings := c.set.Settings
 	settings.Majority = len(c.other)/2 + 1
-	s := New(sites, settings, func(*node.Voter, node.Note) {})
+	s := New(sites, settings, func(*node.Voter, node.Event) {})
 	s.Deployment.N = len(c.other)
 	return s
 }

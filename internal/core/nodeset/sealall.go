@@ -110,7 +110,7 @@ func (s *Set) whyUnsealed(place int, a *node.Answer) error {
 		return nil
 	}
 	if needs, refused := v.NeedsSeal(); needs || kind != seal.Ours {
-		return cmp.Or(refused, s.Deployment.Misfit(), s.Deployment.Unvouched(), errNotSealedYet)
+		return cmp.Or(refused, s.Deployment.SealMismatch(), s.Deployment.Unvouched(), errNotSealedYet)
 	}
 	return nil
 }

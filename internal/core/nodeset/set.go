@@ -64,15 +64,15 @@ type Set struct {
 
 // New puts the voters of some nodes together. It does no I/O. noted is told of nodes that
 // go down and come back.
-func New(nodes []Site, set Settings, noted func(*node.Voter, node.Note)) *Set {
+func New(nodes []Site, set Settings, noted func(*node.Voter, node.Event)) *Set {
 	s := &Set{Settings: set, Closed: make(chan struct{}), Deployment: deploymentOf(nodes, &set)}
 	s.following, s.unfollow = context.WithCancel(context.Background())
 	for i, n := range nodes {
-		c := node.Config{Index: i, Place: len(s.Places), Name: n.Dialer.Node(), DB: n.Dialer.DB(), Deployment: s.Deployment, Timeout: set.Timeout}
+		c := node.Config{Index: i, SealIndex: len(s.Places), Name: n.Dialer.Node(), DB: n.Dialer.DB(), Deployment: s.Deployment, Timeout: set.Timeout}
 		if lagging, ok := n.Dialer.(backend.Lagging); ok {
 			c.Lag, c.HeardFor = lagging.Lag(), node.HeardFor
 		}
-		v, places := s.newVoter(n.Dialer, c, node.Watcher{Noted: noted, Asked: s.askedAll})
+		v, places := s.newVoter(n.Dialer, c, node.Watcher{OnEvent: noted, Asked: s.askedAll})
 		s.Names, s.Where = append(s.Names, c.Name), append(s.Where, n.Where)
 		s.Voters, s.Places = append(s.Voters, v), append(s.Places, places...)
 	}
@@ -193,7 +193,7 @@ func (s *Set) Serving() int {
 // askedAll lets the nodes that wait for a seal have it.
 func (s *Set) askedAll() {
 	for _, v := range s.Places {
-		v.Poke()
+		v.Notify()
 	}
 }
 

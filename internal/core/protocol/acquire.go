@@ -114,8 +114,8 @@ func (s *State) Fail() {
 	if s.Redeems != nil {
 		s.Redeems.Won.Store(false)
 	}
-	s.Lasting.Store(false)
-	s.Over.Store(true)
+	s.KeepUntilExpiry.Store(false)
+	s.Ended.Store(true)
 }
 
 // SplitVote returns the nodes that refused an attempt which has some votes but no quorum. With noWait, pending votes

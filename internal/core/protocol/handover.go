@@ -54,7 +54,7 @@ func (s *State) isUnchecked() bool { return s.HandOvers > 0 && s.RoundStart.Mono
 func (s *State) GiveAway() {
 	s.Generation++
 	s.Phase, s.InFlight = Left, false
-	s.Over.Store(true)
+	s.Ended.Store(true)
 }
 
 // Redeem lets the attempt take over the keys of a ticket.

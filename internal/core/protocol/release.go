@@ -27,7 +27,7 @@ var errGone = errors.New("the key was gone before the release")
 func (s *State) BeginRelease() uint32 {
 	s.Seq++
 	s.Phase = Releasing
-	s.Over.Store(true)
+	s.Ended.Store(true)
 	s.InFlight = false
 	for i := range s.Nodes {
 		n := &s.Nodes[i]

@@ -92,7 +92,7 @@ func (s *State) Margin() time.Duration {
 
 // IsPromised reports whether the holder was told that nobody else holds the lock at this instant.
 func (s *State) IsPromised(now clock.Instant) bool {
-	return (s.Phase == Held || s.Lasting.Load()) && s.Validity.Left(now) > 0
+	return (s.Phase == Held || s.KeepUntilExpiry.Load()) && s.Validity.Left(now) > 0
 }
 
 // Ending says how a lease ends without a release, and so what becomes of its keys.
@@ -115,8 +115,8 @@ func (s *State) End(how Ending) {
 	if how == Stopped {
 		s.Phase = Left
 	}
-	s.Lasting.Store(how == RanOut)
-	s.Over.Store(true)
+	s.KeepUntilExpiry.Store(how == RanOut)
+	s.Ended.Store(true)
 	s.InFlight = false
 }
 

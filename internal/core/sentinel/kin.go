@@ -17,12 +17,12 @@ type replicaDialer interface {
 	ReplicaAt(addr string) backend.Dialer
 }
 
-// Kin asks the master and the replicas that it lists. Behind an endpoint those may be out of reach, so the connection
+// Peers asks the master and the replicas that it lists. Behind an endpoint those may be out of reach, so the connection
 // that was kept to the old master is tried as well.
-func (w *Watch) Kin(ctx context.Context, q node.Question, timeout time.Duration) node.Kin {
+func (w *Watch) Peers(ctx context.Context, q node.Question, timeout time.Duration) node.Peers {
 	addr, ok := w.follows()
 	if !ok {
-		return node.Kin{}
+		return node.Peers{}
 	}
 	var all []*server
 	defer func() {
@@ -44,7 +44,7 @@ func (w *Watch) Kin(ctx context.Context, q node.Question, timeout time.Duration)
 	for _, replica := range first.Values[:min(len(first.Values), MaxSentinels)] {
 		others = append(others, at(func() (backend.Conn, error) { return w.dialReplica(ctx, replica, timeout) }))
 	}
-	return node.AskKin(master, first, others)
+	return node.AskPeers(master, first, others)
 }
 
 // follows returns the master that a majority named last; false once the Watch is closed.

@@ -94,7 +94,7 @@ func (w *Watch) Master(fresh time.Duration) (node.Named, error) {
 		return node.Named{}, diag.ErrClosed
 	}
 	defer func() { <-w.look }()
-	if !w.at.IsZero() && time.Since(w.at) < fresh && (w.err != nil || w.g.Endpoint == nil && !w.v.Unheard()) { // time.Since knows of no suspend
+	if !w.at.IsZero() && time.Since(w.at) < fresh && (w.err != nil || w.g.Endpoint == nil && !w.v.IsUnconfirmed()) { // time.Since knows of no suspend
 		return w.follow.Now, w.err
 	}
 	asked := clock.Quick(w.clock)
@@ -112,7 +112,7 @@ func (w *Watch) Master(fresh time.Duration) (node.Named, error) {
 		}
 		w.v.Replaced(old, heir)
 	}
-	w.v.Vouched(m, moved, asked)
+	w.v.ConfirmMaster(m, moved, asked)
 	if w.g.Endpoint == nil {
 		w.listen(slices.Concat(w.g.Addrs, w.seen))
 		w.startPolling()

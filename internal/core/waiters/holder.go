@@ -86,7 +86,7 @@ func (ls *Lines[L, W]) pauseFor() time.Duration {
 
 // Released wakes the waiters that the release of h does not.
 func (ls *Lines[L, W]) Released(h *Holder[L], bucket string) {
-	kept := h.Token.KeptTo != 0 && h.Token.KeptTo > clock.Quick(ls.set.Clock).Mono
+	kept := h.Token.KeepUntil != 0 && h.Token.KeepUntil > clock.Quick(ls.set.Clock).Mono
 	h.forEachKey(func(key string) {
 		if kept {
 			ls.notify(key, bucket, 1) // the first waiter has to read when the min hold ends

@@ -92,7 +92,7 @@ func (h *holder) view() holderView {
 		v.mayAcquire = h.attempts < h.setting.attempts
 		return v
 	}
-	v.token, v.mayEnd, v.mayDelete = s.ID, !s.Over.Load(), s.Over.Load()
+	v.token, v.mayEnd, v.mayDelete = s.ID, !s.Ended.Load(), s.Ended.Load()
 	v.mayRenew = s.IsAlive(now) && h.renewals < h.setting.renewals
 	v.backed = !s.Dead() && s.Nodes[0].Backing.Lasts(now)
 	return v
@@ -121,7 +121,7 @@ func (h *holder) apply(e holderEvent) (output holderOutput) {
 	case holderTimesOut:
 		h.read(e.replies, os.ErrDeadlineExceeded)
 	}
-	h.node.TakeNotes()
+	h.node.TakeEvents()
 	return output
 }
 
@@ -129,7 +129,7 @@ func (h *holder) apply(e holderEvent) (output holderOutput) {
 func (h *holder) acquire() {
 	h.attempts++
 	s := &protocol.State{Rules: h.setting.rules, TTL: h.setting.ttl(), RoundStart: h.now(), Nodes: make([]protocol.Node, 1)}
-	s.Keys(locktest.DefaultPrefix, lockName)
+	s.SetKeys(locktest.DefaultPrefix, lockName)
 	s.ID, s.Label, s.LabelKey = fmt.Sprint("A", h.attempts), "A", backend.LabelKey(s.Key)
 	s.Sent, s.Round = make([]bool, 1), vote.NewRound(s.Rules, 1, nil)
 	h.lease = s
@@ -153,7 +153,7 @@ func (h *holder) end() {
 		s.BeginRelease()
 	default:
 		s.End(protocol.RanOut)
-		s.Lasting.Store(false) // a validity ends in the same tick as its margin
+		s.KeepUntilExpiry.Store(false) // a validity ends in the same tick as its margin
 	}
 }
 

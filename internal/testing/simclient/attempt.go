@@ -21,7 +21,7 @@ func (c *simClient) attempt(names []string, turn *node.Turn) {
 	n := len(c.nodes)
 	c.tokens++
 	h := &protocol.State{Rules: locktest.Rules(), TTL: max(c.g.drawTTL(), c.minHold), Nodes: make([]protocol.Node, n), Round: vote.NewRound(locktest.Rules(), n, nil)}
-	h.Keys("lock:", names[0])
+	h.SetKeys("lock:", names[0])
 	h.ID, h.MinHold, h.Turn, h.Shared = fmt.Sprintf("%d-%d", c.id, c.tokens), c.minHold, turn, c.wish.Kind == waiters.Shared
 	h.Sent, h.RoundStart = make([]bool, n), c.moment()
 	if c.fenced {

@@ -82,7 +82,7 @@ func newSimClient(g *Simulation, names []string) *simClient {
 	c.subscriptions, c.wish, c.idle = make([]simSubscription, n), plainWish, 1+g.Rand.IntN(mostCallers)
 	c.deployment.Want()
 	for k := range n {
-		c.nodes = append(c.nodes, node.NewState(node.Config{Index: k, Place: k, Name: names[k], Deployment: c.deployment, Timeout: simTimeout}))
+		c.nodes = append(c.nodes, node.NewState(node.Config{Index: k, SealIndex: k, Name: names[k], Deployment: c.deployment, Timeout: simTimeout}))
 	}
 	g.Add(c)
 	c.watchGroups()
@@ -228,14 +228,14 @@ func (c *simClient) lose(why redlock.LostReason) {
 // freeLost undoes a lease that was lost, once the time is over that its holder was told.
 func (c *simClient) freeLost(h *protocol.State) {
 	left := h.Validity.Left(c.moment().Instant)
-	if h.Lasting.Load() && left > 0 {
+	if h.KeepUntilExpiry.Load() && left > 0 {
 		c.after(left, func() { c.freeLost(h) })
 		return
 	}
 	if left <= 0 {
 		c.told = nil
 	}
-	h.Lasting.Store(false)
+	h.KeepUntilExpiry.Store(false)
 	c.undo(h)
 	c.over(h)
 }
@@ -255,7 +255,7 @@ func (c *simClient) stillHeld(h *protocol.State) {
 }
 
 func (c *simClient) undo(h *protocol.State) {
-	h.Over.Store(true)
+	h.Ended.Store(true)
 	for i := range c.nodes {
 		if h.ShouldUndo(i) {
 			c.submit(i, &node.Call{Op: backend.Release, Token: &h.Token, Undo: true})

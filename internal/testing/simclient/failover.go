@@ -62,7 +62,7 @@ func (c *simClient) confirm(i int, then func(error)) {
 		switch n := c.nodes[i]; {
 		case err != nil:
 		case o.ID == c.owners[i].ID:
-			n.Stays(o.Epoch, asked, c.moment())
+			n.ConfirmEpoch(o.Epoch, asked, c.moment())
 		default:
 			n.Pipeline.Drop()
 		}
@@ -116,7 +116,7 @@ func (c *simClient) found(i int, asked clock.Moment, m node.Named, err error) {
 	w.out, w.looked, w.ended, w.err = false, true, c.moment().Mono, err
 	switch {
 	case err == nil:
-		n.Vouched(m, moved, asked, c.moment())
+		n.ConfirmMaster(m, moved, asked, c.moment())
 		if moved {
 			c.g.sometimes["followed to another master"]++
 			if n.Kind == node.Endpoint {
@@ -127,7 +127,7 @@ func (c *simClient) found(i int, asked clock.Moment, m node.Named, err error) {
 			c.inquire(i)
 			n.Pipeline.Drop()
 		}
-	case n.Pipeline.Serves() && n.Unheard(c.moment()):
+	case n.Pipeline.Serves() && n.IsUnconfirmed(c.moment()):
 		c.g.sometimes["left a master that no majority names"]++
 	default:
 		c.g.sometimes["no majority of the sentinels"]++
@@ -189,7 +189,7 @@ func (c *simClient) server(i int, then func(server int, err error)) {
 		then(w.server(w.follow.Now.Addr), nil)
 	}
 	now := c.moment()
-	if w.looked && now.Mono-w.ended < node.ViewFresh && (w.err != nil || !c.nodes[i].Unheard(now)) {
+	if w.looked && now.Mono-w.ended < node.ViewFresh && (w.err != nil || !c.nodes[i].IsUnconfirmed(now)) {
 		found(w.err)
 		return
 	}

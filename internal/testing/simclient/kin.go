@@ -17,14 +17,14 @@ import (
 // but without goroutines.
 
 // askKin runs a round of an inquiry: it asks the master, and then each of the others and the master again.
-func (c *simClient) askKin(i int, then func(node.Kin)) {
+func (c *simClient) askKin(i int, then func(node.Peers)) {
 	addr := c.owners[i].Addr
 	if w := c.watches[i]; w != nil {
 		addr = w.follow.Now.Addr
 	}
 	master := c.watches[i].server(addr)
 	c.describe(i, master, func(first backend.Reply) {
-		kin := node.Kin{Master: first}
+		kin := node.Peers{Master: first}
 		var ask func(server int)
 		ask = func(server int) {
 			switch listed := slices.Contains(first.Values, strconv.Itoa(server)); {
@@ -33,7 +33,7 @@ func (c *simClient) askKin(i int, then func(node.Kin)) {
 			case server == master, c.nodes[i].Kind == node.Sentinel && !listed:
 				ask(server + 1)
 			default:
-				c.compare(i, server, master, func(r node.Relative) {
+				c.compare(i, server, master, func(r node.Peer) {
 					kin.Others = append(kin.Others, r)
 					ask(server + 1)
 				})
@@ -44,10 +44,10 @@ func (c *simClient) askKin(i int, then func(node.Kin)) {
 }
 
 // compare asks a server, and then the master for its clock.
-func (c *simClient) compare(i, server, master int, then func(node.Relative)) {
+func (c *simClient) compare(i, server, master int, then func(node.Peer)) {
 	c.describe(i, server, func(other backend.Reply) {
 		c.describe(i, master, func(heir backend.Reply) {
-			r := node.Relative{Reply: other, Behind: clock.Longest}
+			r := node.Peer{Reply: other, Behind: clock.Longest}
 			if other.Time > 0 && heir.Time > 0 && heir.Replid == other.Replid {
 				r.Behind = time.Duration(heir.Time-other.Time) * time.Microsecond
 			}

@@ -25,8 +25,8 @@ func (c *simClient) Pump() {
 	for i, n := range c.nodes {
 		for c.step(i, &n.Pipeline) {
 		}
-		notes, _ := n.TakeNotes() // the others are pumped anyway
-		if slices.ContainsFunc(notes, func(n node.Note) bool { return n.Old }) {
+		notes, _ := n.TakeEvents() // the others are pumped anyway
+		if slices.ContainsFunc(notes, func(n node.Event) bool { return n.Old }) {
 			c.inquire(i)
 		}
 	}
@@ -41,7 +41,7 @@ func (c *simClient) step(i int, l *node.Pipeline) bool {
 	case node.WantConfirm:
 		c.confirm(i, func(err error) { c.answerAll(l.Confirmed(err, c.moment())) })
 	case node.WantInquiry:
-		c.askKin(i, func(kin node.Kin) { l.Inquired(step.Question, kin, c.moment()) })
+		c.askKin(i, func(kin node.Peers) { l.Inquired(step.Question, kin, c.moment()) })
 	case node.WantSend:
 		c.send(i, step.Batch)
 	case node.WantHangUp:
@@ -59,7 +59,7 @@ func (c *simClient) step(i int, l *node.Pipeline) bool {
 // send carries a batch to the node.
 func (c *simClient) send(i int, b *node.Batch) {
 	for _, k := range b.Out {
-		if k.Token != nil && k.Token.Over.Load() && (k.Op == backend.Acquire || k.Op == backend.Extend) {
+		if k.Token != nil && k.Token.Ended.Load() && (k.Op == backend.Acquire || k.Op == backend.Extend) {
 			c.g.Violated("client %d sends %v for %s, which is over", c.id, k.Op, k.Token.ID)
 		}
 	}

@@ -75,7 +75,7 @@ func (c *simClient) free(h *protocol.State) {
 		h.Fence.Leave(&c.leftovers, h.HandOvers)
 	}
 	if h.MinHold > 0 {
-		h.KeptTo = h.HeldSince.Mono + h.MinHold
+		h.KeepUntil = h.HeldSince.Mono + h.MinHold
 	}
 	c.keeps(h)
 	seq := h.BeginRelease()

@@ -249,7 +249,7 @@ func (c *simClient) heard(l *simLine, p *waiters.Poll, i int, view *waiters.View
 	if c.line != l {
 		return
 	}
-	if a := c.nodes[i].Abstains(c.moment()); a != nil && view.Err == nil {
+	if a := c.nodes[i].QuarantineAnswer(c.moment()); a != nil && view.Err == nil {
 		view.Err = a.Err
 	}
 	c.noteAnswer(p, view)
