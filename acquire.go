@@ -160,7 +160,7 @@ func (o *owner) undo() {
 // proposeFence chooses the fencing token that the attempt asks the nodes for, if it wants one.
 func (o *owner) proposeFence() {
 	if s := &o.state; s.Fence != nil {
-		s.Fence.Propose = fencing.ProposeAt(o.l.nodes.Voters, s.Spot, s.RoundStart.Mono)
+		s.Fence.Propose = fencing.ProposeAt(o.l.nodes.Voters, s.RoutingKey, s.RoundStart.Mono)
 		if s.Redeems == nil { // a take always draws new numbers
 			s.Fence.Recall(&o.l.leftovers, o.l.nodes.Deployment, s.RoundStart.Instant)
 		}

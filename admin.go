@@ -155,7 +155,7 @@ func (h Health) Err() error {
 func (l *Locker) Health(ctx context.Context) Health {
 	l.nodes.Deployment.Want()
 	h := Health{Waiting: int(l.waiting.open.Load()), Leases: l.leases()}
-	try := backend.Call{Op: backend.Try, Key: l.settings.prefix + node.NewID(), Spot: l.nodes.Deployment.TryKey} // no lock has that key
+	try := backend.Call{Op: backend.Try, Key: l.settings.prefix + node.NewID(), RoutingKey: l.nodes.Deployment.TryKey} // no lock has that key
 	answers, err := l.nodes.Ask(ctx, nil, func(int) backend.Call { return try })
 	for i := range answers {
 		h.Nodes = append(h.Nodes, NodeHealth{l.nodes.Names[i], answers[i].Err})
@@ -249,10 +249,10 @@ func (l *Locker) inspectIn(ctx context.Context, name, bucket string) (Status, er
 		return s, err
 	}
 	key := l.settings.prefix + name
-	spot := l.nodes.Spot(name, bucket)
+	routingKey := l.nodes.RoutingKey(name, bucket)
 	var answers []node.Answer
 	err := l.nodes.WhileInForce(ctx, name, bucket, func() (err error) {
-		answers, err = l.nodes.Ask(ctx, nil, func(int) backend.Call { return inspect.Call(key, spot) })
+		answers, err = l.nodes.Ask(ctx, nil, func(int) backend.Call { return inspect.Call(key, routingKey) })
 		return err
 	})
 	if err != nil && !errors.Is(err, ErrNoQuorum) {
@@ -260,7 +260,7 @@ func (l *Locker) inspectIn(ctx context.Context, name, bucket string) (Status, er
 	}
 	at := make([]*node.Voter, len(l.nodes.Voters))
 	for i, v := range l.nodes.Voters {
-		at[i] = v.Of(spot)
+		at[i] = v.Of(routingKey)
 	}
 	s = l.statusOf(name, answers, at)
 	s.Known = s.Known && err == nil // else too few nodes showed their seals
@@ -455,7 +455,7 @@ func (l *Locker) Break(ctx context.Context, name, token string) error {
 	l.lines.Broken(name, token)
 	answers, err := l.nodes.Ask(ctx, nil, func(int) backend.Call {
 		return backend.Call{
-			Op: backend.Break, Key: key, Spot: l.settings.lock.bucket, Token: token, MarkKey: backend.MarkKey(key, token), LabelKey: backend.LabelKey(key), TTL: l.settings.maxTTL,
+			Op: backend.Break, Key: key, RoutingKey: l.settings.lock.bucket, Token: token, MarkKey: backend.MarkKey(key, token), LabelKey: backend.LabelKey(key), TTL: l.settings.maxTTL,
 		}
 	})
 	if err != nil {

@@ -254,7 +254,7 @@ func (r *request) describe(ctx context.Context, s *inspect.Scene, q *QuorumError
 func (r *request) quarantined(ctx context.Context, q *QuorumError) {
 	if r.opts.wait == 0 {
 		r.l.nodes.AwaitSeals(ctx)
-		if r.l.retell(q, r.l.nodes.Spot(r.name, r.opts.bucket)) && !r.cleared {
+		if r.l.retell(q, r.l.nodes.RoutingKey(r.name, r.opts.bucket)) && !r.cleared {
 			r.cleared = true
 			return
 		}
@@ -264,7 +264,7 @@ func (r *request) quarantined(ctx context.Context, q *QuorumError) {
 
 // retell brings the quarantines in a verdict up to date: whether their time runs by now, and
 // if not, why. It returns whether the word of an old master has ended one of them.
-func (l *Locker) retell(q *QuorumError, spot string) (ended bool) {
+func (l *Locker) retell(q *QuorumError, routingKey string) (ended bool) {
 	if q.Nodes == nil {
 		return false
 	}
@@ -277,7 +277,7 @@ func (l *Locker) retell(q *QuorumError, spot string) (ended bool) {
 			if name != e.Node {
 				continue
 			}
-			v := l.nodes.Voters[i].Of(spot)
+			v := l.nodes.Voters[i].Of(routingKey)
 			if now := v.QuarantineAnswer(); now != nil {
 				q.Nodes.Errors[at] = ofNode(e.Node, e.Op, now.Err)
 			} else if v.HasInquired() {

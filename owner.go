@@ -75,7 +75,7 @@ func (l *Locker) newOwner(name string, opts *lockSettings) *owner {
 	o.due.Lease, o.inLine.Lease, o.inLine.Token = o, o, &s.Token
 	s.SetKeys(l.settings.prefix, name)
 	s.ID = l.token()
-	s.Spot = cmp.Or(opts.bucket, s.Key)
+	s.RoutingKey = cmp.Or(opts.bucket, s.Key)
 	s.TTL, s.Rules, s.MinHold = opts.ttl, l.rules, opts.minHold
 	if opts.byValue != nil {
 		s.TakeValue(opts.byValue)
@@ -202,7 +202,7 @@ func (o *owner) extraTime() (d time.Duration) {
 		awaited := o.state.Awaits(i)
 		o.mu.Unlock()
 		if awaited {
-			d = max(d, v.Of(o.state.Spot).Patience())
+			d = max(d, v.Of(o.state.RoutingKey).Patience())
 		}
 	}
 	return d

@@ -143,7 +143,7 @@ func (le *Lease) giveAway(ctx context.Context, stands time.Duration) (t token.Ti
 	o := le.owner
 	o.l.admissions.enter()
 	defer o.l.admissions.leave()
-	record, offer := marker.NewTicket(o.l.nodes, o.state.Name, o.state.Spot, o.state.ID), o.l.token()
+	record, offer := marker.NewTicket(o.l.nodes, o.state.Name, o.state.RoutingKey, o.state.ID), o.l.token()
 	record.LeaseTTL = o.state.TTL
 	began := clock.Read(o.l.settings.clock)
 	lacking, err := record.Offer(ctx, &o.state.Token, offer, stands)
@@ -278,7 +278,7 @@ const redeemTries = 6
 // redeem takes the ticket of the call, or finds out why that has failed.
 func (r *request) redeem(ctx context.Context) (*Lease, error) {
 	l, t := r.l, r.ticket
-	record := marker.NewTicket(l.nodes, t.Name, l.nodes.Spot(t.Name, t.Bucket), t.Token)
+	record := marker.NewTicket(l.nodes, t.Name, l.nodes.RoutingKey(t.Name, t.Bucket), t.Token)
 	for tries := 1; ; tries++ {
 		lease, err := r.takeTicket(ctx, record)
 		if err == nil || r.last == nil {

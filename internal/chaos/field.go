@@ -294,7 +294,7 @@ func (f *field) leftover(ctx context.Context, c *redis.Client, key string) (l ju
 // isOfQueue reports whether a key with this value belongs to a lock's waiters.
 func isOfQueue(key, value string) bool {
 	return strings.HasPrefix(value, backend.Reserved) || strings.HasPrefix(key, backend.QueuePrefix) ||
-		strings.HasPrefix(key, backend.EndsPrefix) || strings.HasPrefix(key, backend.TicketPrefix)
+		strings.HasPrefix(key, backend.EndsPrefix) || strings.HasPrefix(key, backend.QueueCounterPrefix)
 }
 
 // sound says which nodes are sealed, out of quarantine and answer.

@@ -178,7 +178,7 @@ func (n *Node) hello(s *Session, c *backend.Call) backend.Reply {
 		ClientID: s.id, Addr: s.addr, RunID: n.runID, Version: "7.0.15", Mode: "standalone",
 		Time: n.micros, MaxMemory: n.maxMemory, Policy: n.policy,
 		AOF:         !n.snapshots, // Kill and Start lose nothing
-		MinReplicas: -1, UptimeSecond: int64(n.now().Sub(n.born).Seconds()), Promoted: n.heir, Replicas: len(n.listed),
+		MinReplicas: -1, UptimeSecond: int64(n.now().Sub(n.born).Seconds()), Promoted: n.promoted, Replicas: len(n.listed),
 	}
 	if n.guarded {
 		r.Facts.Version, r.Facts.MinReplicas = "6.2.6", 0

@@ -202,7 +202,7 @@ func (n *Node) Demote() {
 func (n *Node) Promote() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.replica, n.heir = false, true
+	n.replica, n.promoted = false, true
 	n.newHistory(n.replid)
 }
 

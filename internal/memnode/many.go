@@ -26,7 +26,7 @@ func (n *Node) acquireAll(c *backend.Call) backend.Reply {
 		}
 	}
 	var free []backend.Names
-	var seen []backend.Sight
+	var seen []backend.KeyState
 	for i, k := range names {
 		if !n.bears(k.Key, c.Token) {
 			free, seen = append(free, k), n.appendSight(seen, c, i, &k)

@@ -26,7 +26,7 @@ type Node struct {
 	fork     Snapshot // the data with which it left that history
 	listed   []string // the addresses of its replicas
 	replica  bool
-	heir     bool      // it was promoted
+	promoted bool      // it was promoted
 	unheard  time.Time // since when its replica is silent, in true time; zero for never
 	guarded  bool      // it has min-replicas-to-write…
 	alone    bool      // …and not enough replicas
@@ -87,7 +87,7 @@ func (n *Node) reborn() {
 	n.born = n.now()
 	n.runID = ident("run", n.name, n.life)
 	n.lastID = 0
-	n.replica, n.heir, n.evicted, n.listed = false, false, 0, nil
+	n.replica, n.promoted, n.evicted, n.listed = false, false, 0, nil
 	n.newHistory("")
 }
 

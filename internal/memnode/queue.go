@@ -135,7 +135,7 @@ func (n *Node) pass(c *backend.Call, led bool) error {
 	if err != nil {
 		return err
 	}
-	seen, stands := n.sight(c.Key, "")
+	seen, stands := n.keyState(c.Key, "")
 	kept := seen.Token == backend.Reserved+c.Who
 	switch {
 	case kept && head == "":
@@ -164,7 +164,7 @@ func (n *Node) leave(c *backend.Call) error {
 		err = n.drop(c, c.Who)
 	}
 	if err == nil {
-		err = n.take(c.EndsKey, c.LastNote)
+		err = n.take(c.EndsKey, c.LastEntryInfo)
 	}
 	if err != nil {
 		return err
@@ -265,7 +265,7 @@ func (n *Node) inspectQueue(c *backend.Call, r *backend.Reply) {
 	r.Queue, r.Unlisted = n.living(c, n.millis()), max(len(queue)-1000, 0)
 	for _, entry := range r.Queue {
 		if note, ok := noteOf[entry.Who]; ok {
-			r.Notes = append(r.Notes, note)
+			r.EntryInfos = append(r.EntryInfos, note)
 		}
 	}
 }

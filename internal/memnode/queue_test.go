@@ -22,10 +22,10 @@ func TestAPollAfterItsWaitHasTheTurn(t *testing.T) {
 		b := newBench(t)
 		b.do(before)
 		next := poll("c.1w", 2, time.Minute)
-		b.advance(b.do(next).Place.Wait - time.Millisecond)
-		require.Equal(t, time.Millisecond, b.do(next).Place.Wait)
+		b.advance(b.do(next).QueuePosition.Wait - time.Millisecond)
+		require.Equal(t, time.Millisecond, b.do(next).QueuePosition.Wait)
 		b.advance(time.Millisecond)
-		require.Zero(t, b.do(next).Place.Ahead)
+		require.Zero(t, b.do(next).QueuePosition.Ahead)
 	}
 }
 
@@ -46,7 +46,7 @@ func BenchmarkPollAmong2000(b *testing.B) {
 	session, calls, replies := n.NewSession(), make([]backend.Call, 2000), make([]backend.Reply, 1)
 	for i := range calls {
 		calls[i] = poll(backend.Entry("c", uint64(i), backend.RoleOther), int64(i+1), 2*time.Second)
-		calls[i].Note = calls[i].Who + "\n1 1 label"
+		calls[i].EntryInfo = calls[i].Who + "\n1 1 label"
 	}
 	for i := 0; b.Loop(); i = (i + 1) % len(calls) {
 		now = now.Add(time.Second / 3000)

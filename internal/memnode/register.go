@@ -10,8 +10,8 @@ import (
 
 // This file is what a waiter's poll runs: sight.lua, read.lua and register.lua.
 
-// sight is sight.lua. It returns false for a free lock.
-func (n *Node) sight(key, labelKey string) (s backend.Sight, stands bool) {
+// keyState is sight.lua. It returns false for a free lock.
+func (n *Node) keyState(key, labelKey string) (s backend.KeyState, stands bool) {
 	probed := n.probe(&backend.Call{Key: key})
 	s.Type, s.TTL = probed.Type, probed.TTL
 	all, _ := n.waiting(key)
@@ -28,12 +28,12 @@ func (n *Node) sight(key, labelKey string) (s backend.Sight, stands bool) {
 }
 
 // appendSight appends what stands at the i-th lock of a call, unless that is free.
-func (n *Node) appendSight(seen []backend.Sight, c *backend.Call, i int, k *backend.Names) []backend.Sight {
+func (n *Node) appendSight(seen []backend.KeyState, c *backend.Call, i int, k *backend.Names) []backend.KeyState {
 	labelKey := k.LabelKey
 	if c.LabelKey == "" {
 		labelKey = ""
 	}
-	s, stands := n.sight(k.Key, labelKey)
+	s, stands := n.keyState(k.Key, labelKey)
 	if s.Index = i; !stands {
 		return seen
 	}
@@ -63,7 +63,7 @@ func (n *Node) edge(key string, last bool) int64 {
 
 // register is register.lua.
 func (n *Node) register(c *backend.Call) backend.Reply {
-	p := new(backend.Place)
+	p := new(backend.QueuePosition)
 	head, till, err := n.first(c)
 	if err == nil {
 		p.Counter, err = n.raiseCounter(c)
@@ -84,7 +84,7 @@ func (n *Node) register(c *backend.Call) backend.Reply {
 	}
 	queue, _ := n.waiting(c.QueueKey)
 	p.Offer, p.Length, p.Older = max(n.micros, p.Counter+1, n.edge(c.QueueKey, true)+1), len(queue), n.edge(c.WakeKey, false)
-	return backend.Reply{Code: backend.OK, Place: p, Seen: seen}
+	return backend.Reply{Code: backend.OK, QueuePosition: p, Seen: seen}
 }
 
 // raiseCounter returns the counter of a queue, raised as the call says.
@@ -108,11 +108,11 @@ func (n *Node) enter(c *backend.Call, led bool) (head string, till int64, err er
 	}
 	// The caller's first() has found a set at EndsKey, or nothing, and the node takes writes.
 	_ = n.putFor(c.EndsKey, c.Who, n.millis()+lease, lease)
-	if c.Note != "" {
-		_ = n.put(c.EndsKey, c.Note, n.millis()+lease)
+	if c.EntryInfo != "" {
+		_ = n.put(c.EndsKey, c.EntryInfo, n.millis()+lease)
 	}
-	if c.LastNote != c.Note {
-		_ = n.take(c.EndsKey, c.LastNote)
+	if c.LastEntryInfo != c.EntryInfo {
+		_ = n.take(c.EndsKey, c.LastEntryInfo)
 	}
 	if head, till, err = n.first(c); err == nil && led && head != c.Who {
 		err = n.pass(c, true)
@@ -120,8 +120,8 @@ func (n *Node) enter(c *backend.Call, led bool) (head string, till int64, err er
 	return head, till, err
 }
 
-// ahead is Place.Ahead, but for a pause.
-func (n *Node) ahead(c *backend.Call, head string, seen []backend.Sight) int {
+// ahead is QueuePosition.Ahead, but for a pause.
+func (n *Node) ahead(c *backend.Call, head string, seen []backend.KeyState) int {
 	if !reads(c.Who) {
 		queue, _ := n.waiting(c.QueueKey)
 		queue = queue[:min(len(queue), max(c.Count, 1))]

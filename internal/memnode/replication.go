@@ -14,7 +14,7 @@ import (
 func (n *Node) BackUp() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.heir = false
+	n.promoted = false
 	n.newHistory("")
 }
 
@@ -22,7 +22,7 @@ func (n *Node) BackUp() {
 func (n *Node) TakeOver(s Snapshot) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.data, n.replica, n.heir, n.listed = copyOf(s.data), false, true, nil
+	n.data, n.replica, n.promoted, n.listed = copyOf(s.data), false, true, nil
 	n.newHistory(s.replid)
 	n.fork = s
 }

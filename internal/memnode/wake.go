@@ -12,9 +12,9 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 )
 
-// Enlist plays an older client's waiter: it puts the channel into the list at wakeKey, behind the others unless it is
+// RegisterWaiter plays an older client's waiter: it puts the channel into the list at wakeKey, behind the others unless it is
 // there already, and lets the list live for at least ttl.
-func (n *Node) Enlist(wakeKey, channel string, ttl time.Duration) {
+func (n *Node) RegisterWaiter(wakeKey, channel string, ttl time.Duration) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.tick()

@@ -15,7 +15,7 @@ func TestWaitersOfOneMomentAreWokenAsTheyCame(t *testing.T) {
 	var woken []string
 	for _, channel := range came {
 		b.Subscribe(b.s, channel, func(string) { woken = append(woken, channel) })
-		b.Enlist("w", channel, time.Minute)
+		b.RegisterWaiter("w", channel, time.Minute)
 	}
 	for range came {
 		b.do(backend.Call{Op: backend.Release, WakeKey: "w", Key: "k"})

@@ -75,7 +75,7 @@ func unless(ok bool, sin string) string {
 }
 
 func loseQueue(n *memnode.Node) {
-	for _, prefix := range []string{backend.QueuePrefix, backend.EndsPrefix, backend.TicketPrefix} {
+	for _, prefix := range []string{backend.QueuePrefix, backend.EndsPrefix, backend.QueueCounterPrefix} {
 		n.Delete(prefix + "lock:x")
 	}
 }
@@ -331,7 +331,7 @@ func tryLater(t *testing.T, l *redlock.Locker) <-chan *redlock.Lease {
 func storyOlderWaiter(t *testing.T) string {
 	return queueStory(t, func(t *testing.T, mems []*memnode.Node, a, b, c *redlock.Locker) string {
 		held := hold(t, a, "x")
-		mems[0].Enlist(backend.WakePrefix+"lock:x", backend.ChannelPrefix+"older", time.Minute)
+		mems[0].RegisterWaiter(backend.WakePrefix+"lock:x", backend.ChannelPrefix+"older", time.Minute)
 		first := join(t.Context(), b.Acquire)
 		require.NoError(t, held.Release(t.Context()))
 		join(t.Context(), a.Acquire)

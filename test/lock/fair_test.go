@@ -48,7 +48,7 @@ func upTo(n int) (all []int) {
 func leftOf(mems []*memnode.Node) (keys []string) {
 	for i, n := range mems {
 		for _, key := range n.Keys() {
-			if strings.HasSuffix(key, "lock:x") && !strings.HasPrefix(key, backend.TicketPrefix) && !strings.HasPrefix(key, backend.FencePrefix) {
+			if strings.HasSuffix(key, "lock:x") && !strings.HasPrefix(key, backend.QueueCounterPrefix) && !strings.HasPrefix(key, backend.FencePrefix) {
 				keys = append(keys, fmt.Sprint(i, " ", key))
 			}
 		}
@@ -84,7 +84,7 @@ func TestFair_InTheOrderOfTheQueue(t *testing.T) {
 			require.Empty(t, leftOf(mems))
 			for _, n := range mems {
 				for _, key := range n.Keys() {
-					if _, ttl, ok := n.Get(key); ok && strings.HasPrefix(key, backend.TicketPrefix) {
+					if _, ttl, ok := n.Get(key); ok && strings.HasPrefix(key, backend.QueueCounterPrefix) {
 						require.Greater(t, ttl, time.Duration(0), key)
 					}
 				}

@@ -262,9 +262,9 @@ type Call struct {
 	TryKey  string // Check: where nothing stands
 	WakeKey string // Release ("" = wake nobody), Leave, Register, Inspect
 	Channel string // Yield, Rights
-	// Spot is what decides in which bucket of a Cluster the call's keys lie; ""
+	// RoutingKey is what decides in which bucket of a Cluster the call's keys lie; ""
 	// for Key.
-	Spot string
+	RoutingKey string
 }
 
 // Code is the kind of an answer.
@@ -302,14 +302,14 @@ type Reply struct {
 	Time   int64         // Extend that was Stale, Acquire with a FenceKey, Lists: µs of the node's TIME
 	Fence  int64         // Acquire with a FenceKey: the end of the block
 
-	Queued bool     // Acquire that was Held: another waiter has the turn
-	Seen   []Sight  // Read, Register, Acquire of several names: the locks that are not free
-	Place  *Place   // Register
-	Queue  []Waiter // Inspect with a QueueKey: who queues, the first one first
-	// Notes has the note that lives longest for each entry of Queue that has one. Unlisted is how many entries stand
+	Queued        bool           // Acquire that was Held: another waiter has the turn
+	Seen          []KeyState     // Read, Register, Acquire of several names: the locks that are not free
+	QueuePosition *QueuePosition // Register
+	Queue         []Waiter       // Inspect with a QueueKey: who queues, the first one first
+	// EntryInfos has the note that lives longest for each entry of Queue that has one. Unlisted is how many entries stand
 	// behind the first thousand, expired ones included until a script removes them.
-	Notes    []string
-	Unlisted int
+	EntryInfos []string
+	Unlisted   int
 	// Waiting are the channels of who waits, and since which µs of the node's TIME, the first
 	// one first: Inspect with a WakeKey.
 	Waiting []Waiter

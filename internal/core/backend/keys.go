@@ -23,16 +23,16 @@ const (
 
 // Of one name. The lock's key follows.
 const (
-	FencePrefix   = OwnKeys + "f:" // the counter of its fences
-	WakePrefix    = OwnKeys + "w:" // older clients' waiters
-	ClaimPrefix   = OwnKeys + "c:" // an older client's writer that waits for readers
-	QueuePrefix   = OwnKeys + "q:" // the entries of the queue, by number…
-	EndsPrefix    = OwnKeys + "e:" // …until when each entry lives…
-	TicketPrefix  = OwnKeys + "t:" // …and the highest number of a fair waiter
-	CrashPrefix   = OwnKeys + "h:" // the holder that has not released the lock, or the pause after its crash
-	AskPrefix     = OwnKeys + "a:" // whose holder is asked to give the name up
-	RunPrefix     = OwnKeys + "r:" // the job of that name had its run in this period
-	HistoryPrefix = OwnKeys + "j:" // the last runs of the job
+	FencePrefix        = OwnKeys + "f:" // the counter of its fences
+	WakePrefix         = OwnKeys + "w:" // older clients' waiters
+	ClaimPrefix        = OwnKeys + "c:" // an older client's writer that waits for readers
+	QueuePrefix        = OwnKeys + "q:" // the entries of the queue, by number…
+	EndsPrefix         = OwnKeys + "e:" // …until when each entry lives…
+	QueueCounterPrefix = OwnKeys + "t:" // …and the highest number of a fair waiter
+	CrashPrefix        = OwnKeys + "h:" // the holder that has not released the lock, or the pause after its crash
+	AskPrefix          = OwnKeys + "a:" // whose holder is asked to give the name up
+	RunPrefix          = OwnKeys + "r:" // the job of that name had its run in this period
+	HistoryPrefix      = OwnKeys + "j:" // the last runs of the job
 )
 
 // LabelKey is where the text stands that a holder wants seen.

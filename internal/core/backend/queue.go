@@ -18,7 +18,7 @@ import (
 //
 //   - Register (register.lua) writes the entry Who with Number, which replaces an earlier number, and its Note in the
 //     place of LastNote. Both live for Lease. With Number 0 it writes neither. With Highest it raises the counter at
-//     CounterKey to that, for at least twice the Lease. Code OK; Reply.Place, and in Reply.Seen what stands at Key. It never
+//     CounterKey to that, for at least twice the Lease. Code OK; Reply.QueuePosition, and in Reply.Seen what stands at Key. It never
 //     sets a lock. If Who was first and is no longer, the turn passes on as with Leave.
 //   - Leave (leave.lua) removes the entry Who and its LastNote: OK. A reservation for Who passes to the first entry, with
 //     the time that the reservation has left, and no longer than that entry lives; without entries it is deleted, and an
@@ -43,17 +43,17 @@ import (
 type Queue struct {
 	QueueKey, EndsKey, CounterKey string
 
-	InTurn         bool          // Acquire
-	Who            string        // see [Entry]
-	Number         int64         // about the µs of TIME at which the waiter came; 0 = no entry
-	Highest        int64         // Register: 0 = the counter is left alone
-	Lease          time.Duration // Register: whole milliseconds
-	Note, LastNote string        // whole members, see [Note.Member]; "" = none
-	Count          int           // Register: up to which Place.Ahead counts, at least 1; Notify
+	InTurn                   bool          // Acquire
+	Who                      string        // see [Entry]
+	Number                   int64         // about the µs of TIME at which the waiter came; 0 = no entry
+	Highest                  int64         // Register: 0 = the counter is left alone
+	Lease                    time.Duration // Register: whole milliseconds
+	EntryInfo, LastEntryInfo string        // whole members, see [EntryInfo.Member]; "" = none
+	Count                    int           // Register: up to which QueuePosition.Ahead counts, at least 1; Notify
 }
 
-// Place is what a Register says of the queue, after its writes.
-type Place struct {
+// QueuePosition is what a Register says of the queue, after its writes.
+type QueuePosition struct {
 	Offer   int64 // the number of a waiter that came now: the largest of TIME, the counter + 1 and the last entry's + 1
 	Counter int64 // 0 for none
 	Length  int   // of the queue
@@ -65,8 +65,8 @@ type Place struct {
 	Older int64         // since which µs of TIME an older client's waiter is in the list at WakeKey; 0 for none
 }
 
-// Sight is what stands at a lock.
-type Sight struct {
+// KeyState is what stands at a lock.
+type KeyState struct {
 	Index int           // of the lock among [Call.Names]
 	Type  string        // as TYPE says it, or [Readers]
 	TTL   time.Duration // as in the reply to a Probe
@@ -75,7 +75,7 @@ type Sight struct {
 }
 
 // IsReservation reports whether the lock is kept for a waiter.
-func (s *Sight) IsReservation() bool { return strings.HasPrefix(s.Token, Reserved) }
+func (s *KeyState) IsReservation() bool { return strings.HasPrefix(s.Token, Reserved) }
 
 // Readers is the Type of a lock that readers hold.
 const Readers = "shared"
@@ -107,8 +107,8 @@ func Entry(channel string, n uint64, role Role) string {
 	return channel + "." + strconv.FormatUint(n, 10) + string(role)
 }
 
-// Note is what an entry shows to operators.
-type Note struct {
+// EntryInfo is what an entry shows to operators.
+type EntryInfo struct {
 	Who     string
 	Since   time.Time // when the first of its callers came, by their clock
 	Callers int
@@ -116,18 +116,18 @@ type Note struct {
 }
 
 // Member returns the note as it stands at EndsKey: the entry, a line feed, and the other fields with spaces between.
-func (n Note) Member() string {
+func (n EntryInfo) Member() string {
 	return n.Who + "\n" + strconv.FormatInt(n.Since.UnixMilli(), 10) + " " + strconv.Itoa(n.Callers) + " " + n.Label
 }
 
-// ParseNote reads what [Note.Member] wrote.
-func ParseNote(member string) (n Note, ok bool) {
+// ParseEntryInfo reads what [EntryInfo.Member] wrote.
+func ParseEntryInfo(member string) (n EntryInfo, ok bool) {
 	who, rest, _ := strings.Cut(member, "\n")
 	fields := strings.SplitN(rest, " ", 3)
 	if len(fields) < 3 {
-		return Note{}, false
+		return EntryInfo{}, false
 	}
 	since, badTime := strconv.ParseInt(fields[0], 10, 64)
 	callers, badCount := strconv.ParseUint(fields[1], 10, 31)
-	return Note{Who: who, Since: time.UnixMilli(since), Callers: int(callers), Label: fields[2]}, badTime == nil && badCount == nil
+	return EntryInfo{Who: who, Since: time.UnixMilli(since), Callers: int(callers), Label: fields[2]}, badTime == nil && badCount == nil
 }

@@ -57,7 +57,7 @@ func (mv *move) locate(name string, found []place) (from, to []place) {
 // sharesOf returns the shares that explain best in which buckets a lock's keys were found. That is the share that this
 // client would give it, unless others explain more of them, and those of most votes. A bucket may stand for several shares.
 func (mv *move) sharesOf(name string, found []place) []int {
-	own := cluster.Share(mv.To.Spot(name, mv.To.Bucket))
+	own := cluster.Share(mv.To.RoutingKey(name, mv.To.Bucket))
 	votes := 0
 	for _, owners := range mv.From.Owners {
 		votes += mv.oldVotes(owners)

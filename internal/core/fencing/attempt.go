@@ -60,10 +60,10 @@ func Propose(clocks []int64, now time.Duration) int64 {
 }
 
 // ProposeAt is Propose by the clocks of the nodes that have the keys of a spot.
-func ProposeAt(voters []*node.Voter, spot string, now time.Duration) int64 {
+func ProposeAt(voters []*node.Voter, routingKey string, now time.Duration) int64 {
 	clocks := make([]int64, 0, usualNodes)
 	for _, v := range voters {
-		if ahead := v.Of(spot).ClockAhead(); ahead != 0 {
+		if ahead := v.Of(routingKey).ClockAhead(); ahead != 0 {
 			clocks = append(clocks, ahead)
 		}
 	}

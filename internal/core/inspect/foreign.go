@@ -12,7 +12,7 @@ type ForeignKey struct {
 // name or prefix: that would end the exclusion.
 type ForeignKeyError struct {
 	key  string
-	seen backend.Sight
+	seen backend.KeyState
 }
 
 func (e *ForeignKeyError) Error() string {

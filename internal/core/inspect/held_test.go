@@ -40,7 +40,7 @@ func TestDifferentialHeld(t *testing.T) {
 			c := inspect.Call("l?:001", "")
 			c.Op, c.CounterKey, c.Count, c.Who, c.Number, c.Lease = backend.Register, "counter", 1, entry(k), int64(k+1), lease
 			if callers > 0 {
-				c.Note = backend.Note{Who: c.Who, Since: time.UnixMilli(5), Callers: callers, Label: "a b"}.Member()
+				c.EntryInfo = backend.EntryInfo{Who: c.Who, Since: time.UnixMilli(5), Callers: callers, Label: "a b"}.Member()
 			}
 			do(c)
 		}
@@ -66,7 +66,7 @@ func TestDifferentialHeld(t *testing.T) {
 			if r.TTL = 0; name == "l?:001" {
 				require.Len(t, r.Queue, 1000)
 				require.Equal(t, 3, r.Unlisted)
-				require.Equal(t, []string{entry(1) + "\n5 7 a b"}, r.Notes)
+				require.Equal(t, []string{entry(1) + "\n5 7 a b"}, r.EntryInfos)
 			}
 			got[i] = append(got[i], fmt.Sprintf("%+v", r))
 		}

@@ -23,7 +23,7 @@ type Scene struct {
 
 // occupant is a key on a node.
 type occupant struct {
-	backend.Sight // the Token is "" for readers and for foreign keys without one; each kind counts as one holder
+	backend.KeyState // the Token is "" for readers and for foreign keys without one; each kind counts as one holder
 
 	node int
 }
@@ -36,7 +36,7 @@ func NewScene(keys []string) *Scene {
 // Look reads the locks of an attempt on some nodes, with one call each. It returns nil when ctx ended before they
 // had answered.
 func Look(ctx context.Context, set *nodeset.Set, t *node.Token, at []int) *Scene {
-	read := ReadCall(t.LockKeys(), t.Spot)
+	read := ReadCall(t.LockKeys(), t.RoutingKey)
 	answers, err := set.Ask(ctx, at, func(int) backend.Call { return read })
 	if err != nil {
 		return nil
@@ -51,8 +51,8 @@ func Look(ctx context.Context, set *nodeset.Set, t *node.Token, at []int) *Scene
 }
 
 // ReadCall returns the call that reads these locks and their labels.
-func ReadCall(keys []string, spot string) backend.Call {
-	c := backend.Call{Op: backend.Read, Key: keys[0], LabelKey: backend.LabelKey(keys[0]), Spot: spot}
+func ReadCall(keys []string, routingKey string) backend.Call {
+	c := backend.Call{Op: backend.Read, Key: keys[0], LabelKey: backend.LabelKey(keys[0]), RoutingKey: routingKey}
 	for _, key := range keys[1:] {
 		c.Also = append(c.Also, backend.Names{Key: key, LabelKey: backend.LabelKey(key)})
 	}
@@ -60,7 +60,7 @@ func ReadCall(keys []string, spot string) backend.Call {
 }
 
 // Add takes the answer of a node: the locks that are not free there.
-func (s *Scene) Add(node int, seen []backend.Sight) {
+func (s *Scene) Add(node int, seen []backend.KeyState) {
 	s.nodes = append(s.nodes, node)
 	for _, x := range seen {
 		if x.Index < 0 || x.Index >= len(s.keys) {

@@ -11,10 +11,10 @@ import (
 )
 
 func TestForeignKeysAreOneHolder(t *testing.T) {
-	hash, readers := backend.Sight{Type: "hash", TTL: time.Second}, backend.Sight{Type: backend.Readers, TTL: time.Second}
-	endless := backend.Sight{Type: "string", Token: "a", TTL: -1}
+	hash, readers := backend.KeyState{Type: "hash", TTL: time.Second}, backend.KeyState{Type: backend.Readers, TTL: time.Second}
+	endless := backend.KeyState{Type: "string", Token: "a", TTL: -1}
 	for what, c := range map[string]struct {
-		first, second backend.Sight
+		first, second backend.KeyState
 		held          int
 	}{
 		"two hashes":            {hash, hash, 1},
@@ -23,8 +23,8 @@ func TestForeignKeysAreOneHolder(t *testing.T) {
 		"a hash and a token":    {hash, endless, 0},
 	} {
 		s := inspect.NewScene([]string{"lock:x"})
-		s.Add(0, []backend.Sight{c.first})
-		s.Add(1, []backend.Sight{c.second})
+		s.Add(0, []backend.KeyState{c.first})
+		s.Add(1, []backend.KeyState{c.second})
 		require.Equal(t, c.held, s.Held(2), what)
 	}
 }

@@ -11,9 +11,9 @@ import (
 )
 
 // Call asks a node for all that it knows of a lock.
-func Call(key, spot string) backend.Call {
+func Call(key, routingKey string) backend.Call {
 	return backend.Call{
-		Op: backend.Inspect, Key: key, Spot: spot, LabelKey: backend.LabelKey(key), WakeKey: backend.WakePrefix + key,
+		Op: backend.Inspect, Key: key, RoutingKey: routingKey, LabelKey: backend.LabelKey(key), WakeKey: backend.WakePrefix + key,
 		Queue: backend.Queue{QueueKey: backend.QueuePrefix + key, EndsKey: backend.EndsPrefix + key},
 	}
 }
@@ -37,7 +37,7 @@ func (w Waiter) String() string {
 }
 
 // waiterOf reads an entry of a queue. Without a note it stands for one caller, who came at about its number.
-func waiterOf(entry backend.Waiter, notes map[string]backend.Note) Waiter {
+func waiterOf(entry backend.Waiter, notes map[string]backend.EntryInfo) Waiter {
 	w := Waiter{Since: time.UnixMicro(entry.Number), Callers: 1, Fair: true}
 	w.ID, w.Label, _ = strings.Cut(strings.TrimPrefix(entry.Who, backend.ChannelPrefix), " ")
 	process, line, _ := strings.Cut(w.ID, ".")
@@ -53,9 +53,9 @@ func waiterOf(entry backend.Waiter, notes map[string]backend.Note) Waiter {
 }
 
 // readNotes adds the notes of a reply to those by entry.
-func readNotes(notes map[string]backend.Note, r *backend.Reply) {
-	for _, member := range r.Notes {
-		if note, ok := backend.ParseNote(member); ok {
+func readNotes(notes map[string]backend.EntryInfo, r *backend.Reply) {
+	for _, member := range r.EntryInfos {
+		if note, ok := backend.ParseEntryInfo(member); ok {
 			notes[note.Who] = note
 		}
 	}
@@ -67,7 +67,7 @@ func ReservedFor(r *backend.Reply) (w Waiter, reserved bool) {
 	if !reserved {
 		return Waiter{}, false
 	}
-	notes := make(map[string]backend.Note)
+	notes := make(map[string]backend.EntryInfo)
 	readNotes(notes, r)
 	return waiterOf(backend.Waiter{Who: who}, notes), true
 }
@@ -91,7 +91,7 @@ func Waiters(answers []node.Answer, need int) (all []Waiter, unlisted int) {
 // queued returns the entries that need of the replies have. The nodes differ in the number of an entry that is just
 // moving back: it stands where a quorum would give it the turn.
 func queued(replies []*backend.Reply, need int) (all []Waiter) {
-	numbers, notes := make(map[string][]int64), make(map[string]backend.Note)
+	numbers, notes := make(map[string][]int64), make(map[string]backend.EntryInfo)
 	for _, r := range replies {
 		for _, e := range r.Queue {
 			numbers[e.Who] = append(numbers[e.Who], e.Number)

@@ -28,10 +28,10 @@ func answersOf(replies ...backend.Reply) []node.Answer {
 func TestWaitersOfEveryKind(t *testing.T) {
 	since := time.UnixMilli(77)
 	r := backend.Reply{
-		Value:   backend.Reserved + channel + "af.1w",
-		Queue:   []backend.Waiter{at("af.1w", 1), at("af.2r", 2), at("b.3f", 3), at("old.4 an older f", 4), at("old.5", 5)},
-		Notes:   []string{backend.Note{Who: channel + "af.1w", Since: since, Callers: 200, Label: "web 1"}.Member(), channel + "b.3f\nno note"},
-		Waiting: []backend.Waiter{at("plain", 0)},
+		Value:      backend.Reserved + channel + "af.1w",
+		Queue:      []backend.Waiter{at("af.1w", 1), at("af.2r", 2), at("b.3f", 3), at("old.4 an older f", 4), at("old.5", 5)},
+		EntryInfos: []string{backend.EntryInfo{Who: channel + "af.1w", Since: since, Callers: 200, Label: "web 1"}.Member(), channel + "b.3f\nno note"},
+		Waiting:    []backend.Waiter{at("plain", 0)},
 	}
 	all, unlisted := inspect.Waiters(answersOf(r, r, r), 2)
 	require.Zero(t, unlisted)

@@ -24,7 +24,7 @@ type site struct {
 
 func newSite(set *nodeset.Set, markerPrefix, name, bucket string) site {
 	key := set.Prefix + name
-	return site{set, name, backend.Call{Op: backend.Record, Key: key, MarkerKey: markerPrefix + key, Spot: set.Spot(name, bucket)}}
+	return site{set, name, backend.Call{Op: backend.Record, Key: key, MarkerKey: markerPrefix + key, RoutingKey: set.RoutingKey(name, bucket)}}
 }
 
 // call returns the request that writes w under the lock of token; a read for a nil w.

@@ -19,9 +19,9 @@ type Ticket struct {
 }
 
 // NewTicket returns the Ticket of a token that holds, or held, the lock on name. spot is that of the token.
-func NewTicket(set *nodeset.Set, name, spot, token string) *Ticket {
+func NewTicket(set *nodeset.Set, name, routingKey, token string) *Ticket {
 	read := set.Deployment.TicketCall(backend.TicketRead, set.Prefix+name, token)
-	read.Spot = spot
+	read.RoutingKey = routingKey
 	return &Ticket{site: site{set, name, read}}
 }
 

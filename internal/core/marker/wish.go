@@ -37,5 +37,5 @@ func (w *Wish) TakeBack(ctx context.Context, token string) {
 }
 
 func (w *Wish) claim(token string) backend.Call {
-	return backend.Call{Op: backend.Claim, Key: w.read.Key, Spot: w.read.Spot, ClaimKey: w.read.MarkerKey, Token: token}
+	return backend.Call{Op: backend.Claim, Key: w.read.Key, RoutingKey: w.read.RoutingKey, ClaimKey: w.read.MarkerKey, Token: token}
 }

@@ -33,9 +33,9 @@ func (f *buckets) bucket(key string) *Voter {
 func (f *buckets) submit(c *Call, now clock.Moment, inline bool) {
 	switch {
 	case c.Token != nil:
-		f.bucket(c.Token.Spot).Submit(c, now, inline)
-	case c.Own.Spot != "", c.Own.Key != "":
-		f.bucket(cmp.Or(c.Own.Spot, c.Own.Key)).Submit(c, now, inline)
+		f.bucket(c.Token.RoutingKey).Submit(c, now, inline)
+	case c.Own.RoutingKey != "", c.Own.Key != "":
+		f.bucket(cmp.Or(c.Own.RoutingKey, c.Own.Key)).Submit(c, now, inline)
 	default:
 		f.all(c, now)
 	}

@@ -79,7 +79,7 @@ func (v *Voter) Quarantined() bool { return v.QuarantineAnswer() != nil }
 
 // WasSent reports whether the node may have got an acquire or extend of the token that left a key.
 func (v *Voter) WasSent(t *Token) bool {
-	return guarded(v.Of(t.Spot), func(n *State, _ clock.Moment) bool { return t.Sent[n.Index] })
+	return guarded(v.Of(t.RoutingKey), func(n *State, _ clock.Moment) bool { return t.Sent[n.Index] })
 }
 
 // IsUnconfirmed is [State.IsUnconfirmed].

@@ -15,25 +15,25 @@ import (
 // the last delete. Every attempt has a token of its own, so a late release of
 // an earlier attempt can never free a later one (hazard H2).
 type Token struct {
-	Name      string
-	Key       string // prefix + name
-	Spot      string // what decides the bucket of a Cluster: the key, or WithBucket's
-	ID        string
-	Redeems   *Redemption // nil unless its acquire takes a ticket
-	Label     string
-	LabelKey  string // backend.LabelKey, "" without label
-	WakeKey   string // who waits for a release; "" where that wakes nobody
-	QueueKey  string // who queues for it, for a release to heed…
-	EndsKey   string // …and until when
-	CrashKey  string // the crash marker, which its Release deletes; written before that is sent
-	MinHold   time.Duration
-	KeepUntil time.Duration // monotonic: until when the name stays taken after its Release; written before that is sent
-	Several   *Several      // of AcquireAll; nil for one name
-	Shared    bool          // of AcquireShared
-	Recurs    bool          // a later lease may have the same ID, so no delete of it is owed
-	OnlyMine  bool          // its extends set no key that is absent, but for one that Refills
-	Proposal  *Proposal     // of a fence; nil without WithFencing
-	Turn      *Turn         // nil unless its acquire heeds the queue
+	Name       string
+	Key        string // prefix + name
+	RoutingKey string // what decides the bucket of a Cluster: the key, or WithBucket's
+	ID         string
+	Redeems    *Redemption // nil unless its acquire takes a ticket
+	Label      string
+	LabelKey   string // backend.LabelKey, "" without label
+	WakeKey    string // who waits for a release; "" where that wakes nobody
+	QueueKey   string // who queues for it, for a release to heed…
+	EndsKey    string // …and until when
+	CrashKey   string // the crash marker, which its Release deletes; written before that is sent
+	MinHold    time.Duration
+	KeepUntil  time.Duration // monotonic: until when the name stays taken after its Release; written before that is sent
+	Several    *Several      // of AcquireAll; nil for one name
+	Shared     bool          // of AcquireShared
+	Recurs     bool          // a later lease may have the same ID, so no delete of it is owed
+	OnlyMine   bool          // its extends set no key that is absent, but for one that Refills
+	Proposal   *Proposal     // of a fence; nil without WithFencing
+	Turn       *Turn         // nil unless its acquire heeds the queue
 
 	// Ended: no acquire and no extend of this token may be sent any more
 	// (promise P8). The pipelines look at it when they build a batch, which is the

@@ -84,6 +84,6 @@ func (s *Set) IsUnsealed(ctx context.Context) bool {
 // askSeals reads the seal that stands beside the keys of name, on every node that is not known to be down.
 func (s *Set) askSeals(ctx context.Context, name, bucket string) ([]node.Answer, error) {
 	check := s.About(backend.Check)
-	check.Spot = s.Spot(name, bucket)
+	check.RoutingKey = s.RoutingKey(name, bucket)
 	return s.AskUntil(ctx, node.Call{Own: &check}, nil)
 }

@@ -28,7 +28,7 @@ func (s *Set) checkRights(ctx context.Context, reports []Report, nodes []int) {
 	try := func(int) backend.Call {
 		return backend.Call{
 			Op: backend.Rights, Key: key, LabelKey: backend.LabelKey(key), MarkKey: backend.MarkKey(key, name), WakeKey: backend.WakePrefix + key, FenceKey: backend.FencePrefix + key,
-			Queue: backend.Queue{QueueKey: backend.QueuePrefix + key, EndsKey: backend.EndsPrefix + key, CounterKey: backend.TicketPrefix + key}, ClaimKey: backend.ClaimPrefix + key, Channel: backend.ChannelPrefix + name,
+			Queue: backend.Queue{QueueKey: backend.QueuePrefix + key, EndsKey: backend.EndsPrefix + key, CounterKey: backend.QueueCounterPrefix + key}, ClaimKey: backend.ClaimPrefix + key, Channel: backend.ChannelPrefix + name,
 		}
 	}
 	tried, _ := s.Ask(ctx, nodes, try)

@@ -366,15 +366,15 @@ func (s *Set) Rest(ctx context.Context, d time.Duration, verdict error) error {
 	return diag.ErrClosed
 }
 
-// Spot is what decides in which bucket of a Cluster a name's keys lie.
-func (s *Set) Spot(name, bucket string) string { return cmp.Or(bucket, s.Prefix+name) }
+// RoutingKey is what decides in which bucket of a Cluster a name's keys lie.
+func (s *Set) RoutingKey(name, bucket string) string { return cmp.Or(bucket, s.Prefix+name) }
 
 // ServesAt is the voter that a name stands with: of a Cluster's vote, the bucket's.
 func (s *Set) ServesAt(i int, name, bucket string) *node.Voter {
 	if s.Voters[i].Config().Kind != node.Bucket {
 		return s.Voters[i]
 	}
-	return s.Voters[i].Of(s.Spot(name, bucket))
+	return s.Voters[i].Of(s.RoutingKey(name, bucket))
 }
 
 // RoundTrip returns the measured round trip to the farthest node, and 0 before the first answer.

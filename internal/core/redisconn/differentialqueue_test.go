@@ -14,13 +14,13 @@ import (
 // entry returns one of few waiters for a lock, some of them deaf, with numbers in another order than the calls.
 func (w *twins) entry(key string) backend.Queue {
 	q := backend.Queue{
-		QueueKey: backend.QueuePrefix + key, EndsKey: backend.EndsPrefix + key, CounterKey: backend.TicketPrefix + key, InTurn: true,
+		QueueKey: backend.QueuePrefix + key, EndsKey: backend.EndsPrefix + key, CounterKey: backend.QueueCounterPrefix + key, InTurn: true,
 		Who:   fmt.Sprintf("channel%d.1%s", w.rnd.IntN(4), [...]string{"w", "r", "r", " older"}[w.rnd.IntN(4)]),
 		Lease: w.ttl(), Count: 1 + w.rnd.IntN(4), Number: [...]int64{0, 1, 2, 3, 4, 1<<52 + 1}[w.rnd.IntN(6)],
 		Highest: [...]int64{0, 0, 3, 1<<52 + 7}[w.rnd.IntN(4)],
 	}
 	notes := [...]string{"", q.Who + "\n1 1 a", q.Who + "\n1 2 a"}
-	q.Note, q.LastNote = notes[w.rnd.IntN(3)], notes[w.rnd.IntN(3)]
+	q.EntryInfo, q.LastEntryInfo = notes[w.rnd.IntN(3)], notes[w.rnd.IntN(3)]
 	return q
 }
 
@@ -58,7 +58,7 @@ func (w *twins) lead(c *backend.Call) {
 // strayQueue breaks one of the keys of a queue on both.
 func (w *twins) strayQueue(key string) {
 	ctx := w.t.Context()
-	key = []string{backend.QueuePrefix, backend.EndsPrefix, backend.TicketPrefix}[w.rnd.IntN(3)] + key
+	key = []string{backend.QueuePrefix, backend.EndsPrefix, backend.QueueCounterPrefix}[w.rnd.IntN(3)] + key
 	require.NoError(w.t, w.admin.Del(ctx, key).Err())
 	w.mem.Delete(key)
 	if w.rnd.IntN(2) == 0 {
@@ -68,7 +68,7 @@ func (w *twins) strayQueue(key string) {
 }
 
 // samePlace says whether two places differ in nothing but their clocks.
-func samePlace(a, b *backend.Place, slack time.Duration) bool {
+func samePlace(a, b *backend.QueuePosition, slack time.Duration) bool {
 	if a == nil || b == nil {
 		return a == b
 	}
@@ -77,7 +77,7 @@ func samePlace(a, b *backend.Place, slack time.Duration) bool {
 }
 
 // sameSight says whether two sights differ in nothing but their clocks.
-func sameSight(a, b backend.Sight, slack time.Duration) bool {
+func sameSight(a, b backend.KeyState, slack time.Duration) bool {
 	if a.TTL >= 0 && b.TTL >= 0 && (a.TTL-b.TTL).Abs() <= slack {
 		a.TTL = b.TTL
 	}

@@ -20,8 +20,8 @@ func TestDifferentialHasTeeth(t *testing.T) {
 		"quarantined":    {Code: backend.Mine, TTL: time.Second, Type: "string", Value: "v", Replid: "r", Quarantined: true},
 		"quarantine ttl": {Code: backend.Mine, TTL: time.Second, Type: "string", Value: "v", Replid: "r", QuarantineTTL: time.Second},
 		"seal":           {Code: backend.Mine, TTL: time.Second, Type: "string", Value: "v", Replid: "r", Seal: "s"},
-		"place":          {Code: backend.Mine, TTL: time.Second, Type: "string", Value: "v", Replid: "r", Place: &backend.Place{}},
-		"seen":           {Code: backend.Mine, TTL: time.Second, Type: "string", Value: "v", Replid: "r", Seen: []backend.Sight{{}}},
+		"place":          {Code: backend.Mine, TTL: time.Second, Type: "string", Value: "v", Replid: "r", QueuePosition: &backend.QueuePosition{}},
+		"seen":           {Code: backend.Mine, TTL: time.Second, Type: "string", Value: "v", Replid: "r", Seen: []backend.KeyState{{}}},
 		"queue":          {Code: backend.Mine, TTL: time.Second, Type: "string", Value: "v", Replid: "r", Queued: true},
 		"role":           {Code: backend.Mine, TTL: time.Second, Type: "string", Value: "v", Replid: "r", Master: true},
 	} {

@@ -27,7 +27,7 @@ func (w *twins) enlist(key, channel string) {
 		return redis.call('PEXPIRE', KEYS[1], 60000)`
 	began := time.Now()
 	require.NoError(w.t, w.admin.Eval(w.t.Context(), script, []string{key}, channel).Err())
-	w.mem.Enlist(key, channel, time.Minute)
+	w.mem.RegisterWaiter(key, channel, time.Minute)
 	w.slow = max(w.slow, time.Since(began))
 }
 

@@ -25,10 +25,10 @@ func (c *Conn) writeQueue(k *backend.Call) {
 	switch none := k.QueueKey; {
 	case k.Op == backend.Register:
 		c.script(registerScript, 7, k.Key, k.QueueKey, k.EndsKey, cmp.Or(k.CounterKey, none), cmp.Or(k.WakeKey, none), cmp.Or(k.ClaimKey, none), cmp.Or(k.LabelKey, none),
-			k.Who, k.Number, ms(k.Lease), k.Note, k.LastNote, k.Highest, max(k.Count, 1))
+			k.Who, k.Number, ms(k.Lease), k.EntryInfo, k.LastEntryInfo, k.Highest, max(k.Count, 1))
 	case k.Op == backend.Leave:
 		keys := present(k.Key, k.QueueKey, k.EndsKey, k.WakeKey)
-		c.script(leaveScript, len(keys), append(keys, k.Who, k.LastNote)...)
+		c.script(leaveScript, len(keys), append(keys, k.Who, k.LastEntryInfo)...)
 	case k.Op == backend.Yield:
 		keys := present(k.QueueKey, k.EndsKey, k.CounterKey)
 		c.script(yieldScript, len(keys), append(keys, k.Token, ms(k.TTL), k.Channel)...)
@@ -69,11 +69,11 @@ func readPlace(v []value, r *backend.Reply) {
 			return
 		}
 	}
-	place := &backend.Place{
+	place := &backend.QueuePosition{
 		Offer: v[0].num, Counter: v[1].num, Length: int(min(v[2].num, math.MaxInt32)), Ahead: int(min(v[3].num, math.MaxInt32)),
 		Wait: time.Duration(min(v[4].num, math.MaxInt32)) * time.Millisecond, Older: v[5].num,
 	}
-	readSeen(&v[6], 1, backend.Reply{Code: backend.OK, Place: place}, r)
+	readSeen(&v[6], 1, backend.Reply{Code: backend.OK, QueuePosition: place}, r)
 }
 
 // readBlocked reads the refusal of acquire_all.lua.
@@ -92,7 +92,7 @@ func readSeen(v *value, locks int, reply backend.Reply, r *backend.Reply) {
 			return
 		}
 		last = s[0].num
-		reply.Seen = append(reply.Seen, backend.Sight{Index: int(last), Type: s[1].word(), TTL: pttlOf(s[2].num), Token: s[3].word(), Label: s[4].word()})
+		reply.Seen = append(reply.Seen, backend.KeyState{Index: int(last), Type: s[1].word(), TTL: pttlOf(s[2].num), Token: s[3].word(), Label: s[4].word()})
 	}
 	if v.kind == '*' {
 		*r = reply

@@ -70,7 +70,7 @@ func TestWaitersEndPlainReleases(t *testing.T) {
 
 // The caller indexes its locks by a Sight, so no other shape than the scripts' may pass.
 func TestStrangeAnswersOfTheQueueAreErrors(t *testing.T) {
-	sight := func(index int) string {
+	keyState := func(index int) string {
 		return fmt.Sprintf("*5\r\n:%d\r\n%s:5\r\n%s%s", index, bulk("string"), bulk("t"), bulk(""))
 	}
 	read := backend.Call{Op: backend.Read, Also: []backend.Names{namesOf("j")}}
@@ -82,13 +82,13 @@ func TestStrangeAnswersOfTheQueueAreErrors(t *testing.T) {
 		says string
 		want backend.Code
 	}{
-		"two sights":         {read, "*2\r\n" + sight(0) + sight(1), backend.OK},
-		"one twice":          {read, "*2\r\n" + sight(1) + sight(1), backend.Error},
-		"of no lock":         {read, "*1\r\n" + sight(2), backend.Error},
-		"below zero":         {read, "*1\r\n" + sight(-1), backend.Error},
+		"two sights":         {read, "*2\r\n" + keyState(0) + keyState(1), backend.OK},
+		"one twice":          {read, "*2\r\n" + keyState(1) + keyState(1), backend.Error},
+		"of no lock":         {read, "*1\r\n" + keyState(2), backend.Error},
+		"below zero":         {read, "*1\r\n" + keyState(-1), backend.Error},
 		"a short sight":      {read, "*1\r\n*1\r\n:0\r\n", backend.Error},
-		"a refusal":          {all, "*3\r\n:0\r\n:7\r\n*1\r\n" + sight(1), backend.Held},
-		"a grant with sight": {all, "*3\r\n:1\r\n:7\r\n*1\r\n" + sight(1), backend.Error},
+		"a refusal":          {all, "*3\r\n:0\r\n:7\r\n*1\r\n" + keyState(1), backend.Held},
+		"a grant with sight": {all, "*3\r\n:1\r\n:7\r\n*1\r\n" + keyState(1), backend.Error},
 		"a place":            {entering("c.1w", 1), "*7\r\n:1\r\n" + five + "*0\r\n", backend.OK},
 		"a short place":      {entering("c.1w", 1), "*5\r\n" + five, backend.Error},
 		"a negative offer":   {entering("c.1w", 1), "*7\r\n:-1\r\n" + five + "*0\r\n", backend.Error},

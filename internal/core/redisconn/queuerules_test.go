@@ -184,9 +184,9 @@ func (q *rules) briefly(c backend.Call) {
 func TestRegisterTellsThePlace(t *testing.T) {
 	q := newRules(t)
 	before := time.Now().UnixMicro()
-	p := *q.do(entering("c.1w", 0)).Place
+	p := *q.do(entering("c.1w", 0)).QueuePosition
 	require.GreaterOrEqual(t, p.Offer, before)
-	require.Equal(t, backend.Place{Offer: p.Offer}, p)
+	require.Equal(t, backend.QueuePosition{Offer: p.Offer}, p)
 	require.Empty(t, q.mem.Keys(), "a poll without a number writes nothing")
 
 	q.do(entering("c.2w", 20))
@@ -194,47 +194,47 @@ func TestRegisterTellsThePlace(t *testing.T) {
 	q.do(entering("c.3w", 10))
 	require.Equal(t, []string{"c.3w", "c.1w", "c.2w"}, q.members("qk"), "by number, then by name")
 	require.Empty(t, q.holder("k"))
-	require.Zero(t, q.do(entering("c.3w", 10)).Place.Wait)
-	p = *q.do(entering("c.2w", 20)).Place
+	require.Zero(t, q.do(entering("c.3w", 10)).QueuePosition.Wait)
+	p = *q.do(entering("c.2w", 20)).QueuePosition
 	require.Equal(t, [2]int{2, 3}, [2]int{p.Ahead, p.Length})
 	require.InDelta(t, 30*time.Second, p.Wait, float64(10*time.Second))
-	require.Equal(t, 3, q.do(entering("c.9w", 0)).Place.Ahead)
+	require.Equal(t, 3, q.do(entering("c.9w", 0)).QueuePosition.Ahead)
 	few := entering("c.2w", 20)
 	few.Count = 1
-	require.Equal(t, 1, q.do(few).Place.Ahead)
-	require.Equal(t, 0, q.do(entering("c.2w", 5)).Place.Ahead, "a smaller number replaces the former, too")
+	require.Equal(t, 1, q.do(few).QueuePosition.Ahead)
+	require.Equal(t, 0, q.do(entering("c.2w", 5)).QueuePosition.Ahead, "a smaller number replaces the former, too")
 
 	const far = 1<<52 + 12345 // ahead of the clock, and with more digits than Lua prints
-	require.EqualValues(t, far+1, q.do(entering("c.4f", far)).Place.Offer)
-	require.Zero(t, q.last.Place.Counter)
+	require.EqualValues(t, far+1, q.do(entering("c.4f", far)).QueuePosition.Offer)
+	require.Zero(t, q.last.QueuePosition.Counter)
 	raise := entering("c.4f", 0)
 	for _, highest := range []int64{far + 10, far + 5, 0} {
 		raise.Highest = highest
-		p = *q.do(raise).Place
+		p = *q.do(raise).QueuePosition
 		require.Equal(t, [2]int64{far + 10, far + 11}, [2]int64{p.Counter, p.Offer})
 	}
 	require.Equal(t, fmt.Sprint(far+10), q.holder("tk"))
 	require.Greater(t, q.last.Seen[0].TTL, 45*time.Second)
 	q.put("tk", "no number")
-	require.Zero(t, q.do(raise).Place.Counter)
+	require.Zero(t, q.do(raise).QueuePosition.Counter)
 
 	q.enlist("wk", "old")
-	require.GreaterOrEqual(t, q.do(raise).Place.Older, before)
+	require.GreaterOrEqual(t, q.do(raise).QueuePosition.Older, before)
 	q.woken()
 }
 
 func TestANoteLivesWithItsEntry(t *testing.T) {
 	q := newRules(t)
 	c := entering("c.1w", 1)
-	c.Note = "c.1w\n1 1 a"
+	c.EntryInfo = "c.1w\n1 1 a"
 	q.do(c)
-	c.LastNote = c.Note
+	c.LastEntryInfo = c.EntryInfo
 	q.do(c)
 	require.ElementsMatch(t, []string{"c.1w", "c.1w\n1 1 a"}, q.members("ek"))
-	c.Note = "c.1w\n1 2 a"
+	c.EntryInfo = "c.1w\n1 2 a"
 	q.do(c)
 	require.ElementsMatch(t, []string{"c.1w", "c.1w\n1 2 a"}, q.members("ek"))
-	c.Op, c.LastNote = backend.Leave, c.Note
+	c.Op, c.LastEntryInfo = backend.Leave, c.EntryInfo
 	q.do(c)
 	require.Empty(t, q.mem.Keys())
 	q.state(t.Context())
@@ -242,7 +242,7 @@ func TestANoteLivesWithItsEntry(t *testing.T) {
 	q.do(entering("c.2w", 2))
 	c.Op = backend.Register
 	q.briefly(c)
-	require.Equal(t, 0, q.do(entering("c.2w", 2)).Place.Ahead)
+	require.Equal(t, 0, q.do(entering("c.2w", 2)).QueuePosition.Ahead)
 	require.Equal(t, []string{"c.2w"}, q.members("ek"))
 }
 
@@ -265,7 +265,7 @@ func TestSights(t *testing.T) {
 	for i := range seen {
 		seen[i].TTL = min(seen[i].TTL, time.Second)
 	}
-	require.Equal(t, []backend.Sight{
+	require.Equal(t, []backend.KeyState{
 		{Index: 1, Type: "string", TTL: time.Second, Token: "holder", Label: "me"},
 		{Index: 3, Type: "string", TTL: -1, Token: long[:256]},
 		{Index: 4, Type: backend.Readers, TTL: time.Second},
@@ -380,16 +380,16 @@ func TestReadersHaveTheTurnTogether(t *testing.T) {
 	q.do(freeing("writer"))
 	q.woken(calls...)
 	require.Equal(t, "reserved:c.0r", q.holder("k"))
-	require.Equal(t, 0, q.do(entering("c.39r", 40)).Place.Ahead)
-	require.Equal(t, 1, q.do(entering("c.99r", 42)).Place.Ahead)
-	require.Equal(t, 1, q.do(entering("c.100r", 0)).Place.Ahead)
+	require.Equal(t, 0, q.do(entering("c.39r", 40)).QueuePosition.Ahead)
+	require.Equal(t, 1, q.do(entering("c.99r", 42)).QueuePosition.Ahead)
+	require.Equal(t, 1, q.do(entering("c.100r", 0)).QueuePosition.Ahead)
 	q.queued(trying("r1", "c.99r", 42))
 	q.queued(trying("r1", "", 0), "a writer queues")
 	q.queued(trying("r1", "c.39r", 41))
 	q.queued(trying("writer", "c.39r", 40))
 
 	q.put("ck", "an older writer")
-	require.Equal(t, 1, q.do(entering("c.0r", 1)).Place.Ahead)
+	require.Equal(t, 1, q.do(entering("c.0r", 1)).QueuePosition.Ahead)
 	require.Equal(t, backend.Reply{Code: backend.Held}, q.do(trying("r1", "c.0r", 1)))
 	require.Equal(t, "reserved:c.0r", q.holder("k"))
 	q.del("ck")
@@ -462,7 +462,7 @@ func TestAPauseLeavesTheLockToOthers(t *testing.T) {
 	q.do(yielding("holder", "another"))
 	require.NotContains(t, q.members("ek"), "yield", "another process is first, and has asked")
 	q.do(yielding("holder", "c"))
-	require.Equal(t, 0, q.do(entering("c.1w", 1)).Place.Ahead, "something stands at the lock")
+	require.Equal(t, 0, q.do(entering("c.1w", 1)).QueuePosition.Ahead, "something stands at the lock")
 	require.Greater(t, q.do(backend.Call{Op: backend.Probe, Key: "ek"}).TTL, 45*time.Second)
 
 	q.enlist("wk", "old")
@@ -470,8 +470,8 @@ func TestAPauseLeavesTheLockToOthers(t *testing.T) {
 	q.woken("2c.1w", "0k")
 	require.Empty(t, q.holder("k"))
 	q.queued(trying("t", "c.1w", 1))
-	require.Equal(t, 1, q.do(entering("c.1w", 1)).Place.Ahead)
-	require.Greater(t, q.last.Place.Wait, 45*time.Second)
+	require.Equal(t, 1, q.do(entering("c.1w", 1)).QueuePosition.Ahead)
+	require.Greater(t, q.last.QueuePosition.Wait, 45*time.Second)
 	q.granted(backend.Call{Op: backend.Acquire, Token: "outsider"})
 	q.do(freeing("outsider"))
 	q.granted(trying("t", "c.1w", 1))

@@ -204,7 +204,7 @@ func readInspect(v []value, r *backend.Reply) {
 	}
 	*r = backend.Reply{
 		Code: backend.OK, Type: v[0].word(), TTL: pttlOf(v[1].num), Value: v[2].word(), Label: v[3].word(),
-		Queue: readQueue(v[4].list), Values: v[5].words(), Waiting: readQueue(v[6].list), Notes: v[7].words(), Unlisted: int(v[8].num),
+		Queue: readQueue(v[4].list), Values: v[5].words(), Waiting: readQueue(v[6].list), EntryInfos: v[7].words(), Unlisted: int(v[8].num),
 	}
 }
 

@@ -46,13 +46,13 @@ type Ask struct {
 // QueueCall returns a call about the queue of the lock at key.
 func QueueCall(op backend.Op, key, bucket string) backend.Call {
 	return backend.Call{
-		Op: op, Key: key, Spot: bucket, WakeKey: backend.WakePrefix + key,
+		Op: op, Key: key, RoutingKey: bucket, WakeKey: backend.WakePrefix + key,
 		Queue: backend.Queue{QueueKey: backend.QueuePrefix + key, EndsKey: backend.EndsPrefix + key},
 	}
 }
 
 // Poll returns the calls of a poll that are the same for all nodes. [Entry.ReadPermits] has the rest for a semaphore.
-func (e *Entry) Poll(p *Poll, note backend.Note, lease time.Duration) (asks []Ask) {
+func (e *Entry) Poll(p *Poll, note backend.EntryInfo, lease time.Duration) (asks []Ask) {
 	if e.notes == nil {
 		e.notes = make([]string, len(e.Queues))
 	}
@@ -63,7 +63,7 @@ func (e *Entry) Poll(p *Poll, note backend.Note, lease time.Duration) (asks []As
 			continue
 		}
 		a := Ask{Call: QueueCall(backend.Register, key, e.Bucket), Locks: []int{i}}
-		a.CounterKey, a.LabelKey = backend.TicketPrefix+key, backend.LabelKey(key)
+		a.CounterKey, a.LabelKey = backend.QueueCounterPrefix+key, backend.LabelKey(key)
 		a.Who, a.Number, a.Highest, a.Lease, a.Count = e.Who, p.Number, p.Highest, lease, 1
 		switch e.Kind {
 		case Shared:
@@ -72,8 +72,8 @@ func (e *Entry) Poll(p *Poll, note backend.Note, lease time.Duration) (asks []As
 			a.Count, a.Locks, a.Aside = MaxLocks, nil, i < e.Locks
 		}
 		if p.Number != 0 {
-			a.Note, a.LastNote = note.Member(), e.notes[i]
-			e.notes[i] = a.Note
+			a.EntryInfo, a.LastEntryInfo = note.Member(), e.notes[i]
+			e.notes[i] = a.EntryInfo
 		}
 		asks = append(asks, a)
 	}
@@ -98,7 +98,7 @@ func (e *Entry) nextQueues() []string {
 
 // ReadPermits returns the calls that read the permits of a semaphore on one node. home says in which part of the node
 // a key lies: on a Cluster one call cannot read several buckets.
-func (e *Entry) ReadPermits(home func(spot string) int) (asks []Ask) {
+func (e *Entry) ReadPermits(home func(routingKey string) int) (asks []Ask) {
 	if e.Kind != Permit {
 		return nil
 	}
@@ -132,7 +132,7 @@ func (e *Entry) leave(asks []Ask, queue int) []Ask {
 		return asks
 	}
 	a := Ask{Call: QueueCall(backend.Leave, e.Queues[queue], e.Bucket), Aside: true}
-	a.Who, a.LastNote, e.notes[queue] = e.Who, e.notes[queue], ""
+	a.Who, a.LastEntryInfo, e.notes[queue] = e.Who, e.notes[queue], ""
 	return append(asks, a)
 }
 
@@ -145,7 +145,7 @@ func (v *View) Add(kind Kind, ask *Ask, a *node.Answer) {
 		v.Err = cmp.Or(v.Err, a.Err, node.ErrNoReply)
 		return
 	}
-	if p := a.Reply.Place; p != nil {
+	if p := a.Reply.QueuePosition; p != nil {
 		v.Offer, v.Counter, v.Length = max(v.Offer, p.Offer), max(v.Counter, p.Counter), max(v.Length, p.Length)
 		v.Ahead, v.Wait, v.Older = max(v.Ahead, p.Ahead), max(v.Wait, p.Wait), max(v.Older, p.Older)
 		for _, lock := range ask.Locks {

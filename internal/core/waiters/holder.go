@@ -71,7 +71,7 @@ func (ls *Lines[L, W]) Releasing(h *Holder[L], bucket string, wanted bool) {
 		c := QueueCall(backend.Yield, key, bucket)
 		if c.Token, c.TTL = h.Token.ID, ls.pauseFor(); wanted {
 			// A process that has asked and is first gets the lock at once. Else it may need two round trips to join the queue.
-			c.Channel, c.CounterKey, c.TTL = ls.subs.channel, backend.TicketPrefix+key, c.TTL+clock.CeilMillis(ls.set.Timeout)
+			c.Channel, c.CounterKey, c.TTL = ls.subs.channel, backend.QueueCounterPrefix+key, c.TTL+clock.CeilMillis(ls.set.Timeout)
 		}
 		ls.tellAll(c)
 		ls.remember(memo{key[len(ls.set.Prefix):], yielded}, c.TTL)

@@ -15,11 +15,11 @@ const MaxLocks = 128
 
 // View is the answer of one node to a poll. It is not changed once a line has it.
 type View struct {
-	backend.Place // of a multi-lock, the worst over its locks
+	backend.QueuePosition // of a multi-lock, the worst over its locks
 
-	Err     error           // why the answer does not count
-	Seen    []backend.Sight // the locks that are not free
-	Blocked [MaxLocks]bool  // the locks that the line could not acquire there
+	Err     error              // why the answer does not count
+	Seen    []backend.KeyState // the locks that are not free
+	Blocked [MaxLocks]bool     // the locks that the line could not acquire there
 }
 
 // Report is why the callers of a line have to go on waiting.

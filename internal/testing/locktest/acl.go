@@ -102,7 +102,7 @@ func (a *ACLServers) Queue(t *testing.T) {
 	require.NoError(t, err)
 	defer conn.Close()
 	q := backend.Queue{
-		QueueKey: backend.QueuePrefix + "lock:q", EndsKey: backend.EndsPrefix + "lock:q", CounterKey: backend.TicketPrefix + "lock:q",
+		QueueKey: backend.QueuePrefix + "lock:q", EndsKey: backend.EndsPrefix + "lock:q", CounterKey: backend.QueueCounterPrefix + "lock:q",
 		Who: "redlock:wake:nobody.1w", InTurn: true, Number: 1, Highest: 1, Lease: time.Second, Count: 1,
 	}
 	wake := backend.WakePrefix + "lock:q"

@@ -89,7 +89,7 @@ func EnqueueDeadWaiterFor(t *testing.T, l *redlock.Locker, name, who string, num
 	t.Helper()
 	answers, err := NodesOf(l).Ask(t.Context(), nil, func(int) backend.Call {
 		c := waiters.QueueCall(backend.Register, DefaultPrefix+name, "")
-		c.CounterKey, c.LabelKey = backend.TicketPrefix+c.Key, backend.LabelKey(c.Key)
+		c.CounterKey, c.LabelKey = backend.QueueCounterPrefix+c.Key, backend.LabelKey(c.Key)
 		c.Who, c.Number, c.Highest, c.Lease, c.Count = backend.ChannelPrefix+who, number, number, waiters.EntryLife, 1
 		return c
 	})

@@ -75,7 +75,7 @@ func TestSimulationQueueChecksHaveTeeth(t *testing.T) {
 		"a poll has set": func(n *memnode.Node, _ *backend.Call) { n.Put(permitsKey, somebody, TTL) },
 		"was not woken": func(n *memnode.Node, poll *backend.Call) {
 			dead := *poll
-			dead.Who, dead.Number, dead.Note, dead.LastNote = "dead.1w", 1, "dead.1w\n", ""
+			dead.Who, dead.Number, dead.EntryInfo, dead.LastEntryInfo = "dead.1w", 1, "dead.1w\n", ""
 			if poll.Number == 0 {
 				_ = n.Exec(n.NewSession(), []backend.Call{dead}, make([]backend.Reply, 1))
 			}
@@ -84,7 +84,7 @@ func TestSimulationQueueChecksHaveTeeth(t *testing.T) {
 		"still waits": func(n *memnode.Node, poll *backend.Call) {
 			if strings.HasPrefix(poll.Who, backend.ChannelPrefix+"0.") {
 				leave := *poll
-				leave.Op, leave.LastNote = backend.Leave, poll.Note
+				leave.Op, leave.LastEntryInfo = backend.Leave, poll.EntryInfo
 				_ = n.Exec(n.NewSession(), []backend.Call{leave}, make([]backend.Reply, 1))
 			}
 		},

@@ -229,7 +229,7 @@ func (c *simClient) poll(p *waiters.Poll) {
 	}
 	l := c.line
 	c.notePoll(p)
-	asks := l.entry.Poll(p, backend.Note{Since: c.g.Wall(), Callers: len(l.Callers)}, waiters.Lease(c.g.roundTrip))
+	asks := l.entry.Poll(p, backend.EntryInfo{Since: c.g.Wall(), Callers: len(l.Callers)}, waiters.Lease(c.g.roundTrip))
 	asks = append(asks, l.entry.ReadPermits(func(string) int { return 0 })...)
 	for i := range c.nodes {
 		view, open := new(waiters.View), len(asks)
