@@ -94,7 +94,7 @@ func (le *Lease) MarkDone(ctx context.Context) error {
 		if !errors.Is(err, ErrNoQuorum) || time.Now().After(until) {
 			return err
 		}
-		if err := o.l.nodes.Rest(ctx, max(o.opts.backoff(tries), time.Millisecond), err); err != nil {
+		if err := o.l.nodes.Sleep(ctx, max(o.opts.backoff(tries), time.Millisecond), err); err != nil {
 			return err
 		}
 	}

@@ -302,7 +302,7 @@ func (r *request) redeem(ctx context.Context) (*Lease, error) {
 		if metAnother := refused && (state.Stands || state.Taking); !metAnother || final(err) || tries == redeemTries {
 			return nil, err
 		}
-		if err := l.nodes.Rest(ctx, max(r.opts.backoff(tries), time.Millisecond), err); err != nil {
+		if err := l.nodes.Sleep(ctx, max(r.opts.backoff(tries), time.Millisecond), err); err != nil {
 			return nil, err
 		}
 	}

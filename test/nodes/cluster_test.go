@@ -241,7 +241,7 @@ func sitOut(t *testing.T, quarantine time.Duration, clients ...*redlock.Locker) 
 	pause(quarantine)
 	for _, l := range clients {
 		require.Eventually(t, func() bool {
-			return !slices.ContainsFunc(locktest.NodesOf(l).Places, (*node.Voter).Quarantined)
+			return !slices.ContainsFunc(locktest.NodesOf(l).SealSites, (*node.Voter).Quarantined)
 		}, redisproc.Patience, 10*time.Millisecond)
 	}
 }
@@ -287,7 +287,7 @@ func TestClusterUnderLoad(t *testing.T) {
 	opts := []redlock.Option{redlock.WithMaxTTL(3 * time.Second), redlock.WithTTL(3 * time.Second), redlock.WithNodeTimeout(time.Second)}
 	a, b := locktest.ShortenLag(locktest.OverCluster(t, c, 3, opts...)), locktest.ShortenLag(locktest.OverCluster(t, c, 3, opts...))
 	require.NoError(t, a.Init(t.Context()))
-	quarantine := locktest.NodesOf(a).Places[0].Quarantine()
+	quarantine := locktest.NodesOf(a).SealSites[0].Quarantine()
 	require.Less(t, quarantine, 6*time.Second)
 	s := stand(t, a, b, 6)
 	load := newTraffic(t)
@@ -360,7 +360,7 @@ func TestOneVoteOfEachCluster(t *testing.T) {
 	for _, r := range a.Check(t.Context()) {
 		require.NotContains(t, found(r, redlock.Problem), "same server", "%+v", r)
 	}
-	quarantine := locktest.NodesOf(a).Places[0].Quarantine()
+	quarantine := locktest.NodesOf(a).SealSites[0].Quarantine()
 	require.Less(t, quarantine, ttl+3*time.Second)
 	s := stand(t, a, b, 3)
 	load := newTraffic(t)

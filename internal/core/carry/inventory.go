@@ -127,10 +127,10 @@ func scan(ctx context.Context, set *nodeset.Set, q nodeset.Search) error {
 
 // greet returns the connection check of every place of a list.
 func greet(ctx context.Context, set *nodeset.Set) (map[place]*backend.Reply, error) {
-	replies, err := ask(ctx, set, set.Places, func(int) backend.Call { return set.About(backend.Hello) })
+	replies, err := ask(ctx, set, set.SealSites, func(int) backend.Call { return set.About(backend.Hello) })
 	hellos := make(map[place]*backend.Reply)
 	for i, r := range replies {
-		hellos[set.Places[i]] = r
+		hellos[set.SealSites[i]] = r
 	}
 	return hellos, err
 }
@@ -138,7 +138,7 @@ func greet(ctx context.Context, set *nodeset.Set) (map[place]*backend.Reply, err
 // ask sends a call to each place, and returns the replies, whatever the seals say. Calls that got no answer are sent
 // again.
 func ask(ctx context.Context, set *nodeset.Set, who []place, callFor func(i int) backend.Call) ([]*backend.Reply, error) {
-	answers, err := set.Insist(ctx, who, nil, func(a *node.Answer) bool { return a.Code == backend.None }, callFor)
+	answers, err := set.AskWithRetries(ctx, who, nil, func(a *node.Answer) bool { return a.Code == backend.None }, callFor)
 	if err != nil {
 		return nil, err
 	}

@@ -12,26 +12,26 @@ import (
 // follows from the share of the lock's key, or of the text of WithBucket, which no server knows.
 
 // placesOf returns the places of a share on a list whose Clusters have so many votes.
-func placesOf(set *nodeset.Set, share int, votesOf func(*cluster.Owners) int) (places []place) {
+func placesOf(set *nodeset.Set, share int, votesOf func(*cluster.Owners) int) (sealSites []place) {
 	for _, v := range set.Voters {
 		if v.Config().Kind != node.Bucket {
-			places = append(places, v)
+			sealSites = append(sealSites, v)
 		}
 	}
 	for _, owners := range set.Owners {
-		places = append(places, bucketsOf(owners, share, votesOf(owners))...)
+		sealSites = append(sealSites, bucketsOf(owners, share, votesOf(owners))...)
 	}
-	return places
+	return sealSites
 }
 
 // bucketsOf returns the buckets of a share in a Cluster with so many votes.
-func bucketsOf(owners *cluster.Owners, share, votes int) (places []place) {
+func bucketsOf(owners *cluster.Owners, share, votes int) (sealSites []place) {
 	for vote := range votes {
 		if v := owners.Bucket(cluster.BucketAt(share, vote, votes)); v != nil {
-			places = append(places, v)
+			sealSites = append(sealSites, v)
 		}
 	}
-	return places
+	return sealSites
 }
 
 func newVotes(owners *cluster.Owners) int { return owners.Cluster.Votes }

@@ -23,8 +23,8 @@ type record struct {
 }
 
 // repliesOf returns what some of the places have shown.
-func (r *record) repliesOf(places []place) (replies []*backend.Reply) {
-	for _, at := range places {
+func (r *record) repliesOf(sealSites []place) (replies []*backend.Reply) {
+	for _, at := range sealSites {
 		replies = append(replies, r.replies[slices.Index(r.asked, at)])
 	}
 	return replies
@@ -134,7 +134,7 @@ func (mv *move) copyAll(ctx context.Context, k *kind) error {
 			changed, open = append(changed, c...), append(open, o...)
 		}
 		if len(open) > 0 {
-			if err := mv.To.Rest(ctx, mv.MaxTTL/50, nil); err != nil {
+			if err := mv.To.Sleep(ctx, mv.MaxTTL/50, nil); err != nil {
 				return err
 			}
 		} else if conflicts++; conflicts > mostConflicts && len(changed) > 0 {

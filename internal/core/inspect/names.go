@@ -49,7 +49,7 @@ func (s search) lookAtAll(ctx context.Context, found map[string]foundAt, each Fo
 		if err := s.lookAt(ctx, names, found, each); err != nil {
 			return err
 		}
-		if err := s.Rest(ctx, time.Since(began), nil); err != nil {
+		if err := s.Sleep(ctx, time.Since(began), nil); err != nil {
 			return err
 		}
 	}
@@ -119,8 +119,8 @@ func (s search) findKeys(ctx context.Context, pattern, glob string, kinds ...str
 func (s search) probe(ctx context.Context, kinds []string, key string, found func(*node.Voter, string) error) ([]error, error) {
 	failed := make([]error, len(s.Voters))
 	for _, kind := range kinds {
-		answers, err := s.AskOf(ctx, s.Places, nil, func(int) backend.Call { return backend.Call{Op: backend.Probe, Key: kind + key} })
-		for i, at := range s.Places {
+		answers, err := s.AskOf(ctx, s.SealSites, nil, func(int) backend.Call { return backend.Call{Op: backend.Probe, Key: kind + key} })
+		for i, at := range s.SealSites {
 			switch {
 			case answers[i].Err != nil:
 				failed[at.Config().Index] = answers[i].Err

@@ -75,7 +75,7 @@ var (
 // Locker, such as the release.
 func (s *site) tellAll(c backend.Call) {
 	for i := range s.set.Voters {
-		s.set.Tell(i, node.Call{Own: &c})
+		s.set.Send(i, node.Call{Own: &c})
 	}
 }
 

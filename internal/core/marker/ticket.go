@@ -68,7 +68,7 @@ func (t *Ticket) spend(phase string) backend.Call {
 
 func (t *Ticket) oweAll(c backend.Call) {
 	for i := range t.set.Voters {
-		t.set.Tell(i, node.Call{Own: &c, Owed: true})
+		t.set.Send(i, node.Call{Own: &c, Owed: true})
 	}
 }
 

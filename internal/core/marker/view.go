@@ -150,7 +150,7 @@ func (v *view) spread() {
 	c := v.call("", w)
 	for i := range v.answers {
 		if r := shown(&v.answers[i]); r == nil || r.History != w.History || r.Marker != w.Marker {
-			v.set.Tell(i, node.Call{Own: &c})
+			v.set.Send(i, node.Call{Own: &c})
 		}
 	}
 }

@@ -267,7 +267,7 @@ func (c *change) judgeUnrecorded(p *post) error {
 
 // judgeUndo refuses a seal that UndoReconfigure must not replace.
 func (c *change) judgeUndo(p *post) error {
-	want := c.set.Places[0].Spec()
+	want := c.set.SealSites[0].Spec()
 	switch s := p.seal; {
 	case s.Mode == seal.Void && p.record == nil:
 		return p.unfinishedReseal()

@@ -32,7 +32,7 @@ type post struct {
 	names            []string     // by which lists know the node: its address, and those that earlier runs had for it
 }
 
-func (p *post) voter() *node.Voter { return p.set.Places[p.i] }
+func (p *post) voter() *node.Voter { return p.set.SealSites[p.i] }
 func (p *post) name() string       { return p.set.Deployment.Names[p.i] }
 
 // lag is how long a master that this one has replaced may go on granting.
@@ -79,7 +79,7 @@ func (p *post) votes() []string {
 	if was == 0 || now == 0 || was == now {
 		return []string{p.where}
 	}
-	names := make([]string, min(was, len(p.set.Places)))
+	names := make([]string, min(was, len(p.set.SealSites)))
 	for k := range names {
 		names[k] = fmt.Sprintf("%s/%d", p.set.Where[p.set.Deployment.Groups[p.i]], k)
 	}
@@ -95,7 +95,7 @@ func (s *Set) newChange(op string, other, gone []Site) *change {
 	s.Deployment.BeginByHand()
 	c.rest = c.newSetOf(func(n Site) bool { return !slices.Contains(s.Where, n.Where) })
 	for _, set := range c.sets() {
-		for i, v := range set.Places {
+		for i, v := range set.SealSites {
 			where := set.Where[v.Config().Index]
 			c.posts = append(c.posts, &post{set: set, i: i, where: where, names: []string{where}, stays: set == s, other: slices.Contains(c.otherList().Nodes, where), away: c.gone[where]})
 		}
@@ -174,7 +174,7 @@ func (c *change) read(ctx context.Context) error {
 		if err != nil {
 			return c.explainSilence(s, err)
 		}
-		for _, i := range slices.DeleteFunc(s.everyPlace(), isAway) {
+		for _, i := range slices.DeleteFunc(s.allSealSites(), isAway) {
 			p, id := posts[i], hellos[i].Reply.Facts.RunID
 			if q := servers[id]; q != nil && (q.set != s || p.voter().Config().Votes == 0) {
 				return twice(p, q)

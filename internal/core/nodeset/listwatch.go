@@ -188,9 +188,9 @@ func (s *Set) mayDiffer() bool {
 // met are the nodes of our list that answer now.
 type met struct {
 	nodeList
-	places  []int           // of each, among the voters
-	replies []backend.Reply // by voter
-	refused error           // for want of a right
+	sealSites []int           // of each, among the voters
+	replies   []backend.Reply // by voter
+	refused   error           // for want of a right
 }
 
 // meetNodes asks every node what it is, and for its lists. If that took too long to be of one moment,
@@ -209,7 +209,7 @@ func (s *Set) meetNodes(ctx context.Context) *met {
 			m.refused = r.Err
 		}
 		if n, ok := s.listed(i, r); ok && !late && !m.has(n) { // one that is listed twice is one server
-			m.Nodes, m.places, m.replies[i] = append(m.Nodes, n), append(m.places, i), *r
+			m.Nodes, m.sealSites, m.replies[i] = append(m.Nodes, n), append(m.sealSites, i), *r
 		}
 	}
 	return m
@@ -217,11 +217,11 @@ func (s *Set) meetNodes(ctx context.Context) *met {
 
 // askMet asks the nodes that were met once more, and returns the answers of those that have one.
 func (s *Set) askMet(m *met, callFor func(*backend.Reply) backend.Call) (said []backend.Reply) {
-	if len(m.places) == 0 {
+	if len(m.sealSites) == 0 {
 		return nil
 	}
-	answers, _ := s.Ask(s.following, m.places, func(i int) backend.Call { return callFor(&m.replies[i]) })
-	for _, i := range m.places {
+	answers, _ := s.Ask(s.following, m.sealSites, func(i int) backend.Call { return callFor(&m.replies[i]) })
+	for _, i := range m.sealSites {
 		if answers[i].Code == backend.OK {
 			said = append(said, *answers[i].Reply)
 		}

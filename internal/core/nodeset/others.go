@@ -34,7 +34,7 @@ func (s *Set) checkLists(ctx context.Context, reports []Report, hellos []node.An
 			return
 		}
 		open := false
-		for _, i := range own.places {
+		for _, i := range own.sealSites {
 			at, all := own.replies[i].Time/1000, sightings(&own.replies[i])
 			looks[i] = append(looks[i], sighting{nodeList: own.nodeList, since: at})
 			if other, lacks := own.clash(all, own.voted(slices.Concat(looks[i], all), at), at, ListsRecent); len(lacks) > 0 {
@@ -42,16 +42,16 @@ func (s *Set) checkLists(ctx context.Context, reports []Report, hellos []node.An
 				instead := strings.Trim(fmt.Sprintf("%q", own.instead(&other.nodeList)), "[]")
 				what := fmt.Sprintf("another client, %v ago, did not vote on it but on %s: both may hold one name", ago, instead)
 				for _, k := range lacks {
-					reports[own.places[k]].add(Problem, what, oneList)
+					reports[own.sealSites[k]].add(Problem, what, oneList)
 				}
 				return
 			}
-			_, lacks := own.clash(all, upSince(at, own.places, hellos), at, max(ListsEvery, s.MaxTTL/3)+listsWindow)
+			_, lacks := own.clash(all, upSince(at, own.sealSites, hellos), at, max(ListsEvery, s.MaxTTL/3)+listsWindow)
 			open = open || len(lacks) > 0
 		}
 		if !open || !allOK(reports) {
 			for i := range reports {
-				if reports[i].OK && !slices.Contains(own.places, i) && s.Deployment.ForeignError() == nil {
+				if reports[i].OK && !slices.Contains(own.sealSites, i) && s.Deployment.ForeignError() == nil {
 					reports[i].unchecked(ctx, "whether other clients vote on the same servers", errUnmet)
 				}
 			}
@@ -68,9 +68,9 @@ var errUnmet = errors.New("the nodes did not all tell within a second which serv
 // upSince is since when the servers run, by the clock of one of them: it may be that who
 // does not vote on one that runs for longer votes by an old list. No order is to be proved, so
 // what clash keeps apart is taken off.
-func upSince(now int64, places []int, hellos []node.Answer) []int64 {
-	since := make([]int64, len(places))
-	for k, i := range places {
+func upSince(now int64, sealSites []int, hellos []node.Answer) []int64 {
+	since := make([]int64, len(sealSites))
+	for k, i := range sealSites {
 		if since[k] = now - listsApart.Milliseconds(); hellos[i].Reply != nil && hellos[i].Reply.Facts != nil {
 			since[k] -= (hellos[i].Reply.Facts.UptimeSecond + 1) * 1000 // it is cut to whole seconds
 		}

@@ -21,7 +21,7 @@ func (s *Set) AskUntil(ctx context.Context, call node.Call, enough func([]node.A
 	all := make([]int, len(s.Voters))
 	for i := range all {
 		all[i] = i
-		s.Tell(i, call)
+		s.Send(i, call)
 	}
 	err := s.await(ctx, g, s.Voters, all)
 	mayAnswer := func(i int) bool {
@@ -40,8 +40,8 @@ func (s *Set) AskUntil(ctx context.Context, call node.Call, enough func([]node.A
 	return g.finish(all, err)
 }
 
-// Tell sends call.Own to node i, and waits for no answer.
-func (s *Set) Tell(i int, call node.Call) {
+// Send sends call.Own to node i, and waits for no answer.
+func (s *Set) Send(i int, call node.Call) {
 	call.Op, call.Node = call.Own.Op, int32(i) // #nosec G115 -- a few nodes
 	s.Voters[i].Submit(&call, clock.Quick(s.Clock), false)
 }

@@ -50,7 +50,7 @@ func (s *Set) Scan(ctx context.Context, q Search) (failed []error, err error) {
 	for _, w := range sc.walks() {
 		wg.Go(func() {
 			if err := cmp.Or(w.run(running), w.movedError()); err != nil {
-				sc.fail(w.places, err)
+				sc.fail(w.sealSites, err)
 			}
 		})
 	}
@@ -94,7 +94,7 @@ type scan struct {
 // walk reads one server.
 type walk struct {
 	*scan
-	places []*node.Voter // that stand on it
+	sealSites []*node.Voter // that stand on it
 
 	owners  *cluster.Owners // nil unless it is a Cluster's master
 	buckets []int           // one for each of places
@@ -111,7 +111,7 @@ type walk struct {
 func (sc *scan) walks() (all []*walk) {
 	for _, v := range sc.Voters {
 		if v.Config().Kind != node.Bucket {
-			all = append(all, &walk{scan: sc, places: []*node.Voter{v}})
+			all = append(all, &walk{scan: sc, sealSites: []*node.Voter{v}})
 		}
 	}
 	for _, owners := range sc.Owners {
@@ -131,17 +131,17 @@ func (sc *scan) walks() (all []*walk) {
 				w = &walk{scan: sc, owners: owners}
 				of[owner.ID], all = w, append(all, w)
 			}
-			w.places, w.buckets = append(w.places, v), append(w.buckets, k)
+			w.sealSites, w.buckets = append(w.sealSites, v), append(w.buckets, k)
 		}
 	}
 	return all
 }
 
 // fail records why the keys of some places were not all read.
-func (sc *scan) fail(places []*node.Voter, err error) {
+func (sc *scan) fail(sealSites []*node.Voter, err error) {
 	sc.mu.Lock()
 	defer sc.mu.Unlock()
-	for _, v := range places {
+	for _, v := range sealSites {
 		sc.failed[v.Config().Index] = diag.Timeout(err)
 	}
 }
@@ -157,7 +157,7 @@ var (
 // run reads the server to its end. A server that has answered is tried again for [HandPatience] after each page. One
 // that was down from the start is not, so it costs a command no more than one try.
 func (w *walk) run(ctx context.Context) error {
-	for served := w.places[0].Serves(); ; {
+	for served := w.sealSites[0].Serves(); ; {
 		refusal, err := w.resume(ctx)
 		if err == nil {
 			return refusal
@@ -176,7 +176,7 @@ func (w *walk) run(ctx context.Context) error {
 func (w *walk) resume(ctx context.Context) (refusal, err error) {
 	identify := backend.Call{Op: backend.Identify}
 	if w.servers == 0 { // the voter knows which servers are unfit, and says why
-		answers, _ := w.AskOf(ctx, w.places[:1], nil, func(int) backend.Call { return identify })
+		answers, _ := w.AskOf(ctx, w.sealSites[:1], nil, func(int) backend.Call { return identify })
 		if answers[0].Err != nil {
 			return nil, answers[0].Err
 		}
@@ -232,7 +232,7 @@ func exchange(conn backend.Conn, calls ...backend.Call) ([]backend.Reply, error)
 // dial connects to the server that has the walk's places now.
 func (w *walk) dial(ctx context.Context) (backend.Conn, error) {
 	if w.owners == nil {
-		return w.places[0].Dialer().Dial(ctx, w.Timeout)
+		return w.sealSites[0].Dialer().Dial(ctx, w.Timeout)
 	}
 	owner, err := w.owners.Owner(w.buckets[0])
 	if err != nil {
@@ -329,7 +329,7 @@ func (w *walk) peek(conn backend.Conn, hits []hit, calls []backend.Call) (refusa
 // place returns where a key of the server stands; at is nil for a key that is none of the search's.
 func (w *walk) place(key string) hit {
 	if w.owners == nil {
-		return hit{at: w.places[0], key: key}
+		return hit{at: w.sealSites[0], key: key}
 	}
 	tag, rest, _ := strings.Cut(key, "}")
 	tags := cluster.BucketTags()

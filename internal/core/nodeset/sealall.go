@@ -35,7 +35,7 @@ var errNotSealedYet = errors.New("it needs a seal, which is not written yet; try
 func (s *Set) SealAll(ctx context.Context, wait time.Duration) ([]SealReport, error) {
 	began := clock.Read(s.Clock)
 	hello := func(int) backend.Call { return s.About(backend.Hello) }
-	before, err := s.AskOf(ctx, s.Places, nil, hello)
+	before, err := s.AskOf(ctx, s.SealSites, nil, hello)
 	if err != nil {
 		return nil, err
 	}
@@ -43,7 +43,7 @@ func (s *Set) SealAll(ctx context.Context, wait time.Duration) ([]SealReport, er
 	s.askedAll()
 	for {
 		s.AwaitSeals(ctx)
-		after, err := s.AskOf(ctx, s.Places, nil, hello)
+		after, err := s.AskOf(ctx, s.SealSites, nil, hello)
 		if err != nil {
 			return nil, err
 		}
@@ -52,7 +52,7 @@ func (s *Set) SealAll(ctx context.Context, wait time.Duration) ([]SealReport, er
 		if left <= 0 || !slices.ContainsFunc(reports, isTransient) {
 			return reports, nil
 		}
-		if err := s.Rest(ctx, min(left, sealAgain), nil); err != nil {
+		if err := s.Sleep(ctx, min(left, sealAgain), nil); err != nil {
 			return nil, err
 		}
 	}
@@ -64,7 +64,7 @@ func isTransient(r SealReport) bool { return r.Err != nil && !errors.Is(r.Err, d
 // sealReports compares what the places showed before and after they could be sealed. began is the wall time of before.
 func (s *Set) sealReports(before, after []node.Answer, began time.Duration) []SealReport {
 	reports := make([]SealReport, len(s.Voters))
-	for i, v := range s.Places {
+	for i, v := range s.SealSites {
 		vote := v.Config().Index
 		r, a := &reports[vote], &after[i]
 		r.Node = s.Names[vote]
@@ -92,7 +92,7 @@ func isNewSeal(before *node.Answer, text string, began time.Duration) bool {
 
 // whyUnsealed returns why a place that gave this answer to a Hello may still need a seal, and nil if it needs none.
 func (s *Set) whyUnsealed(place int, a *node.Answer) error {
-	v := s.Places[place]
+	v := s.SealSites[place]
 	if a.Err != nil {
 		return a.Err
 	}

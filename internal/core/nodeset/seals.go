@@ -21,7 +21,7 @@ var errSealedMeanwhile = errors.New("another client or command wrote the seal at
 // writeSeals writes a seal on every node given, each with the value that callFor
 // gives it.
 func (s *Set) writeSeals(ctx context.Context, op string, nodes []int, callFor func(i int) backend.Call) error {
-	answers, err := s.AskOf(ctx, s.Places, nodes, func(i int) backend.Call {
+	answers, err := s.AskOf(ctx, s.SealSites, nodes, func(i int) backend.Call {
 		c := callFor(i)
 		c.Op, c.SealKey, c.QuarantineKey = backend.Seal, s.Deployment.SealKey, s.Deployment.QuarantineKey
 		return c
@@ -44,7 +44,7 @@ func (s *Set) writeSeals(ctx context.Context, op string, nodes []int, callFor fu
 // quarantineAfter returns the quarantine that outlasts every lease of which the places show a sign, and is no shorter
 // than their own. seen has an answer to a Hello for each place, or the zero answer.
 func (s *Set) quarantineAfter(seen []node.Answer) (q time.Duration) {
-	for i, v := range s.Places {
+	for i, v := range s.SealSites {
 		q = max(q, v.Quarantine())
 		if r := seen[i].Reply; r != nil {
 			got, _ := seal.Parse(r.Seal)
@@ -62,7 +62,7 @@ func (s *Set) sealed(place int, a *node.Answer) error {
 	case a.Code != backend.OK:
 		return errSealedMeanwhile
 	}
-	s.Places[place].Resealed(a.Reply)
+	s.SealSites[place].Resealed(a.Reply)
 	return nil
 }
 

@@ -30,9 +30,9 @@ func (s *Set) AwaitSeals(ctx context.Context) {
 
 // isSealOnItsWay reads the steps of a seal in their order, so it misses no node that goes on to the next meanwhile.
 func (s *Set) isSealOnItsWay() bool {
-	return slices.ContainsFunc(s.Places, (*node.Voter).IsConnecting) ||
-		slices.ContainsFunc(s.Places, (*node.Voter).AwaitsSeal) && s.Deployment.SealsSoon() ||
-		slices.ContainsFunc(s.Places, (*node.Voter).IsInquiring)
+	return slices.ContainsFunc(s.SealSites, (*node.Voter).IsConnecting) ||
+		slices.ContainsFunc(s.SealSites, (*node.Voter).AwaitsSeal) && s.Deployment.SealsSoon() ||
+		slices.ContainsFunc(s.SealSites, (*node.Voter).IsInquiring)
 }
 
 // sealSteps is how many node timeouts a seal may take: the node connects, in up to ten round trips, the others are
@@ -41,7 +41,7 @@ const sealSteps = 12
 
 // Recheck asks the nodes that bore a foreign seal whether they still do.
 func (s *Set) Recheck(ctx context.Context, nodes []int) {
-	_, _ = s.AskOf(ctx, s.Places, nodes, func(int) backend.Call {
+	_, _ = s.AskOf(ctx, s.SealSites, nodes, func(int) backend.Call {
 		return s.About(backend.Check)
 	})
 }

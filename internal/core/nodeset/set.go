@@ -49,7 +49,7 @@ type Set struct {
 	Names      []string // without secrets
 	Where      []string
 	Voters     []*node.Voter
-	Places     []*node.Voter // where a seal stands: the voters, and of a Cluster's votes all buckets
+	SealSites  []*node.Voter // where a seal stands: the voters, and of a Cluster's votes all buckets
 	Deployment *node.Deployment
 
 	Owners []*cluster.Owners // one per Cluster
@@ -68,19 +68,19 @@ func New(nodes []Site, set Settings, noted func(*node.Voter, node.Event)) *Set {
 	s := &Set{Settings: set, Closed: make(chan struct{}), Deployment: deploymentOf(nodes, &set)}
 	s.following, s.unfollow = context.WithCancel(context.Background())
 	for i, n := range nodes {
-		c := node.Config{Index: i, SealIndex: len(s.Places), Name: n.Dialer.Node(), DB: n.Dialer.DB(), Deployment: s.Deployment, Timeout: set.Timeout}
+		c := node.Config{Index: i, SealIndex: len(s.SealSites), Name: n.Dialer.Node(), DB: n.Dialer.DB(), Deployment: s.Deployment, Timeout: set.Timeout}
 		if lagging, ok := n.Dialer.(backend.Lagging); ok {
 			c.Lag, c.HeardFor = lagging.Lag(), node.HeardFor
 		}
-		v, places := s.newVoter(n.Dialer, c, node.Watcher{OnEvent: noted, Asked: s.askedAll})
+		v, sealSites := s.newVoter(n.Dialer, c, node.Watcher{OnEvent: noted, Asked: s.askedAll})
 		s.Names, s.Where = append(s.Names, c.Name), append(s.Where, n.Where)
-		s.Voters, s.Places = append(s.Voters, v), append(s.Places, places...)
+		s.Voters, s.SealSites = append(s.Voters, v), append(s.SealSites, sealSites...)
 	}
 	return s
 }
 
 // newVoter returns the voter of a node, and the places where its seals stand: itself, or a Cluster's buckets.
-func (s *Set) newVoter(d backend.Dialer, c node.Config, w node.Watcher) (v *node.Voter, places []*node.Voter) {
+func (s *Set) newVoter(d backend.Dialer, c node.Config, w node.Watcher) (v *node.Voter, sealSites []*node.Voter) {
 	switch d := d.(type) {
 	case *cluster.Vote:
 		w.NeedsSeal = s.openAll
@@ -166,7 +166,7 @@ func (s *Set) close() {
 // HangUp ends all connections. What is on its way to nodes that answer is still sent.
 func (s *Set) HangUp() {
 	var wg sync.WaitGroup
-	for _, v := range s.Places {
+	for _, v := range s.SealSites {
 		wg.Go(v.Close)
 	}
 	wg.Wait()
@@ -192,7 +192,7 @@ func (s *Set) Serving() int {
 
 // askedAll lets the nodes that wait for a seal have it.
 func (s *Set) askedAll() {
-	for _, v := range s.Places {
+	for _, v := range s.SealSites {
 		v.Notify()
 	}
 }
@@ -355,8 +355,8 @@ func (s *Set) Pause(ctx context.Context, d time.Duration) bool {
 	return false
 }
 
-// Rest waits before another try. The error says what ended that, and has the verdict on the last one.
-func (s *Set) Rest(ctx context.Context, d time.Duration, verdict error) error {
+// Sleep waits before another try. The error says what ended that, and has the verdict on the last one.
+func (s *Set) Sleep(ctx context.Context, d time.Duration, verdict error) error {
 	switch {
 	case s.Pause(ctx, d):
 		return nil

@@ -17,9 +17,9 @@ import (
 
 // This file asks every place where a seal stands, for commands of which each needs all answers.
 
-// everyPlace lists all places.
-func (s *Set) everyPlace() []int {
-	all := make([]int, len(s.Places))
+// allSealSites lists all places.
+func (s *Set) allSealSites() []int {
+	all := make([]int, len(s.SealSites))
 	for i := range all {
 		all[i] = i
 	}
@@ -29,11 +29,11 @@ func (s *Set) everyPlace() []int {
 // survey asks every place for its seal, but those whose absence is excused, and
 // insists on every answer.
 func (s *Set) survey(ctx context.Context, op string, excused func(place int) bool) ([]node.Answer, error) {
-	nodes := s.everyPlace()
+	nodes := s.allSealSites()
 	if excused != nil {
 		nodes = slices.DeleteFunc(nodes, excused)
 	}
-	answers, err := s.Insist(ctx, s.Places, nodes, isSlow, func(int) backend.Call { return s.aboutChange(backend.Hello) })
+	answers, err := s.AskWithRetries(ctx, s.SealSites, nodes, isSlow, func(int) backend.Call { return s.aboutChange(backend.Hello) })
 	if err != nil {
 		return nil, err
 	}
@@ -44,14 +44,14 @@ func (s *Set) survey(ctx context.Context, op string, excused func(place int) boo
 	for _, i := range nodes {
 		a := &answers[i]
 		if a.Err == nil {
-			a.Err = s.Places[i].HelloError(a.Reply)
+			a.Err = s.SealSites[i].HelloError(a.Reply)
 		}
 		if a.Err == nil {
 			granted++
 			continue
 		}
 		failed++
-		if vote := s.Places[i].Config().Index; !told[vote] {
+		if vote := s.SealSites[i].Config().Index; !told[vote] {
 			all, told[vote] = s.Failed(all, s.Deployment.Names[i], op, a.Err), true
 		}
 		if _, ok := errors.AsType[*diag.Config](a.Err); ok {
@@ -64,7 +64,7 @@ func (s *Set) survey(ctx context.Context, op string, excused func(place int) boo
 	case conf != nil:
 		return answers, &diag.ConfigOfNodes{Conf: diag.Wrong(op, "", "needs every node"), Nodes: all}
 	}
-	return answers, &unansweredError{op, s.Missing(op, len(s.Places), granted, failed, all)}
+	return answers, &unansweredError{op, s.Missing(op, len(s.SealSites), granted, failed, all)}
 }
 
 // unansweredError is that some node did not answer where all have to.
@@ -83,10 +83,10 @@ func (e *unansweredError) Unwrap() error { return e.err }
 // of the first try, so there is a second one however long a try takes.
 const HandPatience = 2 * time.Second
 
-// Insist is [Set.AskOf] for a command that needs every answer, and must not fail for one bad moment of one node. It
+// AskWithRetries is [Set.AskOf] for a command that needs every answer, and must not fail for one bad moment of one node. It
 // repeats each call for whose answer again is true, until no other has been answered for [HandPatience]. A call may
 // therefore run twice.
-func (s *Set) Insist(ctx context.Context, who []*node.Voter, nodes []int, again func(*node.Answer) bool, callFor func(i int) backend.Call) ([]node.Answer, error) {
+func (s *Set) AskWithRetries(ctx context.Context, who []*node.Voter, nodes []int, again func(*node.Answer) bool, callFor func(i int) backend.Call) ([]node.Answer, error) {
 	answers, err := s.AskOf(ctx, who, nodes, callFor)
 	if err != nil {
 		return nil, err
@@ -105,7 +105,7 @@ func (s *Set) Insist(ctx context.Context, who []*node.Voter, nodes []int, again 
 		if len(open) == 0 || now-stuck >= HandPatience {
 			return answers, nil
 		}
-		if err := s.Rest(ctx, HandPatience/20, nil); err != nil {
+		if err := s.Sleep(ctx, HandPatience/20, nil); err != nil {
 			return nil, err
 		}
 		next, err := s.AskOf(ctx, who, open, callFor)

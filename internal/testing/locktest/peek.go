@@ -109,7 +109,7 @@ func SetLag(v *node.Voter, lag time.Duration) { *peek[time.Duration](v, "state",
 
 // SeemNear makes the nodes of a Locker count as near for the next few batches, however busy this machine is.
 func SeemNear(l *redlock.Locker) {
-	for _, v := range NodesOf(l).Places {
+	for _, v := range NodesOf(l).SealSites {
 		mu := peek[sync.Mutex](v, "mu")
 		mu.Lock()
 		*peek[time.Duration](v, "state", "rtt", "current") = time.Nanosecond

@@ -45,7 +45,7 @@ const ShortLag = 300 * time.Millisecond
 
 // ShortenLag shortens the lag of a Locker that was not used yet to ShortLag.
 func ShortenLag(l *redlock.Locker) *redlock.Locker {
-	for _, v := range append(NodesOf(l).Voters, NodesOf(l).Places...) {
+	for _, v := range append(NodesOf(l).Voters, NodesOf(l).SealSites...) {
 		SetLag(v, min(v.Config().Lag, ShortLag))
 	}
 	return l
