@@ -49,10 +49,10 @@ func (r *request) explainLoss(ctx context.Context, o *owner, err error) error {
 
 // splitVote is what a call knows of a split vote.
 type splitVote struct {
-	dead  []string       // tokens that stand on nodes, and whose owners do not go on
-	seen  *inspect.Scene // what the nodes showed when the attempt last read them
-	asks  int            // how often it has read them
-	until time.Duration  // the deadline; 0 before the first read
+	dead  []string          // tokens that stand on nodes, and whose owners do not go on
+	seen  *inspect.Snapshot // what the nodes showed when the attempt last read them
+	asks  int               // how often it has read them
+	until time.Duration     // the deadline; 0 before the first read
 }
 
 // isOver reports whether the deadline has passed.
@@ -102,7 +102,7 @@ func (o *owner) retrySplitVote(ctx context.Context, settleBy time.Time) bool {
 	split := o.splitVote
 	split.begin(o.l, settleBy)
 	split.asks++
-	if split.seen = inspect.Look(ctx, o.l.nodes, &o.state.Token, refused); split.seen == nil {
+	if split.seen = inspect.Probe(ctx, o.l.nodes, &o.state.Token, refused); split.seen == nil {
 		return false
 	}
 	o.mu.Lock() // votes may have come during the read
@@ -152,7 +152,7 @@ func (r *request) abandoned(ctx context.Context, q *QuorumError) bool {
 		o.mu.Lock()
 		voters := o.state.Round.Voters()
 		o.mu.Unlock()
-		s := inspect.Look(ctx, l.nodes, &o.state.Token, voters)
+		s := inspect.Probe(ctx, l.nodes, &o.state.Token, voters)
 		if s == nil || len(s.Foreign) > 0 {
 			return false
 		}
@@ -192,7 +192,7 @@ func (r *request) probe(ctx context.Context, o *owner, q *QuorumError) {
 		s = o.splitVote.seen
 	}
 	if s == nil {
-		if s = inspect.Look(ctx, l.nodes, &o.state.Token, refusers); s == nil {
+		if s = inspect.Probe(ctx, l.nodes, &o.state.Token, refusers); s == nil {
 			return
 		}
 	}
@@ -224,7 +224,7 @@ func (r *request) explainPoll(ctx context.Context, report *waiters.Report) (q *Q
 	for i := range keys {
 		keys[i] = l.settings.prefix + keys[i]
 	}
-	s := report.Scene(keys)
+	s := report.Snapshot(keys)
 	if q.RetryAfter = s.UntilAllFree(q.Need); r.semaphore {
 		q.RetryAfter = s.UntilOneFree(q.Need)
 	}
@@ -235,7 +235,7 @@ func (r *request) explainPoll(ctx context.Context, report *waiters.Report) (q *Q
 }
 
 // describe adds the holder's label and foreign keys to q. It deletes the keys of dead tickets, and returns whether it did.
-func (r *request) describe(ctx context.Context, s *inspect.Scene, q *QuorumError) (cleared bool) {
+func (r *request) describe(ctx context.Context, s *inspect.Snapshot, q *QuorumError) (cleared bool) {
 	for _, k := range s.Foreign {
 		q.Nodes = appendNode(q.Nodes, r.l.nodes.Names[k.Node], "acquire", k.Err)
 	}

@@ -330,7 +330,7 @@ func (r *request) takeTicket(ctx context.Context, record *marker.Ticket) (*Lease
 }
 
 // sweepTickets deletes the keys of dead tickets that stand in a caller's way, and returns whether there were any.
-func (l *Locker) sweepTickets(ctx context.Context, s *inspect.Scene, bucket string) (swept bool) {
+func (l *Locker) sweepTickets(ctx context.Context, s *inspect.Snapshot, bucket string) (swept bool) {
 	for _, long := range s.Outlasting(l.settings.maxTTL) {
 		swept = marker.NewTicket(l.nodes, strings.TrimPrefix(long.Key, l.settings.prefix), cmp.Or(bucket, long.Key), long.Token).Sweep(ctx) || swept
 	}
@@ -340,7 +340,7 @@ func (l *Locker) sweepTickets(ctx context.Context, s *inspect.Scene, bucket stri
 // sweepAt frees node i, which refuses the renewals of a lease, from a dead ticket: the lease may need that node yet.
 func (o *owner) sweepAt(i int) {
 	defer o.sweeping.Store(false)
-	if s := inspect.Look(context.Background(), o.l.nodes, &o.state.Token, []int{i}); s != nil {
+	if s := inspect.Probe(context.Background(), o.l.nodes, &o.state.Token, []int{i}); s != nil {
 		o.l.sweepTickets(context.Background(), s, o.opts.bucket)
 	}
 }
@@ -422,7 +422,7 @@ func (o *owner) awaitUndo(ctx context.Context) {
 	}
 	o.mu.Unlock()
 	if set != nil { // a node runs its calls in order
-		inspect.Look(ctx, o.l.nodes, &o.state.Token, set)
+		inspect.Probe(ctx, o.l.nodes, &o.state.Token, set)
 	}
 }
 

@@ -28,7 +28,7 @@ func (e *ForeignKeyError) Error() string {
 }
 
 // Endless returns the error of the first key without a TTL, and nil if every key expires.
-func (s *Scene) Endless() error {
+func (s *Snapshot) Endless() error {
 	for _, k := range s.Foreign {
 		if k.Err.seen.TTL < 0 {
 			return k.Err

@@ -42,7 +42,7 @@ func (s *State) recordRefusal(i int, r *backend.Reply) {
 		return
 	}
 	if s.Refusals == nil {
-		s.Refusals = inspect.NewScene(s.LockKeys())
+		s.Refusals = inspect.NewSnapshot(s.LockKeys())
 	}
 	s.Refusals.Add(i, r.Seen)
 }
@@ -61,7 +61,7 @@ func (s *State) IsBeaten() bool {
 
 // IsShutOut reports whether a read shows that the vote was not split: somebody holds the lock, or reservations leave no
 // quorum to an attempt that cannot take them.
-func (s *State) IsShutOut(scene *inspect.Scene) bool {
+func (s *State) IsShutOut(scene *inspect.Snapshot) bool {
 	return scene.Held(s.Round.Need) > 0 || s.Turn == nil && s.lacksQuorumWithout(scene.Reserved())
 }
 
@@ -133,7 +133,7 @@ func (s *State) SplitVote(noWait bool) (refused []int) {
 
 // ShouldGoOn reports whether this attempt is the one that goes on after a split vote: it has a vote, it is not
 // shut out, and no rival has a smaller token. dead are tokens whose owners are known not to go on.
-func (s *State) ShouldGoOn(scene *inspect.Scene, dead []string) bool {
+func (s *State) ShouldGoOn(scene *inspect.Snapshot, dead []string) bool {
 	return s.Round.Granted > 0 && !s.IsShutOut(scene) && len(scene.Rivals(s.ID, dead)) == 0
 }
 

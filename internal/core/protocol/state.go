@@ -47,8 +47,8 @@ type State struct {
 
 	// While acquiring.
 	Round       vote.Round
-	Quarantines []time.Duration // the time that is left of each quarantine that a node reported
-	Refusals    *inspect.Scene  // what the nodes said with their refusals of several locks; nil for none
+	Quarantines []time.Duration   // the time that is left of each quarantine that a node reported
+	Refusals    *inspect.Snapshot // what the nodes said with their refusals of several locks; nil for none
 
 	// While held.
 	Validity      Validity

@@ -28,9 +28,9 @@ type Report struct {
 	Deaf  bool    // the caller's backoff decides when the next poll is
 }
 
-// Scene returns what stands in the way. keys are those of the line's locks.
-func (r *Report) Scene(keys []string) *inspect.Scene {
-	s := inspect.NewScene(keys)
+// Snapshot returns what stands in the way. keys are those of the line's locks.
+func (r *Report) Snapshot(keys []string) *inspect.Snapshot {
+	s := inspect.NewSnapshot(keys)
 	for i, v := range r.Views {
 		if v != nil && v.Err == nil {
 			s.Add(i, v.Seen)
@@ -114,8 +114,8 @@ func (l *Line[T]) isNext() bool {
 	return l.count(func(v *View) bool { return v.Err == nil && v.Ahead == 0 }) >= l.need
 }
 
-func (l *Line[T]) scene() *inspect.Scene {
-	return (&Report{Views: l.views}).Scene(make([]string, l.Locks))
+func (l *Line[T]) snapshot() *inspect.Snapshot {
+	return (&Report{Views: l.views}).Snapshot(make([]string, l.Locks))
 }
 
 // isHeld reports whether the line waits for other waiters, or for holders whose release will wake it.
@@ -123,7 +123,7 @@ func (l *Line[T]) isHeld() bool {
 	if !l.isNext() {
 		return true
 	}
-	held := l.scene().Held(l.need)
+	held := l.snapshot().Held(l.need)
 	return held == l.Locks || held > 0 && l.Kind != Permit
 }
 
@@ -149,9 +149,9 @@ func (l *Line[T]) pause(s *Situation) time.Duration {
 	case !l.isHeld():
 		return min(d, l.settlePause()) // the callers of a split vote undo their keys without a word
 	case l.Kind == Permit:
-		expires = l.scene().UntilOneFree(l.need)
+		expires = l.snapshot().UntilOneFree(l.need)
 	default:
-		expires = l.scene().UntilAllFree(l.need)
+		expires = l.snapshot().UntilAllFree(l.need)
 	}
 	if expires > 0 {
 		d = min(d, expires+2*time.Millisecond) // a key goes in the millisecond after its end
@@ -258,9 +258,9 @@ func (l *Line[T]) watchPermits() {
 		l.anchor = NoAnchor
 		return
 	}
-	scene := l.scene()
+	snapshot := l.snapshot()
 	for permit := range l.Locks {
-		l.holders = append(l.holders, scene.Token(permit, l.need))
+		l.holders = append(l.holders, snapshot.Token(permit, l.need))
 		if before != nil && before[permit] != l.holders[permit] && l.holders[permit] != "" && l.anchor == NoAnchor && l.trying == 0 {
 			l.anchor = permit
 		}

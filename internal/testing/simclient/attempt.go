@@ -132,7 +132,7 @@ func (c *simClient) persists(h *protocol.State) bool {
 	}
 	trip := time.Duration(c.g.Rand.IntN(1000)) * time.Microsecond
 	c.after(trip, func() {
-		seen := inspect.NewScene(h.LockKeys())
+		seen := inspect.NewSnapshot(h.LockKeys())
 		for _, i := range refused {
 			var r [1]backend.Reply
 			if n := c.host(i); n.Exec(n.NewSession(), []backend.Call{inspect.ReadCall(h.LockKeys(), "")}, r[:]) == nil {
@@ -145,7 +145,7 @@ func (c *simClient) persists(h *protocol.State) bool {
 }
 
 // asksAgain goes on with a round if it is this client who does.
-func (c *simClient) asksAgain(h *protocol.State, seen *inspect.Scene) {
+func (c *simClient) asksAgain(h *protocol.State, seen *inspect.Snapshot) {
 	switch {
 	case c.try != h || h.Phase != protocol.Acquiring:
 		return

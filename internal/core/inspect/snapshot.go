@@ -12,8 +12,8 @@ import (
 	"github.com/redlock-go/redlock/internal/core/token"
 )
 
-// Scene is what stands in a caller's way, on the nodes that were read.
-type Scene struct {
+// Snapshot is what stands in a caller's way, on the nodes that were read.
+type Snapshot struct {
 	Foreign []ForeignKey
 
 	keys   []string
@@ -28,20 +28,20 @@ type occupant struct {
 	node int
 }
 
-// NewScene returns the scene of these locks before any node has answered.
-func NewScene(keys []string) *Scene {
-	return &Scene{keys: keys, stands: make([][]occupant, len(keys))}
+// NewSnapshot returns the scene of these locks before any node has answered.
+func NewSnapshot(keys []string) *Snapshot {
+	return &Snapshot{keys: keys, stands: make([][]occupant, len(keys))}
 }
 
-// Look reads the locks of an attempt on some nodes, with one call each. It returns nil when ctx ended before they
+// Probe reads the locks of an attempt on some nodes, with one call each. It returns nil when ctx ended before they
 // had answered.
-func Look(ctx context.Context, set *nodeset.Set, t *node.Token, at []int) *Scene {
+func Probe(ctx context.Context, set *nodeset.Set, t *node.Token, at []int) *Snapshot {
 	read := ReadCall(t.LockKeys(), t.RoutingKey)
 	answers, err := set.Ask(ctx, at, func(int) backend.Call { return read })
 	if err != nil {
 		return nil
 	}
-	s := NewScene(t.LockKeys())
+	s := NewSnapshot(t.LockKeys())
 	for _, i := range at {
 		if answers[i].Code == backend.OK && answers[i].Err == nil {
 			s.Add(i, answers[i].Reply.Seen)
@@ -60,7 +60,7 @@ func ReadCall(keys []string, routingKey string) backend.Call {
 }
 
 // Add takes the answer of a node: the locks that are not free there.
-func (s *Scene) Add(node int, seen []backend.KeyState) {
+func (s *Snapshot) Add(node int, seen []backend.KeyState) {
 	s.nodes = append(s.nodes, node)
 	for _, x := range seen {
 		if x.Index < 0 || x.Index >= len(s.keys) {
@@ -74,7 +74,7 @@ func (s *Scene) Add(node int, seen []backend.KeyState) {
 }
 
 // holder returns who has so many votes for a lock, and nil if nobody has.
-func (s *Scene) holder(lock, votes int) *occupant {
+func (s *Snapshot) holder(lock, votes int) *occupant {
 	for i, who := range s.stands[lock] {
 		n := 0
 		for _, x := range s.stands[lock] {
@@ -90,7 +90,7 @@ func (s *Scene) holder(lock, votes int) *occupant {
 }
 
 // Held returns how many of the locks have one holder, or one reservation, with so many votes.
-func (s *Scene) Held(votes int) (locks int) {
+func (s *Snapshot) Held(votes int) (locks int) {
 	for lock := range s.stands {
 		if s.holder(lock, votes) != nil {
 			locks++
@@ -100,7 +100,7 @@ func (s *Scene) Held(votes int) (locks int) {
 }
 
 // Token returns the token that has so many votes for a lock, and "" for none.
-func (s *Scene) Token(lock, votes int) string {
+func (s *Snapshot) Token(lock, votes int) string {
 	if who := s.holder(lock, votes); who != nil {
 		return who.Token
 	}
@@ -108,7 +108,7 @@ func (s *Scene) Token(lock, votes int) string {
 }
 
 // Reserved returns on how many nodes one of the locks is kept for a waiter.
-func (s *Scene) Reserved() (nodes int) {
+func (s *Snapshot) Reserved() (nodes int) {
 	all := slices.Concat(s.stands...)
 	for _, node := range s.nodes {
 		if slices.ContainsFunc(all, func(x occupant) bool { return x.node == node && x.IsReservation() }) {
@@ -119,7 +119,7 @@ func (s *Scene) Reserved() (nodes int) {
 }
 
 // Label returns the label of the first holder that has so many votes, and "" for none.
-func (s *Scene) Label(votes int) string {
+func (s *Snapshot) Label(votes int) string {
 	for lock := range s.stands {
 		if who := s.holder(lock, votes); who != nil && !who.IsReservation() {
 			return who.Label
@@ -129,10 +129,10 @@ func (s *Scene) Label(votes int) string {
 }
 
 // UntilAllFree returns how long it takes until all locks have expired on so many nodes; 0 if that is not known.
-func (s *Scene) UntilAllFree(nodes int) time.Duration { return untilFree(s.nodes, s.stands, nodes) }
+func (s *Snapshot) UntilAllFree(nodes int) time.Duration { return untilFree(s.nodes, s.stands, nodes) }
 
 // UntilOneFree returns the same for the lock that expires first.
-func (s *Scene) UntilOneFree(nodes int) (least time.Duration) {
+func (s *Snapshot) UntilOneFree(nodes int) (least time.Duration) {
 	for lock := range s.stands {
 		if d := untilFree(s.nodes, s.stands[lock:lock+1], nodes); d > 0 && (least == 0 || d < least) {
 			least = d
@@ -163,7 +163,7 @@ func untilFree(nodes []int, locks [][]occupant, need int) time.Duration {
 type Holder struct{ Key, Token string }
 
 // Outlasting returns the tokens that stand for longer than ttl on some node.
-func (s *Scene) Outlasting(ttl time.Duration) (all []Holder) {
+func (s *Snapshot) Outlasting(ttl time.Duration) (all []Holder) {
 	for lock, stands := range s.stands {
 		for _, x := range stands {
 			if long := (Holder{s.keys[lock], x.Token}); x.isAttempt() && x.TTL > ttl && !slices.Contains(all, long) {
@@ -175,7 +175,7 @@ func (s *Scene) Outlasting(ttl time.Duration) (all []Holder) {
 }
 
 // Attempts returns the tokens that stand there, but for those whose owners are known not to go on.
-func (s *Scene) Attempts(dead []string) (tokens []string) {
+func (s *Snapshot) Attempts(dead []string) (tokens []string) {
 	for _, x := range slices.Concat(s.stands...) {
 		if x.isAttempt() && !slices.Contains(dead, x.Token) {
 			tokens = append(tokens, x.Token)
@@ -185,7 +185,7 @@ func (s *Scene) Attempts(dead []string) (tokens []string) {
 }
 
 // Rivals returns those of the Attempts that come before the token own.
-func (s *Scene) Rivals(own string, dead []string) []string {
+func (s *Snapshot) Rivals(own string, dead []string) []string {
 	return slices.DeleteFunc(s.Attempts(dead), func(other string) bool { return !token.ComesFirst(other, own) })
 }
 

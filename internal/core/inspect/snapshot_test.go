@@ -22,7 +22,7 @@ func TestForeignKeysAreOneHolder(t *testing.T) {
 		"a hash and readers":    {hash, readers, 0},
 		"a hash and a token":    {hash, endless, 0},
 	} {
-		s := inspect.NewScene([]string{"lock:x"})
+		s := inspect.NewSnapshot([]string{"lock:x"})
 		s.Add(0, []backend.KeyState{c.first})
 		s.Add(1, []backend.KeyState{c.second})
 		require.Equal(t, c.held, s.Held(2), what)
