@@ -29,7 +29,7 @@ func (l *Locker) AskFor(ctx context.Context, name string) error {
 		return err
 	}
 	l.lines.Asked(name, l.settings.maxTTL) // first, since the holder may release at once
-	return marker.NewWish(l.nodes, name, bucket).Make(ctx, token)
+	return marker.NewReleaseRequest(l.nodes, name, bucket).Make(ctx, token)
 }
 
 // holderOf returns the token of the holder to ask, and "" for none.
@@ -83,7 +83,7 @@ func (r *request) askHolders(ctx context.Context, names []string) (asked map[str
 		for _, name := range names {
 			if token, _ := r.l.holderOf(ctx, name, r.opts.bucket); token != "" {
 				asked[name] = token
-				_ = marker.NewWish(r.l.nodes, name, r.opts.bucket).Make(ctx, token) // the next round asks again
+				_ = marker.NewReleaseRequest(r.l.nodes, name, r.opts.bucket).Make(ctx, token) // the next round asks again
 			}
 		}
 	}
@@ -94,7 +94,7 @@ func (r *request) askHolders(ctx context.Context, names []string) (asked map[str
 func (r *request) unask(ctx context.Context, lease *Lease, asked map[string]string) {
 	for name, token := range asked {
 		if lease != nil && token == lease.Token() {
-			marker.NewWish(r.l.nodes, name, r.opts.bucket).TakeBack(context.WithoutCancel(ctx), token)
+			marker.NewReleaseRequest(r.l.nodes, name, r.opts.bucket).TakeBack(context.WithoutCancel(ctx), token)
 		}
 	}
 }
@@ -125,7 +125,7 @@ func (o *owner) listens(gen uint32) {
 		return
 	}
 	for _, name := range o.state.Names() {
-		if marker.NewWish(l.nodes, name, o.opts.bucket).IsFor(context.Background(), o.state.ID) {
+		if marker.NewReleaseRequest(l.nodes, name, o.opts.bucket).IsFor(context.Background(), o.state.ID) {
 			o.mu.Lock()
 			defer o.mu.Unlock()
 			if o.state.Generation == gen {

@@ -47,19 +47,19 @@ func (f lockOption) applyLock(s *lockSettings) { f(s) }
 
 // settings are a Locker's.
 type settings struct {
-	maxTTL      time.Duration
-	nodeTimeout time.Duration
-	drift       Drift
-	clock       Clock
-	prefix      string
-	hooks       hookSets
-	logger      *slog.Logger
-	bestEffort  bool
-	testMode    bool
-	list        int
-	group       string // its name, for Shard
-	places      int    // how many may queue for a name
-	lock        lockSettings
+	maxTTL        time.Duration
+	nodeTimeout   time.Duration
+	drift         Drift
+	clock         Clock
+	prefix        string
+	hooks         hookSets
+	logger        *slog.Logger
+	bestEffort    bool
+	testMode      bool
+	list          int
+	group         string // its name, for Shard
+	queueCapacity int    // how many may queue for a name
+	lock          lockSettings
 }
 
 // lockSettings are a call's. A new option joins one of the groups, and gets a row in optionTable.
@@ -259,7 +259,7 @@ func WithProcessLabel() Option { return WithLabel(marker.ThisProcess()) }
 // defaults are the settings before any option.
 func defaults() settings {
 	return settings{
-		drift: Drift{Rate: 0.01, Fixed: 2 * time.Millisecond}, prefix: defaultPrefix, places: maxPlaces,
+		drift: Drift{Rate: 0.01, Fixed: 2 * time.Millisecond}, prefix: defaultPrefix, queueCapacity: maxPlaces,
 		lock: lockSettings{
 			leaseOptions: leaseOptions{ttl: defaultTTL, renew: true},
 			waitOptions:  waitOptions{wait: Forever},

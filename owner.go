@@ -160,7 +160,7 @@ func (o *owner) unsignal() {
 }
 
 // signal wakes the one who waits for a verdict. The mutex is held.
-func (o *owner) signal() { waiters.Nudge(o.decided) }
+func (o *owner) signal() { waiters.Notify(o.decided) }
 
 // await waits for the verdict, and returns ctx.Err() if ctx ends first.
 func (o *owner) await(ctx context.Context) error {

@@ -220,7 +220,7 @@ func (o *owner) handOver(now clock.Moment) *waiter {
 	if o.asked || o.opts.fair || !o.state.CanHandOver(now) || o.l.isStopping() {
 		return nil
 	}
-	t := o.l.lines.HeirOf(&o.inLine, func(wants *lockSettings) bool { return wants.leaseOptions == o.opts.leaseOptions })
+	t := o.l.lines.NextWaiter(&o.inLine, func(wants *lockSettings) bool { return wants.leaseOptions == o.opts.leaseOptions })
 	if t == nil {
 		return nil
 	}
@@ -236,7 +236,7 @@ func (o *owner) handOver(now clock.Moment) *waiter {
 
 // handed wakes the one whose lease it is now. The mutex is not held.
 func (o *owner) handed(w *waiter) {
-	o.l.lines.Poke(w)
+	o.l.lines.Wake(w)
 }
 
 // take makes a Lease of what was handed to this call. Nil: it no longer stands, or

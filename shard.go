@@ -462,7 +462,7 @@ func (s *Sharded) groupsOf(t *token.Ticket) []*Locker {
 	all := slices.Concat(s.groups[home:], s.groups[:home])
 	for _, mayHaveGiven := range []func(*Locker) bool{
 		func(l *Locker) bool { return l.groupDigest() == t.Group },
-		func(l *Locker) bool { return l.namespace() == t.Place },
+		func(l *Locker) bool { return l.namespace() == t.Namespace },
 	} {
 		if slices.ContainsFunc(all, mayHaveGiven) {
 			return slices.DeleteFunc(all, func(l *Locker) bool { return !mayHaveGiven(l) })

@@ -181,7 +181,7 @@ func (le *Lease) endForTicket() (t token.Ticket, event ReleaseEvent, err error) 
 	err = le.givable(func() {
 		s, now := &o.state, clock.Read(o.l.settings.clock)
 		event = ReleaseEvent{Names: s.Names(), Held: now.Mono - s.HeldSince.Mono, Left: s.Validity.Left(now.Instant)}
-		t = token.Ticket{Name: s.Name, Token: s.ID, Place: o.l.namespace(), Group: o.l.groupDigest(), Bucket: o.opts.bucket, Recorded: true}
+		t = token.Ticket{Name: s.Name, Token: s.ID, Namespace: o.l.namespace(), Group: o.l.groupDigest(), Bucket: o.opts.bucket, Recorded: true}
 		t.MinHold = max(0, clock.CeilMillis(s.MinHold-event.Held).Milliseconds())
 		if s.Fence != nil {
 			t.Fence = s.Fence.Value
@@ -249,8 +249,8 @@ func (l *Locker) Redeem(ctx context.Context, ticket string, opts ...LockOption) 
 	if err != nil {
 		return nil, err
 	}
-	if here := l.namespace(); t.Place != here {
-		return nil, &ConfigError{"ticket", "", fmt.Sprintf("is of a Locker with %s, and this one has %s; redeem it where both are alike", t.Place, here)}
+	if here := l.namespace(); t.Namespace != here {
+		return nil, &ConfigError{"ticket", "", fmt.Sprintf("is of a Locker with %s, and this one has %s; redeem it where both are alike", t.Namespace, here)}
 	}
 	r := &request{l: l, name: t.Name, opts: l.settings.lock, ticket: t}
 	if err := r.applyOptions(ctx, opts); err != nil {
@@ -289,7 +289,7 @@ func (r *request) redeem(ctx context.Context) (*Lease, error) {
 			if err := l.nodes.RequireInForce(context.WithoutCancel(ctx), t.Name, t.Bucket); err != nil && !errors.Is(err, ErrNoQuorum) {
 				return nil, err // the ticket may stand on the list that is in force
 			}
-			record.Bury(ctx, state)
+			record.DeleteRemains(ctx, state)
 			return nil, &TicketError{Name: t.Name, Used: state.Used}
 		}
 		q, refused := asQuorum(err)

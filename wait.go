@@ -32,7 +32,7 @@ func (r *request) want() waiters.Want {
 // inLine does what the line wants of the call, until it has a lease or the wait is over.
 func (r *request) inLine(ctx context.Context) (lease *Lease, err error) {
 	lines := r.l.lines
-	r.waiter = lines.Enter(r.name, r.names, r.want(), waiters.Seat[*owner, *lockSettings]{
+	r.waiter = lines.Enter(r.name, r.names, r.want(), waiters.CallerData[*owner, *lockSettings]{
 		Wants: &r.opts, Label: r.opts.label, Joined: r.joined, Lapses: !r.opts.renew && r.opts.ttl < waiters.PollEvery,
 	})
 	defer func() { // also when the caller's Backoff panics
@@ -43,8 +43,8 @@ func (r *request) inLine(ctx context.Context) (lease *Lease, err error) {
 	}()
 	for {
 		switch m := lines.Step(r.waiter); {
-		case m.Heir != nil:
-			if lease := r.take(ctx, m.Heir.Lease); lease != nil {
+		case m.HandedLease != nil:
+			if lease := r.take(ctx, m.HandedLease.Lease); lease != nil {
 				return lease, nil
 			}
 		case m.Try:

@@ -395,7 +395,7 @@ func TestATicketWithoutARecord(t *testing.T) {
 		for _, m := range mems {
 			m.Put("lock:x", "giver", time.Hour)
 		}
-		ticket := token.Ticket{Name: "x", Token: "giver", Place: `3 nodes, max TTL 10s, key prefix "lock:"`}
+		ticket := token.Ticket{Name: "x", Token: "giver", Namespace: `3 nodes, max TTL 10s, key prefix "lock:"`}
 		_, err := l.TryAcquire(t.Context(), "x")
 		require.ErrorIs(t, err, redlock.ErrHeld)
 		useUp(t, mems, ticket.Text())

@@ -129,9 +129,9 @@ func (t *Ticket) judge(answers []node.Answer, needsRecord bool) (s TicketState) 
 	return s
 }
 
-// Bury deletes what remains of a dead ticket, and returns whether there was anything. The caller must know that the
+// DeleteRemains deletes what remains of a dead ticket, and returns whether there was anything. The caller must know that the
 // giver's lease had ended before s was read.
-func (t *Ticket) Bury(ctx context.Context, s TicketState) bool {
+func (t *Ticket) DeleteRemains(ctx context.Context, s TicketState) bool {
 	if !s.Dead || !s.remains {
 		return false
 	}
@@ -151,10 +151,10 @@ func (t *Ticket) Sweep(ctx context.Context) bool {
 	switch {
 	case !s.recorded:
 	case s.spent:
-		return t.Bury(ctx, s)
+		return t.DeleteRemains(ctx, s)
 	case s.given && s.Dead:
 		// The nodes were read at different moments, some perhaps before the offer. Now it is known to be complete.
-		return t.Bury(ctx, t.Read(ctx, false))
+		return t.DeleteRemains(ctx, t.Read(ctx, false))
 	case !s.given && len(t.set.Voters)-len(s.Unheard) >= t.set.Majority:
 		// The offer may have failed, and its lease go on. If it is confirmed after all, the keys get their time back.
 		t.tellAll(t.step(backend.TicketCut, ""))

@@ -212,9 +212,9 @@ func (ls *Lines[L, W]) HasYielded(name string) bool {
 	return ls.recalls(memo{name, yielded}, ls.now())
 }
 
-// HeirOf picks the caller that gets the lease which h gives up: the first plain one, if it rests and wants just that.
+// NextWaiter picks the caller that gets the lease which h gives up: the first plain one, if it rests and wants just that.
 // From here on that caller owns the lease.
-func (ls *Lines[L, W]) HeirOf(h *Holder[L], fits func(W) bool) *Waiter[L, W] {
+func (ls *Lines[L, W]) NextWaiter(h *Holder[L], fits func(W) bool) *Waiter[L, W] {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
 	if h.broken || ls.held[h.Token.Name] != h {
@@ -230,11 +230,11 @@ func (ls *Lines[L, W]) HeirOf(h *Holder[L], fits func(W) bool) *Waiter[L, W] {
 	return nil
 }
 
-// Poke wakes a caller.
-func (ls *Lines[L, W]) Poke(w *Waiter[L, W]) {
+// Wake wakes a caller.
+func (ls *Lines[L, W]) Wake(w *Waiter[L, W]) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
-	Nudge(w.Data.Woken)
+	Notify(w.Data.Woken)
 }
 
 // Broken keeps a lease that Break names from being handed over: its next renewal finds that it is lost.

@@ -43,7 +43,7 @@ func NewLines[L, W any](subs *Subscriptions, capacity int) *Lines[L, W] {
 
 // line is a Line at work.
 type line[L, W any] struct {
-	Line[Seat[L, W]]
+	Line[CallerData[L, W]]
 
 	name    string
 	names   []string    // of a multi-lock, or the permits
@@ -55,10 +55,10 @@ type line[L, W any] struct {
 }
 
 // Waiter is a caller in a line.
-type Waiter[L, W any] = Caller[Seat[L, W]]
+type Waiter[L, W any] = Caller[CallerData[L, W]]
 
-// Seat is what Lines keep with a caller.
-type Seat[L, W any] struct {
+// CallerData is what Lines keep with a caller.
+type CallerData[L, W any] struct {
 	Wants  W
 	Label  string
 	Lapses bool          // its lease may expire before the next waiter polls
@@ -72,8 +72,8 @@ type Seat[L, W any] struct {
 	report  *Report
 }
 
-// Nudge leaves a signal in a channel that holds one, unless it has one already, or there is no channel.
-func Nudge(at chan struct{}) {
+// Notify leaves a signal in a channel that holds one, unless it has one already, or there is no channel.
+func Notify(at chan struct{}) {
 	select {
 	case at <- struct{}{}:
 	default:
@@ -84,7 +84,7 @@ func Nudge(at chan struct{}) {
 func (ls *Lines[L, W]) now() time.Duration { return time.Since(ls.began) }
 
 // Enter puts a caller into its line. names are the locks of a multi-lock, or the permits of the semaphore name.
-func (ls *Lines[L, W]) Enter(name string, names []string, want Want, seat Seat[L, W]) *Waiter[L, W] {
+func (ls *Lines[L, W]) Enter(name string, names []string, want Want, seat CallerData[L, W]) *Waiter[L, W] {
 	switch want.Kind {
 	case Multi:
 		name = strings.Join(names, "\n")
@@ -224,11 +224,11 @@ func (ls *Lines[L, W]) advance(li *line[L, W], now time.Duration) {
 		if w.Turn == nil && li.Kind != Permit && ls.recalls(memo{li.name, yielded}, now) {
 			w.Turn = &node.Turn{}
 		}
-		Nudge(w.Data.Woken)
+		Notify(w.Data.Woken)
 	}
 	if first := li.Callers[0]; step.Report != nil {
 		first.Data.report = step.Report
-		Nudge(first.Data.Woken)
+		Notify(first.Data.Woken)
 	}
 	if li.Fair || li.Asking {
 		li.tellJoined()
@@ -242,9 +242,9 @@ func (li *line[L, W]) tellJoined() {
 	for i := len(li.Callers) - 1; i >= 0 && !li.Callers[i].Data.told; i-- {
 		w := li.Callers[i]
 		if w.Full > 0 {
-			Nudge(w.Data.Woken)
+			Notify(w.Data.Woken)
 		} else if w.Data.told = joined; joined {
-			Nudge(w.Data.Joined)
+			Notify(w.Data.Joined)
 		}
 	}
 }
@@ -267,12 +267,12 @@ func (ls *Lines[L, W]) setTimer(li *line[L, W], at, now time.Duration) {
 
 // Move is what a caller does next. The zero Move is to rest until its Woken has a signal.
 type Move[L any] struct {
-	Heir   *Holder[L] // a lease that was handed to the caller
-	Full   int        // on how many nodes the queue has no place for it
-	Report *Report    // to be read, and answered by Reported
-	Try    bool       // to make an attempt, and to tell its result by Exit or Lost
-	Turn   *node.Turn // of the attempt
-	Permit int        // of the attempt
+	HandedLease *Holder[L] // a lease that was handed to the caller
+	Full        int        // on how many nodes the queue has no place for it
+	Report      *Report    // to be read, and answered by Reported
+	Try         bool       // to make an attempt, and to tell its result by Exit or Lost
+	Turn        *node.Turn // of the attempt
+	Permit      int        // of the attempt
 }
 
 // Step returns what a caller does next.
@@ -282,7 +282,7 @@ func (ls *Lines[L, W]) Step(w *Waiter[L, W]) (m Move[L]) {
 	seat := &w.Data
 	switch {
 	case seat.heir != nil:
-		m.Heir = seat.heir
+		m.HandedLease = seat.heir
 	case w.Trying:
 		m.Try, m.Turn, m.Permit = true, w.Turn, w.Permit
 	default:

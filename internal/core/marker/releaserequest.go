@@ -8,23 +8,23 @@ import (
 	"github.com/redlock-go/redlock/internal/core/nodeset"
 )
 
-// Wish asks the holder of a lock to release it. The marker has the holder's token, so it concerns no later holder.
+// ReleaseRequest asks the holder of a lock to release it. The marker has the holder's token, so it concerns no later holder.
 // Anybody may write it, without the lock.
-type Wish struct{ site }
+type ReleaseRequest struct{ site }
 
-// NewWish returns the Wish of a lock.
-func NewWish(set *nodeset.Set, name, bucket string) *Wish {
-	return &Wish{newSite(set, backend.AskPrefix, name, bucket)}
+// NewReleaseRequest returns the Wish of a lock.
+func NewReleaseRequest(set *nodeset.Set, name, bucket string) *ReleaseRequest {
+	return &ReleaseRequest{newSite(set, backend.AskPrefix, name, bucket)}
 }
 
 // IsFor reports whether a node shows that the holder of token was asked.
-func (w *Wish) IsFor(ctx context.Context, token string) bool {
+func (w *ReleaseRequest) IsFor(ctx context.Context, token string) bool {
 	answers, _ := w.ask(ctx, w.read, isEligible)
 	return slices.Contains(markers(answers), token)
 }
 
 // Make asks the holder of token, for the max TTL.
-func (w *Wish) Make(ctx context.Context, token string) error {
+func (w *ReleaseRequest) Make(ctx context.Context, token string) error {
 	c := w.claim(token)
 	c.TTL = w.set.MaxTTL
 	_, err := w.ask(ctx, c, hasWritten)
@@ -32,10 +32,10 @@ func (w *Wish) Make(ctx context.Context, token string) error {
 }
 
 // TakeBack deletes the marker if it is for token.
-func (w *Wish) TakeBack(ctx context.Context, token string) {
+func (w *ReleaseRequest) TakeBack(ctx context.Context, token string) {
 	_, _ = w.ask(ctx, w.claim(token), hasWritten) // a marker that stays expires with the max TTL
 }
 
-func (w *Wish) claim(token string) backend.Call {
+func (w *ReleaseRequest) claim(token string) backend.Call {
 	return backend.Call{Op: backend.Claim, Key: w.read.Key, RoutingKey: w.read.RoutingKey, ClaimKey: w.read.MarkerKey, Token: token}
 }
