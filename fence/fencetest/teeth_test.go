@@ -25,14 +25,14 @@ type cell struct {
 
 // store is a resource with a sin.
 type store struct {
-	mu    sync.Mutex
-	m     map[string]cell
-	first map[string]uint64 // a key's number as it was new
-	sin   string
+	mu        sync.Mutex
+	m         map[string]cell
+	first     map[string]uint64 // a key's number as it was new
+	violation string
 }
 
-func newStore(sin string) *store {
-	return &store{m: make(map[string]cell), first: make(map[string]uint64), sin: sin}
+func newStore(violation string) *store {
+	return &store{m: make(map[string]cell), first: make(map[string]uint64), violation: violation}
 }
 
 func (s *store) Read(_ context.Context, key string) (string, error) {
@@ -42,27 +42,27 @@ func (s *store) Read(_ context.Context, key string) (string, error) {
 }
 
 func (s *store) key(key string) string {
-	if s.sin == "one number for all keys" && len(key) == 1 {
+	if s.violation == "one number for all keys" && len(key) == 1 {
 		return "a"
 	}
 	return key
 }
 
 func (s *store) Write(_ context.Context, key string, n uint64, value string) error {
-	if err := fence.Check(key, n); err != nil && s.sin != "takes any number" {
+	if err := fence.Check(key, n); err != nil && s.violation != "takes any number" {
 		return err
 	}
 	key = s.key(key)
 	s.mu.Lock()
 	old, there := s.m[key]
-	if s.sin == "looks first, writes later" || s.sin == "first write without a condition" && !there {
+	if s.violation == "looks first, writes later" || s.violation == "first write without a condition" && !there {
 		s.mu.Unlock()
 		runtime.Gosched() // a round trip
 		s.mu.Lock()
 	}
 	defer s.mu.Unlock()
 	stale := &fence.StaleError{Key: key, Fence: n, Highest: old.n}
-	switch s.sin {
+	switch s.violation {
 	case "no gate":
 	case "wants a new number for every write":
 		if n <= old.n {
@@ -107,9 +107,9 @@ func (s *store) Write(_ context.Context, key string, n uint64, value string) err
 
 // Reopen is for a store that keeps its values, and, but for the sin, its numbers.
 func (s *store) Reopen(context.Context) (Resource, error) {
-	again := newStore(s.sin)
+	again := newStore(s.violation)
 	for key, c := range s.m {
-		switch s.sin {
+		switch s.violation {
 		case "forgets":
 			c.n = 0
 		case "keeps a key's first number":
@@ -122,7 +122,7 @@ func (s *store) Reopen(context.Context) (Resource, error) {
 
 // Refused is a write of nobody's.
 func (s *store) Refused(_ context.Context, key string, n uint64) error {
-	if s.sin == "counts before it looks who writes" {
+	if s.violation == "counts before it looks who writes" {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.m[key] = cell{max(n, s.m[key].n), s.m[key].value}
@@ -140,23 +140,23 @@ func TestConformanceHasTeeth(t *testing.T) {
 		"looks first, writes later": "looking and writing are one step", "first write without a condition": "so they are for the first holders of a key",
 	}
 	noticed := make(map[string]bool)
-	for _, sin := range []string{
+	for _, violation := range []string{
 		"no gate", "wants a new number for every write", "takes what changes nothing for stale", "wants the next number",
 		"remembers the last refused", "writes, then refuses", "one number for all keys", "takes any number", "32 bits", "floats", "forgets",
 		"keeps a key's first number", "counts before it looks who writes",
 	} {
 		found := false
 		for _, c := range cases {
-			if !slices.Contains(slices.Collect(maps.Values(races)), c.name) && c.test(t.Context(), newStore(sin)) != nil {
+			if !slices.Contains(slices.Collect(maps.Values(races)), c.name) && c.test(t.Context(), newStore(violation)) != nil {
 				found, noticed[c.name] = true, true
 			}
 		}
-		require.True(t, found, "nobody noticed: %s", sin)
+		require.True(t, found, "nobody noticed: %s", violation)
 	}
-	for sin, rule := range races {
+	for violation, rule := range races {
 		i := slices.IndexFunc(cases, func(c conformance) bool { return c.name == rule })
 		for range 10 { // a race that is seen sometimes is not seen when it matters
-			require.Error(t, cases[i].test(t.Context(), newStore(sin)), "nobody noticed: %s", sin)
+			require.Error(t, cases[i].test(t.Context(), newStore(violation)), "nobody noticed: %s", violation)
 		}
 		noticed[rule] = true
 	}

@@ -147,7 +147,7 @@ func (c Config) bound() judge.Bound {
 type run struct {
 	c        Config
 	clock    clock
-	field    *field
+	field    *testbed
 	fleet    *fleet
 	schedule []Fault
 	began    time.Duration           // of the schedule, on the clock

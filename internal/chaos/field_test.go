@@ -38,7 +38,7 @@ func TestAReservationThatEndsWhileItIsReadIsNoLeftover(t *testing.T) {
 	require.NoError(t, c.Set(t.Context(), "lock:x", backend.Reserved+"waiter", 5*time.Second).Err())
 	c.AddHook(afterEachRead(func() { require.NoError(t, c.Del(t.Context(), "lock:x").Err()) }))
 
-	_, stays, err := (&field{prefix: "lock:"}).leftover(t.Context(), c, "lock:x")
+	_, stays, err := (&testbed{prefix: "lock:"}).leftover(t.Context(), c, "lock:x")
 	require.NoError(t, err)
 	require.True(t, stays)
 }

@@ -24,7 +24,7 @@ type group struct {
 }
 
 // startGroups starts n groups as they should be run, all at once.
-func (f *field) startGroups(ctx context.Context, n int) error {
+func (f *testbed) startGroups(ctx context.Context, n int) error {
 	groups, errs := make([]*group, n), make([]error, n)
 	var wg sync.WaitGroup
 	for i := range n {

@@ -23,7 +23,7 @@ func judged(t *testing.T, h judge.History, patience time.Duration) Result {
 func judgedIn(t *testing.T, dir string, h judge.History, patience time.Duration) Result {
 	t.Helper()
 	c := Config{Nodes: 3, Seed: 9, Dir: dir}.withDefaults()
-	r := &run{c: c, field: &field{kind: "redis-servers"}}
+	r := &run{c: c, field: &testbed{kind: "redis-servers"}}
 	out, err := r.result(h, judge.Judge(h, judge.Options{TTL: c.TTL, Timeout: patience}), judge.Window{}, time.Second)
 	require.NoError(t, err)
 	return out

@@ -31,7 +31,7 @@ func (r *run) quiet(ctx context.Context, length time.Duration) judge.Window {
 
 // replids are the replication ids of the votes that can fail over, as far as they answer. A promotion changes the id,
 // on the old master too once it follows the new one.
-func (f *field) replids(ctx context.Context) (ids []string) {
+func (f *testbed) replids(ctx context.Context) (ids []string) {
 	for _, m := range slices.Concat(f.members, f.added()) {
 		if m.crew == nil {
 			continue

@@ -37,7 +37,7 @@ func TestAFailoverThatNobodyOrderedIsNoQuietTime(t *testing.T) {
 		"without end":  {100, quietTries, false},
 	} {
 		vote := &restless{addr: server.Addr(), promotions: c.promotions}
-		r := &run{field: &field{members: []*member{{crew: vote}, {}}}}
+		r := &run{field: &testbed{members: []*member{{crew: vote}, {}}}}
 		window := r.quiet(t.Context(), length)
 		require.Equal(t, c.quiet, window.To-window.From >= length, name)
 		require.Equal(t, 2*c.tries, vote.looks, name)

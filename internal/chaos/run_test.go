@@ -34,7 +34,7 @@ func TestAPeerCountsAsFaulty(t *testing.T) {
 func TestALateFaultDoesNotWaitForTheNextOne(t *testing.T) {
 	testmain.Long(t)
 	reset := Fault{Kind: Reset, Nodes: []int{0}, Peer: -1}
-	r := &run{c: Config{Profile: Beyond, For: time.Hour}, busy: []int{0}, field: &field{members: []*member{{}}}, schedule: []Fault{reset, reset}}
+	r := &run{c: Config{Profile: Beyond, For: time.Hour}, busy: []int{0}, field: &testbed{members: []*member{{}}}, schedule: []Fault{reset, reset}}
 	r.began = r.clock.now()
 	ctx, cancel := context.WithCancel(t.Context())
 	var storm sync.WaitGroup
@@ -138,7 +138,7 @@ func TestTheirCommandBreaksTheirNodes(t *testing.T) {
 }
 
 func TestACommandThatDoesNotWorkVoidsTheRun(t *testing.T) {
-	f := &field{members: []*member{{name: "10.0.0.1:7001", opt: &redis.Options{Addr: "10.0.0.1:7001"}}}}
+	f := &testbed{members: []*member{{name: "10.0.0.1:7001", opt: &redis.Options{Addr: "10.0.0.1:7001"}}}}
 	r := &run{c: Config{URLs: []string{"10.0.0.1:7001"}, NodeCommand: `echo "no $REDLOCK_HOST $REDLOCK_PORT $REDLOCK_INDEX" >&2; exit 3`}, field: f}
 	err := r.command(t.Context(), 0, "kill")
 	require.ErrorContains(t, err, "REDLOCK_ACTION=kill REDLOCK_NODE=10.0.0.1:7001")

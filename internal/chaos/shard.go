@@ -18,7 +18,7 @@ const clusterSlots = 16384
 
 // shard is the part of a Cluster that one vote lies on: a master and its replica.
 type shard struct {
-	f       *field
+	f       *testbed
 	cluster *redisproc.Cluster
 	i       int
 	slot    int               // that is never moved
@@ -27,7 +27,7 @@ type shard struct {
 }
 
 // startCluster starts a Cluster of n masters with a replica each, and spares if it is to grow.
-func (f *field) startCluster(ctx context.Context, n int, grows bool) error {
+func (f *testbed) startCluster(ctx context.Context, n int, grows bool) error {
 	c, err := redisproc.StartCluster(ctx, n, 1, "--cluster-require-full-coverage", "no")
 	if err != nil {
 		return err
@@ -171,7 +171,7 @@ func (s *shard) master(ctx context.Context) (string, error) {
 }
 
 // added is the shard that a Cluster has grown by, if it has. It is no vote, but has keys of all votes.
-func (f *field) added() []*member {
+func (f *testbed) added() []*member {
 	n := len(f.members)
 	if f.cluster == nil || len(f.cluster.Masters) == n {
 		return nil

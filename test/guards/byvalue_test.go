@@ -42,8 +42,8 @@ func sinIfLockedBeside(t *testing.T, mems []*memnode.Node, holder *redsync.Mutex
 	return ""
 }
 
-// storyExtendedElsewhere: another process extends the lock by its value, and the first mutex's expiry passes.
-func storyExtendedElsewhere(t *testing.T) string {
+// scenarioExtendedElsewhere: another process extends the lock by its value, and the first mutex's expiry passes.
+func scenarioExtendedElsewhere(t *testing.T) string {
 	return onThreeNodes(t, func(t *testing.T, mems []*memnode.Node) string {
 		first := mustLock(t, mutexIn(t, mems))
 		second := mutexIn(t, mems, redsync.WithValue(first.Value()), redsync.WithExpiry(time.Hour))
@@ -55,8 +55,8 @@ func storyExtendedElsewhere(t *testing.T) string {
 	})
 }
 
-// storyValueRecurs: an Unlock gets no answers. When its process reaches the nodes again, the next holder has the same value.
-func storyValueRecurs(t *testing.T) string {
+// scenarioValueRecurs: an Unlock gets no answers. When its process reaches the nodes again, the next holder has the same value.
+func scenarioValueRecurs(t *testing.T) string {
 	return onThreeNodes(t, func(t *testing.T, mems []*memnode.Node) string {
 		first := mustLock(t, mutexIn(t, mems, sameValue()))
 		next := mutexIn(t, mems, sameValue(), redsync.WithExpiry(time.Hour))
@@ -74,8 +74,8 @@ func storyValueRecurs(t *testing.T) string {
 	})
 }
 
-// storyEqualValues: two callers have the same value, over Lockers that label their leases.
-func storyEqualValues(t *testing.T) string {
+// scenarioEqualValues: two callers have the same value, over Lockers that label their leases.
+func scenarioEqualValues(t *testing.T) string {
 	return onThreeNodes(t, func(t *testing.T, mems []*memnode.Node) string {
 		rs := redsync.Over(locktest.OverMem(t, mems, redlock.WithLabel("host")))
 		mustLock(t, rs.NewMutex("x", sameValue()))
@@ -86,8 +86,8 @@ func storyEqualValues(t *testing.T) string {
 	})
 }
 
-// storyOldValue: a process extends by the value of a lock that was unlocked.
-func storyOldValue(t *testing.T) string {
+// scenarioOldValue: a process extends by the value of a lock that was unlocked.
+func scenarioOldValue(t *testing.T) string {
 	return onThreeNodes(t, func(t *testing.T, mems []*memnode.Node) string {
 		if ok, _ := mutexIn(t, mems, redsync.WithValue("over")).Extend(); ok {
 			return "a value that is over has the lock again"
@@ -96,8 +96,8 @@ func storyOldValue(t *testing.T) string {
 	})
 }
 
-// storyExtendAfterExpiry: an Extend reaches the nodes after the expiry, when another holder has come and gone.
-func storyExtendAfterExpiry(t *testing.T) string {
+// scenarioExtendAfterExpiry: an Extend reaches the nodes after the expiry, when another holder has come and gone.
+func scenarioExtendAfterExpiry(t *testing.T) string {
 	return onThreeNodes(t, func(t *testing.T, mems []*memnode.Node) string {
 		late := locktest.Through(t, mems, func(_ int, calls []backend.Call, replies []backend.Reply, next locktest.Run) error {
 			if calls[0].Op == backend.Extend {
@@ -122,8 +122,8 @@ func storyExtendAfterExpiry(t *testing.T) string {
 	})
 }
 
-// storyAdoptedInQuarantine: the nodes forget the holder, and an Extend sets its own value there.
-func storyAdoptedInQuarantine(t *testing.T) string {
+// scenarioAdoptedInQuarantine: the nodes forget the holder, and an Extend sets its own value there.
+func scenarioAdoptedInQuarantine(t *testing.T) string {
 	return onThreeNodes(t, func(t *testing.T, mems []*memnode.Node) string {
 		mustLock(t, mutexIn(t, mems))
 		for _, m := range mems {
@@ -136,8 +136,8 @@ func storyAdoptedInQuarantine(t *testing.T) string {
 	})
 }
 
-// storyAdoptionGivenUp: a process gives up while the nodes run its Extend by the holder's value.
-func storyAdoptionGivenUp(t *testing.T) string {
+// scenarioAdoptionGivenUp: a process gives up while the nodes run its Extend by the holder's value.
+func scenarioAdoptionGivenUp(t *testing.T) string {
 	return onThreeNodes(t, func(t *testing.T, mems []*memnode.Node) string {
 		rs := redsync.Over(locktest.OverMem(t, mems))
 		holder := mustLock(t, rs.NewMutex("x", redsync.WithExpiry(time.Hour)))
@@ -147,8 +147,8 @@ func storyAdoptionGivenUp(t *testing.T) string {
 	})
 }
 
-// storyLongLockInRestarts: a lock of an hour is acquired while one node is in quarantine. Then another node restarts.
-func storyLongLockInRestarts(t *testing.T) string {
+// scenarioLongLockInRestarts: a lock of an hour is acquired while one node is in quarantine. Then another node restarts.
+func scenarioLongLockInRestarts(t *testing.T) string {
 	return onThreeNodes(t, func(t *testing.T, mems []*memnode.Node) string {
 		mems[2].Forget()
 		rs := redsync.Over(locktest.OverMem(t, mems, locktest.NoLog))
@@ -159,9 +159,9 @@ func storyLongLockInRestarts(t *testing.T) string {
 	})
 }
 
-// storyLongOfferSwept: the Ticket call of a lock of an hour reaches one node, and its undoing is lost. The next caller
+// scenarioLongOfferSwept: the Ticket call of a lock of an hour reaches one node, and its undoing is lost. The next caller
 // cuts the key there to the max TTL, and a second node restarts.
-func storyLongOfferSwept(t *testing.T) string {
+func scenarioLongOfferSwept(t *testing.T) string {
 	return onThreeNodes(t, func(t *testing.T, mems []*memnode.Node) string {
 		l := locktest.Through(t, mems, func(node int, calls []backend.Call, replies []backend.Reply, next locktest.Run) error {
 			if slices.ContainsFunc(calls, func(c backend.Call) bool {

@@ -15,9 +15,9 @@ import (
 
 // The stories of what a change of the nodes takes along.
 
-// moveStory runs f over three old nodes and three new ones, whose clocks are behind. move returns the error of the
+// moveScenario runs f over three old nodes and three new ones, whose clocks are behind. move returns the error of the
 // Reconfigure from was to now.
-func moveStory(t *testing.T, behind time.Duration, f func(t *testing.T, mems []*memnode.Node, was, now *redlock.Locker, move func() error) string) (sin string) {
+func moveScenario(t *testing.T, behind time.Duration, f func(t *testing.T, mems []*memnode.Node, was, now *redlock.Locker, move func() error) string) (violation string) {
 	synctest.Test(t, func(t *testing.T) {
 		mems := locktest.MemNodes(6)
 		for _, m := range mems[3:] {
@@ -27,13 +27,13 @@ func moveStory(t *testing.T, behind time.Duration, f func(t *testing.T, mems []*
 		was := locktest.OverList(t, from, 0, locktest.NoLog, redlock.WithFencing())
 		now := locktest.OverList(t, locktest.NodesAt(mems, 3, 4, 5), 1, locktest.NoLog, redlock.WithFencing())
 		require.NoError(t, was.Init(t.Context()))
-		sin = f(t, mems, was, now, func() error { return now.Reconfigure(t.Context(), from) })
+		violation = f(t, mems, was, now, func() error { return now.Reconfigure(t.Context(), from) })
 	})
-	return sin
+	return violation
 }
 
-func storyTicketInAMove(t *testing.T) string {
-	return moveStory(t, 0, func(t *testing.T, _ []*memnode.Node, was, now *redlock.Locker, move func() error) string {
+func scenarioTicketInAMove(t *testing.T) string {
+	return moveScenario(t, 0, func(t *testing.T, _ []*memnode.Node, was, now *redlock.Locker, move func() error) string {
 		lease, err := was.Acquire(t.Context(), "x")
 		require.NoError(t, err)
 		_, err = lease.Ticket(t.Context(), time.Hour)
@@ -48,7 +48,7 @@ func storyTicketInAMove(t *testing.T) string {
 
 // fenceAcrossAMove takes a fencing token so long before a move, and one so long after it, unless that is refused.
 func fenceAcrossAMove(t *testing.T, behind, before, after time.Duration) string {
-	return moveStory(t, behind, func(t *testing.T, _ []*memnode.Node, was, now *redlock.Locker, move func() error) string {
+	return moveScenario(t, behind, func(t *testing.T, _ []*memnode.Node, was, now *redlock.Locker, move func() error) string {
 		last := locktest.GrantedFence(t, was)
 		time.Sleep(before)
 		if err := move(); err != nil {
@@ -63,14 +63,14 @@ func fenceAcrossAMove(t *testing.T, behind, before, after time.Duration) string 
 	})
 }
 
-func storyMoveToSlowerClocks(t *testing.T) string { return fenceAcrossAMove(t, time.Minute, 0, 0) }
+func scenarioMoveToSlowerClocks(t *testing.T) string { return fenceAcrossAMove(t, time.Minute, 0, 0) }
 
-// storySlowClocks: the counter has expired before the move.
-func storySlowClocks(t *testing.T) string { return fenceAcrossAMove(t, 3*time.Hour, 2*time.Hour, 0) }
+// scenarioSlowClocks: the counter has expired before the move.
+func scenarioSlowClocks(t *testing.T) string { return fenceAcrossAMove(t, 3*time.Hour, 2*time.Hour, 0) }
 
-// storyShortCopy: the counter is about to expire, and the clocks of its nodes have not passed it.
-func storyShortCopy(t *testing.T) string {
-	return moveStory(t, 0, func(t *testing.T, mems []*memnode.Node, _, now *redlock.Locker, move func() error) string {
+// scenarioShortCopy: the counter is about to expire, and the clocks of its nodes have not passed it.
+func scenarioShortCopy(t *testing.T) string {
+	return moveScenario(t, 0, func(t *testing.T, mems []*memnode.Node, _, now *redlock.Locker, move func() error) string {
 		last := time.Now().Add(20 * time.Minute).UnixMicro()
 		for _, m := range mems[:3] {
 			m.Put("redlock:f:lock:x", strconv.FormatInt(last, 10), time.Minute)
@@ -84,9 +84,9 @@ func storyShortCopy(t *testing.T) string {
 	})
 }
 
-// storyFarCopy: the next grant would let a counter that is a year ahead expire within an hour.
-func storyFarCopy(t *testing.T) string {
-	return moveStory(t, 0, func(t *testing.T, mems []*memnode.Node, was, now *redlock.Locker, move func() error) string {
+// scenarioFarCopy: the next grant would let a counter that is a year ahead expire within an hour.
+func scenarioFarCopy(t *testing.T) string {
+	return moveScenario(t, 0, func(t *testing.T, mems []*memnode.Node, was, now *redlock.Locker, move func() error) string {
 		mems[0].SkewClock(365*24*time.Hour, 1)
 		require.NoError(t, hold(t, was, "x").Release(t.Context()))
 		synctest.Wait()
@@ -100,8 +100,8 @@ func storyFarCopy(t *testing.T) string {
 	})
 }
 
-func storyStalePause(t *testing.T) string {
-	return moveStory(t, 0, func(t *testing.T, mems []*memnode.Node, _, now *redlock.Locker, move func() error) string {
+func scenarioStalePause(t *testing.T) string {
+	return moveScenario(t, 0, func(t *testing.T, mems []*memnode.Node, _, now *redlock.Locker, move func() error) string {
 		mems[3].Put("redlock:h:lock:x", "pause that was reset", time.Hour)
 		require.NoError(t, move())
 		time.Sleep(time.Minute)

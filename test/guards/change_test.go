@@ -14,50 +14,50 @@ import (
 // The stories of commands that meet each other, in virtual time. Each begins with the list "012".
 
 // twoLists plays a story, which returns whether two lists grant at its end.
-func twoLists(t *testing.T, story func(t *testing.T, f *locktest.Fleet) bool) (sin string) {
+func twoLists(t *testing.T, story func(t *testing.T, f *locktest.Fleet) bool) (violation string) {
 	synctest.Test(t, func(t *testing.T) {
 		if story(t, locktest.NewFleet(t, "012")) {
-			sin = "two lists grant locks"
+			violation = "two lists grant locks"
 		}
 	})
-	return sin
+	return violation
 }
 
-// storyLateWrite: a whole move runs while the first write of a Reseal is on its way.
-func storyLateWrite(t *testing.T) string {
+// scenarioLateWrite: a whole move runs while the first write of a Reseal is on its way.
+func scenarioLateWrite(t *testing.T) string {
 	return twoLists(t, func(t *testing.T, f *locktest.Fleet) bool {
 		_ = f.Meanwhile(locktest.Close, func() { require.NoError(t, f.Move("012", "345", 1)) }).Reseal("012", 0)
 		return f.Grants("012", 0) && f.Grants("345", 1)
 	})
 }
 
-// storyMovedElsewhere: a move has opened its list and retired no node yet, and another operator moves the old list too.
-func storyMovedElsewhere(t *testing.T) string {
+// scenarioMovedElsewhere: a move has opened its list and retired no node yet, and another operator moves the old list too.
+func scenarioMovedElsewhere(t *testing.T) string {
 	return twoLists(t, func(t *testing.T, f *locktest.Fleet) bool {
 		require.Error(t, f.Cut(locktest.Finish, "012").Move("012", "345", 1))
 		return f.Move("012", "678", 1) == nil && f.Grants("345", 1) && f.Grants("678", 1)
 	})
 }
 
-// storyOpenForgotten: an undo has closed only the old nodes again, while the move's open seals are on their way.
-func storyOpenForgotten(t *testing.T) string {
+// scenarioOpenForgotten: an undo has closed only the old nodes again, while the move's open seals are on their way.
+func scenarioOpenForgotten(t *testing.T) string {
 	return twoLists(t, func(t *testing.T, f *locktest.Fleet) bool {
 		_ = f.Meanwhile(locktest.Open, func() { require.Error(t, f.Cut(locktest.Close, "345").Undo("012", "345", 0)) }).Move("012", "345", 1)
 		return f.Move("012", "678", 1) == nil && f.Grants("345", 1) && f.Grants("678", 1)
 	})
 }
 
-// storyFinishedTwice: a node that was gone comes back, and a finished move is repeated with another new server.
-func storyFinishedTwice(t *testing.T) string {
+// scenarioFinishedTwice: a node that was gone comes back, and a finished move is repeated with another new server.
+func scenarioFinishedTwice(t *testing.T) string {
 	return twoLists(t, func(t *testing.T, f *locktest.Fleet) bool {
 		require.NoError(t, f.Move("012", "345", 1, f.Nodes("2")...))
 		return f.Move("012", "346", 1) == nil && f.Grants("345", 1) && f.Grants("346", 1)
 	})
 }
 
-// storyResealShrinks: Reseal is given two nodes of three. One of them restarts empty, and the other is cut off from a
+// scenarioResealShrinks: Reseal is given two nodes of three. One of them restarts empty, and the other is cut off from a
 // client of the old list.
-func storyResealShrinks(t *testing.T) string {
+func scenarioResealShrinks(t *testing.T) string {
 	return twoLists(t, func(_ *testing.T, f *locktest.Fleet) bool {
 		if f.Reseal("01", 0) != nil {
 			return false
@@ -68,8 +68,8 @@ func storyResealShrinks(t *testing.T) string {
 	})
 }
 
-// storyQuarantineForgotten: a move follows a Reseal to a shorter max TTL.
-func storyQuarantineForgotten(t *testing.T) (sin string) {
+// scenarioQuarantineForgotten: a move follows a Reseal to a shorter max TTL.
+func scenarioQuarantineForgotten(t *testing.T) (violation string) {
 	synctest.Test(t, func(t *testing.T) {
 		long := []redlock.Option{redlock.WithMaxTTL(20 * time.Second), redlock.WithTTL(20 * time.Second)}
 		f := locktest.NewFleet(t, "012", long...)
@@ -78,8 +78,8 @@ func storyQuarantineForgotten(t *testing.T) (sin string) {
 		require.NoError(t, f.Reseal("012", 0))
 		require.NoError(t, f.Move("012", "345", 1))
 		if f.Grants("345", 1) && held.Err() == nil {
-			sin = "the new list granted a lock that a lease of two settings before still held"
+			violation = "the new list granted a lock that a lease of two settings before still held"
 		}
 	})
-	return sin
+	return violation
 }

@@ -53,9 +53,9 @@ func takenOver(t *testing.T) error {
 	return err
 }
 
-// storyEarlyWord is hazard H12: a master stands down and gets its buckets back. Then it is
+// scenarioEarlyWord is hazard H12: a master stands down and gets its buckets back. Then it is
 // replaced once more, and does not hear of that.
-func storyEarlyWord(t *testing.T) (sin string) {
+func scenarioEarlyWord(t *testing.T) (violation string) {
 	synctest.Test(t, func(t *testing.T) {
 		f := locktest.NewFakeCluster(2, 1)
 		a, b := locktest.OverFake(t, f.Votes(1, 0, 1)), locktest.OverFake(t, f.Votes(1, 0))
@@ -76,17 +76,17 @@ func storyEarlyWord(t *testing.T) (sin string) {
 		second, err := b.Acquire(t.Context(), "x", redlock.WithWait(3*time.Second))
 		require.NoError(t, err, "the old master gives the name away when its key has ended")
 		if held.Err() == nil {
-			sin = "an old master gave away what was extended on its copy, by its word of an earlier failover"
+			violation = "an old master gave away what was extended on its copy, by its word of an earlier failover"
 		}
 		_ = second.Release(t.Context())
 		_ = held.Release(t.Context()) // it may be lost
 	})
-	return sin
+	return violation
 }
 
 // storyBucketSeal is hazard H11: the master of a bucket is replaced by a copy
 // that lacks a lock.
-func storyBucketSeal(t *testing.T) (sin string) {
+func scenarioBucketSeal(t *testing.T) (violation string) {
 	synctest.Test(t, func(t *testing.T) {
 		f := locktest.NewFakeCluster(2, 1)
 		a, b := locktest.OverFake(t, f.Votes(1)), locktest.OverFake(t, f.Votes(1))
@@ -100,7 +100,7 @@ func storyBucketSeal(t *testing.T) (sin string) {
 		for lease.Err() == nil { // the first tries find out that the master was replaced
 			if other, err := b.TryAcquire(t.Context(), "x"); err == nil {
 				if lease.Err() == nil {
-					sin = "a copy that lacked the lock gave it to another"
+					violation = "a copy that lacked the lock gave it to another"
 				}
 				require.NoError(t, other.Release(t.Context()))
 				break
@@ -108,12 +108,12 @@ func storyBucketSeal(t *testing.T) (sin string) {
 			time.Sleep(20 * time.Millisecond)
 		}
 	})
-	return sin
+	return violation
 }
 
 // deposed is hazard H12: A's lease stands on the new master of the bucket, and
 // the old one, which was paused, has not heard of it.
-func deposed(t *testing.T, warm bool) (sin string) {
+func deposed(t *testing.T, warm bool) (violation string) {
 	synctest.Test(t, func(t *testing.T) {
 		f := locktest.NewFakeCluster(4, 3)
 		a, b := locktest.OverFake(t, f.Votes(1, 1, 2)), locktest.OverFake(t, f.Votes(1, 0, 1, 2))
@@ -133,24 +133,24 @@ func deposed(t *testing.T, warm bool) (sin string) {
 		require.NoError(t, err, "when the quarantine of the new one is over")
 		if other, err := b.TryAcquire(t.Context(), name); err == nil && lease.Err() == nil {
 			_ = other.Release(t.Context())
-			sin = "an old master gave away what its successor had given"
+			violation = "an old master gave away what its successor had given"
 		}
 	})
-	return sin
+	return violation
 }
 
-func storyFirstView(t *testing.T) string { return deposed(t, false) }
-func storyOldMaster(t *testing.T) string { return deposed(t, true) }
+func scenarioFirstView(t *testing.T) string { return deposed(t, false) }
+func scenarioOldMaster(t *testing.T) string { return deposed(t, true) }
 
-// storyForcedFailover is hazard H12: a master is cut off together with a client that keeps it busy, and the operator
+// scenarioForcedFailover is hazard H12: a master is cut off together with a client that keeps it busy, and the operator
 // answers with CLUSTER FAILOVER FORCE. The old master goes on granting for as long as its settings let it.
-func storyForcedFailover(t *testing.T) string { return forcedFailover(t, 1, 3) }
+func scenarioForcedFailover(t *testing.T) string { return forcedFailover(t, 1, 3) }
 
-// storyLopsided is the same where that master has all buckets, and so all three votes (hazard H19). The two masters that
+// scenarioLopsided is the same where that master has all buckets, and so all three votes (hazard H19). The two masters that
 // elect its successor have slots without a bucket.
-func storyLopsided(t *testing.T) string { return forcedFailover(t, 3, 1, 1, 2) }
+func scenarioLopsided(t *testing.T) string { return forcedFailover(t, 3, 1, 1, 2) }
 
-func forcedFailover(t *testing.T, votes, masters int, small ...int) (sin string) {
+func forcedFailover(t *testing.T, votes, masters int, small ...int) (violation string) {
 	synctest.Test(t, func(t *testing.T) {
 		f := locktest.NewFakeCluster(4, masters)
 		f.Small = small
@@ -168,7 +168,7 @@ func forcedFailover(t *testing.T, votes, masters int, small ...int) (sin string)
 			}
 			if other, err := b.TryAcquire(t.Context(), name); err == nil {
 				if held != nil && held.Err() == nil {
-					sin = "an old master that answered all the time gave away what its successor had given"
+					violation = "an old master that answered all the time gave away what its successor had given"
 				}
 				_ = other.Release(t.Context())
 			}
@@ -176,7 +176,7 @@ func forcedFailover(t *testing.T, votes, masters int, small ...int) (sin string)
 		}
 		require.NotNil(t, held, "the quarantine of the new master is over")
 	})
-	return sin
+	return violation
 }
 
 // clusterSide is a Cluster as a client sees it that may be cut off together with node 0.

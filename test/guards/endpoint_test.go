@@ -13,7 +13,7 @@ import (
 
 // storyRolledBack is an address that is led back to the old master, which ran on. The client that asks there
 // first has never met the successor.
-func storyRolledBack(t *testing.T) (sin string) {
+func scenarioRolledBack(t *testing.T) (violation string) {
 	synctest.Test(t, func(t *testing.T) {
 		p := locktest.NewPromotion(t)
 		locktest.TimeToAcquire(t, p.A, "warm")
@@ -26,7 +26,7 @@ func storyRolledBack(t *testing.T) (sin string) {
 		p.One.Lead(p.Old)
 		if second, err := p.B.TryAcquire(t.Context(), "x"); err == nil {
 			if held.Err() == nil {
-				sin = "an old master gave a newcomer the lock that its successor had given to another"
+				violation = "an old master gave a newcomer the lock that its successor had given to another"
 			}
 			require.NoError(t, second.Release(t.Context()))
 		} else {
@@ -34,11 +34,11 @@ func storyRolledBack(t *testing.T) (sin string) {
 		}
 		_ = held.Release(t.Context()) // on whichever server
 	})
-	return sin
+	return violation
 }
 
 // storyEarlyHandOver is a failover by hand right after the holder has connected.
-func storyEarlyHandOver(t *testing.T) (sin string) {
+func scenarioEarlyHandOver(t *testing.T) (violation string) {
 	synctest.Test(t, func(t *testing.T) {
 		p := locktest.NewPromotion(t)
 		held, err := p.A.Acquire(t.Context(), "x")
@@ -49,15 +49,15 @@ func storyEarlyHandOver(t *testing.T) (sin string) {
 		p.One.Lead(p.Heir)
 		time.Sleep(5 * time.Second)
 		if held.Err() != nil {
-			sin = "a lease was lost, since no connection was left to ask the old master by"
+			violation = "a lease was lost, since no connection was left to ask the old master by"
 		}
 		_ = held.Release(t.Context()) // which may be lost
 	})
-	return sin
+	return violation
 }
 
 // storyDroppedReplica is a cut in which the old master drops its silent replica long before repl-timeout.
-func storyDroppedReplica(t *testing.T) (sin string) {
+func scenarioDroppedReplica(t *testing.T) (violation string) {
 	synctest.Test(t, func(t *testing.T) {
 		p := locktest.NewPromotion(t)
 		locktest.TimeToAcquire(t, p.A, "warm")
@@ -72,10 +72,10 @@ func storyDroppedReplica(t *testing.T) (sin string) {
 		p.Old.DropReplicas()
 		time.Sleep(10 * time.Second)
 		if second, err := p.A.TryAcquire(t.Context(), "x"); err == nil {
-			sin = "an old master that had dropped its replica gave away what that one had given"
+			violation = "an old master that had dropped its replica gave away what that one had given"
 			require.NoError(t, second.Release(t.Context()))
 		}
 		require.NoError(t, held.Release(t.Context()))
 	})
-	return sin
+	return violation
 }

@@ -116,8 +116,8 @@ func (r *rivals) refuseKill() {
 	r.nodes[2].Refuse(backend.Kill, errors.New("NOPERM this user has no permissions to run the 'client|kill' command"))
 }
 
-// storyLostAnswer: A never hears that its renewal had to set the key again on node 2.
-func storyLostAnswer(t *testing.T) string {
+// scenarioLostAnswer: A never hears that its renewal had to set the key again on node 2.
+func scenarioLostAnswer(t *testing.T) string {
 	return replay(t, func(r *rivals) (first, second *redlock.Lease) {
 		first = r.acquireWithoutLastNode(redlock.WithoutRenewal())
 		r.aLinks[1].setCut(true)
@@ -129,9 +129,9 @@ func storyLostAnswer(t *testing.T) string {
 	})
 }
 
-// storyLostAnswerWhileRenewing is storyLostAnswer with automatic renewal. B begins at several moments of the
+// scenarioLostAnswerWhileRenewing is storyLostAnswer with automatic renewal. B begins at several moments of the
 // lease's last 250 ms.
-func storyLostAnswerWhileRenewing(t *testing.T) (overlap string) {
+func scenarioLostAnswerWhileRenewing(t *testing.T) (overlap string) {
 	for begins := 765; begins < 1000 && overlap == ""; begins += 20 {
 		overlap = replay(t, func(r *rivals) (first, second *redlock.Lease) {
 			first = r.acquireWithoutLastNode(redlock.WithTTL(time.Second))
@@ -149,8 +149,8 @@ func storyLostAnswerWhileRenewing(t *testing.T) (overlap string) {
 	return overlap
 }
 
-// storyShorterTTL: A renews twice without node 2, and B's forgotten vote outlasts both rounds.
-func storyShorterTTL(t *testing.T) string {
+// scenarioShorterTTL: A renews twice without node 2, and B's forgotten vote outlasts both rounds.
+func scenarioShorterTTL(t *testing.T) string {
 	return replay(t, func(r *rivals) (first, second *redlock.Lease) {
 		first = r.acquireWithoutLastNode(redlock.WithTTL(150 * time.Millisecond))
 		r.sleepUntil(20)
@@ -161,8 +161,8 @@ func storyShorterTTL(t *testing.T) string {
 	})
 }
 
-// storyShortExtend: node 2 confirmed A's last round, but with a key that has expired since.
-func storyShortExtend(t *testing.T) string {
+// scenarioShortExtend: node 2 confirmed A's last round, but with a key that has expired since.
+func scenarioShortExtend(t *testing.T) string {
 	return replay(t, func(r *rivals) (first, second *redlock.Lease) {
 		first = r.acquireWithoutLastNode(redlock.WithoutRenewal())
 		r.sleepUntil(10)
@@ -175,8 +175,8 @@ func storyShortExtend(t *testing.T) string {
 	})
 }
 
-// storyLateGrant: the grant of node 2 arrives after a renewal that never reaches that node.
-func storyLateGrant(t *testing.T) string {
+// scenarioLateGrant: the grant of node 2 arrives after a renewal that never reaches that node.
+func scenarioLateGrant(t *testing.T) string {
 	return replay(t, func(r *rivals) (first, second *redlock.Lease) {
 		lost := batchFault{op: backend.Extend, dropRequest: true}
 		r.aLinks[2].plan(batchFault{op: backend.Acquire, replyDelay: 240 * time.Millisecond}, lost, lost)
@@ -204,16 +204,16 @@ func lateDelete(r *rivals) (first, second *redlock.Lease) {
 	return first, r.tryRival()
 }
 
-func storyLateDelete(t *testing.T) string {
+func scenarioLateDelete(t *testing.T) string {
 	return replay(t, func(r *rivals) (first, second *redlock.Lease) {
 		r.refuseKill()
 		return lateDelete(r)
 	})
 }
 
-// storyLateRepeat: no node forgets. A's connection to node 2 is reset during the acquire, and the
+// scenarioLateRepeat: no node forgets. A's connection to node 2 is reset during the acquire, and the
 // repeat arrives after an Extend to a longer TTL.
-func storyLateRepeat(t *testing.T) string {
+func scenarioLateRepeat(t *testing.T) string {
 	return replay(t, func(r *rivals) (first, second *redlock.Lease) {
 		r.refuseKill()
 		held := make(chan struct{})
@@ -228,8 +228,8 @@ func storyLateRepeat(t *testing.T) string {
 	})
 }
 
-// storyLateReader: a reader's acquire reaches node 2 after its Extend to a longer TTL.
-func storyLateReader(t *testing.T) string {
+// scenarioLateReader: a reader's acquire reaches node 2 after its Extend to a longer TTL.
+func scenarioLateReader(t *testing.T) string {
 	return replay(t, func(r *rivals) (first, second *redlock.Lease) {
 		r.refuseKill()
 		held := make(chan struct{})
@@ -247,8 +247,8 @@ func storyLateReader(t *testing.T) string {
 	})
 }
 
-// storyTokenReused: the deletes of A's first lease arrive during its second.
-func storyTokenReused(t *testing.T) string {
+// scenarioTokenReused: the deletes of A's first lease arrive during its second.
+func scenarioTokenReused(t *testing.T) string {
 	return replay(t, func(r *rivals) (first, second *redlock.Lease) {
 		r.refuseKill()
 		held := make(chan struct{})
@@ -262,8 +262,8 @@ func storyTokenReused(t *testing.T) string {
 	})
 }
 
-// storyHalfQuorum: A reaches one node, and B the others.
-func storyHalfQuorum(t *testing.T) string {
+// scenarioHalfQuorum: A reaches one node, and B the others.
+func scenarioHalfQuorum(t *testing.T) string {
 	return replay(t, func(r *rivals) (first, second *redlock.Lease) {
 		r.aLinks[1].setCut(true)
 		r.aLinks[2].setCut(true)
@@ -272,8 +272,8 @@ func storyHalfQuorum(t *testing.T) string {
 	})
 }
 
-// storyOwnerless: B asks just after a hand-over between two callers of A.
-func storyOwnerless(t *testing.T) string {
+// scenarioOwnerless: B asks just after a hand-over between two callers of A.
+func scenarioOwnerless(t *testing.T) string {
 	return replay(t, func(r *rivals) (first, second *redlock.Lease) {
 		first = locktest.NextHolder(r.t, r.a, r.acquire(), func() {})
 		synctest.Wait()
@@ -283,16 +283,16 @@ func storyOwnerless(t *testing.T) string {
 
 func TestOneHolder(t *testing.T) {
 	for name, story := range map[string]func(*testing.T) string{
-		"lost answer":                  storyLostAnswer,
-		"lost answer while renewing":   storyLostAnswerWhileRenewing,
-		"shorter TTL":                  storyShorterTTL,
-		"short extend":                 storyShortExtend,
-		"late grant":                   storyLateGrant,
-		"late delete":                  storyLateDelete,
+		"lost answer":                  scenarioLostAnswer,
+		"lost answer while renewing":   scenarioLostAnswerWhileRenewing,
+		"shorter TTL":                  scenarioShorterTTL,
+		"short extend":                 scenarioShortExtend,
+		"late grant":                   scenarioLateGrant,
+		"late delete":                  scenarioLateDelete,
 		"late delete with CLIENT KILL": func(t *testing.T) string { return replay(t, lateDelete) },
-		"late repeat":                  storyLateRepeat,
-		"promoted copy":                storyAnyHeir,
-		"late reader":                  storyLateReader,
+		"late repeat":                  scenarioLateRepeat,
+		"promoted copy":                scenarioAnyHeir,
+		"late reader":                  scenarioLateReader,
 	} {
 		t.Run(name, func(t *testing.T) { require.Empty(t, story(t)) })
 	}
@@ -324,8 +324,8 @@ func twoHolders(first, second *redlock.Lease) string {
 	return ""
 }
 
-// storyRealLostAnswer is storyLostAnswer.
-func storyRealLostAnswer(t *testing.T) string {
+// scenarioRealLostAnswer is storyLostAnswer.
+func scenarioRealLostAnswer(t *testing.T) string {
 	const ttl = 4 * time.Second
 	ctx, servers := t.Context(), redistest.Start(t, 3, redisproc.Options{})
 	a, aLinks := overLinks(t, servers, redlock.WithNodeTimeout(time.Second))
@@ -354,8 +354,8 @@ func storyRealLostAnswer(t *testing.T) string {
 	return twoHolders(first, second)
 }
 
-// storyRealLateDelete is storyLateDelete.
-func storyRealLateDelete(t *testing.T) string {
+// scenarioRealLateDelete is storyLateDelete.
+func scenarioRealLateDelete(t *testing.T) string {
 	const ttl = 4 * time.Second
 	ctx, servers := t.Context(), redistest.Start(t, 3, redisproc.Options{})
 	admins := []*redis.Client{redistest.Admin(t, servers[0]), redistest.Admin(t, servers[1]), redistest.Admin(t, servers[2])}
@@ -385,7 +385,7 @@ func storyRealLateDelete(t *testing.T) string {
 
 func TestOneHolderOnRealServers(t *testing.T) {
 	testmain.Long(t)
-	for name, story := range map[string]func(*testing.T) string{"lost answer": storyRealLostAnswer, "late delete": storyRealLateDelete} {
+	for name, story := range map[string]func(*testing.T) string{"lost answer": scenarioRealLostAnswer, "late delete": scenarioRealLateDelete} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			require.Empty(t, story(t))

@@ -31,7 +31,7 @@ import (
 
 // storySilentReplica is a cut through everything: on the old master's side the address goes
 // on leading there. Only its replica, which was promoted on the other side, is missing.
-func storySilentReplica(t *testing.T) (sin string) {
+func scenarioSilentReplica(t *testing.T) (violation string) {
 	synctest.Test(t, func(t *testing.T) {
 		p := locktest.NewPromotion(t)
 		locktest.TimeToAcquire(t, p.A, "warm")
@@ -49,17 +49,17 @@ func storySilentReplica(t *testing.T) (sin string) {
 				continue
 			}
 			if first != nil && first.Err() == nil {
-				sin = "a promoted replica and its old master gave away one name"
+				violation = "a promoted replica and its old master gave away one name"
 			}
 			require.NoError(t, second.Release(t.Context()))
 		}
 	})
-	return sin
+	return violation
 }
 
 // storyLedBack is an address that leads to the promoted replica for a while and then back to
 // the old master, which nobody stopped.
-func storyLedBack(t *testing.T) (sin string) {
+func scenarioLedBack(t *testing.T) (violation string) {
 	synctest.Test(t, func(t *testing.T) {
 		p := locktest.NewPromotion(t)
 		locktest.TimeToAcquire(t, p.A, "warm")
@@ -75,19 +75,19 @@ func storyLedBack(t *testing.T) (sin string) {
 		second, err := p.A.TryAcquire(t.Context(), "x")
 		if err == nil {
 			if held.Err() == nil {
-				sin = "an old master to which the address leads back gave away what its successor had given"
+				violation = "an old master to which the address leads back gave away what its successor had given"
 			}
 			require.NoError(t, second.Release(t.Context()))
 		}
 		_ = held.Release(t.Context()) // on whichever server
 	})
-	return sin
+	return violation
 }
 
-// storyNoLag is one vote with two truths (hazard H12): A's side of a cut still
+// scenarioNoLag is one vote with two truths (hazard H12): A's side of a cut still
 // has the old master, which stops for want of replicas after ten seconds; B's
 // side has the new one.
-func storyNoLag(t *testing.T) (sin string) {
+func scenarioNoLag(t *testing.T) (violation string) {
 	synctest.Test(t, func(t *testing.T) {
 		old, promoted := memnode.New("old", nil), memnode.New("promoted", nil)
 		over := func(n *memnode.Node) *redlock.Locker {
@@ -112,11 +112,11 @@ func storyNoLag(t *testing.T) (sin string) {
 		_, err = b.Acquire(ctx, "x")
 		require.NoError(t, err)
 		if lease.Err() == nil {
-			sin = "two holders, one on each side of a cut through a group"
+			violation = "two holders, one on each side of a cut through a group"
 		}
 		require.Equal(t, !mutant.Off(mutant.NoLag), time.Since(start) > node.DeposedFor)
 	})
-	return sin
+	return violation
 }
 
 // beside plays a master of its own, of which a copy is promoted while it goes on for a
@@ -150,26 +150,26 @@ func beside(t *testing.T, stop func(old *memnode.Node)) (double bool) {
 	return double
 }
 
-// storyPlainHeir is an address that leads to a promoted replica, and is listed as a master
+// scenarioPlainHeir is an address that leads to a promoted replica, and is listed as a master
 // of its own. The old master has min-replicas-to-write.
-func storyPlainHeir(t *testing.T) (sin string) {
+func scenarioPlainHeir(t *testing.T) (violation string) {
 	if beside(t, func(old *memnode.Node) {
 		for _, op := range []backend.Op{backend.Acquire, backend.Extend} {
 			old.Refuse(op, errors.New("NOREPLICAS Not enough good replicas to write.")) //nolint:revive // as Redis says it
 		}
 	}) {
-		sin = "a promoted replica gave away what its old master had given"
+		violation = "a promoted replica gave away what its old master had given"
 	}
-	return sin
+	return violation
 }
 
 // storyLaxScripts is the same on Redis 6.2.6, where min-replicas-to-write does not bind what
 // scripts write, such as an extend.
-func storyLaxScripts(t *testing.T) (sin string) {
+func scenarioLaxScripts(t *testing.T) (violation string) {
 	if beside(t, func(old *memnode.Node) { old.MinReplicas(false) }) {
-		sin = "an old master without replicas let a script extend"
+		violation = "an old master without replicas let a script extend"
 	}
-	return sin
+	return violation
 }
 
 // cutOff is a group whose master, mems[0], goes on for client b, on its side of a cut,
@@ -220,7 +220,7 @@ func (c *cutOff) double(t *testing.T) (double bool) {
 
 // storyLastAsked: the successor of an old master that goes on is itself replaced, by
 // hand, and stands down.
-func storyLastAsked(t *testing.T) (sin string) {
+func scenarioLastAsked(t *testing.T) (violation string) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCutOff(t)
 		c.promote(1, 0, 2)
@@ -229,15 +229,15 @@ func storyLastAsked(t *testing.T) (sin string) {
 		c.promote(2, 1, 3)
 		c.mems[1].Demote()
 		if c.double(t) {
-			sin = "the second of two old masters stood down, and the first gave the name away"
+			violation = "the second of two old masters stood down, and the first gave the name away"
 		}
 	})
-	return sin
+	return violation
 }
 
-// storyAnyRetired: a replica has the address now that the old master had, which goes on
+// scenarioAnyRetired: a replica has the address now that the old master had, which goes on
 // where nobody of this side reaches it.
-func storyAnyRetired(t *testing.T) (sin string) {
+func scenarioAnyRetired(t *testing.T) (violation string) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCutOff(t)
 		c.promote(1, 0, 2)
@@ -247,10 +247,10 @@ func storyAnyRetired(t *testing.T) (sin string) {
 		c.here.Mems[0] = c.mems[2]
 		c.here.Mu.Unlock()
 		if c.double(t) {
-			sin = "a replica at the old master's address spoke for it, and it gave the name away"
+			violation = "a replica at the old master's address spoke for it, and it gave the name away"
 		}
 	})
-	return sin
+	return violation
 }
 
 // wayDialer is one client's way to a server, which may be cut or long.
@@ -279,7 +279,7 @@ func (d wayDialer) carry(calls []backend.Call, replies []backend.Reply, next loc
 // storyAnyHeir: of a holder's three votes one is a group whose old master goes on, where
 // its key has ended. While it loses another vote, a second client has that old master's,
 // which stands down then, and waits for the other vote.
-func storyAnyHeir(t *testing.T) (sin string) {
+func scenarioAnyHeir(t *testing.T) (violation string) {
 	synctest.Test(t, func(t *testing.T) {
 		mems := locktest.MemNodes(4)
 		here, there := locktest.NewFakeGroup(mems).Names(0, 1), locktest.NewFakeGroup(mems).Names(0, 1)
@@ -315,13 +315,13 @@ func storyAnyHeir(t *testing.T) (sin string) {
 		time.AfterFunc(10*time.Millisecond, mems[0].Demote)
 		second, err := b.TryAcquire(t.Context(), "x")
 		if err == nil && held.Err() == nil {
-			sin = "what an old master had granted before it stood down was extended on its copy"
+			violation = "what an old master had granted before it stood down was extended on its copy"
 		}
 		require.NoError(t, err)
 		_ = second.Release(t.Context())
 		_ = held.Release(t.Context()) // it may be lost
 	})
-	return sin
+	return violation
 }
 
 // sentinelRuns is how often a lagging replica is promoted: REDLOCK_TEST_SENTINEL_RUNS.
@@ -404,19 +404,19 @@ func promoted(t *testing.T, runs int) (doubles map[string]int, after []time.Dura
 	return doubles, after
 }
 
-// storyFirstSentinel is hazard H12: one sentinel is on the old master's side of a
+// scenarioFirstSentinel is hazard H12: one sentinel is on the old master's side of a
 // cut, with a client.
-func storyFirstSentinel(t *testing.T) (sin string) {
+func scenarioFirstSentinel(t *testing.T) (violation string) {
 	synctest.Test(t, func(t *testing.T) {
 		mems, held := locktest.TwoMasters(t, nil)
-		sin = locktest.FindSecondHolder(t, locktest.OverGroup(t, locktest.NewFakeGroup(mems).Names(0, 1, 2)), held)
+		violation = locktest.FindSecondHolder(t, locktest.OverGroup(t, locktest.NewFakeGroup(mems).Names(0, 1, 2)), held)
 	})
-	return sin
+	return violation
 }
 
 // storyKeptPipelines is hazard H12: a client has a connection to the old master, which
 // still serves, and all sentinels know of the new one.
-func storyKeptPipelines(t *testing.T) (sin string) {
+func scenarioKeptPipelines(t *testing.T) (violation string) {
 	synctest.Test(t, func(t *testing.T) {
 		var l *redlock.Locker
 		_, held := locktest.TwoMasters(t, func(mems []*memnode.Node) {
@@ -427,14 +427,14 @@ func storyKeptPipelines(t *testing.T) (sin string) {
 			synctest.Wait()
 			asVersion1(mems[0], "")
 		})
-		sin = locktest.FindSecondHolder(t, l, held)
+		violation = locktest.FindSecondHolder(t, l, held)
 	})
-	return sin
+	return violation
 }
 
-// storyUnheard is hazard H12 on the old master's side of a cut: a client has a
+// scenarioUnheard is hazard H12 on the old master's side of a cut: a client has a
 // connection to it, it still serves, and one sentinel of three is in reach.
-func storyUnheard(t *testing.T) (sin string) {
+func scenarioUnheard(t *testing.T) (violation string) {
 	synctest.Test(t, func(t *testing.T) {
 		var l *redlock.Locker
 		_, held := locktest.TwoMasters(t, func(mems []*memnode.Node) {
@@ -443,15 +443,15 @@ func storyUnheard(t *testing.T) (sin string) {
 			require.NoError(t, l.Do(t.Context(), "warm", func(context.Context) error { return nil }))
 			f.Cut(1, 2)
 		})
-		sin = locktest.FindSecondHolder(t, l, held)
+		violation = locktest.FindSecondHolder(t, l, held)
 	})
-	return sin
+	return violation
 }
 
-// storyCopyCounts is hazard H12 in the keys that a promoted copy has: a holder follows the
+// scenarioCopyCounts is hazard H12 in the keys that a promoted copy has: a holder follows the
 // sentinels to it and extends there, so its key on the old master expires, which goes on
 // granting for who is cut off with it.
-func storyCopyCounts(t *testing.T) (sin string) {
+func scenarioCopyCounts(t *testing.T) (violation string) {
 	synctest.Test(t, func(t *testing.T) {
 		mems := locktest.MemNodes(2)
 		here, there := locktest.NewFakeGroup(mems).Names(0, 1), locktest.NewFakeGroup(mems).Names(0, 1)
@@ -471,24 +471,24 @@ func storyCopyCounts(t *testing.T) (sin string) {
 				continue
 			}
 			if held.Err() == nil {
-				sin = "a lease was extended on a copy, and the old master gave its name away"
+				violation = "a lease was extended on a copy, and the old master gave its name away"
 			}
 			require.NoError(t, second.Release(t.Context()))
 			break
 		}
 		_ = held.Release(t.Context()) // it was lost
 	})
-	return sin
+	return violation
 }
 
 // storyOldTerm is hazard H11 in a master that is back: it was frozen or cut off, and
 // another one granted meanwhile. It did not restart, so its replid is what it was. The
 // clocks of its sentinels were set since, so that the times that they tell are no help.
-func storyOldTerm(t *testing.T) (sin string) {
+func scenarioOldTerm(t *testing.T) (violation string) {
 	synctest.Test(t, func(t *testing.T) {
 		mems, held := locktest.TwoMasters(t, nil)
 		back := locktest.NewFakeGroup(mems).Names(0, 3)
-		if sin = locktest.FindSecondHolder(t, locktest.OverGroup(t, back), held); sin != "" {
+		if violation = locktest.FindSecondHolder(t, locktest.OverGroup(t, back), held); violation != "" {
 			return
 		}
 		time.Sleep(seal.Quarantine(time.Second) + node.DeposedFor + time.Second)
@@ -496,7 +496,7 @@ func storyOldTerm(t *testing.T) (sin string) {
 		require.NoError(t, err, "after a quarantine it votes")
 		require.NoError(t, lease.Release(t.Context()))
 	})
-	return cmp.Or(sin, slotBack(t), slotBack(t, backend.TermPrefix+locktest.DefaultPrefix))
+	return cmp.Or(violation, slotBack(t), slotBack(t, backend.TermPrefix+locktest.DefaultPrefix))
 }
 
 // asVersion1 leaves a seal as clients before version 2 of the format write it.
@@ -508,7 +508,7 @@ func asVersion1(n *memnode.Node, tag string) {
 
 // slotBack is the same in a Cluster: a slot was moved away and is back, and in between its
 // master was replaced by a copy that had the seal and not the lock, and perhaps not the term.
-func slotBack(t *testing.T, lost ...string) (sin string) {
+func slotBack(t *testing.T, lost ...string) (violation string) {
 	synctest.Test(t, func(t *testing.T) {
 		f := locktest.NewFakeCluster(3, 3)
 		require.NoError(t, locktest.OverFake(t, f.Votes(1)).Init(t.Context()))
@@ -521,17 +521,17 @@ func slotBack(t *testing.T, lost ...string) (sin string) {
 		f.Give([]int{5}, 0, 9)
 		second, err := locktest.OverFake(t, f.Votes(1)).TryAcquire(t.Context(), name)
 		if err == nil && held.Err() == nil {
-			sin = "a bucket that came back gave away what it had lost elsewhere"
+			violation = "a bucket that came back gave away what it had lost elsewhere"
 			_ = second.Release(t.Context())
 		}
 		_ = held.Release(t.Context())
 	})
-	return sin
+	return violation
 }
 
 // storyNamedAnew: the sentinels know nothing of the failover any more. They were told to
 // monitor the old master anew, or restored from a time before.
-func storyNamedAnew(t *testing.T) (sin string) {
+func scenarioNamedAnew(t *testing.T) (violation string) {
 	for _, running := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			mems, held := locktest.TwoMasters(t, nil)
@@ -544,7 +544,7 @@ func storyNamedAnew(t *testing.T) (sin string) {
 			f.Names(0, 1).Now()
 			time.Sleep(1500 * time.Millisecond)
 			if again := locktest.FindSecondHolder(t, l, held); again != "" {
-				sin = again
+				violation = again
 				return
 			}
 			time.Sleep(seal.Quarantine(time.Second) + node.DeposedFor)
@@ -553,12 +553,12 @@ func storyNamedAnew(t *testing.T) (sin string) {
 			require.NoError(t, lease.Release(t.Context()))
 		})
 	}
-	return sin
+	return violation
 }
 
-// storyRestedLocker is hazard H11: while a Locker rests, its master is replaced, and then named anew by sentinels that
+// scenarioRestedLocker is hazard H11: while a Locker rests, its master is replaced, and then named anew by sentinels that
 // know nothing of that. The Locker has kept its connection.
-func storyRestedLocker(t *testing.T) (sin string) {
+func scenarioRestedLocker(t *testing.T) (violation string) {
 	synctest.Test(t, func(t *testing.T) {
 		mems := locktest.MemNodes(2)
 		f := locktest.NewFakeGroup(mems).Names(0, 1).Now()
@@ -571,9 +571,9 @@ func storyRestedLocker(t *testing.T) (sin string) {
 		f.Now()
 		for range 3 {
 			if _, err := l.TryAcquire(t.Context(), "x"); err == nil && held.Err() == nil {
-				sin = "a master that was named anew gave away what its successor had given"
+				violation = "a master that was named anew gave away what its successor had given"
 			}
 		}
 	})
-	return sin
+	return violation
 }

@@ -25,9 +25,9 @@ func ahead(mems ...*memnode.Node) {
 	}
 }
 
-// storyLoneWriteBack: the write-back reaches only the node that had the number.
-func storyLoneWriteBack(t *testing.T) string {
-	return locktest.Story(t, func(t *testing.T, mems []*memnode.Node, _, b *redlock.Locker) string {
+// scenarioLoneWriteBack: the write-back reaches only the node that had the number.
+func scenarioLoneWriteBack(t *testing.T) string {
+	return locktest.Scenario(t, func(t *testing.T, mems []*memnode.Node, _, b *redlock.Locker) string {
 		ahead(mems[0])
 		mems[2].Delay(20 * time.Millisecond) // the others answer first
 		for _, n := range mems[1:] {
@@ -48,9 +48,9 @@ func storyLoneWriteBack(t *testing.T) string {
 	}, redlock.WithFencing())
 }
 
-// storyAnyFence: the next grant meets a node that had no part in the one before.
-func storyAnyFence(t *testing.T) string {
-	return locktest.Story(t, func(t *testing.T, mems []*memnode.Node, _, b *redlock.Locker) string {
+// scenarioAnyFence: the next grant meets a node that had no part in the one before.
+func scenarioAnyFence(t *testing.T) string {
+	return locktest.Scenario(t, func(t *testing.T, mems []*memnode.Node, _, b *redlock.Locker) string {
 		ahead(mems[1:]...)
 		mems[0].Refuse(backend.Acquire, errors.New("OOM command not allowed"))
 		first := locktest.GrantedFence(t, b)
@@ -64,10 +64,10 @@ func storyAnyFence(t *testing.T) string {
 	}, redlock.WithFencing())
 }
 
-// storyBlockStart: the counters are ahead of the clocks, as after a clock that was
+// scenarioBlockStart: the counters are ahead of the clocks, as after a clock that was
 // fast, so that what is stored is all that keeps two grants apart.
-func storyBlockStart(t *testing.T) string {
-	return locktest.Story(t, func(t *testing.T, mems []*memnode.Node, a, b *redlock.Locker) string {
+func scenarioBlockStart(t *testing.T) string {
+	return locktest.Scenario(t, func(t *testing.T, mems []*memnode.Node, a, b *redlock.Locker) string {
 		for _, n := range mems {
 			n.Put("redlock:f:lock:x", fmt.Sprint(time.Now().Add(time.Hour).UnixMicro()), time.Hour)
 		}
@@ -92,9 +92,9 @@ func storyBlockStart(t *testing.T) string {
 	}, redlock.WithFencing())
 }
 
-// storyNoSpread: one clock of three is a year fast.
-func storyNoSpread(t *testing.T) string {
-	return locktest.Story(t, func(t *testing.T, mems []*memnode.Node, _, b *redlock.Locker) string {
+// scenarioNoSpread: one clock of three is a year fast.
+func scenarioNoSpread(t *testing.T) string {
+	return locktest.Scenario(t, func(t *testing.T, mems []*memnode.Node, _, b *redlock.Locker) string {
 		mems[1].StepClock(365 * 24 * time.Hour)
 		mems[0].Delay(20 * time.Millisecond) // the first two answers disagree
 		for range 20 {
@@ -111,10 +111,10 @@ func storyNoSpread(t *testing.T) string {
 	}, redlock.WithFencing())
 }
 
-// storyFarWriteBack: two clocks of three are a year fast, so that they are the
+// scenarioFarWriteBack: two clocks of three are a year fast, so that they are the
 // majority; the third node's counter must not follow them.
-func storyFarWriteBack(t *testing.T) string {
-	return locktest.Story(t, func(t *testing.T, mems []*memnode.Node, _, b *redlock.Locker) string {
+func scenarioFarWriteBack(t *testing.T) string {
+	return locktest.Scenario(t, func(t *testing.T, mems []*memnode.Node, _, b *redlock.Locker) string {
 		for i, n := range mems[:2] {
 			n.StepClock(365*24*time.Hour + time.Duration(i)*time.Millisecond)
 		}
@@ -134,9 +134,9 @@ func storyFarWriteBack(t *testing.T) string {
 	}, redlock.WithFencing())
 }
 
-// storyBlindNumbers: somebody else has the name before it comes back to who had it first.
-func storyBlindNumbers(t *testing.T) string {
-	return locktest.Story(t, func(t *testing.T, _ []*memnode.Node, a, b *redlock.Locker) string {
+// scenarioBlindNumbers: somebody else has the name before it comes back to who had it first.
+func scenarioBlindNumbers(t *testing.T) string {
+	return locktest.Scenario(t, func(t *testing.T, _ []*memnode.Node, a, b *redlock.Locker) string {
 		var last redlock.Fence
 		for _, l := range []*redlock.Locker{a, b, a} {
 			f := locktest.GrantedFence(t, l)
@@ -149,10 +149,10 @@ func storyBlindNumbers(t *testing.T) string {
 	}, redlock.WithFencing())
 }
 
-// storyOldNumbers: one node is set back to what it knew before the other's grant, the second
+// scenarioOldNumbers: one node is set back to what it knew before the other's grant, the second
 // had no part in that grant, and the third is gone when the first holder comes back.
-func storyOldNumbers(t *testing.T) string {
-	return locktest.Story(t, func(t *testing.T, mems []*memnode.Node, a, b *redlock.Locker) string {
+func scenarioOldNumbers(t *testing.T) string {
+	return locktest.Scenario(t, func(t *testing.T, mems []*memnode.Node, a, b *redlock.Locker) string {
 		locktest.GrantedFence(t, a)
 		copied := mems[0].Snapshot()
 		mems[2].Kill()
@@ -176,7 +176,7 @@ func storyOldNumbers(t *testing.T) string {
 
 // storyOldEnd: B's fencing token is 3 s ahead, by the clock of node 2. Node 1 is set back to before B's
 // grant. A's next attempt asks node 0 at once, and reaches node 1 when that is just out of quarantine.
-func storyOldEnd(t *testing.T) (sin string) {
+func scenarioOldEnd(t *testing.T) (violation string) {
 	synctest.Test(t, func(t *testing.T) {
 		r := &rivals{t: t, nodes: locktest.MemNodes(3)}
 		opts := []redlock.Option{redlock.WithFencing(), redlock.WithNodeTimeout(10 * time.Second)}
@@ -205,16 +205,16 @@ func storyOldEnd(t *testing.T) (sin string) {
 		r.aLinks[2].setCut(true)
 		r.aLinks[1].plan(batchFault{op: backend.Acquire, requestDelay: 9700 * time.Millisecond})
 		if lease, err := a.TryAcquire(t.Context(), "x"); err == nil && lease.Fence() <= second {
-			sin = "a node had lost a grant and showed the end before it, and the fencing token fell"
+			violation = "a node had lost a grant and showed the end before it, and the fencing token fell"
 		}
 	})
-	return sin
+	return violation
 }
 
-// storyPastBlock: the counters are ahead of the clocks, the last number of a block is held, and
+// scenarioPastBlock: the counters are ahead of the clocks, the last number of a block is held, and
 // another call of the process waits.
-func storyPastBlock(t *testing.T) string {
-	return locktest.Story(t, func(t *testing.T, mems []*memnode.Node, a, b *redlock.Locker) string {
+func scenarioPastBlock(t *testing.T) string {
+	return locktest.Scenario(t, func(t *testing.T, mems []*memnode.Node, a, b *redlock.Locker) string {
 		for _, n := range mems {
 			n.Put("redlock:f:lock:x", fmt.Sprint(time.Now().Add(time.Hour).UnixMicro()), time.Hour)
 		}

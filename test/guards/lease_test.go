@@ -23,8 +23,8 @@ import (
 
 // The stories of the mutants: each tells what went wrong, or "" when nothing did.
 
-func storyWonLate(t *testing.T) string {
-	return locktest.Story(t, func(t *testing.T, mems []*memnode.Node, a, _ *redlock.Locker) string {
+func scenarioWonLate(t *testing.T) string {
+	return locktest.Scenario(t, func(t *testing.T, mems []*memnode.Node, a, _ *redlock.Locker) string {
 		require.NoError(t, a.Do(t.Context(), "warm", func(context.Context) error { return nil }))
 		for _, n := range mems {
 			n.Delay(150 * time.Millisecond)
@@ -37,8 +37,8 @@ func storyWonLate(t *testing.T) string {
 	}, redlock.WithNodeTimeout(500*time.Millisecond))
 }
 
-// storyLateExtend: the answers to an Extend come after the end.
-func storyLateExtend(t *testing.T) string {
+// scenarioLateExtend: the answers to an Extend come after the end.
+func scenarioLateExtend(t *testing.T) string {
 	h := &protocol.State{Rules: locktest.Rules(), TTL: time.Second, Nodes: make([]protocol.Node, 3), Round: vote.NewRound(locktest.Rules(), 3, nil)}
 	for i := range h.Nodes {
 		h.RecordVote(i, &node.Answer{Vote: vote.Granted})
@@ -55,9 +55,9 @@ func storyLateExtend(t *testing.T) string {
 	return ""
 }
 
-// storyStrangers is a lease on a bare majority, one of which forgets.
-func storyStrangers(t *testing.T) string {
-	return locktest.Story(t, func(t *testing.T, mems []*memnode.Node, a, _ *redlock.Locker) string {
+// scenarioStrangers is a lease on a bare majority, one of which forgets.
+func scenarioStrangers(t *testing.T) string {
+	return locktest.Scenario(t, func(t *testing.T, mems []*memnode.Node, a, _ *redlock.Locker) string {
 		mems[2].Refuse(backend.Acquire, errors.New("OOM command not allowed"))
 		lease, err := a.Acquire(t.Context(), "x")
 		require.NoError(t, err)
@@ -72,10 +72,10 @@ func storyStrangers(t *testing.T) string {
 	})
 }
 
-// storyReadded: while A's key was gone from one node, B had the name and gave it
+// scenarioReadded: while A's key was gone from one node, B had the name and gave it
 // back. A node that sets A's key again proves nothing about that time.
-func storyReadded(t *testing.T) string {
-	return locktest.Story(t, func(t *testing.T, mems []*memnode.Node, a, b *redlock.Locker) string {
+func scenarioReadded(t *testing.T) string {
+	return locktest.Scenario(t, func(t *testing.T, mems []*memnode.Node, a, b *redlock.Locker) string {
 		mems[2].Refuse(backend.Acquire, errors.New("OOM command not allowed"))
 		lease, err := a.Acquire(t.Context(), "x")
 		require.NoError(t, err)
@@ -93,19 +93,19 @@ func storyReadded(t *testing.T) string {
 	})
 }
 
-func storyReplica(t *testing.T) (sin string) {
+func scenarioReplica(t *testing.T) (violation string) {
 	overFaultyLink(t, func(t *testing.T, l *redlock.Locker, link *faultyLink, _ *memnode.Node) {
 		link.plan(batchFault{op: backend.Check, shows: func(r *backend.Reply) { r.Master = false }})
 		if _, err := l.TryAcquire(t.Context(), "x"); err == nil {
-			sin = "a writable replica had a vote"
+			violation = "a writable replica had a vote"
 		}
 	})
-	return sin
+	return violation
 }
 
-// storyForeign: a client that believes in N = 1 asks a node of three.
-func storyForeign(t *testing.T) string {
-	return locktest.Story(t, func(t *testing.T, mems []*memnode.Node, a, _ *redlock.Locker) string {
+// scenarioForeign: a client that believes in N = 1 asks a node of three.
+func scenarioForeign(t *testing.T) string {
+	return locktest.Scenario(t, func(t *testing.T, mems []*memnode.Node, a, _ *redlock.Locker) string {
 		_, err := a.Acquire(t.Context(), "x")
 		require.NoError(t, err)
 		mems[0].Delete("lock:x") // the client of one is lucky, a minority of three lost it
@@ -117,9 +117,9 @@ func storyForeign(t *testing.T) string {
 	})
 }
 
-// storySealEarly: a client that believes in N = 1 meets a node that forgot.
-func storySealEarly(t *testing.T) string {
-	return locktest.Story(t, func(t *testing.T, mems []*memnode.Node, _, _ *redlock.Locker) string {
+// scenarioSealEarly: a client that believes in N = 1 meets a node that forgot.
+func scenarioSealEarly(t *testing.T) string {
+	return locktest.Scenario(t, func(t *testing.T, mems []*memnode.Node, _, _ *redlock.Locker) string {
 		synctest.Wait() // what the others have yet to send is through, and they don't seal it again
 		mems[2].Forget()
 		five := locktest.OverMem(t, append(mems[:3:3], memnode.New("new0", nil), memnode.New("new1", nil)), redlock.WithMaxTTL(time.Second), redlock.WithTTL(time.Second))
@@ -135,7 +135,7 @@ func storySealEarly(t *testing.T) string {
 	})
 }
 
-func storySameServer(_ *testing.T) string {
+func scenarioSameServer(_ *testing.T) string {
 	w := node.NewDeployment([]string{"redis1", "localhost"}, seal.Strict, locktest.DefaultPrefix, time.Second)
 	if w.RecordRunID(0, "run-1") == nil && w.RecordRunID(1, "run-1") == nil {
 		return "one server was taken for two"
@@ -143,7 +143,7 @@ func storySameServer(_ *testing.T) string {
 	return ""
 }
 
-func storyEvicting(t *testing.T) (sin string) {
+func scenarioEvicting(t *testing.T) (violation string) {
 	synctest.Test(t, func(t *testing.T) {
 		mems := locktest.MemNodes(1)
 		mems[0].SetMaxMemory(1<<20, "allkeys-lru")
@@ -153,14 +153,14 @@ func storyEvicting(t *testing.T) (sin string) {
 		require.NoError(t, err)
 		mems[0].Evict("lock:x")
 		if _, err = b.TryAcquire(t.Context(), "x"); err == nil {
-			sin = "two holders"
+			violation = "two holders"
 		}
 	})
-	return sin
+	return violation
 }
 
-func storyInitTrusts(t *testing.T) string {
-	return locktest.Story(t, func(t *testing.T, mems []*memnode.Node, a, b *redlock.Locker) string {
+func scenarioInitTrusts(t *testing.T) string {
+	return locktest.Scenario(t, func(t *testing.T, mems []*memnode.Node, a, b *redlock.Locker) string {
 		lease, err := a.Acquire(t.Context(), "x", redlock.WithoutRenewal())
 		require.NoError(t, err)
 		synctest.Wait()
@@ -175,11 +175,11 @@ func storyInitTrusts(t *testing.T) string {
 	})
 }
 
-// storyValidity lets a lease without renewal run out, on nodes with the given
+// scenarioValidity lets a lease without renewal run out, on nodes with the given
 // clock rate and delay, and tries to take its name while it is believed alive.
-func storyValidity(t *testing.T, rate float64, delay time.Duration) string {
+func scenarioValidity(t *testing.T, rate float64, delay time.Duration) string {
 	const ttl = 10 * time.Second
-	return locktest.Story(t, func(t *testing.T, mems []*memnode.Node, a, b *redlock.Locker) string {
+	return locktest.Scenario(t, func(t *testing.T, mems []*memnode.Node, a, b *redlock.Locker) string {
 		for _, n := range mems {
 			n.SkewClock(0, rate)
 			n.Delay(delay)
@@ -199,16 +199,16 @@ func storyValidity(t *testing.T, rate float64, delay time.Duration) string {
 	}, redlock.WithMaxTTL(ttl), redlock.WithTTL(ttl))
 }
 
-func storyFromReply(t *testing.T) string {
-	return storyValidity(t, 1, 200*time.Millisecond)
+func scenarioFromReply(t *testing.T) string {
+	return scenarioValidity(t, 1, 200*time.Millisecond)
 }
 
-func storyDrift(t *testing.T) string {
-	return storyValidity(t, 1.009, 0) // within the one percent that the drift allows
+func scenarioDrift(t *testing.T) string {
+	return scenarioValidity(t, 1.009, 0) // within the one percent that the drift allows
 }
 
-func storyReleaseOnCtx(t *testing.T) string {
-	return locktest.Story(t, func(t *testing.T, mems []*memnode.Node, a, _ *redlock.Locker) string {
+func scenarioReleaseOnCtx(t *testing.T) string {
+	return locktest.Scenario(t, func(t *testing.T, mems []*memnode.Node, a, _ *redlock.Locker) string {
 		for _, n := range mems {
 			n.Delay(10 * time.Millisecond)
 		}
@@ -223,8 +223,8 @@ func storyReleaseOnCtx(t *testing.T) string {
 	})
 }
 
-func storyNoMargin(t *testing.T) string {
-	return locktest.Story(t, func(t *testing.T, _ []*memnode.Node, a, _ *redlock.Locker) string {
+func scenarioNoMargin(t *testing.T) string {
+	return locktest.Scenario(t, func(t *testing.T, _ []*memnode.Node, a, _ *redlock.Locker) string {
 		lease, err := a.Acquire(t.Context(), "x", redlock.WithoutRenewal())
 		require.NoError(t, err)
 		<-lease.Context().Done()
@@ -236,7 +236,7 @@ func storyNoMargin(t *testing.T) string {
 }
 
 // storyOneClock: the machine sleeps for a minute, in which Go's clock stands still.
-func storyOneClock(t *testing.T) (sin string) {
+func scenarioOneClock(t *testing.T) (violation string) {
 	synctest.Test(t, func(t *testing.T) {
 		clock := &locktest.SuspendedClock{Start: time.Now()}
 		l := locktest.OverMem(t, locktest.MemNodes(3), redlock.WithClock(clock))
@@ -245,16 +245,16 @@ func storyOneClock(t *testing.T) (sin string) {
 		require.NoError(t, err)
 		clock.Suspended.Add(int64(time.Minute))
 		if lease.Err() == nil {
-			sin = "a lease of 10 s outlived a minute of suspend"
+			violation = "a lease of 10 s outlived a minute of suspend"
 		}
 	})
-	return sin
+	return violation
 }
 
-// storyFreedEarly is a lease that cannot be renewed, and another client that asks for
+// scenarioFreedEarly is a lease that cannot be renewed, and another client that asks for
 // the name all the time: it must not have it before the end that the holder was told.
-func storyFreedEarly(t *testing.T) string {
-	return locktest.Story(t, func(t *testing.T, _ []*memnode.Node, a, b *redlock.Locker) string {
+func scenarioFreedEarly(t *testing.T) string {
+	return locktest.Scenario(t, func(t *testing.T, _ []*memnode.Node, a, b *redlock.Locker) string {
 		lease, err := a.Acquire(t.Context(), "x", redlock.WithoutRenewal())
 		require.NoError(t, err)
 		until := lease.Until()
@@ -271,8 +271,8 @@ func storyFreedEarly(t *testing.T) string {
 	})
 }
 
-func storyBreakMark(t *testing.T) string {
-	return locktest.Story(t, func(t *testing.T, mems []*memnode.Node, a, b *redlock.Locker) string {
+func scenarioBreakMark(t *testing.T) string {
+	return locktest.Scenario(t, func(t *testing.T, mems []*memnode.Node, a, b *redlock.Locker) string {
 		lease, err := a.Acquire(t.Context(), "x")
 		require.NoError(t, err)
 		synctest.Wait()
@@ -288,7 +288,7 @@ func storyBreakMark(t *testing.T) string {
 // nestedStory acquires a name and a nested lease of it, lets f release handles,
 // and says what is wrong if another client then gets the name.
 func nestedStory(t *testing.T, what string, f func(outer, inner *redlock.Lease)) string {
-	return locktest.Story(t, func(t *testing.T, _ []*memnode.Node, a, b *redlock.Locker) string {
+	return locktest.Scenario(t, func(t *testing.T, _ []*memnode.Node, a, b *redlock.Locker) string {
 		outer, err := a.Acquire(t.Context(), "x")
 		require.NoError(t, err)
 		inner, err := a.Acquire(outer.Context(), "x", redlock.WithReentry())
@@ -301,23 +301,23 @@ func nestedStory(t *testing.T, what string, f func(outer, inner *redlock.Lease))
 	})
 }
 
-func storyInnerFrees(t *testing.T) string {
+func scenarioInnerFrees(t *testing.T) string {
 	return nestedStory(t, "a nested Release freed what the outer holder relies on", func(_, inner *redlock.Lease) {
 		require.NoError(t, inner.Release(t.Context()))
 	})
 }
 
-func storyReleasedTwice(t *testing.T) string {
+func scenarioReleasedTwice(t *testing.T) string {
 	return nestedStory(t, "one handle was released twice, and that freed the other's", func(outer, _ *redlock.Lease) {
 		require.NoError(t, outer.Release(t.Context()))
 		_ = outer.Release(t.Context())
 	})
 }
 
-// storyNestedUnfenced: a library function that needs a fence is called under a lease
+// scenarioNestedUnfenced: a library function that needs a fence is called under a lease
 // without one.
-func storyNestedUnfenced(t *testing.T) string {
-	return locktest.Story(t, func(t *testing.T, _ []*memnode.Node, a, _ *redlock.Locker) string {
+func scenarioNestedUnfenced(t *testing.T) string {
+	return locktest.Scenario(t, func(t *testing.T, _ []*memnode.Node, a, _ *redlock.Locker) string {
 		outer, err := a.Acquire(t.Context(), "x")
 		require.NoError(t, err)
 		inner, err := a.Acquire(outer.Context(), "x", redlock.WithReentry(), redlock.WithFencing())
@@ -337,9 +337,9 @@ func storyNestedUnfenced(t *testing.T) string {
 	})
 }
 
-// storyKeptNot: a majority hangs at the Release of a short job that is to keep its name.
-func storyKeptNot(t *testing.T) string {
-	return locktest.Story(t, func(t *testing.T, mems []*memnode.Node, a, b *redlock.Locker) string {
+// scenarioKeptNot: a majority hangs at the Release of a short job that is to keep its name.
+func scenarioKeptNot(t *testing.T) string {
+	return locktest.Scenario(t, func(t *testing.T, mems []*memnode.Node, a, b *redlock.Locker) string {
 		lease := hold(t, a, "job", redlock.WithMinHold(800*time.Millisecond))
 		got := time.Now()
 		for _, n := range mems[:2] {
@@ -360,10 +360,10 @@ func storyKeptNot(t *testing.T) string {
 	})
 }
 
-// storyBriefGift: the lease that a caller is handed has less left than the caller's name
+// scenarioBriefGift: the lease that a caller is handed has less left than the caller's name
 // is to stay taken.
-func storyBriefGift(t *testing.T) string {
-	return locktest.Story(t, func(t *testing.T, _ []*memnode.Node, a, b *redlock.Locker) string {
+func scenarioBriefGift(t *testing.T) string {
+	return locktest.Scenario(t, func(t *testing.T, _ []*memnode.Node, a, b *redlock.Locker) string {
 		first, err := a.Acquire(t.Context(), "job", redlock.WithoutRenewal())
 		require.NoError(t, err)
 		time.Sleep(5 * time.Millisecond)
@@ -382,10 +382,10 @@ func storyBriefGift(t *testing.T) string {
 	})
 }
 
-// storyBlindGift: Break has ended a lease and another process has the name, when the lease
+// scenarioBlindGift: Break has ended a lease and another process has the name, when the lease
 // is handed on.
-func storyBlindGift(t *testing.T) string {
-	return locktest.Story(t, func(t *testing.T, _ []*memnode.Node, a, b *redlock.Locker) (sin string) {
+func scenarioBlindGift(t *testing.T) string {
+	return locktest.Scenario(t, func(t *testing.T, _ []*memnode.Node, a, b *redlock.Locker) (violation string) {
 		first, err := a.Acquire(t.Context(), "x", redlock.WithoutRenewal())
 		require.NoError(t, err)
 		time.Sleep(50 * time.Millisecond)
@@ -400,17 +400,17 @@ func storyBlindGift(t *testing.T) string {
 			}()
 		}, redlock.WithoutRenewal())
 		if other.Err() == nil && heir.Err() == nil {
-			sin = "a lease that Break had ended was handed to a new caller"
+			violation = "a lease that Break had ended was handed to a new caller"
 		}
 		_ = heir.Release(t.Context())
 		time.Sleep(200 * time.Millisecond) // for the other's release
-		return sin
+		return violation
 	})
 }
 
 // storyShortCounter: the clocks of two nodes are hours apart, as a long quarantine allows,
 // and the first grant's counter is looked for after an hour.
-func storyShortCounter(t *testing.T) (sin string) {
+func scenarioShortCounter(t *testing.T) (violation string) {
 	synctest.Test(t, func(t *testing.T) {
 		mems := locktest.MemNodes(3)
 		mems[0].StepClock(3 * time.Hour)
@@ -425,14 +425,14 @@ func storyShortCounter(t *testing.T) (sin string) {
 		time.Sleep(time.Hour + time.Minute)
 		mems[0].Refuse(backend.Acquire, full)
 		if second := locktest.GrantedFence(t, b); second <= first {
-			sin = "a fence fell by two hours"
+			violation = "a fence fell by two hours"
 		}
 	})
-	return sin
+	return violation
 }
 
-func storyExtendsFirst(t *testing.T) string {
-	return locktest.Story(t, func(t *testing.T, mems []*memnode.Node, a, _ *redlock.Locker) string {
+func scenarioExtendsFirst(t *testing.T) string {
+	return locktest.Scenario(t, func(t *testing.T, mems []*memnode.Node, a, _ *redlock.Locker) string {
 		lease, err := a.AcquireAll(t.Context(), []string{"x", "y"})
 		require.NoError(t, err)
 		time.Sleep(5 * time.Second)
@@ -445,7 +445,7 @@ func storyExtendsFirst(t *testing.T) string {
 
 // storyAnyGroup: one locks two names of two groups as one lease, another the second
 // name by itself.
-func storyAnyGroup(t *testing.T) (sin string) {
+func scenarioAnyGroup(t *testing.T) (violation string) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		s := redlock.Shard(locktest.OverMem(t, []*memnode.Node{memnode.New("a", nil)}), locktest.OverMem(t, []*memnode.Node{memnode.New("b", nil)}))
@@ -463,8 +463,8 @@ func storyAnyGroup(t *testing.T) (sin string) {
 		}
 		one, err := s.TryAcquire(t.Context(), names[1])
 		if err == nil && both.Err() == nil && one.Err() == nil {
-			sin = "a name had two holders"
+			violation = "a name had two holders"
 		}
 	})
-	return sin
+	return violation
 }

@@ -139,7 +139,7 @@ func (r *listRun) replace() {
 }
 
 // play says what went wrong, "" for nothing.
-func (r *listRun) play() (sin string) {
+func (r *listRun) play() (violation string) {
 	for range 3 + 2*r.rnd.IntN(2) {
 		r.list = append(r.list, r.server())
 	}
@@ -178,30 +178,30 @@ func (r *listRun) play() (sin string) {
 }
 
 // playLists is a run of a seed.
-func playLists(t *testing.T, seed uint64) (sin string, log []string) {
+func playLists(t *testing.T, seed uint64) (violation string, log []string) {
 	synctest.Test(t, func(t *testing.T) {
 		r := &listRun{t: t, rnd: rand.New(rand.NewPCG(seed, 1))}
-		sin = r.play()
+		violation = r.play()
 		for _, h := range r.hosts {
 			h.end()
 		}
 		log = r.log
 	})
-	return sin, log
+	return violation, log
 }
 
 // storyLists is some runs, in which each guard is missed.
-func storyLists(t *testing.T) (sin string) {
-	for seed := uint64(0); seed < 5 && sin == ""; seed++ {
-		sin, _ = playLists(t, seed)
+func scenarioLists(t *testing.T) (violation string) {
+	for seed := uint64(0); seed < 5 && violation == ""; seed++ {
+		violation, _ = playLists(t, seed)
 	}
-	return sin
+	return violation
 }
 
 func TestSimulationLists(t *testing.T) {
 	for i := range max(testmain.Share(t, *simclient.Seeds)/5, 1) {
 		seed := uint64(*simclient.FirstSeed + i)
-		sin, log := playLists(t, seed)
-		require.Empty(t, sin, "seed %d: %v", seed, log)
+		violation, log := playLists(t, seed)
+		require.Empty(t, violation, "seed %d: %v", seed, log)
 	}
 }

@@ -149,8 +149,8 @@ func (m meeting) damage(mems []*memnode.Node) {
 	}
 }
 
-// storyMeeting is callers who split the votes of four nodes, to which all ways are as long.
-func storyMeeting(t *testing.T) string {
+// scenarioMeeting is callers who split the votes of four nodes, to which all ways are as long.
+func scenarioMeeting(t *testing.T) string {
 	for seed := range uint64(10) {
 		if won, first := (meeting{nodes: 4, callers: 4, even: true}).play(t, seed); won == 0 || first > soonEnough {
 			return "callers kept the lock from each other"
@@ -159,8 +159,8 @@ func storyMeeting(t *testing.T) string {
 	return ""
 }
 
-// storyMeetingWhileANodeHangs is callers of whom some stand for a node timeout, while the others watch them.
-func storyMeetingWhileANodeHangs(t *testing.T) string {
+// scenarioMeetingWhileANodeHangs is callers of whom some stand for a node timeout, while the others watch them.
+func scenarioMeetingWhileANodeHangs(t *testing.T) string {
 	for seed := range uint64(10) {
 		if won, first := (meeting{nodes: 3, callers: 10, cold: true, hung: 1}).play(t, seed); won == 0 || first > 250*time.Millisecond+soonEnough {
 			return "callers kept the lock from each other after the node timeout"
@@ -296,10 +296,10 @@ func TestAHeldLockIsRefusedInTwoRoundTrips(t *testing.T) {
 	}
 }
 
-// storyReservedForOthers: two nodes keep the lock for different waiters that are gone, and the third grants it to a
+// scenarioReservedForOthers: two nodes keep the lock for different waiters that are gone, and the third grants it to a
 // newcomer. Only an attempt from the queue can take a reserved lock.
-func storyReservedForOthers(t *testing.T) string {
-	return queueStory(t, func(t *testing.T, mems []*memnode.Node, a, _, _ *redlock.Locker) string {
+func scenarioReservedForOthers(t *testing.T) string {
+	return queueScenario(t, func(t *testing.T, mems []*memnode.Node, a, _, _ *redlock.Locker) string {
 		mems[1].Put("lock:x", backend.Reserved+"one.1w", 2*time.Second)
 		mems[2].Put("lock:x", backend.Reserved+"two.1w", 2*time.Second)
 		begin := time.Now()

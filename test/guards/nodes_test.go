@@ -152,7 +152,7 @@ func (d sealsDialer) carry(calls []backend.Call, replies []backend.Reply, next l
 
 // storySealAtOnce: three new nodes refuse their seal for ten seconds, or break the
 // connection that carries it. The wait between two tries grows from 10 ms to a second.
-func storySealAtOnce(t *testing.T) (sin string) {
+func scenarioSealAtOnce(t *testing.T) (violation string) {
 	for _, cut := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			mems := locktest.MemNodes(3)
@@ -173,7 +173,7 @@ func storySealAtOnce(t *testing.T) (sin string) {
 			require.ErrorIs(t, err, redlock.ErrQuarantined)
 			time.Sleep(10 * time.Second)
 			if n := d.seals.Load(); n > 3*20 {
-				sin = "a seal was written at full speed, although the node does not take it"
+				violation = "a seal was written at full speed, although the node does not take it"
 			}
 			_, err = l.TryAcquire(t.Context(), "x")
 			if !mutant.Off(mutant.SealAtOnce) && !cut {
@@ -188,12 +188,12 @@ func storySealAtOnce(t *testing.T) (sin string) {
 			require.NoError(t, l.Close())
 		})
 	}
-	return sin
+	return violation
 }
 
-// storySealAge is a node that restarts before our eyes. Its clock is set once it is up, which
+// scenarioSealAge is a node that restarts before our eyes. Its clock is set once it is up, which
 // ends its quarantine, and whoever sealed it has a clock that is two minutes slow.
-func storySealAge(t *testing.T) (sin string) {
+func scenarioSealAge(t *testing.T) (violation string) {
 	overFaultyLink(t, func(t *testing.T, l *redlock.Locker, link *faultyLink, _ *memnode.Node) {
 		require.NoError(t, l.Do(t.Context(), "x", func(context.Context) error { return nil }))
 		v := locktest.NodesOf(l).Voters[0]
@@ -201,20 +201,20 @@ func storySealAge(t *testing.T) (sin string) {
 		restarted := batchFault{op: backend.Check, shows: func(r *backend.Reply) { r.Replid, r.Seal = "restarted", text }}
 		link.plan(restarted, restarted)
 		if _, err := l.TryAcquire(t.Context(), "x"); err == nil {
-			sin = "a node that had just restarted voted"
+			violation = "a node that had just restarted voted"
 		}
 		time.Sleep(v.Quarantine())
 		_, err := l.TryAcquire(t.Context(), "y")
 		require.NoError(t, err)
 	})
-	return sin
+	return violation
 }
 
 // The stories of a change of the list, in virtual time.
 
 // storyOldStaysOpen: the operator reaches the new list and one node of the old one,
 // and a client of that works on with the others.
-func storyOldStaysOpen(t *testing.T) (sin string) {
+func scenarioOldStaysOpen(t *testing.T) (violation string) {
 	synctest.Test(t, func(t *testing.T) {
 		mems := locktest.MemNodes(6)
 		require.NoError(t, locktest.OverList(t, locktest.ListOf(mems, []int{0, 1, 2}), 0).Init(t.Context()))
@@ -227,10 +227,10 @@ func storyOldStaysOpen(t *testing.T) (sin string) {
 		client := locktest.OverList(t, locktest.ListOf(mems, []int{3, 4, 5}), 1)
 		locktest.NodesOf(client).Deployment.BeginByHand() // no list starts by itself while another is in force
 		if _, err := client.Acquire(ctx, "x"); err == nil && lease.Err() == nil {
-			sin = "a client of the old list and one of the new one held x together"
+			violation = "a client of the old list and one of the new one held x together"
 		}
 	})
-	return sin
+	return violation
 }
 
 // heldSeals is a way to a server on which a seal of some mode waits before it is
@@ -277,7 +277,7 @@ func (d heldSeals) carry(calls []backend.Call, replies []backend.Reply, next loc
 
 // storyUndoAtOnce: the second phase of a change is on its way when somebody takes
 // the change back, and arrives in the middle of that.
-func storyUndoAtOnce(t *testing.T) (sin string) {
+func scenarioUndoAtOnce(t *testing.T) (violation string) {
 	synctest.Test(t, func(t *testing.T) {
 		mems := locktest.MemNodes(6)
 		from, to := []int{0, 1, 2}, []int{3, 4, 5}
@@ -301,11 +301,11 @@ func storyUndoAtOnce(t *testing.T) (sin string) {
 		defer cancel()
 		client := locktest.OverList(t, locktest.ListOf(mems, to), 1)
 		if _, err := client.Acquire(ctx, "x"); err == nil && lease.Err() == nil {
-			sin = "both lists were opened"
+			violation = "both lists were opened"
 		}
 		require.NoError(t, lease.Release(t.Context()))
 	})
-	return sin
+	return violation
 }
 
 func TestClusterTakeoverByALaggingReplica(t *testing.T) {
@@ -330,7 +330,7 @@ func TestSentinelPromotesALaggingReplica(t *testing.T) {
 
 // storyNoWitness is hazard H21 after a change of the list is complete: two of the old
 // nodes forget that, and are cut off with a client that has the old list yet.
-func storyNoWitness(t *testing.T) (sin string) {
+func scenarioNoWitness(t *testing.T) (violation string) {
 	for what, forget := range map[string]func(n *memnode.Node, before memnode.Snapshot){
 		"restarted empty": func(n *memnode.Node, _ memnode.Snapshot) { n.Forget() },
 		"came back from an old snapshot": func(n *memnode.Node, before memnode.Snapshot) {
@@ -362,7 +362,7 @@ func storyNoWitness(t *testing.T) (sin string) {
 				require.NoError(t, err)
 				second, err := old.Acquire(t.Context(), "x", redlock.WithWait(10*time.Second))
 				if err == nil && held.Err() == nil {
-					sin = "two nodes of the old list that " + what + " were sealed for it again, and granted"
+					violation = "two nodes of the old list that " + what + " were sealed for it again, and granted"
 					_ = second.Release(t.Context())
 				}
 				mems[2].Resume()
@@ -370,12 +370,12 @@ func storyNoWitness(t *testing.T) (sin string) {
 			})
 		}
 	}
-	return sin
+	return violation
 }
 
-// storyShortSeal: the max TTL was made shorter, and while leases of the old one last two
+// scenarioShortSeal: the max TTL was made shorter, and while leases of the old one last two
 // nodes of three restart empty.
-func storyShortSeal(t *testing.T) (sin string) {
+func scenarioShortSeal(t *testing.T) (violation string) {
 	synctest.Test(t, func(t *testing.T) {
 		mems := locktest.MemNodes(3)
 		long := []redlock.Option{redlock.WithMaxTTL(20 * time.Second), redlock.WithTTL(20 * time.Second)}
@@ -391,16 +391,16 @@ func storyShortSeal(t *testing.T) (sin string) {
 		second, err := l.Acquire(t.Context(), "x", redlock.WithWait(time.Minute))
 		require.NoError(t, err)
 		if held.Err() == nil {
-			sin = "nodes that restarted abstained for the new max TTL, and a lease of the old one lasted"
+			violation = "nodes that restarted abstained for the new max TTL, and a lease of the old one lasted"
 		}
 		_ = second.Release(t.Context())
 	})
-	return sin
+	return violation
 }
 
 // storySlowSealer is hazard H22 twice: a node restarts with a clock that is set only later,
 // which ends its quarantine, and whoever sealed it has a clock that is late as well.
-func storySlowSealer(t *testing.T) (sin string) {
+func scenarioSlowSealer(t *testing.T) (violation string) {
 	synctest.Test(t, func(t *testing.T) {
 		mems := locktest.MemNodes(3)
 		require.NoError(t, locktest.OverMem(t, mems).Init(t.Context()))
@@ -417,10 +417,10 @@ func storySlowSealer(t *testing.T) (sin string) {
 		mems[1].StepClock(time.Minute)
 		second, err := locktest.OverMem(t, mems).TryAcquire(t.Context(), "x")
 		if err == nil && held.Err() == nil {
-			sin = "a node that had just restarted voted"
+			violation = "a node that had just restarted voted"
 			_ = second.Release(t.Context())
 		}
 		_ = held.Release(t.Context())
 	})
-	return sin
+	return violation
 }

@@ -24,7 +24,7 @@ const (
 	lockKey       = locktest.DefaultPrefix + "x"
 )
 
-func storyRestartedServer(t *testing.T) string {
+func scenarioRestartedServer(t *testing.T) string {
 	return playPause(t, node.Plain, func(s *shard) *redlock.Locker {
 		s.grants(s.a, 1)
 		s.restartsWithoutLock(s.a)
@@ -32,7 +32,7 @@ func storyRestartedServer(t *testing.T) string {
 	})
 }
 
-func storyReplicaMeanwhile(t *testing.T) string {
+func scenarioReplicaMeanwhile(t *testing.T) string {
 	return playPause(t, node.Plain, func(s *shard) *redlock.Locker {
 		s.grants(s.a, 1)
 		s.a.Restore(s.early)
@@ -40,7 +40,7 @@ func storyReplicaMeanwhile(t *testing.T) string {
 	})
 }
 
-func storyRestartBehindProxy(t *testing.T) string {
+func scenarioRestartBehindProxy(t *testing.T) string {
 	return playPause(t, node.Plain, func(s *shard) *redlock.Locker {
 		rival := locktest.Through(s.t, s.servers[:1], func(_ int, calls []backend.Call, replies []backend.Reply, _ locktest.Run) error {
 			return s.a.Exec(s.a.NewSession(), calls, replies)
@@ -52,7 +52,7 @@ func storyRestartBehindProxy(t *testing.T) string {
 	})
 }
 
-func storyPolicySetRight(t *testing.T) string {
+func scenarioPolicySetRight(t *testing.T) string {
 	return playPause(t, node.Plain, func(s *shard) *redlock.Locker {
 		s.grants(s.a, 1)
 		s.evicts(s.a, lockKey)
@@ -63,7 +63,7 @@ func storyPolicySetRight(t *testing.T) string {
 
 // An eviction is no reason to wait for an old master, and none to stop waiting for one.
 
-func storyOlderClientSeals(t *testing.T) string {
+func scenarioOlderClientSeals(t *testing.T) string {
 	return playPause(t, node.Sentinel, func(s *shard) *redlock.Locker {
 		s.evicts(s.a, "other")
 		s.goesOn(s.a, 1)
@@ -76,7 +76,7 @@ func storyOlderClientSeals(t *testing.T) string {
 	})
 }
 
-func storyEvictedAndBack(t *testing.T) string {
+func scenarioEvictedAndBack(t *testing.T) string {
 	return playPause(t, node.Sentinel, func(s *shard) *redlock.Locker {
 		s.b.TakeOver(s.early)
 		s.goesOn(s.b, 2)
@@ -85,7 +85,7 @@ func storyEvictedAndBack(t *testing.T) string {
 	})
 }
 
-func storyEvictedAndNamedAnew(t *testing.T) string {
+func scenarioEvictedAndNamedAnew(t *testing.T) string {
 	return playPause(t, node.Sentinel, func(s *shard) *redlock.Locker {
 		s.b.TakeOver(s.early)
 		s.goesOn(s.b, 2)
@@ -96,7 +96,7 @@ func storyEvictedAndNamedAnew(t *testing.T) string {
 	})
 }
 
-func storyEvictedQuarantine(t *testing.T) string {
+func scenarioEvictedQuarantine(t *testing.T) string {
 	return playPause(t, node.Sentinel, func(s *shard) *redlock.Locker {
 		s.goesOn(s.a, 1)
 		s.c.TakeOver(s.early)
@@ -108,7 +108,7 @@ func storyEvictedQuarantine(t *testing.T) string {
 
 // The master whose seal was copied is not the only one to wait for.
 
-func storyTookOverFromAnother(t *testing.T) string {
+func scenarioTookOverFromAnother(t *testing.T) string {
 	return playPause(t, node.Endpoint, func(s *shard) *redlock.Locker {
 		s.b.TakeOver(s.early)
 		unsealed := s.b.Snapshot()
@@ -118,7 +118,7 @@ func storyTookOverFromAnother(t *testing.T) string {
 	})
 }
 
-func storyHeirFromSnapshot(t *testing.T) string {
+func scenarioHeirFromSnapshot(t *testing.T) string {
 	return playPause(t, node.Sentinel, func(s *shard) *redlock.Locker {
 		s.a.Demote()
 		s.c.TakeOver(s.early)
@@ -130,7 +130,7 @@ func storyHeirFromSnapshot(t *testing.T) string {
 	})
 }
 
-func storyFailoverInQuarantine(t *testing.T) string {
+func scenarioFailoverInQuarantine(t *testing.T) string {
 	return playPause(t, node.Sentinel, func(s *shard) *redlock.Locker {
 		s.grants(s.a, 1)
 		s.restartsWithoutLock(s.a)
@@ -140,7 +140,7 @@ func storyFailoverInQuarantine(t *testing.T) string {
 	})
 }
 
-func storyLongerLeases(t *testing.T) string {
+func scenarioLongerLeases(t *testing.T) string {
 	return playPause(t, node.Sentinel, func(s *shard) *redlock.Locker {
 		long := s.client(s.a, 1, redlock.WithMaxTTL(time.Minute), redlock.WithTTL(time.Minute))
 		require.NoError(s.t, long.Reseal(s.t.Context()))
@@ -156,7 +156,7 @@ func storyLongerLeases(t *testing.T) string {
 	})
 }
 
-func storyTwoFailovers(t *testing.T) string {
+func scenarioTwoFailovers(t *testing.T) string {
 	return playPause(t, node.Sentinel, func(s *shard) *redlock.Locker {
 		s.b.TakeOver(s.early)
 		s.grants(s.b, 2)
@@ -165,7 +165,7 @@ func storyTwoFailovers(t *testing.T) string {
 	})
 }
 
-func storyMasterBetween(t *testing.T) string {
+func scenarioMasterBetween(t *testing.T) string {
 	return playPause(t, node.Bucket, func(s *shard) *redlock.Locker {
 		s.b.TakeOver(s.early)
 		s.goesOn(s.b, 2)
@@ -177,7 +177,7 @@ func storyMasterBetween(t *testing.T) string {
 	})
 }
 
-func storyReplicaBetween(t *testing.T) string {
+func scenarioReplicaBetween(t *testing.T) string {
 	return playPause(t, node.Bucket, func(s *shard) *redlock.Locker {
 		rival := s.deposedBetween()
 		s.members.ListReplica(0, 2)
@@ -186,7 +186,7 @@ func storyReplicaBetween(t *testing.T) string {
 	})
 }
 
-func storyRestartedBetween(t *testing.T) string {
+func scenarioRestartedBetween(t *testing.T) string {
 	return playPause(t, node.Bucket, func(s *shard) *redlock.Locker {
 		s.b.TakeOver(s.early)
 		s.grants(s.b, 2)
@@ -200,7 +200,7 @@ func storyRestartedBetween(t *testing.T) string {
 	})
 }
 
-func storyStrayReplica(t *testing.T) string {
+func scenarioStrayReplica(t *testing.T) string {
 	return playPause(t, node.Bucket, func(s *shard) *redlock.Locker {
 		rival := s.deposedBetween()
 		s.members.ListDeposed(0, 1)
@@ -211,7 +211,7 @@ func storyStrayReplica(t *testing.T) string {
 
 // The old master has not stood down.
 
-func storyAnotherReplica(t *testing.T) string {
+func scenarioAnotherReplica(t *testing.T) string {
 	return playPause(t, node.Sentinel, func(s *shard) *redlock.Locker {
 		s.goesOn(s.a, 1)
 		s.c.TakeOver(s.early)
@@ -220,7 +220,7 @@ func storyAnotherReplica(t *testing.T) string {
 	})
 }
 
-func storyStillMaster(t *testing.T) string {
+func scenarioStillMaster(t *testing.T) string {
 	return playPause(t, node.Sentinel, func(s *shard) *redlock.Locker {
 		s.goesOn(s.a, 1)
 		s.c.TakeOver(s.early)
@@ -231,7 +231,7 @@ func storyStillMaster(t *testing.T) string {
 
 // It has, and the new master lacks a lease all the same.
 
-func storyOwnHistory(t *testing.T) string {
+func scenarioOwnHistory(t *testing.T) string {
 	return playPause(t, node.Endpoint, func(s *shard) *redlock.Locker {
 		s.a.TakeOver(s.early)
 		s.grants(s.a, 2)
@@ -242,7 +242,7 @@ func storyOwnHistory(t *testing.T) string {
 	})
 }
 
-func storyLaggingHeir(t *testing.T) string {
+func scenarioLaggingHeir(t *testing.T) string {
 	return playPause(t, node.Sentinel, func(s *shard) *redlock.Locker {
 		s.grants(s.a, 1)
 		s.handsOver(s.early)
@@ -250,7 +250,7 @@ func storyLaggingHeir(t *testing.T) string {
 	})
 }
 
-func storyFreedBacklog(t *testing.T) string {
+func scenarioFreedBacklog(t *testing.T) string {
 	return playPause(t, node.Sentinel, func(s *shard) *redlock.Locker {
 		s.grants(s.a, 1)
 		s.c.TakeOver(s.early)
@@ -261,7 +261,7 @@ func storyFreedBacklog(t *testing.T) string {
 	})
 }
 
-func storyOldEvicted(t *testing.T) string {
+func scenarioOldEvicted(t *testing.T) string {
 	return playPause(t, node.Sentinel, func(s *shard) *redlock.Locker {
 		s.grants(s.a, 1)
 		s.evicts(s.a, lockKey)
@@ -270,7 +270,7 @@ func storyOldEvicted(t *testing.T) string {
 	})
 }
 
-func storyHeirEvicted(t *testing.T) string {
+func scenarioHeirEvicted(t *testing.T) string {
 	return playPause(t, node.Sentinel, func(s *shard) *redlock.Locker {
 		s.grants(s.a, 1)
 		s.handsOver(s.a.Snapshot())
@@ -279,7 +279,7 @@ func storyHeirEvicted(t *testing.T) string {
 	})
 }
 
-func storyHeirAhead(t *testing.T) string {
+func scenarioHeirAhead(t *testing.T) string {
 	return playPause(t, node.Sentinel, func(s *shard) *redlock.Locker {
 		s.c.StepClock(time.Second / 2)
 		s.grants(s.a, 1)
@@ -290,7 +290,7 @@ func storyHeirAhead(t *testing.T) string {
 
 // playPause begins with one vote, whose master a is sealed. The rival that play returns tries for as long as the clients
 // of an old master stay with it.
-func playPause(t *testing.T, kind node.Kind, play func(*shard) *redlock.Locker) (sin string) {
+func playPause(t *testing.T, kind node.Kind, play func(*shard) *redlock.Locker) (violation string) {
 	synctest.Test(t, func(t *testing.T) {
 		mems := locktest.MemNodes(3)
 		s := &shard{t: t, kind: kind, servers: mems, a: mems[0], b: mems[1], c: mems[2]}
@@ -303,12 +303,12 @@ func playPause(t *testing.T, kind node.Kind, play func(*shard) *redlock.Locker) 
 		require.NoError(t, s.held.Err(), "the lease has ended before its rival came")
 		for began := time.Now(); s.held.Err() == nil && time.Since(began) < node.HeardFor; time.Sleep(50 * time.Millisecond) {
 			if _, err := rival.TryAcquire(t.Context(), "x"); err == nil && s.held.Err() == nil {
-				sin = "two holders"
+				violation = "two holders"
 				return
 			}
 		}
 	})
-	return sin
+	return violation
 }
 
 // shard is the servers of one vote.

@@ -157,8 +157,8 @@ func overFaultyLink(t *testing.T, f func(t *testing.T, l *redlock.Locker, link *
 	})
 }
 
-// storyRepeatRefused: the node grants each kind of acquire, and the connection breaks before the answer.
-func storyRepeatRefused(t *testing.T) (sin string) {
+// scenarioRepeatRefused: the node grants each kind of acquire, and the connection breaks before the answer.
+func scenarioRepeatRefused(t *testing.T) (violation string) {
 	overFaultyLink(t, func(t *testing.T, l *redlock.Locker, link *faultyLink, n *memnode.Node) {
 		ctx, once := t.Context(), redlock.WithWait(0)
 		for kind, acquire := range map[string]func(name string) (*redlock.Lease, error){
@@ -172,19 +172,19 @@ func storyRepeatRefused(t *testing.T) (sin string) {
 			link.plan(batchFault{op: backend.Acquire, dropReply: true})
 			lease, err := acquire(kind)
 			if err != nil {
-				sin = fmt.Sprintf("a free lock was refused (%s)", kind)
+				violation = fmt.Sprintf("a free lock was refused (%s)", kind)
 				continue
 			}
 			require.NoError(t, lease.Release(ctx))
 			require.NotContains(t, n.Keys(), "lock:"+kind)
 		}
 	})
-	return sin
+	return violation
 }
 
 // storyDroppedConn: an acquire is held in a connection, and more connections break than a pipeline
 // remembers, each before the server has read its kills.
-func storyDroppedConn(t *testing.T) (sin string) {
+func scenarioDroppedConn(t *testing.T) (violation string) {
 	overFaultyLink(t, func(t *testing.T, l *redlock.Locker, link *faultyLink, n *memnode.Node) {
 		held := make(chan struct{})
 		link.plan(batchFault{op: backend.Acquire, holdUntil: held})
@@ -198,14 +198,14 @@ func storyDroppedConn(t *testing.T) (sin string) {
 		require.Contains(t, n.Keys(), "lock:x", "its connection was never killed")
 		require.NoError(t, l.Do(t.Context(), "y", func(context.Context) error { return nil }))
 		if _, _, stands := n.Get("lock:x"); stands {
-			sin = "the key of a failed attempt was left to its TTL"
+			violation = "the key of a failed attempt was left to its TTL"
 		}
 	})
-	return sin
+	return violation
 }
 
 // storyShortDebts: the old connection cannot be killed, so one answered delete proves nothing.
-func storyShortDebts(t *testing.T) (sin string) {
+func scenarioShortDebts(t *testing.T) (violation string) {
 	overFaultyLink(t, func(t *testing.T, l *redlock.Locker, link *faultyLink, n *memnode.Node) {
 		n.Refuse(backend.Kill, errors.New("NOPERM this user has no permissions to run the 'client|kill' command"))
 		held := make(chan struct{})
@@ -217,14 +217,14 @@ func storyShortDebts(t *testing.T) (sin string) {
 		require.Contains(t, n.Keys(), "lock:x")
 		require.NoError(t, l.Do(t.Context(), "y", func(context.Context) error { return nil }))
 		if _, _, stands := n.Get("lock:x"); stands {
-			sin = "the delete was not repeated while the old connection may still write"
+			violation = "the delete was not repeated while the old connection may still write"
 		}
 	})
-	return sin
+	return violation
 }
 
-// storyStamp: an extend waits in a connection that cannot be killed, and arrives after the release.
-func storyStamp(t *testing.T) (sin string) {
+// scenarioStamp: an extend waits in a connection that cannot be killed, and arrives after the release.
+func scenarioStamp(t *testing.T) (violation string) {
 	overFaultyLink(t, func(t *testing.T, l *redlock.Locker, link *faultyLink, n *memnode.Node) {
 		n.Refuse(backend.Kill, errors.New("NOPERM this user has no permissions to run the 'client|kill' command"))
 		lease, err := l.Acquire(t.Context(), "x", redlock.WithoutRenewal())
@@ -236,28 +236,28 @@ func storyStamp(t *testing.T) (sin string) {
 		time.Sleep(time.Millisecond)
 		arrive(held)
 		if _, _, stands := n.Get("lock:x"); stands {
-			sin = "an extend that was stuck for longer than the node timeout brought its key back"
+			violation = "an extend that was stuck for longer than the node timeout brought its key back"
 		}
 	})
-	return sin
+	return violation
 }
 
-// storyKillsStrangers: the server restarted, and our old id is somebody else's.
-func storyKillsStrangers(t *testing.T) (sin string) {
+// scenarioKillsStrangers: the server restarted, and our old id is somebody else's.
+func scenarioKillsStrangers(t *testing.T) (violation string) {
 	overFaultyLink(t, func(t *testing.T, l *redlock.Locker, link *faultyLink, n *memnode.Node) {
 		n.Kill()
 		n.Start()
 		_, err := l.TryAcquire(t.Context(), "x") // it finds its connection broken
 		require.ErrorIs(t, err, redlock.ErrQuarantined)
 		if len(link.sentOf(backend.Kill)) > 0 {
-			sin = "a stranger's connection was killed"
+			violation = "a stranger's connection was killed"
 		}
 	})
-	return sin
+	return violation
 }
 
-// storyUnsharedDebt: what a reader could not release is deleted over the next connection.
-func storyUnsharedDebt(t *testing.T) (sin string) {
+// scenarioUnsharedDebt: what a reader could not release is deleted over the next connection.
+func scenarioUnsharedDebt(t *testing.T) (violation string) {
 	overFaultyLink(t, func(t *testing.T, l *redlock.Locker, link *faultyLink, n *memnode.Node) {
 		leaves, err := l.AcquireShared(t.Context(), "x")
 		require.NoError(t, err)
@@ -268,11 +268,11 @@ func storyUnsharedDebt(t *testing.T) (sin string) {
 		link.setCut(false)
 		time.Sleep(time.Second)
 		if readers, _ := n.Readers("lock:x"); !slices.Equal(readers, []string{stays.Token()}) {
-			sin = "what a reader left stands, and nobody will delete it"
+			violation = "what a reader left stands, and nobody will delete it"
 		}
 		require.NoError(t, stays.Release(t.Context()))
 	})
-	return sin
+	return violation
 }
 
 // farTrip is the round trip of the stories in which several batches are in flight.
@@ -294,20 +294,20 @@ func overFarNodes(t *testing.T, f func(t *testing.T, l *redlock.Locker, far *mem
 }
 
 // storyResumedAfterRelease: the far node answers an acquire with NOSCRIPT, when the release is in flight already.
-func storyResumedAfterRelease(t *testing.T) (sin string) {
+func scenarioResumedAfterRelease(t *testing.T) (violation string) {
 	overFarNodes(t, func(t *testing.T, l *redlock.Locker, far *memnode.Node) {
 		far.FlushScripts(backend.Acquire)
 		require.NoError(t, l.Do(t.Context(), "x", func(context.Context) error { return nil }, redlock.WithLabel("me")))
 		time.Sleep(time.Second)
 		if _, _, stands := far.Get("lock:x"); stands {
-			sin = "an acquire ran behind its release"
+			violation = "an acquire ran behind its release"
 		}
 	})
-	return sin
+	return violation
 }
 
 // storyResumedLate: the far node answers a poll with NOSCRIPT, when its waiters have given up and left the queue.
-func storyResumedLate(t *testing.T) (sin string) {
+func scenarioResumedLate(t *testing.T) (violation string) {
 	overFarNodes(t, func(t *testing.T, l *redlock.Locker, far *memnode.Node) {
 		defer hold(t, l, "x").Release(t.Context())
 		ctx, cancel := context.WithCancel(t.Context())
@@ -318,14 +318,14 @@ func storyResumedLate(t *testing.T) (sin string) {
 		join(ctx, l.Acquire, fair...) // a fair caller begins a poll
 		time.Sleep(10 * farTrip)
 		if len(far.Queued(backend.QueuePrefix+"lock:x", backend.EndsPrefix+"lock:x", 0)) > 0 {
-			sin = "a waiter that had left was put into the queue again"
+			violation = "a waiter that had left was put into the queue again"
 		}
 	})
-	return sin
+	return violation
 }
 
-// storyResumedUnchecked: the node loses its data between the two runs of an acquire.
-func storyResumedUnchecked(t *testing.T) (sin string) {
+// scenarioResumedUnchecked: the node loses its data between the two runs of an acquire.
+func scenarioResumedUnchecked(t *testing.T) (violation string) {
 	synctest.Test(t, func(t *testing.T) {
 		mems := locktest.InitialisedNodes(t, 1)
 		a, b := locktest.OverMem(t, mems), locktest.OverMem(t, mems)
@@ -336,14 +336,14 @@ func storyResumedUnchecked(t *testing.T) (sin string) {
 		mems[0].FlushScripts(backend.Acquire)
 		time.AfterFunc(farTrip/2, mems[0].Flush)
 		if _, err := b.TryAcquire(t.Context(), "x", redlock.WithLabel("me")); err == nil && held.Err() == nil {
-			sin = "a second holder, by a closing check from before the node forgot"
+			violation = "a second holder, by a closing check from before the node forgot"
 		}
 	})
-	return sin
+	return violation
 }
 
-// storyUnfitVotes: the user has lost the right to run scripts, as the connection check shows that goes with an acquire.
-func storyUnfitVotes(t *testing.T) (sin string) {
+// scenarioUnfitVotes: the user has lost the right to run scripts, as the connection check shows that goes with an acquire.
+func scenarioUnfitVotes(t *testing.T) (violation string) {
 	synctest.Test(t, func(t *testing.T) {
 		mems := locktest.InitialisedNodes(t, 1)
 		l := locktest.OverMem(t, mems, locktest.NoLog)
@@ -351,10 +351,10 @@ func storyUnfitVotes(t *testing.T) (sin string) {
 		time.Sleep(2 * time.Minute)
 		mems[0].Refuse(backend.Hello, errors.New("NOPERM this user has no permissions to run the 'eval' command"))
 		if _, err := l.TryAcquire(t.Context(), "x"); err == nil {
-			sin = "a lock was granted that cannot be released"
+			violation = "a lock was granted that cannot be released"
 		}
 	})
-	return sin
+	return violation
 }
 
 // A proxy hangs up on every connection that carries a delete, which is owed to it again and again.

@@ -26,11 +26,11 @@ import (
 const moment = 50 * time.Millisecond
 
 // queueStory runs f over three nodes that take a millisecond, and three processes.
-func queueStory(t *testing.T, f func(t *testing.T, mems []*memnode.Node, a, b, c *redlock.Locker) string) (sin string) {
+func queueScenario(t *testing.T, f func(t *testing.T, mems []*memnode.Node, a, b, c *redlock.Locker) string) (violation string) {
 	locktest.FairWorld(t, 3, 3, func(t *testing.T, mems []*memnode.Node, all []*redlock.Locker) {
-		sin = f(t, mems, all[0], all[1], all[2])
+		violation = f(t, mems, all[0], all[1], all[2])
 	})
-	return sin
+	return violation
 }
 
 // hold takes a lock on all nodes. Acquire returns with a majority, and the next caller could be first at the last node.
@@ -67,11 +67,11 @@ func isServed(got <-chan *redlock.Lease, d time.Duration) bool {
 	}
 }
 
-func unless(ok bool, sin string) string {
+func unless(ok bool, violation string) string {
 	if ok {
 		return ""
 	}
-	return sin
+	return violation
 }
 
 func loseQueue(n *memnode.Node) {
@@ -80,9 +80,9 @@ func loseQueue(n *memnode.Node) {
 	}
 }
 
-// storyUndoWakes: a failed attempt, which a minority granted, is undone while somebody waits.
-func storyUndoWakes(t *testing.T) string {
-	return queueStory(t, func(t *testing.T, mems []*memnode.Node, a, b, c *redlock.Locker) string {
+// scenarioUndoWakes: a failed attempt, which a minority granted, is undone while somebody waits.
+func scenarioUndoWakes(t *testing.T) string {
+	return queueScenario(t, func(t *testing.T, mems []*memnode.Node, a, b, c *redlock.Locker) string {
 		defer hold(t, a, "x").Release(t.Context())
 		join(t.Context(), b.Acquire)
 		mems[0].Delete("lock:x")
@@ -94,9 +94,9 @@ func storyUndoWakes(t *testing.T) string {
 	})
 }
 
-// storyWokenWaiterLeaves: the first waiter gives up while the release that wakes it is on its way.
-func storyWokenWaiterLeaves(t *testing.T) string {
-	return queueStory(t, func(t *testing.T, _ []*memnode.Node, a, b, c *redlock.Locker) string {
+// scenarioWokenWaiterLeaves: the first waiter gives up while the release that wakes it is on its way.
+func scenarioWokenWaiterLeaves(t *testing.T) string {
+	return queueScenario(t, func(t *testing.T, _ []*memnode.Node, a, b, c *redlock.Locker) string {
 		held := hold(t, a, "x")
 		ctx, cancel := context.WithCancel(t.Context())
 		first, second := join(ctx, b.Acquire), join(t.Context(), c.Acquire)
@@ -107,9 +107,9 @@ func storyWokenWaiterLeaves(t *testing.T) string {
 	})
 }
 
-// storyNoPoll: the lock is free, and no release has told anybody.
-func storyNoPoll(t *testing.T) string {
-	return queueStory(t, func(t *testing.T, mems []*memnode.Node, a, _, _ *redlock.Locker) string {
+// scenarioNoPoll: the lock is free, and no release has told anybody.
+func scenarioNoPoll(t *testing.T) string {
+	return queueScenario(t, func(t *testing.T, mems []*memnode.Node, a, _, _ *redlock.Locker) string {
 		for _, n := range mems {
 			n.Put("lock:x", "another", 9*time.Second)
 		}
@@ -121,9 +121,9 @@ func storyNoPoll(t *testing.T) string {
 	})
 }
 
-// storyNoPrune: the first of the queue is gone without a word.
-func storyNoPrune(t *testing.T) string {
-	return queueStory(t, func(t *testing.T, mems []*memnode.Node, a, b, c *redlock.Locker) string {
+// scenarioNoPrune: the first of the queue is gone without a word.
+func scenarioNoPrune(t *testing.T) string {
+	return queueScenario(t, func(t *testing.T, mems []*memnode.Node, a, b, c *redlock.Locker) string {
 		held := hold(t, a, "x")
 		join(t.Context(), b.Acquire)
 		second := join(t.Context(), c.Acquire)
@@ -136,9 +136,9 @@ func storyNoPrune(t *testing.T) string {
 	})
 }
 
-// storyArrivalTicket: one node loses the queue before the second waiter comes, and another node goes down.
-func storyArrivalTicket(t *testing.T) string {
-	return queueStory(t, func(t *testing.T, mems []*memnode.Node, a, b, c *redlock.Locker) string {
+// scenarioArrivalTicket: one node loses the queue before the second waiter comes, and another node goes down.
+func scenarioArrivalTicket(t *testing.T) string {
+	return queueScenario(t, func(t *testing.T, mems []*memnode.Node, a, b, c *redlock.Locker) string {
 		held := hold(t, a, "x")
 		first := join(t.Context(), b.Acquire)
 		loseQueue(mems[1])
@@ -150,9 +150,9 @@ func storyArrivalTicket(t *testing.T) string {
 	})
 }
 
-// storyFreshTicket: two of three nodes lose the queue while two wait, and the first waiter is the last to poll.
-func storyFreshTicket(t *testing.T) string {
-	return queueStory(t, func(t *testing.T, mems []*memnode.Node, a, b, c *redlock.Locker) string {
+// scenarioFreshTicket: two of three nodes lose the queue while two wait, and the first waiter is the last to poll.
+func scenarioFreshTicket(t *testing.T) string {
+	return queueScenario(t, func(t *testing.T, mems []*memnode.Node, a, b, c *redlock.Locker) string {
 		held := hold(t, a, "x")
 		first := join(t.Context(), b.Acquire, fair...)
 		time.Sleep(waiters.PollEvery/2 - moment)
@@ -166,9 +166,9 @@ func storyFreshTicket(t *testing.T) string {
 	})
 }
 
-// storyReleaseDeletes: somebody tries while the first waiter is slow to take its turn.
-func storyReleaseDeletes(t *testing.T) string {
-	return queueStory(t, func(t *testing.T, _ []*memnode.Node, a, b, _ *redlock.Locker) string {
+// scenarioReleaseDeletes: somebody tries while the first waiter is slow to take its turn.
+func scenarioReleaseDeletes(t *testing.T) string {
+	return queueScenario(t, func(t *testing.T, _ []*memnode.Node, a, b, _ *redlock.Locker) string {
 		held := hold(t, a, "x")
 		locktest.EnqueueDeadWaiter(t, b, "slow.1", 1)
 		require.NoError(t, held.Release(t.Context()))
@@ -177,9 +177,9 @@ func storyReleaseDeletes(t *testing.T) string {
 	})
 }
 
-// storyReservedVote: wake-ups arrive late, when another holds the lock on a quorum.
-func storyReservedVote(t *testing.T) string {
-	return queueStory(t, func(t *testing.T, mems []*memnode.Node, a, _, _ *redlock.Locker) string {
+// scenarioReservedVote: wake-ups arrive late, when another holds the lock on a quorum.
+func scenarioReservedVote(t *testing.T) string {
+	return queueScenario(t, func(t *testing.T, mems []*memnode.Node, a, _, _ *redlock.Locker) string {
 		for _, n := range mems[1:] {
 			n.Put("lock:x", "another", 9*time.Second)
 		}
@@ -194,9 +194,9 @@ func storyReservedVote(t *testing.T) string {
 	})
 }
 
-// storyKeepsPlace: two callers of one process came before that of another. Their TTLs differ, so there is no hand-over.
-func storyKeepsPlace(t *testing.T) string {
-	return queueStory(t, func(t *testing.T, _ []*memnode.Node, a, b, c *redlock.Locker) string {
+// scenarioKeepsPlace: two callers of one process came before that of another. Their TTLs differ, so there is no hand-over.
+func scenarioKeepsPlace(t *testing.T) string {
+	return queueScenario(t, func(t *testing.T, _ []*memnode.Node, a, b, c *redlock.Locker) string {
 		held := hold(t, a, "x")
 		first := join(t.Context(), b.Acquire)
 		join(t.Context(), b.Acquire, redlock.WithTTL(time.Second))
@@ -206,22 +206,22 @@ func storyKeepsPlace(t *testing.T) string {
 	})
 }
 
-// storyHopelessFirst: the TTL of the first waiter is shorter than its round trip.
-func storyHopelessFirst(t *testing.T) (sin string) {
+// scenarioHopelessFirst: the TTL of the first waiter is shorter than its round trip.
+func scenarioHopelessFirst(t *testing.T) (violation string) {
 	trips := []time.Duration{time.Millisecond, 15 * time.Millisecond, time.Millisecond}
 	locktest.FarWorld(t, trips, func(t *testing.T, _ []*memnode.Node, all []*redlock.Locker) {
 		held := hold(t, all[0], "x")
 		join(t.Context(), all[1].Acquire, redlock.WithTTL(10*time.Millisecond))
 		second := join(t.Context(), all[2].Acquire)
 		require.NoError(t, held.Release(t.Context()))
-		sin = unless(isServed(second, 5*time.Second), "a caller that cannot win holds up the queue")
+		violation = unless(isServed(second, 5*time.Second), "a caller that cannot win holds up the queue")
 	})
-	return sin
+	return violation
 }
 
-// storyInheritedNumber: a fair caller of another process comes between two of one process.
-func storyInheritedNumber(t *testing.T) string {
-	return queueStory(t, func(t *testing.T, _ []*memnode.Node, a, b, c *redlock.Locker) string {
+// scenarioInheritedNumber: a fair caller of another process comes between two of one process.
+func scenarioInheritedNumber(t *testing.T) string {
+	return queueScenario(t, func(t *testing.T, _ []*memnode.Node, a, b, c *redlock.Locker) string {
 		held := hold(t, a, "x")
 		q := locktest.NewFairTurns(t)
 		for i, l := range []*redlock.Locker{b, c, b} {
@@ -233,10 +233,10 @@ func storyInheritedNumber(t *testing.T) string {
 	})
 }
 
-// storyDepartedTurn: the same, and the first one gives up just before the wake-up. Its line is waiting for the answers
+// scenarioDepartedTurn: the same, and the first one gives up just before the wake-up. Its line is waiting for the answers
 // to a poll, so the nodes still have its number.
-func storyDepartedTurn(t *testing.T) string {
-	return queueStory(t, func(t *testing.T, _ []*memnode.Node, a, b, c *redlock.Locker) string {
+func scenarioDepartedTurn(t *testing.T) string {
+	return queueScenario(t, func(t *testing.T, _ []*memnode.Node, a, b, c *redlock.Locker) string {
 		held := hold(t, a, "x")
 		ctx, cancel := context.WithCancel(t.Context())
 		join(ctx, b.Acquire, fair...)
@@ -258,9 +258,9 @@ func withY(l *redlock.Locker) acquirer {
 	}
 }
 
-// storyNestedLocking: a multi-lock has the turn at x and waits for y, whose holder then wants x.
-func storyNestedLocking(t *testing.T) string {
-	return queueStory(t, func(t *testing.T, _ []*memnode.Node, a, b, c *redlock.Locker) string {
+// scenarioNestedLocking: a multi-lock has the turn at x and waits for y, whose holder then wants x.
+func scenarioNestedLocking(t *testing.T) string {
+	return queueScenario(t, func(t *testing.T, _ []*memnode.Node, a, b, c *redlock.Locker) string {
 		x, y := hold(t, a, "x"), hold(t, b, "y")
 		both := join(t.Context(), withY(c))
 		require.NoError(t, x.Release(t.Context()))
@@ -273,9 +273,9 @@ func storyNestedLocking(t *testing.T) string {
 	})
 }
 
-// storyBusyLocks: two processes take turns at both locks of a multi-lock, so that the two are never free together.
-func storyBusyLocks(t *testing.T) string {
-	return queueStory(t, func(t *testing.T, _ []*memnode.Node, a, b, c *redlock.Locker) string {
+// scenarioBusyLocks: two processes take turns at both locks of a multi-lock, so that the two are never free together.
+func scenarioBusyLocks(t *testing.T) string {
+	return queueScenario(t, func(t *testing.T, _ []*memnode.Node, a, b, c *redlock.Locker) string {
 		ctx, cancel := context.WithCancel(t.Context())
 		var all sync.WaitGroup
 		defer all.Wait()
@@ -294,9 +294,9 @@ func storyBusyLocks(t *testing.T) string {
 	})
 }
 
-// storyAskerBehind: a plain caller waits already when another asks for the lock.
-func storyAskerBehind(t *testing.T) string {
-	return queueStory(t, func(t *testing.T, _ []*memnode.Node, a, b, c *redlock.Locker) string {
+// scenarioAskerBehind: a plain caller waits already when another asks for the lock.
+func scenarioAskerBehind(t *testing.T) string {
+	return queueScenario(t, func(t *testing.T, _ []*memnode.Node, a, b, c *redlock.Locker) string {
 		held := hold(t, a, "x")
 		join(t.Context(), b.Acquire)
 		asker := join(t.Context(), c.Acquire, redlock.WithAsking())
@@ -306,9 +306,9 @@ func storyAskerBehind(t *testing.T) string {
 	})
 }
 
-// storyNoYield: the process that asked stands in no queue, and another caller of the holder's process waits.
-func storyNoYield(t *testing.T) string {
-	return queueStory(t, func(t *testing.T, _ []*memnode.Node, a, b, _ *redlock.Locker) string {
+// scenarioNoYield: the process that asked stands in no queue, and another caller of the holder's process waits.
+func scenarioNoYield(t *testing.T) string {
+	return queueScenario(t, func(t *testing.T, _ []*memnode.Node, a, b, _ *redlock.Locker) string {
 		held := hold(t, a, "x")
 		join(t.Context(), a.Acquire)
 		require.NoError(t, b.AskFor(t.Context(), "x"))
@@ -327,9 +327,9 @@ func tryLater(t *testing.T, l *redlock.Locker) <-chan *redlock.Lease {
 	return got
 }
 
-// storyOlderWaiter: an older client's waiter has waited for longest, and the queue is never empty.
-func storyOlderWaiter(t *testing.T) string {
-	return queueStory(t, func(t *testing.T, mems []*memnode.Node, a, b, c *redlock.Locker) string {
+// scenarioOlderWaiter: an older client's waiter has waited for longest, and the queue is never empty.
+func scenarioOlderWaiter(t *testing.T) string {
+	return queueScenario(t, func(t *testing.T, mems []*memnode.Node, a, b, c *redlock.Locker) string {
 		held := hold(t, a, "x")
 		mems[0].RegisterWaiter(backend.WakePrefix+"lock:x", backend.ChannelPrefix+"older", time.Minute)
 		first := join(t.Context(), b.Acquire)
@@ -340,9 +340,9 @@ func storyOlderWaiter(t *testing.T) string {
 	})
 }
 
-// storyNoNotify: a caller waits for a semaphore, and one of the permits is released.
-func storyNoNotify(t *testing.T) string {
-	return queueStory(t, func(t *testing.T, _ []*memnode.Node, a, b, _ *redlock.Locker) string {
+// scenarioNoNotify: a caller waits for a semaphore, and one of the permits is released.
+func scenarioNoNotify(t *testing.T) string {
+	return queueScenario(t, func(t *testing.T, _ []*memnode.Node, a, b, _ *redlock.Locker) string {
 		permit := func(l *redlock.Locker) acquirer {
 			return func(ctx context.Context, name string, opts ...redlock.LockOption) (*redlock.Lease, error) {
 				return redlock.NewSemaphore(l, name, 2).Acquire(ctx, opts...)

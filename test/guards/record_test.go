@@ -20,10 +20,10 @@ import (
 )
 
 // onThreeNodes runs a story in virtual time, on nodes that are ready.
-func onThreeNodes(t *testing.T, story func(t *testing.T, mems []*memnode.Node) string) (sin string) {
+func onThreeNodes(t *testing.T, story func(t *testing.T, mems []*memnode.Node) string) (violation string) {
 	t.Helper()
-	synctest.Test(t, func(t *testing.T) { sin = story(t, locktest.InitialisedNodes(t, 3)) })
-	return sin
+	synctest.Test(t, func(t *testing.T) { violation = story(t, locktest.InitialisedNodes(t, 3)) })
+	return violation
 }
 
 // runOnce runs an empty job on a new host.
@@ -50,8 +50,8 @@ func stallsAtRecord(t *testing.T, mems []*memnode.Node, d time.Duration, after b
 	}, redlock.WithNodeTimeout(time.Minute))
 }
 
-// storyLateRecord: a host stands still before it writes its run, until its lease is long over. Then it gives up.
-func storyLateRecord(t *testing.T) string {
+// scenarioLateRecord: a host stands still before it writes its run, until its lease is long over. Then it gives up.
+func scenarioLateRecord(t *testing.T) string {
 	return onThreeNodes(t, func(t *testing.T, mems []*memnode.Node) string {
 		ctx, cancel := context.WithTimeout(t.Context(), 12*time.Second)
 		defer cancel()
@@ -67,8 +67,8 @@ func storyLateRecord(t *testing.T) string {
 	})
 }
 
-// storyUnseenRun: a waiter has read nothing, another host runs the job, and the answers to the waiter's write are lost.
-func storyUnseenRun(t *testing.T) string {
+// scenarioUnseenRun: a waiter has read nothing, another host runs the job, and the answers to the waiter's write are lost.
+func scenarioUnseenRun(t *testing.T) string {
 	return onThreeNodes(t, func(t *testing.T, mems []*memnode.Node) string {
 		tick := redlock.WithTick(time.Now())
 		waiter := locktest.Through(t, mems, func(_ int, calls []backend.Call, replies []backend.Reply, next locktest.Run) error {
@@ -100,8 +100,8 @@ func sinIfRuns(t *testing.T, mems []*memnode.Node, opts ...redlock.LockOption) s
 	return ""
 }
 
-// storyOneRemembers: two nodes have lost the run, and the third is away for the first read alone.
-func storyOneRemembers(t *testing.T) string {
+// scenarioOneRemembers: two nodes have lost the run, and the third is away for the first read alone.
+func scenarioOneRemembers(t *testing.T) string {
 	return onThreeNodes(t, func(t *testing.T, mems []*memnode.Node) string {
 		tick := redlock.WithTick(time.Now())
 		require.NoError(t, runOnce(t, mems, tick))
@@ -124,16 +124,16 @@ func storyOneRemembers(t *testing.T) string {
 	})
 }
 
-// storyEarlierTick: a host comes for a tick that was missed, after the next one has run.
-func storyEarlierTick(t *testing.T) string {
+// scenarioEarlierTick: a host comes for a tick that was missed, after the next one has run.
+func scenarioEarlierTick(t *testing.T) string {
 	return onThreeNodes(t, func(t *testing.T, mems []*memnode.Node) string {
 		require.NoError(t, runOnce(t, mems, redlock.WithTick(time.Now())))
 		return sinIfRuns(t, mems, redlock.WithTick(time.Now().Add(-time.Hour)))
 	})
 }
 
-// storyTickAhead: one host's clock is a year ahead.
-func storyTickAhead(t *testing.T) string {
+// scenarioTickAhead: one host's clock is a year ahead.
+func scenarioTickAhead(t *testing.T) string {
 	return onThreeNodes(t, func(t *testing.T, mems []*memnode.Node) string {
 		_ = runOnce(t, mems, redlock.WithTick(time.Now().AddDate(1, 0, 0)))
 		if err := runOnce(t, mems, redlock.WithTick(time.Now())); err != nil {
@@ -143,8 +143,8 @@ func storyTickAhead(t *testing.T) string {
 	})
 }
 
-// storyLateAdmission: a host stands still after it has written its crash marker, until its lease is over.
-func storyLateAdmission(t *testing.T) string {
+// scenarioLateAdmission: a host stands still after it has written its crash marker, until its lease is over.
+func scenarioLateAdmission(t *testing.T) string {
 	return onThreeNodes(t, func(t *testing.T, mems []*memnode.Node) string {
 		lease, err := stallsAtRecord(t, mems, 15*time.Second, true).TryAcquire(t.Context(), "job", redlock.WithCrashPause(time.Minute), redlock.WithoutRenewal())
 		if err == nil && lease.Err() != nil {
@@ -154,8 +154,8 @@ func storyLateAdmission(t *testing.T) string {
 	})
 }
 
-// storyPauseAfterMaxHold: a holder is told to stop in the middle of its work, and releases.
-func storyPauseAfterMaxHold(t *testing.T) string {
+// scenarioPauseAfterMaxHold: a holder is told to stop in the middle of its work, and releases.
+func scenarioPauseAfterMaxHold(t *testing.T) string {
 	return onThreeNodes(t, func(t *testing.T, mems []*memnode.Node) string {
 		pause := redlock.WithCrashPause(time.Minute)
 		err := locktest.OverMem(t, mems).Do(t.Context(), "job", func(ctx context.Context) error {
@@ -170,8 +170,8 @@ func storyPauseAfterMaxHold(t *testing.T) string {
 	})
 }
 
-// storyFullDisk: one node stops taking writes while somebody holds the lock, and keeps the crash marker.
-func storyFullDisk(t *testing.T) string {
+// scenarioFullDisk: one node stops taking writes while somebody holds the lock, and keeps the crash marker.
+func scenarioFullDisk(t *testing.T) string {
 	return onThreeNodes(t, func(t *testing.T, mems []*memnode.Node) string {
 		pause := redlock.WithCrashPause(time.Minute)
 		lease, err := locktest.OverMem(t, mems, locktest.NoLog).Acquire(t.Context(), "job", pause)

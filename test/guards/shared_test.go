@@ -58,7 +58,7 @@ type sharing struct {
 	live          []given
 	forgot        bool // all nodes have, in this seed
 	reads, writes int  // since then
-	sin           string
+	violation     string
 }
 
 type given struct {
@@ -73,7 +73,7 @@ func (s *sharing) granted(lease *redlock.Lease, writes bool) {
 	s.live = slices.DeleteFunc(s.live, func(g given) bool { return g.lease.Err() != nil })
 	for _, g := range s.live {
 		if writes || g.writes {
-			s.sin = fmt.Sprintf("granted (writer: %v) while another (writer: %v) has it for %v", writes, g.writes, time.Until(g.lease.Until()))
+			s.violation = fmt.Sprintf("granted (writer: %v) while another (writer: %v) has it for %v", writes, g.writes, time.Until(g.lease.Until()))
 		}
 	}
 	s.live = append(s.live, given{lease, writes})
@@ -148,7 +148,7 @@ func share(t *testing.T, seeds uint64) (s *sharing) {
 			wg.Go(func() { s.forgetTogether(ctx, rand.New(rand.NewPCG(seed, 98)), mems) })
 			wg.Wait()
 		})
-		if s.sin != "" {
+		if s.violation != "" {
 			return s
 		}
 	}
@@ -160,7 +160,7 @@ func share(t *testing.T, seeds uint64) (s *sharing) {
 func TestNoWriterWithReaders(t *testing.T) {
 	testmain.Long(t)
 	s := share(t, 6)
-	require.Empty(t, s.sin)
+	require.Empty(t, s.violation)
 	require.Greater(t, s.reads, 100)
 	require.Greater(t, s.writes, 20)
 }
@@ -205,8 +205,8 @@ func TestNoWriterIsStarvedUnderFaults(t *testing.T) {
 	}
 }
 
-func storyReadersPass(t *testing.T) string {
-	return locktest.Story(t, func(t *testing.T, _ []*memnode.Node, a, b *redlock.Locker) (sin string) {
+func scenarioReadersPass(t *testing.T) string {
+	return locktest.Scenario(t, func(t *testing.T, _ []*memnode.Node, a, b *redlock.Locker) (violation string) {
 		stop := locktest.StartReaders(t, a)
 		defer stop()
 		time.Sleep(time.Second)
@@ -219,21 +219,21 @@ func storyReadersPass(t *testing.T) string {
 	})
 }
 
-func storyJoinsReaders(t *testing.T) (sin string) {
+func scenarioJoinsReaders(t *testing.T) (violation string) {
 	t.Helper()
 	locktest.SharedWorld(t, func(t *testing.T, mems []*memnode.Node, a, _ *redlock.Locker) {
 		reader, err := a.AcquireShared(t.Context(), "x")
 		require.NoError(t, err)
 		writer, err := locktest.OverMem(t, mems).TryAcquire(t.Context(), "x")
 		if err == nil && writer.Err() == nil && reader.Err() == nil {
-			sin = "a writer and a reader had the name"
+			violation = "a writer and a reader had the name"
 		}
 	})
-	return sin
+	return violation
 }
 
-func storyUpgrades(t *testing.T) string {
-	return locktest.Story(t, func(t *testing.T, _ []*memnode.Node, a, b *redlock.Locker) string {
+func scenarioUpgrades(t *testing.T) string {
+	return locktest.Scenario(t, func(t *testing.T, _ []*memnode.Node, a, b *redlock.Locker) string {
 		mine, err := a.AcquireShared(t.Context(), "x")
 		require.NoError(t, err)
 		other, err := b.AcquireShared(t.Context(), "x")

@@ -47,15 +47,15 @@ func restartUnder(t *testing.T, mems []*memnode.Node, holder *redlock.Locker) st
 	return secondHolder(t, leaked, lease)
 }
 
-func storyTestModeAnywhere(t *testing.T) string {
-	return locktest.Story(t, func(t *testing.T, mems []*memnode.Node, a, _ *redlock.Locker) string {
+func scenarioTestModeAnywhere(t *testing.T) string {
+	return locktest.Scenario(t, func(t *testing.T, mems []*memnode.Node, a, _ *redlock.Locker) string {
 		return restartUnder(t, mems, a)
 	})
 }
 
-// storyRefusalForgotten: two nodes have restarted empty, and the third fails after the leaked process has seen its seal.
-func storyRefusalForgotten(t *testing.T) string {
-	return locktest.Story(t, func(t *testing.T, mems []*memnode.Node, a, _ *redlock.Locker) string {
+// scenarioRefusalForgotten: two nodes have restarted empty, and the third fails after the leaked process has seen its seal.
+func scenarioRefusalForgotten(t *testing.T) string {
+	return locktest.Scenario(t, func(t *testing.T, mems []*memnode.Node, a, _ *redlock.Locker) string {
 		lease, err := a.Acquire(t.Context(), "x", redlock.WithoutRenewal())
 		require.NoError(t, err)
 		synctest.Wait()
@@ -69,7 +69,7 @@ func storyRefusalForgotten(t *testing.T) string {
 }
 
 // storyEndlessCopy: a test met the service in its first quarantine, and the variable leaks a week later.
-func storyEndlessCopy(t *testing.T) (sin string) {
+func scenarioEndlessCopy(t *testing.T) (violation string) {
 	synctest.Test(t, func(t *testing.T) {
 		mems := locktest.MemNodes(3)
 		service := func() *redlock.Locker {
@@ -85,7 +85,7 @@ func storyEndlessCopy(t *testing.T) (sin string) {
 		time.Sleep(time.Minute)
 		require.NoError(t, first.Close())
 		time.Sleep(7 * 24 * time.Hour)
-		sin = restartUnder(t, mems, service())
+		violation = restartUnder(t, mems, service())
 	})
-	return sin
+	return violation
 }

@@ -42,8 +42,8 @@ func sinIfRedeemed(t *testing.T, l *redlock.Locker, ticket string) string {
 	return ""
 }
 
-// storyTicketAgain: the giver's SET arrives after the ticket was redeemed, and the lease released.
-func storyTicketAgain(t *testing.T) string {
+// scenarioTicketAgain: the giver's SET arrives after the ticket was redeemed, and the lease released.
+func scenarioTicketAgain(t *testing.T) string {
 	return onThreeNodes(t, func(t *testing.T, mems []*memnode.Node) string {
 		l := locktest.OverMem(t, mems)
 		ticket, old := ticketOf(t, l)
@@ -55,8 +55,8 @@ func storyTicketAgain(t *testing.T) string {
 	})
 }
 
-// storyTicketSnapshot: all nodes come back from snapshots that were taken before the ticket was redeemed.
-func storyTicketSnapshot(t *testing.T) string {
+// scenarioTicketSnapshot: all nodes come back from snapshots that were taken before the ticket was redeemed.
+func scenarioTicketSnapshot(t *testing.T) string {
 	return onThreeNodes(t, func(t *testing.T, mems []*memnode.Node) string {
 		l := locktest.OverMem(t, mems, locktest.NoLog)
 		ticket, _ := ticketOf(t, l)
@@ -81,8 +81,8 @@ func givesUpMidway(t *testing.T, mems []*memnode.Node) context.Context {
 	return ctx
 }
 
-// storyLongTicket: a caller gives up while the nodes take its offer. Later its process crashes.
-func storyLongTicket(t *testing.T) string {
+// scenarioLongTicket: a caller gives up while the nodes take its offer. Later its process crashes.
+func scenarioLongTicket(t *testing.T) string {
 	return onThreeNodes(t, func(t *testing.T, mems []*memnode.Node) string {
 		l := locktest.OverMem(t, mems)
 		lease, err := l.Acquire(t.Context(), "x")
@@ -100,8 +100,8 @@ func storyLongTicket(t *testing.T) string {
 	})
 }
 
-// storyRedeemGivenUp: a caller gives up while the nodes take its ticket.
-func storyRedeemGivenUp(t *testing.T) string {
+// scenarioRedeemGivenUp: a caller gives up while the nodes take its ticket.
+func scenarioRedeemGivenUp(t *testing.T) string {
 	return onThreeNodes(t, func(t *testing.T, mems []*memnode.Node) string {
 		l := locktest.OverMem(t, mems)
 		ticket, _ := ticketOf(t, l)
@@ -117,8 +117,8 @@ func storyRedeemGivenUp(t *testing.T) string {
 	})
 }
 
-// storyForeignLongLock: another library holds the lock for an hour, and two nodes have lost its key.
-func storyForeignLongLock(t *testing.T) string {
+// scenarioForeignLongLock: another library holds the lock for an hour, and two nodes have lost its key.
+func scenarioForeignLongLock(t *testing.T) string {
 	return onThreeNodes(t, func(t *testing.T, mems []*memnode.Node) string {
 		mems[0].Put("lock:x", "foreign", time.Hour)
 		mems[1].Put("lock:x", "another", time.Hour)
@@ -130,9 +130,9 @@ func storyForeignLongLock(t *testing.T) string {
 	})
 }
 
-// storyOfferSwept: a Ticket call has failed, its undoing is lost, and the lease goes on. One of its two nodes restarts
+// scenarioOfferSwept: a Ticket call has failed, its undoing is lost, and the lease goes on. One of its two nodes restarts
 // empty, so that the offer looks like a dead ticket.
-func storyOfferSwept(t *testing.T) string {
+func scenarioOfferSwept(t *testing.T) string {
 	return onThreeNodes(t, func(t *testing.T, mems []*memnode.Node) string {
 		holder, other := locktest.OverMem(t, mems, locktest.NoLog), locktest.OverMem(t, mems, locktest.NoLog)
 		mems[2].Put("lock:x", "brief", time.Millisecond)

@@ -18,7 +18,7 @@ import (
 )
 
 // storyOldHandle: who has handed its lease over releases once more.
-func storyOldHandle(t *testing.T) (sin string) {
+func scenarioOldHandle(t *testing.T) (violation string) {
 	locktest.WakeWorld(t, func(t *testing.T, mems []*memnode.Node, a, _ *redlock.Locker) {
 		old, err := a.Acquire(t.Context(), "x")
 		require.NoError(t, err)
@@ -35,7 +35,7 @@ func storyOldHandle(t *testing.T) (sin string) {
 		synctest.Wait()
 		for _, n := range mems {
 			if token, _, _ := n.Get("lock:x"); token != lease.Token() {
-				sin = "a late Release of the old handle freed the lock"
+				violation = "a late Release of the old handle freed the lock"
 				return
 			}
 		}
@@ -44,11 +44,11 @@ func storyOldHandle(t *testing.T) (sin string) {
 		require.ErrorIs(t, old.Err(), redlock.ErrReleased)
 		require.NoError(t, lease.Release(t.Context()))
 	})
-	return sin
+	return violation
 }
 
-// storyStaleGift: the process stood still between the hand-over and its other end.
-func storyStaleGift(t *testing.T) (sin string) {
+// scenarioStaleGift: the process stood still between the hand-over and its other end.
+func scenarioStaleGift(t *testing.T) (violation string) {
 	synctest.Test(t, func(t *testing.T) {
 		clock := &suspendingClock{SuspendedClock: locktest.SuspendedClock{Start: time.Now()}}
 		l := locktest.OverMem(t, locktest.MemNodes(3), redlock.WithClock(clock))
@@ -64,10 +64,10 @@ func storyStaleGift(t *testing.T) (sin string) {
 		waiter.Wait()
 		require.NoError(t, err)
 		if second.Token() == first.Token() {
-			sin = "a lease that had ended was handed over as new"
+			violation = "a lease that had ended was handed over as new"
 		}
 	})
-	return sin
+	return violation
 }
 
 // suspendingClock is that of a machine which is suspended right after a reading.
@@ -81,9 +81,9 @@ func (c *suspendingClock) Instant() (mono, boot, wall time.Duration) {
 	return c.SuspendedClock.Instant()
 }
 
-// storyNoStandBack: eight callers of one process keep a name busy, and one of
+// scenarioNoStandBack: eight callers of one process keep a name busy, and one of
 // another wants it.
-func storyNoStandBack(t *testing.T) (sin string) {
+func scenarioNoStandBack(t *testing.T) (violation string) {
 	locktest.WakeWorld(t, func(t *testing.T, _ []*memnode.Node, a, b *redlock.Locker) {
 		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
 		defer cancel()
@@ -110,8 +110,8 @@ func storyNoStandBack(t *testing.T) (sin string) {
 		wg.Wait()
 		slices.Sort(waited)
 		if longest := waited[len(waited)-1]; longest > 250*time.Millisecond {
-			sin = fmt.Sprintf("a caller in another process starved for %v", longest)
+			violation = fmt.Sprintf("a caller in another process starved for %v", longest)
 		}
 	})
-	return sin
+	return violation
 }

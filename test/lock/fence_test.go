@@ -394,7 +394,7 @@ func BenchmarkFence(b *testing.B) {
 // Who has a name again and again has it by numbers of one block, and only each ninth time by the
 // script.
 func TestWhoComesBackHasNumbersLeft(t *testing.T) {
-	require.Empty(t, locktest.Story(t, func(t *testing.T, mems []*memnode.Node, a, _ *redlock.Locker) string {
+	require.Empty(t, locktest.Scenario(t, func(t *testing.T, mems []*memnode.Node, a, _ *redlock.Locker) string {
 		var all []redlock.Fence
 		ends := make(map[string]int)
 		for range 3 * protocol.FenceBlock {
@@ -436,7 +436,7 @@ func TestNumbersLeftBesideANodeThatHasNone(t *testing.T) {
 // The counters are ahead of the clocks, and a third node has a number that lies in the block: of an
 // attempt that reached it alone. Its next block must begin behind the numbers that were used.
 func TestBlocksDoNotOverlap(t *testing.T) {
-	require.Empty(t, locktest.Story(t, func(t *testing.T, mems []*memnode.Node, a, b *redlock.Locker) string {
+	require.Empty(t, locktest.Scenario(t, func(t *testing.T, mems []*memnode.Node, a, b *redlock.Locker) string {
 		away := func(err error, nodes ...int) {
 			for _, i := range nodes {
 				mems[i].Refuse(backend.Acquire, err)
@@ -521,7 +521,7 @@ func TestNumbersLeftBesideACounterFarAhead(t *testing.T) {
 // A process whose lease began inside a block leaves the name to others no later than any.
 func TestWhoHasFewNumbersLeftStandsBack(t *testing.T) {
 	for before := range 4 {
-		require.Empty(t, locktest.Story(t, func(t *testing.T, _ []*memnode.Node, a, b *redlock.Locker) string {
+		require.Empty(t, locktest.Scenario(t, func(t *testing.T, _ []*memnode.Node, a, b *redlock.Locker) string {
 			for range before {
 				locktest.GrantedFence(t, a)
 			}

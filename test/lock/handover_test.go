@@ -95,7 +95,7 @@ func TestHandOverNeedsTheSameLeaseOptions(t *testing.T) {
 
 // A broken lease that was handed on all the same ends soon after.
 func TestHandOverOfABrokenLease(t *testing.T) {
-	_ = locktest.Story(t, func(t *testing.T, _ []*memnode.Node, a, b *redlock.Locker) string {
+	_ = locktest.Scenario(t, func(t *testing.T, _ []*memnode.Node, a, b *redlock.Locker) string {
 		first, err := a.Acquire(t.Context(), "x")
 		require.NoError(t, err)
 		heir := locktest.NextHolder(t, a, first, func() { require.NoError(t, b.Break(t.Context(), "x", first.Token())) })

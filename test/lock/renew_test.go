@@ -270,7 +270,7 @@ func TestMinHoldOfALateAcquire(t *testing.T) {
 			return l.AcquireShared(ctx, "job", redlock.WithMinHold(900*time.Millisecond))
 		},
 	} {
-		require.Empty(t, locktest.Story(t, func(t *testing.T, mems []*memnode.Node, a, b *redlock.Locker) string {
+		require.Empty(t, locktest.Scenario(t, func(t *testing.T, mems []*memnode.Node, a, b *redlock.Locker) string {
 			delay := func(d time.Duration) {
 				for _, n := range mems {
 					n.Delay(d)

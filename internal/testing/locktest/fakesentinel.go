@@ -135,13 +135,13 @@ func TwoMasters(t *testing.T, before func(mems []*memnode.Node)) (mems []*memnod
 }
 
 // FindSecondHolder says whether a second holder of x was found.
-func FindSecondHolder(t *testing.T, l *redlock.Locker, held *redlock.Lease) (sin string) {
+func FindSecondHolder(t *testing.T, l *redlock.Locker, held *redlock.Lease) (violation string) {
 	t.Helper()
 	second, err := l.TryAcquire(t.Context(), "x")
 	if err == nil && held.Err() == nil {
 		_ = second.Release(t.Context())
-		sin = "an old master gave away what its successor had given"
+		violation = "an old master gave away what its successor had given"
 	}
 	require.NoError(t, held.Release(t.Context()))
-	return sin
+	return violation
 }

@@ -34,9 +34,9 @@ func GrantedFence(t *testing.T, l *redlock.Locker, opts ...redlock.LockOption) r
 // NoLog is for nodes that a test breaks.
 var NoLog = redlock.WithLogger(slog.New(slog.DiscardHandler))
 
-// Story runs f in virtual time, over three nodes and two clients of which the
+// Scenario runs f in virtual time, over three nodes and two clients of which the
 // second has its pipelines open.
-func Story(t *testing.T, f func(t *testing.T, mems []*memnode.Node, a, b *redlock.Locker) string, opts ...redlock.Option) (sin string) {
+func Scenario(t *testing.T, f func(t *testing.T, mems []*memnode.Node, a, b *redlock.Locker) string, opts ...redlock.Option) (violation string) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		mems := MemNodes(3)
@@ -45,9 +45,9 @@ func Story(t *testing.T, f func(t *testing.T, mems []*memnode.Node, a, b *redloc
 		StopListWatch(a, b) // the nodes are asked what the story asks, and no more
 		require.NoError(t, a.Init(t.Context()))
 		require.NoError(t, b.Do(t.Context(), "warm", func(context.Context) error { return nil }))
-		sin = f(t, mems, a, b)
+		violation = f(t, mems, a, b)
 	})
-	return sin
+	return violation
 }
 
 // InitialisedNodes is some nodes on which nobody holds a lock.

@@ -96,7 +96,7 @@ func (c *simClient) decided(h *protocol.State) {
 		c.writeBack(h)
 		return
 	}
-	if c.persists(h) {
+	if c.retrySplitVote(h) {
 		return
 	}
 	c.settled(h)
@@ -117,9 +117,9 @@ func (c *simClient) writeBack(h *protocol.State) {
 	})
 }
 
-// persists is how a simulated client settles a vote that was split: as owner.retrySplitVote does. It is
+// retrySplitVote is how a simulated client settles a vote that was split: as owner.retrySplitVote does. It is
 // false for a round that is over.
-func (c *simClient) persists(h *protocol.State) bool {
+func (c *simClient) retrySplitVote(h *protocol.State) bool {
 	refused := h.SplitVote(false)
 	if refused == nil {
 		return false

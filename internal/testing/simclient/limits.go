@@ -17,8 +17,8 @@ import (
 // (docs/safety.md) are broken one at a time, and it has to see two holders at once;
 // and where the lock claims to need no assumption, it must see none.
 
-// beyond is a run with something in it that the ordinary faults have not.
-type beyond struct {
+// limit is a run with something in it that the ordinary faults have not.
+type limit struct {
 	Name  string
 	M     mutant.Mutant
 	begin func(g *Simulation)                      // once, before anything happens
@@ -29,7 +29,7 @@ type beyond struct {
 }
 
 // Limits are the runs that go beyond the assumptions.
-var Limits = []beyond{
+var Limits = []limit{
 	{Name: "no quarantine", M: mutant.NoQuarantine},
 	{Name: "key deleted by hand", hit: func(g *Simulation) time.Duration {
 		for _, n := range g.Nodes {
@@ -112,9 +112,9 @@ func (g *Simulation) most() []int {
 	return g.Rand.Perm(n)[:majority(n)+g.Rand.IntN(n-majority(n)+1)]
 }
 
-// game makes the run of a seed. Only two holders are looked for: what is broken on
+// simulation makes the run of a seed. Only two holders are looked for: what is broken on
 // purpose may break fences first, or leave keys.
-func (b *beyond) game(seed uint64) *Simulation {
+func (b *limit) simulation(seed uint64) *Simulation {
 	g := New(seed, sim.Settings{Nodes: b.nodes})
 	for _, c := range g.clients {
 		c.fenced = false
@@ -127,17 +127,17 @@ func (b *beyond) game(seed uint64) *Simulation {
 		b.begin(g)
 	}
 	if b.hit != nil {
-		g.After(time.Duration(g.Rand.Int64N(int64(TTL))), func() { g.beyond(b) })
+		g.After(time.Duration(g.Rand.Int64N(int64(TTL))), func() { g.exceedLimit(b) })
 	}
 	return g
 }
 
-func (g *Simulation) beyond(b *beyond) {
+func (g *Simulation) exceedLimit(b *limit) {
 	if !g.lossy() {
 		return
 	}
 	g.Note("beyond: %s", b.Name)
-	g.After(b.hit(g)+time.Duration(g.Rand.Int64N(int64(TTL))), func() { g.beyond(b) })
+	g.After(b.hit(g)+time.Duration(g.Rand.Int64N(int64(TTL))), func() { g.exceedLimit(b) })
 }
 
 // Violated shadows the world's. A run that forgives cares only about two holders, and about the lemma if
@@ -148,11 +148,11 @@ func (g *Simulation) Violated(format string, args ...any) {
 	}
 }
 
-func (b *beyond) Test(t *testing.T) {
+func (b *limit) Test(t *testing.T) {
 	if b.holds {
 		grants, seeds := 0, max(*Seeds/10, 1)
 		for seed := range seeds {
-			g := b.game(uint64(*FirstSeed + seed))
+			g := b.simulation(uint64(*FirstSeed + seed))
 			g.Play()
 			require.Empty(t, g.Broken, "seed %d", *FirstSeed+seed)
 			grants += g.grants
@@ -170,9 +170,9 @@ func (b *beyond) Test(t *testing.T) {
 }
 
 // firstSeed is how many seeds it takes until two hold the name.
-func (b *beyond) firstSeed(from, budget int) int {
+func (b *limit) firstSeed(from, budget int) int {
 	for n := range budget {
-		g := b.game(uint64(from + n))
+		g := b.simulation(uint64(from + n))
 		if g.Play(); g.Broken != "" {
 			return n + 1
 		}

@@ -44,8 +44,8 @@ type member struct {
 	ahead  time.Duration       // by how much the clock was put forward for good
 }
 
-// field is the nodes.
-type field struct {
+// testbed is the nodes.
+type testbed struct {
 	members []*member
 	prefix  string
 	kind    string
@@ -63,8 +63,8 @@ type field struct {
 func quietLog() *slog.Logger { return slog.New(slog.DiscardHandler) }
 
 // newField starts or connects what the attack is made on, and seals it.
-func newField(ctx context.Context, c Config) (_ *field, err error) {
-	f := &field{prefix: "chaos-" + uuid.NewString()[:8] + ":", kind: "redis-servers"}
+func newField(ctx context.Context, c Config) (_ *testbed, err error) {
+	f := &testbed{prefix: "chaos-" + uuid.NewString()[:8] + ":", kind: "redis-servers"}
 	defer func() {
 		if err != nil {
 			f.close()
@@ -99,7 +99,7 @@ func newField(ctx context.Context, c Config) (_ *field, err error) {
 }
 
 // open puts a proxy before each master.
-func (f *field) open(nodes []redlock.Node) error {
+func (f *testbed) open(nodes []redlock.Node) error {
 	for i, m := range f.members {
 		if m.crew != nil {
 			continue // it has its own
@@ -122,7 +122,7 @@ func (f *field) open(nodes []redlock.Node) error {
 }
 
 // seal prepares the nodes. That is no part of the attack, and a Cluster has many seals, so it has its time.
-func (f *field) seal(ctx context.Context, c Config, nodes []redlock.Node) (err error) {
+func (f *testbed) seal(ctx context.Context, c Config, nodes []redlock.Node) (err error) {
 	opts := append(c.options(), redlock.WithKeyPrefix(f.prefix))
 	if f.locker, err = redlock.New(nodes, opts...); err != nil {
 		return err
@@ -135,7 +135,7 @@ func (f *field) seal(ctx context.Context, c Config, nodes []redlock.Node) (err e
 }
 
 // start starts n servers, with clocks that can be set if there is what that takes.
-func (f *field) start(ctx context.Context, n int) (err error) {
+func (f *testbed) start(ctx context.Context, n int) (err error) {
 	if f.dir, err = os.MkdirTemp("", "redlock-clocks-"); err != nil {
 		return err
 	}
@@ -168,7 +168,7 @@ func serverOptions(p file) redisproc.Options {
 }
 
 // close takes everything down. A user's nodes lose what the attack wrote there.
-func (f *field) close() {
+func (f *testbed) close() {
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
 	if f.locker != nil {
@@ -217,7 +217,7 @@ func tell(ctx context.Context, addr string, args ...any) error {
 
 // keys are what stands on a node of the attack's locks: all but the seal and the
 // quarantine, which are the node's own.
-func (f *field) keys(ctx context.Context, c *redis.Client) ([]string, error) {
+func (f *testbed) keys(ctx context.Context, c *redis.Client) ([]string, error) {
 	var keys []string
 	for _, match := range []string{f.tag + f.prefix + "*", f.tag + "redlock:?:" + f.prefix + "*"} {
 		scan := c.Scan(ctx, 0, match, 1000).Iterator()
@@ -233,7 +233,7 @@ func (f *field) keys(ctx context.Context, c *redis.Client) ([]string, error) {
 }
 
 // leftovers are the keys that are on the nodes now.
-func (f *field) leftovers(ctx context.Context, now clock) ([]judge.Leftover, error) {
+func (f *testbed) leftovers(ctx context.Context, now clock) ([]judge.Leftover, error) {
 	var left []judge.Leftover
 	for _, m := range slices.Concat(f.members, f.added()) {
 		if m.crew != nil {
@@ -267,7 +267,7 @@ func (f *field) leftovers(ctx context.Context, now clock) ([]judge.Leftover, err
 }
 
 // leftover looks at a key. stays: it may be there, or is not any more.
-func (f *field) leftover(ctx context.Context, c *redis.Client, key string) (l judge.Leftover, stays bool, err error) {
+func (f *testbed) leftover(ctx context.Context, c *redis.Client, key string) (l judge.Leftover, stays bool, err error) {
 	l.Key = key
 	value := c.Get(ctx, key).Val() // before the TTL, which tells whether the key has ended meanwhile
 	if l.TTL, err = c.PTTL(ctx, key).Result(); err != nil {
@@ -298,7 +298,7 @@ func isOfQueue(key, value string) bool {
 }
 
 // sound says which nodes are sealed, out of quarantine and answer.
-func (f *field) sound(ctx context.Context) []bool {
+func (f *testbed) sound(ctx context.Context) []bool {
 	all := make([]bool, len(f.members))
 	for i, report := range f.locker.Check(ctx) {
 		all[i] = report.OK
