@@ -117,5 +117,5 @@ func SeemNear(l *redlock.Locker) {
 	}
 }
 
-// SpotOf returns what decides the bucket of a lease's keys in a Cluster.
-func SpotOf(lease *redlock.Lease) string { return *peek[string](lease, "owner", "state", "Spot") }
+// RoutingKeyOf returns what decides the bucket of a lease's keys in a Cluster.
+func RoutingKeyOf(lease *redlock.Lease) string { return *peek[string](lease, "owner", "state", "RoutingKey") }
