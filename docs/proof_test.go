@@ -55,10 +55,10 @@ func linesOf(t *testing.T, word string, do func(path, line string), endings ...s
 	}))
 }
 
-// testsByFolder returns the names of all tests, examples and stories of the repository.
+// testsByFolder returns the names of all tests, examples and scenarios of the repository.
 func testsByFolder(t *testing.T) map[string][]string {
 	t.Helper()
-	declared := regexp.MustCompile(`^func ((?:Test|Fuzz|Benchmark|Example|story)[A-Z]\w*)\(`)
+	declared := regexp.MustCompile(`^func ((?:Test|Fuzz|Benchmark|Example|scenario)[A-Z]\w*)\(`)
 	all := make(map[string][]string)
 	linesOf(t, "func ", func(path, line string) {
 		if m := declared.FindStringSubmatch(line); m != nil && strings.HasSuffix(path, "_test.go") {
@@ -68,10 +68,10 @@ func testsByFolder(t *testing.T) map[string][]string {
 	return all
 }
 
-// TestHouseProofNames: every test and story that a page names is there.
+// TestHouseProofNames: every test and scenario that a page names is there.
 func TestHouseProofNames(t *testing.T) {
 	all := slices.Concat(slices.Collect(maps.Values(testsByFolder(t)))...)
-	named := regexp.MustCompile(`\b(?:Test|story)[A-Z]\w*…?`)
+	named := regexp.MustCompile(`\b(?:Test|scenario)[A-Z]\w*…?`)
 	pattern := regexp.MustCompile("-run (?:\"[^\"]+\"|[^ `\n]+)") // TestHouseProofCommands checks these
 	cited := 0
 	for _, path := range proofPages {
@@ -161,8 +161,8 @@ func TestHouseProofPromises(t *testing.T) {
 
 // guard is a case of the mutation tests: the mutant's name, and the tests that catch it.
 type guard struct {
-	name, story string
-	simulated   bool
+	name, scenario string
+	simulated      bool
 }
 
 // guards parses the cases of test/guards/mutants_test.go.
@@ -185,8 +185,8 @@ func guards(t *testing.T) (all []guard) {
 					require.NoError(t, err)
 				case "seeds":
 					g.simulated = true
-				case "story":
-					g.story = pair.Value.(*ast.Ident).Name
+				case "scenario":
+					g.scenario = pair.Value.(*ast.Ident).Name
 				}
 			}
 			all = append(all, g)
@@ -213,8 +213,8 @@ func TestHouseProofMutants(t *testing.T) {
 		if g.simulated {
 			by = append(by, "simulator")
 		}
-		if g.story != "" {
-			by = append(by, "`"+g.story+"`")
+		if g.scenario != "" {
+			by = append(by, "`"+g.scenario+"`")
 		}
 		want := strings.Join(by, ", ")
 		if cells := rows[g.name]; cells == nil {

@@ -23,7 +23,7 @@ type cell struct {
 	value string
 }
 
-// store is a resource with a sin.
+// store is a resource with a violation.
 type store struct {
 	mu        sync.Mutex
 	m         map[string]cell
@@ -105,7 +105,7 @@ func (s *store) Write(_ context.Context, key string, n uint64, value string) err
 	return nil
 }
 
-// Reopen is for a store that keeps its values, and, but for the sin, its numbers.
+// Reopen is for a store that keeps its values, and, but for the violation, its numbers.
 func (s *store) Reopen(context.Context) (Resource, error) {
 	again := newStore(s.violation)
 	for key, c := range s.m {

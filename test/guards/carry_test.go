@@ -13,7 +13,7 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 )
 
-// The stories of what a change of the nodes takes along.
+// The scenarios of what a change of the nodes takes along.
 
 // moveScenario runs f over three old nodes and three new ones, whose clocks are behind. move returns the error of the
 // Reconfigure from was to now.

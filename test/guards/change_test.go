@@ -11,12 +11,12 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 )
 
-// The stories of commands that meet each other, in virtual time. Each begins with the list "012".
+// The scenarios of commands that meet each other, in virtual time. Each begins with the list "012".
 
-// twoLists plays a story, which returns whether two lists grant at its end.
-func twoLists(t *testing.T, story func(t *testing.T, f *locktest.Fleet) bool) (violation string) {
+// twoLists plays a scenario, which returns whether two lists grant at its end.
+func twoLists(t *testing.T, scenario func(t *testing.T, f *locktest.Fleet) bool) (violation string) {
 	synctest.Test(t, func(t *testing.T) {
-		if story(t, locktest.NewFleet(t, "012")) {
+		if scenario(t, locktest.NewFleet(t, "012")) {
 			violation = "two lists grant locks"
 		}
 	})

@@ -84,7 +84,7 @@ func scenarioEarlyWord(t *testing.T) (violation string) {
 	return violation
 }
 
-// storyBucketSeal is hazard H11: the master of a bucket is replaced by a copy
+// scenarioBucketSeal is hazard H11: the master of a bucket is replaced by a copy
 // that lacks a lock.
 func scenarioBucketSeal(t *testing.T) (violation string) {
 	synctest.Test(t, func(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 )
 
-// storyRolledBack is an address that is led back to the old master, which ran on. The client that asks there
+// scenarioRolledBack is an address that is led back to the old master, which ran on. The client that asks there
 // first has never met the successor.
 func scenarioRolledBack(t *testing.T) (violation string) {
 	synctest.Test(t, func(t *testing.T) {
@@ -37,7 +37,7 @@ func scenarioRolledBack(t *testing.T) (violation string) {
 	return violation
 }
 
-// storyEarlyHandOver is a failover by hand right after the holder has connected.
+// scenarioEarlyHandOver is a failover by hand right after the holder has connected.
 func scenarioEarlyHandOver(t *testing.T) (violation string) {
 	synctest.Test(t, func(t *testing.T) {
 		p := locktest.NewPromotion(t)
@@ -56,7 +56,7 @@ func scenarioEarlyHandOver(t *testing.T) (violation string) {
 	return violation
 }
 
-// storyDroppedReplica is a cut in which the old master drops its silent replica long before repl-timeout.
+// scenarioDroppedReplica is a cut in which the old master drops its silent replica long before repl-timeout.
 func scenarioDroppedReplica(t *testing.T) (violation string) {
 	synctest.Test(t, func(t *testing.T) {
 		p := locktest.NewPromotion(t)

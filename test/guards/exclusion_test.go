@@ -129,7 +129,7 @@ func scenarioLostAnswer(t *testing.T) string {
 	})
 }
 
-// scenarioLostAnswerWhileRenewing is storyLostAnswer with automatic renewal. B begins at several moments of the
+// scenarioLostAnswerWhileRenewing is scenarioLostAnswer with automatic renewal. B begins at several moments of the
 // lease's last 250 ms.
 func scenarioLostAnswerWhileRenewing(t *testing.T) (overlap string) {
 	for begins := 765; begins < 1000 && overlap == ""; begins += 20 {
@@ -282,7 +282,7 @@ func scenarioOwnerless(t *testing.T) string {
 }
 
 func TestOneHolder(t *testing.T) {
-	for name, story := range map[string]func(*testing.T) string{
+	for name, scenario := range map[string]func(*testing.T) string{
 		"lost answer":                  scenarioLostAnswer,
 		"lost answer while renewing":   scenarioLostAnswerWhileRenewing,
 		"shorter TTL":                  scenarioShorterTTL,
@@ -294,7 +294,7 @@ func TestOneHolder(t *testing.T) {
 		"promoted copy":                scenarioAnyHeir,
 		"late reader":                  scenarioLateReader,
 	} {
-		t.Run(name, func(t *testing.T) { require.Empty(t, story(t)) })
+		t.Run(name, func(t *testing.T) { require.Empty(t, scenario(t)) })
 	}
 }
 
@@ -311,7 +311,7 @@ func overLinks(t *testing.T, servers []*redisproc.Server, opts ...redlock.Option
 	l, err := redlock.New(nodes, opts...)
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = l.Close() })
-	locktest.StopListWatch(l) // the nodes are asked what the story asks, and no more
+	locktest.StopListWatch(l) // the nodes are asked what the scenario asks, and no more
 	require.NoError(t, l.Init(t.Context()))
 	require.NoError(t, l.Do(t.Context(), "warm", func(context.Context) error { return nil }))
 	return l, links
@@ -324,7 +324,7 @@ func twoHolders(first, second *redlock.Lease) string {
 	return ""
 }
 
-// scenarioRealLostAnswer is storyLostAnswer.
+// scenarioRealLostAnswer is scenarioLostAnswer.
 func scenarioRealLostAnswer(t *testing.T) string {
 	const ttl = 4 * time.Second
 	ctx, servers := t.Context(), redistest.Start(t, 3, redisproc.Options{})
@@ -354,7 +354,7 @@ func scenarioRealLostAnswer(t *testing.T) string {
 	return twoHolders(first, second)
 }
 
-// scenarioRealLateDelete is storyLateDelete.
+// scenarioRealLateDelete is scenarioLateDelete.
 func scenarioRealLateDelete(t *testing.T) string {
 	const ttl = 4 * time.Second
 	ctx, servers := t.Context(), redistest.Start(t, 3, redisproc.Options{})
@@ -385,10 +385,10 @@ func scenarioRealLateDelete(t *testing.T) string {
 
 func TestOneHolderOnRealServers(t *testing.T) {
 	testmain.Long(t)
-	for name, story := range map[string]func(*testing.T) string{"lost answer": scenarioRealLostAnswer, "late delete": scenarioRealLateDelete} {
+	for name, scenario := range map[string]func(*testing.T) string{"lost answer": scenarioRealLostAnswer, "late delete": scenarioRealLateDelete} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			require.Empty(t, story(t))
+			require.Empty(t, scenario(t))
 		})
 	}
 }

@@ -29,7 +29,7 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/redistest"
 )
 
-// storySilentReplica is a cut through everything: on the old master's side the address goes
+// scenarioSilentReplica is a cut through everything: on the old master's side the address goes
 // on leading there. Only its replica, which was promoted on the other side, is missing.
 func scenarioSilentReplica(t *testing.T) (violation string) {
 	synctest.Test(t, func(t *testing.T) {
@@ -57,7 +57,7 @@ func scenarioSilentReplica(t *testing.T) (violation string) {
 	return violation
 }
 
-// storyLedBack is an address that leads to the promoted replica for a while and then back to
+// scenarioLedBack is an address that leads to the promoted replica for a while and then back to
 // the old master, which nobody stopped.
 func scenarioLedBack(t *testing.T) (violation string) {
 	synctest.Test(t, func(t *testing.T) {
@@ -163,7 +163,7 @@ func scenarioPlainHeir(t *testing.T) (violation string) {
 	return violation
 }
 
-// storyLaxScripts is the same on Redis 6.2.6, where min-replicas-to-write does not bind what
+// scenarioLaxScripts is the same on Redis 6.2.6, where min-replicas-to-write does not bind what
 // scripts write, such as an extend.
 func scenarioLaxScripts(t *testing.T) (violation string) {
 	if beside(t, func(old *memnode.Node) { old.MinReplicas(false) }) {
@@ -218,7 +218,7 @@ func (c *cutOff) double(t *testing.T) (double bool) {
 	return double
 }
 
-// storyLastAsked: the successor of an old master that goes on is itself replaced, by
+// scenarioLastAsked: the successor of an old master that goes on is itself replaced, by
 // hand, and stands down.
 func scenarioLastAsked(t *testing.T) (violation string) {
 	synctest.Test(t, func(t *testing.T) {
@@ -276,7 +276,7 @@ func (d wayDialer) carry(calls []backend.Call, replies []backend.Reply, next loc
 	return next(calls, replies)
 }
 
-// storyAnyHeir: of a holder's three votes one is a group whose old master goes on, where
+// scenarioAnyHeir: of a holder's three votes one is a group whose old master goes on, where
 // its key has ended. While it loses another vote, a second client has that old master's,
 // which stands down then, and waits for the other vote.
 func scenarioAnyHeir(t *testing.T) (violation string) {
@@ -414,7 +414,7 @@ func scenarioFirstSentinel(t *testing.T) (violation string) {
 	return violation
 }
 
-// storyKeptPipelines is hazard H12: a client has a connection to the old master, which
+// scenarioKeptPipelines is hazard H12: a client has a connection to the old master, which
 // still serves, and all sentinels know of the new one.
 func scenarioKeptPipelines(t *testing.T) (violation string) {
 	synctest.Test(t, func(t *testing.T) {
@@ -481,7 +481,7 @@ func scenarioCopyCounts(t *testing.T) (violation string) {
 	return violation
 }
 
-// storyOldTerm is hazard H11 in a master that is back: it was frozen or cut off, and
+// scenarioOldTerm is hazard H11 in a master that is back: it was frozen or cut off, and
 // another one granted meanwhile. It did not restart, so its replid is what it was. The
 // clocks of its sentinels were set since, so that the times that they tell are no help.
 func scenarioOldTerm(t *testing.T) (violation string) {
@@ -529,7 +529,7 @@ func slotBack(t *testing.T, lost ...string) (violation string) {
 	return violation
 }
 
-// storyNamedAnew: the sentinels know nothing of the failover any more. They were told to
+// scenarioNamedAnew: the sentinels know nothing of the failover any more. They were told to
 // monitor the old master anew, or restored from a time before.
 func scenarioNamedAnew(t *testing.T) (violation string) {
 	for _, running := range []bool{false, true} {

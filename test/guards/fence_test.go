@@ -174,7 +174,7 @@ func scenarioOldNumbers(t *testing.T) string {
 	}, redlock.WithFencing())
 }
 
-// storyOldEnd: B's fencing token is 3 s ahead, by the clock of node 2. Node 1 is set back to before B's
+// scenarioOldEnd: B's fencing token is 3 s ahead, by the clock of node 2. Node 1 is set back to before B's
 // grant. A's next attempt asks node 0 at once, and reaches node 1 when that is just out of quarantine.
 func scenarioOldEnd(t *testing.T) (violation string) {
 	synctest.Test(t, func(t *testing.T) {

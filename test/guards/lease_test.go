@@ -21,7 +21,7 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 )
 
-// The stories of the mutants: each tells what went wrong, or "" when nothing did.
+// The scenarios of the mutants: each tells what went wrong, or "" when nothing did.
 
 func scenarioWonLate(t *testing.T) string {
 	return locktest.Scenario(t, func(t *testing.T, mems []*memnode.Node, a, _ *redlock.Locker) string {
@@ -235,7 +235,7 @@ func scenarioNoMargin(t *testing.T) string {
 	})
 }
 
-// storyOneClock: the machine sleeps for a minute, in which Go's clock stands still.
+// scenarioOneClock: the machine sleeps for a minute, in which Go's clock stands still.
 func scenarioOneClock(t *testing.T) (violation string) {
 	synctest.Test(t, func(t *testing.T) {
 		clock := &locktest.SuspendedClock{Start: time.Now()}
@@ -408,7 +408,7 @@ func scenarioBlindGift(t *testing.T) string {
 	})
 }
 
-// storyShortCounter: the clocks of two nodes are hours apart, as a long quarantine allows,
+// scenarioShortCounter: the clocks of two nodes are hours apart, as a long quarantine allows,
 // and the first grant's counter is looked for after an hour.
 func scenarioShortCounter(t *testing.T) (violation string) {
 	synctest.Test(t, func(t *testing.T) {
@@ -443,7 +443,7 @@ func scenarioExtendsFirst(t *testing.T) string {
 	})
 }
 
-// storyAnyGroup: one locks two names of two groups as one lease, another the second
+// scenarioAnyGroup: one locks two names of two groups as one lease, another the second
 // name by itself.
 func scenarioAnyGroup(t *testing.T) (violation string) {
 	t.Helper()

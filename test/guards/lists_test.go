@@ -190,7 +190,7 @@ func playLists(t *testing.T, seed uint64) (violation string, log []string) {
 	return violation, log
 }
 
-// storyLists is some runs, in which each guard is missed.
+// scenarioLists is some runs, in which each guard is missed.
 func scenarioLists(t *testing.T) (violation string) {
 	for seed := uint64(0); seed < 5 && violation == ""; seed++ {
 		violation, _ = playLists(t, seed)

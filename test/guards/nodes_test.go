@@ -26,7 +26,7 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
-// bareMajority is the story of a node that restarts empty under a lease that
+// bareMajority is the scenario of a node that restarts empty under a lease that
 // stands on a bare majority, and says what a second client got meanwhile.
 func bareMajority(t *testing.T) (second error) {
 	t.Helper()
@@ -150,7 +150,7 @@ func (d sealsDialer) carry(calls []backend.Call, replies []backend.Reply, next l
 	return next(calls, replies)
 }
 
-// storySealAtOnce: three new nodes refuse their seal for ten seconds, or break the
+// scenarioSealAtOnce: three new nodes refuse their seal for ten seconds, or break the
 // connection that carries it. The wait between two tries grows from 10 ms to a second.
 func scenarioSealAtOnce(t *testing.T) (violation string) {
 	for _, cut := range []bool{false, true} {
@@ -210,9 +210,9 @@ func scenarioSealAge(t *testing.T) (violation string) {
 	return violation
 }
 
-// The stories of a change of the list, in virtual time.
+// The scenarios of a change of the list, in virtual time.
 
-// storyOldStaysOpen: the operator reaches the new list and one node of the old one,
+// scenarioOldStaysOpen: the operator reaches the new list and one node of the old one,
 // and a client of that works on with the others.
 func scenarioOldStaysOpen(t *testing.T) (violation string) {
 	synctest.Test(t, func(t *testing.T) {
@@ -275,7 +275,7 @@ func (d heldSeals) carry(calls []backend.Call, replies []backend.Reply, next loc
 	return next(calls, replies)
 }
 
-// storyUndoAtOnce: the second phase of a change is on its way when somebody takes
+// scenarioUndoAtOnce: the second phase of a change is on its way when somebody takes
 // the change back, and arrives in the middle of that.
 func scenarioUndoAtOnce(t *testing.T) (violation string) {
 	synctest.Test(t, func(t *testing.T) {
@@ -328,7 +328,7 @@ func TestSentinelPromotesALaggingReplica(t *testing.T) {
 	require.Less(t, after[len(after)-1], seal.Quarantine(time.Second)+locktest.ShortLag+time.Second+2*locktest.RealTimeout, "with a look-up and a connection")
 }
 
-// storyNoWitness is hazard H21 after a change of the list is complete: two of the old
+// scenarioNoWitness is hazard H21 after a change of the list is complete: two of the old
 // nodes forget that, and are cut off with a client that has the old list yet.
 func scenarioNoWitness(t *testing.T) (violation string) {
 	for what, forget := range map[string]func(n *memnode.Node, before memnode.Snapshot){
@@ -398,7 +398,7 @@ func scenarioShortSeal(t *testing.T) (violation string) {
 	return violation
 }
 
-// storySlowSealer is hazard H22 twice: a node restarts with a clock that is set only later,
+// scenarioSlowSealer is hazard H22 twice: a node restarts with a clock that is set only later,
 // which ends its quarantine, and whoever sealed it has a clock that is late as well.
 func scenarioSlowSealer(t *testing.T) (violation string) {
 	synctest.Test(t, func(t *testing.T) {

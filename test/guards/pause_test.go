@@ -15,7 +15,7 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 )
 
-// This file has a story for each condition under which a quarantine is spared, shortened or ended. In each, all other
+// This file has a scenario for each condition under which a quarantine is spared, shortened or ended. In each, all other
 // conditions hold, and a rival gets the name of a lease unless the whole quarantine is kept.
 
 const (

@@ -182,7 +182,7 @@ func scenarioRepeatRefused(t *testing.T) (violation string) {
 	return violation
 }
 
-// storyDroppedConn: an acquire is held in a connection, and more connections break than a pipeline
+// scenarioDroppedConn: an acquire is held in a connection, and more connections break than a pipeline
 // remembers, each before the server has read its kills.
 func scenarioDroppedConn(t *testing.T) (violation string) {
 	overFaultyLink(t, func(t *testing.T, l *redlock.Locker, link *faultyLink, n *memnode.Node) {
@@ -204,7 +204,7 @@ func scenarioDroppedConn(t *testing.T) (violation string) {
 	return violation
 }
 
-// storyShortDebts: the old connection cannot be killed, so one answered delete proves nothing.
+// scenarioShortDebts: the old connection cannot be killed, so one answered delete proves nothing.
 func scenarioShortDebts(t *testing.T) (violation string) {
 	overFaultyLink(t, func(t *testing.T, l *redlock.Locker, link *faultyLink, n *memnode.Node) {
 		n.Refuse(backend.Kill, errors.New("NOPERM this user has no permissions to run the 'client|kill' command"))
@@ -275,7 +275,7 @@ func scenarioUnsharedDebt(t *testing.T) (violation string) {
 	return violation
 }
 
-// farTrip is the round trip of the stories in which several batches are in flight.
+// farTrip is the round trip of the scenarios in which several batches are in flight.
 const farTrip = 20 * time.Millisecond
 
 // overFarNodes runs f with a Locker whose last node is three times as far away as the others.
@@ -293,7 +293,7 @@ func overFarNodes(t *testing.T, f func(t *testing.T, l *redlock.Locker, far *mem
 	})
 }
 
-// storyResumedAfterRelease: the far node answers an acquire with NOSCRIPT, when the release is in flight already.
+// scenarioResumedAfterRelease: the far node answers an acquire with NOSCRIPT, when the release is in flight already.
 func scenarioResumedAfterRelease(t *testing.T) (violation string) {
 	overFarNodes(t, func(t *testing.T, l *redlock.Locker, far *memnode.Node) {
 		far.FlushScripts(backend.Acquire)
@@ -306,7 +306,7 @@ func scenarioResumedAfterRelease(t *testing.T) (violation string) {
 	return violation
 }
 
-// storyResumedLate: the far node answers a poll with NOSCRIPT, when its waiters have given up and left the queue.
+// scenarioResumedLate: the far node answers a poll with NOSCRIPT, when its waiters have given up and left the queue.
 func scenarioResumedLate(t *testing.T) (violation string) {
 	overFarNodes(t, func(t *testing.T, l *redlock.Locker, far *memnode.Node) {
 		defer hold(t, l, "x").Release(t.Context())

@@ -20,7 +20,7 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 )
 
-// This file is the stories of the queue's guards.
+// This file is the scenarios of the queue's guards.
 
 // moment is time for a few round trips, and far too little for a periodic poll.
 const moment = 50 * time.Millisecond

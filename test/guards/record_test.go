@@ -19,10 +19,10 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 )
 
-// onThreeNodes runs a story in virtual time, on nodes that are ready.
-func onThreeNodes(t *testing.T, story func(t *testing.T, mems []*memnode.Node) string) (violation string) {
+// onThreeNodes runs a scenario in virtual time, on nodes that are ready.
+func onThreeNodes(t *testing.T, scenario func(t *testing.T, mems []*memnode.Node) string) (violation string) {
 	t.Helper()
-	synctest.Test(t, func(t *testing.T) { violation = story(t, locktest.InitialisedNodes(t, 3)) })
+	synctest.Test(t, func(t *testing.T) { violation = scenario(t, locktest.InitialisedNodes(t, 3)) })
 	return violation
 }
 

@@ -128,7 +128,7 @@ func (s *sharing) forgetTogether(ctx context.Context, rnd *rand.Rand, mems []*me
 	}
 }
 
-// share plays seeds, and stops at the first sin.
+// share plays seeds, and stops at the first violation.
 func share(t *testing.T, seeds uint64) (s *sharing) {
 	s = &sharing{}
 	for seed := range seeds {

@@ -14,7 +14,7 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 )
 
-// These stories are of a process into which the variable of the test mode has leaked.
+// These scenarios are of a process into which the variable of the test mode has leaked.
 
 func leakedInto(t *testing.T, mems []*memnode.Node) *redlock.Locker {
 	t.Helper()
@@ -68,7 +68,7 @@ func scenarioRefusalForgotten(t *testing.T) string {
 	})
 }
 
-// storyEndlessCopy: a test met the service in its first quarantine, and the variable leaks a week later.
+// scenarioEndlessCopy: a test met the service in its first quarantine, and the variable leaks a week later.
 func scenarioEndlessCopy(t *testing.T) (violation string) {
 	synctest.Test(t, func(t *testing.T) {
 		mems := locktest.MemNodes(3)

@@ -17,7 +17,7 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 )
 
-// storyOldHandle: who has handed its lease over releases once more.
+// scenarioOldHandle: who has handed its lease over releases once more.
 func scenarioOldHandle(t *testing.T) (violation string) {
 	locktest.WakeWorld(t, func(t *testing.T, mems []*memnode.Node, a, _ *redlock.Locker) {
 		old, err := a.Acquire(t.Context(), "x")

@@ -73,7 +73,7 @@ func TestRollingRestart(t *testing.T) {
 		require.True(t, survivesRollingRestart(t, 10*s, down, 4*s), "down for %v: each is back while it backs the lease", down)
 	}
 	require.True(t, survivesRollingRestart(t, s, 600*time.Millisecond, 4*s), "each is back between two dials, while it backs the lease")
-	// To the holder this looks like storyShorterTTL, where going on would make two holders.
+	// To the holder this looks like scenarioShorterTTL, where going on would make two holders.
 	require.False(t, survivesRollingRestart(t, s, 2*s, 4*s), "down for longer than the TTL, and the next one within the quarantine")
 }
 
@@ -254,7 +254,7 @@ func TestClockJumpsAtAnyReading(t *testing.T) {
 	}
 }
 
-// Stories of guards of the lease's own: what a Release leaves, and what is handed on.
+// Scenarios of guards of the lease's own: what a Release leaves, and what is handed on.
 
 // TestMinHoldOfALateAcquire: the keys are older than the lease, so a Release has to let them
 // stand for longer than they would.

@@ -19,7 +19,7 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 )
 
-// The stories of a Cluster's guards, in virtual time.
+// The scenarios of a Cluster's guards, in virtual time.
 
 func TestClusterMovedSlotIsNoVoteUntilItsOwnerIsFound(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

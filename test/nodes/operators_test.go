@@ -91,11 +91,11 @@ type operated struct {
 	working context.Context // ends when the clients are to stop
 	clients sync.WaitGroup
 
-	mu      sync.Mutex
-	rnd     *rand.Rand
-	given   []setting
-	holders map[*redlock.Lease]setting
-	story   []string
+	mu       sync.Mutex
+	rnd      *rand.Rand
+	given    []setting
+	holders  map[*redlock.Lease]setting
+	scenario []string
 }
 
 func (d *operated) random(n int) int {
@@ -109,7 +109,7 @@ func (d *operated) pause(atMost time.Duration) { time.Sleep(time.Duration(d.rand
 func (d *operated) tell(format string, args ...any) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.story = append(d.story, fmt.Sprintf("%8v ", time.Since(d.start).Round(time.Millisecond))+fmt.Sprintf(format, args...))
+	d.scenario = append(d.scenario, fmt.Sprintf("%8v ", time.Since(d.start).Round(time.Millisecond))+fmt.Sprintf(format, args...))
 }
 
 func (d *operated) lists() []setting {
@@ -304,7 +304,7 @@ func playOperators(t *testing.T, seed int) {
 	defer func() {
 		stop()
 		if d.clients.Wait(); t.Failed() {
-			t.Log("\n" + strings.Join(d.story, "\n"))
+			t.Log("\n" + strings.Join(d.scenario, "\n"))
 		}
 	}()
 	first := d.history[0].other

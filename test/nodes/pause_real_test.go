@@ -192,7 +192,7 @@ func realClusterDays(t *testing.T) {
 	s.pauses("CLUSTER FAILOVER", 0, shortPause)
 }
 
-// playOrigins is a story of TestTheReleasedClient, which knows no origin: it takes a seal whose quarantine the present
+// playOrigins is a scenario of TestTheReleasedClient, which knows no origin: it takes a seal whose quarantine the present
 // client has ended, and its own quarantine after a backup holds for both.
 func playOrigins(t *testing.T, released, present string) {
 	servers := redistest.Start(t, 2, redisproc.Options{Args: []string{"--repl-diskless-sync-delay", "0"}})

@@ -38,8 +38,8 @@ type listingAddress struct {
 
 func (a listingAddress) ReplicaAt(string) backend.Dialer { return a.replica.Dialer() }
 
-// eachShard plays a story on each kind of vote whose master may change, with a client that has not connected yet.
-func eachShard(t *testing.T, story func(t *testing.T, s shard, l *redlock.Locker)) {
+// eachShard plays a scenario on each kind of vote whose master may change, with a client that has not connected yet.
+func eachShard(t *testing.T, scenario func(t *testing.T, s shard, l *redlock.Locker)) {
 	t.Helper()
 	opts := []redlock.Option{redlock.WithMaxTTL(pauseTTL), redlock.WithTTL(pauseTTL), locktest.NoLog}
 	for kind, build := range map[string]func(t *testing.T) shard{
@@ -63,7 +63,7 @@ func eachShard(t *testing.T, story func(t *testing.T, s shard, l *redlock.Locker
 			synctest.Test(t, func(t *testing.T) {
 				s := build(t)
 				require.NoError(t, s.client().Init(t.Context()))
-				story(t, s, s.client())
+				scenario(t, s, s.client())
 			})
 		})
 	}

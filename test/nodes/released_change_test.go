@@ -207,9 +207,9 @@ func (c *mixedChange) play(d *twoVersions) {
 func TestAChangeThatAnotherVersionBegan(t *testing.T) {
 	testmain.Long(t)
 	program, servers := buildReleased(t, "./cmd/redlock"), redistest.Start(t, 5, redisproc.Options{})
-	var stories sync.WaitGroup
+	var scenarios sync.WaitGroup
 	for name, change := range mixedChanges() {
-		stories.Go(func() { // all at once: most of the time passes in a quarantine
+		scenarios.Go(func() { // all at once: most of the time passes in a quarantine
 			t.Run(name, func(t *testing.T) {
 				d := &twoVersions{t: t, program: program, prefix: strings.ReplaceAll(name, " ", "") + ":"}
 				for _, s := range servers {
@@ -219,5 +219,5 @@ func TestAChangeThatAnotherVersionBegan(t *testing.T) {
 			})
 		})
 	}
-	stories.Wait()
+	scenarios.Wait()
 }

@@ -306,22 +306,22 @@ func TestTheReleasedClient(t *testing.T) {
 	}
 	released, present := buildClients(t)
 	startClient(t, released, "-", servers).gets("ok", "init")
-	var stories sync.WaitGroup
-	stories.Go(func() { t.Run("origins", func(t *testing.T) { playOrigins(t, released, present) }) })
-	stories.Go(func() { t.Run("test mode", func(t *testing.T) { playTestMode(t, released) }) })
+	var scenarios sync.WaitGroup
+	scenarios.Go(func() { t.Run("origins", func(t *testing.T) { playOrigins(t, released, present) }) })
+	scenarios.Go(func() { t.Run("test mode", func(t *testing.T) { playTestMode(t, released) }) })
 	places := make(chan struct{}, 6) // more than t.Parallel has on two cores: most of the time passes in waiting for a TTL
 	for first, programs := range map[string][2]string{"released": {released, present}, "present": {present, released}} {
-		for story, play := range mixedStories {
+		for scenario, play := range mixedStories {
 			places <- struct{}{}
-			stories.Go(func() {
+			scenarios.Go(func() {
 				defer func() { <-places }()
-				t.Run(first+" first/"+story, func(t *testing.T) {
-					name := strings.ReplaceAll(first+" "+story, " ", "-")
+				t.Run(first+" first/"+scenario, func(t *testing.T) {
+					name := strings.ReplaceAll(first+" "+scenario, " ", "-")
 					play(t, startClient(t, programs[0], name, servers), startClient(t, programs[0], name, servers), startClient(t, programs[1], name, servers))
 				})
 			})
 		}
 	}
-	stories.Wait()
+	scenarios.Wait()
 	t.Run("waiting", func(t *testing.T) { playWaiting(t, released, present, servers) })
 }

@@ -138,11 +138,11 @@ var waitingStories = []struct {
 }
 
 func playWaiting(t *testing.T, released, present string, servers []*redis.Client) {
-	var stories sync.WaitGroup
+	var scenarios sync.WaitGroup
 	places := make(chan struct{}, 6)
 	for _, s := range waitingStories {
 		places <- struct{}{}
-		stories.Go(func() {
+		scenarios.Go(func() {
 			defer func() { <-places }()
 			name := strings.ReplaceAll(s.waiter+" "+s.title+" "+s.others, " ", "-")
 			t.Run(name, func(t *testing.T) {
@@ -150,5 +150,5 @@ func playWaiting(t *testing.T, released, present string, servers []*redis.Client
 			})
 		})
 	}
-	stories.Wait()
+	scenarios.Wait()
 }

@@ -177,7 +177,7 @@ func (s *source) hasBubble() (found bool) {
 	ast.Inspect(s.file, func(n ast.Node) bool {
 		if sel, ok := n.(*ast.SelectorExpr); ok {
 			x, ok := sel.X.(*ast.Ident)
-			found = found || ok && x.Name == "locktest" && slices.Contains([]string{"Story", "WakeWorld", "FairWorld", "SharedWorld"}, sel.Sel.Name)
+			found = found || ok && x.Name == "locktest" && slices.Contains([]string{"Scenario", "WakeWorld", "FairWorld", "SharedWorld"}, sel.Sel.Name)
 		}
 		return !found
 	})
@@ -299,7 +299,7 @@ func TestHouseRulesHaveTeeth(t *testing.T) {
 		"sleep":                {"a_test.go", "package p\n" + sleep, "time.Sleep"},
 		"sleep, other name":    {"a_test.go", "package p\nimport t \"time\"\nfunc f() { t.Sleep(1) }\n", "time.Sleep"},
 		"sleep in synctest":    {"a_test.go", "package p\nimport \"testing/synctest\"\n" + sleep, ""},
-		"sleep in a story":     {"a_test.go", "package p\n" + sleep + "var _ = locktest.Story\n", ""},
+		"sleep in a scenario":  {"a_test.go", "package p\n" + sleep + "var _ = locktest.Scenario\n", ""},
 		"sleep with a helper":  {"a_test.go", "package p\n" + sleep + "var _ = locktest.OverServers\n", "time.Sleep"},
 		"sleep in chaos_test":  {"chaos_test/a_test.go", "package p\n" + sleep, ""},
 		"sleep in no test":     {"a.go", "package p\n" + sleep, ""},

@@ -42,7 +42,7 @@ func Scenario(t *testing.T, f func(t *testing.T, mems []*memnode.Node, a, b *red
 		mems := MemNodes(3)
 		opts := append([]redlock.Option{redlock.WithMaxTTL(time.Second), redlock.WithTTL(time.Second)}, opts...)
 		a, b := OverMem(t, mems, opts...), OverMem(t, mems, opts...)
-		StopListWatch(a, b) // the nodes are asked what the story asks, and no more
+		StopListWatch(a, b) // the nodes are asked what the scenario asks, and no more
 		require.NoError(t, a.Init(t.Context()))
 		require.NoError(t, b.Do(t.Context(), "warm", func(context.Context) error { return nil }))
 		violation = f(t, mems, a, b)

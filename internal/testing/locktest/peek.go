@@ -118,4 +118,6 @@ func SeemNear(l *redlock.Locker) {
 }
 
 // RoutingKeyOf returns what decides the bucket of a lease's keys in a Cluster.
-func RoutingKeyOf(lease *redlock.Lease) string { return *peek[string](lease, "owner", "state", "RoutingKey") }
+func RoutingKeyOf(lease *redlock.Lease) string {
+	return *peek[string](lease, "owner", "state", "RoutingKey")
+}

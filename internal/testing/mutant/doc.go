@@ -3,7 +3,7 @@
 // A guard that nobody misses is no guard, or its test is missing. So each guard of the lock has a
 // switch, named by a [Mutant]. The switches are not in the source, which is read and shipped without
 // them: switches.diff has them, and [Overlay] puts them in for a build of the tests. There [Turn]
-// turns one guard off in the whole program, and the simulator or a story has to notice. A switch
+// turns one guard off in the whole program, and the simulator or a scenario has to notice. A switch
 // that no case runs fails the tests, too ([Unreached]).
 //
 // To add one: a constant here, its lines in switches.diff, a case in test/guards/mutants_test.go,

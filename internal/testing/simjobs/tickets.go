@@ -36,7 +36,7 @@ type tickets struct {
 	fence  redlock.Fence    // the highest so far
 }
 
-// ticket is the story of one ticket. The world's mutex guards it while redeemers run.
+// ticket is the scenario of one ticket. The world's mutex guards it while redeemers run.
 type ticket struct {
 	number  int
 	text    string
