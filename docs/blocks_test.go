@@ -77,7 +77,7 @@ func notRun(text string, headings []string) []shellBlock {
 
 // A page that gets a shell block needs a test that runs it. TestReadme and TestGettingStarted run
 // all blocks of their pages, new ones too.
-func TestHouseShellBlocksAreRun(t *testing.T) {
+func TestStyleShellBlocksAreRun(t *testing.T) {
 	run := map[string][]string{"command-line": {bareDebian}}
 	for _, c := range recipes {
 		run[c.page] = append(run[c.page], c.heading)
@@ -97,7 +97,7 @@ func TestHouseShellBlocksAreRun(t *testing.T) {
 	}
 }
 
-func TestHouseShellBlocksHaveTeeth(t *testing.T) {
+func TestStyleShellBlocksRejectBadInput(t *testing.T) {
 	const text = "# A\n```sh\n# no heading\n```\n```go\ncode\n```\n```sh\nsecond\n```\n" +
 		"## B\n  ```bash\nindented\n```\n```console\n$ typed\nprinted\n```\n"
 	require.Equal(t, []shellBlock{{"A", "second\n"}, {"B", "indented\n"}, {"B", "typed\n"}}, notRun(text, []string{"A"}))

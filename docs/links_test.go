@@ -22,9 +22,9 @@ func anchors(text string) map[string]bool {
 	return all
 }
 
-// TestHousePagesLeadSomewhere: files move, and pages that name them are forgotten. So each link, each
+// TestStylePagesLeadSomewhere: files move, and pages that name them are forgotten. So each link, each
 // anchor and each file of Go or Lua that a page names has to be there. A page may name a file without its folder.
-func TestHousePagesLeadSomewhere(t *testing.T) {
+func TestStylePagesLeadSomewhere(t *testing.T) {
 	var pages, files []string
 	linesOf(t, "", func(path, _ string) {
 		if len(files) == 0 || files[len(files)-1] != path {

@@ -68,11 +68,11 @@ func testsByFolder(t *testing.T) map[string][]string {
 	return all
 }
 
-// TestHouseProofNames: every test and scenario that a page names is there.
-func TestHouseProofNames(t *testing.T) {
+// TestStyleProofNames: every test and scenario that a page names is there.
+func TestStyleProofNames(t *testing.T) {
 	all := slices.Concat(slices.Collect(maps.Values(testsByFolder(t)))...)
 	named := regexp.MustCompile(`\b(?:Test|scenario)[A-Z]\w*…?`)
-	pattern := regexp.MustCompile("-run (?:\"[^\"]+\"|[^ `\n]+)") // TestHouseProofCommands checks these
+	pattern := regexp.MustCompile("-run (?:\"[^\"]+\"|[^ `\n]+)") // TestStyleProofCommands checks these
 	cited := 0
 	for _, path := range proofPages {
 		for _, name := range named.FindAllString(pattern.ReplaceAllString(page(t, path), ""), -1) {
@@ -86,9 +86,9 @@ func TestHouseProofNames(t *testing.T) {
 	require.Greater(t, cited, 50)
 }
 
-// TestHouseProofCommands: every go test command on a page runs at least one test
+// TestStyleProofCommands: every go test command on a page runs at least one test
 // or benchmark, and every make target is one.
-func TestHouseProofCommands(t *testing.T) {
+func TestStyleProofCommands(t *testing.T) {
 	command := regexp.MustCompile("go (?:-C (\\S+) )?test ([^`\n|]*?)-run (?:\"([^\"]+)\"|(\\S+?))([ `\n]|$)([^`\n|]*)")
 	tests := testsByFolder(t)
 	makefile, cited := page(t, "Makefile"), 0
@@ -139,9 +139,9 @@ func table(text, first string) (rows [][]string) {
 	return rows
 }
 
-// TestHouseProofPromises: P1 to P11 are on the safety page and on that of the guards, and
+// TestStyleProofPromises: P1 to P11 are on the safety page and on that of the guards, and
 // have tests of their names.
-func TestHouseProofPromises(t *testing.T) {
+func TestStyleProofPromises(t *testing.T) {
 	const promises = 11
 	tests := testsByFolder(t)["test/scenarios"]
 	for _, path := range []string{"docs/design/safety.md", "docs/design/guards.md"} {
@@ -197,9 +197,9 @@ func guards(t *testing.T) (all []guard) {
 	return all
 }
 
-// TestHouseProofMutants: the table of guards is the list of
+// TestStyleProofMutants: the table of guards is the list of
 // mutants, each with what catches it.
-func TestHouseProofMutants(t *testing.T) {
+func TestStyleProofMutants(t *testing.T) {
 	_, rest, ok := strings.Cut(page(t, "docs/design/guards.md"), "\n## Mutants\n")
 	require.True(t, ok)
 	section, _, _ := strings.Cut(rest, "\n## ")
@@ -227,9 +227,9 @@ func TestHouseProofMutants(t *testing.T) {
 	require.Empty(t, slices.Collect(maps.Keys(rows)), "rows of docs/design/guards.md that are no mutants")
 }
 
-// TestHouseProofHazards: every hazard number in the code or on a page
+// TestStyleProofHazards: every hazard number in the code or on a page
 // is explained in docs/design/guards.md.
-func TestHouseProofHazards(t *testing.T) {
+func TestStyleProofHazards(t *testing.T) {
 	known := make(map[string]bool)
 	for _, cells := range table(page(t, "docs/design/guards.md"), `^H\d+$`) {
 		require.False(t, known[cells[0]], "%s twice", cells[0])

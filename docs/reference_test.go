@@ -11,8 +11,8 @@ import (
 	"github.com/redlock-go/redlock/internal/cli"
 )
 
-// TestHouseReferenceIsWhole: who adds an option or a command adds it to the page on which people look for it.
-func TestHouseReferenceIsWhole(t *testing.T) {
+// TestStyleReferenceIsWhole: who adds an option or a command adds it to the page on which people look for it.
+func TestStyleReferenceIsWhole(t *testing.T) {
 	reference := page(t, "docs/reference.md")
 	options := regexp.MustCompile(`(?m)^func (With\w+)\(.*\) (?:Lock)?Option\b`).FindAllStringSubmatch(sources(t, "."), -1)
 	require.Greater(t, len(options), 20)

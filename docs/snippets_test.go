@@ -76,7 +76,7 @@ func TestSnippetsAreThoseOfExamples(t *testing.T) {
 	}
 }
 
-func TestSnippetsHaveTeeth(t *testing.T) {
+func TestSnippetsRejectBadInput(t *testing.T) {
 	const example = "func ExampleX() {\n\ta := 1\n\tif err != nil {\n\t\tpanic(err)\n\t}\n\tb := 2 // two\n}"
 	require.Empty(t, missing("a := 1\nif err != nil {\n\treturn err\n}\n", example))
 	require.Empty(t, missing("a := 1\nb := 2 // two\n", example))

@@ -89,7 +89,7 @@ func TestEveryExampleParses(t *testing.T) {
 	}
 }
 
-func TestExamplesHaveTeeth(t *testing.T) {
+func TestExamplesRejectBadInput(t *testing.T) {
 	for _, line := range []string{"redlock ls --job", "redlock top --every 5", "redlock break x", "redlock run x true", "redlok ls"} {
 		require.Error(t, parseExample(t, line), line)
 	}

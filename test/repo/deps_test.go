@@ -134,7 +134,7 @@ func TestDependencies(t *testing.T) {
 	}
 }
 
-func TestDependenciesHaveTeeth(t *testing.T) {
+func TestDependenciesRejectBadInput(t *testing.T) {
 	std := pkg{Standard: true}
 	g := graph{
 		self:                            {Imports: []string{"time", self + "/internal/core/backend", "github.com/redis/go-redis/v9"}},
@@ -244,7 +244,7 @@ func TestPureFiles(t *testing.T) {
 	}
 }
 
-func TestPureFilesHaveTeeth(t *testing.T) {
+func TestPureFilesRejectBadInput(t *testing.T) {
 	const src = `package p
 import ("net/url"; "time"; "github.com/redis/go-redis/v9"; "github.com/redlock-go/redlock/internal/core/vote"; "github.com/redlock-go/redlock/internal/core/redisconn")
 func f(c chan int) { go f(nil); c <- 1; _ = time.Now(); _ = time.Second; _ = clock.Read(nil) }`
@@ -288,7 +288,7 @@ func TestImportsRunDown(t *testing.T) {
 	}
 }
 
-func TestImportsRunDownHasTeeth(t *testing.T) {
+func TestImportsRunDownRejectsBadInput(t *testing.T) {
 	g := graph{self + "/internal/core/clock": {Imports: []string{self + "/internal/core/node"}}, self + "/internal/core/node": {Imports: []string{self}}}
 	bad := strings.Join(g.upward(), "\n")
 	for _, want := range []string{"clock imports " + self + "/internal/core/node,", "node imports " + self + ",", "backend is no part"} {

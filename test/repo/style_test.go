@@ -237,7 +237,7 @@ func receiver(f *ast.FuncDecl) string {
 	}
 }
 
-func TestHouseRules(t *testing.T) {
+func TestStyleRules(t *testing.T) {
 	files := 0
 	err := filepath.WalkDir(".", func(path string, d fs.DirEntry, err error) error {
 		switch {
@@ -267,7 +267,7 @@ func TestHouseRules(t *testing.T) {
 	}
 }
 
-func TestHouseRulesHaveTeeth(t *testing.T) {
+func TestStyleRulesRejectBadInput(t *testing.T) {
 	long := func(n int) string { return "package p\nfunc f() {\n" + strings.Repeat("\t_ = 1\n", n-2) + "}\n" }
 	file := func(n int) string { return "package p\n" + strings.Repeat("var _ = 1\n", n-1) }
 	const sleep = "import \"time\"\nfunc f() { time.Sleep(1) }\n"
@@ -357,7 +357,7 @@ func examples(t *testing.T) (names, calls map[string]bool) {
 
 // Every verb has an example whose output is checked; those below show in another's. So
 // does whatever the README calls.
-func TestHouseVerbsHaveExamples(t *testing.T) {
+func TestStyleVerbsHaveExamples(t *testing.T) {
 	names, calls := examples(t)
 	elsewhere := []string{"Close", "InitForce", "UndoReconfigure"}
 	for m := range reflect.TypeFor[*redlock.Locker]().Methods() {

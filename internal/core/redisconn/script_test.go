@@ -64,7 +64,7 @@ func TestNoScriptHasDashesInAString(t *testing.T) {
 	}
 }
 
-func TestMisreadHasTeeth(t *testing.T) {
+func TestMisreadRejectsBadInput(t *testing.T) {
 	for _, source := range []string{`x = 'a--b'`, `x = "it's" .. "--"`, `x = 'a\'--'`, "x = [[a]]", "--[==[ a\nb ]==]", "-- it's\nx = '--'"} {
 		require.NotEmpty(t, misread(source), source)
 	}

@@ -70,7 +70,7 @@ func TestSimulationFairReplaysExactly(t *testing.T) {
 }
 
 // Each check of the queue rejects nodes that break its rule.
-func TestSimulationQueueChecksHaveTeeth(t *testing.T) {
+func TestSimulationQueueChecksRejectBadInput(t *testing.T) {
 	for want, spoil := range map[string]func(n *memnode.Node, poll *backend.Call){
 		"a poll has set": func(n *memnode.Node, _ *backend.Call) { n.Put(permitsKey, somebody, TTL) },
 		"was not woken": func(n *memnode.Node, poll *backend.Call) {

@@ -52,7 +52,7 @@ func TestJobsWithOptions(t *testing.T) {
 }
 
 // Beyond the assumption about lost memory a tick does run twice, and the simulation has to notice.
-func TestJobsHaveTeeth(t *testing.T) {
+func TestJobsRejectBadInput(t *testing.T) {
 	require.Regexp(t, "ran twice|ran on .* after tick", Jobs(t, 0, JobSettings{Ticks: 200, Forgetful: true}).Violation)
 }
 

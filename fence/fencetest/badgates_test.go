@@ -135,7 +135,7 @@ func TestASoundStorePasses(t *testing.T) {
 }
 
 // Every rule has a resource that breaks it, and is found.
-func TestConformanceHasTeeth(t *testing.T) {
+func TestConformanceRejectsBadInput(t *testing.T) {
 	races := map[string]string{ // and which rule they break
 		"looks first, writes later": "looking and writing are one step", "first write without a condition": "so they are for the first holders of a key",
 	}

@@ -10,7 +10,7 @@ import (
 )
 
 // A differential test that sees nothing proves nothing.
-func TestDifferentialHasTeeth(t *testing.T) {
+func TestDifferentialRejectsBadInput(t *testing.T) {
 	same := backend.Reply{Code: backend.Mine, TTL: time.Second, Type: "string", Value: "v", Replid: "r"}
 	for name, other := range map[string]backend.Reply{
 		"code":           {Code: backend.Readded, TTL: time.Second, Type: "string", Value: "v", Replid: "r"},
