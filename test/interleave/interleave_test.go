@@ -13,12 +13,12 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/redlock-go/redlock/internal/testing/interleave/weave"
+	"github.com/redlock-go/redlock/internal/testing/interleave/instrument"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 // The simulator drives the step functions. What runs them, goroutines, locks, channels and
-// timers, is played here: package weave rewrites the source of the library, so that each
+// timers, is played here: package instrument rewrites the source of the library, so that each
 // lock, channel operation and clock reading is a place where a schedule may stop it, and
 // internal/testing/interleave/play plays whole Lockers in such schedules, each from a seed.
 
@@ -28,8 +28,8 @@ var (
 	playFlags = flag.String("play.flags", "", "more for the program that plays them: -tame, -trace, -stacks")
 )
 
-// woven are the packages in which a schedule may stop.
-var woven = []string{
+// instrumented are the packages in which a schedule may stop.
+var instrumented = []string{
 	".", "internal/core/nodeset", "internal/core/sentinel", "internal/core/cluster", "internal/core/node", "internal/core/clock", "internal/core/waiters",
 	"internal/core/schedule", "internal/core/events", "internal/core/token", "internal/core/fencing", "internal/core/marker", "internal/core/inspect",
 }
@@ -41,21 +41,21 @@ func player(t *testing.T) (path string) {
 	root, err := filepath.Abs("../..")
 	require.NoError(t, err)
 	var packages []string
-	for _, folder := range woven {
+	for _, folder := range instrumented {
 		packages = append(packages, filepath.Join(root, folder))
 	}
-	changes := []weave.Change{{ // for the mend that is about this mutex
+	changes := []instrument.Change{{ // for the mend that is about this mutex
 		File: "waiters/lines.go", Is: "// NewLines makes",
 		Was: "func (ls *Lines[L, W]) Mutex() *sync.Mutex { return &ls.mu }\n// NewLines makes",
 	}}
-	for i, u := range unmended {
-		u.change.Was = strings.ReplaceAll(u.change.Was, "GONE", fmt.Sprintf("(interleave.Unmended == %d)", i+1))
+	for i, u := range regressions {
+		u.change.Was = strings.ReplaceAll(u.change.Was, "GONE", fmt.Sprintf("(interleave.Regression == %d)", i+1))
 		changes = append(changes, u.change)
 	}
-	overlay, err := weave.Packages(packages, dir, changes...)
+	overlay, err := instrument.Packages(packages, dir, changes...)
 	require.NoError(t, err)
 	path = filepath.Join(dir, "play.test")
-	build := exec.CommandContext(t.Context(), "go", "test", "-c", "-vet=off", "-tags", "woven", "-overlay", overlay, "-o", path, "../../internal/testing/interleave/play")
+	build := exec.CommandContext(t.Context(), "go", "test", "-c", "-vet=off", "-tags", "instrumented", "-overlay", overlay, "-o", path, "../../internal/testing/interleave/play")
 	out, err := build.CombinedOutput()
 	require.NoError(t, err, "%s", out)
 	return path
@@ -95,29 +95,29 @@ func playOn(t *testing.T, path string, first, n int, flags ...string) (broken st
 	return found[2], seed, string(out)
 }
 
-// unmended are mends, each of which somebody has to miss. All are in one program, which is told
+// regressions are mends, each of which somebody has to miss. All are in one program, which is told
 // which of them is GONE: then it does what was there before.
-var unmended = []struct {
+var regressions = []struct {
 	name   string
-	change weave.Change
+	change instrument.Change
 	flags  []string // that aim at it
 }{
-	{"Close forgets a lease that is looked at", weave.Change{
+	{"Close forgets a lease that is looked at", instrument.Change{
 		File: "schedule/scheduler.go", Is: "heap.Fix(&s.queue, 0)",
 		Was: "if GONE { heap.Pop(&s.queue) } else { heap.Fix(&s.queue, 0) }",
 	}, nil},
-	{"a lease that was won late is undone under its mutex", weave.Change{
+	{"a lease that was won late is undone under its mutex", instrument.Change{
 		File: "acquire.go", Is: "o.mu.Unlock()\n\to.undo()\n\to.l.lines.Ended(&o.inLine)\n\treturn err",
 		Was: "if !GONE { o.mu.Unlock() }\n\to.undo()\n\tif GONE { o.mu.Unlock() }\n\to.l.lines.Ended(&o.inLine)\n\treturn err",
 	}, nil},
-	{"a caller who drives a pipeline leaves it idle after Close", weave.Change{
+	{"a caller who drives a pipeline leaves it idle after Close", instrument.Change{
 		File: "node/voter.go", Is: "inline && l.hasWork(now); t.leaves", Was: "inline && l.hasWork(now) && !(GONE && l.closing); t.leaves",
 	}, []string{"-brief"}},
-	{"the caller's Backoff runs under the mutex of the lines", weave.Change{
+	{"the caller's Backoff runs under the mutex of the lines", instrument.Change{
 		File: "wait.go", Is: "return r.opts.backoff(r.pauses)",
 		Was: "if GONE { r.l.lines.Mutex().Lock(); defer r.l.lines.Mutex().Unlock() }\n\treturn r.opts.backoff(r.pauses)",
 	}, nil},
-	{"Shutdown waits for no release that has begun", weave.Change{
+	{"Shutdown waits for no release that has begun", instrument.Change{
 		File: "shutdown.go", Is: "awaitClosed(ctx, l.releases.idle())", Was: "(GONE || awaitClosed(ctx, l.releases.idle()))",
 	}, []string{"-orderly"}},
 }
@@ -125,14 +125,14 @@ var unmended = []struct {
 // playMost is in how many schedules somebody has to miss a mend.
 const playMost = 1000
 
-// TestInterleavingsMissMends takes mends away, one after the other.
-func TestInterleavingsMissMends(t *testing.T) {
+// TestInterleavingsFindRegressions takes mends away, one after the other.
+func TestInterleavingsFindRegressions(t *testing.T) {
 	testmain.Long(t)
 	testmain.Plain(t)
 	path := player(t)
-	for i, c := range unmended {
+	for i, c := range regressions {
 		t.Run(c.name, func(t *testing.T) {
-			broken, seed, _ := playOn(t, path, *playFirst, playMost, append(c.flags, "-unmended", strconv.Itoa(i+1))...)
+			broken, seed, _ := playOn(t, path, *playFirst, playMost, append(c.flags, "-regression", strconv.Itoa(i+1))...)
 			require.NotEmpty(t, broken, "nobody missed it in %d schedules", playMost)
 			t.Logf("seed %d: %s", seed, broken)
 		})

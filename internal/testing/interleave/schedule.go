@@ -53,8 +53,8 @@ type task struct {
 	where string        // for Trace
 }
 
-// Unmended is the mend that woven code is to do without, by its number; 0 for none.
-var Unmended int
+// Regression is the mend that instrumented code is to do without, by its number; 0 for none.
+var Regression int
 
 // now is the schedule that is played. There is one at a time.
 var now *Schedule

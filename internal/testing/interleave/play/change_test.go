@@ -1,4 +1,4 @@
-//go:build woven
+//go:build instrumented
 
 package play
 

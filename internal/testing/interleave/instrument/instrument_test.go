@@ -1,4 +1,4 @@
-package weave
+package instrument
 
 import (
 	"os"
@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func weave(t *testing.T, text string) (string, error) {
+func instrument(t *testing.T, text string) (string, error) {
 	t.Helper()
 	dir, out := t.TempDir(), t.TempDir()
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "a.go"), []byte(text), 0o600))
@@ -18,9 +18,9 @@ func weave(t *testing.T, text string) (string, error) {
 		return "", err
 	}
 	require.FileExists(t, overlay)
-	woven, err := os.ReadFile(filepath.Join(out, "0_a.go"))
+	instrumented, err := os.ReadFile(filepath.Join(out, "0_a.go"))
 	require.NoError(t, err)
-	return string(woven), nil
+	return string(instrumented), nil
 }
 
 func TestPackage(t *testing.T) {
@@ -57,7 +57,7 @@ func (s *s) f(done <-chan struct{}) int {
 	return <-s.c
 }
 `
-	woven, err := weave(t, text)
+	instrumented, err := instrument(t, text)
 	require.NoError(t, err)
 	for _, want := range []string{
 		"package a; import interleave",
@@ -71,17 +71,17 @@ func (s *s) f(done <-chan struct{}) int {
 		"interleave.From(time.After(time.Until(interleave.Now()))); interleave.Select(true, case0) {",
 		"return interleave.Take(s.c)",
 	} {
-		require.Contains(t, woven, want)
+		require.Contains(t, instrumented, want)
 	}
 	was, _, _ := strings.Cut(text, "return <-s.c")
-	is, _, _ := strings.Cut(woven, "return interleave.Take")
+	is, _, _ := strings.Cut(instrumented, "return interleave.Take")
 	require.Equal(t, strings.Count(was, "\n"), strings.Count(is, "\n"), "lines keep their numbers")
 }
 
 // What it does not know how to stop is an error, or the schedule would not have it.
 func TestPackageRefuses(t *testing.T) {
-	_, err := weave(t, "package a\n\nfunc f(n int) { go f(n) }\n")
+	_, err := instrument(t, "package a\n\nfunc f(n int) { go f(n) }\n")
 	require.ErrorContains(t, err, "function literal")
-	_, err = weave(t, "package a\n\nfunc f( {\n")
+	_, err = instrument(t, "package a\n\nfunc f( {\n")
 	require.Error(t, err)
 }

@@ -1,4 +1,4 @@
-package weave
+package instrument
 
 import (
 	"cmp"
@@ -12,8 +12,8 @@ import (
 	"strings"
 )
 
-// weaver rewrites one file. It changes the text in place, so that lines keep their numbers.
-type weaver struct {
+// rewriter rewrites one file. It changes the text in place, so that lines keep their numbers.
+type rewriter struct {
 	base   token.Pos
 	source []byte
 	names  map[string]map[string]string // what is swapped, by the name of its package here
@@ -31,7 +31,7 @@ type edit struct {
 var types = []string{"Mutex", "Once", "Pool", "WaitGroup"}
 
 // file is the whole file, rewritten.
-func (w *weaver) file(f *ast.File) (string, error) {
+func (w *rewriter) file(f *ast.File) (string, error) {
 	var used strings.Builder // an import may have no other use left
 	for _, i := range f.Imports {
 		from, err := strconv.Unquote(i.Path.Value)
@@ -60,7 +60,7 @@ func (w *weaver) file(f *ast.File) (string, error) {
 }
 
 // text is the source from one place to another, with what is to be changed in n.
-func (w *weaver) text(n ast.Node, from, to token.Pos, more ...edit) string {
+func (w *rewriter) text(n ast.Node, from, to token.Pos, more ...edit) string {
 	edits := append(w.edits(n), more...)
 	slices.SortStableFunc(edits, func(a, b edit) int { return cmp.Compare(a.from, b.from) })
 	var out strings.Builder
@@ -73,10 +73,10 @@ func (w *weaver) text(n ast.Node, from, to token.Pos, more ...edit) string {
 	return out.String()
 }
 
-func (w *weaver) of(n ast.Node) string { return w.text(n, n.Pos(), n.End()) }
+func (w *rewriter) of(n ast.Node) string { return w.text(n, n.Pos(), n.End()) }
 
 // edits finds what is to be changed in n.
-func (w *weaver) edits(n ast.Node) (all []edit) {
+func (w *rewriter) edits(n ast.Node) (all []edit) {
 	done := make(map[ast.Node]bool)
 	put := func(n ast.Node, text string) { all = append(all, edit{n.Pos(), n.End(), text}) }
 	ast.Inspect(n, func(n ast.Node) bool {
@@ -117,7 +117,7 @@ func (w *weaver) edits(n ast.Node) (all []edit) {
 }
 
 // start lets a new goroutine stop before it does anything.
-func (w *weaver) start(s *ast.GoStmt, done map[ast.Node]bool) []edit {
+func (w *rewriter) start(s *ast.GoStmt, done map[ast.Node]bool) []edit {
 	if f, ok := s.Call.Fun.(*ast.FuncLit); ok {
 		return []edit{{f.Body.Lbrace + 1, f.Body.Lbrace + 1, " interleave.Stop();"}}
 	}
@@ -132,7 +132,7 @@ func (w *weaver) start(s *ast.GoStmt, done map[ast.Node]bool) []edit {
 //
 //	switch r0, r1 := interleave.From(a), interleave.To(b)(c); interleave.Select(false, r0, r1) {
 //	case 0: v := r0.V
-func (w *weaver) choice(s *ast.SelectStmt, done map[ast.Node]bool) (all []edit) {
+func (w *rewriter) choice(s *ast.SelectStmt, done map[ast.Node]bool) (all []edit) {
 	var names, cases []string
 	hasDefault := false
 	for _, c := range s.Body.List {

@@ -1,4 +1,4 @@
-package weave
+package instrument
 
 import (
 	"encoding/json"
@@ -74,7 +74,7 @@ func Packages(dirs []string, out string, changes ...Change) (overlay string, err
 		return os.WriteFile(to, text, 0o600)
 	}
 	for path, f := range parsed {
-		w := &weaver{base: f.FileStart, source: source[path], names: make(map[string]map[string]string), maps: maps}
+		w := &rewriter{base: f.FileStart, source: source[path], names: make(map[string]map[string]string), maps: maps}
 		text, err := w.file(f)
 		if err == nil {
 			err = put(path, []byte(text))
