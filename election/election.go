@@ -1,18 +1,18 @@
-// Package election lets one of many processes lead, and another one take over when it is gone.
+// Package election implements leader election on a distributed lock: one of several processes leads, and another takes
+// over when it fails or resigns.
 //
 //	e := election.New(locker, "scheduler")
 //	err := e.Run(ctx, func(ctx context.Context, term election.Term) error {
-//		return schedule(ctx, term.Fence) // until ctx ends
+//		return schedule(ctx, term.Fence) // until ctx is cancelled
 //	})
 //
-// A leader holds a lock, so it has the lock's guarantee: its context ends before another
-// process can lead. A process that was paused may still wake up later and write. Where that
-// matters, send the term's fence with every write, and let the resource refuse lower ones
-// (package fence).
+// The leader holds a lock, so it has the lock's guarantee: its context is cancelled before another process can lead. A
+// paused leader may still wake up later and write. To prevent that, send the term's fencing token with every write, and
+// let the resource reject lower ones (package fence).
 //
-// If a leader crashes, hangs or is cut off, another candidate leads within the TTL and 2
-// seconds, as long as a majority of the nodes votes. After the loss of a majority the nodes
-// that forgot their locks abstain first, for max TTL·1.01 + 2 s.
+// If the leader crashes, hangs or is cut off, another candidate takes over within the TTL plus 2 seconds, provided that
+// a quorum of the nodes votes. Without a quorum nobody leads, and nodes that lost their data vote again only after their
+// quarantine.
 package election
 
 import (
@@ -29,8 +29,8 @@ import (
 	"github.com/redlock-go/redlock/fence"
 )
 
-// Election is one process's part in an election: it stands, and it tells who leads. It is made
-// by [New] and safe for concurrent use. Several calls of Run are several candidates.
+// Election campaigns for leadership and reports the current leader. Create it with [New]. It is safe for concurrent use,
+// and each concurrent call of Run is a separate candidate.
 type Election struct {
 	l      *redlock.Locker
 	name   string
@@ -39,17 +39,17 @@ type Election struct {
 	waits  func()
 }
 
-// New makes an election of that name over l. It sends nothing. A bad name or option is the
-// error of every call, as a *[redlock.ConfigError].
+// New returns the election with the given name. It does not contact the nodes. If the name or an option is invalid,
+// every later call returns a *[redlock.ConfigError].
 //
-// The options are those of a lock. Three of them matter here:
+// The options are those of a lock. These three matter most:
 //
-//   - [redlock.WithLabel] is what [Election.Leader] shows of this process
-//   - [redlock.WithTTL] is how soon another one takes over after a crash
-//   - [redlock.WithMaxHold] ends each term after that time
+//   - [redlock.WithLabel] describes this process in [Election.Leader]
+//   - [redlock.WithTTL] sets how soon another candidate takes over after a crash
+//   - [redlock.WithMaxHold] limits the length of a term
 //
-// Every term has a fence. [redlock.WithWait] has no effect, since the context of Run bounds the
-// wait, and [redlock.WithReentry] lets no leader stand in its own election.
+// Every term has a fencing token. [redlock.WithWait] has no effect, since Run's context limits the wait, and
+// [redlock.WithReentry] does not let a leader campaign in its own election.
 func New(l *redlock.Locker, name string, opts ...redlock.LockOption) *Election {
 	return &Election{
 		l: l, name: name,
@@ -57,60 +57,57 @@ func New(l *redlock.Locker, name string, opts ...redlock.LockOption) *Election {
 	}
 }
 
-// Term is the time for which one process leads.
+// Term is a period in which one process leads.
 type Term struct {
-	// Name is the election's.
+	// Name is the name of the election.
 	Name string
-	// Fence is higher than that of every term before. Send it to the resources that the
-	// leader writes to.
+	// Fence is the term's fencing token, which is higher than that of every earlier term. Send it with the leader's writes.
 	Fence redlock.Fence
 }
 
-// ErrDone is for lead to return when its work is done for good: nobody in this process has to lead
-// again. Run then returns nil, or the *[redlock.LostError] of a term that was over by then.
+// ErrDone is returned by lead when its work is finished, so that this candidate need not lead again. Run then returns
+// nil, or a *[redlock.LostError] if the lock had been lost by then.
 var ErrDone = errors.New("election: done")
 
-// ErrYield is for lead to return when another candidate is to lead: Run resigns, and stands again
-// behind those who wait. [redlock.Lease.Wanted] tells a leader that somebody wants to lead. A
-// candidate that is to lead whenever it can has the options [redlock.WithAsking] and
-// [redlock.WithFair].
+// ErrYield is returned by lead to let another candidate lead: Run resigns, and campaigns again behind those that are
+// waiting. [redlock.Lease.Wanted] tells a leader that another candidate has asked for the lock. Give a preferred
+// candidate the options [redlock.WithAsking] and [redlock.WithFair].
 var ErrYield = errors.New("election: stood down")
 
-// Notify has f told what Run does not return: why a term ended after which it stands again, and
-// about once a second what keeps it from standing. The first is a *[redlock.LostError]. The second
-// is a deployment that has become [redlock.ErrConfig], or a full queue ([redlock.ErrQueueFull]).
+// Notify sets a function for the errors that Run survives. f gets a *[redlock.LostError] when a term is lost and Run
+// campaigns again. It also gets, about once a second, any error that prevents campaigning: a deployment that has become
+// misconfigured ([redlock.ErrConfig]), or a full queue ([redlock.ErrQueueFull]).
 //
-// Call it before Run. Several calls of Run may call f at once.
+// Call Notify before Run. Concurrent calls of Run may call f concurrently.
 func (e *Election) Notify(f func(err error)) { e.notify = f }
 
-// WhenWaiting returns a copy of e whose Run calls f if its first round does not make this process the leader, because
-// another one leads or too few nodes vote. Until Run has called f or lead, it is not known whether this process leads.
+// WhenWaiting returns a copy of e whose Run calls f if this process does not win the first round, because another
+// process leads or too few nodes vote. Until Run has called f or lead, it is unknown whether this process leads.
 func (e *Election) WhenWaiting(f func()) *Election {
 	with := *e
 	with.waits = f
 	return &with
 }
 
-// Run waits until this process leads, and then runs lead. The context of lead ends when the term
-// does, or with ctx, and has the cause. It carries the lease ([redlock.FromContext]). Run waits
-// for lead to return and then resigns, so that another process leads at once. It does so on a
-// panic, too, which it lets pass.
+// Run campaigns until this process leads, and then calls lead. The context of lead is cancelled, with a cause, when the
+// term ends or ctx is done, and carries the lease ([redlock.FromContext]). When lead returns or panics, Run resigns, so
+// that another process can lead at once. A panic then continues.
 //
-// How lead returns decides what comes next:
+// The result of lead decides whether Run campaigns again:
 //
-//   - After the term was lost, with nil or an error that comes of the loss: Run stands again. Such
-//     errors are that of its context, or its cause, [redlock.ErrLost] and [redlock.ErrNoQuorum] of
-//     a lock inside lead, and that of a command of [os/exec.CommandContext] that was killed.
-//   - After the term was lost, with another error: Run ends, with that error joined with the
-//     *[redlock.LostError]. To stand again, return the context's cause instead.
-//   - Before its context has ended: Run ends, with nil or lead's error. But if a lock inside lead
-//     was lost first, and the term cannot be prolonged either, Run stands again.
-//   - With [ErrDone]: Run ends.
-//   - With [ErrYield]: Run stands again, behind those who wait.
+//   - The lock was lost, and lead returns nil or an error caused by the loss: Run campaigns again. Such errors are the
+//     context's error or cause, [redlock.ErrLost] or [redlock.ErrNoQuorum] from a lock inside lead, and the error of a
+//     command that [os/exec.CommandContext] killed.
+//   - The lock was lost, and lead returns any other error: Run returns that error, joined with the *[redlock.LostError].
+//     To campaign again, return the context's cause instead.
+//   - lead returns before its context is cancelled: Run returns the same result. As an exception, Run campaigns again if
+//     a lock inside lead was lost first, and the term's own lease cannot be renewed either.
+//   - lead returns [ErrDone]: Run returns.
+//   - lead returns [ErrYield]: Run campaigns again, behind the candidates that are waiting.
 //
-// Run also ends with ctx, when the Locker is closed or shut down ([redlock.ErrClosed]), for bad
-// arguments, and if the deployment is [redlock.ErrConfig] when it begins. If the deployment becomes so later, Run
-// waits until that is mended.
+// Run also returns when ctx is done (with the result of lead, if it was leading), when the Locker is closed or shut down
+// ([redlock.ErrClosed]), for invalid arguments, and if the deployment is misconfigured at the start
+// ([redlock.ErrConfig]). If the deployment becomes misconfigured later, Run waits until it is fixed.
 func (e *Election) Run(ctx context.Context, lead func(ctx context.Context, term Term) error) error {
 	if lead == nil {
 		return &redlock.ConfigError{What: "lead", Value: "nil", Rule: "must be the function to run while leading"}
@@ -118,7 +115,7 @@ func (e *Election) Run(ctx context.Context, lead func(ctx context.Context, term 
 	if ctx.Value(leading{e.l, e.name}) != nil {
 		return &redlock.ConfigError{What: "name", Value: strconv.Quote(e.name), Rule: "is led under this context, and a second leader would have the same number; stand under a context of its own"}
 	}
-	// The first round does not wait: it shows whether the deployment can be waited for.
+	// The first round does not wait, so that a misconfiguration is reported at once.
 	opts := append(slices.Clone(e.opts), redlock.WithWait(0))
 	for {
 		t := term{e: e}
@@ -130,7 +127,7 @@ func (e *Election) Run(ctx context.Context, lead func(ctx context.Context, term 
 				return lost
 			}
 			return nil
-		case t.led && errors.Is(t.err, ErrYield): // where ctx has ended, the next round says so
+		case t.led && errors.Is(t.err, ErrYield): // if ctx is done, the next round reports that
 		case ctx.Err() != nil:
 			return err
 		case t.led && t.shutDown && t.onlyStopped():
@@ -141,11 +138,11 @@ func (e *Election) Run(ctx context.Context, lead func(ctx context.Context, term 
 			return err
 		case t.led:
 			e.tell(t.lost)
-		case first && isVerdict(err): // it can be waited for
+		case first && isVerdict(err): // held or no quorum: worth waiting for
 			if e.waits != nil {
 				e.waits()
 			}
-		case !first && (isVerdict(err) || ofDeployment(err)): // a full queue, or nodes that are set up badly now
+		case !first && (isVerdict(err) || ofDeployment(err)): // a full queue, or nodes that have become misconfigured
 			e.tell(err)
 			if !pause(ctx) {
 				return ctx.Err()
@@ -167,8 +164,8 @@ func isVerdict(err error) bool {
 	return errors.Is(err, redlock.ErrHeld) || errors.Is(err, redlock.ErrNoQuorum)
 }
 
-// ofDeployment reports whether an error is one that the nodes' operators can mend. Bad
-// arguments are a ConfigError themselves, and stay bad.
+// ofDeployment reports whether err is a misconfiguration of the nodes, which an operator can fix. An invalid argument is
+// an unwrapped ConfigError, and never goes away.
 func ofDeployment(err error) bool {
 	_, argument := err.(*redlock.ConfigError) //nolint:errorlint // one that is wrapped is a node's
 	return errors.Is(err, redlock.ErrConfig) && !argument
@@ -180,7 +177,7 @@ type leading struct {
 	name string
 }
 
-// term is one time of leading, as it was.
+// term records how one term went.
 type term struct {
 	e    *Election
 	led  bool
@@ -188,7 +185,7 @@ type term struct {
 	lost *redlock.LostError // of the term's own lease, if lead could know of it
 
 	shutDown bool // the Locker's Shutdown has asked lead to stop
-	outage   bool // lead returned what an outage did to a lock inside it, and the term's lease is next
+	outage   bool // lead returned the loss of an inner lock, and the term's lease cannot be renewed either
 }
 
 func (t *term) run(ctx context.Context, lead func(context.Context, Term) error) error {
@@ -200,18 +197,17 @@ func (t *term) run(ctx context.Context, lead func(context.Context, Term) error) 
 		t.lost, _ = errors.AsType[*redlock.LostError](lease.Err())
 		t.shutDown = errors.Is(context.Cause(ctx), redlock.ErrShutdown)
 	case errors.Is(t.err, redlock.ErrLost) || errors.Is(t.err, redlock.ErrNoQuorum):
-		// Leases are renewed at moments of their own, so another one may be lost first. 10 ms is the
-		// least TTL that Extend takes, and no deadline.
+		// Leases are renewed at different moments, so an inner one may be lost first. 10 ms is the
+		// shortest TTL that Extend accepts, not a deadline.
 		t.outage = lease.Extend(ctx, max(time.Until(lease.Until()), 10*time.Millisecond)) != nil
 	}
 	return t.err
 }
 
-// onlyLost reports whether a term ended by the loss of its lease, and lead had nothing
-// else to tell.
+// onlyLost reports whether the term's lease was lost, and lead returned no unrelated error.
 func (t *term) onlyLost() bool { return t.lost != nil && t.onlyStopped() }
 
-// onlyStopped reports whether lead returned nothing but what the end of its context brings about.
+// onlyStopped reports whether lead returned nil, or an error caused by the cancellation of its context.
 func (t *term) onlyStopped() bool {
 	if child, ok := errors.AsType[*exec.ExitError](t.err); ok && !child.Exited() {
 		return true
@@ -219,21 +215,21 @@ func (t *term) onlyStopped() bool {
 	return t.err == nil || errors.Is(t.err, context.Canceled) || errors.Is(t.err, redlock.ErrLost) || errors.Is(t.err, redlock.ErrNoQuorum)
 }
 
-// Leader says who leads, as a majority of the nodes shows it.
+// Leader describes the current leader, according to a majority of the nodes.
 type Leader struct {
-	// Known says whether a majority of the nodes answered.
+	// Known reports whether a majority of the nodes answered.
 	Known bool
-	// ID tells terms apart, and is "" when nobody leads. It is [fence.Lease] of the lease's
-	// token. Terms that follow each other inside one process may share it.
+	// ID identifies the term, and is "" when nobody leads. It is [fence.Lease] of the lease's token. Consecutive terms within
+	// one process may have the same ID.
 	ID string
-	// Label is the text that the leader gave as WithLabel.
+	// Label is the leader's [redlock.WithLabel].
 	Label string
-	// TTL is how long the leader stays if it does not renew its lease.
+	// TTL is the time until the leader's lease expires, unless it is renewed.
 	TTL time.Duration
 }
 
-// Leader asks the nodes who leads. Use it for people and for routing, and not to keep two processes
-// apart: the answer may be old when it arrives. Its errors are those of [redlock.Locker.Inspect].
+// Leader returns the current leader. The result may already be out of date, so use it for display and routing, never for
+// mutual exclusion. The errors are those of [redlock.Locker.Inspect].
 func (e *Election) Leader(ctx context.Context) (Leader, error) {
 	s, err := e.l.Inspect(ctx, e.name)
 	if err != nil {
@@ -251,9 +247,8 @@ func (e *Election) Leader(ctx context.Context) (Leader, error) {
 // bounds no round trip.
 const watchEach = time.Second
 
-// Watch yields who leads now, and then every change that it sees. It asks about once a second, so it may
-// miss a leader of a shorter time. It ends with ctx, without an error. An error of
-// [Election.Leader] is yielded and ends it.
+// Watch yields the current leader, and then every change. It polls about once a second, so it may miss a shorter term.
+// The sequence ends without an error when ctx is done, or after yielding an error of [Election.Leader].
 func (e *Election) Watch(ctx context.Context) iter.Seq2[Leader, error] {
 	return func(yield func(Leader, error) bool) {
 		var last Leader

@@ -1,38 +1,34 @@
-// Package fence refuses the writes of a holder that is late.
+// Package fence checks fencing tokens, so that a resource rejects writes from a holder whose lease has expired.
 //
-// A lease can end while its holder is paused. No lock can stop what that holder sends afterwards.
-// But the resource that it writes to can: every lease of redlock.WithFencing has a number that
-// rises from holder to holder, its fence. The resource keeps the highest fence that it has seen
-// for a key, and refuses lower ones.
+// A lease can expire while its holder is paused, and no lock can stop the writes that the holder sends afterwards. The
+// resource can: with redlock.WithFencing, each lease has a fencing token that is higher than that of every earlier
+// holder. The resource stores the highest token it has seen for a key, and rejects lower ones.
 //
-// Comparing and writing must be one step. Each of these gates makes them one:
+// The comparison and the write must be atomic. A gate makes them so:
 //
-//   - [SQL]: a transaction of database/sql, for any write to a database
-//   - [Exec]: your own UPDATE … WHERE fence <= n, for rows that have a column for the fence
+//   - [SQL]: a database/sql transaction, for any write to a database
+//   - [Exec]: your own UPDATE … WHERE fence <= n, for rows that have a column for the token
 //   - [File] and [WriteFile]: a file on a local disk
-//   - [Middleware]: an HTTP service, which answers 412 to a lower fence
+//   - [Middleware]: an HTTP service, which responds with 412 to a stale token
 //   - [Gate]: memory that one process owns
-//   - package fenceredis: one command on a Redis
+//   - package fenceredis: one Redis command
 //
 // Package fencetest tests a gate of your own.
 //
 // # Rules for all gates
 //
-// Whoever is inside a gate keeps later holders out, also while it is paused. So bound the time of
-// each write. Each gate says how.
+// A writer inside a gate blocks later holders, even while it is paused, so limit the duration of each write. The
+// documentation of each gate says how.
 //
-// Equal fences pass, because a holder writes more than once. Fences are from 1 to 2^53-1. The 0 of
-// a lease without fencing is refused, because a resource that lets it pass protects nothing.
+// Equal tokens pass, because a holder may write more than once. Tokens range from 1 to 2^53-1. A lease without fencing
+// has the token 0, which is rejected, because accepting it would protect nothing.
 //
-// Keep the fences with the data. A resource that forgets them lets a late holder in until the next
-// one comes.
+// Store the tokens with the data. A resource that loses them accepts stale writes until the next holder writes.
 //
-// No two leases have one fence while the lock's assumptions hold. Should they be broken, a gate
-// that is told whose fence it is refuses the second lease ([Gate.DoAs], [LeaseHeader]). The other
-// gates cannot know.
+// While the lock's assumptions hold, no two leases have the same token. If they are violated, only a gate that is also
+// given the lease's identity rejects the second lease ([Gate.DoAs], [LeaseHeader]).
 //
-// The package needs the standard library only, so it takes a fence as a uint64:
-// uint64(lease.Fence()).
+// The package depends only on the standard library, so it takes a token as a uint64: uint64(lease.Fence()).
 package fence
 
 import (
@@ -40,22 +36,21 @@ import (
 	"fmt"
 )
 
-// Most is the highest fence: the highest number that Lua and JSON can tell from its neighbours.
+// Most is the highest fencing token: the largest integer that Lua and JSON can distinguish from its neighbours.
 const Most = 1<<53 - 1
 
-// ErrStale says that a later holder was here: the resource has seen a higher fence. Nothing was
-// written. Stop; trying again cannot help.
+// ErrStale reports that the resource has seen a higher token, from a later holder. Nothing was written, and retrying
+// with the same lease cannot help.
 var ErrStale = errors.New("fence: stale number")
 
-// ErrNumber says that a number is no fence: it is 0, as without fencing, or above [Most]. Nothing
-// was written.
+// ErrNumber reports an invalid fencing token: 0, as from a lease without fencing, or above [Most]. Nothing was written.
 var ErrNumber = errors.New("fence: not a fencing number")
 
-// StaleError is the refusal of a write whose fence was too low. It Is [ErrStale].
+// StaleError reports a write that was rejected because its token was too low. It matches [ErrStale].
 type StaleError struct {
 	Key     string
-	Fence   uint64 // of the write
-	Highest uint64 // the highest seen; 0 where the resource does not say
+	Fence   uint64 // the token of the rejected write
+	Highest uint64 // the highest token seen, or 0 if the resource does not report it
 }
 
 func (e *StaleError) Error() string {
@@ -68,7 +63,7 @@ func (e *StaleError) Error() string {
 // Is reports whether target is [ErrStale].
 func (e *StaleError) Is(target error) bool { return target == ErrStale }
 
-// NumberError is the refusal of a number that is no fence. It Is [ErrNumber].
+// NumberError reports an invalid fencing token. It matches [ErrNumber].
 type NumberError struct {
 	Key   string
 	Fence uint64
@@ -84,8 +79,7 @@ func (e *NumberError) Error() string {
 // Is reports whether target is [ErrNumber].
 func (e *NumberError) Is(target error) bool { return target == ErrNumber }
 
-// Check refuses a number that is no fence, with a *[NumberError]. A gate of your own calls it
-// first.
+// Check returns a *[NumberError] if n is not a valid fencing token. A gate of your own should call it first.
 func Check(key string, n uint64) error {
 	if n == 0 || n > Most {
 		return &NumberError{key, n}

@@ -10,28 +10,27 @@ import (
 	"strings"
 )
 
-// numberSuffix is what the name of a number's file has behind the file's own.
+// numberSuffix is appended to a file's name to name its token file.
 const numberSuffix = ".fence"
 
-// File runs write, unless a higher fence than n was seen for the file at path. Then it is a
-// *[StaleError], and nothing runs. [WriteFile] is the simpler way to replace a whole file.
+// File calls write for the file at path. If a token higher than n was seen for that file, it returns a *[StaleError]
+// instead. To replace a whole file, use [WriteFile].
 //
-// The fence stands beside the file in path.fence. That one is locked (flock) during the write, and
-// reaches the disk before write runs, so a power cut does not lose it. path need not exist, but
-// its folder must.
+// The token is stored in path.fence, which is locked with flock during the write. It is synced to disk before each
+// write, even if unchanged, so a power cut cannot lose it; that fsync typically costs a few milliseconds. path need not
+// exist, but its directory must.
 //
-// Bound the time of write: the lock has no time-out, and a write that hangs keeps every later
-// holder out.
+// Limit the duration of write: the file lock has no timeout, so a hanging write blocks all later holders.
 //
-// Use it on local file systems, since over NFS flock may be local to each host. A symbolic link
-// shares the fence of the file that it leads to. A hard link does not.
+// Use File only on local file systems, since over NFS flock may be local to each host. A symbolic link shares the token
+// of its target, but a hard link does not.
 //
-// Other errors are a *[NumberError], with nothing run, and those of write and of the file system.
+// File returns a *[NumberError] for an invalid token, and otherwise the errors of write and the file system.
 func File(path string, n uint64, write func() error) error {
 	return fenced(path, n, func(string) error { return write() })
 }
 
-// fenced is File with a write that is told where the file itself is.
+// fenced is File with a write that gets the path after resolving symbolic links.
 func fenced(path string, n uint64, write func(target string) error) (err error) {
 	if err := Check(path, n); err != nil {
 		return err
@@ -47,7 +46,7 @@ func fenced(path string, n uint64, write func(target string) error) (err error) 
 	return write(target)
 }
 
-// enter waits for the locks of a file's numbers. target is the file itself.
+// enter locks the token files of path. target is the path after resolving symbolic links.
 func enter(path string) (target string, numbers numberFiles, err error) {
 	target, files, err := resolve(path)
 	for err == nil {
@@ -70,9 +69,8 @@ func enter(path string) (target string, numbers numberFiles, err error) {
 // linksMost is how many symbolic links may follow each other, as on Linux.
 const linksMost = 40
 
-// resolve follows symbolic links: to the file, which need not exist, and to the files of
-// its numbers. Who comes by a link and who does not have one of these in common. The
-// link has one too, since it may be the link that is written.
+// resolve follows symbolic links, and returns the final file, which need not exist, and its token files. Callers that use
+// a link and callers that do not share one of those. The link has a token file too, since the link itself may be replaced.
 func resolve(path string) (target string, numbers []string, err error) {
 	add := func(name string) error {
 		dir, err := filepath.EvalSymlinks(filepath.Dir(name))
@@ -105,7 +103,7 @@ func resolve(path string) (target string, numbers []string, err error) {
 	return "", nil, fmt.Errorf("fence: %s: more than %d symbolic links, one after the other", path, linksMost)
 }
 
-// noNumber refuses the file of another file's number, which a write would wipe out.
+// noNumber returns an error if target is another file's token file, which a write would destroy.
 func noNumber(target string) error {
 	name, ok := strings.CutSuffix(target, numberSuffix)
 	if !ok {
@@ -122,10 +120,9 @@ func noNumber(target string) error {
 	return fmt.Errorf("fence: %s has the number of %s, which a write to it would lose; give the file another name", target, name)
 }
 
-// WriteFile replaces a file's content, unless a higher fence than n was seen for it, as [File]
-// does. Readers see the old content or the new, and nothing between, also after a crash. Once
-// WriteFile has returned nil they see the new. Behind a symbolic link, the file that it leads to
-// is replaced.
+// WriteFile atomically replaces a file's content, with the fencing check of [File]. Readers see either the old content
+// or the new, even after a crash, and the new content once WriteFile has returned nil. If path is a symbolic link, its
+// target is replaced.
 func WriteFile(path string, n uint64, data []byte, perm os.FileMode) error {
 	return fenced(path, n, func(target string) (err error) {
 		dir := filepath.Dir(target)

@@ -5,13 +5,13 @@ import (
 	"sync/atomic"
 )
 
-// Gate guards what one process owns: it keeps the highest fence of each key in memory. Its zero
-// value is ready to use. It is safe for concurrent use and must not be copied.
+// Gate protects a resource that one process owns, by keeping the highest fencing token of each key in memory. The zero
+// value is ready to use. A Gate is safe for concurrent use and must not be copied.
 //
-// A process that restarts has forgotten the fences, and would let the first late writer through.
-// So save them with the data, and call Raise at the start. The example (Durable) does both.
+// A restart loses the tokens, which would let a stale write through. Save them with the data, and call Raise at
+// start-up, as the Durable example does.
 //
-// A key takes some hundred bytes until Forget.
+// Each key takes a few hundred bytes until Forget is called.
 type Gate struct {
 	mu sync.Mutex
 	m  map[string]*entry
@@ -21,8 +21,8 @@ type Gate struct {
 type entry struct {
 	mu      sync.Mutex // held while a write of the key runs
 	highest atomic.Uint64
-	lease   string // whose that number is; "" where it is not known
-	users   int    // who has it or waits for it; guarded by the gate's mu
+	lease   string // the lease that has the highest token, or "" if unknown
+	users   int    // callers that hold or wait for the entry; guarded by Gate.mu
 }
 
 // lock finds a key's entry and locks it, until unlock.
@@ -42,7 +42,7 @@ func (g *Gate) lock(key string) *entry {
 	return e
 }
 
-// unlock unlocks an entry, and drops it if it says nothing and nobody waits for it.
+// unlock unlocks an entry, and drops it if it has no token and no waiters.
 func (g *Gate) unlock(key string, e *entry) {
 	e.mu.Unlock()
 	g.mu.Lock()
@@ -52,24 +52,22 @@ func (g *Gate) unlock(key string, e *entry) {
 	}
 }
 
-// Do runs write, unless a higher fence than n was seen for key. Then it is a *[StaleError], and
-// nothing runs.
+// Do calls write. If a token higher than n was seen for key, it returns a *[StaleError] instead.
 //
-// Writes of one key run one after the other, so no older one can still be under way. Those of
-// different keys do not wait for each other. The fence counts as seen even if write fails.
+// Writes of one key are serialised, so no older write can still be in progress. Writes of different keys run
+// concurrently. The token is recorded even if write fails.
 //
-// Bound the time of write: one that hangs keeps every later holder out. It must not call Do, Raise
-// or Forget for the same key, which wait for it.
+// Limit the duration of write, since a hanging write blocks all later holders. write must not call Do, Raise or Forget
+// for the same key, which would deadlock.
 //
-// Other errors are a *[NumberError], with nothing run, and those of write.
+// Do returns a *[NumberError] for an invalid token, and otherwise the error of write.
 func (g *Gate) Do(key string, n uint64, write func() error) error {
 	return g.DoAs(key, n, "", write)
 }
 
-// DoAs is Do for a writer that also says whose fence it has. That lets the gate refuse a second
-// lease with the same fence, which there can only be if the lock's assumptions were broken. lease
-// is what [Lease] makes of the lease's token, or any other text that is that lease's alone. With
-// "" an equal fence passes.
+// DoAs is like Do, but also takes the identity of the writer's lease: the result of [Lease], or any other string that is
+// unique to the lease. It rejects a second lease with the same fencing token, which can exist only if the lock's
+// assumptions were violated. If lease is "", an equal token passes.
 func (g *Gate) DoAs(key string, n uint64, lease string, write func() error) error {
 	if err := Check(key, n); err != nil {
 		return err
@@ -88,8 +86,8 @@ func (g *Gate) DoAs(key string, n uint64, lease string, write func() error) erro
 	return write()
 }
 
-// Raise tells the gate a fence that was saved with the data, when the process starts. Lower ones
-// are refused from then on. It never lowers the fence, and 0 changes nothing.
+// Raise restores a saved fencing token at start-up, so that lower ones are rejected. It never lowers the token, and 0 has
+// no effect.
 func (g *Gate) Raise(key string, n uint64) {
 	e := g.lock(key)
 	defer g.unlock(key, e)
@@ -99,8 +97,8 @@ func (g *Gate) Raise(key string, n uint64) {
 	}
 }
 
-// Highest is the highest fence seen for key, 0 for none. It does not wait for writes, so a write
-// may call it to save the fence with the data.
+// Highest returns the highest token seen for key, or 0. It does not wait for writes, so a write may call it to save the
+// token with the data.
 func (g *Gate) Highest(key string) uint64 {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -110,8 +108,8 @@ func (g *Gate) Highest(key string) uint64 {
 	return 0
 }
 
-// Forget drops a key whose resource is gone for good. A late writer would pass. Writers that wait
-// at that moment count again, for a new resource of that name.
+// Forget drops the token of a resource that has been deleted for good; a stale write would pass afterwards. Writers that
+// are waiting at that moment record their tokens again, as for a new resource with that key.
 func (g *Gate) Forget(key string) {
 	e := g.lock(key)
 	defer g.unlock(key, e)

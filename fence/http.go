@@ -11,69 +11,65 @@ import (
 	"strconv"
 )
 
-// Header carries the fence of a request's lease, in decimal. [SetHeader] sets it.
+// Header is the request header that carries the fencing token, in decimal. [SetHeader] sets it.
 const Header = "Redlock-Fence"
 
-// LeaseHeader may say whose fence it is, with what [Lease] makes of the lease's token. A gate can
-// then refuse a second lease with the same fence ([Gate.DoAs]).
+// LeaseHeader is an optional request header that identifies the lease, by the result of [Lease]. It lets a gate reject a
+// second lease with the same fencing token ([Gate.DoAs]).
 const LeaseHeader = "Redlock-Lease"
 
-// PassedHeader is on every answer of a handler behind [Middleware]. It says that the gate let the
-// request through, so a 412 is the handler's own, as for an If-Match.
+// PassedHeader is set on every response of a handler behind [Middleware]. It shows that the gate admitted the request,
+// so that a 412 comes from the handler itself, for example for If-Match.
 const PassedHeader = "Redlock-Fence-Passed" //nolint:gosec // no password, for all its letters
 
-// leaseMost bounds that text, since the gate keeps it as long as the key.
+// leaseMost limits the length of LeaseHeader, since the gate keeps its value for as long as the key.
 const leaseMost = 128
 
-// Lease names a lease without giving away its token, with which anybody could release the lock. It
-// is a digest of 32 hex digits.
+// Lease returns an identifier for the lease with the given Lease.Token: a digest of 32 hex digits. The token itself must
+// stay secret, since anybody who has it can release the lock.
 func Lease(token string) string {
 	sum := sha256.Sum256([]byte(token))
 	return hex.EncodeToString(sum[:16])
 }
 
-// SetHeader sends a fence with a request: SetHeader(req.Header, uint64(lease.Fence())).
+// SetHeader sets the fencing token of a request: SetHeader(req.Header, uint64(lease.Fence())).
 func SetHeader(h http.Header, n uint64) { h.Set(Header, strconv.FormatUint(n, 10)) }
 
-// Doer is a gate that [Middleware] can use: a [*Gate], or a type of yours that compares the fence
-// and runs write in one step, with the errors of this package.
+// Doer is a gate that [Middleware] can use: a [*Gate], or your own type that checks the token and calls write
+// atomically, and returns the errors of this package.
 type Doer interface {
 	Do(key string, n uint64, write func() error) error
 }
 
-// LeaseDoer is a [Doer] that can also tell two leases with one fence apart, as a [*Gate] can.
-// [Middleware] gives it the [LeaseHeader]. If your type embeds a [*Gate] and has a Do of its own,
-// but no DoAs, the middleware calls your Do.
+// LeaseDoer is a [Doer] that can also distinguish two leases with the same token, as a [*Gate] can. [Middleware] passes
+// it the [LeaseHeader]. If your type embeds a [*Gate] and defines Do but not DoAs, the middleware calls your Do.
 type LeaseDoer interface {
 	DoAs(key string, n uint64, lease string, write func() error) error
 }
 
-// Middleware refuses requests whose fence is too low, before they reach the handler. key says what
-// a request writes to.
+// Middleware rejects requests with a stale fencing token before they reach the handler. key returns the resource that a
+// request writes to.
 //
 //	gated := fence.Middleware(gate, key)(store)
 //	service := authenticate(http.TimeoutHandler(gated, time.Minute, ""))
 //
-// A request that does not pass is answered with
+// A rejected request gets one of these responses:
 //
-//   - 412 Precondition Failed: its fence is too low. The answer's [Header] has the highest one, or
-//     0 where that is not known
-//   - 428 Precondition Required: it has no fence
-//   - 400 Bad Request: its fence is no number, or its [LeaseHeader] is above 128 bytes
-//   - 503 Service Unavailable: it ended before its turn, as when its client has gone
+//   - 412 Precondition Failed: its token is too low. The response's [Header] has the highest token, or 0 if unknown
+//   - 428 Precondition Required: it has no token
+//   - 400 Bad Request: its token is invalid, or its [LeaseHeader] exceeds 128 bytes
+//   - 503 Service Unavailable: it was cancelled while waiting for the gate, for example by a disconnect
 //   - 500 Internal Server Error: the gate failed
 //
-// GET, HEAD, OPTIONS and TRACE need no fence. The handler runs inside the gate, so requests of one
-// key run one after the other. That makes the order of handlers matter:
+// GET, HEAD, OPTIONS and TRACE need no token. The handler runs inside the gate, so requests for one key are serialised.
+// The order of handlers therefore matters:
 //
-//   - Put authentication in front. A fence counts as soon as it is through the gate, even if the
-//     handler then refuses the request. A stranger could send the highest one, and shut out the
-//     real holder for ever.
-//   - Put http.TimeoutHandler in front, too. Behind the gate it would answer, and open the gate,
-//     while the handler still writes. For the same reason a handler must not return before its
-//     writes have ended.
-//   - Set the server's ReadTimeout. A body of up to 1 MiB whose length is known is read before the
-//     gate. A longer one, or a stream, is read inside, and a slow client keeps later holders out.
+//   - Authenticate first. The gate records a token even if the handler then rejects the request, so a stranger could send
+//     the highest token and lock out the real holders permanently.
+//   - Put http.TimeoutHandler before the gate too. Behind the gate it would respond, and open the gate, while the handler
+//     still writes. For the same reason, a handler must not return before its writes have finished.
+//   - Set the server's ReadTimeout. A body with a known length of up to 1 MiB is read before the gate. Any other body is
+//     read inside it, where a slow client blocks later holders.
 func Middleware(gate Doer, key func(*http.Request) string) func(http.Handler) http.Handler {
 	as, _ := gate.(LeaseDoer)
 	if as != nil && goesPast(as) {
@@ -117,7 +113,7 @@ func Middleware(gate Doer, key func(*http.Request) string) func(http.Handler) ht
 	}
 }
 
-// credentials are a request's number and whose it is. Without ok it was answered.
+// credentials returns a request's token and lease. If ok is false, it has already sent an error response.
 func credentials(w http.ResponseWriter, r *http.Request) (n uint64, lease string, ok bool) {
 	text := r.Header.Get(Header)
 	if text == "" {
@@ -137,13 +133,11 @@ func credentials(w http.ResponseWriter, r *http.Request) (n uint64, lease string
 	return n, lease, true
 }
 
-// aheadMost is how long a body may be that is read before the gate.
+// aheadMost is the largest body that is read before the gate.
 const aheadMost = 1 << 20
 
-// received is the request with its body read, so that a client which stops halfway
-// through does not do so inside the gate. It is also what makes the server notice that a
-// client has gone. A body of unknown length may be half of a conversation, and stays as
-// it is.
+// received returns r with its body already read, so that a stalling client does not stall inside the gate. Reading the
+// body also lets the server notice a disconnect. A body of unknown length may be interactive, and is left unread.
 func received(r *http.Request) *http.Request {
 	if r.Body == nil || r.ContentLength <= 0 || r.ContentLength > aheadMost {
 		return r
@@ -153,7 +147,7 @@ func received(r *http.Request) *http.Request {
 		io.Reader
 		io.Closer
 	}{bytes.NewReader(text), r.Body}
-	if err != nil { // is the handler's to see, where it reads that far
+	if err != nil { // the handler gets the error if it reads that far
 		body.Reader = io.MultiReader(body.Reader, failed{err})
 	}
 	r = r.WithContext(r.Context())
@@ -185,15 +179,15 @@ func refuse(w http.ResponseWriter, err error) {
 	}
 }
 
-// Response tells a client whether its write was refused: it is a *[StaleError] for a 412 of
-// [Middleware], with the highest fence where the service says it. It is nil for every other
-// answer, and for a 412 of the handler behind the middleware. key and n are those of the request.
+// Response returns a *[StaleError] if resp is a 412 from [Middleware], with the highest token if the service reported
+// it. It returns nil for every other response, including a 412 from the handler behind the middleware. key and n are
+// those of the request.
 func Response(resp *http.Response, key string, n uint64) error {
 	if resp.StatusCode != http.StatusPreconditionFailed {
 		return nil
 	}
 	if resp.Header.Get(PassedHeader) != "" && resp.Header.Get(Header) == "" {
-		return nil // with the number it is another gate's answer, behind this one
+		return nil // with a token, the 412 is from a second gate behind this one
 	}
 	highest, _ := strconv.ParseUint(resp.Header.Get(Header), 10, 64)
 	return &StaleError{Key: key, Fence: n, Highest: highest}

@@ -14,7 +14,7 @@ import (
 	"syscall"
 )
 
-// numberFile is a file that holds a number, locked.
+// numberFile is a locked file that stores a fencing token.
 type numberFile struct {
 	*os.File
 
@@ -32,8 +32,7 @@ var queue Gate
 // fsync is a variable for the test that cuts the power.
 var fsync = (*os.File).Sync
 
-// lockNumbers opens number files and waits for their locks, in one order for everybody,
-// so that no two wait for each other.
+// lockNumbers opens and locks token files. All callers lock them in the same order, to avoid deadlock.
 func lockNumbers(names []string) (all numberFiles, err error) {
 	slices.Sort(names)
 	defer func() {
@@ -70,9 +69,8 @@ func (all numberFiles) unlock() error {
 	return errors.Join(errs...)
 }
 
-// raise puts n on the disk, unless a higher number is there. An equal one is written
-// again: whoever wrote it may have failed or ended before it was on the disk, and then
-// only the memory of this machine has it.
+// raise syncs n to disk, unless a higher token is there. An equal token is written again, because its earlier writer may
+// have failed before the sync, which leaves it only in the page cache.
 func (all numberFiles) raise(path string, n uint64) error {
 	for _, f := range all {
 		if n < f.highest {
@@ -80,12 +78,12 @@ func (all numberFiles) raise(path string, n uint64) error {
 		}
 	}
 	for _, f := range all {
-		if f.highest == 0 { // a file that is new has to be there, too; one with a number is
+		if f.highest == 0 { // a new file's directory entry must be synced too
 			if err := syncFolder(filepath.Dir(f.Name())); err != nil {
 				return err
 			}
 		}
-		// In place and of one length: renaming would leave the lock behind.
+		// Overwrite in place, at a fixed length: a rename would leave the flock on the old file.
 		if _, err := f.WriteAt(fmt.Appendf(nil, "%020d\n", n), 0); err != nil {
 			return err
 		}
@@ -106,7 +104,7 @@ func lock(f *os.File) error {
 	}
 }
 
-// readNumber is what stands in a number file; 0 in an empty one.
+// readNumber returns the token in a token file, or 0 if the file is empty.
 func readNumber(f *os.File) (uint64, error) {
 	text, err := io.ReadAll(io.NewSectionReader(f, 0, 64))
 	if err != nil || len(text) == 0 {
@@ -120,8 +118,8 @@ func readNumber(f *os.File) (uint64, error) {
 	return n, nil
 }
 
-// syncFolder puts a folder's names on the disk, where that can be asked for: some file
-// systems say EINVAL, and a folder may be one that we write to and must not read.
+// syncFolder syncs a directory's entries if possible: some file systems return EINVAL, and a directory may be writable
+// but not readable.
 func syncFolder(dir string) error {
 	f, err := os.Open(dir)
 	if errors.Is(err, os.ErrPermission) {

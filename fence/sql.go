@@ -11,10 +11,10 @@ import (
 	"sync/atomic"
 )
 
-// Placeholders says how a database marks the arguments of a statement.
+// Placeholders is the syntax with which a database marks the parameters of a statement.
 type Placeholders int
 
-// The ways that databases know.
+// The supported placeholders.
 const (
 	// Question is ?, for SQLite, MySQL and MariaDB.
 	Question Placeholders = iota
@@ -22,30 +22,42 @@ const (
 	Dollar
 )
 
-// SQL guards the rows of a database: it keeps the highest fence of each key in a table, and writes
-// fence and data in one transaction. It is tested with PostgreSQL, MariaDB and SQLite. Make one
-// for each table and process.
+// SQL protects the rows of a database. It keeps the highest fencing token of each key in a table, and writes the token
+// and the data in one transaction. Create one per table and process.
+//
+// It is tested with PostgreSQL 15, MariaDB 10.11 and SQLite 3, at read committed, repeatable read and serializable, and
+// on MariaDB also with innodb_snapshot_isolation. MySQL locks as MariaDB does, but is not tested. Every database rejects
+// a stale token, and rolls back a write whose function returns an error or whose connection breaks. They differ as follows:
+//
+//   - If a statement fails and the function continues, PostgreSQL rolls everything back and Do returns an error. MariaDB
+//     and SQLite commit the rest, and after a deadlock or an interrupt do so without the token (see [SQL.Do]).
+//   - On SQLite a paused holder blocks all writers, not only those of its key. Set a busy timeout, as in
+//     file.db?_pragma=busy_timeout(5000), or concurrent writers get SQLITE_BUSY and write nothing.
+//   - At repeatable read and serializable, a conflict in your statements or in the COMMIT is a database error (40001).
+//     Nothing was written, so call Do again.
+//
+// Before its first write, SQL tests the table in transactions that it rolls back, and returns a *[TableError] if the
+// table is unsuitable.
 type SQL struct {
 	db                     *sql.DB
 	table                  string
 	create, update, insert string
 	query, remove          string
-	question               bool        // the placeholders
-	sound                  atomic.Bool // the table was tried out, and has held a number
-	seeds                  atomic.Bool // a key's row is made before its first write
-	marks                  atomic.Bool // transactions, since one may end unnoticed
+	question               bool        // whether the placeholders are question marks
+	sound                  atomic.Bool // the table has passed its test, and has stored a token
+	seeds                  atomic.Bool // whether a key's row is inserted before its first write
+	marks                  atomic.Bool // whether to set a savepoint, since a transaction may end unnoticed
 }
 
 // identifier is what may be a table's name: one that needs no quotes, with or
 // without a schema.
 var identifier = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]{0,62}(\.[A-Za-z_][A-Za-z0-9_]{0,62})?$`)
 
-// NewSQL makes a gate over a table, which [SQL.Create] makes, or a migration of yours. It sends
-// nothing.
+// NewSQL returns a gate that stores tokens in table. It does not access the database; create the table with [SQL.Create]
+// or your own migration.
 //
-// The table is a plain name, with or without a schema. Its columns are name VARCHAR(512) PRIMARY
-// KEY and fence BIGINT NOT NULL. On MySQL and MariaDB make name a VARBINARY(512). Otherwise keys
-// that differ only in case, or in spaces at the end, share a fence.
+// table is an unquoted name, with or without a schema. Its columns are name VARCHAR(512) PRIMARY KEY and fence BIGINT NOT
+// NULL. On MySQL and MariaDB make name a VARBINARY(512), or keys that differ only in case or trailing spaces share a token.
 func NewSQL(db *sql.DB, table string, p Placeholders) (*SQL, error) {
 	switch {
 	case db == nil:
@@ -66,7 +78,7 @@ func NewSQL(db *sql.DB, table string, p Placeholders) (*SQL, error) {
 	}
 	return &SQL{
 		db: db, table: table, question: p == Question,
-		// What stands in /*! */ is a comment, but for MySQL and MariaDB.
+		// Only MySQL and MariaDB execute the text in /*! */.
 		create: "CREATE TABLE IF NOT EXISTS " + table +
 			" (name VARCHAR(512) /*! CHARACTER SET binary */ PRIMARY KEY, fence BIGINT NOT NULL) /*! ENGINE=InnoDB */",
 		update: number("UPDATE " + table + " SET fence = ? WHERE name = ? AND fence <= ?"),
@@ -76,10 +88,10 @@ func NewSQL(db *sql.DB, table string, p Placeholders) (*SQL, error) {
 	}, nil
 }
 
-// Create makes the table, unless it is there.
+// Create creates the table if it does not exist.
 func (s *SQL) Create(ctx context.Context) error {
 	_, err := s.db.ExecContext(ctx, s.create)
-	if err != nil { // PostgreSQL refuses all but one of those who make it at the same time
+	if err != nil { // on PostgreSQL, all but one of several concurrent creators fail
 		_, err = s.db.ExecContext(ctx, s.create)
 	}
 	return err
@@ -89,8 +101,8 @@ func (s *SQL) Create(ctx context.Context) error {
 // first to write a key.
 const firstTries = 3
 
-// Do runs write in a transaction and commits it, unless a higher fence than n was seen for key.
-// Then it is a *[StaleError], and nothing is written.
+// Do calls write in a transaction and commits it. If a token higher than n was seen for key, it writes nothing and
+// returns a *[StaleError].
 //
 //	err := gate.Do(ctx, "order:7", uint64(lease.Fence()), func(ctx context.Context, tx *sql.Tx) error {
 //		if _, err := tx.ExecContext(ctx, "INSERT INTO log (text) VALUES ('paid')"); err != nil {
@@ -100,22 +112,20 @@ const firstTries = 3
 //		return err
 //	})
 //
-// Return the first error of a statement, also where it does not matter to you. SQLite ends the
-// whole transaction when a statement is interrupted, as by a context that ends. MySQL and MariaDB
-// do so at a deadlock. What write sends after that is committed by itself, without the fence, and
-// may overwrite a later holder's data. Do can only report it.
+// write must return the first error of any statement, even an unimportant one. SQLite aborts the whole transaction when
+// a statement is interrupted, for example by a cancelled context, and MySQL and MariaDB do so on a deadlock. Later
+// statements are then committed on their own, without the token, and may overwrite a later holder's data. Do can only
+// report that.
 //
-// A write that fails is rolled back, with its fence. (MySQL and MariaDB keep a row with 0 for a
-// key that was new.) key is at most 512 bytes. The isolation is the database's default. Where
-// another transaction changes the fence meanwhile, Do begins again, before write has run.
+// A failed write is rolled back together with its token; for a new key, MySQL and MariaDB keep a row with 0. key has at
+// most 512 bytes. The isolation level is the database's default. If another transaction changes the token
+// concurrently, Do starts again before calling write.
 //
-// The row of the key is locked until the end. So a holder that is paused inside write keeps later
-// ones out, until the database ends its transaction: set idle_in_transaction_session_timeout on
-// PostgreSQL, idle_transaction_timeout on MariaDB, wait_timeout on MySQL. ctx bounds how long this
-// call waits.
+// The key's row stays locked until the transaction ends, so a holder that is paused inside write blocks later holders.
+// Limit that with idle_in_transaction_session_timeout on PostgreSQL, idle_transaction_timeout on MariaDB, or wait_timeout
+// on MySQL. ctx limits how long this call waits.
 //
-// Other errors are a *[NumberError] or *[TableError], with nothing written, and those of write and
-// of the database.
+// Do returns a *[NumberError] or *[TableError] without writing, and otherwise the errors of write and the database.
 func (s *SQL) Do(ctx context.Context, key string, n uint64, write func(ctx context.Context, tx *sql.Tx) error) error {
 	if err := Check(key, n); err != nil {
 		return err
@@ -130,7 +140,7 @@ func (s *SQL) Do(ctx context.Context, key string, n uint64, write func(ctx conte
 				continue
 			}
 		}
-		if _, ended := errors.AsType[*endedError](err); ended { // a part of the write may stand, and its number does not
+		if _, ended := errors.AsType[*endedError](err); ended { // part of the write may be committed without its token
 			_, _ = s.once(ctx, key, n, func(context.Context, *sql.Tx) error { return nil })
 		}
 		if !again || ctx.Err() != nil || try >= firstTries && !isConflict(err) {
@@ -139,10 +149,10 @@ func (s *SQL) Do(ctx context.Context, key string, n uint64, write func(ctx conte
 	}
 }
 
-// mark is a savepoint that is there as long as the transaction is.
+// mark is a savepoint that exists for as long as the transaction does.
 const mark = "redlock_fence"
 
-// endedError is a transaction that ended while write ran, which write did not say.
+// endedError reports that the transaction ended during write, and that write did not return the error.
 type endedError struct {
 	key string
 	n   uint64
@@ -191,12 +201,11 @@ func (s *SQL) once(ctx context.Context, key string, n uint64, write func(context
 	return false, err
 }
 
-// errNoRow is a key that is new to MySQL or MariaDB. There the UPDATE that found no row has
-// locked the gap where it would be: two first holders would wait for each other, and the
-// first ones of keys beside it until the write has ended. So the row is made by itself.
+// errNoRow means that a key is new on MySQL or MariaDB. There, an UPDATE that finds no row takes a gap lock: two first
+// holders would deadlock, and those of neighbouring keys would wait for the write. So the row is inserted separately.
 var errNoRow = errors.New("fence: a key's row is gone as soon as it is made: look for a trigger on the table")
 
-// pass raises the number, or says that it is stale.
+// pass raises the key's token, or returns a *StaleError.
 func (s *SQL) pass(ctx context.Context, tx *sql.Tx, key string, n uint64) (again bool, err error) {
 	// Twice, since a row may come into being between the UPDATE that did not see it and
 	// the query that does. Nothing has locked it then, and the next holder could write
@@ -252,23 +261,22 @@ func isConflict(err error) bool {
 	return strings.Contains(err.Error(), "Error 1213") || strings.Contains(err.Error(), "Error 1020")
 }
 
-// Execer is what [Exec] sends an UPDATE to: a *sql.DB, *sql.Conn or *sql.Tx.
+// Execer runs the UPDATE of [Exec]: a *sql.DB, *sql.Conn or *sql.Tx.
 type Execer interface {
 	ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error)
 }
 
-// Exec runs an UPDATE of your own that compares the fence itself, for rows that have a column for
-// it. It is to change one row:
+// Exec runs your own UPDATE that checks the fencing token, for a row that has a column for it. The statement should
+// change one row:
 //
 //	err := fence.Exec(ctx, db, "order:7", n, `UPDATE orders SET state = $1, fence = $2
 //	    WHERE id = $3 AND fence <= $2`, state, int64(n), id)
 //
-// If no row was changed it is a *[StaleError], also where the row is not there. A number that is
-// no fence is a *[NumberError], and nothing is sent.
+// If no row changed, Exec returns a *[StaleError], even if the row does not exist. For an invalid token it returns a
+// *[NumberError] and sends nothing.
 //
-// Make the column a BIGINT NOT NULL DEFAULT 0. No fence is above NULL, so a row without one would
-// refuse every holder. MySQL and MariaDB have to count the rows that they found, and not those
-// that they changed: clientFoundRows=true.
+// Make the column BIGINT NOT NULL DEFAULT 0, since a NULL would reject every holder. MySQL and MariaDB must count matched
+// rows instead of changed ones: set clientFoundRows=true.
 func Exec(ctx context.Context, db Execer, key string, n uint64, update string, args ...any) error {
 	if err := Check(key, n); err != nil {
 		return err

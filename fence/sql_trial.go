@@ -8,11 +8,11 @@ import (
 	"math/rand/v2"
 )
 
-// TableError says why a table cannot hold fences, and what to do. Lower ones would get through, so
-// nothing was written.
+// TableError reports that a table cannot store fencing tokens safely, so nothing was written. The cause is a column that
+// is not a BIGINT, a key that is not unique, an engine without transactions, or a trigger or policy that blocks the UPDATE.
 type TableError struct {
 	Table string
-	Rule  string // that it breaks, and what to do
+	Rule  string // the requirement that the table violates, and how to fix it
 }
 
 func (e *TableError) Error() string { return "fence: table " + e.Table + ": " + e.Rule }
@@ -20,9 +20,8 @@ func (e *TableError) Error() string { return "fence: table " + e.Table + ": " + 
 // silent is what makes a statement change nothing without an error.
 const silent = "a trigger or a policy of row-level security keeps an UPDATE from changing the row; let the gate's user change all of them"
 
-// try tries the table out before the first write, in transactions that are rolled back:
-// whether it tells numbers apart, keeps them, and has one row for a key. What it cannot try,
-// since the database refuses it, the gate's own statements will meet.
+// try tests the table before the first write, in transactions that are rolled back: it must compare tokens as numbers,
+// store them exactly, and allow one row per key. Errors that prevent a test are left for the gate's own statements to report.
 func (s *SQL) try(ctx context.Context) error {
 	if s.sound.Load() {
 		return nil
@@ -87,8 +86,7 @@ func (s *SQL) tryNumbers(ctx context.Context, tx *sql.Tx, key string) (rule stri
 	return "", err
 }
 
-// tryKey looks whether the row of the trial before is gone, and whether a key can have
-// two.
+// tryKey checks that the previous test's row was rolled back, and that a key cannot have two rows.
 func (s *SQL) tryKey(ctx context.Context, tx *sql.Tx, key string) (rule string, err error) {
 	var left float64
 	if err := tx.QueryRowContext(ctx, s.query, key).Scan(&left); !errors.Is(err, sql.ErrNoRows) {

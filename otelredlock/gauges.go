@@ -11,12 +11,12 @@ import (
 	"github.com/redlock-go/redlock"
 )
 
-// Watch adds gauges of Lockers, until stop is called. They are asked whenever metrics are
-// collected ([redlock.Locker.Health]). Call it once, with all Lockers: their figures add up. Of
-// the options only the MeterProvider counts. The nodes of a closed Locker are left out.
+// Watch reports gauges for the Lockers until stop is called. Each collection calls [redlock.Locker.Health]. Call Watch
+// once with all Lockers; their values are summed, and the nodes of a closed Locker are omitted. Of the options, only
+// [WithMeterProvider] applies.
 //
-//	redlock.leases      gauge  leases that stand
-//	redlock.waiting     gauge  callers that want a lease and have none yet
+//	redlock.leases      gauge  leases that are held
+//	redlock.waiting     gauge  callers that are waiting for a lock
 //	redlock.node.votes  gauge  1 for a node that votes, 0 for one that does not; redlock.node
 func Watch(lockers []*redlock.Locker, opts ...Option) (stop func() error, err error) {
 	s := settings{meters: otel.GetMeterProvider()}

@@ -1,10 +1,10 @@
-// Package otelredlock gives OpenTelemetry the lock's metrics, and a span for every acquire.
+// Package otelredlock reports the lock's metrics to OpenTelemetry, and creates a span for every acquire.
 //
 //	hooks, err := otelredlock.Hooks()
 //	…
 //	locker, err := redlock.New(nodes, redlock.WithHooks(hooks))
 //
-// It is a module of its own, so programs without OpenTelemetry get none of its dependencies.
+// It is a separate module, so that programs without OpenTelemetry do not depend on it.
 package otelredlock
 
 import (
@@ -20,7 +20,7 @@ import (
 	"github.com/redlock-go/redlock"
 )
 
-// scope names what we measure and trace to OpenTelemetry.
+// scope is the instrumentation scope.
 const scope = "github.com/redlock-go/redlock/otelredlock"
 
 // The attributes.
@@ -47,18 +47,18 @@ type settings struct {
 	class   func(name string) string
 }
 
-// Option is an argument of [Hooks] and [Watch].
+// Option configures [Hooks] and [Watch].
 type Option func(*settings)
 
-// WithMeterProvider says where the metrics go. Default: the global one.
+// WithMeterProvider sets the MeterProvider. The default is the global one.
 func WithMeterProvider(p metric.MeterProvider) Option { return func(s *settings) { s.meters = p } }
 
-// WithTracerProvider says where the spans go. Default: the global one.
+// WithTracerProvider sets the TracerProvider. The default is the global one.
 func WithTracerProvider(p trace.TracerProvider) Option { return func(s *settings) { s.tracers = p } }
 
-// WithNames adds the attribute redlock.name to the metrics of acquires, leases and losses. class
-// makes it of a lock's name, as "order" of "order:4711": let it have few values, because each
-// makes a series of its own. Spans always have the name itself. Default: no such attribute.
+// WithNames adds the attribute redlock.name to the metrics of acquires, leases and losses. class maps a lock's name to
+// the attribute's value, such as "order:4711" to "order". It should return few distinct values, because each creates its
+// own series. Spans always have the full name.
 func WithNames(class func(name string) string) Option { return func(s *settings) { s.class = class } }
 
 // Hooks makes hooks that measure and trace a Locker: give them to it with [redlock.WithHooks]. One

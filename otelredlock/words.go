@@ -8,10 +8,10 @@ import (
 	"github.com/redlock-go/redlock"
 )
 
-// The words stand in package promredlock, too, and TestPromredlockHasTheSameSeries holds them equal. An internal
-// package would tie this module to one version of the library.
+// Package promredlock has a copy of these attribute values, and TestPromredlockHasTheSameSeries checks that they match. A
+// shared internal package would tie this module to one version of the library.
 
-// outcome is the word for an error; good for none.
+// outcome returns the attribute value for err, or good if err is nil.
 func outcome(err error, good string) string {
 	if err == nil {
 		return good

@@ -1,4 +1,4 @@
-// Package promredlock has the lock's metrics for Prometheus, as a [prometheus.Collector].
+// Package promredlock exports the lock's metrics to Prometheus, as a [prometheus.Collector].
 //
 //	metrics := promredlock.New()
 //	locker, err := redlock.New(nodes, redlock.WithHooks(metrics.Hooks()))
@@ -8,21 +8,21 @@
 //
 // These are the metrics, with their labels. Times are in seconds.
 //
-//	redlock_acquire_duration_seconds   histogram  from the call to its result; redlock_outcome, redlock_shared
-//	redlock_acquire_attempts           histogram  rounds of an acquire; the same
-//	redlock_lease_held_seconds         histogram  from the grant to the release; redlock_outcome
-//	redlock_lease_left_seconds         histogram  validity that was left at the release, 0 when it had ended; the same
-//	redlock_renewal_duration_seconds   histogram  of a renewal round; redlock_outcome
-//	redlock_leases_lost_total          counter    leases that ended before their release; redlock_reason
+//	redlock_acquire_duration_seconds   histogram  latency of an acquire, with its wait; redlock_outcome, redlock_shared
+//	redlock_acquire_attempts           histogram  rounds per acquire; redlock_outcome, redlock_shared
+//	redlock_lease_held_seconds         histogram  time from acquire to release; redlock_outcome
+//	redlock_lease_left_seconds         histogram  validity left at the release, 0 if the lease had ended; redlock_outcome
+//	redlock_renewal_duration_seconds   histogram  latency of a renewal round; redlock_outcome
+//	redlock_leases_lost_total          counter    leases lost before their release; redlock_reason
 //	redlock_servers_other_total        counter    times that a client was found to vote on other servers; redlock_node
-//	redlock_events_dropped_total       counter    events that a Locker lost because these hooks were too slow
-//	redlock_leases                     gauge      leases that stand
-//	redlock_waiting                    gauge      callers that want a lease and have none yet
+//	redlock_events_dropped_total       counter    events that a Locker dropped because these hooks were too slow
+//	redlock_leases                     gauge      leases that are held
+//	redlock_waiting                    gauge      callers that are waiting for a lock
 //	redlock_node_votes                 gauge      1 for a node that votes, 0 for one that does not; redlock_node
 //
-// The gauges need [Metrics.Watch], and [NewWithNames] adds a label for classes of locks. Module otelredlock has the same
-// names, labels and buckets in Prometheus, so one dashboard and one file of alert rules fit both (deploy/grafana,
-// deploy/prometheus).
+// The gauges need [Metrics.Watch], and [NewWithNames] adds a label for classes of locks. Module otelredlock produces the
+// same names, labels and buckets in Prometheus, so the dashboard in deploy/grafana and the alert rules in
+// deploy/prometheus work with both.
 package promredlock
 
 import (
@@ -51,10 +51,10 @@ var (
 	rounds  = []float64{1, 2, 3, 5, 10, 20, 50, 100, 1000}
 )
 
-// Metrics counts what Lockers do. It is a [prometheus.Collector] for a program's registry, and an [http.Handler] for a
-// program that has none. It is made by [New].
+// Metrics collects the metrics of Lockers. It is a [prometheus.Collector] for your registry, and an [http.Handler] for
+// programs that have none. Create it with [New].
 //
-// The figures of several Lockers add up. To keep them apart in one registry, give each Locker its own Metrics, and
+// The values of several Lockers are summed. To keep them apart in one registry, give each Locker its own Metrics, and
 // register each with a label ([prometheus.WrapRegistererWith]).
 type Metrics struct {
 	wait, attempts, held, left, renewal *prometheus.HistogramVec
@@ -65,14 +65,14 @@ type Metrics struct {
 	handler http.Handler
 }
 
-// New makes Metrics, and registers them nowhere. Give their Hooks to a Locker.
+// New returns Metrics that are not yet registered. Pass their Hooks to a Locker.
 func New() *Metrics { return NewWithNames(nil) }
 
-// NewWithNames is [New] with the label redlock_name on the metrics of acquires, leases and losses. class makes its value
-// of a lock's name, as "order" of "order:4711", and is called from many goroutines. A multi-lock counts under its first
-// name. A nil class adds no label.
+// NewWithNames is like [New], but adds the label redlock_name to the metrics of acquires, leases and losses. class maps a
+// lock's name to the label's value, such as "order:4711" to "order", and is called concurrently. A multi-lock counts
+// under its first name. A nil class adds no label.
 //
-// Each class makes series of its own. So the first 100 classes keep their value, and later ones count as "other".
+// Each class creates its own series, so only the first 100 classes keep their value; later ones count as "other".
 func NewWithNames(class func(name string) string) *Metrics {
 	m := &Metrics{gauges: newGauges(), classes: classes{of: class, seen: make(map[string]bool)}}
 	histogram := func(name, help string, bounds []float64, labels []string) *prometheus.HistogramVec {
@@ -97,7 +97,7 @@ func NewWithNames(class func(name string) string) *Metrics {
 	return m
 }
 
-// Hooks counts what a Locker does: give them to it with [redlock.WithHooks].
+// Hooks returns the hooks that record a Locker's events. Pass them to [redlock.WithHooks].
 func (m *Metrics) Hooks() redlock.Hooks {
 	return redlock.Hooks{
 		AcquireDone: func(_ context.Context, e redlock.AcquireEvent) {
@@ -132,8 +132,8 @@ func (m *Metrics) drops(n int) {
 	}
 }
 
-// Watch adds the gauges of Lockers: leases, waiting callers and nodes. Each scrape calls [redlock.Locker.Health], so it
-// takes a round trip to the nodes, or two node timeouts if one hangs. The nodes of a closed Locker are left out.
+// Watch adds gauges for the Lockers' leases, waiting callers and nodes. Each scrape calls [redlock.Locker.Health], which
+// takes a round trip to the nodes, or two node timeouts if one hangs. The nodes of a closed Locker are omitted.
 func (m *Metrics) Watch(lockers ...*redlock.Locker) { m.gauges.watch(lockers) }
 
 // Describe implements [prometheus.Collector].
@@ -154,5 +154,5 @@ func (m *Metrics) parts() []prometheus.Collector {
 	return []prometheus.Collector{m.wait, m.attempts, m.held, m.left, m.renewal, m.losses, m.other, m.dropped, m.gauges}
 }
 
-// ServeHTTP answers a scrape of Prometheus with these metrics alone.
+// ServeHTTP serves only these metrics to a Prometheus scrape.
 func (m *Metrics) ServeHTTP(w http.ResponseWriter, r *http.Request) { m.handler.ServeHTTP(w, r) }

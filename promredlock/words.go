@@ -8,9 +8,9 @@ import (
 	"github.com/redlock-go/redlock"
 )
 
-// The words stand in module otelredlock, too, and a test there holds them equal.
+// Module otelredlock has a copy of these label values, and a test there checks that they match.
 
-// outcome is the word for an error; good for none.
+// outcome returns the label value for err, or good if err is nil.
 func outcome(err error, good string) string {
 	if err == nil {
 		return good

@@ -9,45 +9,45 @@ import (
 )
 
 var (
-	// ErrFailed says that the context ended before the lock was free.
+	// ErrFailed reports that the context was done before the lock was acquired.
 	ErrFailed = errors.New("redsync: failed to acquire lock")
-	// ErrExtendFailed says that the lock was not extended.
+	// ErrExtendFailed reports that the lock was not extended.
 	ErrExtendFailed = errors.New("redsync: failed to extend lock")
-	// ErrLockAlreadyExpired says that the lock had ended before Unlock.
+	// ErrLockAlreadyExpired reports that the lock had expired before Unlock.
 	ErrLockAlreadyExpired = errors.New("redsync: failed to unlock, lock was already expired")
 )
 
-// ErrTaken says that somebody else has the lock, and then matches [redlock.ErrHeld]. From Extend it also says, as in
-// redsync, that the lock has ended.
+// ErrTaken reports that somebody else holds the lock, and then matches [redlock.ErrHeld]. As in redsync, Extend also
+// returns it for a lock that has expired.
 type ErrTaken struct { //nolint:errname // redsync's name
-	Nodes []int // the pools that voted, counted from 0
+	Nodes []int // the indexes of the pools that voted
 	err   error
 }
 
 func (e ErrTaken) Error() string { return fmt.Sprintf("lock already taken, locked nodes: %v", e.Nodes) }
 
-// Unwrap gives the error of the lock.
+// Unwrap returns the underlying redlock error.
 func (e ErrTaken) Unwrap() error { return e.err }
 
-// ErrNodeTaken is never returned. It is there for programs that name it; [ErrTaken] has all nodes.
+// ErrNodeTaken is never returned, and exists only so that programs that use it compile. [ErrTaken] lists all nodes.
 type ErrNodeTaken struct { //nolint:errname // redsync's name
 	Node int
 }
 
 func (e ErrNodeTaken) Error() string { return fmt.Sprintf("node #%d: lock already taken", e.Node) }
 
-// RedisError is a server that gave no vote.
+// RedisError reports a server that did not vote.
 type RedisError struct {
-	Node int // the pool, counted from 0; -1 for a Redsync that was made by Over
+	Node int // the index of the pool; -1 for a Redsync from Over
 	Err  error
 }
 
 func (e RedisError) Error() string { return fmt.Sprintf("node #%d: %s", e.Node, e.Err) }
 
-// Unwrap gives the cause.
+// Unwrap returns the cause.
 func (e RedisError) Unwrap() error { return e.Err }
 
-// quorumError is one of the lock that also is those of redsync.
+// quorumError is a redlock error that also matches the corresponding redsync errors.
 type quorumError struct {
 	error
 	nodes []error
@@ -55,7 +55,7 @@ type quorumError struct {
 
 func (e *quorumError) Unwrap() []error { return append([]error{e.error}, e.nodes...) }
 
-// failure says an error of the lock as redsync does.
+// failure translates a redlock error into redsync's.
 func (k *link) failure(err error) error {
 	if _, ok := errors.AsType[*redlock.QuorumError](err); !ok {
 		return err
@@ -70,7 +70,7 @@ func (k *link) failure(err error) error {
 	return failed
 }
 
-// taken returns the error for a lock that is somebody else's, with the nodes of which err does not complain.
+// taken returns the error for a lock that somebody else holds. It lists the nodes that did not fail in err.
 func (k *link) taken(err error) error {
 	taken, silent := &ErrTaken{err: err}, k.silent(err)
 	for i := range k.nodes {

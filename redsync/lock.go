@@ -16,21 +16,23 @@ import (
 
 const (
 	forEver      = 24 * time.Hour   // a longer wait has no end
-	countedTries = 1000             // whose delays are asked for; later ones count as their mean
+	countedTries = 1000             // tries whose delays are computed; later ones count as the mean
 	shortestTry  = time.Millisecond // the least that a delay counts for; no wait cuts a try short
 	longestValue = 512              // that Locker.Break takes
 )
 
-// Lock is LockContext without a context.
+// Lock is LockContext with context.Background.
 func (m *Mutex) Lock() error { return m.LockContext(context.Background()) }
 
-// TryLock is TryLockContext without a context.
+// TryLock is TryLockContext with context.Background.
 func (m *Mutex) TryLock() error { return m.TryLockContext(context.Background()) }
 
-// LockContext takes the lock, and waits for it as long as its tries take. If the servers are in quarantine then, it
-// waits for the end of that, once, and has its tries again; but not after an eviction, which a full cache repeats for
-// ever. The error is an *[ErrTaken], has a *[RedisError] for every server that gave no vote, or is [ErrFailed]
-// itself where ctx has ended.
+// LockContext acquires the lock, waiting for as long as the delays between its tries add up to. If the servers are in
+// quarantine at that point, it waits once for the quarantine to end, and then starts its tries again. It does not wait
+// after an eviction, since a full cache would never leave quarantine.
+//
+// The error is an *[ErrTaken], or contains a *[RedisError] for every server that did not vote, or is [ErrFailed] if ctx
+// is done.
 func (m *Mutex) LockContext(ctx context.Context) error {
 	return m.call(ctx, func(ctx context.Context, k *link) error {
 		err := m.lock(ctx, k, m.patience(), true)
@@ -41,8 +43,8 @@ func (m *Mutex) LockContext(ctx context.Context) error {
 	})
 }
 
-// TryLockContext takes the lock if it is free, and waits for no holder and no quarantine. Where ctx has ended, the error
-// matches [ErrFailed] and that of ctx.
+// TryLockContext acquires the lock if it is free. It waits neither for a holder nor for a quarantine. If ctx is done, the
+// error matches [ErrFailed] and the error of ctx.
 func (m *Mutex) TryLockContext(ctx context.Context) error {
 	return m.call(ctx, func(ctx context.Context, k *link) error {
 		err := m.lock(ctx, k, 0, false)
@@ -101,7 +103,7 @@ func quarantineLeft(err error) time.Duration {
 	return quorum.RetryAfter
 }
 
-// patience is how long the tries take.
+// patience returns the sum of the delays between the tries.
 func (m *Mutex) patience() time.Duration {
 	if m.tries <= 1 {
 		return 0
@@ -116,7 +118,8 @@ func (m *Mutex) patience() time.Duration {
 	return time.Duration(wait)
 }
 
-// checkValue refuses a value that could not be told from a free lock, or not be unlocked. It shows none: it is a secret.
+// checkValue rejects a value that would look like a free lock, or could not be unlocked. The error omits the value,
+// which is a secret.
 func checkValue(value string) error {
 	if value == "" || len(value) > longestValue || strings.HasPrefix(value, backend.Reserved) {
 		return &redlock.ConfigError{What: "the lock's value", Rule: `must have 1 to 512 bytes, and not begin with "` + backend.Reserved + `"`}

@@ -10,13 +10,13 @@ import (
 	"github.com/redlock-go/redlock/internal/core/token"
 )
 
-// A mutex holds a lease that is not renewed, with the expiry as its TTL. The servers have the last word, since others may
-// extend or free the lock by its value. So where the lease has run out, or there is none, a mutex goes by the value.
+// A mutex holds a lease that is not renewed, with the expiry as its TTL. The servers are authoritative, since others may
+// extend or release the lock by its value. So a mutex whose lease has expired, or that has none, acts by the value.
 
-// ownDrift is what the lock itself allows for clocks.
+// ownDrift is redlock's own allowance for clock drift.
 const ownDrift = 0.01
 
-// Mutex is a lock on one name. It is made by [Redsync.NewMutex].
+// Mutex is a distributed lock. Create it with [Redsync.NewMutex].
 type Mutex struct {
 	redsync       *Redsync
 	name          string
@@ -30,21 +30,21 @@ type Mutex struct {
 	failFast      bool
 
 	mu    sync.Mutex
-	value string // of the lock that was had last, or was given
+	value string // of the most recent lock, or from WithValue
 	lease *redlock.Lease
 }
 
-// Name is the mutex's name, which is the key on the servers.
+// Name returns the mutex's name, which is its key on the servers.
 func (m *Mutex) Name() string { return m.name }
 
-// Value is the lock's token on the servers, "" before the first Lock.
+// Value returns the lock's token on the servers, or "" before the first Lock.
 func (m *Mutex) Value() string {
 	_, value := m.last()
 	return value
 }
 
-// Until is when the lock may pass to somebody else: the expiry after the last Lock or Extend of this mutex, less the
-// drift. It is zero before the first of those.
+// Until returns the time until which the lock is valid: the expiry, minus the drift, after this mutex's last Lock or
+// Extend. It returns the zero time before the first of those.
 func (m *Mutex) Until() time.Time {
 	lease := m.Lease()
 	if lease == nil {
@@ -53,15 +53,15 @@ func (m *Mutex) Until() time.Time {
 	return lease.Until().Add(-time.Duration((m.drift - ownDrift) * float64(m.expiry)))
 }
 
-// Lease returns the lease of this lock, for what redsync has no name for, such as a context that ends with the expiry.
-// It is nil before the first Lock or Extend. The lease is not renewed, so it learns of a loss only by an Extend. After it
-// has ended, an Extend that succeeds makes a new one. Extend and unlock the mutex, not the lease.
+// Lease returns the underlying lease, for features that redsync lacks, such as a context that is cancelled at the
+// expiry. It returns nil before the first Lock or Extend. The lease is not renewed, so only Extend detects a loss, and a
+// successful Extend after the lease has ended creates a new one. Extend and unlock the mutex, not the lease.
 func (m *Mutex) Lease() *redlock.Lease {
 	lease, _ := m.last()
 	return lease
 }
 
-// last returns the lease and the value of the lock that was had last.
+// last returns the most recent lease and value.
 func (m *Mutex) last() (*redlock.Lease, string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -116,11 +116,13 @@ func byValue(terms token.ByValue) redlock.LockOption {
 	return redlock.WithoutRenewal().(maker).ByValue(&terms) //nolint:forcetypeassert // every LockOption is one
 }
 
-// Unlock is UnlockContext without a context.
+// Unlock is UnlockContext with context.Background.
 func (m *Mutex) Unlock() (bool, error) { return m.UnlockContext(context.Background()) }
 
-// UnlockContext frees the lock, also if ctx has ended. It is false with [ErrLockAlreadyExpired] if the lock had ended
-// before, so that somebody else may have had it meanwhile. If somebody else has it now, the error is an *[ErrTaken], too.
+// UnlockContext releases the lock, even if ctx is done. If the lock had already expired, so that somebody else may have
+// held it, it returns false and [ErrLockAlreadyExpired]. If somebody else holds it now, the error is also an *[ErrTaken].
+//
+// An unlock by value ([WithValue]) waits for every server, so one that hangs costs up to four timeouts.
 func (m *Mutex) UnlockContext(ctx context.Context) (bool, error) {
 	err := m.call(ctx, m.unlock)
 	return err == nil, err
@@ -160,7 +162,7 @@ func (m *Mutex) unlock(ctx context.Context, k *link) error {
 	return errors.Join(ErrLockAlreadyExpired, ended, k.failure(err))
 }
 
-// free deletes the keys that have the value, and returns what stood on the servers before.
+// free deletes the keys that have the value, and returns the lock's previous state.
 func (m *Mutex) free(ctx context.Context, k *link, value string) (redlock.Status, error) {
 	ctx = context.WithoutCancel(ctx)
 	found, err := k.locker.Inspect(ctx, m.name)
@@ -170,7 +172,7 @@ func (m *Mutex) free(ctx context.Context, k *link, value string) (redlock.Status
 	for _, node := range found.Nodes {
 		if node.Token == value || node.Err != nil && !found.Known {
 			if err = k.locker.Break(ctx, m.name, value); errors.Is(err, redlock.ErrHeld) {
-				err = nil // another holder has the lock, so this one has not
+				err = nil // another holder has the lock, so this mutex does not
 			}
 			break
 		}
@@ -182,11 +184,14 @@ func (m *Mutex) free(ctx context.Context, k *link, value string) (redlock.Status
 // may have set the key again on some of them, so the key proves nothing.
 func wasTaken(err error) bool { return wasLost(err, redlock.LostTaken, redlock.LostBroken) }
 
-// Extend is ExtendContext without a context.
+// Extend is ExtendContext with context.Background.
 func (m *Mutex) Extend() (bool, error) { return m.ExtendContext(context.Background()) }
 
-// ExtendContext lets the lock stand for the expiry from now. It never shortens the lock, on whose end another mutex may
-// rely. Every error matches [ErrExtendFailed]. It is an *[ErrTaken] if the lock has ended.
+// ExtendContext makes the lock last for the expiry from now. It never shortens the lock, since another mutex may rely on
+// its end. Every error matches [ErrExtendFailed], and is an *[ErrTaken] if the lock has expired.
+//
+// An Extend by value ([WithValue]) fails while a quorum is in quarantine, even if the servers kept their data. The mutex
+// that acquired the lock can still extend it.
 func (m *Mutex) ExtendContext(ctx context.Context) (bool, error) {
 	err := m.call(ctx, func(ctx context.Context, k *link) error {
 		switch err := m.extend(ctx, k); {
@@ -253,10 +258,11 @@ func (c outside) Value(key any) any {
 	return value
 }
 
-// Valid is ValidContext without a context.
+// Valid is ValidContext with context.Background.
 func (m *Mutex) Valid() (bool, error) { return m.ValidContext(context.Background()) }
 
-// ValidContext asks the servers whether a quorum of them has the lock with this mutex's value.
+// ValidContext reports whether a quorum of the servers has the lock with this mutex's value. It waits for every server,
+// and returns false without an error if the lock has expired.
 func (m *Mutex) ValidContext(ctx context.Context) (valid bool, err error) {
 	err = m.call(ctx, func(ctx context.Context, k *link) error {
 		lease, value := m.last()

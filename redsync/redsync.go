@@ -1,17 +1,31 @@
-// Package redsync lets a program that uses github.com/go-redsync/redsync/v4 with go-redis v9 have this lock by
-// changing its imports:
+// Package redsync is a drop-in replacement for github.com/go-redsync/redsync/v4. A program that uses go-redis v9 only
+// has to change its imports:
 //
 //	sed -i 's|github.com/go-redsync/redsync/v4|github.com/redlock-go/redlock/redsync|' *.go
 //
-// With another client library, [Address] takes the place of its pool.
+// With another client library, replace its pool with [Address]. docs/redsync.md has the migration steps.
 //
-// As with redsync, the whole expiry stands on the servers, and a lock belongs to whoever has its value. Old and new
-// programs exclude each other, except on a Cluster. Unlike with redsync, a server that is new, has restarted or has
-// evicted keys grants no locks for 12 s. That protects locks of up to 10 s, the max TTL; for a longer one a restart is
-// as unsafe as with redsync.
+// As with redsync, a lock lasts for its whole expiry, and belongs to any process that has its value. Old and new programs
+// exclude each other, except on a Cluster.
 //
-// In tests set REDLOCK_UNSAFE_TEST_MODE=true before New: new, flushed and miniredis servers then grant locks at once.
-// docs/redsync.md has the steps, and all differences.
+// # Differences from redsync
+//
+//   - A server that is new, has restarted or has evicted keys grants no locks during a quarantine of 12 s. That protects
+//     expiries of up to 10 s, the max TTL; for a longer lock, a restart is as unsafe as with redsync. A larger
+//     [redlock.WithMaxTTL] on every client protects longer locks, but lengthens every quarantine to match.
+//   - Lock waits out a quarantine, even beyond its tries. A release wakes it, and waiting processes take turns.
+//   - All servers are asked at once, and a quorum decides, as with WithFailFast and WithShufflePools.
+//   - Extend never shortens a lock, and Unlock works even if its context is done.
+//   - The lock has its own connections, so the client's hooks do not see its commands. The first call sends one EVAL
+//     through the client, to check that its hooks do not change keys.
+//   - An expiry below 10 ms is rejected. So is a name that is empty, exceeds 512 bytes, contains control characters or
+//     begins with "redlock:".
+//   - Errors also match those of package redlock. An unsupported setup is a *[redlock.ConfigError] that says what to do.
+//
+// # Tests
+//
+// Set REDLOCK_UNSAFE_TEST_MODE=true before calling New, for example with t.Setenv. New, flushed and miniredis servers then
+// grant locks at once. Never set it in production. A test that checks for leaked goroutines must call [Redsync.Close].
 package redsync
 
 import (
@@ -29,7 +43,7 @@ import (
 	"github.com/redlock-go/redlock/redsync/redis"
 )
 
-// Redsync makes mutexes. Make it with [New] or [Over]. It is safe for concurrent use.
+// Redsync creates mutexes. Create it with [New] or [Over]. It is safe for concurrent use.
 type Redsync struct {
 	given  *link     // the Locker of Over; nil after New
 	warned sync.Once // of an option that the given Locker overrules
@@ -43,10 +57,10 @@ type Redsync struct {
 	end      context.CancelFunc
 }
 
-// New makes a Redsync over pools, each of which has one vote. A single pool of a Cluster has three. New sends nothing:
-// what is wrong with the pools is the error of every call, a *[redlock.ConfigError].
+// New returns a Redsync in which each pool has one vote; a Cluster that is the only pool has three. New does not contact
+// the servers. If the pools are invalid, every later call returns a *[redlock.ConfigError].
 //
-// All Redsyncs over the same clients or addresses share their connections, so one for each request costs little. The
+// All Redsyncs for the same clients or addresses share their connections, so creating one per request is cheap. The
 // connections open with the first call, and close after a minute without a call or a held lock.
 func New(pools ...redis.Pool) *Redsync {
 	r := &Redsync{pools: slices.Clone(pools), testMode: os.Getenv(config.Name(config.TestMode))}
@@ -55,21 +69,21 @@ func New(pools ...redis.Pool) *Redsync {
 	return r
 }
 
-// Address makes a pool of an address, for programs whose client library has no pool here, such as go-redis v8 or
-// redigo, and for Sentinel groups and managed primaries. The syntax is that of [redlock.ParseNodes], as in
+// Address returns a pool for an address. Use it for Sentinel groups and managed primaries, and with client libraries
+// that have no pool here, such as go-redis v8 or redigo. The syntax is that of [redlock.ParseNodes], for example
 // "localhost:6379" or "rediss://user:password@host:6379/2".
 func Address(address string) redis.Pool {
 	return &source.Pool{ID: address, Nodes: func(bool) ([]redlock.Node, error) { return redlock.ParseNodes(address) }}
 }
 
-// Over makes a Redsync over a Locker with options of yours. To exclude programs with the old library, the Locker needs
-// redlock.WithKeyPrefix("").
+// Over returns a Redsync that uses your own Locker. To exclude programs that still use the original library, the Locker
+// needs redlock.WithKeyPrefix("").
 func Over(l *redlock.Locker) *Redsync {
 	return &Redsync{given: &link{locker: l}, open: context.Background()}
 }
 
-// Close ends a Redsync that [New] made: its waiting and later calls get [redlock.ErrClosed]. Its connections close,
-// unless another Redsync is using them. Held locks stand until they expire. Close leaves the Locker of [Over] alone.
+// Close closes a Redsync from [New]: waiting and later calls get [redlock.ErrClosed]. Its connections close unless
+// another Redsync uses them. Held locks remain until they expire. Close does not close the Locker passed to [Over].
 func (r *Redsync) Close() error {
 	if r.given != nil {
 		return nil
@@ -81,7 +95,7 @@ func (r *Redsync) Close() error {
 	return nil
 }
 
-// NewMutex makes a mutex of that name. It sends nothing.
+// NewMutex returns a mutex with the given name. It does not contact the servers.
 func (r *Redsync) NewMutex(name string, options ...Option) *Mutex {
 	m := &Mutex{redsync: r, name: name, expiry: 8 * time.Second, tries: 32, drift: ownDrift, delay: usualDelay}
 	for _, option := range options {

@@ -1,5 +1,5 @@
-// Package fenceredis refuses late writes to a Redis. It compares the fence and runs the command in
-// one script, so nothing comes between.
+// Package fenceredis rejects stale writes to Redis. It checks the fencing token and runs the command atomically, in one
+// script.
 package fenceredis
 
 import (
@@ -21,34 +21,31 @@ var source string
 
 var script = newScript()
 
-// newScript takes the SHA-1 by which Redis names a script. No secret hangs on it, so a
-// program that enforces FIPS 140 may have it, too.
+// newScript computes the SHA-1 by which Redis names a script. The hash protects no secret, so it is allowed even in a
+// program that enforces FIPS 140.
 func newScript() (s *redis.Script) {
 	fips140.WithoutEnforcement(func() { s = redis.NewScript(source) })
 	return s
 }
 
-// wordsMost is how many words a command may have: what a script can hand on.
+// wordsMost is the most arguments that a script can pass on to a command.
 const wordsMost = 7000
 
-// Do runs one command on key and returns its reply, unless a higher fence than n was seen for key.
-// Then it is a *[fence.StaleError], and nothing runs.
+// Do runs one command on key and returns its reply. If a token higher than n was seen for key, it runs nothing and
+// returns a *[fence.StaleError].
 //
 //	fenceredis.Do(ctx, client, "stock:7", uint64(lease.Fence()), "SET", "stock:7", 41)
 //
-// The fence stands at "fence:{key}" ([NumberKey]) without a TTL. The server needs persistence and
-// must not evict keys, because a fence that is forgotten lets late writers in.
+// The token is stored in "fence:{key}" ([NumberKey]) without a TTL. The server needs persistence and must not evict
+// keys, because a lost token lets stale writes through.
 //
-// The command is sent once, whatever the client's MaxRetries says. After an error of the
-// connection it may have run: look before you send it again. The fence counts as seen even if the
-// command fails.
+// The command is sent once, whatever the client's MaxRetries. After a connection error it may have run, so check before
+// you send it again. The token is recorded even if the command fails.
 //
-// The command may touch key, and what shares its slot in a Cluster. It has at most 7000 words:
-// strings, numbers and byte slices. The keys a and {a} share a fence, so use one of them only. c
-// is a client, and not a pipeline.
+// The command may touch key and, in a Cluster, other keys of its slot. It has at most 7000 arguments, which are strings,
+// numbers or byte slices. The keys a and {a} share a token, so use only one of them. c must be a client, not a pipeline.
 //
-// Other errors are a *[fence.NumberError], with nothing run, and those of the command and of the
-// connection.
+// Do returns a *[fence.NumberError] for an invalid token, and otherwise the errors of the command and the connection.
 func Do(ctx context.Context, c redis.Scripter, key string, n uint64, command ...any) (any, error) {
 	if err := fence.Check(key, n); err != nil {
 		return nil, err
@@ -79,12 +76,12 @@ func Do(ctx context.Context, c redis.Scripter, key string, n uint64, command ...
 	return nil, &fence.StaleError{Key: key, Fence: n, Highest: highest}
 }
 
-// run runs the script, which a server may not know yet.
+// run runs the script, which the server may not have cached yet.
 func run(ctx context.Context, c redis.Scripter, keys []string, args []any) ([]any, error) {
 	sender, ok := c.(interface {
 		Process(ctx context.Context, cmd redis.Cmder) error
 	})
-	if !ok { // a Scripter of somebody's own
+	if !ok { // a custom Scripter
 		return script.Run(ctx, c, keys, args...).Slice()
 	}
 	send := func(name, what string) *redis.Cmd {
@@ -104,9 +101,9 @@ func run(ctx context.Context, c redis.Scripter, keys []string, args []any) ([]an
 	return cmd.Slice()
 }
 
-// NumberKey is the key at which the fence of a key stands: "fence:{key}", or "fence:" and the key
-// if that has a hash tag. For a key with a closing brace and no hash tag there is none in the same
-// slot, and a Cluster refuses the command (CROSSSLOT).
+// NumberKey returns the key that stores the fencing token of key: "fence:{key}", or "fence:" followed by key if that has
+// a hash tag. For a key with a closing brace but no hash tag, the result is in another slot, and a Cluster rejects the
+// command with CROSSSLOT.
 func NumberKey(key string) string {
 	if i := strings.IndexByte(key, '{'); i >= 0 && strings.IndexByte(key[i+1:], '}') > 0 {
 		return "fence:" + key

@@ -2,11 +2,11 @@ package fenceredis
 
 import "github.com/redis/go-redis/v9"
 
-// once is a command that the client sends once. By default it sends a command again whose
-// answer was lost, and that runs it twice.
+// once is a command that the client never retries. By default it resends a command whose reply was lost, which would
+// run the command twice.
 type once struct{ *redis.Cmd }
 
-// NoRetry is asked by the client.
+// NoRetry tells go-redis not to resend the command.
 func (once) NoRetry() bool { return true }
 
 // Clone is for clients that copy commands.

@@ -1,12 +1,15 @@
-// Package fencetest tests whether a resource of yours refuses late writers.
+// Package fencetest tests that your resource checks fencing tokens correctly: with stale tokens, equal tokens, and
+// concurrent writers, including the first writers of a key.
 //
 //	func TestOrders(t *testing.T) {
 //		fencetest.Run(t, func(t *testing.T) fencetest.Resource { return newOrders(t) })
 //	}
 //
-// If the resource outlives its process, make it a [Reopener], too: only then is it tested that the
-// fence is still there. If not everybody may write to it, make it a [Refuser]: then it is tested
-// that a stranger cannot raise the fence.
+// If the resource outlives its process, implement [Reopener] to test that tokens survive a restart. If it restricts
+// writers, implement [Refuser] to test that an unauthorised request cannot raise the token.
+//
+// Test an in-memory resource with go test -race too. The race detector finds a gap of nanoseconds between the comparison
+// and the write, which the test alone may miss.
 package fencetest
 
 import (
@@ -22,34 +25,32 @@ import (
 	"github.com/redlock-go/redlock/fence"
 )
 
-// Resource is what [Run] tests: values under keys.
+// Resource is the key-value store that [Run] tests.
 type Resource interface {
-	// Write puts a value under the key for a holder with the fence n. If a higher one was
-	// seen, the error Is [fence.ErrStale]. For a number that is no fence it Is
-	// [fence.ErrNumber]. Neither changes anything.
+	// Write stores value under key with the fencing token n. Its error must match [fence.ErrStale] if a higher token was
+	// seen, and [fence.ErrNumber] if n is invalid. In both cases nothing may change.
 	Write(ctx context.Context, key string, n uint64, value string) error
-	// Read is the key's value, "" for none. It needs no fence.
+	// Read returns the value of key, or "" if it has none. It needs no token.
 	Read(ctx context.Context, key string) (string, error)
 }
 
 // Reopener is a resource that outlives its process.
 type Reopener interface {
 	Resource
-	// Reopen is the same resource as another process would open it.
+	// Reopen opens the same resource again, as another process would.
 	Reopen(ctx context.Context) (Resource, error)
 }
 
-// Refuser is a resource that refuses some writes whatever their fence is, as those of somebody
-// without credentials.
+// Refuser is a resource that rejects some writes regardless of their token, such as those without credentials.
 type Refuser interface {
 	Resource
-	// Refused sends such a write, and returns why it was refused, never nil. The fence must not
-	// count: who may not write could keep out everybody who may.
+	// Refused sends such a write, and returns the non-nil error with which it was rejected. The resource must not record
+	// its token, or an unauthorised client could lock out all authorised ones.
 	Refused(ctx context.Context, key string, n uint64) error
 }
 
-// Run tests a resource. Each test gets a new one from open, with no key in it, which open's t
-// cleans up. Up to 17 goroutines write to it and read it at once.
+// Run tests a resource. Each subtest calls open for a new, empty one, which open should clean up through its t. Up to 17
+// goroutines read and write the resource concurrently.
 func Run(t *testing.T, open func(t *testing.T) Resource) {
 	t.Helper()
 	for _, c := range cases {
@@ -68,7 +69,7 @@ func Run(t *testing.T, open func(t *testing.T) Resource) {
 	}
 }
 
-// conformance is one rule, and how to see that it is kept.
+// conformance is one rule and its check.
 type conformance struct {
 	name             string
 	reopens, refuses bool
@@ -89,7 +90,7 @@ var cases = []conformance{
 	{name: "a refused request does not raise the number", refuses: true, test: ignores},
 }
 
-// step is a write and what has to come of it.
+// step is a write and its expected result.
 type step struct {
 	key   string
 	n     uint64
@@ -149,8 +150,7 @@ func wide(ctx context.Context, r Resource) error {
 		step{"a", fence.Most - 1, "late", fence.ErrStale, "two"})
 }
 
-// survives opens the resource again twice: a number may be kept where a key is new, and
-// no later one.
+// survives reopens the resource twice, since it might persist the first token of a key but not later ones.
 func survives(ctx context.Context, r Resource) error {
 	if err := play(ctx, r, step{"a", 35, "new", nil, "new"}, step{"b", 35, "b", nil, "b"}, step{"b", 36, "c", nil, "c"}); err != nil {
 		return err
@@ -200,8 +200,8 @@ const (
 	mostFor = time.Second
 )
 
-// repeat runs a race often enough that a resource with a gap between looking and writing
-// is caught: so many times, and for some time where it is fast and the gap is short.
+// repeat runs a race often enough to catch a gap between comparing and writing: a minimum number of times, and also
+// for a minimum time if the resource is fast and its gap therefore short.
 func repeat(race func(i uint64) error) error {
 	start := time.Now()
 	for i := uint64(0); ; i++ {
@@ -215,21 +215,20 @@ func repeat(race func(i uint64) error) error {
 	}
 }
 
-// first lets the first holders of a key write at the same time. A resource that only
-// compares where there is something to compare with lets the older one win.
+// first lets the first holders of a key write concurrently. A resource that compares only against an existing token lets
+// the older holder win.
 func first(ctx context.Context, r Resource) error {
 	return repeat(func(i uint64) error { return contest(ctx, r, fmt.Sprint("new-", i), 0) })
 }
 
-// contest lets holders with the numbers above one write at the same time. The highest has
-// to be left, with its number.
+// contest lets holders with tokens greater than above write concurrently. The highest one's value and token must remain.
 func contest(ctx context.Context, r Resource, key string, above uint64) error {
 	var wg sync.WaitGroup
 	var errs [crowd]error
 	var ready atomic.Int32
 	for w := range uint64(crowd) {
 		wg.Go(func() {
-			// Who waits on a channel is woken too late for a gap of some nanoseconds.
+			// Spin: a channel would wake the writers too far apart to hit a gap of nanoseconds.
 			for ready.Add(1); ready.Load() < crowd; runtime.Gosched() {
 			}
 			errs[w] = r.Write(ctx, key, above+1+w, fmt.Sprintf("%012d", above+1+w))

@@ -1,11 +1,16 @@
-// Package cronlock lets one of many hosts run each job of robfig/cron v3, where all have the same
-// schedule.
+// Package cronlock runs each job of robfig/cron v3 on only one of several hosts that have the same schedule.
 //
 //	_, err := cronlock.AddJob(schedule, "0 3 * * *", locker, "report", cron.DefaultLogger, report)
 //
-// [AddJob] runs each tick at most once, however late a host is. An "@every 15m" counts from the
-// start of the program, so the hosts have no ticks in common. Let [Lead] run such a schedule on one
-// host, or make it a [Job] with [redlock.WithOncePer] and a little less than the time between two runs.
+// [AddJob] runs each tick (scheduled time) at most once, however late a host is. An interval such as "@every 15m" counts
+// from the start of the program, so the hosts have no ticks in common. Run such a schedule on one host with [Lead], or
+// use [Job] with a [redlock.WithOncePer] that is slightly shorter than the interval.
+//
+// If a host crashes during a job, the lock expires after its TTL, and the job runs again at its next tick. With
+// [redlock.WithRerun], a host that asks later in the same tick or period repeats a run that crashed or failed; no host
+// waits for that. A run that succeeds after its lock was lost is recorded as soon as the lock can be acquired again,
+// and may be repeated until then. It stays recorded as lost if the Locker closes first, or if the lock is unavailable for
+// a minute or a twentieth of the period, whichever is longer.
 package cronlock
 
 import (
@@ -22,25 +27,24 @@ import (
 	"github.com/redlock-go/redlock/plugs/internal/outcome"
 )
 
-// Job runs work on one host each time that the schedule wants it. The context of work ends with
-// the lock. Job does not know the schedule, so a host that is later than spread runs the job again;
-// [AddJob] has no such limit.
+// Job returns a job that runs work on one host each time the schedule starts it. The context of work is cancelled if
+// the lock is lost.
 //
-// Let all hosts start the job within spread: the name stays taken for that long, even if the job
-// is shorter. Let it be longer than their clocks and pauses differ, and shorter than the time
-// between two runs. It is at most the TTL, 10 s by default.
+// The lock stays held for spread after the start, even if work returns earlier. Job does not know the schedule, so a
+// host that is later than spread runs the job again; [AddJob] has no such limit. Choose a spread that covers the hosts'
+// clock differences and pauses, and is shorter than the time between two runs. It is at most the TTL, 10 s by default.
+// With [redlock.WithOncePer], pass 0.
 //
-// The logger is told when another host has the job (Info), and of errors of work and of the lock
-// (Error). If the lock ended before the job did, the job may have run twice; a run that returned nil
-// still counts for its period or tick. A skip is an error, too,
-// if it follows a failed run ([redlock.ErrRunFailed]) or the holder should long have finished
+// The logger gets an Info when another host has the job, and an Error for errors of work and of the lock. If the lock
+// was lost during the job, the job may have run twice; a run that returned nil still counts for its period or tick. A
+// skip is also logged as an error if it follows a failed run ([redlock.ErrRunFailed]) or if the holder is long overdue
 // (*[redlock.OverdueError]).
 func Job(l *redlock.Locker, name string, spread time.Duration, logger cron.Logger, work func(context.Context) error, opts ...redlock.LockOption) cron.Job {
 	opts = append(slices.Clone(opts), redlock.WithMinHold(spread), redlock.WithWait(0))
 	return cron.FuncJob(func() { run(l, name, logger, work, opts) })
 }
 
-// run makes one attempt at a job, and tells the logger how it went.
+// run makes one attempt at a job, and logs the result.
 func run(l *redlock.Locker, name string, logger cron.Logger, work func(context.Context) error, opts []redlock.LockOption) {
 	result := outcome.Run(context.Background(), l, name, func(ctx context.Context) error {
 		lease, _ := redlock.FromContext(ctx)
@@ -59,7 +63,7 @@ func run(l *redlock.Locker, name string, logger cron.Logger, work func(context.C
 	}
 }
 
-// tellRefusal tells the logger why a job did not begin.
+// tellRefusal logs why a job did not start.
 func tellRefusal(logger cron.Logger, name string, err error) {
 	if jobs.Elsewhere(err) {
 		logger.Info("skip: another replica has it", "job", name)
@@ -68,16 +72,16 @@ func tellRefusal(logger cron.Logger, name string, err error) {
 	}
 }
 
-// tellTrouble tells the logger of trouble with a job that has begun.
+// tellTrouble logs an error of a job that has started.
 func tellTrouble(logger cron.Logger, name string, err error) {
 	logger.Error(err, "trouble with a job", "job", name, "began", true)
 }
 
-// Lead runs the whole schedule on one host, until ctx ends. When a term ends it waits for the jobs
-// that run, and then resigns. Its errors are those of [election.Election.Run].
+// Lead runs the whole schedule on the elected leader until ctx is done. When a term ends, Lead waits for the running
+// jobs and then resigns. It returns the error of [election.Election.Run].
 //
-// Jobs have no context that ends with the term. If the term is lost, a job that is still at work
-// may overlap with its next run on another host. Where that must not happen, make it a [Job], too.
+// Jobs are not cancelled when a term ends. If the leader loses its lock, a running job may overlap with its next run on
+// another host. To prevent that, also wrap the job in [Job].
 func Lead(ctx context.Context, e *election.Election, schedule *cron.Cron) error {
 	return e.Run(ctx, func(ctx context.Context, _ election.Term) error {
 		schedule.Start()

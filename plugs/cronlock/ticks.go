@@ -14,15 +14,18 @@ import (
 )
 
 // AddJob adds work to schedule, as [cron.Cron.AddJob] does, and runs each tick of spec at most once among all hosts,
-// however late a host is. The context of work ends with the lock. The logger is told what [Job] tells it, and of ticks
-// that no host ran.
+// however late a host is. The context of work is cancelled if the lock is lost. AddJob logs the same events as [Job],
+// and also ticks that no host ran; those are not made up.
 //
 // The parser of schedule reads spec, so a seconds field, [cron.WithLocation] and a CRON_TZ prefix apply. All hosts must
 // use the same time zone. A time of day that daylight saving repeats runs once, and one that it skips runs at the moment
 // of the jump. A spec whose minute or hour begins with a star follows real time.
 //
-// An "@every" counts from the start of the program, so the hosts have no ticks in common, and AddJob returns a
-// *[redlock.ConfigError]. The schedule of a custom parser is used as it is, and must give all hosts the same times.
+// AddJob returns a *[redlock.ConfigError] for "@every", which gives the hosts no ticks in common. The schedule of a
+// custom parser is used as it is, and must give all hosts the same times.
+//
+// Hosts that use Job with only a spread neither read nor write run records. While any of them remain, pass their
+// spread to AddJob as [redlock.WithMinHold].
 func AddJob(schedule *cron.Cron, spec string, l *redlock.Locker, name string, logger cron.Logger, work func(context.Context) error, opts ...redlock.LockOption) (cron.EntryID, error) {
 	ticks, err := ticksOf(schedule, spec)
 	if err != nil {

@@ -14,14 +14,14 @@ import (
 	"github.com/redlock-go/redlock/plugs/internal/outcome"
 )
 
-// Wrapper does what [Job] does for the jobs of a [cron.NewChain], which have no context.
+// Wrapper is [Job] for the jobs of a [cron.NewChain], which take no context.
 //
-// A Wrapper has one lock, and the jobs under it never overlap. If it wraps several, as it does in [cron.WithChain], the
-// host that holds the lock runs all of them that come due meanwhile, one after the other. A job that waits or runs skips
-// its further ticks. The host releases the lock when each job has finished and has had its spread.
+// A Wrapper has one lock, so its jobs never overlap. If it wraps several jobs, as in [cron.WithChain], the host that
+// holds the lock runs all that become due meanwhile, one after the other, and a long job delays the rest. A job skips its
+// further ticks while it waits or runs. The host releases the lock when every job has finished and its spread has passed.
 //
-// A period or tick counts for all jobs of a Wrapper together, so the logger is told of such an option as an error.
-// [AddJob] gives each job a lock, a context and run records of its own, and so lets jobs run side by side.
+// Do not give such a Wrapper a period or tick: one job would use it up for all the others, which is logged as an error.
+// [AddJob] gives each job its own lock, context and run records, so that jobs can run concurrently.
 func Wrapper(l *redlock.Locker, name string, spread time.Duration, logger cron.Logger, opts ...redlock.LockOption) cron.JobWrapper {
 	shared := &sharedLock{
 		locker: l, name: name, spread: spread, logger: logger,
@@ -44,7 +44,7 @@ func Wrapper(l *redlock.Locker, name string, spread time.Duration, logger cron.L
 	}
 }
 
-// errSharedRecord is told where the jobs of one Wrapper would cancel each other's runs.
+// errSharedRecord is logged when one job of a Wrapper would use up the period or tick of the others.
 var errSharedRecord = errors.New("cronlock: the jobs of one Wrapper share their period or tick, so one job's run skips the others; " +
 	"give each job a Wrapper with a name of its own, or use AddJob")
 
@@ -110,8 +110,8 @@ func (s *sharedLock) join(id int64) (*turn, error) {
 	return s.last, nil
 }
 
-// leaveAt takes a job out of its turn when its spread ends. If that is past, it does so before it returns, since the
-// program may exit then.
+// leaveAt removes a job from its turn when its spread ends. If that time has passed, it does so before returning, since
+// the program may then exit.
 func (s *sharedLock) leaveAt(end time.Time, t *turn, id int64) {
 	if left := time.Until(end); left > 0 {
 		time.AfterFunc(left, func() { s.leave(t, id) })
@@ -125,6 +125,6 @@ func (s *sharedLock) leave(t *turn, id int64) {
 	s.busy <- struct{}{}
 	defer func() { <-s.busy }()
 	if delete(t.jobs, id); len(t.jobs) == 0 {
-		_ = t.lease.Release(context.Background()) // run has told of a loss under a job, and a key that stays expires
+		_ = t.lease.Release(context.Background()) // run has already logged a loss, and a leftover key expires
 	}
 }

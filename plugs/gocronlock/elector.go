@@ -10,29 +10,29 @@ import (
 	"github.com/redlock-go/redlock/election"
 )
 
-// ErrNotLeader says why a job does not run here: another host leads, or none yet.
+// ErrNotLeader reports that a job does not run on this host, because another host leads or no leader is elected yet.
 var ErrNotLeader = errors.New("gocronlock: another replica leads")
 
-// Elector lets one host run all jobs: give it to [gocron.WithDistributedElector]. It is made by
-// [Stand] and safe for concurrent use.
+// Elector makes the elected leader run all jobs. Create it with [Stand], and pass it to
+// [gocron.WithDistributedElector]. It is safe for concurrent use.
 type Elector struct {
 	resign context.CancelFunc
 	known  chan struct{} // closed when the first round of the election is over
 	done   chan struct{}
-	err    error // why it stands no more, when done is closed
+	err    error // why the campaign ended; valid once done is closed
 
 	mu   sync.Mutex
 	term context.Context //nolint:containedctx // it ends with the term, and is nil without one
 	jobs sync.WaitGroup  // the contexts of the term that are not cancelled yet
 }
 
-// Stand makes this host a candidate, until ctx ends or Close is called. What you gave to e.Notify
-// is told why terms end.
+// Stand starts a campaign for this host, which lasts until ctx is done or Close is called. The function given to
+// e.Notify learns why terms end.
 //
-// If the term is lost, a job that is still at work may overlap with its next run on another host.
-// [Elector.Context] tells the job to stop. To keep the next run out meanwhile, call [redlock.Locker.Do]
-// inside the task, or let the resource check a fencing token. A [Locker] does not help: gocron asks
-// none when it has an Elector.
+// If the leader loses its lock, a running job may overlap with its next run on another host. [Elector.Context] tells
+// the job to stop. To exclude the next run meanwhile, call [redlock.Locker.Do] inside the task, or let the resource
+// check a fencing token. A [Locker] does not help: with an Elector gocron calls none, not even that of
+// [gocron.WithDistributedJobLocker].
 func Stand(ctx context.Context, e *election.Election) *Elector {
 	ctx, resign := context.WithCancel(ctx)
 	el := &Elector{resign: resign, known: make(chan struct{}), done: make(chan struct{})}
@@ -50,8 +50,8 @@ func Stand(ctx context.Context, e *election.Election) *Elector {
 		})
 		switch {
 		case ctx.Err() != nil:
-			el.err = nil // it was asked to go
-		case !errors.Is(el.err, redlock.ErrClosed): // which the program has asked for, too
+			el.err = nil // the program ended the campaign
+		case !errors.Is(el.err, redlock.ErrClosed): // closing the Locker is deliberate, too
 			slog.Error("redlock: this replica does not stand for leader any more, and runs no scheduled jobs", "error", el.err)
 		}
 	}()
@@ -74,9 +74,10 @@ func (el *Elector) currentLease() (lease *redlock.Lease) {
 	return lease
 }
 
-// Context gives a job a context that ends with ctx or with the term: by a loss, a Shutdown or a resignation. Call it in
-// the job, and cancel it at the end: the host does not resign before, so no successor begins beside the job. If this
-// host does not lead, the context has ended already. [redlock.FromContext] finds the lease of the term in it.
+// Context returns a context that is cancelled with ctx or when the term ends, by a loss, a Shutdown or a resignation.
+// Call it in the job, and cancel it when the job ends: the host does not resign until then, so no successor overlaps
+// with the job. If this host does not lead, the context is already cancelled. [redlock.FromContext] returns the term's
+// lease from it.
 func (el *Elector) Context(ctx context.Context) (context.Context, context.CancelFunc) {
 	el.mu.Lock()
 	defer el.mu.Unlock()
@@ -91,8 +92,8 @@ func (el *Elector) Context(ctx context.Context) (context.Context, context.Cancel
 	})
 }
 
-// IsLeader tells gocron whether this host leads. It is nil on the host that leads. Just after [Stand] it waits for the
-// first round of the election, or until ctx ends, so that a job that starts at once is not skipped.
+// IsLeader implements [gocron.Elector]. It returns nil if this host leads. Right after [Stand] it waits for the first
+// round of the election, or until ctx is done, so that a job that starts immediately is not skipped.
 func (el *Elector) IsLeader(ctx context.Context) error {
 	select {
 	case <-el.known:
@@ -109,9 +110,8 @@ func (el *Elector) IsLeader(ctx context.Context) error {
 	}
 }
 
-// Close resigns, so that another host leads at once. Shut the scheduler down first: its jobs must
-// have ended. The error says why this host had stopped standing before, as for a deployment that
-// is [redlock.ErrConfig].
+// Close resigns, so that another host can lead at once. Shut the scheduler down first, so that its jobs have ended.
+// If the campaign had already failed, for example with [redlock.ErrConfig], Close returns that error.
 func (el *Elector) Close() error {
 	el.resign()
 	<-el.done

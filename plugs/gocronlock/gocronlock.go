@@ -1,17 +1,22 @@
-// Package gocronlock lets one of many hosts run each job of gocron v2, where all have the same
-// schedule.
+// Package gocronlock runs each job of gocron v2 on only one of several hosts that have the same schedule.
 //
 //	locks := gocronlock.NewLocker(locker, 0)
 //	scheduler, err := gocron.NewScheduler(gocron.WithDistributedLocker(locks), gocron.WithMonitorStatus(locks.Monitor(nil)))
 //	…
 //	err = locks.UseTicks(scheduler)
 //
-// Take a [Locker] for jobs at a time of day, such as [gocron.CronJob]. With [Locker.UseTicks] each
-// tick runs at most once, however late a host is.
+// Use a [Locker] for jobs at a time of day, such as [gocron.CronJob]. With [Locker.UseTicks], each tick (scheduled time)
+// runs at most once, however late a host is.
 //
-// Take an [Elector] for jobs that count from the start of the program, such as every quarter of an
-// hour. The hosts ask for those at different times, so each would find the name free and run the
-// job. With an Elector one host runs all jobs, until it stops or is lost.
+// Use an [Elector] for jobs that count from the start of the program, such as [gocron.DurationJob]. The hosts start
+// those at different times, so each would find the lock free and run the job. With an Elector, one host runs all jobs
+// until it stops or loses its lock.
+//
+// If a host crashes during a job, the lock expires after its TTL, and the job runs again at its next tick. With
+// [redlock.WithRerun], a host that asks later in the same tick or period repeats the run; no host waits for that. A run
+// that succeeds after its lock was lost is recorded as soon as the lock can be acquired again, and may be repeated
+// until then. It stays recorded as lost if the Locker closes first, or if the lock is unavailable for a minute or a
+// twentieth of the period, whichever is longer.
 package gocronlock
 
 import (
@@ -31,8 +36,8 @@ import (
 	"github.com/redlock-go/redlock/plugs/internal/outcome"
 )
 
-// Locker gives each job of a schedule to one host at a time: give it to
-// [gocron.WithDistributedLocker]. It is made by [NewLocker] and safe for concurrent use.
+// Locker runs each job of a schedule on one host at a time. Create it with [NewLocker], and pass it to
+// [gocron.WithDistributedLocker]. It is safe for concurrent use.
 type Locker struct {
 	locker *redlock.Locker
 	spread time.Duration
@@ -40,26 +45,25 @@ type Locker struct {
 	notify func(job string, err error)
 
 	ticks     atomic.Pointer[timetable] // nil without UseTicks
-	monitored atomic.Bool               // gocron tells how each run ended
+	monitored atomic.Bool               // whether gocron reports each run's outcome
 
 	mu    sync.Mutex
 	held  map[string]*redlock.Lease // by the names of the jobs that run here
 	ended map[string]error          // the results of the jobs that have returned and are not unlocked yet
 }
 
-// NewLocker makes a Locker for hosts that ask for a job within spread. The job's name stays taken
-// for that long after the start, even if the job is shorter.
+// NewLocker returns a Locker that locks each job under the job's name, so name every job with [gocron.WithName].
 //
-// Let spread be longer than the clocks, pauses and queues of the hosts differ, and shorter than
+// A lock stays held for spread after the job's start, even if the job ends earlier, and a host that is later than that
+// runs the job again. Choose a spread that covers the hosts' clock differences, pauses and queues, and is shorter than
 // the time between two runs. It is at most the TTL, 10 s by default.
 //
-// The lock's name is the job's, so give each job one with [gocron.WithName].
+// With [Locker.UseTicks] or [redlock.WithOncePer] a host may be arbitrarily late, so pass 0. But hosts that use only a
+// spread neither read nor write run records: keep the spread until none of them remains.
 //
-// With [Locker.UseTicks] or [redlock.WithOncePer] the hosts may ask at any time, and spread is 0.
-// [redlock.WithRerun] repeats a run whose host crashed or lost the lock. It repeats a run that
-// returned an error only with [Locker.Monitor]; without that, a run counts as done if it returned
-// before its context ended. With Monitor a success counts in either case, so a task that gives
-// up has to return an error.
+// [redlock.WithRerun] repeats a run whose host crashed or lost the lock. It repeats a run that returned an error only
+// with [Locker.Monitor]; without that, a run counts as done if it returned before its context was cancelled. With
+// Monitor, a success counts even after the cancellation, so a task that gives up must return an error.
 func NewLocker(l *redlock.Locker, spread time.Duration, opts ...redlock.LockOption) *Locker {
 	return &Locker{
 		locker: l, spread: spread, opts: append(slices.Clone(opts), redlock.WithMinHold(spread)),
@@ -70,19 +74,19 @@ func NewLocker(l *redlock.Locker, spread time.Duration, opts ...redlock.LockOpti
 	}
 }
 
-// Notify has f told of trouble that gocron keeps to itself:
+// Notify sets a function for problems that gocron does not report:
 //
-//   - a job did not run here although no other host has it;
-//   - a job was skipped after a failed run ([redlock.ErrRunFailed]), or for a holder that should long
-//     have finished (*[redlock.OverdueError]);
-//   - no host ran some ticks of a job, or the hosts have no ticks in common;
-//   - a lock ended before its job did ([redlock.ErrLost]). Such a job may have run twice;
+//   - a job did not run on this host, although no other host has it;
+//   - a job was skipped after a failed run ([redlock.ErrRunFailed]), or because the holder is long overdue
+//     (*[redlock.OverdueError]);
+//   - no host ran some ticks of a job, its previous run was lost, or the hosts have no ticks in common;
+//   - a lock was lost during its job ([redlock.ErrLost]), so the job may have run twice;
 //   - a job called [Locker.Context] without holding its lock.
 //
-// Without Notify the default logger is told. Call it before the scheduler starts.
+// By default they go to the default logger. Call Notify before the scheduler starts.
 func (l *Locker) Notify(f func(job string, err error)) { l.notify = f }
 
-// Lock takes the lock of a job for gocron. It waits for nobody.
+// Lock implements [gocron.Locker]. It does not wait for a holder.
 func (l *Locker) Lock(ctx context.Context, job string) (gocron.Lock, error) {
 	lease, err := l.acquire(ctx, job)
 	if err != nil {
@@ -100,7 +104,7 @@ func (l *Locker) Lock(ctx context.Context, job string) (gocron.Lock, error) {
 	return &lock{l, job, lease, ctx.Err}, nil
 }
 
-// acquire takes the lock of a job, for its tick where that is known.
+// acquire acquires a job's lock, for the job's tick if that is known.
 func (l *Locker) acquire(ctx context.Context, job string) (*redlock.Lease, error) {
 	table := l.ticks.Load()
 	if table == nil {
@@ -124,10 +128,11 @@ func (l *Locker) acquire(ctx context.Context, job string) (*redlock.Lease, error
 	return lease, nil
 }
 
-// Context gives a job a context that ends with its lock, which gocron does not. Call it in the job
-// with the job's name, and cancel it at the end. If the job's lock is not held here, the context
-// has ended already, and Notify is told. That is so for every job of a scheduler with an [Elector].
-// [redlock.FromContext] finds the lease in the context.
+// Context returns a context that is cancelled with ctx or when the job's lock is lost; gocron's own is not. Call it in
+// the job with the job's name, and cancel it when the job ends. [redlock.FromContext] returns the lease from it.
+//
+// If this host does not hold the job's lock, the context is already cancelled, and the Notify function is called. That
+// applies to every job of a scheduler with an [Elector].
 func (l *Locker) Context(ctx context.Context, job string) (context.Context, context.CancelFunc) {
 	l.mu.Lock()
 	lease := l.held[job]
@@ -140,8 +145,8 @@ func (l *Locker) Context(ctx context.Context, job string) (context.Context, cont
 	return endWith(ctx, lease.Context())
 }
 
-// endWith returns a context that ends with ctx or with held, the context of a lease or a term. It has ended already if
-// held has, or is nil.
+// endWith returns a context that is cancelled with ctx or with held, the context of a lease or a term. It is already
+// cancelled if held is, or if held is nil.
 func endWith(ctx, held context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	if held == nil {
@@ -172,7 +177,7 @@ func (c withLease) Value(key any) any {
 	return c.lease.Context().Value(key)
 }
 
-// lock is a job that runs here.
+// lock is the lock of a job that runs on this host.
 type lock struct {
 	locker *Locker
 	job    string
@@ -180,7 +185,7 @@ type lock struct {
 	stop   func() error // returns an error once the scheduler has ended the job's context
 }
 
-// Unlock is called by gocron.
+// Unlock implements [gocron.Lock].
 func (k *lock) Unlock(ctx context.Context) error {
 	k.locker.mu.Lock()
 	if k.locker.held[k.job] == k.lease {
@@ -201,7 +206,7 @@ func (k *lock) Unlock(ctx context.Context) error {
 	return err
 }
 
-// record gives the run its outcome, as far as gocron has told it.
+// record writes the run's outcome, as far as gocron has reported it.
 func (k *lock) record(ctx context.Context, result error, returned bool) {
 	run, recorded := k.lease.Record()
 	switch {
@@ -212,7 +217,7 @@ func (k *lock) record(ctx context.Context, result error, returned bool) {
 		k.lease.MarkFailed("the job panicked, or a listener skipped it")
 	case !returned && (k.stop() != nil || outcome.Loss(k.lease.Context()) != nil): // the job may have been stopped
 	case returned || run.Rerun: // an unknown outcome stays unknown, unless that would repeat a job that ended well
-		if err := k.lease.MarkDone(ctx); err != nil && !errors.Is(err, redlock.ErrLost) { // Unlock tells of a lost lock
+		if err := k.lease.MarkDone(ctx); err != nil && !errors.Is(err, redlock.ErrLost) { // Unlock reports a lost lock
 			k.locker.notify(k.job, err)
 		}
 	}

@@ -7,11 +7,12 @@ import (
 	"github.com/google/uuid"
 )
 
-// Monitor returns the monitor by which gocron tells this Locker how each run ended: give it to
-// [gocron.WithMonitorStatus]. The outcome goes into the run record, so that other hosts and operators see a failure, and
-// [redlock.WithRerun] repeats a job that failed. A scheduler has one such monitor, so pass your own as next, or else nil.
+// Monitor returns a monitor for [gocron.WithMonitorStatus] that writes each run's outcome to its run record. Other
+// hosts and operators then see failures, and [redlock.WithRerun] repeats a failed job. Without it, a failed run is
+// recorded as "ended". A scheduler has only one such monitor, so pass your own as next, or nil.
 //
-// A run for which gocron reports no end counts as failed: the job panicked, or a listener skipped it.
+// A run whose end gocron does not report counts as failed: the job panicked, or a listener skipped it. A task without
+// an error result always counts as successful, even if it gave up.
 func (l *Locker) Monitor(next gocron.MonitorStatus) gocron.MonitorStatus {
 	l.monitored.Store(true)
 	return monitor{l, next}
@@ -22,7 +23,7 @@ type monitor struct {
 	next   gocron.MonitorStatus // may be nil
 }
 
-// RecordJobTimingWithStatus is called by gocron just before Unlock, which takes the outcome.
+// RecordJobTimingWithStatus saves the outcome for Unlock, which gocron calls next.
 func (m monitor) RecordJobTimingWithStatus(start, end time.Time, id uuid.UUID, name string, tags []string, status gocron.JobStatus, err error) {
 	if m.next != nil {
 		defer m.next.RecordJobTimingWithStatus(start, end, id, name, tags, status, err)

@@ -18,10 +18,15 @@ import (
 // before the scheduler starts; jobs may be added later. The Locker then serves only this scheduler.
 //
 // These jobs have ticks: [gocron.CronJob], [gocron.OneTimeJob] with its times, and [gocron.DailyJob], [gocron.WeeklyJob]
-// and [gocron.MonthlyJob] with an interval of 1. All hosts must use the same time zone. A time of day that daylight
-// saving repeats is one tick. A run by [gocron.Job.RunNow] or [gocron.WithStartImmediately] belongs to the latest tick,
-// and is skipped if that tick had its run. A crontab is read by gocron's default rules, so a job with
-// [gocron.WithCronImplementation] needs a Locker of its own, without UseTicks.
+// and [gocron.MonthlyJob] with an interval of 1. A crontab is parsed by gocron's default rules, so a job with
+// [gocron.WithCronImplementation] needs its own Locker, without UseTicks.
+//
+// A run by [gocron.Job.RunNow] or [gocron.WithStartImmediately], or one that gocron queued behind a long run, belongs to
+// the latest tick, and is skipped if that tick has already run.
+//
+// All hosts must use the same time zone. A time of day that daylight saving repeats is one tick. A time that it skips
+// follows gocron's WithDaylightSavingsTimePolicy, and is reported as missed if the job does not run. A schedule for
+// every hour, such as "*/15 * * * *", follows real time.
 //
 // All other jobs count from the start of the program, so the hosts have no ticks in common. They are locked as without
 // UseTicks: give them a Locker with [redlock.WithOncePer] ([gocron.WithDistributedJobLocker]), or use an [Elector].
@@ -138,7 +143,7 @@ type calendar struct {
 	on   func(day time.Time) bool
 }
 
-// longestGap is more days than lie between two 31sts of a month.
+// longestGap exceeds the number of days between any two 31sts of a month.
 const longestGap = 64
 
 func (c calendar) Next(after time.Time) time.Time {

@@ -1,4 +1,5 @@
-// Package grpclock serves gRPC calls about one thing in turn, on all servers.
+// Package grpclock has gRPC interceptors that hold a distributed lock, so that calls for the same resource never run at
+// once on any server.
 //
 //	server := grpc.NewServer(grpc.ChainUnaryInterceptor(grpclock.Unary(locker, order)))
 package grpclock
@@ -20,26 +21,23 @@ import (
 	"github.com/redlock-go/redlock/plugs/internal/outcome"
 )
 
-// Unary serves calls of one name in turn. name computes the name from the request. Calls for which
-// it is "" need no lock.
+// Unary returns an interceptor that serves each call under the lock whose name the function name returns. Calls with an
+// empty name are served without a lock. A call does not wait for a holder unless opts include [redlock.WithWait]; it
+// then waits at most until its deadline.
 //
-// The handler's context ends with the lock. If the handler then returns the context's error or cause,
-// wrapped or as a status, the call is answered with Aborted and a RetryInfo. A response stands, and so
-// does any other error.
+// The handler's context is cancelled when the lock is lost or the Locker shuts down. If the handler then returns the
+// context's error or cause, wrapped or as a status, the client gets Aborted with a RetryInfo. A response or any other
+// error is passed on unchanged. After a panic the lock is released and the panic continues.
 //
-// A call that does not get the lock is answered with a status:
+// A call that does not acquire the lock gets one of these codes:
 //
-//   - Aborted: another call holds the lock, or held it in the period of redlock.WithOncePer. A
-//     RetryInfo says when to try again
-//   - FailedPrecondition: the call that used up the period failed, with a RetryInfo for the rest of
-//     the period. With redlock.WithRerun the call is served instead
-//   - Unavailable: too few nodes vote now, or the Locker is closed; with a RetryInfo, too
-//   - InvalidArgument: the request makes a name that no lock can have
-//   - Internal: the lock is set up wrongly
-//   - Canceled or DeadlineExceeded: the call itself has ended
-//
-// It waits for nobody, unless you give redlock.WithWait. Then it waits for that long, or until the
-// call's deadline.
+//   - Aborted, with a RetryInfo: another call holds the lock, or held it in the period of [redlock.WithOncePer]
+//   - FailedPrecondition, with a RetryInfo for the rest of the period: the call that used up the period failed. With
+//     [redlock.WithRerun] the call is served instead
+//   - Unavailable, with a RetryInfo: too few nodes vote, or the Locker is closed
+//   - InvalidArgument: the lock's name is invalid
+//   - Internal: the lock is misconfigured
+//   - Canceled or DeadlineExceeded: the call's own context is done
 func Unary(l *redlock.Locker, name func(ctx context.Context, request any) string, opts ...redlock.LockOption) grpc.UnaryServerInterceptor {
 	return func(ctx context.Context, request any, _ *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (response any, err error) {
 		name := name(ctx, request)
@@ -54,13 +52,16 @@ func Unary(l *redlock.Locker, name func(ctx context.Context, request any) string
 	}
 }
 
-// Stream does what [Unary] does for a stream, and holds the lock until the stream ends. The name
-// comes from what is known before the first message, such as the method and the metadata.
+// Stream is [Unary] for streams, and holds the lock until the stream ends. The function name sees only what is known
+// before the first message, such as the method and the metadata.
 //
-// When the lock ends, Recv and Send return Aborted, even while they are blocked. The stream then ends
-// with Aborted, whatever the handler returns. Only SendAndClose still goes through, unless a Recv was
-// refused: it is the response to work that is done. A handler that returns nil without a refusal has
-// succeeded, so one that gives up with its context must return the context's error.
+// When the lock is lost, Recv and Send return Aborted, even if they are blocked, and the stream then ends with Aborted
+// whatever the handler returns. SendAndClose still delivers its response, since the work is done, unless a Recv was
+// aborted. A handler that returns nil without an aborted Recv or Send has succeeded, so one that gives up because of
+// its context must return the context's error.
+//
+// An aborted Recv or Send stays blocked in the background until the stream ends. An earlier interceptor that wraps the
+// stream must therefore guard its own state, such as counters, with a mutex.
 func Stream(l *redlock.Locker, name func(ctx context.Context, info *grpc.StreamServerInfo) string, opts ...redlock.LockOption) grpc.StreamServerInterceptor {
 	return func(server any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
 		name := name(stream.Context(), info)
@@ -104,10 +105,10 @@ func isCancellation(err, loss error) bool {
 	return s.Code() == codes.Canceled || strings.HasSuffix(s.Message(), context.Canceled.Error()) || strings.HasSuffix(s.Message(), loss.Error())
 }
 
-// stopped is the status of a call whose lock ended before its work did.
+// stopped returns the status of a call that lost its lock before it finished.
 func stopped() error { return retry(codes.Aborted, "the call's lock has ended", time.Second) }
 
-// refusal is the status of a call that was not served. Its delays are advice to the client, and no deadlines.
+// refusal returns the status of a call that was not served. Its delays are advice to the client, not deadlines.
 func refusal(ctx context.Context, err error) error {
 	wrong, _ := errors.AsType[*redlock.ConfigError](err)
 	done, _ := errors.AsType[*redlock.DoneError](err)

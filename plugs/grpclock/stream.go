@@ -9,20 +9,20 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// lockedStream is a stream that ends with its lock. gRPC's own Recv and Send fail when a stream's context ends, so
-// many handlers never look at the context.
+// lockedStream is a stream that fails when its lock is lost. gRPC's own Recv and Send fail when a stream's context is
+// done, so many handlers never check the context.
 type lockedStream struct {
 	grpc.ServerStream
 	ctx         context.Context // the handler's
 	held        context.Context // the lease's: an interceptor in front may end ctx while the stream goes on
 	oneResponse bool            // only the client streams
-	refused     atomic.Bool     // a Recv or a Send
+	refused     atomic.Bool     // whether a Recv or a Send was aborted
 }
 
-// Context returns a context that ends with the lock.
+// Context returns a context that is cancelled when the lock is lost.
 func (s *lockedStream) Context() context.Context { return s.ctx }
 
-// RecvMsg receives a message, unless the lock ends before the message is there.
+// RecvMsg receives a message, unless the lock is lost before one arrives.
 func (s *lockedStream) RecvMsg(m any) error {
 	spare, deliver := standIn(m)
 	err := s.whileLocked(func() error { return s.ServerStream.RecvMsg(spare) })
@@ -35,7 +35,8 @@ func (s *lockedStream) RecvMsg(m any) error {
 	return err
 }
 
-// SendMsg sends a message, unless the lock ends first. To refuse the one response would have finished work repeated.
+// SendMsg sends a message, unless the lock is lost first. The single response of a client stream is always sent, since
+// the client would otherwise repeat finished work.
 func (s *lockedStream) SendMsg(m any) error {
 	if s.oneResponse && !s.refused.Load() {
 		return s.ServerStream.SendMsg(m)

@@ -8,7 +8,7 @@ import (
 	"strconv"
 )
 
-// The limits of a store, unless [Limits] has others.
+// The default [Limits] of a store.
 const (
 	// DefaultLimitBytes is the default of [Limits.Bytes].
 	DefaultLimitBytes = 64 << 20
@@ -16,24 +16,26 @@ const (
 	DefaultLimitKeys = 1_000_000
 )
 
-// longestLocation bounds the only part of a receipt that a handler decides.
+// longestLocation limits the Location header, the only part of a receipt that a handler controls.
 const longestLocation = 512
 
-// ErrFull is the error of [Answers.Get] for a key without an answer, if the store has no room for another key.
+// ErrFull is returned by [Answers.Get] for a new key when the store has reached [Limits.Keys].
 var ErrFull = errors.New("redlock: the store of answers has reached its limit of keys: raise Limits.Keys, or keep answers for a shorter time")
 
-// Limits bounds all answers of a store together. A store never forgets a key early, since a retry would repeat the work.
+// Limits bounds the total size of a store. A store never drops a key early, since a retry would then repeat the work.
+// The limits are not per user, so put a rate limit in front.
 type Limits struct {
-	// Bytes bounds the headers and bodies of the answers that are stored whole. Beyond it the oldest answers are
-	// replaced by their receipts ([Answer.Receipt]). Answers of up to about 256 bytes do not count, and stay whole:
-	// a receipt would take as much room. Zero or less means [DefaultLimitBytes].
+	// Bytes limits the total size of the stored headers and bodies. Beyond it, the oldest responses are replaced by their
+	// receipts ([Answer.Receipt]). Responses of up to about 256 bytes are not counted or replaced, since a receipt would
+	// be as large. Zero or less means [DefaultLimitBytes].
 	Bytes int
-	// Keys bounds the number of keys, each of which takes up to about 1 KiB beside Bytes. At the limit, requests with a
-	// new key are refused until old keys expire; those that have begun are still stored. Zero or less means [DefaultLimitKeys].
+	// Keys limits the number of keys, each of which takes up to about 1 KiB in addition to Bytes. At the limit, requests
+	// with a new key get 503 until old keys expire; requests in progress are still stored. Zero or less means
+	// [DefaultLimitKeys], which is enough for 11 requests a second that are kept for a day.
 	Keys int
 }
 
-// Answer is an answer that is stored, to be given again.
+// Answer is a stored HTTP response, which is replayed to retries.
 type Answer struct {
 	Request  string      `json:"request"`            // a digest of the request
 	Verifier string      `json:"verifier,omitempty"` // a salted digest of the user's password, with Basic authentication
@@ -42,18 +44,18 @@ type Answer struct {
 	Body     []byte      `json:"body"`
 }
 
-// Answers stores the answers, for as long as a client may send a request again: a day, say. All
-// servers share it. [Memory] serves one process, and package redisanswers any number.
+// Answers stores responses for as long as a client may retry a request, typically a day. All servers must share one
+// store. [Memory] serves a single process, and package redisanswers any number.
 type Answers interface {
-	// Get returns the answer that is stored for a key, or nil if there is none. An error, such as [ErrFull], keeps the
-	// request from being carried out.
+	// Get returns the response stored for key, or nil if there is none. An error, such as [ErrFull], prevents the request
+	// from being executed.
 	Get(ctx context.Context, key string) (*Answer, error)
-	// Put stores an answer, in place of any other for the key.
+	// Put stores the response for key, replacing any earlier one.
 	Put(ctx context.Context, key string, a *Answer) error
 }
 
-// Receipt returns the small answer that is stored where a is too large: 410 Gone, with the status of a in
-// [StatusHeader], and its Location. It tells a retry that the request was carried out.
+// Receipt returns the small response that is stored when a is too large: 410 Gone, with a's Location, and a's status in
+// [StatusHeader]. It tells a retry that the request was executed.
 func (a *Answer) Receipt() *Answer {
 	if a.Status == http.StatusGone && a.Header.Get(StatusHeader) != "" {
 		return a
@@ -80,12 +82,12 @@ func (a *Answer) size() int {
 	return size
 }
 
-// replay sends a stored answer. Earlier versions have stored cookies, too.
+// replay sends a stored response. It removes cookies, which earlier versions stored.
 func (a *Answer) replay(w http.ResponseWriter) {
 	maps.Copy(w.Header(), withoutCookies(a.Header))
 	w.Header().Set(ReplayedHeader, "true")
 	w.WriteHeader(a.Status)
-	_, _ = w.Write(a.Body) // a client that has gone comes again
+	_, _ = w.Write(a.Body) // a client that disconnected will retry
 }
 
 // withoutCookies returns a copy of header without Set-Cookie. A cookie may be a credential, and belongs to one client.

@@ -1,9 +1,15 @@
-// Package httplock serves HTTP requests about one thing in turn, on all servers, and carries out a
-// request once that is sent twice. It is middleware for net/http; docs/integrations.md has recipes for echo
-// and gin.
+// Package httplock is net/http middleware that holds a distributed lock. [OneAtATime] keeps requests for the same
+// resource from running at once on any server, and [Idempotent] executes a retried request only once.
 //
 //	mux.Handle("POST /orders/{id}/pay", httplock.OneAtATime(locker, order)(pay))
 //	mux.Handle("POST /orders", authenticate(httplock.Idempotent(locker, answers, user)(create)))
+//
+// Put [http.TimeoutHandler] and compression before this middleware. Behind it, a TimeoutHandler returns while its
+// handler still runs, which releases the lock, and a compressor that writes an empty stream for a stopped handler turns
+// the 503 into a 200.
+//
+// Handlers can still flush, hijack and use [http.ResponseController], and they see the headers that earlier middleware
+// has set. echo and gin need the adapters that docs/integrations.md links to.
 package httplock
 
 import (
@@ -18,24 +24,24 @@ import (
 	"github.com/redlock-go/redlock/plugs/internal/outcome"
 )
 
-// OneAtATime serves requests of one name in turn. name computes the name from the request.
-// Requests for which it is "" need no lock.
+// OneAtATime returns middleware that serves each request under the lock whose name the function name returns. Requests
+// with an empty name are served without a lock. A request does not wait for a holder unless opts include
+// [redlock.WithWait]; it then stops waiting if the client disconnects.
 //
-// The request's context ends with the lock. If the handler then returns and has written nothing, the
-// answer is 503. An answer that the handler has written stands, so write it after the work.
+// The request's context is cancelled when the lock is lost or the Locker shuts down. If the handler then returns without
+// having written anything, the client gets 503. A response that the handler has written is kept, so write the status
+// after the work, even if it is 200. After a panic the lock is released and the panic continues.
 //
-// A request that does not get the lock is answered without the handler:
+// A request that does not acquire the lock gets one of these responses, and the handler is not called:
 //
-//   - 409 Conflict: another request holds the lock, or held it in the period of redlock.WithOncePer
-//   - 424 Failed Dependency: the request that used up the period failed: its status was 5xx, its
-//     handler panicked, or its lock was lost. With redlock.WithRerun the request is served instead
-//   - 503 Service Unavailable: too few nodes vote now, the Locker is closed, or the request ended
-//     before its turn
-//   - 400 Bad Request: the request makes a name that no lock can have
-//   - 500 Internal Server Error: the lock is set up wrongly
+//   - 409 Conflict: another request holds the lock, or held it in the period of [redlock.WithOncePer]
+//   - 424 Failed Dependency: the request that used up the period failed with a 5xx, a panic or a lost lock. With
+//     [redlock.WithRerun] the request is served instead
+//   - 503 Service Unavailable: too few nodes vote, the Locker is closed, or the request was cancelled while it waited
+//   - 400 Bad Request: the lock's name is invalid
+//   - 500 Internal Server Error: the lock is misconfigured
 //
-// With 409, 424 and 503 comes a Retry-After. It waits for nobody, unless you give redlock.WithWait.
-// Then it waits for that long, or until the client has gone.
+// 409, 424 and 503 have a Retry-After header.
 func OneAtATime(l *redlock.Locker, name func(*http.Request) string, opts ...redlock.LockOption) func(http.Handler) http.Handler {
 	opts = withoutWait(opts)
 	return func(next http.Handler) http.Handler {
@@ -64,7 +70,7 @@ func withoutWait(opts []redlock.LockOption) []redlock.LockOption {
 
 // refuse answers a request that did not get its lock, or whose handler was stopped.
 func refuse(w http.ResponseWriter, err error) {
-	status, after := http.StatusServiceUnavailable, time.Second // advice to the client, and no deadline
+	status, after := http.StatusServiceUnavailable, time.Second // advice to the client, not a deadline
 	wrong, _ := errors.AsType[*redlock.ConfigError](err)
 	done, _ := errors.AsType[*redlock.DoneError](err)
 	switch {

@@ -19,67 +19,67 @@ import (
 )
 
 const (
-	// KeyHeader is how a client says that two requests are one. It gives both the same text,
-	// such as a UUID, which it uses for nothing else.
+	// KeyHeader is the header that identifies a request and its retries. The client sends the same unique value, such as
+	// a UUID, with each of them.
 	KeyHeader = "Idempotency-Key"
-	// ReplayedHeader is "true" on an answer that was given before.
+	// ReplayedHeader is "true" on a replayed response.
 	ReplayedHeader = "Idempotent-Replayed"
-	// StatusHeader has the status of the first answer, on a receipt ([Answer.Receipt]).
+	// StatusHeader carries the status of the original response on a receipt ([Answer.Receipt]).
 	StatusHeader = "Idempotent-Status"
 )
 
 const (
 	longestKey     = 255
 	defaultMaxBody = 1 << 20
-	passwordRounds = 4096 // about a millisecond, for each request and for each guess of whoever reads the store
+	passwordRounds = 4096 // costs about a millisecond per request, and per guess of an attacker who reads the store
 )
 
-// Options are the settings of [IdempotentWithOptions]. The zero value has those of [Idempotent].
+// Options are the settings of [IdempotentWithOptions]. The zero value gives the defaults of [Idempotent].
 type Options struct {
-	// RequireKey has a request without a [KeyHeader] answered with 400. GET, HEAD, OPTIONS and TRACE still pass.
+	// RequireKey rejects requests without a [KeyHeader] with 400, except GET, HEAD, OPTIONS and TRACE.
 	RequireKey bool
-	// MaxRequestBytes bounds the body of a request that has a key. Zero or less means 1 MiB.
+	// MaxRequestBytes limits the body of a request that has a key; a larger one gets 413. Zero or less means 1 MiB.
 	MaxRequestBytes int
-	// MaxAnswerBytes bounds the headers and the body of one stored answer. A larger answer is sent whole, and its
-	// receipt is stored ([Answer.Receipt]). Zero or less means 1 MiB. [Limits] bounds all answers together.
+	// MaxAnswerBytes limits the headers and body of one stored response. A larger response is sent in full, but only its
+	// receipt is stored ([Answer.Receipt]). Zero or less means 1 MiB. [Limits] bounds all responses together.
 	MaxAnswerBytes int
 }
 
-// Idempotent carries out a request once, however often the client sends it with one [KeyHeader].
-// Each time it gives the first answer, without its cookies and trailers. Requests without that header
-// pass, as do GET, HEAD, OPTIONS and TRACE.
+// Idempotent returns middleware that executes a request once, however often the client sends it with the same
+// [KeyHeader]. Retries get the first response, with [ReplayedHeader] and without cookies or trailers; a replay needs no
+// lock. Requests without a key are passed through, as are GET, HEAD, OPTIONS and TRACE.
 //
-// user returns who sent the request, as authentication in front of this middleware has verified it:
-// a stored answer is given to that user without a call of the handler. A service with one trusted
-// client returns a constant.
+// user returns the sender of the request. Authenticate before this middleware, because a stored response goes to that
+// user without a call of the handler. A service with one trusted client can return a constant.
 //
-// It answers as [OneAtATime] does, with 409 for a request that is still being served, and with
+// The middleware responds as [OneAtATime] does, with 409 while the first request is still running, and also with:
 //
-//   - 422 Unprocessable Content: the key came with another request before
-//   - 410 Gone: the request was carried out, but only a receipt is stored ([Answer.Receipt])
-//   - 413 Content Too Large: the body is above 1 MiB
-//   - 403 Forbidden: user returned "", or the user's Basic password is not that of the first request
-//   - 400 Bad Request: the key is above 255 bytes, or the body ended early
-//   - 503 Service Unavailable: the store fails or is full, or the handler's context ended and it
-//     wrote nothing
+//   - 422 Unprocessable Content: the key was used for a different request
+//   - 410 Gone: the request was executed, but only a receipt is stored ([Answer.Receipt])
+//   - 413 Content Too Large: the body exceeds 1 MiB
+//   - 403 Forbidden: user returned "", or the user's Basic password differs from that of the first request
+//   - 400 Bad Request: the key exceeds 255 bytes, or the body is truncated
+//   - 503 Service Unavailable: the store fails or is full, or the handler's context was cancelled and it wrote nothing
 //
-// The handler's context ends with the lock, with that of a [OneAtATime] in front, and at the request's
-// deadline. It does not end when the client goes, because that one comes again for the answer. The
-// body is sent once it is stored, unless the handler flushes it or it is above 1 MiB.
+// The handler's context is cancelled when the lock is lost, when that of an enclosing [OneAtATime] is, and at the
+// request's deadline. It is not cancelled when the client disconnects, because the client will retry to get the
+// response; use [redlock.WithMaxHold] to limit a handler that may never end. The body is sent after it is stored, unless
+// the handler flushes it or it exceeds 1 MiB.
 //
-// These answers are not stored, so a retry runs the handler: 401, 403, 407, 408, 409, 424, 425, 429,
-// 5xx, and any 4xx after the handler's context has ended. If the store fails to take an answer, that is
-// tried again for an hour, or until the Locker is closed; meanwhile this process gives the answer, and
-// others 409.
+// These responses are not stored, so a retry runs the handler again: 401, 403, 407, 408, 409, 424, 425, 429, 5xx, and
+// any 4xx after the handler's context was cancelled.
 //
-// If a server crashes after the work and before the answer is stored, or loses the lock while a retry
-// reaches another server, the request is carried out twice. Where that must not happen, write the
-// key in the transaction that does the work.
+// If the store fails to save a response, the client still gets it, and the write is retried for an hour or until the
+// Locker is closed. Meanwhile this process replays the response. Other servers respond with 409 during that hour, even
+// after this process exits, provided that the lock's nodes were reachable. While 64 responses are unsaved, new keys get 503.
+//
+// The request is executed twice if a server crashes between the work and storing the response, or loses the lock while
+// a retry reaches another server. To rule that out, write the key in the transaction that does the work.
 func Idempotent(l *redlock.Locker, answers Answers, user func(*http.Request) string, opts ...redlock.LockOption) func(http.Handler) http.Handler {
 	return IdempotentWithOptions(l, answers, user, Options{}, opts...)
 }
 
-// IdempotentWithOptions is [Idempotent] with other limits, or with a key that is required.
+// IdempotentWithOptions is like [Idempotent], but can require a key and change the size limits.
 func IdempotentWithOptions(
 	l *redlock.Locker, answers Answers, user func(*http.Request) string, options Options, opts ...redlock.LockOption,
 ) func(http.Handler) http.Handler {
@@ -189,7 +189,7 @@ func (m *idempotent) carryOut(w http.ResponseWriter, r *http.Request, next http.
 	// The lock's name is not the answer's key: without a prefix they would be one key of a Redis.
 	result := outcome.Run(ctx, m.locker, c.key+":lock", func(ctx context.Context) error {
 		begin()
-		if _, running := m.store.running.LoadOrStore(c.key, true); running { // and has lost its lock
+		if _, running := m.store.running.LoadOrStore(c.key, true); running { // the first request still runs, but has lost its lock
 			return redlock.ErrHeld
 		}
 		defer m.store.running.Delete(c.key)
@@ -209,8 +209,8 @@ func (m *idempotent) carryOut(w http.ResponseWriter, r *http.Request, next http.
 func (m *idempotent) serve(w *writer, r *http.Request, next http.Handler, c *call) error {
 	ctx, answered := r.Context(), false
 	defer func() {
-		// A handler may panic because its client takes no more of the body, as httputil.ReverseProxy does.
-		// Once the context has ended, a 4xx may be no more than the handler's word for that.
+		// A handler may panic because its client stopped reading the body, as httputil.ReverseProxy does.
+		// Once the context is cancelled, a 4xx may only be the handler's way of reporting the cancellation.
 		if (answered || w.recording.cutOff) && isFinal(w.status) && (w.status < http.StatusBadRequest || ctx.Err() == nil) {
 			m.store.put(ctx, c.key, w.recording.answer(c.asked, w.status))
 		}
@@ -224,13 +224,13 @@ func (m *idempotent) serve(w *writer, r *http.Request, next http.Handler, c *cal
 	return nil
 }
 
-// withoutClient has the values and the deadline of a request, and ends with a lock that middleware in front holds. It
-// does not end when the client goes.
+// withoutClient returns a context with the request's values and deadline. It is cancelled when a lock of earlier
+// middleware is lost, but not when the client disconnects.
 func withoutClient(request context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(context.WithoutCancel(request))
 	held := request
 	if lease, ok := redlock.FromContext(request); ok {
-		held = lease.Context() // the request's context tells of no loss once the client has gone
+		held = lease.Context() // after a disconnect, the request's context cannot report a loss
 	}
 	passOnLoss := func() {
 		if loss := cmp.Or(outcome.Loss(request), outcome.Loss(held)); loss != nil {
@@ -245,7 +245,7 @@ func withoutClient(request context.Context) (context.Context, context.CancelFunc
 	return ctx, func() { stopRequest(); stopHeld(); stopTimer(); cancel(nil) }
 }
 
-// digest is one text of several, which no others make.
+// digest hashes parts so that different lists give different results.
 func digest(parts ...string) string {
 	hash := sha256.New()
 	for _, part := range parts {

@@ -10,8 +10,8 @@ import (
 // smallAnswer is the size up to which an answer takes about as much room as its receipt.
 const smallAnswer = 256
 
-// Memory stores the answers of [Idempotent] for a service of one process. It is made by [NewMemory]
-// or [NewMemoryWithLimits], and is safe for concurrent use.
+// Memory is an in-memory [Answers] for a service that has a single process. Create it with [NewMemory] or
+// [NewMemoryWithLimits]. It is safe for concurrent use.
 type Memory struct {
 	lasting time.Duration
 	limits  Limits
@@ -30,16 +30,16 @@ type entry struct {
 	bytes  int // that count against the limit
 }
 
-// NewMemory returns a Memory that stores each answer for the given time, within the default [Limits].
+// NewMemory returns a Memory that keeps each response for the duration lasting, within the default [Limits].
 func NewMemory(lasting time.Duration) *Memory { return NewMemoryWithLimits(lasting, Limits{}) }
 
-// NewMemoryWithLimits is [NewMemory] with other limits.
+// NewMemoryWithLimits is like [NewMemory], with the given limits.
 func NewMemoryWithLimits(lasting time.Duration, limits Limits) *Memory {
 	limits = Limits{Bytes: cmp.Or(max(limits.Bytes, 0), DefaultLimitBytes), Keys: cmp.Or(max(limits.Keys, 0), DefaultLimitKeys)}
 	return &Memory{lasting: lasting, limits: limits, byKey: make(map[string]*entry)}
 }
 
-// Get returns a stored answer to [Idempotent].
+// Get implements [Answers].
 func (m *Memory) Get(_ context.Context, key string) (*Answer, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -53,7 +53,7 @@ func (m *Memory) Get(_ context.Context, key string) (*Answer, error) {
 	return nil, nil //nolint:nilnil // as Answers wants it
 }
 
-// Put stores an answer for [Idempotent].
+// Put implements [Answers].
 func (m *Memory) Put(_ context.Context, key string, a *Answer) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -18,7 +18,7 @@ type recording struct {
 	body      []byte
 	released  bool // the body goes to the client as it is written
 	abandoned bool // body is not the whole answer
-	cutOff    bool // the handler was told that its client takes no more
+	cutOff    bool // a write error has told the handler that its client is gone
 }
 
 func newRecording(client http.ResponseWriter, limit int) *recording {
@@ -59,8 +59,8 @@ func (r *recording) write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// excuse hides the error of a client that has gone: the handler is to finish the answer, for the retry. An answer that is
-// not stored whole has no such use, and may be endless.
+// excuse hides the write error of a disconnected client, so that the handler finishes the response for the retry. It
+// returns the error if the response will not be stored in full, since such a response may be endless.
 func (r *recording) excuse(err error) error {
 	if r == nil {
 		return err
@@ -79,7 +79,7 @@ func (r *recording) release() {
 	}
 	r.released = true
 	if len(r.body) > 0 {
-		_, _ = r.client.Write(r.body) // a client that has gone comes again
+		_, _ = r.client.Write(r.body) // a client that disconnected will retry
 	}
 }
 
@@ -91,7 +91,7 @@ func (r *recording) abandon() {
 	}
 }
 
-// answer returns what is to be stored: the answer without its cookies, or its receipt if that is not to be had whole.
+// answer returns the response to store, without its cookies, or a receipt if the body was not recorded in full.
 func (r *recording) answer(asked Answer, status int) *Answer {
 	asked.Status, asked.Header, asked.Body = status, withoutCookies(r.changed), bytes.Clone(r.body)
 	gin, underGin := beneath[ginWriter](r.client)

@@ -14,14 +14,14 @@ import (
 // errAnswersLater is the result of a handler whose framework may still answer, with any status.
 var errAnswersLater = errors.New("the handler left the answer to its framework")
 
-// echoWriter is how the writers of echo v4 and v5 are known without an import.
+// echoWriter recognises the writers of echo v4 and v5 without importing them.
 type echoWriter interface {
 	Before(hook func())
 	After(hook func())
 }
 
-// ginWriter is how gin's writer is known without an import. Its WriteHeader only proposes a status: the status and
-// the headers may change until the first byte of the body.
+// ginWriter recognises gin's writer without importing it. Its WriteHeader only proposes a status: the status and the
+// headers may change until the first byte of the body.
 type ginWriter interface {
 	WriteHeaderNow()
 	Size() int // of the body so far; -1 until the status is sent
@@ -164,7 +164,8 @@ func (w *writer) Push(target string, opts *http.PushOptions) error {
 	return http.ErrNotSupported
 }
 
-// CloseNotify serves gin, whose streams panic without it. A handler whose answer is stored is to finish it, for the retry.
+// CloseNotify serves gin, whose streams panic without it. It hides a disconnect from a handler whose response is being
+// stored, so that the handler finishes it for the retry.
 func (w *writer) CloseNotify() <-chan bool {
 	if w.recording != nil {
 		return make(chan bool)

@@ -1,10 +1,10 @@
-// Package redis has the one name that programs use of redsync's package redis.
+// Package redis defines Pool, the only part of redsync's package redis that programs use.
 package redis
 
 import "github.com/redlock-go/redlock"
 
-// Pool is a way to a server. Make it with package goredis, or with redsync.Address.
+// Pool provides access to a server. Create one with package goredis, or with redsync.Address.
 type Pool interface {
-	// Voters are the lock's nodes behind the pool. alone says that there is no other pool.
+	// Voters returns the lock's nodes for this pool. alone reports that there is no other pool.
 	Voters(alone bool) ([]redlock.Node, error)
 }

@@ -1,8 +1,7 @@
-// Package redisanswers stores the answers of [httplock.Idempotent] on a Redis, for any number of
-// servers.
+// Package redisanswers stores the responses of [httplock.Idempotent] in Redis, so that several servers can share them.
 //
-// Each answer is a string key of its own. Two sorted sets, idempotency:{limits}:keys and
-// idempotency:{limits}:bytes, count the answers for [httplock.Limits]. All stores on one database share them.
+// Each response is a string key. Two sorted sets, idempotency:{limits}:keys and idempotency:{limits}:bytes, count the
+// responses for [httplock.Limits]. All stores on one database share these sets, so give them the same limits.
 package redisanswers
 
 import (
@@ -34,34 +33,33 @@ var countSource string
 
 var countScript = redis.NewScript(countSource)
 
-// Answers stores the answers of [httplock.Idempotent] in Redis. It is made by [New] or [NewWithLimits], and is safe for
-// concurrent use.
+// Answers is an [httplock.Answers] in Redis. Create it with [New] or [NewWithLimits]. It is safe for concurrent use.
 type Answers struct {
 	client  redis.UniversalClient
 	lasting time.Duration
 	limits  httplock.Limits
 }
 
-// New stores each answer for the given time, on any Redis, within the default [httplock.Limits]. The Redis need not be
-// one of the lock's. If it loses its data, requests that come again are carried out again.
+// New returns a store that keeps each response for the duration lasting, within the default [httplock.Limits]. The Redis
+// need not be one of the lock's nodes. If it loses its data, retried requests are executed again.
 func New(client redis.UniversalClient, lasting time.Duration) *Answers {
 	return NewWithLimits(client, lasting, httplock.Limits{})
 }
 
-// NewWithLimits is [New] with other limits. Bytes counts an answer as it is stored: as JSON, with the body in base64.
+// NewWithLimits is like [New], with the given limits. Bytes counts a response as stored: JSON, with the body in base64.
 func NewWithLimits(client redis.UniversalClient, lasting time.Duration, limits httplock.Limits) *Answers {
 	limits.Bytes = cmp.Or(max(limits.Bytes, 0), httplock.DefaultLimitBytes)
 	limits.Keys = cmp.Or(max(limits.Keys, 0), httplock.DefaultLimitKeys)
 	return &Answers{client, lasting, limits}
 }
 
-// Get returns a stored answer to [httplock.Idempotent].
+// Get implements [httplock.Answers].
 func (a *Answers) Get(ctx context.Context, key string) (*httplock.Answer, error) {
 	pipe := a.client.Pipeline()
 	get, keys := pipe.Get(ctx, key), pipe.ZCount(ctx, keysSet, strconv.FormatInt(time.Now().UnixMilli(), 10), "+inf")
 	_, err := pipe.Exec(ctx) // an error of the count alone is no reason to refuse a request
 	switch {
-	case err != nil && get.Err() == nil && get.Val() == "": // go-redis gives a refused login to no command
+	case err != nil && get.Err() == nil && get.Val() == "": // go-redis sets a failed login on none of the commands
 		return nil, err
 	case !errors.Is(get.Err(), redis.Nil):
 		return decode(get)
@@ -71,7 +69,7 @@ func (a *Answers) Get(ctx context.Context, key string) (*httplock.Answer, error)
 	return nil, nil //nolint:nilnil // as Answers wants it
 }
 
-// Put stores an answer for [httplock.Idempotent].
+// Put implements [httplock.Answers].
 func (a *Answers) Put(ctx context.Context, key string, answer *httplock.Answer) error {
 	text, err := json.Marshal(answer)
 	if err == nil && len(text) > max(a.limits.Bytes, smallAnswer) { // it would displace all others, and then itself

@@ -21,13 +21,13 @@ type Tasks struct {
 	locker  *redlock.Locker
 	opts    []redlock.LockOption
 	isOrder func(error) bool
-	// crowded has the names for which a wait has just been in vain. Their tasks do not wait, so that the backlog of one
-	// name does not keep the workers from all others.
+	// crowded has the locks for which a wait has just timed out. Their tasks do not wait, so that the backlog of one
+	// lock does not occupy all workers.
 	crowded sync.Map
 }
 
 // NewTasks returns the Tasks of one middleware. isOrder reports whether a handler's error tells the queue what to do
-// with the task; such an error stands even if the lock stopped the handler.
+// with the task; such an error is passed on even if the lock stopped the handler.
 func NewTasks(l *redlock.Locker, isOrder func(error) bool, opts []redlock.LockOption) *Tasks {
 	return &Tasks{locker: l, opts: slices.Clone(opts), isOrder: isOrder}
 }

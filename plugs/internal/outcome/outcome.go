@@ -1,9 +1,9 @@
-// Package outcome runs a handler under a lock, and says what became of its work. It is the one place that decides
-// what a lost lock means for the handler's result; an integration only puts the [Verdict] into its library's terms.
+// Package outcome runs a handler under a lock, and classifies the result. It is the one place that decides what a lost
+// lock means for the handler's result; an integration only translates the [Verdict] into its library's terms.
 //
-// [redlock.Locker.Do] returns an error whenever the lock was lost. A queue or a client would take that error for a
-// reason to repeat the work, but a second run undoes no overlap. So the handler's own result stands, unless the
-// handler only gave up because the lock ended its context.
+// [redlock.Locker.Do] returns an error whenever the lock was lost. A queue or a client would then repeat the work, but a
+// second run does not undo an overlap. So the handler's own result counts, unless the handler only gave up because the
+// lock cancelled its context.
 package outcome
 
 import (

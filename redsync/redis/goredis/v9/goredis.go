@@ -1,4 +1,4 @@
-// Package goredis makes pools of clients of go-redis v9, as redsync's package of that name does.
+// Package goredis creates pools from go-redis v9 clients, like redsync's package of the same name.
 package goredis
 
 import (
@@ -13,11 +13,11 @@ import (
 	"github.com/redlock-go/redlock/redsync/redis"
 )
 
-// NewPool makes a pool of a client: that of one server, of a Cluster, a Ring of one shard, or a struct that embeds one
-// of these. A Cluster has one vote beside other pools, and three when it is the only one.
+// NewPool returns a pool for a client of one server, a Cluster client, a Ring with one shard, or a struct that embeds one
+// of these. A Cluster has one vote among other pools, and three if it is the only pool.
 //
-// The lock takes over the client's options, and has connections of its own, so the client's hooks do not see its
-// commands. Every call is refused with the reason if they change keys, and for a failover client or a larger Ring.
+// The lock copies the client's options and opens its own connections, so the client's hooks do not see its commands.
+// Every call fails with an explanation if the hooks change keys, or if the client is a failover client or a larger Ring.
 func NewPool(delegate goredis.UniversalClient) redis.Pool {
 	inner := redisconn.Unwrap(delegate)
 	return &source.Pool{
