@@ -113,7 +113,7 @@ func (e *Election) Run(ctx context.Context, lead func(ctx context.Context, term 
 		return &redlock.ConfigError{What: "lead", Value: "nil", Rule: "must be the function to run while leading"}
 	}
 	if ctx.Value(leading{e.l, e.name}) != nil {
-		return &redlock.ConfigError{What: "name", Value: strconv.Quote(e.name), Rule: "is led under this context, and a second leader would have the same number; stand under a context of its own"}
+		return &redlock.ConfigError{What: "name", Value: strconv.Quote(e.name), Rule: "already has a leader in this context, and a second one would share its fencing token; campaign with a separate context"}
 	}
 	// The first round does not wait, so that a misconfiguration is reported at once.
 	opts := append(slices.Clone(e.opts), redlock.WithWait(0))

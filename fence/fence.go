@@ -55,9 +55,9 @@ type StaleError struct {
 
 func (e *StaleError) Error() string {
 	if e.Highest == 0 {
-		return fmt.Sprintf("fence: %q: %d is stale: a later holder was here; stop, and acquire again", e.Key, e.Fence)
+		return fmt.Sprintf("fence: %q: token %d is stale: a later holder has written; stop, and acquire the lock again", e.Key, e.Fence)
 	}
-	return fmt.Sprintf("fence: %q: %d is stale: a holder with %d was here; stop, and acquire again", e.Key, e.Fence, e.Highest)
+	return fmt.Sprintf("fence: %q: token %d is stale: the resource has seen %d; stop, and acquire the lock again", e.Key, e.Fence, e.Highest)
 }
 
 // Is reports whether target is [ErrStale].
@@ -71,9 +71,9 @@ type NumberError struct {
 
 func (e *NumberError) Error() string {
 	if e.Fence == 0 {
-		return fmt.Sprintf("fence: %q: 0 is the number of a lease without fencing: acquire it with WithFencing", e.Key)
+		return fmt.Sprintf("fence: %q: the token is 0, so the lease has no fencing: acquire it with WithFencing", e.Key)
 	}
-	return fmt.Sprintf("fence: %q: %d is above the highest number, %d: send the lease's Fence as it is", e.Key, e.Fence, uint64(Most))
+	return fmt.Sprintf("fence: %q: %d is above the highest fencing token, %d: send the lease's Fence unchanged", e.Key, e.Fence, uint64(Most))
 }
 
 // Is reports whether target is [ErrNumber].

@@ -117,7 +117,7 @@ func noNumber(target string) error {
 	if n, err := readNumber(f); err != nil || n == 0 {
 		return nil // another file that happens to be called so
 	}
-	return fmt.Errorf("fence: %s has the number of %s, which a write to it would lose; give the file another name", target, name)
+	return fmt.Errorf("fence: %s stores the fencing token of %s, which a write would destroy; give the file another name", target, name)
 }
 
 // WriteFile atomically replaces a file's content, with the fencing check of [File]. Readers see either the old content

@@ -156,7 +156,7 @@ func TestANumberIsNotWrittenOver(t *testing.T) {
 	require.NoError(t, WriteFile(path+".fence", 4, []byte("again"), 0o600))
 	require.NoError(t, os.Remove(path+".fence"))
 	require.NoError(t, WriteFile(path, 36, []byte("new"), 0o600))
-	require.ErrorContains(t, WriteFile(path+".fence", 5, nil, 0o600), "has the number of "+path)
+	require.ErrorContains(t, WriteFile(path+".fence", 5, nil, 0o600), "stores the fencing token of "+path)
 	require.ErrorIs(t, WriteFile(path, 35, []byte("late"), 0o600), ErrStale)
 }
 

@@ -105,7 +105,7 @@ func Middleware(gate Doer, key func(*http.Request) string) func(http.Handler) ht
 				err = gate.Do(key(r), n, write)
 			}
 			if gone {
-				http.Error(w, "fence: the request ended before its turn; nothing was written", http.StatusServiceUnavailable)
+				http.Error(w, "fence: the request was cancelled while waiting for the gate; nothing was written", http.StatusServiceUnavailable)
 				return
 			}
 			refuse(w, err)
@@ -117,17 +117,17 @@ func Middleware(gate Doer, key func(*http.Request) string) func(http.Handler) ht
 func credentials(w http.ResponseWriter, r *http.Request) (n uint64, lease string, ok bool) {
 	text := r.Header.Get(Header)
 	if text == "" {
-		http.Error(w, "fence: the header "+Header+" is missing: send the lease's number", http.StatusPreconditionRequired)
+		http.Error(w, "fence: the header "+Header+" is missing: send the lease's fencing token", http.StatusPreconditionRequired)
 		return 0, "", false
 	}
 	n, err := strconv.ParseUint(text, 10, 64)
 	if err != nil {
-		http.Error(w, "fence: the header "+Header+" is no number from 1 to 2^53-1", http.StatusBadRequest)
+		http.Error(w, "fence: the header "+Header+" is not a number from 1 to 2^53-1", http.StatusBadRequest)
 		return 0, "", false
 	}
 	lease = r.Header.Get(LeaseHeader)
 	if len(lease) > leaseMost {
-		http.Error(w, "fence: the header "+LeaseHeader+" is above 128 bytes: send what fence.Lease makes of the token", http.StatusBadRequest)
+		http.Error(w, "fence: the header "+LeaseHeader+" is above 128 bytes: send the result of fence.Lease", http.StatusBadRequest)
 		return 0, "", false
 	}
 	return n, lease, true
@@ -171,7 +171,7 @@ func refuse(w http.ResponseWriter, err error) {
 		}
 		w.Header().Del(PassedHeader)
 		SetHeader(w.Header(), highest)
-		http.Error(w, fmt.Sprintf("fence: the number is stale: %d was seen", highest), http.StatusPreconditionFailed) // the key may be a path of this server
+		http.Error(w, fmt.Sprintf("fence: the fencing token is stale: %d was seen", highest), http.StatusPreconditionFailed) // the key may be a path of this server
 	case errors.Is(err, ErrNumber):
 		http.Error(w, ErrNumber.Error(), http.StatusBadRequest)
 	default:

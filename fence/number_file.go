@@ -112,8 +112,8 @@ func readNumber(f *os.File) (uint64, error) {
 	}
 	n, err := strconv.ParseUint(strings.TrimSuffix(string(text), "\n"), 10, 64)
 	if err != nil || len(text) != 21 {
-		return 0, fmt.Errorf("fence: %s: %.40q is no number, so nothing can be compared; "+
-			"write there the highest number that a holder may have had, or a later one, as 20 digits", f.Name(), text)
+		return 0, fmt.Errorf("fence: %s: %.40q is not a fencing token; "+
+			"replace it with a token at least as high as any holder's, as 20 digits", f.Name(), text)
 	}
 	return n, nil
 }

@@ -161,7 +161,7 @@ type endedError struct {
 
 func (e *endedError) Error() string {
 	return fmt.Sprintf("fence: %q: the database ended the transaction of %d while write ran, so a part of what it wrote is lost, and the rest "+
-		"stands without a fence; write must return the first error of a statement (%v)", e.key, e.n, e.err)
+		"was committed without the fencing token; write must return the first error of a statement (%v)", e.key, e.n, e.err)
 }
 
 func (e *endedError) Unwrap() error { return e.err }
@@ -203,7 +203,7 @@ func (s *SQL) once(ctx context.Context, key string, n uint64, write func(context
 
 // errNoRow means that a key is new on MySQL or MariaDB. There, an UPDATE that finds no row takes a gap lock: two first
 // holders would deadlock, and those of neighbouring keys would wait for the write. So the row is inserted separately.
-var errNoRow = errors.New("fence: a key's row is gone as soon as it is made: look for a trigger on the table")
+var errNoRow = errors.New("fence: a key's row disappears after its INSERT: check for a trigger on the table")
 
 // pass raises the key's token, or returns a *StaleError.
 func (s *SQL) pass(ctx context.Context, tx *sql.Tx, key string, n uint64) (again bool, err error) {
@@ -230,7 +230,7 @@ func (s *SQL) pass(ctx context.Context, tx *sql.Tx, key string, n uint64) (again
 		}
 	}
 	if uint64(highest) != n {
-		return false, &TableError{s.table, fmt.Sprintf("the number of %q stays %d, although %d was written; %s", key, highest, n, silent)}
+		return false, &TableError{s.table, fmt.Sprintf("the token of %q stays %d, although %d was written; %s", key, highest, n, silent)}
 	}
 	return false, nil // MySQL counts no row that stayed as it was; the second UPDATE has locked it
 }

@@ -67,7 +67,7 @@ func (s *SQL) tryNumbers(ctx context.Context, tx *sql.Tx, key string) (rule stri
 	if rows, err := changed(ctx, tx, s.update, 9, key, 9); err != nil {
 		return "", err
 	} else if rows > 0 {
-		return "9 counts as higher than 10, as in a text; " + kind, nil
+		return "9 counts as higher than 10, as in a text column; " + kind, nil
 	}
 	if _, err := changed(ctx, tx, s.update, int64(Most), key, int64(Most)); err != nil {
 		return "", err // a column that is too small refuses what it cannot hold
@@ -92,7 +92,7 @@ func (s *SQL) tryKey(ctx context.Context, tx *sql.Tx, key string) (rule string, 
 	if err := tx.QueryRowContext(ctx, s.query, key).Scan(&left); !errors.Is(err, sql.ErrNoRows) {
 		if err == nil {
 			_, _ = tx.ExecContext(ctx, s.remove, key)
-			rule = "it knows no transactions: a row that was rolled back is there; make it ENGINE=InnoDB"
+			rule = "it does not support transactions: a row survived a rollback; make it ENGINE=InnoDB"
 		}
 		return rule, err
 	}
@@ -102,5 +102,5 @@ func (s *SQL) tryKey(ctx context.Context, tx *sql.Tx, key string) (rule string, 
 	if rows, err := changed(ctx, tx, s.insert, key, 10); err != nil || rows == 0 {
 		return "", err // as it should be
 	}
-	return "it takes two rows for one key; make the column name the PRIMARY KEY", nil
+	return "it accepts two rows for one key; make the column name the PRIMARY KEY", nil
 }

@@ -30,8 +30,8 @@ func Watch(lockers []*redlock.Locker, opts ...Option) (stop func() error, err er
 		errs[i] = err
 		return g
 	}
-	leases := gauge(0, "redlock.leases", "Leases that stand.", "{lease}")
-	waiting := gauge(1, "redlock.waiting", "Callers that want a lease and have none yet.", "{caller}")
+	leases := gauge(0, "redlock.leases", "Leases that are held.", "{lease}")
+	waiting := gauge(1, "redlock.waiting", "Callers that are waiting for a lock.", "{caller}")
 	votes := gauge(2, "redlock.node.votes", "1 for a node that votes, 0 for one that does not.", "{vote}")
 	if err := errors.Join(errs[:]...); err != nil {
 		return nil, err

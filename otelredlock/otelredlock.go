@@ -61,30 +61,29 @@ func WithTracerProvider(p trace.TracerProvider) Option { return func(s *settings
 // own series. Spans always have the full name.
 func WithNames(class func(name string) string) Option { return func(s *settings) { s.class = class } }
 
-// Hooks makes hooks that measure and trace a Locker: give them to it with [redlock.WithHooks]. One
-// value may serve several Lockers, whose figures add up. The error is that of a MeterProvider that
-// refuses an instrument.
+// Hooks returns hooks that record metrics and spans. Pass them to [redlock.WithHooks]. Several Lockers may share them,
+// and their values are then summed. Hooks fails only if the MeterProvider rejects an instrument.
 //
 // These are the metrics, with their attributes. Times are in seconds.
 //
-//		redlock.acquire.duration   histogram  from the call to its result; redlock.outcome, redlock.shared
-//		redlock.acquire.attempts   histogram  rounds of an acquire; the same
-//		redlock.lease.held         histogram  from the grant to the release; redlock.outcome
-//		redlock.lease.left         histogram  validity that was left at the release, 0 when it had ended; the same
-//		redlock.renewal.duration   histogram  of a renewal round; redlock.outcome
-//		redlock.leases.lost        counter    leases that ended before their release; redlock.reason
-//		redlock.nodes.down         up-down    nodes that do not vote; redlock.node
-//		redlock.servers.other      counter    times that a client was found to vote on other servers; redlock.node
-//		redlock.events.dropped     counter    events that a Locker lost because these hooks were too slow
+//	redlock.acquire.duration   histogram  latency of an acquire, with its wait; redlock.outcome, redlock.shared
+//	redlock.acquire.attempts   histogram  rounds per acquire; redlock.outcome, redlock.shared
+//	redlock.lease.held         histogram  time from acquire to release; redlock.outcome
+//	redlock.lease.left         histogram  validity left at the release, 0 if the lease had ended; redlock.outcome
+//	redlock.renewal.duration   histogram  latency of a renewal round; redlock.outcome
+//	redlock.leases.lost        counter    leases lost before their release; redlock.reason
+//	redlock.nodes.down         up-down    nodes that do not vote; redlock.node
+//	redlock.servers.other      counter    times that a client was found to vote on other servers; redlock.node
+//	redlock.events.dropped     counter    events that a Locker dropped because these hooks were too slow
 //
-//	  - redlock.outcome is acquired, released or renewed; or else held, queue_full, no_quorum, lost,
-//	    config, closed, cancelled or other. A job that already had its run ([redlock.ErrDone]) counts as held
-//	  - redlock.reason is expired, taken, broken, no_quorum, max_hold or closed
+// redlock.outcome is acquired, released or renewed on success, and otherwise held, queue_full, no_quorum, lost, config,
+// closed, cancelled or other. A job that has already run ([redlock.ErrDone]) counts as held. redlock.reason is expired,
+// taken, broken, no_quorum, max_hold or closed.
 //
-// A span is called redlock.acquire and lasts as long as the call. It has the name, the rounds and
-// the outcome. A failure has the status Error, and its outcome as error.type. A lock that another
-// caller holds is no failure, even if the context ended the wait for it; nor is a job that had its run,
-// or a wait that Shutdown or Close ended. A release is an event of the span that its context bears.
+// Each acquire is a span named redlock.acquire, with the lock's name, the number of rounds and the outcome. A failed
+// acquire has the status Error, and its outcome as error.type. These are not failures: a lock that another caller holds,
+// even if the context ended the wait; a job that has already run; and a wait that Shutdown or Close ended. A release is
+// recorded as an event on the span in its context.
 func Hooks(opts ...Option) (redlock.Hooks, error) {
 	s := settings{meters: otel.GetMeterProvider(), tracers: otel.GetTracerProvider()}
 	for _, o := range opts {
@@ -123,13 +122,13 @@ func (o *observer) instruments(m metric.Meter) error {
 			metric.WithExplicitBucketBoundaries(secondBounds...))
 	}
 	var errs [9]error
-	o.wait, errs[0] = seconds("redlock.acquire.duration", "From the call to its result.")
-	o.held, errs[1] = seconds("redlock.lease.held", "From the grant to the release.")
+	o.wait, errs[0] = seconds("redlock.acquire.duration", "Latency of an acquire, including its wait.")
+	o.held, errs[1] = seconds("redlock.lease.held", "Time from acquire to release.")
 	o.left, errs[2] = seconds("redlock.lease.left", "Validity that was left at the release.")
 	o.renewal, errs[3] = seconds("redlock.renewal.duration", "How long a renewal round took.")
 	o.attempts, errs[4] = m.Int64Histogram("redlock.acquire.attempts", metric.WithDescription("Rounds of an acquire."), metric.WithUnit("{round}"),
 		metric.WithExplicitBucketBoundaries(roundBounds...))
-	o.losses, errs[5] = m.Int64Counter("redlock.leases.lost", metric.WithDescription("Leases that ended before their release."), metric.WithUnit("{lease}"))
+	o.losses, errs[5] = m.Int64Counter("redlock.leases.lost", metric.WithDescription("Leases lost before their release."), metric.WithUnit("{lease}"))
 	o.dropped, errs[6] = m.Int64Counter("redlock.events.dropped", metric.WithDescription("Events lost because the hooks were too slow."), metric.WithUnit("{event}"))
 	o.down, errs[7] = m.Int64UpDownCounter("redlock.nodes.down", metric.WithDescription("Nodes that do not vote."), metric.WithUnit("{node}"))
 	o.other, errs[8] = m.Int64Counter("redlock.servers.other", metric.WithDescription("Times that a client was found to vote on other servers."), metric.WithUnit("{time}"))

@@ -20,8 +20,8 @@ type gauges struct {
 
 func newGauges() *gauges {
 	return &gauges{
-		leases:  prometheus.NewDesc("redlock_leases", "Leases that stand.", nil, nil),
-		waiting: prometheus.NewDesc("redlock_waiting", "Callers that want a lease and have none yet.", nil, nil),
+		leases:  prometheus.NewDesc("redlock_leases", "Leases that are held.", nil, nil),
+		waiting: prometheus.NewDesc("redlock_waiting", "Callers that are waiting for a lock.", nil, nil),
 		votes:   prometheus.NewDesc("redlock_node_votes", "1 for a node that votes, 0 for one that does not.", []string{nodeLabel}, nil),
 	}
 }

@@ -82,12 +82,12 @@ func NewWithNames(class func(name string) string) *Metrics {
 		return prometheus.NewCounterVec(prometheus.CounterOpts{Name: name, Help: help}, labels)
 	}
 	ofAcquire, ofRelease := m.classes.labels(outcomeLabel, sharedLabel), m.classes.labels(outcomeLabel)
-	m.wait = histogram("redlock_acquire_duration_seconds", "From the call to its result.", seconds, ofAcquire)
+	m.wait = histogram("redlock_acquire_duration_seconds", "Latency of an acquire, including its wait.", seconds, ofAcquire)
 	m.attempts = histogram("redlock_acquire_attempts", "Rounds of an acquire.", rounds, ofAcquire)
-	m.held = histogram("redlock_lease_held_seconds", "From the grant to the release.", seconds, ofRelease)
+	m.held = histogram("redlock_lease_held_seconds", "Time from acquire to release.", seconds, ofRelease)
 	m.left = histogram("redlock_lease_left_seconds", "Validity that was left at the release.", seconds, ofRelease)
 	m.renewal = histogram("redlock_renewal_duration_seconds", "How long a renewal round took.", seconds, []string{outcomeLabel})
-	m.losses = counter("redlock_leases_lost_total", "Leases that ended before their release.", m.classes.labels(reasonLabel))
+	m.losses = counter("redlock_leases_lost_total", "Leases lost before their release.", m.classes.labels(reasonLabel))
 	m.other = counter("redlock_servers_other_total", "Times that a client was found to vote on other servers.", []string{nodeLabel})
 	m.dropped = counter("redlock_events_dropped_total", "Events lost because the hooks were too slow.", nil)
 

@@ -103,7 +103,7 @@ func (r *Redsync) NewMutex(name string, options ...Option) *Mutex {
 	}
 	if r.given != nil && m.timeoutFactor != 0 {
 		r.warned.Do(func() {
-			slog.Warn("redsync: WithTimeoutFactor has no effect on the Locker of Over; give that redlock.WithNodeTimeout")
+			slog.Warn("redsync: WithTimeoutFactor has no effect on the Locker passed to Over; create it with redlock.WithNodeTimeout")
 		})
 	}
 	return m

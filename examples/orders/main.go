@@ -1,5 +1,5 @@
-// Command orders tells the story of a release that frees someone else's lock,
-// and of the one that does not.
+// Command orders shows how a release by GET and DEL can delete another holder's lock, and how an atomic
+// compare-and-delete avoids that.
 package main
 
 import (

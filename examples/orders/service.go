@@ -9,19 +9,19 @@ import (
 	"github.com/redlock-go/redlock"
 )
 
-// ErrBusy is an order that another server is processing.
+// ErrBusy reports that another server is processing the order.
 var ErrBusy = errors.New("another server is processing this order")
 
 // OrderService processes each order on one server at a time.
 type OrderService struct {
 	Locker *redlock.Locker
 	Log    *slog.Logger
-	// Work is what is done for an order. It should stop when ctx ends.
+	// Work processes an order. It should stop when ctx is cancelled.
 	Work func(ctx context.Context, orderID int) error
 }
 
-// Process does the work for an order, unless another server does it already: it
-// is refused at once then, since that server will finish it.
+// Process runs Work for an order. If another server is already processing it, Process returns ErrBusy at once, since
+// that server will finish it.
 func (s *OrderService) Process(ctx context.Context, orderID int) (err error) {
 	lease, err := s.Locker.TryAcquire(ctx, fmt.Sprint("order:", orderID))
 	if errors.Is(err, redlock.ErrHeld) {
@@ -30,7 +30,7 @@ func (s *OrderService) Process(ctx context.Context, orderID int) (err error) {
 	if err != nil {
 		return fmt.Errorf("order %d: %w", orderID, err) // no lock, no work
 	}
-	// Every path releases: a result, an error, a panic.
+	// Release on every path: success, error and panic.
 	defer func() {
 		if released := lease.Release(ctx); errors.Is(released, redlock.ErrLost) {
 			// Another server may have worked on the order at the same time.

@@ -9,15 +9,14 @@ import (
 	"github.com/redlock-go/redlock/internal/memnode"
 )
 
-// This file plays the race on one Redis, step by step: two servers, A and B,
-// and time that moves only when the story says so.
+// This file replays the race between two servers, A and B, step by step on one Redis with a manual clock.
 
 const (
 	lockKey = "lock:order"
 	leaseOf = 30 * time.Second
 )
 
-// timeline is a Redis with a clock of our own, and what was done on it.
+// timeline is an in-memory Redis with a manual clock, which prints each step.
 type timeline struct {
 	now   time.Time
 	redis *memnode.Node
@@ -67,21 +66,20 @@ func (t *timeline) get(who string) (value string, found bool) {
 	return value, found
 }
 
-// del is its second half: it deletes whatever stands there by now.
+// del is its second half, which deletes the key whoever holds it by now.
 func (t *timeline) del(who string) {
 	value, _, _ := t.redis.Get(lockKey)
 	t.redis.Delete(lockKey)
 	t.tell(who, fmt.Sprintf("DEL (it was %q)", value))
 }
 
-// compareAndDelete is the right release: one script, which nothing can come
-// between, and which leaves another's token alone.
+// compareAndDelete is the correct release: one atomic script, which leaves another holder's token alone.
 func (t *timeline) compareAndDelete(who, token string) {
 	ok := t.do(backend.Call{Op: backend.Release, Key: lockKey, Token: token}).Code == backend.Deleted
 	t.tell(who, fmt.Sprintf("compare %s and delete → %v", token, ok))
 }
 
-// left is whose lock stands at the end.
+// left returns the holder of the lock at the end.
 func (t *timeline) left() string {
 	value, _, found := t.redis.Get(lockKey)
 	if !found {
@@ -91,8 +89,8 @@ func (t *timeline) left() string {
 	return value
 }
 
-// overran is the first timeline: A's work outlives its lease, B takes over, and
-// A's release never compares. It returns whose lock is left.
+// overran is the first timeline: A's work outlasts its lease, B acquires the lock, and A's release never compares. It
+// returns the remaining holder.
 func overran(out io.Writer, right bool) string {
 	t := newTimeline(out, "A overran its lease")
 	t.acquire("A", "token-A")
@@ -106,8 +104,8 @@ func overran(out io.Writer, right bool) string {
 	return t.left()
 }
 
-// between is the second timeline: A's lease ends exactly between its GET, which
-// still shows its own token, and its DEL. Comparing in the program is too early.
+// between is the second timeline: A's lease expires between its GET, which still shows its own token, and its DEL. So a
+// comparison in the program is not enough.
 func between(out io.Writer, right bool) string {
 	t := newTimeline(out, "A's lease ends between its GET and its DEL")
 	t.acquire("A", "token-A")
@@ -127,7 +125,7 @@ func between(out io.Writer, right bool) string {
 	return t.left()
 }
 
-// own is the third case: one's own token frees the lock.
+// own is the third timeline: A releases in time, with its own token.
 func own(out io.Writer) string {
 	t := newTimeline(out, "A releases in time")
 	t.acquire("A", "token-A")

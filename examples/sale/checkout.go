@@ -7,16 +7,16 @@ import (
 	"time"
 )
 
-// ErrDeclined is a payment that the bank refused.
+// ErrDeclined reports that the bank declined the payment.
 var ErrDeclined = errors.New("payment declined")
 
-// Bank takes its time.
+// Bank is a slow payment service.
 type Bank struct {
 	Takes   time.Duration
 	Decline bool
 }
 
-// Pay is an answer that may come late, from somebody else's machine.
+// Pay simulates a remote call that may take long.
 func (b *Bank) Pay(ctx context.Context, _ Order) error {
 	pause(ctx, b.Takes)
 	if err := ctx.Err(); err != nil {
@@ -28,10 +28,8 @@ func (b *Bank) Pay(ctx context.Context, _ Order) error {
 	return nil
 }
 
-// Checkout buys one item the right way: the item is reserved under the lock,
-// which takes a moment; the bank is asked outside it, which may take for ever;
-// and if the bank refuses, the stock rises again by one atomic step, which
-// needs no lock.
+// Checkout buys one item correctly. It reserves the item under the lock, which is quick, and calls the bank outside the
+// lock, which may take long. If the bank declines, an atomic increment restores the stock, which needs no lock.
 func (s *Shop) Checkout(ctx context.Context, reserve Seller, bank *Bank, o Order) error {
 	if _, err := reserve(ctx, o); err != nil {
 		return err
@@ -44,8 +42,8 @@ func (s *Shop) Checkout(ctx context.Context, reserve Seller, bank *Bank, o Order
 	return nil
 }
 
-// payInside is the wrong way: the lock is held while the bank thinks. Without
-// renewal the lease ends under the payment, and somebody else is let in.
+// payInside is the wrong way: it holds the lock during the payment. Without renewal the lease expires meanwhile, and
+// another buyer acquires the lock.
 func (s *Shop) payInside(bank *Bank) Seller {
 	return func(ctx context.Context, o Order) (Order, error) {
 		if err := bank.Pay(ctx, o); err != nil {

@@ -1,6 +1,5 @@
-// Command sale sells the last items of a shop on several servers at once: with
-// a mutex per server, with a lock per product, in the wrong ways, and while Redis
-// dies.
+// Command sale sells a shop's last items on several servers at once: with a mutex per server, with a lock per product,
+// with badly chosen lock names, and during a Redis outage.
 package main
 
 import (
@@ -75,7 +74,7 @@ func run(ctx context.Context, out *os.File) error {
 	return outage(ctx, out)
 }
 
-// sell lets all buyers loose and counts what was sold.
+// sell runs all buyers and counts the items sold.
 func sell(ctx context.Context, w way) (sold int64, err error) {
 	shop := NewShop(map[string]int64{products[0]: stock, products[1]: stock, products[2]: stock}, think)
 	lockers, _, err := fleet(ctx)

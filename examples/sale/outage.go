@@ -10,10 +10,8 @@ import (
 	"github.com/redlock-go/redlock/examples/sale/standin"
 )
 
-// outage has one item, and two servers that want it. One is at it under the lock of
-// Redis when two of three Redis die, and the other takes the database's lock: once as
-// two locks that do not know of each other, once with the row as the one that has the
-// say.
+// outage has two servers compete for one item. The first holds the Redis lock when two of three nodes die, and the
+// second falls back to a database lock. It runs twice: with two independent locks, and with the row deciding.
 func outage(ctx context.Context, out io.Writer) error {
 	fmt.Fprintf(out, "\nRedis dies under a seller of the last item; another server takes a lock of the database.\n\n")
 	fmt.Fprintf(out, "%-34s %6s %6s %9s\n", "", "stock", "sold", "oversold")

@@ -10,25 +10,24 @@ import (
 	"github.com/redlock-go/redlock"
 )
 
-// ErrSoldOut is a product without stock.
+// ErrSoldOut reports that a product is out of stock.
 var ErrSoldOut = errors.New("sold out")
 
-// Order is one customer's wish.
+// Order is one customer's order.
 type Order struct {
 	ID      int
 	Product string
 }
 
-// Shop is a database that all servers of the shop share. Looking whether there
-// is stock and taking an item are two steps, with time between them: that is
-// the whole trouble.
+// Shop is the database that all servers share. Checking the stock and taking an item are separate steps, which is the
+// race that the lock has to prevent.
 type Shop struct {
 	stock map[string]*atomic.Int64
 	sold  map[string]*atomic.Int64
 	think time.Duration
 }
 
-// NewShop has some stock of each product.
+// NewShop returns a Shop with the given stock.
 func NewShop(stock map[string]int64, think time.Duration) *Shop {
 	s := &Shop{stock: map[string]*atomic.Int64{}, sold: map[string]*atomic.Int64{}, think: think}
 	for product, n := range stock {
@@ -38,11 +37,10 @@ func NewShop(stock map[string]int64, think time.Duration) *Shop {
 	return s
 }
 
-// Sold is how many of a product were sold.
+// Sold returns how many items of a product were sold.
 func (s *Shop) Sold(product string) int64 { return s.sold[product].Load() }
 
-// take is the critical section: check, think, act. Nothing in it keeps two
-// servers apart.
+// take is the critical section: it checks the stock, pauses, and takes an item. It does no locking of its own.
 func (s *Shop) take(ctx context.Context, o Order) (Order, error) {
 	left := s.stock[o.Product].Load()
 	if left <= 0 {
@@ -57,7 +55,7 @@ func (s *Shop) take(ctx context.Context, o Order) (Order, error) {
 	return o, nil
 }
 
-// pause is work that takes time and can be called off.
+// pause simulates work that takes time and can be cancelled.
 func pause(ctx context.Context, d time.Duration) {
 	t := time.NewTimer(d)
 	defer t.Stop()
@@ -67,12 +65,12 @@ func pause(ctx context.Context, d time.Duration) {
 	}
 }
 
-// The keys: what a name is made of decides what is kept apart.
+// The lock's name decides which orders exclude each other.
 
-// perProduct is the right one: buyers of one product queue up, others pass.
+// perProduct is correct: only buyers of the same product wait for each other.
 func perProduct(o Order) string { return "product:" + o.Product }
 
-// perOrder is too narrow: no two orders ever meet, so nothing is guarded.
+// perOrder is too narrow: no two orders share a lock, so nothing is protected.
 func perOrder(o Order) string { return fmt.Sprint("order:", o.ID) }
 
 // wholeShop is too wide: everybody waits for everybody.
@@ -81,11 +79,9 @@ func wholeShop(Order) string { return "shop" }
 // Seller sells one order.
 type Seller func(context.Context, Order) (Order, error)
 
-// Locked guards the critical section with a lock whose name is computed from
-// the order. Two settings that other libraries take as tryLock(waitTime,
-// leaseTime) stay apart: WithWait is how long a buyer is willing to wait
-// (for ever, unless it is given), WithTTL how fast a crashed server's lock is
-// noticed. The lease itself is renewed for as long as the work takes.
+// Locked guards the critical section with a lock whose name is derived from the order. Other libraries take
+// tryLock(waitTime, leaseTime). Here WithWait limits a buyer's wait, which is unlimited by default, and WithTTL sets how
+// soon a crashed server's lock expires. The lease is renewed for as long as the work takes.
 func (s *Shop) Locked(l *redlock.Locker, key func(Order) string, opts ...redlock.LockOption) Seller {
 	return redlock.Guard(l, key, s.take, opts...)
 }

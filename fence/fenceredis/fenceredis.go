@@ -52,11 +52,11 @@ func Do(ctx context.Context, c redis.Scripter, key string, n uint64, command ...
 	}
 	switch _, queues := c.(redis.Pipeliner); {
 	case queues:
-		return nil, errors.New("fenceredis: a pipeline has no answer yet: give the client itself")
+		return nil, errors.New("fenceredis: a pipeline cannot return the reply: pass the client itself")
 	case len(command) == 0:
-		return nil, errors.New("fenceredis: no command: give its words after the number")
+		return nil, errors.New("fenceredis: no command: pass it after the fencing token")
 	case len(command) > wordsMost:
-		return nil, fmt.Errorf("fenceredis: a command of %d words: at most %d can be fenced; send it in parts", len(command), wordsMost)
+		return nil, fmt.Errorf("fenceredis: a command of %d arguments: at most %d can be fenced; send it in parts", len(command), wordsMost)
 	}
 	reply, err := run(ctx, c, []string{NumberKey(key), key}, append([]any{strconv.FormatUint(n, 10)}, command...))
 	if err != nil {
@@ -71,7 +71,7 @@ func Do(ctx context.Context, c redis.Scripter, key string, n uint64, command ...
 	text, _ := reply[1].(string)
 	highest, err := strconv.ParseUint(text, 10, 64)
 	if err != nil {
-		return nil, errors.New("fenceredis: the key " + NumberKey(key) + " has no number; delete it only when no late writer can be left")
+		return nil, errors.New("fenceredis: the key " + NumberKey(key) + " does not contain a fencing token; delete it only when no stale writer can remain")
 	}
 	return nil, &fence.StaleError{Key: key, Fence: n, Highest: highest}
 }

@@ -87,7 +87,7 @@ func TestRedisReplies(t *testing.T) {
 	require.ErrorContains(t, err, "no command")
 	require.NoError(t, s.c.Set(ctx, fenceredis.NumberKey("n"), "x", 0).Err())
 	_, err = fenceredis.Do(ctx, s.c, "n", 99, "DEL", "n")
-	require.ErrorContains(t, err, "has no number")
+	require.ErrorContains(t, err, "does not contain a fencing token")
 }
 
 // A command whose answer is lost has run, and runs no second time.
@@ -124,7 +124,7 @@ func TestCommandsThatCannotBeFenced(t *testing.T) {
 	require.NoError(t, err, "no number was raised")
 	pipe := s.c.Pipeline()
 	_, err = fenceredis.Do(ctx, pipe, "list", 36, "DEL", "list")
-	require.ErrorContains(t, err, "give the client itself")
+	require.ErrorContains(t, err, "pass the client itself")
 	require.Zero(t, pipe.Len(), "and nothing waits in it")
 }
 

@@ -66,7 +66,7 @@ func run(l *redlock.Locker, name string, logger cron.Logger, work func(context.C
 // tellRefusal logs why a job did not start.
 func tellRefusal(logger cron.Logger, name string, err error) {
 	if jobs.Elsewhere(err) {
-		logger.Info("skip: another replica has it", "job", name)
+		logger.Info("skip: another replica runs the job or has run it", "job", name)
 	} else {
 		logger.Error(err, "trouble with a job", "job", name, "began", false)
 	}

@@ -52,7 +52,7 @@ func Stand(ctx context.Context, e *election.Election) *Elector {
 		case ctx.Err() != nil:
 			el.err = nil // the program ended the campaign
 		case !errors.Is(el.err, redlock.ErrClosed): // closing the Locker is deliberate, too
-			slog.Error("redlock: this replica does not stand for leader any more, and runs no scheduled jobs", "error", el.err)
+			slog.Error("redlock: this replica has stopped campaigning for leader, and runs no scheduled jobs", "error", el.err)
 		}
 	}()
 	return el

@@ -116,21 +116,21 @@ func refusal(ctx context.Context, err error) error {
 	case ctx.Err() != nil:
 		return status.FromContextError(ctx.Err()).Err()
 	case done != nil && done.Outcome.IsFailure():
-		return retry(codes.FailedPrecondition, "the call that had the lock in this period failed", max(time.Second, done.RetryAfter))
+		return retry(codes.FailedPrecondition, "the call that held the lock in this period failed", max(time.Second, done.RetryAfter))
 	case done != nil:
-		return retry(codes.Aborted, "another call had the lock in this period", max(time.Second, done.RetryAfter))
+		return retry(codes.Aborted, "another call held the lock in this period", max(time.Second, done.RetryAfter))
 	case errors.Is(err, redlock.ErrHeld):
-		return retry(codes.Aborted, "another call has the lock", time.Second)
+		return retry(codes.Aborted, "another call holds the lock", time.Second)
 	case wrong != nil && wrong.What == "name":
 		return status.Error(codes.InvalidArgument, err.Error())
 	case errors.Is(err, redlock.ErrConfig):
-		return status.Error(codes.Internal, "the lock is set up wrongly")
+		return status.Error(codes.Internal, "the lock is misconfigured")
 	}
 	after := time.Second
 	if q, ok := errors.AsType[*redlock.QuorumError](err); ok {
 		after = max(after, q.RetryAfter)
 	}
-	return retry(codes.Unavailable, "no lock can be given now", after)
+	return retry(codes.Unavailable, "the lock is temporarily unavailable", after)
 }
 
 func retry(code codes.Code, text string, after time.Duration) error {

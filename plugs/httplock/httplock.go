@@ -84,7 +84,7 @@ func refuse(w http.ResponseWriter, err error) {
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return
 	case errors.Is(err, redlock.ErrConfig):
-		http.Error(w, "the lock is set up wrongly", http.StatusInternalServerError)
+		http.Error(w, "the lock is misconfigured", http.StatusInternalServerError)
 		return
 	default:
 		if q, ok := errors.AsType[*redlock.QuorumError](err); ok {

@@ -168,9 +168,9 @@ func (m *idempotent) answerFromStore(ctx context.Context, w http.ResponseWriter,
 	case stored == nil:
 		return false
 	case stored.Verifier != "" && stored.Verifier != c.asked.Verifier:
-		http.Error(w, KeyHeader+" came with another password before", http.StatusForbidden)
+		http.Error(w, KeyHeader+" was used with a different password", http.StatusForbidden)
 	case stored.Request != c.asked.Request:
-		http.Error(w, KeyHeader+" came with another request before: take a new one", http.StatusUnprocessableEntity)
+		http.Error(w, KeyHeader+" was used for a different request: send a new one", http.StatusUnprocessableEntity)
 	default:
 		stored.replay(w)
 	}

@@ -145,7 +145,7 @@ func TestATriggerThatMovesNewRows(t *testing.T) {
 	g := gateOver(t, db, d)
 	require.NoError(t, g.Create(t.Context()))
 	run(t, db, "CREATE TRIGGER moved BEFORE INSERT ON fences FOR EACH ROW SET NEW.name = IF(NEW.name = 'k', UUID(), NEW.name)")
-	require.ErrorContains(t, g.Do(t.Context(), "k", 35, nothing), "look for a trigger")
+	require.ErrorContains(t, g.Do(t.Context(), "k", 35, nothing), "check for a trigger")
 }
 
 // refused writes with rising numbers, of which the table keeps none above 35.

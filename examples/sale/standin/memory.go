@@ -5,10 +5,9 @@ import (
 	"fmt"
 )
 
-// Memory is a [Store] for a demonstration, of one product. It is safe for concurrent
-// use.
+// Memory is an in-memory [Store] with one product, for the demonstration. It is safe for concurrent use.
 type Memory struct {
-	locked chan struct{} // the row's lock; a channel, so that waiting for it is virtual time's too
+	locked chan struct{} // the row lock; a channel, so that virtual time passes while a seller waits
 	row    row
 }
 
@@ -75,8 +74,7 @@ func (m *Memory) Alone(ctx context.Context, _ string, f func(context.Context, in
 	return err
 }
 
-// Blind is the trap: each lock is taken as it should be, and neither asks about the
-// other. It sells more than there is.
+// Blind is the incorrect Store: both locks work, but neither excludes the other, so it oversells.
 type Blind struct{ *Memory }
 
 // Enter reads the stock, and takes no turn.
@@ -88,7 +86,7 @@ func (b Blind) Enter(ctx context.Context, product string, _ uint64) (Turn, error
 	return Turn{Product: product, Left: b.row.left}, nil
 }
 
-// Sell writes, whoever was here since.
+// Sell writes without checking for other sellers.
 func (b Blind) Sell(ctx context.Context, _ Turn, left int64) error {
 	if err := b.lock(ctx); err != nil {
 		return err

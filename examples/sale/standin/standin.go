@@ -1,29 +1,20 @@
-// Package standin sells the last items while Redis fails: a lock of the database
-// takes over, and the stock stays exact.
+// Package standin keeps selling during a Redis outage by falling back to a database lock, without overselling.
 //
-// The trap: a seller that finds no majority of Redis takes the database's lock
-// instead. Another one still holds the lock of Redis, for as long as its lease
-// lasts, and never asked the database. Each is alone in its own queue, both read one
-// item left, and both sell it. No time to wait repairs that: a seller that is cut off
-// from Redis cannot know what the others, who are not, have got there since.
-// [Blind] is that trap.
+// A naive fallback oversells. A seller that finds no quorum takes the database's lock, while another still holds the
+// Redis lock and never asks the database. Both read that one item is left, and both sell it. Waiting does not help,
+// because a seller that is cut off from Redis cannot know what the others have acquired there since. [Blind] has this bug.
 //
-// The way out is that there are never two locks. One thing has the say, always: the
-// product's row. Whoever may sell, by whichever lock, takes the row's turn first, and
-// what it read is good for as long as the turn is its own:
+// The fix is that the product's row always decides. Under either lock, a seller first takes the row's turn, a counter,
+// and its reads are valid for as long as the turn is still its own:
 //
-//   - By Redis: the turn is taken with the lease's fence, and refused to a fence below
-//     the highest that the row has seen, so a holder that was paused cannot push out
-//     the one after it. The sale is one UPDATE that asks for the turn.
-//   - By the database: the turn is taken in a transaction, which keeps the row locked
-//     until the sale is committed. A holder by Redis that read before it finds its
-//     turn gone and sells nothing; it begins again.
+//   - Under the Redis lock, the seller takes the turn with its fencing token. The row rejects a token below the highest
+//     it has seen, so a paused holder cannot displace its successor. The sale is one UPDATE that checks the turn.
+//   - Under the database's lock, the seller takes the turn in a transaction, which keeps the row locked until the sale is
+//     committed. A Redis holder that read the stock earlier finds its turn gone, sells nothing, and starts again.
 //
-// So Redis is no part of the argument why the stock is exact. It is a queue in front
-// of the row that keeps the crowd off the database, and on good days each row is asked
-// by one seller at a time. On bad days the crowd is at the row itself: slower, and as
-// exact. A seller that dies with the row locked is freed by the database when its
-// connection ends.
+// Correctness therefore does not depend on Redis. Redis is a queue in front of the row, so that normally only one seller
+// at a time accesses it. During an outage the sellers contend for the row itself, which is slower but equally exact. If a
+// seller dies with the row locked, the database unlocks it when the connection closes.
 package standin
 
 import (
@@ -35,10 +26,9 @@ import (
 )
 
 var (
-	// ErrSoldOut is a product without stock.
+	// ErrSoldOut reports that a product is out of stock.
 	ErrSoldOut = errors.New("sold out")
-	// ErrOvertaken is a seller whose turn was taken by another one: what it read may
-	// be old, and nothing was written.
+	// ErrOvertaken reports that another seller took the turn, so the stock that was read may be stale. Nothing was written.
 	ErrOvertaken = errors.New("another seller took the turn")
 )
 
@@ -51,10 +41,9 @@ type Turn struct {
 
 // Store has the stock, a row for each product.
 type Store interface {
-	// Enter takes the turn for a holder by Redis. A fence below the highest that
-	// entered is ErrOvertaken.
+	// Enter takes the turn for a holder of the Redis lock. It returns ErrOvertaken if it has seen a higher fencing token.
 	Enter(ctx context.Context, product string, fence uint64) (Turn, error)
-	// Sell leaves so much stock, if the turn is still t's; else it is ErrOvertaken.
+	// Sell sets the stock to left if t is still the current turn, and returns ErrOvertaken otherwise.
 	Sell(ctx context.Context, t Turn, left int64) error
 	// Alone takes the turn and locks the row until f has returned. The stock that f
 	// returns is written, unless it also returns an error.
@@ -65,10 +54,10 @@ type Store interface {
 type Desk struct {
 	Locker *redlock.Locker
 	Store  Store
-	// Think is how long a sale takes between the look at the stock and the sale.
+	// Think is the time between checking the stock and selling.
 	Think time.Duration
-	// Wait is how long a buyer waits, in the line for the lock or for a majority of
-	// Redis. It is the price of a failure: after that the database takes over.
+	// Wait is how long a buyer waits for the lock or for a quorum. During an outage, each sale is delayed by this much
+	// before it falls back to the database.
 	Wait time.Duration
 }
 
@@ -81,21 +70,20 @@ const (
 	ByDatabase By = "database"
 )
 
-// Sell sells one item. The error is [ErrSoldOut], [redlock.ErrHeld] for a buyer that
-// has waited for Wait in a line that moves, or one of the context, the store or the
-// configuration: those the database would not mend.
+// Sell sells one item. It returns [ErrSoldOut], [redlock.ErrHeld] if the lock was still held after Wait, or an error of
+// the context, the store or the configuration, which a fallback to the database would not fix.
 func (d *Desk) Sell(ctx context.Context, product string) (By, error) {
 	for {
 		sold, err := d.byRedis(ctx, product)
 		switch {
 		case sold:
-			return ByRedis, nil // whatever became of the lease: the row has it
+			return ByRedis, nil // the row has recorded the sale, even if the lease was lost
 		case ctx.Err() != nil:
 			return "", ctx.Err()
 		case errors.Is(err, redlock.ErrNoQuorum):
 			return ByDatabase, d.Store.Alone(ctx, product, d.look)
 		case errors.Is(err, ErrOvertaken), errors.Is(err, redlock.ErrLost):
-			continue // nothing was written: look again
+			continue // nothing was written: try again
 		default:
 			return "", err
 		}
@@ -121,7 +109,7 @@ func (d *Desk) byRedis(ctx context.Context, product string) (sold bool, err erro
 	return sold, err
 }
 
-// look is check and think; the act is the store's.
+// look checks the stock and pauses; the store makes the sale.
 func (d *Desk) look(ctx context.Context, left int64) (int64, error) {
 	if left <= 0 {
 		return left, ErrSoldOut
