@@ -346,7 +346,7 @@ func (l *Locker) prepareNodes(ctx context.Context) {
 	if foreign := l.nodes.Deployment.ForeignNodes(); len(foreign) > 0 {
 		l.nodes.Recheck(ctx, foreign)
 	}
-	l.nodes.Deployment.Want()
+	l.nodes.Deployment.EnableSealing()
 }
 
 // newAttempt returns the owner of a new token, set up for the kind of call.

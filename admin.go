@@ -153,7 +153,7 @@ func (h Health) Err() error {
 // each vote. Like an acquire, it gives a new seal to nodes that lost theirs; otherwise a service that locks only
 // when it is ready would never become ready. After Close no node votes.
 func (l *Locker) Health(ctx context.Context) Health {
-	l.nodes.Deployment.Want()
+	l.nodes.Deployment.EnableSealing()
 	h := Health{Waiting: int(l.waiting.open.Load()), Leases: l.leases()}
 	try := backend.Call{Op: backend.Try, Key: l.settings.prefix + node.NewID(), RoutingKey: l.nodes.Deployment.TryKey} // no lock has that key
 	answers, err := l.nodes.Ask(ctx, nil, func(int) backend.Call { return try })
@@ -260,7 +260,7 @@ func (l *Locker) inspectIn(ctx context.Context, name, bucket string) (Status, er
 	}
 	at := make([]*node.Voter, len(l.nodes.Voters))
 	for i, v := range l.nodes.Voters {
-		at[i] = v.Of(routingKey)
+		at[i] = v.ForKey(routingKey)
 	}
 	s = l.statusOf(name, answers, at)
 	s.Known = s.Known && err == nil // else too few nodes showed their seals

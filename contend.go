@@ -277,7 +277,7 @@ func (l *Locker) retell(q *QuorumError, routingKey string) (ended bool) {
 			if name != e.Node {
 				continue
 			}
-			v := l.nodes.Voters[i].Of(routingKey)
+			v := l.nodes.Voters[i].ForKey(routingKey)
 			if now := v.QuarantineAnswer(); now != nil {
 				q.Nodes.Errors[at] = ofNode(e.Node, e.Op, now.Err)
 			} else if v.HasInquired() {

@@ -173,7 +173,7 @@ func (l *Locker) tellAcquired(started []context.Context, e AcquireEvent) {
 
 // noted tells the log and the hooks of a node that went down or came back.
 func (l *Locker) noted(v *node.Voter, n node.Event) {
-	if n.PassedOver {
+	if n.SealIgnored {
 		name := l.nodes.Names[v.Config().Index]
 		l.log.Warn(name+" test mode", "redlock: unsafe test mode ignores the seal and quarantine of another client, so both may hold one lock",
 			"node", name, "do", "on a throw-away server give that client the test mode, too; anywhere else leave the mode out")
@@ -186,14 +186,14 @@ func (l *Locker) noted(v *node.Voter, n node.Event) {
 		return
 	}
 	if n.Replaceable {
-		what, do := "redlock: a master has replicas, or was one, and nobody said what happens when one is promoted", node.Declare
+		what, do := "redlock: a master has replicas, or was one, and nobody said what happens when one is promoted", node.DeclareAdvice
 		if v.Config().IsGroup() {
-			what, do = "redlock: an old master of this group, cut off from its replicas, may go on granting", node.MinReplicas
+			what, do = "redlock: an old master of this group, cut off from its replicas, may go on granting", node.MinReplicasAdvice
 		}
 		l.log.Warn(l.nodes.Names[v.Config().Index]+" replicas", what, "node", v.Config().Name, "do", do)
 		return
 	}
-	if n.Seal {
+	if n.SealRefused {
 		l.log.Warn(l.nodes.Names[v.Config().Index]+" seal", "redlock: a node refuses its seal, and does not vote without one", "node", v.Config().Name, "error", n.Err)
 		return
 	}

@@ -276,8 +276,8 @@ func (s *settings) complete() error {
 		s.maxTTL = defaultTTL
 	}
 	s.maxTTL = clock.CeilMillis(s.maxTTL)
-	if s.maxTTL < seal.LeastTTL || s.maxTTL > clock.Longest {
-		bad("max TTL", s.maxTTL.String(), "must be from "+seal.LeastTTL.String()+" to "+clock.Longest.String())
+	if s.maxTTL < seal.MinTTL || s.maxTTL > clock.Longest {
+		bad("max TTL", s.maxTTL.String(), "must be from "+seal.MinTTL.String()+" to "+clock.Longest.String())
 	}
 	if s.lock.given&optTTL == 0 {
 		s.lock.ttl = min(s.lock.ttl, s.maxTTL)
@@ -328,8 +328,8 @@ func (opts *lockSettings) check(s *settings) error {
 	switch {
 	case opts.err != nil:
 		return opts.err
-	case opts.ttl < seal.LeastTTL:
-		return &ConfigError{"TTL", opts.ttl.String(), "must be at least " + seal.LeastTTL.String()}
+	case opts.ttl < seal.MinTTL:
+		return &ConfigError{"TTL", opts.ttl.String(), "must be at least " + seal.MinTTL.String()}
 	case opts.ttl > s.maxTTL && opts.byValue == nil:
 		return &ConfigError{"TTL", opts.ttl.String(), "must be at most the max TTL, " + s.maxTTL.String() +
 			"; take a shorter one, which is renewed for as long as the lease is held, or change the deployment's: " +

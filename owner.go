@@ -202,7 +202,7 @@ func (o *owner) extraTime() (d time.Duration) {
 		awaited := o.state.Awaits(i)
 		o.mu.Unlock()
 		if awaited {
-			d = max(d, v.Of(o.state.RoutingKey).Patience())
+			d = max(d, v.ForKey(o.state.RoutingKey).Patience())
 		}
 	}
 	return d

@@ -61,7 +61,7 @@ func found(r NodeReport, s Severity) string {
 
 // A default breaks no rule that the user did not touch.
 func TestAShortMaxTTLShortensTheDefaultTTL(t *testing.T) {
-	for _, d := range []time.Duration{seal.LeastTTL, 2 * time.Second, time.Minute} {
+	for _, d := range []time.Duration{seal.MinTTL, 2 * time.Second, time.Minute} {
 		l, err := New([]Node{Master(&redis.Options{Addr: "a:1"})}, WithMaxTTL(d))
 		require.NoError(t, err)
 		require.Equal(t, min(d, defaultTTL), l.settings.lock.ttl)

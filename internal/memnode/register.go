@@ -83,7 +83,7 @@ func (n *Node) register(c *backend.Call) backend.Reply {
 		p.Wait = time.Duration(till-n.millis()+1) * time.Millisecond
 	}
 	queue, _ := n.waiting(c.QueueKey)
-	p.Offer, p.Length, p.Older = max(n.micros, p.Counter+1, n.edge(c.QueueKey, true)+1), len(queue), n.edge(c.WakeKey, false)
+	p.Offer, p.Length, p.LegacySince = max(n.micros, p.Counter+1, n.edge(c.QueueKey, true)+1), len(queue), n.edge(c.WakeKey, false)
 	return backend.Reply{Code: backend.OK, QueuePosition: p, Seen: seen}
 }
 

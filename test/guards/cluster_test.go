@@ -68,11 +68,11 @@ func scenarioEarlyWord(t *testing.T) (violation string) {
 		require.NoError(t, b.Do(t.Context(), "x", nothing, redlock.WithWait(2*locktest.ClusterQuarantine)))
 		held, err := a.Acquire(t.Context(), "x")
 		require.NoError(t, err)
-		time.Sleep(2 * node.ViewFresh)
+		time.Sleep(2 * node.LookupTTL)
 
 		f.FailOver(0, 1, 4, 1)
 		f.Delay(0, 2*time.Millisecond) // the new master is heard first
-		locktest.NodesOf(a).Voters[0].Of(locktest.DefaultPrefix + "x").Drop()
+		locktest.NodesOf(a).Voters[0].ForKey(locktest.DefaultPrefix + "x").Drop()
 		second, err := b.Acquire(t.Context(), "x", redlock.WithWait(3*time.Second))
 		require.NoError(t, err, "the old master gives the name away when its key has ended")
 		if held.Err() == nil {

@@ -206,7 +206,7 @@ func (c *cutOff) promote(i, of int, epoch int64) {
 // double lets b try until it leaves the old master, and says whether it got what a has.
 func (c *cutOff) double(t *testing.T) (double bool) {
 	t.Helper()
-	for began := time.Now(); time.Since(began) < node.HeardFor; time.Sleep(50 * time.Millisecond) {
+	for began := time.Now(); time.Since(began) < node.ConfirmationTTL; time.Sleep(50 * time.Millisecond) {
 		second, err := c.b.TryAcquire(t.Context(), "x")
 		if err != nil {
 			continue
@@ -465,7 +465,7 @@ func scenarioCopyCounts(t *testing.T) (violation string) {
 		mems[1].Promote()
 		here.Names(1, 2)
 		there.Cut(1, 2)
-		for began := time.Now(); time.Since(began) < node.HeardFor; time.Sleep(100 * time.Millisecond) {
+		for began := time.Now(); time.Since(began) < node.ConfirmationTTL; time.Sleep(100 * time.Millisecond) {
 			second, err := b.TryAcquire(t.Context(), "x")
 			if err != nil {
 				continue

@@ -183,7 +183,7 @@ func scenarioSealAtOnce(t *testing.T) (violation string) {
 			for _, mem := range mems {
 				mem.Refuse(backend.Seal, nil)
 			}
-			time.Sleep(node.MostSealWait + 4*time.Second) // and a quarantine of 3.01 s
+			time.Sleep(node.MaxSealWait + 4*time.Second) // and a quarantine of 3.01 s
 			require.NoError(t, l.Do(t.Context(), "x", func(context.Context) error { return nil }, redlock.WithWait(0)))
 			require.NoError(t, l.Close())
 		})
@@ -225,7 +225,7 @@ func scenarioOldStaysOpen(t *testing.T) (violation string) {
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 		defer cancel()
 		client := locktest.OverList(t, locktest.ListOf(mems, []int{3, 4, 5}), 1)
-		locktest.NodesOf(client).Deployment.BeginByHand() // no list starts by itself while another is in force
+		locktest.NodesOf(client).Deployment.BeginManualSeal() // no list starts by itself while another is in force
 		if _, err := client.Acquire(ctx, "x"); err == nil && lease.Err() == nil {
 			violation = "a client of the old list and one of the new one held x together"
 		}

@@ -150,7 +150,7 @@ func scenarioLongerLeases(t *testing.T) string {
 		s.tries(rival)
 		s.handsOver(s.early)
 		s.sentinels.Names(2, 2)
-		time.Sleep(node.HeardFor)
+		time.Sleep(node.ConfirmationTTL)
 		_, _ = rival.Inspect(s.t.Context(), "x") // an acquire is not sent to a node that abstains
 		return rival
 	})
@@ -301,7 +301,7 @@ func playPause(t *testing.T, kind node.Kind, play func(*shard) *redlock.Locker) 
 		s.early = s.a.Snapshot()
 		rival := play(s)
 		require.NoError(t, s.held.Err(), "the lease has ended before its rival came")
-		for began := time.Now(); s.held.Err() == nil && time.Since(began) < node.HeardFor; time.Sleep(50 * time.Millisecond) {
+		for began := time.Now(); s.held.Err() == nil && time.Since(began) < node.ConfirmationTTL; time.Sleep(50 * time.Millisecond) {
 			if _, err := rival.TryAcquire(t.Context(), "x"); err == nil && s.held.Err() == nil {
 				violation = "two holders"
 				return

@@ -35,7 +35,7 @@ func TestClusterMovedSlotIsNoVoteUntilItsOwnerIsFound(t *testing.T) {
 		v, _, ok := f.Mems[3].Get(cluster.BucketTags()[k] + "lock:x")
 		require.True(t, ok, "set again where the slot is now")
 		require.Equal(t, lease.Token(), v)
-		b := locktest.NodesOf(a).Voters[1].Of("lock:x")
+		b := locktest.NodesOf(a).Voters[1].ForKey("lock:x")
 		require.True(t, b.Quarantined())
 		time.Sleep(locktest.ClusterQuarantine)
 		require.False(t, b.Quarantined())

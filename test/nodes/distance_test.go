@@ -422,7 +422,7 @@ func TestCloseSendsAReleaseThatWaitsForAConfirmation(t *testing.T) {
 			require.NoError(t, l.Init(t.Context()))
 			lease, err := l.Acquire(t.Context(), "x", redlock.WithoutRenewal())
 			require.NoError(t, err)
-			time.Sleep(node.HeardFor + time.Second)
+			time.Sleep(node.ConfirmationTTL + time.Second)
 			mems[2].Delay(10 * time.Millisecond)
 			require.NoError(t, lease.Release(t.Context()))
 			synctest.Wait()

@@ -290,7 +290,7 @@ func TestAPauseCountsFromWhenTheOldMasterStoodDown(t *testing.T) {
 		s.old.Put("lost", "1", 0)
 		s.old.Reset()
 		s.name()
-		time.Sleep(2 * node.ViewFresh) // until then a look-up of before may lead to the old master, which still grants
+		time.Sleep(2 * node.LookupTTL) // until then a look-up of before may lead to the old master, which still grants
 		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
 		defer cancel()
 		_, err := l.Acquire(ctx, "x")

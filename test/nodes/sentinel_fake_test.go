@@ -35,12 +35,12 @@ func TestSentinelSwitchWhileALaneConnects(t *testing.T) {
 		var l *redlock.Locker
 		_, held := locktest.TwoMasters(t, func(mems []*memnode.Node) {
 			f := locktest.NewFakeGroup(mems).Names(0, 1)
-			f.Slow = 3 * node.ViewFresh
+			f.Slow = 3 * node.LookupTTL
 			l = locktest.OverGroup(t, f)
 			go func() { _, _ = l.TryAcquire(t.Context(), "warm") }()
 			time.Sleep(f.Slow / 2)
 			f.Names(1, 2)
-			time.Sleep(node.ViewFresh)
+			time.Sleep(node.LookupTTL)
 			subscription, err := locktest.NodesOf(l).Voters[0].Dialer().(backend.Listener).Listen(t.Context(), "c", time.Second)
 			require.NoError(t, err)
 			subscription.Close()
@@ -508,7 +508,7 @@ func TestAnIdleLockerFollowsSentinelsThatRestart(t *testing.T) {
 		time.Sleep(2 * time.Second)
 		f.Now() // and then the others
 		for range 2 {
-			time.Sleep(2 * node.HeardFor)
+			time.Sleep(2 * node.ConfirmationTTL)
 			lease, err := l.TryAcquire(t.Context(), "x")
 			require.NoError(t, err)
 			require.NoError(t, lease.Release(t.Context()))

@@ -2,8 +2,8 @@ package backend
 
 import "time"
 
-// Unwilling begins what Rights says of a server that takes no writes from anybody.
-const Unwilling = "!"
+// NoWritesPrefix begins what Rights says of a server that takes no writes from anybody.
+const NoWritesPrefix = "!"
 
 // FenceReach is how far ahead of its clock a node lets itself be led by a proposed fence. The scripts of all
 // versions have this number. A proposal beyond it costs a write-back, and no vote.

@@ -65,10 +65,10 @@ type Lagging interface {
 	Lag() time.Duration
 }
 
-// Sole is a Conn that can make use of being the way to a deployment's only node.
-type Sole interface {
-	// SetSole says so, before the first batch: no other node's batch waits for this one's turn.
-	SetSole()
+// OnlyNodeConn is a Conn that can make use of being the way to a deployment's only node.
+type OnlyNodeConn interface {
+	// SetOnlyNode says so, before the first batch: no other node's batch waits for this one's turn.
+	SetOnlyNode()
 }
 
 // Unfinished is a set of reasons why a call needs another run. A Conn never sends a call again by itself: only its

@@ -60,9 +60,9 @@ type QueuePosition struct {
 	// Ahead is how many entries stand before Who, or in the queue if Who does not, up to Queue.Count. For a reader it
 	// is 0 with the turn, and else 1, also while an older client's writer has its claim at ClaimKey; while a writer holds
 	// the lock, a reader goes by the first entry alone. During a pause it is at least 1 where nothing stands at the lock.
-	Ahead int
-	Wait  time.Duration // with Ahead > 0: until that pause, or else the first entry, has expired; 0 = unknown
-	Older int64         // since which µs of TIME an older client's waiter is in the list at WakeKey; 0 for none
+	Ahead       int
+	Wait        time.Duration // with Ahead > 0: until that pause, or else the first entry, has expired; 0 = unknown
+	LegacySince int64         // since which µs of TIME an older client's waiter is in the list at WakeKey; 0 for none
 }
 
 // KeyState is what stands at a lock.

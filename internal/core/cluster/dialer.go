@@ -44,9 +44,9 @@ func (d *bucketDialer) Dial(ctx context.Context, _ time.Duration) (backend.Conn,
 	}
 	v, before := f.buckets[d.k], d.last
 	d.last = owner
-	v.Owned(owner.Epoch, before.ID == owner.ID, asked)
+	v.ConfirmOwner(owner.Epoch, before.ID == owner.ID, asked)
 	if before.ID != "" && before.ID != owner.ID {
-		v.Replaced(node.OldMaster{Addr: before.Addr, ID: before.ID}, owner.ID)
+		v.RecordReplaced(node.OldMaster{Addr: before.Addr, ID: before.ID}, owner.ID)
 	}
 	c := &bucketConn{k: d.k, owner: owner, master: master, link: l, closed: make(chan struct{})}
 	f.attach(c)

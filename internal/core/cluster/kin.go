@@ -98,7 +98,7 @@ func (m *member) describe() backend.Reply {
 	if err != nil {
 		return backend.Reply{}
 	}
-	replies, err := l.await(l.send(node.Describe()), m.f.ctx.Done())
+	replies, err := l.await(l.send(node.IdentifyCalls()), m.f.ctx.Done())
 	if err != nil {
 		return backend.Reply{}
 	}

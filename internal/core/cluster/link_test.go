@@ -24,7 +24,7 @@ import (
 const (
 	masterAddr = "10.0.0.1:7000"
 	// slowAnswer is longer than a look-up is fresh.
-	slowAnswer = 3 * node.ViewFresh
+	slowAnswer = 3 * node.LookupTTL
 )
 
 // slowMaster is a Cluster of one master, which is slow to answer CLUSTER NODES. Its epoch counts how often it was asked.

@@ -111,7 +111,7 @@ func (f *Owners) Owner(k int) (BucketOwner, error) {
 // ownerBut returns the master of bucket k, and when the masters were asked who named it. A view that a bucket may
 // still vote by serves, also while the next look-up is out, unless it names doubted, or nobody.
 func (f *Owners) ownerBut(k int, doubted BucketOwner) (o BucketOwner, asked clock.Moment, err error) {
-	if s := f.usable.Load(); s != nil && clock.Quick(f.clock).Since(s.asked.Instant) < node.HeardFor-node.ConfirmEvery {
+	if s := f.usable.Load(); s != nil && clock.Quick(f.clock).Since(s.asked.Instant) < node.ConfirmationTTL-node.ConfirmEvery {
 		if o = s.Owners[k]; o != doubted && o.ID != "" {
 			return o, s.asked, nil
 		}
@@ -149,7 +149,7 @@ func (f *Owners) confirm(k int) error {
 // refresh looks the owners up, unless that was just done, and tells all buckets.
 func (f *Owners) refresh(came time.Time) error {
 	// A slow look-up serves all who have waited for it. Else each bucket would make its own, one after the other.
-	if time.Since(f.ended) <= node.ViewFresh && (f.err != nil || came.Sub(f.began) <= node.ViewFresh && f.hasView(node.HeardFor)) { // time.Since knows of no suspend
+	if time.Since(f.ended) <= node.LookupTTL && (f.err != nil || came.Sub(f.began) <= node.LookupTTL && f.hasView(node.ConfirmationTTL)) { // time.Since knows of no suspend
 		return f.err
 	}
 	f.began = time.Now()

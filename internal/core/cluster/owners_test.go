@@ -57,7 +57,7 @@ func TestARecentViewServes(t *testing.T) {
 		servedBy(t, f, 1, 1) // a bucket may still vote by it
 		require.NoError(t, f.confirm(1))
 		servedBy(t, f, 1, 2)
-		time.Sleep(node.HeardFor - node.ConfirmEvery)
+		time.Sleep(node.ConfirmationTTL - node.ConfirmEvery)
 		servedBy(t, f, 1, 3)
 		require.EqualValues(t, 1, w.dials.Load())
 	})
@@ -76,7 +76,7 @@ func TestALookUpThatBeganLongBeforeEndsNoDoubt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f, _ := slowOwners(t)
 		go f.Owner(1)
-		time.Sleep(2 * node.ViewFresh)
+		time.Sleep(2 * node.LookupTTL)
 		doubting(t, f, 2)
 	})
 }
@@ -87,7 +87,7 @@ func TestABucketThatWasHeldUpLooksAgain(t *testing.T) {
 		f.look <- struct{}{}
 		go func() {
 			f.refresh(time.Now())
-			time.Sleep(2 * node.ViewFresh) // the process stands still
+			time.Sleep(2 * node.LookupTTL) // the process stands still
 			<-f.look
 		}()
 		doubting(t, f, 2)
@@ -99,7 +99,7 @@ func TestAnotherNameOfAMasterIsNotKept(t *testing.T) {
 		f, w := slowOwners(t)
 		f.Cluster.Addrs = []string{"redis.test:7000"}
 		servedBy(t, f, 0, 1)
-		time.Sleep(node.HeardFor)
+		time.Sleep(node.ConfirmationTTL)
 		servedBy(t, f, 0, 2)
 		require.Equal(t, []string{masterAddr}, slices.Collect(maps.Keys(f.members)))
 		require.EqualValues(t, 2, w.dials.Load(), "one by each name")
@@ -112,8 +112,8 @@ func bucketsAtWork(t *testing.T, f *Owners) []*node.Voter {
 	vote := &Vote{Cluster: f.Cluster}
 	d := node.NewDeployment(vote.BucketNames(), seal.Strict, "lock:", time.Second)
 	d.Groups = make([]int, Buckets)
-	c := node.Config{Name: vote.Node(), Deployment: d, Timeout: time.Second, Lag: node.DeposedFor, HeardFor: node.HeardFor}
-	_, parts := f.Join(vote, c, node.Watcher{OnEvent: func(*node.Voter, node.Event) {}, Asked: func() {}})
+	c := node.Config{Name: vote.Node(), Deployment: d, Timeout: time.Second, Lag: node.DeposedFor, ConfirmationTTL: node.ConfirmationTTL}
+	_, parts := f.Join(vote, c, node.Watcher{OnEvent: func(*node.Voter, node.Event) {}, OnObserved: func() {}})
 	t.Cleanup(func() {
 		f.Unfollow()
 		for _, v := range parts {

@@ -63,7 +63,7 @@ func Propose(clocks []int64, now time.Duration) int64 {
 func ProposeAt(voters []*node.Voter, routingKey string, now time.Duration) int64 {
 	clocks := make([]int64, 0, usualNodes)
 	for _, v := range voters {
-		if ahead := v.Of(routingKey).ClockAhead(); ahead != 0 {
+		if ahead := v.ForKey(routingKey).ClockAhead(); ahead != 0 {
 			clocks = append(clocks, ahead)
 		}
 	}

@@ -62,7 +62,7 @@ func (t *Ticket) Spend() { t.oweAll(t.spend(backend.TicketUsed)) }
 
 func (t *Ticket) spend(phase string) backend.Call {
 	c := t.step(backend.TicketSpend, phase)
-	c.KeepFor = t.set.Deployment.MarkLife()
+	c.KeepFor = t.set.Deployment.MarkTTL()
 	return c
 }
 

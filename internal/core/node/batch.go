@@ -174,7 +174,7 @@ func (l *Pipeline) add(b *Batch, c *Call, now clock.Moment) (check bool) {
 	if c.Own != nil {
 		b.Calls = append(b.Calls, *c.Own)
 		k := &b.Calls[len(b.Calls)-1]
-		l.n.Complete(k, now.Instant)
+		l.n.AddTermAndOrigin(k, now.Instant)
 		k.Resumes = c.resumes
 		return c.Op == backend.Check || c.Op == backend.Try || c.Op == backend.Record || c.Op == backend.Ticket
 	}

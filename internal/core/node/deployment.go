@@ -59,21 +59,21 @@ func NewDeployment(names []string, mode, prefix string, maxTTL time.Duration) *D
 	return d
 }
 
-// Want says that somebody wants to lock: nodes may be sealed now.
-func (d *Deployment) Want() {
+// EnableSealing says that somebody wants to lock: nodes may be sealed now.
+func (d *Deployment) EnableSealing() {
 	if !d.wanted.Load() {
 		d.wanted.Store(true)
 	}
 }
 
-// IsWanted reports whether somebody has asked for a lock.
-func (d *Deployment) IsWanted() bool { return d.wanted.Load() }
+// IsSealingEnabled reports whether somebody has asked for a lock.
+func (d *Deployment) IsSealingEnabled() bool { return d.wanted.Load() }
 
-// BeginByHand keeps the pipelines from sealing nodes, until EndByHand.
-func (d *Deployment) BeginByHand() { d.byHand.Add(1) }
+// BeginManualSeal keeps the pipelines from sealing nodes, until EndByHand.
+func (d *Deployment) BeginManualSeal() { d.byHand.Add(1) }
 
-// EndByHand ends a BeginByHand.
-func (d *Deployment) EndByHand() { d.byHand.Add(-1) }
+// EndManualSeal ends a BeginByHand.
+func (d *Deployment) EndManualSeal() { d.byHand.Add(-1) }
 
 // Spec is the seal that node i should bear.
 func (d *Deployment) Spec(db int) seal.Spec {
@@ -101,11 +101,11 @@ func (d *Deployment) part(i int) {
 	d.mu.Unlock()
 }
 
-// SawForeign records the foreign seal on node i and returns the error it makes. One that
+// RecordForeign records the foreign seal on node i and returns the error it makes. One that
 // is left over (see seal.LeftOver) costs the node's own vote.
-func (d *Deployment) SawForeign(i int, spec seal.Spec, got seal.Seal, text string) error {
+func (d *Deployment) RecordForeign(i int, spec seal.Spec, got seal.Seal, text string) error {
 	err := diag.Wrong("node "+d.Names[i], "", fmt.Sprintf("is sealed for another setting: it has %s, this client has %s; %s", got.Describe(text), spec, got.Advice(spec)))
-	d.setForeign(i, foreignSeal{err: err, ends: !got.LeftOver(spec), retired: got.Mode == seal.Retired && got.List == spec.List})
+	d.setForeign(i, foreignSeal{err: err, ends: !got.IsLeftOver(spec), retired: got.Mode == seal.Retired && got.List == spec.List})
 	return err
 }
 

@@ -89,7 +89,7 @@ func (n *State) readSeal(r *backend.Reply, now clock.Moment) eligibility {
 	kind, got := spec.Kind(r.Seal, r.Replid)
 	shown := kind
 	n.countSwitches(r)
-	if kind == seal.Foreign && got.LeftOver(spec) && got.List < spec.List && n.Deployment.opened() {
+	if kind == seal.Foreign && got.IsLeftOver(spec) && got.List < spec.List && n.Deployment.opened() {
 		kind, shown = seal.Stale, seal.Missing // it shows nothing of this list
 	}
 	if kind == seal.Foreign {
@@ -187,8 +187,8 @@ func whyUnsealed(kind seal.Kind, got seal.Seal, r *backend.Reply) string {
 // foreign is what a seal of another setting makes of the vote, or of all of them.
 func (n *State) foreign(spec seal.Spec, got seal.Seal, text string) eligibility {
 	n.shows(seal.Foreign, false, false)
-	err := n.Deployment.SawForeign(n.SealIndex, spec, got, text)
-	if got.LeftOver(spec) {
+	err := n.Deployment.RecordForeign(n.SealIndex, spec, got, text)
+	if got.IsLeftOver(spec) {
 		return eligibility{vote: vote.Misconfigured, err: err}
 	}
 	return eligibility{vote: vote.Foreign, foreign: true, err: err}
@@ -221,7 +221,7 @@ func (n *State) outlived(s seal.Seal, now clock.Moment) eligibility {
 }
 
 // passed is the end of a quarantine: no old master grants any more.
-func (n *State) passed() { n.sealPassed, n.Before, n.evicted = true, Predecessors{}, false }
+func (n *State) passed() { n.sealPassed, n.Predecessors, n.evicted = true, Predecessors{}, false }
 
 func (n *State) quarantined(left time.Duration, why string) eligibility {
 	if n.evicted {
@@ -229,7 +229,7 @@ func (n *State) quarantined(left time.Duration, why string) eligibility {
 	}
 	unsealed := n.sealWhy
 	if unsealed == nil && n.needSeal {
-		unsealed = n.Deployment.Unvouched()
+		unsealed = n.Deployment.MembershipError()
 	}
 	var err error = &diag.Quarantined{Left: left, Why: why, Evicted: n.evicted, Unsealed: unsealed}
 	if c, ok := errors.AsType[*diag.Config](n.sealWhy); ok { // no waiting mends that
@@ -274,7 +274,7 @@ func failVote(err error) vote.Vote {
 // closingCheck stands behind all that may be a vote. With hello its batch has a connection check, which may show
 // that the server evicts now.
 func (n *State) closingCheck(hello bool) backend.Call {
-	c := n.About(backend.Check)
+	c := n.SealCall(backend.Check)
 	c.Evictions = n.evicts || n.sealedByCount || hello
 	if n.sealPassed && !c.Evictions {
 		c.OriginKey = "" // it tells of short quarantines, which follow an eviction or come with a new connection

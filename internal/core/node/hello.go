@@ -58,7 +58,7 @@ var ErrReplica = errors.New("it is a replica, and a vote on it would be lost at 
 // addHello begins a batch with the connection check.
 func (l *Pipeline) addHello(b *Batch, now clock.Moment) {
 	b.hello, l.checked = true, now.Instant
-	b.Calls = append(b.Calls, l.n.About(backend.Hello))
+	b.Calls = append(b.Calls, l.n.SealCall(backend.Hello))
 }
 
 // greeted reads the connection check of a new connection. Nothing else is sent before it has passed.
@@ -237,11 +237,11 @@ func evictions(replid string) int64 {
 // What follows is what a vote knows of its master's replicas. One of them may be promoted while
 // the master goes on (hazard H12), which min-replicas-to-write is there to end.
 
-// MinReplicas is what makes a master stop that is cut off.
-const MinReplicas = "set min-replicas-to-write to one less than the number of its replicas, at least 1, and min-replicas-max-lag to at most 10, on every server of the group"
+// MinReplicasAdvice is what makes a master stop that is cut off.
+const MinReplicasAdvice = "set min-replicas-to-write to one less than the number of its replicas, at least 1, and min-replicas-max-lag to at most 10, on every server of the group"
 
-// Declare is for a master that has replicas and is listed as if it had none.
-const Declare = "list it as redis+sentinel:// if sentinels watch it, and else as redis+endpoint://"
+// DeclareAdvice is for a master that has replicas and is listed as if it had none.
+const DeclareAdvice = "list it as redis+sentinel:// if sentinels watch it, and else as redis+endpoint://"
 
 // replaceable takes what a connection check says of replicas, and notes for the log, once,
 // what nobody may have thought of.

@@ -13,9 +13,9 @@ import (
 // sealed with the whole quarantine first. Then every client that locks asks the other servers of its group, again and
 // again, and the first that has the proof changes the quarantine for all. test/model/failover.pml has the conditions.
 
-// MostAhead is how far a new master's clock may be ahead of the old one's, for its copies of the keys to be relied on.
+// MaxClockAhead is how far a new master's clock may be ahead of the old one's, for its copies of the keys to be relied on.
 // They end by a date, so they end early by that much. Every validity has this time taken off for drift.
-const MostAhead = 2 * time.Millisecond
+const MaxClockAhead = 2 * time.Millisecond
 
 // The pauses between two rounds of an inquiry. They begin with an answer, so the round trip does not matter.
 const (
@@ -102,7 +102,7 @@ func (n *State) judgeKin(o origin, kin Peers) cut {
 	case between && slices.ContainsFunc(kin.Others, func(r Peer) bool { return !r.hasFollowed(heir) }):
 	case between && slices.ContainsFunc(kin.Others, func(r Peer) bool { return r.Facts.RunID != o.former.run && r.isYounger(n.Quarantine()) }):
 	case old.Evicted != o.former.evicted || evictions(got.Replid) > 0:
-	case old.Behind > MostAhead:
+	case old.Behind > MaxClockAhead:
 	default:
 		return handedOver
 	}
@@ -146,7 +146,7 @@ func (n *State) shorten(c backend.Call, now clock.Moment) backend.Call {
 		at, c.TTL = n.Deployment.wall(now), clock.CeilMillis(q)
 	}
 	got, _ := seal.Parse(o.seal)
-	c.Expect, c.Value, c.Shortens = o.seal, n.SealOf(got.Spec, at, got.Replid), true
+	c.Expect, c.Value, c.Shortens = o.seal, n.FormatSeal(got.Spec, at, got.Replid), true
 	c.Term = n.termText(n.renewedEpoch(n.sealTerm, n.sealText), c.Value, now.Instant)
 	o.calm, o.seal = true, c.Value
 	c.Origin = o.text()

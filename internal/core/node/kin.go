@@ -10,8 +10,8 @@ import (
 
 // This file asks the servers of a group what inquiry.go judges.
 
-// Describe is the question to each of them.
-func Describe() []backend.Call { return []backend.Call{{Op: backend.Identify, Evictions: true}} }
+// IdentifyCalls is the question to each of them.
+func IdentifyCalls() []backend.Call { return []backend.Call{{Op: backend.Identify, Evictions: true}} }
 
 // Asker sends [Describe] to one server, over one connection. It returns the zero reply if none came.
 type Asker func() backend.Reply
@@ -30,7 +30,7 @@ func AskPeers(master Asker, first backend.Reply, others []Asker) Peers {
 	all.Wait()
 	for i, ask := range others {
 		r := &kin.Others[i]
-		for n := 0; n < clockSamples && r.Behind > MostAhead && r.isReplica() && first.Code == backend.OK && r.goesOnWith(&first); n++ {
+		for n := 0; n < clockSamples && r.Behind > MaxClockAhead && r.isReplica() && first.Code == backend.OK && r.goesOnWith(&first); n++ {
 			// The master's clock is read later, so the time in between counts against it.
 			if old, heir := ask(), master(); old.Time > 0 && heir.Time > 0 && old.Replid == r.Replid && heir.Replid == first.Replid {
 				r.Behind = min(r.Behind, time.Duration(heir.Time-old.Time)*time.Microsecond)

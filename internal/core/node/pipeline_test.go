@@ -42,7 +42,7 @@ type rig struct {
 func sealedConfig(mem *memnode.Node, kind Kind) Config {
 	d := NewDeployment([]string{"a"}, seal.Strict, "lock:", time.Minute)
 	mem.Put(d.SealKey, d.Spec(0).Text(0, mem.Replid()), 0)
-	return Config{Kind: kind, Name: "a", Deployment: d, Timeout: rigTimeout, HeardFor: HeardFor}
+	return Config{Kind: kind, Name: "a", Deployment: d, Timeout: rigTimeout, ConfirmationTTL: ConfirmationTTL}
 }
 
 // coldRig returns a rig that was never connected.
@@ -69,7 +69,7 @@ func newRig(t *testing.T, kind Kind, trip time.Duration) *rig {
 
 func (r *rig) at() clock.Moment { return at(r.now) }
 
-func (r *rig) vouch() { r.n.ConfirmMaster(Named{Epoch: 1, Age: time.Hour}, false, r.at(), r.at()) }
+func (r *rig) vouch() { r.n.ConfirmMaster(MasterInfo{Epoch: 1, Age: time.Hour}, false, r.at(), r.at()) }
 
 func (r *rig) dial(shared *Greeting) {
 	r.t.Helper()

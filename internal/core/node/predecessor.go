@@ -24,7 +24,7 @@ type OldMaster struct {
 // a state machine without connection or clock.
 type Predecessors struct {
 	seen   bool          // one was replaced; of what was replaced unseen nothing can be said
-	Serve  []OldMaster   // those that may go on granting
+	Active []OldMaster   // those that may go on granting
 	many   bool          // …more than MaxOld
 	asking int           // of how many an answer is awaited
 	Next   clock.Instant // when they may be asked again
@@ -38,32 +38,32 @@ const MaxOld = 8
 var ErrOldMaster = errors.New("its master was replaced, or seems so after a restart, and an old one may go on granting; " +
 	"an extend counts here again when that one says that it is no master any more, or with the end of the quarantine")
 
-// Replaces records that a master is one no more, and who is instead, where that is known.
-func (p *Predecessors) Replaces(old OldMaster, heir string) {
+// Add records that a master is one no more, and who is instead, where that is known.
+func (p *Predecessors) Add(old OldMaster, heir string) {
 	p.seen = true
-	p.Serve = slices.DeleteFunc(p.Serve, func(o OldMaster) bool { return o.ID == heir || o == old })
-	if p.many = p.many || len(p.Serve) == MaxOld; !p.many {
-		p.Serve = append(p.Serve, old)
+	p.Active = slices.DeleteFunc(p.Active, func(o OldMaster) bool { return o.ID == heir || o == old })
+	if p.many = p.many || len(p.Active) == MaxOld; !p.many {
+		p.Active = append(p.Active, old)
 	}
 }
 
-// Retired says that every one of them has said that it is no master any more.
-func (p *Predecessors) Retired() bool { return p.seen && !p.many && len(p.Serve) == 0 }
+// AllRetired says that every one of them has said that it is no master any more.
+func (p *Predecessors) AllRetired() bool { return p.seen && !p.many && len(p.Active) == 0 }
 
-// Due is whom to ask now, and records that it is done.
-func (p *Predecessors) Due(now clock.Instant) []OldMaster {
+// BeginQueries is whom to ask now, and records that it is done.
+func (p *Predecessors) BeginQueries(now clock.Instant) []OldMaster {
 	if p.asking > 0 || now.Mono < p.Next.Mono {
 		return nil
 	}
-	p.asking, p.Next = len(p.Serve), now
+	p.asking, p.Next = len(p.Active), now
 	p.Next.Mono += SentinelEvery
-	return slices.Clone(p.Serve)
+	return slices.Clone(p.Active)
 }
 
-// Heard takes what became of a question.
-func (p *Predecessors) Heard(of OldMaster, retired bool) {
+// EndQuery takes what became of a question.
+func (p *Predecessors) EndQuery(of OldMaster, retired bool) {
 	p.asking = max(p.asking-1, 0)
 	if retired {
-		p.Serve = slices.DeleteFunc(p.Serve, func(o OldMaster) bool { return o == of })
+		p.Active = slices.DeleteFunc(p.Active, func(o OldMaster) bool { return o == of })
 	}
 }

@@ -264,10 +264,10 @@ func (l *Pipeline) readExtend(c *Call, a *Answer, st *eligibility, sent clock.In
 	case !st.quarantined:
 		a.Err = st.err // on a node in quarantine an extend may count, on no other that does not vote
 		a.Code = backend.Error
-	case l.n.mayHaveReplaced() && !st.calm && !l.n.Before.Retired():
+	case l.n.mayHaveReplaced() && !st.calm && !l.n.Predecessors.AllRetired():
 		a.Err = ErrOldMaster
-		if has := len(l.n.notes); has == 0 || !l.n.notes[has-1].Old {
-			l.n.notes = append(l.n.notes, Event{Old: true})
+		if has := len(l.n.notes); has == 0 || !l.n.notes[has-1].AskOldMaster {
+			l.n.notes = append(l.n.notes, Event{AskOldMaster: true})
 		}
 	}
 	return false

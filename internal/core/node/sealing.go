@@ -11,10 +11,10 @@ import (
 
 // This file is how a pipeline seals a node that needs it.
 
-// MostSealWait is how long a node waits at most for the next Seal, when one was
+// MaxSealWait is how long a node waits at most for the next Seal, when one was
 // refused: that a server takes writes again, or that its user was given the right,
 // is seen within this time. The pause begins with the refusal, so the round trip does not matter.
-const MostSealWait = time.Second
+const MaxSealWait = time.Second
 
 // sealed reads the answer to a Seal call. A server that is out of memory, cannot
 // save, or lets its user write no such key refuses each one, and answers at once:
@@ -50,9 +50,9 @@ func (n *State) sealed(r *backend.Reply, now clock.Moment) {
 	n.sealWhy = ErrNoReply
 	if r.Code == backend.Error {
 		n.sealWhy = diag.Explain(r.Err)
-		n.notes = append(n.notes, Event{Seal: true, Err: n.sealWhy})
+		n.notes = append(n.notes, Event{SealRefused: true, Err: n.sealWhy})
 	}
-	n.sealWait = min(max(2*n.sealWait, firstWait), MostSealWait)
+	n.sealWait = min(max(2*n.sealWait, firstWait), MaxSealWait)
 	n.sealNext = now.Instant
 	n.sealNext.Mono += n.sealWait
 }
@@ -105,7 +105,7 @@ func (n *State) wantsSeal(now clock.Moment) bool {
 
 // beginSeal returns the Seal call that the node wants, and records that it is out.
 func (n *State) beginSeal(now clock.Moment) backend.Call {
-	c := n.About(backend.Seal)
+	c := n.SealCall(backend.Seal)
 	n.sealing = true
 	switch {
 	case n.Deployment.Mode == seal.Test:
@@ -113,7 +113,7 @@ func (n *State) beginSeal(now clock.Moment) backend.Call {
 	case n.needSeal && n.Deployment.MaySeal():
 		beyond := n.Deployment.beyond(now.Mono)
 		c.Expect = n.expect
-		c.Value = n.SealOf(n.Spec(), n.Deployment.wall(now)+beyond, n.replid)
+		c.Value = n.FormatSeal(n.Spec(), n.Deployment.wall(now)+beyond, n.replid)
 		if n.Deployment.Mode == seal.Strict {
 			c.TTL = clock.CeilMillis(n.quarantineOf(n.cause) + beyond)
 		}
@@ -147,13 +147,13 @@ func (n *State) renewal(c backend.Call, now clock.Moment) backend.Call {
 	c.Expect, c.Value = n.sealText, n.sealText
 	switch {
 	case n.isSealOutgrown(now), got.At == 0:
-		c.Value = n.SealOf(got.Spec, 0, got.Replid)
+		c.Value = n.FormatSeal(got.Spec, 0, got.Replid)
 	case n.wantTime:
 		at := n.Deployment.wall(now)
 		if left := n.quarantineLeft(now.Instant); left > 0 {
 			at += left - n.sealedFor() // its time is past with the quarantine
 		}
-		c.Value = n.SealOf(got.Spec, at, got.Replid)
+		c.Value = n.FormatSeal(got.Spec, at, got.Replid)
 	}
 	c.Term = n.termText(n.renewedEpoch(n.sealTerm, n.sealText), c.Value, now.Instant)
 	c.Origin = n.originText(n.originOf(n.sealText), c.Value)

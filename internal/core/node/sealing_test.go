@@ -15,7 +15,7 @@ import (
 // passed. That answer must not hide what the closing check of the same batch has found.
 func TestANodeThatForgotWhileItsSealWasRenewed(t *testing.T) {
 	d := NewDeployment([]string{"a"}, seal.Strict, "lock:", time.Second)
-	d.Want()
+	d.EnableSealing()
 	n := NewState(Config{Name: "a", Deployment: d, Timeout: time.Second})
 	l := &n.Pipeline
 	l.phase, l.checked = phaseOpen, at(time.Minute).Instant
@@ -66,7 +66,7 @@ func TestASealFromAClockThatWasAheadIsPutRight(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			d := NewDeployment([]string{"a"}, seal.Strict, "lock:", time.Second)
-			d.Want()
+			d.EnableSealing()
 			n := NewState(Config{Name: "a", Deployment: d, Timeout: time.Second})
 			ahead := d.Spec(0).Text(now.Wall+time.Hour, "id")
 			c.meet(n, ahead)

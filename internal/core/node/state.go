@@ -22,16 +22,16 @@ const (
 
 // Config is what a node is made with. It never changes.
 type Config struct {
-	Kind       Kind
-	Index      int // of its vote
-	SealIndex  int // in the deployment: the index, but for a Cluster's buckets, of which a vote has many
-	Votes      int // of the Cluster that the node is a bucket of, 0 for other kinds
-	Name       string
-	DB         int
-	Deployment *Deployment
-	Timeout    time.Duration // the Locker's node timeout: of one request
-	Lag        time.Duration // how long a deposed server of this vote may go on granting
-	HeardFor   time.Duration // how long a confirmation of its server lasts: the constant, but in simulations
+	Kind            Kind
+	Index           int // of its vote
+	SealIndex       int // in the deployment: the index, but for a Cluster's buckets, of which a vote has many
+	Votes           int // of the Cluster that the node is a bucket of, 0 for other kinds
+	Name            string
+	DB              int
+	Deployment      *Deployment
+	Timeout         time.Duration // the Locker's node timeout: of one request
+	Lag             time.Duration // how long a deposed server of this vote may go on granting
+	ConfirmationTTL time.Duration // how long a confirmation of its server lasts: the constant, but in simulations
 }
 
 // IsGroup reports whether the node is one master that may be replaced by its replica, outside a Cluster.
@@ -99,20 +99,20 @@ type State struct {
 	production error // why the test mode refuses it
 	passedOver bool  // there is a Note that the test mode has PassedOver its seal
 
-	heard  clock.Instant // when those were asked of whom a majority named this server last
-	Before Predecessors  // whom the master of a Sentinel group or a Cluster replaced
-	term   term          // …and under which epoch it has the vote
+	heard        clock.Instant // when those were asked of whom a majority named this server last
+	Predecessors Predecessors  // whom the master of a Sentinel group or a Cluster replaced
+	term         term          // …and under which epoch it has the vote
 }
 
 // Event is a node that went down or came back, or that there is something to say of.
 type Event struct {
-	Up          bool
-	Replaceable bool // it is a master that may be replaced and go on granting: nobody said what stops it then
-	Seal        bool // it refused its seal, for Err
-	PassedOver  bool // it has another client's seal, which the test mode does not heed
-	Moved       bool // another server is its master now
-	Old         bool // the master that it replaced is to be asked
-	Err         error
+	Up           bool
+	Replaceable  bool // it is a master that may be replaced and go on granting: nobody said what stops it then
+	SealRefused  bool // it refused its seal, for Err
+	SealIgnored  bool // it has another client's seal, which the test mode does not heed
+	Moved        bool // another server is its master now
+	AskOldMaster bool // the master that it replaced is to be asked
+	Err          error
 }
 
 // NewState is a node of which nothing is known yet.
@@ -157,8 +157,8 @@ func (n *State) Spec() seal.Spec {
 	return s
 }
 
-// About is a call that is about the node's seal.
-func (n *State) About(op backend.Op) backend.Call {
+// SealCall is a call that is about the node's seal.
+func (n *State) SealCall(op backend.Op) backend.Call {
 	d := n.Deployment
 	return backend.Call{Op: op, SealKey: d.SealKey, QuarantineKey: d.QuarantineKey, TermKey: n.termKey(), OriginKey: d.originKey}
 }

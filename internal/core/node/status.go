@@ -19,14 +19,14 @@ func (v *Voter) Dialer() backend.Dialer { return v.dialer }
 // Spec returns the seal that the node should bear.
 func (v *Voter) Spec() seal.Spec { return v.state.Spec() }
 
-// About returns a call that is about the node's seal.
-func (v *Voter) About(op backend.Op) backend.Call { return v.state.About(op) }
+// SealCall returns a call that is about the node's seal.
+func (v *Voter) SealCall(op backend.Op) backend.Call { return v.state.SealCall(op) }
 
 // ClockAhead is [State.ClockAhead].
 func (v *Voter) ClockAhead() int64 { return v.state.ClockAhead() }
 
-// Of returns the voter that a key stands with: v itself, but for a Cluster's vote.
-func (v *Voter) Of(key string) *Voter {
+// ForKey returns the voter that a key stands with: v itself, but for a Cluster's vote.
+func (v *Voter) ForKey(key string) *Voter {
 	if v.buckets == nil {
 		return v
 	}
@@ -79,14 +79,14 @@ func (v *Voter) Quarantined() bool { return v.QuarantineAnswer() != nil }
 
 // WasSent reports whether the node may have got an acquire or extend of the token that left a key.
 func (v *Voter) WasSent(t *Token) bool {
-	return guarded(v.Of(t.RoutingKey), func(n *State, _ clock.Moment) bool { return t.Sent[n.Index] })
+	return guarded(v.ForKey(t.RoutingKey), func(n *State, _ clock.Moment) bool { return t.Sent[n.Index] })
 }
 
 // IsUnconfirmed is [State.IsUnconfirmed].
 func (v *Voter) IsUnconfirmed() bool { return guarded(v, (*State).IsUnconfirmed) }
 
-// LeadsTo is [State.RunID].
-func (v *Voter) LeadsTo() string {
+// RunID is [State.RunID].
+func (v *Voter) RunID() string {
 	return guarded(v, func(n *State, _ clock.Moment) string { return n.RunID() })
 }
 
@@ -142,8 +142,8 @@ func (v *Voter) KillRefused() error {
 	return nil
 }
 
-// Unproven returns how long a node with a good seal still abstains, because it may have been replaced.
-func (v *Voter) Unproven(r *backend.Reply) time.Duration {
+// UnprovenFor returns how long a node with a good seal still abstains, because it may have been replaced.
+func (v *Voter) UnprovenFor(r *backend.Reply) time.Duration {
 	return guarded(v, func(n *State, now clock.Moment) time.Duration {
 		if got, _ := seal.Parse(r.Seal); n.replacedSince(got, r) {
 			return n.Quarantine()
@@ -152,13 +152,13 @@ func (v *Voter) Unproven(r *backend.Reply) time.Duration {
 	})
 }
 
-// SealOf is [State.SealOf], for a seal that is written by hand.
-func (v *Voter) SealOf(s seal.Spec, at time.Duration, replid string) string {
-	return guarded(v, func(n *State, _ clock.Moment) string { return n.SealOf(s, at, replid) })
+// FormatSeal is [State.SealOf], for a seal that is written by hand.
+func (v *Voter) FormatSeal(s seal.Spec, at time.Duration, replid string) string {
+	return guarded(v, func(n *State, _ clock.Moment) string { return n.FormatSeal(s, at, replid) })
 }
 
-// Resealed tells the node of a seal that was written by hand.
-func (v *Voter) Resealed(r *backend.Reply) {
+// RecordSeal tells the node of a seal that was written by hand.
+func (v *Voter) RecordSeal(r *backend.Reply) {
 	v.change(func(l *Pipeline) {
 		l.n.sealed(r, clock.Quick(v.clock))
 		l.n.Deployment.rewritten(l.n.SealIndex)
@@ -177,7 +177,7 @@ func (v *Voter) Start() {
 func (v *Voter) Drop() { v.change((*Pipeline).Drop) }
 
 // ConfirmMaster is [State.ConfirmMaster].
-func (v *Voter) ConfirmMaster(m Named, moved bool, asked clock.Moment) {
+func (v *Voter) ConfirmMaster(m MasterInfo, moved bool, asked clock.Moment) {
 	v.change(func(l *Pipeline) {
 		if l.n.ConfirmMaster(m, moved, asked, clock.Quick(v.clock)); moved {
 			l.Drop()
@@ -186,9 +186,9 @@ func (v *Voter) ConfirmMaster(m Named, moved bool, asked clock.Moment) {
 	})
 }
 
-// Owned is [State.Owned].
-func (v *Voter) Owned(epoch int64, same bool, asked clock.Moment) {
-	v.change(func(l *Pipeline) { l.n.Owned(epoch, same, asked, clock.Quick(v.clock)) })
+// ConfirmOwner is [State.Owned].
+func (v *Voter) ConfirmOwner(epoch int64, same bool, asked clock.Moment) {
+	v.change(func(l *Pipeline) { l.n.ConfirmOwner(epoch, same, asked, clock.Quick(v.clock)) })
 }
 
 // ConfirmEpoch is [State.ConfirmEpoch].
@@ -196,14 +196,14 @@ func (v *Voter) ConfirmEpoch(epoch int64, asked clock.Moment) {
 	v.change(func(l *Pipeline) { l.n.ConfirmEpoch(epoch, asked, clock.Quick(v.clock)) })
 }
 
-// Replaced records that the vote's master is another one now, and asks the old one. heir is the id of the new one, or
+// RecordReplaced records that the vote's master is another one now, and asks the old one. heir is the id of the new one, or
 // "" if that is not known yet.
-func (v *Voter) Replaced(old OldMaster, heir string) {
+func (v *Voter) RecordReplaced(old OldMaster, heir string) {
 	v.change(func(l *Pipeline) {
 		if old.ID == "" {
 			old.ID = l.n.RunID()
 		}
-		l.n.Before.Replaces(old, heir)
+		l.n.Predecessors.Add(old, heir)
 	})
 	v.inquire()
 }

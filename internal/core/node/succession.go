@@ -14,46 +14,46 @@ import (
 // only after a rest.
 
 // How often the master is confirmed at most. The next question follows the answer to the last one, and a call waits
-// for it only if they are HeardFor apart, so the round trip does not matter.
+// for it only if they are ConfirmationTTL apart, so the round trip does not matter.
 const (
 	// SentinelEvery is for a Sentinel group. An old master is left after this time, long before its successor may grant.
 	SentinelEvery = time.Second
 	// ConfirmEvery is for a Cluster, whose answer is long, and for an endpoint, where it takes a new connection.
-	ConfirmEvery = HeardFor / 3
+	ConfirmEvery = ConfirmationTTL / 3
 )
 
 // DeposedFor is how long the old master of a Sentinel group or a Cluster may go
 // on granting after a cut: min-replicas-max-lag, which is 10 s, and 2 s of slack.
 const DeposedFor = 12 * time.Second
 
-// HeardFor is how long the word of a majority of the sentinels, or of a Cluster's masters, serves. A client
+// ConfirmationTTL is how long the word of a majority of the sentinels, or of a Cluster's masters, serves. A client
 // that is cut off from them together with an old master leaves it then, though that
 // one goes on granting (hazard H12). Its successor's quarantine is the longer by
 // twice this time: the other half is for sentinels that learn of a switch late.
-const HeardFor = DeposedFor / 2
+const ConfirmationTTL = DeposedFor / 2
 
 // Why a master has no vote that nobody confirms.
 var (
-	ErrUnnamed = fmt.Errorf("no majority of the group's sentinels has named this master for %v, so it may have been replaced; "+
-		"the vote is back when a majority of them can be reached", HeardFor)
+	errUnconfirmedBySentinels = fmt.Errorf("no majority of the group's sentinels has named this master for %v, so it may have been replaced; "+
+		"the vote is back when a majority of them can be reached", ConfirmationTTL)
 	errLedAway = fmt.Errorf("no new connection to the address has led to this server for %v, so another one may have been promoted; "+
-		"the vote is back when one does", HeardFor)
+		"the vote is back when one does", ConfirmationTTL)
 	errDisowned = fmt.Errorf("no majority of the Cluster's masters has named this one as the slot's owner for %v, so it may have been replaced; "+
-		"the vote is back when a majority of them can be reached", HeardFor)
+		"the vote is back when a majority of them can be reached", ConfirmationTTL)
 )
 
 func (n *State) whyUnconfirmed() error {
-	return [...]error{Sentinel: ErrUnnamed, Endpoint: errLedAway, Bucket: errDisowned}[n.Kind]
+	return [...]error{Sentinel: errUnconfirmedBySentinels, Endpoint: errLedAway, Bucket: errDisowned}[n.Kind]
 }
 
 // IsUnconfirmed reports whether the master was not confirmed for so long that its answers do not count.
 func (n *State) IsUnconfirmed(now clock.Moment) bool {
-	return n.Kind != Plain && now.Since(n.heard) > n.HeardFor
+	return n.Kind != Plain && now.Since(n.heard) > n.ConfirmationTTL
 }
 
 // isUnconfirmed reports whether a batch has to wait for a confirmation, since its answers might come too late to count.
 func (n *State) isUnconfirmed(now clock.Moment) bool {
-	now.Mono += min(n.Timeout, n.HeardFor/3)
+	now.Mono += min(n.Timeout, n.ConfirmationTTL/3)
 	return n.IsUnconfirmed(now)
 }
 
@@ -61,7 +61,7 @@ func (n *State) confirmEvery() time.Duration {
 	if n.Kind == Sentinel {
 		return SentinelEvery
 	}
-	return n.HeardFor / 3
+	return n.ConfirmationTTL / 3
 }
 
 // isConfirmDue reports whether the master is to be confirmed, for a pipeline that has something to send.
@@ -99,7 +99,7 @@ func (n *State) hear(asked, now clock.Moment) {
 
 // ConfirmMaster records that a majority of the sentinels that were asked then has named the master. moved says that it is
 // another one than before.
-func (n *State) ConfirmMaster(m Named, moved bool, asked, now clock.Moment) {
+func (n *State) ConfirmMaster(m MasterInfo, moved bool, asked, now clock.Moment) {
 	defer n.hear(asked, now)
 	if n.Kind == Endpoint { // nobody counts its epochs but the servers themselves (term.go)
 		n.term.known, n.term.age, n.term.told = true, clock.Longest, clock.Longest
@@ -108,19 +108,19 @@ func (n *State) ConfirmMaster(m Named, moved bool, asked, now clock.Moment) {
 	if m.Epoch != n.term.epoch || m.Age < n.term.told {
 		n.termNew = true
 	}
-	n.term.learn(m, asked.Instant, !moved && asked.Since(n.heard) <= n.HeardFor)
+	n.term.learn(m, asked.Instant, !moved && asked.Since(n.heard) <= n.ConfirmationTTL)
 }
 
-// Named is a master, the group's config epoch, and how long a majority has had it.
-type Named struct {
+// MasterInfo is a master, the group's config epoch, and how long a majority has had it.
+type MasterInfo struct {
 	Addr  string
 	Epoch int64
 	Age   time.Duration
 }
 
-// Owned records under which epoch a bucket's master has it, as a majority of the masters said when they were asked.
+// ConfirmOwner records under which epoch a bucket's master has it, as a majority of the masters said when they were asked.
 // The epoch rises with every slot that the master is given, so of one that answered just now, for this bucket, it is no news.
-func (n *State) Owned(epoch int64, same bool, asked, now clock.Moment) {
+func (n *State) ConfirmOwner(epoch int64, same bool, asked, now clock.Moment) {
 	n.hear(asked, now)
 	t := &n.term
 	same = same && t.known && now.Since(n.sealRead) <= n.Lag
@@ -150,6 +150,6 @@ func (n *State) ConfirmEpoch(epoch int64, asked, now clock.Moment) {
 	t.epoch, t.at = epoch, asked.Instant
 }
 
-// ViewFresh is how long after its end a look-up serves those who dial next: when a master is gone, all of its buckets
+// LookupTTL is how long after its end a look-up serves those who dial next: when a master is gone, all of its buckets
 // do. It bounds the rate of look-ups, and not how long one may take.
-const ViewFresh = 100 * time.Millisecond
+const LookupTTL = 100 * time.Millisecond

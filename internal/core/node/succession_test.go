@@ -17,9 +17,9 @@ import (
 func TestAMasterThatStaysHasItsTermRenewed(t *testing.T) {
 	for gap, stayed := range map[time.Duration]bool{0: true, time.Millisecond: false} {
 		d := NewDeployment([]string{"bucket"}, seal.Strict, "lock:", time.Second)
-		n := NewState(Config{Kind: Bucket, Name: "bucket", Deployment: d, Timeout: time.Second, Lag: DeposedFor, HeardFor: HeardFor})
+		n := NewState(Config{Kind: Bucket, Name: "bucket", Deployment: d, Timeout: time.Second, Lag: DeposedFor, ConfirmationTTL: ConfirmationTTL})
 		n.Pipeline.phase = phaseOpen
-		n.Owned(1, false, at(time.Hour), at(time.Hour))
+		n.ConfirmOwner(1, false, at(time.Hour), at(time.Hour))
 		n.ConfirmEpoch(1, at(time.Hour), at(time.Hour))
 		n.termNew = false
 		next := at(time.Hour + n.Lag + gap)
@@ -60,7 +60,7 @@ func TestARecentMasterIsConfirmedBesideTheCall(t *testing.T) {
 
 func TestAMasterIsConfirmedBeforeTheCallAfterARest(t *testing.T) {
 	r := newRig(t, Sentinel, far)
-	r.now = r.n.heard.Mono + HeardFor - rigTimeout + 1 // the answer might come too late to count
+	r.now = r.n.heard.Mono + ConfirmationTTL - rigTimeout + 1 // the answer might come too late to count
 	r.submit(acquire("x"))
 	r.wants(WantConfirm)
 	r.wants(WantNothing)
@@ -74,9 +74,9 @@ func TestAMasterIsConfirmedBeforeTheCallAfterARest(t *testing.T) {
 }
 
 func TestAMasterThatNobodyConfirmsIsDown(t *testing.T) {
-	for err, want := range map[error]error{nil: ErrUnnamed, io.ErrNoProgress: io.ErrNoProgress} {
+	for err, want := range map[error]error{nil: errUnconfirmedBySentinels, io.ErrNoProgress: io.ErrNoProgress} {
 		r := newRig(t, Sentinel, far)
-		r.now += HeardFor
+		r.now += ConfirmationTTL
 		r.submit(acquire("x"))
 		r.wants(WantConfirm)
 		results := r.l.Confirmed(err, r.at())
@@ -93,7 +93,7 @@ func TestAReleaseAfterARestIsSentBeforeTheClose(t *testing.T) {
 	c := acquire("x")
 	r.sendEach(c)
 	r.reply()
-	r.now += HeardFor
+	r.now += ConfirmationTTL
 	r.submit(release(c))
 	r.l.closing = true
 	r.sends(backend.Release)

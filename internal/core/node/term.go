@@ -33,7 +33,7 @@ type term struct {
 
 // learn takes a master that a majority named when asked at the given time. Same: it is
 // the one that we have followed without a gap.
-func (t *term) learn(m Named, asked clock.Instant, same bool) {
+func (t *term) learn(m MasterInfo, asked clock.Instant, same bool) {
 	age := m.Age
 	if same && t.known {
 		age = max(age, t.since(asked))
@@ -128,9 +128,9 @@ func (n *State) renewedEpoch(term, seal string) int64 {
 	return n.term.epoch
 }
 
-// SealOf is the seal for the node as it is written, with the sign that a term stands beside
+// FormatSeal is the seal for the node as it is written, with the sign that a term stands beside
 // it. Clients before version 2 of the format read the sign as that of a number.
-func (n *State) SealOf(s seal.Spec, at time.Duration, replid string) string {
+func (n *State) FormatSeal(s seal.Spec, at time.Duration, replid string) string {
 	if !n.term.known {
 		return s.Text(at, replid)
 	}
@@ -139,8 +139,8 @@ func (n *State) SealOf(s seal.Spec, at time.Duration, replid string) string {
 	return strings.Join(f, "|")
 }
 
-// Complete adds the term and the origin to a call that was made for any node.
-func (n *State) Complete(c *backend.Call, now clock.Instant) {
+// AddTermAndOrigin adds the term and the origin to a call that was made for any node.
+func (n *State) AddTermAndOrigin(c *backend.Call, now clock.Instant) {
 	if c.SealKey == "" {
 		return
 	}

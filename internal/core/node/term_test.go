@@ -27,11 +27,11 @@ func TestAClusterTermNeverGoesBack(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			d := NewDeployment([]string{"a"}, seal.Strict, "lock:", time.Second)
-			d.Want()
-			n := NewState(Config{Kind: c.kind, Name: "a", Deployment: d, Timeout: time.Second, Lag: DeposedFor, HeardFor: HeardFor})
+			d.EnableSealing()
+			n := NewState(Config{Kind: c.kind, Name: "a", Deployment: d, Timeout: time.Second, Lag: DeposedFor, ConfirmationTTL: ConfirmationTTL})
 			now := clock.Moment{Instant: clock.Instant{Mono: time.Hour, Boot: time.Hour, Wall: time.Hour}}
-			n.Owned(c.own, false, now, now)
-			text := n.SealOf(n.Spec(), time.Second, "id")
+			n.ConfirmOwner(c.own, false, now, now)
+			text := n.FormatSeal(n.Spec(), time.Second, "id")
 			stands := &backend.Reply{Seal: text, Term: TermFormat + "|7|0|" + text}
 			n.sealText, n.sealTerm, n.sealYoung = stands.Seal, stands.Term, true
 
@@ -48,13 +48,13 @@ func TestAClusterTermNeverGoesBack(t *testing.T) {
 // The word of a majority serves for half of the time that the successor's
 // quarantine is the longer by, at the send and at the check behind it.
 func TestSentinelsWordEnds(t *testing.T) {
-	for after, over := range map[time.Duration]bool{0: false, HeardFor: false, HeardFor + 1: true, time.Hour: true} {
+	for after, over := range map[time.Duration]bool{0: false, ConfirmationTTL: false, ConfirmationTTL + 1: true, time.Hour: true} {
 		r := newRig(t, Sentinel, near)
 		r.vouch()
 		r.now += after
 		require.Equal(t, over, r.n.IsUnconfirmed(r.at()), after)
 		s := r.n.assess(&backend.Reply{Code: backend.OK, Master: true, Replid: "r"}, r.at())
-		require.Equal(t, over, errors.Is(s.err, ErrUnnamed), after)
+		require.Equal(t, over, errors.Is(s.err, errUnconfirmedBySentinels), after)
 		require.Equal(t, over, s.drop, after)
 		if over {
 			r.submit(probe())
@@ -62,7 +62,7 @@ func TestSentinelsWordEnds(t *testing.T) {
 			r.wants(WantNothing)
 		}
 	}
-	require.Less(t, HeardFor, DeposedFor)
+	require.Less(t, ConfirmationTTL, DeposedFor)
 }
 
 // A master that is back is sealed anew once the others were asked whether the list is still
@@ -74,8 +74,8 @@ func TestAnOldMasterWantsTheOthersAsked(t *testing.T) {
 	other := NewState(Config{Index: 1, SealIndex: 1, Name: "b", Deployment: w, Timeout: time.Second})
 	other.shows(seal.Ours, false, false)
 	n.Lag, n.asked = DeposedFor, time.Minute
-	n.Owned(3, false, clock.Moment{}, clock.Moment{})
-	text := n.SealOf(n.Spec(), 0, "replid")
+	n.ConfirmOwner(3, false, clock.Moment{}, clock.Moment{})
+	text := n.FormatSeal(n.Spec(), 0, "replid")
 	r := backend.Reply{Code: backend.OK, Master: true, Replid: "replid", Seal: text, Term: TermFormat + "|2|0|" + text}
 	require.True(t, n.assess(&r, clock.Moment{}).quarantined)
 	require.True(t, w.looksAt(1), "nobody would ask the other one")

@@ -58,7 +58,7 @@ func (n *State) readInTestMode(r *backend.Reply, now clock.Moment) eligibility {
 		return eligibility{vote: vote.Foreign, foreign: true, err: n.production}
 	}
 	if r.Seal != "" && !n.passedOver {
-		n.passedOver, n.notes = true, append(n.notes, Event{PassedOver: true})
+		n.passedOver, n.notes = true, append(n.notes, Event{SealIgnored: true})
 	}
 	// The copy waits for the other nodes as a seal does: one of them may show a real deployment.
 	wants, shown := r.Seal != "" && !got.Corrects(r.Origin), seal.Ours
@@ -76,8 +76,8 @@ func (n *State) copySeal(c backend.Call) backend.Call {
 	return c
 }
 
-// Production returns why the test mode refuses the node, and nil if it does not.
-func (v *Voter) Production() error {
+// TestModeError returns why the test mode refuses the node, and nil if it does not.
+func (v *Voter) TestModeError() error {
 	for _, part := range v.parts() {
 		if err := guarded(part, func(n *State, _ clock.Moment) error { return n.production }); err != nil {
 			return err

@@ -29,13 +29,13 @@ func (d *Deployment) TicketCall(step backend.TicketStep, key, from string) backe
 	return backend.TicketCall(step, key, from, d.SealKey)
 }
 
-// MarkLife returns how long the token of a used ticket is marked: longer than any extend of it may be on its way.
-func (d *Deployment) MarkLife() time.Duration { return 2 * d.Quarantine }
+// MarkTTL returns how long the token of a used ticket is marked: longer than any extend of it may be on its way.
+func (d *Deployment) MarkTTL() time.Duration { return 2 * d.Quarantine }
 
 // takeCall returns the acquire of a token that takes a ticket.
 func (d *Deployment) takeCall(t *Token, ttl time.Duration) backend.Call {
 	k := d.TicketCall(backend.TicketTake, t.Key, t.Redeems.From)
-	k.Op, k.Token, k.TTL, k.Label, k.KeepFor, k.NeedsRecord = backend.Acquire, t.ID, ttl, t.Label, d.MarkLife(), t.Redeems.NeedsRecord
+	k.Op, k.Token, k.TTL, k.Label, k.KeepFor, k.NeedsRecord = backend.Acquire, t.ID, ttl, t.Label, d.MarkTTL(), t.Redeems.NeedsRecord
 	return k
 }
 

@@ -84,8 +84,8 @@ func (t *Token) LockKeys() []string {
 	return keys
 }
 
-// Dead says that the token is over and that what it left may be deleted. No delete is sent before.
-func (t *Token) Dead() bool { return t.Ended.Load() && !t.KeepUntilExpiry.Load() }
+// IsDeletable says that the token is over and that what it left may be deleted. No delete is sent before.
+func (t *Token) IsDeletable() bool { return t.Ended.Load() && !t.KeepUntilExpiry.Load() }
 
 // keepFor is for how long a delete that goes out now leaves the name taken.
 func (t *Token) keepFor(now time.Duration) time.Duration {

@@ -45,9 +45,9 @@ type Voter struct {
 
 // Watcher is told what happens to a node. No mutex of the node is held then.
 type Watcher struct {
-	OnEvent   func(*Voter, Event) // the node went down or came back, or there is something to warn of
-	Asked     func()              // the last node was asked for its seal
-	NeedsSeal func()              // the node wants a seal; may be nil
+	OnEvent     func(*Voter, Event) // the node went down or came back, or there is something to warn of
+	OnObserved  func()              // the last node was asked for its seal
+	OnNeedsSeal func()              // the node wants a seal; may be nil
 }
 
 // Follower is the Dialer of a node that is not [Plain].
@@ -234,8 +234,8 @@ func (v *Voter) nextTurn(inline, stepped bool) (t turn) {
 // dial connects the pipeline.
 func (v *Voter) dial() {
 	conn, err := v.dialer.Dial(v.ctx, v.state.Timeout)
-	if sole, ok := conn.(backend.Sole); ok && err == nil && v.state.Deployment.N == 1 {
-		sole.SetSole()
+	if sole, ok := conn.(backend.OnlyNodeConn); ok && err == nil && v.state.Deployment.N == 1 {
+		sole.SetOnlyNode()
 	}
 	var greeting *Greeting
 	if shared, ok := conn.(sharedConn); ok && err == nil {
@@ -315,21 +315,21 @@ func (v *Voter) update(f func(l *Pipeline, now clock.Moment) []Result) {
 	for _, note := range notes {
 		switch {
 		case closing:
-		case note.Old:
+		case note.AskOldMaster:
 			v.inquire()
 		default:
 			v.watcher.OnEvent(v, note)
 		}
 	}
 	if asked {
-		v.watcher.Asked()
+		v.watcher.OnObserved()
 	}
 	v.tellNeed()
 }
 
 func (v *Voter) tellNeed() {
-	if v.watcher.NeedsSeal != nil && v.needsSeal.Load() {
-		v.watcher.NeedsSeal()
+	if v.watcher.OnNeedsSeal != nil && v.needsSeal.Load() {
+		v.watcher.OnNeedsSeal()
 	}
 }
 
@@ -357,12 +357,12 @@ func (v *Voter) inquire() {
 	if !ok || v.state.Pipeline.closing {
 		return
 	}
-	for _, old := range v.state.Before.Due(clock.Quick(v.clock).Instant) {
+	for _, old := range v.state.Predecessors.BeginQueries(clock.Quick(v.clock).Instant) {
 		v.wg.Go(func() {
 			retired := d.Retired(v.ctx, old, v.state.Timeout)
 			v.mu.Lock()
 			defer v.mu.Unlock()
-			v.state.Before.Heard(old, retired)
+			v.state.Predecessors.EndQuery(old, retired)
 		})
 	}
 }

@@ -59,7 +59,7 @@ func newShell(t *testing.T, trip time.Duration, names ...string) *shell {
 	if names != nil {
 		c.Deployment = NewDeployment(names, seal.Strict, "lock:", time.Minute)
 	}
-	s.v = NewVoter(c, s, clock.System(), Watcher{OnEvent: func(*Voter, Event) {}, Asked: func() {}})
+	s.v = NewVoter(c, s, clock.System(), Watcher{OnEvent: func(*Voter, Event) {}, OnObserved: func() {}})
 	t.Cleanup(s.v.Close)
 	return s
 }

@@ -82,8 +82,8 @@ func (d *Deployment) opened() bool {
 	return slices.ContainsFunc(d.sights, func(s sight) bool { return s.said && s.seal == seal.Ours })
 }
 
-// SettledOn is inForce for a caller that does not hold the mutex.
-func (d *Deployment) SettledOn() bool {
+// IsInForce is inForce for a caller that does not hold the mutex.
+func (d *Deployment) IsInForce() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.inForce()
@@ -142,9 +142,9 @@ func (d *Deployment) mayRenew() bool {
 var errNoWitness = errors.New("no node that answers shows this list's seal, and others do not answer, so the list may have been replaced; " +
 	"start the silent ones, or put an empty server in the place of one that is gone")
 
-// Unvouched says why a node that forgot is not sealed although all were asked. Nil: that
+// MembershipError says why a node that forgot is not sealed although all were asked. Nil: that
 // is not so.
-func (d *Deployment) Unvouched() error {
+func (d *Deployment) MembershipError() error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	silent := false

@@ -43,7 +43,7 @@ var errNoRunID = errors.New("INFO shows no run_id; see to it yourself that the a
 // isManyServers reports whether a new connection meets another server than the node's own led to before, and leads to
 // still. A server that restarted is not taken for that, nor one that took another's place.
 func (s *Set) isManyServers(ctx context.Context, i int) (bool, error) {
-	led := s.Voters[i].LeadsTo()
+	led := s.Voters[i].RunID()
 	conn, err := s.Voters[i].Dialer().Dial(ctx, s.Timeout)
 	if err != nil {
 		return false, diag.Explain(err)

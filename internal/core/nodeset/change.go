@@ -241,7 +241,7 @@ func (c *change) retireByHand(p *post) step {
 
 // maxTTLOf returns a max TTL whose quarantine is q at least.
 func maxTTLOf(q time.Duration) time.Duration {
-	return clock.CeilMillis(max(seal.LeastTTL, (q-2*time.Second)*100/101)) + time.Millisecond
+	return clock.CeilMillis(max(seal.MinTTL, (q-2*time.Second)*100/101)) + time.Millisecond
 }
 
 // writeLast makes the pass that ends a command. If that leaves out every node, the command had nothing to do.

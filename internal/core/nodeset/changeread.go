@@ -63,7 +63,7 @@ func (p *post) lastInForce() (s seal.Seal) {
 
 // sealOf returns a seal for the node whose time is so far from now.
 func (p *post) sealOf(spec seal.Spec, ahead time.Duration) string {
-	return p.voter().SealOf(spec, clock.Read(p.set.Clock).Wall+ahead, p.replid)
+	return p.voter().FormatSeal(spec, clock.Read(p.set.Clock).Wall+ahead, p.replid)
 }
 
 // take records the seal and the record that the node shows.
@@ -92,7 +92,7 @@ func (s *Set) newChange(op string, other, gone []Site) *change {
 	for _, n := range gone {
 		c.gone[n.Where] = true
 	}
-	s.Deployment.BeginByHand()
+	s.Deployment.BeginManualSeal()
 	c.rest = c.newSetOf(func(n Site) bool { return !slices.Contains(s.Where, n.Where) })
 	for _, set := range c.sets() {
 		for i, v := range set.SealSites {
@@ -122,7 +122,7 @@ func (c *change) end() {
 	if c.rest != nil {
 		c.rest.close()
 	}
-	c.set.Deployment.EndByHand()
+	c.set.Deployment.EndManualSeal()
 	c.set.askedAll()
 }
 

@@ -135,7 +135,7 @@ func (s *Set) CheckServer(r *Report, i int, reply *backend.Reply) {
 					"set min-replicas-to-write to 1 and min-replicas-max-lag to at most 10, where the service lets you")
 			}
 		case f.MinReplicas < 0:
-			r.add(Problem, "it is a Sentinel group's master without min-replicas-to-write: cut off from its replicas it goes on granting, while another is promoted", node.MinReplicas)
+			r.add(Problem, "it is a Sentinel group's master without min-replicas-to-write: cut off from its replicas it goes on granting, while another is promoted", node.MinReplicasAdvice)
 		case f.MinReplicas == 0:
 			r.add(Problem, noReplica, "bring a replica back")
 		}
@@ -164,7 +164,7 @@ func (s *Set) CheckServer(r *Report, i int, reply *backend.Reply) {
 // checkSeal reports on the node's seal and quarantine.
 func (s *Set) checkSeal(r *Report, i int, reply *backend.Reply, now clock.Moment) {
 	if s.Deployment.Mode == seal.Test {
-		if err := s.Voters[i].Production(); err != nil {
+		if err := s.Voters[i].TestModeError(); err != nil {
 			what, do := diag.Advice(err, "")
 			r.add(Problem, what, do)
 		}
@@ -173,7 +173,7 @@ func (s *Set) checkSeal(r *Report, i int, reply *backend.Reply, now clock.Moment
 	spec := s.Voters[i].Spec()
 	switch kind, got := spec.Kind(reply.Seal, reply.Replid); kind {
 	case seal.Foreign:
-		if got.LeftOver(spec) && s.Deployment.SettledOn() {
+		if got.IsLeftOver(spec) && s.Deployment.IsInForce() {
 			r.add(Problem, fmt.Sprintf("it came back with the seal of an earlier setting, as from an old snapshot: it has %s, the others have %s", got.Describe(reply.Seal), spec),
 				"restart it empty, or delete the key "+s.Deployment.SealKey+" there; it then abstains for "+s.Voters[i].Quarantine().String()+" and votes again")
 			return
@@ -185,7 +185,7 @@ func (s *Set) checkSeal(r *Report, i int, reply *backend.Reply, now clock.Moment
 	case seal.Stale:
 		r.add(Problem, node.WhyStale(got.Replid, reply.Replid)+"; it is not sealed again yet", s.sealsNext(i, ""))
 	case seal.Ours:
-		if left := s.Voters[i].Unproven(reply); left > 0 && !reply.Quarantined {
+		if left := s.Voters[i].UnprovenFor(reply); left > 0 && !reply.Quarantined {
 			what := "its sentinels do not know for long that it is the master, and it may have been replaced before"
 			if s.Voters[i].Config().Kind == node.Endpoint {
 				what = "the address has led to another server since this one was sealed"
@@ -206,7 +206,7 @@ func (s *Set) sealsNext(i int, byHand string) string {
 	if s.Deployment.ForeignError() != nil {
 		return "first see to the nodes that are sealed for another setting"
 	}
-	if err := s.Deployment.Unvouched(); err != nil {
+	if err := s.Deployment.MembershipError(); err != nil {
 		_, do := diag.Advice(err, "")
 		return byHand + do
 	}

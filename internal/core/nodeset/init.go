@@ -70,7 +70,7 @@ func (s *Set) unsealed(ctx context.Context) (seen []node.Answer, fresh []int, er
 		spec := s.SealSites[i].Spec()
 		switch kind, got := spec.Kind(a.Reply.Seal, a.Reply.Replid); kind {
 		case seal.Foreign:
-			return nil, nil, s.Deployment.SawForeign(i, spec, got, a.Reply.Seal)
+			return nil, nil, s.Deployment.RecordForeign(i, spec, got, a.Reply.Seal)
 		case seal.Missing:
 			fresh = append(fresh, i)
 		case seal.Stale, seal.Ours:
@@ -90,7 +90,7 @@ func (s *Set) initNew(ctx context.Context, fresh []int, seen []node.Answer, forc
 		}
 	}
 	return s.writeSeals(ctx, "init", fresh, func(i int) backend.Call {
-		return backend.Call{Value: s.SealSites[i].SealOf(s.SealSites[i].Spec(), 0, seen[i].Reply.Replid)}
+		return backend.Call{Value: s.SealSites[i].FormatSeal(s.SealSites[i].Spec(), 0, seen[i].Reply.Replid)}
 	})
 }
 
@@ -99,7 +99,7 @@ func (s *Set) initForgetful(ctx context.Context, nodes []int, seen []node.Answer
 	q := s.quarantineAfter(seen)
 	err := s.writeSeals(ctx, "init", nodes, func(i int) backend.Call {
 		return backend.Call{
-			Value: s.SealSites[i].SealOf(s.SealSites[i].Spec(), clock.Read(s.Clock).Wall+q-s.SealSites[i].Quarantine(), seen[i].Reply.Replid),
+			Value: s.SealSites[i].FormatSeal(s.SealSites[i].Spec(), clock.Read(s.Clock).Wall+q-s.SealSites[i].Quarantine(), seen[i].Reply.Replid),
 			TTL:   clock.CeilMillis(q),
 		}
 	})

@@ -21,7 +21,7 @@ func (s *Set) checkPlacements(reports []Report, answers []node.Answer) {
 			return ok && vote.Owners == owners
 		})
 		if r := answers[first].Reply; p.Masters == 1 && r != nil && r.Facts != nil && r.Facts.Replicas > 0 && r.Facts.MinReplicas < 0 {
-			reports[first].add(Warning, "the Cluster has one master, so no majority tells clients that its replica was promoted: if it runs on then, two may hold one name", node.MinReplicas)
+			reports[first].add(Warning, "the Cluster has one master, so no majority tells clients that its replica was promoted: if it runs on then, two may hold one name", node.MinReplicasAdvice)
 		}
 		shared := percentAbove(&p, 1)
 		if shared == 0 || spare == 0 {

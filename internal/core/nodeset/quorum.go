@@ -25,7 +25,7 @@ func (s *Set) AskUntil(ctx context.Context, call node.Call, enough func([]node.A
 	}
 	err := s.await(ctx, g, s.Voters, all)
 	mayAnswer := func(i int) bool {
-		v := s.Voters[i].Of(call.Own.RoutingKey)
+		v := s.Voters[i].ForKey(call.Own.RoutingKey)
 		return g.awaits(i) && (v.Serves() || v.IsConnecting())
 	}
 	if err == nil && enough != nil && slices.ContainsFunc(all, mayAnswer) {

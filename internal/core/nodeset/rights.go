@@ -42,7 +42,7 @@ func (s *Set) checkRights(ctx context.Context, reports []Report, nodes []int) {
 		r := &reports[i]
 		if a := &tried[i]; a.Reply != nil {
 			for _, what := range a.Reply.Values {
-				if why, ok := strings.CutPrefix(what, backend.Unwilling); ok {
+				if why, ok := strings.CutPrefix(what, backend.NoWritesPrefix); ok {
 					r.checkWilling(why)
 					continue
 				}
@@ -145,11 +145,11 @@ func (s *Set) checkHosts(reports []Report) {
 func checkReplicas(r *Report, f *backend.Facts) {
 	switch {
 	case f.Replicas > 0 && f.MinReplicas < 0:
-		r.add(Warning, fmt.Sprintf("it has replicas (%d) and no min-replicas-to-write: if one is promoted, this one may go on granting beside it", f.Replicas), node.Declare+"; and "+node.MinReplicas)
+		r.add(Warning, fmt.Sprintf("it has replicas (%d) and no min-replicas-to-write: if one is promoted, this one may go on granting beside it", f.Replicas), node.DeclareAdvice+"; and "+node.MinReplicasAdvice)
 	case f.Replicas > 0:
-		r.add(Warning, fmt.Sprintf("it has replicas (%d), and nobody said what happens when one is promoted", f.Replicas), node.Declare)
+		r.add(Warning, fmt.Sprintf("it has replicas (%d), and nobody said what happens when one is promoted", f.Replicas), node.DeclareAdvice)
 	case f.Promoted:
-		r.add(Warning, "it was a replica, and nobody said that its master may be replaced", node.Declare)
+		r.add(Warning, "it was a replica, and nobody said that its master may be replaced", node.DeclareAdvice)
 	}
 }
 

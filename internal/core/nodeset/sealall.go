@@ -39,7 +39,7 @@ func (s *Set) SealAll(ctx context.Context, wait time.Duration) ([]SealReport, er
 	if err != nil {
 		return nil, err
 	}
-	s.Deployment.Want()
+	s.Deployment.EnableSealing()
 	s.askedAll()
 	for {
 		s.AwaitSeals(ctx)
@@ -74,7 +74,7 @@ func (s *Set) sealReports(before, after []node.Answer, began time.Duration) []Se
 		}
 		r.Sealed = r.Sealed || s.Deployment.Mode != seal.Test && isNewSeal(&before[i], a.Reply.Seal, began)
 		if s.Deployment.Mode == seal.Strict {
-			r.Quarantine = max(r.Quarantine, a.Reply.QuarantineTTL, v.Unproven(a.Reply))
+			r.Quarantine = max(r.Quarantine, a.Reply.QuarantineTTL, v.UnprovenFor(a.Reply))
 		}
 	}
 	return reports
@@ -100,17 +100,17 @@ func (s *Set) whyUnsealed(place int, a *node.Answer) error {
 		return err
 	}
 	if s.Deployment.Mode == seal.Test {
-		return v.Production()
+		return v.TestModeError()
 	}
 	kind, got := v.Spec().Kind(a.Reply.Seal, a.Reply.Replid)
 	switch {
 	case kind == seal.Foreign:
-		return s.Deployment.SawForeign(place, v.Spec(), got, a.Reply.Seal)
+		return s.Deployment.RecordForeign(place, v.Spec(), got, a.Reply.Seal)
 	case kind == seal.Ours && a.Reply.Quarantined:
 		return nil
 	}
 	if needs, refused := v.NeedsSeal(); needs || kind != seal.Ours {
-		return cmp.Or(refused, s.Deployment.SealMismatch(), s.Deployment.Unvouched(), errNotSealedYet)
+		return cmp.Or(refused, s.Deployment.SealMismatch(), s.Deployment.MembershipError(), errNotSealedYet)
 	}
 	return nil
 }

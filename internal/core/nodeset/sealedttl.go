@@ -30,7 +30,7 @@ func reportSealedTTL(ctx context.Context, answers []node.Answer) {
 	count := make(map[time.Duration]int)
 	for i := range answers {
 		got, _ := seal.Parse(shownSeal(&answers[i]))
-		if !got.IsInForce() || got.MaxTTL < seal.LeastTTL || got.MaxTTL > clock.Longest {
+		if !got.IsInForce() || got.MaxTTL < seal.MinTTL || got.MaxTTL > clock.Longest {
 			continue
 		}
 		if count[got.MaxTTL]++; count[got.MaxTTL] > count[most] {

@@ -62,16 +62,16 @@ func (s *Set) sealed(place int, a *node.Answer) error {
 	case a.Code != backend.OK:
 		return errSealedMeanwhile
 	}
-	s.SealSites[place].Resealed(a.Reply)
+	s.SealSites[place].RecordSeal(a.Reply)
 	return nil
 }
 
 // sealByHand keeps the pipelines from sealing nodes with a quarantine until the
 // function that it returns is called.
 func (s *Set) sealByHand() (end func()) {
-	s.Deployment.BeginByHand()
+	s.Deployment.BeginManualSeal()
 	return func() {
-		s.Deployment.EndByHand()
+		s.Deployment.EndManualSeal()
 		s.askedAll()
 	}
 }

@@ -16,7 +16,7 @@ import (
 // AwaitSeals returns when no seal is on its way any more, and after sealSteps at the latest. It also waits for a node that
 // is still connecting, since that may want one. A node that hangs fails to connect at its first request's timeout.
 func (s *Set) AwaitSeals(ctx context.Context) {
-	if !s.Deployment.IsWanted() {
+	if !s.Deployment.IsSealingEnabled() {
 		return
 	}
 	for start := time.Now(); time.Since(start) < sealSteps*s.Timeout && s.isSealOnItsWay(); {

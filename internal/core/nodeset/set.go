@@ -70,9 +70,9 @@ func New(nodes []Site, set Settings, noted func(*node.Voter, node.Event)) *Set {
 	for i, n := range nodes {
 		c := node.Config{Index: i, SealIndex: len(s.SealSites), Name: n.Dialer.Node(), DB: n.Dialer.DB(), Deployment: s.Deployment, Timeout: set.Timeout}
 		if lagging, ok := n.Dialer.(backend.Lagging); ok {
-			c.Lag, c.HeardFor = lagging.Lag(), node.HeardFor
+			c.Lag, c.ConfirmationTTL = lagging.Lag(), node.ConfirmationTTL
 		}
-		v, sealSites := s.newVoter(n.Dialer, c, node.Watcher{OnEvent: noted, Asked: s.askedAll})
+		v, sealSites := s.newVoter(n.Dialer, c, node.Watcher{OnEvent: noted, OnObserved: s.askedAll})
 		s.Names, s.Where = append(s.Names, c.Name), append(s.Where, n.Where)
 		s.Voters, s.SealSites = append(s.Voters, v), append(s.SealSites, sealSites...)
 	}
@@ -83,7 +83,7 @@ func New(nodes []Site, set Settings, noted func(*node.Voter, node.Event)) *Set {
 func (s *Set) newVoter(d backend.Dialer, c node.Config, w node.Watcher) (v *node.Voter, sealSites []*node.Voter) {
 	switch d := d.(type) {
 	case *cluster.Vote:
-		w.NeedsSeal = s.openAll
+		w.OnNeedsSeal = s.openAll
 		return s.ownersOf(d.Cluster).Join(d, c, w)
 	case *sentinel.Group:
 		watch := sentinel.NewWatch(d, c, s.Clock, w, s.Holds)
@@ -134,7 +134,7 @@ func (s *Set) ownersOf(c *cluster.Cluster) *cluster.Owners {
 // openAll asks every bucket for its seal: one of them wants to be sealed, and none is before all
 // were asked (hazard H21). Where a master was replaced, it starts the quarantines of all its buckets.
 func (s *Set) openAll() {
-	if !s.Deployment.IsWanted() || s.opened.Swap(true) {
+	if !s.Deployment.IsSealingEnabled() || s.opened.Swap(true) {
 		return
 	}
 	for _, f := range s.Owners {
@@ -374,7 +374,7 @@ func (s *Set) ServesAt(i int, name, bucket string) *node.Voter {
 	if s.Voters[i].Config().Kind != node.Bucket {
 		return s.Voters[i]
 	}
-	return s.Voters[i].Of(s.RoutingKey(name, bucket))
+	return s.Voters[i].ForKey(s.RoutingKey(name, bucket))
 }
 
 // RoundTrip returns the measured round trip to the farthest node, and 0 before the first answer.

@@ -171,8 +171,8 @@ func (c *Conn) readBatch(calls []backend.Call, replies []backend.Reply, p *plan)
 	return err
 }
 
-// SetSole is [backend.Sole].
-func (c *Conn) SetSole() { c.net.setSole(runtime.GOMAXPROCS(0)) }
+// SetOnlyNode is [backend.Sole].
+func (c *Conn) SetOnlyNode() { c.net.setSole(runtime.GOMAXPROCS(0)) }
 
 // Close ends the connection, also under batches in flight.
 func (c *Conn) Close() { _ = c.socket.Close() }

@@ -73,7 +73,7 @@ func samePlace(a, b *backend.QueuePosition, slack time.Duration) bool {
 		return a == b
 	}
 	near := func(x, y int64) bool { return x == y || x < 1<<52 && max(x-y, y-x) <= slack.Microseconds() }
-	return a.Counter == b.Counter && a.Length == b.Length && a.Ahead == b.Ahead && near(a.Offer, b.Offer) && near(a.Older, b.Older) && (a.Wait-b.Wait).Abs() <= slack
+	return a.Counter == b.Counter && a.Length == b.Length && a.Ahead == b.Ahead && near(a.Offer, b.Offer) && near(a.LegacySince, b.LegacySince) && (a.Wait-b.Wait).Abs() <= slack
 }
 
 // sameSight says whether two sights differ in nothing but their clocks.

@@ -71,7 +71,7 @@ func readPlace(v []value, r *backend.Reply) {
 	}
 	place := &backend.QueuePosition{
 		Offer: v[0].num, Counter: v[1].num, Length: int(min(v[2].num, math.MaxInt32)), Ahead: int(min(v[3].num, math.MaxInt32)),
-		Wait: time.Duration(min(v[4].num, math.MaxInt32)) * time.Millisecond, Older: v[5].num,
+		Wait: time.Duration(min(v[4].num, math.MaxInt32)) * time.Millisecond, LegacySince: v[5].num,
 	}
 	readSeen(&v[6], 1, backend.Reply{Code: backend.OK, QueuePosition: place}, r)
 }

@@ -219,7 +219,7 @@ func TestRegisterTellsThePlace(t *testing.T) {
 	require.Zero(t, q.do(raise).QueuePosition.Counter)
 
 	q.enlist("wk", "old")
-	require.GreaterOrEqual(t, q.do(raise).QueuePosition.Older, before)
+	require.GreaterOrEqual(t, q.do(raise).QueuePosition.LegacySince, before)
 	q.woken()
 }
 

@@ -22,8 +22,8 @@ const Test = "unsafe-test"
 
 const format = "v1"
 
-// LeastTTL is the shortest that a lease may have.
-const LeastTTL = 10 * time.Millisecond
+// MinTTL is the shortest that a lease may have.
+const MinTTL = 10 * time.Millisecond
 
 // Spec is the part of a seal that every client of a deployment shares.
 type Spec struct {
@@ -145,11 +145,11 @@ func (s Seal) Corrects(text string) bool {
 	return ok && was.Spec == s.Spec && was.Replid == s.Replid && s.At <= was.At
 }
 
-// LeftOver says that a seal is one that this list's nodes bore before: of an older list,
+// IsLeftOver says that a seal is one that this list's nodes bore before: of an older list,
 // or with another max TTL. A node comes back with it from an old snapshot, and costs its
 // own vote: the list's nodes are the same, so whoever it counts for has no majority.
 // After another N that is not so.
-func (s Seal) LeftOver(want Spec) bool {
+func (s Seal) IsLeftOver(want Spec) bool {
 	return s.IsInForce() && s.Votes == want.Votes && s.DB == want.DB &&
 		(s.List < want.List || s.List == want.List && s.N == want.N)
 }

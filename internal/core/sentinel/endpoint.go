@@ -15,7 +15,7 @@ import (
 )
 
 // silentFor is for how long a replica may be silent that its master counts on. What was granted
-// up to then is followed by node.HeardFor, and both have to be over within node.DeposedFor. The
+// up to then is followed by node.ConfirmationTTL, and both have to be over within node.DeposedFor. The
 // server measures it, so our round trip does not matter.
 const silentFor = 5 * time.Second
 
@@ -139,7 +139,7 @@ func (e *endpoint) Dial(ctx context.Context, id string, timeout time.Duration) (
 func (e *endpoint) take(id string) (conn backend.Conn, leads bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if k := e.kept[id]; id == e.leads && k != nil && time.Since(k.shown) < node.ViewFresh {
+	if k := e.kept[id]; id == e.leads && k != nil && time.Since(k.shown) < node.LookupTTL {
 		delete(e.kept, id)
 		conn = k.Conn
 	}

@@ -136,7 +136,7 @@ func TestWhoseSealIsMadeStale(t *testing.T) {
 				}
 				w, a := watchOf(t, mode)
 				if !c.reader {
-					w.v.Config().Deployment.Want()
+					w.v.Config().Deployment.EnableSealing()
 				}
 				if c.stands != "" {
 					a.heir.Put(key, c.stands, 0)

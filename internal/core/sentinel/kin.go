@@ -87,7 +87,7 @@ func (s *server) ask() backend.Reply {
 		return r[0]
 	}
 	defer context.AfterFunc(s.ctx, s.conn.Close)()
-	if s.err = backend.Do(s.conn, node.Describe(), r[:]); s.err != nil {
+	if s.err = backend.Do(s.conn, node.IdentifyCalls(), r[:]); s.err != nil {
 		return backend.Reply{}
 	}
 	return r[0]

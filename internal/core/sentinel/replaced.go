@@ -20,14 +20,14 @@ const staleTries = 3
 // only reads writes nothing, and best effort has no quarantine to begin.
 func (w *Watch) makeStale(id string) {
 	spec := w.v.Spec()
-	if !w.v.Config().Deployment.IsWanted() || spec.Mode != seal.Strict {
+	if !w.v.Config().Deployment.IsSealingEnabled() || spec.Mode != seal.Strict {
 		return
 	}
 	conn, ok := w.wire.(*endpoint).lend(id)
 	if !ok {
 		return
 	}
-	write := w.v.About(backend.Seal) // without a Value it reads
+	write := w.v.SealCall(backend.Seal) // without a Value it reads
 	for range 1 + staleTries {
 		var r [2]backend.Reply
 		if backend.Do(conn, []backend.Call{write, {Op: backend.Identify}}, r[:]) != nil {

@@ -93,9 +93,9 @@ func (v *View) size() int { return max(v.given, len(v.ids)) }
 
 // Master is the one that a majority names. A failover needs a majority too, so
 // one of them knows of it; the epoch is the highest that any of them knows.
-func (v *View) Master() (node.Named, bool) {
+func (v *View) Master() (node.MasterInfo, bool) {
 	count := make(map[string]int)
-	best := node.Named{}
+	best := node.MasterInfo{}
 	for _, s := range v.said {
 		if s.Known && s.Master != "" {
 			if count[s.Master]++; 2*count[s.Master] > v.size() {
@@ -159,13 +159,13 @@ func (v *View) names() (names []string) {
 // or clock.
 type Follower struct {
 	Name string // the group's
-	Now  node.Named
+	Now  node.MasterInfo
 }
 
 // Learn takes the master that a majority named. Moved: it replaced another, to which no
 // connection may be kept. Where the config epoch went back the sentinels were made anew, or
 // restored from a time before a failover: whether their master may vote tells its term.
-func (f *Follower) Learn(m node.Named) (moved bool) {
+func (f *Follower) Learn(m node.MasterInfo) (moved bool) {
 	was := f.Now.Addr
 	f.Now = m
 	return was != "" && was != m.Addr

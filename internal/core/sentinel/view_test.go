@@ -24,7 +24,7 @@ func TestSentinelViewNeedsAMajorityOfTheConfigured(t *testing.T) {
 	v.Learn("h2:1", say("b", "m:1", 3, "a", "c"))
 	m, ok := v.Master()
 	require.True(t, ok)
-	require.Equal(t, node.Named{Addr: "m:1", Epoch: 3}, m, "the highest epoch of those who agree")
+	require.Equal(t, node.MasterInfo{Addr: "m:1", Epoch: 3}, m, "the highest epoch of those who agree")
 
 	v = NewView("g", 3)
 	v.Learn("h1:1", say("a", "m:1", 1))

@@ -59,7 +59,7 @@ func (w *Watch) Voter() *node.Voter { return w.v }
 
 // Dial asks for the master and connects to it.
 func (w *Watch) Dial(ctx context.Context, timeout time.Duration) (backend.Conn, error) {
-	m, err := w.Master(node.ViewFresh)
+	m, err := w.Master(node.LookupTTL)
 	if err != nil {
 		return nil, err
 	}
@@ -78,7 +78,7 @@ func (w *Watch) Confirm(context.Context, time.Duration) error {
 
 // Listen subscribes to a channel of the master.
 func (w *Watch) Listen(ctx context.Context, channel string, timeout time.Duration) (backend.Subscription, error) {
-	m, err := w.Master(node.ViewFresh)
+	m, err := w.Master(node.LookupTTL)
 	if err != nil {
 		return nil, err
 	}
@@ -87,11 +87,11 @@ func (w *Watch) Listen(ctx context.Context, channel string, timeout time.Duratio
 
 // Master returns the server that a majority of the sentinels names. A look-up that ended less than fresh ago serves,
 // but for one that connected to the master on the way: that is a new connection for whoever wants one.
-func (w *Watch) Master(fresh time.Duration) (node.Named, error) {
+func (w *Watch) Master(fresh time.Duration) (node.MasterInfo, error) {
 	select {
 	case w.look <- struct{}{}:
 	case <-w.ctx.Done():
-		return node.Named{}, diag.ErrClosed
+		return node.MasterInfo{}, diag.ErrClosed
 	}
 	defer func() { <-w.look }()
 	if !w.at.IsZero() && time.Since(w.at) < fresh && (w.err != nil || w.g.Endpoint == nil && !w.v.IsUnconfirmed()) { // time.Since knows of no suspend
@@ -100,7 +100,7 @@ func (w *Watch) Master(fresh time.Duration) (node.Named, error) {
 	asked := clock.Quick(w.clock)
 	m, err := w.lookUp()
 	if w.at, w.err = time.Now(), err; err != nil {
-		return node.Named{}, err
+		return node.MasterInfo{}, err
 	}
 	was := w.follow.Now
 	moved := w.follow.Learn(m)
@@ -110,7 +110,7 @@ func (w *Watch) Master(fresh time.Duration) (node.Named, error) {
 			old.ID, heir = was.Addr, m.Addr
 			w.asked.Go(func() { w.makeStale(was.Addr) })
 		}
-		w.v.Replaced(old, heir)
+		w.v.RecordReplaced(old, heir)
 	}
 	w.v.ConfirmMaster(m, moved, asked)
 	if w.g.Endpoint == nil {
@@ -145,7 +145,7 @@ func (w *Watch) poll() {
 		if w.stopPolling() {
 			return
 		}
-		_, _ = w.Master(node.ViewFresh)
+		_, _ = w.Master(node.LookupTTL)
 	}
 }
 
@@ -154,7 +154,7 @@ func (w *Watch) stopPolling() bool {
 	holds := w.holds()
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.polls = holds || time.Since(w.lostAt) < w.lasts+node.HeardFor
+	w.polls = holds || time.Since(w.lostAt) < w.lasts+node.ConfirmationTTL
 	return !w.polls
 }
 
@@ -167,7 +167,7 @@ type sentinelAnswer struct {
 
 // lookUp asks all sentinels at once, those that they name too, until a majority of them names one master. One alone
 // may be on the wrong side of a cut. It needs no limit of its own, since each request of a question has one.
-func (w *Watch) lookUp() (node.Named, error) {
+func (w *Watch) lookUp() (node.MasterInfo, error) {
 	view := NewView(w.g.Name, len(w.g.Addrs))
 	answers := make(chan sentinelAnswer, 3*MaxSentinels)
 	over := make(chan struct{})
@@ -192,7 +192,7 @@ func (w *Watch) lookUp() (node.Named, error) {
 			heard = len(asked)
 			continue
 		case <-w.ctx.Done():
-			return node.Named{}, diag.ErrClosed
+			return node.MasterInfo{}, diag.ErrClosed
 		}
 		m, ok := view.Master()
 		if ok && len(view.addrs) > 0 {
@@ -209,7 +209,7 @@ func (w *Watch) lookUp() (node.Named, error) {
 	if m, ok := view.Master(); ok {
 		return m, nil
 	}
-	return node.Named{}, w.unsettled(view)
+	return node.MasterInfo{}, w.unsettled(view)
 }
 
 // ask asks one sentinel, behind the question of an earlier look-up that may still be out, unless this look-up is over
@@ -335,7 +335,7 @@ func (w *Watch) MasterDialer() (backend.Dialer, error) {
 	if !ok {
 		return w.g.Endpoint, nil // nil for a test's sentinels
 	}
-	m, err := w.Master(node.ViewFresh)
+	m, err := w.Master(node.LookupTTL)
 	return r.dialer(r.Master, m.Addr), err
 }
 

@@ -147,7 +147,7 @@ func (v *View) Add(kind Kind, ask *Ask, a *node.Answer) {
 	}
 	if p := a.Reply.QueuePosition; p != nil {
 		v.Offer, v.Counter, v.Length = max(v.Offer, p.Offer), max(v.Counter, p.Counter), max(v.Length, p.Length)
-		v.Ahead, v.Wait, v.Older = max(v.Ahead, p.Ahead), max(v.Wait, p.Wait), max(v.Older, p.Older)
+		v.Ahead, v.Wait, v.LegacySince = max(v.Ahead, p.Ahead), max(v.Wait, p.Wait), max(v.LegacySince, p.LegacySince)
 		for _, lock := range ask.Locks {
 			v.Blocked[lock] = p.Ahead > 0
 		}

@@ -100,7 +100,7 @@ func (ls *Lines[L, W]) Released(h *Holder[L], bucket string) {
 func (ls *Lines[L, W]) ReleaseAnswered(h *Holder[L], bucket string) {
 	h.forEachKey(func(key string) {
 		queue := semaphoreQueueOf(key)
-		if queue != "" && bucket == "" && slices.ContainsFunc(ls.set.Voters, func(v *node.Voter) bool { return v.Of(key) != v.Of(queue) }) {
+		if queue != "" && bucket == "" && slices.ContainsFunc(ls.set.Voters, func(v *node.Voter) bool { return v.ForKey(key) != v.ForKey(queue) }) {
 			ls.notify(queue, bucket, 1)
 		}
 	})

@@ -202,7 +202,7 @@ func (l *Line[T]) Subscribed(now time.Duration) {
 
 // Heard takes the answer of a node to the poll seq.
 func (l *Line[T]) Heard(seq uint32, node int, v *View, now time.Duration) {
-	l.older[node] = v.Err == nil && v.Older != 0 && (v.Older < l.written || l.written == 0)
+	l.older[node] = v.Err == nil && v.LegacySince != 0 && (v.LegacySince < l.written || l.written == 0)
 	if seq != l.seq || l.views == nil || len(l.Callers) == 0 {
 		return
 	}

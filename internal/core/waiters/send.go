@@ -36,7 +36,7 @@ func (ls *Lines[L, W]) sendPoll(li *line[L, W], p *Poll) {
 	common := li.entry.Poll(p, note, Lease(ls.set.RoundTrip()))
 	own := ls.holderOf(li)
 	for i, v := range ls.set.Voters {
-		reads := li.entry.ReadPermits(func(routingKey string) int { return v.Of(routingKey).Config().SealIndex })
+		reads := li.entry.ReadPermits(func(routingKey string) int { return v.ForKey(routingKey).Config().SealIndex })
 		g := &gathering{kind: li.Kind, asks: slices.Concat(common, reads), voter: v}
 		g.open, g.done = len(g.asks), func(view *View) { ls.heard(li, p.Seq, i, view, own) }
 		for k := range g.asks {
@@ -70,7 +70,7 @@ func (g *gathering) Answered(c *node.Call, a *node.Answer) {
 // finish hands the View on. A node in quarantine shows a free lock, and would not grant it.
 func (g *gathering) finish() {
 	last := &g.asks[len(g.asks)-1]
-	if a := g.voter.Of(cmp.Or(last.RoutingKey, last.Key)).QuarantineAnswer(); a != nil && g.view.Err == nil {
+	if a := g.voter.ForKey(cmp.Or(last.RoutingKey, last.Key)).QuarantineAnswer(); a != nil && g.view.Err == nil {
 		g.view.Err = a.Err
 	}
 	g.done(&g.view)

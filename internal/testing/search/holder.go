@@ -70,7 +70,7 @@ type holderView struct {
 
 func newHolder(s *setting) *holder {
 	d := s.deployment()
-	d.Want()
+	d.EnableSealing()
 	return &holder{setting: s, node: node.NewState(node.Config{Name: nodeName, Deployment: d, Timeout: nodeTimeout})}
 }
 
@@ -94,7 +94,7 @@ func (h *holder) view() holderView {
 	}
 	v.token, v.mayEnd, v.mayDelete = s.ID, !s.Ended.Load(), s.Ended.Load()
 	v.mayRenew = s.IsAlive(now) && h.renewals < h.setting.renewals
-	v.backed = !s.Dead() && s.Nodes[0].Backing.Lasts(now)
+	v.backed = !s.IsDeletable() && s.Nodes[0].Backing.Lasts(now)
 	return v
 }
 

@@ -5,7 +5,7 @@ import "time"
 // This file is groups that have an address in place of sentinels: it leads to whichever
 // server was promoted last, for some clients later than for others.
 
-// lateMost is how much later that is at most. Beyond node.HeardFor, the lock's patience with an
+// lateMost is how much later that is at most. Beyond node.ConfirmationTTL, the lock's patience with an
 // address, an old master has to stop by itself.
 const lateMost = 5 * time.Second
 

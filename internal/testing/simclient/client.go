@@ -80,7 +80,7 @@ func newSimClient(g *Simulation, names []string) *simClient {
 		session: make([]*memnode.Session, n), flights: make([][]*simFlight, n), wake: make([]time.Duration, n),
 	}
 	c.subscriptions, c.wish, c.idle = make([]simSubscription, n), plainWish, 1+g.Rand.IntN(mostCallers)
-	c.deployment.Want()
+	c.deployment.EnableSealing()
 	for k := range n {
 		c.nodes = append(c.nodes, node.NewState(node.Config{Index: k, SealIndex: k, Name: names[k], Deployment: c.deployment, Timeout: simTimeout}))
 	}

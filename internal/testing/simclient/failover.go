@@ -44,7 +44,7 @@ func (c *simClient) watchGroups() {
 		if !c.g.Group(i) {
 			continue
 		}
-		if n.Kind, n.Lag, n.HeardFor = node.Sentinel, node.DeposedFor, node.HeardFor; c.g.Endpoint() {
+		if n.Kind, n.Lag, n.ConfirmationTTL = node.Sentinel, node.DeposedFor, node.ConfirmationTTL; c.g.Endpoint() {
 			n.Kind = node.Endpoint
 		}
 		c.watches[i] = &simWatch{follow: sentinel.Follower{Name: n.Name}, servers: make(map[string]int)}
@@ -83,7 +83,7 @@ func (c *simClient) look(i int, then func(error)) {
 	}
 	asked, over := c.moment(), false
 	view := sentinel.NewView(w.follow.Name, sim.Sentinels)
-	end := func(m node.Named, err error) {
+	end := func(m node.MasterInfo, err error) {
 		over = true
 		c.found(i, asked, m, err)
 	}
@@ -101,13 +101,13 @@ func (c *simClient) look(i int, then func(error)) {
 	}
 	c.after(simTimeout, func() {
 		if !over {
-			end(node.Named{}, view.Unsettled())
+			end(node.MasterInfo{}, view.Unsettled())
 		}
 	})
 }
 
 // found is the end of a look-up.
-func (c *simClient) found(i int, asked clock.Moment, m node.Named, err error) {
+func (c *simClient) found(i int, asked clock.Moment, m node.MasterInfo, err error) {
 	w, n := c.watches[i], c.nodes[i]
 	moved, was := false, w.follow.Now
 	if err == nil {
@@ -120,9 +120,9 @@ func (c *simClient) found(i int, asked clock.Moment, m node.Named, err error) {
 		if moved {
 			c.g.sometimes["followed to another master"]++
 			if n.Kind == node.Endpoint {
-				n.Before.Replaces(node.OldMaster{Addr: was.Addr, ID: was.Addr}, m.Addr)
+				n.Predecessors.Add(node.OldMaster{Addr: was.Addr, ID: was.Addr}, m.Addr)
 			} else {
-				n.Before.Replaces(node.OldMaster{Addr: was.Addr, ID: n.RunID()}, "")
+				n.Predecessors.Add(node.OldMaster{Addr: was.Addr, ID: n.RunID()}, "")
 			}
 			c.inquire(i)
 			n.Pipeline.Drop()
@@ -142,13 +142,13 @@ func (c *simClient) found(i int, asked clock.Moment, m node.Named, err error) {
 // inquire asks the old masters themselves whether they are none any more.
 func (c *simClient) inquire(i int) {
 	n := c.nodes[i]
-	for _, old := range n.Before.Due(c.moment().Instant) {
+	for _, old := range n.Predecessors.BeginQueries(c.moment().Instant) {
 		server := c.watches[i].server(old.Addr)
 		over := false
 		end := func(retired bool) {
 			if !over {
 				over = true
-				n.Before.Heard(old, retired)
+				n.Predecessors.EndQuery(old, retired)
 			}
 		}
 		c.after(simTimeout, func() { end(false) })
@@ -189,7 +189,7 @@ func (c *simClient) server(i int, then func(server int, err error)) {
 		then(w.server(w.follow.Now.Addr), nil)
 	}
 	now := c.moment()
-	if w.looked && now.Mono-w.ended < node.ViewFresh && (w.err != nil || !c.nodes[i].IsUnconfirmed(now)) {
+	if w.looked && now.Mono-w.ended < node.LookupTTL && (w.err != nil || !c.nodes[i].IsUnconfirmed(now)) {
 		found(w.err)
 		return
 	}
@@ -303,13 +303,13 @@ func CutBreaks(t *testing.T, alone time.Duration) {
 // identify connects to whatever the address of vote i leads to, and asks which server it is.
 func (c *simClient) identify(i int) {
 	asked, over := c.moment(), false
-	end := func(m node.Named, err error) {
+	end := func(m node.MasterInfo, err error) {
 		if !over {
 			over = true
 			c.found(i, asked, m, err)
 		}
 	}
-	c.after(simTimeout, func() { end(node.Named{}, diag.ErrSilent) })
+	c.after(simTimeout, func() { end(node.MasterInfo{}, diag.ErrSilent) })
 	c.g.Carry(c.id, func() {
 		server := c.g.Leads(c.id, i)
 		session, ok := c.g.Connect(c.id, i, server)
@@ -323,7 +323,7 @@ func (c *simClient) identify(i int) {
 				c.g.sometimes["a replica was silent, or it is one"]++
 			}
 			c.watches[i].servers[said.Master] = server
-			end(node.Named{Addr: said.Master, Age: said.Age}, err)
+			end(node.MasterInfo{Addr: said.Master, Age: said.Age}, err)
 		})
 	})
 }
@@ -363,7 +363,7 @@ func (c *simClient) findSlots() {
 	c.owners = make([]cluster.BucketOwner, len(c.nodes))
 	for i, n := range c.nodes {
 		if c.g.Slot(i) {
-			n.Kind, n.Votes, n.Lag, n.HeardFor = node.Bucket, len(c.nodes), simLag, simLag
+			n.Kind, n.Votes, n.Lag, n.ConfirmationTTL = node.Bucket, len(c.nodes), simLag, simLag
 		}
 	}
 }
@@ -371,10 +371,10 @@ func (c *simClient) findSlots() {
 // firstSeal is what Init writes on a slot.
 func (c *simClient) firstSeal(i int) backend.Call {
 	n, now := c.nodes[i], c.moment()
-	n.Owned(simOwner(0, 1).Epoch, false, now, now)
-	seal := n.About(backend.Seal)
-	seal.Value = n.SealOf(n.Spec(), 0, c.g.Nodes[i].Replid())
-	n.Complete(&seal, now.Instant)
+	n.ConfirmOwner(simOwner(0, 1).Epoch, false, now, now)
+	seal := n.SealCall(backend.Seal)
+	seal.Value = n.FormatSeal(n.Spec(), 0, c.g.Nodes[i].Replid())
+	n.AddTermAndOrigin(&seal, now.Instant)
 	return seal
 }
 
@@ -431,10 +431,10 @@ func (c *simClient) lookUp(i int, then func(cluster.BucketOwner, error)) {
 func (c *simClient) owns(i int, o cluster.BucketOwner, asked clock.Moment) {
 	n, before := c.nodes[i], c.owners[i]
 	c.owners[i] = o
-	n.Owned(o.Epoch, before.ID == o.ID, asked, c.moment())
+	n.ConfirmOwner(o.Epoch, before.ID == o.ID, asked, c.moment())
 	if before.ID != "" && before.ID != o.ID {
 		c.g.sometimes["followed a slot to another master"]++
-		n.Before.Replaces(node.OldMaster{Addr: before.Addr, ID: before.ID}, o.ID)
+		n.Predecessors.Add(node.OldMaster{Addr: before.Addr, ID: before.ID}, o.ID)
 		c.inquire(i)
 	}
 }

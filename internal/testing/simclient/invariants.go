@@ -21,7 +21,7 @@ func (g *Simulation) checkLemma() {
 	all := make([]live, 0, 16)
 	for _, c := range g.clients {
 		for _, h := range [...]*protocol.State{c.h, c.try} {
-			if h == nil || h.Dead() {
+			if h == nil || h.IsDeletable() {
 				continue
 			}
 			backers := c.backers(h)

@@ -66,7 +66,7 @@ func (c *simClient) describe(i, server int, then func(backend.Reply)) {
 		}
 	}
 	c.after(simTimeout, func() { end(backend.Reply{}) })
-	c.g.Describe(c.id, i, server, node.Describe(), end)
+	c.g.Describe(c.id, i, server, node.IdentifyCalls(), end)
 }
 
 // Runs with planned failovers, of three groups or of two slots, in which nothing befalls the network or the clients.

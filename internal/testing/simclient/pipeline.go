@@ -26,7 +26,7 @@ func (c *simClient) Pump() {
 		for c.step(i, &n.Pipeline) {
 		}
 		notes, _ := n.TakeEvents() // the others are pumped anyway
-		if slices.ContainsFunc(notes, func(n node.Event) bool { return n.Old }) {
+		if slices.ContainsFunc(notes, func(n node.Event) bool { return n.AskOldMaster }) {
 			c.inquire(i)
 		}
 	}
@@ -129,5 +129,5 @@ func (c *simClient) submit(i int, k *node.Call) {
 
 // mayWin reports whether a token is that of this client's attempt, or of a lease that it may rely on.
 func (c *simClient) mayWin(token string) bool {
-	return c.h != nil && c.h.ID == token && !c.h.Dead() || c.try != nil && c.try.ID == token && !c.try.Dead()
+	return c.h != nil && c.h.ID == token && !c.h.IsDeletable() || c.try != nil && c.try.ID == token && !c.try.IsDeletable()
 }

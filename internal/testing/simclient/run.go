@@ -224,7 +224,7 @@ func (g *Simulation) auditToken(node int, token string) {
 	if c.gone || g.offered[token] {
 		return // its keys end with their TTL
 	}
-	mine := func(h *protocol.State) bool { return h != nil && h.ID == token && !h.Dead() }
+	mine := func(h *protocol.State) bool { return h != nil && h.ID == token && !h.IsDeletable() }
 	if !mine(c.h) && !mine(c.try) && c.owesNothing(node) {
 		g.Violated("node %d has the key of %s, whose owner thinks that it cleaned up", node, token)
 	}

@@ -148,7 +148,7 @@ func (c *simClient) redeemed(h *protocol.State) {
 	}
 	t.used = true
 	spend := c.ticketCall(h, backend.TicketSpend, t.Token, backend.TicketUsed)
-	spend.KeepFor = c.deployment.MarkLife()
+	spend.KeepFor = c.deployment.MarkTTL()
 	c.tellAll(node.Call{Own: spend, Owed: true})
 	if c.g.Now() > t.given+2*TTL {
 		c.g.sometimes["redeemed a ticket after two TTLs"]++
