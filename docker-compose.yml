@@ -1,14 +1,17 @@
-# Redis deployments for trying redlock out, each a profile:
+# Redis deployments for trying redlock on this machine. Each is a profile, listed here with its REDLOCK_NODES.
 #
-#   masters     five independent masters          127.0.0.1:7001 … 7005
-#   sentinels   three Sentinel groups             sentinels on 7116-7118, 7126-7128, 7136-7138
-#   cluster     a Cluster, three masters + three replicas   7201 … 7206
+# masters: five independent masters
+#   127.0.0.1:7001,127.0.0.1:7002,127.0.0.1:7003,127.0.0.1:7004,127.0.0.1:7005
+# sentinels: three groups, each with a master, two replicas and three sentinels
+#   redis+sentinel://127.0.0.1:7116,127.0.0.1:7117,127.0.0.1:7118/group1,redis+sentinel://127.0.0.1:7126,127.0.0.1:7127,127.0.0.1:7128/group2,redis+sentinel://127.0.0.1:7136,127.0.0.1:7137,127.0.0.1:7138/group3
+# cluster: three masters and three replicas
+#   redis+cluster://127.0.0.1:7201,127.0.0.1:7202,127.0.0.1:7203?votes=3
 #
-# "make up" or "docker compose up -d" starts the masters: .env says so. Another one:
-# "make up PROFILE=sentinels", or "docker compose --profile sentinels up -d".
-# docs/which-redis.md has the commands; the file works with docker-compose 1.29 and Compose v2.
+# "make up" or "docker compose up -d" starts the masters, the default in .env. For another profile, run
+# "make up PROFILE=sentinels" or "docker compose --profile sentinels up -d". "make down" removes everything.
+# docs/deploying.md has an example. The file works with docker-compose 1.29 and Compose v2.
 #
-# Where no image can be pulled, build one from the host's packages first:
+# If no image can be pulled, build one from the host's packages first:
 #   chaos_test/image.sh && REDLOCK_REDIS_IMAGE=redlock/redis:local make up
 #
 # "version" is for docker-compose 1.29; Compose v2 ignores it.
@@ -19,8 +22,8 @@ x-image: &image ${REDLOCK_REDIS_IMAGE:-redis:7-alpine}
 x-node: &node
   profiles: [masters]
   image: *image
-  # A node of a lock must not forget: every write reaches the disk before the
-  # reply (appendfsync always), and memory pressure refuses instead of evicting.
+  # Safety needs no persistence: a restarted server is quarantined either way. The append-only file lets
+  # leases and run records survive a restart. With noeviction a full server refuses writes and keeps its locks.
   command:
     - redis-server
     - --bind
@@ -43,10 +46,9 @@ x-node: &node
   restart: unless-stopped
   stop_grace_period: 2s
 
-# Sentinel and the Cluster tell clients their servers' addresses, and those must
-# be good for clients outside too. So the servers of a group share one container's
-# network, in which each is 127.0.0.1 with a port of its own, published as itself.
-# This container only holds that network: let it run, and stop the servers.
+# Sentinel and Cluster announce their servers' addresses, which must also work for clients on the host. So the
+# servers of a group share one container's network, where each is 127.0.0.1 with its own port, published unchanged.
+# The containers group1 to group3 and cluster only hold these networks: stop the servers, and leave those running.
 x-network: &network
   image: *image
   command: ["tail", "-f", "/dev/null"]
@@ -57,11 +59,11 @@ x-member: &member
   restart: unless-stopped
   stop_grace_period: 2s
 
-# What a server of a group is told, as $$0: its port, $$1: the port that it begins as
-# a replica of. The file is written once: Sentinel rewrites it after a failover.
-# - min-replicas-to-write: a master that is cut off stops granting within
-#   min-replicas-max-lag. One, of two replicas, so that a group that lost a server still votes.
-# - repl-backlog-ttl 0: a master that was a replica goes on showing that.
+# Starts a server of a Sentinel group. $$0 is its port; $$1 is the port of its first master, or empty.
+# The configuration is written only once, because the server rewrites it after a failover.
+# - min-replicas-to-write: a master that is cut off stops granting locks within min-replicas-max-lag.
+#   It is 1 with two replicas, so that a group that has lost a server still votes.
+# - repl-backlog-ttl 0: a promoted master keeps showing that it was a replica.
 x-server: &server |
   [ -e redis.conf ] || {
     printf '%s\n' "port $$0" 'bind 0.0.0.0' 'protected-mode no' 'save ""' \
@@ -71,7 +73,7 @@ x-server: &server |
   } >redis.conf
   exec redis-server redis.conf
 
-# A sentinel, $$0: its port, $$1: the group's name, $$2: its first master's port.
+# Starts a sentinel. $$0 is its port, $$1 the group's name, and $$2 the port of the first master.
 x-sentinel: &sentinel |
   [ -e sentinel.conf ] || {
     printf '%s\n' "port $$0" 'bind 0.0.0.0' 'protected-mode no' \
@@ -80,14 +82,14 @@ x-sentinel: &sentinel |
   } >sentinel.conf
   exec redis-server sentinel.conf --sentinel
 
-# A member of the Cluster, $$0: its port. It knows the others after "form" ran, once.
+# Starts a member of the Cluster. $$0 is its port. The service cluster-form introduces it to the others.
 x-cluster-member: &cluster-member |
   exec redis-server --port "$$0" --bind 0.0.0.0 --protected-mode no --save '' \
     --appendonly yes --appendfsync always --maxmemory-policy noeviction \
     --cluster-enabled yes --cluster-node-timeout 5000 --cluster-announce-ip 127.0.0.1 \
     --cluster-require-full-coverage no --repl-backlog-ttl 0 --repl-diskless-sync-delay 0
 
-# Joins the six once all answer. Repeated on a Cluster that stands it does nothing.
+# Creates the Cluster once all six servers answer. It does nothing if the Cluster exists.
 x-form: &form |
   for port in 7201 7202 7203 7204 7205 7206; do
     until redis-cli -p $$port ping | grep -q PONG; do sleep 1; done
