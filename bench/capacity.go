@@ -18,7 +18,7 @@ import (
 
 // capacity measures what one operation costs a node: its own CPU time and memory
 // as INFO tells them, so whatever else the machine does hardly shows. What a core
-// of Redis carries follows from that (docs/capacity.md).
+// of Redis carries follows from that (docs/performance.md).
 type capacity struct {
 	nodes  int
 	load   time.Duration // of acquisitions and releases, and for how long leases are kept

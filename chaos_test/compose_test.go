@@ -54,7 +54,7 @@ func loadCompose(t *testing.T, profiles ...string) *types.Project {
 }
 
 // TestComposeFile loads the file with the library of Compose v2 and holds each
-// profile to what docs/which-redis.md says of it.
+// profile to what its header says.
 func TestComposeFile(t *testing.T) {
 	if p := loadCompose(t); len(p.Services) != deployments["masters"].services {
 		t.Errorf("without a profile %v start; .env should name the masters", p.ServiceNames())

@@ -45,14 +45,15 @@ var toolBlocks = []struct {
 	page, heading string
 	run           func(t *testing.T, lines string)
 }{
-	{"which-redis", "Try one on this machine", runCompose},
+	{"deploying", "Trying it with Compose", runCompose},
+	{"deploying", "Sentinel", runSentinel},
 	{"command-line", "Installing", runRelease},
 	{"command-line", "Containers and Kubernetes", runContainer},
 	{"getting-started", "Add the library to your module", importing(".", "github.com/redlock-go/redlock")},
 	{"integrations", "Integrations and other languages", importing("plugs/gocronlock", "github.com/redlock-go/redlock/plugs/gocronlock")},
 	{"redsync", "Change only the imports", importing(".", "github.com/go-redsync/redsync/v4", "github.com/go-redsync/redsync/v4/redis/goredis/v9")},
 	{"command-line", "systemd", runService},
-	{"capacity", "How much do the servers carry?", runCapacity},
+	{"performance", "Capacity", runCapacity},
 }
 
 // One after the other: most of them compile the same packages, and the rest has deadlines.

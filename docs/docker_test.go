@@ -89,10 +89,9 @@ func runCompose(t *testing.T, lines string) {
 		write(t, dir+"/"+file, moved.Replace(page(t, file)))
 	}
 	atEnd(t, own+"cd "+dir+" && { [ -e finished ] || make down; }")
-	rows := table(page(t, "docs/which-redis.md"), "^`sentinels`$")
-	require.Len(t, rows, 1)
-	nodes := regexp.MustCompile("[^` ]+").FindString(rows[0][2])
-	lines = changed(t, lines, "…", moved.Replace(nodes), "--wait 5s", "--wait 2m",
+	listed := regexp.MustCompile(`(?m)^# sentinels: .*\n# +(\S+)$`).FindStringSubmatch(page(t, "docker-compose.yml"))
+	require.NotNil(t, listed)
+	lines = changed(t, lines, "…", moved.Replace(listed[1]), "--wait 5s", "--wait 2m",
 		"are in sync\n", "are in sync\ndocker-compose --profile sentinels restart group1-redis1\n")
 	require.Contains(t, sh(t, dir, dir, own+bounded+lines+"touch finished", "REDLOCK_MAX_TTL=4s", "REDLOCK_NODE_TIMEOUT=2s"), "the other two groups go on\n")
 }

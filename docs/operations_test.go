@@ -38,7 +38,7 @@ func sources(t *testing.T, folders ...string) string {
 func operatorsPages(t *testing.T) string {
 	t.Helper()
 	var all strings.Builder
-	for _, name := range []string{"which-redis", "command-line", "operations", "troubleshooting", "design/supervision", "design/run-records", "design/node-changes", "settings", "capacity", "keys", "reference", "getting-started"} {
+	for _, name := range []string{"deploying", "command-line", "operations", "troubleshooting", "design/supervision", "design/run-records", "design/node-changes", "performance", "how-it-works", "design/formats", "design/failovers", "reference", "getting-started"} {
 		all.WriteString(page(t, "docs/"+name+".md"))
 	}
 	return all.String()
@@ -101,7 +101,7 @@ func TestOperationsNames(t *testing.T) {
 
 // Every address of the page that says what to write is one that the lock takes.
 func TestAddressesAreTaken(t *testing.T) {
-	spans := regexp.MustCompile("`([a-z+]+://[^`…]+)`").FindAllStringSubmatch(page(t, "docs/which-redis.md"), -1)
+	spans := regexp.MustCompile("`([a-z+]+://[^`…]+)`").FindAllStringSubmatch(page(t, "docs/deploying.md"), -1)
 	require.Greater(t, len(spans), 10)
 	password := filepath.Join(t.TempDir(), "password")
 	require.NoError(t, os.WriteFile(password, []byte("hunter2"), 0o600))

@@ -214,10 +214,12 @@ func tryCell(t *testing.T, kind, option, use string) {
 
 // Every cell of the manual's table is tried, and every LockOption has a row there.
 func TestEveryCellOfTheTable(t *testing.T) {
-	page, err := os.ReadFile("../../docs/options.md")
+	page, err := os.ReadFile("../../docs/reference.md")
 	require.NoError(t, err)
+	_, section, _ := strings.Cut(string(page), "\n## Calls and options\n")
+	section, _, _ = strings.Cut(section, "\n## ")
 	var rows [][]string
-	for line := range strings.Lines(string(page)) {
+	for line := range strings.Lines(section) {
 		if strings.HasPrefix(line, "| ") {
 			rows = append(rows, strings.Split(strings.Trim(line, "| \n"), " | "))
 		}
