@@ -216,7 +216,7 @@ func TestTheRedisOfACache(t *testing.T) {
 	addr := declared(t)
 	fill(addr)
 	err := over(t, redsync.Address(addr)).NewMutex("job", redsync.WithTries(2)).Lock()
-	require.ErrorContains(t, err, "it deleted keys to make room")
+	require.ErrorContains(t, err, "it evicted keys")
 
 	addr = redistest.Start(t, 1, redisproc.Options{})[0].Addr()
 	fill(addr)

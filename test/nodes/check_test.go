@@ -434,7 +434,7 @@ func TestAdviceForAnotherSeal(t *testing.T) {
 		for _, r := range was.Check(t.Context()) {
 			all += found(r, redlock.Problem)
 		}
-		require.Contains(t, all, "give it the one in force, and its version (WithListVersion, --list-version)")
+		require.Contains(t, all, "give it the current list and its version (WithListVersion, --list-version)")
 		require.Contains(t, all, "take the node off the list")
 		require.NotContains(t, all, "init --replace")
 	})

@@ -39,7 +39,7 @@ func TestAPowerCutThatOneNodeDoesNotSurvive(t *testing.T) {
 					return
 				}
 				require.ErrorIs(t, err, redlock.ErrQuarantined)
-				require.ErrorContains(t, err, "put an empty server in the place")
+				require.ErrorContains(t, err, "replace a node that is gone for good")
 				mems[2].Forget()
 				lease, err := l.Acquire(t.Context(), "x", redlock.WithWait(10*time.Second))
 				require.NoError(t, err)

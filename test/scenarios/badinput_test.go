@@ -167,7 +167,7 @@ func TestBadInput_AnUnreachableMajority(t *testing.T) {
 		w.gone("lock:x")
 	})
 	for addr, do := range map[string]string{
-		"127.0.0.1:%d": "no server listens there: start it, or correct the address", unknownHost + "%d:6379": "correct the host's name",
+		"127.0.0.1:%d": "no server listens there: start it, or correct the address", unknownHost + "%d:6379": "correct the host name",
 	} {
 		l := overAddrs(t, []string{fmt.Sprintf(addr, 1), fmt.Sprintf(addr, 2), fmt.Sprintf(addr, 3)}, redlock.WithNodeTimeout(5*time.Second))
 		_, err := l.TryAcquire(t.Context(), "x")

@@ -136,7 +136,7 @@ func TestARefusedPasswordNamesWhatAFileAdded(t *testing.T) {
 		return status.Nodes[0].Err
 	}
 	for password, has := range map[string]string{
-		"S3CRET\n": "a line end", "S3CRET\r": "a line end", `"S3CRET"`: "quotes", "'S3CRET'": "quotes", "S3CRET\t": "a blank", "\ufeffS3CRET": "a byte order mark",
+		"S3CRET\n": "a line break", "S3CRET\r": "a line break", `"S3CRET"`: "quotes", "'S3CRET'": "quotes", "S3CRET\t": "leading or trailing white space", "\ufeffS3CRET": "a byte order mark",
 	} {
 		err := inspect("REDLOCK_PASSWORD", password, "S3CRET", "")
 		require.ErrorIs(t, err, redlock.ErrConfig)

@@ -151,7 +151,7 @@ func (l *Pipeline) addWaiting(b *Batch, now clock.Moment) (check bool, cancelled
 }
 
 // ErrCancelled is a call that was not sent because its attempt or lease was over by then.
-var ErrCancelled = errors.New("not sent: the attempt was over")
+var ErrCancelled = errors.New("not sent: the attempt had already ended")
 
 // needless says that a call must not, or need not, go out any more.
 func (l *Pipeline) needless(c *Call) bool {

@@ -42,7 +42,7 @@ func (n *State) assess(r *backend.Reply, now clock.Moment) eligibility {
 
 // sparedByInit is advice for a user who meets the quarantine of a new deployment. Once it has begun
 // nothing but time ends it.
-const sparedByInit = " (redlock init, before the first lock, spares new nodes this; in tests use " + diag.TestMode + ")"
+const sparedByInit = " (to avoid this on new nodes, run redlock init before the first lock; in tests use " + diag.TestMode + ")"
 
 // judge is assess, and says whether there was a seal to read.
 func (n *State) judge(r *backend.Reply, now clock.Moment) (s eligibility, read bool) {
@@ -68,8 +68,8 @@ func (n *State) judge(r *backend.Reply, now clock.Moment) (s eligibility, read b
 }
 
 var (
-	errNoCheck  = errors.New("no answer to the closing check, without which the vote does not count")
-	errNoReplid = errors.New("the closing check does not show whether the node kept its data; the next one asks again")
+	errNoCheck  = errors.New("no reply to the check of its role and seal, so its vote does not count")
+	errNoReplid = errors.New("the check of its seal did not show whether the node kept its data; the next request checks again")
 )
 
 // readSeal judges the seal and the quarantine of a check.
@@ -147,7 +147,7 @@ func (n *State) readOurs(got seal.Seal, r *backend.Reply, before clock.Instant, 
 	}
 	if left := n.unproven(r, now.Instant); left > 0 {
 		n.sealPassed = false // or the next check would not ask again
-		return n.quarantined(left, "its sentinels do not know for long that it is the master, and it may have been replaced before")
+		return n.quarantined(left, "its sentinels have known it as the master only for a short time, and it may have been replaced before that")
 	}
 	s := n.outlived(got, now)
 	s.calm = n.originOf(r.Seal).calm
@@ -178,10 +178,10 @@ func whyUnsealed(kind seal.Kind, got seal.Seal, r *backend.Reply) string {
 	case seal.Stale:
 		return WhyStale(got.Replid, r.Replid)
 	case seal.Ours:
-		return "it is back after another one had taken its place, and does not know what that one granted"
+		return "it is the master again after a failover, and does not know which locks the other master granted"
 	case seal.Missing, seal.Foreign:
 	}
-	return "it has no seal: it forgot everything, or it is new" + sparedByInit
+	return "it has no seal: it lost its data, or it is new" + sparedByInit
 }
 
 // foreign is what a seal of another setting makes of the vote, or of all of them.
@@ -217,7 +217,7 @@ func (n *State) outlived(s seal.Seal, now clock.Moment) eligibility {
 		return eligibility{ok: true}
 	}
 	n.wantTime = s.At > n.Deployment.wall(now)+q
-	return n.quarantined(left, "its seal is younger than the quarantine, whatever its own clock says")
+	return n.quarantined(left, "its seal was written less than a quarantine ago, by this client's clock")
 }
 
 // passed is the end of a quarantine: no old master grants any more.

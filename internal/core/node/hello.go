@@ -29,25 +29,25 @@ func (n *State) HelloError(r *backend.Reply) error {
 	}
 	f := r.Facts
 	if n.Votes > 0 && f.Mode != "cluster" {
-		return diag.Wrong("node "+n.Name, "", "is reached as a Redis Cluster, but the server is none; use Master (redis://) for it")
+		return diag.Wrong("node "+n.Name, "", "is reached as a Redis Cluster, but the server is not in cluster mode; use Master (redis://) for it")
 	}
 	if n.Votes == 0 && f.Mode == "cluster" {
 		return diag.Wrong("node "+n.Name, "", diag.ClusterMember)
 	}
 	if r.Roleless && !r.Master {
-		return n.hides("role", "nobody can tell a master from a replica")
+		return n.hides("role", "a master cannot be told from a replica")
 	}
 	if !r.Master {
 		return ErrReplica
 	}
 	if r.Replid == "" {
-		return n.hides("master_replid", "nobody can tell that it restarted and forgot its locks")
+		return n.hides("master_replid", "a restart that loses locks cannot be detected")
 	}
 	if err := n.Deployment.RecordRunID(n.SealIndex, f.RunID); err != nil {
 		return err
 	}
 	if n.Deployment.Mode == seal.Strict && Evicts(f) && r.Evicted < 0 {
-		return n.hides("evicted_keys", "nobody can tell that it deleted locks to make room")
+		return n.hides("evicted_keys", "the eviction of locks cannot be detected")
 	}
 	return nil
 }
@@ -165,8 +165,8 @@ func (n *State) assume(r *backend.Reply) {
 // hides is the error of a server whose INFO lacks a field.
 func (n *State) hides(field, without string) error {
 	return diag.Wrong("node "+n.Name, "", "shows no "+field+" in INFO (as Redis Cloud, Redis Enterprise, Azure Managed Redis, Upstash or miniredis), without which "+without+"; "+
-		"lock on a server that shows it, or with best effort, which lets two hold a name after a restart or a failover (WithBestEffort, --best-effort), "+
-		"or in tests with "+diag.TestMode)
+		"use a server that shows it, or best effort, which allows two holders after a restart or a failover (WithBestEffort, --best-effort), "+
+		"or in tests "+diag.TestMode)
 }
 
 // What follows is about servers that delete keys to make room, as most services' do by default.
@@ -177,7 +177,7 @@ func (n *State) hides(field, without string) error {
 // byCount stands between the two. Before anything was evicted there is the id alone.
 const byCount = "/e"
 
-const whyEvicted = "it deleted keys to make room, and leases may be among them (give it more memory, or give the lock a server of its own)"
+const whyEvicted = "it evicted keys, and locks may be among them (give it more memory, or use a dedicated server for locks)"
 
 // Evicts says that a server may delete keys to make room.
 func Evicts(f *backend.Facts) bool { return f.MaxMemory != 0 && f.Policy != "noeviction" }
@@ -185,7 +185,7 @@ func Evicts(f *backend.Facts) bool { return f.MaxMemory != 0 && f.Policy != "noe
 // orEvicted adds evictions to the reasons for a quarantine, where the server may evict.
 func (n *State) orEvicted(why string) string {
 	if n.evicts {
-		return why + ", or it deleted keys to make room"
+		return why + ", or it evicted keys"
 	}
 	return why
 }
@@ -213,7 +213,7 @@ func WhyStale(sealed, replid string) string {
 	if evictedSince(sealed, replid) {
 		return whyEvicted
 	}
-	return "it restarted or was promoted, and may have forgotten leases"
+	return "it restarted or was promoted, and may have lost locks"
 }
 
 // evictedSince says that a seal is stale because of evictions, and for no other reason.

@@ -43,7 +43,7 @@ const (
 // factsAge is the age at which the connection check is repeated. It goes with a batch, and nobody waits for it.
 const factsAge = time.Minute
 
-var errQueueFull = errors.New("too many calls wait for this node; it is slower than they come in")
+var errQueueFull = errors.New("too many requests are queued for this node; it answers more slowly than they arrive")
 
 // Want is what a pipeline asks its shell to do.
 type Want uint8

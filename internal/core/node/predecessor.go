@@ -35,8 +35,8 @@ type Predecessors struct {
 const MaxOld = 8
 
 // ErrOldMaster is why an extend does not count on a master that has replaced another.
-var ErrOldMaster = errors.New("its master was replaced, or seems so after a restart, and an old one may go on granting; " +
-	"an extend counts here again when that one says that it is no master any more, or with the end of the quarantine")
+var ErrOldMaster = errors.New("its master was replaced, or may have been after a restart, and the old master may still grant locks; " +
+	"renewals count here again once the old master reports that it is no longer a master, or the quarantine ends")
 
 // Add records that a master is one no more, and who is instead, where that is known.
 func (p *Predecessors) Add(old OldMaster, heir string) {

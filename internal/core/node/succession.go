@@ -34,12 +34,12 @@ const ConfirmationTTL = DeposedFor / 2
 
 // Why a master has no vote that nobody confirms.
 var (
-	errUnconfirmedBySentinels = fmt.Errorf("no majority of the group's sentinels has named this master for %v, so it may have been replaced; "+
-		"the vote is back when a majority of them can be reached", ConfirmationTTL)
-	errLedAway = fmt.Errorf("no new connection to the address has led to this server for %v, so another one may have been promoted; "+
-		"the vote is back when one does", ConfirmationTTL)
-	errDisowned = fmt.Errorf("no majority of the Cluster's masters has named this one as the slot's owner for %v, so it may have been replaced; "+
-		"the vote is back when a majority of them can be reached", ConfirmationTTL)
+	errUnconfirmedBySentinels = fmt.Errorf("no majority of the group's sentinels has confirmed this master for %v, so it may have been replaced; "+
+		"the node votes again once a majority of them can be reached", ConfirmationTTL)
+	errLedAway = fmt.Errorf("no new connection to the address has reached this server for %v, so another server may have been promoted; "+
+		"the node votes again once a new connection succeeds", ConfirmationTTL)
+	errDisowned = fmt.Errorf("no majority of the Cluster's masters has confirmed this server as the slot's owner for %v, so it may have been replaced; "+
+		"the node votes again once a majority of them can be reached", ConfirmationTTL)
 )
 
 func (n *State) whyUnconfirmed() error {

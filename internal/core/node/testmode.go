@@ -49,7 +49,7 @@ func (n *State) readInTestMode(r *backend.Reply, now clock.Moment) eligibility {
 	got, _ := seal.Parse(r.Seal)
 	if n.production == nil && isReal(r, now.Wall) {
 		n.production = diag.Wrong("node "+n.Name, "", fmt.Sprintf("belongs to a real deployment, which test mode would make unsafe: it has %s; "+
-			"leave out %s, or if it is a throw-away server, give all its clients the test mode, flush it and start them again", got.Describe(r.Seal), diag.TestMode))
+			"leave out %s, or if it is a throw-away server, set test mode on all its clients, flush it and restart them", got.Describe(r.Seal), diag.TestMode))
 		n.Deployment.setForeign(n.SealIndex, foreignSeal{err: n.production, ends: true, lasts: true})
 	}
 	if n.production != nil {

@@ -139,8 +139,8 @@ func (d *Deployment) mayRenew() bool {
 	return d.wanted.Load() && d.byHand.Load() == 0 && d.Mode == seal.Strict
 }
 
-var errNoWitness = errors.New("no node that answers shows this list's seal, and others do not answer, so the list may have been replaced; " +
-	"start the silent ones, or put an empty server in the place of one that is gone")
+var errNoWitness = errors.New("no reachable node has this list's seal, and other nodes are unreachable, so the list may have been replaced; " +
+	"start the unreachable nodes, or replace a node that is gone for good with an empty server")
 
 // MembershipError says why a node that forgot is not sealed although all were asked. Nil: that
 // is not so.

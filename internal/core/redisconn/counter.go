@@ -13,7 +13,7 @@ import (
 
 // errCounted is an Acquire whose lock stands, and whose number the script has to find: there
 // is another counter than was expected, or the proposal is not near the server's clock.
-var errCounted = errors.New("redlock: there is another counter")
+var errCounted = errors.New("redlock: the fencing counter does not have the expected value")
 
 func (c *Conn) readScriptless(k *backend.Call, r *backend.Reply) error {
 	var said [3]value // of the lock, the counter and TIME

@@ -72,7 +72,7 @@ func (d *Dialer) open(ctx context.Context, timeout time.Duration) (*socket, erro
 	case opt.Network == "unix":
 		return nil, noSocket(err)
 	case diag.IsTimeout(err) && opt.TLSConfig != nil:
-		return nil, &diag.Hinted{Err: err, Do: "see whether it hangs or is cut off, or speaks no TLS on its port, where it waits for more: then give its TLS port, or use redis://"}
+		return nil, &diag.Hinted{Err: err, Do: "check whether the server hangs, is unreachable, or speaks no TLS on its port (then give its TLS port, or use redis://)"}
 	}
 	return nil, noServer(diag.Nameless(err))
 }

@@ -50,11 +50,11 @@ func (d *Dialer) refusedPassword(err error) error {
 	var has string
 	switch {
 	case strings.ContainsAny(password, "\r\n"):
-		has = "a line end"
+		has = "a line break"
 	case strings.HasPrefix(password, "\ufeff"):
 		has = "a byte order mark"
 	case strings.TrimSpace(password) != password:
-		has = "a blank at one end"
+		has = "leading or trailing white space"
 	case strings.Trim(password, "\"'") != password:
 		has = "quotes"
 	default:
@@ -93,7 +93,7 @@ func noSocket(err error) error {
 	case errors.Is(err, syscall.ECONNREFUSED):
 		do = "nobody listens on this socket: start the server, or give the path that its setting unixsocket names"
 	case errors.Is(err, fs.ErrPermission):
-		do = "this user may not open the socket: see the server's setting unixsocketperm and the rights of the folder"
+		do = "this user may not open the socket: check the server's setting unixsocketperm and the permissions of the directory"
 	default:
 		return err
 	}
@@ -103,7 +103,7 @@ func noSocket(err error) error {
 // noServer explains an address at which nobody answers.
 func noServer(err error) error {
 	if _, ok := errors.AsType[*net.DNSError](err); ok {
-		return fmt.Errorf("%w; correct the host's name, or see to the resolver", err)
+		return fmt.Errorf("%w; correct the host name, or check the DNS resolver", err)
 	}
 	if errors.Is(err, syscall.ECONNREFUSED) {
 		return fmt.Errorf("%w; no server listens there: start it, or correct the address", err)

@@ -95,7 +95,7 @@ func isNoScript(v *value) bool { return v.kind == '-' && bytes.HasPrefix(v.text,
 
 // strange is the reply to an answer that no version of the script gives.
 func strange(op backend.Op, r *backend.Reply) {
-	r.Code, r.Err = backend.Error, fmt.Errorf("%v was answered in a shape that is not known", op)
+	r.Code, r.Err = backend.Error, fmt.Errorf("unexpected reply to %v", op)
 }
 
 // readSet reads SET NX. OK is inferred from nothing but +OK, and null is an answer to it

@@ -39,7 +39,7 @@ const (
 )
 
 // errProtocol is an answer that no Redis gives.
-var errProtocol = errors.New("what answers does not speak Redis' protocol, or says more than it was asked; see what listens at that address")
+var errProtocol = errors.New("the server does not speak the Redis protocol, or sent an unsolicited reply; check what listens at that address")
 
 // command adds a command of strings and whole numbers.
 func (p *resp) command(words ...any) {
@@ -59,7 +59,7 @@ func (p *resp) words(words ...any) {
 		case int:
 			p.number(int64(w))
 		default:
-			panic("redlock: a word of a command is neither a string nor a whole number") // without it: that would cost an allocation a word
+			panic("redlock: a command argument is neither a string nor an integer") // without it: that would cost an allocation a word
 		}
 	}
 }

@@ -34,7 +34,7 @@ func (d *Dialer) Listen(ctx context.Context, channel string, timeout time.Durati
 		}
 		first, err := e.pubsub.ReceiveTimeout(ctx, timeout)
 		if _, ok := first.(*redis.Subscription); err == nil && !ok {
-			return errors.New("SUBSCRIBE was answered in a shape that is not known")
+			return errors.New("unexpected reply to SUBSCRIBE")
 		}
 		return err
 	})

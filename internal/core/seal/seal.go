@@ -158,11 +158,11 @@ func (s Seal) IsLeftOver(want Spec) bool {
 func (s Seal) Describe(text string) string {
 	switch s.Mode {
 	case Void:
-		return "a seal that counts for nobody (a Reseal was begun and not finished)"
+		return "a closed seal (a Reseal was begun and not finished)"
 	case Moving:
-		return fmt.Sprintf("a seal that counts for nobody (a Reconfigure to N=%d, list version %d, was begun and not finished)", s.N, s.List)
+		return fmt.Sprintf("a closed seal (a Reconfigure to N=%d, list version %d, was begun and not finished)", s.N, s.List)
 	case Retired:
-		return "a seal that counts for nobody (the node was retired from its list)"
+		return "a closed seal (the node was retired from its list)"
 	case "":
 		return fmt.Sprintf("a seal that this version does not know (%.80q)", text)
 	}
@@ -173,21 +173,21 @@ func (s Seal) Describe(text string) string {
 func (s Seal) Advice(want Spec) string {
 	switch {
 	case s.Mode == Moving:
-		return "repeat the change until it is done, or take it back with --undo and the old list's --list-version (redlock reconfigure)"
+		return "repeat the change until it succeeds, or revert it with --undo and the old list's --list-version (redlock reconfigure)"
 	case s.Mode == Void:
-		return "repeat the change until it is done, or run it with the old nodes and settings (redlock init --replace)"
+		return "repeat the change until it succeeds, or run it with the old nodes and settings (redlock init --replace)"
 	case s.Mode == Retired:
-		return "take the node off the list, or give this client the list that is in force"
+		return "take the node off the list, or give this client the current list"
 	case s.Mode == "":
-		return "a newer version wrote it: update this client to the one that the others have"
+		return "a newer version wrote it: upgrade this client to the version that the other clients run"
 	case s.List > want.List:
-		return "this client's list of nodes is out of date: give it the one in force, and its version (WithListVersion, --list-version)"
+		return "this client's list of nodes is out of date: give it the current list and its version (WithListVersion, --list-version)"
 	case s.List < want.List:
-		return "nobody has moved the deployment to this client's list version: give it the version in force, or move first (redlock reconfigure)"
+		return "the deployment has not been moved to this client's list version: give the client the current version, or move the deployment first (redlock reconfigure)"
 	case s.N > want.N && s.Votes == want.Votes:
-		return "give this client all nodes of the list in force; init takes none away, so to have fewer, move the deployment (redlock reconfigure)"
+		return "give this client all nodes of the current list; init cannot remove nodes, so to use fewer, move the deployment (redlock reconfigure)"
 	}
-	return "set every client alike, or change the deployment with Reseal (redlock init --replace)"
+	return "give all clients the same settings, or change the deployment with Reseal (redlock init --replace)"
 }
 
 // QuarantineAfter returns how long a node has to abstain that cannot know the leases under this seal. left is the
