@@ -228,7 +228,7 @@ func (l *Locker) putTimer(t *time.Timer) {
 
 // watch puts the lease under the scheduler's eye, which ends it in time.
 func (o *owner) watch() {
-	o.l.lists.Votes()
+	o.l.lists.RecordVote()
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.watched = true

@@ -140,7 +140,7 @@ func New(which []Node, opts ...Option) (*Locker, error) {
 	l.nodes = nodeset.New(sites(which), set.ofNodes(len(which), l.sched.HasLeases), l.noted)
 	l.subscriptions = waiters.NewSubscriptions(l.nodes)
 	l.lines = waiters.NewLines[*owner, *lockSettings](l.subscriptions, set.queueCapacity)
-	l.lists = nodeset.Lists{Set: l.nodes, Warn: l.log.Warn, Tell: l.tellOtherServers}
+	l.lists = nodeset.Lists{Set: l.nodes, Warn: l.log.Warn, OnMismatch: l.tellOtherServers}
 	return l, nil
 }
 

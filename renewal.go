@@ -102,7 +102,7 @@ func (o *owner) Tick(now clock.Moment) {
 // sendExtends sends an extend round that has begun. With redial, nodes that are down are dialled at once, and not
 // after their pause. The mutex is not held.
 func (o *owner) sendExtends(round uint32, ttl time.Duration, now clock.Moment, redial bool) {
-	o.l.lists.Votes()
+	o.l.lists.RecordVote()
 	calls := o.l.nodes.CallSet()
 	for i, v := range o.l.nodes.Voters {
 		c := node.Call{Op: backend.Extend, Seq: round, Token: &o.state.Token, TTL: ttl, Sink: o, Patient: redial}

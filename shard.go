@@ -283,7 +283,7 @@ func (s *Sharded) initAll(ctx context.Context, seal func(*Locker, context.Contex
 		switch left, err := carry.Count(ctx, l.nodes, func(name string) bool { return added[s.home(name)] }); {
 		case err != nil:
 			l.log.Warn(warning, warning, "from_group", i, "error", err)
-		case left != carry.Stock{}:
+		case left != carry.Counts{}:
 			l.log.Warn(warning, warning, "from_group", i, "jobs", left.Jobs, "crash_pauses", left.Pauses, "tickets", left.Tickets, "fencing_counters", left.Counters)
 		}
 	})
@@ -399,7 +399,7 @@ func (s *Sharded) checkLeftBehind(ctx context.Context, i int, r *NodeReport) {
 	switch left, err := carry.Count(ctx, s.groups[i].nodes, func(name string) bool { return s.home(name) != i }); {
 	case err != nil:
 		r.add(Warning, "the records that moved locks have left in its group could not be counted: "+err.Error(), "check again when all nodes of the group answer")
-	case left != carry.Stock{}:
+	case left != carry.Counts{}:
 		r.add(Warning, fmt.Sprintf("its group has records of locks that belong to another group, where they do not count "+
 			"(jobs: %d, crash pauses: %d, tickets: %d, fencing counters: %d)", left.Jobs, left.Pauses, left.Tickets, left.Counters),
 			"nothing, if those locks are always acquired through Sharded.Group. If a group was added, have the tickets redeemed and "+

@@ -90,8 +90,8 @@ func (l *Locker) Close() error {
 		l.nodes.AwaitSeals(context.Background())
 		l.nodes.Unfollow()
 		l.subscriptions.Close()
-		l.lists.Looks.Wait()
-		l.nodes.HangUp()
+		l.lists.Worker.Wait()
+		l.nodes.Disconnect()
 		l.events.Close()
 	})
 	return nil

@@ -80,7 +80,7 @@ func TestSYS07_TheRightsAreEnoughForEverything(t *testing.T) {
 		"the connection of the node that hung is ended")
 	for _, r := range l.Check(t.Context()) {
 		for _, f := range r.Findings {
-			require.NotEqual(t, diag.TakeRights, f.Do, "%+v", f)
+			require.NotEqual(t, diag.RightsAdvice, f.Do, "%+v", f)
 		}
 	}
 	require.NoError(t, l.Reseal(t.Context()))
@@ -140,7 +140,7 @@ func TestACLOfSentinels(t *testing.T) {
 	require.NoError(t, l.Init(t.Context()))
 	require.NoError(t, l.Do(t.Context(), "x", func(context.Context) error { return nil }))
 	w := locktest.NodesOf(l).Groups[0]
-	require.Eventually(t, func() bool { return w.Hears() == 3 }, 5*time.Second, 10*time.Millisecond)
+	require.Eventually(t, func() bool { return w.SubscriptionCount() == 3 }, 5*time.Second, 10*time.Millisecond)
 	require.Empty(t, a.Refused(t))
 	require.NotContains(t, found(l.Check(t.Context())[0], redlock.Warning), "SUBSCRIBE")
 	for _, lacks := range []string{" +subscribe", " &+switch-master"} {

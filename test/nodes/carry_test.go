@@ -326,7 +326,7 @@ func TestACopyAsksASilentNodeAgain(t *testing.T) {
 		var asked [3]atomic.Int32
 		now := locktest.Through(t, mems[3:], func(i int, calls []backend.Call, replies []backend.Reply, next locktest.Run) error {
 			if slices.ContainsFunc(calls, func(c backend.Call) bool { return c.Write != nil }) && asked[i].Add(1) == 1 {
-				time.Sleep(nodeset.HandPatience + time.Second)
+				time.Sleep(nodeset.RetryFor + time.Second)
 				return os.ErrDeadlineExceeded
 			}
 			return next(calls, replies)
@@ -607,7 +607,7 @@ func TestCountSaysWhatOutlivesALease(t *testing.T) {
 		}
 		stock, err := carry.Count(t.Context(), locktest.NodesOf(was), func(name string) bool { return strings.HasPrefix(name, "in:") })
 		require.NoError(t, err)
-		require.Equal(t, carry.Stock{Jobs: 1, Pauses: 1, Tickets: 1, Counters: 2}, stock)
+		require.Equal(t, carry.Counts{Jobs: 1, Pauses: 1, Tickets: 1, Counters: 2}, stock)
 	})
 }
 

@@ -50,7 +50,7 @@ func TestInitWaitsForNobodyElseInVain(t *testing.T) {
 		mems[1].Forget()
 		begin := time.Now()
 		require.ErrorIs(t, locktest.OverMem(t, mems).Init(t.Context()), redlock.ErrQuarantined)
-		require.Less(t, time.Since(begin), nodeset.OtherInit+100*time.Millisecond)
+		require.Less(t, time.Since(begin), nodeset.ConcurrentInitWait+100*time.Millisecond)
 	})
 }
 
@@ -80,7 +80,7 @@ func TestInitAsksASlowNodeAgain(t *testing.T) {
 				}
 				require.ErrorAs(t, err, new(*redlock.QuorumError))
 				require.ErrorContains(t, err, "needs every node to answer")
-				require.LessOrEqual(t, time.Since(begin), nodeset.HandPatience+2*2*c.timeout, "the patience, and a try before and after it")
+				require.LessOrEqual(t, time.Since(begin), nodeset.RetryFor+2*2*c.timeout, "the patience, and a try before and after it")
 				for _, m := range mems {
 					seal, _, _ := m.Get(locktest.NodesOf(l).Deployment.SealKey)
 					require.Empty(t, seal, "%s was sealed", m)
@@ -97,7 +97,7 @@ func TestInitWaitsWhileNodesComeBack(t *testing.T) {
 		mems := locktest.MemNodes(3)
 		for i, m := range mems {
 			m.Hang()
-			time.AfterFunc(time.Duration(i+1)*nodeset.HandPatience*3/4, m.Resume)
+			time.AfterFunc(time.Duration(i+1)*nodeset.RetryFor*3/4, m.Resume)
 		}
 		require.NoError(t, locktest.OverMem(t, mems, locktest.NoLog).Init(t.Context()))
 	})

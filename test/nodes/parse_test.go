@@ -40,7 +40,7 @@ func TestParseCluster(t *testing.T) {
 	tls := locktest.DialerOf(nodes[0]).(*cluster.Vote).Cluster.Wire.(*cluster.Redis).Options.TLSConfig
 	require.True(t, tls.InsecureSkipVerify)
 	require.Empty(t, tls.ServerName, "every node has its own")
-	require.True(t, locktest.DialerOf(nodes[0]).(*cluster.Vote).Cluster.WantsNames())
+	require.True(t, locktest.DialerOf(nodes[0]).(*cluster.Vote).Cluster.NeedsHostnames())
 	nodes, err = redlock.ParseNodes("rediss+cluster://h1,h2?server_name=redis.example&votes=1")
 	require.NoError(t, err)
 	require.Equal(t, "redis.example", locktest.DialerOf(nodes[0]).(*cluster.Vote).Cluster.Wire.(*cluster.Redis).Options.TLSConfig.ServerName)

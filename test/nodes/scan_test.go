@@ -62,7 +62,7 @@ func TestScanOutlastsFaults(t *testing.T) {
 			if page%2 == 1 {
 				return nil
 			}
-			time.Sleep(nodeset.HandPatience / 2)
+			time.Sleep(nodeset.RetryFor / 2)
 			return os.ErrDeadlineExceeded
 		}},
 		"the connection breaks":                               {keys: 100, fault: aheadOf(4, (*memnode.Node).Reset)},
@@ -113,7 +113,7 @@ func TestScanOfANodeThatFailsAtOnce(t *testing.T) {
 		var stalled atomic.Bool
 		l := locktest.Through(t, mems, func(i int, calls []backend.Call, replies []backend.Reply, next locktest.Run) error {
 			if i == 0 && calls[0].Op == backend.Identify && !stalled.Swap(true) {
-				time.Sleep(nodeset.HandPatience / 2) // the scan gives up before the connection does
+				time.Sleep(nodeset.RetryFor / 2) // the scan gives up before the connection does
 			}
 			return next(calls, replies)
 		})
@@ -121,10 +121,10 @@ func TestScanOfANodeThatFailsAtOnce(t *testing.T) {
 		synctest.Wait()
 		mems[1].Kill()
 		mems[2].Hang()
-		time.AfterFunc(nodeset.HandPatience/2, mems[2].Resume)
+		time.AfterFunc(nodeset.RetryFor/2, mems[2].Resume)
 		began := time.Now()
 		_, failed := scanned(t.Context(), t, l, "*")
-		require.Less(t, time.Since(began), nodeset.HandPatience)
+		require.Less(t, time.Since(began), nodeset.RetryFor)
 		require.NoError(t, failed[0])
 		require.Error(t, failed[1])
 		require.NoError(t, failed[2])
@@ -164,7 +164,7 @@ func TestScanDoesNotWaitForANodeThatIsDown(t *testing.T) {
 		mems[2].Hang()
 		began := time.Now()
 		_, failed := scanned(t.Context(), t, locktest.OverMem(t, mems, locktest.NoLog), "*")
-		require.Less(t, time.Since(began), nodeset.HandPatience)
+		require.Less(t, time.Since(began), nodeset.RetryFor)
 		require.NoError(t, failed[0])
 		require.Error(t, failed[1])
 		require.Error(t, failed[2])

@@ -88,7 +88,7 @@ func TestNewConnectionsToAGroupReadTheFiles(t *testing.T) {
 		require.NoError(t, os.WriteFile(filepath.Join(old.dir, name), []byte(name), 0o600))
 	}
 	require.NoError(t, l.Init(t.Context()))
-	deaf, err := locktest.NodesOf(l).Groups[0].Deaf()
+	deaf, err := locktest.NodesOf(l).Groups[0].CheckSubscribe()
 	require.NoError(t, err, "it subscribes at the sentinels")
 	require.False(t, deaf)
 }

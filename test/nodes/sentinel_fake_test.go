@@ -412,10 +412,10 @@ type newsGroup struct {
 	news chan string
 }
 
-func (g newsGroup) Ask(ctx context.Context, addr, name string, timeout time.Duration) (sentinel.Said, error) {
+func (g newsGroup) Ask(ctx context.Context, addr, name string, timeout time.Duration) (sentinel.Report, error) {
 	if addr == locktest.FakeAddr(0) {
 		time.Sleep(timeout)
-		return sentinel.Said{}, os.ErrDeadlineExceeded
+		return sentinel.Report{}, os.ErrDeadlineExceeded
 	}
 	return g.FakeGroup.Ask(ctx, addr, name, timeout)
 }

@@ -100,8 +100,8 @@ func (mv *move) findStaleCrashes(ctx context.Context) error {
 	return err
 }
 
-// Stock is how many locks have something on the nodes that outlives a lease.
-type Stock struct {
+// Counts is how many locks have something on the nodes that outlives a lease.
+type Counts struct {
 	Jobs     int // with a run record
 	Pauses   int // with a crash pause, or the marker of a crash that will begin one
 	Tickets  int // with a ticket that stands
@@ -109,20 +109,20 @@ type Stock struct {
 }
 
 // Count returns the Stock of the locks whose names fit. It writes nothing, and needs every node.
-func Count(ctx context.Context, set *nodeset.Set, fits func(name string) bool) (Stock, error) {
+func Count(ctx context.Context, set *nodeset.Set, fits func(name string) bool) (Counts, error) {
 	hellos, err := greet(ctx, set)
 	if err != nil {
-		return Stock{}, err
+		return Counts{}, err
 	}
 	mv := &move{Move: nodeset.Move{From: set, To: set, N: len(set.Voters)}, inventory: newInventory(set, hellos, set.MaxTTL)}
 	if err := mv.walk(ctx, true, fits); err != nil {
-		return Stock{}, err
+		return Counts{}, err
 	}
 	standing, err := mv.standingTickets(ctx, set.Majority)
 	if err != nil {
-		return Stock{}, err
+		return Counts{}, err
 	}
-	stock := Stock{Jobs: len(mv.jobs.names), Tickets: len(standing), Counters: len(mv.counters.names)}
+	stock := Counts{Jobs: len(mv.jobs.names), Tickets: len(standing), Counters: len(mv.counters.names)}
 	err = mv.read(ctx, mv.crashes, func(r *record) error {
 		if w, isOpen := marker.MergeCrash(r.repliesOf(r.from)); w.Marker != "" && !isOpen {
 			stock.Pauses++

@@ -112,8 +112,8 @@ func (v *PlacedVote) Listen(ctx context.Context, channel string, timeout time.Du
 	return v.Cluster.Wire.Listen(ctx, owner.Addr, channel, timeout)
 }
 
-// WantsNames says that certificates are checked against the nodes' names.
-func (c *Cluster) WantsNames() bool {
+// NeedsHostnames says that certificates are checked against the nodes' names.
+func (c *Cluster) NeedsHostnames() bool {
 	w, ok := c.Wire.(*Redis)
 	return ok && w.Options.TLSConfig != nil && w.Options.TLSConfig.ServerName == ""
 }

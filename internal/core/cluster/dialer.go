@@ -40,7 +40,7 @@ func (d *bucketDialer) Dial(ctx context.Context, _ time.Duration) (backend.Conn,
 	}
 	if err != nil {
 		f.release(master)
-		return nil, diag.Announced(owner.Addr, "as CLUSTER NODES shows it", "let it announce an address that clients reach (cluster-announce-ip)", diag.ClusterRefusal(err))
+		return nil, diag.ExplainAnnounced(owner.Addr, "as CLUSTER NODES shows it", "let it announce an address that clients reach (cluster-announce-ip)", diag.ClusterRefusal(err))
 	}
 	v, before := f.buckets[d.k], d.last
 	d.last = owner
@@ -63,12 +63,12 @@ func (d *bucketDialer) Retired(_ context.Context, old node.OldMaster, _ time.Dur
 	m := d.f.use(old.Addr)
 	defer d.f.release(m)
 	view := m.ownView()
-	return view != nil && view.Yields(d.k, old.ID)
+	return view != nil && view.HasYielded(d.k, old.ID)
 }
 
-// Yields says that the one node that answered is the one with that id, and knows of
+// HasYielded says that the one node that answered is the one with that id, and knows of
 // another owner of a bucket.
-func (v *View) Yields(k int, id string) bool {
+func (v *View) HasYielded(k int, id string) bool {
 	owner := v.Owners[k].ID
 	return len(v.said) == 1 && v.said[0] == id && owner != "" && owner != id
 }

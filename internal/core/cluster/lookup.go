@@ -41,7 +41,7 @@ func (f *Owners) firstAsked() []string {
 // the masters has answered: one alone may be an old master that has not heard yet that it was replaced (hazard H12).
 // Only when those do not make one are the other nodes asked. It needs no limit of its own, since each request has one.
 func (f *Owners) lookUp() (*View, error) {
-	view := &View{hostnames: f.Cluster.WantsNames()}
+	view := &View{hostnames: f.Cluster.NeedsHostnames()}
 	defer f.learnAliases(view)
 	answers := make(chan viewAnswer, 2*MaxAddrs)
 	asked := make(map[string]bool)
@@ -76,7 +76,7 @@ func (f *Owners) lookUp() (*View, error) {
 			view.late = view.late || diag.IsTimeout(a.err)
 			all = append(all, diag.Server{Addr: a.addr, Err: diag.Explain(diag.ClusterRefusal(a.err))})
 		}
-		if view.Settled() {
+		if view.HasMajority() {
 			return view, nil
 		}
 		if ask(view.masterAddrs()); heard+1 == len(asked) {

@@ -141,9 +141,9 @@ func (v *View) masterAddrs() (addrs []string) {
 	return addrs
 }
 
-// Settled says that a majority of the masters was heard. A failover needs the
+// HasMajority says that a majority of the masters was heard. A failover needs the
 // votes of a majority too, so one of them knows of it.
-func (v *View) Settled() bool {
+func (v *View) HasMajority() bool {
 	all, said := v.masters()
 	return all > 0 && 2*said > all
 }

@@ -21,13 +21,13 @@ func TestClusterViewReadsWhatServersSay(t *testing.T) {
 	require.Equal(t, BucketOwner{"aaa", "10.0.0.1:7000", 3}, v.Owners[0])
 	require.Equal(t, BucketOwner{"bbb", "10.0.0.2:7001", 5}, v.Owners[32])
 	require.Equal(t, BucketOwner{"bbb", "10.0.0.2:7001", 5}, v.Owners[63])
-	require.False(t, v.Settled(), "one of two")
+	require.False(t, v.HasMajority(), "one of two")
 	require.NoError(t, v.Learn("10.0.0.3:7002", "ccc 10.0.0.3:7002@17002 myself,master - 0 0 8 connected 0-8191\n"))
 	require.Equal(t, "ccc", v.Owners[0].ID, "the higher epoch is right")
 	require.Equal(t, []string{"10.0.0.3:7002", "10.0.0.2:7001"}, v.masterAddrs())
-	require.False(t, v.Settled(), "aaa is no master of the two any more")
+	require.False(t, v.HasMajority(), "aaa is no master of the two any more")
 	require.NoError(t, v.Learn("10.0.0.2:7001", "bbb 10.0.0.2:7001@17001 myself,master - 0 0 5 connected 8192-16383\n"))
-	require.True(t, v.Settled())
+	require.True(t, v.HasMajority())
 	require.Error(t, v.Learn("h:1", "what?"))
 
 	named := &View{hostnames: true}
@@ -47,9 +47,9 @@ func TestAMasterWithoutBucketsIsOneOfTheCluster(t *testing.T) {
 		}, "\n")))
 	}
 	require.Equal(t, []string{"10.0.0.1:7000", "10.0.0.2:7000", "10.0.0.3:7000"}, v.masterAddrs())
-	require.False(t, v.Settled())
+	require.False(t, v.HasMajority())
 	require.NoError(t, v.Learn("10.0.0.3:7000", "ccc 10.0.0.3:7000@17000 myself,master - 0 0 5 connected 1"))
-	require.True(t, v.Settled())
+	require.True(t, v.HasMajority())
 }
 
 // A look-up asks a bounded number of nodes, so a majority must not need more.
@@ -83,6 +83,6 @@ func TestOwnerYields(t *testing.T) {
 	}{{"old", "new", true}, {"old", "old", false}, {"new", "new", false}, {"old", "", false}} {
 		var v View
 		require.NoError(t, v.Learn("10.0.0.1:6379", text(c.me, c.owner)))
-		require.Equal(t, c.yields, v.Yields(7, "old"), "%+v", c)
+		require.Equal(t, c.yields, v.HasYielded(7, "old"), "%+v", c)
 	}
 }

@@ -30,9 +30,9 @@ func (e LookUp) Error() string { return e.Text }
 // Timeout is as that of a net.Error.
 func (e LookUp) Timeout() bool { return e.Late }
 
-// Announced says of a server that cannot be reached whose word its address is: what is
+// ExplainAnnounced says of a server that cannot be reached whose word its address is: what is
 // good inside a container's network, or on the server's own machine, may lead nowhere here.
-func Announced(server, by, how string, err error) error {
+func ExplainAnnounced(server, by, how string, err error) error {
 	if e, ok := errors.AsType[*net.OpError](err); ok && e.Op == "dial" {
 		return fmt.Errorf("%s, %s: %w; start it, or %s", server, by, e, how) // without the Advice for an address that was given
 	}

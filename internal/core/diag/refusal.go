@@ -7,15 +7,15 @@ import (
 
 // This file makes of what a server said what its reader can act on.
 
-// TakeRights is what a user does who lacks some.
-const TakeRights = "give the user the rights that redlock acl prints, with this prefix (and --cluster for members of a Cluster, --db for another database than 0)"
+// RightsAdvice is what a user does who lacks some.
+const RightsAdvice = "give the user the rights that redlock acl prints, with this prefix (and --cluster for members of a Cluster, --db for another database than 0)"
 
 // ClusterMember is what is wrong with such a server: it answers only for its own slots, and hands them over to
 // another server at any time.
 const ClusterMember = "the server is a member of a Redis Cluster, which is no independent master; give the Cluster with Cluster (redis+cluster://), or list masters that are not"
 
-// TakeCommand is what an operator does whose server was told to hide a command.
-const TakeCommand = "the server does not know this command, or has it under another name (rename-command); " +
+// CommandAdvice is what an operator does whose server was told to hide a command.
+const CommandAdvice = "the server does not know this command, or has it under another name (rename-command); " +
 	"let it have the commands that redlock acl lists, and keep them from others by rights instead"
 
 // howPassword says where a node's password is given.
@@ -51,15 +51,15 @@ func Explain(err error) error {
 	for _, rule := range [...]struct{ word, do string }{
 		{"WRONGPASS", "give the node's user and password" + howPassword},
 		{"NOAUTH", "the node wants a password; give one" + howPassword},
-		{"NOPERM", TakeRights},
-		{"user executing the script", TakeRights}, // …can't run, access or publish: Redis 7.0
-		{"ACL failure in script", TakeRights},
+		{"NOPERM", RightsAdvice},
+		{"user executing the script", RightsAdvice}, // …can't run, access or publish: Redis 7.0
+		{"ACL failure in script", RightsAdvice},
 		{"invalid password", "give the node's password" + howPassword},
 		{"without any password configured", "the node has no password; give none"},
-		{"unknown command", TakeCommand},
+		{"unknown command", CommandAdvice},
 		{"not supported", noRedis},
-		{"nknown subcommand", TakeCommand},
-		{"nknown Redis command", TakeCommand}, // in a script
+		{"nknown subcommand", CommandAdvice},
+		{"nknown Redis command", CommandAdvice}, // in a script
 		{"DB index is out of range", "the server has no database with this number; give one below its setting databases, which is 16 unless somebody changed it"},
 		{"SELECT is not allowed in cluster mode", ClusterMember},
 		{"in protected mode", "give the server a password (requirepass) or a user, or turn protected-mode off where nobody else can reach it"},
@@ -94,5 +94,5 @@ func Explain(err error) error {
 // LacksRight tells a refusal for want of a right, or of the command itself.
 func LacksRight(err error) bool {
 	e, ok := errors.AsType[*Config](err)
-	return ok && (e.Rule == TakeRights || e.Rule == TakeCommand)
+	return ok && (e.Rule == RightsAdvice || e.Rule == CommandAdvice)
 }

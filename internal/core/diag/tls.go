@@ -9,9 +9,9 @@ import (
 
 const noNames = "it has no subjectAltName with a host name or an IP address"
 
-// Nameless adds to an error of TLS that the server's certificate is for no host at all, where that is so. The text
+// ExplainMissingSAN adds to an error of TLS that the server's certificate is for no host at all, where that is so. The text
 // of the error does not tell that from a certificate for another host.
-func Nameless(err error) error {
+func ExplainMissingSAN(err error) error {
 	if e, ok := errors.AsType[x509.HostnameError](err); ok && len(e.Certificate.DNSNames)+len(e.Certificate.IPAddresses) == 0 {
 		return fmt.Errorf("%w (%s)", err, noNames)
 	}

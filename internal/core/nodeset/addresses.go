@@ -81,7 +81,7 @@ func (w *Lists) compareAddresses() {
 	if len(names) > 0 && mayWarn(&w.warned[1], clock.Quick(w.Clock).Mono) {
 		w.Warn("addresses", "redlock: several servers answer at the address of one node, so several callers may hold one name",
 			"node", strings.Join(names, ", "), "do", oneServer)
-		w.Tell(names, nil)
+		w.OnMismatch(names, nil)
 	}
 }
 

@@ -47,7 +47,7 @@ func (s *Set) checkPrefixes(ctx context.Context, reports []Report, nodes []int) 
 		switch {
 		case failed[i] == nil:
 		case diag.LacksRight(failed[i]):
-			r.add(Warning, "SCAN is refused, so Init cannot see whether the node was used, nor Check whose seals it bears", diag.TakeRights)
+			r.add(Warning, "SCAN is refused, so Init cannot see whether the node was used, nor Check whose seals it bears", diag.RightsAdvice)
 		case limited.Err() != nil && ctx.Err() == nil:
 			r.add(Warning, fmt.Sprintf("not checked: the seals of other prefixes: the scan of its keys was stopped after %v, so it may have missed some", limit),
 				"run redlock check --scan-for 0s once, which reads all keys")

@@ -33,7 +33,7 @@ func (s *Set) RequireInForce(ctx context.Context, name, bucket string) error {
 			continue
 		}
 		shown++
-		own := s.ServesAt(i, name, bucket).Spec()
+		own := s.VoterFor(i, name, bucket).Spec()
 		want := own
 		got, _ := seal.Parse(a.Reply.Seal)
 		alike := func(b *node.Answer) bool {

@@ -14,9 +14,9 @@ import (
 	"github.com/redlock-go/redlock/internal/core/seal"
 )
 
-// OtherInit is how long nodes of which some have a seal may be the work of another Init.
+// ConcurrentInitWait is how long nodes of which some have a seal may be the work of another Init.
 // Then the one without is a node that forgot. The round trips of that Init are added.
-const OtherInit = time.Second
+const ConcurrentInitWait = time.Second
 
 // initSteps is how many round trips a try of Init may take, with connecting.
 const initSteps = 12
@@ -38,10 +38,10 @@ func (s *Set) Init(ctx context.Context, force bool) error {
 			outcomeOf(ctx).Idle = first // else an Init beside this one has just sealed them
 			return nil
 		case len(fresh) == len(seen):
-			if err = s.initNew(ctx, fresh, seen, force); err == nil || !errors.Is(err, errSealedMeanwhile) || waited > HandPatience+initSteps*s.RoundTrip() {
+			if err = s.initNew(ctx, fresh, seen, force); err == nil || !errors.Is(err, errSealedMeanwhile) || waited > RetryFor+initSteps*s.RoundTrip() {
 				return err
 			}
-		case waited < OtherInit+initSteps*s.RoundTrip():
+		case waited < ConcurrentInitWait+initSteps*s.RoundTrip():
 			select {
 			case <-time.After(10 * time.Millisecond): // a pause between two looks
 			case <-ctx.Done(): // which the next look reports

@@ -35,16 +35,16 @@ const (
 // Lists is when a client looks, and whom it tells.
 type Lists struct {
 	*Set
-	Warn func(subject, text string, args ...any)
-	Tell func(nodes, instead []string) // ours on which somebody does not vote, and on which that one does
+	Warn       func(subject, text string, args ...any)
+	OnMismatch func(nodes, instead []string) // ours on which somebody does not vote, and on which that one does
 
 	voted atomic.Bool // leases were won or renewed since the last look
 
-	mu    sync.Mutex
-	works bool // its goroutine is there
-	Quiet bool
-	first *firstLook // nil before it begins
-	Looks sync.WaitGroup
+	mu      sync.Mutex
+	works   bool // its goroutine is there
+	Stopped bool
+	first   *firstLook // nil before it begins
+	Worker  sync.WaitGroup
 
 	// Of the goroutine, of which there is one at a time.
 	looked bool
@@ -63,22 +63,22 @@ func mayWarn(last *time.Duration, now time.Duration) bool {
 	return true
 }
 
-// Votes is called whenever a lease is won or renewed. It costs one look at a flag.
-func (w *Lists) Votes() {
+// RecordVote is called whenever a lease is won or renewed. It costs one look at a flag.
+func (w *Lists) RecordVote() {
 	if w.voted.Load() {
 		return
 	}
 	w.voted.Store(true)
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.works || w.Quiet {
+	if w.works || w.Stopped {
 		return
 	}
 	w.works = true
 	if w.first == nil {
 		w.first = &firstLook{make(chan struct{}), make(chan struct{})}
 	}
-	w.Looks.Go(w.work)
+	w.Worker.Go(w.work)
 }
 
 // work looks every now and then, until nothing was won or renewed between two looks.
@@ -121,7 +121,7 @@ const addressPatience = 10 * time.Millisecond
 // seen, too. Later ones say nothing new.
 func (w *Lists) Finish() {
 	w.mu.Lock()
-	w.Quiet = true
+	w.Stopped = true
 	first := w.first
 	w.mu.Unlock()
 	if first == nil {
@@ -170,7 +170,7 @@ func (w *Lists) compareLists() {
 			nodes, instead := own.names(lacks), own.instead(&other.nodeList)
 			w.Warn("lists", "redlock: another client votes on other servers, so both may hold one name",
 				"node", strings.Join(nodes, ", "), "instead", strings.Join(instead, ", "), "do", oneList)
-			w.Tell(nodes, instead)
+			w.OnMismatch(nodes, instead)
 		}
 		return
 	}

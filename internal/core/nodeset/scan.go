@@ -154,7 +154,7 @@ var (
 	errMoved       = errors.New("slots have moved while the keys were read; try again")
 )
 
-// run reads the server to its end. A server that has answered is tried again for [HandPatience] after each page. One
+// run reads the server to its end. A server that has answered is tried again for [RetryFor] after each page. One
 // that was down from the start is not, so it costs a command no more than one try.
 func (w *walk) run(ctx context.Context) error {
 	for served := w.sealSites[0].Serves(); ; {
@@ -166,7 +166,7 @@ func (w *walk) run(ctx context.Context) error {
 			w.stuck = time.Now()
 		}
 		answers := w.servers > 0 || served && errors.Is(diag.Timeout(err), diag.ErrSilent)
-		if !answers || w.servers > mostServers || time.Since(w.stuck) >= HandPatience || !w.Pause(ctx, HandPatience/100) {
+		if !answers || w.servers > mostServers || time.Since(w.stuck) >= RetryFor || !w.Pause(ctx, RetryFor/100) {
 			return err
 		}
 	}

@@ -160,11 +160,11 @@ func (s *Set) Unfollow() {
 func (s *Set) close() {
 	close(s.Closed)
 	s.Unfollow()
-	s.HangUp()
+	s.Disconnect()
 }
 
-// HangUp ends all connections. What is on its way to nodes that answer is still sent.
-func (s *Set) HangUp() {
+// Disconnect ends all connections. What is on its way to nodes that answer is still sent.
+func (s *Set) Disconnect() {
 	var wg sync.WaitGroup
 	for _, v := range s.SealSites {
 		wg.Go(v.Close)
@@ -369,8 +369,8 @@ func (s *Set) Sleep(ctx context.Context, d time.Duration, verdict error) error {
 // RoutingKey is what decides in which bucket of a Cluster a name's keys lie.
 func (s *Set) RoutingKey(name, bucket string) string { return cmp.Or(bucket, s.Prefix+name) }
 
-// ServesAt is the voter that a name stands with: of a Cluster's vote, the bucket's.
-func (s *Set) ServesAt(i int, name, bucket string) *node.Voter {
+// VoterFor is the voter that a name stands with: of a Cluster's vote, the bucket's.
+func (s *Set) VoterFor(i int, name, bucket string) *node.Voter {
 	if s.Voters[i].Config().Kind != node.Bucket {
 		return s.Voters[i]
 	}

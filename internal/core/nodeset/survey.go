@@ -79,12 +79,12 @@ func (e *unansweredError) Error() string {
 
 func (e *unansweredError) Unwrap() error { return e.err }
 
-// HandPatience is how long a place that has to answer is asked again before it counts as silent. It runs from the end
+// RetryFor is how long a place that has to answer is asked again before it counts as silent. It runs from the end
 // of the first try, so there is a second one however long a try takes.
-const HandPatience = 2 * time.Second
+const RetryFor = 2 * time.Second
 
 // AskWithRetries is [Set.AskOf] for a command that needs every answer, and must not fail for one bad moment of one node. It
-// repeats each call for whose answer again is true, until no other has been answered for [HandPatience]. A call may
+// repeats each call for whose answer again is true, until no other has been answered for [RetryFor]. A call may
 // therefore run twice.
 func (s *Set) AskWithRetries(ctx context.Context, who []*node.Voter, nodes []int, again func(*node.Answer) bool, callFor func(i int) backend.Call) ([]node.Answer, error) {
 	answers, err := s.AskOf(ctx, who, nodes, callFor)
@@ -102,10 +102,10 @@ func (s *Set) AskWithRetries(ctx context.Context, who []*node.Voter, nodes []int
 		if open = slices.DeleteFunc(open, func(i int) bool { return !again(&answers[i]) }); len(open) < before {
 			stuck = now
 		}
-		if len(open) == 0 || now-stuck >= HandPatience {
+		if len(open) == 0 || now-stuck >= RetryFor {
 			return answers, nil
 		}
-		if err := s.Sleep(ctx, HandPatience/20, nil); err != nil {
+		if err := s.Sleep(ctx, RetryFor/20, nil); err != nil {
 			return nil, err
 		}
 		next, err := s.AskOf(ctx, who, open, callFor)

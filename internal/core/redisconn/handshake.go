@@ -74,7 +74,7 @@ func (d *Dialer) open(ctx context.Context, timeout time.Duration) (*socket, erro
 	case diag.IsTimeout(err) && opt.TLSConfig != nil:
 		return nil, &diag.Hinted{Err: err, Do: "check whether the server hangs, is unreachable, or speaks no TLS on its port (then give its TLS port, or use redis://)"}
 	}
-	return nil, noServer(diag.Nameless(err))
+	return nil, noServer(diag.ExplainMissingSAN(err))
 }
 
 // encrypt runs the handshake of TLS.

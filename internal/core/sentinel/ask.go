@@ -49,7 +49,7 @@ func (w *Redis) Listen(ctx context.Context, addr string, timeout time.Duration) 
 }
 
 // Ask asks over the connection that it kept, and over a new one if the sentinel has closed that.
-func (w *Redis) Ask(ctx context.Context, addr, name string, timeout time.Duration) (said Said, err error) {
+func (w *Redis) Ask(ctx context.Context, addr, name string, timeout time.Duration) (said Report, err error) {
 	conn := w.take(addr)
 	if conn != nil {
 		if said, err = w.askOn(ctx, conn, addr, name); err == nil || diag.IsTimeout(err) {
@@ -72,7 +72,7 @@ func (w *Redis) take(addr string) *redisconn.Client {
 }
 
 // askOn asks on a connection, and keeps that if the sentinel knows the group. Else a new one may lead to another.
-func (w *Redis) askOn(ctx context.Context, conn *redisconn.Client, addr, name string) (Said, error) {
+func (w *Redis) askOn(ctx context.Context, conn *redisconn.Client, addr, name string) (Report, error) {
 	said, err := askSentinel(ctx, conn, name)
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -99,7 +99,7 @@ var errUnread = errors.New("redlock: no reply")
 
 // askSentinel asks for the master's address as clients do, since during a failover
 // it is right before SENTINEL MASTER is, and for the rest of what counts.
-func askSentinel(ctx context.Context, conn *redisconn.Client, name string) (said Said, err error) {
+func askSentinel(ctx context.Context, conn *redisconn.Client, name string) (said Report, err error) {
 	id := redis.NewStringCmd(ctx, "sentinel", "myid")
 	addr := redis.NewStringSliceCmd(ctx, "sentinel", "get-master-addr-by-name", name)
 	master := redis.NewMapStringStringCmd(ctx, "sentinel", "master", name)
@@ -158,8 +158,8 @@ func pairs(v any) map[string]string {
 	return m
 }
 
-// TakeRights is what a user of a sentinel does who lacks some.
-const TakeRights = "give the sentinel's user the rights that redlock acl --sentinel prints"
+// RightsAdvice is what a user of a sentinel does who lacks some.
+const RightsAdvice = "give the sentinel's user the rights that redlock acl --sentinel prints"
 
 // howSentinelPassword says where the sentinels' password is given.
 const howSentinelPassword = " (SentinelPassword, or REDLOCK_SENTINEL_PASSWORD for the command)"
@@ -172,12 +172,12 @@ func Refusal(err error) error {
 	for _, rule := range [...]struct{ word, do string }{
 		{"WRONGPASS", "give the sentinels' own user and password" + howSentinelPassword},
 		{"NOAUTH", "the sentinel wants a password of its own; give it" + howSentinelPassword},
-		{"NOPERM", TakeRights},
+		{"NOPERM", RightsAdvice},
 		{"invalid password", "give the sentinels' own password" + howSentinelPassword},
 		{"without any password configured", "the sentinel has no password; leave SentinelPassword out"},
 		{"Unknown sentinel subcommand", "sentinels of Redis 6.2 or newer are needed, which know who they are; start such ones, also in front of older servers"},
-		{"unknown command 'auth'", diag.TakeCommand},
-		{"unknown command `auth`", diag.TakeCommand},
+		{"unknown command 'auth'", diag.CommandAdvice},
+		{"unknown command `auth`", diag.CommandAdvice},
 		{"unknown command", "this is no sentinel; give the addresses of the sentinels, usually on port 26379"},
 	} {
 		if strings.Contains(err.Error(), rule.word) {

@@ -49,7 +49,7 @@ func newKept(conn backend.Conn, shown time.Time) *keptConn {
 }
 
 // Ask connects anew, and says which server answers.
-func (e *endpoint) Ask(ctx context.Context, _, _ string, timeout time.Duration) (said Said, err error) {
+func (e *endpoint) Ask(ctx context.Context, _, _ string, timeout time.Duration) (said Report, err error) {
 	conn, r, err := e.identify(ctx, timeout)
 	if err != nil {
 		return said, err
@@ -60,7 +60,7 @@ func (e *endpoint) Ask(ctx context.Context, _, _ string, timeout time.Duration) 
 	}
 	if err != nil {
 		conn.Close()
-		return Said{}, err
+		return Report{}, err
 	}
 	e.keep(said.Master, conn)
 	return said, nil
@@ -85,7 +85,7 @@ func (e *endpoint) identify(ctx context.Context, timeout time.Duration) (backend
 func identity(r *backend.Reply) string { return cmp.Or(r.Facts.RunID, r.Replid, node.HiddenReplid) }
 
 // ReadIdentity makes of a server what a sentinel would say of it.
-func ReadIdentity(r *backend.Reply) (said Said, err error) {
+func ReadIdentity(r *backend.Reply) (said Report, err error) {
 	switch {
 	case r.Code != backend.OK || r.Facts == nil:
 		return said, diag.Explain(r.Err)
@@ -95,7 +95,7 @@ func ReadIdentity(r *backend.Reply) (said Said, err error) {
 		return said, fmt.Errorf("a replica was not heard of for %v, and may have been promoted in its place; "+
 			"the vote is back with the replica, or when the server has given it up (repl-timeout)", r.Facts.Silence)
 	}
-	return Said{Known: true, Master: identity(r), Age: clock.Longest}, nil
+	return Report{Known: true, Master: identity(r), Age: clock.Longest}, nil
 }
 
 // keep has the newest connection to a server, and lets go of those that nobody asks for.

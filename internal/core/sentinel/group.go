@@ -28,7 +28,7 @@ type Group struct {
 // Wire is how sentinels and masters are reached: go-redis, or a test's. Each request has the timeout.
 type Wire interface {
 	// Ask asks the sentinel at addr for the group. One question is out to an address at a time.
-	Ask(ctx context.Context, addr, name string, timeout time.Duration) (Said, error)
+	Ask(ctx context.Context, addr, name string, timeout time.Duration) (Report, error)
 	// Listen hears of switches from the sentinel at addr.
 	Listen(ctx context.Context, addr string, timeout time.Duration) (backend.Subscription, error)
 	// Dial connects to the master at addr.

@@ -12,8 +12,8 @@ import (
 	"github.com/redlock-go/redlock/internal/core/node"
 )
 
-// Said is what one sentinel says of a group.
-type Said struct {
+// Report is what one sentinel says of a group.
+type Report struct {
 	ID     string        // its own
 	Known  bool          // it monitors a master of that name
 	Master string        // the master's address
@@ -30,7 +30,7 @@ type View struct {
 	given int // addresses that the user gave
 
 	ids    map[string]bool // that answered, or were named
-	said   map[string]Said
+	said   map[string]Report
 	addrs  []string // that were named, bounded
 	late   bool     // one of them might have answered with more time
 	failed []diag.Server
@@ -39,12 +39,12 @@ type View struct {
 
 // NewView is one for which no sentinel was heard yet.
 func NewView(name string, given int) *View {
-	return &View{name: name, given: given, ids: make(map[string]bool), said: make(map[string]Said)}
+	return &View{name: name, given: given, ids: make(map[string]bool), said: make(map[string]Report)}
 }
 
 // Learn takes one sentinel's answer. One that is reached under two addresses
 // counts once.
-func (v *View) Learn(addr string, s Said) {
+func (v *View) Learn(addr string, s Report) {
 	if s.ID == "" {
 		s.ID = addr
 	}
@@ -118,9 +118,9 @@ func (v *View) Master() (node.MasterInfo, bool) {
 	return best, best.Addr != ""
 }
 
-// Unsettled says why no master has a majority, and what to do. Refusals are
+// NoMajorityError says why no master has a majority, and what to do. Refusals are
 // configuration where a majority is not possible without who refused.
-func (v *View) Unsettled() error {
+func (v *View) NoMajorityError() error {
 	size := v.size()
 	need := size/2 + 1
 	conf := v.conf[0]

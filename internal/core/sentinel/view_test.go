@@ -11,8 +11,8 @@ import (
 )
 
 func TestSentinelViewNeedsAMajorityOfTheConfigured(t *testing.T) {
-	say := func(id, master string, epoch int64, others ...string) Said {
-		return Said{ID: id, Known: true, Master: master, Epoch: epoch, others: others}
+	say := func(id, master string, epoch int64, others ...string) Report {
+		return Report{ID: id, Known: true, Master: master, Epoch: epoch, others: others}
 	}
 	v := NewView("g", 1)
 	v.Learn("h1:1", say("a", "m:1", 1, "b", "c"))
@@ -29,8 +29,8 @@ func TestSentinelViewNeedsAMajorityOfTheConfigured(t *testing.T) {
 	v = NewView("g", 3)
 	v.Learn("h1:1", say("a", "m:1", 1))
 	v.Learn("h2:1", say("b", "m:2", 2))
-	require.ErrorContains(t, v.Unsettled(), "different masters")
-	require.NotErrorIs(t, v.Unsettled(), diag.ErrConfig)
+	require.ErrorContains(t, v.NoMajorityError(), "different masters")
+	require.NotErrorIs(t, v.NoMajorityError(), diag.ErrConfig)
 }
 
 // Sentinels of Redis 6.0 have no id.

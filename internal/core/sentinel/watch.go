@@ -65,7 +65,7 @@ func (w *Watch) Dial(ctx context.Context, timeout time.Duration) (backend.Conn, 
 	}
 	conn, err := w.wire.Dial(ctx, m.Addr, timeout)
 	if err != nil {
-		return nil, diag.Announced("master "+m.Addr, "as the sentinels name it", "monitor it under an address that clients reach, which its replicas have to announce too (replica-announce-ip)", err)
+		return nil, diag.ExplainAnnounced("master "+m.Addr, "as the sentinels name it", "monitor it under an address that clients reach, which its replicas have to announce too (replica-announce-ip)", err)
 	}
 	return conn, nil
 }
@@ -161,7 +161,7 @@ func (w *Watch) stopPolling() bool {
 // sentinelAnswer is what one sentinel answered.
 type sentinelAnswer struct {
 	addr string
-	said Said
+	said Report
 	err  error
 }
 
@@ -240,7 +240,7 @@ func (w *Watch) unsettled(view *View) error {
 			return only.Err // there is nobody else to speak of
 		}
 	}
-	return view.Unsettled()
+	return view.NoMajorityError()
 }
 
 // listen subscribes at those of the sentinels that it does not hear yet.
@@ -291,8 +291,8 @@ func (w *Watch) record(addr string, subscription backend.Subscription) bool {
 	return !w.closed
 }
 
-// Hears returns how many sentinels would tell of a switch.
-func (w *Watch) Hears() (n int) {
+// SubscriptionCount returns how many sentinels would tell of a switch.
+func (w *Watch) SubscriptionCount() (n int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, subscription := range w.subscriptions {
@@ -303,8 +303,8 @@ func (w *Watch) Hears() (n int) {
 	return n
 }
 
-// Deaf reports whether one of the given sentinels does not let us hear of switches. err is why one could not be asked.
-func (w *Watch) Deaf() (deaf bool, err error) {
+// CheckSubscribe reports whether one of the given sentinels does not let us hear of switches. err is why one could not be asked.
+func (w *Watch) CheckSubscribe() (deaf bool, err error) {
 	if w.g.Endpoint != nil {
 		return false, nil
 	}
@@ -320,7 +320,7 @@ func (w *Watch) Deaf() (deaf bool, err error) {
 	}
 	for range w.g.Addrs {
 		why := <-failures
-		if e, ok := errors.AsType[*diag.Config](Refusal(why)); ok && e.Rule == TakeRights {
+		if e, ok := errors.AsType[*diag.Config](Refusal(why)); ok && e.Rule == RightsAdvice {
 			deaf = true
 		} else if why != nil {
 			err = Refusal(why)
@@ -358,10 +358,10 @@ func (w *Watch) Close() {
 // Wait returns when what Close has ended is over.
 func (w *Watch) Wait() { w.asked.Wait() }
 
-// RetiredMaster reads what the server says of itself at an old master's address, which
+// IsRetiredMaster reads what the server says of itself at an old master's address, which
 // may be the one that is followed, again. After a restart, or on another machine, it is
 // not the one that granted, and does not speak for it.
-func RetiredMaster(r *backend.Reply, old node.OldMaster, follows string) bool {
+func IsRetiredMaster(r *backend.Reply, old node.OldMaster, follows string) bool {
 	if r.Code != backend.OK || r.Facts == nil || r.Master && old.Addr != follows {
 		return false
 	}
@@ -380,7 +380,7 @@ func (w *Watch) Retired(ctx context.Context, old node.OldMaster, timeout time.Du
 		return false
 	}
 	follows, open := w.follows()
-	return open && RetiredMaster(&r[0], old, follows)
+	return open && IsRetiredMaster(&r[0], old, follows)
 }
 
 // NewWatch returns the watch of a group, with a voter that dials through it. holds reports whether the Locker holds leases.

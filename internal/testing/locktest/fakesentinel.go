@@ -28,15 +28,15 @@ func (d LaggingDialer) Lag() time.Duration { return d.By }
 type FakeGroup struct {
 	Mems []*memnode.Node
 	Mu   sync.Mutex
-	said []sentinel.Said // per sentinel; one without id is out of reach
-	from []time.Time     // …and since when it has this master
+	said []sentinel.Report // per sentinel; one without id is out of reach
+	from []time.Time       // …and since when it has this master
 	asks int
 	Slow time.Duration // to connect to a master
 }
 
 // NewFakeGroup makes a group of the servers. Names says which is the master.
 func NewFakeGroup(mems []*memnode.Node) *FakeGroup {
-	return &FakeGroup{Mems: mems, said: make([]sentinel.Said, 3), from: make([]time.Time, 3)}
+	return &FakeGroup{Mems: mems, said: make([]sentinel.Report, 3), from: make([]time.Time, 3)}
 }
 
 // Names lets the given sentinels, or all, name a master, as if they had it for long.
@@ -47,7 +47,7 @@ func (f *FakeGroup) Names(mem int, epoch int64, sentinels ...int) *FakeGroup {
 	f.Mu.Lock()
 	defer f.Mu.Unlock()
 	for _, i := range sentinels {
-		f.said[i] = sentinel.Said{ID: FakeAddr(i), Known: true, Master: FakeAddr(mem), Epoch: epoch}
+		f.said[i] = sentinel.Report{ID: FakeAddr(i), Known: true, Master: FakeAddr(mem), Epoch: epoch}
 		f.from[i] = time.Now().Add(-time.Hour)
 	}
 	return f
@@ -68,12 +68,12 @@ func (f *FakeGroup) Cut(sentinels ...int) {
 	f.Mu.Lock()
 	defer f.Mu.Unlock()
 	for _, i := range sentinels {
-		f.said[i] = sentinel.Said{}
+		f.said[i] = sentinel.Report{}
 	}
 }
 
 // Ask returns what a sentinel says.
-func (f *FakeGroup) Ask(_ context.Context, addr, _ string, _ time.Duration) (sentinel.Said, error) {
+func (f *FakeGroup) Ask(_ context.Context, addr, _ string, _ time.Duration) (sentinel.Report, error) {
 	f.Mu.Lock()
 	defer f.Mu.Unlock()
 	f.asks++
@@ -81,7 +81,7 @@ func (f *FakeGroup) Ask(_ context.Context, addr, _ string, _ time.Duration) (sen
 		s.Age = time.Since(f.from[fakeIndex(addr)])
 		return s, nil
 	}
-	return sentinel.Said{}, errors.New("connection refused")
+	return sentinel.Report{}, errors.New("connection refused")
 }
 
 // Asked returns how often the sentinels were asked.

@@ -72,7 +72,7 @@ func LinesOf(l *redlock.Locker) waitingLines {
 // the calls to a node.
 func StopListWatch(lockers ...*redlock.Locker) {
 	for _, l := range lockers {
-		peek[nodeset.Lists](l, "lists").Quiet = true
+		peek[nodeset.Lists](l, "lists").Stopped = true
 	}
 }
 

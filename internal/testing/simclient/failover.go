@@ -93,7 +93,7 @@ func (c *simClient) look(i int, then func(error)) {
 				return
 			}
 			addr := fmt.Sprint("sentinel", k)
-			view.Learn(addr, sentinel.Said{ID: addr, Known: true, Master: strconv.Itoa(server), Epoch: epoch, Age: age})
+			view.Learn(addr, sentinel.Report{ID: addr, Known: true, Master: strconv.Itoa(server), Epoch: epoch, Age: age})
 			if m, ok := view.Master(); ok {
 				end(m, nil)
 			}
@@ -101,7 +101,7 @@ func (c *simClient) look(i int, then func(error)) {
 	}
 	c.after(simTimeout, func() {
 		if !over {
-			end(node.MasterInfo{}, view.Unsettled())
+			end(node.MasterInfo{}, view.NoMajorityError())
 		}
 	})
 }
@@ -163,7 +163,7 @@ func (c *simClient) inquire(i int) {
 				return
 			}
 			c.g.Carry(c.id, func() {
-				retired := sentinel.RetiredMaster(&r[0], old, c.watches[i].follow.Now.Addr)
+				retired := sentinel.IsRetiredMaster(&r[0], old, c.watches[i].follow.Now.Addr)
 				if retired && !over {
 					c.g.sometimes["heard that an old master is none any more"]++
 				}
@@ -407,7 +407,7 @@ func (c *simClient) lookUp(i int, then func(cluster.BucketOwner, error)) {
 			if err := view.Learn(fmt.Sprint("10.0.0.1:", 1+k), clusterNodesOf(k, server, epoch)); err != nil {
 				panic(err)
 			}
-			if !view.Settled() {
+			if !view.HasMajority() {
 				return
 			}
 			over = true

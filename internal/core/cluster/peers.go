@@ -32,10 +32,10 @@ func (v *View) list(fields []string, addr string, epoch int64) {
 	v.listed[listing{fields[0], addr, strings.Trim(fields[3], "-"), epoch, strings.Join(fields[8:], " ")}] = true
 }
 
-// Bystanders returns the addresses of the servers, but for its owner, that may have been the master of bucket k under
+// PossibleMasters returns the addresses of the servers, but for its owner, that may have been the master of bucket k under
 // that epoch or a later one: masters that have no slots or still claim the bucket, their replicas, and the owner's.
 // "" stands for one without an address.
-func (v *View) Bystanders(k int, epoch int64) (addrs []string) {
+func (v *View) PossibleMasters(k int, epoch int64) (addrs []string) {
 	owner := v.Owners[k].ID
 	masters := map[string]bool{owner: true}
 	for l := range v.listed {
@@ -61,7 +61,7 @@ func (d *bucketDialer) Peers(_ context.Context, q node.Question, _ time.Duration
 		if err := f.refresh(came); err != nil {
 			return err
 		}
-		master, others = f.view.Owners[d.k].Addr, f.view.Bystanders(d.k, q.Epoch)
+		master, others = f.view.Owners[d.k].Addr, f.view.PossibleMasters(d.k, q.Epoch)
 		return nil
 	})
 	if err != nil || master == "" || len(others) > MaxAddrs || slices.Contains(others, "") {

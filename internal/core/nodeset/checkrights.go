@@ -46,12 +46,12 @@ func (s *Set) checkRights(ctx context.Context, reports []Report, nodes []int) {
 					r.checkWilling(why)
 					continue
 				}
-				r.add(Problem, "the user may not "+strings.ReplaceAll(what, name, "…"), diag.TakeRights)
+				r.add(Problem, "the user may not "+strings.ReplaceAll(what, name, "…"), diag.RightsAdvice)
 			}
 		}
 		open := [...]error{tried[i].Err, written[i].Err, killed[i].Err, s.checkSubscriptions(ctx, r, i, backend.ChannelPrefix+name)}
 		if diag.LacksRight(tried[i].Err) {
-			what, do := diag.Advice(tried[i].Err, diag.TakeRights)
+			what, do := diag.Advice(tried[i].Err, diag.RightsAdvice)
 			r.add(Problem, what, do)
 			open[0] = nil
 		}
@@ -66,7 +66,7 @@ func (s *Set) checkRights(ctx context.Context, reports []Report, nodes []int) {
 			refusal, open[2] = killed[i].Err, nil
 		}
 		if refusal != nil {
-			_, do := diag.Advice(diag.Explain(refusal), diag.TakeRights)
+			_, do := diag.Advice(diag.Explain(refusal), diag.RightsAdvice)
 			r.add(Warning, "CLIENT KILL, CLIENT ID or CLIENT INFO is refused, so what a hung node still holds of ours is cleaned up by repeated deletes instead", do)
 		}
 		if why := cmp.Or(open[:]...); why != nil {
@@ -78,8 +78,8 @@ func (s *Set) checkRights(ctx context.Context, reports []Report, nodes []int) {
 // checkSubscriptions tries SUBSCRIBE on node i and on its sentinels. It returns why it could not.
 func (s *Set) checkSubscriptions(ctx context.Context, r *Report, i int, channel string) error {
 	if w, ok := s.Voters[i].Dialer().(*sentinel.Watch); ok {
-		if deaf, err := w.Deaf(); deaf {
-			r.add(Warning, "SUBSCRIBE is refused by a sentinel, so a switch of masters may be heard of a second later", sentinel.TakeRights)
+		if deaf, err := w.CheckSubscribe(); deaf {
+			r.add(Warning, "SUBSCRIBE is refused by a sentinel, so a switch of masters may be heard of a second later", sentinel.RightsAdvice)
 		} else if err != nil {
 			r.unchecked(ctx, "the user's rights on a sentinel", err)
 		}
@@ -96,7 +96,7 @@ func (s *Set) checkSubscriptions(ctx context.Context, r *Report, i int, channel 
 	if err = diag.Explain(err); !diag.LacksRight(err) {
 		return err
 	}
-	_, do := diag.Advice(err, diag.TakeRights)
+	_, do := diag.Advice(err, diag.RightsAdvice)
 	r.add(Warning, "SUBSCRIBE is refused, so who waits is not woken and polls", do)
 	return nil
 }

@@ -30,7 +30,7 @@ func (s *Set) checkLists(ctx context.Context, reports []Report, hellos []node.An
 	for s.mayDiffer() {
 		own := s.meetNodes(ctx)
 		if own.refused != nil {
-			reports[0].add(Info, "whether other clients vote on the same servers is not known: the user may not use "+s.Deployment.ListsKey, diag.TakeRights)
+			reports[0].add(Info, "whether other clients vote on the same servers is not known: the user may not use "+s.Deployment.ListsKey, diag.RightsAdvice)
 			return
 		}
 		open := false
