@@ -71,3 +71,16 @@ func TestGoDocCitesNoNumbers(t *testing.T) {
 		require.Empty(t, citation.FindAllString(goCommand(t, "doc", "-all", folder), -1), folder)
 	}
 }
+
+// otelredlock and promredlock use only the public API, so they cannot share this function. Dashboards rely on
+// both reporting the same outcomes.
+func TestMetricsPackagesHaveTheSameOutcomes(t *testing.T) {
+	outcome := func(folder string) string {
+		text, err := os.ReadFile(filepath.Join(folder, "words.go"))
+		require.NoError(t, err)
+		function := regexp.MustCompile(`(?ms)^func outcome\(.*?^}`).FindString(string(text))
+		require.Contains(t, function, `"no_quorum"`, folder)
+		return strings.Join(strings.Fields(regexp.MustCompile(`//.*`).ReplaceAllString(function, "")), " ")
+	}
+	require.Equal(t, outcome("promredlock"), outcome("otelredlock"))
+}
