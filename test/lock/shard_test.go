@@ -108,6 +108,32 @@ func TestShardedLooksAtAllGroups(t *testing.T) {
 	})
 }
 
+func TestShardedFindsAJobAndAHolderInTheirGroup(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx := t.Context()
+		s := redlock.Shard(groupsOver(t, locktest.MemNodes(3))...)
+		require.NoError(t, s.Init(ctx))
+		for i := range 9 { // enough names to reach every group
+			name := fmt.Sprint("job", i)
+			require.NoError(t, s.Do(ctx, name, func(context.Context) error { return nil }, redlock.WithOncePer(time.Hour)))
+			run, err := s.LastRun(ctx, name)
+			require.NoError(t, err)
+			require.NotNil(t, run)
+			job, err := s.Job(ctx, name)
+			require.NoError(t, err)
+			require.Len(t, job.Runs, 1)
+			_, err = s.Reset(ctx, name)
+			require.NoError(t, err)
+
+			lease, err := s.TryAcquire(ctx, name, redlock.WithOncePer(time.Hour))
+			require.NoError(t, err, "Reset has ended the period")
+			require.NoError(t, s.AskFor(ctx, name))
+			<-lease.Wanted()
+			require.NoError(t, lease.Release(ctx))
+		}
+	})
+}
+
 // ticketsOf returns tickets of one group for names of all groups. With strip they name no group, as older versions'.
 func ticketsOf(t *testing.T, group *redlock.Locker, strip bool) (tickets []string) {
 	t.Helper()

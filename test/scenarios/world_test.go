@@ -2,7 +2,6 @@ package scenarios
 
 import (
 	"context"
-	"fmt"
 	"log/slog"
 	"os"
 	"sync"
@@ -29,10 +28,7 @@ type world struct {
 // newWorld makes n nodes, sealed for the clients that will come with opts.
 func newWorld(t *testing.T, n int, opts ...redlock.Option) *world {
 	t.Helper()
-	w := &world{t: t}
-	for i := range n {
-		w.nodes = append(w.nodes, memnode.New(fmt.Sprintf("mem%d", i), nil))
-	}
+	w := &world{t: t, nodes: locktest.MemNodes(n)}
 	w.client(opts...).init()
 	return w
 }
