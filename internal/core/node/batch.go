@@ -27,134 +27,134 @@ type Batch struct {
 	Replies []backend.Reply // for the shell to fill
 	Out     []*Call         // the callers' calls, one for each of Calls from outAt on
 
-	sentAt  clock.Instant
-	greets  bool          // it is the connection check of a new connection, and nothing else
-	hello   bool          // Calls[0] is a connection check
-	settles bool          // it has the pipeline's kills and owed deletes
-	debts   []*owedDelete // those deletes, from debtsAt on
-	results []Result
+	sentAt     clock.Instant
+	isGreeting bool          // it is the connection check of a new connection, and nothing else
+	hello      bool          // Calls[0] is a connection check
+	cleansUp   bool          // it has the pipeline's kills and owed deletes
+	owed       []*owedDelete // those deletes, from debtsAt on
+	results    []Result
 
-	debtsAt, outAt  int
+	owedAt, outAt   int
 	sealAt, checkAt int // -1 without
 }
 
 // newBatch returns an empty batch.
-func (l *Pipeline) newBatch() *Batch {
-	if len(l.spare) == 0 {
+func (p *Pipeline) newBatch() *Batch {
+	if len(p.spare) == 0 {
 		return &Batch{sealAt: -1, checkAt: -1}
 	}
-	b := l.spare[len(l.spare)-1]
-	l.spare = l.spare[:len(l.spare)-1]
+	b := p.spare[len(p.spare)-1]
+	p.spare = p.spare[:len(p.spare)-1]
 	return b
 }
 
 // recycle takes a batch back whose results are delivered.
-func (l *Pipeline) recycle(b *Batch) {
-	if len(l.spare) == spareBatches {
+func (p *Pipeline) recycle(b *Batch) {
+	if len(p.spare) == spareBatches {
 		return
 	}
 	clear(b.Calls) // keep no strings of old batches alive
 	clear(b.Replies)
 	clear(b.Out)
-	clear(b.debts)
+	clear(b.owed)
 	clear(b.results)
-	*b = Batch{Calls: b.Calls[:0], Replies: b.Replies[:0], Out: b.Out[:0], debts: b.debts[:0], results: b.results[:0], sealAt: -1, checkAt: -1}
-	l.spare = append(l.spare, b)
+	*b = Batch{Calls: b.Calls[:0], Replies: b.Replies[:0], Out: b.Out[:0], owed: b.owed[:0], results: b.results[:0], sealAt: -1, checkAt: -1}
+	p.spare = append(p.spare, b)
 }
 
 // send puts a batch in flight.
-func (l *Pipeline) send(b *Batch, now clock.Moment) Step {
+func (p *Pipeline) send(b *Batch, now clock.Moment) Step {
 	b.Replies = slices.Grow(b.Replies, len(b.Calls))[:len(b.Calls)]
 	b.sentAt = now.Instant
-	l.out = append(l.out, b)
-	l.inFlight += len(b.Out)
+	p.out = append(p.out, b)
+	p.inFlight += len(b.Out)
 	return Step{Want: WantSend, Batch: b}
 }
 
 // isNear reports whether the link is so short that one batch is in flight at a time.
-func (l *Pipeline) isNear() bool { return l.n.rtt.least() <= NearLink }
+func (p *Pipeline) isNear() bool { return p.n.rtt.least() <= NearLink }
 
 // hasRoom reports whether another batch may be sent now.
-func (l *Pipeline) hasRoom() bool {
-	return len(l.out) == 0 || !l.isNear() && len(l.out) < backend.MaxBatches && l.inFlight < maxInFlight
+func (p *Pipeline) hasRoom() bool {
+	return len(p.out) == 0 || !p.isNear() && len(p.out) < backend.MaxBatches && p.inFlight < maxInFlight
 }
 
 // nextBatch returns the next step of an open pipeline.
-func (l *Pipeline) nextBatch(now clock.Moment) Step {
-	n := l.n
-	if n.isInquiryDue(now) && !l.closing {
+func (p *Pipeline) nextBatch(now clock.Moment) Step {
+	n := p.n
+	if n.isInquiryDue(now) && !p.closing {
 		return n.beginInquiry()
 	}
-	if !l.hasRoom() {
+	if !p.hasRoom() {
 		return Step{}
 	}
-	looks, seals := n.Deployment.looksAt(n.SealIndex), n.wantsSeal(now)
-	begins := l.fresh && (l.checked == clock.Instant{} || len(l.lost)+len(l.owed.of) > 0)
+	observes, seals := n.Deployment.shouldObserve(n.SealIndex), n.wantsSeal(now)
+	opens := p.fresh && (p.checked == clock.Instant{} || len(p.lost)+len(p.owed.of) > 0)
 	switch {
-	case len(l.queue) == 0 && !seals && !begins && (!looks || len(l.out) > 0):
-		l.fresh = false
+	case len(p.queue) == 0 && !seals && !opens && (!observes || len(p.out) > 0):
+		p.fresh = false
 		return Step{}
-	case l.isConfirmDue(now):
-		l.confirming, l.confirmAt = true, now.Mono+n.confirmEvery()
+	case p.isConfirmDue(now):
+		p.confirming, p.confirmAt = true, now.Mono+n.confirmEvery()
 		return Step{Want: WantConfirm}
-	case n.isUnconfirmed(now) && !l.closing: // at Close a release goes out anyway, and no vote counts
+	case n.mustAwaitConfirmation(now) && !p.closing: // at Close a release goes out anyway, and no vote counts
 		return Step{}
 	}
-	b := l.newBatch()
-	if l.checked == (clock.Instant{}) || now.Since(l.checked) > factsAge {
-		l.addHello(b, now)
+	b := p.newBatch()
+	if p.checked == (clock.Instant{}) || now.Since(p.checked) > factsAge {
+		p.addHello(b, now)
 	}
-	if !l.settling && (len(l.queue) > 0 || l.fresh) {
-		l.addOwed(b, now)
+	if !p.cleaningUp && (len(p.queue) > 0 || p.fresh) {
+		p.addOwed(b, now)
 	}
-	l.fresh = false
-	votes, cancelled := l.addWaiting(b, now)
+	p.fresh = false
+	votes, cancelled := p.addWaiting(b, now)
 	if seals {
 		b.sealAt, b.Calls = len(b.Calls), append(b.Calls, n.beginSeal(now))
 	}
-	if votes || looks {
+	if votes || observes {
 		b.checkAt, b.Calls = len(b.Calls), append(b.Calls, n.closingCheck(b.hello))
 	}
 	if len(b.Calls) == 0 {
-		l.recycle(b)
+		p.recycle(b)
 		return Step{Cancelled: cancelled}
 	}
-	step := l.send(b, now)
+	step := p.send(b, now)
 	step.Cancelled = cancelled
 	return step
 }
 
 // addWaiting moves calls from the queue into a batch. It returns whether one of them needs the closing check, and
 // the answers to those that need no sending any more.
-func (l *Pipeline) addWaiting(b *Batch, now clock.Moment) (check bool, cancelled []Result) {
-	abstains := l.n.QuarantineAnswer(now) // known only since the calls were queued
+func (p *Pipeline) addWaiting(b *Batch, now clock.Moment) (check bool, cancelled []Result) {
+	quarantined := p.n.QuarantineAnswer(now) // known only since the calls were queued
 	taken := 0
 	b.outAt = len(b.Calls)
-	for _, c := range l.queue {
+	for _, c := range p.queue {
 		if len(b.Out) == maxBatch {
 			break
 		}
 		taken++
 		switch {
-		case c.Op == backend.Acquire && abstains != nil:
-			cancelled = append(cancelled, Result{c, *abstains})
-		case !l.needless(c):
-			check = l.add(b, c, now) || check
+		case c.Op == backend.Acquire && quarantined != nil:
+			cancelled = append(cancelled, Result{c, *quarantined})
+		case !p.isNeedless(c):
+			check = p.add(b, c, now) || check
 		case c.Op == backend.Release:
 			cancelled = append(cancelled, Result{c, Answer{Code: backend.Gone}})
 		default:
 			cancelled = append(cancelled, Result{c, Answer{Vote: vote.Failed, Err: ErrCancelled}})
 		}
 	}
-	l.queue, l.ahead = slices.Delete(l.queue, 0, taken), max(0, l.ahead-taken)
+	p.queue, p.requeued = slices.Delete(p.queue, 0, taken), max(0, p.requeued-taken)
 	return check, cancelled
 }
 
 // ErrCancelled is a call that was not sent because its attempt or lease was over by then.
 var ErrCancelled = errors.New("not sent: the attempt had already ended")
 
-// needless says that a call must not, or need not, go out any more.
-func (l *Pipeline) needless(c *Call) bool {
+// isNeedless says that a call must not, or need not, go out any more.
+func (p *Pipeline) isNeedless(c *Call) bool {
 	switch {
 	case c.Token == nil:
 		return false
@@ -163,18 +163,18 @@ func (l *Pipeline) needless(c *Call) bool {
 	case c.Op == backend.Acquire || c.Op == backend.Extend || c.Op == backend.Raise || c.Op == backend.Ticket:
 		return c.Token.Ended.Load() // promise P8, at the last moment before the bytes go out
 	case c.Op == backend.Release && c.Undo:
-		return !c.Token.Sent[l.n.Index]
+		return !c.Token.Sent[p.n.Index]
 	}
 	return false
 }
 
 // add puts a call into the batch and says whether it wants the closing check.
-func (l *Pipeline) add(b *Batch, c *Call, now clock.Moment) (check bool) {
+func (p *Pipeline) add(b *Batch, c *Call, now clock.Moment) (check bool) {
 	b.Out = append(b.Out, c)
 	if c.Own != nil {
 		b.Calls = append(b.Calls, *c.Own)
 		k := &b.Calls[len(b.Calls)-1]
-		l.n.AddTermAndOrigin(k, now.Instant)
+		p.n.AddTermAndOrigin(k, now.Instant)
 		k.Resumes = c.resumes
 		return c.Op == backend.Check || c.Op == backend.Try || c.Op == backend.Record || c.Op == backend.Ticket
 	}
@@ -187,15 +187,15 @@ func (l *Pipeline) add(b *Batch, c *Call, now clock.Moment) (check bool) {
 			k.ClaimKey = backend.ClaimPrefix + t.Key
 		}
 		if t.Redeems != nil {
-			k = l.n.Deployment.takeCall(t, c.TTL)
+			k = p.n.Deployment.takeCall(t, c.TTL)
 		}
 		if t.Proposal != nil {
-			l.n.fence(&k, t, now.Instant)
+			p.n.addFence(&k, t, now.Instant)
 		}
 		if turn := t.Turn; turn != nil {
 			k.Queue = backend.Queue{QueueKey: t.QueueKey, EndsKey: t.EndsKey, InTurn: true, Who: turn.Who, Number: turn.Number}
 		}
-		t.Sent[l.n.Index] = true
+		t.Sent[p.n.Index] = true
 		check = true
 	case backend.Raise:
 		f := t.Proposal
@@ -206,8 +206,8 @@ func (l *Pipeline) add(b *Batch, c *Call, now clock.Moment) (check bool) {
 		if t.OnlyMine && !c.Refills {
 			k.MarkKey = t.Key
 		}
-		k.NotAfter = l.n.stamp(now.Instant)
-		t.Sent[l.n.Index] = true
+		k.NotAfter = p.n.notAfter(now.Instant)
+		t.Sent[p.n.Index] = true
 		check = true
 	case backend.Release:
 		k.KeepFor = t.keepFor(now.Mono)
@@ -215,7 +215,7 @@ func (l *Pipeline) add(b *Batch, c *Call, now clock.Moment) (check bool) {
 			k.WakeKey = t.WakeKey // the undoing of a failed attempt wakes nobody, and heeds no queue
 			k.QueueKey, k.EndsKey, k.MarkerKey = t.QueueKey, t.EndsKey, t.CrashKey
 		}
-		if restore := l.n.Deployment.restoreCall(t); restore != nil {
+		if restore := p.n.Deployment.restoreCall(t); restore != nil {
 			k = *restore
 		}
 	case OpRecheck:

@@ -13,21 +13,21 @@ import (
 // buckets is one vote that consists of several voters, as that of a Cluster does: each has a part of
 // the names, a bucket. What bears a name goes to the bucket of that name; what does not, to all.
 type buckets struct {
-	parts []*Voter
-	at    func(key string) int // which of them a key stands with
+	parts    []*Voter
+	bucketOf func(key string) int // which of them a key stands with
 }
 
 // NewBuckets returns a vote that consists of parts. at says which of them a key stands with. The vote itself never
 // dials d, which is for subscriptions.
-func NewBuckets(c Config, d backend.Dialer, source clock.Source, parts []*Voter, at func(key string) int) *Voter {
+func NewBuckets(c Config, d backend.Dialer, source clock.Source, parts []*Voter, bucketOf func(key string) int) *Voter {
 	v := NewVoter(c, d, source, Watcher{})
-	v.buckets = &buckets{parts, at}
+	v.buckets = &buckets{parts, bucketOf}
 	return v
 }
 
 // bucket is the voter that a key stands with.
 func (f *buckets) bucket(key string) *Voter {
-	return f.parts[f.at(key)]
+	return f.parts[f.bucketOf(key)]
 }
 
 func (f *buckets) submit(c *Call, now clock.Moment, inline bool) {

@@ -18,8 +18,8 @@ func TestAStampAfterAStandstill(t *testing.T) {
 	n := NewState(Config{Name: "node", Deployment: NewDeployment([]string{"node"}, seal.Strict, "lock:", time.Second), Timeout: patience})
 	now := clock.Instant{Mono: 3 * time.Second, Boot: 3 * time.Second, Wall: 3 * time.Second}
 	n.learnFacts(&backend.Facts{Time: 1_000_000}, clock.Instant{}, now) // read just now, perhaps
-	require.LessOrEqual(t, n.stamp(now), 1_000_000+2*patience.Microseconds())
-	require.GreaterOrEqual(t, n.stamp(now), 1_000_000+patience.Microseconds())
+	require.LessOrEqual(t, n.notAfter(now), 1_000_000+2*patience.Microseconds())
+	require.GreaterOrEqual(t, n.notAfter(now), 1_000_000+patience.Microseconds())
 }
 
 func TestTheRoundTripFollowsALinkThatChanges(t *testing.T) {

@@ -17,7 +17,7 @@ func TestNoVoteWithoutItsClosingCheck(t *testing.T) {
 	r.submit(first, acquire("y"))
 	b := r.sends(backend.Acquire, backend.Acquire, backend.Check)
 	b.Replies[0].Code = backend.OK
-	results := r.l.Replied(io.EOF, r.at())
+	results := r.p.Replied(io.EOF, r.at())
 	require.Equal(t, []*Call{first}, callsOf(results))
 	require.Equal(t, vote.Failed, results[0].Answer.Vote)
 }

@@ -26,19 +26,19 @@ type Deployment struct {
 	TryKey                          string // where nothing does
 	ListsKey                        string // where clients say by which list they vote
 
-	mu      sync.Mutex
-	sights  []sight       // what every node showed last
-	need    time.Duration // of our monotonic clock: who may be sealed is told by what was asked since
-	longer  time.Duration // …until when nodes abstain for leases that were longer than ours
-	runIDs  []string      // of the servers that are connected now
-	Groups  []int         // which places may be one server: the buckets of one Cluster; nil for none
-	Names   []string
-	foreign []foreignSeal
+	mu            sync.Mutex
+	observations  []observation // what every node showed last
+	freshAfter    time.Duration // of our monotonic clock: who may be sealed is told by what was asked since
+	quarantineEnd time.Duration // …until when nodes abstain for leases that were longer than ours
+	runIDs        []string      // of the servers that are connected now
+	Groups        []int         // which places may be one server: the buckets of one Cluster; nil for none
+	Names         []string
+	foreign       []foreignSeal
 
-	nForeign  atomic.Int32 // read without the lock on the hot path
-	unsettled atomic.Bool  // a node wants a seal, or bears a foreign one
-	byHand    atomic.Int32 // an Init or Reseal is at work: the pipelines leave sealing to it
-	wanted    atomic.Bool  // somebody asked for a lock: who only looks writes nothing
+	nForeign       atomic.Int32 // read without the lock on the hot path
+	needsAttention atomic.Bool  // a node wants a seal, or bears a foreign one
+	manualSeals    atomic.Int32 // an Init or Reseal is at work: the pipelines leave sealing to it
+	sealingEnabled atomic.Bool  // somebody asked for a lock: who only looks writes nothing
 }
 
 // NewDeployment is one that has asked no node yet.
@@ -47,8 +47,8 @@ func NewDeployment(names []string, mode, prefix string, maxTTL time.Duration) *D
 	d := &Deployment{
 		Mode: mode, N: n, MaxTTL: maxTTL, Quarantine: seal.Quarantine(maxTTL),
 		SealKey: backend.SealPrefix + prefix, QuarantineKey: backend.QuarantinePrefix + prefix, termKey: backend.TermPrefix + prefix, TryKey: backend.TryPrefix + prefix,
-		ListsKey: backend.ListsPrefix + prefix,
-		sights:   make([]sight, n), runIDs: make([]string, n), Names: names, foreign: make([]foreignSeal, n),
+		ListsKey:     backend.ListsPrefix + prefix,
+		observations: make([]observation, n), runIDs: make([]string, n), Names: names, foreign: make([]foreignSeal, n),
 	}
 	switch mode {
 	case seal.Strict:
@@ -61,19 +61,19 @@ func NewDeployment(names []string, mode, prefix string, maxTTL time.Duration) *D
 
 // EnableSealing says that somebody wants to lock: nodes may be sealed now.
 func (d *Deployment) EnableSealing() {
-	if !d.wanted.Load() {
-		d.wanted.Store(true)
+	if !d.sealingEnabled.Load() {
+		d.sealingEnabled.Store(true)
 	}
 }
 
 // IsSealingEnabled reports whether somebody has asked for a lock.
-func (d *Deployment) IsSealingEnabled() bool { return d.wanted.Load() }
+func (d *Deployment) IsSealingEnabled() bool { return d.sealingEnabled.Load() }
 
 // BeginManualSeal keeps the pipelines from sealing nodes, until EndByHand.
-func (d *Deployment) BeginManualSeal() { d.byHand.Add(1) }
+func (d *Deployment) BeginManualSeal() { d.manualSeals.Add(1) }
 
 // EndManualSeal ends a BeginByHand.
-func (d *Deployment) EndManualSeal() { d.byHand.Add(-1) }
+func (d *Deployment) EndManualSeal() { d.manualSeals.Add(-1) }
 
 // Spec is the seal that node i should bear.
 func (d *Deployment) Spec(db int) seal.Spec {
@@ -94,8 +94,8 @@ func (d *Deployment) RecordRunID(i int, runID string) error {
 	return nil
 }
 
-// part forgets the server behind node i, whose last connection is gone.
-func (d *Deployment) part(i int) {
+// forgetRunID forgets the server behind node i, whose last connection is gone.
+func (d *Deployment) forgetRunID(i int) {
 	d.mu.Lock()
 	d.runIDs[i] = ""
 	d.mu.Unlock()
@@ -105,7 +105,7 @@ func (d *Deployment) part(i int) {
 // is left over (see seal.LeftOver) costs the node's own vote.
 func (d *Deployment) RecordForeign(i int, spec seal.Spec, got seal.Seal, text string) error {
 	err := diag.Wrong("node "+d.Names[i], "", fmt.Sprintf("is sealed for another setting: it has %s, this client has %s; %s", got.Describe(text), spec, got.Advice(spec)))
-	d.setForeign(i, foreignSeal{err: err, ends: !got.IsLeftOver(spec), retired: got.Mode == seal.Retired && got.List == spec.List})
+	d.setForeign(i, foreignSeal{err: err, blocksAll: !got.IsLeftOver(spec), retired: got.Mode == seal.Retired && got.List == spec.List})
 	return err
 }
 
@@ -113,35 +113,35 @@ func (d *Deployment) RecordForeign(i int, spec seal.Spec, got seal.Seal, text st
 func (d *Deployment) setForeign(i int, f foreignSeal) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.notForeign(i)
-	if d.foreign[i] = f; f.ends {
+	d.clearForeign(i)
+	if d.foreign[i] = f; f.blocksAll {
 		d.nForeign.Add(1)
 	}
-	d.unsettled.Store(true)
+	d.needsAttention.Store(true)
 }
 
 // foreignSeal is a seal of another setting.
 type foreignSeal struct {
-	err     error // the ConfigError that it makes; nil for none
-	ends    bool  // no vote counts anywhere
-	retired bool  // the node was taken out of this list, which goes on with another in its place
-	lasts   bool  // it stands whatever the node shows later, and while the node is silent
+	err       error // the ConfigError that it makes; nil for none
+	blocksAll bool  // no vote counts anywhere
+	retired   bool  // the node was taken out of this list, which goes on with another in its place
+	permanent bool  // it stands whatever the node shows later, and while the node is silent
 }
 
-// rewritten records that node i bears another seal now.
-func (d *Deployment) rewritten(i int) {
+// forgetForeign records that node i bears another seal now.
+func (d *Deployment) forgetForeign(i int) {
 	d.mu.Lock()
-	d.notForeign(i)
+	d.clearForeign(i)
 	d.mu.Unlock()
 }
 
-// notForeign records that node i bears no foreign seal (any more), or cannot be asked
+// clearForeign records that node i bears no foreign seal (any more), or cannot be asked
 // for it. The mutex is held.
-func (d *Deployment) notForeign(i int) {
-	if d.foreign[i].lasts {
+func (d *Deployment) clearForeign(i int) {
+	if d.foreign[i].permanent {
 		return
 	}
-	if d.foreign[i].ends {
+	if d.foreign[i].blocksAll {
 		d.nForeign.Add(-1)
 	}
 	d.foreign[i] = foreignSeal{}
@@ -156,7 +156,7 @@ func (d *Deployment) ForeignError() error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, f := range d.foreign {
-		if f.ends {
+		if f.blocksAll {
 			return f.err
 		}
 	}
@@ -168,21 +168,21 @@ func (d *Deployment) ForeignError() error {
 func (d *Deployment) allowsRenewals() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return !slices.ContainsFunc(d.foreign, func(f foreignSeal) bool { return f.ends && !f.retired })
+	return !slices.ContainsFunc(d.foreign, func(f foreignSeal) bool { return f.blocksAll && !f.retired })
 }
 
 // ForeignNodes lists the nodes that bore such a seal when last asked, or one that would
 // be left over if this client's setting were in force, where most nodes do not say so.
 func (d *Deployment) ForeignNodes() []int {
-	if !d.unsettled.Load() {
+	if !d.needsAttention.Load() {
 		return nil
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	var nodes []int
-	ours := d.inForce()
+	ours := d.isInForce()
 	for i, f := range d.foreign {
-		if f.ends || f.err != nil && !ours {
+		if f.blocksAll || f.err != nil && !ours {
 			nodes = append(nodes, i)
 		}
 	}
@@ -191,12 +191,12 @@ func (d *Deployment) ForeignNodes() []int {
 
 // SealMismatch is the foreign seal that explains why a call failed, of those nodes.
 func (d *Deployment) SealMismatch() error {
-	if err := d.ForeignError(); err != nil || !d.unsettled.Load() {
+	if err := d.ForeignError(); err != nil || !d.needsAttention.Load() {
 		return err
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.inForce() {
+	if d.isInForce() {
 		return nil
 	}
 	for _, f := range d.foreign {

@@ -17,35 +17,35 @@ import (
 
 // eligibility is whether a node's answers count, as the closing check shows it.
 type eligibility struct {
-	ok          bool
-	vote        vote.Vote // when not ok
-	err         error
-	left        time.Duration
-	quarantined bool
-	foreign     bool
-	renews      bool // an extend counts, though nothing else does
-	calm        bool // in this quarantine no old master goes on granting
-	doubts      bool // a connection check has to tell whether the server has lost anything
-	drop        bool // the connection leads to something that is no master
+	ok               bool
+	vote             vote.Vote // when not ok
+	err              error
+	left             time.Duration
+	quarantined      bool
+	foreign          bool
+	renews           bool // an extend counts, though nothing else does
+	oldMasterStopped bool // in this quarantine no old master goes on granting
+	needsHello       bool // a connection check has to tell whether the server has lost anything
+	drop             bool // the connection leads to something that is no master
 }
 
-// assess reads a closing check. SET before check is sound without a script: a
+// readClosingCheck reads a closing check. SET before check is sound without a script: a
 // flush, restart or change of role before the SET is seen here, and after the
 // check it costs only our own key.
-func (n *State) assess(r *backend.Reply, now clock.Moment) eligibility {
-	s, read := n.judge(r, now)
-	if !read && n.Deployment.unsettled.Load() {
-		n.silent(now.Instant)
+func (n *State) readClosingCheck(r *backend.Reply, now clock.Moment) eligibility {
+	s, read := n.judgeCheck(r, now)
+	if !read && n.Deployment.needsAttention.Load() {
+		n.observeSilence(now.Instant)
 	}
 	return s
 }
 
-// sparedByInit is advice for a user who meets the quarantine of a new deployment. Once it has begun
+// initAdvice is advice for a user who meets the quarantine of a new deployment. Once it has begun
 // nothing but time ends it.
-const sparedByInit = " (to avoid this on new nodes, run redlock init before the first lock; in tests use " + diag.TestMode + ")"
+const initAdvice = " (to avoid this on new nodes, run redlock init before the first lock; in tests use " + diag.TestMode + ")"
 
-// judge is assess, and says whether there was a seal to read.
-func (n *State) judge(r *backend.Reply, now clock.Moment) (s eligibility, read bool) {
+// judgeCheck is assess, and says whether there was a seal to read.
+func (n *State) judgeCheck(r *backend.Reply, now clock.Moment) (s eligibility, read bool) {
 	switch {
 	case r.Code == backend.None:
 		return eligibility{vote: vote.Failed, err: errNoCheck}, false
@@ -79,55 +79,55 @@ func (n *State) readSeal(r *backend.Reply, now clock.Moment) eligibility {
 	}
 	before := n.sealRead
 	n.sealRead = now.Instant
-	if n.sealPassed && r.Seal == n.sealText && r.Replid == n.sealReplid && r.Term == n.sealTerm && !n.termNew && !r.Quarantined {
-		if n.Deployment.unsettled.Load() {
-			n.shows(seal.Ours, false, false)
+	if n.sealPassed && r.Seal == n.sealText && r.Replid == n.sealReplid && r.Term == n.sealTerm && !n.recheckTerm && !r.Quarantined {
+		if n.Deployment.needsAttention.Load() {
+			n.observeSeal(seal.Ours, false, false)
 		}
 		return eligibility{ok: true}
 	}
 	spec := n.Spec()
 	kind, got := spec.Kind(r.Seal, r.Replid)
 	shown := kind
-	n.countSwitches(r)
-	if kind == seal.Foreign && got.IsLeftOver(spec) && got.List < spec.List && n.Deployment.opened() {
+	n.learnEndpointTerm(r)
+	if kind == seal.Foreign && got.IsLeftOver(spec) && got.List < spec.List && n.Deployment.hasOwnSeal() {
 		kind, shown = seal.Stale, seal.Missing // it shows nothing of this list
 	}
 	if kind == seal.Foreign {
-		return n.foreign(spec, got, r.Seal)
+		return n.readForeignSeal(spec, got, r.Seal)
 	}
 	bestEffort := n.Deployment.Mode == seal.BestEffort
-	if shown == seal.Stale && !bestEffort && r.Facts == nil && !n.isMet(r.Replid) {
+	if shown == seal.Stale && !bestEffort && r.Facts == nil && !n.isProcessID(r.Replid) {
 		s := n.quarantined(n.Quarantine(), WhyStale(got.Replid, r.Replid))
-		s.doubts = true
+		s.needsHello = true
 		return s
 	}
-	back := kind == seal.Ours && n.replacedSince(got, r)
-	wants := kind != seal.Ours || back
-	n.shows(shown, wants && (!n.needSeal || n.expect != r.Seal || n.replid != r.Replid), back)
-	if wants {
+	wasReplaced := kind == seal.Ours && n.wasReplacedSince(got, r)
+	needsSeal := kind != seal.Ours || wasReplaced
+	n.observeSeal(shown, needsSeal && (!n.needSeal || n.expect != r.Seal || n.replid != r.Replid), wasReplaced)
+	if needsSeal {
 		n.wantSeal(shown, got, r, before, now)
 		if bestEffort {
 			return eligibility{ok: true}
 		}
 		s := n.quarantined(n.quarantineOf(n.cause), whyUnsealed(kind, got, r))
-		s.calm = n.cause.calm
+		s.oldMasterStopped = n.cause.oldMasterStopped
 		return s
 	}
 	if n.needSeal = false; !r.Quarantined {
-		n.sealWhy, n.sealWait = nil, 0 // another client wrote it
+		n.sealErr, n.sealWait = nil, 0 // another client wrote it
 	}
 	if bestEffort {
 		n.sealText, n.sealReplid, n.sealTerm, n.sealPassed = r.Seal, r.Replid, r.Term, true
 		return eligibility{ok: true}
 	}
-	return n.readOurs(got, r, before, now)
+	return n.readOwnSeal(got, r, before, now)
 }
 
-// readOurs judges the quarantine beside a good seal. before is when a seal was read last.
-func (n *State) readOurs(got seal.Seal, r *backend.Reply, before clock.Instant, now clock.Moment) eligibility {
-	n.sealTerm, n.termNew = r.Term, false
+// readOwnSeal judges the quarantine beside a good seal. before is when a seal was read last.
+func (n *State) readOwnSeal(got seal.Seal, r *backend.Reply, before clock.Instant, now clock.Moment) eligibility {
+	n.sealTerm, n.recheckTerm = r.Term, false
 	if r.Facts == nil && r.Seal != n.sealText && n.quarantineLeft(now.Instant) > 0 {
-		n.wantLook = true // another client may have cut it
+		n.wantRead = true // another client may have cut it
 	}
 	if r.Replid == n.sealReplid && r.Seal != n.sealText && got.Corrects(n.sealText) {
 		n.sealText = r.Seal
@@ -139,19 +139,19 @@ func (n *State) readOurs(got seal.Seal, r *backend.Reply, before clock.Instant, 
 	if r.Quarantined {
 		left := n.quarantineLeft(now.Instant)
 		if left <= 0 {
-			left, n.wantLook = n.sealedFor(), true
+			left, n.wantRead = n.sealQuarantine(), true
 		}
 		s := n.quarantined(left, n.orEvicted("it restarted, was promoted or lost its data"))
-		s.calm = n.originOf(r.Seal).calm && n.unproven(r, now.Instant) == 0
+		s.oldMasterStopped = n.originOf(r.Seal).oldMasterStopped && n.unprovenFor(r, now.Instant) == 0
 		return s
 	}
-	if left := n.unproven(r, now.Instant); left > 0 {
+	if left := n.unprovenFor(r, now.Instant); left > 0 {
 		n.sealPassed = false // or the next check would not ask again
 		return n.quarantined(left, "its sentinels have known it as the master only for a short time, and it may have been replaced before that")
 	}
-	s := n.outlived(got, now)
-	s.calm = n.originOf(r.Seal).calm
-	n.wantTerm = s.ok && (n.renewsTerm(r, now.Instant) || n.renewsOrigin(r))
+	s := n.checkSealAge(got, now)
+	s.oldMasterStopped = n.originOf(r.Seal).oldMasterStopped
+	n.wantTerm = s.ok && (n.shouldRenewTerm(r, now.Instant) || n.shouldRenewOrigin(r))
 	return s
 }
 
@@ -165,10 +165,10 @@ func (n *State) wantSeal(shown seal.Kind, got seal.Seal, r *backend.Reply, befor
 	}
 	n.needSeal, n.expect, n.replid, n.sealPassed, n.cause = true, r.Seal, r.Replid, false, origin{}
 	if shown == seal.Stale {
-		n.evicted, n.cause = evictedSince(got.Replid, r.Replid), n.explain(got, r, now)
+		n.evicted, n.cause = evictedSince(got.Replid, r.Replid), n.explainStaleSeal(got, r, now)
 	}
-	if n.Kind == Endpoint && !n.cause.calm {
-		n.term.epoch = max(n.term.from+1, n.Deployment.wall(now).Milliseconds())
+	if n.Kind == Endpoint && !n.cause.oldMasterStopped {
+		n.term.epoch = max(n.term.from+1, n.Deployment.sealTime(now).Milliseconds())
 	}
 }
 
@@ -181,12 +181,12 @@ func whyUnsealed(kind seal.Kind, got seal.Seal, r *backend.Reply) string {
 		return "it is the master again after a failover, and does not know which locks the other master granted"
 	case seal.Missing, seal.Foreign:
 	}
-	return "it has no seal: it lost its data, or it is new" + sparedByInit
+	return "it has no seal: it lost its data, or it is new" + initAdvice
 }
 
-// foreign is what a seal of another setting makes of the vote, or of all of them.
-func (n *State) foreign(spec seal.Spec, got seal.Seal, text string) eligibility {
-	n.shows(seal.Foreign, false, false)
+// readForeignSeal is what a seal of another setting makes of the vote, or of all of them.
+func (n *State) readForeignSeal(spec seal.Spec, got seal.Seal, text string) eligibility {
+	n.observeSeal(seal.Foreign, false, false)
 	err := n.Deployment.RecordForeign(n.SealIndex, spec, got, text)
 	if got.IsLeftOver(spec) {
 		return eligibility{vote: vote.Misconfigured, err: err}
@@ -194,18 +194,18 @@ func (n *State) foreign(spec seal.Spec, got seal.Seal, text string) eligibility 
 	return eligibility{vote: vote.Foreign, foreign: true, err: err}
 }
 
-// outlived is the second guard of a quarantine. Its key lives on the node's wall clock, and a step of
+// checkSealAge is the second guard of a quarantine. Its key lives on the node's wall clock, and a step of
 // that clock after a boot is no coincidence; so our own wall clock must be a whole quarantine past the
 // seal's time, or we must have watched this very seal for as long. Wall clocks of two clients may be
 // far apart: a seal that we saw appear is no older than what stood there before.
-func (n *State) outlived(s seal.Seal, now clock.Moment) eligibility {
-	q := n.sealedFor()
+func (n *State) checkSealAge(s seal.Seal, now clock.Moment) eligibility {
+	q := n.sealQuarantine()
 	if n.sealPassed {
 		return eligibility{ok: true}
 	}
-	n.sealYoung = s.At != 0
+	n.sealHasTime = s.At != 0
 	if s.At == 0 {
-		n.passed()
+		n.endQuarantine()
 		return eligibility{ok: true}
 	}
 	left := min(s.At+q-now.Wall, q-now.Waited(n.sealSeen))
@@ -213,26 +213,28 @@ func (n *State) outlived(s seal.Seal, now clock.Moment) eligibility {
 		left = max(left, q-(now.Mono-n.sealAfter.Mono))
 	}
 	if left <= 0 {
-		n.passed()
+		n.endQuarantine()
 		return eligibility{ok: true}
 	}
-	n.wantTime = s.At > n.Deployment.wall(now)+q
+	n.wantTime = s.At > n.Deployment.sealTime(now)+q
 	return n.quarantined(left, "its seal was written less than a quarantine ago, by this client's clock")
 }
 
-// passed is the end of a quarantine: no old master grants any more.
-func (n *State) passed() { n.sealPassed, n.Predecessors, n.evicted = true, Predecessors{}, false }
+// endQuarantine is the end of a quarantine: no old master grants any more.
+func (n *State) endQuarantine() {
+	n.sealPassed, n.Predecessors, n.evicted = true, Predecessors{}, false
+}
 
 func (n *State) quarantined(left time.Duration, why string) eligibility {
 	if n.evicted {
 		why = whyEvicted
 	}
-	unsealed := n.sealWhy
+	unsealed := n.sealErr
 	if unsealed == nil && n.needSeal {
 		unsealed = n.Deployment.MembershipError()
 	}
 	var err error = &diag.Quarantined{Left: left, Why: why, Evicted: n.evicted, Unsealed: unsealed}
-	if c, ok := errors.AsType[*diag.Config](n.sealWhy); ok { // no waiting mends that
+	if c, ok := errors.AsType[*diag.Config](n.sealErr); ok { // no waiting mends that
 		err = diag.Wrong("quarantined, and its seal was refused:", c.Value, c.Rule)
 	}
 	return eligibility{vote: failVote(err), quarantined: true, left: left, err: err}
@@ -259,7 +261,7 @@ func (n *State) QuarantineAnswer(now clock.Moment) *Answer {
 	if left <= 0 {
 		return nil
 	}
-	s := n.quarantined(left, n.orEvicted("it restarted, was promoted, lost its data or is new"+sparedByInit))
+	s := n.quarantined(left, n.orEvicted("it restarted, was promoted, lost its data or is new"+initAdvice))
 	return &Answer{Vote: s.vote, Err: s.err, Left: left, Quarantined: true}
 }
 

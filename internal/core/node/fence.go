@@ -25,13 +25,13 @@ type Proposal struct {
 	Value   int64         // the end of the block that was won; written before any Raise is sent
 }
 
-// told takes the TIME that a node told in its answer to an acquire, and says how far
+// readTime takes the TIME that a node told in its answer to an acquire, and says how far
 // its clock is ahead of our monotonic one, in µs: to within half a round trip.
-func (n *State) told(time int64, sent clock.Instant, now clock.Moment) (ahead int64) {
+func (n *State) readTime(time int64, sent clock.Instant, now clock.Moment) (ahead int64) {
 	slow := n.timeAt(sent) - FenceLead.Microseconds()
 	fast := n.timeAt(now.Instant)
-	if !n.haveFact || time < slow || time > fast {
-		n.correct(time, sent, now.Instant) // its clock was set, or runs at another rate
+	if !n.haveFacts || time < slow || time > fast {
+		n.correctTime(time, sent, now.Instant) // its clock was set, or runs at another rate
 	}
 	return time - ((sent.Mono + now.Mono) / 2).Microseconds()
 }
@@ -39,7 +39,7 @@ func (n *State) told(time int64, sent clock.Instant, now clock.Moment) (ahead in
 // fence lets an acquire ask for one: without the script where that will do, because the counter
 // shows the end of a block of ours, or there is most likely none yet, and the proposal is where the
 // node takes it, as far as its clock is known. A wrong guess costs a round trip, so only a near node is asked so.
-func (n *State) fence(k *backend.Call, t *Token, now clock.Instant) {
+func (n *State) addFence(k *backend.Call, t *Token, now clock.Instant) {
 	f := t.Proposal
 	k.FenceKey, k.Fence, k.Block, k.FenceTTL = f.Key, f.Propose, f.Block, f.Keep
 	if k.Repeated || t.Redeems != nil || t.LabelKey != "" || t.Turn != nil || t.Shared || len(t.alsoKeys()) > 0 || n.rtt.least() > NearLink {
@@ -47,5 +47,5 @@ func (n *State) fence(k *backend.Call, t *Token, now clock.Instant) {
 	}
 	at := n.timeAt(now)
 	k.Known = f.Known
-	k.Fresh = f.Fresh && n.haveFact && f.Propose > at && f.Propose < at+backend.FenceReach.Microseconds()/2
+	k.Fresh = f.Fresh && n.haveFacts && f.Propose > at && f.Propose < at+backend.FenceReach.Microseconds()/2
 }

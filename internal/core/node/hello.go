@@ -35,19 +35,19 @@ func (n *State) HelloError(r *backend.Reply) error {
 		return diag.Wrong("node "+n.Name, "", diag.ClusterMember)
 	}
 	if r.Roleless && !r.Master {
-		return n.hides("role", "a master cannot be told from a replica")
+		return n.hiddenFieldError("role", "a master cannot be told from a replica")
 	}
 	if !r.Master {
 		return ErrReplica
 	}
 	if r.Replid == "" {
-		return n.hides("master_replid", "a restart that loses locks cannot be detected")
+		return n.hiddenFieldError("master_replid", "a restart that loses locks cannot be detected")
 	}
 	if err := n.Deployment.RecordRunID(n.SealIndex, f.RunID); err != nil {
 		return err
 	}
 	if n.Deployment.Mode == seal.Strict && Evicts(f) && r.Evicted < 0 {
-		return n.hides("evicted_keys", "the eviction of locks cannot be detected")
+		return n.hiddenFieldError("evicted_keys", "the eviction of locks cannot be detected")
 	}
 	return nil
 }
@@ -56,38 +56,38 @@ func (n *State) HelloError(r *backend.Reply) error {
 var ErrReplica = errors.New("it is a replica, and a vote on it would be lost at the next sync; list its master instead")
 
 // addHello begins a batch with the connection check.
-func (l *Pipeline) addHello(b *Batch, now clock.Moment) {
-	b.hello, l.checked = true, now.Instant
-	b.Calls = append(b.Calls, l.n.SealCall(backend.Hello))
+func (p *Pipeline) addHello(b *Batch, now clock.Moment) {
+	b.hello, p.checked = true, now.Instant
+	b.Calls = append(b.Calls, p.n.SealCall(backend.Hello))
 }
 
 // greeted reads the connection check of a new connection. Nothing else is sent before it has passed.
-func (l *Pipeline) greeted(b *Batch, err error, now clock.Moment) []Result {
+func (p *Pipeline) readGreeting(b *Batch, err error, now clock.Moment) []Result {
 	r := &b.Replies[0]
-	if err != nil && l.closing {
-		return l.reject(diag.ErrClosed, now, nil) // Close has aborted it
+	if err != nil && p.closing {
+		return p.reject(diag.ErrClosed, now, nil) // Close has aborted it
 	}
 	if err == nil {
-		err = l.n.HelloError(r)
+		err = p.n.HelloError(r)
 	} else {
 		err = diag.Explain(err) // it may have the last words of a server that hung up
 	}
-	if err != nil && l.n.Kind == Sentinel && r.Code != backend.OK {
+	if err != nil && p.n.Kind == Sentinel && r.Code != backend.OK {
 		err = fmt.Errorf("its master: %w", err) // and not a sentinel
 	}
 	if err != nil {
-		return l.reject(err, now, nil)
+		return p.reject(err, now, nil)
 	}
-	l.opened(r.Facts, now)
-	l.n.learn(r, b.sentAt, now)
+	p.markOpen(r.Facts, now)
+	p.n.learnHello(r, b.sentAt, now)
 	return nil
 }
 
 // readHello reads a connection check on a connection that serves, and returns why the server cannot vote.
-func (l *Pipeline) readHello(r *backend.Reply, sent clock.Instant, now clock.Moment) error {
-	err := l.n.HelloError(r)
+func (p *Pipeline) readHello(r *backend.Reply, sent clock.Instant, now clock.Moment) error {
+	err := p.n.HelloError(r)
 	if err == nil {
-		l.n.learn(r, sent, now)
+		p.n.learnHello(r, sent, now)
 	}
 	return err
 }
@@ -101,21 +101,21 @@ type Greeting struct {
 
 // adopt opens a pipeline on a shared connection whose server has passed the connection check, which saves a round
 // trip. The pipeline's own check goes with its first batch, and no vote counts unless that passes too.
-func (l *Pipeline) adopt(g *Greeting, now clock.Moment) {
-	n, replies := l.n, []backend.Reply{g.Reply}
+func (p *Pipeline) adopt(g *Greeting, now clock.Moment) {
+	n, replies := p.n, []backend.Reply{g.Reply}
 	n.readIdentities([]backend.Call{{Op: backend.Hello}}, replies)
 	if n.HelloError(&replies[0]) != nil {
 		return // the greeting may be old
 	}
-	if f := g.Reply.Facts; !n.haveFact || f.RunID != n.facts.RunID {
+	if f := g.Reply.Facts; !n.haveFacts || f.RunID != n.facts.RunID {
 		n.learnFacts(f, g.Sent, g.Answered)
 	}
-	l.opened(g.Reply.Facts, now)
-	l.checked, l.adopted = clock.Instant{}, true
+	p.markOpen(g.Reply.Facts, now)
+	p.checked, p.adopted = clock.Instant{}, true
 }
 
-// learn takes a connection check that has passed, and judges the seal that it shows, so that a quarantine starts early.
-func (n *State) learn(r *backend.Reply, sent clock.Instant, now clock.Moment) {
+// learnHello takes a connection check that has passed, and judges the seal that it shows, so that a quarantine starts early.
+func (n *State) learnHello(r *backend.Reply, sent clock.Instant, now clock.Moment) {
 	n.learnFacts(r.Facts, sent, now.Instant)
 	n.asked = sent.Mono
 	if r.Quarantined {
@@ -142,15 +142,15 @@ func (n *State) readIdentities(calls []backend.Call, replies []backend.Reply) {
 			n.readOrigin(r)
 		}
 		if c.Op == backend.Hello || c.Op == backend.Check {
-			n.assume(r)
+			n.assumeHidden(r)
 			n.keepID(r)
 			n.addEvictions(c, r)
 		}
 	}
 }
 
-// assume fills in what a server hides, where no vote rests on it.
-func (n *State) assume(r *backend.Reply) {
+// assumeHidden fills in what a server hides, where no vote rests on it.
+func (n *State) assumeHidden(r *backend.Reply) {
 	if n.Deployment.Mode == seal.Strict {
 		return
 	}
@@ -162,8 +162,8 @@ func (n *State) assume(r *backend.Reply) {
 	}
 }
 
-// hides is the error of a server whose INFO lacks a field.
-func (n *State) hides(field, without string) error {
+// hiddenFieldError is the error of a server whose INFO lacks a field.
+func (n *State) hiddenFieldError(field, without string) error {
 	return diag.Wrong("node "+n.Name, "", "shows no "+field+" in INFO (as Redis Cloud, Redis Enterprise, Azure Managed Redis, Upstash or miniredis), without which "+without+"; "+
 		"use a server that shows it, or best effort, which allows two holders after a restart or a failover (WithBestEffort, --best-effort), "+
 		"or in tests "+diag.TestMode)
@@ -174,8 +174,8 @@ func (n *State) hides(field, without string) error {
 // memory what master_replid is to a restart. So the count is a part of the replication id
 // that the seal names, and one that rose means that the node may have forgotten leases.
 
-// byCount stands between the two. Before anything was evicted there is the id alone.
-const byCount = "/e"
+// evictionsSep stands between the two. Before anything was evicted there is the id alone.
+const evictionsSep = "/e"
 
 const whyEvicted = "it evicted keys, and locks may be among them (give it more memory, or use a dedicated server for locks)"
 
@@ -198,13 +198,13 @@ func (n *State) addEvictions(c *backend.Call, r *backend.Reply) {
 	if r.Facts != nil {
 		n.evicts = Evicts(r.Facts) || r.Evicted > 0 // its policy may have been set right since
 	}
-	n.sealedByCount = strings.Contains(r.Seal, byCount)
+	n.sealedByCount = strings.Contains(r.Seal, evictionsSep)
 	switch {
 	case !n.evicts && !n.sealedByCount:
 	case r.Facts == nil && (!c.Evictions || r.Evicted < 0):
 		r.Replid = "" // the next check asks
 	case r.Evicted > 0:
-		r.Replid = fmt.Sprint(r.Replid, byCount, r.Evicted)
+		r.Replid = fmt.Sprint(r.Replid, evictionsSep, r.Evicted)
 	}
 }
 
@@ -223,13 +223,13 @@ func evictedSince(sealed, replid string) bool {
 
 // bareID is a replication id without the evictions.
 func bareID(replid string) string {
-	id, _, _ := strings.Cut(replid, byCount)
+	id, _, _ := strings.Cut(replid, evictionsSep)
 	return id
 }
 
 // evictions is the count in a replication id.
 func evictions(replid string) int64 {
-	_, count, _ := strings.Cut(replid, byCount)
+	_, count, _ := strings.Cut(replid, evictionsSep)
 	n, _ := strconv.ParseInt(count, 10, 64) // 0 without one
 	return n
 }
@@ -243,9 +243,9 @@ const MinReplicasAdvice = "set min-replicas-to-write to one less than the number
 // DeclareAdvice is for a master that has replicas and is listed as if it had none.
 const DeclareAdvice = "list it as redis+sentinel:// if sentinels watch it, and else as redis+endpoint://"
 
-// replaceable takes what a connection check says of replicas, and notes for the log, once,
+// learnReplicas takes what a connection check says of replicas, and notes for the log, once,
 // what nobody may have thought of.
-func (n *State) replaceable(f *backend.Facts) {
+func (n *State) learnReplicas(f *backend.Facts) {
 	n.wasReplica = f.Promoted && n.Votes == 0
 	n.scriptsBypass = f.MinReplicas >= 0 && LetsScriptsWrite(f.Version)
 	if n.warned || n.Votes > 0 || n.Kind == Endpoint {
@@ -253,7 +253,7 @@ func (n *State) replaceable(f *backend.Facts) {
 	}
 	if n.IsGroup() && f.MinReplicas < 0 || !n.IsGroup() && (f.Replicas > 0 || f.Promoted) {
 		n.warned = true
-		n.notes = append(n.notes, Event{Replaceable: true})
+		n.events = append(n.events, Event{Replaceable: true})
 	}
 }
 

@@ -21,7 +21,7 @@ func TestWhichServersLetScriptsWrite(t *testing.T) {
 
 func TestNothingIsSentBeforeTheConnectionCheckIsAnswered(t *testing.T) {
 	r := newRig(t, Plain, far) // far, so that a second batch would have room
-	r.l.Drop()
+	r.p.Drop()
 	r.wants(WantHangUp)
 	r.submit(acquire("x"))
 	r.dial(nil)
@@ -45,7 +45,7 @@ func TestAFailedConnectionCheckVoidsTheVotesInFlight(t *testing.T) {
 	require.NoError(t, r.mem.Exec(r.session, first.Calls, first.Replies))
 	r.now += far
 	first.Replies[0].Facts.Mode = "cluster"
-	results := r.l.Replied(nil, r.at())
+	results := r.p.Replied(nil, r.at())
 	require.Same(t, waiting, results[0].Call)
 	r.wants(WantNothing)
 	results = append(results, r.reply()...)
@@ -86,16 +86,16 @@ func TestWhenASharedGreetingDoesNotServe(t *testing.T) {
 		r.dial(g)
 		r.sends(backend.Hello)
 		require.Empty(t, r.reply())
-		require.True(t, r.l.Serves(), "the server was promoted since")
+		require.True(t, r.p.Serves(), "the server was promoted since")
 	})
 	t.Run("the node was down", func(t *testing.T) {
 		r := coldRig(t, Plain)
 		r.submit(acquire("x"))
 		r.wants(WantDial)
-		r.l.Dialled(io.EOF, nil, r.at())
-		r.now += mostWait
+		r.p.Dialled(io.EOF, nil, r.at())
+		r.now += maxWait
 		r.dial(r.greeting())
-		require.False(t, r.l.Serves())
+		require.False(t, r.p.Serves())
 		r.sends(backend.Hello)
 	})
 }

@@ -20,7 +20,7 @@ const MaxClockAhead = 2 * time.Millisecond
 // The pauses between two rounds of an inquiry. They begin with an answer, so the round trip does not matter.
 const (
 	firstInquiryWait = 25 * time.Millisecond
-	mostInquiryWait  = time.Second
+	maxInquiryWait   = time.Second
 )
 
 // Question is what a round of an inquiry is about.
@@ -42,13 +42,13 @@ type Peer struct {
 	Behind time.Duration // the most that its clock is behind the master's
 }
 
-// cut is what a round of an inquiry has proved.
-type cut uint8
+// proof is what a round of an inquiry has proved.
+type proof uint8
 
 const (
-	noCut      cut = iota
-	stoodDown      // the old master grants no more
-	handedOver     // …and the new one has all that it granted
+	noProof          proof = iota
+	oldMasterDemoted       // the old master grants no more
+	fullyReplicated        // …and the new one has all that it granted
 )
 
 // inquiry is how far the questions about a quarantine have come.
@@ -56,19 +56,19 @@ type inquiry struct {
 	out   bool          // a WantInquiry is out
 	wait  time.Duration // since the last round; 0 before the first
 	next  time.Duration // monotonic: none before
-	found cut           // is to be written…
+	found proof         // is to be written…
 	of    string        // …over this seal
 }
 
-// isCuttable reports whether the node is in a quarantine that a further round of questions may cut.
-func (n *State) isCuttable() bool {
+// canShortenQuarantine reports whether the node is in a quarantine that a further round of questions may cut.
+func (n *State) canShortenQuarantine() bool {
 	return n.origin.former.run != "" && n.origin.seal == n.sealText && !n.needSeal &&
 		n.quarLen > 0 && n.inquiry.next < n.quarFrom.Mono+n.quarLen && n.Deployment.mayRenew()
 }
 
 // isInquiryDue reports whether a round is to begin now.
 func (n *State) isInquiryDue(now clock.Moment) bool {
-	return n.isCuttable() && !n.inquiry.out && !n.wantLook && !n.sealing && now.Mono >= n.inquiry.next
+	return n.canShortenQuarantine() && !n.inquiry.out && !n.wantRead && !n.sealing && now.Mono >= n.inquiry.next
 }
 
 // beginInquiry records that a round is out.
@@ -78,35 +78,35 @@ func (n *State) beginInquiry() Step {
 }
 
 // Inquired ends a WantInquiry. The seal is looked at in any case, since another client may have had the proof.
-func (l *Pipeline) Inquired(q Question, kin Peers, now clock.Moment) {
-	n := l.n
-	wait := min(max(n.inquiry.wait*5/4, firstInquiryWait), mostInquiryWait)
-	n.inquiry, n.wantLook = inquiry{wait: wait, next: now.Mono + wait, of: q.seal}, true
-	n.inquiry.found = n.judgeKin(n.originOf(q.seal), kin)
+func (p *Pipeline) Inquired(q Question, peers Peers, now clock.Moment) {
+	n := p.n
+	wait := min(max(n.inquiry.wait*5/4, firstInquiryWait), maxInquiryWait)
+	n.inquiry, n.wantRead = inquiry{wait: wait, next: now.Mono + wait, of: q.seal}, true
+	n.inquiry.found = n.judgePeers(n.originOf(q.seal), peers)
 }
 
-// judgeKin returns what the servers' words prove of the quarantine with this origin.
-func (n *State) judgeKin(o origin, kin Peers) cut {
-	at := slices.IndexFunc(kin.Others, func(r Peer) bool { return r.isReplica() && r.Facts.RunID == o.former.run })
+// judgePeers returns what the servers' words prove of the quarantine with this origin.
+func (n *State) judgePeers(o origin, peers Peers) proof {
+	at := slices.IndexFunc(peers.Others, func(r Peer) bool { return r.isReplica() && r.Facts.RunID == o.former.run })
 	if o.former.run == "" || at < 0 {
-		return noCut
+		return noProof
 	}
-	between := n.Kind == Bucket // any other server of the shard may have been its master in between
-	if between && slices.ContainsFunc(kin.Others, func(r Peer) bool { return !r.isReplica() }) {
-		return noCut
+	inCluster := n.Kind == Bucket // any other server of the shard may have been its master in between
+	if inCluster && slices.ContainsFunc(peers.Others, func(r Peer) bool { return !r.isReplica() }) {
+		return noProof
 	}
-	old, heir := &kin.Others[at], &kin.Master
+	old, newMaster := &peers.Others[at], &peers.Master
 	got, _ := seal.Parse(o.seal)
 	switch {
-	case heir.Code != backend.OK || heir.Replid != o.replid || !old.goesOnWith(heir):
-	case between && slices.ContainsFunc(kin.Others, func(r Peer) bool { return !r.hasFollowed(heir) }):
-	case between && slices.ContainsFunc(kin.Others, func(r Peer) bool { return r.Facts.RunID != o.former.run && r.isYounger(n.Quarantine()) }):
+	case newMaster.Code != backend.OK || newMaster.Replid != o.replid || !old.sharesForkWith(newMaster):
+	case inCluster && slices.ContainsFunc(peers.Others, func(r Peer) bool { return !r.hasFollowed(newMaster) }):
+	case inCluster && slices.ContainsFunc(peers.Others, func(r Peer) bool { return r.Facts.RunID != o.former.run && r.isYounger(n.Quarantine()) }):
 	case old.Evicted != o.former.evicted || evictions(got.Replid) > 0:
 	case old.Behind > MaxClockAhead:
 	default:
-		return handedOver
+		return fullyReplicated
 	}
-	return stoodDown
+	return oldMasterDemoted
 }
 
 func (r *Peer) isReplica() bool {
@@ -124,31 +124,31 @@ func (r *Peer) isYounger(d time.Duration) bool {
 	return r.Facts.UptimeSecond <= int64(d.Seconds())+1
 }
 
-// goesOnWith reports whether the replica has followed the master from the very byte at which that one was promoted.
+// sharesForkWith reports whether the replica has followed the master from the very byte at which that one was promoted.
 // Had it taken one more write before, it would have had to load everything anew, and would show no former id.
-func (r *Peer) goesOnWith(master *backend.Reply) bool {
+func (r *Peer) sharesForkWith(master *backend.Reply) bool {
 	return r.Replid == master.Replid && r.Former != "" && r.Former == master.Former && r.Facts.ForkOffset == master.Facts.ForkOffset
 }
 
 // shorten makes a Seal call write what the inquiry has found. The call only looks if that gains nothing.
 func (n *State) shorten(c backend.Call, now clock.Moment) backend.Call {
 	found, o := n.inquiry.found, n.originOf(n.inquiry.of)
-	n.inquiry.found = noCut
+	n.inquiry.found = noProof
 	var at time.Duration
 	switch q := n.Deployment.Quarantine; {
-	case found == noCut, o.former.run == "", o.seal != n.sealText, n.needSeal:
+	case found == noProof, o.former.run == "", o.seal != n.sealText, n.needSeal:
 		return c
-	case found == handedOver:
+	case found == fullyReplicated:
 		o.former = former{}
-	case o.calm || n.quarantineLeft(now.Instant) <= q:
+	case o.oldMasterStopped || n.quarantineLeft(now.Instant) <= q:
 		return c
 	default:
-		at, c.TTL = n.Deployment.wall(now), clock.CeilMillis(q)
+		at, c.TTL = n.Deployment.sealTime(now), clock.CeilMillis(q)
 	}
 	got, _ := seal.Parse(o.seal)
 	c.Expect, c.Value, c.Shortens = o.seal, n.FormatSeal(got.Spec, at, got.Replid), true
 	c.Term = n.termText(n.renewedEpoch(n.sealTerm, n.sealText), c.Value, now.Instant)
-	o.calm, o.seal = true, c.Value
+	o.oldMasterStopped, o.seal = true, c.Value
 	c.Origin = o.text()
 	return c
 }

@@ -25,8 +25,8 @@ type origin struct {
 	seal   string
 
 	// The rest holds for the very text of that seal alone: an older client may have begun another quarantine.
-	calm   bool   // no old master goes on granting
-	former former // whom it has replaced, if that one's word may cut the quarantine (inquiry.go)
+	oldMasterStopped bool   // no old master goes on granting
+	former           former // whom it has replaced, if that one's word may cut the quarantine (inquiry.go)
 }
 
 // former is the master that had the vote before, as its seal and term showed it.
@@ -38,7 +38,7 @@ type former struct {
 
 // text is o1|run_id|replid|calm|the former's run_id|its evictions|its epoch|the seal.
 func (o origin) text() string {
-	return fmt.Sprintf("%s|%s|%s|%t|%s|%d|%d|%s", originFormat, o.run, o.replid, o.calm, o.former.run, o.former.evicted, o.former.epoch, o.seal)
+	return fmt.Sprintf("%s|%s|%s|%t|%s|%d|%d|%s", originFormat, o.run, o.replid, o.oldMasterStopped, o.former.run, o.former.evicted, o.former.epoch, o.seal)
 }
 
 // parseOrigin returns the zero origin for a text that this version does not write.
@@ -52,7 +52,7 @@ func parseOrigin(text string) origin {
 	if err1 != nil || err2 != nil {
 		return origin{}
 	}
-	return origin{run: f[1], replid: f[2], calm: f[3] == "true", former: former{f[4], evicted, epoch}, seal: f[7]}
+	return origin{run: f[1], replid: f[2], oldMasterStopped: f[3] == "true", former: former{f[4], evicted, epoch}, seal: f[7]}
 }
 
 // sealedID returns the replication id in a seal's text, without the evictions.
@@ -80,14 +80,14 @@ func (n *State) readOrigin(r *backend.Reply) {
 	}
 	if r.Facts != nil {
 		p := process{r.Facts.RunID, r.Replid, r.Former, r.Facts.Promoted}
-		n.process, n.termNew = p, n.termNew || p != n.process
+		n.process, n.recheckTerm = p, n.recheckTerm || p != n.process
 	}
 }
 
-// lastingID returns the id under which the process was sealed, if it has been that master ever since; else "". It has
+// continuousID returns the id under which the process was sealed, if it has been that master ever since; else "". It has
 // not restarted, and after a time as a replica it would show a former id for repl-backlog-ttl. So any id that it has
 // drawn since was for a first replica or a freed backlog.
-func (n *State) lastingID() string {
+func (n *State) continuousID() string {
 	if n.origin.run != n.process.run || n.process.former != "" {
 		return ""
 	}
@@ -96,21 +96,21 @@ func (n *State) lastingID() string {
 
 // keepID lets a server that has lost nothing go on under the id in its seal.
 func (n *State) keepID(r *backend.Reply) {
-	if id := n.lastingID(); id != "" && r.Replid == n.process.replid && id == sealedID(r.Seal) {
+	if id := n.continuousID(); id != "" && r.Replid == n.process.replid && id == sealedID(r.Seal) {
 		r.Replid = id
 	}
 }
 
-// isMet reports whether a replication id is known to be that of the process.
-func (n *State) isMet(replid string) bool {
+// isProcessID reports whether a replication id is known to be that of the process.
+func (n *State) isProcessID(replid string) bool {
 	id := bareID(replid)
-	return id == n.process.replid || id == n.lastingID()
+	return id == n.process.replid || id == n.continuousID()
 }
 
 // originText is the origin for a seal that is written now, with what o says of its quarantine; "" if the process
 // that the seal names is not known.
 func (n *State) originText(o origin, text string) string {
-	if n.process.run == "" || !n.isMet(sealedID(text)) {
+	if n.process.run == "" || !n.isProcessID(sealedID(text)) {
 		return ""
 	}
 	o.run, o.replid, o.seal = n.process.run, n.process.replid, text
@@ -125,42 +125,42 @@ func (n *State) originOf(text string) origin {
 	return n.origin
 }
 
-// renewsOrigin reports whether the origin beside a good seal is missing, or does not name the server as it is now.
-func (n *State) renewsOrigin(r *backend.Reply) bool {
+// shouldRenewOrigin reports whether the origin beside a good seal is missing, or does not name the server as it is now.
+func (n *State) shouldRenewOrigin(r *backend.Reply) bool {
 	o, p := n.origin, n.process
-	return p.run != "" && n.isMet(r.Replid) && (o.run != p.run || o.replid != p.replid || sealedID(o.seal) != sealedID(r.Seal))
+	return p.run != "" && n.isProcessID(r.Replid) && (o.run != p.run || o.replid != p.replid || sealedID(o.seal) != sealedID(r.Seal))
 }
 
 // quarantineOf returns how long a quarantine with this origin lasts.
 func (n *State) quarantineOf(o origin) time.Duration {
-	if o.calm {
+	if o.oldMasterStopped {
 		return n.Deployment.Quarantine
 	}
 	return n.Quarantine()
 }
 
-// sealedFor returns how long the quarantine of the seal that was read last is.
-func (n *State) sealedFor() time.Duration { return n.quarantineOf(n.originOf(n.sealText)) }
+// sealQuarantine returns how long the quarantine of the seal that was read last is.
+func (n *State) sealQuarantine() time.Duration { return n.quarantineOf(n.originOf(n.sealText)) }
 
-// explain returns what can be said for the quarantine that follows a stale seal.
-func (n *State) explain(got seal.Seal, r *backend.Reply, now clock.Moment) origin {
+// explainStaleSeal returns what can be said for the quarantine that follows a stale seal.
+func (n *State) explainStaleSeal(got seal.Seal, r *backend.Reply, now clock.Moment) origin {
 	if evictedSince(got.Replid, r.Replid) { // it has been the master all the time, so there is no new old one
-		stayed := !n.replacedSince(got, r) && n.unproven(r, now.Instant) == 0
-		return origin{calm: stayed && (n.originOf(r.Seal).calm || n.isPast(got, r, now))}
+		stayed := !n.wasReplacedSince(got, r) && n.unprovenFor(r, now.Instant) == 0
+		return origin{oldMasterStopped: stayed && (n.originOf(r.Seal).oldMasterStopped || n.isQuarantineOver(got, r, now))}
 	}
 	o, p := n.origin, n.process
-	t, termed := parseTerm(r.Term, r.Seal)
+	t, hasTerm := parseTerm(r.Term, r.Seal)
 	if sealedID(o.seal) != bareID(got.Replid) || p.former != o.replid || !p.promoted {
 		return origin{} // it has not taken over from the process that was sealed
 	}
-	if !termed || !n.followsTerm(t) || !n.isPast(got, r, now) {
+	if !hasTerm || !n.followsTerm(t) || !n.isQuarantineOver(got, r, now) {
 		return origin{}
 	}
 	return origin{former: former{run: o.run, evicted: evictions(got.Replid), epoch: t.epoch}}
 }
 
-// isPast reports whether a stale seal's quarantine is over, by both of its guards (see outlived).
-func (n *State) isPast(got seal.Seal, r *backend.Reply, now clock.Moment) bool {
+// isQuarantineOver reports whether a stale seal's quarantine is over, by both of its guards (see outlived).
+func (n *State) isQuarantineOver(got seal.Seal, r *backend.Reply, now clock.Moment) bool {
 	q := n.quarantineOf(n.originOf(r.Seal))
 	watched := n.staleAfter == clock.Instant{} || now.Mono-n.staleAfter.Mono >= q
 	return !r.Quarantined && (got.At == 0 || got.At+q <= now.Wall && watched)

@@ -19,11 +19,11 @@ type owedDelete struct {
 	crashKey             string
 	also                 []backend.Names // of AcquireAll: the names after the first
 	shared               bool
-	kept                 time.Duration      // monotonic: until then the name stays taken (WithMinHold)
+	keepUntil            time.Duration      // monotonic: until then the name stays taken (WithMinHold)
 	until                time.Duration      // monotonic: drop it then; 0 = when it is answered
 	call                 *backend.Call      // what is sent instead of a delete: a step of a ticket
 	resumes              backend.Unfinished // why its last run was unfinished
-	struck               bool               // it was paid another way
+	cancelled            bool               // it was paid another way
 }
 
 // ledger has what a pipeline owes, the oldest first, and finds a token without a search: a
@@ -42,7 +42,7 @@ func (g *ledger) add(d owedDelete) {
 		g.of = make(map[string]*owedDelete)
 	}
 	if len(g.list) >= maxOwed {
-		if oldest := g.list[0]; !oldest.struck {
+		if oldest := g.list[0]; !oldest.cancelled {
 			delete(g.of, oldest.Token)
 		}
 		g.list[0], g.list = nil, g.list[1:]
@@ -56,17 +56,17 @@ func (g *ledger) take() *owedDelete {
 	for len(g.list) > 0 {
 		d := g.list[0]
 		g.list[0] = nil
-		if g.list = g.list[1:]; !d.struck {
+		if g.list = g.list[1:]; !d.cancelled {
 			return d
 		}
 	}
 	return nil
 }
 
-// strike ends the owed delete of a token whose delete was answered another way.
-func (g *ledger) strike(token string) {
+// cancel ends the owed delete of a token whose delete was answered another way.
+func (g *ledger) cancel(token string) {
 	if d := g.of[token]; d != nil {
-		d.struck = true
+		d.cancelled = true
 		delete(g.of, token)
 	}
 }
@@ -90,74 +90,74 @@ const (
 )
 
 // owes makes an owed delete of a call that was not sent, if it is one to be made good.
-func (l *Pipeline) owes(c *Call) {
+func (p *Pipeline) oweIfNeeded(c *Call) {
 	switch c.Op {
 	case backend.Release, OpRecheck:
-		l.owe(c)
+		p.oweRelease(c)
 	case backend.Ticket:
 		if own := *c.Own; c.Owed {
-			l.owed.add(owedDelete{Token: own.From + " " + string(own.Step) + " " + own.Token, call: &own})
+			p.owed.add(owedDelete{Token: own.From + " " + string(own.Step) + " " + own.Token, call: &own})
 		}
 	}
 }
 
-// owe makes an owed delete of a release. An undo of something that was never sent owes
+// oweRelease makes an owed delete of a release. An undo of something that was never sent owes
 // nothing.
-func (l *Pipeline) owe(c *Call) {
-	if c.Token == nil || !c.Token.Sent[l.n.Index] {
+func (p *Pipeline) oweRelease(c *Call) {
+	if c.Token == nil || !c.Token.Sent[p.n.Index] {
 		return
 	}
 	if c.Token.Recurs {
 		return
 	}
-	d := owedDelete{Key: c.Token.Key, Token: c.Token.ID, labelKey: c.Token.LabelKey, also: c.Token.alsoKeys(), shared: c.Token.Shared, kept: c.Token.KeepUntil}
-	if d.call = l.n.Deployment.restoreCall(c.Token); !c.Undo {
+	d := owedDelete{Key: c.Token.Key, Token: c.Token.ID, labelKey: c.Token.LabelKey, also: c.Token.alsoKeys(), shared: c.Token.Shared, keepUntil: c.Token.KeepUntil}
+	if d.call = p.n.Deployment.restoreCall(c.Token); !c.Undo {
 		d.crashKey = c.Token.CrashKey
 	}
-	l.owed.add(d)
+	p.owed.add(d)
 }
 
-// remember keeps a connection that broke, to be killed. Past maxLost the two oldest become one that
+// rememberLost keeps a connection that broke, to be killed. Past maxLost the two oldest become one that
 // cannot be killed, so that the deletes are repeated for whatever they may still write.
-func (l *Pipeline) remember(c lostConn) {
+func (p *Pipeline) rememberLost(c lostConn) {
 	c.call = -1
-	if len(l.lost) == maxLost {
-		l.lost = append(l.lost[:0], l.lost[1:]...)
-		l.lost[0] = lostConn{RunID: l.lost[0].RunID, call: -1}
+	if len(p.lost) == maxLost {
+		p.lost = append(p.lost[:0], p.lost[1:]...)
+		p.lost[0] = lostConn{RunID: p.lost[0].RunID, call: -1}
 	}
-	l.lost = append(l.lost, c)
+	p.lost = append(p.lost, c)
 }
 
 // addOwed puts the kills of lost connections and the deletes that are owed into a batch. One batch in flight has them
 // at a time.
-func (l *Pipeline) addOwed(b *Batch, now clock.Moment) {
-	if len(l.lost)+len(l.owed.list) == 0 {
+func (p *Pipeline) addOwed(b *Batch, now clock.Moment) {
+	if len(p.lost)+len(p.owed.list) == 0 {
 		return
 	}
 	// Of another process nothing remains; of one that could not be killed,
 	// nothing either once all that it wrote has expired.
-	l.lost = slices.DeleteFunc(l.lost, func(c lostConn) bool {
-		return c.RunID != l.conn.RunID || c.until != 0 && now.Mono >= c.until
+	p.lost = slices.DeleteFunc(p.lost, func(c lostConn) bool {
+		return c.RunID != p.conn.RunID || c.until != 0 && now.Mono >= c.until
 	})
 	first := len(b.Calls)
-	for i := range l.lost {
-		c := &l.lost[i]
+	for i := range p.lost {
+		c := &p.lost[i]
 		if c.call = -1; c.ID == 0 { // without an id it cannot be killed
-			c.until = cmp.Or(c.until, now.Mono+l.n.Deployment.MaxTTL)
+			c.until = cmp.Or(c.until, now.Mono+p.n.Deployment.MaxTTL)
 			continue
 		}
 		c.call = len(b.Calls)
 		b.Calls = append(b.Calls, backend.Call{Op: backend.Kill, ClientID: c.ID, Addr: c.Addr})
 	}
-	for b.debtsAt = len(b.Calls); len(b.Calls)-b.debtsAt < maxBatch; {
-		d := l.owed.take()
+	for b.owedAt = len(b.Calls); len(b.Calls)-b.owedAt < maxBatch; {
+		d := p.owed.take()
 		if d == nil {
 			break
 		}
-		b.debts, b.Calls = append(b.debts, d), d.appendCalls(b.Calls, now.Mono)
+		b.owed, b.Calls = append(b.owed, d), d.appendCalls(b.Calls, now.Mono)
 	}
-	b.settles = len(b.Calls) > first
-	l.settling = b.settles
+	b.cleansUp = len(b.Calls) > first
+	p.cleaningUp = b.cleansUp
 }
 
 // appendCalls appends the calls that pay an owed delete.
@@ -166,7 +166,7 @@ func (d *owedDelete) appendCalls(calls []backend.Call, now time.Duration) []back
 		d.call.Resumes = d.resumes
 		return append(calls, *d.call)
 	}
-	keep := max(0, clock.CeilMillis(d.kept-now))
+	keep := max(0, clock.CeilMillis(d.keepUntil-now))
 	calls = append(calls, backend.Call{
 		Op: backend.Release, Key: d.Key, Token: d.Token, LabelKey: d.labelKey, KeepFor: keep, Resumes: d.resumes,
 		Shared: d.shared, MarkerKey: d.crashKey,
@@ -186,44 +186,44 @@ func (d *owedDelete) calls() int { return 1 + len(d.also) }
 // one cannot be killed (no right to, or a server that does not tell addresses)
 // the deletes are repeated, each time the pipeline is used, for as long as a key
 // may live that a buffered call still writes.
-func (l *Pipeline) settle(b *Batch, now clock.Moment) {
-	l.settling = false
-	kept := l.lost[:0]
-	for _, c := range l.lost {
+func (p *Pipeline) readCleanup(b *Batch, now clock.Moment) {
+	p.cleaningUp = false
+	kept := p.lost[:0]
+	for _, c := range p.lost {
 		if c.call >= 0 {
 			switch r := &b.Replies[c.call]; r.Code {
 			case backend.OK:
-				l.n.killRefused = nil
+				p.n.killRefused = nil
 				continue
 			case backend.Error:
-				l.n.killRefused = r.Err
+				p.n.killRefused = r.Err
 				if c.until == 0 {
-					c.until = now.Mono + l.n.Deployment.MaxTTL
+					c.until = now.Mono + p.n.Deployment.MaxTTL
 				}
 			}
 		}
 		kept = append(kept, c)
 	}
-	l.lost = kept
-	unsure := len(l.lost) > 0
-	at := b.debtsAt
-	for _, d := range b.debts {
-		paid := true
+	p.lost = kept
+	unsure := len(p.lost) > 0
+	at := b.owedAt
+	for _, d := range b.owed {
+		done := true
 		d.resumes = 0
 		for _, r := range b.Replies[at : at+d.calls()] {
 			d.resumes |= r.Unfinished
-			paid = paid && r.Code != backend.None && r.Code != backend.Error
+			done = done && r.Code != backend.None && r.Code != backend.Error
 		}
 		at += d.calls()
-		if paid && d.until == 0 {
-			d.until = now.Mono + l.n.Deployment.MaxTTL
+		if done && d.until == 0 {
+			d.until = now.Mono + p.n.Deployment.MaxTTL
 		}
 		switch {
-		case d.struck:
-		case paid && (!unsure || now.Mono >= d.until):
-			delete(l.owed.of, d.Token)
+		case d.cancelled:
+		case done && (!unsure || now.Mono >= d.until):
+			delete(p.owed.of, d.Token)
 		default:
-			l.owed.list = append(l.owed.list, d) // behind the others, which have their turn first
+			p.owed.list = append(p.owed.list, d) // behind the others, which have their turn first
 		}
 	}
 }

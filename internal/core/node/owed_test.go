@@ -15,8 +15,8 @@ func TestLedger(t *testing.T) {
 	}
 	require.Len(t, g.of, maxOwed, "the oldest make room")
 	require.Nil(t, g.of["1"])
-	g.strike("2")
-	g.strike("2")
+	g.cancel("2")
+	g.cancel("2")
 	g.add(owedDelete{Token: "2", Key: "new"})
 	require.Len(t, g.of, maxOwed)
 	require.Equal(t, "3", g.take().Token, "2 was struck, and is the newest now")

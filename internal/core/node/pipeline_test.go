@@ -31,7 +31,7 @@ func at(d time.Duration) clock.Moment {
 type rig struct {
 	t       *testing.T
 	n       *State
-	l       *Pipeline
+	p       *Pipeline
 	mem     *memnode.Node
 	session *memnode.Session
 	now     time.Duration
@@ -50,7 +50,7 @@ func coldRig(t *testing.T, kind Kind) *rig {
 	r := &rig{t: t, now: time.Hour}
 	r.mem = memnode.New("a", func() time.Time { return time.Unix(1_700_000_000, 0).Add(r.now) })
 	r.n = NewState(sealedConfig(r.mem, kind))
-	r.l = &r.n.Pipeline
+	r.p = &r.n.Pipeline
 	return r
 }
 
@@ -61,7 +61,7 @@ func newRig(t *testing.T, kind Kind, trip time.Duration) *rig {
 	if kind != Plain {
 		r.vouch()
 	}
-	r.l.probe = true
+	r.p.probe = true
 	r.connect(trip)
 	r.wants(WantNothing)
 	return r
@@ -75,7 +75,7 @@ func (r *rig) dial(shared *Greeting) {
 	r.t.Helper()
 	r.wants(WantDial)
 	r.session = r.mem.NewSession()
-	require.Empty(r.t, r.l.Dialled(nil, shared, r.at()))
+	require.Empty(r.t, r.p.Dialled(nil, shared, r.at()))
 }
 
 func (r *rig) connect(trip time.Duration) {
@@ -84,13 +84,13 @@ func (r *rig) connect(trip time.Duration) {
 	r.sends(backend.Hello)
 	r.trip = trip
 	require.Empty(r.t, r.reply())
-	require.True(r.t, r.l.Serves())
+	require.True(r.t, r.p.Serves())
 }
 
 func (r *rig) submit(calls ...*Call) {
 	r.t.Helper()
 	for _, c := range calls {
-		if a := r.l.Submit(c, r.at()); a != nil {
+		if a := r.p.Submit(c, r.at()); a != nil {
 			r.t.Fatalf("%v was answered at once: %+v", c.Op, a)
 		}
 	}
@@ -98,7 +98,7 @@ func (r *rig) submit(calls ...*Call) {
 
 func (r *rig) wants(want Want) Step {
 	r.t.Helper()
-	step := r.l.Next(r.at())
+	step := r.p.Next(r.at())
 	require.Equal(r.t, want, step.Want)
 	return step
 }
@@ -125,7 +125,7 @@ func (r *rig) sendEach(calls ...*Call) {
 // reply runs the oldest batch in flight. The server has forgotten the scripts of the calls at the given places.
 func (r *rig) reply(forgotten ...int) []Result {
 	r.t.Helper()
-	b := r.l.out[0]
+	b := r.p.out[0]
 	r.now = max(r.now, b.sentAt.Mono+r.trip)
 	for i := range b.Calls {
 		if slices.Contains(forgotten, i) {
@@ -134,7 +134,7 @@ func (r *rig) reply(forgotten ...int) []Result {
 		}
 		require.NoError(r.t, r.mem.Exec(r.session, b.Calls[i:i+1], b.Replies[i:i+1]))
 	}
-	return r.l.Replied(nil, r.at())
+	return r.p.Replied(nil, r.at())
 }
 
 func acquire(name string) *Call {
@@ -166,8 +166,8 @@ func TestABrokenConnectionRepeatsItsBatchesInOrder(t *testing.T) {
 	r.sendEach(calls[:3]...)
 	r.submit(calls[3])
 	for range 3 {
-		require.Empty(t, r.l.Replied(io.EOF, r.at()))
-		if len(r.l.out) > 0 {
+		require.Empty(t, r.p.Replied(io.EOF, r.at()))
+		if len(r.p.out) > 0 {
 			r.wants(WantNothing)
 		}
 	}
@@ -182,36 +182,36 @@ func TestABrokenConnectionRepeatsItsBatchesInOrder(t *testing.T) {
 		require.Equal(t, vote.Granted, res.Answer.Vote)
 	}
 	require.False(t, r.mem.Alive(old))
-	require.True(t, r.l.IsSettled())
+	require.True(t, r.p.IsSettled())
 }
 
 func TestACallIsRepeatedOnceAndNotAfterATimeout(t *testing.T) {
 	r := newRig(t, Plain, far)
 	c := acquire("a")
 	r.sendEach(c)
-	require.Empty(t, r.l.Replied(io.EOF, r.at()))
+	require.Empty(t, r.p.Replied(io.EOF, r.at()))
 	r.wants(WantHangUp)
 	r.connect(far)
 	r.sends()
-	require.Equal(t, []*Call{c}, callsOf(r.l.Replied(io.EOF, r.at())))
+	require.Equal(t, []*Call{c}, callsOf(r.p.Replied(io.EOF, r.at())))
 
 	r = newRig(t, Plain, far)
 	r.sendEach(acquire("a"), acquire("b"))
 	for range 2 {
-		require.Len(t, r.l.Replied(os.ErrDeadlineExceeded, r.at()), 1)
+		require.Len(t, r.p.Replied(os.ErrDeadlineExceeded, r.at()), 1)
 	}
 }
 
 func TestADroppedConnectionEndsWhenItsBatchesAreBack(t *testing.T) {
 	r := newRig(t, Plain, far)
 	r.sendEach(probe())
-	r.l.Drop()
+	r.p.Drop()
 	r.submit(probe())
 	r.wants(WantNothing)
 	require.Len(t, r.reply(), 1)
 	r.wants(WantHangUp)
 	r.dial(nil)
-	r.l.Drop() // the dial may have led to the old master
+	r.p.Drop() // the dial may have led to the old master
 	r.sends(backend.Hello)
 	r.reply()
 	r.wants(WantHangUp)
@@ -222,15 +222,15 @@ func TestTheQueueIsBounded(t *testing.T) {
 	held := acquire("a")
 	r.sendEach(held)
 	r.submit(slices.Repeat([]*Call{probe()}, maxQueue)...)
-	require.Equal(t, &Answer{Vote: vote.Failed, Err: errQueueFull}, r.l.Submit(release(held), r.at()))
-	require.Contains(t, r.l.owed.of, held.Token.ID, "the release is not lost")
+	require.Equal(t, &Answer{Vote: vote.Failed, Err: errQueueFull}, r.p.Submit(release(held), r.at()))
+	require.Contains(t, r.p.owed.of, held.Token.ID, "the release is not lost")
 }
 
 func TestPatience(t *testing.T) {
 	r := coldRig(t, Plain)
 	left := func(after time.Duration) time.Duration {
 		r.now += after
-		return r.l.Patience(r.at())
+		return r.p.Patience(r.at())
 	}
 	require.Zero(t, left(0), "no call waits")
 	r.submit(acquire("a"))
@@ -244,14 +244,14 @@ func TestPatience(t *testing.T) {
 	r.reply(0)
 	r.sends()
 	require.Equal(t, rigTimeout-far, left(far), "and anew with the resumed call")
-	r.l.Replied(io.EOF, r.at())
+	r.p.Replied(io.EOF, r.at())
 	require.Equal(t, rigTimeout, left(rigTimeout), "a broken connection is replaced")
 
 	r.wants(WantHangUp)
 	r.connect(far)
 	r.sends()
 	r.submit(acquire("b"))
-	r.l.Replied(os.ErrDeadlineExceeded, r.at())
+	r.p.Replied(os.ErrDeadlineExceeded, r.at())
 	r.wants(WantHangUp)
 	r.wants(WantDial)
 	require.Zero(t, left(0), "a node that hangs costs one timeout")

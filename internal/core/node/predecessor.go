@@ -23,11 +23,11 @@ type OldMaster struct {
 // Predecessors are the masters that were replaced since the last quarantine ended. It is
 // a state machine without connection or clock.
 type Predecessors struct {
-	seen   bool          // one was replaced; of what was replaced unseen nothing can be said
-	Active []OldMaster   // those that may go on granting
-	many   bool          // …more than MaxOld
-	asking int           // of how many an answer is awaited
-	Next   clock.Instant // when they may be asked again
+	seen       bool          // one was replaced; of what was replaced unseen nothing can be said
+	Active     []OldMaster   // those that may go on granting
+	overflowed bool          // …more than MaxOld
+	pending    int           // of how many an answer is awaited
+	Next       clock.Instant // when they may be asked again
 }
 
 // MaxOld bounds those that are asked. With more than that, nothing counts before the
@@ -39,30 +39,30 @@ var ErrOldMaster = errors.New("its master was replaced, or may have been after a
 	"renewals count here again once the old master reports that it is no longer a master, or the quarantine ends")
 
 // Add records that a master is one no more, and who is instead, where that is known.
-func (p *Predecessors) Add(old OldMaster, heir string) {
+func (p *Predecessors) Add(old OldMaster, newMaster string) {
 	p.seen = true
-	p.Active = slices.DeleteFunc(p.Active, func(o OldMaster) bool { return o.ID == heir || o == old })
-	if p.many = p.many || len(p.Active) == MaxOld; !p.many {
+	p.Active = slices.DeleteFunc(p.Active, func(o OldMaster) bool { return o.ID == newMaster || o == old })
+	if p.overflowed = p.overflowed || len(p.Active) == MaxOld; !p.overflowed {
 		p.Active = append(p.Active, old)
 	}
 }
 
 // AllRetired says that every one of them has said that it is no master any more.
-func (p *Predecessors) AllRetired() bool { return p.seen && !p.many && len(p.Active) == 0 }
+func (p *Predecessors) AllRetired() bool { return p.seen && !p.overflowed && len(p.Active) == 0 }
 
 // BeginQueries is whom to ask now, and records that it is done.
 func (p *Predecessors) BeginQueries(now clock.Instant) []OldMaster {
-	if p.asking > 0 || now.Mono < p.Next.Mono {
+	if p.pending > 0 || now.Mono < p.Next.Mono {
 		return nil
 	}
-	p.asking, p.Next = len(p.Active), now
+	p.pending, p.Next = len(p.Active), now
 	p.Next.Mono += SentinelEvery
 	return slices.Clone(p.Active)
 }
 
 // EndQuery takes what became of a question.
 func (p *Predecessors) EndQuery(of OldMaster, retired bool) {
-	p.asking = max(p.asking-1, 0)
+	p.pending = max(p.pending-1, 0)
 	if retired {
 		p.Active = slices.DeleteFunc(p.Active, func(o OldMaster) bool { return o == of })
 	}

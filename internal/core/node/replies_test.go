@@ -96,7 +96,7 @@ func TestAResumedReleaseHasDeleted(t *testing.T) {
 	r.submit(release(c))
 	r.sends(backend.Release).Replies[0] = backend.Reply{Code: backend.Deleted, Unfinished: backend.NeedsScript}
 	r.mem.Delete(c.Token.Key)
-	require.Empty(t, r.l.Replied(nil, r.at()))
+	require.Empty(t, r.p.Replied(nil, r.at()))
 	require.Equal(t, backend.NeedsScript, r.sends(backend.Release).Calls[0].Resumes)
 	results := r.reply()
 	require.Len(t, results, 1)

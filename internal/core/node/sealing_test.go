@@ -17,23 +17,23 @@ func TestANodeThatForgotWhileItsSealWasRenewed(t *testing.T) {
 	d := NewDeployment([]string{"a"}, seal.Strict, "lock:", time.Second)
 	d.EnableSealing()
 	n := NewState(Config{Name: "a", Deployment: d, Timeout: time.Second})
-	l := &n.Pipeline
-	l.phase, l.checked = phaseOpen, at(time.Minute).Instant
-	n.sealText, n.sealReplid, n.sealPassed, n.sealYoung = d.Spec(0).Text(time.Second, "id"), "id", true, true
+	p := &n.Pipeline
+	p.phase, p.checked = phaseOpen, at(time.Minute).Instant
+	n.sealText, n.sealReplid, n.sealPassed, n.sealHasTime = d.Spec(0).Text(time.Second, "id"), "id", true, true
 
 	now := at(time.Minute)
 	token := &Token{Key: "lock:x", ID: "1", Sent: make([]bool, 1)}
-	l.Submit(&Call{Op: backend.Acquire, TTL: time.Second, Token: token}, now)
-	step := l.Next(now)
+	p.Submit(&Call{Op: backend.Acquire, TTL: time.Second, Token: token}, now)
+	step := p.Next(now)
 	require.Equal(t, WantSend, step.Want)
 	require.Equal(t, []backend.Op{backend.Acquire, backend.Seal, backend.Check}, ops(step.Batch.Calls))
 	require.NotEmpty(t, step.Batch.Calls[1].Expect)
 	step.Batch.Replies[0].Code = backend.OK
 	step.Batch.Replies[1].Code = backend.Other // nothing stands there
 	step.Batch.Replies[2] = backend.Reply{Code: backend.OK, Master: true, Replid: "id"}
-	l.Replied(nil, now)
+	p.Replied(nil, now)
 
-	step = l.Next(now)
+	step = p.Next(now)
 	require.Equal(t, WantSend, step.Want)
 	last := step.Batch.Calls[len(step.Batch.Calls)-1]
 	require.Equal(t, backend.Seal, last.Op, "it is sealed again")
@@ -57,11 +57,11 @@ func TestASealFromAClockThatWasAheadIsPutRight(t *testing.T) {
 		past time.Duration // how long ago the quarantine began, by the seal that is put right
 	}{
 		"after the quarantine": {past: 0, meet: func(n *State, ahead string) {
-			require.False(t, n.assess(&backend.Reply{Code: backend.OK, Master: true, Replid: "id", Seal: ahead}, now).ok)
+			require.False(t, n.readClosingCheck(&backend.Reply{Code: backend.OK, Master: true, Replid: "id", Seal: ahead}, now).ok)
 		}},
 		"during it": {past: 2 * time.Second, meet: func(n *State, ahead string) {
 			left := n.Quarantine() - 2*time.Second
-			n.sealed(&backend.Reply{Code: backend.Other, Replid: "id", Seal: ahead, QuarantineTTL: left}, now)
+			n.readSealReply(&backend.Reply{Code: backend.Other, Replid: "id", Seal: ahead, QuarantineTTL: left}, now)
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {

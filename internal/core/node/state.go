@@ -44,27 +44,27 @@ type State struct {
 	Pipeline Pipeline
 
 	// The seal that was read last, and whether its time has passed.
-	sealText   string
-	sealReplid string
-	sealRead   clock.Instant // when any was read last, or its absence; zero: never yet
-	sealSeen   clock.Instant // when this very seal was first read
-	sealAfter  clock.Instant // …and when something else stood there last; zero: not known
-	sealPassed bool          // compared once per seal and connection
-	sealYoung  bool          // …and it names a time that others may have to wait for
-	sealTerm   string        // what stood beside it…
-	termNew    bool          // …is to be compared anew
-	asked      time.Duration // of our monotonic clock: when it was asked for what is read now
+	sealText    string
+	sealReplid  string
+	sealRead    clock.Instant // when any was read last, or its absence; zero: never yet
+	sealSeen    clock.Instant // when this very seal was first read
+	sealAfter   clock.Instant // …and when something else stood there last; zero: not known
+	sealPassed  bool          // compared once per seal and connection
+	sealHasTime bool          // …and it names a time that others may have to wait for
+	sealTerm    string        // what stood beside it…
+	recheckTerm bool          // …is to be compared anew
+	asked       time.Duration // of our monotonic clock: when it was asked for what is read now
 
 	needSeal bool   // a seal is to be written…
 	expect   string // …over this one…
 	replid   string // …for this replid
 	cause    origin // …with what is known of its quarantine
-	wantLook bool   // a quarantine was seen, and nobody knows how much is left
+	wantRead bool   // a quarantine was seen, and nobody knows how much is left
 	wantTerm bool   // the seal is good, and what stands beside it is not
 	wantTime bool   // …and its time has not come yet, so it was written by a clock that was ahead
 	sealing  bool   // a Seal call is out
 	renewing bool   // …that only keeps a good seal good for others
-	sealWhy  error  // the last one was refused, or its answer lost…
+	sealErr  error  // the last one was refused, or its answer lost…
 	sealWait time.Duration
 	sealNext clock.Instant // …so the next one waits until then
 
@@ -77,16 +77,16 @@ type State struct {
 	quarFrom clock.Instant // a quarantine of quarLen was seen then
 	quarLen  time.Duration
 
-	facts    backend.Facts // of the newest connection check
-	factsAt  clock.Instant // when it was sent
-	haveFact bool
-	nodeTime int64        // µs of the node's TIME at factsAt, corrected by later answers
-	ahead    atomic.Int64 // …and how far it is ahead of our monotonic clock; 0 = not known
-	rtt      roundTrip
+	facts     backend.Facts // of the newest connection check
+	factsAt   clock.Instant // when it was sent
+	haveFacts bool
+	nodeTime  int64        // µs of the node's TIME at factsAt, corrected by later answers
+	ahead     atomic.Int64 // …and how far it is ahead of our monotonic clock; 0 = not known
+	rtt       roundTrip
 
-	askedLast     bool // the others have to look again: they may be sealed now, or are to be asked
+	wakeOthers    bool // the others have to look again: they may be sealed now, or are to be asked
 	killRefused   error
-	notes         []Event // what happened, for the shell to log and tell
+	events        []Event // what happened, for the shell to log and tell
 	up            bool
 	warned        bool // there is a Note that it is Replaceable
 	wasReplica    bool // it was one, and nobody said whose: the old master may go on granting
@@ -96,10 +96,10 @@ type State struct {
 	evicted       bool // …and did
 	sealedByCount bool // …or might when it was sealed
 
-	production error // why the test mode refuses it
-	passedOver bool  // there is a Note that the test mode has PassedOver its seal
+	testModeErr error // why the test mode refuses it
+	sealIgnored bool  // there is a Note that the test mode has PassedOver its seal
 
-	heard        clock.Instant // when those were asked of whom a majority named this server last
+	confirmedAt  clock.Instant // when those were asked of whom a majority named this server last
 	Predecessors Predecessors  // whom the master of a Sentinel group or a Cluster replaced
 	term         term          // …and under which epoch it has the vote
 }
@@ -123,10 +123,10 @@ func NewState(c Config) *State {
 }
 
 // TakeEvents returns what has happened to the node since the last call, and whether the other nodes have to look again.
-func (n *State) TakeEvents() (notes []Event, asked bool) {
-	notes, asked = n.notes, n.askedLast
-	n.notes, n.askedLast = nil, false
-	return notes, asked
+func (n *State) TakeEvents() (events []Event, asked bool) {
+	events, asked = n.events, n.wakeOthers
+	n.events, n.wakeOthers = nil, false
+	return events, asked
 }
 
 // Quarantine is how long the node abstains once it may have forgotten: the

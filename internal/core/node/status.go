@@ -94,16 +94,16 @@ func (v *Voter) RunID() string {
 // seal yet.
 func (v *Voter) IsConnecting() bool {
 	return guarded(v, func(n *State, _ clock.Moment) bool {
-		l := &n.Pipeline
-		return l.isConnecting() && l.backoff == 0 || l.adopted
+		p := &n.Pipeline
+		return p.isConnecting() && p.backoff == 0 || p.adopted
 	})
 }
 
 // IsInquiring reports whether the first round of an inquiry may still cut the node's quarantine.
 func (v *Voter) IsInquiring() bool {
 	return guarded(v, func(n *State, _ clock.Moment) bool {
-		first := n.inquiry.wait == 0 || n.inquiry.wait == firstInquiryWait && n.wantLook
-		return first && n.isCuttable() && n.sealWhy == nil && n.Pipeline.Serves()
+		first := n.inquiry.wait == 0 || n.inquiry.wait == firstInquiryWait && n.wantRead
+		return first && n.canShortenQuarantine() && n.sealErr == nil && n.Pipeline.Serves()
 	})
 }
 
@@ -114,14 +114,14 @@ func (v *Voter) HasInquired() bool {
 
 // AwaitsSeal reports whether the node is connected and wants a seal, and has not refused one.
 func (v *Voter) AwaitsSeal() bool {
-	return guarded(v, func(n *State, _ clock.Moment) bool { return n.needSeal && n.sealWhy == nil && n.Pipeline.Serves() })
+	return guarded(v, func(n *State, _ clock.Moment) bool { return n.needSeal && n.sealErr == nil && n.Pipeline.Serves() })
 }
 
 // NeedsSeal reports whether the node needed a seal when it was last asked, and returns why it has refused one.
 func (v *Voter) NeedsSeal() (needs bool, refused error) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	return v.state.needSeal, v.state.sealWhy
+	return v.state.needSeal, v.state.sealErr
 }
 
 // HelloError is [State.HelloError]. It is nil for a Cluster's vote, which is judged bucket by bucket.
@@ -145,10 +145,10 @@ func (v *Voter) KillRefused() error {
 // UnprovenFor returns how long a node with a good seal still abstains, because it may have been replaced.
 func (v *Voter) UnprovenFor(r *backend.Reply) time.Duration {
 	return guarded(v, func(n *State, now clock.Moment) time.Duration {
-		if got, _ := seal.Parse(r.Seal); n.replacedSince(got, r) {
+		if got, _ := seal.Parse(r.Seal); n.wasReplacedSince(got, r) {
 			return n.Quarantine()
 		}
-		return n.unproven(r, now.Instant)
+		return n.unprovenFor(r, now.Instant)
 	})
 }
 
@@ -159,9 +159,9 @@ func (v *Voter) FormatSeal(s seal.Spec, at time.Duration, replid string) string 
 
 // RecordSeal tells the node of a seal that was written by hand.
 func (v *Voter) RecordSeal(r *backend.Reply) {
-	v.change(func(l *Pipeline) {
-		l.n.sealed(r, clock.Quick(v.clock))
-		l.n.Deployment.rewritten(l.n.SealIndex)
+	v.change(func(p *Pipeline) {
+		p.n.readSealReply(r, clock.Quick(v.clock))
+		p.n.Deployment.forgetForeign(p.n.SealIndex)
 	})
 }
 
@@ -170,7 +170,7 @@ func (v *Voter) Notify() { v.change(func(*Pipeline) {}) }
 
 // Start connects a node that nobody has asked yet.
 func (v *Voter) Start() {
-	v.change(func(l *Pipeline) { l.probe = l.probe || !v.started })
+	v.change(func(p *Pipeline) { p.probe = p.probe || !v.started })
 }
 
 // Drop is [Pipeline.Drop].
@@ -178,32 +178,32 @@ func (v *Voter) Drop() { v.change((*Pipeline).Drop) }
 
 // ConfirmMaster is [State.ConfirmMaster].
 func (v *Voter) ConfirmMaster(m MasterInfo, moved bool, asked clock.Moment) {
-	v.change(func(l *Pipeline) {
-		if l.n.ConfirmMaster(m, moved, asked, clock.Quick(v.clock)); moved {
-			l.Drop()
-			l.n.notes = append(l.n.notes, Event{Moved: true})
+	v.change(func(p *Pipeline) {
+		if p.n.ConfirmMaster(m, moved, asked, clock.Quick(v.clock)); moved {
+			p.Drop()
+			p.n.events = append(p.n.events, Event{Moved: true})
 		}
 	})
 }
 
 // ConfirmOwner is [State.Owned].
 func (v *Voter) ConfirmOwner(epoch int64, same bool, asked clock.Moment) {
-	v.change(func(l *Pipeline) { l.n.ConfirmOwner(epoch, same, asked, clock.Quick(v.clock)) })
+	v.change(func(p *Pipeline) { p.n.ConfirmOwner(epoch, same, asked, clock.Quick(v.clock)) })
 }
 
 // ConfirmEpoch is [State.ConfirmEpoch].
 func (v *Voter) ConfirmEpoch(epoch int64, asked clock.Moment) {
-	v.change(func(l *Pipeline) { l.n.ConfirmEpoch(epoch, asked, clock.Quick(v.clock)) })
+	v.change(func(p *Pipeline) { p.n.ConfirmEpoch(epoch, asked, clock.Quick(v.clock)) })
 }
 
 // RecordReplaced records that the vote's master is another one now, and asks the old one. heir is the id of the new one, or
 // "" if that is not known yet.
-func (v *Voter) RecordReplaced(old OldMaster, heir string) {
-	v.change(func(l *Pipeline) {
+func (v *Voter) RecordReplaced(old OldMaster, newMaster string) {
+	v.change(func(p *Pipeline) {
 		if old.ID == "" {
-			old.ID = l.n.RunID()
+			old.ID = p.n.RunID()
 		}
-		l.n.Predecessors.Add(old, heir)
+		p.n.Predecessors.Add(old, newMaster)
 	})
-	v.inquire()
+	v.askOldMasters()
 }

@@ -23,12 +23,12 @@ const TermFormat = "t1"
 
 // term is under which epoch the server has the vote. It is a state machine without clock.
 type term struct {
-	known bool // nothing is, of a server that nobody replaces
-	epoch int64
-	from  int64         // an earlier one than this is another's time
-	at    clock.Instant // when the sentinels, or the masters of a Cluster, were asked…
-	age   time.Duration // …and how long at least it had been the master then, as far as we know…
-	told  time.Duration // …and by their own word, which is less where they restarted
+	known       bool // nothing is, of a server that nobody replaces
+	epoch       int64
+	from        int64         // an earlier one than this is another's time
+	at          clock.Instant // when the sentinels, or the masters of a Cluster, were asked…
+	age         time.Duration // …and how long at least it had been the master then, as far as we know…
+	reportedAge time.Duration // …and by their own word, which is less where they restarted
 }
 
 // learn takes a master that a majority named when asked at the given time. Same: it is
@@ -38,7 +38,7 @@ func (t *term) learn(m MasterInfo, asked clock.Instant, same bool) {
 	if same && t.known {
 		age = max(age, t.since(asked))
 	}
-	*t = term{known: true, epoch: m.Epoch, from: m.Epoch, at: asked, age: age, told: m.Age}
+	*t = term{known: true, epoch: m.Epoch, from: m.Epoch, at: asked, age: age, reportedAge: m.Age}
 }
 
 // since is how long it has been the master.
@@ -71,10 +71,10 @@ func parseTerm(text, seal string) (t sealedTerm, ok bool) {
 	return t, err1 == nil && err2 == nil
 }
 
-// replacedSince says that the seal is of an earlier term: another server had the vote since.
+// wasReplacedSince says that the seal is of an earlier term: another server had the vote since.
 // So it does where the term is missing that was written with the seal: they were moved with
 // a slot, and one of them was lost on the way.
-func (n *State) replacedSince(got seal.Seal, r *backend.Reply) bool {
+func (n *State) wasReplacedSince(got seal.Seal, r *backend.Reply) bool {
 	if !n.term.known {
 		return false
 	}
@@ -82,20 +82,20 @@ func (n *State) replacedSince(got seal.Seal, r *backend.Reply) bool {
 	return ok && t.epoch < n.term.from || !ok && got.Termed
 }
 
-// countSwitches learns the latest term of an address that fails over. Nobody counts its failovers but who
+// learnEndpointTerm learns the latest term of an address that fails over. Nobody counts its failovers but who
 // seals its servers, and that one may never have seen the server before. So a new term is the wall clock in
 // ms, and above the highest that was seen. A master to which the address leads back is then known to those who
 // have seen its successor.
-func (n *State) countSwitches(r *backend.Reply) {
+func (n *State) learnEndpointTerm(r *backend.Reply) {
 	if t, ok := parseTerm(r.Term, r.Seal); n.Kind == Endpoint && ok && t.epoch >= n.term.from {
 		n.term.epoch, n.term.from = t.epoch, t.epoch
 	}
 }
 
-// unproven is how long the node still abstains because it may have been replaced by a
+// unprovenFor is how long the node still abstains because it may have been replaced by a
 // server of which its sentinels know nothing any more. A seal that was written since they
 // have this master proves that it was not.
-func (n *State) unproven(r *backend.Reply, now clock.Instant) time.Duration {
+func (n *State) unprovenFor(r *backend.Reply, now clock.Instant) time.Duration {
 	if !n.term.known {
 		return 0
 	}
@@ -107,15 +107,15 @@ func (n *State) unproven(r *backend.Reply, now clock.Instant) time.Duration {
 	return max(0, n.Quarantine()-age)
 }
 
-// renewsTerm says that others would find no proof in what stands beside a good seal, as
+// shouldRenewTerm says that others would find no proof in what stands beside a good seal, as
 // after a restart of the sentinels, or of clients that write none.
-func (n *State) renewsTerm(r *backend.Reply, now clock.Instant) bool {
+func (n *State) shouldRenewTerm(r *backend.Reply, now clock.Instant) bool {
 	if !n.term.known {
 		return false
 	}
 	t, ok := parseTerm(r.Term, r.Seal)
-	told := n.term.told + max(0, now.Waited(n.term.at))
-	return !ok || t.epoch != n.renewedEpoch(r.Term, r.Seal) || t.at < n.timeAt(now)-told.Microseconds()
+	reportedAge := n.term.reportedAge + max(0, now.Waited(n.term.at))
+	return !ok || t.epoch != n.renewedEpoch(r.Term, r.Seal) || t.at < n.timeAt(now)-reportedAge.Microseconds()
 }
 
 // renewedEpoch is the epoch to be written beside a good seal, where that term stands. A Cluster's epochs only

@@ -33,9 +33,9 @@ func TestAClusterTermNeverGoesBack(t *testing.T) {
 			n.ConfirmOwner(c.own, false, now, now)
 			text := n.FormatSeal(n.Spec(), time.Second, "id")
 			stands := &backend.Reply{Seal: text, Term: TermFormat + "|7|0|" + text}
-			n.sealText, n.sealTerm, n.sealYoung = stands.Seal, stands.Term, true
+			n.sealText, n.sealTerm, n.sealHasTime = stands.Seal, stands.Term, true
 
-			require.Equal(t, c.want != 7, n.renewsTerm(stands, now.Instant))
+			require.Equal(t, c.want != 7, n.shouldRenewTerm(stands, now.Instant))
 			require.True(t, n.wantsSeal(now), "the end of a quarantine is written in any case")
 			call := n.beginSeal(now)
 			written, ok := parseTerm(call.Term, call.Value)
@@ -53,7 +53,7 @@ func TestSentinelsWordEnds(t *testing.T) {
 		r.vouch()
 		r.now += after
 		require.Equal(t, over, r.n.IsUnconfirmed(r.at()), after)
-		s := r.n.assess(&backend.Reply{Code: backend.OK, Master: true, Replid: "r"}, r.at())
+		s := r.n.readClosingCheck(&backend.Reply{Code: backend.OK, Master: true, Replid: "r"}, r.at())
 		require.Equal(t, over, errors.Is(s.err, errUnconfirmedBySentinels), after)
 		require.Equal(t, over, s.drop, after)
 		if over {
@@ -69,20 +69,20 @@ func TestSentinelsWordEnds(t *testing.T) {
 // in force, so they have to be asked. It cannot vouch for that itself.
 func TestAnOldMasterWantsTheOthersAsked(t *testing.T) {
 	w := NewDeployment([]string{"a", "b"}, seal.Strict, "lock:", time.Second)
-	w.wanted.Store(true)
+	w.sealingEnabled.Store(true)
 	n := NewState(Config{Name: "a", Deployment: w, Timeout: time.Second})
 	other := NewState(Config{Index: 1, SealIndex: 1, Name: "b", Deployment: w, Timeout: time.Second})
-	other.shows(seal.Ours, false, false)
+	other.observeSeal(seal.Ours, false, false)
 	n.Lag, n.asked = DeposedFor, time.Minute
 	n.ConfirmOwner(3, false, clock.Moment{}, clock.Moment{})
 	text := n.FormatSeal(n.Spec(), 0, "replid")
 	r := backend.Reply{Code: backend.OK, Master: true, Replid: "replid", Seal: text, Term: TermFormat + "|2|0|" + text}
-	require.True(t, n.assess(&r, clock.Moment{}).quarantined)
-	require.True(t, w.looksAt(1), "nobody would ask the other one")
+	require.True(t, n.readClosingCheck(&r, clock.Moment{}).quarantined)
+	require.True(t, w.shouldObserve(1), "nobody would ask the other one")
 	require.False(t, w.MaySeal())
-	other.silent(clock.Instant{Mono: 2 * time.Minute})
+	other.observeSilence(clock.Instant{Mono: 2 * time.Minute})
 	require.False(t, w.MaySeal(), "the old master does not know whether its list was replaced")
 	other.asked = 3 * time.Minute
-	other.shows(seal.Ours, false, false)
+	other.observeSeal(seal.Ours, false, false)
 	require.True(t, w.MaySeal())
 }

@@ -47,25 +47,25 @@ func isReal(r *backend.Reply, wall time.Duration) bool {
 // readInTestMode is readSeal for the test mode.
 func (n *State) readInTestMode(r *backend.Reply, now clock.Moment) eligibility {
 	got, _ := seal.Parse(r.Seal)
-	if n.production == nil && isReal(r, now.Wall) {
-		n.production = diag.Wrong("node "+n.Name, "", fmt.Sprintf("belongs to a real deployment, which test mode would make unsafe: it has %s; "+
+	if n.testModeErr == nil && isReal(r, now.Wall) {
+		n.testModeErr = diag.Wrong("node "+n.Name, "", fmt.Sprintf("belongs to a real deployment, which test mode would make unsafe: it has %s; "+
 			"leave out %s, or if it is a throw-away server, set test mode on all its clients, flush it and restart them", got.Describe(r.Seal), diag.TestMode))
-		n.Deployment.setForeign(n.SealIndex, foreignSeal{err: n.production, ends: true, lasts: true})
+		n.Deployment.setForeign(n.SealIndex, foreignSeal{err: n.testModeErr, blocksAll: true, permanent: true})
 	}
-	if n.production != nil {
+	if n.testModeErr != nil {
 		n.needSeal = false
-		n.shows(seal.Foreign, false, false)
-		return eligibility{vote: vote.Foreign, foreign: true, err: n.production}
+		n.observeSeal(seal.Foreign, false, false)
+		return eligibility{vote: vote.Foreign, foreign: true, err: n.testModeErr}
 	}
-	if r.Seal != "" && !n.passedOver {
-		n.passedOver, n.notes = true, append(n.notes, Event{SealIgnored: true})
+	if r.Seal != "" && !n.sealIgnored {
+		n.sealIgnored, n.events = true, append(n.events, Event{SealIgnored: true})
 	}
 	// The copy waits for the other nodes as a seal does: one of them may show a real deployment.
 	wants, shown := r.Seal != "" && !got.Corrects(r.Origin), seal.Ours
 	if wants {
 		shown = seal.Missing
 	}
-	n.shows(shown, wants && !n.needSeal, false)
+	n.observeSeal(shown, wants && !n.needSeal, false)
 	n.needSeal, n.expect = wants, r.Seal
 	return eligibility{ok: true}
 }
@@ -79,7 +79,7 @@ func (n *State) copySeal(c backend.Call) backend.Call {
 // TestModeError returns why the test mode refuses the node, and nil if it does not.
 func (v *Voter) TestModeError() error {
 	for _, part := range v.parts() {
-		if err := guarded(part, func(n *State, _ clock.Moment) error { return n.production }); err != nil {
+		if err := guarded(part, func(n *State, _ clock.Moment) error { return n.testModeErr }); err != nil {
 			return err
 		}
 	}

@@ -87,7 +87,7 @@ func (v *Voter) Submit(c *Call, now clock.Moment, inline bool) {
 	case drives:
 		v.kick <- struct{}{}
 	}
-	v.tellNeed()
+	v.notifyNeedsSeal()
 }
 
 // enqueue gives a call to the pipeline, which may answer it at once. It returns whether the caller has to get the
@@ -95,15 +95,15 @@ func (v *Voter) Submit(c *Call, now clock.Moment, inline bool) {
 func (v *Voter) enqueue(c *Call, now clock.Moment, inline bool) (a *Answer, drives, here bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	l := &v.state.Pipeline
-	if l.closing {
+	p := &v.state.Pipeline
+	if p.closing {
 		return &Answer{Vote: vote.Failed, Err: diag.ErrClosed}, false, false
 	}
-	if a = l.Submit(c, now); a != nil {
+	if a = p.Submit(c, now); a != nil {
 		return a, false, false
 	}
 	drives = v.claim()
-	return nil, drives, drives && inline && l.Serves() && !v.busy && !v.receiving && l.isNear()
+	return nil, drives, drives && inline && p.Serves() && !v.busy && !v.receiving && p.isNear()
 }
 
 // claim takes the pipeline, unless somebody drives it: that one looks at it again before it stops. The mutex is held.
@@ -119,12 +119,12 @@ func (v *Voter) claim() bool {
 }
 
 // change runs f under the mutex, and lets the pipeline look again at what it wants.
-func (v *Voter) change(f func(l *Pipeline)) {
+func (v *Voter) change(f func(p *Pipeline)) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	l := &v.state.Pipeline
-	f(l)
-	if (v.started || l.probe && !l.closing) && v.claim() {
+	p := &v.state.Pipeline
+	f(p)
+	if (v.started || p.probe && !p.closing) && v.claim() {
 		v.kick <- struct{}{} // it never blocks: there is one for each claim
 	}
 }
@@ -180,7 +180,7 @@ func (v *Voter) drive(inline bool) (wake time.Duration) {
 		case t.idle:
 			return t.wake
 		}
-		if t.gathers && !inline {
+		if t.yields && !inline {
 			runtime.Gosched()
 		}
 	}
@@ -189,27 +189,27 @@ func (v *Voter) drive(inline bool) (wake time.Duration) {
 // turn is a step of the pipeline, with what the driver needs to take it.
 type turn struct {
 	Step
-	conn    backend.Conn
-	reads   bool          // WantSend: the driver reads the replies itself
-	gathers bool          // WantSend: other goroutines go first after it
-	leaves  bool          // the driver's goroutine has to go on
-	idle    bool          // nobody drives the pipeline any more…
-	wake    time.Duration // …until a call comes, or this time has passed
+	conn   backend.Conn
+	reads  bool          // WantSend: the driver reads the replies itself
+	yields bool          // WantSend: other goroutines go first after it
+	leaves bool          // the driver's goroutine has to go on
+	idle   bool          // nobody drives the pipeline any more…
+	wake   time.Duration // …until a call comes, or this time has passed
 }
 
 // nextTurn asks the pipeline what it wants. A caller who drives inline, and has stepped, takes no further step.
 func (v *Voter) nextTurn(inline, stepped bool) (t turn) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	l, now := &v.state.Pipeline, clock.Quick(v.clock)
+	p, now := &v.state.Pipeline, clock.Quick(v.clock)
 	if !inline || !stepped {
-		t.Step, t.conn = l.Next(now), v.conn
+		t.Step, t.conn = p.Next(now), v.conn
 	}
 	switch t.Want {
 	case WantSend:
-		t.reads = !v.receiving && (l.isNear() || t.Batch.greets)
+		t.reads = !v.receiving && (p.isNear() || t.Batch.isGreeting)
 		v.busy = len(t.Batch.Out) > 1
-		t.gathers = v.busy
+		t.yields = v.busy
 	case WantHangUp:
 		v.conn = nil
 		v.serves.Store(false)
@@ -217,13 +217,13 @@ func (v *Voter) nextTurn(inline, stepped bool) (t turn) {
 		v.wg.Go(v.confirm)
 	case WantInquiry:
 		q := t.Question
-		v.wg.Go(func() { v.askKin(q) })
+		v.wg.Go(func() { v.askPeers(q) })
 	case WantNothing:
-		if t.leaves = inline && l.hasWork(now); t.leaves {
+		if t.leaves = inline && p.hasWork(now); t.leaves {
 			break
 		}
 		v.driven, t.idle, t.wake = false, true, clock.Longest
-		if at, ok := l.WakeAt(); ok {
+		if at, ok := p.WakeAt(); ok {
 			t.wake = at - now.Mono
 		}
 	case WantDial:
@@ -241,11 +241,11 @@ func (v *Voter) dial() {
 	if shared, ok := conn.(sharedConn); ok && err == nil {
 		greeting = shared.Greeting()
 	}
-	v.update(func(l *Pipeline, now clock.Moment) []Result {
-		if v.conn = conn; l.closing {
+	v.update(func(p *Pipeline, now clock.Moment) []Result {
+		if v.conn = conn; p.closing {
 			return nil // an aborted dial says nothing of the node
 		}
-		return l.Dialled(err, greeting, now)
+		return p.Dialled(err, greeting, now)
 	})
 }
 
@@ -276,8 +276,8 @@ func (v *Voter) receiveAll() {
 func (v *Voter) nextUnread() (backend.Conn, *Batch) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	l := &v.state.Pipeline
-	if (v.unread == 0 || l.hasWork(clock.Quick(v.clock))) && v.claim() {
+	p := &v.state.Pipeline
+	if (v.unread == 0 || p.hasWork(clock.Quick(v.clock))) && v.claim() {
 		v.kick <- struct{}{}
 	}
 	if v.unread == 0 {
@@ -285,49 +285,49 @@ func (v *Voter) nextUnread() (backend.Conn, *Batch) {
 		return nil, nil
 	}
 	v.unread--
-	return v.conn, l.out[0]
+	return v.conn, p.out[0]
 }
 
 // receive reads the replies to the oldest batch, and hands out the answers.
 func (v *Voter) receive(conn backend.Conn, b *Batch) {
 	err := conn.Receive(b.Calls, b.Replies)
-	v.update(func(l *Pipeline, now clock.Moment) []Result {
-		l.handing++
-		return l.Replied(err, now)
+	v.update(func(p *Pipeline, now clock.Moment) []Result {
+		p.delivering++
+		return p.Replied(err, now)
 	})
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	v.state.Pipeline.handing--
+	v.state.Pipeline.delivering--
 	v.state.Pipeline.recycle(b)
 }
 
 // update runs f under the mutex, delivers the results that it returns, and tells the watcher what has happened.
-func (v *Voter) update(f func(l *Pipeline, now clock.Moment) []Result) {
+func (v *Voter) update(f func(p *Pipeline, now clock.Moment) []Result) {
 	v.mu.Lock()
 	n := v.state
 	results := f(&n.Pipeline, clock.Quick(v.clock))
-	notes, asked := n.TakeEvents()
+	events, asked := n.TakeEvents()
 	closing := n.Pipeline.closing
 	v.serves.Store(n.Pipeline.phase == phaseOpen)
 	v.needsSeal.Store(n.needSeal)
 	v.mu.Unlock()
 	deliverAll(results)
-	for _, note := range notes {
+	for _, event := range events {
 		switch {
 		case closing:
-		case note.AskOldMaster:
-			v.inquire()
+		case event.AskOldMaster:
+			v.askOldMasters()
 		default:
-			v.watcher.OnEvent(v, note)
+			v.watcher.OnEvent(v, event)
 		}
 	}
 	if asked {
 		v.watcher.OnObserved()
 	}
-	v.tellNeed()
+	v.notifyNeedsSeal()
 }
 
-func (v *Voter) tellNeed() {
+func (v *Voter) notifyNeedsSeal() {
 	if v.watcher.OnNeedsSeal != nil && v.needsSeal.Load() {
 		v.watcher.OnNeedsSeal()
 	}
@@ -336,21 +336,21 @@ func (v *Voter) tellNeed() {
 // confirm asks which server has the vote.
 func (v *Voter) confirm() {
 	err := v.dialer.(Follower).Confirm(v.ctx, v.state.Timeout)
-	v.update(func(l *Pipeline, now clock.Moment) []Result { return l.Confirmed(err, now) })
+	v.update(func(p *Pipeline, now clock.Moment) []Result { return p.Confirmed(err, now) })
 	v.Notify()
 }
 
-// askKin is a round of an inquiry. A client that lists the server as a plain one asks nobody, and learns what others find.
-func (v *Voter) askKin(q Question) {
-	var kin Peers
+// askPeers is a round of an inquiry. A client that lists the server as a plain one asks nobody, and learns what others find.
+func (v *Voter) askPeers(q Question) {
+	var peers Peers
 	if d, ok := v.dialer.(Follower); ok {
-		kin = d.Peers(v.ctx, q, v.state.Timeout)
+		peers = d.Peers(v.ctx, q, v.state.Timeout)
 	}
-	v.change(func(l *Pipeline) { l.Inquired(q, kin, clock.Quick(v.clock)) })
+	v.change(func(p *Pipeline) { p.Inquired(q, peers, clock.Quick(v.clock)) })
 }
 
-// inquire asks the old masters, unless they were asked less than a second ago.
-func (v *Voter) inquire() {
+// askOldMasters asks the old masters, unless they were asked less than a second ago.
+func (v *Voter) askOldMasters() {
 	d, ok := v.dialer.(Follower)
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -371,8 +371,8 @@ func (v *Voter) inquire() {
 // process which ends right after a failed attempt or a Release leaves nothing behind. Connecting is aborted.
 func (v *Voter) Close() {
 	var greeting backend.Conn
-	v.change(func(l *Pipeline) {
-		if l.closing = true; l.phase == phaseGreeting {
+	v.change(func(p *Pipeline) {
+		if p.closing = true; p.phase == phaseGreeting {
 			greeting = v.conn
 		}
 	})
@@ -387,13 +387,13 @@ func (v *Voter) Close() {
 // whether it did. The pipeline stays claimed for good.
 func (v *Voter) finish() bool {
 	v.mu.Lock()
-	l := &v.state.Pipeline
-	if !l.closing || v.driven || v.receiving {
+	p := &v.state.Pipeline
+	if !p.closing || v.driven || v.receiving {
 		v.mu.Unlock()
 		return false
 	}
-	left, conn := l.queue, v.conn
-	v.driven, l.queue, v.conn = true, nil, nil
+	left, conn := p.queue, v.conn
+	v.driven, p.queue, v.conn = true, nil, nil
 	v.mu.Unlock()
 	for _, c := range left {
 		deliver(c, &Answer{Vote: vote.Failed, Err: diag.ErrClosed})

@@ -36,23 +36,23 @@ const ConfirmationTTL = DeposedFor / 2
 var (
 	errUnconfirmedBySentinels = fmt.Errorf("no majority of the group's sentinels has confirmed this master for %v, so it may have been replaced; "+
 		"the node votes again once a majority of them can be reached", ConfirmationTTL)
-	errLedAway = fmt.Errorf("no new connection to the address has reached this server for %v, so another server may have been promoted; "+
+	errUnconfirmedEndpoint = fmt.Errorf("no new connection to the address has reached this server for %v, so another server may have been promoted; "+
 		"the node votes again once a new connection succeeds", ConfirmationTTL)
-	errDisowned = fmt.Errorf("no majority of the Cluster's masters has confirmed this server as the slot's owner for %v, so it may have been replaced; "+
+	errUnconfirmedByCluster = fmt.Errorf("no majority of the Cluster's masters has confirmed this server as the slot's owner for %v, so it may have been replaced; "+
 		"the node votes again once a majority of them can be reached", ConfirmationTTL)
 )
 
 func (n *State) whyUnconfirmed() error {
-	return [...]error{Sentinel: errUnconfirmedBySentinels, Endpoint: errLedAway, Bucket: errDisowned}[n.Kind]
+	return [...]error{Sentinel: errUnconfirmedBySentinels, Endpoint: errUnconfirmedEndpoint, Bucket: errUnconfirmedByCluster}[n.Kind]
 }
 
 // IsUnconfirmed reports whether the master was not confirmed for so long that its answers do not count.
 func (n *State) IsUnconfirmed(now clock.Moment) bool {
-	return n.Kind != Plain && now.Since(n.heard) > n.ConfirmationTTL
+	return n.Kind != Plain && now.Since(n.confirmedAt) > n.ConfirmationTTL
 }
 
-// isUnconfirmed reports whether a batch has to wait for a confirmation, since its answers might come too late to count.
-func (n *State) isUnconfirmed(now clock.Moment) bool {
+// mustAwaitConfirmation reports whether a batch has to wait for a confirmation, since its answers might come too late to count.
+func (n *State) mustAwaitConfirmation(now clock.Moment) bool {
 	now.Mono += min(n.Timeout, n.ConfirmationTTL/3)
 	return n.IsUnconfirmed(now)
 }
@@ -65,50 +65,50 @@ func (n *State) confirmEvery() time.Duration {
 }
 
 // isConfirmDue reports whether the master is to be confirmed, for a pipeline that has something to send.
-func (l *Pipeline) isConfirmDue(now clock.Moment) bool {
-	n := l.n
-	if n.Kind == Plain || l.confirming || l.closing {
+func (p *Pipeline) isConfirmDue(now clock.Moment) bool {
+	n := p.n
+	if n.Kind == Plain || p.confirming || p.closing {
 		return false
 	}
-	return now.Since(n.heard) >= n.confirmEvery() && now.Mono >= l.confirmAt || n.isUnconfirmed(now)
+	return now.Since(n.confirmedAt) >= n.confirmEvery() && now.Mono >= p.confirmAt || n.mustAwaitConfirmation(now)
 }
 
 // Confirmed ends a WantConfirm, after Vouched, Stays or Drop has told its outcome. err is why it had none. If the
 // master is still unconfirmed then, the node is down, and Confirmed returns the calls that fail by that.
-func (l *Pipeline) Confirmed(err error, now clock.Moment) []Result {
+func (p *Pipeline) Confirmed(err error, now clock.Moment) []Result {
 	if errors.Is(err, diag.ErrClosed) {
 		return nil // the Locker is closing: nobody is asked any more, and Close sends what waits
 	}
-	l.confirming = false
-	if !l.Serves() || !l.n.isUnconfirmed(now) {
+	p.confirming = false
+	if !p.Serves() || !p.n.mustAwaitConfirmation(now) {
 		return nil
 	}
 	if err == nil {
-		err = l.n.whyUnconfirmed()
+		err = p.n.whyUnconfirmed()
 	}
-	return l.reject(diag.Explain(err), now, nil)
+	return p.reject(diag.Explain(err), now, nil)
 }
 
-// hear records that those who were asked then have confirmed the master.
-func (n *State) hear(asked, now clock.Moment) {
-	if n.isUnconfirmed(now) {
-		n.termNew, n.Pipeline.progressAt = true, now.Mono // anything may have happened, and calls may have waited
+// recordConfirmation records that those who were asked then have confirmed the master.
+func (n *State) recordConfirmation(asked, now clock.Moment) {
+	if n.mustAwaitConfirmation(now) {
+		n.recheckTerm, n.Pipeline.progressAt = true, now.Mono // anything may have happened, and calls may have waited
 	}
-	n.heard = asked.Instant
+	n.confirmedAt = asked.Instant
 }
 
 // ConfirmMaster records that a majority of the sentinels that were asked then has named the master. moved says that it is
 // another one than before.
 func (n *State) ConfirmMaster(m MasterInfo, moved bool, asked, now clock.Moment) {
-	defer n.hear(asked, now)
+	defer n.recordConfirmation(asked, now)
 	if n.Kind == Endpoint { // nobody counts its epochs but the servers themselves (term.go)
-		n.term.known, n.term.age, n.term.told = true, clock.Longest, clock.Longest
+		n.term.known, n.term.age, n.term.reportedAge = true, clock.Longest, clock.Longest
 		return
 	}
-	if m.Epoch != n.term.epoch || m.Age < n.term.told {
-		n.termNew = true
+	if m.Epoch != n.term.epoch || m.Age < n.term.reportedAge {
+		n.recheckTerm = true
 	}
-	n.term.learn(m, asked.Instant, !moved && asked.Since(n.heard) <= n.ConfirmationTTL)
+	n.term.learn(m, asked.Instant, !moved && asked.Since(n.confirmedAt) <= n.ConfirmationTTL)
 }
 
 // MasterInfo is a master, the group's config epoch, and how long a majority has had it.
@@ -121,7 +121,7 @@ type MasterInfo struct {
 // ConfirmOwner records under which epoch a bucket's master has it, as a majority of the masters said when they were asked.
 // The epoch rises with every slot that the master is given, so of one that answered just now, for this bucket, it is no news.
 func (n *State) ConfirmOwner(epoch int64, same bool, asked, now clock.Moment) {
-	n.hear(asked, now)
+	n.recordConfirmation(asked, now)
 	t := &n.term
 	same = same && t.known && now.Since(n.sealRead) <= n.Lag
 	if epoch < t.epoch {
@@ -130,7 +130,7 @@ func (n *State) ConfirmOwner(epoch int64, same bool, asked, now clock.Moment) {
 	if t.epoch, t.at = epoch, asked.Instant; !same {
 		t.from = epoch
 	}
-	t.known, t.age, t.told = true, clock.Longest, clock.Longest // a Cluster forgets no epoch
+	t.known, t.age, t.reportedAge = true, clock.Longest, clock.Longest // a Cluster forgets no epoch
 }
 
 // ConfirmEpoch records that a majority of the masters still names the bucket's, and under which epoch. A bucket that moves away,
@@ -143,10 +143,10 @@ func (n *State) ConfirmEpoch(epoch int64, asked, now clock.Moment) {
 		n.Pipeline.Drop()
 		return
 	}
-	if n.hear(asked, now); epoch < t.epoch {
+	if n.recordConfirmation(asked, now); epoch < t.epoch {
 		return
 	}
-	n.termNew = n.termNew || epoch > t.epoch
+	n.recheckTerm = n.recheckTerm || epoch > t.epoch
 	t.epoch, t.at = epoch, asked.Instant
 }
 

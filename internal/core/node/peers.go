@@ -22,20 +22,20 @@ const clockSamples = 4
 // AskPeers asks the other servers at once, and then compares the clock of each that may have handed over with the
 // master's. first is what the master has said already.
 func AskPeers(master Asker, first backend.Reply, others []Asker) Peers {
-	kin := Peers{Master: first, Others: make([]Peer, len(others))}
+	peers := Peers{Master: first, Others: make([]Peer, len(others))}
 	var all sync.WaitGroup
 	for i, ask := range others {
-		all.Go(func() { kin.Others[i] = Peer{Reply: ask(), Behind: clock.Longest} })
+		all.Go(func() { peers.Others[i] = Peer{Reply: ask(), Behind: clock.Longest} })
 	}
 	all.Wait()
 	for i, ask := range others {
-		r := &kin.Others[i]
-		for n := 0; n < clockSamples && r.Behind > MaxClockAhead && r.isReplica() && first.Code == backend.OK && r.goesOnWith(&first); n++ {
+		r := &peers.Others[i]
+		for n := 0; n < clockSamples && r.Behind > MaxClockAhead && r.isReplica() && first.Code == backend.OK && r.sharesForkWith(&first); n++ {
 			// The master's clock is read later, so the time in between counts against it.
-			if old, heir := ask(), master(); old.Time > 0 && heir.Time > 0 && old.Replid == r.Replid && heir.Replid == first.Replid {
-				r.Behind = min(r.Behind, time.Duration(heir.Time-old.Time)*time.Microsecond)
+			if old, newMaster := ask(), master(); old.Time > 0 && newMaster.Time > 0 && old.Replid == r.Replid && newMaster.Replid == first.Replid {
+				r.Behind = min(r.Behind, time.Duration(newMaster.Time-old.Time)*time.Microsecond)
 			}
 		}
 	}
-	return kin
+	return peers
 }

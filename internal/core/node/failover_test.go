@@ -21,10 +21,10 @@ func TestAMasterThatStaysHasItsTermRenewed(t *testing.T) {
 		n.Pipeline.phase = phaseOpen
 		n.ConfirmOwner(1, false, at(time.Hour), at(time.Hour))
 		n.ConfirmEpoch(1, at(time.Hour), at(time.Hour))
-		n.termNew = false
+		n.recheckTerm = false
 		next := at(time.Hour + n.Lag + gap)
 		n.ConfirmEpoch(2, next, next)
-		require.Equal(t, stayed, n.termNew, "%v more than the lag later", gap)
+		require.Equal(t, stayed, n.recheckTerm, "%v more than the lag later", gap)
 		require.Equal(t, stayed, n.term.epoch == 2)
 		require.Equal(t, stayed, n.Pipeline.Serves())
 		require.EqualValues(t, 1, n.term.from, "a seal of the term before is good")
@@ -35,14 +35,14 @@ func TestAnIdleMasterIsNotConfirmed(t *testing.T) {
 	r := newRig(t, Sentinel, far)
 	r.now += time.Hour
 	r.wants(WantNothing)
-	_, wakes := r.l.WakeAt()
+	_, wakes := r.p.WakeAt()
 	require.False(t, wakes)
 }
 
 func TestARecentMasterIsConfirmedBesideTheCall(t *testing.T) {
 	for kind, every := range map[Kind]time.Duration{Sentinel: SentinelEvery, Endpoint: ConfirmEvery} {
 		r := newRig(t, kind, far)
-		r.now = r.n.heard.Mono + every - 1
+		r.now = r.n.confirmedAt.Mono + every - 1
 		r.sendEach(acquire("early"))
 		r.now++
 		r.submit(acquire("due"))
@@ -50,7 +50,7 @@ func TestARecentMasterIsConfirmedBesideTheCall(t *testing.T) {
 		r.sends(backend.Acquire, backend.Check)
 		r.sendEach(acquire("while the question is out"))
 
-		require.Empty(t, r.l.Confirmed(io.EOF, r.at()))
+		require.Empty(t, r.p.Confirmed(io.EOF, r.at()))
 		r.sendEach(acquire("after a question that failed"))
 		for range 4 {
 			require.Equal(t, vote.Granted, r.reply()[0].Answer.Vote)
@@ -60,16 +60,16 @@ func TestARecentMasterIsConfirmedBesideTheCall(t *testing.T) {
 
 func TestAMasterIsConfirmedBeforeTheCallAfterARest(t *testing.T) {
 	r := newRig(t, Sentinel, far)
-	r.now = r.n.heard.Mono + ConfirmationTTL - rigTimeout + 1 // the answer might come too late to count
+	r.now = r.n.confirmedAt.Mono + ConfirmationTTL - rigTimeout + 1 // the answer might come too late to count
 	r.submit(acquire("x"))
 	r.wants(WantConfirm)
 	r.wants(WantNothing)
 	r.now += 2 * rigTimeout
-	require.Equal(t, rigTimeout, r.l.Patience(r.at()))
+	require.Equal(t, rigTimeout, r.p.Patience(r.at()))
 	r.vouch()
-	require.Empty(t, r.l.Confirmed(nil, r.at()))
+	require.Empty(t, r.p.Confirmed(nil, r.at()))
 	r.sends(backend.Acquire, backend.Check)
-	require.Equal(t, rigTimeout, r.l.Patience(r.at()), "the node timeout begins anew")
+	require.Equal(t, rigTimeout, r.p.Patience(r.at()), "the node timeout begins anew")
 	require.Equal(t, vote.Granted, r.reply()[0].Answer.Vote)
 }
 
@@ -79,11 +79,11 @@ func TestAMasterThatNobodyConfirmsIsDown(t *testing.T) {
 		r.now += ConfirmationTTL
 		r.submit(acquire("x"))
 		r.wants(WantConfirm)
-		results := r.l.Confirmed(err, r.at())
+		results := r.p.Confirmed(err, r.at())
 		require.Len(t, results, 1)
 		require.ErrorIs(t, results[0].Answer.Err, want)
 		r.wants(WantHangUp)
-		require.ErrorIs(t, r.l.Submit(acquire("y"), r.at()).Err, want)
+		require.ErrorIs(t, r.p.Submit(acquire("y"), r.at()).Err, want)
 	}
 }
 
@@ -95,6 +95,6 @@ func TestAReleaseAfterARestIsSentBeforeTheClose(t *testing.T) {
 	r.reply()
 	r.now += ConfirmationTTL
 	r.submit(release(c))
-	r.l.closing = true
+	r.p.closing = true
 	r.sends(backend.Release)
 }
