@@ -11,12 +11,12 @@ import (
 // this is what a node has for them.
 
 const (
-	// mostBundled is how many releases one script takes: the server does nothing
+	// maxBundle is how many releases one script takes: the server does nothing
 	// else meanwhile, for some 50 µs.
-	mostBundled = 32
-	// farthest is how many calls may stand between releases of one bundle; it
+	maxBundle = 32
+	// maxGap is how many calls may stand between releases of one bundle; it
 	// bounds what is compared.
-	farthest = 64
+	maxGap = 64
 )
 
 // bundling says which releases of a batch go out as one. It keeps the order of the
@@ -38,12 +38,12 @@ func (g *bundling) plan(calls []backend.Call, plain []bool) {
 		g.leads, g.sizes, g.nth = append(g.leads, i), append(g.sizes, 1), append(g.nth, 0)
 		switch {
 		case plain[i]:
-		case bundled(c) && open >= 0 && g.sizes[open] < mostBundled && !g.meets(calls, c.Key):
+		case canBundle(c) && open >= 0 && g.sizes[open] < maxBundle && !g.wouldOvertake(calls, c.Key):
 			g.leads[i], g.sizes[i], g.nth[i] = open, 0, g.sizes[open]
 			g.sizes[open]++
-		case bundled(c):
+		case canBundle(c):
 			open, g.between = i, g.between[:0]
-		case open >= 0 && ofOneName(c) && len(g.between) < farthest:
+		case open >= 0 && touchesOneLock(c) && len(g.between) < maxGap:
 			g.between = append(g.between, i)
 		default:
 			open = -1
@@ -51,8 +51,8 @@ func (g *bundling) plan(calls []backend.Call, plain []bool) {
 	}
 }
 
-// meets says whether a release of key would overtake a call of that name.
-func (g *bundling) meets(calls []backend.Call, key string) bool {
+// wouldOvertake says whether a release of key would overtake a call of that name.
+func (g *bundling) wouldOvertake(calls []backend.Call, key string) bool {
 	for _, i := range g.between {
 		if calls[i].Key == key {
 			return true
@@ -72,13 +72,13 @@ func (g *bundling) members(first int) iter.Seq[int] {
 	}
 }
 
-// bundled says whether release_many.lua does what a call wants.
-func bundled(c *backend.Call) bool {
+// canBundle says whether release_many.lua does what a call wants.
+func canBundle(c *backend.Call) bool {
 	return c.Op == backend.Release && c.QueueKey != "" && c.WakeKey != "" && c.LabelKey == "" && c.MarkerKey == "" && c.KeepFor == 0 && len(c.Also) == 0 && !c.Shared
 }
 
-// ofOneName says whether a call touches nothing but what belongs to its Key.
-func ofOneName(c *backend.Call) bool {
+// touchesOneLock says whether a call touches nothing but what belongs to its Key.
+func touchesOneLock(c *backend.Call) bool {
 	return (c.Op == backend.Acquire || c.Op == backend.Extend || c.Op == backend.Release) && len(c.Also) == 0
 }
 
@@ -107,9 +107,9 @@ func (c *Conn) readBundle(replies []backend.Reply, g *bundling, first int) error
 	for i := range g.members(first) {
 		r, k := &replies[i], g.nth[i]
 		switch {
-		case refused(&v, r):
+		case readRefusal(&v, r):
 		case v.list[k].kind != ':' || v.list[k].num < 0 || v.list[k].num > 3:
-			strange(backend.Release, r)
+			setUnexpected(backend.Release, r)
 		default:
 			readFreed(v.list[k].num, r)
 		}

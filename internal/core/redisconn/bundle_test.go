@@ -43,7 +43,7 @@ func TestReleasesGoOutTogether(t *testing.T) {
 		many = append(many, freeCall(fmt.Sprint(i), "t"))
 	}
 	far := []backend.Call{freeCall("a", "t")}
-	for range farthest + 1 {
+	for range maxGap + 1 {
 		far = append(far, redistest.Acquire("x", "t"))
 	}
 	kept, labelled, plain := freeCall("k", "t"), freeCall("k", "t"), freeCall("k", "t")
@@ -51,7 +51,7 @@ func TestReleasesGoOutTogether(t *testing.T) {
 	several := freeCall("k", "t")
 	several.Also = []backend.Names{{Key: "b"}}
 	first, second := bundles(many)[0], bundles(many)[1]
-	require.Len(t, first, mostBundled)
+	require.Len(t, first, maxBundle)
 	require.Len(t, second, 8)
 	for name, c := range map[string]struct {
 		calls []backend.Call

@@ -18,10 +18,10 @@ type Conn struct {
 	socket  io.Closer // under TLS, whose own Close would wait for a server that does not read
 	timeout time.Duration
 
-	inFlight chan *plan             // of the batches that are not received yet, the oldest first
-	spare    chan *plan             // received, and ready for another batch
-	deletes  atomic.Pointer[string] // delIfEq or delEx; nil if the server has neither, or not for this user
-	crowd    atomic.Int32           // how many releases go by script before plain ones are tried again
+	inFlight       chan *plan             // of the batches that are not received yet, the oldest first
+	spare          chan *plan             // received, and ready for another batch
+	deletes        atomic.Pointer[string] // delIfEq or delEx; nil if the server has neither, or not for this user
+	scriptReleases atomic.Int32           // how many releases go by script before plain ones are tried again
 
 	// Of the sender.
 	name     string          // the client name, until the first batch has set it
@@ -29,18 +29,18 @@ type Conn struct {
 	writeErr error
 
 	// Of the receiver.
-	hungUp                     func(error) error // explains a connection that ends before its first reply; nil after that
+	explainHangUp              func(error) error // explains a connection that ends before its first reply; nil after that
 	readErr                    error
-	seal, replid, term, origin kept
+	seal, replid, term, origin cachedString
 	nums                       []int64
 }
 
 // plan is how a batch was written, which its receiver has to know.
 type plan struct {
 	bundling
-	plain []bool // per call: it is a release without a script
-	names bool   // CLIENT SETNAME went first
-	err   error  // the batch could not be written
+	plain    []bool // per call: it is a release without a script
+	setsName bool   // CLIENT SETNAME went first
+	err      error  // the batch could not be written
 }
 
 // sparePlans is how many plans a Conn keeps for later batches.
@@ -53,12 +53,12 @@ func newConn(nc net.Conn, socket io.Closer, timeout time.Duration) *Conn {
 	}
 }
 
-// kept is a text that is mostly the same as the last time.
-type kept string
+// cachedString is a text that is mostly the same as the last time.
+type cachedString string
 
-func (k *kept) of(text []byte) string {
+func (k *cachedString) of(text []byte) string {
 	if string(*k) != string(text) {
-		*k = kept(text)
+		*k = cachedString(text)
 	}
 	return string(*k)
 }
@@ -81,7 +81,7 @@ func (c *Conn) planBatch(calls []backend.Call) (p *plan) {
 	default:
 		p = new(plan)
 	}
-	p.names = c.name != ""
+	p.setsName = c.name != ""
 	p.plain = c.planPlain(calls, p.plain[:0])
 	p.plan(calls, p.plain)
 	return p
@@ -89,7 +89,7 @@ func (c *Conn) planBatch(calls []backend.Call) (p *plan) {
 
 // writeBatch adds the commands of a batch.
 func (c *Conn) writeBatch(calls []backend.Call, p *plan) {
-	if p.names {
+	if p.setsName {
 		c.command("client", "setname", c.name)
 		c.name = ""
 	}
@@ -128,11 +128,11 @@ func (c *Conn) Receive(calls []backend.Call, replies []backend.Reply) error {
 	if c.readErr == nil {
 		if c.readErr = c.readBatch(calls, replies, p); c.readErr != nil {
 			c.Close() // the next batch would read what this one is still owed
-			if c.hungUp != nil {
-				c.readErr = c.hungUp(c.readErr)
+			if c.explainHangUp != nil {
+				c.readErr = c.explainHangUp(c.readErr)
 			}
 		}
-		c.hungUp = nil
+		c.explainHangUp = nil
 	}
 	select {
 	case c.spare <- p:
@@ -148,7 +148,7 @@ func (c *Conn) readBatch(calls []backend.Call, replies []backend.Reply, p *plan)
 		err = c.net.SetReadDeadline(time.Now().Add(c.timeout))
 	}
 	c.net.expect(len(calls))
-	if err == nil && p.names {
+	if err == nil && p.setsName {
 		_, err = c.next(c.net) // a lock does without the name, so a refusal is no harm
 	}
 	for i := 0; err == nil && i < len(calls); i++ {
@@ -172,7 +172,7 @@ func (c *Conn) readBatch(calls []backend.Call, replies []backend.Reply, p *plan)
 }
 
 // SetOnlyNode is [backend.Sole].
-func (c *Conn) SetOnlyNode() { c.net.setSole(runtime.GOMAXPROCS(0)) }
+func (c *Conn) SetOnlyNode() { c.net.setOnlyNode(runtime.GOMAXPROCS(0)) }
 
 // Close ends the connection, also under batches in flight.
 func (c *Conn) Close() { _ = c.socket.Close() }

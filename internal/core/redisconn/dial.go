@@ -13,18 +13,18 @@ import (
 // steps. So it has the time of several requests. It is another server than the node, and a node timeout that was chosen
 // for a near node says nothing of it: hence the floor.
 const (
-	lookUpSteps = 8
-	leastLookUp = 2 * time.Second
+	lookupSteps   = 8
+	minLookupTime = 2 * time.Second
 )
 
 // dial makes the connection. A dialer of the user's has the resolver's time, since its steps do not show either.
 func dial(ctx context.Context, opt *redis.Options, timeout time.Duration) (net.Conn, error) {
-	lookUp, cancel := context.WithTimeout(ctx, max(lookUpSteps*timeout, leastLookUp))
+	lookup, cancel := context.WithTimeout(ctx, max(lookupSteps*timeout, minLookupTime))
 	defer cancel()
 	if opt.Dialer != nil {
-		return opt.Dialer(lookUp, opt.Network, opt.Addr)
+		return opt.Dialer(lookup, opt.Network, opt.Addr)
 	}
-	addrs, err := resolve(lookUp, opt.Network, opt.Addr)
+	addrs, err := resolve(lookup, opt.Network, opt.Addr)
 	if err != nil {
 		return nil, err
 	}

@@ -141,7 +141,7 @@ func TestAResolverHasATimeOfItsOwn(t *testing.T) {
 func TestAUsersDialerHasATimeOfItsOwn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		silent := &redis.Options{Dialer: func(ctx context.Context, _, addr string) (net.Conn, error) { return dropping(addr)(ctx, addr) }}
-		for timeout, want := range map[time.Duration]time.Duration{time.Millisecond: leastLookUp, time.Second: lookUpSteps * time.Second} {
+		for timeout, want := range map[time.Duration]time.Duration{time.Millisecond: minLookupTime, time.Second: lookupSteps * time.Second} {
 			began := time.Now()
 			_, err := New(silent).Dial(t.Context(), timeout)
 			require.True(t, diag.IsTimeout(err), "%v", err)

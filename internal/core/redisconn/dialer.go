@@ -35,7 +35,7 @@ func New(opt *redis.Options) *Dialer {
 	}}
 	o := &d.Options
 	if opt.StreamingCredentialsProvider != nil {
-		o.CredentialsProviderContext = ofNow(opt.StreamingCredentialsProvider)
+		o.CredentialsProviderContext = currentCredentials(opt.StreamingCredentialsProvider)
 	}
 	if o.Addr == "" {
 		o.Addr = "localhost:6379"
@@ -67,11 +67,11 @@ func New(opt *redis.Options) *Dialer {
 	return d
 }
 
-// ofNow asks a provider whose credentials are renewed for those of now, with each connection.
+// currentCredentials asks a provider whose credentials are renewed for those of now, with each connection.
 // One that outlives them is ended by its server, and the pipeline connects again.
-func ofNow(p auth.StreamingCredentialsProvider) func(context.Context) (string, string, error) {
+func currentCredentials(p auth.StreamingCredentialsProvider) func(context.Context) (string, string, error) {
 	return func(context.Context) (username, password string, err error) {
-		credentials, unsubscribe, err := p.Subscribe(&deafListener{})
+		credentials, unsubscribe, err := p.Subscribe(&noopListener{})
 		if err != nil {
 			return "", "", err
 		}
@@ -83,12 +83,12 @@ func ofNow(p auth.StreamingCredentialsProvider) func(context.Context) (string, s
 	}
 }
 
-// deafListener is told of new credentials, and has no use for them.
-type deafListener struct{ _ byte } // not empty, so that each has an address of its own
+// noopListener is told of new credentials, and has no use for them.
+type noopListener struct{ _ byte } // not empty, so that each has an address of its own
 
-func (*deafListener) OnNext(auth.Credentials) {}
+func (*noopListener) OnNext(auth.Credentials) {}
 
-func (*deafListener) OnError(error) {}
+func (*noopListener) OnError(error) {}
 
 // Where is the address alone: two databases of one server are one server.
 func (d *Dialer) Where() string { return d.Options.Network + " " + d.Options.Addr }
@@ -115,15 +115,15 @@ func (d *Dialer) Dial(ctx context.Context, timeout time.Duration) (backend.Conn,
 		s.keep()
 		return errHandshakeDone
 	})
-	err = s.within(ctx, func(ctx context.Context) error { return client.Ping(ctx).Err() })
+	err = s.runHandshake(ctx, func(ctx context.Context) error { return client.Ping(ctx).Err() })
 	_ = client.Close()
-	explain := func(err error) error { return d.hungUp(ctx, timeout, err) }
+	explain := func(err error) error { return d.explainHangUp(ctx, timeout, err) }
 	if !done || ctx.Err() != nil {
 		s.hangUp()
 		return nil, cmp.Or(ctx.Err(), explain(err))
 	}
-	c := newConn(s.handOver(), s.paced, timeout)
-	c.name, c.hungUp = s.name, explain
+	c := newConn(s.detach(), s.paced, timeout)
+	c.name, c.explainHangUp = s.name, explain
 	return c, nil
 }
 
@@ -151,7 +151,7 @@ func (d *Dialer) Connect(ctx context.Context, timeout time.Duration) (*Client, e
 func (c *Client) Run(ctx context.Context, commands ...redis.Cmder) error {
 	s, first := c.socket, !c.used
 	c.used = true
-	err := s.within(ctx, func(ctx context.Context) error {
+	err := s.runHandshake(ctx, func(ctx context.Context) error {
 		pipe := c.conn.Pipeline()
 		_ = pipe.BatchProcess(ctx, commands...)
 		name := redis.NewStatusCmd(ctx, "client", "setname", s.name)
@@ -165,7 +165,7 @@ func (c *Client) Run(ctx context.Context, commands ...redis.Cmder) error {
 		return err
 	})
 	if first && err != nil {
-		return s.dialer.hungUp(ctx, s.timeout, err)
+		return s.dialer.explainHangUp(ctx, s.timeout, err)
 	}
 	return err
 }

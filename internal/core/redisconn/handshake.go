@@ -70,11 +70,11 @@ func (d *Dialer) open(ctx context.Context, timeout time.Duration) (*socket, erro
 	case err == nil:
 		return s, nil
 	case opt.Network == "unix":
-		return nil, noSocket(err)
+		return nil, explainSocketError(err)
 	case diag.IsTimeout(err) && opt.TLSConfig != nil:
 		return nil, &diag.Hinted{Err: err, Do: "check whether the server hangs, is unreachable, or speaks no TLS on its port (then give its TLS port, or use redis://)"}
 	}
-	return nil, noServer(diag.ExplainMissingSAN(err))
+	return nil, explainDialError(diag.ExplainMissingSAN(err))
 }
 
 // encrypt runs the handshake of TLS.
@@ -141,10 +141,10 @@ func (s *socket) setName(ctx context.Context, cn *redis.Conn) error {
 	return unlessRefused(cn.ClientSetName(ctx, name).Err())
 }
 
-// within runs commands of go-redis that may begin with its handshake. The end of ctx closes the connection.
-func (s *socket) within(ctx context.Context, run func(context.Context) error) error {
+// runHandshake runs commands of go-redis that may begin with its handshake. The end of ctx closes the connection.
+func (s *socket) runHandshake(ctx context.Context, run func(context.Context) error) error {
 	defer context.AfterFunc(ctx, s.hangUp)()
-	ctx, cancel := context.WithTimeout(ctx, max(handshakeSteps*s.timeout, leastLookUp))
+	ctx, cancel := context.WithTimeout(ctx, max(handshakeSteps*s.timeout, minLookupTime))
 	defer cancel()
 	return backend.WithoutArgs(run(ctx))
 }
@@ -152,8 +152,8 @@ func (s *socket) within(ctx context.Context, run func(context.Context) error) er
 // keep takes the connection back from go-redis.
 func (s *socket) keep() { s.kept.Store(true) }
 
-// handOver returns the connection to a user who sets the deadlines.
-func (s *socket) handOver() net.Conn {
+// detach returns the connection to a user who sets the deadlines.
+func (s *socket) detach() net.Conn {
 	s.paced.timeout = 0
 	if s.Conn == net.Conn(s.paced) {
 		return s.paced.Conn // which may be a socket, as spinReader needs it

@@ -128,7 +128,7 @@ func TestEachStepOfTLSHasTheTimeout(t *testing.T) {
 		require.NoError(t, s.encrypt(t.Context(), &d.Options))
 		client := s.client(nil)
 		defer client.Close()
-		require.NoError(t, s.within(t.Context(), func(ctx context.Context) error { return client.Ping(ctx).Err() }))
+		require.NoError(t, s.runHandshake(t.Context(), func(ctx context.Context) error { return client.Ping(ctx).Err() }))
 		require.Equal(t, 5*(stepTimeout-time.Millisecond), time.Since(began), "two for TLS, HELLO, SELECT and PING")
 	})
 }

@@ -76,13 +76,13 @@ func (c *Conn) readHello(k *backend.Call, r *backend.Reply) error {
 		return err
 	}
 	clients := infoText(load.clone().text)
-	var said [helloReplies]value
-	for i := range said {
+	var replies [helloReplies]value
+	for i := range replies {
 		v, err := c.nextOfInfo()
 		if err != nil {
 			return err
 		}
-		said[i] = v.clone()
+		replies[i] = v.clone()
 	}
 	if k.SealKey != "" {
 		v, err := c.next(c.net)
@@ -93,7 +93,7 @@ func (c *Conn) readHello(k *backend.Call, r *backend.Reply) error {
 			c.deletes.Store(&command)
 		}
 	}
-	if readGreeting(said, k.SealKey != "", r); r.Facts != nil {
+	if readGreeting(replies, k.SealKey != "", r); r.Facts != nil {
 		r.Facts.Clients = int(clients.number("connected_clients") + clients.number("cluster_connections"))
 		r.Facts.MaxClients = int(clients.number("maxclients"))
 	}
@@ -101,9 +101,9 @@ func (c *Conn) readHello(k *backend.Call, r *backend.Reply) error {
 }
 
 // readGreeting makes one reply of the answers to the connection check. With sealed it asked for the seal.
-func readGreeting(said [helloReplies]value, sealed bool, r *backend.Reply) {
-	id, client, now := &said[0], &said[1], &said[2]
-	server, memory, persistence, replication := infoText(said[3].text), infoText(said[4].text), infoText(said[5].text), infoText(said[6].text)
+func readGreeting(replies [helloReplies]value, sealed bool, r *backend.Reply) {
+	id, client, now := &replies[0], &replies[1], &replies[2]
+	server, memory, persistence, replication := infoText(replies[3].text), infoText(replies[4].text), infoText(replies[5].text), infoText(replies[6].text)
 	f := &backend.Facts{MinReplicas: -1, ClientID: id.num}
 	// CLIENT ID may be refused where all else works.
 	if f.KillRefused = errors.Join(id.refusal(), client.refusal()); client.kind == '$' {
@@ -114,19 +114,19 @@ func readGreeting(said [helloReplies]value, sealed bool, r *backend.Reply) {
 		return
 	}
 	for i := 2; i < 8; i++ {
-		if refused(&said[i], r) {
+		if readRefusal(&replies[i], r) {
 			return
 		}
 	}
 	for i := 8; i < helloReplies; i++ {
-		if !isNoScript(&said[i]) && refused(&said[i], r) { // NOSCRIPT shows the right to EVALSHA, too
+		if !isNoScript(&replies[i]) && readRefusal(&replies[i], r) { // NOSCRIPT shows the right to EVALSHA, too
 			r.Err = scriptsNeeded(r.Err)
 			return
 		}
 	}
-	seal := &said[8]
+	seal := &replies[8]
 	if sealed && len(seal.list) != 5 && len(seal.list) != 6 {
-		strange(backend.Hello, r)
+		setUnexpected(backend.Hello, r)
 		return
 	}
 	f.Time = timeOf(now)
@@ -137,7 +137,7 @@ func readGreeting(said [helloReplies]value, sealed bool, r *backend.Reply) {
 	f.AOF = persistence.text("aof_enabled") == "1"
 	f.Replicas = int(replication.number("connected_slaves"))
 	// A master that has restarted from its snapshot shows a former id, too, but has never read from another one.
-	f.Promoted = former(replication) != "" && infoText(said[7].text).text("total_net_repl_input_bytes") != "0"
+	f.Promoted = formerID(replication) != "" && infoText(replies[7].text).text("total_net_repl_input_bytes") != "0"
 	if replication.text("min_slaves_good_slaves") != "" {
 		f.MinReplicas = int(replication.number("min_slaves_good_slaves"))
 	}
@@ -146,7 +146,7 @@ func readGreeting(said [helloReplies]value, sealed bool, r *backend.Reply) {
 		readSealed(seal.list, r)
 	}
 	readRole(replication, r)
-	r.Evicted = evicted(said[7].text)
+	r.Evicted = evicted(replies[7].text)
 }
 
 // writeIdentify asks which server it is.
@@ -161,27 +161,27 @@ func (c *Conn) writeIdentify(k *backend.Call) {
 
 // readIdentify reads which server it is.
 func (c *Conn) readIdentify(k *backend.Call, r *backend.Reply) error {
-	said := make([]value, 4)
+	replies := make([]value, 4)
 	if !k.Evictions {
-		said = said[:2]
+		replies = replies[:2]
 	}
-	for i := range said {
+	for i := range replies {
 		v, err := c.nextOfInfo()
 		if err != nil {
 			return err
 		}
-		said[i] = v.clone()
+		replies[i] = v.clone()
 	}
-	for i := range said {
-		if refused(&said[i], r) {
+	for i := range replies {
+		if readRefusal(&replies[i], r) {
 			return nil
 		}
 	}
 	if k.Evictions {
-		r.Evicted, r.Time = evicted(said[2].text), timeOf(&said[3])
+		r.Evicted, r.Time = evicted(replies[2].text), timeOf(&replies[3])
 	}
-	server, replication := infoText(said[0].text), infoText(said[1].text)
-	r.Code, r.Facts = backend.OK, &backend.Facts{Silence: silence(replication), Silences: silences(replication), ForkOffset: replication.number("second_repl_offset")}
+	server, replication := infoText(replies[0].text), infoText(replies[1].text)
+	r.Code, r.Facts = backend.OK, &backend.Facts{Silence: longestSilence(replication), Silences: silences(replication), ForkOffset: replication.number("second_repl_offset")}
 	for _, replica := range replicas(replication) {
 		r.Values = append(r.Values, net.JoinHostPort(replica["ip"], replica["port"]))
 	}
@@ -193,12 +193,12 @@ func (c *Conn) readIdentify(k *backend.Call, r *backend.Reply) error {
 // readRole takes from INFO replication what a check of any kind shows.
 func readRole(replication infoText, r *backend.Reply) {
 	role := replication.text("role")
-	r.Master, r.Roleless, r.Replid, r.Former = role == "master", role == "", replication.text("master_replid"), former(replication)
+	r.Master, r.Roleless, r.Replid, r.Former = role == "master", role == "", replication.text("master_replid"), formerID(replication)
 }
 
-// former is the replication id under which a server was a replica, "" where it was none: then
+// formerID is the replication id under which a server was a replica, "" where it was none: then
 // it shows zeros.
-func former(replication infoText) string {
+func formerID(replication infoText) string {
 	id := replication.text("master_replid2")
 	if strings.Trim(id, "0") == "" {
 		return ""
@@ -251,11 +251,11 @@ func clientAddr(info string) string {
 	return ""
 }
 
-// silence is for how long a replica was not heard of that had been in sync, as INFO
+// longestSilence is for how long a replica was not heard of that had been in sync, as INFO
 // replication shows it: slave0:ip=…,port=…,state=online,offset=…,lag=seconds. One that has
 // acknowledged nothing yet is new, loads its data and is promoted by nobody. Offset 0 says so,
 // but of the first replica of a master that had nothing to tell: then the backlog begins with 1.
-func silence(replication infoText) (longest time.Duration) {
+func longestSilence(replication infoText) (longest time.Duration) {
 	for _, d := range silences(replication) {
 		longest = max(longest, d)
 	}

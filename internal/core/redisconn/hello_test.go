@@ -26,7 +26,7 @@ func TestSilenceOfReplicas(t *testing.T) {
 		"the first ever": {"slave0:ip=a,port=1,state=online,offset=0,lag=44\r\nrepl_backlog_first_byte_offset:1\r\n", 44 * time.Second},
 		"no number":      {"slave0:ip=a,state=online,offset=5,lag=-1\r\nslave1:nonsense\r\n", 0},
 	} {
-		require.Equal(t, c.want, silence(infoText(c.info)), name)
+		require.Equal(t, c.want, longestSilence(infoText(c.info)), name)
 	}
 }
 

@@ -15,20 +15,20 @@ import (
 	"github.com/redlock-go/redlock/internal/core/diag"
 )
 
-// hungUp explains a connection that ended before anything was said on it. A server
+// explainHangUp explains a connection that ended before anything was said on it. A server
 // that refuses the client's certificate says so and hangs up at once, and mostly its
 // words are lost then. One that is spoken to without TLS on its TLS port says nothing
 // that a client without TLS could read.
-func (d *Dialer) hungUp(ctx context.Context, timeout time.Duration, err error) error {
+func (d *Dialer) explainHangUp(ctx context.Context, timeout time.Duration, err error) error {
 	if !errors.Is(err, io.EOF) && !errors.Is(err, syscall.ECONNRESET) && !errors.Is(err, syscall.EPIPE) {
-		return d.refusedPassword(err)
+		return d.explainWrongPassword(err)
 	}
 	if d.Options.TLSConfig != nil {
 		return fmt.Errorf("%w; over TLS a server hangs up like this on a client without a certificate that it trusts: "+
 			"give cert_file and key_file (TLSConfig.Certificates)", err)
 	}
-	if said := d.lastWords(ctx, timeout); said != "" {
-		return errors.New(said)
+	if message := d.readCloseReason(ctx, timeout); message != "" {
+		return errors.New(message)
 	}
 	if d.Options.Network == "unix" {
 		return err
@@ -37,9 +37,9 @@ func (d *Dialer) hungUp(ctx context.Context, timeout time.Duration, err error) e
 		"start it, or use rediss:// (Options.TLSConfig)", err)
 }
 
-// refusedPassword adds to the refusal of a password what a file may have left around that. The password is sent as it
+// explainWrongPassword adds to the refusal of a password what a file may have left around that. The password is sent as it
 // is, since such characters may belong to it.
-func (d *Dialer) refusedPassword(err error) error {
+func (d *Dialer) explainWrongPassword(err error) error {
 	if err == nil || !strings.Contains(err.Error(), "WRONGPASS") {
 		return err
 	}
@@ -63,10 +63,10 @@ func (d *Dialer) refusedPassword(err error) error {
 	return fmt.Errorf("%w (the password has %s: remove what a file or a template has added)", err, has)
 }
 
-// lastWords are what a server has against us that hangs up at once: it is in protected
+// readCloseReason are what a server has against us that hangs up at once: it is in protected
 // mode, or has too many clients. It says so first, but to a connection on which we speak
 // that is lost. So this one only listens.
-func (d *Dialer) lastWords(ctx context.Context, timeout time.Duration) string {
+func (d *Dialer) readCloseReason(ctx context.Context, timeout time.Duration) string {
 	nc, err := dial(ctx, &d.Options, timeout)
 	if err != nil {
 		return ""
@@ -76,16 +76,16 @@ func (d *Dialer) lastWords(ctx context.Context, timeout time.Duration) string {
 		return ""
 	}
 	line, _ := bufio.NewReader(io.LimitReader(nc, 4<<10)).ReadString('\n')
-	said, refused := strings.CutPrefix(line, "-")
+	message, refused := strings.CutPrefix(line, "-")
 	if !refused {
 		return ""
 	}
-	said, _, _ = strings.Cut(strings.TrimSpace(said), ". ") // the rest is a page of advice
-	return said
+	message, _, _ = strings.Cut(strings.TrimSpace(message), ". ") // the rest is a page of advice
+	return message
 }
 
-// noSocket explains a Unix socket that cannot be reached.
-func noSocket(err error) error {
+// explainSocketError explains a Unix socket that cannot be reached.
+func explainSocketError(err error) error {
 	var do string
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
@@ -100,8 +100,8 @@ func noSocket(err error) error {
 	return fmt.Errorf("%w; %s", err, do)
 }
 
-// noServer explains an address at which nobody answers.
-func noServer(err error) error {
+// explainDialError explains an address at which nobody answers.
+func explainDialError(err error) error {
 	if _, ok := errors.AsType[*net.DNSError](err); ok {
 		return fmt.Errorf("%w; correct the host name, or check the DNS resolver", err)
 	}

@@ -8,5 +8,5 @@ import (
 )
 
 func TestASocketThatMayNotBeOpened(t *testing.T) { // root, which tests may be, may open any
-	require.ErrorContains(t, noSocket(fs.ErrPermission), "unixsocketperm")
+	require.ErrorContains(t, explainSocketError(fs.ErrPermission), "unixsocketperm")
 }

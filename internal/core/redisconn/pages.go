@@ -14,7 +14,7 @@ func (c *Conn) writeKeys(k *backend.Call) {
 // readKeys reads a page.
 func (c *Conn) readKeys(r *backend.Reply) error {
 	v, err := c.next(c.net)
-	if err != nil || refused(&v, r) {
+	if err != nil || readRefusal(&v, r) {
 		return err
 	}
 	if len(v.list) != 2 {

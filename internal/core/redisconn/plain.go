@@ -15,33 +15,33 @@ const (
 	delEx   = "delex"   // of Redis
 )
 
-// crowded is how many releases in a row have to wake nobody before plain ones are tried
+// quietReleases is how many releases in a row have to wake nobody before plain ones are tried
 // again: where somebody waits they cost a round trip more than the script.
-const crowded = 100
+const quietReleases = 100
 
 // planPlain appends to plain whether each call goes out as a plain release. A release does not where another call
 // for the name stands behind it: that call would come before the script, and so before the waiters.
 func (c *Conn) planPlain(calls []backend.Call, plain []bool) []bool {
 	for i := range calls {
-		if meetsWaiters(&calls[i]) {
-			c.crowd.Store(crowded)
+		if showsWaiters(&calls[i]) {
+			c.scriptReleases.Store(quietReleases)
 		}
 	}
-	able := c.deletes.Load() != nil && c.crowd.Load() == 0
+	able := c.deletes.Load() != nil && c.scriptReleases.Load() == 0
 	for i := range calls {
-		plain = append(plain, able && isPlain(&calls[i]) && !sharesName(calls[i+1:], &calls[i]))
+		plain = append(plain, able && isPlain(&calls[i]) && !sharesLock(calls[i+1:], &calls[i]))
 	}
 	return plain
 }
 
-// meetsWaiters says whether a call shows that callers wait. A plain release would then leave the lock free for a round
+// showsWaiters says whether a call shows that callers wait. A plain release would then leave the lock free for a round
 // trip before the script reserves it, and anybody could take it out of turn.
-func meetsWaiters(k *backend.Call) bool {
+func showsWaiters(k *backend.Call) bool {
 	return k.Op == backend.Yield || k.Number > 0 && (k.Op == backend.Register || k.InTurn)
 }
 
-// sharesName says whether a call is about a name that one of the others is about.
-func sharesName(others []backend.Call, k *backend.Call) bool {
+// sharesLock says whether a call is about a name that one of the others is about.
+func sharesLock(others []backend.Call, k *backend.Call) bool {
 	for i := range others {
 		if o := &others[i]; o.Key == k.Key || len(o.Also)+len(k.Also) > 0 {
 			return true
@@ -93,8 +93,8 @@ func (c *Conn) readPlain(k *backend.Call, r *backend.Reply) error {
 func (c *Conn) countWaiters(r *backend.Reply) {
 	switch {
 	case r.Woken || r.Unfinished == backend.NeedsScript:
-		c.crowd.Store(crowded)
-	case c.crowd.Load() > 0:
-		c.crowd.Add(-1)
+		c.scriptReleases.Store(quietReleases)
+	case c.scriptReleases.Load() > 0:
+		c.scriptReleases.Add(-1)
 	}
 }

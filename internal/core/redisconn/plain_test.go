@@ -66,7 +66,7 @@ func (c *Conn) freesBy() string {
 // take lets the real server free locks with and without scripts, by chance.
 func (w *twins) take() {
 	c := w.conns[0].(*Conn)
-	c.crowd.Store(0)
+	c.scriptReleases.Store(0)
 	c.freeBy([...]string{w.frees, ""}[w.rnd.IntN(2)])
 }
 
@@ -101,7 +101,7 @@ func TestPlainReleasesAreForQuietTimes(t *testing.T) {
 	conn, nc := scripted(":1\r\n", ":1\r\n", ":2\r\n")
 	conn.freeBy(delIfEq)
 	redistest.Do(t, conn, freeCall("a", "t"))
-	for i := range 50 + crowded {
+	for i := range 50 + quietReleases {
 		nc.says, nc.sent = []string{":1\r\n"}, nil
 		if i == 49 {
 			nc.says[0] = ":3\r\n" // another one

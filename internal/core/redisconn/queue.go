@@ -15,8 +15,8 @@ func heedsQueue(k *backend.Call) bool {
 	return k.Op == backend.Acquire && (k.InTurn || k.Shared) && k.From == ""
 }
 
-// isOfQueue says whether writeQueue writes a call.
-func isOfQueue(k *backend.Call) bool {
+// isQueueCall says whether writeQueue writes a call.
+func isQueueCall(k *backend.Call) bool {
 	return heedsQueue(k) && len(k.Also) == 0 || k.Op == backend.Register || k.Op == backend.Leave || k.Op == backend.Yield || k.Op == backend.Notify
 }
 
@@ -59,8 +59,8 @@ func (c *Conn) writeInTurn(k *backend.Call, sc script, keys []any, args ...any) 
 	c.words(k.Who, k.Number, n, reader)
 }
 
-// readPlace reads register.lua.
-func readPlace(v []value, r *backend.Reply) {
+// readQueuePosition reads register.lua.
+func readQueuePosition(v []value, r *backend.Reply) {
 	if len(v) != 7 {
 		return
 	}
@@ -69,11 +69,11 @@ func readPlace(v []value, r *backend.Reply) {
 			return
 		}
 	}
-	place := &backend.QueuePosition{
+	position := &backend.QueuePosition{
 		Offer: v[0].num, Counter: v[1].num, Length: int(min(v[2].num, math.MaxInt32)), Ahead: int(min(v[3].num, math.MaxInt32)),
 		Wait: time.Duration(min(v[4].num, math.MaxInt32)) * time.Millisecond, LegacySince: v[5].num,
 	}
-	readSeen(&v[6], 1, backend.Reply{Code: backend.OK, QueuePosition: place}, r)
+	readSeen(&v[6], 1, backend.Reply{Code: backend.OK, QueuePosition: position}, r)
 }
 
 // readBlocked reads the refusal of acquire_all.lua.

@@ -29,11 +29,11 @@ func (c *Conn) read(k *backend.Call, r *backend.Reply) error {
 	case backend.Keys:
 		return c.readKeys(r)
 	}
-	if scriptless(k) {
+	if isScriptless(k) {
 		return c.readScriptless(k, r)
 	}
 	v, err := c.next(c.net)
-	if err != nil || refused(&v, r) {
+	if err != nil || readRefusal(&v, r) {
 		return err
 	}
 	switch shape := shapeOf(k); {
@@ -78,8 +78,8 @@ func shapeOf(k *backend.Call) byte {
 	return ':'
 }
 
-// refused fills the reply of a command that the server refused.
-func refused(v *value, r *backend.Reply) bool {
+// readRefusal fills the reply of a command that the server refused.
+func readRefusal(v *value, r *backend.Reply) bool {
 	err := v.refusal()
 	if err != nil {
 		r.Code, r.Err = backend.Error, err
@@ -93,8 +93,8 @@ func refused(v *value, r *backend.Reply) bool {
 // isNoScript reports whether the server does not know the script that it was to run.
 func isNoScript(v *value) bool { return v.kind == '-' && bytes.HasPrefix(v.text, []byte("NOSCRIPT")) }
 
-// strange is the reply to an answer that no version of the script gives.
-func strange(op backend.Op, r *backend.Reply) {
+// setUnexpected is the reply to an answer that no version of the script gives.
+func setUnexpected(op backend.Op, r *backend.Reply) {
 	r.Code, r.Err = backend.Error, fmt.Errorf("unexpected reply to %v", op)
 }
 
@@ -131,7 +131,7 @@ func readCode(op backend.Op, v int64, r *backend.Reply) {
 	case op == backend.Leave, op == backend.Yield, op == backend.Notify, op == backend.Claim, op == backend.Kill:
 		r.Code = backend.OK
 	default:
-		strange(op, r)
+		setUnexpected(op, r)
 	}
 }
 
@@ -141,7 +141,7 @@ func (c *Conn) readList(k *backend.Call, v *value, r *backend.Reply) {
 	c.nums = nums[:0]
 	switch {
 	case k.Op == backend.Register:
-		readPlace(v.list, r)
+		readQueuePosition(v.list, r)
 	case k.Op == backend.Read:
 		readSeen(v, 1+len(k.Also), backend.Reply{Code: backend.OK}, r)
 	case k.Op == backend.Acquire && !ok && len(k.Also) > 0:
@@ -174,7 +174,7 @@ func (c *Conn) readList(k *backend.Call, v *value, r *backend.Reply) {
 		*r = backend.Reply{Code: backend.OK, Values: v.words()}
 	}
 	if r.Code == backend.None {
-		strange(k.Op, r)
+		setUnexpected(k.Op, r)
 	}
 }
 
@@ -240,8 +240,8 @@ func (c *Conn) readProbe(r *backend.Reply) error {
 	if err != nil {
 		return err
 	}
-	kind, bad := v.word(), refused(&v, r)
-	if v, err = c.next(c.net); err != nil || bad || refused(&v, r) {
+	kind, bad := v.word(), readRefusal(&v, r)
+	if v, err = c.next(c.net); err != nil || bad || readRefusal(&v, r) {
 		return err
 	}
 	if kind == "" || v.kind != ':' {
@@ -264,13 +264,13 @@ func (c *Conn) readCheck(k *backend.Call, r *backend.Reply) error {
 		if err != nil {
 			return err
 		}
-		bad = refused(&v, r)
+		bad = readRefusal(&v, r)
 	}
 	v, err := c.next(c.net)
 	if err != nil {
 		return err
 	}
-	bad = bad || refused(&v, r)
+	bad = bad || readRefusal(&v, r)
 	if !bad && len(v.list) != keys {
 		return errProtocol
 	}
@@ -288,7 +288,7 @@ func (c *Conn) readCheck(k *backend.Call, r *backend.Reply) error {
 	if v, err = c.nextOfInfo(); err != nil {
 		return err
 	}
-	if bad = bad || refused(&v, r); !bad {
+	if bad = bad || readRefusal(&v, r); !bad {
 		if v.kind != '$' {
 			return errProtocol
 		}
@@ -298,7 +298,7 @@ func (c *Conn) readCheck(k *backend.Call, r *backend.Reply) error {
 		r.Replid = c.replid.of(field(v.text, "master_replid"))
 	}
 	if k.Evictions {
-		if v, err = c.next(c.net); err == nil && !bad && !refused(&v, r) {
+		if v, err = c.next(c.net); err == nil && !bad && !readRefusal(&v, r) {
 			r.Evicted = evicted(v.text)
 		}
 	}
@@ -321,16 +321,16 @@ func (c *Conn) readLists(r *backend.Reply) error {
 	if err != nil {
 		return err
 	}
-	bad := refused(&v, r)
+	bad := readRefusal(&v, r)
 	if info := infoText(v.text); !bad {
 		readRole(info, r)
 	}
-	if v, err = c.next(c.net); err != nil || bad || refused(&v, r) {
+	if v, err = c.next(c.net); err != nil || bad || readRefusal(&v, r) {
 		return err
 	}
 	words := v.words()
 	if len(words)%2 == 0 {
-		strange(backend.Lists, r)
+		setUnexpected(backend.Lists, r)
 		return nil
 	}
 	r.Code, r.Values = backend.OK, words[1:]
@@ -350,7 +350,7 @@ func field(info []byte, name string) []byte {
 	return nil
 }
 
-// scriptless says whether a call is an Acquire that gets its fencing token by plain commands (counter.go).
-func scriptless(k *backend.Call) bool {
+// isScriptless says whether a call is an Acquire that gets its fencing token by plain commands (counter.go).
+func isScriptless(k *backend.Call) bool {
 	return (k.Fresh || k.Known > 0) && k.Resumes&backend.NeedsScript == 0 && !k.InTurn
 }

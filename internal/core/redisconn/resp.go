@@ -32,9 +32,9 @@ type value struct {
 const null = '_'
 
 const (
-	mostReply = 8 << 20 // bytes; more is no answer to anything that is asked here
-	mostDeep  = 8
-	mostItems = 4 << 10 // that are kept for the next reply
+	maxReply  = 8 << 20 // bytes; more is no answer to anything that is asked here
+	maxDepth  = 8
+	maxItems  = 4 << 10 // that are kept for the next reply
 	firstRead = 4 << 10
 )
 
@@ -83,7 +83,7 @@ func (p *resp) next(from io.Reader) (value, error) {
 		case err != nil:
 			return value{}, err
 		case size > 0:
-			if p.items = p.items[:0]; cap(p.items) > mostItems {
+			if p.items = p.items[:0]; cap(p.items) > maxItems {
 				p.items = nil
 			}
 			v, _ := p.parse(p.in[p.from : p.from+size])
@@ -102,7 +102,7 @@ func (p *resp) fill(from io.Reader) error {
 		p.in = p.in[:copy(p.in, p.in[p.from:])]
 		p.from = 0
 	}
-	if len(p.in) > mostReply {
+	if len(p.in) > maxReply {
 		return errProtocol
 	}
 	if len(p.in) == cap(p.in) {
@@ -137,7 +137,7 @@ func span(b []byte, depth int) (int, error) {
 		return 0, errProtocol
 	case b[0] == ':':
 		return line, nil
-	case n < -1 || n > mostReply || depth == mostDeep || b[0] != '$' && b[0] != '*':
+	case n < -1 || n > maxReply || depth == maxDepth || b[0] != '$' && b[0] != '*':
 		return 0, errProtocol
 	case n < 0:
 		return line, nil
@@ -176,7 +176,7 @@ func (p *resp) parse(b []byte) (v value, rest []byte) {
 	case v.kind == '$':
 		v.text, rest, v.num = rest[:v.num], rest[v.num+2:], 0
 	default:
-		v.text, v.list, v.num = nil, p.room(int(v.num)), 0
+		v.text, v.list, v.num = nil, p.allocItems(int(v.num)), 0
 		for i := range v.list {
 			v.list[i], rest = p.parse(rest)
 		}
@@ -184,8 +184,8 @@ func (p *resp) parse(b []byte) (v value, rest []byte) {
 	return v, rest
 }
 
-// room takes n items from those that are made once.
-func (p *resp) room(n int) []value {
+// allocItems takes n items from those that are made once.
+func (p *resp) allocItems(n int) []value {
 	at := len(p.items)
 	if at+n > cap(p.items) {
 		p.items, at = make([]value, 0, max(2*cap(p.items), n, 16)), 0 // who has some of the old ones keeps them
@@ -206,11 +206,11 @@ func (v *value) refusal() error {
 // its own: "ERR Error running script (call to f_…): @user_script:7: -NOREPLICAS Not enough …".
 func unwrapped(refusal []byte) []byte {
 	const script = ": @user_script:"
-	_, said, ok := bytes.Cut(refusal, []byte(script))
+	_, message, ok := bytes.Cut(refusal, []byte(script))
 	if !ok || !bytes.HasPrefix(refusal, []byte("ERR Error running script")) {
 		return refusal
 	}
-	line, text, ok := bytes.Cut(said, []byte(": "))
+	line, text, ok := bytes.Cut(message, []byte(": "))
 	if _, err := strconv.Atoi(string(line)); !ok || err != nil {
 		return refusal
 	}

@@ -115,9 +115,9 @@ var (
 // tellSource is next.lua with all that it needs.
 var tellSource = wakeSource + queueSource + rouseSource + nextSource
 
-// withParts is a script with other files where it says so. To make their functions costs a release a tenth or
+// withIncludes is a script with other files where it says so. To make their functions costs a release a tenth or
 // more, so they stand behind the point at which a call without waiters returns.
-func withParts(source string) string {
+func withIncludes(source string) string {
 	return strings.NewReplacer(
 		"-- Here stands next.lua.\n", tellSource,
 		"-- Here stands queue.lua.\n", queueSource,
@@ -127,14 +127,14 @@ func withParts(source string) string {
 }
 
 // inTurn is an acquire that heeds the queue.
-func inTurn(acquire string) string { return withParts(sharedSource + turnSource + acquire) }
+func inTurn(acquire string) string { return withIncludes(sharedSource + turnSource + acquire) }
 
 // The scripts are never written after they are made.
 var (
 	acquireScript = newScript(acquireSource)
 	ticketScript  = newScript(ticketSource)
 	extendScript  = newScript(extendSource)
-	releaseScript = newScript(withParts(releaseSource))
+	releaseScript = newScript(withIncludes(releaseSource))
 	inspectScript = newScript(sharedSource + inspectSource)
 	breakScript   = newScript(sharedSource + breakSource)
 	sealScript    = newScript(sealSource)
@@ -148,11 +148,11 @@ var (
 	recordScript  = newScript(recordSource)
 	idleScript    = newScript("return 0")
 
-	acquireAllScript  = newScript(withParts(acquireAllSource))
+	acquireAllScript  = newScript(withIncludes(acquireAllSource))
 	extendAllScript   = newScript(extendAllSource)
 	releaseAllScript  = newScript(tellSource + releaseAllSource)
 	raiseAllScript    = newScript(raiseAllSource)
-	releaseManyScript = newScript(withParts(releaseManySource))
+	releaseManyScript = newScript(withIncludes(releaseManySource))
 
 	acquireInTurnScript = newScript(inTurn(acquireSource))
 	fencedInTurnScript  = newScript(inTurn(fencedSource))
@@ -161,11 +161,11 @@ var (
 	registerScript = newScript(wakeSource + queueSource + rouseSource + sightSource + passSource + registerSource)
 	leaveScript    = newScript(wakeSource + queueSource + rouseSource + sightSource + passSource + leaveSource)
 	yieldScript    = newScript(queueSource + yieldSource)
-	notifyScript   = newScript(withParts(notifySource))
+	notifyScript   = newScript(withIncludes(notifySource))
 	readScript     = newScript(sightSource + readSource)
 
 	acquireSharedScript = newScript(inTurn(acquireSharedSource))
 	extendSharedScript  = newScript(sharedSource + extendSharedSource)
-	releaseSharedScript = newScript(sharedSource + withParts(releaseSharedSource))
+	releaseSharedScript = newScript(sharedSource + withIncludes(releaseSharedSource))
 	claimScript         = newScript(claimSource)
 )

@@ -14,11 +14,11 @@ import (
 // core that went idle has to wake first, and costs as much as staying awake.
 
 const (
-	// mostAwake is for how long a pipeline looks out for an answer before it sleeps.
-	mostAwake = 200 * time.Microsecond
-	// mostNap is for how many batches it sleeps at once, where it looked out in vain
+	// maxSpin is for how long a pipeline looks out for an answer before it sleeps.
+	maxSpin = 200 * time.Microsecond
+	// maxSkip is for how many batches it sleeps at once, where it looked out in vain
 	// again and again: a node that is farther away costs next to nothing then.
-	mostNap = 128
+	maxSkip = 128
 	// fewCalls is the longest batch that it looks out for: an acquire with its check.
 	// With more callers there is other work to be done.
 	fewCalls = 2
@@ -32,16 +32,16 @@ const (
 type spinReader struct {
 	net.Conn
 	raw  syscall.RawConn // nil where one cannot look without waiting, as over TLS
-	look func(fd uintptr) bool
+	poll func(fd uintptr) bool
 	into []byte
 	n    int
 	err  error
 
-	keepsTurn time.Duration // for how long it looks out before other goroutines go first
+	yieldAfter time.Duration // for how long it looks out before other goroutines go first
 
-	awake  bool // for the batch that is out
-	nap    int  // for how many batches it slept, or sleeps, at once…
-	asleep int  // …and how many of them are to come
+	spinning bool // for the batch that is out
+	skip     int  // for how many batches it slept, or sleeps, at once…
+	skipLeft int  // …and how many of them are to come
 
 	loadedUntil time.Time // it sleeps at once until then; zero if the machine does not seem loaded
 }
@@ -51,7 +51,7 @@ func newSpinReader(c net.Conn) *spinReader {
 	switch c.(type) {
 	case *net.TCPConn, *net.UnixConn: // what embeds one may have a Read of its own
 		if raw, err := c.(syscall.Conn).SyscallConn(); err == nil {
-			o.raw, o.look = raw, o.glance
+			o.raw, o.poll = raw, o.readNow
 		}
 	}
 	return o
@@ -62,46 +62,46 @@ func (o *spinReader) expect(calls int) {
 	if !o.loadedUntil.IsZero() && time.Now().After(o.loadedUntil) {
 		o.loadedUntil = time.Time{}
 	}
-	o.awake = o.raw != nil && calls <= fewCalls && o.asleep == 0 && o.loadedUntil.IsZero()
-	o.asleep = max(0, o.asleep-1)
+	o.spinning = o.raw != nil && calls <= fewCalls && o.skipLeft == 0 && o.loadedUntil.IsZero()
+	o.skipLeft = max(0, o.skipLeft-1)
 }
 
-// setSole marks the connection to a deployment's only node. Its reader may keep the processor, since
+// setOnlyNode marks the connection to a deployment's only node. Its reader may keep the processor, since
 // yielding takes longer than the answer. With one processor it must yield, or nothing else runs.
-func (o *spinReader) setSole(processors int) {
+func (o *spinReader) setOnlyNode(processors int) {
 	if processors > 1 {
-		o.keepsTurn = mostAwake / 2
+		o.yieldAfter = maxSpin / 2
 	}
 }
 
-// glance reads what there is.
-func (o *spinReader) glance(fd uintptr) bool {
+// readNow reads what there is.
+func (o *spinReader) readNow(fd uintptr) bool {
 	o.n, o.err = syscall.Read(int(fd), o.into)
 	return true // it does not wait for more
 }
 
 // Read returns what comes, as soon as something does.
 func (o *spinReader) Read(b []byte) (int, error) {
-	if !o.awake {
+	if !o.spinning {
 		return o.Conn.Read(b)
 	}
 	o.into = b
 	defer func() { o.into = nil }()
 	start := time.Now()
-	for time.Since(start) < mostAwake {
-		if err := o.raw.Read(o.look); err != nil {
+	for time.Since(start) < maxSpin {
+		if err := o.raw.Read(o.poll); err != nil {
 			return 0, err
 		}
 		switch {
 		case o.n > 0:
-			o.nap = 0
+			o.skip = 0
 			return o.n, nil
 		case o.err == nil:
 			return 0, io.EOF
 		case !errors.Is(o.err, syscall.EAGAIN) && !errors.Is(o.err, syscall.EINTR):
 			return 0, o.err
 		}
-		if time.Since(start) >= o.keepsTurn {
+		if time.Since(start) >= o.yieldAfter {
 			runtime.Gosched() // others of this process come first…
 		}
 		yieldCore() // …and others of this core: the node may be one of them
@@ -109,8 +109,8 @@ func (o *spinReader) Read(b []byte) (int, error) {
 	if took := time.Since(start); took > loadedAfter {
 		o.loadedUntil = start.Add(min(loadedFor*took, time.Second))
 	}
-	o.awake, o.nap = false, min(max(1, 2*o.nap), mostNap)
-	o.asleep = o.nap
+	o.spinning, o.skip = false, min(max(1, 2*o.skip), maxSkip)
+	o.skipLeft = o.skip
 	return o.Conn.Read(b)
 }
 

@@ -42,14 +42,14 @@ func inVain(t *testing.T, o *spinReader) {
 func TestLookoutSleepsForWhoIsFar(t *testing.T) {
 	o, far := linked(t)
 	o.expect(fewCalls)
-	for nap := 1; nap <= 2*mostNap; nap *= 2 {
+	for nap := 1; nap <= 2*maxSkip; nap *= 2 {
 		inVain(t, o)
 		o.loadedUntil = time.Time{} // this machine may be
 		slept := 0
-		for o.expect(fewCalls); !o.awake; o.expect(fewCalls) {
+		for o.expect(fewCalls); !o.spinning; o.expect(fewCalls) {
 			slept++
 		}
-		require.Equal(t, min(nap, mostNap), slept)
+		require.Equal(t, min(nap, maxSkip), slept)
 	}
 	// One answer in time, and the node is near again.
 	_, err := far.Write([]byte("here"))
@@ -58,7 +58,7 @@ func TestLookoutSleepsForWhoIsFar(t *testing.T) {
 	n, err := o.Read(b)
 	require.NoError(t, err)
 	require.Equal(t, "here", string(b[:n]))
-	require.Zero(t, o.nap)
+	require.Zero(t, o.skip)
 }
 
 func TestLookoutMeetsTheEnd(t *testing.T) {
@@ -77,12 +77,12 @@ func TestLookoutMeetsTheEnd(t *testing.T) {
 func TestLookoutSleepsWhereThatIsBetter(t *testing.T) {
 	o, _ := linked(t)
 	o.expect(fewCalls + 1)
-	require.False(t, o.awake)
+	require.False(t, o.spinning)
 	near, far := net.Pipe()
 	t.Cleanup(func() { near.Close(); far.Close() })
 	o = newSpinReader(near)
 	o.expect(1)
-	require.False(t, o.awake)
+	require.False(t, o.spinning)
 }
 
 // deciphering has a Read of its own, and a SyscallConn that passes it by.
@@ -112,26 +112,26 @@ func TestLookoutReadsAsTheConnectionDoes(t *testing.T) {
 func TestLookoutOfAnOnlyNode(t *testing.T) {
 	for processors, keepsTurn := range map[int]bool{1: false, 2: true} {
 		o, _ := linked(t)
-		o.setSole(processors)
-		require.Equal(t, keepsTurn, o.keepsTurn > 0, "%d processors", processors)
+		o.setOnlyNode(processors)
+		require.Equal(t, keepsTurn, o.yieldAfter > 0, "%d processors", processors)
 	}
 }
 
 // A look that loses the core for a time slice shows a loaded machine.
 func TestLookoutSleepsOnALoadedMachine(t *testing.T) {
 	o, _ := linked(t)
-	o.look = func(fd uintptr) bool {
+	o.poll = func(fd uintptr) bool {
 		<-time.After(2 * loadedAfter)
-		return o.glance(fd)
+		return o.readNow(fd)
 	}
 	o.expect(1)
 	start := time.Now()
 	inVain(t, o)
 	require.Greater(t, o.loadedUntil.Sub(start), loadedFor*loadedAfter)
-	o.asleep, o.loadedUntil = 0, start.Add(time.Hour)
+	o.skipLeft, o.loadedUntil = 0, start.Add(time.Hour)
 	o.expect(1)
-	require.False(t, o.awake)
+	require.False(t, o.spinning)
 	o.loadedUntil = start
 	o.expect(1)
-	require.True(t, o.awake, "it tries again")
+	require.True(t, o.spinning, "it tries again")
 }

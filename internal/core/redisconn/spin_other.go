@@ -11,4 +11,4 @@ func newSpinReader(c net.Conn) *spinReader { return &spinReader{c} }
 
 func (*spinReader) expect(int) {}
 
-func (*spinReader) setSole(int) {}
+func (*spinReader) setOnlyNode(int) {}

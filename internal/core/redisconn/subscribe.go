@@ -27,7 +27,7 @@ func (d *Dialer) Listen(ctx context.Context, channel string, timeout time.Durati
 		return nil, err
 	}
 	e := &subscriber{socket: s, client: s.client(s.setName)}
-	err = s.within(ctx, func(ctx context.Context) error {
+	err = s.runHandshake(ctx, func(ctx context.Context) error {
 		e.pubsub = e.client.Subscribe(ctx) // with a channel it would drop the error
 		if err := e.pubsub.Subscribe(ctx, channel); err != nil {
 			return err

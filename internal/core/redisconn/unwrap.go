@@ -6,13 +6,13 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// mostWrappers bounds how deep Unwrap looks, since a struct may embed itself.
-const mostWrappers = 8
+// maxWrappers bounds how deep Unwrap looks, since a struct may embed itself.
+const maxWrappers = 8
 
 // Unwrap returns the client that c embeds, through any wrappers, and c itself if it embeds none, or several. It
 // returns nil for a nil pointer of any type.
 func Unwrap(c redis.UniversalClient) redis.UniversalClient {
-	for range mostWrappers {
+	for range maxWrappers {
 		v := reflect.Indirect(reflect.ValueOf(c))
 		if !v.IsValid() {
 			return nil

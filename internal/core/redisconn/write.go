@@ -33,7 +33,7 @@ func (c *Conn) scriptHead(sc script, keys, words int) {
 // write adds the commands of a call.
 func (c *Conn) write(k *backend.Call) {
 	switch {
-	case isOfQueue(k):
+	case isQueueCall(k):
 		c.writeQueue(k)
 		return
 	case k.Shared:
@@ -66,12 +66,12 @@ func (c *Conn) write(k *backend.Call) {
 	case backend.Record:
 		c.writeRecord(k)
 	default:
-		c.writeLook(k)
+		c.writeQuery(k)
 	}
 }
 
-// writeLook adds the commands of a call that is about the node.
-func (c *Conn) writeLook(k *backend.Call) {
+// writeQuery adds the commands of a call that is about the node.
+func (c *Conn) writeQuery(k *backend.Call) {
 	switch k.Op {
 	case backend.Check:
 		if k.TryKey != "" {
