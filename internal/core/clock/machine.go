@@ -7,24 +7,24 @@ import (
 
 // Machine is the machine's clock.
 type Machine struct {
-	origin time.Time
-	boot   bootClock
-	ask    func(mono time.Duration) time.Duration // the boot clock
+	origin   time.Time
+	boot     bootClock
+	readBoot func(mono time.Duration) time.Duration // the boot clock
 }
 
 // System is the clock of this machine.
 func System() *Machine {
-	c := &Machine{origin: time.Now(), ask: bootTime}
-	if virtualTime() {
-		c.ask = func(mono time.Duration) time.Duration { return mono }
+	c := &Machine{origin: time.Now(), readBoot: bootTime}
+	if isVirtualTime() {
+		c.readBoot = func(mono time.Duration) time.Duration { return mono }
 	}
 	return c
 }
 
-// virtualTime says whether package time has left the machine's clocks, as in a bubble of
+// isVirtualTime says whether package time has left the machine's clocks, as in a bubble of
 // testing/synctest. CLOCK_BOOTTIME goes on there, and on a busy machine runs ahead: leases
 // would end by it that have all their time left.
-func virtualTime() bool { return time.Since(realTime()).Abs() > time.Minute }
+func isVirtualTime() bool { return time.Since(realTime()).Abs() > time.Minute }
 
 // Now reads the wall clock, and with it the monotonic one.
 func (*Machine) Now() time.Time { return time.Now() }
@@ -38,7 +38,7 @@ func (*Machine) AfterFunc(d time.Duration, f func()) func() bool {
 func (c *Machine) read() Moment {
 	now := time.Now()
 	mono, wall := now.Sub(c.origin), time.Duration(now.UnixNano())
-	return Moment{Instant{mono, c.boot.at(mono, wall, c.ask), wall}, now}
+	return Moment{Instant{mono, c.boot.at(mono, wall, c.readBoot), wall}, now}
 }
 
 // bootClock spares most system calls that CLOCK_BOOTTIME takes (they were a sixth of
@@ -63,12 +63,12 @@ const (
 )
 
 // at is the boot clock when the others read mono and wall. ask reads it.
-func (b *bootClock) at(mono, wall time.Duration, ask func(mono time.Duration) time.Duration) time.Duration {
+func (b *bootClock) at(mono, wall time.Duration, readBoot func(mono time.Duration) time.Duration) time.Duration {
 	was := b.last.Load()
 	if was != nil && mono-was.mono < bootAge && (wall-mono-was.wall).Abs() <= bootSlack {
 		return mono + was.ahead
 	}
-	boot := ask(mono)
+	boot := readBoot(mono)
 	now := &bootReading{mono: mono, wall: wall - mono, ahead: boot - mono}
 	// The two are read one after the other: the least distance is the truest,
 	// and only a suspend makes it much larger.

@@ -68,7 +68,7 @@ func ParseChange(text, seal string) *Change {
 		return nil
 	}
 	beside, _ := Parse(c.Seal)
-	if stands, ok := Parse(seal); !ok || c.Seal != seal && (!stands.IsInForce() || stands.Spec != beside.Spec) {
+	if current, ok := Parse(seal); !ok || c.Seal != seal && (!current.IsInForce() || current.Spec != beside.Spec) {
 		return nil
 	}
 	return c

@@ -51,16 +51,16 @@ func (s Spec) IsInForce() bool { return s.Mode == Strict || s.Mode == BestEffort
 
 // Text is the seal as it stands on a node.
 func (s Spec) Text(at time.Duration, replid string) string {
-	place := strconv.Itoa(s.DB)
+	db := strconv.Itoa(s.DB)
 	if s.Votes > 0 {
-		place = bucketed + strconv.Itoa(s.Votes)
+		db = bucketPrefix + strconv.Itoa(s.Votes)
 	}
 	list := strconv.Itoa(s.N)
 	if s.List > 0 {
 		list += "@" + strconv.Itoa(s.List)
 	}
 	return fmt.Sprintf("%s|%s|%s|%d|%s|%d|%s",
-		format, s.Mode, list, s.MaxTTL.Milliseconds(), place, at.Milliseconds(), replid)
+		format, s.Mode, list, s.MaxTTL.Milliseconds(), db, at.Milliseconds(), replid)
 }
 
 // Seal is a seal that was read.
@@ -80,7 +80,7 @@ func Parse(text string) (Seal, bool) {
 	}
 	termed := strings.HasPrefix(f[5], "+")
 	votes := 0
-	if text, ok := strings.CutPrefix(f[4], bucketed); ok {
+	if text, ok := strings.CutPrefix(f[4], bucketPrefix); ok {
 		n, err := strconv.ParseUint(text, 10, 16)
 		if err != nil || n == 0 {
 			return Seal{}, false
@@ -207,5 +207,5 @@ func Quarantine(maxTTL time.Duration) time.Duration {
 	return maxTTL + maxTTL/100 + 2*time.Second
 }
 
-// bucketed stands in the seal of a bucket, before the number of votes.
-const bucketed = "c64/"
+// bucketPrefix stands in the seal of a bucket, before the number of votes.
+const bucketPrefix = "c64/"

@@ -21,8 +21,8 @@ func WithoutArgs(err error) error {
 		return err
 	}
 	text = strings.TrimRight(text, ", ")
-	var said interface{ RedisError() }
-	if errors.As(err, &said) {
+	var refusal interface{ RedisError() }
+	if errors.As(err, &refusal) {
 		return RefusalError(text)
 	}
 	return errors.New(text)
