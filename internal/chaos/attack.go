@@ -105,13 +105,13 @@ func (c Config) withDefaults() Config {
 func (c Config) check() error {
 	switch {
 	case (c.Nodes > 0) == (len(c.URLs) > 0):
-		return errors.New("attack: either servers of our own or URLs")
+		return errors.New("chaos: set either self-hosted servers or URLs")
 	case c.size() < 3 || c.size() > 15:
-		return fmt.Errorf("attack: %d nodes; 3 to 15 are needed for a minority that can fail", c.size())
+		return fmt.Errorf("chaos: %d nodes; 3 to 15 are needed, so that a minority can fail", c.size())
 	case c.NodeCommand != "" && c.own():
-		return errors.New("attack: a command that breaks nodes is for URLs; servers of our own are broken without")
+		return errors.New("chaos: a command for node faults needs URLs; self-hosted servers get all faults without one")
 	case min(c.Clients, c.Workers, c.Names) < 1 || c.TTL < 100*time.Millisecond || c.For < 2*time.Second || c.Quiet < 0 || c.Quiet >= c.For:
-		return errors.New("attack: at least one client, worker and name, a TTL of 100ms, and 2s with a quiet part that is shorter")
+		return errors.New("chaos: a run needs at least one client, worker and lock, a TTL of 100ms, and a length of 2s that exceeds its fault-free end")
 	}
 	return errors.Join(c.checkDeployment(), c.checkProfile(), c.CheckFaults())
 }
@@ -177,7 +177,7 @@ func attack(ctx context.Context, c Config, storm func(context.Context, *run)) (R
 		return Result{}, err
 	}
 	if err := prepareDir(c.Dir); err != nil {
-		return Result{}, fmt.Errorf("attack: the history cannot be kept in %s: %w", c.Dir, err)
+		return Result{}, fmt.Errorf("chaos: the history cannot be saved in %s: %w", c.Dir, err)
 	}
 	r := &run{c: c, busy: make([]int, c.size()), phase: "starting"}
 	if c.Progress != nil { // groups take some seconds
@@ -197,7 +197,7 @@ func attack(ctx context.Context, c Config, storm func(context.Context, *run)) (R
 	}
 	r.c.noClocks = r.field.noClocks != nil
 	if c.Profile == BeyondClock && r.c.noClocks {
-		return Result{}, fmt.Errorf("attack: profile %s: %w", c.Profile, r.field.noClocks)
+		return Result{}, fmt.Errorf("chaos: profile %s: %w", c.Profile, r.field.noClocks)
 	}
 	r.schedule = Schedule(c.Seed, r.c)
 	if r.fleet, err = newFleet(r); err != nil {

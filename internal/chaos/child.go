@@ -53,7 +53,7 @@ func ChildMain() bool {
 		return false
 	}
 	if err := childMain(os.Stdin, os.Stdout); err != nil {
-		fmt.Fprintln(os.Stderr, "attack client:", err)
+		fmt.Fprintln(os.Stderr, "chaos client:", err)
 		os.Exit(1)
 	}
 	return true

@@ -71,7 +71,7 @@ func (d doorway) nodes() ([]redlock.Node, error) {
 	dial := func(ctx context.Context, network, addr string) (net.Conn, error) {
 		way, ok := d.Ways[addr]
 		if !ok {
-			return nil, fmt.Errorf("attack: %s is no server of this run", addr)
+			return nil, fmt.Errorf("chaos: %s is not a server of this run", addr)
 		}
 		return new(net.Dialer).DialContext(ctx, network, way)
 	}
@@ -94,7 +94,7 @@ func (d doorway) master() (redlock.Node, error) {
 	}
 	opt, ok := parsed[0].Options()
 	if !ok {
-		return redlock.Node{}, fmt.Errorf("node %s is no Redis master", parsed[0])
+		return redlock.Node{}, fmt.Errorf("node %s is not a Redis master", parsed[0])
 	}
 	through := *opt
 	if through.TLSConfig != nil && through.TLSConfig.ServerName == "" {

@@ -190,9 +190,9 @@ func (f *fleet) mourn(p *process, err error, last *tail) {
 	case err == nil && closing:
 		return
 	case err == nil:
-		err = errors.New("it ended too early")
+		err = errors.New("the process exited too early")
 	}
-	p.err = fmt.Errorf("attack: %s: %w: %s", p.name, err, strings.TrimSpace(string(last.text)))
+	p.err = fmt.Errorf("chaos: %s: %w: %s", p.name, err, strings.TrimSpace(string(last.text)))
 	if tell != nil {
 		tell(p.err)
 	}
@@ -219,7 +219,7 @@ func (f *fleet) startAll(ctx context.Context) error {
 		case <-ctx.Done():
 			err = ctx.Err()
 		case <-limit.C:
-			err = fmt.Errorf("attack: %s has not begun within 20 s", p.name)
+			err = fmt.Errorf("chaos: %s did not start within 20 s", p.name)
 		}
 		limit.Stop()
 		if err != nil {
@@ -286,7 +286,7 @@ func (f *fleet) stopAll() (judge.History, error) {
 				return nil, p.err
 			}
 		case <-limit.C:
-			return nil, fmt.Errorf("attack: %s did not end within 20 s", p.name)
+			return nil, fmt.Errorf("chaos: %s did not exit within 20 s", p.name)
 		}
 	}
 	var all []judge.History
@@ -300,7 +300,7 @@ func (f *fleet) stopAll() (judge.History, error) {
 		}
 		h, err := readHistory(text, p.ended)
 		if err != nil {
-			return nil, fmt.Errorf("attack: history of %s: %w", p.name, err)
+			return nil, fmt.Errorf("chaos: history of %s: %w", p.name, err)
 		}
 		all = append(all, h)
 	}

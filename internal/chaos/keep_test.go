@@ -88,5 +88,5 @@ func TestAFolderThatCannotBeMadeIsRefusedBeforeTheRun(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "file")
 	require.NoError(t, os.WriteFile(file, nil, 0o600))
 	_, err := Run(t.Context(), Config{Nodes: 3, Dir: file, Progress: func(Snapshot) { t.Error("the run began") }})
-	require.ErrorContains(t, err, "cannot be kept in "+file)
+	require.ErrorContains(t, err, "cannot be saved in "+file)
 }

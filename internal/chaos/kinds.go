@@ -72,7 +72,7 @@ const (
 // What no lock is made for: only of the profiles beyond.
 const (
 	DeleteKeys   Kind = "delete_keys_by_hand" // DEL of the locks on a majority
-	ClockForward Kind = "clock_step_forward"  // the clocks of a majority are put forward by two TTLs
+	ClockForward Kind = "clock_step_forward"  // the clocks of a majority jump forward by two TTLs
 )
 
 // needs is what there must be for a kind of fault.
@@ -226,11 +226,11 @@ func (c Config) CheckFaults() error {
 	c = c.withDefaults()
 	for _, k := range c.Faults {
 		if c.Profile != Assume {
-			return fmt.Errorf("profile %s has faults of its own; they can be chosen only in profile %s", c.Profile, Assume)
+			return fmt.Errorf("profile %s has a fixed set of faults; faults can be chosen only in profile %s", c.Profile, Assume)
 		}
 		if !c.makes(k) {
 			c.Faults = nil
-			return fmt.Errorf("%q is no fault of this run; there are %v", k, c.kinds())
+			return fmt.Errorf("%q is not a fault of this run; choose from %v", k, c.kinds())
 		}
 	}
 	switch {
@@ -247,19 +247,19 @@ var says = map[Kind]string{
 	KillEmpty:       "the server is killed (SIGKILL) and comes back without its data",
 	KillEverySec:    "the server is killed and comes back with a file that is synced once a second",
 	KillAlways:      "the server is killed and comes back with a file that is always synced",
-	KillWrongClock:  "the server is killed and comes back empty, with a clock that is behind and is put right while the node abstains",
+	KillWrongClock:  "the server is killed and comes back empty, with a clock that is behind and is corrected during the quarantine",
 	StopServer:      "the server hangs (SIGSTOP): it accepts what is sent and answers nothing",
-	FlushAll:        "FLUSHALL: the server forgets everything",
-	ScriptFlush:     "SCRIPT FLUSH: the server forgets the scripts",
+	FlushAll:        "FLUSHALL: the server loses all keys",
+	ScriptFlush:     "SCRIPT FLUSH: the server loses its cached scripts",
 	MaxMemory:       "maxmemory 1: the server refuses writes",
-	Eviction:        "the server has a policy by which it may evict keys",
-	ReplicaNowhere:  "the server is made a replica of nobody that answers, and a master again",
-	ReplicaPeer:     "the server is made a replica of another node, whose data it takes, and a master again",
+	Eviction:        "the server gets a maxmemory-policy that may evict keys",
+	ReplicaNowhere:  "the server is made a replica of an unreachable master, and then a master again",
+	ReplicaPeer:     "the server is made a replica of another node, whose data it copies, and then a master again",
 	ClockRate:       "the server's clock runs up to 0.4 % fast or slow",
-	FailoverByHand:  "a replica is promoted by order, although nothing is wrong (SENTINEL FAILOVER, CLUSTER FAILOVER)",
-	KillMaster:      "the vote's master is killed, a replica promoted, and the old one comes back without its data",
-	StopMaster:      "the vote's master hangs (SIGSTOP) and wakes as a master, though it may have been replaced",
-	LaggingReplica:  "a replica is promoted that lacks what its master granted last",
+	FailoverByHand:  "a replica is promoted manually, although nothing is wrong (SENTINEL FAILOVER, CLUSTER FAILOVER)",
+	KillMaster:      "the node's master is killed, a replica promoted, and the old one comes back without its data",
+	StopMaster:      "the node's master hangs (SIGSTOP) and resumes as a master, though it may have been replaced",
+	LaggingReplica:  "a replica that lacks its master's latest locks is promoted",
 	IsolateMaster:   "the group's master is cut off from its replicas and sentinels, and half of the clients with it; a replica is promoted on the other side",
 	MoveSlots:       "the slots of the locks are moved to another master of the Cluster, and back",
 	Backup:          "a snapshot is fetched from the master, as by redis-cli --rdb",
@@ -268,21 +268,21 @@ var says = map[Kind]string{
 	RollingUpgrade:  "the replicas restart one by one, one takes over by a planned failover, and the old master restarts; in a Cluster shard by shard",
 	AddMaster:       "the Cluster gets one more master, which takes the lowest slots of each other one and keeps them",
 	RemoveMaster:    "the added master gives its slots back and leaves the Cluster",
-	CommandKill:     "the node is killed and started by the command that was given",
-	CommandStop:     "the node is stopped and let go on by the command that was given",
-	BlackholeUp:     "what clients send to the node is lost",
+	CommandKill:     "the node is killed and restarted by the user's command",
+	CommandStop:     "the node is paused and resumed by the user's command",
+	BlackholeUp:     "requests to the node are lost",
 	BlackholeDown:   "the node's replies are lost",
-	HoldUp:          "what clients send to the node comes late, all at the end of the fault",
-	HoldDown:        "the node's replies come late, all at the end of the fault",
-	Delay:           "both ways to the node and back take longer",
+	HoldUp:          "requests to the node are held back until the end of the fault",
+	HoldDown:        "the node's replies are held back until the end of the fault",
+	Delay:           "requests and replies are delayed",
 	Reset:           "all connections to the node are reset",
 	CutReply:        "connections are reset in the middle of a reply",
 	DropReplies:     "some replies are lost, then the connections are reset",
 	Refuse:          "connections to the node are reset, and new ones refused",
-	PauseClient:     "a client process stands still (SIGSTOP)",
+	PauseClient:     "a client process is paused (SIGSTOP)",
 	KillClient:      "a client process is killed, and another one started in its place",
-	DeleteKeys:      "somebody deletes the locks' keys on a majority of the nodes",
-	ClockForward:    "the clocks of a majority are put forward by two TTLs",
+	DeleteKeys:      "the locks' keys are deleted on a majority of the nodes",
+	ClockForward:    "the clocks of a majority jump forward by two TTLs",
 }
 
 // Says is the kind in words.

@@ -32,12 +32,12 @@ func (r *run) operate(ctx context.Context, kind Kind, m *member) (err error) {
 		return m.backup(ctx, kind)
 	}
 	if err != nil { // servers that are left half way are not what the run claims to attack
-		r.abort(fmt.Errorf("attack: %s could not be finished: %w", kind, err))
+		r.abort(fmt.Errorf("chaos: %s could not be finished: %w", kind, err))
 	}
 	return err
 }
 
-// backup makes a Backup of the vote's master, or has it free its backlog.
+// backup makes a Backup of the node's master, or has it free its backlog.
 func (m *member) backup(ctx context.Context, kind Kind) (err error) {
 	master, replicas := m.server, []*redisproc.Server(nil)
 	if m.crew != nil {

@@ -53,11 +53,11 @@ func (p Profile) bestEffort() bool { return p == Beyond || p == BeyondForget }
 func (c Config) checkProfile() error {
 	switch {
 	case !slices.Contains(Profiles(), c.Profile):
-		return fmt.Errorf("attack: profile %q is none; there are %v", c.Profile, Profiles())
+		return fmt.Errorf("chaos: unknown profile %q; choose from %v", c.Profile, Profiles())
 	case c.Profile != Assume && !c.own():
-		return fmt.Errorf("attack: profile %s breaks majorities of the nodes, which needs servers of our own", c.Profile)
+		return fmt.Errorf("chaos: profile %s damages a majority of the nodes, so it needs self-hosted servers", c.Profile)
 	case c.replicated() && c.Profile != Assume && c.Profile != BeyondForget:
-		return fmt.Errorf("attack: profile %s is for masters; on Sentinel groups and a Cluster there are %s and %s", c.Profile, Assume, BeyondForget)
+		return fmt.Errorf("chaos: profile %s needs plain masters; with Sentinel groups or a Cluster, use %s or %s", c.Profile, Assume, BeyondForget)
 	}
 	return nil
 }
@@ -66,9 +66,9 @@ func (c Config) checkProfile() error {
 func (c Config) checkDeployment() error {
 	switch {
 	case !slices.Contains(Deployments(), c.Deployment):
-		return fmt.Errorf("attack: deployment %q is none; there are %v", c.Deployment, Deployments())
+		return fmt.Errorf("chaos: unknown deployment %q; choose from %v", c.Deployment, Deployments())
 	case c.replicated() && !c.own():
-		return errors.New("attack: a deployment is for servers of our own")
+		return errors.New("chaos: a deployment can be chosen only for self-hosted servers")
 	}
 	return nil
 }

@@ -134,7 +134,7 @@ func (r *run) result(h judge.History, v judge.Verdict, quiet judge.Window, lengt
 	}
 	var err error
 	if out.Kept, err = r.keep(&out); err != nil {
-		return out, fmt.Errorf("attack: the history could not be kept: %w", err)
+		return out, fmt.Errorf("chaos: the history could not be saved: %w", err)
 	}
 	return out, nil
 }

@@ -72,7 +72,7 @@ func (s *shard) roles(ctx context.Context) (master, replica *redisproc.Server, e
 	case replica:
 		return replica, master, nil
 	}
-	return nil, nil, fmt.Errorf("attack: nobody serves shard%d", s.i+1)
+	return nil, nil, fmt.Errorf("chaos: no master serves shard%d", s.i+1)
 }
 
 func (s *shard) hit(ctx context.Context, f *Fault) error {
@@ -144,7 +144,7 @@ func (s *shard) undo(ctx context.Context, f *Fault) error {
 			from := s.away
 			if err := persist(ctx, func() error {
 				if from = s.cluster.Owner(ctx, slot); from == nil {
-					return fmt.Errorf("nobody says that it has slot %d", slot) // for a moment, after a fault
+					return fmt.Errorf("no master claims slot %d", slot) // for a moment, after a fault
 				}
 				return nil
 			}); err != nil {

@@ -134,7 +134,7 @@ func (r *run) strike(ctx context.Context, f *Fault) {
 		cancel()
 	}
 	if undo := r.each(f, func(i int) error { return r.undo(after, f, i) }); undo != nil {
-		r.fail(fmt.Errorf("attack: %s of %s%s could not be undone: %w", f.Kind, rec.Node, rec.Client, undo))
+		r.fail(fmt.Errorf("chaos: %s of %s%s could not be undone: %w", f.Kind, rec.Node, rec.Client, undo))
 	}
 	if err != nil {
 		rec.Error = err.Error()

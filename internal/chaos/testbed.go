@@ -106,7 +106,7 @@ func (f *testbed) open(nodes []redlock.Node) error {
 		}
 		opt, ok := nodes[i].Options()
 		if !ok || opt.Network == "unix" {
-			return fmt.Errorf("attack: node %s has no TCP address to put a proxy before", nodes[i])
+			return fmt.Errorf("chaos: node %s has no TCP address for the fault proxy to connect to", nodes[i])
 		}
 		m.name, m.opt = nodes[i].String(), opt
 		proxy, err := faultproxy.New(opt.Addr)
@@ -260,7 +260,7 @@ func (f *testbed) leftovers(ctx context.Context, now clock) ([]judge.Leftover, e
 			return nil
 		})
 		if err != nil {
-			return nil, fmt.Errorf("attack: what is left on node %s: %w", m.name, err)
+			return nil, fmt.Errorf("chaos: reading the leftover keys of node %s: %w", m.name, err)
 		}
 	}
 	return left, nil

@@ -8,11 +8,11 @@ import (
 
 // aclCmd prints the rights that the lock needs.
 type aclCmd struct {
-	ServerVersion string `help:"The version of the servers, such as 7.0 or 'valkey 9.1'. By default the rights are written as every version from 6.2 on understands them." placeholder:"V"`
-	User          string `help:"The name of the user." default:"redlock" placeholder:"redlock"`
-	DB            int    `help:"The database with the lock's keys." default:"0" placeholder:"0" name:"db"`
-	Cluster       bool   `help:"For the members of a Redis Cluster." xor:"kind"`
-	Sentinel      bool   `help:"For the sentinels of a group, which have users of their own." xor:"kind"`
+	ServerVersion string `help:"The servers' version, such as 7.0 or 'valkey 9.1'. By default the rules work on every version from 6.2 on." placeholder:"V"`
+	User          string `help:"The name of the Redis user." default:"redlock" placeholder:"redlock"`
+	DB            int    `help:"The database that holds the lock's keys." default:"0" placeholder:"0" name:"db"`
+	Cluster       bool   `help:"Print the rules for the members of a Redis Cluster." xor:"kind"`
+	Sentinel      bool   `help:"Print the rules for the sentinels of a group, which have their own users." xor:"kind"`
 }
 
 // aclJSON is what --json prints.

@@ -13,10 +13,10 @@ import (
 
 // benchCmd measures the lock on a deployment.
 type benchCmd struct {
-	SelfHosted int      `help:"Start so many redis-servers on this machine, and measure these." default:"0" placeholder:"N" name:"self-hosted"`
-	For        duration `help:"How long each row is measured." default:"3s" placeholder:"3s"`
-	Callers    int      `help:"How many callers lock at once, each its own names." default:"64" placeholder:"64"`
-	Fencing    bool     `help:"Measure leases with fences. Their counters, 64 or one for each caller, stay on the servers for an hour."`
+	SelfHosted int      `help:"Start N redis-servers on this machine, and measure those." default:"0" placeholder:"N" name:"self-hosted"`
+	For        duration `help:"How long to run each measurement." default:"3s" placeholder:"3s"`
+	Callers    int      `help:"The number of concurrent callers. Each uses its own locks." default:"64" placeholder:"64"`
+	Fencing    bool     `help:"Acquire with fencing tokens. Their counters (64, or one per caller if that is more) stay on the servers for an hour."`
 }
 
 // benchJSON is the result.
@@ -43,7 +43,7 @@ func (c *benchCmd) check(a *app) error {
 	case c.Callers < 1 || c.Callers > 10_000:
 		return &usageError{fmt.Sprintf("--callers %d must be from 1 to 10000", c.Callers)}
 	case c.SelfHosted == 0 && len(a.flags.Nodes) == 0:
-		return &usageError{"bench loads servers: name them with --nodes, or have some started with --self-hosted 3"}
+		return &usageError{"bench needs servers to put load on: list them with --nodes, or start some with --self-hosted 3"}
 	}
 	return nil
 }
@@ -143,11 +143,11 @@ func (c *benchCmd) measure(a *app, clients []*redlock.Locker, out *benchJSON) er
 func (c *benchCmd) print(a *app, out *benchJSON) {
 	fencing := ""
 	if c.Fencing {
-		fencing = ", fenced"
+		fencing = ", with fencing tokens"
 	}
-	fmt.Fprintf(a.stdout, "%d %s, leases of %s%s, %v a row.\n", out.Nodes, out.Kind, out.TTL, fencing, time.Duration(c.For))
+	fmt.Fprintf(a.stdout, "%d %s, TTL %s%s, %v per row.\n", out.Nodes, out.Kind, out.TTL, fencing, time.Duration(c.For))
 	fmt.Fprintln(a.stdout)
-	rows := [][]string{{"", "A SECOND", "P50", "P90", "P99", "LONGEST", "FAILED"}}
+	rows := [][]string{{"", "OPS/S", "P50", "P90", "P99", "MAX", "FAILED"}}
 	ms := func(us float64) string { return fmt.Sprintf("%.2f ms", us/1000) }
 	for _, r := range out.Rows {
 		rows = append(rows, []string{
@@ -156,14 +156,14 @@ func (c *benchCmd) print(a *app, out *benchJSON) {
 	}
 	a.table(rows)
 	fmt.Fprintln(a.stdout)
-	fmt.Fprintln(a.stdout, "The callers take and free names of their own; hand-over is from a release to the next holder, who waited in")
-	fmt.Fprintln(a.stdout, "another client.")
+	fmt.Fprintln(a.stdout, "Each caller acquires and releases its own locks. A hand-over is the time from a release until a waiter in")
+	fmt.Fprintln(a.stdout, "another client holds the lock.")
 	for _, r := range out.Rows {
 		if r.Error != "" {
-			fmt.Fprintf(a.stdout, "%s: the first of %d that failed: %s\n", r.What, r.Failed, r.Error)
+			fmt.Fprintf(a.stdout, "%s: %d failed, the first with: %s\n", r.What, r.Failed, r.Error)
 		}
 	}
 	if out.Overlaps > 0 {
-		fmt.Fprintf(a.stdout, "VIOLATED: %d times two held one name\n", out.Overlaps)
+		fmt.Fprintf(a.stdout, "VIOLATED: a lock had two holders %d times\n", out.Overlaps)
 	}
 }

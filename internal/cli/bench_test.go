@@ -53,7 +53,7 @@ func TestBenchOnServersOfItsOwn(t *testing.T) {
 	newFleet(t) // only to fail or skip where there is no redis-server
 	r := call(t, nil, "bench", "--self-hosted", "3", "--for", "100ms", "--callers", "2")
 	require.Equal(t, 0, r.code, "%s\n%s", r.err, r.out)
-	require.Contains(t, r.out, "3 redis-servers, leases of 10s, 100ms a row.")
+	require.Contains(t, r.out, "3 redis-servers, TTL 10s, 100ms per row.")
 	require.Contains(t, r.out, "hand-over")
 }
 

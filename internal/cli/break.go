@@ -12,9 +12,9 @@ import (
 
 // breakCmd takes a lock from one holder.
 type breakCmd struct {
-	Name  string `arg:"" help:"The name to free."`
-	Token string `help:"The holder's token. redlock inspect NAME shows it." required:"" placeholder:"T"`
-	Yes   bool   `help:"Do it. A holder that still works finds out with its next renewal, some seconds later."`
+	Name  string `arg:"" help:"The lock's name. For a semaphore, the permit's name as ls shows it, such as pool#0."`
+	Token string `help:"The holder's token, as shown by redlock inspect NAME." required:"" placeholder:"T"`
+	Yes   bool   `help:"Confirm. A holder that is still running only notices at its next renewal, a few seconds later."`
 }
 
 // breakJSON says what break did.
@@ -29,7 +29,7 @@ type breakJSON struct {
 // Run is for kong.
 func (c *breakCmd) Run(a *app) error {
 	if !c.Yes {
-		return &usageError{fmt.Sprintf("would take %q from the holder with token %s, whose work may still go on; say --yes to do it", c.Name, c.Token)}
+		return &usageError{fmt.Sprintf("would take %q from the holder with token %s, which may still be running; add --yes to confirm", c.Name, c.Token)}
 	}
 	l, err := a.locker()
 	if err != nil {
@@ -44,7 +44,7 @@ func (c *breakCmd) Run(a *app) error {
 	}
 	broke := l.Break(a.ctx, c.Name, c.Token)
 	if errors.Is(broke, redlock.ErrNoQuorum) {
-		return &retoldError{fmt.Sprintf("%q may still be held, so repeat this when more nodes answer: %s", c.Name, failureOf(broke).Text), broke}
+		return &retoldError{fmt.Sprintf("%q may still be held, so try again when more nodes answer: %s", c.Name, failureOf(broke).Text), broke}
 	} else if broke != nil && !errors.Is(broke, redlock.ErrHeld) {
 		return broke
 	}
@@ -82,7 +82,7 @@ func (c *breakCmd) report(a *app, before, after redlock.Status, confirmed bool) 
 	case did.Removed > 0:
 		text = fmt.Sprintf("%s, too few to hold %q", removed, c.Name)
 	default:
-		code, text = exitFailed, fmt.Sprintf("%s: %q is not held; redlock ls lists the locks that are", removed, c.Name)
+		code, text = exitFailed, fmt.Sprintf("%s: %q is not held; redlock ls lists the held locks", removed, c.Name)
 	}
 	if len(unsure) > 0 && code == exitOK {
 		text += "; the key may stay until it expires on " + strings.Join(unsure, ", ")

@@ -14,20 +14,20 @@ import (
 
 // chaosCmd attacks the lock and has the judge look at what its clients saw.
 type chaosCmd struct {
-	SelfHosted int      `help:"Start so many redis-servers, and attack them: 5 by default. With --nodes only the way from here to your servers is attacked." default:"0" placeholder:"N" name:"self-hosted"`
-	Deployment string   `help:"What --self-hosted N starts. masters: N servers. sentinel: N groups, each with a master, two replicas and three sentinels. cluster: a Cluster of N masters, each with a replica. Of the last two N is 3 by default." enum:"masters,sentinel,cluster" default:"masters" placeholder:"masters" name:"as"`
-	For        duration `help:"How long it takes. The last seconds are without faults." default:"60s" placeholder:"60s"`
-	Profile    string   `help:"assume: a minority fails at a time, and two must never hold one name. The others break what the lock rests on, and two holders have to be seen: beyond-forget has majorities forget under clients without quarantine, beyond-clock sets their clocks forward, beyond-delete deletes keys, beyond does all three." enum:"assume,beyond,beyond-forget,beyond-clock,beyond-delete" default:"assume" placeholder:"assume"`
-	Seed       *uint64  `help:"Decides what fails when. By default it is drawn, and printed." placeholder:"N"`
-	Clients    int      `help:"How many client processes there are, with four workers each." default:"4" placeholder:"4"`
-	HTML       string   `help:"Write a page that shows who held what during which fault." placeholder:"FILE" name:"html"`
-	Keep       string   `help:"Write the history and the result to this folder, so that others can judge the run. By default only a run that fails is kept, in a new temporary folder." placeholder:"DIR"`
+	SelfHosted int      `help:"Start N redis-servers, 5 by default, and inject faults into them. With --nodes, faults only affect the connections from here to your servers." default:"0" placeholder:"N" name:"self-hosted"`
+	Deployment string   `help:"The topology that --self-hosted N starts. masters: N servers. sentinel: N groups, each with a master, two replicas and three sentinels. cluster: a Cluster of N masters, each with a replica. For the last two, N is 3 by default." enum:"masters,sentinel,cluster" default:"masters" placeholder:"masters" name:"as"`
+	For        duration `help:"The length of the run. Its last seconds have no faults." default:"60s" placeholder:"60s"`
+	Profile    string   `help:"assume: only a minority of the nodes fails at a time, and no lock may ever have two holders. The other profiles violate the lock's assumptions, and pass only if two holders are detected. beyond-forget erases a majority while the clients skip the quarantine, beyond-clock sets a majority's clocks forward, beyond-delete deletes keys, and beyond does all three." enum:"assume,beyond,beyond-forget,beyond-clock,beyond-delete" default:"assume" placeholder:"assume"`
+	Seed       *uint64  `help:"The random seed, which determines the faults and their times. By default one is chosen and printed." placeholder:"N"`
+	Clients    int      `help:"The number of client processes. Each has four workers." default:"4" placeholder:"4"`
+	HTML       string   `help:"Write an HTML report with a timeline of lock holders and faults." placeholder:"FILE" name:"html"`
+	Keep       string   `help:"Save the history and the result in this directory, so that others can check the run. By default only a failed run is saved, in a new temporary directory." placeholder:"DIR"`
 
-	Faults    []string `help:"Make only these faults; by default all that fit. The ordinary days are backup and backlog_freed, with --as sentinel or cluster also planned_failover and rolling_upgrade, and with --as cluster master_added and master_removed. The error for an unknown name lists all." placeholder:"NAME"`
-	UpgradeTo string   `help:"The server binary that a rolling_upgrade starts. By default the servers restart from the redis-server that they ran." placeholder:"FILE" name:"upgrade-to"`
+	Faults    []string `help:"Inject only these faults; by default all that apply. Routine operations are faults too: backup and backlog_freed, with --as sentinel or cluster also planned_failover and rolling_upgrade, and with --as cluster master_added and master_removed. The error for an unknown name lists all faults." placeholder:"NAME"`
+	UpgradeTo string   `help:"The server binary that a rolling_upgrade starts. By default the servers restart with the same binary." placeholder:"FILE" name:"upgrade-to"`
 
-	AllowNodeFaults string   `help:"With --nodes: break your servers, too, a minority at a time, with this shell command. It finds what to do in REDLOCK_ACTION (kill, start, stop, cont), and the server in REDLOCK_NODE, REDLOCK_HOST, REDLOCK_PORT and REDLOCK_INDEX (from 1). With --node-faults kill this is one: 'docker $REDLOCK_ACTION redis$REDLOCK_INDEX'. Others who use the servers notice." placeholder:"COMMAND" name:"allow-node-faults"`
-	NodeFaults      []string `help:"What --allow-node-faults may do: kill (and start), stop (and cont)." enum:"kill,stop" default:"kill,stop" placeholder:"kill,stop" name:"node-faults"`
+	AllowNodeFaults string   `help:"With --nodes: also kill or pause your servers, a minority at a time, with this shell command. Other users of the servers are affected. The command gets the action in REDLOCK_ACTION (kill, start, stop, cont), and the server in REDLOCK_NODE, REDLOCK_HOST, REDLOCK_PORT and REDLOCK_INDEX (from 1). An example for --node-faults kill: 'docker $REDLOCK_ACTION redis$REDLOCK_INDEX'." placeholder:"COMMAND" name:"allow-node-faults"`
+	NodeFaults      []string `help:"The actions that --allow-node-faults may take: kill (then start), stop (then cont)." enum:"kill,stop" default:"kill,stop" placeholder:"kill,stop" name:"node-faults"`
 }
 
 // config is what the flags ask for.
@@ -60,15 +60,15 @@ func (c *chaosCmd) config(a *app) (chaos.Config, error) {
 	case c.SelfHosted != 0 && (n < 3 || n > 15):
 		return cfg, &usageError{fmt.Sprintf("--self-hosted %d must be from 3 to 15", c.SelfHosted)}
 	case n < 3 || n > 15:
-		return cfg, &usageError{fmt.Sprintf("a minority has to fail, so chaos needs 3 to 15 nodes, not %d", n)}
+		return cfg, &usageError{fmt.Sprintf("chaos needs 3 to 15 nodes, not %d, so that a minority can fail", n)}
 	case cfg.Profile != chaos.Assume && len(cfg.URLs) > 0:
-		return cfg, &usageError{fmt.Sprintf("--profile %s breaks majorities of the nodes, so it is for --self-hosted only", cfg.Profile)}
+		return cfg, &usageError{fmt.Sprintf("--profile %s damages a majority of the nodes, so it works only with --self-hosted", cfg.Profile)}
 	case cfg.Deployment != chaos.Masters && len(cfg.URLs) > 0:
-		return cfg, &usageError{fmt.Sprintf("--as %s is what chaos starts, so it excludes --nodes", cfg.Deployment)}
+		return cfg, &usageError{fmt.Sprintf("--as %s is a topology for chaos to start, so it cannot be used with --nodes", cfg.Deployment)}
 	case cfg.Deployment != chaos.Masters && cfg.Profile != chaos.Assume && cfg.Profile != chaos.BeyondForget:
-		return cfg, &usageError{fmt.Sprintf("--profile %s is for masters; with --as %s there are assume and beyond-forget", cfg.Profile, cfg.Deployment)}
+		return cfg, &usageError{fmt.Sprintf("--profile %s needs --as masters; with --as %s, use assume or beyond-forget", cfg.Profile, cfg.Deployment)}
 	case cfg.NodeCommand != "" && len(cfg.URLs) == 0:
-		return cfg, &usageError{"--allow-node-faults is for --nodes; servers that chaos starts are broken without it"}
+		return cfg, &usageError{"--allow-node-faults needs --nodes; servers that chaos starts get all faults without it"}
 	case cfg.For < 2*time.Second || cfg.For > 24*time.Hour:
 		return cfg, &usageError{fmt.Sprintf("--for %v must be from 2s to 24h", cfg.For)}
 	case c.Clients < 1 || c.Clients > 64:
@@ -152,11 +152,11 @@ func bar(s chaos.Snapshot) string {
 func verdict(out *chaos.Result) string {
 	switch {
 	case out.Profile != chaos.Assume && out.AsExpected():
-		return fmt.Sprintf("as it should be: with the assumptions broken, %d violations were seen", len(out.Violations))
+		return fmt.Sprintf("as expected: with the assumptions broken, %d violations were detected", len(out.Violations))
 	case out.Profile != chaos.Assume:
-		return "NOT as it should be: the assumptions were broken, and the judge saw no two holders"
+		return "NOT as expected: the assumptions were broken, but no lock was seen with two holders"
 	case out.Verdict == chaos.Nothing:
-		return "NOTHING SHOWN: nobody was granted a lock, so no rule could be broken"
+		return "NOTHING SHOWN: no lock was granted, so no rule could be broken"
 	case out.AsExpected():
 		return "no violation"
 	}
@@ -168,24 +168,24 @@ const maxSaid = 10
 
 // print is the closing table.
 func (c *chaosCmd) print(a *app, out *chaos.Result) {
-	progress := "a name was granted in time once the faults were over"
+	progress := "locks were granted in time after the faults ended"
 	if !out.ProgressJudged {
-		progress = "not judged, too short"
+		progress = "too short to check progress"
 	}
 	latency := func(l chaos.Latency) string {
 		return fmt.Sprintf("p50 %.1f ms, p99 %.1f ms (%d)", l.P50, l.P99, l.Count)
 	}
 	a.table([][]string{
 		{"nodes", fmt.Sprintf("%d %s", out.Nodes, out.Kind)},
-		{"clients", fmt.Sprintf("%d processes of %d workers, %d names, TTL %d ms", out.Clients, out.Workers, out.Names, out.TTLMillis)},
+		{"clients", fmt.Sprintf("%d processes of %d workers, %d locks, TTL %d ms", out.Clients, out.Workers, out.Names, out.TTLMillis)},
 		{"profile", fmt.Sprintf("%s, seed %d, %.1f s", out.Profile, out.Seed, out.Seconds)},
 		{"faults", fmt.Sprint(len(out.Faults), kinds(out.Faults), missed(out))},
-		{"operations", fmt.Sprintf("%d, of unknown outcome %d", out.Ops, out.Unknowns)},
-		{"grants", fmt.Sprintf("%d, %.1f a second; %d ended before their release", out.Grants, out.GrantsPerSec, out.Losses)},
-		{"fences", fmt.Sprintf("%d grants had one; they have to rise", out.Fenced)},
-		{"handed over in", latency(out.Handover) + fmt.Sprintf("; %d grants inside a process, without asking a node", out.LocalHandovers)},
-		{"after a loss in", latency(out.Loss)},
-		{"quiet end", fmt.Sprintf("%.1f s: %s", out.QuietSeconds, progress)},
+		{"operations", fmt.Sprintf("%d, %d with unknown outcome", out.Ops, out.Unknowns)},
+		{"grants", fmt.Sprintf("%d, %.1f per second; %d lost before their release", out.Grants, out.GrantsPerSec, out.Losses)},
+		{"fencing tokens", fmt.Sprintf("%d grants had one; they must increase", out.Fenced)},
+		{"after a release", latency(out.Handover) + fmt.Sprintf("; %d hand-overs within a process, without a request", out.LocalHandovers)},
+		{"after a loss", latency(out.Loss)},
+		{"fault-free end", fmt.Sprintf("%.1f s: %s", out.QuietSeconds, progress)},
 		{"verdict", verdict(out)},
 	})
 	for i := range out.Violations {
@@ -199,7 +199,7 @@ func (c *chaosCmd) print(a *app, out *chaos.Result) {
 		fmt.Fprintln(a.stdout, "the history is in", out.Kept)
 	}
 	if c.HTML != "" {
-		fmt.Fprintln(a.stdout, "the page is", c.HTML)
+		fmt.Fprintln(a.stdout, "the report is in", c.HTML)
 	}
 }
 
@@ -231,7 +231,7 @@ func missed(out *chaos.Result) string {
 	text := ""
 	if len(never) > 0 {
 		slices.Sort(never)
-		text = "; never " + strings.Join(never, ", ")
+		text = "; not injected: " + strings.Join(never, ", ")
 	}
 	for _, f := range out.Faults {
 		if f.Error != "" {
@@ -240,7 +240,7 @@ func missed(out *chaos.Result) string {
 		}
 	}
 	if out.NoClocks != "" {
-		text += "; clocks are left alone: " + out.NoClocks
+		text += "; no clock faults: " + out.NoClocks
 	}
 	return text
 }

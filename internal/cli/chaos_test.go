@@ -115,7 +115,7 @@ func TestChaosProgressIsALine(t *testing.T) {
 // TestChaosSaysWhatItDidNotMeet: a fault that a run never made shows nothing of it.
 func TestChaosSaysWhatItDidNotMeet(t *testing.T) {
 	out := &chaos.Result{FaultCounts: map[chaos.Kind]int{chaos.Reset: 1, chaos.FlushAll: 0, chaos.Delay: 0}}
-	require.Equal(t, "; never delay, flushall", missed(out))
+	require.Equal(t, "; not injected: delay, flushall", missed(out))
 	require.Empty(t, missed(&chaos.Result{FaultCounts: map[chaos.Kind]int{chaos.Reset: 1}}))
 	failed := []chaos.FaultRecord{{Kind: chaos.Reset}, {Kind: chaos.Backup, Node: "group1", Error: "EOF\nits log"}}
 	require.Equal(t, "; backup of group1 failed: EOF", missed(&chaos.Result{Faults: failed}))

@@ -21,9 +21,9 @@ func (c *chaosCmd) write(w io.Writer, out *chaos.Result) error {
 		Nodes: out.Nodes, Clients: out.Clients, TTL: time.Duration(out.TTLMillis) * time.Millisecond,
 		Took: ms(out.Seconds * 1000), Ops: out.History, Verdict: out.Judged, Command: c.again(out), Note: note(out),
 		Facts: []report.Fact{
-			{Name: "Without faults at the end", Value: fmt.Sprintf("%.1fs", out.QuietSeconds)},
-			{Name: "Fenced grants", Value: strconv.Itoa(out.Fenced)},
-			{Name: "Judged", Value: judgedRules(out)},
+			{Name: "Fault-free end", Value: fmt.Sprintf("%.1fs", out.QuietSeconds)},
+			{Name: "Grants with a fencing token", Value: strconv.Itoa(out.Fenced)},
+			{Name: "Rules checked", Value: judgedRules(out)},
 		},
 	}
 	for _, k := range slices.Sorted(maps.Keys(out.FaultCounts)) {
@@ -57,16 +57,16 @@ func note(out *chaos.Result) string {
 	case out.Profile == chaos.Assume:
 		return ""
 	case out.AsExpected():
-		return fmt.Sprintf("This is as it should be: profile %s breaks on purpose what the lock rests on, to show that the judge sees it.", out.Profile)
+		return fmt.Sprintf("This is expected: profile %s deliberately breaks the lock's assumptions, to show that violations are detected.", out.Profile)
 	}
-	return fmt.Sprintf("This is not as it should be: profile %s breaks on purpose what the lock rests on, and the judge saw no two holders. It takes some luck: try another seed, or longer.", out.Profile)
+	return fmt.Sprintf("This is not expected: profile %s deliberately breaks the lock's assumptions, but no lock was seen with two holders. That depends on chance: try another seed, or a longer run.", out.Profile)
 }
 
 // judgedRules are the rules that the history was held to.
 func judgedRules(out *chaos.Result) string {
-	rules := "overlap, early trust, order of fences, keys left over, model of a lock"
+	rules := "overlap, early trust, order of fencing tokens, leftover keys, linearizability"
 	if !out.ProgressJudged {
-		return rules + "; not progress, the time without faults was too short"
+		return rules + "; not progress, since the fault-free end was too short"
 	}
 	return rules + ", progress"
 }

@@ -15,8 +15,8 @@ import (
 
 // checkCmd reports on the nodes.
 type checkCmd struct {
-	Seal bool     `help:"Check nothing else, but seal each server that restarted or was promoted, so that its quarantine begins now and not with the next lock. It takes no lock, and may be repeated. Exit status: 0 all have their seals, in quarantine or not, 1 not."`
-	Wait duration `help:"With --seal: how long to try again while a server is down, is loading its data or refuses its seal." default:"0s" placeholder:"D"`
+	Seal bool     `help:"Instead of checking, seal each server that restarted or was promoted, so that its quarantine begins now and not with the next lock request. It acquires no lock, and is safe to repeat. Exit code: 0 if all servers are sealed, in quarantine or not, otherwise 1."`
+	Wait duration `help:"With --seal: how long to retry while a server is down, is loading its data or refuses its seal." default:"0s" placeholder:"D"`
 
 	ScanFor duration `help:"How long to scan the servers' keys for the seals of other prefixes. 0s is no limit." default:"5s" placeholder:"5s"`
 }
@@ -34,7 +34,7 @@ func (c *checkCmd) Run(a *app) error {
 	case c.Seal:
 		return c.seal(a)
 	case a.given["wait"]: // REDLOCK_WAIT may be there for run
-		return &usageError{"--wait is for --seal; to wait until all nodes vote, repeat redlock check until it exits with 0"}
+		return &usageError{"--wait needs --seal; to wait until all nodes vote, repeat redlock check until it exits with 0"}
 	case c.ScanFor < 0:
 		return &usageError{"--scan-for must be above 0s, or 0s for no limit"}
 	}
@@ -72,7 +72,7 @@ func borrowedMaxTTL(own, sealed time.Duration) redlock.Finding {
 	return redlock.Finding{
 		Severity: redlock.Problem,
 		What:     fmt.Sprintf("this host cannot lock with its default max TTL of %v: the check took the max TTL of %v from the seals", own, sealed),
-		Do:       fmt.Sprintf("to lock from here, set REDLOCK_MAX_TTL=%v or give --max-ttl %v", sealed, sealed),
+		Do:       fmt.Sprintf("to lock from here, set REDLOCK_MAX_TTL=%v or pass --max-ttl %v", sealed, sealed),
 	}
 }
 

@@ -68,7 +68,7 @@ func (e *usageError) Error() string { return e.text }
 // exitError carries an exit code that has been explained already.
 type exitError int
 
-func (e exitError) Error() string { return fmt.Sprintf("exit status %d", int(e)) }
+func (e exitError) Error() string { return fmt.Sprintf("exit code %d", int(e)) }
 
 // Run runs the command line and returns the exit code. args are without the
 // program's name, environ as os.Environ gives it.
@@ -114,7 +114,7 @@ func Run(ctx context.Context, args, environ []string, stdin io.Reader, stdout, s
 		args = []string{"--help"}
 	}
 	if i := slices.IndexFunc(args, func(arg string) bool { return !utf8.ValidString(arg) }); i >= 0 {
-		return a.exit(&usageError{fmt.Sprintf("%q is no valid UTF-8: it would be the same as others that are not; type it anew", args[i])})
+		return a.exit(&usageError{fmt.Sprintf("%q is not valid UTF-8, so it could not be told apart from other invalid text; retype it", args[i])})
 	}
 	parsed, err := parser.Parse(args)
 	if err != nil {
@@ -156,7 +156,7 @@ func (a *app) beforeDashes(args []string) string {
 	if a.dashes || !slices.Contains(args, "run") && !slices.Contains(args, "elect") {
 		return ""
 	}
-	return "; the command to run stands after --, as in NAME -- CMD ARG…"
+	return "; the command to run goes after --, as in NAME -- CMD ARG…"
 }
 
 // lastWords is how long the end of run and elect may wait for a reader that stands still. The reader is

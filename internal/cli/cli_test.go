@@ -56,7 +56,7 @@ func TestUsage(t *testing.T) {
 		require.Equal(t, 64, r.code, "%q: %s", args, r.err)
 		require.True(t, strings.HasPrefix(r.err, "redlock: "), "%q: %s", args, r.err)
 	}
-	require.Contains(t, call(t, nil, "run", "job", "true").err, "the command to run stands after --")
+	require.Contains(t, call(t, nil, "run", "job", "true").err, "the command to run goes after --")
 	require.Equal(t, 78, call(t, nil, "--nodes", "127.0.0.1:1", "--ttl", "1ms", "check").code)
 	require.Equal(t, 0, call(t, nil).code, "no arguments show the help")
 }
@@ -154,7 +154,7 @@ func TestCLI08_AStuckKey(t *testing.T) {
 	}
 	r := call(t, f.env, "inspect", "job")
 	require.Equal(t, 0, r.code)
-	require.Contains(t, r.out, "job: held by left for ever: no TTL, so no lease; free it with redlock break")
+	require.Contains(t, r.out, "job: held by left for ever: no TTL, so no lease; release it with redlock break")
 	require.Equal(t, 0, call(t, f.env, "break", "job", "--token", "left", "--yes").code)
 	require.Equal(t, 1, call(t, f.env, "inspect", "job").code)
 }
@@ -200,7 +200,7 @@ func TestCheckAndInit(t *testing.T) {
 	r = call(t, f.env, "init")
 	require.Equal(t, 0, r.code)
 	require.Contains(t, r.err, "a node that forgot")
-	require.Contains(t, call(t, f.env, "init").out, "some abstain from new locks for a while yet")
+	require.Contains(t, call(t, f.env, "init").out, "some are in quarantine and do not vote yet")
 	require.Equal(t, 1, call(t, append(slices.Clone(f.env), "REDLOCK_MAX_TTL=2s"), "check").code)
 	require.Equal(t, 78, call(t, append(slices.Clone(f.env), "REDLOCK_MAX_TTL=2s"), "init").code)
 	require.Equal(t, 0, call(t, append(slices.Clone(f.env), "REDLOCK_MAX_TTL=2s"), "init", "--replace").code)

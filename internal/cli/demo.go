@@ -14,11 +14,11 @@ import (
 
 // demoCmd is the limited sale.
 type demoCmd struct {
-	Buyers     int    `help:"How many buyers come." default:"200" placeholder:"200"`
-	Stock      int    `help:"How many items there are in all." default:"50" placeholder:"50"`
-	Products   int    `help:"How many products there are." default:"3" placeholder:"3"`
-	Seed       uint64 `help:"Decides who buys what, and which nodes fail." default:"1" placeholder:"N"`
-	SelfHosted int    `help:"Start so many real redis-servers for the demo. By default its nodes are in memory." default:"0" placeholder:"N" name:"self-hosted"`
+	Buyers     int    `help:"The number of buyers." default:"200" placeholder:"200"`
+	Stock      int    `help:"The total number of items." default:"50" placeholder:"50"`
+	Products   int    `help:"The number of products." default:"3" placeholder:"3"`
+	Seed       uint64 `help:"The random seed, which determines who buys what and which nodes fail." default:"1" placeholder:"N"`
+	SelfHosted int    `help:"Start N real redis-servers for the demo. By default it uses in-memory nodes." default:"0" placeholder:"N" name:"self-hosted"`
 }
 
 // demoTimeout is the node timeout without --node-timeout, as long as the library's default. The TTL is four
@@ -198,7 +198,7 @@ func (c *demoCmd) breakNodes(ctx context.Context, f *field, s *shop) <-chan []fa
 
 // print is the closing table.
 func (c *demoCmd) print(a *app, out *demoJSON) {
-	fmt.Fprintf(a.stdout, "%d buyers want the last %d items of %d products, at %d servers.\n", out.Buyers, out.Stock, out.Products, demoServers)
+	fmt.Fprintf(a.stdout, "%d buyers want the last %d items of %d products, through %d app servers.\n", out.Buyers, out.Stock, out.Products, demoServers)
 	fmt.Fprintln(a.stdout)
 	verdict := func(sold int) string {
 		switch {

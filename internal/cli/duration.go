@@ -51,7 +51,7 @@ var negative = regexp.MustCompile(`^-\.?\d`)
 // popDuration takes a flag's value from the command line. kong alone would take -1s for a flag, and advise to quote it.
 func popDuration(scan *kong.Scanner) (text string, err error) {
 	if next := scan.Peek(); !next.IsValue() && negative.MatchString(next.String()) {
-		return "", fmt.Errorf("%q is below zero, which no duration here may be", next)
+		return "", fmt.Errorf("%q is negative; durations must be 0s or more", next)
 	}
 	err = scan.PopValueInto("duration", &text)
 	return text, err

@@ -22,7 +22,7 @@ func TestSecondsAsFlockReadsThem(t *testing.T) {
 func TestAWrongDurationIsNamedAsItWasTyped(t *testing.T) {
 	t.Parallel()
 	for want, flag := range map[string][]string{
-		`"-1" is below zero`: {"-w", "-1"}, `"-.5h" is below zero`: {"--max-hold", "-.5h"},
+		`"-1" is negative`: {"-w", "-1"}, `"-.5h" is negative`: {"--max-hold", "-.5h"},
 		`"inf" is no duration`: {"-w", "inf"}, `expected duration value but got "-n"`: {"--wait", "-n"},
 	} {
 		r := call(t, nil, "run", flag[0], flag[1], "job")

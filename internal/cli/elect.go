@@ -13,14 +13,14 @@ import (
 
 // electCmd runs a command on one host of many: while this process leads.
 type electCmd struct {
-	Name        string    `arg:"" help:"The name of the election. It is a lock's name like any other."`
-	Grace       duration  `help:"How long the command has to end by itself, if the lease is lost: from TERM to the end of the lease. It is killed just before that. A fifth of the TTL by default." default:"0s" placeholder:"D"`
-	MaxTerm     duration  `help:"End the command after this time, and stand for election again." default:"0s" placeholder:"D" name:"max-term"`
-	Label       string    `help:"What others see of this leader. By default user, host, process and command." placeholder:"TEXT"`
-	StopTimeout *duration `help:"How long the processes that the command leaves have to end, under the lock, before they are killed. 0s is no limit. 30s by default." placeholder:"D" name:"stop-timeout"`
+	Name        string    `arg:"" help:"The election's name, which is an ordinary lock name."`
+	Grace       duration  `help:"How long the command has to exit if the lease is being lost: the time from SIGTERM to the lease's expiry. The command is killed just before the expiry. By default a fifth of the TTL." default:"0s" placeholder:"D"`
+	MaxTerm     duration  `help:"Stop the command after this time, and campaign again." default:"0s" placeholder:"D" name:"max-term"`
+	Label       string    `help:"The text that identifies this leader in ls and inspect. By default user, host, process and command." placeholder:"TEXT"`
+	StopTimeout *duration `help:"How long processes left behind by the command have to exit before they are killed. The lock is held meanwhile. 0s is no limit. 30s by default." placeholder:"D" name:"stop-timeout"`
 
 	ExitLost   int `help:"Exit code when the lease was lost as the command ended. 70 by default." default:"70" placeholder:"N"`
-	ExitConfig int `help:"Exit code when this host has another setting than the servers, or a wrong one. 78 by default." default:"78" placeholder:"N"`
+	ExitConfig int `help:"Exit code when this host's configuration is invalid or does not match the servers. 78 by default." default:"78" placeholder:"N"`
 }
 
 // electEvent is what --json prints of a term, one object a line.
@@ -34,7 +34,7 @@ type electEvent struct {
 // Run is for kong.
 func (c *electCmd) Run(a *app) error {
 	if !a.dashes || len(a.command) == 0 || a.command[0] == "" {
-		return &usageError{"no command; write it after --, as in redlock elect NAME -- CMD ARG…"}
+		return &usageError{"no command; put it after --, as in redlock elect NAME -- CMD ARG…"}
 	}
 	if c.MaxTerm < 0 {
 		return &usageError{"--max-term must be above zero"}
@@ -154,7 +154,7 @@ func (p *candidate) tell(e electEvent) {
 	case e.Event == "waiting":
 		fmt.Fprintf(p.a.stderr, "redlock: notice: %s\n", e.Reason)
 	case e.Reason != "":
-		fmt.Fprintf(p.a.stderr, "redlock: notice: term %d of %s is lost, standing again: %s\n", e.Fence, e.Name, e.Reason)
+		fmt.Fprintf(p.a.stderr, "redlock: notice: term %d of %s is lost, campaigning again: %s\n", e.Fence, e.Name, e.Reason)
 	default:
 		fmt.Fprintf(p.a.stderr, "redlock: notice: %s for term %d of %s\n", e.Event, e.Fence, e.Name)
 	}

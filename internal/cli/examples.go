@@ -4,17 +4,17 @@ package cli
 var examples = map[string][]helpRow{
 	"redlock": {
 		{"redlock demo", "See the lock at work. This needs no server."},
-		{"export REDLOCK_NODES=localhost:6379; redlock init", "Name your servers, and prepare them once."},
+		{"export REDLOCK_NODES=localhost:6379; redlock init", "List your servers, and initialize them once."},
 		{"redlock run backup -- ./backup.sh", "Run a command on one host at a time."},
 	},
 	"demo": {
-		{"redlock demo", "Use nodes in memory."},
-		{"redlock demo --self-hosted 5", "Start five real servers, and use these."},
+		{"redlock demo", "Use in-memory nodes."},
+		{"redlock demo --self-hosted 5", "Start five real servers, and use them."},
 	},
 	"run": {
 		{"redlock run backup -- ./backup.sh --full", `Wait for the lock "backup", then run the script.`},
-		{"redlock run -n backup -- ./backup.sh", "Exit with 75 at once if the lock is held."},
-		{"redlock run -w 5 -v backup -- ./backup.sh", "Wait for at most 5 s, and log the grant and the release."},
+		{"redlock run -n backup -- ./backup.sh", "Exit with 75 immediately if the lock is held."},
+		{"redlock run -w 5 -v backup -- ./backup.sh", "Wait at most 5 s, and log when the lock is acquired and released."},
 		{"redlock run --permits 3 encode -- ./encode.sh", "Run on at most three hosts at a time."},
 		{"redlock run --schedule @daily --wait 20s --exit-held 0 nightly -- ./report.sh", "As a daily job in every host's crontab: only one host runs it."},
 	},
@@ -28,7 +28,7 @@ var examples = map[string][]helpRow{
 	},
 	"ls": {
 		{"redlock ls", "List all locks."},
-		{"redlock ls 'invoice:*'", `List those whose names begin with "invoice:".`},
+		{"redlock ls 'invoice:*'", `List the locks whose names begin with "invoice:".`},
 		{"redlock ls --jobs", "List the jobs, each with its last run."},
 	},
 	"history": {
@@ -36,14 +36,14 @@ var examples = map[string][]helpRow{
 	},
 	"top": {
 		{"redlock top", "Watch all locks."},
-		{"redlock top --every 10s --count 6 'invoice:*'", "Poll some of them six times, and exit."},
+		{"redlock top --every 10s --count 6 'invoice:*'", "Poll the matching locks six times, and exit."},
 	},
 	"break": {
 		{"redlock inspect backup", "Find the holder's token."},
 		{"redlock break backup --token TOKEN --yes", "Take the lock from that holder."},
 	},
 	"reset": {
-		{"redlock reset nightly --yes", "Let the job run again in its present period."},
+		{"redlock reset nightly --yes", "Let the job run again in its current period."},
 	},
 	"init": {
 		{"redlock init --nodes redis1:6379,redis2:6379,redis3:6379", "Prepare three new servers."},
@@ -57,16 +57,16 @@ var examples = map[string][]helpRow{
 		{"redlock check --seal --wait 30s", "After a server's restart, begin its quarantine now."},
 	},
 	"acl": {
-		{"redlock acl --server-version 7.0", "Print the rights for Redis 7.0."},
-		{"redlock acl --cluster --user locks", `Print those of the user "locks" in a Cluster.`},
+		{"redlock acl --server-version 7.0", "Print the rules for Redis 7.0."},
+		{"redlock acl --cluster --user locks", `Print the rules for the user "locks" in a Cluster.`},
 	},
 	"bench": {
 		{"redlock bench", "Measure the servers in REDLOCK_NODES."},
-		{"redlock bench --self-hosted 3 --for 10s", "Start three servers on this machine, and measure these."},
+		{"redlock bench --self-hosted 3 --for 10s", "Start three servers on this machine, and measure them."},
 	},
 	"chaos": {
-		{"redlock chaos --self-hosted 5 --for 30s --html chaos.html", "Start five servers, break them for 30 seconds, and write a report."},
-		{"redlock chaos --self-hosted 3 --as sentinel --seed 7", "Use Sentinel groups, with faults that can be repeated."},
+		{"redlock chaos --self-hosted 5 --for 30s --html chaos.html", "Start five servers, inject faults for 30 seconds, and write a report."},
+		{"redlock chaos --self-hosted 3 --as sentinel --seed 7", "Use Sentinel groups, with a reproducible sequence of faults."},
 	},
 	"version": {
 		{"redlock version --json | jq -r .version", "Print only the version."},

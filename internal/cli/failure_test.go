@@ -63,7 +63,7 @@ func TestAFlagBeatsAVariable(t *testing.T) {
 		a, cmd := parse(t, c.env, c.args...)
 		cfg, err := cmd.config(a)
 		if c.fails {
-			require.ErrorContains(t, err, "exclude each other", c.what)
+			require.ErrorContains(t, err, "cannot be used together", c.what)
 			continue
 		}
 		require.NoError(t, err, c.what)

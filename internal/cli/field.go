@@ -80,7 +80,7 @@ func (a *app) theirField() (*field, error) {
 		return nil, err
 	}
 	if len(theirs) < 3 {
-		return nil, &usageError{fmt.Sprintf("the demo takes a node away and lets another forget: it needs at least 3 nodes, not %d", len(theirs))}
+		return nil, &usageError{fmt.Sprintf("the demo disconnects one node and erases another, so it needs at least 3 nodes, not %d", len(theirs))}
 	}
 	f := &field{
 		kind: "nodes of yours", prefix: "demo-" + uuid.NewString()[:8] + ":",
@@ -91,7 +91,7 @@ func (a *app) theirField() (*field, error) {
 	for _, n := range theirs {
 		opt, ok := n.Options()
 		if !ok {
-			return nil, &usageError{"the demo needs independent Redis masters, no groups and no Cluster; without --nodes and REDLOCK_NODES it needs no server"}
+			return nil, &usageError{"the demo needs independent Redis masters, not Sentinel groups or a Cluster; without --nodes and REDLOCK_NODES it needs no server"}
 		}
 		g := newGate(opt)
 		gates = append(gates, g)

@@ -16,10 +16,10 @@ const helpWidth = 79
 // The notes end the top-level help, and are part of the man page.
 const (
 	durationsNote = "A duration (D) has a unit: ms, s, m, h, d (24h) or w, as in 1.5s or 1d12h."
-	variablesNote = "Each flag has a variable: --nodes is REDLOCK_NODES. The flag comes first. " +
-		"Keep passwords off the command line: put them into a file, and its name into REDLOCK_PASSWORD_FILE, " +
-		"or for sentinels into REDLOCK_SENTINEL_PASSWORD_FILE. " +
-		"REDLOCK_PASSWORD and REDLOCK_SENTINEL_PASSWORD hold the password itself; the file comes first."
+	variablesNote = "Each flag has an environment variable, such as REDLOCK_NODES for --nodes. The flag takes precedence. " +
+		"Keep passwords off the command line: put the password in a file, and set REDLOCK_PASSWORD_FILE " +
+		"(for sentinels, REDLOCK_SENTINEL_PASSWORD_FILE) to its path. " +
+		"REDLOCK_PASSWORD and REDLOCK_SENTINEL_PASSWORD hold the password itself; the file takes precedence."
 )
 
 // helpCmd prints what --help prints.
@@ -115,7 +115,7 @@ func argumentRows(command *kong.Node) (rows []helpRow) {
 		rows = append(rows, helpRow{term, argument.Help})
 	}
 	if takesCommand(command) {
-		rows = append(rows, helpRow{"-- CMD [ARG…]", "The command to run, and its arguments. No shell reads them."})
+		rows = append(rows, helpRow{"-- CMD [ARG…]", "The command to run, and its arguments. They are not passed through a shell."})
 	}
 	return rows
 }

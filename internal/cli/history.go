@@ -138,7 +138,7 @@ func (c *historyCmd) Run(a *app) error {
 			return err
 		}
 	case len(job.Runs) == 0:
-		fmt.Fprintf(a.stdout, "no run of %q is recorded: only runs with --schedule or --once-per are, and redlock ls --jobs lists them\n", c.Name)
+		fmt.Fprintf(a.stdout, "no run of %q is recorded: only runs with --schedule or --once-per are recorded, and redlock ls --jobs lists them\n", c.Name)
 		a.printObstacles(&job)
 	default:
 		a.printLines(fit(a.room(), func(b brevity) [][]string { return historyRows(job.Runs, b) }))

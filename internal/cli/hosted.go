@@ -24,13 +24,13 @@ func given(parsed *kong.Context) map[string]bool {
 func (a *app) chooseField(n *int) error {
 	switch hosted, nodes := a.given["self-hosted"], a.given["nodes"]; {
 	case hosted && nodes:
-		return &usageError{"--self-hosted and --nodes exclude each other; give one of them"}
+		return &usageError{"--self-hosted and --nodes cannot be used together"}
 	case nodes:
 		*n = 0
 	case len(a.flags.Nodes) > 0:
 		a.flags.Nodes = nil
 		if !hosted {
-			fmt.Fprintln(a.stderr, `redlock: notice: the servers in REDLOCK_NODES are left alone; to use them say --nodes "$REDLOCK_NODES"`)
+			fmt.Fprintln(a.stderr, `redlock: notice: the servers in REDLOCK_NODES are not used; to use them, pass --nodes "$REDLOCK_NODES"`)
 		}
 	}
 	return nil

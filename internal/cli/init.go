@@ -11,13 +11,13 @@ import (
 
 // initCmd declares nodes empty.
 type initCmd struct {
-	Replace bool     `help:"Add servers to the list, or change the max TTL, to those given here. Then nobody gets a new lease for 12 seconds or more. For fewer or other servers use reconfigure." xor:"how"`
-	Force   bool     `help:"Do it although there are keys with the prefix. Say so only if none of them is a lock of redlock that somebody holds." xor:"how"`
-	Retire  []string `help:"Take this server out of the list for good, although it goes on running. Clients that list it get no new lease until they have another list." placeholder:"URL" xor:"how" sep:"none"`
+	Replace bool     `help:"Add servers to the list or change the max TTL, to match the flags given here. No lock is granted for the next 12 seconds or more. To remove or exchange servers, use reconfigure." xor:"how"`
+	Force   bool     `help:"Initialize even though keys with the prefix exist. Use it only if none of them is a lock that a redlock client holds." xor:"how"`
+	Retire  []string `help:"Permanently remove this server from its list, even though it keeps running. Clients that still list it acquire no locks until they get a new list." placeholder:"URL" xor:"how" sep:"none"`
 }
 
 // notAtStart is why init is no harmless habit.
-const notAtStart = "Do not put init into a start script: servers that have all restarted empty look new, so init would skip their quarantine, and two processes could hold one lock."
+const notAtStart = "Do not put init in a startup script: servers that have all restarted empty look new, so init would skip their quarantine, and two processes could hold the same lock."
 
 // noSealsInTestMode is what the commands that seal say instead.
 const noSealsInTestMode = "nothing to do: the test mode needs no seal, and none was written"
@@ -55,12 +55,14 @@ func (c *initCmd) Run(a *app) error {
 		fmt.Fprintln(a.stdout, noSealsInTestMode)
 		return nil
 	}
-	text := "the nodes are sealed"
+	text := "initialized: the nodes are sealed"
 	if did.Idle {
-		text = "nothing to do: the nodes are sealed already"
+		text = "nothing to do: the nodes are already initialized"
 	}
 	if hasQuarantine(a.ctx, l) { // sealed is not yet ready: a caller that goes on to lock should know
-		text += "; some abstain from new locks for a while yet: redlock check says how long"
+		text += ", but some are in quarantine and do not vote yet; redlock check says for how long"
+	} else if !did.Idle {
+		text += " and ready to grant locks"
 	}
 	if did.Idle {
 		text += ". " + notAtStart
@@ -91,9 +93,9 @@ func (c *initCmd) retire(a *app) error {
 	case err != nil:
 		return err
 	case did.Idle:
-		fmt.Fprintln(a.stdout, "nothing to do: it is retired already")
+		fmt.Fprintln(a.stdout, "nothing to do: the server is already retired")
 	case did.Unsealed:
-		fmt.Fprintf(a.stdout, "retired for the prefix %q, for which it had no seal in this database: if clients use this server, they still count its vote, "+
+		fmt.Fprintf(a.stdout, "retired for the prefix %q, but the server had no seal for it in this database: clients that use this server still count its vote, "+
 			"so repeat this with their --prefix and database\n", a.flags.Prefix)
 	default:
 		fmt.Fprintln(a.stdout, "retired: no client counts its vote any more")

@@ -12,7 +12,7 @@ import (
 
 // inspectCmd shows the holder and the waiters of a lock.
 type inspectCmd struct {
-	Name string `arg:"" help:"The name to look at."`
+	Name string `arg:"" help:"The lock's name."`
 }
 
 // statusJSON is redlock.Status with times that people and programs read.
@@ -162,7 +162,7 @@ func (a *app) printStatus(s statusJSON, semaphore bool) {
 	line := s.Name + ": " + s.Verdict
 	switch {
 	case s.Verdict == "split":
-		line += ": nobody holds it, and nobody can before some of these keys end"
+		line += ": nobody holds the lock, and nobody can acquire it until some of these keys expire"
 	case semaphore && s.Verdict == "free":
 		line = s.Name + ": the queue of a semaphore; redlock ls shows the holders of its permits"
 	case s.Verdict == "free" && len(s.Waiting) > 0:
@@ -175,7 +175,7 @@ func (a *app) printStatus(s statusJSON, semaphore bool) {
 	case s.Verdict == "shared" && strings.Contains(s.Token, " "):
 		line += fmt.Sprintf(" by %d readers, %s left", len(strings.Fields(s.Token)), s.Left)
 	case s.Left == noEnd:
-		line += fmt.Sprintf(" by %s %s; free it with redlock break if that foreign client has stopped", printed(s.Token), s.Left)
+		line += fmt.Sprintf(" by %s %s; release it with redlock break if that foreign client has stopped", printed(s.Token), s.Left)
 	default:
 		line += fmt.Sprintf(" by %s, %s left", printed(s.Token), s.Left)
 	}

@@ -22,17 +22,17 @@ import (
 func (c *runCmd) checkJob(a *app) (err error) {
 	scheduled := c.Schedule != "" || a.given["schedule"]                                 // an empty one, as from an unset shell variable, must not run the job on every host
 	if c.OncePer == 0 && (a.given["once-per"] || a.env[config.Name("once-per")] != "") { // as from a sum that went wrong; 0s has been the default
-		fmt.Fprintf(a.stderr, "redlock: warning: %s is 0, so there is no period and every host may run the command; give a period, or leave it out\n", a.source("once-per"))
+		fmt.Fprintf(a.stderr, "redlock: warning: %s is 0, so there is no period and every host may run the command; set a period, or omit it\n", a.source("once-per"))
 	}
 	switch {
 	case c.Rerun && c.OncePer == 0 && !scheduled:
-		return &usageError{"--rerun is about the runs of --schedule or --once-per; give one of them, too"}
+		return &usageError{"--rerun needs --schedule or --once-per"}
 	case c.Shared && c.OncePer != 0:
-		return &usageError{"--shared and --once-per exclude each other: several share a name at once; leave one out"}
+		return &usageError{"--shared and --once-per cannot be used together: a shared lock has several holders at once"}
 	case c.Shared && scheduled:
-		return &usageError{"--shared and --schedule exclude each other: several share a name at once; leave one out"}
+		return &usageError{"--shared and --schedule cannot be used together: a shared lock has several holders at once"}
 	case !scheduled && a.given["time-zone"]:
-		return &usageError{"--time-zone is the zone of --schedule; give that, too"}
+		return &usageError{"--time-zone needs --schedule"}
 	case !scheduled:
 		return nil
 	}
@@ -106,7 +106,7 @@ func (c *runCmd) record(a *app, lease *redlock.Lease, end *supervise.End, lost e
 			if c.Rerun {
 				then = "another host may run it again"
 			}
-			fmt.Fprintf(a.stderr, "redlock: notice: the command is done, but too few nodes know, so %s: %v\n", then, err)
+			fmt.Fprintf(a.stderr, "redlock: notice: the command succeeded, but too few nodes recorded that, so %s: %v\n", then, err)
 		}
 	}
 }
@@ -164,7 +164,7 @@ func (c *runCmd) explain(done *redlock.DoneError, failed bool) string {
 		fmt.Fprintf(&b, "; the next run may begin in %v, or after %s", done.RetryAfter.Round(time.Second), resetLine(c.Name))
 	}
 	if done.OffSchedule {
-		advice := "use --schedule, or give --once-per half of the time between two runs"
+		advice := "use --schedule, or set --once-per to half of the time between two runs"
 		if c.schedule != nil {
 			advice = "leave --once-per out, once all hosts have --schedule"
 		}
@@ -209,7 +209,7 @@ func (c *runCmd) hung(since time.Time, label, why string) string {
 	if since.IsZero() {
 		return fmt.Sprintf("%q is held by readers or a foreign client, %s; redlock inspect shows who", c.Name, why)
 	}
-	return fmt.Sprintf("%q is held since %s%s, %s; if the holder hangs, end its process, and give every run a --max-hold",
+	return fmt.Sprintf("%q is held since %s%s, %s; if the holder hangs, stop its process, and give every run a --max-hold",
 		c.Name, stamp(since), sinceBy("", time.Time{}, label), why)
 }
 
@@ -280,7 +280,7 @@ func (c *runCmd) blameHolder(a *app, l *redlock.Locker, err error) error {
 	}
 	if c.CrashPause > 0 {
 		if job, jobErr := l.Job(a.ctx, c.Name); jobErr == nil && job.PauseLeft > 0 {
-			text := fmt.Sprintf("%q pauses after a crash for another %s, or until %s", c.Name, rounded(job.PauseLeft), resetLine(c.Name))
+			text := fmt.Sprintf("%q is paused after a crash for another %s, or until %s", c.Name, rounded(job.PauseLeft), resetLine(c.Name))
 			if c.schedule != nil || c.OncePer > 0 {
 				return &overstayError{retoldError{text + ", " + c.noRun(), err}}
 			}

@@ -62,8 +62,8 @@ func TestScheduleUsage(t *testing.T) {
 	for want, flags := range map[string][]string{
 		`--schedule "@reboot": @reboot has no ticks`: {"--schedule", "@reboot"},
 		`--schedule "": it needs 5 fields`:           {"--schedule", ""},
-		`--time-zone "Berlin" is no known`:           {"--schedule", "@daily", "--time-zone", "Berlin"},
-		"--time-zone is the zone of --schedule":      {"--time-zone", "UTC"},
+		`--time-zone "Berlin" is not a known`:        {"--schedule", "@daily", "--time-zone", "Berlin"},
+		"--time-zone needs --schedule":               {"--time-zone", "UTC"},
 		"--shared and --schedule":                    {"--schedule", "@daily", "--shared"},
 		"--exit-failed 256":                          {"--exit-failed", "256"},
 	} {
@@ -72,7 +72,7 @@ func TestScheduleUsage(t *testing.T) {
 		require.Contains(t, r.err, want)
 	}
 	require.Contains(t, (&fleet{env: []string{"REDLOCK_SCHEDULE=daily"}}).job(t, "true").err, `REDLOCK_SCHEDULE "daily": this is systemd's`)
-	require.Contains(t, (&fleet{env: []string{"TZ=JST-9"}}).job(t, "true", "--schedule", "@daily").err, `TZ "JST-9" is no known`)
+	require.Contains(t, (&fleet{env: []string{"TZ=JST-9"}}).job(t, "true", "--schedule", "@daily").err, `TZ "JST-9" is not a known`)
 }
 
 // A tick has one run. The host that runs it reports the ticks that had none, also with --exit-held 0.
@@ -101,7 +101,7 @@ func TestRunOnceForEachTick(t *testing.T) {
 	var listed struct{ Jobs []jobJSON }
 	require.NoError(t, json.Unmarshal([]byte(call(t, f.env, "ls", "--jobs", "--json", "j*").out), &listed))
 	require.Equal(t, []jobJSON{{Name: "job", Runs: runs[:1]}}, listed.Jobs)
-	require.Equal(t, said{out: "no job like \"x*\" has a recorded run\n"}, call(t, f.env, "ls", "--jobs", "x*"))
+	require.Equal(t, said{out: "no job matching \"x*\" has a recorded run\n"}, call(t, f.env, "ls", "--jobs", "x*"))
 	require.Equal(t, exitFailed, call(t, f.env, "history", "other").code)
 }
 
@@ -329,9 +329,9 @@ func TestResetEndsACrashPause(t *testing.T) {
 	f.free(t)
 	require.Contains(t, call(t, f.env, "inspect", "job").out, "\ncrash marker: ")
 	next := func() said { return f.job(t, "echo ran", "--crash-pause", "1h", "--wait", "2s") }
-	require.Regexp(t, `^redlock: "job" pauses after a crash for another \S+, or until redlock reset job --yes\n$`, next().err)
+	require.Regexp(t, `^redlock: "job" is paused after a crash for another \S+, or until redlock reset job --yes\n$`, next().err)
 	r := f.job(t, "echo ran", "--crash-pause", "1h", "--once-per", "1h", "--wait", "2s", "--exit-held", "0")
-	require.Regexp(t, "pauses after a crash .*, and no run began in this period", r.err)
+	require.Regexp(t, "is paused after a crash .*, and no run began in this period", r.err)
 	require.Contains(t, call(t, f.env, "inspect", "job").out, "\ncrash pause: ")
 	require.Contains(t, call(t, f.env, "inspect", "--json", "job").out, `"crash_pause_left"`)
 	require.Equal(t, said{out: "job: ended the crash pause\n"}, call(t, f.env, "reset", "job", "--yes"))

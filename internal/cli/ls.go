@@ -10,8 +10,8 @@ import (
 
 // lsCmd lists the locks that are held or have waiters.
 type lsCmd struct {
-	Pattern string `arg:"" optional:"" help:"Which names. * stands for any text, ? for one character. Put it in quotes, or the shell reads it first." default:"*"`
-	Jobs    bool   `help:"List the jobs of run --schedule and --once-per instead, each with its last run."`
+	Pattern string `arg:"" optional:"" help:"The lock names to list: * matches any text, ? one character. Quote it, so that the shell does not expand it. With --prefix '' give one, since every key then counts as a lock." default:"*"`
+	Jobs    bool   `help:"List jobs (run --schedule or --once-per) instead of locks, each with its last run."`
 }
 
 // heldJSON is a lock that is held or has waiters, with times that people and programs read.
@@ -108,7 +108,7 @@ func (c *lsCmd) like() string {
 	if c.Pattern == "*" {
 		return ""
 	}
-	return fmt.Sprintf(" like %q", c.Pattern)
+	return fmt.Sprintf(" matching %q", c.Pattern)
 }
 
 func heldAt(s redlock.Status, now time.Time) heldJSON {

@@ -32,7 +32,7 @@ func TestLsShowsWhatIsHeld(t *testing.T) {
 	require.Equal(t, "report", list.Held[0].Name)
 	require.WithinDuration(t, time.Now(), *list.Held[0].Since, waitFor)
 
-	require.Equal(t, "no lock like \"x*\" is held\n", call(t, f.env, "ls", "x*").out)
+	require.Equal(t, "no lock matching \"x*\" is held\n", call(t, f.env, "ls", "x*").out)
 	require.JSONEq(t, `{"held": [], "awaited": []}`, call(t, f.env, "ls", "x*", "--json").out)
 	require.Equal(t, 78, call(t, f.env, "ls", "--prefix", "").code, "any key could be a lock")
 	require.Equal(t, 69, call(t, []string{"REDLOCK_NODES=127.0.0.1:1"}, "ls").code)

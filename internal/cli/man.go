@@ -11,20 +11,20 @@ import (
 // exitCodes are the rows of the man page's EXIT STATUS.
 var exitCodes = []helpRow{
 	{"0", "Success. run and elect exit with their command's code, or with 128 plus the number of the signal that ended it."},
-	{"1", "The command failed, or its answer is no: see the command."},
-	{"64", "A mistake on the command line."},
+	{"1", "The command failed or has a negative result, such as a lock that is not held. See each command."},
+	{"64", "Invalid usage."},
 	{"69", "No quorum: too few servers voted. Run redlock check."},
-	{"70", "The lease was lost, or --max-hold is over, so the command was stopped."},
-	{"75", "The lock is held, or the job has had its run for this tick or period."},
-	{"78", "This host has another setting than the servers, or a wrong one."},
-	{"126, 127", "The command of run or elect cannot be started, or found."},
+	{"70", "The lease was lost, or --max-hold was reached, so the command was stopped."},
+	{"75", "The lock is held, or the job has already run for this tick or period."},
+	{"78", "This host's configuration is invalid or does not match the servers."},
+	{"126, 127", "The command of run or elect cannot be executed (126) or was not found (127)."},
 }
 
 // commandVariables are what run and elect tell their command.
 var commandVariables = []helpRow{
 	{"REDLOCK_NAME", "The lock's name."},
 	{"REDLOCK_FENCE", "The fencing token. It is empty with --shared."},
-	{"REDLOCK_UNTIL", "The end of the lease, as it stood when the command began. Renewals move it."},
+	{"REDLOCK_UNTIL", "The lease's expiry when the command started. Renewals extend the lease, but do not update this."},
 	{"REDLOCK_TICK", "With --schedule, the tick of this run in UTC."},
 }
 
@@ -54,7 +54,7 @@ func (manCmd) Run(a *app, ctx *kong.Context) error {
 		page.IndentEnd()
 	}
 	page.section("Global flags", "", flagRows(root)...)
-	page.section("Environment", variablesNote+"\nrun and elect set these for their command:", commandVariables...)
+	page.section("Environment", variablesNote+"\nrun and elect set these variables for their command:", commandVariables...)
 	page.section("Exit status", "", exitCodes...)
 	page.section("See also", "flock(1), timeout(1), crontab(5)\nhttps://github.com/redlock-go/redlock")
 	// groff may print a bare hyphen or quote as a typographic one, which no shell understands.

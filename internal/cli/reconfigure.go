@@ -13,10 +13,10 @@ import (
 
 // reconfigureCmd moves a deployment to another list of nodes.
 type reconfigureCmd struct {
-	From []string `help:"All servers of the list that is in force." required:"" placeholder:"URL" sep:"none"`
-	To   []string `help:"All servers of the new list. The other flags, such as --list-version, are those of the new list." required:"" placeholder:"URL" sep:"none"`
-	Gone []string `help:"A server that is shut down for good, and need not answer." placeholder:"URL" sep:"none"`
-	Undo bool     `help:"Go back to --from, after a move that was not finished. The other flags, such as --list-version, are then those of --from."`
+	From []string `help:"All servers of the current list." required:"" placeholder:"URL" sep:"none"`
+	To   []string `help:"All servers of the new list. The other flags, such as --list-version, describe the new list." required:"" placeholder:"URL" sep:"none"`
+	Gone []string `help:"A server that is permanently shut down, and need not answer." placeholder:"URL" sep:"none"`
+	Undo bool     `help:"Return to --from after an unfinished move. The other flags, such as --list-version, then describe the old list."`
 }
 
 // Run is for kong.
@@ -51,14 +51,14 @@ func (c *reconfigureCmd) Run(a *app) error {
 	if err != nil {
 		return err
 	}
-	text := "the new list is in force: give it to every client, with list version %d; redlock check says how long its nodes abstain\n"
+	text := "the new list is active: give it to every client, with list version %d; redlock check says how long its nodes stay in quarantine\n"
 	switch {
 	case c.Undo && did.Idle:
 		text = "nothing to undo: these nodes show no unfinished move from list version %d\n"
 	case c.Undo:
-		text = "the old list is in force again, with list version %d, which all its clients have to have; redlock check says how long its nodes abstain\n"
+		text = "the old list is active again, with list version %d, which all its clients must use; redlock check says how long its nodes stay in quarantine\n"
 	case did.Idle:
-		text = "nothing to do: the new list is in force already, with list version %d\n"
+		text = "nothing to do: the new list is already active, with list version %d\n"
 	}
 	fmt.Fprintf(a.stdout, text, a.flags.ListVersion)
 	return nil

@@ -115,7 +115,7 @@ func TestReconfigureWithClientsOnBothSides(t *testing.T) {
 	s.see(t, "the old list is in force", func() bool { return s.grants[0] >= 2 && s.grants[1] == 0 })
 
 	require.Equal(t, said{
-		0, "the new list is in force: give it to every client, with list version 1; redlock check says how long its nodes abstain\n", "",
+		0, "the new list is active: give it to every client, with list version 1; redlock check says how long its nodes stay in quarantine\n", "",
 	}, call(t, after, "reconfigure", "--from", from, "--to", to))
 	s.see(t, "the new list is in force", func() bool { return s.grants[1] >= 2 && s.last[0] != nil })
 	stop()
@@ -166,12 +166,12 @@ func TestReconfigureGoesOnAndBack(t *testing.T) {
 func TestChangesWithNothingToDo(t *testing.T) {
 	f := longFleet(t)
 	list := strings.Join(f.addrs(), ",")
-	require.Equal(t, said{0, "nothing to do: the nodes are sealed already. " + notAtStart + "\n", ""}, call(t, f.env, "init"))
+	require.Equal(t, said{0, "nothing to do: the nodes are already initialized. " + notAtStart + "\n", ""}, call(t, f.env, "init"))
 	require.Contains(t, call(t, f.env, "reconfigure", "--undo", "--from", list, "--to", list).out, "nothing to undo")
-	for _, begins := range []string{"the new list is in force", "nothing to do"} {
+	for _, begins := range []string{"the new list is active", "nothing to do"} {
 		require.Regexp(t, "^"+begins, call(t, f.under("1", f.addrs()), "reconfigure", "--from", list, "--to", list).out)
 	}
-	require.Contains(t, call(t, f.env, "--prefix", "other:", "init", "--retire", f.addrs()[1]).out, "they still count its vote")
+	require.Contains(t, call(t, f.env, "--prefix", "other:", "init", "--retire", f.addrs()[1]).out, "still count its vote")
 	for _, begins := range []string{"retired:", "nothing to do"} {
 		require.Regexp(t, "^"+begins, call(t, f.env, "init", "--retire", f.addrs()[1]).out)
 	}

@@ -71,7 +71,7 @@ func (e unrenewedError) Error() string {
 		answers = e.lost.Nodes.Error()
 	}
 	if e.killed {
-		answers += "; it did not end on TERM and was killed, with the lease valid until " + e.lost.Until.Format(time.RFC3339Nano)
+		answers += "; the command did not exit on TERM and was killed, with the lease valid until " + e.lost.Until.Format(time.RFC3339Nano)
 	}
 	return fmt.Sprintf("redlock: the command was stopped, since the lease of %q was about to expire (%v in time); %s; a longer --ttl outlasts a longer outage",
 		strings.Join(e.lost.Names, ", "), e.lost.Reason, answers)

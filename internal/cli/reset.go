@@ -11,9 +11,9 @@ import (
 
 // resetCmd ends a period or a crash pause.
 type resetCmd struct {
-	Name string   `arg:"" help:"The name whose period or crash pause is to end."`
-	Wait duration `help:"How long to wait for the lock, which reset holds for a moment." default:"1s" placeholder:"1s"`
-	Yes  bool     `help:"Do it. The job may then run a second time in its period, or beside work that a crashed holder left."`
+	Name string   `arg:"" help:"The name of the job or lock."`
+	Wait duration `help:"How long to wait for the lock, which reset holds briefly." default:"1s" placeholder:"1s"`
+	Yes  bool     `help:"Confirm. The job may then run a second time in its period, or overlap with work that a crashed holder left running."`
 }
 
 // resetJSON says what was ended.
@@ -27,7 +27,7 @@ type resetJSON struct {
 // Run is for kong.
 func (c *resetCmd) Run(a *app) error {
 	if !c.Yes {
-		return &usageError{fmt.Sprintf("would end the period and the crash pause of %q, so that its job may run again at once; say --yes to do it", c.Name)}
+		return &usageError{fmt.Sprintf("would end the period and the crash pause of %q, so that its job may run again at once; add --yes to confirm", c.Name)}
 	}
 	l, err := a.locker()
 	if err != nil {
@@ -60,7 +60,7 @@ func (c *resetCmd) held(a *app, l *redlock.Locker, err error) error {
 	if s, err := l.Inspect(a.ctx, c.Name); err == nil {
 		by = sinceBy(" since ", s.Since, s.Label)
 	}
-	return &retoldError{fmt.Sprintf("nothing was reset: %q is held%s; give a longer --wait, or end the holder. A crashed holder's lock expires with its TTL", c.Name, by), err}
+	return &retoldError{fmt.Sprintf("nothing was reset: %q is held%s; use a longer --wait, or stop the holder. A crashed holder's lock expires with its TTL", c.Name, by), err}
 }
 
 func resetText(ended redlock.ResetResult) string {
@@ -72,10 +72,10 @@ func resetText(ended redlock.ResetResult) string {
 		what = append(what, "ended the crash pause")
 	}
 	if ended.Tick {
-		what = append(what, "dropped a recorded tick that lay in the future")
+		what = append(what, "dropped a recorded tick that was in the future")
 	}
 	if what == nil {
-		return "nothing to end: it has no period and no crash pause. A tick that had its run is not reset; to run such a job by hand, leave --schedule out"
+		return "nothing to end: it has no period and no crash pause. A tick that has already run is not reset; to run such a job by hand, leave --schedule out"
 	}
 	return strings.Join(what, ", and ")
 }

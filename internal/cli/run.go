@@ -18,32 +18,32 @@ import (
 // runCmd is flock(1) for a fleet.
 type runCmd struct {
 	Name        string    `arg:"" help:"The lock's name."`
-	Wait        *duration `help:"How long to wait while another holds the lock. 0s does not wait. Without this flag it waits for ever." placeholder:"D"`
-	Nonblock    bool      `help:"Do not wait: flock's -n, the same as --wait 0s." short:"n"`
-	WaitSeconds *seconds  `help:"flock's -w: the same as --wait, but a bare number means seconds." short:"w" placeholder:"S" name:"wait-seconds"`
-	Permits     *int      `help:"Let up to N hosts run at a time, from 1 to 128: a semaphore. All must give the same N." placeholder:"N"`
-	Grace       duration  `help:"How long the command has to end by itself, if the lease is lost: from TERM to the end of the lease. It is killed just before that. A fifth of the TTL by default." default:"0s" placeholder:"D"`
-	MaxHold     duration  `help:"End the command after this time." default:"0s" placeholder:"D" name:"max-hold"`
-	HoldAtLeast duration  `help:"Keep the lock for this long, even if the command ends sooner. So a short job runs once, though several hosts start it at about the same time. At most the TTL." default:"0s" placeholder:"D" name:"hold-at-least"`
-	Schedule    string    `help:"Run the command once for each tick of this cron schedule, on one of all hosts. It starts nothing: give the times at which cron or a timer starts redlock, as in '0 3 * * *'." placeholder:"CRON"`
-	TimeZone    string    `help:"The time zone of --schedule, as in Europe/Berlin. All hosts must agree. By default the host's." placeholder:"ZONE" name:"time-zone"`
-	OncePer     duration  `help:"Run the command once in this time, on one of all hosts. The time begins with the last run. Give half of the time between two runs: 12h for a daily job." default:"0s" placeholder:"D" name:"once-per"`
-	Rerun       bool      `help:"With --schedule or --once-per: if a run fails, the next host that comes, or waits, runs the command again."`
-	CrashPause  duration  `help:"After a crash of the holder nobody gets the lock for this long, since its work elsewhere may go on. Give it on all hosts." default:"0s" placeholder:"D" name:"crash-pause"`
-	Fair        bool      `help:"FIFO order among all hosts that say --fair."`
-	All         bool      `help:"Keep the lock until all that the command began has ended, too."`
-	StopTimeout *duration `help:"How long the processes that a stopped command leaves have to end, under the lock, before they are killed. 0s is no limit. 30s by default, and with --all no limit." placeholder:"D" name:"stop-timeout"`
-	Verbose     bool      `help:"Log the grant and the release of the lock." short:"v"`
-	Quiet       bool      `help:"No notices, and no word of missed ticks, or when another holds the lock or ran the command." short:"q"`
-	Shared      bool      `help:"Share the lock with others who say --shared. A run without the flag holds it alone. There is no label, and REDLOCK_FENCE is empty."`
-	Label       string    `help:"What others see of this holder. By default user, host, process and command." placeholder:"TEXT"`
+	Wait        *duration `help:"How long to wait for the lock. 0s does not wait. By default there is no limit. With --schedule, the wait also ends when the tick has had its run or the next tick is due." placeholder:"D"`
+	Nonblock    bool      `help:"Do not wait, like flock -n. The same as --wait 0s." short:"n"`
+	WaitSeconds *seconds  `help:"Like flock -w: the same as --wait, but a bare number means seconds." short:"w" placeholder:"S" name:"wait-seconds"`
+	Permits     *int      `help:"Use a semaphore: let up to N hosts (1 to 128) run at a time. Give the same N on all hosts; if they differ, the largest is the limit. The permits are the locks NAME#0, NAME#1, …, so a run without this flag is not excluded." placeholder:"N"`
+	Grace       duration  `help:"How long the command has to exit if the lease is being lost: the time from SIGTERM to the lease's expiry. The command is killed just before the expiry. By default a fifth of the TTL." default:"0s" placeholder:"D"`
+	MaxHold     duration  `help:"Stop the command after this time." default:"0s" placeholder:"D" name:"max-hold"`
+	HoldAtLeast duration  `help:"Hold the lock for this long even if the command exits sooner, so that a short job runs only once when several hosts start it at about the same time. At most the TTL." default:"0s" placeholder:"D" name:"hold-at-least"`
+	Schedule    string    `help:"Run the command on only one host for each tick of this cron schedule. This is not a scheduler: give the times at which cron or a timer starts redlock, as in '0 3 * * *'." placeholder:"CRON"`
+	TimeZone    string    `help:"The time zone of --schedule, as in Europe/Berlin. It must be the same on all hosts. By default the host's zone." placeholder:"ZONE" name:"time-zone"`
+	OncePer     duration  `help:"Run the command at most once in this period, across all hosts. The period begins when a run starts. Give half the interval between runs: 12h for a daily job." default:"0s" placeholder:"D" name:"once-per"`
+	Rerun       bool      `help:"With --schedule or --once-per: if a run fails, the next host that starts or is waiting runs the command again."`
+	CrashPause  duration  `help:"If the holder crashes, grant the lock to nobody for this long, since work that it started elsewhere may continue. Give it on all hosts." default:"0s" placeholder:"D" name:"crash-pause"`
+	Fair        bool      `help:"Grant the lock in FIFO order among all hosts that use --fair."`
+	All         bool      `help:"Hold the lock until all processes that the command started have exited, too."`
+	StopTimeout *duration `help:"How long processes left behind by a stopped command have to exit before they are killed. The lock is held meanwhile. 0s is no limit. By default 30s, or no limit with --all." placeholder:"D" name:"stop-timeout"`
+	Verbose     bool      `help:"Log when the lock is acquired and released." short:"v"`
+	Quiet       bool      `help:"Print no notices, and nothing about missed ticks, a lock that is held or a job that has already run." short:"q"`
+	Shared      bool      `help:"Acquire a read lock, shared with other runs that use --shared. A run without this flag is exclusive. A read lock has no label, and REDLOCK_FENCE is empty."`
+	Label       string    `help:"The text that identifies this holder in ls and inspect. By default user, host, process and command." placeholder:"TEXT"`
 
-	ExitHeld     int  `help:"Exit code when another holds the lock. 75 by default." default:"75" placeholder:"N"`
-	ExitDone     *int `help:"Exit code when the command had its run for this tick or period. By default that of --exit-held." placeholder:"N"`
-	ExitFailed   *int `help:"Exit code when that run failed or was lost. By default that of --exit-done, or 75 if that is 0." placeholder:"N"`
-	ExitNoQuorum int  `help:"Exit code when most of the servers give no vote. 69 by default." default:"69" placeholder:"N"`
+	ExitHeld     int  `help:"Exit code when another process holds the lock. 75 by default." default:"75" placeholder:"N"`
+	ExitDone     *int `help:"Exit code when the job has already run for this tick or period. By default that of --exit-held." placeholder:"N"`
+	ExitFailed   *int `help:"Exit code when that earlier run failed or was lost. By default that of --exit-done, or 75 if that is 0." placeholder:"N"`
+	ExitNoQuorum int  `help:"Exit code when too few servers vote for a quorum. 69 by default." default:"69" placeholder:"N"`
 	ExitLost     int  `help:"Exit code when the lease was lost while the command ran. 70 by default." default:"70" placeholder:"N"`
-	ExitConfig   int  `help:"Exit code when this host has another setting than the servers, or a wrong one. 78 by default." default:"78" placeholder:"N"`
+	ExitConfig   int  `help:"Exit code when this host's configuration is invalid or does not match the servers. 78 by default." default:"78" placeholder:"N"`
 
 	schedule redlock.Schedule // Schedule, parsed; nil without one
 	renewals *renewals
@@ -56,9 +56,9 @@ func (c *runCmd) check(a *app) error {
 	ttl := time.Duration(a.flags.TTL)
 	switch {
 	case !a.dashes || len(a.command) == 0 || a.command[0] == "":
-		return &usageError{"no command; write it after --, as in redlock run NAME -- CMD ARG…"}
+		return &usageError{"no command; put it after --, as in redlock run NAME -- CMD ARG…"}
 	case c.Grace != 0 && time.Duration(c.Grace) < supervise.LeastGrace:
-		return &usageError{fmt.Sprintf("--grace %v must be at least %v: the command is killed %v before the lease ends, and TERM has to come a moment before that",
+		return &usageError{fmt.Sprintf("--grace %v must be at least %v: the command is killed %v before the lease expires, and must get TERM before that",
 			time.Duration(c.Grace), supervise.LeastGrace, supervise.KillBefore)}
 	case ttl > 0 && time.Duration(c.Grace) > ttl/2: // of other TTLs New says what is wrong
 		return &usageError{fmt.Sprintf("--grace %v must be from 0s to half the TTL, %v, so that two renewals may fail before it", time.Duration(c.Grace), ttl/2)}
@@ -67,11 +67,11 @@ func (c *runCmd) check(a *app) error {
 	case c.MaxHold < 0:
 		return &usageError{"--max-hold must be above zero"}
 	case c.Shared && c.Fair:
-		return &usageError{"--shared and --fair exclude each other: readers have no order among them; leave one out"}
+		return &usageError{"--shared and --fair cannot be used together: readers are not queued in order"}
 	case c.Shared && c.CrashPause != 0:
-		return &usageError{"--shared and --crash-pause exclude each other; leave one out"}
+		return &usageError{"--shared and --crash-pause cannot be used together"}
 	case ttl > 0 && ttl < 5*supervise.LeastGrace:
-		return &usageError{fmt.Sprintf("--ttl %v is too short for a command, which has to hear of its end in time; give it %v or more", ttl, 5*supervise.LeastGrace)}
+		return &usageError{fmt.Sprintf("--ttl %v is too short to stop a command before its lease expires; use %v or more", ttl, 5*supervise.LeastGrace)}
 	}
 	if c.Grace == 0 {
 		c.Grace = duration(ttl / 5)
@@ -309,8 +309,8 @@ func (c *runCmd) ended(a *app, lease *redlock.Lease, end *supervise.End) error {
 		fmt.Fprintln(a.stderr, "redlock: notice: the command is done, but the lock could not be released and expires with its TTL:", err)
 	}
 	if end.Background != "" && !c.Quiet { // flock(1) would keep the lock for them
-		fmt.Fprintf(a.stderr, "redlock: notice: the command has ended, and goes on in the background without the lock: %s; "+
-			"with --all the lock is kept for it, and --quiet omits this notice\n", end.Background)
+		fmt.Fprintf(a.stderr, "redlock: notice: the command has exited, but left processes running in the background without the lock: %s; "+
+			"--all keeps the lock until they exit, and --quiet omits this notice\n", end.Background)
 	}
 	return a.ended(end)
 }

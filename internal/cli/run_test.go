@@ -249,7 +249,7 @@ func TestRunShared(t *testing.T) {
 	require.Contains(t, r.out, "job: shared by ")
 	r = run(t, f.env, "run", "--shared", "--fair", "job", "--", "true")
 	require.Equal(t, 64, r.code)
-	require.Contains(t, r.err, "leave one out")
+	require.Contains(t, r.err, "cannot be used together")
 	require.NoError(t, syscall.Kill(pid, syscall.SIGTERM))
 	wait()
 	require.Equal(t, 0, run(t, f.env, "run", "--wait", "0s", "job", "--", "true").code)
@@ -316,10 +316,10 @@ func TestRunInItselfIsTold(t *testing.T) {
 	f := longFleet(t)
 	r := run(t, f.env, "run", "job", "--", os.Args[0], "run", "--wait", "1500ms", "job", "--", "true")
 	require.Equal(t, 75, r.code)
-	require.Contains(t, r.err, "it waits for itself")
+	require.Contains(t, r.err, "this is a deadlock")
 	r = run(t, f.env, "run", "other", "--", os.Args[0], "run", "job", "--", "true")
 	require.Equal(t, 0, r.code, r.err)
-	require.NotContains(t, r.err, "it waits for itself")
+	require.NotContains(t, r.err, "this is a deadlock")
 }
 
 // Who waits for the name must not learn of a missing command only then.

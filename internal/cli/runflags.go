@@ -20,7 +20,7 @@ func (c *runCmd) checkWait(a *app) error {
 	}
 	switch {
 	case given > 1:
-		return &usageError{"--wait, -n and -w exclude each other; give one of them"}
+		return &usageError{"--wait, -n and -w cannot be used together"}
 	case a.given["wait"]:
 	case c.Nonblock && !a.given["wait-seconds"]:
 		c.Wait = new(duration)
@@ -40,7 +40,7 @@ func (c *runCmd) checkPermits() error {
 	case *c.Permits < 1 || *c.Permits > mostPermits:
 		return &usageError{fmt.Sprintf("--permits %d must be from 1 to %d", *c.Permits, mostPermits)}
 	case c.Shared || c.Fair || c.OncePer != 0 || c.Schedule != "" || c.CrashPause != 0:
-		return &usageError{"--permits excludes --shared, --fair, --schedule, --once-per and --crash-pause, which are about one lock; leave one out"}
+		return &usageError{"--permits cannot be used with --shared, --fair, --schedule, --once-per or --crash-pause, which apply to a single lock"}
 	}
 	return nil
 }
@@ -72,7 +72,7 @@ func (c *runCmd) logRelease(a *app, lease *redlock.Lease, end *supervise.End) {
 	}
 	held, kept := time.Since(c.granted), ""
 	if held < time.Duration(c.HoldAtLeast) {
-		kept = ", but for --hold-at-least"
+		kept = " (the lock stays held for --hold-at-least)"
 	}
 	fmt.Fprintf(a.stderr, "redlock: released %q after %v%s; the job ended with %v\n", lease.Names()[0], held.Round(time.Millisecond), kept, end)
 }

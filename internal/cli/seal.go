@@ -25,7 +25,7 @@ type sealNodeJSON struct {
 
 // String says what was done to the node.
 func (n sealNodeJSON) String() string {
-	text := "nothing to do: it has its seal"
+	text := "nothing to do: already sealed"
 	switch {
 	case n.Error != "" && n.Sealed:
 		return "only some of its buckets were sealed: " + n.Error

@@ -14,7 +14,7 @@ func TestCheckSeal(t *testing.T) {
 	require.NoError(t, f.servers[1].Restart(t.Context(), true))
 	r := call(t, f.env, "check", "--seal", "--wait", "30s")
 	require.Equal(t, said{exitOK, r.out, ""}, r)
-	require.Contains(t, r.out, f.servers[0].Addr()+": nothing to do: it has its seal\n")
+	require.Contains(t, r.out, f.servers[0].Addr()+": nothing to do: already sealed\n")
 	require.Contains(t, r.out, f.servers[1].Addr()+": sealed now; its quarantine ends in ")
 
 	f.servers[2].Kill()

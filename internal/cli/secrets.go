@@ -63,7 +63,7 @@ func (a *app) warnOfPasswords(args []string) {
 		given := slices.ContainsFunc(args, func(arg string) bool { return strings.HasSuffix(arg, list) })
 		if given && config.HasPassword(list) {
 			fmt.Fprintln(a.stderr, "redlock: warning: a password on the command line can be read by every user of this machine; "+
-				"use REDLOCK_PASSWORD or REDLOCK_PASSWORD_FILE, and of sentinels REDLOCK_SENTINEL_PASSWORD")
+				"use REDLOCK_PASSWORD or REDLOCK_PASSWORD_FILE, and for sentinels REDLOCK_SENTINEL_PASSWORD")
 			return
 		}
 	}

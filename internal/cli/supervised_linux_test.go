@@ -118,7 +118,7 @@ func TestTheEndReachesAllOfTheCommand(t *testing.T) {
 		"setsid sh -c 'trap \"\" TERM; echo $$; while :; do sleep 0.01; done' &\nkill -STOP $$; while :; do sleep 0.01; done")))
 	require.Equal(t, "cleaned\n", out, errs)
 	require.True(t, zombie(pid), "it goes on without the lock")
-	require.Contains(t, errs, "ssh was ended with the lease, but work that it began elsewhere may go on")
+	require.Contains(t, errs, "ssh was stopped with the lease, but work that it started elsewhere may continue")
 }
 
 // programsForAll copies redlock and some other programs into a directory that the user nobody may enter.
@@ -157,7 +157,7 @@ func TestWhatCannotBeKilledIsTold(t *testing.T) {
 	cmd.SysProcAttr.Credential = &syscall.Credential{Uid: 65534, Gid: 65534}
 	pid, _, errs := lose(t, f, cmd)
 	require.NoError(t, syscall.Kill(pid, syscall.SIGKILL))
-	require.Contains(t, errs, fmt.Sprintf("STILL RUNNING WITHOUT THE LOCK: sleep (pid %d, of root)", pid))
+	require.Contains(t, errs, fmt.Sprintf("STILL RUNNING WITHOUT THE LOCK: sleep (pid %d, owned by root)", pid))
 }
 
 func TestWhatGoesOnInTheBackground(t *testing.T) {
@@ -166,7 +166,7 @@ func TestWhatGoesOnInTheBackground(t *testing.T) {
 	f := longFleet(t)
 	r := run(t, f.env, "run", "job", "--", script(t, "sleep 100 >/dev/null 2>&1 &\nfor _ in $(seq 1000); do grep -qx sleep /proc/$!/comm && break; sleep 0.01; done; echo $!"))
 	require.Equal(t, 0, r.code, r.err)
-	require.Contains(t, r.err, "goes on in the background without the lock: sleep (pid "+strings.TrimSpace(r.out)+")")
+	require.Contains(t, r.err, "left processes running in the background without the lock: sleep (pid "+strings.TrimSpace(r.out)+")")
 	pid, err := strconv.Atoi(strings.TrimSpace(r.out))
 	require.NoError(t, err)
 	require.NoError(t, syscall.Kill(pid, syscall.SIGKILL))

@@ -14,9 +14,9 @@ import (
 
 // topCmd shows the locks that are held or have waiters, again and again.
 type topCmd struct {
-	Pattern string   `arg:"" optional:"" help:"Which names. * stands for any text, ? for one character. Put it in quotes, or the shell reads it first." default:"*"`
-	Every   duration `help:"How long from one look to the next. With many keys it takes longer." default:"2s" placeholder:"2s"`
-	Count   int      `help:"End after so many looks. 0 never ends." default:"0" placeholder:"0"`
+	Pattern string   `arg:"" optional:"" help:"The lock names to show: * matches any text, ? one character. Quote it, so that the shell does not expand it." default:"*"`
+	Every   duration `help:"The interval between polls. It is longer if the servers have many keys." default:"2s" placeholder:"2s"`
+	Count   int      `help:"Exit after this many polls. 0 is no limit." default:"0" placeholder:"0"`
 }
 
 // look is what the nodes showed at a moment.
@@ -44,10 +44,10 @@ type lookJSON struct {
 // Run is for kong.
 func (c *topCmd) Run(a *app) error {
 	if c.Every < duration(100*time.Millisecond) {
-		return &usageError{fmt.Sprintf("--every %v would keep the servers busy with looking; give 100ms or more", time.Duration(c.Every))}
+		return &usageError{fmt.Sprintf("--every %v would put too much load on the servers; use 100ms or more", time.Duration(c.Every))}
 	}
 	if c.Count < 0 {
-		return &usageError{fmt.Sprintf("--count %d must be 1 or more, or 0 for no end", c.Count)}
+		return &usageError{fmt.Sprintf("--count %d must be 1 or more, or 0 for no limit", c.Count)}
 	}
 	ctx, stop := untilSignal(a.ctx)
 	defer stop()

@@ -96,7 +96,7 @@ func TestTheLockOutlastsAServiceThatIsToldToStop(t *testing.T) {
 		require.NoError(t, cmd.Process.Signal(syscall.SIGTERM))
 		_ = cmd.Wait()
 		require.True(t, zombie(pid), verb)
-		require.Contains(t, errs(), "--stop-timeout 200ms, so it is killed")
+		require.Contains(t, errs(), "--stop-timeout 200ms, so they are killed")
 	}
 }
 

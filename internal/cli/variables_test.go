@@ -79,7 +79,7 @@ func TestWhatIsNoUTF8IsRefused(t *testing.T) {
 	for _, args := range [][]string{{"inspect", "a\xff"}, {"run", "a\xfe", "--", "true"}, {"--prefix", "\xff", "check"}} {
 		r := call(t, nil, args...)
 		require.Equal(t, exitUsage, r.code, "%q", args)
-		require.Contains(t, r.err, "no valid UTF-8")
+		require.Contains(t, r.err, "not valid UTF-8")
 	}
 	require.Equal(t, exitUsage, call(t, []string{"REDLOCK_PREFIX=\xff"}, "check").code)
 }

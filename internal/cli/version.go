@@ -59,7 +59,7 @@ func (b build) print(w io.Writer) {
 			note = " of " + b.Time
 		}
 		if b.Modified {
-			note += ", with changes"
+			note += ", with uncommitted changes"
 		}
 		fmt.Fprintf(w, "commit %s%s\n", b.Commit, note)
 	}

@@ -28,7 +28,7 @@ func TestVersionOfEveryKindOfBuild(t *testing.T) {
 		text              string
 	}{
 		"go install …@v1.2.3":        {info("v1.2.3", nil), "", "", build{Version: "v1.2.3"}, "redlock v1.2.3\n"},
-		"a checkout with changes":    {info("v1.2.4-0.2026", checkout), "", "", build{Version: "v1.2.4-0.2026", Commit: "abc", Time: "2026-12-23T01:02:03Z", Modified: true}, "redlock v1.2.4-0.2026\ncommit abc of 2026-12-23T01:02:03Z, with changes\n"},
+		"a checkout with changes":    {info("v1.2.4-0.2026", checkout), "", "", build{Version: "v1.2.4-0.2026", Commit: "abc", Time: "2026-12-23T01:02:03Z", Modified: true}, "redlock v1.2.4-0.2026\ncommit abc of 2026-12-23T01:02:03Z, with uncommitted changes\n"},
 		"without its repository":     {info("(devel)", nil), "", "", build{Version: "devel"}, "redlock devel\n"},
 		"a release":                  {info("(devel)", nil), "v1.2.3", "def", build{Version: "v1.2.3", Commit: "def"}, "redlock v1.2.3\ncommit def\n"},
 		"without what Go says of it": {nil, "", "", build{Version: "devel"}, "redlock devel\n"},

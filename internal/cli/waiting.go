@@ -28,7 +28,7 @@ func (a *app) tellWait(l *redlock.Locker, name string, tell func(redlock.Status)
 			case <-time.After(at):
 			}
 			if at == nestedAfter && a.env["REDLOCK_NAME"] == name {
-				fmt.Fprintf(a.stderr, "redlock: notice: still waiting for %q, which the redlock around this one has: unless that is another deployment, it waits for itself; lock the name once\n", name)
+				fmt.Fprintf(a.stderr, "redlock: notice: still waiting for %q, which an enclosing redlock holds: unless that one uses other servers, this is a deadlock; acquire the lock only once\n", name)
 			}
 		}
 		if status, err := l.Inspect(ctx, name); err == nil && ctx.Err() == nil {
@@ -51,9 +51,9 @@ func holderOf(s redlock.Status) string {
 	case s.Foreign != "":
 		return ", held by " + foreignHolder(s.Foreign)
 	case len(s.Shared) > 0:
-		return fmt.Sprintf(", shared by %d others", len(s.Shared))
+		return fmt.Sprintf(", held by %d readers", len(s.Shared))
 	case s.Held:
-		return ", held by another who gave no label"
+		return ", held by a holder without a label"
 	}
-	return ": nobody holds it, but nodes are in quarantine, others are before this one, or it pauses after a crash; redlock check says more"
+	return ": nobody holds it, but nodes are in quarantine, other waiters come first, or a crash pause is running; redlock check says more"
 }

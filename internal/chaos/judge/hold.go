@@ -95,11 +95,11 @@ func first[A, B any](a A, _ B) A { return a }
 func (b *hold) how() string {
 	switch {
 	case b.closer == nil:
-		return "its promise ended"
+		return "its lease expired"
 	case b.closer.Kind == Release:
 		return "it began to release"
 	}
-	return "it saw its lease done"
+	return "it saw that its lease had ended"
 }
 
 func (b *hold) String() string {

@@ -72,7 +72,7 @@ func lockModel(holder string) porcupine.Model {
 			if i.kind == Lost {
 				what = "end, by " + string(i.from.Kind)
 				if i.from.promises() {
-					what = "end, by lapse"
+					what = "end, by expiry"
 				}
 			}
 			return fmt.Sprintf("%s: %s (token %s)", i.from.Client, what, i.token)
@@ -210,7 +210,7 @@ func (p piece) violation(name string, result porcupine.CheckResult, timeout time
 	}
 	v := Violation{Rule: RuleTimeout, Name: name, At: from}
 	if result == porcupine.Unknown {
-		v.Text = fmt.Sprintf("%d operations of %q from %v to %v were not judged within %v", len(p.ops), name, from, to, timeout)
+		v.Text = fmt.Sprintf("%d operations of %q from %v to %v could not be checked within %v", len(p.ops), name, from, to, timeout)
 		return v
 	}
 	v.Rule = RulePorcupine
@@ -243,7 +243,7 @@ func (p piece) violation(name string, result porcupine.CheckResult, timeout time
 	}
 	o := p.ops[odd]
 	v.At, v.Ops = time.Duration(o.Return), append(v.Ops, *o.Input.(input).from)
-	v.Text = fmt.Sprintf("no order of the %d operations of %q from %v to %v is a lock's; the longest has %d (%s), and %s, called at %v, had returned at %v",
+	v.Text = fmt.Sprintf("no order of the %d operations of %q from %v to %v is valid for a lock; the longest valid one has %d (%s), and %s, called at %v, had returned at %v",
 		len(p.ops), name, from, to, len(best), state, m.DescribeOperation(o.Input, nil), time.Duration(o.Call), time.Duration(o.Return))
 	return v
 }

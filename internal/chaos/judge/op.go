@@ -76,9 +76,9 @@ func (o *Op) check() error {
 	}
 	switch {
 	case !slices.Contains([]Kind{Acquire, Extend, Release, Lost, Check}, o.Kind):
-		return fmt.Errorf("kind %.40q is none", string(o.Kind))
+		return fmt.Errorf("unknown kind %.40q", string(o.Kind))
 	case !slices.Contains([]Outcome{OK, Failed, Unknown}, o.Outcome):
-		return fmt.Errorf("outcome %.40q is none", string(o.Outcome))
+		return fmt.Errorf("unknown outcome %.40q", string(o.Outcome))
 	case o.Client == "":
 		return fmt.Errorf("%s without a client", o.Kind)
 	case o.Name == "":

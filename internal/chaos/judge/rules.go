@@ -44,7 +44,7 @@ func Malformed(h History) []Violation {
 		if err := o.check(); err != nil {
 			bad(o, err.Error())
 		} else if o.promises() && o.Until < o.Start {
-			bad(o, "a promise that was over before it was asked for")
+			bad(o, "a lease that had expired before it was requested")
 		}
 	}
 	l := read(h)
@@ -53,7 +53,7 @@ func Malformed(h History) []Violation {
 	}
 	for k, b := range l.holds {
 		if e := l.ends[k]; e != nil && first(closes(e)) < b.got.Start {
-			bad(e, fmt.Sprintf("the end of a lease that was asked for only at %v", b.got.Start))
+			bad(e, fmt.Sprintf("the end of a lease that was requested only at %v", b.got.Start))
 		}
 	}
 	slices.SortStableFunc(found, func(a, b Violation) int { return cmp.Compare(a.At, b.At) })
@@ -124,15 +124,15 @@ func EarlyTrust(h History) []Violation {
 		}
 		b := l.holds[k]
 		if b == nil {
-			add(nil, "which no Acquire that is OK had granted")
+			add(nil, "which no successful Acquire had granted")
 			continue
 		}
 		if o.End < b.got.Start {
-			add([]Op{b.got}, "%v before it was asked for", b.got.Start-o.End)
+			add([]Op{b.got}, "%v before it was requested", b.got.Start-o.End)
 			continue
 		}
 		if until, p := b.promised(&o); o.Start > until {
-			add([]Op{p}, "%v after the promise had ended at %v", o.Start-until, until)
+			add([]Op{p}, "%v after the lease had expired at %v", o.Start-until, until)
 			continue
 		}
 		if e := l.ends[k]; e != nil {
@@ -183,7 +183,7 @@ func FenceOrder(h History) []Violation {
 			add := func(a *hold, what string) {
 				found = append(found, Violation{
 					RuleFence, name, b.got.End, []Op{a.got, b.got},
-					fmt.Sprintf("%s got %q (token %s) at %v with fence %d, %s %d, which %s had got (token %s) at %v",
+					fmt.Sprintf("%s got %q (token %s) at %v with fencing token %d, %s %d, which %s had got (token %s) at %v",
 						b.got.Client, name, b.key.token, b.got.End, b.got.Fence, what, a.got.Fence,
 						a.got.Client, a.key.token, a.got.End),
 				})

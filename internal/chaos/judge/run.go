@@ -31,7 +31,7 @@ func Leftovers(h History, keys []Leftover, ttl time.Duration) []Violation {
 	}
 	for _, k := range keys {
 		v := Violation{Rule: RuleLeftover, Name: k.Key, At: k.At}
-		from, who := end, "nobody whose history is here"
+		from, who := end, "no client of this history"
 		if o := last[k.Token]; o != nil {
 			from, who, v.Name, v.Ops = o.End, o.Client, o.Name, []Op{*o}
 		}
@@ -105,7 +105,7 @@ func Progress(h History, w Window, bound Bound) []Violation {
 		slices.SortStableFunc(late, func(a, b Op) int { return cmp.Compare(a.Start, b.Start) })
 		found = append(found, Violation{
 			RuleProgress, name, limit, late[:min(len(late), 3)],
-			fmt.Sprintf("nobody got %q from %v to %v (%v), with nothing wrong and nobody holding it; %s tried from %v to %v",
+			fmt.Sprintf("nobody got %q from %v to %v (%v), although it was free and there was no fault; %s tried from %v to %v",
 				name, since, limit, bound.All, late[0].Client, late[0].Start, late[0].End),
 		})
 	}

@@ -81,7 +81,7 @@ func (v Verdict) String() string {
 	if !v.OK() {
 		word = fmt.Sprintf("condemned: %d violations", len(v.Violations))
 	}
-	fmt.Fprintf(&b, "%s; %d operations (%d unknown), %d grants, %d names, %d clients\n",
+	fmt.Fprintf(&b, "%s; %d operations (%d unknown), %d grants, %d locks, %d clients\n",
 		word, v.Ops, v.Unknowns, v.Grants, v.Names, v.Clients)
 	for i := range v.Violations {
 		if i == maxShown {

@@ -58,7 +58,7 @@ func (d *drawing) places(at map[place][]int) []place {
 		return cmp.Or(cmp.Compare(uint(a.node), uint(b.node)), natural(a.client, b.client)) // -1 becomes the last
 	})
 	if len(ps) > maxNodeLanes {
-		d.notef("Faults hit %s places, of which %d are drawn.", number(len(ps)), maxNodeLanes)
+		d.notef("Faults hit %s targets, of which %d are drawn.", number(len(ps)), maxNodeLanes)
 		ps = ps[:maxNodeLanes]
 	}
 	return ps

@@ -84,7 +84,7 @@ func (d *drawing) lanes() []string {
 		see(d.run.Ops[i].Name)
 	}
 	if len(names) > maxLanes {
-		d.notef("Of %s names %d are drawn: those with a listed violation, then those with the most grants.", number(len(names)), maxLanes)
+		d.notef("Of %s locks %d are drawn: those with a listed violation, then those with the most grants.", number(len(names)), maxLanes)
 		slices.SortFunc(names[wronged:], func(a, b string) int {
 			return cmp.Or(cmp.Compare(len(d.named[b]), len(d.named[a])), natural(a, b))
 		})
@@ -110,7 +110,7 @@ func (d *drawing) pick(names []string) map[string][]*hold {
 		}
 	}
 	if empty > 0 {
-		d.notef("%s not drawn: the validity was over before the client had the answer.", count(empty, "grant is", "grants are"))
+		d.notef("%s not drawn: the lease had expired before the client got the reply.", count(empty, "grant is", "grants are"))
 	}
 	if all <= maxBars {
 		return picked

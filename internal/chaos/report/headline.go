@@ -17,7 +17,7 @@ type headline struct{ Class, Sign, Word, Counts, Line string }
 func newHeadline(r *Run) headline {
 	v := &r.Verdict
 	h := headline{Counts: fmt.Sprintf("%s by %s on %s, %s.", count(v.Grants, "grant", "grants"),
-		who(r), count(v.Names, "name", "names"), count(len(r.Faults), "fault", "faults"))}
+		who(r), count(v.Names, "lock", "locks"), count(len(r.Faults), "fault", "faults"))}
 	rules := v.Rules()
 	broke := func(some ...string) bool {
 		return slices.ContainsFunc(some, func(rule string) bool { return slices.Contains(rules, rule) })
@@ -25,10 +25,10 @@ func newHeadline(r *Run) headline {
 	switch {
 	case broke(judge.RuleOverlap, judge.RulePorcupine):
 		h.Class, h.Sign, h.Word = "bad", "✗", "Exclusion violated"
-		h.Line = "Some lock had two holders at once, or was granted as no lock can be. " + tally(v)
+		h.Line = "Some lock had two holders at once, or its history is not linearizable. " + tally(v)
 	case broke(judge.RuleMalformed, judge.RuleTimeout):
 		h.Class, h.Sign, h.Word = "unsure", "?", "Exclusion not shown"
-		h.Line = "No two holders at once were found, but part of the history could not be judged. " + tally(v)
+		h.Line = "No two holders at once were found, but part of the history could not be checked. " + tally(v)
 	case len(rules) > 0:
 		h.Class, h.Sign, h.Word = "bad", "✗", "Exclusion held, other rules broken"
 		h.Line = "No two holders at once were found. " + tally(v)

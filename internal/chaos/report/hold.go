@@ -40,7 +40,7 @@ func holds(ops []judge.Op) map[string][]*hold {
 		o := &ops[i]
 		k := token{o.Name, o.Token}
 		if o.Kind == judge.Acquire && o.Outcome == judge.OK && held[k] == nil {
-			held[k] = &hold{token: k, client: o.Client, fence: o.Fence, from: o.End, to: max(0, o.Until), end: "its promise ended"}
+			held[k] = &hold{token: k, client: o.Client, fence: o.Fence, from: o.End, to: max(0, o.Until), end: "its lease expired"}
 			named[o.Name] = append(named[o.Name], held[k])
 		}
 		if e, ok := closes(o); ok {
@@ -74,7 +74,7 @@ func closes(o *judge.Op) (end, bool) {
 	case o.Kind == judge.Release:
 		return end{o.Start, "it began to release"}, true
 	case o.Kind == judge.Lost, o.Kind == judge.Check && o.Outcome == judge.Failed:
-		return end{o.End, "it saw its lease done"}, true
+		return end{o.End, "it saw that its lease had ended"}, true
 	}
 	return end{}, false
 }

@@ -75,7 +75,7 @@ func (d *drawing) plot() plot {
 	p.Bottom = y + headHeight + rateHeight
 	p.Height = p.Bottom + laneGap
 	p.Summary = fmt.Sprintf("From %s to %s: %s, %s. %s", short(d.from), short(d.to),
-		count(len(p.Locks.Lanes), "name", "names"), count(len(d.run.Faults), "fault", "faults"), p.Rate.Summary)
+		count(len(p.Locks.Lanes), "lock", "locks"), count(len(d.run.Faults), "fault", "faults"), p.Rate.Summary)
 	return p
 }
 

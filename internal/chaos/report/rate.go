@@ -55,7 +55,7 @@ func (d *drawing) rate(y int) rate {
 		r.Bars = append(r.Bars, b)
 	}
 	r.Top = digits3(top)
-	r.Summary = fmt.Sprintf("%s/s granted in the mean, at most %s/s in a step of %s.",
+	r.Summary = fmt.Sprintf("%s/s granted on average, at most %s/s in a step of %s.",
 		digits3(float64(total)/(d.to-d.from).Seconds()), r.Top, tidy(step))
 	return r
 }

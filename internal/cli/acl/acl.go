@@ -89,7 +89,7 @@ func parse(version string) (major, minor int, err error) {
 		minor, err = strconv.Atoi(part[1])
 	}
 	if err != nil || major < 1 || minor < 0 {
-		return 0, 0, fmt.Errorf("%.40q is no version of Redis; give it as redis-server --version or INFO server shows it, as in 7.0.15", version)
+		return 0, 0, fmt.Errorf("%.40q is not a Redis version; give it as redis-server --version or INFO server shows it, as in 7.0.15", version)
 	}
 	return major, minor, nil
 }

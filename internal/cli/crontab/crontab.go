@@ -30,7 +30,7 @@ var onCalendar = regexp.MustCompile(`(?i)^OnCalendar=|[\d*]:[\d*]|[\d*]-[\d*]+[-
 func Zone(name string) (*time.Location, error) {
 	zone, err := time.LoadLocation(name)
 	if err != nil || name == "" {
-		return nil, fmt.Errorf("%.80q is no known time zone; give a name such as Europe/Berlin or UTC", name)
+		return nil, fmt.Errorf("%.80q is not a known time zone; use a name such as Europe/Berlin or UTC", name)
 	}
 	return zone, nil
 }
@@ -54,7 +54,7 @@ func Parse(text string, zone *time.Location) (marker.Schedule, error) {
 	utc, err := parser.WithMaxSearchYears(searchYears).Parse("TZ=UTC " + strings.Join(fields, " "))
 	switch {
 	case err != nil && len(fields) == 6:
-		return nil, fmt.Errorf("%w; of six fields the first is the second, and a crontab's user and command do not belong here", err)
+		return nil, fmt.Errorf("%w; with six fields the first is seconds, and a crontab's user and command do not belong here", err)
 	case err != nil:
 		return nil, fmt.Errorf("%w; the fields are minute, hour, day of month, month and day of week, as in %s", err, example)
 	case utc.Next(time.Now()).IsZero():
@@ -91,7 +91,7 @@ func checkForm(fields []string) error {
 	case slices.Contains(descriptors, text):
 		return nil
 	case strings.HasPrefix(text, "@"):
-		return fmt.Errorf("a descriptor stands alone, and is one of %s", strings.Join(descriptors, ", "))
+		return fmt.Errorf("a descriptor must be the only field, and one of %s", strings.Join(descriptors, ", "))
 	case onCalendar.MatchString(text):
 		return fmt.Errorf("this is systemd's OnCalendar syntax; give the same times as cron fields, such as %s for 03:00 every day", example)
 	case len(fields) != 5 && len(fields) != 6:

@@ -41,14 +41,14 @@ var refused = map[string]string{
 	"@every 5m":                  "@every counts from the start",
 	"@reboot":                    "@reboot has no ticks",
 	"@manual":                    "one of @hourly",
-	"@daily backup":              "stands alone",
+	"@daily backup":              "must be the only field",
 	"daily":                      "OnCalendar",
 	"*:0/5":                      "OnCalendar",
 	"Mon *-*-* 03:00:00":         "OnCalendar",
 	"*-*-01":                     "OnCalendar",
 	"OnCalendar=weekly":          "OnCalendar",
-	"TZ=Mars/Olympus 0 3 * * *":  "no known time zone",
-	"CRON_TZ= 0 3 * * *":         "no known time zone",
+	"TZ=Mars/Olympus 0 3 * * *":  "not a known time zone",
+	"CRON_TZ= 0 3 * * *":         "not a known time zone",
 	"TZ=Asia/Tokyo 0 3 * * *":    "leave one out",
 }
 

@@ -66,7 +66,7 @@ func (a *Aside) write(done chan struct{}) {
 				_, _ = a.w.Write(line)
 			}
 			if lost > 0 {
-				fmt.Fprintf(a.w, "redlock: notice: %d lines before this one found no reader\n", lost)
+				fmt.Fprintf(a.w, "redlock: notice: %d lines before this one were dropped, because standard error was not being read\n", lost)
 			}
 		}
 	})

@@ -35,7 +35,7 @@ func TestAsideWaitsForNobody(t *testing.T) {
 	a.Flush(10 * time.Second)
 	require.NoError(t, w.Close())
 	<-read
-	require.Contains(t, seen.String(), "lines before this one found no reader")
+	require.Contains(t, seen.String(), "lines before this one were dropped")
 	require.Greater(t, seen.Len(), mostLines*len(line))
 }
 

@@ -38,7 +38,7 @@ type command struct {
 }
 
 // groupOnly is the warning for a job that was ended where its tree cannot be seen.
-const groupOnly = "on this system only the command's process group was ended: what has left it may go on without the lock"
+const groupOnly = "on this system only the command's process group was stopped: processes that left the group may still run without the lock"
 
 // Run runs a command until its job is over, at the latest when its lease is. An error means that
 // it was not started: the lease's if that had ended, or the [SignalError] that came before.
@@ -53,7 +53,7 @@ func (s *Supervisor) Run(cmd Command) (*End, error) {
 		return nil, err
 	}
 	if err := c.startWatchdog(); err != nil {
-		return nil, fmt.Errorf("redlock cannot start itself once more, as the command's watchdog: %v", err) //nolint:errorlint // the cause is not the command's, and must not give its status
+		return nil, fmt.Errorf("redlock cannot start a second copy of itself as the command's watchdog: %v", err) //nolint:errorlint // the cause is not the command's, and must not give its status
 	}
 	outcome, err := c.run()
 	c.leaveTerminal()
@@ -76,7 +76,7 @@ func (s *Supervisor) Run(cmd Command) (*End, error) {
 		s.warn("%s", unkillableWarning(outcome.Unkillable))
 	}
 	if outcome.Cut && outcome.Elsewhere != "" {
-		s.warn("%s was ended with the lease, but work that it began elsewhere may go on without the lock: end it there", outcome.Elsewhere)
+		s.warn("%s was stopped with the lease, but work that it started elsewhere may continue without the lock: stop it there", outcome.Elsewhere)
 	}
 	if outcome.Cut && !treeVisible() {
 		s.warn(groupOnly)
@@ -160,7 +160,7 @@ func (c *command) start() error {
 		return err
 	}
 	if runtime.GOOS == "linux" && !treeVisible() {
-		c.s.notice("/proc does not list the children of this process, so what leaves the command's process group cannot be ended with the lease; mount a /proc of this PID namespace")
+		c.s.notice("/proc does not list the children of this process, so processes that leave the command's process group cannot be stopped when the lease is lost; mount a /proc of this PID namespace")
 	}
 	// In a pipe another may need the terminal, as less does; there the command gets it when it asks.
 	c.front = c.tty >= 0 && Terminal(c.Stdin) && !pipe(c.Stdout)
@@ -289,7 +289,7 @@ func (c *command) orphaned() (Outcome, error) {
 	}
 	switch {
 	case c.s.cmd == nil:
-		return Outcome{}, errors.New("its watchdog ended before it")
+		return Outcome{}, errors.New("its watchdog exited before starting it")
 	case c.pid == 0 && c.why != nil:
 		return Outcome{}, c.why
 	}

@@ -156,14 +156,14 @@ func (g *guard) stopRest() phase {
 		if g.rest = killed; g.Rest == LeaveRest {
 			g.outcome.Status = syscall.WaitStatus(syscall.SIGKILL)
 		}
-		text := fmt.Sprintf("the command has ended, and what it left did not end within --stop-timeout %v, so it is killed: %s", g.StopTimeout, g.body.names(g.reach()))
+		text := fmt.Sprintf("the command has exited, and its remaining processes did not exit within --stop-timeout %v, so they are killed: %s", g.StopTimeout, g.body.names(g.reach()))
 		if left := g.body.kill(g.reach()); left != "" {
-			text = "the command has ended, and what it left cannot be killed, so the lock is kept until that ends: " + left
+			text = "the command has exited, and its remaining processes cannot be killed, so the lock is kept until they exit: " + left
 		}
 		g.say(report{Warning: text})
 	case g.rest == asked && now >= g.restAt+doubt:
 		g.rest = announced
-		g.say(report{Notice: "the command has ended, and the lock is kept until what it left has stopped: " + g.body.names(g.reach())})
+		g.say(report{Notice: "the command has exited, and the lock is kept until its remaining processes have stopped: " + g.body.names(g.reach())})
 	}
 	return g.rest
 }

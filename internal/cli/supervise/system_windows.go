@@ -14,7 +14,7 @@ import (
 // tells a command and all that it began to end in time, and a command that outlives its lease is
 // worse than none.
 
-var errWindows = errors.New("commands cannot be run under a lock on Windows, where nothing could end them with it; " +
+var errWindows = errors.New("commands cannot be run under a lock on Windows, where they could not be stopped when the lock is lost; " +
 	"run redlock in WSL, or lock in the program itself (package redlock)")
 
 // Supervisor hears the signals that end this process.

@@ -164,7 +164,7 @@ func (c *command) pause(by syscall.Signal) bool {
 	}
 	stands := watched(syscall.Getppid())
 	if stands {
-		c.s.notice("stopped, so the lease is not renewed: the command is told to end at %s unless it goes on before, and is killed with the lease",
+		c.s.notice("stopped, so the lease is not renewed: unless resumed, the command gets TERM at %s, and is killed before the lease expires",
 			c.Lease.Until().Add(-c.Grace).Format("15:04:05"))
 		// What the terminal told the command alone, or would have told all, all have to hear.
 		c.stand(had || asks && c.tty >= 0, by)

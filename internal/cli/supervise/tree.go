@@ -25,7 +25,7 @@ type process struct {
 func (p process) String() string {
 	text := fmt.Sprintf("%s (pid %d", cmp.Or(p.name, "a hidden process"), p.pid)
 	if user := userOf(p.pid); user != "" {
-		text += ", of " + user
+		text += ", owned by " + user
 	}
 	return text + ")"
 }
@@ -116,6 +116,6 @@ func occupied(group int) bool { return syscall.Kill(-group, 0) != syscall.ESRCH 
 
 // unkillableWarning tells of processes that go on without the lock.
 func unkillableWarning(names string) string {
-	return "STILL RUNNING WITHOUT THE LOCK: " + names + ": this user may not kill it, or it waits for a disk. " +
-		"End it by hand; and where the command changes its user, run redlock as that user: sudo redlock run …, not redlock run … sudo"
+	return "STILL RUNNING WITHOUT THE LOCK: " + names + ": this user may not kill it, or it is blocked on disk I/O. " +
+		"Kill it by hand. If the command switches to another user, run redlock as that user: sudo redlock run …, not redlock run … sudo"
 }
