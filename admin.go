@@ -446,7 +446,7 @@ func (l *Locker) Break(ctx context.Context, name, token string) error {
 		return err
 	}
 	if token == "" || len(token) > maxName {
-		return &ConfigError{"token", "", "must be the holder's; Inspect shows it"}
+		return &ConfigError{"token", "", "must be the holder's token, which Inspect shows"}
 	}
 	if err := l.nodes.RequireInForce(ctx, name, l.settings.lock.bucket); err != nil {
 		return err

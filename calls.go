@@ -86,13 +86,13 @@ var optionTable = [...]struct {
 func whyRefused(option optionSet) string {
 	switch option {
 	case optFencing:
-		return "readers have no order among each other"
+		return "readers hold the lock together, so their tokens would have no order"
 	case optFair:
-		return "readers and multi-locks wait in the order of their processes anyway, and in no stricter one"
+		return "readers and multi-locks are queued per process, not per caller"
 	case optReentry:
 		return "a reader can use the lease of the outer call (FromContext)"
 	}
-	return "it is about the last holder of one lock that is acquired alone"
+	return "it depends on the previous holder of a single exclusive lock"
 }
 
 type uses = [callKinds]optionUse
@@ -133,7 +133,7 @@ func (l *Locker) fitOptions(kind callKind, opts, origin *lockSettings) error {
 		case use == refused, use == skipped && given:
 			return &ConfigError{row.what, "", fmt.Sprintf("is not for %s, since %s; leave %s out, or use Acquire", callNames[kind], whyRefused(row.bit), row.option)}
 		case use == carried && given && !row.field.equal(opts, &l.settings.lock):
-			return &ConfigError{row.what, "", fmt.Sprintf("comes with the lock, and %s cannot change it; leave it out, or give %s to the outer call, which acquired the lock", callNames[kind], row.option)}
+			return &ConfigError{row.what, "", fmt.Sprintf("was set when the lock was acquired, and %s cannot change it; leave it out, or give %s to the outer call, which acquired the lock", callNames[kind], row.option)}
 		case given:
 			l.log.Warn(row.what+callNames[kind], "redlock: an option has no effect on this call; leave it out", "option", row.option, "call", callNames[kind])
 		}

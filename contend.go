@@ -229,7 +229,7 @@ func (r *request) explainPoll(ctx context.Context, report *waiters.Report) (q *Q
 		q.RetryAfter = s.UntilOneFree(q.Need)
 	}
 	if endless := s.Endless(); endless != nil && r.opts.wait > 0 {
-		l.log.Warn(r.name, "redlock: something that is no lease stands in the way", "name", r.name, "error", endless)
+		l.log.Warn(r.name, "redlock: the lock is blocked by a key that never expires", "name", r.name, "error", endless)
 	}
 	return q, r.describe(ctx, s, q)
 }
@@ -259,7 +259,7 @@ func (r *request) quarantined(ctx context.Context, q *QuorumError) {
 			return
 		}
 	}
-	r.l.log.Warn("quarantine", "redlock: no quorum while nodes are in quarantine; it ends by itself", "name", r.name, "for", q.RetryAfter.Round(100*time.Millisecond))
+	r.l.log.Warn("quarantine", "redlock: no quorum while nodes are in quarantine; the quarantine ends by itself", "name", r.name, "for", q.RetryAfter.Round(100*time.Millisecond))
 }
 
 // retell brings the quarantines in a verdict up to date: whether their time runs by now, and

@@ -148,7 +148,7 @@ func (e *LostError) Error() string {
 	var b strings.Builder
 	why := e.Reason.String()
 	if e.Reason == LostTaken {
-		why += ": the nodes have it no more, since they restarted, or its key was deleted or evicted"
+		why += ": the nodes no longer have its key: they restarted, or the key was deleted or evicted"
 	}
 	fmt.Fprintf(&b, "redlock: lease of %q lost (%s); it was valid until %s", strings.Join(e.Names, ", "), why, e.Until.Format(time.RFC3339Nano))
 	writeNodes(&b, e.Nodes)
@@ -218,7 +218,7 @@ type QueueFullError struct {
 
 func (e *QueueFullError) Error() string {
 	return fmt.Sprintf("redlock: the queue for %q is full (%d places, on %d of %d nodes); "+
-		"try again later, or ask without WithFair", e.Name, e.Places, e.Full, e.N)
+		"try again later, or acquire it without WithFair", e.Name, e.Places, e.Full, e.N)
 }
 
 // Is reports whether target is [ErrQueueFull].

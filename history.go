@@ -138,7 +138,7 @@ func (le *Lease) markOutcome(ctx context.Context, fnErr, lost error) {
 	case le.job.Record().Outcome != marker.Failed:
 		if err := le.MarkDone(ctx); err != nil {
 			name := le.owner.state.Name
-			le.owner.l.log.Warn(name+" run", "redlock: a job is done, and too few nodes know, so it may be run again", "name", name, "error", err)
+			le.owner.l.log.Warn(name+" run", "redlock: a job succeeded, but too few nodes recorded that, so it may run again", "name", name, "error", err)
 		}
 	}
 }

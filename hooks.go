@@ -186,7 +186,7 @@ func (l *Locker) noted(v *node.Voter, n node.Event) {
 		return
 	}
 	if n.Replaceable {
-		what, do := "redlock: a master has replicas, or was one, and nobody said what happens when one is promoted", node.DeclareAdvice
+		what, do := "redlock: a master has replicas, or was a replica, but is listed as a plain server, so a failover is not safe", node.DeclareAdvice
 		if v.Config().IsGroup() {
 			what, do = "redlock: an old master of this group, cut off from its replicas, may go on granting", node.MinReplicasAdvice
 		}

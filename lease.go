@@ -48,7 +48,7 @@ type Fence uint64
 // Value implements [driver.Valuer]: database/sql takes a fencing token as an int64.
 func (f Fence) Value() (driver.Value, error) {
 	if f >= 1<<53 {
-		return nil, &ConfigError{"fence", strconv.FormatUint(uint64(f), 10), "must be below 2^53; take the one that Lease.Fence gives"}
+		return nil, &ConfigError{"fence", strconv.FormatUint(uint64(f), 10), "must be below 2^53; use the token that Lease.Fence returns"}
 	}
 	return int64(f), nil
 }

@@ -69,7 +69,7 @@ func (r *request) apart(name string) error {
 		first, other := v.ForKey(r.l.settings.prefix+r.names[0]), v.ForKey(r.l.settings.prefix+name)
 		if first != other {
 			return &ConfigError{"names", fmt.Sprintf("%q in %s and %q in %s", r.names[0], first.Config().Name, name, other.Config().Name),
-				"lie in different buckets of the Redis Cluster; give WithBucket to every call that locks them, or lock them one by one"}
+				"are in different buckets of the Redis Cluster; give WithBucket to every call that locks them, or lock them one by one"}
 		}
 	}
 	return nil
@@ -131,6 +131,6 @@ func (r *request) sharedIn() error {
 	case !r.outer.owner.state.Shared:
 		return nil
 	}
-	return &ConfigError{"name", fmt.Sprintf("%q", r.name), "is held shared by the lease in this context, so a writer would wait for itself; " +
-		"release that lease first, or acquire the name to write from the start"}
+	return &ConfigError{"name", fmt.Sprintf("%q", r.name), "is read-locked by the lease in this context, so a writer would wait for itself; " +
+		"release that lease first, or acquire the write lock from the start"}
 }

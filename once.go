@@ -34,7 +34,7 @@ func WithOncePer(period time.Duration) LockOption {
 	return lockOption(func(s *lockSettings) {
 		s.period, s.given = clock.CeilMillis(period), s.given|optPeriod
 		if period < time.Second || period > marker.Longest {
-			s.err = errors.Join(s.err, &ConfigError{"period", period.String(), "must be from 1s to " + marker.Longest.String() + "; leave WithOncePer out for a lock alone"})
+			s.err = errors.Join(s.err, &ConfigError{"period", period.String(), "must be from 1s to " + marker.Longest.String() + "; leave WithOncePer out for a plain lock"})
 		}
 	})
 }

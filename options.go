@@ -284,7 +284,7 @@ func (s *settings) complete() error {
 	}
 	s.lock.given = 0
 	if s.list < 0 || s.list > 1_000_000 {
-		bad("list version", strconv.Itoa(s.list), "must be from 0 to 1000000; each Reconfigure takes the next one")
+		bad("list version", strconv.Itoa(s.list), "must be from 0 to 1000000; each Reconfigure needs a higher version")
 	}
 	if s.nodeTimeout == 0 {
 		s.nodeTimeout = max(5*time.Millisecond, min(usualNodeTimeout, s.lock.ttl/10))
@@ -332,18 +332,18 @@ func (opts *lockSettings) check(s *settings) error {
 		return &ConfigError{"TTL", opts.ttl.String(), "must be at least " + seal.MinTTL.String()}
 	case opts.ttl > s.maxTTL && opts.byValue == nil:
 		return &ConfigError{"TTL", opts.ttl.String(), "must be at most the max TTL, " + s.maxTTL.String() +
-			"; take a shorter one, which is renewed for as long as the lease is held, or change the deployment's: " +
-			"WithMaxTTL (--max-ttl) on every client alike, and Reseal (redlock init --replace)"}
+			"; use a shorter TTL (a lease is renewed for as long as it is held), or raise the deployment's max TTL: " +
+			"WithMaxTTL (--max-ttl) on every client, and Reseal (redlock init --replace)"}
 	case s.drift.of(opts.ttl) >= opts.ttl:
-		return &ConfigError{"TTL", opts.ttl.String(), "is eaten up by the drift of " + s.drift.of(opts.ttl).String()}
+		return &ConfigError{"TTL", opts.ttl.String(), "must be longer than the allowance for clock drift, " + s.drift.of(opts.ttl).String()}
 	case opts.wait < 0:
-		return &ConfigError{"wait", opts.wait.String(), "must be 0 (one round), above it, or Forever"}
+		return &ConfigError{"wait", opts.wait.String(), "must be 0 (do not wait), positive, or Forever"}
 	case opts.backoff == nil:
 		return &ConfigError{"backoff", "nil", "give a function, FullJitter with both times above zero, or leave the option out"}
 	case opts.minHold < 0 || opts.minHold > opts.ttl:
 		return &ConfigError{"min hold", opts.minHold.String(), "must be from 0 to the TTL, " + opts.ttl.String()}
 	case opts.rerun && !opts.isJob():
-		return &ConfigError{"rerun", "", "is about the runs of a job; give WithOncePer, WithTick or WithSchedule, too"}
+		return &ConfigError{"rerun", "", "applies only to a job; give WithOncePer, WithTick or WithSchedule, too"}
 	case len(opts.bucket) > maxName || !printable(opts.bucket):
 		return &ConfigError{"bucket", "", fmt.Sprintf("must be at most %d bytes of UTF-8 without control characters", maxName)}
 	case len(opts.label) > 512 || !printable(opts.label):

@@ -252,7 +252,7 @@ func (o *owner) abandon() {
 	}
 	o.mu.Unlock()
 	if held {
-		o.l.log.Warn("abandoned", "redlock: a lease became unreachable without Release; it is not renewed any more and ends with its TTL",
+		o.l.log.Warn("abandoned", "redlock: a lease became unreachable without Release; it is no longer renewed, and expires with its TTL",
 			"name", o.state.Name)
 	}
 }

@@ -150,8 +150,8 @@ func (e *QuorumError) Unwrap() error {
 
 // Why a quorum that granted the lock gave no lease.
 var (
-	errLate    = errors.New("the majority came after the validity had ended; the nodes are too slow for this TTL")
-	errNoFence = errors.New("the fence could not be written to a majority in time; the name was given back")
+	errLate    = errors.New("the quorum was reached after the validity had ended; the nodes are too slow for this TTL")
+	errNoFence = errors.New("the fencing token could not be written to a quorum in time, so the lock was released")
 )
 
 // roundError returns the error of an acquire round that gave no lease, and nil for a round that is undecided.
@@ -167,7 +167,7 @@ func (o *owner) roundError(late error) error {
 		return misfit
 	case s.Round.Verdict == vote.BadConfig:
 		return &diag.ConfigOfNodes{
-			Conf:  diag.Wrong("nodes", fmt.Sprintf("%d of %d", s.Round.Misconfigured, len(s.Nodes)), "are set up so that no majority can vote"),
+			Conf:  diag.Wrong("nodes", fmt.Sprintf("%d of %d", s.Round.Misconfigured, len(s.Nodes)), "are misconfigured, so no quorum can vote"),
 			Nodes: o.nodeErrors("acquire"),
 		}
 	}

@@ -253,7 +253,7 @@ func envNodes(vars config.Variables) ([]Node, error) {
 		return nil, &ConfigError{"variables", "", err.Error()}
 	}
 	if len(urls) == 0 {
-		rule := "names no nodes; name one Redis, as in localhost:6379, or three, of which any one may fail: redis1:6379,redis2:6379,redis3:6379"
+		rule := "lists no nodes; give one Redis server, as in localhost:6379, or three, of which any one may fail: redis1:6379,redis2:6379,redis3:6379"
 		if vars[config.Kept] != "" {
 			rule += "; " + config.WhyKept
 		}
@@ -310,7 +310,7 @@ func envOption(setting, text string) (Option, error) {
 	case "list-version":
 		n, err := strconv.Atoi(text)
 		if err != nil {
-			return nil, fmt.Errorf("%q is no whole number", text)
+			return nil, fmt.Errorf("%q is not a whole number", text)
 		}
 		return WithListVersion(n), nil
 	case "best-effort":

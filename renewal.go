@@ -150,7 +150,7 @@ func (o *owner) extendDecided(outcome protocol.ExtendOutcome) (n effects) {
 
 // Why a node did not keep a lease alive, if it has reported no error.
 var (
-	errUnanswered = errors.New("it had not answered the renewal when the lease ended")
+	errUnanswered = errors.New("it had not answered the renewal when the lease expired")
 	errTooLate    = errors.New("its answer to the renewal came too late")
 )
 

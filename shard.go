@@ -165,7 +165,7 @@ func (s *Sharded) groupOf(names []string) (*Locker, error) {
 	for _, name := range names[1:] {
 		if other := s.home(name); other != home {
 			return nil, &ConfigError{"names", fmt.Sprintf("%q in group %d and %q in group %d", names[0], home, name, other),
-				"lie in different groups, and a lease lies in one: lock them in the group of something they share (Group), always, or one by one"}
+				"are in different groups, and a lease cannot span groups; lock them one by one, or always through the same group (Sharded.Group)"}
 		}
 	}
 	return s.groups[home], nil
@@ -382,7 +382,7 @@ func listAll[T Status | JobStatus](s *Sharded, list func(*Locker) ([]T, error), 
 func (s *Sharded) Check(ctx context.Context) []NodeReport {
 	if s.err != nil {
 		r := NodeReport{}
-		r.add(Problem, s.err.Error(), "mend the arguments of Shard")
+		r.add(Problem, s.err.Error(), "fix the arguments of Shard")
 		return []NodeReport{r}
 	}
 	each := make([][]NodeReport, len(s.groups))

@@ -49,11 +49,11 @@ type TicketError struct {
 }
 
 func (e *TicketError) Error() string {
-	why := "its time is up, too many nodes have restarted or failed over since, a Redeem of it was cut short, or it is of other nodes"
+	why := "it has expired, too many nodes have restarted or failed over, a Redeem of it was interrupted, or it was issued on other nodes"
 	if e.Used {
-		why = "somebody redeemed it before, or ended it with Break"
+		why = "it was already redeemed, or was cancelled with Break"
 	}
-	return fmt.Sprintf("redlock: the ticket for %q is over: %s; acquire the name instead, or get a new ticket from its holder", e.Name, why)
+	return fmt.Sprintf("redlock: the ticket for %q is no longer valid: %s; acquire the lock instead, or get a new ticket from its holder", e.Name, why)
 }
 
 // Is reports whether target is [ErrTicket].
@@ -86,7 +86,7 @@ const longestTicket = 24 * time.Hour
 //     whose run ends in this process.
 func (le *Lease) Ticket(ctx context.Context, stands time.Duration) (string, error) {
 	if stands <= 0 || stands > longestTicket {
-		return "", &ConfigError{"ticket", stands.String(), "must stand for more than 0 and at most " + longestTicket.String()}
+		return "", &ConfigError{"ticket", stands.String(), "must be valid for more than 0 and at most " + longestTicket.String()}
 	}
 	done, err := le.beginGiving(ctx)
 	if err != nil {
@@ -212,7 +212,7 @@ func (le *Lease) givable(do func()) error {
 	case le.gone():
 		err = ErrReleased
 	case o.state.Several != nil || o.state.Shared || o.handles.open() > 1:
-		err = &ConfigError{"ticket", "", "is for one name that is held alone, without nested leases; release those first, or let the other side acquire the names"}
+		err = &ConfigError{"ticket", "", "needs a single exclusive lock without nested leases; release nested leases first, or let the other process acquire the locks itself"}
 	case le.job != nil && le.rerun:
 		err = &ConfigError{"ticket", "", "would end the run, and another host would repeat it; leave WithRerun out"}
 	default:
@@ -250,7 +250,7 @@ func (l *Locker) Redeem(ctx context.Context, ticket string, opts ...LockOption) 
 		return nil, err
 	}
 	if here := l.namespace(); t.Namespace != here {
-		return nil, &ConfigError{"ticket", "", fmt.Sprintf("is of a Locker with %s, and this one has %s; redeem it where both are alike", t.Namespace, here)}
+		return nil, &ConfigError{"ticket", "", fmt.Sprintf("was issued by a Locker with %s, and this one has %s; redeem it with a Locker that has the same settings", t.Namespace, here)}
 	}
 	r := &request{l: l, name: t.Name, opts: l.settings.lock, ticket: t}
 	if err := r.applyOptions(ctx, opts); err != nil {
@@ -308,7 +308,7 @@ func (r *request) redeem(ctx context.Context) (*Lease, error) {
 	}
 }
 
-var errFewHaveIt = errors.New("too few of those that answered have the ticket ready: others are away, or somebody else is redeeming it; try again")
+var errFewHaveIt = errors.New("too few of the nodes that answered have the ticket: other nodes are unreachable, or another caller is redeeming it; try again")
 
 // takeTicket is one attempt of a Redeem. Close waits for it, so that the ticket is spent or put back.
 func (r *request) takeTicket(ctx context.Context, record *marker.Ticket) (*Lease, error) {

@@ -177,7 +177,7 @@ func TestFenceWriteBackFails(t *testing.T) {
 		}
 		_, err := l.TryAcquire(t.Context(), "x")
 		require.ErrorIs(t, err, redlock.ErrNoQuorum)
-		require.ErrorContains(t, err, "the fence could not be written to a majority")
+		require.ErrorContains(t, err, "the fencing token could not be written to a quorum")
 		require.ErrorContains(t, err, "OOM")
 		synctest.Wait()
 		for _, n := range mems {

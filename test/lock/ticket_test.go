@@ -164,7 +164,7 @@ func TestTicketRefusals(t *testing.T) {
 	require.NoError(t, err)
 	for _, stands := range []time.Duration{0, -1, 25 * time.Hour} {
 		_, err = lease.Ticket(t.Context(), stands)
-		refused(err, "must stand")
+		refused(err, "must be valid")
 	}
 	inner, err := taker.Acquire(lease.Context(), "x", redlock.WithReentry())
 	require.NoError(t, err)
@@ -173,7 +173,7 @@ func TestTicketRefusals(t *testing.T) {
 	both, err := giver.AcquireAll(t.Context(), []string{"y", "z"})
 	require.NoError(t, err)
 	_, err = both.Ticket(t.Context(), time.Minute)
-	refused(err, "one name")
+	refused(err, "a single exclusive lock")
 	again, err := giver.Acquire(t.Context(), "job", redlock.WithOncePer(time.Hour), redlock.WithRerun())
 	require.NoError(t, err)
 	_, err = again.Ticket(t.Context(), time.Minute)

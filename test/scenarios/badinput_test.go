@@ -83,7 +83,7 @@ func TestBadInput_Options(t *testing.T) {
 		"a node timeout too long":   {redlock.WithNodeTimeout(time.Hour), "node timeout"},
 		"no drift at all":           {redlock.WithDrift(redlock.Drift{}), "drift"},
 		"a drift of NaN":            {redlock.WithDrift(redlock.Drift{Rate: math.NaN()}), "drift"},
-		"a drift that eats all":     {redlock.WithDrift(redlock.Drift{Fixed: time.Hour}), "eaten up"},
+		"a drift that eats all":     {redlock.WithDrift(redlock.Drift{Fixed: time.Hour}), "allowance for clock drift"},
 		"a drift below zero":        {redlock.WithDrift(redlock.Drift{Rate: -1}), "drift"},
 		"a wait below zero":         {redlock.WithWait(-1), "wait"},
 		"no back-off":               {redlock.WithBackoff(nil), "backoff"},

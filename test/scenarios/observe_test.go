@@ -257,7 +257,7 @@ func TestOBS04_WhatStandsInTheWay(t *testing.T) {
 		w.put("lock:y", "stuck", 0, 0, 1)
 		_, err := c.Acquire(t.Context(), "y", redlock.WithWait(time.Second))
 		require.ErrorIs(t, err, redlock.ErrHeld)
-		require.Contains(t, out.String(), "no lease stands in the way")
+		require.Contains(t, out.String(), "blocked by a key that never expires")
 		require.Contains(t, out.String(), "key lock:y has no TTL")
 	})
 }

@@ -330,7 +330,7 @@ func TestP05_DoReturns(t *testing.T) {
 			lost, ok := errors.AsType[*redlock.LostError](context.Cause(ctx))
 			require.True(t, ok)
 			require.Equal(t, redlock.LostTaken, lost.Reason)
-			require.ErrorContains(t, lost, "lost (taken: the nodes have it no more")
+			require.ErrorContains(t, lost, "lost (taken: the nodes no longer have its key")
 			return mine
 		})
 		require.ErrorIs(t, err, mine)

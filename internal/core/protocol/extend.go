@@ -23,11 +23,11 @@ const (
 
 // Why a node's answer to an extend does not count.
 var (
-	ErrUnbacked       = errors.New("it is in quarantine, and has no vote for this lease that still lasts; a renewal counts here again when the quarantine ends")
-	errReadded        = errors.New("the key was gone; it was set again and counts later")
+	ErrUnbacked       = errors.New("it is in quarantine, and no earlier vote of it for this lease is still valid; its renewals count again when the quarantine ends")
+	errReadded        = errors.New("the key was gone; it was set again, and counts in a later renewal")
 	errReaddedEarlier = errors.New("the key had been set again and does not count yet")
 	errOther          = errors.New("another holder has the key")
-	errBroken         = errors.New("the lease was freed with Break")
+	errBroken         = errors.New("the lock was released with Break")
 	errAbsent         = errors.New("the key is gone")
 	errStale          = errors.New("the extend reached the node too late, so it wrote nothing")
 )
