@@ -199,7 +199,7 @@ func TestCheckAndInit(t *testing.T) {
 	require.Empty(t, f.seal(t, 0), "check writes nothing")
 	r = call(t, f.env, "init")
 	require.Equal(t, 0, r.code)
-	require.Contains(t, r.err, "a node that forgot")
+	require.Contains(t, r.err, "it is not new but has lost its data")
 	require.Contains(t, call(t, f.env, "init").out, "some are in quarantine and do not vote yet")
 	require.Equal(t, 1, call(t, append(slices.Clone(f.env), "REDLOCK_MAX_TTL=2s"), "check").code)
 	require.Equal(t, 78, call(t, append(slices.Clone(f.env), "REDLOCK_MAX_TTL=2s"), "init").code)

@@ -23,7 +23,7 @@ func TestAWrongDurationIsNamedAsItWasTyped(t *testing.T) {
 	t.Parallel()
 	for want, flag := range map[string][]string{
 		`"-1" is negative`: {"-w", "-1"}, `"-.5h" is negative`: {"--max-hold", "-.5h"},
-		`"inf" is no duration`: {"-w", "inf"}, `expected duration value but got "-n"`: {"--wait", "-n"},
+		`"inf" is not a duration`: {"-w", "inf"}, `expected duration value but got "-n"`: {"--wait", "-n"},
 	} {
 		r := call(t, nil, "run", flag[0], flag[1], "job")
 		require.Equal(t, exitUsage, r.code, flag)

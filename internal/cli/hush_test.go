@@ -34,7 +34,7 @@ func TestHushKeepsOnlyOutagesBack(t *testing.T) {
 	log.Warn(outages[1])
 	log.Warn(outages[1])
 	require.Empty(t, out.String())
-	log.Warn("redlock: another client votes on other servers, so both may hold one name")
+	log.Warn("redlock: another client votes on other servers, so both may hold the same lock")
 	require.Contains(t, out.String(), "both may hold")
 	h.speak()
 	log.Warn(outages[0])

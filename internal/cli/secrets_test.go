@@ -29,7 +29,7 @@ func TestACommandIsToldWhatWasKeptFromIt(t *testing.T) {
 	inner := environment{"REDLOCK_PASSWORD": "x"}.forChild()
 	require.Equal(t, []string{"REDLOCK_KEPT=credentials"}, inner)
 	require.Equal(t, inner, newEnvironment(inner).forChild(), "also two further in")
-	const why = "the redlock around this one keeps passwords"
+	const why = "the outer redlock does not pass passwords"
 	require.Contains(t, call(t, inner, "check").err, why)
 	require.NotContains(t, call(t, nil, "check").err, why)
 	a := &app{env: newEnvironment(inner)}

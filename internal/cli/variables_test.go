@@ -51,10 +51,10 @@ func TestAVariableIsReadAsAFileSavesIt(t *testing.T) {
 func TestAWrongVariableIsNamed(t *testing.T) {
 	r := call(t, []string{"REDLOCK_TTL=10"}, "check")
 	require.Equal(t, exitUsage, r.code)
-	require.Contains(t, r.err, `REDLOCK_TTL: "10" is no duration`)
+	require.Contains(t, r.err, `REDLOCK_TTL: "10" is not a duration`)
 	require.NotContains(t, r.err, "--ttl:")
 	r = call(t, []string{"REDLOCK_TTL=5s"}, "--ttl", "10", "check")
-	require.Contains(t, r.err, `--ttl: "10" is no duration`)
+	require.Contains(t, r.err, `--ttl: "10" is not a duration`)
 }
 
 func TestAMisspeltVariableIsTold(t *testing.T) {

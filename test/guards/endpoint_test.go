@@ -68,7 +68,7 @@ func scenarioDroppedReplica(t *testing.T) (violation string) {
 		held, err := p.B.Acquire(t.Context(), "x")
 		require.NoError(t, err)
 		_, err = p.A.TryAcquire(t.Context(), "x")
-		require.ErrorContains(t, err, "a replica was not heard of")
+		require.ErrorContains(t, err, "a replica has been silent for")
 		p.Old.DropReplicas()
 		time.Sleep(10 * time.Second)
 		if second, err := p.A.TryAcquire(t.Context(), "x"); err == nil {

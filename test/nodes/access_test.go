@@ -322,7 +322,7 @@ func TestTLSWithClientCertificatesAndUnixSockets(t *testing.T) {
 	}, redlock.WithLabel("me"), redlock.WithFencing()))
 
 	for url, want := range map[string]string{
-		"rediss://" + s.tls + "?ca_file=" + a.file("ca"): "wants a certificate of the client; give cert_file and key_file",
+		"rediss://" + s.tls + "?ca_file=" + a.file("ca"): "requires a client certificate; give cert_file and key_file",
 		"rediss://" + s.tls + "?ca_file=" + a.file("ca") + "&cert_file=" + stranger.file("client") + "&key_file=" + stranger.file("client-key"): "does not trust the client's certificate",
 		"rediss://" + s.tls + "?ca_file=" + stranger.file("ca") + own:                                                                           "as ca_file",
 		"rediss://" + s.tls + "?ca_file=" + a.file("ca") + own + "&server_name=elsewhere":                                                       "as server_name",

@@ -380,7 +380,7 @@ func TestAChangeIsRefusedWhileATicketStands(t *testing.T) {
 				ticketFor(t, was, "short", time.Second)
 				_, err := c.change(t)
 				require.ErrorIs(t, err, redlock.ErrConfig)
-				require.ErrorContains(t, err, `tickets for 4 locks ("a:b", "broken", "redeemed" and 1 more): stand, the last until 2000-01-02T00:00:`)
+				require.ErrorContains(t, err, `tickets for 4 locks ("a:b", "broken", "redeemed" and 1 more): are valid, the last until 2000-01-02T00:00:`)
 
 				lease, err := was.Redeem(t.Context(), ticket)
 				require.NoError(t, err, "nothing was closed")

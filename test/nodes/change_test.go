@@ -98,7 +98,7 @@ func retireAnd(list string, then func(*fleet) error) func(*fleet) error {
 }
 
 var refusals = map[string]refusal{
-	"a second operator moves the list elsewhere": {moved("012", "345", 1), move("012", "678", 1), `"mem3,mem4,mem5", list version 1. Give no client`, move("345", "678", 2), "678", 2},
+	"a second operator moves the list elsewhere": {moved("012", "345", 1), move("012", "678", 1), `"mem3,mem4,mem5", list version 1. Do not give this command's list`, move("345", "678", 2), "678", 2},
 	"and takes the next version":                 {moved("012", "345", 1), move("012", "678", 2), "nothing to move", move("345", "678", 2), "678", 2},
 	"to a list that shares most nodes":           {moved("012", "345", 1), move("012", "346", 1), "finished change to other nodes", move("345", "346", 2), "346", 2},
 	"a list grows twice":                         {moved("012", "01234", 1), move("012", "01256", 1), "finished change to other nodes", move("01234", "01256", 2), "01256", 2},
@@ -107,10 +107,10 @@ var refusals = map[string]refusal{
 	},
 	"most nodes restart empty, and one from an old snapshot": {
 		func(t *testing.T, f *fleet) { backFromASnapshot(t, f); f.Forget("234") }, reseal("01234", 0),
-		"max TTL 1s, db 0, and mem1 has strict, N=5, max TTL 2s, db 0: if one is back from an old snapshot", unseal("1"), "01234", 0,
+		"max TTL 1s, db 0, and mem1 has strict, N=5, max TTL 2s, db 0: if one was restored from an old snapshot", unseal("1"), "01234", 0,
 	},
 	"a Reseal to other nodes takes that snapshot's settings": {
-		backFromASnapshot, func(f *fleet) error { return f.Reseal("01567", 0, longerMaxTTL) }, "only 2 of this command's nodes bear that seal", unseal("1"), "01234", 0,
+		backFromASnapshot, func(f *fleet) error { return f.Reseal("01567", 0, longerMaxTTL) }, "only 2 of this command's nodes have that seal", unseal("1"), "01234", 0,
 	},
 	"a move is repeated after the next one": {
 		func(t *testing.T, f *fleet) { moved("012", "345", 1)(t, f); moved("345", "678", 2)(t, f) }, move("012", "345", 1), "out of date", nil, "678", 2,
@@ -134,7 +134,7 @@ var refusals = map[string]refusal{
 			require.NoError(t, f.Undo("012", "345", 0))
 			moved("012", "345", 1)(t, f)
 		},
-		move("012", "678", 2), "If another change has overtaken it", retireAnd("678", move("345", "678", 2)), "678", 2,
+		move("012", "678", 2), "If a later change has superseded it", retireAnd("678", move("345", "678", 2)), "678", 2,
 	},
 	"a move is repeated after one of its nodes was retired": {
 		func(t *testing.T, f *fleet) { moved("012", "345", 1)(t, f); require.NoError(t, f.Retire("5")) }, move("012", "345", 1), "retired by hand", nil, "346", 1,
@@ -161,7 +161,7 @@ var refusals = map[string]refusal{
 	"an undo with a part of the old list":            {cutMove(locktest.Commit, "012345"), undo("01", "345", 0), "the same --from and --to", undo("012", "345", 0), "012", 0},
 	"an undo with a stranger in the old list":        {cutMove(locktest.Commit, "012345"), undo("016", "345", 0), "the same --from and --to", undo("012", "345", 0), "012", 0},
 	"a move with the lists swapped":                  {nil, move("345", "012", 1), "nothing to move", move("012", "345", 1), "345", 1},
-	"Reseal with another server in the place of one": {nil, reseal("013", 0), "replaces one that is shut down", move("012", "013", 1), "013", 1},
+	"Reseal with another server in the place of one": {nil, reseal("013", 0), "replaces one that is permanently shut down", move("012", "013", 1), "013", 1},
 	"most of the old list dies during a move": {
 		func(t *testing.T, f *fleet) { cutMove(locktest.Commit, "0")(t, f); f.Mems[1].Kill(); f.Mems[2].Kill() }, reseal("345", 0), "counts as empty without the key",
 		retireAnd("0", func(f *fleet) error { return errors.Join(unseal("345")(f), f.Reseal("345", 0)) }), "345", 0,
@@ -198,7 +198,7 @@ var refusals = map[string]refusal{
 	},
 	"an undo to nodes that were retired": {
 		func(t *testing.T, f *fleet) { cutMove(locktest.Commit, "0")(t, f); require.NoError(t, f.Retire("01")) },
-		undo("012", "345", 0), "no going back", nil, "", 0,
+		undo("012", "345", 0), "cannot be undone", nil, "", 0,
 	},
 	"an undo after the new servers were emptied": {
 		func(t *testing.T, f *fleet) { moved("012", "345", 1)(t, f); f.Forget("345") }, undo("012", "345", 0), "has opened its list", nil, "345", 1,
@@ -244,7 +244,7 @@ var refusals = map[string]refusal{
 	},
 	"most of the old list is gone for good": {
 		func(_ *testing.T, f *fleet) { f.Mems[1].Kill(); f.Mems[2].Kill() },
-		func(f *fleet) error { return f.Move("012", "345", 1, f.Nodes("12")...) }, "begin anew", retireAnd("0", reseal("345", 0)), "345", 0,
+		func(f *fleet) error { return f.Move("012", "345", 1, f.Nodes("12")...) }, "start over", retireAnd("0", reseal("345", 0)), "345", 0,
 	},
 	"Reseal to one node":       {nil, reseal("0", 0), "reconfigure --from ALL --to FEWER", move("012", "0", 1), "0", 1},
 	"Reseal to a majority":     {nil, reseal("01", 0), "reconfigure --from ALL --to FEWER", move("012", "01", 1), "01", 1},

@@ -45,8 +45,8 @@ func TestCheckFindsClocks(t *testing.T) {
 		}
 		mems[1].StepClock(time.Minute)
 		r := l.Check(t.Context())
-		require.Contains(t, found(r[1], redlock.Warning), "its clock is 1m0s from this machine's -> let NTP discipline both")
-		require.Contains(t, found(r[0], redlock.Warning), "the nodes' clocks are 1m0s apart, and a node that is more than 753ms from the middle has no vote on fences")
+		require.Contains(t, found(r[1], redlock.Warning), "its clock is 1m0s from this machine's -> synchronize both clocks with NTP")
+		require.Contains(t, found(r[0], redlock.Warning), "the nodes' clocks are 1m0s apart, and a node that is more than 753ms from the median does not vote on fencing tokens")
 	})
 }
 
@@ -94,7 +94,7 @@ func TestCheckFindsWhatIsWrong(t *testing.T) {
 	require.Contains(t, found(r[0], redlock.Warning), "N = 4 is even")
 	require.Contains(t, found(r[1], redlock.Problem), "it is a replica, and a vote on it would be lost at the next sync -> list its master instead")
 	require.Contains(t, found(r[1], redlock.Info), "the same machine as "+servers[0].Addr())
-	require.Contains(t, found(r[2], redlock.Warning), "it may delete locks to make room (maxmemory-policy allkeys-lru)")
+	require.Contains(t, found(r[2], redlock.Warning), "it may evict locks (maxmemory-policy allkeys-lru)")
 	require.Contains(t, found(r[3], redlock.Problem), "WRONGPASS")
 	require.Contains(t, found(r[3], redlock.Problem), "-> give the node's user and password")
 	for _, one := range r {
@@ -355,7 +355,7 @@ func TestAdviceForAServerThatTakesNoWrites(t *testing.T) {
 		require.ErrorContains(t, err, c.do)
 		r := l.Check(t.Context())[0]
 		require.False(t, r.OK)
-		require.Contains(t, found(r, redlock.Problem), "it takes no locks now: "+c.says)
+		require.Contains(t, found(r, redlock.Problem), "it grants no locks now: "+c.says)
 		require.Contains(t, found(r, redlock.Problem), " -> "+c.do)
 		require.NoError(t, admin.ConfigSet(t.Context(), c.setting, c.good).Err())
 		require.True(t, l.Check(t.Context())[0].OK)
@@ -422,12 +422,12 @@ func TestAdviceForAnotherSeal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mems := locktest.MemNodes(5)
 		was := locktest.OverList(t, locktest.ListOf(mems, oldList), 0)
-		require.Contains(t, found(was.Check(t.Context())[0], redlock.Problem), "redlock init, if no node of the list was ever used; else run redlock check --seal")
+		require.Contains(t, found(was.Check(t.Context())[0], redlock.Problem), "redlock init, if no node of the list was ever used; otherwise run redlock check --seal")
 		require.NoError(t, was.Init(t.Context()))
 		other := locktest.OverMem(t, mems[:1], redlock.WithKeyPrefix("other:"))
 		require.Contains(t, found(other.Check(t.Context())[0], redlock.Warning), `it is sealed for the prefix "lock:", and not for "other:"`)
 		more := locktest.OverMem(t, mems) // whose fourth and fifth are new
-		require.Contains(t, found(more.Check(t.Context())[4], redlock.Problem), "first see to the nodes that are sealed for another setting")
+		require.Contains(t, found(more.Check(t.Context())[4], redlock.Problem), "first fix the nodes that are sealed for another setting")
 		now := locktest.OverList(t, locktest.ListOf(mems, newList), 1)
 		require.NoError(t, now.Reconfigure(t.Context(), locktest.ListOf(mems, oldList)))
 		all := ""

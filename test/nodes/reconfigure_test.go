@@ -135,7 +135,7 @@ func TestReconfigureRefuses(t *testing.T) {
 		from := locktest.ListOf(mems, oldList)
 		require.ErrorContains(t, locktest.OverList(t, locktest.ListOf(mems, newList), 4).Reconfigure(t.Context(), from), "nothing to move")
 		require.NoError(t, was.Init(t.Context()))
-		require.ErrorContains(t, locktest.OverList(t, locktest.ListOf(mems, newList), 3).Reconfigure(t.Context(), from), "take 4")
+		require.ErrorContains(t, locktest.OverList(t, locktest.ListOf(mems, newList), 3).Reconfigure(t.Context(), from), "use 4")
 		require.NoError(t, locktest.OverList(t, locktest.ListOf(mems, []int{5}), 0).Init(t.Context()))
 		err := locktest.OverList(t, locktest.ListOf(mems, []int{3, 4, 5}), 4).Reconfigure(t.Context(), from)
 		require.ErrorIs(t, err, redlock.ErrConfig, "a node of somebody else")

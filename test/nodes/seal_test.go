@@ -99,7 +99,7 @@ func TestSealWaits(t *testing.T) {
 	loading, full := errors.New("LOADING Redis is loading the dataset in memory"), errors.New("OOM command not allowed")
 	for says, c := range map[string]struct{ begin, end func(*memnode.Node) }{
 		"refused":                           {(*memnode.Node).Kill, (*memnode.Node).Start},
-		"(wait: the server is reading its ": {func(m *memnode.Node) { m.RefuseAll(loading) }, func(m *memnode.Node) { m.RefuseAll(nil) }},
+		"(wait: the server is loading its ": {func(m *memnode.Node) { m.RefuseAll(loading) }, func(m *memnode.Node) { m.RefuseAll(nil) }},
 		"(raise maxmemory":                  {func(m *memnode.Node) { m.Refuse(backend.Seal, full) }, func(m *memnode.Node) { m.Refuse(backend.Seal, nil) }},
 	} {
 		t.Run(says, func(t *testing.T) {

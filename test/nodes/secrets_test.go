@@ -104,7 +104,7 @@ func TestAdviceForACertificateWithoutNames(t *testing.T) {
 		return found(locktest.OverRealGroup(t, []redlock.Node{n}, redlock.WithNodeTimeout(longEnough)).Check(t.Context())[0], redlock.Problem)
 	}
 	for _, name := range []string{"", "&server_name=server", "&server_name=other"} {
-		require.Contains(t, check(name), "-> issue the server's certificate anew with its host as subjectAltName", name)
+		require.Contains(t, check(name), "-> reissue the server's certificate with its host as subjectAltName", name)
 	}
 	require.NotContains(t, check("&skip_verify=true"), "certificate")
 	a.sign("server", &x509.Certificate{DNSNames: []string{"server"}})

@@ -380,7 +380,7 @@ func TestSYS02_SentinelFailover(t *testing.T) {
 // Where a vote's master cannot be found out, Check says who said what, and what to do.
 func TestALookUpSaysWhatToDo(t *testing.T) {
 	for _, c := range []struct{ sentinels, says string }{
-		{"one is left", "1 of its 3 sentinels answered, and a master needs the word of 2 (10.0.0.2:6379, 10.0.0.3:6379: connection refused) -> start the others"},
+		{"one is left", "1 of its 3 sentinels answered, and 2 must agree on the master (10.0.0.2:6379, 10.0.0.3:6379: connection refused) -> start the others"},
 		{"two that differ", "they name different masters: 10.0.0.1:6379, 10.0.0.2:6379 -> wait"},
 	} {
 		synctest.Test(t, func(t *testing.T) {

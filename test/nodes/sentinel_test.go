@@ -98,7 +98,7 @@ func TestSentinelTroubleIsTold(t *testing.T) {
 	}
 	err := try(redis.FailoverOptions{MasterName: "other"})
 	require.ErrorIs(t, err, redlock.ErrConfig)
-	require.ErrorContains(t, err, "SENTINEL MASTERS lists the names")
+	require.ErrorContains(t, err, "SENTINEL MASTERS lists there")
 
 	everywhere := func(rule string) {
 		for _, addr := range g.Addrs() {
@@ -117,7 +117,7 @@ func TestSentinelTroubleIsTold(t *testing.T) {
 
 	err = try(redis.FailoverOptions{SentinelAddrs: []string{g.Master.Addr()}})
 	require.ErrorIs(t, err, redlock.ErrConfig)
-	require.ErrorContains(t, err, "this is no sentinel")
+	require.ErrorContains(t, err, "this is not a sentinel")
 
 	g.Sentinels[0].Stop()
 	require.ErrorIs(t, try(redis.FailoverOptions{}), redlock.ErrQuarantined, "one that is silent is no trouble")
@@ -181,7 +181,7 @@ func TestParseSentinel(t *testing.T) {
 		"redis+sentinel://h1/main,127.0.0.1:7001":                          "comma in the master",
 		"redis+sentinel:///main":                                           "no host",
 		"redis+sentinel://h1,h1:26379/main":                                "twice",
-		"redis+sentinel://h1/main?secret=1":                                "not known",
+		"redis+sentinel://h1/main?secret=1":                                "unknown parameter",
 		"redis+sentinel://h1/main?db=secret":                               "database",
 		"rediss+sentinel://h1/m?sentinel_tls=secret":                       "true or false",
 		"redis+sentinel://u:secret@h1:70000/main":                          "port",

@@ -89,7 +89,7 @@ func TestACQ04_AnEvenNumberIsAFinding(t *testing.T) {
 		found := false
 		for _, r := range w.client().Check(t.Context()) {
 			for _, f := range r.Findings {
-				found = found || f.Severity == redlock.Warning && f.What == "N = 4 is even: it survives no more losses than 3 would"
+				found = found || f.Severity == redlock.Warning && f.What == "N = 4 is even: it tolerates no more node failures than 3 would"
 			}
 		}
 		require.True(t, found)

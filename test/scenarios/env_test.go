@@ -155,12 +155,12 @@ func TestBadInput_Variables(t *testing.T) {
 	}{
 		"none":                {nil, []string{"REDLOCK_NODES", "redis1:6379"}},
 		"only commas":         {map[string]string{"REDLOCK_NODES": ",,"}, []string{"REDLOCK_NODES"}},
-		"kept by redlock run": {map[string]string{"REDLOCK_KEPT": "credentials"}, []string{"REDLOCK_NODES", "the redlock around this one keeps passwords"}},
+		"kept by redlock run": {map[string]string{"REDLOCK_KEPT": "credentials"}, []string{"REDLOCK_NODES", "the outer redlock does not pass passwords"}},
 		"an address":          {map[string]string{"REDLOCK_NODES": "redis://u:S3CRET@h:x"}, []string{"REDLOCK_NODES"}},
 		"no UTF-8":            {map[string]string{"REDLOCK_NODES": "redis://u:S3CRET\xff@h"}, []string{"REDLOCK_NODES", "UTF-8"}},
 		"a file":              {map[string]string{"REDLOCK_NODES": "h", "REDLOCK_PASSWORD_FILE": "/no/such"}, []string{"REDLOCK_PASSWORD_FILE", "cannot be read"}},
 		"several at once": {map[string]string{"REDLOCK_TTL": "10", "REDLOCK_LIST_VERSION": "one", "REDLOCK_BEST_EFFORT": "maybe"},
-			[]string{"REDLOCK_NODES", `REDLOCK_TTL: "10" is no duration`, `REDLOCK_LIST_VERSION: "one"`, `REDLOCK_BEST_EFFORT: "maybe"`}},
+			[]string{"REDLOCK_NODES", `REDLOCK_TTL: "10" is not a duration`, `REDLOCK_LIST_VERSION: "one"`, `REDLOCK_BEST_EFFORT: "maybe"`}},
 		"a prefix in quotes":  {map[string]string{"REDLOCK_NODES": "h", "REDLOCK_PREFIX": `"a:"`}, []string{"REDLOCK_PREFIX", "WithKeyPrefix"}},
 		"a TTL above the max": {map[string]string{"REDLOCK_NODES": "h", "REDLOCK_TTL": "1m"}, []string{"TTL"}},
 	} {

@@ -144,11 +144,11 @@ func TestSYS10_TheWrongKindOfServer(t *testing.T) {
 	}{
 		"a sentinel as a node":       {asMaster(group.Addrs()[0]), "is a Sentinel, not a Redis master"},
 		"a member as a node":         {asMaster(member), "member of a Redis Cluster"},
-		"a node as a sentinel":       {asSentinel(plain), "this is no sentinel"},
-		"a member as a sentinel":     {asSentinel(member), "this is no sentinel"},
-		"a node as a Cluster":        {asCluster(plain), "no member of a Redis Cluster"},
-		"a group's master as one":    {asCluster(group.Master.Addr()), "no member of a Redis Cluster"},
-		"a sentinel as a Cluster":    {asCluster(group.Addrs()[0]), "as a sentinel has none"},
+		"a node as a sentinel":       {asSentinel(plain), "this is not a sentinel"},
+		"a member as a sentinel":     {asSentinel(member), "this is not a sentinel"},
+		"a node as a Cluster":        {asCluster(plain), "not a member of a Redis Cluster"},
+		"a group's master as one":    {asCluster(group.Master.Addr()), "not a member of a Redis Cluster"},
+		"a sentinel as a Cluster":    {asCluster(group.Addrs()[0]), "it may be a sentinel"},
 		"a sentinel, through Client": {redlock.Client(ownClient(t, group.Addrs()[0])), "is a Sentinel, not a Redis master"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -207,7 +207,7 @@ func TestERR04_WhatTheSentinelsSay(t *testing.T) {
 	unknown := tryOnce(t.Context(), t, node("other", ""))
 	require.ErrorIs(t, unknown, redlock.ErrConfig)
 	require.ErrorContains(t, unknown, "other")
-	require.ErrorContains(t, unknown, "SENTINEL MASTERS lists the names")
+	require.ErrorContains(t, unknown, "SENTINEL MASTERS lists there")
 
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()

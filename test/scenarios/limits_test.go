@@ -16,8 +16,8 @@ func TestBestEffortCheckPromisesNoQuarantine(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, n := redlocktest.NewLocker(t, 1, redlock.WithBestEffort())
 		n.At(0).SetMaxMemory(1<<20, "volatile-lru")
-		require.NotContains(t, fmt.Sprint(l.Check(t.Context())), "abstains")
-		require.Contains(t, fmt.Sprint(l.Check(t.Context())), "two may then hold one name")
+		require.NotContains(t, fmt.Sprint(l.Check(t.Context())), "does not vote for")
+		require.Contains(t, fmt.Sprint(l.Check(t.Context())), "two clients may then hold the same lock")
 	})
 }
 

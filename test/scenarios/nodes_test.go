@@ -58,7 +58,7 @@ func TestNODE02_AMinorityInTroubleIsNoEvent(t *testing.T) {
 			busy(t, s)
 			return s.Addr()
 		}, "SCRIPT KILL or FUNCTION KILL"},
-		"loading": {func(t *testing.T, s *realServer) string { t.Helper(); loading(t, s); return s.Addr() }, "in memory wait: the server is reading its data"},
+		"loading": {func(t *testing.T, s *realServer) string { t.Helper(); loading(t, s); return s.Addr() }, "in memory wait: the server is loading its data"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			servers, l := overReal3With(t, "--save", "3600 1")

@@ -119,7 +119,7 @@ func (mv *move) plan(k *kind, r *record) (writes []write, isOpen bool, err error
 // being refused, and holders that release, change one.
 const mostConflicts = 20
 
-var errChanging = errors.New("keeps changing while the nodes are closed; stop the clients that ask for it")
+var errChanging = errors.New("keeps changing while the nodes are closed; stop the clients that request this lock")
 
 // copyAll gives the new list all records of a kind.
 func (mv *move) copyAll(ctx context.Context, k *kind) error {

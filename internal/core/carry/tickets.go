@@ -83,8 +83,8 @@ func ticketsError(standing map[string]time.Duration, now time.Time) error {
 	until := fmt.Sprintf("until %s (%v from now)", now.Add(left).UTC().Format(time.RFC3339), left)
 	const ways = "with the old settings, or end %s there (Break, redlock break), or wait until then; then repeat"
 	if len(names) == 1 {
-		return diag.Wrong("a ticket for the lock", list, "stands "+until+", and nobody could redeem it after the change; redeem it "+fmt.Sprintf(ways, "it"))
+		return diag.Wrong("a ticket for the lock", list, "is valid "+until+", and nobody could redeem it after the change; redeem it "+fmt.Sprintf(ways, "it"))
 	}
 	return diag.Wrong(fmt.Sprintf("tickets for %d locks", len(names)), "("+list+")",
-		"stand, the last "+until+", and nobody could redeem them after the change; redeem them "+fmt.Sprintf(ways, "them"))
+		"are valid, the last "+until+", and nobody could redeem them after the change; redeem them "+fmt.Sprintf(ways, "them"))
 }

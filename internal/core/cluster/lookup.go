@@ -109,13 +109,13 @@ func (v *View) unsettled(nodes []diag.Server) error {
 	var text string
 	switch {
 	case len(v.said) == 0 && anyConfig(nodes): // a wrong password is no outage
-		return diag.Wrong("Cluster", "", "has no node that lets us in"+what+"; "+do)
+		return diag.Wrong("Cluster", "", "has no node that accepts this client"+what+"; "+do)
 	case len(v.said) == 0:
 		text = "no node of the Cluster answered" + what + "; " + cmp.Or(do, "start them, or correct the addresses")
 	case masters == 0:
 		text = "the Cluster has no slots yet" + what + "; join its nodes with redis-cli --cluster create, or give those of another Cluster"
 	default:
-		text = fmt.Sprintf("%d of the Cluster's %d masters answered, and whom they name as a slot's owner needs a majority%s; "+
+		text = fmt.Sprintf("%d of the Cluster's %d masters answered, and a majority is needed to confirm the owner of a slot%s; "+
 			"start the others, or let them announce addresses that clients reach (cluster-announce-ip)", said, masters, what)
 	}
 	return diag.LookUp{Text: text, Late: v.late}

@@ -56,7 +56,7 @@ func (v *View) Learn(addr, text string) error {
 		}
 	}
 	if known == 0 {
-		return fmt.Errorf("%s answered CLUSTER NODES in a shape that is not known", addr)
+		return fmt.Errorf("%s answered CLUSTER NODES in an unknown format", addr)
 	}
 	return nil
 }

@@ -60,7 +60,7 @@ var errNotURL = errors.New("is not an address; write host:port or redis://user:p
 	"with characters like / ? # % @ percent-encoded in the password, and an IPv6 address in brackets")
 
 // errLineEnd replaces errNotURL where the cause is likely a line end.
-var errLineEnd = errors.New("has a line end in it, as a password has that was pasted from a file; take it out, or write %0A if it belongs there")
+var errLineEnd = errors.New("has a line end in it, perhaps from a password that was pasted from a file; remove it, or write %0A if it belongs there")
 
 // splitScheme takes a bare address for redis://. "unix:/path", as a node's name
 // shows it, is also understood.
@@ -88,7 +88,7 @@ func parseServer(s string) (*redis.Options, error) {
 	case "unix":
 		return parseUnix(rest)
 	default:
-		return nil, errors.New("has a scheme that is not known; use redis://, rediss:// (TLS), unix://, redis+endpoint://, redis+sentinel:// or redis+cluster://")
+		return nil, errors.New("has an unknown scheme; use redis://, rediss:// (TLS), unix://, redis+endpoint://, redis+sentinel:// or redis+cluster://")
 	}
 	u, err := url.Parse("redis://" + rest)
 	if err != nil || u.Fragment != "" || u.Opaque != "" {
@@ -139,7 +139,7 @@ func parseUnix(rest string) (*redis.Options, error) {
 	opt.DB, err = databaseNumber(params["db"])
 	delete(params, "db")
 	if len(params) > 0 {
-		return nil, errors.New("has a parameter that is not known; a socket takes db=1 and password_file")
+		return nil, errors.New("has an unknown parameter; a socket takes db=1 and password_file")
 	}
 	return opt, err
 }
@@ -182,7 +182,7 @@ func CheckHost(host string) error {
 	}
 	for _, r := range host {
 		if !unicode.IsLetter(r) && !unicode.IsDigit(r) && !strings.ContainsRune("._-", r) {
-			return fmt.Errorf("has %q in the host's name, where letters, digits, dots and dashes may stand", r)
+			return fmt.Errorf("has %q in the host's name, where only letters, digits, dots and dashes are allowed", r)
 		}
 	}
 	return nil
@@ -212,7 +212,7 @@ func databaseNumber(s string) (int, error) {
 	}
 	n, err := strconv.ParseUint(s, 10, 31)
 	if err != nil {
-		return 0, errors.New("has a database that is not a number from 0 on")
+		return 0, errors.New("has a database that is not a non-negative number")
 	}
 	return int(n), nil
 }
@@ -221,7 +221,7 @@ func databaseNumber(s string) (int, error) {
 func parameters(u *url.URL) (map[string]string, error) {
 	query, err := url.ParseQuery(u.RawQuery)
 	if err != nil {
-		return nil, errors.New("has parameters that cannot be read; percent-encode what is special in them")
+		return nil, errors.New("has parameters that cannot be read; percent-encode their special characters")
 	}
 	params := make(map[string]string, len(query))
 	for name, values := range query {

@@ -17,7 +17,7 @@ func parseCluster(s string, secure bool) (*redis.ClusterOptions, int, error) {
 	}
 	opt := &redis.ClusterOptions{Addrs: list.addrs}
 	if db := strings.TrimPrefix(list.first.Path, "/"); db != "" && db != "0" {
-		return nil, 0, errors.New("has a database, and a Cluster has none but 0; leave it out")
+		return nil, 0, errors.New("has a database, and a Cluster has only database 0; leave it out")
 	}
 	opt.Username, opt.Password = credentials(list.first)
 	if opt.CredentialsProvider, err = passwordFile(list.params, opt.Username, &opt.Password); err != nil {
@@ -33,7 +33,7 @@ func parseCluster(s string, secure bool) (*redis.ClusterOptions, int, error) {
 			return nil, 0, err
 		}
 	case len(list.params) > 0:
-		return nil, 0, errors.New("has a parameter that is not known; a Cluster takes votes=3 and password_file, and with rediss+cluster:// those of TLS")
+		return nil, 0, errors.New("has an unknown parameter; a Cluster takes votes=3 and password_file, and with rediss+cluster:// those of TLS")
 	}
 	return opt, votes, nil
 }
@@ -51,7 +51,7 @@ func clusterVotes(params map[string]string) (int, error) {
 	}
 	n, err := strconv.ParseUint(text, 10, 16)
 	if err != nil {
-		return 0, errors.New("votes is a number, from 1 to that of the Cluster's masters")
+		return 0, errors.New("votes must be a number, from 1 to the number of the Cluster's masters")
 	}
 	return int(n), nil
 }

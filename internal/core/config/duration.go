@@ -44,13 +44,13 @@ func Duration(text string) (time.Duration, error) {
 	}
 	const term = `(\d+\.?\d*|\.\d+) *(\pL+) *`
 	if !regexp.MustCompile(`^[-+]?(` + term + `)+$`).MatchString(text) {
-		return 0, fmt.Errorf("%q is no duration: write a number and its unit, as in 300ms, 5s, 1m30s or 1d", text)
+		return 0, fmt.Errorf("%q is not a duration: write a number and its unit, as in 300ms, 5s, 1m30s or 1d", text)
 	}
 	var sum time.Duration
 	for _, m := range regexp.MustCompile(term).FindAllStringSubmatch(text, -1) {
 		u, known := unitNamed(m[2])
 		if !known {
-			return 0, fmt.Errorf("%q is no duration: %q is no unit; use ms, s, m, h, d (24h) or w (7d)", text, m[2])
+			return 0, fmt.Errorf("%q is not a duration: %q is not a unit; use ms, s, m, h, d (24h) or w (7d)", text, m[2])
 		}
 		d, err := time.ParseDuration(m[1] + u.of) // number and unit are valid, so an error is an overflow
 		if err != nil || int64(d) > int64(math.MaxInt64-sum)/u.times {

@@ -26,7 +26,7 @@ const ofOurs = "REDLOCK_"
 const TestMode = "unsafe-test-mode"
 
 // TestModeWarning is logged wherever that mode comes from outside a program, since a variable may leak.
-const TestModeWarning = "unsafe test mode is on (REDLOCK_UNSAFE_TEST_MODE): two may hold one lock after a server restarts; never use it in production"
+const TestModeWarning = "unsafe test mode is on (REDLOCK_UNSAFE_TEST_MODE): two clients may hold the same lock after a server restarts; never use it in production"
 
 // Name is the variable of a setting, which has the name of its flag.
 func Name(setting string) string {
@@ -41,9 +41,9 @@ func (v Variables) Value(setting string) (string, error) {
 	switch {
 	case utf8.ValidString(value):
 	case HasPassword(value):
-		return "", fmt.Errorf("%s is no valid UTF-8", name)
+		return "", fmt.Errorf("%s is not valid UTF-8", name)
 	default:
-		return "", fmt.Errorf("%s is no valid UTF-8: %q", name, value)
+		return "", fmt.Errorf("%s is not valid UTF-8: %q", name, value)
 	}
 	if setting == Prefix {
 		return value, checkPrefix(value)

@@ -206,7 +206,7 @@ func TestAPasswordFileIsReadAsItIsSaved(t *testing.T) {
 	for _, text := range []string{"p\x00w\x00", "\xff\xfep"} {
 		require.NoError(t, os.WriteFile(file, []byte(text), 0o600))
 		_, err := config.Of([]string{config.NodePassword + config.InFile + "=" + file}).Password(config.NodePassword)
-		require.ErrorContains(t, err, "is no text")
+		require.ErrorContains(t, err, "is not text")
 	}
 }
 

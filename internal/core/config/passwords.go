@@ -32,8 +32,8 @@ const (
 const Kept = "REDLOCK_KEPT"
 
 // WhyKept is for who lacks it.
-const WhyKept = "the redlock around this one keeps passwords from its command, and a REDLOCK_NODES that has one: " +
-	"give them to this one again, as with REDLOCK_PASSWORD_FILE=FILE in the script"
+const WhyKept = "the outer redlock does not pass passwords on to its command, nor a REDLOCK_NODES that contains one: " +
+	"give them to this redlock again, as with REDLOCK_PASSWORD_FILE=FILE in the script"
 
 // Passwords reads all of them.
 func (v Variables) Passwords() (p Passwords, err error) {
@@ -69,7 +69,7 @@ func (v Variables) passwordPath(name string) string { return unwrapped(v[name+In
 func parsePassword(texts [][]byte) (string, error) {
 	text, ok := plainText(texts[0])
 	if !ok {
-		return "", errors.New("is no text; save the password alone, as UTF-8")
+		return "", errors.New("is not text; save the password alone, as UTF-8")
 	}
 	return strings.TrimRightFunc(text, unicode.IsSpace), nil
 }

@@ -19,7 +19,7 @@ type PrefixError struct {
 }
 
 func (e *PrefixError) Error() string {
-	return fmt.Sprintf("%q has %s, so this client might hold a lock beside clients with the intended prefix; correct the variable", e.Value, e.Has)
+	return fmt.Sprintf("%q has %s, so this client might hold a lock at the same time as clients with the intended prefix; correct the variable", e.Value, e.Has)
 }
 
 // IsUsable reports whether the flag and the option accept the prefix.

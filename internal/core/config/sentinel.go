@@ -44,7 +44,7 @@ func (a *Address) parseSentinel(s string, secure bool) error {
 			return err
 		}
 	case len(params) > 0:
-		return errors.New("has a parameter that is not known; a group takes db, password_file, sentinel_username, sentinel_password, " +
+		return errors.New("has an unknown parameter; a group takes db, password_file, sentinel_username, sentinel_password, " +
 			"sentinel_password_file and sentinel_tls, and with rediss+sentinel:// those of TLS")
 	}
 	a.Group = opt

@@ -16,8 +16,8 @@ import (
 func parseTLS(host string, params map[string]string) (*tls.Config, error) {
 	for name := range params {
 		if !slices.Contains([]string{"ca_file", "cert_file", "key_file", "server_name", "skip_verify"}, name) {
-			return nil, errors.New("has a parameter that is not known; TLS takes ca_file, cert_file, key_file, server_name and skip_verify, " +
-				"any address password_file, a Cluster votes besides, and a Sentinel group db and those that begin with sentinel_")
+			return nil, errors.New("has an unknown parameter; TLS takes ca_file, cert_file, key_file, server_name and skip_verify, " +
+				"any address takes password_file, a Cluster also takes votes, and a Sentinel group db and the sentinel_ parameters")
 		}
 	}
 	c := &tls.Config{MinVersion: tls.VersionTLS12, ServerName: host}

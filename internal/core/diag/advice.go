@@ -9,7 +9,7 @@ import (
 // Advice splits an error into what was found and what to do.
 func Advice(err error, otherwise string) (what, do string) {
 	if e, ok := errors.AsType[*Config](err); ok && e.What == "refused" {
-		return "it refused us: " + e.Value, e.Rule
+		return "the server refused: " + e.Value, e.Rule
 	}
 	if e, ok := errors.AsType[*Slot](err); ok {
 		what, do, _ = strings.Cut(e.What, "; ")

@@ -14,13 +14,13 @@ func TestAdviceForARefusal(t *testing.T) {
 		"NOPERM this user has no permissions to run the 'select' command":                       "--db",
 		"NOPERM this user has no permissions to run the 'cluster|nodes' command":                "--cluster",
 		"remote error: tls: expired certificate":                                                "renew the client's certificate",
-		"ERR DB index is out of range":                                                          "give one below its setting databases",
+		"ERR DB index is out of range":                                                          "give a number below its databases setting",
 		"ERR SELECT is not allowed in cluster mode":                                             "redis+cluster://",
 		"ERR Unknown Redis command called from script":                                          "rename-command",
 		"ERR max number of clients reached":                                                     "raise maxclients",
 		"MISCONF Redis is configured to save RDB snapshots":                                     "see its log and disk",
 		"WRONGTYPE Operation against a key holding the wrong kind of value":                     "a foreign client",
-		`redis: invalid reply: "<!DOCTYPE HTML>\n"`:                                             "no Redis server",
+		`redis: invalid reply: "<!DOCTYPE HTML>\n"`:                                             "not from a Redis server",
 		"tls: x509: cannot validate certificate for ::1 because it doesn't contain any IP SANs": "server_name",
 	} {
 		err := Explain(errors.New(said))

@@ -59,20 +59,20 @@ func ClusterRefusal(err error) error {
 		word, what string
 		moves      bool
 	}{
-		{"MOVED ", "the slot has another owner now, which is looked up; the vote is back when that one is out of quarantine", true},
-		{"CLUSTERDOWN ", "the Cluster does not serve the slot; the vote is back when it does, and with cluster-require-full-coverage no other slots are served meanwhile", true},
-		{"ASK ", "the slot is being moved to another master; the vote is back when that is done", false},
-		{"TRYAGAIN ", "the slot is being moved to another master; the vote is back when that is done", false},
+		{"MOVED ", "the slot has another owner now, which is being looked up; the node votes again when the new owner is out of quarantine", true},
+		{"CLUSTERDOWN ", "the Cluster does not serve the slot; the node votes again when it does, and with cluster-require-full-coverage set to no, the other slots are served meanwhile", true},
+		{"ASK ", "the slot is being moved to another master; the node votes again when the migration is done", false},
+		{"TRYAGAIN ", "the slot is being moved to another master; the node votes again when the migration is done", false},
 	} {
 		if strings.HasPrefix(text, rule.word) {
 			return &Slot{Err: err, What: rule.what, Moves: rule.moves}
 		}
 	}
 	if strings.Contains(text, "cluster support disabled") {
-		return Wrong("refused", text, "the server is no member of a Redis Cluster; use Master (redis://) for it")
+		return Wrong("refused", text, "the server is not a member of a Redis Cluster; use Master (redis://) for it")
 	}
 	if strings.Contains(text, "unknown command 'cluster'") || strings.Contains(text, "unknown command `cluster`") {
-		return Wrong("refused", text, "the server has no CLUSTER, as a sentinel has none; give addresses of the Cluster's members")
+		return Wrong("refused", text, "the server has no CLUSTER command, so it may be a sentinel; give addresses of the Cluster's members")
 	}
 	return err
 }

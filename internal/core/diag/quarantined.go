@@ -16,7 +16,7 @@ type Quarantined struct {
 func (e *Quarantined) Error() string {
 	text := fmt.Sprintf("quarantined for another %v: %s", e.Left.Round(time.Millisecond), e.Why)
 	if e.Unsealed != nil {
-		text += fmt.Sprintf("; that time begins with its new seal, which could not be written: %v", e.Unsealed)
+		text += fmt.Sprintf("; the quarantine begins with its new seal, which could not be written: %v", e.Unsealed)
 	}
 	return text
 }

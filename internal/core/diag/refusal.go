@@ -8,15 +8,15 @@ import (
 // This file makes of what a server said what its reader can act on.
 
 // RightsAdvice is what a user does who lacks some.
-const RightsAdvice = "give the user the rights that redlock acl prints, with this prefix (and --cluster for members of a Cluster, --db for another database than 0)"
+const RightsAdvice = "give the user the rights that redlock acl prints, with this prefix (and --cluster for members of a Cluster, --db for a database other than 0)"
 
 // ClusterMember is what is wrong with such a server: it answers only for its own slots, and hands them over to
 // another server at any time.
-const ClusterMember = "the server is a member of a Redis Cluster, which is no independent master; give the Cluster with Cluster (redis+cluster://), or list masters that are not"
+const ClusterMember = "the server is a member of a Redis Cluster, not an independent master; configure it with Cluster (redis+cluster://), or list standalone masters"
 
 // CommandAdvice is what an operator does whose server was told to hide a command.
 const CommandAdvice = "the server does not know this command, or has it under another name (rename-command); " +
-	"let it have the commands that redlock acl lists, and keep them from others by rights instead"
+	"enable the commands that redlock acl lists, and restrict other users with ACLs instead"
 
 // howPassword says where a node's password is given.
 const howPassword = " (Options.Password, or REDLOCK_PASSWORD for the command)" // #nosec G101 -- the words alone
@@ -50,7 +50,7 @@ func Explain(err error) error {
 	text := err.Error()
 	for _, rule := range [...]struct{ word, do string }{
 		{"WRONGPASS", "give the node's user and password" + howPassword},
-		{"NOAUTH", "the node wants a password; give one" + howPassword},
+		{"NOAUTH", "the node requires a password; give one" + howPassword},
 		{"NOPERM", RightsAdvice},
 		{"user executing the script", RightsAdvice}, // …can't run, access or publish: Redis 7.0
 		{"ACL failure in script", RightsAdvice},
@@ -60,7 +60,7 @@ func Explain(err error) error {
 		{"not supported", noRedis},
 		{"nknown subcommand", CommandAdvice},
 		{"nknown Redis command", CommandAdvice}, // in a script
-		{"DB index is out of range", "the server has no database with this number; give one below its setting databases, which is 16 unless somebody changed it"},
+		{"DB index is out of range", "the server has no database with this number; give a number below its databases setting, which is 16 by default"},
 		{"SELECT is not allowed in cluster mode", ClusterMember},
 		{"in protected mode", "give the server a password (requirepass) or a user, or turn protected-mode off where nobody else can reach it"},
 		{"MOVED ", ClusterMember},
@@ -75,14 +75,14 @@ func Explain(err error) error {
 		return Wrong("refused", text, do)
 	}
 	for _, hint := range [...]struct{ word, do string }{
-		{"OOM ", "raise maxmemory, or free some"},
-		{"LOADING ", "wait: the server is reading its data"},
+		{"OOM ", "raise maxmemory, or free some memory"},
+		{"LOADING ", "wait: the server is loading its data"},
 		{"BUSY ", "another client's script or function blocks the server: wait, or end it with SCRIPT KILL or FUNCTION KILL"},
 		{"MISCONF ", "the server cannot save; see its log and disk"},
 		{"NOREPLICAS ", "bring its replicas back, or lower min-replicas-to-write"},
-		{"ERR max number of clients", "raise maxclients, or end connections that nobody needs"},
-		{"redis: invalid reply", "what answers there is no Redis server; see what listens at that address"},
-		{"WRONGTYPE ", "a foreign client has written a key of another type where the lock keeps its own (docs/keys.md); stop that client, then delete its key"},
+		{"ERR max number of clients", "raise maxclients, or close unused connections"},
+		{"redis: invalid reply", "the reply is not from a Redis server; check what listens at that address"},
+		{"WRONGTYPE ", "a foreign client has written a key of another type where the lock keeps its own (docs/reference.md#keys); stop that client, then delete its key"},
 	} {
 		if strings.HasPrefix(text, hint.word) {
 			return &Hinted{err, hint.do}

@@ -26,18 +26,18 @@ func TLSAdvice(text string) (do string, ok bool) {
 		return "", false
 	}
 	for _, hint := range [...]struct{ word, do string }{
-		{"first record does not look like a TLS handshake", "the server speaks no TLS on this port; use redis://, or give its TLS port"},
-		{"certificate required", "the server wants a certificate of the client; give cert_file and key_file (TLSConfig.Certificates)"},
+		{"first record does not look like a TLS handshake", "the server does not use TLS on this port; use redis://, or give its TLS port"},
+		{"certificate required", "the server requires a client certificate; give cert_file and key_file (TLSConfig.Certificates)"},
 		{"remote error: tls: unknown certificate authority", strangersCert},
 		{"remote error: tls: error decrypting message", strangersCert}, // …one of the same name has signed it
 		{"remote error: tls: bad certificate", strangersCert},
 		{"remote error: tls: expired certificate", "renew the client's certificate in cert_file and key_file (TLSConfig.Certificates)"},
-		{noNames, "issue the server's certificate anew with its host as subjectAltName, since a Common Name does not count " +
+		{noNames, "reissue the server's certificate with its host as subjectAltName, since a Common Name does not count " +
 			"(openssl req -addext subjectAltName=DNS:HOST, or IP:ADDRESS); until then only skip_verify=true connects, which trusts every certificate"},
 		{"has expired or is not yet valid", "renew the server's certificate, or set this machine's clock"},
-		{"certificate is valid for", "give the name that stands in the server's certificate as server_name (TLSConfig.ServerName)"},
-		{"doesn't contain any IP SANs", "give the name that stands in the server's certificate as server_name (TLSConfig.ServerName)"},
-		{"not valid for any names", "give the name that stands in the server's certificate as server_name (TLSConfig.ServerName)"},
+		{"certificate is valid for", "give the name from the server's certificate as server_name (TLSConfig.ServerName)"},
+		{"doesn't contain any IP SANs", "give the name from the server's certificate as server_name (TLSConfig.ServerName)"},
+		{"not valid for any names", "give the name from the server's certificate as server_name (TLSConfig.ServerName)"},
 		{"unknown authority", "give the authority that has signed the server's certificate as ca_file (TLSConfig.RootCAs)"},
 	} {
 		if strings.Contains(text, hint.word) {

@@ -38,7 +38,7 @@ func (s *Set) manyServers(ctx context.Context) (nodes []int, errs []error) {
 	return nodes, errs
 }
 
-var errNoRunID = errors.New("INFO shows no run_id; see to it yourself that the address leads to one server")
+var errNoRunID = errors.New("INFO shows no run_id; make sure yourself that the address leads to a single server")
 
 // isManyServers reports whether a new connection meets another server than the node's own led to before, and leads to
 // still. A server that restarted is not taken for that, nor one that took another's place.
@@ -79,11 +79,11 @@ func (w *Lists) compareAddresses() {
 		names = append(names, w.Names[i])
 	}
 	if len(names) > 0 && mayWarn(&w.warned[1], clock.Quick(w.Clock).Mono) {
-		w.Warn("addresses", "redlock: several servers answer at the address of one node, so several callers may hold one name",
+		w.Warn("addresses", "redlock: several servers answer at the address of one node, so several callers may hold the same lock",
 			"node", strings.Join(names, ", "), "do", oneServer)
 		w.OnMismatch(names, nil)
 	}
 }
 
 // oneServer is what mends it.
-const oneServer = "list the address of every server itself, not one that a balancer, a service or a DNS name shares among them"
+const oneServer = "list each server's own address, not that of a load balancer, service or DNS name that they share"

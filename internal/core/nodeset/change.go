@@ -80,7 +80,7 @@ type change struct {
 const (
 	standsClosed = "nodes may be closed, and clients are refused until the command has been repeated"
 	standsOpened = "the old list is closed and the new one is not ready, so repeat the command before you give clients the new list"
-	replaceDead  = "; if a node of the new list is dead for good, shut it down and list an empty server in its place"
+	replaceDead  = "; if a node of the new list is permanently dead, shut it down and list an empty server in its place"
 )
 
 // runChange runs a command, and says where things stand if it does not come to its end.
@@ -97,7 +97,7 @@ func (s *Set) runChange(ctx context.Context, op string, other, gone []Site) erro
 	}
 	switch {
 	case err != nil && c.underWay && c.stands != "":
-		return fmt.Errorf("redlock: %s is not complete, and must be repeated: %w; as things stand, %s", op, err, c.stands)
+		return fmt.Errorf("redlock: %s is not complete, and must be repeated: %w; for now, %s", op, err, c.stands)
 	case (ended || errors.Is(err, errSealedMeanwhile)) && !c.underWay:
 		return fmt.Errorf("redlock: %s has written nothing: %w", op, err)
 	}

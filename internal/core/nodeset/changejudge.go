@@ -15,8 +15,8 @@ import (
 
 // lastResort is the way out where a majority of a list is lost.
 func (c *change) lastResort() string {
-	return fmt.Sprintf("If most nodes of a list are gone for good, begin anew: shut the rest down or retire them (redlock init --retire), and seal empty servers "+
-		"with a quarantine (redlock init --replace, with the old max TTL). A server counts as empty without the key %q. Nothing is taken along then", c.set.Deployment.SealKey)
+	return fmt.Sprintf("If most nodes of a list are permanently lost, start over: shut the rest down or retire them (redlock init --retire), and seal empty servers "+
+		"with a quarantine (redlock init --replace, with the old max TTL). A server counts as empty without the key %q. Fence counters, run records and crash markers are not copied then", c.set.Deployment.SealKey)
 }
 
 // judge refuses a change that is not safe. opened says that only the last pass is left.
@@ -42,14 +42,14 @@ func (c *change) judge() (opened bool, err error) {
 			return false, c.tooManyGone(c.otherList()) // without a record nobody knows whether that list was opened
 		}
 		if !c.isMost(c.target(), anyPost) {
-			return false, diag.Wrong("old list", "", "is retired on most of its nodes, so there is no going back to it; finish the move, or leave the list in force as it is")
+			return false, diag.Wrong("old list", "", "is retired on most of its nodes, so the move cannot be undone; finish the move, or leave the list in force as it is")
 		}
 	}
 	if err := c.judgeLists(); err != nil {
 		return false, err
 	}
 	if c.op == opMove && c.isUnused() && !c.isMost(c.open[0], func(p *post) bool { return p.other }) { // nothing would be taken along
-		return false, diag.Wrong("old list", "", fmt.Sprintf("is not the one that the nodes name, which is %.300q; give that (--from)", c.open[0]))
+		return false, diag.Wrong("old list", "", fmt.Sprintf("is not the list recorded on the nodes, which is %.300q; give that list (--from)", c.open[0]))
 	}
 	return c.judgeProgress()
 }
@@ -139,7 +139,7 @@ func (c *change) judgeVersion(p *post) error {
 	case p.seal.Mode == seal.Moving:
 		return p.refuse("is closed by a move to %s, which was begun and not finished; %s. %s", p.movedTo(), p.seal.Advice(p.voter().Spec()), c.lastResort())
 	case c.op == opUndo:
-		return p.refuse("shows that a move to %s has opened its list, so clients of it may be at work; finish the change, and move back with the next version", p.movedTo())
+		return p.refuse("shows that a move to %s has opened its list, so clients of that list may hold locks; finish the change, and move back with the next version", p.movedTo())
 	case p.isRetired():
 		return p.refuse("was retired by a move to %s, so this command is out of date; for another change, move from the list in force with a version above %d (redlock reconfigure)", p.movedTo(), p.seal.List)
 	case c.op == opMove && p.other:
@@ -149,7 +149,7 @@ func (c *change) judgeVersion(p *post) error {
 }
 
 func (c *change) versionNotAbove(old int) error {
-	return c.wrongVersion("must be above the old list's, which is %d; if this command is repeated from an earlier change, there is nothing to do; else take %d, and give it to the clients of the new list", old, old+1)
+	return c.wrongVersion("must be above the old list's, which is %d; if this command is repeated from an earlier change, there is nothing to do; otherwise use %d, and give it to the clients of the new list", old, old+1)
 }
 
 // judgeDone refuses to give the seal of a finished change to other nodes than it went to. Both lists would have the same
@@ -167,7 +167,7 @@ func (c *change) judgeDone(p *post) error {
 	if strangers == 0 && p.record.To.N == c.set.Deployment.N {
 		return nil
 	}
-	return p.refuse("is of a finished change to other nodes: %s. %s", p.movedTo(), c.replaceOrMove(c.isMost(p.record.To, (*post).isOpened)))
+	return p.refuse("belongs to a finished change to other nodes: %s. %s", p.movedTo(), c.replaceOrMove(c.isMost(p.record.To, (*post).isOpened)))
 }
 
 // replaceOrMove is the advice for a command that comes when its list version is in force. sharesMost says that most
@@ -175,9 +175,9 @@ func (c *change) judgeDone(p *post) error {
 func (c *change) replaceOrMove(sharesMost bool) string {
 	move := fmt.Sprintf("move from the list in force with list version %d (redlock reconfigure)", c.set.List+1)
 	if !sharesMost {
-		return "Give no client this command's list, since both would grant locks. To have it, " + move
+		return "Do not give this command's list to any client, since both lists would grant locks. To switch to it, " + move
 	}
-	return "If an empty server replaces one that is shut down for good, no command is needed: give clients the list, and they seal it. Else " + move
+	return "If an empty server replaces one that is permanently shut down, no command is needed: give clients the list, and they seal it. Otherwise " + move
 }
 
 // isIn reports whether a list has the post's node.
@@ -194,10 +194,10 @@ func (c *change) judgeReseal(p *post) error {
 	case p.isRetired():
 		return p.refuse("was retired from its list, and another list may be in force; leave it out, or move to it from the list in force (redlock reconfigure)%s", c.unretire())
 	case c.count(func(q *post) bool { return q.text != "" && q.seal.List == c.set.List }) == 0:
-		return c.wrongVersion("is not that of the seals, which is %d, and only a move raises it, since that closes the old list (redlock reconfigure); to change these nodes alone, give %[1]d", max(c.was.List, p.seal.List))
+		return c.wrongVersion("differs from the version in the seals, which is %d, and only a move raises it, since that closes the old list (redlock reconfigure); to change these nodes alone, give %[1]d", max(c.was.List, p.seal.List))
 	case was.List == c.set.List && was.N > len(votesOf(c.posts)) && !goesOn:
 		return p.refuse("is sealed for a list of %d nodes, and this command reaches %d, so the others would keep that seal and could go on granting locks; "+
-			"to have fewer nodes, move the deployment (redlock --list-version %d reconfigure --from ALL --to FEWER)", was.N, len(votesOf(c.posts)), c.set.List+1)
+			"to use fewer nodes, move the deployment (redlock --list-version %d reconfigure --from ALL --to FEWER)", was.N, len(votesOf(c.posts)), c.set.List+1)
 	}
 	return nil
 }
@@ -233,16 +233,16 @@ func (c *change) judgeMove(p *post) error {
 		return p.refuse("was retired by hand, and list version %d is in force on other nodes, so this command is out of date. %s", c.set.List, c.replaceOrMove(false))
 	case c.wasMovedHere(p) && c.count(func(q *post) bool { return q.isOpened() || q.stays && q.isClosed() && p.record != nil }) == 0:
 		return p.refuse("was retired by a finished move to %s, and no node of this command's new list shows it. If they are that list and have all restarted empty, "+
-			"there is nothing to do: clients seal them. Else this command is out of date; move from the list in force with a higher version", p.movedTo())
+			"there is nothing to do: clients seal them. Otherwise this command is out of date; move from the list in force with a higher version", p.movedTo())
 	case !s.IsInForce(), p.isOpened():
 	case !p.other && c.count(func(q *post) bool { return q.other && (q.seal.IsInForce() || q.isClosed()) }) == 0:
 		return c.nothingToMove()
 	case !p.other:
-		return p.refuse("is new to the list, but has a seal of its own (%s); if nobody locks there, retire it (redlock init --retire), and repeat this command", s.Spec)
+		return p.refuse("is new to the list, but has a seal of its own (%s); if no client uses it for locks, retire it (redlock init --retire), and repeat this command", s.Spec)
 	case s.List >= c.set.List:
 		return c.versionNotAbove(s.List)
 	case s.List == c.was.List && s.N != len(c.other):
-		return p.refuse("is sealed for a list of %d nodes, and the old list of this command has %d; give all nodes of the list in force (--from), also those that are gone", s.N, len(c.other))
+		return p.refuse("is sealed for a list of %d nodes, and the old list of this command has %d; give all nodes of the list in force (--from), including those that are gone", s.N, len(c.other))
 	case s.List == c.was.List && s.Mode != want.Mode:
 		return p.refuse("is sealed as %s, and this command is %s; move with the old list's mode (--best-effort), and change that afterwards", s.Mode, want.Mode)
 	}
@@ -262,7 +262,7 @@ func (c *change) judgeUnrecorded(p *post) error {
 	if moving && c.count(func(q *post) bool { return q.stays && q.text != "" && !q.isRetired() }) > 0 || undoing {
 		return nil
 	}
-	return p.refuse("has %s, and the new list of this command shows nothing of it; give the list and the version of that move, to finish it or to take it back (--undo)", p.seal.Describe(p.text))
+	return p.refuse("has %s, and the new list of this command shows nothing of it; give the list and the version of that move, to finish it or to undo it (--undo)", p.seal.Describe(p.text))
 }
 
 // judgeUndo refuses a seal that UndoReconfigure must not replace.
@@ -276,7 +276,7 @@ func (c *change) judgeUndo(p *post) error {
 	case len(c.from.Nodes) > 0 && (c.from.N != c.set.Deployment.N || slices.ContainsFunc(c.posts, func(q *post) bool { return q.stays && !q.away && !q.isIn(c.from) })):
 		return diag.Wrong("old list", "", fmt.Sprintf("is not the one that the move began with, which is %.300q; an undo has the same --from and --to as its move", c.from))
 	case c.was.Mode != "" && (c.was.N != want.N || c.was.MaxTTL != want.MaxTTL || c.was.Mode != want.Mode):
-		return p.refuse("is of a list that was sealed for %s, and this command has %s; an undo needs the old list, and its settings", c.was.Spec, want)
+		return p.refuse("belongs to a list that was sealed for %s, and this command has %s; an undo needs the old list, and its settings", c.was.Spec, want)
 	case !s.IsInForce(), p.stays:
 	case c.count((*post).isClosed) > 0:
 		return p.refuse("has a seal of its own (%s), so the move did not go there; give the list that it went to (--to)", s.Spec)
@@ -296,8 +296,8 @@ func (c *change) judgeLists() error {
 		case p.isClosed() && p.record != nil:
 			for _, l := range p.record.Open {
 				if !c.hasMajority(l) {
-					return p.refuse("is closed by an unfinished change to %s, and this command does not reach a majority of %.300q; finish that change, or take it back. "+
-						"If another change has overtaken it, retire this node (redlock init --retire). %s", p.movedTo(), l, c.lastResort())
+					return p.refuse("is closed by an unfinished change to %s, and this command does not reach a majority of %.300q; finish that change, or undo it. "+
+						"If a later change has superseded it, retire this node (redlock init --retire). %s", p.movedTo(), l, c.lastResort())
 				}
 				c.open = withList(c.open, l)
 			}
@@ -305,7 +305,7 @@ func (c *change) judgeLists() error {
 			lists := c.listsOf(p)
 			i := slices.IndexFunc(lists, c.hasMajority)
 			if i < 0 {
-				return p.refuse("is sealed for a list of %d nodes, and only %d of this command's nodes bear that seal, so the others could go on granting locks. "+
+				return p.refuse("is sealed for a list of %d nodes, and only %d of this command's nodes have that seal, so the others could go on granting locks. "+
 					"Move from the whole list in force (redlock reconfigure --from … --to …). If nodes of that list have restarted empty, wait until a client of it has sealed them%s%s. %s",
 					p.seal.N, len(lists[0].Nodes), c.oldSnapshot(p), c.unretire(), c.lastResort())
 			}
@@ -327,7 +327,7 @@ func (c *change) oldSnapshot(p *post) string {
 	if i < 0 {
 		return ""
 	}
-	return fmt.Sprintf(". It has %s, and %s has %s: if one is back from an old snapshot, first restart that one empty", p.seal.Spec, c.posts[i].name(), c.posts[i].seal.Spec)
+	return fmt.Sprintf(". It has %s, and %s has %s: if one was restored from an old snapshot, first restart that one empty", p.seal.Spec, c.posts[i].name(), c.posts[i].seal.Spec)
 }
 
 // oldList is the old list as the command names it. For a Reseal that holds only if the number of nodes stays.

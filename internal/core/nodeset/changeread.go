@@ -205,7 +205,7 @@ func (c *change) checkLists() error {
 		return c.tooManyGone(old)
 	}
 	if i := slices.IndexFunc(c.posts, func(p *post) bool { return p.away }); i >= 0 && c.op == opMove {
-		return diag.Wrong("node "+c.posts[i].name(), "", "is to be gone and in the new list; list an empty server in its place there (--to)")
+		return diag.Wrong("node "+c.posts[i].name(), "", "is listed as gone, but is also in the new list; list an empty server in its place there (--to)")
 	}
 	return nil
 }
@@ -219,7 +219,7 @@ func (c *change) tooManyGone(l seal.List) error {
 
 // explainSilence adds to the error of a survey of s what to do about a node that does not come back.
 func (c *change) explainSilence(s *Set, err error) error {
-	const asGone = "a node that leaves and is off for good need not answer: name it as gone (--gone)"
+	const asGone = "a node that leaves the list and is permanently shut down need not answer: name it as gone (--gone)"
 	_, silent := errors.AsType[*unansweredError](err)
 	switch {
 	case !silent || c.op == opRetire:
@@ -236,11 +236,11 @@ func (c *change) explainSilence(s *Set, err error) error {
 func twice(p, q *post) error {
 	what, other := "node "+p.name(), q.name()
 	if p.voter().Config().IsGroup() != q.voter().Config().IsGroup() {
-		return diag.Wrong(what, "", "is the same server as "+other+"; write it alike in both lists: a master that gets sentinels stays in its list, and only the address that clients have for it changes")
+		return diag.Wrong(what, "", "is the same server as "+other+"; write it the same way in both lists: a master that gets sentinels stays in its list, and only the address that clients have for it changes")
 	}
 	if p.voter().Config().Votes == 0 || q.voter().Config().Votes == 0 {
-		return diag.Wrong(what, "", "is the same server as "+other+", under another address; write it alike in both lists")
+		return diag.Wrong(what, "", "is the same server as "+other+", under another address; write it the same way in both lists")
 	}
-	return diag.Wrong(what, "", "is in the same Cluster as "+other+", with other addresses or another number of votes; write it alike in both lists: "+
-		"to change the votes of one Cluster, give all clients the new number and make it valid with Reseal (redlock init --replace), by itself")
+	return diag.Wrong(what, "", "is in the same Cluster as "+other+", with other addresses or another number of votes; write it the same way in both lists: "+
+		"to change the votes of one Cluster, give all clients the new number and apply it with Reseal (redlock init --replace), as a separate step")
 }

@@ -62,7 +62,7 @@ func (s *Set) Check(ctx context.Context) []Report {
 	if err != nil && answers == nil {
 		answers = make([]node.Answer, len(s.Voters))
 	}
-	mend := "start it, or mend the address, the network or the credentials"
+	mend := "start it, or fix the address, the network or the credentials"
 	if errors.Is(err, diag.ErrClosed) {
 		mend = "make another Locker: this one was closed"
 	}
@@ -99,7 +99,7 @@ func (s *Set) Check(ctx context.Context) []Report {
 		s.checkPrefixes(ctx, reports, answered) // last, since it may take all the time that ctx has
 	}
 	if n := len(reports); n > 0 && n%2 == 0 {
-		reports[0].add(Warning, fmt.Sprintf("N = %d is even: it survives no more losses than %d would", n, n-1),
+		reports[0].add(Warning, fmt.Sprintf("N = %d is even: it tolerates no more node failures than %d would", n, n-1),
 			"use an odd number of nodes, three or five")
 	}
 	return reports
@@ -116,7 +116,7 @@ func (s *Set) checkRoundTrip(r *Report, i int) {
 // CheckServer reports on what the server is.
 func (s *Set) CheckServer(r *Report, i int, reply *backend.Reply) {
 	if err := s.Voters[i].HelloError(reply); err != nil {
-		what, do := diag.Advice(err, "see the message; the node does not vote until it is mended")
+		what, do := diag.Advice(err, "see the message; the node does not vote until that is fixed")
 		r.add(Problem, what, do)
 	}
 	f := reply.Facts
@@ -124,18 +124,18 @@ func (s *Set) CheckServer(r *Report, i int, reply *backend.Reply) {
 	case f.Version == "":
 		r.add(Warning, "INFO shows no redis_version", "connect to the server itself instead of a proxy; servers that are not compatible with Redis 6.2 are not tested")
 	case !node.AtLeast(f.Version, 6, 2):
-		r.add(Warning, strings.TrimSpace(f.Kind+" version "+f.Version)+" is older than 6.2", "use Redis 6.2 or newer, or Valkey; older ones get no fixes, and few of our tests")
+		r.add(Warning, strings.TrimSpace(f.Kind+" version "+f.Version)+" is older than 6.2", "use Redis 6.2 or newer, or Valkey; older versions get no fixes, and redlock is tested little with them")
 	}
 	checkConnections(r, f, s.Voters[i].Config().Kind)
 	if s.Voters[i].Config().IsGroup() {
 		switch {
 		case f.MinReplicas < 0 && s.Voters[i].Config().Kind == node.Endpoint:
 			if f.Replicas > 0 {
-				r.add(Info, "it has no min-replicas-to-write: if a replica is promoted and nobody stops this one, the vote rests on new connections leading to the promoted one at once",
+				r.add(Info, "it has no min-replicas-to-write: if a replica is promoted while this master keeps running, safety depends on the address leading to the new master at once",
 					"set min-replicas-to-write to 1 and min-replicas-max-lag to at most 10, where the service lets you")
 			}
 		case f.MinReplicas < 0:
-			r.add(Problem, "it is a Sentinel group's master without min-replicas-to-write: cut off from its replicas it goes on granting, while another is promoted", node.MinReplicasAdvice)
+			r.add(Problem, "it is a Sentinel group's master without min-replicas-to-write: if it is cut off from its replicas, it keeps granting locks while one of them is promoted", node.MinReplicasAdvice)
 		case f.MinReplicas == 0:
 			r.add(Problem, noReplica, "bring a replica back")
 		}
@@ -144,18 +144,18 @@ func (s *Set) CheckServer(r *Report, i int, reply *backend.Reply) {
 		checkReplicas(r, f)
 	}
 	if s.Deployment.Mode == seal.Test {
-		r.add(Warning, "unsafe test mode: two may hold one lock after it restarts, fails over or is flushed", "nothing on a throw-away server; anywhere else leave out "+diag.TestMode)
+		r.add(Warning, "unsafe test mode: two clients may hold the same lock after the server restarts, fails over or is flushed", "nothing on a throw-away server; anywhere else leave out "+diag.TestMode)
 		return
 	}
 	if s.Deployment.Mode == seal.BestEffort {
-		r.add(Info, "best effort: two may hold one name after it restarts or fails over", "nothing, if that is what you chose")
+		r.add(Info, "best effort: two clients may hold the same lock after the server restarts or fails over", "nothing, if that is what you chose")
 		if node.Evicts(f) {
-			r.add(Warning, "it may delete locks to make room, and with best effort two may then hold one name", "set maxmemory-policy noeviction")
+			r.add(Warning, "it may evict locks, and with best effort two clients may then hold the same lock", "set maxmemory-policy noeviction")
 		}
 		return
 	}
 	if !f.AOF {
-		r.add(Info, "it keeps no append-only file: after a crash it forgets its locks and abstains for "+s.Voters[i].Quarantine().String(),
+		r.add(Info, "it keeps no append-only file: after a crash it loses its locks and does not vote for "+s.Voters[i].Quarantine().String(),
 			"nothing; or appendonly yes, to lose less when several restart")
 	}
 	checkEviction(r, f, reply.Evicted, s.Deployment.Quarantine)
@@ -175,18 +175,18 @@ func (s *Set) checkSeal(r *Report, i int, reply *backend.Reply, now clock.Moment
 	case seal.Foreign:
 		if got.IsLeftOver(spec) && s.Deployment.IsInForce() {
 			r.add(Problem, fmt.Sprintf("it came back with the seal of an earlier setting, as from an old snapshot: it has %s, the others have %s", got.Describe(reply.Seal), spec),
-				"restart it empty, or delete the key "+s.Deployment.SealKey+" there; it then abstains for "+s.Voters[i].Quarantine().String()+" and votes again")
+				"restart it empty, or delete the key "+s.Deployment.SealKey+" there; it votes again after a quarantine of "+s.Voters[i].Quarantine().String())
 			return
 		}
 		r.add(Problem, fmt.Sprintf("it is sealed for another setting: it has %s, this client has %s", got.Describe(reply.Seal), spec),
 			got.Advice(spec))
 	case seal.Missing:
-		r.add(Problem, "it has no seal: it is new, or it forgot everything", s.sealsNext(i, "redlock init, if no node of the list was ever used; else ")+"; in tests use "+diag.TestMode)
+		r.add(Problem, "it has no seal: it is new, or it lost its data", s.sealsNext(i, "redlock init, if no node of the list was ever used; otherwise ")+"; in tests use "+diag.TestMode)
 	case seal.Stale:
 		r.add(Problem, node.WhyStale(got.Replid, reply.Replid)+"; it is not sealed again yet", s.sealsNext(i, ""))
 	case seal.Ours:
 		if left := s.Voters[i].UnprovenFor(reply); left > 0 && !reply.Quarantined {
-			what := "its sentinels do not know for long that it is the master, and it may have been replaced before"
+			what := "its sentinels have known it as the master for only a short time, so it may have been replaced before that"
 			if s.Voters[i].Config().Kind == node.Endpoint {
 				what = "the address has led to another server since this one was sealed"
 			}
@@ -194,8 +194,8 @@ func (s *Set) checkSeal(r *Report, i int, reply *backend.Reply, now clock.Moment
 		} else if reply.Quarantined && s.Deployment.Mode == seal.Strict {
 			r.add(Problem, "it is quarantined for another "+reply.QuarantineTTL.Round(time.Millisecond).String(), "wait")
 		} else if at := got.At - now.Wall; at > s.Deployment.Quarantine && s.Deployment.Mode == seal.Strict {
-			r.add(Warning, fmt.Sprintf("its seal was written by a clock that is %v ahead of ours, and who does not wait for %v gets no vote of it",
-				at.Round(time.Second), s.Voters[i].Quarantine()), "let one process wait for longer than that (redlock run --wait): it mends the seal; and let NTP discipline the clocks")
+			r.add(Warning, fmt.Sprintf("its seal was written by a clock that is %v ahead of ours, so it does not vote for a client that waits less than %v",
+				at.Round(time.Second), s.Voters[i].Quarantine()), "let one process wait for longer than that (redlock run --wait), which corrects the seal; and synchronize the clocks with NTP")
 		}
 	}
 }
@@ -204,11 +204,11 @@ func (s *Set) checkSeal(r *Report, i int, reply *backend.Reply, now clock.Moment
 // one.
 func (s *Set) sealsNext(i int, byHand string) string {
 	if s.Deployment.ForeignError() != nil {
-		return "first see to the nodes that are sealed for another setting"
+		return "first fix the nodes that are sealed for another setting"
 	}
 	if err := s.Deployment.MembershipError(); err != nil {
 		_, do := diag.Advice(err, "")
 		return byHand + do
 	}
-	return byHand + "run redlock check --seal (Locker.Seal); it then abstains for " + s.Voters[i].Quarantine().String()
+	return byHand + "run redlock check --seal (Locker.Seal); it then does not vote for " + s.Voters[i].Quarantine().String()
 }

@@ -40,7 +40,7 @@ func (s *Set) checkLists(ctx context.Context, reports []Report, hellos []node.An
 			if other, lacks := own.clash(all, own.voted(slices.Concat(looks[i], all), at), at, ListsRecent); len(lacks) > 0 {
 				ago := (time.Duration(at-other.last) * time.Millisecond).Round(time.Second)
 				instead := strings.Trim(fmt.Sprintf("%q", own.instead(&other.nodeList)), "[]")
-				what := fmt.Sprintf("another client, %v ago, did not vote on it but on %s: both may hold one name", ago, instead)
+				what := fmt.Sprintf("another client, %v ago, did not vote on it but on %s: both clients may hold the same lock", ago, instead)
 				for _, k := range lacks {
 					reports[own.sealSites[k]].add(Problem, what, oneList)
 				}
@@ -62,7 +62,7 @@ func (s *Set) checkLists(ctx context.Context, reports []Report, hellos []node.An
 }
 
 // errUnmet is why a node is left out of the comparison of lists.
-var errUnmet = errors.New("the nodes did not all tell within a second which servers they are; check again when all answer. " +
+var errUnmet = errors.New("the nodes did not all identify themselves within a second; check again when all answer. " +
 	"Nodes that are a second away, or hide master_replid, cannot be compared")
 
 // upSince is since when the servers run, by the clock of one of them: it may be that who
@@ -92,7 +92,7 @@ func (s *Set) checkAddresses(ctx context.Context, reports []Report, answered []i
 		answered = slices.DeleteFunc(slices.Clone(answered), func(i int) bool { return errs[i] == nil })
 	}
 	for _, i := range many {
-		reports[i].add(Problem, "several servers answer at its address, so several callers may hold one name", oneServer)
+		reports[i].add(Problem, "several servers answer at its address, so several callers may hold the same lock", oneServer)
 	}
 	for _, i := range answered { // those for which every try has failed
 		reports[i].unchecked(ctx, "whether several servers answer at its address", errs[i])
@@ -105,8 +105,8 @@ func (s *Set) checkDatabases(ctx context.Context, reports []Report, nodes []int)
 		r := &reports[i]
 		dbs, err := s.sealedElsewhere(ctx, i)
 		for _, db := range dbs {
-			r.add(Warning, fmt.Sprintf("database %d has a seal, too: who locks there and who locks in database %d do not exclude each other", db, s.Voters[i].Config().DB),
-				"give every client the same database number; another --prefix keeps apart what is to be apart")
+			r.add(Warning, fmt.Sprintf("database %d has a seal, too: clients of that database and clients of database %d do not exclude each other", db, s.Voters[i].Config().DB),
+				"give every client the same database number; to keep applications apart, use different prefixes (--prefix)")
 		}
 		switch {
 		case err == nil:

@@ -26,7 +26,7 @@ func (s *Set) checkClocks(ctx context.Context, reports []Report, nodes []int) {
 		}
 		offset := time.Duration(a.Reply.Facts.Time)*time.Microsecond - sent.Wall - took/2
 		if offsets = append(offsets, offset); offset.Abs()-took/2 > 10*time.Second {
-			reports[i].add(Warning, fmt.Sprintf("its clock is %v from this machine's", offset.Round(time.Millisecond)), "let NTP discipline both")
+			reports[i].add(Warning, fmt.Sprintf("its clock is %v from this machine's", offset.Round(time.Millisecond)), "synchronize both clocks with NTP")
 		}
 	}
 	if len(offsets) == 0 {
@@ -35,8 +35,8 @@ func (s *Set) checkClocks(ctx context.Context, reports []Report, nodes []int) {
 	if spread := slices.Max(offsets) - slices.Min(offsets); spread-took > time.Second {
 		what := fmt.Sprintf("the nodes' clocks are %v apart", spread.Round(time.Millisecond))
 		if most := s.Deployment.Quarantine / 4; spread > most {
-			what += fmt.Sprintf(", and a node that is more than %v from the middle has no vote on fences", most.Round(time.Millisecond))
+			what += fmt.Sprintf(", and a node that is more than %v from the median does not vote on fencing tokens", most.Round(time.Millisecond))
 		}
-		reports[0].add(Warning, what, "let NTP discipline every server; never step a clock under a running lock")
+		reports[0].add(Warning, what, "synchronize every server with NTP; never step a clock while locks are held")
 	}
 }

@@ -47,7 +47,7 @@ func (s *Set) checkPrefixes(ctx context.Context, reports []Report, nodes []int) 
 		switch {
 		case failed[i] == nil:
 		case diag.LacksRight(failed[i]):
-			r.add(Warning, "SCAN is refused, so Init cannot see whether the node was used, nor Check whose seals it bears", diag.RightsAdvice)
+			r.add(Warning, "SCAN is refused, so Init cannot see whether the node was used, nor Check which prefixes it is sealed for", diag.RightsAdvice)
 		case limited.Err() != nil && ctx.Err() == nil:
 			r.add(Warning, fmt.Sprintf("not checked: the seals of other prefixes: the scan of its keys was stopped after %v, so it may have missed some", limit),
 				"run redlock check --scan-for 0s once, which reads all keys")
@@ -70,7 +70,7 @@ func (s *Set) judgePrefixes(r *Report, lacksOurs bool) {
 	if lacksOurs {
 		r.add(Warning, fmt.Sprintf("it is sealed for %s, and not for %q", listPrefixes(r.OtherPrefixes), s.Prefix)+apart, alike)
 	} else {
-		r.add(Info, "it is also sealed for "+listPrefixes(r.OtherPrefixes)+apart, "nothing, for other applications or environments; else "+alike)
+		r.add(Info, "it is also sealed for "+listPrefixes(r.OtherPrefixes)+apart, "nothing, for other applications or environments; otherwise "+alike)
 	}
 	nested := slices.DeleteFunc(slices.Clone(r.OtherPrefixes), func(other string) bool {
 		return !strings.HasPrefix(other, s.Prefix) && !strings.HasPrefix(s.Prefix, other)

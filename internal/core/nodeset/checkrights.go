@@ -67,7 +67,7 @@ func (s *Set) checkRights(ctx context.Context, reports []Report, nodes []int) {
 		}
 		if refusal != nil {
 			_, do := diag.Advice(diag.Explain(refusal), diag.RightsAdvice)
-			r.add(Warning, "CLIENT KILL, CLIENT ID or CLIENT INFO is refused, so what a hung node still holds of ours is cleaned up by repeated deletes instead", do)
+			r.add(Warning, "CLIENT KILL, CLIENT ID or CLIENT INFO is refused, so keys that this client left on a hung node are cleaned up by repeated deletes instead", do)
 		}
 		if why := cmp.Or(open[:]...); why != nil {
 			r.unchecked(ctx, "the user's rights", why)
@@ -79,7 +79,7 @@ func (s *Set) checkRights(ctx context.Context, reports []Report, nodes []int) {
 func (s *Set) checkSubscriptions(ctx context.Context, r *Report, i int, channel string) error {
 	if w, ok := s.Voters[i].Dialer().(*sentinel.Watch); ok {
 		if deaf, err := w.CheckSubscribe(); deaf {
-			r.add(Warning, "SUBSCRIBE is refused by a sentinel, so a switch of masters may be heard of a second later", sentinel.RightsAdvice)
+			r.add(Warning, "SUBSCRIBE is refused by a sentinel, so a failover may be noticed a second later", sentinel.RightsAdvice)
 		} else if err != nil {
 			r.unchecked(ctx, "the user's rights on a sentinel", err)
 		}
@@ -97,15 +97,15 @@ func (s *Set) checkSubscriptions(ctx context.Context, r *Report, i int, channel 
 		return err
 	}
 	_, do := diag.Advice(err, diag.RightsAdvice)
-	r.add(Warning, "SUBSCRIBE is refused, so who waits is not woken and polls", do)
+	r.add(Warning, "SUBSCRIBE is refused, so waiters are not woken and have to poll", do)
 	return nil
 }
 
-const noReplica = "it has no replica in sync, so it refuses to grant"
+const noReplica = "it has no replica in sync, so it refuses to grant locks"
 
 // checkWilling reports a server that takes no writes now, from anybody.
 func (r *Report) checkWilling(why string) {
-	const begins = "it takes no locks now: "
+	const begins = "it grants no locks now: "
 	if slices.ContainsFunc(r.Findings, func(f Finding) bool {
 		return strings.HasPrefix(f.What, begins) || f.What == noReplica && strings.HasPrefix(why, "NOREPLICAS")
 	}) {
@@ -136,7 +136,7 @@ func (s *Set) checkHosts(reports []Report) {
 		if ip := net.ParseIP(host); host == "localhost" || ip != nil && ip.IsLoopback() {
 			severity = Info // somebody tries it out
 		}
-		reports[i].add(severity, "it is on the same machine as "+s.Names[j]+": one failure takes both votes", "let every node run on a machine of its own")
+		reports[i].add(severity, "it is on the same machine as "+s.Names[j]+": one failure takes both votes", "run each node on a machine of its own")
 	}
 }
 
@@ -145,24 +145,24 @@ func (s *Set) checkHosts(reports []Report) {
 func checkReplicas(r *Report, f *backend.Facts) {
 	switch {
 	case f.Replicas > 0 && f.MinReplicas < 0:
-		r.add(Warning, fmt.Sprintf("it has replicas (%d) and no min-replicas-to-write: if one is promoted, this one may go on granting beside it", f.Replicas), node.DeclareAdvice+"; and "+node.MinReplicasAdvice)
+		r.add(Warning, fmt.Sprintf("it has replicas (%d) and no min-replicas-to-write: if one is promoted, both may grant locks", f.Replicas), node.DeclareAdvice+"; and "+node.MinReplicasAdvice)
 	case f.Replicas > 0:
-		r.add(Warning, fmt.Sprintf("it has replicas (%d), and nobody said what happens when one is promoted", f.Replicas), node.DeclareAdvice)
+		r.add(Warning, fmt.Sprintf("it has replicas (%d), but its address does not say how a failover is handled", f.Replicas), node.DeclareAdvice)
 	case f.Promoted:
-		r.add(Warning, "it was a replica, and nobody said that its master may be replaced", node.DeclareAdvice)
+		r.add(Warning, "it is a promoted replica, but its address does not say how a failover is handled", node.DeclareAdvice)
 	}
 }
 
 // checkEviction reports on a server that may delete locks.
 func checkEviction(r *Report, f *backend.Facts, evicted int64, quarantine time.Duration) {
 	const set = "give the lock a server of its own and set maxmemory-policy noeviction there (a full server then refuses new locks); " +
-		"a service has that setting in the parameter group (ElastiCache), the configuration (Memorystore), the advanced settings (Azure) or the database's page (Redis Cloud)"
+		"a managed service has that setting in the parameter group (ElastiCache), the configuration (Memorystore), the advanced settings (Azure) or the database's page (Redis Cloud)"
 	policy := cmp.Or(f.Policy, "not shown")
 	switch {
 	case node.Evicts(f):
-		r.add(Warning, fmt.Sprintf("it may delete locks to make room (maxmemory-policy %s), and abstains for %v each time it deleted anything; %d keys so far",
+		r.add(Warning, fmt.Sprintf("it may evict locks (maxmemory-policy %s), and does not vote for %v after each eviction of any key; %d keys so far",
 			policy, quarantine, evicted), set)
 	case f.Policy != "noeviction":
-		r.add(Warning, "it may delete locks to make room as soon as a maxmemory is set (maxmemory-policy "+policy+")", set)
+		r.add(Warning, "it may evict locks as soon as a maxmemory is set (maxmemory-policy "+policy+")", set)
 	}
 }

@@ -17,5 +17,5 @@ func checkConnections(r *Report, f *backend.Facts, kind node.Kind) {
 		then = fmt.Sprintf("it stops voting within %v, also for leases that are held, since only a new connection shows where its address leads", node.ConfirmationTTL)
 	}
 	r.add(Warning, fmt.Sprintf("it has %d of at most %d connections (maxclients): at the limit %s", f.Clients, f.MaxClients, then),
-		"raise maxclients, or end connections that nobody needs")
+		"raise maxclients, or close unused connections")
 }

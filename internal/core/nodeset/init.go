@@ -109,7 +109,7 @@ func (s *Set) initForgetful(ctx context.Context, nodes []int, seen []node.Answer
 	var all *multierror.Error
 	for _, i := range nodes {
 		all = s.Failed(all, s.Deployment.Names[i], "init", &diag.Quarantined{
-			Left: q, Why: "it had no seal while others have one, so it is a node that forgot, not a new one",
+			Left: q, Why: "it had no seal while others have one, so it is not new but has lost its data",
 		})
 	}
 	return all

@@ -168,7 +168,7 @@ func (w *Lists) compareLists() {
 		}
 		if mayWarn(&w.warned[0], clock.Quick(w.Clock).Mono) {
 			nodes, instead := own.names(lacks), own.instead(&other.nodeList)
-			w.Warn("lists", "redlock: another client votes on other servers, so both may hold one name",
+			w.Warn("lists", "redlock: another client votes on other servers, so both may hold the same lock",
 				"node", strings.Join(nodes, ", "), "instead", strings.Join(instead, ", "), "do", oneList)
 			w.OnMismatch(nodes, instead)
 		}
@@ -177,7 +177,7 @@ func (w *Lists) compareLists() {
 }
 
 // oneList is what mends lists that differ.
-const oneList = "give every client the same list of nodes, or another key prefix to those that are to be apart"
+const oneList = "give every client the same list of nodes, or a different key prefix to clients that are meant to be independent"
 
 // mayDiffer says whether clients that vote on another server could be met on those of ours:
 // not on a single one, nor in a Cluster, all of whose votes they share with us.

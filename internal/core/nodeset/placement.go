@@ -21,7 +21,7 @@ func (s *Set) checkPlacements(reports []Report, answers []node.Answer) {
 			return ok && vote.Owners == owners
 		})
 		if r := answers[first].Reply; p.Masters == 1 && r != nil && r.Facts != nil && r.Facts.Replicas > 0 && r.Facts.MinReplicas < 0 {
-			reports[first].add(Warning, "the Cluster has one master, so no majority tells clients that its replica was promoted: if it runs on then, two may hold one name", node.MinReplicasAdvice)
+			reports[first].add(Warning, "the Cluster has one master, so no majority tells clients that its replica was promoted: if the old master keeps running, two clients may hold the same lock", node.MinReplicasAdvice)
 		}
 		shared := percentAbove(&p, 1)
 		if shared == 0 || spare == 0 {
@@ -29,7 +29,7 @@ func (s *Set) checkPlacements(reports []Report, answers []node.Answer) {
 		}
 		what := fmt.Sprintf("%d %% of the lock names have less redundancy than %d votes should give: several of their votes are on one master of the Cluster", shared, p.Votes)
 		if stopped := percentAbove(&p, spare); stopped > 0 {
-			what += fmt.Sprintf(". For %d %% of the names the failure of one master ends the leases, and pauses the lock", stopped)
+			what += fmt.Sprintf(". For %d %% of the names the failure of one master ends the leases, and interrupts locking", stopped)
 		}
 		reports[first].add(Warning, what, spreadAdvice(&p))
 	}
@@ -50,7 +50,7 @@ func percentAbove(p *cluster.Placement, votes int) int {
 // out how many slots the masters have, whichever they are.
 func spreadAdvice(p *cluster.Placement) string {
 	if len(p.Moves) == 0 {
-		return fmt.Sprintf("nothing, if that will do; or give slots to %d masters or more (now: %d), and check again", p.Votes, p.Masters)
+		return fmt.Sprintf("nothing, if that is acceptable; or give slots to %d masters or more (now: %d), and check again", p.Votes, p.Masters)
 	}
 	var moves []string
 	for _, m := range p.Moves {

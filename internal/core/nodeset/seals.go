@@ -16,7 +16,7 @@ import (
 // This file writes seals by hand, around the pipelines.
 
 // errSealedMeanwhile is a seal that somebody else wrote first.
-var errSealedMeanwhile = errors.New("another client or command wrote the seal at the same time; look again")
+var errSealedMeanwhile = errors.New("another client or command wrote the seal at the same time; try again")
 
 // writeSeals writes a seal on every node given, each with the value that callFor
 // gives it.

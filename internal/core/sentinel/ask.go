@@ -119,7 +119,7 @@ func askSentinel(ctx context.Context, conn *redisconn.Client, name string) (said
 	case err != nil:
 		return said, Refusal(err)
 	case len(addr.Val()) != 2:
-		return said, errors.New("SENTINEL GET-MASTER-ADDR-BY-NAME was answered in a shape that is not known")
+		return said, errors.New("SENTINEL GET-MASTER-ADDR-BY-NAME returned a reply in an unknown format")
 	}
 	if err := errors.Join(master.Err(), others.Err()); err != nil {
 		return said, Refusal(err)
@@ -171,14 +171,14 @@ func Refusal(err error) error {
 	}
 	for _, rule := range [...]struct{ word, do string }{
 		{"WRONGPASS", "give the sentinels' own user and password" + howSentinelPassword},
-		{"NOAUTH", "the sentinel wants a password of its own; give it" + howSentinelPassword},
+		{"NOAUTH", "the sentinel requires a password of its own; give it" + howSentinelPassword},
 		{"NOPERM", RightsAdvice},
 		{"invalid password", "give the sentinels' own password" + howSentinelPassword},
 		{"without any password configured", "the sentinel has no password; leave SentinelPassword out"},
-		{"Unknown sentinel subcommand", "sentinels of Redis 6.2 or newer are needed, which know who they are; start such ones, also in front of older servers"},
+		{"Unknown sentinel subcommand", "sentinels of Redis 6.2 or newer are needed, for SENTINEL MYID; upgrade the sentinels, even if the servers stay older"},
 		{"unknown command 'auth'", diag.CommandAdvice},
 		{"unknown command `auth`", diag.CommandAdvice},
-		{"unknown command", "this is no sentinel; give the addresses of the sentinels, usually on port 26379"},
+		{"unknown command", "this is not a sentinel; give the addresses of the sentinels, usually on port 26379"},
 	} {
 		if strings.Contains(err.Error(), rule.word) {
 			return diag.Wrong("refused", err.Error(), rule.do)

@@ -92,8 +92,8 @@ func ReadIdentity(r *backend.Reply) (said Report, err error) {
 	case !r.Master && !r.Roleless: // who hides it is told with the connection check
 		return said, node.ErrReplica
 	case r.Facts.Silence >= silentFor:
-		return said, fmt.Errorf("a replica was not heard of for %v, and may have been promoted in its place; "+
-			"the vote is back with the replica, or when the server has given it up (repl-timeout)", r.Facts.Silence)
+		return said, fmt.Errorf("a replica has been silent for %v, and may have been promoted in this server's place; "+
+			"the node votes again when the replica is back, or when the server has dropped it (repl-timeout)", r.Facts.Silence)
 	}
 	return Report{Known: true, Master: identity(r), Age: clock.Longest}, nil
 }

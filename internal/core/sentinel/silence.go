@@ -41,8 +41,8 @@ func (all silences) read(r *backend.Reply, now time.Time) error {
 		return nil
 	}
 	if slices.ContainsFunc(s.replicas, func(addr string) bool { return !slices.Contains(r.Values, addr) }) {
-		return fmt.Errorf("a replica fell silent and was dropped, and may have been promoted in its place; "+
-			"the vote is back with the replica, or in %v", s.until.Sub(now).Round(time.Second))
+		return fmt.Errorf("a replica fell silent and was dropped, and may have been promoted in this server's place; "+
+			"the node votes again when the replica is back, or in %v", s.until.Sub(now).Round(time.Second))
 	}
 	delete(all, id)
 	return nil

@@ -60,7 +60,7 @@ func (v *View) Learn(addr string, s Report) {
 	}
 	if !s.Known {
 		v.conf[0]++
-		v.failed = append(v.failed, diag.Server{Addr: addr, Err: diag.Wrong("master name", v.name, "is not monitored by this sentinel; give one that is: SENTINEL MASTERS lists the names there")})
+		v.failed = append(v.failed, diag.Server{Addr: addr, Err: diag.Wrong("master name", v.name, "is not monitored by this sentinel; give a name that SENTINEL MASTERS lists there")})
 	}
 }
 
@@ -129,19 +129,19 @@ func (v *View) NoMajorityError() error {
 	}
 	what, do := diag.Causes(v.failed)
 	if size-conf < need {
-		return diag.Wrong("Sentinel group", v.name, fmt.Sprintf("%d of its %d sentinels refuse, and a master needs the word of %d: %s; %s",
+		return diag.Wrong("Sentinel group", v.name, fmt.Sprintf("%d of its %d sentinels refuse, and %d must agree on the master: %s; %s",
 			conf, size, need, what, do))
 	}
-	text := fmt.Sprintf("no master of %q: %d of its %d sentinels answered, and a master needs the word of %d", v.name, len(v.said), size, need)
+	text := fmt.Sprintf("no master of %q: %d of its %d sentinels answered, and %d must agree on the master", v.name, len(v.said), size, need)
 	if what != "" {
 		text += " (" + what + ")"
 	}
 	if names := v.names(); len(names) > 1 {
 		return diag.LookUp{Late: v.late, Text: text + ", and they name different masters: " + strings.Join(names, ", ") +
-			"; wait, as after a failover they agree in a moment, or let all of them monitor it under one address"}
+			"; wait, since they agree soon after a failover, or make all of them monitor the master under the same address"}
 	}
 	return diag.LookUp{Late: v.late, Text: text + "; " + cmp.Or(do, "start the others, or correct the addresses that they are given or announce") +
-		" (SENTINEL RESET " + v.name + " forgets sentinels that are gone for good)"}
+		" (SENTINEL RESET " + v.name + " forgets sentinels that are permanently gone)"}
 }
 
 // names are the masters that are named.
