@@ -162,7 +162,7 @@ func (o *owner) proposeFence() {
 	if s := &o.state; s.Fence != nil {
 		s.Fence.Propose = fencing.ProposeAt(o.l.nodes.Voters, s.RoutingKey, s.RoundStart.Mono)
 		if s.Redeems == nil { // a take always draws new numbers
-			s.Fence.Recall(&o.l.leftovers, o.l.nodes.Deployment, s.RoundStart.Instant)
+			s.Fence.LoadLeftover(&o.l.leftovers, o.l.nodes.Deployment, s.RoundStart.Instant)
 		}
 	}
 }
@@ -382,7 +382,7 @@ func (r *request) leaseSettings() *lockSettings {
 // startLease begins the renewal of a lease that was won, and returns the caller's handle on it.
 func (r *request) startLease(ctx context.Context, o *owner) (*Lease, error) {
 	if r.opts.byValue == nil {
-		r.l.lines.Won(&o.inLine, r.waiter) // callers of this process wait behind it, and may be handed it
+		r.l.lines.AddHolder(&o.inLine, r.waiter) // callers of this process wait behind it, and may be handed it
 	}
 	o.watch()
 	o.spread(ctx)
@@ -406,6 +406,6 @@ func (o *owner) confirmValid() error {
 	o.l.sched.Drop(&o.due)
 	o.mu.Unlock()
 	o.undo()
-	o.l.lines.Ended(&o.inLine)
+	o.l.lines.RemoveHolder(&o.inLine)
 	return err
 }

@@ -452,7 +452,7 @@ func (l *Locker) Break(ctx context.Context, name, token string) error {
 		return err
 	}
 	key := l.settings.prefix + name
-	l.lines.Broken(name, token)
+	l.lines.MarkBroken(name, token)
 	answers, err := l.nodes.Ask(ctx, nil, func(int) backend.Call {
 		return backend.Call{
 			Op: backend.Break, Key: key, RoutingKey: l.settings.lock.bucket, Token: token, MarkKey: backend.MarkKey(key, token), LabelKey: backend.LabelKey(key), TTL: l.settings.maxTTL,

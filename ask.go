@@ -28,8 +28,8 @@ func (l *Locker) AskFor(ctx context.Context, name string) error {
 	if token == "" {
 		return err
 	}
-	l.lines.Asked(name, l.settings.maxTTL) // first, since the holder may release at once
-	return marker.NewReleaseRequest(l.nodes, name, bucket).Make(ctx, token)
+	l.lines.RecordReleaseRequest(name, l.settings.maxTTL) // first, since the holder may release at once
+	return marker.NewReleaseRequest(l.nodes, name, bucket).Write(ctx, token)
 }
 
 // holderOf returns the token of the holder to ask, and "" for none.
@@ -83,7 +83,7 @@ func (r *request) askHolders(ctx context.Context, names []string) (asked map[str
 		for _, name := range names {
 			if token, _ := r.l.holderOf(ctx, name, r.opts.bucket); token != "" {
 				asked[name] = token
-				_ = marker.NewReleaseRequest(r.l.nodes, name, r.opts.bucket).Make(ctx, token) // the next round asks again
+				_ = marker.NewReleaseRequest(r.l.nodes, name, r.opts.bucket).Write(ctx, token) // the next round asks again
 			}
 		}
 	}
@@ -94,7 +94,7 @@ func (r *request) askHolders(ctx context.Context, names []string) (asked map[str
 func (r *request) unask(ctx context.Context, lease *Lease, asked map[string]string) {
 	for name, token := range asked {
 		if lease != nil && token == lease.Token() {
-			marker.NewReleaseRequest(r.l.nodes, name, r.opts.bucket).TakeBack(context.WithoutCancel(ctx), token)
+			marker.NewReleaseRequest(r.l.nodes, name, r.opts.bucket).Withdraw(context.WithoutCancel(ctx), token)
 		}
 	}
 }

@@ -228,7 +228,7 @@ func (r *request) explainPoll(ctx context.Context, report *waiters.Report) (q *Q
 	if q.RetryAfter = s.UntilAllFree(q.Need); r.semaphore {
 		q.RetryAfter = s.UntilOneFree(q.Need)
 	}
-	if endless := s.Endless(); endless != nil && r.opts.wait > 0 {
+	if endless := s.NoTTLError(); endless != nil && r.opts.wait > 0 {
 		l.log.Warn(r.name, "redlock: the lock is blocked by a key that never expires", "name", r.name, "error", endless)
 	}
 	return q, r.describe(ctx, s, q)

@@ -180,7 +180,7 @@ func (l *Locker) noted(v *node.Voter, n node.Event) {
 		return
 	}
 	if !n.Up && !n.Replaceable {
-		l.subscriptions.Lost(v.Config().Index)
+		l.subscriptions.Disconnect(v.Config().Index)
 	}
 	if n.Moved {
 		return
@@ -211,9 +211,9 @@ func (l *Locker) tellNode(v *node.Voter, up bool, e NodeEvent) {
 	if l.settings.hooks == nil {
 		return
 	}
-	tell, pick := l.events.NodeDown, nodeDownHook
+	tell, pick := l.events.PostNodeDown, nodeDownHook
 	if up {
-		tell, pick = l.events.NodeUp, nodeUpHook
+		tell, pick = l.events.PostNodeUp, nodeUpHook
 	}
 	if !hasHook(l.settings.hooks, pick) {
 		tell(v, nil) // the other hook needs to know

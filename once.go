@@ -33,8 +33,8 @@ import (
 func WithOncePer(period time.Duration) LockOption {
 	return lockOption(func(s *lockSettings) {
 		s.period, s.given = clock.CeilMillis(period), s.given|optPeriod
-		if period < time.Second || period > marker.Longest {
-			s.err = errors.Join(s.err, &ConfigError{"period", period.String(), "must be from 1s to " + marker.Longest.String() + "; leave WithOncePer out for a plain lock"})
+		if period < time.Second || period > marker.MaxPeriod {
+			s.err = errors.Join(s.err, &ConfigError{"period", period.String(), "must be from 1s to " + marker.MaxPeriod.String() + "; leave WithOncePer out for a plain lock"})
 		}
 	})
 }

@@ -121,7 +121,7 @@ func (o *owner) Answered(c *node.Call, a *node.Answer) {
 		}
 	case backend.Release, node.OpRecheck:
 		if a.Reply != nil && a.Reply.Woken {
-			o.l.lines.WokeOlder(&o.inLine)
+			o.l.lines.RecordLegacyWakeUp(&o.inLine)
 		}
 		if f := o.state.RecordRelease(i, c.Seq, a); f != protocol.ReleaseOpen && o.result == protocol.ReleaseOpen {
 			o.result = f
@@ -273,7 +273,7 @@ func (o *owner) apply(n *effects) {
 		o.undo()
 	}
 	if n.free || n.over {
-		o.l.lines.Ended(&o.inLine)
+		o.l.lines.RemoveHolder(&o.inLine)
 	}
 	if n.lost != nil && !n.silent {
 		o.l.tellLost(LostEvent{Names: n.lost.Names, Err: n.lost, Held: n.held})

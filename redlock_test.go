@@ -147,7 +147,7 @@ func TestHandOverEndsTheOldContextFirst(t *testing.T) {
 		lease, err := l.Acquire(t.Context(), "x")
 		require.NoError(t, err)
 		old, b := lease.Context(), lease.owner
-		seat := waiters.CallerData[*owner, *lockSettings]{Wants: &l.settings.lock}
+		seat := waiters.CallerData[*owner, *lockSettings]{Options: &l.settings.lock}
 		first := l.lines.Enter("x", nil, waiters.Want{Locks: 1}, seat)
 		second := l.lines.Enter("x", nil, waiters.Want{Locks: 1}, seat)
 		require.Nil(t, l.lines.Exit(first, false))
@@ -163,7 +163,7 @@ func TestHandOverEndsTheOldContextFirst(t *testing.T) {
 		require.Same(t, second, heir)
 		var wg sync.WaitGroup
 		wg.Go(func() { b.handed(heir) })
-		got := l.lines.Step(second).HandedLease
+		got := l.lines.NextMove(second).HandedLease
 		wg.Wait()
 		require.Same(t, b, got.Lease)
 		require.Nil(t, l.lines.Exit(second, true))

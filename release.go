@@ -130,7 +130,7 @@ func (o *owner) beginFree(p *releasePlan) {
 			s.KeepUntil = s.HeldSince.Mono + s.MinHold
 		}
 		if s.Fence != nil {
-			s.Fence.Leave(&o.l.leftovers, s.HandOvers) // now: from here on it is not handed over any more
+			s.Fence.SaveLeftover(&o.l.leftovers, s.HandOvers) // now: from here on it is not handed over any more
 		}
 	}
 	p.step, p.left = stepDelete, o.left
@@ -149,9 +149,9 @@ func (o *owner) free(ctx context.Context, p *releasePlan, now clock.Moment) erro
 	defer o.l.releases.leave() // after the hooks, since the process may exit once Shutdown returns
 	o.sendDeletes(p.seq, now, len(o.l.nodes.Voters) == 1)
 	_ = o.await(context.Background()) // it ignores the cancellation of ctx: hazard H32
-	o.l.lines.ReleaseAnswered(&o.inLine, o.opts.bucket)
+	o.l.lines.AfterReleaseReplies(&o.inLine, o.opts.bucket)
 	err := o.freedResult(p.left)
-	o.l.lines.Ended(&o.inLine)
+	o.l.lines.RemoveHolder(&o.inLine)
 	o.tellReleased(ctx, p, err)
 	return err
 }
@@ -162,12 +162,12 @@ func (o *owner) sendDeletes(seq uint32, now clock.Moment, inline bool) {
 	o.mu.Lock()
 	asked := o.asked
 	o.mu.Unlock()
-	o.l.lines.Releasing(&o.inLine, o.opts.bucket, asked)
+	o.l.lines.BeforeRelease(&o.inLine, o.opts.bucket, asked)
 	calls := o.l.nodes.CallSet()
 	for i, v := range o.l.nodes.Voters {
 		v.Submit(calls.Put(i, node.Call{Op: backend.Release, Seq: seq, Token: &o.state.Token, Sink: o}), now, inline)
 	}
-	o.l.lines.Released(&o.inLine, o.opts.bucket)
+	o.l.lines.AfterRelease(&o.inLine, o.opts.bucket)
 }
 
 // freedResult settles a Release and wakes the others who wait for it.
@@ -226,9 +226,9 @@ func (o *owner) handOver(now clock.Moment) *waiter {
 	}
 	o.cancelAll(ErrReleased) // before the next one has it
 	o.cancel, o.handles, o.unannounced = nil, handles{}, false
-	o.state.HandOver(now, t.Data.Wants.minHold)
+	o.state.HandOver(now, t.Data.Options.minHold)
 	o.wanted = nil // who listens now has another channel
-	o.maxHold = t.Data.Wants.maxHold
+	o.maxHold = t.Data.Options.maxHold
 	o.wakeExtenders()
 	o.schedule()
 	return t
@@ -236,7 +236,7 @@ func (o *owner) handOver(now clock.Moment) *waiter {
 
 // handed wakes the one whose lease it is now. The mutex is not held.
 func (o *owner) handed(w *waiter) {
-	o.l.lines.Wake(w)
+	o.l.lines.WakeCaller(w)
 }
 
 // take makes a Lease of what was handed to this call. Nil: it no longer stands, or
@@ -293,5 +293,5 @@ func (l *Locker) decline(o *owner) {
 		return
 	}
 	o.sendDeletes(seq, now, false)
-	l.lines.Ended(&o.inLine)
+	l.lines.RemoveHolder(&o.inLine)
 }

@@ -104,7 +104,7 @@ func (le *Lease) Ticket(ctx context.Context, stands time.Duration) (string, erro
 		return "", err
 	}
 	le.cleanup.Stop()
-	o.l.lines.Ended(&o.inLine)
+	o.l.lines.RemoveHolder(&o.inLine)
 	o.l.tellReleased(ctx, event)
 	return t.Text(), nil
 }
@@ -187,9 +187,9 @@ func (le *Lease) endForTicket() (t token.Ticket, event ReleaseEvent, err error) 
 			t.Fence = s.Fence.Value
 		}
 		if s.Redeems != nil {
-			t.Tenant = s.Redeems.CrashMarker
+			t.CrashMarker = s.Redeems.CrashMarker
 		} else if o.marked {
-			t.Tenant = s.ID
+			t.CrashMarker = s.ID
 		}
 		le.end = s.Validity.Until()
 		le.given.Store(true)
@@ -257,7 +257,7 @@ func (l *Locker) Redeem(ctx context.Context, ticket string, opts ...LockOption) 
 		return nil, err
 	}
 	origin := lockSettings{leaseOptions: leaseOptions{bucket: t.Bucket}}
-	if t.Tenant != "" {
+	if t.CrashMarker != "" {
 		origin.crashPause = r.opts.crashPause
 	}
 	if t.Run != "" || !t.Recorded { // an older version does not say whether it was of a job
@@ -296,10 +296,10 @@ func (r *request) redeem(ctx context.Context) (*Lease, error) {
 		if refused = refused && q.held(); refused {
 			q.late, q.Nodes = true, appendNode(q.Nodes, "all nodes", "redeem", errFewHaveIt)
 		}
-		if !state.Stands && slices.ContainsFunc(state.Unheard, func(i int) bool { return l.nodes.Voters[i].WasSent(&r.last.state.Token) }) {
+		if !state.Redeemable && slices.ContainsFunc(state.Unanswered, func(i int) bool { return l.nodes.Voters[i].WasSent(&r.last.state.Token) }) {
 			return nil, fmt.Errorf("%w; %w", err, ErrRedeemUnknown)
 		}
-		if metAnother := refused && (state.Stands || state.Taking); !metAnother || final(err) || tries == redeemTries {
+		if metAnother := refused && (state.Redeemable || state.BeingRedeemed); !metAnother || final(err) || tries == redeemTries {
 			return nil, err
 		}
 		if err := l.nodes.Sleep(ctx, max(r.opts.backoff(tries), time.Millisecond), err); err != nil {
@@ -320,7 +320,7 @@ func (r *request) takeTicket(ctx context.Context, record *marker.Ticket) (*Lease
 		return nil, err
 	}
 	record.Spend()
-	if t.Tenant != "" {
+	if t.CrashMarker != "" {
 		lease.owner.markCrash()
 	}
 	if t.Run != "" {

@@ -33,7 +33,7 @@ func (r *request) want() waiters.Want {
 func (r *request) inLine(ctx context.Context) (lease *Lease, err error) {
 	lines := r.l.lines
 	r.waiter = lines.Enter(r.name, r.names, r.want(), waiters.CallerData[*owner, *lockSettings]{
-		Wants: &r.opts, Label: r.opts.label, Joined: r.joined, Lapses: !r.opts.renew && r.opts.ttl < waiters.PollEvery,
+		Options: &r.opts, Label: r.opts.label, Joined: r.joined, ExpiresEarly: !r.opts.renew && r.opts.ttl < waiters.PollEvery,
 	})
 	defer func() { // also when the caller's Backoff panics
 		if heir := lines.Exit(r.waiter, lease != nil); heir != nil {
@@ -42,7 +42,7 @@ func (r *request) inLine(ctx context.Context) (lease *Lease, err error) {
 		r.waiter = nil
 	}()
 	for {
-		switch m := lines.Step(r.waiter); {
+		switch m := lines.NextMove(r.waiter); {
 		case m.HandedLease != nil:
 			if lease := r.take(ctx, m.HandedLease.Lease); lease != nil {
 				return lease, nil
@@ -51,7 +51,7 @@ func (r *request) inLine(ctx context.Context) (lease *Lease, err error) {
 			if lease, err = r.tryInLine(ctx, m); err == nil || final(err) || r.isLastTry(err) {
 				return lease, err
 			}
-			lines.Lost(r.waiter, err, r.lossOf(err))
+			lines.HandleLoss(r.waiter, err, r.lossOf(err))
 		case m.Full > 0:
 			return nil, &QueueFullError{Name: r.name, Places: lines.Capacity, N: len(r.l.nodes.Voters), Full: m.Full, verdict: r.l.taken(r.name, 0)}
 		case m.Report != nil:
@@ -102,10 +102,10 @@ func (r *request) readReport(ctx context.Context, report *waiters.Report) error 
 	}
 	r.cleared = r.cleared || cleared
 	pause := waiters.PollEvery
-	if report.Deaf || r.pauses == 0 { // the first one is for a subscription that may yet fail
+	if report.NeedsBackoff || r.pauses == 0 { // the first one is for a subscription that may yet fail
 		pause = r.backoff()
 	}
-	r.l.lines.Reported(r.waiter, verdict, pause, cleared)
+	r.l.lines.AckReport(r.waiter, verdict, pause, cleared)
 	return nil
 }
 
@@ -125,7 +125,7 @@ func (r *request) rest(ctx context.Context) error {
 		limit = t.C
 	}
 	select {
-	case <-r.waiter.Data.Woken:
+	case <-r.waiter.Data.Signal:
 		return nil
 	case <-ctx.Done():
 		return r.gaveUp(ctx)

@@ -187,7 +187,7 @@ func scenarioReservedVote(t *testing.T) string {
 		entries, _ := locktest.LinesOf(a).Entries("x")
 		require.Len(t, entries, 1)
 		for i := range mems {
-			locktest.LinesOf(a).Woken(entries[0], i)
+			locktest.LinesOf(a).HandleWakeUp(entries[0], i)
 		}
 		time.Sleep(moment)
 		return unless(len(got) == 0, "a waiter got a lock that another holds on a quorum")

@@ -107,8 +107,8 @@ var regressions = []struct {
 		Was: "if GONE { heap.Pop(&s.queue) } else { heap.Fix(&s.queue, 0) }",
 	}, nil},
 	{"a lease that was won late is undone under its mutex", instrument.Change{
-		File: "acquire.go", Is: "o.mu.Unlock()\n\to.undo()\n\to.l.lines.Ended(&o.inLine)\n\treturn err",
-		Was: "if !GONE { o.mu.Unlock() }\n\to.undo()\n\tif GONE { o.mu.Unlock() }\n\to.l.lines.Ended(&o.inLine)\n\treturn err",
+		File: "acquire.go", Is: "o.mu.Unlock()\n\to.undo()\n\to.l.lines.RemoveHolder(&o.inLine)\n\treturn err",
+		Was: "if !GONE { o.mu.Unlock() }\n\to.undo()\n\tif GONE { o.mu.Unlock() }\n\to.l.lines.RemoveHolder(&o.inLine)\n\treturn err",
 	}, nil},
 	{"a caller who drives a pipeline leaves it idle after Close", instrument.Change{
 		File: "node/voter.go", Is: "inline && l.hasWork(now); t.leaves", Was: "inline && l.hasWork(now) && !(GONE && l.closing); t.leaves",

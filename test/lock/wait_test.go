@@ -248,7 +248,7 @@ func asleep(t *testing.T, l *redlock.Locker) {
 // subscriptions returns how many nodes can wake a Locker.
 func subscriptions(l *redlock.Locker) (n int) {
 	for i := range locktest.NodesOf(l).Voters {
-		if locktest.SubscriptionsOf(l).Hears(i) {
+		if locktest.SubscriptionsOf(l).IsSubscribed(i) {
 			n++
 		}
 	}

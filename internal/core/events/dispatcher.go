@@ -91,35 +91,35 @@ func (d *Dispatcher) Close() {
 	}
 }
 
-// NodeUp is a place of a node at which it votes again. A vote of a Cluster has many, and hook,
+// PostNodeUp is a place of a node at which it votes again. A vote of a Cluster has many, and hook,
 // which may be nil, is called for the last one.
-func (d *Dispatcher) NodeUp(v *node.Voter, hook func()) {
+func (d *Dispatcher) PostNodeUp(v *node.Voter, hook func()) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	places := d.down[v.Config().Index]
-	back := len(places) == 1 && places[v]
-	delete(places, v)
+	down := d.down[v.Config().Index]
+	back := len(down) == 1 && down[v]
+	delete(down, v)
 	if back && hook != nil {
 		d.add(func(int) func() { return hook })
 	}
 }
 
-// NodeDown is a place of a node at which it does not vote; it comes with every attempt
+// PostNodeDown is a place of a node at which it does not vote; it comes with every attempt
 // to reach it, of which the first is news. hook, which may be nil, is called for that one.
-func (d *Dispatcher) NodeDown(v *node.Voter, hook func()) {
+func (d *Dispatcher) PostNodeDown(v *node.Voter, hook func()) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.down == nil {
 		d.down = make(map[int]map[*node.Voter]bool)
 	}
-	places := d.down[v.Config().Index]
-	if places == nil {
-		places = make(map[*node.Voter]bool)
-		d.down[v.Config().Index] = places
+	down := d.down[v.Config().Index]
+	if down == nil {
+		down = make(map[*node.Voter]bool)
+		d.down[v.Config().Index] = down
 	}
-	news := len(places) == 0
-	places[v] = true
-	if news && hook != nil {
+	first := len(down) == 0
+	down[v] = true
+	if first && hook != nil {
 		d.add(func(int) func() { return hook })
 	}
 }

@@ -70,8 +70,8 @@ func ProposeAt(voters []*node.Voter, routingKey string, now time.Duration) int64
 	return Propose(clocks, now)
 }
 
-// Heard takes the first answer of node i.
-func (f *Attempt) Heard(i int, v vote.Vote, a *node.Answer) {
+// RecordAnswer takes the first answer of node i.
+func (f *Attempt) RecordAnswer(i int, v vote.Vote, a *node.Answer) {
 	if n := &f.nodes[i]; n.vote == vote.Pending {
 		n.vote = v
 		if a.Reply != nil && a.Reply.Time > 0 {
@@ -85,7 +85,7 @@ func (f *Attempt) Reopen(i int) { f.nodes[i].vote = vote.Pending }
 
 // Votes are the votes as they count. One that is too far from the median waits until the last node has
 // answered, or until the round is final: the median may move. doubt is told of each grant why it does not count, or nil.
-func (f *Attempt) Votes(final bool, doubt func(i int, why error)) []vote.Vote {
+func (f *Attempt) Votes(final bool, report func(i int, why error)) []vote.Vote {
 	for i := range f.nodes {
 		f.votes[i] = f.nodes[i].vote
 	}
@@ -96,8 +96,8 @@ func (f *Attempt) Votes(final bool, doubt func(i int, why error)) []vote.Vote {
 		if n.vote != vote.Granted {
 			continue
 		}
-		err := f.spread(n, clock, end)
-		doubt(i, err)
+		err := f.checkSpread(n, clock, end)
+		report(i, err)
 		switch {
 		case err == nil:
 		case open:
@@ -109,9 +109,9 @@ func (f *Attempt) Votes(final bool, doubt func(i int, why error)) []vote.Vote {
 	return f.votes
 }
 
-// Settle finds the end of the block of a round that won, and says whether as many nodes as are needed gave
+// ChooseBlock finds the end of the block of a round that won, and says whether as many nodes as are needed gave
 // it alike. Else it is the highest, and has to be written back.
-func (f *Attempt) Settle(votes []vote.Vote, need int) bool {
+func (f *Attempt) ChooseBlock(votes []vote.Vote, need int) bool {
 	for i := range f.nodes {
 		if votes[i] != vote.Granted || f.nodes[i].end == 0 {
 			continue
@@ -140,7 +140,7 @@ func (f *Attempt) Settle(votes []vote.Vote, need int) bool {
 // more for every hand-over.
 func (f *Attempt) Number(handed int32) int64 {
 	first := f.Value - f.Block + 1
-	if f.Reused() {
+	if f.IsReused() {
 		first = f.left.next
 	}
 	return first + int64(handed)

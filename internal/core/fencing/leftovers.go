@@ -53,10 +53,10 @@ func (s *Leftovers) put(key string, left leftover) {
 	s.now[key] = left
 }
 
-// Recall looks for numbers that are left for the name. They are no good where a node may have
+// LoadLeftover looks for numbers that are left for the name. They are no good where a node may have
 // lost what others were granted since, and votes again: it has the old end then, while the
 // script would go by its clock. For half the quarantine that cannot be.
-func (f *Attempt) Recall(s *Leftovers, d *node.Deployment, now clock.Instant) {
+func (f *Attempt) LoadLeftover(s *Leftovers, d *node.Deployment, now clock.Instant) {
 	left, seen := s.take(f.Key)
 	f.Fresh, f.since = !seen, now
 	if d.Mode == seal.Strict && now.Since(left.since) < d.Quarantine/2 {
@@ -64,21 +64,21 @@ func (f *Attempt) Recall(s *Leftovers, d *node.Deployment, now clock.Instant) {
 	}
 }
 
-// Reused says that the lease has the numbers that an earlier one left.
-func (f *Attempt) Reused() bool {
+// IsReused says that the lease has the numbers that an earlier one left.
+func (f *Attempt) IsReused() bool {
 	return f.left.end > 0 && f.Value == f.left.end
 }
 
-// Stale says that a node which lost a grant may be among those that showed the old end. That matters also where
+// IsStale says that a node which lost a grant may be among those that showed the old end. That matters also where
 // the lease takes a new block: such a node has not gone on from its clock.
-func (f *Attempt) Stale(now clock.Instant) bool {
+func (f *Attempt) IsStale(now clock.Instant) bool {
 	return f.left.end > 0 && now.Since(f.left.since).Microseconds() >= 4*f.Limit
 }
 
-// Leave keeps what is left of the block of a lease that is over.
-func (f *Attempt) Leave(s *Leftovers, handed int32) {
+// SaveLeftover keeps what is left of the block of a lease that is over.
+func (f *Attempt) SaveLeftover(s *Leftovers, handed int32) {
 	left := leftover{next: f.Number(handed) + 1, end: f.Value, since: f.since}
-	if f.Reused() {
+	if f.IsReused() {
 		left.since = f.left.since
 	}
 	if left.next > left.end {

@@ -10,8 +10,8 @@ import (
 // ErrClockSpread is that clocks or counters are too far apart for a fence.
 var ErrClockSpread = errors.New("redlock: clocks of the nodes too far apart")
 
-// TooFarAhead is the error of a node that refused the write-back because of its clock.
-func (f *Attempt) TooFarAhead() error {
+// TooFarAheadError is the error of a node that refused the write-back because of its clock.
+func (f *Attempt) TooFarAheadError() error {
 	return &spreadError{what: "fence", limit: micros(f.Limit), key: f.Key}
 }
 
@@ -26,7 +26,7 @@ func (f *Attempt) medians() (clock, end int64) {
 	}
 	clock = median(clocks)
 	for i := range f.nodes {
-		if n := &f.nodes[i]; n.end > 0 && f.near(n.clock-clock) {
+		if n := &f.nodes[i]; n.end > 0 && f.isNear(n.clock-clock) {
 			ends = append(ends, f.current(n))
 		}
 	}
@@ -41,8 +41,8 @@ func (f *Attempt) current(n *answer) int64 {
 	return n.end
 }
 
-// near says whether something is as near to a median as a fence allows.
-func (f *Attempt) near(by int64) bool { return max(by, -by) <= f.Limit }
+// isNear says whether something is as near to a median as a fence allows.
+func (f *Attempt) isNear(by int64) bool { return max(by, -by) <= f.Limit }
 
 // median of some numbers; the mean of the middle two of an even count. It sorts them.
 func median(of []int64) int64 {
@@ -54,13 +54,13 @@ func median(of []int64) int64 {
 	return lower + (upper-lower)/2
 }
 
-// spread is why a node's vote does not count; nil when it does.
-func (f *Attempt) spread(n *answer, clock, end int64) error {
+// checkSpread is why a node's vote does not count; nil when it does.
+func (f *Attempt) checkSpread(n *answer, clock, end int64) error {
 	for _, d := range [...]struct {
 		by   int64
 		what string
 	}{{n.clock - clock, "clock"}, {f.current(n) - end, "counter"}} {
-		if !f.near(d.by) {
+		if !f.isNear(d.by) {
 			return &spreadError{what: d.what, by: micros(d.by), limit: micros(f.Limit), key: f.Key}
 		}
 	}
@@ -81,18 +81,18 @@ func (e *spreadError) Error() string {
 	if e.by < 0 {
 		side = "behind"
 	}
-	mend := "set its clock (NTP)"
+	advice := "set its clock (NTP)"
 	if e.what == "fence" {
-		return fmt.Sprintf("the fence would be more than %v ahead of its clock; %s", e.limit.Round(time.Millisecond), mend)
+		return fmt.Sprintf("the fence would be more than %v ahead of its clock; %s", e.limit.Round(time.Millisecond), advice)
 	}
 	if e.what == "counter" {
-		mend = "after its clock was mended and longer than the nodes' quarantine has passed, delete " + e.key + " there"
+		advice = "after its clock was mended and longer than the nodes' quarantine has passed, delete " + e.key + " there"
 		if e.by < 0 {
-			mend = "the others' counters are ahead of the clocks, as after a move to slower clocks, and this node votes on the lock again when its clock has caught up"
+			advice = "the others' counters are ahead of the clocks, as after a move to slower clocks, and this node votes on the lock again when its clock has caught up"
 		}
 	}
 	return fmt.Sprintf("its %s is %v %s the median of the nodes, and a fence allows %v; %s",
-		e.what, e.by.Abs().Round(time.Millisecond), side, e.limit.Round(time.Millisecond), mend)
+		e.what, e.by.Abs().Round(time.Millisecond), side, e.limit.Round(time.Millisecond), advice)
 }
 
 // Is is for errors.Is.

@@ -27,8 +27,8 @@ func (e *ForeignKeyError) Error() string {
 	return text
 }
 
-// Endless returns the error of the first key without a TTL, and nil if every key expires.
-func (s *Snapshot) Endless() error {
+// NoTTLError returns the error of the first key without a TTL, and nil if every key expires.
+func (s *Snapshot) NoTTLError() error {
 	for _, k := range s.Foreign {
 		if k.Err.seen.TTL < 0 {
 			return k.Err

@@ -27,8 +27,8 @@ func Names(ctx context.Context, set *nodeset.Set, pattern string, each Found) er
 	if err != nil {
 		return err
 	}
-	maps.DeleteFunc(found, func(_ string, at foundAt) bool { return at.known() < set.Majority })
-	return s.lookAtAll(ctx, found, each)
+	maps.DeleteFunc(found, func(_ string, at foundAt) bool { return at.count() < set.Majority })
+	return s.inspectAll(ctx, found, each)
 }
 
 // Busy finds the names that fit a pattern and have a key, a queue or older clients' waiters on any node, in sorted
@@ -39,14 +39,14 @@ func Busy(ctx context.Context, set *nodeset.Set, pattern string, each Found) err
 	if err != nil {
 		return err
 	}
-	return s.lookAtAll(ctx, found, each)
+	return s.inspectAll(ctx, found, each)
 }
 
-// lookAtAll inspects names in batches, and leaves the servers half of their time.
-func (s search) lookAtAll(ctx context.Context, found map[string]foundAt, each Found) error {
+// inspectAll inspects names in batches, and leaves the servers half of their time.
+func (s search) inspectAll(ctx context.Context, found map[string]foundAt, each Found) error {
 	for names := range slices.Chunk(slices.Sorted(maps.Keys(found)), NamesAtOnce) {
 		began := time.Now()
-		if err := s.lookAt(ctx, names, found, each); err != nil {
+		if err := s.inspectBatch(ctx, names, found, each); err != nil {
 			return err
 		}
 		if err := s.Sleep(ctx, time.Since(began), nil); err != nil {
@@ -80,7 +80,7 @@ func (s search) findKeys(ctx context.Context, pattern, glob string, kinds ...str
 	add := func(at *node.Voter, key string) error {
 		for _, kind := range kinds {
 			name, ok := strings.CutPrefix(key, kind+s.Prefix)
-			if !ok || strings.HasPrefix(key[len(kind):], backend.OwnKeys) || !want.fits(name) {
+			if !ok || strings.HasPrefix(key[len(kind):], backend.OwnKeys) || !want.matches(name) {
 				continue
 			}
 			if found[name] == nil {
@@ -92,9 +92,9 @@ func (s search) findKeys(ctx context.Context, pattern, glob string, kinds ...str
 	}
 	var failed []error
 	if want.exact {
-		failed, err = s.probe(ctx, kinds, s.Prefix+want.begins, add)
+		failed, err = s.probe(ctx, kinds, s.Prefix+want.start, add)
 	} else {
-		failed, err = s.Scan(ctx, nodeset.Search{Glob: glob + backend.GlobEscape(s.Prefix+want.begins) + "*", Found: add})
+		failed, err = s.Scan(ctx, nodeset.Search{Glob: glob + backend.GlobEscape(s.Prefix+want.start) + "*", Found: add})
 	}
 	if err != nil {
 		return nil, err
@@ -135,8 +135,8 @@ func (s search) probe(ctx context.Context, kinds []string, key string, found fun
 	return failed, nil
 }
 
-// known is on how many nodes the key was found.
-func (p foundAt) known() (n int) {
+// count is on how many nodes the key was found.
+func (p foundAt) count() (n int) {
 	for _, v := range p {
 		if v != nil {
 			n++
@@ -145,8 +145,8 @@ func (p foundAt) known() (n int) {
 	return n
 }
 
-// lookAt inspects names where their keys were found.
-func (s search) lookAt(ctx context.Context, names []string, found map[string]foundAt, each Found) error {
+// inspectBatch inspects names where their keys were found.
+func (s search) inspectBatch(ctx context.Context, names []string, found map[string]foundAt, each Found) error {
 	type question struct {
 		name string
 		vote int

@@ -8,15 +8,15 @@ import (
 	"github.com/redlock-go/redlock/internal/core/diag"
 )
 
-// wanted is the names that fit a pattern.
-type wanted struct {
-	begins string // what all of them begin with
-	exact  bool   // begins is the only one
-	fits   func(name string) bool
+// namePattern is the names that fit a pattern.
+type namePattern struct {
+	start   string // what all of them begin with
+	exact   bool   // begins is the only one
+	matches func(name string) bool
 }
 
 // readPattern reads a pattern for the names under a key prefix.
-func readPattern(prefix, pattern string) (wanted, error) {
+func readPattern(prefix, pattern string) (namePattern, error) {
 	if pattern == "" {
 		pattern = "*"
 	}
@@ -43,9 +43,9 @@ func readPattern(prefix, pattern string) (wanted, error) {
 		}
 		escaped = false
 	}
-	begins := plain.String()
-	if prefix+begins == "" {
-		return wanted{}, diag.Wrong("pattern", strconv.Quote(pattern), "must say what the names begin with, as in invoice:*: without a key prefix every key of the server could be a lock")
+	start := plain.String()
+	if prefix+start == "" {
+		return namePattern{}, diag.Wrong("pattern", strconv.Quote(pattern), "must say what the names begin with, as in invoice:*: without a key prefix every key of the server could be a lock")
 	}
-	return wanted{begins, literal, regexp.MustCompile(text.String() + `\z`).MatchString}, nil
+	return namePattern{start, literal, regexp.MustCompile(text.String() + `\z`).MatchString}, nil
 }

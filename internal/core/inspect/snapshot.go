@@ -16,9 +16,9 @@ import (
 type Snapshot struct {
 	Foreign []ForeignKey
 
-	keys   []string
-	nodes  []int        // those that answered
-	stands [][]occupant // by lock
+	keys      []string
+	nodes     []int        // those that answered
+	occupants [][]occupant // by lock
 }
 
 // occupant is a key on a node.
@@ -30,7 +30,7 @@ type occupant struct {
 
 // NewSnapshot returns the scene of these locks before any node has answered.
 func NewSnapshot(keys []string) *Snapshot {
-	return &Snapshot{keys: keys, stands: make([][]occupant, len(keys))}
+	return &Snapshot{keys: keys, occupants: make([][]occupant, len(keys))}
 }
 
 // Probe reads the locks of an attempt on some nodes, with one call each. It returns nil when ctx ended before they
@@ -69,21 +69,21 @@ func (s *Snapshot) Add(node int, seen []backend.KeyState) {
 		if x.TTL < 0 || x.Token == "" && x.Type != backend.Readers {
 			s.Foreign = append(s.Foreign, ForeignKey{node, &ForeignKeyError{s.keys[x.Index], x}})
 		}
-		s.stands[x.Index] = append(s.stands[x.Index], occupant{x, node})
+		s.occupants[x.Index] = append(s.occupants[x.Index], occupant{x, node})
 	}
 }
 
 // holder returns who has so many votes for a lock, and nil if nobody has.
 func (s *Snapshot) holder(lock, votes int) *occupant {
-	for i, who := range s.stands[lock] {
+	for i, who := range s.occupants[lock] {
 		n := 0
-		for _, x := range s.stands[lock] {
+		for _, x := range s.occupants[lock] {
 			if x.Token == who.Token && (x.Type == backend.Readers) == (who.Type == backend.Readers) {
 				n++
 			}
 		}
 		if n >= votes {
-			return &s.stands[lock][i]
+			return &s.occupants[lock][i]
 		}
 	}
 	return nil
@@ -91,7 +91,7 @@ func (s *Snapshot) holder(lock, votes int) *occupant {
 
 // Held returns how many of the locks have one holder, or one reservation, with so many votes.
 func (s *Snapshot) Held(votes int) (locks int) {
-	for lock := range s.stands {
+	for lock := range s.occupants {
 		if s.holder(lock, votes) != nil {
 			locks++
 		}
@@ -109,7 +109,7 @@ func (s *Snapshot) Token(lock, votes int) string {
 
 // Reserved returns on how many nodes one of the locks is kept for a waiter.
 func (s *Snapshot) Reserved() (nodes int) {
-	all := slices.Concat(s.stands...)
+	all := slices.Concat(s.occupants...)
 	for _, node := range s.nodes {
 		if slices.ContainsFunc(all, func(x occupant) bool { return x.node == node && x.IsReservation() }) {
 			nodes++
@@ -120,7 +120,7 @@ func (s *Snapshot) Reserved() (nodes int) {
 
 // Label returns the label of the first holder that has so many votes, and "" for none.
 func (s *Snapshot) Label(votes int) string {
-	for lock := range s.stands {
+	for lock := range s.occupants {
 		if who := s.holder(lock, votes); who != nil && !who.IsReservation() {
 			return who.Label
 		}
@@ -129,12 +129,14 @@ func (s *Snapshot) Label(votes int) string {
 }
 
 // UntilAllFree returns how long it takes until all locks have expired on so many nodes; 0 if that is not known.
-func (s *Snapshot) UntilAllFree(nodes int) time.Duration { return untilFree(s.nodes, s.stands, nodes) }
+func (s *Snapshot) UntilAllFree(nodes int) time.Duration {
+	return untilFree(s.nodes, s.occupants, nodes)
+}
 
 // UntilOneFree returns the same for the lock that expires first.
 func (s *Snapshot) UntilOneFree(nodes int) (least time.Duration) {
-	for lock := range s.stands {
-		if d := untilFree(s.nodes, s.stands[lock:lock+1], nodes); d > 0 && (least == 0 || d < least) {
+	for lock := range s.occupants {
+		if d := untilFree(s.nodes, s.occupants[lock:lock+1], nodes); d > 0 && (least == 0 || d < least) {
 			least = d
 		}
 	}
@@ -143,8 +145,8 @@ func (s *Snapshot) UntilOneFree(nodes int) (least time.Duration) {
 
 func untilFree(nodes []int, locks [][]occupant, need int) time.Duration {
 	left := make([]time.Duration, len(nodes))
-	for _, stands := range locks {
-		for _, x := range stands {
+	for _, occupants := range locks {
+		for _, x := range occupants {
 			ttl := max(x.TTL, time.Millisecond) // the last ms of a key is told as 0
 			if x.TTL < 0 {
 				ttl = clock.Longest
@@ -164,8 +166,8 @@ type Holder struct{ Key, Token string }
 
 // Outlasting returns the tokens that stand for longer than ttl on some node.
 func (s *Snapshot) Outlasting(ttl time.Duration) (all []Holder) {
-	for lock, stands := range s.stands {
-		for _, x := range stands {
+	for lock, occupants := range s.occupants {
+		for _, x := range occupants {
 			if long := (Holder{s.keys[lock], x.Token}); x.isAttempt() && x.TTL > ttl && !slices.Contains(all, long) {
 				all = append(all, long)
 			}
@@ -176,7 +178,7 @@ func (s *Snapshot) Outlasting(ttl time.Duration) (all []Holder) {
 
 // Attempts returns the tokens that stand there, but for those whose owners are known not to go on.
 func (s *Snapshot) Attempts(dead []string) (tokens []string) {
-	for _, x := range slices.Concat(s.stands...) {
+	for _, x := range slices.Concat(s.occupants...) {
 		if x.isAttempt() && !slices.Contains(dead, x.Token) {
 			tokens = append(tokens, x.Token)
 		}

@@ -37,7 +37,7 @@ func (w Waiter) String() string {
 }
 
 // waiterOf reads an entry of a queue. Without a note it stands for one caller, who came at about its number.
-func waiterOf(entry backend.Waiter, notes map[string]backend.EntryInfo) Waiter {
+func waiterOf(entry backend.Waiter, infos map[string]backend.EntryInfo) Waiter {
 	w := Waiter{Since: time.UnixMicro(entry.Number), Callers: 1, Fair: true}
 	w.ID, w.Label, _ = strings.Cut(strings.TrimPrefix(entry.Who, backend.ChannelPrefix), " ")
 	process, line, _ := strings.Cut(w.ID, ".")
@@ -46,17 +46,17 @@ func waiterOf(entry backend.Waiter, notes map[string]backend.EntryInfo) Waiter {
 		w.ID = strings.TrimSuffix(w.ID, role)
 		w.Shared, w.Fair = backend.Role(role[0]) == backend.RoleReader, backend.Role(role[0]) == backend.RoleFair
 	}
-	if note, ok := notes[entry.Who]; ok {
-		w.Since, w.Label, w.Callers = note.Since, note.Label, note.Callers
+	if info, ok := infos[entry.Who]; ok {
+		w.Since, w.Label, w.Callers = info.Since, info.Label, info.Callers
 	}
 	return w
 }
 
-// readNotes adds the notes of a reply to those by entry.
-func readNotes(notes map[string]backend.EntryInfo, r *backend.Reply) {
+// readEntryInfos adds the notes of a reply to those by entry.
+func readEntryInfos(infos map[string]backend.EntryInfo, r *backend.Reply) {
 	for _, member := range r.EntryInfos {
-		if note, ok := backend.ParseEntryInfo(member); ok {
-			notes[note.Who] = note
+		if info, ok := backend.ParseEntryInfo(member); ok {
+			infos[info.Who] = info
 		}
 	}
 }
@@ -67,9 +67,9 @@ func ReservedFor(r *backend.Reply) (w Waiter, reserved bool) {
 	if !reserved {
 		return Waiter{}, false
 	}
-	notes := make(map[string]backend.EntryInfo)
-	readNotes(notes, r)
-	return waiterOf(backend.Waiter{Who: who}, notes), true
+	infos := make(map[string]backend.EntryInfo)
+	readEntryInfos(infos, r)
+	return waiterOf(backend.Waiter{Who: who}, infos), true
 }
 
 // Waiters returns the entries that need of the nodes have, in the order of their turns, and then older clients' plain
@@ -85,18 +85,18 @@ func Waiters(answers []node.Answer, need int) (all []Waiter, unlisted int) {
 	if slices.Sort(beyond); len(beyond) >= need {
 		unlisted = beyond[len(beyond)-need]
 	}
-	return append(queued(replies, need), olderWaiters(replies)...), unlisted
+	return append(queued(replies, need), legacyWaiters(replies)...), unlisted
 }
 
 // queued returns the entries that need of the replies have. The nodes differ in the number of an entry that is just
 // moving back: it stands where a quorum would give it the turn.
 func queued(replies []*backend.Reply, need int) (all []Waiter) {
-	numbers, notes := make(map[string][]int64), make(map[string]backend.EntryInfo)
+	numbers, infos := make(map[string][]int64), make(map[string]backend.EntryInfo)
 	for _, r := range replies {
 		for _, e := range r.Queue {
 			numbers[e.Who] = append(numbers[e.Who], e.Number)
 		}
-		readNotes(notes, r)
+		readEntryInfos(infos, r)
 	}
 	var entries []backend.Waiter
 	for who, each := range numbers {
@@ -106,14 +106,14 @@ func queued(replies []*backend.Reply, need int) (all []Waiter) {
 	}
 	slices.SortFunc(entries, byNumber)
 	for _, e := range entries {
-		all = append(all, waiterOf(e, notes))
+		all = append(all, waiterOf(e, infos))
 	}
 	return all
 }
 
-// olderWaiters returns the plain waiters of older clients, longest wait first. Each waits at one node at a time, and
+// legacyWaiters returns the plain waiters of older clients, longest wait first. Each waits at one node at a time, and
 // may still be on the list of another.
-func olderWaiters(replies []*backend.Reply) (all []Waiter) {
+func legacyWaiters(replies []*backend.Reply) (all []Waiter) {
 	var entries []backend.Waiter
 	for _, r := range replies {
 		entries = append(entries, r.Waiting...)

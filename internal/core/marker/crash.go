@@ -29,7 +29,7 @@ func NewCrash(set *nodeset.Set, name, bucket string) *Crash {
 // returns what is left of a pause, and 0 if the holder may go on. After an error the caller has to Withdraw.
 func (c *Crash) Enter(ctx context.Context, token string, pause time.Duration) (left time.Duration, err error) {
 	c.own = append(c.own, token)
-	answers, err := c.ask(ctx, c.call(token, &backend.RecordWrite{Marker: token, MarkerTTL: Longest, Seen: c.own}), isHolding)
+	answers, err := c.ask(ctx, c.call(token, &backend.RecordWrite{Marker: token, MarkerTTL: MaxPeriod, Seen: c.own}), isHolding)
 	if err != nil {
 		return 0, err
 	}
@@ -38,7 +38,7 @@ func (c *Crash) Enter(ctx context.Context, token string, pause time.Duration) (l
 		if answers[i].Code != backend.Other {
 			continue // the node has no marker in the way, or it has not taken the lock and may take no write
 		}
-		r := shown(&answers[i])
+		r := recordOf(&answers[i])
 		if !strings.HasPrefix(r.Marker, pausePrefix) {
 			w.Marker, w.MarkerTTL = pausePrefix+token, pause
 			break
@@ -52,28 +52,28 @@ func (c *Crash) Enter(ctx context.Context, token string, pause time.Duration) (l
 			return 0, err
 		}
 	}
-	c.settle(slices.DeleteFunc(markers(answers), func(m string) bool { return m == token || strings.HasPrefix(m, pausePrefix) }))
+	c.deleteHandled(slices.DeleteFunc(markers(answers), func(m string) bool { return m == token || strings.HasPrefix(m, pausePrefix) }))
 	return w.MarkerTTL, nil
 }
 
-// settle deletes markers that have been dealt with from all nodes, so that one which lacks the caller's lock begins no
+// deleteHandled deletes markers that have been dealt with from all nodes, so that one which lacks the caller's lock begins no
 // second pause. That needs no lock: such a marker never counts again.
-func (c *Crash) settle(markers []string) {
+func (c *Crash) deleteHandled(markers []string) {
 	if len(markers) > 0 {
-		c.tellAll(c.call("", &backend.RecordWrite{Seen: markers}))
+		c.broadcast(c.call("", &backend.RecordWrite{Seen: markers}))
 	}
 }
 
 // Withdraw deletes the markers of this call, whose lease nobody was given. It waits for no node.
 func (c *Crash) Withdraw(token string) {
-	c.tellAll(c.call(token, &backend.RecordWrite{Seen: slices.Clone(c.own)}))
+	c.broadcast(c.call(token, &backend.RecordWrite{Seen: slices.Clone(c.own)}))
 }
 
 // Status returns what is left of a pause, and whether a majority shows a holder that is gone without a release.
 func (c *Crash) Status(ctx context.Context) (left time.Duration, crashed bool, err error) {
 	answers, err := c.ask(ctx, c.read, isEligible)
 	marked := nodeset.Count(answers, func(a *node.Answer) bool {
-		r := shown(a)
+		r := recordOf(a)
 		if r != nil && strings.HasPrefix(r.Marker, pausePrefix) {
 			left = max(left, r.MarkerLeft)
 			return false
@@ -94,6 +94,6 @@ func (c *Crash) Reset(ctx context.Context, token string) (bool, error) {
 	if _, err := c.ask(ctx, c.call(token, &backend.RecordWrite{Seen: seen}), hasWritten); err != nil {
 		return false, err
 	}
-	c.settle(seen)
+	c.deleteHandled(seen)
 	return true, nil
 }

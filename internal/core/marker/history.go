@@ -103,7 +103,7 @@ type stored struct {
 
 // merge adds what a node showed. Text that is no history has only a stamp.
 func (h *history) merge(text string) {
-	h.remember(text)
+	h.addStamp(text)
 	_, data, _ := strings.Cut(text, " ")
 	var s stored
 	if json.Unmarshal([]byte(data), &s) != nil || slices.Contains(s.Runs, nil) {
@@ -125,8 +125,8 @@ func (h *history) merge(text string) {
 // keptStamps bounds what a caller remembers that waits for long. To forget a stamp costs a round at most.
 const keptStamps = 32
 
-// remember notes that runs has all that text has.
-func (h *history) remember(text string) {
+// addStamp notes that runs has all that text has.
+func (h *history) addStamp(text string) {
 	stamp := backend.HistoryStamp(text)
 	h.stamps = append(slices.DeleteFunc(h.stamps, func(s string) bool { return s == stamp }), stamp)
 	h.stamps = h.stamps[max(0, len(h.stamps)-keptStamps):]
@@ -177,7 +177,7 @@ func (h *history) text() (string, time.Duration) {
 	}
 	life := keptAtLeast
 	for _, r := range h.runs {
-		life = max(life, keptPeriods*min(millis(r.Period), Longest))
+		life = max(life, keptPeriods*min(millis(r.Period), MaxPeriod))
 		if r.Tick != 0 {
 			life = keptAtMost
 		}

@@ -39,9 +39,9 @@ type Job struct {
 	want Want
 	busy chan struct{} // full while one of those methods is at work; they wait for nodes meanwhile
 
-	came        clock.Instant // when the call began
-	cameAt      int64         // the same by the nodes' clocks; 0 if they did not answer then
-	endedBefore []string      // the runs that had an outcome then
+	calledAt      clock.Instant // when the call began
+	calledAtNodes int64         // the same by the nodes' clocks; 0 if they did not answer then
+	endedBefore   []string      // the runs that had an outcome then
 
 	run     *Run          // the caller's own; nil before the claim and after a withdrawal
 	began   clock.Instant // of run; zero for a run that a ticket has brought
@@ -50,7 +50,7 @@ type Job struct {
 
 // NewJob returns the Job of a call.
 func NewJob(set *nodeset.Set, name, bucket string, want Want) *Job {
-	return &Job{view: newView(set, name, bucket), want: want, busy: make(chan struct{}, 1), came: clock.Read(set.Clock).Instant}
+	return &Job{view: newView(set, name, bucket), want: want, busy: make(chan struct{}, 1), calledAt: clock.Read(set.Clock).Instant}
 }
 
 // Check reads the records without the lock. It returns a run in the way only if a majority shows that run: one on fewer
@@ -58,7 +58,7 @@ func NewJob(set *nodeset.Set, name, bucket string, want Want) *Job {
 func (j *Job) Check(ctx context.Context) (*Refusal, error) {
 	first := j.answers == nil
 	if j.refresh(ctx) == nil && first {
-		j.cameAt = j.now()
+		j.calledAtNodes = j.now()
 		for _, r := range j.runs {
 			if r.Outcome != "" {
 				j.endedBefore = append(j.endedBefore, r.ID)
@@ -69,7 +69,7 @@ func (j *Job) Check(ctx context.Context) (*Refusal, error) {
 		return nil, err
 	}
 	refusal := j.refusal("")
-	if refusal == nil || j.set.Majority > j.showing(func(r *backend.Recorded) bool {
+	if refusal == nil || j.set.Majority > j.countNodes(func(r *backend.Recorded) bool {
 		return strings.Contains(r.Marker, refusal.Run.ID) || strings.Contains(r.History, refusal.Run.ID)
 	}) {
 		return nil, nil //nolint:nilnil // nothing is in the way
@@ -77,7 +77,7 @@ func (j *Job) Check(ctx context.Context) (*Refusal, error) {
 	if r := j.find(refusal.Run.ID); r != nil && refusal.midPeriod {
 		r.Polled = true
 	}
-	j.spread()
+	j.repairNodes()
 	return refusal, nil
 }
 
@@ -107,22 +107,22 @@ func (j *Job) FindOverdue(ctx context.Context) *Overdue {
 	return j.overdue()
 }
 
-// mostRounds bounds the rounds of one change. It takes one, and one more if a node showed something new. Only the copies
+// maxRounds bounds the rounds of one change. It takes one, and one more if a node showed something new. Only the copies
 // of other callers can make it more.
-const mostRounds = 5
+const maxRounds = 5
 
 // Begin records the run id under the lock of token, unless another run is in the way. That takes one round if nothing
 // has changed since Check. Unless both results are nil, the caller has to Withdraw.
 func (j *Job) Begin(ctx context.Context, token, id string) (*Refusal, error) {
 	took := func(a *node.Answer) bool { return isEligible(a) && hasWritten(a) }
-	for range mostRounds {
+	for range maxRounds {
 		err := j.checkTick()
 		if err != nil {
 			return nil, err
 		}
 		if j.isKnown() && j.refusal(token) == nil {
 			j.claim(token, id)
-			err = j.exchange(ctx, j.change(token), isHolding)
+			err = j.exchange(ctx, j.writeCall(token), isHolding)
 		} else {
 			err = j.refresh(ctx)
 		}
@@ -177,9 +177,9 @@ func (j *Job) nextOrder() int64 {
 	return order
 }
 
-// change returns the request that writes the history and the marker, under the lock of token.
-func (j *Job) change(token string) backend.Call {
-	w := j.current()
+// writeCall returns the request that writes the history and the marker, under the lock of token.
+func (j *Job) writeCall(token string) backend.Call {
+	w := j.prepareWrite()
 	switch r := j.run; {
 	case r == nil:
 	case r.isCancelled():
@@ -198,11 +198,11 @@ func (j *Job) change(token string) backend.Call {
 func (j *Job) Withdraw(token string) (recorded bool) {
 	r := j.run
 	if r == nil {
-		j.spread()
+		j.repairNodes()
 		return false
 	}
 	r.Outcome = void
-	j.tellAll(j.change(token))
+	j.broadcast(j.writeCall(token))
 	j.run = nil
 	return true
 }
@@ -258,8 +258,8 @@ func (j *Job) Save(ctx context.Context, token string) error {
 
 // save writes the history to a majority. A node in quarantine counts here, since nothing is concluded from its answer.
 func (j *Job) save(ctx context.Context, token string) error {
-	for range mostRounds {
-		err := j.exchange(ctx, j.change(token), func(a *node.Answer) bool { return a.Code == backend.OK || a.Code == backend.Other })
+	for range maxRounds {
+		err := j.exchange(ctx, j.writeCall(token), func(a *node.Answer) bool { return a.Code == backend.OK || a.Code == backend.Other })
 		if err != nil || j.noMajority(j.answers, hasWritten) == nil {
 			return err
 		}
@@ -281,7 +281,7 @@ func (j *Job) Reset(ctx context.Context, token string) (period, tick bool, err e
 		p.run.Reset, period = true, true
 	}
 	for _, r := range j.runs {
-		if r.Tick != 0 && !r.isCancelled() && j.ahead(r.Tick) > MostAhead {
+		if r.Tick != 0 && !r.isCancelled() && j.ahead(r.Tick) > MaxTickAhead {
 			r.Misdated, tick = true, true
 		}
 	}

@@ -35,7 +35,7 @@ func (j *Job) refusal(own string) *Refusal {
 	for _, p := range j.periods() {
 		age := j.ageOf(p)
 		if left := min(p.left, j.want.Period-age); p.run != j.run && left > 0 { // the caller's period may be the shorter
-			age -= j.since(j.came) // when the call began
+			age -= j.since(j.calledAt) // when the call began
 			off := j.isOffSchedule(p.run, age)
 			return &Refusal{Run: j.resolve(p.run, own), Left: left, OffSchedule: off && !p.run.Polled, midPeriod: !off && age >= j.want.Period/10}
 		}
@@ -43,7 +43,7 @@ func (j *Job) refusal(own string) *Refusal {
 	// A run with Rerun that outlasts its period leaves no marker. It still stands for the callers that came in that
 	// period and waited for its outcome.
 	for _, r := range j.runs {
-		if r.Rerun && r.counts() && !r.Reset && !slices.Contains(j.endedBefore, r.ID) && j.cameAt > 0 && j.cameAt < r.At+min(r.Period, j.want.Period.Milliseconds()) {
+		if r.Rerun && r.counts() && !r.Reset && !slices.Contains(j.endedBefore, r.ID) && j.calledAtNodes > 0 && j.calledAtNodes < r.At+min(r.Period, j.want.Period.Milliseconds()) {
 			return &Refusal{Run: *r}
 		}
 	}
@@ -82,9 +82,9 @@ func (j *Job) isOffSchedule(r *Run, age time.Duration) bool {
 	return (millis(r.At-before.At) + age - 2*period).Abs() < period/20
 }
 
-// MostAhead is how far a tick may be ahead of the nodes' clocks. A host whose clock is wrong by more would record a
+// MaxTickAhead is how far a tick may be ahead of the nodes' clocks. A host whose clock is wrong by more would record a
 // tick that turns all hosts away until then.
-const MostAhead = 5 * time.Minute
+const MaxTickAhead = 5 * time.Minute
 
 // checkTick refuses a tick that is too far from the nodes' clocks. Of a tick that is older than the longest period the
 // record may have expired.
@@ -94,10 +94,10 @@ func (j *Job) checkTick() error {
 		return nil
 	}
 	text := tick.UTC().Format(time.RFC3339)
-	if ahead := j.ahead(tick.UnixMilli()); ahead > MostAhead {
-		return diag.Wrong("tick", text, fmt.Sprintf("is %v ahead of the nodes' clocks, and may be %v at most; set this host's clock, or the nodes'", ahead.Round(time.Second), MostAhead))
+	if ahead := j.ahead(tick.UnixMilli()); ahead > MaxTickAhead {
+		return diag.Wrong("tick", text, fmt.Sprintf("is %v ahead of the nodes' clocks, and may be %v at most; set this host's clock, or the nodes'", ahead.Round(time.Second), MaxTickAhead))
 	}
-	if time.UnixMilli(j.now()).Sub(tick) > Longest {
+	if time.UnixMilli(j.now()).Sub(tick) > MaxPeriod {
 		return diag.Wrong("tick", text, "is more than 366 days old by the nodes' clocks, so nobody knows whether it ran; check the schedule and the clocks")
 	}
 	return nil
@@ -119,7 +119,7 @@ type Overdue struct {
 func (j *Job) overdue() *Overdue {
 	var holder string
 	for i := range j.answers {
-		if r := shown(&j.answers[i]); r != nil && j.showing(func(s *backend.Recorded) bool { return s.Holder == r.Holder }) >= j.set.Majority {
+		if r := recordOf(&j.answers[i]); r != nil && j.countNodes(func(s *backend.Recorded) bool { return s.Holder == r.Holder }) >= j.set.Majority {
 			holder = r.Holder
 		}
 	}

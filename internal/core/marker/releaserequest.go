@@ -23,16 +23,16 @@ func (w *ReleaseRequest) IsFor(ctx context.Context, token string) bool {
 	return slices.Contains(markers(answers), token)
 }
 
-// Make asks the holder of token, for the max TTL.
-func (w *ReleaseRequest) Make(ctx context.Context, token string) error {
+// Write asks the holder of token, for the max TTL.
+func (w *ReleaseRequest) Write(ctx context.Context, token string) error {
 	c := w.claim(token)
 	c.TTL = w.set.MaxTTL
 	_, err := w.ask(ctx, c, hasWritten)
 	return err
 }
 
-// TakeBack deletes the marker if it is for token.
-func (w *ReleaseRequest) TakeBack(ctx context.Context, token string) {
+// Withdraw deletes the marker if it is for token.
+func (w *ReleaseRequest) Withdraw(ctx context.Context, token string) {
 	_, _ = w.ask(ctx, w.claim(token), hasWritten) // a marker that stays expires with the max TTL
 }
 

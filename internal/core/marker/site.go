@@ -12,8 +12,8 @@ import (
 	"github.com/redlock-go/redlock/internal/core/nodeset"
 )
 
-// Longest is the longest period: that of a job of every year, and a leap day.
-const Longest = 366 * 24 * time.Hour
+// MaxPeriod is the longest period: that of a job of every year, and a leap day.
+const MaxPeriod = 366 * 24 * time.Hour
 
 // site is where the records of one lock stand.
 type site struct {
@@ -56,7 +56,7 @@ func (s *site) noMajority(answers []node.Answer, counts func(*node.Answer) bool)
 		case counts(a):
 		case a.Err != nil:
 			failed = s.set.Failed(failed, s.set.Names[i], s.read.Op.String(), a.Err)
-		case a.Code == backend.Other && shown(a) != nil:
+		case a.Code == backend.Other && recordOf(a) != nil:
 			failed = s.set.Failed(failed, s.set.Names[i], s.read.Op.String(), errChanged)
 		default:
 			failed = s.set.Failed(failed, s.set.Names[i], s.read.Op.String(), errNotHeld)
@@ -71,16 +71,16 @@ var (
 	errChanged = errors.New("the record had changed meanwhile, so nothing was written")
 )
 
-// tellAll sends a request to all nodes, and waits for none. The request reaches a node before any later one of this
+// broadcast sends a request to all nodes, and waits for none. The request reaches a node before any later one of this
 // Locker, such as the release.
-func (s *site) tellAll(c backend.Call) {
+func (s *site) broadcast(c backend.Call) {
 	for i := range s.set.Voters {
 		s.set.Send(i, node.Call{Own: &c})
 	}
 }
 
-// shown returns what a node showed, and nil if it gave no answer.
-func shown(a *node.Answer) *backend.Recorded {
+// recordOf returns what a node showed, and nil if it gave no answer.
+func recordOf(a *node.Answer) *backend.Recorded {
 	if a.Reply == nil {
 		return nil
 	}
@@ -88,7 +88,7 @@ func shown(a *node.Answer) *backend.Recorded {
 }
 
 // isEligible reports whether a node answered and votes. That there is no record is believed only of such nodes.
-func isEligible(a *node.Answer) bool { return shown(a) != nil && a.Err == nil }
+func isEligible(a *node.Answer) bool { return recordOf(a) != nil && a.Err == nil }
 
 // isHolding reports whether a node that votes had the writer's token at the lock.
 func isHolding(a *node.Answer) bool { return isEligible(a) && a.Code != backend.Gone }
@@ -99,7 +99,7 @@ func hasWritten(a *node.Answer) bool { return a.Code == backend.OK }
 // markers returns the markers that the nodes showed.
 func markers(answers []node.Answer) (all []string) {
 	for i := range answers {
-		if r := shown(&answers[i]); r != nil && r.Marker != "" {
+		if r := recordOf(&answers[i]); r != nil && r.Marker != "" {
 			all = append(all, r.Marker)
 		}
 	}

@@ -22,7 +22,7 @@ func TickAt(s Schedule, now time.Time) time.Time {
 // latestTick returns the latest tick at or before now. A schedule only looks ahead, so this bisects the time after which
 // the next tick is still due.
 func latestTick(s Schedule, now time.Time) (tick time.Time) {
-	from, to := now.Add(-Longest), now
+	from, to := now.Add(-MaxPeriod), now
 	for at := from; to.Sub(from) > time.Millisecond; at = from.Add(to.Sub(from) / 2) {
 		if next := s.Next(at); next.After(at) && !next.After(now) {
 			tick, from = next, next
@@ -36,12 +36,12 @@ func latestTick(s Schedule, now time.Time) (tick time.Time) {
 	return tick
 }
 
-// mostMissed is where the count of missed ticks stops.
-const mostMissed = 10_000
+// maxMissed is where the count of missed ticks stops.
+const maxMissed = 10_000
 
 // ticksBetween counts the ticks after from and before to.
 func ticksBetween(s Schedule, from, to time.Time) (n int) {
-	for at := from.In(to.Location()); n < mostMissed; n++ {
+	for at := from.In(to.Location()); n < maxMissed; n++ {
 		next := s.Next(at)
 		if !next.After(at) || !next.Before(to) {
 			break

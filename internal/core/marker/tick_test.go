@@ -36,7 +36,7 @@ func TestTickAt(t *testing.T) {
 			require.Equal(t, i-1, ticksBetween(ticks, ticks[0], tick))
 		}
 		require.Zero(t, TickAt(ticks, ticks[0].Add(-61*time.Second)))
-		require.Zero(t, TickAt(ticks, ticks[20].Add(Longest+time.Second)))
+		require.Zero(t, TickAt(ticks, ticks[20].Add(MaxPeriod+time.Second)))
 	}
 }
 

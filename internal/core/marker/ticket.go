@@ -35,9 +35,9 @@ func (t *Ticket) step(step backend.TicketStep, id string) backend.Call {
 // Offer lets the keys of a lease stand for a ticket. It waits for every node that is not known to fail, since nothing
 // repairs a ticket later. lacking says that a node does not have the lease's key. After an error, or if the lease has
 // ended meanwhile, the caller has to Revoke the offer id.
-func (t *Ticket) Offer(ctx context.Context, lease *node.Token, id string, stands time.Duration) (lacking bool, err error) {
+func (t *Ticket) Offer(ctx context.Context, lease *node.Token, id string, ttl time.Duration) (lacking bool, err error) {
 	c := t.step(backend.TicketOffer, id)
-	c.TTL = stands
+	c.TTL = ttl
 	answers, err := t.set.AskUntil(ctx, node.Call{Own: &c, Token: lease}, nil)
 	if err != nil {
 		return false, err
@@ -53,7 +53,7 @@ func (t *Ticket) Revoke(id string) { t.oweAll(t.step(backend.TicketRevoke, id)) 
 // max TTL. So Confirm waits for a majority, and stays owed to the nodes that do not answer.
 func (t *Ticket) Confirm(ctx context.Context, id string) {
 	c := t.step(backend.TicketConfirm, id)
-	_, _ = t.set.AskUntil(ctx, node.Call{Own: &c, Owed: true}, func(answers []node.Answer) bool { return nodeset.Count(answers, isHeard) >= t.set.Majority })
+	_, _ = t.set.AskUntil(ctx, node.Call{Own: &c, Owed: true}, func(answers []node.Answer) bool { return nodeset.Count(answers, isUsable) >= t.set.Majority })
 }
 
 // Spend records that the ticket has given a lease, and deletes the giver's keys on the nodes that the redeemer has
@@ -72,19 +72,19 @@ func (t *Ticket) oweAll(c backend.Call) {
 	}
 }
 
-// isHeard reports whether a node's word on a ticket counts. That of a node in quarantine does: a ticket that it has
+// isUsable reports whether a node's word on a ticket counts. That of a node in quarantine does: a ticket that it has
 // lost does not come back.
-func isHeard(a *node.Answer) bool {
+func isUsable(a *node.Answer) bool {
 	return a.Code != backend.None && a.Code != backend.Error && (a.Err == nil || a.Quarantined)
 }
 
 // TicketState is what the nodes show of a ticket.
 type TicketState struct {
-	Stands  bool  // a majority could redeem it now
-	Taking  bool  // an attempt has taken it on some node, and is not decided yet
-	Dead    bool  // it will never give a lease
-	Used    bool  // somebody has redeemed it, or ended it with Break
-	Unheard []int // the nodes that gave no word
+	Redeemable    bool  // a majority could redeem it now
+	BeingRedeemed bool  // an attempt has taken it on some node, and is not decided yet
+	Dead          bool  // it will never give a lease
+	Used          bool  // somebody has redeemed it, or ended it with Break
+	Unanswered    []int // the nodes that gave no word
 
 	spent    bool // a node knows that it gave a lease
 	recorded bool // a node knows the token as that of a ticket
@@ -97,23 +97,23 @@ type TicketState struct {
 func (t *Ticket) Read(ctx context.Context, needsRecord bool) TicketState {
 	answers, _ := t.set.AskUntil(ctx, node.Call{Own: &t.read}, func(answers []node.Answer) bool {
 		s := t.judge(answers, needsRecord)
-		return s.Stands || s.Dead || len(answers)-len(s.Unheard) >= t.set.Majority && s.Taking
+		return s.Redeemable || s.Dead || len(answers)-len(s.Unanswered) >= t.set.Majority && s.BeingRedeemed
 	})
 	return t.judge(answers, needsRecord)
 }
 
 func (t *Ticket) judge(answers []node.Answer, needsRecord bool) (s TicketState) {
-	standing, taking := 0, 0
+	redeemable, taking := 0, 0
 	for i := range answers {
 		a := &answers[i]
-		if !isHeard(a) {
-			s.Unheard = append(s.Unheard, i)
+		if !isUsable(a) {
+			s.Unanswered = append(s.Unanswered, i)
 			continue
 		}
 		phase := a.Reply.Value
 		switch {
 		case a.Code == backend.Mine && (phase != "" || !needsRecord):
-			standing++
+			redeemable++
 		case a.Code == backend.Held:
 			taking++
 		}
@@ -124,8 +124,8 @@ func (t *Ticket) judge(answers []node.Answer, needsRecord bool) (s TicketState) 
 		s.given = s.given || phase != "" && phase != backend.TicketOffered
 		s.remains = s.remains || a.Code == backend.Mine || a.Code == backend.Other
 	}
-	s.Dead = s.spent || standing+taking+len(s.Unheard) < t.set.Majority
-	s.Stands, s.Taking = !s.Dead && standing >= t.set.Majority, taking > 0
+	s.Dead = s.spent || redeemable+taking+len(s.Unanswered) < t.set.Majority
+	s.Redeemable, s.BeingRedeemed = !s.Dead && redeemable >= t.set.Majority, taking > 0
 	return s
 }
 
@@ -139,7 +139,7 @@ func (t *Ticket) DeleteRemains(ctx context.Context, s TicketState) bool {
 	if s.spent {
 		phase = backend.TicketUsed
 	}
-	_, _ = t.ask(ctx, t.spend(phase), isHeard)
+	_, _ = t.ask(ctx, t.spend(phase), isUsable)
 	return true
 }
 
@@ -155,9 +155,9 @@ func (t *Ticket) Sweep(ctx context.Context) bool {
 	case s.given && s.Dead:
 		// The nodes were read at different moments, some perhaps before the offer. Now it is known to be complete.
 		return t.DeleteRemains(ctx, t.Read(ctx, false))
-	case !s.given && len(t.set.Voters)-len(s.Unheard) >= t.set.Majority:
+	case !s.given && len(t.set.Voters)-len(s.Unanswered) >= t.set.Majority:
 		// The offer may have failed, and its lease go on. If it is confirmed after all, the keys get their time back.
-		t.tellAll(t.step(backend.TicketCut, ""))
+		t.broadcast(t.step(backend.TicketCut, ""))
 	}
 	return false
 }

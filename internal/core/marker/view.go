@@ -40,7 +40,7 @@ func (v *view) exchange(ctx context.Context, c backend.Call, counts func(*node.A
 	var times []int64
 	for i := range v.answers {
 		a := &v.answers[i]
-		if r := shown(a); r != nil {
+		if r := recordOf(a); r != nil {
 			v.merge(r.History)
 		}
 		if isEligible(a) {
@@ -67,9 +67,9 @@ func (v *view) since(then clock.Instant) time.Duration {
 	return clock.Read(v.set.Clock).Mono - then.Mono
 }
 
-// showing returns how many nodes showed something that fits in their latest answer.
-func (v *view) showing(fits func(*backend.Recorded) bool) int {
-	return nodeset.Count(v.answers, func(a *node.Answer) bool { return shown(a) != nil && fits(shown(a)) })
+// countNodes returns how many nodes showed something that fits in their latest answer.
+func (v *view) countNodes(fits func(*backend.Recorded) bool) int {
+	return nodeset.Count(v.answers, func(a *node.Answer) bool { return recordOf(a) != nil && fits(recordOf(a)) })
 }
 
 // period is a run whose marker stands, and what is left of it.
@@ -82,7 +82,7 @@ type period struct {
 // periods returns the markers that are in force, the one that lasts longest first.
 func (v *view) periods() (all []period) {
 	for i := range v.answers {
-		r := shown(&v.answers[i])
+		r := recordOf(&v.answers[i])
 		if r == nil || r.Marker == "" {
 			continue
 		}
@@ -110,7 +110,7 @@ func (v *view) runOf(marker string) *Run {
 // longer.
 func (v *view) hasExpired(p period) bool {
 	return p.run.Period > 0 && v.set.Majority <= nodeset.Count(v.answers, func(a *node.Answer) bool {
-		return isEligible(a) && shown(a).Marker != p.marker && a.Reply.Time/1000 >= p.run.At+p.run.Period
+		return isEligible(a) && recordOf(a).Marker != p.marker && a.Reply.Time/1000 >= p.run.At+p.run.Period
 	})
 }
 
@@ -119,7 +119,7 @@ func (v *view) resolve(r *Run, own string) Run {
 	resolved := *r
 	if r.isOpen() {
 		newest := !slices.ContainsFunc(v.runs, func(later *Run) bool { return later.Order > r.Order && later.Outcome != void })
-		held := v.showing(func(s *backend.Recorded) bool { // the token of a ticket's redeemer is not recorded
+		held := v.countNodes(func(s *backend.Recorded) bool { // the token of a ticket's redeemer is not recorded
 			return s.Holder != own && s.Holder != "" && (s.Holder == r.Holder || r.Outcome == HandedOn)
 		})
 		if resolved.Outcome = cmp.Or(r.Outcome, Running); !newest || held == 0 {
@@ -129,27 +129,27 @@ func (v *view) resolve(r *Run, own string) Run {
 	return resolved
 }
 
-// current returns the write that gives a node the merged history, and the marker that is in force.
-func (v *view) current() *backend.RecordWrite {
+// prepareWrite returns the write that gives a node the merged history, and the marker that is in force.
+func (v *view) prepareWrite() *backend.RecordWrite {
 	seen, last := markers(v.answers), v.lastTick(nil)
 	before := v.lastTick(last) // the last one may be withdrawn yet
 	v.trim(v.now(), func(r *Run) bool { return r == last || r == before || slices.Contains(seen, r.marker()) })
 	w := &backend.RecordWrite{Seen: slices.Concat(seen, v.stamps)}
 	w.History, w.HistoryTTL = v.text()
-	v.remember(w.History)
+	v.addStamp(w.History)
 	if all := v.periods(); len(all) > 0 {
 		w.Marker, w.MarkerTTL = all[0].marker, all[0].left
 	}
 	return w
 }
 
-// spread copies the records to the nodes that lack some, so that they outlive nodes that lose them one after the other.
+// repairNodes copies the records to the nodes that lack some, so that they outlive nodes that lose them one after the other.
 // It needs no lock and waits for no node: a copy replaces only what was read, and decides no run.
-func (v *view) spread() {
-	w := v.current()
+func (v *view) repairNodes() {
+	w := v.prepareWrite()
 	c := v.call("", w)
 	for i := range v.answers {
-		if r := shown(&v.answers[i]); r == nil || r.History != w.History || r.Marker != w.Marker {
+		if r := recordOf(&v.answers[i]); r == nil || r.History != w.History || r.Marker != w.Marker {
 			v.set.Send(i, node.Call{Own: &c})
 		}
 	}

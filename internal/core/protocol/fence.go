@@ -30,7 +30,7 @@ func (s *State) AskForFence(n int, quarantine time.Duration) {
 // whose clock or counter is far from the others' has none.
 func (s *State) castFenced(i int, v vote.Vote, a *node.Answer) vote.Verdict {
 	if s.Round.Verdict != vote.Won {
-		s.Fence.Heard(i, v, a) // also in a round that lost, since a split vote may go on
+		s.Fence.RecordAnswer(i, v, a) // also in a round that lost, since a split vote may go on
 	}
 	if s.Round.Verdict != vote.Undecided {
 		return s.Round.Cast(i, v)
@@ -48,7 +48,7 @@ func (s *State) recount(final bool) vote.Verdict {
 // next holder, with another quorum, may get a lower token (hazard H35).
 func (s *State) SettleFence() bool {
 	f := s.Fence
-	if f == nil || f.Settle(s.Round.Votes, s.Round.Need) {
+	if f == nil || f.ChooseBlock(s.Round.Votes, s.Round.Need) {
 		return true
 	}
 	f.WriteBack = vote.NewRound(s.Rules, len(s.Nodes), nil)
@@ -70,7 +70,7 @@ func (s *State) RecordWriteBack(i int, a *node.Answer) vote.Verdict {
 		v = vote.Granted
 	case s.Phase != Acquiring:
 	case a.Code == backend.Ahead:
-		s.Nodes[i].Err = f.TooFarAhead()
+		s.Nodes[i].Err = f.TooFarAheadError()
 	case a.Err != nil:
 		s.Nodes[i].Err = a.Err
 	default:
@@ -99,4 +99,4 @@ func (s *State) isBlockSpent() bool {
 }
 
 // isFenceStale reports whether the attempt has relied for too long on the tokens that an earlier lease left.
-func (s *State) isFenceStale(now clock.Instant) bool { return s.Fence != nil && s.Fence.Stale(now) }
+func (s *State) isFenceStale(now clock.Instant) bool { return s.Fence != nil && s.Fence.IsStale(now) }

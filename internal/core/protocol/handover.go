@@ -59,7 +59,7 @@ func (s *State) GiveAway() {
 
 // Redeem lets the attempt take over the keys of a ticket.
 func (s *State) Redeem(t *token.Ticket) {
-	s.Redeems = &node.Redemption{From: t.Token, CrashMarker: t.Tenant, NeedsRecord: t.Recorded}
+	s.Redeems = &node.Redemption{From: t.Token, CrashMarker: t.CrashMarker, NeedsRecord: t.Recorded}
 }
 
 // TakeValue makes the attempt one of package redsync.

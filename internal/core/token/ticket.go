@@ -11,16 +11,16 @@ import (
 
 // Ticket is what a ticket says.
 type Ticket struct {
-	Name      string `json:"n"`
-	Token     string `json:"t"`
-	Namespace string `json:"p"`           // whose names it is about: nodes, max TTL and prefix
-	Group     string `json:"s,omitempty"` // a digest of the giver's group name; older versions write and read none
-	Bucket    string `json:"b,omitempty"` // of WithBucket
-	Fence     int64  `json:"f,omitempty"` // the last number that may have been used
-	Tenant    string `json:"h,omitempty"` // the crash marker of WithCrashPause
-	Run       string `json:"r,omitempty"` // the id of the job's run
-	Tick      int64  `json:"k,omitempty"` // of that run, in ms
-	Period    int64  `json:"d,omitempty"`
+	Name        string `json:"n"`
+	Token       string `json:"t"`
+	Namespace   string `json:"p"`           // whose names it is about: nodes, max TTL and prefix
+	Group       string `json:"s,omitempty"` // a digest of the giver's group name; older versions write and read none
+	Bucket      string `json:"b,omitempty"` // of WithBucket
+	Fence       int64  `json:"f,omitempty"` // the last number that may have been used
+	CrashMarker string `json:"h,omitempty"` // the crash marker of WithCrashPause
+	Run         string `json:"r,omitempty"` // the id of the job's run
+	Tick        int64  `json:"k,omitempty"` // of that run, in ms
+	Period      int64  `json:"d,omitempty"`
 
 	MinHold  int64 `json:"m,omitempty"` // the ms that were left of the giver's min hold
 	Recorded bool  `json:"g,omitempty"` // the nodes have a record of it, as older versions left none

@@ -21,7 +21,7 @@ type Entry struct {
 	Keys   []string // of the locks or permits
 	Queues []string // the keys of the locks in whose queues it may stand: Keys, and behind them the one of a semaphore
 
-	notes []string // by queue: the note that stands there; "" where it has no entry
+	infos []string // by queue: the note that stands there; "" where it has no entry
 }
 
 // Role returns the role of the entry of a line.
@@ -35,12 +35,12 @@ func (w Want) Role() backend.Role {
 	return backend.RoleOther
 }
 
-// Ask is one call of a poll.
-type Ask struct {
+// PollCall is one call of a poll.
+type PollCall struct {
 	backend.Call
 
-	Locks []int // which of the entry's Keys it reads, by the Index of a Sight
-	Aside bool  // its answer says nothing that the line needs
+	Locks       []int // which of the entry's Keys it reads, by the Index of a Sight
+	IgnoreReply bool  // its answer says nothing that the line needs
 }
 
 // QueueCall returns a call about the queue of the lock at key.
@@ -52,36 +52,36 @@ func QueueCall(op backend.Op, key, bucket string) backend.Call {
 }
 
 // Poll returns the calls of a poll that are the same for all nodes. [Entry.ReadPermits] has the rest for a semaphore.
-func (e *Entry) Poll(p *Poll, note backend.EntryInfo, lease time.Duration) (asks []Ask) {
-	if e.notes == nil {
-		e.notes = make([]string, len(e.Queues))
+func (e *Entry) Poll(p *Poll, info backend.EntryInfo, lease time.Duration) (calls []PollCall) {
+	if e.infos == nil {
+		e.infos = make([]string, len(e.Queues))
 	}
-	note.Who = e.Who
+	info.Who = e.Who
 	for i, key := range e.Queues {
-		if !e.standsIn(i, p.Anchor) {
-			asks = e.leave(asks, i)
+		if !e.belongsIn(i, p.Anchor) {
+			calls = e.appendLeave(calls, i)
 			continue
 		}
-		a := Ask{Call: QueueCall(backend.Register, key, e.Bucket), Locks: []int{i}}
+		a := PollCall{Call: QueueCall(backend.Register, key, e.Bucket), Locks: []int{i}}
 		a.CounterKey, a.LabelKey = backend.QueueCounterPrefix+key, backend.LabelKey(key)
 		a.Who, a.Number, a.Highest, a.Lease, a.Count = e.Who, p.Number, p.Highest, lease, 1
 		switch e.Kind {
 		case Shared:
 			a.ClaimKey = backend.ClaimPrefix + key
 		case Permit:
-			a.Count, a.Locks, a.Aside = MaxLocks, nil, i < e.Locks
+			a.Count, a.Locks, a.IgnoreReply = MaxLocks, nil, i < e.Locks
 		}
 		if p.Number != 0 {
-			a.EntryInfo, a.LastEntryInfo = note.Member(), e.notes[i]
-			e.notes[i] = a.EntryInfo
+			a.EntryInfo, a.LastEntryInfo = info.Member(), e.infos[i]
+			e.infos[i] = a.EntryInfo
 		}
-		asks = append(asks, a)
+		calls = append(calls, a)
 	}
-	return asks
+	return calls
 }
 
-// standsIn reports whether the entry belongs in a queue.
-func (e *Entry) standsIn(queue, anchor int) bool {
+// belongsIn reports whether the entry belongs in a queue.
+func (e *Entry) belongsIn(queue, anchor int) bool {
 	if e.Kind == Permit {
 		return queue == anchor || queue == e.Locks
 	}
@@ -98,7 +98,7 @@ func (e *Entry) nextQueues() []string {
 
 // ReadPermits returns the calls that read the permits of a semaphore on one node. home says in which part of the node
 // a key lies: on a Cluster one call cannot read several buckets.
-func (e *Entry) ReadPermits(home func(routingKey string) int) (asks []Ask) {
+func (e *Entry) ReadPermits(home func(routingKey string) int) (calls []PollCall) {
 	if e.Kind != Permit {
 		return nil
 	}
@@ -107,39 +107,39 @@ func (e *Entry) ReadPermits(home func(routingKey string) int) (asks []Ask) {
 	for i, key := range e.Keys {
 		part := home(cmp.Or(e.Bucket, key))
 		if _, ok := at[part]; !ok {
-			at[part], keys, asks = len(asks), append(keys, nil), append(asks, Ask{})
+			at[part], keys, calls = len(calls), append(keys, nil), append(calls, PollCall{})
 		}
 		k := at[part]
-		keys[k], asks[k].Locks = append(keys[k], key), append(asks[k].Locks, i)
+		keys[k], calls[k].Locks = append(keys[k], key), append(calls[k].Locks, i)
 	}
-	for k := range asks {
-		asks[k].Call = inspect.ReadCall(keys[k], e.Bucket)
-		asks[k].Who, asks[k].LabelKey = e.Who, "" // a semaphore names no holder
+	for k := range calls {
+		calls[k].Call = inspect.ReadCall(keys[k], e.Bucket)
+		calls[k].Who, calls[k].LabelKey = e.Who, "" // a semaphore names no holder
 	}
-	return asks
+	return calls
 }
 
 // Leave returns the calls that take the entry out of all queues.
-func (e *Entry) Leave() (asks []Ask) {
-	for i := range e.notes {
-		asks = e.leave(asks, i)
+func (e *Entry) Leave() (calls []PollCall) {
+	for i := range e.infos {
+		calls = e.appendLeave(calls, i)
 	}
-	return asks
+	return calls
 }
 
-func (e *Entry) leave(asks []Ask, queue int) []Ask {
-	if e.notes[queue] == "" {
-		return asks
+func (e *Entry) appendLeave(calls []PollCall, queue int) []PollCall {
+	if e.infos[queue] == "" {
+		return calls
 	}
-	a := Ask{Call: QueueCall(backend.Leave, e.Queues[queue], e.Bucket), Aside: true}
-	a.Who, a.LastEntryInfo, e.notes[queue] = e.Who, e.notes[queue], ""
-	return append(asks, a)
+	a := PollCall{Call: QueueCall(backend.Leave, e.Queues[queue], e.Bucket), IgnoreReply: true}
+	a.Who, a.LastEntryInfo, e.infos[queue] = e.Who, e.infos[queue], ""
+	return append(calls, a)
 }
 
 // Add takes a node's answer to one call of a poll for a line of this kind.
-func (v *View) Add(kind Kind, ask *Ask, a *node.Answer) {
+func (v *View) Add(kind Kind, call *PollCall, a *node.Answer) {
 	switch {
-	case ask.Aside, ask.Locks == nil && a.Code != backend.OK: // permits can be had without their queue
+	case call.IgnoreReply, call.Locks == nil && a.Code != backend.OK: // permits can be had without their queue
 		return
 	case a.Err != nil || a.Code != backend.OK:
 		v.Err = cmp.Or(v.Err, a.Err, node.ErrNoReply)
@@ -148,17 +148,17 @@ func (v *View) Add(kind Kind, ask *Ask, a *node.Answer) {
 	if p := a.Reply.QueuePosition; p != nil {
 		v.Offer, v.Counter, v.Length = max(v.Offer, p.Offer), max(v.Counter, p.Counter), max(v.Length, p.Length)
 		v.Ahead, v.Wait, v.LegacySince = max(v.Ahead, p.Ahead), max(v.Wait, p.Wait), max(v.LegacySince, p.LegacySince)
-		for _, lock := range ask.Locks {
+		for _, lock := range call.Locks {
 			v.Blocked[lock] = p.Ahead > 0
 		}
 	}
 	for _, x := range a.Reply.Seen {
-		if x.Index < 0 || x.Index >= len(ask.Locks) {
+		if x.Index < 0 || x.Index >= len(call.Locks) {
 			continue
 		}
-		x.Index = ask.Locks[x.Index]
+		x.Index = call.Locks[x.Index]
 		v.Seen = append(v.Seen, x)
-		open := kind != Permit && x.IsReservation() || x.Token == backend.Reserved+ask.Who || kind == Shared && x.Type == backend.Readers
+		open := kind != Permit && x.IsReservation() || x.Token == backend.Reserved+call.Who || kind == Shared && x.Type == backend.Readers
 		v.Blocked[x.Index] = v.Blocked[x.Index] || !open
 	}
 }

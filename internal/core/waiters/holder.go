@@ -24,8 +24,8 @@ type Holder[L any] struct {
 	yields bool // an older client's waiter is next
 }
 
-// Won makes h a holder in this process. w is the caller that won it, and nil if that stands in no line.
-func (ls *Lines[L, W]) Won(h *Holder[L], w *Waiter[L, W]) {
+// AddHolder makes h a holder in this process. w is the caller that won it, and nil if that stands in no line.
+func (ls *Lines[L, W]) AddHolder(h *Holder[L], w *Waiter[L, W]) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
 	t := h.Token
@@ -43,14 +43,14 @@ func (ls *Lines[L, W]) Won(h *Holder[L], w *Waiter[L, W]) {
 		h.served = w.Data.line.Want
 	}
 	if w != nil && w.Data.line.HasPolled() {
-		h.yields = w.Data.line.SeesOlderWaiter()
+		h.yields = w.Data.line.HasLegacyWaiter()
 	} else if len(ls.memos) > 0 {
-		h.yields = ls.recalls(memo{t.Name, wokeOlder}, ls.now()) // it was faster than the waiter that it woke
+		h.yields = ls.hasMemo(memo{t.Name, wokeLegacy}, ls.now()) // it was faster than the waiter that it woke
 	}
 }
 
-// Releasing sends what has to reach the nodes before the release of h. wanted says that its holder was asked for it.
-func (ls *Lines[L, W]) Releasing(h *Holder[L], bucket string, wanted bool) {
+// BeforeRelease sends what has to reach the nodes before the release of h. wanted says that its holder was asked for it.
+func (ls *Lines[L, W]) BeforeRelease(h *Holder[L], bucket string, wanted bool) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
 	for li := ls.byName[h.Token.Name]; li != nil && !ls.closed; li = li.next {
@@ -59,7 +59,7 @@ func (ls *Lines[L, W]) Releasing(h *Holder[L], bucket string, wanted bool) {
 		}
 		if li.Kind == Exclusive {
 			s := ls.situation(li, ls.now())
-			if p := li.Releasing(s, li.Want == h.served); p != nil {
+			if p := li.BeforeRelease(s, li.Want == h.served); p != nil {
 				ls.sendPoll(li, p)
 			}
 		}
@@ -69,23 +69,23 @@ func (ls *Lines[L, W]) Releasing(h *Holder[L], bucket string, wanted bool) {
 	}
 	for _, key := range h.Token.LockKeys() {
 		c := QueueCall(backend.Yield, key, bucket)
-		if c.Token, c.TTL = h.Token.ID, ls.pauseFor(); wanted {
+		if c.Token, c.TTL = h.Token.ID, ls.yieldTime(); wanted {
 			// A process that has asked and is first gets the lock at once. Else it may need two round trips to join the queue.
 			c.Channel, c.CounterKey, c.TTL = ls.subs.channel, backend.QueueCounterPrefix+key, c.TTL+clock.CeilMillis(ls.set.Timeout)
 		}
-		ls.tellAll(c)
-		ls.remember(memo{key[len(ls.set.Prefix):], yielded}, c.TTL)
+		ls.broadcast(c)
+		ls.addMemo(memo{key[len(ls.set.Prefix):], yielded}, c.TTL)
 	}
 }
 
-// pauseFor returns how long a lock is left to a caller that is not in the queue. Its round trip may be anything up to
+// yieldTime returns how long a lock is left to a caller that is not in the queue. Its round trip may be anything up to
 // the node timeout.
-func (ls *Lines[L, W]) pauseFor() time.Duration {
+func (ls *Lines[L, W]) yieldTime() time.Duration {
 	return clock.CeilMillis(ls.set.Timeout + 2*ls.set.RoundTrip())
 }
 
-// Released wakes the waiters that the release of h does not.
-func (ls *Lines[L, W]) Released(h *Holder[L], bucket string) {
+// AfterRelease wakes the waiters that the release of h does not.
+func (ls *Lines[L, W]) AfterRelease(h *Holder[L], bucket string) {
 	kept := h.Token.KeepUntil != 0 && h.Token.KeepUntil > clock.Quick(ls.set.Clock).Mono
 	h.forEachKey(func(key string) {
 		if kept {
@@ -95,9 +95,9 @@ func (ls *Lines[L, W]) Released(h *Holder[L], bucket string) {
 	})
 }
 
-// ReleaseAnswered repeats the wake-up of a semaphore's waiters if it may have passed the release of h: on a Cluster
+// AfterReleaseReplies repeats the wake-up of a semaphore's waiters if it may have passed the release of h: on a Cluster
 // their queue and the permit lie in different buckets, each with a pipeline of its own.
-func (ls *Lines[L, W]) ReleaseAnswered(h *Holder[L], bucket string) {
+func (ls *Lines[L, W]) AfterReleaseReplies(h *Holder[L], bucket string) {
 	h.forEachKey(func(key string) {
 		queue := semaphoreQueueOf(key)
 		if queue != "" && bucket == "" && slices.ContainsFunc(ls.set.Voters, func(v *node.Voter) bool { return v.ForKey(key) != v.ForKey(queue) }) {
@@ -141,20 +141,20 @@ func semaphoreQueueOf(key string) string {
 	return ""
 }
 
-// WokeOlder tells that the release of h has woken an older client's waiter. That one has no reservation, and the node
+// RecordLegacyWakeUp tells that the release of h has woken an older client's waiter. That one has no reservation, and the node
 // may say so only when this process holds the lock again.
-func (ls *Lines[L, W]) WokeOlder(h *Holder[L]) {
+func (ls *Lines[L, W]) RecordLegacyWakeUp(h *Holder[L]) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
 	if now := ls.held[h.Token.Name]; now != nil && now != h {
 		now.yields = true
 		return
 	}
-	ls.remember(memo{h.Token.Name, wokeOlder}, ls.pauseFor())
+	ls.addMemo(memo{h.Token.Name, wokeLegacy}, ls.yieldTime())
 }
 
-// Ended tells the lines that h, a lease of this process, has ended.
-func (ls *Lines[L, W]) Ended(h *Holder[L]) {
+// RemoveHolder tells the lines that h, a lease of this process, has ended.
+func (ls *Lines[L, W]) RemoveHolder(h *Holder[L]) {
 	name := h.Token.Name
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
@@ -162,7 +162,7 @@ func (ls *Lines[L, W]) Ended(h *Holder[L]) {
 		return
 	}
 	delete(ls.held, name)
-	ls.tellFreed(name)
+	ls.resumeLines(name)
 }
 
 // holderOf returns the holder in this process for which a line waits, and nil for none. The mutex is held.
@@ -173,22 +173,22 @@ func (ls *Lines[L, W]) holderOf(li *line[L, W]) *Holder[L] {
 	return nil
 }
 
-// tellFreed lets the lines go on that waited for a holder in this process. The mutex is held.
-func (ls *Lines[L, W]) tellFreed(name string) {
+// resumeLines lets the lines go on that waited for a holder in this process. The mutex is held.
+func (ls *Lines[L, W]) resumeLines(name string) {
 	for li := ls.byName[name]; li != nil; li = li.next {
 		if now := ls.now(); li.Kind == Exclusive {
-			li.Freed(ls.situation(li, now))
+			li.HandleLeaseEnd(ls.situation(li, now))
 			ls.advance(li, now)
 		}
 	}
 }
 
-// Asked tells that this process has asked the holder of a lock to release it. Its next caller goes before the plain
+// RecordReleaseRequest tells that this process has asked the holder of a lock to release it. Its next caller goes before the plain
 // waiters, if it comes within d.
-func (ls *Lines[L, W]) Asked(name string, d time.Duration) {
+func (ls *Lines[L, W]) RecordReleaseRequest(name string, d time.Duration) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
-	ls.remember(memo{name, asked}, d)
+	ls.addMemo(memo{name, asked}, d)
 	for _, li := range ls.byName {
 		for ; li != nil; li = li.next {
 			if li.name == name || li.Kind == Multi && slices.Contains(li.names, name) {
@@ -201,7 +201,7 @@ func (ls *Lines[L, W]) Asked(name string, d time.Duration) {
 
 // hasAsked reports whether this process has asked for a lock that the line waits for. The mutex is held.
 func (ls *Lines[L, W]) hasAsked(li *line[L, W], now time.Duration) bool {
-	isAsked := func(name string) bool { return ls.recalls(memo{name, asked}, now) }
+	isAsked := func(name string) bool { return ls.hasMemo(memo{name, asked}, now) }
 	return isAsked(li.name) || li.Kind == Multi && slices.ContainsFunc(li.names, isAsked)
 }
 
@@ -209,7 +209,7 @@ func (ls *Lines[L, W]) hasAsked(li *line[L, W], now time.Duration) bool {
 func (ls *Lines[L, W]) HasYielded(name string) bool {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
-	return ls.recalls(memo{name, yielded}, ls.now())
+	return ls.hasMemo(memo{name, yielded}, ls.now())
 }
 
 // NextWaiter picks the caller that gets the lease which h gives up: the first plain one, if it rests and wants just that.
@@ -222,50 +222,50 @@ func (ls *Lines[L, W]) NextWaiter(h *Holder[L], fits func(W) bool) *Waiter[L, W]
 	}
 	for li := ls.byName[h.Token.Name]; li != nil; li = li.next {
 		w := li.Callers[0]
-		if li.Kind == Exclusive && !li.Fair && w.Data.resting && !w.Trying && w.Data.heir == nil && fits(w.Data.Wants) {
-			w.Data.heir, h.served = h, li.Want
+		if li.Kind == Exclusive && !li.Fair && w.Data.blocked && !w.Trying && w.Data.handedLease == nil && fits(w.Data.Options) {
+			w.Data.handedLease, h.served = h, li.Want
 			return w
 		}
 	}
 	return nil
 }
 
-// Wake wakes a caller.
-func (ls *Lines[L, W]) Wake(w *Waiter[L, W]) {
+// WakeCaller wakes a caller.
+func (ls *Lines[L, W]) WakeCaller(w *Waiter[L, W]) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
-	Notify(w.Data.Woken)
+	Notify(w.Data.Signal)
 }
 
-// Broken keeps a lease that Break names from being handed over: its next renewal finds that it is lost.
-func (ls *Lines[L, W]) Broken(name, token string) {
+// MarkBroken keeps a lease that Break names from being handed over: its next renewal finds that it is lost.
+func (ls *Lines[L, W]) MarkBroken(name, token string) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
 	if h := ls.held[name]; h != nil && h.Token.ID == token {
 		h.broken = true
-		ls.tellFreed(name)
+		ls.resumeLines(name)
 	}
 }
 
 // memo is something that a process has done about a lock, and that matters for a while, also without a line.
 type memo struct {
 	name string
-	what deed
+	kind memoKind
 }
 
-type deed uint8
+type memoKind uint8
 
 const (
-	yielded   deed = iota // it has left the lock to others, so even its first attempt heeds the queue
-	wokeOlder             // its release has woken an older client's waiter
-	asked                 // it has asked the holder for the lock
+	yielded    memoKind = iota // it has left the lock to others, so even its first attempt heeds the queue
+	wokeLegacy                 // its release has woken an older client's waiter
+	asked                      // it has asked the holder for the lock
 )
 
 // maxMemos bounds the memos. One that is not kept costs a waiter one turn.
 const maxMemos = 1024
 
-// remember keeps a memo for d. The mutex is held.
-func (ls *Lines[L, W]) remember(m memo, d time.Duration) {
+// addMemo keeps a memo for d. The mutex is held.
+func (ls *Lines[L, W]) addMemo(m memo, d time.Duration) {
 	now := ls.now()
 	if len(ls.memos) >= maxMemos {
 		maps.DeleteFunc(ls.memos, func(_ memo, until time.Duration) bool { return until <= now })
@@ -275,6 +275,6 @@ func (ls *Lines[L, W]) remember(m memo, d time.Duration) {
 	}
 }
 
-func (ls *Lines[L, W]) recalls(m memo, now time.Duration) bool {
+func (ls *Lines[L, W]) hasMemo(m memo, now time.Duration) bool {
 	return len(ls.memos) > 0 && now < ls.memos[m]
 }

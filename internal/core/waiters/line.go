@@ -35,9 +35,9 @@ type Want struct {
 // Never is the time of what is not planned.
 const Never = clock.Longest
 
-// triesInPlace is how many tries may fail for a cause of the caller's own before it goes to the back, since it would hold
+// maxFailures is how many tries may fail for a cause of the caller's own before it goes to the back, since it would hold
 // up everybody. Such a try is late, as with a TTL that is too short, or finds no quorum although the polls do.
-const triesInPlace = 3
+const maxFailures = 3
 
 // Caller is one call in a line. T is what the line's driver keeps with it.
 type Caller[T any] struct {
@@ -60,35 +60,35 @@ type Line[T any] struct {
 	Want
 	Callers []*Caller[T]
 
-	nodes, need int
-	capacity    int                   // of the queue, for fair callers
-	trying      int                   // how many callers are
-	tried       bool                  // one has been
-	tryAt       time.Duration         // when the first caller tries without having the turn
-	backoff     time.Duration         // as the callers last wanted it
-	servedAt    time.Duration         // when the process last had its turn
-	avoid       map[int]time.Duration // until when a permit is not tried
+	nodes, quorum int
+	capacity      int                   // of the queue, for fair callers
+	trying        int                   // how many callers are
+	tried         bool                  // one has been
+	tryAt         time.Duration         // when the first caller tries without having the turn
+	backoff       time.Duration         // as the callers last wanted it
+	servedAt      time.Duration         // when the process last had its turn
+	avoid         map[int]time.Duration // until when a permit is not tried
 
-	polls
+	pollState
 }
 
 // NewLine returns an empty line. buf, which may be nil, saves an allocation for its callers.
-func NewLine[T any](w Want, nodes, need, capacity int, buf []*Caller[T]) Line[T] {
-	l := Line[T]{Want: w, Callers: buf, nodes: nodes, need: need, capacity: capacity, backoff: PollEvery}
-	l.pollAt, l.soon, l.anchor = Never, Never, NoAnchor
+func NewLine[T any](w Want, nodes, quorum, capacity int, buf []*Caller[T]) Line[T] {
+	l := Line[T]{Want: w, Callers: buf, nodes: nodes, quorum: quorum, capacity: capacity, backoff: PollEvery}
+	l.pollAt, l.earlyPollAt, l.anchor = Never, Never, NoAnchor
 	if w.Kind != Exclusive { // its first caller has been refused, or does not know a permit to try
-		l.tryAt, l.soon = Never, 0
+		l.tryAt, l.earlyPollAt = Never, 0
 	}
 	return l
 }
 
 // Situation is what a line sees of the world.
 type Situation struct {
-	Now       time.Duration
-	Own       bool          // this process holds the lock: a hand-over, a release or a loss will follow
-	Deaf      bool          // no node can wake this process
-	RoundTrip time.Duration // to the farthest node
-	Random    uint32
+	Now          time.Duration
+	HeldLocally  bool          // this process holds the lock: a hand-over, a release or a loss will follow
+	Unsubscribed bool          // no node can wake this process
+	RoundTrip    time.Duration // to the farthest node
+	Random       uint32
 }
 
 // Step is what a line wants done now, in this order.
@@ -120,11 +120,11 @@ func (l *Line[T]) Remove(c *Caller[T], won bool, now time.Duration) {
 	switch {
 	case won:
 		l.misses, l.anchor, l.gathers, l.holders = 0, NoAnchor, 0, nil
-		l.Served(now)
+		l.MarkServed(now)
 	case l.seq == 0:
 		l.tryAt = now
 	default:
-		l.soon = now
+		l.earlyPollAt = now
 	}
 }
 
@@ -135,19 +135,19 @@ func (l *Line[T]) Promote() {
 	}
 }
 
-// Served sends the plain callers to the back of the queue: their process has had its turn.
-func (l *Line[T]) Served(now time.Duration) {
+// MarkServed sends the plain callers to the back of the queue: their process has had its turn.
+func (l *Line[T]) MarkServed(now time.Duration) {
 	l.servedAt = now
 	if len(l.Callers) > 0 && !l.isNumberedByNodes(l.Callers[0]) {
 		l.Callers[0].number = 0
 	}
 }
 
-// Releasing tells that this process is about to release the lock. It returns a poll that has to reach the nodes first,
+// BeforeRelease tells that this process is about to release the lock. It returns a poll that has to reach the nodes first,
 // so that they reserve the lock for the right entry, or nil. served says that the holder came from this line.
-func (l *Line[T]) Releasing(s *Situation, served bool) *Poll {
+func (l *Line[T]) BeforeRelease(s *Situation, served bool) *Poll {
 	if served {
-		l.Served(s.Now)
+		l.MarkServed(s.Now)
 	}
 	if l.written != 0 && l.written != l.number() {
 		return l.beginPoll(s)
@@ -156,13 +156,13 @@ func (l *Line[T]) Releasing(s *Situation, served bool) *Poll {
 	return nil
 }
 
-// Freed tells that a lease of this process on the lock has ended.
-func (l *Line[T]) Freed(s *Situation) {
+// HandleLeaseEnd tells that a lease of this process on the lock has ended.
+func (l *Line[T]) HandleLeaseEnd(s *Situation) {
 	if l.written == 0 {
 		l.tryAt = s.Now
 		return
 	}
-	l.tryAt, l.soon = Never, min(l.soon, s.Now+wakeSpread(s))
+	l.tryAt, l.earlyPollAt = Never, min(l.earlyPollAt, s.Now+wakeSpread(s))
 }
 
 // Loss is why an attempt did not win.
@@ -174,8 +174,8 @@ type Loss struct {
 	Backoff    time.Duration // the caller's
 }
 
-// Lost takes the result of a caller's attempt.
-func (l *Line[T]) Lost(c *Caller[T], loss Loss, now time.Duration) {
+// HandleLoss takes the result of a caller's attempt.
+func (l *Line[T]) HandleLoss(c *Caller[T], loss Loss, now time.Duration) {
 	c.Trying, l.backoff = false, loss.Backoff
 	l.trying--
 	if loss.Refused {
@@ -194,9 +194,9 @@ func (l *Line[T]) Lost(c *Caller[T], loss Loss, now time.Duration) {
 	if l.planTry(now, pause); l.written != 0 {
 		l.shortenBackoff(now) // others may be waiting for this caller
 	}
-	if loss.Late || !l.failed && l.heardAt > c.failedAt {
+	if loss.Late || !l.failed && l.answeredAt > c.failedAt {
 		c.failures, c.failedAt = c.failures+1, now
-		if c.failures >= triesInPlace {
+		if c.failures >= maxFailures {
 			l.sendToBack(c, now)
 		}
 	}
@@ -206,7 +206,7 @@ func (l *Line[T]) Lost(c *Caller[T], loss Loss, now time.Duration) {
 func (l *Line[T]) sendToBack(c *Caller[T], now time.Duration) {
 	i := slices.Index(l.Callers, c)
 	l.Callers, c.Since, c.number, c.asking, c.after = append(slices.Delete(l.Callers, i, i+1), c), now, 0, false, l.seq
-	l.Served(now)
+	l.MarkServed(now)
 }
 
 // planTry lets the first caller try after a pause, whether it has the turn or not.
@@ -221,10 +221,10 @@ func (l *Line[T]) shortenBackoff(now time.Duration) {
 	}
 }
 
-// Reported takes the answer to a Report: the caller's backoff, and whether it has removed what stood in the way.
-func (l *Line[T]) Reported(backoff time.Duration, again bool, now time.Duration) {
+// AckReport takes the answer to a Report: the caller's backoff, and whether it has removed what stood in the way.
+func (l *Line[T]) AckReport(backoff time.Duration, again bool, now time.Duration) {
 	if l.backoff = backoff; again {
-		l.soon = now
+		l.earlyPollAt = now
 	}
 }
 
@@ -236,7 +236,7 @@ func (l *Line[T]) Next(s *Situation) (step Step[T]) {
 	if l.polling && s.Now >= l.pollAt {
 		l.giveUpPoll(s.Now)
 	}
-	if !s.Own {
+	if !s.HeldLocally {
 		step.Try, step.Notify = l.choose(s)
 	}
 	for _, c := range step.Try {
@@ -246,11 +246,11 @@ func (l *Line[T]) Next(s *Situation) (step Step[T]) {
 		l.tryAt = Never
 		l.forgetAnswers()
 	}
-	step.Report = l.report(s)
+	step.Report = l.takeReport(s)
 	if l.pollDue(s) <= s.Now {
 		step.Poll = l.beginPoll(s)
 	}
-	if step.At = l.pollDue(s); !s.Own && l.trying == 0 {
+	if step.At = l.pollDue(s); !s.HeldLocally && l.trying == 0 {
 		step.At = min(step.At, l.tryAt)
 	}
 	return step
@@ -266,11 +266,11 @@ func (l *Line[T]) choose(s *Situation) (try []*Caller[T], notify int) {
 			return nil, 0
 		}
 		return l.Callers[:1], 0
-	case l.tryAt != Never && l.wakes < l.need, l.written != 0 && l.written != l.number():
+	case l.tryAt != Never && l.wakes < l.quorum, l.written != 0 && l.written != l.number():
 		return nil, 0 // the backoff is not over, or the turn would be that of a caller which has left
 	case l.Kind == Permit:
 		return l.pickPermits(s)
-	case !l.hasTurn(s):
+	case !l.checkTurn(s):
 		return nil, 0
 	case l.Kind == Shared:
 		return slices.DeleteFunc(slices.Clone(l.Callers), func(c *Caller[T]) bool { return c.Trying }), 0

@@ -17,18 +17,18 @@ import (
 type Lines[L, W any] struct {
 	Capacity int // how many fair callers may queue for a lock
 
-	set    *nodeset.Set
-	subs   *Subscriptions
-	began  time.Time
-	mu     sync.Mutex
-	byName map[string]*line[L, W] // the first of the lines for a name
-	byWho  map[string]*line[L, W] // those that have polled
-	held   map[string]*Holder[L]  // the holders in this process
-	memos  map[memo]time.Duration // until when each one holds
-	unused []*line[L, W]
-	made   uint64    // how many entries
-	seen   Situation // saves an allocation
-	closed bool
+	set        *nodeset.Set
+	subs       *Subscriptions
+	began      time.Time
+	mu         sync.Mutex
+	byName     map[string]*line[L, W] // the first of the lines for a name
+	byWho      map[string]*line[L, W] // those that have polled
+	held       map[string]*Holder[L]  // the holders in this process
+	memos      map[memo]time.Duration // until when each one holds
+	unused     []*line[L, W]
+	entryCount uint64    // how many entries
+	scratch    Situation // saves an allocation
+	closed     bool
 }
 
 // NewLines makes lines that are woken through subs.
@@ -59,17 +59,17 @@ type Waiter[L, W any] = Caller[CallerData[L, W]]
 
 // CallerData is what Lines keep with a caller.
 type CallerData[L, W any] struct {
-	Wants  W
-	Label  string
-	Lapses bool          // its lease may expire before the next waiter polls
-	Woken  chan struct{} // has a signal when there is something to do; nil until the caller rests
-	Joined chan struct{} // gets a signal once the caller stands in the queue; may be nil
+	Options      W
+	Label        string
+	ExpiresEarly bool          // its lease may expire before the next waiter polls
+	Signal       chan struct{} // has a signal when there is something to do; nil until the caller rests
+	Joined       chan struct{} // gets a signal once the caller stands in the queue; may be nil
 
-	line    *line[L, W]
-	resting bool // the caller waits for Woken, so a lease may be handed to it
-	told    bool // it knows that it has joined
-	heir    *Holder[L]
-	report  *Report
+	line         *line[L, W]
+	blocked      bool // the caller waits for Woken, so a lease may be handed to it
+	joinSignaled bool // it knows that it has joined
+	handedLease  *Holder[L]
+	report       *Report
 }
 
 // Notify leaves a signal in a channel that holds one, unless it has one already, or there is no channel.
@@ -84,7 +84,7 @@ func Notify(at chan struct{}) {
 func (ls *Lines[L, W]) now() time.Duration { return time.Since(ls.began) }
 
 // Enter puts a caller into its line. names are the locks of a multi-lock, or the permits of the semaphore name.
-func (ls *Lines[L, W]) Enter(name string, names []string, want Want, seat CallerData[L, W]) *Waiter[L, W] {
+func (ls *Lines[L, W]) Enter(name string, names []string, want Want, data CallerData[L, W]) *Waiter[L, W] {
 	switch want.Kind {
 	case Multi:
 		name = strings.Join(names, "\n")
@@ -100,8 +100,8 @@ func (ls *Lines[L, W]) Enter(name string, names []string, want Want, seat Caller
 	if li == nil {
 		li = ls.newLine(name, names, want)
 	}
-	w := &Waiter[L, W]{Data: seat}
-	w.Data.line, w.Data.resting = li, true
+	w := &Waiter[L, W]{Data: data}
+	w.Data.line, w.Data.blocked = li, true
 	now := ls.now()
 	li.Add(w, now)
 	if len(li.Callers) == 1 && ls.hasAsked(li, now) {
@@ -130,30 +130,30 @@ func (ls *Lines[L, W]) newLine(name string, names []string, want Want) (li *line
 
 // Exit takes a caller out of its line. It returns a lease that was handed to the caller at that very moment, which
 // the caller has to pass on.
-func (ls *Lines[L, W]) Exit(w *Waiter[L, W], won bool) (heir *Holder[L]) {
+func (ls *Lines[L, W]) Exit(w *Waiter[L, W], won bool) (handedLease *Holder[L]) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
 	li, now := w.Data.line, ls.now()
 	matters := w.Trying || w == li.Callers[0]
 	switch li.Remove(w, won, now); {
 	case len(li.Callers) == 0:
-		ls.end(li)
+		ls.removeLine(li)
 	case won && li.Kind == Exclusive && ls.holderOf(li) == nil: // no Ended will follow, so the others have to ask the nodes
-		li.Freed(ls.situation(li, now))
+		li.HandleLeaseEnd(ls.situation(li, now))
 		ls.advance(li, now)
 	case matters:
 		ls.advance(li, now)
 	}
-	if won && w.Data.Lapses && li.HasEntry() && !ls.closed {
+	if won && w.Data.ExpiresEarly && li.HasEntry() && !ls.closed {
 		for _, key := range li.entry.nextQueues() {
 			ls.notify(key, li.Bucket, 1) // the next waiter has to read when the lease expires
 		}
 	}
-	return w.Data.heir
+	return w.Data.handedLease
 }
 
-// end forgets a line without callers.
-func (ls *Lines[L, W]) end(li *line[L, W]) {
+// removeLine forgets a line without callers.
+func (ls *Lines[L, W]) removeLine(li *line[L, W]) {
 	switch first := ls.byName[li.name]; {
 	case first != li:
 		for first.next != li {
@@ -178,8 +178,8 @@ func (ls *Lines[L, W]) withdraw(li *line[L, W]) {
 	}
 	if li.entry != nil {
 		delete(ls.byWho, li.Who)
-		for _, ask := range li.entry.Leave() {
-			ls.tellAll(ask.Call)
+		for _, call := range li.entry.Leave() {
+			ls.broadcast(call.Call)
 		}
 	}
 }
@@ -199,11 +199,11 @@ func (ls *Lines[L, W]) Close() {
 // situation returns what a line sees, and subscribes if it has an entry. The mutex is held, and the result is valid
 // for as long.
 func (ls *Lines[L, W]) situation(li *line[L, W], now time.Duration) *Situation {
-	s := &ls.seen
-	*s = Situation{Now: now, Own: ls.holderOf(li) != nil, Random: rand.Uint32()} // #nosec G404 -- a jitter
+	s := &ls.scratch
+	*s = Situation{Now: now, HeldLocally: ls.holderOf(li) != nil, Random: rand.Uint32()} // #nosec G404 -- a jitter
 
 	if li.HasPolled() { // a free lock does not pay for these
-		s.RoundTrip, s.Deaf = ls.set.RoundTrip(), li.HasEntry() && !ls.subs.Open()
+		s.RoundTrip, s.Unsubscribed = ls.set.RoundTrip(), li.HasEntry() && !ls.subs.Open()
 	}
 	return s
 }
@@ -221,29 +221,29 @@ func (ls *Lines[L, W]) advance(li *line[L, W], now time.Duration) {
 		ls.notify(ls.set.Prefix+li.name, li.Bucket, step.Notify)
 	}
 	for _, w := range step.Try {
-		if w.Turn == nil && li.Kind != Permit && ls.recalls(memo{li.name, yielded}, now) {
+		if w.Turn == nil && li.Kind != Permit && ls.hasMemo(memo{li.name, yielded}, now) {
 			w.Turn = &node.Turn{}
 		}
-		Notify(w.Data.Woken)
+		Notify(w.Data.Signal)
 	}
 	if first := li.Callers[0]; step.Report != nil {
 		first.Data.report = step.Report
-		Notify(first.Data.Woken)
+		Notify(first.Data.Signal)
 	}
 	if li.Fair || li.Asking {
-		li.tellJoined()
+		li.signalJoined()
 	}
 	ls.setTimer(li, step.At, now)
 }
 
-// tellJoined tells the callers that came last whether they stand in the queue, or have no place in it.
-func (li *line[L, W]) tellJoined() {
+// signalJoined tells the callers that came last whether they stand in the queue, or have no place in it.
+func (li *line[L, W]) signalJoined() {
 	joined := li.HasJoined()
-	for i := len(li.Callers) - 1; i >= 0 && !li.Callers[i].Data.told; i-- {
+	for i := len(li.Callers) - 1; i >= 0 && !li.Callers[i].Data.joinSignaled; i-- {
 		w := li.Callers[i]
 		if w.Full > 0 {
-			Notify(w.Data.Woken)
-		} else if w.Data.told = joined; joined {
+			Notify(w.Data.Signal)
+		} else if w.Data.joinSignaled = joined; joined {
 			Notify(w.Data.Joined)
 		}
 	}
@@ -275,43 +275,43 @@ type Move[L any] struct {
 	Permit      int        // of the attempt
 }
 
-// Step returns what a caller does next.
-func (ls *Lines[L, W]) Step(w *Waiter[L, W]) (m Move[L]) {
+// NextMove returns what a caller does next.
+func (ls *Lines[L, W]) NextMove(w *Waiter[L, W]) (m Move[L]) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
-	seat := &w.Data
+	data := &w.Data
 	switch {
-	case seat.heir != nil:
-		m.HandedLease = seat.heir
+	case data.handedLease != nil:
+		m.HandedLease = data.handedLease
 	case w.Trying:
 		m.Try, m.Turn, m.Permit = true, w.Turn, w.Permit
 	default:
-		m.Full, m.Report = w.Full, seat.report
+		m.Full, m.Report = w.Full, data.report
 	}
-	seat.heir, seat.report = nil, nil
-	if seat.resting = m == (Move[L]{}); seat.resting && seat.Woken == nil {
-		seat.Woken = make(chan struct{}, 1)
+	data.handedLease, data.report = nil, nil
+	if data.blocked = m == (Move[L]{}); data.blocked && data.Signal == nil {
+		data.Signal = make(chan struct{}, 1)
 	}
 	return m
 }
 
-// Lost takes the result of a caller's attempt that did not win.
-func (ls *Lines[L, W]) Lost(w *Waiter[L, W], verdict error, loss Loss) {
+// HandleLoss takes the result of a caller's attempt that did not win.
+func (ls *Lines[L, W]) HandleLoss(w *Waiter[L, W], verdict error, loss Loss) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
 	li, now := w.Data.line, ls.now()
-	li.verdict, w.Data.resting = verdict, true
-	li.Lost(w, loss, now)
+	li.verdict, w.Data.blocked = verdict, true
+	li.HandleLoss(w, loss, now)
 	ls.advance(li, now)
 }
 
-// Reported takes what a caller has made of a Report, and the pause that it wants before the next poll at most.
-func (ls *Lines[L, W]) Reported(w *Waiter[L, W], verdict error, backoff time.Duration, again bool) {
+// AckReport takes what a caller has made of a Report, and the pause that it wants before the next poll at most.
+func (ls *Lines[L, W]) AckReport(w *Waiter[L, W], verdict error, backoff time.Duration, again bool) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
 	li, now := w.Data.line, ls.now()
-	li.verdict, w.Data.resting = verdict, true
-	li.Reported(backoff, again, now)
+	li.verdict, w.Data.blocked = verdict, true
+	li.AckReport(backoff, again, now)
 	ls.advance(li, now)
 }
 

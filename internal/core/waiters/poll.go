@@ -20,8 +20,8 @@ const (
 	settleFirst = 500 * time.Microsecond
 )
 
-// Lease returns how long an entry lives unless it is refreshed, and so how long a dead waiter delays the others.
-func Lease(roundTrip time.Duration) time.Duration {
+// EntryTTL returns how long an entry lives unless it is refreshed, and so how long a dead waiter delays the others.
+func EntryTTL(roundTrip time.Duration) time.Duration {
 	return max(EntryLife, clock.CeilMillis(8*roundTrip))
 }
 
@@ -39,31 +39,31 @@ type Poll struct {
 	Anchor  int   // the one lock of a multi-lock, or the one permit, in whose queue the entry stands
 }
 
-// polls is what a line knows from the nodes.
-type polls struct {
+// pollState is what a line knows from the nodes.
+type pollState struct {
 	Who string // the entry; set by the driver when it sends the first poll
 
-	seq     uint32
-	polling bool          // the last poll has not been answered by a quorum yet
-	failed  bool          // it never was
-	pollAt  time.Duration // when the next one is due anyway
-	soon    time.Duration // when something that happened makes it due
-	jitter  time.Duration // the pause after its answers
-	misses  int           // polls and tries in a row that showed no holder
+	seq         uint32
+	polling     bool          // the last poll has not been answered by a quorum yet
+	failed      bool          // it never was
+	pollAt      time.Duration // when the next one is due anyway
+	earlyPollAt time.Duration // when something that happened makes it due
+	interval    time.Duration // the pause after its answers
+	misses      int           // polls and tries in a row that showed no holder
 
 	written, raised int64 // the Number and Highest of the last poll
 	joined          bool  // a quorum has the entry
 	highest         int64
 	offer           int64         // the number for a waiter that came at heardAt; 0 before the first answers
-	heardAt         time.Duration // when a quorum last answered
-	firstHeardAt    time.Duration
+	answeredAt      time.Duration // when a quorum last answered
+	firstAnsweredAt time.Duration
 
 	views    []*View // the answers to the last poll, by node; nil once they are used up
 	answers  int     // of them, those without an error
 	reported bool
 	woken    []bool // by node, since the last poll began
 	wakes    int
-	older    []bool // by node: an older client's waiter has waited there for longer
+	legacy   []bool // by node: an older client's waiter has waited there for longer
 
 	anchor, polledAnchor int
 	gatherUntil          time.Duration // how long a multi-lock stays in all its queues
@@ -82,8 +82,8 @@ func (l *Line[T]) HasEntry() bool { return l.written != 0 }
 // asks, or whether the queue cannot be used.
 func (l *Line[T]) HasJoined() bool { return l.failed || l.joined && !l.polling && !l.isOutdated() }
 
-// SeesOlderWaiter reports whether an older client's waiter is to have the lock after this line.
-func (l *Line[T]) SeesOlderWaiter() bool { return slices.Contains(l.older, true) }
+// HasLegacyWaiter reports whether an older client's waiter is to have the lock after this line.
+func (l *Line[T]) HasLegacyWaiter() bool { return slices.Contains(l.legacy, true) }
 
 // isNumberedByNodes reports whether the caller needs a number of its own from a quorum, which takes a poll.
 func (l *Line[T]) isNumberedByNodes(c *Caller[T]) bool { return l.Fair || c.asking }
@@ -93,7 +93,7 @@ func (l *Line[T]) isNumberedByNodes(c *Caller[T]) bool { return l.Fair || c.aski
 func (l *Line[T]) number() int64 {
 	c := l.Callers[0]
 	if c.number == 0 && l.offer != 0 && !l.isNumberedByNodes(c) {
-		c.number = l.offer + (max(c.Since, l.servedAt, l.firstHeardAt) - l.heardAt).Microseconds()
+		c.number = l.offer + (max(c.Since, l.servedAt, l.firstAnsweredAt) - l.answeredAt).Microseconds()
 	}
 	return c.number
 }
@@ -113,7 +113,7 @@ func (l *Line[T]) pollDue(s *Situation) time.Duration {
 	if l.polling {
 		return l.pollAt
 	}
-	idle := s.Own && !l.isNumberedByNodes(l.Callers[0]) // a hand-over is likely, and needs no node
+	idle := s.HeldLocally && !l.isNumberedByNodes(l.Callers[0]) // a hand-over is likely, and needs no node
 	switch {
 	case idle && l.pollAt == Never:
 		l.pollAt = s.Now + PollEvery // operators are to see these callers, too
@@ -122,35 +122,35 @@ func (l *Line[T]) pollDue(s *Situation) time.Duration {
 		return l.pollAt
 	case !l.failed && !l.NoWait && l.isOutdated():
 		return s.Now
-	case l.answers >= l.need && !s.Own:
-		return min(l.pollAt, l.soon, l.heardAt+min(l.pause(s), PollEvery*2))
+	case l.answers >= l.quorum && !s.HeldLocally:
+		return min(l.pollAt, l.earlyPollAt, l.answeredAt+min(l.pause(s), PollEvery*2))
 	}
-	return min(l.pollAt, l.soon)
+	return min(l.pollAt, l.earlyPollAt)
 }
 
 // beginPoll returns a poll that is to be sent now.
 func (l *Line[T]) beginPoll(s *Situation) *Poll {
-	if l.answers >= l.need {
+	if l.answers >= l.quorum {
 		l.misses++
-		if l.isHeld() {
+		if l.isBlocked() {
 			l.misses = 0
 		}
 	}
 	l.forgetAnswers()
 	if l.seq++; l.woken == nil {
-		l.woken, l.older = make([]bool, l.nodes), make([]bool, l.nodes)
+		l.woken, l.legacy = make([]bool, l.nodes), make([]bool, l.nodes)
 	}
 	l.views, l.answers = make([]*View, l.nodes), 0
 	l.polling, l.reported = true, false
-	l.pollAt, l.soon = s.Now+max(PollEvery, 3*s.RoundTrip), Never
+	l.pollAt, l.earlyPollAt = s.Now+max(PollEvery, 3*s.RoundTrip), Never
 	switch n := l.number(); {
-	case l.failed && s.Now-l.heardAt > Lease(s.RoundTrip):
+	case l.failed && s.Now-l.answeredAt > EntryTTL(s.RoundTrip):
 		l.written = 0 // on the few nodes that it reaches its entry would only keep a quorum from others
 	case n != 0 && !l.NoWait:
 		l.written = n
 	}
 	l.raised, l.polledAnchor = l.highest, l.anchor
-	l.jitter = PollEvery - PollEvery/10 + time.Duration(s.Random)%(PollEvery/5)
+	l.interval = PollEvery - PollEvery/10 + time.Duration(s.Random)%(PollEvery/5)
 	return &Poll{Seq: l.seq, Number: l.written, Highest: l.highest, Anchor: l.anchor}
 }
 
@@ -166,9 +166,9 @@ func (l *Line[T]) forgetAnswers() {
 // pollAfterMiss plans the poll after a try that was refused: at once the first time, and then ever later.
 func (l *Line[T]) pollAfterMiss(now time.Duration) {
 	if l.misses == 0 || l.NoWait {
-		l.soon = now
+		l.earlyPollAt = now
 	}
-	l.soon = min(l.soon, now+l.settlePause())
+	l.earlyPollAt = min(l.earlyPollAt, now+l.settlePause())
 	l.misses++
 }
 
@@ -181,39 +181,39 @@ func (l *Line[T]) settlePause() time.Duration {
 	return d
 }
 
-// Woken takes a wake-up from a node.
-func (l *Line[T]) Woken(node int, s *Situation) {
+// HandleWakeUp takes a wake-up from a node.
+func (l *Line[T]) HandleWakeUp(node int, s *Situation) {
 	if l.seq == 0 || l.woken[node] {
 		return
 	}
 	l.woken[node] = true
-	l.soon = min(l.soon, s.Now+wakeSpread(s))
-	if l.wakes++; l.wakes == l.need {
-		l.soon, l.misses = s.Now, 0
+	l.earlyPollAt = min(l.earlyPollAt, s.Now+wakeSpread(s))
+	if l.wakes++; l.wakes == l.quorum {
+		l.earlyPollAt, l.misses = s.Now, 0
 	}
 }
 
-// Subscribed tells that nodes can wake the line from now on. It may have missed a wake-up.
-func (l *Line[T]) Subscribed(now time.Duration) {
+// HandleSubscriptionChange tells that nodes can wake the line from now on. It may have missed a wake-up.
+func (l *Line[T]) HandleSubscriptionChange(now time.Duration) {
 	if l.written != 0 {
-		l.soon = min(l.soon, now)
+		l.earlyPollAt = min(l.earlyPollAt, now)
 	}
 }
 
-// Heard takes the answer of a node to the poll seq.
-func (l *Line[T]) Heard(seq uint32, node int, v *View, now time.Duration) {
-	l.older[node] = v.Err == nil && v.LegacySince != 0 && (v.LegacySince < l.written || l.written == 0)
+// HandleView takes the answer of a node to the poll seq.
+func (l *Line[T]) HandleView(seq uint32, node int, v *View, now time.Duration) {
+	l.legacy[node] = v.Err == nil && v.LegacySince != 0 && (v.LegacySince < l.written || l.written == 0)
 	if seq != l.seq || l.views == nil || len(l.Callers) == 0 {
 		return
 	}
 	l.views[node] = v
 	switch {
 	case v.Err == nil:
-		if l.answers++; l.answers == l.need {
-			l.takeOffers(now)
+		if l.answers++; l.answers == l.quorum {
+			l.assignNumbers(now)
 			l.watchPermits()
 		}
-	case l.polling && l.count(func(v *View) bool { return v.Err != nil }) > l.nodes-l.need:
+	case l.polling && l.count(func(v *View) bool { return v.Err != nil }) > l.nodes-l.quorum:
 		l.giveUpPoll(now)
 	}
 }
@@ -230,10 +230,10 @@ func (l *Line[T]) giveUpPoll(now time.Duration) {
 	}
 }
 
-// takeOffers numbers the callers, now that a quorum has answered. The number of a fair caller is the largest offer:
+// assignNumbers numbers the callers, now that a quorum has answered. The number of a fair caller is the largest offer:
 // any later caller asks a node that has it. That of a caller who asks is just above those of the fair ones.
-func (l *Line[T]) takeOffers(now time.Duration) {
-	l.polling, l.pollAt = false, now+l.jitter
+func (l *Line[T]) assignNumbers(now time.Duration) {
+	l.polling, l.pollAt = false, now+l.interval
 	if l.joined = l.written != 0; l.joined {
 		l.shortenBackoff(now) // others may be waiting for this line
 	}
@@ -244,14 +244,14 @@ func (l *Line[T]) takeOffers(now time.Duration) {
 		}
 	}
 	if l.offer == 0 {
-		l.firstHeardAt = now
+		l.firstAnsweredAt = now
 	}
-	l.offer, l.heardAt, l.failed = offer, now, offer == 0 // permits can be read where the queue cannot be used
+	l.offer, l.answeredAt, l.failed = offer, now, offer == 0 // permits can be read where the queue cannot be used
 	for i, c := range l.Callers {
 		if !l.isNumberedByNodes(c) || c.number != 0 || c.after >= l.seq || offer == 0 {
 			continue
 		}
-		if full := l.countFull(i); l.Fair && full > l.nodes-l.need {
+		if full := l.countFull(i); l.Fair && full > l.nodes-l.quorum {
 			c.Full = full
 			continue
 		}

@@ -14,8 +14,8 @@ import (
 
 // newEntry names a line for the nodes.
 func (ls *Lines[L, W]) newEntry(li *line[L, W]) *Entry {
-	ls.made++
-	e := &Entry{Want: li.Want, Who: backend.Entry(ls.subs.channel, ls.made, li.Role())}
+	ls.entryCount++
+	e := &Entry{Want: li.Want, Who: backend.Entry(ls.subs.channel, ls.entryCount, li.Role())}
 	for _, name := range li.names {
 		e.Keys = append(e.Keys, ls.set.Prefix+name)
 	}
@@ -32,65 +32,65 @@ func (ls *Lines[L, W]) sendPoll(li *line[L, W], p *Poll) {
 		li.Who, ls.byWho[li.entry.Who] = li.entry.Who, li
 	}
 	now, first := clock.Quick(ls.set.Clock), li.Callers[0]
-	note := backend.EntryInfo{Since: ls.set.Clock.Now().Add(first.Since - ls.now()), Callers: len(li.Callers), Label: first.Data.Label}
-	common := li.entry.Poll(p, note, Lease(ls.set.RoundTrip()))
+	info := backend.EntryInfo{Since: ls.set.Clock.Now().Add(first.Since - ls.now()), Callers: len(li.Callers), Label: first.Data.Label}
+	common := li.entry.Poll(p, info, EntryTTL(ls.set.RoundTrip()))
 	own := ls.holderOf(li)
 	for i, v := range ls.set.Voters {
 		reads := li.entry.ReadPermits(func(routingKey string) int { return v.ForKey(routingKey).Config().SealIndex })
-		g := &gathering{kind: li.Kind, asks: slices.Concat(common, reads), voter: v}
-		g.open, g.done = len(g.asks), func(view *View) { ls.heard(li, p.Seq, i, view, own) }
-		for k := range g.asks {
-			v.Submit(&node.Call{Op: g.asks[k].Op, Seq: uint32(k), Own: &g.asks[k].Call, Sink: g}, now, false) // #nosec G115 -- at most 256
+		g := &viewBuilder{kind: li.Kind, calls: slices.Concat(common, reads), voter: v}
+		g.pending, g.done = len(g.calls), func(view *View) { ls.handleView(li, p.Seq, i, view, own) }
+		for k := range g.calls {
+			v.Submit(&node.Call{Op: g.calls[k].Op, Seq: uint32(k), Own: &g.calls[k].Call, Sink: g}, now, false) // #nosec G115 -- at most 256
 		}
 	}
 }
 
-// gathering makes a View of one node's answers to a poll.
-type gathering struct {
+// viewBuilder makes a View of one node's answers to a poll.
+type viewBuilder struct {
 	kind  Kind
-	asks  []Ask
+	calls []PollCall
 	voter *node.Voter
 	done  func(*View)
 
-	mu   sync.Mutex
-	view View
-	open int
+	mu      sync.Mutex
+	view    View
+	pending int
 }
 
 // Answered takes one answer. It may be called from within Submit, under the mutex of the lines.
-func (g *gathering) Answered(c *node.Call, a *node.Answer) {
+func (g *viewBuilder) Answered(c *node.Call, a *node.Answer) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.view.Add(g.kind, &g.asks[c.Seq], a)
-	if g.open--; g.open == 0 {
+	g.view.Add(g.kind, &g.calls[c.Seq], a)
+	if g.pending--; g.pending == 0 {
 		go g.finish()
 	}
 }
 
 // finish hands the View on. A node in quarantine shows a free lock, and would not grant it.
-func (g *gathering) finish() {
-	last := &g.asks[len(g.asks)-1]
+func (g *viewBuilder) finish() {
+	last := &g.calls[len(g.calls)-1]
 	if a := g.voter.ForKey(cmp.Or(last.RoutingKey, last.Key)).QuarantineAnswer(); a != nil && g.view.Err == nil {
 		g.view.Err = a.Err
 	}
 	g.done(&g.view)
 }
 
-// heard takes a node's answer to a poll. own is the holder in this process when the poll was sent, or nil.
-func (ls *Lines[L, W]) heard(li *line[L, W], seq uint32, node int, v *View, own *Holder[L]) {
+// handleView takes a node's answer to a poll. own is the holder in this process when the poll was sent, or nil.
+func (ls *Lines[L, W]) handleView(li *line[L, W], seq uint32, node int, v *View, own *Holder[L]) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
 	now := ls.now()
-	li.Heard(seq, node, v, now)
+	li.HandleView(seq, node, v, now)
 	if own != nil && own == ls.holderOf(li) && seq == li.seq && li.showsGone(own.Token.ID) {
 		own.broken = true // else the line would keep the turn, and not use it, until the holder notices
-		ls.tellFreed(li.name)
+		ls.resumeLines(li.name)
 	}
 	ls.advance(li, now)
 }
 
-// tellAll sends a call to all nodes, and waits for no answer.
-func (ls *Lines[L, W]) tellAll(c backend.Call) {
+// broadcast sends a call to all nodes, and waits for no answer.
+func (ls *Lines[L, W]) broadcast(c backend.Call) {
 	now := clock.Quick(ls.set.Clock)
 	for _, v := range ls.set.Voters {
 		v.Submit(&node.Call{Op: c.Op, Own: &c}, now, false)
@@ -101,33 +101,33 @@ func (ls *Lines[L, W]) tellAll(c backend.Call) {
 func (ls *Lines[L, W]) notify(key, bucket string, entries int) {
 	c := QueueCall(backend.Notify, key, bucket)
 	c.Count = entries
-	ls.tellAll(c)
+	ls.broadcast(c)
 }
 
-// Woken takes a wake-up from a node. One for an entry that has left is dropped: its Leave wakes the next.
-func (ls *Lines[L, W]) Woken(who string, node int) {
+// HandleWakeUp takes a wake-up from a node. One for an entry that has left is dropped: its Leave wakes the next.
+func (ls *Lines[L, W]) HandleWakeUp(who string, node int) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
 	if li := ls.byWho[who]; li != nil {
 		now := ls.now()
-		li.Woken(node, ls.situation(li, now))
+		li.HandleWakeUp(node, ls.situation(li, now))
 		ls.advance(li, now)
 	}
 }
 
-// Resubscribed tells the lines that the first subscription has opened, or the last one has closed.
-func (ls *Lines[L, W]) Resubscribed() {
+// HandleSubscriptionChange tells the lines that the first subscription has opened, or the last one has closed.
+func (ls *Lines[L, W]) HandleSubscriptionChange() {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
 	now := ls.now()
 	for _, li := range ls.byWho {
-		li.Subscribed(now)
+		li.HandleSubscriptionChange(now)
 		ls.advance(li, now)
 	}
 }
 
-// Listening reports whether a line may need a wake-up.
-func (ls *Lines[L, W]) Listening() bool {
+// NeedsWakeUps reports whether a line may need a wake-up.
+func (ls *Lines[L, W]) NeedsWakeUps() bool {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
 	return len(ls.byWho) > 0

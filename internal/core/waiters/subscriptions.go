@@ -25,9 +25,9 @@ type Subscriptions struct {
 
 // listener is who relies on subscriptions.
 type listener interface {
-	Woken(who string, node int)
-	Resubscribed()
-	Listening() bool
+	HandleWakeUp(who string, node int)
+	HandleSubscriptionChange()
+	NeedsWakeUps() bool
 }
 
 // NewSubscriptions does no I/O. They are to be given to [NewLines] before one is opened.
@@ -41,19 +41,19 @@ type subscription struct {
 	dialled time.Time   // when its last dial began
 	busy    bool        // it is being dialled, or stands
 	stale   bool        // it is being dialled to a server that has lost the vote since
-	deaf    time.Time   // until then it is not tried again
+	retryAt time.Time   // until then it is not tried again
 	timer   *time.Timer // looks whether anybody still listens
 }
 
 // How long subscriptions and their failures are kept. Both times begin after a dial has ended, and bound no
 // round trip.
 const (
-	Linger  = 3 * time.Second // a subscription that nobody needs any more is closed after once to twice that
-	shunFor = time.Second     // before a node whose subscription failed is tried again
+	Linger      = 3 * time.Second // a subscription that nobody needs any more is closed after once to twice that
+	redialPause = time.Second     // before a node whose subscription failed is tried again
 )
 
-// Hears says whether a node can wake us already.
-func (s *Subscriptions) Hears(i int) bool {
+// IsSubscribed says whether a node can wake us already.
+func (s *Subscriptions) IsSubscribed(i int) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.at[i].conn != nil
@@ -61,25 +61,25 @@ func (s *Subscriptions) Hears(i int) bool {
 
 // Open begins to subscribe at every node where that is possible and has not been done. It returns whether any node can
 // wake this process, or is about to.
-func (s *Subscriptions) Open() (hopeful bool) {
+func (s *Subscriptions) Open() (canWake bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for i, v := range s.set.Voters {
 		a := &s.at[i]
-		if to, ok := v.Dialer().(backend.Listener); ok && !a.busy && !s.closed && v.Serves() && !time.Now().Before(a.deaf) {
+		if to, ok := v.Dialer().(backend.Listener); ok && !a.busy && !s.closed && v.Serves() && !time.Now().Before(a.retryAt) {
 			a.busy, a.stale, a.dialled = true, false, time.Now()
 			s.wg.Go(func() { s.listen(i, to) })
 		}
-		hopeful = hopeful || a.conn != nil || a.busy && a.deaf.IsZero()
+		canWake = canWake || a.conn != nil || a.busy && a.retryAt.IsZero()
 	}
-	return hopeful
+	return canWake
 }
 
 // listen is the goroutine of one subscription.
 func (s *Subscriptions) listen(i int, to backend.Listener) {
 	defer func() {
-		if s.drop(i) {
-			s.lines.Resubscribed()
+		if s.unregister(i) {
+			s.lines.HandleSubscriptionChange()
 		}
 	}()
 	conn, err := to.Listen(s.set.Following(), s.channel, s.set.Timeout)
@@ -87,9 +87,9 @@ func (s *Subscriptions) listen(i int, to backend.Listener) {
 		return
 	}
 	defer conn.Close()
-	first, ok := s.keep(i, conn)
+	first, ok := s.register(i, conn)
 	if first {
-		s.lines.Resubscribed()
+		s.lines.HandleSubscriptionChange()
 	}
 	for ok {
 		m, err := conn.Next()
@@ -97,32 +97,32 @@ func (s *Subscriptions) listen(i int, to backend.Listener) {
 			return
 		}
 		if who, ok := strings.CutPrefix(m, backend.WakeUp); ok {
-			s.lines.Woken(who, i)
+			s.lines.HandleWakeUp(who, i)
 		}
 	}
 }
 
-// keep records a subscription, unless it is stale or all are closed. first says that it is the only one.
-func (s *Subscriptions) keep(i int, conn backend.Subscription) (first, ok bool) {
+// register records a subscription, unless it is stale or all are closed. first says that it is the only one.
+func (s *Subscriptions) register(i int, conn backend.Subscription) (first, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	a := &s.at[i]
 	if s.closed || a.stale {
 		return false, false
 	}
-	a.conn, a.deaf = conn, time.Time{}
-	a.timer = time.AfterFunc(Linger, func() { s.idle(i, conn, false) })
+	a.conn, a.retryAt = conn, time.Time{}
+	a.timer = time.AfterFunc(Linger, func() { s.closeIfIdle(i, conn, false) })
 	s.open++
 	return s.open == 1, true
 }
 
 // drop records the end of a subscription or of its dial, and returns whether none is left.
-func (s *Subscriptions) drop(i int) (deaf bool) {
+func (s *Subscriptions) unregister(i int) (noneLeft bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	a := &s.at[i]
-	if a.conn == nil || time.Since(a.dialled) < shunFor {
-		a.deaf = time.Now().Add(shunFor)
+	if a.conn == nil || time.Since(a.dialled) < redialPause {
+		a.retryAt = time.Now().Add(redialPause)
 	}
 	if a.conn != nil {
 		a.timer.Stop()
@@ -132,22 +132,22 @@ func (s *Subscriptions) drop(i int) (deaf bool) {
 	return s.open == 0
 }
 
-// idle closes a subscription that nobody has needed twice in a row.
-func (s *Subscriptions) idle(i int, conn backend.Subscription, unused bool) {
-	used := s.lines.Listening()
+// closeIfIdle closes a subscription that nobody has needed twice in a row.
+func (s *Subscriptions) closeIfIdle(i int, conn backend.Subscription, unused bool) {
+	used := s.lines.NeedsWakeUps()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch a := &s.at[i]; {
 	case a.conn != conn || s.closed:
 	case used || !unused:
-		a.timer = time.AfterFunc(Linger, func() { s.idle(i, conn, !used) })
+		a.timer = time.AfterFunc(Linger, func() { s.closeIfIdle(i, conn, !used) })
 	default:
 		conn.Close() // listen sees it, and drops it
 	}
 }
 
-// Lost closes the subscription at a server that does not vote any more. Its connection may stay open and bring no wake-up.
-func (s *Subscriptions) Lost(i int) {
+// Disconnect closes the subscription at a server that does not vote any more. Its connection may stay open and bring no wake-up.
+func (s *Subscriptions) Disconnect(i int) {
 	s.mu.Lock()
 	conn := s.at[i].conn
 	s.at[i].stale = true

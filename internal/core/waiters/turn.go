@@ -24,8 +24,8 @@ type View struct {
 
 // Report is why the callers of a line have to go on waiting.
 type Report struct {
-	Views []*View // by node; nil for one that has not answered
-	Deaf  bool    // the caller's backoff decides when the next poll is
+	Views        []*View // by node; nil for one that has not answered
+	NeedsBackoff bool    // the caller's backoff decides when the next poll is
 }
 
 // Snapshot returns what stands in the way. keys are those of the line's locks.
@@ -39,22 +39,22 @@ func (r *Report) Snapshot(keys []string) *inspect.Snapshot {
 	return s
 }
 
-// report returns the result of a poll that let nobody try, once.
-func (l *Line[T]) report(s *Situation) *Report {
+// takeReport returns the result of a poll that let nobody try, once.
+func (l *Line[T]) takeReport(s *Situation) *Report {
 	switch {
-	case l.answers < l.need || l.reported || s.Own || l.tryAt != Never:
+	case l.answers < l.quorum || l.reported || s.HeldLocally || l.tryAt != Never:
 		return nil
 	case l.NoWait && s.Now < l.pollAt && l.mayFindPermit(s.Now):
 		return nil
 	}
 	l.reported = true
-	return &Report{Views: slices.Clone(l.views), Deaf: s.Deaf || l.failed}
+	return &Report{Views: slices.Clone(l.views), NeedsBackoff: s.Unsubscribed || l.failed}
 }
 
-// hasTurn reports whether a quorum has woken the line, or has shown that it could acquire its locks.
-func (l *Line[T]) hasTurn(s *Situation) bool {
+// checkTurn reports whether a quorum has woken the line, or has shown that it could acquire its locks.
+func (l *Line[T]) checkTurn(s *Situation) bool {
 	// A wake-up is about one lock, and does not say whether an older client still waits.
-	wakeIsEnough := l.Kind != Multi && !l.SeesOlderWaiter()
+	wakeIsEnough := l.Kind != Multi && !l.HasLegacyWaiter()
 	open := 0
 	for i, v := range l.views {
 		if l.woken[i] && wakeIsEnough || v != nil && v.Err == nil && !slices.Contains(v.Blocked[:l.Locks], true) {
@@ -62,9 +62,9 @@ func (l *Line[T]) hasTurn(s *Situation) bool {
 		}
 	}
 	if l.Kind == Multi {
-		return l.moveAnchor(open >= l.need, s)
+		return l.moveAnchor(open >= l.quorum, s)
 	}
-	return open >= l.need || wakeIsEnough && l.wakes >= l.need
+	return open >= l.quorum || wakeIsEnough && l.wakes >= l.quorum
 }
 
 // gatherFor returns how long a multi-lock keeps its turn at some locks while it waits for the others: briefly at first,
@@ -79,12 +79,12 @@ func (l *Line[T]) gatherFor(s *Situation) time.Duration {
 func (l *Line[T]) moveAnchor(open bool, s *Situation) bool {
 	switch {
 	case l.polledAnchor != NoAnchor:
-		if l.anchor != NoAnchor && (open || l.wakes >= l.need) {
+		if l.anchor != NoAnchor && (open || l.wakes >= l.quorum) {
 			l.anchor, l.gatherUntil = NoAnchor, s.Now+l.gatherFor(s)
 			l.gathers++
 		}
 		return false
-	case !open && l.answers >= l.need && s.Now >= l.gatherUntil:
+	case !open && l.answers >= l.quorum && s.Now >= l.gatherUntil:
 		most := -1
 		for lock := range l.Locks {
 			if n := l.count(func(v *View) bool { return v.Blocked[lock] }); n > most {
@@ -106,24 +106,24 @@ func (l *Line[T]) showsWriter() bool {
 // showsGone reports whether the last poll leaves the holder with this token no quorum.
 func (l *Line[T]) showsGone(token string) bool {
 	lacks := func(v *View) bool { return v.Err == nil && (len(v.Seen) == 0 || v.Seen[0].Token != token) }
-	return l.count(lacks) > l.nodes-l.need
+	return l.count(lacks) > l.nodes-l.quorum
 }
 
 // isNext reports whether the line is first on a quorum.
 func (l *Line[T]) isNext() bool {
-	return l.count(func(v *View) bool { return v.Err == nil && v.Ahead == 0 }) >= l.need
+	return l.count(func(v *View) bool { return v.Err == nil && v.Ahead == 0 }) >= l.quorum
 }
 
 func (l *Line[T]) snapshot() *inspect.Snapshot {
 	return (&Report{Views: l.views}).Snapshot(make([]string, l.Locks))
 }
 
-// isHeld reports whether the line waits for other waiters, or for holders whose release will wake it.
-func (l *Line[T]) isHeld() bool {
+// isBlocked reports whether the line waits for other waiters, or for holders whose release will wake it.
+func (l *Line[T]) isBlocked() bool {
 	if !l.isNext() {
 		return true
 	}
-	held := l.snapshot().Held(l.need)
+	held := l.snapshot().Held(l.quorum)
 	return held == l.Locks || held > 0 && l.Kind != Permit
 }
 
@@ -133,11 +133,11 @@ func (l *Line[T]) pause(s *Situation) time.Duration {
 		return Never
 	}
 	d, expires := Never, time.Duration(0)
-	if s.Deaf || l.failed {
+	if s.Unsubscribed || l.failed {
 		d = max(l.backoff, time.Millisecond)
 	}
-	if l.gatherUntil > l.heardAt && l.anchor == NoAnchor {
-		d = min(d, l.gatherUntil-l.heardAt)
+	if l.gatherUntil > l.answeredAt && l.anchor == NoAnchor {
+		d = min(d, l.gatherUntil-l.answeredAt)
 	}
 	switch {
 	case !l.isNext():
@@ -146,12 +146,12 @@ func (l *Line[T]) pause(s *Situation) time.Duration {
 				expires = v.Wait // the first entry may be dead
 			}
 		}
-	case !l.isHeld():
+	case !l.isBlocked():
 		return min(d, l.settlePause()) // the callers of a split vote undo their keys without a word
 	case l.Kind == Permit:
-		expires = l.snapshot().UntilOneFree(l.need)
+		expires = l.snapshot().UntilOneFree(l.quorum)
 	default:
-		expires = l.snapshot().UntilAllFree(l.need)
+		expires = l.snapshot().UntilAllFree(l.quorum)
 	}
 	if expires > 0 {
 		d = min(d, expires+2*time.Millisecond) // a key goes in the millisecond after its end
@@ -176,13 +176,13 @@ func (l *Line[T]) freePermits(votes int, now time.Duration) (free []int) {
 // mayFindPermit reports whether the nodes that have not answered could still make a permit free.
 func (l *Line[T]) mayFindPermit(now time.Duration) bool {
 	silent := l.nodes - l.count(func(*View) bool { return true })
-	return len(l.freePermits(max(1, l.need-silent), now)) > len(l.freePermits(l.need, now))
+	return len(l.freePermits(max(1, l.quorum-silent), now)) > len(l.freePermits(l.quorum, now))
 }
 
 // pickPermits gives the free permits that are due to this process to its callers. The waiting processes take one each
 // in the order of the queue, and then again, so processes that see the same try different permits.
 func (l *Line[T]) pickPermits(s *Situation) (try []*Caller[T], notify int) {
-	if l.answers < l.need {
+	if l.answers < l.quorum {
 		return nil, 0
 	}
 	var aheads []int
@@ -193,8 +193,8 @@ func (l *Line[T]) pickPermits(s *Situation) (try []*Caller[T], notify int) {
 		}
 	}
 	slices.Sort(aheads)
-	free := l.freePermits(l.need, s.Now)
-	ahead := aheads[l.need-1]
+	free := l.freePermits(l.quorum, s.Now)
+	ahead := aheads[l.quorum-1]
 	due := free[min(ahead, len(free)):]
 	if len(due) == 0 {
 		due = l.takeUnclaimed(free, ahead, s)
@@ -227,12 +227,12 @@ type offered struct {
 // moving on: they are dead, or were given a smaller n.
 func (l *Line[T]) takeUnclaimed(free []int, ahead int, s *Situation) (permits []int) {
 	if last := l.offered; len(last.permits) > 0 && last.ahead == ahead && ahead < MaxLocks {
-		if l.heardAt-last.at < PollEvery/2+8*s.RoundTrip {
+		if l.answeredAt-last.at < PollEvery/2+8*s.RoundTrip {
 			return nil
 		}
 		permits = slices.DeleteFunc(slices.Clone(free), func(permit int) bool { return !slices.Contains(last.permits, permit) })
 	}
-	l.offered = offered{free, ahead, l.heardAt}
+	l.offered = offered{free, ahead, l.answeredAt}
 	return permits
 }
 
@@ -260,7 +260,7 @@ func (l *Line[T]) watchPermits() {
 	}
 	snapshot := l.snapshot()
 	for permit := range l.Locks {
-		l.holders = append(l.holders, snapshot.Token(permit, l.need))
+		l.holders = append(l.holders, snapshot.Token(permit, l.quorum))
 		if before != nil && before[permit] != l.holders[permit] && l.holders[permit] != "" && l.anchor == NoAnchor && l.trying == 0 {
 			l.anchor = permit
 		}

@@ -60,7 +60,7 @@ func SubscriptionsOf(l *redlock.Locker) *waiters.Subscriptions {
 // waitingLines is what tests use of [waiters.Lines], whose type arguments are private.
 type waitingLines interface {
 	Entries(name string) (joined []string, callers int)
-	Woken(who string, node int)
+	HandleWakeUp(who string, node int)
 }
 
 // LinesOf returns the lines in which a Locker's callers wait.

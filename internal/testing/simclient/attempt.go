@@ -64,7 +64,7 @@ func (c *simClient) fencing(h *protocol.State) {
 	if c.g.Rand.IntN(4) == 0 {
 		c.leftovers = fencing.Leftovers{} // as another process would know nothing of the name
 	}
-	h.Fence.Recall(&c.leftovers, c.deployment, h.RoundStart.Instant)
+	h.Fence.LoadLeftover(&c.leftovers, c.deployment, h.RoundStart.Instant)
 }
 
 // propose is what a client asks the nodes for.
@@ -166,7 +166,7 @@ func (c *simClient) settled(h *protocol.State) {
 		return
 	}
 	switch {
-	case h.Fence != nil && h.Fence.Reused():
+	case h.Fence != nil && h.Fence.IsReused():
 		c.g.sometimes["fence that an earlier lease left"]++
 	case h.Fence != nil && h.Fence.WriteBack.Votes == nil && h.Fence.Fresh:
 		c.g.sometimes["fence of a name that looked new"]++

@@ -196,7 +196,7 @@ func (g *Simulation) everyone() {
 	g.brief, g.closing = true, true
 	// A hold of up to three TTLs is under way, and entries of dead processes expire. Then each caller may have to wait
 	// for a turn of every process, with its hand-overs or its min hold.
-	bound := g.patience() + 3*TTL + waiters.Lease(g.roundTrip)
+	bound := g.patience() + 3*TTL + waiters.EntryTTL(g.roundTrip)
 	var waiting []*simCaller
 	for _, c := range g.running() {
 		bound += mostCallers * (c.minHold + (protocol.MaxHandOvers+1)*(briefHold+g.roundTrip))

@@ -72,7 +72,7 @@ func (c *simClient) free(h *protocol.State) {
 		return
 	}
 	if h.Fence != nil {
-		h.Fence.Leave(&c.leftovers, h.HandOvers)
+		h.Fence.SaveLeftover(&c.leftovers, h.HandOvers)
 	}
 	if h.MinHold > 0 {
 		h.KeepUntil = h.HeldSince.Mono + h.MinHold
@@ -81,7 +81,7 @@ func (c *simClient) free(h *protocol.State) {
 	seq := h.BeginRelease()
 	c.g.Note("client %d releases %s", c.id, h.ID)
 	if c.g.released = c.g.Now(); c.line != nil {
-		c.poll(c.line.Releasing(c.situation(), true))
+		c.poll(c.line.BeforeRelease(c.situation(), true))
 	}
 	for i := range c.nodes {
 		c.submit(i, &node.Call{Op: backend.Release, Seq: seq, Token: &h.Token})
@@ -113,7 +113,7 @@ func (c *simClient) over(h *protocol.State) {
 	}
 	c.h, c.holding, c.kept = nil, false, nil
 	if c.line != nil {
-		c.line.Freed(c.situation())
+		c.line.HandleLeaseEnd(c.situation())
 	}
 	c.advance()
 }

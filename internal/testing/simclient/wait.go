@@ -114,7 +114,7 @@ func (c *simClient) exit(w *simCaller, won bool) {
 
 func (c *simClient) situation() *waiters.Situation {
 	return &waiters.Situation{
-		Now: c.moment().Mono, Own: c.h != nil, Deaf: c.line.HasEntry() && !c.subscribe(), RoundTrip: c.g.roundTrip, Random: c.g.Rand.Uint32(),
+		Now: c.moment().Mono, HeldLocally: c.h != nil, Unsubscribed: c.line.HasEntry() && !c.subscribe(), RoundTrip: c.g.roundTrip, Random: c.g.Rand.Uint32(),
 	}
 }
 
@@ -136,7 +136,7 @@ func (c *simClient) advance() {
 		c.after(0, func() { c.tryFor(w) })
 	}
 	if step.Report != nil {
-		l.Reported(c.backoff(), false, s.Now)
+		l.AckReport(c.backoff(), false, s.Now)
 	}
 	c.noteJoined()
 	if step.At < l.timer {
@@ -195,7 +195,7 @@ func (c *simClient) lost(h *protocol.State) {
 		}
 		loss := waiters.Loss{Refused: h.Round.Verdict == vote.Refused, Late: h.Round.Verdict == vote.Won, Backoff: c.backoff()}
 		since := w.Since
-		if c.line.Lost(w, loss, c.moment().Mono); w.Since != since {
+		if c.line.HandleLoss(w, loss, c.moment().Mono); w.Since != since {
 			w.Data.in = 0 // it was sent to the back
 		}
 		c.advance()
@@ -229,7 +229,7 @@ func (c *simClient) poll(p *waiters.Poll) {
 	}
 	l := c.line
 	c.notePoll(p)
-	asks := l.entry.Poll(p, backend.EntryInfo{Since: c.g.Wall(), Callers: len(l.Callers)}, waiters.Lease(c.g.roundTrip))
+	asks := l.entry.Poll(p, backend.EntryInfo{Since: c.g.Wall(), Callers: len(l.Callers)}, waiters.EntryTTL(c.g.roundTrip))
 	asks = append(asks, l.entry.ReadPermits(func(string) int { return 0 })...)
 	for i := range c.nodes {
 		view, open := new(waiters.View), len(asks)
@@ -253,7 +253,7 @@ func (c *simClient) heard(l *simLine, p *waiters.Poll, i int, view *waiters.View
 		view.Err = a.Err
 	}
 	c.noteAnswer(p, view)
-	l.Heard(p.Seq, i, view, c.moment().Mono)
+	l.HandleView(p.Seq, i, view, c.moment().Mono)
 	c.advance()
 }
 
@@ -309,7 +309,7 @@ func (c *simClient) subscribed(i int, session *memnode.Session) {
 		c.subscriptions[i].shunned = c.g.Now() + time.Second
 	}
 	if alone && c.line != nil {
-		c.line.Subscribed(c.moment().Mono)
+		c.line.HandleSubscriptionChange(c.moment().Mono)
 		c.advance()
 	}
 }
@@ -345,7 +345,7 @@ func (c *simClient) deliver(i int, session *memnode.Session, message string) {
 			g.sometimes["woken while its process holds"]++
 		}
 		g.sometimes["woken in the queue"]++
-		c.line.Woken(i, c.situation())
+		c.line.HandleWakeUp(i, c.situation())
 		c.advance()
 	})
 }
