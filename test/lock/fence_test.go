@@ -140,7 +140,7 @@ func TestFenceClockSpread(t *testing.T) {
 		require.ErrorIs(t, err, redlock.ErrClockSpread)
 		require.ErrorIs(t, err, redlock.ErrNoQuorum)
 		require.NotErrorIs(t, err, redlock.ErrHeld)
-		require.ErrorContains(t, err, "its clock is 1m0s behind the median of the nodes, and a fence allows 753ms; set its clock (NTP)")
+		require.ErrorContains(t, err, "its clock is 1m0s behind the median of the nodes, and fencing allows 753ms; set its clock (NTP)")
 		synctest.Wait()
 		_, _, ok := mems[0].Get("lock:x")
 		require.False(t, ok, "the attempt was undone")

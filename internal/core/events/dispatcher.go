@@ -87,7 +87,7 @@ func (d *Dispatcher) Close() {
 	select {
 	case <-done:
 	case <-t.C:
-		d.log.Warn("hooks", "redlock: a hook still runs a second after Close; its goroutine is left to it")
+		d.log.Warn("hooks", "redlock: a hook is still running one second after Close; Close returns without waiting for it")
 	}
 }
 

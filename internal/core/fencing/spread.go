@@ -83,15 +83,15 @@ func (e *spreadError) Error() string {
 	}
 	advice := "set its clock (NTP)"
 	if e.what == "fence" {
-		return fmt.Sprintf("the fence would be more than %v ahead of its clock; %s", e.limit.Round(time.Millisecond), advice)
+		return fmt.Sprintf("the fencing token would be more than %v ahead of its clock; %s", e.limit.Round(time.Millisecond), advice)
 	}
 	if e.what == "counter" {
-		advice = "after its clock was mended and longer than the nodes' quarantine has passed, delete " + e.key + " there"
+		advice = "fix its clock, wait for longer than the quarantine, then delete " + e.key + " on that node"
 		if e.by < 0 {
-			advice = "the others' counters are ahead of the clocks, as after a move to slower clocks, and this node votes on the lock again when its clock has caught up"
+			advice = "the other nodes' counters are ahead of the clocks, as after a move to servers whose clocks are behind; this node votes on the lock again when its clock has caught up"
 		}
 	}
-	return fmt.Sprintf("its %s is %v %s the median of the nodes, and a fence allows %v; %s",
+	return fmt.Sprintf("its %s is %v %s the median of the nodes, and fencing allows %v; %s",
 		e.what, e.by.Abs().Round(time.Millisecond), side, e.limit.Round(time.Millisecond), advice)
 }
 

@@ -98,7 +98,7 @@ func (j *Job) checkTick() error {
 		return diag.Wrong("tick", text, fmt.Sprintf("is %v ahead of the nodes' clocks, and may be %v at most; set this host's clock, or the nodes'", ahead.Round(time.Second), MaxTickAhead))
 	}
 	if time.UnixMilli(j.now()).Sub(tick) > MaxPeriod {
-		return diag.Wrong("tick", text, "is more than 366 days old by the nodes' clocks, so nobody knows whether it ran; check the schedule and the clocks")
+		return diag.Wrong("tick", text, "is more than 366 days old by the nodes' clocks, so its run record may have expired; check the schedule and the clocks")
 	}
 	return nil
 }

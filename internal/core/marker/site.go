@@ -67,8 +67,8 @@ func (s *site) noMajority(answers []node.Answer, counts func(*node.Answer) bool)
 
 // Why a node wrote nothing.
 var (
-	errNotHeld = errors.New("the lease has no key there, so nothing was written")
-	errChanged = errors.New("the record had changed meanwhile, so nothing was written")
+	errNotHeld = errors.New("the lease does not hold the lock on this node, so nothing was written")
+	errChanged = errors.New("the record has changed since it was read, so nothing was written")
 )
 
 // broadcast sends a request to all nodes, and waits for none. The request reaches a node before any later one of this

@@ -49,5 +49,5 @@ func ReadTicket(text string) (*Ticket, error) {
 			return t, nil
 		}
 	}
-	return nil, diag.Wrong("ticket", "", "is incomplete, or was changed on its way; pass it on as Lease.Ticket gave it")
+	return nil, diag.Wrong("ticket", "", "is truncated or corrupted; pass it on exactly as Lease.Ticket returned it")
 }
