@@ -16,11 +16,11 @@ import (
 
 // Session is the server's side of one connection.
 type Session struct {
-	id   int64
-	addr string
-	dead bool          // guarded by the node
-	left bool          // guarded by the node: the client closed it while the node hung
-	gone chan struct{} // closed with dead
+	id           int64
+	addr         string
+	dead         bool          // guarded by the node
+	clientClosed bool          // guarded by the node: the client closed it while the node hung
+	gone         chan struct{} // closed with dead
 }
 
 // NewSession accepts a connection. That of a killed node is gone at once.
@@ -29,7 +29,7 @@ func (n *Node) NewSession() *Session {
 	defer n.mu.Unlock()
 	s := n.accept()
 	if n.down {
-		n.cut(s)
+		n.closeSession(s)
 	}
 	return s
 }
@@ -45,8 +45,8 @@ func (n *Node) accept() *Session {
 	return s
 }
 
-// cut ends a session. What it still had in the backlog is never executed.
-func (n *Node) cut(s *Session) {
+// closeSession ends a session. What it still had in the backlog is never executed.
+func (n *Node) closeSession(s *Session) {
 	if !s.dead {
 		s.dead = true
 		close(s.gone)
@@ -153,7 +153,7 @@ func (n *Node) run(r *request) {
 
 // Receive waits for the replies to the oldest batch.
 func (c *conn) Receive(_ []backend.Call, replies []backend.Reply) error {
-	r := c.oldest()
+	r := c.popOldest()
 	if c.failed == nil {
 		c.failed = c.await(r)
 	}
@@ -167,8 +167,8 @@ func (c *conn) Receive(_ []backend.Call, replies []backend.Reply) error {
 	return nil
 }
 
-// oldest takes the oldest batch off those in flight.
-func (c *conn) oldest() *request {
+// popOldest takes the oldest batch off those in flight.
+func (c *conn) popOldest() *request {
 	c.n.mu.Lock()
 	defer c.n.mu.Unlock()
 	r := c.sent[0]
@@ -230,9 +230,9 @@ func (c *conn) Close() {
 		c.n.mu.Lock()
 		defer c.n.mu.Unlock()
 		if c.n.hung {
-			c.s.left = true
+			c.s.clientClosed = true
 			return
 		}
-		c.n.cut(c.s)
+		c.n.closeSession(c.s)
 	})
 }

@@ -38,11 +38,11 @@ func (n *Node) exec(s *Session, calls []backend.Call, replies []backend.Reply) e
 			replies[i] = refused(err)
 			continue
 		}
-		if n.lacksScript(&calls[i]) {
+		if n.checkNoScript(&calls[i]) {
 			replies[i] = backend.Reply{Code: backend.Error, Err: errNoScript, Unfinished: backend.NoScript}
 			continue
 		}
-		if n.alone && plain(&calls[i]) {
+		if n.lacksReplicas && isPlainWrite(&calls[i]) {
 			replies[i] = refused(errNoReplicas)
 			continue
 		}
@@ -60,8 +60,8 @@ func (n *Node) refusal(op backend.Op) error {
 
 func refused(err error) backend.Reply { return backend.Reply{Code: backend.Error, Err: err} }
 
-// answer is the reply of a call that has nothing to tell.
-func answer(err error) backend.Reply {
+// okOrError is the reply of a call that has nothing to tell.
+func okOrError(err error) backend.Reply {
 	if err != nil {
 		return refused(err)
 	}
@@ -78,7 +78,7 @@ func (n *Node) call(s *Session, c *backend.Call) backend.Reply {
 	case backend.Release:
 		return n.release(c)
 	case backend.Try:
-		return answer(n.writable(1))
+		return okOrError(n.writable(1))
 	case backend.Probe:
 		return n.probe(c)
 	case backend.Peek:
@@ -86,7 +86,7 @@ func (n *Node) call(s *Session, c *backend.Call) backend.Reply {
 	case backend.Inspect:
 		return n.inspect(c)
 	case backend.Break:
-		return n.breakUp(c)
+		return n.breakLock(c)
 	case backend.Check:
 		return n.check(c)
 	case backend.Identify:
@@ -103,15 +103,15 @@ func (n *Node) call(s *Session, c *backend.Call) backend.Reply {
 	case backend.Register:
 		return n.register(c)
 	case backend.Yield:
-		return answer(n.yield(c))
+		return okOrError(n.yield(c))
 	case backend.Notify:
-		return answer(n.notify(c))
+		return okOrError(n.notify(c))
 	case backend.Read:
 		return n.readAll(c)
 	case backend.Raise:
 		return n.raise(c)
 	case backend.Leave:
-		return answer(n.leave(c))
+		return okOrError(n.leave(c))
 	case backend.Claim:
 		return n.claim(c)
 	case backend.Record:
@@ -143,10 +143,10 @@ func (n *Node) probe(c *backend.Call) backend.Reply {
 // check is MGET, for which a key of another type is no key, and INFO
 // replication.
 func (n *Node) check(c *backend.Call) backend.Reply {
-	seal, _, _ := n.text(c.SealKey)
-	quarantine, _, _ := n.text(c.QuarantineKey)
-	term, _, _ := n.text(c.TermKey)
-	origin, _, _ := n.text(c.OriginKey)
+	seal, _, _ := n.getString(c.SealKey)
+	quarantine, _, _ := n.getString(c.QuarantineKey)
+	term, _, _ := n.getString(c.TermKey)
+	origin, _, _ := n.getString(c.OriginKey)
 	r := backend.Reply{Code: backend.OK, Seal: seal, Quarantined: quarantine != "", Master: !n.replica, Replid: n.replid, Term: term, Origin: origin}
 	if c.Evictions {
 		r.Evicted = n.evicted
@@ -156,31 +156,31 @@ func (n *Node) check(c *backend.Call) backend.Reply {
 
 // hello is the connection check.
 func (n *Node) hello(s *Session, c *backend.Call) backend.Reply {
-	stands, _, err := n.text(c.SealKey)
+	sealValue, _, err := n.getString(c.SealKey)
 	if err != nil {
 		return refused(err)
 	}
-	term, _, err := n.text(c.TermKey)
+	term, _, err := n.getString(c.TermKey)
 	if err != nil {
 		return refused(err)
 	}
-	record, _, err := n.text(c.ChangeKey)
+	record, _, err := n.getString(c.ChangeKey)
 	if err != nil {
 		return refused(err)
 	}
-	origin, _, err := n.text(c.OriginKey)
+	origin, _, err := n.getString(c.OriginKey)
 	if err != nil {
 		return refused(err)
 	}
 	r := backend.Reply{Code: backend.OK, Master: !n.replica, Replid: n.replid, Former: n.former, Term: term, Origin: origin, Change: record, Evicted: n.evicted}
-	n.sealed(c, stands, &r)
+	n.fillSeal(c, sealValue, &r)
 	r.Facts = &backend.Facts{
 		ClientID: s.id, Addr: s.addr, RunID: n.runID, Version: "7.0.15", Mode: "standalone",
 		Time: n.micros, MaxMemory: n.maxMemory, Policy: n.policy,
 		AOF:         !n.snapshots, // Kill and Start lose nothing
-		MinReplicas: -1, UptimeSecond: int64(n.now().Sub(n.born).Seconds()), Promoted: n.promoted, Replicas: len(n.listed),
+		MinReplicas: -1, UptimeSecond: int64(n.now().Sub(n.startedAt).Seconds()), Promoted: n.promoted, Replicas: len(n.replicaAddrs),
 	}
-	if n.guarded {
+	if n.hasMinReplicas {
 		r.Facts.Version, r.Facts.MinReplicas = "6.2.6", 0
 	}
 	return r
@@ -191,7 +191,7 @@ func (n *Node) hello(s *Session, c *backend.Call) backend.Reply {
 func (n *Node) kill(s *Session, c *backend.Call) {
 	for other := range n.sessions {
 		if other != s && other.id == c.ClientID && (c.Addr == "" || other.addr == c.Addr) {
-			n.cut(other)
+			n.closeSession(other)
 		}
 	}
 }

@@ -16,19 +16,19 @@ func (n *Node) Kill() {
 	defer n.mu.Unlock()
 	n.down = true
 	n.hung = false
-	n.cutAll()
+	n.closeAllSessions()
 }
 
-func (n *Node) cutAll() {
+func (n *Node) closeAllSessions() {
 	n.backlog = nil
-	for _, s := range n.inOrder() {
-		n.cut(s)
+	for _, s := range n.sortedSessions() {
+		n.closeSession(s)
 	}
 }
 
-// inOrder are the sessions, the oldest first: who learns first that one is gone shall be
+// sortedSessions are the sessions, the oldest first: who learns first that one is gone shall be
 // the same in every run.
-func (n *Node) inOrder() []*Session {
+func (n *Node) sortedSessions() []*Session {
 	return slices.SortedFunc(maps.Keys(n.sessions), func(a, b *Session) int { return cmp.Compare(a.id, b.id) })
 }
 
@@ -36,14 +36,14 @@ func (n *Node) inOrder() []*Session {
 func (n *Node) Reset() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.cutAll()
+	n.closeAllSessions()
 }
 
 // Sever cuts one connection.
 func (n *Node) Sever(s *Session) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.cut(s)
+	n.closeSession(s)
 }
 
 // Start lets a killed node serve again, as a new process with what the old one
@@ -53,7 +53,7 @@ func (n *Node) Start() {
 	defer n.mu.Unlock()
 	if n.down {
 		n.down = false
-		n.reborn()
+		n.startProcess()
 	}
 }
 
@@ -62,9 +62,9 @@ func (n *Node) Forget() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.down, n.hung = false, false
-	n.cutAll()
+	n.closeAllSessions()
 	n.data = make(map[string]entry)
-	n.reborn()
+	n.startProcess()
 }
 
 // Flush empties the memory under the live connections: FLUSHALL.
@@ -90,9 +90,9 @@ func (n *Node) FlushScripts(ops ...backend.Op) {
 	}
 }
 
-// lacksScript returns whether a call meets NOSCRIPT, and keeps the script of one that brings it.
-func (n *Node) lacksScript(c *backend.Call) bool {
-	if !n.flushed[c.Op] || plain(c) && !c.Repeated && c.From == "" {
+// checkNoScript returns whether a call meets NOSCRIPT, and keeps the script of one that brings it.
+func (n *Node) checkNoScript(c *backend.Call) bool {
+	if !n.flushed[c.Op] || isPlainWrite(c) && !c.Repeated && c.From == "" {
 		return false
 	}
 	n.flushed[c.Op] = c.Resumes&backend.NoScript == 0
@@ -123,9 +123,9 @@ func (n *Node) Resume() {
 		n.run(r)
 		close(r.done)
 	}
-	for _, s := range n.inOrder() {
-		if s.left {
-			n.cut(s)
+	for _, s := range n.sortedSessions() {
+		if s.clientClosed {
+			n.closeSession(s)
 		}
 	}
 }
@@ -211,7 +211,7 @@ func (n *Node) Promote() {
 func (n *Node) MinReplicas(good bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.guarded, n.alone = true, !good
+	n.hasMinReplicas, n.lacksReplicas = true, !good
 }
 
 // Cut lets the node hear no more of its replica, from now on; false ends that. A server gives
@@ -219,22 +219,22 @@ func (n *Node) MinReplicas(good bool) {
 func (n *Node) Cut(cut bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.unheard = time.Time{}
+	n.silentSince = time.Time{}
 	if cut {
-		n.unheard = n.now()
+		n.silentSince = n.now()
 	}
 }
 
 // silence is for how long its replica was silent, in whole seconds.
 func (n *Node) silence() time.Duration {
-	if d := n.now().Sub(n.unheard); !n.unheard.IsZero() && d < time.Minute {
+	if d := n.now().Sub(n.silentSince); !n.silentSince.IsZero() && d < time.Minute {
 		return d.Truncate(time.Second)
 	}
 	return 0
 }
 
-// plain says that a call writes without a script.
-func plain(c *backend.Call) bool {
+// isPlainWrite says that a call writes without a script.
+func isPlainWrite(c *backend.Call) bool {
 	return c.Op == backend.Try || c.Op == backend.Check && c.TryKey != "" ||
 		c.Op == backend.Acquire && c.LabelKey == "" && c.FenceKey == "" && !c.InTurn && !c.Shared && len(c.Also) == 0
 }
@@ -273,8 +273,8 @@ func (n *Node) MoveTo(other *Node) {
 	defer other.mu.Unlock()
 	other.tick()
 	for key, e := range data {
-		if e.at != 0 {
-			e.at += other.millis() - then
+		if e.expiresAt != 0 {
+			e.expiresAt += other.millis() - then
 		}
 		other.data[key] = e
 	}

@@ -7,17 +7,17 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 )
 
-// mostFence is what a counter may be: doubles count without gaps up to 2^53.
-const mostFence = 1<<53 - 1<<40
+// maxFence is what a counter may be: doubles count without gaps up to 2^53.
+const maxFence = 1<<53 - 1<<40
 
-// aheadMost is how far a proposal may be ahead of the node's TIME, in µs.
-const aheadMost = 1_000_000
+// maxAhead is how far a proposal may be ahead of the node's TIME, in µs.
+const maxAhead = 1_000_000
 
 // counter is a fence counter as Lua reads it: 0 where there is none, and not ok
 // for what is no number.
 func (n *Node) counter(key string) (last int64, ok bool, err error) {
-	text, stands, err := n.text(key)
-	if err != nil || !stands {
+	text, exists, err := n.getString(key)
+	if err != nil || !exists {
 		return 0, true, err
 	}
 	last, parse := strconv.ParseInt(text, 10, 64)
@@ -30,11 +30,11 @@ func (n *Node) nextFence(c *backend.Call) (int64, error) {
 	switch {
 	case err != nil:
 		return 0, err
-	case !ok || last > mostFence:
+	case !ok || last > maxFence:
 		return 0, errors.New("FENCE the counter " + c.FenceKey + " is no number below 2^53 - 2^40")
 	}
 	fence := max(n.micros, last+c.Block)
-	if c.Fence <= n.micros+aheadMost {
+	if c.Fence <= n.micros+maxAhead {
 		fence = max(fence, c.Fence)
 	}
 	return fence, nil
@@ -57,9 +57,9 @@ func (n *Node) acquireFenced(c *backend.Call) backend.Reply {
 	if err := n.writable(ms); err != nil {
 		return refused(err)
 	}
-	mine := n.bears(c.Key, c.Token)
+	mine := n.hasToken(c.Key, c.Token)
 	if _, held := n.get(c.Key); !held {
-		n.data[c.Key] = entry{value: c.Token, at: n.millis() + ms}
+		n.data[c.Key] = entry{value: c.Token, expiresAt: n.millis() + ms}
 	} else if !mine {
 		return backend.Reply{Code: backend.Held, Time: n.micros}
 	}
@@ -67,25 +67,25 @@ func (n *Node) acquireFenced(c *backend.Call) backend.Reply {
 		return refused(err)
 	}
 	if c.LabelKey != "" && !mine {
-		n.data[c.LabelKey] = entry{value: c.Label, at: n.millis() + ms}
+		n.data[c.LabelKey] = entry{value: c.Label, expiresAt: n.millis() + ms}
 	}
 	return backend.Reply{Code: backend.OK, Time: n.micros, Fence: fence}
 }
 
-// number is an Acquire that did not find the counter as it expected. Its lock stands even if
+// fallBackToScript is an Acquire that did not find the counter as it expected. Its lock stands even if
 // it gets no number.
-func (n *Node) number(c *backend.Call) backend.Reply {
+func (n *Node) fallBackToScript(c *backend.Call) backend.Reply {
 	script := *c
 	script.Fresh, script.Known = false, 0
 	r := n.acquireFenced(&script)
 	if r.Code == backend.Error {
-		n.data[c.Key] = entry{value: c.Token, at: n.millis() + c.TTL.Milliseconds()}
+		n.data[c.Key] = entry{value: c.Token, expiresAt: n.millis() + c.TTL.Milliseconds()}
 	}
 	return r
 }
 
 // acquireKnown is an Acquire that expects a counter, which stands or does not.
-func (n *Node) acquireKnown(c *backend.Call, stands bool) backend.Reply {
+func (n *Node) acquireKnown(c *backend.Call, exists bool) backend.Reply {
 	ms := c.TTL.Milliseconds()
 	if err := n.writable(ms); err != nil {
 		return refused(err)
@@ -93,10 +93,10 @@ func (n *Node) acquireKnown(c *backend.Call, stands bool) backend.Reply {
 	if _, held := n.get(c.Key); held {
 		return backend.Reply{Code: backend.Held, Time: n.micros}
 	}
-	if !stands {
-		return n.number(c)
+	if !exists {
+		return n.fallBackToScript(c)
 	}
-	n.data[c.Key] = entry{value: c.Token, at: n.millis() + ms}
+	n.data[c.Key] = entry{value: c.Token, expiresAt: n.millis() + ms}
 	return backend.Reply{Code: backend.OK, Time: n.micros, Fence: c.Known}
 }
 
@@ -110,15 +110,15 @@ func (n *Node) acquireFresh(c *backend.Call) backend.Reply {
 	_, held := n.get(c.Key)
 	_, counted := n.get(c.FenceKey)
 	if !counted {
-		n.data[c.FenceKey] = entry{value: strconv.FormatInt(c.Fence, 10), at: n.millis() + c.FenceTTL.Milliseconds()}
+		n.data[c.FenceKey] = entry{value: strconv.FormatInt(c.Fence, 10), expiresAt: n.millis() + c.FenceTTL.Milliseconds()}
 	}
 	if held {
 		return backend.Reply{Code: backend.Held, Time: n.micros}
 	}
-	if counted || c.Fence < n.micros || c.Fence > n.micros+aheadMost {
-		return n.number(c)
+	if counted || c.Fence < n.micros || c.Fence > n.micros+maxAhead {
+		return n.fallBackToScript(c)
 	}
-	n.data[c.Key] = entry{value: c.Token, at: n.millis() + c.TTL.Milliseconds()}
+	n.data[c.Key] = entry{value: c.Token, expiresAt: n.millis() + c.TTL.Milliseconds()}
 	return backend.Reply{Code: backend.OK, Time: n.micros, Fence: c.Fence}
 }
 
@@ -135,7 +135,7 @@ func (n *Node) raise(c *backend.Call) backend.Reply {
 	if len(c.Also) > 0 {
 		return n.raiseAll(c)
 	}
-	if !n.bears(c.Key, c.Token) {
+	if !n.hasToken(c.Key, c.Token) {
 		return backend.Reply{Code: backend.Other}
 	}
 	last, ok, err := n.counter(c.FenceKey)

@@ -29,16 +29,16 @@ func (n *Node) keys(c *backend.Call) backend.Reply {
 
 // waitingAt is who waits, the first thousand.
 func (n *Node) waitingAt(key string) (all []backend.Waiter) {
-	waiters, _ := n.waiting(key) // a key of another type has none
+	waiters, _ := n.zrange(key) // a key of another type has none
 	for _, w := range waiters[:min(len(waiters), 1000)] {
-		all = append(all, backend.Waiter{Who: w.channel, Number: w.score})
+		all = append(all, backend.Waiter{Who: w.name, Number: w.score})
 	}
 	return all
 }
 
 // peek is peek.lua.
 func (n *Node) peek(c *backend.Call) backend.Reply {
-	value, _, _ := n.text(c.Key) // a key of another type has none
+	value, _, _ := n.getString(c.Key) // a key of another type has none
 	if left := n.pttl(c.Key); left <= c.TTL.Milliseconds() || left >= c.KeepFor.Milliseconds() || len(value) > 64 {
 		value = ""
 	}

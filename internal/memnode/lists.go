@@ -13,8 +13,8 @@ const maxLists = 32
 // lists is INFO replication and lists.lua.
 func (n *Node) lists(c *backend.Call) backend.Reply {
 	r := backend.Reply{Master: !n.replica, Replid: n.replid, Former: n.former}
-	all, err := n.waiting(c.Key)
-	if _, stands := n.get(c.Key); stands && err != nil {
+	all, err := n.zrange(c.Key)
+	if _, exists := n.get(c.Key); exists && err != nil {
 		r.Code, r.Err = backend.Error, err
 		return r
 	}
@@ -24,17 +24,17 @@ func (n *Node) lists(c *backend.Call) backend.Reply {
 			return r
 		}
 		ms := c.TTL.Milliseconds()
-		all = slices.DeleteFunc(slices.Clone(all), func(w waiter) bool {
-			return w.channel == c.Value || w.score < now-ms || w.score > now
+		all = slices.DeleteFunc(slices.Clone(all), func(w member) bool {
+			return w.name == c.Value || w.score < now-ms || w.score > now
 		})
-		all = append(all, waiter{c.Value, now})
+		all = append(all, member{c.Value, now})
 		slices.SortFunc(all, order)
 		all = all[max(0, len(all)-maxLists):]
-		n.data[c.Key] = entry{set: newZset(all), at: now + ms}
+		n.data[c.Key] = entry{set: newZset(all), expiresAt: now + ms}
 	}
 	r.Code, r.Time = backend.OK, n.micros
 	for _, w := range all[max(0, len(all)-maxLists):] {
-		r.Values = append(r.Values, w.channel, strconv.FormatInt(w.score, 10))
+		r.Values = append(r.Values, w.name, strconv.FormatInt(w.score, 10))
 	}
 	return r
 }

@@ -11,7 +11,7 @@ import (
 func (n *Node) acquireAll(c *backend.Call) backend.Reply {
 	names, fence := c.Names(), int64(0)
 	if c.FenceKey != "" {
-		if fence = n.micros; c.Fence <= n.micros+aheadMost {
+		if fence = n.micros; c.Fence <= n.micros+maxAhead {
 			fence = max(fence, c.Fence)
 		}
 		for i := range names {
@@ -19,7 +19,7 @@ func (n *Node) acquireAll(c *backend.Call) backend.Reply {
 			switch {
 			case err != nil:
 				return refused(err)
-			case !ok || last > mostFence:
+			case !ok || last > maxFence:
 				return refused(errors.New("FENCE the counter " + names[i].FenceKey + " is no number below 2^53 - 2^40"))
 			}
 			fence = max(fence, last+c.Block)
@@ -28,8 +28,8 @@ func (n *Node) acquireAll(c *backend.Call) backend.Reply {
 	var free []backend.Names
 	var seen []backend.KeyState
 	for i, k := range names {
-		if !n.bears(k.Key, c.Token) {
-			free, seen = append(free, k), n.appendSight(seen, c, i, &k)
+		if !n.hasToken(k.Key, c.Token) {
+			free, seen = append(free, k), n.appendKeyState(seen, c, i, &k)
 		}
 	}
 	if len(seen) > 0 {
@@ -71,7 +71,7 @@ func (n *Node) extendAll(c *backend.Call) backend.Reply {
 	names := c.Names()
 	mine := make([]bool, len(names))
 	for i := range names {
-		holder, held, err := n.text(names[i].Key)
+		holder, held, err := n.getString(names[i].Key)
 		if err != nil || held && holder != c.Token {
 			return backend.Reply{Code: backend.Other}
 		}
@@ -81,7 +81,7 @@ func (n *Node) extendAll(c *backend.Call) backend.Reply {
 		if mine[i] {
 			continue
 		}
-		mark, marked, err := n.text(names[i].MarkKey)
+		mark, marked, err := n.getString(names[i].MarkKey)
 		switch {
 		case err != nil:
 			return refused(err)
@@ -117,7 +117,7 @@ func (n *Node) releaseAll(c *backend.Call) backend.Reply {
 		if c.LabelKey == "" {
 			one.LabelKey = ""
 		}
-		holder, held, err := n.text(one.Key)
+		holder, held, err := n.getString(one.Key)
 		if err != nil || !held || holder != c.Token {
 			r.Code = backend.Gone
 			continue
@@ -145,7 +145,7 @@ func (n *Node) releaseAll(c *backend.Call) backend.Reply {
 func (n *Node) raiseAll(c *backend.Call) backend.Reply {
 	names := c.Names()
 	for i := range names {
-		if !n.bears(names[i].Key, c.Token) {
+		if !n.hasToken(names[i].Key, c.Token) {
 			return backend.Reply{Code: backend.Other}
 		}
 	}

@@ -16,34 +16,34 @@ type Node struct {
 	name string
 	now  func() time.Time
 
-	mu       sync.Mutex
-	data     map[string]entry
-	life     int // processes so far
-	history  int // replication histories so far
-	runID    string
-	replid   string
-	former   string   // master_replid2
-	fork     Snapshot // the data with which it left that history
-	listed   []string // the addresses of its replicas
-	replica  bool
-	promoted bool      // it was promoted
-	unheard  time.Time // since when its replica is silent, in true time; zero for never
-	guarded  bool      // it has min-replicas-to-write…
-	alone    bool      // …and not enough replicas
-	down     bool
-	hung     bool
-	sessions map[*Session]struct{}
-	lastID   int64      // client ids of this process so far
-	accepted int        // connections of all processes so far
-	backlog  []*request // what came while it hung, in order
-	commands int
+	mu             sync.Mutex
+	data           map[string]entry
+	processCount   int // processes so far
+	history        int // replication histories so far
+	runID          string
+	replid         string
+	former         string   // master_replid2
+	fork           Snapshot // the data with which it left that history
+	replicaAddrs   []string // the addresses of its replicas
+	replica        bool
+	promoted       bool      // it was promoted
+	silentSince    time.Time // since when its replica is silent, in true time; zero for never
+	hasMinReplicas bool      // it has min-replicas-to-write…
+	lacksReplicas  bool      // …and not enough replicas
+	down           bool
+	hung           bool
+	sessions       map[*Session]struct{}
+	lastID         int64      // client ids of this process so far
+	accepted       int        // connections of all processes so far
+	backlog        []*request // what came while it hung, in order
+	commands       int
 
 	// The clock: true time since base, at rate, plus offset.
-	base   time.Time
-	offset time.Duration
-	rate   float64
-	micros int64     // the node's TIME at the last tick
-	born   time.Time // true time at which the process started
+	base      time.Time
+	offset    time.Duration
+	rate      float64
+	micros    int64     // the node's TIME at the last tick
+	startedAt time.Time // true time at which the process started
 
 	delay     time.Duration
 	lose      bool
@@ -61,9 +61,9 @@ type Node struct {
 
 // entry is one key.
 type entry struct {
-	value string
-	other string // the type, if it is neither a string nor a sorted set
-	at    int64  // ms of the node's time; 0 = no TTL
+	value     string
+	other     string // the type, if it is neither a string nor a sorted set
+	expiresAt int64  // ms of the node's time; 0 = no TTL
 
 	set *zset // nil for any other type
 }
@@ -77,17 +77,17 @@ func New(name string, now func() time.Time) *Node {
 		name: name, now: now, data: make(map[string]entry), sessions: make(map[*Session]struct{}),
 		refuse: make(map[backend.Op]error), subscriptions: make(map[string][]*subscription), rate: 1, policy: "noeviction", base: now(),
 	}
-	n.reborn()
+	n.startProcess()
 	return n
 }
 
-// reborn is a new process: new run_id, new replication history, no sessions.
-func (n *Node) reborn() {
-	n.life++
-	n.born = n.now()
-	n.runID = ident("run", n.name, n.life)
+// startProcess is a new process: new run_id, new replication history, no sessions.
+func (n *Node) startProcess() {
+	n.processCount++
+	n.startedAt = n.now()
+	n.runID = ident("run", n.name, n.processCount)
 	n.lastID = 0
-	n.replica, n.promoted, n.evicted, n.listed = false, false, 0, nil
+	n.replica, n.promoted, n.evicted, n.replicaAddrs = false, false, 0, nil
 	n.newHistory("")
 }
 
@@ -118,7 +118,7 @@ func (n *Node) millis() int64 { return n.micros / 1000 }
 // stands, as in Redis, and goes with the next millisecond.
 func (n *Node) get(key string) (entry, bool) {
 	e, ok := n.data[key]
-	if ok && e.at != 0 && n.millis() > e.at {
+	if ok && e.expiresAt != 0 && n.millis() > e.expiresAt {
 		delete(n.data, key)
 		return entry{}, false
 	}
@@ -131,10 +131,10 @@ func (n *Node) pttl(key string) int64 {
 	switch {
 	case !ok:
 		return -2
-	case e.at == 0:
+	case e.expiresAt == 0:
 		return -1
 	}
-	return e.at - n.millis()
+	return e.expiresAt - n.millis()
 }
 
 // Put sets a string key from outside; a ttl of 0 sets none.
@@ -151,7 +151,7 @@ func (n *Node) putEntry(key string, e entry, ttl time.Duration) {
 	defer n.mu.Unlock()
 	n.tick()
 	if ttl > 0 {
-		e.at = n.millis() + ttl.Milliseconds()
+		e.expiresAt = n.millis() + ttl.Milliseconds()
 	}
 	n.data[key] = e
 }

@@ -16,26 +16,26 @@ const pause = "yield"
 // first is that of queue.lua: the first entry that lives, "" for none, and until when.
 func (n *Node) first(c *backend.Call) (who string, till int64, err error) {
 	for {
-		ends, err := n.waiting(c.EndsKey)
+		ends, err := n.zrange(c.EndsKey)
 		if err != nil {
 			return "", 0, err
 		}
 		if len(ends) == 0 || ends[0].score >= n.millis() {
 			break
 		}
-		if err := n.drop(c, ends[0].channel); err != nil {
+		if err := n.drop(c, ends[0].name); err != nil {
 			return "", 0, err
 		}
 	}
 	for {
-		queue, err := n.waiting(c.QueueKey)
+		queue, err := n.zrange(c.QueueKey)
 		if len(queue) == 0 {
 			return "", 0, err
 		}
-		if till, ok := n.score(c.EndsKey, queue[0].channel); ok {
-			return queue[0].channel, till, nil
+		if till, ok := n.score(c.EndsKey, queue[0].name); ok {
+			return queue[0].name, till, nil
 		}
-		if err := n.take(c.QueueKey, queue[0].channel); err != nil {
+		if err := n.zrem(c.QueueKey, queue[0].name); err != nil {
 			return "", 0, err
 		}
 	}
@@ -43,10 +43,10 @@ func (n *Node) first(c *backend.Call) (who string, till int64, err error) {
 
 // drop takes a member out of both sets of a queue.
 func (n *Node) drop(c *backend.Call, who string) error {
-	if err := n.take(c.QueueKey, who); err != nil {
+	if err := n.zrem(c.QueueKey, who); err != nil {
 		return err
 	}
-	return n.take(c.EndsKey, who)
+	return n.zrem(c.EndsKey, who)
 }
 
 // hasQueue reports whether one of a queue's two sets stands.
@@ -56,8 +56,8 @@ func (n *Node) hasQueue(c *backend.Call) bool {
 
 func isReserved(value string) bool { return strings.HasPrefix(value, backend.Reserved) }
 
-// reads reports whether an entry is a reader's.
-func reads(who string) bool {
+// isReaderEntry reports whether an entry is a reader's.
+func isReaderEntry(who string) bool {
 	_, line, _ := strings.Cut(who, ".")
 	return len(line) > 1 && strings.TrimLeft(line, "0123456789") == string(backend.RoleReader)
 }
@@ -65,13 +65,13 @@ func reads(who string) bool {
 // front is that of queue.lua: it visits the readers at the front until visit returns true, and returns false if another
 // kind of entry came first.
 func (n *Node) front(c *backend.Call, visit func(who string) bool) bool {
-	queue, _ := n.waiting(c.QueueKey)
+	queue, _ := n.zrange(c.QueueKey)
 	for _, w := range queue {
-		if reads(w.channel) {
-			if visit(w.channel) {
+		if isReaderEntry(w.name) {
+			if visit(w.name) {
 				return true
 			}
-		} else if _, lives := n.score(c.EndsKey, w.channel); lives {
+		} else if _, lives := n.score(c.EndsKey, w.name); lives {
 			return false
 		}
 	}
@@ -88,17 +88,17 @@ func channelOf(who string) string {
 	return channel
 }
 
-// callUp wakes an entry.
-func (n *Node) callUp(who string) { n.publish(channelOf(who), backend.WakeUp+who) }
+// wakeEntry wakes an entry.
+func (n *Node) wakeEntry(who string) { n.publish(channelOf(who), backend.WakeUp+who) }
 
 // rouse wakes the first entry, and with a reader all readers that have the turn.
 func (n *Node) rouse(c *backend.Call, head string) {
-	if !reads(head) {
-		n.callUp(head)
+	if !isReaderEntry(head) {
+		n.wakeEntry(head)
 		return
 	}
 	n.front(c, func(who string) bool {
-		n.callUp(who)
+		n.wakeEntry(who)
 		return false
 	})
 }
@@ -114,13 +114,13 @@ func (n *Node) reserve(c *backend.Call) (open bool) {
 	who, till, err := n.first(c)
 	_, paused := n.score(c.EndsKey, pause)
 	if _, own := n.score(c.EndsKey, pause+":"+c.Token); err == nil && paused && !own {
-		paused, err = false, n.take(c.EndsKey, pause)
+		paused, err = false, n.zrem(c.EndsKey, pause)
 	}
 	if err != nil || who == "" {
 		return true
 	}
-	open = paused || c.Shared && reads(who)
-	if holder, held, err := n.text(c.Key); !open && err == nil && (!held || isReserved(holder)) {
+	open = paused || c.Shared && isReaderEntry(who)
+	if holder, held, err := n.getString(c.Key); !open && err == nil && (!held || isReserved(holder)) {
 		if n.set(c.Key, backend.Reserved+who, max(till-n.millis(), 1)) != nil {
 			return true
 		}
@@ -130,12 +130,12 @@ func (n *Node) reserve(c *backend.Call) (open bool) {
 }
 
 // pass is pass.lua.
-func (n *Node) pass(c *backend.Call, led bool) error {
+func (n *Node) pass(c *backend.Call, wasFirst bool) error {
 	head, till, err := n.first(c)
 	if err != nil {
 		return err
 	}
-	seen, stands := n.keyState(c.Key, "")
+	seen, exists := n.keyState(c.Key, "")
 	kept := seen.Token == backend.Reserved+c.Who
 	switch {
 	case kept && head == "":
@@ -145,12 +145,12 @@ func (n *Node) pass(c *backend.Call, led bool) error {
 	case kept:
 		err = n.set(c.Key, backend.Reserved+head, max(min(n.pttl(c.Key), till-n.millis()), 1))
 	}
-	open := !stands || isReserved(seen.Token) || seen.Type == shared && reads(head)
-	if err != nil || head == "" || !led && !kept || !open {
+	open := !exists || isReserved(seen.Token) || seen.Type == shared && isReaderEntry(head)
+	if err != nil || head == "" || !wasFirst && !kept || !open {
 		return err
 	}
-	if led && reads(c.Who) {
-		n.callUp(head)
+	if wasFirst && isReaderEntry(c.Who) {
+		n.wakeEntry(head)
 	} else {
 		n.rouse(c, head)
 	}
@@ -164,7 +164,7 @@ func (n *Node) leave(c *backend.Call) error {
 		err = n.drop(c, c.Who)
 	}
 	if err == nil {
-		err = n.take(c.EndsKey, c.LastEntryInfo)
+		err = n.zrem(c.EndsKey, c.LastEntryInfo)
 	}
 	if err != nil {
 		return err
@@ -185,23 +185,23 @@ func (n *Node) yield(c *backend.Call) error {
 		}
 	}
 	ms := c.TTL.Milliseconds()
-	if err := n.put(c.EndsKey, pause, n.millis()+ms); err != nil {
+	if err := n.zadd(c.EndsKey, pause, n.millis()+ms); err != nil {
 		return err
 	}
-	return n.putFor(c.EndsKey, pause+":"+c.Token, n.millis()+ms, ms)
+	return n.zaddFor(c.EndsKey, pause+":"+c.Token, n.millis()+ms, ms)
 }
 
 // notify is notify.lua.
 func (n *Node) notify(c *backend.Call) error {
-	if _, stands := n.get(c.QueueKey); !stands || c.Count <= 0 {
+	if _, exists := n.get(c.QueueKey); !exists || c.Count <= 0 {
 		return nil
 	}
 	if _, _, err := n.first(c); err != nil {
 		return err
 	}
-	queue, _ := n.waiting(c.QueueKey)
+	queue, _ := n.zrange(c.QueueKey)
 	for _, w := range queue[:min(len(queue), c.Count)] {
-		n.callUp(w.channel)
+		n.wakeEntry(w.name)
 	}
 	return nil
 }
@@ -214,7 +214,7 @@ func (n *Node) isQueued(c *backend.Call) (bool, error) {
 	var needed []backend.Names // the locks at which the caller needs the turn
 	for _, k := range c.Names() {
 		what, err := n.kind(k.Key)
-		holder, held, _ := n.text(k.Key)
+		holder, held, _ := n.getString(k.Key)
 		_, among := n.score(k.Key, reader+c.Token)
 		switch {
 		case err != nil:
@@ -245,8 +245,8 @@ func (n *Node) hasTurn(c *backend.Call) (bool, error) {
 	head, _, err := n.first(c)
 	_, taken := n.get(c.Key)
 	_, paused := n.score(c.EndsKey, pause)
-	number, stands := n.score(c.QueueKey, c.Who)
-	if err != nil || paused && !taken || stands && number < c.Number {
+	number, exists := n.score(c.QueueKey, c.Who)
+	if err != nil || paused && !taken || exists && number < c.Number {
 		return false, err
 	}
 	return head == "" || head == c.Who || c.Shared && n.isAmongFront(c), nil
@@ -254,27 +254,27 @@ func (n *Node) hasTurn(c *backend.Call) (bool, error) {
 
 // inspectQueue is the part of inspect.lua that reads the queue.
 func (n *Node) inspectQueue(c *backend.Call, r *backend.Reply) {
-	queue, _ := n.waiting(c.QueueKey) // a key of another type has none
-	ends, _ := n.waiting(c.EndsKey)
-	noteOf := make(map[string]string)
+	queue, _ := n.zrange(c.QueueKey) // a key of another type has none
+	ends, _ := n.zrange(c.EndsKey)
+	infoOf := make(map[string]string)
 	for _, w := range ends {
-		if who, _, isNote := strings.Cut(w.channel, "\n"); isNote && w.score >= n.millis() {
-			noteOf[who] = w.channel
+		if who, _, isInfo := strings.Cut(w.name, "\n"); isInfo && w.score >= n.millis() {
+			infoOf[who] = w.name
 		}
 	}
-	r.Queue, r.Unlisted = n.living(c, n.millis()), max(len(queue)-1000, 0)
+	r.Queue, r.Unlisted = n.liveEntries(c, n.millis()), max(len(queue)-1000, 0)
 	for _, entry := range r.Queue {
-		if note, ok := noteOf[entry.Who]; ok {
-			r.EntryInfos = append(r.EntryInfos, note)
+		if info, ok := infoOf[entry.Who]; ok {
+			r.EntryInfos = append(r.EntryInfos, info)
 		}
 	}
 }
 
-func (n *Node) living(c *backend.Call, until int64) (all []backend.Waiter) {
-	queue, _ := n.waiting(c.QueueKey) // a key of another type has none
+func (n *Node) liveEntries(c *backend.Call, until int64) (all []backend.Waiter) {
+	queue, _ := n.zrange(c.QueueKey) // a key of another type has none
 	for _, w := range queue[:min(len(queue), 1000)] {
-		if till, ok := n.score(c.EndsKey, w.channel); ok && till >= until {
-			all = append(all, backend.Waiter{Who: w.channel, Number: w.score})
+		if till, ok := n.score(c.EndsKey, w.name); ok && till >= until {
+			all = append(all, backend.Waiter{Who: w.name, Number: w.score})
 		}
 	}
 	return all
@@ -285,5 +285,5 @@ func (n *Node) Queued(queueKey, endsKey string, left time.Duration) []backend.Wa
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.tick()
-	return n.living(&backend.Call{Queue: backend.Queue{QueueKey: queueKey, EndsKey: endsKey}}, n.millis()+left.Milliseconds())
+	return n.liveEntries(&backend.Call{Queue: backend.Queue{QueueKey: queueKey, EndsKey: endsKey}}, n.millis()+left.Milliseconds())
 }

@@ -9,12 +9,12 @@ import (
 
 // record is record.lua.
 func (n *Node) record(c *backend.Call) backend.Reply {
-	holder, _, err := n.text(c.Key)
+	holder, _, err := n.getString(c.Key)
 	if err != nil {
 		holder = "(readers)"
 	}
-	marker, _, markerErr := n.text(c.MarkerKey)
-	history, _, err := n.text(c.RecordKey)
+	marker, _, markerErr := n.getString(c.MarkerKey)
+	history, _, err := n.getString(c.RecordKey)
 	if err = cmp.Or(markerErr, err); err != nil {
 		return refused(err)
 	}

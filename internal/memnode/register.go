@@ -11,30 +11,30 @@ import (
 // This file is what a waiter's poll runs: sight.lua, read.lua and register.lua.
 
 // keyState is sight.lua. It returns false for a free lock.
-func (n *Node) keyState(key, labelKey string) (s backend.KeyState, stands bool) {
+func (n *Node) keyState(key, labelKey string) (s backend.KeyState, exists bool) {
 	probed := n.probe(&backend.Call{Key: key})
 	s.Type, s.TTL = probed.Type, probed.TTL
-	all, _ := n.waiting(key)
+	all, _ := n.zrange(key)
 	switch {
 	case s.Type == "string":
-		token, _, _ := n.text(key)
+		token, _, _ := n.getString(key)
 		s.Token = token[:min(len(token), 256)]
-		s.Label, _, _ = n.text(labelKey) // one of another type is no label
-	case s.Type == "zset" && strings.HasPrefix(all[0].channel, reader):
+		s.Label, _, _ = n.getString(labelKey) // one of another type is no label
+	case s.Type == "zset" && strings.HasPrefix(all[0].name, reader):
 		s.Type = shared
 		return s, all[len(all)-1].score >= n.millis()
 	}
 	return s, s.Type != "none"
 }
 
-// appendSight appends what stands at the i-th lock of a call, unless that is free.
-func (n *Node) appendSight(seen []backend.KeyState, c *backend.Call, i int, k *backend.Names) []backend.KeyState {
+// appendKeyState appends what stands at the i-th lock of a call, unless that is free.
+func (n *Node) appendKeyState(seen []backend.KeyState, c *backend.Call, i int, k *backend.Names) []backend.KeyState {
 	labelKey := k.LabelKey
 	if c.LabelKey == "" {
 		labelKey = ""
 	}
-	s, stands := n.keyState(k.Key, labelKey)
-	if s.Index = i; !stands {
+	s, exists := n.keyState(k.Key, labelKey)
+	if s.Index = i; !exists {
 		return seen
 	}
 	return append(seen, s)
@@ -44,21 +44,21 @@ func (n *Node) appendSight(seen []backend.KeyState, c *backend.Call, i int, k *b
 func (n *Node) readAll(c *backend.Call) backend.Reply {
 	r := backend.Reply{Code: backend.OK}
 	for i, k := range c.Names() {
-		r.Seen = n.appendSight(r.Seen, c, i, &k)
+		r.Seen = n.appendKeyState(r.Seen, c, i, &k)
 	}
 	return r
 }
 
-// edge is the score of a set's first or last member, 0 for none.
-func (n *Node) edge(key string, last bool) int64 {
-	all, _ := n.waiting(key)
+// edgeScore is the score of a set's first or last member, 0 for none.
+func (n *Node) edgeScore(key string, last bool) int64 {
+	all, _ := n.zrange(key)
 	switch {
 	case len(all) == 0:
 		return 0
 	case last:
-		return min(all[len(all)-1].score, mostFence)
+		return min(all[len(all)-1].score, maxFence)
 	}
-	return min(all[0].score, mostFence)
+	return min(all[0].score, maxFence)
 }
 
 // register is register.lua.
@@ -74,7 +74,7 @@ func (n *Node) register(c *backend.Call) backend.Reply {
 	if err != nil {
 		return refused(err)
 	}
-	seen := n.appendSight(nil, c, 0, &backend.Names{Key: c.Key, LabelKey: c.LabelKey})
+	seen := n.appendKeyState(nil, c, 0, &backend.Names{Key: c.Key, LabelKey: c.LabelKey})
 	p.Ahead = n.ahead(c, head, seen)
 	if end, paused := n.score(c.EndsKey, pause); paused && seen == nil {
 		p.Ahead, till = max(p.Ahead, 1), end
@@ -82,15 +82,15 @@ func (n *Node) register(c *backend.Call) backend.Reply {
 	if p.Ahead > 0 && till > 0 {
 		p.Wait = time.Duration(till-n.millis()+1) * time.Millisecond
 	}
-	queue, _ := n.waiting(c.QueueKey)
-	p.Offer, p.Length, p.LegacySince = max(n.micros, p.Counter+1, n.edge(c.QueueKey, true)+1), len(queue), n.edge(c.WakeKey, false)
+	queue, _ := n.zrange(c.QueueKey)
+	p.Offer, p.Length, p.LegacySince = max(n.micros, p.Counter+1, n.edgeScore(c.QueueKey, true)+1), len(queue), n.edgeScore(c.WakeKey, false)
 	return backend.Reply{Code: backend.OK, QueuePosition: p, Seen: seen}
 }
 
 // raiseCounter returns the counter of a queue, raised as the call says.
 func (n *Node) raiseCounter(c *backend.Call) (int64, error) {
 	counter, ok, err := n.counter(c.CounterKey)
-	if counter = max(0, min(counter, mostFence)); !ok {
+	if counter = max(0, min(counter, maxFence)); !ok {
 		counter = 0
 	}
 	if err != nil || c.Highest == 0 || c.CounterKey == "" {
@@ -101,20 +101,20 @@ func (n *Node) raiseCounter(c *backend.Call) (int64, error) {
 }
 
 // enter writes an entry and its note, and returns the first entry then.
-func (n *Node) enter(c *backend.Call, led bool) (head string, till int64, err error) {
+func (n *Node) enter(c *backend.Call, wasFirst bool) (head string, till int64, err error) {
 	lease := c.Lease.Milliseconds()
-	if err := n.putFor(c.QueueKey, c.Who, c.Number, lease); err != nil {
+	if err := n.zaddFor(c.QueueKey, c.Who, c.Number, lease); err != nil {
 		return "", 0, err
 	}
 	// The caller's first() has found a set at EndsKey, or nothing, and the node takes writes.
-	_ = n.putFor(c.EndsKey, c.Who, n.millis()+lease, lease)
+	_ = n.zaddFor(c.EndsKey, c.Who, n.millis()+lease, lease)
 	if c.EntryInfo != "" {
-		_ = n.put(c.EndsKey, c.EntryInfo, n.millis()+lease)
+		_ = n.zadd(c.EndsKey, c.EntryInfo, n.millis()+lease)
 	}
 	if c.LastEntryInfo != c.EntryInfo {
-		_ = n.take(c.EndsKey, c.LastEntryInfo)
+		_ = n.zrem(c.EndsKey, c.LastEntryInfo)
 	}
-	if head, till, err = n.first(c); err == nil && led && head != c.Who {
+	if head, till, err = n.first(c); err == nil && wasFirst && head != c.Who {
 		err = n.pass(c, true)
 	}
 	return head, till, err
@@ -122,11 +122,11 @@ func (n *Node) enter(c *backend.Call, led bool) (head string, till int64, err er
 
 // ahead is QueuePosition.Ahead, but for a pause.
 func (n *Node) ahead(c *backend.Call, head string, seen []backend.KeyState) int {
-	if !reads(c.Who) {
-		queue, _ := n.waiting(c.QueueKey)
+	if !isReaderEntry(c.Who) {
+		queue, _ := n.zrange(c.QueueKey)
 		queue = queue[:min(len(queue), max(c.Count, 1))]
 		for i, w := range queue {
-			if w.channel == c.Who {
+			if w.name == c.Who {
 				return i
 			}
 		}
@@ -134,7 +134,7 @@ func (n *Node) ahead(c *backend.Call, head string, seen []backend.KeyState) int 
 	}
 	_, claimed := n.get(c.ClaimKey)
 	open := seen == nil || seen[0].Type == shared || isReserved(seen[0].Token)
-	if claimed || head != "" && !reads(head) || open && !n.isAmongFront(c) {
+	if claimed || head != "" && !isReaderEntry(head) || open && !n.isAmongFront(c) {
 		return 1
 	}
 	return 0

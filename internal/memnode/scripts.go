@@ -36,15 +36,15 @@ func (n *Node) acquire(c *backend.Call) backend.Reply {
 	if err := n.writable(ms); err != nil {
 		return refused(err)
 	}
-	if (c.Repeated || c.InTurn || c.LabelKey != "") && n.bears(c.Key, c.Token) {
+	if (c.Repeated || c.InTurn || c.LabelKey != "") && n.hasToken(c.Key, c.Token) {
 		return backend.Reply{Code: backend.OK}
 	}
 	if _, held := n.get(c.Key); held {
 		return backend.Reply{Code: backend.Held}
 	}
-	n.data[c.Key] = entry{value: c.Token, at: n.millis() + ms}
+	n.data[c.Key] = entry{value: c.Token, expiresAt: n.millis() + ms}
 	if c.LabelKey != "" {
-		n.data[c.LabelKey] = entry{value: c.Label, at: n.millis() + ms}
+		n.data[c.LabelKey] = entry{value: c.Label, expiresAt: n.millis() + ms}
 	}
 	return backend.Reply{Code: backend.OK}
 }
@@ -65,7 +65,7 @@ func (n *Node) set(key, value string, ms int64) error {
 	if err := n.writable(ms); err != nil {
 		return err
 	}
-	n.data[key] = entry{value: value, at: n.millis() + ms}
+	n.data[key] = entry{value: value, expiresAt: n.millis() + ms}
 	return nil
 }
 
@@ -80,7 +80,7 @@ func (n *Node) expire(key string, ms int64) error {
 	case ms <= 0:
 		delete(n.data, key)
 	default:
-		e.at = n.millis() + ms
+		e.expiresAt = n.millis() + ms
 		n.data[key] = e
 	}
 	return nil
@@ -97,8 +97,8 @@ func (n *Node) del(keys ...string) error {
 	return nil
 }
 
-// text is GET.
-func (n *Node) text(key string) (value string, ok bool, err error) {
+// getString is GET.
+func (n *Node) getString(key string) (value string, ok bool, err error) {
 	e, ok := n.get(key)
 	if e.other != "" || e.set != nil {
 		return "", false, errWrongType
@@ -106,9 +106,9 @@ func (n *Node) text(key string) (value string, ok bool, err error) {
 	return e.value, ok, nil
 }
 
-// bears reports whether GET of the key gives the token.
-func (n *Node) bears(key, token string) bool {
-	holder, held, _ := n.text(key)
+// hasToken reports whether GET of the key gives the token.
+func (n *Node) hasToken(key, token string) bool {
+	holder, held, _ := n.getString(key)
 	return held && holder == token
 }
 
@@ -123,7 +123,7 @@ func (n *Node) extend(c *backend.Call) backend.Reply {
 	if c.NotAfter > 0 && n.micros > c.NotAfter {
 		return backend.Reply{Code: backend.Stale, Time: n.micros}
 	}
-	code, err := n.holdOn(c)
+	code, err := n.extendKey(c)
 	if err != nil {
 		return refused(err)
 	}
@@ -136,10 +136,10 @@ func (n *Node) extend(c *backend.Call) backend.Reply {
 	return backend.Reply{Code: code}
 }
 
-// holdOn is what extend.lua does to the lock itself.
-func (n *Node) holdOn(c *backend.Call) (backend.Code, error) {
+// extendKey is what extend.lua does to the lock itself.
+func (n *Node) extendKey(c *backend.Call) (backend.Code, error) {
 	ms := c.TTL.Milliseconds()
-	holder, held, err := n.text(c.Key)
+	holder, held, err := n.getString(c.Key)
 	switch {
 	case err != nil: // of another type: readers', perhaps
 		return backend.Other, nil //nolint:nilerr // which is an answer
@@ -150,7 +150,7 @@ func (n *Node) holdOn(c *backend.Call) (backend.Code, error) {
 	case held:
 		return backend.Mine, nil
 	}
-	mark, marked, err := n.text(c.MarkKey)
+	mark, marked, err := n.getString(c.MarkKey)
 	switch {
 	case err != nil:
 		return backend.Error, err
@@ -169,7 +169,7 @@ func (n *Node) release(c *backend.Call) backend.Reply {
 		return n.releaseAll(c)
 	}
 	r := backend.Reply{Code: backend.Gone}
-	holder, held, err := n.text(c.Key)
+	holder, held, err := n.getString(c.Key)
 	if err == nil && held && holder == c.Token {
 		if err := n.free(c); err != nil {
 			return refused(err)
@@ -211,8 +211,8 @@ func (n *Node) inspect(c *backend.Call) backend.Reply {
 	_, _ = n.kind(c.Key) // for what it removes; a node that takes no writes says what stands there
 	r := n.probe(c)
 	if r.Type == "string" {
-		r.Value, _, _ = n.text(c.Key)
-		r.Label, _, _ = n.text(c.LabelKey) // one of another type is no label
+		r.Value, _, _ = n.getString(c.Key)
+		r.Label, _, _ = n.getString(c.LabelKey) // one of another type is no label
 	}
 	if c.QueueKey != "" {
 		n.inspectQueue(c, &r)
@@ -226,8 +226,8 @@ func (n *Node) inspect(c *backend.Call) backend.Reply {
 	return r
 }
 
-// breakUp is break.lua.
-func (n *Node) breakUp(c *backend.Call) backend.Reply {
+// breakLock is break.lua.
+func (n *Node) breakLock(c *backend.Call) backend.Reply {
 	if err := n.set(c.MarkKey, c.Token, c.TTL.Milliseconds()); err != nil {
 		return refused(err)
 	}
@@ -237,7 +237,7 @@ func (n *Node) breakUp(c *backend.Call) backend.Reply {
 	case what == shared:
 		return n.breakShared(c)
 	}
-	holder, held, err := n.text(c.Key)
+	holder, held, err := n.getString(c.Key)
 	switch {
 	case err != nil:
 		return backend.Reply{Code: backend.Other}
@@ -254,24 +254,24 @@ func (n *Node) breakUp(c *backend.Call) backend.Reply {
 
 // seal is seal.lua.
 func (n *Node) seal(c *backend.Call) backend.Reply {
-	stands, _, err := n.text(c.SealKey)
+	sealValue, _, err := n.getString(c.SealKey)
 	if err != nil {
 		return refused(err)
 	}
-	term, _, err := n.text(c.TermKey)
+	term, _, err := n.getString(c.TermKey)
 	if err != nil {
 		return refused(err)
 	}
-	record, _, err := n.text(c.ChangeKey)
+	record, _, err := n.getString(c.ChangeKey)
 	if err != nil {
 		return refused(err)
 	}
-	origin, _, err := n.text(c.OriginKey)
+	origin, _, err := n.getString(c.OriginKey)
 	if err != nil {
 		return refused(err)
 	}
 	r := backend.Reply{Code: backend.Other, Change: record, Origin: origin}
-	writes := stands == c.Expect && record == c.ExpectChange
+	writes := sealValue == c.Expect && record == c.ExpectChange
 	if writes && n.replica && c.Value+c.Change != "" {
 		return refused(errReadOnly)
 	}
@@ -280,7 +280,7 @@ func (n *Node) seal(c *backend.Call) backend.Reply {
 		n.data[c.ChangeKey] = entry{value: c.Change}
 	}
 	if writes && c.Value != "" {
-		stands, r.Code = c.Value, backend.OK
+		sealValue, r.Code = c.Value, backend.OK
 		n.data[c.SealKey] = entry{value: c.Value}
 		n.quarantine(c)
 		if c.OriginKey != "" && c.Origin != "" {
@@ -292,7 +292,7 @@ func (n *Node) seal(c *backend.Call) backend.Reply {
 			n.data[c.TermKey] = entry{value: term}
 		}
 	}
-	n.sealed(c, stands, &r)
+	n.fillSeal(c, sealValue, &r)
 	r.Term = term
 	return r
 }
@@ -303,13 +303,13 @@ func (n *Node) quarantine(c *backend.Call) {
 	case c.Shortens && ms == 0:
 		delete(n.data, c.QuarantineKey)
 	case c.Shortens && left > ms, !c.Shortens && ms > 0 && left < ms:
-		n.data[c.QuarantineKey] = entry{value: "1", at: n.millis() + ms}
+		n.data[c.QuarantineKey] = entry{value: "1", expiresAt: n.millis() + ms}
 	}
 }
 
-// sealed fills in the seal and what is left of the quarantine. As in seal.lua, a
+// fillSeal fills in the seal and what is left of the quarantine. As in seal.lua, a
 // quarantine is one that has time left: without TTL it is none.
-func (n *Node) sealed(c *backend.Call, stands string, r *backend.Reply) {
+func (n *Node) fillSeal(c *backend.Call, sealValue string, r *backend.Reply) {
 	left := max(0, n.pttl(c.QuarantineKey))
-	r.Seal, r.Quarantined, r.QuarantineTTL = stands, left > 0, time.Duration(left)*time.Millisecond
+	r.Seal, r.Quarantined, r.QuarantineTTL = sealValue, left > 0, time.Duration(left)*time.Millisecond
 }

@@ -20,15 +20,15 @@ const (
 // kind is that of shared.lua: what stands at a lock, without those whose time is up.
 func (n *Node) kind(key string) (string, error) {
 	what := n.probe(&backend.Call{Key: key}).Type
-	all, _ := n.waiting(key)
-	if what != "zset" || !strings.HasPrefix(all[0].channel, reader) {
+	all, _ := n.zrange(key)
+	if what != "zset" || !strings.HasPrefix(all[0].name, reader) {
 		return what, nil
 	}
-	for ; len(all) > 0; all, _ = n.waiting(key) {
+	for ; len(all) > 0; all, _ = n.zrange(key) {
 		if all[0].score >= n.millis() {
 			return shared, nil
 		}
-		if err := n.take(key, all[0].channel); err != nil {
+		if err := n.zrem(key, all[0].name); err != nil {
 			return "", err
 		}
 	}
@@ -37,7 +37,7 @@ func (n *Node) kind(key string) (string, error) {
 
 // read is that of shared.lua.
 func (n *Node) read(c *backend.Call, till, ms int64) error {
-	return n.putFor(c.Key, reader+c.Token, till, ms)
+	return n.zaddFor(c.Key, reader+c.Token, till, ms)
 }
 
 // acquireShared is acquire_shared.lua.
@@ -75,7 +75,7 @@ func (n *Node) extendShared(c *backend.Call) backend.Reply {
 	code, ms := backend.Mine, c.TTL.Milliseconds()
 	had, ok := n.score(c.Key, reader+c.Token)
 	if !ok {
-		switch mark, marked, err := n.text(c.MarkKey); {
+		switch mark, marked, err := n.getString(c.MarkKey); {
 		case err != nil:
 			return refused(err)
 		case marked && mark == c.Token:
@@ -96,11 +96,11 @@ func (n *Node) releaseShared(c *backend.Call) backend.Reply {
 		return refused(err)
 	}
 	r, keep := backend.Reply{Code: backend.Gone}, c.KeepFor.Milliseconds()
-	all, _ := n.waiting(c.Key)
+	all, _ := n.zrange(c.Key)
 	if _, ok := n.score(c.Key, reader+c.Token); ok && what == shared {
 		r.Code = backend.Deleted
 		if keep == 0 {
-			err = n.take(c.Key, reader+c.Token)
+			err = n.zrem(c.Key, reader+c.Token)
 		} else if err = n.read(c, n.millis()+keep, keep); err == nil && len(all) == 1 {
 			err = n.expire(c.Key, keep)
 		}
@@ -120,7 +120,7 @@ func (n *Node) breakShared(c *backend.Call) backend.Reply {
 	if _, ok := n.score(c.Key, reader+c.Token); ok {
 		r.Code = backend.Deleted
 	}
-	if err := n.take(c.Key, reader+c.Token); err != nil {
+	if err := n.zrem(c.Key, reader+c.Token); err != nil {
 		return refused(err)
 	}
 	return r
@@ -128,9 +128,9 @@ func (n *Node) breakShared(c *backend.Call) backend.Reply {
 
 // readers are who shares a lock now, as inspect.lua tells it.
 func (n *Node) readers(key string) (tokens []string) {
-	all, _ := n.waiting(key)
+	all, _ := n.zrange(key)
 	for _, w := range all {
-		if token, ok := strings.CutPrefix(w.channel, reader); ok && w.score >= n.millis() && len(tokens) < 1000 {
+		if token, ok := strings.CutPrefix(w.name, reader); ok && w.score >= n.millis() && len(tokens) < 1000 {
 			tokens = append(tokens, token)
 		}
 	}
@@ -146,10 +146,10 @@ func (n *Node) claim(c *backend.Call) backend.Reply {
 		}
 		return backend.Reply{Code: backend.OK}
 	}
-	switch who, stands, err := n.text(c.ClaimKey); {
+	switch who, exists, err := n.getString(c.ClaimKey); {
 	case err != nil:
 		return refused(err)
-	case stands && who == c.Token:
+	case exists && who == c.Token:
 		if err := n.del(c.ClaimKey); err != nil {
 			return refused(err)
 		}

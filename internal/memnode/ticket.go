@@ -22,7 +22,7 @@ type ticketState struct {
 
 func (n *Node) readTicket(c *backend.Call) *ticketState {
 	t := &ticketState{n: n, c: c, code: backend.Gone}
-	t.holder, _, _ = n.text(c.Key)
+	t.holder, _, _ = n.getString(c.Key)
 	t.record = t.get(c.RecordKey)
 	first, rest, _ := strings.Cut(t.record, "\n")
 	t.before, t.label, _ = strings.Cut(rest, "\n")
@@ -47,7 +47,7 @@ func (n *Node) readTicket(c *backend.Call) *ticketState {
 }
 
 func (t *ticketState) get(key string) string {
-	text, _, err := t.n.text(key)
+	text, _, err := t.n.getString(key)
 	t.err = cmp.Or(t.err, err)
 	return text
 }
@@ -65,8 +65,8 @@ func (t *ticketState) put(key, text string, ms int64) {
 
 func (t *ticketState) left(key string) int64 { return max(1, t.n.pttl(key)) }
 
-// stand sets the expiry of the giver's lock and label.
-func (t *ticketState) stand(ms int64) {
+// setExpiry sets the expiry of the giver's lock and label.
+func (t *ticketState) setExpiry(ms int64) {
 	if t.err == nil && t.holder == t.c.From {
 		t.err = cmp.Or(t.n.expire(t.c.Key, ms), t.n.expire(t.c.LabelKey, ms))
 	}
@@ -119,15 +119,15 @@ func (n *Node) ticket(c *backend.Call) backend.Reply {
 	case step == backend.TicketOffer && t.code == backend.Mine && t.phase != backend.TicketGiven:
 		ms := max(c.TTL.Milliseconds(), short)
 		t.put(c.RecordKey, backend.TicketOffered+" "+t.replid+" "+c.Token, ms)
-		t.stand(ms)
+		t.setExpiry(ms)
 	case step == backend.TicketConfirm && offered && t.by == c.Token:
 		t.put(c.RecordKey, backend.TicketGiven+" "+t.sealed+" "+c.Token, left)
-		t.stand(left)
+		t.setExpiry(left)
 	case step == backend.TicketRevoke && offered && t.by == c.Token:
 		t.put(c.RecordKey, "", 0)
-		t.stand(short)
+		t.setExpiry(short)
 	case step == backend.TicketCut && offered:
-		t.stand(short)
+		t.setExpiry(short)
 	case step == backend.TicketRestore && t.code == backend.Held && t.by == c.Token:
 		t.put(c.Key, c.From, left)
 		t.put(c.MarkKey, "", 0)

@@ -21,9 +21,9 @@ func (n *Node) RegisterWaiter(wakeKey, channel string, ttl time.Duration) {
 	since, known := n.score(wakeKey, channel)
 	if !known {
 		// A server needs more than a microsecond for a script, so there the earlier waiter has the lower score.
-		since = max(n.micros, n.edge(wakeKey, true)+1)
+		since = max(n.micros, n.edgeScore(wakeKey, true)+1)
 	}
-	_ = n.putFor(wakeKey, channel, since, ttl.Milliseconds()) // a replica, or a key of another type, takes nobody
+	_ = n.zaddFor(wakeKey, channel, since, ttl.Milliseconds()) // a replica, or a key of another type, takes nobody
 }
 
 // Unlist takes an older client's waiter off the list at wakeKey.
@@ -31,7 +31,7 @@ func (n *Node) Unlist(wakeKey, channel string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.tick()
-	_ = n.take(wakeKey, channel) // as in Enlist
+	_ = n.zrem(wakeKey, channel) // as in Enlist
 }
 
 // inBucket is a lock of a Cluster.
@@ -40,12 +40,12 @@ var inBucket = regexp.MustCompile(`^\{b\d+-\d+\}`)
 // wake is wake.lua.
 func (n *Node) wake(c *backend.Call) bool {
 	for {
-		all, _ := n.waiting(c.WakeKey)
+		all, _ := n.zrange(c.WakeKey)
 		if len(all) == 0 {
 			return false
 		}
-		channel := all[0].channel
-		if n.take(c.WakeKey, channel) != nil {
+		channel := all[0].name
+		if n.zrem(c.WakeKey, channel) != nil {
 			return false
 		}
 		if n.publish(channel, "0"+c.Key) || inBucket.MatchString(c.Key) {
@@ -55,14 +55,14 @@ func (n *Node) wake(c *backend.Call) bool {
 }
 
 // publish is PUBLISH. It returns whether anybody listens.
-func (n *Node) publish(channel, message string) (heard bool) {
+func (n *Node) publish(channel, message string) (delivered bool) {
 	for _, e := range n.subscriptions[channel] {
 		if !e.c.s.dead {
-			heard = true
-			e.hear(message)
+			delivered = true
+			e.deliver(message)
 		}
 	}
-	return heard
+	return delivered
 }
 
 // unsubscribe removes some subscriptions of a channel.
@@ -75,11 +75,11 @@ func (n *Node) unsubscribe(channel string, gone func(*subscription) bool) {
 // Subscribe is the server's side of a subscription, for simulators: what is published on
 // the channel is given to hear, while the session lives. hear must not call the
 // node.
-func (n *Node) Subscribe(s *Session, channel string, hear func(message string)) {
+func (n *Node) Subscribe(s *Session, channel string, onMessage func(message string)) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if !s.dead {
-		n.subscriptions[channel] = append(n.subscriptions[channel], &subscription{c: &conn{n: n, s: s}, channel: channel, tell: hear})
+		n.subscriptions[channel] = append(n.subscriptions[channel], &subscription{c: &conn{n: n, s: s}, channel: channel, onMessage: onMessage})
 	}
 }
 
@@ -96,7 +96,7 @@ func (d dialer) Listen(ctx context.Context, channel string, timeout time.Duratio
 	if err != nil {
 		return nil, err
 	}
-	e := &subscription{c: c.(*conn), channel: channel, heard: make(chan string, maxHeard)}
+	e := &subscription{c: c.(*conn), channel: channel, messages: make(chan string, maxBuffered)}
 	n := d.n
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -107,25 +107,25 @@ func (d dialer) Listen(ctx context.Context, channel string, timeout time.Duratio
 	return e, nil
 }
 
-// maxHeard is what a server would buffer for a subscription that does not read.
-const maxHeard = 1024
+// maxBuffered is what a server would buffer for a subscription that does not read.
+const maxBuffered = 1024
 
 // subscription is a connection that listens.
 type subscription struct {
-	c       *conn
-	channel string
-	heard   chan string
-	tell    func(string)
+	c         *conn
+	channel   string
+	messages  chan string
+	onMessage func(string)
 }
 
-// hear takes a message. Nobody is there to be blocked: what does not fit is lost.
-func (e *subscription) hear(message string) {
-	if e.tell != nil {
-		e.tell(message)
+// deliver takes a message. Nobody is there to be blocked: what does not fit is lost.
+func (e *subscription) deliver(message string) {
+	if e.onMessage != nil {
+		e.onMessage(message)
 		return
 	}
 	select {
-	case e.heard <- message:
+	case e.messages <- message:
 	default:
 	}
 }
@@ -138,12 +138,12 @@ func (e *subscription) Next() (string, error) {
 	default:
 	}
 	select {
-	case m := <-e.heard:
+	case m := <-e.messages:
 		return m, nil
 	default:
 	}
 	select {
-	case m := <-e.heard:
+	case m := <-e.messages:
 		return m, nil
 	case <-e.c.s.gone:
 		return "", io.EOF

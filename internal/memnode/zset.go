@@ -7,37 +7,37 @@ import (
 	"strings"
 )
 
-// waiter is a member of a sorted set.
-type waiter struct {
-	channel string
-	score   int64
+// member is a member of a sorted set.
+type member struct {
+	name  string
+	score int64
 }
 
 // order is that of a sorted set.
-func order(a, b waiter) int {
+func order(a, b member) int {
 	if a.score != b.score {
 		return cmp.Compare(a.score, b.score)
 	}
-	return strings.Compare(a.channel, b.channel)
+	return strings.Compare(a.name, b.name)
 }
 
 // zset is a sorted set, which is changed in place. A nil one is empty.
 type zset struct {
-	sorted []waiter
+	sorted []member
 	scores map[string]int64
 }
 
 // newZset returns the set of these members, which are in order.
-func newZset(sorted []waiter) *zset {
+func newZset(sorted []member) *zset {
 	z := &zset{sorted: sorted, scores: make(map[string]int64, len(sorted))}
 	for _, w := range sorted {
-		z.scores[w.channel] = w.score
+		z.scores[w.name] = w.score
 	}
 	return z
 }
 
 // all returns the members in order. The slice is good until the set changes.
-func (z *zset) all() []waiter {
+func (z *zset) all() []member {
 	if z == nil {
 		return nil
 	}
@@ -51,7 +51,7 @@ func (z *zset) remove(who string) {
 		return
 	}
 	delete(z.scores, who)
-	if i, _ := slices.BinarySearchFunc(z.sorted, waiter{who, score}, order); i < len(z.sorted)/2 {
+	if i, _ := slices.BinarySearchFunc(z.sorted, member{who, score}, order); i < len(z.sorted)/2 {
 		copy(z.sorted[1:], z.sorted[:i]) // members mostly leave near the front, so the shorter side moves
 		z.sorted = z.sorted[1:]
 	} else {
@@ -65,8 +65,8 @@ func (z *zset) add(who string, score int64) {
 		return
 	}
 	z.remove(who)
-	i, _ := slices.BinarySearchFunc(z.sorted, waiter{who, score}, order)
-	z.sorted, z.scores[who] = slices.Insert(z.sorted, i, waiter{who, score}), score
+	i, _ := slices.BinarySearchFunc(z.sorted, member{who, score}, order)
+	z.sorted, z.scores[who] = slices.Insert(z.sorted, i, member{who, score}), score
 }
 
 // copyOf returns a data set that shares nothing with data.
@@ -81,8 +81,8 @@ func copyOf(data map[string]entry) map[string]entry {
 	return data
 }
 
-// waiting is ZRANGE of all members. The slice is good until the set changes.
-func (n *Node) waiting(key string) ([]waiter, error) {
+// zrange is ZRANGE of all members. The slice is good until the set changes.
+func (n *Node) zrange(key string) ([]member, error) {
 	e, ok := n.get(key)
 	if ok && e.set == nil {
 		return nil, errWrongType
@@ -95,9 +95,9 @@ func (n *Node) Members(key string) (members []string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.tick()
-	all, _ := n.waiting(key) // a key of another type has none
+	all, _ := n.zrange(key) // a key of another type has none
 	for _, w := range all {
-		members = append(members, w.channel)
+		members = append(members, w.name)
 	}
 	return members
 }
@@ -122,8 +122,8 @@ func (n *Node) changeable(key string) (entry, error) {
 	return e, nil
 }
 
-// put is ZADD, which keeps the time that the key has.
-func (n *Node) put(key, who string, at int64) error {
+// zadd is ZADD, which keeps the time that the key has.
+func (n *Node) zadd(key, who string, at int64) error {
 	e, err := n.changeable(key)
 	if err != nil {
 		return err
@@ -136,16 +136,16 @@ func (n *Node) put(key, who string, at int64) error {
 	return nil
 }
 
-// putFor is ZADD, and lets the key live for at least so long.
-func (n *Node) putFor(key, who string, at, ms int64) error {
-	if err := n.put(key, who, at); err != nil || n.pttl(key) >= ms {
+// zaddFor is ZADD, and lets the key live for at least so long.
+func (n *Node) zaddFor(key, who string, at, ms int64) error {
+	if err := n.zadd(key, who, at); err != nil || n.pttl(key) >= ms {
 		return err
 	}
 	return n.expire(key, ms)
 }
 
-// take is ZREM. The last member takes the key along.
-func (n *Node) take(key, who string) error {
+// zrem is ZREM. The last member takes the key along.
+func (n *Node) zrem(key, who string) error {
 	e, err := n.changeable(key)
 	if err != nil || e.set == nil {
 		return err

@@ -96,13 +96,13 @@ type TicketState struct {
 // an older client, or of an offer that is on its way.
 func (t *Ticket) Read(ctx context.Context, needsRecord bool) TicketState {
 	answers, _ := t.set.AskUntil(ctx, node.Call{Own: &t.read}, func(answers []node.Answer) bool {
-		s := t.judge(answers, needsRecord)
+		s := t.stateOf(answers, needsRecord)
 		return s.Redeemable || s.Dead || len(answers)-len(s.Unanswered) >= t.set.Majority && s.BeingRedeemed
 	})
-	return t.judge(answers, needsRecord)
+	return t.stateOf(answers, needsRecord)
 }
 
-func (t *Ticket) judge(answers []node.Answer, needsRecord bool) (s TicketState) {
+func (t *Ticket) stateOf(answers []node.Answer, needsRecord bool) (s TicketState) {
 	redeemable, taking := 0, 0
 	for i := range answers {
 		a := &answers[i]
