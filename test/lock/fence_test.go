@@ -159,7 +159,7 @@ func TestFenceCounterFarAhead(t *testing.T) {
 		mems[0].Kill()
 		_, err := l.TryAcquire(t.Context(), "x")
 		require.ErrorIs(t, err, redlock.ErrClockSpread)
-		require.ErrorContains(t, err, "delete redlock:f:lock:x there")
+		require.ErrorContains(t, err, "delete redlock:f:lock:x on that node")
 		mems[2].Put("redlock:f:lock:x", "no number", time.Hour)
 		_, err = l.TryAcquire(t.Context(), "x")
 		require.ErrorContains(t, err, "FENCE the counter redlock:f:lock:x is no number")

@@ -150,7 +150,7 @@ func TestTicketRefusals(t *testing.T) {
 	}
 	for _, changed := range []string{"", "x", token.TicketKind, ticket[1:], ticket[:len(ticket)-3], ticket + "AAAA", ticket[:40] + "A" + ticket[41:]} {
 		_, err := taker.Redeem(t.Context(), changed)
-		refused(err, "changed on its way")
+		refused(err, "truncated or corrupted")
 	}
 	other := locktest.OverMem(t, locktest.MemNodes(3), redlock.WithKeyPrefix("other:"))
 	_, err := other.Redeem(t.Context(), ticket)
