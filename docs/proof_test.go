@@ -97,9 +97,10 @@ func TestStyleProofCommands(t *testing.T) {
 		for _, m := range command.FindAllStringSubmatch(text, -1) {
 			cited++
 			folders := []string{filepath.Join(".", m[1])}
-			if strings.Contains(m[6], "./...") {
+			args := m[2] + " " + m[6] // the package may stand before -run or after it
+			if strings.Contains(args, "./...") {
 				folders = slices.Collect(maps.Keys(tests))
-			} else if f := regexp.MustCompile(`\./(\S+)`).FindStringSubmatch(m[6]); f != nil {
+			} else if f := regexp.MustCompile(`\./(\S+)`).FindStringSubmatch(args); f != nil {
 				folders = []string{filepath.Join(".", m[1], f[1])}
 			} else if m[1] == "" && path == "chaos_test/README.md" && strings.Contains(m[0], "Attack") {
 				folders = []string{"chaos_test"} // where that page says its commands run
