@@ -44,7 +44,7 @@ func (l *Locker) Acquire(ctx context.Context, name string, opts ...LockOption) (
 	if err := r.applyOptions(ctx, opts); err != nil {
 		return nil, err
 	}
-	return r.acquire(ctx)
+	return r.dispatch(ctx)
 }
 
 // TryAcquire acquires the lock on name if it is free, and does not wait for a holder. Otherwise it is like
@@ -54,7 +54,7 @@ func (l *Locker) TryAcquire(ctx context.Context, name string, opts ...LockOption
 	if err := r.applyOptions(ctx, opts); err != nil {
 		return nil, err
 	}
-	return r.acquire(ctx)
+	return r.dispatch(ctx)
 }
 
 // runRound is the Redlock algorithm: one attempt, with a token of its own. It returns nil if the lease was won. settleBy is the
@@ -121,7 +121,7 @@ func (o *owner) awaitVerdict(ctx context.Context) error {
 func (o *owner) decide(ctx context.Context, ctxErr error) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	defer o.dropSignal()
+	defer o.recycleSignal()
 	s := &o.state
 	hasQuorum := s.Round.Verdict == vote.Won
 	if hasQuorum && ctxErr == nil {
@@ -176,7 +176,7 @@ func (o *owner) commitFence(ctx context.Context) error {
 	}
 	o.mu.Lock()
 	writeBack := s.Round.Verdict == vote.Won && !s.SettleFence() && s.Fence.WriteBack.Verdict == vote.Undecided
-	o.unsignal() // a signal of the acquire is none of the write-back
+	o.drainSignal() // a signal of the acquire is none of the write-back
 	o.mu.Unlock()
 	if !writeBack {
 		return nil
@@ -204,7 +204,7 @@ func (r *request) applyOptions(ctx context.Context, opts []LockOption) error {
 		_ = r.l.fitOptions(callTry, &r.opts, &noOptions) // this column refuses nothing
 	}
 	r.outer = r.l.leaseIn(ctx, r.name)
-	if err := r.sharedIn(); err != nil {
+	if err := r.checkSharedNesting(); err != nil {
 		return err
 	}
 	if r.outer != nil && !r.opts.reentry {
@@ -250,8 +250,8 @@ type request struct {
 	until  time.Time     // the end of WithWait; zero for Forever, and for a call that does not wait
 }
 
-// acquire runs a call whose options are checked, and tells the hooks.
-func (r *request) acquire(ctx context.Context) (*Lease, error) {
+// dispatch runs a call whose options are checked, and tells the hooks.
+func (r *request) dispatch(ctx context.Context) (*Lease, error) {
 	l := r.l
 	if l.isStopping() {
 		return nil, ErrClosed // and is not counted: a flood of new calls must not hold up Shutdown
@@ -264,12 +264,12 @@ func (r *request) acquire(ctx context.Context) (*Lease, error) {
 		}
 	}
 	if l.settings.hooks == nil {
-		return r.loop(ctx)
+		return r.acquireAndAdmit(ctx)
 	}
 	var few [4]context.Context // spares an allocation
-	started := l.tellAcquire(ctx, r.name, few[:0])
+	started := l.notifyAcquireStart(ctx, r.name, few[:0])
 	start := clock.Quick(l.settings.clock).Mono
-	lease, err := r.loop(ctx)
+	lease, err := r.acquireAndAdmit(ctx)
 	e := AcquireEvent{Name: r.name, Shared: r.shared, Attempts: r.attempts, Waited: clock.Quick(l.settings.clock).Mono - start, Err: err}
 	switch {
 	case !r.semaphore:
@@ -277,7 +277,7 @@ func (r *request) acquire(ctx context.Context) (*Lease, error) {
 	case lease != nil:
 		e.Name = lease.owner.state.Name
 	}
-	l.tellAcquired(started, e)
+	l.notifyAcquireDone(started, e)
 	return lease, err
 }
 
@@ -285,28 +285,28 @@ func (r *request) acquire(ctx context.Context) (*Lease, error) {
 func (r *request) wait(ctx context.Context) (*Lease, error) {
 	switch {
 	case ctx.Err() != nil:
-		return nil, r.gaveUp(ctx) // before anything is sent
+		return nil, r.contextError(ctx) // before anything is sent
 	case r.ticket != nil:
 		return r.redeem(ctx)
 	case r.opts.byValue != nil && r.opts.byValue.Adopts:
 		return r.adopt(ctx)
 	case r.opts.wait == 0 && r.semaphore:
-		return r.inLine(ctx)
+		return r.waitInLine(ctx)
 	case r.opts.wait == 0:
-		return r.withoutWait(ctx)
+		return r.acquireNoWait(ctx)
 	}
 	r.until = r.opts.deadline()
 	r.settleBy = r.until
 	if kind := r.want().Kind; kind == waiters.Shared || kind == waiters.Multi { // these need no line until they are refused
-		if lease, err := r.attempt(ctx, r.firstTurn()); err == nil || final(err) {
+		if lease, err := r.attempt(ctx, r.firstTurn()); err == nil || isFinal(err) {
 			return lease, err
 		}
-		if err := r.ended(ctx); err != nil {
+		if err := r.checkWaitOver(ctx); err != nil {
 			return nil, err
 		}
 	}
-	lease, err := r.inLine(ctx)
-	if errors.Is(err, errUnheard) { // the caller is owed a verdict
+	lease, err := r.waitInLine(ctx)
+	if errors.Is(err, errNoVerdict) { // the caller is owed a verdict
 		r.opts.wait, r.until = 0, time.Time{}
 		return r.wait(ctx)
 	}
@@ -353,7 +353,7 @@ func (l *Locker) prepareNodes(ctx context.Context) {
 func (r *request) newAttempt(turn *node.Turn) *owner {
 	r.attempts++
 	o := r.l.newOwner(r.name, r.leaseSettings())
-	o.state.Shared, o.state.Turn, o.unannounced = r.shared, turn, r.hasSteps()
+	o.state.Shared, o.state.Turn, o.hiddenFromHooks = r.shared, turn, r.hasSteps()
 	if r.opts.wait == 0 {
 		r.last, o.noWait = o, true
 	}
@@ -384,8 +384,8 @@ func (r *request) startLease(ctx context.Context, o *owner) (*Lease, error) {
 	if r.opts.byValue == nil {
 		r.l.lines.AddHolder(&o.inLine, r.waiter) // callers of this process wait behind it, and may be handed it
 	}
-	o.watch()
-	o.spread(ctx)
+	o.startScheduling()
+	o.extendToAllNodes(ctx)
 	if err := o.confirmValid(); err != nil {
 		return nil, r.explainLoss(ctx, o, err)
 	}

@@ -96,10 +96,10 @@ type Health struct {
 	Leases  int          // leases that this Locker holds, not counting nested ones
 	Waiting int          // callers that are waiting for a lease
 
-	closed bool    // Shutdown or Close has begun
-	misfit error   // a seal of another setting, which keeps every vote from counting
-	ended  error   // why the nodes were not given their time: the context has ended, or the Locker is closed
-	groups []error // of a Sharded: why each group cannot lock, or nil
+	closed    bool    // Shutdown or Close has begun
+	configErr error   // a seal of another setting, which keeps every vote from counting
+	ctxErr    error   // why the nodes were not given their time: the context has ended, or the Locker is closed
+	groups    []error // of a Sharded: why each group cannot lock, or nil
 }
 
 // NodeHealth says whether a node votes.
@@ -129,12 +129,12 @@ func (h Health) Err() error {
 		return errors.Join(h.groups...)
 	case h.closed:
 		return ErrClosed
-	case h.misfit != nil:
-		return h.misfit
+	case h.configErr != nil:
+		return h.configErr
 	case voting >= need:
 		return nil
-	case h.ended != nil:
-		return h.ended
+	case h.ctxErr != nil:
+		return h.ctxErr
 	}
 	var all *multierror.Error
 	for _, node := range h.Nodes {
@@ -154,18 +154,18 @@ func (h Health) Err() error {
 // when it is ready would never become ready. After Close no node votes.
 func (l *Locker) Health(ctx context.Context) Health {
 	l.nodes.Deployment.EnableSealing()
-	h := Health{Waiting: int(l.waiting.open.Load()), Leases: l.leases()}
+	h := Health{Waiting: int(l.waiting.open.Load()), Leases: l.countLeases()}
 	try := backend.Call{Op: backend.Try, Key: l.settings.prefix + node.NewID(), RoutingKey: l.nodes.Deployment.TryKey} // no lock has that key
 	answers, err := l.nodes.Ask(ctx, nil, func(int) backend.Call { return try })
 	for i := range answers {
 		h.Nodes = append(h.Nodes, NodeHealth{l.nodes.Names[i], answers[i].Err})
 	}
-	h.closed, h.misfit, h.ended = l.isStopping(), l.nodes.Deployment.SealMismatch(), err
+	h.closed, h.configErr, h.ctxErr = l.isStopping(), l.nodes.Deployment.SealMismatch(), err
 	return h
 }
 
-// leases counts the leases that this Locker holds.
-func (l *Locker) leases() (n int) {
+// countLeases counts the leases that this Locker holds.
+func (l *Locker) countLeases() (n int) {
 	for _, e := range l.sched.All() {
 		o := e.Lease
 		o.mu.Lock()
@@ -325,9 +325,9 @@ func (l *Locker) statusOf(name string, answers []node.Answer, at []*node.Voter) 
 	for i := range answers {
 		a := &answers[i]
 		ns := NodeStatus{Node: l.nodes.Names[i], Err: a.Err}
-		abstains := at[i].Quarantined()
+		quarantined := at[i].Quarantined()
 		if a.Code == backend.OK {
-			if !abstains || a.Reply.Type != "none" {
+			if !quarantined || a.Reply.Type != "none" {
 				known++ // a node that may have forgotten says nothing by having no key
 			}
 			ns.Token, ns.Label, ns.TTL, ns.Type = a.Reply.Value, a.Reply.Label, a.Reply.TTL, a.Reply.Type
@@ -346,7 +346,7 @@ func (l *Locker) statusOf(name string, answers []node.Answer, at []*node.Voter) 
 				foreign, foreignType = append(foreign, ns.TTL), ns.Type
 			}
 		}
-		ns.Quarantined = abstains
+		ns.Quarantined = quarantined
 		s.Nodes = append(s.Nodes, ns)
 	}
 	s.Known = known >= need
@@ -420,7 +420,7 @@ func (l *Locker) list(ctx context.Context, pattern string, find func(context.Con
 
 // checkPattern refuses a pattern that no name could fit.
 func checkPattern(pattern string) error {
-	if len(pattern) > maxName || !printable(pattern) {
+	if len(pattern) > maxName || !isPrintable(pattern) {
 		return &ConfigError{"pattern", strconv.Quote(pattern[:min(len(pattern), 32)]), "must be at most " + strconv.Itoa(maxName) + " bytes of UTF-8 without control characters"}
 	}
 	return nil

@@ -14,17 +14,17 @@ import (
 // This file is the loop of every acquire: win the lock, admit the caller, check the validity last, or else give
 // the lock back. A crash pause and a job's run record are the steps of the admission.
 
-// loop returns a lease that was won and admitted, or why there is none.
-func (r *request) loop(ctx context.Context) (*Lease, error) {
+// acquireAndAdmit returns a lease that was won and admitted, or why there is none.
+func (r *request) acquireAndAdmit(ctx context.Context) (*Lease, error) {
 	if err := r.prepareSteps(ctx); err != nil {
 		return nil, err
 	}
 	if !r.hasSteps() {
-		return r.win(ctx)
+		return r.winLock(ctx)
 	}
 	until := r.opts.deadline()
 	for tries := 1; ; tries++ {
-		lease, err := r.win(ctx)
+		lease, err := r.winLock(ctx)
 		if err != nil {
 			return nil, r.explainOverdue(ctx, err)
 		}
@@ -35,11 +35,11 @@ func (r *request) loop(ctx context.Context) (*Lease, error) {
 			}
 			return lease, nil
 		}
-		lease.giveBack(ctx)
+		lease.releaseUnused(ctx)
 		// A run that was recorded under a lease that expired can be withdrawn only under the next one. That is worth
 		// a second try also for a caller that does not wait.
 		again := unfinished && tries == 1
-		if err := r.restAfter(ctx, err, tries, until, again); err != nil {
+		if err := r.pauseBeforeRetry(ctx, err, tries, until, again); err != nil {
 			return nil, err
 		}
 	}
@@ -58,7 +58,7 @@ func (r *request) prepareSteps(ctx context.Context) error {
 		return nil
 	}
 	if ctx.Err() != nil {
-		return r.gaveUp(ctx) // before anything is sent
+		return r.contextError(ctx) // before anything is sent
 	}
 	tick := opts.tick
 	if tick.IsZero() && opts.schedule != nil {
@@ -73,14 +73,14 @@ func (r *request) prepareSteps(ctx context.Context) error {
 	r.job = marker.NewJob(r.l.nodes, r.name, opts.bucket, marker.Want{Period: opts.period, Tick: tick, Schedule: opts.schedule, Rerun: opts.rerun, Label: opts.label})
 	refusal, err := r.job.Check(ctx)
 	if refusal != nil {
-		return r.doneBy(refusal)
+		return r.doneError(refusal)
 	}
 	return err
 }
 
-// win waits for the lock. Meanwhile it asks the holders to release (WithAsking), and ends the wait for a job that
+// winLock waits for the lock. Meanwhile it asks the holders to release (WithAsking), and ends the wait for a job that
 // has run elsewhere.
-func (r *request) win(ctx context.Context) (*Lease, error) {
+func (r *request) winLock(ctx context.Context) (*Lease, error) {
 	if r.opts.wait == 0 || !r.opts.asking && r.job == nil {
 		return r.wait(ctx)
 	}
@@ -99,14 +99,14 @@ func (r *request) waitWithWatchers(ctx context.Context) (lease *Lease, err error
 	if r.job != nil {
 		watchers.Go(func() {
 			if refusal := r.job.Await(waits); refusal != nil {
-				stop(r.doneBy(refusal))
+				stop(r.doneError(refusal))
 			}
 		})
 	}
 	defer func() { // also when the caller's Backoff panics
 		stop(nil)
 		watchers.Wait()
-		r.unask(ctx, lease, asked)
+		r.withdrawRequests(ctx, lease, asked)
 	}()
 	lease, err = r.wait(waits)
 	if _, ended := errors.AsType[*diag.Ended](err); ended && ctx.Err() == nil {
@@ -121,7 +121,7 @@ func (r *request) admit(ctx context.Context, lease *Lease) (unfinished bool, err
 	l, o := r.l, lease.owner
 	l.admissions.enter()
 	defer l.admissions.leave()
-	marked := o.announce(lease.gen, false)
+	marked := o.setReported(lease.gen, false)
 	if !l.isStopping() {
 		err = r.runSteps(ctx, lease.Token(), marked)
 	}
@@ -134,7 +134,7 @@ func (r *request) admit(ctx context.Context, lease *Lease) (unfinished bool, err
 			o.markCrash()
 		}
 		lease.job, lease.rerun = r.job, r.opts.rerun
-		o.announce(lease.gen, true)
+		o.setReported(lease.gen, true)
 		return false, nil
 	case err == nil:
 		err = &QuorumError{Name: r.name, N: len(l.nodes.Voters), Need: l.nodes.Majority, Granted: len(l.nodes.Voters), late: true, Nodes: appendNode(nil, "all nodes", "record", errLate)}
@@ -154,7 +154,7 @@ func (r *request) runSteps(ctx context.Context, token string, marked bool) error
 			return err
 		}
 		if left > 0 {
-			paused := r.l.taken(r.name, left)
+			paused := r.l.heldError(r.name, left)
 			paused.paused = true
 			return paused
 		}
@@ -164,7 +164,7 @@ func (r *request) runSteps(ctx context.Context, token string, marked bool) error
 	}
 	refusal, err := r.job.Begin(ctx, token, r.l.token())
 	if refusal != nil {
-		return r.doneBy(refusal)
+		return r.doneError(refusal)
 	}
 	return err
 }
@@ -172,18 +172,18 @@ func (r *request) runSteps(ctx context.Context, token string, marked bool) error
 // pausePoll is how often a waiter sees whether an operator has ended a crash pause. It bounds no round trip.
 const pausePoll = 5 * time.Second
 
-// restAfter waits before the next try of a call that was not admitted. It returns the call's error if there is to be
+// pauseBeforeRetry waits before the next try of a call that was not admitted. It returns the call's error if there is to be
 // none. until is the end of WithWait, which again overrides.
-func (r *request) restAfter(ctx context.Context, verdict error, tries int, until time.Time, again bool) error {
+func (r *request) pauseBeforeRetry(ctx context.Context, verdict error, tries int, until time.Time, again bool) error {
 	q, ok := asQuorum(verdict)
-	if !ok || final(verdict) {
+	if !ok || isFinal(verdict) {
 		return verdict
 	}
-	rest := max(r.opts.backoff(tries), time.Millisecond)
-	if !until.IsZero() && time.Until(until) < max(rest, q.RetryAfter) && !again {
+	pause := max(r.opts.backoff(tries), time.Millisecond)
+	if !until.IsZero() && time.Until(until) < max(pause, q.RetryAfter) && !again {
 		return verdict
 	}
-	timer := time.NewTimer(max(rest, min(q.RetryAfter, pausePoll)))
+	timer := time.NewTimer(max(pause, min(q.RetryAfter, pausePoll)))
 	defer timer.Stop()
 	select {
 	case <-timer.C:
@@ -199,28 +199,28 @@ func (r *request) restAfter(ctx context.Context, verdict error, tries int, until
 	return nil
 }
 
-// announce says whether the hooks hear of the end of the lease of generation gen: they know none that was not admitted.
+// setReported says whether the hooks hear of the end of the lease of generation gen: they know none that was not admitted.
 // It returns whether the lease has a crash marker.
-func (o *owner) announce(gen uint32, known bool) (marked bool) {
+func (o *owner) setReported(gen uint32, reported bool) (marked bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if gen == o.state.Generation {
-		o.unannounced = !known
+		o.hiddenFromHooks = !reported
 	}
-	return o.marked
+	return o.hasCrashMarker
 }
 
 // markCrash records that the token has a crash marker on the nodes.
 func (o *owner) markCrash() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.marked = true
+	o.hasCrashMarker = true
 }
 
-// endInOrder lets the release of a lease that is still held delete its crash marker. After a loss the marker stays:
+// clearMarkerOnRelease lets the release of a lease that is still held delete its crash marker. After a loss the marker stays:
 // the work was cut short, and its requests may be in flight. o.mu must be held.
-func (o *owner) endInOrder() {
-	if o.marked && o.lost == nil && o.state.CrashKey == "" {
+func (o *owner) clearMarkerOnRelease() {
+	if o.hasCrashMarker && o.lost == nil && o.state.CrashKey == "" {
 		o.state.CrashKey = backend.CrashPrefix + o.state.Key
 	}
 }

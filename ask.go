@@ -90,8 +90,8 @@ func (r *request) askHolders(ctx context.Context, names []string) (asked map[str
 	return asked
 }
 
-// unask takes the request back where it has reached the caller's own lease, which may be nil.
-func (r *request) unask(ctx context.Context, lease *Lease, asked map[string]string) {
+// withdrawRequests takes the request back where it has reached the caller's own lease, which may be nil.
+func (r *request) withdrawRequests(ctx context.Context, lease *Lease, asked map[string]string) {
 	for name, token := range asked {
 		if lease != nil && token == lease.Token() {
 			marker.NewReleaseRequest(r.l.nodes, name, r.opts.bucket).Withdraw(context.WithoutCancel(ctx), token)
@@ -113,13 +113,13 @@ func (le *Lease) Wanted() <-chan struct{} {
 	if o.wanted == nil {
 		o.wanted = make(chan struct{})
 		gen := le.gen // not the Lease: one that is forgotten is not renewed
-		go func() { o.listens(gen) }()
+		go func() { o.pollWanted(gen) }()
 	}
 	return o.wanted
 }
 
-// listens looks once whether somebody asked for the name, and again later while the lease stands.
-func (o *owner) listens(gen uint32) {
+// pollWanted looks once whether somebody asked for the name, and again later while the lease stands.
+func (o *owner) pollWanted(gen uint32) {
 	l := o.l
 	if o.check(gen) != nil || l.nodes.IsClosed() {
 		return
@@ -135,5 +135,5 @@ func (o *owner) listens(gen uint32) {
 			return
 		}
 	}
-	l.settings.clock.AfterFunc(o.state.TTL/3, func() { o.listens(gen) })
+	l.settings.clock.AfterFunc(o.state.TTL/3, func() { o.pollWanted(gen) })
 }

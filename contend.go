@@ -33,11 +33,11 @@ func (r *request) explainLoss(ctx context.Context, o *owner, err error) error {
 	}
 	r.oneHolder = false
 	if q, ok := asQuorum(err); ok {
-		if q.held() && r.ticket == nil && r.opts.wait == 0 { // a waiter learns that from its next poll
+		if q.isHeld() && r.ticket == nil && r.opts.wait == 0 { // a waiter learns that from its next poll
 			r.probe(ctx, o, q)
 		}
 		if errors.Is(q, ErrQuarantined) {
-			r.quarantined(ctx, q)
+			r.handleQuarantine(ctx, q)
 		}
 	}
 	if r.l.isStopping() {
@@ -51,7 +51,7 @@ func (r *request) explainLoss(ctx context.Context, o *owner, err error) error {
 type splitVote struct {
 	dead  []string          // tokens that stand on nodes, and whose owners do not go on
 	seen  *inspect.Snapshot // what the nodes showed when the attempt last read them
-	asks  int               // how often it has read them
+	reads int               // how often it has read them
 	until time.Duration     // the deadline; 0 before the first read
 }
 
@@ -101,19 +101,19 @@ func (o *owner) retrySplitVote(ctx context.Context, settleBy time.Time) bool {
 	}
 	split := o.splitVote
 	split.begin(o.l, settleBy)
-	split.asks++
+	split.reads++
 	if split.seen = inspect.Probe(ctx, o.l.nodes, &o.state.Token, refused); split.seen == nil {
 		return false
 	}
 	o.mu.Lock() // votes may have come during the read
 	goesOn := o.state.ShouldGoOn(split.seen, split.dead)
 	o.mu.Unlock()
-	if !goesOn || split.isOver(o.l) || split.asks > 1 && !o.l.nodes.Pause(ctx, splitVotePause(split.asks)) {
+	if !goesOn || split.isOver(o.l) || split.reads > 1 && !o.l.nodes.Pause(ctx, splitVotePause(split.reads)) {
 		return false
 	}
 	o.mu.Lock()
 	refused = o.state.Reopen()
-	o.unsignal() // what was refused came with the end of the wait for it
+	o.drainSignal() // what was refused came with the end of the wait for it
 	o.mu.Unlock()
 	split.seen = nil
 	for _, i := range refused {
@@ -128,27 +128,27 @@ func splitVotePause(n int) time.Duration {
 	return min(time.Duration(n*n)*100*time.Microsecond, 20*time.Millisecond)
 }
 
-// withoutWait is a call that waits for no holder. Where callers split the votes there is none: it sees whether one of
+// acquireNoWait is a call that waits for no holder. Where callers split the votes there is none: it sees whether one of
 // them gets the lock, and tries again where nobody does.
-func (r *request) withoutWait(ctx context.Context) (*Lease, error) {
+func (r *request) acquireNoWait(ctx context.Context) (*Lease, error) {
 	for {
 		lease, err := r.attempt(ctx, r.firstTurn())
-		if q, ok := asQuorum(err); !ok || !q.held() || r.oneHolder || r.shared || !r.abandoned(ctx, q) {
+		if q, ok := asQuorum(err); !ok || !q.isHeld() || r.oneHolder || r.shared || !r.awaitRivals(ctx, q) {
 			return lease, err
 		}
 	}
 }
 
-// abandoned reports whether none of those who split the vote holds the lock, or goes on. A caller that gave way asks that.
-func (r *request) abandoned(ctx context.Context, q *QuorumError) bool {
+// awaitRivals reports whether none of those who split the vote holds the lock, or goes on. A caller that gave way asks that.
+func (r *request) awaitRivals(ctx context.Context, q *QuorumError) bool {
 	o, l := r.last, r.l
 	if r.split = cmp.Or(o.splitVote, r.split); r.split == nil {
 		r.split = &splitVote{}
 	}
 	r.split.begin(l, r.settleBy)
 	begun := clock.Quick(l.settings.clock).Mono
-	var stood []string // rivals that every read found
-	for looks := 1; !r.split.isOver(l) && l.nodes.Pause(ctx, splitVotePause(looks)); looks++ {
+	var lingering []string // rivals that every read found
+	for reads := 1; !r.split.isOver(l) && l.nodes.Pause(ctx, splitVotePause(reads)); reads++ {
 		o.mu.Lock()
 		voters := o.state.Round.Voters()
 		o.mu.Unlock()
@@ -167,12 +167,12 @@ func (r *request) abandoned(ctx context.Context, q *QuorumError) bool {
 		if len(rivals) == 0 {
 			return true
 		}
-		if looks == 1 {
-			stood = rivals
+		if reads == 1 {
+			lingering = rivals
 		}
-		stood = slices.DeleteFunc(stood, func(token string) bool { return !slices.Contains(rivals, token) })
+		lingering = slices.DeleteFunc(lingering, func(token string) bool { return !slices.Contains(rivals, token) })
 		if clock.Quick(l.settings.clock).Mono-begun > l.settleTime() { // any sooner, and two live tokens would both go on
-			r.split.dead = append(r.split.dead, stood...)
+			r.split.dead = append(r.split.dead, lingering...)
 		}
 	}
 	return false
@@ -248,13 +248,13 @@ func (r *request) describe(ctx context.Context, s *inspect.Snapshot, q *QuorumEr
 	return cleared
 }
 
-// quarantined follows a round that lost because nodes are in quarantine. A call that will not try
+// handleQuarantine follows a round that lost because nodes are in quarantine. A call that will not try
 // again waits for their seals, which start the quarantine. If a seal is not written, its error says
 // why.
-func (r *request) quarantined(ctx context.Context, q *QuorumError) {
+func (r *request) handleQuarantine(ctx context.Context, q *QuorumError) {
 	if r.opts.wait == 0 {
 		r.l.nodes.AwaitSeals(ctx)
-		if r.l.retell(q, r.l.nodes.RoutingKey(r.name, r.opts.bucket)) && !r.cleared {
+		if r.l.refreshQuarantines(q, r.l.nodes.RoutingKey(r.name, r.opts.bucket)) && !r.cleared {
 			r.cleared = true
 			return
 		}
@@ -262,9 +262,9 @@ func (r *request) quarantined(ctx context.Context, q *QuorumError) {
 	r.l.log.Warn("quarantine", "redlock: no quorum while nodes are in quarantine; the quarantine ends by itself", "name", r.name, "for", q.RetryAfter.Round(100*time.Millisecond))
 }
 
-// retell brings the quarantines in a verdict up to date: whether their time runs by now, and
+// refreshQuarantines brings the quarantines in a verdict up to date: whether their time runs by now, and
 // if not, why. It returns whether the word of an old master has ended one of them.
-func (l *Locker) retell(q *QuorumError, routingKey string) (ended bool) {
+func (l *Locker) refreshQuarantines(q *QuorumError, routingKey string) (ended bool) {
 	if q.Nodes == nil {
 		return false
 	}
@@ -279,7 +279,7 @@ func (l *Locker) retell(q *QuorumError, routingKey string) (ended bool) {
 			}
 			v := l.nodes.Voters[i].ForKey(routingKey)
 			if now := v.QuarantineAnswer(); now != nil {
-				q.Nodes.Errors[at] = ofNode(e.Node, e.Op, now.Err)
+				q.Nodes.Errors[at] = newNodeError(e.Node, e.Op, now.Err)
 			} else if v.HasInquired() {
 				ended = true
 			}

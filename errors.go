@@ -68,15 +68,15 @@ func (e *NodeError) Error() string { return e.Node + ": " + e.Op + ": " + e.Err.
 // Unwrap returns the cause.
 func (e *NodeError) Unwrap() error { return e.Err }
 
-// nodesError hides a ConfigError of a single node from errors.Is: the call is
+// hiddenConfigError hides a ConfigError of a single node from errors.Is: the call is
 // ErrConfig only when no majority is possible without such nodes (promise P2).
 // errors.As still finds it.
-type nodesError struct{ conf *ConfigError }
+type hiddenConfigError struct{ conf *ConfigError }
 
-func (e nodesError) Error() string { return e.conf.Error() }
+func (e hiddenConfigError) Error() string { return e.conf.Error() }
 
 // As is for errors.As.
-func (e nodesError) As(target any) bool {
+func (e hiddenConfigError) As(target any) bool {
 	if p, ok := target.(**ConfigError); ok {
 		*p = e.conf
 		return true
@@ -84,10 +84,10 @@ func (e nodesError) As(target any) bool {
 	return false
 }
 
-// ofNode makes a NodeError.
-func ofNode(node, op string, err error) *NodeError {
+// newNodeError makes a NodeError.
+func newNodeError(node, op string, err error) *NodeError {
 	if conf, ok := errors.AsType[*ConfigError](err); ok {
-		err = nodesError{conf}
+		err = hiddenConfigError{conf}
 	}
 	return &NodeError{Node: node, Op: op, Err: err}
 }
@@ -188,9 +188,9 @@ func listErrors(errs []error) string {
 
 func asQuorum(err error) (*QuorumError, bool) { return errors.AsType[*QuorumError](err) }
 
-// taken is the error for a name that somebody has, as is known without a round. left is
+// heldError is the error for a name that somebody has, as is known without a round. left is
 // when it may be free; 0 where that is not known.
-func (l *Locker) taken(name string, left time.Duration) *QuorumError {
+func (l *Locker) heldError(name string, left time.Duration) *QuorumError {
 	n := len(l.nodes.Voters)
 	return &QuorumError{Name: name, N: n, Need: l.nodes.Majority, Held: n, RetryAfter: left}
 }
@@ -229,13 +229,13 @@ func (e *QueueFullError) Unwrap() error { return e.verdict }
 
 // appendNode adds one node's error to a list that may be nil.
 func appendNode(all *multierror.Error, node, op string, err error) *multierror.Error {
-	all = multierror.Append(all, ofNode(node, op, err))
+	all = multierror.Append(all, newNodeError(node, op, err))
 	all.ErrorFormat = listErrors
 	return all
 }
 
-// final says that waiting does not mend an error.
-func final(err error) bool {
+// isFinal says that waiting does not mend an error.
+func isFinal(err error) bool {
 	_, ended := errors.AsType[*diag.Ended](err)
 	return ended || errors.Is(err, ErrClosed) ||
 		errors.Is(err, ErrConfig) && !errors.Is(err, ErrNoQuorum) && !errors.Is(err, ErrHeld)

@@ -111,17 +111,17 @@ func nodeDownHook(h *Hooks) func(NodeEvent)             { return h.NodeDown }
 func nodeUpHook(h *Hooks) func(NodeEvent)               { return h.NodeUp }
 func otherServersHook(h *Hooks) func(OtherServersEvent) { return h.OtherServers }
 
-// hearsRenewed says whether anybody wants to know of renewals.
-func (l *Locker) hearsRenewed() bool { return hasHook(l.settings.hooks, renewedHook) }
+// hasRenewedHook says whether anybody wants to know of renewals.
+func (l *Locker) hasRenewedHook() bool { return hasHook(l.settings.hooks, renewedHook) }
 
-func (l *Locker) tellRenewed(e RenewEvent) {
+func (l *Locker) notifyRenewed(e RenewEvent) {
 	l.events.Post(func(dropped int) func() {
 		e.Dropped = dropped
 		return callEach(l, renewedHook, e)
 	})
 }
 
-func (l *Locker) tellLost(e LostEvent) {
+func (l *Locker) notifyLost(e LostEvent) {
 	if !hasHook(l.settings.hooks, lostHook) {
 		return
 	}
@@ -131,7 +131,7 @@ func (l *Locker) tellLost(e LostEvent) {
 	})
 }
 
-func (l *Locker) tellOtherServers(nodes, instead []string) {
+func (l *Locker) notifyOtherServers(nodes, instead []string) {
 	if hasHook(l.settings.hooks, otherServersHook) {
 		l.events.Post(func(int) func() {
 			return callEach(l, otherServersHook, OtherServersEvent{Nodes: nodes, Instead: instead})
@@ -139,7 +139,7 @@ func (l *Locker) tellOtherServers(nodes, instead []string) {
 	}
 }
 
-func (l *Locker) tellReleased(ctx context.Context, e ReleaseEvent) {
+func (l *Locker) notifyReleased(ctx context.Context, e ReleaseEvent) {
 	for i := range l.settings.hooks {
 		if hook := l.settings.hooks[i].Released; hook != nil {
 			l.events.Guard(func() { hook(ctx, e) })
@@ -147,8 +147,8 @@ func (l *Locker) tellReleased(ctx context.Context, e ReleaseEvent) {
 	}
 }
 
-// tellAcquire calls AcquireStart of every set, and appends the contexts for their AcquireDone to started.
-func (l *Locker) tellAcquire(ctx context.Context, name string, started []context.Context) []context.Context {
+// notifyAcquireStart calls AcquireStart of every set, and appends the contexts for their AcquireDone to started.
+func (l *Locker) notifyAcquireStart(ctx context.Context, name string, started []context.Context) []context.Context {
 	for i := range l.settings.hooks {
 		var own context.Context
 		if hook := l.settings.hooks[i].AcquireStart; hook != nil {
@@ -162,8 +162,8 @@ func (l *Locker) tellAcquire(ctx context.Context, name string, started []context
 	return started
 }
 
-// tellAcquired calls AcquireDone of every set, with the context that its AcquireStart returned.
-func (l *Locker) tellAcquired(started []context.Context, e AcquireEvent) {
+// notifyAcquireDone calls AcquireDone of every set, with the context that its AcquireStart returned.
+func (l *Locker) notifyAcquireDone(started []context.Context, e AcquireEvent) {
 	for i, ctx := range started {
 		if hook := l.settings.hooks[i].AcquireDone; hook != nil {
 			l.events.Guard(func() { hook(ctx, e) })
@@ -171,8 +171,8 @@ func (l *Locker) tellAcquired(started []context.Context, e AcquireEvent) {
 	}
 }
 
-// noted tells the log and the hooks of a node that went down or came back.
-func (l *Locker) noted(v *node.Voter, n node.Event) {
+// handleNodeEvent tells the log and the hooks of a node that went down or came back.
+func (l *Locker) handleNodeEvent(v *node.Voter, n node.Event) {
 	if n.SealIgnored {
 		name := l.nodes.Names[v.Config().Index]
 		l.log.Warn(name+" test mode", "redlock: unsafe test mode ignores the seal and quarantine of another client, so both may hold one lock",
@@ -199,25 +199,25 @@ func (l *Locker) noted(v *node.Voter, n node.Event) {
 	}
 	name := v.Config().Name // a Cluster's buckets are many, and one line for a vote is enough
 	if n.Up {
-		l.renewFailed()
-		l.tellNode(v, true, NodeEvent{Node: name})
+		l.retryFailedRenewals()
+		l.notifyNode(v, true, NodeEvent{Node: name})
 		return
 	}
 	l.log.Warn(l.nodes.Names[v.Config().Index], "redlock: a node does not vote", "node", name, "error", n.Err)
-	l.tellNode(v, false, NodeEvent{Node: name, Err: n.Err})
+	l.notifyNode(v, false, NodeEvent{Node: name, Err: n.Err})
 }
 
-func (l *Locker) tellNode(v *node.Voter, up bool, e NodeEvent) {
+func (l *Locker) notifyNode(v *node.Voter, up bool, e NodeEvent) {
 	if l.settings.hooks == nil {
 		return
 	}
-	tell, pick := l.events.PostNodeDown, nodeDownHook
+	post, pick := l.events.PostNodeDown, nodeDownHook
 	if up {
-		tell, pick = l.events.PostNodeUp, nodeUpHook
+		post, pick = l.events.PostNodeUp, nodeUpHook
 	}
 	if !hasHook(l.settings.hooks, pick) {
-		tell(v, nil) // the other hook needs to know
+		post(v, nil) // the other hook needs to know
 		return
 	}
-	tell(v, callEach(l, pick, e))
+	post(v, callEach(l, pick, e))
 }

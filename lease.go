@@ -24,20 +24,20 @@ import (
 // Unlike a mutex, a lease can expire. Work that watches the lease's Context, or the context of [Locker.Do], is
 // told to stop when it can no longer rely on the lock. Work that ignores both may overlap with the next holder's.
 type Lease struct {
-	owner   *owner
-	fence   Fence
-	gen     uint32          // the lease is this one's while it equals owner.state.gen
-	handle  *handle         // nil but for a nested lease
-	job     *marker.Job     // the run of WithOncePer or WithTick; nil for none
-	rerun   bool            // of that run
-	end     time.Time       // Until, once the lease was handed on or the handle released; guarded by owner.mu
-	given   atomic.Bool     // by a Ticket
-	base    context.Context // values only
-	cleanup runtime.Cleanup
+	owner     *owner
+	fence     Fence
+	gen       uint32          // the lease is this one's while it equals owner.state.gen
+	handle    *handle         // nil but for a nested lease
+	job       *marker.Job     // the run of WithOncePer or WithTick; nil for none
+	rerun     bool            // of that run
+	end       time.Time       // Until, once the lease was handed on or the handle released; guarded by owner.mu
+	givenAway atomic.Bool     // by a Ticket
+	base      context.Context // values only
+	cleanup   runtime.Cleanup
 
-	mu     sync.Mutex
-	ctx    context.Context
-	giving chan struct{} // full while a Ticket call is at work; made by the first
+	mu         sync.Mutex
+	ctx        context.Context
+	ticketSlot chan struct{} // full while a Ticket call is at work; made by the first
 }
 
 // Fence is a fencing token: a number that rises strictly with every grant of a lock, above zero and below 2^53. A
@@ -85,7 +85,7 @@ func (le *Lease) Fence() Fence { return le.fence }
 func (le *Lease) Until() time.Time {
 	le.owner.mu.Lock()
 	defer le.owner.mu.Unlock()
-	if le.gen != le.owner.state.Generation || le.gone() {
+	if le.gen != le.owner.state.Generation || le.isHandleClosedLocked() {
 		return le.end
 	}
 	return le.owner.state.Validity.Until()
@@ -94,12 +94,12 @@ func (le *Lease) Until() time.Time {
 // Err returns nil while the holder may rely on the lease, a *[LostError] after a loss, and [ErrReleased] after a
 // Release. It reads the clock itself, so it is correct even if timers fire late.
 func (le *Lease) Err() error {
-	if le.over() {
+	if le.isHandleClosed() {
 		return ErrReleased
 	}
 	err := le.owner.check(le.gen)
 	runtime.KeepAlive(le)
-	return le.ending(err)
+	return le.explainReleased(err)
 }
 
 // Extend sets the validity to at least ttl from now, less the drift, and never shortens it. ttl is at most the
@@ -113,12 +113,12 @@ func (le *Lease) Extend(ctx context.Context, ttl time.Duration) error {
 	if err := opts.check(&le.owner.l.settings); err != nil {
 		return err
 	}
-	if le.over() {
+	if le.isHandleClosed() {
 		return ErrReleased
 	}
 	err := le.owner.extend(ctx, clock.CeilMillis(ttl), le.gen)
 	runtime.KeepAlive(le)
-	return le.ending(err)
+	return le.explainReleased(err)
 }
 
 // Release releases the lock, and reports whether the lease had been lost. It uses the values of ctx but ignores
@@ -142,7 +142,7 @@ func (le *Lease) Release(ctx context.Context) error {
 	err := le.owner.release(ctx, le)
 	le.cleanup.Stop()
 	runtime.KeepAlive(le)
-	return le.ending(err)
+	return le.explainReleased(err)
 }
 
 // Context returns a context that is done when the lease is released or lost, or [Locker.Shutdown] asks its holder to
@@ -159,8 +159,8 @@ func (le *Lease) Context() context.Context {
 		o := le.owner
 		o.mu.Lock()
 		switch {
-		case le.gen != o.state.Generation || le.gone():
-			cancel(le.ending(ErrReleased))
+		case le.gen != o.state.Generation || le.isHandleClosedLocked():
+			cancel(le.explainReleased(ErrReleased))
 		case o.lost != nil:
 			cancel(o.lost)
 		case o.state.Phase != protocol.Held:

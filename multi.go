@@ -48,7 +48,7 @@ func (l *Locker) AcquireAll(ctx context.Context, names []string, opts ...LockOpt
 		if r.outer != nil {
 			return nil, &ConfigError{"name", fmt.Sprintf("%q", name), "is held by the lease in this context; AcquireAll has no reentry"}
 		}
-		if err := r.apart(name); err != nil {
+		if err := r.checkSameBucket(name); err != nil {
 			return nil, err
 		}
 	}
@@ -57,11 +57,11 @@ func (l *Locker) AcquireAll(ctx context.Context, names []string, opts ...LockOpt
 	} else if err := l.fitOptions(callAll, &r.opts, &noOptions); err != nil {
 		return nil, err
 	}
-	return r.acquire(ctx)
+	return r.dispatch(ctx)
 }
 
-// apart refuses a name that does not lie in the first one's bucket, on some Cluster.
-func (r *request) apart(name string) error {
+// checkSameBucket refuses a name that does not lie in the first one's bucket, on some Cluster.
+func (r *request) checkSameBucket(name string) error {
 	if r.opts.bucket != "" {
 		return nil
 	}
@@ -107,7 +107,7 @@ func (l *Locker) AcquireShared(ctx context.Context, name string, opts ...LockOpt
 	if err := l.fitOptions(callShared, &r.opts, &noOptions); err != nil {
 		return nil, err
 	}
-	return r.acquire(ctx)
+	return r.dispatch(ctx)
 }
 
 // DoShared runs fn while it holds the read lock on name. It acquires the lock as [Locker.AcquireShared] does, and
@@ -120,9 +120,9 @@ func (l *Locker) DoShared(ctx context.Context, name string, fn func(ctx context.
 	return lease.do(ctx, fn)
 }
 
-// sharedIn refuses to write under a lease that reads: the call would wait for itself,
+// checkSharedNesting refuses to write under a lease that reads: the call would wait for itself,
 // and with reentry it would get what is not exclusive. To read has no reentry at all.
-func (r *request) sharedIn() error {
+func (r *request) checkSharedNesting() error {
 	switch {
 	case r.outer == nil:
 		return nil

@@ -277,9 +277,9 @@ func votesOf(c *cluster.Cluster) []Node {
 }
 
 // sites are where some nodes are reached.
-func sites(which []Node) []nodeset.Site {
-	all := make([]nodeset.Site, len(which))
-	for i, n := range which {
+func sites(nodes []Node) []nodeset.Site {
+	all := make([]nodeset.Site, len(nodes))
+	for i, n := range nodes {
 		all[i] = nodeset.Site{Dialer: n.dialer, Where: n.where}
 	}
 	return all
@@ -371,7 +371,7 @@ func (l *Locker) Reseal(ctx context.Context) error { return l.nodes.Reseal(ctx) 
 // or the new clocks are so far behind that fencing tokens would fall. The error says what to do, and whether
 // nodes are closed.
 func (l *Locker) Reconfigure(ctx context.Context, from []Node, gone ...Node) error {
-	if err := errors.Join(checkMoved(from), checkMoved(gone)); err != nil {
+	if err := errors.Join(checkOptionalNodes(from), checkOptionalNodes(gone)); err != nil {
 		return err
 	}
 	return l.nodes.Reconfigure(ctx, sites(from), sites(gone))
@@ -386,7 +386,7 @@ func (l *Locker) Reconfigure(ctx context.Context, from []Node, gone ...Node) err
 // It returns nil only if most nodes of the old list have its seal in force. It fails with [ErrConfig] if the new list was opened: finish
 // the change then, and make another one to go back.
 func (l *Locker) UndoReconfigure(ctx context.Context, to []Node, gone ...Node) error {
-	if err := errors.Join(checkMoved(to), checkMoved(gone)); err != nil {
+	if err := errors.Join(checkOptionalNodes(to), checkOptionalNodes(gone)); err != nil {
 		return err
 	}
 	return l.nodes.UndoReconfigure(ctx, sites(to), sites(gone))
@@ -401,8 +401,8 @@ func (l *Locker) UndoReconfigure(ctx context.Context, to []Node, gone ...Node) e
 // old list still run: shut the node down, or stop those clients.
 func (l *Locker) Retire(ctx context.Context) error { return l.nodes.Retire(ctx) }
 
-// checkMoved refuses what is no list of nodes; an empty one may be.
-func checkMoved(nodes []Node) error {
+// checkOptionalNodes refuses what is no list of nodes; an empty one may be.
+func checkOptionalNodes(nodes []Node) error {
 	if len(nodes) == 0 {
 		return nil
 	}

@@ -164,8 +164,8 @@ func (e *DoneError) Is(target error) bool {
 	return target == ErrDone || target == ErrRunFailed && e.Outcome.IsFailure()
 }
 
-// doneBy returns the error for a run that stands in the way.
-func (r *request) doneBy(refusal *marker.Refusal) *DoneError {
+// doneError returns the error for a run that stands in the way.
+func (r *request) doneError(refusal *marker.Refusal) *DoneError {
 	run := recordOf(&refusal.Run)
 	e := &DoneError{Name: r.name, Since: run.Start, Label: run.Label, RetryAfter: refusal.Left, Outcome: run.Outcome, Reason: run.Reason, OffSchedule: refusal.OffSchedule}
 	if refusal.ByTick {

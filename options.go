@@ -259,7 +259,7 @@ func WithProcessLabel() Option { return WithLabel(marker.ThisProcess()) }
 // defaults are the settings before any option.
 func defaults() settings {
 	return settings{
-		drift: Drift{Rate: 0.01, Fixed: 2 * time.Millisecond}, prefix: defaultPrefix, queueCapacity: maxPlaces,
+		drift: Drift{Rate: 0.01, Fixed: 2 * time.Millisecond}, prefix: defaultPrefix, queueCapacity: defaultQueueCapacity,
 		lock: lockSettings{
 			leaseOptions: leaseOptions{ttl: defaultTTL, renew: true},
 			waitOptions:  waitOptions{wait: Forever},
@@ -301,7 +301,7 @@ func (s *settings) complete() error {
 	if s.logger == nil {
 		s.logger = slog.Default()
 	}
-	if len(s.prefix) > 128 || !printable(s.prefix) {
+	if len(s.prefix) > 128 || !isPrintable(s.prefix) {
 		bad("key prefix", "", "must be at most 128 bytes of UTF-8 without control characters")
 	}
 	errs = append(errs, s.lock.check(s))
@@ -344,9 +344,9 @@ func (opts *lockSettings) check(s *settings) error {
 		return &ConfigError{"min hold", opts.minHold.String(), "must be from 0 to the TTL, " + opts.ttl.String()}
 	case opts.rerun && !opts.isJob():
 		return &ConfigError{"rerun", "", "applies only to a job; give WithOncePer, WithTick or WithSchedule, too"}
-	case len(opts.bucket) > maxName || !printable(opts.bucket):
+	case len(opts.bucket) > maxName || !isPrintable(opts.bucket):
 		return &ConfigError{"bucket", "", fmt.Sprintf("must be at most %d bytes of UTF-8 without control characters", maxName)}
-	case len(opts.label) > 512 || !printable(opts.label):
+	case len(opts.label) > 512 || !isPrintable(opts.label):
 		return &ConfigError{"label", "", "must be at most 512 bytes of UTF-8 without control characters"}
 	}
 	return nil
@@ -400,8 +400,8 @@ func WithFair() LockOption {
 	return lockOption(func(s *lockSettings) { s.fair, s.given = true, s.given|optFair })
 }
 
-// maxPlaces is how many may queue for a name.
-const maxPlaces = 10_000
+// defaultQueueCapacity is how many may queue for a name.
+const defaultQueueCapacity = 10_000
 
 // WithReentry makes the lock reentrant: a call whose context carries a lease of the same Locker and name gets a
 // nested lease. Without the option such a call fails at once, since it would wait for itself. A context carries a

@@ -29,24 +29,24 @@ type owner struct {
 	l     *Locker
 	lost  *LostError // why the lease ended by itself; nil if it did not
 
-	opts    *lockSettings // what the call asked for; never written, and often the Locker's own
-	decided chan struct{} // has a signal once the acquire, or the release, is decided; nil while neither is out
-	ended   chan struct{} // closed once the extend round is decided; made by whoever waits for it
-	wanted  chan struct{} // closed once somebody asked for the name; made by whoever listens
-	freed   chan struct{} // closed once a Release is over; made by whoever waits for another's
-	left    time.Duration // validity that was left when Release was first called
+	opts        *lockSettings // what the call asked for; never written, and often the Locker's own
+	decided     chan struct{} // has a signal once the acquire, or the release, is decided; nil while neither is out
+	extendDone  chan struct{} // closed once the extend round is decided; made by whoever waits for it
+	wanted      chan struct{} // closed once somebody asked for the name; made by whoever listens
+	releaseDone chan struct{} // closed once a Release is over; made by whoever waits for another's
+	left        time.Duration // validity that was left when Release was first called
 
-	cancel      context.CancelCauseFunc // of the Context, once somebody asked for it
-	handles     handles                 // by which callers have it
-	maxHold     time.Duration           // of whoever holds it now; 0 = none
-	renew       bool
-	result      protocol.ReleaseOutcome
-	watched     bool // renewed by the scheduler
-	told        bool // the hooks were told of a Release
-	noWait      bool // its caller waits for nobody
-	asked       bool // somebody asked its holder for the name
-	marked      bool // the token has a crash marker on the nodes
-	unannounced bool // no caller was given the lease yet, so the hooks hear nothing of its end
+	cancel          context.CancelCauseFunc // of the Context, once somebody asked for it
+	handles         handles                 // by which callers have it
+	maxHold         time.Duration           // of whoever holds it now; 0 = none
+	renew           bool
+	result          protocol.ReleaseOutcome
+	scheduled       bool // renewed by the scheduler
+	releaseReported bool // the hooks were told of a Release
+	noWait          bool // its caller waits for nobody
+	asked           bool // somebody asked its holder for the name
+	hasCrashMarker  bool // the token has a crash marker on the nodes
+	hiddenFromHooks bool // no caller was given the lease yet, so the hooks hear nothing of its end
 
 	sweeping atomic.Bool // a key that refuses the renewals is being looked at
 
@@ -102,7 +102,7 @@ func (l *Locker) newOwner(name string, opts *lockSettings) *owner {
 // Answered takes the answers to all calls of the token.
 func (o *owner) Answered(c *node.Call, a *node.Answer) {
 	i := int(c.Node)
-	var n effects
+	var fx effects
 	o.mu.Lock()
 	switch c.Op {
 	case backend.Acquire:
@@ -111,7 +111,7 @@ func (o *owner) Answered(c *node.Call, a *node.Answer) {
 			o.signal()
 		}
 	case backend.Extend:
-		n = o.extendDecided(o.state.RecordExtend(i, c.Seq, a, clock.Read(o.l.settings.clock)))
+		fx = o.handleExtendOutcome(o.state.RecordExtend(i, c.Seq, a, clock.Read(o.l.settings.clock)))
 		if s := &o.state; o.decided != nil && (s.Phase == protocol.Left || s.Phase == protocol.Held && !s.AwaitsAny()) {
 			o.signal() // only spread waits in these phases
 		}
@@ -129,7 +129,7 @@ func (o *owner) Answered(c *node.Call, a *node.Answer) {
 		}
 	}
 	o.mu.Unlock()
-	o.apply(&n)
+	o.apply(&fx)
 	if c.Op == backend.Extend && a.Code == backend.Other && !o.state.Ended.Load() && !o.sweeping.Swap(true) {
 		go func() { o.sweepAt(i) }()
 	}
@@ -143,16 +143,16 @@ func (l *Locker) newSignal() chan struct{} {
 	return make(chan struct{}, 1)
 }
 
-// dropSignal leaves the channel of the verdict to the next round, whosever it is. The
+// recycleSignal leaves the channel of the verdict to the next round, whosever it is. The
 // mutex is held, and signal looks under it.
-func (o *owner) dropSignal() {
-	o.unsignal()
+func (o *owner) recycleSignal() {
+	o.drainSignal()
 	o.l.signals.Put(o.decided)
 	o.decided = nil
 }
 
-// unsignal forgets a verdict that nobody waited for any more. The mutex is held.
-func (o *owner) unsignal() {
+// drainSignal forgets a verdict that nobody waited for any more. The mutex is held.
+func (o *owner) drainSignal() {
 	select {
 	case <-o.decided:
 	default:
@@ -226,20 +226,20 @@ func (l *Locker) putTimer(t *time.Timer) {
 	}
 }
 
-// watch puts the lease under the scheduler's eye, which ends it in time.
-func (o *owner) watch() {
+// startScheduling puts the lease under the scheduler's eye, which ends it in time.
+func (o *owner) startScheduling() {
 	o.l.lists.RecordVote()
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.watched = true
+	o.scheduled = true
 	o.schedule()
 }
 
 // abandon stops the renewal of a lease that nobody can release any more.
 func (o *owner) abandon() {
 	o.mu.Lock()
-	if o.handles.open() > 1 { // nested ones go on
-		o.handles.first = true
+	if o.handles.openCount() > 1 { // nested ones go on
+		o.handles.firstClosed = true
 		o.mu.Unlock()
 		return
 	}
@@ -259,32 +259,32 @@ func (o *owner) abandon() {
 
 // effects are what follows from a change to a lease. They are noted under o.mu, and applied once it is free.
 type effects struct {
-	lost    *LostError    // why the lease ended by itself; nil if it did not
-	held    time.Duration // how long the lost lease was held
-	silent  bool          // the hooks do not know the lost lease
-	free    bool          // its keys are to be deleted now
-	over    bool          // the next waiter of this process may go on
-	renewed *RenewEvent   // an extend round that was decided
+	lost            *LostError    // why the lease ended by itself; nil if it did not
+	held            time.Duration // how long the lost lease was held
+	hiddenFromHooks bool          // the hooks do not know the lost lease
+	free            bool          // its keys are to be deleted now
+	wakeNext        bool          // the next waiter of this process may go on
+	renewed         *RenewEvent   // an extend round that was decided
 }
 
 // apply carries out effects. o.mu must not be held.
-func (o *owner) apply(n *effects) {
-	if n.free {
+func (o *owner) apply(fx *effects) {
+	if fx.free {
 		o.undo()
 	}
-	if n.free || n.over {
+	if fx.free || fx.wakeNext {
 		o.l.lines.RemoveHolder(&o.inLine)
 	}
-	if n.lost != nil && !n.silent {
-		o.l.tellLost(LostEvent{Names: n.lost.Names, Err: n.lost, Held: n.held})
+	if fx.lost != nil && !fx.hiddenFromHooks {
+		o.l.notifyLost(LostEvent{Names: fx.lost.Names, Err: fx.lost, Held: fx.held})
 	}
-	if n.renewed != nil {
-		o.l.tellRenewed(*n.renewed)
+	if fx.renewed != nil {
+		o.l.notifyRenewed(*fx.renewed)
 	}
 }
 
-// expiry is why a lease ends whose validity is over.
-func (o *owner) expiry() LostReason {
+// expiryReason is why a lease ends whose validity is over.
+func (o *owner) expiryReason() LostReason {
 	if o.state.FailedExtends > 0 || o.state.InFlight {
 		return LostNoQuorum
 	}
@@ -295,26 +295,26 @@ func (o *owner) expiry() LostReason {
 // and Close, where the holder may still work under the key, what it left on the nodes is
 // freed: at once where the nodes said that it is gone, and by the scheduler's look at the
 // end of the validity where its time ran out.
-func (o *owner) end(reason LostReason) (n effects) {
+func (o *owner) end(reason LostReason) (fx effects) {
 	s := &o.state
 	if s.Phase != protocol.Held {
-		return n
+		return fx
 	}
 	now := clock.Quick(o.l.settings.clock)
 	if o.lost = o.lostError(reason, "extend"); reason == LostNoQuorum {
 		o.lost.Nodes = o.whyUnrenewed()
 	}
-	s.End(o.ending(reason))
-	n.lost, n.held, n.silent = o.lost, now.Mono-s.HeldSince.Mono, o.unannounced
-	o.cancelAll(n.lost)
+	s.End(o.endingFor(reason))
+	fx.lost, fx.held, fx.hiddenFromHooks = o.lost, now.Mono-s.HeldSince.Mono, o.hiddenFromHooks
+	o.cancelAll(fx.lost)
 	o.wakeExtenders()
 	if s.KeepUntilExpiry.Load() {
 		o.l.sched.Set(&o.due, s.Validity.End(), s.Validity.End())
-		return n
+		return fx
 	}
 	o.l.sched.Drop(&o.due)
-	n.free, n.over = s.Phase == protocol.Lost, s.Phase == protocol.Left
-	return n
+	fx.free, fx.wakeNext = s.Phase == protocol.Lost, s.Phase == protocol.Left
+	return fx
 }
 
 // lostError returns the error of a lease that was lost in a round of op. o.mu must be held.
@@ -322,8 +322,8 @@ func (o *owner) lostError(reason LostReason, op string) *LostError {
 	return &LostError{Names: o.state.Names(), Reason: reason, Until: o.state.Validity.Until(), Nodes: o.nodeErrors(op), Stalled: reason == LostExpired && o.renew}
 }
 
-// ending returns what becomes of the keys of a lease that is lost for this reason.
-func (o *owner) ending(reason LostReason) protocol.Ending {
+// endingFor returns what becomes of the keys of a lease that is lost for this reason.
+func (o *owner) endingFor(reason LostReason) protocol.Ending {
 	if o.opts.byValue != nil {
 		return protocol.Stopped
 	}
@@ -338,18 +338,18 @@ func (o *owner) ending(reason LostReason) protocol.Ending {
 
 // Expire ends the lease if its time is up, and says whether it did.
 func (o *owner) Expire(now clock.Moment) bool {
-	var n effects
+	var fx effects
 	o.mu.Lock()
 	switch s := &o.state; {
 	case s.Phase != protocol.Held:
 	case s.Validity.Left(now.Instant) <= s.Margin():
-		n = o.end(o.expiry())
+		fx = o.end(o.expiryReason())
 	case o.maxHold > 0 && now.Since(s.HeldSince) >= o.maxHold:
-		n = o.end(LostMaxHold)
+		fx = o.end(LostMaxHold)
 	}
 	o.mu.Unlock()
-	o.apply(&n)
-	return n.lost != nil
+	o.apply(&fx)
+	return fx.lost != nil
 }
 
 // takeExpiredKeys reports, once, that the keys of a lost lease may be deleted. They stay until Lease.Until, on
@@ -368,47 +368,47 @@ func (o *owner) takeExpiredKeys(now clock.Moment) (free bool) {
 // be late, the clock is not.
 func (o *owner) check(gen uint32) error {
 	o.mu.Lock()
-	n, err := o.checked(gen)
+	fx, err := o.checkLocked(gen)
 	o.mu.Unlock()
-	o.apply(&n)
+	o.apply(&fx)
 	return err
 }
 
-// checked is check under the mutex.
-func (o *owner) checked(gen uint32) (n effects, err error) {
+// checkLocked is check under the mutex.
+func (o *owner) checkLocked(gen uint32) (fx effects, err error) {
 	s := &o.state
 	if gen != s.Generation {
-		return n, ErrReleased
+		return fx, ErrReleased
 	}
 	if s.Phase == protocol.Held {
 		if s.IsAlive(clock.Read(o.l.settings.clock).Instant) {
-			return n, nil
+			return fx, nil
 		}
-		n = o.end(o.expiry())
+		fx = o.end(o.expiryReason())
 	}
 	if o.lost != nil {
-		return n, o.lost
+		return fx, o.lost
 	}
-	return n, ErrReleased
+	return fx, ErrReleased
 }
 
 // handle is a nested Lease's hold on the owner of its token. The owner must not lead back
 // to the Lease, or the loss of the last reference to that would never be noticed.
 type handle struct {
 	owner  *owner
-	gone   bool // released, or unreachable; guarded by owner.mu
+	closed bool // released, or unreachable; guarded by owner.mu
 	cancel context.CancelCauseFunc
 }
 
 // handles are those on one owner, beside that of the Lease that was acquired.
 type handles struct {
-	first  bool      // the acquired one is gone, and nested ones were left
-	nested []*handle // those that are not gone
+	firstClosed bool      // the acquired one is gone, and nested ones were left
+	nested      []*handle // those that are not gone
 }
 
-// open is how many handles are not gone.
-func (g *handles) open() int {
-	if g.first {
+// openCount is how many handles are not gone.
+func (g *handles) openCount() int {
+	if g.firstClosed {
 		return len(g.nested)
 	}
 	return 1 + len(g.nested)
@@ -440,19 +440,19 @@ func (r *request) nest(ctx context.Context) (*Lease, error) {
 	o := outer.owner
 	o.mu.Lock()
 	origin := lockSettings{leaseOptions: o.opts.leaseOptions, holdOptions: holdOptions{o.maxHold, o.state.MinHold}}
-	if o.marked && origin.crashPause == 0 { // a ticket has brought the crash marker
+	if o.hasCrashMarker && origin.crashPause == 0 { // a ticket has brought the crash marker
 		origin.crashPause = opts.crashPause
 	}
 	o.mu.Unlock()
-	misfit := r.l.fitOptions(callNested, &opts, &origin) // it may log, so under no mutex
+	optionErr := r.l.fitOptions(callNested, &opts, &origin) // it may log, so under no mutex
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	now := clock.Read(r.l.settings.clock).Instant
-	if outer.gen != o.state.Generation || outer.gone() || !o.state.IsAlive(now) {
+	if outer.gen != o.state.Generation || outer.isHandleClosedLocked() || !o.state.IsAlive(now) {
 		return nil, nil //nolint:nilnil // neither a lease nor an error: go on
 	}
-	if misfit != nil {
-		return nil, misfit
+	if optionErr != nil {
+		return nil, optionErr
 	}
 	g := &handle{owner: o}
 	o.handles.nested = append(o.handles.nested, g)
@@ -461,35 +461,35 @@ func (r *request) nest(ctx context.Context) (*Lease, error) {
 	return le, nil
 }
 
-// gone says whether this handle was released while others were left. The mutex
+// isHandleClosedLocked says whether this handle was released while others were left. The mutex
 // is held.
-func (le *Lease) gone() bool {
+func (le *Lease) isHandleClosedLocked() bool {
 	if le.handle != nil {
-		return le.handle.gone
+		return le.handle.closed
 	}
-	return le.owner.handles.first
+	return le.owner.handles.firstClosed
 }
 
-// over calls gone for a caller that does not hold the mutex.
-func (le *Lease) over() bool {
+// isHandleClosed calls gone for a caller that does not hold the mutex.
+func (le *Lease) isHandleClosed() bool {
 	le.owner.mu.Lock()
 	defer le.owner.mu.Unlock()
-	return le.gen == le.owner.state.Generation && le.gone()
+	return le.gen == le.owner.state.Generation && le.isHandleClosedLocked()
 }
 
-// letGo ends one of several handles, and says whether it did: the last one is
+// closeHandle ends one of several handles, and says whether it did: the last one is
 // not let go of but frees the name. The mutex is held.
-func (o *owner) letGo(le *Lease) bool {
-	if o.handles.open() <= 1 {
+func (o *owner) closeHandle(le *Lease) bool {
+	if o.handles.openCount() <= 1 {
 		return false
 	}
 	le.end = o.state.Validity.Until()
 	cancel := o.cancel
 	if g := le.handle; g != nil {
-		g.gone, cancel = true, g.cancel
+		g.closed, cancel = true, g.cancel
 		o.handles.drop(g)
 	} else {
-		o.handles.first, o.cancel = true, nil
+		o.handles.firstClosed, o.cancel = true, nil
 	}
 	if cancel != nil {
 		cancel(ErrReleased)
@@ -515,9 +515,9 @@ func (o *owner) cancelAll(cause error) {
 func (g *handle) abandon() {
 	o := g.owner
 	o.mu.Lock()
-	last := o.handles.open() <= 1
+	last := o.handles.openCount() <= 1
 	if !last {
-		g.gone = true
+		g.closed = true
 		o.handles.drop(g)
 	}
 	o.mu.Unlock()

@@ -101,8 +101,8 @@ type QuorumError struct {
 	paused bool // nobody holds the lock, but a crash pause is in force
 }
 
-// held tells ErrHeld from ErrNoQuorum: no error is both (promise P1).
-func (e *QuorumError) held() bool { return !e.late && e.Granted+e.Held >= e.Need }
+// isHeld tells ErrHeld from ErrNoQuorum: no error is both (promise P1).
+func (e *QuorumError) isHeld() bool { return !e.late && e.Granted+e.Held >= e.Need }
 
 func (e *QuorumError) Error() string {
 	var b strings.Builder
@@ -110,7 +110,7 @@ func (e *QuorumError) Error() string {
 	case e.paused:
 		return fmt.Sprintf("redlock: %q is held back by a crash pause, since its last holder did not release it; try again in %v, or end the pause (Reset, redlock reset)",
 			e.Name, e.RetryAfter.Round(time.Millisecond))
-	case e.held():
+	case e.isHeld():
 		fmt.Fprintf(&b, "redlock: %q is held by another", e.Name)
 		if e.Holder != "" {
 			fmt.Fprintf(&b, ": %q", e.Holder)
@@ -133,9 +133,9 @@ func (e *QuorumError) Error() string {
 func (e *QuorumError) Is(target error) bool {
 	switch target {
 	case ErrHeld:
-		return e.held()
+		return e.isHeld()
 	case ErrNoQuorum:
-		return !e.held()
+		return !e.isHeld()
 	}
 	return false
 }
@@ -158,13 +158,13 @@ var (
 // late says why a round that was won gave none. o.mu must be held.
 func (o *owner) roundError(late error) error {
 	s := &o.state
-	switch misfit := o.l.nodes.Deployment.SealMismatch(); {
+	switch sealErr := o.l.nodes.Deployment.SealMismatch(); {
 	case s.Round.Verdict == vote.Undecided:
 		return nil
-	case misfit != nil && (late != nil || s.Round.Verdict == vote.BadConfig || s.Round.Verdict == vote.NoQuorum):
+	case sealErr != nil && (late != nil || s.Round.Verdict == vote.BadConfig || s.Round.Verdict == vote.NoQuorum):
 		// While the other nodes do not vote, a round ends before the node with the foreign seal has
 		// answered. Without this the caller would wait for ever.
-		return misfit
+		return sealErr
 	case s.Round.Verdict == vote.BadConfig:
 		return &diag.ConfigOfNodes{
 			Conf:  diag.Wrong("nodes", fmt.Sprintf("%d of %d", s.Round.Misconfigured, len(s.Nodes)), "are misconfigured, so no quorum can vote"),

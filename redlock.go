@@ -122,7 +122,7 @@ type Locker struct {
 // New returns a Locker over the given nodes. A lock needs a quorum (a majority) of them. One node is enough;
 // three survive the failure of one, and five the failure of two. New does no I/O. All bad arguments are reported
 // together, each as a *[ConfigError].
-func New(which []Node, opts ...Option) (*Locker, error) {
+func New(nodes []Node, opts ...Option) (*Locker, error) {
 	set := defaults()
 	for _, o := range opts {
 		if o == nil {
@@ -130,22 +130,22 @@ func New(which []Node, opts ...Option) (*Locker, error) {
 		}
 		o.applyLocker(&set)
 	}
-	if err := errors.Join(checkNodes(which), set.complete()); err != nil {
+	if err := errors.Join(checkNodes(nodes), set.complete()); err != nil {
 		return nil, err
 	}
 	l := &Locker{settings: set, rules: rules{set.drift}, token: token.Dated(set.clock), stopping: make(chan struct{})}
 	l.sched = schedule.New[*owner](set.clock)
 	l.log = events.NewLog(set.logger, set.clock)
 	l.events = events.NewDispatcher(l.log)
-	l.nodes = nodeset.New(sites(which), set.ofNodes(len(which), l.sched.HasLeases), l.noted)
+	l.nodes = nodeset.New(sites(nodes), set.nodeSettings(len(nodes), l.sched.HasLeases), l.handleNodeEvent)
 	l.subscriptions = waiters.NewSubscriptions(l.nodes)
 	l.lines = waiters.NewLines[*owner, *lockSettings](l.subscriptions, set.queueCapacity)
-	l.lists = nodeset.Lists{Set: l.nodes, Warn: l.log.Warn, OnMismatch: l.tellOtherServers}
+	l.lists = nodeset.Lists{Set: l.nodes, Warn: l.log.Warn, OnMismatch: l.notifyOtherServers}
 	return l, nil
 }
 
-// ofNodes are the settings that concern the nodes.
-func (s *settings) ofNodes(n int, holds func() bool) nodeset.Settings {
+// nodeSettings are the settings that concern the nodes.
+func (s *settings) nodeSettings(n int, holds func() bool) nodeset.Settings {
 	need, mode := rules{}.Majority(n), seal.Strict
 	switch {
 	case s.testMode:
@@ -179,14 +179,14 @@ func (l *Locker) checkName(name string) error {
 	case len(name) > maxName:
 		return &ConfigError{"name", fmt.Sprintf("%.32q… (%d bytes)", name, len(name)),
 			fmt.Sprintf("must be at most %d bytes; shorten it, or lock a digest of it", maxName)}
-	case !printable(name):
+	case !isPrintable(name):
 		return &ConfigError{"name", fmt.Sprintf("%q", name), "must be valid UTF-8 without control characters"}
 	}
 	return nil
 }
 
-// printable says whether s is valid UTF-8 without control characters.
-func printable(s string) bool {
+// isPrintable says whether s is valid UTF-8 without control characters.
+func isPrintable(s string) bool {
 	if !utf8.ValidString(s) {
 		return false
 	}

@@ -162,12 +162,12 @@ func TestHandOverEndsTheOldContextFirst(t *testing.T) {
 		b.mu.Unlock()
 		require.Same(t, second, heir)
 		var wg sync.WaitGroup
-		wg.Go(func() { b.handed(heir) })
+		wg.Go(func() { b.wakeNextWaiter(heir) })
 		got := l.lines.NextMove(second).HandedLease
 		wg.Wait()
 		require.Same(t, b, got.Lease)
 		require.Nil(t, l.lines.Exit(second, true))
-		l.decline(b)
+		l.declineHandOver(b)
 	}
 }
 
@@ -178,7 +178,7 @@ func TestLeasesEndBeforeAnyIsFreed(t *testing.T) {
 	l := overMem(t, memNodes(3), WithClock(c), WithLogger(slog.New(slog.DiscardHandler)))
 	require.NoError(t, l.Init(t.Context()))
 	var held []*Lease
-	for i := range 2 * schedule.LooksAtOnce {
+	for i := range 2 * schedule.TicksAtOnce {
 		lease, err := l.Acquire(t.Context(), fmt.Sprint("x", i))
 		require.NoError(t, err)
 		lease.Context()

@@ -15,26 +15,26 @@ import (
 
 // releasePlan is what a Release has to do, as it was found under the mutex.
 type releasePlan struct {
-	step    releaseStep
-	err     error         // the result
-	tells   bool          // the hooks are told of err
-	effects               // of a lease whose time was up
-	freed   chan struct{} // closed when another Release is over
-	heir    *waiter       // who has the lease now
-	seq     uint32        // the number of the deletes
-	unknown bool          // the hooks do not know the lease
-	held    time.Duration // how long somebody had it…
-	left    time.Duration // …and its validity then
+	step            releaseStep
+	err             error         // the result
+	notify          bool          // the hooks are told of err
+	effects                       // of a lease whose time was up
+	otherDone       chan struct{} // closed when another Release is over
+	nextWaiter      *waiter       // who has the lease now
+	seq             uint32        // the number of the deletes
+	hiddenFromHooks bool          // the hooks do not know the lease
+	held            time.Duration // how long somebody had it…
+	left            time.Duration // …and its validity then
 }
 
 type releaseStep uint8
 
 const (
-	stepNone   releaseStep = iota // nothing is left to do
-	stepAgain                     // it had ended by itself, which is known only now
-	stepWait                      // another Release is at work
-	stepHanded                    // somebody in this process has the lease now
-	stepDelete                    // the deletes are to be sent
+	stepNone    releaseStep = iota // nothing is left to do
+	stepExpired                    // it had ended by itself, which is known only now
+	stepWait                       // another Release is at work
+	stepHanded                     // somebody in this process has the lease now
+	stepDelete                     // the deletes are to be sent
 )
 
 // release is Lease.Release: its error says whether work may have overlapped (promise P7).
@@ -42,40 +42,40 @@ func (o *owner) release(ctx context.Context, le *Lease) error {
 	for {
 		now := clock.Read(o.l.settings.clock)
 		o.mu.Lock()
-		unknown := o.unannounced
+		hiddenFromHooks := o.hiddenFromHooks
 		p := o.beginRelease(le, now)
-		p.unknown = unknown
+		p.hiddenFromHooks = hiddenFromHooks
 		o.mu.Unlock()
 		switch p.step {
-		case stepAgain:
+		case stepExpired:
 			o.apply(&p.effects)
 		case stepWait:
-			<-p.freed // bounded by the node timeout of whoever works
+			<-p.otherDone // bounded by the node timeout of whoever works
 		case stepHanded:
-			o.handed(p.heir)
-			o.tellReleased(ctx, &p, nil)
+			o.wakeNextWaiter(p.nextWaiter)
+			o.reportRelease(ctx, &p, nil)
 			return nil
 		case stepDelete:
-			return o.free(ctx, &p, now)
+			return o.deleteKeys(ctx, &p, now)
 		case stepNone:
-			if p.tells {
-				o.tellReleased(ctx, &p, p.err)
+			if p.notify {
+				o.reportRelease(ctx, &p, p.err)
 			}
 			return p.err
 		}
 	}
 }
 
-// tellReleased tells the hooks of a Release, if they know its lease.
-func (o *owner) tellReleased(ctx context.Context, p *releasePlan, err error) {
-	if !p.unknown && o.l.settings.hooks != nil {
-		o.l.tellReleased(ctx, ReleaseEvent{Names: o.state.Names(), Held: p.held, Left: p.left, Err: err})
+// reportRelease tells the hooks of a Release, if they know its lease.
+func (o *owner) reportRelease(ctx context.Context, p *releasePlan, err error) {
+	if !p.hiddenFromHooks && o.l.settings.hooks != nil {
+		o.l.notifyReleased(ctx, ReleaseEvent{Names: o.state.Names(), Held: p.held, Left: p.left, Err: err})
 	}
 }
 
-// giveBack releases a lease that no caller was given. So its name is kept for nobody's min
+// releaseUnused releases a lease that no caller was given. So its name is kept for nobody's min
 // hold.
-func (le *Lease) giveBack(ctx context.Context) {
+func (le *Lease) releaseUnused(ctx context.Context) {
 	le.owner.mu.Lock()
 	if le.gen == le.owner.state.Generation {
 		le.owner.state.MinHold = 0
@@ -88,44 +88,44 @@ func (le *Lease) giveBack(ctx context.Context) {
 // which is held.
 func (o *owner) beginRelease(le *Lease, now clock.Moment) (p releasePlan) {
 	s := &o.state
-	if le.gen != s.Generation || le.gone() {
+	if le.gen != s.Generation || le.isHandleClosedLocked() {
 		return releasePlan{err: ErrReleased} // another has what it held, or another handle
 	}
 	p.held, p.left = now.Mono-s.HeldSince.Mono, s.Validity.Left(now.Instant)
 	switch {
 	case s.Phase == protocol.Held && p.left <= 0:
-		return releasePlan{step: stepAgain, effects: o.end(o.expiry())} // whatever its timer says
+		return releasePlan{step: stepExpired, effects: o.end(o.expiryReason())} // whatever its timer says
 	case s.Phase == protocol.Lost:
 		p.err = o.lost
-		p.tells, o.told = !o.told, true // the first is told to the hooks: it is how a holder that overran is noticed
+		p.notify, o.releaseReported = !o.releaseReported, true // the first is told to the hooks: it is how a holder that overran is noticed
 		return p
 	case s.Phase == protocol.Released:
 		return releasePlan{err: ErrReleased}
 	case s.Phase == protocol.Releasing:
-		if o.freed == nil {
-			o.freed = make(chan struct{})
+		if o.releaseDone == nil {
+			o.releaseDone = make(chan struct{})
 		}
-		return releasePlan{step: stepWait, freed: o.freed}
-	case s.Phase != protocol.ReleaseOwed && o.letGo(le):
+		return releasePlan{step: stepWait, otherDone: o.releaseDone}
+	case s.Phase != protocol.ReleaseOwed && o.closeHandle(le):
 		return p
 	}
 	if s.Phase == protocol.Held {
-		if p.heir = o.handOver(now); p.heir != nil {
+		if p.nextWaiter = o.handOver(now); p.nextWaiter != nil {
 			le.end = s.Validity.Until()
 			p.step = stepHanded
 			return p
 		}
 	}
-	o.beginFree(&p)
+	o.beginDelete(&p)
 	return p
 }
 
-// beginFree ends the lease for its holder. The mutex is held.
-func (o *owner) beginFree(p *releasePlan) {
+// beginDelete ends the lease for its holder. The mutex is held.
+func (o *owner) beginDelete(p *releasePlan) {
 	s := &o.state
 	if s.Phase != protocol.ReleaseOwed {
 		o.left = p.left
-		o.endInOrder()
+		o.clearMarkerOnRelease()
 		if s.MinHold > 0 {
 			s.KeepUntil = s.HeldSince.Mono + s.MinHold
 		}
@@ -134,7 +134,7 @@ func (o *owner) beginFree(p *releasePlan) {
 		}
 	}
 	p.step, p.left = stepDelete, o.left
-	o.told = true
+	o.releaseReported = true
 	p.seq = s.BeginRelease()
 	o.result = protocol.ReleaseOpen
 	o.decided = o.l.newSignal()
@@ -144,15 +144,15 @@ func (o *owner) beginFree(p *releasePlan) {
 	o.l.sched.Drop(&o.due)
 }
 
-// free sends the deletes and waits for the verdict.
-func (o *owner) free(ctx context.Context, p *releasePlan, now clock.Moment) error {
+// deleteKeys sends the deletes and waits for the verdict.
+func (o *owner) deleteKeys(ctx context.Context, p *releasePlan, now clock.Moment) error {
 	defer o.l.releases.leave() // after the hooks, since the process may exit once Shutdown returns
 	o.sendDeletes(p.seq, now, len(o.l.nodes.Voters) == 1)
 	_ = o.await(context.Background()) // it ignores the cancellation of ctx: hazard H32
 	o.l.lines.AfterReleaseReplies(&o.inLine, o.opts.bucket)
-	err := o.freedResult(p.left)
+	err := o.finishRelease(p.left)
 	o.l.lines.RemoveHolder(&o.inLine)
-	o.tellReleased(ctx, p, err)
+	o.reportRelease(ctx, p, err)
 	return err
 }
 
@@ -170,8 +170,8 @@ func (o *owner) sendDeletes(seq uint32, now clock.Moment, inline bool) {
 	o.l.lines.AfterRelease(&o.inLine, o.opts.bucket)
 }
 
-// freedResult settles a Release and wakes the others who wait for it.
-func (o *owner) freedResult(left time.Duration) error {
+// finishRelease settles a Release and wakes the others who wait for it.
+func (o *owner) finishRelease(left time.Duration) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	s := &o.state
@@ -180,10 +180,10 @@ func (o *owner) freedResult(left time.Duration) error {
 			o.result = protocol.ReleaseNoQuorum
 		}
 	}
-	o.dropSignal()
-	if o.freed != nil {
-		close(o.freed)
-		o.freed = nil
+	o.recycleSignal()
+	if o.releaseDone != nil {
+		close(o.releaseDone)
+		o.releaseDone = nil
 	}
 	switch {
 	case o.lost != nil && o.lost.Reason == LostClosed:
@@ -225,7 +225,7 @@ func (o *owner) handOver(now clock.Moment) *waiter {
 		return nil
 	}
 	o.cancelAll(ErrReleased) // before the next one has it
-	o.cancel, o.handles, o.unannounced = nil, handles{}, false
+	o.cancel, o.handles, o.hiddenFromHooks = nil, handles{}, false
 	o.state.HandOver(now, t.Data.Options.minHold)
 	o.wanted = nil // who listens now has another channel
 	o.maxHold = t.Data.Options.maxHold
@@ -234,14 +234,14 @@ func (o *owner) handOver(now clock.Moment) *waiter {
 	return t
 }
 
-// handed wakes the one whose lease it is now. The mutex is not held.
-func (o *owner) handed(w *waiter) {
+// wakeNextWaiter wakes the one whose lease it is now. The mutex is not held.
+func (o *owner) wakeNextWaiter(w *waiter) {
 	o.l.lines.WakeCaller(w)
 }
 
-// take makes a Lease of what was handed to this call. Nil: it no longer stands, or
+// acceptHandOver makes a Lease of what was handed to this call. Nil: it no longer stands, or
 // too little was left of it and could not be had; the wait goes on.
-func (r *request) take(ctx context.Context, o *owner) *Lease {
+func (r *request) acceptHandOver(ctx context.Context, o *owner) *Lease {
 	l := r.l
 	now := clock.Read(l.settings.clock)
 	o.mu.Lock()
@@ -253,21 +253,21 @@ func (r *request) take(ctx context.Context, o *owner) *Lease {
 		return nil // lost meanwhile, which was seen to
 	}
 	if short && alive && ctx.Err() == nil {
-		until, cancel := r.bound(ctx)
+		until, cancel := r.withWaitDeadline(ctx)
 		alive = o.extend(until, o.state.TTL, gen) == nil
 		cancel()
 	}
 	if !alive || ctx.Err() != nil || o.check(gen) != nil {
-		l.decline(o)
+		l.declineHandOver(o)
 		return nil
 	}
 	r.attempts++
 	return newLease(ctx, o)
 }
 
-// decline is for a lease that was handed to a call which cannot use it: the next
+// declineHandOver is for a lease that was handed to a call which cannot use it: the next
 // in line gets it, or it is released. It does not wait for the nodes.
-func (l *Locker) decline(o *owner) {
+func (l *Locker) declineHandOver(o *owner) {
 	now := clock.Read(l.settings.clock)
 	o.mu.Lock()
 	s := &o.state
@@ -275,21 +275,21 @@ func (l *Locker) decline(o *owner) {
 		o.mu.Unlock()
 		return
 	}
-	var heir *waiter
+	var nextWaiter *waiter
 	if s.MinHold = 0; s.Validity.Left(now.Instant) > 0 { // nobody had it, so it is kept for nobody
-		heir = o.handOver(now)
+		nextWaiter = o.handOver(now)
 	}
 	var seq uint32
-	if heir == nil {
-		o.endInOrder()
+	if nextWaiter == nil {
+		o.clearMarkerOnRelease()
 		seq = s.BeginRelease()
 		s.Phase = protocol.Released
 		o.wakeExtenders()
 		l.sched.Drop(&o.due)
 	}
 	o.mu.Unlock()
-	if heir != nil {
-		o.handed(heir)
+	if nextWaiter != nil {
+		o.wakeNextWaiter(nextWaiter)
 		return
 	}
 	o.sendDeletes(seq, now, false)

@@ -32,7 +32,7 @@ func (o *owner) endAt() time.Duration {
 func (o *owner) dueAt() time.Duration {
 	switch {
 	case o.state.InFlight:
-		return o.state.RoundStart.Mono + o.patience()
+		return o.state.RoundStart.Mono + o.extendTimeout()
 	case o.renew:
 		return o.renewAt()
 	}
@@ -49,8 +49,8 @@ func (o *owner) renewAt() time.Duration {
 	return s.RenewAt()
 }
 
-// renewFailed makes every lease due whose last renewal has failed. It is called when a node has come back.
-func (l *Locker) renewFailed() {
+// retryFailedRenewals makes every lease due whose last renewal has failed. It is called when a node has come back.
+func (l *Locker) retryFailedRenewals() {
 	l.nodeBackAt.Store(int64(clock.Quick(l.settings.clock).Mono))
 	if !l.renewalFailed.Swap(false) {
 		return
@@ -65,29 +65,29 @@ func (l *Locker) renewFailed() {
 // schedule tells the scheduler when the lease is due. The mutex is held, so that whoever
 // changed the lease last has the last word.
 func (o *owner) schedule() {
-	if o.watched && o.state.Phase == protocol.Held {
+	if o.scheduled && o.state.Phase == protocol.Held {
 		o.l.sched.Set(&o.due, o.dueAt(), o.endAt())
 	}
 }
 
-// patience is how long a renewal may be out. For a node that hangs its pipeline answers,
+// extendTimeout is how long a renewal may be out. For a node that hangs its pipeline answers,
 // a node timeout after the batch went out. What takes longer stands in line behind the
 // renewals of many others, and to send it again would lengthen the line: ten thousand
 // leases that were due together were all lost that way on a busy machine.
-func (o *owner) patience() time.Duration { return max(o.l.settings.nodeTimeout, o.state.TTL/6) }
+func (o *owner) extendTimeout() time.Duration { return max(o.l.settings.nodeTimeout, o.state.TTL/6) }
 
 // Tick is the scheduler's look at a lease that does not end now: it is renewed, or what
 // it left is freed.
 func (o *owner) Tick(now clock.Moment) {
-	var n effects
+	var fx effects
 	var round uint32
 	var redial bool
 	o.mu.Lock()
 	switch s := &o.state; {
 	case s.Phase != protocol.Held:
-		n.free = o.takeExpiredKeys(now)
-	case s.InFlight && now.Mono-s.RoundStart.Mono >= o.patience():
-		n = o.extendDecided(s.ExpireExtend())
+		fx.free = o.takeExpiredKeys(now)
+	case s.InFlight && now.Mono-s.RoundStart.Mono >= o.extendTimeout():
+		fx = o.handleExtendOutcome(s.ExpireExtend())
 	case !s.InFlight && o.renew && now.Mono >= o.renewAt():
 		round, redial = s.BeginExtend(s.TTL, now), s.FailedExtends == 0 && s.IsLastChance(now.Instant)
 	}
@@ -96,7 +96,7 @@ func (o *owner) Tick(now clock.Moment) {
 	if round > 0 {
 		o.sendExtends(round, o.state.TTL, now, redial)
 	}
-	o.apply(&n)
+	o.apply(&fx)
 }
 
 // sendExtends sends an extend round that has begun. With redial, nodes that are down are dialled at once, and not
@@ -116,11 +116,11 @@ func (o *owner) sendExtends(round uint32, ttl time.Duration, now clock.Moment, r
 }
 
 // extendDecided deals with an extend round that may be decided. The mutex is held.
-func (o *owner) extendDecided(outcome protocol.ExtendOutcome) (n effects) {
+func (o *owner) handleExtendOutcome(outcome protocol.ExtendOutcome) (fx effects) {
 	s := &o.state
 	switch outcome {
 	case protocol.ExtendOpen:
-		return n
+		return fx
 	case protocol.ExtendLost:
 		if s.HasSeenBreak() {
 			return o.end(LostBroken)
@@ -139,13 +139,13 @@ func (o *owner) extendDecided(outcome protocol.ExtendOutcome) (n effects) {
 	s.ExtendErr = err
 	o.wakeExtenders()
 	o.schedule()
-	if o.l.hearsRenewed() {
-		n.renewed = &RenewEvent{
+	if o.l.hasRenewedHook() {
+		fx.renewed = &RenewEvent{
 			Names: s.Names(), Until: s.Validity.Until(), Err: err,
 			Took: clock.Quick(o.l.settings.clock).Mono - s.RoundStart.Mono,
 		}
 	}
-	return n
+	return fx
 }
 
 // Why a node did not keep a lease alive, if it has reported no error.
@@ -176,9 +176,9 @@ func (o *owner) whyUnrenewed() (all *multierror.Error) {
 
 // wakeExtenders wakes everybody who waits for an extend round.
 func (o *owner) wakeExtenders() {
-	if o.ended != nil {
-		close(o.ended)
-		o.ended = nil
+	if o.extendDone != nil {
+		close(o.extendDone)
+		o.extendDone = nil
 	}
 }
 
@@ -188,11 +188,11 @@ func (o *owner) extend(ctx context.Context, ttl time.Duration, gen uint32) error
 		if err := o.check(gen); err != nil {
 			return err
 		}
-		mine, ended := o.beginExtend(ttl, gen)
-		if err := o.awaitExtend(ctx, ended); err != nil {
+		sent, done := o.beginExtend(ttl, gen)
+		if err := o.awaitExtend(ctx, done); err != nil {
 			return err
 		}
-		if mine {
+		if sent {
 			if err := o.check(gen); err != nil {
 				return err
 			}
@@ -204,36 +204,36 @@ func (o *owner) extend(ctx context.Context, ttl time.Duration, gen uint32) error
 }
 
 // beginExtend sends a round, unless one is out. ended is closed when that is decided.
-func (o *owner) beginExtend(ttl time.Duration, gen uint32) (mine bool, ended <-chan struct{}) {
+func (o *owner) beginExtend(ttl time.Duration, gen uint32) (sent bool, done <-chan struct{}) {
 	now := clock.Read(o.l.settings.clock)
 	var round uint32
 	o.mu.Lock()
-	if o.ended == nil {
-		o.ended = make(chan struct{})
+	if o.extendDone == nil {
+		o.extendDone = make(chan struct{})
 	}
-	ended = o.ended
-	if mine = !o.state.InFlight && o.state.Phase == protocol.Held && o.state.Generation == gen; mine {
+	done = o.extendDone
+	if sent = !o.state.InFlight && o.state.Phase == protocol.Held && o.state.Generation == gen; sent {
 		round = o.state.BeginExtend(ttl, now)
 		o.schedule()
 	}
 	o.mu.Unlock()
-	if mine {
+	if sent {
 		o.sendExtends(round, ttl, now, false)
 	}
-	return mine, ended
+	return sent, done
 }
 
 // awaitExtend waits for an extend round to be decided, and fails it when the nodes have had their time.
-func (o *owner) awaitExtend(ctx context.Context, ended <-chan struct{}) error {
-	decided, err := o.awaitNodes(ctx, ended)
+func (o *owner) awaitExtend(ctx context.Context, done <-chan struct{}) error {
+	decided, err := o.awaitNodes(ctx, done)
 	if err != nil {
 		return &diag.Ended{Ctx: err, Cause: context.Cause(ctx)}
 	}
 	if !decided {
 		o.mu.Lock()
-		n := o.extendDecided(o.state.ExpireExtend())
+		fx := o.handleExtendOutcome(o.state.ExpireExtend())
 		o.mu.Unlock()
-		o.apply(&n)
+		o.apply(&fx)
 	}
 	return nil
 }

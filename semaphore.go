@@ -89,7 +89,7 @@ func (s *Semaphore) acquire(ctx context.Context, opts []LockOption, noWait bool)
 	for _, name := range s.permits {
 		if outer := s.l.leaseIn(ctx, name); outer != nil {
 			if carried++; r.opts.reentry {
-				return (&request{l: s.l, name: name, opts: r.opts, outer: outer}).acquire(ctx)
+				return (&request{l: s.l, name: name, opts: r.opts, outer: outer}).dispatch(ctx)
 			}
 		}
 	}
@@ -100,14 +100,14 @@ func (s *Semaphore) acquire(ctx context.Context, opts []LockOption, noWait bool)
 				"allow it (WithReentry), raise n, or use a context without them",
 		}
 	}
-	return r.acquire(ctx)
+	return r.dispatch(ctx)
 }
 
 // tryPermit acquires one permit, as TryAcquire does a lock. Its error is about the semaphore.
 func (r *request) tryPermit(ctx context.Context, i int, turn *node.Turn) (*Lease, error) {
 	one := &request{l: r.l, name: r.names[i], opts: r.opts, turn: turn, settleBy: r.settleBy, verdict: r.latestVerdict()}
 	one.opts.wait = 0
-	lease, err := one.loop(ctx)
+	lease, err := one.acquireAndAdmit(ctx)
 	r.attempts++
 	if q, ok := err.(*QuorumError); ok { //nolint:errorlint // one that is wrapped belongs to an error that ends the call
 		q.Name, q.Holder = r.name, ""

@@ -105,11 +105,11 @@ func (s *Sharded) Group(name string) (*Locker, error) {
 	if s.err != nil {
 		return nil, s.err
 	}
-	return s.groups[s.home(name)], nil
+	return s.groups[s.groupIndex(name)], nil
 }
 
-// home is the number of a name's group.
-func (s *Sharded) home(name string) (best int) {
+// groupIndex is the number of a name's group.
+func (s *Sharded) groupIndex(name string) (best int) {
 	for i := range s.groups {
 		if shardWeight(s.seeds[i], name) > shardWeight(s.seeds[best], name) {
 			best = i
@@ -161,9 +161,9 @@ func (s *Sharded) groupOf(names []string) (*Locker, error) {
 	if s.err != nil || len(names) == 0 {
 		return s.Group("")
 	}
-	home := s.home(names[0])
+	home := s.groupIndex(names[0])
 	for _, name := range names[1:] {
-		if other := s.home(name); other != home {
+		if other := s.groupIndex(name); other != home {
 			return nil, &ConfigError{"names", fmt.Sprintf("%q in group %d and %q in group %d", names[0], home, name, other),
 				"are in different groups, and a lease cannot span groups; lock them one by one, or always through the same group (Sharded.Group)"}
 		}
@@ -280,7 +280,7 @@ func (s *Sharded) initAll(ctx context.Context, seal func(*Locker, context.Contex
 			return
 		}
 		const warning = "redlock: locks move to a new group, and leave their records behind"
-		switch left, err := carry.Count(ctx, l.nodes, func(name string) bool { return added[s.home(name)] }); {
+		switch left, err := carry.Count(ctx, l.nodes, func(name string) bool { return added[s.groupIndex(name)] }); {
 		case err != nil:
 			l.log.Warn(warning, warning, "from_group", i, "error", err)
 		case left != carry.Counts{}:
@@ -305,7 +305,7 @@ func (s *Sharded) all(f func(i int, l *Locker) error) error {
 		return s.err
 	}
 	errs := make([]error, len(s.groups))
-	s.each(func(i int, l *Locker) { errs[i] = s.inGroup(i, f(i, l)) })
+	s.each(func(i int, l *Locker) { errs[i] = s.wrapGroupError(i, f(i, l)) })
 	return errors.Join(errs...)
 }
 
@@ -318,8 +318,8 @@ func (s *Sharded) each(f func(i int, l *Locker)) {
 	wg.Wait()
 }
 
-// inGroup adds to an error of group i which group that is. It returns nil for nil.
-func (s *Sharded) inGroup(i int, err error) error {
+// wrapGroupError adds to an error of group i which group that is. It returns nil for nil.
+func (s *Sharded) wrapGroupError(i int, err error) error {
 	switch name := s.groups[i].settings.group; {
 	case err == nil:
 		return nil
@@ -335,13 +335,13 @@ func (s *Sharded) inGroup(i int, err error) error {
 // that cannot. For the group of one lock, ask its Locker ([Sharded.Group]).
 func (s *Sharded) Health(ctx context.Context) Health {
 	if s.err != nil {
-		return Health{misfit: s.err}
+		return Health{configErr: s.err}
 	}
 	each := make([]Health, len(s.groups))
 	s.each(func(i int, l *Locker) { each[i] = l.Health(ctx) })
 	var all Health
 	for i, h := range each {
-		all.Nodes, all.groups = append(all.Nodes, h.Nodes...), append(all.groups, s.inGroup(i, h.Err()))
+		all.Nodes, all.groups = append(all.Nodes, h.Nodes...), append(all.groups, s.wrapGroupError(i, h.Err()))
 		all.Leases, all.Waiting = all.Leases+h.Leases, all.Waiting+h.Waiting
 	}
 	return all
@@ -396,7 +396,7 @@ func (s *Sharded) Check(ctx context.Context) []NodeReport {
 
 // checkLeftBehind reports what stands in group i for locks whose names belong to another group.
 func (s *Sharded) checkLeftBehind(ctx context.Context, i int, r *NodeReport) {
-	switch left, err := carry.Count(ctx, s.groups[i].nodes, func(name string) bool { return s.home(name) != i }); {
+	switch left, err := carry.Count(ctx, s.groups[i].nodes, func(name string) bool { return s.groupIndex(name) != i }); {
 	case err != nil:
 		r.add(Warning, "the records that moved locks have left in its group could not be counted: "+err.Error(), "check again when all nodes of the group answer")
 	case left != carry.Counts{}:
@@ -458,7 +458,7 @@ func (s *Sharded) Redeem(ctx context.Context, ticket string, opts ...LockOption)
 // groupsOf returns the groups that may have given a ticket, that of its name first. If none can, it returns that one,
 // whose Redeem says why.
 func (s *Sharded) groupsOf(t *token.Ticket) []*Locker {
-	home := s.home(t.Name)
+	home := s.groupIndex(t.Name)
 	all := slices.Concat(s.groups[home:], s.groups[:home])
 	for _, mayHaveGiven := range []func(*Locker) bool{
 		func(l *Locker) bool { return l.groupDigest() == t.Group },

@@ -78,11 +78,11 @@ func (l *Locker) Close() error {
 		for _, e := range l.sched.Close() {
 			o := e.Lease
 			o.mu.Lock()
-			n := o.end(LostClosed)
+			fx := o.end(LostClosed)
 			o.mu.Unlock()
-			o.apply(&n)
-			if n.lost != nil {
-				l.unreleased = append(l.unreleased, n.lost.Names...)
+			o.apply(&fx)
+			if fx.lost != nil {
+				l.unreleased = append(l.unreleased, fx.lost.Names...)
 			}
 		}
 		l.lines.Close()

@@ -84,28 +84,28 @@ const longestTicket = 24 * time.Hour
 //   - the error of [Lease.Err] if the lease is already over;
 //   - a *[ConfigError] for a multi-lock, a read lock, a lease with nested leases, and a lease with [WithRerun],
 //     whose run ends in this process.
-func (le *Lease) Ticket(ctx context.Context, stands time.Duration) (string, error) {
-	if stands <= 0 || stands > longestTicket {
-		return "", &ConfigError{"ticket", stands.String(), "must be valid for more than 0 and at most " + longestTicket.String()}
+func (le *Lease) Ticket(ctx context.Context, validFor time.Duration) (string, error) {
+	if validFor <= 0 || validFor > longestTicket {
+		return "", &ConfigError{"ticket", validFor.String(), "must be valid for more than 0 and at most " + longestTicket.String()}
 	}
-	done, err := le.beginGiving(ctx)
+	done, err := le.takeTicketSlot(ctx)
 	if err != nil {
 		return "", err
 	}
 	defer done()
-	if err := le.givable(func() {}); err != nil {
+	if err := le.ifTransferable(func() {}); err != nil {
 		return "", err
 	}
 	o := le.owner
 	o.l.releases.enter()
 	defer o.l.releases.leave()
-	t, event, err := le.giveAway(ctx, max(clock.CeilMillis(stands), o.state.TTL))
+	t, event, err := le.giveAway(ctx, max(clock.CeilMillis(validFor), o.state.TTL))
 	if err != nil {
 		return "", err
 	}
 	le.cleanup.Stop()
 	o.l.lines.RemoveHolder(&o.inLine)
-	o.l.tellReleased(ctx, event)
+	o.l.notifyReleased(ctx, event)
 	return t.Text(), nil
 }
 
@@ -119,18 +119,18 @@ func (le *Lease) handOnRun(ctx context.Context, t *token.Ticket) {
 	}
 }
 
-// beginGiving lets one Ticket call of a lease go on at a time: the undoing of one would hit the offer of another.
-func (le *Lease) beginGiving(ctx context.Context) (done func(), err error) {
+// takeTicketSlot lets one Ticket call of a lease go on at a time: the undoing of one would hit the offer of another.
+func (le *Lease) takeTicketSlot(ctx context.Context) (done func(), err error) {
 	le.mu.Lock()
-	if le.giving == nil {
-		le.giving = make(chan struct{}, 1)
+	if le.ticketSlot == nil {
+		le.ticketSlot = make(chan struct{}, 1)
 	}
-	giving := le.giving
+	slot := le.ticketSlot
 	le.mu.Unlock()
 	if ctx.Err() == nil {
 		select {
-		case giving <- struct{}{}:
-			return func() { <-giving }, nil
+		case slot <- struct{}{}:
+			return func() { <-slot }, nil
 		case <-ctx.Done():
 		}
 	}
@@ -139,16 +139,16 @@ func (le *Lease) beginGiving(ctx context.Context) (done func(), err error) {
 
 // giveAway offers the ticket to the nodes, and ends the lease if a quorum has it. Close waits for it, so that the offer
 // is confirmed or revoked.
-func (le *Lease) giveAway(ctx context.Context, stands time.Duration) (t token.Ticket, event ReleaseEvent, err error) {
+func (le *Lease) giveAway(ctx context.Context, validFor time.Duration) (t token.Ticket, event ReleaseEvent, err error) {
 	o := le.owner
 	o.l.admissions.enter()
 	defer o.l.admissions.leave()
 	record, offer := marker.NewTicket(o.l.nodes, o.state.Name, o.state.RoutingKey, o.state.ID), o.l.token()
 	record.LeaseTTL = o.state.TTL
 	began := clock.Read(o.l.settings.clock)
-	lacking, err := record.Offer(ctx, &o.state.Token, offer, stands)
+	lacking, err := record.Offer(ctx, &o.state.Token, offer, validFor)
 	if lacking && o.extend(ctx, o.state.TTL, le.gen) == nil { // which sets the key where it is missing
-		_, err = record.Offer(ctx, &o.state.Token, offer, stands)
+		_, err = record.Offer(ctx, &o.state.Token, offer, validFor)
 	}
 	if err == nil {
 		t, event, err = le.endForTicket()
@@ -178,7 +178,7 @@ func (o *owner) cutToMaxTTL(offered clock.Moment) {
 // endForTicket ends the lease, if it still stands, and returns its ticket.
 func (le *Lease) endForTicket() (t token.Ticket, event ReleaseEvent, err error) {
 	o := le.owner
-	err = le.givable(func() {
+	err = le.ifTransferable(func() {
 		s, now := &o.state, clock.Read(o.l.settings.clock)
 		event = ReleaseEvent{Names: s.Names(), Held: now.Mono - s.HeldSince.Mono, Left: s.Validity.Left(now.Instant)}
 		t = token.Ticket{Name: s.Name, Token: s.ID, Namespace: o.l.namespace(), Group: o.l.groupDigest(), Bucket: o.opts.bucket, Recorded: true}
@@ -188,11 +188,11 @@ func (le *Lease) endForTicket() (t token.Ticket, event ReleaseEvent, err error) 
 		}
 		if s.Redeems != nil {
 			t.CrashMarker = s.Redeems.CrashMarker
-		} else if o.marked {
+		} else if o.hasCrashMarker {
 			t.CrashMarker = s.ID
 		}
 		le.end = s.Validity.Until()
-		le.given.Store(true)
+		le.givenAway.Store(true)
 		o.cancelAll(ErrGivenAway)
 		s.GiveAway()
 		o.l.sched.Drop(&o.due)
@@ -202,16 +202,16 @@ func (le *Lease) endForTicket() (t token.Ticket, event ReleaseEvent, err error) 
 	return t, event, err
 }
 
-// givable runs do under the mutex if the lease can be given away, or says why not.
-func (le *Lease) givable(do func()) error {
+// ifTransferable runs do under the mutex if the lease can be given away, or says why not.
+func (le *Lease) ifTransferable(do func()) error {
 	o := le.owner
 	o.mu.Lock()
-	n, err := o.checked(le.gen)
+	fx, err := o.checkLocked(le.gen)
 	switch {
 	case err != nil:
-	case le.gone():
+	case le.isHandleClosedLocked():
 		err = ErrReleased
-	case o.state.Several != nil || o.state.Shared || o.handles.open() > 1:
+	case o.state.Several != nil || o.state.Shared || o.handles.openCount() > 1:
 		err = &ConfigError{"ticket", "", "needs a single exclusive lock without nested leases; release nested leases first, or let the other process acquire the locks itself"}
 	case le.job != nil && le.rerun:
 		err = &ConfigError{"ticket", "", "would end the run, and another host would repeat it; leave WithRerun out"}
@@ -219,13 +219,13 @@ func (le *Lease) givable(do func()) error {
 		do()
 	}
 	o.mu.Unlock()
-	o.apply(&n)
-	return le.ending(err)
+	o.apply(&fx)
+	return le.explainReleased(err)
 }
 
-// ending is an error of a lease that is over, which its ticket may have ended.
-func (le *Lease) ending(err error) error {
-	if err == ErrReleased && le.given.Load() { //nolint:errorlint // it is never wrapped here
+// explainReleased is an error of a lease that is over, which its ticket may have ended.
+func (le *Lease) explainReleased(err error) error {
+	if err == ErrReleased && le.givenAway.Load() { //nolint:errorlint // it is never wrapped here
 		return ErrGivenAway
 	}
 	return err
@@ -269,7 +269,7 @@ func (l *Locker) Redeem(ctx context.Context, ticket string, opts ...LockOption) 
 	r.outer, r.opts.jobOptions = nil, jobOptions{}
 	r.opts.fencing = r.opts.fencing || t.Fence > 0
 	r.opts.minHold = max(r.opts.minHold, time.Duration(t.MinHold)*time.Millisecond)
-	return r.acquire(ctx)
+	return r.dispatch(ctx)
 }
 
 // redeemTries is how often a Redeem tries that meets another one. Each try takes its own round trips.
@@ -293,13 +293,13 @@ func (r *request) redeem(ctx context.Context) (*Lease, error) {
 			return nil, &TicketError{Name: t.Name, Used: state.Used}
 		}
 		q, refused := asQuorum(err)
-		if refused = refused && q.held(); refused {
-			q.late, q.Nodes = true, appendNode(q.Nodes, "all nodes", "redeem", errFewHaveIt)
+		if refused = refused && q.isHeld(); refused {
+			q.late, q.Nodes = true, appendNode(q.Nodes, "all nodes", "redeem", errTicketOnTooFew)
 		}
 		if !state.Redeemable && slices.ContainsFunc(state.Unanswered, func(i int) bool { return l.nodes.Voters[i].WasSent(&r.last.state.Token) }) {
 			return nil, fmt.Errorf("%w; %w", err, ErrRedeemUnknown)
 		}
-		if metAnother := refused && (state.Redeemable || state.BeingRedeemed); !metAnother || final(err) || tries == redeemTries {
+		if metAnother := refused && (state.Redeemable || state.BeingRedeemed); !metAnother || isFinal(err) || tries == redeemTries {
 			return nil, err
 		}
 		if err := l.nodes.Sleep(ctx, max(r.opts.backoff(tries), time.Millisecond), err); err != nil {
@@ -308,7 +308,7 @@ func (r *request) redeem(ctx context.Context) (*Lease, error) {
 	}
 }
 
-var errFewHaveIt = errors.New("too few of the nodes that answered have the ticket: other nodes are unreachable, or another caller is redeeming it; try again")
+var errTicketOnTooFew = errors.New("too few of the nodes that answered have the ticket: other nodes are unreachable, or another caller is redeeming it; try again")
 
 // takeTicket is one attempt of a Redeem. Close waits for it, so that the ticket is spent or put back.
 func (r *request) takeTicket(ctx context.Context, record *marker.Ticket) (*Lease, error) {
@@ -380,18 +380,18 @@ func (r *request) adopt(ctx context.Context) (*Lease, error) {
 	if err := l.nodes.Deployment.ForeignError(); err != nil { // nodes may go on renewing then, but give no new lease
 		return nil, err
 	}
-	o.watch()
-	o.spread(ctx)
+	o.startScheduling()
+	o.extendToAllNodes(ctx)
 	return newLease(ctx, o), nil
 }
 
 // isLong reports whether the token's keys outlast a quarantine, as only those of package redsync can.
 func (o *owner) isLong() bool { return o.state.TTL > o.l.settings.maxTTL }
 
-// spread writes a long lease that was just won to the nodes beyond its quorum, by a round of extends. Only their keys let
+// extendToAllNodes writes a long lease that was just won to the nodes beyond its quorum, by a round of extends. Only their keys let
 // it outlast the restart of a node. A node in quarantine got no acquire, and a slow one gets none if the program exits. So
 // spread waits for all, for at most a twentieth of the TTL, as redsync does. No caller has the lease yet.
-func (o *owner) spread(ctx context.Context) {
+func (o *owner) extendToAllNodes(ctx context.Context) {
 	if !o.isLong() || len(o.state.Nodes) == 1 {
 		return
 	}
@@ -405,7 +405,7 @@ func (o *owner) spread(ctx context.Context) {
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.dropSignal()
+	o.recycleSignal()
 }
 
 // awaitUndo waits until the nodes that had set the long key of a failed attempt have run its undoing: a program may exit at the error.

@@ -29,42 +29,42 @@ func (r *request) want() waiters.Want {
 	return w
 }
 
-// inLine does what the line wants of the call, until it has a lease or the wait is over.
-func (r *request) inLine(ctx context.Context) (lease *Lease, err error) {
+// waitInLine does what the line wants of the call, until it has a lease or the wait is over.
+func (r *request) waitInLine(ctx context.Context) (lease *Lease, err error) {
 	lines := r.l.lines
 	r.waiter = lines.Enter(r.name, r.names, r.want(), waiters.CallerData[*owner, *lockSettings]{
 		Options: &r.opts, Label: r.opts.label, Joined: r.joined, ExpiresEarly: !r.opts.renew && r.opts.ttl < waiters.PollEvery,
 	})
 	defer func() { // also when the caller's Backoff panics
-		if heir := lines.Exit(r.waiter, lease != nil); heir != nil {
-			r.l.decline(heir.Lease)
+		if handed := lines.Exit(r.waiter, lease != nil); handed != nil {
+			r.l.declineHandOver(handed.Lease)
 		}
 		r.waiter = nil
 	}()
 	for {
 		switch m := lines.NextMove(r.waiter); {
 		case m.HandedLease != nil:
-			if lease := r.take(ctx, m.HandedLease.Lease); lease != nil {
+			if lease := r.acceptHandOver(ctx, m.HandedLease.Lease); lease != nil {
 				return lease, nil
 			}
 		case m.Try:
-			if lease, err = r.tryInLine(ctx, m); err == nil || final(err) || r.isLastTry(err) {
+			if lease, err = r.tryInLine(ctx, m); err == nil || isFinal(err) || r.isLastTry(err) {
 				return lease, err
 			}
 			lines.HandleLoss(r.waiter, err, r.lossOf(err))
 		case m.Full > 0:
-			return nil, &QueueFullError{Name: r.name, Places: lines.Capacity, N: len(r.l.nodes.Voters), Full: m.Full, verdict: r.l.taken(r.name, 0)}
+			return nil, &QueueFullError{Name: r.name, Places: lines.Capacity, N: len(r.l.nodes.Voters), Full: m.Full, verdict: r.l.heldError(r.name, 0)}
 		case m.Report != nil:
 			if err := r.readReport(ctx, m.Report); err != nil {
 				return nil, err
 			}
 		default:
-			if err := r.rest(ctx); err != nil {
+			if err := r.awaitWakeUp(ctx); err != nil {
 				return nil, err
 			}
 			continue
 		}
-		if err := r.ended(ctx); err != nil {
+		if err := r.checkWaitOver(ctx); err != nil {
 			return nil, err
 		}
 	}
@@ -82,7 +82,7 @@ func (r *request) tryInLine(ctx context.Context, m waiters.Move[*owner]) (*Lease
 func (r *request) lossOf(err error) waiters.Loss {
 	loss := waiters.Loss{RetryAfter: retryAfter(err), Backoff: r.backoff()}
 	if q, ok := asQuorum(err); ok {
-		loss.Refused, loss.Paused, loss.Late = q.held(), q.paused, q.late
+		loss.Refused, loss.Paused, loss.Late = q.isHeld(), q.paused, q.late
 	}
 	return loss
 }
@@ -94,7 +94,7 @@ func (r *request) isLastTry(err error) bool {
 
 // readReport tells the line what a poll has found in the way. It returns that to a call that does not wait.
 func (r *request) readReport(ctx context.Context, report *waiters.Report) error {
-	bounded, cancel := r.bound(ctx)
+	bounded, cancel := r.withWaitDeadline(ctx)
 	defer cancel()
 	verdict, cleared := r.explainPoll(bounded, report)
 	if r.verdict = verdict; r.opts.wait == 0 && (!cleared || r.cleared) {
@@ -116,8 +116,8 @@ func (r *request) backoff() time.Duration {
 	return r.opts.backoff(r.pauses)
 }
 
-// rest waits until the line has something for the call. The error says why the wait is over instead.
-func (r *request) rest(ctx context.Context) error {
+// awaitWakeUp waits until the line has something for the call. The error says why the wait is over instead.
+func (r *request) awaitWakeUp(ctx context.Context) error {
 	var limit <-chan time.Time
 	if !r.until.IsZero() {
 		t := r.l.getTimer(time.Until(r.until))
@@ -128,48 +128,48 @@ func (r *request) rest(ctx context.Context) error {
 	case <-r.waiter.Data.Signal:
 		return nil
 	case <-ctx.Done():
-		return r.gaveUp(ctx)
+		return r.contextError(ctx)
 	case <-r.l.stopping:
 		return ErrClosed
 	case <-limit:
-		return r.timedOut()
+		return r.timeoutError()
 	}
 }
 
-// bound is ctx with the end of WithWait.
-func (r *request) bound(ctx context.Context) (context.Context, context.CancelFunc) {
+// withWaitDeadline is ctx with the end of WithWait.
+func (r *request) withWaitDeadline(ctx context.Context) (context.Context, context.CancelFunc) {
 	if r.until.IsZero() {
 		return context.WithCancel(ctx)
 	}
 	return context.WithDeadline(ctx, r.until)
 }
 
-// ended returns why the wait is over, and nil if it is not.
-func (r *request) ended(ctx context.Context) error {
+// checkWaitOver returns why the wait is over, and nil if it is not.
+func (r *request) checkWaitOver(ctx context.Context) error {
 	switch {
 	case ctx.Err() != nil:
-		return r.gaveUp(ctx)
+		return r.contextError(ctx)
 	case r.l.isStopping():
 		return ErrClosed
 	case !r.until.IsZero() && !time.Now().Before(r.until):
-		return r.timedOut()
+		return r.timeoutError()
 	}
 	return nil
 }
 
-// timedOut returns the error at the end of WithWait.
-func (r *request) timedOut() error {
+// timeoutError returns the error at the end of WithWait.
+func (r *request) timeoutError() error {
 	if verdict := r.latestVerdict(); verdict != nil {
 		return verdict
 	}
-	return errUnheard
+	return errNoVerdict
 }
 
-// errUnheard is the end of a wait in which no node has answered the line yet. No caller sees it.
-var errUnheard = errors.New("redlock: no verdict yet")
+// errNoVerdict is the end of a wait in which no node has answered the line yet. No caller sees it.
+var errNoVerdict = errors.New("redlock: no verdict yet")
 
-// gaveUp returns the error of a wait that ctx has ended.
-func (r *request) gaveUp(ctx context.Context) error {
+// contextError returns the error of a wait that ctx has ended.
+func (r *request) contextError(ctx context.Context) error {
 	return &diag.Ended{Ctx: ctx.Err(), Cause: context.Cause(ctx), Verdict: r.latestVerdict()}
 }
 
@@ -180,7 +180,7 @@ func (r *request) latestVerdict() error {
 	}
 	switch own, verdict := r.l.lines.Verdict(r.waiter); {
 	case own != nil:
-		taken := r.l.taken(r.name, 0)
+		taken := r.l.heldError(r.name, 0)
 		taken.Holder = own.Label
 		return taken
 	case verdict != nil:

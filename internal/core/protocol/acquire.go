@@ -61,8 +61,8 @@ func (s *State) IsBeaten() bool {
 
 // IsShutOut reports whether a read shows that the vote was not split: somebody holds the lock, or reservations leave no
 // quorum to an attempt that cannot take them.
-func (s *State) IsShutOut(scene *inspect.Snapshot) bool {
-	return scene.Held(s.Round.Need) > 0 || s.Turn == nil && s.lacksQuorumWithout(scene.Reserved())
+func (s *State) IsShutOut(snapshot *inspect.Snapshot) bool {
+	return snapshot.Held(s.Round.Need) > 0 || s.Turn == nil && s.lacksQuorumWithout(snapshot.Reserved())
 }
 
 // lacksQuorumWithout reports whether the nodes that answer make no quorum because some of them are kept for waiters.
@@ -133,8 +133,8 @@ func (s *State) SplitVote(noWait bool) (refused []int) {
 
 // ShouldGoOn reports whether this attempt is the one that goes on after a split vote: it has a vote, it is not
 // shut out, and no rival has a smaller token. dead are tokens whose owners are known not to go on.
-func (s *State) ShouldGoOn(scene *inspect.Snapshot, dead []string) bool {
-	return s.Round.Granted > 0 && !s.IsShutOut(scene) && len(scene.Rivals(s.ID, dead)) == 0
+func (s *State) ShouldGoOn(snapshot *inspect.Snapshot, dead []string) bool {
+	return s.Round.Granted > 0 && !s.IsShutOut(snapshot) && len(snapshot.Rivals(s.ID, dead)) == 0
 }
 
 // Reopen lets a refused round go on, and returns the nodes to ask again.

@@ -44,10 +44,10 @@ type Scheduler[L Lease] struct {
 	empty  chan struct{} // closed once no lease is left; nil while nobody waits for that
 }
 
-// glance is how often the clocks are compared while a lease stands: a machine
+// clockCheckEvery is how often the clocks are compared while a lease stands: a machine
 // that was suspended finds its leases ended at most this long after it resumed,
 // although its timers stood still (hazard H23). No node is asked for that.
-const glance = 500 * time.Millisecond
+const clockCheckEvery = 500 * time.Millisecond
 
 // slack is how far the clocks may part between two firings of a machine that did not sleep. The clocks
 // are all local.
@@ -141,7 +141,7 @@ func (s *Scheduler[L]) arm() {
 		return
 	}
 	now := clock.Quick(s.clock).Mono
-	at := min(s.queue[0].due, now+glance)
+	at := min(s.queue[0].due, now+clockCheckEvery)
 	if s.armed <= at {
 		return
 	}
@@ -152,9 +152,9 @@ func (s *Scheduler[L]) arm() {
 	s.stop = s.clock.AfterFunc(max(at-now, 0), s.Fire)
 }
 
-// LooksAtOnce is how many leases are renewed or freed before the scheduler looks again
+// TicksAtOnce is how many leases are renewed or freed before the scheduler looks again
 // whether others end meanwhile.
-const LooksAtOnce = 32
+const TicksAtOnce = 32
 
 // Fire deals with everything that is due. Leases whose time is up end first: somebody
 // relies on that, whereas renewals have time, and what is over may be freed at any time.
@@ -173,7 +173,7 @@ func (s *Scheduler[L]) Fire() {
 		if all = false; len(rest) == 0 {
 			break
 		}
-		now := rest[:min(len(rest), LooksAtOnce)]
+		now := rest[:min(len(rest), TicksAtOnce)]
 		for _, e := range now {
 			e.Lease.Tick(clock.Read(s.clock))
 		}
