@@ -10,32 +10,32 @@ import (
 	"github.com/redlock-go/redlock/internal/core/vote"
 )
 
-// This file is how a pipeline builds a batch; replies.go reads what comes back.
+// This file builds a pipeline's batches. replies.go processes their replies.
 
-// NearLink is the round trip up to which one batch is in flight at a time. A write and a closing check cost a fair
-// share of so short a trip, so calls that wait for the next batch and share them are served sooner. On a longer link
-// a call is sent at once.
+// NearLink is the round-trip time up to which only one batch is in flight at a time. On so fast a link, the write and
+// the closing check are a large part of the cost, so calls finish sooner if they wait and share the next batch. On a
+// slower link each call is sent immediately.
 const NearLink = 300 * time.Microsecond
 
-// spareBatches is how many batches a pipeline keeps for later ones.
+// spareBatches is how many batches a pipeline keeps for reuse.
 const spareBatches = 8
 
-// Batch is calls that go out in one write, and the replies to them. In this order it has a connection check, kills,
-// owed deletes, the callers' calls, a seal and the closing check, each where it is needed.
+// Batch is a group of calls that are sent in one write, and their replies. It contains, in this order and each only if
+// needed: a connection check, kills, owed deletes, the callers' calls, a seal, and the closing check.
 type Batch struct {
 	Calls   []backend.Call
-	Replies []backend.Reply // for the shell to fill
-	Out     []*Call         // the callers' calls, one for each of Calls from outAt on
+	Replies []backend.Reply // filled in by the driver
+	Out     []*Call         // the callers' calls; Out[i] corresponds to Calls[outAt+i]
 
 	sentAt     clock.Instant
-	isGreeting bool          // it is the connection check of a new connection, and nothing else
+	isGreeting bool          // the batch is only the connection check of a new connection
 	hello      bool          // Calls[0] is a connection check
-	cleansUp   bool          // it has the pipeline's kills and owed deletes
-	owed       []*owedDelete // those deletes, from debtsAt on
+	cleansUp   bool          // the batch has kills or owed deletes
+	owed       []*owedDelete // the owed deletes, whose calls start at owedAt
 	results    []Result
 
 	owedAt, outAt   int
-	sealAt, checkAt int // -1 without
+	sealAt, checkAt int // indexes in Calls; -1 if absent
 }
 
 // newBatch returns an empty batch.
@@ -48,12 +48,12 @@ func (p *Pipeline) newBatch() *Batch {
 	return b
 }
 
-// recycle takes a batch back whose results are delivered.
+// recycle keeps a batch for reuse, after its results have been delivered.
 func (p *Pipeline) recycle(b *Batch) {
 	if len(p.spare) == spareBatches {
 		return
 	}
-	clear(b.Calls) // keep no strings of old batches alive
+	clear(b.Calls) // do not keep the strings of old batches alive
 	clear(b.Replies)
 	clear(b.Out)
 	clear(b.owed)
@@ -62,7 +62,7 @@ func (p *Pipeline) recycle(b *Batch) {
 	p.spare = append(p.spare, b)
 }
 
-// send puts a batch in flight.
+// send marks a batch as in flight, and returns the step that sends it.
 func (p *Pipeline) send(b *Batch, now clock.Moment) Step {
 	b.Replies = slices.Grow(b.Replies, len(b.Calls))[:len(b.Calls)]
 	b.sentAt = now.Instant
@@ -71,7 +71,7 @@ func (p *Pipeline) send(b *Batch, now clock.Moment) Step {
 	return Step{Want: WantSend, Batch: b}
 }
 
-// isNear reports whether the link is so short that one batch is in flight at a time.
+// isNear reports whether the link is so fast that only one batch is in flight at a time (see NearLink).
 func (p *Pipeline) isNear() bool { return p.n.rtt.least() <= NearLink }
 
 // hasRoom reports whether another batch may be sent now.
@@ -97,7 +97,7 @@ func (p *Pipeline) nextBatch(now clock.Moment) Step {
 	case p.isConfirmDue(now):
 		p.confirming, p.confirmAt = true, now.Mono+n.confirmEvery()
 		return Step{Want: WantConfirm}
-	case n.mustAwaitConfirmation(now) && !p.closing: // at Close a release goes out anyway, and no vote counts
+	case n.mustAwaitConfirmation(now) && !p.closing: // during Close, releases are sent anyway, and no vote counts
 		return Step{}
 	}
 	b := p.newBatch()
@@ -124,10 +124,10 @@ func (p *Pipeline) nextBatch(now clock.Moment) Step {
 	return step
 }
 
-// addWaiting moves calls from the queue into a batch. It returns whether one of them needs the closing check, and
-// the answers to those that need no sending any more.
+// addWaiting moves calls from the queue into b. It returns whether any of them needs the closing check, and the answers
+// to those that no longer need to be sent.
 func (p *Pipeline) addWaiting(b *Batch, now clock.Moment) (check bool, cancelled []Result) {
-	quarantined := p.n.QuarantineAnswer(now) // known only since the calls were queued
+	quarantined := p.n.QuarantineAnswer(now) // the quarantine may have been detected after the calls were queued
 	taken := 0
 	b.outAt = len(b.Calls)
 	for _, c := range p.queue {
@@ -150,10 +150,10 @@ func (p *Pipeline) addWaiting(b *Batch, now clock.Moment) (check bool, cancelled
 	return check, cancelled
 }
 
-// ErrCancelled is a call that was not sent because its attempt or lease was over by then.
+// ErrCancelled is the error of a call that was not sent because its attempt or lease had ended.
 var ErrCancelled = errors.New("not sent: the attempt had already ended")
 
-// isNeedless says that a call must not, or need not, go out any more.
+// isNeedless reports whether a call must not, or need not, be sent any more.
 func (p *Pipeline) isNeedless(c *Call) bool {
 	switch {
 	case c.Token == nil:
@@ -161,14 +161,14 @@ func (p *Pipeline) isNeedless(c *Call) bool {
 	case c.Op == backend.Extend && c.Seq < c.Token.Newest.Load():
 		return true
 	case c.Op == backend.Acquire || c.Op == backend.Extend || c.Op == backend.Raise || c.Op == backend.Ticket:
-		return c.Token.Ended.Load() // promise P8, at the last moment before the bytes go out
+		return c.Token.Ended.Load() // promise P8, checked just before the bytes are written
 	case c.Op == backend.Release && c.Undo:
 		return !c.Token.Sent[p.n.Index]
 	}
 	return false
 }
 
-// add puts a call into the batch and says whether it wants the closing check.
+// add appends c to the batch, and reports whether c needs the closing check.
 func (p *Pipeline) add(b *Batch, c *Call, now clock.Moment) (check bool) {
 	b.Out = append(b.Out, c)
 	if c.Own != nil {
@@ -212,15 +212,14 @@ func (p *Pipeline) add(b *Batch, c *Call, now clock.Moment) (check bool) {
 	case backend.Release:
 		k.KeepFor = t.keepFor(now.Mono)
 		if !c.Undo {
-			k.WakeKey = t.WakeKey // the undoing of a failed attempt wakes nobody, and heeds no queue
+			k.WakeKey = t.WakeKey // undoing a failed attempt wakes no waiter and ignores the queue
 			k.QueueKey, k.EndsKey, k.MarkerKey = t.QueueKey, t.EndsKey, t.CrashKey
 		}
 		if restore := p.n.Deployment.restoreCall(t); restore != nil {
 			k = *restore
 		}
 	case OpRecheck:
-		// Rides on the check and needs no call of its own; a Probe keeps the
-		// replies in step with the calls.
+		// Only the closing check is needed. The Probe is a placeholder that keeps the replies aligned with the calls.
 		k = backend.Call{Op: backend.Probe, Key: t.Key}
 		check = true
 	}

@@ -10,22 +10,22 @@ import (
 	"github.com/redlock-go/redlock/internal/core/seal"
 )
 
-// buckets is one vote that consists of several voters, as that of a Cluster does: each has a part of
-// the names, a bucket. What bears a name goes to the bucket of that name; what does not, to all.
+// buckets is a vote on a Cluster. It consists of several voters, each responsible for one bucket of the lock names. A
+// call for a lock goes to that lock's bucket, and any other call goes to all buckets.
 type buckets struct {
 	parts    []*Voter
-	bucketOf func(key string) int // which of them a key stands with
+	bucketOf func(key string) int // returns the index in parts for a key
 }
 
-// NewBuckets returns a vote that consists of parts. at says which of them a key stands with. The vote itself never
-// dials d, which is for subscriptions.
+// NewBuckets returns a vote that consists of parts. bucketOf maps a key to an index in parts. The vote itself never
+// dials d, which is used only for subscriptions.
 func NewBuckets(c Config, d backend.Dialer, source clock.Source, parts []*Voter, bucketOf func(key string) int) *Voter {
 	v := NewVoter(c, d, source, Watcher{})
 	v.buckets = &buckets{parts, bucketOf}
 	return v
 }
 
-// bucket is the voter that a key stands with.
+// bucket returns the voter that is responsible for key.
 func (f *buckets) bucket(key string) *Voter {
 	return f.parts[f.bucketOf(key)]
 }
@@ -41,7 +41,7 @@ func (f *buckets) submit(c *Call, now clock.Moment, inline bool) {
 	}
 }
 
-// all asks every bucket, and answers as the worst of them.
+// all sends c to every bucket, and delivers the worst of their answers.
 func (f *buckets) all(c *Call, now clock.Moment) {
 	w := &worst{c: c, buckets: f, open: len(f.parts), rank: -1}
 	for i, v := range f.parts {
@@ -50,7 +50,7 @@ func (f *buckets) all(c *Call, now clock.Moment) {
 	}
 }
 
-// worst is the sink of a question to all buckets.
+// worst is the Sink that collects the answers of all buckets, and keeps the worst.
 type worst struct {
 	mu      sync.Mutex
 	c       *Call
@@ -81,7 +81,7 @@ func (w *worst) Answered(c *Call, a *Answer) {
 	}
 }
 
-// judge ranks a bucket's answer by how bad it is.
+// judge ranks the answer of bucket i. A higher rank is worse.
 func (f *buckets) judge(i int, a *Answer) (rank int, b Answer) {
 	v, b := f.parts[i], *a
 	if b.Err == nil && b.Reply != nil && b.Reply.Code == backend.OK && b.Reply.Facts != nil {

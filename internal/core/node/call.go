@@ -9,54 +9,51 @@ import (
 	"github.com/redlock-go/redlock/internal/core/vote"
 )
 
-// This file is a call on its way to a node, and its answer.
+// This file defines the calls that are submitted to a node, and their answers.
 
-// OpRecheck is a release that was answered Gone and waits for a closing check,
-// to tell a node that forgot from one that gave the lock to somebody else. It
-// exists only inside a pipeline.
+// OpRecheck is the state of a release that was answered Gone and now waits for a closing check. The check tells a node
+// that lost its data from one that granted the lock to another client. OpRecheck exists only inside a pipeline.
 const OpRecheck backend.Op = 255
 
-// Call is one request on its way through a pipeline. One with a Token says what to do
-// with it, and the pipeline fills in the keys when it builds the batch; any other one
-// brings what is to be sent in Own.
+// Call is one request in a pipeline. If it has a Token, the pipeline builds the backend call from Op and the token's
+// keys. Otherwise Own holds the backend call.
 type Call struct {
 	Op    backend.Op
 	Node  int32
-	Seq   uint32 // the caller's round, handed back with the answer
+	Seq   uint32 // the caller's round number, returned with the answer
 	Token *Token
-	TTL   time.Duration // Acquire and Extend with a Token
-	Own   *backend.Call // what is sent as it is; with a Token, only while that is not over
-	Sink  Sink          // nil: nobody wants the answer
-	set   *CallSet      // whose it is; nil for a call by itself
+	TTL   time.Duration // for an Acquire or Extend with a Token
+	Own   *backend.Call // sent as it is; with a Token, only until the token has ended
+	Sink  Sink          // receives the answer; may be nil
+	set   *CallSet      // the set that the call belongs to; nil for a single call
 
-	resumes backend.Unfinished // why its earlier runs were unfinished
-	deleted bool               // one of them has deleted the lock
-	retried bool               // it had its second chance: a connection that broke, an extend that was Stale
-	Patient bool               // the caller has nothing better to ask: wait for a probe instead of failing fast
-	Owed    bool               // Own is sent again, as an owed delete is, until the node has run it
-	Refills bool               // an Extend sets an absent key, although its Token is OnlyMine
-	Undo    bool               // a release of an attempt that failed: needed only where something was sent
+	resumes backend.Unfinished // why earlier runs of the call were unfinished
+	deleted bool               // an earlier run deleted the lock
+	retried bool               // the single retry is used up, by a broken connection or a Stale extend
+	Patient bool               // if the node is down, wait for the next dial instead of failing fast
+	Owed    bool               // resend Own, like an owed delete, until the node has run it
+	Refills bool               // this Extend may set an absent key even though Token.OnlyMine is set
+	Undo    bool               // this Release undoes a failed attempt, and is skipped if nothing was sent to the node
 }
 
-// Sink gets the answers to calls. It must not block. a and its reply are valid
-// during the call only.
+// Sink receives the answers to calls. Answered must not block, and must not retain a or a.Reply.
 type Sink interface {
 	Answered(c *Call, a *Answer)
 }
 
-// Answer is what became of a call.
+// Answer is the outcome of a call.
 type Answer struct {
-	Code        backend.Code   // None: unknown, or never sent
+	Code        backend.Code   // None if the outcome is unknown or the call was never sent
 	Vote        vote.Vote      // acquires only
-	Err         error          // why it failed, or why it does not count
-	Left        time.Duration  // how long the node is quarantined yet, or zero
+	Err         error          // why the call failed, or why it does not count
+	Left        time.Duration  // remaining quarantine of the node, or zero
 	Quarantined bool           // the node is in quarantine
-	foreign     bool           // the node has a foreign seal: nothing it says counts
-	Clock       int64          // its TIME − our monotonic clock, µs; of acquires with a fence
-	Reply       *backend.Reply // what the node said; nil when it said nothing
+	foreign     bool           // a foreign seal was seen, so the answer does not count
+	Clock       int64          // the node's TIME minus our monotonic clock in µs; set for acquires with fencing
+	Reply       *backend.Reply // the node's reply; nil if there was none
 }
 
-// deliver hands an answer to whoever wants it. The call is another's then.
+// deliver passes an answer to the call's sink. The call may be reused afterwards, and must not be accessed again.
 func deliver(c *Call, a *Answer) {
 	if c.Sink != nil {
 		c.Sink.Answered(c, a)
@@ -66,32 +63,31 @@ func deliver(c *Call, a *Answer) {
 	}
 }
 
-// deliverAll hands out results.
+// deliverAll delivers each of the results.
 func deliverAll(results []Result) {
 	for i := range results {
 		deliver(results[i].Call, &results[i].Answer)
 	}
 }
 
-// CallSet is the calls of one round of a token, one per node. When each of them has
-// been answered they serve another round, of whichever token: a lease that stands
-// carries none, and most rounds allocate none. So who has delivered a call's answer
-// must not look at the call again.
+// CallSet holds the calls of one round of a token, one per node. Once all are answered, the set returns to Home and is
+// reused for a round of any token, so that an idle lease holds no calls and most rounds allocate none. A call must
+// therefore not be accessed after its answer has been delivered.
 type CallSet struct {
 	Home *sync.Pool
-	Open atomic.Int32 // not answered yet
+	Open atomic.Int32 // number of calls not answered yet
 	Of   []Call
 }
 
-// Done takes k calls off: answered, or never submitted.
+// Done marks k calls as answered or never submitted, and recycles the set after the last one.
 func (s *CallSet) Done(k int) {
 	if s.Open.Add(int32(-k)) == 0 { // #nosec G115 -- a handful
-		clear(s.Of) // they lead to the holder
+		clear(s.Of) // drop the references to the holder
 		s.Home.Put(s)
 	}
 }
 
-// Put makes call i what c is.
+// Put stores c as the call for node i, and returns a pointer to it.
 func (s *CallSet) Put(i int, c Call) *Call {
 	c.Node, c.set = int32(i), s // #nosec G115 -- a handful
 	s.Of[i] = c

@@ -7,9 +7,9 @@ import (
 	"github.com/redlock-go/redlock/internal/core/clock"
 )
 
-// This file is how a node's clock stands to ours, and how far away the node is.
+// This file estimates a node's clock and round-trip time.
 
-// learnFacts takes the facts of a connection check, sent at the given moment.
+// learnFacts records the facts of a connection check that was sent at sent.
 func (n *State) learnFacts(f *backend.Facts, sent, now clock.Instant) {
 	n.facts, n.haveFacts = *f, true
 	n.correctTime(f.Time, sent, now)
@@ -20,9 +20,9 @@ func (n *State) learnFacts(f *backend.Facts, sent, now clock.Instant) {
 	n.learnReplicas(f)
 }
 
-// notAfter is the not-after of an extend that is sent now: what the node's TIME
-// will be when our patience ends. The estimate errs late by up to one round
-// trip, so a healthy node does not find it stale.
+// notAfter returns the deadline for an extend that is sent now: the node's TIME when the node timeout will have
+// elapsed, or 0 if its clock is unknown. The estimate is late by up to one round trip, so a healthy node does not
+// reject the extend as stale.
 func (n *State) notAfter(now clock.Instant) int64 {
 	if !n.haveFacts {
 		return 0
@@ -30,36 +30,36 @@ func (n *State) notAfter(now clock.Instant) int64 {
 	return n.timeAt(now) + n.Timeout.Microseconds()
 }
 
-// timeAt is what the node's TIME is at a moment, as far as its clock is known.
+// timeAt estimates the node's TIME at the given instant, in µs.
 func (n *State) timeAt(at clock.Instant) int64 {
 	return n.nodeTime + (at.Mono - n.factsAt.Mono).Microseconds()
 }
 
-// correctTime takes the node's TIME from the answer to something sent then. One that waited
-// for us, since this process stood still, may be of any moment since: it counts as one of
-// our patience ago at most. A stamp that is too early costs a round trip, one that is too
-// late lets a hung node bring a key back.
+// correctTime updates the estimate of the node's clock with the TIME in a reply to a request sent at sent. If this
+// process was paused, the TIME may be from any moment since then, so the request is taken to be at most one node
+// timeout old. That errs on the safe side: a deadline that is too early costs a round trip, but one that is too late
+// lets a hung node restore a key.
 func (n *State) correctTime(micros int64, sent, now clock.Instant) {
 	sent.Mono = max(sent.Mono, now.Mono-n.Timeout)
 	n.nodeTime, n.factsAt = micros, sent
 	n.ahead.Store(micros - sent.Mono.Microseconds())
 }
 
-// roundTrip is what the link takes, without what load adds to it: the least of the latest round trips. They are
-// counted in two windows, of which the older is forgotten when the newer is full, so it follows a link that changes.
+// roundTrip estimates the link's round-trip time without the delay that load adds, as the minimum of recent samples. It
+// keeps two windows of samples and drops the older when the newer is full, so it adapts when the link changes.
 type roundTrip struct {
-	current, last time.Duration // 0 = none yet
-	count         int           // of the round trips in current
-	since         time.Duration // monotonic; of current
+	current, last time.Duration // minimum of each window; 0 without samples
+	count         int           // number of samples in the current window
+	since         time.Duration // monotonic start of the current window
 }
 
-// A window is full after so many round trips, or so much time. Neither limits how long a round trip may be.
+// A window is full after windowTrips samples or after windowTime. Neither limits how long a round trip may take.
 const (
 	windowTrips = 8
 	windowTime  = 10 * time.Second
 )
 
-// measure takes one more round trip into account.
+// measure adds the sample d.
 func (r *roundTrip) measure(d, now time.Duration) {
 	if r.count == windowTrips || now-r.since > windowTime {
 		*r = roundTrip{last: r.current, since: now}
@@ -69,7 +69,7 @@ func (r *roundTrip) measure(d, now time.Duration) {
 	}
 }
 
-// least is 0 while nothing was measured.
+// least returns the smallest recent sample, or 0 if there is none.
 func (r *roundTrip) least() time.Duration {
 	if r.last != 0 && r.last < r.current {
 		return r.last

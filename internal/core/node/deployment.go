@@ -12,36 +12,36 @@ import (
 	"github.com/redlock-go/redlock/internal/core/seal"
 )
 
-// Deployment is what the nodes of one Locker have to agree on: one deployment, N
-// different servers, no foreign seal. It is shared by all pipelines.
+// Deployment holds the state that all pipelines of a Locker share. It checks that the nodes are N different servers,
+// and that none of them has a foreign seal.
 type Deployment struct {
 	Mode       string
 	N          int
-	List       int // the list's version
+	List       int // the version of the list of nodes
 	MaxTTL     time.Duration
-	Quarantine time.Duration // Q
-	// Where the seal and the quarantine stand on every node, and on some the term.
+	Quarantine time.Duration // seal.Quarantine(MaxTTL)
+	// The keys of the seal, the quarantine and the term. Only servers that can fail over have a term.
 	SealKey, QuarantineKey, termKey string
-	originKey                       string // "" with best effort, which has no quarantine; in test mode that of a seal's copy
-	TryKey                          string // where nothing does
-	ListsKey                        string // where clients say by which list they vote
+	originKey                       string // "" with best effort, which has no quarantine; in test mode, the key of the seal's copy
+	TryKey                          string // a key that never exists
+	ListsKey                        string // where clients record which list of nodes they use
 
 	mu            sync.Mutex
-	observations  []observation // what every node showed last
-	freshAfter    time.Duration // of our monotonic clock: who may be sealed is told by what was asked since
-	quarantineEnd time.Duration // …until when nodes abstain for leases that were longer than ours
-	runIDs        []string      // of the servers that are connected now
-	Groups        []int         // which places may be one server: the buckets of one Cluster; nil for none
+	observations  []observation // the last observation of each node
+	freshAfter    time.Duration // monotonic: observations from before this time do not count for sealing
+	quarantineEnd time.Duration // monotonic end of a quarantine for an earlier setting's longer leases
+	runIDs        []string      // of the servers that are currently connected
+	Groups        []int         // nodes with equal values may share a server, as the buckets of one Cluster do; may be nil
 	Names         []string
 	foreign       []foreignSeal
 
-	nForeign       atomic.Int32 // read without the lock on the hot path
-	needsAttention atomic.Bool  // a node wants a seal, or bears a foreign one
-	manualSeals    atomic.Int32 // an Init or Reseal is at work: the pipelines leave sealing to it
-	sealingEnabled atomic.Bool  // somebody asked for a lock: who only looks writes nothing
+	nForeign       atomic.Int32 // number of foreign seals that block all votes; read without mu on the hot path
+	needsAttention atomic.Bool  // a node needs a seal, or has a foreign one
+	manualSeals    atomic.Int32 // number of Init or Reseal calls in progress, during which pipelines write no seals
+	sealingEnabled atomic.Bool  // a lock has been requested; a client that only inspects writes nothing
 }
 
-// NewDeployment is one that has asked no node yet.
+// NewDeployment returns a Deployment whose nodes have not been checked yet.
 func NewDeployment(names []string, mode, prefix string, maxTTL time.Duration) *Deployment {
 	n := len(names)
 	d := &Deployment{
@@ -59,29 +59,29 @@ func NewDeployment(names []string, mode, prefix string, maxTTL time.Duration) *D
 	return d
 }
 
-// EnableSealing says that somebody wants to lock: nodes may be sealed now.
+// EnableSealing allows the pipelines to seal nodes. It is called when a lock is requested.
 func (d *Deployment) EnableSealing() {
 	if !d.sealingEnabled.Load() {
 		d.sealingEnabled.Store(true)
 	}
 }
 
-// IsSealingEnabled reports whether somebody has asked for a lock.
+// IsSealingEnabled reports whether EnableSealing has been called.
 func (d *Deployment) IsSealingEnabled() bool { return d.sealingEnabled.Load() }
 
-// BeginManualSeal keeps the pipelines from sealing nodes, until EndByHand.
+// BeginManualSeal stops the pipelines from sealing nodes until EndManualSeal is called.
 func (d *Deployment) BeginManualSeal() { d.manualSeals.Add(1) }
 
-// EndManualSeal ends a BeginByHand.
+// EndManualSeal undoes one call of BeginManualSeal.
 func (d *Deployment) EndManualSeal() { d.manualSeals.Add(-1) }
 
-// Spec is the seal that node i should bear.
+// Spec returns the settings that the seal of a node with database db should have.
 func (d *Deployment) Spec(db int) seal.Spec {
 	return seal.Spec{Mode: d.Mode, N: d.N, List: d.List, MaxTTL: d.MaxTTL.Truncate(time.Millisecond), DB: db}
 }
 
-// RecordRunID records that node i is the server RunID, and says which other node of
-// the list that server is already (hazard H17).
+// RecordRunID records the run_id of node i. It returns an error if another node of the list is the same server (hazard
+// H17).
 func (d *Deployment) RecordRunID(i int, runID string) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -94,15 +94,15 @@ func (d *Deployment) RecordRunID(i int, runID string) error {
 	return nil
 }
 
-// forgetRunID forgets the server behind node i, whose last connection is gone.
+// forgetRunID clears the run_id of node i, after its connection has closed.
 func (d *Deployment) forgetRunID(i int) {
 	d.mu.Lock()
 	d.runIDs[i] = ""
 	d.mu.Unlock()
 }
 
-// RecordForeign records the foreign seal on node i and returns the error it makes. One that
-// is left over (see seal.LeftOver) costs the node's own vote.
+// RecordForeign records a foreign seal on node i, and returns the error that describes it. A left-over seal (see
+// seal.Seal.IsLeftOver) invalidates only that node's vote.
 func (d *Deployment) RecordForeign(i int, spec seal.Spec, got seal.Seal, text string) error {
 	err := diag.Wrong("node "+d.Names[i], "", fmt.Sprintf("is sealed for another setting: it has %s, this client has %s; %s", got.Describe(text), spec, got.Advice(spec)))
 	d.setForeign(i, foreignSeal{err: err, blocksAll: !got.IsLeftOver(spec), retired: got.Mode == seal.Retired && got.List == spec.List})
@@ -120,23 +120,22 @@ func (d *Deployment) setForeign(i int, f foreignSeal) {
 	d.needsAttention.Store(true)
 }
 
-// foreignSeal is a seal of another setting.
+// foreignSeal describes a seal with other settings than this client's.
 type foreignSeal struct {
-	err       error // the ConfigError that it makes; nil for none
-	blocksAll bool  // no vote counts anywhere
-	retired   bool  // the node was taken out of this list, which goes on with another in its place
-	permanent bool  // it stands whatever the node shows later, and while the node is silent
+	err       error // the ConfigError to report; nil if the node has no foreign seal
+	blocksAll bool  // no vote counts on any node
+	retired   bool  // the node was retired from this list, and another node replaces it
+	permanent bool  // never cleared, whatever the node reports later and even if it is unreachable
 }
 
-// forgetForeign records that node i bears another seal now.
+// forgetForeign clears the foreign seal of node i, after its seal was overwritten.
 func (d *Deployment) forgetForeign(i int) {
 	d.mu.Lock()
 	d.clearForeign(i)
 	d.mu.Unlock()
 }
 
-// clearForeign records that node i bears no foreign seal (any more), or cannot be asked
-// for it. The mutex is held.
+// clearForeign clears the foreign seal of node i, because the node no longer has it or is unreachable. d.mu must be held.
 func (d *Deployment) clearForeign(i int) {
 	if d.foreign[i].permanent {
 		return
@@ -147,8 +146,7 @@ func (d *Deployment) clearForeign(i int) {
 	d.foreign[i] = foreignSeal{}
 }
 
-// ForeignError is the foreign seal that keeps every vote from counting, if
-// there is one.
+// ForeignError returns the error of a foreign seal that blocks all votes, or nil if there is none.
 func (d *Deployment) ForeignError() error {
 	if d.nForeign.Load() == 0 {
 		return nil
@@ -163,16 +161,16 @@ func (d *Deployment) ForeignError() error {
 	return nil
 }
 
-// allowsRenewals reports whether all foreign seals are of nodes that were retired from this list. A majority of the
-// other nodes is one of the next list too, so leases may go on there.
+// allowsRenewals reports whether every blocking foreign seal is on a node that was retired from this list. A quorum of
+// the other nodes is also a quorum of the next list, so leases can still be renewed on them.
 func (d *Deployment) allowsRenewals() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return !slices.ContainsFunc(d.foreign, func(f foreignSeal) bool { return f.blocksAll && !f.retired })
 }
 
-// ForeignNodes lists the nodes that bore such a seal when last asked, or one that would
-// be left over if this client's setting were in force, where most nodes do not say so.
+// ForeignNodes returns the nodes whose foreign seal blocks all votes. Unless most nodes have this client's settings, it
+// also includes the nodes with a left-over seal.
 func (d *Deployment) ForeignNodes() []int {
 	if !d.needsAttention.Load() {
 		return nil
@@ -189,7 +187,7 @@ func (d *Deployment) ForeignNodes() []int {
 	return nodes
 }
 
-// SealMismatch is the foreign seal that explains why a call failed, of those nodes.
+// SealMismatch returns the error of one of the ForeignNodes, to explain why a call failed, or nil if there is none.
 func (d *Deployment) SealMismatch() error {
 	if err := d.ForeignError(); err != nil || !d.needsAttention.Load() {
 		return err

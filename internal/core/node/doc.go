@@ -1,24 +1,48 @@
-// Package node is one vote: the way to one server, and whether its answers count.
+// Package node manages one voting node: the connection to its server, and the decision whether its answers count.
 //
-// A [Voter] is the shell, with a connection and goroutines, and all that the rest of the lock sees. What it does is
-// decided by state machines without either, which the simulator and the search drive as well: a [State] for what is
-// known of the server, and its [Pipeline], which says what it wants done next and is told what came of it.
+// The rest of the lock sees only a [Voter], which owns the connection and the goroutines. All decisions are made by two
+// state machines that do no I/O, so that the simulator and the exhaustive search can drive them too. [State] holds what
+// is known about the server. Its [Pipeline] queues calls, returns the next I/O step, and is told the result.
 //
-// Four things keep a vote right.
+// # What makes an answer a vote
 //
-//   - Order. All calls take one connection, on which several batches may be in flight, so a delete never overtakes
-//     the write that it undoes. A call that has to run again is not sent behind its undoing (replies.go). A
-//     connection that breaks may leave calls in the server's buffer: it is killed, and what it may have written is
-//     deleted, before the next connection serves anybody (owed.go). That only keeps the nodes clean. Exclusion needs
-//     no order, since no call shortens or deletes the key of a token that can still win.
-//   - The closing check. Behind each batch that may hold a vote the server says that it is a master and
-//     shows its seal (package seal). Without that answer the batch counts for nothing (eligible.go).
-//   - The confirmation. A master that may be replaced votes only while others name it (succession.go).
-//   - The quarantine. A server that forgot leases, or took the place of one that goes on granting,
-//     abstains until all of them have ended (sealing.go, witness.go, predecessor.go, term.go). It is left out or cut short only
-//     where the servers show that they have forgotten less (origin.go, inquiry.go).
+// Every batch that may contain a vote ends with a closing check, which reads the server's role, replication ID and seal
+// (see package seal). A successful SET is a vote only if that check shows that
 //
-// The unsafe test mode does without seal and quarantine, and refuses the servers of real deployments (testmode.go).
+//   - the server is a master, and was confirmed recently if it can be replaced by a failover;
+//   - its seal has this client's settings and the server's current replication ID;
+//   - it is not in quarantine; and
+//   - no node of the deployment has a foreign seal that blocks all votes.
 //
-// This package does not know how many votes make a majority, what a lease is, or who waits for one.
+// Start at judgeCheck in eligible.go. readAcquire in replies.go applies the result to the reply.
+//
+// # When a node restarts empty
+//
+// The server has lost its seal, so the next check finds none and the node stops voting (readSeal in eligible.go). The
+// client then checks on the other nodes that its list of nodes is still current (membership.go), and writes a new seal
+// together with a quarantine key (beginSeal in sealing.go). The node votes again when the quarantine has ended, by
+// which time every lease that it may have lost has expired. A restart from a snapshot, a promotion or an eviction
+// leaves a seal with an outdated replication ID, and has the same effect. The quarantine is skipped or shortened only
+// if the servers prove that less was lost (origin.go, inquiry.go).
+//
+// # How a failover is noticed
+//
+// While calls are being sent, the pipeline regularly asks the sentinels, the Cluster's masters or a new connection to
+// the endpoint which server is the master. It drops the connection if the master has changed, and counts no votes from
+// a master that has not been confirmed for [ConfirmationTTL] (failover.go). Independently, the closing check detects a
+// demoted master by its role, a promoted replica by its new replication ID, and a master that was replaced and has
+// returned by its outdated term (term.go). The new master is quarantined. Meanwhile renewals count on it only once the
+// old master is known to have stopped granting locks (predecessor.go).
+//
+// # Order of calls
+//
+// All calls use one connection, on which several batches may be in flight, so a delete never overtakes the write that
+// it undoes. A call that must run again is never sent after the call that undoes it (replies.go). A broken connection
+// may leave calls in the server's buffer, so the next connection first kills it and deletes the keys that it may have
+// written (owed.go). This only keeps the nodes clean. Mutual exclusion does not depend on the order, because no call
+// shortens or deletes the key of a token that can still win.
+//
+// The unsafe test mode uses neither seal nor quarantine, and refuses servers of real deployments (testmode.go).
+//
+// This package knows nothing of quorums, leases or waiters.
 package node

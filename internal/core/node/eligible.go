@@ -11,27 +11,27 @@ import (
 	"github.com/redlock-go/redlock/internal/core/vote"
 )
 
-// This file decides whether a node's answers count. A server that restarted empty shows no seal,
-// and has no vote from then on: readSeal finds that, witness.go says when the node may be
-// sealed anew, and sealing.go does it, with a quarantine.
+// This file decides whether a node's answers count as votes; see judgeCheck. A server that restarted empty has no seal
+// and stops voting: readSeal detects this, membership.go decides when the node may be sealed again, and sealing.go
+// writes the new seal and starts the quarantine.
 
-// eligibility is whether a node's answers count, as the closing check shows it.
+// eligibility is the verdict of a closing check on the answers in its batch.
 type eligibility struct {
-	ok               bool
-	vote             vote.Vote // when not ok
-	err              error
-	left             time.Duration
+	ok               bool          // the answers count
+	vote             vote.Vote     // the vote to report if !ok
+	err              error         // the reason if !ok
+	left             time.Duration // remaining quarantine
 	quarantined      bool
 	foreign          bool
-	renews           bool // an extend counts, though nothing else does
-	oldMasterStopped bool // in this quarantine no old master goes on granting
-	needsHello       bool // a connection check has to tell whether the server has lost anything
-	drop             bool // the connection leads to something that is no master
+	renews           bool // extends count although !ok
+	oldMasterStopped bool // no replaced master grants locks during this quarantine
+	needsHello       bool // a connection check is needed to tell whether the server has lost data
+	drop             bool // close the connection: it does not lead to the current master
 }
 
-// readClosingCheck reads a closing check. SET before check is sound without a script: a
-// flush, restart or change of role before the SET is seen here, and after the
-// check it costs only our own key.
+// readClosingCheck evaluates the closing check of a batch. A SET followed by the check is safe without a script: the
+// check detects any flush, restart or role change that preceded the SET, and one that follows the check loses only our
+// own key.
 func (n *State) readClosingCheck(r *backend.Reply, now clock.Moment) eligibility {
 	s, read := n.judgeCheck(r, now)
 	if !read && n.Deployment.needsAttention.Load() {
@@ -40,11 +40,13 @@ func (n *State) readClosingCheck(r *backend.Reply, now clock.Moment) eligibility
 	return s
 }
 
-// initAdvice is advice for a user who meets the quarantine of a new deployment. Once it has begun
-// nothing but time ends it.
+// initAdvice tells a user how to avoid the quarantine of a new deployment. A quarantine that has begun can only be
+// waited out.
 const initAdvice = " (to avoid this on new nodes, run redlock init before the first lock; in tests use " + diag.TestMode + ")"
 
-// judgeCheck is assess, and says whether there was a seal to read.
+// judgeCheck decides whether the answers that precede the closing check r count. The server must have replied, be a
+// recently confirmed master and have a valid seal without quarantine, and no node may have a foreign seal that blocks
+// all votes. read reports whether the check got as far as reading the seal.
 func (n *State) judgeCheck(r *backend.Reply, now clock.Moment) (s eligibility, read bool) {
 	switch {
 	case r.Code == backend.None:
@@ -61,7 +63,7 @@ func (n *State) judgeCheck(r *backend.Reply, now clock.Moment) (s eligibility, r
 	}
 	s = n.readSeal(r, now)
 	if err := n.Deployment.ForeignError(); err != nil {
-		// A foreign seal anywhere: no vote counts anywhere (promise P2).
+		// A foreign seal on any node invalidates the votes of all nodes (promise P2).
 		return eligibility{vote: vote.Foreign, err: err, foreign: true, renews: s.ok && n.Deployment.allowsRenewals()}, true
 	}
 	return s, true
@@ -72,7 +74,8 @@ var (
 	errNoReplid = errors.New("the check of its seal did not show whether the node kept its data; the next request checks again")
 )
 
-// readSeal judges the seal and the quarantine of a check.
+// readSeal evaluates the seal and the quarantine in the reply to a check. If the seal is missing, stale or of an
+// earlier term, it records that a new one is needed and reports the node as quarantined (except with best effort).
 func (n *State) readSeal(r *backend.Reply, now clock.Moment) eligibility {
 	if n.Deployment.Mode == seal.Test {
 		return n.readInTestMode(r, now)
@@ -90,7 +93,7 @@ func (n *State) readSeal(r *backend.Reply, now clock.Moment) eligibility {
 	shown := kind
 	n.learnEndpointTerm(r)
 	if kind == seal.Foreign && got.IsLeftOver(spec) && got.List < spec.List && n.Deployment.hasOwnSeal() {
-		kind, shown = seal.Stale, seal.Missing // it shows nothing of this list
+		kind, shown = seal.Stale, seal.Missing // an earlier list's seal is no evidence for this list
 	}
 	if kind == seal.Foreign {
 		return n.readForeignSeal(spec, got, r.Seal)
@@ -123,11 +126,11 @@ func (n *State) readSeal(r *backend.Reply, now clock.Moment) eligibility {
 	return n.readOwnSeal(got, r, before, now)
 }
 
-// readOwnSeal judges the quarantine beside a good seal. before is when a seal was read last.
+// readOwnSeal evaluates the quarantine of a node whose seal is valid. before is the time of the previous read.
 func (n *State) readOwnSeal(got seal.Seal, r *backend.Reply, before clock.Instant, now clock.Moment) eligibility {
 	n.sealTerm, n.recheckTerm = r.Term, false
 	if r.Facts == nil && r.Seal != n.sealText && n.quarantineLeft(now.Instant) > 0 {
-		n.wantRead = true // another client may have cut it
+		n.wantRead = true // another client may have shortened the quarantine
 	}
 	if r.Replid == n.sealReplid && r.Seal != n.sealText && got.Corrects(n.sealText) {
 		n.sealText = r.Seal
@@ -146,7 +149,7 @@ func (n *State) readOwnSeal(got seal.Seal, r *backend.Reply, before clock.Instan
 		return s
 	}
 	if left := n.unprovenFor(r, now.Instant); left > 0 {
-		n.sealPassed = false // or the next check would not ask again
+		n.sealPassed = false // so that the next check does not take the fast path
 		return n.quarantined(left, "its sentinels have known it as the master only for a short time, and it may have been replaced before that")
 	}
 	s := n.checkSealAge(got, now)
@@ -155,7 +158,8 @@ func (n *State) readOwnSeal(got seal.Seal, r *backend.Reply, before clock.Instan
 	return s
 }
 
-// wantSeal records that the node needs a new seal. shown is what it has, and before is when a seal was read last.
+// wantSeal records that the node needs a new seal. shown classifies its current seal, and before is the time of the
+// previous read.
 func (n *State) wantSeal(shown seal.Kind, got seal.Seal, r *backend.Reply, before clock.Instant, now clock.Moment) {
 	switch {
 	case r.Seal == n.sealText:
@@ -172,7 +176,7 @@ func (n *State) wantSeal(shown seal.Kind, got seal.Seal, r *backend.Reply, befor
 	}
 }
 
-// whyUnsealed is why a node needs a new seal.
+// whyUnsealed returns the reason why a node needs a new seal, for error messages.
 func whyUnsealed(kind seal.Kind, got seal.Seal, r *backend.Reply) string {
 	switch kind {
 	case seal.Stale:
@@ -184,7 +188,8 @@ func whyUnsealed(kind seal.Kind, got seal.Seal, r *backend.Reply) string {
 	return "it has no seal: it lost its data, or it is new" + initAdvice
 }
 
-// readForeignSeal is what a seal of another setting makes of the vote, or of all of them.
+// readForeignSeal records a seal with other settings. A left-over seal invalidates only this node's vote, and any other
+// foreign seal invalidates all votes.
 func (n *State) readForeignSeal(spec seal.Spec, got seal.Seal, text string) eligibility {
 	n.observeSeal(seal.Foreign, false, false)
 	err := n.Deployment.RecordForeign(n.SealIndex, spec, got, text)
@@ -194,10 +199,10 @@ func (n *State) readForeignSeal(spec seal.Spec, got seal.Seal, text string) elig
 	return eligibility{vote: vote.Foreign, foreign: true, err: err}
 }
 
-// checkSealAge is the second guard of a quarantine. Its key lives on the node's wall clock, and a step of
-// that clock after a boot is no coincidence; so our own wall clock must be a whole quarantine past the
-// seal's time, or we must have watched this very seal for as long. Wall clocks of two clients may be
-// far apart: a seal that we saw appear is no older than what stood there before.
+// checkSealAge is the second guard of a quarantine, after the quarantine key. That key expires by the node's wall
+// clock, which is likely to be stepped just after a boot. So a full quarantine must also have passed by our clocks:
+// either since the seal's timestamp, or since we first read this exact seal. The timestamp may come from a client with
+// a wrong clock, so a seal that we saw appear is never taken to be older than our last read before it.
 func (n *State) checkSealAge(s seal.Seal, now clock.Moment) eligibility {
 	q := n.sealQuarantine()
 	if n.sealPassed {
@@ -220,7 +225,7 @@ func (n *State) checkSealAge(s seal.Seal, now clock.Moment) eligibility {
 	return n.quarantined(left, "its seal was written less than a quarantine ago, by this client's clock")
 }
 
-// endQuarantine is the end of a quarantine: no old master grants any more.
+// endQuarantine records that the quarantine is over, and that no replaced master can grant locks any more.
 func (n *State) endQuarantine() {
 	n.sealPassed, n.Predecessors, n.evicted = true, Predecessors{}, false
 }
@@ -234,13 +239,13 @@ func (n *State) quarantined(left time.Duration, why string) eligibility {
 		unsealed = n.Deployment.MembershipError()
 	}
 	var err error = &diag.Quarantined{Left: left, Why: why, Evicted: n.evicted, Unsealed: unsealed}
-	if c, ok := errors.AsType[*diag.Config](n.sealErr); ok { // no waiting mends that
+	if c, ok := errors.AsType[*diag.Config](n.sealErr); ok { // waiting does not fix a configuration error
 		err = diag.Wrong("quarantined, and its seal was refused:", c.Value, c.Rule)
 	}
 	return eligibility{vote: failVote(err), quarantined: true, left: left, err: err}
 }
 
-// quarantineLeft is what is known to be left of the node's quarantine.
+// quarantineLeft returns the remaining quarantine as far as it is known. It is zero or negative if there is none.
 func (n *State) quarantineLeft(now clock.Instant) time.Duration {
 	if n.quarLen == 0 {
 		return 0
@@ -248,8 +253,8 @@ func (n *State) quarantineLeft(now clock.Instant) time.Duration {
 	return n.quarLen - (now.Mono - n.quarFrom.Mono)
 }
 
-// QuarantineAnswer is the answer to an acquire that need not be sent, because the node
-// is known to be in quarantine; nil when it may vote.
+// QuarantineAnswer returns the answer to an acquire that need not be sent because the node is known to be in
+// quarantine. It returns nil if the node may vote.
 func (n *State) QuarantineAnswer(now clock.Moment) *Answer {
 	if n.Deployment.Mode != seal.Strict {
 		return nil
@@ -265,7 +270,8 @@ func (n *State) QuarantineAnswer(now clock.Moment) *Answer {
 	return &Answer{Vote: s.vote, Err: s.err, Left: left, Quarantined: true}
 }
 
-// failVote tells a wrong setting from trouble, which costs only this node's vote (promise P2).
+// failVote returns Misconfigured for a configuration error, and Failed for any other error, which costs only this
+// node's vote (promise P2).
 func failVote(err error) vote.Vote {
 	if _, ok := errors.AsType[*diag.Config](err); ok {
 		return vote.Misconfigured
@@ -273,13 +279,13 @@ func failVote(err error) vote.Vote {
 	return vote.Failed
 }
 
-// closingCheck stands behind all that may be a vote. With hello its batch has a connection check, which may show
-// that the server evicts now.
+// closingCheck returns the call that ends every batch that may contain a vote. hello says that the batch has a
+// connection check, which may reveal that the server now evicts keys.
 func (n *State) closingCheck(hello bool) backend.Call {
 	c := n.SealCall(backend.Check)
 	c.Evictions = n.evicts || n.sealedByCount || hello
 	if n.sealPassed && !c.Evictions {
-		c.OriginKey = "" // it tells of short quarantines, which follow an eviction or come with a new connection
+		c.OriginKey = "" // only needed for short quarantines, which follow an eviction or a new connection
 	}
 	if n.scriptsBypass {
 		c.TryKey = n.Deployment.TryKey

@@ -9,30 +9,32 @@ import (
 	"github.com/redlock-go/redlock/internal/core/diag"
 )
 
-// This file is how a vote whose master may be replaced stays sure of it. Sentinels, the masters of a Cluster or a new
-// connection to an endpoint confirm the master while calls go to it, and never for an idle node. Calls wait for that
-// only after a rest.
+// This file notices failovers, by confirming regularly that a node's server is still the master. The confirmation comes
+// from a majority of the sentinels, a majority of a Cluster's masters, or a new connection to an endpoint (see
+// Follower). It runs in the background while calls are being sent, and never for an idle node. Calls wait for it only
+// if the last confirmation is about to expire, as after an idle period.
 
-// How often the master is confirmed at most. The next question follows the answer to the last one, and a call waits
-// for it only if they are ConfirmationTTL apart, so the round trip does not matter.
+// The minimum intervals between confirmations. A lookup starts only after the previous one has finished, and calls wait
+// only if two are ConfirmationTTL apart, so these intervals do not depend on the round-trip time.
 const (
-	// SentinelEvery is for a Sentinel group. An old master is left after this time, long before its successor may grant.
+	// SentinelEvery applies to a Sentinel group. Clients leave an old master within this time, long before its successor
+	// may grant locks.
 	SentinelEvery = time.Second
-	// ConfirmEvery is for a Cluster, whose answer is long, and for an endpoint, where it takes a new connection.
+	// ConfirmEvery applies to a Cluster, whose reply is large, and to an endpoint, which needs a new connection each time.
 	ConfirmEvery = ConfirmationTTL / 3
 )
 
-// DeposedFor is how long the old master of a Sentinel group or a Cluster may go
-// on granting after a cut: min-replicas-max-lag, which is 10 s, and 2 s of slack.
+// DeposedFor is how long the old master of a Sentinel group or a Cluster may continue to grant locks after a partition:
+// a min-replicas-max-lag of 10 s, plus 2 s of slack.
 const DeposedFor = 12 * time.Second
 
-// ConfirmationTTL is how long the word of a majority of the sentinels, or of a Cluster's masters, serves. A client
-// that is cut off from them together with an old master leaves it then, though that
-// one goes on granting (hazard H12). Its successor's quarantine is the longer by
-// twice this time: the other half is for sentinels that learn of a switch late.
+// ConfirmationTTL is how long a confirmation of the master is valid. A client that is partitioned together with an old
+// master stops counting its votes after this time, even if that master still grants locks (hazard H12). The new
+// master's quarantine is extended by twice this time; the second half allows for sentinels that learn of a failover
+// late.
 const ConfirmationTTL = DeposedFor / 2
 
-// Why a master has no vote that nobody confirms.
+// The errors of a master whose confirmation has expired, by kind of node.
 var (
 	errUnconfirmedBySentinels = fmt.Errorf("no majority of the group's sentinels has confirmed this master for %v, so it may have been replaced; "+
 		"the node votes again once a majority of them can be reached", ConfirmationTTL)
@@ -46,12 +48,13 @@ func (n *State) whyUnconfirmed() error {
 	return [...]error{Sentinel: errUnconfirmedBySentinels, Endpoint: errUnconfirmedEndpoint, Bucket: errUnconfirmedByCluster}[n.Kind]
 }
 
-// IsUnconfirmed reports whether the master was not confirmed for so long that its answers do not count.
+// IsUnconfirmed reports whether the master's last confirmation has expired, so that its answers do not count.
 func (n *State) IsUnconfirmed(now clock.Moment) bool {
 	return n.Kind != Plain && now.Since(n.confirmedAt) > n.ConfirmationTTL
 }
 
-// mustAwaitConfirmation reports whether a batch has to wait for a confirmation, since its answers might come too late to count.
+// mustAwaitConfirmation reports whether a batch must wait for a confirmation, because the current one might expire
+// before the replies arrive.
 func (n *State) mustAwaitConfirmation(now clock.Moment) bool {
 	now.Mono += min(n.Timeout, n.ConfirmationTTL/3)
 	return n.IsUnconfirmed(now)
@@ -64,7 +67,7 @@ func (n *State) confirmEvery() time.Duration {
 	return n.ConfirmationTTL / 3
 }
 
-// isConfirmDue reports whether the master is to be confirmed, for a pipeline that has something to send.
+// isConfirmDue reports whether a pipeline that has something to send should start a confirmation now.
 func (p *Pipeline) isConfirmDue(now clock.Moment) bool {
 	n := p.n
 	if n.Kind == Plain || p.confirming || p.closing {
@@ -73,11 +76,12 @@ func (p *Pipeline) isConfirmDue(now clock.Moment) bool {
 	return now.Since(n.confirmedAt) >= n.confirmEvery() && now.Mono >= p.confirmAt || n.mustAwaitConfirmation(now)
 }
 
-// Confirmed ends a WantConfirm, after Vouched, Stays or Drop has told its outcome. err is why it had none. If the
-// master is still unconfirmed then, the node is down, and Confirmed returns the calls that fail by that.
+// Confirmed completes a WantConfirm, after ConfirmMaster, ConfirmEpoch or Drop has recorded the result. err is the
+// reason if there was no result. If the master is still unconfirmed, the node is marked down, and Confirmed returns the
+// calls that fail as a result.
 func (p *Pipeline) Confirmed(err error, now clock.Moment) []Result {
 	if errors.Is(err, diag.ErrClosed) {
-		return nil // the Locker is closing: nobody is asked any more, and Close sends what waits
+		return nil // the Locker is closing: there are no more lookups, and Close sends the queued calls
 	}
 	p.confirming = false
 	if !p.Serves() || !p.n.mustAwaitConfirmation(now) {
@@ -89,19 +93,19 @@ func (p *Pipeline) Confirmed(err error, now clock.Moment) []Result {
 	return p.reject(diag.Explain(err), now, nil)
 }
 
-// recordConfirmation records that those who were asked then have confirmed the master.
+// recordConfirmation records that a lookup that started at asked has confirmed the master.
 func (n *State) recordConfirmation(asked, now clock.Moment) {
 	if n.mustAwaitConfirmation(now) {
-		n.recheckTerm, n.Pipeline.progressAt = true, now.Mono // anything may have happened, and calls may have waited
+		n.recheckTerm, n.Pipeline.progressAt = true, now.Mono // a failover may have been missed, and calls may have waited
 	}
 	n.confirmedAt = asked.Instant
 }
 
-// ConfirmMaster records that a majority of the sentinels that were asked then has named the master. moved says that it is
-// another one than before.
+// ConfirmMaster records that a lookup that started at asked has confirmed m as the master. moved says that m is a
+// different server than before.
 func (n *State) ConfirmMaster(m MasterInfo, moved bool, asked, now clock.Moment) {
 	defer n.recordConfirmation(asked, now)
-	if n.Kind == Endpoint { // nobody counts its epochs but the servers themselves (term.go)
+	if n.Kind == Endpoint { // an endpoint's epochs are recorded only on its servers (term.go)
 		n.term.known, n.term.age, n.term.reportedAge = true, clock.Longest, clock.Longest
 		return
 	}
@@ -111,15 +115,16 @@ func (n *State) ConfirmMaster(m MasterInfo, moved bool, asked, now clock.Moment)
 	n.term.learn(m, asked.Instant, !moved && asked.Since(n.confirmedAt) <= n.ConfirmationTTL)
 }
 
-// MasterInfo is a master, the group's config epoch, and how long a majority has had it.
+// MasterInfo is the address of a master, the group's config epoch, and how long a majority has known this master.
 type MasterInfo struct {
 	Addr  string
 	Epoch int64
 	Age   time.Duration
 }
 
-// ConfirmOwner records under which epoch a bucket's master has it, as a majority of the masters said when they were asked.
-// The epoch rises with every slot that the master is given, so of one that answered just now, for this bucket, it is no news.
+// ConfirmOwner records the epoch under which a majority of a Cluster's masters, queried at asked, reported the bucket's
+// owner. same says that the owner is unchanged. A master's epoch rises with every slot that it receives, so a higher
+// epoch does not indicate a failover if the same master has answered for this bucket recently.
 func (n *State) ConfirmOwner(epoch int64, same bool, asked, now clock.Moment) {
 	n.recordConfirmation(asked, now)
 	t := &n.term
@@ -130,13 +135,14 @@ func (n *State) ConfirmOwner(epoch int64, same bool, asked, now clock.Moment) {
 	if t.epoch, t.at = epoch, asked.Instant; !same {
 		t.from = epoch
 	}
-	t.known, t.age, t.reportedAge = true, clock.Longest, clock.Longest // a Cluster forgets no epoch
+	t.known, t.age, t.reportedAge = true, clock.Longest, clock.Longest // a Cluster never forgets its epochs
 }
 
-// ConfirmEpoch records that a majority of the masters still names the bucket's, and under which epoch. A bucket that moves away,
-// fails over and comes back takes longer than Lag. So where two looks are closer than that, a higher epoch only means
-// that the master was given other slots. The term beside the seal is renewed then, or later clients would take the
-// master for one that was replaced and is back. After a longer gap the bucket is opened anew, and Owned decides.
+// ConfirmEpoch records that a majority of the masters still reports the bucket's owner, now under epoch. It takes
+// longer than Lag for a bucket to move away, fail over and return. So if two lookups are closer together than Lag, a
+// higher epoch only means that the master received other slots. The stored term is then renewed, or later clients would
+// conclude that the master had been replaced in between. After a longer gap the connection is dropped, and ConfirmOwner
+// decides when the bucket reconnects.
 func (n *State) ConfirmEpoch(epoch int64, asked, now clock.Moment) {
 	t := &n.term
 	if epoch > t.epoch && now.Since(t.at) > n.Lag {
@@ -150,6 +156,6 @@ func (n *State) ConfirmEpoch(epoch int64, asked, now clock.Moment) {
 	t.epoch, t.at = epoch, asked.Instant
 }
 
-// LookupTTL is how long after its end a look-up serves those who dial next: when a master is gone, all of its buckets
-// do. It bounds the rate of look-ups, and not how long one may take.
+// LookupTTL is how long the result of a finished master lookup is reused by later dials; when a master fails, all its
+// buckets redial at once. It limits the rate of lookups, and is not a timeout.
 const LookupTTL = 100 * time.Millisecond

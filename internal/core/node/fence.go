@@ -7,38 +7,38 @@ import (
 	"github.com/redlock-go/redlock/internal/core/clock"
 )
 
-// This file is how a pipeline asks a node for a fence.
+// This file adds the request for a fencing token to an acquire.
 
-// FenceLead is how far a proposal is ahead of the highest clock at least, so that a call that had to wait for a
-// batch still finds no clock that has passed it. The way to a node is a part of its clock, as that is measured.
+// FenceLead is the minimum by which a proposed fencing token is ahead of the highest node clock, so that no clock has
+// passed it even if the call waits for a batch. The network delay is already included in a node's measured clock.
 const FenceLead = 20 * time.Millisecond
 
-// Proposal is what a fence of an attempt asks the nodes for.
+// Proposal describes the fencing token that an attempt requests from the nodes.
 type Proposal struct {
-	Key     string        // of the counter
-	Keep    time.Duration // how long that lives
-	Block   int64         // how many numbers the grant takes: one that is never handed over takes 1
-	Propose int64         // what the nodes are asked for, µs; 0 = nothing
-	Fresh   bool          // the name has most likely no counter yet
-	Known   int64         // the counter most likely shows this, the end of a block of ours; 0 = not known
-	Limit   int64         // how far a node may be from the median of all, µs: Q/4
-	Value   int64         // the end of the block that was won; written before any Raise is sent
+	Key     string        // key of the fencing counter
+	Keep    time.Duration // TTL of the counter
+	Block   int64         // how many tokens the grant reserves; 1 unless the lease can be handed over
+	Propose int64         // the proposed token, in µs; 0 for none
+	Fresh   bool          // the lock probably has no counter yet
+	Known   int64         // the counter's probable value, which is the end of a block of ours; 0 if unknown
+	Limit   int64         // how far a node's clock may be from the median, in µs: a quarter of the quarantine
+	Value   int64         // the end of the block that was won; set before any Raise is sent
 }
 
-// readTime takes the TIME that a node told in its answer to an acquire, and says how far
-// its clock is ahead of our monotonic one, in µs: to within half a round trip.
+// readTime processes the TIME in the reply to an acquire. It returns the node's TIME minus our monotonic clock in µs,
+// accurate to half a round trip.
 func (n *State) readTime(time int64, sent clock.Instant, now clock.Moment) (ahead int64) {
 	slow := n.timeAt(sent) - FenceLead.Microseconds()
 	fast := n.timeAt(now.Instant)
 	if !n.haveFacts || time < slow || time > fast {
-		n.correctTime(time, sent, now.Instant) // its clock was set, or runs at another rate
+		n.correctTime(time, sent, now.Instant) // the node's clock was stepped, or drifts
 	}
 	return time - ((sent.Mono + now.Mono) / 2).Microseconds()
 }
 
-// fence lets an acquire ask for one: without the script where that will do, because the counter
-// shows the end of a block of ours, or there is most likely none yet, and the proposal is where the
-// node takes it, as far as its clock is known. A wrong guess costs a round trip, so only a near node is asked so.
+// addFence makes the acquire k request a fencing token. It lets the backend skip the script if the counter's value is
+// probably known, or if there is probably no counter and the node's clock should accept the proposal. A wrong guess
+// costs a round trip, so the shortcut is used only for nearby nodes.
 func (n *State) addFence(k *backend.Call, t *Token, now clock.Instant) {
 	f := t.Proposal
 	k.FenceKey, k.Fence, k.Block, k.FenceTTL = f.Key, f.Propose, f.Block, f.Keep

@@ -12,11 +12,11 @@ import (
 	"github.com/redlock-go/redlock/internal/core/seal"
 )
 
-// This file is how a node is met: the connection check, which runs before a connection
-// carries anything, and once a minute. It also reads what every check says of the server's identity.
+// This file handles the connection check (backend.Hello), which runs before a connection carries any call, and again
+// once a minute. It also derives the server's identity from the reply to any check.
 
-// HelloError says why a server that answered the connection check cannot vote.
-// Nil: it can.
+// HelloError returns the reason why the server that sent the connection check r cannot vote, or nil if it can. It
+// records the server's run_id, to detect a server that is listed twice.
 func (n *State) HelloError(r *backend.Reply) error {
 	if errors.Is(r.Err, diag.ErrSentinel) || r.Facts != nil && r.Facts.Mode == "sentinel" {
 		return diag.Wrong("node "+n.Name, "", "is a Sentinel, not a Redis master; list the master, or the group as redis+sentinel://")
@@ -52,28 +52,28 @@ func (n *State) HelloError(r *backend.Reply) error {
 	return nil
 }
 
-// ErrReplica is a server that is no master.
+// ErrReplica is the error of a server that is not a master.
 var ErrReplica = errors.New("it is a replica, and a vote on it would be lost at the next sync; list its master instead")
 
-// addHello begins a batch with the connection check.
+// addHello adds the connection check as the first call of a batch.
 func (p *Pipeline) addHello(b *Batch, now clock.Moment) {
 	b.hello, p.checked = true, now.Instant
 	b.Calls = append(b.Calls, p.n.SealCall(backend.Hello))
 }
 
-// greeted reads the connection check of a new connection. Nothing else is sent before it has passed.
+// readGreeting processes the connection check of a new connection. Nothing else is sent until it has passed.
 func (p *Pipeline) readGreeting(b *Batch, err error, now clock.Moment) []Result {
 	r := &b.Replies[0]
 	if err != nil && p.closing {
-		return p.reject(diag.ErrClosed, now, nil) // Close has aborted it
+		return p.reject(diag.ErrClosed, now, nil) // aborted by Close
 	}
 	if err == nil {
 		err = p.n.HelloError(r)
 	} else {
-		err = diag.Explain(err) // it may have the last words of a server that hung up
+		err = diag.Explain(err) // err may contain the server's reason for closing the connection
 	}
 	if err != nil && p.n.Kind == Sentinel && r.Code != backend.OK {
-		err = fmt.Errorf("its master: %w", err) // and not a sentinel
+		err = fmt.Errorf("its master: %w", err) // as opposed to one of its sentinels
 	}
 	if err != nil {
 		return p.reject(err, now, nil)
@@ -83,7 +83,7 @@ func (p *Pipeline) readGreeting(b *Batch, err error, now clock.Moment) []Result 
 	return nil
 }
 
-// readHello reads a connection check on a connection that serves, and returns why the server cannot vote.
+// readHello processes a connection check on an open connection, and returns why the server cannot vote, or nil.
 func (p *Pipeline) readHello(r *backend.Reply, sent clock.Instant, now clock.Moment) error {
 	err := p.n.HelloError(r)
 	if err == nil {
@@ -92,20 +92,20 @@ func (p *Pipeline) readHello(r *backend.Reply, sent clock.Instant, now clock.Mom
 	return err
 }
 
-// Greeting is the connection check of a connection that several nodes share, as the buckets of a Cluster's master do.
-// It shows no seal, since each of them has its own.
+// Greeting is the connection check of a connection that several nodes share, such as the buckets on one Cluster master.
+// It contains no seal, because each of these nodes has its own.
 type Greeting struct {
 	Reply          backend.Reply
 	Sent, Answered clock.Instant
 }
 
-// adopt opens a pipeline on a shared connection whose server has passed the connection check, which saves a round
-// trip. The pipeline's own check goes with its first batch, and no vote counts unless that passes too.
+// adopt opens the pipeline on a shared connection that has already passed a connection check, which saves a round trip.
+// The pipeline sends its own check with its first batch, and no vote counts unless that check passes too.
 func (p *Pipeline) adopt(g *Greeting, now clock.Moment) {
 	n, replies := p.n, []backend.Reply{g.Reply}
 	n.readIdentities([]backend.Call{{Op: backend.Hello}}, replies)
 	if n.HelloError(&replies[0]) != nil {
-		return // the greeting may be old
+		return // the greeting may be out of date, so run our own check
 	}
 	if f := g.Reply.Facts; !n.haveFacts || f.RunID != n.facts.RunID {
 		n.learnFacts(f, g.Sent, g.Answered)
@@ -114,7 +114,7 @@ func (p *Pipeline) adopt(g *Greeting, now clock.Moment) {
 	p.checked, p.adopted = clock.Instant{}, true
 }
 
-// learnHello takes a connection check that has passed, and judges the seal that it shows, so that a quarantine starts early.
+// learnHello records a connection check that has passed. It also evaluates the seal, so that a quarantine starts early.
 func (n *State) learnHello(r *backend.Reply, sent clock.Instant, now clock.Moment) {
 	n.learnFacts(r.Facts, sent, now.Instant)
 	n.asked = sent.Mono
@@ -127,14 +127,15 @@ func (n *State) learnHello(r *backend.Reply, sent clock.Instant, now clock.Momen
 	n.readQuarantine(r, now)
 }
 
-// What follows is about servers whose INFO hides what a vote rests on, as some services' do. What
-// is not shown is unknown, and never harmless.
+// The code below handles servers whose INFO omits a field that votes depend on, as some managed services do. A missing
+// field is treated as unknown, and never as harmless.
 
-// HiddenReplid stands for the replication id of a server that shows none. It says nothing of
-// a restart, so it will do for best effort alone.
+// HiddenReplid replaces the replication ID of a server that reports none. It cannot reveal a restart, so it is never
+// used in strict mode.
 const HiddenReplid = "hidden"
 
-// readIdentities makes of what the server says of itself what a seal is to name.
+// readIdentities records the origins in a batch's replies. It rewrites Replid in the reply to each check into the
+// identity that a valid seal must contain.
 func (n *State) readIdentities(calls []backend.Call, replies []backend.Reply) {
 	for i := range replies {
 		c, r := &calls[i], &replies[i]
@@ -149,7 +150,7 @@ func (n *State) readIdentities(calls []backend.Call, replies []backend.Reply) {
 	}
 }
 
-// assumeHidden fills in what a server hides, where no vote rests on it.
+// assumeHidden fills in the role and replication ID that a server omits, except in strict mode.
 func (n *State) assumeHidden(r *backend.Reply) {
 	if n.Deployment.Mode == seal.Strict {
 		return
@@ -162,27 +163,26 @@ func (n *State) assumeHidden(r *backend.Reply) {
 	}
 }
 
-// hiddenFieldError is the error of a server whose INFO lacks a field.
+// hiddenFieldError returns the error for a server whose INFO lacks field. without describes the consequence.
 func (n *State) hiddenFieldError(field, without string) error {
 	return diag.Wrong("node "+n.Name, "", "shows no "+field+" in INFO (as Redis Cloud, Redis Enterprise, Azure Managed Redis, Upstash or miniredis), without which "+without+"; "+
 		"use a server that shows it, or best effort, which allows two holders after a restart or a failover (WithBestEffort, --best-effort), "+
 		"or in tests "+diag.TestMode)
 }
 
-// What follows is about servers that delete keys to make room, as most services' do by default.
-// Such a server votes as long as it has deleted nothing: its count of evicted keys is to
-// memory what master_replid is to a restart. So the count is a part of the replication id
-// that the seal names, and one that rose means that the node may have forgotten leases.
+// The code below handles servers that evict keys, as most managed services do by default. Such a server votes as long
+// as it has evicted nothing. Its eviction count reveals lost keys in the same way as master_replid reveals a restart,
+// so the count is appended to the replication ID in the seal. An increase makes the seal stale.
 
-// evictionsSep stands between the two. Before anything was evicted there is the id alone.
+// evictionsSep separates a replication ID from the eviction count. Until the first eviction the ID has no suffix.
 const evictionsSep = "/e"
 
 const whyEvicted = "it evicted keys, and locks may be among them (give it more memory, or use a dedicated server for locks)"
 
-// Evicts says that a server may delete keys to make room.
+// Evicts reports whether the server is configured to evict keys.
 func Evicts(f *backend.Facts) bool { return f.MaxMemory != 0 && f.Policy != "noeviction" }
 
-// orEvicted adds evictions to the reasons for a quarantine, where the server may evict.
+// orEvicted adds eviction to the possible reasons for a quarantine, if the server may evict keys.
 func (n *State) orEvicted(why string) string {
 	if n.evicts {
 		return why + ", or it evicted keys"
@@ -190,25 +190,25 @@ func (n *State) orEvicted(why string) string {
 	return why
 }
 
-// addEvictions adds the evictions to what a server says of itself.
+// addEvictions appends the eviction count to r.Replid. It clears r.Replid if the count is needed and r lacks it.
 func (n *State) addEvictions(c *backend.Call, r *backend.Reply) {
 	if r.Replid == "" || n.Deployment.Mode != seal.Strict {
 		return
 	}
 	if r.Facts != nil {
-		n.evicts = Evicts(r.Facts) || r.Evicted > 0 // its policy may have been set right since
+		n.evicts = Evicts(r.Facts) || r.Evicted > 0 // the policy may have changed after an eviction
 	}
 	n.sealedByCount = strings.Contains(r.Seal, evictionsSep)
 	switch {
 	case !n.evicts && !n.sealedByCount:
 	case r.Facts == nil && (!c.Evictions || r.Evicted < 0):
-		r.Replid = "" // the next check asks
+		r.Replid = "" // the next check requests the count
 	case r.Evicted > 0:
 		r.Replid = fmt.Sprint(r.Replid, evictionsSep, r.Evicted)
 	}
 }
 
-// WhyStale is why a node's seal is not good any more.
+// WhyStale returns the reason why a seal written for the replication ID sealed is invalid under replid.
 func WhyStale(sealed, replid string) string {
 	if evictedSince(sealed, replid) {
 		return whyEvicted
@@ -216,35 +216,35 @@ func WhyStale(sealed, replid string) string {
 	return "it restarted or was promoted, and may have lost locks"
 }
 
-// evictedSince says that a seal is stale because of evictions, and for no other reason.
+// evictedSince reports whether evictions are the only reason why a seal is stale.
 func evictedSince(sealed, replid string) bool {
 	return bareID(sealed) == bareID(replid) && sealed != replid
 }
 
-// bareID is a replication id without the evictions.
+// bareID returns a replication ID without its eviction count.
 func bareID(replid string) string {
 	id, _, _ := strings.Cut(replid, evictionsSep)
 	return id
 }
 
-// evictions is the count in a replication id.
+// evictions returns the eviction count in a replication ID.
 func evictions(replid string) int64 {
 	_, count, _ := strings.Cut(replid, evictionsSep)
 	n, _ := strconv.ParseInt(count, 10, 64) // 0 without one
 	return n
 }
 
-// What follows is what a vote knows of its master's replicas. One of them may be promoted while
-// the master goes on (hazard H12), which min-replicas-to-write is there to end.
+// The code below concerns the master's replicas. One of them may be promoted while the master continues to grant locks
+// (hazard H12). The setting min-replicas-to-write makes such a master stop.
 
-// MinReplicasAdvice is what makes a master stop that is cut off.
+// MinReplicasAdvice names the settings that make an isolated master stop accepting writes.
 const MinReplicasAdvice = "set min-replicas-to-write to one less than the number of its replicas, at least 1, and min-replicas-max-lag to at most 10, on every server of the group"
 
-// DeclareAdvice is for a master that has replicas and is listed as if it had none.
+// DeclareAdvice is the advice for a master that has replicas but is listed as a plain server.
 const DeclareAdvice = "list it as redis+sentinel:// if sentinels watch it, and else as redis+endpoint://"
 
-// learnReplicas takes what a connection check says of replicas, and notes for the log, once,
-// what nobody may have thought of.
+// learnReplicas records what a connection check shows about replication. It emits a Replaceable event, once, if the
+// user seems not to have prepared for a failover.
 func (n *State) learnReplicas(f *backend.Facts) {
 	n.wasReplica = f.Promoted && n.Votes == 0
 	n.scriptsBypass = f.MinReplicas >= 0 && LetsScriptsWrite(f.Version)
@@ -257,14 +257,13 @@ func (n *State) learnReplicas(f *backend.Facts) {
 	}
 }
 
-// LetsScriptsWrite tells servers on which min-replicas-to-write binds plain commands only:
-// Redis before 6.2.7, and KeyDB, which is the only one to call itself Redis 6.3. Some of the
-// last 6.0 are better than that, which does no harm.
+// LetsScriptsWrite reports whether scripts bypass min-replicas-to-write on this version: Redis before 6.2.7, and KeyDB,
+// the only server that calls itself Redis 6.3. Some late 6.0 releases have the fix; including them is harmless.
 func LetsScriptsWrite(version string) bool {
 	return version != "" && !AtLeast(version, 6, 2, 7) || strings.HasPrefix(version, "6.3.")
 }
 
-// AtLeast compares a server's version; one that cannot be read passes.
+// AtLeast reports whether version is want or later. It returns true for a version that it cannot parse.
 func AtLeast(version string, want ...int) bool {
 	part := strings.Split(version, ".")
 	for i, w := range want {

@@ -9,28 +9,30 @@ import (
 	"github.com/redlock-go/redlock/internal/core/seal"
 )
 
-// This file cuts the quarantine after a failover short, on the word of the old master. A promoted master is always
-// sealed with the whole quarantine first. Then every client that locks asks the other servers of its group, again and
-// again, and the first that has the proof changes the quarantine for all. test/model/failover.pml has the conditions.
+// This file shortens the quarantine after a failover, using evidence from the old master. A promoted master is always
+// sealed with the full quarantine first. Every client that acquires locks then queries the other servers of the group
+// repeatedly; this is the inquiry. The first client to obtain a proof shortens the quarantine for all.
+// test/model/failover.pml models the conditions.
 
-// MaxClockAhead is how far a new master's clock may be ahead of the old one's, for its copies of the keys to be relied on.
-// They end by a date, so they end early by that much. Every validity has this time taken off for drift.
+// MaxClockAhead is how far the new master's clock may be ahead of the old master's for the replicated keys to be
+// trusted. Keys are replicated with absolute expiry times, so they expire early by that much. The drift allowance of
+// every lease already includes this time.
 const MaxClockAhead = 2 * time.Millisecond
 
-// The pauses between two rounds of an inquiry. They begin with an answer, so the round trip does not matter.
+// The bounds of the backoff between inquiry rounds. It starts at a reply, so it does not depend on the round-trip time.
 const (
 	firstInquiryWait = 25 * time.Millisecond
 	maxInquiryWait   = time.Second
 )
 
-// Question is what a round of an inquiry is about.
+// Question identifies the old master that an inquiry round asks about.
 type Question struct {
 	Former string // the run_id of the old master
-	Epoch  int64  // under which it was sealed
+	Epoch  int64  // the epoch under which the old master was sealed
 	seal   string
 }
 
-// Peers is what the servers of a group have said of themselves, each in reply to [Describe].
+// Peers holds the replies of a group's servers to [IdentifyCalls].
 type Peers struct {
 	Master backend.Reply
 	Others []Peer
@@ -39,45 +41,45 @@ type Peers struct {
 // Peer is a server that is, or should be, a replica of the master.
 type Peer struct {
 	backend.Reply
-	Behind time.Duration // the most that its clock is behind the master's
+	Behind time.Duration // upper bound on how far its clock is behind the master's
 }
 
-// proof is what a round of an inquiry has proved.
+// proof is the result of an inquiry round.
 type proof uint8
 
 const (
 	noProof          proof = iota
-	oldMasterDemoted       // the old master grants no more
-	fullyReplicated        // …and the new one has all that it granted
+	oldMasterDemoted       // the old master no longer grants locks
+	fullyReplicated        // the old master is demoted, and the new master has every lock that it granted
 )
 
-// inquiry is how far the questions about a quarantine have come.
+// inquiry is the progress of the inquiry about the current quarantine.
 type inquiry struct {
-	out   bool          // a WantInquiry is out
-	wait  time.Duration // since the last round; 0 before the first
-	next  time.Duration // monotonic: none before
-	found proof         // is to be written…
-	of    string        // …over this seal
+	out   bool          // a WantInquiry is in progress
+	wait  time.Duration // the backoff after the last round; 0 before the first round
+	next  time.Duration // earliest monotonic time of the next round
+	found proof         // the proof that the next Seal call applies
+	of    string        // the seal that found applies to
 }
 
-// canShortenQuarantine reports whether the node is in a quarantine that a further round of questions may cut.
+// canShortenQuarantine reports whether the node is in a quarantine that another inquiry round may shorten.
 func (n *State) canShortenQuarantine() bool {
 	return n.origin.former.run != "" && n.origin.seal == n.sealText && !n.needSeal &&
 		n.quarLen > 0 && n.inquiry.next < n.quarFrom.Mono+n.quarLen && n.Deployment.mayRenew()
 }
 
-// isInquiryDue reports whether a round is to begin now.
+// isInquiryDue reports whether an inquiry round should begin now.
 func (n *State) isInquiryDue(now clock.Moment) bool {
 	return n.canShortenQuarantine() && !n.inquiry.out && !n.wantRead && !n.sealing && now.Mono >= n.inquiry.next
 }
 
-// beginInquiry records that a round is out.
+// beginInquiry marks a round as in progress, and returns the step that performs it.
 func (n *State) beginInquiry() Step {
 	n.inquiry.out = true
 	return Step{Want: WantInquiry, Question: Question{Former: n.origin.former.run, Epoch: n.origin.former.epoch, seal: n.sealText}}
 }
 
-// Inquired ends a WantInquiry. The seal is looked at in any case, since another client may have had the proof.
+// Inquired completes a WantInquiry. The seal is reread in any case, because another client may have found a proof.
 func (p *Pipeline) Inquired(q Question, peers Peers, now clock.Moment) {
 	n := p.n
 	wait := min(max(n.inquiry.wait*5/4, firstInquiryWait), maxInquiryWait)
@@ -85,7 +87,7 @@ func (p *Pipeline) Inquired(q Question, peers Peers, now clock.Moment) {
 	n.inquiry.found = n.judgePeers(n.originOf(q.seal), peers)
 }
 
-// judgePeers returns what the servers' words prove of the quarantine with this origin.
+// judgePeers returns what the servers' replies prove about the quarantine with origin o.
 func (n *State) judgePeers(o origin, peers Peers) proof {
 	at := slices.IndexFunc(peers.Others, func(r Peer) bool { return r.isReplica() && r.Facts.RunID == o.former.run })
 	if o.former.run == "" || at < 0 {
@@ -113,24 +115,25 @@ func (r *Peer) isReplica() bool {
 	return r.Code == backend.OK && r.Facts != nil && !r.Master && !r.Roleless
 }
 
-// hasFollowed reports whether the replica has had no history but the old master's and the new one's. One that was
-// promoted in between shows the old master's as its former one, too, but an id of its own.
+// hasFollowed reports whether the replica has followed only the old master and the new one. A replica that was promoted
+// in between also shows the old master's ID as its former one, but has a current ID of its own.
 func (r *Peer) hasFollowed(master *backend.Reply) bool {
 	return r.Replid == master.Former || r.Replid == master.Replid && r.Former == master.Former
 }
 
-// isYounger reports whether the process may have started less than d ago. Its snapshot may then hide that it was promoted.
+// isYounger reports whether the process may have started less than d ago. Loading a snapshot may then have erased the
+// traces of a promotion.
 func (r *Peer) isYounger(d time.Duration) bool {
 	return r.Facts.UptimeSecond <= int64(d.Seconds())+1
 }
 
-// sharesForkWith reports whether the replica has followed the master from the very byte at which that one was promoted.
-// Had it taken one more write before, it would have had to load everything anew, and would show no former id.
+// sharesForkWith reports whether the replica has followed master from the exact offset at which master was promoted.
+// Had the replica accepted one more write, it would have needed a full resync and would show no former ID.
 func (r *Peer) sharesForkWith(master *backend.Reply) bool {
 	return r.Replid == master.Replid && r.Former != "" && r.Former == master.Former && r.Facts.ForkOffset == master.Facts.ForkOffset
 }
 
-// shorten makes a Seal call write what the inquiry has found. The call only looks if that gains nothing.
+// shorten turns the Seal call c into one that applies the inquiry's proof. If that gains nothing, c only reads.
 func (n *State) shorten(c backend.Call, now clock.Moment) backend.Call {
 	found, o := n.inquiry.found, n.originOf(n.inquiry.of)
 	n.inquiry.found = noProof

@@ -9,32 +9,31 @@ import (
 	"github.com/redlock-go/redlock/internal/core/seal"
 )
 
-// This file is how the nodes of a list vouch for it. A node that forgot cannot say
-// whether its list was replaced meanwhile (Reconfigure closes every node of the old
-// one, and a node that restarts empty has forgotten that, too), so who would seal it
-// asks the others first.
+// This file decides when a node that lost its seal may be sealed again. The deployment may have moved to another list of
+// nodes in the meantime. Reconfigure closes every node of the old list, but a node that restarts empty has lost that
+// too. So before a client seals a node, it checks on the other nodes that its list is still the current one.
 
-// observation is what a node showed when it was asked last.
+// observation is the result of the last check of a node's seal.
 type observation struct {
-	asked       time.Duration // when, of our monotonic clock
-	known       bool          // it was asked…
-	answered    bool          // …and answered
+	asked       time.Duration // monotonic time at which the check was sent
+	known       bool          // the node has been checked
+	answered    bool          // the node replied to the check
 	seal        seal.Kind
-	wasReplaced bool // its seal is good, and another node had its place since
-	// vouches says that a seal that was written later would show: no other node had its place
-	// since this one, and it has not restarted, or has an append-only file.
+	wasReplaced bool // the seal is valid, but another master has replaced this one since it was written
+	// vouches says that the node would still have any seal written after this one: it was not replaced in between, and it
+	// either has not restarted or has an append-only file.
 	vouches bool
-	ahead   time.Duration // how far its clock is ahead of our monotonic one; 0 = not known
+	ahead   time.Duration // the node's clock minus our monotonic clock; 0 if unknown
 }
 
-// needsSeal says that the node waits to be sealed.
+// needsSeal reports whether the node is waiting for a new seal.
 func (s observation) needsSeal() bool {
 	return s.answered && (s.seal == seal.Missing || s.seal == seal.Stale || s.seal == seal.Ours && s.wasReplaced)
 }
 
-// sees records what node i showed, and whether who waits for a seal may go on now. Anew:
-// it was not known before that this one wants a seal, so the others are asked again,
-// unless they were just now, within patience.
+// observe records the observation of node i, and reports whether the other pipelines should be woken. newlyUnsealed
+// says that the node has just been found to need a seal. Observations older than maxAge then no longer count, so those
+// nodes are checked again.
 func (d *Deployment) observe(i int, s observation, newlyUnsealed bool, maxAge time.Duration) (wake bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -51,10 +50,9 @@ func (d *Deployment) observe(i int, s observation, newlyUnsealed bool, maxAge ti
 	return newlyUnsealed || !before && d.isListVerified()
 }
 
-// isListVerified says that all nodes were asked since the last one was found that wants a seal,
-// and that this list is the one in force: all of them answered, or one shows its seal
-// and would show a later one. Else two nodes that forgot, cut off with a client of the
-// old list, would be a majority of that (hazard H21). The mutex is held.
+// isListVerified reports whether this client's list is known to be current. Every node must have a fresh observation,
+// and either all of them answered or one of them vouches for the list. Otherwise two nodes that lost their data,
+// partitioned together with a client of the old list, could form a quorum of that list (hazard H21). d.mu must be held.
 func (d *Deployment) isListVerified() bool {
 	silent, foreign, vouched := false, false, false
 	for _, s := range d.observations {
@@ -69,28 +67,27 @@ func (d *Deployment) isListVerified() bool {
 		vouched = vouched || s.vouches
 	}
 	if foreign && !d.isInForce() {
-		return false // ours may be the setting that is left over
+		return false // this client's settings may be the outdated ones
 	}
 	return !silent || vouched
 }
 
-// hasOwnSeal says that some node shows this list's seal. Before there was any, every node of
-// the list before had been closed: one that bears its seal has forgotten that.
+// hasOwnSeal reports whether any node has a valid seal of this list. Every node of the previous list was closed before
+// the first such seal was written, so a node that still has the previous list's seal must have lost data.
 func (d *Deployment) hasOwnSeal() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return slices.ContainsFunc(d.observations, func(s observation) bool { return s.answered && s.seal == seal.Ours })
 }
 
-// IsInForce is inForce for a caller that does not hold the mutex.
+// IsInForce reports whether most nodes have this client's settings in their seal. It acquires d.mu.
 func (d *Deployment) IsInForce() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.isInForce()
 }
 
-// isInForce says that most nodes bear, or bore before they restarted, this setting's seal.
-// The mutex is held.
+// isInForce reports whether most nodes have a seal with this client's settings, valid or stale. d.mu must be held.
 func (d *Deployment) isInForce() bool {
 	own := 0
 	for _, s := range d.observations {
@@ -101,8 +98,7 @@ func (d *Deployment) isInForce() bool {
 	return 2*own > len(d.observations)
 }
 
-// shouldObserve says that node i is to be asked for its seal, for the sake of one that wants
-// its own.
+// shouldObserve reports whether node i must be checked again because another node needs a seal.
 func (d *Deployment) shouldObserve(i int) bool {
 	if !d.needsAttention.Load() || !d.sealingEnabled.Load() || d.manualSeals.Load() > 0 {
 		return false
@@ -112,9 +108,9 @@ func (d *Deployment) shouldObserve(i int) bool {
 	return d.observations[i].answered && d.observations[i].asked < d.freshAfter
 }
 
-// MaySeal says whether a node may be sealed: not before the others vouch for the list,
-// and never while one bears the seal of another. Otherwise clients of N = 3 and of
-// N = 5 could both win after one restart (hazard H21).
+// MaySeal reports whether a pipeline may seal its node now. The list must be verified, and no node may have a foreign
+// seal that blocks all votes. Otherwise a client with N = 3 and one with N = 5 could both win after a single restart
+// (hazard H21).
 func (d *Deployment) MaySeal() bool {
 	if !d.sealingEnabled.Load() || d.manualSeals.Load() > 0 {
 		return false
@@ -124,7 +120,7 @@ func (d *Deployment) MaySeal() bool {
 	return d.nForeign.Load() == 0 && d.isListVerified()
 }
 
-// SealsSoon says that nodes which want a seal get it, or will when the others were asked.
+// SealsSoon reports whether the nodes that need a seal can be sealed now, or may be once the pending checks finish.
 func (d *Deployment) SealsSoon() bool {
 	if !d.needsAttention.Load() || !d.sealingEnabled.Load() || d.manualSeals.Load() > 0 || d.nForeign.Load() > 0 {
 		return false
@@ -134,7 +130,7 @@ func (d *Deployment) SealsSoon() bool {
 	return d.isListVerified() || slices.ContainsFunc(d.observations, func(s observation) bool { return !s.known || s.asked < d.freshAfter })
 }
 
-// mayRenew says that a good seal may be written anew.
+// mayRenew reports whether a pipeline may rewrite a valid seal.
 func (d *Deployment) mayRenew() bool {
 	return d.sealingEnabled.Load() && d.manualSeals.Load() == 0 && d.Mode == seal.Strict
 }
@@ -142,8 +138,8 @@ func (d *Deployment) mayRenew() bool {
 var errListUnverified = errors.New("no reachable node has this list's seal, and other nodes are unreachable, so the list may have been replaced; " +
 	"start the unreachable nodes, or replace a node that is gone for good with an empty server")
 
-// MembershipError says why a node that forgot is not sealed although all were asked. Nil: that
-// is not so.
+// MembershipError returns an error if all nodes have been checked, some are unreachable, and none vouches for the list,
+// so that no node can be sealed. Otherwise it returns nil.
 func (d *Deployment) MembershipError() error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -160,25 +156,24 @@ func (d *Deployment) MembershipError() error {
 	return errListUnverified
 }
 
-// recordQuarantineEnd records that a node with our seal abstains until then, less its lag. That is
-// longer than ours where the setting before had longer leases: who forgot meanwhile
-// must not vote earlier.
+// recordQuarantineEnd records that a node with our seal is in quarantine until the given monotonic time, not counting
+// its lag. That exceeds our own quarantine if the previous settings allowed longer leases, and a node that loses its
+// data meanwhile must not vote any earlier.
 func (d *Deployment) recordQuarantineEnd(until time.Duration) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.quarantineEnd = max(d.quarantineEnd, until)
 }
 
-// extraQuarantine is by how much a quarantine that begins now has to be longer than Q.
+// extraQuarantine returns how much longer than d.Quarantine a quarantine that begins now must last.
 func (d *Deployment) extraQuarantine(now time.Duration) time.Duration {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return max(0, d.quarantineEnd-now-d.Quarantine)
 }
 
-// sealTime is the time to write into a seal: ours, or that of the nodes' median clock if
-// that is later. A seal that looks older than it is ends a quarantine early for who
-// reads it (hazard H22).
+// sealTime returns the timestamp for a new seal: the later of our wall clock and the median of the nodes' clocks. A seal
+// that looks older than it is would make other clients end the quarantine early (hazard H22).
 func (d *Deployment) sealTime(now clock.Moment) time.Duration {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -195,14 +190,14 @@ func (d *Deployment) sealTime(now clock.Moment) time.Duration {
 	return max(now.Wall, clocks[len(clocks)/2])
 }
 
-// observeSilence records that the node does not answer.
+// observeSilence records that the node did not answer.
 func (n *State) observeSilence(now clock.Instant) {
 	if n.Deployment.observe(n.SealIndex, observation{asked: now.Mono}, false, 0) {
 		n.wakeOthers = true
 	}
 }
 
-// shows records the seal that the node shows.
+// observeSeal records the kind of seal that the node has.
 func (n *State) observeSeal(kind seal.Kind, newlyUnsealed, wasReplaced bool) {
 	s := observation{asked: n.asked, answered: true, seal: kind, wasReplaced: wasReplaced, vouches: kind == seal.Ours && !wasReplaced || kind == seal.Stale && n.facts.AOF}
 	if ahead := n.ahead.Load(); ahead != 0 {

@@ -11,37 +11,38 @@ import (
 	"github.com/redlock-go/redlock/internal/core/seal"
 )
 
-// This file tells what a stale seal stands for, so that a node pauses only for what it may have forgotten. A new
-// replication id may be a restart, a promotion, or a backup that lost nothing. The origin, a key beside the seal, has
-// the facts that tell them apart. Without one, as beside the seals of older clients, the worst is assumed.
+// This file determines why a seal is stale, so that a node is quarantined only for what it may have lost. A new
+// replication ID can mean a restart, a promotion, or merely a backup that lost nothing. The origin, a key stored with
+// the seal, has the facts that distinguish these cases. Without an origin (older clients write none), the worst is
+// assumed.
 
-// originFormat begins the text of an origin.
+// originFormat is the version tag at the start of an origin's text.
 const originFormat = "o1"
 
-// origin is which process a seal was written for, and what its quarantine is for.
+// origin records which server process a seal was written for, and the cause of its quarantine.
 type origin struct {
 	run    string // the run_id
-	replid string // the replication id that it was last seen with
+	replid string // the replication ID that the process was last seen with
 	seal   string
 
-	// The rest holds for the very text of that seal alone: an older client may have begun another quarantine.
-	oldMasterStopped bool   // no old master goes on granting
-	former           former // whom it has replaced, if that one's word may cut the quarantine (inquiry.go)
+	// The remaining fields apply only to that exact seal text, because an older client may have begun another quarantine.
+	oldMasterStopped bool   // no replaced master still grants locks
+	former           former // the replaced master, if its evidence may shorten the quarantine (inquiry.go)
 }
 
-// former is the master that had the vote before, as its seal and term showed it.
+// former describes the previous master, as recorded in its seal and term.
 type former struct {
 	run     string // "" for none
 	evicted int64
 	epoch   int64
 }
 
-// text is o1|run_id|replid|calm|the former's run_id|its evictions|its epoch|the seal.
+// text returns o1|run_id|replid|oldMasterStopped|former run_id|former evictions|former epoch|seal.
 func (o origin) text() string {
 	return fmt.Sprintf("%s|%s|%s|%t|%s|%d|%d|%s", originFormat, o.run, o.replid, o.oldMasterStopped, o.former.run, o.former.evicted, o.former.epoch, o.seal)
 }
 
-// parseOrigin returns the zero origin for a text that this version does not write.
+// parseOrigin parses an origin. It returns the zero origin for a format that this version does not write.
 func parseOrigin(text string) origin {
 	f := strings.SplitN(text, "|", 8)
 	if len(f) != 8 || f[0] != originFormat || f[1] == "" {
@@ -55,18 +56,18 @@ func parseOrigin(text string) origin {
 	return origin{run: f[1], replid: f[2], oldMasterStopped: f[3] == "true", former: former{f[4], evicted, epoch}, seal: f[7]}
 }
 
-// sealedID returns the replication id in a seal's text, without the evictions.
+// sealedID returns the replication ID in a seal's text, without the eviction count.
 func sealedID(text string) string { return bareID(text[strings.LastIndexByte(text, '|')+1:]) }
 
-// process is a server as one connection check has shown it. A closing check does not show the run_id, and a proxy
-// may keep a connection while its server restarts. So a replication id belongs to a process only by such a check.
+// process is a server process as seen by one connection check. Only such a check ties a replication ID to a process: a
+// closing check does not show the run_id, and a proxy may keep the connection open while its server restarts.
 type process struct {
 	run, replid string
 	former      string // master_replid2
 	promoted    bool
 }
 
-// readOrigin takes the origin from a reply to a call that asked for it, and the process from a connection check.
+// readOrigin records the origin in r, and the process too if r is the reply to a connection check.
 func (n *State) readOrigin(r *backend.Reply) {
 	if r.Code != backend.OK && r.Code != backend.Other {
 		return
@@ -84,9 +85,9 @@ func (n *State) readOrigin(r *backend.Reply) {
 	}
 }
 
-// continuousID returns the id under which the process was sealed, if it has been that master ever since; else "". It has
-// not restarted, and after a time as a replica it would show a former id for repl-backlog-ttl. So any id that it has
-// drawn since was for a first replica or a freed backlog.
+// continuousID returns the replication ID under which the process was sealed, if it has been the master ever since, and
+// "" otherwise. The same run_id rules out a restart, and a server that was a replica in between would show a former ID
+// for repl-backlog-ttl. Any new ID was therefore generated for a first replica or a freed backlog, and lost no data.
 func (n *State) continuousID() string {
 	if n.origin.run != n.process.run || n.process.former != "" {
 		return ""
@@ -94,21 +95,21 @@ func (n *State) continuousID() string {
 	return sealedID(n.origin.seal)
 }
 
-// keepID lets a server that has lost nothing go on under the id in its seal.
+// keepID replaces r.Replid with the ID in the seal if the server changed its ID without losing data.
 func (n *State) keepID(r *backend.Reply) {
 	if id := n.continuousID(); id != "" && r.Replid == n.process.replid && id == sealedID(r.Seal) {
 		r.Replid = id
 	}
 }
 
-// isProcessID reports whether a replication id is known to be that of the process.
+// isProcessID reports whether replid is known to belong to the process of the last connection check.
 func (n *State) isProcessID(replid string) bool {
 	id := bareID(replid)
 	return id == n.process.replid || id == n.continuousID()
 }
 
-// originText is the origin for a seal that is written now, with what o says of its quarantine; "" if the process
-// that the seal names is not known.
+// originText returns the origin to store with the seal text, taking the cause of the quarantine from o. It returns ""
+// if the process that the seal refers to is unknown.
 func (n *State) originText(o origin, text string) string {
 	if n.process.run == "" || !n.isProcessID(sealedID(text)) {
 		return ""
@@ -117,7 +118,7 @@ func (n *State) originText(o origin, text string) string {
 	return o.text()
 }
 
-// originOf returns the origin if it is that of this very seal, and else the zero one.
+// originOf returns the stored origin if it belongs to exactly this seal text, and the zero origin otherwise.
 func (n *State) originOf(text string) origin {
 	if n.origin.seal != text {
 		return origin{}
@@ -125,7 +126,7 @@ func (n *State) originOf(text string) origin {
 	return n.origin
 }
 
-// shouldRenewOrigin reports whether the origin beside a good seal is missing, or does not name the server as it is now.
+// shouldRenewOrigin reports whether the origin of a valid seal is missing or no longer describes the server.
 func (n *State) shouldRenewOrigin(r *backend.Reply) bool {
 	o, p := n.origin, n.process
 	return p.run != "" && n.isProcessID(r.Replid) && (o.run != p.run || o.replid != p.replid || sealedID(o.seal) != sealedID(r.Seal))
@@ -139,19 +140,20 @@ func (n *State) quarantineOf(o origin) time.Duration {
 	return n.Quarantine()
 }
 
-// sealQuarantine returns how long the quarantine of the seal that was read last is.
+// sealQuarantine returns the full length of the quarantine of the seal that was read last.
 func (n *State) sealQuarantine() time.Duration { return n.quarantineOf(n.originOf(n.sealText)) }
 
-// explainStaleSeal returns what can be said for the quarantine that follows a stale seal.
+// explainStaleSeal returns the cause of the quarantine that follows the stale seal got. The zero origin means that
+// nothing is known, and the full quarantine applies.
 func (n *State) explainStaleSeal(got seal.Seal, r *backend.Reply, now clock.Moment) origin {
-	if evictedSince(got.Replid, r.Replid) { // it has been the master all the time, so there is no new old one
+	if evictedSince(got.Replid, r.Replid) { // the server has been the master throughout, so no other master was replaced
 		stayed := !n.wasReplacedSince(got, r) && n.unprovenFor(r, now.Instant) == 0
 		return origin{oldMasterStopped: stayed && (n.originOf(r.Seal).oldMasterStopped || n.isQuarantineOver(got, r, now))}
 	}
 	o, p := n.origin, n.process
 	t, hasTerm := parseTerm(r.Term, r.Seal)
 	if sealedID(o.seal) != bareID(got.Replid) || p.former != o.replid || !p.promoted {
-		return origin{} // it has not taken over from the process that was sealed
+		return origin{} // the server is not the direct successor of the process that was sealed
 	}
 	if !hasTerm || !n.followsTerm(t) || !n.isQuarantineOver(got, r, now) {
 		return origin{}
@@ -159,15 +161,16 @@ func (n *State) explainStaleSeal(got seal.Seal, r *backend.Reply, now clock.Mome
 	return origin{former: former{run: o.run, evicted: evictions(got.Replid), epoch: t.epoch}}
 }
 
-// isQuarantineOver reports whether a stale seal's quarantine is over, by both of its guards (see outlived).
+// isQuarantineOver reports whether a stale seal's own quarantine has ended, by both its key and its age (see
+// checkSealAge).
 func (n *State) isQuarantineOver(got seal.Seal, r *backend.Reply, now clock.Moment) bool {
 	q := n.quarantineOf(n.originOf(r.Seal))
 	watched := n.staleAfter == clock.Instant{} || now.Mono-n.staleAfter.Mono >= q
 	return !r.Quarantined && (got.At == 0 || got.At+q <= now.Wall && watched)
 }
 
-// followsTerm reports whether no other master has had the vote between that term and ours, as far as terms tell.
-// Sentinels count each failover. A Cluster's shards share their epochs, so there the inquiry decides.
+// followsTerm reports whether the terms show no other master between t and the current term. Sentinels count every
+// failover. The shards of a Cluster share one epoch counter, so there the inquiry has to decide.
 func (n *State) followsTerm(t sealedTerm) bool {
 	switch n.Kind {
 	case Sentinel:

@@ -9,31 +9,29 @@ import (
 	"github.com/redlock-go/redlock/internal/core/clock"
 )
 
-// owedDelete is a delete that a node owes us: a release that was never answered, or
-// never sent because the pipeline was down. It is paid before the pipeline's next
-// connection serves anything else. A call of unknown outcome always ends as
-// one, because every token ends with a release on every node that was sent
-// anything, and an owner that lives pays for itself by that.
+// owedDelete is a release that the node has not confirmed: it got no reply, or was not sent because the node was down.
+// The next connection sends it before any other call. This also cleans up after every write of unknown outcome, because
+// a running client ends each token with a release on every node that was sent anything.
 type owedDelete struct {
 	Key, Token, labelKey string
 	crashKey             string
-	also                 []backend.Names // of AcquireAll: the names after the first
+	also                 []backend.Names // for AcquireAll: the locks after the first
 	shared               bool
-	keepUntil            time.Duration      // monotonic: until then the name stays taken (WithMinHold)
-	until                time.Duration      // monotonic: drop it then; 0 = when it is answered
-	call                 *backend.Call      // what is sent instead of a delete: a step of a ticket
+	keepUntil            time.Duration      // monotonic: the lock stays taken until then (WithMinHold)
+	until                time.Duration      // monotonic: stop repeating the delete then; 0 until it is first answered
+	call                 *backend.Call      // a ticket step to send instead of the delete
 	resumes              backend.Unfinished // why its last run was unfinished
-	cancelled            bool               // it was paid another way
+	cancelled            bool               // another release of the token has succeeded
 }
 
-// ledger has what a pipeline owes, the oldest first, and finds a token without a search: a
-// process that is cut off with ten thousand leases owes as many deletes at once.
+// ledger holds a pipeline's owed deletes, oldest first. It is indexed by token, because a partitioned process with ten
+// thousand leases owes that many deletes at once.
 type ledger struct {
 	list []*owedDelete
-	of   map[string]*owedDelete // all of them by token, without those that are struck
+	of   map[string]*owedDelete // by token; excludes cancelled ones
 }
 
-// add enters an owed delete, unless the token has one.
+// add records an owed delete, unless its token already has one.
 func (g *ledger) add(d owedDelete) {
 	if g.of[d.Token] != nil {
 		return
@@ -51,7 +49,7 @@ func (g *ledger) add(d owedDelete) {
 	g.list = append(g.list, &d)
 }
 
-// take removes the oldest owed delete from the list; nil when there is none.
+// take removes and returns the oldest owed delete in the list, or nil if there is none.
 func (g *ledger) take() *owedDelete {
 	for len(g.list) > 0 {
 		d := g.list[0]
@@ -63,7 +61,7 @@ func (g *ledger) take() *owedDelete {
 	return nil
 }
 
-// cancel ends the owed delete of a token whose delete was answered another way.
+// cancel drops the owed delete of a token, because another release of the token has succeeded.
 func (g *ledger) cancel(token string) {
 	if d := g.of[token]; d != nil {
 		d.cancelled = true
@@ -71,25 +69,24 @@ func (g *ledger) cancel(token string) {
 	}
 }
 
-// lostConn is a connection of ours that broke. Calls that it carried may still
-// lie in the server's buffer, and run when the server wakes (hazard H1).
+// lostConn identifies a broken connection of ours. Its calls may still be in the server's buffer, and run when the
+// server resumes (hazard H1).
 type lostConn struct {
 	ID    int64
 	Addr  string
-	RunID string        // ids start at 1 again when a server restarts: never kill a stranger
-	until time.Duration // monotonic: it could not be killed, and what it wrote is gone then
-	call  int           // index of its Kill in the batch that settles, -1 for none
+	RunID string        // client IDs restart with the server, so after a restart ID is another client's
+	until time.Duration // if it cannot be killed: the monotonic time by which its writes have expired
+	call  int           // index of its Kill in the cleanup batch; -1 for none
 }
 
 const (
-	// maxOwed bounds what one pipeline owes. The oldest goes first: its key has
-	// lived longest and dies with its TTL.
+	// maxOwed bounds the owed deletes of one pipeline. The oldest is dropped first, and its key expires by its TTL.
 	maxOwed = 1 << 14
 	// maxLost bounds the broken connections that a pipeline remembers.
 	maxLost = 8
 )
 
-// owes makes an owed delete of a call that was not sent, if it is one to be made good.
+// oweIfNeeded records a call that did not reach the node as an owed delete, if it is a release or an Owed ticket step.
 func (p *Pipeline) oweIfNeeded(c *Call) {
 	switch c.Op {
 	case backend.Release, OpRecheck:
@@ -101,8 +98,7 @@ func (p *Pipeline) oweIfNeeded(c *Call) {
 	}
 }
 
-// oweRelease makes an owed delete of a release. An undo of something that was never sent owes
-// nothing.
+// oweRelease records a release as an owed delete, unless nothing of its token was sent to the node or the token Recurs.
 func (p *Pipeline) oweRelease(c *Call) {
 	if c.Token == nil || !c.Token.Sent[p.n.Index] {
 		return
@@ -117,8 +113,8 @@ func (p *Pipeline) oweRelease(c *Call) {
 	p.owed.add(d)
 }
 
-// rememberLost keeps a connection that broke, to be killed. Past maxLost the two oldest become one that
-// cannot be killed, so that the deletes are repeated for whatever they may still write.
+// rememberLost records a broken connection, to be killed later. At maxLost the two oldest are merged into one that
+// cannot be killed, so that the deletes are still repeated for whatever they may write.
 func (p *Pipeline) rememberLost(c lostConn) {
 	c.call = -1
 	if len(p.lost) == maxLost {
@@ -128,21 +124,20 @@ func (p *Pipeline) rememberLost(c lostConn) {
 	p.lost = append(p.lost, c)
 }
 
-// addOwed puts the kills of lost connections and the deletes that are owed into a batch. One batch in flight has them
-// at a time.
+// addOwed adds the kills of lost connections and the owed deletes to b. Only one batch in flight carries them at a time.
 func (p *Pipeline) addOwed(b *Batch, now clock.Moment) {
 	if len(p.lost)+len(p.owed.list) == 0 {
 		return
 	}
-	// Of another process nothing remains; of one that could not be killed,
-	// nothing either once all that it wrote has expired.
+	// Forget the connections to an earlier server process, and those that could not be killed but whose writes have
+	// expired.
 	p.lost = slices.DeleteFunc(p.lost, func(c lostConn) bool {
 		return c.RunID != p.conn.RunID || c.until != 0 && now.Mono >= c.until
 	})
 	first := len(b.Calls)
 	for i := range p.lost {
 		c := &p.lost[i]
-		if c.call = -1; c.ID == 0 { // without an id it cannot be killed
+		if c.call = -1; c.ID == 0 { // without an ID it cannot be killed
 			c.until = cmp.Or(c.until, now.Mono+p.n.Deployment.MaxTTL)
 			continue
 		}
@@ -160,7 +155,7 @@ func (p *Pipeline) addOwed(b *Batch, now clock.Moment) {
 	p.cleaningUp = b.cleansUp
 }
 
-// appendCalls appends the calls that pay an owed delete.
+// appendCalls appends the calls that perform the delete.
 func (d *owedDelete) appendCalls(calls []backend.Call, now time.Duration) []backend.Call {
 	if d.call != nil {
 		d.call.Resumes = d.resumes
@@ -178,14 +173,13 @@ func (d *owedDelete) appendCalls(calls []backend.Call, now time.Duration) []back
 	return calls
 }
 
-// calls is how many calls pay an owed delete.
+// calls returns the number of calls that appendCalls appends.
 func (d *owedDelete) calls() int { return 1 + len(d.also) }
 
-// settle reads what became of the kills and the deletes. Where all lost
-// connections are known dead, one answered delete is the end of an owed delete; where
-// one cannot be killed (no right to, or a server that does not tell addresses)
-// the deletes are repeated, each time the pipeline is used, for as long as a key
-// may live that a buffered call still writes.
+// readCleanup processes the replies to the kills and owed deletes in b. If all lost connections are known to be dead,
+// an owed delete is done once it has been answered. If one cannot be killed (the user lacks the permission, or the
+// server does not report client addresses), the deletes are repeated whenever the pipeline is used, for as long as a
+// key written by a buffered call could live.
 func (p *Pipeline) readCleanup(b *Batch, now clock.Moment) {
 	p.cleaningUp = false
 	kept := p.lost[:0]
@@ -223,7 +217,7 @@ func (p *Pipeline) readCleanup(b *Batch, now clock.Moment) {
 		case done && (!unsure || now.Mono >= d.until):
 			delete(p.owed.of, d.Token)
 		default:
-			p.owed.list = append(p.owed.list, d) // behind the others, which have their turn first
+			p.owed.list = append(p.owed.list, d) // at the end, so that the others go first
 		}
 	}
 }

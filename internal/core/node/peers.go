@@ -8,19 +8,19 @@ import (
 	"github.com/redlock-go/redlock/internal/core/clock"
 )
 
-// This file asks the servers of a group what inquiry.go judges.
+// This file queries the servers of a group for an inquiry. inquiry.go evaluates the replies.
 
-// IdentifyCalls is the question to each of them.
+// IdentifyCalls returns the batch that an inquiry sends to each server.
 func IdentifyCalls() []backend.Call { return []backend.Call{{Op: backend.Identify, Evictions: true}} }
 
-// Asker sends [Describe] to one server, over one connection. It returns the zero reply if none came.
+// Asker sends [IdentifyCalls] to one server, always over the same connection. It returns the zero Reply on failure.
 type Asker func() backend.Reply
 
-// clockSamples is how often two clocks are compared at most. A busy client or server makes them look further apart.
+// clockSamples is the most times that two clocks are compared. Load on the client or a server inflates the offset.
 const clockSamples = 4
 
-// AskPeers asks the other servers at once, and then compares the clock of each that may have handed over with the
-// master's. first is what the master has said already.
+// AskPeers queries the other servers concurrently. It then compares the master's clock with that of each server that
+// may be the fully replicated old master. first is the reply that the master has already given.
 func AskPeers(master Asker, first backend.Reply, others []Asker) Peers {
 	peers := Peers{Master: first, Others: make([]Peer, len(others))}
 	var all sync.WaitGroup
@@ -31,7 +31,7 @@ func AskPeers(master Asker, first backend.Reply, others []Asker) Peers {
 	for i, ask := range others {
 		r := &peers.Others[i]
 		for n := 0; n < clockSamples && r.Behind > MaxClockAhead && r.isReplica() && first.Code == backend.OK && r.sharesForkWith(&first); n++ {
-			// The master's clock is read later, so the time in between counts against it.
+			// The new master's clock is read second, so the delay between the reads can only overstate the offset.
 			if old, newMaster := ask(), master(); old.Time > 0 && newMaster.Time > 0 && old.Replid == r.Replid && newMaster.Replid == first.Replid {
 				r.Behind = min(r.Behind, time.Duration(newMaster.Time-old.Time)*time.Microsecond)
 			}

@@ -12,105 +12,105 @@ import (
 	"github.com/redlock-go/redlock/internal/core/vote"
 )
 
-// This file is the life of a node's connection, as a state machine without goroutine, socket or clock. The shell
-// (voter.go), the simulator and the search ask it what it wants, do that, and tell it what came of it.
+// This file is the life cycle of a node's connection, as a state machine without goroutine, socket or clock. Its driver
+// (the Voter, the simulator or the search) calls Next, performs the step, and reports the result.
 
 type phase uint8
 
 // The phases of a pipeline.
 const (
-	phaseCold     phase = iota // never connected, or about to connect anew
-	phaseDialing               // a dial is out
-	phaseGreeting              // connected; the connection check is next, or out
-	phaseOpen                  // serves
-	phaseDown                  // the last try failed; calls fail fast until a probe succeeds
+	phaseCold     phase = iota // not connected yet, or about to reconnect
+	phaseDialing               // a dial is in progress
+	phaseGreeting              // connected; the connection check is due or in flight
+	phaseOpen                  // the connection carries calls
+	phaseDown                  // the last attempt failed; calls fail fast until a dial succeeds
 )
 
-// The bounds on what a node that stops reading costs in memory.
+// These limits bound the memory that an unresponsive node can consume.
 const (
-	maxQueue    = 1 << 16 // calls that wait; one more fails at once
+	maxQueue    = 1 << 16 // queued calls; further calls fail immediately
 	maxBatch    = 512     // calls in one batch
-	maxInFlight = 1 << 14 // calls in all batches that are out
+	maxInFlight = 1 << 14 // calls in all batches in flight
 )
 
-// The pauses between the dials of a node that is down. They pace the dials and limit none, so the round trip does
-// not matter.
+// The bounds of the backoff between dials of a node that is down. They are not timeouts, so they do not depend on the
+// round-trip time.
 const (
 	firstWait = 10 * time.Millisecond
 	maxWait   = 500 * time.Millisecond
 )
 
-// factsAge is the age at which the connection check is repeated. It goes with a batch, and nobody waits for it.
+// factsAge is the interval of the connection check. A repeated check is added to a batch, so it delays no call.
 const factsAge = time.Minute
 
 var errQueueFull = errors.New("too many requests are queued for this node; it answers more slowly than they arrive")
 
-// Want is what a pipeline asks its shell to do.
+// Want is the action that a pipeline asks its driver to perform.
 type Want uint8
 
-// What a pipeline may want.
+// The actions.
 const (
-	WantNothing Want = iota // until a call or a reply comes, or until WakeAt
-	WantDial                // connect, and call Dialled
-	WantConfirm             // ask who the vote's master is, and call Confirmed; go on meanwhile
-	WantInquiry             // put the Question to the servers of the vote's group, and call Inquired; go on meanwhile
-	WantSend                // send the Batch, and call Replied for each batch in the order of sending
-	WantHangUp              // close the connection, on which no batch is out any more
+	WantNothing Want = iota // wait for a call, a reply, or the time that WakeAt returns
+	WantDial                // connect, then call Dialled
+	WantConfirm             // look up the current master in the background, then call Confirmed
+	WantInquiry             // query the group's servers about Step.Question in the background, then call Inquired
+	WantSend                // send Step.Batch, then call Replied for each batch in the order of sending
+	WantHangUp              // close the connection, which has no batch in flight
 )
 
-// Step is what a pipeline wants done now.
+// Step is the next action of a pipeline, with its arguments.
 type Step struct {
 	Want      Want
 	Batch     *Batch   // for WantSend
 	Question  Question // for WantInquiry
-	Cancelled []Result // calls that need no sending any more
+	Cancelled []Result // calls that were answered without being sent
 }
 
-// Pipeline is the one connection to a node: the calls that wait for it, and the batches that are in flight on it.
+// Pipeline manages the single connection to a node: the calls queued for it, and the batches in flight on it.
 type Pipeline struct {
 	n *State
 
 	phase      phase
 	queue      []*Call
-	requeued   int      // so many calls at the head of the queue have been sent before
-	out        []*Batch // in flight, the oldest first
-	inFlight   int      // calls in them
-	delivering int      // batches that are read, and whose answers the shell still hands out
+	requeued   int      // number of calls at the head of queue that have been sent before
+	out        []*Batch // batches in flight, oldest first
+	inFlight   int      // number of calls in out
+	delivering int      // number of batches whose answers the driver is still delivering
 	spare      []*Batch
 
-	// What the connection check said of the connection that is open, or was.
+	// The connection check of the current or last connection.
 	conn    lostConn
-	checked clock.Instant // when the last one was sent; zero if one is due
-	adopted bool          // it was that of a shared connection, and the pipeline's own is not answered yet
+	checked clock.Instant // when the last check was sent; zero if one is due
+	adopted bool          // only a shared connection's check has passed, and the pipeline's own is pending
 
-	lost       []lostConn // connections of unknown remains, to be killed
+	lost       []lostConn // broken connections that may still have buffered calls, and must be killed
 	owed       ledger
 	cleaningUp bool // a batch in flight carries kills or owed deletes
-	fresh      bool // the connection is new, or is to be checked anew: what is owed goes out before anything asks
+	fresh      bool // the connection is new or due for a check: send that and the owed deletes even if no call is queued
 
-	hangUp bool  // nothing more is sent on the connection, and it is closed when its batches are back
-	broken bool  // a batch has failed on it
-	unfit  error // why no vote counts that is still in flight on it
+	hangUp bool  // send nothing more, and close the connection when its batches have returned
+	broken bool  // a batch has failed on the connection
+	unfit  error // why the votes still in flight on the connection do not count
 
-	drops, dropsAtDial int // how often Drop was called, now and when the dial began
+	drops, dropsAtDial int // number of calls of Drop: so far, and when the dial began
 
-	confirming bool          // a WantConfirm is out
-	confirmAt  time.Duration // monotonic: none before, unless calls wait for it
+	confirming bool          // a WantConfirm is in progress
+	confirmAt  time.Duration // earliest monotonic time of the next confirmation, unless calls are waiting for it
 
-	failure    error         // why the last connection ended, or none came about; nil while one serves
-	breaks     int           // connections that broke since a batch came back last
+	failure    error         // why the last connection or dial failed; nil while a connection is open
+	breaks     int           // connections that have broken since the last complete batch
 	backoff    time.Duration // 0 unless the node is down
 	dialledAt  time.Duration // monotonic: when the last dial began
-	retryAt    time.Duration // monotonic; phaseDown: no dial before
-	probe      bool          // dial at once, although nothing waits or the pause is not over
-	progressAt time.Duration // monotonic: when calls last began their node timeout anew
-	closing    bool          // only what waits is still sent
+	retryAt    time.Duration // monotonic: earliest next dial in phaseDown
+	probe      bool          // dial now, even if no call is queued or the backoff has not elapsed
+	progressAt time.Duration // monotonic: when the node timeout of pending calls was last restarted
+	closing    bool          // send the queued calls, and accept no more
 }
 
-// Submit takes a call. If it returns an answer, the pipeline does not take the call, and that is its answer.
+// Submit queues a call and returns nil. If the call can be rejected immediately, Submit returns its answer instead.
 func (p *Pipeline) Submit(c *Call, now clock.Moment) *Answer {
 	switch {
-	case p.backoff > 0 && !c.Patient: // the first dial after a break is awaited, and later ones are not
+	case p.backoff > 0 && !c.Patient: // calls wait for the first dial after a break, but not for later dials
 		p.oweIfNeeded(c)
 		return &Answer{Vote: failVote(p.failure), Err: p.failure}
 	case len(p.queue) >= maxQueue:
@@ -126,7 +126,7 @@ func (p *Pipeline) Submit(c *Call, now clock.Moment) *Answer {
 	return nil
 }
 
-// Next returns what the pipeline wants done now.
+// Next returns the step that the driver should perform now.
 func (p *Pipeline) Next(now clock.Moment) Step {
 	switch {
 	case p.hangUp && len(p.out) == 0:
@@ -148,7 +148,7 @@ func (p *Pipeline) Next(now clock.Moment) Step {
 	return Step{}
 }
 
-// hasWork reports whether Next, or WakeAt, may have something new to say after a batch has come back.
+// hasWork reports whether the result of Next or WakeAt may have changed, after a batch has returned.
 func (p *Pipeline) hasWork(now clock.Moment) bool {
 	n := p.n
 	if len(p.queue) > 0 || !p.Serves() || p.closing || p.fresh || n.wantsSeal(now) || n.Deployment.shouldObserve(n.SealIndex) {
@@ -158,8 +158,8 @@ func (p *Pipeline) hasWork(now clock.Moment) bool {
 	return later
 }
 
-// WakeAt returns when Next may want something although nothing has happened: the probe of a node that is down, or a
-// seal. It returns false for never.
+// WakeAt returns the monotonic time at which Next must be called even if nothing else happens, to redial a node that is
+// down or to write a seal. It returns false if there is no such time.
 func (p *Pipeline) WakeAt() (time.Duration, bool) {
 	switch {
 	case len(p.out) > 0 || p.closing:
@@ -171,33 +171,34 @@ func (p *Pipeline) WakeAt() (time.Duration, bool) {
 	return 0, false
 }
 
-// Dialled tells the pipeline that it is connected, or why not, and returns the calls that have failed by that. shared
-// is the connection check of a connection that other nodes use, too; nil for one of its own.
+// Dialled completes a WantDial, and returns the calls that fail if err is not nil. shared is the connection check of a
+// connection that other nodes use too, or nil for a dedicated connection.
 func (p *Pipeline) Dialled(err error, shared *Greeting, now clock.Moment) []Result {
 	if err != nil {
 		return p.markDown(diag.Explain(err), now, nil)
 	}
 	p.phase = phaseGreeting
-	if shared != nil && p.backoff == 0 { // after a failure the server has to speak for itself
+	if shared != nil && p.backoff == 0 { // after a failure, the shared check is not trusted
 		p.adopt(shared, now)
 	}
 	return nil
 }
 
-// opened is a connection check that went well.
+// markOpen opens the pipeline after a successful connection check.
 func (p *Pipeline) markOpen(f *backend.Facts, now clock.Moment) {
 	p.conn = lostConn{ID: f.ClientID, Addr: f.Addr, RunID: f.RunID}
 	p.phase, p.backoff, p.failure, p.fresh, p.progressAt = phaseOpen, 0, nil, true, now.Mono
-	p.hangUp = p.dropsAtDial != p.drops // it may have been begun to the old master
-	p.n.sealPassed = false              // compared anew on every connection
+	p.hangUp = p.dropsAtDial != p.drops // the dial may have gone to the old master
+	p.n.sealPassed = false              // the seal is evaluated again on every connection
 	if !p.n.up {
 		p.n.up = true
 		p.n.events = append(p.n.events, Event{Up: true})
 	}
 }
 
-// markDown records that the node cannot vote. Everything that waits fails now, and later calls fail fast until a probe
-// succeeds. The pause counts from the beginning of a dial, so a server that stalls has a probe waiting when it goes on.
+// markDown records that the node cannot vote, and appends the queued calls to results as failed. Later calls fail fast
+// until a dial succeeds. The backoff counts from the start of the dial, so that a stalled server has a dial waiting
+// when it resumes.
 func (p *Pipeline) markDown(err error, now clock.Moment, results []Result) []Result {
 	n := p.n
 	if p.phase == phaseOpen {
@@ -218,15 +219,15 @@ func (p *Pipeline) markDown(err error, now clock.Moment, results []Result) []Res
 	return results
 }
 
-// reject ends a connection to a server that cannot vote, and fails what waits for it.
+// reject closes the connection to a server that cannot vote, and fails the queued calls.
 func (p *Pipeline) reject(err error, now clock.Moment, results []Result) []Result {
 	p.hangUp, p.unfit = true, err
 	return p.markDown(err, now, results)
 }
 
-// markBroken records a batch that failed. The calls in flight have an unknown outcome: the server may still have them in a
-// buffer and run them later (hazard H1). So the connection is remembered, to be killed. A node whose connections pass
-// their check and then break, one after the other, is down, and broke appends the calls that fail by that.
+// markBroken records a failed batch. The calls in flight have an unknown outcome: the server may still have them in its
+// buffer and run them later (hazard H1), so the connection is remembered and killed later. If several connections in a
+// row pass their check and then break, the node is marked down, and the queued calls are appended to results as failed.
 func (p *Pipeline) markBroken(err error, now clock.Moment, results []Result) []Result {
 	if p.broken {
 		return results
@@ -243,14 +244,14 @@ func (p *Pipeline) markBroken(err error, now clock.Moment, results []Result) []R
 	return p.markDown(err, now, results)
 }
 
-// So many connections may break in a row before the next dial pauses, and with so many the pause is at its longest.
+// quickBreaks connections in a row may break without a backoff. The backoff stops growing at maxBreaks.
 const (
 	quickBreaks = 2
 	maxBreaks   = quickBreaks + 6
 )
 
-// endConnection forgets a connection whose batches are all back. Unless the node is down, the next one is dialled at
-// once, and calls wait for it.
+// endConnection resets the state of a connection that has no batch in flight. Unless the node is down, the next
+// connection is dialled immediately, and calls wait for it.
 func (p *Pipeline) endConnection() {
 	p.hangUp, p.broken, p.adopted, p.unfit = false, false, false, nil
 	if p.phase == phaseOpen {
@@ -259,14 +260,14 @@ func (p *Pipeline) endConnection() {
 	}
 }
 
-// Drop ends the connection, also one that is being begun: the vote's master is another one now.
+// Drop closes the connection, or the one being dialled, because another server is the master now.
 func (p *Pipeline) Drop() {
 	p.drops++
 	p.hangUp = p.hangUp || p.phase == phaseOpen
 }
 
-// requeue puts calls that were sent before back into the queue. They keep their order, ahead of all newer calls, and
-// each begins its node timeout anew.
+// requeue queues calls that must be sent again. They keep their order, ahead of all newer calls, and their node timeout
+// restarts.
 func (p *Pipeline) requeue(calls []*Call, now clock.Moment) {
 	if len(calls) > 0 {
 		p.queue = slices.Insert(p.queue, p.requeued, calls...)
@@ -275,38 +276,38 @@ func (p *Pipeline) requeue(calls []*Call, now clock.Moment) {
 	}
 }
 
-// Serves reports whether the pipeline has a connection that takes calls.
+// Serves reports whether the pipeline has a connection that accepts calls.
 func (p *Pipeline) Serves() bool { return p.phase == phaseOpen && !p.hangUp }
 
-// IsSettled reports whether the pipeline serves, has nothing to do, and knows of nothing that it has left behind.
+// IsSettled reports whether the pipeline is open and idle, with no owed deletes and no connections left to kill.
 func (p *Pipeline) IsSettled() bool {
 	return p.Serves() && len(p.queue)+len(p.out)+len(p.owed.of)+len(p.lost) == 0
 }
 
-// Waiting returns the calls that are not sent yet.
+// Waiting returns the calls that have not been sent yet.
 func (p *Pipeline) Waiting() []*Call { return p.queue }
 
-// isConnecting reports whether the node is met for the first time, or anew after a break.
+// isConnecting reports whether the pipeline is establishing a connection, or is about to.
 func (p *Pipeline) isConnecting() bool {
 	return p.phase == phaseDialing || p.phase == phaseGreeting || p.phase == phaseCold && (len(p.queue) > 0 || p.probe)
 }
 
-// Patience returns how much longer a caller should wait, whose node timeout has run out. The node timeout is for one
-// request. It begins anew when the node is connected or confirmed, when it answers a batch for which calls have
-// waited, and when a call has to be sent again. A node whose last sign was silence gets no such time, so one
-// that hangs costs one timeout.
+// Patience returns how much longer a caller should wait after its node timeout has elapsed. The node timeout applies to
+// a single request, so it restarts when the node is connected or confirmed, when a batch that calls were queued behind
+// returns, and when a call is resent. A node whose last failure was a timeout gets no extra time, so a hung node costs
+// only one timeout.
 func (p *Pipeline) Patience(now clock.Moment) time.Duration {
 	switch {
 	case len(p.queue)+p.inFlight+p.delivering == 0, diag.IsTimeout(p.failure):
 		return 0
 	case p.isConnecting(), p.confirming && p.n.mustAwaitConfirmation(now), p.hangUp && len(p.out) == 0:
-		return p.n.Timeout // each of its steps has a timeout, so the call gets an answer
+		return p.n.Timeout // each step has its own timeout, so the call will be answered
 	}
 	return max(0, p.progressAt+p.n.Timeout-now.Mono)
 }
 
-// DropsConn says whether a refusal means that the connection leads to the
-// wrong place, or to a server that is not ready: a new one may lead elsewhere.
+// DropsConn reports whether a server's error means that the connection leads to the wrong server, or to one that is not
+// ready. A new connection may reach a different server.
 func DropsConn(err error) bool {
 	if err == nil {
 		return false

@@ -7,38 +7,36 @@ import (
 	"github.com/redlock-go/redlock/internal/core/clock"
 )
 
-// This file is what a vote knows of the master that its own has replaced. While the
-// successor is in quarantine the old one may go on granting (hazard H12): our key there
-// expires, whatever is extended here, and another may have the name from it. But one
-// that says itself that it is no master any more has given away nothing that stood on it
-// until it said so. Such a lease goes on with its copy: a failover by hand, or a slot
-// that is moved, ends none that lasts until then.
+// This file tracks the masters that a node's current master has replaced. While the new master is in quarantine, the
+// old one may still grant locks (hazard H12): our key expires there regardless of extends on the new master, and
+// another client can then acquire the lock from it. However, an old master that reports that it has stepped down cannot
+// have granted any lock whose key was still there at that time. Such a lease continues on its replicated key, so a
+// manual failover or a slot migration does not end a lease that is still valid when the old master steps down.
 
-// OldMaster is one that was replaced.
+// OldMaster identifies a master that was replaced.
 type OldMaster struct {
 	Addr string
-	ID   string // its run_id, or its id in the Cluster
+	ID   string // its run_id, or its node ID in a Cluster
 }
 
-// Predecessors are the masters that were replaced since the last quarantine ended. It is
-// a state machine without connection or clock.
+// Predecessors tracks the masters that were replaced since the last quarantine ended. It is a state machine without
+// connection or clock.
 type Predecessors struct {
-	seen       bool          // one was replaced; of what was replaced unseen nothing can be said
-	Active     []OldMaster   // those that may go on granting
-	overflowed bool          // …more than MaxOld
-	pending    int           // of how many an answer is awaited
-	Next       clock.Instant // when they may be asked again
+	seen       bool          // a replacement was observed; nothing is known about unobserved ones
+	Active     []OldMaster   // the old masters that may still grant locks
+	overflowed bool          // there were more than MaxOld
+	pending    int           // number of queries in progress
+	Next       clock.Instant // earliest time of the next queries
 }
 
-// MaxOld bounds those that are asked. With more than that, nothing counts before the
-// quarantine is over.
+// MaxOld is the most old masters that are tracked. With more, no extend counts until the quarantine ends.
 const MaxOld = 8
 
-// ErrOldMaster is why an extend does not count on a master that has replaced another.
+// ErrOldMaster is the error of an extend that does not count because a replaced master may still grant locks.
 var ErrOldMaster = errors.New("its master was replaced, or may have been after a restart, and the old master may still grant locks; " +
 	"renewals count here again once the old master reports that it is no longer a master, or the quarantine ends")
 
-// Add records that a master is one no more, and who is instead, where that is known.
+// Add records that old was replaced. newMaster is the ID of its successor, or "" if that is unknown.
 func (p *Predecessors) Add(old OldMaster, newMaster string) {
 	p.seen = true
 	p.Active = slices.DeleteFunc(p.Active, func(o OldMaster) bool { return o.ID == newMaster || o == old })
@@ -47,10 +45,10 @@ func (p *Predecessors) Add(old OldMaster, newMaster string) {
 	}
 }
 
-// AllRetired says that every one of them has said that it is no master any more.
+// AllRetired reports whether a replacement was observed, and every old master has reported that it stepped down.
 func (p *Predecessors) AllRetired() bool { return p.seen && !p.overflowed && len(p.Active) == 0 }
 
-// BeginQueries is whom to ask now, and records that it is done.
+// BeginQueries returns the old masters to query now, if any, and marks their queries as in progress.
 func (p *Predecessors) BeginQueries(now clock.Instant) []OldMaster {
 	if p.pending > 0 || now.Mono < p.Next.Mono {
 		return nil
@@ -60,7 +58,7 @@ func (p *Predecessors) BeginQueries(now clock.Instant) []OldMaster {
 	return slices.Clone(p.Active)
 }
 
-// EndQuery takes what became of a question.
+// EndQuery records the result of a query that BeginQueries returned.
 func (p *Predecessors) EndQuery(of OldMaster, retired bool) {
 	p.pending = max(p.pending-1, 0)
 	if retired {

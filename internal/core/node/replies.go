@@ -11,16 +11,16 @@ import (
 	"github.com/redlock-go/redlock/internal/core/vote"
 )
 
-// This file is how a pipeline reads the replies to a batch.
+// This file turns the replies to a batch into answers and votes.
 
-// Result is an answered call, which the shell hands to its sink.
+// Result is a call with its answer, which the driver delivers to the call's sink.
 type Result struct {
 	Call   *Call
 	Answer Answer
 }
 
-// Replied reads the replies to the oldest batch in flight, and returns the calls that are answered by them. err is
-// that of Receive.
+// Replied processes the replies to the oldest batch in flight, and returns the calls that are now answered. err is the
+// error from Conn.Receive.
 func (p *Pipeline) Replied(err error, now clock.Moment) []Result {
 	n, b := p.n, p.out[0]
 	p.out = slices.Delete(p.out, 0, 1)
@@ -63,19 +63,19 @@ func (p *Pipeline) Replied(err error, now clock.Moment) []Result {
 	return b.results
 }
 
-// recordRoundTrip records a batch that has come back whole.
+// recordRoundTrip records that all replies to b have arrived.
 func (p *Pipeline) recordRoundTrip(b *Batch, now clock.Moment) {
 	trip := now.Mono - b.sentAt.Mono
 	if p.isNear() && trip > p.n.Timeout/4 {
-		p.n.rtt = roundTrip{} // the link may be near no more, and calls must not wait for each other then
+		p.n.rtt = roundTrip{} // the link may have become slow, and then calls must not wait for each other
 	}
 	p.n.rtt.measure(trip, now.Mono)
 	if p.breaks = 0; len(p.queue) > 0 {
-		p.progressAt = now.Mono // those calls had to wait for room, so their node timeout begins now
+		p.progressAt = now.Mono // the queued calls waited for this batch, so their node timeout starts now
 	}
 }
 
-// readChecks reads the closing check and the seal of a batch, and returns whether its answers count.
+// readChecks processes the replies to the closing check and the Seal call of b, and returns whether b's answers count.
 func (p *Pipeline) readChecks(b *Batch, now clock.Moment) (st eligibility) {
 	p.n.asked = b.sentAt.Mono
 	switch {
@@ -96,9 +96,9 @@ func (p *Pipeline) readChecks(b *Batch, now clock.Moment) (st eligibility) {
 	return st
 }
 
-// resume prepares call i of a batch for another run if the server left it unfinished, and returns whether it did. The
-// call goes with a new batch, and so gets a closing check of its own. It never runs behind its undoing: a token is
-// over before its release is sent, which needless sees, and isOvertaken finds the rest.
+// resume prepares call i of b for another run if the server left it unfinished, and reports whether it did. The call
+// goes into a new batch, with its own closing check. It never runs after the call that undoes it: a token ends before
+// its release is sent, which isNeedless checks, and isOvertaken covers the remaining cases.
 func (p *Pipeline) resume(b *Batch, i int) bool {
 	c, r := b.Out[i], &b.Replies[b.outAt+i]
 	if r.Unfinished == 0 || p.isOvertaken(c, b.Out[i+1:]) {
@@ -109,9 +109,9 @@ func (p *Pipeline) resume(b *Batch, i int) bool {
 	return true
 }
 
-// askAgain prepares call i of a batch for another run behind a connection check, if its answer would count should
-// that find nothing lost, and returns whether it did. Each of these calls may run twice, as after a broken connection.
-// An extend that had to set the key again stays as it is, since a second one would hide that.
+// askAgain prepares call i of b for another run after a connection check, and reports whether it did. It does so if the
+// answer would count should the check show that no data was lost. These calls are safe to run twice, as they do after a
+// broken connection. An extend that had to set the key again is not repeated, because a second run would hide that.
 func (p *Pipeline) askAgain(b *Batch, i int) bool {
 	c, code := b.Out[i], b.Replies[b.outAt+i].Code
 	if code == backend.None || code == backend.Error || code == backend.Readded || !slices.Contains(checkedOps, c.Op) {
@@ -124,10 +124,10 @@ func (p *Pipeline) askAgain(b *Batch, i int) bool {
 	return true
 }
 
-// checkedOps are the calls whose answers count only by the closing check.
+// checkedOps are the operations whose answers count only if the closing check passes.
 var checkedOps = []backend.Op{backend.Acquire, backend.Extend, backend.Raise, backend.Record, backend.Ticket, backend.Try, backend.Check}
 
-// isOvertaken reports whether a call that undoes c was sent behind it: in the rest of its batch, or in a later one.
+// isOvertaken reports whether a call that undoes c was sent after it, in the rest of its batch or in a later batch.
 func (p *Pipeline) isOvertaken(c *Call, rest []*Call) bool {
 	var undoes func(later *Call) bool
 	switch {
@@ -143,14 +143,13 @@ func (p *Pipeline) isOvertaken(c *Call, rest []*Call) bool {
 	return slices.ContainsFunc(rest, undoes) || slices.ContainsFunc(p.out, func(b *Batch) bool { return slices.ContainsFunc(b.Out, undoes) })
 }
 
-// changesQueueEntry reports whether a call writes or removes an entry of a queue.
+// changesQueueEntry reports whether a call writes or removes an entry of a lock's queue.
 func changesQueueEntry(c *Call) bool { return c.Op == backend.Register || c.Op == backend.Leave }
 
-// repeat returns whether a call goes out once more on the next connection, and marks it so: its own
-// broke, as an idle one does when the server was restarted, and that is no
-// reason to lose the vote. A node that was silent for the whole timeout is not
-// asked again; who waited for it is gone by then. No delete goes ahead of a repeated
-// acquire: it could arrive late, when the token is a lease (hazard H5).
+// repeat marks a call for one retry on the next connection, and reports whether it did. A broken connection, such as an
+// idle one after a server restart, is no reason to lose the vote. There is no retry after a timeout, because the caller
+// has given up by then. No delete is sent ahead of a repeated acquire: it could arrive late, when the token has become
+// a lease (hazard H5).
 func (p *Pipeline) repeat(c *Call, err error) bool {
 	if err == nil || c.retried || diag.IsTimeout(err) {
 		return false
@@ -159,9 +158,9 @@ func (p *Pipeline) repeat(c *Call, err error) bool {
 	return c.retried
 }
 
-// read turns one reply into its answer, unless the call has to be sent again.
+// read converts the reply r into the answer to c. If again is true, the call must be sent again instead.
 func (p *Pipeline) read(b *Batch, c *Call, r *backend.Reply, st *eligibility, err error, now clock.Moment) (a Answer, again bool) {
-	if c.deleted { // by its first run; this one was for the waiters
+	if c.deleted { // the first run deleted the lock; this run only woke the waiters
 		r.Code = backend.Deleted
 	}
 	a = Answer{Code: r.Code, Reply: r, Quarantined: st.quarantined, foreign: st.foreign, Left: st.left}
@@ -186,14 +185,14 @@ func (p *Pipeline) read(b *Batch, c *Call, r *backend.Reply, st *eligibility, er
 		if c.Owed && (a.Err != nil || len(p.lost) > 0) {
 			p.oweIfNeeded(c)
 		}
-		a.Err = cmp.Or(a.Err, st.err) // what the node shows stays: it may remember a record, though it does not vote
+		a.Err = cmp.Or(a.Err, st.err) // keep the reply: a node that does not vote may still have the record
 	case backend.Extend:
 		again = p.readExtend(c, &a, st, b.sentAt, now)
 	case backend.Release:
 		again = p.readRelease(c, r.Code, b.checkAt >= 0)
 	case backend.Hello:
 		if r.Code == backend.OK && p.unfit == nil {
-			_ = p.readHello(r, b.sentAt, now) // whoever asked judges it, too
+			_ = p.readHello(r, b.sentAt, now) // the caller evaluates the reply itself
 		}
 	case OpRecheck:
 		a.Code, a.Err = backend.Gone, nil
@@ -204,37 +203,38 @@ func (p *Pipeline) read(b *Batch, c *Call, r *backend.Reply, st *eligibility, er
 	return a, again
 }
 
-// readRelease keeps what a delete still owes. True: the node is looked at once more,
-// to tell a key that is gone from a node that is in quarantine.
+// readRelease updates the owed deletes after the reply to a release. It returns true if the call has become an
+// OpRecheck, which finds out whether the key is gone because the node lost its data.
 func (p *Pipeline) readRelease(c *Call, code backend.Code, checked bool) (again bool) {
 	switch {
 	case code == backend.None || code == backend.Error:
 		p.oweRelease(c)
 	case len(p.lost) > 0:
-		p.oweRelease(c) // an older connection may still write what this deleted
+		p.oweRelease(c) // a lost connection may still write the key that was just deleted
 	default:
 		p.owed.cancel(c.Token.ID)
 	}
-	if code != backend.Gone || c.Undo || checked || c.Token != nil && !c.Token.Sent[p.n.Index] { // the last: it never was there
+	if code != backend.Gone || c.Undo || checked || c.Token != nil && !c.Token.Sent[p.n.Index] { // !Sent: the key was never there
 		return false
 	}
 	c.Op = OpRecheck
 	return true
 }
 
-// ErrNoReply is a call that was sent and not answered.
+// ErrNoReply is the error of a call that was sent but not answered.
 var ErrNoReply = errors.New("no reply")
 
-// readAcquire makes a vote of a reply. The key of a grant that does not count stays until its owner
-// ends the token: other nodes may make it a lease, and a late delete would then take a key that counts.
+// readAcquire sets the vote in a from the reply to an acquire and the closing check's verdict st. If a grant does not
+// count, its key stays until the owner ends the token: other nodes may still make the token a lease, and a late delete
+// would then remove a key that counts.
 func (p *Pipeline) readAcquire(c *Call, a *Answer, st *eligibility) {
 	switch a.Code {
 	case backend.OK:
 		a.Vote = vote.Granted
 	case backend.Held:
 		a.Vote = vote.Held
-		if c.Token != nil && !c.retried && c.Token.Newest.Load() == 0 { // an extend may be in flight, and set the key
-			c.Token.Sent[p.n.Index] = false // it left nothing, so an undoing that waits already need not go out
+		if c.Token != nil && !c.retried && c.Token.Newest.Load() == 0 { // otherwise an extend may be in flight, and set the key
+			c.Token.Sent[p.n.Index] = false // nothing was written, so an undo that is already queued can be skipped
 		}
 	default:
 		a.Vote = failVote(a.Err)
@@ -248,7 +248,7 @@ func (p *Pipeline) readAcquire(c *Call, a *Answer, st *eligibility) {
 	}
 }
 
-// readExtend judges the answer to an extend. True: it goes round again.
+// readExtend decides whether the answer to an extend counts. It returns true if the call must be sent again.
 func (p *Pipeline) readExtend(c *Call, a *Answer, st *eligibility, sent clock.Instant, now clock.Moment) (again bool) {
 	if a.Code == backend.Stale {
 		p.n.correctTime(a.Reply.Time, sent, now.Instant)
@@ -262,7 +262,7 @@ func (p *Pipeline) readExtend(c *Call, a *Answer, st *eligibility, sent clock.In
 	}
 	switch {
 	case !st.quarantined:
-		a.Err = st.err // on a node in quarantine an extend may count, on no other that does not vote
+		a.Err = st.err // of the nodes that do not vote, only those in quarantine may count for an extend
 		a.Code = backend.Error
 	case p.n.mayHaveReplaced() && !st.oldMasterStopped && !p.n.Predecessors.AllRetired():
 		a.Err = ErrOldMaster

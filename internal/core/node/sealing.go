@@ -9,21 +9,19 @@ import (
 	"github.com/redlock-go/redlock/internal/core/seal"
 )
 
-// This file is how a pipeline seals a node that needs it.
+// This file writes a node's seal: a new one with its quarantine, or a refreshed copy of a valid one.
 
-// MaxSealWait is how long a node waits at most for the next Seal, when one was
-// refused: that a server takes writes again, or that its user was given the right,
-// is seen within this time. The pause begins with the refusal, so the round trip does not matter.
+// MaxSealWait is the longest backoff after a refused Seal call, and so bounds how late the client notices that the
+// server accepts writes again. The backoff starts at the refusal, so it does not depend on the round-trip time.
 const MaxSealWait = time.Second
 
-// readSealReply reads the answer to a Seal call. A server that is out of memory, cannot
-// save, or lets its user write no such key refuses each one, and answers at once:
-// the next one waits.
+// readSealReply processes the reply to a Seal call. It backs off after a failure, because a server that is out of
+// memory, cannot save, or denies access to the key refuses every attempt immediately.
 func (n *State) readSealReply(r *backend.Reply, now clock.Moment) {
 	renewed := n.renewing
 	n.sealing, n.renewing = false, false
 	if renewed && r.Code == backend.Other && r.Seal == "" {
-		// The node has forgotten it. The closing check says so, too, and what that has found stands.
+		// The node has lost the seal. The closing check detects that too, and the state that it sets must be kept.
 		n.wantTerm, n.wantTime, n.sealHasTime = false, false, false
 		return
 	}
@@ -38,12 +36,12 @@ func (n *State) readSealReply(r *backend.Reply, now clock.Moment) {
 		} else if ok && r.Seal != n.sealText {
 			n.sealText, n.sealReplid, n.sealTerm = r.Seal, got.Replid, r.Term
 			n.sealSeen, n.sealAfter, n.sealPassed = now.Instant, n.sealRead, false
-			// Only our own seal is written anew. A change's record is bound to the exact text of a closed or retired one.
+			// Only our own seal may be rewritten: a change record is bound to the exact text of a closed or retired seal.
 			n.sealHasTime = got.At != 0 && got.Spec == n.Spec()
 		}
 		return
 	}
-	if !n.needSeal && !n.wantRead { // it would have been for others: the next connection tries again
+	if !n.needSeal && !n.wantRead { // only a refresh for other clients failed; the next connection retries it
 		n.wantTerm, n.wantTime, n.sealHasTime = false, false, false
 		return
 	}
@@ -57,8 +55,8 @@ func (n *State) readSealReply(r *backend.Reply, now clock.Moment) {
 	n.sealNext.Mono += n.sealWait
 }
 
-// readQuarantine takes a longer quarantine of another setting, which the node shows. Its end
-// stands in the seal, too: a node whose clock was set back does not count.
+// readQuarantine records a quarantine that is longer than ours because an earlier setting allowed longer leases. The
+// seal's timestamp bounds it too, so that a node whose clock was set back does not prolong other nodes' quarantines.
 func (n *State) readQuarantine(r *backend.Reply, now clock.Moment) {
 	got, ok := seal.Parse(r.Seal)
 	if !ok || r.QuarantineTTL <= 0 || got.Spec != n.Spec() {
@@ -72,7 +70,7 @@ func (n *State) readQuarantine(r *backend.Reply, now clock.Moment) {
 	}
 }
 
-// nextSealAt says when a Seal that waits goes out. False: none does.
+// nextSealAt returns the monotonic time of the next deferred Seal call or inquiry round, or false if there is none.
 func (n *State) nextSealAt() (time.Duration, bool) {
 	switch {
 	case n.sealing:
@@ -97,13 +95,13 @@ func (n *State) wantsSeal(now clock.Moment) bool {
 	case n.needSeal:
 		return n.Deployment.MaySeal()
 	case !n.isSealTimeObsolete(now) && !n.wantTerm && !n.wantTime:
-		return false // on the hot path: nothing is read before it is wanted
+		return false // the hot path: do not parse the seal unless it is needed
 	}
 	_, ok := seal.Parse(n.sealText)
 	return ok && n.Deployment.mayRenew()
 }
 
-// beginSeal returns the Seal call that the node wants, and records that it is out.
+// beginSeal returns the Seal call that the node needs, and marks it as in flight.
 func (n *State) beginSeal(now clock.Moment) backend.Call {
 	c := n.SealCall(backend.Seal)
 	n.sealing = true
@@ -118,7 +116,7 @@ func (n *State) beginSeal(now clock.Moment) backend.Call {
 			c.TTL = clock.CeilMillis(n.quarantineOf(n.cause) + extra)
 		}
 		if extra > 0 {
-			n.cause.former = former{} // the old master's word says nothing of the longer leases
+			n.cause.former = former{} // the old master cannot vouch for the longer leases
 		}
 		c.Term, c.Origin = n.termText(n.term.epoch, c.Value, now.Instant), n.originText(n.cause, c.Value)
 	case n.wantRead:
@@ -130,20 +128,20 @@ func (n *State) beginSeal(now clock.Moment) backend.Call {
 	return c
 }
 
-// isSealTimeObsolete reports whether we have watched a seal that names a time for a whole quarantine.
+// isSealTimeObsolete reports whether the seal has a timestamp, and we have watched it for a full quarantine.
 func (n *State) isSealTimeObsolete(now clock.Moment) bool {
 	return n.sealHasTime && now.Mono >= n.sealTimeObsoleteAt()
 }
 
-// sealTimeObsoleteAt is when we will have watched the seal for a quarantine.
+// sealTimeObsoleteAt returns the monotonic time at which we will have watched the seal for a full quarantine.
 func (n *State) sealTimeObsoleteAt() time.Duration {
 	return max(n.sealSeen.Mono+n.sealQuarantine(), n.quarFrom.Mono+n.quarLen)
 }
 
-// renewSeal is a Seal that only keeps a good seal good for others. Its time has passed once
-// somebody has watched it for a quarantine, whatever clock it was written by. One that is
-// later than the node's own quarantine was written by a clock that was ahead: it is put
-// right, since those who live shorter than a quarantine would wait for it in vain.
+// renewSeal turns c into a call that refreshes a valid seal for the benefit of other clients. It clears the timestamp
+// once we have watched the seal for a full quarantine, whichever clock wrote it. It corrects a timestamp that lies
+// after the node's own quarantine: that came from a clock that was ahead, and clients that run for less than a
+// quarantine would never see it pass.
 func (n *State) renewSeal(c backend.Call, now clock.Moment) backend.Call {
 	got, _ := seal.Parse(n.sealText)
 	c.Expect, c.Value = n.sealText, n.sealText
@@ -153,7 +151,7 @@ func (n *State) renewSeal(c backend.Call, now clock.Moment) backend.Call {
 	case n.wantTime:
 		at := n.Deployment.sealTime(now)
 		if left := n.quarantineLeft(now.Instant); left > 0 {
-			at += left - n.sealQuarantine() // its time is past with the quarantine
+			at += left - n.sealQuarantine() // so that the seal's age reaches a quarantine when the key expires
 		}
 		c.Value = n.FormatSeal(got.Spec, at, got.Replid)
 	}

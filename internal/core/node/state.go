@@ -9,135 +9,134 @@ import (
 	"github.com/redlock-go/redlock/internal/core/seal"
 )
 
-// Kind is how a vote's server is found.
+// Kind says how a node's server is located.
 type Kind uint8
 
-// The kinds of nodes. Of all but a Plain one somebody else has to confirm which server has the vote.
+// The kinds of nodes. For every kind but Plain, the current master must be confirmed regularly (failover.go).
 const (
-	Plain    Kind = iota // a server at an address of its own
+	Plain    Kind = iota // a single server at a fixed address
 	Sentinel             // the master of a Sentinel group
-	Endpoint             // the master that an address leads to, which fails over
-	Bucket               // a part of the names on a Cluster, or a vote that consists of such parts
+	Endpoint             // the master behind an address that fails over
+	Bucket               // one bucket of the locks on a Cluster, or a vote made up of such buckets
 )
 
-// Config is what a node is made with. It never changes.
+// Config is the immutable configuration of a node.
 type Config struct {
 	Kind            Kind
-	Index           int // of its vote
-	SealIndex       int // in the deployment: the index, but for a Cluster's buckets, of which a vote has many
-	Votes           int // of the Cluster that the node is a bucket of, 0 for other kinds
+	Index           int // index of the node's vote
+	SealIndex       int // index in the Deployment; equal to Index, except that each bucket of a Cluster has its own
+	Votes           int // number of votes of the Cluster that this bucket belongs to; 0 for other kinds
 	Name            string
 	DB              int
 	Deployment      *Deployment
-	Timeout         time.Duration // the Locker's node timeout: of one request
-	Lag             time.Duration // how long a deposed server of this vote may go on granting
-	ConfirmationTTL time.Duration // how long a confirmation of its server lasts: the constant, but in simulations
+	Timeout         time.Duration // the Locker's node timeout, which applies to each request
+	Lag             time.Duration // how long a replaced master of this vote may continue to grant locks
+	ConfirmationTTL time.Duration // the constant ConfirmationTTL, except in simulations
 }
 
-// IsGroup reports whether the node is one master that may be replaced by its replica, outside a Cluster.
+// IsGroup reports whether the node is a master outside a Cluster that may be replaced by one of its replicas.
 func (c Config) IsGroup() bool { return c.Kind == Sentinel || c.Kind == Endpoint }
 
-// State is what is known of a node's server: what it is, whether its votes count, and how its clock stands to ours.
-// Like its Pipeline it is a state machine without goroutine or clock, which a Voter guards.
+// State holds what is known about a node's server: its identity, whether its votes count, and the offset of its clock.
+// Like its Pipeline, it is a state machine without goroutine or clock. The Voter's mutex guards it.
 type State struct {
 	Config
 	Pipeline Pipeline
 
-	// The seal that was read last, and whether its time has passed.
+	// The seal that was read last.
 	sealText    string
 	sealReplid  string
-	sealRead    clock.Instant // when any was read last, or its absence; zero: never yet
-	sealSeen    clock.Instant // when this very seal was first read
-	sealAfter   clock.Instant // …and when something else stood there last; zero: not known
-	sealPassed  bool          // compared once per seal and connection
-	sealHasTime bool          // …and it names a time that others may have to wait for
-	sealTerm    string        // what stood beside it…
-	recheckTerm bool          // …is to be compared anew
-	asked       time.Duration // of our monotonic clock: when it was asked for what is read now
+	sealRead    clock.Instant // when the seal key was last read, present or not; zero if never
+	sealSeen    clock.Instant // when this exact seal was first read
+	sealAfter   clock.Instant // the last read before this seal appeared; zero if unknown
+	sealPassed  bool          // the seal's quarantine is known to be over; evaluated once per seal and connection
+	sealHasTime bool          // the seal has a timestamp, for which other clients may have to wait
+	sealTerm    string        // the term that was stored with the seal
+	recheckTerm bool          // the next check must compare the term again
+	asked       time.Duration // monotonic time at which the reply now being read was requested
 
-	needSeal bool   // a seal is to be written…
-	expect   string // …over this one…
-	replid   string // …for this replid
-	cause    origin // …with what is known of its quarantine
-	wantRead bool   // a quarantine was seen, and nobody knows how much is left
-	wantTerm bool   // the seal is good, and what stands beside it is not
-	wantTime bool   // …and its time has not come yet, so it was written by a clock that was ahead
-	sealing  bool   // a Seal call is out
-	renewing bool   // …that only keeps a good seal good for others
-	sealErr  error  // the last one was refused, or its answer lost…
-	sealWait time.Duration
-	sealNext clock.Instant // …so the next one waits until then
+	needSeal bool          // a new seal must be written
+	expect   string        // the text that the new seal replaces
+	replid   string        // the replication ID for the new seal
+	cause    origin        // what is known about the cause of the new seal's quarantine
+	wantRead bool          // a quarantine was seen, and its remaining time must be read
+	wantTerm bool          // the seal is valid, but its term or origin must be rewritten
+	wantTime bool          // the seal is valid, but was dated in the future by a clock that was ahead
+	sealing  bool          // a Seal call is in flight
+	renewing bool          // the call in flight only refreshes a valid seal for other clients
+	sealErr  error         // why the last Seal call failed
+	sealWait time.Duration // the current backoff between Seal calls
+	sealNext clock.Instant // earliest time of the next Seal call
 
-	staleAfter clock.Instant // sealAfter, of the seal that is to be replaced
-	origin     origin        // as it was read last
-	originRead string        // …and its text
+	staleAfter clock.Instant // sealAfter of the seal that is to be replaced
+	origin     origin        // the origin that was read last
+	originRead string        // the text from which origin was parsed
 	process    process
 	inquiry    inquiry
 
-	quarFrom clock.Instant // a quarantine of quarLen was seen then
-	quarLen  time.Duration
+	quarFrom clock.Instant // when the remaining quarantine was last read
+	quarLen  time.Duration // the remaining quarantine at quarFrom
 
-	facts     backend.Facts // of the newest connection check
-	factsAt   clock.Instant // when it was sent
+	facts     backend.Facts // from the latest connection check
+	factsAt   clock.Instant // the local instant that corresponds to nodeTime
 	haveFacts bool
-	nodeTime  int64        // µs of the node's TIME at factsAt, corrected by later answers
-	ahead     atomic.Int64 // …and how far it is ahead of our monotonic clock; 0 = not known
+	nodeTime  int64        // the node's TIME at factsAt in µs, corrected by later replies
+	ahead     atomic.Int64 // the node's TIME minus our monotonic clock, in µs; 0 if unknown
 	rtt       roundTrip
 
-	wakeOthers    bool // the others have to look again: they may be sealed now, or are to be asked
+	wakeOthers    bool // the other pipelines must be woken, to read their seals or to write one
 	killRefused   error
-	events        []Event // what happened, for the shell to log and tell
+	events        []Event // events for the Voter to report
 	up            bool
-	warned        bool // there is a Note that it is Replaceable
-	wasReplica    bool // it was one, and nobody said whose: the old master may go on granting
-	scriptsBypass bool // it lets scripts write that plain commands may not
+	warned        bool // the Replaceable event has been emitted
+	wasReplica    bool // the server is a promoted replica outside a Cluster, so its old master may still grant locks
+	scriptsBypass bool // scripts can write even when min-replicas-to-write blocks plain commands
 
-	evicts        bool // it may delete keys to make room…
-	evicted       bool // …and did
-	sealedByCount bool // …or might when it was sealed
+	evicts        bool // the server may evict keys
+	evicted       bool // an eviction caused the current quarantine
+	sealedByCount bool // the seal contains an eviction count
 
-	testModeErr error // why the test mode refuses it
-	sealIgnored bool  // there is a Note that the test mode has PassedOver its seal
+	testModeErr error // why test mode refuses the node
+	sealIgnored bool  // the SealIgnored event has been emitted
 
-	confirmedAt  clock.Instant // when those were asked of whom a majority named this server last
-	Predecessors Predecessors  // whom the master of a Sentinel group or a Cluster replaced
-	term         term          // …and under which epoch it has the vote
+	confirmedAt  clock.Instant // when the last successful confirmation of the master was requested
+	Predecessors Predecessors  // the masters that the current one has replaced
+	term         term          // the epoch under which the server is the master
 }
 
-// Event is a node that went down or came back, or that there is something to say of.
+// Event reports that a node went down or came up, or a condition to warn about or act on.
 type Event struct {
 	Up           bool
-	Replaceable  bool // it is a master that may be replaced and go on granting: nobody said what stops it then
-	SealRefused  bool // it refused its seal, for Err
-	SealIgnored  bool // it has another client's seal, which the test mode does not heed
-	Moved        bool // another server is its master now
-	AskOldMaster bool // the master that it replaced is to be asked
+	Replaceable  bool // the master has or had replicas, and nothing is configured to stop it after a failover
+	SealRefused  bool // the server refused to store its seal; Err says why
+	SealIgnored  bool // the server has another client's seal, which test mode ignores
+	Moved        bool // another server is the master now
+	AskOldMaster bool // the replaced master should be asked whether it has stepped down
 	Err          error
 }
 
-// NewState is a node of which nothing is known yet.
+// NewState returns the state of a node that has not been contacted yet.
 func NewState(c Config) *State {
 	n := &State{Config: c}
 	n.Pipeline.n = n
 	return n
 }
 
-// TakeEvents returns what has happened to the node since the last call, and whether the other nodes have to look again.
+// TakeEvents returns and clears the pending events. asked reports whether the other pipelines must be woken.
 func (n *State) TakeEvents() (events []Event, asked bool) {
 	events, asked = n.events, n.wakeOthers
 	n.events, n.wakeOthers = nil, false
 	return events, asked
 }
 
-// Quarantine is how long the node abstains once it may have forgotten: the
-// Locker's Q, and the time for which a deposed master of this vote may go on
-// granting (hazard H12).
+// Quarantine returns how long the node does not vote after it may have lost locks: the deployment's quarantine, plus
+// the time for which a replaced master of this vote may continue to grant locks (hazard H12).
 func (n *State) Quarantine() time.Duration {
 	return n.Deployment.Quarantine + n.PredecessorLag()
 }
 
-// PredecessorLag is how long the server that this one may have replaced may go on granting. Of a
-// master by itself that was a replica nobody has said that it would ever be promoted.
+// PredecessorLag returns how long a master that this server may have replaced can continue to grant locks. A Plain node
+// has no configured lag, so DeposedFor is assumed if it turns out to be a promoted replica.
 func (n *State) PredecessorLag() time.Duration {
 	if n.wasReplica && n.Lag == 0 {
 		return DeposedFor
@@ -145,32 +144,32 @@ func (n *State) PredecessorLag() time.Duration {
 	return n.Lag
 }
 
-// mayHaveReplaced says that the vote's server may have replaced one that goes on granting. No
-// extend counts while it is in quarantine, unless the old one has said that it is no
-// master any more (predecessor.go): the other votes have to carry the lease.
+// mayHaveReplaced reports whether the server may have replaced a master that still grants locks. If so, an extend does
+// not count here during the quarantine until the old master has reported that it stepped down (predecessor.go), and
+// the lease depends on the other nodes.
 func (n *State) mayHaveReplaced() bool { return n.PredecessorLag() > 0 }
 
-// Spec is the seal that the node should bear.
+// Spec returns the settings that the node's seal should have.
 func (n *State) Spec() seal.Spec {
 	s := n.Deployment.Spec(n.DB)
 	s.Votes = n.Votes
 	return s
 }
 
-// SealCall is a call that is about the node's seal.
+// SealCall returns a call of op with the keys of the node's seal, quarantine, term and origin filled in.
 func (n *State) SealCall(op backend.Op) backend.Call {
 	d := n.Deployment
 	return backend.Call{Op: op, SealKey: d.SealKey, QuarantineKey: d.QuarantineKey, TermKey: n.termKey(), OriginKey: d.originKey}
 }
 
-// RunID returns the run_id of the server that the node was connected to last.
+// RunID returns the run_id of the server that the node was last connected to.
 func (n *State) RunID() string { return n.facts.RunID }
 
-// ClockAhead returns how far the node's clock is ahead of our monotonic one, in µs; 0 if that is not known. It needs no
-// guard.
+// ClockAhead returns the node's TIME minus our monotonic clock in µs, or 0 if that is unknown. It may be called without
+// the Voter's mutex.
 func (n *State) ClockAhead() int64 { return n.ahead.Load() }
 
-// termKey is where the term stands; "" on a server that nobody replaces.
+// termKey returns the key of the term, or "" for a server that does not fail over.
 func (n *State) termKey() string {
 	if n.Lag == 0 {
 		return ""

@@ -8,24 +8,24 @@ import (
 	"github.com/redlock-go/redlock/internal/core/seal"
 )
 
-// This file is the rest of a Voter's face: what it knows without sending anything, and what others may tell it.
+// This file has the methods of Voter that read or update its state without submitting a call.
 
-// Config returns what the node was made with.
+// Config returns the node's configuration.
 func (v *Voter) Config() Config { return v.state.Config }
 
-// Dialer returns the way to the node.
+// Dialer returns the node's dialer.
 func (v *Voter) Dialer() backend.Dialer { return v.dialer }
 
-// Spec returns the seal that the node should bear.
+// Spec returns the settings that the node's seal should have.
 func (v *Voter) Spec() seal.Spec { return v.state.Spec() }
 
-// SealCall returns a call that is about the node's seal.
+// SealCall is [State.SealCall].
 func (v *Voter) SealCall(op backend.Op) backend.Call { return v.state.SealCall(op) }
 
 // ClockAhead is [State.ClockAhead].
 func (v *Voter) ClockAhead() int64 { return v.state.ClockAhead() }
 
-// ForKey returns the voter that a key stands with: v itself, but for a Cluster's vote.
+// ForKey returns the voter that is responsible for key: its bucket on a Cluster, and v itself otherwise.
 func (v *Voter) ForKey(key string) *Voter {
 	if v.buckets == nil {
 		return v
@@ -33,7 +33,7 @@ func (v *Voter) ForKey(key string) *Voter {
 	return v.buckets.bucket(key)
 }
 
-// parts are the voters that have a pipeline: v itself, or the buckets of a Cluster's vote.
+// parts returns the voters that have a pipeline: the buckets on a Cluster, and v itself otherwise.
 func (v *Voter) parts() []*Voter {
 	if v.buckets == nil {
 		return []*Voter{v}
@@ -41,14 +41,14 @@ func (v *Voter) parts() []*Voter {
 	return v.buckets.parts
 }
 
-// guarded returns what f says of a voter's state, under its mutex.
+// guarded calls f with v's state and v.mu held, and returns its result.
 func guarded[T any](v *Voter, f func(n *State, now clock.Moment) T) T {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	return f(v.state, clock.Quick(v.clock))
 }
 
-// longest returns the longest time that f says of a voter's parts.
+// longest returns the maximum of f over v's parts.
 func (v *Voter) longest(f func(n *State, now clock.Moment) time.Duration) (d time.Duration) {
 	for _, part := range v.parts() {
 		d = max(d, guarded(part, f))
@@ -56,7 +56,7 @@ func (v *Voter) longest(f func(n *State, now clock.Moment) time.Duration) (d tim
 	return d
 }
 
-// RoundTrip returns what the link to the node takes; of a Cluster's vote, the longest. It is 0 before the first answer.
+// RoundTrip returns the node's round-trip time, or the longest of its buckets. It is 0 before the first reply.
 func (v *Voter) RoundTrip() time.Duration {
 	return v.longest(func(n *State, _ clock.Moment) time.Duration { return n.rtt.least() })
 }
@@ -77,7 +77,7 @@ func (v *Voter) QuarantineAnswer() *Answer { return guarded(v, (*State).Quaranti
 // Quarantined reports whether the node is known to be in quarantine.
 func (v *Voter) Quarantined() bool { return v.QuarantineAnswer() != nil }
 
-// WasSent reports whether the node may have got an acquire or extend of the token that left a key.
+// WasSent reports whether an acquire or extend of the token may have left a key on the node.
 func (v *Voter) WasSent(t *Token) bool {
 	return guarded(v.ForKey(t.RoutingKey), func(n *State, _ clock.Moment) bool { return t.Sent[n.Index] })
 }
@@ -90,8 +90,8 @@ func (v *Voter) RunID() string {
 	return guarded(v, func(n *State, _ clock.Moment) string { return n.RunID() })
 }
 
-// IsConnecting reports whether the node is met for the first time, or anew after a break, and has not shown its
-// seal yet.
+// IsConnecting reports whether the node is establishing a connection, and has not reported its seal on it yet. It is
+// false for a node that is down.
 func (v *Voter) IsConnecting() bool {
 	return guarded(v, func(n *State, _ clock.Moment) bool {
 		p := &n.Pipeline
@@ -99,7 +99,7 @@ func (v *Voter) IsConnecting() bool {
 	})
 }
 
-// IsInquiring reports whether the first round of an inquiry may still cut the node's quarantine.
+// IsInquiring reports whether the first inquiry round may still shorten the node's quarantine.
 func (v *Voter) IsInquiring() bool {
 	return guarded(v, func(n *State, _ clock.Moment) bool {
 		first := n.inquiry.wait == 0 || n.inquiry.wait == firstInquiryWait && n.wantRead
@@ -107,24 +107,24 @@ func (v *Voter) IsInquiring() bool {
 	})
 }
 
-// HasInquired reports whether the server's predecessor was asked for its word.
+// HasInquired reports whether an inquiry round about the current quarantine has completed.
 func (v *Voter) HasInquired() bool {
 	return guarded(v, func(n *State, _ clock.Moment) bool { return n.inquiry.wait > 0 })
 }
 
-// AwaitsSeal reports whether the node is connected and wants a seal, and has not refused one.
+// AwaitsSeal reports whether the node is connected, needs a seal, and has not refused one.
 func (v *Voter) AwaitsSeal() bool {
 	return guarded(v, func(n *State, _ clock.Moment) bool { return n.needSeal && n.sealErr == nil && n.Pipeline.Serves() })
 }
 
-// NeedsSeal reports whether the node needed a seal when it was last asked, and returns why it has refused one.
+// NeedsSeal reports whether the last check found that the node needs a seal, and why the last Seal call failed.
 func (v *Voter) NeedsSeal() (needs bool, refused error) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	return v.state.needSeal, v.state.sealErr
 }
 
-// HelloError is [State.HelloError]. It is nil for a Cluster's vote, which is judged bucket by bucket.
+// HelloError is [State.HelloError]. It is nil for a Cluster's vote, whose buckets are checked individually.
 func (v *Voter) HelloError(r *backend.Reply) error {
 	if v.buckets != nil {
 		return nil
@@ -132,7 +132,7 @@ func (v *Voter) HelloError(r *backend.Reply) error {
 	return guarded(v, func(n *State, _ clock.Moment) error { return n.HelloError(r) })
 }
 
-// KillRefused returns why the server refuses CLIENT KILL; nil where it does not.
+// KillRefused returns the error with which the server refuses CLIENT KILL, or nil.
 func (v *Voter) KillRefused() error {
 	for _, part := range v.parts() {
 		if err := guarded(part, func(n *State, _ clock.Moment) error { return n.killRefused }); err != nil {
@@ -142,7 +142,8 @@ func (v *Voter) KillRefused() error {
 	return nil
 }
 
-// UnprovenFor returns how long a node with a good seal still abstains, because it may have been replaced.
+// UnprovenFor returns how much longer a node with a valid seal does not vote because it may have been replaced in
+// between (term.go). r is the reply to a check.
 func (v *Voter) UnprovenFor(r *backend.Reply) time.Duration {
 	return guarded(v, func(n *State, now clock.Moment) time.Duration {
 		if got, _ := seal.Parse(r.Seal); n.wasReplacedSince(got, r) {
@@ -152,12 +153,12 @@ func (v *Voter) UnprovenFor(r *backend.Reply) time.Duration {
 	})
 }
 
-// FormatSeal is [State.SealOf], for a seal that is written by hand.
+// FormatSeal is [State.FormatSeal], for a seal that is written outside the pipeline, as by Init.
 func (v *Voter) FormatSeal(s seal.Spec, at time.Duration, replid string) string {
 	return guarded(v, func(n *State, _ clock.Moment) string { return n.FormatSeal(s, at, replid) })
 }
 
-// RecordSeal tells the node of a seal that was written by hand.
+// RecordSeal records the reply to a Seal call that did not come from the pipeline, such as one from Init.
 func (v *Voter) RecordSeal(r *backend.Reply) {
 	v.change(func(p *Pipeline) {
 		p.n.readSealReply(r, clock.Quick(v.clock))
@@ -165,10 +166,10 @@ func (v *Voter) RecordSeal(r *backend.Reply) {
 	})
 }
 
-// Notify makes the pipeline look again at what it wants, since another node was asked.
+// Notify wakes the pipeline, for example because another node's seal has been read.
 func (v *Voter) Notify() { v.change(func(*Pipeline) {}) }
 
-// Start connects a node that nobody has asked yet.
+// Start connects the node if it has not been used yet.
 func (v *Voter) Start() {
 	v.change(func(p *Pipeline) { p.probe = p.probe || !v.started })
 }
@@ -196,8 +197,8 @@ func (v *Voter) ConfirmEpoch(epoch int64, asked clock.Moment) {
 	v.change(func(p *Pipeline) { p.n.ConfirmEpoch(epoch, asked, clock.Quick(v.clock)) })
 }
 
-// RecordReplaced records that the vote's master is another one now, and asks the old one. heir is the id of the new one, or
-// "" if that is not known yet.
+// RecordReplaced records that the master old was replaced, and starts asking whether it has stepped down. newMaster is
+// the ID of its successor, or "" if that is not known yet.
 func (v *Voter) RecordReplaced(old OldMaster, newMaster string) {
 	v.change(func(p *Pipeline) {
 		if old.ID == "" {

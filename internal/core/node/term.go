@@ -10,29 +10,28 @@ import (
 	"github.com/redlock-go/redlock/internal/core/seal"
 )
 
-// This file is what tells a master that was replaced and is back. It did not restart, so
-// its replid is what it was and its seal looks good, but what its successor granted
-// meanwhile is not there (hazard H11). A Sentinel group counts its failovers, and a
-// Cluster its changes of owners, in a config epoch. The one under which the seal was
-// written stands beside it: the term. A Sentinel forgets its epoch with its data, or when
-// it is told to monitor a master anew; so the time counts, too, since when a majority
-// has had this master.
+// This file detects a master that was replaced and later became the master again. Such a server has not restarted, so
+// its replication ID is unchanged and its seal looks valid, but it lacks the locks that its successor granted (hazard
+// H11). A Sentinel group counts its failovers in a config epoch, and a Cluster does the same for changes of slot
+// ownership. The epoch under which a seal was written is stored with the seal, and is called its term. A sentinel
+// forgets the epoch when it loses its data or is told to monitor the master afresh, so it also matters for how long a
+// majority of the sentinels has known this master.
 
-// TermFormat begins the text of a term.
+// TermFormat is the version tag at the start of a term's text.
 const TermFormat = "t1"
 
-// term is under which epoch the server has the vote. It is a state machine without clock.
+// term is the epoch under which the server is currently the master.
 type term struct {
-	known       bool // nothing is, of a server that nobody replaces
+	known       bool // false for a server that does not fail over
 	epoch       int64
-	from        int64         // an earlier one than this is another's time
-	at          clock.Instant // when the sentinels, or the masters of a Cluster, were asked…
-	age         time.Duration // …and how long at least it had been the master then, as far as we know…
-	reportedAge time.Duration // …and by their own word, which is less where they restarted
+	from        int64         // epochs before this one belong to an earlier master
+	at          clock.Instant // when the sentinels or the Cluster's masters were asked
+	age         time.Duration // lower bound on how long the server had been the master by then
+	reportedAge time.Duration // that age as the sentinels reported it, which is less after they restart
 }
 
-// learn takes a master that a majority named when asked at the given time. Same: it is
-// the one that we have followed without a gap.
+// learn records the master that a majority reported in a lookup that started at asked. same says that this client has
+// followed that master without a gap.
 func (t *term) learn(m MasterInfo, asked clock.Instant, same bool) {
 	age := m.Age
 	if same && t.known {
@@ -41,16 +40,16 @@ func (t *term) learn(m MasterInfo, asked clock.Instant, same bool) {
 	*t = term{known: true, epoch: m.Epoch, from: m.Epoch, at: asked, age: age, reportedAge: m.Age}
 }
 
-// since is how long it has been the master.
+// since returns a lower bound on how long the server has been the master.
 func (t *term) since(now clock.Instant) time.Duration { return t.age + max(0, now.Waited(t.at)) }
 
-// sealedTerm is the term that stands beside a seal.
+// sealedTerm is the term that is stored with a seal.
 type sealedTerm struct {
 	epoch int64
 	at    int64 // µs of the node's TIME
 }
 
-// termText is the term beside a seal that is written now: t1|epoch|TIME in µs|the seal.
+// termText returns the term to store with a seal that is written now: t1|epoch|TIME in µs|seal.
 func (n *State) termText(epoch int64, seal string, now clock.Instant) string {
 	if !n.term.known {
 		return ""
@@ -58,8 +57,8 @@ func (n *State) termText(epoch int64, seal string, now clock.Instant) string {
 	return TermFormat + "|" + strconv.FormatInt(epoch, 10) + "|" + strconv.FormatInt(n.timeAt(now), 10) + "|" + seal
 }
 
-// parseTerm reads the term of a seal; false where there is none, or it is another seal's:
-// clients before version 2 of the format write seals without.
+// parseTerm parses the term of a seal. It returns false if there is no term, or if the term belongs to another seal:
+// clients before version 2 of the format write seals without a term.
 func parseTerm(text, seal string) (t sealedTerm, ok bool) {
 	f := strings.SplitN(text, "|", 4)
 	if len(f) != 4 || f[0] != TermFormat || f[3] != seal {
@@ -71,9 +70,9 @@ func parseTerm(text, seal string) (t sealedTerm, ok bool) {
 	return t, err1 == nil && err2 == nil
 }
 
-// wasReplacedSince says that the seal is of an earlier term: another server had the vote since.
-// So it does where the term is missing that was written with the seal: they were moved with
-// a slot, and one of them was lost on the way.
+// wasReplacedSince reports whether the seal is from an earlier term, which means that another server has been the
+// master since. It also returns true if the seal was written with a term that is now missing, as when one of the two
+// keys was lost in a slot migration.
 func (n *State) wasReplacedSince(got seal.Seal, r *backend.Reply) bool {
 	if !n.term.known {
 		return false
@@ -82,19 +81,18 @@ func (n *State) wasReplacedSince(got seal.Seal, r *backend.Reply) bool {
 	return ok && t.epoch < n.term.from || !ok && got.Termed
 }
 
-// learnEndpointTerm learns the latest term of an address that fails over. Nobody counts its failovers but who
-// seals its servers, and that one may never have seen the server before. So a new term is the wall clock in
-// ms, and above the highest that was seen. A master to which the address leads back is then known to those who
-// have seen its successor.
+// learnEndpointTerm records the highest term seen on an endpoint. Nothing counts an endpoint's failovers except the
+// clients that seal its servers, and such a client may never have seen the previous server. A new term is therefore the
+// wall clock in ms, and above the highest term seen (see wantSeal). If the address later leads back to an old master,
+// the clients that have seen its successor detect that.
 func (n *State) learnEndpointTerm(r *backend.Reply) {
 	if t, ok := parseTerm(r.Term, r.Seal); n.Kind == Endpoint && ok && t.epoch >= n.term.from {
 		n.term.epoch, n.term.from = t.epoch, t.epoch
 	}
 }
 
-// unprovenFor is how long the node still abstains because it may have been replaced by a
-// server of which its sentinels know nothing any more. A seal that was written since they
-// have this master proves that it was not.
+// unprovenFor returns how much longer the node does not vote because it may have been replaced in a failover that its
+// sentinels no longer remember. A seal that was written while they have known this master rules that out.
 func (n *State) unprovenFor(r *backend.Reply, now clock.Instant) time.Duration {
 	if !n.term.known {
 		return 0
@@ -107,8 +105,8 @@ func (n *State) unprovenFor(r *backend.Reply, now clock.Instant) time.Duration {
 	return max(0, n.Quarantine()-age)
 }
 
-// shouldRenewTerm says that others would find no proof in what stands beside a good seal, as
-// after a restart of the sentinels, or of clients that write none.
+// shouldRenewTerm reports whether the term stored with a valid seal would not convince other clients, as after a restart
+// of the sentinels or with clients that write no term.
 func (n *State) shouldRenewTerm(r *backend.Reply, now clock.Instant) bool {
 	if !n.term.known {
 		return false
@@ -118,9 +116,9 @@ func (n *State) shouldRenewTerm(r *backend.Reply, now clock.Instant) bool {
 	return !ok || t.epoch != n.renewedEpoch(r.Term, r.Seal) || t.at < n.timeAt(now)-reportedAge.Microseconds()
 }
 
-// renewedEpoch is the epoch to be written beside a good seal, where that term stands. A Cluster's epochs only
-// rise, so a higher one is of a client that knows more. Ours in its place would make that client
-// begin a quarantine, again and again. Sentinels may count anew, so there ours holds.
+// renewedEpoch returns the epoch to write when refreshing a valid seal with the given stored term. A Cluster's epochs
+// only rise, so a higher stored epoch comes from a better informed client. Overwriting it would make that client start
+// a quarantine again and again. Sentinels may restart their count, so for a group our own epoch is written.
 func (n *State) renewedEpoch(term, seal string) int64 {
 	if t, ok := parseTerm(term, seal); ok && !n.IsGroup() {
 		return max(t.epoch, n.term.epoch)
@@ -128,8 +126,8 @@ func (n *State) renewedEpoch(term, seal string) int64 {
 	return n.term.epoch
 }
 
-// FormatSeal is the seal for the node as it is written, with the sign that a term stands beside
-// it. Clients before version 2 of the format read the sign as that of a number.
+// FormatSeal returns the text of a seal for this node. If a term is stored with it, the timestamp gets a leading plus,
+// which clients before version 2 of the format read as the sign of the number.
 func (n *State) FormatSeal(s seal.Spec, at time.Duration, replid string) string {
 	if !n.term.known {
 		return s.Text(at, replid)
@@ -139,7 +137,7 @@ func (n *State) FormatSeal(s seal.Spec, at time.Duration, replid string) string 
 	return strings.Join(f, "|")
 }
 
-// AddTermAndOrigin adds the term and the origin to a call that was made for any node.
+// AddTermAndOrigin adds this node's term and origin to a call that was built without reference to a node.
 func (n *State) AddTermAndOrigin(c *backend.Call, now clock.Instant) {
 	if c.SealKey == "" {
 		return

@@ -11,29 +11,31 @@ import (
 	"github.com/redlock-go/redlock/internal/core/vote"
 )
 
-// This file is the unsafe test mode. Its clients need no seal and write none, so they leave nothing that another
-// setting could trip over. A seal that they find is another client's, and shows one of two things:
+// This file implements the unsafe test mode. Its clients neither need nor write a seal, so they leave nothing that
+// conflicts with other settings. A seal that they find was written by another client, and means one of two things:
 //
-//   - A real deployment. No vote counts for the life of the Locker, since after a restart its servers would look new.
-//   - A client that asked a throw-away server first. Its seal is fresh, and is passed over with a warning. That client
-//     may go on to outlast the quarantine, which takes the time from its seal. So a copy of the fresh seal is left
-//     under a key of the mode's own, which stands where other modes have the origin. No other mode reads that key.
+//   - The server belongs to a real deployment. No vote counts for the life of the Locker, because after a restart the
+//     deployment's servers would look new.
+//   - A client without test mode reached a throw-away server first. Its seal is recent, and is ignored with a warning.
+//     If that client outlasts the quarantine, it clears the seal's timestamp. Test mode therefore saves a copy of the
+//     recent seal under a key that no other mode reads, and which takes the role of the origin key in its calls.
 
-// How long after its quarantine a seal is taken for that of a client that asked first. No round trip matters to them.
+// How long after its quarantine a seal is still attributed to a client that reached a throw-away server first. These
+// times do not depend on the round-trip time.
 const (
-	freshFor  = time.Hour      // time enough for a person to read the error and try again
-	copiedFor = 24 * time.Hour // longer than tests run beside such a client; after that it is a service in earnest
+	freshFor  = time.Hour      // enough for a person to read the error and try again
+	copiedFor = 24 * time.Hour // longer than a test run; a client that stays longer is a real service
 )
 
-// isBegunWithin reports whether a request began the seal, and its quarantine ended less than span ago. Init writes no
-// time, and a client that has outlasted the quarantine takes the time away.
+// isBegunWithin reports whether the seal was written by a lock request, and its quarantine ended less than span ago.
+// Init writes no timestamp, and a client that outlasts the quarantine clears it.
 func isBegunWithin(s seal.Seal, span, wall time.Duration) bool {
 	return s.Mode == seal.Strict && s.List == 0 && wall < s.At+seal.Quarantine(s.MaxTTL)+span
 }
 
-// isReal reports whether a check shows a real deployment.
+// isReal reports whether the reply to a check shows a real deployment.
 func isReal(r *backend.Reply, wall time.Duration) bool {
-	if r.Seal == "" || r.Seal == r.Origin { // no other client has come, or stayed
+	if r.Seal == "" || r.Seal == r.Origin { // no other client has written or rewritten a seal
 		return false
 	}
 	got, _ := seal.Parse(r.Seal)
@@ -44,7 +46,7 @@ func isReal(r *backend.Reply, wall time.Duration) bool {
 	return !isBegunWithin(got, freshFor, wall)
 }
 
-// readInTestMode is readSeal for the test mode.
+// readInTestMode replaces readSeal in test mode.
 func (n *State) readInTestMode(r *backend.Reply, now clock.Moment) eligibility {
 	got, _ := seal.Parse(r.Seal)
 	if n.testModeErr == nil && isReal(r, now.Wall) {
@@ -60,7 +62,7 @@ func (n *State) readInTestMode(r *backend.Reply, now clock.Moment) eligibility {
 	if r.Seal != "" && !n.sealIgnored {
 		n.sealIgnored, n.events = true, append(n.events, Event{SealIgnored: true})
 	}
-	// The copy waits for the other nodes as a seal does: one of them may show a real deployment.
+	// Like a seal, the copy is written only after the other nodes were checked: one of them may show a real deployment.
 	wants, shown := r.Seal != "" && !got.Corrects(r.Origin), seal.Ours
 	if wants {
 		shown = seal.Missing
@@ -70,13 +72,13 @@ func (n *State) readInTestMode(r *backend.Reply, now clock.Moment) eligibility {
 	return eligibility{ok: true}
 }
 
-// copySeal makes a Seal call of c that leaves the seal and its quarantine as they are, and writes the copy.
+// copySeal turns c into a Seal call that writes the copy, and leaves the seal and its quarantine unchanged.
 func (n *State) copySeal(c backend.Call) backend.Call {
 	c.Expect, c.Value, c.Origin = n.expect, n.expect, n.expect
 	return c
 }
 
-// TestModeError returns why the test mode refuses the node, and nil if it does not.
+// TestModeError returns the reason why test mode refuses the node, or nil.
 func (v *Voter) TestModeError() error {
 	for _, part := range v.parts() {
 		if err := guarded(part, func(n *State, _ clock.Moment) error { return n.testModeErr }); err != nil {

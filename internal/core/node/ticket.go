@@ -8,20 +8,21 @@ import (
 	"github.com/redlock-go/redlock/internal/core/seal"
 )
 
-// This file is how a pipeline takes a ticket, and gives it back.
+// This file builds the calls that redeem a ticket, and that restore it after a failed attempt.
 
-// Redemption is the ticket that an attempt takes.
+// Redemption describes the ticket that an attempt redeems.
 type Redemption struct {
-	From        string // the giver's token
-	CrashMarker string // the value of the lock's crash marker, which a further ticket has to name for older clients
-	NeedsRecord bool   // false for a ticket of a version that left none
+	From        string // the token of the lease that issued the ticket
+	CrashMarker string // the lock's crash marker, which any further ticket must contain for older clients
+	NeedsRecord bool   // false for a ticket from a version that wrote no ticket record
 
-	// Won says that the attempt is a lease. Until then its undoing restores the ticket, instead of deleting the lock.
+	// Won is set once the attempt has become a lease. Until then, its release restores the ticket instead of deleting the
+	// lock.
 	Won atomic.Bool
 }
 
-// TicketCall returns a step of the ticket of the token from, for the lock at key. With best effort and in test mode
-// a ticket is bound to no seal, as no vote is.
+// TicketCall returns the call for one step of the ticket that the token from issued for the lock at key. With best
+// effort and in test mode, tickets do not depend on the seal, just as votes do not.
 func (d *Deployment) TicketCall(step backend.TicketStep, key, from string) backend.Call {
 	if d.Mode != seal.Strict {
 		return backend.TicketCall(step, key, from, d.TryKey)
@@ -29,17 +30,18 @@ func (d *Deployment) TicketCall(step backend.TicketStep, key, from string) backe
 	return backend.TicketCall(step, key, from, d.SealKey)
 }
 
-// MarkTTL returns how long the token of a used ticket is marked: longer than any extend of it may be on its way.
+// MarkTTL returns how long the token of a redeemed ticket stays marked. It exceeds the time for which an extend of that
+// token can be in flight.
 func (d *Deployment) MarkTTL() time.Duration { return 2 * d.Quarantine }
 
-// takeCall returns the acquire of a token that takes a ticket.
+// takeCall returns the acquire for a token that redeems a ticket.
 func (d *Deployment) takeCall(t *Token, ttl time.Duration) backend.Call {
 	k := d.TicketCall(backend.TicketTake, t.Key, t.Redeems.From)
 	k.Op, k.Token, k.TTL, k.Label, k.KeepFor, k.NeedsRecord = backend.Acquire, t.ID, ttl, t.Label, d.MarkTTL(), t.Redeems.NeedsRecord
 	return k
 }
 
-// restoreCall returns the undoing of a token that has taken a ticket and is no lease; nil for any other token.
+// restoreCall returns the call that restores the ticket of a failed redemption, or nil if t is not such a token.
 func (d *Deployment) restoreCall(t *Token) *backend.Call {
 	if t.Redeems == nil || t.Redeems.Won.Load() {
 		return nil

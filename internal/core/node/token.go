@@ -11,47 +11,45 @@ import (
 	"github.com/redlock-go/redlock/internal/core/clock"
 )
 
-// Token is one token's life on the nodes: from the first SET that bears it to
-// the last delete. Every attempt has a token of its own, so a late release of
-// an earlier attempt can never free a later one (hazard H2).
+// Token is the state of one lock value on the nodes, from its first SET to its last delete. Every attempt has its own
+// token, so a late release of an earlier attempt can never free a later one (hazard H2).
 type Token struct {
 	Name       string
 	Key        string // prefix + name
-	RoutingKey string // what decides the bucket of a Cluster: the key, or WithBucket's
+	RoutingKey string // selects the bucket on a Cluster: Key, or the key from WithBucket
 	ID         string
-	Redeems    *Redemption // nil unless its acquire takes a ticket
+	Redeems    *Redemption // nil unless the acquire redeems a ticket
 	Label      string
-	LabelKey   string // backend.LabelKey, "" without label
-	WakeKey    string // who waits for a release; "" where that wakes nobody
-	QueueKey   string // who queues for it, for a release to heed…
-	EndsKey    string // …and until when
-	CrashKey   string // the crash marker, which its Release deletes; written before that is sent
+	LabelKey   string // backend.LabelKey; "" without a label
+	WakeKey    string // key of the older clients' waiter list; "" if a release wakes no waiter
+	QueueKey   string // key of the lock's queue
+	EndsKey    string // key of the expiry times of the queue's entries
+	CrashKey   string // key of the crash marker that the Release deletes; set before the Release is submitted
 	MinHold    time.Duration
-	KeepUntil  time.Duration // monotonic: until when the name stays taken after its Release; written before that is sent
-	Several    *Several      // of AcquireAll; nil for one name
-	Shared     bool          // of AcquireShared
-	Recurs     bool          // a later lease may have the same ID, so no delete of it is owed
-	OnlyMine   bool          // its extends set no key that is absent, but for one that Refills
-	Proposal   *Proposal     // of a fence; nil without WithFencing
-	Turn       *Turn         // nil unless its acquire heeds the queue
+	KeepUntil  time.Duration // monotonic: the lock stays taken until then despite the Release; set before that is submitted
+	Several    *Several      // for AcquireAll; nil for a single lock
+	Shared     bool          // for AcquireShared
+	Recurs     bool          // a later lease may have the same ID, so its deletes never become owed deletes
+	OnlyMine   bool          // extends do not set an absent key, unless Call.Refills is set
+	Proposal   *Proposal     // the requested fencing token; nil without WithFencing
+	Turn       *Turn         // nil unless the acquire respects the queue
 
-	// Ended: no acquire and no extend of this token may be sent any more
-	// (promise P8). The pipelines look at it when they build a batch, which is the
-	// last moment before the bytes go out.
+	// Ended forbids any further acquire or extend of this token (promise P8). A pipeline checks it while building a batch,
+	// which is the last moment before the bytes are written.
 	Ended atomic.Bool
-	// KeepUntilExpiry: it is over because its time ran out, and the validity that its
-	// holder was told has not ended yet: what stands on the nodes stays until then.
+	// KeepUntilExpiry is set if the token ended by running out of time while the validity that was reported to its holder
+	// has not passed yet. Its keys stay on the nodes until then.
 	KeepUntilExpiry atomic.Bool
-	// Newest is the last extend round: an extend of an earlier one that still waits in a
-	// pipeline is not sent any more, since one of this round stands behind it.
+	// Newest is the number of the latest extend round. A queued extend of an earlier round is not sent, because one of this
+	// round follows it.
 	Newest atomic.Uint32
 
-	// Sent has, per node, whether an acquire or extend ever went out. Entry i
-	// is guarded by node i.
+	// Sent records for each node whether an acquire or extend was sent that may have left a key. Entry i is guarded by the
+	// mutex of node i.
 	Sent []bool
 }
 
-// SetKeys sets the name and its keys, which share one allocation.
+// SetKeys sets the lock's name and its keys, which share one allocation.
 func (t *Token) SetKeys(prefix, name string) {
 	all := backend.WakePrefix + prefix + name + backend.QueuePrefix + prefix + name + backend.EndsPrefix + prefix + name
 	key := len(prefix) + len(name)
@@ -61,13 +59,13 @@ func (t *Token) SetKeys(prefix, name string) {
 	t.QueueKey, t.EndsKey = all[:len(backend.QueuePrefix)+key], all[len(backend.QueuePrefix)+key:]
 }
 
-// Several is what a token of several names has beside the first one's keys.
+// Several holds the additional data of a token for several locks. The first lock's keys are in the Token.
 type Several struct {
 	Names []string
-	Also  []backend.Names // those after the first
+	Also  []backend.Names // the keys of the locks after the first
 }
 
-// alsoKeys are the keys of the names after the first.
+// alsoKeys returns the keys of the locks after the first.
 func (t *Token) alsoKeys() []backend.Names {
 	if t.Several == nil {
 		return nil
@@ -75,7 +73,7 @@ func (t *Token) alsoKeys() []backend.Names {
 	return t.Several.Also
 }
 
-// LockKeys returns the keys of all its locks.
+// LockKeys returns the keys of all the token's locks.
 func (t *Token) LockKeys() []string {
 	keys := []string{t.Key}
 	for _, n := range t.alsoKeys() {
@@ -84,16 +82,16 @@ func (t *Token) LockKeys() []string {
 	return keys
 }
 
-// IsDeletable says that the token is over and that what it left may be deleted. No delete is sent before.
+// IsDeletable reports whether the token has ended and its keys may be deleted. No delete is sent before that.
 func (t *Token) IsDeletable() bool { return t.Ended.Load() && !t.KeepUntilExpiry.Load() }
 
-// keepFor is for how long a delete that goes out now leaves the name taken.
+// keepFor returns how long the lock must stay taken after a release that is sent now.
 func (t *Token) keepFor(now time.Duration) time.Duration {
 	return max(0, clock.CeilMillis(t.KeepUntil-now))
 }
 
-// NewID is a random UUID. Unlike uuid.NewString it reads crypto/rand here, where TestInterleavings
-// can seed it: a waiter's name takes part in deciding a split vote.
+// NewID returns a random UUID. It reads crypto/rand directly instead of calling uuid.NewString, so that
+// TestInterleavings can seed it: the IDs of waiters help to decide a split vote.
 func NewID() string {
 	var u uuid.UUID
 	_, _ = rand.Read(u[:])  // never fails
@@ -102,7 +100,7 @@ func NewID() string {
 	return u.String()
 }
 
-// Turn is by which entry of the queue an attempt has the turn. The zero Turn has it where nobody queues.
+// Turn identifies the queue entry on whose behalf an attempt acquires. The zero Turn succeeds only if the queue is empty.
 type Turn struct {
 	Who    string
 	Number int64

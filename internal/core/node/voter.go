@@ -14,64 +14,64 @@ import (
 	"github.com/redlock-go/redlock/internal/core/vote"
 )
 
-// This file is the shell around a node's state machines: it guards them, does what the pipeline wants on a real
-// connection, and hands out the answers. One goroutine at a time drives the pipeline: it dials and sends. On a near
-// link it also reads the replies, and on any other a second goroutine does, while batches are in flight.
+// This file connects a node's state machines to the real world. The Voter guards them with a mutex, performs the
+// pipeline's steps on a real connection, and delivers the answers. One goroutine at a time drives the pipeline: it dials
+// and sends. On a near link it also reads the replies. Otherwise a second goroutine reads while batches are in flight.
 
-// Voter is a node at work. It is safe for concurrent use.
+// Voter sends calls to one node and delivers their answers. It is safe for concurrent use.
 type Voter struct {
 	dialer  backend.Dialer
 	clock   clock.Source
 	watcher Watcher
-	buckets *buckets // of a Cluster's vote; nil for any other node
+	buckets *buckets // for a Cluster's vote; nil for any other node
 
-	serves    atomic.Bool // the pipeline does
+	serves    atomic.Bool // the pipeline is open; readable without mu
 	needsSeal atomic.Bool
 
-	ctx    context.Context // of dials and questions; it ends with Close
+	ctx    context.Context // for dials and lookups; cancelled by Close
 	cancel context.CancelFunc
-	kick   chan struct{} // hands the pipeline, with driven set, to the driver's goroutine
+	kick   chan struct{} // passes the claimed pipeline to the driver goroutine
 	wg     sync.WaitGroup
 
-	mu        sync.Mutex // guards the rest, but for the state's Config
+	mu        sync.Mutex // guards the fields below, except state.Config
 	state     *State
-	conn      backend.Conn // nil without
-	started   bool         // the driver's goroutine is there
-	driven    bool         // somebody asks the pipeline what it wants, or is about to
-	unread    int          // batches that were left to the receiver's goroutine
-	receiving bool         // that goroutine is there
-	busy      bool         // the last batch had several calls: more are on their way
+	conn      backend.Conn // nil if not connected
+	started   bool         // the driver goroutine has been started
+	driven    bool         // a goroutine has claimed the pipeline
+	unread    int          // number of batches left for the receiver goroutine to read
+	receiving bool         // the receiver goroutine is running
+	busy      bool         // the last batch had several calls, so more are likely to follow
 }
 
-// Watcher is told what happens to a node. No mutex of the node is held then.
+// Watcher holds the callbacks for a node's events. They are called without any mutex of the node held.
 type Watcher struct {
-	OnEvent     func(*Voter, Event) // the node went down or came back, or there is something to warn of
-	OnObserved  func()              // the last node was asked for its seal
-	OnNeedsSeal func()              // the node wants a seal; may be nil
+	OnEvent     func(*Voter, Event) // the node went down or came up, or there is a warning
+	OnObserved  func()              // an observation of this node's seal requires waking the other pipelines
+	OnNeedsSeal func()              // the node needs a seal; may be nil
 }
 
-// Follower is the Dialer of a node that is not [Plain].
+// Follower is implemented by the Dialer of every node that is not [Plain].
 type Follower interface {
-	// Confirm finds out which server has the vote, and tells the Voter by Vouched, Stays or Drop.
+	// Confirm looks up the current master, and reports it to the Voter through ConfirmMaster, ConfirmEpoch or Drop.
 	Confirm(ctx context.Context, timeout time.Duration) error
-	// Retired asks an old master whether it is no master any more, or is the one that votes now.
+	// Retired reports whether an old master has stepped down, or is in fact the current master.
 	Retired(ctx context.Context, old OldMaster, timeout time.Duration) bool
-	// Peers asks the master, and the other servers of its group.
+	// Peers queries the master and the other servers of its group for an inquiry.
 	Peers(ctx context.Context, q Question, timeout time.Duration) Peers
 }
 
-// sharedConn is a Conn that other nodes use, too.
+// sharedConn is a Conn that other nodes use too.
 type sharedConn interface{ Greeting() *Greeting }
 
-// NewVoter returns a node that connects with its first call.
+// NewVoter returns a Voter, which connects when its first call is submitted.
 func NewVoter(c Config, d backend.Dialer, source clock.Source, w Watcher) *Voter {
 	v := &Voter{state: NewState(c), dialer: d, clock: source, watcher: w, kick: make(chan struct{}, 1)}
 	v.ctx, v.cancel = context.WithCancel(context.Background())
 	return v
 }
 
-// Submit hands a call to the pipeline. With inline set the caller's own goroutine runs the batch if the node is near
-// and idle, which saves two switches where there is no other node to wait for.
+// Submit queues a call, whose answer goes to its Sink. If inline is set and the node is near and idle, the calling
+// goroutine runs the batch itself. That saves two goroutine switches when there is no other node to wait for.
 func (v *Voter) Submit(c *Call, now clock.Moment, inline bool) {
 	if v.buckets != nil {
 		v.buckets.submit(c, now, inline)
@@ -90,8 +90,8 @@ func (v *Voter) Submit(c *Call, now clock.Moment, inline bool) {
 	v.notifyNeedsSeal()
 }
 
-// enqueue gives a call to the pipeline, which may answer it at once. It returns whether the caller has to get the
-// pipeline driven, and whether it may do that itself.
+// enqueue submits c to the pipeline. a is the answer if c was rejected immediately. drives reports whether the caller
+// has claimed the pipeline, and here whether it may drive the pipeline in its own goroutine.
 func (v *Voter) enqueue(c *Call, now clock.Moment, inline bool) (a *Answer, drives, here bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -106,7 +106,8 @@ func (v *Voter) enqueue(c *Call, now clock.Moment, inline bool) (a *Answer, driv
 	return nil, drives, drives && inline && p.Serves() && !v.busy && !v.receiving && p.isNear()
 }
 
-// claim takes the pipeline, unless somebody drives it: that one looks at it again before it stops. The mutex is held.
+// claim reserves the pipeline for the caller, and reports whether it did. It fails if another goroutine is driving,
+// which then checks for new work before it stops. v.mu must be held.
 func (v *Voter) claim() bool {
 	if v.driven {
 		return false
@@ -118,18 +119,18 @@ func (v *Voter) claim() bool {
 	return true
 }
 
-// change runs f under the mutex, and lets the pipeline look again at what it wants.
+// change calls f with v.mu held, and then wakes the pipeline.
 func (v *Voter) change(f func(p *Pipeline)) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	p := &v.state.Pipeline
 	f(p)
 	if (v.started || p.probe && !p.closing) && v.claim() {
-		v.kick <- struct{}{} // it never blocks: there is one for each claim
+		v.kick <- struct{}{} // never blocks: there is one send per claim
 	}
 }
 
-// work is the driver's goroutine. It lives until Close.
+// work is the driver goroutine. It runs until Close.
 func (v *Voter) work() {
 	timer := time.NewTimer(clock.Longest)
 	defer timer.Stop()
@@ -148,8 +149,8 @@ func (v *Voter) work() {
 	}
 }
 
-// driveHere drives the pipeline in a caller's goroutine. A log handler of the caller's that panics there, and is
-// recovered from, leaves the pipeline to the driver's goroutine.
+// driveHere drives the pipeline in the calling goroutine. If the caller's log handler panics, the pipeline passes to the
+// driver goroutine, so that it keeps working after the caller recovers.
 func (v *Voter) driveHere() {
 	over := false
 	defer func() {
@@ -161,8 +162,8 @@ func (v *Voter) driveHere() {
 	over = true
 }
 
-// drive does what the pipeline wants until it wants nothing, and returns when it may want something again. With
-// inline set it stops after one step, and leaves the rest to the driver's goroutine.
+// drive performs the pipeline's steps until it is idle, and returns the time until it must be woken. If inline is set,
+// drive stops after one step and leaves any remaining work to the driver goroutine.
 func (v *Voter) drive(inline bool) (wake time.Duration) {
 	for stepped := false; ; stepped = true {
 		t := v.nextTurn(inline, stepped)
@@ -186,18 +187,18 @@ func (v *Voter) drive(inline bool) (wake time.Duration) {
 	}
 }
 
-// turn is a step of the pipeline, with what the driver needs to take it.
+// turn is a step of the pipeline, with what the driver needs to perform it without the mutex.
 type turn struct {
 	Step
 	conn   backend.Conn
 	reads  bool          // WantSend: the driver reads the replies itself
-	yields bool          // WantSend: other goroutines go first after it
-	leaves bool          // the driver's goroutine has to go on
-	idle   bool          // nobody drives the pipeline any more…
-	wake   time.Duration // …until a call comes, or this time has passed
+	yields bool          // WantSend: yield afterwards, so that other goroutines can queue more calls
+	leaves bool          // the driver goroutine must take over
+	idle   bool          // the claim on the pipeline has been released
+	wake   time.Duration // if idle: the time until the pipeline must be woken
 }
 
-// nextTurn asks the pipeline what it wants. A caller who drives inline, and has stepped, takes no further step.
+// nextTurn returns the pipeline's next step. A caller that drives inline and has already stepped gets no further step.
 func (v *Voter) nextTurn(inline, stepped bool) (t turn) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -243,13 +244,13 @@ func (v *Voter) dial() {
 	}
 	v.update(func(p *Pipeline, now clock.Moment) []Result {
 		if v.conn = conn; p.closing {
-			return nil // an aborted dial says nothing of the node
+			return nil // an aborted dial says nothing about the node
 		}
 		return p.Dialled(err, greeting, now)
 	})
 }
 
-// send sends a batch, and reads its replies or leaves that to the receiver's goroutine.
+// send sends a batch. It reads the replies if reads is set, and otherwise leaves them to the receiver goroutine.
 func (v *Voter) send(conn backend.Conn, b *Batch, reads bool) {
 	conn.Send(b.Calls)
 	if reads {
@@ -264,15 +265,15 @@ func (v *Voter) send(conn backend.Conn, b *Batch, reads bool) {
 	}
 }
 
-// receiveAll is the receiver's goroutine. It lives while batches are in flight.
+// receiveAll is the receiver goroutine. It runs while batches are in flight.
 func (v *Voter) receiveAll() {
 	for conn, b := v.nextUnread(); b != nil; conn, b = v.nextUnread() {
 		v.receive(conn, b)
 	}
 }
 
-// nextUnread returns the oldest batch in flight, or nil and ends the receiver. It gets the pipeline driven where the
-// last replies may have made it want something.
+// nextUnread returns the oldest batch in flight. If there is none, it marks the receiver as stopped and returns nil. It
+// wakes the driver if the previous replies may have created work.
 func (v *Voter) nextUnread() (backend.Conn, *Batch) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -288,7 +289,7 @@ func (v *Voter) nextUnread() (backend.Conn, *Batch) {
 	return v.conn, p.out[0]
 }
 
-// receive reads the replies to the oldest batch, and hands out the answers.
+// receive reads the replies to the oldest batch, and delivers the answers.
 func (v *Voter) receive(conn backend.Conn, b *Batch) {
 	err := conn.Receive(b.Calls, b.Replies)
 	v.update(func(p *Pipeline, now clock.Moment) []Result {
@@ -301,7 +302,7 @@ func (v *Voter) receive(conn backend.Conn, b *Batch) {
 	v.state.Pipeline.recycle(b)
 }
 
-// update runs f under the mutex, delivers the results that it returns, and tells the watcher what has happened.
+// update calls f with v.mu held. It then delivers f's results and reports the pending events to the watcher.
 func (v *Voter) update(f func(p *Pipeline, now clock.Moment) []Result) {
 	v.mu.Lock()
 	n := v.state
@@ -333,14 +334,15 @@ func (v *Voter) notifyNeedsSeal() {
 	}
 }
 
-// confirm asks which server has the vote.
+// confirm performs a WantConfirm.
 func (v *Voter) confirm() {
 	err := v.dialer.(Follower).Confirm(v.ctx, v.state.Timeout)
 	v.update(func(p *Pipeline, now clock.Moment) []Result { return p.Confirmed(err, now) })
 	v.Notify()
 }
 
-// askPeers is a round of an inquiry. A client that lists the server as a plain one asks nobody, and learns what others find.
+// askPeers performs a WantInquiry. A client that lists the server as a plain node queries no peers, and only rereads the
+// seal for what other clients have found.
 func (v *Voter) askPeers(q Question) {
 	var peers Peers
 	if d, ok := v.dialer.(Follower); ok {
@@ -349,7 +351,7 @@ func (v *Voter) askPeers(q Question) {
 	v.change(func(p *Pipeline) { p.Inquired(q, peers, clock.Quick(v.clock)) })
 }
 
-// askOldMasters asks the old masters, unless they were asked less than a second ago.
+// askOldMasters asks the replaced masters whether they have stepped down, at most once a second.
 func (v *Voter) askOldMasters() {
 	d, ok := v.dialer.(Follower)
 	v.mu.Lock()
@@ -367,8 +369,8 @@ func (v *Voter) askOldMasters() {
 	}
 }
 
-// Close ends the connection and waits for that. Calls that wait for a connection that works are still sent, so that a
-// process which ends right after a failed attempt or a Release leaves nothing behind. Connecting is aborted.
+// Close closes the connection and waits for the Voter's goroutines. Calls queued on a working connection are still sent,
+// so that a process that exits right after a failed attempt or a Release leaves no keys behind. A dial is aborted.
 func (v *Voter) Close() {
 	var greeting backend.Conn
 	v.change(func(p *Pipeline) {
@@ -383,8 +385,8 @@ func (v *Voter) Close() {
 	v.wg.Wait()
 }
 
-// finish ends the connection of a Voter that was closed, once nothing is left to send or to receive, and returns
-// whether it did. The pipeline stays claimed for good.
+// finish closes the connection of a closing Voter once nothing is left to send or receive, and reports whether it did.
+// The pipeline then stays claimed permanently.
 func (v *Voter) finish() bool {
 	v.mu.Lock()
 	p := &v.state.Pipeline
@@ -404,7 +406,7 @@ func (v *Voter) finish() bool {
 	return true
 }
 
-// Serves reports whether the node has a connection; of a Cluster's vote, whether any bucket has.
+// Serves reports whether the node, or on a Cluster any of its buckets, has an open connection.
 func (v *Voter) Serves() bool {
 	if v.buckets == nil {
 		return v.serves.Load()
