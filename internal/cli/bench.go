@@ -32,7 +32,7 @@ type benchJSON struct {
 
 // check refuses numbers that measure nothing, or take all memory.
 func (c *benchCmd) check(a *app) error {
-	if err := a.chooseField(&c.SelfHosted); err != nil {
+	if err := a.chooseServers(&c.SelfHosted); err != nil {
 		return err
 	}
 	switch {
@@ -57,7 +57,7 @@ func (c *benchCmd) Run(a *app) (err error) {
 	defer func() { err = orInterrupted(ctx, err) }()
 	defer stop() // an interrupt still frees what is held, and ends what was started
 	a.ctx = ctx
-	f, err := c.field(a)
+	f, err := c.testbed(a)
 	if err != nil {
 		return err
 	}
@@ -92,13 +92,13 @@ func (c *benchCmd) Run(a *app) (err error) {
 	return err
 }
 
-// field is what is measured.
-func (c *benchCmd) field(a *app) (*field, error) {
+// testbed is what is measured.
+func (c *benchCmd) testbed(a *app) (*testbed, error) {
 	if c.SelfHosted > 0 {
-		return realField(a.ctx, c.SelfHosted)
+		return redisTestbed(a.ctx, c.SelfHosted)
 	}
 	nodes, err := a.nodes()
-	return &field{nodes: nodes, kind: "nodes of yours", close: func() {}}, err
+	return &testbed{nodes: nodes, kind: "nodes of yours", close: func() {}}, err
 }
 
 // measure takes all rows. A first pair shows whether there is anything to measure.
@@ -108,7 +108,7 @@ func (c *benchCmd) measure(a *app, clients []*redlock.Locker, out *benchJSON) er
 		m.opts = append(m.opts, redlock.WithFencing())
 	}
 	for _, l := range clients { // which connects, too
-		lease, err := l.Acquire(a.ctx, m.prefix+"first", append(m.opts, redlock.WithWait(a.patience(3*time.Second)))...)
+		lease, err := l.Acquire(a.ctx, m.prefix+"first", append(m.opts, redlock.WithWait(a.connectTimeout(3*time.Second)))...)
 		if err != nil {
 			return err
 		}
@@ -116,7 +116,7 @@ func (c *benchCmd) measure(a *app, clients []*redlock.Locker, out *benchJSON) er
 			return err
 		}
 	}
-	live := a.live()
+	live := a.isInteractive()
 	for _, step := range []struct {
 		what string
 		take func() benchRow

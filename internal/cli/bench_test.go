@@ -68,12 +68,12 @@ func TestBenchRefuses(t *testing.T) {
 
 func TestBenchRow(t *testing.T) {
 	boom := errors.New("boom")
-	r := row([]taken{
+	r := row([]samples{
 		{times: []time.Duration{3 * time.Microsecond, time.Microsecond}, failed: 1, err: boom},
 		{times: []time.Duration{2 * time.Microsecond, 10 * time.Microsecond}, failed: 2, err: errors.New("later")},
 	}, 2*time.Second)
 	require.Equal(t, benchRow{Count: 4, PerSecond: 2, P50: 3, P90: 10, P99: 10, Max: 10, Failed: 3, Error: "boom"}, r)
-	require.Equal(t, benchRow{}, row(make([]taken, 2), time.Second))
+	require.Equal(t, benchRow{}, row(make([]samples, 2), time.Second))
 }
 
 func TestACallerThatBeginsAfterTheEndIsMeasuredOnce(t *testing.T) {

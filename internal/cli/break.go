@@ -44,7 +44,7 @@ func (c *breakCmd) Run(a *app) error {
 	}
 	broke := l.Break(a.ctx, c.Name, c.Token)
 	if errors.Is(broke, redlock.ErrNoQuorum) {
-		return &retoldError{fmt.Sprintf("%q may still be held, so try again when more nodes answer: %s", c.Name, failureOf(broke).Text), broke}
+		return &rewordedError{fmt.Sprintf("%q may still be held, so try again when more nodes answer: %s", c.Name, failureOf(broke).Text), broke}
 	} else if broke != nil && !errors.Is(broke, redlock.ErrHeld) {
 		return broke
 	}
@@ -78,7 +78,7 @@ func (c *breakCmd) report(a *app, before, after redlock.Status, confirmed bool) 
 	case obstacle != "" || !confirmed:
 		return a.refuse(after, fmt.Sprintf("%s: %q is %s; redlock inspect shows the tokens", removed, c.Name, cmp.Or(obstacle, "taken by other tokens")))
 	case !before.Known:
-		return &retoldError{fmt.Sprintf("%s: too few nodes vote to tell whether %q is held; redlock check says why", removed, c.Name), redlock.ErrNoQuorum}
+		return &rewordedError{fmt.Sprintf("%s: too few nodes vote to tell whether %q is held; redlock check says why", removed, c.Name), redlock.ErrNoQuorum}
 	case did.Removed > 0:
 		text = fmt.Sprintf("%s, too few to hold %q", removed, c.Name)
 	default:

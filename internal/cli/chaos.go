@@ -32,7 +32,7 @@ type chaosCmd struct {
 
 // config is what the flags ask for.
 func (c *chaosCmd) config(a *app) (chaos.Config, error) {
-	if err := a.chooseField(&c.SelfHosted); err != nil {
+	if err := a.chooseServers(&c.SelfHosted); err != nil {
 		return chaos.Config{}, err
 	}
 	cfg := chaos.Config{
@@ -102,14 +102,14 @@ func (c *chaosCmd) Run(a *app) error {
 	// An interrupt still ends what was started, and takes away what was written.
 	ctx, stop := untilSignal(a.ctx)
 	defer stop()
-	var page *draft
+	var page *atomicFile
 	if c.HTML != "" { // where it cannot be written is told before the attack
-		if page, err = newDraft(c.HTML); err != nil {
+		if page, err = createAtomicFile(c.HTML); err != nil {
 			return err
 		}
-		defer page.drop()
+		defer page.discard()
 	}
-	if a.live() {
+	if a.isInteractive() {
 		cfg.Progress = func(s chaos.Snapshot) { fmt.Fprint(a.errs, "\r\x1b[K", bar(s)) }
 		defer fmt.Fprint(a.errs, "\r\x1b[K")
 	}
@@ -121,7 +121,7 @@ func (c *chaosCmd) Run(a *app) error {
 		fmt.Fprint(a.errs, "\r\x1b[K")
 	}
 	if page != nil {
-		if err := errors.Join(c.write(page.file, &out), page.done()); err != nil {
+		if err := errors.Join(c.write(page.file, &out), page.commit()); err != nil {
 			return err
 		}
 	}
@@ -163,8 +163,8 @@ func verdict(out *chaos.Result) string {
 	return fmt.Sprintf("VIOLATED: %d violations", len(out.Violations))
 }
 
-// maxSaid is how many violations are printed: one bug makes thousands.
-const maxSaid = 10
+// maxViolations is how many violations are printed: one bug makes thousands.
+const maxViolations = 10
 
 // print is the closing table.
 func (c *chaosCmd) print(a *app, out *chaos.Result) {
@@ -179,7 +179,7 @@ func (c *chaosCmd) print(a *app, out *chaos.Result) {
 		{"nodes", fmt.Sprintf("%d %s", out.Nodes, out.Kind)},
 		{"clients", fmt.Sprintf("%d processes of %d workers, %d locks, TTL %d ms", out.Clients, out.Workers, out.Names, out.TTLMillis)},
 		{"profile", fmt.Sprintf("%s, seed %d, %.1f s", out.Profile, out.Seed, out.Seconds)},
-		{"faults", fmt.Sprint(len(out.Faults), kinds(out.Faults), missed(out))},
+		{"faults", fmt.Sprint(len(out.Faults), kinds(out.Faults), faultNotes(out))},
 		{"operations", fmt.Sprintf("%d, %d with unknown outcome", out.Ops, out.Unknowns)},
 		{"grants", fmt.Sprintf("%d, %.1f per second; %d lost before their release", out.Grants, out.GrantsPerSec, out.Losses)},
 		{"fencing tokens", fmt.Sprintf("%d grants had one; they must increase", out.Fenced)},
@@ -189,7 +189,7 @@ func (c *chaosCmd) print(a *app, out *chaos.Result) {
 		{"verdict", verdict(out)},
 	})
 	for i := range out.Violations {
-		if i == maxSaid {
+		if i == maxViolations {
 			fmt.Fprintf(a.stdout, "  and %d more\n", len(out.Violations)-i)
 			break
 		}
@@ -219,9 +219,9 @@ func kinds(faults []chaos.FaultRecord) string {
 	return ": " + strings.Join(parts, ", ")
 }
 
-// missed are the kinds that could have been made and were not, of which a run that is
+// faultNotes are the kinds that could have been made and were not, of which a run that is
 // long enough has none, and the faults that failed.
-func missed(out *chaos.Result) string {
+func faultNotes(out *chaos.Result) string {
 	var never []string
 	for k, n := range out.FaultCounts {
 		if n == 0 {

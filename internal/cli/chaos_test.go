@@ -76,8 +76,8 @@ func TestChaosHandsTheirCommandOn(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, "docker $REDLOCK_ACTION n$REDLOCK_INDEX", cfg.NodeCommand)
 	require.Equal(t, []string{"kill", "stop"}, cfg.NodeActions)
-	require.Contains(t, cmd.again(&chaos.Result{Theirs: true}), "--allow-node-faults … --node-faults kill,stop")
-	require.NotContains(t, cmd.again(&chaos.Result{Theirs: true}), "docker")
+	require.Contains(t, cmd.replayCommand(&chaos.Result{Theirs: true}), "--allow-node-faults … --node-faults kill,stop")
+	require.NotContains(t, cmd.replayCommand(&chaos.Result{Theirs: true}), "docker")
 
 	a, cmd = parse(t, nil, "--nodes", "a:1,b:1,c:1", "chaos", "--allow-node-faults", "x", "--node-faults", "stop")
 	cfg, err = cmd.config(a)
@@ -93,7 +93,7 @@ func TestChaosStartsThreeOfWhatIsLarge(t *testing.T) {
 		require.Equal(t, nodes, cfg.Nodes, args)
 	}
 	_, cmd := parse(t, nil, "chaos")
-	require.Contains(t, cmd.again(&chaos.Result{Nodes: 3, Deployment: chaos.Sentinel}), "redlock chaos --self-hosted 3 --as sentinel --for")
+	require.Contains(t, cmd.replayCommand(&chaos.Result{Nodes: 3, Deployment: chaos.Sentinel}), "redlock chaos --self-hosted 3 --as sentinel --for")
 }
 
 func TestChaosFaultsCanBeChosen(t *testing.T) {
@@ -102,7 +102,7 @@ func TestChaosFaultsCanBeChosen(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, []chaos.Kind{chaos.Backup, chaos.RollingUpgrade}, cfg.Faults)
 	require.FileExists(t, cfg.UpgradeTo)
-	require.Contains(t, cmd.again(&chaos.Result{Deployment: chaos.Cluster}), "--as cluster --faults backup,rolling_upgrade --upgrade-to sh")
+	require.Contains(t, cmd.replayCommand(&chaos.Result{Deployment: chaos.Cluster}), "--as cluster --faults backup,rolling_upgrade --upgrade-to sh")
 	require.Contains(t, call(t, nil, "chaos", "--faults", "hope").err, "backlog_freed", "the error lists the names")
 }
 
@@ -115,11 +115,11 @@ func TestChaosProgressIsALine(t *testing.T) {
 // TestChaosSaysWhatItDidNotMeet: a fault that a run never made shows nothing of it.
 func TestChaosSaysWhatItDidNotMeet(t *testing.T) {
 	out := &chaos.Result{FaultCounts: map[chaos.Kind]int{chaos.Reset: 1, chaos.FlushAll: 0, chaos.Delay: 0}}
-	require.Equal(t, "; not injected: delay, flushall", missed(out))
-	require.Empty(t, missed(&chaos.Result{FaultCounts: map[chaos.Kind]int{chaos.Reset: 1}}))
+	require.Equal(t, "; not injected: delay, flushall", faultNotes(out))
+	require.Empty(t, faultNotes(&chaos.Result{FaultCounts: map[chaos.Kind]int{chaos.Reset: 1}}))
 	failed := []chaos.FaultRecord{{Kind: chaos.Reset}, {Kind: chaos.Backup, Node: "group1", Error: "EOF\nits log"}}
-	require.Equal(t, "; backup of group1 failed: EOF", missed(&chaos.Result{Faults: failed}))
-	require.Contains(t, missed(&chaos.Result{NoClocks: "no compiler"}), "no compiler")
+	require.Equal(t, "; backup of group1 failed: EOF", faultNotes(&chaos.Result{Faults: failed}))
+	require.Contains(t, faultNotes(&chaos.Result{NoClocks: "no compiler"}), "no compiler")
 }
 
 func TestChaosRefuses(t *testing.T) {

@@ -19,7 +19,7 @@ func (c *chaosCmd) write(w io.Writer, out *chaos.Result) error {
 	r := report.Run{
 		Title: fmt.Sprintf("redlock chaos on %d %s", out.Nodes, out.Kind), Seed: out.Seed, Profile: string(out.Profile),
 		Nodes: out.Nodes, Clients: out.Clients, TTL: time.Duration(out.TTLMillis) * time.Millisecond,
-		Took: ms(out.Seconds * 1000), Ops: out.History, Verdict: out.Judged, Command: c.again(out), Note: note(out),
+		Took: ms(out.Seconds * 1000), Ops: out.History, Verdict: out.Judged, Command: c.replayCommand(out), Note: note(out),
 		Facts: []report.Fact{
 			{Name: "Fault-free end", Value: fmt.Sprintf("%.1fs", out.QuietSeconds)},
 			{Name: "Grants with a fencing token", Value: strconv.Itoa(out.Fenced)},
@@ -71,9 +71,9 @@ func judgedRules(out *chaos.Result) string {
 	return rules + ", progress"
 }
 
-// again is the command that makes the same faults once more. A user's nodes are
+// replayCommand is the command that makes the same faults once more. A user's nodes are
 // not named: their addresses may bear passwords, and the page is for others.
-func (c *chaosCmd) again(out *chaos.Result) string {
+func (c *chaosCmd) replayCommand(out *chaos.Result) string {
 	where := fmt.Sprintf("redlock chaos --self-hosted %d", out.Nodes)
 	if out.Deployment != chaos.Masters && !out.Theirs {
 		where += " --as " + string(out.Deployment)

@@ -118,7 +118,7 @@ func checkLines(reports []redlock.NodeReport, width int) []string {
 // proseWidth returns the width for sentences: the terminal's, within what is easy to read. It is 80 in a pipe, which
 // often ends in a terminal, too.
 func (a *app) proseWidth() int {
-	if width := a.room(); width < math.MaxInt {
+	if width := a.outputWidth(); width < math.MaxInt {
 		return min(max(width, 40), 100)
 	}
 	return 80

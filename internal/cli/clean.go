@@ -2,11 +2,11 @@ package cli
 
 import "strings"
 
-// clean makes a label that the nodes can store of any text: characters that steer become spaces, and the rest is cut
+// sanitizeLabel makes a label that the nodes can store of any text: characters that steer become spaces, and the rest is cut
 // to most bytes. Text that is only printed needs no cleaning: see lineWriter.
-func clean(text string, most int) string {
+func sanitizeLabel(text string, most int) string {
 	text = strings.Map(func(r rune) rune {
-		if steers(r) {
+		if isControl(r) {
 			return ' '
 		}
 		return r

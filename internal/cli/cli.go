@@ -44,8 +44,8 @@ type app struct {
 	errs           io.Writer // what stands behind stderr, for JSON and lines of progress
 	rawStderr      io.Writer // as it was given, for the child and the terminal
 	flags          *grammar
-	aside          *supervise.Aside // what stderr is beside a command, which nothing may hold up
-	interrupt      int              // what an interrupt from the terminal ended: 0 nothing, else who is still to hear of it
+	asyncStderr    *supervise.AsyncWriter // what stderr is beside a command, which nothing may hold up
+	interrupt      int                    // what an interrupt from the terminal ended: 0 nothing, else who is still to hear of it
 }
 
 // lockedWriter lets the log and the command write to one stream.
@@ -92,9 +92,9 @@ func Run(ctx context.Context, args, environ []string, stdin io.Reader, stdout, s
 	if i := beforeCommand(args); i >= 0 {
 		// The command after it is nobody's business but the child's.
 		args, a.command, a.dashes = args[:i], args[i+1:], true
-		a.aside = supervise.NewAside(stderr)
-		a.setStderr(a.aside)
-		defer a.aside.Flush(lastWords) // what dieOfInterrupt did not wait for
+		a.asyncStderr = supervise.NewAsyncWriter(stderr)
+		a.setStderr(a.asyncStderr)
+		defer a.asyncStderr.Flush(flushTimeout) // what dieOfInterrupt did not wait for
 	}
 	defer func() {
 		if p := recover(); p != nil {
@@ -102,7 +102,7 @@ func Run(ctx context.Context, args, environ []string, stdin io.Reader, stdout, s
 			if !ok {
 				panic(p)
 			}
-			code = a.written(int(helped))
+			code = a.checkOutput(int(helped))
 		}
 	}()
 	parser, err := a.parser()
@@ -120,11 +120,11 @@ func Run(ctx context.Context, args, environ []string, stdin io.Reader, stdout, s
 	if err != nil {
 		// A mistake after --json has not kept it from being read.
 		a.flags.JSON = a.flags.JSON || slices.Contains(args, "--json")
-		return a.exit(&usageError{a.env.blame(hide(err.Error(), args), args) + a.beforeDashes(args) + "; see redlock --help"})
+		return a.exit(&usageError{a.env.nameVariable(hidePasswords(err.Error(), args), args) + a.dashesHint(args) + "; see redlock --help"})
 	}
 	a.given = given(parsed)
-	a.defaults()
-	if a.live() {
+	a.adjustDefaults()
+	if a.isInteractive() {
 		line := &statusLine{w: a.errs}
 		a.setStderr(line)
 		a.ctx = withProgress(a.ctx, line.show)
@@ -136,7 +136,7 @@ func Run(ctx context.Context, args, environ []string, stdin io.Reader, stdout, s
 	if a.flags.TestMode {
 		fmt.Fprintln(a.stderr, "redlock: warning:", config.TestModeWarning)
 	}
-	code = a.written(a.exit(parsed.Run()))
+	code = a.checkOutput(a.exit(parsed.Run()))
 	a.dieOfInterrupt()
 	return code
 }
@@ -144,24 +144,24 @@ func Run(ctx context.Context, args, environ []string, stdin io.Reader, stdout, s
 // setStderr sends errors, notices and the log to w.
 func (a *app) setStderr(w io.Writer) { a.stderr, a.errs = lineWriter{w}, w }
 
-// defaults sees to it that a default breaks no rule.
-func (a *app) defaults() {
+// adjustDefaults sees to it that a default breaks no rule.
+func (a *app) adjustDefaults() {
 	if !a.given["ttl"] && a.env[config.Name("ttl")] == "" {
 		a.flags.TTL = min(a.flags.TTL, a.flags.MaxTTL)
 	}
 }
 
-// beforeDashes is for who left out the dashes before a command.
-func (a *app) beforeDashes(args []string) string {
+// dashesHint is for who left out the dashes before a command.
+func (a *app) dashesHint(args []string) string {
 	if a.dashes || !slices.Contains(args, "run") && !slices.Contains(args, "elect") {
 		return ""
 	}
 	return "; the command to run goes after --, as in NAME -- CMD ARG…"
 }
 
-// lastWords is how long the end of run and elect may wait for a reader that stands still. The reader is
+// flushTimeout is how long the end of run and elect may wait for a reader that stands still. The reader is
 // that of the standard error, and no node.
-const lastWords = 300 * time.Millisecond
+const flushTimeout = 300 * time.Millisecond
 
 // beforeCommand is where the "--" stands that begins the command of run and elect; -1 for
 // none. One may stand before a name that begins with a dash, too: run -- -x -- CMD.

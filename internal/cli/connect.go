@@ -70,11 +70,11 @@ func logTo(w io.Writer) *slog.Logger {
 	return slog.New(slog.NewTextHandler(w, &slog.HandlerOptions{Level: slog.LevelWarn}))
 }
 
-// live says that progress is for somebody who watches it.
-func (a *app) live() bool { return supervise.Terminal(a.rawStderr) && !a.flags.JSON }
+// isInteractive says that progress is for somebody who watches it.
+func (a *app) isInteractive() bool { return supervise.Terminal(a.rawStderr) && !a.flags.JSON }
 
-// patience returns how long to wait for a server to be connected and to answer a few requests: least, or twelve
+// connectTimeout returns how long to wait for a server to be connected and to answer a few requests: least, or twelve
 // times --node-timeout if that is longer. least has to be 3 s or more, which covers the default of the flag.
-func (a *app) patience(least time.Duration) time.Duration {
+func (a *app) connectTimeout(least time.Duration) time.Duration {
 	return max(least, 12*time.Duration(a.flags.NodeTimeout))
 }

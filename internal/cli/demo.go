@@ -51,7 +51,7 @@ type faultJSON struct {
 
 // check refuses numbers that tell no story.
 func (c *demoCmd) check(a *app) error {
-	if err := a.chooseField(&c.SelfHosted); err != nil {
+	if err := a.chooseServers(&c.SelfHosted); err != nil {
 		return err
 	}
 	switch {
@@ -77,12 +77,12 @@ func (c *demoCmd) Run(a *app) (err error) {
 	defer stop() // an interrupt still takes away what the demo wrote, and ends what it started
 	a.ctx = ctx
 	start := time.Now()
-	field, err := a.field(c)
+	bed, err := a.demoTestbed(c)
 	if err != nil {
 		return err
 	}
-	defer field.close()
-	out, err := c.play(a, field)
+	defer bed.close()
+	out, err := c.runSales(a, bed)
 	if err != nil {
 		return err
 	}
@@ -98,8 +98,8 @@ func (c *demoCmd) Run(a *app) (err error) {
 	return err
 }
 
-// play runs the sale twice.
-func (c *demoCmd) play(a *app, f *field) (*demoJSON, error) {
+// runSales runs the sale twice.
+func (c *demoCmd) runSales(a *app, f *testbed) (*demoJSON, error) {
 	out := &demoJSON{
 		Stock: c.Stock, Buyers: c.Buyers, Products: c.Products,
 		Nodes: len(f.nodes), Kind: f.kind, Faults: []faultJSON{},
@@ -132,7 +132,7 @@ func (c *demoCmd) play(a *app, f *field) (*demoJSON, error) {
 
 // servers are the shop's servers: each has a Locker of its own, as processes on
 // different machines have.
-func (c *demoCmd) servers(a *app, f *field) ([]*redlock.Locker, error) {
+func (c *demoCmd) servers(a *app, f *testbed) ([]*redlock.Locker, error) {
 	quiet := slog.New(slog.DiscardHandler) // what fails is on the screen
 	timeout := cmp.Or(time.Duration(a.flags.NodeTimeout), demoTimeout)
 	ttl := 4 * max(timeout, demoTimeout)
@@ -162,7 +162,7 @@ func closeAll(lockers []*redlock.Locker) {
 
 // breakNodes kills one node when a third of the stock is sold, and lets another
 // forget everything at two thirds.
-func (c *demoCmd) breakNodes(ctx context.Context, f *field, s *shop) <-chan []faultJSON {
+func (c *demoCmd) breakNodes(ctx context.Context, f *testbed, s *shop) <-chan []faultJSON {
 	rnd := rand.New(rand.NewPCG(c.Seed, 2))
 	order := rnd.Perm(len(f.nodes))
 	plan := []struct {
@@ -231,7 +231,7 @@ type progress struct {
 }
 
 func newProgress(a *app) *progress {
-	return &progress{a: a, on: a.live()}
+	return &progress{a: a, on: a.isInteractive()}
 }
 
 func (p *progress) show(what string, s *shop) {

@@ -5,16 +5,16 @@ import (
 	"os"
 )
 
-// draft is a file that takes its name when it is whole: what stood there before stays
+// atomicFile is a file that takes its name when it is whole: what stood there before stays
 // where a run is interrupted.
-type draft struct {
+type atomicFile struct {
 	file       *os.File
 	path, part string // part is "" where path is no plain file, such as /dev/stdout
-	over       bool
+	committed  bool
 }
 
-func newDraft(path string) (d *draft, err error) {
-	d = &draft{path: path}
+func createAtomicFile(path string) (d *atomicFile, err error) {
+	d = &atomicFile{path: path}
 	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
 		d.file, err = os.OpenFile(path, os.O_WRONLY, 0)
 		return d, err
@@ -24,19 +24,19 @@ func newDraft(path string) (d *draft, err error) {
 	return d, err
 }
 
-// done gives the file its name.
-func (d *draft) done() error {
+// commit gives the file its name.
+func (d *atomicFile) commit() error {
 	err := d.file.Close()
 	if err == nil && d.part != "" {
 		err = os.Rename(d.part, d.path)
 	}
-	d.over = err == nil
+	d.committed = err == nil
 	return err
 }
 
-// drop removes what did not become whole.
-func (d *draft) drop() {
-	if d.over {
+// discard removes what did not become whole.
+func (d *atomicFile) discard() {
+	if d.committed {
 		return
 	}
 	if err := d.file.Close(); d.part != "" && (err == nil || errors.Is(err, os.ErrClosed)) {

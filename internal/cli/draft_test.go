@@ -16,25 +16,25 @@ func TestADraftTakesItsNameWhenItIsWhole(t *testing.T) {
 		require.NoError(t, err)
 		return string(b)
 	}
-	d, err := newDraft(path)
+	d, err := createAtomicFile(path)
 	require.NoError(t, err)
-	d.drop() // interrupted
+	d.discard() // interrupted
 	require.Equal(t, "old", text())
 	require.NoFileExists(t, path+".part")
 
-	d, err = newDraft(path)
+	d, err = createAtomicFile(path)
 	require.NoError(t, err)
 	_, err = d.file.WriteString("new")
 	require.NoError(t, err)
 	require.Equal(t, "old", text())
-	require.NoError(t, d.done())
-	d.drop()
+	require.NoError(t, d.commit())
+	d.discard()
 	require.Equal(t, "new", text())
 	require.NoFileExists(t, path+".part")
 
-	d, err = newDraft(os.DevNull)
+	d, err = createAtomicFile(os.DevNull)
 	require.NoError(t, err)
-	require.NoError(t, d.done())
-	_, err = newDraft("/no/such/folder/x.html")
+	require.NoError(t, d.commit())
+	_, err = createAtomicFile("/no/such/folder/x.html")
 	require.ErrorIs(t, err, os.ErrNotExist)
 }

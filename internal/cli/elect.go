@@ -46,12 +46,12 @@ func (c *electCmd) Run(a *app) error {
 	if err := r.check(a); err != nil {
 		return err
 	}
-	s := supervise.Start(a.ctx, a.aside, a.stderr)
+	s := supervise.Start(a.ctx, a.asyncStderr, a.stderr)
 	defer s.Close()
 	r.renewals = newRenewals(time.Duration(r.Grace))
 	l, err := a.locker(r.renewals.hook())
 	if err != nil {
-		return r.moved(a, err)
+		return r.exitWith(a, err)
 	}
 	defer l.Close()
 	if err := supervise.Startable(a.command[0]); err != nil {
@@ -62,7 +62,7 @@ func (c *electCmd) Run(a *app) error {
 		opts = append(opts, redlock.WithMaxHold(time.Duration(c.MaxTerm)))
 	}
 	p := &candidate{a: a, run: r, s: s, l: l}
-	return p.result(p.stand(election.New(l, c.Name, opts...)))
+	return p.result(p.campaign(election.New(l, c.Name, opts...)))
 }
 
 // candidate is a process that stands for election until its command has ended by
@@ -77,15 +77,15 @@ type candidate struct {
 	stop    func() // ends the wait for a term
 }
 
-// stand stands for election, term after term.
-func (p *candidate) stand(e *election.Election) error {
+// campaign stands for election, term after term.
+func (p *candidate) campaign(e *election.Election) error {
 	e.Notify(func(err error) { // the election waits until the nodes are mended, so nothing else shows a host with an old list
 		if errors.Is(err, redlock.ErrConfig) && !errors.Is(err, redlock.ErrLost) && !p.refused {
 			p.refused = true
-			p.tell(electEvent{Event: "waiting", Name: p.run.Name, Reason: failureOf(err).Text})
+			p.printEvent(electEvent{Event: "waiting", Name: p.run.Name, Reason: failureOf(err).Text})
 		}
 	})
-	p.wait()
+	p.beginWait()
 	defer func() { p.stop() }()
 	for {
 		p.again = false
@@ -95,10 +95,10 @@ func (p *candidate) stand(e *election.Election) error {
 	}
 }
 
-// wait begins a wait for a term, which is explained if it takes long.
-func (p *candidate) wait() {
-	p.stop = p.a.tellWait(p.l, p.run.Name, func(s redlock.Status) {
-		p.tell(electEvent{Event: "waiting", Name: p.run.Name, Reason: p.run.waitingFor(s)})
+// beginWait begins a wait for a term, which is explained if it takes long.
+func (p *candidate) beginWait() {
+	p.stop = p.a.explainWait(p.l, p.run.Name, func(s redlock.Status) {
+		p.printEvent(electEvent{Event: "waiting", Name: p.run.Name, Reason: p.run.waitingFor(s)})
 	})
 }
 
@@ -108,11 +108,11 @@ func (p *candidate) lead(ctx context.Context, term election.Term) error {
 	p.stop()
 	p.refused = false
 	lease, _ := redlock.FromContext(ctx)
-	cmd := p.run.under(p.a, lease)
-	cmd.Started = func() { p.tell(electEvent{Event: "elected", Name: term.Name, Fence: term.Fence}) }
+	cmd := p.run.commandFor(p.a, lease)
+	cmd.Started = func() { p.printEvent(electEvent{Event: "elected", Name: term.Name, Fence: term.Fence}) }
 	end, err := p.s.Run(cmd)
 	if errors.Is(err, redlock.ErrLost) {
-		p.wait()
+		p.beginWait()
 		return err // with which the election stands again
 	}
 	if err != nil {
@@ -121,13 +121,13 @@ func (p *candidate) lead(ctx context.Context, term election.Term) error {
 	lost := p.run.renewals.lossOf(lease, end)
 	if lost == nil {
 		p.again = false
-		p.tell(electEvent{Event: "resigned", Name: term.Name, Fence: term.Fence})
-		return p.a.ended(end)
+		p.printEvent(electEvent{Event: "resigned", Name: term.Name, Fence: term.Fence})
+		return p.a.exitAs(end)
 	}
 	p.again = true
-	p.tell(electEvent{Event: "lost", Name: term.Name, Fence: term.Fence, Reason: lost.Error()})
+	p.printEvent(electEvent{Event: "lost", Name: term.Name, Fence: term.Fence, Reason: lost.Error()})
 	end.AwaitUnkillable(p.s.Context()) // or this host would run it twice
-	p.wait()
+	p.beginWait()
 	return lost
 }
 
@@ -138,16 +138,16 @@ func (p *candidate) result(err error) error {
 	by, signaled := errors.AsType[supervise.SignalError](context.Cause(p.s.Context()))
 	switch {
 	case signaled && (errors.Is(err, context.Canceled) || lost != nil && lost.Reason == redlock.LostMaxHold):
-		return p.a.endedBy(by) // a term that was over anyway is no loss
+		return p.a.exitBySignal(by) // a term that was over anyway is no loss
 	case lost != nil:
-		return p.run.moved(p.a, lost)
+		return p.run.exitWith(p.a, lost)
 	}
-	return p.run.moved(p.a, err)
+	return p.run.exitWith(p.a, err)
 }
 
-// tell prints an event where the failures go, since the standard output is the
+// printEvent prints an event where the failures go, since the standard output is the
 // command's.
-func (p *candidate) tell(e electEvent) {
+func (p *candidate) printEvent(e electEvent) {
 	switch {
 	case p.a.flags.JSON:
 		_ = encodeJSON(p.a.errs, e, "") // a stream that is closed leaves nobody to tell

@@ -24,14 +24,14 @@ type failure struct {
 	Nodes   []nodeJSON      `json:"nodes,omitempty"`   // with the kind lost: the error of each node that did not count
 }
 
-// retoldError is an error of the library in the command's words. It keeps its kind and exit code.
-type retoldError struct {
+// rewordedError is an error of the library in the command's words. It keeps its kind and exit code.
+type rewordedError struct {
 	text string
 	err  error
 }
 
-func (e *retoldError) Error() string { return e.text }
-func (e *retoldError) Unwrap() error { return e.err }
+func (e *rewordedError) Error() string { return e.text }
+func (e *rewordedError) Unwrap() error { return e.err }
 
 // exit prints an error and gives its code.
 func (a *app) exit(err error) int {
@@ -50,7 +50,7 @@ func (a *app) exit(err error) int {
 // be. The standard output of run is its command's, so there the object goes to
 // the other stream.
 func (a *app) fail(f failure) {
-	f.Text += a.missed(f.Text)
+	f.Text += a.passwordHint(f.Text)
 	line := strings.ReplaceAll(f.Text, "\n", "; ") // errors.Join gives each error a line
 	switch {
 	case !a.flags.JSON:

@@ -17,8 +17,8 @@ import (
 	"github.com/redlock-go/redlock/internal/memnode"
 )
 
-// field is where the demo plays: nodes, and how to break them.
-type field struct {
+// testbed is where the demo plays: nodes, and how to break them.
+type testbed struct {
 	nodes          []redlock.Node
 	kind, prefix   string
 	killed, forgot string // what the two faults are called
@@ -26,21 +26,21 @@ type field struct {
 	close          func()
 }
 
-// field makes what the flags ask for.
-func (a *app) field(c *demoCmd) (*field, error) {
+// demoTestbed makes what the flags ask for.
+func (a *app) demoTestbed(c *demoCmd) (*testbed, error) {
 	switch {
 	case c.SelfHosted > 0:
-		return realField(a.ctx, c.SelfHosted)
+		return redisTestbed(a.ctx, c.SelfHosted)
 	case len(a.flags.Nodes) > 0:
-		return a.theirField()
+		return a.userTestbed()
 	}
-	return memField(5), nil
+	return memTestbed(5), nil
 }
 
-// memField plays on nodes in memory.
-func memField(n int) *field {
+// memTestbed plays on nodes in memory.
+func memTestbed(n int) *testbed {
 	var mems []*memnode.Node
-	f := &field{kind: "nodes in memory", prefix: "demo:", killed: "was killed", forgot: "forgot everything", close: func() {}}
+	f := &testbed{kind: "nodes in memory", prefix: "demo:", killed: "was killed", forgot: "forgot everything", close: func() {}}
 	for i := range n {
 		m := memnode.New(fmt.Sprint("node", i+1), nil)
 		mems = append(mems, m)
@@ -51,13 +51,13 @@ func memField(n int) *field {
 	return f
 }
 
-// realField plays on redis-servers that it starts.
-func realField(ctx context.Context, n int) (*field, error) {
+// redisTestbed plays on redis-servers that it starts.
+func redisTestbed(ctx context.Context, n int) (*testbed, error) {
 	servers, err := redisproc.StartN(ctx, n, redisproc.Options{})
 	if err != nil {
 		return nil, err
 	}
-	f := &field{kind: "redis-servers", prefix: "demo:", killed: "was killed (SIGKILL)", forgot: "was restarted empty"}
+	f := &testbed{kind: "redis-servers", prefix: "demo:", killed: "was killed (SIGKILL)", forgot: "was restarted empty"}
 	for _, s := range servers {
 		f.nodes = append(f.nodes, redlock.Master(&redis.Options{Addr: s.Addr()}))
 	}
@@ -71,10 +71,10 @@ func realField(ctx context.Context, n int) (*field, error) {
 	return f, nil
 }
 
-// theirField plays on the user's own nodes without stopping, flushing or
+// userTestbed plays on the user's own nodes without stopping, flushing or
 // reconfiguring any: what is killed is our own way to a node, and what is
 // forgotten are the demo's own keys and seal.
-func (a *app) theirField() (*field, error) {
+func (a *app) userTestbed() (*testbed, error) {
 	theirs, err := a.nodes()
 	if err != nil {
 		return nil, err
@@ -82,7 +82,7 @@ func (a *app) theirField() (*field, error) {
 	if len(theirs) < 3 {
 		return nil, &usageError{fmt.Sprintf("the demo disconnects one node and erases another, so it needs at least 3 nodes, not %d", len(theirs))}
 	}
-	f := &field{
+	f := &testbed{
 		kind: "nodes of yours", prefix: "demo-" + uuid.NewString()[:8] + ":",
 		killed: "was cut off (by a gate of the demo's own)", forgot: "forgot the demo's keys and seal",
 	}
@@ -110,7 +110,7 @@ func (a *app) theirField() (*field, error) {
 // asked in turn.
 func (a *app) cleanUp(clients []*redis.Client, prefix string) {
 	for _, c := range clients {
-		ctx, cancel := context.WithTimeout(context.Background(), a.patience(5*time.Second))
+		ctx, cancel := context.WithTimeout(context.Background(), a.connectTimeout(5*time.Second))
 		if err := removeKeys(ctx, c, prefix); err != nil {
 			fmt.Fprintf(a.stderr, "redlock: notice: keys that contain %q may be left on %s: %v\n", prefix, c.Options().Addr, err)
 		}

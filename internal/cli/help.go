@@ -50,7 +50,7 @@ func printHelp(_ kong.HelpOptions, ctx *kong.Context) error {
 		node = root
 	}
 	fmt.Fprintf(w, "Usage: %s\n\n", usageOf(node))
-	hang(w, "", descriptionOf(node))
+	printWrapped(w, "", descriptionOf(node))
 	fmt.Fprint(w, "\nExamples:")
 	for _, example := range examples[node.Name] {
 		fmt.Fprintf(w, "\n  # %s\n  %s\n", example.text, example.term)
@@ -65,7 +65,7 @@ func printHelp(_ kong.HelpOptions, ctx *kong.Context) error {
 	if node == root {
 		for _, note := range []string{durationsNote, variablesNote, `Run "redlock help COMMAND" for a command's examples and flags.`} {
 			fmt.Fprintln(w)
-			hang(w, "", note)
+			printWrapped(w, "", note)
 		}
 	}
 	return nil
@@ -147,12 +147,12 @@ func printRows(w io.Writer, title string, rows []helpRow) {
 		width = max(width, utf8.RuneCountInString(row.term))
 	}
 	for _, row := range rows {
-		hang(w, fmt.Sprintf("  %-*s  ", width, row.term), row.text)
+		printWrapped(w, fmt.Sprintf("  %-*s  ", width, row.term), row.text)
 	}
 }
 
-// hang prints a text behind a head, and wraps it so that further lines begin below its first word.
-func hang(w io.Writer, head, text string) {
+// printWrapped prints a text behind a head, and wraps it so that further lines begin below its first word.
+func printWrapped(w io.Writer, head, text string) {
 	line := head
 	for i, word := range strings.Fields(text) {
 		if i > 0 && utf8.RuneCountInString(line+word) > helpWidth {

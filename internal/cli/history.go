@@ -141,7 +141,7 @@ func (c *historyCmd) Run(a *app) error {
 		fmt.Fprintf(a.stdout, "no run of %q is recorded: only runs with --schedule or --once-per are recorded, and redlock ls --jobs lists them\n", c.Name)
 		a.printObstacles(&job)
 	default:
-		a.printLines(fit(a.room(), func(b brevity) [][]string { return historyRows(job.Runs, b) }))
+		a.printLines(fit(a.outputWidth(), func(b brevity) [][]string { return historyRows(job.Runs, b) }))
 		a.printObstacles(&job)
 	}
 	if len(job.Runs) == 0 {
@@ -220,7 +220,7 @@ func (c *lsCmd) listJobs(a *app, l *redlock.Locker) error {
 			Error *failure  `json:"error,omitempty"`
 		}{jobs, unknown})
 	case len(jobs) > 0:
-		a.printLines(fit(a.room(), func(b brevity) [][]string { return jobRows(jobs, b) }))
+		a.printLines(fit(a.outputWidth(), func(b brevity) [][]string { return jobRows(jobs, b) }))
 	case unknown == nil:
 		fmt.Fprintf(a.stdout, "no job%s has a recorded run\n", c.like())
 	}

@@ -18,10 +18,10 @@ func given(parsed *kong.Context) map[string]bool {
 	return on
 }
 
-// chooseField settles between servers of our own, n of them, and the user's nodes. Those
+// chooseServers settles between servers of our own, n of them, and the user's nodes. Those
 // get load or faults, which somebody has to ask for: REDLOCK_NODES may be there for other
 // commands.
-func (a *app) chooseField(n *int) error {
+func (a *app) chooseServers(n *int) error {
 	switch hosted, nodes := a.given["self-hosted"], a.given["nodes"]; {
 	case hosted && nodes:
 		return &usageError{"--self-hosted and --nodes cannot be used together"}

@@ -7,16 +7,16 @@ import (
 	"sync"
 )
 
-// outages are the warnings that all hosts would give alike, and that say nothing of two holders.
-var outages = []string{"redlock: a node does not vote", "redlock: no quorum while nodes are in quarantine"}
+// outageWarnings are the warnings that all hosts would give alike, and that say nothing of two holders.
+var outageWarnings = []string{"redlock: a node does not vote", "redlock: no quorum while nodes are in quarantine"}
 
-// gaps begin the warnings of ticks without a run, and of a lost run. Only the host that runs the job gives them, so they are
+// gapWarnings begin the warnings of ticks without a run, and of a lost run. Only the host that runs the job gives them, so they are
 // never kept back.
-var gaps = []string{"redlock: ticks of a job were missed", "redlock: the last run of a job was lost"}
+var gapWarnings = []string{"redlock: ticks of a job were missed", "redlock: the last run of a job was lost"}
 
-// hush is a log that keeps warnings of outages back until it is known whether this host has the job.
+// deferredLog is a log that keeps warnings of outages back until it is known whether this host has the job.
 // Otherwise one node that is down would make cron send a mail from every host.
-type hush struct {
+type deferredLog struct {
 	mu    sync.Mutex
 	w     io.Writer
 	kept  bytes.Buffer
@@ -25,21 +25,21 @@ type hush struct {
 }
 
 // Write takes one line of the log.
-func (h *hush) Write(line []byte) (int, error) {
+func (h *deferredLog) Write(line []byte) (int, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	says := func(text string) bool { return bytes.Contains(line, []byte(`msg="`+text)) }
-	if h.quiet && slices.ContainsFunc(gaps, says) {
+	if h.quiet && slices.ContainsFunc(gapWarnings, says) {
 		return len(line), nil
 	}
-	if !h.open && slices.ContainsFunc(outages, says) {
+	if !h.open && slices.ContainsFunc(outageWarnings, says) {
 		return h.kept.Write(line)
 	}
 	return h.w.Write(line)
 }
 
-// speak writes what was kept, and keeps nothing from now on.
-func (h *hush) speak() {
+// flush writes what was kept, and keeps nothing from now on.
+func (h *deferredLog) flush() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.open = true

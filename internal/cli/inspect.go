@@ -182,7 +182,7 @@ func (a *app) printStatus(s statusJSON, semaphore bool) {
 	switch label := "(" + printed(s.Label) + ")"; {
 	case s.Label == "":
 		fmt.Fprintln(a.stdout, line)
-	case textWidth(line+" "+label) <= a.room():
+	case textWidth(line+" "+label) <= a.outputWidth():
 		fmt.Fprintln(a.stdout, line, label)
 	default:
 		a.printLines([]string{line, label})
@@ -202,7 +202,7 @@ func (a *app) printStatus(s statusJSON, semaphore bool) {
 	if s.Job != nil {
 		a.printJob(s.Job, named)
 	}
-	a.printLines(nodeLines(nodeRows(s), a.room()))
+	a.printLines(nodeLines(nodeRows(s), a.outputWidth()))
 }
 
 // nodeLines is the table of the nodes. If it has no room, the notes stand below it. Nothing is cut, since break needs

@@ -61,8 +61,8 @@ func (o *output) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// written is the exit code of a command that printed its result, or not.
-func (a *app) written(code int) int {
+// checkOutput is the exit code of a command that printed its result, or not.
+func (a *app) checkOutput(code int) int {
 	if code != exitOK || a.out.err == nil {
 		return code
 	}

@@ -204,8 +204,8 @@ func sinceBy(lead string, since time.Time, label string) (text string) {
 	return text
 }
 
-// hung describes a holder that should have ended, with the reason for thinking so.
-func (c *runCmd) hung(since time.Time, label, why string) string {
+// describeHung describes a holder that should have ended, with the reason for thinking so.
+func (c *runCmd) describeHung(since time.Time, label, why string) string {
 	if since.IsZero() {
 		return fmt.Sprintf("%q is held by readers or a foreign client, %s; redlock inspect shows who", c.Name, why)
 	}
@@ -214,7 +214,7 @@ func (c *runCmd) hung(since time.Time, label, why string) string {
 }
 
 // overstayError is an [redlock.ErrHeld] that costs a run: the holder should have ended long ago, or a pause is in force.
-type overstayError struct{ retoldError }
+type overstayError struct{ rewordedError }
 
 // tickTolerance is how long before its tick a run may begin, as in [redlock.WithSchedule].
 const tickTolerance = time.Minute
@@ -253,17 +253,17 @@ func (c *runCmd) overdue(ctx context.Context, a *app, l *redlock.Locker) string 
 	if why == "" {
 		return ""
 	}
-	return c.hung(s.Since, s.Label, why)
+	return c.describeHung(s.Since, s.Label, why)
 }
 
-// blameHolder explains the error of a host that gave up, if the holder is overdue, has long exceeded --max-hold, or has crashed.
+// explainHeld explains the error of a host that gave up, if the holder is overdue, has long exceeded --max-hold, or has crashed.
 // Otherwise the error names the holder.
-func (c *runCmd) blameHolder(a *app, l *redlock.Locker, err error) error {
+func (c *runCmd) explainHeld(a *app, l *redlock.Locker, err error) error {
 	if !errors.Is(err, redlock.ErrHeld) {
 		return err
 	}
 	if c.Permits != nil {
-		return &retoldError{fmt.Sprintf("no permit of %q is free (--permits %d); redlock ls shows the holders", c.Name, *c.Permits), err}
+		return &rewordedError{fmt.Sprintf("no permit of %q is free (--permits %d); redlock ls shows the holders", c.Name, *c.Permits), err}
 	}
 	if overdue, ok := errors.AsType[*redlock.OverdueError](err); ok {
 		label := overdue.Label
@@ -271,24 +271,24 @@ func (c *runCmd) blameHolder(a *app, l *redlock.Locker, err error) error {
 			s, _ := l.Inspect(a.ctx, c.Name)
 			label = s.Label
 		}
-		return &overstayError{retoldError{c.hung(overdue.Since, label, c.noRun()), err}}
+		return &overstayError{rewordedError{c.describeHung(overdue.Since, label, c.noRun()), err}}
 	}
 	if c.MaxHold > 0 {
 		if text := c.overdue(a.ctx, a, l); text != "" {
-			return &overstayError{retoldError{text, err}}
+			return &overstayError{rewordedError{text, err}}
 		}
 	}
 	if c.CrashPause > 0 {
 		if job, jobErr := l.Job(a.ctx, c.Name); jobErr == nil && job.PauseLeft > 0 {
 			text := fmt.Sprintf("%q is paused after a crash for another %s, or until %s", c.Name, rounded(job.PauseLeft), resetLine(c.Name))
 			if c.schedule != nil || c.OncePer > 0 {
-				return &overstayError{retoldError{text + ", " + c.noRun(), err}}
+				return &overstayError{rewordedError{text + ", " + c.noRun(), err}}
 			}
-			return &retoldError{text, err}
+			return &rewordedError{text, err}
 		}
 	}
 	// A refusal of one round does not show the label. A host that keeps silent has no use for it.
-	if q, ok := errors.AsType[*redlock.QuorumError](err); ok && q.Holder == "" && (!c.silent() || a.flags.JSON) {
+	if q, ok := errors.AsType[*redlock.QuorumError](err); ok && q.Holder == "" && (!c.isSilent() || a.flags.JSON) {
 		s, _ := l.Inspect(a.ctx, c.Name)
 		q.Holder = s.Label
 	}

@@ -213,7 +213,7 @@ func TestGiveBack(t *testing.T) {
 	require.NoError(t, err)
 	var errs strings.Builder
 	c := &runCmd{Name: "job", HoldAtLeast: duration(10 * time.Second)}
-	err = c.calledOff(&app{ctx: t.Context(), stderr: &errs}, l, lease, supervise.SignalError(syscall.SIGTERM))
+	err = c.abortWait(&app{ctx: t.Context(), stderr: &errs}, l, lease, supervise.SignalError(syscall.SIGTERM))
 	require.Equal(t, exitError(143), err)
 	require.Empty(t, errs.String())
 	require.Equal(t, said{out: "ran\n"}, f.job(t, "echo ran", "--once-per", "1h", "--wait", "2s"))
@@ -290,7 +290,7 @@ func TestAlarmingSkips(t *testing.T) {
 	} {
 		var errs strings.Builder
 		cmd := &runCmd{Name: "job", ExitDone: new(0)}
-		require.Equal(t, exitError(0), cmd.moved(&app{stderr: &errs, flags: &grammar{}}, c.err))
+		require.Equal(t, exitError(0), cmd.exitWith(&app{stderr: &errs, flags: &grammar{}}, c.err))
 		require.Regexp(t, c.want, errs.String())
 	}
 	require.Equal(t, `redlock reset --yes -- '-it'\''s '`, resetLine("-it's "))

@@ -72,7 +72,7 @@ func (c *lsCmd) Run(a *app) error {
 			Error *failure `json:"error,omitempty"`
 		}{locksAt(all, now), unknown})
 	case len(all) > 0:
-		a.printLines(lockLines(all, now, a.room()))
+		a.printLines(lockLines(all, now, a.outputWidth()))
 	case unknown == nil:
 		fmt.Fprintf(a.stdout, "no lock%s is held\n", c.like())
 	}
@@ -84,7 +84,7 @@ func (c *lsCmd) Run(a *app) error {
 func (a *app) unlessQuorumVotes(l *redlock.Locker, text string) (unknown *failure, err error) {
 	nodes, err := l.Inspect(a.ctx, "redlock ls")
 	if err == nil && !nodes.Known {
-		unknown = new(failureOf(&retoldError{text + "; redlock check says why", redlock.ErrNoQuorum}))
+		unknown = new(failureOf(&rewordedError{text + "; redlock check says why", redlock.ErrNoQuorum}))
 	}
 	return unknown, err
 }

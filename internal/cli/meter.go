@@ -34,21 +34,21 @@ type benchRow struct {
 	Error     string  `json:"error,omitempty"` // the first
 }
 
-// taken is what one caller saw.
-type taken struct {
+// samples is what one caller saw.
+type samples struct {
 	times  []time.Duration
 	failed int
 	err    error
 }
 
-func (s *taken) fail(err error) {
+func (s *samples) fail(err error) {
 	if s.failed++; s.err == nil {
 		s.err = err
 	}
 }
 
 // row puts together what the callers saw.
-func row(all []taken, d time.Duration) (r benchRow) {
+func row(all []samples, d time.Duration) (r benchRow) {
 	var times []time.Duration
 	for _, s := range all {
 		times = append(times, s.times...)
@@ -71,8 +71,8 @@ func row(all []taken, d time.Duration) (r benchRow) {
 }
 
 // during runs callers side by side until the time is up, and puts together what they saw.
-func (m *meter) during(callers int, do func(caller int, until time.Time, s *taken)) benchRow {
-	all := make([]taken, callers)
+func (m *meter) during(callers int, do func(caller int, until time.Time, s *samples)) benchRow {
+	all := make([]samples, callers)
 	start := time.Now()
 	var wg sync.WaitGroup
 	for i := range all {
@@ -88,7 +88,7 @@ const fencedNames = 64
 // pairs measures acquisitions with their releases, of names that nobody else wants. Each caller makes one at least.
 func (m *meter) pairs(l *redlock.Locker, callers int) benchRow {
 	each := max(1, fencedNames/callers)
-	return m.during(callers, func(caller int, until time.Time, s *taken) {
+	return m.during(callers, func(caller int, until time.Time, s *samples) {
 		for i := 0; m.ctx.Err() == nil && (i == 0 || time.Now().Before(until)); i++ {
 			n := i
 			if len(m.opts) > 0 {
@@ -119,7 +119,7 @@ func (m *meter) handOver(clients []*redlock.Locker) benchRow {
 	var holder atomic.Pointer[redlock.Lease]
 	var freed atomic.Int64 // when the last release began, since base
 	base := time.Now()
-	return m.during(len(clients), func(caller int, until time.Time, s *taken) {
+	return m.during(len(clients), func(caller int, until time.Time, s *samples) {
 		for m.ctx.Err() == nil {
 			left := time.Until(until)
 			if left <= 0 {

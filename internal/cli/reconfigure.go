@@ -72,9 +72,9 @@ func (a *app) change(command func(context.Context) error) (did nodeset.Outcome, 
 	err = command(nodeset.WithOutcome(ctx, &did))
 	if by, ok := errors.AsType[*interrupted](err); ok {
 		if by.signal == syscall.SIGINT {
-			a.interrupt = heardByAll
+			a.interrupt = groupInterrupted
 		}
-		err = &retoldError{strings.Replace(err.Error(), "redlock: "+context.Canceled.Error(), "ended by a signal ("+by.signal.String()+")", 1), err}
+		err = &rewordedError{strings.Replace(err.Error(), "redlock: "+context.Canceled.Error(), "ended by a signal ("+by.signal.String()+")", 1), err}
 	}
 	return did, err
 }

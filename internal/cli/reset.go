@@ -60,7 +60,7 @@ func (c *resetCmd) held(a *app, l *redlock.Locker, err error) error {
 	if s, err := l.Inspect(a.ctx, c.Name); err == nil {
 		by = sinceBy(" since ", s.Since, s.Label)
 	}
-	return &retoldError{fmt.Sprintf("nothing was reset: %q is held%s; use a longer --wait, or stop the holder. A crashed holder's lock expires with its TTL", c.Name, by), err}
+	return &rewordedError{fmt.Sprintf("nothing was reset: %q is held%s; use a longer --wait, or stop the holder. A crashed holder's lock expires with its TTL", c.Name, by), err}
 }
 
 func resetText(ended redlock.ResetResult) string {

@@ -103,13 +103,13 @@ func (c *runCmd) Run(a *app) error {
 	if err := c.check(a); err != nil {
 		return err
 	}
-	s := supervise.Start(a.ctx, a.aside, a.stderr)
+	s := supervise.Start(a.ctx, a.asyncStderr, a.stderr)
 	defer s.Close()
 	c.renewals = newRenewals(time.Duration(c.Grace))
-	log := &hush{w: a.stderr, open: !c.hushed(), quiet: c.Quiet}
+	log := &deferredLog{w: a.stderr, open: !c.shouldDeferLog(), quiet: c.Quiet}
 	l, err := a.locker(c.renewals.hook(), redlock.WithLogger(logTo(log)))
 	if err != nil {
-		return c.moved(a, err)
+		return c.exitWith(a, err)
 	}
 	defer l.Close()
 	if err := supervise.Startable(a.command[0]); err != nil {
@@ -118,22 +118,22 @@ func (c *runCmd) Run(a *app) error {
 	begin := time.Now()
 	lease, err := c.acquire(a, l, s)
 	if err == nil || failureOf(err).Status != exitHeld {
-		log.speak()
+		log.flush()
 	}
 	if err != nil {
-		return c.moved(a, err)
+		return c.exitWith(a, err)
 	}
 	c.logGrant(a, lease, begin)
-	end, err := s.Run(c.under(a, lease))
+	end, err := s.Run(c.commandFor(a, lease))
 	if err != nil {
-		c.giveBack(a, l, lease)
-		return c.moved(a, a.startFailure(err))
+		c.withdraw(a, l, lease)
+		return c.exitWith(a, a.startFailure(err))
 	}
-	return c.ended(a, lease, end)
+	return c.finish(a, lease, end)
 }
 
-// moved gives an error the exit code that the flags want for it.
-func (c *runCmd) moved(a *app, err error) error {
+// exitWith gives an error the exit code that the flags want for it.
+func (c *runCmd) exitWith(a *app, err error) error {
 	if done, ok := errors.AsType[exitError](err); ok {
 		return done
 	}
@@ -188,8 +188,8 @@ func (c *runCmd) acquire(a *app, l *redlock.Locker, s *supervise.Supervisor) (*r
 	if c.MaxHold > 0 {
 		opts = append(opts, redlock.WithMaxHold(time.Duration(c.MaxHold)))
 	}
-	stop := a.tellWait(l, c.Name, func(s redlock.Status) {
-		if !c.silent() {
+	stop := a.explainWait(l, c.Name, func(s redlock.Status) {
+		if !c.isSilent() {
 			fmt.Fprintf(a.stderr, "redlock: notice: %s\n", c.waitingFor(s))
 		}
 	})
@@ -198,25 +198,25 @@ func (c *runCmd) acquire(a *app, l *redlock.Locker, s *supervise.Supervisor) (*r
 	stop()
 	stopWatch()
 	if by, ok := errors.AsType[supervise.SignalError](context.Cause(s.Context())); ok {
-		return nil, c.calledOff(a, l, lease, by)
+		return nil, c.abortWait(a, l, lease, by)
 	}
-	return lease, c.blameHolder(a, l, err)
+	return lease, c.explainHeld(a, l, err)
 }
 
-// calledOff ends a wait for a signal. lease is nil unless the signal came with the grant.
-func (c *runCmd) calledOff(a *app, l *redlock.Locker, lease *redlock.Lease, by supervise.SignalError) error {
+// abortWait ends a wait for a signal. lease is nil unless the signal came with the grant.
+func (c *runCmd) abortWait(a *app, l *redlock.Locker, lease *redlock.Lease, by supervise.SignalError) error {
 	if lease != nil {
-		c.giveBack(a, l, lease)
+		c.withdraw(a, l, lease)
 	}
-	return a.endedBy(by)
+	return a.exitBySignal(by)
 }
 
-// silent says that another holder is nothing to tell of. With status 0 for it that is so: a word
+// isSilent says that another holder is nothing to tell of. With status 0 for it that is so: a word
 // would make cron send a mail from every host but one.
-func (c *runCmd) silent() bool { return c.Quiet || c.ExitHeld == exitOK }
+func (c *runCmd) isSilent() bool { return c.Quiet || c.ExitHeld == exitOK }
 
-// hushed says that warnings of outages can wait for the result. A wait without an end has to say why at once.
-func (c *runCmd) hushed() bool { return c.ExitHeld == exitOK && c.Wait != nil }
+// shouldDeferLog says that warnings of outages can wait for the result. A wait without an end has to say why at once.
+func (c *runCmd) shouldDeferLog() bool { return c.ExitHeld == exitOK && c.Wait != nil }
 
 // label is what inspect shows of this holder.
 func (c *runCmd) label(a *app) string {
@@ -232,11 +232,11 @@ func (c *runCmd) label(a *app) string {
 		host = "?"
 	}
 	text := fmt.Sprintf("%s@%s pid %d since %s: %s", name, host, os.Getpid(), time.Now().UTC().Format(time.RFC3339), filepath.Base(a.command[0]))
-	return clean(text, 200)
+	return sanitizeLabel(text, 200)
 }
 
-// under is the command under its lease.
-func (c *runCmd) under(a *app, lease *redlock.Lease) supervise.Command {
+// commandFor is the command under its lease.
+func (c *runCmd) commandFor(a *app, lease *redlock.Lease) supervise.Command {
 	fence := ""
 	if !c.Shared {
 		fence = fmt.Sprint(lease.Fence())
@@ -264,9 +264,9 @@ func (c *runCmd) rules() supervise.Rules {
 	return r
 }
 
-// giveBack withdraws the run of a command that was not started, and frees the lock at once, also from --hold-at-least:
+// withdraw withdraws the run of a command that was not started, and frees the lock at once, also from --hold-at-least:
 // another host may be able to run the command. Unmark comes first, since it writes under the lock's token.
-func (c *runCmd) giveBack(a *app, l *redlock.Locker, lease *redlock.Lease) {
+func (c *runCmd) withdraw(a *app, l *redlock.Locker, lease *redlock.Lease) {
 	if err := lease.Unmark(a.ctx); err != nil {
 		fmt.Fprintln(a.stderr, "redlock: notice: the command was not started, but its run may stay recorded, so other hosts may skip it:", err)
 	}
@@ -279,7 +279,7 @@ func (c *runCmd) giveBack(a *app, l *redlock.Locker, lease *redlock.Lease) {
 // startFailure is the exit code for a command that was not started.
 func (a *app) startFailure(err error) error {
 	if by, ok := errors.AsType[supervise.SignalError](err); ok {
-		return a.endedBy(by)
+		return a.exitBySignal(by)
 	}
 	if errors.Is(err, redlock.ErrLost) {
 		return err
@@ -288,8 +288,8 @@ func (a *app) startFailure(err error) error {
 	return exitError(startCode(err))
 }
 
-// ended releases the lock, and gives the command's exit code or the loss.
-func (c *runCmd) ended(a *app, lease *redlock.Lease, end *supervise.End) error {
+// finish releases the lock, and gives the command's exit code or the loss.
+func (c *runCmd) finish(a *app, lease *redlock.Lease, end *supervise.End) error {
 	lost := c.renewals.lossOf(lease, end)
 	if end.Finished { // the lease's end came too late to stop anything, and Release tells whether the lock was held to the end
 		lost = nil
@@ -301,10 +301,10 @@ func (c *runCmd) ended(a *app, lease *redlock.Lease, end *supervise.End) error {
 	}
 	switch {
 	case lost != nil:
-		return c.moved(a, lost)
+		return c.exitWith(a, lost)
 	case atMaxHold(err) && time.Now().Before(lease.Until()): // the key stands until then, so nobody else held the lock
 	case errors.Is(err, redlock.ErrLost):
-		return c.moved(a, err)
+		return c.exitWith(a, err)
 	case err != nil:
 		fmt.Fprintln(a.stderr, "redlock: notice: the command is done, but the lock could not be released and expires with its TTL:", err)
 	}
@@ -312,7 +312,7 @@ func (c *runCmd) ended(a *app, lease *redlock.Lease, end *supervise.End) error {
 		fmt.Fprintf(a.stderr, "redlock: notice: the command has exited, but left processes running in the background without the lock: %s; "+
 			"--all keeps the lock until they exit, and --quiet omits this notice\n", end.Background)
 	}
-	return a.ended(end)
+	return a.exitAs(end)
 }
 
 // startCode is the shell's code for a command that could not be started.

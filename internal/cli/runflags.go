@@ -30,15 +30,15 @@ func (c *runCmd) checkWait(a *app) error {
 	return nil
 }
 
-// mostPermits is the limit of [redlock.NewSemaphore].
-const mostPermits = 128
+// maxPermits is the limit of [redlock.NewSemaphore].
+const maxPermits = 128
 
 // checkPermits refuses a semaphore that cannot work.
 func (c *runCmd) checkPermits() error {
 	switch {
 	case c.Permits == nil:
-	case *c.Permits < 1 || *c.Permits > mostPermits:
-		return &usageError{fmt.Sprintf("--permits %d must be from 1 to %d", *c.Permits, mostPermits)}
+	case *c.Permits < 1 || *c.Permits > maxPermits:
+		return &usageError{fmt.Sprintf("--permits %d must be from 1 to %d", *c.Permits, maxPermits)}
 	case c.Shared || c.Fair || c.OncePer != 0 || c.Schedule != "" || c.CrashPause != 0:
 		return &usageError{"--permits cannot be used with --shared, --fair, --schedule, --once-per or --crash-pause, which apply to a single lock"}
 	}

@@ -20,7 +20,7 @@ func TestFlocksFlagsAndPermits(t *testing.T) {
 	for _, flag := range []string{"--shared", "--fair", "--permits=0", "--permits=129"} {
 		require.Equal(t, exitUsage, run(t, f.env, "run", "--permits", "2", flag, "job", "--", "true").code, flag)
 	}
-	require.Zero(t, run(t, f.env, "run", "--permits", strconv.Itoa(mostPermits), "job", "--", "true").code)
+	require.Zero(t, run(t, f.env, "run", "--permits", strconv.Itoa(maxPermits), "job", "--", "true").code)
 	r := run(t, append(f.env, "REDLOCK_PERMITS=2"), "run", "-v", "job", "--", "sh", "-c", "echo $REDLOCK_NAME$REDLOCK_PERMITS")
 	require.Equal(t, "job#1\n", r.out, r.err)
 	require.Regexp(t, `(?s)acquired "job#1" after .*fencing token \d+\n.*released "job#1" after .*exit code 0`, r.err)

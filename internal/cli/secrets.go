@@ -12,8 +12,8 @@ import (
 
 // This file is about where passwords must not go.
 
-// secret are the variables that a child never sees.
-func (e environment) secret(name string) bool {
+// isSecret are the variables that a child never sees.
+func (e environment) isSecret(name string) bool {
 	switch name {
 	case config.NodePassword, config.NodePassword + config.InFile, config.SentinelPassword, config.SentinelPassword + config.InFile:
 		return true
@@ -29,7 +29,7 @@ func (e environment) forChild(more ...string) []string {
 	hidden := e[config.Kept] != "" // by the redlock around this one
 	for _, name := range slices.Sorted(maps.Keys(e)) {
 		switch {
-		case e.secret(name):
+		case e.isSecret(name):
 			hidden = true
 		case name != config.Kept:
 			child = append(child, name+"="+e[name])
@@ -41,9 +41,9 @@ func (e environment) forChild(more ...string) []string {
 	return append(child, more...)
 }
 
-// missed explains a failure that comes of a password that is not there: its file is empty, or the
+// passwordHint explains a failure that comes of a password that is not there: its file is empty, or the
 // redlock around this one keeps it from its command.
-func (a *app) missed(text string) string {
+func (a *app) passwordHint(text string) string {
 	for _, name := range []string{config.NodePassword, config.SentinelPassword} {
 		// An empty file is right for servers without a password.
 		if password, err := config.Variables(a.env).Password(name); a.env[name+config.InFile] != "" && err == nil && password == "" && strings.Contains(text, "NOAUTH") {
@@ -69,8 +69,8 @@ func (a *app) warnOfPasswords(args []string) {
 	}
 }
 
-// hide takes passwords that stand on the command line out of a text about it.
-func hide(text string, args []string) string {
+// hidePasswords takes passwords that stand on the command line out of a text about it.
+func hidePasswords(text string, args []string) string {
 	for _, arg := range args {
 		if config.HasPassword(arg) {
 			const hidden = "(an address with a password)"

@@ -33,8 +33,8 @@ func TestACommandIsToldWhatWasKeptFromIt(t *testing.T) {
 	require.Contains(t, call(t, inner, "check").err, why)
 	require.NotContains(t, call(t, nil, "check").err, why)
 	a := &app{env: newEnvironment(inner)}
-	require.Contains(t, a.missed("refused NOAUTH Authentication required."), why)
-	require.Empty(t, a.missed("held by another"))
+	require.Contains(t, a.passwordHint("refused NOAUTH Authentication required."), why)
+	require.Empty(t, a.passwordHint("held by another"))
 }
 
 func TestAnEmptyPasswordFileIsNamed(t *testing.T) {

@@ -41,8 +41,8 @@ func (b brevity) label(text string) string {
 	}
 }
 
-// room is how many columns the standard output has. A pipe or a file has no limit.
-func (a *app) room() int {
+// outputWidth is how many columns the standard output has. A pipe or a file has no limit.
+func (a *app) outputWidth() int {
 	if f, ok := a.out.w.(*os.File); ok {
 		if width, _, err := term.GetSize(int(f.Fd())); err == nil && width > 0 {
 			return width

@@ -35,8 +35,8 @@ func (l lineWriter) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// steers reports whether a character controls a terminal, ends a line, or turns one round.
-func steers(r rune) bool {
+// isControl reports whether a character controls a terminal, ends a line, or turns one round.
+func isControl(r rune) bool {
 	return unicode.In(r, unicode.Cc, unicode.Bidi_Control, unicode.Zl, unicode.Zp)
 }
 
@@ -49,7 +49,7 @@ func escape(text string) string {
 		switch {
 		case r < ' ' || r == utf8.RuneError && size == 1:
 			b.WriteString(strings.Trim(strconv.Quote(text[:size]), `"`))
-		case steers(r):
+		case isControl(r):
 			fmt.Fprintf(&b, `\u%04x`, r)
 		default:
 			b.WriteString(text[:size])

@@ -19,8 +19,8 @@ type topCmd struct {
 	Count   int      `help:"Exit after this many polls. 0 is no limit." default:"0" placeholder:"0"`
 }
 
-// look is what the nodes showed at a moment.
-type look struct {
+// snapshot is what the nodes showed at a moment.
+type snapshot struct {
 	at     time.Time
 	locks  []redlock.Status // most callers first
 	nodes  []redlock.NodeStatus
@@ -29,8 +29,8 @@ type look struct {
 	err    error
 }
 
-// lookJSON is a look, as a line of --json.
-type lookJSON struct {
+// snapshotJSON is a look, as a line of --json.
+type snapshotJSON struct {
 	Time    time.Time `json:"time"`
 	Voting  int       `json:"voting"` // how many nodes vote
 	Nodes   int       `json:"nodes"`
@@ -66,7 +66,7 @@ func (c *topCmd) Run(a *app) error {
 	defer l.Close()
 	var seen grantCounter
 	for i := 1; ; i++ {
-		now := c.look(ctx, l, &seen)
+		now := c.poll(ctx, l, &seen)
 		if errors.Is(now.err, redlock.ErrConfig) && !errors.Is(now.err, redlock.ErrNoQuorum) {
 			return now.err
 		}
@@ -74,9 +74,9 @@ func (c *topCmd) Run(a *app) error {
 			return endOfTop(ctx)
 		}
 		if screen != nil {
-			drawn = now.lines(c.Pattern, a.room())
+			drawn = now.lines(c.Pattern, a.outputWidth())
 			screen.draw(drawn)
-		} else if err := a.printLook(now); err != nil {
+		} else if err := a.printSnapshot(now); err != nil {
 			return err
 		}
 		if i == c.Count {
@@ -102,9 +102,9 @@ func endOfTop(ctx context.Context) error {
 	return orInterrupted(ctx, ctx.Err())
 }
 
-// look asks the nodes. What fails is in the look: an outage is what somebody wants to see.
-func (c *topCmd) look(ctx context.Context, l *redlock.Locker, seen *grantCounter) look {
-	now := look{at: time.Now(), grants: -1}
+// poll asks the nodes. What fails is in the look: an outage is what somebody wants to see.
+func (c *topCmd) poll(ctx context.Context, l *redlock.Locker, seen *grantCounter) snapshot {
+	now := snapshot{at: time.Now(), grants: -1}
 	s, err := l.Inspect(ctx, "redlock top") // which nodes vote, although nothing may be held
 	if now.nodes = s.Nodes; err == nil {
 		now.locks, err = l.Busy(ctx, c.Pattern)
@@ -144,7 +144,7 @@ func (g *grantCounter) next(held []redlock.Status, at time.Time) (fresh int, per
 }
 
 // voting is how many nodes vote.
-func (k look) voting() (n int) {
+func (k snapshot) voting() (n int) {
 	for _, node := range k.nodes {
 		if node.Err == nil && !node.Quarantined {
 			n++
@@ -154,7 +154,7 @@ func (k look) voting() (n int) {
 }
 
 // totals counts the held locks, the waiters and their callers. A waiter for several locks counts once.
-func (k look) totals() (held, waiting, callers int) {
+func (k snapshot) totals() (held, waiting, callers int) {
 	seen := make(map[string]bool)
 	for _, s := range k.locks {
 		if s.Held {
@@ -171,11 +171,11 @@ func (k look) totals() (held, waiting, callers int) {
 	return held, waiting, callers
 }
 
-// printLook prints a look as one line.
-func (a *app) printLook(k look) error {
+// printSnapshot prints a look as one line.
+func (a *app) printSnapshot(k snapshot) error {
 	held, waiting, callers := k.totals()
 	if a.flags.JSON {
-		j := lookJSON{Time: k.at.UTC(), Voting: k.voting(), Nodes: len(k.nodes), Waiting: waiting, Callers: callers, locksJSON: locksAt(k.locks, k.at)}
+		j := snapshotJSON{Time: k.at.UTC(), Voting: k.voting(), Nodes: len(k.nodes), Waiting: waiting, Callers: callers, locksJSON: locksAt(k.locks, k.at)}
 		if k.grants >= 0 {
 			j.Grants = &k.grants
 		}
@@ -198,7 +198,7 @@ func (a *app) printLook(k look) error {
 }
 
 // lines are a look as it stands on a screen, the title first.
-func (k look) lines(pattern string, room int) []string {
+func (k snapshot) lines(pattern string, room int) []string {
 	title := fmt.Sprintf("redlock top  %s  %d of %d nodes vote", k.at.Format(time.TimeOnly), k.voting(), len(k.nodes))
 	if pattern != "*" {
 		title += "  " + pattern

@@ -23,7 +23,7 @@ func TestTopInAPipePrintsLines(t *testing.T) {
 
 	r = call(t, f.env, "top", "--json", "--count", "1")
 	require.Equal(t, 1, strings.Count(r.out, "\n"))
-	var j lookJSON
+	var j snapshotJSON
 	require.NoError(t, json.Unmarshal([]byte(r.out), &j))
 	require.Equal(t, "backup", j.Held[0].Name)
 	require.Nil(t, j.Grants, "one look sees no grants")
@@ -51,9 +51,9 @@ func TestTopPutsTheMostContendedLockFirst(t *testing.T) {
 			waiting.Go(func() { _, _ = l.Acquire(ctx, p.name, redlock.WithLabel(p.label)) })
 		}
 	}
-	var j lookJSON
+	var j snapshotJSON
 	require.Eventually(t, func() bool {
-		j = lookJSON{}
+		j = snapshotJSON{}
 		return json.Unmarshal([]byte(call(t, f.env, "top", "--json", "--count", "1").out), &j) == nil && j.Callers == 202
 	}, waitFor, tick)
 	require.Equal(t, 3, j.Waiting)
@@ -65,7 +65,7 @@ func TestTopPutsTheMostContendedLockFirst(t *testing.T) {
 
 func TestTopCountsAWaiterForSeveralLocksOnce(t *testing.T) {
 	both, older := redlock.Waiting{ID: "p.1", Callers: 5}, redlock.Waiting{Process: "old", Callers: 1}
-	k := look{locks: []redlock.Status{{Held: true, Waiting: []redlock.Waiting{both, older}}, {Waiting: []redlock.Waiting{both, older}, Unlisted: 10}}}
+	k := snapshot{locks: []redlock.Status{{Held: true, Waiting: []redlock.Waiting{both, older}}, {Waiting: []redlock.Waiting{both, older}, Unlisted: 10}}}
 	held, waiting, callers := k.totals()
 	require.Equal(t, []int{1, 13, 17}, []int{held, waiting, callers})
 }
@@ -101,12 +101,12 @@ func TestTopCountsGrants(t *testing.T) {
 }
 
 func TestTopNamesTheNodesThatDoNotVote(t *testing.T) {
-	k := look{nodes: []redlock.NodeStatus{{Node: "a"}, {Node: "b", Err: errors.New("no\nway")}, {Node: "c", Quarantined: true}}, fresh: 3, grants: 1.5}
+	k := snapshot{nodes: []redlock.NodeStatus{{Node: "a"}, {Node: "b", Err: errors.New("no\nway")}, {Node: "c", Quarantined: true}}, fresh: 3, grants: 1.5}
 	lines := k.lines("x*", 80)
 	require.Contains(t, lines[0], "1 of 3 nodes vote  x*  (q quits)")
 	require.Less(t, len(lines[0]), 80, "the way out shows on a usual terminal")
 	require.Equal(t, tooFewVote, lines[1])
-	require.Equal(t, "0 held  0 waiting  new holders since the last poll: 3", look{nodes: k.nodes[:1], fresh: 3}.lines("*", 80)[1])
+	require.Equal(t, "0 held  0 waiting  new holders since the last poll: 3", snapshot{nodes: k.nodes[:1], fresh: 3}.lines("*", 80)[1])
 	require.Equal(t, "b: no\nway", lines[2])
 	require.Contains(t, lines[3], "c: in quarantine")
 	k.err = errors.New("none left")

@@ -49,8 +49,8 @@ func prefixFlag(prefix string) string {
 // atFlag is a text that begins with the flag whose value was wrong.
 var atFlag = regexp.MustCompile(`^--([a-z-]+)`)
 
-// blame has a text about a wrong value name the variable from which the value came.
-func (e environment) blame(text string, args []string) string {
+// nameVariable has a text about a wrong value name the variable from which the value came.
+func (e environment) nameVariable(text string, args []string) string {
 	m := atFlag.FindStringSubmatch(text)
 	if m == nil || e[config.Name(m[1])] == "" || slices.ContainsFunc(args, func(arg string) bool { return arg == m[0] || strings.HasPrefix(arg, m[0]+"=") }) {
 		return text

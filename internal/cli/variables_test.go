@@ -98,7 +98,7 @@ func TestAServiceReadsWhatTheCommandReads(t *testing.T) {
 			a, command := read(t, os.Environ()...)
 			if command == nil {
 				a.given = map[string]bool{}
-				a.defaults()
+				a.adjustDefaults()
 				var l *redlock.Locker
 				if l, command = a.locker(); command == nil {
 					require.NoError(t, l.Close())

@@ -98,7 +98,7 @@ func (a *app) printWaiters(s redlock.Status, now time.Time) {
 		return
 	}
 	fmt.Fprintln(a.stdout)
-	a.printLines(fit(a.room(), func(b brevity) [][]string { return waiterRows(s, now, b) }))
+	a.printLines(fit(a.outputWidth(), func(b brevity) [][]string { return waiterRows(s, now, b) }))
 	if s.Unlisted > 0 {
 		fmt.Fprintf(a.stdout, "and %d more waiters\n", s.Unlisted)
 	}

@@ -11,17 +11,17 @@ import (
 // A wait that goes on for longer is explained, once. The first is for a redlock that may wait
 // for itself. Both follow a person's patience, and end no wait.
 const (
-	nestedAfter = time.Second
-	toldAfter   = 3 * time.Second
+	nestedAfter  = time.Second
+	explainAfter = 3 * time.Second
 )
 
-// tellWait says why somebody waits, if it takes long. The end of stop is the end of it.
-func (a *app) tellWait(l *redlock.Locker, name string, tell func(redlock.Status)) (stop func()) {
+// explainWait says why somebody waits, if it takes long. The end of stop is the end of it.
+func (a *app) explainWait(l *redlock.Locker, name string, tell func(redlock.Status)) (stop func()) {
 	ctx, cancel := context.WithCancel(a.ctx)
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		for _, at := range []time.Duration{nestedAfter, toldAfter - nestedAfter} {
+		for _, at := range []time.Duration{nestedAfter, explainAfter - nestedAfter} {
 			select {
 			case <-ctx.Done():
 				return

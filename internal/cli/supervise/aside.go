@@ -11,9 +11,9 @@ import (
 	"time"
 )
 
-// Aside is a stream for notices and the log. Who writes to it waits for nobody: not for a
+// AsyncWriter is a stream for notices and the log. Who writes to it waits for nobody: not for a
 // pipe whose reader stands still, nor for a terminal that is held with Ctrl-S.
-type Aside struct {
+type AsyncWriter struct {
 	w     io.Writer
 	mu    sync.Mutex
 	lines [][]byte
@@ -21,22 +21,22 @@ type Aside struct {
 	work  chan struct{} // closed when the writer has nothing left to do; nil where there is none
 }
 
-// mostLines may wait for a reader that stands still; after that the newest are dropped.
-const mostLines = 1000
+// maxLines may wait for a reader that stands still; after that the newest are dropped.
+const maxLines = 1000
 
-// NewAside makes a stream out of w. From then on a reader that went away does not end this
+// NewAsyncWriter makes a stream out of w. From then on a reader that went away does not end this
 // process either: uncaught, SIGPIPE would, and the command would go with it. A command that is
 // started hears that signal as ever.
-func NewAside(w io.Writer) *Aside {
+func NewAsyncWriter(w io.Writer) *AsyncWriter {
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
-	return &Aside{w: w}
+	return &AsyncWriter{w: w}
 }
 
 // Write takes a line along. It never fails.
-func (a *Aside) Write(line []byte) (int, error) {
+func (a *AsyncWriter) Write(line []byte) (int, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if len(a.lines) >= mostLines {
+	if len(a.lines) >= maxLines {
 		a.lost++
 		return len(line), nil
 	}
@@ -50,9 +50,9 @@ func (a *Aside) Write(line []byte) (int, error) {
 
 // write writes what waits. A terminal does not stop this process for it, although the
 // command may be in its foreground (stty tostop).
-func (a *Aside) write(done chan struct{}) {
+func (a *AsyncWriter) write(done chan struct{}) {
 	defer close(done)
-	withoutStop(nil, func() {
+	withoutSIGTTOU(nil, func() {
 		for {
 			a.mu.Lock()
 			lines, lost := a.lines, a.lost
@@ -74,7 +74,7 @@ func (a *Aside) write(done chan struct{}) {
 
 // Flush waits until all is written. It gives up after so long if the reader stands still, but not if this process is
 // merely slow.
-func (a *Aside) Flush(most time.Duration) {
+func (a *AsyncWriter) Flush(most time.Duration) {
 	a.mu.Lock()
 	done := a.work
 	a.mu.Unlock()

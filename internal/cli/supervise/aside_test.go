@@ -19,9 +19,9 @@ func TestMain(m *testing.M) { testmain.Run(m) }
 func TestAsideWaitsForNobody(t *testing.T) {
 	r, w, err := os.Pipe()
 	require.NoError(t, err)
-	a := NewAside(w)
+	a := NewAsyncWriter(w)
 	line := bytes.Repeat([]byte("x"), 1000)
-	for range 3 * mostLines { // more than a pipe takes
+	for range 3 * maxLines { // more than a pipe takes
 		_, err := a.Write(line)
 		require.NoError(t, err)
 	}
@@ -36,7 +36,7 @@ func TestAsideWaitsForNobody(t *testing.T) {
 	require.NoError(t, w.Close())
 	<-read
 	require.Contains(t, seen.String(), "lines before this one were dropped")
-	require.Greater(t, seen.Len(), mostLines*len(line))
+	require.Greater(t, seen.Len(), maxLines*len(line))
 }
 
 // On a busy machine the last lines are late, although the reader takes them at once.
@@ -45,7 +45,7 @@ func TestFlushOutlastsAWriterThatIsMerelySlow(t *testing.T) {
 	require.NoError(t, err)
 	defer file.Close()
 	synctest.Test(t, func(t *testing.T) {
-		a := &Aside{w: file, lines: [][]byte{[]byte("last\n")}, work: make(chan struct{})}
+		a := &AsyncWriter{w: file, lines: [][]byte{[]byte("last\n")}, work: make(chan struct{})}
 		work := a.work
 		late := time.AfterFunc(time.Minute, func() { a.write(work) })
 		defer late.Stop()

@@ -18,10 +18,10 @@ import (
 // command is one that runs, as the supervisor sees it: through the watchdog.
 type command struct {
 	Command
-	s    *Supervisor
-	path string // of its program
-	dog  *exec.Cmd
-	link *link[report, order]
+	s        *Supervisor
+	path     string // of its program
+	watchdog *exec.Cmd
+	link     *link[report, order]
 
 	signals chan syscall.Signal // for the job
 	told    chan syscall.Signal // to stop, or to go on
@@ -65,7 +65,7 @@ func (s *Supervisor) Run(cmd Command) (*End, error) {
 	if err != nil {
 		_ = c.link.socket.Close()
 		<-gone
-		if status, ok := c.dog.ProcessState.Sys().(syscall.WaitStatus); ok && Ends(status.Signal()) {
+		if status, ok := c.watchdog.ProcessState.Sys().(syscall.WaitStatus); ok && IsTermination(status.Signal()) {
 			return nil, SignalError(status.Signal()) // the watchdog had it before it could catch it, and before this process
 		}
 		return nil, err
@@ -97,19 +97,19 @@ func (c *command) startWatchdog() error {
 	}
 	defer syscall.Close(sockets[1]) // the watchdog's end
 	c.link = newLink[report, order](sockets[0])
-	c.dog = &exec.Cmd{
+	c.watchdog = &exec.Cmd{
 		Path: self, Args: []string{watchdogName, watchdogArg, strconv.Itoa(sockets[1])},
 		Stdin: c.Stdin, Stdout: c.Stdout, Stderr: c.Stderr, SysProcAttr: &syscall.SysProcAttr{Setpgid: true},
 		WaitDelay: time.Second, // a daemon that keeps a pipe open does not keep the lock
 	}
-	adopt()
+	becomeSubreaper()
 	c.s.mu.Lock()
 	defer c.s.mu.Unlock()
-	if err := c.dog.Start(); err != nil {
+	if err := c.watchdog.Start(); err != nil {
 		c.link.close()
 		return err
 	}
-	c.s.dog, c.group = c.dog.Process.Pid, c.dog.Process.Pid
+	c.s.watchdogPID, c.group = c.watchdog.Process.Pid, c.watchdog.Process.Pid
 	return nil
 }
 
@@ -119,9 +119,9 @@ func (c *command) awaitWatchdog(gone chan<- struct{}) {
 	for range c.link.in { // until the watchdog ends
 	}
 	c.link.close()
-	_ = c.dog.Wait()
+	_ = c.watchdog.Wait()
 	c.s.mu.Lock()
-	c.s.dog = 0
+	c.s.watchdogPID = 0
 	c.s.mu.Unlock()
 	c.s.reap()
 }
@@ -134,7 +134,7 @@ func (c *command) run() (Outcome, error) {
 	if err := c.start(); err != nil {
 		return Outcome{}, err
 	}
-	stop := c.backUp()
+	stop := c.startBackupKiller()
 	outcome, err := c.follow()
 	killed := stop()
 	switch {
@@ -163,17 +163,17 @@ func (c *command) start() error {
 		c.s.notice("/proc does not list the children of this process, so processes that leave the command's process group cannot be stopped when the lease is lost; mount a /proc of this PID namespace")
 	}
 	// In a pipe another may need the terminal, as less does; there the command gets it when it asks.
-	c.front = c.tty >= 0 && Terminal(c.Stdin) && !pipe(c.Stdout)
+	c.front = c.tty >= 0 && Terminal(c.Stdin) && !isPipe(c.Stdout)
 	c.s.cmd = c
 	env := (&exec.Cmd{Env: c.Env}).Environ() // of two variables with one name, the last
-	c.send(order{Start: &launch{Rules: c.Rules, Self: c.dog.Path, Path: c.path, Argv: c.Argv, Env: env, Front: c.front, Home: syscall.Getpgrp()}})
+	c.send(order{Start: &launch{Rules: c.Rules, Self: c.watchdog.Path, Path: c.path, Argv: c.Argv, Env: env, Front: c.front, Home: syscall.Getpgrp()}})
 	return nil
 }
 
 // follow passes on to the watchdog what happens here, until that reports the outcome. There is none if it has died.
 func (c *command) follow() (*Outcome, error) {
 	lost, done := c.Lease.Context().Done(), c.s.parent.Done()
-	tick := time.NewTicker(lookAgain)
+	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 	for {
 		select {
@@ -189,7 +189,7 @@ func (c *command) follow() (*Outcome, error) {
 			c.send(order{Heard: sig})
 		case sig := <-c.told:
 			if c.Lease.Err() == nil {
-				c.hear(sig)
+				c.passJobControl(sig)
 			}
 		case by := <-c.stopped:
 			if !c.pause(by) {
@@ -224,7 +224,7 @@ func (c *command) take(r report) {
 		c.group = r.Group
 		c.moveTerminal()
 	case r.Stopped != 0:
-		put(c.stopped, r.Stopped)
+		trySend(c.stopped, r.Stopped)
 	case r.Ended:
 		c.leaveTerminal()
 	case r.Warning != "":
@@ -252,24 +252,24 @@ func (c *command) cut(why error) {
 // control has a signal of job control sent to the command's process group.
 func (c *command) control(sig syscall.Signal) { c.send(order{Control: sig}) }
 
-// backUp kills the job at the very end of the lease if the watchdog has not, since a debugger holds it, say. stop reports
+// startBackupKiller kills the job at the very end of the lease if the watchdog has not, since a debugger holds it, say. stop reports
 // whether that was so.
-func (c *command) backUp() (stop func() (killed bool)) {
-	dog, stopped, killed := c.dog.Process.Pid, make(chan struct{}), false
+func (c *command) startBackupKiller() (stop func() (killed bool)) {
+	dog, stopped, killed := c.watchdog.Process.Pid, make(chan struct{}), false
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		for left := time.Duration(1); left > 0; left = remains(c.Lease.Until()) - KillBefore/2 {
 			select {
 			case <-stopped:
 				return
-			case <-time.After(min(left, lookAgain)):
+			case <-time.After(min(left, pollInterval)):
 			}
 		}
 		killed = true
 		_ = syscall.Kill(-dog, syscall.SIGKILL)
-		hunt(func() ([]process, bool) {
+		killAll(func() ([]process, bool) {
 			children := childrenOf(dog)
-			all := below(dog, children)
+			all := descendants(dog, children)
 			return all, len(all) > 0 || !slices.Equal(children, childrenOf(dog)) // one that died meanwhile has left orphans
 		})
 	})

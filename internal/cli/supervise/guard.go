@@ -9,12 +9,12 @@ import (
 	"time"
 )
 
-// body is the job as its guard sees it. See job for the methods.
-type body interface {
+// processTree is the job as its guard sees it. See job for the methods.
+type processTree interface {
 	signal(sig syscall.Signal)
-	ask(sig syscall.Signal, r reach)
+	terminate(sig syscall.Signal, r reach)
 	assume(sig syscall.Signal)
-	askRest(r reach)
+	terminateRest(r reach)
 	kill(r reach) (unkillable string)
 	running(r reach) bool
 	names(r reach) string
@@ -22,17 +22,17 @@ type body interface {
 
 // linger is how long the processes that a command leaves have to end by themselves, as a tee does that writes its last
 // line. A stop signal that ended the command reaches the watchdog in that time, too.
-const linger = 2 * moment
+const linger = 2 * signalSkew
 
 // guard decides which signals a job gets, and when its lock may be released. It never sleeps: the watchdog tells it what
 // happens, and calls step.
 type guard struct {
 	Rules
-	body  body
-	now   func() time.Duration // a clock that never stands still
-	say   func(report)
-	leash leash
-	relay relay
+	tree     processTree
+	now      func() time.Duration // a clock that never stands still
+	say      func(report)
+	deadline deadline
+	relay    relay
 
 	stopping bool           // the job was asked to end, so the lock is kept until it has
 	askedBy  syscall.Signal // the last signal that may have asked for that
@@ -56,13 +56,13 @@ const (
 	killed
 )
 
-// hear takes a signal that the supervisor or the watchdog had.
-func (g *guard) hear(sig syscall.Signal, by hearers) {
-	g.relay.hear(sig, by, g.now())
+// receive takes a signal that the supervisor or the watchdog had.
+func (g *guard) receive(sig syscall.Signal, by receivers) {
+	g.relay.receive(sig, by, g.now())
 	switch {
 	case sig == syscall.SIGHUP: // the job may have had it already
-		g.askedBy, g.hangup = sig, g.now()+doubt
-	case Ends(sig):
+		g.askedBy, g.hangup = sig, g.now()+holdBack
+	case IsTermination(sig):
 		g.askedBy, g.stopping = sig, true
 	}
 }
@@ -73,40 +73,40 @@ func (g *guard) commandEnded(status syscall.WaitStatus) {
 	if status.Signaled() {
 		g.fatal = status.Signal()
 	}
-	g.stopping = g.stopping || g.Rest == StopRest || Ends(g.fatal) || g.overAt < g.hangup
+	g.stopping = g.stopping || g.Rest == StopRest || IsTermination(g.fatal) || g.overAt < g.hangup
 }
 
 // step does what is due. It reports whether the job is over, or else how long the next step can wait if nothing happens.
 func (g *guard) step() (wait time.Duration, over bool) {
 	g.passSignals()
 	if g.over && !g.keepsLock() {
-		if g.outcome.Finished = g.outcome.Finished || !g.outcome.Cut; g.body.running(withDaemons) {
-			g.outcome.Background = g.body.names(withDaemons)
+		if g.outcome.Finished = g.outcome.Finished || !g.outcome.Cut; g.tree.running(withDaemons) {
+			g.outcome.Background = g.tree.names(withDaemons)
 		}
 		if g.Rest == AwaitRest && (g.stopping || g.now() < g.hangup) { // the command's success says nothing of the other processes
 			g.outcome.Status = syscall.WaitStatus(g.askedBy)
 		}
 		return 0, true
 	}
-	what, wait := g.leash.due(g.now())
-	if what != goOn && !g.outcome.Cut {
+	what, wait := g.deadline.due(g.now())
+	if what != keepRunning && !g.outcome.Cut {
 		g.outcome.Cut, g.outcome.Finished = true, g.over && g.Rest == LeaveRest && !g.stopping
 	}
 	switch what {
-	case endNow:
+	case sendTerm:
 		begin := g.now()
-		g.body.ask(syscall.SIGTERM, withDaemons)
-		g.leash.lead = min(2*(g.now()-begin), g.Grace/2)
-	case killNow:
-		g.outcome.Killed, g.outcome.Unkillable = true, g.body.kill(withDaemons)
+		g.tree.terminate(syscall.SIGTERM, withDaemons)
+		g.deadline.lead = min(2*(g.now()-begin), g.Grace/2)
+	case sendKill:
+		g.outcome.Killed, g.outcome.Unkillable = true, g.tree.kill(withDaemons)
 		return 0, true
-	case goOn:
+	case keepRunning:
 		if before := g.rest; g.stopRest() != before {
 			wait = 0
 		}
 	}
 	if len(g.relay.waiting) > 0 || g.over && g.now() < g.overAt+linger {
-		wait = min(wait, moment/5)
+		wait = min(wait, signalSkew/5)
 	}
 	return wait, false
 }
@@ -115,16 +115,16 @@ func (g *guard) step() (wait time.Duration, over bool) {
 func (g *guard) passSignals() {
 	pass, had := g.relay.take(g.now(), g.fatal)
 	for _, sig := range had {
-		g.body.assume(sig)
+		g.tree.assume(sig)
 	}
 	for _, sig := range pass {
-		if !Ends(sig) {
-			g.body.signal(sig)
+		if !IsTermination(sig) {
+			g.tree.signal(sig)
 			continue
 		}
-		g.body.ask(sig, g.Rest == AwaitRest)
+		g.tree.terminate(sig, g.Rest == AwaitRest)
 		if sig == syscall.SIGHUP {
-			g.hangup = g.now() + doubt
+			g.hangup = g.now() + holdBack
 		}
 	}
 }
@@ -132,9 +132,9 @@ func (g *guard) passSignals() {
 // keepsLock reports whether the lock is kept for something that the command has left.
 func (g *guard) keepsLock() bool {
 	if g.outcome.Cut || g.now() < g.overAt+linger {
-		return g.body.running(withDaemons)
+		return g.tree.running(withDaemons)
 	}
-	return (g.stopping || g.Rest == AwaitRest) && g.body.running(g.reach())
+	return (g.stopping || g.Rest == AwaitRest) && g.tree.running(g.reach())
 }
 
 // reach says whether daemons keep the lock.
@@ -144,26 +144,26 @@ func (g *guard) reach() reach { return g.Rest != LeaveRest }
 // phase that is reached.
 func (g *guard) stopRest() phase {
 	now := g.now()
-	held := slices.ContainsFunc(g.relay.waiting, func(h heard) bool { return Ends(h.sig) })
+	held := slices.ContainsFunc(g.relay.waiting, func(h pendingSignal) bool { return IsTermination(h.sig) })
 	switch {
 	case !g.over || !g.stopping || g.outcome.Cut || now < g.overAt+linger:
 	case g.rest == notAsked:
 		if !held {
 			g.rest, g.restAt = asked, now
-			g.body.askRest(g.reach())
+			g.tree.terminateRest(g.reach())
 		}
 	case g.rest != killed && g.StopTimeout > 0 && now >= g.restAt+g.StopTimeout:
 		if g.rest = killed; g.Rest == LeaveRest {
 			g.outcome.Status = syscall.WaitStatus(syscall.SIGKILL)
 		}
-		text := fmt.Sprintf("the command has exited, and its remaining processes did not exit within --stop-timeout %v, so they are killed: %s", g.StopTimeout, g.body.names(g.reach()))
-		if left := g.body.kill(g.reach()); left != "" {
+		text := fmt.Sprintf("the command has exited, and its remaining processes did not exit within --stop-timeout %v, so they are killed: %s", g.StopTimeout, g.tree.names(g.reach()))
+		if left := g.tree.kill(g.reach()); left != "" {
 			text = "the command has exited, and its remaining processes cannot be killed, so the lock is kept until they exit: " + left
 		}
 		g.say(report{Warning: text})
-	case g.rest == asked && now >= g.restAt+doubt:
+	case g.rest == asked && now >= g.restAt+holdBack:
 		g.rest = announced
-		g.say(report{Notice: "the command has exited, and the lock is kept until its remaining processes have stopped: " + g.body.names(g.reach())})
+		g.say(report{Notice: "the command has exited, and the lock is kept until its remaining processes have stopped: " + g.tree.names(g.reach())})
 	}
 	return g.rest
 }

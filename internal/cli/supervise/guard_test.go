@@ -27,11 +27,11 @@ func (s *stage) note(what string, r reach) {
 
 func (s *stage) signal(sig syscall.Signal) { s.note(sig.String(), butDaemons) }
 func (s *stage) assume(syscall.Signal)     {}
-func (s *stage) askRest(r reach)           { s.note("rest", r) }
+func (s *stage) terminateRest(r reach)     { s.note("rest", r) }
 func (s *stage) names(reach) string        { return "some" }
 func (s *stage) running(r reach) bool      { return !s.over || s.workers || s.daemon && r == withDaemons }
 
-func (s *stage) ask(sig syscall.Signal, r reach) {
+func (s *stage) terminate(sig syscall.Signal, r reach) {
 	s.note(sig.String(), r)
 	s.clock += s.slow
 }
@@ -49,8 +49,8 @@ type events map[int]func(*stage)
 func play(rest Rest, at events) *stage {
 	s := &stage{}
 	s.guard = &guard{
-		Rules: Rules{Grace: 2 * time.Second, Rest: rest, StopTimeout: 30 * time.Second}, body: s,
-		now: func() time.Duration { return s.clock }, say: func(report) {}, leash: leash{end: time.Minute, grace: 2 * time.Second},
+		Rules: Rules{Grace: 2 * time.Second, Rest: rest, StopTimeout: 30 * time.Second}, tree: s,
+		now: func() time.Duration { return s.clock }, say: func(report) {}, deadline: deadline{end: time.Minute, grace: 2 * time.Second},
 	}
 	for {
 		if f := at[int(s.clock/time.Second)]; f != nil && s.clock%time.Second == 0 {
@@ -66,12 +66,12 @@ func play(rest Rest, at events) *stage {
 	}
 }
 
-func hears(by hearers, signals ...syscall.Signal) func(*stage) {
+func hears(by receivers, signals ...syscall.Signal) func(*stage) {
 	return func(s *stage) {
 		for _, sig := range signals {
-			for _, one := range []hearers{bySupervisor, byWatchdog} {
+			for _, one := range []receivers{bySupervisor, byWatchdog} {
 				if by&one != 0 {
-					s.hear(sig, one)
+					s.receive(sig, one)
 				}
 			}
 		}
@@ -98,10 +98,10 @@ func TestHowAJobEnds(t *testing.T) {
 		"no renewal":     {at: events{59: exits}, want: "[terminated all 58s over 59s]", cut: true},
 		"deaf":           {want: "[terminated all 58s killed all 59.98s over 59.98s]", cut: true},
 		"many processes": {at: events{1: func(s *stage) { s.slow = 100 * time.Millisecond }}, want: "[terminated all 58s killed all 59.78s over 59.78s]", cut: true},
-		"renewed":        {at: events{57: func(s *stage) { s.leash.end = time.Hour }, 70: exits}, want: "[over 1m10s]"},
-		"renewed late":   {at: events{59: func(s *stage) { s.leash.end = time.Hour }}, want: "[terminated all 58s killed all 1m0s over 1m0s]", cut: true},
-		"lost":           {at: events{1: func(s *stage) { s.leash.cut = true }, 2: ends(term, false, true)}, want: "[terminated all 1s killed all 3s over 3s]", cut: true},
-		"expired unseen": {at: events{1: func(s *stage) { s.leash.end = 0 }}, want: "[killed all 1s over 1s]", cut: true},
+		"renewed":        {at: events{57: func(s *stage) { s.deadline.end = time.Hour }, 70: exits}, want: "[over 1m10s]"},
+		"renewed late":   {at: events{59: func(s *stage) { s.deadline.end = time.Hour }}, want: "[terminated all 58s killed all 1m0s over 1m0s]", cut: true},
+		"lost":           {at: events{1: func(s *stage) { s.deadline.cut = true }, 2: ends(term, false, true)}, want: "[terminated all 1s killed all 3s over 3s]", cut: true},
+		"expired unseen": {at: events{1: func(s *stage) { s.deadline.end = 0 }}, want: "[killed all 1s over 1s]", cut: true},
 
 		"background is left":     {at: events{1: ends(0, true, true)}, want: "[over 1.1s]"},
 		"background is awaited":  {rest: AwaitRest, at: events{1: ends(0, false, true), 40: gone}, want: "[over 40s]"},

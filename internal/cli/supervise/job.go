@@ -123,7 +123,7 @@ func (j *job) children(r reach) []int {
 	})
 }
 
-func (j *job) processes(r reach) []process { return below(os.Getpid(), j.children(r)) }
+func (j *job) processes(r reach) []process { return descendants(os.Getpid(), j.children(r)) }
 
 func (j *job) names(r reach) string { return list(j.processes(r)) }
 
@@ -135,7 +135,7 @@ func (j *job) running(r reach) bool {
 	case treeVisible():
 		return len(j.children(r)) > 0
 	}
-	return occupied(os.Getpid())
+	return hasMembers(os.Getpid())
 }
 
 // signal sends a signal to the command's process group.
@@ -145,8 +145,8 @@ func (j *job) signal(sig syscall.Signal) {
 	}
 }
 
-// ask sends a signal that asks for an end to every process. It wakes those that are stopped, or they could not clean up.
-func (j *job) ask(sig syscall.Signal, r reach) {
+// terminate sends a signal that asks for an end to every process. It wakes those that are stopped, or they could not clean up.
+func (j *job) terminate(sig syscall.Signal, r reach) {
 	all := j.processes(r) // first, since the tree changes with the signal
 	j.signal(sig)
 	for _, group := range j.groups() {
@@ -175,15 +175,15 @@ func (j *job) note(sig syscall.Signal, p process) {
 	}
 }
 
-// askRest sends TERM to the processes that have not been asked to end yet: many take a second signal for "at once". HUP
+// terminateRest sends TERM to the processes that have not been asked to end yet: many take a second signal for "at once". HUP
 // does not count, since it may mean "reload", nor does a signal that the process ignores, as a script's `&` does INT.
-func (j *job) askRest(r reach) {
+func (j *job) terminateRest(r reach) {
 	asked := func(p process) bool {
 		sig := j.told[p.group]
 		return sig != 0 && sig != syscall.SIGHUP && !p.ignores(sig)
 	}
 	if !treeVisible() && j.told[os.Getpid()] != syscall.SIGTERM {
-		j.ask(syscall.SIGTERM, r)
+		j.terminate(syscall.SIGTERM, r)
 	}
 	for _, p := range slices.DeleteFunc(j.processes(r), asked) {
 		j.note(syscall.SIGTERM, p)
@@ -194,7 +194,7 @@ func (j *job) askRest(r reach) {
 // kill kills every process, and returns the names of those that cannot be killed.
 func (j *job) kill(r reach) (unkillable string) {
 	j.signal(syscall.SIGKILL)
-	return hunt(func() ([]process, bool) {
+	return killAll(func() ([]process, bool) {
 		j.reap()
 		all := j.processes(r)
 		for _, p := range all {

@@ -10,46 +10,46 @@ const KillBefore = 20 * time.Millisecond
 // command a moment of its own before KILL.
 const LeastGrace = KillBefore + 10*time.Millisecond
 
-// lookAgain is how long a watcher sleeps at most. A machine that was suspended has moved the
+// pollInterval is how long a watcher sleeps at most. A machine that was suspended has moved the
 // clock but not the timers.
-const lookAgain = 250 * time.Millisecond
+const pollInterval = 250 * time.Millisecond
 
 // action is what a job has to hear now.
 type action int
 
 const (
-	goOn    action = iota
-	endNow         // TERM
-	killNow        // KILL
+	keepRunning action = iota
+	sendTerm           // TERM
+	sendKill           // KILL
 )
 
-// leash says how long a command may go on. All times are those of one clock that does not
+// deadline says how long a command may go on. All times are those of one clock that does not
 // stand still while the machine or a process does.
-type leash struct {
+type deadline struct {
 	end   time.Duration // of the lease's validity; it moves with each renewal
 	grace time.Duration // how long before it the command is told to end
 	cut   bool          // the lease is lost, or not wanted any more: the grace begins now
 
-	told bool          // the command was told to end, for good
-	last time.Duration // when it is killed, then
-	lead time.Duration // how much earlier the killing begins, since the job has many processes
+	termSent bool          // the command was told to end, for good
+	killAt   time.Duration // when it is killed, then
+	lead     time.Duration // how much earlier the killing begins, since the job has many processes
 }
 
 // due is what the command has to hear, and how long that answer holds at most.
-func (l *leash) due(now time.Duration) (action, time.Duration) {
+func (l *deadline) due(now time.Duration) (action, time.Duration) {
 	kill := l.end - KillBefore - l.lead
-	if !l.told && (l.cut || now >= l.end-l.grace) && now < kill {
-		l.told, l.last = true, now+l.grace
-		return endNow, 0
+	if !l.termSent && (l.cut || now >= l.end-l.grace) && now < kill {
+		l.termSent, l.killAt = true, now+l.grace
+		return sendTerm, 0
 	}
-	if l.told {
-		kill = min(kill, l.last)
+	if l.termSent {
+		kill = min(kill, l.killAt)
 	}
 	if now >= kill {
-		return killNow, 0
+		return sendKill, 0
 	}
-	if !l.told {
+	if !l.termSent {
 		kill = min(kill, l.end-l.grace)
 	}
-	return goOn, min(kill-now, lookAgain)
+	return keepRunning, min(kill-now, pollInterval)
 }

@@ -17,7 +17,7 @@ import (
 // Supervisor is this process as the holder of a job's lease: it hears the signals, and reaps all
 // children. There is one in a process, from [Start] to Close, and it runs one command at a time.
 type Supervisor struct {
-	aside  *Aside
+	stderr *AsyncWriter
 	say    io.Writer
 	parent context.Context //nolint:containedctx // of the invocation
 	ctx    context.Context //nolint:containedctx // it says whether this process is to end
@@ -27,10 +27,10 @@ type Supervisor struct {
 	closed chan struct{}
 	wg     sync.WaitGroup
 
-	mu        sync.Mutex
-	cmd       *command // the one that runs
-	dog       int      // the watchdog, which its command reaps; 0 for none
-	strangers []int    // the children that are not the job's, should the watchdog die now
+	mu              sync.Mutex
+	cmd             *command // the one that runs
+	watchdogPID     int      // the watchdog, which its command reaps; 0 for none
+	foreignChildren []int    // the children that are not the job's, should the watchdog die now
 }
 
 // forwarded are the signals that the command gets when this process does, as far as whoever
@@ -39,7 +39,7 @@ func forwarded() []os.Signal {
 	return append([]os.Signal{
 		syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT, syscall.SIGUSR1, syscall.SIGUSR2,
 		syscall.SIGWINCH, syscall.SIGALRM, syscall.SIGVTALRM, syscall.SIGPROF,
-	}, more()...)
+	}, platformSignals()...)
 }
 
 // catch sends to c the signals that are forwarded, and those of job control. A caught signal is back to its default in a
@@ -53,15 +53,15 @@ func isStop(s syscall.Signal) bool {
 	return s == syscall.SIGTSTP || s == syscall.SIGTTIN || s == syscall.SIGTTOU
 }
 
-// Ends says whether a signal asks a process to end.
-func Ends(s syscall.Signal) bool {
+// IsTermination says whether a signal asks a process to end.
+func IsTermination(s syscall.Signal) bool {
 	return s == syscall.SIGINT || s == syscall.SIGTERM || s == syscall.SIGHUP || s == syscall.SIGQUIT
 }
 
 // Start makes this process a supervisor that says its notices to say, which leads to aside.
-func Start(ctx context.Context, aside *Aside, say io.Writer) *Supervisor {
+func Start(ctx context.Context, stderr *AsyncWriter, say io.Writer) *Supervisor {
 	s := &Supervisor{
-		aside: aside, say: say, parent: ctx, heard: make(chan os.Signal, 64), died: make(chan os.Signal, 1), closed: make(chan struct{}),
+		stderr: stderr, say: say, parent: ctx, heard: make(chan os.Signal, 64), died: make(chan os.Signal, 1), closed: make(chan struct{}),
 	}
 	s.ctx, s.cancel = context.WithCancelCause(ctx)
 	catch(s.heard)
@@ -102,20 +102,20 @@ func (s *Supervisor) take(sig syscall.Signal) {
 	stop := isStop(sig)
 	switch c := s.cmd; {
 	case c != nil && (stop || sig == syscall.SIGCONT):
-		put(c.told, sig)
+		trySend(c.told, sig)
 	case c != nil:
-		put(c.signals, sig)
-	case stop && watched(syscall.Getppid()):
+		trySend(c.signals, sig)
+	case stop && hasJobControl(syscall.Getppid()):
 		_ = syscall.Kill(syscall.Getpid(), syscall.SIGSTOP) // once caught, the others do not stop a Go program
 	}
 	// A command may take HUP for "reload". If it ends of it, that is an end like any other.
-	if Ends(sig) && (sig != syscall.SIGHUP || s.cmd == nil) {
+	if IsTermination(sig) && (sig != syscall.SIGHUP || s.cmd == nil) {
 		s.cancel(SignalError(sig))
 	}
 }
 
-// put leaves something for a goroutine that may be busy.
-func put[T any](c chan T, v T) {
+// trySend leaves something for a goroutine that may be busy.
+func trySend[T any](c chan T, v T) {
 	select {
 	case c <- v:
 	default:
@@ -127,21 +127,21 @@ func put[T any](c chan T, v T) {
 func (s *Supervisor) reap() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.dog == 0 {
+	if s.watchdogPID == 0 {
 		for c, _ := wait(-1, syscall.WNOHANG); c.pid != 0; c, _ = wait(-1, syscall.WNOHANG) { // the condition reaps
 		}
 		return
 	}
-	if hasStopped(s.dog) {
-		_ = syscall.Kill(s.dog, syscall.SIGCONT)
+	if hasStopped(s.watchdogPID) {
+		_ = syscall.Kill(s.watchdogPID, syscall.SIGCONT)
 	}
 	children := childrenOf(os.Getpid())
-	dog, ok := processOf(s.dog) // after the list: a watchdog that lives now has left no orphan in it
+	dog, ok := processOf(s.watchdogPID) // after the list: a watchdog that lives now has left no orphan in it
 	if !ok || dog.exiting {
 		return
 	}
-	s.strangers = slices.DeleteFunc(children, func(pid int) bool {
-		if pid == s.dog {
+	s.foreignChildren = slices.DeleteFunc(children, func(pid int) bool {
+		if pid == s.watchdogPID {
 			return true
 		}
 		c, _ := wait(pid, syscall.WNOHANG)
@@ -154,12 +154,12 @@ func (s *Supervisor) killOrphans(command int) (status syscall.WaitStatus, unkill
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	status = syscall.WaitStatus(syscall.SIGKILL)
-	_ = syscall.Kill(-s.dog, syscall.SIGKILL)
-	awaitExit(s.dog) // only then have all of its children come here
-	unkillable = hunt(func() ([]process, bool) {
-		orphans := slices.DeleteFunc(childrenOf(os.Getpid()), func(pid int) bool { return pid == s.dog || slices.Contains(s.strangers, pid) })
+	_ = syscall.Kill(-s.watchdogPID, syscall.SIGKILL)
+	awaitExit(s.watchdogPID) // only then have all of its children come here
+	unkillable = killAll(func() ([]process, bool) {
+		orphans := slices.DeleteFunc(childrenOf(os.Getpid()), func(pid int) bool { return pid == s.watchdogPID || slices.Contains(s.foreignChildren, pid) })
 		running := len(orphans) > 0 // also for one that is reaped now: it may have left another
-		return below(os.Getpid(), slices.DeleteFunc(orphans, func(pid int) bool {
+		return descendants(os.Getpid(), slices.DeleteFunc(orphans, func(pid int) bool {
 			c, _ := wait(pid, syscall.WNOHANG)
 			if c.pid != 0 && pid == command {
 				status = c.status
@@ -179,4 +179,4 @@ func (s *Supervisor) warn(format string, args ...any) {
 }
 
 // flush gives what was said a moment to be read, where nothing is waited for meanwhile.
-func (s *Supervisor) flush() { s.aside.Flush(100 * time.Millisecond) }
+func (s *Supervisor) flush() { s.stderr.Flush(100 * time.Millisecond) }

@@ -20,14 +20,14 @@ func now() time.Duration {
 	return time.Duration(ts.Nano())
 }
 
-// adopt makes this process the parent of the orphans below it.
-func adopt() { _ = unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0) }
+// becomeSubreaper makes this process the parent of the orphans below it.
+func becomeSubreaper() { _ = unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0) }
 
 // dieWithParent lets the kernel kill the command when the thread that started it ends.
 func dieWithParent(attr *syscall.SysProcAttr) { attr.Pdeathsig = syscall.SIGKILL }
 
-// more are signals that only this system has. Go cannot catch SIGRTMIN, 34.
-func more() []os.Signal {
+// platformSignals are signals that only this system has. Go cannot catch SIGRTMIN, 34.
+func platformSignals() []os.Signal {
 	all := []os.Signal{syscall.SIGIO, syscall.SIGPWR}
 	for s := syscall.Signal(35); s <= 64; s++ {
 		all = append(all, s)
@@ -35,8 +35,8 @@ func more() []os.Signal {
 	return all
 }
 
-// withoutStop runs f on a thread that a terminal does not stop.
-func withoutStop(_ chan<- os.Signal, f func()) {
+// withoutSIGTTOU runs f on a thread that a terminal does not stop.
+func withoutSIGTTOU(_ chan<- os.Signal, f func()) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	set, old := &unix.Sigset_t{}, &unix.Sigset_t{}

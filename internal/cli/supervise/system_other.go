@@ -15,16 +15,16 @@ import (
 
 func now() time.Duration { return time.Duration(time.Now().UnixNano()) }
 
-func adopt() {}
+func becomeSubreaper() {}
 
 func awaitExit(int) {}
 
 func dieWithParent(*syscall.SysProcAttr) {}
 
-func more() []os.Signal { return nil }
+func platformSignals() []os.Signal { return nil }
 
-// withoutStop runs f while a terminal cannot stop this process; back hears of that again after it.
-func withoutStop(back chan<- os.Signal, f func()) {
+// withoutSIGTTOU runs f while a terminal cannot stop this process; back hears of that again after it.
+func withoutSIGTTOU(back chan<- os.Signal, f func()) {
 	signal.Ignore(syscall.SIGTTOU)
 	f()
 	if back != nil {

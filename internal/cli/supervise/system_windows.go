@@ -24,7 +24,7 @@ type Supervisor struct {
 }
 
 // Start begins to hear them.
-func Start(ctx context.Context, _ *Aside, _ io.Writer) *Supervisor {
+func Start(ctx context.Context, _ *AsyncWriter, _ io.Writer) *Supervisor {
 	ctx, cancel := signal.NotifyContext(ctx, os.Interrupt)
 	return &Supervisor{ctx, cancel}
 }
@@ -53,6 +53,6 @@ func Terminal(stream any) bool {
 // DieOfInterrupt is for shells that ask by which signal a command ended.
 func DieOfInterrupt(bool) {}
 
-func withoutStop(_ chan<- os.Signal, f func()) { f() }
+func withoutSIGTTOU(_ chan<- os.Signal, f func()) { f() }
 
 func writable(io.Writer) bool { return false }

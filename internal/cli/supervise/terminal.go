@@ -19,14 +19,14 @@ import (
 func stops() []os.Signal {
 	ignores := ignored()
 	return slices.DeleteFunc([]os.Signal{syscall.SIGTSTP, syscall.SIGTTIN, syscall.SIGTTOU}, func(s os.Signal) bool {
-		return ignores(s) && (s != syscall.SIGTTIN || !inFront())
+		return ignores(s) && (s != syscall.SIGTTIN || !isInForeground())
 	})
 }
 
-// inFront says whether this process may use its terminal. The command has to be stopped then when it
+// isInForeground says whether this process may use its terminal. The command has to be stopped then when it
 // reads from that, because so it asks for it. In x=$(redlock run …) an interactive shell has us
 // ignore such stops; a command that did, too, would read nothing.
-func inFront() bool {
+func isInForeground() bool {
 	tty := controllingTerminal()
 	defer closeTerminal(tty)
 	return tty >= 0 && foreground(tty)
@@ -72,10 +72,10 @@ func closeTerminal(tty int) {
 	}
 }
 
-// bring makes a process group the terminal's foreground. Who is in the background when it asks
+// setForegroundGroup makes a process group the terminal's foreground. Who is in the background when it asks
 // would be stopped for it.
-func bring(tty, group int, heard chan<- os.Signal) (err error) {
-	withoutStop(heard, func() {
+func setForegroundGroup(tty, group int, heard chan<- os.Signal) (err error) {
+	withoutSIGTTOU(heard, func() {
 		for err = unix.EINTR; err == unix.EINTR; {
 			err = unix.IoctlSetPointerInt(tty, unix.TIOCSPGRP, group)
 		}
@@ -83,19 +83,19 @@ func bring(tty, group int, heard chan<- os.Signal) (err error) {
 	return err
 }
 
-// give makes the command the terminal's foreground, or this process again. A command in a session of its own cannot be;
+// setForeground makes the command the terminal's foreground, or this process again. A command in a session of its own cannot be;
 // then this process hears Ctrl-C for it.
-func (c *command) give(front bool) {
-	if c.front = front && bring(c.tty, c.group, c.s.heard) == nil; !c.front {
-		_ = bring(c.tty, syscall.Getpgrp(), c.s.heard)
+func (c *command) setForeground(front bool) {
+	if c.front = front && setForegroundGroup(c.tty, c.group, c.s.heard) == nil; !c.front {
+		_ = setForegroundGroup(c.tty, syscall.Getpgrp(), c.s.heard)
 	}
 }
 
 // moveTerminal lets the terminal follow a command that has founded a process group, as timeout(1) does, also after a shell
 // has given it back to the first group for an exec. The command may have been stopped for reading meanwhile.
 func (c *command) moveTerminal() {
-	if front, _ := foregroundOf(c.tty); c.front && front == c.dog.Process.Pid && front != c.group {
-		c.give(true)
+	if front, _ := foregroundOf(c.tty); c.front && front == c.watchdog.Process.Pid && front != c.group {
+		c.setForeground(true)
 		c.control(syscall.SIGCONT)
 	}
 }
@@ -109,33 +109,33 @@ func (c *command) hasTerminal() bool {
 // leaveTerminal takes the terminal back when the command has ended.
 func (c *command) leaveTerminal() {
 	if c.front {
-		c.give(false)
+		c.setForeground(false)
 		c.hadFront = true
 	}
 }
 
-// hear passes on what a shell or a terminal told this process.
-func (c *command) hear(s syscall.Signal) {
+// passJobControl passes on what a shell or a terminal told this process.
+func (c *command) passJobControl(s syscall.Signal) {
 	if c.front && (s == syscall.SIGTTIN || s == syscall.SIGTTOU) {
 		// Another command of the pipe asks for the terminal.
-		c.give(false)
+		c.setForeground(false)
 		_ = syscall.Kill(0, syscall.SIGCONT)
 		return
 	}
 	c.control(s)
 	if s != syscall.SIGCONT {
-		time.AfterFunc(4*moment, func() {
-			if c.stuck() {
-				put(c.stopped, s)
+		time.AfterFunc(4*signalSkew, func() {
+			if c.isStuck() {
+				trySend(c.stopped, s)
 			}
 		})
 	}
 }
 
-// stuck says that the command waits in the kernel for a process that it was about to start, and
+// isStuck says that the command waits in the kernel for a process that it was about to start, and
 // that was stopped: dash does not hear of a Ctrl-Z then, nor does its parent of dash.
-func (c *command) stuck() bool {
-	rest := below(c.dog.Process.Pid, childrenOf(c.dog.Process.Pid))
+func (c *command) isStuck() bool {
+	rest := descendants(c.watchdog.Process.Pid, childrenOf(c.watchdog.Process.Pid))
 	return slices.ContainsFunc(rest, func(p process) bool { return p.group == c.group && p.stopped }) &&
 		slices.ContainsFunc(rest, func(p process) bool { return p.pid == c.pid && !p.stopped })
 }
@@ -150,7 +150,7 @@ func (c *command) pause(by syscall.Signal) bool {
 	had := c.front
 	switch {
 	case asks && (c.hasTerminal() || !had && foreground(c.tty)): // the first, if it asked just before moveTerminal
-		c.give(true)
+		c.setForeground(true)
 		c.control(syscall.SIGCONT)
 		return true
 	case by == syscall.SIGSTOP && !had:
@@ -160,21 +160,21 @@ func (c *command) pause(by syscall.Signal) bool {
 	}
 	c.control(syscall.SIGSTOP) // the rest of its group, if it did not listen
 	if had {
-		c.give(false)
+		c.setForeground(false)
 	}
-	stands := watched(syscall.Getppid())
+	stands := hasJobControl(syscall.Getppid())
 	if stands {
 		c.s.notice("stopped, so the lease is not renewed: unless resumed, the command gets TERM at %s, and is killed before the lease expires",
 			c.Lease.Until().Add(-c.Grace).Format("15:04:05"))
 		// What the terminal told the command alone, or would have told all, all have to hear.
-		c.stand(had || asks && c.tty >= 0, by)
+		c.suspend(had || asks && c.tty >= 0, by)
 	}
-	if !c.renewed() {
+	if !c.extendAfterPause() {
 		return false
 	}
 	switch front := c.tty >= 0 && foreground(c.tty); {
 	case front && (had || asks):
-		c.give(true)
+		c.setForeground(true)
 	case asks && !stands:
 		// Nobody is there who could bring it to the foreground: what the
 		// kernel does to a group that is left behind stopped.
@@ -184,9 +184,9 @@ func (c *command) pause(by syscall.Signal) bool {
 	return true
 }
 
-// stand stops this process, and with all set its whole group, and returns when it goes
+// suspend stops this process, and with all set its whole group, and returns when it goes
 // on.
-func (c *command) stand(all bool, by syscall.Signal) {
+func (c *command) suspend(all bool, by syscall.Signal) {
 	c.s.flush()
 	for len(c.told) > 0 {
 		<-c.told
@@ -205,9 +205,9 @@ func (c *command) stand(all bool, by syscall.Signal) {
 	}
 }
 
-// renewed says whether the lease still stands after a pause, and prolongs it: too little
+// extendAfterPause says whether the lease still stands after a pause, and prolongs it: too little
 // may be left to wait for its renewal.
-func (c *command) renewed() bool {
+func (c *command) extendAfterPause() bool {
 	if c.Lease.Err() != nil {
 		return false
 	}
@@ -217,10 +217,10 @@ func (c *command) renewed() bool {
 	return c.Lease.Err() == nil
 }
 
-// watched says whether a shell watches this process group, so that it may stop: a
+// hasJobControl says whether a shell watches this process group, so that it may stop: a
 // parent outside the group, in the same session. Without one the kernel ignores such
 // stops, too.
-func watched(parent int) bool {
+func hasJobControl(parent int) bool {
 	group, err := syscall.Getpgid(parent)
 	if parent == 0 || err != nil {
 		return false
@@ -231,7 +231,7 @@ func watched(parent int) bool {
 		return err == nil && theirs == ours
 	}
 	p, ok := processOf(parent) // a script, say, whose own parent counts
-	return !ok || watched(p.parent)
+	return !ok || hasJobControl(p.parent)
 }
 
 // DieOfInterrupt ends this process by SIGINT if it is in the foreground of a terminal. A shell
@@ -243,7 +243,7 @@ func DieOfInterrupt(all bool) {
 		return
 	}
 	defer closeTerminal(tty)
-	if !foreground(tty) || !watched(syscall.Getppid()) {
+	if !foreground(tty) || !hasJobControl(syscall.Getppid()) {
 		return
 	}
 	who := syscall.Getpid()
@@ -255,8 +255,8 @@ func DieOfInterrupt(all bool) {
 	<-time.After(time.Second) // it comes at once, but not always to this thread
 }
 
-// pipe says whether a stream leads to another command.
-func pipe(w io.Writer) bool {
+// isPipe says whether a stream leads to another command.
+func isPipe(w io.Writer) bool {
 	f, ok := w.(*os.File)
 	if !ok {
 		return true // exec makes one

@@ -52,9 +52,9 @@ func (p process) signal(signals ...syscall.Signal) error {
 	return nil
 }
 
-// below returns some children of root, and all that descends from them and has not ended, parents first. Its cost does
+// descendants returns some children of root, and all that descends from them and has not ended, parents first. Its cost does
 // not depend on the other processes of the machine.
-func below(root int, children []int) (all []process) {
+func descendants(root int, children []int) (all []process) {
 	var walk func(parent int, children []int)
 	walk = func(parent int, children []int) {
 		for _, pid := range children {
@@ -75,14 +75,14 @@ func below(root int, children []int) (all []process) {
 	return all
 }
 
-// patience is how long a process that was killed may take to be gone. What waits for a disk
+// killTimeout is how long a process that was killed may take to be gone. What waits for a disk
 // takes longer.
-const patience = time.Second
+const killTimeout = time.Second
 
-// hunt kills what look finds until look says that nothing runs. It returns the names of what cannot be killed.
-func hunt(look func() (found []process, running bool)) (unkillable string) {
-	for end := time.Now().Add(patience); ; <-time.After(time.Millisecond) {
-		found, running := look()
+// killAll kills what look finds until look says that nothing runs. It returns the names of what cannot be killed.
+func killAll(scan func() (found []process, running bool)) (unkillable string) {
+	for end := time.Now().Add(killTimeout); ; <-time.After(time.Millisecond) {
+		found, running := scan()
 		if !running {
 			return ""
 		}
@@ -111,8 +111,8 @@ func list(left []process) string {
 	return cmp.Or(strings.Join(names, ", "), "processes that this system does not show")
 }
 
-// occupied reports whether a process group has members.
-func occupied(group int) bool { return syscall.Kill(-group, 0) != syscall.ESRCH }
+// hasMembers reports whether a process group has members.
+func hasMembers(group int) bool { return syscall.Kill(-group, 0) != syscall.ESRCH }
 
 // unkillableWarning tells of processes that go on without the lock.
 func unkillableWarning(names string) string {

@@ -49,7 +49,7 @@ func Watchdog(args []string) bool {
 	}
 	_ = os.WriteFile("/proc/self/comm", []byte(watchdogName), 0)
 	runtime.LockOSThread() // for dieWithParent
-	adopt()
+	becomeSubreaper()
 	w := &watchdog{
 		link: newLink[order, report](fd), reports: make(chan report, 64),
 		signals: make(chan os.Signal, 64), died: make(chan os.Signal, 1), tty: controllingTerminal(),
@@ -87,8 +87,8 @@ func (w *watchdog) start() bool {
 		}
 		w.home = l.Home
 		w.guard = &guard{
-			Rules: l.Rules, body: w.job, now: now, say: func(r report) { put(w.reports, r) },
-			leash: leash{end: o.End, grace: l.Grace}, relay: relay{began: now()},
+			Rules: l.Rules, tree: w.job, now: now, say: func(r report) { trySend(w.reports, r) },
+			deadline: deadline{end: o.End, grace: l.Grace}, relay: relay{began: now()},
 		}
 		w.reports <- report{Started: w.job.command}
 		return true
@@ -116,7 +116,7 @@ func (w *watchdog) serve() {
 	for open := true; open && w.guard.outcome.Unkillable != "" && w.job.running(withDaemons); w.job.reap() {
 		select {
 		case _, open = <-w.link.in:
-		case <-time.After(lookAgain):
+		case <-time.After(pollInterval):
 		}
 	}
 }
@@ -134,12 +134,12 @@ func (w *watchdog) watch() bool {
 			w.obey(o)
 		case s := <-w.signals:
 			if sig := s.(syscall.Signal); !isStop(sig) {
-				w.guard.hear(sig, byWatchdog)
+				w.guard.receive(sig, byWatchdog)
 			}
 		case <-w.died:
 		case <-timer.C:
 		}
-		w.look()
+		w.poll()
 		wait, over := w.guard.step()
 		if over {
 			return true
@@ -152,10 +152,10 @@ func (w *watchdog) watch() bool {
 }
 
 func (w *watchdog) obey(o order) {
-	w.guard.leash.end = o.End
-	w.guard.leash.cut = w.guard.leash.cut || o.Cut
+	w.guard.deadline.end = o.End
+	w.guard.deadline.cut = w.guard.deadline.cut || o.Cut
 	if o.Heard != 0 {
-		w.guard.hear(o.Heard, bySupervisor)
+		w.guard.receive(o.Heard, bySupervisor)
 	}
 	// Only the command's stop is noticed. Processes that stopped after its end would keep the lock for ever.
 	if o.Control == syscall.SIGCONT || o.Control != 0 && !w.guard.over {
@@ -163,13 +163,13 @@ func (w *watchdog) obey(o order) {
 	}
 }
 
-// look tells the guard and the supervisor what has become of the command.
-func (w *watchdog) look() {
+// poll tells the guard and the supervisor what has become of the command.
+func (w *watchdog) poll() {
 	if w.job.follow() {
-		put(w.reports, report{Group: w.job.group})
+		trySend(w.reports, report{Group: w.job.group})
 	}
 	if by := w.job.reap(); by != 0 {
-		put(w.reports, report{Stopped: by})
+		trySend(w.reports, report{Stopped: by})
 	}
 	if w.job.command != 0 || w.guard.over {
 		return
@@ -178,7 +178,7 @@ func (w *watchdog) look() {
 	if sig := w.guard.fatal; (sig == syscall.SIGINT || sig == syscall.SIGQUIT) && w.jobInFront() {
 		w.job.told[w.job.group] = sig // by the terminal
 	}
-	put(w.reports, report{Ended: true})
+	trySend(w.reports, report{Ended: true})
 }
 
 // abandon kills the job of a supervisor that has died. It gives the terminal back as the supervisor would have: who waits
@@ -188,18 +188,18 @@ func (w *watchdog) abandon() {
 	left := w.job.kill(withDaemons)
 	w.returnTerminal() // which a shell in the job may have given to another group
 	if left != "" {
-		withoutStop(nil, func() { fmt.Fprintln(os.Stderr, "redlock: warning:", unkillableWarning(left)) })
+		withoutSIGTTOU(nil, func() { fmt.Fprintln(os.Stderr, "redlock: warning:", unkillableWarning(left)) })
 	}
 }
 
 func (w *watchdog) returnTerminal() {
 	if w.jobInFront() {
-		_ = bring(w.tty, w.home, nil)
+		_ = setForegroundGroup(w.tty, w.home, nil)
 	}
 }
 
 // jobInFront reports whether the terminal's foreground is the command's process group, or one without members.
 func (w *watchdog) jobInFront() bool {
 	front, ok := foregroundOf(w.tty)
-	return ok && front > 0 && (front == w.job.group || !occupied(front))
+	return ok && front > 0 && (front == w.job.group || !hasMembers(front))
 }
