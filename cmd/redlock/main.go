@@ -1,4 +1,4 @@
-// Command redlock locks names on a quorum of Redis masters from a shell.
+// Command redlock runs commands under a distributed lock on Redis, and inspects and maintains the lock's servers.
 package main
 
 import (

@@ -6,7 +6,7 @@ import (
 	"github.com/redlock-go/redlock/internal/cli/acl"
 )
 
-// aclCmd prints the rights that the lock needs.
+// aclCmd prints the ACL rules that the lock needs.
 type aclCmd struct {
 	ServerVersion string `help:"The servers' version, such as 7.0 or 'valkey 9.1'. By default the rules work on every version from 6.2 on." placeholder:"V"`
 	User          string `help:"The name of the Redis user." default:"redlock" placeholder:"redlock"`
@@ -21,7 +21,7 @@ type aclJSON struct {
 	Rules string `json:"rules"`
 }
 
-// Run is for kong.
+// Run is called by kong to execute the command.
 func (c *aclCmd) Run(a *app) error {
 	rules := acl.Sentinel
 	if !c.Sentinel {

@@ -19,7 +19,7 @@ type benchCmd struct {
 	Fencing    bool     `help:"Acquire with fencing tokens. Their counters (64, or one per caller if that is more) stay on the servers for an hour."`
 }
 
-// benchJSON is the result.
+// benchJSON is what bench --json prints.
 type benchJSON struct {
 	Nodes    int        `json:"nodes"`
 	Kind     string     `json:"kind"`
@@ -30,7 +30,7 @@ type benchJSON struct {
 	Rows     []benchRow `json:"rows"`
 }
 
-// check refuses numbers that measure nothing, or take all memory.
+// check rejects flag values that would measure nothing or exhaust memory.
 func (c *benchCmd) check(a *app) error {
 	if err := a.chooseServers(&c.SelfHosted); err != nil {
 		return err
@@ -48,14 +48,14 @@ func (c *benchCmd) check(a *app) error {
 	return nil
 }
 
-// Run is for kong.
+// Run is called by kong to execute the command.
 func (c *benchCmd) Run(a *app) (err error) {
 	if err := c.check(a); err != nil {
 		return err
 	}
 	ctx, stop := untilSignal(a.ctx)
 	defer func() { err = orInterrupted(ctx, err) }()
-	defer stop() // an interrupt still frees what is held, and ends what was started
+	defer stop() // after an interrupt, held locks are still released and started servers stopped
 	a.ctx = ctx
 	f, err := c.testbed(a)
 	if err != nil {
@@ -92,7 +92,7 @@ func (c *benchCmd) Run(a *app) (err error) {
 	return err
 }
 
-// testbed is what is measured.
+// testbed returns the nodes to measure, and starts them if they are self-hosted.
 func (c *benchCmd) testbed(a *app) (*testbed, error) {
 	if c.SelfHosted > 0 {
 		return redisTestbed(a.ctx, c.SelfHosted)
@@ -101,13 +101,14 @@ func (c *benchCmd) testbed(a *app) (*testbed, error) {
 	return &testbed{nodes: nodes, kind: "nodes of yours", close: func() {}}, err
 }
 
-// measure takes all rows. A first pair shows whether there is anything to measure.
+// measure runs all measurements and fills in out. It begins with one acquire and release per client, to fail early if
+// the nodes grant no locks.
 func (c *benchCmd) measure(a *app, clients []*redlock.Locker, out *benchJSON) error {
 	m := &meter{ctx: a.ctx, d: time.Duration(c.For), prefix: "redlock-bench-" + uuid.NewString()[:8] + "/"}
 	if c.Fencing {
 		m.opts = append(m.opts, redlock.WithFencing())
 	}
-	for _, l := range clients { // which connects, too
+	for _, l := range clients { // this also opens the connections
 		lease, err := l.Acquire(a.ctx, m.prefix+"first", append(m.opts, redlock.WithWait(a.connectTimeout(3*time.Second)))...)
 		if err != nil {
 			return err
@@ -139,7 +140,7 @@ func (c *benchCmd) measure(a *app, clients []*redlock.Locker, out *benchJSON) er
 	return context.Cause(a.ctx)
 }
 
-// print is the closing table.
+// print prints the results as a table.
 func (c *benchCmd) print(a *app, out *benchJSON) {
 	fencing := ""
 	if c.Fencing {

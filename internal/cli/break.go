@@ -10,23 +10,23 @@ import (
 	"github.com/redlock-go/redlock"
 )
 
-// breakCmd takes a lock from one holder.
+// breakCmd releases a lock on behalf of one holder.
 type breakCmd struct {
 	Name  string `arg:"" help:"The lock's name. For a semaphore, the permit's name as ls shows it, such as pool#0."`
 	Token string `help:"The holder's token, as shown by redlock inspect NAME." required:"" placeholder:"T"`
 	Yes   bool   `help:"Confirm. A holder that is still running only notices at its next renewal, a few seconds later."`
 }
 
-// breakJSON says what break did.
+// breakJSON is what break --json prints.
 type breakJSON struct {
 	Name     string `json:"name"`
-	Released bool   `json:"released"`         // the token held the lock, and does not any more
-	Label    string `json:"label,omitempty"`  // of that holder
-	Shared   bool   `json:"shared,omitempty"` // that holder was a reader
-	Removed  int    `json:"removed"`          // how many nodes had the token, and confirm that it is gone
+	Released bool   `json:"released"`         // the token held the lock, and no longer does
+	Label    string `json:"label,omitempty"`  // the former holder's label
+	Shared   bool   `json:"shared,omitempty"` // the former holder was a reader
+	Removed  int    `json:"removed"`          // the number of nodes that had the token and confirm that it is gone
 }
 
-// Run is for kong.
+// Run is called by kong to execute the command.
 func (c *breakCmd) Run(a *app) error {
 	if !c.Yes {
 		return &usageError{fmt.Sprintf("would take %q from the holder with token %s, which may still be running; add --yes to confirm", c.Name, c.Token)}
@@ -36,8 +36,8 @@ func (c *breakCmd) Run(a *app) error {
 		return err
 	}
 	defer l.Close()
-	// Break also returns nil for a token that no node has, so the states before and after it tell what it did. It is
-	// called for such a token too: a holder whose keys were lost must not set them again.
+	// Break also returns nil for a token that no node has, so compare the states before and after to see what it did.
+	// Call Break even for such a token: a holder whose keys were lost must not write them again.
 	before, err := l.Inspect(a.ctx, c.Name)
 	if err != nil {
 		return err
@@ -95,7 +95,7 @@ func (c *breakCmd) report(a *app, before, after redlock.Status, confirmed bool) 
 	return exitError(code)
 }
 
-// compare returns what became of the token, and the nodes that do not confirm that it is gone.
+// compare returns what happened to the token, and the nodes that do not confirm its removal.
 func (c *breakCmd) compare(before, after redlock.Status) (did breakJSON, unsure []string) {
 	did = breakJSON{Name: c.Name, Shared: slices.Contains(before.Shared, c.Token)}
 	if did.Released = did.Shared || before.Token == c.Token; did.Released {
@@ -116,13 +116,13 @@ func (c *breakCmd) isOn(n redlock.NodeStatus) bool {
 	return n.Token == c.Token || slices.Contains(n.Shared, c.Token)
 }
 
-// refuse ends break for a lock that something else has.
+// refuse reports that another holder has the lock, and returns exitHeld.
 func (a *app) refuse(s redlock.Status, text string) error {
 	a.fail(failure{Kind: "held", Text: text, Status: exitHeld, Holder: s.Label})
 	return exitError(exitHeld)
 }
 
-// obstacleOf says what has a lock that the given token does not hold; "" for nothing.
+// obstacleOf describes what occupies a lock that the given token does not hold. It returns "" if nothing does.
 func obstacleOf(s redlock.Status) string {
 	switch {
 	case s.Held:
@@ -133,7 +133,7 @@ func obstacleOf(s redlock.Status) string {
 	return ""
 }
 
-// holderName names the holder of a lock without its token.
+// holderName describes the holder of a lock, without revealing its token.
 func holderName(s redlock.Status) string {
 	if len(s.Shared) > 0 {
 		return "a reader"

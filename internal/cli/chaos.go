@@ -12,7 +12,7 @@ import (
 	"github.com/redlock-go/redlock/internal/chaos"
 )
 
-// chaosCmd attacks the lock and has the judge look at what its clients saw.
+// chaosCmd injects faults while clients use the lock, and checks the history that the clients record.
 type chaosCmd struct {
 	SelfHosted int      `help:"Start N redis-servers, 5 by default, and inject faults into them. With --nodes, faults only affect the connections from here to your servers." default:"0" placeholder:"N" name:"self-hosted"`
 	Deployment string   `help:"The topology that --self-hosted N starts. masters: N servers. sentinel: N groups, each with a master, two replicas and three sentinels. cluster: a Cluster of N masters, each with a replica. For the last two, N is 3 by default." enum:"masters,sentinel,cluster" default:"masters" placeholder:"masters" name:"as"`
@@ -30,7 +30,7 @@ type chaosCmd struct {
 	NodeFaults      []string `help:"The actions that --allow-node-faults may take: kill (then start), stop (then cont)." enum:"kill,stop" default:"kill,stop" placeholder:"kill,stop" name:"node-faults"`
 }
 
-// config is what the flags ask for.
+// config validates the flags and converts them to a chaos.Config.
 func (c *chaosCmd) config(a *app) (chaos.Config, error) {
 	if err := a.chooseServers(&c.SelfHosted); err != nil {
 		return chaos.Config{}, err
@@ -53,7 +53,7 @@ func (c *chaosCmd) config(a *app) (chaos.Config, error) {
 	if c.Seed != nil {
 		cfg.Seed = *c.Seed
 	} else {
-		cfg.Seed = uint64(rand.Uint32()) // short enough to be typed again
+		cfg.Seed = uint64(rand.Uint32()) // 32 bits are short enough to retype
 	}
 	n := max(cfg.Nodes, len(cfg.URLs))
 	switch {
@@ -77,7 +77,7 @@ func (c *chaosCmd) config(a *app) (chaos.Config, error) {
 	return cfg, c.chooseFaults(&cfg)
 }
 
-// chooseFaults adds what --faults and --upgrade-to ask for.
+// chooseFaults applies --faults and --upgrade-to to cfg.
 func (c *chaosCmd) chooseFaults(cfg *chaos.Config) (err error) {
 	for _, name := range c.Faults {
 		cfg.Faults = append(cfg.Faults, chaos.Kind(name))
@@ -93,17 +93,17 @@ func (c *chaosCmd) chooseFaults(cfg *chaos.Config) (err error) {
 	return nil
 }
 
-// Run is for kong.
+// Run is called by kong to execute the command.
 func (c *chaosCmd) Run(a *app) error {
 	cfg, err := c.config(a)
 	if err != nil {
 		return err
 	}
-	// An interrupt still ends what was started, and takes away what was written.
+	// After an interrupt, started processes are still stopped and written keys removed.
 	ctx, stop := untilSignal(a.ctx)
 	defer stop()
 	var page *atomicFile
-	if c.HTML != "" { // where it cannot be written is told before the attack
+	if c.HTML != "" { // report an unwritable path before the run, not after it
 		if page, err = createAtomicFile(c.HTML); err != nil {
 			return err
 		}
@@ -136,7 +136,7 @@ func (c *chaosCmd) Run(a *app) error {
 	return err
 }
 
-// bar is the progress as one line.
+// bar formats the progress as one line.
 func bar(s chaos.Snapshot) string {
 	const width = 24
 	full := min(width, int(width*s.Elapsed/max(s.For, 1)))
@@ -148,7 +148,7 @@ func bar(s chaos.Snapshot) string {
 	return line
 }
 
-// verdict is the result in a sentence.
+// verdict summarizes the result in one sentence.
 func verdict(out *chaos.Result) string {
 	switch {
 	case out.Profile != chaos.Assume && out.AsExpected():
@@ -163,10 +163,10 @@ func verdict(out *chaos.Result) string {
 	return fmt.Sprintf("VIOLATED: %d violations", len(out.Violations))
 }
 
-// maxViolations is how many violations are printed: one bug makes thousands.
+// maxViolations limits how many violations are printed, since one bug can cause thousands.
 const maxViolations = 10
 
-// print is the closing table.
+// print prints the result as a table.
 func (c *chaosCmd) print(a *app, out *chaos.Result) {
 	progress := "locks were granted in time after the faults ended"
 	if !out.ProgressJudged {
@@ -203,7 +203,7 @@ func (c *chaosCmd) print(a *app, out *chaos.Result) {
 	}
 }
 
-// kinds counts the faults by their kinds, in the order in which those came.
+// kinds formats the number of faults of each kind, in order of first occurrence.
 func kinds(faults []chaos.FaultRecord) string {
 	var order []chaos.Kind
 	count := make(map[chaos.Kind]int)
@@ -219,8 +219,8 @@ func kinds(faults []chaos.FaultRecord) string {
 	return ": " + strings.Join(parts, ", ")
 }
 
-// faultNotes are the kinds that could have been made and were not, of which a run that is
-// long enough has none, and the faults that failed.
+// faultNotes lists the kinds of fault that applied but were never injected (a long enough run has none), and the faults
+// that failed.
 func faultNotes(out *chaos.Result) string {
 	var never []string
 	for k, n := range out.FaultCounts {

@@ -13,7 +13,7 @@ import (
 	"github.com/redlock-go/redlock/internal/chaos/report"
 )
 
-// write writes the page of a run.
+// write writes the HTML report of a run.
 func (c *chaosCmd) write(w io.Writer, out *chaos.Result) error {
 	ms := func(n float64) time.Duration { return time.Duration(n * float64(time.Millisecond)) }
 	r := report.Run{
@@ -51,7 +51,7 @@ func (c *chaosCmd) write(w io.Writer, out *chaos.Result) error {
 	return report.Write(w, r)
 }
 
-// note says what a verdict means where the assumptions of the lock were broken.
+// note explains the verdict of a profile that breaks the lock's assumptions. It returns "" for the profile assume.
 func note(out *chaos.Result) string {
 	switch {
 	case out.Profile == chaos.Assume:
@@ -62,7 +62,7 @@ func note(out *chaos.Result) string {
 	return fmt.Sprintf("This is not expected: profile %s deliberately breaks the lock's assumptions, but no lock was seen with two holders. That depends on chance: try another seed, or a longer run.", out.Profile)
 }
 
-// judgedRules are the rules that the history was held to.
+// judgedRules lists the rules that the history was checked against.
 func judgedRules(out *chaos.Result) string {
 	rules := "overlap, early trust, order of fencing tokens, leftover keys, linearizability"
 	if !out.ProgressJudged {
@@ -71,8 +71,8 @@ func judgedRules(out *chaos.Result) string {
 	return rules + ", progress"
 }
 
-// replayCommand is the command that makes the same faults once more. A user's nodes are
-// not named: their addresses may bear passwords, and the page is for others.
+// replayCommand returns a command line that injects the same faults again. It omits the user's nodes, since their
+// addresses may contain passwords and the report is meant to be shared.
 func (c *chaosCmd) replayCommand(out *chaos.Result) string {
 	where := fmt.Sprintf("redlock chaos --self-hosted %d", out.Nodes)
 	if out.Deployment != chaos.Masters && !out.Theirs {
@@ -80,7 +80,7 @@ func (c *chaosCmd) replayCommand(out *chaos.Result) string {
 	}
 	if c.SelfHosted == 0 && out.Theirs {
 		where = "redlock --nodes … chaos"
-		if c.AllowNodeFaults != "" { // it may bear secrets too
+		if c.AllowNodeFaults != "" { // the command may contain secrets, too
 			where += " --allow-node-faults … --node-faults " + strings.Join(c.NodeFaults, ",")
 		}
 	}

@@ -24,16 +24,16 @@ type checkCmd struct {
 // checkJSON is what check --json prints.
 type checkJSON struct {
 	Sound          bool                 `json:"sound"`
-	MaxTTLFromSeal bool                 `json:"max_ttl_from_seal,omitempty"` // this host's own max TTL cannot lock
+	MaxTTLFromSeal bool                 `json:"max_ttl_from_seal,omitempty"` // this host cannot lock with its own max TTL
 	Nodes          []redlock.NodeReport `json:"nodes"`
 }
 
-// Run is for kong.
+// Run is called by kong to execute the command.
 func (c *checkCmd) Run(a *app) error {
 	switch {
 	case c.Seal:
 		return c.seal(a)
-	case a.given["wait"]: // REDLOCK_WAIT may be there for run
+	case a.given["wait"]: // only the flag: REDLOCK_WAIT may be set for run
 		return &usageError{"--wait needs --seal; to wait until all nodes vote, repeat redlock check until it exits with 0"}
 	case c.ScanFor < 0:
 		return &usageError{"--scan-for must be above 0s, or 0s for no limit"}
@@ -76,8 +76,8 @@ func borrowedMaxTTL(own, sealed time.Duration) redlock.Finding {
 	}
 }
 
-// checkLines returns a table of the nodes, and then each finding once, with the nodes that have it. The most severe
-// findings come first.
+// checkLines returns a table of the nodes, followed by each distinct finding with the nodes that have it. The most
+// severe findings come first.
 func checkLines(reports []redlock.NodeReport, width int) []string {
 	rows := [][]string{{"STATE", "ROUND TRIP", "NODE"}} // the node is last, since a Sentinel group's name is long
 	var findings []redlock.Finding
@@ -115,8 +115,8 @@ func checkLines(reports []redlock.NodeReport, width int) []string {
 	return lines
 }
 
-// proseWidth returns the width for sentences: the terminal's, within what is easy to read. It is 80 in a pipe, which
-// often ends in a terminal, too.
+// proseWidth returns the width at which sentences wrap: the terminal's, limited to a readable range. It is 80 for a
+// pipe, whose output often reaches a terminal, too.
 func (a *app) proseWidth() int {
 	if width := a.outputWidth(); width < math.MaxInt {
 		return min(max(width, 40), 100)
@@ -124,8 +124,8 @@ func (a *app) proseWidth() int {
 	return 80
 }
 
-// wrap breaks text into lines of at most width columns. The first begins with lead, and the others are indented as far.
-// A line ends at a blank; within a longer word, behind a comma or where it is full.
+// wrap breaks text into lines of at most width columns. The first line begins with lead, and the others are indented to
+// match. Lines break at a space; a word that is too long breaks after a comma, or else at the width.
 func wrap(lead, text string, width int) (lines []string) {
 	indent := textWidth(lead)
 	for text = shorten(escape(text), longestLine); text != ""; lead = strings.Repeat(" ", indent) {

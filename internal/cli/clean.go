@@ -2,8 +2,8 @@ package cli
 
 import "strings"
 
-// sanitizeLabel makes a label that the nodes can store of any text: characters that steer become spaces, and the rest is cut
-// to most bytes. Text that is only printed needs no cleaning: see lineWriter.
+// sanitizeLabel turns any text into a label that the nodes can store: control characters become spaces, and the result
+// is truncated to most bytes. Text that is only printed does not need this: see lineWriter.
 func sanitizeLabel(text string, most int) string {
 	text = strings.Map(func(r rune) rune {
 		if isControl(r) {

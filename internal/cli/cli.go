@@ -18,8 +18,8 @@ import (
 	"github.com/redlock-go/redlock/internal/core/config"
 )
 
-// Exit codes, after sysexits.h where there is one. run moves the middle four by
-// flags, so that they do not collide with those of its command.
+// Exit codes, following sysexits.h where it has one. run has flags to change exitNoQuorum, exitLost, exitHeld and
+// exitConfig, so that they need not collide with the exit codes of its command.
 const (
 	exitOK       = 0
 	exitFailed   = 1
@@ -31,24 +31,24 @@ const (
 	exitSignal   = 128 // plus the signal's number
 )
 
-// app is one invocation.
+// app is the state of one invocation of the command.
 type app struct {
-	ctx            context.Context //nolint:containedctx // an invocation is a call
+	ctx            context.Context //nolint:containedctx // an app lives for one call of Run
 	env            environment
-	command        []string // what stands after "--"
-	dashes         bool     // there was a "--"
+	command        []string // the arguments after "--"
+	dashes         bool     // the command line has a "--"
 	given          map[string]bool
 	stdin          io.Reader
 	stdout, stderr io.Writer // lineWriters, for all text
-	out            *output   // what stands behind stdout, for JSON and the child
-	errs           io.Writer // what stands behind stderr, for JSON and lines of progress
-	rawStderr      io.Writer // as it was given, for the child and the terminal
+	out            *output   // the stream under stdout, for JSON and the child
+	errs           io.Writer // the stream under stderr, for JSON and progress lines
+	rawStderr      io.Writer // the stream passed to Run, for the child and for terminal checks
 	flags          *grammar
-	asyncStderr    *supervise.AsyncWriter // what stderr is beside a command, which nothing may hold up
-	interrupt      int                    // what an interrupt from the terminal ended: 0 nothing, else who is still to hear of it
+	asyncStderr    *supervise.AsyncWriter // the stream under stderr in run and elect, which must never block on output
+	interrupt      int                    // groupInterrupted or commandInterrupted if SIGINT ended the work, else 0
 }
 
-// lockedWriter lets the log and the command write to one stream.
+// lockedWriter serializes writes, so that the log and the child can share a stream.
 type lockedWriter struct {
 	mu sync.Mutex
 	w  io.Writer
@@ -65,20 +65,20 @@ type usageError struct{ text string }
 
 func (e *usageError) Error() string { return e.text }
 
-// exitError carries an exit code that has been explained already.
+// exitError carries an exit code for which nothing more has to be printed.
 type exitError int
 
 func (e exitError) Error() string { return fmt.Sprintf("exit code %d", int(e)) }
 
-// Run runs the command line and returns the exit code. args are without the
-// program's name, environ as os.Environ gives it.
+// Run runs a command line and returns its exit code. args excludes the program's name, and environ has the form that
+// os.Environ returns.
 func Run(ctx context.Context, args, environ []string, stdin io.Reader, stdout, stderr io.Writer) (code int) {
 	redis.SetLogger(noLog{})
 	if chaos.ChildMain() || supervise.Watchdog(args) {
 		return exitOK
 	}
 	if _, ok := stderr.(*os.File); !ok {
-		stderr = &lockedWriter{w: stderr} // which a command and its notices share
+		stderr = &lockedWriter{w: stderr} // shared by the child and our notices
 	}
 	out := &output{w: stdout}
 	a := &app{
@@ -90,15 +90,15 @@ func Run(ctx context.Context, args, environ []string, stdin io.Reader, stdout, s
 		return a.exit(a.complete(args))
 	}
 	if i := beforeCommand(args); i >= 0 {
-		// The command after it is nobody's business but the child's.
+		// The arguments after "--" belong to the child, and are not parsed.
 		args, a.command, a.dashes = args[:i], args[i+1:], true
 		a.asyncStderr = supervise.NewAsyncWriter(stderr)
 		a.setStderr(a.asyncStderr)
-		defer a.asyncStderr.Flush(flushTimeout) // what dieOfInterrupt did not wait for
+		defer a.asyncStderr.Flush(flushTimeout) // unless dieOfInterrupt has flushed everything already
 	}
 	defer func() {
 		if p := recover(); p != nil {
-			helped, ok := p.(exitError) // kong prints help, or we the version, and exits
+			helped, ok := p.(exitError) // kong's exit hook, after --help or --version
 			if !ok {
 				panic(p)
 			}
@@ -118,7 +118,7 @@ func Run(ctx context.Context, args, environ []string, stdin io.Reader, stdout, s
 	}
 	parsed, err := parser.Parse(args)
 	if err != nil {
-		// A mistake after --json has not kept it from being read.
+		// Parsing failed, so look for --json by hand: the error has to be printed as JSON, too.
 		a.flags.JSON = a.flags.JSON || slices.Contains(args, "--json")
 		return a.exit(&usageError{a.env.nameVariable(hidePasswords(err.Error(), args), args) + a.dashesHint(args) + "; see redlock --help"})
 	}
@@ -144,14 +144,14 @@ func Run(ctx context.Context, args, environ []string, stdin io.Reader, stdout, s
 // setStderr sends errors, notices and the log to w.
 func (a *app) setStderr(w io.Writer) { a.stderr, a.errs = lineWriter{w}, w }
 
-// adjustDefaults sees to it that a default breaks no rule.
+// adjustDefaults lowers the default TTL to the max TTL, so that a short --max-ttl alone is not an error.
 func (a *app) adjustDefaults() {
 	if !a.given["ttl"] && a.env[config.Name("ttl")] == "" {
 		a.flags.TTL = min(a.flags.TTL, a.flags.MaxTTL)
 	}
 }
 
-// dashesHint is for who left out the dashes before a command.
+// dashesHint returns advice for a run or elect that lacks the "--" before its command, and otherwise "".
 func (a *app) dashesHint(args []string) string {
 	if a.dashes || !slices.Contains(args, "run") && !slices.Contains(args, "elect") {
 		return ""
@@ -159,12 +159,12 @@ func (a *app) dashesHint(args []string) string {
 	return "; the command to run goes after --, as in NAME -- CMD ARG…"
 }
 
-// flushTimeout is how long the end of run and elect may wait for a reader that stands still. The reader is
-// that of the standard error, and no node.
+// flushTimeout is how long run and elect wait at exit for a stalled reader of the standard error. It limits no request
+// to a node.
 const flushTimeout = 300 * time.Millisecond
 
-// beforeCommand is where the "--" stands that begins the command of run and elect; -1 for
-// none. One may stand before a name that begins with a dash, too: run -- -x -- CMD.
+// beforeCommand returns the index of the "--" that precedes the command of run or elect, or -1. An earlier "--" may
+// protect a lock name that begins with a dash, as in: run -- -x -- CMD.
 func beforeCommand(args []string) int {
 	i := slices.Index(args, "--")
 	if i < 0 || !slices.Contains(args[:i], "run") && !slices.Contains(args[:i], "elect") {
@@ -176,9 +176,8 @@ func beforeCommand(args []string) int {
 	return i
 }
 
-// noLog keeps go-redis from writing lines of its own: what fails is told as an
-// error, once.
+// noLog discards go-redis's own log. Failures are reported once, as errors.
 type noLog struct{}
 
-// Printf is for go-redis.
+// Printf implements go-redis's logger.
 func (noLog) Printf(context.Context, string, ...any) {}

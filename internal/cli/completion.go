@@ -13,7 +13,7 @@ type completionCmd struct {
 	Shell string `arg:"" enum:"bash,zsh,fish" help:"bash, zsh or fish. bash needs the package bash-completion, and zsh needs compinit."`
 }
 
-// Run is for kong.
+// Run is called by kong to execute the command.
 func (c *completionCmd) Run(a *app, ctx *kong.Context) error {
 	root := &cobra.Command{Use: ctx.Model.Name}
 	switch c.Shell {
@@ -29,7 +29,7 @@ func (c *completionCmd) Run(a *app, ctx *kong.Context) error {
 // variable, lock name or job's argument turns another command into a completer.
 func asksToComplete(args []string) bool { return len(args) > 0 && args[0] == cobra.ShellCompRequestCmd }
 
-// complete prints the candidates for the last argument. It runs no command and asks no server.
+// complete prints the completions of the last argument. It runs no command and contacts no server.
 func (a *app) complete(args []string) error {
 	parser, err := a.parser()
 	if err != nil {
@@ -40,13 +40,13 @@ func (a *app) complete(args []string) error {
 	root.SetOut(a.out)
 	root.SetErr(a.stderr)
 	if root.Execute() != nil {
-		return exitError(exitUsage) // cobra has said why
+		return exitError(exitUsage) // cobra has printed the error
 	}
 	return nil
 }
 
-// completerOf copies a node of kong's model, with its flags and commands, into a cobra command that does nothing.
-// dashes says that the command of run or elect has begun.
+// completerOf copies a node of kong's model, with its flags and subcommands, into a cobra command that does nothing.
+// dashes says that the "--" of run or elect has been typed.
 func completerOf(node *kong.Node, dashes bool) *cobra.Command {
 	command := &cobra.Command{Use: node.Name, Short: firstSentence(node.Help), Run: func(*cobra.Command, []string) {}}
 	command.ValidArgsFunction = func(_ *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
@@ -80,7 +80,7 @@ func addFlag(command *cobra.Command, flag *kong.Flag) {
 	case flag.IsBool():
 		flags.BoolP(flag.Name, short, false, text)
 	case flag.IsCumulative():
-		flags.StringArrayP(flag.Name, short, nil, text) // which cobra offers again
+		flags.StringArrayP(flag.Name, short, nil, text) // cobra offers an array flag again after its first use
 	default:
 		flags.StringP(flag.Name, short, "", text)
 	}
@@ -88,11 +88,11 @@ func addFlag(command *cobra.Command, flag *kong.Flag) {
 	if flag.PlaceHolder == "FILE" || flag.PlaceHolder == "DIR" {
 		files = cobra.ShellCompDirectiveDefault
 	}
-	// The error is for a flag that is unknown or has a function already.
+	// This fails only for a flag that is unknown or already registered.
 	_ = command.RegisterFlagCompletionFunc(flag.Name, cobra.FixedCompletions(choicesOf(flag.Value), files))
 }
 
-// choicesOf are the values of an enum, and none for anything else.
+// choicesOf returns the values of an enum, and nothing for other values.
 func choicesOf(value *kong.Value) []string {
 	return strings.FieldsFunc(value.Enum, func(r rune) bool { return r == ',' })
 }

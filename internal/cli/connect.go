@@ -10,7 +10,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/config"
 )
 
-// urls are the nodes that some flag names, with the passwords that they have or get.
+// urls splits a flag's lists of nodes into URLs, and adds the passwords from the environment.
 func (a *app) urls(lists []string) ([]string, error) {
 	urls, err := config.Variables(a.env).URLs(lists...)
 	if err != nil {
@@ -21,10 +21,10 @@ func (a *app) urls(lists []string) ([]string, error) {
 
 const noNodes = "no nodes"
 
-// nodes are the voters that the flags name.
+// nodes returns the nodes in --nodes.
 func (a *app) nodes() ([]redlock.Node, error) { return a.nodesIn(a.flags.Nodes) }
 
-// nodesIn are the voters that some flag names.
+// nodesIn parses a flag's lists of nodes. An empty list is a usage error.
 func (a *app) nodesIn(lists []string) ([]redlock.Node, error) {
 	urls, err := a.urls(lists)
 	if err != nil {
@@ -36,7 +36,7 @@ func (a *app) nodesIn(lists []string) ([]redlock.Node, error) {
 	return redlock.ParseNodes(urls...)
 }
 
-// locker connects to the nodes that the flags name.
+// locker returns a Locker for --nodes, with the options from the flags followed by more.
 func (a *app) locker(more ...redlock.Option) (*redlock.Locker, error) {
 	nodes, err := a.nodes()
 	if err != nil {
@@ -45,7 +45,7 @@ func (a *app) locker(more ...redlock.Option) (*redlock.Locker, error) {
 	return redlock.New(nodes, append(a.options(), more...)...)
 }
 
-// options are the Locker's, from the flags.
+// options converts the global flags to Locker options.
 func (a *app) options() []redlock.Option {
 	f := a.flags
 	opts := []redlock.Option{
@@ -65,16 +65,16 @@ func (a *app) options() []redlock.Option {
 	return opts
 }
 
-// logTo is a log of warnings.
+// logTo returns a logger that writes warnings and errors to w.
 func logTo(w io.Writer) *slog.Logger {
 	return slog.New(slog.NewTextHandler(w, &slog.HandlerOptions{Level: slog.LevelWarn}))
 }
 
-// isInteractive says that progress is for somebody who watches it.
+// isInteractive reports whether progress should be shown: stderr is a terminal, and --json is off.
 func (a *app) isInteractive() bool { return supervise.Terminal(a.rawStderr) && !a.flags.JSON }
 
-// connectTimeout returns how long to wait for a server to be connected and to answer a few requests: least, or twelve
-// times --node-timeout if that is longer. least has to be 3 s or more, which covers the default of the flag.
+// connectTimeout returns how long to wait for a server to connect and answer a few requests: least, or twelve times
+// --node-timeout if that is longer. least must be 3 s or more, which covers the flag's default.
 func (a *app) connectTimeout(least time.Duration) time.Duration {
 	return max(least, 12*time.Duration(a.flags.NodeTimeout))
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/redlock-go/redlock"
 )
 
-// demoCmd is the limited sale.
+// demoCmd simulates a sale of limited stock, without and with the lock.
 type demoCmd struct {
 	Buyers     int    `help:"The number of buyers." default:"200" placeholder:"200"`
 	Stock      int    `help:"The total number of items." default:"50" placeholder:"50"`
@@ -21,11 +21,11 @@ type demoCmd struct {
 	SelfHosted int    `help:"Start N real redis-servers for the demo. By default it uses in-memory nodes." default:"0" placeholder:"N" name:"self-hosted"`
 }
 
-// demoTimeout is the node timeout without --node-timeout, as long as the library's default. The TTL is four
-// node timeouts: short, so that the quarantine of the node that forgets would end within seconds.
+// demoTimeout is the node timeout without --node-timeout, and equals the library's default. The TTL is four node
+// timeouts, which is short so that the quarantine of the erased node ends within seconds.
 const demoTimeout = 250 * time.Millisecond
 
-// demoJSON is the result.
+// demoJSON is what demo --json prints.
 type demoJSON struct {
 	Stock               int         `json:"stock"`
 	Buyers              int         `json:"buyers"`
@@ -49,7 +49,7 @@ type faultJSON struct {
 	What     string `json:"what"`
 }
 
-// check refuses numbers that tell no story.
+// check rejects flag values with which the demo would show nothing.
 func (c *demoCmd) check(a *app) error {
 	if err := a.chooseServers(&c.SelfHosted); err != nil {
 		return err
@@ -67,14 +67,14 @@ func (c *demoCmd) check(a *app) error {
 	return nil
 }
 
-// Run is for kong.
+// Run is called by kong to execute the command.
 func (c *demoCmd) Run(a *app) (err error) {
 	if err := c.check(a); err != nil {
 		return err
 	}
 	ctx, stop := untilSignal(a.ctx)
 	defer func() { err = orInterrupted(ctx, err) }()
-	defer stop() // an interrupt still takes away what the demo wrote, and ends what it started
+	defer stop() // after an interrupt, the demo still removes its keys and stops its servers
 	a.ctx = ctx
 	start := time.Now()
 	bed, err := a.demoTestbed(c)
@@ -98,7 +98,7 @@ func (c *demoCmd) Run(a *app) (err error) {
 	return err
 }
 
-// runSales runs the sale twice.
+// runSales runs the sale twice: with local mutexes, and then with the lock while nodes fail.
 func (c *demoCmd) runSales(a *app, f *testbed) (*demoJSON, error) {
 	out := &demoJSON{
 		Stock: c.Stock, Buyers: c.Buyers, Products: c.Products,
@@ -130,17 +130,16 @@ func (c *demoCmd) runSales(a *app, f *testbed) (*demoJSON, error) {
 	return out, errors.Join(a.ctx.Err(), shop.firstError())
 }
 
-// servers are the shop's servers: each has a Locker of its own, as processes on
-// different machines have.
+// servers returns a Locker for each of the shop's app servers, as separate processes would have.
 func (c *demoCmd) servers(a *app, f *testbed) ([]*redlock.Locker, error) {
-	quiet := slog.New(slog.DiscardHandler) // what fails is on the screen
+	quiet := slog.New(slog.DiscardHandler) // the demo prints the faults itself
 	timeout := cmp.Or(time.Duration(a.flags.NodeTimeout), demoTimeout)
 	ttl := 4 * max(timeout, demoTimeout)
 	var lockers []*redlock.Locker
 	for range demoServers {
 		l, err := redlock.New(f.nodes, redlock.WithTTL(ttl), redlock.WithMaxTTL(ttl),
 			redlock.WithNodeTimeout(timeout), redlock.WithKeyPrefix(f.prefix), redlock.WithLogger(quiet),
-			redlock.WithBackoff(redlock.FullJitter(2*time.Millisecond, 40*time.Millisecond))) // pauses, which bound no round trip
+			redlock.WithBackoff(redlock.FullJitter(2*time.Millisecond, 40*time.Millisecond))) // retry delays, not timeouts
 		if err != nil {
 			closeAll(lockers)
 			return nil, err
@@ -160,8 +159,8 @@ func closeAll(lockers []*redlock.Locker) {
 	}
 }
 
-// breakNodes kills one node when a third of the stock is sold, and lets another
-// forget everything at two thirds.
+// breakNodes kills one node when a third of the stock is sold, and erases another at two thirds. It sends the injected
+// faults on the returned channel when it is done.
 func (c *demoCmd) breakNodes(ctx context.Context, f *testbed, s *shop) <-chan []faultJSON {
 	rnd := rand.New(rand.NewPCG(c.Seed, 2))
 	order := rnd.Perm(len(f.nodes))
@@ -196,7 +195,7 @@ func (c *demoCmd) breakNodes(ctx context.Context, f *testbed, s *shop) <-chan []
 	return out
 }
 
-// print is the closing table.
+// print prints the result as a table.
 func (c *demoCmd) print(a *app, out *demoJSON) {
 	fmt.Fprintf(a.stdout, "%d buyers want the last %d items of %d products, through %d app servers.\n", out.Buyers, out.Stock, out.Products, demoServers)
 	fmt.Fprintln(a.stdout)
@@ -221,8 +220,7 @@ func (c *demoCmd) print(a *app, out *demoJSON) {
 	fmt.Fprintf(a.stdout, "%.1f s\n", out.Seconds)
 }
 
-// progress is a line on a terminal that shows how far the sale is. Elsewhere it
-// shows nothing.
+// progress shows the number of items sold on one line of a terminal. Without a terminal it shows nothing.
 type progress struct {
 	a    *app
 	on   bool

@@ -1,3 +1,3 @@
-// Package cli is the command line: a function of arguments, environment and
-// three streams that returns an exit code.
+// Package cli implements the redlock command. [Run] takes the arguments, the environment and the three standard
+// streams, and returns an exit code.
 package cli

@@ -5,11 +5,11 @@ import (
 	"os"
 )
 
-// atomicFile is a file that takes its name when it is whole: what stood there before stays
-// where a run is interrupted.
+// atomicFile is written under a temporary name and renamed when it is complete, so an interrupted run leaves the
+// previous file intact.
 type atomicFile struct {
 	file       *os.File
-	path, part string // part is "" where path is no plain file, such as /dev/stdout
+	path, part string // part is the temporary name, or "" if path is not a regular file, such as /dev/stdout
 	committed  bool
 }
 
@@ -24,7 +24,7 @@ func createAtomicFile(path string) (d *atomicFile, err error) {
 	return d, err
 }
 
-// commit gives the file its name.
+// commit closes the file and renames it to its final name.
 func (d *atomicFile) commit() error {
 	err := d.file.Close()
 	if err == nil && d.part != "" {
@@ -34,7 +34,7 @@ func (d *atomicFile) commit() error {
 	return err
 }
 
-// discard removes what did not become whole.
+// discard removes the temporary file, unless commit has succeeded.
 func (d *atomicFile) discard() {
 	if d.committed {
 		return

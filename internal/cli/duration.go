@@ -12,7 +12,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/config"
 )
 
-// duration is a time.Duration that insists on its unit.
+// duration is a time.Duration flag that requires a unit.
 type duration time.Duration
 
 // Decode reads a duration with a unit, as 300ms, 1m30s or 1d.
@@ -45,10 +45,10 @@ func (s *seconds) Decode(ctx *kong.DecodeContext) error {
 	return (*duration)(s).set(text)
 }
 
-// negative matches the start of a number below zero.
+// negative matches the start of a negative number.
 var negative = regexp.MustCompile(`^-\.?\d`)
 
-// popDuration takes a flag's value from the command line. kong alone would take -1s for a flag, and advise to quote it.
+// popDuration takes a flag's value from the command line. kong alone would mistake -1s for a flag, and advise quoting it.
 func popDuration(scan *kong.Scanner) (text string, err error) {
 	if next := scan.Peek(); !next.IsValue() && negative.MatchString(next.String()) {
 		return "", fmt.Errorf("%q is negative; durations must be 0s or more", next)

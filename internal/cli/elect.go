@@ -11,7 +11,7 @@ import (
 	"github.com/redlock-go/redlock/internal/cli/supervise"
 )
 
-// electCmd runs a command on one host of many: while this process leads.
+// electCmd runs a command while this process is the elected leader.
 type electCmd struct {
 	Name        string    `arg:"" help:"The election's name, which is an ordinary lock name."`
 	Grace       duration  `help:"How long the command has to exit if the lease is being lost: the time from SIGTERM to the lease's expiry. The command is killed just before the expiry. By default a fifth of the TTL." default:"0s" placeholder:"D"`
@@ -23,15 +23,15 @@ type electCmd struct {
 	ExitConfig int `help:"Exit code when this host's configuration is invalid or does not match the servers. 78 by default." default:"78" placeholder:"N"`
 }
 
-// electEvent is what --json prints of a term, one object a line.
+// electEvent is a change of leadership. --json prints one object per line.
 type electEvent struct {
 	Event  string        `json:"event"` // waiting, elected, lost or resigned
 	Name   string        `json:"name"`
 	Fence  redlock.Fence `json:"fence"`
-	Reason string        `json:"reason,omitempty"` // of a loss, or a wait
+	Reason string        `json:"reason,omitempty"` // why the term was lost, or why the candidate waits
 }
 
-// Run is for kong.
+// Run is called by kong to execute the command.
 func (c *electCmd) Run(a *app) error {
 	if !a.dashes || len(a.command) == 0 || a.command[0] == "" {
 		return &usageError{"no command; put it after --, as in redlock elect NAME -- CMD ARG…"}
@@ -65,21 +65,20 @@ func (c *electCmd) Run(a *app) error {
 	return p.result(p.campaign(election.New(l, c.Name, opts...)))
 }
 
-// candidate is a process that stands for election until its command has ended by
-// itself or a signal has come.
+// candidate campaigns for leadership until its command exits by itself or a signal arrives.
 type candidate struct {
 	a       *app
 	run     *runCmd
 	s       *supervise.Supervisor
 	l       *redlock.Locker
-	again   bool   // the last term ended by a loss
-	refused bool   // the nodes' refusal has been told since the last term
-	stop    func() // ends the wait for a term
+	again   bool   // the last term was lost, so campaign again
+	refused bool   // a configuration error has been printed since the last term
+	stop    func() // cancels the notice of beginWait
 }
 
-// campaign stands for election, term after term.
+// campaign runs the election, and runs it again after each lost term.
 func (p *candidate) campaign(e *election.Election) error {
-	e.Notify(func(err error) { // the election waits until the nodes are mended, so nothing else shows a host with an old list
+	e.Notify(func(err error) { // the election keeps retrying, so nothing else would reveal an outdated node list
 		if errors.Is(err, redlock.ErrConfig) && !errors.Is(err, redlock.ErrLost) && !p.refused {
 			p.refused = true
 			p.printEvent(electEvent{Event: "waiting", Name: p.run.Name, Reason: failureOf(err).Text})
@@ -95,15 +94,15 @@ func (p *candidate) campaign(e *election.Election) error {
 	}
 }
 
-// beginWait begins a wait for a term, which is explained if it takes long.
+// beginWait schedules a notice that explains the wait for a term, if the wait is long.
 func (p *candidate) beginWait() {
 	p.stop = p.a.explainWait(p.l, p.run.Name, func(s redlock.Status) {
 		p.printEvent(electEvent{Event: "waiting", Name: p.run.Name, Reason: p.run.waitingFor(s)})
 	})
 }
 
-// lead runs the command for one term. A term that is over before the lease is, because
-// no renewal came until the grace, is a loss too.
+// lead runs the command for one term. A term also counts as lost if the command was stopped because no renewal
+// succeeded before the grace period, even though the lease has not expired.
 func (p *candidate) lead(ctx context.Context, term election.Term) error {
 	p.stop()
 	p.refused = false
@@ -113,7 +112,7 @@ func (p *candidate) lead(ctx context.Context, term election.Term) error {
 	end, err := p.s.Run(cmd)
 	if errors.Is(err, redlock.ErrLost) {
 		p.beginWait()
-		return err // with which the election stands again
+		return err // the election campaigns again on ErrLost
 	}
 	if err != nil {
 		return p.a.startFailure(err)
@@ -126,31 +125,30 @@ func (p *candidate) lead(ctx context.Context, term election.Term) error {
 	}
 	p.again = true
 	p.printEvent(electEvent{Event: "lost", Name: term.Name, Fence: term.Fence, Reason: lost.Error()})
-	end.AwaitUnkillable(p.s.Context()) // or this host would run it twice
+	end.AwaitUnkillable(p.s.Context()) // otherwise this host could run the command twice at once
 	p.beginWait()
 	return lost
 }
 
-// result is the exit status: the command's own where it ended in its term, 128+n
-// for a signal that came while nothing ran.
+// result converts the election's error to an exit code: the command's own if it exited during its term, and 128+n if
+// signal n arrived while no command was running.
 func (p *candidate) result(err error) error {
 	lost, _ := errors.AsType[*redlock.LostError](err)
 	by, signaled := errors.AsType[supervise.SignalError](context.Cause(p.s.Context()))
 	switch {
 	case signaled && (errors.Is(err, context.Canceled) || lost != nil && lost.Reason == redlock.LostMaxHold):
-		return p.a.exitBySignal(by) // a term that was over anyway is no loss
+		return p.a.exitBySignal(by) // reaching --max-term is not a loss
 	case lost != nil:
 		return p.run.exitWith(p.a, lost)
 	}
 	return p.run.exitWith(p.a, err)
 }
 
-// printEvent prints an event where the failures go, since the standard output is the
-// command's.
+// printEvent prints an event to the standard error, since the standard output belongs to the command.
 func (p *candidate) printEvent(e electEvent) {
 	switch {
 	case p.a.flags.JSON:
-		_ = encodeJSON(p.a.errs, e, "") // a stream that is closed leaves nobody to tell
+		_ = encodeJSON(p.a.errs, e, "") // a failed write to stderr cannot be reported
 	case e.Event == "waiting":
 		fmt.Fprintf(p.a.stderr, "redlock: notice: %s\n", e.Reason)
 	case e.Reason != "":

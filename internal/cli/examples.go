@@ -1,6 +1,6 @@
 package cli
 
-// examples stand at the top of each help, and in the man page. The key is the command; "redlock" is the top level.
+// examples appear at the top of each help text, and in the man page. The key is the command; "redlock" is the top level.
 var examples = map[string][]helpRow{
 	"redlock": {
 		{"redlock demo", "See the lock at work. This needs no server."},

@@ -8,8 +8,7 @@ import (
 	"github.com/redlock-go/redlock"
 )
 
-// failureJSON is what --json prints where there is no result: one shape for
-// every command.
+// failureJSON is what --json prints instead of a result. It has the same shape for every command.
 type failureJSON struct {
 	Error failure `json:"error"`
 }
@@ -17,14 +16,14 @@ type failureJSON struct {
 type failure struct {
 	Kind   string `json:"kind"` // usage, lost, held, done, no_quorum, config, interrupted or failed
 	Text   string `json:"text"`
-	Status int    `json:"status"` // of the process
+	Status int    `json:"status"` // the exit code
 
-	Outcome redlock.Outcome `json:"outcome,omitempty"` // with the kind done: how the run in the way ended
-	Holder  string          `json:"holder,omitempty"`  // with the kind held: the label, if it is known
-	Nodes   []nodeJSON      `json:"nodes,omitempty"`   // with the kind lost: the error of each node that did not count
+	Outcome redlock.Outcome `json:"outcome,omitempty"` // for the kind done: how the earlier run ended
+	Holder  string          `json:"holder,omitempty"`  // for the kind held: the holder's label, if known
+	Nodes   []nodeJSON      `json:"nodes,omitempty"`   // for the kind lost: the error of each node that did not renew
 }
 
-// rewordedError is an error of the library in the command's words. It keeps its kind and exit code.
+// rewordedError replaces the text of a library error, and keeps its kind and exit code.
 type rewordedError struct {
 	text string
 	err  error
@@ -33,7 +32,7 @@ type rewordedError struct {
 func (e *rewordedError) Error() string { return e.text }
 func (e *rewordedError) Unwrap() error { return e.err }
 
-// exit prints an error and gives its code.
+// exit prints err, unless it is an exitError, and returns its exit code.
 func (a *app) exit(err error) int {
 	if err == nil {
 		return exitOK
@@ -46,25 +45,24 @@ func (a *app) exit(err error) int {
 	return f.Status
 }
 
-// fail says why there is no result: a line, or one object where the result would
-// be. The standard output of run is its command's, so there the object goes to
-// the other stream.
+// fail prints a failure: as a line on stderr, or with --json as an object on stdout. In run and elect, stdout belongs
+// to the command, so the object goes to stderr.
 func (a *app) fail(f failure) {
 	f.Text += a.passwordHint(f.Text)
-	line := strings.ReplaceAll(f.Text, "\n", "; ") // errors.Join gives each error a line
+	line := strings.ReplaceAll(f.Text, "\n", "; ") // errors.Join puts each error on its own line
 	switch {
 	case !a.flags.JSON:
 		fmt.Fprintln(a.stderr, "redlock:", line)
 	case a.dashes:
 		_ = encodeJSON(a.errs, failureJSON{f}, "  ")
 	default:
-		if err := a.printJSON(failureJSON{f}); err != nil { // then on the stream that may still be read
+		if err := a.printJSON(failureJSON{f}); err != nil { // stdout is broken, but stderr may work
 			fmt.Fprintln(a.stderr, "redlock:", line)
 		}
 	}
 }
 
-// failureOf is what an error is called, and its exit code.
+// failureOf classifies err, and determines its exit code.
 func failureOf(err error) failure {
 	f := failure{Kind: "failed", Text: strings.TrimPrefix(err.Error(), "redlock: "), Status: exitFailed}
 	_, usage := errors.AsType[*usageError](err)
@@ -91,7 +89,7 @@ func failureOf(err error) failure {
 	return f
 }
 
-// lostNodes returns what the nodes answered to a lease that was lost.
+// lostNodes returns the nodes' errors from a [redlock.LostError].
 func lostNodes(err error) (nodes []nodeJSON) {
 	lost, ok := errors.AsType[*redlock.LostError](err)
 	if !ok {

@@ -17,16 +17,16 @@ import (
 	"github.com/redlock-go/redlock/internal/memnode"
 )
 
-// testbed is where the demo plays: nodes, and how to break them.
+// testbed is a set of nodes for demo or bench, with the functions that break them.
 type testbed struct {
 	nodes          []redlock.Node
 	kind, prefix   string
-	killed, forgot string // what the two faults are called
+	killed, forgot string // descriptions of the two faults
 	kill, forget   func(context.Context, int) error
 	close          func()
 }
 
-// demoTestbed makes what the flags ask for.
+// demoTestbed returns the testbed that the flags select.
 func (a *app) demoTestbed(c *demoCmd) (*testbed, error) {
 	switch {
 	case c.SelfHosted > 0:
@@ -37,7 +37,7 @@ func (a *app) demoTestbed(c *demoCmd) (*testbed, error) {
 	return memTestbed(5), nil
 }
 
-// memTestbed plays on nodes in memory.
+// memTestbed returns n in-memory nodes.
 func memTestbed(n int) *testbed {
 	var mems []*memnode.Node
 	f := &testbed{kind: "nodes in memory", prefix: "demo:", killed: "was killed", forgot: "forgot everything", close: func() {}}
@@ -51,7 +51,7 @@ func memTestbed(n int) *testbed {
 	return f
 }
 
-// redisTestbed plays on redis-servers that it starts.
+// redisTestbed starts n redis-servers.
 func redisTestbed(ctx context.Context, n int) (*testbed, error) {
 	servers, err := redisproc.StartN(ctx, n, redisproc.Options{})
 	if err != nil {
@@ -71,9 +71,8 @@ func redisTestbed(ctx context.Context, n int) (*testbed, error) {
 	return f, nil
 }
 
-// userTestbed plays on the user's own nodes without stopping, flushing or
-// reconfiguring any: what is killed is our own way to a node, and what is
-// forgotten are the demo's own keys and seal.
+// userTestbed uses the user's nodes without stopping, flushing or reconfiguring any of them. Its kill cuts only the
+// demo's own connections, and its forget deletes only the demo's own keys and seal.
 func (a *app) userTestbed() (*testbed, error) {
 	theirs, err := a.nodes()
 	if err != nil {
@@ -106,8 +105,8 @@ func (a *app) userTestbed() (*testbed, error) {
 	return f, nil
 }
 
-// cleanUp removes the demo's keys, and closes the clients. Each node has a deadline of its own, since they are
-// asked in turn.
+// cleanUp removes the demo's keys, and closes the clients. Each node gets its own deadline, since the nodes are cleaned
+// one after the other.
 func (a *app) cleanUp(clients []*redis.Client, prefix string) {
 	for _, c := range clients {
 		ctx, cancel := context.WithTimeout(context.Background(), a.connectTimeout(5*time.Second))
@@ -119,8 +118,8 @@ func (a *app) cleanUp(clients []*redis.Client, prefix string) {
 	}
 }
 
-// removeKeys deletes what the demo wrote: nothing else begins so. Of the keys beside
-// the locks a node that was cut off may have any kind, as the list of who waits there.
+// removeKeys deletes the demo's keys, which are the only ones with its random prefix. A node that was cut off may still
+// have auxiliary keys of any kind, such as a queue of waiters.
 func removeKeys(ctx context.Context, c *redis.Client, prefix string) error {
 	keys := []string{"redlock:seal:" + prefix, "redlock:quarantine:" + prefix}
 	for _, match := range []string{prefix + "*", "redlock:?:" + prefix + "*"} {
@@ -135,8 +134,8 @@ func removeKeys(ctx context.Context, c *redis.Client, prefix string) error {
 	return backend.WithoutArgs(c.Del(ctx, keys...).Err())
 }
 
-// gate is our own door to a node: once shut it refuses connections and has cut
-// those that went through. The server behind it notices nothing but that.
+// gate is a dialer that simulates the failure of a node. Once shut, it closes its open connections and refuses new
+// ones. The server is not otherwise affected.
 type gate struct {
 	open func(context.Context, string, string) (net.Conn, error)
 	mu   sync.Mutex

@@ -4,8 +4,8 @@ import (
 	"github.com/alecthomas/kong"
 )
 
-// grammar is what can be said on the command line. The first sentence of a command's help is its line in the
-// list of commands; its examples are in examples.go.
+// grammar declares the global flags and the commands for kong. The first sentence of a command's help is its line in
+// the list of commands; its examples are in examples.go.
 type grammar struct {
 	Nodes       []string `help:"The Redis servers, as host:port or URLs. Separate them with commas, or repeat the flag. redis:// is a server, rediss:// one over TLS, unix:// a socket, redis+endpoint://host an address that fails over, redis+sentinel://h1,h2/name a Sentinel group, redis+cluster://h1,h2?votes=3 a Cluster." placeholder:"URL" sep:"none"`
 	TTL         duration `help:"How long a lease lasts without renewal, and so how soon the lock of a crashed holder expires." default:"10s" placeholder:"10s"`
@@ -40,7 +40,7 @@ type grammar struct {
 	Help        helpCmd        `cmd:"" variable:"" help:"Show a command's help, with examples."`
 }
 
-// parser reads the command line into the flags.
+// parser returns a kong parser that fills in a.flags.
 func (a *app) parser() (*kong.Kong, error) {
 	return kong.New(a.flags,
 		kong.Name("redlock"),
@@ -52,11 +52,11 @@ func (a *app) parser() (*kong.Kong, error) {
 	)
 }
 
-// resolve gives kong the value of a flag's variable. A command with the tag "variable" reads only the one that the tag
-// names, if any, so that help and version work while a variable is wrong.
+// resolve returns the value of a flag's environment variable to kong. A command with the tag "variable" reads only the
+// variable that the tag names, if any, so that help and version work even when another variable is invalid.
 func (a *app) resolve(ctx *kong.Context, path *kong.Path, flag *kong.Flag) (any, error) {
 	if command := ctx.Selected(); command != nil && command.Tag.Has("variable") && command.Tag.Get("variable") != flag.Name {
-		return nil, nil //nolint:nilnil // kong reads it as: no value here
+		return nil, nil //nolint:nilnil // to kong, this means no value
 	}
 	return a.env.Resolve(ctx, path, flag)
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/alecthomas/kong"
 )
 
-// helpWidth is the longest line of a help, in a terminal and in a pipe.
+// helpWidth is the maximum line length of a help text, in a terminal and in a pipe.
 const helpWidth = 79
 
 // The notes end the top-level help, and are part of the man page.
@@ -27,13 +27,13 @@ type helpCmd struct {
 	Command string `arg:"" optional:"" help:"The command to explain. Without one, all commands are listed."`
 }
 
-// Run is for kong.
+// Run is called by kong to execute the command.
 func (c *helpCmd) Run(ctx *kong.Context) error {
 	asked, err := kong.Trace(ctx.Kong, strings.Fields(c.Command))
 	if err != nil {
 		return err
 	}
-	if asked.Error != nil { // which suggests a command that is spelt alike
+	if asked.Error != nil { // kong's error suggests a similar command
 		return &usageError{asked.Error.Error() + "; see redlock help"}
 	}
 	return printHelp(kong.HelpOptions{}, asked)
@@ -42,7 +42,7 @@ func (c *helpCmd) Run(ctx *kong.Context) error {
 // helpRow is a term, such as a flag or an example, and the text that explains it.
 type helpRow struct{ term, text string }
 
-// printHelp is kong's help printer. kong's own puts the global flags first, and knows no examples.
+// printHelp replaces kong's help printer, which puts the global flags first and cannot show examples.
 func printHelp(_ kong.HelpOptions, ctx *kong.Context) error {
 	w, root := ctx.Stdout, ctx.Model.Node
 	node := ctx.Selected()
@@ -71,7 +71,7 @@ func printHelp(_ kong.HelpOptions, ctx *kong.Context) error {
 	return nil
 }
 
-// usageOf is the usage line of a command, or of the root.
+// usageOf returns the usage line of a command, or of the root.
 func usageOf(node *kong.Node) string {
 	if node.Parent == nil {
 		return node.Name + " COMMAND [flags]"
@@ -90,7 +90,7 @@ func usageOf(node *kong.Node) string {
 
 func descriptionOf(node *kong.Node) string { return strings.TrimSpace(node.Help + " " + node.Detail) }
 
-// firstSentence is without its full stop.
+// firstSentence returns the first sentence of text, without its full stop.
 func firstSentence(text string) string {
 	first, _, _ := strings.Cut(text, ". ")
 	return strings.TrimSuffix(first, ".")
@@ -103,7 +103,7 @@ func commandRows(root *kong.Node) (rows []helpRow) {
 	return rows
 }
 
-// takesCommand reports whether "-- CMD" follows. kong does not know: beforeCommand keeps that part from it.
+// takesCommand reports whether a command takes "-- CMD". kong's model lacks that part, which Run removes before parsing.
 func takesCommand(node *kong.Node) bool { return node.Name == "run" || node.Name == "elect" }
 
 func argumentRows(command *kong.Node) (rows []helpRow) {
@@ -120,12 +120,12 @@ func argumentRows(command *kong.Node) (rows []helpRow) {
 	return rows
 }
 
-// shownFlags are a node's own flags, without the hidden ones.
+// shownFlags returns a node's own flags, except hidden ones.
 func shownFlags(node *kong.Node) []*kong.Flag {
 	return slices.DeleteFunc(slices.Clone(node.Flags), func(flag *kong.Flag) bool { return flag.Hidden })
 }
 
-// flagRows indents a flag without a short form, so that the long forms line up.
+// flagRows returns a row for each flag. A flag without a short form is indented, so that the long forms line up.
 func flagRows(node *kong.Node) (rows []helpRow) {
 	for _, flag := range shownFlags(node) {
 		short := "    "
@@ -151,7 +151,7 @@ func printRows(w io.Writer, title string, rows []helpRow) {
 	}
 }
 
-// printWrapped prints a text behind a head, and wraps it so that further lines begin below its first word.
+// printWrapped prints head followed by text, and wraps text with a hanging indent.
 func printWrapped(w io.Writer, head, text string) {
 	line := head
 	for i, word := range strings.Fields(text) {

@@ -10,14 +10,14 @@ import (
 	"github.com/redlock-go/redlock"
 )
 
-// This file shows run records: history, ls --jobs, and the lines of inspect.
+// This file prints run records, for history, ls --jobs and inspect.
 
 // historyCmd shows the last runs of a job.
 type historyCmd struct {
 	Name string `arg:"" help:"The job's name, as given to run with --schedule or --once-per."`
 }
 
-// jobJSON is redlock.JobStatus with times that people and programs read.
+// jobJSON is redlock.JobStatus, with each duration as text and in milliseconds.
 type jobJSON struct {
 	Name         string       `json:"name"`
 	PeriodLeft   string       `json:"period_left,omitempty"`
@@ -44,7 +44,7 @@ type recordJSON struct {
 	Reset    bool            `json:"reset,omitempty"` // redlock reset ended its period
 }
 
-// jobOf converts a job with at most so many of its runs.
+// jobOf converts s, and keeps only its newest runs, up to the number most.
 func jobOf(s redlock.JobStatus, most int) jobJSON {
 	job := jobJSON{Name: s.Name, Crashed: s.Crashed, Runs: []recordJSON{}}
 	job.PeriodLeft, job.PeriodLeftMS = optional(s.PeriodLeft)
@@ -59,7 +59,7 @@ func jobOf(s redlock.JobStatus, most int) jobJSON {
 	return job
 }
 
-// optional returns the text and the number of a duration that JSON leaves out if there is none.
+// optional returns d as text and in milliseconds, or zero values, which JSON omits, if d is not positive.
 func optional(d time.Duration) (string, *int64) {
 	if d <= 0 {
 		return "", nil
@@ -67,7 +67,7 @@ func optional(d time.Duration) (string, *int64) {
 	return rounded(d), millis(d)
 }
 
-// rounded prints a duration in whole seconds, at least one; "" for none.
+// rounded formats d in whole seconds, at least one. It returns "" if d is not positive.
 func rounded(d time.Duration) string {
 	if d <= 0 {
 		return ""
@@ -75,10 +75,10 @@ func rounded(d time.Duration) string {
 	return max(d.Round(time.Second), time.Second).String()
 }
 
-// stamp prints a time for a message or a program, alike on all hosts.
+// stamp formats a time in UTC, so that it reads the same on all hosts.
 func stamp(t time.Time) string { return t.UTC().Format(time.RFC3339) }
 
-// cell prints a time for a table, in the host's zone.
+// cell formats a time for a table, in the host's zone.
 func cell(t time.Time) string {
 	if t.IsZero() {
 		return "-"
@@ -86,8 +86,8 @@ func cell(t time.Time) string {
 	return t.Local().Format(time.DateTime)
 }
 
-// cell prints a time without its day if that is the day of left, the time in the column before. A terse one lacks the
-// current year, too.
+// cell formats t without its date if left, the time in the previous column, has the same date. The terse form also
+// omits the current year.
 func (b brevity) cell(t, left time.Time) string {
 	switch t = t.Local(); {
 	case b == whole || t.IsZero():
@@ -99,7 +99,7 @@ func (b brevity) cell(t, left time.Time) string {
 	return cell(t)
 }
 
-// result is the outcome with its reason.
+// result formats the outcome with its reason.
 func (r *recordJSON) result() string {
 	text := string(r.Outcome)
 	if r.Reason != "" {
@@ -120,7 +120,7 @@ func ticks(n int) string {
 	return fmt.Sprint(n, " ticks")
 }
 
-// Run is for kong.
+// Run is called by kong to execute the command.
 func (c *historyCmd) Run(a *app) error {
 	l, err := a.observer()
 	if err != nil {
@@ -155,14 +155,14 @@ func historyRows(runs []recordJSON, b brevity) [][]string {
 	rows := [][]string{{"TICK", "START", "END", "OUTCOME", "WHO"}}
 	for _, r := range runs {
 		rows = append(rows, []string{b.cell(r.Tick, time.Time{}), b.cell(r.Start, r.Tick), b.cell(r.End, r.Start), r.result(), b.label(r.who())})
-		if r.Missed > 0 && r.Outcome != redlock.RunWithdrawn { // the next run counts those of a withdrawn one again
+		if r.Missed > 0 && r.Outcome != redlock.RunWithdrawn { // the ticks missed before a withdrawn run are counted again by the next run
 			rows = append(rows, []string{"-", "-", "-", "missed " + ticks(r.Missed), "-"})
 		}
 	}
 	return rows
 }
 
-// printJob prints what inspect shows of a job, without the labels that it has named already.
+// printJob prints the job's lines of inspect. It omits the labels in named, which inspect has already printed.
 func (a *app) printJob(job *jobJSON, named []string) {
 	for _, r := range job.Runs {
 		if slices.Contains(named, r.Label) {
@@ -186,7 +186,7 @@ func (a *app) printJob(job *jobJSON, named []string) {
 	a.printObstacles(job)
 }
 
-// printObstacles prints what keeps the next run from beginning, and how to end it.
+// printObstacles prints what prevents the next run, and the command that clears it.
 func (a *app) printObstacles(job *jobJSON) {
 	if job.PeriodLeft != "" {
 		fmt.Fprintf(a.stdout, "period: %s left; %s ends it\n", job.PeriodLeft, resetLine(job.Name))
@@ -199,7 +199,7 @@ func (a *app) printObstacles(job *jobJSON) {
 	}
 }
 
-// listJobs is ls --jobs.
+// listJobs implements ls --jobs.
 func (c *lsCmd) listJobs(a *app, l *redlock.Locker) error {
 	all, err := l.Jobs(a.ctx, c.Pattern)
 	if err != nil {
@@ -227,7 +227,7 @@ func (c *lsCmd) listJobs(a *app, l *redlock.Locker) error {
 	return a.endList(unknown, err)
 }
 
-// jobRows has a row for each job, with its last run.
+// jobRows returns a row for each job, with its last run.
 func jobRows(jobs []jobJSON, b brevity) [][]string {
 	rows := [][]string{{"NAME", "TICK", "START", "OUTCOME", "PERIOD LEFT", "WHO"}}
 	for _, job := range jobs {

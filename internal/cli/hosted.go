@@ -6,8 +6,7 @@ import (
 	"github.com/alecthomas/kong"
 )
 
-// given are the flags that stand on the command line, not those that a variable
-// or a default set.
+// given returns the flags that appear on the command line, as opposed to those set by a variable or a default.
 func given(parsed *kong.Context) map[string]bool {
 	on := make(map[string]bool)
 	for _, p := range parsed.Path {
@@ -18,9 +17,8 @@ func given(parsed *kong.Context) map[string]bool {
 	return on
 }
 
-// chooseServers settles between servers of our own, n of them, and the user's nodes. Those
-// get load or faults, which somebody has to ask for: REDLOCK_NODES may be there for other
-// commands.
+// chooseServers decides between *n self-hosted servers and the user's nodes, and clears the choice that does not apply.
+// The user's nodes get load or faults only with an explicit --nodes, since REDLOCK_NODES may be set for other commands.
 func (a *app) chooseServers(n *int) error {
 	switch hosted, nodes := a.given["self-hosted"], a.given["nodes"]; {
 	case hosted && nodes:

@@ -7,24 +7,24 @@ import (
 	"sync"
 )
 
-// outageWarnings are the warnings that all hosts would give alike, and that say nothing of two holders.
+// outageWarnings are prefixes of the warnings that every host would log alike, and that do not indicate two holders.
 var outageWarnings = []string{"redlock: a node does not vote", "redlock: no quorum while nodes are in quarantine"}
 
-// gapWarnings begin the warnings of ticks without a run, and of a lost run. Only the host that runs the job gives them, so they are
-// never kept back.
+// gapWarnings are prefixes of the warnings about missed ticks and lost runs. Only the host that runs the job logs them,
+// so they are never deferred.
 var gapWarnings = []string{"redlock: ticks of a job were missed", "redlock: the last run of a job was lost"}
 
-// deferredLog is a log that keeps warnings of outages back until it is known whether this host has the job.
-// Otherwise one node that is down would make cron send a mail from every host.
+// deferredLog is a log writer that holds back outageWarnings until it is known whether this host runs the job.
+// Otherwise a single node that is down would make cron send mail from every host.
 type deferredLog struct {
 	mu    sync.Mutex
 	w     io.Writer
 	kept  bytes.Buffer
 	open  bool
-	quiet bool // drop the warnings of gaps
+	quiet bool // drop gapWarnings
 }
 
-// Write takes one line of the log.
+// Write writes, defers or drops one log line.
 func (h *deferredLog) Write(line []byte) (int, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -38,13 +38,13 @@ func (h *deferredLog) Write(line []byte) (int, error) {
 	return h.w.Write(line)
 }
 
-// flush writes what was kept, and keeps nothing from now on.
+// flush writes the deferred lines, and stops deferring.
 func (h *deferredLog) flush() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.open = true
 	for line := range bytes.Lines(h.kept.Bytes()) {
-		_, _ = h.w.Write(line) // a log has nobody to tell that it failed
+		_, _ = h.w.Write(line) // a failed write to the log cannot be reported
 	}
 	h.kept.Reset()
 }

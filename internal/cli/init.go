@@ -9,23 +9,23 @@ import (
 	"github.com/redlock-go/redlock"
 )
 
-// initCmd declares nodes empty.
+// initCmd seals new nodes, so that they vote without a quarantine.
 type initCmd struct {
 	Replace bool     `help:"Add servers to the list or change the max TTL, to match the flags given here. No lock is granted for the next 12 seconds or more. To remove or exchange servers, use reconfigure." xor:"how"`
 	Force   bool     `help:"Initialize even though keys with the prefix exist. Use it only if none of them is a lock that a redlock client holds." xor:"how"`
 	Retire  []string `help:"Permanently remove this server from its list, even though it keeps running. Clients that still list it acquire no locks until they get a new list." placeholder:"URL" xor:"how" sep:"none"`
 }
 
-// notAtStart is why init is no harmless habit.
+// notAtStart warns against running init routinely.
 const notAtStart = "Do not put init in a startup script: servers that have all restarted empty look new, so init would skip their quarantine, and two processes could hold the same lock."
 
-// noSealsInTestMode is what the commands that seal say instead.
+// noSealsInTestMode is what init and check --seal print in test mode.
 const noSealsInTestMode = "nothing to do: the test mode needs no seal, and none was written"
 
-// Help is for kong.
+// Help returns the text that kong adds to the command's description.
 func (c *initCmd) Help() string { return "Run it once, by hand. " + notAtStart }
 
-// Run is for kong.
+// Run is called by kong to execute the command.
 func (c *initCmd) Run(a *app) error {
 	if len(c.Retire) > 0 {
 		return c.retire(a)
@@ -44,7 +44,7 @@ func (c *initCmd) Run(a *app) error {
 	}
 	did, err := a.change(seal)
 	if errors.Is(err, redlock.ErrQuarantined) {
-		fmt.Fprintln(a.stderr, "redlock: notice:", err) // nothing is wrong: the node votes again by itself
+		fmt.Fprintln(a.stderr, "redlock: notice:", err) // not a failure: the node votes again after its quarantine
 		fmt.Fprintln(a.stderr, "redlock: notice:", notAtStart)
 		return nil
 	}
@@ -59,7 +59,7 @@ func (c *initCmd) Run(a *app) error {
 	if did.Idle {
 		text = "nothing to do: the nodes are already initialized"
 	}
-	if hasQuarantine(a.ctx, l) { // sealed is not yet ready: a caller that goes on to lock should know
+	if hasQuarantine(a.ctx, l) { // a caller that locks next should know that it may have to wait
 		text += ", but some are in quarantine and do not vote yet; redlock check says for how long"
 	} else if !did.Idle {
 		text += " and ready to grant locks"
@@ -77,7 +77,7 @@ func hasQuarantine(ctx context.Context, l *redlock.Locker) bool {
 	return err == nil && slices.ContainsFunc(s.Nodes, func(n redlock.NodeStatus) bool { return n.Quarantined })
 }
 
-// retire takes nodes out of their list.
+// retire implements --retire.
 func (c *initCmd) retire(a *app) error {
 	nodes, err := a.nodesIn(c.Retire)
 	if err != nil {

@@ -15,7 +15,7 @@ type inspectCmd struct {
 	Name string `arg:"" help:"The lock's name."`
 }
 
-// statusJSON is redlock.Status with times that people and programs read.
+// statusJSON is redlock.Status, with each duration as text and in milliseconds.
 type statusJSON struct {
 	Name    string     `json:"name"`
 	Verdict string     `json:"verdict"`
@@ -24,7 +24,7 @@ type statusJSON struct {
 	Foreign string     `json:"foreign,omitempty"` // the type of a foreign client's key that has no token
 	Left    string     `json:"left,omitempty"`
 	LeftMS  *int64     `json:"left_ms,omitempty"`
-	Run     *runJSON   `json:"last_run,omitempty"` // of run --once-per
+	Run     *runJSON   `json:"last_run,omitempty"` // set by run --once-per
 	Job     *jobJSON   `json:"job,omitempty"`      // with the newest run only
 	Nodes   []nodeJSON `json:"nodes"`
 	waitersJSON
@@ -33,7 +33,7 @@ type statusJSON struct {
 type runJSON struct {
 	Since  string `json:"since,omitempty"`
 	Label  string `json:"label,omitempty"`
-	Left   string `json:"left"` // of its period
+	Left   string `json:"left"` // the rest of the run's period
 	LeftMS *int64 `json:"left_ms,omitempty"`
 }
 
@@ -44,14 +44,14 @@ type nodeJSON struct {
 	Left        string `json:"left,omitempty"`
 	LeftMS      *int64 `json:"left_ms,omitempty"`
 	Type        string `json:"type,omitempty"`
-	Reserved    string `json:"reserved,omitempty"` // the id of the waiter
+	Reserved    string `json:"reserved,omitempty"` // the id of the waiter for which the lock is reserved
 	Quarantined bool   `json:"quarantined,omitempty"`
 	Error       string `json:"error,omitempty"`
 
-	readers []string // the tokens that Token joins
+	readers []string // the readers' tokens, which Token joins with spaces
 }
 
-// Run is for kong.
+// Run is called by kong to execute the command.
 func (c *inspectCmd) Run(a *app) error {
 	l, err := a.observer()
 	if err != nil {
@@ -63,7 +63,7 @@ func (c *inspectCmd) Run(a *app) error {
 		return err
 	}
 	out := describe(s)
-	if run, err := l.LastRun(a.ctx, c.Name); err == nil && run != nil { // who holds the name is known without it
+	if run, err := l.LastRun(a.ctx, c.Name); err == nil && run != nil { // the holder is worth showing even if this fails
 		out.Run = &runJSON{Label: run.Label, Left: run.Left.Round(time.Second).String(), LeftMS: millis(run.Left)}
 		if !run.Since.IsZero() {
 			out.Run.Since = run.Since.UTC().Format(time.RFC3339)
@@ -79,7 +79,7 @@ func (c *inspectCmd) Run(a *app) error {
 		a.printWaiters(s, time.Now())
 		err = a.out.err
 	}
-	if err != nil { // status 1 would say that the name is free
+	if err != nil { // exit code 1 would mean that the lock is free
 		fmt.Fprintln(a.stderr, "redlock:", &outputError{err})
 		return exitError(exitNoQuorum)
 	}
@@ -92,16 +92,16 @@ func (c *inspectCmd) Run(a *app) error {
 	return exitError(exitNoQuorum)
 }
 
-// noEnd is what is left of a key that no holder would leave.
+// noEnd is shown as the time left of a key without a TTL, which no redlock client writes.
 const noEnd = "for ever: no TTL, so no lease"
 
-// noLocks is the verdict on a lock that nobody holds, and that keys without a TTL keep everybody from.
+// noLocks is the verdict for a lock that nobody holds, and that nobody can acquire because of keys without a TTL.
 const noLocks = "taken by keys that are no locks"
 
-// foreignHolder names the holder of a key that has this type, and no token.
+// foreignHolder describes the holder of a key that has the given type and no token.
 func foreignHolder(keyType string) string { return "a foreign client (a " + keyType + ")" }
 
-// foreignAdvice says how a lock becomes free whose key has no token.
+// foreignAdvice says how to free a lock whose key has no token.
 func foreignAdvice(endless bool) string {
 	if endless {
 		return "the key has no TTL: if it is a lock whose holder has stopped, delete it on every node (DEL)"
@@ -109,7 +109,7 @@ func foreignAdvice(endless bool) string {
 	return "stop that client, and the key expires"
 }
 
-// describe puts a status into words.
+// describe converts s for printing, and determines the verdict.
 func describe(s redlock.Status) statusJSON {
 	out := statusJSON{Name: s.Name, Token: s.Token, Label: s.Label, Foreign: s.Foreign, Verdict: "free", waitersJSON: waitersOf(s)}
 	stuck, taken := 0, 0
@@ -137,7 +137,7 @@ func describe(s redlock.Status) statusJSON {
 		}
 		out.Nodes = append(out.Nodes, j)
 	}
-	most := (len(s.Nodes) - 1) / 2 // of the nodes may be taken while somebody can still have the name
+	most := (len(s.Nodes) - 1) / 2 // this many nodes may be taken while a quorum is still free
 	switch {
 	case s.Held:
 		out.Verdict, out.Left, out.LeftMS = "held", s.TTL.Round(time.Millisecond).String(), millis(s.TTL)
@@ -157,7 +157,7 @@ func describe(s redlock.Status) statusJSON {
 	return out
 }
 
-// printStatus prints a lock's state, its job and its nodes. It names each label once.
+// printStatus prints a lock's state, its job and its nodes. It prints each label only once.
 func (a *app) printStatus(s statusJSON, semaphore bool) {
 	line := s.Name + ": " + s.Verdict
 	switch {
@@ -205,8 +205,8 @@ func (a *app) printStatus(s statusJSON, semaphore bool) {
 	a.printLines(nodeLines(nodeRows(s), a.outputWidth()))
 }
 
-// nodeLines is the table of the nodes. If it has no room, the notes stand below it. Nothing is cut, since break needs
-// the whole token.
+// nodeLines formats the table of nodes. If the table is wider than room, the notes move below it. Nothing is shortened,
+// since break needs the whole token.
 func nodeLines(rows [][]string, room int) []string {
 	if lineWidth(widthsOf(rows)) <= room {
 		return columns(rows)
@@ -220,7 +220,7 @@ func nodeLines(rows [][]string, room int) []string {
 	return append(columns(without("NOTE", rows)), notes...)
 }
 
-// nodeRows is the table of what each node has of a lock. Each reader has a row.
+// nodeRows returns a row with the lock's state for each node, and an extra row for each further reader.
 func nodeRows(s statusJSON) [][]string {
 	rows := [][]string{{"NODE", "HOLDER", "LEFT", "NOTE"}}
 	for _, n := range s.Nodes {
@@ -252,7 +252,7 @@ func nodeRows(s statusJSON) [][]string {
 	return rows
 }
 
-// shortDuration prints a duration to three digits or so.
+// shortDuration formats d with about three significant digits.
 func shortDuration(d time.Duration) string {
 	unit := time.Microsecond
 	for d >= 1000*unit {

@@ -9,15 +9,14 @@ import (
 	"syscall"
 )
 
-// interrupted is the end of a command by a signal, before it had a result.
+// interrupted is the error of a command that a signal ended before it had a result.
 type interrupted struct{ signal syscall.Signal }
 
 func (i *interrupted) Error() string {
 	return "ended by a signal (" + i.signal.String() + ") before there was a result"
 }
 
-// untilSignal is a context that ends with the first SIGINT or SIGTERM, so that what
-// was started is ended, and what was written is taken away.
+// untilSignal returns a context that is cancelled by the first SIGINT or SIGTERM, so that the command can clean up.
 func untilSignal(parent context.Context) (ctx context.Context, stop func()) {
 	ctx, cancel := context.WithCancelCause(parent)
 	signals := make(chan os.Signal, 1)
@@ -35,8 +34,8 @@ func untilSignal(parent context.Context) (ctx context.Context, stop func()) {
 	}
 }
 
-// orInterrupted is err, or the signal that is behind it: what broke because a
-// command was being ended is not why it ended.
+// orInterrupted returns the signal that cancelled ctx in place of err, since a failure during shutdown is only a
+// consequence. It returns err unchanged if there was no signal, or if err is nil or an exitError.
 func orInterrupted(ctx context.Context, err error) error {
 	_, done := errors.AsType[exitError](err)
 	by, ok := errors.AsType[*interrupted](context.Cause(ctx))
@@ -46,8 +45,8 @@ func orInterrupted(ctx context.Context, err error) error {
 	return by
 }
 
-// output is standard output as a command writes to it. A result that nobody could
-// read is none, so the first error is kept for the exit status.
+// output wraps the standard output and remembers the first write error, so that a command whose result was not
+// delivered does not exit with 0.
 type output struct {
 	w   io.Writer
 	err error
@@ -61,16 +60,16 @@ func (o *output) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// checkOutput is the exit code of a command that printed its result, or not.
+// checkOutput returns code, or reports a failure if code is 0 but the result could not be written.
 func (a *app) checkOutput(code int) int {
 	if code != exitOK || a.out.err == nil {
 		return code
 	}
-	a.flags.JSON = false // an object would go the same way
+	a.flags.JSON = false // JSON would go to the same broken stream
 	return a.exit(&outputError{a.out.err})
 }
 
-// outputError is a result that could not be written.
+// outputError reports that a result could not be written.
 type outputError struct{ err error }
 
 func (e *outputError) Error() string { return "the result could not be written: " + e.err.Error() }

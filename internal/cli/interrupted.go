@@ -6,13 +6,13 @@ import (
 	"github.com/redlock-go/redlock/internal/cli/supervise"
 )
 
-// An interrupt that ended what this process did.
+// The values of app.interrupt, which say who received the SIGINT that ended the work.
 const (
-	groupInterrupted   = iota + 1 // by its whole process group, as far as it came from a terminal
-	commandInterrupted            // by the command alone, which had the terminal
+	groupInterrupted   = iota + 1 // this process, and so its whole process group if the terminal sent it
+	commandInterrupted            // only the command, which was the terminal's foreground
 )
 
-// exitBySignal is the exit status for a signal that this process had.
+// exitBySignal returns the exit code for a signal that this process received, and notes a SIGINT in a.interrupt.
 func (a *app) exitBySignal(by supervise.SignalError) error {
 	if syscall.Signal(by) == syscall.SIGINT {
 		a.interrupt = groupInterrupted
@@ -20,8 +20,8 @@ func (a *app) exitBySignal(by supervise.SignalError) error {
 	return exitError(exitSignal + int(by))
 }
 
-// exitAs is the exit status for the command's end. One that handles the interrupt and exits with
-// 130 is, to a shell, a command that has ended: the script around it goes on.
+// exitAs returns the command's exit code, and notes in a.interrupt if SIGINT killed the command. A command that handles
+// SIGINT and exits with 130 does not count: a shell treats that as a normal exit, and continues its script.
 func (a *app) exitAs(end *supervise.End) error {
 	if end.By(syscall.SIGINT) {
 		a.interrupt = groupInterrupted
@@ -32,7 +32,7 @@ func (a *app) exitAs(end *supervise.End) error {
 	return exitError(end.Code())
 }
 
-// dieOfInterrupt ends this process by the signal if an interrupt ended its work.
+// dieOfInterrupt kills this process with SIGINT if an interrupt ended its work.
 func (a *app) dieOfInterrupt() {
 	if a.interrupt != 0 {
 		if a.asyncStderr != nil {

@@ -16,12 +16,13 @@ import (
 	"github.com/redlock-go/redlock/internal/core/config"
 )
 
-// This file is the part of run that concerns jobs: --schedule and --once-per, the outcome of a run, and what a skip says.
+// This file is the part of run that handles jobs: --schedule and --once-per, a run's outcome, and the messages for a
+// skipped run.
 
-// checkJob refuses flags of a job that do not fit together, and parses the schedule.
+// checkJob rejects conflicting job flags, and parses the schedule.
 func (c *runCmd) checkJob(a *app) (err error) {
 	scheduled := c.Schedule != "" || a.given["schedule"]                                 // an empty one, as from an unset shell variable, must not run the job on every host
-	if c.OncePer == 0 && (a.given["once-per"] || a.env[config.Name("once-per")] != "") { // as from a sum that went wrong; 0s has been the default
+	if c.OncePer == 0 && (a.given["once-per"] || a.env[config.Name("once-per")] != "") { // probably a miscalculation, but only a warning since 0s is the default
 		fmt.Fprintf(a.stderr, "redlock: warning: %s is 0, so there is no period and every host may run the command; set a period, or omit it\n", a.source("once-per"))
 	}
 	switch {
@@ -46,16 +47,16 @@ func (c *runCmd) checkJob(a *app) (err error) {
 	return nil
 }
 
-// zone returns the time zone of a schedule that does not name its own; nil for the host's.
+// zone returns the time zone for the schedule, or nil if the schedule's own zone or the host's applies.
 func (c *runCmd) zone(a *app) (*time.Location, error) {
 	source, name := a.source("time-zone"), c.TimeZone
 	switch tz := strings.TrimPrefix(a.env["TZ"], ":"); {
 	case name != "" || a.given["time-zone"]:
 	case strings.Contains(c.Schedule, "TZ="):
 		return nil, nil //nolint:nilnil // the schedule's own
-	case a.env["CRON_TZ"] != "": // in which cron has read the line
+	case a.env["CRON_TZ"] != "": // the zone in which cron read the line
 		source, name = "CRON_TZ", a.env["CRON_TZ"]
-	case tz != "" && !strings.HasPrefix(tz, "/"): // Go takes one that it cannot load for UTC
+	case tz != "" && !strings.HasPrefix(tz, "/"): // Go silently uses UTC for a TZ that it cannot load
 		source, name = "TZ", tz
 	default:
 		return nil, nil //nolint:nilnil // the host's
@@ -67,7 +68,7 @@ func (c *runCmd) zone(a *app) (*time.Location, error) {
 	return zone, nil
 }
 
-// source names the flag, or its variable if the value came from there.
+// source returns the flag's name if it was on the command line, and otherwise that of its variable.
 func (a *app) source(flag string) string {
 	if a.given[flag] {
 		return "--" + flag
@@ -75,8 +76,8 @@ func (a *app) source(flag string) string {
 	return config.Name(flag)
 }
 
-// jobEnv is the command's environment, with the tick. The variables that made this run a job are left out: a nested redlock
-// would apply them to its own lock, and skip its command.
+// jobEnv returns the command's environment, with REDLOCK_TICK for a scheduled job. It omits the variables that made this
+// run a job, since a nested redlock would apply them to its own lock and skip its command.
 func (c *runCmd) jobEnv(a *app, lease *redlock.Lease) []string {
 	env := maps.Clone(a.env)
 	delete(env, config.Name("permits")) // a nested lock would become a semaphore
@@ -90,8 +91,8 @@ func (c *runCmd) jobEnv(a *app, lease *redlock.Lease) []string {
 	return env.forChild("REDLOCK_TICK=" + stamp(run.Tick))
 }
 
-// record notes the outcome of the run. lost is why the command was stopped, or nil. A stopped command has failed even if it
-// exits with 0, as many do on TERM with their work undone.
+// record stores the outcome of the run. lost is why the command was stopped, or nil. A stopped command counts as failed
+// even if it exits with 0, as many do on TERM with their work unfinished.
 func (c *runCmd) record(a *app, lease *redlock.Lease, end *supervise.End, lost error) {
 	switch {
 	case atMaxHold(lost):
@@ -116,8 +117,8 @@ func atMaxHold(err error) bool {
 	return ok && lost.Reason == redlock.LostMaxHold
 }
 
-// skipped gives f the exit code and the text for a command that was not run because of another host. It reports whether
-// the skip is alarming: somebody has to hear of it even with exit code 0.
+// skipped sets f's exit code and text for a command that was not run because of another host. It reports whether the
+// skip is alarming, and so must be printed even if the exit code is 0.
 func (c *runCmd) skipped(f *failure, err error) (alarming bool) {
 	f.Status = c.ExitHeld
 	if _, ok := errors.AsType[*overstayError](err); ok {
@@ -138,7 +139,7 @@ func (c *runCmd) skipped(f *failure, err error) (alarming bool) {
 	return failed || done.OffSchedule
 }
 
-// noRun says what an overdue holder has cost.
+// noRun returns the clause that says which run an overdue holder has prevented.
 func (c *runCmd) noRun() string {
 	if c.schedule != nil {
 		return "and no run began for this tick"
@@ -146,7 +147,7 @@ func (c *runCmd) noRun() string {
 	return "and no run began in this period"
 }
 
-// explain is the text of a DoneError with advice in flags, where the library names its options.
+// explain formats a DoneError with advice that names flags, where the library's text names Go options.
 func (c *runCmd) explain(done *redlock.DoneError, failed bool) string {
 	var b strings.Builder
 	period := done.Tick.IsZero()
@@ -182,7 +183,7 @@ func (c *runCmd) explain(done *redlock.DoneError, failed bool) string {
 // plainWord matches a name that needs no quotes in a shell.
 var plainWord = regexp.MustCompile(`^\w[\w.:/@=+-]*$`)
 
-// resetLine is the command that ends a period or a crash pause, ready to paste.
+// resetLine returns the command line that ends a period or a crash pause, quoted so that it can be pasted.
 func resetLine(name string) string {
 	if plainWord.MatchString(name) {
 		return "redlock reset " + name + " --yes"
@@ -193,7 +194,8 @@ func resetLine(name string) string {
 	return "redlock reset --yes -- '" + strings.ReplaceAll(name, "'", `'\''`) + "'"
 }
 
-// sinceBy says since when and by whom, as far as that is known. The default label has the time already.
+// sinceBy formats a start time and a label, whichever are known. It omits the time if the label has one, as the default
+// label does.
 func sinceBy(lead string, since time.Time, label string) (text string) {
 	if !since.IsZero() && !strings.Contains(label, " since ") {
 		text = lead + stamp(since)
@@ -204,7 +206,7 @@ func sinceBy(lead string, since time.Time, label string) (text string) {
 	return text
 }
 
-// describeHung describes a holder that should have ended, with the reason for thinking so.
+// describeHung describes a holder that should have finished. why is the reason for thinking so.
 func (c *runCmd) describeHung(since time.Time, label, why string) string {
 	if since.IsZero() {
 		return fmt.Sprintf("%q is held by readers or a foreign client, %s; redlock inspect shows who", c.Name, why)
@@ -213,13 +215,13 @@ func (c *runCmd) describeHung(since time.Time, label, why string) string {
 		c.Name, stamp(since), sinceBy("", time.Time{}, label), why)
 }
 
-// overstayError is an [redlock.ErrHeld] that costs a run: the holder should have ended long ago, or a pause is in force.
+// overstayError is an [redlock.ErrHeld] that causes a missed run: the holder is overdue, or a crash pause is running.
 type overstayError struct{ rewordedError }
 
 // tickTolerance is how long before its tick a run may begin, as in [redlock.WithSchedule].
 const tickTolerance = time.Minute
 
-// overstay says why a holder that began at since should have ended by now, or returns "".
+// overstay returns why a holder that began at since should have finished by now, or "".
 func (c *runCmd) overstay(since, now time.Time, ttl time.Duration) string {
 	held, maxHold := now.Sub(since), time.Duration(c.MaxHold)
 	if since.IsZero() {
@@ -227,7 +229,7 @@ func (c *runCmd) overstay(since, now time.Time, ttl time.Duration) string {
 	}
 	if c.schedule != nil {
 		next := c.schedule.Next(since)
-		if after := c.schedule.Next(next); next.Sub(since) <= min(tickTolerance, after.Sub(next)/2) { // the holder began early for next
+		if after := c.schedule.Next(next); next.Sub(since) <= min(tickTolerance, after.Sub(next)/2) { // the holder's run is for next, and began early
 			next = after
 		}
 		if !now.Before(next) {
@@ -243,7 +245,7 @@ func (c *runCmd) overstay(since, now time.Time, ttl time.Duration) string {
 	return ""
 }
 
-// overdue describes the holder if it should have ended by now, and else returns "".
+// overdue describes the holder if it should have finished by now, and otherwise returns "".
 func (c *runCmd) overdue(ctx context.Context, a *app, l *redlock.Locker) string {
 	s, err := l.Inspect(ctx, c.Name)
 	if err != nil || !s.Held || c.Shared && len(s.Shared) > 0 {
@@ -256,8 +258,8 @@ func (c *runCmd) overdue(ctx context.Context, a *app, l *redlock.Locker) string 
 	return c.describeHung(s.Since, s.Label, why)
 }
 
-// explainHeld explains the error of a host that gave up, if the holder is overdue, has long exceeded --max-hold, or has crashed.
-// Otherwise the error names the holder.
+// explainHeld rewords an ErrHeld if the holder is overdue, has long exceeded --max-hold, or has crashed. Otherwise it
+// adds the holder's label. Other errors are returned unchanged.
 func (c *runCmd) explainHeld(a *app, l *redlock.Locker, err error) error {
 	if !errors.Is(err, redlock.ErrHeld) {
 		return err
@@ -267,7 +269,7 @@ func (c *runCmd) explainHeld(a *app, l *redlock.Locker, err error) error {
 	}
 	if overdue, ok := errors.AsType[*redlock.OverdueError](err); ok {
 		label := overdue.Label
-		if label == "" { // the holder is no recorded run, but may have a label all the same
+		if label == "" { // the holder has no run record, but may still have a label
 			s, _ := l.Inspect(a.ctx, c.Name)
 			label = s.Label
 		}
@@ -287,7 +289,7 @@ func (c *runCmd) explainHeld(a *app, l *redlock.Locker, err error) error {
 			return &rewordedError{text, err}
 		}
 	}
-	// A refusal of one round does not show the label. A host that keeps silent has no use for it.
+	// The reply to a single attempt lacks the label. Fetch it, unless the error will not be printed.
 	if q, ok := errors.AsType[*redlock.QuorumError](err); ok && q.Holder == "" && (!c.isSilent() || a.flags.JSON) {
 		s, _ := l.Inspect(a.ctx, c.Name)
 		q.Holder = s.Label
@@ -295,7 +297,7 @@ func (c *runCmd) explainHeld(a *app, l *redlock.Locker, err error) error {
 	return err
 }
 
-// watchHolder tells once of an overdue holder during a wait without end, which has no error to tell it.
+// watchHolder warns once about an overdue holder during an unlimited wait, which returns no error that could say so.
 func (c *runCmd) watchHolder(a *app, l *redlock.Locker) (stop func()) {
 	if c.Wait != nil || c.Quiet || c.schedule == nil && c.OncePer == 0 && c.MaxHold == 0 {
 		return func() {}

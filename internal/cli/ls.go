@@ -14,12 +14,12 @@ type lsCmd struct {
 	Jobs    bool   `help:"List jobs (run --schedule or --once-per) instead of locks, each with its last run."`
 }
 
-// heldJSON is a lock that is held or has waiters, with times that people and programs read.
+// heldJSON is a lock that is held or has waiters, with each duration as text and in milliseconds.
 type heldJSON struct {
 	Name    string     `json:"name"`
 	Token   string     `json:"token,omitempty"`
 	Label   string     `json:"label,omitempty"`
-	Shared  []string   `json:"shared,omitempty"`  // the tokens of who reads
+	Shared  []string   `json:"shared,omitempty"`  // the readers' tokens
 	Foreign string     `json:"foreign,omitempty"` // the type of a foreign client's key that has no token
 	Since   *time.Time `json:"since,omitempty"`
 	For     string     `json:"for,omitempty"`
@@ -29,10 +29,10 @@ type heldJSON struct {
 	waitersJSON
 }
 
-// locksJSON is the locks of ls and top. Scripts take each of Held for held, so the others have a list of their own.
+// locksJSON holds the locks of ls and top. Scripts assume that every lock in Held is held, so the others are separate.
 type locksJSON struct {
 	Held    []heldJSON `json:"held"`
-	Awaited []heldJSON `json:"awaited"` // with waiters, and without a holder
+	Awaited []heldJSON `json:"awaited"` // locks with waiters but no holder
 }
 
 func locksAt(all []redlock.Status, now time.Time) locksJSON {
@@ -47,7 +47,7 @@ func locksAt(all []redlock.Status, now time.Time) locksJSON {
 	return j
 }
 
-// Run is for kong.
+// Run is called by kong to execute the command.
 func (c *lsCmd) Run(a *app) error {
 	l, err := a.observer()
 	if err != nil {
@@ -79,8 +79,8 @@ func (c *lsCmd) Run(a *app) error {
 	return a.endList(unknown, err)
 }
 
-// unlessQuorumVotes returns a failure with this text while no quorum votes. Busy and Jobs do not say whether the nodes
-// that answered vote.
+// unlessQuorumVotes returns a failure with the given text if fewer than a quorum of the nodes vote. It needs its own
+// request, since Busy and Jobs do not say whether the nodes that answered vote.
 func (a *app) unlessQuorumVotes(l *redlock.Locker, text string) (unknown *failure, err error) {
 	nodes, err := l.Inspect(a.ctx, "redlock ls")
 	if err == nil && !nodes.Known {
@@ -89,7 +89,8 @@ func (a *app) unlessQuorumVotes(l *redlock.Locker, text string) (unknown *failur
 	return unknown, err
 }
 
-// endList ends ls after its list. unknown says why the list may be incomplete, and err is that of printing it.
+// endList returns the result of ls after the list is printed. unknown, if set, says why the list may be incomplete, and
+// err is the error from printing.
 func (a *app) endList(unknown *failure, err error) error {
 	if err != nil || unknown == nil {
 		return err
@@ -100,10 +101,10 @@ func (a *app) endList(unknown *failure, err error) error {
 	return exitError(unknown.Status)
 }
 
-// tooFewVote is said while no quorum votes: a node in quarantine may have lost the keys of locks that are still held.
+// tooFewVote is printed while no quorum votes: a node in quarantine may have lost the keys of locks that are still held.
 const tooFewVote = "too few nodes vote to tell which locks are held"
 
-// like names the pattern in a sentence, unless it matches everything.
+// like returns a phrase that names the pattern, or "" if the pattern matches everything.
 func (c *lsCmd) like() string {
 	if c.Pattern == "*" {
 		return ""
@@ -120,12 +121,12 @@ func heldAt(s redlock.Status, now time.Time) heldJSON {
 	return j
 }
 
-// lockLines is the table of ls and top.
+// lockLines formats the table of ls and top.
 func lockLines(all []redlock.Status, now time.Time, room int) []string {
 	return fit(room, func(b brevity) [][]string { return lockRows(all, now, b) })
 }
 
-// lockRows has a row for each lock. If any lock has waiters, a last column names the next one.
+// lockRows returns a row for each lock. If any lock has waiters, an extra column names the next one.
 func lockRows(all []redlock.Status, now time.Time, b brevity) [][]string {
 	rows := [][]string{{"NAME", "SINCE", "FOR", "LEFT", "WAITING", "HOLDER"}}
 	contended := slices.ContainsFunc(all, func(s redlock.Status) bool { return len(s.Waiting) > 0 })
@@ -146,7 +147,7 @@ func lockRows(all []redlock.Status, now time.Time, b brevity) [][]string {
 	return rows
 }
 
-// heldRow is a lock as a line of a table.
+// heldRow returns the table row of a lock.
 func heldRow(s redlock.Status, now time.Time) []string {
 	since, ttl, holder := "-", left(s), s.Label
 	if !s.Since.IsZero() {
@@ -169,7 +170,7 @@ func heldRow(s redlock.Status, now time.Time) []string {
 	return []string{s.Name, since, heldFor(s, now), ttl, waits(s, now), holder}
 }
 
-// heldFor is for how long a lock has been held.
+// heldFor formats how long a lock has been held.
 func heldFor(s redlock.Status, now time.Time) string {
 	if s.Since.IsZero() {
 		return "-"
@@ -177,10 +178,10 @@ func heldFor(s redlock.Status, now time.Time) string {
 	return age(s.Since, now)
 }
 
-// age is how long ago since was. The clock that told it may be ahead of ours.
+// age formats the time from since to now. It is never negative, although since may come from a clock that is ahead.
 func age(since, now time.Time) string { return max(now.Sub(since), 0).Round(time.Second).String() }
 
-// left is when a name is free at the latest, if its holder does not renew it.
+// left formats the time until the lock expires, unless its holder renews it.
 func left(s redlock.Status) string {
 	if s.TTL < 0 {
 		return "for ever"

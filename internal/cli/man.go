@@ -20,7 +20,7 @@ var exitCodes = []helpRow{
 	{"126, 127", "The command of run or elect cannot be executed (126) or was not found (127)."},
 }
 
-// commandVariables are what run and elect tell their command.
+// commandVariables are the variables that run and elect set for their command.
 var commandVariables = []helpRow{
 	{"REDLOCK_NAME", "The lock's name."},
 	{"REDLOCK_FENCE", "The fencing token. It is empty with --shared."},
@@ -28,14 +28,14 @@ var commandVariables = []helpRow{
 	{"REDLOCK_TICK", "With --schedule, the tick of this run in UTC."},
 }
 
-// manHeading has no date, so that the same source makes the same page. The requests after it turn off
-// hyphenation and justification, which would tear flags and examples apart.
+// manHeading has no date, so that the page is reproducible. It also turns off hyphenation and justification, which
+// would break up flags and examples.
 const manHeading = ".TH REDLOCK 1 \"\" redlock \"User Commands\"\n.nh\n.ad l"
 
 // manCmd prints the man page.
 type manCmd struct{}
 
-// Run is for kong.
+// Run is called by kong to execute the command.
 func (manCmd) Run(a *app, ctx *kong.Context) error {
 	root, page := ctx.Model.Node, manPage{roff.NewDocument()}
 	page.section("Name", root.Name+" - a distributed lock on Redis")

@@ -12,16 +12,16 @@ import (
 	"github.com/redlock-go/redlock"
 )
 
-// meter measures callers of lockers for a while.
+// meter runs callers for a fixed time, and measures their latency.
 type meter struct {
 	ctx      context.Context //nolint:containedctx // a measurement is a call
 	d        time.Duration
-	prefix   string // of the names
+	prefix   string // the prefix of the lock names
 	opts     []redlock.LockOption
-	overlaps atomic.Int32 // two held one name at once
+	overlaps atomic.Int32 // how often a lock had two holders
 }
 
-// benchRow is one thing that was measured. Times are in µs.
+// benchRow is the result of one measurement. Times are in µs.
 type benchRow struct {
 	What      string  `json:"what"`
 	Count     int     `json:"count"`
@@ -31,10 +31,10 @@ type benchRow struct {
 	P99       float64 `json:"p99_us"`
 	Max       float64 `json:"max_us"`
 	Failed    int     `json:"failed"`
-	Error     string  `json:"error,omitempty"` // the first
+	Error     string  `json:"error,omitempty"` // the first error
 }
 
-// samples is what one caller saw.
+// samples holds the latencies and failures of one caller.
 type samples struct {
 	times  []time.Duration
 	failed int
@@ -47,7 +47,7 @@ func (s *samples) fail(err error) {
 	}
 }
 
-// row puts together what the callers saw.
+// row aggregates the samples of all callers over the duration d.
 func row(all []samples, d time.Duration) (r benchRow) {
 	var times []time.Duration
 	for _, s := range all {
@@ -70,7 +70,7 @@ func row(all []samples, d time.Duration) (r benchRow) {
 	return r
 }
 
-// during runs callers side by side until the time is up, and puts together what they saw.
+// during runs do in concurrent callers until m.d has passed, and aggregates their samples.
 func (m *meter) during(callers int, do func(caller int, until time.Time, s *samples)) benchRow {
 	all := make([]samples, callers)
 	start := time.Now()
@@ -82,10 +82,10 @@ func (m *meter) during(callers int, do func(caller int, until time.Time, s *samp
 	return row(all, time.Since(start))
 }
 
-// fencedNames is over how many names fenced callers are spread: each leaves a counter.
+// fencedNames limits the number of locks that are used with fencing, since each leaves a counter on the servers.
 const fencedNames = 64
 
-// pairs measures acquisitions with their releases, of names that nobody else wants. Each caller makes one at least.
+// pairs measures acquire plus release of uncontended locks. Each caller makes at least one pair.
 func (m *meter) pairs(l *redlock.Locker, callers int) benchRow {
 	each := max(1, fencedNames/callers)
 	return m.during(callers, func(caller int, until time.Time, s *samples) {
@@ -109,12 +109,11 @@ func (m *meter) pairs(l *redlock.Locker, callers int) benchRow {
 	})
 }
 
-// benchHold is how long the name is held in a hand-over: long enough that the other
-// client waits for it. At a distance the other client has asked long before, during the round trips of the acquire.
+// benchHold is how long the lock is held before a hand-over: long enough for the other client to begin waiting. With
+// distant servers, that client has begun much earlier, during the round trips of the acquire.
 const benchHold = 2 * time.Millisecond
 
-// handOver measures how long after a release the other client has the name, which it
-// waited for.
+// handOver measures the time from a release until the waiting client holds the lock.
 func (m *meter) handOver(clients []*redlock.Locker) benchRow {
 	var holder atomic.Pointer[redlock.Lease]
 	var freed atomic.Int64 // when the last release began, since base
@@ -134,7 +133,7 @@ func (m *meter) handOver(clients []*redlock.Locker) benchRow {
 				s.fail(err)
 				continue
 			}
-			if was := time.Duration(freed.Load()); was > asked { // it waited when the name was freed
+			if was := time.Duration(freed.Load()); was > asked { // this caller was already waiting at the release
 				s.times = append(s.times, time.Since(base)-was)
 			}
 			if other := holder.Swap(lease); other != nil && other.Err() == nil && lease.Err() == nil {

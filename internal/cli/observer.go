@@ -12,16 +12,16 @@ import (
 	"github.com/redlock-go/redlock/internal/core/nodeset"
 )
 
-// This file lets the commands that only read take the max TTL from the seals.
+// This file lets read-only commands take the max TTL from the seals.
 
-// defaultNodeTimeout is that of the default TTL. A short max TTL in the seals must not shorten it, or a distant host
-// could no longer read.
+// defaultNodeTimeout is the node timeout that goes with the default TTL. A short max TTL in the seals must not shorten
+// it, or a distant host could no longer read.
 const defaultNodeTimeout = duration(250 * time.Millisecond)
 
 // observer is [app.locker] for a command that only reads. Unless the user has set the max TTL, it changes
 // a.flags.MaxTTL to that of the seals. The Locker must not be used for Health or to lock: both seal empty nodes.
 func (a *app) observer(more ...redlock.Option) (*redlock.Locker, error) {
-	nodes, err := a.nodes() // once, since a password may come through a pipe
+	nodes, err := a.nodes() // only once, since a password may come from a pipe
 	if err != nil {
 		return nil, err
 	}
@@ -29,7 +29,7 @@ func (a *app) observer(more ...redlock.Option) (*redlock.Locker, error) {
 	case sealed == 0, sealed == own:
 	case a.isSet("max-ttl"):
 		fmt.Fprintf(a.stderr, "redlock: warning: the nodes are sealed for a max TTL of %v, not %v; correct --max-ttl or REDLOCK_MAX_TTL\n", sealed, own)
-	case a.isSet("ttl") && a.flags.TTL <= duration(sealed): // a longer one would be refused, though nothing is locked
+	case a.isSet("ttl") && a.flags.TTL <= duration(sealed): // New would reject a longer TTL, even though nothing is locked
 		a.flags.MaxTTL = duration(sealed)
 	default:
 		a.flags.MaxTTL, a.flags.TTL = duration(sealed), duration(sealed)
@@ -40,12 +40,12 @@ func (a *app) observer(more ...redlock.Option) (*redlock.Locker, error) {
 
 // isSet reports whether the user has set a flag, on the command line or by its variable.
 func (a *app) isSet(flag string) bool {
-	value, _ := config.Variables(a.env).Value(flag) // a wrong one has been refused
+	value, _ := config.Variables(a.env).Value(flag) // an invalid value has already been rejected
 	return a.given[flag] || value != ""
 }
 
-// sealedMaxTTL returns the max TTL that the nodes are sealed for, and 0 if none shows one. It reports no failure, since
-// the command meets the same ones.
+// sealedMaxTTL returns the max TTL that the nodes are sealed for, or 0 if no node shows one. It ignores errors, since
+// the command itself will get the same ones.
 func (a *app) sealedMaxTTL(nodes []redlock.Node) (sealed time.Duration) {
 	anyTTL := redlock.WithMaxTTL(time.Duration(max(a.flags.MaxTTL, a.flags.TTL)))
 	l, err := redlock.New(nodes, append(a.options(), anyTTL, redlock.WithLogger(slog.New(slog.DiscardHandler)))...)

@@ -11,16 +11,16 @@ import (
 	"github.com/redlock-go/redlock/internal/core/nodeset"
 )
 
-// This file shows how far a command is that reads all keys of the servers.
+// This file shows the progress of commands that scan all keys of the servers.
 
-// Both follow a person's patience, and limit no request.
+// These times are chosen for a human reader, and limit no request.
 const (
 	progressAfter = 500 * time.Millisecond // a shorter scan shows nothing
 	progressEvery = 200 * time.Millisecond
 )
 
-// withProgress returns a context under which a long scan calls show with a short text now and then, and with "" at
-// its end. One call runs at a time.
+// withProgress returns a context under which a long scan periodically calls show with a short text, and with "" when it
+// ends. Calls of show do not overlap.
 func withProgress(ctx context.Context, show func(text string)) context.Context {
 	var mu sync.Mutex
 	var next time.Time // zero between scans
@@ -43,12 +43,12 @@ func withProgress(ctx context.Context, show func(text string)) context.Context {
 	})
 }
 
-// statusLine is a terminal whose last line may hold a text that is overwritten. It uses no escape sequences, so any
-// terminal will do.
+// statusLine writes to a terminal whose last line may hold a temporary text. It uses no escape sequences, so it works on
+// any terminal.
 type statusLine struct {
 	mu    sync.Mutex
 	w     io.Writer
-	width int // of the text that stands there
+	width int // the width of the text that is shown
 }
 
 // show replaces the text; "" removes it.
@@ -61,7 +61,7 @@ func (s *statusLine) show(text string) {
 	}
 }
 
-// Write removes the text, so that a line of the log does not begin behind it.
+// Write erases the temporary text before writing p, so that a log line starts in the first column.
 func (s *statusLine) Write(p []byte) (int, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

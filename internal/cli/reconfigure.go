@@ -19,7 +19,7 @@ type reconfigureCmd struct {
 	Undo bool     `help:"Return to --from after an unfinished move. The other flags, such as --list-version, then describe the old list."`
 }
 
-// Run is for kong.
+// Run is called by kong to execute the command.
 func (c *reconfigureCmd) Run(a *app) error {
 	from, err := a.nodesIn(c.From)
 	if err != nil {
@@ -64,8 +64,8 @@ func (c *reconfigureCmd) Run(a *app) error {
 	return nil
 }
 
-// change runs a command that writes seals, and returns what that did. A signal ends the command with
-// its own error, which says where things stand.
+// change runs a command that writes seals, and returns its outcome. After a signal it returns the command's own error,
+// which says how far the change got.
 func (a *app) change(command func(context.Context) error) (did nodeset.Outcome, err error) {
 	ctx, stop := untilSignal(a.ctx)
 	defer stop()

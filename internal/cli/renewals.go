@@ -11,42 +11,42 @@ import (
 	"github.com/redlock-go/redlock/internal/cli/supervise"
 )
 
-// renewals follows the renewals of the lease under which a command runs. The command is stopped before the lease
-// is lost, so the lease itself cannot say yet what the nodes answered.
+// renewals tracks the renewals of the lease under which a command runs. The command is stopped before the lease is
+// lost, so at that point the lease has no error yet that says what the nodes answered.
 type renewals struct {
 	grace   time.Duration
-	decided chan struct{}                       // signalled for every renewal, so that the watchdog hears of it at once
-	failure atomic.Pointer[redlock.QuorumError] // of the last renewal that failed, unless a later one came in time
-	until   time.Time                           // the end of the validity at that failure; for the hook alone
+	decided chan struct{}                       // signalled after every renewal, so that the watchdog is updated immediately
+	failure atomic.Pointer[redlock.QuorumError] // the error of the last failed renewal; nil if a later one succeeded in time
+	until   time.Time                           // the lease's expiry at that failure; used only by the hook
 }
 
 func newRenewals(grace time.Duration) *renewals {
 	return &renewals{grace: grace, decided: make(chan struct{}, 1)}
 }
 
-// hook is the option by which a Locker tells of its renewals.
+// hook returns the Locker option that reports renewals to r.
 func (r *renewals) hook() redlock.Option {
 	return redlock.WithHooks(redlock.Hooks{Renewed: func(e redlock.RenewEvent) {
 		if failure, ok := errors.AsType[*redlock.QuorumError](e.Err); ok {
 			r.until = e.Until
 			r.failure.Store(failure)
-		} else if time.Until(r.until) > r.grace { // a later success does not undo the stop
+		} else if time.Until(r.until) > r.grace { // a success within the grace period is too late: the command is being stopped
 			r.failure.Store(nil)
 		}
 		select {
 		case r.decided <- struct{}{}:
-		default: // it is still to be looked at, and this with it
+		default: // a signal is already pending
 		}
 	}})
 }
 
-// begin forgets the failures of earlier leases, and returns the channel that tells of renewals.
+// begin clears the failure of an earlier lease, and returns the channel that signals renewals.
 func (r *renewals) begin() chan struct{} {
 	r.failure.Store(nil)
 	return r.decided
 }
 
-// lossOf is why a command was stopped, nil for one that ended by itself.
+// lossOf returns why a command was stopped, or nil if it exited by itself.
 func (r *renewals) lossOf(lease *redlock.Lease, end *supervise.End) error {
 	if !end.Cut || end.Why != nil {
 		return end.Why
@@ -58,11 +58,11 @@ func (r *renewals) lossOf(lease *redlock.Lease, end *supervise.End) error {
 	return unrenewedError{lost: lost, killed: end.Killed && time.Until(lost.Until) < r.grace}
 }
 
-// unrenewedError is a command that was stopped because its lease was about to expire. It counts as a loss, but
-// names no end of the validity: the lease may still be valid, and a late renewal may have extended it.
+// unrenewedError reports that a command was stopped because its lease was about to expire. It counts as a loss, but its
+// text normally gives no expiry time: the lease may still be valid, and a late renewal may have extended it.
 type unrenewedError struct {
 	lost   *redlock.LostError
-	killed bool // at the end of the validity, which no renewal has moved: only then is that named
+	killed bool // the command was killed at the original expiry, so the text gives that time
 }
 
 func (e unrenewedError) Error() string {

@@ -16,7 +16,7 @@ type resetCmd struct {
 	Yes  bool     `help:"Confirm. The job may then run a second time in its period, or overlap with work that a crashed holder left running."`
 }
 
-// resetJSON says what was ended.
+// resetJSON is what reset --json prints.
 type resetJSON struct {
 	Name       string `json:"name"`
 	Period     bool   `json:"period"`
@@ -24,7 +24,7 @@ type resetJSON struct {
 	Tick       bool   `json:"future_tick"`
 }
 
-// Run is for kong.
+// Run is called by kong to execute the command.
 func (c *resetCmd) Run(a *app) error {
 	if !c.Yes {
 		return &usageError{fmt.Sprintf("would end the period and the crash pause of %q, so that its job may run again at once; add --yes to confirm", c.Name)}
@@ -54,7 +54,7 @@ func (c *resetCmd) Run(a *app) error {
 	return nil
 }
 
-// held explains that the lock could not be had.
+// held rewords the ErrHeld of a reset that could not acquire the lock.
 func (c *resetCmd) held(a *app, l *redlock.Locker, err error) error {
 	by := ""
 	if s, err := l.Inspect(a.ctx, c.Name); err == nil {

@@ -15,7 +15,7 @@ import (
 	"github.com/redlock-go/redlock/internal/cli/supervise"
 )
 
-// runCmd is flock(1) for a fleet.
+// runCmd runs a command under a lock, like flock(1) across hosts.
 type runCmd struct {
 	Name        string    `arg:"" help:"The lock's name."`
 	Wait        *duration `help:"How long to wait for the lock. 0s does not wait. By default there is no limit. With --schedule, the wait also ends when the tick has had its run or the next tick is due." placeholder:"D"`
@@ -47,11 +47,11 @@ type runCmd struct {
 
 	schedule redlock.Schedule // Schedule, parsed; nil without one
 	renewals *renewals
-	rest     supervise.Rest // without --all
+	rest     supervise.Rest // what happens to leftover processes without --all
 	granted  time.Time
 }
 
-// check refuses what cannot work before anything is locked.
+// check validates the flags and fills in defaults, before anything is locked.
 func (c *runCmd) check(a *app) error {
 	ttl := time.Duration(a.flags.TTL)
 	switch {
@@ -60,7 +60,7 @@ func (c *runCmd) check(a *app) error {
 	case c.Grace != 0 && time.Duration(c.Grace) < supervise.LeastGrace:
 		return &usageError{fmt.Sprintf("--grace %v must be at least %v: the command is killed %v before the lease expires, and must get TERM before that",
 			time.Duration(c.Grace), supervise.LeastGrace, supervise.KillBefore)}
-	case ttl > 0 && time.Duration(c.Grace) > ttl/2: // of other TTLs New says what is wrong
+	case ttl > 0 && time.Duration(c.Grace) > ttl/2: // New reports an invalid TTL
 		return &usageError{fmt.Sprintf("--grace %v must be from 0s to half the TTL, %v, so that two renewals may fail before it", time.Duration(c.Grace), ttl/2)}
 	case c.StopTimeout != nil && *c.StopTimeout < 0:
 		return &usageError{"--stop-timeout must be above zero, or 0s for no limit"}
@@ -98,7 +98,7 @@ func (c *runCmd) check(a *app) error {
 	return c.checkJob(a)
 }
 
-// Run is for kong.
+// Run is called by kong to execute the command.
 func (c *runCmd) Run(a *app) error {
 	if err := c.check(a); err != nil {
 		return err
@@ -132,7 +132,7 @@ func (c *runCmd) Run(a *app) error {
 	return c.finish(a, lease, end)
 }
 
-// exitWith gives an error the exit code that the flags want for it.
+// exitWith prints err, unless the flags suppress it, and returns the exit code that the --exit flags assign to it.
 func (c *runCmd) exitWith(a *app, err error) error {
 	if done, ok := errors.AsType[exitError](err); ok {
 		return done
@@ -141,7 +141,7 @@ func (c *runCmd) exitWith(a *app, err error) error {
 	switch f.Status {
 	case exitHeld:
 		if alarming := c.skipped(&f, err); (c.Quiet || f.Status == exitOK && !alarming) && !a.flags.JSON {
-			return exitError(f.Status) // as flock -n
+			return exitError(f.Status) // silent, like flock -n
 		}
 	case exitNoQuorum:
 		f.Status = c.ExitNoQuorum
@@ -154,7 +154,7 @@ func (c *runCmd) exitWith(a *app, err error) error {
 	return exitError(f.Status)
 }
 
-// acquire waits for the lock until a signal ends that.
+// acquire waits for the lock. A signal ends the wait.
 func (c *runCmd) acquire(a *app, l *redlock.Locker, s *supervise.Supervisor) (*redlock.Lease, error) {
 	acquire, opts := l.Acquire, []redlock.LockOption{redlock.WithMinHold(time.Duration(c.HoldAtLeast))}
 	if c.Shared {
@@ -203,7 +203,7 @@ func (c *runCmd) acquire(a *app, l *redlock.Locker, s *supervise.Supervisor) (*r
 	return lease, c.explainHeld(a, l, err)
 }
 
-// abortWait ends a wait for a signal. lease is nil unless the signal came with the grant.
+// abortWait handles a signal that ended the wait. lease is nil unless the lock was granted at the same moment.
 func (c *runCmd) abortWait(a *app, l *redlock.Locker, lease *redlock.Lease, by supervise.SignalError) error {
 	if lease != nil {
 		c.withdraw(a, l, lease)
@@ -211,14 +211,14 @@ func (c *runCmd) abortWait(a *app, l *redlock.Locker, lease *redlock.Lease, by s
 	return a.exitBySignal(by)
 }
 
-// isSilent says that another holder is nothing to tell of. With status 0 for it that is so: a word
-// would make cron send a mail from every host but one.
+// isSilent reports whether to say nothing when another process holds the lock. That includes --exit-held 0, since any
+// output would make cron send mail from every host but one.
 func (c *runCmd) isSilent() bool { return c.Quiet || c.ExitHeld == exitOK }
 
-// shouldDeferLog says that warnings of outages can wait for the result. A wait without an end has to say why at once.
+// shouldDeferLog reports whether outage warnings can wait for the result. An unlimited wait must show them immediately.
 func (c *runCmd) shouldDeferLog() bool { return c.ExitHeld == exitOK && c.Wait != nil }
 
-// label is what inspect shows of this holder.
+// label returns --label, or else the default label with user, host, process, time and command.
 func (c *runCmd) label(a *app) string {
 	if c.Label != "" {
 		return c.Label
@@ -235,7 +235,7 @@ func (c *runCmd) label(a *app) string {
 	return sanitizeLabel(text, 200)
 }
 
-// commandFor is the command under its lease.
+// commandFor describes the command to run under lease.
 func (c *runCmd) commandFor(a *app, lease *redlock.Lease) supervise.Command {
 	fence := ""
 	if !c.Shared {
@@ -249,13 +249,13 @@ func (c *runCmd) commandFor(a *app, lease *redlock.Lease) supervise.Command {
 	}
 }
 
-// stopTimeout is the default of --stop-timeout, and the time that the files in deploy/ give to a stop.
+// stopTimeout is the default of --stop-timeout. The files in deploy/ allow the same time for a stop.
 const stopTimeout = 30 * time.Second
 
-// rules say how the job ends.
+// rules returns the flags' rules for ending the job.
 func (c *runCmd) rules() supervise.Rules {
 	r := supervise.Rules{Grace: time.Duration(c.Grace), Rest: c.rest, StopTimeout: stopTimeout}
-	if c.All { // then the rest is the job itself, whose stop has no limit either
+	if c.All { // the remaining processes are then the job itself, so their stop has no time limit either
 		r.Rest, r.StopTimeout = supervise.AwaitRest, 0
 	}
 	if c.StopTimeout != nil {
@@ -264,8 +264,8 @@ func (c *runCmd) rules() supervise.Rules {
 	return r
 }
 
-// withdraw withdraws the run of a command that was not started, and frees the lock at once, also from --hold-at-least:
-// another host may be able to run the command. Unmark comes first, since it writes under the lock's token.
+// withdraw removes the run record of a command that was not started, and releases the lock immediately, even with
+// --hold-at-least, since another host may be able to run the command. Unmark comes first because it needs the lock.
 func (c *runCmd) withdraw(a *app, l *redlock.Locker, lease *redlock.Lease) {
 	if err := lease.Unmark(a.ctx); err != nil {
 		fmt.Fprintln(a.stderr, "redlock: notice: the command was not started, but its run may stay recorded, so other hosts may skip it:", err)
@@ -276,7 +276,8 @@ func (c *runCmd) withdraw(a *app, l *redlock.Locker, lease *redlock.Lease) {
 	}
 }
 
-// startFailure is the exit code for a command that was not started.
+// startFailure returns the error for a command that was not started. It prints the cause, unless that is a signal or a
+// lost lease.
 func (a *app) startFailure(err error) error {
 	if by, ok := errors.AsType[supervise.SignalError](err); ok {
 		return a.exitBySignal(by)
@@ -288,10 +289,10 @@ func (a *app) startFailure(err error) error {
 	return exitError(startCode(err))
 }
 
-// finish releases the lock, and gives the command's exit code or the loss.
+// finish records the outcome, releases the lock, and returns the command's exit code or the loss of the lease.
 func (c *runCmd) finish(a *app, lease *redlock.Lease, end *supervise.End) error {
 	lost := c.renewals.lossOf(lease, end)
-	if end.Finished { // the lease's end came too late to stop anything, and Release tells whether the lock was held to the end
+	if end.Finished { // the loss stopped nothing, so Release decides whether the lock was held throughout
 		lost = nil
 	}
 	c.record(a, lease, end, lost)
@@ -302,7 +303,7 @@ func (c *runCmd) finish(a *app, lease *redlock.Lease, end *supervise.End) error 
 	switch {
 	case lost != nil:
 		return c.exitWith(a, lost)
-	case atMaxHold(err) && time.Now().Before(lease.Until()): // the key stands until then, so nobody else held the lock
+	case atMaxHold(err) && time.Now().Before(lease.Until()): // the key lasts until then, so nobody else held the lock
 	case errors.Is(err, redlock.ErrLost):
 		return c.exitWith(a, err)
 	case err != nil:
@@ -315,7 +316,7 @@ func (c *runCmd) finish(a *app, lease *redlock.Lease, end *supervise.End) error 
 	return a.exitAs(end)
 }
 
-// startCode is the shell's code for a command that could not be started.
+// startCode returns the exit code that a shell uses for a command that could not be started.
 func startCode(err error) int {
 	if errors.Is(err, exec.ErrNotFound) || errors.Is(err, os.ErrNotExist) {
 		return 127

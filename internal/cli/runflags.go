@@ -8,9 +8,9 @@ import (
 	"github.com/redlock-go/redlock/internal/cli/supervise"
 )
 
-// This file has what run does for flock's -n and -w, for --permits and for --verbose.
+// This file implements run's -n and -w (as in flock), --permits and --verbose.
 
-// checkWait turns -n and -w into --wait, over whose variable they prevail.
+// checkWait converts -n and -w to --wait. Both take precedence over REDLOCK_WAIT.
 func (c *runCmd) checkWait(a *app) error {
 	given := 0
 	for _, flag := range []string{"wait", "nonblock", "wait-seconds"} {
@@ -33,7 +33,7 @@ func (c *runCmd) checkWait(a *app) error {
 // maxPermits is the limit of [redlock.NewSemaphore].
 const maxPermits = 128
 
-// checkPermits refuses a semaphore that cannot work.
+// checkPermits validates --permits, and rejects the flags that conflict with it.
 func (c *runCmd) checkPermits() error {
 	switch {
 	case c.Permits == nil:
@@ -45,7 +45,8 @@ func (c *runCmd) checkPermits() error {
 	return nil
 }
 
-// waitingFor says what a run waits for. With --permits the name itself is no lock, so its status tells only of the nodes.
+// waitingFor describes what a run waits for. With --permits, c.Name is not itself a lock, so s says only whether the
+// nodes vote.
 func (c *runCmd) waitingFor(s redlock.Status) string {
 	if c.Permits != nil && s.Known {
 		return fmt.Sprintf("waiting for a permit of %q (--permits %d)", c.Name, *c.Permits)
@@ -53,7 +54,7 @@ func (c *runCmd) waitingFor(s redlock.Status) string {
 	return fmt.Sprintf("waiting for %q%s", c.Name, holderOf(s))
 }
 
-// logGrant tells of the grant with --verbose. begin is when the wait began.
+// logGrant notes the time of the grant, and logs it with --verbose. begin is when the wait began.
 func (c *runCmd) logGrant(a *app, lease *redlock.Lease, begin time.Time) {
 	if c.granted = time.Now(); !c.Verbose {
 		return
@@ -65,7 +66,7 @@ func (c *runCmd) logGrant(a *app, lease *redlock.Lease, begin time.Time) {
 	fmt.Fprintf(a.stderr, "redlock: acquired %q after %v%s\n", lease.Names()[0], c.granted.Sub(begin).Round(time.Millisecond), fence)
 }
 
-// logRelease tells of the release with --verbose.
+// logRelease logs the release with --verbose.
 func (c *runCmd) logRelease(a *app, lease *redlock.Lease, end *supervise.End) {
 	if !c.Verbose {
 		return

@@ -10,15 +10,15 @@ import (
 	"golang.org/x/term"
 )
 
-// screen is a terminal whose whole surface is ours for a while. A nil one is none.
+// screen is a terminal in full-screen mode.
 type screen struct {
 	out  *os.File
-	keys int // the terminal's input, in which keys are read one by one; -1 for none
+	keys int // the descriptor of the terminal's input, which is in raw mode; -1 for none
 	was  *term.State
 }
 
 const (
-	enterScreen = "\x1b[?1049h\x1b[?25l\x1b[?7l" // the other buffer, no cursor, no wrapping
+	enterScreen = "\x1b[?1049h\x1b[?25l\x1b[?7l" // alternate buffer, no cursor, no wrapping
 	leaveScreen = "\x1b[?7h\x1b[?25h\x1b[?1049l"
 	top         = "\x1b[H"
 	restOfLine  = "\x1b[K"
@@ -27,8 +27,8 @@ const (
 	plain       = "\x1b[m"
 )
 
-// openScreen takes the terminal that the output goes to. It is nil where that is none, or one
-// that cannot place the cursor. The context ends when somebody presses q or Ctrl-C.
+// openScreen switches the standard output to full-screen mode. It returns a nil screen if the output is not a terminal
+// that can position the cursor. The returned context is cancelled when the user presses q or Ctrl-C.
 func (a *app) openScreen(ctx context.Context) (*screen, context.Context) {
 	out, ok := a.out.w.(*os.File)
 	if kind := a.env["TERM"]; !ok || a.flags.JSON || kind == "" || kind == "dumb" || !term.IsTerminal(int(out.Fd())) {
@@ -47,7 +47,7 @@ func (a *app) openScreen(ctx context.Context) (*screen, context.Context) {
 	return s, ctx
 }
 
-// untilQuit reads keys until one of them means the end.
+// untilQuit reads keys until q, Ctrl-C or an error, and returns errQuit.
 func untilQuit(keys io.Reader) error {
 	for key := make([]byte, 1); ; {
 		_, err := keys.Read(key)
@@ -57,7 +57,7 @@ func untilQuit(keys io.Reader) error {
 	}
 }
 
-// close gives the terminal back as it was.
+// close restores the terminal. It does nothing if s is nil.
 func (s *screen) close() {
 	if s == nil {
 		return
@@ -77,7 +77,7 @@ func (s *screen) draw(lines []string) {
 	fmt.Fprint(s.out, frame(lines, width, height))
 }
 
-// frame writes as many lines over the screen as there is room for, the first one bold.
+// frame returns the output that redraws the screen with as many lines as fit, the first one in bold.
 func frame(lines []string, width, height int) string {
 	if len(lines) > height {
 		more := len(lines) - height + 1

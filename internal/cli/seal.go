@@ -40,9 +40,9 @@ func (n sealNodeJSON) String() string {
 	return text
 }
 
-// seal is check --seal. Failures go to the standard error, so that cron can drop the rest.
+// seal implements check --seal. Failures go to the standard error, so that a cron job can discard the standard output.
 func (c *checkCmd) seal(a *app) error {
-	l, err := a.locker(redlock.WithLogger(logTo(io.Discard))) // the log would tell of failures that --wait has outlasted
+	l, err := a.locker(redlock.WithLogger(logTo(io.Discard))) // the log would report failures that a retry has overcome
 	if err != nil {
 		return err
 	}

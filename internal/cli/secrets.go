@@ -10,9 +10,9 @@ import (
 	"github.com/redlock-go/redlock/internal/core/config"
 )
 
-// This file is about where passwords must not go.
+// This file keeps passwords out of the child's environment and out of messages.
 
-// isSecret are the variables that a child never sees.
+// isSecret reports whether a variable must be hidden from the child.
 func (e environment) isSecret(name string) bool {
 	switch name {
 	case config.NodePassword, config.NodePassword + config.InFile, config.SentinelPassword, config.SentinelPassword + config.InFile:
@@ -23,10 +23,10 @@ func (e environment) isSecret(name string) bool {
 	return false
 }
 
-// forChild is the environment of run's command.
+// forChild returns the environment for the child: e without its secrets, plus more.
 func (e environment) forChild(more ...string) []string {
 	var child []string
-	hidden := e[config.Kept] != "" // by the redlock around this one
+	hidden := e[config.Kept] != "" // an enclosing redlock has hidden secrets
 	for _, name := range slices.Sorted(maps.Keys(e)) {
 		switch {
 		case e.isSecret(name):
@@ -41,11 +41,11 @@ func (e environment) forChild(more ...string) []string {
 	return append(child, more...)
 }
 
-// passwordHint explains a failure that comes of a password that is not there: its file is empty, or the
-// redlock around this one keeps it from its command.
+// passwordHint returns advice to append to a failure that is caused by a missing password: the password file is empty,
+// or an enclosing redlock has hidden the password. Otherwise it returns "".
 func (a *app) passwordHint(text string) string {
 	for _, name := range []string{config.NodePassword, config.SentinelPassword} {
-		// An empty file is right for servers without a password.
+		// An empty file is correct for servers without a password, so mention it only after NOAUTH.
 		if password, err := config.Variables(a.env).Password(name); a.env[name+config.InFile] != "" && err == nil && password == "" && strings.Contains(text, "NOAUTH") {
 			return "; the file that " + name + config.InFile + " names is empty: save the password there"
 		}
@@ -56,8 +56,7 @@ func (a *app) passwordHint(text string) string {
 	return "; " + config.WhyKept
 }
 
-// warnOfPasswords tells of passwords on the command line, which every user of
-// the machine can read.
+// warnOfPasswords warns about a password on the command line, which every user of the machine can read.
 func (a *app) warnOfPasswords(args []string) {
 	for _, list := range a.flags.Nodes {
 		given := slices.ContainsFunc(args, func(arg string) bool { return strings.HasSuffix(arg, list) })
@@ -69,12 +68,12 @@ func (a *app) warnOfPasswords(args []string) {
 	}
 }
 
-// hidePasswords takes passwords that stand on the command line out of a text about it.
+// hidePasswords removes from text every argument that contains a password.
 func hidePasswords(text string, args []string) string {
 	for _, arg := range args {
 		if config.HasPassword(arg) {
 			const hidden = "(an address with a password)"
-			text = strings.NewReplacer(strconv.Quote(arg), hidden, arg, hidden).Replace(text) // quoted, a line end reads otherwise
+			text = strings.NewReplacer(strconv.Quote(arg), hidden, arg, hidden).Replace(text) // the quoted form differs if arg has a newline
 		}
 	}
 	return text

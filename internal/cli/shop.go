@@ -12,14 +12,14 @@ import (
 	"github.com/redlock-go/redlock"
 )
 
-// demoServers is on how many servers the shop runs.
+// demoServers is the number of app servers on which the shop runs.
 const demoServers = 4
 
-// shop is a database with the stock, and a sale on it. Reading the stock and
-// writing it back are two steps, as in every shop that sold the last item twice.
+// shop simulates a sale from a database. Reading the stock and writing it back are separate steps, so without mutual
+// exclusion an item can be sold twice.
 type shop struct {
 	stock  []atomic.Int64 // per product
-	inside []atomic.Int64 // who is between the two steps: the independent judge
+	inside []atomic.Int64 // per product, the buyers between the two steps; detects overlaps independently of the lock
 	buyers []int          // the product that each buyer wants
 
 	total    atomic.Int64
@@ -28,8 +28,8 @@ type shop struct {
 
 	mu    sync.Mutex
 	first error
-	sale  chan struct{} // something was sold; the fault plan looks
-	over  chan struct{} // the sale is over
+	sale  chan struct{} // signalled after each sale, for breakNodes
+	over  chan struct{} // closed when the sale is over
 }
 
 func newShop(c *demoCmd) *shop {
@@ -40,7 +40,7 @@ func newShop(c *demoCmd) *shop {
 	for i := range c.Stock {
 		s.stock[i%c.Products].Add(1)
 	}
-	// Every product has more buyers than items; who comes when is random.
+	// Every product has more buyers than items, and the buyers come in random order.
 	for i := range c.Buyers {
 		s.buyers = append(s.buyers, i%c.Products)
 	}
@@ -74,14 +74,14 @@ func (s *shop) sell(product int) {
 	}
 }
 
-// sellUnlocked lets every server guard its own process with a mutex. The first
-// buyers of the servers meet between the two steps, so it oversells every time.
+// sellUnlocked runs the sale with only a local mutex in each server. The servers start together, so their first buyers
+// overlap between the two steps, and the sale always oversells.
 func (s *shop) sellUnlocked() {
 	var meet, all sync.WaitGroup
 	meet.Add(demoServers)
 	for server := range demoServers {
 		all.Go(func() {
-			var mu sync.Mutex // one per server: it knows nothing of the others
+			var mu sync.Mutex // one per server, so it does not exclude the other servers
 			meet.Done()
 			meet.Wait()
 			for i, product := range s.buyers {
@@ -96,7 +96,7 @@ func (s *shop) sellUnlocked() {
 	all.Wait()
 }
 
-// sellLocked lets every buyer hold the product's name while it buys.
+// sellLocked runs the sale with each buyer holding the product's lock.
 func (s *shop) sellLocked(ctx context.Context, lockers []*redlock.Locker) {
 	defer close(s.over)
 	buy := make([]func(context.Context, int) (struct{}, error), len(lockers))
@@ -111,7 +111,7 @@ func (s *shop) sellLocked(ctx context.Context, lockers []*redlock.Locker) {
 	for i, product := range s.buyers {
 		all.Go(func() {
 			if s.stock[product].Load() <= 0 {
-				return // the page says so already
+				return // the product's page already says "sold out"
 			}
 			if _, err := buy[i%len(buy)](ctx, product); err != nil {
 				s.fail(err)
@@ -121,7 +121,7 @@ func (s *shop) sellLocked(ctx context.Context, lockers []*redlock.Locker) {
 	all.Wait()
 }
 
-// fail keeps the first error.
+// fail counts an error, and keeps the first one.
 func (s *shop) fail(err error) {
 	s.errors.Add(1)
 	s.mu.Lock()
@@ -135,12 +135,12 @@ func (s *shop) firstError() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if errors.Is(s.first, redlock.ErrLost) {
-		return nil // counted, and judged by what was sold
+		return nil // a lost lease is counted, and the number sold shows whether it did harm
 	}
 	return s.first
 }
 
-// await waits until so many are sold; false when the sale ended before.
+// await waits until the given number of items is sold. It returns false if the sale or ctx ends first.
 func (s *shop) await(ctx context.Context, sold int) bool {
 	for s.sold() < sold {
 		select {

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/term"
 )
 
-// widestCell is how many columns of a cell are printed. Every name, token and label of redlock's own fits.
+// widestCell is the maximum width of a cell, in columns. Every name, token and label that redlock writes fits.
 const widestCell = 1024
 
 // brevity is how much a table leaves out to fit a terminal.
@@ -19,11 +19,11 @@ type brevity int
 
 const (
 	whole brevity = iota
-	brief         // without what another column says too
-	terse         // without details that inspect shows
+	brief         // omits what another column repeats
+	terse         // also omits details that inspect shows
 )
 
-// Both match in the default label of run and elect.
+// These match the default label of run and elect.
 var (
 	labelTime = regexp.MustCompile(`^(\S+ pid \d+) since \S+(: )`)
 	labelPid  = regexp.MustCompile(`^(\S+) pid \d+ since \S+(: )`)
@@ -41,7 +41,7 @@ func (b brevity) label(text string) string {
 	}
 }
 
-// outputWidth is how many columns the standard output has. A pipe or a file has no limit.
+// outputWidth returns the width of the standard output in columns, or math.MaxInt for a pipe or a file.
 func (a *app) outputWidth() int {
 	if f, ok := a.out.w.(*os.File); ok {
 		if width, _, err := term.GetSize(int(f.Fd())); err == nil && width > 0 {
@@ -51,7 +51,7 @@ func (a *app) outputWidth() int {
 	return math.MaxInt
 }
 
-// table prints rows in columns as wide as they need.
+// table prints rows in aligned columns.
 func (a *app) table(rows [][]string) { a.printLines(columns(rows)) }
 
 func (a *app) printLines(lines []string) {
@@ -60,13 +60,13 @@ func (a *app) printLines(lines []string) {
 	}
 }
 
-// printed is a value as it is printed in a cell, or in the middle of a sentence.
+// printed escapes and shortens a value for a cell, or for the middle of a sentence.
 func printed(value string) string { return shorten(escape(value), widestCell) }
 
-// columns are rows as lines, in which every column is as wide as it needs.
+// columns formats rows as lines, with each column as wide as its widest cell.
 func columns(rows [][]string) []string { return align(rows, widthsOf(rows)) }
 
-// fit returns the lines of the fullest form of a table that has room. If none has, it cuts the widest columns.
+// fit returns the most detailed form of a table that fits in room columns. If none fits, it shortens the widest columns.
 func fit(room int, form func(brevity) [][]string) []string {
 	var rows [][]string
 	var widths []int
@@ -82,7 +82,7 @@ func fit(room int, form func(brevity) [][]string) []string {
 	return align(rows, widths)
 }
 
-// gap is how many spaces stand between two columns.
+// gap is the number of spaces between two columns.
 const gap = 2
 
 func lineWidth(widths []int) int {

@@ -12,15 +12,15 @@ import (
 	"unicode/utf8"
 )
 
-// This file is the way of all text to the terminal. Names, labels, tokens and errors come from servers and users, so
-// no command prints them as they are.
+// This file sanitizes all output. Names, labels, tokens and errors come from servers and users, so no command prints
+// them unescaped.
 
-// longestLine is how many columns of a line are printed. It has room for an error that names 15 nodes.
+// longestLine is the maximum width of a line, in columns. It is enough for an error that names 15 nodes.
 const longestLine = 8000
 
-// lineWriter is the standard output and the standard error of every command. Each Write is one line: lineWriter
-// escapes what could steer a terminal or forge another line, and cuts what is longer than longestLine. Print a text of
-// several lines with a Write for each; a text that is all our own, such as a script, may go to app.out instead.
+// lineWriter wraps the standard output and the standard error of every command. Each Write is one line: lineWriter
+// escapes characters that could control a terminal or forge another line, and shortens the line to longestLine. Print
+// several lines with one Write each. Text with no outside input, such as a script, may go to app.out instead.
 type lineWriter struct{ w io.Writer }
 
 func (l lineWriter) Write(p []byte) (int, error) {
@@ -35,13 +35,13 @@ func (l lineWriter) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// isControl reports whether a character controls a terminal, ends a line, or turns one round.
+// isControl reports whether r controls a terminal, ends a line, or changes the direction of text.
 func isControl(r rune) bool {
 	return unicode.In(r, unicode.Cc, unicode.Bidi_Control, unicode.Zl, unicode.Zp)
 }
 
-// escape replaces invalid UTF-8, and each character that steers, by an escape that bash reads inside $'…'. From DEL
-// upwards that is \uXXXX, which JSON reads too.
+// escape replaces invalid UTF-8 and control characters with escapes that bash reads inside $'…'. From DEL upwards the
+// escape is \uXXXX, which JSON reads too.
 func escape(text string) string {
 	var b strings.Builder
 	for text != "" {
@@ -62,7 +62,7 @@ func escape(text string) string {
 // printJSON prints one object on stdout.
 func (a *app) printJSON(v any) error { return encodeJSON(a.out, v, "  ") }
 
-// encodeJSON writes one object, on a single line if indent is "". w must be no lineWriter, since values stay whole.
+// encodeJSON writes one object, on a single line if indent is "". w must not be a lineWriter, which would shorten values.
 func encodeJSON(w io.Writer, v any, indent string) error {
 	var plain, escaped bytes.Buffer
 	enc := json.NewEncoder(&plain)
@@ -70,15 +70,15 @@ func encodeJSON(w io.Writer, v any, indent string) error {
 	if err := enc.Encode(v); err != nil {
 		return err
 	}
-	for line := range strings.Lines(plain.String()) { // package json leaves C1 and bidi controls as they are
+	for line := range strings.Lines(plain.String()) { // package json does not escape C1 and bidi controls
 		escaped.WriteString(escape(strings.TrimSuffix(line, "\n")) + "\n")
 	}
 	_, err := escaped.WriteTo(w)
 	return err
 }
 
-// millis is the number that JSON has beside a duration's text, in a field that ends with _ms. It is -1 for a key
-// without expiry, as PTTL is.
+// millis returns d in milliseconds, for the JSON fields that end in _ms. Like PTTL, it returns -1 for a key without
+// expiry.
 func millis(d time.Duration) *int64 {
 	if d < 0 {
 		return new(int64(-1))
@@ -98,7 +98,7 @@ var wide = &unicode.RangeTable{
 	},
 }
 
-// runeWidth is how many columns of a terminal a character takes.
+// runeWidth returns the number of terminal columns that r takes.
 func runeWidth(r rune) int {
 	switch {
 	case r < 0x300:
@@ -111,7 +111,7 @@ func runeWidth(r rune) int {
 	return 1
 }
 
-// textWidth is how many columns of a terminal an escaped text takes.
+// textWidth returns the number of terminal columns that an escaped text takes.
 func textWidth(text string) (width int) {
 	for _, r := range text {
 		width += runeWidth(r)
@@ -119,10 +119,10 @@ func textWidth(text string) (width int) {
 	return width
 }
 
-// shorten cuts the middle out of an escaped text that is wider than width. The end stays, since it tells invoice:41
-// from invoice:42, and has the command of a label and the cause of an error.
+// shorten cuts the middle out of an escaped text that is wider than width. It keeps the end, which distinguishes
+// invoice:41 from invoice:42, and holds the command of a label and the cause of an error.
 func shorten(text string, width int) string {
-	most := 4 * width // characters, since a run of combining marks has no width
+	most := 4 * width // also limit the characters, since combining marks have no width
 	if textWidth(text) <= width && utf8.RuneCountInString(text) <= most {
 		return text
 	}

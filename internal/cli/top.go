@@ -12,36 +12,36 @@ import (
 	"github.com/redlock-go/redlock"
 )
 
-// topCmd shows the locks that are held or have waiters, again and again.
+// topCmd repeatedly shows the locks that are held or have waiters.
 type topCmd struct {
 	Pattern string   `arg:"" optional:"" help:"The lock names to show: * matches any text, ? one character. Quote it, so that the shell does not expand it." default:"*"`
 	Every   duration `help:"The interval between polls. It is longer if the servers have many keys." default:"2s" placeholder:"2s"`
 	Count   int      `help:"Exit after this many polls. 0 is no limit." default:"0" placeholder:"0"`
 }
 
-// snapshot is what the nodes showed at a moment.
+// snapshot is the result of one poll.
 type snapshot struct {
 	at     time.Time
 	locks  []redlock.Status // most callers first
 	nodes  []redlock.NodeStatus
-	fresh  int     // holders that the last look did not show
-	grants float64 // fresh for each second since that look; -1 for the first, and with err
+	fresh  int     // the number of holders that the previous poll did not show
+	grants float64 // fresh per second since the previous poll; -1 for the first poll, or if err is set
 	err    error
 }
 
-// snapshotJSON is a look, as a line of --json.
+// snapshotJSON is a snapshot as one line of --json.
 type snapshotJSON struct {
 	Time    time.Time `json:"time"`
 	Voting  int       `json:"voting"` // how many nodes vote
 	Nodes   int       `json:"nodes"`
 	Waiting int       `json:"waiting"`
 	Callers int       `json:"callers"`
-	Grants  *float64  `json:"grants_per_second,omitempty"` // at least; none for the first look, or one that failed
+	Grants  *float64  `json:"grants_per_second,omitempty"` // a lower bound; absent for the first poll, or one that failed
 	locksJSON
 	Error string `json:"error,omitempty"`
 }
 
-// Run is for kong.
+// Run is called by kong to execute the command.
 func (c *topCmd) Run(a *app) error {
 	if c.Every < duration(100*time.Millisecond) {
 		return &usageError{fmt.Sprintf("--every %v would put too much load on the servers; use 100ms or more", time.Duration(c.Every))}
@@ -55,7 +55,7 @@ func (c *topCmd) Run(a *app) error {
 	defer screen.close()
 	var opts []redlock.Option
 	drawn := []string{"redlock top  (q quits)"}
-	if screen != nil { // where a line of the log, or of progress, would stand across it
+	if screen != nil { // a log or progress line would corrupt the screen
 		opts = append(opts, redlock.WithLogger(slog.New(slog.DiscardHandler)))
 		ctx = withProgress(ctx, func(text string) { screen.draw(slices.Concat([]string{drawn[0] + "  " + text}, drawn[1:])) })
 	}
@@ -91,10 +91,10 @@ func (c *topCmd) Run(a *app) error {
 	}
 }
 
-// errQuit is somebody who pressed q, or Ctrl-C on a screen of ours.
+// errQuit means that the user pressed q or Ctrl-C in full-screen mode.
 var errQuit = errors.New("quit")
 
-// endOfTop is nil for whoever has seen enough.
+// endOfTop returns nil if the user quit, and otherwise the reason why ctx ended.
 func endOfTop(ctx context.Context) error {
 	if errors.Is(context.Cause(ctx), errQuit) {
 		return nil
@@ -102,10 +102,10 @@ func endOfTop(ctx context.Context) error {
 	return orInterrupted(ctx, ctx.Err())
 }
 
-// poll asks the nodes. What fails is in the look: an outage is what somebody wants to see.
+// poll reads the nodes. A failure is stored in the snapshot, since top should keep running and show an outage.
 func (c *topCmd) poll(ctx context.Context, l *redlock.Locker, seen *grantCounter) snapshot {
 	now := snapshot{at: time.Now(), grants: -1}
-	s, err := l.Inspect(ctx, "redlock top") // which nodes vote, although nothing may be held
+	s, err := l.Inspect(ctx, "redlock top") // shows which nodes vote, even if no lock is held
 	if now.nodes = s.Nodes; err == nil {
 		now.locks, err = l.Busy(ctx, c.Pattern)
 	}
@@ -116,14 +116,14 @@ func (c *topCmd) poll(ctx context.Context, l *redlock.Locker, seen *grantCounter
 	return now
 }
 
-// grantCounter knows the tokens of the last look.
+// grantCounter remembers the tokens of the previous poll.
 type grantCounter struct {
 	at   time.Time
 	seen map[string]bool
 }
 
-// next returns how many tokens were not there at the last look, and how many that is a second, or -1 at the first
-// look. That is a lower bound of the grants: of all that held a lock in between it sees one.
+// next returns the number of tokens that are new since the previous poll, and their rate, which is -1 at the first
+// poll. The rate is a lower bound on grants, since a poll misses holders that have come and gone.
 func (g *grantCounter) next(held []redlock.Status, at time.Time) (fresh int, perSecond float64) {
 	last := *g
 	*g = grantCounter{at, make(map[string]bool)}
@@ -143,7 +143,7 @@ func (g *grantCounter) next(held []redlock.Status, at time.Time) (fresh int, per
 	return fresh, float64(fresh) / at.Sub(last.at).Seconds()
 }
 
-// voting is how many nodes vote.
+// voting returns the number of nodes that vote.
 func (k snapshot) voting() (n int) {
 	for _, node := range k.nodes {
 		if node.Err == nil && !node.Quarantined {
@@ -171,7 +171,7 @@ func (k snapshot) totals() (held, waiting, callers int) {
 	return held, waiting, callers
 }
 
-// printSnapshot prints a look as one line.
+// printSnapshot prints a snapshot as one line.
 func (a *app) printSnapshot(k snapshot) error {
 	held, waiting, callers := k.totals()
 	if a.flags.JSON {
@@ -197,7 +197,7 @@ func (a *app) printSnapshot(k snapshot) error {
 	return err
 }
 
-// lines are a look as it stands on a screen, the title first.
+// lines formats a snapshot for the screen, with the title first.
 func (k snapshot) lines(pattern string, room int) []string {
 	title := fmt.Sprintf("redlock top  %s  %d of %d nodes vote", k.at.Format(time.TimeOnly), k.voting(), len(k.nodes))
 	if pattern != "*" {
@@ -207,7 +207,7 @@ func (k snapshot) lines(pattern string, room int) []string {
 	if k.err == nil {
 		held, _, callers := k.totals()
 		figures := fmt.Sprintf("%d held  %d waiting", held, callers)
-		if k.grants >= 0 { // a rate would pass for the throughput, which may be a thousand times as high
+		if k.grants >= 0 { // show a count: a rate would be mistaken for the throughput, which may be far higher
 			figures += fmt.Sprintf("  new holders since the last poll: %d", k.fresh)
 		}
 		lines = append(lines, figures)

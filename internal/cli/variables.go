@@ -13,19 +13,18 @@ import (
 	"github.com/redlock-go/redlock/internal/core/config"
 )
 
-// environment are the variables of the invocation. It resolves flags that were
-// not given.
+// environment holds the environment variables of the invocation. It supplies the values of flags that were not given.
 type environment config.Variables
 
 func newEnvironment(environ []string) environment { return environment(config.Of(environ)) }
 
-// Validate is for kong.
+// Validate implements kong.Resolver.
 func (environment) Validate(*kong.Application) error { return nil }
 
-// Resolve gives kong the value of a flag's variable.
+// Resolve returns the value of a flag's variable to kong.
 func (e environment) Resolve(_ *kong.Context, _ *kong.Path, flag *kong.Flag) (any, error) {
 	if flag.Name == "help" || flag.Name == "version" {
-		return nil, nil //nolint:nilnil // kong reads it as: no value here
+		return nil, nil //nolint:nilnil // to kong, this means no value
 	}
 	value, err := config.Variables(e).Value(flag.Name)
 	if odd, ok := errors.AsType[*config.PrefixError](err); ok && odd.IsUsable() {
@@ -46,10 +45,10 @@ func prefixFlag(prefix string) string {
 	return "--prefix='" + strings.ReplaceAll(prefix, "'", `'\''`) + "'"
 }
 
-// atFlag is a text that begins with the flag whose value was wrong.
+// atFlag matches the flag at the start of kong's error about an invalid value.
 var atFlag = regexp.MustCompile(`^--([a-z-]+)`)
 
-// nameVariable has a text about a wrong value name the variable from which the value came.
+// nameVariable rewrites an error about a flag's value to name the variable, if the value came from there.
 func (e environment) nameVariable(text string, args []string) string {
 	m := atFlag.FindStringSubmatch(text)
 	if m == nil || e[config.Name(m[1])] == "" || slices.ContainsFunc(args, func(arg string) bool { return arg == m[0] || strings.HasPrefix(arg, m[0]+"=") }) {
@@ -58,7 +57,7 @@ func (e environment) nameVariable(text string, args []string) string {
 	return config.Name(m[1]) + text[len(m[0]):]
 }
 
-// misspelt finds variables that are nearly one of ours, and says which.
+// misspelt returns a warning for each variable whose name is close to one of ours.
 func (e environment) misspelt(model *kong.Application) []string {
 	var flags []string
 	_ = kong.Visit(model, func(node kong.Visitable, next kong.Next) error {

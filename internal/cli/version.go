@@ -14,17 +14,17 @@ import (
 // no repository to take them from.
 var release, revision string
 
-// build is which build of the command this is.
+// build identifies the build of the command.
 type build struct {
-	Version  string `json:"version"`            // "devel" where nobody named one
-	Commit   string `json:"commit,omitempty"`   // "" where the build had no repository
-	Time     string `json:"time,omitempty"`     // of the commit
-	Modified bool   `json:"modified,omitempty"` // the files were not those of the commit
+	Version  string `json:"version"`            // "devel" if the build has no version
+	Commit   string `json:"commit,omitempty"`   // "" if the build had no repository
+	Time     string `json:"time,omitempty"`     // the commit's time
+	Modified bool   `json:"modified,omitempty"` // the checkout had uncommitted changes
 	Go       string `json:"go"`
 	Platform string `json:"platform"`
 }
 
-// buildOf reads what the Go command wrote into the program; what the release says goes first.
+// buildOf reads the build information that the go command embeds. release and revision take precedence.
 func buildOf(info *debug.BuildInfo, release, revision string) build {
 	b := build{Version: release, Commit: revision, Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH}
 	if info != nil {
@@ -66,10 +66,10 @@ func (b build) print(w io.Writer) {
 	fmt.Fprintf(w, "%s %s\n", b.Go, b.Platform)
 }
 
-// versionCmd prints which build this is.
+// versionCmd prints the build information.
 type versionCmd struct{}
 
-// Run is for kong.
+// Run is called by kong to execute the command.
 func (versionCmd) Run(a *app) error {
 	if a.flags.JSON {
 		return a.printJSON(thisBuild())
@@ -78,10 +78,10 @@ func (versionCmd) Run(a *app) error {
 	return nil
 }
 
-// versionFlag is the same as a flag, which needs no command beside it.
+// versionFlag is --version, which does the same as versionCmd and needs no command.
 type versionFlag bool
 
-// BeforeReset is for kong, which calls it when the flag is given, before it looks for a command.
+// BeforeReset is the hook that kong calls for the flag, before it requires a command.
 func (versionFlag) BeforeReset(ctx *kong.Context, a *app) error {
 	a.flags.JSON = given(ctx)["json"]
 	if err := (versionCmd{}).Run(a); err != nil {

@@ -9,9 +9,9 @@ import (
 	"github.com/redlock-go/redlock"
 )
 
-// This file is how ls, top and inspect show the waiters of a lock.
+// This file formats the waiters of a lock, for ls, top and inspect.
 
-// waitersJSON is the waiters of a lock, in the order of their turns.
+// waitersJSON holds the waiters of a lock, in queue order.
 type waitersJSON struct {
 	Waiting  []waitingJSON `json:"waiting"`
 	Callers  int           `json:"callers"`
@@ -37,7 +37,7 @@ func waitersOf(s redlock.Status) waitersJSON {
 	return j
 }
 
-// callers is how many callers wait for a lock. A waiter that is not listed counts as one.
+// callers returns the number of callers that wait for a lock. An unlisted waiter counts as one.
 func callers(s redlock.Status) int {
 	n := s.Unlisted
 	for _, w := range s.Waiting {
@@ -46,10 +46,10 @@ func callers(s redlock.Status) int {
 	return n
 }
 
-// isSemaphore reports whether s is the queue of a semaphore, whose holders have the permits' names.
+// isSemaphore reports whether s is the queue of a semaphore. Its holders are listed under the permits' names.
 func isSemaphore(s redlock.Status) bool { return !s.Held && strings.HasSuffix(s.Name, "#*") }
 
-// waits is how many callers wait for a lock, and the longest of their waits.
+// waits formats the number of callers that wait for a lock, and the longest wait.
 func waits(s redlock.Status, now time.Time) string {
 	if len(s.Waiting) == 0 {
 		return "-"
@@ -66,7 +66,7 @@ func waits(s redlock.Status, now time.Time) string {
 	return fmt.Sprintf("%d%s, for %s", callers(s), more, age(since, now))
 }
 
-// nextWaiter names the first waiter of a lock, and says how many stand behind it.
+// nextWaiter names the first waiter of a lock, and says how many follow.
 func nextWaiter(s redlock.Status, b brevity) string {
 	if len(s.Waiting) == 0 {
 		return "-"
@@ -84,7 +84,7 @@ func nextWaiter(s redlock.Status, b brevity) string {
 	return text
 }
 
-// waiterName is a waiter's label, or enough of its identity to tell it from others.
+// waiterName returns a waiter's label, or else enough of its process id to tell it from others.
 func waiterName(w redlock.Waiting) string {
 	if w.Label == "" {
 		return fmt.Sprintf("no label, process %.8s", w.Process)

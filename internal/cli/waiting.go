@@ -8,14 +8,15 @@ import (
 	"github.com/redlock-go/redlock"
 )
 
-// A wait that goes on for longer is explained, once. The first is for a redlock that may wait
-// for itself. Both follow a person's patience, and end no wait.
+// A wait that lasts longer than these times gets one notice each. nestedAfter applies if an enclosing redlock holds the
+// same lock. Both are chosen for a human reader, and end no wait.
 const (
 	nestedAfter  = time.Second
 	explainAfter = 3 * time.Second
 )
 
-// explainWait says why somebody waits, if it takes long. The end of stop is the end of it.
+// explainWait calls tell once with the lock's status if a wait lasts longer than explainAfter. stop cancels that, and
+// returns when tell can no longer be called.
 func (a *app) explainWait(l *redlock.Locker, name string, tell func(redlock.Status)) (stop func()) {
 	ctx, cancel := context.WithCancel(a.ctx)
 	done := make(chan struct{})
@@ -41,7 +42,7 @@ func (a *app) explainWait(l *redlock.Locker, name string, tell func(redlock.Stat
 	}
 }
 
-// holderOf says who holds a lock, as far as it is known.
+// holderOf returns a clause that says who holds a lock, or why it is unavailable.
 func holderOf(s redlock.Status) string {
 	switch {
 	case !s.Known:

@@ -7,26 +7,26 @@ import (
 	"unicode"
 )
 
-// Need is whose rights are asked for.
+// Need describes the server and the keys for which rules are wanted.
 type Need struct {
-	Version string // of the server, as 6.2, 7.0.15 or "valkey 9.1"; "" for what all from 6.2 on understand
-	Prefix  string // of the lock's keys
+	Version string // the server's version, as 6.2, 7.0.15 or "valkey 9.1"; "" for rules that work from 6.2 on
+	Prefix  string // the prefix of the lock's keys
 	DB      int
 	Cluster bool // the server is a member of a Redis Cluster
 }
 
-// commands are what a pipeline and its scripts send. A script runs with the rights of
-// its caller. PING and SCRIPT LOAD are for clients of earlier versions, which may share the user.
+// commands are the commands that a pipeline and its scripts send; a script runs with its caller's permissions. PING and
+// SCRIPT LOAD are for clients of earlier versions, which may share the user.
 const commands = "+ping +time +info +client|setname +client|id +client|info +client|kill" + // the connection check, owed deletes
 	" +eval +evalsha +script|load" +
 	" +get +mget +set +del +exists +type +pttl +pexpire" +
-	" +zadd +zrem +zscore +zcard +zrange +zrangebyscore +zpopmin" + // who waits
+	" +zadd +zrem +zscore +zcard +zrange +zrangebyscore +zpopmin" + // the queue of waiters
 	" +publish +subscribe" + // wake-ups
-	" +scan" // which keys of the prefix, and which seals, there are
+	" +scan" // listing the prefix's keys and the seals
 
-// Rules are the arguments of ACL SETUSER behind the user's name and password: what
-// the user may do, and nothing else. Servers differ: one that does not know a
-// sub-command or a kind of rule refuses the whole line.
+// Rules returns the arguments of ACL SETUSER that follow the user's name and password. They allow what the lock needs,
+// and nothing else. The rules depend on the version, since a server rejects the whole line if it does not know one
+// subcommand or kind of rule.
 func Rules(n Need) (string, error) {
 	version, valkey := strings.CutPrefix(n.Version, "valkey")
 	major, minor, err := parse(strings.TrimLeft(version, " -"))
@@ -63,23 +63,23 @@ func Rules(n Need) (string, error) {
 	return b.String(), nil
 }
 
-// deletes is the right to the command that frees a lock without a script. The lock does without it,
-// only slower.
+// deletes returns the rule for the command that releases a lock without a script, if the server has one. Without that
+// command the lock still works, but is slower.
 func deletes(valkey bool, major, minor int) string {
 	switch {
 	case valkey && major >= 9:
 		return " +delifeq"
-	case !valkey && major == 8 && minor >= 4: // a bare 9.0 may be a Valkey's
+	case !valkey && major == 8 && minor >= 4: // a bare 9.0 may be a Valkey version
 		return " +delex"
 	}
 	return ""
 }
 
-// Sentinel are the rules for a user of the sentinels, where those have one.
+// Sentinel holds the rules for the lock's user on sentinels that have ACLs.
 const Sentinel = "resetkeys resetchannels &+switch-master -@all +ping +client|setname +subscribe" +
 	" +sentinel|myid +sentinel|get-master-addr-by-name +sentinel|master +sentinel|sentinels"
 
-// parse reads a version; what follows the second number does not matter.
+// parse returns the first two numbers of a version, and ignores the rest.
 func parse(version string) (major, minor int, err error) {
 	if version == "" {
 		return 8, 0, nil
@@ -94,7 +94,7 @@ func parse(version string) (major, minor int, err error) {
 	return major, minor, nil
 }
 
-// escape makes a prefix match itself in a pattern.
+// escape escapes the glob characters in s.
 func escape(s string) string {
 	return strings.NewReplacer(`\`, `\\`, `*`, `\*`, `?`, `\?`, `[`, `\[`, `]`, `\]`).Replace(s)
 }

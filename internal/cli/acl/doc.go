@@ -1,2 +1,2 @@
-// Package acl knows the rights that the lock needs on a server.
+// Package acl generates the Redis ACL rules that the lock needs.
 package acl

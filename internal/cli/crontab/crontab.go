@@ -80,7 +80,7 @@ func cutZone(fields []string, zone *time.Location) ([]string, *time.Location, er
 	return fields, zone, nil
 }
 
-// checkForm refuses text that is no cron schedule with fixed ticks, and says what it is instead.
+// checkForm rejects text that is not a cron schedule with fixed ticks. The error says what the text is instead.
 func checkForm(fields []string) error {
 	text := strings.ToLower(strings.Join(fields, " "))
 	switch {
@@ -105,7 +105,8 @@ func checkForm(fields []string) error {
 // stepped matches a numeric range with a step.
 var stepped = regexp.MustCompile(`^(?:\*|(\d+)-(\d+))/(\d+)$`)
 
-// dropLongSteps replaces a range whose step leads beyond its end, such as */60, by its first value. Cron reads it so, but the parser refuses it.
+// dropLongSteps replaces a range whose step exceeds its length, such as */60, by its first value. Cron reads it that
+// way, but the parser rejects it.
 func dropLongSteps(fields []string) {
 	limits := [][2]int{{0, 59}, {0, 59}, {0, 23}, {1, 31}, {1, 12}, {0, 7}}[6-len(fields):]
 	for i, field := range fields {

@@ -11,28 +11,27 @@ import (
 	"time"
 )
 
-// AsyncWriter is a stream for notices and the log. Who writes to it waits for nobody: not for a
-// pipe whose reader stands still, nor for a terminal that is held with Ctrl-S.
+// AsyncWriter is a stream for notices and the log whose Write never blocks, even on a pipe with a stalled reader or a
+// terminal that is paused with Ctrl-S.
 type AsyncWriter struct {
 	w     io.Writer
 	mu    sync.Mutex
 	lines [][]byte
-	lost  int           // lines that found no place
-	work  chan struct{} // closed when the writer has nothing left to do; nil where there is none
+	lost  int           // the number of lines dropped because the buffer was full
+	work  chan struct{} // closed when the writing goroutine exits; nil if none is running
 }
 
-// maxLines may wait for a reader that stands still; after that the newest are dropped.
+// maxLines is how many lines are buffered for a stalled reader. Further lines are dropped.
 const maxLines = 1000
 
-// NewAsyncWriter makes a stream out of w. From then on a reader that went away does not end this
-// process either: uncaught, SIGPIPE would, and the command would go with it. A command that is
-// started hears that signal as ever.
+// NewAsyncWriter returns an AsyncWriter for w. It also catches SIGPIPE, which would otherwise kill this process, and
+// with it the command, when the reader goes away. The command still gets SIGPIPE as usual.
 func NewAsyncWriter(w io.Writer) *AsyncWriter {
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
 	return &AsyncWriter{w: w}
 }
 
-// Write takes a line along. It never fails.
+// Write queues a line. It never fails.
 func (a *AsyncWriter) Write(line []byte) (int, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -48,8 +47,8 @@ func (a *AsyncWriter) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-// write writes what waits. A terminal does not stop this process for it, although the
-// command may be in its foreground (stty tostop).
+// write writes the queued lines until none is left. It suppresses SIGTTOU, which with stty tostop would stop this
+// process while the command is in the foreground.
 func (a *AsyncWriter) write(done chan struct{}) {
 	defer close(done)
 	withoutSIGTTOU(nil, func() {
@@ -72,8 +71,8 @@ func (a *AsyncWriter) write(done chan struct{}) {
 	})
 }
 
-// Flush waits until all is written. It gives up after so long if the reader stands still, but not if this process is
-// merely slow.
+// Flush waits until all lines are written. It gives up after the duration most if the reader is stalled, but not if this
+// process is merely slow.
 func (a *AsyncWriter) Flush(most time.Duration) {
 	a.mu.Lock()
 	done := a.work

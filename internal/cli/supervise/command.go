@@ -15,33 +15,33 @@ import (
 	"time"
 )
 
-// command is one that runs, as the supervisor sees it: through the watchdog.
+// command is the supervisor's view of a running command, which it controls through the watchdog.
 type command struct {
 	Command
 	s        *Supervisor
-	path     string // of its program
+	path     string // the program's file
 	watchdog *exec.Cmd
 	link     *link[report, order]
 
-	signals chan syscall.Signal // for the job
-	told    chan syscall.Signal // to stop, or to go on
-	stopped chan syscall.Signal // what stopped the command
+	signals chan syscall.Signal // signals to forward to the job
+	told    chan syscall.Signal // job control signals that this process received
+	stopped chan syscall.Signal // the signal that stopped the command
 
-	pid      int       // 0 until it runs
-	group    int       // its process group
-	until    time.Time // the end of the lease that the watchdog knows
-	why      error     // the lease was lost, or is not wanted any more
-	expired  bool      // that was noticed after a pause, so no grace is left
+	pid      int       // 0 until the command runs
+	group    int       // the command's process group
+	until    time.Time // the lease's expiry, as last sent to the watchdog
+	why      error     // why the job must end: the lease was lost, or the invocation was cancelled
+	expired  bool      // the lease ended while this process was stopped, so no grace period is left
 	tty      int       // the controlling terminal; -1 for none
 	front    bool      // the command is the terminal's foreground
-	hadFront bool      // it was, when it ended
+	hadFront bool      // the command was the terminal's foreground when it exited
 }
 
-// groupOnly is the warning for a job that was ended where its tree cannot be seen.
+// groupOnly is the warning for a job that was stopped on a system that cannot list its process tree.
 const groupOnly = "on this system only the command's process group was stopped: processes that left the group may still run without the lock"
 
-// Run runs a command until its job is over, at the latest when its lease is. An error means that
-// it was not started: the lease's if that had ended, or the [SignalError] that came before.
+// Run runs a command, and returns when its job has ended, at the latest when the lease ends. An error means that the
+// command was not started. It is the lease's error if the lease had ended, or a [SignalError] if a signal came first.
 func (s *Supervisor) Run(cmd Command) (*End, error) {
 	c := &command{
 		Command: cmd, s: s, tty: controllingTerminal(),
@@ -53,7 +53,7 @@ func (s *Supervisor) Run(cmd Command) (*End, error) {
 		return nil, err
 	}
 	if err := c.startWatchdog(); err != nil {
-		return nil, fmt.Errorf("redlock cannot start a second copy of itself as the command's watchdog: %v", err) //nolint:errorlint // the cause is not the command's, and must not give its status
+		return nil, fmt.Errorf("redlock cannot start a second copy of itself as the command's watchdog: %v", err) //nolint:errorlint // the cause is not the command's, and must not determine the exit code
 	}
 	outcome, err := c.run()
 	c.leaveTerminal()
@@ -66,7 +66,7 @@ func (s *Supervisor) Run(cmd Command) (*End, error) {
 		_ = c.link.socket.Close()
 		<-gone
 		if status, ok := c.watchdog.ProcessState.Sys().(syscall.WaitStatus); ok && IsTermination(status.Signal()) {
-			return nil, SignalError(status.Signal()) // the watchdog had it before it could catch it, and before this process
+			return nil, SignalError(status.Signal()) // the signal killed the watchdog before it was caught, and before this process saw it
 		}
 		return nil, err
 	}
@@ -84,8 +84,8 @@ func (s *Supervisor) Run(cmd Command) (*End, error) {
 	return &End{Outcome: outcome, Why: c.why, Front: c.hadFront, gone: gone}, nil
 }
 
-// startWatchdog starts the watchdog in a process group of its own. Its socket keeps the number that it has here, since
-// the command is to inherit descriptor 3 and all others as this process did.
+// startWatchdog starts the watchdog in its own process group. The watchdog's socket keeps its descriptor number, so that
+// the command inherits descriptor 3 and all others unchanged.
 func (c *command) startWatchdog() error {
 	self, err := ownProgram()
 	if err != nil {
@@ -100,7 +100,7 @@ func (c *command) startWatchdog() error {
 	c.watchdog = &exec.Cmd{
 		Path: self, Args: []string{watchdogName, watchdogArg, strconv.Itoa(sockets[1])},
 		Stdin: c.Stdin, Stdout: c.Stdout, Stderr: c.Stderr, SysProcAttr: &syscall.SysProcAttr{Setpgid: true},
-		WaitDelay: time.Second, // a daemon that keeps a pipe open does not keep the lock
+		WaitDelay: time.Second, // a daemon that keeps a pipe open must not keep the lock
 	}
 	becomeSubreaper()
 	c.s.mu.Lock()
@@ -113,10 +113,10 @@ func (c *command) startWatchdog() error {
 	return nil
 }
 
-// awaitWatchdog reaps the watchdog, and then closes gone. From then on its number is no longer ours.
+// awaitWatchdog reaps the watchdog, and then closes gone. After that the watchdog's PID may be reused.
 func (c *command) awaitWatchdog(gone chan<- struct{}) {
 	defer close(gone)
-	for range c.link.in { // until the watchdog ends
+	for range c.link.in { // until the watchdog exits
 	}
 	c.link.close()
 	_ = c.watchdog.Wait()
@@ -148,29 +148,30 @@ func (c *command) run() (Outcome, error) {
 	return *outcome, nil
 }
 
-// start orders the command's start, unless the lease has ended or a signal has come.
+// start tells the watchdog to start the command, unless the lease has ended or a signal has arrived.
 func (c *command) start() error {
-	c.s.reap() // which notes the strangers
+	c.s.reap() // updates foreignChildren
 	c.s.mu.Lock()
 	defer c.s.mu.Unlock()
 	if by, ok := errors.AsType[SignalError](context.Cause(c.s.ctx)); ok {
 		return by
 	}
-	if err := c.Lease.Err(); err != nil { // this process was stopped, say, and goes on too late
+	if err := c.Lease.Err(); err != nil { // for example, this process was stopped and resumed too late
 		return err
 	}
 	if runtime.GOOS == "linux" && !treeVisible() {
 		c.s.notice("/proc does not list the children of this process, so processes that leave the command's process group cannot be stopped when the lease is lost; mount a /proc of this PID namespace")
 	}
-	// In a pipe another may need the terminal, as less does; there the command gets it when it asks.
+	// In a pipeline another process, such as less, may need the terminal. There the command gets it only on demand.
 	c.front = c.tty >= 0 && Terminal(c.Stdin) && !isPipe(c.Stdout)
 	c.s.cmd = c
-	env := (&exec.Cmd{Env: c.Env}).Environ() // of two variables with one name, the last
+	env := (&exec.Cmd{Env: c.Env}).Environ() // removes duplicate variables; the last one wins
 	c.send(order{Start: &launch{Rules: c.Rules, Self: c.watchdog.Path, Path: c.path, Argv: c.Argv, Env: env, Front: c.front, Home: syscall.Getpgrp()}})
 	return nil
 }
 
-// follow passes on to the watchdog what happens here, until that reports the outcome. There is none if it has died.
+// follow forwards signals and lease changes to the watchdog until it reports the outcome. The outcome is nil if the
+// watchdog has died.
 func (c *command) follow() (*Outcome, error) {
 	lost, done := c.Lease.Context().Done(), c.s.parent.Done()
 	tick := time.NewTicker(pollInterval)
@@ -213,7 +214,7 @@ func (c *command) follow() (*Outcome, error) {
 	}
 }
 
-// take acts on a report that is not the last.
+// take handles a report other than the final one.
 func (c *command) take(r report) {
 	switch {
 	case r.Started != 0:
@@ -234,7 +235,7 @@ func (c *command) take(r report) {
 	}
 }
 
-// send gives the watchdog an order, with the lease as it stands.
+// send adds the lease's current state to an order, and sends it to the watchdog.
 func (c *command) send(o order) {
 	c.until = c.Lease.Until()
 	if o.Cut = c.why != nil; !c.expired {
@@ -243,17 +244,17 @@ func (c *command) send(o order) {
 	c.link.send(o)
 }
 
-// cut has the job ended.
+// cut tells the watchdog to end the job, for the reason why.
 func (c *command) cut(why error) {
 	c.why = why
 	c.send(order{})
 }
 
-// control has a signal of job control sent to the command's process group.
+// control tells the watchdog to send a job control signal to the command's process group.
 func (c *command) control(sig syscall.Signal) { c.send(order{Control: sig}) }
 
-// startBackupKiller kills the job at the very end of the lease if the watchdog has not, since a debugger holds it, say. stop reports
-// whether that was so.
+// startBackupKiller starts a goroutine that kills the job just before the lease expires, in case the watchdog cannot,
+// for example because a debugger has stopped it. stop ends the goroutine, and reports whether it killed the job.
 func (c *command) startBackupKiller() (stop func() (killed bool)) {
 	dog, stopped, killed := c.watchdog.Process.Pid, make(chan struct{}), false
 	var wg sync.WaitGroup
@@ -270,7 +271,7 @@ func (c *command) startBackupKiller() (stop func() (killed bool)) {
 		killAll(func() ([]process, bool) {
 			children := childrenOf(dog)
 			all := descendants(dog, children)
-			return all, len(all) > 0 || !slices.Equal(children, childrenOf(dog)) // one that died meanwhile has left orphans
+			return all, len(all) > 0 || !slices.Equal(children, childrenOf(dog)) // a child that died meanwhile may have left orphans
 		})
 	})
 	return func() bool {
@@ -280,12 +281,12 @@ func (c *command) startBackupKiller() (stop func() (killed bool)) {
 	}
 }
 
-// orphaned ends the job of a watchdog that has ended without an outcome. The job cannot go on: nothing would end it if this
-// process were stopped, and its orphans would mix with strangers.
+// orphaned kills the job of a watchdog that exited without an outcome. The job must not continue: nothing would end it
+// if this process were stopped, and its orphans could not be told from foreignChildren.
 func (c *command) orphaned() (Outcome, error) {
 	status, unkillable := c.s.killOrphans(c.pid)
 	if by, ok := errors.AsType[SignalError](context.Cause(c.s.ctx)); ok && c.s.cmd == nil {
-		return Outcome{}, by // it was sent to all, before the watchdog could catch it
+		return Outcome{}, by // the signal went to all processes, before the watchdog could catch it
 	}
 	switch {
 	case c.s.cmd == nil:
@@ -299,8 +300,8 @@ func (c *command) orphaned() (Outcome, error) {
 	return Outcome{Status: status, Cut: c.why != nil, Unkillable: unkillable}, nil
 }
 
-// remains is the time until a moment, by the clock that went furthest: the monotonic one stands
-// still while the machine sleeps.
+// remains returns the time left before until, by the monotonic or the wall clock, whichever gives less. The monotonic
+// clock stops while the machine is suspended.
 func remains(until time.Time) time.Duration {
 	now := time.Now()
 	return min(until.Sub(now), until.Round(0).Sub(now.Round(0)))

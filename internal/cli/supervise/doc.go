@@ -1,17 +1,17 @@
-// Package supervise runs a command for as long as a lease stands, and not longer.
+// Package supervise runs a command, and ends it before its lease expires.
 //
-// It takes two processes. The [Supervisor] holds the lease, hears the signals, and shares the terminal. Its child, the
-// watchdog, starts the command, adopts the command's orphans, and has no other children. So the job is the tree of
-// processes below the watchdog:
+// It uses two processes. The [Supervisor] holds the lease, receives signals, and shares the terminal with the command.
+// Its child, the watchdog, starts the command, adopts the command's orphans, and has no other children. The job is
+// therefore the tree of processes below the watchdog:
 //
 //	supervisor ── watchdog ── command ── …
 //	                       └─ the command's orphans
 //
-// The watchdog signals the job and ends it in time (guard), also while the supervisor is stopped. If one of the two dies,
-// the other kills the job: the supervisor inherits the tree.
+// The watchdog signals the job and ends it in time (see guard), even while the supervisor is stopped. If either process
+// dies, the other kills the job; the supervisor can do so because it inherits the watchdog's children.
 //
-// A process number can be used again, so a signal goes only to what is pinned: to a child that is not reaped yet, to the
-// process group with the number of such a child or of the watchdog, or through a pidfd.
+// PIDs are reused, so signals go only to targets that are pinned, meaning that their ID cannot have been reused: an
+// unreaped child, the process group with the ID of such a child or of the watchdog, or a process behind a pidfd.
 //
-// Nothing that guards the lease may wait for a reader, a terminal or the other process.
+// Code that enforces the lease must never block on a reader, a terminal or the other process.
 package supervise

@@ -6,31 +6,31 @@ import (
 	"syscall"
 )
 
-// End is how a job ended.
+// End describes how a job ended.
 type End struct {
 	Outcome
-	Why   error // the reason for Cut, where there is another than a renewal that did not come
-	Front bool  // the command had the terminal to the end
+	Why   error // the reason for Cut; nil if the lease was just not renewed in time
+	Front bool  // the command was the terminal's foreground when it exited
 
-	gone <-chan struct{} // closed when the watchdog has ended
+	gone <-chan struct{} // closed when the watchdog has exited
 }
 
-// Outcome is what the watchdog knows of a job's end.
+// Outcome is the watchdog's part of an End.
 type Outcome struct {
-	Status syscall.WaitStatus // the command's; in place of a success, the signal that stopped work which the lock was kept for
-	Cut    bool               // the job was told to end, or killed, because its lease ended
-	Killed bool               // that took KILL
+	Status syscall.WaitStatus // the command's status; a success is replaced by the signal that stopped the rest of the job
+	Cut    bool               // the job was terminated or killed because its lease was ending
+	Killed bool               // ending the job took SIGKILL
 
-	// Finished reports that the job ended by itself, although Cut may be set: no signal for the lease's end reached a
-	// process that the lock was kept for.
+	// Finished reports that the job ended by itself. Cut may still be set, if the signals for the lease's end reached no
+	// process for which the lock was held.
 	Finished bool
 
-	Background string // names the processes that LeaveRest has left
-	Unkillable string // names the processes that should have ended, and go on
-	Elsewhere  string // names the programs that were told to end, and whose work another machine or a service does
+	Background string // the processes that LeaveRest left running
+	Unkillable string // the processes that could not be killed
+	Elsewhere  string // the terminated programs whose work runs on another machine or in a service
 }
 
-// Code is the exit status as a shell gives it.
+// Code returns the exit code as a shell reports it: 128+n for signal n.
 func (o Outcome) Code() int {
 	if o.Status.Signaled() {
 		return 128 + int(o.Status.Signal())

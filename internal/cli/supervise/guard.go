@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// processTree is the job as its guard sees it. See job for the methods.
+// processTree is the guard's interface to the job, so that tests can replace it. See job for the methods.
 type processTree interface {
 	signal(sig syscall.Signal)
 	terminate(sig syscall.Signal, r reach)
@@ -20,54 +20,54 @@ type processTree interface {
 	names(r reach) string
 }
 
-// linger is how long the processes that a command leaves have to end by themselves, as a tee does that writes its last
-// line. A stop signal that ended the command reaches the watchdog in that time, too.
+// linger is how long processes left by the command get to exit by themselves, such as a tee that writes its last line.
+// It is also long enough for a termination signal that killed the command to reach the watchdog.
 const linger = 2 * signalSkew
 
-// guard decides which signals a job gets, and when its lock may be released. It never sleeps: the watchdog tells it what
-// happens, and calls step.
+// guard decides which signals a job gets, and when its lock may be released. It never sleeps: the watchdog reports events
+// to it, and calls step.
 type guard struct {
 	Rules
 	tree     processTree
-	now      func() time.Duration // a clock that never stands still
+	now      func() time.Duration // a clock that keeps running while the machine is suspended
 	say      func(report)
 	deadline deadline
 	relay    relay
 
-	stopping bool           // the job was asked to end, so the lock is kept until it has
-	askedBy  syscall.Signal // the last signal that may have asked for that
-	hangup   time.Duration  // until when an end is taken for the effect of a HUP
-	over     bool           // the command has ended
-	overAt   time.Duration  // when it did
-	fatal    syscall.Signal // the signal that it died of, if any
+	stopping bool           // the job was asked to terminate, so the lock is kept until all of it has exited
+	askedBy  syscall.Signal // the last signal that may have asked the job to terminate
+	hangup   time.Duration  // an exit before this time is attributed to a SIGHUP
+	over     bool           // the command has exited
+	overAt   time.Duration  // when the command exited
+	fatal    syscall.Signal // the signal that killed the command, if any
 
-	rest    phase         // of the stop of what the command has left
-	restAt  time.Duration // when that began
+	rest    phase         // the progress of stopping the command's remaining processes
+	restAt  time.Duration // when the remaining processes got SIGTERM
 	outcome Outcome
 }
 
-// phase says how far the stop of a job's last processes has come.
+// phase is the progress of stopping a job's remaining processes.
 type phase int
 
 const (
 	notAsked phase = iota
 	asked
-	announced // a notice has named them
+	announced // a notice has listed the processes
 	killed
 )
 
-// receive takes a signal that the supervisor or the watchdog had.
+// receive records a signal that the supervisor or the watchdog received.
 func (g *guard) receive(sig syscall.Signal, by receivers) {
 	g.relay.receive(sig, by, g.now())
 	switch {
-	case sig == syscall.SIGHUP: // the job may have had it already
+	case sig == syscall.SIGHUP: // the job may have received it already
 		g.askedBy, g.hangup = sig, g.now()+holdBack
 	case IsTermination(sig):
 		g.askedBy, g.stopping = sig, true
 	}
 }
 
-// commandEnded takes the end of the command.
+// commandEnded records the command's exit.
 func (g *guard) commandEnded(status syscall.WaitStatus) {
 	g.over, g.overAt = true, g.now()
 	if status.Signaled() {
@@ -76,14 +76,15 @@ func (g *guard) commandEnded(status syscall.WaitStatus) {
 	g.stopping = g.stopping || g.Rest == StopRest || IsTermination(g.fatal) || g.overAt < g.hangup
 }
 
-// step does what is due. It reports whether the job is over, or else how long the next step can wait if nothing happens.
+// step takes the actions that are due. It reports whether the job is over, and otherwise how long the next step may wait
+// if nothing happens.
 func (g *guard) step() (wait time.Duration, over bool) {
 	g.passSignals()
 	if g.over && !g.keepsLock() {
 		if g.outcome.Finished = g.outcome.Finished || !g.outcome.Cut; g.tree.running(withDaemons) {
 			g.outcome.Background = g.tree.names(withDaemons)
 		}
-		if g.Rest == AwaitRest && (g.stopping || g.now() < g.hangup) { // the command's success says nothing of the other processes
+		if g.Rest == AwaitRest && (g.stopping || g.now() < g.hangup) { // the command's success says nothing about the other processes
 			g.outcome.Status = syscall.WaitStatus(g.askedBy)
 		}
 		return 0, true
@@ -111,7 +112,7 @@ func (g *guard) step() (wait time.Duration, over bool) {
 	return wait, false
 }
 
-// passSignals gives the job the signals that are due.
+// passSignals forwards the signals that are due to the job.
 func (g *guard) passSignals() {
 	pass, had := g.relay.take(g.now(), g.fatal)
 	for _, sig := range had {
@@ -129,7 +130,7 @@ func (g *guard) passSignals() {
 	}
 }
 
-// keepsLock reports whether the lock is kept for something that the command has left.
+// keepsLock reports whether the command has left processes for which the lock must be kept.
 func (g *guard) keepsLock() bool {
 	if g.outcome.Cut || g.now() < g.overAt+linger {
 		return g.tree.running(withDaemons)
@@ -137,11 +138,11 @@ func (g *guard) keepsLock() bool {
 	return (g.stopping || g.Rest == AwaitRest) && g.tree.running(g.reach())
 }
 
-// reach says whether daemons keep the lock.
+// reach returns whether daemons count among the processes that keep the lock.
 func (g *guard) reach() reach { return g.Rest != LeaveRest }
 
-// stopRest brings what the command has left to an end: by TERM, and after the stop timeout by KILL. It returns the
-// phase that is reached.
+// stopRest stops the command's remaining processes: with SIGTERM, and after the stop timeout with SIGKILL. It returns
+// the phase reached.
 func (g *guard) stopRest() phase {
 	now := g.now()
 	held := slices.ContainsFunc(g.relay.waiting, func(h pendingSignal) bool { return IsTermination(h.sig) })

@@ -12,8 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// reach says whether daemons are meant, too. A daemon is an orphan in a session of its own, with all below it. Others may
-// share it, as they do a tmux server, so a signal leaves it alone while the lease stands.
+// reach says whether an operation includes daemons. A daemon is an orphan in its own session, with its descendants. Other
+// programs may share a daemon, such as a tmux server, so forwarded signals spare it while the lease is valid.
 type reach bool
 
 const (
@@ -21,27 +21,26 @@ const (
 	withDaemons reach = true
 )
 
-// elsewhere are programs whose work is done by another machine or a service: ending them
-// does not end it.
+// elsewhere lists programs whose work runs on another machine or in a service, and continues when they are killed.
 var elsewhere = []string{"ssh", "docker", "podman", "nerdctl", "kubectl", "systemd-run", "at", "batch"}
 
-// job is the tree of processes below the watchdog, as the watchdog sees it. Only one goroutine may use it: a child stays
-// pinned until that one reaps it.
+// job is the watchdog's view of the processes below it. Only one goroutine may use a job, so that a child stays pinned
+// until that goroutine reaps it.
 type job struct {
-	command int                    // the first process; 0 once it is reaped
-	status  syscall.WaitStatus     // how that ended
-	group   int                    // its process group, when it was last looked at
-	told    map[int]syscall.Signal // the process groups that were asked to end, and by which signal
-	away    []string               // the programs among them whose work is done elsewhere
+	command int                    // the command's PID; 0 once it is reaped
+	status  syscall.WaitStatus     // the command's status, once it is reaped
+	group   int                    // the command's process group at the last poll
+	told    map[int]syscall.Signal // the process groups that were asked to terminate, each with the signal
+	away    []string               // the signalled programs that are listed in elsewhere
 
-	childless bool // at the last reaping
+	childless bool // the last reap found no children
 }
 
-// startJob starts a command in the process group of this process, which then steps out of that group. The group keeps the
-// watchdog's number, so no other can get it; the command leads no group, so it may call setsid(2); and what is sent to the
-// group, be it STOP or KILL, does not hit the watchdog.
+// startJob starts a command in the watchdog's process group, and then moves the watchdog out of that group. This has
+// three effects. The group's ID is the watchdog's PID, so it cannot be reused. The command is not a group leader, so it
+// may call setsid(2). And signals to the group, even SIGSTOP and SIGKILL, do not hit the watchdog.
 func startJob(l *launch, tty int) (*job, error) {
-	// A process can only move to a group that exists, and its own number is taken. A child founds one, and never runs.
+	// A process can only join an existing group, and the group with our own PID is taken. So create one with a dummy child.
 	founder, err := syscall.ForkExec(l.Self, []string{watchdogName, "--version"}, &syscall.ProcAttr{Env: os.Environ(), Sys: &syscall.SysProcAttr{Setpgid: true}})
 	if err != nil {
 		return nil, err
@@ -57,17 +56,17 @@ func startJob(l *launch, tty int) (*job, error) {
 	if err != nil {
 		return nil, err
 	}
-	_ = syscall.Setpgid(0, founder) // it cannot fail: the group is of this session, and has a member
+	_ = syscall.Setpgid(0, founder) // cannot fail: the group is in this session, and has a member
 	return &job{command: pid, group: os.Getpid(), told: map[int]syscall.Signal{}}, nil
 }
 
-// child is a child that has ended or stopped; pid is 0 if none has.
+// child is a child that has exited or stopped; pid is 0 if there is none.
 type child struct {
 	pid    int
 	status syscall.WaitStatus
 }
 
-// wait is wait4(2).
+// wait calls wait4(2), and retries after EINTR.
 func wait(pid, options int) (c child, err error) {
 	for err = syscall.EINTR; err == syscall.EINTR; {
 		c.pid, err = syscall.Wait4(pid, &c.status, options, nil)
@@ -76,7 +75,7 @@ func wait(pid, options int) (c child, err error) {
 	return c, err
 }
 
-// reap takes notice of the children that have ended. It returns the signal that has stopped the command, if one has.
+// reap reaps the children that have exited. It returns the signal that stopped the command, or 0.
 func (j *job) reap() (stopped syscall.Signal) {
 	for {
 		c, err := wait(-1, syscall.WNOHANG|syscall.WUNTRACED)
@@ -93,7 +92,7 @@ func (j *job) reap() (stopped syscall.Signal) {
 	}
 }
 
-// follow notes the command's process group, and reports whether that has changed: timeout(1) and shells found their own.
+// follow updates j.group, and reports whether it changed. timeout(1) and shells create their own process groups.
 func (j *job) follow() (moved bool) {
 	if j.command == 0 {
 		return false
@@ -105,7 +104,7 @@ func (j *job) follow() (moved bool) {
 	return moved
 }
 
-// groups returns the job's process groups whose numbers are pinned.
+// groups returns the job's process groups whose IDs are pinned.
 func (j *job) groups() []int {
 	if j.command == 0 {
 		return []int{os.Getpid()}
@@ -113,7 +112,8 @@ func (j *job) groups() []int {
 	return []int{os.Getpid(), j.command}
 }
 
-// children returns the watchdog's children. One that was asked to end is no daemon, even if that has made it an orphan.
+// children returns the watchdog's children. A child that was asked to terminate does not count as a daemon, even if the
+// same signal has orphaned it.
 func (j *job) children(r reach) []int {
 	ours, _ := unix.Getsid(0)
 	return slices.DeleteFunc(childrenOf(os.Getpid()), func(pid int) bool {
@@ -145,9 +145,9 @@ func (j *job) signal(sig syscall.Signal) {
 	}
 }
 
-// terminate sends a signal that asks for an end to every process. It wakes those that are stopped, or they could not clean up.
+// terminate sends a termination signal to every process, followed by SIGCONT so that stopped ones can clean up.
 func (j *job) terminate(sig syscall.Signal, r reach) {
-	all := j.processes(r) // first, since the tree changes with the signal
+	all := j.processes(r) // list first, since the signal changes the tree
 	j.signal(sig)
 	for _, group := range j.groups() {
 		j.told[group] = sig
@@ -160,7 +160,7 @@ func (j *job) terminate(sig syscall.Signal, r reach) {
 	j.signal(syscall.SIGCONT)
 }
 
-// assume notes that every process has had a signal from somebody else.
+// assume records that every process has already received sig from another sender.
 func (j *job) assume(sig syscall.Signal) {
 	j.told[os.Getpid()] = sig
 	for _, p := range j.processes(withDaemons) {
@@ -175,8 +175,9 @@ func (j *job) note(sig syscall.Signal, p process) {
 	}
 }
 
-// terminateRest sends TERM to the processes that have not been asked to end yet: many take a second signal for "at once". HUP
-// does not count, since it may mean "reload", nor does a signal that the process ignores, as a script's `&` does INT.
+// terminateRest sends SIGTERM to the processes that have not yet been asked to terminate, and only to those, since many
+// programs exit without cleanup on a second signal. An earlier SIGHUP does not count, since it may mean "reload". Nor
+// does a signal that the process ignores, as a script's background job ignores SIGINT.
 func (j *job) terminateRest(r reach) {
 	asked := func(p process) bool {
 		sig := j.told[p.group]
@@ -198,13 +199,13 @@ func (j *job) kill(r reach) (unkillable string) {
 		j.reap()
 		all := j.processes(r)
 		for _, p := range all {
-			j.note(syscall.SIGKILL, p) // or it would pass for a daemon once its parent is dead
+			j.note(syscall.SIGKILL, p) // otherwise it would count as a daemon once its parent is dead
 		}
 		return all, j.running(r)
 	})
 }
 
-// outcome completes what the guard knows.
+// outcome completes the guard's outcome with the command's status and j.away.
 func (j *job) outcome(o Outcome) *Outcome {
 	o.Status, o.Elsewhere = cmp.Or(j.status, o.Status), strings.Join(j.away, ", ")
 	return &o

@@ -2,40 +2,39 @@ package supervise
 
 import "time"
 
-// KillBefore is how long before the end of the validity a command is killed. Like the other times of
-// this package, it concerns only processes of this machine.
+// KillBefore is how long before the lease expires a command is killed. Like the other durations in this package, it
+// concerns only local processes, and does not depend on the network.
 const KillBefore = 20 * time.Millisecond
 
-// LeastGrace is the shortest time between TERM and the end of the validity that leaves the
-// command a moment of its own before KILL.
+// LeastGrace is the shortest grace period that leaves the command some time between SIGTERM and SIGKILL.
 const LeastGrace = KillBefore + 10*time.Millisecond
 
-// pollInterval is how long a watcher sleeps at most. A machine that was suspended has moved the
-// clock but not the timers.
+// pollInterval is the longest sleep between two checks of the clock. While a machine is suspended, its clock advances
+// but its timers do not.
 const pollInterval = 250 * time.Millisecond
 
-// action is what a job has to hear now.
+// action is what must be done to a job now.
 type action int
 
 const (
 	keepRunning action = iota
-	sendTerm           // TERM
-	sendKill           // KILL
+	sendTerm
+	sendKill
 )
 
-// deadline says how long a command may go on. All times are those of one clock that does not
-// stand still while the machine or a process does.
+// deadline decides when a command gets SIGTERM and SIGKILL. All times are on one clock, which keeps running while the
+// machine is suspended or a process is stopped.
 type deadline struct {
-	end   time.Duration // of the lease's validity; it moves with each renewal
-	grace time.Duration // how long before it the command is told to end
-	cut   bool          // the lease is lost, or not wanted any more: the grace begins now
+	end   time.Duration // the lease's expiry, which each renewal moves
+	grace time.Duration // how long before end the command gets SIGTERM
+	cut   bool          // the lease is lost or no longer wanted, so the grace period begins now
 
-	termSent bool          // the command was told to end, for good
-	killAt   time.Duration // when it is killed, then
-	lead     time.Duration // how much earlier the killing begins, since the job has many processes
+	termSent bool          // SIGTERM was sent; a later renewal does not undo that
+	killAt   time.Duration // the end of the grace period, if termSent
+	lead     time.Duration // how much earlier to begin killing, because the job has many processes
 }
 
-// due is what the command has to hear, and how long that answer holds at most.
+// due returns the action for the time now, and how long the caller may wait before asking again.
 func (l *deadline) due(now time.Duration) (action, time.Duration) {
 	kill := l.end - KillBefore - l.lead
 	if !l.termSent && (l.cut || now >= l.end-l.grace) && now < kill {

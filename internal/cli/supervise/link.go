@@ -11,18 +11,18 @@ import (
 
 // order is a message from the supervisor to the watchdog.
 type order struct {
-	End     time.Duration  // of the lease's validity, on the clock of now; every order has it
-	Cut     bool           // the lease is lost, or not wanted any more
-	Start   *launch        // in the first order
-	Heard   syscall.Signal // the supervisor had this signal, which is meant for the job
-	Control syscall.Signal // of job control: for the command's process group, at once
+	End     time.Duration  // the lease's expiry, on the clock of the function now; set in every order
+	Cut     bool           // the lease is lost or no longer wanted
+	Start   *launch        // the command to start; set in the first order
+	Heard   syscall.Signal // a signal that the supervisor received, to be forwarded to the job
+	Control syscall.Signal // a job control signal, to be sent to the command's process group immediately
 }
 
-// launch is the command that a watchdog is to start. It is not on the watchdog's command line, where whoever looks for
-// the command would find it.
+// launch describes the command for the watchdog to start. It is not passed on the watchdog's command line, where a
+// search for the command, as with pgrep -f, would match it.
 type launch struct {
 	Rules
-	Self      string // this program's file, which a watchdog cannot find by its own name
+	Self      string // this program's file, which the watchdog cannot find from its own name
 	Path      string
 	Argv, Env []string
 	Front     bool // the command gets the terminal
@@ -32,26 +32,26 @@ type launch struct {
 // report is a message from the watchdog to the supervisor. The first is empty, and says that the watchdog is ready.
 type report struct {
 	Errno   syscall.Errno  // why the command could not be started
-	Started int            // the command's process number
+	Started int            // the command's PID
 	Group   int            // the command has moved to this process group
-	Stopped syscall.Signal // what stopped the command
-	Ended   bool           // the command has ended; the rest of the job may go on
+	Stopped syscall.Signal // the signal that stopped the command
+	Ended   bool           // the command has exited; the rest of the job may still run
 	Notice  string
 	Warning string
-	Outcome *Outcome // in the last report
+	Outcome *Outcome // set in the last report
 }
 
-// link is one end of the socket between supervisor and watchdog. Each learns of the other's death by its end. The
-// messages are gobs, since arguments and variables need not be UTF-8.
+// link is one end of the socket between supervisor and watchdog. Each detects the other's death by EOF. Messages are
+// encoded with gob, since arguments and variables need not be UTF-8.
 type link[In, Out order | report] struct {
 	socket *os.File
 	out    *gob.Encoder
-	in     chan In // closed at the socket's end
+	in     chan In // closed at EOF
 }
 
 func newLink[In, Out order | report](fd int) *link[In, Out] {
 	syscall.CloseOnExec(fd)
-	_ = syscall.SetNonblock(fd, true) // so that Close ends a Read
+	_ = syscall.SetNonblock(fd, true) // so that Close interrupts a Read
 	l := &link[In, Out]{socket: os.NewFile(uintptr(fd), "link"), in: make(chan In)}
 	l.out = gob.NewEncoder(l.socket)
 	go func() {
@@ -67,11 +67,11 @@ func newLink[In, Out order | report](fd int) *link[In, Out] {
 	return l
 }
 
-// send waits while the socket is full. A failure shows as the end of l.in.
+// send blocks while the socket is full. It ignores errors, since a broken socket also closes l.in.
 func (l *link[In, Out]) send(message Out) { _ = l.out.Encode(message) }
 
 func (l *link[In, Out]) close() {
 	_ = l.socket.Close()
-	for range l.in { // the reader ends once nobody keeps it waiting
+	for range l.in { // drain, so that the reading goroutine can exit
 	}
 }

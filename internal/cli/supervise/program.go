@@ -13,8 +13,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Startable says why a program could not be started now, in the words of its start: nobody has to
-// wait for a lock to learn of a slip of the pen.
+// Startable returns the error that starting program would give now, or nil. With it, a typo is reported before the wait
+// for the lock.
 func Startable(program string) error {
 	path, err := find(program)
 	if err != nil {
@@ -47,14 +47,14 @@ func find(program string) (string, error) {
 		}
 	}
 	path, err := exec.LookPath(program)
-	if errors.Is(err, exec.ErrDot) { // who has the working directory in PATH wants it so
+	if errors.Is(err, exec.ErrDot) { // the user has put the working directory in PATH
 		return path, nil
 	}
 	return path, err
 }
 
-// ownProgram returns the file from which this program can be started once more. The link in /proc still leads to it
-// after an upgrade has replaced it.
+// ownProgram returns a path from which this program can be started again. It prefers the link in /proc, which stays
+// valid after an upgrade has replaced the file.
 func ownProgram() (string, error) {
 	const link = "/proc/self/exe"
 	if _, err := os.Stat(link); err == nil {
@@ -66,8 +66,8 @@ func ownProgram() (string, error) {
 	return find(os.Args[0])
 }
 
-// execute starts a program with this process's streams. One without a format that the kernel knows is a script for sh,
-// as it is to execvp(3) and every shell.
+// execute starts a program with this process's standard streams. A file whose format the kernel does not know is run by
+// sh, as execvp(3) and shells do.
 func execute(path string, argv, env []string, sys *syscall.SysProcAttr) (pid int, err error) {
 	const shell = "/bin/sh"
 	attr := &syscall.ProcAttr{Env: env, Files: []uintptr{0, 1, 2}, Sys: sys}

@@ -9,15 +9,15 @@ import (
 )
 
 const (
-	// signalSkew is how long after the supervisor the watchdog may hear of the same signal from the same sender, who tells one
-	// process after the other.
+	// signalSkew is the longest expected delay between the supervisor's and the watchdog's copies of a signal, when the
+	// sender signals one process after the other.
 	signalSkew = 50 * time.Millisecond
 
-	// holdBack is how long a signal is held back that the job may have had.
+	// holdBack is how long to delay a signal that the job may already have received.
 	holdBack = 2 * time.Second
 )
 
-// receivers are those of our two processes that had a signal.
+// receivers is the set of our two processes that received a signal.
 type receivers int
 
 const (
@@ -26,18 +26,19 @@ const (
 	byBoth = bySupervisor | byWatchdog
 )
 
-// relay decides when the job gets a signal that the supervisor or the watchdog had.
+// relay decides when to forward a signal that the supervisor or the watchdog received.
 //
-// One that both had comes from somebody who tells every process, as systemd does, or every process of this program, as
-// pidof(8) does. The first has told the job, which may take a second TERM for "at once"; the second has not. So such a
-// signal is passed on late, unless it proves to have reached the job.
+// If both received it, the sender signalled either every process, as systemd does, or every process of this program, as
+// with pidof(8). In the first case the job has the signal already, and a second SIGTERM might make it exit without
+// cleanup. In the second case it does not. So such a signal is forwarded after a delay, unless there is evidence that it
+// reached the job.
 type relay struct {
 	waiting   []pendingSignal
 	began     time.Duration // when the command was started
-	continued time.Duration // when the watchdog last had CONT; 0 for never
+	continued time.Duration // when the watchdog last received SIGCONT; 0 for never
 }
 
-// pendingSignal is a signal that has not been passed on yet.
+// pendingSignal is a signal that has not been forwarded yet.
 type pendingSignal struct {
 	sig syscall.Signal
 	at  time.Duration
@@ -45,7 +46,7 @@ type pendingSignal struct {
 	due time.Duration
 }
 
-// receive takes a signal. Whoever repeats one that is held back is in earnest.
+// receive records a signal. If a signal that is being held back is sent again, it is forwarded soon.
 func (r *relay) receive(sig syscall.Signal, by receivers, now time.Duration) {
 	i := slices.IndexFunc(r.waiting, func(h pendingSignal) bool { return h.sig == sig })
 	switch {
@@ -54,7 +55,7 @@ func (r *relay) receive(sig syscall.Signal, by receivers, now time.Duration) {
 	case i < 0 && by == bySupervisor:
 		r.waiting = append(r.waiting, pendingSignal{sig, now, by, now + signalSkew})
 	case i < 0:
-		r.waiting = append(r.waiting, pendingSignal{sig, now, by, now + 5*signalSkew}) // the supervisor's word of it takes longer
+		r.waiting = append(r.waiting, pendingSignal{sig, now, by, now + 5*signalSkew}) // the supervisor's copy takes longer, since it comes through the link
 	case r.waiting[i].by == byBoth:
 		r.waiting[i] = pendingSignal{sig, now, byBoth, min(r.waiting[i].due, now+signalSkew)}
 		r.continued = 0
@@ -63,9 +64,10 @@ func (r *relay) receive(sig syscall.Signal, by receivers, now time.Duration) {
 	}
 }
 
-// take returns the signals that are to be passed on now, and those that have reached the job without us. The proof of that
-// is the command's death by the signal (fatal), or a CONT along with it: systemd and killall5(8) send one to all.
-// A CONT just after the start proves nothing: its sender may have listed the processes before there was a command.
+// take removes and returns the signals to forward now (pass), and those that reached the job directly (had). The evidence
+// for the latter is that the signal killed the command (fatal), or that a SIGCONT came with it, as systemd and
+// killall5(8) send to all processes. A SIGCONT just after the start is no evidence, since the sender may have listed the
+// processes before the command existed.
 func (r *relay) take(now time.Duration, fatal syscall.Signal) (pass, had []syscall.Signal) {
 	r.waiting = slices.DeleteFunc(r.waiting, func(h pendingSignal) bool {
 		continued := r.continued != 0 && (r.continued-h.at).Abs() <= 5*signalSkew && h.at > r.began+5*signalSkew

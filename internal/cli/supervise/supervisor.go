@@ -14,13 +14,13 @@ import (
 	"time"
 )
 
-// Supervisor is this process as the holder of a job's lease: it hears the signals, and reaps all
-// children. There is one in a process, from [Start] to Close, and it runs one command at a time.
+// Supervisor runs commands under a lease. From [Start] to Close it handles this process's signals and reaps all its
+// children, so a process may have only one. It runs one command at a time.
 type Supervisor struct {
 	stderr *AsyncWriter
 	say    io.Writer
-	parent context.Context //nolint:containedctx // of the invocation
-	ctx    context.Context //nolint:containedctx // it says whether this process is to end
+	parent context.Context //nolint:containedctx // the invocation's context
+	ctx    context.Context //nolint:containedctx // cancelled when this process should exit
 	cancel context.CancelCauseFunc
 	heard  chan os.Signal
 	died   chan os.Signal
@@ -28,13 +28,13 @@ type Supervisor struct {
 	wg     sync.WaitGroup
 
 	mu              sync.Mutex
-	cmd             *command // the one that runs
-	watchdogPID     int      // the watchdog, which its command reaps; 0 for none
-	foreignChildren []int    // the children that are not the job's, should the watchdog die now
+	cmd             *command // the running command, or nil
+	watchdogPID     int      // 0 for none; reaped by awaitWatchdog
+	foreignChildren []int    // children that are not part of the job, which killOrphans must spare
 }
 
-// forwarded are the signals that the command gets when this process does, as far as whoever
-// started it does not want them to be ignored: nohup, say.
+// forwarded returns the signals that are forwarded to the command. catch omits those that the parent, such as nohup, has
+// set to be ignored.
 func forwarded() []os.Signal {
 	return append([]os.Signal{
 		syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT, syscall.SIGUSR1, syscall.SIGUSR2,
@@ -42,8 +42,8 @@ func forwarded() []os.Signal {
 	}, platformSignals()...)
 }
 
-// catch sends to c the signals that are forwarded, and those of job control. A caught signal is back to its default in a
-// child, and an ignored one stays ignored.
+// catch sends the forwarded signals and the job control signals to c. In a child, a caught signal reverts to its default,
+// and an ignored one stays ignored.
 func catch(c chan<- os.Signal) {
 	signal.Notify(c, slices.Concat(slices.DeleteFunc(forwarded(), ignored()), stops(), []os.Signal{syscall.SIGCONT})...)
 }
@@ -53,12 +53,12 @@ func isStop(s syscall.Signal) bool {
 	return s == syscall.SIGTSTP || s == syscall.SIGTTIN || s == syscall.SIGTTOU
 }
 
-// IsTermination says whether a signal asks a process to end.
+// IsTermination reports whether a signal asks a process to exit.
 func IsTermination(s syscall.Signal) bool {
 	return s == syscall.SIGINT || s == syscall.SIGTERM || s == syscall.SIGHUP || s == syscall.SIGQUIT
 }
 
-// Start makes this process a supervisor that says its notices to say, which leads to aside.
+// Start makes this process a supervisor. Notices go to say, which must write to the given AsyncWriter.
 func Start(ctx context.Context, stderr *AsyncWriter, say io.Writer) *Supervisor {
 	s := &Supervisor{
 		stderr: stderr, say: say, parent: ctx, heard: make(chan os.Signal, 64), died: make(chan os.Signal, 1), closed: make(chan struct{}),
@@ -70,10 +70,10 @@ func Start(ctx context.Context, stderr *AsyncWriter, say io.Writer) *Supervisor 
 	return s
 }
 
-// Context is done when a signal came that ends this process, with a [SignalError] as its cause.
+// Context returns a context that is cancelled by a signal that should end this process. Its cause is a [SignalError].
 func (s *Supervisor) Context() context.Context { return s.ctx }
 
-// Close ends the supervision. Signals do again what they do by default.
+// Close ends the supervision, and restores the default handling of signals.
 func (s *Supervisor) Close() {
 	signal.Stop(s.heard)
 	signal.Stop(s.died)
@@ -95,7 +95,7 @@ func (s *Supervisor) listen() {
 	}
 }
 
-// take gives a signal to the command that runs, or does what it asks of a process that has none.
+// take passes a signal to the running command, or acts on it if there is none.
 func (s *Supervisor) take(sig syscall.Signal) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -106,15 +106,15 @@ func (s *Supervisor) take(sig syscall.Signal) {
 	case c != nil:
 		trySend(c.signals, sig)
 	case stop && hasJobControl(syscall.Getppid()):
-		_ = syscall.Kill(syscall.Getpid(), syscall.SIGSTOP) // once caught, the others do not stop a Go program
+		_ = syscall.Kill(syscall.Getpid(), syscall.SIGSTOP) // once caught, the other stop signals no longer stop a Go program
 	}
-	// A command may take HUP for "reload". If it ends of it, that is an end like any other.
+	// A running command may treat SIGHUP as "reload". If it exits instead, that is an ordinary exit.
 	if IsTermination(sig) && (sig != syscall.SIGHUP || s.cmd == nil) {
 		s.cancel(SignalError(sig))
 	}
 }
 
-// trySend leaves something for a goroutine that may be busy.
+// trySend sends v on c, or drops it if c is full.
 func trySend[T any](c chan T, v T) {
 	select {
 	case c <- v:
@@ -122,8 +122,8 @@ func trySend[T any](c chan T, v T) {
 	}
 }
 
-// reap reaps the children that have ended, and notes the others as strangers: what this process inherited through exec, and
-// what others leave to it, as they do to process 1 of a container. It also wakes a watchdog that somebody has stopped.
+// reap reaps the children that have exited, and records the others in foreignChildren. Those were inherited through exec,
+// or adopted, as by PID 1 of a container. reap also resumes the watchdog if it has been stopped.
 func (s *Supervisor) reap() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -136,7 +136,7 @@ func (s *Supervisor) reap() {
 		_ = syscall.Kill(s.watchdogPID, syscall.SIGCONT)
 	}
 	children := childrenOf(os.Getpid())
-	dog, ok := processOf(s.watchdogPID) // after the list: a watchdog that lives now has left no orphan in it
+	dog, ok := processOf(s.watchdogPID) // after listing: if the watchdog is still alive, the list has none of its orphans
 	if !ok || dog.exiting {
 		return
 	}
@@ -149,16 +149,17 @@ func (s *Supervisor) reap() {
 	})
 }
 
-// killOrphans kills the job of a watchdog that has died, and returns the command's status if it could reap that.
+// killOrphans kills the job of a watchdog that has died. It returns the command's status, if it could reap the command,
+// and the processes that it could not kill.
 func (s *Supervisor) killOrphans(command int) (status syscall.WaitStatus, unkillable string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	status = syscall.WaitStatus(syscall.SIGKILL)
 	_ = syscall.Kill(-s.watchdogPID, syscall.SIGKILL)
-	awaitExit(s.watchdogPID) // only then have all of its children come here
+	awaitExit(s.watchdogPID) // only then have all its children been reparented to this process
 	unkillable = killAll(func() ([]process, bool) {
 		orphans := slices.DeleteFunc(childrenOf(os.Getpid()), func(pid int) bool { return pid == s.watchdogPID || slices.Contains(s.foreignChildren, pid) })
-		running := len(orphans) > 0 // also for one that is reaped now: it may have left another
+		running := len(orphans) > 0 // includes one that is reaped below, which may have left another orphan
 		return descendants(os.Getpid(), slices.DeleteFunc(orphans, func(pid int) bool {
 			c, _ := wait(pid, syscall.WNOHANG)
 			if c.pid != 0 && pid == command {
@@ -178,5 +179,5 @@ func (s *Supervisor) warn(format string, args ...any) {
 	fmt.Fprintf(s.say, "redlock: warning: "+format+"\n", args...)
 }
 
-// flush gives what was said a moment to be read, where nothing is waited for meanwhile.
+// flush briefly waits for queued notices to be written. Call it only where a delay does no harm.
 func (s *Supervisor) flush() { s.stderr.Flush(100 * time.Millisecond) }

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// now is a clock that goes on while the machine sleeps, and is the same for every process.
+// now reads a clock that keeps running while the machine is suspended, and is the same for every process.
 func now() time.Duration {
 	var ts unix.Timespec
 	if err := unix.ClockGettime(unix.CLOCK_BOOTTIME, &ts); err != nil {
@@ -20,13 +20,13 @@ func now() time.Duration {
 	return time.Duration(ts.Nano())
 }
 
-// becomeSubreaper makes this process the parent of the orphans below it.
+// becomeSubreaper makes this process the parent of its orphaned descendants.
 func becomeSubreaper() { _ = unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0) }
 
-// dieWithParent lets the kernel kill the command when the thread that started it ends.
+// dieWithParent makes the kernel kill the command when the thread that started it exits.
 func dieWithParent(attr *syscall.SysProcAttr) { attr.Pdeathsig = syscall.SIGKILL }
 
-// platformSignals are signals that only this system has. Go cannot catch SIGRTMIN, 34.
+// platformSignals returns the Linux-only signals to forward. Go cannot catch SIGRTMIN, 34.
 func platformSignals() []os.Signal {
 	all := []os.Signal{syscall.SIGIO, syscall.SIGPWR}
 	for s := syscall.Signal(35); s <= 64; s++ {
@@ -35,7 +35,7 @@ func platformSignals() []os.Signal {
 	return all
 }
 
-// withoutSIGTTOU runs f on a thread that a terminal does not stop.
+// withoutSIGTTOU runs f on a thread that blocks SIGTTOU, so that the terminal does not stop this process.
 func withoutSIGTTOU(_ chan<- os.Signal, f func()) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
@@ -49,7 +49,7 @@ func withoutSIGTTOU(_ chan<- os.Signal, f func()) {
 	f()
 }
 
-// ignoredByKernel knows the signals that this process ignores.
+// ignoredByKernel returns a function that reports whether this process ignores a signal, according to /proc.
 func ignoredByKernel() (has func(syscall.Signal) bool) {
 	var bits uint64
 	text, _ := os.ReadFile("/proc/self/status")
@@ -60,7 +60,7 @@ func ignoredByKernel() (has func(syscall.Signal) bool) {
 	return func(s syscall.Signal) bool { return bits>>(uint(s)-1)&1 == 1 }
 }
 
-// awaitExit waits until a child has ended, and does not reap it.
+// awaitExit waits until a child has exited, without reaping it.
 func awaitExit(pid int) {
 	for unix.Waitid(unix.P_PID, pid, new(unix.Siginfo), unix.WEXITED|unix.WNOWAIT, nil) == unix.EINTR { // the condition waits
 	}

@@ -9,9 +9,9 @@ import (
 	"time"
 )
 
-// This file is what other systems than Linux have in place of system_linux.go and tree_linux.go. There the job is the
-// command's process group: what has left that is not followed. And the command outlives a supervisor that is killed
-// together with its watchdog.
+// This file replaces system_linux.go and tree_linux.go on other Unix systems. There the job is only the command's process
+// group, and processes that leave it are not tracked. The command also survives if both the supervisor and the watchdog
+// are killed.
 
 func now() time.Duration { return time.Duration(time.Now().UnixNano()) }
 
@@ -23,7 +23,7 @@ func dieWithParent(*syscall.SysProcAttr) {}
 
 func platformSignals() []os.Signal { return nil }
 
-// withoutSIGTTOU runs f while a terminal cannot stop this process; back hears of that again after it.
+// withoutSIGTTOU runs f with SIGTTOU ignored. Afterwards the signal is delivered to back again, if back is not nil.
 func withoutSIGTTOU(back chan<- os.Signal, f func()) {
 	signal.Ignore(syscall.SIGTTOU)
 	f()

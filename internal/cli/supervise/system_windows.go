@@ -10,47 +10,46 @@ import (
 	"golang.org/x/term"
 )
 
-// This file is what Windows has in place of the files for Unix: it runs no command. Nothing there
-// tells a command and all that it began to end in time, and a command that outlives its lease is
-// worse than none.
+// This file replaces the Unix files on Windows, where no command is run. Windows has no way to ask a command and all its
+// descendants to exit in time, and running a command that outlives its lease is worse than not running it.
 
 var errWindows = errors.New("commands cannot be run under a lock on Windows, where they could not be stopped when the lock is lost; " +
 	"run redlock in WSL, or lock in the program itself (package redlock)")
 
-// Supervisor hears the signals that end this process.
+// Supervisor only handles interrupts on Windows.
 type Supervisor struct {
-	ctx    context.Context //nolint:containedctx // it says whether this process is to end
+	ctx    context.Context //nolint:containedctx // cancelled when this process should exit
 	cancel context.CancelFunc
 }
 
-// Start begins to hear them.
+// Start begins to handle interrupts.
 func Start(ctx context.Context, _ *AsyncWriter, _ io.Writer) *Supervisor {
 	ctx, cancel := signal.NotifyContext(ctx, os.Interrupt)
 	return &Supervisor{ctx, cancel}
 }
 
-// Context is done when this process is to end.
+// Context returns a context that is cancelled by an interrupt.
 func (s *Supervisor) Context() context.Context { return s.ctx }
 
-// Close ends the hearing.
+// Close stops handling interrupts.
 func (s *Supervisor) Close() { s.cancel() }
 
-// Run says that it cannot.
+// Run always fails.
 func (s *Supervisor) Run(Command) (*End, error) { return nil, errWindows }
 
-// Startable says that nothing is, before anybody waits for a lock.
+// Startable always fails, so that the error comes before the wait for the lock.
 func Startable(string) error { return errWindows }
 
-// Watchdog says that this process is none.
+// Watchdog returns false: Windows has no watchdog.
 func Watchdog([]string) bool { return false }
 
-// Terminal says whether a stream is a terminal.
+// Terminal reports whether a stream is a terminal.
 func Terminal(stream any) bool {
 	f, ok := stream.(*os.File)
 	return ok && term.IsTerminal(int(f.Fd()))
 }
 
-// DieOfInterrupt is for shells that ask by which signal a command ended.
+// DieOfInterrupt does nothing: only Unix shells check which signal ended a command.
 func DieOfInterrupt(bool) {}
 
 func withoutSIGTTOU(_ chan<- os.Signal, f func()) { f() }

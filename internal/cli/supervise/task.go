@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// Command is what to run, and under what. Its arguments go to it byte for byte, without a shell.
+// Command describes a program to run under a lease. Its arguments are passed unchanged, without a shell.
 type Command struct {
 	Argv, Env      []string
 	Stdin          io.Reader
@@ -15,30 +15,30 @@ type Command struct {
 
 	Rules
 	Lease   Lease
-	TTL     time.Duration // to prolong the lease by after a pause
-	Renewed chan struct{} // tells of renewals
-	Started func()        // is called when the command runs; it must not block
-	Quiet   bool          // no notices of a stop that takes long
+	TTL     time.Duration // the TTL with which to extend the lease after this process was stopped
+	Renewed chan struct{} // signalled after each renewal
+	Started func()        // called once the command runs; it must not block
+	Quiet   bool          // omit the notices about a slow stop
 }
 
 // Rules say how a job ends.
 type Rules struct {
-	Grace       time.Duration // how long before the lease ends the job is told to end
+	Grace       time.Duration // how long before the lease expires the job gets SIGTERM
 	Rest        Rest
-	StopTimeout time.Duration // how long the rest has for a clean stop before it is killed; 0 for no limit
+	StopTimeout time.Duration // how long remaining processes have to exit before they are killed; 0 for no limit
 }
 
-// Rest says what becomes of the processes that are left when the command has ended by itself.
+// Rest says what happens to the processes that remain when the command has exited by itself.
 type Rest int
 
 // The values of Rest.
 const (
-	LeaveRest Rest = iota // they go on without the lock
-	AwaitRest             // they keep the lock
-	StopRest              // they are stopped, and keep the lock until they have ended
+	LeaveRest Rest = iota // they continue without the lock
+	AwaitRest             // the lock is kept until they exit
+	StopRest              // they are terminated, and the lock is kept until they exit
 )
 
-// Lease is what a command runs under. A [github.com/redlock-go/redlock.Lease] is one.
+// Lease is the part of [github.com/redlock-go/redlock.Lease] that the supervisor uses.
 type Lease interface {
 	Until() time.Time
 	Err() error
@@ -46,7 +46,7 @@ type Lease interface {
 	Extend(ctx context.Context, ttl time.Duration) error
 }
 
-// SignalError is the cause of the Supervisor's context: what told this process to end.
+// SignalError is the signal that told this process to exit. It is the cause of [Supervisor.Context].
 type SignalError syscall.Signal
 
 func (s SignalError) Error() string { return "ended by a signal (" + syscall.Signal(s).String() + ")" }

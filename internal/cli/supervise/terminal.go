@@ -14,8 +14,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// stops are the signals by which a shell or a terminal stops a process. Caught, they stop the
-// command first: one that went on alone would outlive its lease.
+// stops returns the stop signals to catch. They are caught so that the command is stopped first: if it kept running
+// while this process was stopped, it would outlive its lease.
 func stops() []os.Signal {
 	ignores := ignored()
 	return slices.DeleteFunc([]os.Signal{syscall.SIGTSTP, syscall.SIGTTIN, syscall.SIGTTOU}, func(s os.Signal) bool {
@@ -23,41 +23,41 @@ func stops() []os.Signal {
 	})
 }
 
-// isInForeground says whether this process may use its terminal. The command has to be stopped then when it
-// reads from that, because so it asks for it. In x=$(redlock run …) an interactive shell has us
-// ignore such stops; a command that did, too, would read nothing.
+// isInForeground reports whether this process is the foreground of its terminal. If so, SIGTTIN must stop the command,
+// because that stop is how the command asks for the terminal. In x=$(redlock run …) an interactive shell makes us ignore
+// SIGTTIN, and a command that inherited that could read nothing.
 func isInForeground() bool {
 	tty := controllingTerminal()
 	defer closeTerminal(tty)
 	return tty >= 0 && foreground(tty)
 }
 
-// ignored knows the signals that who started this process wants to be ignored. Go tells only of
-// some; it keeps no trace of the others that it catches itself.
+// ignored returns a function that reports whether the parent has set a signal to be ignored. It asks the kernel, too,
+// since signal.Ignored knows only some signals.
 func ignored() func(os.Signal) bool {
 	kernel := ignoredByKernel()
 	return func(s os.Signal) bool { return signal.Ignored(s) || kernel(s.(syscall.Signal)) }
 }
 
-// Terminal says whether a stream is a terminal that this process is the foreground of.
+// Terminal reports whether a stream is a terminal with this process in its foreground.
 func Terminal(stream any) bool {
 	f, ok := stream.(*os.File)
 	return ok && foreground(int(f.Fd()))
 }
 
-// foregroundOf is the process group that may use a terminal.
+// foregroundOf returns the foreground process group of a terminal.
 func foregroundOf(tty int) (group int, ok bool) {
 	group, err := unix.IoctlGetInt(tty, unix.TIOCGPGRP)
 	return group, err == nil
 }
 
-// foreground says whether this process may use a terminal.
+// foreground reports whether this process is in the foreground of a terminal.
 func foreground(tty int) bool {
 	group, ok := foregroundOf(tty)
 	return ok && group == syscall.Getpgrp()
 }
 
-// controllingTerminal opens the terminal of this session; -1 if it has none.
+// controllingTerminal opens this session's terminal. It returns -1 if there is none.
 func controllingTerminal() int {
 	fd, err := unix.Open("/dev/tty", unix.O_RDWR|unix.O_NOCTTY|unix.O_CLOEXEC, 0)
 	if err != nil {
@@ -72,8 +72,8 @@ func closeTerminal(tty int) {
 	}
 }
 
-// setForegroundGroup makes a process group the terminal's foreground. Who is in the background when it asks
-// would be stopped for it.
+// setForegroundGroup makes a process group the terminal's foreground. It suppresses the SIGTTOU that a background process
+// gets for doing so.
 func setForegroundGroup(tty, group int, heard chan<- os.Signal) (err error) {
 	withoutSIGTTOU(heard, func() {
 		for err = unix.EINTR; err == unix.EINTR; {
@@ -83,16 +83,17 @@ func setForegroundGroup(tty, group int, heard chan<- os.Signal) (err error) {
 	return err
 }
 
-// setForeground makes the command the terminal's foreground, or this process again. A command in a session of its own cannot be;
-// then this process hears Ctrl-C for it.
+// setForeground gives the terminal to the command if front is set, and otherwise to this process. A command in its own
+// session cannot have the terminal; this process then keeps it, and forwards Ctrl-C.
 func (c *command) setForeground(front bool) {
 	if c.front = front && setForegroundGroup(c.tty, c.group, c.s.heard) == nil; !c.front {
 		_ = setForegroundGroup(c.tty, syscall.Getpgrp(), c.s.heard)
 	}
 }
 
-// moveTerminal lets the terminal follow a command that has founded a process group, as timeout(1) does, also after a shell
-// has given it back to the first group for an exec. The command may have been stopped for reading meanwhile.
+// moveTerminal gives the terminal to the process group that the command has created, as timeout(1) does. It does so again
+// if a shell returns the terminal to the first group before an exec. It also resumes the command, which may have been
+// stopped meanwhile for reading.
 func (c *command) moveTerminal() {
 	if front, _ := foregroundOf(c.tty); c.front && front == c.watchdog.Process.Pid && front != c.group {
 		c.setForeground(true)
@@ -106,7 +107,7 @@ func (c *command) hasTerminal() bool {
 	return ok && front == c.group
 }
 
-// leaveTerminal takes the terminal back when the command has ended.
+// leaveTerminal takes the terminal back after the command has exited.
 func (c *command) leaveTerminal() {
 	if c.front {
 		c.setForeground(false)
@@ -114,10 +115,10 @@ func (c *command) leaveTerminal() {
 	}
 }
 
-// passJobControl passes on what a shell or a terminal told this process.
+// passJobControl handles a job control signal that this process received from a shell or the terminal.
 func (c *command) passJobControl(s syscall.Signal) {
 	if c.front && (s == syscall.SIGTTIN || s == syscall.SIGTTOU) {
-		// Another command of the pipe asks for the terminal.
+		// Another process of the pipeline is asking for the terminal.
 		c.setForeground(false)
 		_ = syscall.Kill(0, syscall.SIGCONT)
 		return
@@ -132,33 +133,33 @@ func (c *command) passJobControl(s syscall.Signal) {
 	}
 }
 
-// isStuck says that the command waits in the kernel for a process that it was about to start, and
-// that was stopped: dash does not hear of a Ctrl-Z then, nor does its parent of dash.
+// isStuck reports whether the command is running while another process of its group is stopped. That happens if Ctrl-Z
+// stops a child that dash is just starting: dash waits for it in the kernel and never stops, so no stop is reported.
 func (c *command) isStuck() bool {
 	rest := descendants(c.watchdog.Process.Pid, childrenOf(c.watchdog.Process.Pid))
 	return slices.ContainsFunc(rest, func(p process) bool { return p.group == c.group && p.stopped }) &&
 		slices.ContainsFunc(rest, func(p process) bool { return p.pid == c.pid && !p.stopped })
 }
 
-// pause answers a command that was stopped. One that wants the terminal gets it, if
-// this process has it to give. Otherwise this process stops too, as the shell expects,
-// and so does all that the shell takes for the same job; when it goes on, so does the
-// command, unless the lease has ended. The result says whether it has not.
+// pause handles a stop of the command by the signal by, and reports whether the lease is still valid. If the command
+// wants the terminal and this process has it, the command gets it and continues. Otherwise this process stops too, as
+// the shell expects, along with the rest of the shell's job. When this process is resumed, it resumes the command,
+// unless the lease has ended.
 func (c *command) pause(by syscall.Signal) bool {
 	c.moveTerminal()
 	asks := by == syscall.SIGTTIN || by == syscall.SIGTTOU
 	had := c.front
 	switch {
-	case asks && (c.hasTerminal() || !had && foreground(c.tty)): // the first, if it asked just before moveTerminal
+	case asks && (c.hasTerminal() || !had && foreground(c.tty)): // hasTerminal: the command asked just before moveTerminal
 		c.setForeground(true)
 		c.control(syscall.SIGCONT)
 		return true
 	case by == syscall.SIGSTOP && !had:
-		return true // no shell waits for an answer to that, and the lease is kept
+		return true // no shell expects us to stop too, so keep renewing the lease
 	case by == syscall.SIGSTOP:
 		by = syscall.SIGTSTP
 	}
-	c.control(syscall.SIGSTOP) // the rest of its group, if it did not listen
+	c.control(syscall.SIGSTOP) // stops the rest of its group, which may ignore by
 	if had {
 		c.setForeground(false)
 	}
@@ -166,7 +167,7 @@ func (c *command) pause(by syscall.Signal) bool {
 	if stands {
 		c.s.notice("stopped, so the lease is not renewed: unless resumed, the command gets TERM at %s, and is killed before the lease expires",
 			c.Lease.Until().Add(-c.Grace).Format("15:04:05"))
-		// What the terminal told the command alone, or would have told all, all have to hear.
+		// Without redlock the terminal would have signalled our whole process group, so pass the stop on to it.
 		c.suspend(had || asks && c.tty >= 0, by)
 	}
 	if !c.extendAfterPause() {
@@ -176,16 +177,14 @@ func (c *command) pause(by syscall.Signal) bool {
 	case front && (had || asks):
 		c.setForeground(true)
 	case asks && !stands:
-		// Nobody is there who could bring it to the foreground: what the
-		// kernel does to a group that is left behind stopped.
+		// No shell can bring the command to the foreground. Send SIGHUP, as the kernel does to a stopped, orphaned group.
 		c.control(syscall.SIGHUP)
 	}
 	c.control(syscall.SIGCONT)
 	return true
 }
 
-// suspend stops this process, and with all set its whole group, and returns when it goes
-// on.
+// suspend stops this process, or its whole process group if all is set, and returns when it is resumed.
 func (c *command) suspend(all bool, by syscall.Signal) {
 	c.s.flush()
 	for len(c.told) > 0 {
@@ -196,7 +195,7 @@ func (c *command) suspend(all bool, by syscall.Signal) {
 		_ = syscall.Kill(0, by)
 		signal.Notify(c.s.heard, by)
 	}
-	// Once caught, the others no longer stop a Go program.
+	// Once caught, the other stop signals no longer stop a Go program.
 	_ = syscall.Kill(syscall.Getpid(), syscall.SIGSTOP)
 	for s := range c.told {
 		if s == syscall.SIGCONT {
@@ -205,21 +204,20 @@ func (c *command) suspend(all bool, by syscall.Signal) {
 	}
 }
 
-// extendAfterPause says whether the lease still stands after a pause, and prolongs it: too little
-// may be left to wait for its renewal.
+// extendAfterPause extends the lease after this process was stopped, since too little time may be left to wait for the
+// next renewal. It reports whether the lease is still valid.
 func (c *command) extendAfterPause() bool {
 	if c.Lease.Err() != nil {
 		return false
 	}
 	ctx, cancel := context.WithDeadline(context.Background(), c.Lease.Until())
 	defer cancel()
-	_ = c.Lease.Extend(ctx, c.TTL) // of a failure the lease tells
+	_ = c.Lease.Extend(ctx, c.TTL) // Lease.Err shows a failure that matters
 	return c.Lease.Err() == nil
 }
 
-// hasJobControl says whether a shell watches this process group, so that it may stop: a
-// parent outside the group, in the same session. Without one the kernel ignores such
-// stops, too.
+// hasJobControl reports whether a shell manages this process group, and so can resume it after a stop. That requires an
+// ancestor outside the group but in the same session. Without one, the kernel ignores terminal stops, too.
 func hasJobControl(parent int) bool {
 	group, err := syscall.Getpgid(parent)
 	if parent == 0 || err != nil {
@@ -230,13 +228,13 @@ func hasJobControl(parent int) bool {
 		ours, _ := unix.Getsid(0)
 		return err == nil && theirs == ours
 	}
-	p, ok := processOf(parent) // a script, say, whose own parent counts
+	p, ok := processOf(parent) // the parent is in our group, like a script, so check its parent
 	return !ok || hasJobControl(p.parent)
 }
 
-// DieOfInterrupt ends this process by SIGINT if it is in the foreground of a terminal. A shell
-// goes by that: after a mere 130 it would go on with the script or the loop that somebody
-// wanted to end. all says that its process group has not heard of it.
+// DieOfInterrupt kills this process with SIGINT if it is in the foreground of a terminal. A shell aborts a script or a
+// loop only if its command died of SIGINT; after exit code 130 it would continue. If all is set, the signal goes to the
+// whole process group, which has not received it yet.
 func DieOfInterrupt(all bool) {
 	tty := controllingTerminal()
 	if tty < 0 {
@@ -252,20 +250,20 @@ func DieOfInterrupt(all bool) {
 	}
 	signal.Reset(syscall.SIGINT)
 	_ = syscall.Kill(who, syscall.SIGINT)
-	<-time.After(time.Second) // it comes at once, but not always to this thread
+	<-time.After(time.Second) // the signal arrives immediately, but maybe on another thread
 }
 
-// isPipe says whether a stream leads to another command.
+// isPipe reports whether a stream is a pipe to another process.
 func isPipe(w io.Writer) bool {
 	f, ok := w.(*os.File)
 	if !ok {
-		return true // exec makes one
+		return true // package exec creates a pipe for it
 	}
 	info, err := f.Stat()
 	return err == nil && info.Mode()&os.ModeNamedPipe != 0
 }
 
-// writable reports whether a stream would take a write now.
+// writable reports whether a write to a stream would not block now.
 func writable(w io.Writer) bool {
 	f, ok := w.(*os.File)
 	if !ok {

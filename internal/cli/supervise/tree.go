@@ -11,14 +11,14 @@ import (
 	"time"
 )
 
-// process is one of the system's, as it was when it was read.
+// process is a snapshot of a process.
 type process struct {
 	pid, parent, group int
 	name               string // empty if /proc hides the process from this user
-	began              uint64 // in ticks since the boot: it tells the process from a later one with its number
-	ignored            uint64 // signals, a bit each
-	exiting            bool   // its children may have another parent already
-	ended              bool   // it only waits to be reaped
+	began              uint64 // the start time in ticks since boot, which distinguishes processes with the same PID
+	ignored            uint64 // a bit mask of ignored signals
+	exiting            bool   // the process is exiting, so its children may already be reparented
+	ended              bool   // the process is a zombie
 	stopped            bool
 }
 
@@ -32,8 +32,8 @@ func (p process) String() string {
 
 func (p process) ignores(sig syscall.Signal) bool { return p.ignored>>(sig-1)&1 == 1 }
 
-// signal sends signals to p, and never to a later process with its number. The caller must be the one that reaps this
-// process's children.
+// signal sends signals to p, and never to a later process with the same PID. The caller must be the goroutine that reaps
+// this process's children.
 func (p process) signal(signals ...syscall.Signal) error {
 	send := func(sig syscall.Signal) error { return syscall.Kill(p.pid, sig) }
 	if p.parent != os.Getpid() {
@@ -52,8 +52,8 @@ func (p process) signal(signals ...syscall.Signal) error {
 	return nil
 }
 
-// descendants returns some children of root, and all that descends from them and has not ended, parents first. Its cost does
-// not depend on the other processes of the machine.
+// descendants returns the given children of root and their descendants, parents first and without zombies. Its cost does
+// not depend on the number of other processes on the machine.
 func descendants(root int, children []int) (all []process) {
 	var walk func(parent int, children []int)
 	walk = func(parent int, children []int) {
@@ -75,11 +75,11 @@ func descendants(root int, children []int) (all []process) {
 	return all
 }
 
-// killTimeout is how long a process that was killed may take to be gone. What waits for a disk
-// takes longer.
+// killTimeout is how long a killed process may take to disappear. One that is blocked on disk I/O takes longer.
 const killTimeout = time.Second
 
-// killAll kills what look finds until look says that nothing runs. It returns the names of what cannot be killed.
+// killAll kills the processes that scan returns, until scan reports that none is running. It returns the names of those
+// that cannot be killed.
 func killAll(scan func() (found []process, running bool)) (unkillable string) {
 	for end := time.Now().Add(killTimeout); ; <-time.After(time.Millisecond) {
 		found, running := scan()
@@ -98,7 +98,7 @@ func killAll(scan func() (found []process, running bool)) (unkillable string) {
 	}
 }
 
-// list names the processes that are left, for a notice. Where none was found, the system does not show them.
+// list formats the remaining processes for a notice. An empty list means that the system hides them.
 func list(left []process) string {
 	const most = 5
 	var names []string
@@ -114,7 +114,7 @@ func list(left []process) string {
 // hasMembers reports whether a process group has members.
 func hasMembers(group int) bool { return syscall.Kill(-group, 0) != syscall.ESRCH }
 
-// unkillableWarning tells of processes that go on without the lock.
+// unkillableWarning returns the warning about processes that keep running without the lock.
 func unkillableWarning(names string) string {
 	return "STILL RUNNING WITHOUT THE LOCK: " + names + ": this user may not kill it, or it is blocked on disk I/O. " +
 		"Kill it by hand. If the command switches to another user, run redlock as that user: sudo redlock run …, not redlock run … sudo"

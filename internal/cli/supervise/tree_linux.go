@@ -14,7 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// treeVisible reports whether /proc lists children, and by the numbers of this process's PID namespace.
+// treeVisible reports whether /proc lists children, and uses the PIDs of this process's PID namespace.
 var treeVisible = sync.OnceValue(func() bool {
 	pid := strconv.Itoa(os.Getpid())
 	self, _ := os.Readlink("/proc/self")
@@ -49,7 +49,7 @@ func processOf(pid int) (p process, ok bool) {
 	return parseStat(pid, stat)
 }
 
-// parseStat reads the fields that proc_pid_stat(5) describes. The name among them may contain anything, also ") ".
+// parseStat parses the fields that proc_pid_stat(5) describes. The process name may contain anything, even ") ".
 func parseStat(pid int, stat []byte) (p process, ok bool) {
 	open, closed := bytes.IndexByte(stat, '('), bytes.LastIndexByte(stat, ')')
 	fields := strings.Fields(string(stat[closed+1:]))
@@ -60,7 +60,7 @@ func parseStat(pid int, stat []byte) (p process, ok bool) {
 		v, _ := strconv.ParseUint(fields[n-3], 10, 64)
 		return v
 	}
-	name := strings.Map(func(r rune) rune { // it is for notices, and anybody's text
+	name := strings.Map(func(r rune) rune { // the name is untrusted, and is printed in notices
 		if unicode.IsPrint(r) {
 			return r
 		}
@@ -74,13 +74,13 @@ func parseStat(pid int, stat []byte) (p process, ok bool) {
 	}, true
 }
 
-// pidfd stands for one process, whatever becomes of its number.
+// pidfd refers to one process, even if its PID is reused.
 type pidfd int
 
-// pin opens p. It fails with ESRCH if another process has its number by now.
+// pin opens a pidfd for p. It fails with ESRCH if p's PID has been reused.
 func pin(p process) (pidfd, error) {
 	if p.began == 0 {
-		return 0, syscall.EPERM // hidden, so nothing tells it from another
+		return 0, syscall.EPERM // /proc hides the process, so its identity cannot be checked
 	}
 	fd, err := unix.PidfdOpen(p.pid, 0)
 	if err != nil {
@@ -97,7 +97,7 @@ func (fd pidfd) signal(sig syscall.Signal) error { return unix.PidfdSendSignal(i
 
 func (fd pidfd) close() { _ = unix.Close(int(fd)) }
 
-// userOf names the user of a process if it is not this one.
+// userOf returns the name of a process's owner, or "" if that is the current user or unknown.
 func userOf(pid int) string {
 	info, err := os.Stat(fmt.Sprintf("/proc/%d", pid))
 	if err != nil {

@@ -16,17 +16,17 @@ import (
 )
 
 const (
-	// watchdogArg, with the number of a socket behind it, starts this program as a watchdog.
+	// watchdogArg, followed by a socket's descriptor number, starts this program as a watchdog.
 	watchdogArg = "--watchdog"
 
 	// watchdogName keeps `killall redlock` from looking like a signal to all processes: see relay.
 	watchdogName = "watchdog"
 )
 
-// watchdog is this process as the parent of a job.
+// watchdog is the state of the watchdog process, which is the job's parent.
 type watchdog struct {
 	link    *link[order, report]
-	reports chan report // on their way: a supervisor that stands still holds up nothing
+	reports chan report // buffered, so that a stopped supervisor does not block the watchdog
 	signals chan os.Signal
 	died    chan os.Signal
 	tty     int // the controlling terminal; -1 for none
@@ -35,7 +35,7 @@ type watchdog struct {
 	guard   *guard
 }
 
-// Watchdog does a watchdog's work if args ask for that, and reports whether they did.
+// Watchdog runs this process as a watchdog if args request that, and reports whether they did.
 func Watchdog(args []string) bool {
 	if len(args) != 2 || args[0] != watchdogArg {
 		return false
@@ -44,7 +44,7 @@ func Watchdog(args []string) bool {
 	if err != nil {
 		return false
 	}
-	if _, err := unix.Getsockname(fd); err != nil { // somebody tries what ps shows
+	if _, err := unix.Getsockname(fd); err != nil { // not a socket: a user has copied the command line from ps
 		return false
 	}
 	_ = os.WriteFile("/proc/self/comm", []byte(watchdogName), 0)
@@ -63,7 +63,7 @@ func Watchdog(args []string) bool {
 	return true
 }
 
-// start starts the command when the supervisor says so, and reports whether it runs.
+// start starts the command on the supervisor's order, and reports whether it runs.
 func (w *watchdog) start() bool {
 	var l *launch
 	for o := range w.link.in {
@@ -73,7 +73,7 @@ func (w *watchdog) start() bool {
 		if o.Cut || l == nil {
 			return false
 		}
-		if now() >= o.End-KillBefore { // one of us stood still: a renewal or the loss is next
+		if now() >= o.End-KillBefore { // one of the two processes was paused: wait for a renewal or the loss
 			continue
 		}
 		var err error
@@ -96,7 +96,7 @@ func (w *watchdog) start() bool {
 	return false
 }
 
-// serve guards the job to its end, and tells the supervisor of that.
+// serve guards the job until it ends, and reports the outcome to the supervisor.
 func (w *watchdog) serve() {
 	sent := make(chan struct{})
 	go func() {
@@ -112,7 +112,7 @@ func (w *watchdog) serve() {
 	w.reports <- report{Outcome: w.job.outcome(w.guard.outcome)}
 	close(w.reports)
 	<-sent
-	// The end of this process tells the supervisor that nothing unkillable is left.
+	// The exit of this process tells the supervisor that no unkillable process is left.
 	for open := true; open && w.guard.outcome.Unkillable != "" && w.job.running(withDaemons); w.job.reap() {
 		select {
 		case _, open = <-w.link.in:
@@ -144,7 +144,7 @@ func (w *watchdog) watch() bool {
 		if over {
 			return true
 		}
-		if w.tty >= 0 { // a command founds its group early, and nothing tells of that
+		if w.tty >= 0 { // poll often at first: a command creates its group early, and no event reports that
 			wait = min(wait, now()-begin+time.Millisecond)
 		}
 		timer.Reset(wait)
@@ -157,13 +157,13 @@ func (w *watchdog) obey(o order) {
 	if o.Heard != 0 {
 		w.guard.receive(o.Heard, bySupervisor)
 	}
-	// Only the command's stop is noticed. Processes that stopped after its end would keep the lock for ever.
+	// Only a stop of the command is noticed. Processes that were stopped after its exit would keep the lock forever.
 	if o.Control == syscall.SIGCONT || o.Control != 0 && !w.guard.over {
 		w.job.signal(o.Control)
 	}
 }
 
-// poll tells the guard and the supervisor what has become of the command.
+// poll reports changes in the command's state to the guard and the supervisor.
 func (w *watchdog) poll() {
 	if w.job.follow() {
 		trySend(w.reports, report{Group: w.job.group})
@@ -176,17 +176,17 @@ func (w *watchdog) poll() {
 	}
 	w.guard.commandEnded(w.job.status)
 	if sig := w.guard.fatal; (sig == syscall.SIGINT || sig == syscall.SIGQUIT) && w.jobInFront() {
-		w.job.told[w.job.group] = sig // by the terminal
+		w.job.told[w.job.group] = sig // the terminal sent it to the whole group
 	}
 	trySend(w.reports, report{Ended: true})
 }
 
-// abandon kills the job of a supervisor that has died. It gives the terminal back as the supervisor would have: who waits
-// for that one may read from it next.
+// abandon kills the job of a supervisor that has died. It returns the terminal as the supervisor would have, since the
+// supervisor's parent may read from it next.
 func (w *watchdog) abandon() {
 	w.returnTerminal()
 	left := w.job.kill(withDaemons)
-	w.returnTerminal() // which a shell in the job may have given to another group
+	w.returnTerminal() // again, since a shell in the job may have given it to another group
 	if left != "" {
 		withoutSIGTTOU(nil, func() { fmt.Fprintln(os.Stderr, "redlock: warning:", unkillableWarning(left)) })
 	}
