@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestADraftTakesItsNameWhenItIsWhole(t *testing.T) {
+func TestAtomicFileIsRenamedWhenComplete(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "page.html")
 	require.NoError(t, os.WriteFile(path, []byte("old"), 0o600))
 	text := func() string {

@@ -25,7 +25,7 @@ func TestWhoComesTooLateIsSilentInAnOutage(t *testing.T) {
 	require.Contains(t, failed.err, outageWarnings[1])
 }
 
-func TestHushKeepsOnlyOutagesBack(t *testing.T) {
+func TestDeferredLogDefersOnlyOutages(t *testing.T) {
 	require.False(t, (&runCmd{}).shouldDeferLog(), "it may wait for ever")
 	require.False(t, (&runCmd{ExitHeld: exitHeld, Wait: new(duration)}).shouldDeferLog(), "it speaks anyway")
 	var out strings.Builder

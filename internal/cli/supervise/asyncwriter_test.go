@@ -16,7 +16,7 @@ import (
 func TestMain(m *testing.M) { testmain.Run(m) }
 
 // A reader that stands still holds up nobody.
-func TestAsideWaitsForNobody(t *testing.T) {
+func TestAsyncWriterNeverBlocks(t *testing.T) {
 	r, w, err := os.Pipe()
 	require.NoError(t, err)
 	a := NewAsyncWriter(w)
