@@ -18,12 +18,12 @@ import (
 type Session struct {
 	id           int64
 	addr         string
-	dead         bool          // guarded by the node
-	clientClosed bool          // guarded by the node: the client closed it while the node hung
-	gone         chan struct{} // closed with dead
+	dead         bool          // guarded by Node.mu
+	clientClosed bool          // the client closed the connection while the node hung; guarded by Node.mu
+	gone         chan struct{} // closed when dead is set
 }
 
-// NewSession accepts a connection. That of a killed node is gone at once.
+// NewSession accepts a connection. If the node is killed, the session is already closed.
 func (n *Node) NewSession() *Session {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -39,13 +39,13 @@ func (n *Node) accept() *Session {
 	n.accepted++
 	s := &Session{
 		id: n.lastID, gone: make(chan struct{}),
-		addr: fmt.Sprintf("127.0.0.1:%d", 1024+n.accepted%64000), // no port comes back soon
+		addr: fmt.Sprintf("127.0.0.1:%d", 1024+n.accepted%64000), // ports are not reused soon
 	}
 	n.sessions[s] = struct{}{}
 	return s
 }
 
-// closeSession ends a session. What it still had in the backlog is never executed.
+// closeSession ends a session. Its requests that are still in the backlog are never executed.
 func (n *Node) closeSession(s *Session) {
 	if !s.dead {
 		s.dead = true
@@ -62,16 +62,16 @@ type request struct {
 	s       *Session
 	calls   []backend.Call
 	replies []backend.Reply
-	ran     time.Time     // when the replies were made…
-	late    time.Duration // …and how late they come
+	ran     time.Time     // when the batch was executed; set only if late is positive
+	late    time.Duration // how long after ran the replies arrive
 	err     error
-	done    chan struct{} // closed when the above are filled in; nil unless the node hung
+	done    chan struct{} // closed when the batch has been executed; nil unless the node hung
 }
 
-// never is how late a lost reply comes.
+// never is the delay of a lost reply.
 const never = time.Duration(math.MaxInt64)
 
-// lateness is how late the reply to a batch comes that is executed now.
+// lateness returns the delay of the replies to a batch that is executed now.
 func (n *Node) lateness() time.Duration {
 	if n.lose {
 		return never
@@ -79,8 +79,8 @@ func (n *Node) lateness() time.Duration {
 	return n.delay
 }
 
-// Dialer connects to the node as go-redis would to a server: an attempt blocks
-// while the node hangs, until the timeout.
+// Dialer returns a dialer that connects to the node as go-redis would to a server. While the node hangs, a dial blocks
+// until its timeout.
 func (n *Node) Dialer() backend.Dialer { return dialer{n} }
 
 type dialer struct{ n *Node }
@@ -97,7 +97,7 @@ func (d dialer) Dial(ctx context.Context, timeout time.Duration) (backend.Conn, 
 	}
 	c := &conn{n: n, s: n.accept(), timeout: timeout, closed: make(chan struct{})}
 	n.mu.Unlock()
-	// The handshake: an empty batch, which waits like any other.
+	// The handshake is an empty batch, which waits like any other.
 	defer context.AfterFunc(ctx, c.Close)()
 	if err := backend.Do(c, nil, nil); err != nil {
 		c.Close()
@@ -111,14 +111,14 @@ type conn struct {
 	n       *Node
 	s       *Session
 	timeout time.Duration
-	sent    []*request // in flight, the oldest first; guarded by the node
-	spare   *request   // received, and ready for another batch; guarded by the node
-	failed  error      // of an earlier Receive, whose replies might still come
+	sent    []*request // the batches in flight, oldest first; guarded by Node.mu
+	spare   *request   // a received request, kept for reuse; guarded by Node.mu
+	failed  error      // the error of an earlier Receive, whose replies might still arrive
 	closed  chan struct{}
 	once    sync.Once
 }
 
-// Send runs a batch at once, or when a node that hangs goes on: whatever becomes of this client until then.
+// Send executes a batch at once. If the node hangs, the batch is executed when it resumes, even if the client has gone.
 func (c *conn) Send(calls []backend.Call) {
 	n := c.n
 	n.mu.Lock()
@@ -143,7 +143,7 @@ func (c *conn) Send(calls []backend.Call) {
 	n.backlog = append(n.backlog, r)
 }
 
-// run executes a batch, with the faults that the node has at the moment.
+// run executes a batch with the node's current faults.
 func (n *Node) run(r *request) {
 	r.err, r.late = n.exec(r.s, r.calls, r.replies), n.lateness()
 	if r.late > 0 {
@@ -167,7 +167,7 @@ func (c *conn) Receive(_ []backend.Call, replies []backend.Reply) error {
 	return nil
 }
 
-// popOldest takes the oldest batch off those in flight.
+// popOldest removes and returns the oldest batch in flight.
 func (c *conn) popOldest() *request {
 	c.n.mu.Lock()
 	defer c.n.mu.Unlock()
@@ -176,7 +176,7 @@ func (c *conn) popOldest() *request {
 	return r
 }
 
-// await waits for a batch to be run, and for its replies to come, at most for the timeout.
+// await waits until r has been executed and its replies have arrived, for at most the timeout.
 func (c *conn) await(r *request) error {
 	left := c.timeout
 	if r.done != nil {
@@ -206,7 +206,7 @@ func (c *conn) errTimeout() error {
 	return fmt.Errorf("read %s: %w", c.n.name, os.ErrDeadlineExceeded)
 }
 
-// wait blocks until done or the end of the connection, at most for d.
+// wait blocks until done is closed or the connection ends, for at most d.
 func (c *conn) wait(done <-chan struct{}, d time.Duration) (timedOut bool, err error) {
 	t := time.NewTimer(d)
 	defer t.Stop()
@@ -222,8 +222,8 @@ func (c *conn) wait(done <-chan struct{}, d time.Duration) (timedOut bool, err e
 	}
 }
 
-// Close ends the connection. The server notices at once, unless it hangs: then
-// what it has not read yet is still executed before it does.
+// Close closes the connection. The server notices at once, unless it hangs; in that case it first executes the requests
+// that it has not read yet.
 func (c *conn) Close() {
 	c.once.Do(func() {
 		close(c.closed)

@@ -7,7 +7,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 )
 
-// What a server of 7.0 says.
+// The error texts of Redis 7.0.
 var (
 	errWrongType  = errors.New("WRONGTYPE Operation against a key holding the wrong kind of value")
 	errReadOnly   = errors.New("READONLY You can't write against a read only replica.") //nolint:revive,staticcheck // as it says it
@@ -16,11 +16,9 @@ var (
 	errExpire     = errors.New("ERR invalid expire time in 'set' command")
 )
 
-// Exec runs calls at once and in order, as the server does when it reads them
-// from the session's connection. It is for simulators that drive a node from
-// one goroutine, which have their own idea of waiting: Hang, Delay and
-// LoseReplies do not show here. Connections of Dialer come here too. The error
-// is io.EOF when the session's connection is gone.
+// Exec executes calls at once and in order, as the server does when it reads them from the session's connection. It
+// returns io.EOF if that connection is closed. Exec is for simulators that drive a node from one goroutine and model
+// delays themselves, so Hang, Delay and LoseReplies do not affect it. The connections of Dialer run the same code.
 func (n *Node) Exec(s *Session, calls []backend.Call, replies []backend.Reply) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -60,7 +58,7 @@ func (n *Node) refusal(op backend.Op) error {
 
 func refused(err error) backend.Reply { return backend.Reply{Code: backend.Error, Err: err} }
 
-// okOrError is the reply of a call that has nothing to tell.
+// okOrError returns the reply to a call that has no result.
 func okOrError(err error) backend.Reply {
 	if err != nil {
 		return refused(err)
@@ -68,7 +66,7 @@ func okOrError(err error) backend.Reply {
 	return backend.Reply{Code: backend.OK}
 }
 
-// call runs one call.
+// call executes one call.
 func (n *Node) call(s *Session, c *backend.Call) backend.Reply {
 	switch c.Op {
 	case backend.Acquire:
@@ -121,12 +119,12 @@ func (n *Node) call(s *Session, c *backend.Call) backend.Reply {
 	case backend.Lists:
 		return n.lists(c)
 	case backend.Rights:
-		return backend.Reply{Code: backend.OK} // it has no users
+		return backend.Reply{Code: backend.OK} // the node has no ACL
 	}
 	return refused(errors.New("ERR unknown command"))
 }
 
-// probe is TYPE and PTTL.
+// probe models TYPE and PTTL.
 func (n *Node) probe(c *backend.Call) backend.Reply {
 	kind := "string"
 	switch e, ok := n.get(c.Key); {
@@ -140,8 +138,7 @@ func (n *Node) probe(c *backend.Call) backend.Reply {
 	return backend.Reply{Code: backend.OK, Type: kind, TTL: pttlOf(n.pttl(c.Key))}
 }
 
-// check is MGET, for which a key of another type is no key, and INFO
-// replication.
+// check models MGET, which treats a key of another type as missing, and INFO replication.
 func (n *Node) check(c *backend.Call) backend.Reply {
 	seal, _, _ := n.getString(c.SealKey)
 	quarantine, _, _ := n.getString(c.QuarantineKey)
@@ -154,7 +151,7 @@ func (n *Node) check(c *backend.Call) backend.Reply {
 	return r
 }
 
-// hello is the connection check.
+// hello models the check of a new connection.
 func (n *Node) hello(s *Session, c *backend.Call) backend.Reply {
 	sealValue, _, err := n.getString(c.SealKey)
 	if err != nil {
@@ -186,8 +183,8 @@ func (n *Node) hello(s *Session, c *backend.Call) backend.Reply {
 	return r
 }
 
-// kill is CLIENT KILL, which spares the connection that it came by. Without an Addr, where a server
-// does not tell addresses, the id alone decides.
+// kill models CLIENT KILL, which spares the calling connection. If the call has no Addr, as with servers that do not
+// report addresses, the ID alone selects the client.
 func (n *Node) kill(s *Session, c *backend.Call) {
 	for other := range n.sessions {
 		if other != s && other.id == c.ClientID && (c.Addr == "" || other.addr == c.Addr) {

@@ -9,8 +9,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 )
 
-// Kill makes the node refuse connections and cuts those that it has. Its memory
-// is kept, as with an append-only file.
+// Kill makes the node refuse new connections, and closes the open ones. The data is kept, as with an append-only file.
 func (n *Node) Kill() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -26,28 +25,26 @@ func (n *Node) closeAllSessions() {
 	}
 }
 
-// sortedSessions are the sessions, the oldest first: who learns first that one is gone shall be
-// the same in every run.
+// sortedSessions returns the sessions, oldest first, so that they are closed in the same order in every run.
 func (n *Node) sortedSessions() []*Session {
 	return slices.SortedFunc(maps.Keys(n.sessions), func(a, b *Session) int { return cmp.Compare(a.id, b.id) })
 }
 
-// Reset cuts all connections, as a proxy that restarts. The process lives on.
+// Reset closes all connections, as a restarting proxy would. The server process keeps running.
 func (n *Node) Reset() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.closeAllSessions()
 }
 
-// Sever cuts one connection.
+// Sever closes one connection.
 func (n *Node) Sever(s *Session) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.closeSession(s)
 }
 
-// Start lets a killed node serve again, as a new process with what the old one
-// had in memory. A node that serves is left alone.
+// Start restarts a killed node as a new process with the old data. It does nothing to a running node.
 func (n *Node) Start() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -57,7 +54,7 @@ func (n *Node) Start() {
 	}
 }
 
-// Forget restarts the node with empty memory; a killed one starts.
+// Forget restarts the node without its data. It also starts a killed node.
 func (n *Node) Forget() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -67,15 +64,15 @@ func (n *Node) Forget() {
 	n.startProcess()
 }
 
-// Flush empties the memory under the live connections: FLUSHALL.
+// Flush deletes all data and keeps the connections open, like FLUSHALL.
 func (n *Node) Flush() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.data = make(map[string]entry)
 }
 
-// FlushScripts is SCRIPT FLUSH: a call that runs as a script is unfinished, until one of its kind brings the source.
-// With ops only their scripts are gone, as when another client has loaded the rest again.
+// FlushScripts models SCRIPT FLUSH: a call that runs a script fails with NOSCRIPT until a call with the same op sends the
+// source. If ops are given, only their scripts are flushed, as if another client had reloaded the rest.
 func (n *Node) FlushScripts(ops ...backend.Op) {
 	if len(ops) == 0 {
 		ops = []backend.Op{
@@ -90,7 +87,7 @@ func (n *Node) FlushScripts(ops ...backend.Op) {
 	}
 }
 
-// checkNoScript returns whether a call meets NOSCRIPT, and keeps the script of one that brings it.
+// checkNoScript reports whether c fails with NOSCRIPT. If c carries the script's source, the script is loaded instead.
 func (n *Node) checkNoScript(c *backend.Call) bool {
 	if !n.flushed[c.Op] || isPlainWrite(c) && !c.Repeated && c.From == "" {
 		return false
@@ -99,17 +96,16 @@ func (n *Node) checkNoScript(c *backend.Call) bool {
 	return n.flushed[c.Op]
 }
 
-// Hang stops the node as SIGSTOP does: connections and calls are taken, and
-// executed when it resumes, also for clients that have given up by then. A
-// killed node has no process that could hang.
+// Hang stops the node as SIGSTOP does. Connections and calls are accepted, and the calls are executed when the node
+// resumes, even for clients that have given up by then. Hang does nothing to a killed node.
 func (n *Node) Hang() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.hung = !n.down
 }
 
-// Resume ends Hang and executes, in order, what came meanwhile, except for
-// sessions that a CLIENT KILL among it ended first.
+// Resume ends Hang and executes the waiting calls in order, except those of sessions that an earlier CLIENT KILL among
+// them has closed.
 func (n *Node) Resume() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -130,51 +126,50 @@ func (n *Node) Resume() {
 	}
 }
 
-// RefuseNew makes the node take no new connections, as with maxclients, and serve those that it has; false ends that.
+// RefuseNew sets whether the node refuses new connections, as at maxclients. It keeps serving the open ones.
 func (n *Node) RefuseNew(refuse bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.full = refuse
 }
 
-// Delay makes every reply late by d, although the call is executed at once; 0
-// ends that.
+// Delay delays every reply by d, although the call is executed at once. Delay(0) ends the fault.
 func (n *Node) Delay(d time.Duration) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.delay = d
 }
 
-// LoseReplies makes the node execute calls without answering.
+// LoseReplies sets whether the node executes calls without replying.
 func (n *Node) LoseReplies(lose bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.lose = lose
 }
 
-// Refuse makes the node answer calls of one op with an error; nil ends that.
+// Refuse makes the node answer calls of one op with err. A nil err ends the fault.
 func (n *Node) Refuse(op backend.Op, err error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.refuse[op] = err
 }
 
-// RefuseAll makes the node answer every call with an error; nil ends that.
+// RefuseAll makes the node answer every call with err. A nil err ends the fault.
 func (n *Node) RefuseAll(err error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.refuseAll = err
 }
 
-// SkewClock puts the node's clock at offset from true time and lets it run at
-// rate from now on. Keys expire by that clock.
+// SkewClock sets the node's clock to true time plus offset, and lets it run at rate from now on. Keys expire by that
+// clock.
 func (n *Node) SkewClock(offset time.Duration, rate float64) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.base, n.offset, n.rate = n.now(), offset, rate
 }
 
-// DriftClock lets the node's clock run at rate from what it shows now.
+// DriftClock lets the node's clock run at rate, starting from its current time.
 func (n *Node) DriftClock(rate float64) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -183,8 +178,7 @@ func (n *Node) DriftClock(rate float64) {
 	n.base, n.rate = now, rate
 }
 
-// StepClock moves the node's clock by d, as an administrator or NTP would; its
-// rate stays.
+// StepClock moves the node's clock by d, as an administrator or NTP would. The rate is unchanged.
 func (n *Node) StepClock(d time.Duration) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -198,7 +192,7 @@ func (n *Node) Demote() {
 	n.replica = true
 }
 
-// Promote makes it a master again, with a new replication history.
+// Promote makes the node a master again, with a new replication history.
 func (n *Node) Promote() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -206,16 +200,16 @@ func (n *Node) Promote() {
 	n.newHistory(n.replid)
 }
 
-// MinReplicas makes the node a server of Redis 6.2.6 with min-replicas-to-write. Where too
-// few are good plain commands may not write, and scripts do.
+// MinReplicas makes the node a Redis 6.2.6 server with min-replicas-to-write. good says whether it has enough good
+// replicas. If not, plain commands cannot write, but scripts still can.
 func (n *Node) MinReplicas(good bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.hasMinReplicas, n.lacksReplicas = true, !good
 }
 
-// Cut lets the node hear no more of its replica, from now on; false ends that. A server gives
-// such a replica up after a minute.
+// Cut sets whether the node is cut off from its replica, which then appears silent. Like Redis, the node stops
+// reporting that silence after a minute, when a server would drop the replica.
 func (n *Node) Cut(cut bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -225,7 +219,7 @@ func (n *Node) Cut(cut bool) {
 	}
 }
 
-// silence is for how long its replica was silent, in whole seconds.
+// silence returns how long the node's replica has been silent, in whole seconds.
 func (n *Node) silence() time.Duration {
 	if d := n.now().Sub(n.silentSince); !n.silentSince.IsZero() && d < time.Minute {
 		return d.Truncate(time.Second)
@@ -233,7 +227,7 @@ func (n *Node) silence() time.Duration {
 	return 0
 }
 
-// isPlainWrite says that a call writes without a script.
+// isPlainWrite reports whether c writes without a script.
 func isPlainWrite(c *backend.Call) bool {
 	return c.Op == backend.Try || c.Op == backend.Check && c.TryKey != "" ||
 		c.Op == backend.Acquire && c.LabelKey == "" && c.FenceKey == "" && !c.InTurn && !c.Shared && len(c.Also) == 0
@@ -245,15 +239,15 @@ type Snapshot struct {
 	replid string
 }
 
-// Snapshot copies the data set, as a replica has it that lags from now on.
+// Snapshot returns a copy of the data set, as held by a replica that stops replicating now.
 func (n *Node) Snapshot() Snapshot {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return Snapshot{copyOf(n.data), n.replid}
 }
 
-// Restore is REPLICAOF a lagging copy and back: the copy's data under a new
-// replication history. Connections, their ids and the run_id stay.
+// Restore replaces the node's data with s under a new replication history, as if the node had replicated from a lagging
+// copy and been promoted again. The connections, their IDs and the run_id are unchanged.
 func (n *Node) Restore(s Snapshot) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -262,7 +256,7 @@ func (n *Node) Restore(s Snapshot) {
 	n.fork = s
 }
 
-// MoveTo gives another node all keys, with what is left of their time, as MIGRATE does.
+// MoveTo moves all keys to another node with their remaining TTLs, as MIGRATE does.
 func (n *Node) MoveTo(other *Node) {
 	n.mu.Lock()
 	n.tick()
@@ -287,7 +281,7 @@ func (n *Node) SetMaxMemory(bytes int64, policy string) {
 	n.maxMemory, n.policy = bytes, policy
 }
 
-// Evict deletes a key to make room.
+// Evict deletes a key and counts it as evicted.
 func (n *Node) Evict(key string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -297,8 +291,7 @@ func (n *Node) Evict(key string) {
 	}
 }
 
-// KeepSnapshots makes the node one without an append-only file, as INFO shows it: what it
-// has after a restart may be old.
+// KeepSnapshots makes INFO report that the node has no append-only file, so its data after a restart may be old.
 func (n *Node) KeepSnapshots() {
 	n.mu.Lock()
 	defer n.mu.Unlock()

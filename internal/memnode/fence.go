@@ -7,14 +7,13 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 )
 
-// maxFence is what a counter may be: doubles count without gaps up to 2^53.
+// maxFence is the highest value of a counter. Lua's doubles represent every integer only up to 2^53.
 const maxFence = 1<<53 - 1<<40
 
 // maxAhead is how far a proposal may be ahead of the node's TIME, in µs.
 const maxAhead = 1_000_000
 
-// counter is a fence counter as Lua reads it: 0 where there is none, and not ok
-// for what is no number.
+// counter reads a counter as the scripts do. A missing key counts as 0, and ok is false if the value is not a number.
 func (n *Node) counter(key string) (last int64, ok bool, err error) {
 	text, exists, err := n.getString(key)
 	if err != nil || !exists {
@@ -40,7 +39,7 @@ func (n *Node) nextFence(c *backend.Call) (int64, error) {
 	return fence, nil
 }
 
-// acquireFenced is acquire_fenced.lua.
+// acquireFenced models acquire_fenced.lua, and the two shortcuts that avoid that script.
 func (n *Node) acquireFenced(c *backend.Call) backend.Reply {
 	if c.Fresh && !c.InTurn {
 		return n.acquireFresh(c)
@@ -72,8 +71,8 @@ func (n *Node) acquireFenced(c *backend.Call) backend.Reply {
 	return backend.Reply{Code: backend.OK, Time: n.micros, Fence: fence}
 }
 
-// fallBackToScript is an Acquire that did not find the counter as it expected. Its lock stands even if
-// it gets no number.
+// fallBackToScript completes an Acquire whose shortcut did not find the counter as expected. The shortcut has set the
+// lock, so the lock remains even if the script fails.
 func (n *Node) fallBackToScript(c *backend.Call) backend.Reply {
 	script := *c
 	script.Fresh, script.Known = false, 0
@@ -84,8 +83,8 @@ func (n *Node) fallBackToScript(c *backend.Call) backend.Reply {
 	return r
 }
 
-// acquireKnown is an Acquire that expects a counter, which stands or does not.
-func (n *Node) acquireKnown(c *backend.Call, exists bool) backend.Reply {
+// acquireKnown models the shortcut for a counter with a known value. matches reports that the counter has that value.
+func (n *Node) acquireKnown(c *backend.Call, matches bool) backend.Reply {
 	ms := c.TTL.Milliseconds()
 	if err := n.writable(ms); err != nil {
 		return refused(err)
@@ -93,14 +92,14 @@ func (n *Node) acquireKnown(c *backend.Call, exists bool) backend.Reply {
 	if _, held := n.get(c.Key); held {
 		return backend.Reply{Code: backend.Held, Time: n.micros}
 	}
-	if !exists {
+	if !matches {
 		return n.fallBackToScript(c)
 	}
 	n.data[c.Key] = entry{value: c.Token, expiresAt: n.millis() + ms}
 	return backend.Reply{Code: backend.OK, Time: n.micros, Fence: c.Known}
 }
 
-// acquireFresh is an Acquire that makes the counter where there is none.
+// acquireFresh models the shortcut that creates the counter if there is none.
 func (n *Node) acquireFresh(c *backend.Call) backend.Reply {
 	for _, ttl := range []int64{c.TTL.Milliseconds(), c.FenceTTL.Milliseconds()} {
 		if err := n.writable(ttl); err != nil {
@@ -122,7 +121,8 @@ func (n *Node) acquireFresh(c *backend.Call) backend.Reply {
 	return backend.Reply{Code: backend.OK, Time: n.micros, Fence: c.Fence}
 }
 
-// isTooFar reports whether a write-back is too far ahead of the clock, or of a counter that is so far ahead itself.
+// isTooFar reports whether a write-back is more than c.Limit ahead of the clock. If the counter is already that far
+// ahead, the write-back is compared with the counter instead.
 func (n *Node) isTooFar(c *backend.Call, last int64, isNumber bool) bool {
 	if isNumber && last > n.micros+c.Limit {
 		return c.Fence > last+c.Limit
@@ -130,7 +130,7 @@ func (n *Node) isTooFar(c *backend.Call, last int64, isNumber bool) bool {
 	return c.Fence > n.micros+c.Limit
 }
 
-// raise is raise.lua.
+// raise models raise.lua.
 func (n *Node) raise(c *backend.Call) backend.Reply {
 	if len(c.Also) > 0 {
 		return n.raiseAll(c)

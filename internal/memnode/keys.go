@@ -7,11 +7,10 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 )
 
-// page is how many keys come at once. It is small, so that tests see several pages.
+// page is the number of keys in one SCAN reply. It is small, so that tests see several pages.
 const page = 10
 
-// keys is SCAN, in the order of the keys: where to go on is the last one that came, and is
-// quoted, since a server's is no key either.
+// keys models SCAN, in key order. The cursor is the last key returned, in quotes, since a real cursor is not a key either.
 func (n *Node) keys(c *backend.Call) backend.Reply {
 	after, _ := strconv.Unquote(c.Value)
 	r := backend.Reply{Code: backend.OK}
@@ -27,7 +26,7 @@ func (n *Node) keys(c *backend.Call) backend.Reply {
 	return r
 }
 
-// waitingAt is who waits, the first thousand.
+// waitingAt returns the first thousand legacy waiters in the list at key.
 func (n *Node) waitingAt(key string) (all []backend.Waiter) {
 	waiters, _ := n.zrange(key) // a key of another type has none
 	for _, w := range waiters[:min(len(waiters), 1000)] {
@@ -36,7 +35,7 @@ func (n *Node) waitingAt(key string) (all []backend.Waiter) {
 	return all
 }
 
-// peek is peek.lua.
+// peek models peek.lua.
 func (n *Node) peek(c *backend.Call) backend.Reply {
 	value, _, _ := n.getString(c.Key) // a key of another type has none
 	if left := n.pttl(c.Key); left <= c.TTL.Milliseconds() || left >= c.KeepFor.Milliseconds() || len(value) > 64 {

@@ -7,10 +7,10 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 )
 
-// maxLists is how many lists.lua keeps.
+// maxLists is the number of node lists that lists.lua keeps.
 const maxLists = 32
 
-// lists is INFO replication and lists.lua.
+// lists models INFO replication and lists.lua.
 func (n *Node) lists(c *backend.Call) backend.Reply {
 	r := backend.Reply{Master: !n.replica, Replid: n.replid, Former: n.former}
 	all, err := n.zrange(c.Key)

@@ -7,7 +7,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 )
 
-// acquireAll is acquire_all.lua.
+// acquireAll models acquire_all.lua.
 func (n *Node) acquireAll(c *backend.Call) backend.Reply {
 	names, fence := c.Names(), int64(0)
 	if c.FenceKey != "" {
@@ -41,7 +41,7 @@ func (n *Node) acquireAll(c *backend.Call) backend.Reply {
 	return backend.Reply{Code: backend.OK, Time: n.micros, Fence: fence}
 }
 
-// setAll is what acquire_all.lua writes: the free locks with their labels, and all counters.
+// setAll does the writes of acquire_all.lua: the free locks with their labels, and all counters.
 func (n *Node) setAll(c *backend.Call, free []backend.Names, fence int64) error {
 	for _, k := range free {
 		err := n.set(k.Key, c.Token, c.TTL.Milliseconds())
@@ -63,7 +63,7 @@ func (n *Node) setAll(c *backend.Call, free []backend.Names, fence int64) error 
 	return nil
 }
 
-// extendAll is extend_all.lua.
+// extendAll models extend_all.lua.
 func (n *Node) extendAll(c *backend.Call) backend.Reply {
 	if c.NotAfter > 0 && n.micros > c.NotAfter {
 		return backend.Reply{Code: backend.Stale, Time: n.micros}
@@ -108,7 +108,7 @@ func (n *Node) extendAll(c *backend.Call) backend.Reply {
 	return backend.Reply{Code: code}
 }
 
-// releaseAll is release_all.lua.
+// releaseAll models release_all.lua.
 func (n *Node) releaseAll(c *backend.Call) backend.Reply {
 	r, names := backend.Reply{Code: backend.Deleted}, c.Names()
 	for i := range names {
@@ -141,7 +141,7 @@ func (n *Node) releaseAll(c *backend.Call) backend.Reply {
 	return r
 }
 
-// raiseAll is raise_all.lua.
+// raiseAll models raise_all.lua.
 func (n *Node) raiseAll(c *backend.Call) backend.Reply {
 	names := c.Names()
 	for i := range names {

@@ -18,27 +18,27 @@ type Node struct {
 
 	mu             sync.Mutex
 	data           map[string]entry
-	processCount   int // processes so far
-	history        int // replication histories so far
+	processCount   int // the number of processes started so far
+	history        int // the number of replication histories so far
 	runID          string
 	replid         string
 	former         string   // master_replid2
-	fork           Snapshot // the data with which it left that history
-	replicaAddrs   []string // the addresses of its replicas
+	fork           Snapshot // the data at the moment when the node left the former history
+	replicaAddrs   []string // the addresses of the node's replicas
 	replica        bool
-	promoted       bool      // it was promoted
-	silentSince    time.Time // since when its replica is silent, in true time; zero for never
-	hasMinReplicas bool      // it has min-replicas-to-write…
-	lacksReplicas  bool      // …and not enough replicas
+	promoted       bool      // the node was promoted from a replica
+	silentSince    time.Time // since when the replica has been silent, in true time; zero if it is not
+	hasMinReplicas bool      // min-replicas-to-write is set
+	lacksReplicas  bool      // there are fewer good replicas than min-replicas-to-write
 	down           bool
 	hung           bool
 	sessions       map[*Session]struct{}
-	lastID         int64      // client ids of this process so far
-	accepted       int        // connections of all processes so far
-	backlog        []*request // what came while it hung, in order
+	lastID         int64      // the last client ID of this process
+	accepted       int        // the number of connections accepted by all processes so far
+	backlog        []*request // the requests that arrived while the node hung, in order
 	commands       int
 
-	// The clock: true time since base, at rate, plus offset.
+	// The node's clock shows base + offset + rate * (true time since base).
 	base      time.Time
 	offset    time.Duration
 	rate      float64
@@ -49,12 +49,12 @@ type Node struct {
 	lose      bool
 	refuse    map[backend.Op]error
 	refuseAll error
-	full      bool              // it takes no new connections
-	flushed   [backend.Ops]bool // the scripts that the node has forgotten
+	full      bool              // the node refuses new connections
+	flushed   [backend.Ops]bool // by op: the script is not loaded
 	maxMemory int64
-	evicted   int64 // keys of this process so far
+	evicted   int64 // the number of keys that this process has evicted
 	policy    string
-	snapshots bool // it says that it has no append-only file
+	snapshots bool // INFO reports no append-only file
 
 	subscriptions map[string][]*subscription // by channel; guarded by mu
 }
@@ -63,12 +63,12 @@ type Node struct {
 type entry struct {
 	value     string
 	other     string // the type, if it is neither a string nor a sorted set
-	expiresAt int64  // ms of the node's time; 0 = no TTL
+	expiresAt int64  // in ms of the node's time; 0 for no TTL
 
 	set *zset // nil for any other type
 }
 
-// New starts a node with empty memory. now is true time; nil for time.Now.
+// New starts an empty node. now returns true time; if it is nil, time.Now is used.
 func New(name string, now func() time.Time) *Node {
 	if now == nil {
 		now = time.Now
@@ -81,7 +81,7 @@ func New(name string, now func() time.Time) *Node {
 	return n
 }
 
-// startProcess is a new process: new run_id, new replication history, no sessions.
+// startProcess models the start of a server process, with a new run_id and a new replication history.
 func (n *Node) startProcess() {
 	n.processCount++
 	n.startedAt = n.now()
@@ -91,22 +91,21 @@ func (n *Node) startProcess() {
 	n.newHistory("")
 }
 
-// newHistory is one that goes on from another, or from none.
+// newHistory starts a replication history that continues the one with the ID former, or none if former is "".
 func (n *Node) newHistory(former string) {
 	n.history++
 	n.former, n.fork = former, Snapshot{}
 	n.replid = ident("repl", n.name, n.history)
 }
 
-// ident is an id of 40 hex digits that looks like a server's and is the same in
-// every run.
+// ident returns an ID of 40 hex digits that looks like a server's, but is the same in every run.
 func ident(kind, name string, count int) string {
 	sum := sha256.Sum256(fmt.Appendf(nil, "%s %s %d", kind, name, count))
 	return hex.EncodeToString(sum[:20])
 }
 
-// tick reads the clock. All that one call does happens at one moment, as in a
-// script of Redis: a key that GET has seen cannot be gone at the PEXPIRE.
+// tick reads the clock. A whole call happens at that one moment, as in a Redis script: a key that GET has seen cannot
+// have expired by the following PEXPIRE.
 func (n *Node) tick() {
 	since := time.Duration(float64(n.now().Sub(n.base)) * n.rate)
 	n.micros = n.base.Add(since + n.offset).UnixMicro()
@@ -114,8 +113,8 @@ func (n *Node) tick() {
 
 func (n *Node) millis() int64 { return n.micros / 1000 }
 
-// get is the entry at a key, unless its time is up. With a PTTL of 0 it still
-// stands, as in Redis, and goes with the next millisecond.
+// get returns the entry at key, unless it has expired. As in Redis, a key with a PTTL of 0 still exists, and expires in
+// the next millisecond.
 func (n *Node) get(key string) (entry, bool) {
 	e, ok := n.data[key]
 	if ok && e.expiresAt != 0 && n.millis() > e.expiresAt {
@@ -125,7 +124,7 @@ func (n *Node) get(key string) (entry, bool) {
 	return e, ok
 }
 
-// pttl is PTTL: -1 without TTL, -2 without key.
+// pttl models PTTL: it returns -1 for a key without a TTL, and -2 for a missing key.
 func (n *Node) pttl(key string) int64 {
 	e, ok := n.get(key)
 	switch {
@@ -137,13 +136,13 @@ func (n *Node) pttl(key string) int64 {
 	return e.expiresAt - n.millis()
 }
 
-// Put sets a string key from outside; a ttl of 0 sets none.
+// Put sets a string key, as another client would. A ttl of 0 means no TTL.
 func (n *Node) Put(key, value string, ttl time.Duration) { n.putEntry(key, entry{value: value}, ttl) }
 
 // PutList sets a key that is a list, without a TTL.
 func (n *Node) PutList(key string) { n.PutType(key, "list", 0) }
 
-// PutType sets a key of a type that the lock never writes, such as "hash"; a ttl of 0 sets none.
+// PutType sets a key of a type that the lock never writes, such as "hash". A ttl of 0 means no TTL.
 func (n *Node) PutType(key, kind string, ttl time.Duration) { n.putEntry(key, entry{other: kind}, ttl) }
 
 func (n *Node) putEntry(key string, e entry, ttl time.Duration) {
@@ -163,8 +162,7 @@ func (n *Node) Delete(key string) {
 	delete(n.data, key)
 }
 
-// Get reads a key and the time it has yet: -1 ns without TTL. A list has no
-// value.
+// Get returns a key's value and its remaining TTL, which is -1 ns if it has none. Only a string has a value.
 func (n *Node) Get(key string) (value string, ttl time.Duration, ok bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -176,7 +174,7 @@ func (n *Node) Get(key string) (value string, ttl time.Duration, ok bool) {
 	return e.value, pttlOf(n.pttl(key)), true
 }
 
-// Keys lists the keys that stand, sorted.
+// Keys returns all unexpired keys, sorted.
 func (n *Node) Keys() []string {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -191,28 +189,28 @@ func (n *Node) Keys() []string {
 	return keys
 }
 
-// Commands is how many calls were executed.
+// Commands returns the number of calls executed so far.
 func (n *Node) Commands() int {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.commands
 }
 
-// RunID is the run_id of the process.
+// RunID returns the run_id of the current process.
 func (n *Node) RunID() string {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.runID
 }
 
-// Replid is the master_replid.
+// Replid returns the master_replid.
 func (n *Node) Replid() string {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.replid
 }
 
-// pttlOf keeps PTTL's -1 and -2 as they are.
+// pttlOf converts a result of PTTL to a Duration, leaving -1 and -2 unscaled.
 func pttlOf(ms int64) time.Duration {
 	if ms < 0 {
 		return time.Duration(ms)

@@ -8,12 +8,13 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 )
 
-// This file is queue.lua, rouse.lua, and the scripts that move the turn.
+// This file models the scripts that manage a lock's queue.
 
-// pause is the member at a queue's EndsKey that says until when its pause lasts. With a colon and a token it says whose that is.
+// pause is the member of a queue's EndsKey whose score is the end of the queue's pause. A second member, with a colon
+// and a token appended, records which holder began the pause.
 const pause = "yield"
 
-// first is that of queue.lua: the first entry that lives, "" for none, and until when.
+// first models first in queue.lua. It removes expired entries, and returns the first live entry and its expiry, or "".
 func (n *Node) first(c *backend.Call) (who string, till int64, err error) {
 	for {
 		ends, err := n.zrange(c.EndsKey)
@@ -41,7 +42,7 @@ func (n *Node) first(c *backend.Call) (who string, till int64, err error) {
 	}
 }
 
-// drop takes a member out of both sets of a queue.
+// drop removes a member from both sorted sets of a queue.
 func (n *Node) drop(c *backend.Call, who string) error {
 	if err := n.zrem(c.QueueKey, who); err != nil {
 		return err
@@ -49,21 +50,21 @@ func (n *Node) drop(c *backend.Call, who string) error {
 	return n.zrem(c.EndsKey, who)
 }
 
-// hasQueue reports whether one of a queue's two sets stands.
+// hasQueue reports whether either of a queue's two sorted sets exists.
 func (n *Node) hasQueue(c *backend.Call) bool {
 	return n.pttl(c.QueueKey) != -2 || n.pttl(c.EndsKey) != -2
 }
 
 func isReserved(value string) bool { return strings.HasPrefix(value, backend.Reserved) }
 
-// isReaderEntry reports whether an entry is a reader's.
+// isReaderEntry reports whether an entry belongs to a reader.
 func isReaderEntry(who string) bool {
 	_, line, _ := strings.Cut(who, ".")
 	return len(line) > 1 && strings.TrimLeft(line, "0123456789") == string(backend.RoleReader)
 }
 
-// front is that of queue.lua: it visits the readers at the front until visit returns true, and returns false if another
-// kind of entry came first.
+// front models front in queue.lua. It visits the readers at the front of the queue until visit returns true. It returns
+// false if it meets another kind of entry first.
 func (n *Node) front(c *backend.Call, visit func(who string) bool) bool {
 	queue, _ := n.zrange(c.QueueKey)
 	for _, w := range queue {
@@ -78,7 +79,7 @@ func (n *Node) front(c *backend.Call, visit func(who string) bool) bool {
 	return true
 }
 
-// isAmongFront reports whether only readers stand before the caller's entry, or in the queue if it has none.
+// isAmongFront reports whether only readers are ahead of the caller's entry, or in the whole queue if it has no entry.
 func (n *Node) isAmongFront(c *backend.Call) bool {
 	return n.front(c, func(who string) bool { return who == c.Who })
 }
@@ -88,10 +89,10 @@ func channelOf(who string) string {
 	return channel
 }
 
-// wakeEntry wakes an entry.
+// wakeEntry publishes a wake-up for an entry.
 func (n *Node) wakeEntry(who string) { n.publish(channelOf(who), backend.WakeUp+who) }
 
-// rouse wakes the first entry, and with a reader all readers that have the turn.
+// rouse models rouse.lua. It wakes the first entry, and if that is a reader, all readers that have the turn.
 func (n *Node) rouse(c *backend.Call, head string) {
 	if !isReaderEntry(head) {
 		n.wakeEntry(head)
@@ -103,10 +104,12 @@ func (n *Node) rouse(c *backend.Call, head string) {
 	})
 }
 
-// tell is that of next.lua. It returns whether an older client's waiter was woken.
+// tell models tell in next.lua, which passes a released lock on to the next waiter. It reports whether it woke an older
+// client's waiter.
 func (n *Node) tell(c *backend.Call) bool { return n.reserve(c) && n.wake(c) }
 
-// reserve is that of next.lua. A refused command leaves the lock open.
+// reserve models reserve in next.lua: it reserves the lock for the first entry, and wakes that entry. It reports whether
+// the lock is left open to callers outside the queue, as it is if a command is refused.
 func (n *Node) reserve(c *backend.Call) (open bool) {
 	if c.QueueKey == "" || !n.hasQueue(c) {
 		return true
@@ -129,7 +132,7 @@ func (n *Node) reserve(c *backend.Call) (open bool) {
 	return open
 }
 
-// pass is pass.lua.
+// pass models pass.lua.
 func (n *Node) pass(c *backend.Call, wasFirst bool) error {
 	head, till, err := n.first(c)
 	if err != nil {
@@ -157,7 +160,7 @@ func (n *Node) pass(c *backend.Call, wasFirst bool) error {
 	return nil
 }
 
-// leave is leave.lua.
+// leave models leave.lua.
 func (n *Node) leave(c *backend.Call) error {
 	head, _, err := n.first(c)
 	if err == nil {
@@ -172,7 +175,7 @@ func (n *Node) leave(c *backend.Call) error {
 	return n.pass(c, head != "" && head == c.Who)
 }
 
-// yield is yield.lua.
+// yield models yield.lua.
 func (n *Node) yield(c *backend.Call) error {
 	head, _, err := n.first(c)
 	if err != nil {
@@ -191,7 +194,7 @@ func (n *Node) yield(c *backend.Call) error {
 	return n.zaddFor(c.EndsKey, pause+":"+c.Token, n.millis()+ms, ms)
 }
 
-// notify is notify.lua.
+// notify models notify.lua.
 func (n *Node) notify(c *backend.Call) error {
 	if _, exists := n.get(c.QueueKey); !exists || c.Count <= 0 {
 		return nil
@@ -206,7 +209,7 @@ func (n *Node) notify(c *backend.Call) error {
 	return nil
 }
 
-// isQueued is turn.lua.
+// isQueued models turn.lua.
 func (n *Node) isQueued(c *backend.Call) (bool, error) {
 	if _, claimed := n.get(c.ClaimKey); claimed && c.Shared {
 		return false, nil
@@ -240,7 +243,7 @@ func (n *Node) isQueued(c *backend.Call) (bool, error) {
 	return false, nil
 }
 
-// hasTurn is has_turn of turn.lua.
+// hasTurn models has_turn in turn.lua.
 func (n *Node) hasTurn(c *backend.Call) (bool, error) {
 	head, _, err := n.first(c)
 	_, taken := n.get(c.Key)
@@ -252,7 +255,7 @@ func (n *Node) hasTurn(c *backend.Call) (bool, error) {
 	return head == "" || head == c.Who || c.Shared && n.isAmongFront(c), nil
 }
 
-// inspectQueue is the part of inspect.lua that reads the queue.
+// inspectQueue models the part of inspect.lua that reads the queue.
 func (n *Node) inspectQueue(c *backend.Call, r *backend.Reply) {
 	queue, _ := n.zrange(c.QueueKey) // a key of another type has none
 	ends, _ := n.zrange(c.EndsKey)
@@ -280,7 +283,7 @@ func (n *Node) liveEntries(c *backend.Call, until int64) (all []backend.Waiter) 
 	return all
 }
 
-// Queued is who queues for a lock and lives for so long at least, the first one first.
+// Queued returns the entries of a queue that have at least left to live, in queue order.
 func (n *Node) Queued(queueKey, endsKey string, left time.Duration) []backend.Waiter {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -7,7 +7,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 )
 
-// record is record.lua.
+// record models record.lua.
 func (n *Node) record(c *backend.Call) backend.Reply {
 	holder, _, err := n.getString(c.Key)
 	if err != nil {

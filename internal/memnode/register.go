@@ -8,9 +8,9 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 )
 
-// This file is what a waiter's poll runs: sight.lua, read.lua and register.lua.
+// This file models the scripts of a waiter's poll: sight.lua, read.lua and register.lua.
 
-// keyState is sight.lua. It returns false for a free lock.
+// keyState models sight.lua. It returns false for a free lock.
 func (n *Node) keyState(key, labelKey string) (s backend.KeyState, exists bool) {
 	probed := n.probe(&backend.Call{Key: key})
 	s.Type, s.TTL = probed.Type, probed.TTL
@@ -19,7 +19,7 @@ func (n *Node) keyState(key, labelKey string) (s backend.KeyState, exists bool) 
 	case s.Type == "string":
 		token, _, _ := n.getString(key)
 		s.Token = token[:min(len(token), 256)]
-		s.Label, _, _ = n.getString(labelKey) // one of another type is no label
+		s.Label, _, _ = n.getString(labelKey) // a key of another type is no label
 	case s.Type == "zset" && strings.HasPrefix(all[0].name, reader):
 		s.Type = shared
 		return s, all[len(all)-1].score >= n.millis()
@@ -27,7 +27,7 @@ func (n *Node) keyState(key, labelKey string) (s backend.KeyState, exists bool) 
 	return s, s.Type != "none"
 }
 
-// appendKeyState appends what stands at the i-th lock of a call, unless that is free.
+// appendKeyState appends the state of the i-th lock of a call to seen, unless that lock is free.
 func (n *Node) appendKeyState(seen []backend.KeyState, c *backend.Call, i int, k *backend.Names) []backend.KeyState {
 	labelKey := k.LabelKey
 	if c.LabelKey == "" {
@@ -40,7 +40,7 @@ func (n *Node) appendKeyState(seen []backend.KeyState, c *backend.Call, i int, k
 	return append(seen, s)
 }
 
-// readAll is read.lua.
+// readAll models read.lua.
 func (n *Node) readAll(c *backend.Call) backend.Reply {
 	r := backend.Reply{Code: backend.OK}
 	for i, k := range c.Names() {
@@ -49,7 +49,7 @@ func (n *Node) readAll(c *backend.Call) backend.Reply {
 	return r
 }
 
-// edgeScore is the score of a set's first or last member, 0 for none.
+// edgeScore returns the score of the first or last member of a sorted set, or 0 if the set is empty.
 func (n *Node) edgeScore(key string, last bool) int64 {
 	all, _ := n.zrange(key)
 	switch {
@@ -61,7 +61,7 @@ func (n *Node) edgeScore(key string, last bool) int64 {
 	return min(all[0].score, maxFence)
 }
 
-// register is register.lua.
+// register models register.lua.
 func (n *Node) register(c *backend.Call) backend.Reply {
 	p := new(backend.QueuePosition)
 	head, till, err := n.first(c)
@@ -87,7 +87,7 @@ func (n *Node) register(c *backend.Call) backend.Reply {
 	return backend.Reply{Code: backend.OK, QueuePosition: p, Seen: seen}
 }
 
-// raiseCounter returns the counter of a queue, raised as the call says.
+// raiseCounter raises the counter of a queue to c.Highest, and returns its value.
 func (n *Node) raiseCounter(c *backend.Call) (int64, error) {
 	counter, ok, err := n.counter(c.CounterKey)
 	if counter = max(0, min(counter, maxFence)); !ok {
@@ -100,13 +100,13 @@ func (n *Node) raiseCounter(c *backend.Call) (int64, error) {
 	return counter, n.set(c.CounterKey, strconv.FormatInt(counter, 10), max(2*c.Lease.Milliseconds(), n.pttl(c.CounterKey)))
 }
 
-// enter writes an entry and its note, and returns the first entry then.
+// enter writes an entry and its EntryInfo, and returns the queue's first entry afterwards.
 func (n *Node) enter(c *backend.Call, wasFirst bool) (head string, till int64, err error) {
 	lease := c.Lease.Milliseconds()
 	if err := n.zaddFor(c.QueueKey, c.Who, c.Number, lease); err != nil {
 		return "", 0, err
 	}
-	// The caller's first() has found a set at EndsKey, or nothing, and the node takes writes.
+	// These writes cannot fail: the caller's first() found a sorted set or nothing at EndsKey, and the node accepts writes.
 	_ = n.zaddFor(c.EndsKey, c.Who, n.millis()+lease, lease)
 	if c.EntryInfo != "" {
 		_ = n.zadd(c.EndsKey, c.EntryInfo, n.millis()+lease)
@@ -120,7 +120,7 @@ func (n *Node) enter(c *backend.Call, wasFirst bool) (head string, till int64, e
 	return head, till, err
 }
 
-// ahead is QueuePosition.Ahead, but for a pause.
+// ahead computes QueuePosition.Ahead, without regard to a pause.
 func (n *Node) ahead(c *backend.Call, head string, seen []backend.KeyState) int {
 	if !isReaderEntry(c.Who) {
 		queue, _ := n.zrange(c.QueueKey)

@@ -8,9 +8,10 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 )
 
-// This file is what replication does to a server's ids.
+// This file models how replication changes a server's replication IDs.
 
-// BackUp is a first replica, as redis-cli --rdb is one, or a backlog that is freed: a new id, and none before it.
+// BackUp gives the node a new replication ID and no former one. Redis does this when its first replica connects, as
+// redis-cli --rdb does, and when it frees its backlog.
 func (n *Node) BackUp() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -18,7 +19,7 @@ func (n *Node) BackUp() {
 	n.newHistory("")
 }
 
-// TakeOver makes the node a replica that has come as far as the snapshot, and promotes it.
+// TakeOver promotes the node as if it were a replica that had replicated up to the snapshot.
 func (n *Node) TakeOver(s Snapshot) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -27,8 +28,9 @@ func (n *Node) TakeOver(s Snapshot) {
 	n.fork = s
 }
 
-// Follow makes the node a replica of master, which lists it at addr. If the node has nothing but what master took over,
-// it goes on from there, and both show that history as their former one. Else it loads all anew, and shows none.
+// Follow makes the node a replica of master, which lists it at addr. If the node has exactly the data with which master
+// took over, it resynchronizes partially, and both report that history as their former one. Otherwise it loads all data
+// again, and reports no former history.
 func (n *Node) Follow(master *Node, addr string) {
 	now, fork := master.addReplica(addr)
 	n.mu.Lock()
@@ -41,7 +43,7 @@ func (n *Node) Follow(master *Node, addr string) {
 	n.data, n.replid, n.replica = now.data, now.replid, true
 }
 
-// addReplica records a replica, and returns the data as it is and as it was taken over.
+// addReplica records a replica, and returns the node's current data and the data with which it took over.
 func (n *Node) addReplica(addr string) (now, fork Snapshot) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -49,7 +51,7 @@ func (n *Node) addReplica(addr string) (now, fork Snapshot) {
 	return Snapshot{copyOf(n.data), n.replid}, n.fork
 }
 
-// DropReplicas gives up the node's replicas at once, silent ones too, as a full output buffer makes a server do.
+// DropReplicas drops all the node's replicas at once, including silent ones, as Redis does when an output buffer is full.
 func (n *Node) DropReplicas() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -68,7 +70,7 @@ func (n *Node) isUnchangedSince(s Snapshot) bool {
 	})
 }
 
-// identify says which server this is. Offsets are not counted: all who have left a history did so at the same one.
+// identify reports which server this is. Offsets are not modelled: all nodes that left a history did so at the same one.
 func (n *Node) identify(c *backend.Call) backend.Reply {
 	r := backend.Reply{
 		Code: backend.OK, Master: !n.replica, Replid: n.replid, Former: n.former, Values: slices.Clone(n.replicaAddrs),

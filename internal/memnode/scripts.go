@@ -6,11 +6,10 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 )
 
-// Each function here is one of the scripts, command for command. A command that
-// is refused ends the script and leaves what was written before it, as on a
-// server.
+// This file models the basic scripts, command by command. As on a server, a refused command ends the script, and the
+// earlier writes remain.
 
-// acquire is SET NX PX, or acquire.lua with a label, in turn or repeated. SET looks at NX last.
+// acquire models SET NX PX, or acquire.lua if the call has a label, is in turn or is repeated. SET checks NX last.
 func (n *Node) acquire(c *backend.Call) backend.Reply {
 	if (c.InTurn || c.Shared) && c.From == "" {
 		switch queued, err := n.isQueued(c); {
@@ -49,7 +48,7 @@ func (n *Node) acquire(c *backend.Call) backend.Reply {
 	return backend.Reply{Code: backend.OK}
 }
 
-// writable says whether SET with PX ms is refused whatever stands at the key.
+// writable returns the error with which SET with PX ms would be refused regardless of the key, or nil.
 func (n *Node) writable(ms int64) error {
 	switch {
 	case n.replica:
@@ -60,7 +59,7 @@ func (n *Node) writable(ms int64) error {
 	return nil
 }
 
-// set is SET PX.
+// set models SET PX.
 func (n *Node) set(key, value string, ms int64) error {
 	if err := n.writable(ms); err != nil {
 		return err
@@ -69,7 +68,7 @@ func (n *Node) set(key, value string, ms int64) error {
 	return nil
 }
 
-// expire is PEXPIRE, which deletes where no time is left.
+// expire models PEXPIRE, which deletes the key if ms is not positive.
 func (n *Node) expire(key string, ms int64) error {
 	if n.replica {
 		return errReadOnly
@@ -86,7 +85,7 @@ func (n *Node) expire(key string, ms int64) error {
 	return nil
 }
 
-// del is DEL.
+// del models DEL.
 func (n *Node) del(keys ...string) error {
 	if n.replica {
 		return errReadOnly
@@ -97,7 +96,7 @@ func (n *Node) del(keys ...string) error {
 	return nil
 }
 
-// getString is GET.
+// getString models GET.
 func (n *Node) getString(key string) (value string, ok bool, err error) {
 	e, ok := n.get(key)
 	if e.other != "" || e.set != nil {
@@ -106,13 +105,13 @@ func (n *Node) getString(key string) (value string, ok bool, err error) {
 	return e.value, ok, nil
 }
 
-// hasToken reports whether GET of the key gives the token.
+// hasToken reports whether the value at key is token.
 func (n *Node) hasToken(key, token string) bool {
 	holder, held, _ := n.getString(key)
 	return held && holder == token
 }
 
-// extend is extend.lua.
+// extend models extend.lua.
 func (n *Node) extend(c *backend.Call) backend.Reply {
 	if c.Shared {
 		return n.extendShared(c)
@@ -136,12 +135,12 @@ func (n *Node) extend(c *backend.Call) backend.Reply {
 	return backend.Reply{Code: code}
 }
 
-// extendKey is what extend.lua does to the lock itself.
+// extendKey models what extend.lua does to the lock's own key.
 func (n *Node) extendKey(c *backend.Call) (backend.Code, error) {
 	ms := c.TTL.Milliseconds()
 	holder, held, err := n.getString(c.Key)
 	switch {
-	case err != nil: // of another type: readers', perhaps
+	case err != nil: // a key of another type, perhaps a set of readers
 		return backend.Other, nil //nolint:nilerr // which is an answer
 	case held && holder != c.Token:
 		return backend.Other, nil
@@ -160,7 +159,7 @@ func (n *Node) extendKey(c *backend.Call) (backend.Code, error) {
 	return backend.Readded, n.set(c.Key, c.Token, ms)
 }
 
-// release is release.lua.
+// release models release.lua.
 func (n *Node) release(c *backend.Call) backend.Reply {
 	if c.Shared {
 		return n.releaseShared(c)
@@ -182,7 +181,7 @@ func (n *Node) release(c *backend.Call) backend.Reply {
 	return r
 }
 
-// free deletes a lock, its label and its crash marker, or lets them stand for as long as the call says.
+// free deletes a lock, its label and its crash marker, or sets their TTL to c.KeepFor if that is not 0.
 func (n *Node) free(c *backend.Call) error {
 	keys := []string{c.Key}
 	if c.LabelKey != "" {
@@ -206,13 +205,13 @@ func (n *Node) free(c *backend.Call) error {
 	return nil
 }
 
-// inspect is inspect.lua.
+// inspect models inspect.lua.
 func (n *Node) inspect(c *backend.Call) backend.Reply {
-	_, _ = n.kind(c.Key) // for what it removes; a node that takes no writes says what stands there
+	_, _ = n.kind(c.Key) // removes expired readers; a node that refuses writes reports the key as it is
 	r := n.probe(c)
 	if r.Type == "string" {
 		r.Value, _, _ = n.getString(c.Key)
-		r.Label, _, _ = n.getString(c.LabelKey) // one of another type is no label
+		r.Label, _, _ = n.getString(c.LabelKey) // a key of another type is no label
 	}
 	if c.QueueKey != "" {
 		n.inspectQueue(c, &r)
@@ -226,7 +225,7 @@ func (n *Node) inspect(c *backend.Call) backend.Reply {
 	return r
 }
 
-// breakLock is break.lua.
+// breakLock models break.lua.
 func (n *Node) breakLock(c *backend.Call) backend.Reply {
 	if err := n.set(c.MarkKey, c.Token, c.TTL.Milliseconds()); err != nil {
 		return refused(err)
@@ -252,7 +251,7 @@ func (n *Node) breakLock(c *backend.Call) backend.Reply {
 	return backend.Reply{Code: backend.Deleted}
 }
 
-// seal is seal.lua.
+// seal models seal.lua.
 func (n *Node) seal(c *backend.Call) backend.Reply {
 	sealValue, _, err := n.getString(c.SealKey)
 	if err != nil {
@@ -297,7 +296,7 @@ func (n *Node) seal(c *backend.Call) backend.Reply {
 	return r
 }
 
-// quarantine begins or shortens the quarantine that goes with a seal.
+// quarantine starts or shortens the quarantine that accompanies a new seal.
 func (n *Node) quarantine(c *backend.Call) {
 	switch ms, left := c.TTL.Milliseconds(), n.pttl(c.QuarantineKey); {
 	case c.Shortens && ms == 0:
@@ -307,8 +306,7 @@ func (n *Node) quarantine(c *backend.Call) {
 	}
 }
 
-// fillSeal fills in the seal and what is left of the quarantine. As in seal.lua, a
-// quarantine is one that has time left: without TTL it is none.
+// fillSeal sets the seal and the remaining quarantine in r. As in seal.lua, a quarantine key without a TTL does not count.
 func (n *Node) fillSeal(c *backend.Call, sealValue string, r *backend.Reply) {
 	left := max(0, n.pttl(c.QuarantineKey))
 	r.Seal, r.Quarantined, r.QuarantineTTL = sealValue, left > 0, time.Duration(left)*time.Millisecond

@@ -8,16 +8,15 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 )
 
-// This file is the scripts of locks that readers share: shared.lua and those that
-// use it.
+// This file models the scripts of shared locks: shared.lua and the scripts that use it.
 
-// shared is the kind of a set of readers, and begins each one's member.
+// shared is the kind of a key that holds readers, and reader is the prefix of each reader's member.
 const (
 	shared = backend.Readers
 	reader = "shared:"
 )
 
-// kind is that of shared.lua: what stands at a lock, without those whose time is up.
+// kind models kind in shared.lua. It removes expired readers, and returns the type of the key.
 func (n *Node) kind(key string) (string, error) {
 	what := n.probe(&backend.Call{Key: key}).Type
 	all, _ := n.zrange(key)
@@ -35,12 +34,12 @@ func (n *Node) kind(key string) (string, error) {
 	return "none", nil
 }
 
-// read is that of shared.lua.
+// read models read in shared.lua, which adds or extends a reader.
 func (n *Node) read(c *backend.Call, till, ms int64) error {
 	return n.zaddFor(c.Key, reader+c.Token, till, ms)
 }
 
-// acquireShared is acquire_shared.lua.
+// acquireShared models acquire_shared.lua.
 func (n *Node) acquireShared(c *backend.Call) backend.Reply {
 	what, err := n.kind(c.Key)
 	if err != nil {
@@ -60,7 +59,7 @@ func (n *Node) acquireShared(c *backend.Call) backend.Reply {
 	return backend.Reply{Code: backend.OK}
 }
 
-// extendShared is extend_shared.lua.
+// extendShared models extend_shared.lua.
 func (n *Node) extendShared(c *backend.Call) backend.Reply {
 	if c.NotAfter > 0 && n.micros > c.NotAfter {
 		return backend.Reply{Code: backend.Stale, Time: n.micros}
@@ -89,7 +88,7 @@ func (n *Node) extendShared(c *backend.Call) backend.Reply {
 	return backend.Reply{Code: code}
 }
 
-// releaseShared is release_shared.lua.
+// releaseShared models release_shared.lua.
 func (n *Node) releaseShared(c *backend.Call) backend.Reply {
 	what, err := n.kind(c.Key)
 	if err != nil {
@@ -114,7 +113,7 @@ func (n *Node) releaseShared(c *backend.Call) backend.Reply {
 	return r
 }
 
-// breakShared is the part of break.lua that is about readers.
+// breakShared models the part of break.lua that handles readers.
 func (n *Node) breakShared(c *backend.Call) backend.Reply {
 	r := backend.Reply{Code: backend.Gone}
 	if _, ok := n.score(c.Key, reader+c.Token); ok {
@@ -126,7 +125,7 @@ func (n *Node) breakShared(c *backend.Call) backend.Reply {
 	return r
 }
 
-// readers are who shares a lock now, as inspect.lua tells it.
+// readers returns the sorted tokens of a lock's current readers, as inspect.lua does.
 func (n *Node) readers(key string) (tokens []string) {
 	all, _ := n.zrange(key)
 	for _, w := range all {
@@ -138,7 +137,7 @@ func (n *Node) readers(key string) (tokens []string) {
 	return tokens
 }
 
-// claim is claim.lua.
+// claim models claim.lua.
 func (n *Node) claim(c *backend.Call) backend.Reply {
 	if c.TTL > 0 {
 		if err := n.set(c.ClaimKey, c.Token, c.TTL.Milliseconds()); err != nil {
@@ -157,8 +156,7 @@ func (n *Node) claim(c *backend.Call) backend.Reply {
 	return backend.Reply{Code: backend.OK}
 }
 
-// Readers are the tokens of those who share a lock now, sorted, and how long the last
-// of them may.
+// Readers returns the sorted tokens of a lock's current readers, and the time until the last of them expires.
 func (n *Node) Readers(key string) (tokens []string, ttl time.Duration) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

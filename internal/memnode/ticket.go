@@ -8,7 +8,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 )
 
-// ticketState is what ticket.lua reads first.
+// ticketState holds what ticket.lua reads before any step.
 type ticketState struct {
 	n *Node
 	c *backend.Call
@@ -16,8 +16,8 @@ type ticketState struct {
 	code                   backend.Code
 	holder, record, replid string
 	phase, sealed, by      string // the first line of the record
-	before, label          string // its other lines
-	err                    error  // of the first command that was refused, which ends the script
+	before, label          string // the other lines of the record
+	err                    error  // the error of the first refused command, which ends the script
 }
 
 func (n *Node) readTicket(c *backend.Call) *ticketState {
@@ -52,7 +52,7 @@ func (t *ticketState) get(key string) string {
 	return text
 }
 
-// put sets a key, or deletes it for an empty text.
+// put sets a key, or deletes it if text is empty.
 func (t *ticketState) put(key, text string, ms int64) {
 	switch {
 	case t.err != nil:
@@ -72,7 +72,7 @@ func (t *ticketState) setExpiry(ms int64) {
 	}
 }
 
-// free deletes the lock and its label, and of a used ticket the crash marker.
+// free deletes the lock and its label, and also the crash marker if the ticket was used.
 func (t *ticketState) free(phase string) {
 	if phase == backend.TicketUsed {
 		t.put(t.c.MarkerKey, "", 0)
@@ -88,7 +88,7 @@ func (t *ticketState) reply(r backend.Reply) backend.Reply {
 	return r
 }
 
-// takeTicket is the step take of ticket.lua.
+// takeTicket models the take step of ticket.lua.
 func (n *Node) takeTicket(c *backend.Call) backend.Reply {
 	t := n.readTicket(c)
 	mine := t.holder == c.Token
@@ -109,7 +109,7 @@ func (n *Node) takeTicket(c *backend.Call) backend.Reply {
 	return t.reply(backend.Reply{Code: backend.OK, Time: n.micros, Fence: fence})
 }
 
-// ticket is the other steps of ticket.lua.
+// ticket models the other steps of ticket.lua.
 func (n *Node) ticket(c *backend.Call) backend.Reply {
 	t := n.readTicket(c)
 	keep, left := c.KeepFor.Milliseconds(), t.left(c.RecordKey)

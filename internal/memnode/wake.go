@@ -12,32 +12,32 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 )
 
-// RegisterWaiter plays an older client's waiter: it puts the channel into the list at wakeKey, behind the others unless it is
-// there already, and lets the list live for at least ttl.
+// RegisterWaiter simulates an older client's waiter. It appends channel to the list at wakeKey unless it is already there,
+// and extends the list's TTL to at least ttl.
 func (n *Node) RegisterWaiter(wakeKey, channel string, ttl time.Duration) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.tick()
 	since, known := n.score(wakeKey, channel)
 	if !known {
-		// A server needs more than a microsecond for a script, so there the earlier waiter has the lower score.
+		// On a real server a script takes more than a microsecond, so an earlier waiter always has a lower score.
 		since = max(n.micros, n.edgeScore(wakeKey, true)+1)
 	}
-	_ = n.zaddFor(wakeKey, channel, since, ttl.Milliseconds()) // a replica, or a key of another type, takes nobody
+	_ = n.zaddFor(wakeKey, channel, since, ttl.Milliseconds()) // fails on a replica, or for a key of another type
 }
 
-// Unlist takes an older client's waiter off the list at wakeKey.
+// Unlist removes an older client's waiter from the list at wakeKey.
 func (n *Node) Unlist(wakeKey, channel string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.tick()
-	_ = n.zrem(wakeKey, channel) // as in Enlist
+	_ = n.zrem(wakeKey, channel) // as in RegisterWaiter
 }
 
-// inBucket is a lock of a Cluster.
+// inBucket matches the key of a lock on a Cluster.
 var inBucket = regexp.MustCompile(`^\{b\d+-\d+\}`)
 
-// wake is wake.lua.
+// wake models wake.lua.
 func (n *Node) wake(c *backend.Call) bool {
 	for {
 		all, _ := n.zrange(c.WakeKey)
@@ -54,7 +54,7 @@ func (n *Node) wake(c *backend.Call) bool {
 	}
 }
 
-// publish is PUBLISH. It returns whether anybody listens.
+// publish models PUBLISH. It reports whether the channel has a subscriber.
 func (n *Node) publish(channel, message string) (delivered bool) {
 	for _, e := range n.subscriptions[channel] {
 		if !e.c.s.dead {
@@ -65,16 +65,15 @@ func (n *Node) publish(channel, message string) (delivered bool) {
 	return delivered
 }
 
-// unsubscribe removes some subscriptions of a channel.
+// unsubscribe removes the subscriptions of a channel for which gone is true.
 func (n *Node) unsubscribe(channel string, gone func(*subscription) bool) {
 	if n.subscriptions[channel] = slices.DeleteFunc(n.subscriptions[channel], gone); len(n.subscriptions[channel]) == 0 {
 		delete(n.subscriptions, channel)
 	}
 }
 
-// Subscribe is the server's side of a subscription, for simulators: what is published on
-// the channel is given to hear, while the session lives. hear must not call the
-// node.
+// Subscribe is the server's side of a subscription, for simulators. While the session is open, onMessage is called with
+// each message that is published on the channel. onMessage must not call the node.
 func (n *Node) Subscribe(s *Session, channel string, onMessage func(message string)) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -83,7 +82,7 @@ func (n *Node) Subscribe(s *Session, channel string, onMessage func(message stri
 	}
 }
 
-// Alive says whether the session's connection still stands.
+// Alive reports whether the session's connection is open.
 func (n *Node) Alive(s *Session) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -107,10 +106,10 @@ func (d dialer) Listen(ctx context.Context, channel string, timeout time.Duratio
 	return e, nil
 }
 
-// maxBuffered is what a server would buffer for a subscription that does not read.
+// maxBuffered is the number of messages that are buffered for a subscriber that does not read.
 const maxBuffered = 1024
 
-// subscription is a connection that listens.
+// subscription is a connection that is subscribed to a channel.
 type subscription struct {
 	c         *conn
 	channel   string
@@ -118,7 +117,7 @@ type subscription struct {
 	onMessage func(string)
 }
 
-// deliver takes a message. Nobody is there to be blocked: what does not fit is lost.
+// deliver passes a message to the subscriber without blocking. If the buffer is full, the message is lost.
 func (e *subscription) deliver(message string) {
 	if e.onMessage != nil {
 		e.onMessage(message)
@@ -130,7 +129,7 @@ func (e *subscription) deliver(message string) {
 	}
 }
 
-// Next is the next message. What came before the server ended the connection is read first.
+// Next returns the next message. Messages that arrived before the server closed the connection are returned first.
 func (e *subscription) Next() (string, error) {
 	select {
 	case <-e.c.closed:
@@ -152,7 +151,7 @@ func (e *subscription) Next() (string, error) {
 	}
 }
 
-// Close ends the connection.
+// Close unsubscribes and closes the connection.
 func (e *subscription) Close() {
 	n := e.c.n
 	n.mu.Lock()

@@ -13,7 +13,7 @@ type member struct {
 	score int64
 }
 
-// order is that of a sorted set.
+// order compares members in the order of a sorted set.
 func order(a, b member) int {
 	if a.score != b.score {
 		return cmp.Compare(a.score, b.score)
@@ -21,13 +21,13 @@ func order(a, b member) int {
 	return strings.Compare(a.name, b.name)
 }
 
-// zset is a sorted set, which is changed in place. A nil one is empty.
+// zset is a sorted set, which is changed in place. A nil *zset is empty.
 type zset struct {
 	sorted []member
 	scores map[string]int64
 }
 
-// newZset returns the set of these members, which are in order.
+// newZset returns a set of the given members, which must be sorted.
 func newZset(sorted []member) *zset {
 	z := &zset{sorted: sorted, scores: make(map[string]int64, len(sorted))}
 	for _, w := range sorted {
@@ -36,7 +36,7 @@ func newZset(sorted []member) *zset {
 	return z
 }
 
-// all returns the members in order. The slice is good until the set changes.
+// all returns the members in order. The slice is valid until the set changes.
 func (z *zset) all() []member {
 	if z == nil {
 		return nil
@@ -44,7 +44,7 @@ func (z *zset) all() []member {
 	return z.sorted
 }
 
-// remove takes a member out.
+// remove removes a member, if it is present.
 func (z *zset) remove(who string) {
 	score, ok := z.scores[who]
 	if !ok {
@@ -59,7 +59,7 @@ func (z *zset) remove(who string) {
 	}
 }
 
-// add puts a member in, or moves it.
+// add adds a member, or changes its score.
 func (z *zset) add(who string, score int64) {
 	if had, ok := z.scores[who]; ok && had == score {
 		return
@@ -69,7 +69,7 @@ func (z *zset) add(who string, score int64) {
 	z.sorted, z.scores[who] = slices.Insert(z.sorted, i, member{who, score}), score
 }
 
-// copyOf returns a data set that shares nothing with data.
+// copyOf returns a deep copy of data.
 func copyOf(data map[string]entry) map[string]entry {
 	data = maps.Clone(data)
 	for key, e := range data {
@@ -81,7 +81,7 @@ func copyOf(data map[string]entry) map[string]entry {
 	return data
 }
 
-// zrange is ZRANGE of all members. The slice is good until the set changes.
+// zrange models ZRANGE of all members. The slice is valid until the set changes.
 func (n *Node) zrange(key string) ([]member, error) {
 	e, ok := n.get(key)
 	if ok && e.set == nil {
@@ -102,7 +102,7 @@ func (n *Node) Members(key string) (members []string) {
 	return members
 }
 
-// score is ZSCORE, for which a key of another type has no members.
+// score models ZSCORE, but treats a key of another type as empty.
 func (n *Node) score(key, who string) (at int64, ok bool) {
 	if e, _ := n.get(key); e.set != nil {
 		at, ok = e.set.scores[who]
@@ -110,7 +110,7 @@ func (n *Node) score(key, who string) (at int64, ok bool) {
 	return at, ok
 }
 
-// changeable returns the entry of a sorted set that is to be written. Its set is nil where there is no key.
+// changeable returns the entry of a sorted set that is about to be written. Its set is nil if the key does not exist.
 func (n *Node) changeable(key string) (entry, error) {
 	e, ok := n.get(key)
 	switch {
@@ -122,7 +122,7 @@ func (n *Node) changeable(key string) (entry, error) {
 	return e, nil
 }
 
-// zadd is ZADD, which keeps the time that the key has.
+// zadd models ZADD, which keeps the key's TTL.
 func (n *Node) zadd(key, who string, at int64) error {
 	e, err := n.changeable(key)
 	if err != nil {
@@ -136,7 +136,7 @@ func (n *Node) zadd(key, who string, at int64) error {
 	return nil
 }
 
-// zaddFor is ZADD, and lets the key live for at least so long.
+// zaddFor is zadd, and also extends the key's TTL to at least ms.
 func (n *Node) zaddFor(key, who string, at, ms int64) error {
 	if err := n.zadd(key, who, at); err != nil || n.pttl(key) >= ms {
 		return err
@@ -144,7 +144,7 @@ func (n *Node) zaddFor(key, who string, at, ms int64) error {
 	return n.expire(key, ms)
 }
 
-// zrem is ZREM. The last member takes the key along.
+// zrem models ZREM. Removing the last member deletes the key.
 func (n *Node) zrem(key, who string) error {
 	e, err := n.changeable(key)
 	if err != nil || e.set == nil {

@@ -8,7 +8,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/node"
 )
 
-// Dispatcher calls the hooks that must not hold up a pipeline or the scheduler.
+// Dispatcher calls the hooks that must not block a pipeline or the scheduler.
 type Dispatcher struct {
 	log *Log
 
@@ -16,20 +16,19 @@ type Dispatcher struct {
 	queue   chan func()
 	dropped int
 	closed  bool
-	down    map[int]map[*node.Voter]bool // per node that does not vote: where
+	down    map[int]map[*node.Voter]bool // by node index: the node's voters that are down
 	wg      sync.WaitGroup
 }
 
-// maxEvents bounds the events that wait for a slow hook; beyond it they are
-// dropped and counted.
+// maxEvents limits the events that wait for a slow hook. Further events are dropped and counted.
 const maxEvents = 1024
 
-// NewDispatcher makes a Dispatcher. Its goroutine begins with the first event.
+// NewDispatcher returns a Dispatcher. Its goroutine starts with the first event.
 func NewDispatcher(log *Log) *Dispatcher {
 	return &Dispatcher{log: log}
 }
 
-// Post queues an event. event gets how many were dropped before it.
+// Post queues the function that event returns. event receives the number of events dropped since the last queued one.
 func (d *Dispatcher) Post(event func(dropped int) func()) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -58,7 +57,7 @@ func (d *Dispatcher) work() {
 	}
 }
 
-// Guard keeps a panic in a hook from ending the process.
+// Guard calls f, and logs a panic in it instead of letting it end the process.
 func (d *Dispatcher) Guard(f func()) {
 	defer func() {
 		if p := recover(); p != nil {
@@ -68,8 +67,8 @@ func (d *Dispatcher) Guard(f func()) {
 	f()
 }
 
-// Close ends the goroutine after the events that wait. A hook that blocks
-// forever is given up after a second: that waits for the user's code, and for no node.
+// Close runs the queued events and stops the goroutine. It waits for at most a second, in case a hook blocks. That limit
+// applies to the user's code only, not to any node.
 func (d *Dispatcher) Close() {
 	d.mu.Lock()
 	d.closed = true
@@ -91,8 +90,8 @@ func (d *Dispatcher) Close() {
 	}
 }
 
-// PostNodeUp is a place of a node at which it votes again. A vote of a Cluster has many, and hook,
-// which may be nil, is called for the last one.
+// PostNodeUp records that v votes again, and queues hook if v was the last voter of its node that was down. A node
+// that is a Cluster has many voters. hook may be nil.
 func (d *Dispatcher) PostNodeUp(v *node.Voter, hook func()) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -104,8 +103,8 @@ func (d *Dispatcher) PostNodeUp(v *node.Voter, hook func()) {
 	}
 }
 
-// PostNodeDown is a place of a node at which it does not vote; it comes with every attempt
-// to reach it, of which the first is news. hook, which may be nil, is called for that one.
+// PostNodeDown records that v does not vote. It is called after every failed attempt to reach v, and queues hook only
+// if no voter of the same node was down before. hook may be nil.
 func (d *Dispatcher) PostNodeDown(v *node.Voter, hook func()) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

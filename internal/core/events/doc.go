@@ -1,9 +1,9 @@
-// Package events tells a Locker's user what happens, in a way that cannot harm the lock.
+// Package events runs a Locker's hooks and writes its warnings, in a way that cannot harm the lock.
 //
-//   - A [Dispatcher] calls hooks in a goroutine of its own, in order. A hook may be slow, block or
-//     panic: events are then dropped and counted, and no renewal waits. It also remembers which nodes
-//     are down, so that each death and each return is told once.
-//   - A [Log] writes a warning at most once in ten seconds for each subject.
+//   - A [Dispatcher] calls hooks in order, in its own goroutine, so no renewal waits for them. If a hook is slow or
+//     blocks, excess events are dropped and counted; if it panics, the panic is logged. The Dispatcher also tracks
+//     which nodes are down, so that each failure and each recovery is reported once.
+//   - A [Log] writes at most one warning in ten seconds for each subject.
 //
-// This package does not know what the events mean. It calls the functions that it is given.
+// This package does not interpret the events. It calls the functions that it is given.
 package events

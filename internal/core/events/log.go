@@ -10,11 +10,11 @@ import (
 	"github.com/redlock-go/redlock/internal/core/clock"
 )
 
-// quietFor is the least time between two warnings about the same subject. It spares the log's reader, and
-// bounds no request.
+// quietFor is the minimum time between two warnings about the same subject. It only keeps the log readable, and limits
+// no request.
 const quietFor = 10 * time.Second
 
-// Log warns at most once per subject and ten seconds.
+// Log writes at most one warning in ten seconds for each subject.
 type Log struct {
 	out   *slog.Logger
 	clock clock.Source
@@ -23,35 +23,36 @@ type Log struct {
 	swept time.Time
 }
 
-// NewLog makes a Log that writes to out.
+// NewLog returns a Log that writes to out.
 func NewLog(out *slog.Logger, c clock.Source) *Log {
 	return &Log{out: out, clock: c, last: make(map[string]time.Time)}
 }
 
-// LogKey is the key under which the context of a lease has the Log of its Locker.
+// LogKey is the context key under which a lease's context holds the Log of its Locker.
 type LogKey struct{}
 
-// LogOf returns the Log of the Locker whose lease ctx derives from, so that integrations warn where the Locker does.
+// LogOf returns the Log of the Locker whose lease ctx derives from, or nil. Integrations use it to write their warnings
+// to the same logger as the Locker.
 func LogOf(ctx context.Context) *Log {
 	log, _ := ctx.Value(LogKey{}).(*Log)
 	return log
 }
 
-// ClosedKey is the key under which the context of a lease has the channel of [ClosedOf].
+// ClosedKey is the context key under which a lease's context holds the channel that [ClosedOf] returns.
 type ClosedKey struct{}
 
-// ClosedOf returns a channel that is closed with the Locker whose lease ctx derives from. It ends work of an
-// integration that outlasts the lease.
+// ClosedOf returns a channel that is closed together with the Locker whose lease ctx derives from. Integrations use it
+// to stop work that outlasts the lease.
 func ClosedOf(ctx context.Context) <-chan struct{} {
 	closed, _ := ctx.Value(ClosedKey{}).(chan struct{})
 	return closed
 }
 
-// Warn writes a warning, unless one about the subject was written lately.
+// Warn writes a warning, unless one about the same subject was written in the last ten seconds.
 func (g *Log) Warn(subject, text string, args ...any) {
 	now := g.clock.Now()
 	g.mu.Lock()
-	if now.Sub(g.swept) >= quietFor { // a subject may be a lock's name, and of those there is no end
+	if now.Sub(g.swept) >= quietFor { // subjects include lock names, so the map would grow without limit
 		g.swept = now
 		maps.DeleteFunc(g.last, func(_ string, last time.Time) bool { return now.Sub(last) >= quietFor })
 	}

@@ -10,29 +10,28 @@ import (
 	"github.com/redlock-go/redlock/internal/core/vote"
 )
 
-// CounterLife is how long a counter lives at least after the last grant, and a quarantine
-// if that is longer: then the nodes' clocks take over, of which two that vote may be
-// half a quarantine apart.
+// CounterLife is the minimum time for which a counter lives after the last grant; the quarantine applies if it is longer.
+// After that the nodes' clocks take over, and the clocks of two voting nodes may be half a quarantine apart.
 const CounterLife = time.Hour
 
-// usualNodes is up to how many nodes their clocks are compared without an allocation.
+// usualNodes is the number of nodes whose clocks can be compared without an allocation.
 const usualNodes = 5
 
-// Attempt is the fence of an attempt, and of the lease that it becomes.
+// Attempt holds the fencing state of an attempt, and of the lease that results from it.
 type Attempt struct {
 	node.Proposal
-	left  leftover      // numbers that an earlier lease left, if its block's end still stands
+	left  leftover      // numbers that an earlier lease left, usable if the counters still show the end of its block
 	since clock.Instant // when this attempt began
 	nodes []answer
-	votes []vote.Vote // as they count
+	votes []vote.Vote // the result of Votes
 }
 
-// answer is what one node said.
+// answer is one node's answer to the attempt.
 type answer struct {
-	vote  vote.Vote // before its clock was looked at
-	known bool      // …which it told:
-	clock int64     // TIME − our monotonic clock, µs
-	end   int64     // of the block that it gave; 0 for none
+	vote  vote.Vote // the vote before the node's clock was checked
+	known bool      // the node reported its clock
+	clock int64     // the node's TIME minus our monotonic clock, in µs
+	end   int64     // the end of the block that the node granted; 0 for none
 }
 
 // NewAttempt begins an attempt that asks n nodes for a block of numbers. q is the quarantine.
@@ -43,9 +42,8 @@ func NewAttempt(n int, key string, block int64, ttl, q time.Duration) Attempt {
 	}
 }
 
-// Propose is the number that an attempt at the given moment asks the nodes for, or
-// zero where no node's clock is known: a little ahead of the highest clock that the
-// nodes with a median clock will follow.
+// Propose returns the number that an attempt at now proposes to the nodes, or 0 if no node's clock is known. The number
+// is slightly ahead of the fastest clock, ignoring clocks so fast that a node with the median clock would reject it.
 func Propose(clocks []int64, now time.Duration) int64 {
 	if len(clocks) == 0 {
 		return 0
@@ -59,7 +57,7 @@ func Propose(clocks []int64, now time.Duration) int64 {
 	return most + (now + node.FenceLead).Microseconds()
 }
 
-// ProposeAt is Propose by the clocks of the nodes that have the keys of a spot.
+// ProposeAt calls Propose with the clocks of the servers that hold the keys for routingKey.
 func ProposeAt(voters []*node.Voter, routingKey string, now time.Duration) int64 {
 	clocks := make([]int64, 0, usualNodes)
 	for _, v := range voters {
@@ -70,7 +68,7 @@ func ProposeAt(voters []*node.Voter, routingKey string, now time.Duration) int64
 	return Propose(clocks, now)
 }
 
-// RecordAnswer takes the first answer of node i.
+// RecordAnswer records the answer of node i, unless that node has already answered.
 func (f *Attempt) RecordAnswer(i int, v vote.Vote, a *node.Answer) {
 	if n := &f.nodes[i]; n.vote == vote.Pending {
 		n.vote = v
@@ -80,11 +78,12 @@ func (f *Attempt) RecordAnswer(i int, v vote.Vote, a *node.Answer) {
 	}
 }
 
-// Reopen lets node i answer once more.
+// Reopen lets node i answer again.
 func (f *Attempt) Reopen(i int) { f.nodes[i].vote = vote.Pending }
 
-// Votes are the votes as they count. One that is too far from the median waits until the last node has
-// answered, or until the round is final: the median may move. doubt is told of each grant why it does not count, or nil.
+// Votes returns the votes after checking clocks and counters. A grant that is too far from the median counts as failed,
+// but stays pending until all nodes have answered or final is set, because the median may still move. For each grant,
+// Votes calls report with the reason why it does not count, or with nil.
 func (f *Attempt) Votes(final bool, report func(i int, why error)) []vote.Vote {
 	for i := range f.nodes {
 		f.votes[i] = f.nodes[i].vote
@@ -109,8 +108,8 @@ func (f *Attempt) Votes(final bool, report func(i int, why error)) []vote.Vote {
 	return f.votes
 }
 
-// ChooseBlock finds the end of the block of a round that won, and says whether as many nodes as are needed gave
-// it alike. Else it is the highest, and has to be written back.
+// ChooseBlock sets f.Value to the end of the block of a successful round, and reports whether at least need nodes
+// returned that same end. If not, f.Value is the highest end, and has to be written back.
 func (f *Attempt) ChooseBlock(votes []vote.Vote, need int) bool {
 	for i := range f.nodes {
 		if votes[i] != vote.Granted || f.nodes[i].end == 0 {
@@ -131,13 +130,13 @@ func (f *Attempt) ChooseBlock(votes []vote.Vote, need int) bool {
 		}
 	}
 	if f.left.end > 0 && f.Value > f.left.end {
-		f.Value = max(f.Value, f.left.end+f.Block) // a node that showed the old end took no new block
+		f.Value = max(f.Value, f.left.end+f.Block) // a node that showed the old end did not take a new block
 	}
 	return false
 }
 
-// Number is the fence of the lease: the first of the block, or of what is left of it, and one
-// more for every hand-over.
+// Number returns the fencing token of the lease after handed hand-overs: the first number of the block, or of its
+// leftover, plus one for each hand-over.
 func (f *Attempt) Number(handed int32) int64 {
 	first := f.Value - f.Block + 1
 	if f.IsReused() {

@@ -1,15 +1,16 @@
-// Package fencing finds the number of a lease, which is above that of every lease before it.
+// Package fencing chooses the fencing token of a lease, which is higher than that of every earlier lease of the lock.
 //
-// Each node has a counter for a name, and a grant takes a block of numbers from it. A node that has
-// lost its counter goes on from its clock. An [Attempt] has these steps:
+// Each node has a counter for each lock, and a grant takes a block of numbers from it. A node that has lost its counter
+// continues from its clock. An [Attempt] has these steps:
 //
-//  1. [Propose] picks a number a little ahead of the nodes' clocks, so that they mostly answer alike.
+//  1. [Propose] picks a number slightly ahead of the nodes' clocks, so that the nodes usually return the same block.
 //  2. [Attempt.Votes] discounts the vote of a node whose clock or counter is far from the others'.
-//  3. [Attempt.Settle] finds the block. Unless a majority gave it alike, the lock writes it to one.
-//  4. [Attempt.Leave] puts unused numbers into [Leftovers], for this Locker's next lease of the name.
+//  3. [Attempt.ChooseBlock] chooses the block. Unless a majority returned that block, the Locker writes it back to a
+//     majority in a second round.
+//  4. [Attempt.SaveLeftover] puts the unused numbers into [Leftovers], for this Locker's next lease of the lock.
 //
-// So every block stands on a majority before it is used, and the next majority meets it on some node.
+// So every block is stored on a majority before it is used, and any later majority includes a node that has it.
 //
-// An Attempt has no goroutine and reads no clock: the lock drives it, and so does the simulator. This
-// package sends nothing and decides no round. The resource's side is package fence.
+// An Attempt has no goroutine and reads no clock, so both the Locker and the simulator can drive it. This package sends
+// nothing and decides no round. Package fence checks fencing tokens at the protected resource.
 package fencing

@@ -8,27 +8,26 @@ import (
 	"github.com/redlock-go/redlock/internal/core/seal"
 )
 
-// This file is what a Locker remembers of the fences that its leases had. A grant takes a
-// block of numbers, of which hand-overs may use the others. So may the next lease of the
-// name, if nobody else was granted it in between: then the end of the block still stands at
-// the counters, and to look there is all that a node has to do.
+// This file keeps the numbers that a Locker's leases did not use. A grant takes a block of numbers. The lease uses the
+// first, and hand-overs may use the others. So may the Locker's next lease of the lock, if nobody else was granted the
+// lock in between. In that case the counters still show the end of the block, and a node only has to read its counter.
 
-// generation is how many names make a generation, of which there are two.
+// generation is the number of locks in each of the two maps of Leftovers. When the newer is full, the older is dropped.
 const generation = 4096
 
-// leftover is what a lease left of its block. None: end is 0.
+// leftover is the unused part of a block. If there is none, end is 0.
 type leftover struct {
-	next, end int64         // the numbers
-	since     clock.Instant // when the block was asked for
+	next, end int64         // the first and the last unused number
+	since     clock.Instant // when the block was requested
 }
 
-// Leftovers are those of names that had a fence lately.
+// Leftovers holds the leftovers of the locks that were recently acquired with fencing.
 type Leftovers struct {
 	mu          sync.Mutex
 	now, before map[string]leftover
 }
 
-// take gives what is left for a counter, once, and says whether that had been seen lately.
+// take removes and returns the leftover for a counter's key, and reports whether that key was used recently.
 func (s *Leftovers) take(key string) (left leftover, seen bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -39,7 +38,7 @@ func (s *Leftovers) take(key string) (left leftover, seen bool) {
 	return left, seen
 }
 
-// keep remembers what a lease that is over has left.
+// keep stores the leftover of a lease that has ended.
 func (s *Leftovers) keep(key string, left leftover) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -53,9 +52,9 @@ func (s *Leftovers) put(key string, left leftover) {
 	s.now[key] = left
 }
 
-// LoadLeftover looks for numbers that are left for the name. They are no good where a node may have
-// lost what others were granted since, and votes again: it has the old end then, while the
-// script would go by its clock. For half the quarantine that cannot be.
+// LoadLeftover takes the lock's leftover from s, if it is safe to use. It is unsafe if a node may have lost later grants
+// and be voting again: that node would show the old end of the block, where the script would continue from its clock.
+// In strict mode this cannot happen within half the quarantine.
 func (f *Attempt) LoadLeftover(s *Leftovers, d *node.Deployment, now clock.Instant) {
 	left, seen := s.take(f.Key)
 	f.Fresh, f.since = !seen, now
@@ -64,18 +63,18 @@ func (f *Attempt) LoadLeftover(s *Leftovers, d *node.Deployment, now clock.Insta
 	}
 }
 
-// IsReused says that the lease has the numbers that an earlier one left.
+// IsReused reports whether the lease uses the numbers that an earlier lease left.
 func (f *Attempt) IsReused() bool {
 	return f.left.end > 0 && f.Value == f.left.end
 }
 
-// IsStale says that a node which lost a grant may be among those that showed the old end. That matters also where
-// the lease takes a new block: such a node has not gone on from its clock.
+// IsStale reports whether the leftover has become so old that a node which showed its end may have lost a later grant.
+// This matters even if the lease takes a new block, because such a node has not continued from its clock.
 func (f *Attempt) IsStale(now clock.Instant) bool {
 	return f.left.end > 0 && now.Since(f.left.since).Microseconds() >= 4*f.Limit
 }
 
-// SaveLeftover keeps what is left of the block of a lease that is over.
+// SaveLeftover stores in s the unused numbers of a lease that has ended after handed hand-overs.
 func (f *Attempt) SaveLeftover(s *Leftovers, handed int32) {
 	left := leftover{next: f.Number(handed) + 1, end: f.Value, since: f.since}
 	if f.IsReused() {

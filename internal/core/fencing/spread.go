@@ -7,16 +7,16 @@ import (
 	"time"
 )
 
-// ErrClockSpread is that clocks or counters are too far apart for a fence.
+// ErrClockSpread means that the nodes' clocks or counters are too far apart for fencing.
 var ErrClockSpread = errors.New("redlock: clocks of the nodes too far apart")
 
-// TooFarAheadError is the error of a node that refused the write-back because of its clock.
+// TooFarAheadError returns the error for a node that refused the write-back because it is too far ahead of its clock.
 func (f *Attempt) TooFarAheadError() error {
 	return &spreadError{what: "fence", limit: micros(f.Limit), key: f.Key}
 }
 
-// medians of the clocks of those that told them, and of the blocks' ends of those
-// whose clocks are near. The end of a block that we had before is as old as that.
+// medians returns the median of the clocks that the nodes reported, and the median of the block ends of the nodes whose
+// clocks are near that median. The end of a reused block is as old as that block, so current replaces it.
 func (f *Attempt) medians() (clock, end int64) {
 	clocks, ends := make([]int64, 0, usualNodes), make([]int64, 0, usualNodes)
 	for i := range f.nodes {
@@ -33,7 +33,7 @@ func (f *Attempt) medians() (clock, end int64) {
 	return clock, median(ends)
 }
 
-// current is the end that a node would have given by the script.
+// current returns the block end that the node would have returned if it had run the script.
 func (f *Attempt) current(n *answer) int64 {
 	if f.left.end > 0 && n.end == f.left.end {
 		return max(n.end, f.Propose)
@@ -41,10 +41,10 @@ func (f *Attempt) current(n *answer) int64 {
 	return n.end
 }
 
-// isNear says whether something is as near to a median as a fence allows.
+// isNear reports whether a distance from a median is within the limit for fencing.
 func (f *Attempt) isNear(by int64) bool { return max(by, -by) <= f.Limit }
 
-// median of some numbers; the mean of the middle two of an even count. It sorts them.
+// median sorts the numbers and returns their median, which for an even count is the mean of the middle two.
 func median(of []int64) int64 {
 	if len(of) == 0 {
 		return 0
@@ -54,7 +54,7 @@ func median(of []int64) int64 {
 	return lower + (upper-lower)/2
 }
 
-// checkSpread is why a node's vote does not count; nil when it does.
+// checkSpread returns why the vote of n does not count, given the two medians, or nil if it counts.
 func (f *Attempt) checkSpread(n *answer, clock, end int64) error {
 	for _, d := range [...]struct {
 		by   int64
@@ -69,7 +69,7 @@ func (f *Attempt) checkSpread(n *answer, clock, end int64) error {
 
 func micros(n int64) time.Duration { return time.Duration(n) * time.Microsecond }
 
-// spreadError is a node that is too far from the others. It Is [ErrClockSpread].
+// spreadError describes a node whose clock or counter is too far from the others'. It matches [ErrClockSpread].
 type spreadError struct {
 	what      string
 	by, limit time.Duration
@@ -95,5 +95,5 @@ func (e *spreadError) Error() string {
 		e.what, e.by.Abs().Round(time.Millisecond), side, e.limit.Round(time.Millisecond), advice)
 }
 
-// Is is for errors.Is.
+// Is reports whether target is ErrClockSpread.
 func (e *spreadError) Is(target error) bool { return target == ErrClockSpread }

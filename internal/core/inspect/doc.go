@@ -1,11 +1,11 @@
-// Package inspect reads who has a name, and who waits for it. It writes nothing.
+// Package inspect reads who holds a lock and who waits for it. It changes no lock.
 //
-//   - [Look] gives the [Scene] after an attempt that lost: a holder, callers who split the votes, or a
+//   - [Probe] returns a [Snapshot] of what blocked a failed attempt: a holder, the callers of a split vote, or a
 //     foreign client's key.
-//   - [Names] finds the locks that may be held, and [Busy] those that may have waiters, too. Both scan the
-//     servers' keys, unless the pattern is one exact name.
-//   - [Waiters] reads the waiters from the answers to a [Call].
+//   - [Names] finds the locks that may be held, and [Busy] also those that may have waiters. Both scan the servers'
+//     keys, unless the pattern is one exact name.
+//   - [Waiters] extracts the waiters from the answers to a [Call].
 //
-// What it reports may be over when it returns. So it only tells a caller when to try again, and an
-// operator what goes on: no lease is ever given by it.
+// The results may be out of date by the time they are returned. They only tell a caller when to try again, and an
+// operator what is going on. No lease is ever granted on their basis.
 package inspect

@@ -2,14 +2,14 @@ package inspect
 
 import "github.com/redlock-go/redlock/internal/core/backend"
 
-// ForeignKey is a lock's key on a node that this library cannot have written: it has no token, or no TTL.
+// ForeignKey is a lock's key on one node that this library cannot have written, because it has no token or no TTL.
 type ForeignKey struct {
 	Node int
 	Err  *ForeignKeyError
 }
 
-// ForeignKeyError describes a [ForeignKey] (hazards H16, H40). Its client may be at work, so it never advises another
-// name or prefix: that would end the exclusion.
+// ForeignKeyError describes a [ForeignKey] (hazards H16, H40). The foreign client may be using the lock, so the message
+// never suggests another name or prefix, which would end mutual exclusion with that client.
 type ForeignKeyError struct {
 	key  string
 	seen backend.KeyState
@@ -27,7 +27,7 @@ func (e *ForeignKeyError) Error() string {
 	return text
 }
 
-// NoTTLError returns the error of the first key without a TTL, and nil if every key expires.
+// NoTTLError returns the error of the first foreign key without a TTL, or nil if every key expires.
 func (s *Snapshot) NoTTLError() error {
 	for _, k := range s.Foreign {
 		if k.Err.seen.TTL < 0 {

@@ -14,13 +14,13 @@ import (
 	"github.com/redlock-go/redlock/internal/core/nodeset"
 )
 
-// Found takes what the voters said of a name. at are those that have its keys.
+// Found receives the nodes' answers about one lock. at holds, by node, the voter that has the lock's keys.
 type Found func(name string, answers []node.Answer, at []*node.Voter)
 
-// search goes through the keys of all nodes.
+// search scans the keys of all nodes.
 type search struct{ *nodeset.Set }
 
-// Names finds the names that fit a pattern and have a key on a majority of the nodes, in sorted order.
+// Names calls each, in sorted order, for the locks that match pattern and have a key on a majority of the nodes.
 func Names(ctx context.Context, set *nodeset.Set, pattern string, each Found) error {
 	s := search{set}
 	found, err := s.findKeys(ctx, pattern, "", "")
@@ -31,8 +31,8 @@ func Names(ctx context.Context, set *nodeset.Set, pattern string, each Found) er
 	return s.inspectAll(ctx, found, each)
 }
 
-// Busy finds the names that fit a pattern and have a key, a queue or older clients' waiters on any node, in sorted
-// order. It takes one scan, as Names does.
+// Busy calls each, in sorted order, for the locks that match pattern and have a key, a queue or older clients' waiters
+// on any node. Like Names, it takes one scan.
 func Busy(ctx context.Context, set *nodeset.Set, pattern string, each Found) error {
 	s := search{set}
 	found, err := s.findKeys(ctx, pattern, "*", "", backend.QueuePrefix, backend.WakePrefix)
@@ -42,7 +42,7 @@ func Busy(ctx context.Context, set *nodeset.Set, pattern string, each Found) err
 	return s.inspectAll(ctx, found, each)
 }
 
-// inspectAll inspects names in batches, and leaves the servers half of their time.
+// inspectAll inspects the locks in batches. After each batch it sleeps for as long as the batch took, to limit the load.
 func (s search) inspectAll(ctx context.Context, found map[string]foundAt, each Found) error {
 	for names := range slices.Chunk(slices.Sorted(maps.Keys(found)), NamesAtOnce) {
 		began := time.Now()
@@ -56,21 +56,21 @@ func (s search) inspectAll(ctx context.Context, found map[string]foundAt, each F
 	return nil
 }
 
-// Jobs returns the names that fit a pattern and have a run record on any node, in sorted order.
+// Jobs returns the sorted names of the locks that match pattern and have a run record on any node.
 func Jobs(ctx context.Context, set *nodeset.Set, pattern string) ([]string, error) {
-	// Older clients write no history.
+	// Search for period markers too, since older clients write no history.
 	found, err := search{set}.findKeys(ctx, pattern, backend.OwnKeys+"[jr]:", backend.HistoryPrefix, backend.RunPrefix)
 	return slices.Sorted(maps.Keys(found)), err
 }
 
-// NamesAtOnce is of how many names a node is asked in one batch.
+// NamesAtOnce is the number of locks that are inspected in one batch.
 const NamesAtOnce = 32
 
-// foundAt is, per vote, the voter at which a name's key stands; nil for none.
+// foundAt holds, by node, the voter at which a lock's key was found, or nil.
 type foundAt []*node.Voter
 
-// findKeys returns the names that fit a pattern, by their keys. kinds are what stands before a lock's key, and ""
-// for the lock itself; glob matches them, and may match more.
+// findKeys returns the locks that match pattern and have a key of one of the given kinds. A kind is the prefix before
+// the lock's key, or "" for the lock itself. glob must match all kinds, and may match more.
 func (s search) findKeys(ctx context.Context, pattern, glob string, kinds ...string) (map[string]foundAt, error) {
 	want, err := readPattern(s.Prefix, pattern)
 	if err != nil {
@@ -114,8 +114,8 @@ func (s search) findKeys(ctx context.Context, pattern, glob string, kinds ...str
 	return found, nil
 }
 
-// probe is [nodeset.Set.Scan] for the keys of one lock. It asks every bucket of a Cluster, since whoever acquired the
-// lock may have chosen any.
+// probe replaces [nodeset.Set.Scan] for the keys of a single lock. It asks every bucket of a Cluster, since the holder
+// may have chosen any of them.
 func (s search) probe(ctx context.Context, kinds []string, key string, found func(*node.Voter, string) error) ([]error, error) {
 	failed := make([]error, len(s.Voters))
 	for _, kind := range kinds {
@@ -135,7 +135,7 @@ func (s search) probe(ctx context.Context, kinds []string, key string, found fun
 	return failed, nil
 }
 
-// count is on how many nodes the key was found.
+// count returns the number of nodes on which the key was found.
 func (p foundAt) count() (n int) {
 	for _, v := range p {
 		if v != nil {
@@ -145,7 +145,7 @@ func (p foundAt) count() (n int) {
 	return n
 }
 
-// inspectBatch inspects names where their keys were found.
+// inspectBatch inspects the named locks at the voters where their keys were found.
 func (s search) inspectBatch(ctx context.Context, names []string, found map[string]foundAt, each Found) error {
 	type question struct {
 		name string
@@ -156,7 +156,7 @@ func (s search) inspectBatch(ctx context.Context, names []string, found map[stri
 	for _, name := range names {
 		for i, v := range found[name] {
 			if v == nil && s.Voters[i].Config().Kind == node.Bucket {
-				continue // it may lie in any bucket, if it came just now
+				continue // a key that was created after the scan could be in any bucket
 			}
 			if v == nil {
 				v = s.Voters[i]

@@ -8,21 +8,21 @@ import (
 	"github.com/redlock-go/redlock/internal/core/diag"
 )
 
-// namePattern is the names that fit a pattern.
+// namePattern is a parsed pattern for lock names.
 type namePattern struct {
-	start   string // what all of them begin with
-	exact   bool   // begins is the only one
+	start   string // the text that every matching name starts with
+	exact   bool   // the pattern has no wildcard, so start is the only match
 	matches func(name string) bool
 }
 
-// readPattern reads a pattern for the names under a key prefix.
+// readPattern parses a pattern for the names under a key prefix.
 func readPattern(prefix, pattern string) (namePattern, error) {
 	if pattern == "" {
 		pattern = "*"
 	}
 	var text strings.Builder
 	text.WriteString(`(?s)\A`)
-	var plain strings.Builder // what stands before the first wildcard
+	var plain strings.Builder // the text before the first wildcard
 	literal, escaped := true, false
 	for _, r := range pattern {
 		switch {

@@ -12,29 +12,29 @@ import (
 	"github.com/redlock-go/redlock/internal/core/token"
 )
 
-// Snapshot is what stands in a caller's way, on the nodes that were read.
+// Snapshot is the state of one or more locks on the nodes that were read.
 type Snapshot struct {
 	Foreign []ForeignKey
 
 	keys      []string
-	nodes     []int        // those that answered
+	nodes     []int        // the nodes that answered
 	occupants [][]occupant // by lock
 }
 
-// occupant is a key on a node.
+// occupant is the key of a lock on one node.
 type occupant struct {
-	backend.KeyState // the Token is "" for readers and for foreign keys without one; each kind counts as one holder
+	backend.KeyState // Token is "" for readers and for foreign keys without a token; each kind counts as one holder
 
 	node int
 }
 
-// NewSnapshot returns the scene of these locks before any node has answered.
+// NewSnapshot returns an empty Snapshot of the locks with the given keys.
 func NewSnapshot(keys []string) *Snapshot {
 	return &Snapshot{keys: keys, occupants: make([][]occupant, len(keys))}
 }
 
-// Probe reads the locks of an attempt on some nodes, with one call each. It returns nil when ctx ended before they
-// had answered.
+// Probe reads the locks of the attempt t on the nodes at, with one call for each node. It returns nil if ctx ends before
+// they have answered.
 func Probe(ctx context.Context, set *nodeset.Set, t *node.Token, at []int) *Snapshot {
 	read := ReadCall(t.LockKeys(), t.RoutingKey)
 	answers, err := set.Ask(ctx, at, func(int) backend.Call { return read })
@@ -50,7 +50,7 @@ func Probe(ctx context.Context, set *nodeset.Set, t *node.Token, at []int) *Snap
 	return s
 }
 
-// ReadCall returns the call that reads these locks and their labels.
+// ReadCall returns the call that reads the locks at keys, and their labels.
 func ReadCall(keys []string, routingKey string) backend.Call {
 	c := backend.Call{Op: backend.Read, Key: keys[0], LabelKey: backend.LabelKey(keys[0]), RoutingKey: routingKey}
 	for _, key := range keys[1:] {
@@ -59,7 +59,7 @@ func ReadCall(keys []string, routingKey string) backend.Call {
 	return c
 }
 
-// Add takes the answer of a node: the locks that are not free there.
+// Add records a node's answer. seen lists the locks that are not free on that node.
 func (s *Snapshot) Add(node int, seen []backend.KeyState) {
 	s.nodes = append(s.nodes, node)
 	for _, x := range seen {
@@ -73,7 +73,7 @@ func (s *Snapshot) Add(node int, seen []backend.KeyState) {
 	}
 }
 
-// holder returns who has so many votes for a lock, and nil if nobody has.
+// holder returns the occupant that has the lock on at least votes nodes, or nil.
 func (s *Snapshot) holder(lock, votes int) *occupant {
 	for i, who := range s.occupants[lock] {
 		n := 0
@@ -89,7 +89,7 @@ func (s *Snapshot) holder(lock, votes int) *occupant {
 	return nil
 }
 
-// Held returns how many of the locks have one holder, or one reservation, with so many votes.
+// Held returns the number of locks that a single holder or reservation has on at least votes nodes.
 func (s *Snapshot) Held(votes int) (locks int) {
 	for lock := range s.occupants {
 		if s.holder(lock, votes) != nil {
@@ -99,7 +99,7 @@ func (s *Snapshot) Held(votes int) (locks int) {
 	return locks
 }
 
-// Token returns the token that has so many votes for a lock, and "" for none.
+// Token returns the token that has the lock on at least votes nodes, or "".
 func (s *Snapshot) Token(lock, votes int) string {
 	if who := s.holder(lock, votes); who != nil {
 		return who.Token
@@ -107,7 +107,7 @@ func (s *Snapshot) Token(lock, votes int) string {
 	return ""
 }
 
-// Reserved returns on how many nodes one of the locks is kept for a waiter.
+// Reserved returns the number of nodes on which one of the locks is reserved for a waiter.
 func (s *Snapshot) Reserved() (nodes int) {
 	all := slices.Concat(s.occupants...)
 	for _, node := range s.nodes {
@@ -118,7 +118,7 @@ func (s *Snapshot) Reserved() (nodes int) {
 	return nodes
 }
 
-// Label returns the label of the first holder that has so many votes, and "" for none.
+// Label returns the label of the first holder that has its lock on at least votes nodes, or "".
 func (s *Snapshot) Label(votes int) string {
 	for lock := range s.occupants {
 		if who := s.holder(lock, votes); who != nil && !who.IsReservation() {
@@ -128,12 +128,12 @@ func (s *Snapshot) Label(votes int) string {
 	return ""
 }
 
-// UntilAllFree returns how long it takes until all locks have expired on so many nodes; 0 if that is not known.
+// UntilAllFree returns the time until all locks have expired on the given number of nodes, or 0 if that is unknown.
 func (s *Snapshot) UntilAllFree(nodes int) time.Duration {
 	return untilFree(s.nodes, s.occupants, nodes)
 }
 
-// UntilOneFree returns the same for the lock that expires first.
+// UntilOneFree is like UntilAllFree, for the lock that expires first.
 func (s *Snapshot) UntilOneFree(nodes int) (least time.Duration) {
 	for lock := range s.occupants {
 		if d := untilFree(s.nodes, s.occupants[lock:lock+1], nodes); d > 0 && (least == 0 || d < least) {
@@ -147,7 +147,7 @@ func untilFree(nodes []int, locks [][]occupant, need int) time.Duration {
 	left := make([]time.Duration, len(nodes))
 	for _, occupants := range locks {
 		for _, x := range occupants {
-			ttl := max(x.TTL, time.Millisecond) // the last ms of a key is told as 0
+			ttl := max(x.TTL, time.Millisecond) // PTTL is 0 in a key's last millisecond
 			if x.TTL < 0 {
 				ttl = clock.Longest
 			}
@@ -161,10 +161,10 @@ func untilFree(nodes []int, locks [][]occupant, need int) time.Duration {
 	return left[need-1]
 }
 
-// Holder is a token at a key.
+// Holder is a lock's key and the token stored there.
 type Holder struct{ Key, Token string }
 
-// Outlasting returns the tokens that stand for longer than ttl on some node.
+// Outlasting returns the holders whose key has more than ttl left on some node.
 func (s *Snapshot) Outlasting(ttl time.Duration) (all []Holder) {
 	for lock, occupants := range s.occupants {
 		for _, x := range occupants {
@@ -176,7 +176,7 @@ func (s *Snapshot) Outlasting(ttl time.Duration) (all []Holder) {
 	return all
 }
 
-// Attempts returns the tokens that stand there, but for those whose owners are known not to go on.
+// Attempts returns the tokens in s, once for each key, except those in dead, whose owners are known to have given up.
 func (s *Snapshot) Attempts(dead []string) (tokens []string) {
 	for _, x := range slices.Concat(s.occupants...) {
 		if x.isAttempt() && !slices.Contains(dead, x.Token) {
@@ -186,10 +186,10 @@ func (s *Snapshot) Attempts(dead []string) (tokens []string) {
 	return tokens
 }
 
-// Rivals returns those of the Attempts that come before the token own.
+// Rivals returns the Attempts that take precedence over the token own in a split vote.
 func (s *Snapshot) Rivals(own string, dead []string) []string {
 	return slices.DeleteFunc(s.Attempts(dead), func(other string) bool { return !token.ComesFirst(other, own) })
 }
 
-// isAttempt reports whether the key is a token that expires: no reservation, no readers and no foreign key.
+// isAttempt reports whether the key holds a token and has a TTL, and so is no reservation, readers' set or foreign key.
 func (x *occupant) isAttempt() bool { return x.Token != "" && x.TTL >= 0 && !x.IsReservation() }

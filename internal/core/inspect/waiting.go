@@ -10,7 +10,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/node"
 )
 
-// Call asks a node for all that it knows of a lock.
+// Call returns the call that reads everything a node knows about a lock.
 func Call(key, routingKey string) backend.Call {
 	return backend.Call{
 		Op: backend.Inspect, Key: key, RoutingKey: routingKey, LabelKey: backend.LabelKey(key), WakeKey: backend.WakePrefix + key,
@@ -18,17 +18,17 @@ func Call(key, routingKey string) backend.Call {
 	}
 }
 
-// Waiter is the callers of one process that wait together for a lock.
+// Waiter describes the callers of one process that wait together for a lock.
 type Waiter struct {
 	Process      string
 	Since        time.Time
-	ID           string // of its entry, without the role: "identity.number"; "" for an older client's plain waiter
+	ID           string // the entry without its role: "identity.number"; "" for an older client's plain waiter
 	Label        string
 	Callers      int
 	Shared, Fair bool
 }
 
-// String returns the ID and the label, as the entries of older clients have them.
+// String returns the ID and the label, in the format of older clients' entries.
 func (w Waiter) String() string {
 	if w.Label == "" {
 		return w.ID
@@ -36,7 +36,8 @@ func (w Waiter) String() string {
 	return w.ID + " " + w.Label
 }
 
-// waiterOf reads an entry of a queue. Without a note it stands for one caller, who came at about its number.
+// waiterOf parses a queue entry. An entry without an EntryInfo counts as one caller, with the entry's number as its
+// approximate time of arrival.
 func waiterOf(entry backend.Waiter, infos map[string]backend.EntryInfo) Waiter {
 	w := Waiter{Since: time.UnixMicro(entry.Number), Callers: 1, Fair: true}
 	w.ID, w.Label, _ = strings.Cut(strings.TrimPrefix(entry.Who, backend.ChannelPrefix), " ")
@@ -52,7 +53,7 @@ func waiterOf(entry backend.Waiter, infos map[string]backend.EntryInfo) Waiter {
 	return w
 }
 
-// readEntryInfos adds the notes of a reply to those by entry.
+// readEntryInfos adds the EntryInfos of r to infos, keyed by entry.
 func readEntryInfos(infos map[string]backend.EntryInfo, r *backend.Reply) {
 	for _, member := range r.EntryInfos {
 		if info, ok := backend.ParseEntryInfo(member); ok {
@@ -61,7 +62,7 @@ func readEntryInfos(infos map[string]backend.EntryInfo, r *backend.Reply) {
 	}
 }
 
-// ReservedFor returns the waiter for which a node has reserved the lock, if it has.
+// ReservedFor returns the waiter for which a node has reserved the lock, if any.
 func ReservedFor(r *backend.Reply) (w Waiter, reserved bool) {
 	who, reserved := strings.CutPrefix(r.Value, backend.Reserved)
 	if !reserved {
@@ -72,8 +73,8 @@ func ReservedFor(r *backend.Reply) (w Waiter, reserved bool) {
 	return waiterOf(backend.Waiter{Who: who}, infos), true
 }
 
-// Waiters returns the entries that need of the nodes have, in the order of their turns, and then older clients' plain
-// waiters. unlisted is how many further entries so many nodes have behind the first thousand.
+// Waiters returns the entries that at least need nodes have, in queue order, followed by older clients' plain waiters.
+// A node lists only its first thousand entries; unlisted is how many more at least need nodes have.
 func Waiters(answers []node.Answer, need int) (all []Waiter, unlisted int) {
 	var replies []*backend.Reply
 	var beyond []int
@@ -88,8 +89,8 @@ func Waiters(answers []node.Answer, need int) (all []Waiter, unlisted int) {
 	return append(queued(replies, need), legacyWaiters(replies)...), unlisted
 }
 
-// queued returns the entries that need of the replies have. The nodes differ in the number of an entry that is just
-// moving back: it stands where a quorum would give it the turn.
+// queued returns the entries that at least need replies have, in queue order. The nodes disagree about the number of an
+// entry that is being moved back, so each entry is sorted by the number at which a quorum would give it the turn.
 func queued(replies []*backend.Reply, need int) (all []Waiter) {
 	numbers, infos := make(map[string][]int64), make(map[string]backend.EntryInfo)
 	for _, r := range replies {
@@ -111,8 +112,8 @@ func queued(replies []*backend.Reply, need int) (all []Waiter) {
 	return all
 }
 
-// legacyWaiters returns the plain waiters of older clients, longest wait first. Each waits at one node at a time, and
-// may still be on the list of another.
+// legacyWaiters returns the plain waiters of older clients, longest wait first. Such a waiter waits at one node at a
+// time, but may still be listed at another, so duplicates are removed.
 func legacyWaiters(replies []*backend.Reply) (all []Waiter) {
 	var entries []backend.Waiter
 	for _, r := range replies {
@@ -129,7 +130,7 @@ func legacyWaiters(replies []*backend.Reply) (all []Waiter) {
 	return all
 }
 
-// byNumber is the order of a sorted set.
+// byNumber compares entries in the order of a Redis sorted set.
 func byNumber(a, b backend.Waiter) int {
 	return cmp.Or(cmp.Compare(a.Number, b.Number), strings.Compare(a.Who, b.Who))
 }

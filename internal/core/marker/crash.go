@@ -11,22 +11,22 @@ import (
 	"github.com/redlock-go/redlock/internal/core/nodeset"
 )
 
-// pausePrefix begins the marker of a pause. Any other marker is the token of a holder that has not released the lock.
+// pausePrefix begins the marker of a crash pause. Any other marker is the token of a holder that has not released the lock.
 const pausePrefix = "pause "
 
-// Crash is the crash marker of a lock, for one call. The release script deletes the marker together with the lock.
+// Crash manages the crash marker of a lock for one call. The release script deletes the marker together with the lock.
 type Crash struct {
 	site
-	own []string // the tokens of this call's attempts: their markers are of no crash
+	own []string // the tokens of this call's attempts, whose markers indicate no crash
 }
 
-// NewCrash returns the Crash of a lock.
+// NewCrash returns a Crash for the named lock.
 func NewCrash(set *nodeset.Set, name, bucket string) *Crash {
 	return &Crash{site: newSite(set, backend.CrashPrefix, name, bucket)}
 }
 
-// Enter marks the holder of token. If the last holder never released the lock, Enter begins a pause instead. It
-// returns what is left of a pause, and 0 if the holder may go on. After an error the caller has to Withdraw.
+// Enter writes the marker of the holder of token. If the previous holder never released the lock, Enter starts a pause
+// instead. It returns the remaining pause, or 0 if the holder may proceed. After an error the caller must call Withdraw.
 func (c *Crash) Enter(ctx context.Context, token string, pause time.Duration) (left time.Duration, err error) {
 	c.own = append(c.own, token)
 	answers, err := c.ask(ctx, c.call(token, &backend.RecordWrite{Marker: token, MarkerTTL: MaxPeriod, Seen: c.own}), isHolding)
@@ -36,7 +36,7 @@ func (c *Crash) Enter(ctx context.Context, token string, pause time.Duration) (l
 	w := &backend.RecordWrite{Seen: append(markers(answers), token)}
 	for i := range answers {
 		if answers[i].Code != backend.Other {
-			continue // the node has no marker in the way, or it has not taken the lock and may take no write
+			continue // no marker is in the way, or the node did not grant the lock and may accept no writes
 		}
 		r := recordOf(&answers[i])
 		if !strings.HasPrefix(r.Marker, pausePrefix) {
@@ -48,7 +48,7 @@ func (c *Crash) Enter(ctx context.Context, token string, pause time.Duration) (l
 		}
 	}
 	if w.Marker != "" {
-		if _, err := c.ask(ctx, c.call(token, w), isHolding); err != nil { // also over the markers that were set a moment ago
+		if _, err := c.ask(ctx, c.call(token, w), isHolding); err != nil { // also replaces the markers written just now
 			return 0, err
 		}
 	}
@@ -56,20 +56,20 @@ func (c *Crash) Enter(ctx context.Context, token string, pause time.Duration) (l
 	return w.MarkerTTL, nil
 }
 
-// deleteHandled deletes markers that have been dealt with from all nodes, so that one which lacks the caller's lock begins no
-// second pause. That needs no lock: such a marker never counts again.
+// deleteHandled deletes handled markers from all nodes, so that a node which did not grant the caller's lock does not
+// start a second pause later. This needs no lock, because a handled marker never matters again.
 func (c *Crash) deleteHandled(markers []string) {
 	if len(markers) > 0 {
 		c.broadcast(c.call("", &backend.RecordWrite{Seen: markers}))
 	}
 }
 
-// Withdraw deletes the markers of this call, whose lease nobody was given. It waits for no node.
+// Withdraw deletes the markers of a call that returns no lease. It does not wait for the nodes.
 func (c *Crash) Withdraw(token string) {
 	c.broadcast(c.call(token, &backend.RecordWrite{Seen: slices.Clone(c.own)}))
 }
 
-// Status returns what is left of a pause, and whether a majority shows a holder that is gone without a release.
+// Status returns the remaining pause, and whether a majority shows a holder that disappeared without releasing the lock.
 func (c *Crash) Status(ctx context.Context) (left time.Duration, crashed bool, err error) {
 	answers, err := c.ask(ctx, c.read, isEligible)
 	marked := nodeset.Count(answers, func(a *node.Answer) bool {
@@ -83,8 +83,8 @@ func (c *Crash) Status(ctx context.Context) (left time.Duration, crashed bool, e
 	return left, marked >= c.set.Majority, err
 }
 
-// Reset ends a pause, or forgets the crash that would begin one, under the lock of token. It returns whether there
-// was either.
+// Reset ends a pause, or deletes the marker of a crash that would start one, and reports whether it found either.
+// token must hold the lock.
 func (c *Crash) Reset(ctx context.Context, token string) (bool, error) {
 	answers, err := c.ask(ctx, c.read, isEligible)
 	seen := markers(answers)

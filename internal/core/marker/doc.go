@@ -1,18 +1,18 @@
-// Package marker keeps what has to be known of a lock for longer than a lease.
+// Package marker stores the state of a lock that has to outlive a lease.
 //
-//   - A [Job] has the run records of a job: the marker of its period, and the history of its last runs.
-//   - A [Crash] marks a holder until it releases, so that the next one can tell a crash.
-//   - A [Ticket] records that a lock's key stands for a ticket, and what has become of that.
-//   - A [Wish] asks a holder to release.
+//   - A [Job] manages a job's run records: the marker of its current period, and the history of its last runs.
+//   - A [Crash] marks a holder until it releases the lock, so that the next holder can detect a crash.
+//   - A [Ticket] records that a lock's key is held by a ticket, and whether the ticket was redeemed.
+//   - A [ReleaseRequest] asks a holder to release the lock.
 //
-// Run records and crash markers are written by one script, which checks that the writer holds the lock, so a
-// holder that is late changes nothing. Only copies, and the deletion of settled crash markers, need no lock.
-// A write counts once a majority has it, and no call waits for a node that fails.
+// One script, record.lua, writes run records and crash markers. It checks that the writer holds the lock, so a holder
+// whose lease has expired changes nothing. Only copying a record to a node that lacks it, and deleting a crash marker
+// that has been handled, need no lock. A write succeeds once a majority has it, and no call waits for a failing node.
 //
-// One node that shows a record is believed, since the others may have lost it. But no node has a veto that only it
-// can lift: a run that was withdrawn or reset is recorded as such, which outranks the same run on any node, and a
-// crash marker is believed only of a node that took the caller's lock, and so takes writes.
+// A record on a single node is believed, since the others may have lost it. But no node can block a job in a way that
+// only that node could undo. A run that was withdrawn or reset is recorded as such, and that record overrides the same
+// run on any other node. A crash marker is believed only on a node that granted the caller's lock, and so accepts writes.
 //
-// No vote rests on a run record or a crash marker: one that is lost repeats a job or skips a pause, and never makes
-// two holders. This package takes no lock.
+// No vote depends on a run record or a crash marker. Losing one repeats a job or skips a pause, but never produces two
+// holders. This package acquires no lock.
 package marker

@@ -12,26 +12,27 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 )
 
-// This file is the history of a job as it stands on a node: a stamp, a space, and JSON. The stamp is a
-// digest of the JSON. A write replaces only a history that its writer has merged, so no node loses a run by it.
+// This file implements a job's history. A node stores it as a stamp, a space, and JSON; the stamp is a digest of the
+// JSON. A write replaces only a history whose stamp the writer has seen and merged, so no write loses a run.
 
 // Outcome is how a run ended.
 type Outcome string
 
-// The outcomes. Running and Lost are never stored: they are a run without an outcome, whose holder has the lock or not.
+// The outcomes. Running and Lost are never stored. Both describe a run without an outcome: Running if its holder still
+// holds the lock, and Lost if not.
 const (
 	Running   Outcome = "running"
 	Lost      Outcome = "lost"
-	Unknown   Outcome = "unknown" // of an older client, which records none
+	Unknown   Outcome = "unknown" // the run of an older client, which records no outcome
 	HandedOn  Outcome = "handed on"
 	Ended     Outcome = "ended"
 	Failed    Outcome = "failed"
 	Succeeded Outcome = "succeeded"
 	Withdrawn Outcome = "withdrawn"
-	void      Outcome = "void" // a claim whose lease nobody was given
+	void      Outcome = "void" // the run was recorded, but its call returned no lease
 )
 
-// outranks reports whether o replaces other where two nodes differ about one run.
+// outranks reports whether o takes precedence over other when two nodes disagree about a run.
 func (o Outcome) outranks(other Outcome) bool {
 	ranks := []Outcome{Unknown, HandedOn, Ended, Failed, Succeeded, Withdrawn, void}
 	return slices.Index(ranks, o) > slices.Index(ranks, other)
@@ -39,36 +40,36 @@ func (o Outcome) outranks(other Outcome) bool {
 
 // Run is the record of one run. Times are in milliseconds.
 type Run struct {
-	ID        string  `json:"id"` // a dated token, which says when the run began by its host's clock
+	ID        string  `json:"id"` // a token, whose timestamp is the start of the run by its host's clock
 	Holder    string  `json:"holder,omitempty"`
 	Label     string  `json:"label,omitempty"`
 	Host      string  `json:"host,omitempty"`
-	Order     int64   `json:"order"` // above that of all earlier runs; it follows the nodes' clocks, so it rises where runs were lost
-	At        int64   `json:"at"`    // when the run began by the nodes' clocks
+	Order     int64   `json:"order"` // higher than that of all earlier runs; based on the nodes' clocks, so it rises even if runs were lost
+	At        int64   `json:"at"`    // the start of the run by the nodes' clocks
 	Period    int64   `json:"period,omitempty"`
 	Tick      int64   `json:"tick,omitempty"`
-	Previous  int64   `json:"previous,omitempty"`   // the tick that was recorded before
-	Missed    int     `json:"missed,omitempty"`     // how many ticks lie between Previous and Tick
-	AfterLoss bool    `json:"after_loss,omitempty"` // the run before this one was lost, and this one does not repeat it
-	Polled    bool    `json:"polled,omitempty"`     // callers come all through its period, so one that comes late has no run due
+	Previous  int64   `json:"previous,omitempty"`   // the previously recorded tick
+	Missed    int     `json:"missed,omitempty"`     // the number of ticks between Previous and Tick
+	AfterLoss bool    `json:"after_loss,omitempty"` // the previous run was lost, and this run does not repeat it
+	Polled    bool    `json:"polled,omitempty"`     // callers arrive throughout the period, so a late one is not off schedule
 	Rerun     bool    `json:"rerun,omitempty"`
 	Outcome   Outcome `json:"outcome,omitempty"`
 	Reason    string  `json:"reason,omitempty"`
-	End       int64   `json:"end,omitempty"`      // by its host's clock
-	Reset     bool    `json:"reset,omitempty"`    // an operator has ended its period
-	Misdated  bool    `json:"misdated,omitempty"` // an operator has cancelled its tick, which was far ahead
+	End       int64   `json:"end,omitempty"`      // the end of the run by its host's clock
+	Reset     bool    `json:"reset,omitempty"`    // an operator has ended the run's period
+	Misdated  bool    `json:"misdated,omitempty"` // an operator has cancelled the run's tick, which was far in the future
 }
 
-// isCancelled reports whether the run is as if it had never begun.
+// isCancelled reports whether the run is treated as if it had never begun.
 func (r *Run) isCancelled() bool { return r.Misdated || r.Outcome == Withdrawn || r.Outcome == void }
 
-// isOpen reports whether no end of the run is recorded.
+// isOpen reports whether the run has no recorded end.
 func (r *Run) isOpen() bool { return r.Outcome == "" || r.Outcome == HandedOn }
 
 // counts reports whether the run has used up its period or tick.
 func (r *Run) counts() bool { return !r.isCancelled() && (!r.Rerun || r.Outcome == Succeeded) }
 
-// absorb adds what another record of the same run knows.
+// absorb merges another record of the same run into r.
 func (r *Run) absorb(other *Run) {
 	r.Reset, r.Misdated, r.Polled = r.Reset || other.Reset, r.Misdated || other.Misdated, r.Polled || other.Polled
 	if other.Outcome.outranks(r.Outcome) {
@@ -76,32 +77,32 @@ func (r *Run) absorb(other *Run) {
 	}
 }
 
-// marker returns the value of the period's marker, which older clients read, too.
+// marker returns the value of the marker of r's period. Older clients read it too.
 func (r *Run) marker() string { return r.ID + " " + r.Label }
 
-// How much of a history is kept.
+// Limits on how much history is kept.
 const (
 	keptRuns    = 20
-	keptVoid    = 8  // claims that came to nothing; a node that was away may still show them as runs
-	keptPeriods = 40 // twenty runs, where the period is half the interval
+	keptVoid    = 8  // void runs, which a node that was unreachable may still show as real runs
+	keptPeriods = 40 // twenty runs, if the period is half the interval
 	keptAtLeast = 3 * 24 * time.Hour
-	keptAtMost  = 400 * 24 * time.Hour // of ticks: longer than the oldest that is accepted
+	keptAtMost  = 400 * 24 * time.Hour // for ticks: longer than the age of the oldest tick that is accepted
 )
 
-// history is the last runs of a job, the oldest first.
+// history holds the last runs of a job, oldest first.
 type history struct {
 	runs   []*Run
-	floor  int64    // a run up to this Order that is not among runs was dropped, and no stale node brings it back
-	stamps []string // of the latest texts that runs comprises
+	floor  int64    // a run with an Order up to floor that is not in runs was trimmed; a stale node cannot restore it
+	stamps []string // the stamps of the latest stored histories that were merged into runs
 }
 
-// stored is the JSON of a history.
+// stored is the JSON form of a history.
 type stored struct {
 	Floor int64  `json:"floor,omitempty"`
 	Runs  []*Run `json:"runs"`
 }
 
-// merge adds what a node showed. Text that is no history has only a stamp.
+// merge merges a history read from a node into h. If text cannot be parsed, only its stamp is kept.
 func (h *history) merge(text string) {
 	h.addStamp(text)
 	_, data, _ := strings.Cut(text, " ")
@@ -122,17 +123,17 @@ func (h *history) merge(text string) {
 	slices.SortFunc(h.runs, func(a, b *Run) int { return cmp.Or(cmp.Compare(a.Order, b.Order), cmp.Compare(a.ID, b.ID)) })
 }
 
-// keptStamps bounds what a caller remembers that waits for long. To forget a stamp costs a round at most.
+// keptStamps limits the stamps that a long-waiting caller accumulates. A forgotten stamp costs at most one extra round.
 const keptStamps = 32
 
-// addStamp notes that runs has all that text has.
+// addStamp records that h.runs includes everything in the stored history text.
 func (h *history) addStamp(text string) {
 	stamp := backend.HistoryStamp(text)
 	h.stamps = append(slices.DeleteFunc(h.stamps, func(s string) bool { return s == stamp }), stamp)
 	h.stamps = h.stamps[max(0, len(h.stamps)-keptStamps):]
 }
 
-// find returns the run with that id, or nil.
+// find returns the run with the given ID, or nil.
 func (h *history) find(id string) *Run {
 	if i := slices.IndexFunc(h.runs, func(r *Run) bool { return r.ID == id }); i >= 0 {
 		return h.runs[i]
@@ -140,8 +141,8 @@ func (h *history) find(id string) *Run {
 	return nil
 }
 
-// lastTick returns the run of the highest tick but for except, or nil. Of several runs of that tick it prefers one that
-// counts, and then the newest.
+// lastTick returns the run with the highest tick, ignoring except and cancelled runs, or nil. Among several runs of
+// that tick it prefers one that counts, and then the newest.
 func (h *history) lastTick(except *Run) (last *Run) {
 	for _, r := range h.runs {
 		if r != except && r.Tick != 0 && !r.isCancelled() && (last == nil || r.Tick > last.Tick || r.Tick == last.Tick && !last.counts()) {
@@ -151,7 +152,7 @@ func (h *history) lastTick(except *Run) (last *Run) {
 	return last
 }
 
-// trim drops the runs that are too many or too old at now, except those that needed names.
+// trim drops the runs that exceed the limits on number and age, except those for which needed is true.
 func (h *history) trim(now int64, needed func(*Run) bool) {
 	var kept []*Run
 	runs, voids := keptRuns, keptVoid
@@ -162,7 +163,7 @@ func (h *history) trim(now int64, needed func(*Run) bool) {
 		}
 		if *room--; *room >= 0 && now-r.At < keptAtMost.Milliseconds() || needed(r) {
 			kept = append(kept, r)
-		} else if r.Outcome != void { // a claim may be newer than a run that its writer has not read
+		} else if r.Outcome != void { // a void run may be newer than a run that its writer has not read
 			h.floor = max(h.floor, r.Order)
 		}
 	}
@@ -170,7 +171,7 @@ func (h *history) trim(now int64, needed func(*Run) bool) {
 	h.runs = kept
 }
 
-// text returns the history as it is stored, and for how long; "" if it has no runs.
+// text returns the stored form of the history and its TTL, or "" if there are no runs.
 func (h *history) text() (string, time.Duration) {
 	if len(h.runs) == 0 {
 		return "", 0

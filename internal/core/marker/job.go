@@ -15,16 +15,16 @@ import (
 	"github.com/redlock-go/redlock/internal/core/nodeset"
 )
 
-// Want is the run that a caller asks for.
+// Want describes the run that a caller asks for.
 type Want struct {
 	Period   time.Duration // 0 for none
 	Tick     time.Time     // zero for none
-	Schedule Schedule      // counts the missed ticks; may be nil
+	Schedule Schedule      // used to count missed ticks; may be nil
 	Rerun    bool
 	Label    string
 }
 
-// tick returns the tick in ms, and 0 for none.
+// tick returns the tick in Unix milliseconds, or 0 if there is none.
 func (w *Want) tick() int64 {
 	if w.Tick.IsZero() {
 		return 0
@@ -32,29 +32,30 @@ func (w *Want) tick() int64 {
 	return w.Tick.UnixMilli()
 }
 
-// Job is the records of a job for one call, and then for its lease. Only the methods for a lease (Record, Conclude and
-// Save) are safe for concurrent use.
+// Job manages the run records of a job for one call, and afterwards for that call's lease. Only the methods used by the
+// lease (Record, Conclude and Save) are safe for concurrent use.
 type Job struct {
 	view
 	want Want
-	busy chan struct{} // full while one of those methods is at work; they wait for nodes meanwhile
+	busy chan struct{} // a mutex for those three methods; it is held while they wait for nodes
 
 	calledAt      clock.Instant // when the call began
-	calledAtNodes int64         // the same by the nodes' clocks; 0 if they did not answer then
-	endedBefore   []string      // the runs that had an outcome then
+	calledAtNodes int64         // calledAt by the nodes' clocks; 0 if they did not answer the first read
+	endedBefore   []string      // the IDs of the runs that already had an outcome at the first read
 
-	run     *Run          // the caller's own; nil before the claim and after a withdrawal
-	began   clock.Instant // of run; zero for a run that a ticket has brought
-	unsaved bool          // run has an outcome that no majority has yet
+	run     *Run          // the caller's own run; nil before claim and after Withdraw
+	began   clock.Instant // the start of run; zero if the run came with a ticket
+	unsaved bool          // run has an outcome that a majority has not stored yet
 }
 
-// NewJob returns the Job of a call.
+// NewJob returns the Job for one call.
 func NewJob(set *nodeset.Set, name, bucket string, want Want) *Job {
 	return &Job{view: newView(set, name, bucket), want: want, busy: make(chan struct{}, 1), calledAt: clock.Read(set.Clock).Instant}
 }
 
-// Check reads the records without the lock. It returns a run in the way only if a majority shows that run: one on fewer
-// nodes may be withdrawn yet, so Begin decides. The error is for a tick that is far from the nodes' clocks.
+// Check reads the records without holding the lock. It returns a Refusal only if a majority shows the conflicting run;
+// a run on fewer nodes may still be withdrawn, so Begin decides. It returns an error only if the tick is too far from
+// the nodes' clocks.
 func (j *Job) Check(ctx context.Context) (*Refusal, error) {
 	first := j.answers == nil
 	if j.refresh(ctx) == nil && first {
@@ -72,7 +73,7 @@ func (j *Job) Check(ctx context.Context) (*Refusal, error) {
 	if refusal == nil || j.set.Majority > j.countNodes(func(r *backend.Recorded) bool {
 		return strings.Contains(r.Marker, refusal.Run.ID) || strings.Contains(r.History, refusal.Run.ID)
 	}) {
-		return nil, nil //nolint:nilnil // nothing is in the way
+		return nil, nil //nolint:nilnil // no run is in the way
 	}
 	if r := j.find(refusal.Run.ID); r != nil && refusal.midPeriod {
 		r.Polled = true
@@ -81,14 +82,14 @@ func (j *Job) Check(ctx context.Context) (*Refusal, error) {
 	return refusal, nil
 }
 
-// Waiters check the records now and then, because a run may last for long. The pauses begin after the last answer, so
-// they bound no round trip.
+// A run may last a long time, so waiters check the records periodically, with pauses that double from firstCheck to
+// lastCheck. A pause starts after the last answer, so it does not limit the round-trip time.
 const (
 	firstCheck = time.Second
 	lastCheck  = time.Minute
 )
 
-// Await checks the records until a run is in the way. It returns nil when ctx ends or the nodes are closed.
+// Await checks the records until another run refuses the caller. It returns nil when ctx ends or the Set is closed.
 func (j *Job) Await(ctx context.Context) *Refusal {
 	for d := firstCheck; j.set.Pause(ctx, d); d = min(2*d, lastCheck) {
 		if refusal, _ := j.Check(ctx); refusal != nil { // Begin returns the error again
@@ -98,8 +99,8 @@ func (j *Job) Await(ctx context.Context) *Refusal {
 	return nil
 }
 
-// FindOverdue returns the lock's holder if its run should long be over. It reads the records anew, also after ctx has
-// ended, which takes one round.
+// FindOverdue returns the lock's holder if its run should have ended long ago, and nil otherwise. It reads the records
+// again, even if ctx has ended, which takes one round.
 func (j *Job) FindOverdue(ctx context.Context) *Overdue {
 	if j.refresh(context.WithoutCancel(ctx)) != nil {
 		return nil
@@ -107,12 +108,12 @@ func (j *Job) FindOverdue(ctx context.Context) *Overdue {
 	return j.overdue()
 }
 
-// maxRounds bounds the rounds of one change. It takes one, and one more if a node showed something new. Only the copies
-// of other callers can make it more.
+// maxRounds limits the rounds of one write. A write takes one round, and a second if a node showed something new. Only
+// repairs by other callers can force more.
 const maxRounds = 5
 
-// Begin records the run id under the lock of token, unless another run is in the way. That takes one round if nothing
-// has changed since Check. Unless both results are nil, the caller has to Withdraw.
+// Begin records the run with the given id, unless another run refuses it. token must hold the lock. Begin takes one
+// round if nothing has changed since Check. Unless both results are nil, the caller must call Withdraw.
 func (j *Job) Begin(ctx context.Context, token, id string) (*Refusal, error) {
 	took := func(a *node.Answer) bool { return isEligible(a) && hasWritten(a) }
 	for range maxRounds {
@@ -126,24 +127,24 @@ func (j *Job) Begin(ctx context.Context, token, id string) (*Refusal, error) {
 		} else {
 			err = j.refresh(ctx)
 		}
-		// The answers say what stood there before the write, so a run that only one node remembers is found here.
+		// The answers show the records as they were before the write, so this finds a run that only one node remembers.
 		if refusal := j.refusal(token); refusal != nil || err != nil {
 			return refusal, err
 		}
-		if j.noMajority(j.answers, took) == nil && j.find(id) != nil { // else a node has shown a floor above the run
+		if j.noMajority(j.answers, took) == nil && j.find(id) != nil { // find fails if a node showed a floor above the run
 			return nil, nil //nolint:nilnil // the run has begun
 		}
 	}
 	return nil, cmp.Or(j.noMajority(j.answers, took), j.set.NoMajority(j.name, 0, nil))
 }
 
-// ThisProcess returns the host's name and the process id. A record says by it who ran the job, also without a label.
+// ThisProcess returns the host name and the process ID, which identify who ran a job even if the lease has no label.
 var ThisProcess = sync.OnceValue(func() string {
-	host, _ := os.Hostname() // without one the process id is still of use
+	host, _ := os.Hostname() // the process ID alone is still useful
 	return strings.TrimSpace(fmt.Sprint(host, " pid ", os.Getpid()))
 })
 
-// claim adds the caller's run to the history, or brings it up to date with what the nodes have shown since.
+// claim adds the caller's run to the local history, or updates it from what the nodes have shown since.
 func (j *Job) claim(token, id string) {
 	if j.run == nil {
 		j.run = &Run{ID: id, Holder: token, Label: j.want.Label, Host: ThisProcess(), Period: j.want.Period.Milliseconds(), Tick: j.want.tick(), Rerun: j.want.Rerun}
@@ -157,7 +158,7 @@ func (j *Job) claim(token, id string) {
 	for _, before := range j.runs {
 		if before != r && before.Outcome != void {
 			repeats := before.Rerun && before.Tick == r.Tick && (r.Tick != 0 || r.At < before.At+before.Period)
-			r.AfterLoss = before.isOpen() && !repeats // this caller has the lock now, so that run has no holder
+			r.AfterLoss = before.isOpen() && !repeats // this caller holds the lock, so an open run has lost it
 		}
 	}
 	if last := j.lastTick(r); last != nil && r.Tick != 0 {
@@ -177,7 +178,7 @@ func (j *Job) nextOrder() int64 {
 	return order
 }
 
-// writeCall returns the request that writes the history and the marker, under the lock of token.
+// writeCall returns the call that writes the history and the period's marker if token holds the lock.
 func (j *Job) writeCall(token string) backend.Call {
 	w := j.prepareWrite()
 	switch r := j.run; {
@@ -187,14 +188,14 @@ func (j *Job) writeCall(token string) backend.Call {
 	case r.counts() && r.Period > 0 && j.began != clock.Instant{}:
 		w.Marker, w.MarkerTTL = r.marker(), clock.CeilMillis(millis(r.Period)-j.since(j.began))
 		if w.MarkerTTL <= 0 {
-			w.Marker, w.MarkerTTL = "", 0 // nor does the longer period come back that this run has replaced
+			w.Marker, w.MarkerTTL = "", 0 // and do not restore a longer period that this run replaced
 		}
 	}
 	return j.call(token, w)
 }
 
-// Withdraw takes back the run of a lease that nobody was given, and waits for no node. It returns whether there was a
-// run that nodes may have recorded. If the lease has expired nothing is written, and the next Begin of this Job does it.
+// Withdraw voids the run of an attempt that returns no lease, without waiting for the nodes. It reports whether there was
+// a run that nodes may have recorded. If the lease has expired, nothing is written until the next Begin of this Job.
 func (j *Job) Withdraw(token string) (recorded bool) {
 	r := j.run
 	if r == nil {
@@ -207,7 +208,7 @@ func (j *Job) Withdraw(token string) (recorded bool) {
 	return true
 }
 
-// Resume returns the Job of a run that a ticket has brought from another process.
+// Resume returns the Job for a run that another process has passed on in a ticket.
 func Resume(set *nodeset.Set, name, bucket string, run Run) *Job {
 	j := NewJob(set, name, bucket, Want{})
 	j.run, run.Outcome = &run, HandedOn
@@ -217,7 +218,7 @@ func Resume(set *nodeset.Set, name, bucket string, run Run) *Job {
 func (j *Job) lock()   { j.busy <- struct{}{} }
 func (j *Job) unlock() { <-j.busy }
 
-// Record returns the run of the lease.
+// Record returns a copy of the lease's run.
 func (j *Job) Record() Run {
 	j.lock()
 	defer j.unlock()
@@ -226,7 +227,7 @@ func (j *Job) Record() Run {
 	return r
 }
 
-// Conclude gives the run an outcome, unless it has one that outranks it. Save writes it.
+// Conclude sets the run's outcome, unless the current outcome outranks it. Save writes it to the nodes.
 func (j *Job) Conclude(outcome Outcome, reason string) {
 	j.lock()
 	defer j.unlock()
@@ -235,14 +236,14 @@ func (j *Job) Conclude(outcome Outcome, reason string) {
 	}
 }
 
-// Save writes the outcome of the run to a majority, under the lock of token, unless that is done.
+// Save writes the run's outcome to a majority, unless it is already saved. token must hold the lock.
 func (j *Job) Save(ctx context.Context, token string) error {
 	j.lock()
 	defer j.unlock()
 	if !j.unsaved {
 		return nil
 	}
-	if !j.isKnown() { // a ticket has brought the run
+	if !j.isKnown() { // the run came with a ticket, so the history has not been read yet
 		if err := j.refresh(ctx); err != nil {
 			return err
 		}
@@ -256,7 +257,7 @@ func (j *Job) Save(ctx context.Context, token string) error {
 	return err
 }
 
-// save writes the history to a majority. A node in quarantine counts here, since nothing is concluded from its answer.
+// save writes the history to a majority. A node in quarantine counts here, since no decision depends on its answer.
 func (j *Job) save(ctx context.Context, token string) error {
 	for range maxRounds {
 		err := j.exchange(ctx, j.writeCall(token), func(a *node.Answer) bool { return a.Code == backend.OK || a.Code == backend.Other })
@@ -267,8 +268,8 @@ func (j *Job) save(ctx context.Context, token string) error {
 	return j.noMajority(j.answers, hasWritten)
 }
 
-// Reset ends the period that is in force, and cancels ticks that are far ahead of the nodes' clocks, under the lock of
-// token. It returns which of the two there was.
+// Reset ends the current period, and cancels ticks that are far ahead of the nodes' clocks. It reports which of the two
+// it did. token must hold the lock.
 func (j *Job) Reset(ctx context.Context, token string) (period, tick bool, err error) {
 	if err := j.refresh(ctx); err != nil {
 		return false, false, err

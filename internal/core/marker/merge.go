@@ -12,14 +12,14 @@ import (
 	"github.com/redlock-go/redlock/internal/core/nodeset"
 )
 
-// This file says what the records of a list mean together, for a change of the nodes. The seals are closed then, so it
-// takes replies, and not answers that count as votes.
+// This file merges the records of several nodes for a change of the node list. The seals are closed during a change,
+// so no answer counts as a vote, and these functions take raw replies.
 
-// MergeJob returns the history and the period that a new list gets. old are the replies of the list that was in force,
-// set, to a Record. others are those of any other place, which may be from an earlier life. isOpen reports that the
-// holder of a run has the lock yet.
+// MergeJob returns the history and the period to write to the new nodes. old are the replies to a Record call from set,
+// the list that was in force. others are the replies from any other server, whose records may be left from earlier use.
+// isOpen reports that the holder of a run still holds the lock.
 //
-// The period keeps the time that it has left, and no clock of the new list is asked.
+// The period keeps its remaining time. The clocks of the new nodes are not consulted.
 func MergeJob(set *nodeset.Set, old, others []*backend.Reply) (w backend.RecordWrite, isOpen bool) {
 	v := view{site: site{set: set}, readAt: clock.Read(set.Clock).Instant}
 	for _, r := range slices.Concat(old, others) {
@@ -41,8 +41,8 @@ func MergeJob(set *nodeset.Set, old, others []*backend.Reply) (w backend.RecordW
 	return w, isOpen
 }
 
-// periodsOf takes replies as the latest answers, and returns their periods. A node without records is left out: it may
-// be new to the list, and then it has seen no period end, whatever its clock says.
+// periodsOf makes replies the latest answers of v, and returns their periods. It skips a node without records: that
+// node may be new to the list, and then has not seen any period expire, whatever its clock says.
 func (v *view) periodsOf(replies []*backend.Reply) []period {
 	v.answers = nil
 	for _, r := range replies {
@@ -53,14 +53,14 @@ func (v *view) periodsOf(replies []*backend.Reply) []period {
 	return v.periods()
 }
 
-// isReplaced reports whether a later run has put its own period in the place of a run's.
+// isReplaced reports whether the period of a later run has replaced that of r.
 func (h *history) isReplaced(r *Run) bool {
 	return r.Order > 0 && slices.ContainsFunc(h.runs, func(later *Run) bool { return later.Order > r.Order && later.Period > 0 && later.counts() })
 }
 
-// MergeCrash returns the crash marker or the pause that a new list gets, from the replies of the old one to a Record.
-// One node is believed, as in [Crash.Enter]. Where nodes differ, the marker of most nodes wins, and then the newest.
-// isOpen reports that the lock of a marked holder stands, whose release may delete the marker yet.
+// MergeCrash returns the crash marker or pause to write to the new nodes, given the old nodes' replies to a Record call.
+// A single node is believed, as in [Crash.Enter]. If nodes differ, the most common marker wins, and then the newest.
+// isOpen reports that a marked holder still holds the lock, so its release may yet delete the marker.
 func MergeCrash(old []*backend.Reply) (w backend.RecordWrite, isOpen bool) {
 	nodes := make(map[string]int)
 	for _, r := range old {
@@ -70,7 +70,7 @@ func MergeCrash(old []*backend.Reply) (w backend.RecordWrite, isOpen bool) {
 		}
 	}
 	for m, n := range nodes {
-		newer := cmp.Compare(strings.TrimPrefix(m, pausePrefix), strings.TrimPrefix(w.Marker, pausePrefix)) // tokens begin with their time
+		newer := cmp.Compare(strings.TrimPrefix(m, pausePrefix), strings.TrimPrefix(w.Marker, pausePrefix)) // tokens begin with a timestamp
 		if cmp.Or(cmp.Compare(n, nodes[w.Marker]), newer, cmp.Compare(m, w.Marker)) > 0 {
 			w.Marker = m
 		}
@@ -83,15 +83,15 @@ func MergeCrash(old []*backend.Reply) (w backend.RecordWrite, isOpen bool) {
 	return w, isOpen
 }
 
-// TicketKeys is what one node has of a ticket: its replies to an Inspect of the lock and of the record, and the
-// replication id that it shows.
+// TicketKeys is one node's state of a ticket: its replies to an Inspect of the lock and of the ticket's record, and its
+// replication ID.
 type TicketKeys struct {
 	Lock, Record *backend.Reply
 	Replid       string
 }
 
-// TicketLeft returns for how long a majority could still redeem the ticket of a token, and 0 if none can. It reads
-// the keys as ticket.lua does, but trusts no seal. If no node has a record, the ticket is that of an older client.
+// TicketLeft returns for how long the ticket of token can still be redeemed on a majority, or 0 if it cannot. It reads
+// the keys as ticket.lua does, but trusts no seal. If no node has a record, an older client issued the ticket.
 func TicketLeft(token string, nodes []TicketKeys, majority int) time.Duration {
 	recorded := slices.ContainsFunc(nodes, func(n TicketKeys) bool { return n.Record.Value != "" })
 	var lefts []time.Duration
@@ -100,11 +100,11 @@ func TicketLeft(token string, nodes []TicketKeys, majority int) time.Duration {
 		words := append(strings.Split(line, " "), "", "")
 		phase, sealed, by := words[0], words[1], words[2]
 		replid, _, _ := strings.Cut(n.Replid, "/")
-		intact := sealed == "" || replid == "" || sealed == replid // with best effort a ticket is bound to no server
+		intact := sealed == "" || replid == "" || sealed == replid // in best-effort mode a ticket is not bound to a server
 		switch {
 		case phase == backend.TicketUsed:
 			return 0
-		case phase == backend.TicketTaken && n.Lock.Value == by: // the attempt may put it back
+		case phase == backend.TicketTaken && n.Lock.Value == by: // the redeeming attempt may fail and restore the ticket
 			lefts = append(lefts, n.Record.TTL)
 		case n.Lock.Value == token && (!recorded || intact && (phase == backend.TicketOffered || phase == backend.TicketGiven)):
 			lefts = append(lefts, n.Lock.TTL)

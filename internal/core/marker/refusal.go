@@ -10,19 +10,19 @@ import (
 	"github.com/redlock-go/redlock/internal/core/token"
 )
 
-// This file decides whether a caller may run a job, from what it has read.
+// This file decides from the records whether a caller may run a job.
 
-// Refusal is the run that turns a caller away.
+// Refusal describes the run because of which a caller must not run the job.
 type Refusal struct {
 	Run         Run
-	ByTick      bool          // the run has the caller's tick or a later one; else its period is in force
-	Left        time.Duration // of the period
-	OffSchedule bool          // the run of the period seems to belong to an earlier tick than the caller
+	ByTick      bool          // Run has the caller's tick or a later one; if false, Run's period is in force
+	Left        time.Duration // the remainder of the period
+	OffSchedule bool          // Run seems to belong to an earlier scheduled time than the caller
 
-	midPeriod bool // the caller came too late to be of the run's tick, and too early to be of the next
+	midPeriod bool // the caller came too late for Run's scheduled time, and too early for the next
 }
 
-// refusal returns why the caller must not run the job, or nil. own is the token of its lease, if it has one.
+// refusal returns why the caller must not run the job, or nil. own is the token of the caller's lease, or "".
 func (j *Job) refusal(own string) *Refusal {
 	if tick := j.want.tick(); tick != 0 {
 		if r := j.lastTick(j.run); r != nil && (r.Tick > tick || r.Tick == tick && r.counts()) {
@@ -34,13 +34,13 @@ func (j *Job) refusal(own string) *Refusal {
 	}
 	for _, p := range j.periods() {
 		age := j.ageOf(p)
-		if left := min(p.left, j.want.Period-age); p.run != j.run && left > 0 { // the caller's period may be the shorter
-			age -= j.since(j.calledAt) // when the call began
+		if left := min(p.left, j.want.Period-age); p.run != j.run && left > 0 { // the caller's period may be shorter
+			age -= j.since(j.calledAt) // the age when the call began
 			off := j.isOffSchedule(p.run, age)
 			return &Refusal{Run: j.resolve(p.run, own), Left: left, OffSchedule: off && !p.run.Polled, midPeriod: !off && age >= j.want.Period/10}
 		}
 	}
-	// A run with Rerun that outlasts its period leaves no marker. It still stands for the callers that came in that
+	// A run with Rerun that outlasts its period leaves no marker. It still refuses the callers that arrived during that
 	// period and waited for its outcome.
 	for _, r := range j.runs {
 		if r.Rerun && r.counts() && !r.Reset && !slices.Contains(j.endedBefore, r.ID) && j.calledAtNodes > 0 && j.calledAtNodes < r.At+min(r.Period, j.want.Period.Milliseconds()) {
@@ -50,8 +50,8 @@ func (j *Job) refusal(own string) *Refusal {
 	return nil
 }
 
-// ageOf returns how long ago the run of a period began. The marker of an older client does not say how long its period
-// is. It is taken for the caller's own unless it is longer; then only its host's clock is left to go by.
+// ageOf returns how long ago the run of p began. An older client's marker does not record the length of its period, so
+// the caller's period is assumed. If more than that is left, the only evidence is the clock of the run's host.
 func (j *Job) ageOf(p period) time.Duration {
 	switch {
 	case p.run.Period > 0:
@@ -62,9 +62,9 @@ func (j *Job) ageOf(p period) time.Duration {
 	return max(0, j.want.Period-p.left)
 }
 
-// isOffSchedule reports whether a run of that age seems to belong to an earlier tick than the caller. A period is half
-// the interval, and the hosts of one tick come soon after each other. So the run is of an earlier tick if it has used up
-// half its period, or if the caller comes one interval after the run before it, and the run came clearly sooner.
+// isOffSchedule reports whether r, which has the given age, seems to belong to an earlier scheduled time than the caller.
+// It assumes that the period is half the interval, and that the hosts start close together. So r is earlier if half its
+// period has passed, or if the caller comes one interval after the run before r, and r came clearly sooner.
 func (j *Job) isOffSchedule(r *Run, age time.Duration) bool {
 	period := j.want.Period
 	if age > period/2 {
@@ -82,12 +82,12 @@ func (j *Job) isOffSchedule(r *Run, age time.Duration) bool {
 	return (millis(r.At-before.At) + age - 2*period).Abs() < period/20
 }
 
-// MaxTickAhead is how far a tick may be ahead of the nodes' clocks. A host whose clock is wrong by more would record a
-// tick that turns all hosts away until then.
+// MaxTickAhead is how far a tick may be ahead of the nodes' clocks. Without a limit, a host whose clock is fast would
+// record a future tick, which would refuse all hosts until that time.
 const MaxTickAhead = 5 * time.Minute
 
-// checkTick refuses a tick that is too far from the nodes' clocks. Of a tick that is older than the longest period the
-// record may have expired.
+// checkTick returns an error if the caller's tick is too far from the nodes' clocks. The record of a tick older than
+// MaxPeriod may have expired.
 func (j *Job) checkTick() error {
 	tick := j.want.Tick
 	if tick.IsZero() || !j.isKnown() {
@@ -103,19 +103,19 @@ func (j *Job) checkTick() error {
 	return nil
 }
 
-// ahead returns how far a time in ms is ahead of the nodes' clocks.
+// ahead returns how far a time in Unix milliseconds is ahead of the nodes' clocks.
 func (v *view) ahead(ms int64) time.Duration {
 	return time.UnixMilli(ms).Sub(time.UnixMilli(v.now() + v.late - v.early))
 }
 
-// Overdue is a holder that keeps a job from its next run.
+// Overdue describes a holder that is blocking the next run of a job.
 type Overdue struct {
-	Since time.Time // zero if that is not known
+	Since time.Time // when the holder acquired the lock; zero if unknown
 	Label string
 }
 
-// overdue returns the lock's holder if it has held the lock since before the caller's period or tick, or is no run of
-// this library at all. Else it returns nil.
+// overdue returns the lock's holder if it has held the lock since before the caller's period or tick, or if it is not a
+// run of this library at all. Otherwise it returns nil.
 func (j *Job) overdue() *Overdue {
 	var holder string
 	for i := range j.answers {
@@ -131,7 +131,7 @@ func (j *Job) overdue() *Overdue {
 	}
 	var late bool
 	switch tick := j.want.tick(); {
-	case run.At <= 0: // a token without a date is that of readers, or of another library
+	case run.At <= 0: // a token without a timestamp belongs to readers, or to another library
 		late = holder != "" && j.refusal("") == nil
 	case tick != 0 && run.Tick != 0:
 		late = run.Tick < tick

@@ -8,22 +8,22 @@ import (
 	"github.com/redlock-go/redlock/internal/core/nodeset"
 )
 
-// ReleaseRequest asks the holder of a lock to release it. The marker has the holder's token, so it concerns no later holder.
-// Anybody may write it, without the lock.
+// ReleaseRequest asks the holder of a lock to release it. Its marker contains the holder's token, so it does not affect
+// later holders. Writing it does not require the lock.
 type ReleaseRequest struct{ site }
 
-// NewReleaseRequest returns the Wish of a lock.
+// NewReleaseRequest returns a ReleaseRequest for the named lock.
 func NewReleaseRequest(set *nodeset.Set, name, bucket string) *ReleaseRequest {
 	return &ReleaseRequest{newSite(set, backend.AskPrefix, name, bucket)}
 }
 
-// IsFor reports whether a node shows that the holder of token was asked.
+// IsFor reports whether any node that answered has a request for the holder of token.
 func (w *ReleaseRequest) IsFor(ctx context.Context, token string) bool {
 	answers, _ := w.ask(ctx, w.read, isEligible)
 	return slices.Contains(markers(answers), token)
 }
 
-// Write asks the holder of token, for the max TTL.
+// Write stores a request for the holder of token on a majority. The request expires after the max TTL.
 func (w *ReleaseRequest) Write(ctx context.Context, token string) error {
 	c := w.claim(token)
 	c.TTL = w.set.MaxTTL
@@ -31,9 +31,9 @@ func (w *ReleaseRequest) Write(ctx context.Context, token string) error {
 	return err
 }
 
-// Withdraw deletes the marker if it is for token.
+// Withdraw deletes the request if it is for token.
 func (w *ReleaseRequest) Withdraw(ctx context.Context, token string) {
-	_, _ = w.ask(ctx, w.claim(token), hasWritten) // a marker that stays expires with the max TTL
+	_, _ = w.ask(ctx, w.claim(token), hasWritten) // a marker that remains expires after the max TTL
 }
 
 func (w *ReleaseRequest) claim(token string) backend.Call {

@@ -12,14 +12,14 @@ import (
 	"github.com/redlock-go/redlock/internal/core/nodeset"
 )
 
-// MaxPeriod is the longest period: that of a job of every year, and a leap day.
+// MaxPeriod is the longest period: that of a yearly job in a leap year.
 const MaxPeriod = 366 * 24 * time.Hour
 
-// site is where the records of one lock stand.
+// site addresses the records of one lock on the nodes.
 type site struct {
 	set  *nodeset.Set
 	name string
-	read backend.Call // the request that changes nothing
+	read backend.Call // the call that reads the records
 }
 
 func newSite(set *nodeset.Set, markerPrefix, name, bucket string) site {
@@ -27,15 +27,15 @@ func newSite(set *nodeset.Set, markerPrefix, name, bucket string) site {
 	return site{set, name, backend.Call{Op: backend.Record, Key: key, MarkerKey: markerPrefix + key, RoutingKey: set.RoutingKey(name, bucket)}}
 }
 
-// call returns the request that writes w under the lock of token; a read for a nil w.
+// call returns the call that writes w if token holds the lock. With a nil w it only reads.
 func (s *site) call(token string, w *backend.RecordWrite) backend.Call {
 	c := s.read
 	c.Token, c.Write = token, w
 	return c
 }
 
-// ask sends a request to all nodes, until a majority has given an answer that counts. The answers are returned also
-// with an error.
+// ask sends c to all nodes, and waits until counts accepts the answers of a majority. It returns the answers even with
+// an error.
 func (s *site) ask(ctx context.Context, c backend.Call, counts func(*node.Answer) bool) ([]node.Answer, error) {
 	answers, err := s.set.AskUntil(ctx, node.Call{Own: &c}, func(answers []node.Answer) bool { return nodeset.Count(answers, counts) >= s.set.Majority })
 	if err == nil {
@@ -44,7 +44,7 @@ func (s *site) ask(ctx context.Context, c backend.Call, counts func(*node.Answer
 	return answers, err
 }
 
-// noMajority returns nil if a majority of the answers counts, and else an error that says why the others do not.
+// noMajority returns nil if counts accepts a majority of the answers. Otherwise its error says why each node failed.
 func (s *site) noMajority(answers []node.Answer, counts func(*node.Answer) bool) error {
 	n := nodeset.Count(answers, counts)
 	if n >= s.set.Majority {
@@ -65,21 +65,21 @@ func (s *site) noMajority(answers []node.Answer, counts func(*node.Answer) bool)
 	return s.set.NoMajority(s.name, n, failed)
 }
 
-// Why a node wrote nothing.
+// The reasons why a node wrote nothing.
 var (
 	errNotHeld = errors.New("the lease does not hold the lock on this node, so nothing was written")
 	errChanged = errors.New("the record has changed since it was read, so nothing was written")
 )
 
-// broadcast sends a request to all nodes, and waits for none. The request reaches a node before any later one of this
-// Locker, such as the release.
+// broadcast sends c to all nodes without waiting for the answers. The call reaches each node before any later call of
+// this Locker, such as the release.
 func (s *site) broadcast(c backend.Call) {
 	for i := range s.set.Voters {
 		s.set.Send(i, node.Call{Own: &c})
 	}
 }
 
-// recordOf returns what a node showed, and nil if it gave no answer.
+// recordOf returns the records in a node's answer, or nil if there are none.
 func recordOf(a *node.Answer) *backend.Recorded {
 	if a.Reply == nil {
 		return nil
@@ -87,16 +87,16 @@ func recordOf(a *node.Answer) *backend.Recorded {
 	return a.Reply.Record
 }
 
-// isEligible reports whether a node answered and votes. That there is no record is believed only of such nodes.
+// isEligible reports whether a node answered and may vote. Only such a node is believed when it shows no record.
 func isEligible(a *node.Answer) bool { return recordOf(a) != nil && a.Err == nil }
 
-// isHolding reports whether a node that votes had the writer's token at the lock.
+// isHolding reports whether a node may vote and has the writer's token at the lock's key.
 func isHolding(a *node.Answer) bool { return isEligible(a) && a.Code != backend.Gone }
 
-// hasWritten reports whether a node took a write.
+// hasWritten reports whether a node accepted a write.
 func hasWritten(a *node.Answer) bool { return a.Code == backend.OK }
 
-// markers returns the markers that the nodes showed.
+// markers returns the markers in the answers.
 func markers(answers []node.Answer) (all []string) {
 	for i := range answers {
 		if r := recordOf(&answers[i]); r != nil && r.Marker != "" {

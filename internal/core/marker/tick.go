@@ -2,14 +2,14 @@ package marker
 
 import "time"
 
-// Tolerance is how early a host may start for a tick, unless that is more than half the interval.
+// Tolerance is how early a host may start for a tick. Half the interval applies instead if that is shorter.
 const Tolerance = time.Minute
 
-// Schedule returns its first tick after a time, and the zero Time if there is none.
+// Schedule is a sequence of ticks. Next returns the first tick after a time, or the zero Time if there is none.
 type Schedule interface{ Next(time.Time) time.Time }
 
-// TickAt returns the tick that a start at now belongs to: the next one if that is within the tolerance, and else the
-// latest. It is zero if the schedule had none within the longest period.
+// TickAt returns the tick that a start at now belongs to: the next tick if it is within the tolerance, and otherwise the
+// latest one. The result is zero if the schedule had no tick within MaxPeriod.
 func TickAt(s Schedule, now time.Time) time.Time {
 	last, next := latestTick(s, now), s.Next(now)
 	early := next.Sub(now)
@@ -19,8 +19,8 @@ func TickAt(s Schedule, now time.Time) time.Time {
 	return last
 }
 
-// latestTick returns the latest tick at or before now. A schedule only looks ahead, so this bisects the time after which
-// the next tick is still due.
+// latestTick returns the latest tick at or before now. A Schedule can only search forward, so latestTick bisects for the
+// last time whose next tick is not after now.
 func latestTick(s Schedule, now time.Time) (tick time.Time) {
 	from, to := now.Add(-MaxPeriod), now
 	for at := from; to.Sub(from) > time.Millisecond; at = from.Add(to.Sub(from) / 2) {
@@ -36,7 +36,7 @@ func latestTick(s Schedule, now time.Time) (tick time.Time) {
 	return tick
 }
 
-// maxMissed is where the count of missed ticks stops.
+// maxMissed caps the count of missed ticks.
 const maxMissed = 10_000
 
 // ticksBetween counts the ticks after from and before to.

@@ -10,31 +10,33 @@ import (
 	"github.com/redlock-go/redlock/internal/core/nodeset"
 )
 
-// Ticket is the record of a ticket on the nodes, which is named by the giver's token. Its methods are the steps around
-// the two votes, that of the giver's lease and that of the redeemer's.
+// Ticket manages a ticket's record on the nodes. The record is named after the token of the giver, the holder that
+// issues the ticket. The methods are the steps before and after the two votes: for the giver's lease, and for the
+// redeemer's.
 type Ticket struct {
 	site
 
-	LeaseTTL time.Duration // of the giver; above the max TTL only with package redsync
+	LeaseTTL time.Duration // the giver's TTL; it exceeds the max TTL only with package redsync
 }
 
-// NewTicket returns the Ticket of a token that holds, or held, the lock on name. spot is that of the token.
+// NewTicket returns the Ticket for a token that holds or held the named lock. routingKey is the token's routing key.
 func NewTicket(set *nodeset.Set, name, routingKey, token string) *Ticket {
 	read := set.Deployment.TicketCall(backend.TicketRead, set.Prefix+name, token)
 	read.RoutingKey = routingKey
 	return &Ticket{site: site{set, name, read}}
 }
 
-// step returns a request. Whatever it shortens stands for the max TTL yet, since a lease may rest on it.
+// step returns the call for one step. A key whose TTL the step shortens still lives for the max TTL, since a lease may
+// depend on it.
 func (t *Ticket) step(step backend.TicketStep, id string) backend.Call {
 	c := t.read
 	c.Step, c.Token, c.KeepFor = step, id, max(t.set.MaxTTL, t.LeaseTTL)
 	return c
 }
 
-// Offer lets the keys of a lease stand for a ticket. It waits for every node that is not known to fail, since nothing
-// repairs a ticket later. lacking says that a node does not have the lease's key. After an error, or if the lease has
-// ended meanwhile, the caller has to Revoke the offer id.
+// Offer turns the keys of a lease into a ticket that lasts for ttl. It waits for every node that is not known to be
+// failing, since nothing repairs a ticket later. lacking reports that some node does not have the lease's key. After an
+// error, or if the lease has ended meanwhile, the caller must call Revoke with the same id.
 func (t *Ticket) Offer(ctx context.Context, lease *node.Token, id string, ttl time.Duration) (lacking bool, err error) {
 	c := t.step(backend.TicketOffer, id)
 	c.TTL = ttl
@@ -46,18 +48,18 @@ func (t *Ticket) Offer(ctx context.Context, lease *node.Token, id string, ttl ti
 	return lacking, t.noMajority(answers, func(a *node.Answer) bool { return a.Code == backend.Mine && a.Err == nil })
 }
 
-// Revoke undoes an offer. It waits for no node, and stays owed to those that do not answer.
+// Revoke undoes an offer without waiting for the nodes. The call stays owed to the nodes that do not answer.
 func (t *Ticket) Revoke(id string) { t.oweAll(t.step(backend.TicketRevoke, id)) }
 
-// Confirm records that the giver's lease has ended and that the ticket is issued. An offer without that may be cut to the
-// max TTL. So Confirm waits for a majority, and stays owed to the nodes that do not answer.
+// Confirm records that the giver's lease has ended and the ticket is issued. Sweep may cut an unconfirmed offer to the
+// max TTL, so Confirm waits for a majority, and the call stays owed to the nodes that do not answer.
 func (t *Ticket) Confirm(ctx context.Context, id string) {
 	c := t.step(backend.TicketConfirm, id)
 	_, _ = t.set.AskUntil(ctx, node.Call{Own: &c, Owed: true}, func(answers []node.Answer) bool { return nodeset.Count(answers, isUsable) >= t.set.Majority })
 }
 
-// Spend records that the ticket has given a lease, and deletes the giver's keys on the nodes that the redeemer has
-// missed. It waits for no node, and stays owed to those that do not answer.
+// Spend records that the ticket has been redeemed, and deletes the giver's keys on the nodes that the redeemer missed.
+// It does not wait for the nodes. The call stays owed to those that do not answer.
 func (t *Ticket) Spend() { t.oweAll(t.spend(backend.TicketUsed)) }
 
 func (t *Ticket) spend(phase string) backend.Call {
@@ -72,28 +74,28 @@ func (t *Ticket) oweAll(c backend.Call) {
 	}
 }
 
-// isUsable reports whether a node's word on a ticket counts. That of a node in quarantine does: a ticket that it has
-// lost does not come back.
+// isUsable reports whether a node's answer about a ticket counts. The answer of a node in quarantine does, because a
+// ticket that the node has lost does not come back.
 func isUsable(a *node.Answer) bool {
 	return a.Code != backend.None && a.Code != backend.Error && (a.Err == nil || a.Quarantined)
 }
 
-// TicketState is what the nodes show of a ticket.
+// TicketState is the state of a ticket according to the nodes.
 type TicketState struct {
-	Redeemable    bool  // a majority could redeem it now
-	BeingRedeemed bool  // an attempt has taken it on some node, and is not decided yet
-	Dead          bool  // it will never give a lease
-	Used          bool  // somebody has redeemed it, or ended it with Break
-	Unanswered    []int // the nodes that gave no word
+	Redeemable    bool  // the ticket can be redeemed on a majority now
+	BeingRedeemed bool  // an attempt that is not decided yet has taken the ticket on some node
+	Dead          bool  // the ticket can never be redeemed
+	Used          bool  // somebody has redeemed the ticket, or ended it with Break
+	Unanswered    []int // the nodes that gave no usable answer
 
-	spent    bool // a node knows that it gave a lease
-	recorded bool // a node knows the token as that of a ticket
-	given    bool // a node knows that the giver's lease has ended
-	remains  bool // the giver's key stands on some node
+	spent    bool // some node records that the ticket was redeemed
+	recorded bool // some node has a ticket record for the token
+	given    bool // some node records that the giver's lease has ended
+	remains  bool // the giver's key still exists on some node
 }
 
-// Read returns the state of the ticket. With needsRecord a key without a record is no ticket; else it may be that of
-// an older client, or of an offer that is on its way.
+// Read returns the state of the ticket. If needsRecord is set, a key without a record does not count as a ticket.
+// Otherwise it does: it may be an older client's ticket, or an offer that is still in flight.
 func (t *Ticket) Read(ctx context.Context, needsRecord bool) TicketState {
 	answers, _ := t.set.AskUntil(ctx, node.Call{Own: &t.read}, func(answers []node.Answer) bool {
 		s := t.stateOf(answers, needsRecord)
@@ -117,7 +119,7 @@ func (t *Ticket) stateOf(answers []node.Answer, needsRecord bool) (s TicketState
 		case a.Code == backend.Held:
 			taking++
 		}
-		ownMark := phase == backend.TicketTaken || phase == backend.TicketVoid // of a take, which may have given no lease
+		ownMark := phase == backend.TicketTaken || phase == backend.TicketVoid // left by a take, which may have failed
 		s.spent = s.spent || phase == backend.TicketUsed
 		s.Used = s.Used || s.spent || a.Code == backend.Broken && !ownMark
 		s.recorded = s.recorded || phase != ""
@@ -129,8 +131,8 @@ func (t *Ticket) stateOf(answers []node.Answer, needsRecord bool) (s TicketState
 	return s
 }
 
-// DeleteRemains deletes what remains of a dead ticket, and returns whether there was anything. The caller must know that the
-// giver's lease had ended before s was read.
+// DeleteRemains deletes the remaining keys of a dead ticket, and reports whether there were any. The caller must know
+// that the giver's lease had ended before s was read.
 func (t *Ticket) DeleteRemains(ctx context.Context, s TicketState) bool {
 	if !s.Dead || !s.remains {
 		return false
@@ -143,9 +145,9 @@ func (t *Ticket) DeleteRemains(ctx context.Context, s TicketState) bool {
 	return true
 }
 
-// Sweep frees the lock from a token whose keys outlast the max TTL, if the nodes prove that it is a dead ticket, or an
-// offer that was never confirmed. The long locks of other libraries have no record, and stay. Sweep returns whether it
-// has deleted keys.
+// Sweep frees the lock from a token whose keys outlast the max TTL, if the nodes prove that the token is a dead ticket.
+// An offer that was never confirmed is cut to the max TTL instead. The long locks of other libraries have no record, and
+// are left alone. Sweep reports whether it deleted keys.
 func (t *Ticket) Sweep(ctx context.Context) bool {
 	s := t.Read(ctx, false)
 	switch {
@@ -153,10 +155,10 @@ func (t *Ticket) Sweep(ctx context.Context) bool {
 	case s.spent:
 		return t.DeleteRemains(ctx, s)
 	case s.given && s.Dead:
-		// The nodes were read at different moments, some perhaps before the offer. Now it is known to be complete.
+		// The nodes were read at different moments, some perhaps before the offer. Now it is complete, so read again.
 		return t.DeleteRemains(ctx, t.Read(ctx, false))
 	case !s.given && len(t.set.Voters)-len(s.Unanswered) >= t.set.Majority:
-		// The offer may have failed, and its lease go on. If it is confirmed after all, the keys get their time back.
+		// The offer may have failed while its lease continues. If it is confirmed after all, the keys get their TTL back.
 		t.broadcast(t.step(backend.TicketCut, ""))
 	}
 	return false

@@ -14,15 +14,15 @@ import (
 	"github.com/redlock-go/redlock/internal/core/token"
 )
 
-// view is what a caller knows of a job's records: the union of all histories that it has read, and the rest of the
-// latest answers.
+// view is what a caller knows about a job's records: the union of all histories that it has read, and the latest
+// answers for everything else.
 type view struct {
 	site
 	history
 	answers []node.Answer
-	readAt  clock.Instant // when they were asked for
-	// The median of the nodes' clocks at clocksAt, in ms. Of an even number it is the two in the middle, so that one wrong
-	// clock of two refuses nothing. Both are 0 until a majority has answered.
+	readAt  clock.Instant // when the latest answers were requested
+	// early and late are the median of the nodes' clocks at clocksAt, in ms. With an even number of nodes they are the two
+	// middle values, so that one wrong clock out of two refuses no tick. Both are 0 until a majority has answered.
 	early, late int64
 	clocksAt    clock.Instant
 }
@@ -33,7 +33,7 @@ func newView(set *nodeset.Set, name, bucket string) view {
 	return v
 }
 
-// exchange sends a request as ask does, and takes in the answers.
+// exchange sends c as ask does, and merges the answers into v.
 func (v *view) exchange(ctx context.Context, c backend.Call, counts func(*node.Answer) bool) (err error) {
 	v.readAt = clock.Read(v.set.Clock).Instant
 	v.answers, err = v.ask(ctx, c, counts)
@@ -62,24 +62,24 @@ func (v *view) isKnown() bool { return v.late != 0 }
 // now returns the time by the nodes' clocks, in ms.
 func (v *view) now() int64 { return v.early + v.since(v.clocksAt).Milliseconds() }
 
-// since returns the time that has passed on the monotonic clock, so that a host whose clock is set ends no period.
+// since returns the time elapsed on the monotonic clock, so that setting the host's clock ends no period.
 func (v *view) since(then clock.Instant) time.Duration {
 	return clock.Read(v.set.Clock).Mono - then.Mono
 }
 
-// countNodes returns how many nodes showed something that fits in their latest answer.
+// countNodes returns the number of nodes whose latest answer has records for which fits is true.
 func (v *view) countNodes(fits func(*backend.Recorded) bool) int {
 	return nodeset.Count(v.answers, func(a *node.Answer) bool { return recordOf(a) != nil && fits(recordOf(a)) })
 }
 
-// period is a run whose marker stands, and what is left of it.
+// period is a run whose marker still exists, with the marker's remaining time.
 type period struct {
 	run    *Run
 	marker string
 	left   time.Duration
 }
 
-// periods returns the markers that are in force, the one that lasts longest first.
+// periods returns the periods that are in force, longest remaining time first.
 func (v *view) periods() (all []period) {
 	for i := range v.answers {
 		r := recordOf(&v.answers[i])
@@ -87,7 +87,7 @@ func (v *view) periods() (all []period) {
 			continue
 		}
 		p := period{v.runOf(r.Marker), r.Marker, (r.MarkerLeft - v.since(v.readAt)).Truncate(time.Millisecond)}
-		dropped := v.find(p.run.ID) == nil && strings.Contains(r.History, p.run.ID) // by the others, while this node was away
+		dropped := v.find(p.run.ID) == nil && strings.Contains(r.History, p.run.ID) // the others trimmed it while this node was away
 		if p.left > 0 && !dropped && !p.run.Reset && !p.run.isCancelled() && !v.hasExpired(p) {
 			all = append(all, p)
 		}
@@ -96,8 +96,7 @@ func (v *view) periods() (all []period) {
 	return all
 }
 
-// runOf returns the run that a marker names. An older client writes nothing but the marker, so its run is not in the
-// history.
+// runOf returns the run that a marker names. An older client writes only the marker, so its run is not in the history.
 func (v *view) runOf(marker string) *Run {
 	id, label, _ := strings.Cut(marker, " ")
 	if r := v.find(id); r != nil {
@@ -106,15 +105,15 @@ func (v *view) runOf(marker string) *Run {
 	return &Run{ID: id, Label: label, Outcome: Unknown, At: max(0, token.Since(id).UnixMilli())}
 }
 
-// hasExpired reports whether a majority has seen the period end. A node whose clock was set back keeps the marker for
-// longer.
+// hasExpired reports whether a majority has seen p expire. A node whose clock was set back keeps the marker for longer.
 func (v *view) hasExpired(p period) bool {
 	return p.run.Period > 0 && v.set.Majority <= nodeset.Count(v.answers, func(a *node.Answer) bool {
 		return isEligible(a) && recordOf(a).Marker != p.marker && a.Reply.Time/1000 >= p.run.At+p.run.Period
 	})
 }
 
-// resolve returns a copy of a run that has an outcome. own is the token of the caller's lease, if it has one.
+// resolve returns a copy of r in which an open run has the outcome Running, HandedOn or Lost. own is the token of the
+// caller's lease, or "".
 func (v *view) resolve(r *Run, own string) Run {
 	resolved := *r
 	if r.isOpen() {
@@ -129,10 +128,10 @@ func (v *view) resolve(r *Run, own string) Run {
 	return resolved
 }
 
-// prepareWrite returns the write that gives a node the merged history, and the marker that is in force.
+// prepareWrite trims the history, and returns the write that stores it on a node together with the marker in force.
 func (v *view) prepareWrite() *backend.RecordWrite {
 	seen, last := markers(v.answers), v.lastTick(nil)
-	before := v.lastTick(last) // the last one may be withdrawn yet
+	before := v.lastTick(last) // kept too, since the last one may still be withdrawn
 	v.trim(v.now(), func(r *Run) bool { return r == last || r == before || slices.Contains(seen, r.marker()) })
 	w := &backend.RecordWrite{Seen: slices.Concat(seen, v.stamps)}
 	w.History, w.HistoryTTL = v.text()
@@ -143,8 +142,8 @@ func (v *view) prepareWrite() *backend.RecordWrite {
 	return w
 }
 
-// repairNodes copies the records to the nodes that lack some, so that they outlive nodes that lose them one after the other.
-// It needs no lock and waits for no node: a copy replaces only what was read, and decides no run.
+// repairNodes copies the records to the nodes that lack some, so that they survive nodes that lose their data one after
+// another. It needs no lock and does not wait: a copy replaces only what was read, and starts no run.
 func (v *view) repairNodes() {
 	w := v.prepareWrite()
 	c := v.call("", w)
@@ -155,14 +154,14 @@ func (v *view) repairNodes() {
 	}
 }
 
-// Status is what the nodes know of a job.
+// Status is the state of a job according to the nodes.
 type Status struct {
-	Runs   []Run // the newest first
-	Period *Run  // the run whose period is in force; nil for none
+	Runs   []Run // newest first
+	Period *Run  // the run whose period is in force, or nil
 	Left   time.Duration
 }
 
-// ReadStatus reads the records of a job. With an error the Status is what too few nodes showed.
+// ReadStatus reads the records of a job. With an error, the Status is based on fewer nodes than a majority.
 func ReadStatus(ctx context.Context, set *nodeset.Set, name, bucket string) (s Status, err error) {
 	v := newView(set, name, bucket)
 	err = v.refresh(ctx)

@@ -5,17 +5,18 @@ import (
 	"time"
 )
 
-// This file gives the ticks of a cron schedule in a time zone, through daylight saving. Cron parsers disagree about the
-// hours that are skipped or repeated, and some give a repeated time twice. So the parser evaluates a schedule in UTC,
+// This file computes the ticks of a cron schedule in a time zone with daylight saving. Cron parsers disagree about the
+// hours that are skipped or repeated, and some return a repeated time twice. So the parser evaluates the schedule in UTC,
 // where every time occurs once, and InZone maps the result to the zone.
 
-// InZone reads the ticks of utc, the cron text spec evaluated in UTC, as wall-clock times of the zone.
+// InZone returns a Schedule that interprets the ticks of utc as wall-clock times in zone. utc is the cron expression
+// spec, evaluated in UTC.
 //
-// As in Vixie cron, a schedule with a fixed minute and hour has one tick for a time that daylight saving repeats (the first
-// pass), and one tick at the moment of the jump for the times that it skips. One whose minute or hour begins with a star follows
-// real time: both passes of a repeated hour have ticks, and a skipped hour has none.
+// As in Vixie cron, a schedule with a fixed minute and hour ticks once for a time that daylight saving repeats (on the
+// first pass), and once at the moment of the jump for the times that it skips. A schedule whose minute or hour begins
+// with a star follows real time: it ticks in both passes of a repeated hour, and not in a skipped hour.
 func InZone(utc Schedule, spec string, zone *time.Location) Schedule {
-	fields := strings.Fields(spec) // a zone and the seconds may stand before the minute
+	fields := strings.Fields(spec) // a zone and the seconds may precede the minute
 	n := len(fields)
 	realTime := n >= 5 && (fields[n-5][0] == '*' || fields[n-4][0] == '*') || n > 0 && strings.EqualFold(fields[n-1], "@hourly")
 	return zoned{utc, zone, realTime}
@@ -29,7 +30,7 @@ type zoned struct {
 
 const day = 24 * time.Hour
 
-// Next walks through the spans in which the zone's offset is constant, until one has a tick after the time.
+// Next walks through the spans in which the zone's offset is constant, until it finds a tick later than after.
 func (z zoned) Next(after time.Time) time.Time {
 	for at := after.In(z.zone); ; {
 		start, end := bounds(at)
@@ -50,7 +51,7 @@ func (z zoned) Next(after time.Time) time.Time {
 	}
 }
 
-// searchFrom is the wall-clock time after which the next tick is sought, in the span that begins at start.
+// searchFrom returns the wall-clock time after which to search for the next tick, in the span that begins at start.
 func (z zoned) searchFrom(after, start time.Time, off time.Duration) time.Time {
 	wall := after.UTC().Add(off)
 	if start.IsZero() {
@@ -70,7 +71,8 @@ func offset(t time.Time) time.Duration {
 	return time.Duration(seconds) * time.Second
 }
 
-// bounds is ZoneBounds with an end that is after t. Where a zone's future is given by a rule, ZoneBounds ends a leap year a day early.
+// bounds is t.ZoneBounds, with an end that is always after t. For future dates that a zone defines by a rule,
+// ZoneBounds ends a leap year one day early.
 func bounds(t time.Time) (start, end time.Time) {
 	start, end = t.ZoneBounds()
 	if !end.IsZero() && !end.After(t) {

@@ -1,16 +1,16 @@
 package token
 
-// ByValue are the terms of a lease of package redsync. Such a lock belongs to whoever knows its value, in any process,
-// so the lease knows only the least of how long its keys stand:
+// ByValue holds the settings of a lease of package redsync. Such a lock belongs to any process that knows its value, so
+// the lease knows only a lower bound on how long its keys live. Therefore:
 //
-//   - its TTL may be above the max TTL, beyond which no quarantine protects it, so it is written to every node;
+//   - it is written to every node, since its TTL may exceed the max TTL, beyond which no quarantine protects it;
 //   - only a release deletes its keys, since another process may have extended them;
-//   - it is never handed over, and waiters of its own process ask the nodes, since another process may have freed it.
+//   - it is never handed over, and waiters of its own process ask the nodes, since another process may have released it.
 type ByValue struct {
-	Value     string // the token; "" for a new one in each attempt
+	Value     string // the token; "" to create a new one for each attempt
 	Adopts    bool   // the call extends the keys that have Value, instead of acquiring the lock
-	SetsAgain bool   // an extension takes the lock again where it is free
-	FailsFast bool   // the call waits for no node beyond a quorum
+	SetsAgain bool   // an extension sets the key again on nodes where the lock is free
+	FailsFast bool   // the call does not wait for more nodes than a quorum
 }
 
 // MayRecur reports whether a later lease may have the same token, which a late delete would then hit.

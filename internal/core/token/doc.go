@@ -1,9 +1,9 @@
-// Package token makes and reads the texts that stand for a lease.
+// Package token creates and parses the strings that represent a lease.
 //
-// A token is the value at a lock's key. It is new for each attempt, so a delete that comes late cannot
-// hit the next holder. It also says when it was made. That is for people to read: nothing is decided
-// by it. A [Ticket] carries a token to another process, with a checksum against damage on the way.
-// Only the tokens of package redsync may be chosen by a program ([ByValue]).
+// A token is the value stored at a lock's key. Each attempt has a new one, so a late delete cannot hit the next holder.
+// A token also contains its creation time, which is informational: no vote depends on it. A [Ticket] carries a token to
+// another process, with a checksum that detects corruption. Only with package redsync can a program choose the token
+// ([ByValue]).
 //
-// This package asks no node, and does not know whether a token stands anywhere.
+// This package contacts no node, and does not know whether a token holds a lock.
 package token

@@ -9,37 +9,37 @@ import (
 	"github.com/redlock-go/redlock/internal/core/diag"
 )
 
-// Ticket is what a ticket says.
+// Ticket is the content of a ticket.
 type Ticket struct {
 	Name        string `json:"n"`
 	Token       string `json:"t"`
-	Namespace   string `json:"p"`           // whose names it is about: nodes, max TTL and prefix
+	Namespace   string `json:"p"`           // identifies the nodes, max TTL and prefix to which Name belongs
 	Group       string `json:"s,omitempty"` // a digest of the giver's group name; older versions write and read none
-	Bucket      string `json:"b,omitempty"` // of WithBucket
-	Fence       int64  `json:"f,omitempty"` // the last number that may have been used
+	Bucket      string `json:"b,omitempty"` // the bucket of WithBucket
+	Fence       int64  `json:"f,omitempty"` // the highest fencing token that may have been used
 	CrashMarker string `json:"h,omitempty"` // the crash marker of WithCrashPause
-	Run         string `json:"r,omitempty"` // the id of the job's run
-	Tick        int64  `json:"k,omitempty"` // of that run, in ms
+	Run         string `json:"r,omitempty"` // the ID of the job's run
+	Tick        int64  `json:"k,omitempty"` // the tick of that run, in Unix milliseconds
 	Period      int64  `json:"d,omitempty"`
 
-	MinHold  int64 `json:"m,omitempty"` // the ms that were left of the giver's min hold
-	Recorded bool  `json:"g,omitempty"` // the nodes have a record of it, as older versions left none
+	MinHold  int64 `json:"m,omitempty"` // the remainder of the giver's min hold, in ms
+	Recorded bool  `json:"g,omitempty"` // the nodes have a record of the ticket; older versions wrote none
 }
 
-// What the text of a ticket begins with.
+// The text of a ticket is TicketKind, followed by the checksum and the JSON in base64.
 const (
 	TicketKind = "redlock1."
-	TicketSum  = 8 // bytes of its digest, which go first
+	TicketSum  = 8 // the length of the checksum in bytes
 )
 
-// Text is the ticket as it travels: safe in JSON, URLs and headers.
+// Text encodes the ticket as a string that is safe in JSON, URLs and headers.
 func (t *Ticket) Text() string {
 	data, _ := json.Marshal(t) //nolint:errchkjson // strings and a number: it cannot fail
 	sum := sha256.Sum256(data)
 	return TicketKind + base64.RawURLEncoding.EncodeToString(append(sum[:TicketSum], data...))
 }
 
-// ReadTicket reads what Text wrote.
+// ReadTicket decodes the result of [Ticket.Text].
 func ReadTicket(text string) (*Ticket, error) {
 	t := &Ticket{}
 	data, err := base64.RawURLEncoding.DecodeString(strings.TrimPrefix(text, TicketKind))

@@ -12,8 +12,8 @@ import (
 	"github.com/redlock-go/redlock/internal/core/clock"
 )
 
-// Dated makes tokens that say since when they are held: UUIDs of version 7, which begin
-// with the milliseconds of the caller's clock. The other 74 bits are random.
+// Dated returns a generator of tokens that contain their creation time. They are version 7 UUIDs, which begin with the
+// time of c in milliseconds, and have 74 random bits.
 func Dated(c clock.Source) func() string {
 	return func() string {
 		var u uuid.UUID
@@ -25,7 +25,7 @@ func Dated(c clock.Source) func() string {
 	}
 }
 
-// Since is when a token was made; zero where it does not say so, as those of other
+// Since returns the creation time of a token. It returns the zero Time for a token without one, such as those of other
 // libraries and of earlier versions.
 func Since(token string) time.Time {
 	u, err := uuid.Parse(token)
@@ -35,9 +35,9 @@ func Since(token string) time.Time {
 	return time.UnixMilli(int64(binary.BigEndian.Uint64(u[:8]) >> 16)) // #nosec G115 -- 48 bits
 }
 
-// ComesFirst says which of two tokens goes on where their callers split the votes. All who see both
-// have to agree. Its last part decides, which is random: it begins with the time of its host, and the
-// host whose clock is behind would always win.
+// ComesFirst reports whether the caller with token x takes precedence over the one with token y in a split vote. All
+// callers that see both tokens must agree. The random end of the token decides, because a token begins with its host's
+// time, and the host with the slowest clock would otherwise always win.
 func ComesFirst(x, y string) bool {
 	last := func(token string) string { return token[max(len(token)-12, 0):] }
 	return cmp.Or(strings.Compare(last(x), last(y)), strings.Compare(x, y)) < 0

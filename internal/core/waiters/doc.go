@@ -1,16 +1,42 @@
-// Package waiters decides what a process does while it waits for a lock.
+// Package waiters decides when a caller that waits for a lock makes its next attempt.
 //
-// Every kind of waiter stands in one queue on the nodes (backend/queue.go). The callers of a process that want the
-// same form a [Line], which has one entry there. The entry has the same number on all nodes, so all nodes reserve the
-// lock for the same process, and wake it. A caller then acquires the lock by an ordinary round of votes.
+// Each lock has one queue on every node (backend/queue.go is its specification). The callers of one Locker that wait
+// for the same lock in the same way form a [Line], which has a single [Entry] in that queue. The entry has the same
+// number on all nodes, so all nodes agree on which process is next. That process is said to have the turn.
 //
-// Wake-ups and reservations are hints, and never votes: they may be lost, late, or for nobody. That costs time, which
-// the polls bound. A poll refreshes the entry and reads the lock. It sets no lock, so it cannot split a vote.
+// # How a waiter is woken
 //
-// A Line and its [Entry] have no goroutine, channel or clock. The simulator drives them, and in a Locker these do:
+//  1. A caller that cannot acquire the lock joins a line with [Lines.Enter], and blocks on its [CallerData.Signal]
+//     channel. The loop that does this is in wait.go of the root package.
+//  2. The line polls: it sends a Register call to every node, which writes or refreshes the entry and reads the lock
+//     (poll.go, send.go). Once a line has an entry, the Locker subscribes to a pub/sub channel of its own on every node
+//     ([Subscriptions.Open]).
+//  3. The holder releases the lock. On each node the release script deletes the key, reserves the lock for the first
+//     entry of the queue, and publishes a wake-up on that entry's channel (release.lua and next.lua in package
+//     redisconn).
+//  4. Subscriptions.listen, which runs in one goroutine for each node, receives the message and passes it to
+//     [Lines.HandleWakeUp]. That finds the line, records the wake-up with [Line.HandleWakeUp], and calls Lines.advance.
+//  5. Lines.advance asks [Line.Next] what to do. When a quorum of nodes has woken the line, Next selects the first
+//     caller (all callers, if they are readers), and advance signals that caller's channel. If fewer nodes have woken
+//     the line, it polls after about half a round trip, and the answers decide. A multi-lock or a semaphore always
+//     polls first, since a wake-up is about one lock only.
+//  6. The caller wakes, learns from [Lines.NextMove] that it is to try, and runs an ordinary round of votes, in which
+//     the reservation keeps other callers out. It reports the result with [Lines.Exit] or [Lines.HandleLoss].
 //
-//   - [Lines] runs the lines, and picks the caller that is handed a lease which is released in this process.
-//   - [Subscriptions] are the connections by which the nodes wake the lines.
+// A hand-over skips the nodes. If the holder and a waiter use the same Locker, the release may give the lease directly
+// to the caller that [Lines.NextWaiter] picks, and wake it with [Lines.WakeCaller].
 //
-// This package never asks a node for the lock, and counts no votes.
+// Wake-ups and reservations are hints, never votes. They may be lost, be late, or be meant for a process that has died,
+// and a lock that expires sends none. This costs only time: a line also polls every [PollEvery], and the first line
+// polls when the holder's key is due to expire. A poll sets no lock, so it cannot split a vote.
+//
+// # Structure
+//
+// [Line] and [Entry] are state machines without goroutines, channels or clocks, so that the simulator can drive them.
+// In a Locker, [Lines] drives them and [Subscriptions] delivers the wake-ups. This package never asks a node for the
+// lock, and counts no votes.
+//
+// A fair caller uses WithFair. An asking caller has asked the holder to release the lock, and goes ahead of the plain
+// callers, which are all the others. A legacy waiter belongs to an older client, which waits in a separate list instead
+// of the queue.
 package waiters

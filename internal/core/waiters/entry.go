@@ -9,22 +9,22 @@ import (
 	"github.com/redlock-go/redlock/internal/core/node"
 )
 
-// This file is the calls by which a line stands in the queues, and how their replies become a View.
+// This file builds the calls that keep a line's entry in the queues, and turns their replies into a View.
 
-// PermitsQueue ends the name under which the waiters of a semaphore queue. No lock stands there.
+// PermitsQueue is the suffix of the name under which the waiters of a semaphore queue. No lock has that name.
 const PermitsQueue = "#*"
 
-// Entry is a line as the nodes know it.
+// Entry represents a line in the queues on the nodes.
 type Entry struct {
 	Want
-	Who    string
-	Keys   []string // of the locks or permits
-	Queues []string // the keys of the locks in whose queues it may stand: Keys, and behind them the one of a semaphore
+	Who    string   // the entry's name in the queues; see backend.Entry
+	Keys   []string // the keys of a multi-lock's locks or of a semaphore's permits
+	Queues []string // the keys whose queues the entry may join: Keys, then the key of the single lock or semaphore
 
-	infos []string // by queue: the note that stands there; "" where it has no entry
+	infos []string // by queue: the EntryInfo last written there; "" if the entry is not in that queue
 }
 
-// Role returns the role of the entry of a line.
+// Role returns the role of the entry of a line that wants w.
 func (w Want) Role() backend.Role {
 	switch {
 	case w.Kind == Shared:
@@ -39,11 +39,11 @@ func (w Want) Role() backend.Role {
 type PollCall struct {
 	backend.Call
 
-	Locks       []int // which of the entry's Keys it reads, by the Index of a Sight
-	IgnoreReply bool  // its answer says nothing that the line needs
+	Locks       []int // the locks that the call reads: maps KeyState.Index in the reply to an index into Entry.Keys
+	IgnoreReply bool  // the line needs nothing from the reply
 }
 
-// QueueCall returns a call about the queue of the lock at key.
+// QueueCall returns a call that operates on the queue of the lock at key.
 func QueueCall(op backend.Op, key, bucket string) backend.Call {
 	return backend.Call{
 		Op: op, Key: key, RoutingKey: bucket, WakeKey: backend.WakePrefix + key,
@@ -51,7 +51,8 @@ func QueueCall(op backend.Op, key, bucket string) backend.Call {
 	}
 }
 
-// Poll returns the calls of a poll that are the same for all nodes. [Entry.ReadPermits] has the rest for a semaphore.
+// Poll returns the calls of a poll that are the same for all nodes, and records in which queues they put the entry.
+// A semaphore also needs the calls of [Entry.ReadPermits].
 func (e *Entry) Poll(p *Poll, info backend.EntryInfo, lease time.Duration) (calls []PollCall) {
 	if e.infos == nil {
 		e.infos = make([]string, len(e.Queues))
@@ -80,7 +81,7 @@ func (e *Entry) Poll(p *Poll, info backend.EntryInfo, lease time.Duration) (call
 	return calls
 }
 
-// belongsIn reports whether the entry belongs in a queue.
+// belongsIn reports whether the entry belongs in the queue with the given index, for the given [Poll.Anchor].
 func (e *Entry) belongsIn(queue, anchor int) bool {
 	if e.Kind == Permit {
 		return queue == anchor || queue == e.Locks
@@ -88,7 +89,7 @@ func (e *Entry) belongsIn(queue, anchor int) bool {
 	return queue == anchor || anchor == NoAnchor
 }
 
-// nextQueues returns the queues in which the waiters behind this entry stand.
+// nextQueues returns the keys of the queues that hold the waiters behind this entry.
 func (e *Entry) nextQueues() []string {
 	if e.Kind == Multi {
 		return e.Queues
@@ -96,8 +97,8 @@ func (e *Entry) nextQueues() []string {
 	return e.Queues[len(e.Keys):]
 }
 
-// ReadPermits returns the calls that read the permits of a semaphore on one node. home says in which part of the node
-// a key lies: on a Cluster one call cannot read several buckets.
+// ReadPermits returns the calls that read the permits of a semaphore on one node. home maps a routing key to its
+// bucket, because on a Cluster one call cannot read keys of several buckets.
 func (e *Entry) ReadPermits(home func(routingKey string) int) (calls []PollCall) {
 	if e.Kind != Permit {
 		return nil
@@ -114,12 +115,12 @@ func (e *Entry) ReadPermits(home func(routingKey string) int) (calls []PollCall)
 	}
 	for k := range calls {
 		calls[k].Call = inspect.ReadCall(keys[k], e.Bucket)
-		calls[k].Who, calls[k].LabelKey = e.Who, "" // a semaphore names no holder
+		calls[k].Who, calls[k].LabelKey = e.Who, "" // a semaphore reports no holder's label
 	}
 	return calls
 }
 
-// Leave returns the calls that take the entry out of all queues.
+// Leave returns the calls that remove the entry from all its queues, and records it as removed.
 func (e *Entry) Leave() (calls []PollCall) {
 	for i := range e.infos {
 		calls = e.appendLeave(calls, i)
@@ -136,10 +137,10 @@ func (e *Entry) appendLeave(calls []PollCall, queue int) []PollCall {
 	return append(calls, a)
 }
 
-// Add takes a node's answer to one call of a poll for a line of this kind.
+// Add merges into v a node's answer to one call of a poll. kind is the kind of the line that polls.
 func (v *View) Add(kind Kind, call *PollCall, a *node.Answer) {
 	switch {
-	case call.IgnoreReply, call.Locks == nil && a.Code != backend.OK: // permits can be had without their queue
+	case call.IgnoreReply, call.Locks == nil && a.Code != backend.OK: // permits can be acquired even if their queue is unusable
 		return
 	case a.Err != nil || a.Code != backend.OK:
 		v.Err = cmp.Or(v.Err, a.Err, node.ErrNoReply)

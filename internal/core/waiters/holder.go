@@ -12,19 +12,20 @@ import (
 	"github.com/redlock-go/redlock/internal/core/node"
 )
 
-// This file is what the holders of a process mean for its lines, and to whom they leave the lock.
+// This file tracks the leases that this process holds, and decides who gets the lock when one is released.
 
-// Holder is what the lines know of a lease. It is a part of the lease, so it costs no allocation.
+// Holder is what Lines knows about a lease of this process. It is embedded in the lease, so it costs no allocation.
 type Holder[L any] struct {
 	Lease L
 	Token *node.Token
 
-	served Want // the line whose caller has it; zero for none
-	broken bool // it is known to be gone from the nodes, so it is not handed over, and nobody here waits for it
-	yields bool // an older client's waiter is next
+	served Want // identifies the line whose caller holds the lease; zero if the caller was in no line
+	broken bool // the lease is known to be gone from the nodes: it is not handed over, and no line waits for it
+	yields bool // a legacy waiter is next, so the release has to leave the lock to it
 }
 
-// AddHolder makes h a holder in this process. w is the caller that won it, and nil if that stands in no line.
+// AddHolder registers h as a holder in this process. w is the caller that acquired the lock, or nil if that caller is
+// in no line.
 func (ls *Lines[L, W]) AddHolder(h *Holder[L], w *Waiter[L, W]) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
@@ -45,17 +46,19 @@ func (ls *Lines[L, W]) AddHolder(h *Holder[L], w *Waiter[L, W]) {
 	if w != nil && w.Data.line.HasPolled() {
 		h.yields = w.Data.line.HasLegacyWaiter()
 	} else if len(ls.memos) > 0 {
-		h.yields = ls.hasMemo(memo{t.Name, wokeLegacy}, ls.now()) // it was faster than the waiter that it woke
+		h.yields = ls.hasMemo(memo{t.Name, wokeLegacy}, ls.now()) // h beat the waiter that the last release woke
 	}
 }
 
-// BeforeRelease sends what has to reach the nodes before the release of h. wanted says that its holder was asked for it.
+// BeforeRelease sends the calls that must reach the nodes before the release of h: polls that update the entries of
+// this process, and a Yield if the lock is to be left to a caller outside the queue. wanted reports that somebody has
+// asked the holder to release the lock.
 func (ls *Lines[L, W]) BeforeRelease(h *Holder[L], bucket string, wanted bool) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
 	for li := ls.byName[h.Token.Name]; li != nil && !ls.closed; li = li.next {
 		if li.Callers[0].asking && li.HasEntry() {
-			wanted = false // the queue lets an asker of this process go first, as it does any other
+			wanted = false // an asking caller of this process is already ahead in the queue, like any other
 		}
 		if li.Kind == Exclusive {
 			s := ls.situation(li, ls.now())
@@ -70,7 +73,8 @@ func (ls *Lines[L, W]) BeforeRelease(h *Holder[L], bucket string, wanted bool) {
 	for _, key := range h.Token.LockKeys() {
 		c := QueueCall(backend.Yield, key, bucket)
 		if c.Token, c.TTL = h.Token.ID, ls.yieldTime(); wanted {
-			// A process that has asked and is first gets the lock at once. Else it may need two round trips to join the queue.
+			// An asking process that is first in the queue gets the lock at once. One outside may need two round
+			// trips to join.
 			c.Channel, c.CounterKey, c.TTL = ls.subs.channel, backend.QueueCounterPrefix+key, c.TTL+clock.CeilMillis(ls.set.Timeout)
 		}
 		ls.broadcast(c)
@@ -78,25 +82,26 @@ func (ls *Lines[L, W]) BeforeRelease(h *Holder[L], bucket string, wanted bool) {
 	}
 }
 
-// yieldTime returns how long a lock is left to a caller that is not in the queue. Its round trip may be anything up to
-// the node timeout.
+// yieldTime returns how long a released lock is left to a caller that is not in the queue. That caller's round trip may
+// take as long as the node timeout.
 func (ls *Lines[L, W]) yieldTime() time.Duration {
 	return clock.CeilMillis(ls.set.Timeout + 2*ls.set.RoundTrip())
 }
 
-// AfterRelease wakes the waiters that the release of h does not.
+// AfterRelease wakes the waiters that the release script of h does not wake: those of a lock that is kept for its min
+// hold, and those of a semaphore.
 func (ls *Lines[L, W]) AfterRelease(h *Holder[L], bucket string) {
 	kept := h.Token.KeepUntil != 0 && h.Token.KeepUntil > clock.Quick(ls.set.Clock).Mono
 	h.forEachKey(func(key string) {
 		if kept {
-			ls.notify(key, bucket, 1) // the first waiter has to read when the min hold ends
+			ls.notify(key, bucket, 1) // the first waiter has to poll, to learn when the min hold ends
 		}
 		ls.notifySemaphore(key, bucket)
 	})
 }
 
-// AfterReleaseReplies repeats the wake-up of a semaphore's waiters if it may have passed the release of h: on a Cluster
-// their queue and the permit lie in different buckets, each with a pipeline of its own.
+// AfterReleaseReplies wakes a semaphore's waiters again if the first wake-up may have overtaken the release of h. On a
+// Cluster, their queue and the permit can be in different buckets, and each bucket has its own pipeline.
 func (ls *Lines[L, W]) AfterReleaseReplies(h *Holder[L], bucket string) {
 	h.forEachKey(func(key string) {
 		queue := semaphoreQueueOf(key)
@@ -130,8 +135,8 @@ func (ls *Lines[L, W]) notifySemaphore(key, bucket string) {
 	}
 }
 
-// semaphoreQueueOf returns the key under which the waiters for a permit queue, and "" for the key of another lock. A
-// permit is an ordinary lock, so only its name tells that it is one.
+// semaphoreQueueOf returns the key of the semaphore's queue if key is that of a permit, and "" otherwise. A permit is an
+// ordinary lock, so only its name identifies it.
 func semaphoreQueueOf(key string) string {
 	if at := strings.LastIndexByte(key, '#'); at >= 0 {
 		if permit, err := strconv.ParseUint(key[at+1:], 10, 64); err == nil && permit < MaxLocks {
@@ -141,8 +146,8 @@ func semaphoreQueueOf(key string) string {
 	return ""
 }
 
-// RecordLegacyWakeUp tells that the release of h has woken an older client's waiter. That one has no reservation, and the node
-// may say so only when this process holds the lock again.
+// RecordLegacyWakeUp records that the release of h woke a legacy waiter, so that the next release yields to it. A legacy
+// waiter gets no reservation, and this process may already hold the lock again when the node's reply arrives.
 func (ls *Lines[L, W]) RecordLegacyWakeUp(h *Holder[L]) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
@@ -153,7 +158,7 @@ func (ls *Lines[L, W]) RecordLegacyWakeUp(h *Holder[L]) {
 	ls.addMemo(memo{h.Token.Name, wokeLegacy}, ls.yieldTime())
 }
 
-// RemoveHolder tells the lines that h, a lease of this process, has ended.
+// RemoveHolder unregisters h, whose lease has ended, and resumes the lines that waited for it.
 func (ls *Lines[L, W]) RemoveHolder(h *Holder[L]) {
 	name := h.Token.Name
 	ls.mu.Lock()
@@ -165,7 +170,7 @@ func (ls *Lines[L, W]) RemoveHolder(h *Holder[L]) {
 	ls.resumeLines(name)
 }
 
-// holderOf returns the holder in this process for which a line waits, and nil for none. The mutex is held.
+// holderOf returns the holder in this process that li waits for, or nil. ls.mu must be held.
 func (ls *Lines[L, W]) holderOf(li *line[L, W]) *Holder[L] {
 	if h := ls.held[li.name]; h != nil && !h.broken && li.Kind == Exclusive {
 		return h
@@ -173,7 +178,7 @@ func (ls *Lines[L, W]) holderOf(li *line[L, W]) *Holder[L] {
 	return nil
 }
 
-// resumeLines lets the lines go on that waited for a holder in this process. The mutex is held.
+// resumeLines resumes the lines that waited for a holder of the named lock in this process. ls.mu must be held.
 func (ls *Lines[L, W]) resumeLines(name string) {
 	for li := ls.byName[name]; li != nil; li = li.next {
 		if now := ls.now(); li.Kind == Exclusive {
@@ -183,8 +188,8 @@ func (ls *Lines[L, W]) resumeLines(name string) {
 	}
 }
 
-// RecordReleaseRequest tells that this process has asked the holder of a lock to release it. Its next caller goes before the plain
-// waiters, if it comes within d.
+// RecordReleaseRequest records that this process has asked the holder of a lock to release it. The process's first
+// waiting caller, or the next one to arrive within d, goes ahead of the plain waiters.
 func (ls *Lines[L, W]) RecordReleaseRequest(name string, d time.Duration) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
@@ -199,21 +204,22 @@ func (ls *Lines[L, W]) RecordReleaseRequest(name string, d time.Duration) {
 	}
 }
 
-// hasAsked reports whether this process has asked for a lock that the line waits for. The mutex is held.
+// hasAsked reports whether this process has recently asked for a lock that li waits for. ls.mu must be held.
 func (ls *Lines[L, W]) hasAsked(li *line[L, W], now time.Duration) bool {
 	isAsked := func(name string) bool { return ls.hasMemo(memo{name, asked}, now) }
 	return isAsked(li.name) || li.Kind == Multi && slices.ContainsFunc(li.names, isAsked)
 }
 
-// HasYielded reports whether this process has just left the lock to others.
+// HasYielded reports whether this process has just left the lock to other processes.
 func (ls *Lines[L, W]) HasYielded(name string) bool {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
 	return ls.hasMemo(memo{name, yielded}, ls.now())
 }
 
-// NextWaiter picks the caller that gets the lease which h gives up: the first plain one, if it rests and wants just that.
-// From here on that caller owns the lease.
+// NextWaiter picks the caller to which the lease of h is handed over, or returns nil. It considers the first caller of
+// each exclusive line that is not fair; the caller must be blocked, and fits must accept its options. From this moment
+// that caller owns the lease.
 func (ls *Lines[L, W]) NextWaiter(h *Holder[L], fits func(W) bool) *Waiter[L, W] {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
@@ -230,14 +236,15 @@ func (ls *Lines[L, W]) NextWaiter(h *Holder[L], fits func(W) bool) *Waiter[L, W]
 	return nil
 }
 
-// WakeCaller wakes a caller.
+// WakeCaller signals w, which NextWaiter has picked.
 func (ls *Lines[L, W]) WakeCaller(w *Waiter[L, W]) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
 	Notify(w.Data.Signal)
 }
 
-// MarkBroken keeps a lease that Break names from being handed over: its next renewal finds that it is lost.
+// MarkBroken prevents a hand-over of the lease with the given token, which Break is about to delete. The lease's next
+// renewal finds that it is lost.
 func (ls *Lines[L, W]) MarkBroken(name, token string) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
@@ -247,7 +254,7 @@ func (ls *Lines[L, W]) MarkBroken(name, token string) {
 	}
 }
 
-// memo is something that a process has done about a lock, and that matters for a while, also without a line.
+// memo is a recent event about a lock, which Lines remembers for a while even if no line waits for that lock.
 type memo struct {
 	name string
 	kind memoKind
@@ -256,15 +263,15 @@ type memo struct {
 type memoKind uint8
 
 const (
-	yielded    memoKind = iota // it has left the lock to others, so even its first attempt heeds the queue
-	wokeLegacy                 // its release has woken an older client's waiter
-	asked                      // it has asked the holder for the lock
+	yielded    memoKind = iota // this process left the lock to others, so even a first attempt respects the queue
+	wokeLegacy                 // a release by this process woke a legacy waiter
+	asked                      // this process asked the holder to release the lock
 )
 
-// maxMemos bounds the memos. One that is not kept costs a waiter one turn.
+// maxMemos limits the number of memos. Dropping one costs a waiter one turn.
 const maxMemos = 1024
 
-// addMemo keeps a memo for d. The mutex is held.
+// addMemo keeps m for the duration d. ls.mu must be held.
 func (ls *Lines[L, W]) addMemo(m memo, d time.Duration) {
 	now := ls.now()
 	if len(ls.memos) >= maxMemos {

@@ -8,111 +8,112 @@ import (
 	"github.com/redlock-go/redlock/internal/core/node"
 )
 
-// This file is the callers of a line, and when they try. poll.go is when the line polls, and turn.go what it makes of
-// the answers.
+// This file manages the callers of a line and decides when they try. poll.go decides when the line polls, and turn.go
+// interprets the answers.
 
 // Kind is what a line waits for.
 type Kind uint8
 
-// The kinds.
+// The kinds of line.
 const (
 	Exclusive Kind = iota // one lock
-	Shared                // one lock, to read
+	Shared                // one lock, as a reader
 	Multi                 // all of several locks
 	Permit                // any one of several locks
 )
 
-// Want is what the callers of a line have in common.
+// Want is what the callers of a line have in common. Callers share a line only if their Wants are equal.
 type Want struct {
 	Kind   Kind
-	Locks  int // how many locks or permits
+	Locks  int // the number of locks or permits
 	Bucket string
 	Fair   bool
 	Asking bool
-	NoWait bool // of a Permit: one caller, which stays out of the queue
+	NoWait bool // for Permit: the line has a single caller, and does not join the queue
 }
 
-// Never is the time of what is not planned.
+// Never is the time of an event that is not scheduled.
 const Never = clock.Longest
 
-// maxFailures is how many tries may fail for a cause of the caller's own before it goes to the back, since it would hold
-// up everybody. Such a try is late, as with a TTL that is too short, or finds no quorum although the polls do.
+// maxFailures is how many attempts may fail for a reason of the caller's own before it is sent to the back, where it
+// holds up nobody. Such an attempt finishes too late, as with a TTL that is too short, or gets no quorum although the
+// polls do.
 const maxFailures = 3
 
-// Caller is one call in a line. T is what the line's driver keeps with it.
+// Caller is one waiting call in a line. T is the data that the line's driver keeps for it.
 type Caller[T any] struct {
 	Data   T
-	Since  time.Duration // when it came
-	Trying bool          // it is to make an attempt, and has not told the result
-	Turn   *node.Turn    // of that attempt; nil for one that does not heed the queue
-	Permit int           // of that attempt
-	Full   int           // on how many nodes the queue has no place for it
+	Since  time.Duration // when the caller joined the line
+	Trying bool          // the caller was selected for an attempt, and has not yet reported the result
+	Turn   *node.Turn    // the turn to present in that attempt; nil if the attempt ignores the queue
+	Permit int           // the permit to try in that attempt
+	Full   int           // the number of nodes whose queue is too full for the caller
 
-	number   int64         // in the queue; 0 until it is known
-	asking   bool          // it goes before the plain waiters
-	after    uint32        // the last poll that began before it came
-	failures int           // tries that failed for a cause of its own
-	failedAt time.Duration // when the last one did
+	number   int64         // the caller's number in the queue; 0 until it is known
+	asking   bool          // the caller goes ahead of the plain waiters
+	after    uint32        // the Seq of the last poll that began before the caller joined
+	failures int           // attempts that failed for a reason of the caller's own
+	failedAt time.Duration // when the last such attempt failed
 }
 
-// Line is the callers of one process that want the same, in the order of their arrival.
+// Line holds the callers of one process that wait for the same thing, in order of arrival.
 type Line[T any] struct {
 	Want
 	Callers []*Caller[T]
 
 	nodes, quorum int
-	capacity      int                   // of the queue, for fair callers
-	trying        int                   // how many callers are
-	tried         bool                  // one has been
-	tryAt         time.Duration         // when the first caller tries without having the turn
-	backoff       time.Duration         // as the callers last wanted it
-	servedAt      time.Duration         // when the process last had its turn
-	avoid         map[int]time.Duration // until when a permit is not tried
+	capacity      int                   // how many fair callers the queue admits
+	trying        int                   // the number of callers with Trying set
+	tried         bool                  // some caller has made an attempt
+	tryAt         time.Duration         // when the first caller tries even without the turn
+	backoff       time.Duration         // the latest pause that a caller's Backoff returned
+	servedAt      time.Duration         // when this process last had its turn
+	avoid         map[int]time.Duration // by permit: until when it is not tried
 
 	pollState
 }
 
-// NewLine returns an empty line. buf, which may be nil, saves an allocation for its callers.
+// NewLine returns an empty line. buf is an empty slice to reuse for the callers, or nil.
 func NewLine[T any](w Want, nodes, quorum, capacity int, buf []*Caller[T]) Line[T] {
 	l := Line[T]{Want: w, Callers: buf, nodes: nodes, quorum: quorum, capacity: capacity, backoff: PollEvery}
 	l.pollAt, l.earlyPollAt, l.anchor = Never, Never, NoAnchor
-	if w.Kind != Exclusive { // its first caller has been refused, or does not know a permit to try
+	if w.Kind != Exclusive { // the first caller was already refused, or has no permit to try yet: poll first
 		l.tryAt, l.earlyPollAt = Never, 0
 	}
 	return l
 }
 
-// Situation is what a line sees of the world.
+// Situation is the outside state that a line needs for a decision.
 type Situation struct {
 	Now          time.Duration
-	HeldLocally  bool          // this process holds the lock: a hand-over, a release or a loss will follow
+	HeldLocally  bool          // this process holds the lock, so a hand-over, a release or a loss will follow
 	Unsubscribed bool          // no node can wake this process
 	RoundTrip    time.Duration // to the farthest node
 	Random       uint32
 }
 
-// Step is what a line wants done now, in this order.
+// Step is what the driver of a line has to do now, in the order of the fields.
 type Step[T any] struct {
-	Poll   *Poll         // nil for none
-	Notify int           // how many entries are to be woken, since there are permits for them
-	Try    []*Caller[T]  // valid until the line changes
-	Report *Report       // for the first caller; nil for none
-	At     time.Duration // when Next is to be called again, unless something happens before
+	Poll   *Poll         // the poll to send, or nil
+	Notify int           // how many entries to wake, because there are free permits for them
+	Try    []*Caller[T]  // the callers that are to make an attempt; valid until the line changes
+	Report *Report       // the report for the first caller, or nil
+	At     time.Duration // when to call Next again, unless an event comes first
 }
 
-// Add puts a caller at the end of the line.
+// Add appends a caller to the line.
 func (l *Line[T]) Add(c *Caller[T], now time.Duration) {
 	c.Since, c.asking, c.after = now, l.Asking, l.seq
 	l.Callers = append(l.Callers, c)
 }
 
-// Remove takes a caller out of the line. won says that it has the lock.
+// Remove removes a caller from the line. won reports that the caller has acquired the lock.
 func (l *Line[T]) Remove(c *Caller[T], won bool, now time.Duration) {
 	i := slices.Index(l.Callers, c)
 	l.Callers = slices.Delete(l.Callers, i, i+1)
 	if !c.Trying {
 		if i == 0 {
-			l.shortenBackoff(now) // it was that caller's
+			l.shortenBackoff(now) // the backoff was that of the caller that left
 		}
 		return
 	}
@@ -128,14 +129,14 @@ func (l *Line[T]) Remove(c *Caller[T], won bool, now time.Duration) {
 	}
 }
 
-// Promote lets the first caller go before the plain waiters, since its process has asked the holder for the lock.
+// Promote moves the first caller ahead of the plain waiters, because its process has asked the holder for the lock.
 func (l *Line[T]) Promote() {
 	if c := l.Callers[0]; !c.asking && !l.Fair {
 		c.asking, c.number, c.after = true, 0, l.seq
 	}
 }
 
-// MarkServed sends the plain callers to the back of the queue: their process has had its turn.
+// MarkServed records that this process has had its turn, which moves its plain callers to the back of the queue.
 func (l *Line[T]) MarkServed(now time.Duration) {
 	l.servedAt = now
 	if len(l.Callers) > 0 && !l.isNumberedByNodes(l.Callers[0]) {
@@ -143,8 +144,9 @@ func (l *Line[T]) MarkServed(now time.Duration) {
 	}
 }
 
-// BeforeRelease tells that this process is about to release the lock. It returns a poll that has to reach the nodes first,
-// so that they reserve the lock for the right entry, or nil. served says that the holder came from this line.
+// BeforeRelease is called when this process is about to release the lock. If the entry's number on the nodes is out of
+// date, it returns a poll that must reach them first, so that they reserve the lock for the right entry. Otherwise it
+// returns nil. served reports that the holder came from this line.
 func (l *Line[T]) BeforeRelease(s *Situation, served bool) *Poll {
 	if served {
 		l.MarkServed(s.Now)
@@ -156,7 +158,8 @@ func (l *Line[T]) BeforeRelease(s *Situation, served bool) *Poll {
 	return nil
 }
 
-// HandleLeaseEnd tells that a lease of this process on the lock has ended.
+// HandleLeaseEnd is called when a lease of this process on the lock has ended. A line without an entry tries at once.
+// A line with an entry waits briefly for the wake-up, and then polls.
 func (l *Line[T]) HandleLeaseEnd(s *Situation) {
 	if l.written == 0 {
 		l.tryAt = s.Now
@@ -165,21 +168,21 @@ func (l *Line[T]) HandleLeaseEnd(s *Situation) {
 	l.tryAt, l.earlyPollAt = Never, min(l.earlyPollAt, s.Now+wakeSpread(s))
 }
 
-// Loss is why an attempt did not win.
+// Loss describes why an attempt failed.
 type Loss struct {
-	Refused    bool          // a quorum voted
-	Paused     bool          // the lock is free, and a crash pause is in force
-	Late       bool          // a quorum granted the lock, and the caller could make no lease of that
-	RetryAfter time.Duration // when another attempt may win; 0 if that is not known
-	Backoff    time.Duration // the caller's
+	Refused    bool          // a quorum of nodes voted, and the lock was refused
+	Paused     bool          // the lock is free, but a crash pause is in force
+	Late       bool          // a quorum granted the lock, but too late for the caller to use the lease
+	RetryAfter time.Duration // when another attempt may succeed; 0 if unknown
+	Backoff    time.Duration // the pause that the caller's Backoff returned
 }
 
-// HandleLoss takes the result of a caller's attempt.
+// HandleLoss records that the attempt of c failed, and schedules the next poll or attempt.
 func (l *Line[T]) HandleLoss(c *Caller[T], loss Loss, now time.Duration) {
 	c.Trying, l.backoff = false, loss.Backoff
 	l.trying--
 	if loss.Refused {
-		if l.pollAfterMiss(now); l.failed && l.Kind != Permit { // polls tell it nothing
+		if l.pollAfterMiss(now); l.failed && l.Kind != Permit { // the polls fail, so fall back on the backoff
 			l.planTry(now, loss.Backoff)
 		}
 		if l.Kind == Permit && (loss.Paused || l.NoWait) {
@@ -202,33 +205,34 @@ func (l *Line[T]) HandleLoss(c *Caller[T], loss Loss, now time.Duration) {
 	}
 }
 
-// sendToBack lets a caller come anew.
+// sendToBack moves c to the end of the line, as if it had just arrived.
 func (l *Line[T]) sendToBack(c *Caller[T], now time.Duration) {
 	i := slices.Index(l.Callers, c)
 	l.Callers, c.Since, c.number, c.asking, c.after = append(slices.Delete(l.Callers, i, i+1), c), now, 0, false, l.seq
 	l.MarkServed(now)
 }
 
-// planTry lets the first caller try after a pause, whether it has the turn or not.
+// planTry schedules an attempt by the first caller after the pause, with or without the turn.
 func (l *Line[T]) planTry(now, pause time.Duration) {
 	l.tryAt = now + min(max(pause, time.Millisecond), Never-now-1)
 }
 
-// shortenBackoff lets a planned try come before the next poll.
+// shortenBackoff brings a scheduled attempt forward, to at most PollEvery from now.
 func (l *Line[T]) shortenBackoff(now time.Duration) {
 	if l.tryAt != Never {
 		l.tryAt = min(l.tryAt, now+PollEvery)
 	}
 }
 
-// AckReport takes the answer to a Report: the caller's backoff, and whether it has removed what stood in the way.
+// AckReport records the caller's response to a Report: its backoff, and in again whether it has removed the obstacle,
+// in which case the line polls at once.
 func (l *Line[T]) AckReport(backoff time.Duration, again bool, now time.Duration) {
 	if l.backoff = backoff; again {
 		l.earlyPollAt = now
 	}
 }
 
-// Next returns what is to be done now. It may be called any number of times.
+// Next advances the line to s.Now, and returns what its driver has to do. It may be called at any time.
 func (l *Line[T]) Next(s *Situation) (step Step[T]) {
 	if len(l.Callers) == 0 {
 		return Step[T]{At: Never}
@@ -256,7 +260,7 @@ func (l *Line[T]) Next(s *Situation) (step Step[T]) {
 	return step
 }
 
-// choose returns the callers that try now, and how many entries to wake.
+// choose returns the callers that are to try now, and how many entries to wake.
 func (l *Line[T]) choose(s *Situation) (try []*Caller[T], notify int) {
 	switch {
 	case l.trying == len(l.Callers), l.trying > 0 && (l.Kind == Exclusive || l.Kind == Multi):
@@ -267,7 +271,7 @@ func (l *Line[T]) choose(s *Situation) (try []*Caller[T], notify int) {
 		}
 		return l.Callers[:1], 0
 	case l.tryAt != Never && l.wakes < l.quorum, l.written != 0 && l.written != l.number():
-		return nil, 0 // the backoff is not over, or the turn would be that of a caller which has left
+		return nil, 0 // the backoff is not over, or the entry still has the number of a caller that left
 	case l.Kind == Permit:
 		return l.pickPermits(s)
 	case !l.checkTurn(s):
@@ -278,7 +282,7 @@ func (l *Line[T]) choose(s *Situation) (try []*Caller[T], notify int) {
 	return l.Callers[:1], 0
 }
 
-// beginTry sets up the attempt of a caller.
+// beginTry marks c as trying, and sets the turn that its attempt presents.
 func (l *Line[T]) beginTry(c *Caller[T]) {
 	c.Trying, c.Turn, l.tried = true, nil, true
 	l.trying++

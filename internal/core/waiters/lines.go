@@ -10,10 +10,10 @@ import (
 	"github.com/redlock-go/redlock/internal/core/nodeset"
 )
 
-// Lines are the lines of one Locker. A line exists only while it has callers. L is a lease, and W what a caller wants
-// of one.
+// Lines drives the lines of one Locker. A line exists only while it has callers. L is the type of a lease, and W the
+// type of a caller's options.
 //
-// The mutex may be taken under a lease's. That of a voter, and that of the subscriptions, may be taken under it.
+// Lock order: a lease's mutex, then Lines.mu, then the mutex of a voter or of the Subscriptions.
 type Lines[L, W any] struct {
 	Capacity int // how many fair callers may queue for a lock
 
@@ -21,17 +21,17 @@ type Lines[L, W any] struct {
 	subs       *Subscriptions
 	began      time.Time
 	mu         sync.Mutex
-	byName     map[string]*line[L, W] // the first of the lines for a name
-	byWho      map[string]*line[L, W] // those that have polled
-	held       map[string]*Holder[L]  // the holders in this process
-	memos      map[memo]time.Duration // until when each one holds
+	byName     map[string]*line[L, W] // by lock name: the head of a linked list of lines
+	byWho      map[string]*line[L, W] // by entry name: the lines that have polled
+	held       map[string]*Holder[L]  // by lock name: the holders in this process
+	memos      map[memo]time.Duration // when each memo expires
 	unused     []*line[L, W]
-	entryCount uint64    // how many entries
-	scratch    Situation // saves an allocation
+	entryCount uint64    // the number of entries created so far
+	scratch    Situation // reused by situation, to save an allocation
 	closed     bool
 }
 
-// NewLines makes lines that are woken through subs.
+// NewLines makes an empty Lines that is woken through subs.
 func NewLines[L, W any](subs *Subscriptions, capacity int) *Lines[L, W] {
 	ls := &Lines[L, W]{
 		Capacity: capacity, set: subs.set, subs: subs, began: time.Now(), byName: make(map[string]*line[L, W]), byWho: make(map[string]*line[L, W]),
@@ -41,38 +41,38 @@ func NewLines[L, W any](subs *Subscriptions, capacity int) *Lines[L, W] {
 	return ls
 }
 
-// line is a Line at work.
+// line is a Line together with the state that Lines needs to drive it.
 type line[L, W any] struct {
 	Line[CallerData[L, W]]
 
 	name    string
-	names   []string    // of a multi-lock, or the permits
-	next    *line[L, W] // another line for the same name
+	names   []string    // the locks of a multi-lock, or the permits of a semaphore
+	next    *line[L, W] // the next line for the same name
 	entry   *Entry      // nil before the first poll
 	timer   *time.Timer
 	timerAt time.Duration
-	verdict error // why the callers wait, as one of them last found
+	verdict error // why the callers have to wait, as one of them last found
 }
 
 // Waiter is a caller in a line.
 type Waiter[L, W any] = Caller[CallerData[L, W]]
 
-// CallerData is what Lines keep with a caller.
+// CallerData is the data that Lines keeps for each caller.
 type CallerData[L, W any] struct {
 	Options      W
 	Label        string
-	ExpiresEarly bool          // its lease may expire before the next waiter polls
-	Signal       chan struct{} // has a signal when there is something to do; nil until the caller rests
-	Joined       chan struct{} // gets a signal once the caller stands in the queue; may be nil
+	ExpiresEarly bool          // the caller's lease may expire before the next waiter polls
+	Signal       chan struct{} // signaled when NextMove has something for the caller; nil until it first blocks
+	Joined       chan struct{} // signaled once the caller is in the queue on the nodes; may be nil
 
 	line         *line[L, W]
-	blocked      bool // the caller waits for Woken, so a lease may be handed to it
-	joinSignaled bool // it knows that it has joined
+	blocked      bool // the caller is waiting on Signal, so a lease may be handed to it
+	joinSignaled bool // Joined has been signaled
 	handedLease  *Holder[L]
 	report       *Report
 }
 
-// Notify leaves a signal in a channel that holds one, unless it has one already, or there is no channel.
+// Notify sends a signal on a channel of capacity 1 without blocking. It does nothing if the channel is full or nil.
 func Notify(at chan struct{}) {
 	select {
 	case at <- struct{}{}:
@@ -80,10 +80,11 @@ func Notify(at chan struct{}) {
 	}
 }
 
-// now returns the time by which waits are planned. It is that of the timers, and not the Clock that leases trust.
+// now returns the time used to schedule waits. It follows the timers, not the Clock that leases rely on.
 func (ls *Lines[L, W]) now() time.Duration { return time.Since(ls.began) }
 
-// Enter puts a caller into its line. names are the locks of a multi-lock, or the permits of the semaphore name.
+// Enter adds a caller to its line, which it creates if necessary. names are the locks of a multi-lock, or the permits
+// of the semaphore called name.
 func (ls *Lines[L, W]) Enter(name string, names []string, want Want, data CallerData[L, W]) *Waiter[L, W] {
 	switch want.Kind {
 	case Multi:
@@ -107,13 +108,13 @@ func (ls *Lines[L, W]) Enter(name string, names []string, want Want, data Caller
 	if len(li.Callers) == 1 && ls.hasAsked(li, now) {
 		li.Promote()
 	}
-	if li.Fair || li.Asking || len(li.Callers) == li.trying+1 { // any other caller changes nothing but a count
+	if li.Fair || li.Asking || len(li.Callers) == li.trying+1 { // any other caller only changes the count of callers
 		ls.advance(li, now)
 	}
 	return w
 }
 
-// maxUnused bounds the lines that are kept for the next name: most have one caller, for one round trip.
+// maxUnused limits how many lines are kept for reuse. Most lines have one caller, and last for one round trip.
 const maxUnused = 64
 
 func (ls *Lines[L, W]) newLine(name string, names []string, want Want) (li *line[L, W]) {
@@ -128,8 +129,8 @@ func (ls *Lines[L, W]) newLine(name string, names []string, want Want) (li *line
 	return li
 }
 
-// Exit takes a caller out of its line. It returns a lease that was handed to the caller at that very moment, which
-// the caller has to pass on.
+// Exit removes a caller from its line. won reports that the caller has acquired the lock. If a lease was handed to the
+// caller just as it gave up, Exit returns that lease, and the caller has to pass it on.
 func (ls *Lines[L, W]) Exit(w *Waiter[L, W], won bool) (handedLease *Holder[L]) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
@@ -138,7 +139,7 @@ func (ls *Lines[L, W]) Exit(w *Waiter[L, W], won bool) (handedLease *Holder[L]) 
 	switch li.Remove(w, won, now); {
 	case len(li.Callers) == 0:
 		ls.removeLine(li)
-	case won && li.Kind == Exclusive && ls.holderOf(li) == nil: // no Ended will follow, so the others have to ask the nodes
+	case won && li.Kind == Exclusive && ls.holderOf(li) == nil: // no RemoveHolder will follow to resume the others
 		li.HandleLeaseEnd(ls.situation(li, now))
 		ls.advance(li, now)
 	case matters:
@@ -146,13 +147,13 @@ func (ls *Lines[L, W]) Exit(w *Waiter[L, W], won bool) (handedLease *Holder[L]) 
 	}
 	if won && w.Data.ExpiresEarly && li.HasEntry() && !ls.closed {
 		for _, key := range li.entry.nextQueues() {
-			ls.notify(key, li.Bucket, 1) // the next waiter has to read when the lease expires
+			ls.notify(key, li.Bucket, 1) // the next waiter has to poll, to learn when the lease expires
 		}
 	}
 	return w.Data.handedLease
 }
 
-// removeLine forgets a line without callers.
+// removeLine removes a line that has no callers left. ls.mu must be held.
 func (ls *Lines[L, W]) removeLine(li *line[L, W]) {
 	switch first := ls.byName[li.name]; {
 	case first != li:
@@ -171,7 +172,7 @@ func (ls *Lines[L, W]) removeLine(li *line[L, W]) {
 	}
 }
 
-// withdraw ends the polls of a line, and takes its entry out of the queues.
+// withdraw stops the polls of a line, and removes its entry from the queues. ls.mu must be held.
 func (ls *Lines[L, W]) withdraw(li *line[L, W]) {
 	if li.timer != nil {
 		li.timer.Stop()
@@ -184,7 +185,8 @@ func (ls *Lines[L, W]) withdraw(li *line[L, W]) {
 	}
 }
 
-// Close takes all entries out of the queues, while the connections still stand. No line polls after it.
+// Close removes all entries from the queues, so it must be called while the connections are open. No line polls
+// afterwards.
 func (ls *Lines[L, W]) Close() {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
@@ -196,19 +198,20 @@ func (ls *Lines[L, W]) Close() {
 	}
 }
 
-// situation returns what a line sees, and subscribes if it has an entry. The mutex is held, and the result is valid
-// for as long.
+// situation returns the Situation of li, and opens the subscriptions if li has an entry. ls.mu must be held, and the
+// result is valid until it is released.
 func (ls *Lines[L, W]) situation(li *line[L, W], now time.Duration) *Situation {
 	s := &ls.scratch
 	*s = Situation{Now: now, HeldLocally: ls.holderOf(li) != nil, Random: rand.Uint32()} // #nosec G404 -- a jitter
 
-	if li.HasPolled() { // a free lock does not pay for these
+	if li.HasPolled() { // an uncontended lock does not pay for these
 		s.RoundTrip, s.Unsubscribed = ls.set.RoundTrip(), li.HasEntry() && !ls.subs.Open()
 	}
 	return s
 }
 
-// advance does what a line wants now. The mutex is held, so the calls about an entry reach each node in their order.
+// advance carries out the next Step of li: it sends the poll, signals the callers and sets the timer. ls.mu must be
+// held, which also makes the calls about an entry reach each node in order.
 func (ls *Lines[L, W]) advance(li *line[L, W], now time.Duration) {
 	if ls.closed || len(li.Callers) == 0 {
 		return
@@ -236,7 +239,7 @@ func (ls *Lines[L, W]) advance(li *line[L, W], now time.Duration) {
 	ls.setTimer(li, step.At, now)
 }
 
-// signalJoined tells the callers that came last whether they stand in the queue, or have no place in it.
+// signalJoined signals the newest callers once they are in the queue, or have been found not to fit in it.
 func (li *line[L, W]) signalJoined() {
 	joined := li.HasJoined()
 	for i := len(li.Callers) - 1; i >= 0 && !li.Callers[i].Data.joinSignaled; i-- {
@@ -250,7 +253,7 @@ func (li *line[L, W]) signalJoined() {
 }
 
 func (ls *Lines[L, W]) setTimer(li *line[L, W], at, now time.Duration) {
-	if at == Never || at >= li.timerAt { // a timer that comes too early does no harm
+	if at == Never || at >= li.timerAt { // a timer that fires early does no harm
 		return
 	}
 	if li.timerAt = at; li.timer != nil {
@@ -265,17 +268,17 @@ func (ls *Lines[L, W]) setTimer(li *line[L, W], at, now time.Duration) {
 	})
 }
 
-// Move is what a caller does next. The zero Move is to rest until its Woken has a signal.
+// Move is what a caller has to do next. The zero Move means to block on [CallerData.Signal].
 type Move[L any] struct {
 	HandedLease *Holder[L] // a lease that was handed to the caller
-	Full        int        // on how many nodes the queue has no place for it
-	Report      *Report    // to be read, and answered by Reported
-	Try         bool       // to make an attempt, and to tell its result by Exit or Lost
-	Turn        *node.Turn // of the attempt
-	Permit      int        // of the attempt
+	Full        int        // if positive, give up: the queue is full on this many nodes
+	Report      *Report    // a report to read, and to answer with AckReport
+	Try         bool       // make an attempt, and report its result with Exit or HandleLoss
+	Turn        *node.Turn // the turn to present in the attempt
+	Permit      int        // the permit to try in the attempt
 }
 
-// NextMove returns what a caller does next.
+// NextMove returns what w has to do next. A handed lease or a report is returned only once.
 func (ls *Lines[L, W]) NextMove(w *Waiter[L, W]) (m Move[L]) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
@@ -295,7 +298,7 @@ func (ls *Lines[L, W]) NextMove(w *Waiter[L, W]) (m Move[L]) {
 	return m
 }
 
-// HandleLoss takes the result of a caller's attempt that did not win.
+// HandleLoss records that the attempt of w failed with the error verdict.
 func (ls *Lines[L, W]) HandleLoss(w *Waiter[L, W], verdict error, loss Loss) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
@@ -305,7 +308,8 @@ func (ls *Lines[L, W]) HandleLoss(w *Waiter[L, W], verdict error, loss Loss) {
 	ls.advance(li, now)
 }
 
-// AckReport takes what a caller has made of a Report, and the pause that it wants before the next poll at most.
+// AckReport records the response of w to a Report: the error that explains the wait, the longest pause that w wants
+// before the next poll, and in again whether to poll at once.
 func (ls *Lines[L, W]) AckReport(w *Waiter[L, W], verdict error, backoff time.Duration, again bool) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
@@ -315,8 +319,8 @@ func (ls *Lines[L, W]) AckReport(w *Waiter[L, W], verdict error, backoff time.Du
 	ls.advance(li, now)
 }
 
-// Verdict returns why the callers of a line wait, or the holder if that is this process. Both are nil if nobody has
-// asked the nodes yet.
+// Verdict returns the token of the holder if the holder is in this process, and the latest error that explains why the
+// line of w waits. The error is nil until a caller of the line has heard from the nodes.
 func (ls *Lines[L, W]) Verdict(w *Waiter[L, W]) (own *node.Token, verdict error) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
@@ -327,7 +331,7 @@ func (ls *Lines[L, W]) Verdict(w *Waiter[L, W]) (own *node.Token, verdict error)
 	return own, li.verdict
 }
 
-// Entries returns the entries that the lines for a name have in its queue, and how many callers these lines have.
+// Entries returns the queue entries of the lines that wait for the named lock, and the number of their callers.
 func (ls *Lines[L, W]) Entries(name string) (joined []string, callers int) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()

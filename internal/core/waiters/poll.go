@@ -7,69 +7,69 @@ import (
 	"github.com/redlock-go/redlock/internal/core/clock"
 )
 
-// This file is the polls of a line, by which it gets its numbers, keeps its entry alive and reads the lock.
+// This file schedules the polls of a line. A poll gets queue numbers, keeps the entry alive and reads the lock.
 
 const (
-	// EntryLife is the least time that an entry lives unless it is refreshed; see [Lease].
+	// EntryLife is the minimum TTL of an entry; see [EntryTTL].
 	EntryLife = 2 * time.Second
-	// PollEvery is the pause before a poll, give or take a tenth. It begins with the answers to the last poll, so it
-	// bounds no round trip.
+	// PollEvery is the pause between polls, give or take a tenth. It starts when the last poll was answered, so it does
+	// not limit the round-trip time.
 	PollEvery = EntryLife / 3
-	// settleFirst is the first pause of a line that has the turn and sees neither a holder nor a free lock. It grows
-	// threefold with each poll. It only limits the load on near nodes.
+	// settleFirst is the first pause of a line that has the turn but sees neither a holder nor a free lock, as in a
+	// split vote. The pause triples with each poll. Its only purpose is to limit the load on nearby nodes.
 	settleFirst = 500 * time.Microsecond
 )
 
-// EntryTTL returns how long an entry lives unless it is refreshed, and so how long a dead waiter delays the others.
+// EntryTTL returns how long an entry lives unless it is refreshed. A waiter that dies delays the others for that long.
 func EntryTTL(roundTrip time.Duration) time.Duration {
 	return max(EntryLife, clock.CeilMillis(8*roundTrip))
 }
 
-// wakeSpread returns how long a line that one node has woken waits for the others before it polls.
+// wakeSpread returns how long a line that one node has woken waits for the other nodes' wake-ups before it polls.
 func wakeSpread(s *Situation) time.Duration { return s.RoundTrip/2 + time.Millisecond }
 
-// NoAnchor is the Anchor of a poll that singles out no lock.
+// NoAnchor is the Anchor of a poll that singles out no lock or permit.
 const NoAnchor = -1
 
-// Poll is one round of calls, to all nodes.
+// Poll describes one round of calls to all nodes.
 type Poll struct {
 	Seq     uint32
-	Number  int64 // of the entry; 0 for none
-	Highest int64 // of all numbers that the nodes gave to the callers; 0 for none
-	Anchor  int   // the one lock of a multi-lock, or the one permit, in whose queue the entry stands
+	Number  int64 // the entry's number; 0 to write no entry
+	Highest int64 // the highest number that the nodes have given to a caller of the line; 0 for none
+	Anchor  int   // the index of the one lock of a multi-lock, or the one permit, in whose queue the entry waits
 }
 
-// pollState is what a line knows from the nodes.
+// pollState is the state of a line's polls, and what they have learned from the nodes.
 type pollState struct {
-	Who string // the entry; set by the driver when it sends the first poll
+	Who string // the entry's name; set by the driver when it sends the first poll
 
 	seq         uint32
-	polling     bool          // the last poll has not been answered by a quorum yet
-	failed      bool          // it never was
-	pollAt      time.Duration // when the next one is due anyway
-	earlyPollAt time.Duration // when something that happened makes it due
-	interval    time.Duration // the pause after its answers
-	misses      int           // polls and tries in a row that showed no holder
+	polling     bool          // a quorum has not yet answered the last poll
+	failed      bool          // the last poll got no quorum, or the queue is unusable
+	pollAt      time.Duration // when the next regular poll is due
+	earlyPollAt time.Duration // when an event, such as a wake-up, makes a poll due
+	interval    time.Duration // the pause after the answers to this poll: PollEvery with jitter
+	misses      int           // consecutive polls and attempts that found no holder
 
 	written, raised int64 // the Number and Highest of the last poll
 	joined          bool  // a quorum has the entry
 	highest         int64
-	offer           int64         // the number for a waiter that came at heardAt; 0 before the first answers
+	offer           int64         // the number for a waiter that arrived at answeredAt; 0 before the first answers
 	answeredAt      time.Duration // when a quorum last answered
 	firstAnsweredAt time.Duration
 
-	views    []*View // the answers to the last poll, by node; nil once they are used up
-	answers  int     // of them, those without an error
+	views    []*View // the answers to the last poll, by node; nil once they have been used
+	answers  int     // the number of views without an error
 	reported bool
-	woken    []bool // by node, since the last poll began
+	woken    []bool // by node: a wake-up has arrived since the last poll began
 	wakes    int
-	legacy   []bool // by node: an older client's waiter has waited there for longer
+	legacy   []bool // by node: a legacy waiter has waited there for longer than this line
 
 	anchor, polledAnchor int
-	gatherUntil          time.Duration // how long a multi-lock stays in all its queues
-	gathers              int           // how often it has entered them
+	gatherUntil          time.Duration // until when a multi-lock stays in the queues of all its locks
+	gathers              int           // how often the multi-lock has entered all its queues
 	offered              offered
-	holders              []string // of the permits, when a poll last showed the line first
+	holders              []string // the tokens that held the permits when a poll last showed this line first
 }
 
 // HasPolled reports whether the line has begun a poll.
@@ -78,18 +78,18 @@ func (l *Line[T]) HasPolled() bool { return l.seq > 0 }
 // HasEntry reports whether the line may have an entry on the nodes.
 func (l *Line[T]) HasEntry() bool { return l.written != 0 }
 
-// HasJoined reports whether a quorum has had the line's entry with the number of every caller that is fair or
-// asks, or whether the queue cannot be used.
+// HasJoined reports whether a quorum has stored the line's entry, with numbers for all fair and asking callers. It is
+// also true if the queue is unusable, since there is then nothing to wait for.
 func (l *Line[T]) HasJoined() bool { return l.failed || l.joined && !l.polling && !l.isOutdated() }
 
-// HasLegacyWaiter reports whether an older client's waiter is to have the lock after this line.
+// HasLegacyWaiter reports whether a legacy waiter should get the lock right after this line.
 func (l *Line[T]) HasLegacyWaiter() bool { return slices.Contains(l.legacy, true) }
 
-// isNumberedByNodes reports whether the caller needs a number of its own from a quorum, which takes a poll.
+// isNumberedByNodes reports whether c needs its own number from a quorum, which takes a poll.
 func (l *Line[T]) isNumberedByNodes(c *Caller[T]) bool { return l.Fair || c.asking }
 
-// number returns the number of the first caller, and 0 if it is not known. That of a plain caller is reckoned from the
-// last offer: the nodes' time at its arrival, or at the last turn of its process.
+// number returns the queue number of the first caller, or 0 if it is not known yet. A plain caller's number is computed
+// here from the last offer: it is the nodes' time when the caller arrived, or when its process last had the turn.
 func (l *Line[T]) number() int64 {
 	c := l.Callers[0]
 	if c.number == 0 && l.offer != 0 && !l.isNumberedByNodes(c) {
@@ -98,7 +98,7 @@ func (l *Line[T]) number() int64 {
 	return c.number
 }
 
-// isOutdated reports whether the nodes lack something that the line knows, or a caller lacks its number.
+// isOutdated reports whether a poll is needed to update the entry on the nodes, or to get a number for a caller.
 func (l *Line[T]) isOutdated() bool {
 	for _, c := range [...]*Caller[T]{l.Callers[0], l.Callers[len(l.Callers)-1]} {
 		if c.number == 0 && c.Full == 0 && l.isNumberedByNodes(c) {
@@ -108,7 +108,7 @@ func (l *Line[T]) isOutdated() bool {
 	return l.number() != l.written && l.number() != 0 || l.highest > l.raised || l.anchor != l.polledAnchor && l.seq > 0
 }
 
-// pollDue returns when the next poll begins.
+// pollDue returns when the next poll is due. For a line behind a local holder it also schedules the first poll.
 func (l *Line[T]) pollDue(s *Situation) time.Duration {
 	if l.polling {
 		return l.pollAt
@@ -116,7 +116,7 @@ func (l *Line[T]) pollDue(s *Situation) time.Duration {
 	idle := s.HeldLocally && !l.isNumberedByNodes(l.Callers[0]) // a hand-over is likely, and needs no node
 	switch {
 	case idle && l.pollAt == Never:
-		l.pollAt = s.Now + PollEvery // operators are to see these callers, too
+		l.pollAt = s.Now + PollEvery // poll eventually, so that operators see these callers too
 		return l.pollAt
 	case idle && (l.written != 0 || l.offer == 0) || l.trying == len(l.Callers):
 		return l.pollAt
@@ -128,7 +128,7 @@ func (l *Line[T]) pollDue(s *Situation) time.Duration {
 	return min(l.pollAt, l.earlyPollAt)
 }
 
-// beginPoll returns a poll that is to be sent now.
+// beginPoll starts a poll, which the driver has to send now.
 func (l *Line[T]) beginPoll(s *Situation) *Poll {
 	if l.answers >= l.quorum {
 		l.misses++
@@ -145,7 +145,7 @@ func (l *Line[T]) beginPoll(s *Situation) *Poll {
 	l.pollAt, l.earlyPollAt = s.Now+max(PollEvery, 3*s.RoundTrip), Never
 	switch n := l.number(); {
 	case l.failed && s.Now-l.answeredAt > EntryTTL(s.RoundTrip):
-		l.written = 0 // on the few nodes that it reaches its entry would only keep a quorum from others
+		l.written = 0 // on the few nodes that it reaches, the entry would only deny others a quorum
 	case n != 0 && !l.NoWait:
 		l.written = n
 	}
@@ -154,7 +154,7 @@ func (l *Line[T]) beginPoll(s *Situation) *Poll {
 	return &Poll{Seq: l.seq, Number: l.written, Highest: l.highest, Anchor: l.anchor}
 }
 
-// forgetAnswers drops the answers and wake-ups so far: a try or a poll tells more.
+// forgetAnswers discards the answers and wake-ups so far, which the coming attempt or poll supersedes.
 func (l *Line[T]) forgetAnswers() {
 	clear(l.woken)
 	l.wakes = 0
@@ -163,7 +163,7 @@ func (l *Line[T]) forgetAnswers() {
 	}
 }
 
-// pollAfterMiss plans the poll after a try that was refused: at once the first time, and then ever later.
+// pollAfterMiss schedules the poll after a refused attempt: at once the first time, then after growing pauses.
 func (l *Line[T]) pollAfterMiss(now time.Duration) {
 	if l.misses == 0 || l.NoWait {
 		l.earlyPollAt = now
@@ -172,7 +172,7 @@ func (l *Line[T]) pollAfterMiss(now time.Duration) {
 	l.misses++
 }
 
-// settlePause returns the pause while it is open who gets the lock.
+// settlePause returns the pause between polls while it is undecided who gets the lock.
 func (l *Line[T]) settlePause() time.Duration {
 	d := settleFirst
 	for i := 0; i < l.misses && d < PollEvery; i++ {
@@ -181,7 +181,8 @@ func (l *Line[T]) settlePause() time.Duration {
 	return d
 }
 
-// HandleWakeUp takes a wake-up from a node.
+// HandleWakeUp records a wake-up from a node, and schedules an early poll. If a quorum has woken the line, Next
+// normally starts an attempt instead of that poll.
 func (l *Line[T]) HandleWakeUp(node int, s *Situation) {
 	if l.seq == 0 || l.woken[node] {
 		return
@@ -193,14 +194,14 @@ func (l *Line[T]) HandleWakeUp(node int, s *Situation) {
 	}
 }
 
-// HandleSubscriptionChange tells that nodes can wake the line from now on. It may have missed a wake-up.
+// HandleSubscriptionChange makes a line that has an entry poll at once, since it may have missed a wake-up.
 func (l *Line[T]) HandleSubscriptionChange(now time.Duration) {
 	if l.written != 0 {
 		l.earlyPollAt = min(l.earlyPollAt, now)
 	}
 }
 
-// HandleView takes the answer of a node to the poll seq.
+// HandleView records a node's answer to the poll with the given Seq.
 func (l *Line[T]) HandleView(seq uint32, node int, v *View, now time.Duration) {
 	l.legacy[node] = v.Err == nil && v.LegacySince != 0 && (v.LegacySince < l.written || l.written == 0)
 	if seq != l.seq || l.views == nil || len(l.Callers) == 0 {
@@ -218,7 +219,8 @@ func (l *Line[T]) HandleView(seq uint32, node int, v *View, now time.Duration) {
 	}
 }
 
-// giveUpPoll ends a poll without a quorum. Only an attempt tells what is wrong, and it may win without the queue.
+// giveUpPoll ends a poll that got no quorum, and schedules an attempt. Only an attempt gives the caller an error that
+// explains what is wrong, and it may succeed without the queue.
 func (l *Line[T]) giveUpPoll(now time.Duration) {
 	l.polling, l.failed, l.pollAt = false, true, now+PollEvery
 	switch {
@@ -230,8 +232,9 @@ func (l *Line[T]) giveUpPoll(now time.Duration) {
 	}
 }
 
-// assignNumbers numbers the callers, now that a quorum has answered. The number of a fair caller is the largest offer:
-// any later caller asks a node that has it. That of a caller who asks is just above those of the fair ones.
+// assignNumbers completes a poll that a quorum has answered, and numbers the fair and asking callers. A fair caller gets
+// the highest offer: any later caller's quorum includes a node that has seen it. An asking caller gets the number just
+// above those of the fair callers.
 func (l *Line[T]) assignNumbers(now time.Duration) {
 	l.polling, l.pollAt = false, now+l.interval
 	if l.joined = l.written != 0; l.joined {
@@ -246,7 +249,7 @@ func (l *Line[T]) assignNumbers(now time.Duration) {
 	if l.offer == 0 {
 		l.firstAnsweredAt = now
 	}
-	l.offer, l.answeredAt, l.failed = offer, now, offer == 0 // permits can be read where the queue cannot be used
+	l.offer, l.answeredAt, l.failed = offer, now, offer == 0 // permits can be read even if the queue is unusable
 	for i, c := range l.Callers {
 		if !l.isNumberedByNodes(c) || c.number != 0 || c.after >= l.seq || offer == 0 {
 			continue
@@ -263,15 +266,15 @@ func (l *Line[T]) assignNumbers(now time.Duration) {
 	}
 }
 
-// countFull returns on how many nodes the queue has no place for a caller behind so many others of its line.
+// countFull returns the number of nodes whose queue has no room for a caller with ahead callers before it in the line.
 func (l *Line[T]) countFull(ahead int) int {
 	if l.written != 0 {
-		ahead-- // the entry stands for one of them
+		ahead-- // the entry, which Length counts, represents one of them
 	}
 	return l.count(func(v *View) bool { return v.Err == nil && v.Length+ahead >= l.capacity })
 }
 
-// count returns how many answers to the last poll fit.
+// count returns the number of answers to the last poll for which fits is true.
 func (l *Line[T]) count(fits func(*View) bool) (n int) {
 	for _, v := range l.views {
 		if v != nil && fits(v) {

@@ -10,9 +10,9 @@ import (
 	"github.com/redlock-go/redlock/internal/core/node"
 )
 
-// This file is what passes between the lines and the nodes: polls, their answers, and wake-ups.
+// This file connects the lines to the nodes: it sends polls, and delivers their answers and the wake-ups.
 
-// newEntry names a line for the nodes.
+// newEntry returns an Entry with a unique name for li.
 func (ls *Lines[L, W]) newEntry(li *line[L, W]) *Entry {
 	ls.entryCount++
 	e := &Entry{Want: li.Want, Who: backend.Entry(ls.subs.channel, ls.entryCount, li.Role())}
@@ -25,7 +25,7 @@ func (ls *Lines[L, W]) newEntry(li *line[L, W]) *Entry {
 	return e
 }
 
-// sendPoll sends a poll to all nodes. The mutex is held.
+// sendPoll sends a poll to all nodes. ls.mu must be held.
 func (ls *Lines[L, W]) sendPoll(li *line[L, W], p *Poll) {
 	if li.entry == nil {
 		li.entry = ls.newEntry(li)
@@ -45,7 +45,7 @@ func (ls *Lines[L, W]) sendPoll(li *line[L, W], p *Poll) {
 	}
 }
 
-// viewBuilder makes a View of one node's answers to a poll.
+// viewBuilder collects one node's answers to the calls of a poll into a View.
 type viewBuilder struct {
 	kind  Kind
 	calls []PollCall
@@ -57,7 +57,8 @@ type viewBuilder struct {
 	pending int
 }
 
-// Answered takes one answer. It may be called from within Submit, under the mutex of the lines.
+// Answered implements the Sink of a call. It may be called from within Submit, with Lines.mu held, so it delivers the
+// finished View in another goroutine.
 func (g *viewBuilder) Answered(c *node.Call, a *node.Answer) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -67,7 +68,8 @@ func (g *viewBuilder) Answered(c *node.Call, a *node.Answer) {
 	}
 }
 
-// finish hands the View on. A node in quarantine shows a free lock, and would not grant it.
+// finish delivers the View. The view of a node in quarantine gets an error, because that node shows the lock as free
+// but would not grant it.
 func (g *viewBuilder) finish() {
 	last := &g.calls[len(g.calls)-1]
 	if a := g.voter.ForKey(cmp.Or(last.RoutingKey, last.Key)).QuarantineAnswer(); a != nil && g.view.Err == nil {
@@ -76,20 +78,20 @@ func (g *viewBuilder) finish() {
 	g.done(&g.view)
 }
 
-// handleView takes a node's answer to a poll. own is the holder in this process when the poll was sent, or nil.
+// handleView passes a node's answer to a poll to li. own is the holder in this process when the poll was sent, or nil.
 func (ls *Lines[L, W]) handleView(li *line[L, W], seq uint32, node int, v *View, own *Holder[L]) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
 	now := ls.now()
 	li.HandleView(seq, node, v, now)
 	if own != nil && own == ls.holderOf(li) && seq == li.seq && li.showsGone(own.Token.ID) {
-		own.broken = true // else the line would keep the turn, and not use it, until the holder notices
+		own.broken = true // otherwise the line would keep the turn unused until the holder notices its loss
 		ls.resumeLines(li.name)
 	}
 	ls.advance(li, now)
 }
 
-// broadcast sends a call to all nodes, and waits for no answer.
+// broadcast sends a call to all nodes without waiting for the answers.
 func (ls *Lines[L, W]) broadcast(c backend.Call) {
 	now := clock.Quick(ls.set.Clock)
 	for _, v := range ls.set.Voters {
@@ -97,14 +99,15 @@ func (ls *Lines[L, W]) broadcast(c backend.Call) {
 	}
 }
 
-// notify wakes the first entries in the queue at key.
+// notify asks all nodes to wake the first entries in the queue of the lock at key.
 func (ls *Lines[L, W]) notify(key, bucket string, entries int) {
 	c := QueueCall(backend.Notify, key, bucket)
 	c.Count = entries
 	ls.broadcast(c)
 }
 
-// HandleWakeUp takes a wake-up from a node. One for an entry that has left is dropped: its Leave wakes the next.
+// HandleWakeUp delivers a node's wake-up to the line whose entry is who. A wake-up for an entry that has left is
+// dropped, because the entry's Leave call wakes the next one.
 func (ls *Lines[L, W]) HandleWakeUp(who string, node int) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
@@ -115,7 +118,8 @@ func (ls *Lines[L, W]) HandleWakeUp(who string, node int) {
 	}
 }
 
-// HandleSubscriptionChange tells the lines that the first subscription has opened, or the last one has closed.
+// HandleSubscriptionChange is called when the first subscription has opened, or the last one has closed. The lines poll,
+// since they may have missed a wake-up.
 func (ls *Lines[L, W]) HandleSubscriptionChange() {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
@@ -126,7 +130,7 @@ func (ls *Lines[L, W]) HandleSubscriptionChange() {
 	}
 }
 
-// NeedsWakeUps reports whether a line may need a wake-up.
+// NeedsWakeUps reports whether any line may need a wake-up.
 func (ls *Lines[L, W]) NeedsWakeUps() bool {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()

@@ -10,27 +10,27 @@ import (
 	"github.com/redlock-go/redlock/internal/core/nodeset"
 )
 
-// Subscriptions are the connections by which a Locker is woken: one to each node, for all its lines. They are open
-// while somebody waits, and a little longer.
+// Subscriptions holds the pub/sub connections on which a Locker receives wake-ups: one for each node, shared by all its
+// lines. They stay open while a caller waits, and for a short time afterwards; see [Linger].
 type Subscriptions struct {
 	set     *nodeset.Set
 	lines   listener
-	channel string // random: this Locker's
+	channel string // the Locker's own channel, with a random name
 	mu      sync.Mutex
 	at      []subscription
-	open    int // how many have a connection
+	open    int // the number of subscriptions that have a connection
 	closed  bool
 	wg      sync.WaitGroup
 }
 
-// listener is who relies on subscriptions.
+// listener is the part of Lines that Subscriptions calls.
 type listener interface {
 	HandleWakeUp(who string, node int)
 	HandleSubscriptionChange()
 	NeedsWakeUps() bool
 }
 
-// NewSubscriptions does no I/O. They are to be given to [NewLines] before one is opened.
+// NewSubscriptions returns Subscriptions that are not yet open. Pass them to [NewLines] before calling Open.
 func NewSubscriptions(set *nodeset.Set) *Subscriptions {
 	return &Subscriptions{set: set, channel: backend.ChannelPrefix + node.NewID(), at: make([]subscription, len(set.Voters))}
 }
@@ -38,29 +38,28 @@ func NewSubscriptions(set *nodeset.Set) *Subscriptions {
 // subscription is the connection to one node.
 type subscription struct {
 	conn    backend.Subscription
-	dialled time.Time   // when its last dial began
-	busy    bool        // it is being dialled, or stands
-	stale   bool        // it is being dialled to a server that has lost the vote since
-	retryAt time.Time   // until then it is not tried again
-	timer   *time.Timer // looks whether anybody still listens
+	dialled time.Time   // when the last dial began
+	busy    bool        // a dial is in progress, or the connection is open
+	stale   bool        // the server being dialled has lost its vote since the dial began
+	retryAt time.Time   // no dial begins before this time
+	timer   *time.Timer // runs closeIfIdle
 }
 
-// How long subscriptions and their failures are kept. Both times begin after a dial has ended, and bound no
-// round trip.
+// Both durations start after a dial has ended, so neither limits the round-trip time.
 const (
-	Linger      = 3 * time.Second // a subscription that nobody needs any more is closed after once to twice that
-	redialPause = time.Second     // before a node whose subscription failed is tried again
+	Linger      = 3 * time.Second // an unused subscription is closed after one to two times Linger
+	redialPause = time.Second     // the pause before a node whose subscription failed is dialled again
 )
 
-// IsSubscribed says whether a node can wake us already.
+// IsSubscribed reports whether the subscription at node i is open.
 func (s *Subscriptions) IsSubscribed(i int) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.at[i].conn != nil
 }
 
-// Open begins to subscribe at every node where that is possible and has not been done. It returns whether any node can
-// wake this process, or is about to.
+// Open starts to subscribe, in the background, at every node that supports it and has no subscription yet. It reports
+// whether any node can wake this process, or soon will.
 func (s *Subscriptions) Open() (canWake bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -75,7 +74,8 @@ func (s *Subscriptions) Open() (canWake bool) {
 	return canWake
 }
 
-// listen is the goroutine of one subscription.
+// listen subscribes at node i, and passes each wake-up to the lines until the connection ends. It runs in its own
+// goroutine.
 func (s *Subscriptions) listen(i int, to backend.Listener) {
 	defer func() {
 		if s.unregister(i) {
@@ -102,7 +102,8 @@ func (s *Subscriptions) listen(i int, to backend.Listener) {
 	}
 }
 
-// register records a subscription, unless it is stale or all are closed. first says that it is the only one.
+// register records conn as the subscription at node i. ok is false if the dial is stale or s is closed. first reports
+// that no other subscription is open.
 func (s *Subscriptions) register(i int, conn backend.Subscription) (first, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -116,7 +117,7 @@ func (s *Subscriptions) register(i int, conn backend.Subscription) (first, ok bo
 	return s.open == 1, true
 }
 
-// drop records the end of a subscription or of its dial, and returns whether none is left.
+// unregister records that the subscription at node i, or its dial, has ended. It reports whether none is left open.
 func (s *Subscriptions) unregister(i int) (noneLeft bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -132,7 +133,7 @@ func (s *Subscriptions) unregister(i int) (noneLeft bool) {
 	return s.open == 0
 }
 
-// closeIfIdle closes a subscription that nobody has needed twice in a row.
+// closeIfIdle closes conn if no line needed it at two consecutive checks. unused is the result of the previous check.
 func (s *Subscriptions) closeIfIdle(i int, conn backend.Subscription, unused bool) {
 	used := s.lines.NeedsWakeUps()
 	s.mu.Lock()
@@ -142,11 +143,12 @@ func (s *Subscriptions) closeIfIdle(i int, conn backend.Subscription, unused boo
 	case used || !unused:
 		a.timer = time.AfterFunc(Linger, func() { s.closeIfIdle(i, conn, !used) })
 	default:
-		conn.Close() // listen sees it, and drops it
+		conn.Close() // listen returns, and unregisters it
 	}
 }
 
-// Disconnect closes the subscription at a server that does not vote any more. Its connection may stay open and bring no wake-up.
+// Disconnect closes the subscription at node i, whose server no longer votes. The connection could otherwise stay open
+// and never deliver a wake-up.
 func (s *Subscriptions) Disconnect(i int) {
 	s.mu.Lock()
 	conn := s.at[i].conn
@@ -157,7 +159,7 @@ func (s *Subscriptions) Disconnect(i int) {
 	}
 }
 
-// Close ends all subscriptions and waits for them.
+// Close closes all subscriptions and waits for their goroutines.
 func (s *Subscriptions) Close() {
 	s.mu.Lock()
 	s.closed = true

@@ -8,27 +8,27 @@ import (
 	"github.com/redlock-go/redlock/internal/core/inspect"
 )
 
-// This file is what a line makes of the answers to a poll: whether it has the turn, and else how long it rests.
+// This file interprets the answers to a poll: whether the line has the turn, and if not, how long it pauses.
 
-// MaxLocks is how many locks or permits a line may wait for.
+// MaxLocks is the maximum number of locks or permits that a line can wait for.
 const MaxLocks = 128
 
-// View is the answer of one node to a poll. It is not changed once a line has it.
+// View is one node's answer to a poll. It must not be changed after it is passed to a line.
 type View struct {
-	backend.QueuePosition // of a multi-lock, the worst over its locks
+	backend.QueuePosition // for a multi-lock, the worst position among its locks
 
 	Err     error              // why the answer does not count
 	Seen    []backend.KeyState // the locks that are not free
-	Blocked [MaxLocks]bool     // the locks that the line could not acquire there
+	Blocked [MaxLocks]bool     // by lock: the line could not acquire it on this node
 }
 
-// Report is why the callers of a line have to go on waiting.
+// Report holds the answers to a poll after which the callers of a line have to keep waiting.
 type Report struct {
-	Views        []*View // by node; nil for one that has not answered
-	NeedsBackoff bool    // the caller's backoff decides when the next poll is
+	Views        []*View // by node; nil if the node has not answered
+	NeedsBackoff bool    // no wake-up can be expected, so the caller's backoff sets the time of the next poll
 }
 
-// Snapshot returns what stands in the way. keys are those of the line's locks.
+// Snapshot returns the state of the locks according to r. keys are the keys of the line's locks.
 func (r *Report) Snapshot(keys []string) *inspect.Snapshot {
 	s := inspect.NewSnapshot(keys)
 	for i, v := range r.Views {
@@ -39,7 +39,7 @@ func (r *Report) Snapshot(keys []string) *inspect.Snapshot {
 	return s
 }
 
-// takeReport returns the result of a poll that let nobody try, once.
+// takeReport returns the Report of a poll that started no attempt, or nil. It returns each poll's Report only once.
 func (l *Line[T]) takeReport(s *Situation) *Report {
 	switch {
 	case l.answers < l.quorum || l.reported || s.HeldLocally || l.tryAt != Never:
@@ -51,9 +51,10 @@ func (l *Line[T]) takeReport(s *Situation) *Report {
 	return &Report{Views: slices.Clone(l.views), NeedsBackoff: s.Unsubscribed || l.failed}
 }
 
-// checkTurn reports whether a quorum has woken the line, or has shown that it could acquire its locks.
+// checkTurn reports whether a quorum of nodes has woken the line or shown that it could acquire its locks. For a
+// multi-lock it also moves the anchor.
 func (l *Line[T]) checkTurn(s *Situation) bool {
-	// A wake-up is about one lock, and does not say whether an older client still waits.
+	// A wake-up is about one lock only, and does not say whether a legacy waiter is still waiting.
 	wakeIsEnough := l.Kind != Multi && !l.HasLegacyWaiter()
 	open := 0
 	for i, v := range l.views {
@@ -67,15 +68,16 @@ func (l *Line[T]) checkTurn(s *Situation) bool {
 	return open >= l.quorum || wakeIsEnough && l.wakes >= l.quorum
 }
 
-// gatherFor returns how long a multi-lock keeps its turn at some locks while it waits for the others: briefly at first,
-// since that may be in vain, and twice as long each time, up to a second.
+// gatherFor returns how long a multi-lock keeps its turn at some locks while it waits for the others. The wait may be in
+// vain, so it is short at first, and doubles each time up to a second.
 func (l *Line[T]) gatherFor(s *Situation) time.Duration {
 	return time.Second>>max(0, 5-l.gathers) + 4*s.RoundTrip
 }
 
-// moveAnchor decides in which queues a multi-lock stands, and returns whether it may try. It waits in the queue of one
-// lock that blocks it. With the turn there it enters all its queues, but only for a while: the holder of one lock may
-// be waiting for another one, and would never get it.
+// moveAnchor decides which queues a multi-lock waits in, and reports whether it may try. open reports that a quorum
+// shows all its locks as available. The multi-lock waits in the queue of one lock that blocks it, the anchor. When it
+// gets the turn there, it enters all its queues, but only for a limited time: the holder of one lock may be waiting for
+// another one, which would be a deadlock.
 func (l *Line[T]) moveAnchor(open bool, s *Situation) bool {
 	switch {
 	case l.polledAnchor != NoAnchor:
@@ -97,19 +99,19 @@ func (l *Line[T]) moveAnchor(open bool, s *Situation) bool {
 	return open
 }
 
-// showsWriter reports whether the last poll has met a writer that holds the lock. Without one a reader has nobody to ask,
-// and would only pass the writers that wait.
+// showsWriter reports whether the last poll found a writer holding the lock. Without one, an asking reader has nobody to
+// ask, and would only overtake the waiting writers.
 func (l *Line[T]) showsWriter() bool {
 	return l.count(func(v *View) bool { return len(v.Seen) > 0 && v.Seen[0].Token != "" && !v.Seen[0].IsReservation() }) > 0
 }
 
-// showsGone reports whether the last poll leaves the holder with this token no quorum.
+// showsGone reports whether the last poll shows that the holder of token can no longer have a quorum.
 func (l *Line[T]) showsGone(token string) bool {
 	lacks := func(v *View) bool { return v.Err == nil && (len(v.Seen) == 0 || v.Seen[0].Token != token) }
 	return l.count(lacks) > l.nodes-l.quorum
 }
 
-// isNext reports whether the line is first on a quorum.
+// isNext reports whether the line is first in the queue on a quorum of nodes.
 func (l *Line[T]) isNext() bool {
 	return l.count(func(v *View) bool { return v.Err == nil && v.Ahead == 0 }) >= l.quorum
 }
@@ -118,7 +120,7 @@ func (l *Line[T]) snapshot() *inspect.Snapshot {
 	return (&Report{Views: l.views}).Snapshot(make([]string, l.Locks))
 }
 
-// isBlocked reports whether the line waits for other waiters, or for holders whose release will wake it.
+// isBlocked reports whether the line is behind other waiters, or waits for holders whose release will wake it.
 func (l *Line[T]) isBlocked() bool {
 	if !l.isNext() {
 		return true
@@ -127,7 +129,7 @@ func (l *Line[T]) isBlocked() bool {
 	return held == l.Locks || held > 0 && l.Kind != Permit
 }
 
-// pause returns how long after the last answers the line polls again, unless it is woken.
+// pause returns how long after the last answers the line polls again, unless it is woken first.
 func (l *Line[T]) pause(s *Situation) time.Duration {
 	if l.NoWait {
 		return Never
@@ -143,23 +145,24 @@ func (l *Line[T]) pause(s *Situation) time.Duration {
 	case !l.isNext():
 		for _, v := range l.views {
 			if v != nil && v.Wait > 0 && (expires == 0 || v.Wait < expires) {
-				expires = v.Wait // the first entry may be dead
+				expires = v.Wait // the process of the first entry may have died
 			}
 		}
 	case !l.isBlocked():
-		return min(d, l.settlePause()) // the callers of a split vote undo their keys without a word
+		return min(d, l.settlePause()) // the callers of a split vote delete their keys without waking anybody
 	case l.Kind == Permit:
 		expires = l.snapshot().UntilOneFree(l.quorum)
 	default:
 		expires = l.snapshot().UntilAllFree(l.quorum)
 	}
 	if expires > 0 {
-		d = min(d, expires+2*time.Millisecond) // a key goes in the millisecond after its end
+		d = min(d, expires+2*time.Millisecond) // Redis deletes a key in the millisecond after its TTL ends
 	}
 	return d
 }
 
-// freePermits returns the permits that are free on so many nodes, and that no caller of the line tries or avoids.
+// freePermits returns the permits that are free on at least votes nodes, except those that the line is trying or
+// avoiding.
 func (l *Line[T]) freePermits(votes int, now time.Duration) (free []int) {
 	var taken [MaxLocks]bool
 	for _, c := range l.Callers {
@@ -173,14 +176,15 @@ func (l *Line[T]) freePermits(votes int, now time.Duration) (free []int) {
 	return free
 }
 
-// mayFindPermit reports whether the nodes that have not answered could still make a permit free.
+// mayFindPermit reports whether the outstanding answers could still complete a quorum for another free permit.
 func (l *Line[T]) mayFindPermit(now time.Duration) bool {
 	silent := l.nodes - l.count(func(*View) bool { return true })
 	return len(l.freePermits(max(1, l.quorum-silent), now)) > len(l.freePermits(l.quorum, now))
 }
 
-// pickPermits gives the free permits that are due to this process to its callers. The waiting processes take one each
-// in the order of the queue, and then again, so processes that see the same try different permits.
+// pickPermits assigns this process's share of the free permits to its callers. It returns those callers, and how many
+// entries to wake. The permits are dealt round-robin to the waiting processes in queue order, so processes that see the
+// same state try different permits.
 func (l *Line[T]) pickPermits(s *Situation) (try []*Caller[T], notify int) {
 	if l.answers < l.quorum {
 		return nil, 0
@@ -200,7 +204,7 @@ func (l *Line[T]) pickPermits(s *Situation) (try []*Caller[T], notify int) {
 		due = l.takeUnclaimed(free, ahead, s)
 	}
 	start := 0
-	if l.written == 0 { // other newcomers see the same permits
+	if l.written == 0 { // without an entry, start at random: other newcomers see the same permits
 		processes, start = processes+1, int(s.Random%MaxLocks)
 	}
 	next := 0
@@ -211,20 +215,20 @@ func (l *Line[T]) pickPermits(s *Situation) (try []*Caller[T], notify int) {
 		}
 	}
 	if l.written != 0 && len(due) == len(free) && min(len(free), processes) > 1 {
-		notify = min(len(free), processes) // releases wake only the first entry
+		notify = min(len(free), processes) // a release wakes only the first entry
 	}
 	return try, notify
 }
 
-// offered is the free permits that a line has left to the processes before it.
+// offered records the free permits that a line has left to the processes ahead of it.
 type offered struct {
 	permits []int
-	ahead   int           // how many processes
-	at      time.Duration // since when
+	ahead   int           // the number of processes ahead
+	at      time.Duration // when the permits were first left to them
 }
 
-// takeUnclaimed returns those of the free permits that the processes ahead have had time to take, without one of them
-// moving on: they are dead, or were given a smaller n.
+// takeUnclaimed returns the free permits that the processes ahead have had enough time to acquire, provided that none
+// of those processes has left the queue. They have died, or use a semaphore with fewer permits.
 func (l *Line[T]) takeUnclaimed(free []int, ahead int, s *Situation) (permits []int) {
 	if last := l.offered; len(last.permits) > 0 && last.ahead == ahead && ahead < MaxLocks {
 		if l.answeredAt-last.at < PollEvery/2+8*s.RoundTrip {
@@ -236,7 +240,8 @@ func (l *Line[T]) takeUnclaimed(free []int, ahead int, s *Situation) (permits []
 	return permits
 }
 
-// pickAnyPermit gives the first caller a permit to try although no quorum could be read, and returns whether one is left.
+// pickAnyPermit assigns a random permit to the first caller when no quorum could be read. It reports whether any permit
+// was left to try.
 func (l *Line[T]) pickAnyPermit(s *Situation) bool {
 	permits := l.freePermits(0, s.Now)
 	if len(permits) == 0 {
@@ -247,8 +252,8 @@ func (l *Line[T]) pickAnyPermit(s *Situation) bool {
 	return true
 }
 
-// watchPermits lets the first line of a semaphore stand in the queue of a permit that has changed hands before its eyes.
-// Older clients know only the queues of the permits, and would pass that one among themselves for ever.
+// watchPermits makes the first line of a semaphore also queue for a permit whose holder changed between two polls.
+// Older clients use only the queues of the individual permits, and would pass that permit among themselves forever.
 func (l *Line[T]) watchPermits() {
 	if l.Kind != Permit {
 		return
@@ -267,7 +272,8 @@ func (l *Line[T]) watchPermits() {
 	}
 }
 
-// avoidPermit keeps the line off a permit that looks free during its crash pause, or that a NoWait line has tried.
+// avoidPermit keeps the line from trying a permit that looks free during its crash pause, or that a NoWait line has
+// already tried.
 func (l *Line[T]) avoidPermit(permit int, d, now time.Duration) {
 	if l.avoid == nil {
 		l.avoid = make(map[int]time.Duration)
