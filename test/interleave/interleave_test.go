@@ -3,7 +3,6 @@ package interleave_test
 import (
 	"errors"
 	"flag"
-	"fmt"
 	"os/exec"
 	"path/filepath"
 	"regexp"
@@ -14,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock/internal/testing/interleave/instrument"
+	"github.com/redlock-go/redlock/internal/testing/mutant"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
@@ -34,8 +34,8 @@ var instrumented = []string{
 	"internal/core/schedule", "internal/core/events", "internal/core/token", "internal/core/fencing", "internal/core/marker", "internal/core/inspect",
 }
 
-// player builds the program that plays schedules.
-func player(t *testing.T) (path string) {
+// buildPlayer builds the program that plays schedules, on top of the overlay base if that is not empty.
+func buildPlayer(t *testing.T, base string) (path string) {
 	t.Helper()
 	dir := t.TempDir()
 	root, err := filepath.Abs("../..")
@@ -44,15 +44,7 @@ func player(t *testing.T) (path string) {
 	for _, folder := range instrumented {
 		packages = append(packages, filepath.Join(root, folder))
 	}
-	changes := []instrument.Change{{ // for the mend that is about this mutex
-		File: "waiters/lines.go", Is: "// NewLines makes",
-		Was: "func (ls *Lines[L, W]) Mutex() *sync.Mutex { return &ls.mu }\n// NewLines makes",
-	}}
-	for i, u := range regressions {
-		u.change.Was = strings.ReplaceAll(u.change.Was, "GONE", fmt.Sprintf("(interleave.Regression == %d)", i+1))
-		changes = append(changes, u.change)
-	}
-	overlay, err := instrument.Packages(packages, dir, changes...)
+	overlay, err := instrument.Packages(packages, dir, base)
 	require.NoError(t, err)
 	path = filepath.Join(dir, "play.test")
 	build := exec.CommandContext(t.Context(), "go", "test", "-c", "-vet=off", "-tags", "instrumented", "-overlay", overlay, "-o", path, "../../internal/testing/interleave/play")
@@ -95,45 +87,34 @@ func playOn(t *testing.T, path string, first, n int, flags ...string) (broken st
 	return found[2], seed, string(out)
 }
 
-// regressions are mends, each of which somebody has to miss. All are in one program, which is told
-// which of them is GONE: then it does what was there before.
-var regressions = []struct {
-	name   string
-	change instrument.Change
-	flags  []string // that aim at it
+// races are the guards against races, each of which some schedule has to miss.
+var races = []struct {
+	m     mutant.Mutant
+	name  string
+	flags []string // that make the race likely
 }{
-	{"Close forgets a lease that is looked at", instrument.Change{
-		File: "schedule/scheduler.go", Is: "heap.Fix(&s.queue, 0)",
-		Was: "if GONE { heap.Pop(&s.queue) } else { heap.Fix(&s.queue, 0) }",
-	}, nil},
-	{"a lease that was won late is undone under its mutex", instrument.Change{
-		File: "acquire.go", Is: "o.mu.Unlock()\n\to.undo()\n\to.l.lines.RemoveHolder(&o.inLine)\n\treturn err",
-		Was: "if !GONE { o.mu.Unlock() }\n\to.undo()\n\tif GONE { o.mu.Unlock() }\n\to.l.lines.RemoveHolder(&o.inLine)\n\treturn err",
-	}, nil},
-	{"a caller who drives a pipeline leaves it idle after Close", instrument.Change{
-		File: "node/voter.go", Is: "inline && l.hasWork(now); t.leaves", Was: "inline && l.hasWork(now) && !(GONE && l.closing); t.leaves",
-	}, []string{"-brief"}},
-	{"the caller's Backoff runs under the mutex of the lines", instrument.Change{
-		File: "wait.go", Is: "return r.opts.backoff(r.pauses)",
-		Was: "if GONE { r.l.lines.Mutex().Lock(); defer r.l.lines.Mutex().Unlock() }\n\treturn r.opts.backoff(r.pauses)",
-	}, nil},
-	{"Shutdown waits for no release that has begun", instrument.Change{
-		File: "shutdown.go", Is: "awaitClosed(ctx, l.releases.idle())", Was: "(GONE || awaitClosed(ctx, l.releases.idle()))",
-	}, []string{"-orderly"}},
+	{mutant.RaceUnqueuedLease, "Close misses a lease that the scheduler is processing", nil},
+	{mutant.RaceLockedUndo, "a lease that was won late is undone under its mutex", nil},
+	{mutant.RaceIdlePipeline, "a caller that drives a pipeline leaves it idle after Close", []string{"-brief"}},
+	{mutant.RaceLockedBackoff, "the caller's Backoff runs under the mutex of the lines", nil},
+	{mutant.RaceUnawaitedRelease, "Shutdown waits for no release that has begun", []string{"-orderly"}},
 }
 
-// playMost is in how many schedules somebody has to miss a mend.
-const playMost = 1000
+// maxSchedules is the number of schedules within which a race has to show.
+const maxSchedules = 1000
 
-// TestInterleavingsFindRegressions takes mends away, one after the other.
+// TestInterleavingsFindRegressions turns the guards against races off, one after the other.
 func TestInterleavingsFindRegressions(t *testing.T) {
 	testmain.Long(t)
 	testmain.Plain(t)
-	path := player(t)
-	for i, c := range regressions {
+	require.Len(t, races, int(mutant.EndOfRaces-mutant.End-1), "every race needs a case")
+	switches, err := mutant.Overlay("../..", t.TempDir())
+	require.NoError(t, err)
+	path := buildPlayer(t, switches)
+	for _, c := range races {
 		t.Run(c.name, func(t *testing.T) {
-			broken, seed, _ := playOn(t, path, *playFirst, playMost, append(c.flags, "-regression", strconv.Itoa(i+1))...)
-			require.NotEmpty(t, broken, "nobody missed it in %d schedules", playMost)
+			broken, seed, _ := playOn(t, path, *playFirst, maxSchedules, append(c.flags, "-mutant", strconv.Itoa(int(c.m)))...)
+			require.NotEmpty(t, broken, "the race did not show in %d schedules", maxSchedules)
 			t.Logf("seed %d: %s", seed, broken)
 		})
 	}
@@ -145,7 +126,7 @@ func TestInterleavingsFindRegressions(t *testing.T) {
 func TestInterleavings(t *testing.T) {
 	testmain.Long(t)
 	testmain.Plain(t)
-	path := player(t)
+	path := buildPlayer(t, "")
 	for _, c := range []struct {
 		name  string
 		seeds int

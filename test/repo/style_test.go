@@ -19,7 +19,7 @@ import (
 	"github.com/redlock-go/redlock"
 )
 
-// The house numbers: bars that a reviewer need not hold up by hand.
+// The limits that CONTRIBUTING.md states, checked here so that no reviewer has to count.
 const (
 	maxFileLines = 600
 	maxTestLines = 800

@@ -53,9 +53,6 @@ type task struct {
 	where string        // for Trace
 }
 
-// Regression is the mend that instrumented code is to do without, by its number; 0 for none.
-var Regression int
-
 // now is the schedule that is played. There is one at a time.
 var now *Schedule
 

@@ -6,8 +6,10 @@
 // turns one guard off in the whole program, and the simulator or a scenario has to notice. A switch
 // that no case runs fails the tests, too ([Unreached]).
 //
-// To add one: a constant here, its lines in switches.diff, a case in test/guards/mutants_test.go,
-// and a row in docs/design/guards.md. When a guard's lines change, the build of the switches fails and
-// shows what it did not find. Before a rename or a move run make switches-apply, which puts the
-// switches into the source, and afterwards make switches-save.
+// To add one: a constant here, its lines in switches.diff, a case in test/guards/mutants_test.go (for a race,
+// in test/interleave), and a row in docs/design/guards.md. When a guard's lines change, the build of the switches
+// fails and shows what it did not find.
+//
+// Before a rename or a move run make switches-apply, which puts the switches into the source, and afterwards
+// make switches-save.
 package mutant

@@ -420,8 +420,24 @@ const (
 	// LongAfterOffer keeps a validity above the max TTL after an offer that failed (H16).
 	LongAfterOffer
 
-	// End is one more than the last.
+	// End is one more than the last mutant that test/guards has to catch.
 	End
+
+	// The mutants whose names begin with Race open a race between goroutines. test/interleave has to catch them.
+
+	// RaceUnqueuedLease takes a lease out of the scheduler's queue while it is processed, so that Close can miss it.
+	RaceUnqueuedLease
+	// RaceLockedUndo undoes a lease that was won too late while its mutex is held.
+	RaceLockedUndo
+	// RaceIdlePipeline lets a caller that drives a pipeline leave it idle after Close.
+	RaceIdlePipeline
+	// RaceLockedBackoff calls the caller's Backoff while the mutex of the lines is held.
+	RaceLockedBackoff
+	// RaceUnawaitedRelease lets Shutdown return before the releases that have begun.
+	RaceUnawaitedRelease
+
+	// EndOfRaces is one more than the last of them.
+	EndOfRaces
 )
 
 // off is the guard that is off now; 0 for none.

@@ -44,11 +44,12 @@ func OffAt(m Mutant, site int) bool {
 	return true
 }
 
-// Unreached returns the switches of the library that have never run while their guard was off.
+// Unreached returns the switches of the library that have never run while their guard was off. It omits the
+// races, which run in another program.
 func Unreached() (unreached []string) {
 	_, sites := numberSwitches(switches)
 	for i, site := range sites {
-		if _, ok := reached.Load(i); !ok {
+		if _, ok := reached.Load(i); !ok && !strings.HasPrefix(site, "Race") {
 			unreached = append(unreached, site)
 		}
 	}

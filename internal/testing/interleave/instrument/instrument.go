@@ -1,6 +1,7 @@
 package instrument
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"go/ast"
@@ -23,13 +24,16 @@ var swapped = map[string]map[string]string{
 	"crypto/rand":  {"Read": "Read"},
 }
 
-// Change puts one text of a file, which is named by the end of its path, in the place of another, as
-// if a mend had not been made.
-type Change struct{ File, Is, Was string }
+// overlayFile is the format of go build's -overlay flag.
+type overlayFile struct{ Replace map[string]string }
 
-// Packages rewrites the packages in some folders, writes the outcome to the folder out, and
-// returns the path of an overlay that has all of it.
-func Packages(dirs []string, out string, changes ...Change) (overlay string, err error) {
+// Packages rewrites the packages in dirs, writes the result to the directory out, and returns the path of an overlay
+// for go build. If base is the path of an overlay, the result includes it, and its files are the ones rewritten.
+func Packages(dirs []string, out, base string) (overlay string, err error) {
+	replace, err := readOverlay(base)
+	if err != nil {
+		return "", err
+	}
 	var files []string
 	for _, dir := range dirs {
 		some, err := filepath.Glob(filepath.Join(dir, "*.go"))
@@ -38,38 +42,23 @@ func Packages(dirs []string, out string, changes ...Change) (overlay string, err
 		}
 		files = append(files, some...)
 	}
-	made := make(map[string]bool)
 	set, source, parsed := token.NewFileSet(), make(map[string][]byte), make(map[string]*ast.File)
 	for _, path := range files {
 		if strings.HasSuffix(path, "_test.go") {
 			continue
 		}
-		if source[path], err = os.ReadFile(path); err != nil { // #nosec G304 -- of the package that is given
+		if source[path], err = os.ReadFile(cmp.Or(replace[path], path)); err != nil { // #nosec G304 -- of the package that is given
 			return "", err
-		}
-		for _, c := range changes {
-			if !strings.HasSuffix(path, string(filepath.Separator)+filepath.FromSlash(c.File)) {
-				continue
-			}
-			made[c.File] = true
-			if strings.Count(string(source[path]), c.Is) != 1 {
-				return "", fmt.Errorf("%s: %q does not stand there once", c.File, c.Is)
-			}
-			source[path] = []byte(strings.Replace(string(source[path]), c.Is, c.Was, 1))
 		}
 		if parsed[path], err = parser.ParseFile(set, path, source[path], parser.SkipObjectResolution); err != nil {
 			return "", err
 		}
 	}
-	for _, c := range changes {
-		if !made[c.File] {
-			return "", fmt.Errorf("%s is no file of %s", c.File, strings.Join(dirs, ", "))
-		}
-	}
 	maps := mapFields(parsed)
-	replace := make(map[string]string)
+	written := 0
 	put := func(path string, text []byte) error {
-		to := filepath.Join(out, fmt.Sprintf("%d_%s", len(replace), filepath.Base(path)))
+		to := filepath.Join(out, fmt.Sprintf("%d_%s", written, filepath.Base(path)))
+		written++
 		replace[path] = to
 		return os.WriteFile(to, text, 0o600)
 	}
@@ -83,12 +72,25 @@ func Packages(dirs []string, out string, changes ...Change) (overlay string, err
 			return "", fmt.Errorf("%s: %w", path, err)
 		}
 	}
-	text, err := json.Marshal(map[string]any{"Replace": replace})
+	text, err := json.Marshal(overlayFile{replace})
 	if err != nil {
 		return "", err
 	}
 	overlay = filepath.Join(out, "overlay.json")
 	return overlay, os.WriteFile(overlay, text, 0o600)
+}
+
+// readOverlay returns the replacements of the overlay at path, or none if path is empty.
+func readOverlay(path string) (map[string]string, error) {
+	overlay := overlayFile{make(map[string]string)}
+	if path == "" {
+		return overlay.Replace, nil
+	}
+	text, err := os.ReadFile(path) // #nosec G304 -- written by the test
+	if err == nil {
+		err = json.Unmarshal(text, &overlay)
+	}
+	return overlay.Replace, err
 }
 
 // mapFields are the names of struct fields that are maps wherever there is one of that

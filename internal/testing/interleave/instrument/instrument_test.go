@@ -13,7 +13,7 @@ func instrument(t *testing.T, text string) (string, error) {
 	t.Helper()
 	dir, out := t.TempDir(), t.TempDir()
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "a.go"), []byte(text), 0o600))
-	overlay, err := Packages([]string{dir}, out)
+	overlay, err := Packages([]string{dir}, out, "")
 	if err != nil {
 		return "", err
 	}

@@ -1,7 +1,7 @@
 //go:build instrumented
 
 // Package play runs whole Lockers, as package instrument has rewritten them, in schedules that
-// package interleave decides. The root package's TestInterleavings builds and runs it.
+// package interleave decides. TestInterleavings in test/interleave builds and runs it.
 package play
 
 import (
@@ -14,27 +14,27 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/redlock-go/redlock/internal/testing/interleave"
+	"github.com/redlock-go/redlock/internal/testing/mutant"
 )
 
 var (
-	seeds       = flag.Int("seeds", 100, "how many schedules are played")
-	first       = flag.Uint64("first", 0, "the first of them")
-	change      = flag.Bool("change", false, "play changes of a deployment's setting, see change_test.go")
-	regressions = flag.Int("regression", 0, "the mend that is taken away, by its place in interleave_test.go")
-	brief       = flag.Bool("brief", false, "processes end soon, and others follow")
-	tickets     = flag.Bool("tickets", false, "some leases are given away, and others redeem the tickets")
-	allKinds    = flag.Bool("kinds", false, "callers also read, ask, and want several locks or a permit")
-	orderly     = flag.Bool("orderly", false, "processes end by Shutdown, and their holders rely on their leases meanwhile")
-	tame        = flag.Bool("tame", false, "no caller has code of its own that blocks, calls back or panics")
-	trace       = flag.Bool("trace", false, "print who goes on, step by step")
-	stacks      = flag.Bool("stacks", false, "print all goroutines with a violation")
+	seeds    = flag.Int("seeds", 100, "how many schedules are played")
+	first    = flag.Uint64("first", 0, "the first of them")
+	change   = flag.Bool("change", false, "play changes of a deployment's setting, see change_test.go")
+	guardOff = flag.Uint("mutant", 0, "the number of the guard to turn off, in a program that has the switches")
+	brief    = flag.Bool("brief", false, "processes end soon, and others follow")
+	tickets  = flag.Bool("tickets", false, "some leases are given away, and others redeem the tickets")
+	allKinds = flag.Bool("kinds", false, "callers also read, ask, and want several locks or a permit")
+	orderly  = flag.Bool("orderly", false, "processes end by Shutdown, and their holders rely on their leases meanwhile")
+	tame     = flag.Bool("tame", false, "no caller has code of its own that blocks, calls back or panics")
+	trace    = flag.Bool("trace", false, "print who goes on, step by step")
+	stacks   = flag.Bool("stacks", false, "print all goroutines with a violation")
 )
 
 // TestPlay prints a line for each seed, so that the same seeds can be compared, and ends the
 // process at the first violation: what is stuck then cannot be ended otherwise.
 func TestPlay(t *testing.T) {
-	interleave.Regression = *regressions
+	mutant.Turn(mutant.Mutant(*guardOff)) // #nosec G115 -- the test passes a Mutant
 	runtime.GOMAXPROCS(1)
 	debug.SetGCPercent(-1) // a collection between two stops changes who comes first
 	steps, grants := 0, 0
