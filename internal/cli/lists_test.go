@@ -91,7 +91,7 @@ func TestHostsWithOtherListsAreTold(t *testing.T) {
 	}
 }
 
-// Who replaces a node as docs/changing-nodes.md says is not taken for somebody with another list.
+// A client that replaces a node as docs/operations.md says is not mistaken for one with another list.
 func TestReplacingANodeByTheBookIsNoOtherList(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()

@@ -22,7 +22,7 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
-// This file replays schedules that give two holders unless the lemma of docs/safety.md holds. They run
+// This file replays schedules that give two holders unless the lemma of docs/design/safety.md holds. They run
 // on whole Lockers with default settings, in virtual time, and break no assumption. TestMutants plays each
 // without its guard, and requires the two holders.
 

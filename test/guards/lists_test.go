@@ -116,7 +116,7 @@ func (r *listRun) trouble() {
 	}
 }
 
-// replace puts another server in a node's place, as docs/changing-nodes.md says.
+// replace puts another server in a node's place, as docs/operations.md says.
 func (r *listRun) replace() {
 	at := r.rnd.IntN(len(r.list))
 	spare := -1

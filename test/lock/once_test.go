@@ -299,7 +299,7 @@ func TestOnceOfAnOlderClient(t *testing.T) {
 	})
 }
 
-// The losses that docs/once.md lists for a job's period: after these it runs twice, or not at all.
+// The losses that docs/design/run-records.md lists for a job's period: after these it runs twice, or not at all.
 func TestOnceLosses(t *testing.T) {
 	const key = backend.RunPrefix + "lock:job"
 	for name, c := range map[string]struct {

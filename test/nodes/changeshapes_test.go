@@ -10,7 +10,7 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 )
 
-// No guard may refuse a recipe of docs/changing-nodes.md, whatever the lists are and wherever it was cut.
+// No guard may refuse a recipe of docs/operations.md, whatever the lists are and wherever it was cut.
 
 // changeShape is a change of one list to another.
 type changeShape struct {

@@ -21,7 +21,7 @@ import (
 	"github.com/redlock-go/redlock/redlocktest"
 )
 
-// The promises are those of docs/safety.md. Each has tests named after
+// The promises are those of docs/design/safety.md. Each has tests named after
 // it; one without fails the table below.
 const promises = 11
 

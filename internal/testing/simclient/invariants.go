@@ -11,7 +11,7 @@ import (
 
 // This file is the judge of the simulation: what must not be, whatever happens.
 
-// checkLemma asserts the lemma of docs/safety.md: no node backs two conflicting tokens at once, whether or not
+// checkLemma asserts the lemma of docs/design/safety.md: no node backs two conflicting tokens at once, whether or not
 // either has a majority. It also asserts that no lease is valid for longer than a majority backs it.
 func (g *Simulation) checkLemma() {
 	type live struct {

@@ -14,7 +14,7 @@ import (
 )
 
 // A simulator that never sees a violation may be blind. Here the lock's assumptions
-// (docs/safety.md) are broken one at a time, and it has to see two holders at once;
+// (docs/design/safety.md) are broken one at a time, and it has to see two holders at once;
 // and where the lock claims to need no assumption, it must see none.
 
 // limit is a run with something in it that the ordinary faults have not.

@@ -23,7 +23,7 @@ func TestSimulationBeyond(t *testing.T) {
 }
 
 // TestSimulationOneNodeBeyond: where two majorities meet in one node only, that
-// one is enough to break A2 or A4 of docs/safety.md.
+// one is enough to break A2 or A4 of docs/design/safety.md.
 func TestSimulationOneNodeBeyond(t *testing.T) {
 	testmain.Long(t)
 	testmain.Plain(t)
