@@ -55,7 +55,7 @@ type move struct {
 // prepare walks the old list, and refuses for its clocks and its tickets.
 func prepare(ctx context.Context, m nodeset.Move) (*move, error) {
 	mv := &move{Move: m, began: clock.Read(m.To.Clock).Instant}
-	old, err := greet(ctx, m.From)
+	old, err := askHello(ctx, m.From)
 	if err != nil {
 		return nil, err
 	}
@@ -66,12 +66,12 @@ func prepare(ctx context.Context, m nodeset.Move) (*move, error) {
 	if err := mv.walk(ctx, m.EndsTickets, func(string) bool { return true }); err != nil {
 		return nil, err
 	}
-	standing, err := mv.standingTickets(ctx, m.N/2+1)
+	valid, err := mv.validTickets(ctx, m.N/2+1)
 	if err != nil {
 		return nil, err
 	}
-	if len(standing) > 0 {
-		return nil, ticketsError(standing, m.To.Clock.Now())
+	if len(valid) > 0 {
+		return nil, ticketsError(valid, m.To.Clock.Now())
 	}
 	return mv, nil
 }
@@ -84,17 +84,17 @@ func (mv *move) findStaleCrashes(ctx context.Context) error {
 		return nil
 	}
 	var longer []string
-	err := scan(ctx, mv.To, nodeset.Search{Glob: backend.OwnKeys + "*" + backend.GlobEscape(mv.To.Prefix) + "*", Found: func(at place, key string) error {
+	err := scan(ctx, mv.To, nodeset.Search{Glob: backend.OwnKeys + "*" + backend.GlobEscape(mv.To.Prefix) + "*", Found: func(at site, key string) error {
 		if rest, ok := strings.CutPrefix(key, backend.SealPrefix+mv.To.Prefix); ok && rest != "" {
 			longer = append(longer, rest)
 		}
 		if name, ok := strings.CutPrefix(key, backend.CrashPrefix+mv.To.Prefix); ok && mv.Unused {
-			s := mv.crashes.sitesOf(name)
+			s := mv.crashes.locationsOf(name)
 			s.stale = append(s.stale, at)
 		}
 		return nil
 	}})
-	maps.DeleteFunc(mv.crashes.names, func(name string, _ *sites) bool {
+	maps.DeleteFunc(mv.crashes.names, func(name string, _ *locations) bool {
 		return slices.ContainsFunc(longer, func(rest string) bool { return strings.HasPrefix(name, rest) })
 	})
 	return err
@@ -109,25 +109,25 @@ type Counts struct {
 }
 
 // Count returns the Stock of the locks whose names fit. It writes nothing, and needs every node.
-func Count(ctx context.Context, set *nodeset.Set, fits func(name string) bool) (Counts, error) {
-	hellos, err := greet(ctx, set)
+func Count(ctx context.Context, set *nodeset.Set, match func(name string) bool) (Counts, error) {
+	hellos, err := askHello(ctx, set)
 	if err != nil {
 		return Counts{}, err
 	}
 	mv := &move{Move: nodeset.Move{From: set, To: set, N: len(set.Voters)}, inventory: newInventory(set, hellos, set.MaxTTL)}
-	if err := mv.walk(ctx, true, fits); err != nil {
+	if err := mv.walk(ctx, true, match); err != nil {
 		return Counts{}, err
 	}
-	standing, err := mv.standingTickets(ctx, set.Majority)
+	valid, err := mv.validTickets(ctx, set.Majority)
 	if err != nil {
 		return Counts{}, err
 	}
-	stock := Counts{Jobs: len(mv.jobs.names), Tickets: len(standing), Counters: len(mv.counters.names)}
+	counts := Counts{Jobs: len(mv.jobs.names), Tickets: len(valid), Counters: len(mv.counters.names)}
 	err = mv.read(ctx, mv.crashes, func(r *record) error {
 		if w, isOpen := marker.MergeCrash(r.repliesOf(r.from)); w.Marker != "" && !isOpen {
-			stock.Pauses++
+			counts.Pauses++
 		}
 		return nil
 	})
-	return stock, err
+	return counts, err
 }

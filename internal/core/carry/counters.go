@@ -19,7 +19,7 @@ import (
 
 // mostAhead is how far the old list's clocks and counters may be ahead of the new clocks, and for how long a copy lives
 // after those have passed it.
-const mostAhead = fencing.CounterLife / 2
+const maxAhead = fencing.CounterLife / 2
 
 // oldQuorum returns on how many of the old nodes that are not gone a fencing token stands at least.
 func (mv *move) oldQuorum() int {
@@ -37,8 +37,8 @@ func micros(n int64) time.Duration {
 }
 
 // checkClocks refuses old clocks that are too far ahead: a lock whose counter has expired would go on from the new ones.
-func (mv *move) checkClocks(ctx context.Context, old map[place]*backend.Reply) error {
-	hellos, err := greet(ctx, mv.To)
+func (mv *move) checkClocks(ctx context.Context, old map[site]*backend.Reply) error {
+	hellos, err := askHello(ctx, mv.To)
 	if err != nil {
 		return err
 	}
@@ -53,9 +53,9 @@ func (mv *move) checkClocks(ctx context.Context, old map[place]*backend.Reply) e
 		}
 	}
 	slices.Sort(from)
-	if ahead := micros(from[len(from)-mv.oldQuorum()] - lowerMedian(to)); ahead > mostAhead {
+	if ahead := micros(from[len(from)-mv.oldQuorum()] - lowerMedian(to)); ahead > maxAhead {
 		return diag.Wrong("clocks of the old nodes", "", fmt.Sprintf("are %v ahead of the new nodes' clocks, and above %v fencing tokens could fall; "+
-			"set the clocks that are wrong (NTP), and repeat", ahead.Round(time.Second), mostAhead))
+			"set the clocks that are wrong (NTP), and repeat", ahead.Round(time.Second), maxAhead))
 	}
 	return nil
 }
@@ -77,7 +77,7 @@ func (mv *move) planCounter(r *record) ([]write, error) {
 		times = append(times, reply.Time)
 	}
 	now := lowerMedian(times)
-	isFar := func(reply *backend.Reply) bool { return counterOf(reply.Record.Marker) > now+mostAhead.Microseconds() }
+	isFar := func(reply *backend.Reply) bool { return counterOf(reply.Record.Marker) > now+maxAhead.Microseconds() }
 	var highest, farthest int64
 	var life time.Duration
 	far := 0
@@ -93,9 +93,9 @@ func (mv *move) planCounter(r *record) ([]write, error) {
 		ahead := micros(farthest - now)
 		return nil, diag.Wrong("fencing token of the lock", strconv.Quote(r.name), fmt.Sprintf("is %v ahead of the new nodes' clocks, and above %v it could fall; "+
 			"set those clocks if they are wrong (NTP), or repeat in %v. Or delete %q on the old nodes, and reset the last token that the resource has seen",
-			ahead.Round(time.Second), mostAhead, (ahead-mostAhead).Truncate(time.Second)+time.Second, backend.FencePrefix+mv.From.Prefix+r.name))
+			ahead.Round(time.Second), maxAhead, (ahead-maxAhead).Truncate(time.Second)+time.Second, backend.FencePrefix+mv.From.Prefix+r.name))
 	}
-	life = max(life, clock.CeilMillis(micros(max(0, highest-now)))+mostAhead)
+	life = max(life, clock.CeilMillis(micros(max(0, highest-now)))+maxAhead)
 	w := backend.RecordWrite{Marker: strconv.FormatInt(highest, 10), MarkerTTL: life}
 	return r.writesOf(w, func(s *backend.Recorded) bool { return counterOf(s.Marker) < highest }), nil
 }

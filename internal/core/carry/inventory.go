@@ -15,31 +15,31 @@ import (
 )
 
 // place is where keys stand: a node, or a bucket of a Cluster.
-type place = *node.Voter
+type site = *node.Voter
 
 // How many locks are asked for in one round. A history has a few kilobytes, and anything else a few bytes.
 const (
-	keysAtOnce = 2048
-	jobsAtOnce = 64
+	keyBatchSize = 2048
+	jobBatchSize = 64
 )
 
 // kind is the records of one kind, and where they were found.
 type kind struct {
-	marker, history string // what stands before a lock's key; history is "" but for jobs
-	atOnce          int
-	names           map[string]*sites
+	markerPrefix, historyPrefix string // what stands before a lock's key; history is "" but for jobs
+	batchSize                   int
+	names                       map[string]*locations
 }
 
 // sites are the places that have a record of one lock.
-type sites struct {
-	found []place // of the old list
-	stale []place // of the new list
+type locations struct {
+	found []site // of the old list
+	stale []site // of the new list
 }
 
 // sitesOf returns the sites of a name, which it adds if it is new.
-func (k *kind) sitesOf(name string) *sites {
+func (k *kind) locationsOf(name string) *locations {
 	if k.names[name] == nil {
-		k.names[name] = new(sites)
+		k.names[name] = new(locations)
 	}
 	return k.names[name]
 }
@@ -47,42 +47,42 @@ func (k *kind) sitesOf(name string) *sites {
 // inventory is what a walk of a list has found.
 type inventory struct {
 	set    *nodeset.Set
-	hellos map[place]*backend.Reply
+	hellos map[site]*backend.Reply
 	maxTTL time.Duration
 
 	counters, jobs, crashes *kind
-	tickets                 map[ticket][]place // the tokens that may be tickets
+	tickets                 map[ticket][]site // the tokens that may be tickets
 }
 
-func newInventory(set *nodeset.Set, hellos map[place]*backend.Reply, maxTTL time.Duration) *inventory {
+func newInventory(set *nodeset.Set, hellos map[site]*backend.Reply, maxTTL time.Duration) *inventory {
 	return &inventory{
-		set: set, hellos: hellos, maxTTL: maxTTL, tickets: make(map[ticket][]place),
-		counters: &kind{backend.FencePrefix, "", keysAtOnce, make(map[string]*sites)},
-		jobs:     &kind{backend.RunPrefix, backend.HistoryPrefix, jobsAtOnce, make(map[string]*sites)},
-		crashes:  &kind{backend.CrashPrefix, "", keysAtOnce, make(map[string]*sites)},
+		set: set, hellos: hellos, maxTTL: maxTTL, tickets: make(map[ticket][]site),
+		counters: &kind{backend.FencePrefix, "", keyBatchSize, make(map[string]*locations)},
+		jobs:     &kind{backend.RunPrefix, backend.HistoryPrefix, jobBatchSize, make(map[string]*locations)},
+		crashes:  &kind{backend.CrashPrefix, "", keyBatchSize, make(map[string]*locations)},
 	}
 }
 
 // walk finds the records of the names that fit, and their tickets if those are wanted. One glob matches the locks and
 // the keys beside them, so that each server is read once.
-func (inv *inventory) walk(ctx context.Context, tickets bool, fits func(name string) bool) error {
+func (inv *inventory) walk(ctx context.Context, tickets bool, match func(name string) bool) error {
 	prefix := inv.set.Prefix
 	kinds := map[string]*kind{
 		backend.FencePrefix: inv.counters, backend.RunPrefix: inv.jobs, backend.HistoryPrefix: inv.jobs, backend.CrashPrefix: inv.crashes,
 	}
 	q := nodeset.Search{Glob: "*" + backend.GlobEscape(prefix) + "*"}
-	q.Peek = func(at place, key string) *backend.Call {
-		if name, ok := strings.CutPrefix(key, prefix); !ok || !tickets || strings.HasPrefix(key, backend.OwnKeys) || !fits(name) {
+	q.Peek = func(at site, key string) *backend.Call {
+		if name, ok := strings.CutPrefix(key, prefix); !ok || !tickets || strings.HasPrefix(key, backend.OwnKeys) || !match(name) {
 			return nil
 		}
 		return inv.peekCall(at)
 	}
-	q.Peeked = func(at place, key, value string) {
+	q.Peeked = func(at site, key, value string) {
 		if !token.Since(value).IsZero() {
 			inv.addTicket(ticket{key[len(prefix):], value}, at)
 		}
 	}
-	q.Found = func(at place, key string) error {
+	q.Found = func(at site, key string) error {
 		head := ""
 		if strings.HasPrefix(key, backend.OwnKeys) {
 			head = key[:min(len(key), len(backend.FencePrefix))]
@@ -90,11 +90,11 @@ func (inv *inventory) walk(ctx context.Context, tickets bool, fits func(name str
 		name, ok := strings.CutPrefix(key[len(head):], prefix)
 		switch k := kinds[head]; {
 		case !ok:
-		case k != nil && fits(name):
-			s := k.sitesOf(name)
+		case k != nil && match(name):
+			s := k.locationsOf(name)
 			s.found = appendNew(s.found, at)
 		case tickets && head == backend.TicketRecordPrefix:
-			if i := strings.LastIndexByte(name, ':'); i > 0 && fits(name[:i]) {
+			if i := strings.LastIndexByte(name, ':'); i > 0 && match(name[:i]) {
 				inv.addTicket(ticket{name[:i], name[i+1:]}, at)
 			}
 		}
@@ -104,7 +104,7 @@ func (inv *inventory) walk(ctx context.Context, tickets bool, fits func(name str
 }
 
 // appendNew appends the places that are not in the list yet.
-func appendNew(list []place, more ...place) []place {
+func appendNew(list []site, more ...site) []site {
 	for _, at := range more {
 		if !slices.Contains(list, at) {
 			list = append(list, at)
@@ -126,9 +126,9 @@ func scan(ctx context.Context, set *nodeset.Set, q nodeset.Search) error {
 }
 
 // greet returns the connection check of every place of a list.
-func greet(ctx context.Context, set *nodeset.Set) (map[place]*backend.Reply, error) {
+func askHello(ctx context.Context, set *nodeset.Set) (map[site]*backend.Reply, error) {
 	replies, err := ask(ctx, set, set.SealSites, func(int) backend.Call { return set.About(backend.Hello) })
-	hellos := make(map[place]*backend.Reply)
+	hellos := make(map[site]*backend.Reply)
 	for i, r := range replies {
 		hellos[set.SealSites[i]] = r
 	}
@@ -137,19 +137,19 @@ func greet(ctx context.Context, set *nodeset.Set) (map[place]*backend.Reply, err
 
 // ask sends a call to each place, and returns the replies, whatever the seals say. Calls that got no answer are sent
 // again.
-func ask(ctx context.Context, set *nodeset.Set, who []place, callFor func(i int) backend.Call) ([]*backend.Reply, error) {
-	answers, err := set.AskWithRetries(ctx, who, nil, func(a *node.Answer) bool { return a.Code == backend.None }, callFor)
+func ask(ctx context.Context, set *nodeset.Set, sites []site, callFor func(i int) backend.Call) ([]*backend.Reply, error) {
+	answers, err := set.AskWithRetries(ctx, sites, nil, func(a *node.Answer) bool { return a.Code == backend.None }, callFor)
 	if err != nil {
 		return nil, err
 	}
 	if i := slices.IndexFunc(answers, func(a node.Answer) bool { return a.Code == backend.Error }); i >= 0 { // it says more than silence
 		c := callFor(i)
-		return nil, nodeError(set, who[i].Config().Name, c.Op, fmt.Errorf("at the key %.200q: %w", cmp.Or(c.MarkerKey, c.Key, c.SealKey), answers[i].Err))
+		return nil, nodeError(set, sites[i].Config().Name, c.Op, fmt.Errorf("at the key %.200q: %w", cmp.Or(c.MarkerKey, c.Key, c.SealKey), answers[i].Err))
 	}
-	replies := make([]*backend.Reply, len(who))
+	replies := make([]*backend.Reply, len(sites))
 	for i, a := range answers {
 		if a.Code == backend.None {
-			return nil, nodeError(set, who[i].Config().Name, callFor(i).Op, a.Err)
+			return nil, nodeError(set, sites[i].Config().Name, callFor(i).Op, a.Err)
 		}
 		replies[i] = a.Reply
 	}

@@ -12,26 +12,26 @@ import (
 // follows from the share of the lock's key, or of the text of WithBucket, which no server knows.
 
 // placesOf returns the places of a share on a list whose Clusters have so many votes.
-func placesOf(set *nodeset.Set, share int, votesOf func(*cluster.Owners) int) (sealSites []place) {
+func sitesOf(set *nodeset.Set, share int, votesOf func(*cluster.Owners) int) (sites []site) {
 	for _, v := range set.Voters {
 		if v.Config().Kind != node.Bucket {
-			sealSites = append(sealSites, v)
+			sites = append(sites, v)
 		}
 	}
 	for _, owners := range set.Owners {
-		sealSites = append(sealSites, bucketsOf(owners, share, votesOf(owners))...)
+		sites = append(sites, bucketsOf(owners, share, votesOf(owners))...)
 	}
-	return sealSites
+	return sites
 }
 
 // bucketsOf returns the buckets of a share in a Cluster with so many votes.
-func bucketsOf(owners *cluster.Owners, share, votes int) (sealSites []place) {
+func bucketsOf(owners *cluster.Owners, share, votes int) (sites []site) {
 	for vote := range votes {
 		if v := owners.Bucket(cluster.BucketAt(share, vote, votes)); v != nil {
-			sealSites = append(sealSites, v)
+			sites = append(sites, v)
 		}
 	}
-	return sealSites
+	return sites
 }
 
 func newVotes(owners *cluster.Owners) int { return owners.Cluster.Votes }
@@ -46,24 +46,24 @@ func (mv *move) oldVotes(owners *cluster.Owners) int {
 }
 
 // locate returns the places of a lock on the old and on the new list.
-func (mv *move) locate(name string, found []place) (from, to []place) {
+func (mv *move) locate(name string, found []site) (from, to []site) {
 	for _, share := range mv.sharesOf(name, found) {
-		from = appendNew(from, placesOf(mv.From, share, mv.oldVotes)...)
-		to = appendNew(to, placesOf(mv.To, share, newVotes)...)
+		from = appendNew(from, sitesOf(mv.From, share, mv.oldVotes)...)
+		to = appendNew(to, sitesOf(mv.To, share, newVotes)...)
 	}
 	return from, to
 }
 
 // sharesOf returns the shares that explain best in which buckets a lock's keys were found. That is the share that this
 // client would give it, unless others explain more of them, and those of most votes. A bucket may stand for several shares.
-func (mv *move) sharesOf(name string, found []place) []int {
+func (mv *move) sharesOf(name string, found []site) []int {
 	own := cluster.Share(mv.To.RoutingKey(name, mv.To.Bucket))
 	votes := 0
 	for _, owners := range mv.From.Owners {
 		votes += mv.oldVotes(owners)
 	}
 	explained := func(share int) int {
-		others := slices.DeleteFunc(placesOf(mv.From, share, mv.oldVotes), func(at place) bool {
+		others := slices.DeleteFunc(sitesOf(mv.From, share, mv.oldVotes), func(at site) bool {
 			return at.Config().Kind != node.Bucket || !slices.Contains(found, at)
 		})
 		return len(others)

@@ -17,14 +17,14 @@ import (
 // record is what the places show of one lock's record of one kind.
 type record struct {
 	name     string
-	from, to []place // where the lock has its place
-	asked    []place // those, and where else the record was found
+	from, to []site // where the lock has its place
+	asked    []site // those, and where else the record was found
 	replies  []*backend.Reply
 }
 
 // repliesOf returns what some of the places have shown.
-func (r *record) repliesOf(sealSites []place) (replies []*backend.Reply) {
-	for _, at := range sealSites {
+func (r *record) repliesOf(sites []site) (replies []*backend.Reply) {
+	for _, at := range sites {
 		replies = append(replies, r.replies[slices.Index(r.asked, at)])
 	}
 	return replies
@@ -33,7 +33,7 @@ func (r *record) repliesOf(sealSites []place) (replies []*backend.Reply) {
 // write is a conditional write of a record to one place.
 type write struct {
 	name string
-	at   place
+	at   site
 	*backend.RecordWrite
 }
 
@@ -51,17 +51,17 @@ func (r *record) writesOf(w backend.RecordWrite, needs func(*backend.Recorded) b
 
 // call returns the request that reads the record of a lock, and writes w unless that is nil.
 func (k *kind) call(key string, w *backend.RecordWrite) backend.Call {
-	c := backend.Call{Op: backend.Record, Key: key, MarkerKey: k.marker + key, Write: w}
-	if k.history != "" {
-		c.RecordKey = k.history + key
+	c := backend.Call{Op: backend.Record, Key: key, MarkerKey: k.markerPrefix + key, Write: w}
+	if k.historyPrefix != "" {
+		c.RecordKey = k.historyPrefix + key
 	}
 	return c
 }
 
 // read hands every record of a kind to each.
 func (mv *move) read(ctx context.Context, k *kind, each func(*record) error) error {
-	for names := range slices.Chunk(slices.Sorted(maps.Keys(k.names)), k.atOnce) {
-		records, err := mv.readSome(ctx, k, names)
+	for names := range slices.Chunk(slices.Sorted(maps.Keys(k.names)), k.batchSize) {
+		records, err := mv.readBatch(ctx, k, names)
 		if err != nil {
 			return err
 		}
@@ -75,19 +75,19 @@ func (mv *move) read(ctx context.Context, k *kind, each func(*record) error) err
 }
 
 // readSome reads the records of some names in one round.
-func (mv *move) readSome(ctx context.Context, k *kind, names []string) ([]*record, error) {
+func (mv *move) readBatch(ctx context.Context, k *kind, names []string) ([]*record, error) {
 	records := make([]*record, len(names))
-	var who []place
+	var sites []site
 	var keys []string
 	for i, name := range names {
 		r, s := &record{name: name}, k.names[name]
 		r.from, r.to = mv.locate(name, s.found)
 		r.to = appendNew(r.to, s.stale...)
 		r.asked = appendNew(appendNew(slices.Clone(r.from), r.to...), s.found...)
-		records[i], who = r, append(who, r.asked...)
+		records[i], sites = r, append(sites, r.asked...)
 		keys = append(keys, slices.Repeat([]string{mv.To.Prefix + name}, len(r.asked))...)
 	}
-	replies, err := ask(ctx, mv.To, who, func(i int) backend.Call { return k.call(keys[i], nil) })
+	replies, err := ask(ctx, mv.To, sites, func(i int) backend.Call { return k.call(keys[i], nil) })
 	if err != nil {
 		return nil, err
 	}
@@ -117,7 +117,7 @@ func (mv *move) plan(k *kind, r *record) (writes []write, isOpen bool, err error
 
 // mostConflicts bounds the rounds in which a record has changed between its read and its write. Only clients that are
 // being refused, and holders that release, change one.
-const mostConflicts = 20
+const maxConflicts = 20
 
 var errChanging = errors.New("keeps changing while the nodes are closed; stop the clients that request this lock")
 
@@ -126,8 +126,8 @@ func (mv *move) copyAll(ctx context.Context, k *kind) error {
 	names := slices.Sorted(maps.Keys(k.names))
 	for conflicts := 0; len(names) > 0; {
 		var changed, open []string
-		for some := range slices.Chunk(names, k.atOnce) {
-			c, o, err := mv.copySome(ctx, k, some)
+		for batch := range slices.Chunk(names, k.batchSize) {
+			c, o, err := mv.copyBatch(ctx, k, batch)
 			if err != nil {
 				return err
 			}
@@ -137,8 +137,8 @@ func (mv *move) copyAll(ctx context.Context, k *kind) error {
 			if err := mv.To.Sleep(ctx, mv.MaxTTL/50, nil); err != nil {
 				return err
 			}
-		} else if conflicts++; conflicts > mostConflicts && len(changed) > 0 {
-			return fmt.Errorf("redlock: the key %q %w", k.marker+mv.To.Prefix+changed[0], errChanging)
+		} else if conflicts++; conflicts > maxConflicts && len(changed) > 0 {
+			return fmt.Errorf("redlock: the key %q %w", k.markerPrefix+mv.To.Prefix+changed[0], errChanging)
 		}
 		names = slices.Concat(changed, open)
 	}
@@ -147,15 +147,15 @@ func (mv *move) copyAll(ctx context.Context, k *kind) error {
 
 // copySome copies the records of some names in two rounds. It returns the names whose record has changed between the
 // two, and those that wait for their holder.
-func (mv *move) copySome(ctx context.Context, k *kind, names []string) (changed, open []string, err error) {
+func (mv *move) copyBatch(ctx context.Context, k *kind, names []string) (changed, open []string, err error) {
 	// A lease ends within a max TTL of the closing. Its last renewal, which did not count, keeps the key for another one.
 	waits := clock.Read(mv.To.Clock).Mono-mv.began.Mono < 2*mv.MaxTTL
-	records, err := mv.readSome(ctx, k, names)
+	records, err := mv.readBatch(ctx, k, names)
 	if err != nil {
 		return nil, nil, err
 	}
 	var writes []write
-	var who []place
+	var sites []site
 	for _, r := range records {
 		more, isOpen, err := mv.plan(k, r)
 		switch {
@@ -168,9 +168,9 @@ func (mv *move) copySome(ctx context.Context, k *kind, names []string) (changed,
 		}
 	}
 	for _, w := range writes {
-		who = append(who, w.at)
+		sites = append(sites, w.at)
 	}
-	replies, err := ask(ctx, mv.To, who, func(i int) backend.Call { return k.call(mv.To.Prefix+writes[i].name, writes[i].RecordWrite) })
+	replies, err := ask(ctx, mv.To, sites, func(i int) backend.Call { return k.call(mv.To.Prefix+writes[i].name, writes[i].RecordWrite) })
 	for i, r := range replies {
 		if r.Code != backend.OK && (k != mv.counters || counterOf(r.Record.Marker) < counterOf(writes[i].Marker)) {
 			changed = append(changed, writes[i].name)

@@ -20,9 +20,9 @@ import (
 type ticket struct{ name, token string }
 
 // longestTicket is above the life of any ticket, also on a clock that was set back a little.
-const longestTicket = 25 * time.Hour
+const maxTicketLife = 25 * time.Hour
 
-func (inv *inventory) addTicket(t ticket, at place) { inv.tickets[t] = appendNew(inv.tickets[t], at) }
+func (inv *inventory) addTicket(t ticket, at site) { inv.tickets[t] = appendNew(inv.tickets[t], at) }
 
 // inspectCall returns the request for the value and the TTL of a key of any type.
 func inspectCall(key string) backend.Call {
@@ -31,55 +31,55 @@ func inspectCall(key string) backend.Call {
 
 // peekCall returns the request for a key that may be the ticket of an older client, which leaves no record. While a long
 // quarantine stands, leases of an earlier max TTL may, too, and their last renewal outlasts it.
-func (inv *inventory) peekCall(at place) *backend.Call {
-	return &backend.Call{Op: backend.Peek, TTL: max(inv.maxTTL, 2*inv.hellos[at].QuarantineTTL), KeepFor: longestTicket}
+func (inv *inventory) peekCall(at site) *backend.Call {
+	return &backend.Call{Op: backend.Peek, TTL: max(inv.maxTTL, 2*inv.hellos[at].QuarantineTTL), KeepFor: maxTicketLife}
 }
 
 // standingTickets returns for how long each lock has a ticket that a majority could still redeem.
-func (inv *inventory) standingTickets(ctx context.Context, majority int) (map[string]time.Duration, error) {
-	standing := make(map[string]time.Duration)
-	for some := range slices.Chunk(slices.Collect(maps.Keys(inv.tickets)), keysAtOnce/2) {
-		var who []place
+func (inv *inventory) validTickets(ctx context.Context, majority int) (map[string]time.Duration, error) {
+	valid := make(map[string]time.Duration)
+	for batch := range slices.Chunk(slices.Collect(maps.Keys(inv.tickets)), keyBatchSize/2) {
+		var sites []site
 		var keys []string
-		for _, t := range some {
+		for _, t := range batch {
 			key := inv.set.Prefix + t.name
 			for _, at := range inv.tickets[t] {
-				who, keys = append(who, at, at), append(keys, key, backend.TicketRecordKey(key, t.token))
+				sites, keys = append(sites, at, at), append(keys, key, backend.TicketRecordKey(key, t.token))
 			}
 		}
-		replies, err := ask(ctx, inv.set, who, func(i int) backend.Call { return inspectCall(keys[i]) })
+		replies, err := ask(ctx, inv.set, sites, func(i int) backend.Call { return inspectCall(keys[i]) })
 		if err != nil {
 			return nil, err
 		}
-		for _, t := range some {
+		for _, t := range batch {
 			var shown []marker.TicketKeys
 			for _, at := range inv.tickets[t] {
 				shown = append(shown, marker.TicketKeys{Lock: replies[0], Record: replies[1], Replid: inv.hellos[at].Replid})
 				replies = replies[2:]
 			}
 			if left := marker.TicketLeft(t.token, shown, majority); left > 0 {
-				standing[t.name] = max(standing[t.name], left)
+				valid[t.name] = max(valid[t.name], left)
 			}
 		}
 	}
-	return standing, nil
+	return valid, nil
 }
 
 // namesShown is how many locks an error names.
-const namesShown = 3
+const maxNamesShown = 3
 
 // ticketsError refuses a change for the tickets that stand.
-func ticketsError(standing map[string]time.Duration, now time.Time) error {
-	names := slices.Sorted(maps.Keys(standing))
+func ticketsError(valid map[string]time.Duration, now time.Time) error {
+	names := slices.Sorted(maps.Keys(valid))
 	var quoted []string
-	for _, name := range names[:min(len(names), namesShown)] {
+	for _, name := range names[:min(len(names), maxNamesShown)] {
 		quoted = append(quoted, strconv.Quote(name))
 	}
 	list := strings.Join(quoted, ", ")
-	if len(names) > namesShown {
-		list += fmt.Sprintf(" and %d more", len(names)-namesShown)
+	if len(names) > maxNamesShown {
+		list += fmt.Sprintf(" and %d more", len(names)-maxNamesShown)
 	}
-	left := slices.Max(slices.Collect(maps.Values(standing))).Truncate(time.Second) + time.Second
+	left := slices.Max(slices.Collect(maps.Values(valid))).Truncate(time.Second) + time.Second
 	until := fmt.Sprintf("until %s (%v from now)", now.Add(left).UTC().Format(time.RFC3339), left)
 	const ways = "with the old settings, or end %s there (Break, redlock break), or wait until then; then repeat"
 	if len(names) == 1 {
