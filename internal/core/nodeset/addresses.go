@@ -17,14 +17,14 @@ import (
 // Kubernetes, or a name with many addresses: each caller may have the name from another one.
 
 // manyServers returns the nodes whose address leads to several servers, and per node why that is not known.
-func (s *Set) manyServers(ctx context.Context) (nodes []int, errs []error) {
+func (s *Set) findMultiServerNodes(ctx context.Context) (nodes []int, errs []error) {
 	many, errs := make([]bool, len(s.Voters)), make([]error, len(s.Voters))
 	var wg sync.WaitGroup
 	for i, v := range s.Voters {
 		switch {
 		case v.Config().Kind != node.Plain: // somebody tells which server has the vote
 		case v.Serves():
-			wg.Go(func() { many[i], errs[i] = s.isManyServers(ctx, i) })
+			wg.Go(func() { many[i], errs[i] = s.hasMultipleServers(ctx, i) })
 		default:
 			errs[i] = diag.ErrSilent
 		}
@@ -42,8 +42,8 @@ var errNoRunID = errors.New("INFO shows no run_id; make sure yourself that the a
 
 // isManyServers reports whether a new connection meets another server than the node's own led to before, and leads to
 // still. A server that restarted is not taken for that, nor one that took another's place.
-func (s *Set) isManyServers(ctx context.Context, i int) (bool, error) {
-	led := s.Voters[i].RunID()
+func (s *Set) hasMultipleServers(ctx context.Context, i int) (bool, error) {
+	ownID := s.Voters[i].RunID()
 	conn, err := s.Voters[i].Dialer().Dial(ctx, s.Timeout)
 	if err != nil {
 		return false, diag.Explain(err)
@@ -56,11 +56,11 @@ func (s *Set) isManyServers(ctx context.Context, i int) (bool, error) {
 		return false, diag.Explain(cmp.Or(err, other[0].Err))
 	case runID(&other[0]) == "":
 		return false, errNoRunID
-	case led == "" || runID(&other[0]) == led:
+	case ownID == "" || runID(&other[0]) == ownID:
 		return false, nil
 	}
 	answers, _ := s.Ask(ctx, []int{i}, func(int) backend.Call { return identify })
-	return runID(answers[i].Reply) == led, answers[i].Err
+	return runID(answers[i].Reply) == ownID, answers[i].Err
 }
 
 // runID returns which server gave a reply to Identify; "" if that is not known.
@@ -74,16 +74,16 @@ func runID(r *backend.Reply) string {
 // compareAddresses warns of nodes that are several servers.
 func (w *Lists) compareAddresses() {
 	var names []string
-	many, _ := w.manyServers(w.following) // no lock needs the new connection, so its failure is no warning
+	many, _ := w.findMultiServerNodes(w.following) // no lock needs the new connection, so its failure is no warning
 	for _, i := range many {
 		names = append(names, w.Names[i])
 	}
-	if len(names) > 0 && mayWarn(&w.warned[1], clock.Quick(w.Clock).Mono) {
+	if len(names) > 0 && allowWarning(&w.lastWarning[1], clock.Quick(w.Clock).Mono) {
 		w.Warn("addresses", "redlock: several servers answer at the address of one node, so several callers may hold the same lock",
-			"node", strings.Join(names, ", "), "do", oneServer)
+			"node", strings.Join(names, ", "), "do", oneServerAdvice)
 		w.OnMismatch(names, nil)
 	}
 }
 
 // oneServer is what mends it.
-const oneServer = "list each server's own address, not that of a load balancer, service or DNS name that they share"
+const oneServerAdvice = "list each server's own address, not that of a load balancer, service or DNS name that they share"

@@ -61,26 +61,26 @@ func (s *Set) Retire(ctx context.Context) error { return s.runChange(ctx, opReti
 
 // change is one run of a command.
 type change struct {
-	op, run string
-	set     *Set   // whose list is in force afterwards
-	other   []Site // the other list: the old one of a move, the new one of an undo
-	rest    *Set   // the nodes that only the other list has; nil for none
-	gone    map[string]bool
-	posts   []*post
+	op, runID    string
+	set          *Set   // whose list is in force afterwards
+	other        []Site // the other list: the old one of a move, the new one of an undo
+	otherOnly    *Set   // the nodes that only the other list has; nil for none
+	gone         map[string]bool
+	participants []*participant
 
 	quarantine time.Duration
 	was        seal.Seal   // of the old list; zero if no node tells
 	from       seal.List   // the old list
 	open       []seal.List // the lists that may grant, or be opened
-	stands     string      // where things stand if the run ends now
-	underWay   bool        // a node is closed, or may have taken a write of this run
+	status     string      // where things stand if the run ends now
+	inProgress bool        // a node is closed, or may have taken a write of this run
 }
 
 // Where things stand when a run ends early.
 const (
-	standsClosed = "nodes may be closed, and clients are refused until the command has been repeated"
-	standsOpened = "the old list is closed and the new one is not ready, so repeat the command before you give clients the new list"
-	replaceDead  = "; if a node of the new list is permanently dead, shut it down and list an empty server in its place"
+	statusClosed      = "nodes may be closed, and clients are refused until the command has been repeated"
+	statusOpened      = "the old list is closed and the new one is not ready, so repeat the command before you give clients the new list"
+	replaceDeadAdvice = "; if a node of the new list is permanently dead, shut it down and list an empty server in its place"
 )
 
 // runChange runs a command, and says where things stand if it does not come to its end.
@@ -96,9 +96,9 @@ func (s *Set) runChange(ctx context.Context, op string, other, gone []Site) erro
 		err = diag.ErrClosed
 	}
 	switch {
-	case err != nil && c.underWay && c.stands != "":
-		return fmt.Errorf("redlock: %s is not complete, and must be repeated: %w; for now, %s", op, err, c.stands)
-	case (ended || errors.Is(err, errSealedMeanwhile)) && !c.underWay:
+	case err != nil && c.inProgress && c.status != "":
+		return fmt.Errorf("redlock: %s is not complete, and must be repeated: %w; for now, %s", op, err, c.status)
+	case (ended || errors.Is(err, errSealedMeanwhile)) && !c.inProgress:
 		return fmt.Errorf("redlock: %s has written nothing: %w", op, err)
 	}
 	return err
@@ -110,7 +110,7 @@ func (c *change) advance(ctx context.Context) error {
 		return err
 	}
 	if c.op == opRetire {
-		outcomeOf(ctx).Unsealed = c.count(func(p *post) bool { return p.text == "" }) > 0
+		outcomeOf(ctx).Unsealed = c.count(func(p *participant) bool { return p.sealText == "" }) > 0
 		return c.writeLast(ctx, c.retireByHand)
 	}
 	opened, err := c.judge()
@@ -122,23 +122,23 @@ func (c *change) advance(ctx context.Context) error {
 			return err
 		}
 		if c.op == opReseal { // going back would now need a majority of the new list
-			c.stands = standsClosed + replaceDead
+			c.status = statusClosed + replaceDeadAdvice
 		}
 		if err := c.write(ctx, c.commit); err != nil {
 			return err
 		}
-		c.stands = standsOpened + replaceDead
+		c.status = statusOpened + replaceDeadAdvice
 		if err := c.write(ctx, c.openNew); err != nil {
 			return err
 		}
 	}
-	c.stands = standsOpened
+	c.status = statusOpened
 	return c.writeLast(ctx, c.finish)
 }
 
 // closeLists is the first pass, and takes along what outlives a lease.
 func (c *change) closeLists(ctx context.Context) error {
-	c.stands, c.underWay = standsClosed+replaceDead+c.wayBack(), c.count((*post).isClosed) > 0
+	c.status, c.inProgress = statusClosed+replaceDeadAdvice+c.rollbackAdvice(), c.count((*participant).isClosed) > 0
 	if c.op == opUndo { // the old list has lost nothing
 		return c.write(ctx, c.closeNode)
 	}
@@ -166,9 +166,9 @@ func (c *change) move() Move {
 }
 
 // wayBack is the advice on how to give a change up while the new list is not open.
-func (c *change) wayBack() string {
+func (c *change) rollbackAdvice() string {
 	switch {
-	case c.op == opUndo, c.op == opMove && c.count((*post).isOpened) > 0:
+	case c.op == opUndo, c.op == opMove && c.count((*participant).isOpened) > 0:
 		return ""
 	case c.op == opReseal:
 		return "; to go back, run it with the old nodes and settings"
@@ -186,7 +186,7 @@ type step struct {
 }
 
 // closeNode is the first pass. The seal has the whole quarantine as its max TTL, for whoever goes on with the change.
-func (c *change) closeNode(p *post) step {
+func (c *change) closeNode(p *participant) step {
 	if p.isRetired() && !p.stays {
 		return step{}
 	}
@@ -195,11 +195,11 @@ func (c *change) closeNode(p *post) step {
 	if c.op == opReseal {
 		spec.Mode, spec.MaxTTL = seal.Void, maxTTLOf(c.quarantine-p.lag())
 	}
-	return step{phase: seal.Closed, seal: p.sealOf(spec, 0)}
+	return step{phase: seal.Closed, seal: p.formatSeal(spec, 0)}
 }
 
 // commit is the second pass. After it the old list comes back only to a run that closes the new one.
-func (c *change) commit(p *post) step {
+func (c *change) commit(p *participant) step {
 	if p.isRetired() {
 		return step{}
 	}
@@ -207,28 +207,28 @@ func (c *change) commit(p *post) step {
 }
 
 // openNew is the third pass.
-func (c *change) openNew(p *post) step {
+func (c *change) openNew(p *participant) step {
 	if !p.stays {
 		return step{}
 	}
-	return step{seal.Committed, p.sealOf(p.voter().Spec(), c.quarantine-p.voter().Quarantine()), clock.CeilMillis(c.quarantine)}
+	return step{seal.Committed, p.formatSeal(p.voter().Spec(), c.quarantine-p.voter().Quarantine()), clock.CeilMillis(c.quarantine)}
 }
 
 // finish is the last pass.
-func (c *change) finish(p *post) step {
+func (c *change) finish(p *participant) step {
 	switch {
-	case p.stays && p.has(seal.Committed):
+	case p.stays && p.hasPhase(seal.Committed):
 		return step{phase: seal.Done}
 	case p.stays, p.isRetired(), c.op == opUndo && !p.isClosed():
 		return step{}
 	}
 	spec := p.voter().Spec()
 	spec.Mode, spec.N, spec.List = seal.Retired, c.set.Deployment.N, c.set.List
-	return step{phase: seal.Done, seal: p.sealOf(spec, 0)}
+	return step{phase: seal.Done, seal: p.formatSeal(spec, 0)}
 }
 
 // retireByHand is the one pass of Retire. The seal keeps the node's list version, by which clients know it as theirs.
-func (c *change) retireByHand(p *post) step {
+func (c *change) retireByHand(p *participant) step {
 	if p.isRetired() {
 		return step{}
 	}
@@ -236,7 +236,7 @@ func (c *change) retireByHand(p *post) step {
 	if spec.Mode = seal.Retired; p.seal.IsInForce() {
 		spec.List = p.seal.List
 	}
-	return step{phase: seal.ByHand, seal: p.sealOf(spec, 0)}
+	return step{phase: seal.ByHand, seal: p.formatSeal(spec, 0)}
 }
 
 // maxTTLOf returns a max TTL whose quarantine is q at least.
@@ -245,45 +245,45 @@ func maxTTLOf(q time.Duration) time.Duration {
 }
 
 // writeLast makes the pass that ends a command. If that leaves out every node, the command had nothing to do.
-func (c *change) writeLast(ctx context.Context, pass func(*post) step) error {
-	outcomeOf(ctx).Idle = c.count(func(p *post) bool { return pass(p).phase != "" }) == 0
+func (c *change) writeLast(ctx context.Context, pass func(*participant) step) error {
+	outcomeOf(ctx).Idle = c.count(func(p *participant) bool { return pass(p).phase != "" }) == 0
 	return c.write(ctx, pass)
 }
 
 // write makes a pass.
-func (c *change) write(ctx context.Context, pass func(*post) step) error {
+func (c *change) write(ctx context.Context, pass func(*participant) step) error {
 	if ctx.Err() != nil { // AskOf would send first
 		return &diag.Ended{Ctx: ctx.Err(), Cause: context.Cause(ctx)}
 	}
-	var posts []*post
+	var participants []*participant
 	var voters []*node.Voter
 	var calls []backend.Call
-	for _, p := range c.posts {
-		if s := pass(p); !p.away && s.phase != "" {
-			posts, voters, calls = append(posts, p), append(voters, p.voter()), append(calls, c.callFor(p, s))
+	for _, p := range c.participants {
+		if s := pass(p); !p.excluded && s.phase != "" {
+			participants, voters, calls = append(participants, p), append(voters, p.voter()), append(calls, c.callFor(p, s))
 		}
 	}
 	answers, err := c.set.AskOf(ctx, voters, nil, func(i int) backend.Call { return calls[i] })
-	c.underWay = c.underWay || slices.ContainsFunc(answers, func(a node.Answer) bool { return a.Code != backend.Other })
+	c.inProgress = c.inProgress || slices.ContainsFunc(answers, func(a node.Answer) bool { return a.Code != backend.Other })
 	if err != nil {
 		return err
 	}
 	var all *multierror.Error
-	for i, p := range posts {
-		if err := p.set.sealed(p.i, &answers[i]); err != nil {
+	for i, p := range participants {
+		if err := p.set.recordSealAnswer(p.index, &answers[i]); err != nil {
 			all = c.set.Failed(all, p.name(), c.op, err)
 			continue
 		}
-		p.take(answers[i].Reply)
+		p.update(answers[i].Reply)
 	}
 	return all.ErrorOrNil()
 }
 
 // callFor returns the conditional write of a step.
-func (c *change) callFor(p *post, s step) backend.Call {
-	record := seal.Change{Run: c.run, Phase: s.phase, Names: p.names, From: c.from, To: c.target(), Seal: s.seal}
+func (c *change) callFor(p *participant, s step) backend.Call {
+	record := seal.Change{Run: c.runID, Phase: s.phase, Names: p.names, From: c.from, To: c.target(), Seal: s.seal}
 	if s.seal == "" {
-		record.Seal = p.text
+		record.Seal = p.sealText
 	}
 	if c.was.Mode != "" {
 		record.Was = c.was.Text(0, "")
@@ -295,7 +295,7 @@ func (c *change) callFor(p *post, s step) backend.Call {
 		record.Open = withList(c.open, record.To)
 	}
 	call := p.set.aboutChange(backend.Seal)
-	call.Expect, call.Value, call.TTL = p.text, s.seal, s.quarantine
+	call.Expect, call.Value, call.TTL = p.sealText, s.seal, s.quarantine
 	call.ExpectChange, call.Change = p.recordText, record.Text()
 	return call
 }

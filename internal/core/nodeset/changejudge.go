@@ -14,7 +14,7 @@ import (
 // is out of date, or meant for other nodes, from one that goes on with a change.
 
 // lastResort is the way out where a majority of a list is lost.
-func (c *change) lastResort() string {
+func (c *change) startOverAdvice() string {
 	return fmt.Sprintf("If most nodes of a list are permanently lost, start over: shut the rest down or retire them (redlock init --retire), and seal empty servers "+
 		"with a quarantine (redlock init --replace, with the old max TTL). A server counts as empty without the key %q. Fence counters, run records and crash markers are not copied then", c.set.Deployment.SealKey)
 }
@@ -23,10 +23,10 @@ func (c *change) lastResort() string {
 func (c *change) judge() (opened bool, err error) {
 	c.was = c.oldSeal()
 	c.from = c.recordedOldList()
-	judgeNode := map[string]func(*post) error{opReseal: c.judgeReseal, opMove: c.judgeMove, opUndo: c.judgeUndo}[c.op]
-	for _, check := range []func(*post) error{c.judgeVersion, c.judgeDone, judgeNode} {
-		for _, p := range c.posts {
-			if p.text == "" {
+	judgeNode := map[string]func(*participant) error{opReseal: c.judgeReseal, opMove: c.judgeMove, opUndo: c.judgeUndo}[c.op]
+	for _, check := range []func(*participant) error{c.judgeVersion, c.judgeDone, judgeNode} {
+		for _, p := range c.participants {
+			if p.sealText == "" {
 				continue
 			}
 			if err := check(p); err != nil {
@@ -35,46 +35,46 @@ func (c *change) judge() (opened bool, err error) {
 		}
 	}
 	if c.op == opUndo {
-		for _, p := range c.posts {
-			p.away = p.away || p.stays && p.isRetired() // the operator took it out, and an undo does not bring it back
+		for _, p := range c.participants {
+			p.excluded = p.excluded || p.stays && p.isRetired() // the operator took it out, and an undo does not bring it back
 		}
-		if c.count(func(p *post) bool { return p.isClosed() && p.record == nil }) > 0 && !c.isMost(c.otherList(), anyPost) {
-			return false, c.tooManyGone(c.otherList()) // without a record nobody knows whether that list was opened
+		if c.count(func(p *participant) bool { return p.isClosed() && p.record == nil }) > 0 && !c.isMajority(c.otherList(), anyParticipant) {
+			return false, c.tooManyGoneError(c.otherList()) // without a record nobody knows whether that list was opened
 		}
-		if !c.isMost(c.target(), anyPost) {
+		if !c.isMajority(c.target(), anyParticipant) {
 			return false, diag.Wrong("old list", "", "is retired on most of its nodes, so the move cannot be undone; finish the move, or leave the list in force as it is")
 		}
 	}
 	if err := c.judgeLists(); err != nil {
 		return false, err
 	}
-	if c.op == opMove && c.isUnused() && !c.isMost(c.open[0], func(p *post) bool { return p.other }) { // nothing would be taken along
+	if c.op == opMove && c.isUnused() && !c.isMajority(c.open[0], func(p *participant) bool { return p.inOther }) { // nothing would be taken along
 		return false, diag.Wrong("old list", "", fmt.Sprintf("is not the list recorded on the nodes, which is %.300q; give that list (--from)", c.open[0]))
 	}
 	return c.judgeProgress()
 }
 
 // isOld reports whether a post is of the old list, and shows something of it.
-func (c *change) isOld(p *post) bool {
+func (c *change) isOld(p *participant) bool {
 	if c.op == opMove {
-		return p.other && !p.isOpened()
+		return p.inOther && !p.isOpened()
 	}
 	return p.stays
 }
 
 // oldSeal returns the seal that most nodes of the old list bear, or bore before they were closed, at the highest version.
 func (c *change) oldSeal() (old seal.Seal) {
-	bearers := make(map[seal.Spec]int)
-	done := c.count(func(p *post) bool { return p.seal.IsInForce() && p.has(seal.Done) }) > 0
-	for _, p := range c.posts {
+	counts := make(map[seal.Spec]int)
+	done := c.count(func(p *participant) bool { return p.seal.IsInForce() && p.hasPhase(seal.Done) }) > 0
+	for _, p := range c.participants {
 		s := p.lastInForce()
-		if p.has(seal.Committed) && !done { // its list is not in force yet
+		if p.hasPhase(seal.Committed) && !done { // its list is not in force yet
 			s, _ = seal.Parse(p.record.Was)
 		}
 		if !c.isOld(p) || !s.IsInForce() {
 			continue
 		}
-		if bearers[s.Spec]++; old.Mode == "" || s.List > old.List || s.List == old.List && bearers[s.Spec] > bearers[old.Spec] {
+		if counts[s.Spec]++; old.Mode == "" || s.List > old.List || s.List == old.List && counts[s.Spec] > counts[old.Spec] {
 			old = s
 		}
 	}
@@ -83,8 +83,8 @@ func (c *change) oldSeal() (old seal.Seal) {
 
 // recordedOldList returns the old list as the run that began the change has named it, or else as this one does.
 func (c *change) recordedOldList() seal.List {
-	for _, p := range c.posts {
-		if (p.isClosed() || p.has(seal.Committed)) && p.record != nil && p.record.Was == c.was.Text(0, "") {
+	for _, p := range c.participants {
+		if (p.isClosed() || p.hasPhase(seal.Committed)) && p.record != nil && p.record.Was == c.was.Text(0, "") {
 			return p.record.From
 		}
 	}
@@ -96,7 +96,7 @@ func (c *change) recordedOldList() seal.List {
 
 // endsTickets reports whether the change makes the old list's tickets useless, and can still be given up for their sake.
 func (c *change) endsTickets() bool {
-	if c.count((*post).isOpened) > 0 && c.count(func(p *post) bool { return p.seal.IsInForce() && !p.isOpened() }) == 0 {
+	if c.count((*participant).isOpened) > 0 && c.count(func(p *participant) bool { return p.seal.IsInForce() && !p.isOpened() }) == 0 {
 		return false
 	}
 	return c.op == opMove || c.was.Mode != "" && (c.was.N != c.set.Deployment.N || c.was.MaxTTL != c.set.Deployment.Spec(0).MaxTTL)
@@ -104,23 +104,23 @@ func (c *change) endsTickets() bool {
 
 // isUnused reports whether no run can have opened the new list: only the old one may grant, and no node shows a commit.
 func (c *change) isUnused() bool {
-	return len(c.open) == 1 && c.count(func(p *post) bool {
+	return len(c.open) == 1 && c.count(func(p *participant) bool {
 		return p.isOpened() || c.wasMovedHere(p) || p.isClosed() && (p.record == nil || slices.ContainsFunc(p.record.Open, p.record.To.Equals))
 	}) == 0
 }
 
 // refuse returns the error about a node.
-func (p *post) refuse(format string, args ...any) error {
+func (p *participant) refuse(format string, args ...any) error {
 	return diag.Wrong("node "+p.name(), "", fmt.Sprintf(format, args...))
 }
 
 // wrongVersion returns the error about the command's list version.
-func (c *change) wrongVersion(format string, args ...any) error {
+func (c *change) versionError(format string, args ...any) error {
 	return diag.Wrong("list version", strconv.Itoa(c.set.List), fmt.Sprintf(format, args...))
 }
 
 // movedTo says where the move went that wrote a post's seal, as far as its record tells.
-func (p *post) movedTo() string {
+func (p *participant) movedTo() string {
 	if p.record == nil {
 		return fmt.Sprintf("list version %d", p.seal.List)
 	}
@@ -128,119 +128,119 @@ func (p *post) movedTo() string {
 }
 
 // judgeVersion refuses a command that a later change has overtaken.
-func (c *change) judgeVersion(p *post) error {
+func (c *change) judgeVersion(p *participant) error {
 	switch {
 	case p.seal.Mode == "" || !p.seal.IsInForce() && !p.isClosed() && !p.isRetired():
-		return p.refuse("has %s; %s", p.seal.Describe(p.text), seal.Seal{}.Advice(p.voter().Spec()))
+		return p.refuse("has %s; %s", p.seal.Describe(p.sealText), seal.Seal{}.Advice(p.voter().Spec()))
 	case p.seal.List <= c.set.List, p.isRetired() && !p.isMovedOut():
 		return nil
 	case p.seal.Mode == seal.Moving && c.op == opUndo:
 		return nil
 	case p.seal.Mode == seal.Moving:
-		return p.refuse("is closed by a move to %s, which was begun and not finished; %s. %s", p.movedTo(), p.seal.Advice(p.voter().Spec()), c.lastResort())
+		return p.refuse("is closed by a move to %s, which was begun and not finished; %s. %s", p.movedTo(), p.seal.Advice(p.voter().Spec()), c.startOverAdvice())
 	case c.op == opUndo:
 		return p.refuse("shows that a move to %s has opened its list, so clients of that list may hold locks; finish the change, and move back with the next version", p.movedTo())
 	case p.isRetired():
 		return p.refuse("was retired by a move to %s, so this command is out of date; for another change, move from the list in force with a version above %d (redlock reconfigure)", p.movedTo(), p.seal.List)
-	case c.op == opMove && p.other:
-		return c.versionNotAbove(p.seal.List)
+	case c.op == opMove && p.inOther:
+		return c.versionNotAboveError(p.seal.List)
 	}
 	return p.refuse("is in force with list version %d, and this command has %d, so it is out of date; give it the nodes and the version that are in force (--list-version)", p.seal.List, c.set.List)
 }
 
-func (c *change) versionNotAbove(old int) error {
-	return c.wrongVersion("must be above the old list's, which is %d; if this command is repeated from an earlier change, there is nothing to do; otherwise use %d, and give it to the clients of the new list", old, old+1)
+func (c *change) versionNotAboveError(old int) error {
+	return c.versionError("must be above the old list's, which is %d; if this command is repeated from an earlier change, there is nothing to do; otherwise use %d, and give it to the clients of the new list", old, old+1)
 }
 
 // judgeDone refuses to give the seal of a finished change to other nodes than it went to. Both lists would have the same
 // seal, and majorities that do not meet.
-func (c *change) judgeDone(p *post) error {
-	same := p.isOpened() || c.op == opMove && p.other && p.seal.List == c.set.List
-	if !same || c.op == opUndo || !p.has(seal.Done) {
+func (c *change) judgeDone(p *participant) error {
+	same := p.isOpened() || c.op == opMove && p.inOther && p.seal.List == c.set.List
+	if !same || c.op == opUndo || !p.hasPhase(seal.Done) {
 		return nil
 	}
 	// A node that clients have sealed has replaced another since. It bears the seal without a record, or did until it was closed.
-	hasReplaced := func(q *post) bool {
+	hasReplaced := func(q *participant) bool {
 		return q.isOpened() && q.record == nil || q.isClosed() && q.lastInForce().Spec == q.voter().Spec()
 	}
-	strangers := c.count(func(q *post) bool { return q.stays && !q.isIn(p.record.To) && !hasReplaced(q) })
-	if strangers == 0 && p.record.To.N == c.set.Deployment.N {
+	outsiders := c.count(func(q *participant) bool { return q.stays && !q.isIn(p.record.To) && !hasReplaced(q) })
+	if outsiders == 0 && p.record.To.N == c.set.Deployment.N {
 		return nil
 	}
-	return p.refuse("belongs to a finished change to other nodes: %s. %s", p.movedTo(), c.replaceOrMove(c.isMost(p.record.To, (*post).isOpened)))
+	return p.refuse("belongs to a finished change to other nodes: %s. %s", p.movedTo(), c.replaceOrMoveAdvice(c.isMajority(p.record.To, (*participant).isOpened)))
 }
 
 // replaceOrMove is the advice for a command that comes when its list version is in force. sharesMost says that most
 // nodes of the command's list have that seal.
-func (c *change) replaceOrMove(sharesMost bool) string {
+func (c *change) replaceOrMoveAdvice(sharesMajority bool) string {
 	move := fmt.Sprintf("move from the list in force with list version %d (redlock reconfigure)", c.set.List+1)
-	if !sharesMost {
+	if !sharesMajority {
 		return "Do not give this command's list to any client, since both lists would grant locks. To switch to it, " + move
 	}
 	return "If an empty server replaces one that is permanently shut down, no command is needed: give clients the list, and they seal it. Otherwise " + move
 }
 
 // isIn reports whether a list has the post's node.
-func (p *post) isIn(l seal.List) bool {
+func (p *participant) isIn(l seal.List) bool {
 	return slices.ContainsFunc(p.names, func(name string) bool { return slices.Contains(l.Nodes, name) })
 }
 
 // judgeReseal refuses a seal that Reseal must not replace.
-func (c *change) judgeReseal(p *post) error {
-	goesOn := p.isClosed() && p.record != nil && p.record.To.N == c.set.Deployment.N // opened buckets do not tell their old votes
+func (c *change) judgeReseal(p *participant) error {
+	resumes := p.isClosed() && p.record != nil && p.record.To.N == c.set.Deployment.N // opened buckets do not tell their old votes
 	switch was := p.lastInForce(); {
 	case p.seal.Mode == seal.Moving:
-		return p.refuse("has %s; %s. %s", p.seal.Describe(p.text), p.seal.Advice(p.voter().Spec()), c.lastResort())
+		return p.refuse("has %s; %s. %s", p.seal.Describe(p.sealText), p.seal.Advice(p.voter().Spec()), c.startOverAdvice())
 	case p.isRetired():
-		return p.refuse("was retired from its list, and another list may be in force; leave it out, or move to it from the list in force (redlock reconfigure)%s", c.unretire())
-	case c.count(func(q *post) bool { return q.text != "" && q.seal.List == c.set.List }) == 0:
-		return c.wrongVersion("differs from the version in the seals, which is %d, and only a move raises it, since that closes the old list (redlock reconfigure); to change these nodes alone, give %[1]d", max(c.was.List, p.seal.List))
-	case was.List == c.set.List && was.N > len(votesOf(c.posts)) && !goesOn:
+		return p.refuse("was retired from its list, and another list may be in force; leave it out, or move to it from the list in force (redlock reconfigure)%s", c.unretireAdvice())
+	case c.count(func(q *participant) bool { return q.sealText != "" && q.seal.List == c.set.List }) == 0:
+		return c.versionError("differs from the version in the seals, which is %d, and only a move raises it, since that closes the old list (redlock reconfigure); to change these nodes alone, give %[1]d", max(c.was.List, p.seal.List))
+	case was.List == c.set.List && was.N > len(votesOf(c.participants)) && !resumes:
 		return p.refuse("is sealed for a list of %d nodes, and this command reaches %d, so the others would keep that seal and could go on granting locks; "+
-			"to use fewer nodes, move the deployment (redlock --list-version %d reconfigure --from ALL --to FEWER)", was.N, len(votesOf(c.posts)), c.set.List+1)
+			"to use fewer nodes, move the deployment (redlock --list-version %d reconfigure --from ALL --to FEWER)", was.N, len(votesOf(c.participants)), c.set.List+1)
 	}
 	return nil
 }
 
 // unretire is the advice for nodes that were retired by mistake; "" if the run has read none. No command takes that
 // back, since the nodes cannot tell whether other servers have taken their place.
-func (c *change) unretire() string {
-	if c.count(func(p *post) bool { return p.isRetired() && !p.has(seal.Done) }) == 0 {
+func (c *change) unretireAdvice() string {
+	if c.count(func(p *participant) bool { return p.isRetired() && !p.hasPhase(seal.Done) }) == 0 {
 		return ""
 	}
 	return fmt.Sprintf(". If a node was retired by mistake, and no server has taken its place, delete the key %q there: clients then seal it, with a quarantine", c.set.Deployment.SealKey)
 }
 
 // votesOf returns the names of the votes that some posts stand for, each once.
-func votesOf(posts []*post) (names []string) {
-	for _, p := range posts {
+func votesOf(participants []*participant) (names []string) {
+	for _, p := range participants {
 		names = append(names, p.votes()...)
 	}
 	return slices.Compact(slices.Sorted(slices.Values(names)))
 }
 
 // judgeMove refuses a seal that Reconfigure must not replace.
-func (c *change) judgeMove(p *post) error {
+func (c *change) judgeMove(p *participant) error {
 	want := p.voter().Spec()
 	switch s := p.seal; {
 	case s.Mode == seal.Void && p.record == nil:
-		return p.unfinishedReseal()
+		return p.unfinishedResealError()
 	case p.isClosed() && p.record == nil:
 		return c.judgeUnrecorded(p)
 	case p.isClosed() && p.lastInForce().Mode != "" && p.lastInForce().List >= c.set.List:
-		return c.versionNotAbove(p.lastInForce().List)
-	case p.stays && p.has(seal.ByHand) && c.count((*post).isOpened) > 0:
-		return p.refuse("was retired by hand, and list version %d is in force on other nodes, so this command is out of date. %s", c.set.List, c.replaceOrMove(false))
-	case c.wasMovedHere(p) && c.count(func(q *post) bool { return q.isOpened() || q.stays && q.isClosed() && p.record != nil }) == 0:
+		return c.versionNotAboveError(p.lastInForce().List)
+	case p.stays && p.hasPhase(seal.ByHand) && c.count((*participant).isOpened) > 0:
+		return p.refuse("was retired by hand, and list version %d is in force on other nodes, so this command is out of date. %s", c.set.List, c.replaceOrMoveAdvice(false))
+	case c.wasMovedHere(p) && c.count(func(q *participant) bool { return q.isOpened() || q.stays && q.isClosed() && p.record != nil }) == 0:
 		return p.refuse("was retired by a finished move to %s, and no node of this command's new list shows it. If they are that list and have all restarted empty, "+
 			"there is nothing to do: clients seal them. Otherwise this command is out of date; move from the list in force with a higher version", p.movedTo())
 	case !s.IsInForce(), p.isOpened():
-	case !p.other && c.count(func(q *post) bool { return q.other && (q.seal.IsInForce() || q.isClosed()) }) == 0:
-		return c.nothingToMove()
-	case !p.other:
+	case !p.inOther && c.count(func(q *participant) bool { return q.inOther && (q.seal.IsInForce() || q.isClosed()) }) == 0:
+		return c.nothingToMoveError()
+	case !p.inOther:
 		return p.refuse("is new to the list, but has a seal of its own (%s); if no client uses it for locks, retire it (redlock init --retire), and repeat this command", s.Spec)
 	case s.List >= c.set.List:
-		return c.versionNotAbove(s.List)
+		return c.versionNotAboveError(s.List)
 	case s.List == c.was.List && s.N != len(c.other):
 		return p.refuse("is sealed for a list of %d nodes, and the old list of this command has %d; give all nodes of the list in force (--from), including those that are gone", s.N, len(c.other))
 	case s.List == c.was.List && s.Mode != want.Mode:
@@ -250,54 +250,54 @@ func (c *change) judgeMove(p *post) error {
 }
 
 // wasMovedHere reports whether a post is of the old list, and was retired by a move to this command's version.
-func (c *change) wasMovedHere(p *post) bool {
-	return c.op == opMove && p.other && p.isMovedOut() && p.seal.List == c.set.List
+func (c *change) wasMovedHere(p *participant) bool {
+	return c.op == opMove && p.inOther && p.isMovedOut() && p.seal.List == c.set.List
 }
 
 // judgeUnrecorded judges the seal of a move, or an undo, that an older version has begun. It tells only the size and the
 // version of its list. That version wrote to the new list first, so a move without a trace there was another one.
-func (c *change) judgeUnrecorded(p *post) error {
+func (c *change) judgeUnrecorded(p *participant) error {
 	moving := p.seal.N == c.set.Deployment.N && p.seal.List == c.set.List
 	undoing := p.seal.N == len(c.other) && p.seal.List < c.set.List
-	if moving && c.count(func(q *post) bool { return q.stays && q.text != "" && !q.isRetired() }) > 0 || undoing {
+	if moving && c.count(func(q *participant) bool { return q.stays && q.sealText != "" && !q.isRetired() }) > 0 || undoing {
 		return nil
 	}
-	return p.refuse("has %s, and the new list of this command shows nothing of it; give the list and the version of that move, to finish it or to undo it (--undo)", p.seal.Describe(p.text))
+	return p.refuse("has %s, and the new list of this command shows nothing of it; give the list and the version of that move, to finish it or to undo it (--undo)", p.seal.Describe(p.sealText))
 }
 
 // judgeUndo refuses a seal that UndoReconfigure must not replace.
-func (c *change) judgeUndo(p *post) error {
+func (c *change) judgeUndo(p *participant) error {
 	want := c.set.SealSites[0].Spec()
 	switch s := p.seal; {
 	case s.Mode == seal.Void && p.record == nil:
-		return p.unfinishedReseal()
+		return p.unfinishedResealError()
 	case c.was.Mode != "" && c.was.List != c.set.List:
-		return c.wrongVersion("is not the old list's, which is %d; an undo needs that", c.was.List)
-	case len(c.from.Nodes) > 0 && (c.from.N != c.set.Deployment.N || slices.ContainsFunc(c.posts, func(q *post) bool { return q.stays && !q.away && !q.isIn(c.from) })):
+		return c.versionError("is not the old list's, which is %d; an undo needs that", c.was.List)
+	case len(c.from.Nodes) > 0 && (c.from.N != c.set.Deployment.N || slices.ContainsFunc(c.participants, func(q *participant) bool { return q.stays && !q.excluded && !q.isIn(c.from) })):
 		return diag.Wrong("old list", "", fmt.Sprintf("is not the one that the move began with, which is %.300q; an undo has the same --from and --to as its move", c.from))
 	case c.was.Mode != "" && (c.was.N != want.N || c.was.MaxTTL != want.MaxTTL || c.was.Mode != want.Mode):
 		return p.refuse("belongs to a list that was sealed for %s, and this command has %s; an undo needs the old list, and its settings", c.was.Spec, want)
 	case !s.IsInForce(), p.stays:
-	case c.count((*post).isClosed) > 0:
+	case c.count((*participant).isClosed) > 0:
 		return p.refuse("has a seal of its own (%s), so the move did not go there; give the list that it went to (--to)", s.Spec)
 	}
 	return nil
 }
 
-func (p *post) unfinishedReseal() error {
-	return p.refuse("has %s; repeat that command first, or run it with the old nodes and settings", p.seal.Describe(p.text))
+func (p *participant) unfinishedResealError() error {
+	return p.refuse("has %s; repeat that command first, or run it with the old nodes and settings", p.seal.Describe(p.sealText))
 }
 
 // judgeLists finds the lists that the nodes stand for, and refuses unless this run can close a majority of each.
 func (c *change) judgeLists() error {
-	for _, p := range c.posts {
+	for _, p := range c.participants {
 		switch {
-		case p.away:
+		case p.excluded:
 		case p.isClosed() && p.record != nil:
 			for _, l := range p.record.Open {
 				if !c.hasMajority(l) {
 					return p.refuse("is closed by an unfinished change to %s, and this command does not reach a majority of %.300q; finish that change, or undo it. "+
-						"If a later change has superseded it, retire this node (redlock init --retire). %s", p.movedTo(), l, c.lastResort())
+						"If a later change has superseded it, retire this node (redlock init --retire). %s", p.movedTo(), l, c.startOverAdvice())
 				}
 				c.open = withList(c.open, l)
 			}
@@ -307,7 +307,7 @@ func (c *change) judgeLists() error {
 			if i < 0 {
 				return p.refuse("is sealed for a list of %d nodes, and only %d of this command's nodes have that seal, so the others could go on granting locks. "+
 					"Move from the whole list in force (redlock reconfigure --from … --to …). If nodes of that list have restarted empty, wait until a client of it has sealed them%s%s. %s",
-					p.seal.N, len(lists[0].Nodes), c.oldSnapshot(p), c.unretire(), c.lastResort())
+					p.seal.N, len(lists[0].Nodes), c.oldSnapshotAdvice(p), c.unretireAdvice(), c.startOverAdvice())
 			}
 			if old := c.oldList(); i == 0 && c.isOld(p) && old.N == p.seal.N && p.seal.Votes == p.voter().Config().Votes {
 				lists[0] = old // its empty nodes get closed too, and count for a later run
@@ -320,14 +320,14 @@ func (c *change) judgeLists() error {
 
 // oldSnapshot is the advice where a node's seal differs from a post's, since no client seals empty nodes then; else "".
 // A Reseal must not seal them either: it cannot tell which seal is the old one, nor whether they are of its list.
-func (c *change) oldSnapshot(p *post) string {
-	i := slices.IndexFunc(c.posts, func(q *post) bool {
+func (c *change) oldSnapshotAdvice(p *participant) string {
+	i := slices.IndexFunc(c.participants, func(q *participant) bool {
 		return q.seal.IsInForce() && (q.seal.MaxTTL != p.seal.MaxTTL || q.seal.Mode != p.seal.Mode)
 	})
 	if i < 0 {
 		return ""
 	}
-	return fmt.Sprintf(". It has %s, and %s has %s: if one was restored from an old snapshot, first restart that one empty", p.seal.Spec, c.posts[i].name(), c.posts[i].seal.Spec)
+	return fmt.Sprintf(". It has %s, and %s has %s: if one was restored from an old snapshot, first restart that one empty", p.seal.Spec, c.participants[i].name(), c.participants[i].seal.Spec)
 }
 
 // oldList is the old list as the command names it. For a Reseal that holds only if the number of nodes stays.
@@ -349,80 +349,80 @@ func withList(lists []seal.List, l seal.List) []seal.List {
 // listsOf returns what is known of the list whose seal in force a post bears. First come the nodes that bear it too, or
 // bore it last. Then come the lists of an unfinished change, by which empty nodes count as well. The list of a finished one
 // may be out of date, since replacing a server writes no record.
-func (c *change) listsOf(p *post) []seal.List {
+func (c *change) listsOf(p *participant) []seal.List {
 	isSame := func(s seal.Seal) bool { return s.IsInForce() && s.N == p.seal.N && s.List == p.seal.List }
-	var bearers []*post
+	var members []*participant
 	var lists []seal.List
-	for _, q := range c.posts {
+	for _, q := range c.participants {
 		same, unrecorded := isSame(q.lastInForce()), q.isClosed() && q.record == nil
 		if same && !q.isClosed() || (same || unrecorded) && c.isOld(q) || unrecorded && p.isOpened() && q.stays || c.wasMovedHere(q) && !p.isOpened() {
-			bearers = append(bearers, q)
+			members = append(members, q)
 		}
 		switch {
 		case same && q.isClosed():
 			lists = append(lists, q.record.Open...)
 		case q.isClosed() && q.record != nil: // a run that has found p's list has closed q again
-			lists = append(lists, slices.DeleteFunc(slices.Clone(q.record.Open), func(l seal.List) bool { return !p.has(seal.Done) || !p.record.To.Has(l) })...)
-		case same && q.has(seal.Committed):
+			lists = append(lists, slices.DeleteFunc(slices.Clone(q.record.Open), func(l seal.List) bool { return !p.hasPhase(seal.Done) || !p.record.To.Has(l) })...)
+		case same && q.hasPhase(seal.Committed):
 			lists = append(lists, q.record.To)
 		}
 	}
-	lists = slices.Insert(lists, 0, seal.List{N: p.seal.N, Nodes: votesOf(bearers)})
+	lists = slices.Insert(lists, 0, seal.List{N: p.seal.N, Nodes: votesOf(members)})
 	return slices.DeleteFunc(lists, func(l seal.List) bool { return l.N != p.seal.N || !p.isIn(l) })
 }
 
 // hasMajority reports whether this run has most nodes of a list. Another server may have taken the place of a retired
 // node, so that counts only if the run has the list that has replaced it.
 func (c *change) hasMajority(l seal.List) bool {
-	isServing := func(p *post) bool { return !p.isRetired() }
-	return c.isMost(l, func(p *post) bool {
-		return isServing(p) || p.record == nil && c.wasMovedHere(p) || p.has(seal.Done) && c.isMost(p.record.To, isServing)
+	isServing := func(p *participant) bool { return !p.isRetired() }
+	return c.isMajority(l, func(p *participant) bool {
+		return isServing(p) || p.record == nil && c.wasMovedHere(p) || p.hasPhase(seal.Done) && c.isMajority(p.record.To, isServing)
 	})
 }
 
 // isMost reports whether most nodes of a list are among the posts that fit.
-func (c *change) isMost(l seal.List, fits func(*post) bool) bool {
+func (c *change) isMajority(l seal.List, match func(*participant) bool) bool {
 	n := 0
 	for _, name := range l.Nodes {
-		n += min(1, c.count(func(p *post) bool { return slices.Contains(p.names, name) && fits(p) }))
+		n += min(1, c.count(func(p *participant) bool { return slices.Contains(p.names, name) && match(p) }))
 	}
 	return 2*n > l.N
 }
 
 // blocksFinish reports whether a post needs more than the last pass.
-func (c *change) blocksFinish(p *post) bool {
+func (c *change) blocksFinish(p *participant) bool {
 	switch {
 	case p.stays:
-		return p.text != "" && !p.isOpened()
+		return p.sealText != "" && !p.isOpened()
 	case p.isClosed():
-		wasOpened := func(q *post) bool { return q.isOpened() && q.record != nil && q.record.To.Equals(p.record.To) }
-		return p.record != nil && (!p.has(seal.Committed) || c.count(wasOpened) == 0)
+		wasOpened := func(q *participant) bool { return q.isOpened() && q.record != nil && q.record.To.Equals(p.record.To) }
+		return p.record != nil && (!p.hasPhase(seal.Committed) || c.count(wasOpened) == 0)
 	}
 	return p.seal.IsInForce() && c.op == opMove
 }
 
 // judgeProgress reports whether the new list has been opened, so that a repeated command opens nothing again.
 func (c *change) judgeProgress() (opened bool, err error) {
-	closed, recorded := c.count((*post).isClosed), c.count(func(p *post) bool { return p.isOpened() && p.record != nil })
+	closed, recorded := c.count((*participant).isClosed), c.count(func(p *participant) bool { return p.isOpened() && p.record != nil })
 	switch {
 	case len(c.open) == 0 && closed == 0 && c.op == opMove:
-		return false, c.nothingToMove()
+		return false, c.nothingToMoveError()
 	case len(c.open) == 0 && closed == 0 && c.op == opUndo:
 		return false, diag.Wrong("old list", "", "has no node with a seal in force, and no node shows a move, so there is nothing to undo; redlock check says what the nodes need")
 	case c.op == opUndo && closed == 0 && recorded == 0:
 		return true, nil
-	case c.count((*post).isOpened) == 0, c.count(c.blocksFinish) > 0,
+	case c.count((*participant).isOpened) == 0, c.count(c.blocksFinish) > 0,
 		closed > 0 && recorded == 0 && c.count(c.wasMovedHere) == 0: // an older version has opened it, and took nothing along
 		return false, nil
 	}
-	for _, p := range c.posts {
-		named := c.count(func(q *post) bool { return q.isOpened() && q.record != nil && p.isIn(q.record.To) }) > 0
+	for _, p := range c.participants {
+		named := c.count(func(q *participant) bool { return q.isOpened() && q.record != nil && p.isIn(q.record.To) }) > 0
 		switch {
-		case p.away || !p.stays || p.text != "" || named:
-		case closed+c.count(func(q *post) bool { return q.has(seal.Committed) }) > 0:
+		case p.excluded || !p.stays || p.sealText != "" || named:
+		case closed+c.count(func(q *participant) bool { return q.hasPhase(seal.Committed) }) > 0:
 			return false, nil // it takes the place of a node that died during the change
 		case c.op != opUndo:
-			return false, p.refuse("is empty, and list version %d is in force on other nodes already, which may have another list. %s", c.set.List, c.replaceOrMove(c.isMost(c.target(), (*post).isOpened)))
+			return false, p.refuse("is empty, and list version %d is in force on other nodes already, which may have another list. %s", c.set.List, c.replaceOrMoveAdvice(c.isMajority(c.target(), (*participant).isOpened)))
 		}
 	}
 	return c.op != opReseal, nil // which always begins a quarantine
@@ -430,12 +430,12 @@ func (c *change) judgeProgress() (opened bool, err error) {
 
 // nothingToMove is the error of a move whose old list is not in force. It advises no command that opens a list, since
 // one may be in force elsewhere.
-func (c *change) nothingToMove() error {
-	for _, p := range c.posts {
-		if p.other && p.isRetired() && p.has(seal.Done) {
+func (c *change) nothingToMoveError() error {
+	for _, p := range c.participants {
+		if p.inOther && p.isRetired() && p.hasPhase(seal.Done) {
 			return p.refuse("was retired by a change to %s, so there is nothing to move here; move from the list in force (--from)", p.movedTo())
 		}
 	}
 	return diag.Wrong("old list", "", fmt.Sprintf("has no node with a seal in force for the prefix %q, so there is nothing to move; "+
-		"give the list in force as the old one (--from), with its prefix and database. If its nodes have restarted empty, wait until a client of it has sealed them%s", c.set.Prefix, c.unretire()))
+		"give the list in force as the old one (--from), with its prefix and database. If its nodes have restarted empty, wait until a client of it has sealed them%s", c.set.Prefix, c.unretireAdvice()))
 }

@@ -17,41 +17,45 @@ import (
 // This file is how a change reads the nodes of both lists.
 
 // post is a place of either list where a seal stands: a node, or a bucket of a Cluster.
-type post struct {
-	set   *Set
-	i     int    // of the Set's places
-	where string // the node's address
-	stays bool   // it is in the list that is in force afterwards
-	other bool   // it is in the other list
-	away  bool   // the change leaves it out: it is shut down for good, or an undo finds it retired
+type participant struct {
+	set      *Set
+	index    int    // of the Set's places
+	addr     string // the node's address
+	stays    bool   // it is in the list that is in force afterwards
+	inOther  bool   // it is in the other list
+	excluded bool   // the change leaves it out: it is shut down for good, or an undo finds it retired
 
-	replid           string
-	text, recordText string       // what a write expects
-	seal             seal.Seal    // zero for none, and for one of an unknown format
-	record           *seal.Change // nil for none
-	names            []string     // by which lists know the node: its address, and those that earlier runs had for it
+	replid               string
+	sealText, recordText string       // what a write expects
+	seal                 seal.Seal    // zero for none, and for one of an unknown format
+	record               *seal.Change // nil for none
+	names                []string     // by which lists know the node: its address, and those that earlier runs had for it
 }
 
-func (p *post) voter() *node.Voter { return p.set.SealSites[p.i] }
-func (p *post) name() string       { return p.set.Deployment.Names[p.i] }
+func (p *participant) voter() *node.Voter { return p.set.SealSites[p.index] }
+func (p *participant) name() string       { return p.set.Deployment.Names[p.index] }
 
 // lag is how long a master that this one has replaced may go on granting.
-func (p *post) lag() time.Duration { return p.voter().Quarantine() - p.set.Deployment.Quarantine }
+func (p *participant) lag() time.Duration {
+	return p.voter().Quarantine() - p.set.Deployment.Quarantine
+}
 
-func (p *post) isClosed() bool  { return p.seal.Mode == seal.Moving || p.seal.Mode == seal.Void }
-func (p *post) isRetired() bool { return p.seal.Mode == seal.Retired }
+func (p *participant) isClosed() bool  { return p.seal.Mode == seal.Moving || p.seal.Mode == seal.Void }
+func (p *participant) isRetired() bool { return p.seal.Mode == seal.Retired }
 
 // isOpened reports whether the node has the seal that the change is to give it.
-func (p *post) isOpened() bool { return p.stays && p.seal.Spec == p.voter().Spec() }
+func (p *participant) isOpened() bool { return p.stays && p.seal.Spec == p.voter().Spec() }
 
 // isMovedOut reports whether a move has retired the node. Older versions do not tell that from Retire.
-func (p *post) isMovedOut() bool { return p.isRetired() && !p.has(seal.ByHand) }
+func (p *participant) isMovedOut() bool { return p.isRetired() && !p.hasPhase(seal.ByHand) }
 
 // has reports whether the node's record is in a phase.
-func (p *post) has(phase seal.Phase) bool { return p.record != nil && p.record.Phase == phase }
+func (p *participant) hasPhase(phase seal.Phase) bool {
+	return p.record != nil && p.record.Phase == phase
+}
 
 // lastInForce returns the node's seal in force, or that of the old list while it is closed; zero if that is not known.
-func (p *post) lastInForce() (s seal.Seal) {
+func (p *participant) lastInForce() (s seal.Seal) {
 	switch {
 	case p.seal.IsInForce():
 		return p.seal
@@ -62,42 +66,42 @@ func (p *post) lastInForce() (s seal.Seal) {
 }
 
 // sealOf returns a seal for the node whose time is so far from now.
-func (p *post) sealOf(spec seal.Spec, ahead time.Duration) string {
+func (p *participant) formatSeal(spec seal.Spec, ahead time.Duration) string {
 	return p.voter().FormatSeal(spec, clock.Read(p.set.Clock).Wall+ahead, p.replid)
 }
 
 // take records the seal and the record that the node shows.
-func (p *post) take(r *backend.Reply) {
-	p.text, p.recordText, p.record = r.Seal, r.Change, seal.ParseChange(r.Change, r.Seal)
+func (p *participant) update(r *backend.Reply) {
+	p.sealText, p.recordText, p.record = r.Seal, r.Change, seal.ParseChange(r.Change, r.Seal)
 	p.seal, _ = seal.Parse(r.Seal)
 }
 
 // votes returns the names of the votes that the node's seal stands for. Another number of votes on a Cluster divides the
 // same buckets anew, and a change has all of them.
-func (p *post) votes() []string {
+func (p *participant) votes() []string {
 	was, now := p.lastInForce().Votes, p.voter().Config().Votes
 	if was == 0 || now == 0 || was == now {
-		return []string{p.where}
+		return []string{p.addr}
 	}
 	names := make([]string, min(was, len(p.set.SealSites)))
 	for k := range names {
-		names[k] = fmt.Sprintf("%s/%d", p.set.Where[p.set.Deployment.Groups[p.i]], k)
+		names[k] = fmt.Sprintf("%s/%d", p.set.Where[p.set.Deployment.Groups[p.index]], k)
 	}
 	return names
 }
 
 // newChange puts a run together. It does no I/O. The pipelines leave sealing to it until end.
 func (s *Set) newChange(op string, other, gone []Site) *change {
-	c := &change{op: op, run: node.NewID(), set: s, other: other, gone: make(map[string]bool)}
+	c := &change{op: op, runID: node.NewID(), set: s, other: other, gone: make(map[string]bool)}
 	for _, n := range gone {
 		c.gone[n.Where] = true
 	}
 	s.Deployment.BeginManualSeal()
-	c.rest = c.newSetOf(func(n Site) bool { return !slices.Contains(s.Where, n.Where) })
+	c.otherOnly = c.newSetOf(func(n Site) bool { return !slices.Contains(s.Where, n.Where) })
 	for _, set := range c.sets() {
 		for i, v := range set.SealSites {
 			where := set.Where[v.Config().Index]
-			c.posts = append(c.posts, &post{set: set, i: i, where: where, names: []string{where}, stays: set == s, other: slices.Contains(c.otherList().Nodes, where), away: c.gone[where]})
+			c.participants = append(c.participants, &participant{set: set, index: i, addr: where, names: []string{where}, stays: set == s, inOther: slices.Contains(c.otherList().Nodes, where), excluded: c.gone[where]})
 		}
 	}
 	return c
@@ -105,8 +109,8 @@ func (s *Set) newChange(op string, other, gone []Site) *change {
 
 // newSetOf returns a Set of the other list's nodes that fit and are not gone, or nil if there are none. Nobody locks
 // through it, so its pipelines write no seal.
-func (c *change) newSetOf(fits func(Site) bool) *Set {
-	sites := slices.DeleteFunc(slices.Clone(c.other), func(n Site) bool { return c.gone[n.Where] || !fits(n) })
+func (c *change) newSetOf(match func(Site) bool) *Set {
+	sites := slices.DeleteFunc(slices.Clone(c.other), func(n Site) bool { return c.gone[n.Where] || !match(n) })
 	if len(sites) == 0 {
 		return nil
 	}
@@ -119,18 +123,18 @@ func (c *change) newSetOf(fits func(Site) bool) *Set {
 
 // end lets the pipelines seal again, and closes what was opened for the run.
 func (c *change) end() {
-	if c.rest != nil {
-		c.rest.close()
+	if c.otherOnly != nil {
+		c.otherOnly.close()
 	}
 	c.set.Deployment.EndManualSeal()
-	c.set.askedAll()
+	c.set.notifyAll()
 }
 
 func (c *change) sets() []*Set {
-	if c.rest == nil {
+	if c.otherOnly == nil {
 		return []*Set{c.set}
 	}
-	return []*Set{c.set, c.rest}
+	return []*Set{c.set, c.otherOnly}
 }
 
 func (c *change) otherList() seal.List {
@@ -142,9 +146,9 @@ func (c *change) otherList() seal.List {
 }
 
 // count returns how many posts fit, of those that are not left out.
-func (c *change) count(fits func(*post) bool) (n int) {
-	for _, p := range c.posts {
-		if !p.away && fits(p) {
+func (c *change) count(match func(*participant) bool) (n int) {
+	for _, p := range c.participants {
+		if !p.excluded && match(p) {
 			n++
 		}
 	}
@@ -163,25 +167,25 @@ func (c *change) read(ctx context.Context) error {
 	if c.set.Mode == seal.Test {
 		return diag.Wrong(c.op, "", "changes seals, and the test mode neither needs nor writes any; for a real deployment leave out "+diag.TestMode)
 	}
-	if err := c.checkLists(); err != nil {
+	if err := c.checkArguments(); err != nil {
 		return err
 	}
-	servers := make(map[string]*post)
+	servers := make(map[string]*participant)
 	for _, s := range c.sets() {
-		posts := slices.DeleteFunc(slices.Clone(c.posts), func(p *post) bool { return p.set != s })
-		isAway := func(i int) bool { return posts[i].away }
-		hellos, err := s.survey(ctx, c.op, isAway)
+		participants := slices.DeleteFunc(slices.Clone(c.participants), func(p *participant) bool { return p.set != s })
+		isExcluded := func(i int) bool { return participants[i].excluded }
+		hellos, err := s.survey(ctx, c.op, isExcluded)
 		if err != nil {
-			return c.explainSilence(s, err)
+			return c.explainUnanswered(s, err)
 		}
-		for _, i := range slices.DeleteFunc(s.allSealSites(), isAway) {
-			p, id := posts[i], hellos[i].Reply.Facts.RunID
+		for _, i := range slices.DeleteFunc(s.allSealSites(), isExcluded) {
+			p, id := participants[i], hellos[i].Reply.Facts.RunID
 			if q := servers[id]; q != nil && (q.set != s || p.voter().Config().Votes == 0) {
-				return twice(p, q)
+				return duplicateServerError(p, q)
 			}
 			servers[id], p.replid = p, hellos[i].Reply.Replid
-			p.take(hellos[i].Reply)
-			if p.names = append(p.votes(), p.where); p.record != nil {
+			p.update(hellos[i].Reply)
+			if p.names = append(p.votes(), p.addr); p.record != nil {
 				p.names = append(p.names, p.record.Names...)
 			}
 			p.names = slices.Compact(slices.Sorted(slices.Values(p.names)))
@@ -192,7 +196,7 @@ func (c *change) read(ctx context.Context) error {
 }
 
 // checkLists refuses arguments that no state of the nodes makes right. An undo may need nothing of the new list.
-func (c *change) checkLists() error {
+func (c *change) checkArguments() error {
 	if c.op == opMove && len(c.other) == 0 {
 		return diag.Wrong("old list", "", "is empty, so there is nothing to move; give all nodes of the list in force")
 	}
@@ -201,39 +205,39 @@ func (c *change) checkLists() error {
 			return diag.Wrong("node "+c.set.Names[i], "", "is in both lists with different databases, and a change cannot close one and open the other; keep its database")
 		}
 	}
-	if old := c.oldList(); c.op != opRetire && !c.isMost(old, anyPost) {
-		return c.tooManyGone(old)
+	if old := c.oldList(); c.op != opRetire && !c.isMajority(old, anyParticipant) {
+		return c.tooManyGoneError(old)
 	}
-	if i := slices.IndexFunc(c.posts, func(p *post) bool { return p.away }); i >= 0 && c.op == opMove {
-		return diag.Wrong("node "+c.posts[i].name(), "", "is listed as gone, but is also in the new list; list an empty server in its place there (--to)")
+	if i := slices.IndexFunc(c.participants, func(p *participant) bool { return p.excluded }); i >= 0 && c.op == opMove {
+		return diag.Wrong("node "+c.participants[i].name(), "", "is listed as gone, but is also in the new list; list an empty server in its place there (--to)")
 	}
 	return nil
 }
 
-func anyPost(*post) bool { return true }
+func anyParticipant(*participant) bool { return true }
 
-func (c *change) tooManyGone(l seal.List) error {
-	away := len(slices.DeleteFunc(slices.Clone(l.Nodes), func(where string) bool { return !c.gone[where] }))
-	return diag.Wrong("gone nodes", fmt.Sprintf("%d of %d", away, l.N), "are too many: a majority of their list is needed; bring nodes back. "+c.lastResort())
+func (c *change) tooManyGoneError(l seal.List) error {
+	gone := len(slices.DeleteFunc(slices.Clone(l.Nodes), func(where string) bool { return !c.gone[where] }))
+	return diag.Wrong("gone nodes", fmt.Sprintf("%d of %d", gone, l.N), "are too many: a majority of their list is needed; bring nodes back. "+c.startOverAdvice())
 }
 
 // explainSilence adds to the error of a survey of s what to do about a node that does not come back.
-func (c *change) explainSilence(s *Set, err error) error {
+func (c *change) explainUnanswered(s *Set, err error) error {
 	const asGone = "a node that leaves the list and is permanently shut down need not answer: name it as gone (--gone)"
 	_, silent := errors.AsType[*unansweredError](err)
 	switch {
 	case !silent || c.op == opRetire:
 		return err
-	case s == c.rest || c.op == opUndo:
+	case s == c.otherOnly || c.op == opUndo:
 		return fmt.Errorf("%w; %s", err, asGone)
 	}
-	return fmt.Errorf("%w%s", err, replaceDead)
+	return fmt.Errorf("%w%s", err, replaceDeadAdvice)
 }
 
 // twice refuses a server that is in both lists and written in two ways. Its seal would have two posts, one of which stays
 // while the other leaves. That goes for a whole Cluster, which may have moved buckets between the two questions: any
 // master of it in both tells.
-func twice(p, q *post) error {
+func duplicateServerError(p, q *participant) error {
 	what, other := "node "+p.name(), q.name()
 	if p.voter().Config().IsGroup() != q.voter().Config().IsGroup() {
 		return diag.Wrong(what, "", "is the same server as "+other+"; write it the same way in both lists: a master that gets sentinels stays in its list, and only the address that clients have for it changes")

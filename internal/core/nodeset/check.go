@@ -45,13 +45,13 @@ func (r *Report) add(s Severity, what, do string) {
 	r.OK = r.OK && s != Problem
 }
 
-const giveTime = "check again, and give the check more time"
+const moreTimeAdvice = "check again, and give the check more time"
 
 // unchecked reports a check that could not be made, and why: no finding must not read as a good result.
-func (r *Report) unchecked(ctx context.Context, what string, why error) {
+func (r *Report) addUnchecked(ctx context.Context, what string, why error) {
 	text, do := diag.Advice(diag.Timeout(why), "check again")
 	if ctx.Err() != nil {
-		text, do = ctx.Err().Error(), giveTime
+		text, do = ctx.Err().Error(), moreTimeAdvice
 	}
 	r.add(Warning, "not checked: "+what+": "+text, do)
 }
@@ -62,9 +62,9 @@ func (s *Set) Check(ctx context.Context) []Report {
 	if err != nil && answers == nil {
 		answers = make([]node.Answer, len(s.Voters))
 	}
-	mend := "start it, or fix the address, the network or the credentials"
+	advice := "start it, or fix the address, the network or the credentials"
 	if errors.Is(err, diag.ErrClosed) {
-		mend = "make another Locker: this one was closed"
+		advice = "make another Locker: this one was closed"
 	}
 	now := clock.Read(s.Clock)
 	reports := make([]Report, len(s.Voters))
@@ -74,9 +74,9 @@ func (s *Set) Check(ctx context.Context) []Report {
 		r.Node, r.OK = s.Names[i], true
 		a := &answers[i]
 		if a.Code != backend.OK || a.Reply == nil || a.Reply.Facts == nil {
-			what, do := diag.Advice(cmp.Or(a.Err, diag.ErrSilent), mend)
+			what, do := diag.Advice(cmp.Or(a.Err, diag.ErrSilent), advice)
 			if ctx.Err() != nil && errors.Is(a.Err, ctx.Err()) {
-				what, do = "not checked: it had not answered yet: "+ctx.Err().Error(), giveTime
+				what, do = "not checked: it had not answered yet: "+ctx.Err().Error(), moreTimeAdvice
 			}
 			r.add(Problem, what, do)
 			continue
@@ -181,9 +181,9 @@ func (s *Set) checkSeal(r *Report, i int, reply *backend.Reply, now clock.Moment
 		r.add(Problem, fmt.Sprintf("it is sealed for another setting: it has %s, this client has %s", got.Describe(reply.Seal), spec),
 			got.Advice(spec))
 	case seal.Missing:
-		r.add(Problem, "it has no seal: it is new, or it lost its data", s.sealsNext(i, "redlock init, if no node of the list was ever used; otherwise ")+"; in tests use "+diag.TestMode)
+		r.add(Problem, "it has no seal: it is new, or it lost its data", s.sealAdvice(i, "redlock init, if no node of the list was ever used; otherwise ")+"; in tests use "+diag.TestMode)
 	case seal.Stale:
-		r.add(Problem, node.WhyStale(got.Replid, reply.Replid)+"; it is not sealed again yet", s.sealsNext(i, ""))
+		r.add(Problem, node.WhyStale(got.Replid, reply.Replid)+"; it is not sealed again yet", s.sealAdvice(i, ""))
 	case seal.Ours:
 		if left := s.Voters[i].UnprovenFor(reply); left > 0 && !reply.Quarantined {
 			what := "its sentinels have known it as the master for only a short time, so it may have been replaced before that"
@@ -202,13 +202,13 @@ func (s *Set) checkSeal(r *Report, i int, reply *backend.Reply, now clock.Moment
 
 // sealsNext says how node i, which wants a seal, comes by one; ByHand begins it for a new
 // one.
-func (s *Set) sealsNext(i int, byHand string) string {
+func (s *Set) sealAdvice(i int, prefix string) string {
 	if s.Deployment.ForeignError() != nil {
 		return "first fix the nodes that are sealed for another setting"
 	}
 	if err := s.Deployment.MembershipError(); err != nil {
 		_, do := diag.Advice(err, "")
-		return byHand + do
+		return prefix + do
 	}
-	return byHand + "run redlock check --seal (Locker.Seal); it then does not vote for " + s.Voters[i].Quarantine().String()
+	return prefix + "run redlock check --seal (Locker.Seal); it then does not vote for " + s.Voters[i].Quarantine().String()
 }

@@ -26,33 +26,33 @@ const ListsRecent = 90 * time.Second
 // is in use again, or was not for longer than a client at work takes to say so. It does not
 // where there is a problem already, and whoever mends that looks again.
 func (s *Set) checkLists(ctx context.Context, reports []Report, hellos []node.Answer) {
-	looks := make([][]sighting, len(s.Voters)) // our own, which write nothing, by each node's clock
-	for s.mayDiffer() {
-		own := s.meetNodes(ctx)
+	ownUses := make([][]listUse, len(s.Voters)) // our own, which write nothing, by each node's clock
+	for s.canListsDiffer() {
+		own := s.identifyNodes(ctx)
 		if own.refused != nil {
 			reports[0].add(Info, "whether other clients vote on the same servers is not known: the user may not use "+s.Deployment.ListsKey, diag.RightsAdvice)
 			return
 		}
-		open := false
-		for _, i := range own.sealSites {
-			at, all := own.replies[i].Time/1000, sightings(&own.replies[i])
-			looks[i] = append(looks[i], sighting{nodeList: own.nodeList, since: at})
-			if other, lacks := own.clash(all, own.voted(slices.Concat(looks[i], all), at), at, ListsRecent); len(lacks) > 0 {
+		undecided := false
+		for _, i := range own.voters {
+			at, all := own.replies[i].Time/1000, parseListUses(&own.replies[i])
+			ownUses[i] = append(ownUses[i], listUse{nodeList: own.nodeList, since: at})
+			if other, lacks := own.findConflict(all, own.inUseSince(slices.Concat(ownUses[i], all), at), at, ListsRecent); len(lacks) > 0 {
 				ago := (time.Duration(at-other.last) * time.Millisecond).Round(time.Second)
-				instead := strings.Trim(fmt.Sprintf("%q", own.instead(&other.nodeList)), "[]")
+				instead := strings.Trim(fmt.Sprintf("%q", own.extraNames(&other.nodeList)), "[]")
 				what := fmt.Sprintf("another client, %v ago, did not vote on it but on %s: both clients may hold the same lock", ago, instead)
 				for _, k := range lacks {
-					reports[own.sealSites[k]].add(Problem, what, oneList)
+					reports[own.voters[k]].add(Problem, what, oneListAdvice)
 				}
 				return
 			}
-			_, lacks := own.clash(all, upSince(at, own.sealSites, hellos), at, max(ListsEvery, s.MaxTTL/3)+listsWindow)
-			open = open || len(lacks) > 0
+			_, lacks := own.findConflict(all, upSince(at, own.voters, hellos), at, max(ListsEvery, s.MaxTTL/3)+listsWindow)
+			undecided = undecided || len(lacks) > 0
 		}
-		if !open || !allOK(reports) {
+		if !undecided || !allOK(reports) {
 			for i := range reports {
-				if reports[i].OK && !slices.Contains(own.sealSites, i) && s.Deployment.ForeignError() == nil {
-					reports[i].unchecked(ctx, "whether other clients vote on the same servers", errUnmet)
+				if reports[i].OK && !slices.Contains(own.voters, i) && s.Deployment.ForeignError() == nil {
+					reports[i].addUnchecked(ctx, "whether other clients vote on the same servers", errUnidentified)
 				}
 			}
 			return
@@ -62,16 +62,16 @@ func (s *Set) checkLists(ctx context.Context, reports []Report, hellos []node.An
 }
 
 // errUnmet is why a node is left out of the comparison of lists.
-var errUnmet = errors.New("the nodes did not all identify themselves within a second; check again when all answer. " +
+var errUnidentified = errors.New("the nodes did not all identify themselves within a second; check again when all answer. " +
 	"Nodes that are a second away, or hide master_replid, cannot be compared")
 
 // upSince is since when the servers run, by the clock of one of them: it may be that who
 // does not vote on one that runs for longer votes by an old list. No order is to be proved, so
 // what clash keeps apart is taken off.
-func upSince(now int64, sealSites []int, hellos []node.Answer) []int64 {
-	since := make([]int64, len(sealSites))
-	for k, i := range sealSites {
-		if since[k] = now - listsApart.Milliseconds(); hellos[i].Reply != nil && hellos[i].Reply.Facts != nil {
+func upSince(now int64, voters []int, hellos []node.Answer) []int64 {
+	since := make([]int64, len(voters))
+	for k, i := range voters {
+		if since[k] = now - listsMinGap.Milliseconds(); hellos[i].Reply != nil && hellos[i].Reply.Facts != nil {
 			since[k] -= (hellos[i].Reply.Facts.UptimeSecond + 1) * 1000 // it is cut to whole seconds
 		}
 	}
@@ -88,14 +88,14 @@ func (s *Set) checkAddresses(ctx context.Context, reports []Report, answered []i
 	var many []int
 	var errs []error
 	for tries := 0; tries == 0 || tries < 3 && len(many) == 0 && allOK(reports); tries++ {
-		many, errs = s.manyServers(ctx)
+		many, errs = s.findMultiServerNodes(ctx)
 		answered = slices.DeleteFunc(slices.Clone(answered), func(i int) bool { return errs[i] == nil })
 	}
 	for _, i := range many {
-		reports[i].add(Problem, "several servers answer at its address, so several callers may hold the same lock", oneServer)
+		reports[i].add(Problem, "several servers answer at its address, so several callers may hold the same lock", oneServerAdvice)
 	}
 	for _, i := range answered { // those for which every try has failed
-		reports[i].unchecked(ctx, "whether several servers answer at its address", errs[i])
+		reports[i].addUnchecked(ctx, "whether several servers answer at its address", errs[i])
 	}
 }
 
@@ -113,7 +113,7 @@ func (s *Set) checkDatabases(ctx context.Context, reports []Report, nodes []int)
 		case diag.LacksRight(diag.Explain(err)): // the lock needs no such right, so this is as it should be
 			r.add(Info, "not checked: the server's other databases: the user may not read them", "check once as a user who may run SELECT")
 		default:
-			r.unchecked(ctx, "the server's other databases", diag.Explain(err))
+			r.addUnchecked(ctx, "the server's other databases", diag.Explain(err))
 		}
 	}
 }

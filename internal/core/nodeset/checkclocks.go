@@ -21,7 +21,7 @@ func (s *Set) checkClocks(ctx context.Context, reports []Report, nodes []int) {
 	for _, i := range nodes {
 		a := &answers[i]
 		if a.Err != nil {
-			reports[i].unchecked(ctx, "its clock", a.Err)
+			reports[i].addUnchecked(ctx, "its clock", a.Err)
 			continue
 		}
 		offset := time.Duration(a.Reply.Facts.Time)*time.Microsecond - sent.Wall - took/2

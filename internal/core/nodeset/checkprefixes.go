@@ -52,7 +52,7 @@ func (s *Set) checkPrefixes(ctx context.Context, reports []Report, nodes []int) 
 			r.add(Warning, fmt.Sprintf("not checked: the seals of other prefixes: the scan of its keys was stopped after %v, so it may have missed some", limit),
 				"run redlock check --scan-for 0s once, which reads all keys")
 		default:
-			r.unchecked(ctx, "the seals of other prefixes", failed[i])
+			r.addUnchecked(ctx, "the seals of other prefixes", failed[i])
 		}
 		r.OtherPrefixes = slices.Compact(slices.Sorted(slices.Values(others[i])))
 		s.judgePrefixes(r, !ours[i] && failed[i] == nil)
@@ -82,7 +82,7 @@ func (s *Set) judgePrefixes(r *Report, lacksOurs bool) {
 }
 
 // mostPrefixesNamed is how many prefixes the text of a finding names.
-const mostPrefixesNamed = 10
+const maxPrefixesShown = 10
 
 // listPrefixes names one prefix or more in a sentence.
 func listPrefixes(prefixes []string) string {
@@ -90,7 +90,7 @@ func listPrefixes(prefixes []string) string {
 		return fmt.Sprintf("the prefix %.128q", prefixes[0])
 	}
 	var named []string
-	for _, prefix := range prefixes[:min(len(prefixes), mostPrefixesNamed)] {
+	for _, prefix := range prefixes[:min(len(prefixes), maxPrefixesShown)] {
 		named = append(named, fmt.Sprintf("%.128q", prefix))
 	}
 	text := "the prefixes " + strings.Join(named, ", ")

@@ -43,34 +43,34 @@ func (s *Set) checkRights(ctx context.Context, reports []Report, nodes []int) {
 		if a := &tried[i]; a.Reply != nil {
 			for _, what := range a.Reply.Values {
 				if why, ok := strings.CutPrefix(what, backend.NoWritesPrefix); ok {
-					r.checkWilling(why)
+					r.addWritesRefused(why)
 					continue
 				}
 				r.add(Problem, "the user may not "+strings.ReplaceAll(what, name, "…"), diag.RightsAdvice)
 			}
 		}
-		open := [...]error{tried[i].Err, written[i].Err, killed[i].Err, s.checkSubscriptions(ctx, r, i, backend.ChannelPrefix+name)}
+		unexplained := [...]error{tried[i].Err, written[i].Err, killed[i].Err, s.checkSubscriptions(ctx, r, i, backend.ChannelPrefix+name)}
 		if diag.LacksRight(tried[i].Err) {
 			what, do := diag.Advice(tried[i].Err, diag.RightsAdvice)
 			r.add(Problem, what, do)
-			open[0] = nil
+			unexplained[0] = nil
 		}
 		if e, ok := errors.AsType[*diag.Hinted](written[i].Err); ok && written[i].Code == backend.Error {
-			r.checkWilling(e.Err.Error())
-			open[1] = nil
+			r.addWritesRefused(e.Err.Error())
+			unexplained[1] = nil
 		} else if diag.LacksRight(written[i].Err) && !r.OK {
-			open[1] = nil // the script has named the right
+			unexplained[1] = nil // the script has named the right
 		}
 		refusal := s.Voters[i].KillRefused()
 		if diag.LacksRight(killed[i].Err) {
-			refusal, open[2] = killed[i].Err, nil
+			refusal, unexplained[2] = killed[i].Err, nil
 		}
 		if refusal != nil {
 			_, do := diag.Advice(diag.Explain(refusal), diag.RightsAdvice)
 			r.add(Warning, "CLIENT KILL, CLIENT ID or CLIENT INFO is refused, so keys that this client left on a hung node are cleaned up by repeated deletes instead", do)
 		}
-		if why := cmp.Or(open[:]...); why != nil {
-			r.unchecked(ctx, "the user's rights", why)
+		if why := cmp.Or(unexplained[:]...); why != nil {
+			r.addUnchecked(ctx, "the user's rights", why)
 		}
 	}
 }
@@ -78,10 +78,10 @@ func (s *Set) checkRights(ctx context.Context, reports []Report, nodes []int) {
 // checkSubscriptions tries SUBSCRIBE on node i and on its sentinels. It returns why it could not.
 func (s *Set) checkSubscriptions(ctx context.Context, r *Report, i int, channel string) error {
 	if w, ok := s.Voters[i].Dialer().(*sentinel.Watch); ok {
-		if deaf, err := w.CheckSubscribe(); deaf {
+		if refused, err := w.CheckSubscribe(); refused {
 			r.add(Warning, "SUBSCRIBE is refused by a sentinel, so a failover may be noticed a second later", sentinel.RightsAdvice)
 		} else if err != nil {
-			r.unchecked(ctx, "the user's rights on a sentinel", err)
+			r.addUnchecked(ctx, "the user's rights on a sentinel", err)
 		}
 	}
 	subscriptions, ok := s.Voters[i].Dialer().(backend.Listener)
@@ -104,7 +104,7 @@ func (s *Set) checkSubscriptions(ctx context.Context, r *Report, i int, channel 
 const noReplica = "it has no replica in sync, so it refuses to grant locks"
 
 // checkWilling reports a server that takes no writes now, from anybody.
-func (r *Report) checkWilling(why string) {
+func (r *Report) addWritesRefused(why string) {
 	const begins = "it grants no locks now: "
 	if slices.ContainsFunc(r.Findings, func(f Finding) bool {
 		return strings.HasPrefix(f.What, begins) || f.What == noReplica && strings.HasPrefix(why, "NOREPLICAS")
@@ -127,8 +127,8 @@ func (s *Set) checkHosts(reports []Report) {
 		if d.Options.Network == "unix" || err != nil {
 			host = "localhost"
 		}
-		j, again := first[host]
-		if !again {
+		j, seen := first[host]
+		if !seen {
 			first[host] = i
 			continue
 		}

@@ -26,9 +26,9 @@ func (s *Set) Init(ctx context.Context, force bool) error {
 	if s.Deployment.Mode == seal.Test {
 		return s.initInTestMode(ctx)
 	}
-	defer s.sealByHand()()
+	defer s.beginManualSeal()()
 	for begin, first := clock.Quick(s.Clock).Mono, true; ; first = false {
-		seen, fresh, err := s.unsealed(ctx)
+		seen, fresh, err := s.findUnsealed(ctx)
 		if err != nil {
 			return err
 		}
@@ -47,7 +47,7 @@ func (s *Set) Init(ctx context.Context, force bool) error {
 			case <-ctx.Done(): // which the next look reports
 			}
 		default:
-			return s.initForgetful(ctx, fresh, seen)
+			return s.initWithQuarantine(ctx, fresh, seen)
 		}
 	}
 }
@@ -62,7 +62,7 @@ func (s *Set) initInTestMode(ctx context.Context) error {
 }
 
 // unsealed asks all nodes for their seals, and says which have none.
-func (s *Set) unsealed(ctx context.Context) (seen []node.Answer, fresh []int, err error) {
+func (s *Set) findUnsealed(ctx context.Context) (seen []node.Answer, fresh []int, err error) {
 	if seen, err = s.survey(ctx, "init", nil); err != nil {
 		return nil, nil, err
 	}
@@ -82,8 +82,8 @@ func (s *Set) unsealed(ctx context.Context) (seen []node.Answer, fresh []int, er
 // initNew seals nodes of which none has a seal, without a quarantine.
 func (s *Set) initNew(ctx context.Context, fresh []int, seen []node.Answer, force bool) error {
 	if !force {
-		if err := s.noKeys(ctx); err != nil {
-			if _, still, again := s.unsealed(ctx); again == nil && len(still) < len(fresh) {
+		if err := s.requireNoKeys(ctx); err != nil {
+			if _, still, askErr := s.findUnsealed(ctx); askErr == nil && len(still) < len(fresh) {
 				return errSealedMeanwhile // and whoever did it locks already
 			}
 			return err
@@ -95,7 +95,7 @@ func (s *Set) initNew(ctx context.Context, fresh []int, seen []node.Answer, forc
 }
 
 // initForgetful gives the nodes that forgot a quarantine.
-func (s *Set) initForgetful(ctx context.Context, nodes []int, seen []node.Answer) error {
+func (s *Set) initWithQuarantine(ctx context.Context, nodes []int, seen []node.Answer) error {
 	q := s.quarantineAfter(seen)
 	err := s.writeSeals(ctx, "init", nodes, func(i int) backend.Call {
 		return backend.Call{

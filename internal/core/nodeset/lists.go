@@ -20,40 +20,40 @@ import (
 // Clients of all versions rely on both, so they do not grow with the round trip: nodes that are a second away are not compared.
 const (
 	listsWindow = time.Second
-	listsApart  = 3 * listsWindow
+	listsMinGap = 3 * listsWindow
 )
 
 // listed is a node as a client sees it. Addresses prove nothing: one server has many, and one
 // address may lead to another server for everybody. Two are the same if they have an id in
 // common: where replicas are promoted, one bears its old master's beside its own.
-type listed struct {
+type listedNode struct {
 	Name string   `json:"name"`
 	IDs  []string `json:"ids"`
 }
 
-func (a listed) same(b listed) bool {
+func (a listedNode) isSame(b listedNode) bool {
 	return slices.ContainsFunc(a.IDs, func(id string) bool { return slices.Contains(b.IDs, id) })
 }
 
 // nodeList is a client's list of nodes, those that answer.
 type nodeList struct {
-	N       int      `json:"n"`
-	Version int      `json:"version,omitempty"` // see WithListVersion
-	Nodes   []listed `json:"nodes"`
+	N       int          `json:"n"`
+	Version int          `json:"version,omitempty"` // see WithListVersion
+	Nodes   []listedNode `json:"nodes"`
 }
 
-func (a *nodeList) has(b listed) bool { return slices.ContainsFunc(a.Nodes, b.same) }
+func (a *nodeList) has(b listedNode) bool { return slices.ContainsFunc(a.Nodes, b.isSame) }
 
 // text is the list as it stands on a node, behind since when it does. The order does not matter.
 func (a *nodeList) text() string {
 	own := *a
-	own.Nodes = slices.SortedFunc(slices.Values(a.Nodes), func(x, y listed) int { return slices.Compare(x.IDs, y.IDs) })
+	own.Nodes = slices.SortedFunc(slices.Values(a.Nodes), func(x, y listedNode) int { return slices.Compare(x.IDs, y.IDs) })
 	text, _ := json.Marshal(own) //nolint:errchkjson // strings and numbers: it cannot fail
 	return string(text)
 }
 
 // sighting is a list that was in use on a node.
-type sighting struct {
+type listUse struct {
 	nodeList
 	text        string
 	since, last int64 // ms of the node's TIME
@@ -61,10 +61,10 @@ type sighting struct {
 
 // sightings reads what stands on a node. What another version wrote there, or nobody of
 // ours, is left out.
-func sightings(r *backend.Reply) (all []sighting) {
+func parseListUses(r *backend.Reply) (all []listUse) {
 	for i := 0; i+1 < len(r.Values); i += 2 {
 		since, text, _ := strings.Cut(r.Values[i], " ")
-		s := sighting{text: text}
+		s := listUse{text: text}
 		var err1, err2 error
 		s.since, err1 = strconv.ParseInt(since, 10, 64)
 		s.last, err2 = strconv.ParseInt(r.Values[i+1], 10, 64)
@@ -77,7 +77,7 @@ func sightings(r *backend.Reply) (all []sighting) {
 
 // voted is since when each of our servers is known to be voted on, by whomever: it did so
 // all the time, since one that restarts has other ids.
-func (a *nodeList) voted(all []sighting, now int64) []int64 {
+func (a *nodeList) inUseSince(all []listUse, now int64) []int64 {
 	since := make([]int64, len(a.Nodes))
 	for i, n := range a.Nodes {
 		since[i] = now
@@ -95,14 +95,14 @@ func (a *nodeList) voted(all []sighting, now int64) []int64 {
 // a list has nodes, so they differ. A node that was replaced by the book is not taken for
 // that: the old one had ended when the new one began. Of those of ours that the other
 // list lacks the places are returned, none where there is no such list.
-func (a *nodeList) clash(all []sighting, since []int64, now int64, recent time.Duration) (other sighting, lacks []int) {
+func (a *nodeList) findConflict(all []listUse, since []int64, now int64, recent time.Duration) (other listUse, lacks []int) {
 	for _, s := range all {
 		if s.N != a.N || s.Version != a.Version || s.last > now || now-s.last > recent.Milliseconds() {
 			continue
 		}
 		var without []int
 		for i, n := range a.Nodes {
-			if !s.has(n) && since[i]+listsApart.Milliseconds() <= s.last {
+			if !s.has(n) && since[i]+listsMinGap.Milliseconds() <= s.last {
 				without = append(without, i)
 			}
 		}
@@ -114,7 +114,7 @@ func (a *nodeList) clash(all []sighting, since []int64, now int64, recent time.D
 }
 
 // instead names the nodes of another list that are not in ours, as that client names them.
-func (a *nodeList) instead(other *nodeList) (names []string) {
+func (a *nodeList) extraNames(other *nodeList) (names []string) {
 	for _, n := range other.Nodes {
 		if !a.has(n) {
 			names = append(names, n.Name)

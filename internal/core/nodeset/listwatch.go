@@ -29,7 +29,7 @@ const (
 	// who locks once a minute is there when somebody else looks.
 	ListsKept = 3 * time.Minute
 	// listsWarn is how often a Locker warns while it goes on.
-	listsWarn = time.Minute
+	listsWarnEvery = time.Minute
 )
 
 // Lists is when a client looks, and whom it tells.
@@ -38,25 +38,25 @@ type Lists struct {
 	Warn       func(subject, text string, args ...any)
 	OnMismatch func(nodes, instead []string) // ours on which somebody does not vote, and on which that one does
 
-	voted atomic.Bool // leases were won or renewed since the last look
+	active atomic.Bool // leases were won or renewed since the last look
 
 	mu      sync.Mutex
-	works   bool // its goroutine is there
+	running bool // its goroutine is there
 	Stopped bool
-	first   *firstLook // nil before it begins
+	first   *firstComparison // nil before it begins
 	Worker  sync.WaitGroup
 
 	// Of the goroutine, of which there is one at a time.
-	looked bool
-	warned [2]time.Duration // of lists that differ, and of addresses; of our monotonic clock
+	compared    bool
+	lastWarning [2]time.Duration // of lists that differ, and of addresses; of our monotonic clock
 }
 
 // firstLook has a channel for each part of the first look, which is closed at its end.
-type firstLook struct{ lists, addresses chan struct{} }
+type firstComparison struct{ lists, addresses chan struct{} }
 
 // mayWarn says whether it is time to, and records that it is done.
-func mayWarn(last *time.Duration, now time.Duration) bool {
-	if *last != 0 && now-*last < listsWarn {
+func allowWarning(last *time.Duration, now time.Duration) bool {
+	if *last != 0 && now-*last < listsWarnEvery {
 		return false
 	}
 	*last = now
@@ -65,45 +65,45 @@ func mayWarn(last *time.Duration, now time.Duration) bool {
 
 // RecordVote is called whenever a lease is won or renewed. It costs one look at a flag.
 func (w *Lists) RecordVote() {
-	if w.voted.Load() {
+	if w.active.Load() {
 		return
 	}
-	w.voted.Store(true)
+	w.active.Store(true)
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.works || w.Stopped {
+	if w.running || w.Stopped {
 		return
 	}
-	w.works = true
+	w.running = true
 	if w.first == nil {
-		w.first = &firstLook{make(chan struct{}), make(chan struct{})}
+		w.first = &firstComparison{make(chan struct{}), make(chan struct{})}
 	}
 	w.Worker.Go(w.work)
 }
 
 // work looks every now and then, until nothing was won or renewed between two looks.
 func (w *Lists) work() {
-	for over := false; !over; {
-		w.voted.Store(false)
+	for idle := false; !idle; {
+		w.active.Store(false)
 		next := ListsEvery
-		if w.look(); !w.looked {
-			w.looked = true
+		if w.compare(); !w.compared {
+			w.compared = true
 			next /= 3 // it takes two looks to tell which of two lists was in use when
 		}
 		if !w.Pause(context.Background(), next) {
 			return
 		}
 		w.mu.Lock()
-		w.works = w.voted.Load()
-		over = !w.works
+		w.running = w.active.Load()
+		idle = !w.running
 		w.mu.Unlock()
 	}
 }
 
 // look compares the lists and the addresses, side by side.
-func (w *Lists) look() {
+func (w *Lists) compare() {
 	run := func(compare func(), first chan struct{}) {
-		if compare(); !w.looked {
+		if compare(); !w.compared {
 			close(first)
 		}
 	}
@@ -115,7 +115,7 @@ func (w *Lists) look() {
 
 // addressPatience is how long Close waits for the first comparison of addresses. That needs a new connection, and
 // on a long link it is left to longer-lived processes and to Check.
-const addressPatience = 10 * time.Millisecond
+const addressWait = 10 * time.Millisecond
 
 // Finish lets the first look end, if it is out: a process that runs for a moment is to be
 // seen, too. Later ones say nothing new.
@@ -137,19 +137,19 @@ func (w *Lists) Finish() {
 	}
 	now := time.Now()
 	wait(first.lists, now.Add(w.Timeout+w.RoundTrip())) // it takes two round trips
-	wait(first.addresses, now.Add(addressPatience))
+	wait(first.addresses, now.Add(addressWait))
 }
 
 // compareLists says by which list we vote, and warns of who votes by another.
 func (w *Lists) compareLists() {
-	if !w.mayDiffer() {
+	if !w.canListsDiffer() {
 		return
 	}
-	own := w.meetNodes(w.following)
+	own := w.identifyNodes(w.following)
 	text := own.text()
-	said := w.askMet(own, func(r *backend.Reply) backend.Call {
+	replies := w.askLive(own, func(r *backend.Reply) backend.Call {
 		since := r.Time / 1000
-		for _, s := range sightings(r) {
+		for _, s := range parseListUses(r) {
 			if s.text == text {
 				since = min(since, s.since)
 			}
@@ -159,17 +159,17 @@ func (w *Lists) compareLists() {
 			NotAfter: r.Time + listsWindow.Microseconds(),
 		}
 	})
-	for i := range said {
-		at, all := said[i].Time/1000, sightings(&said[i])
-		since := own.voted(all, at)
-		other, lacks := own.clash(all, since, at, 2*ListsEvery)
+	for i := range replies {
+		at, all := replies[i].Time/1000, parseListUses(&replies[i])
+		since := own.inUseSince(all, at)
+		other, lacks := own.findConflict(all, since, at, 2*ListsEvery)
 		if len(lacks) == 0 {
 			continue
 		}
-		if mayWarn(&w.warned[0], clock.Quick(w.Clock).Mono) {
-			nodes, instead := own.names(lacks), own.instead(&other.nodeList)
+		if allowWarning(&w.lastWarning[0], clock.Quick(w.Clock).Mono) {
+			nodes, instead := own.names(lacks), own.extraNames(&other.nodeList)
 			w.Warn("lists", "redlock: another client votes on other servers, so both may hold the same lock",
-				"node", strings.Join(nodes, ", "), "instead", strings.Join(instead, ", "), "do", oneList)
+				"node", strings.Join(nodes, ", "), "instead", strings.Join(instead, ", "), "do", oneListAdvice)
 			w.OnMismatch(nodes, instead)
 		}
 		return
@@ -177,26 +177,26 @@ func (w *Lists) compareLists() {
 }
 
 // oneList is what mends lists that differ.
-const oneList = "give every client the same list of nodes, or a different key prefix to clients that are meant to be independent"
+const oneListAdvice = "give every client the same list of nodes, or a different key prefix to clients that are meant to be independent"
 
 // mayDiffer says whether clients that vote on another server could be met on those of ours:
 // not on a single one, nor in a Cluster, all of whose votes they share with us.
-func (s *Set) mayDiffer() bool {
+func (s *Set) canListsDiffer() bool {
 	return len(s.Voters) > 1 && (len(s.Owners) != 1 || slices.ContainsFunc(s.Voters, func(v *node.Voter) bool { return v.Config().Kind != node.Bucket }))
 }
 
 // met are the nodes of our list that answer now.
-type met struct {
+type liveList struct {
 	nodeList
-	sealSites []int           // of each, among the voters
-	replies   []backend.Reply // by voter
-	refused   error           // for want of a right
+	voters  []int           // of each, among the voters
+	replies []backend.Reply // by voter
+	refused error           // for want of a right
 }
 
 // meetNodes asks every node what it is, and for its lists. If that took too long to be of one moment,
 // none has answered.
-func (s *Set) meetNodes(ctx context.Context) *met {
-	m := &met{nodeList: nodeList{N: len(s.Voters), Version: s.List}, replies: make([]backend.Reply, len(s.Voters))}
+func (s *Set) identifyNodes(ctx context.Context) *liveList {
+	m := &liveList{nodeList: nodeList{N: len(s.Voters), Version: s.List}, replies: make([]backend.Reply, len(s.Voters))}
 	began := clock.Read(s.Clock)
 	answers, _ := s.Ask(ctx, nil, func(int) backend.Call { return backend.Call{Op: backend.Lists, Key: s.Deployment.ListsKey} })
 	late := clock.Read(s.Clock).Since(began.Instant) > listsWindow || s.Deployment.ForeignError() != nil // or the list is in force no more
@@ -208,30 +208,30 @@ func (s *Set) meetNodes(ctx context.Context) *met {
 		if diag.LacksRight(answers[i].Err) {
 			m.refused = r.Err
 		}
-		if n, ok := s.listed(i, r); ok && !late && !m.has(n) { // one that is listed twice is one server
-			m.Nodes, m.sealSites, m.replies[i] = append(m.Nodes, n), append(m.sealSites, i), *r
+		if n, ok := s.identifyNode(i, r); ok && !late && !m.has(n) { // one that is listed twice is one server
+			m.Nodes, m.voters, m.replies[i] = append(m.Nodes, n), append(m.voters, i), *r
 		}
 	}
 	return m
 }
 
 // askMet asks the nodes that were met once more, and returns the answers of those that have one.
-func (s *Set) askMet(m *met, callFor func(*backend.Reply) backend.Call) (said []backend.Reply) {
-	if len(m.sealSites) == 0 {
+func (s *Set) askLive(m *liveList, callFor func(*backend.Reply) backend.Call) (replies []backend.Reply) {
+	if len(m.voters) == 0 {
 		return nil
 	}
-	answers, _ := s.Ask(s.following, m.sealSites, func(i int) backend.Call { return callFor(&m.replies[i]) })
-	for _, i := range m.sealSites {
+	answers, _ := s.Ask(s.following, m.voters, func(i int) backend.Call { return callFor(&m.replies[i]) })
+	for _, i := range m.voters {
 		if answers[i].Code == backend.OK {
-			said = append(said, *answers[i].Reply)
+			replies = append(replies, *answers[i].Reply)
 		}
 	}
-	return said
+	return replies
 }
 
 // listed is the server that answered for a node. False: none that could vote.
-func (s *Set) listed(i int, r *backend.Reply) (listed, bool) {
-	n := listed{Name: s.Names[i]}
+func (s *Set) identifyNode(i int, r *backend.Reply) (listedNode, bool) {
+	n := listedNode{Name: s.Names[i]}
 	if r.Replid == "" || !r.Master {
 		return n, false
 	}

@@ -100,11 +100,11 @@ type walk struct {
 	buckets []int           // one for each of places
 	addr    string          // of the master that was dialled last
 
-	cursor  string
-	read    bool      // the last page has come
-	server  string    // which server the cursor belongs to; "" before the first answer
-	servers int       // how many the walk has met
-	stuck   time.Time // when the first try failed since the last page; zero if none did
+	cursor       string
+	done         bool      // the last page has come
+	server       string    // which server the cursor belongs to; "" before the first answer
+	servers      int       // how many the walk has met
+	failingSince time.Time // when the first try failed since the last page; zero if none did
 }
 
 // walks returns a walk for each server. A vote fails at once if one of its buckets has no known master.
@@ -147,7 +147,7 @@ func (sc *scan) fail(sealSites []*node.Voter, err error) {
 }
 
 // mostServers is how many servers a walk may meet. Behind an address that spreads connections it might never end.
-const mostServers = 3
+const maxServers = 3
 
 var (
 	errOtherServer = errors.New("the server was replaced while its keys were read; try again")
@@ -162,11 +162,11 @@ func (w *walk) run(ctx context.Context) error {
 		if err == nil {
 			return refusal
 		}
-		if w.stuck.IsZero() {
-			w.stuck = time.Now()
+		if w.failingSince.IsZero() {
+			w.failingSince = time.Now()
 		}
 		answers := w.servers > 0 || served && errors.Is(diag.Timeout(err), diag.ErrSilent)
-		if !answers || w.servers > mostServers || time.Since(w.stuck) >= RetryFor || !w.Pause(ctx, RetryFor/100) {
+		if !answers || w.servers > maxServers || time.Since(w.failingSince) >= RetryFor || !w.Pause(ctx, RetryFor/100) {
 			return err
 		}
 	}
@@ -199,15 +199,15 @@ func (w *walk) resume(ctx context.Context) (refusal, err error) {
 	}
 	trip := time.Since(began)
 	if server := serverOf(&r[0]); server != w.server || server == " " { // a cursor means nothing to another server
-		w.server, w.cursor, w.read, w.servers = server, "", false, w.servers+1
+		w.server, w.cursor, w.done, w.servers = server, "", false, w.servers+1
 	}
-	for !w.read {
+	for !w.done {
 		began = time.Now()
 		if refusal, err = w.readPage(conn); refusal != nil || err != nil {
 			return refusal, err
 		}
 		// The server gets as long for others as it has worked for the page. It has had the round trip already.
-		if !w.read && !w.Pause(ctx, time.Since(began)-2*trip) {
+		if !w.done && !w.Pause(ctx, time.Since(began)-2*trip) {
 			return nil, diag.ErrClosed
 		}
 	}
@@ -275,7 +275,7 @@ func (w *walk) readPage(conn backend.Conn) (refusal, err error) {
 	var probes, peeks []backend.Call
 	var peeked []hit
 	for _, key := range page[0].Values {
-		h := w.place(key)
+		h := w.locate(key)
 		if h.at == nil || w.Locks && strings.HasPrefix(h.key, backend.OwnKeys) {
 			continue
 		}
@@ -295,7 +295,7 @@ func (w *walk) readPage(conn backend.Conn) (refusal, err error) {
 	if refusal, err = w.peek(conn, peeked, peeks); refusal != nil || err != nil {
 		return refusal, err
 	}
-	w.cursor, w.read, w.stuck = page[0].Value, page[0].Value == "", time.Time{}
+	w.cursor, w.done, w.failingSince = page[0].Value, page[0].Value == "", time.Time{}
 	w.deliver(hits, types)
 	return nil, nil
 }
@@ -327,7 +327,7 @@ func (w *walk) peek(conn backend.Conn, hits []hit, calls []backend.Call) (refusa
 }
 
 // place returns where a key of the server stands; at is nil for a key that is none of the search's.
-func (w *walk) place(key string) hit {
+func (w *walk) locate(key string) hit {
 	if w.owners == nil {
 		return hit{at: w.sealSites[0], key: key}
 	}

@@ -26,7 +26,7 @@ type SealReport struct {
 }
 
 // sealAgain is the pause before the places are asked again. It limits no request.
-const sealAgain = 250 * time.Millisecond
+const sealRetryDelay = 250 * time.Millisecond
 
 var errNotSealedYet = errors.New("it needs a seal, which is not written yet; try again")
 
@@ -40,7 +40,7 @@ func (s *Set) SealAll(ctx context.Context, wait time.Duration) ([]SealReport, er
 		return nil, err
 	}
 	s.Deployment.EnableSealing()
-	s.askedAll()
+	s.notifyAll()
 	for {
 		s.AwaitSeals(ctx)
 		after, err := s.AskOf(ctx, s.SealSites, nil, hello)
@@ -52,7 +52,7 @@ func (s *Set) SealAll(ctx context.Context, wait time.Duration) ([]SealReport, er
 		if left <= 0 || !slices.ContainsFunc(reports, isTransient) {
 			return reports, nil
 		}
-		if err := s.Sleep(ctx, min(left, sealAgain), nil); err != nil {
+		if err := s.Sleep(ctx, min(left, sealRetryDelay), nil); err != nil {
 			return nil, err
 		}
 	}
@@ -91,8 +91,8 @@ func isNewSeal(before *node.Answer, text string, began time.Duration) bool {
 }
 
 // whyUnsealed returns why a place that gave this answer to a Hello may still need a seal, and nil if it needs none.
-func (s *Set) whyUnsealed(place int, a *node.Answer) error {
-	v := s.SealSites[place]
+func (s *Set) whyUnsealed(site int, a *node.Answer) error {
+	v := s.SealSites[site]
 	if a.Err != nil {
 		return a.Err
 	}
@@ -105,7 +105,7 @@ func (s *Set) whyUnsealed(place int, a *node.Answer) error {
 	kind, got := v.Spec().Kind(a.Reply.Seal, a.Reply.Replid)
 	switch {
 	case kind == seal.Foreign:
-		return s.Deployment.RecordForeign(place, v.Spec(), got, a.Reply.Seal)
+		return s.Deployment.RecordForeign(site, v.Spec(), got, a.Reply.Seal)
 	case kind == seal.Ours && a.Reply.Quarantined:
 		return nil
 	}

@@ -31,7 +31,7 @@ func (s *Set) writeSeals(ctx context.Context, op string, nodes []int, callFor fu
 	}
 	var all *multierror.Error
 	for _, i := range nodes {
-		if err := s.sealed(i, &answers[i]); err != nil {
+		if err := s.recordSealAnswer(i, &answers[i]); err != nil {
 			all = s.Failed(all, s.Deployment.Names[i], op, err)
 		}
 	}
@@ -55,23 +55,23 @@ func (s *Set) quarantineAfter(seen []node.Answer) (q time.Duration) {
 }
 
 // sealed takes a place's answer to a Seal call, or says why the seal does not stand there.
-func (s *Set) sealed(place int, a *node.Answer) error {
+func (s *Set) recordSealAnswer(site int, a *node.Answer) error {
 	switch {
 	case a.Err != nil:
 		return a.Err
 	case a.Code != backend.OK:
 		return errSealedMeanwhile
 	}
-	s.SealSites[place].RecordSeal(a.Reply)
+	s.SealSites[site].RecordSeal(a.Reply)
 	return nil
 }
 
 // sealByHand keeps the pipelines from sealing nodes with a quarantine until the
 // function that it returns is called.
-func (s *Set) sealByHand() (end func()) {
+func (s *Set) beginManualSeal() (end func()) {
 	s.Deployment.BeginManualSeal()
 	return func() {
 		s.Deployment.EndManualSeal()
-		s.askedAll()
+		s.notifyAll()
 	}
 }

@@ -19,7 +19,7 @@ func (s *Set) AwaitSeals(ctx context.Context) {
 	if !s.Deployment.IsSealingEnabled() {
 		return
 	}
-	for start := time.Now(); time.Since(start) < sealSteps*s.Timeout && s.isSealOnItsWay(); {
+	for start := time.Now(); time.Since(start) < sealSteps*s.Timeout && s.isSealPending(); {
 		select {
 		case <-time.After(time.Millisecond): // it asks no node
 		case <-ctx.Done():
@@ -29,7 +29,7 @@ func (s *Set) AwaitSeals(ctx context.Context) {
 }
 
 // isSealOnItsWay reads the steps of a seal in their order, so it misses no node that goes on to the next meanwhile.
-func (s *Set) isSealOnItsWay() bool {
+func (s *Set) isSealPending() bool {
 	return slices.ContainsFunc(s.SealSites, (*node.Voter).IsConnecting) ||
 		slices.ContainsFunc(s.SealSites, (*node.Voter).AwaitsSeal) && s.Deployment.SealsSoon() ||
 		slices.ContainsFunc(s.SealSites, (*node.Voter).IsInquiring)

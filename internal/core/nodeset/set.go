@@ -52,11 +52,11 @@ type Set struct {
 	SealSites  []*node.Voter // where a seal stands: the voters, and of a Cluster's votes all buckets
 	Deployment *node.Deployment
 
-	Owners []*cluster.Owners // one per Cluster
-	Groups []*sentinel.Watch // one per Sentinel group
-	opened atomic.Bool       // all buckets were asked for
-	calls  sync.Pool         // of *node.CallSet
-	Closed chan struct{}
+	Owners         []*cluster.Owners // one per Cluster
+	Groups         []*sentinel.Watch // one per Sentinel group
+	bucketsStarted atomic.Bool       // all buckets were asked for
+	calls          sync.Pool         // of *node.CallSet
+	Closed         chan struct{}
 
 	following context.Context // of connections beside the voters' own; it ends with Unfollow
 	unfollow  context.CancelFunc
@@ -64,7 +64,7 @@ type Set struct {
 
 // New puts the voters of some nodes together. It does no I/O. noted is told of nodes that
 // go down and come back.
-func New(nodes []Site, set Settings, noted func(*node.Voter, node.Event)) *Set {
+func New(nodes []Site, set Settings, onEvent func(*node.Voter, node.Event)) *Set {
 	s := &Set{Settings: set, Closed: make(chan struct{}), Deployment: deploymentOf(nodes, &set)}
 	s.following, s.unfollow = context.WithCancel(context.Background())
 	for i, n := range nodes {
@@ -72,7 +72,7 @@ func New(nodes []Site, set Settings, noted func(*node.Voter, node.Event)) *Set {
 		if lagging, ok := n.Dialer.(backend.Lagging); ok {
 			c.Lag, c.ConfirmationTTL = lagging.Lag(), node.ConfirmationTTL
 		}
-		v, sealSites := s.newVoter(n.Dialer, c, node.Watcher{OnEvent: noted, OnObserved: s.askedAll})
+		v, sealSites := s.newVoter(n.Dialer, c, node.Watcher{OnEvent: onEvent, OnObserved: s.notifyAll})
 		s.Names, s.Where = append(s.Names, c.Name), append(s.Where, n.Where)
 		s.Voters, s.SealSites = append(s.Voters, v), append(s.SealSites, sealSites...)
 	}
@@ -83,7 +83,7 @@ func New(nodes []Site, set Settings, noted func(*node.Voter, node.Event)) *Set {
 func (s *Set) newVoter(d backend.Dialer, c node.Config, w node.Watcher) (v *node.Voter, sealSites []*node.Voter) {
 	switch d := d.(type) {
 	case *cluster.Vote:
-		w.OnNeedsSeal = s.openAll
+		w.OnNeedsSeal = s.startAllBuckets
 		return s.ownersOf(d.Cluster).Join(d, c, w)
 	case *sentinel.Group:
 		watch := sentinel.NewWatch(d, c, s.Clock, w, s.Holds)
@@ -133,8 +133,8 @@ func (s *Set) ownersOf(c *cluster.Cluster) *cluster.Owners {
 
 // openAll asks every bucket for its seal: one of them wants to be sealed, and none is before all
 // were asked (hazard H21). Where a master was replaced, it starts the quarantines of all its buckets.
-func (s *Set) openAll() {
-	if !s.Deployment.IsSealingEnabled() || s.opened.Swap(true) {
+func (s *Set) startAllBuckets() {
+	if !s.Deployment.IsSealingEnabled() || s.bucketsStarted.Swap(true) {
 		return
 	}
 	for _, f := range s.Owners {
@@ -191,7 +191,7 @@ func (s *Set) Serving() int {
 }
 
 // askedAll lets the nodes that wait for a seal have it.
-func (s *Set) askedAll() {
+func (s *Set) notifyAll() {
 	for _, v := range s.SealSites {
 		v.Notify()
 	}
@@ -215,30 +215,30 @@ func (s *Set) Ask(ctx context.Context, nodes []int, callFor func(i int) backend.
 }
 
 // AskOf asks the voters, or every place where a seal stands.
-func (s *Set) AskOf(ctx context.Context, who []*node.Voter, nodes []int, callFor func(i int) backend.Call) ([]node.Answer, error) {
+func (s *Set) AskOf(ctx context.Context, voters []*node.Voter, nodes []int, callFor func(i int) backend.Call) ([]node.Answer, error) {
 	if nodes == nil {
-		for i := range who {
+		for i := range voters {
 			nodes = append(nodes, i)
 		}
 	}
-	g := newGather(len(who), len(nodes))
+	g := newCollector(len(voters), len(nodes))
 	if len(nodes) == 0 {
 		close(g.done)
 	}
 	for _, i := range nodes {
 		own := callFor(i)
-		who[i].Submit(&node.Call{Op: own.Op, Node: int32(i), Own: &own, Sink: g, Patient: own.Op != backend.Try}, clock.Quick(s.Clock), false)
+		voters[i].Submit(&node.Call{Op: own.Op, Node: int32(i), Own: &own, Sink: g, Patient: own.Op != backend.Try}, clock.Quick(s.Clock), false)
 	}
-	return g.finish(nodes, s.await(ctx, g, who, nodes))
+	return g.finish(nodes, s.await(ctx, g, voters, nodes))
 }
 
 // finish returns the answers that have come, and takes no more. ended is why the wait for them ended early, or nil;
 // a node that had not had its time by then is not called silent.
-func (g *gather) finish(nodes []int, ended error) ([]node.Answer, error) {
+func (g *collector) finish(nodes []int, ended error) ([]node.Answer, error) {
 	err := ended
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.over = true
+	g.finished = true
 	for _, i := range nodes {
 		a := &g.answers[i]
 		if a.Code == backend.None && a.Err == nil {
@@ -253,20 +253,20 @@ func (g *gather) finish(nodes []int, ended error) ([]node.Answer, error) {
 
 // await waits until the nodes have answered or had their time: two node timeouts, and what they need on top while they
 // connect or answer earlier calls.
-func (s *Set) await(ctx context.Context, g *gather, who []*node.Voter, nodes []int) error {
+func (s *Set) await(ctx context.Context, g *collector, voters []*node.Voter, nodes []int) error {
 	t := time.NewTimer(2 * s.Timeout)
 	defer t.Stop()
 	for {
 		select {
 		case <-g.done:
 			return nil
-		case <-g.settled:
+		case <-g.satisfied:
 			return nil
 		case <-t.C:
 			var more time.Duration
 			for _, i := range nodes {
-				if g.awaits(i) {
-					more = max(more, who[i].Patience())
+				if g.isPending(i) {
+					more = max(more, voters[i].Patience())
 				}
 			}
 			if more == 0 {
@@ -287,34 +287,34 @@ func (s *Set) About(op backend.Op) backend.Call {
 }
 
 // gather is the sink of AskOf.
-type gather struct {
-	mu      sync.Mutex
-	answers []node.Answer
-	replies []backend.Reply
-	open    int
-	over    bool
-	done    chan struct{}
+type collector struct {
+	mu       sync.Mutex
+	answers  []node.Answer
+	replies  []backend.Reply
+	pending  int
+	finished bool
+	done     chan struct{}
 
-	enough  func([]node.Answer) bool // of AskUntil; nil for none, and once it has held
-	settled chan struct{}            // closed then
+	enough    func([]node.Answer) bool // of AskUntil; nil for none, and once it has held
+	satisfied chan struct{}            // closed then
 }
 
 // newGather returns the sink for n nodes, of which so many are asked.
-func newGather(n, asked int) *gather {
-	return &gather{answers: make([]node.Answer, n), replies: make([]backend.Reply, n), done: make(chan struct{}), open: asked}
+func newCollector(n, asked int) *collector {
+	return &collector{answers: make([]node.Answer, n), replies: make([]backend.Reply, n), done: make(chan struct{}), pending: asked}
 }
 
 // awaits reports whether the answer of node i is missing.
-func (g *gather) awaits(i int) bool {
+func (g *collector) isPending(i int) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.answers[i].Reply == nil
 }
 
-func (g *gather) Answered(c *node.Call, a *node.Answer) {
+func (g *collector) Answered(c *node.Call, a *node.Answer) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.over {
+	if g.finished {
 		return
 	}
 	i := c.Node
@@ -325,9 +325,9 @@ func (g *gather) Answered(c *node.Call, a *node.Answer) {
 	g.answers[i].Reply = &g.replies[i]
 	if g.enough != nil && g.enough(g.answers) {
 		g.enough = nil
-		close(g.settled)
+		close(g.satisfied)
 	}
-	if g.open--; g.open == 0 {
+	if g.pending--; g.pending == 0 {
 		close(g.done)
 	}
 }

@@ -28,7 +28,7 @@ func (s *Set) allSealSites() []int {
 
 // survey asks every place for its seal, but those whose absence is excused, and
 // insists on every answer.
-func (s *Set) survey(ctx context.Context, op string, excused func(place int) bool) ([]node.Answer, error) {
+func (s *Set) survey(ctx context.Context, op string, excused func(site int) bool) ([]node.Answer, error) {
 	nodes := s.allSealSites()
 	if excused != nil {
 		nodes = slices.DeleteFunc(nodes, excused)
@@ -40,7 +40,7 @@ func (s *Set) survey(ctx context.Context, op string, excused func(place int) boo
 	granted, failed := 0, 0
 	var all *multierror.Error
 	var conf error
-	told := make([]bool, len(s.Voters)) // one line for a vote is enough, which may be many buckets
+	reported := make([]bool, len(s.Voters)) // one line for a vote is enough, which may be many buckets
 	for _, i := range nodes {
 		a := &answers[i]
 		if a.Err == nil {
@@ -51,8 +51,8 @@ func (s *Set) survey(ctx context.Context, op string, excused func(place int) boo
 			continue
 		}
 		failed++
-		if vote := s.SealSites[i].Config().Index; !told[vote] {
-			all, told[vote] = s.Failed(all, s.Deployment.Names[i], op, a.Err), true
+		if vote := s.SealSites[i].Config().Index; !reported[vote] {
+			all, reported[vote] = s.Failed(all, s.Deployment.Names[i], op, a.Err), true
 		}
 		if _, ok := errors.AsType[*diag.Config](a.Err); ok {
 			conf = a.Err
@@ -86,33 +86,33 @@ const RetryFor = 2 * time.Second
 // AskWithRetries is [Set.AskOf] for a command that needs every answer, and must not fail for one bad moment of one node. It
 // repeats each call for whose answer again is true, until no other has been answered for [RetryFor]. A call may
 // therefore run twice.
-func (s *Set) AskWithRetries(ctx context.Context, who []*node.Voter, nodes []int, again func(*node.Answer) bool, callFor func(i int) backend.Call) ([]node.Answer, error) {
-	answers, err := s.AskOf(ctx, who, nodes, callFor)
+func (s *Set) AskWithRetries(ctx context.Context, voters []*node.Voter, nodes []int, retry func(*node.Answer) bool, callFor func(i int) backend.Call) ([]node.Answer, error) {
+	answers, err := s.AskOf(ctx, voters, nodes, callFor)
 	if err != nil {
 		return nil, err
 	}
-	open := slices.Clone(nodes)
+	pending := slices.Clone(nodes)
 	if nodes == nil {
-		for i := range who {
-			open = append(open, i)
+		for i := range voters {
+			pending = append(pending, i)
 		}
 	}
-	for stuck := clock.Quick(s.Clock).Mono; ; {
-		before, now := len(open), clock.Quick(s.Clock).Mono
-		if open = slices.DeleteFunc(open, func(i int) bool { return !again(&answers[i]) }); len(open) < before {
-			stuck = now
+	for lastProgress := clock.Quick(s.Clock).Mono; ; {
+		before, now := len(pending), clock.Quick(s.Clock).Mono
+		if pending = slices.DeleteFunc(pending, func(i int) bool { return !retry(&answers[i]) }); len(pending) < before {
+			lastProgress = now
 		}
-		if len(open) == 0 || now-stuck >= RetryFor {
+		if len(pending) == 0 || now-lastProgress >= RetryFor {
 			return answers, nil
 		}
 		if err := s.Sleep(ctx, RetryFor/20, nil); err != nil {
 			return nil, err
 		}
-		next, err := s.AskOf(ctx, who, open, callFor)
+		next, err := s.AskOf(ctx, voters, pending, callFor)
 		if err != nil {
 			return nil, err
 		}
-		for _, i := range open {
+		for _, i := range pending {
 			answers[i] = next[i]
 		}
 	}
@@ -122,7 +122,7 @@ func (s *Set) AskWithRetries(ctx context.Context, who []*node.Voter, nodes []int
 func isSlow(a *node.Answer) bool { return diag.IsTimeout(a.Err) || errors.Is(a.Err, diag.ErrSilent) }
 
 // noKeys insists that no node holds a key of the prefix that could be a lock.
-func (s *Set) noKeys(ctx context.Context) error {
+func (s *Set) requireNoKeys(ctx context.Context) error {
 	failed, err := s.Scan(ctx, Search{Glob: backend.GlobEscape(s.Prefix) + "*", Locks: true, Found: func(at *node.Voter, key string) error {
 		return diag.Wrong("node "+at.Config().Name, "", fmt.Sprintf("has no seal but holds keys of the prefix %q (%.64q), so somebody may hold a lock there; "+
 			"let them expire, or confirm that they are not locks of this library (InitForce, redlock init --force)", s.Prefix, key))

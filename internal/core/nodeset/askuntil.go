@@ -15,8 +15,8 @@ import (
 // that are not known to fail then get an eighth of the node timeout: they may remember what the others have lost.
 // enough must not block; if it is nil, all such nodes are waited for.
 func (s *Set) AskUntil(ctx context.Context, call node.Call, enough func([]node.Answer) bool) ([]node.Answer, error) {
-	g := newGather(len(s.Voters), len(s.Voters))
-	g.enough, g.settled = enough, make(chan struct{})
+	g := newCollector(len(s.Voters), len(s.Voters))
+	g.enough, g.satisfied = enough, make(chan struct{})
 	call.Sink, call.Patient = g, s.Serving() < s.Majority
 	all := make([]int, len(s.Voters))
 	for i := range all {
@@ -26,7 +26,7 @@ func (s *Set) AskUntil(ctx context.Context, call node.Call, enough func([]node.A
 	err := s.await(ctx, g, s.Voters, all)
 	mayAnswer := func(i int) bool {
 		v := s.Voters[i].ForKey(call.Own.RoutingKey)
-		return g.awaits(i) && (v.Serves() || v.IsConnecting())
+		return g.isPending(i) && (v.Serves() || v.IsConnecting())
 	}
 	if err == nil && enough != nil && slices.ContainsFunc(all, mayAnswer) {
 		t := time.NewTimer(s.Timeout / 8)
@@ -47,9 +47,9 @@ func (s *Set) Send(i int, call node.Call) {
 }
 
 // Count returns how many of the answers fit.
-func Count(answers []node.Answer, fits func(*node.Answer) bool) (n int) {
+func Count(answers []node.Answer, match func(*node.Answer) bool) (n int) {
 	for i := range answers {
-		if fits(&answers[i]) {
+		if match(&answers[i]) {
 			n++
 		}
 	}
