@@ -5,9 +5,10 @@ import (
 	"time"
 )
 
-// This file is the table of calls and options: what each kind of call makes of each option.
+// This file defines how each kind of call treats each LockOption; see optionTable. Users read the same table under
+// "Calls and options" in docs/reference.md. The top of options.go lists the steps for adding an option.
 
-// optionSet has a bit for each row of optionTable.
+// optionSet has a bit for each row of optionTable. All 16 bits are in use, so another option needs a wider type.
 type optionSet uint16
 
 const (
@@ -33,31 +34,32 @@ const (
 type callKind uint8
 
 const (
-	callTry    callKind = iota // any call that does not wait, in addition to its own column
-	callNested                 // under a lease of the same lock
+	callTry    callKind = iota // any call that does not wait; applied in addition to that call's own column
+	callNested                 // a reentrant call, under a lease of the same lock
 	callAll                    // AcquireAll with several names
 	callShared
-	callPermit // of a Semaphore
+	callPermit // an acquire of a Semaphore
 	callRedeem
 	callKinds
 )
 
-// callNames name the kinds of call in messages.
+// callNames are the names of the callKinds in errors and warnings.
 var callNames = [callKinds]string{"a call that does not wait", "a nested lease", "AcquireAll with several names", "AcquireShared", "a semaphore", "Redeem"}
 
-// optionUse is a cell of optionTable.
+// optionUse is a cell of optionTable: how one kind of call treats one option.
 type optionUse uint8
 
 const (
 	applies optionUse = iota
-	refused           // also as a default of the Locker
-	skipped           // refused in the call, and left out as a default of the Locker
-	carried           // the outer lease or the ticket decides, and a call that asks for something else is refused
-	warned            // no effect, and a warning in the log: released versions accept the option here
+	refused           // a ConfigError, even if the option is a default of the Locker
+	skipped           // a ConfigError if passed to the call; ignored if it is a default of the Locker
+	carried           // taken from the outer lease or the ticket; passing another value to the call is a ConfigError
+	warned            // ignored, with a warning if passed to the call; no error, since released versions accept it
 )
 
-// optionTable says what each kind of call makes of each option. An option about waiting applies to a nested lease,
-// which never has to wait.
+// optionTable defines how each kind of call treats each option. In messages, option names the With function and what
+// names the setting. field may be empty only if all cells of its row are applies. An option about waiting counts as
+// applies for a nested lease, which never has to wait.
 var optionTable = [...]struct {
 	bit          optionSet
 	option, what string
@@ -82,7 +84,7 @@ var optionTable = [...]struct {
 	{optRerun, "WithRerun", "rerun", uses{applies, refused, refused, skipped, refused, skipped}, fieldOf(func(s *lockSettings) *bool { return &s.rerun })},
 }
 
-// whyRefused returns why some calls refuse an option.
+// whyRefused returns the reason why some calls refuse an option, for the error message.
 func whyRefused(option optionSet) string {
 	switch option {
 	case optFencing:
@@ -110,7 +112,7 @@ func fieldOf[T comparable](at func(*lockSettings) *T) optionField {
 	}
 }
 
-// tickField asks only whether there is a Schedule, since its type may not be comparable.
+// tickField compares schedules only by whether they are nil, since the type of a Schedule may not be comparable.
 var tickField = optionField{
 	equal: func(a, b *lockSettings) bool {
 		return a.tick.Equal(b.tick) && (a.schedule == nil) == (b.schedule == nil)
@@ -118,11 +120,12 @@ var tickField = optionField{
 	set: func(to, from *lockSettings) { to.tick, to.schedule = from.tick, from.schedule },
 }
 
-// noOptions are what a call has that inherits nothing.
+// noOptions is the origin that fitOptions gets for a call without an outer lease or a ticket.
 var noOptions lockSettings
 
-// fitOptions holds the settings of a call against its column of optionTable. An option that does not apply gets the
-// value of origin: that of the outer lease or the ticket, or noOptions.
+// fitOptions checks opts against the column kind of optionTable, and returns a ConfigError for a refused option. Any
+// other option that does not apply is reset to its value in origin: the settings of the outer lease or the ticket, or
+// noOptions.
 func (l *Locker) fitOptions(kind callKind, opts, origin *lockSettings) error {
 	for i := range optionTable {
 		row := &optionTable[i]

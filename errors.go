@@ -11,7 +11,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/diag"
 )
 
-// The errors to branch on with errors.Is. The error types of this package match them, and add details.
+// Errors to test for with [errors.Is]. The error types of this package match them, and add details.
 var (
 	// ErrHeld means that another caller holds the lock, or is acquiring it: a quorum of the nodes voted, but too few
 	// granted the lock. Acquire, TryAcquire and Do return it.
@@ -27,7 +27,7 @@ var (
 	// does not fix it.
 	ErrConfig = diag.ErrConfig
 	// ErrQuarantined means that a node may have lost locks that it had granted, and does not vote until all of them
-	// have expired. It is found in the chain of an ErrNoQuorum.
+	// have expired. An acquire that fails for this reason matches both ErrNoQuorum and ErrQuarantined.
 	ErrQuarantined = diag.ErrQuarantined
 	// ErrClosed means that the Locker was closed.
 	ErrClosed = diag.ErrClosed
@@ -56,7 +56,7 @@ func (e *ConfigError) Error() string {
 // Is reports whether target is [ErrConfig].
 func (e *ConfigError) Is(target error) bool { return target == ErrConfig }
 
-// NodeError says which node failed, in which call, and why.
+// NodeError reports which node failed, in which operation, and why.
 type NodeError struct {
 	Node string // the node's address, without secrets
 	Op   string // the operation: "acquire", "extend", "release", "connect", …
@@ -68,14 +68,13 @@ func (e *NodeError) Error() string { return e.Node + ": " + e.Op + ": " + e.Err.
 // Unwrap returns the cause.
 func (e *NodeError) Unwrap() error { return e.Err }
 
-// hiddenConfigError hides a ConfigError of a single node from errors.Is: the call is
-// ErrConfig only when no majority is possible without such nodes (promise P2).
-// errors.As still finds it.
+// hiddenConfigError hides a single node's ConfigError from errors.Is, since a call matches ErrConfig only if no quorum
+// is possible without the misconfigured nodes (promise P2). errors.As still finds the ConfigError.
 type hiddenConfigError struct{ conf *ConfigError }
 
 func (e hiddenConfigError) Error() string { return e.conf.Error() }
 
-// As is for errors.As.
+// As lets errors.As find the ConfigError.
 func (e hiddenConfigError) As(target any) bool {
 	if p, ok := target.(**ConfigError); ok {
 		*p = e.conf
@@ -84,7 +83,7 @@ func (e hiddenConfigError) As(target any) bool {
 	return false
 }
 
-// newNodeError makes a NodeError.
+// newNodeError returns a NodeError that does not match ErrConfig through a ConfigError; see hiddenConfigError.
 func newNodeError(node, op string, err error) *NodeError {
 	if conf, ok := errors.AsType[*ConfigError](err); ok {
 		err = hiddenConfigError{conf}
@@ -92,12 +91,12 @@ func newNodeError(node, op string, err error) *NodeError {
 	return &NodeError{Node: node, Op: op, Err: err}
 }
 
-// LostReason says why a lease ended before its release.
+// LostReason is the reason why a lease ended before its release.
 type LostReason int
 
 // The reasons of a [LostError].
 const (
-	// LostExpired means that the validity ended and the lease was not being renewed, or its process had stalled.
+	// LostExpired means that the lease expired because it was not being renewed, or because its process had stalled.
 	LostExpired LostReason = iota + 1
 	// LostTaken means that a majority of the nodes that had confirmed the lease no longer has its key: the key was
 	// deleted by hand, evicted, or lost.
@@ -106,7 +105,7 @@ const (
 	LostBroken
 	// LostNoQuorum means that no quorum answered a renewal before the validity ended.
 	LostNoQuorum
-	// LostMaxHold means that the time of WithMaxHold was up.
+	// LostMaxHold means that the limit of WithMaxHold was reached.
 	LostMaxHold
 	// LostClosed means that the Locker was closed.
 	LostClosed
@@ -130,17 +129,17 @@ func (r LostReason) String() string {
 	return "unknown"
 }
 
-// LostError reports a lease that ended before its release. Work under the lease may have overlapped with another
-// holder's from Until on. It matches [ErrLost].
+// LostError reports a lease that ended before its release. Work that continued after Until may have overlapped with
+// that of another holder. It matches [ErrLost].
 type LostError struct {
 	Names  []string
 	Reason LostReason
 	Until  time.Time // the end of the last validity that was confirmed
-	// Nodes has the errors of the nodes in the last round, each a *NodeError, or is nil. With [LostNoQuorum] it is
-	// never nil: it tells of the last renewal that failed, or of the one that was not answered.
+	// Nodes has a *NodeError for each node that failed in the last round, or is nil. With [LostNoQuorum] it is never
+	// nil, and describes the last renewal that failed or went unanswered.
 	Nodes *multierror.Error
-	// Stalled says of a [LostExpired] that the lease was to be renewed, but this process did not run in time: it was
-	// paused, suspended or overloaded.
+	// Stalled is set with [LostExpired] if renewal was on, but this process did not run in time to renew the lease: it
+	// was paused, suspended or overloaded.
 	Stalled bool
 }
 
@@ -166,7 +165,7 @@ func (e *LostError) Unwrap() error {
 	return e.Nodes
 }
 
-// writeNodes adds what the nodes said to the text of an error.
+// writeNodes appends the errors of the nodes, which may be nil, to an error message.
 func writeNodes(b *strings.Builder, nodes *multierror.Error) {
 	if nodes == nil {
 		return
@@ -177,7 +176,7 @@ func writeNodes(b *strings.Builder, nodes *multierror.Error) {
 	}
 }
 
-// listErrors is how several nodes' errors read in one line.
+// listErrors formats the errors of several nodes as one line.
 func listErrors(errs []error) string {
 	lines := make([]string, len(errs))
 	for i, err := range errs {
@@ -188,14 +187,14 @@ func listErrors(errs []error) string {
 
 func asQuorum(err error) (*QuorumError, bool) { return errors.AsType[*QuorumError](err) }
 
-// heldError is the error for a name that somebody has, as is known without a round. left is
-// when it may be free; 0 where that is not known.
+// heldError returns an ErrHeld for a lock that is known to be unavailable without a round. left is the time until the
+// lock may be free, or 0 if unknown.
 func (l *Locker) heldError(name string, left time.Duration) *QuorumError {
 	n := len(l.nodes.Voters)
 	return &QuorumError{Name: name, N: n, Need: l.nodes.Majority, Held: n, RetryAfter: left}
 }
 
-// retryAfter is when a round may win after this verdict; 0 where that is not known.
+// retryAfter returns how soon after this verdict another round may succeed, or 0 if unknown.
 func retryAfter(verdict error) time.Duration {
 	if q, ok := asQuorum(verdict); ok {
 		return q.RetryAfter
@@ -203,7 +202,7 @@ func retryAfter(verdict error) time.Duration {
 	return 0
 }
 
-// ErrQueueFull means that more callers queue for a lock than [WithFair] allows.
+// ErrQueueFull means that a caller with [WithFair] could not join a lock's queue, because all its places are taken.
 var ErrQueueFull = errors.New("redlock: queue full")
 
 // QueueFullError reports that a lock's queue is full on so many nodes that no quorum is left. It matches
@@ -234,7 +233,8 @@ func appendNode(all *multierror.Error, node, op string, err error) *multierror.E
 	return all
 }
 
-// isFinal says that waiting does not mend an error.
+// isFinal reports whether retrying after err is pointless: the context is done, the Locker is closed, or the
+// configuration is wrong, and not just that of a minority of the nodes.
 func isFinal(err error) bool {
 	_, ended := errors.AsType[*diag.Ended](err)
 	return ended || errors.Is(err, ErrClosed) ||

@@ -12,23 +12,24 @@ import (
 // renewal. That goroutine's queue holds 1 024 events; further events are dropped, and counted in the Dropped
 // field of the next Lost or Renewed event. A panic in a hook is recovered and logged.
 type Hooks struct {
-	// AcquireStart is called when any of the Acquire and Do methods begins; for a multi-lock, name is the first name.
-	// The context that it returns is passed to AcquireDone; nil stands for ctx.
+	// AcquireStart is called when any of the Acquire and Do methods begins, unless its arguments are invalid, the Locker
+	// is shutting down or the lease is nested. For a multi-lock, name is the first name. The returned context is passed
+	// to AcquireDone; if it is nil, ctx is passed.
 	AcquireStart func(ctx context.Context, name string) context.Context
 	// AcquireDone is called when an acquire has succeeded or failed.
 	AcquireDone func(ctx context.Context, e AcquireEvent)
-	// Renewed is called after every renewal round that was decided.
+	// Renewed is called after every renewal round that has succeeded or failed.
 	Renewed func(e RenewEvent)
 	// Lost is called once for every lease that ended before its release.
 	Lost func(e LostEvent)
-	// Released is called when Release has its result.
+	// Released is called when Release has succeeded or failed, and when Ticket has turned a lease into a ticket.
 	Released func(ctx context.Context, e ReleaseEvent)
 	// NodeDown is called when a node stops answering or refuses requests, and not again until the node is back.
 	NodeDown func(e NodeEvent)
 	// NodeUp is called when a node that was down is back.
 	NodeUp func(e NodeEvent)
 	// OtherServers is called when another client is found to use other servers, so that both clients may hold the
-	// same lock. It is called at most once a minute while that lasts.
+	// same lock. It is called at most once a minute while the mismatch lasts.
 	OtherServers func(e OtherServersEvent)
 }
 
@@ -59,7 +60,7 @@ type LostEvent struct {
 	Dropped int // events lost before this one because the queue was full
 }
 
-// ReleaseEvent is the result of a Release.
+// ReleaseEvent reports the result of a Release.
 type ReleaseEvent struct {
 	Names []string
 	Held  time.Duration
@@ -81,7 +82,7 @@ type OtherServersEvent struct {
 	Instead []string
 }
 
-// hookSets are the Hooks of all WithHooks options, in their order. A panic in one set does not silence the others.
+// hookSets are the Hooks of all WithHooks options, in order. If a hook panics, those of the other sets are still called.
 type hookSets []Hooks
 
 // hasHook reports whether any set has the hook that pick selects.
@@ -94,7 +95,7 @@ func hasHook[E any](sets hookSets, pick func(*Hooks) func(E)) bool {
 	return false
 }
 
-// callEach returns a function that gives e to the hook that pick selects, in every set.
+// callEach returns a function that calls the hook that pick selects with e, in every set.
 func callEach[E any](l *Locker, pick func(*Hooks) func(E), e E) func() {
 	return func() {
 		for i := range l.settings.hooks {
@@ -111,7 +112,7 @@ func nodeDownHook(h *Hooks) func(NodeEvent)             { return h.NodeDown }
 func nodeUpHook(h *Hooks) func(NodeEvent)               { return h.NodeUp }
 func otherServersHook(h *Hooks) func(OtherServersEvent) { return h.OtherServers }
 
-// hasRenewedHook says whether anybody wants to know of renewals.
+// hasRenewedHook reports whether any set has a Renewed hook.
 func (l *Locker) hasRenewedHook() bool { return hasHook(l.settings.hooks, renewedHook) }
 
 func (l *Locker) notifyRenewed(e RenewEvent) {
@@ -171,7 +172,8 @@ func (l *Locker) notifyAcquireDone(started []context.Context, e AcquireEvent) {
 	}
 }
 
-// handleNodeEvent tells the log and the hooks of a node that went down or came back.
+// handleNodeEvent logs a node's event, and calls the hooks if the node went down or came back. It also drops the Pub/Sub
+// connection to a server that is down or was replaced, and retries failed renewals when a node is back.
 func (l *Locker) handleNodeEvent(v *node.Voter, n node.Event) {
 	if n.SealIgnored {
 		name := l.nodes.Names[v.Config().Index]
@@ -197,7 +199,7 @@ func (l *Locker) handleNodeEvent(v *node.Voter, n node.Event) {
 		l.log.Warn(l.nodes.Names[v.Config().Index]+" seal", "redlock: a node refuses its seal, and does not vote without one", "node", v.Config().Name, "error", n.Err)
 		return
 	}
-	name := v.Config().Name // a Cluster's buckets are many, and one line for a vote is enough
+	name := v.Config().Name // a Cluster vote has many buckets, so the log is rate-limited per vote, not by this name
 	if n.Up {
 		l.retryFailedRenewals()
 		l.notifyNode(v, true, NodeEvent{Node: name})
@@ -216,7 +218,7 @@ func (l *Locker) notifyNode(v *node.Voter, up bool, e NodeEvent) {
 		post, pick = l.events.PostNodeUp, nodeUpHook
 	}
 	if !hasHook(l.settings.hooks, pick) {
-		post(v, nil) // the other hook needs to know
+		post(v, nil) // record the change anyway: the opposite hook depends on it
 		return
 	}
 	post(v, callEach(l, pick, e))

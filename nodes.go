@@ -17,17 +17,17 @@ import (
 	"github.com/redlock-go/redlock/internal/core/redisconn"
 )
 
-// This file is the list of nodes: how a Node is made, and how operators seal a list and change it. Package
-// nodeset does the work.
+// This file has the constructors of Node (Sentinel and Endpoint are in sentinel.go), and the methods with which
+// operators seal and change a list of nodes. Package nodeset implements those methods.
 
-// Node is one vote in the quorum: an independent Redis master, or a deployment that acts as one. Make it with
+// Node is one vote in the quorum: an independent Redis master, or a deployment that acts as one. Create it with
 // [Master], [Client], [Universal], [Endpoint], [Sentinel], [Cluster] or [ParseNodes], and pass it to [New]. A Node
 // has no connection of its own, and does no I/O before the Locker's first call.
 type Node struct {
 	dialer backend.Dialer
-	// where is the network and address, for finding one that is listed twice.
+	// where identifies the server by network and address, so that New can reject a node that is listed twice.
 	where string
-	// err is what was wrong with the arguments; New reports it.
+	// err is the error in the constructor's arguments. New returns it.
 	err error
 }
 
@@ -67,9 +67,9 @@ func NodeOver(d backend.Dialer) Node {
 // restart. While a file is missing, empty or cannot be parsed, its last good content is used. A pipe is read once.
 //
 // For a Sentinel group these parameters, the user and the password apply to the master. The sentinels' own
-// credentials are the parameters sentinel_username, and sentinel_password or sentinel_password_file. The sentinels
-// use the master's TLS settings, unless sentinel_tls is true or false, or sentinel_ca_file, sentinel_server_name
-// and so on are given; then only those apply.
+// credentials are the parameters sentinel_username, and sentinel_password or sentinel_password_file. Connections to the
+// sentinels use the master's TLS settings, unless the address has sentinel_tls (true or false), sentinel_ca_file,
+// sentinel_server_name or the like. In that case only the sentinel_ parameters apply to them.
 //
 // ParseNodes does no network I/O. All bad addresses are reported together, each as a *[ConfigError] with its
 // index in the list, counted from 0. No error shows a user name, a password or the value of a parameter.
@@ -94,7 +94,8 @@ func ParseNodes(urls ...string) ([]Node, error) {
 	return nodes, nil
 }
 
-// parseNode makes the voters of one address. Its errors are rules, without the address.
+// parseNode returns the nodes for one address; a Cluster has several. The text of an error is the Rule of a ConfigError,
+// and does not contain the address.
 func parseNode(url string) ([]Node, error) {
 	a, err := config.Parse(url)
 	if err != nil {
@@ -155,19 +156,19 @@ func Client(c *redis.Client) Node {
 	return Master(&own)
 }
 
-// hidesMaster is why a failover client is refused.
+// hidesMaster is the Rule of the ConfigError for a failover client.
 const hidesMaster = "hides which master it talks to, so its vote cannot be trusted; " +
 	"give the group with Sentinel (redis+sentinel://), or the client's options with UniversalOptions"
 
-// Universal returns the nodes for the deployment that c connects to: that of [Client] for a single server, and three
-// votes for a [Cluster] of any size, as redis+cluster:// gives the command. Read routing (ReadOnly, RouteByLatency,
-// RouteRandomly) is cleared in the copy of the options. A struct that embeds a client stands for that client.
+// Universal returns the nodes for the deployment that c connects to: one node for a single server, as [Client] does, or
+// three votes for a [Cluster] of any size, as a redis+cluster:// address does. It copies the options of c, without read
+// routing (ReadOnly, RouteByLatency, RouteRandomly). If c is a struct that embeds a client, that client is used.
 //
 // c itself is neither used nor closed, so its hooks and the methods of an embedding struct do not see the lock's
-// commands: a key prefix that they add has to be given with [WithKeyPrefix].
+// commands. If they add a key prefix, give that prefix with [WithKeyPrefix].
 //
-// [New] reports a *[ConfigError] for nil, for a Ring, and for a failover client, which hides its sentinels: use
-// [UniversalOptions] for those.
+// [New] reports a *[ConfigError] for nil, for a Ring, and for a failover client, which hides its sentinels. Instead of
+// a failover client, pass its options to [UniversalOptions] or [Sentinel].
 func Universal(c redis.UniversalClient) []Node {
 	refuse := func(value, rule string) []Node { return []Node{{err: &ConfigError{"node", value, rule}}} }
 	switch inner := redisconn.Unwrap(c).(type) {
@@ -193,9 +194,9 @@ func Universal(c redis.UniversalClient) []Node {
 //	several Addrs, or IsClusterMode    a Cluster, three votes
 //	otherwise                          a Master
 //
-// So several Addrs are never independent masters; list those with [Master] or [ParseNodes], and a managed primary
-// with [Endpoint]. opt is copied, and read routing (ReadOnly, RouteByLatency, RouteRandomly) is cleared in the
-// copy. [New] reports what is wrong with the options.
+// Several Addrs are therefore never independent masters. List those with [Master] or [ParseNodes], and a managed
+// primary with [Endpoint]. opt is copied, without read routing (ReadOnly, RouteByLatency, RouteRandomly). [New] reports
+// invalid options.
 func UniversalOptions(opt *redis.UniversalOptions) []Node {
 	if opt == nil {
 		return []Node{Master(nil)}
@@ -211,14 +212,15 @@ func UniversalOptions(opt *redis.UniversalOptions) []Node {
 	return []Node{Master(own.Simple())}
 }
 
-// clusterOfMasters returns the default votes on a Cluster, without the routing of a service's own reads.
+// clusterOfMasters returns the default number of votes on a Cluster. It clears the read routing in opt, which is meant
+// for the application's own reads.
 func clusterOfMasters(opt redis.ClusterOptions) []Node {
 	opt.ReadOnly, opt.RouteByLatency, opt.RouteRandomly = false, false, false
 	return Cluster(&opt, config.DefaultVotes)
 }
 
 // Options returns a copy of the node's connection options, credentials included. It returns false for a node that
-// is not a single Redis server.
+// is not a plain Redis server, such as a Sentinel group, an Endpoint or a vote on a Cluster.
 func (n Node) Options() (*redis.Options, bool) {
 	d, ok := n.dialer.(*redisconn.Dialer)
 	if !ok {
@@ -228,36 +230,35 @@ func (n Node) Options() (*redis.Options, bool) {
 	return &opt, true
 }
 
-// Cluster returns votes on one Redis Cluster. Pass them to [New] alone, or together with the nodes of other
-// Clusters, Sentinel groups and masters. With three votes on three masters a lock survives the loss of one master;
-// with one vote on each of three Clusters it survives more.
+// Cluster returns the given number of nodes (votes) on one Redis Cluster. Pass them to [New] alone, or together with
+// the nodes of other Clusters, Sentinel groups and masters. With three votes on three masters a lock survives the loss
+// of one master; with one vote on each of three Clusters it survives the loss of a whole Cluster.
 //
-// Lock names are divided into 64 fixed buckets, each a hash tag in an equal part of the slots. With v votes,
-// bucket k belongs to vote k·v/64. So if the slots are spread as redis-cli --cluster create spreads them, the votes
-// of a lock are on v different masters, and clients never disagree on where they are. After a resharding, or with
-// fewer masters than votes, several votes of a lock may be on one master. They all count, and fail together: at
-// worst the lock behaves as with one vote. [Locker.Check] says for which share of the names that is so, and which
-// slots to move.
+// Lock names hash to 64 fixed buckets, whose hash tags are spread evenly over the slots. With v votes, bucket k belongs
+// to vote k·v/64, so clients never disagree on where a lock's votes are. If the slots are spread as redis-cli --cluster
+// create spreads them, the votes of a lock are on v different masters. After a resharding, or with fewer masters than
+// votes, several votes of a lock may be on one master. They all count, but fail together: at worst the lock behaves as
+// with one vote. [Locker.Check] reports which share of the names is affected, and which slots to move.
 //
-// A bucket that moves to another master, or whose master is replaced by its replica, does not vote until every
-// lease that it may have lost has expired, since the replica may lag. That quarantine lasts max TTL plus 1 % and
-// 2 s, and 12 s more, in which the old master may still grant locks. Existing leases are extended on the new
-// master meanwhile. Those extensions count once the old master has confirmed that it no longer owns the slot, as
-// it does after a slot migration and after CLUSTER FAILOVER. If the old master is gone, they count only after the
-// quarantine, and the other votes keep the leases alive.
-// The quarantine is shorter once the old master says that it is a replica, and ends at once if the new master has
-// all that the old one granted.
+// If a bucket moves to another master, or its master is replaced by a replica, which may lag, the bucket does not vote
+// until every lease that it may have lost has expired. That quarantine lasts max TTL plus 1 % and 2 s, and 12 s more,
+// in which the old master may still grant locks. It is shorter once the old master reports that it is a replica, and
+// ends at once if the new master provably has every lock that the old one granted.
 //
-// Redirections are not followed: a master that no longer owns a slot has not voted, and the owner is looked up
-// again from a majority of the masters. A bucket votes only if such a majority has named its master within the
-// last 6 s. The masters are asked every 2 s while calls are made, and before the first call after a rest. A Locker
-// keeps one connection to each master, and one goroutine for each bucket that it has used. A Cluster's only master
-// confirms itself, so it needs min-replicas-to-write.
+// Existing leases are extended on the new master during the quarantine. The extensions count once the old master has
+// confirmed that it no longer owns the slot, as it does after a slot migration and after CLUSTER FAILOVER. If the old
+// master is gone, they count only after the quarantine, and the other votes keep the leases alive.
+//
+// Redirections are not followed: the reply of a master that no longer owns the slot is not a vote, and the Locker asks
+// the masters for the new owner. A bucket votes only if a majority of the masters has named its owner within the last
+// 6 s. They are asked every 2 s while calls are made, and before the first call after an idle period. In a Cluster with
+// one master, that master confirms itself, so it needs min-replicas-to-write. A Locker keeps one connection to each
+// master, and one goroutine for each bucket that it has used.
 //
 // Cluster copies opt, and uses Addrs, the credentials, TLSConfig, Dialer, OnConnect and ClientName; it discovers
 // the other servers from Addrs. The Locker has its own timeouts and pools, and NewClient and ClusterSlots are not
 // used. [New] reports a *[ConfigError] for votes outside 1 to 64, for empty Addrs, and for ReadOnly,
-// RouteByLatency and RouteRandomly, which send commands to replicas, and replicas do not vote.
+// RouteByLatency and RouteRandomly, since these send commands to replicas, which do not vote.
 func Cluster(opt *redis.ClusterOptions, votes int) []Node {
 	c, err := cluster.New(opt, votes)
 	if err != nil {
@@ -266,7 +267,7 @@ func Cluster(opt *redis.ClusterOptions, votes int) []Node {
 	return votesOf(c)
 }
 
-// votesOf are the votes of a Cluster.
+// votesOf returns a Node for each vote on c.
 func votesOf(c *cluster.Cluster) []Node {
 	var nodes []Node
 	for i := range c.Votes {
@@ -276,7 +277,7 @@ func votesOf(c *cluster.Cluster) []Node {
 	return nodes
 }
 
-// sites are where some nodes are reached.
+// sites converts nodes to the type that package nodeset uses.
 func sites(nodes []Node) []nodeset.Site {
 	all := make([]nodeset.Site, len(nodes))
 	for i, n := range nodes {
@@ -285,44 +286,44 @@ func sites(nodes []Node) []nodeset.Site {
 	return all
 }
 
-// Init prepares new nodes, so that they grant locks at once. It writes their seal, the key by which clients see
-// that a node has kept its data. The caller vouches that nobody can hold a lock there. Without Init a new
+// Init prepares new nodes, so that they grant locks at once. It writes their seal, the key that shows clients that a
+// node has kept its data. The caller must be sure that nobody holds a lock on these nodes. Without Init a new
 // deployment grants no locks for one quarantine (max TTL plus 1 % and 2 s), which starts when every node has
 // answered the first request.
 //
 // The quarantine is skipped only if all nodes answer, none has a seal and none has keys under the prefix. If some
 // nodes have a seal, a node without one has lost its data: it gets the ordinary quarantine, and Init returns an
 // error that matches [ErrQuarantined]. If all nodes are already sealed for these settings, Init does nothing and
-// returns nil. Still, do not call it at start-up: nodes that have all restarted empty look new, so Init would skip
-// their quarantine, and two processes could hold one lock.
+// returns nil. Even so, do not call Init at every start: nodes that have all restarted empty look new, so Init would
+// skip their quarantine, and two processes could hold one lock.
 //
 // Other errors are a *[QuorumError] if a node does not answer, and [ErrConfig] for seals of other settings and
 // for keys under the prefix; nothing is written then. Concurrent calls with the same settings all succeed.
 func (l *Locker) Init(ctx context.Context) error { return l.nodes.Init(ctx, false) }
 
 // InitForce prepares new nodes as [Locker.Init] does, even if they have keys under the prefix. Use it for a
-// server that keeps other data there, or the locks of another library during a migration. The caller vouches that
-// no holder of this library's locks is alive.
+// server that keeps other data there, or the locks of another library during a migration. The caller must be sure
+// that no process holds a lock of this library on these nodes.
 func (l *Locker) InitForce(ctx context.Context) error { return l.nodes.Init(ctx, true) }
 
 // SealReport is the result of [Locker.Seal] for one node. For a vote on a Cluster it covers all buckets of the vote.
 type SealReport struct {
 	Node       string
-	Sealed     bool          // true if it got a new seal during the call; false if there was nothing to do, or see Err
-	Quarantine time.Duration // what is left of its quarantine; 0 without one
-	Err        error         // why it may still need a seal; nil if it has one
+	Sealed     bool          // the node got a new seal during the call; false if it needed none, or see Err
+	Quarantine time.Duration // the remaining quarantine; 0 if there is none
+	Err        error         // why the node may still need a seal; nil if it has one
 }
 
-// Seal gives a new seal to every node, and every bucket of a Cluster, that needs one. Call it after a restart or a
-// failover: the quarantine then begins at once, and not with the next acquire, which would have to wait for it.
-// Seal takes no lock. It is safe at any time, and repeating it does not prolong a quarantine. New nodes get a
-// quarantine too, since they look like nodes that restarted empty; call [Locker.Init] first to spare them that.
+// Seal writes a new seal on every node, and every bucket of a Cluster, that needs one. Call it after a restart or a
+// failover, so that the quarantine begins at once, and not with the next acquire, which would have to wait for it.
+// Seal takes no lock. It is safe at any time, and repeating it does not prolong a quarantine. New nodes are quarantined
+// too, since they look like nodes that restarted empty; call [Locker.Init] first to avoid that.
 //
-// While a node does not answer, is loading its data or refuses its seal, Seal tries again for as long as wait. It
-// does not wait for a wrong setting ([ErrConfig]), nor for a quarantine to end.
+// If a node does not answer, is loading its data or refuses its seal, Seal retries for up to wait. It does not retry
+// after a configuration error ([ErrConfig]), and does not wait for a quarantine to end.
 //
-// The reports are in the order of the Locker's nodes. The error is nil if all nodes have their seals, and else
-// has a *[NodeError] for each that may not. If ctx ends or the Locker is closed, there are no reports.
+// The reports are in the order of the Locker's nodes. The error is nil if all nodes are sealed, and otherwise has a
+// *[NodeError] for each node that may not be. If ctx is done or the Locker is closed, there are no reports.
 func (l *Locker) Seal(ctx context.Context, wait time.Duration) ([]SealReport, error) {
 	all, err := l.nodes.SealAll(ctx, wait)
 	if err != nil {
@@ -338,38 +339,41 @@ func (l *Locker) Seal(ctx context.Context, wait time.Duration) ([]SealReport, er
 	return reports, failed.ErrorOrNil()
 }
 
-// Reseal adds nodes to a deployment, or changes its max TTL or mode, to those of this Locker. It is a
-// [Locker.Reconfigure] that keeps the list version and all old nodes. Repeat it until it returns nil; each call
-// begins a quarantine. To go back before it is complete, call it with the old nodes and settings. No lock is granted until the quarantine
-// ends, and clients with the old settings get [ErrConfig]. On empty nodes it begins a deployment with a quarantine.
+// Reseal adds nodes to a deployment, or changes its max TTL or mode ([WithBestEffort]), so that it matches this Locker.
+// It works like a [Locker.Reconfigure] that keeps the list version and all old nodes. Repeat the call until it returns
+// nil; each call begins a quarantine. No lock is granted until the quarantine ends, and clients with the old settings
+// get [ErrConfig]. To roll back an unfinished change, call Reseal on a Locker with the old nodes and settings. On empty
+// nodes, Reseal creates a deployment that starts with a quarantine.
 //
-// An old node that is missing from the list is taken for dead. If it still runs, two processes could hold one lock.
+// An old node that is missing from the list is assumed to be dead. If it still runs, two processes could hold one lock.
 //
-// Errors are a *[QuorumError] if a node does not answer, and [ErrConfig] for fewer nodes than the seals name, for
-// another list version, for retired nodes, and while a ticket stands that the new settings could not redeem.
+// Reseal returns a *[QuorumError] if a node does not answer. The error matches [ErrConfig] if the list has fewer nodes
+// than the seals record, the list version differs, a node is retired, or an outstanding ticket could not be redeemed
+// with the new settings.
 func (l *Locker) Reseal(ctx context.Context) error { return l.nodes.Reseal(ctx) }
 
-// Reconfigure moves a deployment from another list of nodes to this Locker's. It closes every node of both lists,
-// and copies fencing counters, run records and crash pauses to the new one. Then it opens the new list, with a
-// quarantine that outlasts every lease of the old one, and retires the nodes that leave. So clients of different
-// lists never hold the same lock together. Existing leases end within their TTL.
+// Reconfigure moves a deployment from another list of nodes to this Locker's. It first closes every node of both lists,
+// so that none grants locks, and copies fencing counters, run records and crash pauses to the new list. Then it opens
+// the new list, with a quarantine that outlasts every lease of the old one, and retires the nodes that are no longer
+// listed. So clients of different lists never hold the same lock together. Existing leases end within their TTL.
 //
-// In a move to a Cluster, the records of a lock with [WithBucket] reach their bucket only if this Locker has that option.
+// In a move to a Cluster, the records of a lock that uses [WithBucket] are copied to the right bucket only if this
+// Locker has the same option.
 //
 // from is the complete old list. Every node of both lists must answer, except those in gone: nodes of the old
 // list that are shut down for good. They must be fewer than a quorum of the old list, and not in the new one. The
 // new list's version ([WithListVersion]) must be above the old one's; clients of the old list get [ErrConfig]
 // from then on.
 //
-// Repeat the call until it returns nil, and give clients the new list only then. A finished change is left alone.
-// If a new node dies meanwhile, shut it down and repeat the call with an empty server in its place. Until the new
-// list is opened, [Locker.UndoReconfigure] rolls the change back. If the new max TTL is below the old one, a node
+// Repeat the call until it returns nil, and give clients the new list only then. Repeating a finished change does
+// nothing. If a new node dies meanwhile, shut it down and repeat the call with an empty server in its place. Until the
+// new list is opened, [Locker.UndoReconfigure] rolls the change back. If the new max TTL is below the old one, a node
 // that restarts during the quarantine learns its length from the others: do not restart all nodes until it ends.
 //
-// Errors are a *[QuorumError] if a node does not answer, and [ErrConfig] if the change is not safe: the old list
-// has moved elsewhere, a later change has overtaken this one, a new node has a seal of its own, a ticket stands,
-// or the new clocks are so far behind that fencing tokens would fall. The error says what to do, and whether
-// nodes are closed.
+// Reconfigure returns a *[QuorumError] if a node does not answer. The error matches [ErrConfig] if the change is not
+// safe: the old list was moved elsewhere, a later change has superseded this one, a new node already has its own seal, a
+// ticket is outstanding, or the new nodes' clocks are so far behind that fencing tokens would decrease. The message says
+// what to do, and whether nodes are closed.
 func (l *Locker) Reconfigure(ctx context.Context, from []Node, gone ...Node) error {
 	if err := errors.Join(checkOptionalNodes(from), checkOptionalNodes(gone)); err != nil {
 		return err
@@ -381,10 +385,10 @@ func (l *Locker) Reconfigure(ctx context.Context, from []Node, gone ...Node) err
 // list, with the old version. to is the list that Reconfigure was moving to, and gone are the nodes of either
 // list that are shut down for good. The undo closes both lists first, so that a Reconfigure that is still running
 // elsewhere cannot open the new one meanwhile. The old list's nodes get their seal back, with a quarantine; the
-// others are retired, and a later Reconfigure may use them again. If no change was begun, it does nothing.
+// others are retired, and a later Reconfigure may use them again. If no change was begun, the call does nothing.
 //
-// It returns nil only if most nodes of the old list have its seal in force. It fails with [ErrConfig] if the new list was opened: finish
-// the change then, and make another one to go back.
+// UndoReconfigure returns nil only if a majority of the old list's nodes has that list's seal again. If the new list was
+// already opened, the error matches [ErrConfig]: finish the change, and then move back with another Reconfigure.
 func (l *Locker) UndoReconfigure(ctx context.Context, to []Node, gone ...Node) error {
 	if err := errors.Join(checkOptionalNodes(to), checkOptionalNodes(gone)); err != nil {
 		return err
@@ -392,16 +396,16 @@ func (l *Locker) UndoReconfigure(ctx context.Context, to []Node, gone ...Node) e
 	return l.nodes.UndoReconfigure(ctx, sites(to), sites(gone))
 }
 
-// Retire takes all nodes of this Locker out of whatever list they belonged to: each gets a seal that no client
+// Retire removes all nodes of this Locker from whichever list they belonged to, by giving each a seal that no client
 // accepts. Use it for a node that leaves its deployment but stays up. Retire the node first, and give clients the
-// new list afterwards: while both lists have all their nodes, two clients can hold one lock. A client that lists a
-// retired node acquires no lock ([ErrConfig]) until it has the new list; its leases go on while a quorum is left.
+// new list afterwards: while all nodes of both lists vote, two clients can hold one lock. A client that lists a retired
+// node acquires no lock ([ErrConfig]) until it has the new list. Its existing leases continue while a quorum is left.
 //
 // All nodes must answer, and the call may be repeated. A retired node must not lose its data while clients of its
 // old list still run: shut the node down, or stop those clients.
 func (l *Locker) Retire(ctx context.Context) error { return l.nodes.Retire(ctx) }
 
-// checkOptionalNodes refuses what is no list of nodes; an empty one may be.
+// checkOptionalNodes is checkNodes for a list that may be empty.
 func checkOptionalNodes(nodes []Node) error {
 	if len(nodes) == 0 {
 		return nil

@@ -15,22 +15,41 @@ import (
 	"github.com/redlock-go/redlock/internal/core/token"
 )
 
-// Forever makes [WithWait] wait until the context ends. It is the default.
+// To add an Option of the Locker, such as WithKeyPrefix:
+//
+//  1. Add a field to settings, and a With function that returns a lockerOption.
+//  2. Set its default in defaults, and validate it in settings.complete.
+//  3. Add a row under "Options" in docs/reference.md.
+//
+// To add a LockOption of a call, such as WithMinHold:
+//
+//  1. Add a field to one group of lockSettings: leaseOptions, holdOptions, waitOptions or jobOptions.
+//  2. In calls.go, add a bit to optionSet and a row to optionTable, which says to which calls the option applies. If a
+//     call refuses the option, give the reason in whyRefused.
+//  3. Write a With function that returns a lockOption, which sets the field and adds the bit to lockSettings.given.
+//  4. Set its default in defaults, and validate it in lockSettings.check. The call finds the value in request.opts.
+//  5. Add rows under "Options" and "Calls and options" in docs/reference.md, and an entry to effects in
+//     test/lock/options_test.go. TestEveryCellOfTheTable then tries the option with every kind of call.
+//
+// For an environment variable, also extend envSettings and envOption in redlock.go. Flags are in internal/cli/grammar.go.
+
+// Forever makes [WithWait] wait until the context is done. It is the default.
 const Forever = time.Duration(math.MaxInt64)
 
 const (
 	defaultTTL    = 10 * time.Second
 	defaultPrefix = "lock:"
 
-	usualNodeTimeout = 250 * time.Millisecond // the default, but for a short TTL
+	usualNodeTimeout = 250 * time.Millisecond // the default node timeout, unless TTL/10 is less
 )
 
 // Option configures a Locker in [New]. Every [LockOption] is an Option too, and then sets the default for all
 // calls.
 type Option interface{ applyLocker(*settings) }
 
-// LockOption configures one call. Passed to [New], it sets the default for all calls. A call that cannot keep an
-// option's promise returns a *[ConfigError]; docs/options.md has the table of calls and options.
+// LockOption configures one call. Passed to [New], it sets the default for all calls. Not every option applies to every
+// call: a call that cannot provide what an option promises returns a *[ConfigError]. See "Calls and options" in
+// docs/reference.md.
 type LockOption interface {
 	Option
 	applyLock(*lockSettings)
@@ -45,7 +64,7 @@ type lockOption func(*lockSettings)
 func (f lockOption) applyLocker(s *settings)   { f(&s.lock) }
 func (f lockOption) applyLock(s *lockSettings) { f(s) }
 
-// settings are a Locker's.
+// settings is the configuration of a Locker. lock has the defaults for its calls.
 type settings struct {
 	maxTTL        time.Duration
 	nodeTimeout   time.Duration
@@ -56,42 +75,43 @@ type settings struct {
 	logger        *slog.Logger
 	bestEffort    bool
 	testMode      bool
-	list          int
-	group         string // its name, for Shard
-	queueCapacity int    // how many may queue for a name
+	list          int    // the list version
+	group         string // the group name, for Shard
+	queueCapacity int    // the number of places in a lock's queue
 	lock          lockSettings
 }
 
-// lockSettings are a call's. A new option joins one of the groups, and gets a row in optionTable.
+// lockSettings is the configuration of one call. The top of this file lists the steps for adding an option.
 type lockSettings struct {
 	leaseOptions
 	holdOptions
 	waitOptions
 	jobOptions
-	backoff Backoff   // between the attempts of any step that is repeated
-	given   optionSet // the options of the call itself, and not of the Locker
-	err     error     // a bad argument, reported by the call
+	backoff Backoff   // the delay between the attempts of any step that is retried
+	given   optionSet // the options that were passed to the call, as opposed to the Locker's defaults
+	err     error     // a bad argument of an option; check returns it
 }
 
-// leaseOptions say what is asked of the nodes. A lease is handed over only to a waiter whose are equal.
+// leaseOptions determine the lease that is requested from the nodes. A lease is handed over only to a waiter with equal
+// leaseOptions, so all fields must be comparable.
 type leaseOptions struct {
 	ttl     time.Duration
 	label   string
-	bucket  string // "" for the lock's own
+	bucket  string // "" for the bucket of the lock's name
 	renew   bool
 	fencing bool
 
 	crashPause time.Duration  // 0 for none
-	byValue    *token.ByValue // nil but for package redsync
+	byValue    *token.ByValue // set only by package redsync
 }
 
-// holdOptions are each holder's own, also after a hand-over.
+// holdOptions limit how long a lock is held. After a hand-over, those of the new holder apply.
 type holdOptions struct {
 	maxHold time.Duration // 0 for none
 	minHold time.Duration
 }
 
-// waitOptions say how a call gets past a holder.
+// waitOptions determine what a call does if the lock is held.
 type waitOptions struct {
 	wait    time.Duration
 	fair    bool
@@ -99,7 +119,7 @@ type waitOptions struct {
 	reentry bool
 }
 
-// jobOptions say how often a job may run.
+// jobOptions determine how often a job may run.
 type jobOptions struct {
 	period   time.Duration // of WithOncePer; 0 for none
 	tick     time.Time     // zero for none
@@ -107,7 +127,7 @@ type jobOptions struct {
 	rerun    bool
 }
 
-// isJob reports whether runs are recorded.
+// isJob reports whether the call is a job, whose runs are recorded on the nodes.
 func (o *jobOptions) isJob() bool { return o.period > 0 || !o.tick.IsZero() || o.schedule != nil }
 
 // WithMaxTTL sets the longest TTL that a call may ask for. The default is 10 s. The max TTL is part of the seal,
@@ -116,14 +136,14 @@ func WithMaxTTL(d time.Duration) Option {
 	return lockerOption(func(s *settings) { s.maxTTL = d })
 }
 
-// WithNodeTimeout sets how long a node may take to answer one request, so it has to be above the round trip. The
-// default is TTL/10, at least 5 ms and at most 250 ms. Connecting takes several requests, of which each has this
-// time, and a call waits for it.
+// WithNodeTimeout sets how long a node may take to answer one request. It must be longer than the round trip. The
+// default is a tenth of the Locker's TTL, at least 5 ms and at most 250 ms. Connecting takes several requests, each with
+// this timeout, and a call waits for the connection.
 func WithNodeTimeout(d time.Duration) Option {
 	return lockerOption(func(s *settings) { s.nodeTimeout = d })
 }
 
-// WithDrift sets the bound on clock drift during one lease. The default is 1 % of the TTL and 2 ms.
+// WithDrift sets the allowance for clock drift during one lease. The default is 1 % of the TTL plus 2 ms.
 func WithDrift(d Drift) Option {
 	return lockerOption(func(s *settings) { s.drift = d })
 }
@@ -139,20 +159,20 @@ func WithKeyPrefix(prefix string) Option {
 	return lockerOption(func(s *settings) { s.prefix = prefix })
 }
 
-// WithHooks adds callbacks for metrics and traces. Hooks add up: with several WithHooks options every set is called,
-// in the order of the options, and each AcquireDone gets the context of its own AcquireStart.
+// WithHooks adds callbacks for metrics and traces. It may be given several times: all Hooks are then called, in the
+// order of the options, and each AcquireDone gets the context that its own AcquireStart returned.
 func WithHooks(h Hooks) Option {
 	return lockerOption(func(s *settings) { s.hooks = append(s.hooks, h) })
 }
 
-// WithLogger sets the logger for warnings. The default is slog.Default(). Nothing is logged while all is healthy,
-// and otherwise at most one warning per node every 10 s.
+// WithLogger sets the logger for warnings. The default is slog.Default(). Nothing is logged while all is healthy. A
+// warning about the same problem, such as a node that is down, is logged at most once every 10 s.
 func WithLogger(l *slog.Logger) Option {
 	return lockerOption(func(s *settings) { s.logger = l })
 }
 
-// WithGroupName names this group of nodes for [Shard], which assigns locks to groups by their names. All clients
-// must give a group the same name, and keep it when the group's nodes change. To name a group that had no name,
+// WithGroupName names this Locker's group of nodes for [Shard], which assigns locks to groups by the groups' names. All
+// clients must give a group the same name, and keep it when the group's nodes change. To name a group that had no name,
 // use the text that [Locker.GroupName] returns: no lock then moves to another group, so clients can be updated
 // one at a time.
 func WithGroupName(name string) Option {
@@ -168,12 +188,12 @@ func WithBestEffort() Option {
 }
 
 // WithUnsafeTestMode makes throw-away servers grant locks at once: a Redis that is new, restarted or flushed, or
-// miniredis. It is not for production, since two processes can hold one lock after a server has lost its data.
+// miniredis. Never use it in production, since two processes can hold one lock after a server has lost its data.
 //
-// The Locker needs no seal and writes none, so Lockers of any max TTL can use one server, and [Locker.Init] has
-// nothing to do. The quarantine that a client without the option has just begun there is ignored, with a warning in
-// the log. Servers of a real deployment are refused with a *[ConfigError], for the life of the Locker; so are Reseal,
-// Reconfigure and Retire. The option overrides [WithBestEffort]. See docs/testing.md.
+// The Locker needs no seal and writes none, so Lockers with different max TTLs can share a server, and [Locker.Init]
+// has nothing to do. If a client without the option has just begun a quarantine on the server, the Locker ignores it
+// and logs a warning. A Locker that finds a server of a real deployment returns a *[ConfigError] from then on. Reseal,
+// Reconfigure and Retire always return one. The option overrides [WithBestEffort]. See docs/testing.md.
 func WithUnsafeTestMode() Option {
 	return lockerOption(func(s *settings) { s.testMode = true })
 }
@@ -186,28 +206,30 @@ func WithListVersion(version int) Option {
 }
 
 // WithTTL sets how long a lease lasts unless it is renewed. The TTL decides how soon the lock is free after its
-// holder crashes, not how long the lock may be held. It is from 10 ms to the max TTL ([WithMaxTTL]), and is
+// holder crashes, not how long the lock may be held. It must be from 10 ms to the max TTL ([WithMaxTTL]), and is
 // rounded up to whole milliseconds. The default is 10 s, or the max TTL if that is less.
 func WithTTL(d time.Duration) LockOption {
 	return lockOption(func(s *lockSettings) { s.ttl, s.given = d, s.given|optTTL })
 }
 
-// WithWait bounds how long Acquire waits. With 0, Acquire does not wait for a holder, like TryAcquire. The
-// default is [Forever]: until the context ends. An attempt that is under way when the time is up is finished, which
-// takes a node timeout if nodes hang. A split vote gets a node timeout and eight round trips to be settled.
+// WithWait limits how long Acquire waits. With 0, Acquire does not wait for a holder, like TryAcquire. The default is
+// [Forever]: until the context is done.
+//
+// The call may take a little longer than d. An attempt that is in progress is completed, which takes a node timeout if
+// nodes hang. A split vote between simultaneous callers gets a node timeout and eight round trips to be resolved.
 func WithWait(d time.Duration) LockOption {
 	return lockOption(func(s *lockSettings) { s.wait, s.given = d, s.given|optWait })
 }
 
-// WithBackoff sets the delay between a waiter's attempts where no wake-up can come: after an attempt without a
-// quorum, and while the Locker cannot subscribe to any node. A waiter that stands in the queue pauses for 667 ms at
-// most. The default is [FullJitter] from 10 ms to 500 ms.
+// WithBackoff sets the delay between a waiter's attempts when no wake-up can be expected: after an attempt without a
+// quorum, and while the Locker cannot subscribe to any node. For a waiter that has a place in the queue, the delay is
+// limited to 667 ms. The default is [FullJitter] from 10 ms to 500 ms.
 func WithBackoff(b Backoff) LockOption {
 	return lockOption(func(s *lockSettings) { s.backoff, s.given = b, s.given|optBackoff })
 }
 
 // WithRenewal renews the lease automatically, every third of its TTL, until it is released or lost, its max hold
-// is up or the Locker is closed. It is the default.
+// is reached or the Locker is closed. It is the default.
 func WithRenewal() LockOption {
 	return lockOption(func(s *lockSettings) { s.renew, s.given = true, s.given|optRenewal })
 }
@@ -217,14 +239,15 @@ func WithoutRenewal() LockOption {
 	return lockOption(func(s *lockSettings) { s.renew, s.given = false, s.given|optRenewal })
 }
 
-// WithFencing gives every lease a fencing token ([Lease.Fence]): a number that rises with every grant, for the
-// resource to check. It usually costs no extra round trip, and one if the nodes answer with different numbers. A
-// node whose clock is more than a quarter of the quarantine (max TTL · 1.01 + 2 s) away from the median of all
-// nodes does not vote on such a lease; if no quorum is left, the error matches [ErrClockSpread]. Each lock keeps
-// a counter on the nodes for 10 TTLs, and at least for an hour and for the quarantine. Fencing is off by default.
+// WithFencing gives every lease a fencing token ([Lease.Fence]): a number that is higher than that of every earlier
+// holder, so that the resource can reject stale writes. Fencing is off by default. It usually costs no extra round
+// trip, and one if the nodes' counters differ. Each lock keeps its counter on the nodes for 10 TTLs, and at least for an
+// hour and for the length of the quarantine (max TTL plus 1 % and 2 s).
 //
-// The tokens rise as long as the nodes keep the counters, or their clocks are wrong by less than half of
-// (quarantine − 1 s).
+// A node without the counter continues from its clock. So tokens increase as long as either the nodes keep their
+// counters, or their clocks are off by less than (quarantine − 1 s) / 2. A node whose clock is more than a quarter of
+// the quarantine away from the median of all nodes does not vote on a lease with fencing. If that leaves no quorum, the
+// error matches [ErrClockSpread].
 func WithFencing() LockOption {
 	return lockOption(func(s *lockSettings) { s.fencing, s.given = true, s.given|optFencing })
 }
@@ -247,28 +270,28 @@ func WithMinHold(d time.Duration) LockOption {
 }
 
 // WithLabel sets a text that [Locker.Inspect] shows for the holder, such as a host, a process or a job. The label
-// has at most 512 bytes. It is not secret, and does not decide who acquires the lock.
+// may have at most 512 bytes. It is not secret, and has no influence on which caller acquires the lock.
 func WithLabel(label string) LockOption {
 	return lockOption(func(s *lockSettings) { s.label, s.given = label, s.given|optLabel })
 }
 
-// WithProcessLabel labels all leases with this host's name and the process id, as in "web-7 pid 12": it is [WithLabel] with
-// that text. It is not the default, since a label turns the acquire's plain SET into a script that writes a second key.
+// WithProcessLabel is [WithLabel] with this host's name and the process ID, as in "web-7 pid 12". It is not the default,
+// since a label turns the acquire's plain SET into a script that writes a second key.
 func WithProcessLabel() Option { return WithLabel(marker.ThisProcess()) }
 
-// defaults are the settings before any option.
+// defaults returns the settings before any option is applied. settings.complete fills in the remaining defaults.
 func defaults() settings {
 	return settings{
 		drift: Drift{Rate: 0.01, Fixed: 2 * time.Millisecond}, prefix: defaultPrefix, queueCapacity: defaultQueueCapacity,
 		lock: lockSettings{
 			leaseOptions: leaseOptions{ttl: defaultTTL, renew: true},
 			waitOptions:  waitOptions{wait: Forever},
-			backoff:      FullJitter(10*time.Millisecond, 500*time.Millisecond), // pauses, which bound no round trip
+			backoff:      FullJitter(10*time.Millisecond, 500*time.Millisecond), // only pauses; they limit no round trip
 		},
 	}
 }
 
-// complete derives what was not set, and checks everything.
+// complete fills in the defaults that no option has replaced, and validates all settings.
 func (s *settings) complete() error {
 	errs := []error{s.lock.err}
 	bad := func(what, value, rule string) { errs = append(errs, &ConfigError{what, value, rule}) }
@@ -322,7 +345,7 @@ func (opts *lockSettings) apply(given []LockOption, s *settings) error {
 	return opts.check(s)
 }
 
-// check rounds and validates a call's settings, so that no TTL rounds to nothing (hazard H26).
+// check validates the settings of a call. It first rounds the TTL up, so that none is truncated to zero (hazard H26).
 func (opts *lockSettings) check(s *settings) error {
 	opts.ttl = clock.CeilMillis(opts.ttl)
 	switch {
@@ -352,7 +375,7 @@ func (opts *lockSettings) check(s *settings) error {
 	return nil
 }
 
-// deadline is the end of WithWait for a call that begins now; zero for Forever.
+// deadline returns when the wait of a call that begins now ends, or the zero time for Forever.
 func (opts *lockSettings) deadline() time.Time {
 	if opts.wait == Forever {
 		return time.Time{}
@@ -360,9 +383,9 @@ func (opts *lockSettings) deadline() time.Time {
 	return time.Now().Add(opts.wait)
 }
 
-// Backoff returns the delay before the given attempt is retried; the first attempt is 1. It must be safe for
-// concurrent use, so derive the delay from attempt and keep no state in the function. It may use the Locker. It should be
-// quick, since its caller keeps its place in the queue meanwhile.
+// Backoff returns the delay after the given attempt has failed; the first attempt is 1. It must be safe for concurrent
+// use, so derive the delay from attempt and keep no state. It may call the Locker's methods. It should return quickly,
+// since the waiter keeps its place in the queue meanwhile.
 type Backoff func(attempt int) time.Duration
 
 // FullJitter returns a Backoff with a random delay between zero and a ceiling, so that callers that collided
@@ -381,38 +404,40 @@ func FullJitter(first, most time.Duration) Backoff {
 	}
 }
 
-// WithFair makes the lock strictly FIFO (fair). All waiting processes get a lock in the order of their arrival, but the
-// plain callers of one process share a place, and hand a lease over among themselves. With WithFair each caller has a
-// place of its own: once it has joined the queue, which takes up to four round trips, it acquires the lock before any
-// caller with WithFair that comes later, in whichever process. The order of simultaneous callers is undefined. The
-// queue is stored on the nodes, and survives the loss of a minority of them.
-// A caller goes to the back if three of its attempts fail for a cause of its own, such as a TTL that is too short.
+// WithFair makes the lock strictly FIFO (fair). Waiting processes always acquire a lock in the order of their arrival,
+// but by default the callers of one Locker share a place in the queue, and hand the lease over among themselves. With
+// WithFair each caller has its own place. Once a caller has joined the queue, which takes up to four round trips, it
+// acquires the lock before any later caller with WithFair, in any process. The order of simultaneous callers is
+// undefined. The queue is stored on the nodes, and survives the loss of a minority of them. A caller moves to the back
+// if three of its attempts fail for a reason that affects only that caller, such as a TTL that is too short.
 //
-// A fair lease is never handed over, and a fair caller never passes a waiter. Callers without WithFair may: they hand a
-// lease over inside their process, at most eight times in a row, and one that has just come may get a lock that became
-// free without a release (its holder crashed, or its lease expired or was ended by Break).
+// A fair lease is never handed over, and a fair caller never overtakes a waiter. Callers without WithFair may overtake
+// in two ways. They hand a lease over within their process, at most eight times in a row. And a newcomer may acquire a
+// lock that became free without a release (its holder crashed, or its lease expired or was ended by Break).
 //
-// A queue has 10 000 places, for the other waiting processes and the fair callers of this one; a further fair caller
-// gets a *[QueueFullError]. TryAcquire, and a wait of 0, do not join the queue, and acquire the lock only if the queue
-// is empty. With several names in AcquireAll, WithFair is a *[ConfigError]. It has no effect on a [Semaphore], whose
-// waiting processes always take turns.
+// A queue has 10 000 places, counting the other waiting processes and the fair callers of this one. If it is full, a
+// fair caller gets a *[QueueFullError]. TryAcquire and calls with a wait of 0 do not join the queue, and acquire the
+// lock only if the queue is empty. Passing WithFair to AcquireShared, or to AcquireAll with several names, is a
+// *[ConfigError]. The option has no effect on a [Semaphore], whose waiting processes always take turns.
 func WithFair() LockOption {
 	return lockOption(func(s *lockSettings) { s.fair, s.given = true, s.given|optFair })
 }
 
-// defaultQueueCapacity is how many may queue for a name.
+// defaultQueueCapacity is the number of places in a lock's queue.
 const defaultQueueCapacity = 10_000
 
 // WithReentry makes the lock reentrant: a call whose context carries a lease of the same Locker and name gets a
 // nested lease. Without the option such a call fails at once, since it would wait for itself. A context carries a
 // lease if it derives from [Lease.Context] or from the context that [Locker.Do] passes to its function.
 //
-// A nested lease costs no round trip. It has the token, TTL, renewal, label and validity of the outer lease,
-// and a nested call that asks for others gets a warning in the log. The call returns a *[ConfigError] if it asks for a
-// [WithMinHold], [WithMaxHold], [WithCrashPause] or [WithFencing] that the outer lease does not have.
-// Extend lengthens the validity of both leases, and a loss ends both. Release each of them, in any order: a
-// Release ends its own Lease and Context, and the last one frees the lock. Hooks report one lease, however many
-// are nested in it. Reentry is off by default.
+// A nested lease costs no round trip. It shares the token, TTL, renewal, label and validity of the outer lease; options
+// that ask for other values are ignored, with a warning in the log. The call returns a *[ConfigError] if it asks for a
+// [WithMinHold], [WithMaxHold], [WithCrashPause] or [WithFencing] that the outer lease does not have, or is a job
+// ([WithOncePer], [WithTick], [WithSchedule]).
+//
+// Extend lengthens the validity of both leases, and a loss ends both. Release each of them, in any order: a Release
+// ends its own Lease and Context, and the last one frees the lock. Hooks report only the outer lease. Reentry is off by
+// default.
 func WithReentry() LockOption {
 	return lockOption(func(s *lockSettings) { s.reentry, s.given = true, s.given|optReentry })
 }
@@ -421,10 +446,12 @@ func WithReentry() LockOption {
 // locks go into the bucket that s hashes to, instead of the bucket of each name. The option changes nothing else,
 // and does nothing without a Cluster.
 //
-// All callers of a lock must use the same bucket in every call: a caller with another bucket, or none, does not
-// see their lease. Inspect, Break and the redlock command use the bucket that was given to [New], so it is best
-// to give the option there. s is at most 512 bytes of UTF-8 without control characters. Locks with the same s
-// share one master per vote, which carries their load. The default is "", the bucket of the name.
+// All callers of a lock must use the same bucket in every call: a caller with another bucket, or none, does not see
+// their lease, and can acquire the lock too. [Locker.Inspect] and [Locker.Break] use the bucket that was given to [New],
+// so it is best to give the option there. The redlock command has no flag for it.
+//
+// s is at most 512 bytes of UTF-8 without control characters. Locks with the same s share one master per vote, which
+// carries all their load. The default is "", which selects the bucket by the lock's name.
 func WithBucket(s string) LockOption {
 	return lockOption(func(opts *lockSettings) { opts.bucket, opts.given = s, opts.given|optBucket })
 }

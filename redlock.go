@@ -1,4 +1,4 @@
-// Package redlock is a distributed lock on Redis or Valkey that implements the Redlock algorithm.
+// Package redlock provides distributed locks on Redis or Valkey, using the Redlock algorithm.
 //
 //	rdb := redis.NewClient(&redis.Options{Addr: "localhost:6379"}) // the client that you already have
 //	locker, err := redlock.New([]redlock.Node{redlock.Client(rdb)})
@@ -11,56 +11,60 @@
 //		return send(ctx) // one process at a time; ctx is cancelled if the lock is lost
 //	})
 //
-// [Locker.Acquire] and [Locker.TryAcquire] return the held lock as a [Lease], which you release yourself.
-// A service ends with [Locker.Shutdown], so that its locks pass to another process at once.
+// [Locker.Do] releases the lock when the function returns. [Locker.Acquire] and [Locker.TryAcquire] return the held
+// lock as a [Lease], which you release yourself. Call [Locker.Shutdown] when a service stops, so that other processes
+// can acquire its locks at once.
 //
 // # How it works
 //
-// An acquire sends SET NX PX to all nodes at once. It succeeds if a quorum (a majority) grants the lock within
-// its validity: the TTL, less the time since the first byte was sent, less the clock drift. The lease is renewed
-// automatically every third of the TTL, so you do not need a long TTL. A release is a compare-and-delete on every
-// node, and wakes a waiter.
+// An acquire sends SET NX PX to all nodes at once, and succeeds if a quorum (a majority) grants the lock in time. The
+// lease is valid for the TTL, counted from before the request, minus an allowance for clock drift. It is renewed
+// automatically every third of the TTL, so a long job does not need a long TTL. A release is a compare-and-delete on
+// every node, and wakes the next waiter.
 //
 // # Deployments
 //
 // One node is enough; three independent nodes survive the failure of one. A [Node] is a plain server ([Client],
-// [Master]), a [Sentinel] group, a vote on a Redis [Cluster], or a managed primary ([Endpoint]). [ParseNodes]
-// makes nodes from URLs, and [FromEnv] makes a [Locker] from environment variables.
+// [Master]), a [Sentinel] group, one of the votes on a Redis [Cluster], or a managed primary ([Endpoint]). [ParseNodes]
+// creates nodes from URLs, and [FromEnv] creates a [Locker] from environment variables.
 //
 // # First start
 //
 // Each node has a seal, a key that shows whether the server has kept its data. A node that is new, restarted, was
-// promoted or lost its data does not vote until every lease that it may have forgotten has expired. This
-// quarantine lasts about 12 s by default, and up to 24 s with Sentinel, Cluster or Endpoint. So on new
-// servers Do and Acquire wait at first, and TryAcquire fails. To skip that wait, run "redlock init" or
-// [Locker.Init] once, before the first lock (not at every start). In tests use [WithUnsafeTestMode].
+// promoted or lost its data does not vote until every lease that it may have lost has expired. This quarantine lasts
+// about 12 s by default, and up to 24 s with Sentinel, Cluster or Endpoint. On new servers, Do and Acquire therefore
+// wait at first, and TryAcquire fails. To skip that wait, run "redlock init" or [Locker.Init] once, before the first
+// lock (not at every start). In tests use [WithUnsafeTestMode].
 //
 // # Guarantee and assumptions
 //
-// Two holders of a lock never overlap, unless both are readers. A hold lasts from the return of the acquire until
-// Release is called, [Lease.Context] is done or [Lease.Until] is reached, whichever is first. A minority of the
-// nodes may be down, hung, slow or cut off, or lose its data. The guarantee assumes that:
+// Two leases of one lock never overlap, unless both are read locks. A lease lasts from the return of the acquire until
+// Release is called, [Lease.Context] is done or [Lease.Until] is reached, whichever comes first. Locks are still
+// granted while a minority of the nodes is down, hung, slow or cut off, or has lost its data. The guarantee assumes that:
 //
-//   - clocks run at the same rate within the [Drift], 1 % by default, and do not jump forward;
-//   - all clients use the same list of nodes, key prefix and max TTL;
-//   - a server that lost data shows it, and nobody else deletes the lock's keys.
+//   - clocks run at the same rate within the [Drift], 1 % by default, and no server's clock jumps forward;
+//   - all clients use the same nodes, database, key prefix and max TTL;
+//   - data loss is detectable, as it is after a restart or a flush, but not after a VM is resumed from a snapshot;
+//   - nobody else deletes, renames or expires the lock's keys;
+//   - a master that was replaced stops granting locks (see [Sentinel], [Cluster] and [Endpoint]).
 //
 // # Features
 //
-//   - Fencing tokens: [WithFencing], and package fence for the resource that checks them.
-//   - Leader election: package election.
+//   - Fencing tokens: [WithFencing], and package [github.com/redlock-go/redlock/fence] to check them at the resource.
+//   - Leader election: package [github.com/redlock-go/redlock/election].
 //   - Read/write locks: [Locker.AcquireShared]. Semaphores: [NewSemaphore].
 //   - FIFO (fair) locks: [WithFair]. Reentrant locks: [WithReentry].
 //   - Multi-lock (several locks at once, all or none): [Locker.AcquireAll].
-//   - Jobs that run once per period: [WithOncePer].
+//   - Jobs that run once per period or per tick of a schedule: [WithOncePer], [WithSchedule].
 //   - Tickets, which pass a held lock to another process: [Lease.Ticket].
-//   - In-memory nodes with fault injection, for your tests: package redlocktest.
+//   - In-memory nodes with fault injection, for your tests: package [github.com/redlock-go/redlock/redlocktest].
 //
 // # Limits
 //
-// A lease is not a mutex: code that continues after its context is done may overlap with the next holder. A
-// paused process can still write late, and no lock prevents that: reject stale writes with a fencing token. No
-// lock is granted without a quorum. docs/safety.md lists all assumptions and limits.
+// A lease is not a mutex: code that continues after its context is done may overlap with the next holder. A paused
+// process can still write late, and no lock prevents that: reject stale writes with a fencing token. No lock is granted
+// without a quorum. In the repository, docs/how-it-works.md explains these limits, and docs/design/safety.md has the
+// exact promises and assumptions.
 package redlock
 
 import (
@@ -89,19 +93,19 @@ import (
 	"github.com/redlock-go/redlock/internal/core/waiters"
 )
 
-// Locker acquires locks on one set of nodes. Make it once, like a database handle, with [New] or [FromEnv]. It is
-// safe for concurrent use. It connects on the first call, and keeps one connection to each server until Close,
-// which all its callers share.
+// Locker acquires locks on one set of nodes. Create it once, like a database handle, with [New] or [FromEnv]. It is
+// safe for concurrent use. It connects on the first call, and all its callers share one connection to each server until
+// Close. Waiting for a lock takes a second connection, for Pub/Sub.
 type Locker struct {
 	settings      settings
 	rules         protocol.Rules
-	waiting       activity     // callers without a lease yet
-	nodeBackAt    atomic.Int64 // when a node came back last, on the monotonic clock
-	renewalFailed atomic.Bool  // since then
+	waiting       activity     // acquire calls in progress
+	nodeBackAt    atomic.Int64 // when a node last came back up, on the monotonic clock
+	renewalFailed atomic.Bool  // a renewal has failed since nodeBackAt
 	nodes         *nodeset.Set
 	sched         *schedule.Scheduler[*owner]
 	lines         *waiters.Lines[*owner, *lockSettings]
-	leftovers     fencing.Leftovers // of the fences that leases had
+	leftovers     fencing.Leftovers // fencing tokens that released leases had reserved but not used
 	subscriptions *waiters.Subscriptions
 	lists         nodeset.Lists
 	log           *events.Log
@@ -110,13 +114,13 @@ type Locker struct {
 	timers        sync.Pool // of *time.Timer
 	signals       sync.Pool // of chan struct{}
 
-	admissions activity      // calls that may have to take back what they wrote; Close waits, so that this is still sent
+	admissions activity      // calls that may have to undo their writes; Close waits for them, so that the undo is sent
 	releases   activity      // Release and Ticket calls whose nodes or hooks have not finished
 	stopping   chan struct{} // closed once Shutdown or Close has begun
 	shutDown   atomic.Bool   // Shutdown has begun
 	stopOnce   sync.Once
 	closing    sync.Once
-	unreleased []string // the locks that were held at Close; written under closing
+	unreleased []string // the locks that were still held at Close; written only inside closing.Do
 }
 
 // New returns a Locker over the given nodes. A lock needs a quorum (a majority) of them. One node is enough;
@@ -144,7 +148,7 @@ func New(nodes []Node, opts ...Option) (*Locker, error) {
 	return l, nil
 }
 
-// nodeSettings are the settings that concern the nodes.
+// nodeSettings returns the settings for a set of n nodes. holds reports whether the Locker holds any lease.
 func (s *settings) nodeSettings(n int, holds func() bool) nodeset.Settings {
 	need, mode := rules{}.Majority(n), seal.Strict
 	switch {
@@ -167,8 +171,8 @@ func (s *settings) nodeSettings(n int, holds func() bool) nodeset.Settings {
 
 const maxName = 512
 
-// checkName keeps names to what every node, log and error can carry: long ones
-// are refused, never hashed, so that a key can be found by its name.
+// checkName rejects a lock name that cannot safely appear in keys, logs and errors. A long name is rejected rather than
+// hashed, so that an operator can always find a key by the lock's name.
 func (l *Locker) checkName(name string) error {
 	switch {
 	case strings.HasPrefix(l.settings.prefix+name, backend.OwnKeys):
@@ -185,7 +189,7 @@ func (l *Locker) checkName(name string) error {
 	return nil
 }
 
-// isPrintable says whether s is valid UTF-8 without control characters.
+// isPrintable reports whether s is valid UTF-8 without control characters.
 func isPrintable(s string) bool {
 	if !utf8.ValidString(s) {
 		return false
@@ -201,7 +205,7 @@ func isPrintable(s string) bool {
 // FromEnv returns a Locker configured by the environment variables that the redlock command reads, so that a
 // service and its operators share one configuration:
 //
-//	REDLOCK_NODES               the nodes, separated by commas or line ends, in the syntax of ParseNodes
+//	REDLOCK_NODES               the nodes, separated by commas or newlines, in the syntax of ParseNodes
 //	REDLOCK_PASSWORD            the password of the nodes that have none in their address
 //	REDLOCK_SENTINEL_PASSWORD   the password of their sentinels
 //	REDLOCK_PREFIX              WithKeyPrefix
@@ -213,9 +217,9 @@ func isPrintable(s string) bool {
 //	REDLOCK_UNSAFE_TEST_MODE    WithUnsafeTestMode, if true, with a warning in the log
 //
 // REDLOCK_PASSWORD_FILE and REDLOCK_SENTINEL_PASSWORD_FILE name files that contain the passwords, and take
-// precedence. Each new connection reads them again. An empty variable counts as unset. An option in opts
-// overrides its variable. A REDLOCK_PREFIX that looks like an accident of a file or a template (quotes, a comment,
-// a blank at one end, ${NAME}) is refused, since clients with different prefixes do not exclude each other.
+// precedence. Each new connection reads them again. An empty variable counts as unset. An option in opts overrides its
+// variable. A REDLOCK_PREFIX that looks like a mistake in an env file or a template (quotes, a comment, a leading or
+// trailing space, ${NAME}) is refused, since clients with different prefixes do not exclude each other.
 //
 // FromEnv does no network I/O. All bad values are reported together, each as a *[ConfigError] that names the
 // variable and shows no password. A variable that looks misspelt is logged.
@@ -239,7 +243,7 @@ func FromEnv(opts ...Option) (*Locker, error) {
 	return l, nil
 }
 
-// envSettings are the flags whose variables count for a service, too.
+// envSettings are the flags of the redlock command whose variables FromEnv reads. "nodes" must come first.
 var envSettings = []string{"nodes", config.Prefix, "ttl", "max-ttl", "node-timeout", "list-version", "best-effort", config.TestMode}
 
 func envNodes(vars config.Variables) ([]Node, error) {
@@ -278,7 +282,7 @@ func setsPrefix(opts []Option) bool {
 	return set.prefix != unset
 }
 
-// envOptions are those whose variables are set. The prefix's variable is not read if given overrides it.
+// envOptions returns an option for each variable that is set. REDLOCK_PREFIX is not read if given has WithKeyPrefix.
 func envOptions(vars config.Variables, given []Option) (opts []Option, err error) {
 	var errs []error
 	for _, setting := range envSettings[1:] {
@@ -302,7 +306,7 @@ func envOptions(vars config.Variables, given []Option) (opts []Option, err error
 	return opts, errors.Join(errs...)
 }
 
-// envOption is what a variable says; nil for a default.
+// envOption parses the value of a variable. It returns a nil Option if the value selects the default.
 func envOption(setting, text string) (Option, error) {
 	switch setting {
 	case config.Prefix:
@@ -326,13 +330,13 @@ func envOption(setting, text string) (Option, error) {
 		return WithTTL(d), nil
 	case setting == "max-ttl":
 		return WithMaxTTL(d), nil
-	case d == 0: // the node timeout's default, as for its flag
+	case d == 0: // selects the default node timeout, as --node-timeout 0 does
 		return nil, nil //nolint:nilnil // as said above
 	}
 	return WithNodeTimeout(d), nil
 }
 
-// ifTrue returns the option of a variable that is on, and nil for one that is off.
+// ifTrue parses text as a boolean, and returns option if it is true and nil otherwise.
 func ifTrue(text string, option Option) (Option, error) {
 	on, err := config.Bool(text)
 	if !on {

@@ -16,23 +16,23 @@ import (
 // master. With three groups the lock survives the loss of one group.
 //
 // The master is the server that a majority of the sentinels names (two of three, three of five), counting the
-// sentinels in opt and those that they report. All sentinels are asked at once, over connections that stay:
+// sentinels in opt and those that they report. All sentinels are asked at once, over persistent connections:
 // before every new connection to the master, once a second while calls are made or leases are held, and when one
-// of them announces a switch or goes away. An idle Locker does not ask, so its next call takes one more round
+// of them announces a failover or disconnects. An idle Locker does not ask, so its next call takes one more round
 // trip. When a majority names another master, the connection to the old one is dropped. If no majority has
 // answered for 6 s, the group does not vote.
 //
-// A server votes only if its own role is master and no other server has replaced it since it was sealed; the config
-// epoch, and how long the sentinels have known it as master, show that. If a majority of the sentinels restarted
-// while no client was connected, the group does not vote until they have known the master for as long as the
-// quarantine after a failover.
+// A server votes only if its own role is master and no other server has replaced it since it was sealed. The Locker
+// checks the latter by the config epoch, and by how long the sentinels have known the server as master. So if a majority
+// of the sentinels restarted while no client was connected, the group does not vote until they have known the master
+// for as long as the quarantine after a failover.
 //
-// A promoted replica may lack locks that its master had granted. It has no seal of its own, so it does not vote
-// until every such lease has expired: max TTL plus 1 % and 2 s, and 12 s more, in which the old master may still
-// grant locks. The old master stops by then only if min-replicas-to-write is set and min-replicas-max-lag is at
-// most 10 s; otherwise [Locker.Check] fails and the log warns once.
-// The quarantine is shorter once the old master says that it is a replica, and ends at once if the new master has
-// all that the old one granted.
+// A promoted replica may lack locks that its master had granted. It has no seal of its own, so it does not vote until
+// every such lease has expired. That quarantine lasts max TTL plus 1 % and 2 s, and 12 s more, in which the old master
+// may still grant locks. The old master stops by then only if min-replicas-to-write is set and min-replicas-max-lag is
+// at most 10 s; otherwise [Locker.Check] fails and a warning is logged once. The quarantine is shorter once the old
+// master reports that it is a replica, and ends at once if the new master provably has every lock that the old one
+// granted.
 //
 // Existing leases are extended on the new master during that quarantine. The extensions count once the old
 // master, which is polled once a second, confirms that it is no longer a master; after SENTINEL FAILOVER the
@@ -44,7 +44,7 @@ import (
 // OnConnect and ClientName. The sentinels have credentials of their own, by default none. Dialer applies to the
 // sentinels too, and so does TLSConfig unless [SentinelTLS] is given. The Locker has its own timeouts and pools.
 // [New] reports a *[ConfigError] for an empty MasterName, for no or more than 16 addresses, and for ReplicaOnly,
-// RouteByLatency and RouteRandomly, which send commands to replicas, and replicas do not vote. An unknown master
+// RouteByLatency and RouteRandomly, since these send commands to replicas, which do not vote. An unknown master
 // name and refused credentials are ConfigErrors too, reported when the sentinels are first asked.
 func Sentinel(opt *redis.FailoverOptions, s ...SentinelOption) Node {
 	if err := sentinel.CheckOptions(opt); err != nil {
@@ -90,29 +90,30 @@ func SentinelTLS(c *tls.Config) SentinelOption {
 	return func(s *sentinelSettings) { s.tls = c }
 }
 
-// sentinelBuffer is small, since what sentinels say is short.
+// sentinelBuffer is the buffer size of a connection to a sentinel. It is small, since sentinels send short replies.
 const sentinelBuffer = 4 << 10
 
 // Endpoint returns the Node for an address that leads to the promoted replica after a failover: the primary
 // endpoint of a managed Redis (ElastiCache without cluster mode, Memorystore, Azure Cache), a floating IP
 // address, or a proxy in front of a master and its replicas.
 //
-// The node votes as a [Sentinel] group does, without sentinels: the master is the server that the address leads
-// to. A new connection is made before use, and every two seconds while the node is in use. If that connection
-// reaches another server, the connection to the old one is dropped. It is also dropped when no new
-// connection has reached the old server for 6 s. A promoted replica may lack locks that its master had granted,
-// so it does not vote until they have expired: max TTL plus 1 % and 2 s, and 12 s more, in which the old master
-// may still grant locks to clients that still reach it. A restart causes the same quarantine. Existing leases
-// continue meanwhile if the old master confirms that it is no longer a master, as after a manual failover. It is asked
-// over a spare connection, which must have survived. Restart a replaced server before the address leads back to it.
-// The quarantine is shorter once the old master says that it is a replica, and ends at once if the new master has
-// all that the old one granted.
+// The node votes as a [Sentinel] group does, but the master is the server that the address leads to. To confirm it, the
+// Locker opens a new connection before use, and every 2 s while the node is in use. It drops its connection to the old
+// master if a new one reaches another server, or if no new connection has reached that master for 6 s.
 //
-// A master that has not heard from a replica for 5 s, according to INFO replication, may have been replaced. It
-// does not vote until the replica is back or the server has dropped it (repl-timeout, 60 s). If a full
-// output buffer makes the server drop it sooner, a Locker that saw the silence waits for the rest of the minute. With
-// min-replicas-to-write the server itself refuses locks while it has no replica: set that if the service allows
-// it. Without it, an old master that keeps running must be unreachable for new connections within 6 s after the
+// A promoted replica may lack locks that its master had granted, so it does not vote until they have expired. That
+// quarantine lasts max TTL plus 1 % and 2 s, and 12 s more, in which the old master may still grant locks to clients
+// that reach it. A restart causes the same quarantine. It is shorter once the old master reports that it is a replica,
+// and ends at once if the new master provably has every lock that the old one granted. Existing leases continue
+// meanwhile if the old master confirms that it is no longer a master, as after a manual failover. The Locker asks it
+// over a spare connection, or at the address that the new master lists for it. Restart a replaced server before the
+// address leads back to it.
+//
+// If INFO replication shows a replica that has been silent for 5 s, that replica may have been promoted. The node then
+// does not vote until the replica is back or the server has dropped it (repl-timeout, 60 s). If a full output buffer
+// makes the server drop the replica sooner, a Locker that saw the silence waits for the rest of the minute. With
+// min-replicas-to-write the server itself refuses locks while it has no replica: set that if the service allows it.
+// Without that setting, an old master that keeps running must be unreachable for new connections within 6 s after the
 // address first led any client to its successor.
 //
 // Endpoint uses opt as [Master] does.
@@ -124,7 +125,7 @@ func Endpoint(opt *redis.Options) Node {
 	return endpointOver(n.dialer)
 }
 
-// endpointOver makes an address that fails over of any way to a server.
+// endpointOver returns an Endpoint node that connects through d, which may be any transport.
 func endpointOver(d backend.Dialer) Node {
 	g := &sentinel.Group{Name: d.Node(), Addrs: []string{d.Node()}, Database: d.DB(), Endpoint: d}
 	where := d.Node()
