@@ -17,8 +17,8 @@ import (
 	"github.com/redlock-go/redlock/internal/core/token"
 )
 
-// This file is how operators look at a deployment: they check its nodes and its health, see who holds a lock,
-// and break one. Packages nodeset and inspect do the work.
+// This file implements the operators' methods: checking the nodes and their health, inspecting and listing locks, and
+// breaking a lock. Packages nodeset and inspect do the work.
 
 // Severity says how much a Finding matters.
 type Severity int
@@ -34,7 +34,7 @@ func (s Severity) String() string {
 	return [...]string{"info", "warning", "problem"}[s]
 }
 
-// MarshalText writes the severity as its name.
+// MarshalText returns the name of the severity.
 func (s Severity) MarshalText() ([]byte, error) { return []byte(s.String()), nil }
 
 // Finding is one result of [Locker.Check]. Its field What describes the result, and Do says how to fix it.
@@ -48,10 +48,10 @@ type NodeReport struct {
 	Node     string
 	OK       bool // true if no finding is a Problem
 	Findings []Finding
-	// RoundTrip is the shortest of the node's latest round trips; 0 if it did not answer.
+	// RoundTrip is the shortest of the node's recent round-trip times, or 0 if the node did not answer.
 	RoundTrip time.Duration
-	// OtherPrefixes are the other key prefixes for which the node has a seal, sorted. If a Finding says that they were
-	// not checked, some may be missing.
+	// OtherPrefixes lists the other key prefixes for which the node has a seal, sorted. The list may be incomplete if a
+	// Finding says that they were not checked.
 	OtherPrefixes []string
 }
 
@@ -68,10 +68,13 @@ func (r *NodeReport) add(s Severity, what, do string) {
 //   - has a clock close to those of the other nodes;
 //   - lets the user run the commands that the lock needs, which Check tries.
 //
-// Check also finds clients that use other servers, addresses that lead to several servers, locks in other databases,
-// and other prefixes. It writes nothing. It scans the servers' keys once, as [Locker.Held] does. If it finds a different list
-// of nodes that may be out of use, it takes up to a third of the max TTL or 16 s longer. The reports are in the order
-// of the Locker's nodes. A check that could not be made, as when ctx ends early, is a Finding that says so.
+// Check also detects clients that use other servers, addresses that lead to several servers, locks in other databases,
+// and other prefixes. It writes nothing, and scans the servers' keys once, as [Locker.Held] does. If it finds another
+// client's list of nodes that differs, it waits to see whether that list is still in use. This takes up to about 16 s,
+// or a third of the max TTL if that is longer.
+//
+// The reports are in the order of the Locker's nodes. A check that could not be made, for example because ctx ended, is
+// reported as a Finding.
 func (l *Locker) Check(ctx context.Context) []NodeReport {
 	all := l.nodes.Check(ctx)
 	reports := make([]NodeReport, len(all))
@@ -97,9 +100,9 @@ type Health struct {
 	Waiting int          // callers that are waiting for a lease
 
 	closed    bool    // Shutdown or Close has begun
-	configErr error   // a seal of another setting, which keeps every vote from counting
-	ctxErr    error   // why the nodes were not given their time: the context has ended, or the Locker is closed
-	groups    []error // of a Sharded: why each group cannot lock, or nil
+	configErr error   // a node has a seal with other settings, so no vote counts
+	ctxErr    error   // why the check ended early: the context ended, or the Locker was closed
+	groups    []error // only for a Sharded: for each group, why it cannot lock, or nil
 }
 
 // NodeHealth says whether a node votes.
@@ -118,10 +121,10 @@ func (h Health) Voting() (n int) {
 	return n
 }
 
-// Err returns nil while a quorum of the nodes votes, and otherwise the reason why no lock can be acquired. The
-// error matches [ErrNoQuorum] or [ErrConfig], and names the nodes that do not vote. It is that of the context if that
-// ended the check before a quorum had answered, and [ErrClosed] once Shutdown or Close has begun. For [Sharded.Health] it
-// joins the errors of all groups that cannot lock.
+// Err returns nil if a quorum of the nodes votes, and otherwise the reason why no lock can be acquired. The error
+// matches [ErrNoQuorum] or [ErrConfig], and names the nodes that do not vote. If the context ended the check before a
+// quorum had answered, Err returns the context's error. Once Shutdown or Close has begun, it returns [ErrClosed]. For
+// [Sharded.Health] it joins the errors of all groups that cannot lock.
 func (h Health) Err() error {
 	need, voting := rules{}.Majority(len(h.Nodes)), h.Voting()
 	switch {
@@ -145,13 +148,14 @@ func (h Health) Err() error {
 	return &QuorumError{N: len(h.Nodes), Need: need, Granted: voting, Failed: len(h.Nodes) - voting, Nodes: all}
 }
 
-// Health checks whether each node votes. It sends one small request on the connection that locks use, and none to
-// a node that is known to be down. The request has a write that changes nothing, so a node does not vote while it
-// refuses writes: it is full, lacks replicas or cannot save, or the user may not set a lock's key.
+// Health checks whether each node votes. It sends each node one small request on the connection that locks use, except
+// for nodes that are known to be down. The request includes a write that changes nothing, so a node that refuses writes
+// is reported as not voting: for example if it is full, lacks replicas or cannot save, or if the user may not set a
+// lock's key.
 //
-// Health takes one round trip, or at most two node timeouts if a node hangs. On a Cluster it checks one bucket of
-// each vote. Like an acquire, it gives a new seal to nodes that lost theirs; otherwise a service that locks only
-// when it is ready would never become ready. After Close no node votes.
+// Health takes one round trip, or at most two node timeouts if a node hangs. On a Cluster it checks one bucket of each
+// vote. Like an acquire, it gives a new seal to nodes that lost theirs; otherwise a service that locks only when it is
+// ready would never become ready. After Close no node votes.
 func (l *Locker) Health(ctx context.Context) Health {
 	l.nodes.Deployment.EnableSealing()
 	h := Health{Waiting: int(l.waiting.open.Load()), Leases: l.countLeases()}
@@ -183,23 +187,23 @@ type Status struct {
 	// Known reports that a quorum of the nodes answered. A node that is in quarantine and has no key does not count,
 	// since it may have lost the key.
 	Known bool
-	// Held reports that a quorum of the nodes has the token of one holder, the tokens of readers, or a foreign key.
+	// Held reports that a quorum of the nodes has the same holder's token, the same reader's token, or a foreign key.
 	Held bool
-	// Foreign is the Redis type of the key if a foreign client holds the lock with a key that has no token, such as
-	// Redisson's "hash". Token is "" then, and [Locker.Break] cannot release the lock. A foreign client that writes a
-	// token is shown like any other holder.
+	// Foreign is the Redis type of the key if another library holds the lock with a key that has no token, such as
+	// Redisson's "hash". In that case Token is "", and [Locker.Break] cannot release the lock. A foreign client that
+	// writes a token is shown like any other holder.
 	Foreign string
 	// Token and Label are the holder's, and empty without a holder.
 	Token, Label string
-	// TTL is the least time for which a quorum keeps the lock if it is not renewed; zero without a holder, and
+	// TTL is how long a quorum of the nodes keeps the lock if it is not renewed. It is zero without a holder, and
 	// negative if a foreign client's keys never expire.
 	TTL time.Duration
 	// Shared lists the tokens of the readers (AcquireShared) that a quorum of the nodes has, sorted, or is nil. If
 	// there are readers, Token is "".
 	Shared []string
-	// Queue has an item for each caller that waits with [WithFair], at most 1 000. The first caller of each process comes
-	// first, in their order: the ID of its entry in Waiting and, after a space, its label. The nodes know only how many
-	// further callers there are, so these follow as bare IDs.
+	// Queue has an item for each caller that waits with [WithFair], up to 1 000. It begins with the first caller of each
+	// process, in queue order, written as its [Waiting.ID], a space and its label. The other callers follow as bare IDs,
+	// because the nodes know only how many there are.
 	Queue []string
 	// Since is when the holder's process acquired the lock, by its own clock; with several readers, the earliest
 	// time. It is zero if the token has no time, like those of other libraries and of earlier versions.
@@ -207,7 +211,7 @@ type Status struct {
 	// Waiting lists every waiter that a quorum of the nodes has, in the order in which they get the lock. Older
 	// clients' waiters without [WithFair] have no place in that order, and come last, longest wait first.
 	Waiting []Waiting
-	// Unlisted is how many further waiters there are. A node lists only the first 1 000 of its queue.
+	// Unlisted is the number of waiters that Waiting omits, because a node lists only the first 1 000 of its queue.
 	Unlisted int
 	Nodes    []NodeStatus // in the order of the Locker's nodes
 }
@@ -236,9 +240,9 @@ type NodeStatus struct {
 // is acquired with [WithBucket], make the Locker with that option. The waiters of a [Semaphore] are those of
 // its name followed by "#*".
 //
-// The error is that of ctx, [ErrClosed], or [ErrConfig] for a bad name and for a list of nodes that is not in force:
-// a node is retired, closed by an unfinished change, or sealed for a later list or another number of nodes. Nodes
-// without a seal, or with another max TTL, can be inspected.
+// The error is that of ctx, [ErrClosed], or [ErrConfig] for an invalid name or a list of nodes that is not in force. A
+// list is not in force if one of its nodes is retired, closed by an unfinished change, or sealed for a later list or
+// another number of nodes. Nodes without a seal, or with another max TTL, can be inspected.
 func (l *Locker) Inspect(ctx context.Context, name string) (Status, error) {
 	return l.inspectIn(ctx, name, l.settings.lock.bucket)
 }
@@ -263,11 +267,11 @@ func (l *Locker) inspectIn(ctx context.Context, name, bucket string) (Status, er
 		at[i] = v.ForKey(routingKey)
 	}
 	s = l.statusOf(name, answers, at)
-	s.Known = s.Known && err == nil // else too few nodes showed their seals
+	s.Known = s.Known && err == nil // with an error, too few nodes returned their seals
 	return s, nil
 }
 
-// nthLongest is the n-th longest of some TTLs: what n of them reach. A negative one never ends.
+// nthLongest sorts ttls and returns the n-th longest. A negative TTL means no expiry, and counts as the longest.
 func nthLongest(ttls []time.Duration, n int) time.Duration {
 	slices.Sort(ttls)
 	endless, _ := slices.BinarySearch(ttls, 0)
@@ -277,22 +281,22 @@ func nthLongest(ttls []time.Duration, n int) time.Duration {
 	return ttls[len(ttls)-(n-endless)]
 }
 
-// Waiting is a process that waits for a lock, with all its callers that wait in the same way. A process whose callers
-// wait in different ways, such as readers and writers, is listed once for each. A process reports its callers about
-// every 0.7 s, so a shorter wait behind a holder of the same [Locker] may not show.
+// Waiting describes the callers in one process that wait for a lock in the same way. A process whose callers wait in
+// different ways, such as readers and writers, is listed once for each way. A process reports its callers about every
+// 0.7 s, so a shorter wait behind a holder of the same [Locker] may not be listed.
 type Waiting struct {
 	Process string    // identifies the process; changes with every start
-	Since   time.Time // when the first of the callers began to wait, by its clock; for older clients, by a node's
+	Since   time.Time // when the first caller began to wait, by its host's clock (for older clients, a node's)
 	// ID is Process, a dot and a number. A waiter of [Locker.AcquireAll] has the same ID at all its locks. ID is ""
 	// for an older client's waiter without [WithFair].
 	ID      string
-	Label   string // of the first caller, see [WithLabel]
-	Callers int    // how many callers wait; 1 for older clients, which do not say
+	Label   string // the label of the first caller; see [WithLabel]
+	Callers int    // how many callers wait; 1 for older clients, which do not report a count
 	Shared  bool   // the callers are readers
 	Fair    bool   // the callers wait with [WithFair]
 }
 
-// maxQueueListed is how many items Status.Queue has at most.
+// maxQueueListed limits the length of Status.Queue.
 const maxQueueListed = 1000
 
 // setWaiters sets the fields of s that describe the waiters.
@@ -312,8 +316,8 @@ func (s *Status) setWaiters(answers []node.Answer, need int) {
 	}
 }
 
-// statusOf is how a name stands, by the answers of the voters, of which at are those that
-// have its keys.
+// statusOf builds the Status of a lock from the nodes' answers. at[i] is the voter that stores the lock's keys on node
+// i; on a Cluster that is the voter of the lock's bucket.
 func (l *Locker) statusOf(name string, answers []node.Answer, at []*node.Voter) Status {
 	s := Status{Name: name}
 	need, known := l.nodes.Majority, 0
@@ -328,7 +332,7 @@ func (l *Locker) statusOf(name string, answers []node.Answer, at []*node.Voter) 
 		quarantined := at[i].Quarantined()
 		if a.Code == backend.OK {
 			if !quarantined || a.Reply.Type != "none" {
-				known++ // a node that may have forgotten says nothing by having no key
+				known++ // a node in quarantine may have lost the key, so a missing key proves nothing there
 			}
 			ns.Token, ns.Label, ns.TTL, ns.Type = a.Reply.Value, a.Reply.Label, a.Reply.TTL, a.Reply.Type
 			if w, reserved := inspect.ReservedFor(a.Reply); reserved {
@@ -371,13 +375,14 @@ func (l *Locker) statusOf(name string, answers []node.Answer, at []*node.Voter) 
 	return s
 }
 
-// Held returns the [Status] of every held lock whose name matches pattern, sorted by name. In pattern * matches
-// any text, ? matches one character, and a backslash escapes either; "" means "*". With WithKeyPrefix("") any key
-// may be a lock, so the pattern must begin with the text that the lock names begin with.
+// Held returns the [Status] of every held lock whose name matches pattern, sorted by name. In pattern, * matches any
+// text, ? matches one character, and a backslash escapes either; "" means "*". With WithKeyPrefix("") any key may be a
+// lock, so the pattern must begin with literal text that the lock names share.
 //
-// With a wildcard Held reads every server's keys page by page (SCAN), on a connection of its own, and leaves the
-// server at least half of its time. A pattern without a wildcard needs no scan. Held may or may not see changes that
-// happen meanwhile. A lock whose key is on only a minority of the nodes is not held, and is left out.
+// If the pattern has a wildcard, Held scans the keys of every server (SCAN) on a separate connection, and pauses
+// between pages so that it takes at most half of the server's time. A pattern without a wildcard needs no scan. Held
+// may or may not see changes that happen meanwhile. A lock whose key is on only a minority of the nodes is not held,
+// and is left out.
 //
 // Nodes that do not answer are skipped. If no quorum is left, the error is a *[QuorumError] with the pattern as
 // its Name. A list of nodes that is not in force is an [ErrConfig], as for [Locker.Inspect].
@@ -385,20 +390,20 @@ func (l *Locker) Held(ctx context.Context, pattern string) ([]Status, error) {
 	return l.list(ctx, pattern, inspect.Names, func(s Status) bool { return s.Held })
 }
 
-// Busy is [Locker.Held], but also returns the locks that have waiters and no holder. So a contended lock is listed
-// between two holders, too. The waiters of a [Semaphore] are listed under its name followed by "#*", and its permits
-// as locks of their own.
+// Busy is like [Locker.Held], but also returns locks that have waiters and no holder, so a contended lock is listed
+// even between two holders. The waiters of a [Semaphore] are listed under its name followed by "#*", and its permits as
+// separate locks.
 func (l *Locker) Busy(ctx context.Context, pattern string) ([]Status, error) {
 	return l.list(ctx, pattern, inspect.Busy, func(s Status) bool { return s.Held || len(s.Waiting) > 0 })
 }
 
-// Busy returns the locks of all groups that are held or have waiters, as [Locker.Busy] does. It treats a group that
-// fails as [Sharded.Held] does.
+// Busy returns the locks of all groups that are held or have waiters, as [Locker.Busy] does. If a group fails, it
+// returns no locks, and an error that names the group.
 func (s *Sharded) Busy(ctx context.Context, pattern string) ([]Status, error) {
 	return listAll(s, func(l *Locker) ([]Status, error) { return l.Busy(ctx, pattern) }, func(busy Status) string { return busy.Name })
 }
 
-// list returns the wanted ones of the locks that find finds.
+// list returns the Status of each lock that find reports for pattern and for which wanted is true.
 func (l *Locker) list(ctx context.Context, pattern string, find func(context.Context, *nodeset.Set, string, inspect.Found) error, wanted func(Status) bool) ([]Status, error) {
 	if err := checkPattern(pattern); err != nil {
 		return nil, err
@@ -418,7 +423,7 @@ func (l *Locker) list(ctx context.Context, pattern string, find func(context.Con
 	return all, nil
 }
 
-// checkPattern refuses a pattern that no name could fit.
+// checkPattern returns an error for a pattern that no valid name could match.
 func checkPattern(pattern string) error {
 	if len(pattern) > maxName || !isPrintable(pattern) {
 		return &ConfigError{"pattern", strconv.Quote(pattern[:min(len(pattern), 32)]), "must be at most " + strconv.Itoa(maxName) + " bytes of UTF-8 without control characters"}
@@ -426,13 +431,13 @@ func checkPattern(pattern string) error {
 	return nil
 }
 
-// Break forcibly releases the lock on name, but only from the holder whose token is given. The holder's renewals
-// do not restore the lock: its Lease is lost ([LostBroken]) at the next renewal, and a lease without renewal
-// lasts until its TTL is over. For a hundredth of the TTL after the last renewal, the holder's process may still
-// hand the lease over to another of its callers. To break a lock that is acquired with [WithBucket], make the
-// Locker with that option.
+// Break forcibly releases the lock on name, but only from the holder whose token is given. The holder's renewals do not
+// restore the lock: its Lease is lost ([LostBroken]) at the next renewal, and a lease without renewal lasts until its
+// TTL ends. Until then there may be two holders. For a hundredth of the TTL after the last renewal, the holder's
+// process may still hand the lease over to another of its callers. To break a lock that is acquired with [WithBucket],
+// make the Locker with that option.
 //
-// Break also deletes a foreign client's key that has the token, but that client is not told. It never deletes a key
+// Break also deletes a foreign client's key that has the token, without notifying that client. It never deletes a key
 // without a token ([Status.Foreign]).
 //
 // Break wakes the lock's first waiter. Unlike a release it does not reserve the lock for that waiter.

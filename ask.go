@@ -9,18 +9,19 @@ import (
 	"github.com/redlock-go/redlock/internal/core/marker"
 )
 
-// This file is how a holder is asked to release. The request is a marker on the nodes with the holder's token in it,
-// so it concerns no later holder.
+// This file implements requests to release a lock. A request is a marker on the nodes that contains the holder's token,
+// so it does not affect later holders.
 
-// AskFor asks the holder of the lock on name to release it, and does not wait. A holder that listens
-// ([Lease.Wanted]) is notified within a third of its TTL, and decides for itself. AskFor also returns nil if the
-// lock is free. Readers are not asked.
+// AskFor asks the current holder of the lock on name to release it, and does not wait for the release. A holder that
+// watches [Lease.Wanted] is notified within a third of its TTL, and may ignore the request. AskFor also returns nil if
+// the lock is free. Readers are not asked. To ask each holder until you acquire the lock, use [WithAsking].
 //
-// A caller of this Locker that waits for the lock, or begins to within the max TTL, goes before other processes' waiters as
-// with WithAsking. After its release the lock is kept from the other waiters for up to two node timeouts, so ask only for
-// a lock that you will acquire. Only the current holder is asked; use [WithAsking] to ask each holder until you acquire the lock. For a lock
-// that is acquired with [WithBucket], make the Locker with that option. If too few nodes answered, the error is a
-// *[QuorumError] that matches [ErrNoQuorum]. A list of nodes that is not in force is an [ErrConfig], as for
+// A caller of this Locker that waits for the lock, or begins to wait within the max TTL, goes ahead of other processes'
+// waiters, as with WithAsking. After the holder releases the lock, the other waiters are kept out for up to about two
+// node timeouts, so ask only for a lock that you will acquire.
+//
+// For a lock that is acquired with [WithBucket], make the Locker with that option. If too few nodes answered, the error
+// is a *[QuorumError] that matches [ErrNoQuorum]. A list of nodes that is not in force is an [ErrConfig], as for
 // [Locker.Inspect].
 func (l *Locker) AskFor(ctx context.Context, name string) error {
 	bucket := l.settings.lock.bucket
@@ -32,7 +33,7 @@ func (l *Locker) AskFor(ctx context.Context, name string) error {
 	return marker.NewReleaseRequest(l.nodes, name, bucket).Write(ctx, token)
 }
 
-// holderOf returns the token of the holder to ask, and "" for none.
+// holderOf returns the token of the lock's exclusive holder, or "" if there is none.
 func (l *Locker) holderOf(ctx context.Context, name, bucket string) (token string, err error) {
 	s, err := l.inspectIn(ctx, name, bucket)
 	switch {
@@ -44,10 +45,10 @@ func (l *Locker) holderOf(ctx context.Context, name, bucket string) (token strin
 	return s.Token, nil
 }
 
-// WithAsking makes Acquire ask each holder that it waits for to release the lock, once a second, as
-// [Locker.AskFor] does. The caller also goes to the front of the queue: it stays behind earlier callers with
-// WithAsking or [WithFair], and behind those who waited before these. A preferred leader works this way. A caller of
-// a [Semaphore] asks the holder of one permit. By default no holder is asked.
+// WithAsking makes Acquire ask each holder that it waits for to release the lock, once a second, as [Locker.AskFor]
+// does. The caller also moves to the front of the queue, except that it stays behind earlier callers with WithAsking or
+// [WithFair], and behind any waiters ahead of those. Use it, for example, for the preferred leader of an election. A
+// caller of a [Semaphore] asks the holder of one permit. By default no holder is asked.
 func WithAsking() LockOption {
 	return lockOption(func(s *lockSettings) { s.asking, s.given = true, s.given|optAsking })
 }
@@ -60,7 +61,8 @@ func (r *request) lockNames() []string {
 	return r.names
 }
 
-// namesToAsk returns the locks whose holders the call asks: all that it wants, or one permit that ctx does not carry.
+// namesToAsk returns the locks whose holders the call asks to release: all of its locks, or for a semaphore one random
+// permit that ctx does not carry.
 func (r *request) namesToAsk(ctx context.Context) []string {
 	if !r.semaphore {
 		return r.lockNames()
@@ -69,9 +71,9 @@ func (r *request) namesToAsk(ctx context.Context) []string {
 	return []string{others[rand.IntN(len(others))]} // #nosec G404 -- any will do
 }
 
-// askHolders asks the holders until ctx ends, and returns the token that it asked last for each lock. It begins when the
-// call stands in the queue, so that the release is for it. Its pause of a second begins after the last answer, so it
-// bounds no round trip.
+// askHolders asks the holders of names to release until ctx ends, and returns the last token that it asked for each
+// lock. It starts only once the call has joined the queue, so that the released lock goes to this call. The pause of a
+// second between rounds starts after the last answer, so it does not limit the round-trip time.
 func (r *request) askHolders(ctx context.Context, names []string) (asked map[string]string) {
 	select {
 	case <-r.joined:
@@ -90,7 +92,7 @@ func (r *request) askHolders(ctx context.Context, names []string) (asked map[str
 	return asked
 }
 
-// withdrawRequests takes the request back where it has reached the caller's own lease, which may be nil.
+// withdrawRequests withdraws any request in asked that is addressed to the caller's own lease. lease may be nil.
 func (r *request) withdrawRequests(ctx context.Context, lease *Lease, asked map[string]string) {
 	for name, token := range asked {
 		if lease != nil && token == lease.Token() {
@@ -99,26 +101,27 @@ func (r *request) withdrawRequests(ctx context.Context, lease *Lease, asked map[
 	}
 }
 
-// Wanted returns a channel that is closed within a third of the TTL after somebody asks for the lock, or for one
-// lock of a multi-lock ([Locker.AskFor], [WithAsking]). The lease continues until its holder releases it; the
-// lock then goes to the process that asked, and is not handed over to a caller in this one. From the first call of
-// Wanted on, the nodes are polled as often as for a renewal.
+// Wanted returns a channel that is closed within a third of the TTL after somebody asks for the lock, or for one lock
+// of a multi-lock ([Locker.AskFor], [WithAsking]). The lease continues until its holder releases it. The lock then goes
+// to the process that asked, and is not handed over to a caller in this one. The first call of Wanted starts polling
+// the nodes, as often as the lease is renewed.
 func (le *Lease) Wanted() <-chan struct{} {
 	o := le.owner
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if le.gen != o.state.Generation {
-		return nil // for ever, as nobody can want what is over
+		return nil // the lease has ended, so it is never wanted; a nil channel blocks forever
 	}
 	if o.wanted == nil {
 		o.wanted = make(chan struct{})
-		gen := le.gen // not the Lease: one that is forgotten is not renewed
+		gen := le.gen // the goroutine must not keep le reachable, or a leaked Lease would be renewed forever
 		go func() { o.pollWanted(gen) }()
 	}
 	return o.wanted
 }
 
-// pollWanted looks once whether somebody asked for the name, and again later while the lease stands.
+// pollWanted checks for a request to release the lease of generation gen, and closes o.wanted if there is one.
+// Otherwise it schedules the next check, until the lease ends.
 func (o *owner) pollWanted(gen uint32) {
 	l := o.l
 	if o.check(gen) != nil || l.nodes.IsClosed() {

@@ -156,7 +156,7 @@ func ExampleLocker_TryAcquire() {
 	// somebody else builds it
 }
 
-// A holder learns that its lock was lost: here somebody deletes its keys by hand.
+// A holder learns that its lock was lost. Here the cause is that somebody deletes its keys.
 func ExampleLostError() {
 	locker, nodes := example()
 	defer locker.Close()
@@ -246,7 +246,8 @@ func ExampleWithHooks() {
 	// released [invoice:42] <nil>
 }
 
-// Every host starts the nightly job, and one runs it.
+// Every host starts the nightly job, and one runs it. The job follows a calendar, so WithTick suits it better than
+// WithOncePer.
 func ExampleWithOncePer() {
 	locker, _ := example()
 	defer locker.Close()
@@ -290,7 +291,7 @@ func ExampleLocker_LastRun() {
 	// done by host1
 }
 
-// Selling the last items: the lock protects the stock, and the slow payment happens outside it.
+// A shop sells its last items. The lock protects the stock, and the slow payment happens outside the lock.
 func Example_sale() {
 	locker, _ := example()
 	defer locker.Close()
@@ -420,7 +421,7 @@ func ExampleNewSemaphore() {
 	// <nil>
 }
 
-// A holder that was paused writes late. The resource rejects the write by its fencing token (package fence).
+// Each holder gets a higher fencing token, so a resource can reject the late write of a paused holder (package fence).
 func ExampleWithFencing() {
 	locker, _ := example(redlock.WithFencing())
 	defer locker.Close()
@@ -463,7 +464,7 @@ func ExampleWithReentry() {
 	// <nil>
 }
 
-// The printer cannot check fencing tokens. After a crash it has a minute to finish what the old holder sent.
+// The printer cannot check fencing tokens, so after a crash it gets a minute to finish what the old holder sent.
 func ExampleWithCrashPause() {
 	locker, _ := example()
 	defer locker.Close()
@@ -526,7 +527,7 @@ func ExampleLocker_Check() {
 	// mem1 false it is a replica, and a vote on it would be lost at the next sync
 }
 
-// After a restart Seal begins the quarantine, so that the next acquire does not have to wait for it.
+// After a node loses its data, Seal starts its quarantine at once, instead of leaving that to the next acquire.
 func ExampleLocker_Seal() {
 	locker, nodes := example()
 	defer locker.Close()

@@ -14,7 +14,8 @@ import (
 	"github.com/redlock-go/redlock/internal/core/token"
 )
 
-// This file is the records of a job's runs: how a holder says that its run has ended, and what an operator reads.
+// This file implements the API of run records: how a holder records the outcome of a job's run, and how operators read
+// the history and reset a job.
 
 // Outcome is how a run of a job ended.
 type Outcome string
@@ -22,13 +23,13 @@ type Outcome string
 // The outcomes of a run.
 const (
 	RunRunning   Outcome = "running"   // its holder still holds the lock
-	RunSucceeded Outcome = "succeeded" // [Lease.MarkDone], or nil from the function of [Locker.Do]
-	RunFailed    Outcome = "failed"    // [Lease.MarkFailed], an error or panic in Do, or the end of the max hold
-	RunLost      Outcome = "lost"      // no end was recorded: its host crashed, or lost the lease
+	RunSucceeded Outcome = "succeeded" // [Lease.MarkDone] was called, or the function of [Locker.Do] returned nil
+	RunFailed    Outcome = "failed"    // [Lease.MarkFailed] was called, Do's function failed or panicked, or the max hold ended
+	RunLost      Outcome = "lost"      // no outcome was recorded: its host crashed, or lost the lease
 	RunEnded     Outcome = "ended"     // released without MarkDone or MarkFailed
-	RunHandedOn  Outcome = "handed on" // [Lease.Ticket]: the ticket, or the lease that it gave, still holds the lock
-	RunWithdrawn Outcome = "withdrawn" // [Lease.Unmark]
-	RunUnknown   Outcome = "unknown"   // of an older version, which records no outcome
+	RunHandedOn  Outcome = "handed on" // passed on by [Lease.Ticket]; the ticket or its redeemer still holds the lock
+	RunWithdrawn Outcome = "withdrawn" // [Lease.Unmark] was called, so the run does not count
+	RunUnknown   Outcome = "unknown"   // run by an older version, which records no outcome
 )
 
 // IsFailure reports whether the run failed or was lost.
@@ -36,18 +37,18 @@ func (o Outcome) IsFailure() bool { return o == RunFailed || o == RunLost }
 
 // RunRecord is one run of a job.
 type RunRecord struct {
-	Label      string        // of the holder; see [WithLabel]
-	Host       string        // the name of its host and the id of its process
+	Label      string        // the holder's label; see [WithLabel]
+	Host       string        // the holder's host name and process ID
 	Tick       time.Time     // zero without [WithTick] or [WithSchedule]
 	Period     time.Duration // 0 without [WithOncePer]
-	Start, End time.Time     // by the clock of its host; End is zero if none was recorded
+	Start, End time.Time     // by the clock of the holder's host; End is zero if no end was recorded
 	Rerun      bool          // the run counts only if it succeeds; see [WithRerun]
 	Outcome    Outcome
-	Reason     string    // of [Lease.MarkFailed]
-	Previous   time.Time // the tick that was recorded before this one; zero for none
-	Missed     int       // the ticks of WithSchedule between Previous and Tick, counted up to 10 000
+	Reason     string    // the reason given to [Lease.MarkFailed]
+	Previous   time.Time // the tick that was recorded before Tick; zero if there is none
+	Missed     int       // the number of ticks of [WithSchedule] between Previous and Tick, capped at 10 000
 	AfterLoss  bool      // the run before this one was lost, and this one does not repeat it
-	Reset      bool      // [Locker.Reset] has ended its period, or cancelled its tick
+	Reset      bool      // [Locker.Reset] has ended the run's period, or cancelled its tick
 }
 
 func recordOf(r *marker.Run) RunRecord {
@@ -63,7 +64,7 @@ func recordOf(r *marker.Run) RunRecord {
 	}
 }
 
-// Record returns the run of this lease, and false if the lease is of no job.
+// Record returns the record of the lease's run, or false if the lease does not belong to a job.
 func (le *Lease) Record() (RunRecord, bool) {
 	if le.job == nil {
 		return RunRecord{}, false
@@ -72,12 +73,12 @@ func (le *Lease) Record() (RunRecord, bool) {
 	return recordOf(&run), true
 }
 
-// MarkDone records that the run of a job succeeded. Call it before Release; [Locker.Do] does so itself. It does nothing
-// after [Lease.Unmark], or for a lease of no job.
+// MarkDone records that the run of a job succeeded. Call it before Release; [Locker.Do] calls it automatically. It does
+// nothing after [Lease.Unmark], or if the lease does not belong to a job.
 //
-// With [WithRerun] only this makes the run count. MarkDone then retries until a quorum has the record, while the lease
-// is valid and for at most its TTL, and uses only the values of ctx. An error means that the job may run again. Without
-// WithRerun the run already counts: MarkDone returns nil at once, and Release writes the outcome.
+// With [WithRerun] the run counts only after MarkDone. MarkDone then retries until a quorum has the record, while the
+// lease is valid and for at most its TTL, and ignores the cancellation of ctx. An error means that the job may run
+// again. Without WithRerun the run already counts: MarkDone returns nil at once, and Release writes the outcome.
 func (le *Lease) MarkDone(ctx context.Context) error {
 	if le.job == nil {
 		return nil
@@ -103,9 +104,9 @@ func (le *Lease) MarkDone(ctx context.Context) error {
 // maxReason is how many bytes of a reason are kept.
 const maxReason = 200
 
-// MarkFailed records that the run of a job failed; Release writes that to the nodes. [Locker.Do] calls it itself, without
-// the text of the error. Later callers see the first 200 bytes of reason, so it must hold no secret. MarkFailed does
-// nothing after [Lease.MarkDone] or [Lease.Unmark], or for a lease of no job.
+// MarkFailed records that the run of a job failed; Release writes the outcome to the nodes. [Locker.Do] calls it
+// automatically, without the text of the error. Later callers see the first 200 bytes of reason, so it must not contain
+// secrets. MarkFailed does nothing after [Lease.MarkDone] or [Lease.Unmark], or if the lease does not belong to a job.
 func (le *Lease) MarkFailed(reason string) {
 	if le.job == nil {
 		return
@@ -115,8 +116,8 @@ func (le *Lease) MarkFailed(reason string) {
 }
 
 // Unmark withdraws the run of this lease, so that the next caller may run the job in this period, or for this tick.
-// Call it before Release, if no work was done under the lease. It uses only the values of ctx, and fails if the lease
-// is over or no quorum has recorded the withdrawal.
+// Call it before Release, if no work was done under the lease. It ignores the cancellation of ctx, and fails if the
+// lease has ended or no quorum has recorded the withdrawal. It does nothing if the lease does not belong to a job.
 func (le *Lease) Unmark(ctx context.Context) error {
 	if le.job == nil {
 		return nil
@@ -125,14 +126,14 @@ func (le *Lease) Unmark(ctx context.Context) error {
 	return le.saveRun(context.WithoutCancel(ctx))
 }
 
-// ownsRun reports whether the run of a job ends with this lease. A nested lease may mark the outer one's run, but its own
-// end says nothing of that.
+// ownsRun reports whether the end of this lease is the end of a job's run. That is false for a nested lease, although
+// it can set the outcome of the outer lease's run.
 func (le *Lease) ownsRun() bool { return le.job != nil && le.handle == nil }
 
-// markOutcome records how the function of Do ended. lost is the error of the lease at that moment.
+// markOutcome records the outcome of Do's function, which returned fnErr. lost is the lease's error at that time.
 func (le *Lease) markOutcome(ctx context.Context, fnErr, lost error) {
 	switch {
-	case lost != nil: // endRun decides
+	case lost != nil: // endRun sets the outcome
 	case fnErr != nil:
 		le.MarkFailed("")
 	case le.job.Record().Outcome != marker.Failed:
@@ -143,7 +144,7 @@ func (le *Lease) markOutcome(ctx context.Context, fnErr, lost error) {
 	}
 }
 
-// endRun writes the outcome of the run, before the Release. If that fails, the run reads as lost.
+// endRun writes the outcome of the run before the lease is released. If the write fails, the run is reported as lost.
 func (le *Lease) endRun(ctx context.Context) {
 	switch err := le.Err(); {
 	case isMaxHold(err):
@@ -154,7 +155,8 @@ func (le *Lease) endRun(ctx context.Context) {
 	_ = le.saveRun(context.WithoutCancel(ctx))
 }
 
-// saveRun writes the outcome of the run while the lease's keys stand, as they still do after its max hold.
+// saveRun writes the outcome of the run. That needs the lease's keys on the nodes, so saveRun returns the error of a
+// lease that has ended, unless it only reached its max hold: the keys still exist then.
 func (le *Lease) saveRun(ctx context.Context) error {
 	lost := le.Err()
 	if lost != nil && !isMaxHold(lost) {
@@ -181,7 +183,7 @@ type Run struct {
 
 // LastRun returns the run that has used up the current period of a job of [WithOncePer], or nil if there is none.
 // The error matches [ErrNoQuorum] if too few nodes answered to tell, and [ErrConfig] if the list of nodes is not in
-// force (see [Locker.Inspect]). [Locker.Job] tells more.
+// force (see [Locker.Inspect]). [Locker.Job] returns the job's history as well.
 func (l *Locker) LastRun(ctx context.Context, name string) (*Run, error) {
 	if err := l.checkName(name); err != nil {
 		return nil, err
@@ -191,7 +193,7 @@ func (l *Locker) LastRun(ctx context.Context, name string) (*Run, error) {
 		s, err = marker.ReadStatus(ctx, l.nodes, name, l.settings.lock.bucket)
 		return err
 	})
-	if s.Period == nil || err != nil && !errors.Is(err, ErrNoQuorum) { // one node's word for a run is enough
+	if s.Period == nil || err != nil && !errors.Is(err, ErrNoQuorum) { // a run counts even if only one node shows it
 		return nil, err
 	}
 	return &Run{Since: token.Since(s.Period.ID), Label: s.Period.Label, Left: s.Left}, nil
@@ -200,16 +202,16 @@ func (l *Locker) LastRun(ctx context.Context, name string) (*Run, error) {
 // JobStatus is what the nodes have recorded of a job.
 type JobStatus struct {
 	Name string
-	// Runs are the last 20 runs, the newest first. They are kept for 40 periods after the last one, and at least 3 days;
-	// with ticks, for 400 days.
+	// Runs lists the last 20 runs, newest first. The nodes keep them for 40 periods after the last run, but at least 3
+	// days and at most 400. Runs with ticks are kept for 400 days.
 	Runs       []RunRecord
-	PeriodLeft time.Duration // the rest of the period of WithOncePer; 0 for none
-	PauseLeft  time.Duration // the rest of a crash pause; 0 for none
-	Crashed    bool          // the last holder is gone without a release, so the next caller begins a crash pause
+	PeriodLeft time.Duration // the remaining period of WithOncePer; 0 if there is none
+	PauseLeft  time.Duration // the remaining crash pause; 0 if there is none
+	Crashed    bool          // the last holder never released the lock, so the next caller begins a crash pause
 }
 
-// Job returns the last runs of the job on name, and what holds its lock back. For a lock that is acquired with
-// [WithBucket], make the Locker with that option. The errors are those of [Locker.LastRun].
+// Job returns the last runs of the job on name, and any period or crash pause that blocks its next run. For a lock that
+// is acquired with [WithBucket], make the Locker with that option. The errors are those of [Locker.LastRun].
 func (l *Locker) Job(ctx context.Context, name string) (JobStatus, error) {
 	if err := l.checkName(name); err != nil {
 		return JobStatus{}, err
@@ -239,8 +241,8 @@ func (l *Locker) readJob(ctx context.Context, name string) (JobStatus, error) {
 	return job, err
 }
 
-// Jobs returns the jobs that have run records and whose names fit pattern, sorted by name. The pattern, the cost and
-// the errors are those of [Locker.Held].
+// Jobs returns the jobs that have run records and whose names match pattern, sorted by name. The pattern, the cost and
+// the errors are as for [Locker.Held].
 func (l *Locker) Jobs(ctx context.Context, pattern string) ([]JobStatus, error) {
 	if err := checkPattern(pattern); err != nil {
 		return nil, err
@@ -274,18 +276,18 @@ func (l *Locker) Jobs(ctx context.Context, pattern string) ([]JobStatus, error) 
 
 // ResetResult says what [Locker.Reset] has ended. All fields are false if there was nothing to end.
 type ResetResult struct {
-	Period     bool // the period of WithOncePer
-	CrashPause bool // a crash pause, or the crash that would have begun one
-	Tick       bool // a recorded tick that is far ahead of the nodes' clocks, since those were wrong
+	Period     bool // the period of WithOncePer was ended
+	CrashPause bool // a crash pause was ended, or a crash that would have begun one was cleared
+	Tick       bool // a tick far ahead of the nodes' clocks was cancelled; it was recorded while they were wrong
 }
 
 // Reset ends the period of the job on name and its crash pause, so that the next caller runs at once. A tick that has
 // run stays used; to repeat it, run the job without a tick.
 //
-// Reset holds the lock meanwhile. It waits for it as [Locker.Acquire] does, with the same options and errors, but no
-// period, tick or pause applies to it.
+// Reset holds the lock while it works. It waits for the lock as [Locker.Acquire] does, with the same options and
+// errors, except that no period, tick or crash pause blocks it.
 func (l *Locker) Reset(ctx context.Context, name string, opts ...LockOption) (ended ResetResult, err error) {
-	// An acquire does not wait for the last node, which may be the retired one.
+	// Check the list first: an acquire does not wait for the slowest node, which may be the one that is retired.
 	if err := l.nodes.RequireInForce(ctx, name, l.settings.lock.bucket); err != nil && !errors.Is(err, ErrNoQuorum) {
 		return ended, err
 	}

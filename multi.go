@@ -8,23 +8,26 @@ import (
 	"github.com/redlock-go/redlock/internal/core/waiters"
 )
 
-// This file is the leases that are not one name for one holder: several names at once, and one name
-// for several readers.
+// This file implements multi-locks, where one lease holds several locks, and read locks, where several leases share
+// one.
 
-// maxNames is how many names one lease may hold.
+// maxNames limits the number of locks that one lease holds.
 const maxNames = waiters.MaxLocks
 
 // AcquireAll acquires several locks as one lease, all or none (a multi-lock). It takes at most 128 different
 // names. Each node grants all of the locks or none, so callers that list them in different orders do not
 // deadlock.
 //
-// AcquireAll waits as [Locker.Acquire] does, in the queue of one lock that is held. When its turn has come there, it
-// keeps that while it waits for the other locks: for 30 ms at first, and twice as long at each turn, up to a second. Then it
-// lets others pass. Like any writer it keeps new readers out of the lock that it waits for. So it does not deadlock
-// with callers that take the locks one by one, but it may starve among holds of over a second. With [WithFencing] the fencing
-// token is above every earlier token of every one of the locks. On a Redis Cluster the names must be in one
-// bucket, which [WithBucket] ensures; otherwise the error is a *[ConfigError] that names the buckets. The other
-// errors are those of Acquire.
+// AcquireAll waits as [Locker.Acquire] does, in the queue of one of the locks that are held. When its turn comes there,
+// it keeps the turn while it waits for the other locks, and then lets other waiters pass. It keeps its first turn for
+// 30 ms and each later one for twice as long, up to a second. Like any writer it keeps new readers out of the lock that
+// it waits for. So it does not deadlock with callers that acquire the locks one by one, but it may starve if they keep
+// holding them for over a second.
+//
+// With [WithFencing] the fencing token is higher than every earlier token of any of the locks. On a Redis Cluster the
+// names must be in one bucket, which [WithBucket] ensures; otherwise the error is a *[ConfigError] that names the
+// buckets. With more than one name, [WithFair], [WithCrashPause] and the options of a job are a *ConfigError too. The
+// other errors are those of Acquire.
 func (l *Locker) AcquireAll(ctx context.Context, names []string, opts ...LockOption) (*Lease, error) {
 	r := &request{l: l, opts: l.settings.lock}
 	for _, name := range names {
@@ -40,7 +43,7 @@ func (l *Locker) AcquireAll(ctx context.Context, names []string, opts ...LockOpt
 	}
 	for i, name := range r.names {
 		if r.name = name; i > 0 {
-			opts = nil // they were taken with the first
+			opts = nil // already applied with the first name
 		}
 		if err := r.applyOptions(ctx, opts); err != nil {
 			return nil, err
@@ -60,7 +63,7 @@ func (l *Locker) AcquireAll(ctx context.Context, names []string, opts ...LockOpt
 	return r.dispatch(ctx)
 }
 
-// checkSameBucket refuses a name that does not lie in the first one's bucket, on some Cluster.
+// checkSameBucket returns an error if, on any Cluster, name is not in the same bucket as the call's first name.
 func (r *request) checkSameBucket(name string) error {
 	if r.opts.bucket != "" {
 		return nil
@@ -85,20 +88,19 @@ func (l *Locker) DoAll(ctx context.Context, names []string, fn func(ctx context.
 	return lease.do(ctx, fn)
 }
 
-// AcquireShared acquires the read lock on name. Any number of readers hold the lock at once, or one writer does,
-// through [Locker.Acquire], [Locker.TryAcquire] or [Locker.AcquireAll]. Readers and writers wait in
-// one queue, so neither starves the other: a writer that waits keeps new readers out, and a release wakes all readers that
-// stand before the next writer. A reader's lease needs a quorum, and is renewed, lost, extended and released like
-// any other, so no writer acquires the lock while a reader may rely on it.
+// AcquireShared acquires the read lock on name. The lock is held either by any number of readers or by one writer,
+// which uses [Locker.Acquire], [Locker.TryAcquire] or [Locker.AcquireAll]. Readers and writers wait in one queue, so
+// neither starves the other: a waiting writer keeps new readers out, and a release wakes all readers ahead of the next
+// writer. A reader's lease needs a quorum, and is renewed, lost, extended and released like any other, so no writer
+// acquires the lock while a reader may rely on it.
 //
-// AcquireShared waits as Acquire does. The label of a reader is
-// not shown. [WithFencing], [WithFair] and [WithReentry] as defaults of the Locker do not apply to readers, whose
-// Fence is 0. Clients older than this method wait for
-// readers as for any holder, and warn of a key of another type.
+// AcquireShared waits as Acquire does. A reader has no label, and its Fence is 0. Clients older than this method wait
+// for readers as for any holder, and warn of a key of another type.
 //
-// Passing WithFencing, WithFair or WithReentry to the call is a *[ConfigError]. So is a context that carries a
-// lease of the same lock: the call would wait for itself, as a writer would under a reader. The other errors are
-// those of Acquire.
+// [WithFencing], [WithFair], [WithReentry], [WithCrashPause] and the options of a job do not apply to readers. They are
+// ignored as defaults of the Locker, and are a *[ConfigError] if passed to the call. So is a context that carries a
+// lease of the same lock: the call would wait for itself, as a writer would under a reader. The other errors are those
+// of Acquire.
 func (l *Locker) AcquireShared(ctx context.Context, name string, opts ...LockOption) (*Lease, error) {
 	r := &request{l: l, name: name, opts: l.settings.lock, shared: true}
 	if err := r.applyOptions(ctx, opts); err != nil {
@@ -120,8 +122,9 @@ func (l *Locker) DoShared(ctx context.Context, name string, fn func(ctx context.
 	return lease.do(ctx, fn)
 }
 
-// checkSharedNesting refuses to write under a lease that reads: the call would wait for itself,
-// and with reentry it would get what is not exclusive. To read has no reentry at all.
+// checkSharedNesting returns an error if a call is nested in a lease of the same lock and either of them is a reader. A
+// writer under a reader would wait for itself, or with reentry get a lease that is not exclusive. Readers have no
+// reentry at all.
 func (r *request) checkSharedNesting() error {
 	switch {
 	case r.outer == nil:

@@ -11,21 +11,21 @@ import (
 	"github.com/redlock-go/redlock/internal/core/marker"
 )
 
-// This file is the options that hold a free lock back because of its last holder, and their errors: a job's period or
-// tick, and the crash pause. admit.go applies them, and history.go has the records of the runs.
+// This file defines the options that block a free lock because of its last holder, and their errors: a job's period or
+// tick, and the crash pause. admit.go applies the options, and history.go has the run records.
 
 // WithOncePer runs a job once per period, however many hosts start it. A caller that asks for the lock within
 // period after the last run began gets a *[DoneError] at once, even if that run has finished. The lock still
 // keeps two runs from overlapping, under its usual assumptions.
 //
-// For a job that follows a calendar, [WithSchedule] and [WithTick] are better: a period counts from the last run, so
-// a run off schedule can cancel the next one. The nodes measure the period, so the hosts' clocks do not matter. Use
-// half the interval between two runs, such as 12 hours for a daily job. A shorter period than the last run's takes
-// effect at once, and [Locker.Reset] ends a period.
+// For a job that follows a calendar, [WithSchedule] and [WithTick] are better: a period counts from the last run, so a
+// run off schedule can cancel the next one. The nodes measure the period, so the hosts' clocks do not matter. Use half
+// the interval between two runs, such as 12 hours for a daily job. If period is shorter than that of the last run, the
+// shorter one applies at once. [Locker.Reset] ends a period.
 //
-// Once per period is a weaker guarantee than mutual exclusion. A run counts from its start: if its host crashes
-// or its function fails, the job does not run again in that period, unless [WithRerun] is given or [Lease.Unmark]
-// is called. And the job runs twice if a majority of the nodes loses the run record (see docs/once.md).
+// Once per period is a weaker guarantee than mutual exclusion. A run counts from its start: if its host crashes or its
+// function fails, the job does not run again in that period, unless [WithRerun] is given or [Lease.Unmark] is called.
+// And the job may run twice if a majority of the nodes loses the run record (see docs/design/run-records.md).
 //
 // period is from 1 s to 366 days. The option is for a single lock that is acquired by [Locker.Acquire],
 // [Locker.TryAcquire] or [Locker.Do]. Calls without the option, such as a manual run, neither check the period
@@ -39,9 +39,10 @@ func WithOncePer(period time.Duration) LockOption {
 	})
 }
 
-// WithTick runs a job at most once for a tick of its schedule: the time at which the run was due, which all hosts
-// compute alike. A caller whose tick is at or below the last recorded one gets a *[DoneError], however late it comes.
-// A tick without a run is not made up once a later one has run. Ticks are compared in whole milliseconds.
+// WithTick runs a job at most once for a tick of its schedule. The tick is the time at which the run was due, which all
+// hosts must compute in the same way. A caller whose tick is not after the last recorded one gets a *[DoneError],
+// however late it comes. So a missed tick can no longer run once a later one has. Ticks are compared in whole
+// milliseconds.
 //
 // A tick that is more than 5 minutes ahead of the nodes' clocks, or more than 366 days behind, is a *[ConfigError]. The
 // guarantee and its limits are those of [WithOncePer]. If both options are given, both must admit the run.
@@ -54,16 +55,17 @@ func WithTick(tick time.Time) LockOption {
 	})
 }
 
-// Schedule is the times at which a job is due. The schedules of robfig/cron implement it.
+// Schedule describes the times at which a job is due. The schedules of robfig/cron implement it.
 type Schedule interface {
 	// Next returns the first tick after t, and the zero Time if there is none.
 	Next(t time.Time) time.Time
 }
 
-// WithSchedule is [WithTick] for the tick that the call belongs to: the latest one at or before now plus a tolerance of
-// a minute, or of half the interval if that is less. It starts nothing; a timer or cron still does. Ticks that had no
-// run are counted in the next run's [RunRecord], and reported in the log. A wait ends when the next tick is due,
-// so that no run is made up. Together with WithTick, the schedule only counts the missed ticks.
+// WithSchedule is like [WithTick], but derives the tick from schedule and the time of the call. It uses the latest tick
+// that is due, and allows a host to be early by a minute, or by half the interval if that is less. It does not start
+// the job; that is still up to a timer or cron. Missed ticks are counted in the next run's [RunRecord], and logged. A
+// wait for the lock ends when the next tick is due, so that a missed tick is not run late. If WithTick is also given,
+// it sets the tick, and the schedule is used only to count missed ticks.
 //
 // The ticks must not depend on when a program started, and all hosts must use the same time zone.
 func WithSchedule(schedule Schedule) LockOption {
@@ -108,7 +110,7 @@ var (
 	// ErrDone means that a job has already run in this period, or for this tick. A program that schedules the job on
 	// several hosts should treat it as success, unless the error also matches [ErrRunFailed].
 	ErrDone = errors.New("redlock: done already in this period")
-	// ErrRunFailed is matched, beside ErrDone, if that run failed or was lost.
+	// ErrRunFailed is matched in addition to [ErrDone] if the earlier run failed or was lost.
 	ErrRunFailed = errors.New("redlock: the run that counts did not succeed")
 )
 
@@ -117,12 +119,12 @@ type DoneError struct {
 	Name       string
 	Since      time.Time     // when that run began, by the clock of its host
 	Label      string        // the label of the holder that ran the job; see WithLabel
-	RetryAfter time.Duration // the rest of the period; 0 for a tick
-	Tick       time.Time     // the tick of that run, which is the caller's or a later one; zero for a period
+	RetryAfter time.Duration // the remaining period; 0 if the caller was refused because of its tick
+	Tick       time.Time     // that run's tick, which is the caller's or a later one; zero if refused by the period
 	Outcome    Outcome
-	Reason     string // of [Lease.MarkFailed]
-	// OffSchedule says that a period probably drops a run that was due: the last run began more than half the period
-	// ago, or too soon after the run before it. It is false where callers came all through the period.
+	Reason     string // the reason given to [Lease.MarkFailed]
+	// OffSchedule reports that the period has probably cancelled a run that was due: the last run began more than half a
+	// period ago, or too soon after the run before it. It is false if callers kept arriving throughout the period.
 	OffSchedule bool
 }
 
@@ -133,7 +135,7 @@ func (e *DoneError) Error() string {
 	} else {
 		fmt.Fprintf(&b, "redlock: %q was run already for the tick of %s", e.Name, e.Tick.UTC().Format(time.RFC3339))
 	}
-	if !e.Since.IsZero() && !strings.Contains(e.Label, " since ") { // as that of redlock run says
+	if !e.Since.IsZero() && !strings.Contains(e.Label, " since ") { // the label that redlock run sets already has the time
 		fmt.Fprintf(&b, ", since %s", e.Since.UTC().Format(time.RFC3339))
 	}
 	if e.Label != "" {
@@ -164,7 +166,7 @@ func (e *DoneError) Is(target error) bool {
 	return target == ErrDone || target == ErrRunFailed && e.Outcome.IsFailure()
 }
 
-// doneError returns the error for a run that stands in the way.
+// doneError converts a refusal into the caller's error.
 func (r *request) doneError(refusal *marker.Refusal) *DoneError {
 	run := recordOf(&refusal.Run)
 	e := &DoneError{Name: r.name, Since: run.Start, Label: run.Label, RetryAfter: refusal.Left, Outcome: run.Outcome, Reason: run.Reason, OffSchedule: refusal.OffSchedule}
@@ -174,12 +176,13 @@ func (r *request) doneError(refusal *marker.Refusal) *DoneError {
 	return e
 }
 
-// OverdueError reports that a job did not run because somebody has held its lock since before this period or tick,
-// such as an earlier run that hangs, or is no run at all. It wraps the *[QuorumError], and so matches [ErrHeld].
+// OverdueError reports that a job did not run because its lock has been held since before this period or tick, for
+// example by an earlier run that hangs, or by a holder that is not a run of the job. It wraps the *[QuorumError], and
+// so matches [ErrHeld].
 type OverdueError struct {
 	Name  string
-	Since time.Time // when the holder began, by the clock of its host; zero for readers and other libraries
-	Label string    // of the holder, if that is a recorded run
+	Since time.Time // when the holder acquired the lock, by its host's clock; zero for readers and other libraries
+	Label string    // the holder's label, if the holder is a recorded run
 
 	verdict error
 }
@@ -199,7 +202,8 @@ func (e *OverdueError) Error() string {
 // Unwrap returns the error of the last attempt.
 func (e *OverdueError) Unwrap() error { return e.verdict }
 
-// explainOverdue returns the error of a call that did not get the lock: an *OverdueError where that applies, else err.
+// explainOverdue wraps err in an *OverdueError if the call is for a job whose lock has an overdue holder. Otherwise it
+// returns err.
 func (r *request) explainOverdue(ctx context.Context, err error) error {
 	if r.job == nil || !errors.Is(err, ErrHeld) || errors.Is(err, context.Canceled) {
 		return err
@@ -210,8 +214,8 @@ func (r *request) explainOverdue(ctx context.Context, err error) error {
 	return err
 }
 
-// reportGaps warns of what nobody else can tell: the ticks without a run before the one that was just admitted, and a
-// run before it whose host is gone.
+// reportGaps logs what only the run that was just admitted can detect: missed ticks before it, and the loss of the
+// previous run.
 func (r *request) reportGaps() {
 	run := r.job.Record()
 	if run.AfterLoss {

@@ -9,16 +9,16 @@ import (
 	"github.com/redlock-go/redlock/internal/core/waiters"
 )
 
-// maxPermits bounds n of [NewSemaphore]: every poll reads all permits.
+// maxPermits limits the n of [NewSemaphore], because every poll reads all permits.
 const maxPermits = waiters.MaxLocks
 
 // Semaphore is a distributed semaphore: at most n of its permits are held at a time. The permits are n ordinary
 // locks, name#0 to name#(n-1), so a semaphore has the same guarantee as a lock. (A counter on each node would
 // not: see docs/design/decisions.md.)
 //
-// All clients of a semaphore must use the same n; while they differ, the largest n is the limit, and
-// its further permits are taken more slowly while clients with a smaller n wait. Make a Semaphore
-// once per process. It is safe for concurrent use.
+// All clients of a semaphore must use the same n. While they differ, the largest n is the limit, and the additional
+// permits are acquired more slowly while clients with a smaller n are waiting. Make a Semaphore once per process. It is
+// safe for concurrent use.
 type Semaphore struct {
 	l       *Locker
 	name    string
@@ -46,17 +46,18 @@ func NewSemaphore(l *Locker, name string, n int) *Semaphore {
 	return s
 }
 
-// Acquire waits for a permit until it has one, ctx ends, or the time of [WithWait] is up. It returns an ordinary
-// lease with the name of the permit. It reads all permits in one round trip, and acquires a free one in a second.
-// Waiting processes take turns in the order of their arrival, and the release of any permit wakes them. If ctx carries
-// a permit of this semaphore, Acquire takes another permit, or with [WithReentry] a nested lease of the same one.
+// Acquire waits until it has a permit, ctx ends, or the time of [WithWait] is up. It returns an ordinary lease with the
+// name of the permit. One round trip reads all permits, and another acquires a free one. Waiting processes take turns
+// in the order of their arrival, and the release of any permit wakes them. If ctx carries a permit of this semaphore,
+// Acquire takes another permit, or with [WithReentry] returns a nested lease of the same one.
+//
 // WithWait, hooks and errors are as for [Locker.Acquire]. The error matches [ErrHeld] if all permits are taken. The
-// hooks are called with the name of the semaphore, and after a success with that of the permit.
+// hooks are called with the name of the semaphore, and after a success with the name of the permit.
 func (s *Semaphore) Acquire(ctx context.Context, opts ...LockOption) (*Lease, error) {
 	return s.acquire(ctx, opts, false)
 }
 
-// TryAcquire takes a permit if one is free and no waiting process is due to get it. It never waits for a holder.
+// TryAcquire acquires a permit if one is free and it is not a waiting process's turn. It never waits for a holder.
 func (s *Semaphore) TryAcquire(ctx context.Context, opts ...LockOption) (*Lease, error) {
 	return s.acquire(ctx, opts, true)
 }
@@ -80,7 +81,7 @@ func (s *Semaphore) acquire(ctx context.Context, opts []LockOption, noWait bool)
 		return nil, err
 	}
 	if noWait || r.opts.wait == 0 {
-		_ = s.l.fitOptions(callTry, &r.opts, &noOptions) // this column refuses nothing
+		_ = s.l.fitOptions(callTry, &r.opts, &noOptions) // callTry refuses no option
 	}
 	if err := s.l.fitOptions(callPermit, &r.opts, &noOptions); err != nil {
 		return nil, err
@@ -103,7 +104,7 @@ func (s *Semaphore) acquire(ctx context.Context, opts []LockOption, noWait bool)
 	return r.dispatch(ctx)
 }
 
-// tryPermit acquires one permit, as TryAcquire does a lock. Its error is about the semaphore.
+// tryPermit tries to acquire permit i without waiting. A *QuorumError is changed to name the semaphore, not the permit.
 func (r *request) tryPermit(ctx context.Context, i int, turn *node.Turn) (*Lease, error) {
 	one := &request{l: r.l, name: r.names[i], opts: r.opts, turn: turn, settleBy: r.settleBy, verdict: r.latestVerdict()}
 	one.opts.wait = 0

@@ -15,9 +15,9 @@ import (
 )
 
 // Sharded spreads locks over several independent groups of nodes; each lock belongs to one group. More groups
-// give more throughput, and a group that loses its quorum affects only its own locks. Sharded has the methods of
-// a [Locker], and is safe for concurrent use. For a semaphore, or to change the nodes of a group, use that group's
-// Locker ([Sharded.Group]).
+// give more throughput, and a group that loses its quorum affects only its own locks. Sharded has most methods of a
+// [Locker], and is safe for concurrent use. For a semaphore, or to change the nodes of a group, use that group's Locker
+// ([Sharded.Group]).
 //
 // A lock's group is found by rendezvous hashing over the group names ([WithGroupName]). So clients with the same
 // groups agree, in whatever order they list them, and a new group takes over its share of the locks (one in n)
@@ -26,25 +26,25 @@ import (
 // groups before you replace or move a node. To add, remove or rename a group, stop all clients, or let the leases
 // of the old list end before the first client with the new list starts.
 //
-// A lock that moves to another group takes nothing along. Its job may run again in the same period or for the same
-// tick, and its crash pause is over. Its ticket no longer keeps other callers out, and can still be redeemed beside
-// them. Its fencing tokens start from the clocks of the new group, so they fall if those are behind.
-// [Sharded.Init] and [Sharded.Check] count such locks.
+// A lock that moves to another group leaves its state behind. Its job may run again in the same period or for the same
+// tick, and its crash pause ends. Its ticket no longer keeps other callers out, and can still be redeemed while one of
+// them holds the lock. Its fencing tokens start from the clocks of the new group, so they fall if those clocks are
+// behind. [Sharded.Init] and [Sharded.Check] count such locks.
 type Sharded struct {
 	groups []*Locker
-	seeds  []uint64 // the groups' parts of the weights
-	err    error    // of the arguments, for every verb
+	seeds  []uint64 // for each group, the hash of its name; see shardWeight
+	err    error    // a bad argument of Shard, reported by every call
 }
 
 // Shard spreads locks over groups of nodes, each a Locker made by [New]; one group is enough. Shard does no I/O.
-// If a group is nil or has no nodes, or a server is in two groups, the methods of the result report a
-// *[ConfigError]. [Sharded.Close] closes the groups.
+// If there is no group, a group is nil, or two groups have the same name or share a server, the methods of the result
+// report a *[ConfigError]. [Sharded.Close] closes the groups.
 func Shard(groups ...*Locker) *Sharded {
 	s := &Sharded{groups: groups}
 	if len(groups) == 0 {
 		s.err = &ConfigError{"groups", "none", "give at least one Locker"}
 	}
-	in := make(map[string]int) // the group of an address
+	in := make(map[string]int) // maps a server's address to the index of its group
 	for i, l := range groups {
 		if l == nil {
 			s.err = errors.Join(s.err, &ConfigError{fmt.Sprintf("group %d", i), "nil", "make it with New"})
@@ -74,10 +74,11 @@ func (l *Locker) GroupName() string {
 	return cmp.Or(l.settings.group, groupNameOf(l.nodes.Where))
 }
 
-// groupDigest stands for the group in a ticket. It is short, so that it does not give the addresses away.
+// groupDigest returns the hash that identifies the group in a ticket. It is short, so that it does not reveal the
+// addresses.
 func (l *Locker) groupDigest() string { return fmt.Sprintf("%08x", fnv64(l.GroupName())>>32) }
 
-// groupNameOf is the same for the same servers in any order.
+// groupNameOf returns the default name of a group with the given addresses, which does not depend on their order.
 func groupNameOf(where []string) string {
 	return strings.Join(slices.Sorted(slices.Values(where)), "\n")
 }
@@ -88,8 +89,8 @@ func fnv64(s string) uint64 {
 	return h.Sum64()
 }
 
-// shardWeight is a group's claim to a name. Clients of all versions must agree on
-// it, so it never changes; a test has values.
+// shardWeight returns the rendezvous weight of a lock for the group with the given seed; the highest weight wins.
+// Clients of all versions must agree on it, so it must never change (TestShardWeightNeverChanges).
 func shardWeight(seed uint64, name string) uint64 {
 	x := seed ^ fnv64(name)
 	x ^= x >> 33 // the finalizer of MurmurHash3
@@ -108,7 +109,7 @@ func (s *Sharded) Group(name string) (*Locker, error) {
 	return s.groups[s.groupIndex(name)], nil
 }
 
-// groupIndex is the number of a name's group.
+// groupIndex returns the index of the group that name belongs to.
 func (s *Sharded) groupIndex(name string) (best int) {
 	for i := range s.groups {
 		if shardWeight(s.seeds[i], name) > shardWeight(s.seeds[best], name) {
@@ -155,8 +156,8 @@ func (s *Sharded) DoAll(ctx context.Context, names []string, fn func(ctx context
 	return l.DoAll(ctx, names, fn, opts...)
 }
 
-// groupOf is the one group that has all names. Of no name it is any: its AcquireAll
-// says what is wrong with that.
+// groupOf returns the group that all names belong to, or an error if they span groups. If names is empty it returns an
+// arbitrary group, whose AcquireAll reports that error.
 func (s *Sharded) groupOf(names []string) (*Locker, error) {
 	if s.err != nil || len(names) == 0 {
 		return s.Group("")
@@ -256,14 +257,14 @@ func (s *Sharded) Break(ctx context.Context, name, token string) error {
 // Init prepares the new nodes of all groups at once, as [Locker.Init] does. It joins the errors of the groups
 // that failed; the other groups are still initialised, and Init may be repeated.
 //
-// If it seals a new group beside used ones, it reads their keys, and logs a warning with the counts of what the
-// locks that move leave behind (see [Sharded]).
+// If Init seals a new group while other groups are already in use, it scans the keys of those, and logs a warning that
+// counts the records that moved locks leave behind (see [Sharded]).
 func (s *Sharded) Init(ctx context.Context) error { return s.initAll(ctx, (*Locker).Init) }
 
 // InitForce prepares all groups as Init does, even if they have keys under the prefix ([Locker.InitForce]).
 func (s *Sharded) InitForce(ctx context.Context) error { return s.initAll(ctx, (*Locker).InitForce) }
 
-// initAll seals all groups, and warns of what the new ones do not get from the others.
+// initAll calls seal for every group, and warns of the records that locks leave behind by moving to a new group.
 func (s *Sharded) initAll(ctx context.Context, seal func(*Locker, context.Context) error) error {
 	added := make([]bool, len(s.groups))
 	err := s.all(func(i int, l *Locker) error {
@@ -290,8 +291,8 @@ func (s *Sharded) initAll(ctx context.Context, seal func(*Locker, context.Contex
 	return err
 }
 
-// Reseal adds nodes to all groups at once, or changes their max TTL, as [Locker.Reseal] does. If one group refuses
-// ([ErrConfig]), as for a ticket, no group is changed. It treats groups that fail otherwise as Init does.
+// Reseal adds nodes to all groups at once, or changes their max TTL, as [Locker.Reseal] does. If any group refuses the
+// change ([ErrConfig]), for example because of a ticket, no group is changed. Other failures are handled as in Init.
 func (s *Sharded) Reseal(ctx context.Context) error {
 	if err := s.all(func(_ int, l *Locker) error { return l.nodes.JudgeReseal(ctx) }); errors.Is(err, ErrConfig) {
 		return err
@@ -318,7 +319,7 @@ func (s *Sharded) each(f func(i int, l *Locker)) {
 	wg.Wait()
 }
 
-// wrapGroupError adds to an error of group i which group that is. It returns nil for nil.
+// wrapGroupError prefixes err with the index and the name of group i. It returns nil if err is nil.
 func (s *Sharded) wrapGroupError(i int, err error) error {
 	switch name := s.groups[i].settings.group; {
 	case err == nil:
@@ -332,7 +333,7 @@ func (s *Sharded) wrapGroupError(i int, err error) error {
 
 // Health checks all groups at once, as [Locker.Health] does. It lists their nodes in the order of the arguments of
 // [Shard], and sums their leases and waiters. [Health.Err] is nil only if every group can lock, and names each one
-// that cannot. For the group of one lock, ask its Locker ([Sharded.Group]).
+// that cannot. To check only the group of one lock, use its Locker ([Sharded.Group]).
 func (s *Sharded) Health(ctx context.Context) Health {
 	if s.err != nil {
 		return Health{configErr: s.err}
@@ -353,13 +354,13 @@ func (s *Sharded) Held(ctx context.Context, pattern string) ([]Status, error) {
 	return listAll(s, func(l *Locker) ([]Status, error) { return l.Held(ctx, pattern) }, func(held Status) string { return held.Name })
 }
 
-// Jobs returns the jobs of all groups, sorted by name, as [Locker.Jobs] does. It treats a group that fails as Held
-// does. A job that has moved to a new group is listed for each group that has records of it.
+// Jobs returns the jobs of all groups, sorted by name, as [Locker.Jobs] does. A group that fails is handled as in
+// [Sharded.Held]. A job that has moved to a new group is listed once for each group that has records of it.
 func (s *Sharded) Jobs(ctx context.Context, pattern string) ([]JobStatus, error) {
 	return listAll(s, func(l *Locker) ([]JobStatus, error) { return l.Jobs(ctx, pattern) }, func(job JobStatus) string { return job.Name })
 }
 
-// listAll merges the lists of all groups by name.
+// listAll calls list for every group at once, and returns all results sorted by name.
 func listAll[T Status | JobStatus](s *Sharded, list func(*Locker) ([]T, error), name func(T) string) ([]T, error) {
 	each := make([][]T, len(s.groups))
 	err := s.all(func(i int, l *Locker) (err error) {
@@ -377,8 +378,8 @@ func listAll[T Status | JobStatus](s *Sharded, list func(*Locker) ([]T, error), 
 // Check tests the nodes of all groups at once, as [Locker.Check] does. The reports are in the order of the
 // arguments of [Shard]. If those arguments were bad, Check returns one report without a node, with that finding.
 //
-// Check also reads the keys of each group, and counts what locks of other groups have there (see [Sharded]). That
-// is a [Warning] in the report of the group's first node.
+// Check also scans the keys of each group, and counts the records of locks that belong to other groups (see [Sharded]).
+// It reports them as a [Warning] on the group's first node.
 func (s *Sharded) Check(ctx context.Context) []NodeReport {
 	if s.err != nil {
 		r := NodeReport{}
@@ -394,7 +395,7 @@ func (s *Sharded) Check(ctx context.Context) []NodeReport {
 	return slices.Concat(each...)
 }
 
-// checkLeftBehind reports what stands in group i for locks whose names belong to another group.
+// checkLeftBehind adds a warning to r if group i has records of locks that belong to another group.
 func (s *Sharded) checkLeftBehind(ctx context.Context, i int, r *NodeReport) {
 	switch left, err := carry.Count(ctx, s.groups[i].nodes, func(name string) bool { return s.groupIndex(name) != i }); {
 	case err != nil:
@@ -418,7 +419,7 @@ func (s *Sharded) Close() error {
 	return errors.Join(errs...)
 }
 
-// Shutdown ends all groups in order and at the same time ([Locker.Shutdown]).
+// Shutdown shuts all groups down gracefully and concurrently, as [Locker.Shutdown] does.
 func (s *Sharded) Shutdown(ctx context.Context) error {
 	errs := make([]error, len(s.groups))
 	s.each(func(i int, l *Locker) {
@@ -429,9 +430,10 @@ func (s *Sharded) Shutdown(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// Redeem turns a ticket into a lease in the group that gave it, as [Locker.Redeem] does. That need not be the group
-// of the lock's name (see [Sharded.AcquireAll]). A ticket of an older version, or of a group that has another name
-// by now, is tried in one group after the other. It is over only if all of them say so.
+// Redeem turns a ticket into a lease in the group that issued it, as [Locker.Redeem] does. That need not be the group
+// of the lock's name (see [Sharded.AcquireAll]). A ticket of an older version, or of a group that has been renamed
+// since, is tried in one group after the other. The error then matches [ErrTicket] only if one group knows that the
+// ticket was used, or all of them find it invalid.
 func (s *Sharded) Redeem(ctx context.Context, ticket string, opts ...LockOption) (*Lease, error) {
 	t, err := token.ReadTicket(ticket)
 	if err != nil {
@@ -455,8 +457,8 @@ func (s *Sharded) Redeem(ctx context.Context, ticket string, opts ...LockOption)
 	return nil, cmp.Or(undecided, over)
 }
 
-// groupsOf returns the groups that may have given a ticket, that of its name first. If none can, it returns that one,
-// whose Redeem says why.
+// groupsOf returns the groups that may have issued t, starting from the group of t.Name. If no group can have issued
+// it, groupsOf returns only the group of t.Name, whose Redeem reports why.
 func (s *Sharded) groupsOf(t *token.Ticket) []*Locker {
 	home := s.groupIndex(t.Name)
 	all := slices.Concat(s.groups[home:], s.groups[:home])

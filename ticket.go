@@ -20,31 +20,32 @@ import (
 	"github.com/redlock-go/redlock/internal/core/token"
 )
 
-// This file is how a lock passes from one process to another on purpose.
+// This file implements tickets, which pass a lock from one process (the giver) to another (the redeemer).
 //
-// A ticket carries the giver's token. Whoever redeems it has each node change that token for a fresh one, in one
-// step. So the lock is never free in between, and of two who redeem a ticket at most one has a quorum.
+// A ticket carries the giver's token. The redeemer has each node replace that token with a new one in a single step. So
+// the lock is never free in between, and of two callers that redeem a ticket at most one gets a quorum.
 //
-// The keys of a ticket outlast the max TTL, so nothing of it can be left to expire. A record beside the lock says what
-// has become of the ticket (package marker). Each step has its own undoing, which stays owed to a node that misses it,
-// and any caller may delete the keys of a ticket that the records prove dead.
+// The keys of a ticket may outlast the max TTL, so cleanup cannot rely on their expiry. A record next to the lock
+// stores the ticket's state (package marker). Each step has a call that undoes it, which stays owed to a node that
+// misses it, and any caller may delete the keys of a ticket that the records prove dead.
 //
-// Package redsync passes a lock on by its bare value instead (token.ByValue), which is at the end of this file.
+// Package redsync passes a lock on by its bare value instead (token.ByValue). That code is at the end of this file.
 
 var (
 	// ErrGivenAway means that [Lease.Ticket] gave the lease away. It matches [ErrReleased].
 	ErrGivenAway = fmt.Errorf("%w: its ticket has it now", ErrReleased)
 	// ErrTicket means that a ticket can no longer be redeemed.
 	ErrTicket = errors.New("redlock: ticket is over")
-	// ErrRedeemUnknown is found in the chain of an error of [Locker.Redeem] whose answers were lost.
+	// ErrRedeemUnknown is matched by an error of [Locker.Redeem] if the nodes' answers were lost, so that the ticket may
+	// or may not be used up.
 	ErrRedeemUnknown = errors.New("redlock: the outcome for the ticket is unknown: it gave no lease here, and may be used up; redeem it again to find out")
 )
 
 // TicketError says why a ticket can no longer be redeemed. It matches [ErrTicket].
 type TicketError struct {
 	Name string
-	// Used is true if the ticket was already redeemed or was ended by Break, and false if it expired or the nodes
-	// have lost it. Nodes that have restarted cannot tell, so false does not prove that nobody redeemed it.
+	// Used is true if the ticket was already redeemed or was ended by Break, and false if it expired or the nodes have
+	// lost it. Nodes that have restarted may have forgotten a use, so false does not prove that nobody redeemed it.
 	Used bool
 }
 
@@ -59,31 +60,31 @@ func (e *TicketError) Error() string {
 // Is reports whether target is [ErrTicket].
 func (e *TicketError) Is(target error) bool { return target == ErrTicket }
 
-// longestTicket bounds how long a message that was lost keeps the name.
+// longestTicket limits how long a lock stays blocked if the message with its ticket is lost.
 const longestTicket = 24 * time.Hour
 
-// Ticket gives the lease away, as text that can be sent to another process. The lease ends here, with
-// [ErrGivenAway] as the cause of its Context. [Locker.Redeem] turns the ticket into a new lease, once, in any
-// process. Until then the lock has no holder, and nobody else can acquire it. To take the lease back, redeem the
-// ticket.
+// Ticket converts the lease into a string that can be sent to another process. The lease ends, with [ErrGivenAway] as
+// the cause of its Context. [Locker.Redeem] turns the ticket into a new lease, once, in any process. Until then the
+// lock has no holder, and nobody else can acquire it. To take the lease back, redeem the ticket. The rest of a min
+// hold, a crash marker and a job's run are passed on with the ticket.
 //
-// The ticket is valid for the duration stands (above zero, at most 24 h), or for the rest of the TTL if that is
-// longer. After that the lock is free. This process may exit meanwhile. A quorum of the nodes must keep the
-// ticket. A node loses it whenever it may have forgotten that the ticket was used: by a restart, also with its data,
-// a failover, also a planned one, or a moved slot.
-// A node that is away during the call never gets it. So Ticket waits for all nodes that are not known to fail, at most
-// for the node timeout. The rest of a min hold, a crash marker and a job's run go with the ticket.
+// The ticket is valid for validFor (above zero, at most 24 h), or for the lease's TTL if that is longer. After that the
+// lock is free. This process may exit meanwhile, but a quorum of the nodes must keep the ticket. A node drops it after
+// any event that could make the node forget that the ticket was used: a restart, even with its data; a failover, even a
+// planned one; or a moved slot. A node that is unreachable during the call never gets the ticket, so Ticket waits for
+// all nodes that are not known to be failing, for up to two node timeouts.
 //
-// The ticket has about 300 bytes, and is safe for JSON, URLs and headers. Like a [Lease.Token] it is a secret:
-// anybody who has it can acquire or free the lock. Keep it out of logs. Inside [Locker.Do], Ticket also cancels
-// the function's context, and Do returns ErrGivenAway.
+// The ticket has about 300 bytes, and is safe for JSON, URLs and headers. Like a [Lease.Token] it is a secret: anybody
+// who has it can acquire or free the lock. Keep it out of logs. Inside [Locker.Do], Ticket also cancels the function's
+// context, and Do returns ErrGivenAway.
 //
-// A failed call leaves the lease as it was. If its answers are lost and the process ends, the next caller that finds
-// the keys cuts them to the max TTL. So a longer lease, which only package redsync makes, is left with the max TTL. Errors:
+// After a failed call the caller still has its lease. If the nodes' answers were lost and the process exits, the next
+// caller that finds the keys shortens them to the max TTL. For that reason a failed call also shortens a longer lease,
+// which only package redsync makes, to the max TTL. Errors:
 //   - a *[QuorumError] if no quorum confirmed the ticket in time;
-//   - the error of [Lease.Err] if the lease is already over;
-//   - a *[ConfigError] for a multi-lock, a read lock, a lease with nested leases, and a lease with [WithRerun],
-//     whose run ends in this process.
+//   - the error of [Lease.Err] if the lease has already ended;
+//   - a *[ConfigError] for a multi-lock, a read lock, a lease with nested leases, and a lease with [WithRerun], whose
+//     run must end in this process.
 func (le *Lease) Ticket(ctx context.Context, validFor time.Duration) (string, error) {
 	if validFor <= 0 || validFor > longestTicket {
 		return "", &ConfigError{"ticket", validFor.String(), "must be valid for more than 0 and at most " + longestTicket.String()}
@@ -109,17 +110,18 @@ func (le *Lease) Ticket(ctx context.Context, validFor time.Duration) (string, er
 	return t.Text(), nil
 }
 
-// handOnRun puts the run of the lease, if it has one, into its ticket.
+// handOnRun adds the lease's run, if it has one, to t, and records the run as handed on.
 func (le *Lease) handOnRun(ctx context.Context, t *token.Ticket) {
 	if le.job != nil {
 		run := le.job.Record()
 		t.Run, t.Tick, t.Period = run.ID, run.Tick, run.Period
 		le.job.Conclude(marker.HandedOn, "")
-		_ = le.job.Save(ctx, t.Token) // else the run reads as lost, until its redeemer records the end
+		_ = le.job.Save(ctx, t.Token) // after an error the run is reported as lost until the redeemer records its end
 	}
 }
 
-// takeTicketSlot lets one Ticket call of a lease go on at a time: the undoing of one would hit the offer of another.
+// takeTicketSlot serializes the Ticket calls of a lease, because revoking the offer of one call would disturb the offer
+// of another. The caller must call done to free the slot.
 func (le *Lease) takeTicketSlot(ctx context.Context) (done func(), err error) {
 	le.mu.Lock()
 	if le.ticketSlot == nil {
@@ -137,8 +139,8 @@ func (le *Lease) takeTicketSlot(ctx context.Context) (done func(), err error) {
 	return nil, &diag.Ended{Ctx: ctx.Err(), Cause: context.Cause(ctx)}
 }
 
-// giveAway offers the ticket to the nodes, and ends the lease if a quorum has it. Close waits for it, so that the offer
-// is confirmed or revoked.
+// giveAway offers the ticket to the nodes, and ends the lease if a quorum has stored it. Close waits for giveAway, so
+// that the offer is always confirmed or revoked.
 func (le *Lease) giveAway(ctx context.Context, validFor time.Duration) (t token.Ticket, event ReleaseEvent, err error) {
 	o := le.owner
 	o.l.admissions.enter()
@@ -147,7 +149,7 @@ func (le *Lease) giveAway(ctx context.Context, validFor time.Duration) (t token.
 	record.LeaseTTL = o.state.TTL
 	began := clock.Read(o.l.settings.clock)
 	lacking, err := record.Offer(ctx, &o.state.Token, offer, validFor)
-	if lacking && o.extend(ctx, o.state.TTL, le.gen) == nil { // which sets the key where it is missing
+	if lacking && o.extend(ctx, o.state.TTL, le.gen) == nil { // the extend sets the key on nodes that lack it
 		_, err = record.Offer(ctx, &o.state.Token, offer, validFor)
 	}
 	if err == nil {
@@ -164,8 +166,8 @@ func (le *Lease) giveAway(ctx context.Context, validFor time.Duration) (t token.
 	return t, event, nil
 }
 
-// cutToMaxTTL shortens the validity after an offer that failed, since any caller may have cut its keys. Only a lease of
-// package redsync is that long.
+// cutToMaxTTL limits the lease's validity to the max TTL after a failed offer, since any caller may have shortened the
+// keys of an unconfirmed offer. Only a lease of package redsync can be longer than that.
 func (o *owner) cutToMaxTTL(offered clock.Moment) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -175,7 +177,7 @@ func (o *owner) cutToMaxTTL(offered clock.Moment) {
 	}
 }
 
-// endForTicket ends the lease, if it still stands, and returns its ticket.
+// endForTicket ends the lease and returns its ticket. It fails if the lease can no longer be given away.
 func (le *Lease) endForTicket() (t token.Ticket, event ReleaseEvent, err error) {
 	o := le.owner
 	err = le.ifTransferable(func() {
@@ -202,7 +204,7 @@ func (le *Lease) endForTicket() (t token.Ticket, event ReleaseEvent, err error) 
 	return t, event, err
 }
 
-// ifTransferable runs do under the mutex if the lease can be given away, or says why not.
+// ifTransferable calls do with o.mu held if the lease can be given away. Otherwise it returns the reason.
 func (le *Lease) ifTransferable(do func()) error {
 	o := le.owner
 	o.mu.Lock()
@@ -223,7 +225,7 @@ func (le *Lease) ifTransferable(do func()) error {
 	return le.explainReleased(err)
 }
 
-// explainReleased is an error of a lease that is over, which its ticket may have ended.
+// explainReleased replaces ErrReleased with ErrGivenAway if the lease was ended by Ticket.
 func (le *Lease) explainReleased(err error) error {
 	if err == ErrReleased && le.givenAway.Load() { //nolint:errorlint // it is never wrapped here
 		return ErrGivenAway
@@ -231,19 +233,20 @@ func (le *Lease) explainReleased(err error) error {
 	return err
 }
 
-// Redeem turns a ticket ([Lease.Ticket]) into a lease, and does not wait for a holder. A ticket gives one lease at most.
-// The lease has a token of its own and is renewed by this Locker. It has a new, higher [Lease.Fence] if the original
-// lease had one, or with [WithFencing]. The options on how to hold a lock apply: [WithTTL], [WithLabel], [WithMaxHold],
+// Redeem turns a ticket ([Lease.Ticket]) into a lease, and does not wait for a holder. A ticket gives at most one
+// lease. The lease has a new token and is renewed by this Locker. It has a new, higher [Lease.Fence] if the original
+// lease had one, or with [WithFencing]. The options for holding a lock apply: [WithTTL], [WithLabel], [WithMaxHold],
 // [WithMinHold] and [WithoutRenewal]. A crash pause, period or tick comes with the ticket, and cannot be added here.
 //
-// A failed call puts the ticket back, and waits for that, also after ctx has ended. Errors:
-//   - a *[TicketError] if the ticket was already redeemed, has expired, or was lost: by the nodes, or by a Redeem
-//     whose process stood still for its whole TTL;
-//   - a *[ConfigError] if the ticket was altered, or comes from a Locker with another number of nodes, max TTL or
-//     key prefix. The original can still be redeemed elsewhere. A list of nodes that is not in force is one, too;
-//   - a *[QuorumError] that matches [ErrNoQuorum] if too few nodes answered, or simultaneous callers kept splitting
-//     them, and the error of ctx if that ended. The ticket is as it was, so try again;
-//   - either of those with [ErrRedeemUnknown] if answers were lost, so that the ticket may be used up. Try again, too.
+// A failed call restores the ticket on the nodes, and waits for that even if ctx has ended. Errors:
+//   - a *[TicketError] if the ticket was already redeemed, has expired, or was lost, either by the nodes or by a Redeem
+//     whose process was paused for its whole TTL;
+//   - a *[ConfigError] if the ticket was altered, if it comes from a Locker with another number of nodes, max TTL or
+//     key prefix, or if the list of nodes is not in force. The original ticket can still be redeemed elsewhere;
+//   - a *[QuorumError] that matches [ErrNoQuorum] if too few nodes answered or simultaneous callers kept splitting the
+//     vote, or the error of ctx if that ended. The ticket is unchanged, so try again;
+//   - either of those last two together with [ErrRedeemUnknown] if answers were lost. The ticket may be used up; try
+//     again to find out.
 func (l *Locker) Redeem(ctx context.Context, ticket string, opts ...LockOption) (*Lease, error) {
 	t, err := token.ReadTicket(ticket)
 	if err != nil {
@@ -260,7 +263,7 @@ func (l *Locker) Redeem(ctx context.Context, ticket string, opts ...LockOption) 
 	if t.CrashMarker != "" {
 		origin.crashPause = r.opts.crashPause
 	}
-	if t.Run != "" || !t.Recorded { // an older version does not say whether it was of a job
+	if t.Run != "" || !t.Recorded { // a ticket of an older version does not say whether it belongs to a job
 		origin.period, origin.tick, origin.schedule = r.opts.period, r.opts.tick, r.opts.schedule
 	}
 	if err := l.fitOptions(callRedeem, &r.opts, &origin); err != nil {
@@ -272,10 +275,11 @@ func (l *Locker) Redeem(ctx context.Context, ticket string, opts ...LockOption) 
 	return r.dispatch(ctx)
 }
 
-// redeemTries is how often a Redeem tries that meets another one. Each try takes its own round trips.
+// redeemTries limits the attempts of a Redeem that competes with another one. Each attempt takes its own round trips.
 const redeemTries = 6
 
-// redeem takes the ticket of the call, or finds out why that has failed.
+// redeem turns the call's ticket into a lease. After a failed attempt it reads the ticket's record, to choose the error
+// or to retry a split vote.
 func (r *request) redeem(ctx context.Context) (*Lease, error) {
 	l, t := r.l, r.ticket
 	record := marker.NewTicket(l.nodes, t.Name, l.nodes.RoutingKey(t.Name, t.Bucket), t.Token)
@@ -284,10 +288,10 @@ func (r *request) redeem(ctx context.Context) (*Lease, error) {
 		if err == nil || r.last == nil {
 			return lease, err
 		}
-		state := record.Read(context.WithoutCancel(ctx), t.Recorded) // behind the undoing, on each node
+		state := record.Read(context.WithoutCancel(ctx), t.Recorded) // each node runs this after the undo of the attempt
 		if state.Dead {
 			if err := l.nodes.RequireInForce(context.WithoutCancel(ctx), t.Name, t.Bucket); err != nil && !errors.Is(err, ErrNoQuorum) {
-				return nil, err // the ticket may stand on the list that is in force
+				return nil, err // the ticket may still be valid on the list of nodes that is in force
 			}
 			record.DeleteRemains(ctx, state)
 			return nil, &TicketError{Name: t.Name, Used: state.Used}
@@ -310,7 +314,8 @@ func (r *request) redeem(ctx context.Context) (*Lease, error) {
 
 var errTicketOnTooFew = errors.New("too few of the nodes that answered have the ticket: other nodes are unreachable, or another caller is redeeming it; try again")
 
-// takeTicket is one attempt of a Redeem. Close waits for it, so that the ticket is spent or put back.
+// takeTicket makes one attempt to redeem the ticket. Close waits for it, so that the ticket is always spent or
+// restored.
 func (r *request) takeTicket(ctx context.Context, record *marker.Ticket) (*Lease, error) {
 	l, t := r.l, r.ticket
 	l.admissions.enter()
@@ -329,7 +334,7 @@ func (r *request) takeTicket(ctx context.Context, record *marker.Ticket) (*Lease
 	return lease, nil
 }
 
-// sweepTickets deletes the keys of dead tickets that stand in a caller's way, and returns whether there were any.
+// sweepTickets deletes the keys of dead tickets among the holders in s, and reports whether it deleted any.
 func (l *Locker) sweepTickets(ctx context.Context, s *inspect.Snapshot, bucket string) (swept bool) {
 	for _, long := range s.Outlasting(l.settings.maxTTL) {
 		swept = marker.NewTicket(l.nodes, strings.TrimPrefix(long.Key, l.settings.prefix), cmp.Or(bucket, long.Key), long.Token).Sweep(ctx) || swept
@@ -337,7 +342,7 @@ func (l *Locker) sweepTickets(ctx context.Context, s *inspect.Snapshot, bucket s
 	return swept
 }
 
-// sweepAt frees node i, which refuses the renewals of a lease, from a dead ticket: the lease may need that node yet.
+// sweepAt deletes a dead ticket, if that is why node i refuses to renew the lease. The lease may need that node later.
 func (o *owner) sweepAt(i int) {
 	defer o.sweeping.Store(false)
 	if s := inspect.Probe(context.Background(), o.l.nodes, &o.state.Token, []int{i}); s != nil {
@@ -345,27 +350,27 @@ func (o *owner) sweepAt(i int) {
 	}
 }
 
-// namespace is what lockers have alike that may redeem each other's tickets.
+// namespace describes the settings that Lockers must share to redeem each other's tickets.
 func (l *Locker) namespace() string {
 	return fmt.Sprintf("%d nodes, max TTL %v, key prefix %q", len(l.nodes.Voters), l.settings.maxTTL, l.settings.prefix)
 }
 
-// ByValue returns the option with these terms added. It is for package redsync, which finds the method by a type
-// assertion. No program can name its argument, so none can give up the quarantine's protection by an option.
+// ByValue returns the option with terms added. Package redsync finds this method by a type assertion. The type of terms
+// is internal, so no other program can use an option to give up the protection of the quarantine.
 func (f lockOption) ByValue(terms *token.ByValue) LockOption {
 	return lockOption(func(s *lockSettings) {
 		f(s)
 		if s.byValue = terms; terms.Value != "" {
-			s.label = "" // an acquire with a label takes a key that has the same value for its own
+			s.label = "" // an acquire with a label would treat an existing key with the same value as its own
 		}
-		if terms.Adopts { // it is no new grant
+		if terms.Adopts { // adopting is not a new grant of the lock
 			s.fencing, s.crashPause, s.jobOptions = false, 0, jobOptions{}
 		}
 	})
 }
 
-// adopt makes a lease of the keys that have the call's value, by one round of extends. A failure is not undone: the keys
-// may be those of a holder elsewhere.
+// adopt makes a lease from existing keys that have the call's value, with one round of extends. A failure is not
+// undone, because the keys may belong to a holder in another process.
 func (r *request) adopt(ctx context.Context) (*Lease, error) {
 	l := r.l
 	l.prepareNodes(ctx)
@@ -377,7 +382,7 @@ func (r *request) adopt(ctx context.Context) (*Lease, error) {
 	if err := o.decide(ctx, o.awaitVerdict(ctx)); err != nil {
 		return nil, err
 	}
-	if err := l.nodes.Deployment.ForeignError(); err != nil { // nodes may go on renewing then, but give no new lease
+	if err := l.nodes.Deployment.ForeignError(); err != nil { // a foreign seal may still allow renewals, but no new lease
 		return nil, err
 	}
 	o.startScheduling()
@@ -385,12 +390,14 @@ func (r *request) adopt(ctx context.Context) (*Lease, error) {
 	return newLease(ctx, o), nil
 }
 
-// isLong reports whether the token's keys outlast a quarantine, as only those of package redsync can.
+// isLong reports whether the TTL exceeds the max TTL, so that the keys may outlast a quarantine. Only a lease of
+// package redsync can be that long.
 func (o *owner) isLong() bool { return o.state.TTL > o.l.settings.maxTTL }
 
-// extendToAllNodes writes a long lease that was just won to the nodes beyond its quorum, by a round of extends. Only their keys let
-// it outlast the restart of a node. A node in quarantine got no acquire, and a slow one gets none if the program exits. So
-// spread waits for all, for at most a twentieth of the TTL, as redsync does. No caller has the lease yet.
+// extendToAllNodes writes a long lease that was just won to the nodes outside its quorum, with a round of extends. Only
+// their keys let the lease survive the restart of a node. A node in quarantine was sent no acquire, and a slow node
+// would get none if the program exits. So extendToAllNodes waits for all nodes, for at most a twentieth of the TTL, as
+// redsync does. It must be called before any caller has the lease.
 func (o *owner) extendToAllNodes(ctx context.Context) {
 	if !o.isLong() || len(o.state.Nodes) == 1 {
 		return
@@ -401,14 +408,15 @@ func (o *owner) extendToAllNodes(ctx context.Context) {
 	if sent, _ := o.beginExtend(o.state.TTL, o.state.Generation); sent && !o.opts.byValue.FailsFast {
 		ctx, cancel := context.WithTimeout(ctx, o.state.TTL/20)
 		defer cancel()
-		_ = o.await(ctx) // the lease stands without them
+		_ = o.await(ctx) // the lease is valid without these answers
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.recycleSignal()
 }
 
-// awaitUndo waits until the nodes that had set the long key of a failed attempt have run its undoing: a program may exit at the error.
+// awaitUndo waits until a failed attempt for a long lease is undone on the nodes that had set its key. The program may
+// exit as soon as it gets the error, which would leave the keys behind.
 func (o *owner) awaitUndo(ctx context.Context) {
 	if !o.isLong() {
 		return
@@ -421,7 +429,7 @@ func (o *owner) awaitUndo(ctx context.Context) {
 		}
 	}
 	o.mu.Unlock()
-	if set != nil { // a node runs its calls in order
+	if set != nil { // a node runs its calls in order, so the probe's answer follows the undo
 		inspect.Probe(ctx, o.l.nodes, &o.state.Token, set)
 	}
 }
@@ -429,7 +437,7 @@ func (o *owner) awaitUndo(ctx context.Context) {
 // adoption counts the answers to the extends of adopt as the votes of an acquire.
 type adoption struct{ owner *owner }
 
-// Answered takes the answer of one node.
+// Answered passes the answer of one node to the owner as a vote.
 func (a adoption) Answered(c *node.Call, answer *node.Answer) {
 	a.owner.Answered(&node.Call{Op: backend.Acquire, Node: c.Node}, protocol.AdoptionVote(answer))
 }
