@@ -16,26 +16,25 @@ import (
 	"github.com/redlock-go/redlock/internal/core/waiters"
 )
 
-// This file is how a lock is acquired. runRound is the Redlock algorithm: quorum.go counts its votes, and clock.go
-// says how long its lease is valid. A call (request) makes attempts, of one round each, until one wins or the
-// wait is over. wait.go has the time between two attempts, contend.go what follows one that lost, and admit.go
-// what follows one that won.
+// This file acquires a lock. runRound is the Redlock algorithm; quorum.go counts its votes, and clock.go computes how
+// long its lease is valid. A call (request) makes attempts, each of one round, until one wins or the wait ends. wait.go
+// waits between attempts, contend.go handles an attempt that lost, and admit.go one that won.
 
-// Acquire waits for the lock on name and returns its lease. It waits while the lock is held, no quorum answers or
-// nodes are in quarantine, until ctx ends or the time of [WithWait] is up. ctx bounds the call, not the lease,
-// which lasts until it is released or lost, its max hold is up or the Locker is closed. The lease's Context
+// Acquire waits for the lock on name and returns its lease. It keeps waiting while the lock is held, no quorum answers
+// or nodes are in quarantine, until ctx ends or the timeout of [WithWait] expires. ctx bounds the call, not the lease,
+// which lasts until it is released or lost, it reaches its max hold, or the Locker is closed. The lease's Context
 // carries the values of ctx.
 //
-// Keep the Lease: one that the program has dropped is not renewed after the next garbage collection, and ends with
-// its TTL. For a lock that lasts as long as the process, use [Locker.Do] or package election.
+// Keep a reference to the Lease. An unreachable Lease is not renewed after the next garbage collection, and expires
+// with its TTL. For a lock that lasts as long as the process, use [Locker.Do] or package election.
 //
-// Processes get the lock in the order of their arrival. The callers of one Locker stand in a line, which has one entry
-// in the lock's queue on the nodes; a release reserves the lock for the first entry, and wakes that process. A poll
-// every 667 ms covers a lost wake-up, and a waiter that died delays the others by 2 s at most. [Lease.Release]
-// describes the hand-over between callers of one Locker, and [WithFair] a strict order of all callers.
+// Processes acquire the lock in the order of their arrival. The callers of one Locker share one entry in the lock's
+// queue on the nodes. A release reserves the lock for the first entry and wakes that process. A poll every 667 ms
+// covers a lost wake-up, and a waiter that has died delays the others by at most 2 s. See [Lease.Release] for the
+// hand-over between callers of one Locker, and [WithFair] for a strict order among all callers.
 //
 // Errors:
-//   - a *[QuorumError] that matches [ErrHeld] or [ErrNoQuorum] when the time of WithWait is up, and the same
+//   - a *[QuorumError] that matches [ErrHeld] or [ErrNoQuorum] when the timeout of WithWait expires, and the same
 //     joined with ctx.Err() when ctx has ended;
 //   - [ErrConfig], at once, for a bad argument or deployment;
 //   - [ErrClosed].
@@ -57,8 +56,8 @@ func (l *Locker) TryAcquire(ctx context.Context, name string, opts ...LockOption
 	return r.dispatch(ctx)
 }
 
-// runRound is the Redlock algorithm: one attempt, with a token of its own. It returns nil if the lease was won. settleBy is the
-// end of the caller's wait, or zero.
+// runRound runs the Redlock algorithm: one attempt, with its own token. It returns nil if the lease was won. settleBy
+// is the deadline of the caller's wait, or zero if there is none.
 func (o *owner) runRound(ctx context.Context, settleBy time.Time) error {
 	// 1. Take the time. The validity counts from here, before the first byte is sent.
 	o.state.RoundStart = clock.Read(o.l.settings.clock)
@@ -66,7 +65,7 @@ func (o *owner) runRound(ctx context.Context, settleBy time.Time) error {
 	// 2. Ask all nodes at once: SET key token NX PX ttl.
 	o.askNodes(ctx)
 
-	// 3. Count the votes until a quorum has granted the lock, or cannot any more (quorum.go).
+	// 3. Count the votes until a quorum has granted the lock, or no longer can (quorum.go).
 	ctxErr := o.awaitVerdict(ctx)
 	for ctxErr == nil && o.retrySplitVote(ctx, settleBy) {
 		ctxErr = o.awaitVerdict(ctx)
@@ -78,7 +77,7 @@ func (o *owner) runRound(ctx context.Context, settleBy time.Time) error {
 	// 4. Check the validity: the TTL, less the drift and the time since step 1, must be above zero (clock.go).
 	err := o.decide(ctx, ctxErr)
 
-	// 5. Undo a failure on every node that may have set the key, also where no answer came.
+	// 5. After a failure, delete the key on every node that may have set it, including those that did not answer.
 	if err != nil {
 		o.undo()
 	}
@@ -91,7 +90,7 @@ func (o *owner) askNodes(ctx context.Context) {
 	o.proposeFence()
 	calls := nodes.CallSet()
 	ask := node.Call{Op: backend.Acquire, Token: &o.state.Token, TTL: o.state.TTL, Sink: o, Patient: nodes.Serving() < nodes.Majority}
-	// With one node the caller's goroutine does the I/O, unless it has to mind a deadline.
+	// With a single node the caller's goroutine does the I/O itself, unless that could overrun the deadline of ctx.
 	inline := len(nodes.Voters) == 1 && !endsSoon(ctx, o.l.settings.nodeTimeout)
 	for i, v := range nodes.Voters {
 		v.Submit(calls.Put(i, ask), o.state.RoundStart, inline)
@@ -116,8 +115,8 @@ func (o *owner) awaitVerdict(ctx context.Context) error {
 	return nil
 }
 
-// decide makes a lease of a round that has a quorum and is still valid. Otherwise it ends the attempt and returns
-// the reason. ctxErr is set if ctx ended during the round.
+// decide turns the attempt into a lease if it has a quorum and is still valid. Otherwise it fails the attempt and
+// returns the reason. ctxErr is non-nil if ctx ended during the round.
 func (o *owner) decide(ctx context.Context, ctxErr error) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -125,7 +124,7 @@ func (o *owner) decide(ctx context.Context, ctxErr error) error {
 	s := &o.state
 	hasQuorum := s.Round.Verdict == vote.Won
 	if hasQuorum && ctxErr == nil {
-		ctxErr = ctx.Err() // a caller that did the I/O itself has not looked at ctx yet
+		ctxErr = ctx.Err() // a caller that did the I/O itself has not checked ctx yet
 	}
 	if hasQuorum && ctxErr == nil && s.IsFenced() && s.Win(clock.Read(o.l.settings.clock)) {
 		return nil
@@ -147,7 +146,7 @@ func (o *owner) decide(ctx context.Context, ctxErr error) error {
 // undo deletes the key of a failed attempt or a lost lease on every node that may have set it. It does not wait.
 func (o *owner) undo() {
 	for i, v := range o.l.nodes.Voters {
-		o.mu.Lock() // answers may still come
+		o.mu.Lock() // answers may still arrive
 		undoes := o.state.ShouldUndo(i)
 		o.mu.Unlock()
 		if !undoes {
@@ -157,11 +156,11 @@ func (o *owner) undo() {
 	}
 }
 
-// proposeFence chooses the fencing token that the attempt asks the nodes for, if it wants one.
+// proposeFence chooses the fencing token to propose to the nodes. It does nothing without WithFencing.
 func (o *owner) proposeFence() {
 	if s := &o.state; s.Fence != nil {
 		s.Fence.Propose = fencing.ProposeAt(o.l.nodes.Voters, s.RoutingKey, s.RoundStart.Mono)
-		if s.Redeems == nil { // a take always draws new numbers
+		if s.Redeems == nil { // redeeming a ticket always draws new numbers
 			s.Fence.LoadLeftover(&o.l.leftovers, o.l.nodes.Deployment, s.RoundStart.Instant)
 		}
 	}
@@ -176,7 +175,7 @@ func (o *owner) commitFence(ctx context.Context) error {
 	}
 	o.mu.Lock()
 	writeBack := s.Round.Verdict == vote.Won && !s.SettleFence() && s.Fence.WriteBack.Verdict == vote.Undecided
-	o.drainSignal() // a signal of the acquire is none of the write-back
+	o.drainSignal() // a leftover signal of the acquire must not end the wait for the write-back
 	o.mu.Unlock()
 	if !writeBack {
 		return nil
@@ -201,7 +200,7 @@ func (r *request) applyOptions(ctx context.Context, opts []LockOption) error {
 		return err
 	}
 	if r.noWait || r.opts.wait == 0 {
-		_ = r.l.fitOptions(callTry, &r.opts, &noOptions) // this column refuses nothing
+		_ = r.l.fitOptions(callTry, &r.opts, &noOptions) // callTry rejects no option
 	}
 	r.outer = r.l.leaseIn(ctx, r.name)
 	if err := r.checkSharedNesting(); err != nil {
@@ -214,23 +213,23 @@ func (r *request) applyOptions(ctx context.Context, opts []LockOption) error {
 	return nil
 }
 
-// request is one call that wants a lock, over all its attempts.
+// request holds the state of one acquire call across all its attempts.
 type request struct {
 	l        *Locker
 	name     string
 	opts     lockSettings
 	defaults bool // opts are the Locker's own, except for the wait
-	noWait   bool // of TryAcquire
+	noWait   bool // the call is a TryAcquire
 
 	// The kind of call.
-	outer     *Lease        // the lease of this lock that the context carries; nil for none
-	names     []string      // the locks of AcquireAll, or the permits of a semaphore; nil for one lock
-	semaphore bool          // it wants one of names
-	turn      *node.Turn    // by which a semaphore's caller tries this permit; nil for none
-	shared    bool          // of AcquireShared
-	ticket    *token.Ticket // of Redeem
+	outer     *Lease        // the lease on this lock that the context carries, or nil
+	names     []string      // the locks of AcquireAll, or the permits of a semaphore; nil for a single lock
+	semaphore bool          // the call needs only one of names
+	turn      *node.Turn    // the queue entry for which a semaphore's caller tries this permit, or nil
+	shared    bool          // the call is an AcquireShared
+	ticket    *token.Ticket // the ticket of a Redeem call, or nil
 
-	// What admits a lease that was won (admit.go).
+	// The steps that admit the caller once the lock is won (admit.go).
 	job   *marker.Job   // nil without a period or tick
 	crash *marker.Crash // nil without WithCrashPause
 
@@ -238,23 +237,23 @@ type request struct {
 	attempts  int
 	verdict   error      // the error of the last round
 	oneHolder bool       // the last round lost to a holder, and not to a split vote
-	cleared   bool       // what stood in the way of one is gone: the keys of a dead ticket, or a quarantine
+	cleared   bool       // an obstacle has gone (a dead ticket's keys, or a quarantine), so a retry may win
 	last      *owner     // the last attempt of a call that does not wait
-	split     *splitVote // of such a call; nil unless it has given way in a split vote
-	settleBy  time.Time  // the end of WithWait, which shortens a split vote; zero for none
+	split     *splitVote // nil unless a call that does not wait has backed off in a split vote
+	settleBy  time.Time  // the deadline of WithWait, which also limits a split vote; zero if none
 
 	// The wait.
-	waiter *waiter       // the call in its line; nil while it stands in none
-	joined chan struct{} // gets a signal once it stands in the queue; nil if nobody cares
-	pauses int           // how often Backoff was called
-	until  time.Time     // the end of WithWait; zero for Forever, and for a call that does not wait
+	waiter *waiter       // the call's place in its line; nil while it is not in one
+	joined chan struct{} // signaled once the call is in the queue on the nodes; may be nil
+	pauses int           // the number of calls to Backoff
+	until  time.Time     // the deadline of WithWait; zero for Forever, and for a call that does not wait
 }
 
-// dispatch runs a call whose options are checked, and tells the hooks.
+// dispatch runs a call whose options have been checked, and reports its start and end to the hooks.
 func (r *request) dispatch(ctx context.Context) (*Lease, error) {
 	l := r.l
 	if l.isStopping() {
-		return nil, ErrClosed // and is not counted: a flood of new calls must not hold up Shutdown
+		return nil, ErrClosed // before waiting.enter, so that a flood of new calls cannot hold up Shutdown
 	}
 	l.waiting.enter()
 	defer l.waiting.leave()
@@ -266,7 +265,7 @@ func (r *request) dispatch(ctx context.Context) (*Lease, error) {
 	if l.settings.hooks == nil {
 		return r.acquireAndAdmit(ctx)
 	}
-	var few [4]context.Context // spares an allocation
+	var few [4]context.Context // saves an allocation
 	started := l.notifyAcquireStart(ctx, r.name, few[:0])
 	start := clock.Quick(l.settings.clock).Mono
 	lease, err := r.acquireAndAdmit(ctx)
@@ -281,7 +280,7 @@ func (r *request) dispatch(ctx context.Context) (*Lease, error) {
 	return lease, err
 }
 
-// wait makes attempts until one wins or the wait is over.
+// wait makes attempts until one wins or the wait ends.
 func (r *request) wait(ctx context.Context) (*Lease, error) {
 	switch {
 	case ctx.Err() != nil:
@@ -297,7 +296,7 @@ func (r *request) wait(ctx context.Context) (*Lease, error) {
 	}
 	r.until = r.opts.deadline()
 	r.settleBy = r.until
-	if kind := r.want().Kind; kind == waiters.Shared || kind == waiters.Multi { // these need no line until they are refused
+	if kind := r.want().Kind; kind == waiters.Shared || kind == waiters.Multi { // these join a line only after a refusal
 		if lease, err := r.attempt(ctx, r.firstTurn()); err == nil || isFinal(err) {
 			return lease, err
 		}
@@ -306,14 +305,15 @@ func (r *request) wait(ctx context.Context) (*Lease, error) {
 		}
 	}
 	lease, err := r.waitInLine(ctx)
-	if errors.Is(err, errNoVerdict) { // the caller is owed a verdict
+	if errors.Is(err, errNoVerdict) { // no node answered in time: try once more without waiting, to get a result
 		r.opts.wait, r.until = 0, time.Time{}
 		return r.wait(ctx)
 	}
 	return lease, err
 }
 
-// firstTurn returns the turn of an attempt outside a line: nil for a plain SET NX, else one that gives way to waiters.
+// firstTurn returns the turn for an attempt that is made outside a line. A nil turn means a plain SET NX; with any
+// other, the attempt does not overtake queued waiters.
 func (r *request) firstTurn() *node.Turn {
 	if r.opts.fair || r.shared || r.names != nil && r.l.lines.HasYielded(r.name) {
 		return &node.Turn{}
@@ -321,7 +321,8 @@ func (r *request) firstTurn() *node.Turn {
 	return r.turn
 }
 
-// attempt runs one round, and returns its lease or why it gave none.
+// attempt runs one round, and returns the lease or the reason for the failure. If it finds that an obstacle has gone
+// (request.cleared), it retries, at most once per call.
 func (r *request) attempt(ctx context.Context, turn *node.Turn) (*Lease, error) {
 	if r.l.isStopping() {
 		return nil, ErrClosed
@@ -340,7 +341,7 @@ func (r *request) attempt(ctx context.Context, turn *node.Turn) (*Lease, error) 
 	return nil, err
 }
 
-// prepareNodes lets the nodes be sealed where they need it, and reads foreign seals again: an operator may have
+// prepareNodes allows nodes that need a seal to be sealed. It also rereads foreign seals, since an operator may have
 // replaced them since the last attempt.
 func (l *Locker) prepareNodes(ctx context.Context) {
 	if foreign := l.nodes.Deployment.ForeignNodes(); len(foreign) > 0 {
@@ -379,10 +380,10 @@ func (r *request) leaseSettings() *lockSettings {
 	return &opts
 }
 
-// startLease begins the renewal of a lease that was won, and returns the caller's handle on it.
+// startLease starts renewing a lease that was won, and returns the Lease for the caller.
 func (r *request) startLease(ctx context.Context, o *owner) (*Lease, error) {
 	if r.opts.byValue == nil {
-		r.l.lines.AddHolder(&o.inLine, r.waiter) // callers of this process wait behind it, and may be handed it
+		r.l.lines.AddHolder(&o.inLine, r.waiter) // other callers of this Locker now wait for a release or a hand-over
 	}
 	o.startScheduling()
 	o.extendToAllNodes(ctx)
@@ -392,8 +393,8 @@ func (r *request) startLease(ctx context.Context, o *owner) (*Lease, error) {
 	return newLease(ctx, o), nil
 }
 
-// confirmValid checks the validity once more, just before Acquire returns, since the process may have been paused
-// after the vote. If the lease has expired it undoes the attempt and returns an error.
+// confirmValid checks the validity once more, just before Acquire returns, since the process may have been paused after
+// the vote. If the lease has expired or the Locker is stopping, it undoes the attempt and returns an error.
 func (o *owner) confirmValid() error {
 	o.mu.Lock()
 	s := &o.state

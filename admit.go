@@ -11,10 +11,11 @@ import (
 	"github.com/redlock-go/redlock/internal/core/marker"
 )
 
-// This file is the loop of every acquire: win the lock, admit the caller, check the validity last, or else give
-// the lock back. A crash pause and a job's run record are the steps of the admission.
+// This file holds the outer loop of every acquire: win the lock, run the admission steps, and then check the validity.
+// If a step or the check fails, the lock is released. There are two optional steps: the crash pause, and the run record
+// of a job.
 
-// acquireAndAdmit returns a lease that was won and admitted, or why there is none.
+// acquireAndAdmit wins the lock and runs the admission steps, and retries both while the call may wait.
 func (r *request) acquireAndAdmit(ctx context.Context) (*Lease, error) {
 	if err := r.prepareSteps(ctx); err != nil {
 		return nil, err
@@ -36,8 +37,8 @@ func (r *request) acquireAndAdmit(ctx context.Context) (*Lease, error) {
 			return lease, nil
 		}
 		lease.releaseUnused(ctx)
-		// A run that was recorded under a lease that expired can be withdrawn only under the next one. That is worth
-		// a second try also for a caller that does not wait.
+		// If the lease expired after a run was recorded, the run can be withdrawn only under a new lease. That is worth
+		// a second try even for a caller that does not wait.
 		again := unfinished && tries == 1
 		if err := r.pauseBeforeRetry(ctx, err, tries, until, again); err != nil {
 			return nil, err
@@ -45,10 +46,11 @@ func (r *request) acquireAndAdmit(ctx context.Context) (*Lease, error) {
 	}
 }
 
-// hasSteps reports whether a lease that was won has to be admitted.
+// hasSteps reports whether the call has any admission steps.
 func (r *request) hasSteps() bool { return r.job != nil || r.crash != nil }
 
-// prepareSteps sets up the steps that the options ask for. It turns the caller of a job that has run away at once.
+// prepareSteps sets up the admission steps that the options ask for. If the call is for a job that has already run, it
+// returns an error at once.
 func (r *request) prepareSteps(ctx context.Context) error {
 	opts := &r.opts
 	if opts.crashPause > 0 && r.ticket == nil && !r.semaphore {
@@ -78,8 +80,8 @@ func (r *request) prepareSteps(ctx context.Context) error {
 	return err
 }
 
-// winLock waits for the lock. Meanwhile it asks the holders to release (WithAsking), and ends the wait for a job that
-// has run elsewhere.
+// winLock waits for the lock. Meanwhile it asks the holders to release (WithAsking), and ends the wait if the call's
+// job has run elsewhere.
 func (r *request) winLock(ctx context.Context) (*Lease, error) {
 	if r.opts.wait == 0 || !r.opts.asking && r.job == nil {
 		return r.wait(ctx)
@@ -87,10 +89,11 @@ func (r *request) winLock(ctx context.Context) (*Lease, error) {
 	return r.waitWithWatchers(ctx)
 }
 
+// waitWithWatchers runs r.wait alongside the goroutines that ask the holders and watch the job's run record.
 func (r *request) waitWithWatchers(ctx context.Context) (lease *Lease, err error) {
 	waits, stop := context.WithCancelCause(ctx)
 	var watchers sync.WaitGroup
-	var asked map[string]string // the token that was asked last, by name
+	var asked map[string]string // by lock name: the token of the last holder that was asked to release
 	if r.opts.asking {
 		r.joined = make(chan struct{}, 1)
 		names := r.namesToAsk(ctx)
@@ -115,8 +118,9 @@ func (r *request) waitWithWatchers(ctx context.Context) (lease *Lease, err error
 	return lease, err
 }
 
-// admit runs the steps under a lease that was won, and then checks its validity. If the lease is not to be the
-// caller's, admit withdraws what the steps have written. unfinished says that the lease had expired too early for that.
+// admit runs the admission steps under a lease that was just won, and then checks that the lease is still valid. On
+// failure it withdraws what the steps have written. unfinished reports that the lease expired before a recorded run
+// could be withdrawn.
 func (r *request) admit(ctx context.Context, lease *Lease) (unfinished bool, err error) {
 	l, o := r.l, lease.owner
 	l.admissions.enter()
@@ -145,8 +149,8 @@ func (r *request) admit(ctx context.Context, lease *Lease) (unfinished bool, err
 	return r.job != nil && r.job.Withdraw(lease.Token()) && lost != nil, err
 }
 
-// runSteps returns why the caller must not have the lock that it has won, or nil. marked says that the lease was handed
-// over with its crash marker.
+// runSteps runs the admission steps, and returns an error if the caller must not keep the lock. marked reports that the
+// lease was handed over together with its crash marker.
 func (r *request) runSteps(ctx context.Context, token string, marked bool) error {
 	if r.crash != nil && !marked {
 		left, err := r.crash.Enter(ctx, token, r.opts.crashPause)
@@ -169,11 +173,11 @@ func (r *request) runSteps(ctx context.Context, token string, marked bool) error
 	return err
 }
 
-// pausePoll is how often a waiter sees whether an operator has ended a crash pause. It bounds no round trip.
+// pausePoll is how often a waiter checks whether an operator has ended a crash pause. It is not a network timeout.
 const pausePoll = 5 * time.Second
 
-// pauseBeforeRetry waits before the next try of a call that was not admitted. It returns the call's error if there is to be
-// none. until is the end of WithWait, which again overrides.
+// pauseBeforeRetry sleeps before the next try of a call that was not admitted. If the call is not to be retried, it
+// returns the call's error. until is the deadline of WithWait; if again is set, the call is retried even beyond it.
 func (r *request) pauseBeforeRetry(ctx context.Context, verdict error, tries int, until time.Time, again bool) error {
 	q, ok := asQuorum(verdict)
 	if !ok || isFinal(verdict) {
@@ -199,8 +203,8 @@ func (r *request) pauseBeforeRetry(ctx context.Context, verdict error, tries int
 	return nil
 }
 
-// setReported says whether the hooks hear of the end of the lease of generation gen: they know none that was not admitted.
-// It returns whether the lease has a crash marker.
+// setReported sets whether the end of the lease of generation gen is reported to the hooks, which must not see a lease
+// that was never admitted. It returns whether the lease has a crash marker.
 func (o *owner) setReported(gen uint32, reported bool) (marked bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -217,8 +221,8 @@ func (o *owner) markCrash() {
 	o.hasCrashMarker = true
 }
 
-// clearMarkerOnRelease lets the release of a lease that is still held delete its crash marker. After a loss the marker stays:
-// the work was cut short, and its requests may be in flight. o.mu must be held.
+// clearMarkerOnRelease makes the coming release delete the crash marker, unless the lease was lost. After a loss the
+// marker stays, because the work was interrupted and its requests may still be in flight. o.mu must be held.
 func (o *owner) clearMarkerOnRelease() {
 	if o.hasCrashMarker && o.lost == nil && o.state.CrashKey == "" {
 		o.state.CrashKey = backend.CrashPrefix + o.state.Key

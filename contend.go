@@ -16,14 +16,14 @@ import (
 	"github.com/redlock-go/redlock/internal/core/waiters"
 )
 
-// This file is what follows a round that lost: finding out who or what stands in the way, and whether to go on.
+// This file handles a lost round: it finds out what blocks the lock, and decides whether to try again.
 //
-// Simultaneous callers may split the vote, so that nobody has a quorum. All of them can read their tokens on the
-// nodes. The smallest token that has a vote goes on: it keeps its votes, and asks again for those that the others give
-// back. The others wait in the queue, or watch until somebody has won or no live token is left. That is so for every kind
-// of call, and ends at one deadline.
+// Simultaneous callers may split the vote, so that none has a quorum. Each can read the others' tokens on the nodes.
+// The attempt with the smallest token that has a vote continues: it keeps its votes, and asks again for those that the
+// others give up. The others back off. They either wait in the queue, or watch the nodes until a rival has won or no
+// live token is left. This applies to every kind of call, and a single deadline bounds the whole procedure.
 
-// explainLoss returns the caller's error for an attempt that gave no lease, and records it for the wait.
+// explainLoss completes the error of a failed attempt for the caller, and records it in r.verdict.
 func (r *request) explainLoss(ctx context.Context, o *owner, err error) error {
 	if ended, ok := errors.AsType[*diag.Ended](err); ok {
 		if ended.Verdict == nil {
@@ -33,7 +33,7 @@ func (r *request) explainLoss(ctx context.Context, o *owner, err error) error {
 	}
 	r.oneHolder = false
 	if q, ok := asQuorum(err); ok {
-		if q.isHeld() && r.ticket == nil && r.opts.wait == 0 { // a waiter learns that from its next poll
+		if q.isHeld() && r.ticket == nil && r.opts.wait == 0 { // a waiter gets these details from its next poll
 			r.probe(ctx, o, q)
 		}
 		if errors.Is(q, ErrQuarantined) {
@@ -47,12 +47,12 @@ func (r *request) explainLoss(ctx context.Context, o *owner, err error) error {
 	return err
 }
 
-// splitVote is what a call knows of a split vote.
+// splitVote is the state of a call's effort to resolve a split vote.
 type splitVote struct {
-	dead  []string          // tokens that stand on nodes, and whose owners do not go on
-	seen  *inspect.Snapshot // what the nodes showed when the attempt last read them
-	reads int               // how often it has read them
-	until time.Duration     // the deadline; 0 before the first read
+	dead  []string          // tokens that are still on nodes, although their owners have given up
+	seen  *inspect.Snapshot // the result of the attempt's latest read of the nodes
+	reads int               // the number of times the attempt has read the nodes
+	until time.Duration     // the deadline, on the monotonic clock; 0 before the first read
 }
 
 // isOver reports whether the deadline has passed.
@@ -60,8 +60,8 @@ func (v *splitVote) isOver(l *Locker) bool {
 	return clock.Quick(l.settings.clock).Mono > v.until
 }
 
-// begin sets the deadline, unless it is set. It leaves time to settle the vote twice, since the first time may only show
-// that the smallest token is dead. The end of the wait shortens that, but never below one settleTime: with less, all callers
+// begin sets the deadline, unless it is already set. It allows twice the settleTime, since the first pass may only show
+// that the smallest token is dead. settleBy may shorten that, but never below one settleTime: with less, all callers
 // might give up.
 func (v *splitVote) begin(l *Locker, settleBy time.Time) {
 	if v.until != 0 {
@@ -74,11 +74,12 @@ func (v *splitVote) begin(l *Locker, settleBy time.Time) {
 	v.until = clock.Quick(l.settings.clock).Mono + left
 }
 
-// settleTime returns how long live callers take to settle a split vote. Each may wait a node timeout for a node that
-// hangs, and its attempt, reads and requests take up to eight round trips.
+// settleTime returns how long live callers need to resolve a split vote. Each may wait one node timeout for a hung
+// node, and its attempt, reads and retries take up to eight round trips.
 //
-// The Lockers of package redsync take node timeouts of seconds from their clients. A TryLock must not last that long for a
-// holder that has lost a node, so they give up on a slow rival instead.
+// The Lockers of package redsync inherit node timeouts of several seconds from their clients. A TryLock must not take
+// that long just because the holder has lost a node, so for them the timeout is capped, and they give up on a slow
+// rival.
 func (l *Locker) settleTime() time.Duration {
 	hang := l.settings.nodeTimeout
 	if l.settings.lock.byValue != nil {
@@ -87,8 +88,8 @@ func (l *Locker) settleTime() time.Duration {
 	return hang + 8*l.nodes.RoundTrip()
 }
 
-// retrySplitVote asks the nodes that refused again, if the vote was split and this attempt is the one that goes
-// on. It returns whether it did. It reads the nodes first, and may pause.
+// retrySplitVote resends the acquire to the nodes that refused it, if the vote was split and this attempt is the one to
+// continue. It reports whether it did. It reads the nodes first, and may sleep.
 func (o *owner) retrySplitVote(ctx context.Context, settleBy time.Time) bool {
 	o.mu.Lock()
 	refused := o.state.SplitVote(o.noWait)
@@ -105,7 +106,7 @@ func (o *owner) retrySplitVote(ctx context.Context, settleBy time.Time) bool {
 	if split.seen = inspect.Probe(ctx, o.l.nodes, &o.state.Token, refused); split.seen == nil {
 		return false
 	}
-	o.mu.Lock() // votes may have come during the read
+	o.mu.Lock() // votes may have arrived during the read
 	goesOn := o.state.ShouldGoOn(split.seen, split.dead)
 	o.mu.Unlock()
 	if !goesOn || split.isOver(o.l) || split.reads > 1 && !o.l.nodes.Pause(ctx, splitVotePause(split.reads)) {
@@ -113,7 +114,7 @@ func (o *owner) retrySplitVote(ctx context.Context, settleBy time.Time) bool {
 	}
 	o.mu.Lock()
 	refused = o.state.Reopen()
-	o.drainSignal() // what was refused came with the end of the wait for it
+	o.drainSignal() // the refusal may have been signaled just as the wait for it timed out
 	o.mu.Unlock()
 	split.seen = nil
 	for _, i := range refused {
@@ -122,14 +123,14 @@ func (o *owner) retrySplitVote(ctx context.Context, settleBy time.Time) bool {
 	return true
 }
 
-// splitVotePause returns the pause before the n-th check of whether the rivals have given their votes back. The
-// pause only limits the load on near nodes: each check takes a round trip itself.
+// splitVotePause returns the pause before the n-th check of whether the rivals have given up their votes. The pause
+// only limits the load on nearby nodes, since each check takes a round trip anyway.
 func splitVotePause(n int) time.Duration {
 	return min(time.Duration(n*n)*100*time.Microsecond, 20*time.Millisecond)
 }
 
-// acquireNoWait is a call that waits for no holder. Where callers split the votes there is none: it sees whether one of
-// them gets the lock, and tries again where nobody does.
+// acquireNoWait runs a call that does not wait for a holder. After a split vote there is no holder yet, so it watches
+// whether a rival acquires the lock, and tries again if none does.
 func (r *request) acquireNoWait(ctx context.Context) (*Lease, error) {
 	for {
 		lease, err := r.attempt(ctx, r.firstTurn())
@@ -139,7 +140,8 @@ func (r *request) acquireNoWait(ctx context.Context) (*Lease, error) {
 	}
 }
 
-// awaitRivals reports whether none of those who split the vote holds the lock, or goes on. A caller that gave way asks that.
+// awaitRivals watches the nodes after the call has backed off in a split vote. It returns true if all rivals have given
+// up, so that the call should try again. It returns false if the lock is taken, a read fails or the deadline passes.
 func (r *request) awaitRivals(ctx context.Context, q *QuorumError) bool {
 	o, l := r.last, r.l
 	if r.split = cmp.Or(o.splitVote, r.split); r.split == nil {
@@ -178,8 +180,8 @@ func (r *request) awaitRivals(ctx context.Context, q *QuorumError) bool {
 	return false
 }
 
-// probe completes the error of a refused attempt with what stands in the way. Where it has to read that, it takes a node
-// timeout at most, and a round trip more, since the read may be sent behind the deletes of the attempt.
+// probe adds details about the holder to q, the error of a refused attempt. If it has to read them from the nodes, it
+// takes at most a node timeout plus one round trip, since the read may be queued behind the attempt's deletes.
 func (r *request) probe(ctx context.Context, o *owner, q *QuorumError) {
 	l := r.l
 	o.mu.Lock()
@@ -203,7 +205,8 @@ func (r *request) probe(ctx context.Context, o *owner, q *QuorumError) {
 	}
 }
 
-// explainPoll returns the error of a call whose line has no turn, and whether what stood in its way is gone now.
+// explainPoll builds the error for a call whose poll showed that it has to keep waiting. cleared reports that the lock
+// was blocked by a dead ticket, whose keys have now been deleted.
 func (r *request) explainPoll(ctx context.Context, report *waiters.Report) (q *QuorumError, cleared bool) {
 	l := r.l
 	q = &QuorumError{Name: r.name, N: len(report.Views), Need: l.nodes.Majority}
@@ -234,7 +237,8 @@ func (r *request) explainPoll(ctx context.Context, report *waiters.Report) (q *Q
 	return q, r.describe(ctx, s, q)
 }
 
-// describe adds the holder's label and foreign keys to q. It deletes the keys of dead tickets, and returns whether it did.
+// describe adds the holder's label and any foreign keys to q. It also deletes the keys of dead tickets, and reports
+// whether there were any.
 func (r *request) describe(ctx context.Context, s *inspect.Snapshot, q *QuorumError) (cleared bool) {
 	for _, k := range s.Foreign {
 		q.Nodes = appendNode(q.Nodes, r.l.nodes.Names[k.Node], "acquire", k.Err)
@@ -248,9 +252,9 @@ func (r *request) describe(ctx context.Context, s *inspect.Snapshot, q *QuorumEr
 	return cleared
 }
 
-// handleQuarantine follows a round that lost because nodes are in quarantine. A call that will not try
-// again waits for their seals, which start the quarantine. If a seal is not written, its error says
-// why.
+// handleQuarantine handles a round that was lost because nodes are in quarantine. A call that will not retry first
+// waits until those nodes are sealed, because the seal starts the quarantine. If a seal cannot be written, the node's
+// error in q gives the reason.
 func (r *request) handleQuarantine(ctx context.Context, q *QuorumError) {
 	if r.opts.wait == 0 {
 		r.l.nodes.AwaitSeals(ctx)
@@ -262,8 +266,8 @@ func (r *request) handleQuarantine(ctx context.Context, q *QuorumError) {
 	r.l.log.Warn("quarantine", "redlock: no quorum while nodes are in quarantine; the quarantine ends by itself", "name", r.name, "for", q.RetryAfter.Round(100*time.Millisecond))
 }
 
-// refreshQuarantines brings the quarantines in a verdict up to date: whether their time runs by now, and
-// if not, why. It returns whether the word of an old master has ended one of them.
+// refreshQuarantines updates the quarantine errors in q to show whether each quarantine has started and, if not, why.
+// It reports whether an inquiry of an old master has ended one of the quarantines.
 func (l *Locker) refreshQuarantines(q *QuorumError, routingKey string) (ended bool) {
 	if q.Nodes == nil {
 		return false

@@ -21,31 +21,31 @@ import (
 // Lease is a held lock. It lasts until it is released or lost. [Locker.Acquire], [Locker.TryAcquire] and their
 // variants return it, and it is safe for concurrent use.
 //
-// Unlike a mutex, a lease can expire. Work that watches the lease's Context, or the context of [Locker.Do], is
-// told to stop when it can no longer rely on the lock. Work that ignores both may overlap with the next holder's.
+// Unlike a mutex, a lease can expire. The lease's Context, and the context that [Locker.Do] passes to its function, are
+// cancelled when the holder can no longer rely on the lock. Work that ignores them may overlap with the next holder's.
 type Lease struct {
 	owner     *owner
 	fence     Fence
-	gen       uint32          // the lease is this one's while it equals owner.state.gen
-	handle    *handle         // nil but for a nested lease
-	job       *marker.Job     // the run of WithOncePer or WithTick; nil for none
-	rerun     bool            // of that run
-	end       time.Time       // Until, once the lease was handed on or the handle released; guarded by owner.mu
-	givenAway atomic.Bool     // by a Ticket
-	base      context.Context // values only
+	gen       uint32          // differs from owner.state.Generation after a hand-over or a Ticket
+	handle    *handle         // nil unless the lease is nested
+	job       *marker.Job     // the run of WithOncePer or WithTick, or nil
+	rerun     bool            // the rerun option of the job
+	end       time.Time       // the final value of Until, once this Lease no longer holds the token; guarded by owner.mu
+	givenAway atomic.Bool     // Ticket has given the lease away
+	base      context.Context // the context of the acquire; only its values are used
 	cleanup   runtime.Cleanup
 
 	mu         sync.Mutex
 	ctx        context.Context
-	ticketSlot chan struct{} // full while a Ticket call is at work; made by the first
+	ticketSlot chan struct{} // a semaphore of one that serializes Ticket calls; created by the first
 }
 
-// Fence is a fencing token: a number that rises strictly with every grant of a lock, above zero and below 2^53. A
-// resource that remembers the highest token it has seen, and rejects requests with a lower one, is safe from a
-// holder that was paused past the end of its lease. The Fence is zero without [WithFencing].
+// Fence is a fencing token: a number above zero and below 2^53 that strictly increases with every grant of a lock. A
+// resource that remembers the highest token it has seen, and rejects requests with a lower one, is safe from a holder
+// that was paused past the end of its lease. The Fence is zero without [WithFencing].
 type Fence uint64
 
-// Value implements [driver.Valuer]: database/sql takes a fencing token as an int64.
+// Value implements [driver.Valuer], so that a Fence can be passed to database/sql. The value is an int64.
 func (f Fence) Value() (driver.Value, error) {
 	if f >= 1<<53 {
 		return nil, &ConfigError{"fence", strconv.FormatUint(uint64(f), 10), "must be below 2^53; use the token that Lease.Fence returns"}
@@ -61,8 +61,8 @@ func newLease(ctx context.Context, o *owner) *Lease {
 	o.mu.Lock()
 	le := &Lease{owner: o, gen: o.state.Generation, fence: Fence(o.state.FencingToken()), base: ctx}
 	o.mu.Unlock()
-	// A lease that nobody can release any more must not be renewed for ever (promise P4). The owner does
-	// not lead back to the Lease.
+	// An unreachable Lease can never be released, so it must not be renewed forever (promise P4). The cleanup can run
+	// because the owner has no reference to the Lease.
 	le.cleanup = runtime.AddCleanup(le, (*owner).abandon, o)
 	return le
 }
@@ -102,9 +102,9 @@ func (le *Lease) Err() error {
 	return le.explainReleased(err)
 }
 
-// Extend sets the validity to at least ttl from now, less the drift, and never shortens it. ttl is at most the
-// max TTL. If no quorum confirms the extension, the old validity remains and the error is a *[QuorumError]. After
-// a loss the error is the *[LostError], and after a Release it is [ErrReleased].
+// Extend sets the validity to at least ttl from now, less the drift, and never shortens it. ttl must not exceed the max
+// TTL. If no quorum confirms the extension, the old validity remains and the error is a *[QuorumError]. After a loss
+// the error is the *[LostError], and after a Release it is [ErrReleased].
 func (le *Lease) Extend(ctx context.Context, ttl time.Duration) error {
 	opts := *le.owner.opts
 	if opts.ttl = ttl; opts.minHold > ttl {
@@ -121,19 +121,19 @@ func (le *Lease) Extend(ctx context.Context, ttl time.Duration) error {
 	return le.explainReleased(err)
 }
 
-// Release releases the lock, and reports whether the lease had been lost. It uses the values of ctx but ignores
-// its cancellation, and takes at most the node timeout, plus the time to connect where a node has to. The
-// lease of a job first records how its run ended, which takes one more round.
+// Release releases the lock, and reports whether the lease had been lost. It uses the values of ctx but ignores its
+// cancellation. It takes at most the node timeout, plus the time to connect to any node that is disconnected. The lease
+// of a job first records the outcome of its run, which takes one more round.
 //
-// If the next waiter in the same Locker asked for the same TTL, label, bucket, renewal and fencing, Release may
-// hand the lease over to that waiter without a request to the nodes, at most eight times in a row. A fair lease, a
-// reader's and a multi-lock are never handed over, nor is a lease within its min hold.
+// If the next waiter in the same Locker asked for the same TTL, label, bucket, renewal, fencing and crash pause,
+// Release may hand the lease over to that waiter without contacting the nodes, at most eight times in a row. Fair
+// leases, shared leases and multi-locks are never handed over, nor is a lease within its min hold.
 //
 // Release returns:
 //   - nil if the lease was valid until now;
 //   - a *[LostError] if the lease had already ended, so work may have overlapped with another holder's;
-//   - a *[QuorumError] if no quorum answered. The lease is over for its holder, the deletes are still pending,
-//     and another call retries them;
+//   - a *[QuorumError] if no quorum answered. The holder may no longer use the lease, the deletes are still pending,
+//     and another call to Release retries them;
 //   - [ErrReleased] if the lease was already released.
 func (le *Lease) Release(ctx context.Context) error {
 	if le.ownsRun() {
@@ -147,10 +147,11 @@ func (le *Lease) Release(ctx context.Context) error {
 
 // Context returns a context that is done when the lease is released or lost, or [Locker.Shutdown] asks its holder to
 // stop. Its cause ([context.Cause]) is [ErrReleased], a *[LostError] or [ErrShutdown]. It carries the values of the
-// context that was passed to Acquire, but not its cancellation. It is done before [Lease.Until], whatever the network does.
+// context that was passed to Acquire, but not its cancellation. It is done before [Lease.Until], even if the network
+// fails.
 //
-// Waiting on this context keeps the lease alive: as long as a derived context is not cancelled, or a function of
-// [context.AfterFunc] is not stopped, the lease is renewed even if the program no longer refers to the Lease.
+// The context keeps the Lease reachable. While a derived context has not been cancelled, or a function registered with
+// [context.AfterFunc] has not been stopped, the lease is renewed even if the program has no other reference to it.
 func (le *Lease) Context() context.Context {
 	le.mu.Lock()
 	defer le.mu.Unlock()
@@ -178,15 +179,15 @@ func (le *Lease) Context() context.Context {
 	return le.ctx
 }
 
-// leaseContext is a context that dies with its lease. Its Err compares the
-// clock, because its timer may be late.
+// leaseContext is a context that is cancelled when its lease ends.
 type leaseContext struct {
 	context.Context
 	lease  *Lease
 	cancel context.CancelCauseFunc
 }
 
-// Err is the context's, and Canceled as soon as the lease does not stand or Shutdown has begun.
+// Err also checks the lease against the clock, because the timer may be late. It cancels the context if the lease has
+// ended or Shutdown has begun.
 func (c *leaseContext) Err() error {
 	if err := c.Context.Err(); err != nil {
 		return err
@@ -199,8 +200,8 @@ func (c *leaseContext) Err() error {
 	return c.Context.Err()
 }
 
-// Value finds the lease for FromContext, and for an Acquire that would wait for
-// itself.
+// Value returns the lease to FromContext, and to an Acquire that would otherwise wait for itself. It also exposes the
+// Locker's log and its Closed channel to other packages of this module.
 func (c *leaseContext) Value(key any) any {
 	switch k := key.(type) {
 	case leaseKey:
@@ -224,24 +225,25 @@ type heldKey struct {
 	name string
 }
 
-// FromContext returns the innermost lease of a context that derives from [Lease.Context] or from the context that
-// [Locker.Do] passes to its function.
+// FromContext returns the innermost lease that ctx carries, and whether there is one. A context carries a lease if it
+// derives from [Lease.Context], or from the context that [Locker.Do] passes to its function.
 func FromContext(ctx context.Context) (*Lease, bool) {
 	le, ok := ctx.Value(leaseKey{}).(*Lease)
 	return le, ok
 }
 
-// Do acquires the lock on name, runs fn, and releases the lock. The context of fn is done when ctx or the lease
-// ends, whichever is first, and keeps the cause. Do waits for fn before it releases. It also releases on Goexit
-// and on a panic, which it does not recover.
+// Do acquires the lock on name, runs fn, and releases the lock. The context of fn is done when ctx or the lease ends,
+// whichever is first, and has the same cause. Do releases the lock only after fn has returned. It also releases on
+// Goexit and on a panic, which it does not recover.
 //
 // Do returns nil only if fn returned nil and the lease was still valid then. Otherwise it returns the error of
 // fn, joined with the *[LostError] if the lease was lost. It does not report a release that reached no quorum:
 // the key expires with its TTL, and the Released hook gets the error. An error of [Locker.Acquire] is returned
 // unchanged, and fn does not run.
 //
-// [Locker.Shutdown] ends the context of fn and not the lease, so nil from fn still means that the work is done, also in
-// a job's run record. A function that stops early returns its context's error.
+// [Locker.Shutdown] cancels the context of fn but does not end the lease. A nil result from fn therefore still means
+// that the work is complete, and a job's run is recorded as such. If fn stops early, it should return its context's
+// error.
 func (l *Locker) Do(ctx context.Context, name string, fn func(ctx context.Context) error, opts ...LockOption) error {
 	lease, err := l.Acquire(ctx, name, opts...)
 	if err != nil {
@@ -254,7 +256,7 @@ func (l *Locker) Do(ctx context.Context, name string, fn func(ctx context.Contex
 func (le *Lease) do(ctx context.Context, fn func(ctx context.Context) error) error {
 	finished := false
 	defer func() {
-		if !finished { // a panic or Goexit goes on its way
+		if !finished { // fn panicked or called Goexit
 			if le.ownsRun() {
 				le.MarkFailed("panic")
 			}
@@ -281,7 +283,7 @@ func (le *Lease) do(ctx context.Context, fn func(ctx context.Context) error) err
 	return errors.Join(fnErr, lost)
 }
 
-// run gives fn a context that ends with the caller's or with the lease.
+// run calls fn with a context that is cancelled when ctx or the lease ends.
 func (le *Lease) run(ctx context.Context, fn func(ctx context.Context) error) error {
 	inner, cancel := context.WithCancelCause(ctx)
 	held := le.Context()
@@ -293,8 +295,9 @@ func (le *Lease) run(ctx context.Context, fn func(ctx context.Context) error) er
 	return fn(&leaseContext{Context: inner, lease: le, cancel: cancel})
 }
 
-// Guard wraps fn so that every call holds the lock whose name key computes from the argument: one lock per
-// product, user or order. If key returns "", the call fails before fn runs. The errors are those of [Locker.Do].
+// Guard wraps fn so that every call runs under a lock. key computes the lock's name from the argument, which gives one
+// lock per product, user or order. If key returns "", the call fails before fn runs. The errors are those of
+// [Locker.Do].
 func Guard[A, R any](
 	l *Locker, key func(A) string, fn func(context.Context, A) (R, error), opts ...LockOption,
 ) func(context.Context, A) (R, error) {

@@ -17,38 +17,38 @@ import (
 	"github.com/redlock-go/redlock/internal/core/waiters"
 )
 
-// This file is what drives a protocol.State: one owner for each token, and the handles by which nested
-// leases share it.
+// This file has the owner, which drives the protocol.State of one token, and the handles through which nested leases
+// share an owner.
 
-// owner drives the state of one token: it keeps the state under a mutex, sends its calls through
-// the pipelines, gets the answers, and wakes whoever waits for a verdict. One allocation serves an
-// attempt and the lease that it becomes.
+// owner drives the state of one token. It guards the state with a mutex, submits calls to the nodes, receives their
+// answers, and wakes the goroutine that waits for a verdict. One allocation serves both an attempt and the lease that
+// it becomes.
 type owner struct {
 	mu    sync.Mutex
 	state protocol.State
 	l     *Locker
-	lost  *LostError // why the lease ended by itself; nil if it did not
+	lost  *LostError // why the lease was lost; nil if it was not
 
-	opts        *lockSettings // what the call asked for; never written, and often the Locker's own
-	decided     chan struct{} // has a signal once the acquire, or the release, is decided; nil while neither is out
-	extendDone  chan struct{} // closed once the extend round is decided; made by whoever waits for it
-	wanted      chan struct{} // closed once somebody asked for the name; made by whoever listens
-	releaseDone chan struct{} // closed once a Release is over; made by whoever waits for another's
-	left        time.Duration // validity that was left when Release was first called
+	opts        *lockSettings // the call's options; read-only, and often shared with the Locker
+	decided     chan struct{} // signaled when the acquire or release round is decided; nil between rounds
+	extendDone  chan struct{} // closed when the extend round is decided; created by the first to wait for it
+	wanted      chan struct{} // closed when a waiter asks the holder to release; created on demand (ask.go)
+	releaseDone chan struct{} // closed when the running Release ends; created by a concurrent Release
+	left        time.Duration // the remaining validity when Release was first called
 
-	cancel          context.CancelCauseFunc // of the Context, once somebody asked for it
-	handles         handles                 // by which callers have it
-	maxHold         time.Duration           // of whoever holds it now; 0 = none
+	cancel          context.CancelCauseFunc // cancels the Lease's Context; nil until Context is called
+	handles         handles                 // the Leases that share this token
+	maxHold         time.Duration           // the current holder's max hold; 0 if none
 	renew           bool
 	result          protocol.ReleaseOutcome
-	scheduled       bool // renewed by the scheduler
-	releaseReported bool // the hooks were told of a Release
-	noWait          bool // its caller waits for nobody
-	asked           bool // somebody asked its holder for the name
+	scheduled       bool // the lease has been added to the scheduler
+	releaseReported bool // a Release has been reported to the hooks
+	noWait          bool // the call does not wait for a holder
+	asked           bool // a waiter has asked the holder to release
 	hasCrashMarker  bool // the token has a crash marker on the nodes
-	hiddenFromHooks bool // no caller was given the lease yet, so the hooks hear nothing of its end
+	hiddenFromHooks bool // no caller has received the lease yet, so the hooks are not told of its end
 
-	sweeping atomic.Bool // a key that refuses the renewals is being looked at
+	sweeping atomic.Bool // sweepAt is inspecting another token's key that blocks the renewals on a node
 
 	splitVote *splitVote // nil unless the vote was split
 
@@ -58,7 +58,7 @@ type owner struct {
 	inline inlineBuffers
 }
 
-// inlineNodes is up to how many nodes an attempt needs no further allocation.
+// inlineNodes is the largest number of nodes for which an attempt needs no allocation besides its owner.
 const inlineNodes = 5
 
 type inlineBuffers struct {
@@ -67,7 +67,7 @@ type inlineBuffers struct {
 	sent  [inlineNodes]bool
 }
 
-// newOwner begins an attempt. opts is not to be written any more.
+// newOwner returns the owner of a new attempt. opts must not be modified afterwards.
 func (l *Locker) newOwner(name string, opts *lockSettings) *owner {
 	n := len(l.nodes.Voters)
 	o := &owner{l: l, opts: opts, maxHold: opts.maxHold, renew: opts.renew, decided: l.newSignal()}
@@ -99,7 +99,8 @@ func (l *Locker) newOwner(name string, opts *lockSettings) *owner {
 	return o
 }
 
-// Answered takes the answers to all calls of the token.
+// Answered receives a node's answer to any call of the token, and signals the waiting goroutine if the answer decides
+// the round.
 func (o *owner) Answered(c *node.Call, a *node.Answer) {
 	i := int(c.Node)
 	var fx effects
@@ -113,7 +114,7 @@ func (o *owner) Answered(c *node.Call, a *node.Answer) {
 	case backend.Extend:
 		fx = o.handleExtendOutcome(o.state.RecordExtend(i, c.Seq, a, clock.Read(o.l.settings.clock)))
 		if s := &o.state; o.decided != nil && (s.Phase == protocol.Left || s.Phase == protocol.Held && !s.AwaitsAny()) {
-			o.signal() // only spread waits in these phases
+			o.signal() // only extendToAllNodes waits in these phases
 		}
 	case backend.Raise:
 		if o.state.Phase == protocol.Acquiring && o.state.Fence.WriteBack.Verdict == vote.Undecided && o.state.RecordWriteBack(i, a) != vote.Undecided {
@@ -135,7 +136,7 @@ func (o *owner) Answered(c *node.Call, a *node.Answer) {
 	}
 }
 
-// newSignal gives a channel for a verdict.
+// newSignal returns an empty channel for owner.decided, from the pool if possible.
 func (l *Locker) newSignal() chan struct{} {
 	if s, ok := l.signals.Get().(chan struct{}); ok {
 		return s
@@ -143,15 +144,15 @@ func (l *Locker) newSignal() chan struct{} {
 	return make(chan struct{}, 1)
 }
 
-// recycleSignal leaves the channel of the verdict to the next round, whosever it is. The
-// mutex is held, and signal looks under it.
+// recycleSignal returns o.decided to the pool. o.mu must be held, so that a concurrent signal cannot send on the
+// channel once another owner has it.
 func (o *owner) recycleSignal() {
 	o.drainSignal()
 	o.l.signals.Put(o.decided)
 	o.decided = nil
 }
 
-// drainSignal forgets a verdict that nobody waited for any more. The mutex is held.
+// drainSignal discards a signal that was not received. o.mu must be held.
 func (o *owner) drainSignal() {
 	select {
 	case <-o.decided:
@@ -159,17 +160,17 @@ func (o *owner) drainSignal() {
 	}
 }
 
-// signal wakes the one who waits for a verdict. The mutex is held.
+// signal wakes the goroutine that waits for a verdict. o.mu must be held.
 func (o *owner) signal() { waiters.Notify(o.decided) }
 
-// await waits for the verdict, and returns ctx.Err() if ctx ends first.
+// await waits until the round is decided or the nodes time out. It returns ctx.Err() if ctx ends first.
 func (o *owner) await(ctx context.Context) error {
 	_, err := o.awaitNodes(ctx, o.decided)
 	return err
 }
 
-// awaitNodes waits for a signal that the nodes' answers bring about, for one node timeout. A node that has not
-// answered, and is not silent either, gets its extraTime on top. It returns ctx.Err() if ctx ends first.
+// awaitNodes waits for signal, which the nodes' answers trigger, for one node timeout. The wait is prolonged by
+// extraTime while a node that has not answered is still making progress. It returns ctx.Err() if ctx ends first.
 func (o *owner) awaitNodes(ctx context.Context, signal <-chan struct{}) (signalled bool, err error) {
 	select {
 	case <-signal:
@@ -194,7 +195,7 @@ func (o *owner) awaitNodes(ctx context.Context, signal <-chan struct{}) (signall
 	}
 }
 
-// extraTime returns how much longer the nodes need whose answers are missing, since they are connecting, answer
+// extraTime returns how much longer to wait for missing answers from nodes that are connecting, are still answering
 // earlier calls, or have to be asked again.
 func (o *owner) extraTime() (d time.Duration) {
 	for i, v := range o.l.nodes.Voters {
@@ -208,7 +209,7 @@ func (o *owner) extraTime() (d time.Duration) {
 	return d
 }
 
-// getTimer gives a waiting caller a timer that another one may have used.
+// getTimer returns a timer that fires after d, from the pool if possible.
 func (l *Locker) getTimer(d time.Duration) *time.Timer {
 	t, ok := l.timers.Get().(*time.Timer)
 	if !ok {
@@ -218,15 +219,15 @@ func (l *Locker) getTimer(d time.Duration) *time.Timer {
 	return t
 }
 
-// putTimer leaves a timer to the next one. Not where it has fired: with GODEBUG
-// asynctimerchan=1 its time may still be in the channel.
+// putTimer stops t and returns it to the pool. A timer that has fired is discarded, because with GODEBUG
+// asynctimerchan=1 a stale value may remain in its channel.
 func (l *Locker) putTimer(t *time.Timer) {
 	if t.Stop() {
 		l.timers.Put(t)
 	}
 }
 
-// startScheduling puts the lease under the scheduler's eye, which ends it in time.
+// startScheduling adds the lease to the scheduler, which renews it and ends it on time.
 func (o *owner) startScheduling() {
 	o.l.lists.RecordVote()
 	o.mu.Lock()
@@ -235,17 +236,17 @@ func (o *owner) startScheduling() {
 	o.schedule()
 }
 
-// abandon stops the renewal of a lease that nobody can release any more.
+// abandon stops renewing a lease whose Lease has become unreachable, and so can never be released.
 func (o *owner) abandon() {
 	o.mu.Lock()
-	if o.handles.openCount() > 1 { // nested ones go on
+	if o.handles.openCount() > 1 { // nested leases keep it alive
 		o.handles.firstClosed = true
 		o.mu.Unlock()
 		return
 	}
 	held := o.state.Phase == protocol.Held
 	o.renew = false
-	if held && o.opts.byValue != nil { // it is meant to stand until it expires, and needs no memory for that
+	if held && o.opts.byValue != nil { // a redsync lock is meant to stay until it expires, so just forget it
 		o.state.End(protocol.Stopped)
 		o.l.sched.Drop(&o.due)
 		held = false
@@ -257,14 +258,15 @@ func (o *owner) abandon() {
 	}
 }
 
-// effects are what follows from a change to a lease. They are noted under o.mu, and applied once it is free.
+// effects lists the actions that follow from a change to a lease. They are collected under o.mu, and applied after it
+// is unlocked.
 type effects struct {
-	lost            *LostError    // why the lease ended by itself; nil if it did not
+	lost            *LostError    // why the lease was lost; nil if it was not
 	held            time.Duration // how long the lost lease was held
-	hiddenFromHooks bool          // the hooks do not know the lost lease
-	free            bool          // its keys are to be deleted now
-	wakeNext        bool          // the next waiter of this process may go on
-	renewed         *RenewEvent   // an extend round that was decided
+	hiddenFromHooks bool          // do not report the loss to the hooks
+	free            bool          // delete the lease's keys now
+	wakeNext        bool          // let the next waiter of this Locker proceed
+	renewed         *RenewEvent   // the result of an extend round, for the hooks
 }
 
 // apply carries out effects. o.mu must not be held.
@@ -283,7 +285,7 @@ func (o *owner) apply(fx *effects) {
 	}
 }
 
-// expiryReason is why a lease ends whose validity is over.
+// expiryReason returns the LostReason for a lease whose validity has run out. o.mu must be held.
 func (o *owner) expiryReason() LostReason {
 	if o.state.FailedExtends > 0 || o.state.InFlight {
 		return LostNoQuorum
@@ -291,10 +293,9 @@ func (o *owner) expiryReason() LostReason {
 	return LostExpired
 }
 
-// end ends the lease, once, and its Contexts. The mutex is held. Except after max hold
-// and Close, where the holder may still work under the key, what it left on the nodes is
-// freed: at once where the nodes said that it is gone, and by the scheduler's look at the
-// end of the validity where its time ran out.
+// end ends a held lease and cancels its Contexts; for any other phase it does nothing. If the nodes reported that the
+// lock is gone, the remaining keys are deleted at once. If the lease ran out of time, the scheduler deletes them at the
+// end of the validity. After max hold or Close they stay, since the holder may still be working. o.mu must be held.
 func (o *owner) end(reason LostReason) (fx effects) {
 	s := &o.state
 	if s.Phase != protocol.Held {
@@ -322,7 +323,8 @@ func (o *owner) lostError(reason LostReason, op string) *LostError {
 	return &LostError{Names: o.state.Names(), Reason: reason, Until: o.state.Validity.Until(), Nodes: o.nodeErrors(op), Stalled: reason == LostExpired && o.renew}
 }
 
-// endingFor returns what becomes of the keys of a lease that is lost for this reason.
+// endingFor returns the Ending for a lease that is lost for the given reason, which determines what happens to its
+// keys.
 func (o *owner) endingFor(reason LostReason) protocol.Ending {
 	if o.opts.byValue != nil {
 		return protocol.Stopped
@@ -336,7 +338,8 @@ func (o *owner) endingFor(reason LostReason) protocol.Ending {
 	return protocol.Taken
 }
 
-// Expire ends the lease if its time is up, and says whether it did.
+// Expire implements [schedule.Lease]. It ends the lease if its validity or max hold has run out, and reports whether it
+// did.
 func (o *owner) Expire(now clock.Moment) bool {
 	var fx effects
 	o.mu.Lock()
@@ -352,8 +355,8 @@ func (o *owner) Expire(now clock.Moment) bool {
 	return fx.lost != nil
 }
 
-// takeExpiredKeys reports, once, that the keys of a lost lease may be deleted. They stay until Lease.Until, on
-// which the holder may rely; before that it schedules another call. o.mu must be held.
+// takeExpiredKeys reports, once, that the keys of a lost lease may be deleted. They stay until Lease.Until, on which
+// the holder may rely; before that time it schedules another call. o.mu must be held.
 func (o *owner) takeExpiredKeys(now clock.Moment) (free bool) {
 	s := &o.state
 	if s.KeepUntilExpiry.Load() && s.Validity.Left(now.Instant) > 0 {
@@ -364,8 +367,8 @@ func (o *owner) takeExpiredKeys(now clock.Moment) (free bool) {
 	return s.KeepUntilExpiry.Swap(false)
 }
 
-// check finds out, from the clock, whether the lease still stands: timers may
-// be late, the clock is not.
+// check returns nil if the lease of generation gen is still valid, and otherwise why it ended. It reads the clock and
+// ends an expired lease itself, because the scheduler's timer may be late.
 func (o *owner) check(gen uint32) error {
 	o.mu.Lock()
 	fx, err := o.checkLocked(gen)
@@ -374,7 +377,7 @@ func (o *owner) check(gen uint32) error {
 	return err
 }
 
-// checkLocked is check under the mutex.
+// checkLocked is like check, but leaves the effects to its caller. o.mu must be held.
 func (o *owner) checkLocked(gen uint32) (fx effects, err error) {
 	s := &o.state
 	if gen != s.Generation {
@@ -392,21 +395,21 @@ func (o *owner) checkLocked(gen uint32) (fx effects, err error) {
 	return fx, ErrReleased
 }
 
-// handle is a nested Lease's hold on the owner of its token. The owner must not lead back
-// to the Lease, or the loss of the last reference to that would never be noticed.
+// handle links a nested Lease to the owner of its token. The owner refers to the handle and never to the Lease;
+// otherwise the Lease could not become unreachable, and its cleanup would never run.
 type handle struct {
 	owner  *owner
-	closed bool // released, or unreachable; guarded by owner.mu
+	closed bool // the Lease was released or became unreachable; guarded by owner.mu
 	cancel context.CancelCauseFunc
 }
 
-// handles are those on one owner, beside that of the Lease that was acquired.
+// handles tracks the Leases that share an owner: the first one, which was acquired, and the nested ones.
 type handles struct {
-	firstClosed bool      // the acquired one is gone, and nested ones were left
-	nested      []*handle // those that are not gone
+	firstClosed bool      // the first Lease was closed while nested ones remained
+	nested      []*handle // the handles of the nested Leases that are still open
 }
 
-// openCount is how many handles are not gone.
+// openCount returns the number of open Leases, including the first.
 func (g *handles) openCount() int {
 	if g.firstClosed {
 		return len(g.nested)
@@ -414,7 +417,7 @@ func (g *handles) openCount() int {
 	return 1 + len(g.nested)
 }
 
-// drop takes a nested handle away.
+// drop removes a nested handle.
 func (g *handles) drop(one *handle) {
 	for i, other := range g.nested {
 		if other == one {
@@ -424,7 +427,7 @@ func (g *handles) drop(one *handle) {
 	}
 }
 
-// leaseIn returns the lease on name that ctx carries, which a call would wait for; nil for none.
+// leaseIn returns the lease on name that ctx carries, or nil. Acquiring name again would wait for that lease.
 func (l *Locker) leaseIn(ctx context.Context, name string) *Lease {
 	if _, under := FromContext(ctx); !under {
 		return nil
@@ -433,18 +436,18 @@ func (l *Locker) leaseIn(ctx context.Context, name string) *Lease {
 	return le
 }
 
-// nest makes a nested lease of the one that the context carries. Nil: that one
-// ended in this moment, and the call is like any other.
+// nest returns a lease that is nested in r.outer. It returns nil, nil if r.outer has just ended; the call then proceeds
+// as an ordinary acquire.
 func (r *request) nest(ctx context.Context) (*Lease, error) {
 	outer, opts := r.outer, r.opts
 	o := outer.owner
 	o.mu.Lock()
 	origin := lockSettings{leaseOptions: o.opts.leaseOptions, holdOptions: holdOptions{o.maxHold, o.state.MinHold}}
-	if o.hasCrashMarker && origin.crashPause == 0 { // a ticket has brought the crash marker
+	if o.hasCrashMarker && origin.crashPause == 0 { // the crash marker came with a ticket
 		origin.crashPause = opts.crashPause
 	}
 	o.mu.Unlock()
-	optionErr := r.l.fitOptions(callNested, &opts, &origin) // it may log, so under no mutex
+	optionErr := r.l.fitOptions(callNested, &opts, &origin) // may log, so o.mu must not be held
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	now := clock.Read(r.l.settings.clock).Instant
@@ -461,8 +464,8 @@ func (r *request) nest(ctx context.Context) (*Lease, error) {
 	return le, nil
 }
 
-// isHandleClosedLocked says whether this handle was released while others were left. The mutex
-// is held.
+// isHandleClosedLocked reports whether le was closed while other Leases of its owner remained open. le.owner.mu must be
+// held.
 func (le *Lease) isHandleClosedLocked() bool {
 	if le.handle != nil {
 		return le.handle.closed
@@ -470,15 +473,15 @@ func (le *Lease) isHandleClosedLocked() bool {
 	return le.owner.handles.firstClosed
 }
 
-// isHandleClosed calls gone for a caller that does not hold the mutex.
+// isHandleClosed is like isHandleClosedLocked, but locks le.owner.mu itself. It returns false after a hand-over.
 func (le *Lease) isHandleClosed() bool {
 	le.owner.mu.Lock()
 	defer le.owner.mu.Unlock()
 	return le.gen == le.owner.state.Generation && le.isHandleClosedLocked()
 }
 
-// closeHandle ends one of several handles, and says whether it did: the last one is
-// not let go of but frees the name. The mutex is held.
+// closeHandle closes le if its owner has other open Leases, and reports whether it did. The last Lease is not closed
+// here, since it has to release the lock. o.mu must be held.
 func (o *owner) closeHandle(le *Lease) bool {
 	if o.handles.openCount() <= 1 {
 		return false
@@ -497,8 +500,8 @@ func (o *owner) closeHandle(le *Lease) bool {
 	return true
 }
 
-// cancelAll ends the Contexts of all handles. The mutex is held: no code of the caller's
-// runs in here, and nobody else has the lease while one of them is open.
+// cancelAll cancels the Contexts of all open Leases. o.mu must be held, so that the lease cannot pass to another holder
+// while one of them is still live. That is safe because cancelling runs none of the caller's code.
 func (o *owner) cancelAll(cause error) {
 	if o.cancel != nil {
 		o.cancel(cause)
@@ -510,8 +513,8 @@ func (o *owner) cancelAll(cause error) {
 	}
 }
 
-// abandon gives up a nested handle that nobody can release any more. The lease
-// is given up with the last handle on it.
+// abandon closes the handle of a nested Lease that has become unreachable. If it was the last open one, the lease
+// itself is abandoned.
 func (g *handle) abandon() {
 	o := g.owner
 	o.mu.Lock()

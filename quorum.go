@@ -12,19 +12,23 @@ import (
 	"github.com/redlock-go/redlock/internal/core/vote"
 )
 
-// This file says who wins a round of votes, and what the caller is told of a round that was not won. It knows
-// no Redis, no goroutine and no clock: a tally comes in, and a verdict comes out.
+// This file decides a round from its tally of votes, and builds the caller's error for a round that was not won. It
+// does no I/O and reads no clock.
+//
+// Not every successful SET is a vote: the server must also be a master with a valid seal, and not be in quarantine.
+// That is decided before an answer is counted here; see "What makes an answer a vote" in internal/core/node/doc.go.
 
-// rules are the two rules of Redlock: the quorum, in this file, and the validity, in clock.go. They are handed
-// down to package protocol, so that the library, the simulator and the search all run these very lines.
+// rules implements the two rules of Redlock: the quorum, in this file, and the validity, in clock.go. It is passed to
+// package protocol, so that the library, the simulator and the exhaustive search all run the same code.
 type rules struct{ drift Drift }
 
-// Majority returns how many of n nodes make a quorum. Any two quorums share a node, which grants a lock once.
+// Majority returns how many of n nodes make a quorum. Any two quorums share a node, and a node grants a lock to only
+// one holder at a time.
 func (rules) Majority(n int) int {
 	return n/2 + 1
 }
 
-// Judge decides a round as early as the votes allow: as soon as the pending ones cannot change the verdict.
+// Judge decides a round as soon as the pending votes can no longer change the verdict.
 func (rules) Judge(t vote.Tally) vote.Verdict {
 	switch {
 	case t.Foreign > 0:
@@ -38,10 +42,10 @@ func (rules) Judge(t vote.Tally) vote.Verdict {
 	case t.Failed+t.Misconfigured > t.Nodes()-t.Need:
 		return withoutQuorum(t)
 	}
-	return vote.Undecided // we cannot win, and it is still open whether a quorum votes at all
+	return vote.Undecided // we cannot win, but the pending votes decide between Refused and NoQuorum
 }
 
-// JudgeFinal decides a round that Judge left open, when no more votes will come.
+// JudgeFinal decides a round that Judge left undecided, once no more votes will arrive.
 func (rules) JudgeFinal(t vote.Tally) vote.Verdict {
 	if t.Granted+t.Held >= t.Need {
 		return vote.Refused
@@ -49,8 +53,8 @@ func (rules) JudgeFinal(t vote.Tally) vote.Verdict {
 	return withoutQuorum(t)
 }
 
-// withoutQuorum returns the verdict of a round in which too few nodes voted. It blames the configuration only if
-// the nodes that are set up correctly are too few for a quorum, since waiting does not help then.
+// withoutQuorum returns the verdict of a round in which too few nodes voted. The verdict is BadConfig only if the
+// correctly configured nodes are too few for a quorum, since waiting cannot help then.
 func withoutQuorum(t vote.Tally) vote.Verdict {
 	if t.Misconfigured > t.Nodes()-t.Need {
 		return vote.BadConfig
@@ -58,7 +62,7 @@ func withoutQuorum(t vote.Tally) vote.Verdict {
 	return vote.NoQuorum
 }
 
-// checkNodes refuses lists that cannot be a quorum.
+// checkNodes rejects a list of nodes that is empty, or has an invalid or duplicate node.
 func checkNodes(nodes []Node) error {
 	if len(nodes) == 0 {
 		return &ConfigError{"nodes", "none", "give at least one; three or five to survive the loss of one or two"}
@@ -84,24 +88,24 @@ func checkNodes(nodes []Node) error {
 // QuorumError reports that a call did not succeed on a quorum of the nodes, and how the nodes answered. It
 // matches [ErrHeld] if a quorum voted and [ErrNoQuorum] otherwise, never both.
 type QuorumError struct {
-	Name    string // the lock's name; "" if the error is about no lock, as that of [Health.Err]
+	Name    string // the lock's name; "" if the error is not about a lock, as with [Health.Err]
 	N, Need int    // the number of nodes, and the size of a quorum
 	// How the nodes answered; the four add up to N.
 	Granted, Held, Failed, Pending int
-	// Holder is the label of the holder ([WithLabel]), if it has one and the call has learnt it without asking further.
+	// Holder is the holder's label ([WithLabel]), if there is one and the call learned it without an extra request.
 	Holder string
-	// RetryAfter is the earliest that a retry may succeed: the rest of the holder's lease, or of a quarantine. It is
+	// RetryAfter is the time until a retry may succeed: the remainder of the holder's lease, or of a quarantine. It is
 	// zero if unknown.
 	RetryAfter time.Duration
-	// Nodes has a *NodeError for every node that did not vote, and for a foreign client's key that has no token or
-	// no TTL. It is nil if there is none.
+	// Nodes has a *NodeError for every node that did not vote, and for a foreign client's key that has no token or no
+	// TTL. It is nil if there are no such errors.
 	Nodes *multierror.Error
 
-	late   bool // a majority was won, after the validity had ended
+	late   bool // match ErrNoQuorum whatever the counts, as when a quorum came after the validity had ended
 	paused bool // nobody holds the lock, but a crash pause is in force
 }
 
-// isHeld tells ErrHeld from ErrNoQuorum: no error is both (promise P1).
+// isHeld reports whether e matches ErrHeld rather than ErrNoQuorum. No error matches both (promise P1).
 func (e *QuorumError) isHeld() bool { return !e.late && e.Granted+e.Held >= e.Need }
 
 func (e *QuorumError) Error() string {
@@ -115,7 +119,7 @@ func (e *QuorumError) Error() string {
 		if e.Holder != "" {
 			fmt.Fprintf(&b, ": %q", e.Holder)
 		}
-	case e.Name == "": // it is about the nodes
+	case e.Name == "": // the error is about the nodes, not a lock
 		b.WriteString("redlock: no quorum")
 	default:
 		fmt.Fprintf(&b, "redlock: no quorum for %q", e.Name)
@@ -148,22 +152,22 @@ func (e *QuorumError) Unwrap() error {
 	return e.Nodes
 }
 
-// Why a quorum that granted the lock gave no lease.
+// The reasons why a round can fail although a quorum granted the lock.
 var (
 	errLate    = errors.New("the quorum was reached after the validity had ended; the nodes are too slow for this TTL")
 	errNoFence = errors.New("the fencing token could not be written to a quorum in time, so the lock was released")
 )
 
-// roundError returns the error of an acquire round that gave no lease, and nil for a round that is undecided.
-// late says why a round that was won gave none. o.mu must be held.
+// roundError returns the error for an acquire round that produced no lease, or nil if the round is undecided. If a
+// quorum granted the lock, late is the reason why the round failed anyway. o.mu must be held.
 func (o *owner) roundError(late error) error {
 	s := &o.state
 	switch sealErr := o.l.nodes.Deployment.SealMismatch(); {
 	case s.Round.Verdict == vote.Undecided:
 		return nil
 	case sealErr != nil && (late != nil || s.Round.Verdict == vote.BadConfig || s.Round.Verdict == vote.NoQuorum):
-		// While the other nodes do not vote, a round ends before the node with the foreign seal has
-		// answered. Without this the caller would wait for ever.
+		// If the other nodes do not vote, a round can end before the node with the foreign seal has answered. Report
+		// the mismatch anyway, or the caller would wait forever.
 		return sealErr
 	case s.Round.Verdict == vote.BadConfig:
 		return &diag.ConfigOfNodes{
@@ -182,7 +186,7 @@ func (o *owner) roundError(late error) error {
 	return e
 }
 
-// nodeErrors returns what the nodes said in the latest round, where that did not count. o.mu must be held.
+// nodeErrors returns the errors of the nodes whose answers did not count in the latest round. o.mu must be held.
 func (o *owner) nodeErrors(op string) (all *multierror.Error) {
 	for i := range o.state.Nodes {
 		if err := o.state.Nodes[i].Err; err != nil {

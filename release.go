@@ -10,34 +10,35 @@ import (
 	"github.com/redlock-go/redlock/internal/core/protocol"
 )
 
-// This file is Lease.Release: the lease is handed over to the next caller of this process, or its keys are
-// deleted on every node.
+// This file implements Lease.Release, which either hands the lease over to the next caller of this Locker or deletes
+// its keys on every node.
 
-// releasePlan is what a Release has to do, as it was found under the mutex.
+// releasePlan is the result of beginRelease: what a Release still has to do once o.mu is unlocked.
 type releasePlan struct {
 	step            releaseStep
-	err             error         // the result
-	notify          bool          // the hooks are told of err
-	effects                       // of a lease whose time was up
-	otherDone       chan struct{} // closed when another Release is over
-	nextWaiter      *waiter       // who has the lease now
-	seq             uint32        // the number of the deletes
-	hiddenFromHooks bool          // the hooks do not know the lease
-	held            time.Duration // how long somebody had it…
-	left            time.Duration // …and its validity then
+	err             error         // stepNone: the result of Release
+	notify          bool          // stepNone: report err to the hooks
+	effects                       // stepExpired: the effects of the expiry
+	otherDone       chan struct{} // stepWait: closed when the other Release ends
+	nextWaiter      *waiter       // stepHanded: the new holder
+	seq             uint32        // stepDelete: the number of the release round
+	hiddenFromHooks bool          // do not report the release to the hooks
+	held            time.Duration // how long the holder had the lease
+	left            time.Duration // the remaining validity at the release
 }
 
 type releaseStep uint8
 
 const (
 	stepNone    releaseStep = iota // nothing is left to do
-	stepExpired                    // it had ended by itself, which is known only now
-	stepWait                       // another Release is at work
-	stepHanded                     // somebody in this process has the lease now
+	stepExpired                    // the lease had expired, which was noticed only now
+	stepWait                       // another Release is in progress
+	stepHanded                     // the lease was handed over to a waiter of this Locker
 	stepDelete                     // the deletes are to be sent
 )
 
-// release is Lease.Release: its error says whether work may have overlapped (promise P7).
+// release implements Lease.Release. Its error shows whether work may have overlapped with another holder's (promise
+// P7).
 func (o *owner) release(ctx context.Context, le *Lease) error {
 	for {
 		now := clock.Read(o.l.settings.clock)
@@ -50,7 +51,7 @@ func (o *owner) release(ctx context.Context, le *Lease) error {
 		case stepExpired:
 			o.apply(&p.effects)
 		case stepWait:
-			<-p.otherDone // bounded by the node timeout of whoever works
+			<-p.otherDone // bounded by the other Release's node timeout
 		case stepHanded:
 			o.wakeNextWaiter(p.nextWaiter)
 			o.reportRelease(ctx, &p, nil)
@@ -66,15 +67,14 @@ func (o *owner) release(ctx context.Context, le *Lease) error {
 	}
 }
 
-// reportRelease tells the hooks of a Release, if they know its lease.
+// reportRelease reports a Release to the hooks, unless the lease is hidden from them.
 func (o *owner) reportRelease(ctx context.Context, p *releasePlan, err error) {
 	if !p.hiddenFromHooks && o.l.settings.hooks != nil {
 		o.l.notifyReleased(ctx, ReleaseEvent{Names: o.state.Names(), Held: p.held, Left: p.left, Err: err})
 	}
 }
 
-// releaseUnused releases a lease that no caller was given. So its name is kept for nobody's min
-// hold.
+// releaseUnused releases a lease that no caller has received. The min hold does not apply to such a lease.
 func (le *Lease) releaseUnused(ctx context.Context) {
 	le.owner.mu.Lock()
 	if le.gen == le.owner.state.Generation {
@@ -84,20 +84,19 @@ func (le *Lease) releaseUnused(ctx context.Context) {
 	_ = le.Release(ctx)
 }
 
-// beginRelease finds out what a Release has to do, and does what is to be done under the mutex,
-// which is held.
+// beginRelease decides what a Release has to do, and makes the state changes for it. o.mu must be held.
 func (o *owner) beginRelease(le *Lease, now clock.Moment) (p releasePlan) {
 	s := &o.state
 	if le.gen != s.Generation || le.isHandleClosedLocked() {
-		return releasePlan{err: ErrReleased} // another has what it held, or another handle
+		return releasePlan{err: ErrReleased} // already handed over, given away or closed
 	}
 	p.held, p.left = now.Mono-s.HeldSince.Mono, s.Validity.Left(now.Instant)
 	switch {
 	case s.Phase == protocol.Held && p.left <= 0:
-		return releasePlan{step: stepExpired, effects: o.end(o.expiryReason())} // whatever its timer says
+		return releasePlan{step: stepExpired, effects: o.end(o.expiryReason())} // the timer has not fired yet
 	case s.Phase == protocol.Lost:
 		p.err = o.lost
-		p.notify, o.releaseReported = !o.releaseReported, true // the first is told to the hooks: it is how a holder that overran is noticed
+		p.notify, o.releaseReported = !o.releaseReported, true // report the first one, which reveals an overrun
 		return p
 	case s.Phase == protocol.Released:
 		return releasePlan{err: ErrReleased}
@@ -120,7 +119,8 @@ func (o *owner) beginRelease(le *Lease, now clock.Moment) (p releasePlan) {
 	return p
 }
 
-// beginDelete ends the lease for its holder. The mutex is held.
+// beginDelete ends the lease for its holder and begins a release round, whose deletes deleteKeys sends.
+// o.mu must be held.
 func (o *owner) beginDelete(p *releasePlan) {
 	s := &o.state
 	if s.Phase != protocol.ReleaseOwed {
@@ -130,7 +130,7 @@ func (o *owner) beginDelete(p *releasePlan) {
 			s.KeepUntil = s.HeldSince.Mono + s.MinHold
 		}
 		if s.Fence != nil {
-			s.Fence.SaveLeftover(&o.l.leftovers, s.HandOvers) // now: from here on it is not handed over any more
+			s.Fence.SaveLeftover(&o.l.leftovers, s.HandOvers) // no hand-over can use these fencing tokens any more
 		}
 	}
 	p.step, p.left = stepDelete, o.left
@@ -140,7 +140,7 @@ func (o *owner) beginDelete(p *releasePlan) {
 	o.decided = o.l.newSignal()
 	o.wakeExtenders()
 	o.cancelAll(ErrReleased)
-	o.l.releases.enter() // before the scheduler forgets the lease, so that Shutdown always knows of it
+	o.l.releases.enter() // before the scheduler drops the lease, so that Shutdown cannot miss it
 	o.l.sched.Drop(&o.due)
 }
 
@@ -156,8 +156,8 @@ func (o *owner) deleteKeys(ctx context.Context, p *releasePlan, now clock.Moment
 	return err
 }
 
-// sendDeletes sends the release to every node, between the calls that decide who is next. With inline the caller's
-// goroutine may do the I/O. The mutex is not held.
+// sendDeletes sends the release to every node. Before and after that, the lines send the calls that determine the next
+// holder. If inline is set, the caller's goroutine may do the I/O. o.mu must not be held.
 func (o *owner) sendDeletes(seq uint32, now clock.Moment, inline bool) {
 	o.mu.Lock()
 	asked := o.asked
@@ -170,7 +170,8 @@ func (o *owner) sendDeletes(seq uint32, now clock.Moment, inline bool) {
 	o.l.lines.AfterRelease(&o.inLine, o.opts.bucket)
 }
 
-// finishRelease settles a Release and wakes the others who wait for it.
+// finishRelease sets the final phase after a release round, wakes concurrent Release calls, and returns the result.
+// left is the validity that remained when Release was first called.
 func (o *owner) finishRelease(left time.Duration) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -211,11 +212,12 @@ func (o *owner) finishRelease(left time.Duration) error {
 	return nil
 }
 
-// handOver passes the lease to the next waiter of this process, if there is one
-// that wants just this, without asking a node; handed tells that one. The mutex is held.
+// handOver passes the lease to the next waiter of this Locker that has the same lease options, without contacting a
+// node. It returns that waiter, which the caller must wake with wakeNextWaiter, or nil if there is no hand-over.
+// o.mu must be held.
 //
-// The token keeps its owner all the time, so the pipelines and the owed deletes see no change. What
-// changes, in one step under its mutex, is which Lease it answers to.
+// The token keeps its owner, so the pipelines and the owed deletes are not affected. Only the Lease that the owner
+// serves changes, atomically under o.mu.
 func (o *owner) handOver(now clock.Moment) *waiter {
 	if o.asked || o.opts.fair || !o.state.CanHandOver(now) || o.l.isStopping() {
 		return nil
@@ -224,23 +226,23 @@ func (o *owner) handOver(now clock.Moment) *waiter {
 	if t == nil {
 		return nil
 	}
-	o.cancelAll(ErrReleased) // before the next one has it
+	o.cancelAll(ErrReleased) // before the next holder has the lease
 	o.cancel, o.handles, o.hiddenFromHooks = nil, handles{}, false
 	o.state.HandOver(now, t.Data.Options.minHold)
-	o.wanted = nil // who listens now has another channel
+	o.wanted = nil // the next holder gets its own channel
 	o.maxHold = t.Data.Options.maxHold
 	o.wakeExtenders()
 	o.schedule()
 	return t
 }
 
-// wakeNextWaiter wakes the one whose lease it is now. The mutex is not held.
+// wakeNextWaiter wakes the waiter that handOver returned. o.mu must not be held.
 func (o *owner) wakeNextWaiter(w *waiter) {
 	o.l.lines.WakeCaller(w)
 }
 
-// acceptHandOver makes a Lease of what was handed to this call. Nil: it no longer stands, or
-// too little was left of it and could not be had; the wait goes on.
+// acceptHandOver returns the Lease for a lease that was handed to this call, extending it first if necessary. It
+// returns nil if the lease has ended, the extension fails or ctx has ended.
 func (r *request) acceptHandOver(ctx context.Context, o *owner) *Lease {
 	l := r.l
 	now := clock.Read(l.settings.clock)
@@ -250,7 +252,7 @@ func (r *request) acceptHandOver(ctx context.Context, o *owner) *Lease {
 	alive, short := o.state.CheckHandOver(now)
 	o.mu.Unlock()
 	if !held {
-		return nil // lost meanwhile, which was seen to
+		return nil // lost in the meantime, and owner.end has cleaned up
 	}
 	if short && alive && ctx.Err() == nil {
 		until, cancel := r.withWaitDeadline(ctx)
@@ -265,8 +267,8 @@ func (r *request) acceptHandOver(ctx context.Context, o *owner) *Lease {
 	return newLease(ctx, o)
 }
 
-// declineHandOver is for a lease that was handed to a call which cannot use it: the next
-// in line gets it, or it is released. It does not wait for the nodes.
+// declineHandOver disposes of a lease that was handed to a call that cannot use it: it hands the lease to the next
+// waiter, or else releases it. It does not wait for the nodes.
 func (l *Locker) declineHandOver(o *owner) {
 	now := clock.Read(l.settings.clock)
 	o.mu.Lock()
@@ -276,7 +278,7 @@ func (l *Locker) declineHandOver(o *owner) {
 		return
 	}
 	var nextWaiter *waiter
-	if s.MinHold = 0; s.Validity.Left(now.Instant) > 0 { // nobody had it, so it is kept for nobody
+	if s.MinHold = 0; s.Validity.Left(now.Instant) > 0 { // the lease was never used, so no min hold applies
 		nextWaiter = o.handOver(now)
 	}
 	var seq uint32

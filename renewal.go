@@ -15,10 +15,10 @@ import (
 	"github.com/redlock-go/redlock/internal/core/protocol"
 )
 
-// This file keeps a lease alive: when an extend round is sent, and what follows from its outcome.
+// This file renews leases: it decides when to send an extend round, and handles the outcome.
 
-// endAt is when the scheduler has to end the lease: its Context, or the hold that its
-// holder may have.
+// endAt returns the monotonic time at which the scheduler must end the lease: a margin before the end of its validity,
+// or at the end of its max hold if that is earlier. o.mu must be held.
 func (o *owner) endAt() time.Duration {
 	s := &o.state
 	at := s.Validity.End() - s.Margin()
@@ -28,7 +28,7 @@ func (o *owner) endAt() time.Duration {
 	return at
 }
 
-// dueAt is when the scheduler has to look at the lease next.
+// dueAt returns the monotonic time at which the scheduler must next visit the lease. o.mu must be held.
 func (o *owner) dueAt() time.Duration {
 	switch {
 	case o.state.InFlight:
@@ -39,8 +39,8 @@ func (o *owner) dueAt() time.Duration {
 	return o.endAt()
 }
 
-// renewAt returns when the next extend round is due. After a failed one that is at once, if a node has come back since
-// it began.
+// renewAt returns when the next extend round is due. A failed round is retried at once if a node has come back since
+// that round began. o.mu must be held.
 func (o *owner) renewAt() time.Duration {
 	s := &o.state
 	if back := time.Duration(o.l.nodeBackAt.Load()); s.FailedExtends > 0 && back > s.RoundStart.Mono {
@@ -49,7 +49,8 @@ func (o *owner) renewAt() time.Duration {
 	return s.RenewAt()
 }
 
-// retryFailedRenewals makes every lease due whose last renewal has failed. It is called when a node has come back.
+// retryFailedRenewals reschedules the leases so that failed renewals are retried at once. It is called when a node has
+// come back.
 func (l *Locker) retryFailedRenewals() {
 	l.nodeBackAt.Store(int64(clock.Quick(l.settings.clock).Mono))
 	if !l.renewalFailed.Swap(false) {
@@ -62,22 +63,22 @@ func (l *Locker) retryFailedRenewals() {
 	}
 }
 
-// schedule tells the scheduler when the lease is due. The mutex is held, so that whoever
-// changed the lease last has the last word.
+// schedule tells the scheduler when the lease is next due. o.mu must be held, so that an older update cannot overwrite
+// a newer one.
 func (o *owner) schedule() {
 	if o.scheduled && o.state.Phase == protocol.Held {
 		o.l.sched.Set(&o.due, o.dueAt(), o.endAt())
 	}
 }
 
-// extendTimeout is how long a renewal may be out. For a node that hangs its pipeline answers,
-// a node timeout after the batch went out. What takes longer stands in line behind the
-// renewals of many others, and to send it again would lengthen the line: ten thousand
-// leases that were due together were all lost that way on a busy machine.
+// extendTimeout returns how long a renewal may stay in flight. It can exceed the node timeout, because the pipeline of
+// a hung node fails the call by itself, one node timeout after sending the batch. A renewal that takes longer is queued
+// behind many others. Resending it would only lengthen the queue, and on a busy machine that can lose all the leases
+// that are due together.
 func (o *owner) extendTimeout() time.Duration { return max(o.l.settings.nodeTimeout, o.state.TTL/6) }
 
-// Tick is the scheduler's look at a lease that does not end now: it is renewed, or what
-// it left is freed.
+// Tick implements [schedule.Lease]. It starts a renewal that is due, fails one that has timed out, or deletes the keys
+// of a lease that has expired.
 func (o *owner) Tick(now clock.Moment) {
 	var fx effects
 	var round uint32
@@ -99,8 +100,8 @@ func (o *owner) Tick(now clock.Moment) {
 	o.apply(&fx)
 }
 
-// sendExtends sends an extend round that has begun. With redial, nodes that are down are dialled at once, and not
-// after their pause. The mutex is not held.
+// sendExtends sends the calls of an extend round that has begun. If redial is set, a node that is down is dialled at
+// once, without waiting for its backoff. o.mu must not be held.
 func (o *owner) sendExtends(round uint32, ttl time.Duration, now clock.Moment, redial bool) {
 	o.l.lists.RecordVote()
 	calls := o.l.nodes.CallSet()
@@ -115,7 +116,8 @@ func (o *owner) sendExtends(round uint32, ttl time.Duration, now clock.Moment, r
 	}
 }
 
-// extendDecided deals with an extend round that may be decided. The mutex is held.
+// handleExtendOutcome acts on the outcome of an extend round. It does nothing while the round is open.
+// o.mu must be held.
 func (o *owner) handleExtendOutcome(outcome protocol.ExtendOutcome) (fx effects) {
 	s := &o.state
 	switch outcome {
@@ -148,14 +150,14 @@ func (o *owner) handleExtendOutcome(outcome protocol.ExtendOutcome) (fx effects)
 	return fx
 }
 
-// Why a node did not keep a lease alive, if it has reported no error.
+// The reasons why a node that reported no error did not help to renew a lease.
 var (
 	errUnanswered = errors.New("it had not answered the renewal when the lease expired")
 	errTooLate    = errors.New("its answer to the renewal came too late")
 )
 
-// whyUnrenewed returns what the nodes answered to a lease that has run out for want of a quorum. A round that is still
-// out shows only some answers, so the one that failed before it is preferred. The mutex is held.
+// whyUnrenewed returns the nodes' errors for a lease that expired because no quorum renewed it. A round in flight has
+// only some of its answers, so the errors of the failed round before it are preferred. o.mu must be held.
 func (o *owner) whyUnrenewed() (all *multierror.Error) {
 	s := &o.state
 	if failed, ok := asQuorum(s.ExtendErr); s.InFlight && ok && failed.Nodes != nil {
@@ -167,14 +169,14 @@ func (o *owner) whyUnrenewed() (all *multierror.Error) {
 		switch n := &s.Nodes[i]; {
 		case !n.Counted:
 			all = appendNode(all, o.l.nodes.Names[i], "extend", cmp.Or(n.Err, errUnanswered))
-		case granted >= s.Round.Need: // the round had failed by then
+		case granted >= s.Round.Need: // the quorum was complete only after the round had failed
 			all = appendNode(all, o.l.nodes.Names[i], "extend", errTooLate)
 		}
 	}
 	return all
 }
 
-// wakeExtenders wakes everybody who waits for an extend round.
+// wakeExtenders wakes all goroutines that wait for an extend round. o.mu must be held.
 func (o *owner) wakeExtenders() {
 	if o.extendDone != nil {
 		close(o.extendDone)
@@ -182,7 +184,7 @@ func (o *owner) wakeExtenders() {
 	}
 }
 
-// extend is Lease.Extend: a round of its own, after the one that may be out.
+// extend implements Lease.Extend. It waits for any round that is in flight, and then runs its own.
 func (o *owner) extend(ctx context.Context, ttl time.Duration, gen uint32) error {
 	for {
 		if err := o.check(gen); err != nil {
@@ -203,7 +205,8 @@ func (o *owner) extend(ctx context.Context, ttl time.Duration, gen uint32) error
 	}
 }
 
-// beginExtend sends a round, unless one is out. ended is closed when that is decided.
+// beginExtend sends an extend round, unless one is in flight or the lease of generation gen has ended. done is closed
+// when the round in flight is decided.
 func (o *owner) beginExtend(ttl time.Duration, gen uint32) (sent bool, done <-chan struct{}) {
 	now := clock.Read(o.l.settings.clock)
 	var round uint32
@@ -223,7 +226,8 @@ func (o *owner) beginExtend(ttl time.Duration, gen uint32) (sent bool, done <-ch
 	return sent, done
 }
 
-// awaitExtend waits for an extend round to be decided, and fails it when the nodes have had their time.
+// awaitExtend waits until an extend round is decided, and fails the round if the nodes time out. It returns an error
+// only if ctx ends first.
 func (o *owner) awaitExtend(ctx context.Context, done <-chan struct{}) error {
 	decided, err := o.awaitNodes(ctx, done)
 	if err != nil {

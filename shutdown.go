@@ -11,35 +11,39 @@ import (
 	"github.com/redlock-go/redlock/internal/core/protocol"
 )
 
-// This file is how a Locker ends: in order, by Shutdown, or at once, by Close.
+// This file stops a Locker: gracefully with Shutdown, or immediately with Close.
 
-// ErrShutdown is the cause ([context.Cause]) with which [Locker.Shutdown] ends the contexts of holders. It matches
-// [ErrClosed]. It is no loss: the lock is held until the holder releases it.
+// ErrShutdown is the cause ([context.Cause]) with which [Locker.Shutdown] cancels the contexts of holders. It matches
+// [ErrClosed]. It does not mean that the lease is lost: the lock stays held until the holder releases it.
 var ErrShutdown = fmt.Errorf("%w: the holder is asked to stop and release, for a shutdown", ErrClosed)
 
-// Shutdown ends the Locker in order, so that other processes get its locks at once and not after their TTL:
+// Shutdown stops the Locker gracefully, so that other processes can acquire its locks at once instead of after their
+// TTL:
 //
-//  1. Waiting and new acquires get [ErrClosed], and [Locker.Health] reports it.
+//  1. Waiting and new acquires fail with [ErrClosed], which [Locker.Health] also reports.
 //  2. The Context of every lease, and the context of every function under [Locker.Do], is cancelled with the cause
-//     [ErrShutdown]. The leases stay valid and are still renewed, so a holder may finish its step in safety.
-//  3. Shutdown waits until every lease is released or lost. Do releases when its function returns; whoever called
-//     Acquire calls [Lease.Release]. It also waits for the Released hooks of those releases.
+//     [ErrShutdown]. The leases stay valid and are still renewed, so a holder can safely finish its current step.
+//  3. Shutdown waits until every lease is released or lost, and for the Released hooks of those releases. Do releases
+//     when its function returns; a caller of Acquire must call [Lease.Release].
 //  4. Shutdown calls [Locker.Close].
 //
 // If ctx ends first, Shutdown closes the Locker and returns a *[ShutdownError] that names the locks that were still
-// held. Their keys are left to expire, since their holders may still be working. So give it a context with a deadline,
-// and not the one that the signal has cancelled. It may be called more than once, and beside Close; each call reports
-// the locks that Close has left. A holder or a hook that calls Shutdown waits for itself, so call it in a new goroutine there.
+// held. Their keys are left to expire, since their holders may still be working. Pass a context with a deadline, not
+// the one that the termination signal has already cancelled.
+//
+// Shutdown may be called more than once, and concurrently with Close; each call reports the locks that were held when
+// the Locker closed. A holder or a hook must call Shutdown in a new goroutine, or it would wait for itself.
 func (l *Locker) Shutdown(ctx context.Context) error {
 	l.shutDown.Store(true)
 	l.stop()
 	for _, e := range l.sched.All() {
 		e.Lease.askToStop()
 	}
-	// In this order, since a call may still begin a lease that it has to give back, and a lease ends with a release.
+	// The order matters: an acquire in progress may still win a lease that it then has to release, and a lease leaves
+	// the scheduler before its release has finished.
 	_ = awaitClosed(ctx, l.waiting.idle()) && awaitClosed(ctx, l.sched.Emptied()) && awaitClosed(ctx, l.releases.idle())
 	why := cmp.Or(ctx.Err(), ErrClosed)
-	_ = l.Close() // it has no error
+	_ = l.Close() // always nil
 	if len(l.unreleased) == 0 {
 		return nil
 	}
@@ -65,11 +69,12 @@ func (e *ShutdownError) Error() string {
 // Unwrap returns Err.
 func (e *ShutdownError) Unwrap() error { return e.Err }
 
-// Close ends the Locker without waiting for holders; [Locker.Shutdown] waits for them. Waiters get [ErrClosed]. The Context of every lease is cancelled ([LostClosed])
-// and its renewal stops; its keys are left to expire. Pending commands are still sent to the nodes that answer,
-// and Close waits for them, for at most a few node timeouts. If the Locker has tried to lock, Close also waits up to
-// twelve node timeouts for a node that is still connecting or needs a seal, so that a restarted node begins its
-// quarantine. It may be called more than once.
+// Close stops the Locker without waiting for holders; use [Locker.Shutdown] to wait for them. Waiters get [ErrClosed].
+// The Context of every lease is cancelled ([LostClosed]), its renewal stops, and its keys are left to expire.
+//
+// Pending commands are still sent to the nodes that answer, and Close waits for them for at most a few node timeouts.
+// If the Locker has tried to acquire a lock, Close also waits up to twelve node timeouts for a node that is still
+// connecting or needs a seal, so that a restarted node begins its quarantine. Close may be called more than once.
 func (l *Locker) Close() error {
 	l.closing.Do(func() {
 		l.stop()
@@ -86,7 +91,7 @@ func (l *Locker) Close() error {
 			}
 		}
 		l.lines.Close()
-		<-l.admissions.idle() // by now only the vote of a Redeem or a Ticket waits for nodes
+		<-l.admissions.idle() // by now only a Redeem or a Ticket can still be waiting for the nodes' votes
 		l.nodes.AwaitSeals(context.Background())
 		l.nodes.Unfollow()
 		l.subscriptions.Close()
@@ -110,7 +115,7 @@ func (l *Locker) isStopping() bool {
 	}
 }
 
-// askToStop cancels the contexts of a lease that is held, and leaves the lease as it is.
+// askToStop cancels the contexts of a held lease with ErrShutdown. The lease itself stays valid.
 func (o *owner) askToStop() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -129,13 +134,14 @@ func awaitClosed(ctx context.Context, done <-chan struct{}) bool {
 	}
 }
 
-// activity counts calls under way, for whoever has to wait until there is none. Calls take no mutex before that.
+// activity counts the calls in progress, so that Shutdown and Close can wait until there are none. enter and leave take
+// no mutex until idle has been called.
 type activity struct {
 	open    atomic.Int64
 	awaited atomic.Bool
 
 	mu   sync.Mutex
-	none chan struct{} // closed once no call is open; nil while nobody waits
+	none chan struct{} // closed once no call is in progress; nil while nobody waits
 }
 
 func (a *activity) enter() { a.open.Add(1) }
@@ -148,7 +154,7 @@ func (a *activity) leave() {
 	}
 }
 
-// idle returns a channel that is closed once no call is open.
+// idle returns a channel that is closed once no call is in progress.
 func (a *activity) idle() <-chan struct{} {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -161,7 +167,7 @@ func (a *activity) idle() <-chan struct{} {
 	return none
 }
 
-// wakeIfIdle closes the channel of idle if no call is open. a.mu must be held.
+// wakeIfIdle closes the channel that idle returned if no call is in progress. a.mu must be held.
 func (a *activity) wakeIfIdle() {
 	if a.none != nil && a.open.Load() == 0 {
 		close(a.none)

@@ -9,13 +9,17 @@ import (
 	"github.com/redlock-go/redlock/internal/core/waiters"
 )
 
-// This file is how a call of any kind waits between its attempts: it stands in a line of its process, which has one
-// entry in the queue on the nodes. Package waiters decides when it tries.
+// This file is the loop in which a call of any kind waits between attempts. The callers of one Locker that wait for the
+// same lock form a line, which has one entry in the lock's queue on the nodes. Package waiters decides when a caller
+// tries.
+//
+// A caller blocks in awaitWakeUp. For the path from a release to that wake-up, see "How a waiter is woken" in
+// internal/core/waiters/doc.go.
 
-// waiter is a call in its line.
+// waiter is a call's place in its line.
 type waiter = waiters.Waiter[*owner, *lockSettings]
 
-// want returns which line the call belongs in.
+// want describes what the call waits for, which selects its line.
 func (r *request) want() waiters.Want {
 	w := waiters.Want{Locks: max(1, len(r.names)), Bucket: r.opts.bucket, Fair: r.opts.fair, Asking: r.opts.asking, NoWait: r.opts.wait == 0}
 	switch {
@@ -29,7 +33,7 @@ func (r *request) want() waiters.Want {
 	return w
 }
 
-// waitInLine does what the line wants of the call, until it has a lease or the wait is over.
+// waitInLine joins a line and carries out the moves that the line returns, until the call has a lease or the wait ends.
 func (r *request) waitInLine(ctx context.Context) (lease *Lease, err error) {
 	lines := r.l.lines
 	r.waiter = lines.Enter(r.name, r.names, r.want(), waiters.CallerData[*owner, *lockSettings]{
@@ -78,7 +82,7 @@ func (r *request) tryInLine(ctx context.Context, m waiters.Move[*owner]) (*Lease
 	return r.attempt(ctx, m.Turn)
 }
 
-// lossOf returns what the line needs to know of an attempt that did not win.
+// lossOf converts the error of a failed attempt into a Loss for the line.
 func (r *request) lossOf(err error) waiters.Loss {
 	loss := waiters.Loss{RetryAfter: retryAfter(err), Backoff: r.backoff()}
 	if q, ok := asQuorum(err); ok {
@@ -87,12 +91,13 @@ func (r *request) lossOf(err error) waiters.Loss {
 	return loss
 }
 
-// isLastTry reports whether a call that does not wait is over after this error: another permit would not do better.
+// isLastTry reports whether err ends a call that does not wait, because trying another permit would not help.
 func (r *request) isLastTry(err error) bool {
 	return r.opts.wait == 0 && (!errors.Is(err, ErrHeld) || r.attempts >= len(r.names))
 }
 
-// readReport tells the line what a poll has found in the way. It returns that to a call that does not wait.
+// readReport turns the result of a poll into an error that explains the wait, and passes it to the line. For a call
+// that does not wait it returns that error instead, except the first time that it has cleared the obstacle.
 func (r *request) readReport(ctx context.Context, report *waiters.Report) error {
 	bounded, cancel := r.withWaitDeadline(ctx)
 	defer cancel()
@@ -102,21 +107,22 @@ func (r *request) readReport(ctx context.Context, report *waiters.Report) error 
 	}
 	r.cleared = r.cleared || cleared
 	pause := waiters.PollEvery
-	if report.NeedsBackoff || r.pauses == 0 { // the first one is for a subscription that may yet fail
+	if report.NeedsBackoff || r.pauses == 0 { // also the first time, since the subscription may still fail
 		pause = r.backoff()
 	}
 	r.l.lines.AckReport(r.waiter, verdict, pause, cleared)
 	return nil
 }
 
-// backoff returns the caller's next pause. Its function runs under no mutex: it may take its time, use the Locker, or
-// panic.
+// backoff calls the caller's Backoff function for the next pause. No mutex may be held, because that function may be
+// slow, use the Locker, or panic.
 func (r *request) backoff() time.Duration {
 	r.pauses++
 	return r.opts.backoff(r.pauses)
 }
 
-// awaitWakeUp waits until the line has something for the call. The error says why the wait is over instead.
+// awaitWakeUp blocks until the line signals the call, which Lines.advance and Lines.WakeCaller in package waiters do.
+// If the wait ends first, it returns the reason.
 func (r *request) awaitWakeUp(ctx context.Context) error {
 	var limit <-chan time.Time
 	if !r.until.IsZero() {
@@ -136,7 +142,7 @@ func (r *request) awaitWakeUp(ctx context.Context) error {
 	}
 }
 
-// withWaitDeadline is ctx with the end of WithWait.
+// withWaitDeadline returns a child of ctx with the deadline of WithWait, if there is one.
 func (r *request) withWaitDeadline(ctx context.Context) (context.Context, context.CancelFunc) {
 	if r.until.IsZero() {
 		return context.WithCancel(ctx)
@@ -144,7 +150,7 @@ func (r *request) withWaitDeadline(ctx context.Context) (context.Context, contex
 	return context.WithDeadline(ctx, r.until)
 }
 
-// checkWaitOver returns why the wait is over, and nil if it is not.
+// checkWaitOver returns an error if ctx has ended, the Locker is stopping or the deadline of WithWait has passed.
 func (r *request) checkWaitOver(ctx context.Context) error {
 	switch {
 	case ctx.Err() != nil:
@@ -157,7 +163,7 @@ func (r *request) checkWaitOver(ctx context.Context) error {
 	return nil
 }
 
-// timeoutError returns the error at the end of WithWait.
+// timeoutError returns the error for a call that has reached the deadline of WithWait.
 func (r *request) timeoutError() error {
 	if verdict := r.latestVerdict(); verdict != nil {
 		return verdict
@@ -165,7 +171,7 @@ func (r *request) timeoutError() error {
 	return errNoVerdict
 }
 
-// errNoVerdict is the end of a wait in which no node has answered the line yet. No caller sees it.
+// errNoVerdict means that the wait timed out before any node answered. request.wait handles it, so no caller sees it.
 var errNoVerdict = errors.New("redlock: no verdict yet")
 
 // contextError returns the error of a wait that ctx has ended.
@@ -173,7 +179,8 @@ func (r *request) contextError(ctx context.Context) error {
 	return &diag.Ended{Ctx: ctx.Err(), Cause: context.Cause(ctx), Verdict: r.latestVerdict()}
 }
 
-// latestVerdict returns what the call's line has last heard, or else the call itself; nil for nothing.
+// latestVerdict returns the latest error that explains why the call is waiting, or nil if there is none yet. It prefers
+// a holder in this Locker, then the line's latest error, then the call's own.
 func (r *request) latestVerdict() error {
 	if r.waiter == nil {
 		return r.verdict

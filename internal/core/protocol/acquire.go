@@ -11,7 +11,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/vote"
 )
 
-// RecordVote takes the answer of node i to the acquire, and returns the verdict.
+// RecordVote records the answer of node i to the acquire, and returns the round's verdict.
 func (s *State) RecordVote(i int, a *node.Answer) vote.Verdict {
 	if s.Phase == Acquiring {
 		s.Nodes[i].Err, s.Nodes[i].Code = a.Err, a.Code
@@ -35,7 +35,7 @@ func (s *State) RecordVote(i int, a *node.Answer) vote.Verdict {
 	return s.Round.Cast(i, v)
 }
 
-// recordRefusal keeps the reason that node i gave for its refusal.
+// recordRefusal records the reason that node i gave for its refusal.
 func (s *State) recordRefusal(i int, r *backend.Reply) {
 	s.Nodes[i].Queued = r.Queued
 	if len(r.Seen) == 0 {
@@ -47,8 +47,8 @@ func (s *State) recordRefusal(i int, r *backend.Reply) {
 	s.Refusals.Add(i, r.Seen)
 }
 
-// IsBeaten reports whether the refusals alone show that the vote was not split: they name a holder, or the queue
-// leaves the attempt no quorum among the nodes that answer.
+// IsBeaten reports whether the refusals alone show that the vote was not split: either they show a holder, or so many
+// nodes refused in favor of a queued waiter that the rest cannot form a quorum.
 func (s *State) IsBeaten() bool {
 	queued := 0
 	for i := range s.Nodes {
@@ -59,13 +59,14 @@ func (s *State) IsBeaten() bool {
 	return s.lacksQuorumWithout(queued) || s.Refusals != nil && s.Refusals.Held(s.Round.Need) > 0
 }
 
-// IsShutOut reports whether a read shows that the vote was not split: somebody holds the lock, or reservations leave no
-// quorum to an attempt that cannot take them.
+// IsShutOut reports whether snapshot shows that the vote was not split: either the lock is held, or the attempt has no
+// turn and so many nodes are reserved for waiters that the rest cannot form a quorum.
 func (s *State) IsShutOut(snapshot *inspect.Snapshot) bool {
 	return snapshot.Held(s.Round.Need) > 0 || s.Turn == nil && s.lacksQuorumWithout(snapshot.Reserved())
 }
 
-// lacksQuorumWithout reports whether the nodes that answer make no quorum because some of them are kept for waiters.
+// lacksQuorumWithout reports whether the nodes without an error fall short of a quorum once kept of them are set aside
+// for waiters. It returns false if kept is 0.
 func (s *State) lacksQuorumWithout(kept int) bool {
 	open := -kept
 	for i := range s.Nodes {
@@ -76,7 +77,7 @@ func (s *State) lacksQuorumWithout(kept int) bool {
 	return kept > 0 && open < s.Round.Need
 }
 
-// ExpireAcquire decides an open round at the end of the node timeout. Silent nodes have no vote.
+// ExpireAcquire decides a round that is still undecided at the node timeout. Nodes that have not answered do not vote.
 func (s *State) ExpireAcquire() {
 	if s.Round.Verdict != vote.Undecided {
 		return
@@ -92,8 +93,8 @@ func (s *State) ExpireAcquire() {
 	s.Round.Expire()
 }
 
-// Win makes a lease of an attempt that has a quorum. It returns false if the validity has ended by now: the attempt
-// is then undone like any other that failed.
+// Win turns an attempt that has a quorum into a lease. It returns false if the validity has already ended or the
+// fencing token is stale; the attempt must then be undone like any other that failed.
 func (s *State) Win(now clock.Moment) bool {
 	s.Validity = s.validFrom(s.RoundStart, s.TTL)
 	s.HeldSince = now.Instant
@@ -108,7 +109,7 @@ func (s *State) Win(now clock.Moment) bool {
 	return true
 }
 
-// Fail ends an attempt that gives no lease. None of its acquires is sent from now on.
+// Fail ends an attempt without a lease. None of its acquires is sent after this.
 func (s *State) Fail() {
 	s.Phase = Failed
 	if s.Redeems != nil {
@@ -118,8 +119,9 @@ func (s *State) Fail() {
 	s.Ended.Store(true)
 }
 
-// SplitVote returns the nodes that refused an attempt which has some votes but no quorum. With noWait, pending votes
-// count as ours: a rival may already have seen our key on those nodes and given way. A reader always gives way.
+// SplitVote returns the nodes that refused the attempt if the vote may be split: the attempt has some votes but no
+// quorum. Otherwise it returns nil. With noWait, pending votes count as ours: a rival may already have seen our key on
+// those nodes and backed off. A reader or a Redeem always backs off, so the result for them is nil.
 func (s *State) SplitVote(noWait bool) (refused []int) {
 	votes := s.Round.Granted
 	if noWait {
@@ -131,13 +133,13 @@ func (s *State) SplitVote(noWait bool) (refused []int) {
 	return s.Round.Refusers()
 }
 
-// ShouldGoOn reports whether this attempt is the one that goes on after a split vote: it has a vote, it is not
-// shut out, and no rival has a smaller token. dead are tokens whose owners are known not to go on.
+// ShouldGoOn reports whether this attempt is the one to continue after a split vote: it has a vote, it is not shut out,
+// and no rival has a smaller token. dead lists the tokens whose owners are known to have given up.
 func (s *State) ShouldGoOn(snapshot *inspect.Snapshot, dead []string) bool {
 	return s.Round.Granted > 0 && !s.IsShutOut(snapshot) && len(snapshot.Rivals(s.ID, dead)) == 0
 }
 
-// Reopen lets a refused round go on, and returns the nodes to ask again.
+// Reopen makes a refused round undecided again, and returns the nodes to ask again.
 func (s *State) Reopen() (refused []int) {
 	refused, s.Refusals = s.Round.Reopen(), nil
 	for _, i := range refused {
@@ -148,7 +150,7 @@ func (s *State) Reopen() (refused []int) {
 	return refused
 }
 
-// JoinNames makes the attempt one for several locks. The token's keys are those of all[0] already.
+// JoinNames turns the attempt into one for all the named locks. The token must already have the keys of all[0].
 func (s *State) JoinNames(prefix string, all []string) {
 	s.Several = &node.Several{Names: all}
 	if s.Fence != nil {

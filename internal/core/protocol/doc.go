@@ -17,10 +17,10 @@
 //
 // Extend rounds and hand-overs keep a lease in Held.
 //
-// The methods of [State] are step functions: they take a node's answer or an instant, change the state, and
-// return what follows. They know no goroutine, channel, clock or connection. So the library (owner.go of package
-// redlock), the simulator and the exhaustive search all drive the same code.
+// The methods of [State] are step functions: they take a node's answer or the time, update the state, and return the
+// outcome. They use no goroutines, channels, clocks or connections, so the library (owner.go in package redlock), the
+// simulator and the exhaustive search can all drive the same code.
 //
-// The rules of Redlock itself are handed down as [Rules]: quorum.go of package redlock says who wins a round, and
-// clock.go for how long. docs/safety.md has the argument for mutual exclusion.
+// The rules of Redlock itself are passed in as [Rules]. In package redlock, quorum.go decides whether a round is won,
+// and clock.go how long the lease is valid. docs/design/safety.md has the argument for mutual exclusion.
 package protocol

@@ -10,15 +10,15 @@ import (
 	"github.com/redlock-go/redlock/internal/core/node"
 )
 
-// ExtendOutcome is where an extend round stands.
+// ExtendOutcome is the result of an extend round, or ExtendOpen while it is undecided.
 type ExtendOutcome uint8
 
 // The outcomes of an extend round.
 const (
 	ExtendOpen   ExtendOutcome = iota
-	ExtendKept                 // a quorum said MINE before the old validity ended
-	ExtendFailed               // that cannot happen any more; the old validity stands
-	ExtendLost                 // a quorum had the key and has it no more: the lease is lost now
+	ExtendKept                 // a quorum answered Mine before the old validity ended
+	ExtendFailed               // the round can no longer succeed; the old validity remains
+	ExtendLost                 // a quorum that had the key no longer has it: the lease is lost
 )
 
 // Why a node's answer to an extend does not count.
@@ -32,10 +32,12 @@ var (
 	errStale          = errors.New("the extend reached the node too late, so it wrote nothing")
 )
 
-// RenewAt returns when the next extend round is due, on the monotonic clock. That is a third of the TTL after the
-// last one was sent, so that two may fail, and sooner after a hand-over. After a failure the pauses grow, to a
-// twentieth of the TTL: a server that was only busy does not announce its return. A regular
-// renewal is up to 0.5 % of the TTL early, so that leases which are due at about the same time share a batch.
+// RenewAt returns when the next extend round is due, on the monotonic clock.
+//
+// Normally that is a third of the TTL after the previous round was sent, so that two rounds may fail, and sooner after
+// a hand-over. The time is rounded down by up to 0.5 % of the TTL, so that leases that are due at about the same time
+// share a batch. After a failure the pauses grow, but only to a twentieth of the TTL, since nothing signals the
+// recovery of a server that was merely busy.
 func (s *State) RenewAt() time.Duration {
 	if s.FailedExtends == 0 {
 		at := s.beforeBackingEnds(s.RoundStart.Mono + s.TTL/3)
@@ -46,7 +48,7 @@ func (s *State) RenewAt() time.Duration {
 	}
 	pause := min(max(s.TTL/50, time.Millisecond)<<min(s.FailedExtends-1, 8), s.TTL/20)
 	if s.isWaitingForOldMaster() {
-		pause = min(pause, node.SentinelEvery) // the old master is asked as often, and may step down shortly before the end
+		pause = min(pause, node.SentinelEvery) // the old master is polled at this rate, and may step down just in time
 	}
 	return s.RoundStart.Mono + pause
 }
@@ -54,8 +56,8 @@ func (s *State) RenewAt() time.Duration {
 // backingLead returns how long before the end of a node's backing the last renewal for it is sent.
 func (s *State) backingLead() time.Duration { return s.TTL / 20 }
 
-// beforeBackingEnds returns at, or an earlier time at which a renewal can still reach a node that has missed
-// the last ones. A node that is back from a restart counts in its quarantine only while its backing lasts.
+// beforeBackingEnds returns at, or an earlier time if that is needed for a renewal to reach a node that missed the
+// previous ones before its backing ends. A restarted node counts during its quarantine only while its backing lasts.
 func (s *State) beforeBackingEnds(at time.Duration) time.Duration {
 	for i := range s.Nodes {
 		if last := s.Nodes[i].Backing.End() - s.backingLead(); last > s.RoundStart.Mono+s.backingLead() {
@@ -75,8 +77,8 @@ func (s *State) IsLastChance(now clock.Instant) bool {
 	return false
 }
 
-// isWaitingForOldMaster reports whether a node did not count in the last round because the master that it
-// replaced may still grant.
+// isWaitingForOldMaster reports whether a node did not count in the last round because the master that it replaced may
+// still grant locks.
 func (s *State) isWaitingForOldMaster() bool {
 	for i := range s.Nodes {
 		if s.Nodes[i].Err == node.ErrOldMaster { //nolint:errorlint // it is never wrapped here
@@ -99,7 +101,8 @@ func (s *State) BeginExtend(ttl time.Duration, now clock.Moment) uint32 {
 	return s.Seq
 }
 
-// RecordExtend takes the answer of node i to the extend of round seq.
+// RecordExtend records the answer of node i to extend round seq. It returns ExtendOpen unless this answer decides the
+// round.
 func (s *State) RecordExtend(i int, seq uint32, a *node.Answer, now clock.Moment) ExtendOutcome {
 	n := &s.Nodes[i]
 	if s.Phase != Held {
@@ -113,7 +116,7 @@ func (s *State) RecordExtend(i int, seq uint32, a *node.Answer, now clock.Moment
 	}
 	n.Code, n.Err = a.Code, s.whyUncounted(i, a, now.Instant)
 	n.Counted = n.Err == nil
-	// A node that restarted goes on backing the token from the renewal that sets the key again.
+	// A restarted node continues to back the token, starting with the renewal that sets the key again.
 	restored := a.Code == backend.Readded && a.Err == nil && n.Backing.Lasts(now.Instant)
 	if n.Counted || restored {
 		s.recordBacking(i, s.SentTTL)
@@ -137,8 +140,8 @@ func (s *State) whyUncounted(i int, a *node.Answer, now clock.Instant) error {
 	case a.Code != backend.Mine:
 		return extendError(a.Code)
 	case a.Quarantined && !n.Backing.Lasts(now):
-		// The node, or the master that it replaced, may have voted for another token since, and forgotten
-		// that. MINE proves nothing: a renewal whose answer was lost may have set the key afterwards.
+		// The node, or the master that it replaced, may have voted for another token since and forgotten that. Mine
+		// proves nothing, because a renewal whose answer was lost may have set the key afterwards.
 		return ErrUnbacked
 	case n.ReaddedIn > 0:
 		// Somebody deleted the key, so another client may have held the lock meanwhile (hazard H29). A round
@@ -148,7 +151,7 @@ func (s *State) whyUncounted(i int, a *node.Answer, now clock.Instant) error {
 	return nil
 }
 
-// extendError puts an answer other than MINE into words.
+// extendError returns the error for an answer other than Mine.
 func extendError(c backend.Code) error {
 	switch c {
 	case backend.Readded:
@@ -176,7 +179,7 @@ func (s *State) decideExtend(now clock.Moment) ExtendOutcome {
 			uncounted++
 		}
 		if n.Confirmed && (n.Code == backend.Readded || n.Code == backend.Other || n.Code == backend.Broken) {
-			gone++ // nodes that never had the key do not count for this
+			gone++ // only nodes that had the key can have lost it
 		}
 	}
 	switch {
@@ -194,7 +197,7 @@ func (s *State) decideExtend(now clock.Moment) ExtendOutcome {
 	return ExtendOpen
 }
 
-// commitExtend moves the validity after a round that succeeded.
+// commitExtend extends the validity after a successful round.
 func (s *State) commitExtend(now clock.Moment) {
 	s.Validity = s.Validity.Later(s.validFrom(s.RoundStart, s.SentTTL), now.Instant)
 	s.InFlight, s.FailedExtends, s.ExtendErr = false, 0, nil
@@ -207,14 +210,14 @@ func (s *State) commitExtend(now clock.Moment) {
 	}
 }
 
-// failExtend ends a round without a quorum. The old validity stands.
+// failExtend ends a round that reached no quorum in time. The old validity remains.
 func (s *State) failExtend() ExtendOutcome {
 	s.InFlight = false
 	s.FailedExtends++
 	return ExtendFailed
 }
 
-// ExpireExtend fails an open extend round whose time is up.
+// ExpireExtend fails the extend round in flight, if any. It is called when the round has timed out.
 func (s *State) ExpireExtend() ExtendOutcome {
 	if !s.InFlight {
 		return ExtendOpen

@@ -10,27 +10,27 @@ import (
 	"github.com/redlock-go/redlock/internal/core/vote"
 )
 
-// FenceBlock is how many fencing tokens a grant takes: its own, and one for each hand-over that may follow.
+// FenceBlock is how many fencing tokens a grant reserves: its own, and one for each hand-over that may follow.
 const FenceBlock = MaxHandOvers + 1
 
-// Fence is the fencing token of an attempt, and the second round that it may need.
+// Fence holds the fencing token of an attempt, and the write-back round that the token may need.
 type Fence struct {
 	fencing.Attempt
-	WriteTo   []bool     // by node: the write-back goes there, since the node granted the lock or still may
+	WriteTo   []bool     // by node: send the write-back there, since the node granted the lock or still may
 	WriteBack vote.Round // the zero Round if none is needed
 }
 
-// AskForFence lets an attempt on n nodes ask for a fencing token.
+// AskForFence makes an attempt on n nodes request a fencing token.
 func (s *State) AskForFence(n int, quarantine time.Duration) {
 	s.Fence = &Fence{Attempt: fencing.NewAttempt(n, backend.FencePrefix+s.Key, FenceBlock, s.TTL, quarantine)}
 	s.Proposal = &s.Fence.Proposal
 }
 
-// castFenced records a vote in a round with a fencing token. Whether a vote counts depends on all answers: a node
-// whose clock or counter is far from the others' has none.
+// castFenced records a vote in a round with a fencing token. Whether a vote counts depends on all the answers, because
+// a node whose clock or counter is far from the others' does not vote.
 func (s *State) castFenced(i int, v vote.Vote, a *node.Answer) vote.Verdict {
 	if s.Round.Verdict != vote.Won {
-		s.Fence.RecordAnswer(i, v, a) // also in a round that lost, since a split vote may go on
+		s.Fence.RecordAnswer(i, v, a) // even in a lost round, which may be reopened after a split vote
 	}
 	if s.Round.Verdict != vote.Undecided {
 		return s.Round.Cast(i, v)
@@ -38,14 +38,14 @@ func (s *State) castFenced(i int, v vote.Vote, a *node.Answer) vote.Verdict {
 	return s.recount(false)
 }
 
-// recount weighs all answers anew. final says that no more will come.
+// recount recomputes all votes from the answers so far. final means that no more answers will arrive.
 func (s *State) recount(final bool) vote.Verdict {
 	return s.Round.Recast(s.Fence.Votes(final, func(i int, why error) { s.Nodes[i].Err = why }))
 }
 
-// SettleFence chooses the fencing token of an attempt that has a quorum. It returns true if a quorum stores that
-// token already. Otherwise it begins the write-back, which has to succeed before the lease is anybody's: else the
-// next holder, with another quorum, may get a lower token (hazard H35).
+// SettleFence chooses the fencing token of an attempt that has a quorum. It returns true if a quorum already stores
+// that token. Otherwise it begins the write-back, which must succeed before the caller gets the lease, or the next
+// holder could get a lower token from a different quorum (hazard H35).
 func (s *State) SettleFence() bool {
 	f := s.Fence
 	if f == nil || f.ChooseBlock(s.Round.Votes, s.Round.Need) {
@@ -61,7 +61,7 @@ func (s *State) SettleFence() bool {
 	return false
 }
 
-// RecordWriteBack takes the answer of node i to the write-back, and returns the verdict of that round.
+// RecordWriteBack records the answer of node i to the write-back, and returns the verdict of that round.
 func (s *State) RecordWriteBack(i int, a *node.Answer) vote.Verdict {
 	f := s.Fence
 	v := vote.Failed
@@ -85,7 +85,7 @@ func (s *State) IsFenced() bool {
 	return f == nil || f.WriteBack.Votes == nil || f.WriteBack.Verdict == vote.Won
 }
 
-// FencingToken returns the present holder's fencing token; 0 for none.
+// FencingToken returns the current holder's fencing token, or 0 without WithFencing.
 func (s *State) FencingToken() int64 {
 	if s.Fence == nil {
 		return 0
@@ -98,5 +98,6 @@ func (s *State) isBlockSpent() bool {
 	return s.Fence != nil && s.FencingToken() >= s.Fence.Value
 }
 
-// isFenceStale reports whether the attempt has relied for too long on the tokens that an earlier lease left.
+// isFenceStale reports whether the attempt relies on fencing tokens left over from an earlier lease that are now too
+// old.
 func (s *State) isFenceStale(now clock.Instant) bool { return s.Fence != nil && s.Fence.IsStale(now) }

@@ -12,8 +12,8 @@ import (
 	"github.com/redlock-go/redlock/internal/core/vote"
 )
 
-// MaxHandOvers is how often in a row a lease passes on inside a process. Then it is released, whether or not
-// others wait, so that no other process starves.
+// MaxHandOvers is the maximum number of consecutive hand-overs within a process. After that the lease is released even
+// if local callers are waiting, so that other processes do not starve.
 const MaxHandOvers = 8
 
 // CanHandOver reports whether the lease may pass to another caller of this process.
@@ -36,44 +36,47 @@ func (s *State) HandOver(now clock.Moment, minHold time.Duration) {
 	s.MinHold, s.HeldSince = minHold, now.Instant
 }
 
-// CheckHandOver tells the receiver of a hand-over whether the lease still stands, and whether it has to be extended
-// first: because the nodes were asked too long ago, or because the key would expire within the receiver's min hold.
+// CheckHandOver reports, for the receiver of a hand-over, whether the lease is still alive and whether it must be
+// extended first. It must if the nodes last confirmed it too long ago, or if it would expire within the receiver's min
+// hold.
 func (s *State) CheckHandOver(now clock.Moment) (alive, extendFirst bool) {
 	unchecked := now.Since(s.Validity.From.Instant) >= s.maxUnchecked()
 	tooShort := s.Validity.Left(now.Instant) < s.MinHold
 	return s.IsAlive(now.Instant), unchecked || tooShort
 }
 
-// maxUnchecked returns for how long a lease is handed over without asking the nodes, where Break may have ended it.
+// maxUnchecked returns how long after its last confirmation a lease may be handed over without asking the nodes. The
+// limit exists because Break may have ended the lease there.
 func (s *State) maxUnchecked() time.Duration { return s.TTL / 100 }
 
 // isUnchecked reports whether no round has begun since the lease was handed over.
 func (s *State) isUnchecked() bool { return s.HandOvers > 0 && s.RoundStart.Mono <= s.HeldSince.Mono }
 
-// GiveAway ends a lease whose keys stand for a ticket from now on.
+// GiveAway ends a lease whose keys now belong to a ticket.
 func (s *State) GiveAway() {
 	s.Generation++
 	s.Phase, s.InFlight = Left, false
 	s.Ended.Store(true)
 }
 
-// Redeem lets the attempt take over the keys of a ticket.
+// Redeem makes the attempt take over the keys of a ticket.
 func (s *State) Redeem(t *token.Ticket) {
 	s.Redeems = &node.Redemption{From: t.Token, CrashMarker: t.CrashMarker, NeedsRecord: t.Recorded}
 }
 
-// TakeValue makes the attempt one of package redsync.
+// TakeValue applies the terms of a lock of package redsync to the attempt.
 func (s *State) TakeValue(terms *token.ByValue) {
 	s.ID, s.Recurs, s.OnlyMine = cmp.Or(terms.Value, s.ID), terms.MayRecur(), !terms.SetsAgain
 }
 
-// MayRefill reports whether an extend of a token that is OnlyMine may set an absent key on node i. That is so where the
-// node did not count in the last round that succeeded, and so on no quorum. Whoever has the value takes a quorum of its keys
-// for an unbroken lock, and an extend may arrive after the expiry, when another holder has come and gone.
+// MayRefill reports whether an extend of an OnlyMine token may set an absent key on node i. It may only if the node did
+// not count in the last successful round, so that refilled keys never form a quorum. Any process that knows the value
+// treats a quorum of its keys as proof that the lock was held throughout, but an extend may arrive after the expiry,
+// when another holder has already acquired and released the lock.
 func (s *State) MayRefill(i int) bool { return !s.Nodes[i].Confirmed }
 
-// AdoptionVote returns the vote of a node that was asked to extend a key which the caller knows only by its value. A
-// node in quarantine has none: the caller has no earlier vote of it that could still back the key.
+// AdoptionVote converts an answer to an extend into a vote, for a caller that knows the key only by its value. A node
+// in quarantine does not vote, because the caller has no earlier vote from it that could still back the key.
 func AdoptionVote(a *node.Answer) *node.Answer {
 	switch {
 	case a.Err != nil:

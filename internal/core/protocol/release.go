@@ -8,13 +8,13 @@ import (
 	"github.com/redlock-go/redlock/internal/core/node"
 )
 
-// ReleaseOutcome is where a release round stands.
+// ReleaseOutcome is the result of a release round, or ReleaseOpen while it is undecided.
 type ReleaseOutcome uint8
 
 // The outcomes of a release round.
 const (
 	ReleaseOpen     ReleaseOutcome = iota
-	ReleaseDone                    // a quorum no longer has the key, and nothing says that the lease was lost
+	ReleaseDone                    // a quorum no longer has the key, and there is no sign that the lease was lost
 	ReleaseLost                    // a majority of the nodes that had confirmed the lease had lost its key
 	ReleaseNoQuorum                // too few nodes answered
 )
@@ -36,7 +36,7 @@ func (s *State) BeginRelease() uint32 {
 	return s.Seq
 }
 
-// RecordRelease takes the answer of node i to the delete of round seq.
+// RecordRelease records the answer of node i to release round seq, and returns the round's outcome.
 func (s *State) RecordRelease(i int, seq uint32, a *node.Answer) ReleaseOutcome {
 	n := &s.Nodes[i]
 	if s.Phase != Releasing || seq != s.Seq {
@@ -57,8 +57,8 @@ func (s *State) RecordRelease(i int, seq uint32, a *node.Answer) ReleaseOutcome 
 	return s.judgeRelease(false)
 }
 
-// judgeRelease returns whether the lock is free, too few nodes answered, or the lease was lost, so that work may
-// have overlapped (promise P7). final says that no more answers will come.
+// judgeRelease decides whether the lock is free, too few nodes answered, or the lease was lost, in which case work may
+// have overlapped (promise P7). final means that no more answers will arrive.
 func (s *State) judgeRelease(final bool) ReleaseOutcome {
 	need := s.Round.Need
 	deleted, gone, failed, confirmed := 0, 0, 0, 0

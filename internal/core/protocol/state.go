@@ -11,25 +11,25 @@ import (
 	"github.com/redlock-go/redlock/internal/core/vote"
 )
 
-// Rules say who wins a round, and for how long. Package redlock has the only implementation.
+// Rules decides whether a round is won, and how long its lease is valid. Package redlock has the only implementation.
 type Rules interface {
 	vote.Rules
 	ValidFor(ttl time.Duration) time.Duration // the TTL less the drift
 	Margin(ttl time.Duration) time.Duration   // how long before the end of the validity a holder is told to stop
 }
 
-// Phase is where a token stands in its life. The package comment has the diagram.
+// Phase is the stage of a token's life cycle. The package comment has the diagram.
 type Phase uint8
 
 // The phases.
 const (
 	Acquiring   Phase = iota
 	Failed            // the attempt did not win
-	Held              // the lease stands
-	Lost              // the lease ended by itself
-	Left              // the lease ended here, and its keys are left to their TTL, to a release or to a ticket
-	Releasing         // a release round is out
-	ReleaseOwed       // the release found no quorum: the deletes are owed, and may be sent again
+	Held              // the lease is held
+	Lost              // the lease expired, or its keys were gone
+	Left              // the client ended the lease, and left its keys to their TTL, a release or a ticket
+	Releasing         // a release round is in flight
+	ReleaseOwed       // the release reached no quorum: the deletes are owed, and may be sent again
 	Released
 )
 
@@ -42,34 +42,34 @@ type State struct {
 	Phase      Phase
 	InFlight   bool         // the latest extend round is not decided
 	Seq        uint32       // the number of the latest extend or release round; 0 before the first
-	RoundStart clock.Moment // before the first byte of the acquire, or of the latest extend round, was sent
+	RoundStart clock.Moment // taken before the first byte of the acquire, or of the latest extend round, was sent
 	Nodes      []Node
 
 	// While acquiring.
 	Round       vote.Round
-	Quarantines []time.Duration   // the time that is left of each quarantine that a node reported
-	Refusals    *inspect.Snapshot // what the nodes said with their refusals of several locks; nil for none
+	Quarantines []time.Duration   // the remaining time of each quarantine that a node reported
+	Refusals    *inspect.Snapshot // the holders that nodes reported when they refused several locks, or nil
 
 	// While held.
 	Validity      Validity
 	HeldSince     clock.Instant // when the lease was won, or last handed over
-	Generation    uint32        // says which holder has the lease: one more with every hand-over
-	HandOvers     int32         // in a row
+	Generation    uint32        // identifies the current holder; incremented by HandOver and GiveAway
+	HandOvers     int32         // the number of consecutive hand-overs
 	FailedExtends int32         // extend rounds that failed since the last one that succeeded
-	SentTTL       time.Duration // of the latest extend round
+	SentTTL       time.Duration // the TTL of the latest extend round
 	ExtendErr     error         // why the latest extend round failed; nil if it succeeded
 }
 
-// Node is what a token knows of one node.
+// Node is a token's state for one node.
 type Node struct {
 	Backing   Backing
-	Confirmed bool         // its answer counted in the last round that succeeded
-	owed      bool         // a delete of ours may reach it late, so the answer Gone proves nothing
-	Queued    bool         // it refused the acquire since another waiter has the turn
-	Code      backend.Code // its answer in the latest round
-	Counted   bool         // its answer to the latest extend round counts
-	ReaddedIn uint32       // the round that was out when it reported a key that somebody had deleted; 0 for none
-	Err       error        // why its answer does not count
+	Confirmed bool         // the node's answer counted in the last successful round
+	owed      bool         // an earlier delete of ours may have run there, so the answer Gone proves nothing
+	Queued    bool         // the node refused the acquire because another waiter has the turn
+	Code      backend.Code // the node's answer in the latest round
+	Counted   bool         // the node's answer to the latest extend round counts
+	ReaddedIn uint32       // the round in flight when the node reported setting a deleted key again; 0 if none
+	Err       error        // why the node's answer does not count
 }
 
 // Names returns the names of the locks that the token is for.
@@ -80,7 +80,8 @@ func (s *State) Names() []string {
 	return []string{s.Name}
 }
 
-// IsAlive reports whether a holder may go on working. That ends a margin before the validity (promise P6).
+// IsAlive reports whether the holder may continue working. It becomes false a margin before the end of the validity
+// (promise P6).
 func (s *State) IsAlive(now clock.Instant) bool {
 	return s.Phase == Held && s.Validity.Left(now) > s.Margin()
 }
@@ -90,22 +91,23 @@ func (s *State) Margin() time.Duration {
 	return s.Rules.Margin(s.TTL)
 }
 
-// IsPromised reports whether the holder was told that nobody else holds the lock at this instant.
+// IsPromised reports whether the holder has been promised, through Lease.Until, that nobody else holds the lock at now.
 func (s *State) IsPromised(now clock.Instant) bool {
 	return (s.Phase == Held || s.KeepUntilExpiry.Load()) && s.Validity.Left(now) > 0
 }
 
-// Ending says how a lease ends without a release, and so what becomes of its keys.
+// Ending describes how a lease ended without a release, which determines what happens to its keys.
 type Ending uint8
 
 // The endings.
 const (
-	// Taken: a quorum no longer has the key. The remaining keys may be deleted at once.
+	// Taken means that the key is gone from a quorum. The remaining keys may be deleted at once.
 	Taken Ending = iota
-	// RanOut: the lease was not renewed in time. Its keys stay until the validity has ended: the holder may rely on
-	// Lease.Until, which is later than the end of its context by the margin.
+	// RanOut means that the lease was not renewed in time. Its keys stay until the validity has ended, because the
+	// holder may rely on Lease.Until, which is a margin later than the end of its context.
 	RanOut
-	// Stopped: the holder was told to stop, and may still work. The keys are left to their TTL or to a release.
+	// Stopped means that the holder was told to stop, but may still be working. The keys are left to their TTL or to a
+	// release.
 	Stopped
 )
 
@@ -120,16 +122,17 @@ func (s *State) End(how Ending) {
 	s.InFlight = false
 }
 
-// ShouldUndo reports whether a failed attempt, or a lost lease, needs a delete on node i. That is every node,
-// also where no answer came (hazard H1), except one that answered HELD and was sent nothing since: a repeated
-// acquire is never refused by its own key (hazard H5), but an extend may have set the key later.
+// ShouldUndo reports whether a failed attempt or a lost lease needs a delete on node i. Every node needs one, even if
+// it did not answer (hazard H1), except a node that answered Held and was sent nothing since. Held proves that our key
+// was absent, because a repeated acquire is never refused by its own key (hazard H5); but a later extend may have set
+// it.
 func (s *State) ShouldUndo(i int) bool {
 	extended := s.Seq > 0
 	return extended || s.Round.Votes[i] != vote.Held
 }
 
-// HasSeenBreak reports whether a node's latest answer was that Break, or a ticket's redeemer, has ended the token.
-// To a token that is OnlyMine every absent key gives that answer, so it learns of no Break.
+// HasSeenBreak reports whether any node's latest answer says that the token was ended by Break or by the redemption of
+// a ticket. It is always false for an OnlyMine token, which gets that answer for every absent key.
 func (s *State) HasSeenBreak() bool {
 	return !s.OnlyMine && slices.ContainsFunc(s.Nodes, func(n Node) bool { return n.Code == backend.Broken })
 }

@@ -6,8 +6,8 @@ import (
 	"github.com/redlock-go/redlock/internal/core/clock"
 )
 
-// Validity is how long a holder may rely on its lease. It counts from before the first byte of the round that
-// confirmed the lease was sent, and never from an answer (hazard H25).
+// Validity is how long a holder may rely on its lease. It is measured from before the first byte of the round that
+// confirmed the lease was sent, never from an answer (hazard H25).
 type Validity struct {
 	From   clock.Moment
 	Length time.Duration
@@ -22,8 +22,9 @@ func (v Validity) End() time.Duration { return v.From.Mono + v.Length }
 // Until returns the end on the clock that callers see.
 func (v Validity) Until() time.Time { return v.From.At.Add(v.Length) }
 
-// Later returns the validity that lasts longer, since an extension never shortens a lease (promise P9). The two
-// are compared now, not when the round began: a step of the wall clock counts against each from its own start.
+// Later returns whichever of v and other lasts longer, since an extension never shortens a lease (promise P9). It
+// compares the time left at now, not at the start of the round, because a step of the wall clock shortens only a
+// validity that began before the step.
 func (v Validity) Later(other Validity, now clock.Instant) Validity {
 	if v.Left(now) > other.Left(now) {
 		return v
@@ -36,16 +37,16 @@ func (s *State) validFrom(from clock.Moment, ttl time.Duration) Validity {
 	return Validity{From: from, Length: s.Rules.ValidFor(ttl)}
 }
 
-// Shorten lets the validity end no later than that of a round for ttl which began at from.
+// Shorten limits the validity to that of a round for ttl that began at from.
 func (s *State) Shorten(from clock.Moment, ttl time.Duration) {
 	if short := s.validFrom(from, ttl); short.End() < s.Validity.End() {
 		s.Validity = short
 	}
 }
 
-// Backing is the time for which a token may rely on one node: from the start of a round in which the
-// node's answer counted, for that round's TTL less the drift. Exclusion rests on one lemma: no node
-// backs two conflicting tokens at once (docs/safety.md).
+// Backing is the period in which a token may rely on one node. It begins at the start of a round in which the node's
+// answer counted, and lasts for that round's TTL less the drift. Mutual exclusion rests on one lemma: no node backs two
+// conflicting tokens at once (docs/design/safety.md).
 type Backing struct {
 	From   clock.Instant
 	Length time.Duration
@@ -57,8 +58,8 @@ func (b Backing) Lasts(now clock.Instant) bool { return now.Since(b.From) < b.Le
 // End returns the end on the monotonic clock.
 func (b Backing) End() time.Duration { return b.From.Mono + b.Length }
 
-// recordBacking notes that the answer of node i counted in the round that began at s.RoundStart. A shorter TTL
-// shortens nothing, as on the node.
+// recordBacking records that the answer of node i counted in the round that began at s.RoundStart. A shorter ttl never
+// shortens the backing, just as it never shortens the key's TTL on the node.
 func (s *State) recordBacking(i int, ttl time.Duration) {
 	v := s.validFrom(s.RoundStart, ttl)
 	if n := &s.Nodes[i]; n.Backing.Length == 0 || v.End() > n.Backing.End() {

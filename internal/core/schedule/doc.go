@@ -1,9 +1,9 @@
-// Package schedule looks at every lease of a Locker when it is due, with one timer for all of them.
+// Package schedule runs the renewals and expiries of all leases of a Locker from a single timer.
 //
-// A lease has two times here: when it wants its next look, as for a renewal, and when it ends. A
-// [Scheduler] is idle, armed, firing or closed. When it fires it first ends the leases whose time is
-// up, and only then renews others, a few at a time. So a burst of renewals never lets a holder work
-// past its lease. A lease stays in the heap while it is looked at, so Close finds every one.
+// Each lease has two times: when it is next due, as for a renewal, and when it ends. A [Scheduler] is idle, armed,
+// firing or closed. When it fires, it first ends the leases that have expired, and only then renews others, a few at a
+// time. So a burst of renewals never lets a holder work past its lease. A lease stays in the heap while it is being
+// processed, so that Close finds every lease.
 //
-// This package does not know what a renewal is, nor that there are nodes.
+// This package knows nothing of nodes, or of how a lease is renewed.
 package schedule

@@ -10,57 +10,55 @@ import (
 	"github.com/redlock-go/redlock/internal/core/clock"
 )
 
-// Lease is what a Scheduler looks at. Neither method is called under the Scheduler's mutex.
+// Lease is the interface through which a Scheduler calls a lease. Neither method is called under the Scheduler's mutex.
 type Lease interface {
-	// Expire ends the lease if its time is up, and says whether it did.
+	// Expire ends the lease if it has expired, and reports whether it did.
 	Expire(now clock.Moment) bool
-	// Tick renews the lease, or frees what it left.
+	// Tick renews the lease, or deletes its keys if it has ended. It is called after Expire has returned false.
 	Tick(now clock.Moment)
 }
 
-// Entry is the place of a lease in a Scheduler. It is a part of the lease, so it costs no allocation.
+// Entry is the element of a Scheduler's heap. It is stored inside the lease, so it needs no allocation.
 type Entry[L any] struct {
 	Lease L
-	due   time.Duration // when the Scheduler looks again…
-	ends  time.Duration // …and at the latest
-	slot  int           // its index in the heap, plus one; 0 outside
+	due   time.Duration // when the lease is next due, on the monotonic clock
+	ends  time.Duration // when the lease ends, on the monotonic clock
+	slot  int           // the index in the heap plus one; 0 if not in the heap
 }
 
-// Scheduler keeps every lease of a Locker: one heap, one timer, and at most one
-// goroutine, which lives while something is due. Ten thousand leases need no
-// ten thousand goroutines; what falls due together goes out together, in the
-// pipelines' batches.
+// Scheduler tracks all leases of a Locker with one heap, one timer and at most one goroutine, which runs only while a
+// lease is due. Renewals that are due together are submitted together, so they share the pipelines' batches.
 type Scheduler[L Lease] struct {
 	clock clock.Source
 
 	mu     sync.Mutex
 	queue  dueQueue[L]
-	armed  time.Duration // monotonic; what the timer is set to
+	armed  time.Duration // when the timer fires, on the monotonic clock; MaxInt64 if it is not set
 	stop   func() bool
 	firing bool
 	closed bool
-	idle   sync.Cond     // firing is over
-	last   clock.Instant // when it fired last
+	idle   sync.Cond     // broadcast when firing becomes false
+	last   clock.Instant // the start of the latest firing
 	empty  chan struct{} // closed once no lease is left; nil while nobody waits for that
 }
 
-// clockCheckEvery is how often the clocks are compared while a lease stands: a machine
-// that was suspended finds its leases ended at most this long after it resumed,
-// although its timers stood still (hazard H23). No node is asked for that.
+// clockCheckEvery is how often the clocks are compared while there are leases. Timers stop while a machine is
+// suspended, so this bounds how long after a resume its expired leases are ended (hazard H23). The check contacts no
+// node.
 const clockCheckEvery = 500 * time.Millisecond
 
-// slack is how far the clocks may part between two firings of a machine that did not sleep. The clocks
-// are all local.
+// slack is how far the local clocks may diverge between two firings before the machine is assumed to have been
+// suspended.
 const slack = 5 * time.Millisecond
 
-// New makes a Scheduler without leases.
+// New returns an empty Scheduler.
 func New[L Lease](c clock.Source) *Scheduler[L] {
 	s := &Scheduler[L]{clock: c, armed: math.MaxInt64}
 	s.idle.L = &s.mu
 	return s
 }
 
-// dueQueue is a heap of leases by when they are due.
+// dueQueue is a min-heap of entries, ordered by due time.
 type dueQueue[L any] []*Entry[L]
 
 func (q dueQueue[L]) Len() int           { return len(q) }
@@ -70,14 +68,14 @@ func (q dueQueue[L]) Swap(i, j int) {
 	q[i].slot, q[j].slot = i+1, j+1
 }
 
-// Push is for container/heap.
+// Push implements [heap.Interface].
 func (q *dueQueue[L]) Push(x any) {
 	e := x.(*Entry[L])
 	e.slot = len(*q) + 1
 	*q = append(*q, e)
 }
 
-// Pop is for container/heap.
+// Pop implements [heap.Interface].
 func (q *dueQueue[L]) Pop() any {
 	old := *q
 	e := old[len(old)-1]
@@ -87,8 +85,8 @@ func (q *dueQueue[L]) Pop() any {
 	return e
 }
 
-// Set makes the scheduler look at e at the given monotonic time, and at its end, which
-// is when e must not be relied on any more, or may be freed.
+// Set adds e or updates its times, which are on the monotonic clock. The lease is called at due, and again at end, when
+// it must no longer be relied on or its keys may be deleted. Set does nothing after Close.
 func (s *Scheduler[L]) Set(e *Entry[L], due, end time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -104,7 +102,7 @@ func (s *Scheduler[L]) Set(e *Entry[L], due, end time.Duration) {
 	s.arm()
 }
 
-// Drop forgets e.
+// Drop removes e, if it is scheduled.
 func (s *Scheduler[L]) Drop(e *Entry[L]) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -114,7 +112,7 @@ func (s *Scheduler[L]) Drop(e *Entry[L]) {
 	}
 }
 
-// Emptied returns a channel that is closed once the Scheduler keeps no lease.
+// Emptied returns a channel that is closed once the Scheduler has no leases.
 func (s *Scheduler[L]) Emptied() <-chan struct{} {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -134,8 +132,8 @@ func (s *Scheduler[L]) wakeIfEmpty() {
 	}
 }
 
-// arm sets the timer for what is due first. A timer that fires too early costs
-// one look at the heap, so it is only ever moved forward.
+// arm sets the timer for the first due entry. It only ever moves the timer to an earlier time, since firing too early
+// costs just one check of the heap. s.mu must be held.
 func (s *Scheduler[L]) arm() {
 	if s.firing || s.closed || len(s.queue) == 0 || s.armed <= s.queue[0].due {
 		return
@@ -152,12 +150,11 @@ func (s *Scheduler[L]) arm() {
 	s.stop = s.clock.AfterFunc(max(at-now, 0), s.Fire)
 }
 
-// TicksAtOnce is how many leases are renewed or freed before the scheduler looks again
-// whether others end meanwhile.
+// TicksAtOnce is how many Tick calls Fire makes before it checks again for leases that have expired.
 const TicksAtOnce = 32
 
-// Fire deals with everything that is due. Leases whose time is up end first: somebody
-// relies on that, whereas renewals have time, and what is over may be freed at any time.
+// Fire processes all leases that are due. It ends expired leases first, because their holders rely on being stopped in
+// time, whereas renewals and deletes can wait.
 func (s *Scheduler[L]) Fire() {
 	all, ok := s.begin()
 	if !ok {
@@ -187,8 +184,8 @@ func (s *Scheduler[L]) Fire() {
 	s.idle.Broadcast()
 }
 
-// begin is the start of a firing, unless another one is under way. all: the machine
-// slept, so every lease is to be looked at.
+// begin starts a firing. ok is false if another is in progress or s is closed. all reports that the machine may have
+// been suspended, so that every lease must be checked.
 func (s *Scheduler[L]) begin() (all, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -198,14 +195,14 @@ func (s *Scheduler[L]) begin() (all, ok bool) {
 	s.firing = true
 	s.armed = math.MaxInt64
 	now := clock.Read(s.clock)
-	// The other clocks went on without the monotonic one, on which things are due.
+	// Due times are on the monotonic clock, so they are too late if the other clocks have advanced further.
 	all = s.last != (clock.Instant{}) && now.Since(s.last) > now.Mono-s.last.Mono+slack
 	s.last = now.Instant
 	return all, true
 }
 
-// due gives the leases that have to be looked at. They stay in the queue, until their end:
-// one that waits for its look is not forgotten by Close, nor does it outlive its time.
+// due returns the entries that are due, or every entry if all is set. A due entry stays in the heap, rescheduled for
+// its end, so that while it waits for its Tick it is still found by Close and still expires on time.
 func (s *Scheduler[L]) due(all bool) (due []*Entry[L]) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -219,7 +216,7 @@ func (s *Scheduler[L]) due(all bool) (due []*Entry[L]) {
 	for len(s.queue) > 0 && s.queue[0].due <= now {
 		e := s.queue[0]
 		if e.due = e.ends; e.ends <= now {
-			e.due = math.MaxInt64 // its look says when the next one is
+			e.due = math.MaxInt64 // until Expire or Tick reschedules or drops it
 		}
 		heap.Fix(&s.queue, 0)
 		if !all {
@@ -229,7 +226,7 @@ func (s *Scheduler[L]) due(all bool) (due []*Entry[L]) {
 	return due
 }
 
-// Close forgets all leases, and returns them, once no tick runs any more.
+// Close stops the Scheduler, waits for a running Fire to return, and then removes and returns all entries.
 func (s *Scheduler[L]) Close() []*Entry[L] {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -249,14 +246,14 @@ func (s *Scheduler[L]) Close() []*Entry[L] {
 	return left
 }
 
-// All are the entries of this moment.
+// All returns a snapshot of the entries.
 func (s *Scheduler[L]) All() []*Entry[L] {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.Clone(s.queue)
 }
 
-// HasLeases reports whether the Scheduler keeps any lease.
+// HasLeases reports whether the Scheduler has any leases.
 func (s *Scheduler[L]) HasLeases() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

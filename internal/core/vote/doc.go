@@ -1,7 +1,7 @@
-// Package vote records how the nodes stand in one round.
+// Package vote records the nodes' votes in one round.
 //
-// Package node makes a [Vote] of a server's answer, and a [Round] keeps the votes and their [Tally]. The
-// [Rules] that make a [Verdict] of a tally are in quorum.go of package redlock.
+// Package node turns a server's answer into a [Vote], and a [Round] keeps the votes and their [Tally]. The [Rules] that
+// derive a [Verdict] from a tally are implemented in quorum.go of package redlock.
 //
-// This package knows no Redis, no goroutine and no clock.
+// This package does no I/O, and uses no goroutines or clocks.
 package vote

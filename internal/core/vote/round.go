@@ -5,15 +5,15 @@ import (
 	"time"
 )
 
-// Verdict is where a round stands.
+// Verdict is the result of a round, or Undecided.
 type Verdict uint8
 
 // The verdicts.
 const (
 	Undecided Verdict = iota
 	Won               // a quorum granted the lock
-	Refused           // a quorum voted, and too few of them for us
-	NoQuorum          // a quorum cannot vote any more
+	Refused           // a quorum voted, but too few nodes granted the lock
+	NoQuorum          // too few nodes can still vote to form a quorum
 	BadConfig         // a quorum needs nodes that are misconfigured, or one node has a foreign seal
 )
 
@@ -21,7 +21,7 @@ func (v Verdict) String() string {
 	return [...]string{"undecided", "granted", "held", "no quorum", "configuration"}[v]
 }
 
-// Rules say who wins a round.
+// Rules decides the verdict of a round.
 type Rules interface {
 	Majority(n int) int       // how many of n nodes make a quorum
 	Judge(Tally) Verdict      // while pending votes may still come
@@ -40,13 +40,13 @@ func (t Tally) Nodes() int {
 	return t.Pending + t.Granted + t.Held + t.Failed + t.Misconfigured + t.Foreign
 }
 
-// Counts returns four numbers that add up to Nodes. failed includes the nodes that are set up wrongly.
+// Counts returns four numbers that add up to Nodes. failed includes the Misconfigured and Foreign votes.
 func (t Tally) Counts() (granted, held, failed, pending int) {
 	return t.Granted, t.Held, t.Failed + t.Misconfigured + t.Foreign, t.Pending
 }
 
-// RetryAfter returns when a lost round may first be won. left has, for nodes that did not grant, how long each
-// stays blocked; it is sorted in place. The result is zero if too few of these times are known.
+// RetryAfter returns how long it will be before a retry of a lost round can win. left lists how long the nodes that did
+// not grant the lock remain blocked, and is sorted in place. The result is zero if too few of these times are known.
 func (t Tally) RetryAfter(left []time.Duration) time.Duration {
 	missing := t.Need - t.Granted
 	if missing <= 0 || len(left) < missing {
@@ -88,8 +88,8 @@ func (r *Round) Cast(i int, v Vote) Verdict {
 	return r.Verdict
 }
 
-// Recast replaces all votes, for a round in which one answer may change what the others are worth. After the
-// verdict it changes nothing.
+// Recast replaces all votes, for a round in which one answer may change whether the others count. It does nothing once
+// the round is decided.
 func (r *Round) Recast(votes []Vote) Verdict {
 	if r.Verdict != Undecided {
 		return r.Verdict
@@ -101,7 +101,7 @@ func (r *Round) Recast(votes []Vote) Verdict {
 	return r.Verdict
 }
 
-// Refusers returns the nodes that voted for somebody else.
+// Refusers returns the nodes that voted Held.
 func (r *Round) Refusers() (nodes []int) {
 	for i, v := range r.Votes {
 		if v == Held {
@@ -111,7 +111,7 @@ func (r *Round) Refusers() (nodes []int) {
 	return nodes
 }
 
-// Voters returns the nodes that voted, for whomever.
+// Voters returns the nodes that voted Granted or Held.
 func (r *Round) Voters() (nodes []int) {
 	for i, v := range r.Votes {
 		if v == Granted || v == Held {
@@ -121,7 +121,7 @@ func (r *Round) Voters() (nodes []int) {
 	return nodes
 }
 
-// Reopen lets the nodes that voted for somebody else vote again, and returns them.
+// Reopen resets the Held votes to Pending and the verdict to Undecided, and returns the nodes that may vote again.
 func (r *Round) Reopen() (nodes []int) {
 	nodes = r.Refusers()
 	for _, i := range nodes {

@@ -1,14 +1,14 @@
 package vote
 
-// Vote is how one node stands in a round.
+// Vote is one node's contribution to a round.
 type Vote uint8
 
 // The votes.
 const (
 	Pending       Vote = iota // no answer yet
-	Granted                   // it counts for us
-	Held                      // it counts for somebody else
-	Failed                    // it does not count: an error, quarantine, no answer in time
-	Misconfigured             // it does not count and will not: a kind of configuration error
-	Foreign                   // it carries a foreign seal, which ends the round (promise P2)
+	Granted                   // the node granted the lock to us
+	Held                      // the node refused: the lock is held by, or reserved for, another caller
+	Failed                    // no vote, because of an error, a quarantine or a timeout
+	Misconfigured             // no vote, because of a configuration error that waiting does not fix
+	Foreign                   // the node has a foreign seal, which ends the round (promise P2)
 )
