@@ -116,7 +116,7 @@ func otherServersHook(h *Hooks) func(OtherServersEvent) { return h.OtherServers 
 func (l *Locker) hasRenewedHook() bool { return hasHook(l.settings.hooks, renewedHook) }
 
 func (l *Locker) notifyRenewed(e RenewEvent) {
-	l.events.Post(func(dropped int) func() {
+	l.events.PostWithDrops(func(dropped int) func() {
 		e.Dropped = dropped
 		return callEach(l, renewedHook, e)
 	})
@@ -126,7 +126,7 @@ func (l *Locker) notifyLost(e LostEvent) {
 	if !hasHook(l.settings.hooks, lostHook) {
 		return
 	}
-	l.events.Post(func(dropped int) func() {
+	l.events.PostWithDrops(func(dropped int) func() {
 		e.Dropped = dropped
 		return callEach(l, lostHook, e)
 	})
@@ -134,9 +134,7 @@ func (l *Locker) notifyLost(e LostEvent) {
 
 func (l *Locker) notifyOtherServers(nodes, instead []string) {
 	if hasHook(l.settings.hooks, otherServersHook) {
-		l.events.Post(func(int) func() {
-			return callEach(l, otherServersHook, OtherServersEvent{Nodes: nodes, Instead: instead})
-		})
+		l.events.Post(callEach(l, otherServersHook, OtherServersEvent{Nodes: nodes, Instead: instead}))
 	}
 }
 

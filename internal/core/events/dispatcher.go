@@ -28,26 +28,38 @@ func NewDispatcher(log *Log) *Dispatcher {
 	return &Dispatcher{log: log}
 }
 
-// Post queues the function that event returns. event receives the number of events dropped since the last queued one.
-func (d *Dispatcher) Post(event func(dropped int) func()) {
+// Post queues hook.
+func (d *Dispatcher) Post(hook func()) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.add(event)
+	d.add(hook)
 }
 
-func (d *Dispatcher) add(event func(dropped int) func()) {
+// PostWithDrops queues the hook that event returns. event receives the number of dropped events that no hook has
+// been told of yet.
+func (d *Dispatcher) PostWithDrops(event func(dropped int) func()) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.add(event(d.dropped)) {
+		d.dropped = 0
+	}
+}
+
+// add queues hook, and reports whether there was room for it. d.mu must be held.
+func (d *Dispatcher) add(hook func()) bool {
 	if d.closed {
-		return
+		return false
 	}
 	if d.queue == nil {
 		d.queue = make(chan func(), maxEvents)
 		d.wg.Go(d.work)
 	}
 	select {
-	case d.queue <- event(d.dropped):
-		d.dropped = 0
+	case d.queue <- hook:
+		return true
 	default:
 		d.dropped++
+		return false
 	}
 }
 
@@ -99,7 +111,7 @@ func (d *Dispatcher) PostNodeUp(v *node.Voter, hook func()) {
 	back := len(down) == 1 && down[v]
 	delete(down, v)
 	if back && hook != nil {
-		d.add(func(int) func() { return hook })
+		d.add(hook)
 	}
 }
 
@@ -119,6 +131,6 @@ func (d *Dispatcher) PostNodeDown(v *node.Voter, hook func()) {
 	first := len(down) == 0
 	down[v] = true
 	if first && hook != nil {
-		d.add(func(int) func() { return hook })
+		d.add(hook)
 	}
 }
