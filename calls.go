@@ -8,8 +8,8 @@ import (
 // This file defines how each kind of call treats each LockOption; see optionTable. Users read the same table under
 // "Calls and options" in docs/reference.md. The top of options.go lists the steps for adding an option.
 
-// optionSet has a bit for each row of optionTable. All 16 bits are in use, so another option needs a wider type.
-type optionSet uint16
+// optionSet has a bit for each row of optionTable.
+type optionSet uint32
 
 const (
 	optTTL optionSet = 1 << iota
