@@ -2,142 +2,141 @@ package backend
 
 import "time"
 
-// NoWritesPrefix begins what Rights says of a server that takes no writes from anybody.
+// NoWritesPrefix begins the line with which a [Rights] reply reports that the server accepts no writes from any user.
 const NoWritesPrefix = "!"
 
-// FenceReach is how far ahead of its clock a node lets itself be led by a proposed fence. The scripts of all
-// versions have this number. A proposal beyond it costs a write-back, and no vote.
+// FenceReach is how far a proposed fencing token may be ahead of a node's clock and still be accepted. The scripts of
+// all versions hard-code this value. A proposal beyond it costs a write-back, but no vote.
 const FenceReach = time.Second
 
-// Op is what a node is asked to do.
+// Op is the operation of a [Call].
 type Op uint8
 
-// The calls. "The lock" is the string at Call.Key.
+// The operations. "The lock" is the string at Call.Key, and TIME is the node's clock. Other capitalized names are
+// fields of [Call] or values of [Code].
 const (
-	// Acquire sets the lock to Token for TTL if nothing stands at Key
-	// (SET key token NX PX ttl): OK or Held. With a LabelKey the label is
-	// set beside it, atomically and for the same TTL (acquire.lua). With a
-	// FenceKey (acquire_fenced.lua) the counter there becomes the largest of the
-	// node's TIME, what it was plus Block, and Fence if that is at most a second
-	// ahead of TIME, for FenceTTL; Reply.Fence is that, and Reply.Time the TIME,
-	// also when Held. A counter that is no number, or near 2^53, is an Error. With
-	// InTurn it heeds the queue: see queue.go. With From it takes a ticket: see ticket.go.
-	// An Acquire that runs as a script is OK, too, where the lock is Token already, and leaves
-	// its expiry as it is. One of several names that is Held says in Reply.Seen what stands in its way.
+	// Acquire sets the lock to Token for TTL if Key does not exist (SET key token NX PX ttl). It returns OK or Held.
+	//
+	// With a LabelKey it also sets the label, atomically and with the same TTL (acquire.lua).
+	//
+	// With a FenceKey (acquire_fenced.lua) it sets that counter, for FenceTTL, to the largest of TIME, the old value
+	// plus Block, and Fence. Fence is ignored if it is more than [FenceReach] ahead of TIME. Reply.Fence is the new
+	// value. Reply.Time is TIME, even if the Code is Held. A counter that is not a number, or is near 2^53, is an
+	// Error.
+	//
+	// With InTurn it respects the queue (see queue.go). With From it takes a ticket (see ticket.go).
+	//
+	// An Acquire that runs as a script also returns OK if the lock is already Token, and leaves the expiry unchanged.
+	// If an Acquire of several locks returns Held, Reply.Seen lists the locks that prevented it.
 	Acquire Op = iota + 1
-	// Extend holds on to a lock (extend.lua): later than NotAfter → Stale,
-	// nothing written, Reply.Time says the node's TIME; ours → PEXPIRE to
-	// the larger of what it has and TTL → Mine; absent and Token marked by
-	// Break → Broken, nothing written; absent → set again for TTL → Readded;
-	// anything else → Other. With a LabelKey the label is refreshed, or set
-	// again, beside it. If MarkKey is Key, a single lock that is absent is always Broken.
+	// Extend renews a lock (extend.lua). It returns
+	//   - Stale if TIME is past NotAfter: nothing is written, and Reply.Time is TIME;
+	//   - Mine if the lock is Token: its TTL is raised to at least TTL;
+	//   - Broken if the lock is absent and Break has marked Token: nothing is written;
+	//   - Readded if the lock is absent and Token is not marked: the lock is set again for TTL;
+	//   - Other in any other case.
+	// With a LabelKey the label is refreshed or set again, too. If MarkKey equals Key, a single lock that is absent is
+	// always Broken.
 	Extend
-	// Release deletes the lock if its value is Token (release.lua):
-	// Deleted, or Gone when the key is absent or another's. With a LabelKey
-	// the label goes too. With KeepFor > 0 the delete becomes a
-	// compare-and-PEXPIRE to that time, and still
-	// answers Deleted. With a WakeKey, and unless the lock is kept, it then
-	// wakes the next waiter: see queue.go. Reply.Woken says whether that was an older client's.
-	// A MarkerKey goes with the lock, as the label does.
+	// Release deletes the lock if its value is Token (release.lua), together with LabelKey and MarkerKey if they are
+	// given. It returns Deleted, or Gone if the key is absent or has another holder. With KeepFor > 0 the keys get that
+	// TTL instead of being deleted, and the Code is still Deleted. With a WakeKey and without KeepFor it then wakes the
+	// next waiter (see queue.go). Reply.Woken reports whether that waiter belonged to an older client.
 	Release
-	// Probe tells what stands at Key: Reply.Type as TYPE says it ("none",
-	// "string", "list", …) and Reply.TTL as PTTL does: -1 (one nanosecond
-	// below zero) for a key without TTL, -2 for no key. Code OK.
+	// Probe reads the type and TTL of Key, and returns OK. Reply.Type is the result of TYPE ("none", "string", "list",
+	// …). Reply.TTL is the result of PTTL: -1 ns for a key without a TTL, and -2 ns for a missing key.
 	Probe
-	// Inspect reads the holder (inspect.lua): Reply.Type, TTL as in Probe,
-	// Value the token, Label the label. A key of another type has no Value.
-	// With a QueueKey, Reply.Queue is who queues and lives, the first thousand; with a
-	// WakeKey, too, Reply.Waiting is who waits there. Code OK.
+	// Inspect reads the lock's holder (inspect.lua), and returns OK. Reply.Type and TTL are as for Probe, Value is the
+	// token and Label is the label. A key that is not a string has no Value. With a QueueKey, Reply.Queue lists the
+	// live entries among the first thousand. If there is also a WakeKey, Reply.Waiting lists older clients' waiters.
 	Inspect
-	// Break deletes the lock if its value is Token, and in every case leaves
-	// a mark at MarkKey that names Token for TTL (break.lua): Deleted; Gone
-	// when the key is absent; Other when it is another's, Value naming it.
+	// Break deletes the lock if its value is Token, and always sets MarkKey to Token for TTL (break.lua). It returns
+	// Deleted, Gone if the key is absent, or Other if the lock has another holder, whose token is in Reply.Value.
 	Break
-	// Check is the closing check of a batch: MGET SealKey QuarantineKey and
-	// INFO replication. Code OK; Reply.Seal, Quarantined, Master, Replid. Here, in Hello
-	// and in Seal a TermKey asks for Reply.Term, too, and an OriginKey for Reply.Origin. With a TryKey, where nothing stands, a
-	// DEL of it goes first: Error where the server takes no plain write.
+	// Check is the closing check of a batch: MGET SealKey QuarantineKey, and INFO replication. It returns OK and sets
+	// Reply.Seal, Quarantined, Master and Replid. In Check, Hello and Seal, a TermKey also requests Reply.Term, and an
+	// OriginKey requests Reply.Origin. With a TryKey, which must not exist, Check first deletes that key, and so
+	// returns Error if the server refuses writes outside scripts.
 	Check
-	// Hello is the connection check, the first call on every connection and
-	// again once a minute: CLIENT ID, CLIENT INFO, TIME, INFO server, memory,
-	// replication and persistence, and look.lua.
-	// Code OK with Reply.Facts, and Seal, Quarantined, QuarantineTTL, Master, Replid as in
-	// Seal, and Former. Without a SealKey it touches no key, and shows no seal.
+	// Hello is the connection check, which is the first call on every connection and is repeated once a minute. It runs
+	// CLIENT ID, CLIENT INFO, TIME, several sections of INFO, look.lua (seal.lua with a ChangeKey) and deletes.lua. It
+	// returns OK and sets Reply.Facts, Master, Replid and Former, and also Seal, Quarantined and QuarantineTTL as Seal
+	// does. Without a SealKey it accesses no key and returns no seal.
 	Hello
-	// Seal writes the seal and starts the quarantine (seal.lua). If what
-	// stands at SealKey equals Expect ("" for nothing) and Value is not
-	// empty: SET SealKey Value, with TTL > 0 also SET QuarantineKey "1" PX TTL unless
-	// that has longer to live, with a Term SET TermKey Term, and with an Origin SET OriginKey Origin; Code OK. Otherwise it
-	// writes nothing: Code Other. With Shortens no quarantine begins, and one that stands is left TTL at most, which may be 0.
-	// With a ChangeKey, ExpectChange has to stand there as well, and Change is
-	// written there, also without a Value; Reply.Change is what stands there afterwards.
-	// Always: Reply.Seal is what stands at SealKey
-	// afterwards, QuarantineTTL what is left of the quarantine (0 for none)
-	// and Quarantined whether there is one.
+	// Seal writes the seal and starts the quarantine (seal.lua). If the value of SealKey equals Expect ("" for a
+	// missing key) and Value is not empty, it returns OK and sets
+	//   - SealKey to Value;
+	//   - QuarantineKey to "1" for TTL, if TTL > 0 and that key would otherwise expire sooner;
+	//   - TermKey to Term and OriginKey to Origin, if those values are given.
+	// Otherwise it writes nothing and returns Other.
+	//
+	// With Shortens no quarantine starts, and a running one is cut to at most TTL, which may be 0.
+	//
+	// With a ChangeKey, the value of that key must also equal ExpectChange. Change is then written to it, even without
+	// a Value. Reply.Change is the key's value after the call.
+	//
+	// In every case Reply.Seal is the value of SealKey after the call, QuarantineTTL is the remaining quarantine (0 for
+	// none), and Quarantined reports whether there is one.
 	Seal
-	// Kill ends a connection of ours that is lost but may still hold unread
-	// calls in the server's buffer: CLIENT KILL ID ClientID ADDR Addr. Code
-	// OK whether or not it was still there; Error where it is refused.
+	// Kill closes a lost connection of ours, which may have left unread calls in the server's buffer (CLIENT KILL ID
+	// ClientID ADDR Addr). It returns OK whether or not the connection still existed, or Error if it is refused.
 	Kill
 	// Register writes or refreshes an entry of the queue: see queue.go.
 	Register
-	// Yield leaves the lock to callers that are not in the queue: see queue.go.
+	// Yield pauses the queue, which leaves the lock to callers that are not in the queue: see queue.go.
 	Yield
 	// Notify wakes the first entries of the queue: see queue.go.
 	Notify
-	// Raise lifts the counter at FenceKey to at least Fence, for FenceTTL, if the
-	// lock is Token (raise.lua): Mine when it stands; Other when the lock is not
-	// Token; Ahead, and nothing written, when Fence is more than Limit ahead of
-	// the node's TIME and does not stand there already. Of a counter that is so far ahead
-	// itself, Limit is measured from the counter.
+	// Raise raises the counter at FenceKey to at least Fence, for FenceTTL, if the lock is Token (raise.lua). It
+	// returns Mine if the counter is then at least Fence, and Other if the lock is not Token. It returns Ahead and
+	// writes nothing if Fence is above the counter and more than Limit ahead of TIME. If the counter itself is that far
+	// ahead, Limit is measured from the counter.
 	Raise
-	// Leave takes Who out of the queue (leave.lua): OK. See queue.go.
+	// Leave removes the entry Who from the queue (leave.lua), and returns OK: see queue.go.
 	Leave
-	// Rights tries what the lock's scripts do on its keys, which must not exist, and
-	// on Channel (rights.lua). It writes nothing. Code OK, Reply.Values what the
-	// user may not do, and why nobody may write now, which begins with [Unwilling].
-	// Used by Check only.
+	// Rights tests the user's permissions (rights.lua). It tries the scripts' commands on Channel and on the lock's
+	// keys, which must not exist, and writes nothing. It returns OK. Reply.Values has a line for each denied command,
+	// and one that begins with [NoWritesPrefix] if the server accepts no writes at all. Only Locker.Check uses it.
 	Rights
-	// Claim sets ClaimKey to Token for TTL, whatever stands there; without a TTL it
-	// deletes it if it is Token (claim.lua): OK. Of a caller that asks a holder to release.
+	// Claim asks a holder to release (claim.lua). It sets ClaimKey to Token for TTL, replacing any value. Without a TTL
+	// it deletes ClaimKey if its value is Token. It returns OK.
 	Claim
-	// Identify tells which server this is (INFO server and replication): Code OK, Reply.Master,
-	// Replid, Former, Values (the addresses of its replicas), and of Facts RunID, UptimeSecond, Silence and ForkOffset. With
-	// Evictions also Reply.Evicted, and Reply.Time, which is read last.
+	// Identify reads the server's identity (INFO server and replication). It returns OK and sets Reply.Master, Replid,
+	// Former and Values (the addresses of the replicas), and in Reply.Facts RunID, UptimeSecond, Silence, Silences and
+	// ForkOffset. With Evictions it also sets Reply.Evicted, and Reply.Time, which is read last.
 	Identify
-	// Lists reads by which lists of nodes clients vote, from the sorted set at Key (lists.lua),
-	// and what the server is. With a Value that one is written as in use now, for TTL, unless it is
-	// later than NotAfter; those that were in use longer ago than TTL are forgotten. Code OK;
-	// Reply.Time the node's TIME, Values each list and the ms of TIME at which it was
-	// in use last, and also where the set is refused Master, Replid and Former.
+	// Lists reads which node lists clients are using, from the sorted set at Key (lists.lua), and the server's role.
+	// With a Value, and unless TIME is past NotAfter, it records that list as in use now, for TTL, and removes the
+	// lists that were last used more than TTL ago. It returns OK. Reply.Time is TIME, and Reply.Values has each list
+	// followed by the TIME of its last use in ms. Master, Replid and Former are set even if access to the set is
+	// refused.
 	Lists
-	// Keys lists a page of the keys that match the glob Match (SCAN): Code OK, Reply.Values. Value is
-	// where to go on, "" for the beginning; Reply.Value is that of the next page, "" after the
-	// last. A key may come twice.
+	// Keys returns OK and, in Reply.Values, one page of the keys that match the glob Match (SCAN). Value is the cursor,
+	// "" for the first page. Reply.Value is the next cursor, "" after the last page. A key may be returned twice.
 	Keys
-	// Members asks a node of a Cluster who owns which slots (CLUSTER NODES): Code OK, Reply.Value the text.
+	// Members asks a Cluster node who owns which slots (CLUSTER NODES). It returns OK, and the text in Reply.Value.
 	Members
 	// Record reads a marker and a job's history, and writes them for the lock's holder: see record.go.
 	Record
-	// Ticket is a step of a ticket: see ticket.go.
+	// Ticket performs one step on a ticket: see ticket.go.
 	Ticket
-	// Try is a write that changes nothing where nothing stands at Key (SET key "" XX PX 1): OK, or Error where the
-	// server would refuse an Acquire. A DEL would not do, since a full server takes that.
+	// Try is a write that changes nothing if Key does not exist (SET key "" XX PX 1). It returns OK, or Error if the
+	// server would refuse an Acquire. DEL would not show this, since a server that is out of memory accepts it.
 	Try
-	// Peek reads the string at Key if it has at most 64 bytes, and lives for more than TTL and less than KeepFor
-	// (peek.lua): Code OK, Reply.Value the string or "".
+	// Peek reads the string at Key if it has at most 64 bytes, and its remaining time is above TTL and below KeepFor
+	// (peek.lua). It returns OK, and the string or "" in Reply.Value.
 	Peek
-	// Read tells what stands at the locks of [Call.Names] (read.lua), and writes nothing: Code OK, and in Reply.Seen
-	// the locks that are not free, in their order. Readers whose time is up count as gone.
+	// Read reads the locks in [Call.Names] (read.lua), and writes nothing. It returns OK, and lists the locks that are
+	// not free in Reply.Seen, in order. Expired readers are ignored.
 	Read
 
 	opsEnd // one more than the last
 )
 
-// Ops is how many ops there are, the zero one with them.
+// Ops is the number of Op values, including zero.
 const Ops = int(opsEnd)
 
-// String names the op as it stands in a NodeError.
+// String returns the name that a NodeError uses for the operation.
 func (o Op) String() string {
 	switch o {
 	case Acquire:
@@ -184,105 +183,102 @@ func (o Op) String() string {
 	return "call"
 }
 
-// Call is one request to a node. Which fields count depends on Op; unused ones
-// are zero.
+// Call is one request to a node. Op determines which fields are used, and the others are zero. A field's comment begins
+// with the operations that use it.
 type Call struct {
 	Op       Op
 	Key      string // the lock key, prefix included
-	Token    string // the lock's value: who holds it
-	Label    string // free text that the holder wants seen
-	LabelKey string // "" where the lease has no label
-	MarkKey  string // Break leaves it, Extend looks at it
+	Token    string // the lock's value, which identifies the holder
+	Label    string // free text that the holder shows to others
+	LabelKey string // "" if the lease has no label
+	MarkKey  string // set by Break, read by Extend
 
-	// Also are the further names of an Acquire, Extend, Release, Raise or Read of several
-	// at once (the _all scripts): an Acquire sets all or none; Extend and Raise need
-	// all of them; Release frees those that are Token and is Deleted if all were. Of
-	// Call itself a key that is empty counts for all names.
+	// Also has the further locks of an Acquire, Extend, Release, Raise or Read of several locks (the _all scripts).
+	// Acquire sets all or none. Extend and Raise need all of them. Release deletes those that are Token, and returns
+	// Deleted if all were. A kind of key that is empty in the Call itself is unused for all its locks.
 	Also []Names
 
 	TTL      time.Duration // whole milliseconds, > 0 wherever a key is written
-	KeepFor  time.Duration // Release: whole milliseconds, 0 = delete; of a ticket: see its step
-	NotAfter int64         // Extend, Lists: µs of the node's TIME, 0 = no stamp
+	KeepFor  time.Duration // Release: whole milliseconds, 0 = delete; tickets: see TicketStep; Peek: see there
+	NotAfter int64         // Extend, Lists: deadline in µs of the node's TIME, 0 = none
 
 	SealKey       string
 	QuarantineKey string
-	TermKey       string // "" = none
-	Term          string // Seal: what to write there, "" = nothing
+	TermKey       string // Check, Hello, Seal: "" = none
+	Term          string // Seal: the new value of TermKey, "" = unchanged
 	OriginKey     string // Check, Hello, Seal: "" = none
-	Origin        string // Seal: what to write there, "" = nothing
-	Shortens      bool   // Seal
-	Expect        string // Seal: what must stand there, "" = nothing
-	Value         string // Seal, Lists: what to write, "" = look only; Keys: where to go on
+	Origin        string // Seal: the new value of OriginKey, "" = unchanged
+	Shortens      bool   // Seal: shorten a running quarantine instead of starting one
+	Expect        string // Seal: the expected value of SealKey, "" = absent
+	Value         string // Seal, Lists: the value to write, "" = only read; Keys: the cursor
 	ChangeKey     string // Hello, Seal: "" = none
-	ExpectChange  string // Seal: what must stand there, "" = nothing
-	Change        string // Seal: what to write there, "" = nothing
+	ExpectChange  string // Seal: the expected value of ChangeKey, "" = absent
+	Change        string // Seal: the new value of ChangeKey, "" = unchanged
 
 	Match string // Keys
 
 	ClientID int64  // Kill
 	Addr     string // Kill
 
-	FenceKey string        // Acquire ("" = no fence), Raise: the name's counter
-	Fence    int64         // Acquire: what is proposed, 0 = nothing; Raise: what it shall reach
-	Block    int64         // Acquire: how many numbers a grant takes, > 0
-	FenceTTL time.Duration // how long the counter lives, whole milliseconds
-	Limit    int64         // Raise: µs
-	// Fresh is an Acquire with a FenceKey, one name and nothing else, that expects no
-	// counter yet. Where there is none it is made, to be Fence, even if the lock is Held.
-	// Then all is as without: one that was made and lies between TIME and a second after it
-	// is what the grant has, and any other one goes on from where it stands. A server does
-	// that in three plain commands, where a script takes it several times as long.
+	FenceKey string        // Acquire ("" = no fencing token), Raise: the lock's fencing counter
+	Fence    int64         // Acquire: the proposed fencing token, 0 = none; Raise: the value to reach
+	Block    int64         // Acquire: how many fencing tokens a grant reserves, > 0
+	FenceTTL time.Duration // the counter's TTL, whole milliseconds
+	Limit    int64         // Raise: how far Fence may be ahead of the node's TIME, in µs
+	// Fresh marks an Acquire that expects no counter yet. The call must have a FenceKey, a single lock and no other
+	// options. A missing counter is created with the value Fence, even if the lock is Held. If it was created and is
+	// between TIME and [FenceReach] after TIME, the grant uses that value. Otherwise the call proceeds as without
+	// Fresh, from the counter's current value. The expected case takes three plain commands, which a server runs
+	// several times faster than a script.
 	Fresh bool
-	// Known, above zero, is such an Acquire that expects the counter to be that. If it is, it
-	// is what the grant has, as it stands and for as long as that lives; if not, all is as without, but
-	// that after an Error the lock may stand.
+	// Known, if positive, is the value that an Acquire expects the counter to have. The call is restricted as for
+	// Fresh. If the counter matches, the grant uses that value, and neither the counter nor its TTL changes. Otherwise
+	// the call proceeds as without Known, except that the lock may remain set after an Error.
 	Known int64
 
-	// Repeated is an Acquire that may have run already, on a connection that broke. It always runs as a
-	// script, and is neither Fresh nor Known.
+	// Repeated marks an Acquire that may already have run on a connection that broke. It always runs as a script, and
+	// has neither Fresh nor Known.
 	Repeated bool
-	// Resumes is why the earlier runs of the call were unfinished; 0 for the first run.
+	// Resumes has the reasons why earlier runs of the call were unfinished. It is 0 for the first run.
 	Resumes Unfinished
 
-	From        string     // Ticket, Acquire: the token of the ticket's giver; "" in any other Acquire
-	Step        TicketStep // of a call with a From
-	NeedsRecord bool       // Acquire with a From: the ticket is of a version that leaves a record
+	From        string     // Ticket, Acquire that takes a ticket: the token of the ticket's giver
+	Step        TicketStep // the step of a call with a From
+	NeedsRecord bool       // Acquire with a From: the ticket's format requires a record
 
 	MarkerKey string       // Record; Release ("" = none)
 	RecordKey string       // Record: the history, "" = none; with a From: the ticket's record
 	Write     *RecordWrite // Record: nil = read only
 
-	Shared   bool   // Acquire, Extend, Release: of a reader; see shared.go
+	Shared   bool   // Acquire, Extend, Release: the caller is a reader; see shared.go
 	ClaimKey string // Acquire that is Shared, Register of a reader, Claim, Rights
 
-	Queue // Acquire, Release, Inspect, Register, Leave, Yield, Notify; without a QueueKey there is none
+	Queue // Acquire, Release, Inspect, Register, Leave, Yield, Notify; unused without a QueueKey
 
-	Evictions bool // Check, Identify: Reply.Evicted is wanted, too
+	Evictions bool // Check, Identify: also read Reply.Evicted
 
-	TryKey  string // Check: where nothing stands
+	TryKey  string // Check: a key that never exists; see TryPrefix
 	WakeKey string // Release ("" = wake nobody), Leave, Register, Inspect
 	Channel string // Yield, Rights
-	// RoutingKey is what decides in which bucket of a Cluster the call's keys lie; ""
-	// for Key.
+	// RoutingKey selects the bucket of a Cluster that has the call's keys. If it is "", Key is used.
 	RoutingKey string
 }
 
-// Code is the kind of an answer.
+// Code is the outcome of a call.
 type Code uint8
 
-// The answers. None is the zero value: no reply came, and whether the call was
-// executed is unknown.
+// The codes. None, the zero value, means that no reply arrived, so it is unknown whether the call was executed.
 const (
 	None Code = iota
 	OK
-	Held    // Acquire: something stands at the key
-	Mine    // Extend: ours, and extended
-	Readded // Extend: was absent, set again
-	Other   // Extend, Break: another's; Seal: not written
+	Held    // Acquire: the key exists
+	Mine    // Extend: the lock was ours, and is extended; Raise: done
+	Readded // Extend: the lock was absent, and is set again
+	Other   // Extend, Break, Raise: the lock is not Token; Seal: not written
 	Stale   // Extend: arrived too late, nothing written
-	Broken  // Extend: absent, and Break had named our token
+	Broken  // Extend: the lock is absent, and Break has marked our token
 	Deleted // Release, Break
-	Gone    // Release, Break: not there, or another's
+	Gone    // Release, Break: the lock is absent; Release: or it has another holder
 	Error   // the server refused: Reply.Err says why
 	Ahead   // Raise: too far ahead of the node's TIME, nothing written
 )
@@ -290,69 +286,69 @@ const (
 // Reply is the answer to the call of the same index.
 type Reply struct {
 	Code Code
-	Err  error // Code Error: the server's own words
+	Err  error // for Code Error: the server's error
 
 	Unfinished Unfinished // why the call needs another run; 0 if it does not
 
 	TTL    time.Duration // Probe, Inspect
 	Type   string        // Probe, Inspect
-	Value  string        // Inspect, Break, Members; Keys: where to go on
-	Values []string      // Keys, Lists; Inspect: who shares the lock, sorted, the first thousand
+	Value  string        // Inspect, Break, Members, Peek, Ticket; Keys: the next cursor
+	Values []string      // Keys, Lists, Rights, Identify; Inspect: the first thousand readers' tokens, sorted
 	Label  string        // Inspect
-	Time   int64         // Extend that was Stale, Acquire with a FenceKey, Lists: µs of the node's TIME
-	Fence  int64         // Acquire with a FenceKey: the end of the block
+	Time   int64         // stale Extend, Acquire with a FenceKey, Lists, Identify, Record: the node's TIME in µs
+	Fence  int64         // Acquire with a FenceKey: the last fencing token of the block
 
 	Queued        bool           // Acquire that was Held: another waiter has the turn
 	Seen          []KeyState     // Read, Register, Acquire of several names: the locks that are not free
 	QueuePosition *QueuePosition // Register
-	Queue         []Waiter       // Inspect with a QueueKey: who queues, the first one first
-	// EntryInfos has the note that lives longest for each entry of Queue that has one. Unlisted is how many entries stand
-	// behind the first thousand, expired ones included until a script removes them.
+	Queue         []Waiter       // Inspect with a QueueKey: the entries, in order
+	// EntryInfos has the latest-expiring [EntryInfo] member of each entry in Queue that has one. Unlisted is the number
+	// of entries after the first thousand, including expired ones that no script has removed yet.
 	EntryInfos []string
 	Unlisted   int
-	// Waiting are the channels of who waits, and since which µs of the node's TIME, the first
-	// one first: Inspect with a WakeKey.
+	// Waiting lists older clients' waiters in order, for an Inspect with a WakeKey. Who is a waiter's channel, and
+	// Number is its arrival in µs of the node's TIME.
 	Waiting []Waiter
 
-	// What a check shows (Check, Hello, Seal).
+	// The results of Check, Hello and Seal.
 	Seal          string        // "" = none
-	Quarantined   bool          //
+	Quarantined   bool          // the quarantine key exists
 	QuarantineTTL time.Duration // Hello and Seal only
-	Master        bool          // Check, Hello and Lists only
-	Roleless      bool          // INFO shows no role, so it is not known whether it is one
-	Replid        string        // master_replid now; "" where it is not shown
-	Former        string        // Hello, Identify, Lists: master_replid2, the history that its own goes on from; "" = none
-	Term          string        // "" = none, or not asked for
+	Master        bool          // Check, Hello, Identify and Lists only
+	Roleless      bool          // INFO shows no role, so the server may be a master although Master is false
+	Replid        string        // the current master_replid; "" if INFO does not show it
+	Former        string        // Hello, Identify, Lists: master_replid2, the previous replication ID; "" = none
+	Term          string        // "" = none, or not requested
 	Origin        string        // with an OriginKey; "" = none
 	Change        string        // Hello and Seal with a ChangeKey; "" = none
-	Evicted       int64         // Hello, and Check with Evictions: evicted_keys; -1 where INFO does not show it
+	Evicted       int64         // Hello; Check, Identify with Evictions: evicted_keys, -1 if INFO does not show it
 
-	Facts  *Facts    // Hello
+	Facts  *Facts    // Hello, Identify
 	Record *Recorded // Record
 
 	Woken bool // Release: an older client's waiter received the wake-up
 }
 
-// Facts is what the connection check learns of a server.
+// Facts describes a server, as seen by the connection check.
 type Facts struct {
-	ClientID     int64  // of this connection
-	Addr         string // of this connection, as the server sees it; "" where it does not tell
+	ClientID     int64  // this connection's CLIENT ID
+	Addr         string // this connection's address as the server sees it; "" if not shown
 	RunID        string
-	Version      string                   // of Redis, or of the Redis that it is compatible with: "7.0.15"
-	Kind         string                   // what it is, when it says that it is no Redis: "valkey 8.0.1"
+	Version      string                   // the version of Redis that the server is, or is compatible with: "7.0.15"
+	Kind         string                   // the product and its version, if not Redis: "valkey 8.0.1"
 	Mode         string                   // "standalone", "cluster", "sentinel"
 	Time         int64                    // µs of the node's TIME
-	MaxMemory    int64                    // 0 = no limit; -1 where INFO does not show it
+	MaxMemory    int64                    // 0 = no limit; -1 if INFO does not show it
 	Policy       string                   // maxmemory_policy
 	AOF          bool                     // aof_enabled
 	Replicas     int                      // connected_slaves
-	Silence      time.Duration            // Identify: for how long a replica was not heard of that had been in sync; 0 for none
-	Silences     map[string]time.Duration // Identify: the same for each such replica, by its address
-	Promoted     bool                     // this process was a replica, and still shows that (master_replid2)
-	ForkOffset   int64                    // Identify: at which byte it left the Former history (second_repl_offset)
-	MinReplicas  int                      // min_slaves_good_slaves; -1 where INFO does not show it
-	KillRefused  error                    // why CLIENT KILL will not work, where that is known
+	Silence      time.Duration            // Identify: the largest value in Silences; 0 for none
+	Silences     map[string]time.Duration // Identify: by address, how long each once-synced replica has been silent
+	Promoted     bool                     // this process was a replica, and master_replid2 still shows it
+	ForkOffset   int64                    // Identify: the offset at which Reply.Former was replaced (second_repl_offset)
+	MinReplicas  int                      // min_slaves_good_slaves; -1 if INFO does not show it
+	KillRefused  error                    // why CLIENT KILL will not work, if known
 	UptimeSecond int64
 	Clients      int // connections that count against MaxClients
-	MaxClients   int // maxclients; 0 where INFO does not show it
+	MaxClients   int // maxclients; 0 if INFO does not show it
 }

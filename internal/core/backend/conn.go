@@ -11,16 +11,16 @@ const MaxBatches = 1024
 // Conn is one connection to a server, which runs batches in the order in which they were sent. One goroutine at a
 // time may send while another one receives.
 type Conn interface {
-	// Send writes a batch, and does not wait for its replies. It blocks for at most the connection's timeout. The
-	// batch's Receive reports a failure.
+	// Send writes a batch without waiting for its replies. It blocks for at most the connection's timeout. A failure is
+	// reported by the Receive of that batch.
 	Send(calls []Call)
-	// Receive reads the replies to the oldest batch in flight, whose Send has returned. calls is that batch, and
-	// replies is as long and zeroed. The server has the connection's timeout to answer. After an error the
-	// connection is useless, and every later Receive fails too; replies that did not come stay None. A server's
-	// refusal of one call is no error of Receive.
+	// Receive reads the replies to the oldest batch in flight, whose Send must have returned. calls must be that batch,
+	// and replies must be zeroed and of the same length. The server has the connection's timeout to answer. After an
+	// error the connection is unusable, every later Receive fails too, and missing replies have the Code None. If the
+	// server refuses a call, that is reported in its reply and not as an error of Receive.
 	Receive(calls []Call, replies []Reply) error
-	// Close ends the connection, and makes a Send or Receive return. It may be called at any time, from any
-	// goroutine, more than once.
+	// Close closes the connection and unblocks Send and Receive. It may be called at any time, from any goroutine, and
+	// more than once.
 	Close()
 }
 
@@ -32,53 +32,55 @@ func Do(conn Conn, calls []Call, replies []Reply) error {
 
 // Dialer makes connections to one node.
 type Dialer interface {
-	// Dial connects, authenticates and selects the database. The server has the timeout for each request, in the
-	// handshake and on the connection. The end of ctx aborts the dial, and not the connection.
+	// Dial connects, authenticates and selects the database. timeout applies to each request, both during the handshake
+	// and later. Cancelling ctx aborts the dial, but does not affect a connection that was returned.
 	Dial(ctx context.Context, timeout time.Duration) (Conn, error)
-	// Node names the node for errors and logs, without secrets.
+	// Node returns the node's name for errors and logs. It contains no secrets.
 	Node() string
-	// DB is the database number, which is part of the seal.
+	// DB returns the database number, which is part of the seal.
 	DB() int
 }
 
-// Listener is a [Dialer] of a node that can wake waiters.
+// Listener is implemented by a [Dialer] whose node can wake waiters.
 type Listener interface {
-	// Listen connects as Dial does and subscribes to a channel. What is published there after it returns is heard.
+	// Listen connects as Dial does, and subscribes to channel. Messages published after it returns are received.
 	Listen(ctx context.Context, channel string, timeout time.Duration) (Subscription, error)
 }
 
-// Subscription is a connection that hears what is published on one channel.
+// Subscription is a connection that receives the messages of one pub/sub channel.
 type Subscription interface {
-	// Next blocks for the next message. An error means that the connection
-	// is gone. It is called by one goroutine at a time.
+	// Next blocks until the next message arrives. An error means that the connection is lost. Only one goroutine at a
+	// time may call it.
 	Next() (string, error)
-	// Close ends the connection, at any time, from any goroutine, more than
-	// once, and makes a Next in flight return.
+	// Close closes the connection and unblocks Next. It may be called at any time, from any goroutine, and more than
+	// once.
 	Close()
 }
 
-// Lagging is a Dialer behind which one server may take another's place, as in a
-// Sentinel group or a Cluster. A Dialer without it is one server.
+// Lagging is implemented by a [Dialer] whose server can be replaced by a failover, as in a Sentinel group or a Cluster.
+// Any other Dialer always leads to the same server.
 type Lagging interface {
-	// Lag is how long a deposed server may go on granting after its successor
-	// was named; the quarantine of this vote is so much longer (hazard H12).
+	// Lag returns how long a replaced master may keep granting locks after its successor was chosen. The node's
+	// quarantine is longer by this time (hazard H12).
 	Lag() time.Duration
 }
 
-// OnlyNodeConn is a Conn that can make use of being the way to a deployment's only node.
+// OnlyNodeConn is implemented by a [Conn] that can optimize for a deployment with a single node.
 type OnlyNodeConn interface {
-	// SetOnlyNode says so, before the first batch: no other node's batch waits for this one's turn.
+	// SetOnlyNode declares that this is the only node, so the connection cannot delay another node's batches. It must
+	// be called before the first batch.
 	SetOnlyNode()
 }
 
-// Unfinished is a set of reasons why a call needs another run. A Conn never sends a call again by itself: only its
-// user knows what has been sent behind the call, and whether that rules the second run out.
+// Unfinished is a set of reasons why a call must run again. A Conn never resends a call by itself, because only its
+// user knows which calls were sent afterwards, and whether they rule out a second run.
 type Unfinished uint8
 
 const (
-	// NoScript is a call whose script the server has forgotten. Nothing was written. The next run brings the source.
+	// NoScript means that the server no longer has the call's script. Nothing was written. The next run sends the
+	// source.
 	NoScript Unfinished = 1 << iota
-	// NeedsScript is a call whose plain commands did a part of the work: a Release has deleted and has waiters to
-	// wake, or an Acquire has set the lock and lacks its fencing token. The next run is the script, and sets no lock.
+	// NeedsScript means that plain commands did only part of the work: a Release has deleted the lock but not woken its
+	// waiters, or an Acquire has set the lock but has no fencing token. The next run uses the script, and sets no lock.
 	NeedsScript
 )

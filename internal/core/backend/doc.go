@@ -1,15 +1,13 @@
-// Package backend is the one narrow place through which the lock reaches a
-// server: run these calls, in order, on your connection; here are the replies.
+// Package backend defines the only interface through which the lock reaches a server: a connection runs a batch of
+// calls in order, and returns a reply for each.
 //
-// A [Call] says what is meant, not which Redis command does it, so the
-// in-memory node needs no parser and no Lua, and the pipeline that builds a batch
-// can reason about it. What each call means stands with its [Op].
+// A [Call] describes an operation, not the Redis commands that implement it. So the in-memory node needs no parser and
+// no Lua, and the pipeline that builds a batch can reason about its calls. Each [Op] documents its semantics.
 //
-// The backends are a real Redis (package redisconn, whose Lua scripts do the calls) and
-// the in-memory node (package memnode). A differential test holds the two equal, which is what
-// makes a simulation over the in-memory node worth anything.
+// There are two backends: real Redis (package redisconn, with its Lua scripts) and the in-memory node (package
+// memnode). Differential tests check that they behave alike, so that simulations on the in-memory node apply to Redis.
 //
-// Another server needs a [Dialer], and a [Listener] or [Lagging] beside it where they fit.
+// A new backend implements [Dialer], and also [Listener] or [Lagging] if they apply.
 //
-// This package knows no connection, and nothing of leases or votes.
+// This package does no I/O, and knows nothing of leases or votes.
 package backend

@@ -2,16 +2,16 @@ package backend
 
 import "strings"
 
-// PageKeys is about how many keys a server looks at for one page of [Keys]. That takes Redis 7.0 three quarters of a
-// millisecond among two million keys, in which it serves nobody else.
+// PageKeys is about how many keys a server scans for one page of [Keys]. With two million keys, a page blocks Redis 7.0
+// for 0.75 ms.
 const PageKeys = 1000
 
 var globEscapes = strings.NewReplacer(`\`, `\\`, `*`, `\*`, `?`, `\?`, `[`, `\[`, `]`, `\]`)
 
-// GlobEscape returns the glob that matches s alone.
+// GlobEscape returns a glob that matches only s.
 func GlobEscape(s string) string { return globEscapes.Replace(s) }
 
-// GlobMatches reports whether a key matches a glob, as SCAN's MATCH has it. It knows *, \ and sets such as [abc].
+// GlobMatches reports whether key matches glob, as in SCAN's MATCH. It supports *, \ and sets such as [abc].
 func GlobMatches(glob, key string) bool {
 	for ; glob != ""; key = key[1:] {
 		allowed, rest := glob[:1], glob[1:]

@@ -1,46 +1,45 @@
 package backend
 
-// This file is what stands on a server beside the locks. A lock is at its own key: the prefix
-// that clients agree on, and the name.
+// This file names the keys that the library stores in addition to the locks. A lock's own key is the clients' prefix
+// followed by the lock's name.
 
-// OwnKeys begins all other keys, so no lock may begin with it.
+// OwnKeys is the prefix of all keys other than locks, so no lock's key may begin with it.
 const OwnKeys = "redlock:"
 
-// Of a whole deployment. The clients' prefix follows.
+// The keys of a deployment. Each of these prefixes is followed by the clients' prefix.
 const (
-	SealPrefix       = OwnKeys + "seal:"       // which deployment the node belongs to, and what it has to remember
-	QuarantinePrefix = OwnKeys + "quarantine:" // stands for as long as the node abstains
-	TermPrefix       = OwnKeys + "m:"          // of a server that may be replaced: under which epoch it was sealed
-	OriginPrefix     = OwnKeys + "o:"          // which process was sealed, and whom it has replaced
+	SealPrefix       = OwnKeys + "seal:"       // the seal: the deployment's settings and the node's replication ID
+	QuarantinePrefix = OwnKeys + "quarantine:" // exists while the node is in quarantine
+	TermPrefix       = OwnKeys + "m:"          // the epoch in which a server that can fail over was sealed
+	OriginPrefix     = OwnKeys + "o:"          // the server process that was sealed, and the master that it replaced
 	ChangePrefix     = OwnKeys + "x:"          // the record of the last change of the nodes
-	ListsPrefix      = OwnKeys + "v:"          // by which lists of nodes clients vote
-	UnsafePrefix     = OwnKeys + "u:"          // a copy of the seal that the test mode has passed over
-	// TryPrefix is of a key at which nothing ever stands. Where scripts may write what plain
-	// commands may not, the closing check deletes it: what a script has set or extended counts
-	// only if the server would have let anybody write.
+	ListsPrefix      = OwnKeys + "v:"          // the node lists that clients are using
+	UnsafePrefix     = OwnKeys + "u:"          // a copy of the seal that the test mode has ignored
+	// TryPrefix names a key that never exists. On servers that let scripts write while they refuse plain writes, the
+	// closing check deletes this key. A script's acquire or extend counts only if that plain write is accepted.
 	TryPrefix = OwnKeys + "n:"
 )
 
-// Of one name. The lock's key follows.
+// The keys of a lock. Each of these prefixes is followed by the lock's key.
 const (
-	FencePrefix        = OwnKeys + "f:" // the counter of its fences
+	FencePrefix        = OwnKeys + "f:" // the fencing counter
 	WakePrefix         = OwnKeys + "w:" // older clients' waiters
 	ClaimPrefix        = OwnKeys + "c:" // an older client's writer that waits for readers
-	QueuePrefix        = OwnKeys + "q:" // the entries of the queue, by number…
-	EndsPrefix         = OwnKeys + "e:" // …until when each entry lives…
-	QueueCounterPrefix = OwnKeys + "t:" // …and the highest number of a fair waiter
-	CrashPrefix        = OwnKeys + "h:" // the holder that has not released the lock, or the pause after its crash
-	AskPrefix          = OwnKeys + "a:" // whose holder is asked to give the name up
-	RunPrefix          = OwnKeys + "r:" // the job of that name had its run in this period
+	QueuePrefix        = OwnKeys + "q:" // the queue's entries, scored by number
+	EndsPrefix         = OwnKeys + "e:" // the queue's entries, scored by expiry
+	QueueCounterPrefix = OwnKeys + "t:" // the highest queue number of a fair or asking waiter
+	CrashPrefix        = OwnKeys + "h:" // the crash marker: a holder that has not released, or the pause after its crash
+	AskPrefix          = OwnKeys + "a:" // the holder that is asked to release
+	RunPrefix          = OwnKeys + "r:" // the run that has used up the job's current period
 	HistoryPrefix      = OwnKeys + "j:" // the last runs of the job
 )
 
-// LabelKey is where the text stands that a holder wants seen.
+// LabelKey returns the key of the holder's label for the lock at key.
 func LabelKey(key string) string { return OwnKeys + "l:" + key }
 
-// MarkKey is what Break leaves. It is of a token, not of the name: who ends one holder after the
-// other, or several readers, leaves a mark for each.
+// MarkKey returns the key of the mark that Break leaves. There is one for each token, so that breaking successive
+// holders, or several readers, leaves a mark for each.
 func MarkKey(key, token string) string { return OwnKeys + "b:" + key + ":" + token }
 
-// ChannelPrefix begins the channels on which waiters are woken.
+// ChannelPrefix is the prefix of the pub/sub channels on which waiters are woken.
 const ChannelPrefix = OwnKeys + "wake:"

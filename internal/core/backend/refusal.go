@@ -5,13 +5,12 @@ import (
 	"strings"
 )
 
-// WithoutArgs is an error without the arguments of a command that the server does
-// not know. Servers repeat them, and where AUTH was renamed they are the password:
+// WithoutArgs removes the command's arguments from an "unknown command" error. Servers echo them, and if AUTH was
+// renamed they include the password:
 //
 //	ERR unknown command 'AUTH', with args beginning with: 'user' 'secret'
 //
-// What a server said passes through it before anything else looks at it. Other
-// errors stay what they are.
+// Every error from a server must pass through WithoutArgs before any other use. Other errors are returned unchanged.
 func WithoutArgs(err error) error {
 	if err == nil {
 		return nil
@@ -28,11 +27,11 @@ func WithoutArgs(err error) error {
 	return errors.New(text)
 }
 
-// RefusalError is a server's word, as go-redis knows it by its method. It wraps nothing:
-// what it stands for may have the arguments.
+// RefusalError is an error reply from a server. It does not wrap the original error, which may contain the command's
+// arguments.
 type RefusalError string
 
 func (r RefusalError) Error() string { return string(r) }
 
-// RedisError is how go-redis tells it from what befell the connection.
+// RedisError implements redis.Error, by which go-redis distinguishes error replies from connection errors.
 func (RefusalError) RedisError() {}

@@ -1,20 +1,19 @@
 package backend
 
-// A call that is Shared is that of a reader. The lock that readers hold is a sorted set
-// at Call.Key, of a member "shared:" and Token for each, by the ms of the node's TIME
-// until which it may read; the key lives at least as long as the last of them. So a writer's
-// Acquire finds something at its key, and a reader's finds a writer's. Those whose time
-// is up are removed by whatever call comes next. A set whose members are others is
-// somebody else's, and is left alone.
+// This file specifies the calls of readers, which have Call.Shared set.
 //
-//   - Acquire (acquire_shared.lua): OK, and one more reader for TTL; Held where a writer
-//     or anything else stands, or a key at ClaimKey, which an older client's waiting writer
-//     has put there. It is always InTurn: see queue.go.
-//   - Extend (extend_shared.lua): as for a writer; a reader that is not in the set is
-//     absent. Neither claim nor queue matter.
-//   - Release (release_shared.lua): takes away the one reader: Deleted, or Gone. With
-//     KeepFor > 0 it stands for that long instead. With a WakeKey, and where nothing stands
-//     at the lock then, the next waiter is woken: see queue.go.
+// A lock that readers hold is a sorted set at Call.Key. Each reader is a member "shared:" + Token, scored by its expiry
+// in ms of the node's TIME, and the key lives at least as long as its last reader. Readers and writers use the same
+// key, so each kind's Acquire sees the other kind. Expired readers are removed by the next call. A sorted set with
+// other members belongs to another application, and is left alone.
 //
-// Neither has a label or a fence, nor several names. To a writer's Extend and Release a
-// set is another's: Other and Gone. Break takes away the reader whose token it names.
+//   - Acquire (acquire_shared.lua) adds a reader for TTL and returns OK. It returns Held if the key has a writer's
+//     token or any other value, or if an older client's waiting writer has set ClaimKey. It always acts as with InTurn:
+//     see queue.go.
+//   - Extend (extend_shared.lua) works as for a writer, and treats a reader that is not in the set as an absent lock.
+//     It ignores the claim and the queue.
+//   - Release (release_shared.lua) removes the reader, and returns Deleted or Gone. With KeepFor > 0 the reader expires
+//     after that time instead. With a WakeKey, the next waiter is woken if the lock is then free: see queue.go.
+//
+// These calls support no label, no fencing token and only one lock. A writer's Extend and Release treat the set as
+// another holder, and return Other and Gone. Break removes the reader whose token it is given.

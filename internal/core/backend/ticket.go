@@ -1,37 +1,39 @@
 package backend
 
-// This file is the call Ticket (ticket.lua), and the Acquire that takes a ticket. Both are about the ticket of the token
-// From, whose record is at RecordKey, and need the keys that TicketCall sets.
+// This file specifies the Ticket call (ticket.lua), and the Acquire that takes a ticket. Both act on the ticket of the
+// token From, whose record is at RecordKey, and need the keys that TicketCall sets.
 //
-// A Ticket answers with the state before the step. Reply.Value is the phase of the record, "" for none, and the Code is:
-//   - Mine: the ticket can be taken, or the token stands without a record;
-//   - Held: an attempt has taken it, and may still give it back;
-//   - Other: the token stands, but the node has restarted since the offer, or the ticket is over;
-//   - Gone: the token does not stand. Broken: and it has the mark of Break, or of a Redeem.
+// A Ticket call returns the state before its step. Reply.Value is the record's phase, or "" if there is no record. The
+// Code is
+//   - Mine if the ticket can be taken, or the lock is From and there is no record;
+//   - Held if an attempt has taken the ticket, and may still give it back;
+//   - Other if the lock is From, but the node has restarted since the offer or the ticket is no longer valid;
+//   - Gone if the lock is not From;
+//   - Broken if the lock is not From, and Break or a Redeem has marked that token.
 
-// TicketStep is what a call does to a ticket.
+// TicketStep is the action that a call performs on a ticket.
 type TicketStep string
 
 // The steps.
 const (
 	// TicketRead changes nothing.
 	TicketRead TicketStep = "read"
-	// TicketOffer records the offer Token under the replication id in the node's seal, where the Code is Mine. The lock
-	// then stands for TTL, or for what it had, up to KeepFor.
+	// TicketOffer records the offer Token with the replication ID from the node's seal, if the Code is Mine. The lock's
+	// TTL becomes the larger of TTL and its remaining time, the latter capped at KeepFor.
 	TicketOffer TicketStep = "offer"
 	// TicketConfirm records that the lease of the offer Token has ended.
 	TicketConfirm TicketStep = "confirm"
-	// TicketRevoke undoes the offer Token: the lock stands for KeepFor at most.
+	// TicketRevoke undoes the offer Token, and caps the lock's TTL at KeepFor.
 	TicketRevoke TicketStep = "revoke"
-	// TicketCut lets the lock stand for KeepFor at most, where its ticket is only offered.
+	// TicketCut caps the lock's TTL at KeepFor if the ticket is still in the phase TicketOffered.
 	TicketCut TicketStep = "cut"
-	// TicketTake is the step of an Acquire with a From. Where the Code would be Mine, and there is a record if the call
-	// NeedsRecord, the lock becomes Token, and From is marked for KeepFor. A FenceKey acts as in any Acquire.
+	// TicketTake is the step of an Acquire with a From. It sets the lock to Token and marks From for KeepFor, provided
+	// that the Code would be Mine and, with NeedsRecord, that a record exists. A FenceKey acts as in any Acquire.
 	TicketTake TicketStep = "take"
-	// TicketRestore undoes the take of Token, while the lock is Token.
+	// TicketRestore undoes the take by Token, if the lock is still Token.
 	TicketRestore TicketStep = "restore"
-	// TicketSpend records the phase Token, for KeepFor at least, and deletes the lock if it is From. The crash
-	// marker goes with the lock of a used ticket.
+	// TicketSpend records the phase Token for at least KeepFor, and deletes the lock if it is From. If the phase is
+	// TicketUsed, the crash marker is deleted with the lock.
 	TicketSpend TicketStep = "spend"
 )
 
@@ -40,17 +42,17 @@ const (
 	TicketOffered = "offered" // the giver may still hold its lease
 	TicketGiven   = "given"
 	TicketTaken   = "taken"
-	TicketUsed    = "used" // it gave a lease
+	TicketUsed    = "used" // the ticket was redeemed for a lease
 	TicketVoid    = "void" // too few nodes could still redeem it
 )
 
-// TicketRecordPrefix begins the keys of tickets' records.
+// TicketRecordPrefix is the prefix of the keys of ticket records.
 const TicketRecordPrefix = OwnKeys + "g:"
 
-// TicketRecordKey returns where the record of the ticket of a token stands, for the lock at key.
+// TicketRecordKey returns the key of the record for token's ticket on the lock at key.
 func TicketRecordKey(key, token string) string { return TicketRecordPrefix + key + ":" + token }
 
-// TicketCall returns a step of the ticket of the token from, for the lock at key.
+// TicketCall returns the call that performs step on the ticket of the token from, for the lock at key.
 func TicketCall(step TicketStep, key, from, sealKey string) Call {
 	return Call{
 		Op: Ticket, Step: step, Key: key, From: from, SealKey: sealKey,

@@ -6,8 +6,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// bootTime reads CLOCK_BOOTTIME, which goes on while the machine sleeps. A
-// kernel without it leaves the monotonic reading.
+// bootTime reads CLOCK_BOOTTIME, which keeps running during a suspend. It returns mono if the kernel lacks that clock.
 func bootTime(mono time.Duration) time.Duration {
 	var ts unix.Timespec
 	if err := unix.ClockGettime(unix.CLOCK_BOOTTIME, &ts); err != nil {
@@ -16,7 +15,7 @@ func bootTime(mono time.Duration) time.Duration {
 	return time.Duration(ts.Nano())
 }
 
-// realTime is the wall clock as the kernel tells it, whatever package time says.
+// realTime reads the wall clock from the kernel, bypassing package time, whose clock may be fake.
 func realTime() time.Time {
 	var ts unix.Timespec
 	if err := unix.ClockGettime(unix.CLOCK_REALTIME, &ts); err != nil {

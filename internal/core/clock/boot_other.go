@@ -4,8 +4,8 @@ package clock
 
 import "time"
 
-// bootTime has no portable form elsewhere; the wall clock has to show a suspend.
+// bootTime returns mono, since there is no portable boot clock. Only the wall clock can then reveal a suspend.
 func bootTime(mono time.Duration) time.Duration { return mono }
 
-// realTime matters only beside a clock that bootTime would read.
+// realTime returns time.Now. Detecting a fake clock matters only on systems where bootTime reads a real one.
 func realTime() time.Time { return time.Now() }

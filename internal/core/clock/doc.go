@@ -1,10 +1,9 @@
-// Package clock tells how much time has passed when no clock of the machine can be trusted alone.
+// Package clock measures elapsed time without trusting any single clock of the machine.
 //
-// Go's monotonic clock stops while the machine sleeps, CLOCK_BOOTTIME stops in a snapshot of a
-// virtual machine, and the wall clock can be set. An [Instant] is what all three show at one
-// moment. Who holds a lease asks [Instant.Since], the largest of the three distances, so that no
-// lease is believed in for too long. Who waits for other people's leases to end asks
-// [Instant.Waited], the smallest.
+// Go's monotonic clock stops during a suspend, CLOCK_BOOTTIME stops while a virtual machine is in a snapshot, and the
+// wall clock can be set. An [Instant] holds the readings of all three. The holder of a lease uses [Instant.Since], the
+// largest of the three differences, so that it never relies on a lease for too long. Code that waits for other holders'
+// leases to expire uses [Instant.Waited], the smallest.
 //
-// This package knows neither leases nor nodes, and nobody's reasons to ask.
+// This package knows nothing of leases or nodes.
 package clock

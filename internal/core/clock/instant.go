@@ -2,43 +2,41 @@ package clock
 
 import "time"
 
-// Source is where time comes from. The root package's Clock is one.
+// Source provides the time and timers. The root package's Clock implements it.
 type Source interface {
 	Now() time.Time
-	// AfterFunc calls f in a goroutine of its own after d; stop reports
-	// whether it kept f from being called.
+	// AfterFunc calls f in its own goroutine after d. stop cancels the call, and reports whether it prevented it.
 	AfterFunc(d time.Duration, f func()) (stop func() bool)
 }
 
-// Instant is one moment on the three clocks of a machine (hazard H23): Go's
-// monotonic clock stops in suspend, CLOCK_BOOTTIME stops in a VM snapshot, the
-// wall clock steps. No one of them can be trusted to bound a lease.
+// Instant is one moment on the three clocks of a machine (hazard H23). None of them alone can bound a lease: Go's
+// monotonic clock stops during a suspend, CLOCK_BOOTTIME stops in a VM snapshot, and the wall clock can be stepped.
 type Instant struct{ Mono, Boot, Wall time.Duration }
 
-// Since is the time from a to now for what must end in time: the largest of
-// the three, which also ignores a wall clock that stepped backwards.
+// Since returns the time from a to now by the clock that advanced most. Use it for periods that must not end too late.
+// A wall clock that was stepped backwards does not affect it.
 func (now Instant) Since(a Instant) time.Duration {
 	return max(now.Mono-a.Mono, now.Boot-a.Boot, now.Wall-a.Wall)
 }
 
-// Waited is the time from a to now for what must not end too early: the
-// smallest of the three.
+// Waited returns the time from a to now by the clock that advanced least. Use it for periods that must not end too
+// early.
 func (now Instant) Waited(a Instant) time.Duration {
 	return min(now.Mono-a.Mono, now.Boot-a.Boot, now.Wall-a.Wall)
 }
 
-// Moment is an instant together with the time.Time that a caller is shown.
+// Moment is an Instant together with the time.Time that is shown to callers.
 type Moment struct {
 	Instant
 	At time.Time
 }
 
-// instanter is the optional part of a Source.
+// instanter is implemented by a Source that provides all three readings.
 type instanter interface {
 	Instant() (mono, boot, wall time.Duration)
 }
 
-// Read takes all readings of a clock.
+// Read returns the current readings of all three clocks of c.
 func Read(c Source) Moment {
 	if s, ok := c.(*Machine); ok {
 		return s.read()
@@ -52,8 +50,9 @@ func Read(c Source) Moment {
 	return Moment{Instant{wall, wall, wall}, now}
 }
 
-// Quick reads the clocks that a pipeline needs: where it waits for safety it takes
-// the smallest, which the boot clock never is.
+// Quick is like Read, but for a Machine it skips the boot clock and sets Boot to Mono. That is enough for a pipeline:
+// its safety waits use the clock that advanced least, which is never the boot clock.
+// [Instant.Since] between two such readings can detect a suspend only by the wall clock.
 func Quick(c Source) Moment {
 	if s, ok := c.(*Machine); ok {
 		now := time.Now()
@@ -63,13 +62,13 @@ func Quick(c Source) Moment {
 	return Read(c)
 }
 
-// Longest keeps sums of durations far from overflow.
+// Longest is an upper limit for durations, which keeps their sums far from overflow.
 const Longest = 10 * 365 * 24 * time.Hour
 
-// CeilMillis rounds up to the milliseconds that Redis counts in.
+// CeilMillis rounds d up to whole milliseconds, the unit of Redis TTLs.
 func CeilMillis(d time.Duration) time.Duration {
 	if d <= 0 || d > Longest {
-		return d // refused anyway, as it was given; the sum below might overflow
+		return d // will be rejected, and the error should show it unchanged; the sum below might overflow
 	}
 	return (d + time.Millisecond - 1).Truncate(time.Millisecond)
 }

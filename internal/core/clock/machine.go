@@ -5,14 +5,14 @@ import (
 	"time"
 )
 
-// Machine is the machine's clock.
+// Machine is the Source that reads this machine's clocks.
 type Machine struct {
 	origin   time.Time
 	boot     bootClock
-	readBoot func(mono time.Duration) time.Duration // the boot clock
+	readBoot func(mono time.Duration) time.Duration // reads the boot clock
 }
 
-// System is the clock of this machine.
+// System returns a new Machine.
 func System() *Machine {
 	c := &Machine{origin: time.Now(), readBoot: bootTime}
 	if isVirtualTime() {
@@ -21,48 +21,47 @@ func System() *Machine {
 	return c
 }
 
-// isVirtualTime says whether package time has left the machine's clocks, as in a bubble of
-// testing/synctest. CLOCK_BOOTTIME goes on there, and on a busy machine runs ahead: leases
-// would end by it that have all their time left.
+// isVirtualTime reports whether package time uses a fake clock, as in a testing/synctest bubble. CLOCK_BOOTTIME keeps
+// running there, and on a busy machine it gets ahead of the fake clock, which would expire leases that are still valid.
 func isVirtualTime() bool { return time.Since(realTime()).Abs() > time.Minute }
 
-// Now reads the wall clock, and with it the monotonic one.
+// Now returns time.Now, which has both a wall and a monotonic reading.
 func (*Machine) Now() time.Time { return time.Now() }
 
-// AfterFunc calls f after d, unless it is stopped before.
+// AfterFunc calls f after d, unless the returned function is called first.
 func (*Machine) AfterFunc(d time.Duration, f func()) func() bool {
 	return time.AfterFunc(d, f).Stop
 }
 
-// read takes the three clocks.
+// read returns the readings of all three clocks.
 func (c *Machine) read() Moment {
 	now := time.Now()
 	mono, wall := now.Sub(c.origin), time.Duration(now.UnixNano())
 	return Moment{Instant{mono, c.boot.at(mono, wall, c.readBoot), wall}, now}
 }
 
-// bootClock spares most system calls that CLOCK_BOOTTIME takes (they were a sixth of
-// a busy client's CPU). A machine that slept has a wall clock that is further ahead
-// of the monotonic one than before, since the kernel moves the wall clock and the
-// boot clock together when it wakes. So while the two others stand as they stood, the
-// boot clock does, too, and follows from the monotonic one. Whoever sets the wall
-// clock back by just what the machine slept is found out by the next reading.
+// bootClock caches the offset of CLOCK_BOOTTIME from the monotonic clock, which avoids most of the system calls that
+// would otherwise take a sixth of a busy client's CPU time. On resume the kernel advances the wall clock and the boot
+// clock together. So as long as the wall clock's offset is unchanged, there was no suspend and the cached offset is
+// valid. If the wall clock is set back by exactly the length of a suspend, the next real reading, after bootAge,
+// detects that.
 type bootClock struct{ last atomic.Pointer[bootReading] }
 
-// bootReading is how the clocks stood to one another when all three were read.
+// bootReading holds the offsets between the clocks at the last real reading of the boot clock.
 type bootReading struct {
-	mono  time.Duration // when
-	wall  time.Duration // of the wall clock over the monotonic one
-	ahead time.Duration // of the boot clock over the monotonic one
+	mono  time.Duration // the monotonic time of the reading
+	wall  time.Duration // wall clock minus monotonic clock
+	ahead time.Duration // boot clock minus monotonic clock
 }
 
-// These times compare clocks of one machine, so the network has no part in them.
+// These limits compare clocks of one machine, so they do not depend on network latency.
 const (
-	bootAge   = 100 * time.Millisecond // of the monotonic clock: a reading is not used for longer…
-	bootSlack = 100 * time.Microsecond // …nor once the others have moved by more against each other
+	bootAge   = 100 * time.Millisecond // how long a bootReading is used, by the monotonic clock
+	bootSlack = 100 * time.Microsecond // how far the wall clock's offset may change before a new reading
 )
 
-// at is the boot clock when the others read mono and wall. ask reads it.
+// at returns the boot clock's time for the given readings of the other two. It calls readBoot if the cache is not
+// valid.
 func (b *bootClock) at(mono, wall time.Duration, readBoot func(mono time.Duration) time.Duration) time.Duration {
 	was := b.last.Load()
 	if was != nil && mono-was.mono < bootAge && (wall-mono-was.wall).Abs() <= bootSlack {
@@ -70,8 +69,8 @@ func (b *bootClock) at(mono, wall time.Duration, readBoot func(mono time.Duratio
 	}
 	boot := readBoot(mono)
 	now := &bootReading{mono: mono, wall: wall - mono, ahead: boot - mono}
-	// The two are read one after the other: the least distance is the truest,
-	// and only a suspend makes it much larger.
+	// The boot clock is read after the monotonic one, so the smallest offset is the most accurate. Only a suspend makes
+	// the offset much larger.
 	if was != nil && now.ahead > was.ahead && now.ahead <= was.ahead+bootSlack {
 		now.ahead = was.ahead
 	}

@@ -6,20 +6,20 @@ import (
 	"strings"
 )
 
-// This file is the record of a change of the nodes, which stands beside the seal. Older clients parse the seal, so its
-// text has no room for it.
+// This file defines the record of a change of the nodes. It has a key of its own, because older clients parse the seal
+// and so the seal's format cannot be extended.
 
 const changeFormat = "x1|"
 
-// Phase says how far a change has come on a node.
+// Phase is the progress of a change on one node.
 type Phase string
 
 // The phases.
 const (
-	Closed    Phase = "closed"    // the node grants nothing, but other nodes of the lists in Open may
-	Committed Phase = "committed" // all lists were closed, and To may have been opened
-	Done      Phase = "done"      // To was opened on all its nodes, and clients may have it
-	ByHand    Phase = "by hand"   // the node was retired alone, and no list was opened
+	Closed    Phase = "closed"    // the node grants no locks, but other nodes of the lists in Change.Open may
+	Committed Phase = "committed" // all lists were closed, and Change.To may have been opened
+	Done      Phase = "done"      // Change.To was opened on all its nodes, and clients may be using it
+	ByHand    Phase = "by hand"   // only this node was retired, and no list was opened
 )
 
 // List is a list of nodes.
@@ -28,7 +28,7 @@ type List struct {
 	Nodes []string `json:"nodes"` // the addresses, as far as they are known
 }
 
-// Has reports whether a list has the size of another one, and all its addresses.
+// Has reports whether l has the same size as other, and contains all of other's addresses.
 func (l List) Has(other List) bool {
 	return l.N == other.N && !slices.ContainsFunc(other.Nodes, func(n string) bool { return !slices.Contains(l.Nodes, n) })
 }
@@ -42,25 +42,25 @@ func (l List) String() string {
 
 // Change is the record of a change on one node.
 type Change struct {
-	Run   string   `json:"run"` // of one command, so that no two write the same record
+	Run   string   `json:"run"` // identifies one run of a command, so that no two runs write the same record
 	Phase Phase    `json:"phase"`
-	Names []string `json:"names"` // by which the lists know this node
-	From  List     `json:"from"`  // the old list; without addresses where a Reseal adds nodes
+	Names []string `json:"names"` // the names of this node in the lists
+	From  List     `json:"from"`  // the old list; without addresses if a Reseal adds nodes
 	To    List     `json:"to"`
-	Open  []List   `json:"open,omitempty"` // of a closed node: the lists that may still grant, or be opened
+	Open  []List   `json:"open,omitempty"` // for a closed node: the lists that may still grant locks, or be opened
 	Was   string   `json:"was,omitempty"`  // a seal of the old list
-	Seal  string   `json:"seal"`           // beside which the record was written
+	Seal  string   `json:"seal"`           // the seal with which the record was written
 }
 
-// Text is the record as it stands on a node.
+// Text returns the record as it is stored on a node.
 func (c *Change) Text() string {
 	data, _ := json.Marshal(c) //nolint:errchkjson // strings and numbers: it cannot fail
 	return changeFormat + string(data)
 }
 
-// ParseChange reads the record beside a seal. It returns nil if there is none, or if it is that of another seal: older
-// versions write seals without. Clients write a seal in force anew, with another time or replication id, so there the
-// record holds for as long as the settings do.
+// ParseChange parses the record text from a node with the given seal. It returns nil if there is no valid record, or if
+// the record belongs to another seal, which happens because older versions write seals without a record. Clients
+// rewrite a seal that is in force with a new time or replication ID, so for such a seal only the Spec must match.
 func ParseChange(text, seal string) *Change {
 	data, ok := strings.CutPrefix(text, changeFormat)
 	c := &Change{}

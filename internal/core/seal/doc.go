@@ -1,23 +1,23 @@
-// Package seal has the text that a node must show for its vote to count.
+// Package seal defines the seal: the text that a node must hold for its votes to count.
 //
-// A node may forget: it restarts without its data, or a copy is promoted that lags behind. Two
-// things show that. The seal is gone, or it names another master_replid than the node has now,
-// which changes with every restart and every promotion. Such a node abstains for a [Quarantine],
-// until every lease that it may have forgotten has ended, and is sealed anew.
+// A node can lose locks, by restarting without its data or through the promotion of a lagging replica. The seal is then
+// either missing, or has a master_replid other than the node's current one, which changes with every restart and
+// promotion. Such a node is sealed again, and does not vote for a [Quarantine], until every lease that it may have lost
+// has expired.
 //
-// The seal also says which deployment a node belongs to, so that clients with another list of
-// nodes, or another max TTL, cannot win a majority beside it. [Spec.Kind] tells all of this apart.
+// The seal also identifies the node's deployment, so that clients with another list of nodes or another max TTL cannot
+// win a quorum of their own. [Spec.Kind] distinguishes these cases.
 //
-// On a node it reads
+// The stored format is
 //
 //	v1|mode|N|max TTL ms|db|at ms|replid
 //
-// where "at" is the sealer's wall time, 0 from Init. N is written as N@version for a list that was
-// moved to. For a bucket of a Cluster the database, which is always 0 there, is written as
-// c64/votes: into how many buckets and votes names are divided. A plus before the time says that
-// a term stands beside the seal.
+// where "at" is the wall time of the client that wrote the seal, or 0 if Init wrote it. N is written as N@version once
+// the deployment has moved to a new list. In a Cluster the database is always 0, so that field is c64/votes instead:
+// the numbers of buckets and of votes over which locks are spread. A plus sign before the time means that a term was
+// written with the seal.
 //
-// Beside the seal stands the record of the last change of the nodes: see [Change].
+// A separate key holds the record of the last change of the nodes: see [Change].
 //
-// This package reads and writes text. It knows no connection, and does not decide who may seal.
+// This package only formats and parses text. It does no I/O, and does not decide when a node may be sealed.
 package seal

@@ -1,8 +1,8 @@
 package seal
 
-// Outdates reports whether a seal shows that the list of a client of want is not the one in force: the node is closed
-// or retired, or belongs to a later list, or to one of another size. A quorum of the client's list proves nothing
-// then, not even to a caller that only reads. Another max TTL or mode leaves the quorum as it is.
+// Outdates reports whether s shows that a client with the settings want does not have the current list of nodes: the
+// node is closed or retired, or belongs to a later list or to one of another size. A quorum of the client's list then
+// proves nothing, even for a read. Another max TTL or mode does not affect the quorum.
 func (s Seal) Outdates(want Spec) bool {
 	switch s.Mode {
 	case Void, Moving, Retired:

@@ -7,22 +7,22 @@ import (
 	"time"
 )
 
-// The modes of a seal. The last three count for nobody.
+// The modes of a seal. A node that is Void, Moving or Retired votes for no client.
 const (
 	Strict     = "strict"
 	BestEffort = "best-effort"
 	Void       = "void" // closed by Reseal
-	// Moving is closed by Reconfigure or its undo. Its N and list version are those of the list that is to be opened.
+	// Moving marks a node closed by Reconfigure or its undo. The seal has the N and version of the list to be opened.
 	Moving  = "moving"
 	Retired = "retired" // the node left its list
 )
 
-// Test is the mode of clients that need no seal and write none. It stands on no node.
+// Test is the mode of clients that neither need nor write a seal. It is never stored on a node.
 const Test = "unsafe-test"
 
 const format = "v1"
 
-// MinTTL is the shortest that a lease may have.
+// MinTTL is the shortest TTL that a lease may have.
 const MinTTL = 10 * time.Millisecond
 
 // Spec is the part of a seal that every client of a deployment shares.
@@ -32,7 +32,7 @@ type Spec struct {
 	List   int // the list's version
 	MaxTTL time.Duration
 	DB     int
-	Votes  int // of the Cluster, 0 for a server of its own
+	Votes  int // the number of votes in a Cluster; 0 for any other server
 }
 
 func (s Spec) String() string {
@@ -46,10 +46,10 @@ func (s Spec) String() string {
 	return fmt.Sprintf("%s, N=%d%s, max TTL %v, db %d", s.Mode, s.N, list, s.MaxTTL, s.DB)
 }
 
-// IsInForce reports whether the seal counts for the clients that have its settings.
+// IsInForce reports whether the mode lets the node vote for clients that have these settings.
 func (s Spec) IsInForce() bool { return s.Mode == Strict || s.Mode == BestEffort }
 
-// Text is the seal as it stands on a node.
+// Text returns the seal as it is stored on a node.
 func (s Spec) Text(at time.Duration, replid string) string {
 	db := strconv.Itoa(s.DB)
 	if s.Votes > 0 {
@@ -63,16 +63,16 @@ func (s Spec) Text(at time.Duration, replid string) string {
 		format, s.Mode, list, s.MaxTTL.Milliseconds(), db, at.Milliseconds(), replid)
 }
 
-// Seal is a seal that was read.
+// Seal is a parsed seal.
 type Seal struct {
 	Spec
-	At     time.Duration // wall time since the epoch, 0 from Init
+	At     time.Duration // when it was written, as wall time since the Unix epoch; 0 if Init wrote it
 	Replid string
 	Termed bool // a term was written with it
 }
 
-// Parse reads a seal; false for anything that this version does not write.
-// The text comes from a server and is not trusted.
+// Parse parses a seal. It returns false if text is not in this version's format. The text comes from a server and is
+// not trusted.
 func Parse(text string) (Seal, bool) {
 	f := strings.Split(text, "|")
 	if len(text) > 256 || len(f) != 7 || f[0] != format {
@@ -111,19 +111,19 @@ func Parse(text string) (Seal, bool) {
 	}, true
 }
 
-// Kind is what a seal means to us.
+// Kind classifies a node's seal relative to a client's settings.
 type Kind uint8
 
 // The kinds of seals.
 const (
 	Missing Kind = iota
-	Stale        // ours, from before a restart or promotion
+	Stale        // our settings, but written before a restart or promotion
 	Ours
 	Foreign // another deployment's: never overwritten, whatever its replid
 )
 
-// Kind tells what the text on a node means to a client of spec, when the node
-// shows the given replid.
+// Kind parses and classifies the seal text for a client with the settings s. replid is the node's current replication
+// ID.
 func (s Spec) Kind(text, replid string) (Kind, Seal) {
 	if text == "" {
 		return Missing, Seal{}
@@ -138,23 +138,23 @@ func (s Spec) Kind(text, replid string) (Kind, Seal) {
 	return Ours, got
 }
 
-// Corrects says that a seal is another one with an earlier time: its time was wrong, or is
-// past for everybody.
+// Corrects reports whether s is the seal in text with the same or an earlier time. A client rewrites a seal in this way
+// if its time was wrong, or is already past for all clients.
 func (s Seal) Corrects(text string) bool {
 	was, ok := Parse(text)
 	return ok && was.Spec == s.Spec && was.Replid == s.Replid && s.At <= was.At
 }
 
-// IsLeftOver says that a seal is one that this list's nodes bore before: of an older list,
-// or with another max TTL. A node comes back with it from an old snapshot, and costs its
-// own vote: the list's nodes are the same, so whoever it counts for has no majority.
-// After another N that is not so.
+// IsLeftOver reports whether s may be an earlier seal of the deployment want: one of an older list version, or of the
+// same version and N with another max TTL or mode. A node restored from an old snapshot has such a seal. That costs
+// only the node's own vote, since clients that accept the seal cannot get a quorum from the same nodes. This does not
+// hold for the same version with another N.
 func (s Seal) IsLeftOver(want Spec) bool {
 	return s.IsInForce() && s.Votes == want.Votes && s.DB == want.DB &&
 		(s.List < want.List || s.List == want.List && s.N == want.N)
 }
 
-// Describe is the seal for an error message.
+// Describe returns a description of s for error messages. text is the raw seal, which is quoted if it did not parse.
 func (s Seal) Describe(text string) string {
 	switch s.Mode {
 	case Void:
@@ -169,7 +169,8 @@ func (s Seal) Describe(text string) string {
 	return s.String()
 }
 
-// Advice says what a client of want does about the seal of another setting. It names Reseal only for what that may change.
+// Advice returns the remedy for a client with the settings want that finds the foreign seal s. It recommends Reseal
+// only for settings that Reseal can change.
 func (s Seal) Advice(want Spec) string {
 	switch {
 	case s.Mode == Moving:
@@ -190,9 +191,9 @@ func (s Seal) Advice(want Spec) string {
 	return "give all clients the same settings, or change the deployment with Reseal (redlock init --replace)"
 }
 
-// QuarantineAfter returns how long a node has to abstain that cannot know the leases under this seal. left is the
-// quarantine that still stands beside it, which may be for longer leases of a setting before. lag is how long a master
-// that was replaced may go on granting. Every quarantine that is written beside another node's seal comes from here.
+// QuarantineAfter returns the quarantine for a node that does not know the leases granted under s. left is the
+// remaining quarantine of the node that has s, which may cover longer leases of earlier settings. lag is how long a
+// replaced master may keep granting locks. Every quarantine that is derived from another node's seal is computed here.
 func (s Seal) QuarantineAfter(left, lag time.Duration) time.Duration {
 	if s.Mode == Moving { // its max TTL covers the lag of both lists
 		lag = 0
@@ -200,12 +201,11 @@ func (s Seal) QuarantineAfter(left, lag time.Duration) time.Duration {
 	return max(Quarantine(s.MaxTTL)+lag, left)
 }
 
-// Quarantine is Q: how long a node abstains that may have forgotten leases
-// of up to MaxTTL. Every key that it lost has expired by
-// then, also on clocks that drift, and whole seconds of rounding are in it.
+// Quarantine returns Q, the time for which a node must not vote after it may have lost leases of up to maxTTL. By then
+// every lost key would have expired. Q includes margins for clock drift and for rounding to whole seconds.
 func Quarantine(maxTTL time.Duration) time.Duration {
 	return maxTTL + maxTTL/100 + 2*time.Second
 }
 
-// bucketPrefix stands in the seal of a bucket, before the number of votes.
+// bucketPrefix precedes the number of votes in the seal of a Cluster's bucket.
 const bucketPrefix = "c64/"
