@@ -6,30 +6,26 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 )
 
-// This file sends the releases of a batch as few scripts: a call of a script costs a
-// server about twice what a release does in it, so with many callers on one pipeline
-// this is what a node has for them.
+// This file combines the releases of a batch into few script calls. Invoking a script costs the server about twice as
+// much as the release in it, so bundling raises a node's throughput when many callers share a pipeline.
 
 const (
-	// maxBundle is how many releases one script takes: the server does nothing
-	// else meanwhile, for some 50 µs.
+	// maxBundle is the most releases in one script call, which then blocks the server for about 50 µs.
 	maxBundle = 32
-	// maxGap is how many calls may stand between releases of one bundle; it
-	// bounds what is compared.
+	// maxGap is the most other calls between the releases of one bundle. It bounds the work of wouldOvertake.
 	maxGap = 64
 )
 
-// bundling says which releases of a batch go out as one. It keeps the order of the
-// calls of each name: a release comes to stand where the first of its bundle is, but
-// never in front of another call of its name.
+// bundling records which releases of a batch are sent together. A release moves up to the position of its bundle's
+// first call, but never past another call on the same lock, so the order of each lock's calls is preserved.
 type bundling struct {
-	leads   []int // per call: the first of its bundle, itself where it is alone
-	sizes   []int // per call: how many it leads
-	nth     []int // per call: its place in its bundle
-	between []int // calls since the open bundle's first that are not of it
+	leads   []int // for each call, the index of its bundle's first call; its own index if it is not bundled
+	sizes   []int // for each call, the size of the bundle that it leads; 0 for the other members
+	nth     []int // for each call, its position in its bundle
+	between []int // the calls after the open bundle's first call that are not in that bundle
 }
 
-// plan makes the bundles of a batch, of releases that are not plain.
+// plan groups the releases in calls into bundles, except those that are marked in plain.
 func (g *bundling) plan(calls []backend.Call, plain []bool) {
 	g.leads, g.sizes, g.nth, g.between = g.leads[:0], g.sizes[:0], g.nth[:0], g.between[:0]
 	open := -1
@@ -51,7 +47,7 @@ func (g *bundling) plan(calls []backend.Call, plain []bool) {
 	}
 }
 
-// wouldOvertake says whether a release of key would overtake a call of that name.
+// wouldOvertake reports whether adding a release of key to the open bundle would move it past a call on that key.
 func (g *bundling) wouldOvertake(calls []backend.Call, key string) bool {
 	for _, i := range g.between {
 		if calls[i].Key == key {
@@ -61,7 +57,7 @@ func (g *bundling) wouldOvertake(calls []backend.Call, key string) bool {
 	return false
 }
 
-// members are the calls of the bundle that first leads, in their order.
+// members yields, in order, the indexes of the calls in the bundle that begins at first.
 func (g *bundling) members(first int) iter.Seq[int] {
 	return func(yield func(int) bool) {
 		for i := first; i < len(g.leads); i++ {
@@ -72,17 +68,17 @@ func (g *bundling) members(first int) iter.Seq[int] {
 	}
 }
 
-// canBundle says whether release_many.lua does what a call wants.
+// canBundle reports whether release_many.lua can perform c.
 func canBundle(c *backend.Call) bool {
 	return c.Op == backend.Release && c.QueueKey != "" && c.WakeKey != "" && c.LabelKey == "" && c.MarkerKey == "" && c.KeepFor == 0 && len(c.Also) == 0 && !c.Shared
 }
 
-// touchesOneLock says whether a call touches nothing but what belongs to its Key.
+// touchesOneLock reports whether c accesses only the keys of the lock at c.Key.
 func touchesOneLock(c *backend.Call) bool {
 	return (c.Op == backend.Acquire || c.Op == backend.Extend || c.Op == backend.Release) && len(c.Also) == 0
 }
 
-// writeBundle adds the releases of the bundle that calls[first] leads.
+// writeBundle appends the bundle that begins at calls[first].
 func (c *Conn) writeBundle(calls []backend.Call, g *bundling, first int) {
 	n := g.sizes[first]
 	c.scriptHead(releaseManyScript, 4*n, 5*n)
@@ -95,7 +91,7 @@ func (c *Conn) writeBundle(calls []backend.Call, g *bundling, first int) {
 	}
 }
 
-// readBundle reads what came back into the replies of the bundle's releases.
+// readBundle reads the answer to a bundle into the replies of its releases.
 func (c *Conn) readBundle(replies []backend.Reply, g *bundling, first int) error {
 	v, err := c.next(c.net)
 	if err != nil {
@@ -117,7 +113,7 @@ func (c *Conn) readBundle(replies []backend.Reply, g *bundling, first int) error
 	return nil
 }
 
-// readFreed reads what the scripts of a release answer.
+// readFreed decodes the result of a release script.
 func readFreed(v int64, r *backend.Reply) {
 	r.Code = [...]backend.Code{backend.Gone, backend.Deleted}[v&1]
 	r.Woken = v&2 != 0

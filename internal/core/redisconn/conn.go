@@ -10,37 +10,37 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 )
 
-// Conn runs batches on a connection that go-redis has made. It is the hot path: a call allocates nothing but what
-// its reply has to keep. The sender and the receiver have separate fields, and need no lock.
+// Conn runs batches on a connection on which go-redis has done the handshake. This is the hot path, so a call allocates
+// only the data that its reply keeps. The sender and the receiver use separate fields, and need no lock.
 type Conn struct {
 	resp
 	net     *spinReader
-	socket  io.Closer // under TLS, whose own Close would wait for a server that does not read
+	socket  io.Closer // the connection below TLS, since closing TLS would wait for a server that does not read
 	timeout time.Duration
 
-	inFlight       chan *plan             // of the batches that are not received yet, the oldest first
-	spare          chan *plan             // received, and ready for another batch
-	deletes        atomic.Pointer[string] // delIfEq or delEx; nil if the server has neither, or not for this user
-	scriptReleases atomic.Int32           // how many releases go by script before plain ones are tried again
+	inFlight       chan *plan             // the plans of batches that are not received yet, oldest first
+	spare          chan *plan             // plans for reuse
+	deletes        atomic.Pointer[string] // delIfEq or delEx; nil if the server has neither, or the user may not run it
+	scriptReleases atomic.Int32           // how many more releases use the script before plain ones are tried again
 
-	// Of the sender.
+	// Used only by the sender.
 	name     string          // the client name, until the first batch has set it
 	known    map[string]bool // the scripts whose source was sent, by their SHA-1
 	writeErr error
 
-	// Of the receiver.
+	// Used only by the receiver.
 	explainHangUp              func(error) error // explains a connection that ends before its first reply; nil after that
 	readErr                    error
 	seal, replid, term, origin cachedString
 	nums                       []int64
 }
 
-// plan is how a batch was written, which its receiver has to know.
+// plan records how a batch was written, so that the receiver can match the replies to the calls.
 type plan struct {
 	bundling
-	plain    []bool // per call: it is a release without a script
-	setsName bool   // CLIENT SETNAME went first
-	err      error  // the batch could not be written
+	plain    []bool // for each call, whether it is a release without a script
+	setsName bool   // the batch begins with CLIENT SETNAME
+	err      error  // why the batch could not be written
 }
 
 // sparePlans is how many plans a Conn keeps for later batches.
@@ -53,7 +53,7 @@ func newConn(nc net.Conn, socket io.Closer, timeout time.Duration) *Conn {
 	}
 }
 
-// cachedString is a text that is mostly the same as the last time.
+// cachedString avoids allocating a string for a value that rarely changes.
 type cachedString string
 
 func (k *cachedString) of(text []byte) string {
@@ -66,7 +66,7 @@ func (k *cachedString) of(text []byte) string {
 // Send writes a batch.
 func (c *Conn) Send(calls []backend.Call) {
 	p := c.planBatch(calls)
-	c.inFlight <- p // before the bytes, so that Receive takes no reply to them for one that nobody asked for
+	c.inFlight <- p // before the write, so that Receive cannot mistake this batch's replies for unsolicited ones
 	if c.writeErr == nil {
 		c.writeBatch(calls, p)
 		c.writeErr = c.flush()
@@ -74,7 +74,7 @@ func (c *Conn) Send(calls []backend.Call) {
 	p.err = c.writeErr
 }
 
-// planBatch decides which releases go without a script, and which share one.
+// planBatch decides which releases use no script, and which are bundled into one script.
 func (c *Conn) planBatch(calls []backend.Call) (p *plan) {
 	select {
 	case p = <-c.spare:
@@ -87,7 +87,7 @@ func (c *Conn) planBatch(calls []backend.Call) (p *plan) {
 	return p
 }
 
-// writeBatch adds the commands of a batch.
+// writeBatch appends the commands of a batch to the output buffer.
 func (c *Conn) writeBatch(calls []backend.Call, p *plan) {
 	if p.setsName {
 		c.command("client", "setname", c.name)
@@ -111,7 +111,7 @@ func (c *Conn) writeBatch(calls []backend.Call, p *plan) {
 	}
 }
 
-// flush sends what was written.
+// flush sends the output buffer.
 func (c *Conn) flush() error {
 	err := c.net.SetWriteDeadline(time.Now().Add(c.timeout))
 	if err == nil {
@@ -121,13 +121,13 @@ func (c *Conn) flush() error {
 	return err
 }
 
-// Receive reads the replies to the oldest batch. The timeout begins now and not with the Send, since a server that
-// still answers earlier batches does not hang.
+// Receive reads the replies to the oldest batch. The timeout starts now and not at Send, because a server that is still
+// answering earlier batches is not hung.
 func (c *Conn) Receive(calls []backend.Call, replies []backend.Reply) error {
 	p := <-c.inFlight
 	if c.readErr == nil {
 		if c.readErr = c.readBatch(calls, replies, p); c.readErr != nil {
-			c.Close() // the next batch would read what this one is still owed
+			c.Close() // otherwise the next batch would read this batch's outstanding replies
 			if c.explainHangUp != nil {
 				c.readErr = c.explainHangUp(c.readErr)
 			}
@@ -141,7 +141,7 @@ func (c *Conn) Receive(calls []backend.Call, replies []backend.Reply) error {
 	return c.readErr
 }
 
-// readBatch reads the replies of a batch as it was planned.
+// readBatch reads the replies to a batch that was written according to p.
 func (c *Conn) readBatch(calls []backend.Call, replies []backend.Reply, p *plan) error {
 	err := p.err
 	if err == nil {
@@ -149,7 +149,7 @@ func (c *Conn) readBatch(calls []backend.Call, replies []backend.Reply, p *plan)
 	}
 	c.net.expect(len(calls))
 	if err == nil && p.setsName {
-		_, err = c.next(c.net) // a lock does without the name, so a refusal is no harm
+		_, err = c.next(c.net) // locks work without the client name, so a refusal is ignored
 	}
 	for i := 0; err == nil && i < len(calls); i++ {
 		r := &replies[i]
@@ -166,13 +166,13 @@ func (c *Conn) readBatch(calls []backend.Call, replies []backend.Reply, p *plan)
 		}
 	}
 	if err == nil && c.from < len(c.in) && len(c.inFlight) == 0 {
-		return errProtocol // it said more than it was asked
+		return errProtocol // the server sent more replies than were requested
 	}
 	return err
 }
 
-// SetOnlyNode is [backend.Sole].
+// SetOnlyNode implements [backend.OnlyNodeConn].
 func (c *Conn) SetOnlyNode() { c.net.setOnlyNode(runtime.GOMAXPROCS(0)) }
 
-// Close ends the connection, also under batches in flight.
+// Close closes the connection, even if batches are in flight.
 func (c *Conn) Close() { _ = c.socket.Close() }

@@ -7,16 +7,16 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 )
 
-// This file reads an Acquire that makes the name's counter, or looks whether it is still what it
-// was. It takes three plain commands: on a server that was idle a script costs many times what a
-// SET does.
+// This file reads the answers to an Acquire that creates the fencing counter (Call.Fresh), or checks that it is
+// unchanged (Call.Known). Such an Acquire uses three plain commands, because on a server that was idle a script costs
+// many times as much as a SET.
 
-// errCounterMismatch is an Acquire whose lock stands, and whose number the script has to find: there
-// is another counter than was expected, or the proposal is not near the server's clock.
+// errCounterMismatch means that the lock was set, but the script must choose the fencing token: the counter is not as
+// expected, or the proposal is too far from the server's clock.
 var errCounterMismatch = errors.New("redlock: the fencing counter does not have the expected value")
 
 func (c *Conn) readScriptless(k *backend.Call, r *backend.Reply) error {
-	var replies [3]value // of the lock, the counter and TIME
+	var replies [3]value // the answers for the lock, the counter and TIME
 	matches := false
 	for i := range replies {
 		var err error
@@ -24,7 +24,7 @@ func (c *Conn) readScriptless(k *backend.Call, r *backend.Reply) error {
 			return err
 		}
 		switch {
-		case i == 1 && k.Known > 0: // its text is gone with the next; what is no counter is for the script to refuse
+		case i == 1 && k.Known > 0: // parse now, as the next read invalidates the text; the script rejects a bad counter
 			last, err := strconv.ParseInt(string(replies[i].text), 10, 64)
 			matches = replies[i].kind == '$' && err == nil && last == k.Known
 		case replies[i].kind == '-' && r.Code == backend.None:
@@ -52,7 +52,7 @@ func (c *Conn) readScriptless(k *backend.Call, r *backend.Reply) error {
 	return nil
 }
 
-// timeOf reads TIME, in µs.
+// timeOf returns the answer to TIME in µs, or 0 if it is malformed.
 func timeOf(v *value) int64 {
 	if len(v.list) != 2 {
 		return 0

@@ -8,10 +8,9 @@ import (
 	"strings"
 )
 
-// IsDefaultDialer reports whether a client's dialer is the one that go-redis fills in
-// where the user gave none. It is bound to that client's DialTimeout, which over
-// TLS even a context does not shorten, so it is left out. go-redis does not tell
-// it apart, but by its name (which is longer where NewDialer was inlined).
+// IsDefaultDialer reports whether dial is nil, or is the dialer that go-redis installs if the user gave none. That
+// dialer must not be used, because it is bound to its client's DialTimeout, which over TLS even a context cannot
+// shorten. It can be recognized only by its function name, which is longer if NewDialer was inlined.
 func IsDefaultDialer(dial func(context.Context, string, string) (net.Conn, error)) bool {
 	if dial == nil {
 		return true

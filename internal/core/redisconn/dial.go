@@ -9,15 +9,15 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// A resolver tries a name with each search domain in turn, as with the ndots:5 of Kubernetes, and does not show the
-// steps. So it has the time of several requests. It is another server than the node, and a node timeout that was chosen
-// for a near node says nothing of it: hence the floor.
+// A DNS lookup may take lookupSteps node timeouts, because a resolver tries each search domain in turn (as with ndots:5
+// in Kubernetes) and these steps cannot be timed separately. It gets at least minLookupTime, because the resolver is
+// another server, for which a timeout chosen for a nearby node may be too short.
 const (
 	lookupSteps   = 8
 	minLookupTime = 2 * time.Second
 )
 
-// dial makes the connection. A dialer of the user's has the resolver's time, since its steps do not show either.
+// dial opens the network connection. A custom Dialer gets as long as a DNS lookup, since its steps are also hidden.
 func dial(ctx context.Context, opt *redis.Options, timeout time.Duration) (net.Conn, error) {
 	lookup, cancel := context.WithTimeout(ctx, max(lookupSteps*timeout, minLookupTime))
 	defer cancel()
@@ -31,7 +31,7 @@ func dial(ctx context.Context, opt *redis.Options, timeout time.Duration) (net.C
 	return dialAny(ctx, opt.Network, addrs, timeout)
 }
 
-// resolve returns the addresses that a host's name stands for, or addr itself if it has no such name.
+// resolve returns the addresses of the host name in addr, or addr itself if it contains no host name.
 func resolve(ctx context.Context, network, addr string) (addrs []string, err error) {
 	host, port, err := net.SplitHostPort(addr)
 	if _, notIP := netip.ParseAddr(host); err != nil || notIP == nil || network != "tcp" || host == "" {
@@ -47,13 +47,13 @@ func resolve(ctx context.Context, network, addr string) (addrs []string, err err
 	return addrs, nil
 }
 
-// keepAlive finds out that a peer is gone of whom nothing was heard, before a load balancer
-// forgets the connection. Its times are far above any round trip.
+// keepAlive detects a dead peer on an idle connection, and probes before a load balancer would drop the connection. Its
+// intervals are far longer than any round trip.
 var keepAlive = net.KeepAliveConfig{Enable: true, Idle: 30 * time.Second, Interval: 5 * time.Second, Count: 3}
 
-// dialAny connects to the first address that answers within the timeout. Some may lead nowhere: packets to the IPv6
-// one are dropped, say. Package net tries the next one after longer than a node may take, so here all of them begin
-// within half a timeout.
+// dialAny connects to the first address that answers within timeout. Some addresses may be unreachable, for example if
+// IPv6 packets are dropped. Package net's fallback delay can exceed a node timeout, so dialAny starts all attempts
+// within half of timeout.
 func dialAny(ctx context.Context, network string, addrs []string, timeout time.Duration) (net.Conn, error) {
 	direct := &net.Dialer{KeepAliveConfig: keepAlive, Timeout: timeout}
 	return race(ctx, timeout/2/time.Duration(len(addrs)), addrs, func(ctx context.Context, addr string) (net.Conn, error) {
@@ -61,8 +61,8 @@ func dialAny(ctx context.Context, network string, addrs []string, timeout time.D
 	})
 }
 
-// race dials the addresses one after the other, without waiting for those that are silent.
-// The first connection wins, and the others are closed.
+// race starts a dial to each address in turn, pause apart, without waiting for earlier dials to finish. It returns the
+// first connection that succeeds, and closes any others.
 func race(ctx context.Context, pause time.Duration, addrs []string, dial func(context.Context, string) (net.Conn, error)) (net.Conn, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -73,7 +73,7 @@ func race(ctx context.Context, pause time.Duration, addrs []string, dial func(co
 	outcomes := make(chan outcome, len(addrs))
 	next := time.NewTimer(0)
 	defer next.Stop()
-	var first error // of the address that is preferred, as package net has it
+	var first error // the earliest failure, usually that of the preferred address, which package net would report
 	for begun, failed := 0, 0; ; {
 		select {
 		case <-next.C:
@@ -88,7 +88,7 @@ func race(ctx context.Context, pause time.Duration, addrs []string, dial func(co
 		case o := <-outcomes:
 			if o.err == nil {
 				cancel()
-				for range begun - failed - 1 { // they end with ctx
+				for range begun - failed - 1 { // cancel makes the remaining dials return
 					if o := <-outcomes; o.err == nil {
 						_ = o.conn.Close()
 					}
@@ -102,7 +102,7 @@ func race(ctx context.Context, pause time.Duration, addrs []string, dial func(co
 				return nil, first
 			}
 			if begun == failed {
-				next.Reset(0) // nobody is on the way: no need to wait
+				next.Reset(0) // no dial is in progress, so start the next one now
 			}
 		}
 	}

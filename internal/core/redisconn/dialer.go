@@ -16,15 +16,16 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 )
 
-// Dialer connects to one server. Each connection has a go-redis client of its own, with a pool of one: a pool
-// answers from a cached error after PoolSize failed dials and probes once a second, and a pipeline has to know at once.
+// Dialer connects to one server. Each connection has its own go-redis client with a pool of one. A shared pool would
+// return a cached error after PoolSize failed dials and probe only once a second, but a pipeline needs the current
+// result.
 type Dialer struct {
 	Options redis.Options
 	name    string
 }
 
-// New takes of the options only those that say how a server is reached: the others are about
-// a pool, and may not work for a single connection.
+// New returns a Dialer for the server in opt. It copies only the options that say how to reach the server. The others
+// configure a pool, and may not work for a single connection.
 func New(opt *redis.Options) *Dialer {
 	d := &Dialer{Options: redis.Options{
 		Network: opt.Network, Addr: opt.Addr, Dialer: opt.Dialer, TLSConfig: opt.TLSConfig,
@@ -49,7 +50,7 @@ func New(opt *redis.Options) *Dialer {
 	if o.ClientName == "" {
 		o.ClientName = "redlock"
 	}
-	o.Protocol = 2 // what resp.go speaks
+	o.Protocol = 2 // resp.go implements only RESP2
 	o.MaxRetries, o.DialerRetries = -1, 1
 	o.ContextTimeoutEnabled = true
 	o.DisableIdentity = true
@@ -67,8 +68,8 @@ func New(opt *redis.Options) *Dialer {
 	return d
 }
 
-// currentCredentials asks a provider whose credentials are renewed for those of now, with each connection.
-// One that outlives them is ended by its server, and the pipeline connects again.
+// currentCredentials adapts a streaming provider, so that each new connection fetches the current credentials. When
+// they expire, the server closes the connection and the pipeline reconnects.
 func currentCredentials(p auth.StreamingCredentialsProvider) func(context.Context) (string, string, error) {
 	return func(context.Context) (username, password string, err error) {
 		credentials, unsubscribe, err := p.Subscribe(&noopListener{})
@@ -83,24 +84,25 @@ func currentCredentials(p auth.StreamingCredentialsProvider) func(context.Contex
 	}
 }
 
-// noopListener is told of new credentials, and has no use for them.
+// noopListener ignores updates of the credentials.
 type noopListener struct{ _ byte } // not empty, so that each has an address of its own
 
 func (*noopListener) OnNext(auth.Credentials) {}
 
 func (*noopListener) OnError(error) {}
 
-// Where is the address alone: two databases of one server are one server.
+// Where returns the server's network and address. It omits the database, since two databases on one server are not
+// independent nodes.
 func (d *Dialer) Where() string { return d.Options.Network + " " + d.Options.Addr }
 
-// Node is the name that messages give the server.
+// Node returns the server's name for messages.
 func (d *Dialer) Node() string { return d.name }
 
-// DB is the number of the database.
+// DB returns the database number.
 func (d *Dialer) DB() int { return d.Options.DB }
 
-// errHandshakeDone stops go-redis behind its handshake. It shakes hands only for a command, which would cost a round
-// trip of its own.
+// errHandshakeDone aborts go-redis right after its handshake. go-redis does the handshake only in order to run a
+// command, and actually sending that command would cost another round trip.
 var errHandshakeDone = errors.New("redlock: the handshake is done")
 
 // Dial connects, authenticates and selects the database.
@@ -127,8 +129,8 @@ func (d *Dialer) Dial(ctx context.Context, timeout time.Duration) (backend.Conn,
 	return c, nil
 }
 
-// Client is a connection that runs go-redis' own commands, for what is not on the way of a lock. It is used by one
-// goroutine at a time, and never reconnects.
+// Client is a connection that runs commands through go-redis, for work outside the hot path. Only one goroutine at a
+// time may use it, and it never reconnects.
 type Client struct {
 	socket *socket
 	client *redis.Client
@@ -136,7 +138,7 @@ type Client struct {
 	used   bool
 }
 
-// Connect opens a connection. Its handshake goes with the first commands.
+// Connect opens a connection. The go-redis handshake is done by the first Run.
 func (d *Dialer) Connect(ctx context.Context, timeout time.Duration) (*Client, error) {
 	s, err := d.open(ctx, timeout)
 	if err != nil {
@@ -146,8 +148,8 @@ func (d *Dialer) Connect(ctx context.Context, timeout time.Duration) (*Client, e
 	return &Client{socket: s, client: client, conn: client.Conn()}, nil
 }
 
-// Run sends commands in one batch. Each has its own result, and the error is the first of them, or that of the
-// connection. The end of ctx closes the connection.
+// Run sends commands in one batch, and stores each result in its command. It returns the first error of a command, or
+// the connection's error. Cancelling ctx closes the connection.
 func (c *Client) Run(ctx context.Context, commands ...redis.Cmder) error {
 	s, first := c.socket, !c.used
 	c.used = true
@@ -160,7 +162,7 @@ func (c *Client) Run(ctx context.Context, commands ...redis.Cmder) error {
 		}
 		_, err := pipe.Exec(ctx)
 		if name.Err() != nil && !slices.ContainsFunc(commands, func(c redis.Cmder) bool { return c.Err() != nil }) {
-			return unlessRefused(err) // a lock does without the name
+			return unlessRefused(err) // only CLIENT SETNAME failed, and locks work without the name
 		}
 		return err
 	})
@@ -170,14 +172,14 @@ func (c *Client) Run(ctx context.Context, commands ...redis.Cmder) error {
 	return err
 }
 
-// Close ends the connection, also under a Run.
+// Close closes the connection, even during a Run.
 func (c *Client) Close() {
 	c.socket.hangUp()
 	_ = c.client.Close()
 }
 
-// SealedElsewhere returns the other databases of the server that have a seal at the key, and why it could not look
-// into all of them.
+// SealedElsewhere returns the server's other databases in which the seal's key exists. If it could not check all
+// databases, it also returns the first error.
 func (d *Dialer) SealedElsewhere(ctx context.Context, key string, timeout time.Duration) (dbs []int, err error) {
 	c, err := d.Connect(ctx, timeout)
 	if err != nil {

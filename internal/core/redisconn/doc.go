@@ -1,22 +1,21 @@
-// Package redisconn is a connection to a real Redis: it runs the calls of package backend.
+// Package redisconn runs the calls of package backend on a real Redis server.
 //
-// [New] takes the options of a go-redis client. go-redis authenticates and selects the database
-// (handshake.go); from then on the bytes are written and read here, since a batch of a
-// lock's calls has to cost little more than its round trip:
+// [New] takes the options of a go-redis client. go-redis authenticates and selects the database (handshake.go). After
+// that this package writes and parses the protocol itself, so that a batch costs little more than its round trip:
 //
-//   - write.go turns calls into commands, and read.go their answers into replies. A call that one
-//     plain command can do is one; all others are the Lua scripts in scripts/.
-//   - bundle.go sends many releases as one script, plain.go frees locks without one where the server can,
-//     counter.go saves a script for a new fence.
-//   - spin_linux.go stays awake for an answer that comes within a fraction of a millisecond.
-//   - hello.go reads what a server is, subscribe.go hears its wake-ups, hints.go explains why it
-//     cannot be reached.
+//   - write.go turns calls into commands, and read.go turns the answers into replies. A call uses a plain command if
+//     one suffices, and otherwise one of the Lua scripts in scripts/.
+//   - bundle.go sends many releases as one script. plain.go releases without a script on servers that support it, and
+//     counter.go gets a fencing token without one.
+//   - spin_linux.go busy-waits for replies that arrive within a fraction of a millisecond.
+//   - hello.go implements the connection check, subscribe.go receives wake-ups, and hints.go explains connection
+//     errors.
 //
-// A Conn runs each batch once, in order, and several may be in flight. When anything breaks it says which replies
-// are missing, and is of no more use: what was sent may still be executed, and only the caller, package node,
-// knows what has to be undone or sent again.
-// The in-memory node of package memnode does the same calls, and
-// the differential tests here hold the two equal.
+// A [Conn] runs each batch once and in order, and several batches may be in flight. After a failure it reports which
+// replies are missing, and is unusable. Calls that were sent may still be executed, and only the caller, package node,
+// knows which must be undone or sent again.
 //
-// This package knows nothing of leases, votes or majorities.
+// Package memnode implements the same calls in memory. The differential tests here check that the two behave alike.
+//
+// This package knows nothing of leases, votes or quorums.
 package redisconn

@@ -14,19 +14,24 @@ import (
 	"github.com/redlock-go/redlock/internal/core/diag"
 )
 
-// This file is how long connecting may take. It is a chain of steps, whose number depends on the options, so each
-// request has the node timeout and the chain has none. A server that hangs is given up at its first silence.
+// This file connects to a server, and limits how long that may take.
+//
+// Each step has its own timeout, and connecting as a whole has none. The number of steps depends on the options: DNS,
+// TCP, TLS, authentication, SELECT and the user's OnConnect each add round trips. A single limit would either be too
+// short for a distant, healthy node that needs many steps, or so long that a hung server is noticed late. With the node
+// timeout for each request, a server that answers requests in time can always be connected to, and a hung one is
+// abandoned at the first request that it does not answer. dial.go has the limits for DNS and TCP.
 
 const (
-	// firstAnswer is how many timeouts the first request has. Behind a proxy the TCP handshake ends at once, and the
-	// proxy's own with the server is a part of the first answer.
+	// firstAnswer is the limit for the first request, in node timeouts. A proxy completes the TCP handshake at once, so
+	// the first reply also has to wait for the proxy's own connection to the server.
 	firstAnswer = 2
-	// handshakeSteps is how many timeouts go-redis' handshake may take in all. It bounds the user's own code in it: a
-	// provider of credentials, OnConnect.
+	// handshakeSteps is the deadline of the context for the go-redis handshake, in node timeouts. It bounds user code,
+	// which the timeouts of requests do not cover: a credentials provider, or OnConnect.
 	handshakeSteps = 16
 )
 
-// paced is a connection that gives the server the timeout anew with each request.
+// paced is a connection that restarts its timeout with every write, so that each request has the full timeout.
 type paced struct {
 	net.Conn
 	timeout time.Duration // 0 once the connection's user sets the deadlines
@@ -45,19 +50,19 @@ func (p *paced) Write(b []byte) (int, error) {
 	return p.Conn.Write(b)
 }
 
-// socket is a connection as go-redis gets it. We dial it ourselves, since a pool that cannot dial says so in a log
-// of its own, at every probe of a node that is down.
+// socket is the connection that is given to go-redis. This package dials it, because a go-redis pool logs every failed
+// dial, and would do so at each probe of a node that is down.
 type socket struct {
 	net.Conn // paced, or TLS over it
 	paced    *paced
 	dialer   *Dialer
 	timeout  time.Duration
 	name     string      // the client name, until it is set
-	given    atomic.Bool // to go-redis
-	kept     atomic.Bool // go-redis is done with it, and may not close it
+	given    atomic.Bool // go-redis has received the connection
+	kept     atomic.Bool // go-redis is done with the connection, and must not close it
 }
 
-// open connects to the server, over TLS if the options say so. A dialer of the user's does that itself.
+// open connects to the server, over TLS if the options ask for it. A custom Dialer must do its own TLS.
 func (d *Dialer) open(ctx context.Context, timeout time.Duration) (*socket, error) {
 	opt := &d.Options
 	nc, err := dial(ctx, opt, timeout)
@@ -77,10 +82,10 @@ func (d *Dialer) open(ctx context.Context, timeout time.Duration) (*socket, erro
 	return nil, explainDialError(diag.ExplainMissingSAN(err))
 }
 
-// encrypt runs the handshake of TLS.
+// encrypt runs the TLS handshake.
 func (s *socket) encrypt(ctx context.Context, opt *redis.Options) error {
 	config := opt.TLSConfig.Clone()
-	if files, ok := config.ClientSessionCache.(interface{ Renew(*tls.Config) }); ok { // of a URL (package config)
+	if files, ok := config.ClientSessionCache.(interface{ Renew(*tls.Config) }); ok { // see config.tlsFiles
 		files.Renew(config)
 	}
 	if config.ServerName == "" {
@@ -95,16 +100,17 @@ func (s *socket) encrypt(ctx context.Context, opt *redis.Options) error {
 	return err
 }
 
-// client returns a go-redis client that has this connection and no other. then, if not nil, ends its handshake.
+// client returns a go-redis client that uses only this connection. then, if not nil, is the last step of its handshake.
 //
-// go-redis gets no client name: it would spend a round trip on it, and never connect to a server that refuses it.
+// go-redis is not given the client name, because it would spend a round trip on setting it, and would fail to connect
+// to a server that refuses CLIENT SETNAME.
 func (s *socket) client(then func(context.Context, *redis.Conn) error) *redis.Client {
 	opt := s.dialer.Options
 	opt.ClientName = ""
 	opt.ReadTimeout, opt.WriteTimeout = -2, -2 // go-redis sets no deadlines
 	opt.Dialer = func(context.Context, string, string) (net.Conn, error) {
 		if s.given.Swap(true) {
-			s.hangUp() // an error would go to go-redis' own log
+			s.hangUp() // never reconnect; return the closed socket, since go-redis would log an error
 		}
 		return s, nil
 	}
@@ -117,7 +123,8 @@ func (s *socket) client(then func(context.Context, *redis.Conn) error) *redis.Cl
 	return redis.NewClient(&opt)
 }
 
-// runOnConnect runs the user's OnConnect, if there is one. The name is set before it, so that it can set another.
+// runOnConnect runs the user's OnConnect, if there is one. It sets the client name first, so that OnConnect can change
+// it.
 func (s *socket) runOnConnect(ctx context.Context, cn *redis.Conn) error {
 	own := s.dialer.Options.OnConnect
 	if own == nil {
@@ -129,10 +136,10 @@ func (s *socket) runOnConnect(ctx context.Context, cn *redis.Conn) error {
 	if err := own(ctx, cn); err != nil {
 		return err
 	}
-	return unlessRefused(cn.Hello(ctx, 2, "", "", "").Err()) // it may have said HELLO 3
+	return unlessRefused(cn.Hello(ctx, 2, "", "", "").Err()) // OnConnect may have switched to RESP3
 }
 
-// setName names the connection in a round trip of its own, unless it has its name.
+// setName sets the client name in a separate round trip, unless that was already done.
 func (s *socket) setName(ctx context.Context, cn *redis.Conn) error {
 	name := s.name
 	if s.name = ""; name == "" {
@@ -141,7 +148,7 @@ func (s *socket) setName(ctx context.Context, cn *redis.Conn) error {
 	return unlessRefused(cn.ClientSetName(ctx, name).Err())
 }
 
-// runHandshake runs commands of go-redis that may begin with its handshake. The end of ctx closes the connection.
+// runHandshake calls run, whose go-redis commands may trigger the handshake. Cancelling ctx closes the connection.
 func (s *socket) runHandshake(ctx context.Context, run func(context.Context) error) error {
 	defer context.AfterFunc(ctx, s.hangUp)()
 	ctx, cancel := context.WithTimeout(ctx, max(handshakeSteps*s.timeout, minLookupTime))
@@ -152,16 +159,16 @@ func (s *socket) runHandshake(ctx context.Context, run func(context.Context) err
 // keep takes the connection back from go-redis.
 func (s *socket) keep() { s.kept.Store(true) }
 
-// detach returns the connection to a user who sets the deadlines.
+// detach turns off the timeouts of paced and returns the connection. The caller must set deadlines from then on.
 func (s *socket) detach() net.Conn {
 	s.paced.timeout = 0
 	if s.Conn == net.Conn(s.paced) {
-		return s.paced.Conn // which may be a socket, as spinReader needs it
+		return s.paced.Conn // unwrapped, since spinReader needs the raw socket
 	}
 	return s.Conn
 }
 
-// Close is go-redis' way to end the connection.
+// Close is called by go-redis. It does nothing after keep.
 func (s *socket) Close() error {
 	if !s.kept.Load() {
 		s.hangUp()
@@ -169,10 +176,10 @@ func (s *socket) Close() error {
 	return nil
 }
 
-// hangUp ends the connection, at any time and from any goroutine.
+// hangUp closes the connection. It may be called at any time and from any goroutine.
 func (s *socket) hangUp() { _ = s.paced.Close() }
 
-// unlessRefused returns err if it befell the connection, and nil if it is the server's word.
+// unlessRefused returns nil if err is an error reply from the server, and err otherwise.
 func unlessRefused(err error) error {
 	if _, refusal := errors.AsType[redis.Error](err); refusal {
 		return nil

@@ -16,9 +16,9 @@ import (
 	"github.com/redlock-go/redlock/internal/core/diag"
 )
 
-// This file is the connection check, and what INFO says.
+// This file implements the connection check and parses INFO.
 
-// infoText is the text of an INFO that nobody waits for.
+// infoText is the text of an INFO reply. Its methods allocate, so the hot path uses field instead.
 type infoText []byte
 
 func (i infoText) text(name string) string { return string(field(i, name)) }
@@ -31,8 +31,8 @@ func (i infoText) number(name string) int64 {
 	return n
 }
 
-// nextOfInfo reads a reply that may be one to INFO. Redis answers for a section that it does not know with an empty
-// text, and miniredis with an error, which means the same.
+// nextOfInfo is like next, for a reply that may be to INFO. For an unknown section Redis returns an empty string and
+// miniredis an error, which is converted to an empty string.
 func (c *Conn) nextOfInfo() (value, error) {
 	v, err := c.next(c.net)
 	if v.kind == '-' && bytes.Contains(v.text, []byte("section (")) && bytes.HasSuffix(v.text, []byte(") is not supported")) {
@@ -41,11 +41,10 @@ func (c *Conn) nextOfInfo() (value, error) {
 	return v, err
 }
 
-// helloReplies are those to the commands of every connection check.
+// helloReplies is the number of replies in every connection check, not counting the first, to INFO clients.
 const helloReplies = 10
 
-// writeHello adds the connection check. It runs one script by EVAL and by EVALSHA, since the right to one is not the
-// right to the other.
+// writeHello appends the connection check. It uses both EVAL and EVALSHA, since an ACL may allow only one of them.
 func (c *Conn) writeHello(k *backend.Call) {
 	c.command("info", "clients")
 	c.command("client", "id")
@@ -71,7 +70,7 @@ func (c *Conn) writeHello(k *backend.Call) {
 
 // readHello reads the connection check.
 func (c *Conn) readHello(k *backend.Call, r *backend.Reply) error {
-	load, err := c.next(c.net) // only Check needs it, so it may be refused
+	load, err := c.next(c.net) // INFO clients; only Locker.Check needs it, so a refusal is ignored
 	if err != nil {
 		return err
 	}
@@ -100,17 +99,17 @@ func (c *Conn) readHello(k *backend.Call, r *backend.Reply) error {
 	return nil
 }
 
-// readGreeting makes one reply of the answers to the connection check. With sealed it asked for the seal.
+// readGreeting combines the answers to the connection check into r. sealed says that the check read the seal.
 func readGreeting(replies [helloReplies]value, sealed bool, r *backend.Reply) {
 	id, client, now := &replies[0], &replies[1], &replies[2]
 	server, memory, persistence, replication := infoText(replies[3].text), infoText(replies[4].text), infoText(replies[5].text), infoText(replies[6].text)
 	f := &backend.Facts{MinReplicas: -1, ClientID: id.num}
-	// CLIENT ID may be refused where all else works.
+	// CLIENT ID may be refused even if everything else works.
 	if f.KillRefused = errors.Join(id.refusal(), client.refusal()); client.kind == '$' {
 		f.Addr = clientAddr(string(client.text))
 	}
 	if readServer(server, f); f.Mode == "sentinel" {
-		r.Code, r.Err = backend.Error, diag.ErrSentinel // it lacks most of the commands
+		r.Code, r.Err = backend.Error, diag.ErrSentinel // a sentinel lacks most of the commands
 		return
 	}
 	for i := 2; i < 8; i++ {
@@ -119,7 +118,7 @@ func readGreeting(replies [helloReplies]value, sealed bool, r *backend.Reply) {
 		}
 	}
 	for i := 8; i < helloReplies; i++ {
-		if !isNoScript(&replies[i]) && readRefusal(&replies[i], r) { // NOSCRIPT shows the right to EVALSHA, too
+		if !isNoScript(&replies[i]) && readRefusal(&replies[i], r) { // NOSCRIPT also proves that EVALSHA is allowed
 			r.Err = scriptsNeeded(r.Err)
 			return
 		}
@@ -136,7 +135,7 @@ func readGreeting(replies [helloReplies]value, sealed bool, r *backend.Reply) {
 	}
 	f.AOF = persistence.text("aof_enabled") == "1"
 	f.Replicas = int(replication.number("connected_slaves"))
-	// A master that has restarted from its snapshot shows a former id, too, but has never read from another one.
+	// A master that restarted from its snapshot also has a master_replid2, but has received no replication traffic.
 	f.Promoted = formerID(replication) != "" && infoText(replies[7].text).text("total_net_repl_input_bytes") != "0"
 	if replication.text("min_slaves_good_slaves") != "" {
 		f.MinReplicas = int(replication.number("min_slaves_good_slaves"))
@@ -149,7 +148,7 @@ func readGreeting(replies [helloReplies]value, sealed bool, r *backend.Reply) {
 	r.Evicted = evicted(replies[7].text)
 }
 
-// writeIdentify asks which server it is.
+// writeIdentify appends the commands of an Identify call.
 func (c *Conn) writeIdentify(k *backend.Call) {
 	c.command("info", "server")
 	c.command("info", "replication")
@@ -159,7 +158,7 @@ func (c *Conn) writeIdentify(k *backend.Call) {
 	}
 }
 
-// readIdentify reads which server it is.
+// readIdentify reads the answers to an Identify call.
 func (c *Conn) readIdentify(k *backend.Call, r *backend.Reply) error {
 	replies := make([]value, 4)
 	if !k.Evictions {
@@ -190,14 +189,13 @@ func (c *Conn) readIdentify(k *backend.Call, r *backend.Reply) error {
 	return nil
 }
 
-// readRole takes from INFO replication what a check of any kind shows.
+// readRole sets the role and the replication IDs in r from INFO replication.
 func readRole(replication infoText, r *backend.Reply) {
 	role := replication.text("role")
 	r.Master, r.Roleless, r.Replid, r.Former = role == "master", role == "", replication.text("master_replid"), formerID(replication)
 }
 
-// formerID is the replication id under which a server was a replica, "" where it was none: then
-// it shows zeros.
+// formerID returns the server's previous replication ID, or "" if it has none, which INFO shows as zeros.
 func formerID(replication infoText) string {
 	id := replication.text("master_replid2")
 	if strings.Trim(id, "0") == "" {
@@ -206,20 +204,20 @@ func formerID(replication infoText) string {
 	return id
 }
 
-// scriptsNeeded says of a refusal of EVAL or EVALSHA what it means.
+// scriptsNeeded adds an explanation to a refusal of EVAL or EVALSHA.
 func scriptsNeeded(err error) error {
 	switch {
-	case strings.Contains(err.Error(), "permissions to access"): // keys of another prefix
+	case strings.Contains(err.Error(), "permissions to access"): // the ACL allows only keys with another prefix
 		return err
 	case redis.HasErrorPrefix(err, "NOPERM"), redis.HasErrorPrefix(err, "ERR unknown command"), redis.HasErrorPrefix(err, "unknown command"):
 		return fmt.Errorf("%w (EVAL and EVALSHA are needed: without them no lock could be released)", err)
 	case diag.ScriptRefused(err.Error()):
-		return fmt.Errorf("%w (the script runs GET and PTTL)", err) // Redis 7.0 does not say which it was
+		return fmt.Errorf("%w (the script runs GET and PTTL)", err) // Redis 7.0 does not name the denied command
 	}
 	return err
 }
 
-// readSealed reads what seal.lua or look.lua says of the seal and the quarantine.
+// readSealed reads the seal and the quarantine from the answer of seal.lua or look.lua.
 func readSealed(v []value, r *backend.Reply) {
 	r.Seal = v[1].word()
 	r.QuarantineTTL = time.Duration(v[2].num) * time.Millisecond
@@ -230,8 +228,8 @@ func readSealed(v []value, r *backend.Reply) {
 	}
 }
 
-// readServer takes what INFO server says. Valkey calls its mode by another name
-// unless extended-redis-compat is on, and has its version beside Redis'.
+// readServer fills f from INFO server. Valkey reports its mode as server_mode unless extended-redis-compat is on, and
+// reports its own version in addition to a Redis version.
 func readServer(info infoText, f *backend.Facts) {
 	f.RunID, f.UptimeSecond = info.text("run_id"), info.number("uptime_in_seconds")
 	f.Version = cmp.Or(info.text("redis_version"), info.text("valkey_version"))
@@ -241,7 +239,7 @@ func readServer(info infoText, f *backend.Facts) {
 	}
 }
 
-// clientAddr is the addr of CLIENT INFO, "" where it is not shown.
+// clientAddr returns the addr field of CLIENT INFO, or "" if there is none.
 func clientAddr(info string) string {
 	for word := range strings.FieldsSeq(info) {
 		if addr, ok := strings.CutPrefix(word, "addr="); ok {
@@ -251,10 +249,7 @@ func clientAddr(info string) string {
 	return ""
 }
 
-// longestSilence is for how long a replica was not heard of that had been in sync, as INFO
-// replication shows it: slave0:ip=…,port=…,state=online,offset=…,lag=seconds. One that has
-// acknowledged nothing yet is new, loads its data and is promoted by nobody. Offset 0 says so,
-// but of the first replica of a master that had nothing to tell: then the backlog begins with 1.
+// longestSilence returns the largest value in silences, or 0 if there is none.
 func longestSilence(replication infoText) (longest time.Duration) {
 	for _, d := range silences(replication) {
 		longest = max(longest, d)
@@ -262,7 +257,10 @@ func longestSilence(replication infoText) (longest time.Duration) {
 	return longest
 }
 
-// silences is silence for each replica, by its address.
+// silences returns, by address, how long each replica that was once in sync has been silent. INFO replication shows
+// this as slave0:ip=…,port=…,state=online,offset=…,lag=seconds. A replica with offset 0 is skipped: it has acknowledged
+// nothing, is still loading its data, and will not be promoted. The exception is the first replica of a master that has
+// had nothing to replicate, which is recognized by a backlog that starts at offset 1.
 func silences(replication infoText) map[string]time.Duration {
 	all := make(map[string]time.Duration)
 	first := replication.text("repl_backlog_first_byte_offset") == "1"
@@ -293,5 +291,5 @@ func replicas(replication infoText) (all []map[string]string) {
 	return all
 }
 
-// maxReplicas bounds those that are looked at.
+// maxReplicas limits how many replicas are read from INFO.
 const maxReplicas = 100

@@ -15,10 +15,9 @@ import (
 	"github.com/redlock-go/redlock/internal/core/diag"
 )
 
-// explainHangUp explains a connection that ended before anything was said on it. A server
-// that refuses the client's certificate says so and hangs up at once, and mostly its
-// words are lost then. One that is spoken to without TLS on its TLS port says nothing
-// that a client without TLS could read.
+// explainHangUp adds the likely cause to the error of a connection that was closed before its first reply. A server
+// that rejects the client's certificate closes the connection at once, and its alert is usually lost. A TLS port sends
+// nothing that a client without TLS could read. Other errors are passed to explainWrongPassword.
 func (d *Dialer) explainHangUp(ctx context.Context, timeout time.Duration, err error) error {
 	if !errors.Is(err, io.EOF) && !errors.Is(err, syscall.ECONNRESET) && !errors.Is(err, syscall.EPIPE) {
 		return d.explainWrongPassword(err)
@@ -37,8 +36,8 @@ func (d *Dialer) explainHangUp(ctx context.Context, timeout time.Duration, err e
 		"start it, or use rediss:// (Options.TLSConfig)", err)
 }
 
-// explainWrongPassword adds to the refusal of a password what a file may have left around that. The password is sent as it
-// is, since such characters may belong to it.
+// explainWrongPassword adds a hint to a WRONGPASS error if the password has characters that a file may have added. The
+// password itself is never trimmed, since such characters may be part of it.
 func (d *Dialer) explainWrongPassword(err error) error {
 	if err == nil || !strings.Contains(err.Error(), "WRONGPASS") {
 		return err
@@ -63,9 +62,9 @@ func (d *Dialer) explainWrongPassword(err error) error {
 	return fmt.Errorf("%w (the password has %s: remove what a file or a template has added)", err, has)
 }
 
-// readCloseReason are what a server has against us that hangs up at once: it is in protected
-// mode, or has too many clients. It says so first, but to a connection on which we speak
-// that is lost. So this one only listens.
+// readCloseReason returns the error message of a server that closes connections at once, as in protected mode or with
+// too many clients, or "" if there is none. The message is lost on a connection to which the client has written, so
+// this function opens a new one and only reads.
 func (d *Dialer) readCloseReason(ctx context.Context, timeout time.Duration) string {
 	nc, err := dial(ctx, &d.Options, timeout)
 	if err != nil {
@@ -100,7 +99,7 @@ func explainSocketError(err error) error {
 	return fmt.Errorf("%w; %s", err, do)
 }
 
-// explainDialError explains an address at which nobody answers.
+// explainDialError adds a remedy to the error of a failed dial.
 func explainDialError(err error) error {
 	if _, ok := errors.AsType[*net.DNSError](err); ok {
 		return fmt.Errorf("%w; correct the host name, or check the DNS resolver", err)

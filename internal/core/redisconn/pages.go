@@ -6,12 +6,12 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 )
 
-// writeKeys asks for one page of keys.
+// writeKeys appends the SCAN for one page of keys.
 func (c *Conn) writeKeys(k *backend.Call) {
 	c.command("scan", cmp.Or(k.Value, "0"), "match", k.Match, "count", backend.PageKeys)
 }
 
-// readKeys reads a page.
+// readKeys reads one page of keys.
 func (c *Conn) readKeys(r *backend.Reply) error {
 	v, err := c.next(c.net)
 	if err != nil || readRefusal(&v, r) {

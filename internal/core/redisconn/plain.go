@@ -4,23 +4,22 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 )
 
-// This file frees locks without a script, on servers that have a command which compares and
-// deletes (deletes.lua asks for it). A plain release deletes, and looks whether anybody waits.
-// Where somebody does, or the server refuses a command, the call is unfinished, and the script
-// runs after it: that wakes who is next, and has the last word.
+// This file releases locks without a script, on servers that have a compare-and-delete command (deletes.lua detects
+// it). A plain release deletes the lock and checks for waiters. If there are any, or the server refuses a command, the
+// call is unfinished. It then runs again as the script, which wakes the next waiter and determines the result.
 
-// What deletes.lua answers.
+// The compare-and-delete commands, as deletes.lua returns them.
 const (
-	delIfEq = "delifeq" // of Valkey
-	delEx   = "delex"   // of Redis
+	delIfEq = "delifeq" // Valkey
+	delEx   = "delex"   // Redis
 )
 
-// quietReleases is how many releases in a row have to wake nobody before plain ones are tried
-// again: where somebody waits they cost a round trip more than the script.
+// quietReleases is how many consecutive releases must wake nobody before plain releases are tried again. With waiters,
+// a plain release takes one round trip more than the script.
 const quietReleases = 100
 
-// planPlain appends to plain whether each call goes out as a plain release. A release does not where another call
-// for the name stands behind it: that call would come before the script, and so before the waiters.
+// planPlain appends to plain, for each call, whether it is sent as a plain release. A release is not plain if the batch
+// has a later call on the same lock, since that call would run before the script and so get ahead of the waiters.
 func (c *Conn) planPlain(calls []backend.Call, plain []bool) []bool {
 	for i := range calls {
 		if showsWaiters(&calls[i]) {
@@ -34,13 +33,13 @@ func (c *Conn) planPlain(calls []backend.Call, plain []bool) []bool {
 	return plain
 }
 
-// showsWaiters says whether a call shows that callers wait. A plain release would then leave the lock free for a round
-// trip before the script reserves it, and anybody could take it out of turn.
+// showsWaiters reports whether k implies that there are waiters. A plain release would then leave the lock free for a
+// round trip before the script reserves it, and anybody could take it out of turn.
 func showsWaiters(k *backend.Call) bool {
 	return k.Op == backend.Yield || k.Number > 0 && (k.Op == backend.Register || k.InTurn)
 }
 
-// sharesLock says whether a call is about a name that one of the others is about.
+// sharesLock reports whether k and one of others may concern the same lock. A call on several locks always counts.
 func sharesLock(others []backend.Call, k *backend.Call) bool {
 	for i := range others {
 		if o := &others[i]; o.Key == k.Key || len(o.Also)+len(k.Also) > 0 {
@@ -50,7 +49,7 @@ func sharesLock(others []backend.Call, k *backend.Call) bool {
 	return false
 }
 
-// isPlain says whether a call deletes one lock and nothing else.
+// isPlain reports whether k is the first run of a Release that deletes one lock's key and nothing else.
 func isPlain(k *backend.Call) bool {
 	return k.Op == backend.Release && k.LabelKey == "" && k.MarkerKey == "" && k.KeepFor == 0 && len(k.Also) == 0 && !k.Shared && k.Resumes == 0
 }
@@ -89,7 +88,7 @@ func (c *Conn) readPlain(k *backend.Call, r *backend.Reply) error {
 	return err
 }
 
-// countWaiters records whether a release met waiters.
+// countWaiters updates c.scriptReleases according to whether the release with the reply r found waiters.
 func (c *Conn) countWaiters(r *backend.Reply) {
 	switch {
 	case r.Woken || r.Unfinished == backend.NeedsScript:

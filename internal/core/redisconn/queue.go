@@ -10,17 +10,17 @@ import (
 
 // This file writes and reads the calls about a lock's queue.
 
-// heedsQueue says whether a call is an Acquire that runs behind turn.lua.
+// heedsQueue reports whether k is an Acquire whose script is prefixed with turn.lua.
 func heedsQueue(k *backend.Call) bool {
 	return k.Op == backend.Acquire && (k.InTurn || k.Shared) && k.From == ""
 }
 
-// isQueueCall says whether writeQueue writes a call.
+// isQueueCall reports whether k is written by writeQueue.
 func isQueueCall(k *backend.Call) bool {
 	return heedsQueue(k) && len(k.Also) == 0 || k.Op == backend.Register || k.Op == backend.Leave || k.Op == backend.Yield || k.Op == backend.Notify
 }
 
-// writeQueue adds a call about the queue of one lock.
+// writeQueue appends a call that involves the queue of one lock.
 func (c *Conn) writeQueue(k *backend.Call) {
 	switch none := k.QueueKey; {
 	case k.Op == backend.Register:
@@ -43,7 +43,7 @@ func (c *Conn) writeQueue(k *backend.Call) {
 	}
 }
 
-// writeInTurn adds an acquire with these keys and arguments, and behind both what turn.lua takes.
+// writeInTurn appends an acquire script, with the keys and arguments of turn.lua added after keys and args.
 func (c *Conn) writeInTurn(k *backend.Call, sc script, keys []any, args ...any) {
 	n, reader := 1+len(k.Also), 0
 	if k.Shared {
@@ -83,7 +83,8 @@ func readBlocked(v []value, locks int, r *backend.Reply) {
 	}
 }
 
-// readSeen sets r to reply with the sights in v, if those are of the call's locks and in their order.
+// readSeen adds the lock states in v (see sight.lua) to reply, and stores that in r. It leaves r unchanged unless the
+// states are well formed, and their indexes ascend and are below locks.
 func readSeen(v *value, locks int, reply backend.Reply, r *backend.Reply) {
 	last := int64(-1)
 	for i := range v.list {

@@ -9,11 +9,10 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 )
 
-// This file reads what the calls are answered. What a server says is not trusted: a
-// shape that is not expected is an error, never a vote.
+// This file turns the server's answers into replies. The server is not trusted: an answer of an unexpected shape is an
+// error, never a vote.
 
-// read takes the replies of a call off the connection. An error means that it is of no
-// more use.
+// read reads the answers to the call k into r. After an error the connection is unusable.
 func (c *Conn) read(k *backend.Call, r *backend.Reply) error {
 	switch k.Op {
 	case backend.Check:
@@ -44,7 +43,7 @@ func (c *Conn) read(k *backend.Call, r *backend.Reply) error {
 	case shape == '+' && (v.kind == '+' || v.kind == null):
 		readSet(&v, r)
 	case v.kind != shape:
-		return errProtocol // it may be another call's
+		return errProtocol // the answer may belong to another call
 	case shape == ':':
 		readCode(k.Op, v.num, r)
 	case shape == '$':
@@ -55,7 +54,7 @@ func (c *Conn) read(k *backend.Call, r *backend.Reply) error {
 	return nil
 }
 
-// shapeOf is the kind of a call's one reply.
+// shapeOf returns the RESP type that is expected for a call with a single answer.
 func shapeOf(k *backend.Call) byte {
 	switch k.Op {
 	case backend.Acquire:
@@ -78,7 +77,7 @@ func shapeOf(k *backend.Call) byte {
 	return ':'
 }
 
-// readRefusal fills the reply of a command that the server refused.
+// readRefusal reports whether v is an error reply, and if so records it in r.
 func readRefusal(v *value, r *backend.Reply) bool {
 	err := v.refusal()
 	if err != nil {
@@ -90,16 +89,15 @@ func readRefusal(v *value, r *backend.Reply) bool {
 	return err != nil
 }
 
-// isNoScript reports whether the server does not know the script that it was to run.
+// isNoScript reports whether v is a NOSCRIPT error.
 func isNoScript(v *value) bool { return v.kind == '-' && bytes.HasPrefix(v.text, []byte("NOSCRIPT")) }
 
-// setUnexpected is the reply to an answer that no version of the script gives.
+// setUnexpected records in r that the answer is one that no version of the script returns.
 func setUnexpected(op backend.Op, r *backend.Reply) {
 	r.Code, r.Err = backend.Error, fmt.Errorf("unexpected reply to %v", op)
 }
 
-// readSet reads SET NX. OK is inferred from nothing but +OK, and null is an answer to it
-// alone.
+// readSet reads the answer to SET NX. Only +OK counts as success, and only this command may report Held by a null.
 func readSet(v *value, r *backend.Reply) {
 	switch {
 	case v.kind == null:
@@ -111,7 +109,7 @@ func readSet(v *value, r *backend.Reply) {
 	}
 }
 
-// pttlOf keeps PTTL's -1 and -2 as they are.
+// pttlOf converts the result of PTTL to a Duration. The special values -1 and -2 are not scaled.
 func pttlOf(ms int64) time.Duration {
 	if ms < 0 {
 		return time.Duration(ms)
@@ -119,7 +117,7 @@ func pttlOf(ms int64) time.Duration {
 	return time.Duration(ms) * time.Millisecond
 }
 
-// readCode reads what the scripts answer with a small number.
+// readCode reads an answer that is a single integer.
 func readCode(op backend.Op, v int64, r *backend.Reply) {
 	switch {
 	case op == backend.Acquire && (v == 0 || v == 1):
@@ -135,7 +133,7 @@ func readCode(op backend.Op, v int64, r *backend.Reply) {
 	}
 }
 
-// readList reads the longer answers of scripts.
+// readList reads an answer that is an array.
 func (c *Conn) readList(k *backend.Call, v *value, r *backend.Reply) {
 	nums, ok := v.ints(c.nums[:0])
 	c.nums = nums[:0]
@@ -178,8 +176,8 @@ func (c *Conn) readList(k *backend.Call, v *value, r *backend.Reply) {
 	}
 }
 
-// readFenced reads an Acquire with a fence, or of several names. Here and below a shape
-// that is not expected leaves what stands in r.
+// readFenced reads the answer to an Acquire with a fencing token or of several locks. Like the functions below, it
+// leaves r unchanged if the answer has an unexpected shape.
 func readFenced(v []int64, r *backend.Reply) {
 	switch {
 	case len(v) == 2 && v[0] == 0:
@@ -222,7 +220,7 @@ func readTicket(v []value, r *backend.Reply) {
 	}
 }
 
-// readQueue reads who queues: pairs of a waiter and its number.
+// readQueue reads a list of waiters, each followed by its number.
 func readQueue(pairs []value) []backend.Waiter {
 	var queue []backend.Waiter
 	for i := 0; i+1 < len(pairs); i += 2 {
@@ -305,8 +303,7 @@ func (c *Conn) readCheck(k *backend.Call, r *backend.Reply) error {
 	return err
 }
 
-// evicted is how many keys a server has deleted to make room, -1 where INFO stats does not
-// show it.
+// evicted returns evicted_keys from INFO stats, or -1 if it is not shown.
 func evicted(stats []byte) int64 {
 	n, err := strconv.ParseInt(string(field(stats, "evicted_keys")), 10, 64)
 	if err != nil || n < 0 {
@@ -338,7 +335,7 @@ func (c *Conn) readLists(r *backend.Reply) error {
 	return nil
 }
 
-// field is the value of a line "name:value" of INFO, without allocating.
+// field returns the value of the INFO line "name:value", without allocating.
 func field(info []byte, name string) []byte {
 	for rest := info; len(rest) > 0; {
 		line, after, _ := bytes.Cut(rest, []byte{'\n'})
@@ -350,7 +347,7 @@ func field(info []byte, name string) []byte {
 	return nil
 }
 
-// isScriptless says whether a call is an Acquire that gets its fencing token by plain commands (counter.go).
+// isScriptless reports whether k is an Acquire that gets its fencing token by plain commands (counter.go).
 func isScriptless(k *backend.Call) bool {
 	return (k.Fresh || k.Known > 0) && k.Resumes&backend.NeedsScript == 0 && !k.InTurn
 }

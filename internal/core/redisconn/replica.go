@@ -7,9 +7,9 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 )
 
-// ReplicaAt returns the way to a replica that the server lists, with the server's settings. The address is as the
-// server sees it, and may be a stranger's in the client's network. So it returns nil where a password would go to
-// another host without a certificate that is checked first.
+// ReplicaAt returns a Dialer with d's settings for a replica that the server lists at addr. That address is as the
+// server sees it, and may belong to an unrelated host in the client's network. So ReplicaAt returns nil if credentials
+// would be sent to another host without first verifying its certificate. It also returns nil for a Unix socket.
 func (d *Dialer) ReplicaAt(addr string) backend.Dialer {
 	o := d.Options
 	ours, _, err := net.SplitHostPort(o.Addr)

@@ -9,18 +9,18 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 )
 
-// This file is Redis' protocol, RESP2, as far as a lock needs it. go-redis makes the
-// connections; docs/design/decisions.md says why its commands are not used on them.
+// This file implements the part of RESP2, the Redis protocol, that the lock needs. go-redis only sets up the
+// connections; docs/design/decisions.md explains why its commands are not used.
 
-// resp writes commands to a connection and reads what is answered.
+// resp encodes commands and parses replies.
 type resp struct {
 	out   []byte // commands that are not sent yet
-	in    []byte // what came, of which…
-	from  int    // …in[from:] was not read yet
+	in    []byte // received bytes
+	from  int    // the offset of the first unparsed byte in the field in
 	items []value
 }
 
-// value is a reply. Its text is good until the next one is read.
+// value is a parsed reply. Its text and list are valid only until the next reply is read.
 type value struct {
 	kind byte // '+', '-', ':', '$', '*' as on the wire, or null
 	num  int64
@@ -28,26 +28,26 @@ type value struct {
 	list []value
 }
 
-// null is the kind of the string, or list, that is not there.
+// null is the kind of a null string or null array.
 const null = '_'
 
 const (
-	maxReply  = 8 << 20 // bytes; more is no answer to anything that is asked here
+	maxReply  = 8 << 20 // bytes; no valid reply to our commands is longer
 	maxDepth  = 8
-	maxItems  = 4 << 10 // that are kept for the next reply
+	maxItems  = 4 << 10 // the largest resp.items that is kept for the next reply
 	firstRead = 4 << 10
 )
 
-// errProtocol is an answer that no Redis gives.
+// errProtocol reports an answer that no Redis server would send.
 var errProtocol = errors.New("the server does not speak the Redis protocol, or sent an unsolicited reply; check what listens at that address")
 
-// command adds a command of strings and whole numbers.
+// command appends a command whose words are strings and integers.
 func (p *resp) command(words ...any) {
 	p.head('*', int64(len(words)))
 	p.words(words...)
 }
 
-// words adds some of the words of a command, behind its head.
+// words appends words to a command whose header was already written.
 func (p *resp) words(words ...any) {
 	for _, w := range words {
 		switch w := w.(type) {
@@ -59,7 +59,7 @@ func (p *resp) words(words ...any) {
 		case int:
 			p.number(int64(w))
 		default:
-			panic("redlock: a command argument is neither a string nor an integer") // without it: that would cost an allocation a word
+			panic("redlock: a command argument is neither a string nor an integer") // including w would cost an allocation per word
 		}
 	}
 }
@@ -75,7 +75,7 @@ func (p *resp) head(kind byte, n int64) {
 	p.out = append(strconv.AppendInt(append(p.out, kind), n, 10), '\r', '\n')
 }
 
-// next reads a reply. An error means that the connection is of no more use.
+// next reads one reply. After an error the connection is unusable.
 func (p *resp) next(from io.Reader) (value, error) {
 	for {
 		size, err := span(p.in[p.from:], 0)
@@ -96,7 +96,7 @@ func (p *resp) next(from io.Reader) (value, error) {
 	}
 }
 
-// fill reads once, behind what is left.
+// fill discards the parsed bytes, and appends the result of one Read to the rest.
 func (p *resp) fill(from io.Reader) error {
 	if p.from > 0 {
 		p.in = p.in[:copy(p.in, p.in[p.from:])]
@@ -113,13 +113,13 @@ func (p *resp) fill(from io.Reader) error {
 	n, err := from.Read(p.in[len(p.in):cap(p.in)])
 	p.in = p.in[:len(p.in)+n]
 	if n > 0 {
-		return nil // an error comes again
+		return nil // the next Read returns any error again
 	}
 	return err
 }
 
-// span is how many bytes the first reply in b takes, 0 while it is not complete. What a
-// reply claims to hold is believed, and room made for it, when it is there.
+// span returns the length of the first reply in b, or 0 if it is incomplete. The sizes that a reply declares are not
+// trusted: nothing is allocated for them until the data has arrived.
 func span(b []byte, depth int) (int, error) {
 	line := bytes.IndexByte(b, '\n') + 1
 	if line == 0 {
@@ -161,7 +161,7 @@ func span(b []byte, depth int) (int, error) {
 	return all, nil
 }
 
-// parse reads a reply that span has found good, and returns what stands behind it.
+// parse parses a reply that span has validated, and returns the bytes that follow it.
 func (p *resp) parse(b []byte) (v value, rest []byte) {
 	line := bytes.IndexByte(b, '\n') + 1
 	v.kind, v.text, rest = b[0], b[1:line-2], b[line:]
@@ -184,17 +184,17 @@ func (p *resp) parse(b []byte) (v value, rest []byte) {
 	return v, rest
 }
 
-// allocItems takes n items from those that are made once.
+// allocItems returns n values from the reusable buffer p.items.
 func (p *resp) allocItems(n int) []value {
 	at := len(p.items)
 	if at+n > cap(p.items) {
-		p.items, at = make([]value, 0, max(2*cap(p.items), n, 16)), 0 // who has some of the old ones keeps them
+		p.items, at = make([]value, 0, max(2*cap(p.items), n, 16)), 0 // slices returned earlier keep the old array
 	}
 	p.items = p.items[:at+n]
 	return p.items[at : at+n : at+n]
 }
 
-// refusal is the server's word where it refused, else nil.
+// refusal returns the server's error if v is an error reply, and nil otherwise.
 func (v *value) refusal() error {
 	if v.kind != '-' {
 		return nil
@@ -202,8 +202,8 @@ func (v *value) refusal() error {
 	return backend.WithoutArgs(backend.RefusalError(unwrapped(v.text)))
 }
 
-// unwrapped is what a command in a script was refused with, which Redis 6 puts behind words of
-// its own: "ERR Error running script (call to f_…): @user_script:7: -NOREPLICAS Not enough …".
+// unwrapped returns the error of a command in a script without the prefix that Redis 6 adds, as in "ERR Error running
+// script (call to f_…): @user_script:7: -NOREPLICAS Not enough …".
 func unwrapped(refusal []byte) []byte {
 	const script = ": @user_script:"
 	_, message, ok := bytes.Cut(refusal, []byte(script))
@@ -217,7 +217,7 @@ func unwrapped(refusal []byte) []byte {
 	return bytes.TrimPrefix(text, []byte("-"))
 }
 
-// ints are the numbers of a list of nothing else; false for any other answer.
+// ints appends the elements of an array of integers to into. It returns false for any other reply.
 func (v *value) ints(into []int64) ([]int64, bool) {
 	for i := range v.list {
 		if v.list[i].kind != ':' {
@@ -228,7 +228,7 @@ func (v *value) ints(into []int64) ([]int64, bool) {
 	return into, v.kind == '*'
 }
 
-// word is a text, "" where it is none.
+// word returns v as a string, or "" if v is not a string.
 func (v *value) word() string {
 	if v.kind == '$' || v.kind == '+' {
 		return string(v.text)
@@ -236,7 +236,7 @@ func (v *value) word() string {
 	return ""
 }
 
-// words are the texts of a list.
+// words returns the non-empty strings in an array.
 func (v *value) words() (all []string) {
 	for i := range v.list {
 		if text := v.list[i].word(); text != "" {
@@ -246,7 +246,7 @@ func (v *value) words() (all []string) {
 	return all
 }
 
-// clone is the reply, good for as long as it is kept.
+// clone returns a deep copy of v, which remains valid after further reads.
 func (v *value) clone() value {
 	own := *v
 	own.text, own.list = bytes.Clone(v.text), nil

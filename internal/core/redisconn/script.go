@@ -8,11 +8,11 @@ import (
 	"strings"
 )
 
-// script is a Lua script that nodes run, and the name by which EVALSHA calls it.
+// script is a Lua script, with the SHA-1 by which EVALSHA calls it.
 type script struct{ source, sha string }
 
-// newScript names a script as Redis does. No secret hangs on the name, so a program that
-// enforces FIPS 140 may have it, too.
+// newScript strips the comments from source, and computes its SHA-1 as Redis does. The hash is only an identifier and
+// protects nothing, so it is also computed in programs that enforce FIPS 140.
 func newScript(source string) (s script) {
 	source = withoutComments(source)
 	fips140.WithoutEnforcement(func() {
@@ -22,8 +22,8 @@ func newScript(source string) (s script) {
 	return s
 }
 
-// withoutComments returns Lua without its comments and indentation, which are half of its bytes. No script has two
-// dashes in a string.
+// withoutComments removes the comments and indentation from Lua source, which are half of its bytes. It relies on no
+// script having "--" in a string.
 func withoutComments(source string) string {
 	var code strings.Builder
 	for line := range strings.Lines(source) {
@@ -112,11 +112,11 @@ var (
 	recordSource string
 )
 
-// tellSource is next.lua with all that it needs.
+// tellSource is next.lua with its dependencies.
 var tellSource = wakeSource + queueSource + rouseSource + nextSource
 
-// withIncludes is a script with other files where it says so. To make their functions costs a release a tenth or
-// more, so they stand behind the point at which a call without waiters returns.
+// withIncludes replaces each include marker in source with the file that it names. Defining the included functions
+// slows a release by a tenth or more, so the markers come after the point where a call without waiters returns.
 func withIncludes(source string) string {
 	return strings.NewReplacer(
 		"-- Here stands next.lua.\n", tellSource,
@@ -126,10 +126,10 @@ func withIncludes(source string) string {
 	).Replace(source)
 }
 
-// inTurn is an acquire that heeds the queue.
+// inTurn returns an acquire script prefixed with turn.lua, which makes it respect the queue.
 func inTurn(acquire string) string { return withIncludes(sharedSource + turnSource + acquire) }
 
-// The scripts are never written after they are made.
+// The scripts are read-only after initialization.
 var (
 	acquireScript = newScript(acquireSource)
 	ticketScript  = newScript(ticketSource)

@@ -9,47 +9,46 @@ import (
 	"time"
 )
 
-// This file is how a pipeline reads from a node that answers at once, as one on the same
-// machine does. To sleep for such an answer takes longer than the answer itself, since a
-// core that went idle has to wake first, and costs as much as staying awake.
+// This file busy-waits for replies from a very fast node, such as one on the same machine. Blocking would take longer
+// than such a reply, because an idle core has to wake up first, and would cost as much CPU time as spinning.
 
 const (
-	// maxSpin is for how long a pipeline looks out for an answer before it sleeps.
+	// maxSpin is how long a read spins before it blocks.
 	maxSpin = 200 * time.Microsecond
-	// maxSkip is for how many batches it sleeps at once, where it looked out in vain
-	// again and again: a node that is farther away costs next to nothing then.
+	// maxSkip is the most batches for which spinning is skipped after it has repeatedly failed. This backoff makes the
+	// cost negligible for a distant node.
 	maxSkip = 128
-	// fewCalls is the longest batch that it looks out for: an acquire with its check.
-	// With more callers there is other work to be done.
+	// fewCalls is the largest batch for which a read spins: an acquire and its closing check. A larger batch means more
+	// callers, and so other work for the CPU.
 	fewCalls = 2
-	// loadedAfter is how long a look has to last to show that another process took the core for a time slice. On such a
-	// machine a reader that sleeps is woken sooner, so it does that for loadedFor times as long as the look took.
+	// A spin that lasts longer than loadedAfter shows that another process had the core for a time slice. On such a
+	// loaded machine a blocked reader is woken sooner, so spinning stops for loadedFor times the length of that spin.
 	loadedAfter = time.Millisecond
 	loadedFor   = 100
 )
 
-// spinReader is a connection whose reader stays awake where that is worth it.
+// spinReader is a connection whose Read spins before it blocks, as long as that pays off.
 type spinReader struct {
 	net.Conn
-	raw  syscall.RawConn // nil where one cannot look without waiting, as over TLS
+	raw  syscall.RawConn // nil if non-blocking reads are impossible, as over TLS
 	poll func(fd uintptr) bool
 	into []byte
 	n    int
 	err  error
 
-	yieldAfter time.Duration // for how long it looks out before other goroutines go first
+	yieldAfter time.Duration // how long a spin lasts before it yields to other goroutines
 
-	spinning bool // for the batch that is out
-	skip     int  // for how many batches it slept, or sleeps, at once…
-	skipLeft int  // …and how many of them are to come
+	spinning bool // spin for the current batch
+	skip     int  // the current backoff: how many batches are read without spinning
+	skipLeft int  // the batches that remain of the current backoff
 
-	loadedUntil time.Time // it sleeps at once until then; zero if the machine does not seem loaded
+	loadedUntil time.Time // no spinning until this time; zero if the machine does not seem loaded
 }
 
 func newSpinReader(c net.Conn) *spinReader {
 	o := &spinReader{Conn: c}
 	switch c.(type) {
-	case *net.TCPConn, *net.UnixConn: // what embeds one may have a Read of its own
+	case *net.TCPConn, *net.UnixConn: // exact types only, since a wrapper may have its own Read
 		if raw, err := c.(syscall.Conn).SyscallConn(); err == nil {
 			o.raw, o.poll = raw, o.readNow
 		}
@@ -57,7 +56,7 @@ func newSpinReader(c net.Conn) *spinReader {
 	return o
 }
 
-// expect says that the replies to a batch of so many calls are read next.
+// expect decides whether to spin for the next batch, which has the given number of calls.
 func (o *spinReader) expect(calls int) {
 	if !o.loadedUntil.IsZero() && time.Now().After(o.loadedUntil) {
 		o.loadedUntil = time.Time{}
@@ -74,13 +73,13 @@ func (o *spinReader) setOnlyNode(processors int) {
 	}
 }
 
-// readNow reads what there is.
+// readNow does one non-blocking read.
 func (o *spinReader) readNow(fd uintptr) bool {
 	o.n, o.err = syscall.Read(int(fd), o.into)
-	return true // it does not wait for more
+	return true // tells RawConn.Read not to wait
 }
 
-// Read returns what comes, as soon as something does.
+// Read implements io.Reader. If o.spinning is set, it polls for up to maxSpin before it blocks.
 func (o *spinReader) Read(b []byte) (int, error) {
 	if !o.spinning {
 		return o.Conn.Read(b)
@@ -102,9 +101,9 @@ func (o *spinReader) Read(b []byte) (int, error) {
 			return 0, o.err
 		}
 		if time.Since(start) >= o.yieldAfter {
-			runtime.Gosched() // others of this process come first…
+			runtime.Gosched() // let other goroutines run
 		}
-		yieldCore() // …and others of this core: the node may be one of them
+		yieldCore() // let other processes on this core run, since the server may be one of them
 	}
 	if took := time.Since(start); took > loadedAfter {
 		o.loadedUntil = start.Add(min(loadedFor*took, time.Second))
@@ -114,5 +113,5 @@ func (o *spinReader) Read(b []byte) (int, error) {
 	return o.Conn.Read(b)
 }
 
-// yieldCore lets other processes that wait for this core have it.
+// yieldCore yields the core to other runnable processes.
 func yieldCore() { _, _, _ = syscall.Syscall(syscall.SYS_SCHED_YIELD, 0, 0, 0) } //nolint:dogsled // it has no result, and always succeeds

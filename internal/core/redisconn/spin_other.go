@@ -4,7 +4,7 @@ package redisconn
 
 import "net"
 
-// spinReader is a connection. On Linux its reader stays awake for answers that are near.
+// spinReader is a plain connection here. Only on Linux does it busy-wait for replies.
 type spinReader struct{ net.Conn }
 
 func newSpinReader(c net.Conn) *spinReader { return &spinReader{c} }

@@ -28,7 +28,7 @@ func (d *Dialer) Listen(ctx context.Context, channel string, timeout time.Durati
 	}
 	e := &subscriber{socket: s, client: s.client(s.setName)}
 	err = s.runHandshake(ctx, func(ctx context.Context) error {
-		e.pubsub = e.client.Subscribe(ctx) // with a channel it would drop the error
+		e.pubsub = e.client.Subscribe(ctx) // given a channel, this call would discard the error
 		if err := e.pubsub.Subscribe(ctx, channel); err != nil {
 			return err
 		}
@@ -45,7 +45,7 @@ func (d *Dialer) Listen(ctx context.Context, channel string, timeout time.Durati
 	return e, nil
 }
 
-// Next is the next message.
+// Next blocks until the next message arrives, and returns it.
 func (e *subscriber) Next() (string, error) {
 	for {
 		v, err := e.pubsub.Receive(context.Background())
@@ -58,7 +58,7 @@ func (e *subscriber) Next() (string, error) {
 	}
 }
 
-// Close ends the connection, also under a Next.
+// Close closes the connection and unblocks Next.
 func (e *subscriber) Close() {
 	e.once.Do(func() {
 		e.socket.hangUp()

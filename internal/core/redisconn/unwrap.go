@@ -9,8 +9,8 @@ import (
 // maxWrappers bounds how deep Unwrap looks, since a struct may embed itself.
 const maxWrappers = 8
 
-// Unwrap returns the client that c embeds, through any wrappers, and c itself if it embeds none, or several. It
-// returns nil for a nil pointer of any type.
+// Unwrap returns the client that c embeds, through any levels of wrappers up to maxWrappers. It returns c itself if c
+// embeds no client or several, and nil for a nil pointer of any type.
 func Unwrap(c redis.UniversalClient) redis.UniversalClient {
 	for range maxWrappers {
 		v := reflect.Indirect(reflect.ValueOf(c))
@@ -26,7 +26,7 @@ func Unwrap(c redis.UniversalClient) redis.UniversalClient {
 	return c
 }
 
-// embeddedClients returns the clients that a struct embeds, also by way of other structs.
+// embeddedClients returns the clients that the struct v embeds, directly or through other embedded structs.
 func embeddedClients(v reflect.Value) (clients []redis.UniversalClient) {
 	if v.Kind() != reflect.Struct {
 		return nil

@@ -7,19 +7,19 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 )
 
-// This file is how the calls are written. What stands in which place is decided by the
-// scripts.
+// This file turns calls into commands, which the write methods append to the output buffer. The header of each script
+// defines the order of its keys and arguments.
 
-// ms is how scripts and commands take a duration.
+// ms converts d to milliseconds, the unit that scripts and commands take.
 func ms(d time.Duration) int64 { return d.Milliseconds() }
 
-// script adds a call of a script: of its words the first are as many keys as that.
+// script appends a call of sc. The first keys elements of words are its KEYS, and the rest are its ARGV.
 func (c *Conn) script(sc script, keys int, words ...any) {
 	c.scriptHead(sc, keys, len(words))
 	c.words(words...)
 }
 
-// scriptHead begins a call of a script. Its first use on a connection brings the source, which the server keeps.
+// scriptHead begins a call of sc. The first call on a connection uses EVAL, which caches the script on the server.
 func (c *Conn) scriptHead(sc script, keys, words int) {
 	c.head('*', int64(3+words))
 	if c.known[sc.sha] {
@@ -30,7 +30,7 @@ func (c *Conn) scriptHead(sc script, keys, words int) {
 	c.words("eval", sc.source, keys)
 }
 
-// write adds the commands of a call.
+// write appends the commands of a call.
 func (c *Conn) write(k *backend.Call) {
 	switch {
 	case isQueueCall(k):
@@ -70,7 +70,7 @@ func (c *Conn) write(k *backend.Call) {
 	}
 }
 
-// writeQuery adds the commands of a call that is about the node.
+// writeQuery appends the commands of a call that changes no lock.
 func (c *Conn) writeQuery(k *backend.Call) {
 	switch k.Op {
 	case backend.Check:
@@ -132,7 +132,7 @@ func (c *Conn) writeQuery(k *backend.Call) {
 
 // writeSeal calls seal.lua.
 func (c *Conn) writeSeal(k *backend.Call) {
-	delete(c.known, sealScript.sha) // a seal is rare, and is never left unfinished
+	delete(c.known, sealScript.sha) // Seal is rare and never resumed, so it always sends the source
 	shortens := ""
 	if k.Shortens {
 		shortens = "1"
@@ -145,17 +145,17 @@ func (c *Conn) writeSeal(k *backend.Call) {
 func (c *Conn) writeAcquire(k *backend.Call) {
 	switch {
 	case k.Resumes&backend.NeedsScript != 0:
-		// Its lock stands already, and an extend behind it may have counted: it is not set again.
+		// The first run has set the lock, and a later extend may already have counted, so do not set it again.
 		c.script(fencedScript, 2, k.Key, k.FenceKey, k.Token, 0, k.Fence, k.Block, ms(k.FenceTTL))
 	case k.Known > 0:
-		// In this order: who finds the counter as it was behind the lock that it set knows
-		// that nobody was granted the name in between.
+		// The order matters: an unchanged counter, read after our SET, proves that nobody else was granted the lock in
+		// between.
 		c.command("set", k.Key, k.Token, "nx", "px", ms(k.TTL))
 		c.command("get", k.FenceKey)
 		c.command("time")
 	case k.Fresh:
-		// In this order: who finds no counter behind the lock that it set is the first to
-		// make one. The other way round another could have the name, and a higher number, in between.
+		// The order matters: if the counter is still absent after our SET, we are the first to create it. In the
+		// reverse order, another client could get the lock and a higher fencing token between the two commands.
 		c.command("set", k.Key, k.Token, "nx", "px", ms(k.TTL))
 		c.command("set", k.FenceKey, k.Fence, "nx", "px", ms(k.FenceTTL))
 		c.command("time")
@@ -172,8 +172,8 @@ func (c *Conn) writeAcquire(k *backend.Call) {
 	}
 }
 
-// writeRelease calls release.lua: its third argument says how many keys go, and those
-// after them are where the waiters and the queue are.
+// writeRelease calls release.lua. The third argument is the number of keys to delete. The remaining keys are those of
+// the waiters and the queue.
 func (c *Conn) writeRelease(k *backend.Call) {
 	keep, wakes, heeds := ms(k.KeepFor), k.WakeKey != "", k.WakeKey != "" && k.QueueKey != ""
 	switch {
@@ -230,7 +230,7 @@ func (c *Conn) writeTicket(k *backend.Call) {
 	c.script(ticketScript, len(keys), append(keys, string(k.Step), k.From, k.Token, ms(k.TTL), ms(k.KeepFor), k.Label, needsRecord, k.Fence, k.Block, ms(k.FenceTTL))...)
 }
 
-// writeShared adds a reader's Extend or Release.
+// writeShared appends a reader's Extend or Release.
 func (c *Conn) writeShared(k *backend.Call) {
 	switch k.Op {
 	case backend.Extend:
@@ -247,7 +247,7 @@ func (c *Conn) writeShared(k *backend.Call) {
 	}
 }
 
-// writeMany adds a call over several names.
+// writeMany appends a call on several locks, or a Read.
 func (c *Conn) writeMany(k *backend.Call) {
 	names := k.Names()
 	n := len(names)

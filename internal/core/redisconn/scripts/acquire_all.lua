@@ -1,8 +1,8 @@
--- Several locks at once, all or none, with one fence above every counter.
+-- Acquire several locks, all or none, with one fencing token that is above all their counters.
 -- KEYS: n locks [, n counters] [, n labels]
--- ARGV: token, ttl ms, n, ms that the counters live (0 = no fence), proposal in µs
---       (0 = none), size of the block, label
--- reply: {1, TIME µs, block's end} all are the caller's, {0, TIME µs, {sight, …}} something else stands at those
+-- ARGV: token, ttl ms, n, counter ttl ms (0 = no fencing token), proposal in µs (0 = none), block size, label
+-- reply: {1, TIME µs, end of the block} the caller holds all locks, or
+--        {0, TIME µs, {state, …}} with the state (see sight.lua) of each lock that prevented it
 local n, life = tonumber(ARGV[3]), tonumber(ARGV[4])
 local t = redis.call('TIME')
 local now = tonumber(t[1]) * 1000000 + tonumber(t[2])
@@ -21,7 +21,7 @@ if life > 0 then
     fence = math.max(fence, last + tonumber(ARGV[6]))
   end
 end
-local mine, seen = {}, {} -- mine are of an acquire that is repeated: these keep their expiry
+local mine, seen = {}, {} -- mine: locks that an earlier run of this acquire set; they keep their expiry
 for i = 1, n do
   if redis.call('EXISTS', KEYS[i]) == 1 then
     -- Here stands sight.lua.

@@ -1,19 +1,18 @@
--- A lock with a fence: a counter per name, of which a grant takes a block of
--- numbers. What is stored is the block's end. It follows this server's clock, so
--- that it goes on rising where the counter was lost (hazard H35).
+-- Acquire a lock with a fencing token. Each grant takes a block of numbers from the lock's counter, which stores the
+-- end of the block. The counter follows this server's clock, so that tokens keep increasing even if the counter is lost
+-- (hazard H35).
 -- KEYS: lock, counter [, label]
--- ARGV: token, ttl ms (0 = the lock was set by a SET before this, and only lacks its
---       number), proposal in µs (0 = none), size of the block,
---       ms that the counter lives [, label]
--- reply: {1, TIME µs, block's end} it is the caller's, {0, TIME µs} something else stands there
+-- ARGV: token, ttl ms (0 = an earlier SET has set the lock, which only needs its fencing token), proposal in µs (0 =
+--       none), block size, counter ttl ms [, label]
+-- reply: {1, TIME µs, end of the block} the caller holds the lock, {0, TIME µs} it does not
 local t = redis.call('TIME')
 local now = t[1] * 1000000 + t[2]
 local last = tonumber(redis.call('GET', KEYS[2]) or 0)
 if not last or last > 9006099743113216 then
   return redis.error_reply('FENCE the counter ' .. KEYS[2] .. ' is no number below 2^53 - 2^40')
 end
--- Mostly the proposal is the largest, and is stored as it came: to write a number
--- out costs as much as a command.
+-- The proposal is usually the largest value. Its text is then stored as received, since formatting a number costs as
+-- much as a command.
 local fence, text = tonumber(ARGV[3]), ARGV[3]
 local far = fence > now + 1000000
 if far or fence < now or fence < last + ARGV[4] then

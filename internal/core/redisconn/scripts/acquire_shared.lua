@@ -1,12 +1,12 @@
--- A lock for one more reader: unless a writer holds it, or an older client's writer waits for it
--- and has claimed it. It stands behind turn.lua.
+-- Add a reader to a lock, unless a writer holds it or an older client's waiting writer has claimed it. This script runs
+-- after turn.lua.
 -- KEYS: lock, claim
 -- ARGV: token, ttl ms
--- reply: 1 the caller reads, 0 not
+-- reply: 1 the caller is a reader, 0 refused
 local now = clock()
 local what = kind(KEYS[1], now)
 if what == 'shared' and redis.call('ZSCORE', KEYS[1], SHARED .. ARGV[1]) then
-  return 1 -- an acquire that is late or repeated must not shorten what a renewal has prolonged
+  return 1 -- a late or repeated acquire must not shorten a lease that a renewal has extended
 end
 if what ~= 'none' and what ~= 'shared' or redis.call('EXISTS', KEYS[2]) > 0 then
   return 0

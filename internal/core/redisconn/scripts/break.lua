@@ -1,9 +1,8 @@
--- Free the lock of the holder that the caller names, and of no other: of several
--- readers, that one. The mark
--- keeps a renewal that crosses this from bringing the lock back.
+-- Remove the holder, or the one reader, that has the given token. The mark prevents a concurrent renewal from setting
+-- the lock again.
 -- KEYS: lock, mark, label
--- ARGV: token, ms the mark lives
--- reply: {1, ''} deleted, {0, ''} absent, {2, holder} another's, which is '' for a key of another type
+-- ARGV: token, mark ttl ms
+-- reply: {1, ''} deleted, {0, ''} absent, {2, holder} another holder, which is '' for a key of another type
 redis.call('SET', KEYS[2], ARGV[1], 'PX', ARGV[2])
 local what = kind(KEYS[1], clock())
 if what == 'none' then

@@ -1,6 +1,6 @@
--- A caller asks a holder to release; or takes that back, unless another caller has asked since.
+-- Ask a holder to release, or withdraw that request unless another request has replaced it.
 -- KEYS: claim
--- ARGV: who, ms that it stands (0 = take it back)
+-- ARGV: token, ttl ms (0 = withdraw)
 -- reply: 1
 if ARGV[2] ~= '0' then
   redis.call('SET', KEYS[1], ARGV[1], 'PX', ARGV[2])

@@ -1,9 +1,9 @@
--- Which command of this server compares and deletes, if the user may call it. To ask so leaves
--- nothing in the ACL log.
--- KEYS: one that is the lock's
--- reply: delifeq (Valkey 9.0), delex (Redis 8.4), or nothing
+-- Detect the server's compare-and-delete command, if the user may run it. Unlike trying the command, this check adds
+-- nothing to the ACL log.
+-- KEYS: any of the library's keys
+-- reply: 'delifeq' (Valkey 9.0), 'delex' (Redis 8.4), or ''
 local function may(...)
-  local known, allowed = pcall(redis.acl_check_cmd, ...) -- which Redis 6 has not
+  local known, allowed = pcall(redis.acl_check_cmd, ...) -- Redis 6 lacks this function
   return known and allowed
 end
 if may('delifeq', KEYS[1], '') then

@@ -1,8 +1,8 @@
--- Hold on to a lock. A renewal that was stuck in a hung server must not revive
--- a key, hence the not-after stamp (hazards H3, H4).
+-- Renew a lock. The not-after time prevents a renewal that was stuck in a hung server from reviving the key (hazards
+-- H3, H4).
 -- KEYS: lock, mark (the lock again, if an absent key is never to be set) [, label]
 -- ARGV: token, ttl ms, not-after in µs of this server's TIME (0 = none) [, label]
--- reply: {1} mine, {2} set again, {0} another's, {3, TIME µs} stale, {4} broken
+-- reply: {1} extended, {2} set again, {0} another holder, {3, TIME µs} stale, {4} broken
 local stamp = tonumber(ARGV[3])
 if stamp > 0 then
   local t = redis.call('TIME')
@@ -18,7 +18,8 @@ if type(holder) == 'table' and not string.find(holder['err'], 'WRONGTYPE') then
 end
 local code = 1
 if holder == ARGV[1] then
-  -- Always: a full server takes PEXPIRE, and the label only from a script that has written.
+  -- Write even if the TTL is unchanged. A server that is out of memory accepts PEXPIRE, but accepts the label's SET
+  -- only from a script that has already written.
   redis.call('PEXPIRE', KEYS[1], math.max(ttl, redis.call('PTTL', KEYS[1])))
 elseif holder then
   return {0}

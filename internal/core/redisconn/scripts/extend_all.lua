@@ -1,8 +1,7 @@
--- Hold on to several locks at once: extend.lua, which needs all of them.
+-- Renew several locks as extend.lua does, all or none.
 -- KEYS: n locks, n marks [, n labels]
 -- ARGV: token, ttl ms, not-after in µs of this server's TIME (0 = none), n, label
--- reply: {1} all mine, {2} some set again, {0} one is another's, {3, TIME µs} stale,
---        {4} one was broken
+-- reply: {1} all extended, {2} some set again, {0} one has another holder, {3, TIME µs} stale, {4} one was broken
 local stamp, n, ttl = tonumber(ARGV[3]), tonumber(ARGV[4]), tonumber(ARGV[2])
 if stamp > 0 then
   local t = redis.call('TIME')

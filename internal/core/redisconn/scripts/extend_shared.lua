@@ -1,9 +1,8 @@
--- Hold on to a lock as one of its readers: extend.lua, in whose sense a reader that is
--- not there is absent, whoever else reads. A claim of a writer that waits does not
--- concern who reads already.
+-- Renew a reader's lease as extend.lua does. A reader that is not in the set counts as an absent lock, even if there
+-- are other readers. A waiting writer's claim does not affect existing readers.
 -- KEYS: lock, mark
 -- ARGV: token, ttl ms, not-after in µs of this server's TIME (0 = none)
--- reply: {1} mine, {2} set again, {0} another's, {3, TIME µs} stale, {4} broken
+-- reply: {1} extended, {2} set again, {0} another holder, {3, TIME µs} stale, {4} broken
 local t = redis.call('TIME')
 local micros, stamp = tonumber(t[1]) * 1000000 + tonumber(t[2]), tonumber(ARGV[3])
 if stamp > 0 and micros > stamp then
@@ -18,7 +17,7 @@ local had = what == 'shared' and redis.call('ZSCORE', KEYS[1], SHARED .. ARGV[1]
 if not had and redis.call('GET', KEYS[2]) == ARGV[1] then
   return {4}
 end
-if had then -- a full server takes PEXPIRE, and ZADD only from a script that has written
+if had then -- out of memory, a server accepts PEXPIRE, but ZADD only from a script that has already written
   redis.call('PEXPIRE', KEYS[1], math.max(ttl, redis.call('PTTL', KEYS[1])))
 end
 read(KEYS[1], ARGV[1], math.max(now + ttl, tonumber(had or '0')), ttl)

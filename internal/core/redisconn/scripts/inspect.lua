@@ -1,13 +1,12 @@
--- Who holds the lock, and who queues for it. Readers whose time is up are removed, and with
--- the last one the lock, which would keep writers out for as long as one who left early
--- might have read.
+-- Read a lock's holder and its queue. Expired readers are removed, and the key is removed with the last one. Otherwise
+-- it would block writers until the TTL of a reader that released early had passed.
 -- KEYS: lock, label [, queue, ends [, waiters]]
 -- reply: {type, pttl, token, label, {entry, number, …}, {a reader's token, …},
---        {an older client's channel, µs since when it waits, …}, {note, …}, further entries}
---        Each list has the first thousand. token is empty where the type is not string.
+--        {an older client's channel, its arrival in µs, …}, {entry info, …}, number of further entries}
+--        Each list has at most the first thousand items. token is empty if the type is not string.
 local now = clock()
 local looked, what = pcall(kind, KEYS[1], now)
-if not looked or what == 'shared' then -- a server that takes no writes says what stands there
+if not looked or what == 'shared' then -- kind fails on a server that refuses writes, but TYPE works
   what = redis.call('TYPE', KEYS[1])['ok']
 end
 local token, label = '', ''
@@ -24,7 +23,7 @@ if #entries > 0 then
   for _, member in ipairs(redis.pcall('ZRANGEBYSCORE', KEYS[4], string.format('%.0f', now), '+inf')) do
     local cut = string.find(member, '\n', 1, true)
     if cut then
-      noteOf[string.sub(member, 1, cut - 1)] = member -- the one that lives longest comes last
+      noteOf[string.sub(member, 1, cut - 1)] = member -- the info that expires last overwrites the others
     else
       lives[member] = true
     end

@@ -1,6 +1,6 @@
--- Take an entry and its note out of the queue.
+-- Remove an entry and its info from the queue.
 -- KEYS: lock, queue, ends [, waiters]
--- ARGV: entry, note ('' = none)
+-- ARGV: entry, entry info ('' = none)
 -- reply: 1
 local now = clock()
 local led = first(KEYS[2], KEYS[3], now) == ARGV[1]

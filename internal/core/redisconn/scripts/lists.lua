@@ -1,8 +1,8 @@
--- By which lists of nodes the clients of a deployment vote: a set of them, by the ms of
--- this server's TIME at which each was in use last.
+-- Read and update the node lists that a deployment's clients use. They are a sorted set, scored by the last use in ms
+-- of this server's TIME.
 -- KEYS: lists
--- ARGV: one that is in use ('' = only look), ms for which a list is kept, µs of TIME after which it is too late to say so
--- reply: µs of TIME, then each list and when it was in use last, the latest 32
+-- ARGV: a list that is in use ('' = only read), ms for which a list is kept, not-after for the write in µs of TIME
+-- reply: TIME µs, then the 32 most recent lists, each followed by its last use
 local t = redis.call('TIME')
 local now = string.format('%s%06d', t[1], t[2])
 local ms = string.sub(now, 1, -4)
@@ -13,7 +13,7 @@ if ARGV[1] ~= '' and tonumber(now) <= tonumber(ARGV[3]) then
     end
   end
   forget('-inf', string.format('(%.0f', ms - ARGV[2]))
-  forget('(' .. ms, '+inf') -- from before the clock was set back
+  forget('(' .. ms, '+inf') -- written before the clock was set back
   redis.call('ZADD', KEYS[1], ms, ARGV[1])
   while redis.call('ZCARD', KEYS[1]) > 32 do
     redis.call('ZPOPMIN', KEYS[1])

@@ -1,5 +1,5 @@
--- What seal.lua shows when it writes nothing, in a fifth of its bytes: the connection check sends it.
--- KEYS: seal, quarantine, term, origin. The quarantine's key stands in for one that is not wanted.
+-- Return what a read-only call of seal.lua would, in a fifth of its size. The connection check sends this script.
+-- KEYS: seal, quarantine, term, origin. Pass the quarantine key in place of a key that is not needed.
 -- reply: {0, the seal, ms of quarantine left, the term, the origin}
 local function get(i)
   return KEYS[i] ~= KEYS[2] and redis.call('GET', KEYS[i]) or ''

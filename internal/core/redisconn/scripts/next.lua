@@ -1,7 +1,7 @@
--- What a release does for the next waiter. It stands behind wake.lua, queue.lua and rouse.lua.
+-- Pass a released lock on to the next waiter. Requires wake.lua, queue.lua and rouse.lua.
 
--- End another holder's pause, reserve a free lock for the first entry, and wake that. The reply is
--- whether the lock is left open to callers outside the queue.
+-- End another holder's pause, reserve a free lock for the first entry, and wake that entry. Returns whether the lock is
+-- left open to callers outside the queue.
 local function reserve(lock, queue, ends, token, reader)
   if not queue or redis.call('EXISTS', queue, ends) == 0 then
     return true
@@ -25,8 +25,8 @@ local function reserve(lock, queue, ends, token, reader)
   return open
 end
 
--- Tell the next waiter that a lock is free. The reply is 2 if an older client's waiter was woken, else 0. Telling is
--- a courtesy: where it is not allowed, what the script did before stands and the waiters poll.
+-- Notify the next waiter that a lock is free. Returns 2 if an older client's waiter was woken, else 0. This is best
+-- effort: if a command is denied, the release still takes effect and the waiters find out by polling.
 local function tell(lock, waiters, ...)
   local ok, open = pcall(reserve, lock, ...)
   return (open or not ok) and 2 * wake(waiters, lock) or 0

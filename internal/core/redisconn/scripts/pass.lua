@@ -1,7 +1,7 @@
--- What leave.lua and register.lua share. It stands behind wake.lua, queue.lua, rouse.lua and sight.lua.
+-- Shared by leave.lua and register.lua. Requires wake.lua, queue.lua, rouse.lua and sight.lua.
 
--- Pass on what an entry had: its reservation, and its turn if it led the queue. A reader wakes only the next
--- entry, which may have stood behind a writer that has left. To wake all would cost n readers n * n messages.
+-- Pass on an entry's reservation, and its turn if it was first (led). A reader wakes only the next entry, which may
+-- have been behind a writer that has left. Waking all of them would take n * n messages for n readers.
 local function pass(lock, waiters, queue, ends, who, led, now)
   local head, till = first(queue, ends, now)
   local seen = sight(0, lock)

@@ -1,15 +1,15 @@
--- What all scripts of the queue share; backend/queue.go has its rules. A queue is two sorted sets: the entries
--- by number, and the ms of this server's TIME until which each lives. An entry that is not in both is none.
+-- Shared by all scripts that use the queue, which backend/queue.go specifies. A queue is two sorted sets: queue has the
+-- entries by number, and ends has them by expiry in ms of this server's TIME. An entry must be in both to count.
 local RESERVED = 'reserved:'
 
--- The ms of TIME.
+-- Return TIME in ms.
 local function clock()
   local t = redis.call('TIME')
   return t[1] * 1000 + math.floor(t[2] / 1000)
 end
 
--- The first entry that lives, and until when. Entries, notes and pauses that have expired are
--- removed, all together: dead waiters cost one lease, however many they are.
+-- Return the first live entry and its expiry. All expired entries, entry infos and pauses are removed at once, so dead
+-- waiters delay the queue by one entry lifetime, however many there are.
 local function first(queue, ends, now)
   for _, who in ipairs(redis.call('ZRANGEBYSCORE', ends, '-inf', string.format('(%.0f', now))) do
     redis.call('ZREM', queue, who)
@@ -30,13 +30,13 @@ local function reserved(value)
   return type(value) == 'string' and string.sub(value, 1, #RESERVED) == RESERVED
 end
 
--- Whether an entry is a reader's. An older client's ends with a label, whose last letter may be any.
+-- Whether an entry is a reader's. An older client's entry ends with a label, so the last letter alone does not tell.
 local function reads(who)
   return string.find(who, '^[^.]*%.%d+r$')
 end
 
--- Visit the readers at the front of the queue, until visit returns true. The reply is false if
--- another kind of entry came first.
+-- Visit the readers at the front of the queue until visit returns true. Returns false if a live entry of another kind
+-- is reached first.
 local function front(queue, ends, visit)
   for from = 0, math.huge, 16 do
     local page = redis.call('ZRANGE', queue, from, from + 15)

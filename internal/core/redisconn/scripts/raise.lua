@@ -1,10 +1,9 @@
--- Raise a name's counter to the fence that its holder has: without that the next
--- holder's may be lower (hazards 5.1). One clock far ahead must not lift the
--- counters of all nodes for ever, hence the limit. A counter that is beyond it
--- already, as after a move to slower clocks, may rise by as much again.
+-- Raise a lock's counter to its holder's fencing token, so that the next holder cannot get a lower one (hazard H35).
+-- The limit keeps one clock that is far ahead from raising the counters of all nodes permanently. A counter that is
+-- already beyond the limit, as after a move to slower clocks, may rise by the limit again.
 -- KEYS: lock, counter
--- ARGV: token, fence, µs that it may be ahead of this server's TIME, ms that the counter lives
--- reply: 1 it stands, 0 the lock is not the caller's, 2 too far ahead
+-- ARGV: token, fencing token, limit in µs ahead of this server's TIME, counter ttl ms
+-- reply: 1 the counter is at least the fencing token, 0 the caller does not hold the lock, 2 too far ahead
 if redis.pcall('GET', KEYS[1]) ~= ARGV[1] then
   return 0
 end

@@ -1,9 +1,7 @@
--- Raise the counters of several names to the fence that their holder has: raise.lua,
--- which needs all of them.
+-- Raise the counters of several locks as raise.lua does, all or none.
 -- KEYS: n locks, n counters
--- ARGV: token, fence, µs that it may be ahead of this server's TIME, ms that the
---       counters live, n
--- reply: 1 it stands, 0 a lock is not the caller's, 2 too far ahead
+-- ARGV: token, fencing token, limit in µs ahead of this server's TIME, counter ttl ms, n
+-- reply: 1 all counters are at least the fencing token, 0 the caller does not hold all locks, 2 too far ahead
 local n, fence = tonumber(ARGV[5]), tonumber(ARGV[2])
 for i = 1, n do
   if redis.pcall('GET', KEYS[i]) ~= ARGV[1] then

@@ -1,7 +1,7 @@
--- What stands at several locks.
+-- Read the state of several locks.
 -- KEYS: n locks [, n labels]
 -- ARGV: n
--- reply: a sight of each lock that is not free
+-- reply: the state (see sight.lua) of each lock that is not free
 local n, seen = tonumber(ARGV[1]), {}
 for i = 1, n do
   seen[#seen + 1] = sight(i - 1, KEYS[i], KEYS[n + i])

@@ -1,12 +1,10 @@
--- Read what outlives a lease: a marker, and for a job its history. With more than one argument, replace
--- both, but only for the lock's holder, and only if the caller has seen all that stands here. So a
--- holder that is late changes nothing.
+-- Read the data that outlives a lease: a marker and, for a job, its history. With arguments, also replace both, but
+-- only if the caller holds the lock and has seen the current values. So a late holder changes nothing.
 -- KEYS: lock, marker [, history]
--- ARGV: none to read; or token ('' = a copy, which needs no lock), new marker ('' = none), ms that it lives,
---       new history ('' = as it is), ms that it lives, and each marker and each stamp of a history
---       (its first word) that was seen
--- reply: {1 written, 0 not asked to or not the holder, 2 something unseen stands here;
---        then as they were before: TIME µs, holder, marker, its pttl, history}
+-- ARGV: none to read; or token ('' = a copy, which needs no lock), new marker ('' = delete), its ttl ms, new history
+--       ('' = unchanged), its ttl ms, then every marker and history stamp (first word) that was seen
+-- reply: {1 written, 0 only read or not the holder, 2 a current value was not seen; TIME µs; then the values before the
+--        call: holder, marker, its pttl, history}
 local holder = redis.pcall('GET', KEYS[1])
 if type(holder) ~= 'string' then
   holder = holder and '(readers)' or '' -- a key of another type

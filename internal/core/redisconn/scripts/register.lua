@@ -1,9 +1,11 @@
--- A waiter's poll: write or refresh its entry, and tell its place and what stands at the lock.
--- KEYS: lock, queue, ends, counter, waiters, claim, label. The queue's key stands in for one of the last four that is not wanted.
--- ARGV: entry, number (0 = write none), ms that it lives, note, last note ('' = none),
---       what the counter is raised to (0 = leave it), up to which entries ahead are counted
--- reply: {offer, counter, length, entries ahead, ms to wait for them, since when an older client waits, {sight}}
-local MOST = 9006099743113216 -- a Lua number counts without gaps well beyond it
+-- A waiter's poll: write or refresh its entry, and return its position and the lock's state.
+-- KEYS: lock, queue, ends, counter, waiters, claim, label. Pass the queue key in place of any of the last four that is
+--       not needed.
+-- ARGV: entry, number (0 = write no entry), entry ttl ms, entry info, previous entry info ('' = none), value to raise
+--       the counter to (0 = unchanged), cap on the count of entries ahead
+-- reply: {offer, counter, length, entries ahead, ms to wait for them, arrival of an older client's first waiter, {the
+--        lock's state, see sight.lua}}
+local MOST = 9006099743113216 -- 2^53 - 2^40, well within the integers that a Lua number holds exactly
 local lock, queue, ends, who, lease = KEYS[1], KEYS[2], KEYS[3], ARGV[1], tonumber(ARGV[3])
 local function key(i)
   return KEYS[i] ~= queue and KEYS[i]
@@ -50,7 +52,7 @@ if not reads(who) then
   end
 elseif key(6) and redis.call('EXISTS', KEYS[6]) == 1 or head and not reads(head) then
   ahead = 1
-elseif not seen or seen[2] == 'shared' or reserved(seen[4]) then -- behind a writer a crowd of readers is not walked at each poll
+elseif not seen or seen[2] == 'shared' or reserved(seen[4]) then -- behind a writer, polls do not scan the readers
   ahead = front(queue, ends, function(other) return other == who end) and 0 or 1
 end
 local pause = not seen and redis.call('ZSCORE', ends, 'yield')

@@ -1,15 +1,13 @@
--- Compare-and-delete: only the holder's own token frees the lock. Then whoever is
--- next is told, whatever stood at the lock: the name is free on a majority, even
--- where the lease had no vote. Where callers queue, the lock is not left free but
--- kept for the first of them.
--- KEYS: lock [, label] [, waiters [, queue, ends]]
--- ARGV: token, ms to keep (0 = delete; else it stands for that long, for WithMinHold),
---       how many of KEYS are the lock's
--- reply: 1 freed, 0 absent or another's; and 2 more if an older client's waiter was woken
+-- Compare-and-delete: only the holder's token releases the lock. The next waiter is then woken whatever the key's value
+-- was, because the lock is free on a quorum even if this node did not vote for the lease. If there is a queue, the lock
+-- is reserved for its first entry.
+-- KEYS: lock [, label] [, crash marker] [, waiters [, queue, ends]]
+-- ARGV: token, ms to keep the keys (0 = delete; used by WithMinHold), number of KEYS before waiters
+-- reply: 1 released, 0 absent or another holder; plus 2 if an older client's waiter was woken
 local freed, keep, mine = 0, ARGV[2], tonumber(ARGV[3])
 local holder = redis.pcall('GET', KEYS[1])
 if type(holder) == 'table' and not string.find(holder['err'], 'WRONGTYPE') then
-  return holder -- a key of another type, as readers have, is another's
+  return holder -- any error but WRONGTYPE, which means another holder, such as readers
 end
 if holder == ARGV[1] then
   freed = 1
@@ -24,7 +22,7 @@ end
 if keep ~= '0' or #KEYS == mine then
   return freed
 end
--- Where looking is not allowed the reply is no number, and says nothing.
+-- If EXISTS is denied, the result is an error and not 0, so the script assumes that there are waiters.
 if redis.pcall('EXISTS', unpack(KEYS, mine + 1)) == 0 then
   return freed
 end

@@ -1,7 +1,7 @@
--- Free several locks at once: release.lua, once for each.
+-- Release several locks of one holder, each as release.lua does.
 -- KEYS: n locks [, n labels] [, n waiters [, n queues, n ends]]
--- ARGV: token, ms to keep (0 = delete; else they stand for that long), n, how many labels
--- reply: 1 all were the caller's, 0 not; and 2 more if an older client's waiter was woken
+-- ARGV: token, ms to keep the keys (0 = delete), n, number of labels
+-- reply: 1 the caller held all locks, 0 it did not; plus 2 if an older client's waiter was woken
 local keep, n, labels = tonumber(ARGV[2]), tonumber(ARGV[3]), tonumber(ARGV[4])
 local function free(key)
   if keep == 0 then

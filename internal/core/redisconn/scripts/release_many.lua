@@ -1,9 +1,8 @@
--- Compare-and-delete of several locks, each with its own holder: release.lua without
--- a label and with a queue, once for each. What a call of a script costs the server is
--- more than what is done in it.
--- KEYS: for each, lock, waiters, queue, ends
--- ARGV: for each, token
--- reply: for each, 1 freed, 0 absent or another's; and 2 more if an older client's waiter was woken
+-- Release several locks, each with its own token, as release.lua does without a label and with a queue. They share one
+-- call because invoking a script costs the server more than a release does.
+-- KEYS: for each lock: lock, waiters, queue, ends
+-- ARGV: for each lock: token
+-- reply: for each lock: 1 released, 0 absent or another holder; plus 2 if an older client's waiter was woken
 local reply = {}
 for n = 1, #ARGV do
   local at, freed = 4 * n - 3, 0

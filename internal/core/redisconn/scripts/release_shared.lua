@@ -1,8 +1,7 @@
--- One reader leaves: release.lua, which takes away that reader and no other. Whoever
--- is next is told when the lock is free.
+-- Remove one reader from a lock. If the lock is then free, wake the next waiter as release.lua does.
 -- KEYS: lock [, waiters [, queue, ends]]
--- ARGV: token, ms to keep (0 = leave; else it reads for that long)
--- reply: 1 it was there, 0 not; and 2 more if an older client's waiter was woken
+-- ARGV: token, ms to keep the reader (0 = remove)
+-- reply: 1 the reader was present, 0 it was not; plus 2 if an older client's waiter was woken
 local now, keep, freed = clock(), tonumber(ARGV[2]), 0
 local what = kind(KEYS[1], now)
 local till = what == 'shared' and redis.call('ZSCORE', KEYS[1], SHARED .. ARGV[1])

@@ -1,18 +1,18 @@
--- Which of the lock's commands and keys the user may not use. Each is tried in a form
--- that writes nothing where the keys do not exist.
--- KEYS: lock, label, mark, wake, fence, queue, ends, tickets, claim
--- ARGV: a channel that nobody hears
--- reply: a line for each refusal: the command, the key or channel, the server's words;
--- and if nobody may write now, "!" and why
+-- Find the commands and keys of a lock that the ACL denies to this user. Each command is tried in a form that writes
+-- nothing, provided that the keys do not exist.
+-- KEYS: lock, label, mark, waiters, fencing counter, queue, ends, queue counter, claim
+-- ARGV: a channel without subscribers
+-- reply: a line for each denial, with the command, the key or channel, and the server's error; and if the server
+--        accepts no writes at all, "!" followed by the reason
 local refused, unwilling = {}, false
 local function try(command, key, ...)
   local r = redis.pcall(command, key, ...)
   local why = type(r) == 'table' and r['err'] or ''
   if string.find(why, 'NOPERM') or string.find(why, 'ACL failure') or string.find(why, 'user executing') then
     refused[#refused + 1] = command .. ' ' .. key .. ': ' .. why
-  elseif why ~= '' and not unwilling and not string.find(why, 'READONLY') then -- a replica shows otherwise
+  elseif why ~= '' and not unwilling and not string.find(why, 'READONLY') then -- replicas are detected elsewhere
     unwilling = true
-    refused[#refused + 1] = '!' .. (string.gsub(why, '^@user_script: ?%d+: %-?', '')) -- which Redis 6 puts before it
+    refused[#refused + 1] = '!' .. (string.gsub(why, '^@user_script: ?%d+: %-?', '')) -- strip the prefix that Redis 6 adds
   end
 end
 for i = 1, 5 do

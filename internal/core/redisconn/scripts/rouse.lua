@@ -1,11 +1,11 @@
--- What the scripts share that wake entries. It stands behind queue.lua.
+-- Shared by the scripts that wake entries. Requires queue.lua.
 
 -- Wake an entry, if the user may publish.
 local function call(who)
   redis.pcall('PUBLISH', string.match(who, '^[^.]*'), '2' .. who)
 end
 
--- Wake the first entry, and with a reader all readers that have the turn.
+-- Wake the first entry and, if it is a reader, all readers that have the turn.
 local function rouse(queue, ends, head)
   if reads(head) then
     front(queue, ends, call)

@@ -1,10 +1,9 @@
--- Compare-and-set of the seal, with the quarantine that goes with it, so that
--- many clients agree on when it began (hazard H8). A quarantine that stands may be for leases
--- of a setting before, so it is shortened only by who says so.
--- KEYS: seal, quarantine, term, origin, the record of a change. The quarantine's key stands in for one that is not wanted.
--- ARGV: expected seal ('' = none), quarantine ms, '1' if that is its most and not its least, expected record ('' = none);
---       then the new seal, term, origin and record ('' = as it is)
--- reply: {1 written or 0, the seal that stands now, ms of quarantine left, the term, the origin, the record}
+-- Compare-and-set the seal together with its quarantine, so that all clients agree on when the quarantine began (hazard
+-- H8). A running quarantine may cover the leases of earlier settings, so it is shortened only on request.
+-- KEYS: seal, quarantine, term, origin, change record. Pass the quarantine key in place of a key that is not needed.
+-- ARGV: expected seal ('' = none), quarantine ms, '1' if that is a maximum instead of a minimum, expected record ('' =
+--       none); then the new seal, term, origin and record ('' = unchanged)
+-- reply: {1 written or 0, the current seal, ms of quarantine left, the term, the origin, the record}
 local function get(i)
   return KEYS[i] ~= KEYS[2] and redis.call('GET', KEYS[i]) or ''
 end

@@ -1,5 +1,5 @@
--- What stands at a lock: {index, type, pttl, token, label}, or nil if the lock is free. It writes nothing, and
--- of readers it looks at the first, as shared.lua does, and at the one that may read for longest.
+-- Return a lock's state, {index, type, pttl, token, label}, or nil if the lock is free. Writes nothing. Of a set of
+-- readers it reads only the first member, as shared.lua does, and the member that expires last.
 local function sight(index, lock, labelled)
   local what, token, label = redis.call('TYPE', lock)['ok'], '', ''
   if what == 'none' then

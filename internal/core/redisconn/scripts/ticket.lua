@@ -1,12 +1,12 @@
--- The steps of a ticket. Its record stands beside the lock, for as long as the ticket:
---   <phase> <replication id> <id>, and while it is taken two more lines: the record and the label before.
--- The phases are offered, given, taken, used and void. A ticket counts only under the replication id of its
--- offer: a server that has restarted may have forgotten that the ticket was used.
+-- Perform one step on a ticket. The ticket's record is a separate key that lives as long as the ticket:
+--   <phase> <replication ID> <id>, and while it is taken two more lines: the previous record and the previous label.
+-- The phases are offered, given, taken, used and void. A ticket is valid only under the replication ID of its offer,
+-- since a server that has restarted may have lost the record that the ticket was used.
 -- KEYS: lock, record, seal, mark of the giver's token, label, crash marker [, counter]
--- ARGV: step, the giver's token, id (of the offer, the new token, or the last phase), ttl ms, ms to keep;
---       to take: label ('' = none), '1' if the ticket has a record, proposal, block, ms that the counter lives
--- reply: to take as acquire_fenced.lua; else {state before, phase before}, where the state is 0 it can be taken,
---        1 somebody is taking it, 2 the token stands but the ticket is void, 3 gone, 4 gone and marked
+-- ARGV: step, the giver's token, id (the offer's id, the new token, or the final phase), ttl ms, ms to keep; for take
+--       also: label ('' = none), '1' if the ticket has a record, proposal, block size, counter ttl ms
+-- reply: for take, as acquire_fenced.lua; otherwise {previous state, previous phase}. The states are 0 can be taken, 1
+--        being taken, 2 the lock has the token but the ticket is void, 3 gone, 4 gone and marked
 local step, token, id, ttl, keep = ARGV[1], ARGV[2], ARGV[3], tonumber(ARGV[4]), tonumber(ARGV[5])
 local holder = redis.pcall('GET', KEYS[1])
 local record = redis.call('GET', KEYS[2]) or ''
@@ -30,7 +30,8 @@ local function stand(ms)
     redis.call('PEXPIRE', KEYS[5], ms)
   end
 end
--- Where the lease of a used ticket has no key, its release cannot delete the crash marker.
+-- For a used ticket, also delete the crash marker: the new lease has no key on this node, so its release cannot do
+-- that.
 local function free(used)
   redis.call('DEL', KEYS[1], KEYS[5], used and KEYS[6] or KEYS[5])
 end
@@ -60,7 +61,7 @@ if step == 'take' then
   if holder ~= id then
     local was = record .. '\n' .. (redis.call('GET', KEYS[5]) or '')
     redis.call('SET', KEYS[2], 'taken ' .. replid .. ' ' .. id .. '\n' .. was, 'PX', left(KEYS[1]))
-    redis.call('SET', KEYS[4], token, 'PX', keep) -- so that no late renewal brings the token back
+    redis.call('SET', KEYS[4], token, 'PX', keep) -- so that a late renewal cannot restore the giver's token
     redis.call('SET', KEYS[1], id, 'PX', ttl)
     relabel(ARGV[6], ttl)
   end

@@ -1,7 +1,6 @@
--- Wake the older client's waiter that is registered for longest; one that does not listen
--- any more is skipped. A member of a Cluster, where a lock begins with the tag of its bucket,
--- does not count who hears it through another member: there nobody is skipped. The
--- reply is 1 if somebody was woken.
+-- Wake the longest-waiting waiter of an older client, skipping those that are no longer subscribed. In a Cluster, where
+-- a lock's key begins with its bucket's hash tag, none is skipped, because PUBLISH does not count subscribers on other
+-- nodes. Returns 1 if a waiter was woken.
 local function wake(waiters, lock)
   while true do
     local who = redis.pcall('ZPOPMIN', waiters)

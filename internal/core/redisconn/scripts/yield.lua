@@ -1,10 +1,10 @@
--- Begin a pause, in which a free lock is left to callers that are not in the queue.
+-- Pause the queue, so that a free lock is left to callers outside the queue.
 -- KEYS: queue, ends [, counter]
 -- ARGV: the holder's token, ms, channel ('' = whichever entry is first)
 -- reply: 1
 local now, ms = clock(), tonumber(ARGV[2])
 local head = first(KEYS[1], KEYS[2], now)
--- Only waiters that ask, and fair ones, raise the counter to their number.
+-- Only fair and asking waiters raise the counter to their number, so a higher number belongs to a plain waiter.
 local function plain()
   return KEYS[3] and tonumber(redis.call('ZSCORE', KEYS[1], head)) > (tonumber(redis.call('GET', KEYS[3]) or 0) or 0)
 end
