@@ -15,7 +15,7 @@ import (
 // Carrier is the [nodeset.Carrier] of a Locker.
 type Carrier struct{}
 
-// Check refuses a move that would end a ticket, or let fencing tokens fall.
+// Check returns an error if the move would invalidate a ticket or could make fencing tokens decrease.
 func (Carrier) Check(ctx context.Context, m nodeset.Move) error {
 	mv, err := prepare(ctx, m)
 	if err != nil {
@@ -27,8 +27,9 @@ func (Carrier) Check(ctx context.Context, m nodeset.Move) error {
 	})
 }
 
-// Copy gives the new list the counters, run records and crash markers of the old one. It waits for running jobs and
-// marked holders to release or expire: until then nobody knows what their records will say.
+// Copy copies the fence counters, run records and crash markers of the old list to the new one. It waits until running
+// jobs and holders with a crash marker have released their locks or expired, because their records are not final
+// before.
 func (Carrier) Copy(ctx context.Context, m nodeset.Move) error {
 	mv, err := prepare(ctx, m)
 	if err != nil {
@@ -45,14 +46,15 @@ func (Carrier) Copy(ctx context.Context, m nodeset.Move) error {
 	return nil
 }
 
-// move is a [nodeset.Move] at work.
+// move is a [nodeset.Move] in progress, with the inventory of its old list.
 type move struct {
 	nodeset.Move
 	*inventory
 	began clock.Instant
 }
 
-// prepare walks the old list, and refuses for its clocks and its tickets.
+// prepare takes the inventory of the old list. It returns an error if the old clocks are too far ahead, or if the move
+// would invalidate a ticket.
 func prepare(ctx context.Context, m nodeset.Move) (*move, error) {
 	mv := &move{Move: m, began: clock.Read(m.To.Clock).Instant}
 	old, err := askHello(ctx, m.From)
@@ -76,9 +78,10 @@ func prepare(ctx context.Context, m nodeset.Move) (*move, error) {
 	return mv, nil
 }
 
-// findStaleCrashes adds the crash markers that new servers have from an earlier life. A Reset leaves no trace, so only
-// the old list's silence tells that such a pause is over. It leaves out the markers of a deployment on the new servers
-// whose prefix begins with ours: there the old list knows nothing.
+// findStaleCrashes adds to the inventory the crash markers that new servers still have from earlier use. A Reset leaves
+// no trace, so only the marker's absence on the old list shows that such a pause has ended. It removes the names that
+// belong to another deployment on the new servers whose prefix begins with ours, since the old list knows nothing about
+// those.
 func (mv *move) findStaleCrashes(ctx context.Context) error {
 	if !slices.ContainsFunc(mv.To.Where, func(where string) bool { return !slices.Contains(mv.From.Where, where) }) {
 		return nil
@@ -100,15 +103,15 @@ func (mv *move) findStaleCrashes(ctx context.Context) error {
 	return err
 }
 
-// Counts is how many locks have something on the nodes that outlives a lease.
+// Counts holds, for each kind of state that outlives a lease, the number of locks that have it.
 type Counts struct {
-	Jobs     int // with a run record
-	Pauses   int // with a crash pause, or the marker of a crash that will begin one
-	Tickets  int // with a ticket that stands
-	Counters int // with a fence counter
+	Jobs     int // locks with a run record
+	Pauses   int // locks with a crash pause, or a crash marker that will start one
+	Tickets  int // locks with a valid ticket
+	Counters int // locks with a fence counter
 }
 
-// Count returns the Stock of the locks whose names fit. It writes nothing, and needs every node.
+// Count returns the Counts for the locks whose names match. It writes nothing, and every node must answer.
 func Count(ctx context.Context, set *nodeset.Set, match func(name string) bool) (Counts, error) {
 	hellos, err := askHello(ctx, set)
 	if err != nil {

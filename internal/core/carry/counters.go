@@ -13,20 +13,21 @@ import (
 	"github.com/redlock-go/redlock/internal/core/fencing"
 )
 
-// This file keeps fencing tokens from falling. A token is a time in µs, and a node without a counter goes on from its
-// clock. So a counter has to live until the new clocks have passed it. Each grant sets its life anew, to an hour at
-// least, and that bounds how far ahead it may be.
+// This file keeps fencing tokens from decreasing. A token is a time in µs, and a node without a counter continues from
+// its clock, so a counter must live until the new clocks have passed it. Each grant resets the counter's TTL, to at
+// least an hour, which limits how far ahead a counter may be.
 
-// mostAhead is how far the old list's clocks and counters may be ahead of the new clocks, and for how long a copy lives
-// after those have passed it.
+// maxAhead is how far the old list's clocks and counters may be ahead of the new clocks. It is also how long a copied
+// counter lives after the new clocks have passed it.
 const maxAhead = fencing.CounterLife / 2
 
-// oldQuorum returns on how many of the old nodes that are not gone a fencing token stands at least.
+// oldQuorum returns the minimum number of old nodes, not counting those that are gone, that store an issued fencing
+// token.
 func (mv *move) oldQuorum() int {
 	return max(1, mv.N/2+1-max(0, mv.N-len(mv.From.Voters)))
 }
 
-// lowerMedian sorts some clocks, and returns the highest that most of them have reached.
+// lowerMedian sorts times, and returns the highest time that a majority of them has reached.
 func lowerMedian(times []int64) int64 {
 	slices.Sort(times)
 	return times[(len(times)-1)/2]
@@ -36,7 +37,8 @@ func micros(n int64) time.Duration {
 	return time.Duration(min(n, clock.Longest.Microseconds())) * time.Microsecond
 }
 
-// checkClocks refuses old clocks that are too far ahead: a lock whose counter has expired would go on from the new ones.
+// checkClocks returns an error if the old clocks are more than maxAhead ahead of the new ones. The tokens of a lock
+// whose counter has expired would continue from the new clocks, and so decrease.
 func (mv *move) checkClocks(ctx context.Context, old map[site]*backend.Reply) error {
 	hellos, err := askHello(ctx, mv.To)
 	if err != nil {
@@ -60,7 +62,7 @@ func (mv *move) checkClocks(ctx context.Context, old map[site]*backend.Reply) er
 	return nil
 }
 
-// counterOf returns the number of a counter; 0 for none, and for what is no number.
+// counterOf parses the value of a counter. It returns 0 if text is empty or not a number.
 func counterOf(text string) int64 {
 	n, err := strconv.ParseInt(text, 10, 64)
 	if err != nil {
@@ -69,8 +71,9 @@ func counterOf(text string) int64 {
 	return n
 }
 
-// planCounter returns the writes that raise the new nodes' counters to the highest of any node. A counter that is too far
-// ahead refuses the move if a quorum has it. On fewer nodes it is of a wrong clock, gave no token, and is left behind.
+// planCounter returns the writes that raise the new nodes' counters to the highest value on any node. A counter that is
+// more than maxAhead ahead is an error if an old quorum has it. On fewer nodes it comes from a wrong clock and was
+// never issued as a token, so it is not copied.
 func (mv *move) planCounter(r *record) ([]write, error) {
 	var times []int64
 	for _, reply := range r.repliesOf(r.to) {

@@ -14,29 +14,29 @@ import (
 	"github.com/redlock-go/redlock/internal/core/token"
 )
 
-// place is where keys stand: a node, or a bucket of a Cluster.
+// A site is where keys are stored: a node, or a bucket of a Cluster.
 type site = *node.Voter
 
-// How many locks are asked for in one round. A history has a few kilobytes, and anything else a few bytes.
+// The number of locks read in one round. A job's history has a few kilobytes, and any other record a few bytes.
 const (
 	keyBatchSize = 2048
 	jobBatchSize = 64
 )
 
-// kind is the records of one kind, and where they were found.
+// kind describes one kind of record, and holds the locations of the records found, by lock name.
 type kind struct {
-	markerPrefix, historyPrefix string // what stands before a lock's key; history is "" but for jobs
+	markerPrefix, historyPrefix string // prepended to a lock's key; only jobs have a historyPrefix
 	batchSize                   int
 	names                       map[string]*locations
 }
 
-// sites are the places that have a record of one lock.
+// locations lists the sites that have a record of one lock.
 type locations struct {
-	found []site // of the old list
-	stale []site // of the new list
+	found []site // sites of the old list
+	stale []site // sites of the new list that have a record from earlier use
 }
 
-// sitesOf returns the sites of a name, which it adds if it is new.
+// locationsOf returns the entry for name, and creates it if necessary.
 func (k *kind) locationsOf(name string) *locations {
 	if k.names[name] == nil {
 		k.names[name] = new(locations)
@@ -44,14 +44,14 @@ func (k *kind) locationsOf(name string) *locations {
 	return k.names[name]
 }
 
-// inventory is what a walk of a list has found.
+// inventory is the result of scanning a list of nodes.
 type inventory struct {
 	set    *nodeset.Set
 	hellos map[site]*backend.Reply
 	maxTTL time.Duration
 
 	counters, jobs, crashes *kind
-	tickets                 map[ticket][]site // the tokens that may be tickets
+	tickets                 map[ticket][]site // tokens that may be tickets, and where they were found
 }
 
 func newInventory(set *nodeset.Set, hellos map[site]*backend.Reply, maxTTL time.Duration) *inventory {
@@ -63,8 +63,8 @@ func newInventory(set *nodeset.Set, hellos map[site]*backend.Reply, maxTTL time.
 	}
 }
 
-// walk finds the records of the names that fit, and their tickets if those are wanted. One glob matches the locks and
-// the keys beside them, so that each server is read once.
+// walk finds the records of the locks whose names match, and their tickets if tickets is set. A single glob matches
+// both the locks and their auxiliary keys, so that each server is scanned only once.
 func (inv *inventory) walk(ctx context.Context, tickets bool, match func(name string) bool) error {
 	prefix := inv.set.Prefix
 	kinds := map[string]*kind{
@@ -103,7 +103,7 @@ func (inv *inventory) walk(ctx context.Context, tickets bool, match func(name st
 	return scan(ctx, inv.set, q)
 }
 
-// appendNew appends the places that are not in the list yet.
+// appendNew appends the sites that are not in list yet.
 func appendNew(list []site, more ...site) []site {
 	for _, at := range more {
 		if !slices.Contains(list, at) {
@@ -113,7 +113,7 @@ func appendNew(list []site, more ...site) []site {
 	return list
 }
 
-// scan hands all keys of a list to a search, and needs every node.
+// scan is [nodeset.Set.Scan], but returns an error if any node was not scanned completely.
 func scan(ctx context.Context, set *nodeset.Set, q nodeset.Search) error {
 	failed, err := set.Scan(ctx, q)
 	if err != nil {
@@ -125,7 +125,7 @@ func scan(ctx context.Context, set *nodeset.Set, q nodeset.Search) error {
 	return nil
 }
 
-// greet returns the connection check of every place of a list.
+// askHello returns the reply to a Hello from every site of set.
 func askHello(ctx context.Context, set *nodeset.Set) (map[site]*backend.Reply, error) {
 	replies, err := ask(ctx, set, set.SealSites, func(int) backend.Call { return set.About(backend.Hello) })
 	hellos := make(map[site]*backend.Reply)
@@ -135,14 +135,14 @@ func askHello(ctx context.Context, set *nodeset.Set) (map[site]*backend.Reply, e
 	return hellos, err
 }
 
-// ask sends a call to each place, and returns the replies, whatever the seals say. Calls that got no answer are sent
-// again.
+// ask sends callFor(i) to sites[i], and returns the replies regardless of the seals. Unanswered calls are retried. It
+// returns an error if any call fails.
 func ask(ctx context.Context, set *nodeset.Set, sites []site, callFor func(i int) backend.Call) ([]*backend.Reply, error) {
 	answers, err := set.AskWithRetries(ctx, sites, nil, func(a *node.Answer) bool { return a.Code == backend.None }, callFor)
 	if err != nil {
 		return nil, err
 	}
-	if i := slices.IndexFunc(answers, func(a node.Answer) bool { return a.Code == backend.Error }); i >= 0 { // it says more than silence
+	if i := slices.IndexFunc(answers, func(a node.Answer) bool { return a.Code == backend.Error }); i >= 0 { // an error reply is more informative than a timeout
 		c := callFor(i)
 		return nil, nodeError(set, sites[i].Config().Name, c.Op, fmt.Errorf("at the key %.200q: %w", cmp.Or(c.MarkerKey, c.Key, c.SealKey), answers[i].Err))
 	}
@@ -156,7 +156,7 @@ func ask(ctx context.Context, set *nodeset.Set, sites []site, callFor func(i int
 	return replies, nil
 }
 
-// nodeError says that a node has failed where all are needed.
+// nodeError returns the error for a failed node in an operation that needs all nodes.
 func nodeError(set *nodeset.Set, name string, op backend.Op, err error) error {
 	n := len(set.Voters)
 	return fmt.Errorf("redlock: tickets, fence counters, run records and crash markers need every node: %w",

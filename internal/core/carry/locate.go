@@ -8,10 +8,11 @@ import (
 	"github.com/redlock-go/redlock/internal/core/nodeset"
 )
 
-// This file finds where a lock's records stand on the old list, and where they go on the new one. In a Cluster that
-// follows from the share of the lock's key, or of the text of WithBucket, which no server knows.
+// This file finds the sites of a lock's records on the old and the new list. In a Cluster they follow from the lock's
+// share (see cluster.Share), which is a hash of its key or of the text given to WithBucket. No server stores that text,
+// so the share is inferred from the buckets in which the records were found.
 
-// placesOf returns the places of a share on a list whose Clusters have so many votes.
+// sitesOf returns the sites of set that store the locks of a share. votesOf gives the number of votes of each Cluster.
 func sitesOf(set *nodeset.Set, share int, votesOf func(*cluster.Owners) int) (sites []site) {
 	for _, v := range set.Voters {
 		if v.Config().Kind != node.Bucket {
@@ -24,7 +25,7 @@ func sitesOf(set *nodeset.Set, share int, votesOf func(*cluster.Owners) int) (si
 	return sites
 }
 
-// bucketsOf returns the buckets of a share in a Cluster with so many votes.
+// bucketsOf returns the bucket of a share on each vote of a Cluster with the given number of votes.
 func bucketsOf(owners *cluster.Owners, share, votes int) (sites []site) {
 	for vote := range votes {
 		if v := owners.Bucket(cluster.BucketAt(share, vote, votes)); v != nil {
@@ -36,8 +37,8 @@ func bucketsOf(owners *cluster.Owners, share, votes int) (sites []site) {
 
 func newVotes(owners *cluster.Owners) int { return owners.Cluster.Votes }
 
-// oldVotes returns how many votes a Cluster had. A Reseal knows the old list only by its number of nodes. If the list
-// has other nodes, too, those are taken for the ones that were added.
+// oldVotes returns the number of votes that a Cluster had before the change. A Reseal knows only the size of the old
+// list. If the list also has nodes outside the Cluster, those are assumed to be the ones that were added.
 func (mv *move) oldVotes(owners *cluster.Owners) int {
 	if votes := owners.Cluster.Votes; mv.From != mv.To || votes < len(mv.From.Voters) {
 		return min(votes, max(mv.N, 1))
@@ -45,7 +46,7 @@ func (mv *move) oldVotes(owners *cluster.Owners) int {
 	return mv.N
 }
 
-// locate returns the places of a lock on the old and on the new list.
+// locate returns the sites of a lock on the old and on the new list.
 func (mv *move) locate(name string, found []site) (from, to []site) {
 	for _, share := range mv.sharesOf(name, found) {
 		from = appendNew(from, sitesOf(mv.From, share, mv.oldVotes)...)
@@ -54,8 +55,9 @@ func (mv *move) locate(name string, found []site) (from, to []site) {
 	return from, to
 }
 
-// sharesOf returns the shares that explain best in which buckets a lock's keys were found. That is the share that this
-// client would give it, unless others explain more of them, and those of most votes. A bucket may stand for several shares.
+// sharesOf returns the shares that best explain the buckets in which a lock's keys were found. It prefers the share
+// that this client would use, unless another explains more of the buckets and covers a majority of the votes. There may
+// be several results, because several shares can map to the same bucket.
 func (mv *move) sharesOf(name string, found []site) []int {
 	own := cluster.Share(mv.To.RoutingKey(name, mv.To.Bucket))
 	votes := 0

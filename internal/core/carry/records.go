@@ -12,17 +12,17 @@ import (
 	"github.com/redlock-go/redlock/internal/core/marker"
 )
 
-// This file reads records from both lists, and writes them to the new one. A counter is read and written as a marker is.
+// This file reads records from both lists and writes them to the new one. Counters use the same calls as markers.
 
-// record is what the places show of one lock's record of one kind.
+// record holds the sites' replies for one lock and one kind of record.
 type record struct {
 	name     string
-	from, to []site // where the lock has its place
-	asked    []site // those, and where else the record was found
+	from, to []site // the lock's sites on the old and the new list
+	asked    []site // from, to, and any other site where the record was found; parallel to replies
 	replies  []*backend.Reply
 }
 
-// repliesOf returns what some of the places have shown.
+// repliesOf returns the replies of the given sites, which must be in r.asked.
 func (r *record) repliesOf(sites []site) (replies []*backend.Reply) {
 	for _, at := range sites {
 		replies = append(replies, r.replies[slices.Index(r.asked, at)])
@@ -30,14 +30,15 @@ func (r *record) repliesOf(sites []site) (replies []*backend.Reply) {
 	return replies
 }
 
-// write is a conditional write of a record to one place.
+// write is a conditional write of a record to one site.
 type write struct {
 	name string
 	at   site
 	*backend.RecordWrite
 }
 
-// writesOf returns the writes of w to those of the record's new places that need it, each over what that has shown.
+// writesOf returns a write of w for each site in r.to whose record satisfies needs. Each write is conditional on the
+// record that was read from its site.
 func (r *record) writesOf(w backend.RecordWrite, needs func(*backend.Recorded) bool) (all []write) {
 	for i, reply := range r.repliesOf(r.to) {
 		if shown := reply.Record; needs(shown) {
@@ -49,7 +50,7 @@ func (r *record) writesOf(w backend.RecordWrite, needs func(*backend.Recorded) b
 	return all
 }
 
-// call returns the request that reads the record of a lock, and writes w unless that is nil.
+// call returns the call that reads the record of a lock, and also writes w if w is not nil.
 func (k *kind) call(key string, w *backend.RecordWrite) backend.Call {
 	c := backend.Call{Op: backend.Record, Key: key, MarkerKey: k.markerPrefix + key, Write: w}
 	if k.historyPrefix != "" {
@@ -58,7 +59,7 @@ func (k *kind) call(key string, w *backend.RecordWrite) backend.Call {
 	return c
 }
 
-// read hands every record of a kind to each.
+// read calls each for every record of kind k, and stops at the first error.
 func (mv *move) read(ctx context.Context, k *kind, each func(*record) error) error {
 	for names := range slices.Chunk(slices.Sorted(maps.Keys(k.names)), k.batchSize) {
 		records, err := mv.readBatch(ctx, k, names)
@@ -74,7 +75,7 @@ func (mv *move) read(ctx context.Context, k *kind, each func(*record) error) err
 	return nil
 }
 
-// readSome reads the records of some names in one round.
+// readBatch reads the records of the named locks in one round.
 func (mv *move) readBatch(ctx context.Context, k *kind, names []string) ([]*record, error) {
 	records := make([]*record, len(names))
 	var sites []site
@@ -97,7 +98,8 @@ func (mv *move) readBatch(ctx context.Context, k *kind, names []string) ([]*reco
 	return records, nil
 }
 
-// plan returns the writes that give the new list a record. isOpen says that the lock's holder may change it yet.
+// plan returns the writes that copy r to the new list. isOpen reports that the lock's holder may still change the
+// record.
 func (mv *move) plan(k *kind, r *record) (writes []write, isOpen bool, err error) {
 	var w backend.RecordWrite
 	switch old := r.repliesOf(r.from); k {
@@ -115,13 +117,13 @@ func (mv *move) plan(k *kind, r *record) (writes []write, isOpen bool, err error
 	return writes, isOpen, err
 }
 
-// mostConflicts bounds the rounds in which a record has changed between its read and its write. Only clients that are
-// being refused, and holders that release, change one.
+// maxConflicts limits the rounds in which a record changes between its read and its write. Only clients whose attempts
+// are being refused, and holders that release, change a record at this point.
 const maxConflicts = 20
 
 var errChanging = errors.New("keeps changing while the nodes are closed; stop the clients that request this lock")
 
-// copyAll gives the new list all records of a kind.
+// copyAll copies all records of kind k to the new list.
 func (mv *move) copyAll(ctx context.Context, k *kind) error {
 	names := slices.Sorted(maps.Keys(k.names))
 	for conflicts := 0; len(names) > 0; {
@@ -145,10 +147,11 @@ func (mv *move) copyAll(ctx context.Context, k *kind) error {
 	return nil
 }
 
-// copySome copies the records of some names in two rounds. It returns the names whose record has changed between the
-// two, and those that wait for their holder.
+// copyBatch copies the records of the named locks, in one round of reads and one of writes. It returns the names that
+// must be tried again: those whose record changed between the two rounds, and those whose holder may still change it.
 func (mv *move) copyBatch(ctx context.Context, k *kind, names []string) (changed, open []string, err error) {
-	// A lease ends within a max TTL of the closing. Its last renewal, which did not count, keeps the key for another one.
+	// A lease ends within one max TTL after the list is closed. Its last renewal, which did not count, keeps the key
+	// for another max TTL.
 	waits := clock.Read(mv.To.Clock).Mono-mv.began.Mono < 2*mv.MaxTTL
 	records, err := mv.readBatch(ctx, k, names)
 	if err != nil {

@@ -14,28 +14,30 @@ import (
 	"github.com/redlock-go/redlock/internal/core/marker"
 )
 
-// This file finds the tickets that stand.
+// This file finds the tickets that are still valid.
 
-// ticket is a token that has a ticket's record, or whose key outlasts every lease.
+// ticket is a possible ticket: a token that has a ticket record, or whose key outlasts every lease.
 type ticket struct{ name, token string }
 
-// longestTicket is above the life of any ticket, also on a clock that was set back a little.
+// maxTicketLife exceeds the lifetime of any ticket, even on a clock that was set back a little.
 const maxTicketLife = 25 * time.Hour
 
 func (inv *inventory) addTicket(t ticket, at site) { inv.tickets[t] = appendNew(inv.tickets[t], at) }
 
-// inspectCall returns the request for the value and the TTL of a key of any type.
+// inspectCall returns the call that reads the value and the TTL of a key of any type.
 func inspectCall(key string) backend.Call {
 	return backend.Call{Op: backend.Inspect, Key: key, LabelKey: key}
 }
 
-// peekCall returns the request for a key that may be the ticket of an older client, which leaves no record. While a long
-// quarantine stands, leases of an earlier max TTL may, too, and their last renewal outlasts it.
+// peekCall returns the call that reads a key if its TTL suggests a ticket of an older client, which writes no record.
+// During a long quarantine, leases with an earlier, longer max TTL may still exist, and their last renewal outlasts the
+// quarantine, so the threshold is raised.
 func (inv *inventory) peekCall(at site) *backend.Call {
 	return &backend.Call{Op: backend.Peek, TTL: max(inv.maxTTL, 2*inv.hellos[at].QuarantineTTL), KeepFor: maxTicketLife}
 }
 
-// standingTickets returns for how long each lock has a ticket that a majority could still redeem.
+// validTickets returns, by lock name, for how long a ticket can still be redeemed on a majority. Locks without such a
+// ticket are omitted.
 func (inv *inventory) validTickets(ctx context.Context, majority int) (map[string]time.Duration, error) {
 	valid := make(map[string]time.Duration)
 	for batch := range slices.Chunk(slices.Collect(maps.Keys(inv.tickets)), keyBatchSize/2) {
@@ -65,10 +67,10 @@ func (inv *inventory) validTickets(ctx context.Context, majority int) (map[strin
 	return valid, nil
 }
 
-// namesShown is how many locks an error names.
+// maxNamesShown is the maximum number of locks that an error names.
 const maxNamesShown = 3
 
-// ticketsError refuses a change for the tickets that stand.
+// ticketsError returns the error that refuses a change because of valid tickets.
 func ticketsError(valid map[string]time.Duration, now time.Time) error {
 	names := slices.Sorted(maps.Keys(valid))
 	var quoted []string

@@ -13,16 +13,17 @@ import (
 	"github.com/redlock-go/redlock/internal/core/node"
 )
 
-// This file finds addresses that lead to several servers, as a balancer does, a service of
-// Kubernetes, or a name with many addresses: each caller may have the name from another one.
+// This file detects addresses that lead to several servers, such as a load balancer, a Kubernetes service or a DNS name
+// with several addresses. Each caller may then acquire the same lock on a different server.
 
-// manyServers returns the nodes whose address leads to several servers, and per node why that is not known.
+// findMultiServerNodes returns the nodes whose address leads to several servers. errs[i] is the reason if node i could
+// not be checked.
 func (s *Set) findMultiServerNodes(ctx context.Context) (nodes []int, errs []error) {
 	many, errs := make([]bool, len(s.Voters)), make([]error, len(s.Voters))
 	var wg sync.WaitGroup
 	for i, v := range s.Voters {
 		switch {
-		case v.Config().Kind != node.Plain: // somebody tells which server has the vote
+		case v.Config().Kind != node.Plain: // these kinds follow their current master
 		case v.Serves():
 			wg.Go(func() { many[i], errs[i] = s.hasMultipleServers(ctx, i) })
 		default:
@@ -40,8 +41,8 @@ func (s *Set) findMultiServerNodes(ctx context.Context) (nodes []int, errs []err
 
 var errNoRunID = errors.New("INFO shows no run_id; make sure yourself that the address leads to a single server")
 
-// isManyServers reports whether a new connection meets another server than the node's own led to before, and leads to
-// still. A server that restarted is not taken for that, nor one that took another's place.
+// hasMultipleServers reports whether a new connection to node i reaches a different server than the node's own
+// connection does, both before and after the dial. Checking twice rules out a server that restarted or was replaced.
 func (s *Set) hasMultipleServers(ctx context.Context, i int) (bool, error) {
 	ownID := s.Voters[i].RunID()
 	conn, err := s.Voters[i].Dialer().Dial(ctx, s.Timeout)
@@ -63,7 +64,7 @@ func (s *Set) hasMultipleServers(ctx context.Context, i int) (bool, error) {
 	return runID(answers[i].Reply) == ownID, answers[i].Err
 }
 
-// runID returns which server gave a reply to Identify; "" if that is not known.
+// runID returns the server's run ID from a reply to Identify, or "" if it is unknown.
 func runID(r *backend.Reply) string {
 	if r == nil || r.Facts == nil {
 		return ""
@@ -71,10 +72,10 @@ func runID(r *backend.Reply) string {
 	return r.Facts.RunID
 }
 
-// compareAddresses warns of nodes that are several servers.
+// compareAddresses warns about nodes whose address leads to several servers.
 func (w *Lists) compareAddresses() {
 	var names []string
-	many, _ := w.findMultiServerNodes(w.following) // no lock needs the new connection, so its failure is no warning
+	many, _ := w.findMultiServerNodes(w.following) // locking does not need the extra connection, so ignore its errors
 	for _, i := range many {
 		names = append(names, w.Names[i])
 	}
@@ -85,5 +86,5 @@ func (w *Lists) compareAddresses() {
 	}
 }
 
-// oneServer is what mends it.
+// oneServerAdvice is the fix for an address that leads to several servers.
 const oneServerAdvice = "list each server's own address, not that of a load balancer, service or DNS name that they share"

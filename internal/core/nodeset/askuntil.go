@@ -9,11 +9,11 @@ import (
 	"github.com/redlock-go/redlock/internal/core/node"
 )
 
-// This file is the requests that do not wait for every node.
+// This file has the requests that do not wait for every node.
 
-// AskUntil sends a call to every node as Ask does, but stops waiting once the answers are enough. The remaining nodes
-// that are not known to fail then get an eighth of the node timeout: they may remember what the others have lost.
-// enough must not block; if it is nil, all such nodes are waited for.
+// AskUntil sends call to every node, like [Set.Ask], but stops waiting once enough reports true. Remaining nodes that
+// are not known to be failing then get another eighth of the node timeout, because they may have data that the others
+// have lost. enough must not block. If it is nil, AskUntil waits for all nodes that are not known to be failing.
 func (s *Set) AskUntil(ctx context.Context, call node.Call, enough func([]node.Answer) bool) ([]node.Answer, error) {
 	g := newCollector(len(s.Voters), len(s.Voters))
 	g.enough, g.satisfied = enough, make(chan struct{})
@@ -40,13 +40,13 @@ func (s *Set) AskUntil(ctx context.Context, call node.Call, enough func([]node.A
 	return g.finish(all, err)
 }
 
-// Send sends call.Own to node i, and waits for no answer.
+// Send sends call.Own to node i without waiting for the answer.
 func (s *Set) Send(i int, call node.Call) {
 	call.Op, call.Node = call.Own.Op, int32(i) // #nosec G115 -- a few nodes
 	s.Voters[i].Submit(&call, clock.Quick(s.Clock), false)
 }
 
-// Count returns how many of the answers fit.
+// Count returns the number of answers that match.
 func Count(answers []node.Answer, match func(*node.Answer) bool) (n int) {
 	for i := range answers {
 		if match(&answers[i]) {

@@ -5,26 +5,27 @@ import (
 	"time"
 )
 
-// Carrier takes along what outlives a lease when the nodes change. It is an interface because this package knows
-// nothing of leases.
+// A Carrier copies the state that outlives a lease when the list of nodes changes. It is an interface because this
+// package knows nothing of leases.
 type Carrier interface {
-	// Check refuses a move that would lose something. It writes nothing, and runs before the old list is closed.
+	// Check returns an error if the move would lose state. It writes nothing, and runs before the old list is closed.
 	Check(ctx context.Context, m Move) error
-	// Copy runs while both lists are closed. It refuses as Check does, since clients were at work until then, and gives
-	// every node of the new list what any node of the old one has. It may be repeated, and never lowers or drops what
-	// stands on the new list, but for records that are over or of an earlier life.
+	// Copy gives every node of the new list the state that any node of the old list has. It runs while both lists are
+	// closed, and repeats the tests of Check, since clients were active until then. Copy may be repeated. It never
+	// lowers or deletes state on the new list, except for records that have ended or are left from earlier use.
 	Copy(ctx context.Context, m Move) error
 }
 
-// Move is the two lists of a change, for a [Carrier].
+// Move describes the two lists of a change to a [Carrier].
 type Move struct {
-	// From is the old list without its nodes that are gone; its Majority is that of the whole old list. It may share
-	// servers with To, and is the same Set in a Reseal.
+	// From is the old list without the nodes that are gone, but with the Majority of the whole old list. To is the new
+	// list. They may share servers, and in a Reseal they are the same Set.
 	From, To *Set
-	N        int           // how many nodes the old list has
-	MaxTTL   time.Duration // of the old list
-	// Unused reports that To has granted nothing since From came into force, so what only To has is of an earlier life.
+	N        int           // size of the old list, including nodes that are gone
+	MaxTTL   time.Duration // max TTL of the old list
+	// Unused reports that To has granted no lock since From came into force, so any state that only To has is left from
+	// earlier use.
 	Unused bool
-	// EndsTickets reports that a ticket of the old list could not be redeemed afterwards.
+	// EndsTickets reports that tickets of the old list cannot be redeemed after the change.
 	EndsTickets bool
 }

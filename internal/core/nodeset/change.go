@@ -16,13 +16,19 @@ import (
 	"github.com/redlock-go/redlock/internal/core/seal"
 )
 
-// This file is the state machine of a change of the nodes. A run reads all nodes (changeread.go), judges what they show
-// (changejudge.go), and makes four passes: it closes both lists, commits to the new one, opens that, and retires the
-// nodes that leave. A pass begins only when all writes of the one before have succeeded. Each write is conditional on the
-// seal and the record that the run has read or written last, so of two runs that share a node one at most gets on.
-// test/model/change.pml is its model.
+// This file is the state machine that changes the list of nodes. A run of a command reads all nodes (changeread.go),
+// decides whether the change is safe (changejudge.go), and then makes four passes of writes:
+//
+//   - closeNode closes both lists, so that neither grants locks;
+//   - commit records that the new list may be opened;
+//   - openNew writes the new list's seals, with a quarantine;
+//   - finish retires the nodes that leave, and records that the change is done.
+//
+// A pass begins only after all writes of the previous one have succeeded. Each write is conditional on the seal and the
+// change record that the run last read or wrote, so of two runs that share a node at most one proceeds.
+// test/model/change.pml is the model of this protocol.
 
-// The commands, as errors name them.
+// The names of the commands, as they appear in errors.
 const (
 	opReseal = "reseal"
 	opMove   = "reconfigure"
@@ -30,10 +36,10 @@ const (
 	opRetire = "retire"
 )
 
-// Reseal changes the deployment on these nodes to this Set's settings.
+// Reseal seals the nodes again with this Set's settings.
 func (s *Set) Reseal(ctx context.Context) error { return s.runChange(ctx, opReseal, nil, nil) }
 
-// JudgeReseal returns the error with which Reseal would refuse now, and writes nothing.
+// JudgeReseal returns the error with which Reseal would be refused now, or nil. It writes nothing.
 func (s *Set) JudgeReseal(ctx context.Context) error {
 	c := s.newChange(opReseal, nil, nil)
 	defer c.end()
@@ -46,50 +52,51 @@ func (s *Set) JudgeReseal(ctx context.Context) error {
 	return s.Carrier.Check(ctx, c.move())
 }
 
-// Reconfigure moves a deployment from another list of nodes to this one.
+// Reconfigure moves a deployment from the list from to this Set's list. gone are the nodes that are permanently shut
+// down, and need not answer.
 func (s *Set) Reconfigure(ctx context.Context, from, gone []Site) error {
 	return s.runChange(ctx, opMove, from, gone)
 }
 
-// UndoReconfigure takes back a move from this list to another one that has not been opened.
+// UndoReconfigure rolls back a move from this Set's list to the list to, which must not have been opened yet.
 func (s *Set) UndoReconfigure(ctx context.Context, to, gone []Site) error {
 	return s.runChange(ctx, opUndo, to, gone)
 }
 
-// Retire takes all nodes out of whatever list they belonged to.
+// Retire removes all nodes of the Set from whichever list they belong to.
 func (s *Set) Retire(ctx context.Context) error { return s.runChange(ctx, opRetire, nil, nil) }
 
-// change is one run of a command.
+// change is the state of one run of a command.
 type change struct {
 	op, runID    string
-	set          *Set   // whose list is in force afterwards
-	other        []Site // the other list: the old one of a move, the new one of an undo
-	otherOnly    *Set   // the nodes that only the other list has; nil for none
+	set          *Set   // the list that is in force after the command
+	other        []Site // the old list of a move, or the new list of an undo
+	otherOnly    *Set   // the nodes that are only in other; nil if there are none
 	gone         map[string]bool
 	participants []*participant
 
 	quarantine time.Duration
-	was        seal.Seal   // of the old list; zero if no node tells
+	was        seal.Seal   // the old list's seal; zero if no node shows it
 	from       seal.List   // the old list
-	open       []seal.List // the lists that may grant, or be opened
-	status     string      // where things stand if the run ends now
-	inProgress bool        // a node is closed, or may have taken a write of this run
+	open       []seal.List // the lists that may still grant locks, or be opened
+	status     string      // the state of the deployment if the run fails now, for the error
+	inProgress bool        // a node is closed, or may have applied a write of this run
 }
 
-// Where things stand when a run ends early.
+// Texts for change.status, which tell the operator what state a failed run has left.
 const (
 	statusClosed      = "nodes may be closed, and clients are refused until the command has been repeated"
 	statusOpened      = "the old list is closed and the new one is not ready, so repeat the command before you give clients the new list"
 	replaceDeadAdvice = "; if a node of the new list is permanently dead, shut it down and list an empty server in its place"
 )
 
-// runChange runs a command, and says where things stand if it does not come to its end.
+// runChange runs a command. If the command fails midway, the error describes the state that it has left.
 func (s *Set) runChange(ctx context.Context, op string, other, gone []Site) error {
 	c := s.newChange(op, other, gone)
 	defer c.end()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer context.AfterFunc(s.following, cancel)() // Close does not reach the other list's connections
+	defer context.AfterFunc(s.following, cancel)() // Close does not close the other list's connections
 	err := c.advance(ctx)
 	_, ended := errors.AsType[*diag.Ended](err)
 	if ended && s.following.Err() != nil {
@@ -104,7 +111,7 @@ func (s *Set) runChange(ctx context.Context, op string, other, gone []Site) erro
 	return err
 }
 
-// advance takes the deployment from wherever it stands to the end of the change.
+// advance reads the nodes, and makes the passes that remain to complete the change.
 func (c *change) advance(ctx context.Context) error {
 	if err := c.read(ctx); err != nil {
 		return err
@@ -121,7 +128,7 @@ func (c *change) advance(ctx context.Context) error {
 		if err := c.closeLists(ctx); err != nil {
 			return err
 		}
-		if c.op == opReseal { // going back would now need a majority of the new list
+		if c.op == opReseal { // a rollback would now need a majority of the new list
 			c.status = statusClosed + replaceDeadAdvice
 		}
 		if err := c.write(ctx, c.commit); err != nil {
@@ -136,7 +143,7 @@ func (c *change) advance(ctx context.Context) error {
 	return c.writeLast(ctx, c.finish)
 }
 
-// closeLists is the first pass, and takes along what outlives a lease.
+// closeLists makes the first pass, and then copies the state that outlives a lease.
 func (c *change) closeLists(ctx context.Context) error {
 	c.status, c.inProgress = statusClosed+replaceDeadAdvice+c.rollbackAdvice(), c.count((*participant).isClosed) > 0
 	if c.op == opUndo { // the old list has lost nothing
@@ -156,16 +163,16 @@ func (c *change) closeLists(ctx context.Context) error {
 	return c.set.Carrier.Copy(ctx, move)
 }
 
-// move returns the change as the Carrier needs it, with this Set as both lists.
+// move describes the change for the Carrier. Both From and To are c.set; the caller replaces From for a Reconfigure.
 func (c *change) move() Move {
 	m := Move{From: c.set, To: c.set, N: c.was.N, MaxTTL: c.was.MaxTTL, EndsTickets: c.endsTickets(), Unused: c.isUnused()}
-	if c.was.Mode == "" { // an older version has closed all nodes
+	if c.was.Mode == "" { // an older release closed all nodes, and wrote no record
 		m.N, m.MaxTTL = c.oldList().N, maxTTLOf(c.quarantine)
 	}
 	return m
 }
 
-// wayBack is the advice on how to give a change up while the new list is not open.
+// rollbackAdvice returns advice on how to roll the change back, or "" if that is not possible.
 func (c *change) rollbackAdvice() string {
 	switch {
 	case c.op == opUndo, c.op == opMove && c.count((*participant).isOpened) > 0:
@@ -178,14 +185,15 @@ func (c *change) rollbackAdvice() string {
 	return fmt.Sprintf("; to go back, add --undo and give --list-version %d --max-ttl %v (UndoReconfigure)", c.was.List, c.was.MaxTTL)
 }
 
-// step is what a pass writes on one node.
+// step is what a pass writes to one participant.
 type step struct {
-	phase      seal.Phase // "" leaves the node out
-	seal       string     // "" keeps the one that stands
+	phase      seal.Phase // "" skips the participant
+	seal       string     // "" keeps the current seal
 	quarantine time.Duration
 }
 
-// closeNode is the first pass. The seal has the whole quarantine as its max TTL, for whoever goes on with the change.
+// closeNode returns p's step in the first pass. The closed seal's max TTL encodes the whole quarantine, for a later run
+// that resumes the change.
 func (c *change) closeNode(p *participant) step {
 	if p.isRetired() && !p.stays {
 		return step{}
@@ -198,7 +206,8 @@ func (c *change) closeNode(p *participant) step {
 	return step{phase: seal.Closed, seal: p.formatSeal(spec, 0)}
 }
 
-// commit is the second pass. After it the old list comes back only to a run that closes the new one.
+// commit returns p's step in the second pass. After that pass, only a run that closes the new list can reopen the old
+// one.
 func (c *change) commit(p *participant) step {
 	if p.isRetired() {
 		return step{}
@@ -206,7 +215,7 @@ func (c *change) commit(p *participant) step {
 	return step{phase: seal.Committed}
 }
 
-// openNew is the third pass.
+// openNew returns p's step in the third pass, which seals the new list with a quarantine.
 func (c *change) openNew(p *participant) step {
 	if !p.stays {
 		return step{}
@@ -214,7 +223,7 @@ func (c *change) openNew(p *participant) step {
 	return step{seal.Committed, p.formatSeal(p.voter().Spec(), c.quarantine-p.voter().Quarantine()), clock.CeilMillis(c.quarantine)}
 }
 
-// finish is the last pass.
+// finish returns p's step in the last pass, which marks the change as done and retires the nodes that leave.
 func (c *change) finish(p *participant) step {
 	switch {
 	case p.stays && p.hasPhase(seal.Committed):
@@ -227,7 +236,8 @@ func (c *change) finish(p *participant) step {
 	return step{phase: seal.Done, seal: p.formatSeal(spec, 0)}
 }
 
-// retireByHand is the one pass of Retire. The seal keeps the node's list version, by which clients know it as theirs.
+// retireByHand returns p's step in the only pass of Retire. The seal keeps the node's list version, by which clients
+// recognize the node as one of their list.
 func (c *change) retireByHand(p *participant) step {
 	if p.isRetired() {
 		return step{}
@@ -239,20 +249,20 @@ func (c *change) retireByHand(p *participant) step {
 	return step{phase: seal.ByHand, seal: p.formatSeal(spec, 0)}
 }
 
-// maxTTLOf returns a max TTL whose quarantine is q at least.
+// maxTTLOf returns a max TTL whose quarantine is at least q.
 func maxTTLOf(q time.Duration) time.Duration {
 	return clock.CeilMillis(max(seal.MinTTL, (q-2*time.Second)*100/101)) + time.Millisecond
 }
 
-// writeLast makes the pass that ends a command. If that leaves out every node, the command had nothing to do.
+// writeLast makes the last pass of a command. If the pass skips every participant, the Outcome is Idle.
 func (c *change) writeLast(ctx context.Context, pass func(*participant) step) error {
 	outcomeOf(ctx).Idle = c.count(func(p *participant) bool { return pass(p).phase != "" }) == 0
 	return c.write(ctx, pass)
 }
 
-// write makes a pass.
+// write makes one pass: it writes the step that pass returns to each participant. It fails unless all writes succeed.
 func (c *change) write(ctx context.Context, pass func(*participant) step) error {
-	if ctx.Err() != nil { // AskOf would send first
+	if ctx.Err() != nil { // AskOf would send before it checks ctx
 		return &diag.Ended{Ctx: ctx.Err(), Cause: context.Cause(ctx)}
 	}
 	var participants []*participant
@@ -279,7 +289,7 @@ func (c *change) write(ctx context.Context, pass func(*participant) step) error 
 	return all.ErrorOrNil()
 }
 
-// callFor returns the conditional write of a step.
+// callFor returns the conditional write that applies s to p.
 func (c *change) callFor(p *participant, s step) backend.Call {
 	record := seal.Change{Run: c.runID, Phase: s.phase, Names: p.names, From: c.from, To: c.target(), Seal: s.seal}
 	if s.seal == "" {
@@ -291,7 +301,7 @@ func (c *change) callFor(p *participant, s step) backend.Call {
 	if s.phase == seal.Closed {
 		record.Open = c.open
 	}
-	if s.phase == seal.Committed && s.seal == "" { // other nodes may not have committed yet, so the old lists stay
+	if s.phase == seal.Committed && s.seal == "" { // other nodes may not have committed yet, so keep the old lists
 		record.Open = withList(c.open, record.To)
 	}
 	call := p.set.aboutChange(backend.Seal)
@@ -300,10 +310,10 @@ func (c *change) callFor(p *participant, s step) backend.Call {
 	return call
 }
 
-// target is the list that is in force afterwards.
+// target returns the list that is in force after the command.
 func (c *change) target() seal.List { return seal.List{N: len(c.set.Where), Nodes: c.set.Where} }
 
-// Outcome is what a command has to tell of an Init or a change that returns nil.
+// Outcome holds details of a successful Init or change, for the command line to print.
 type Outcome struct {
 	Idle     bool // there was nothing to do
 	Unsealed bool // Retire found a node without a seal, so its clients may use another prefix or database
@@ -311,7 +321,8 @@ type Outcome struct {
 
 type outcomeKey struct{}
 
-// WithOutcome returns a context under which one call fills in o. The released signatures have no room for it.
+// WithOutcome returns a context that makes Init or a change fill in o. Use it for one call only. It exists because the
+// signatures of the public API cannot return an Outcome.
 func WithOutcome(ctx context.Context, o *Outcome) context.Context {
 	return context.WithValue(ctx, outcomeKey{}, o)
 }

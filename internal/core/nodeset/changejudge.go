@@ -9,17 +9,18 @@ import (
 	"github.com/redlock-go/redlock/internal/core/seal"
 )
 
-// This file decides, before anything is written, whether a change is safe. Its one rule: a list is opened only by a run
-// that has closed a majority of every list that some node stands for (judgeLists). The other checks tell a command that
-// is out of date, or meant for other nodes, from one that goes on with a change.
+// This file decides whether a change is safe, before anything is written. Safety rests on one rule: a run may open a
+// list only after closing a majority of every list that some node's seal or record names (judgeLists). The other checks
+// distinguish a command that resumes a change from one that is out of date or meant for other nodes.
 
-// lastResort is the way out where a majority of a list is lost.
+// startOverAdvice returns the advice for a list that has permanently lost a majority of its nodes.
 func (c *change) startOverAdvice() string {
 	return fmt.Sprintf("If most nodes of a list are permanently lost, start over: shut the rest down or retire them (redlock init --retire), and seal empty servers "+
 		"with a quarantine (redlock init --replace, with the old max TTL). A server counts as empty without the key %q. Fence counters, run records and crash markers are not copied then", c.set.Deployment.SealKey)
 }
 
-// judge refuses a change that is not safe. opened says that only the last pass is left.
+// judge sets c.was, c.from and c.open, and returns an error if the change is not safe. opened reports that only the
+// last pass remains.
 func (c *change) judge() (opened bool, err error) {
 	c.was = c.oldSeal()
 	c.from = c.recordedOldList()
@@ -36,10 +37,10 @@ func (c *change) judge() (opened bool, err error) {
 	}
 	if c.op == opUndo {
 		for _, p := range c.participants {
-			p.excluded = p.excluded || p.stays && p.isRetired() // the operator took it out, and an undo does not bring it back
+			p.excluded = p.excluded || p.stays && p.isRetired() // an undo does not bring back a node that the operator retired
 		}
 		if c.count(func(p *participant) bool { return p.isClosed() && p.record == nil }) > 0 && !c.isMajority(c.otherList(), anyParticipant) {
-			return false, c.tooManyGoneError(c.otherList()) // without a record nobody knows whether that list was opened
+			return false, c.tooManyGoneError(c.otherList()) // without a record, that list may have been opened
 		}
 		if !c.isMajority(c.target(), anyParticipant) {
 			return false, diag.Wrong("old list", "", "is retired on most of its nodes, so the move cannot be undone; finish the move, or leave the list in force as it is")
@@ -48,13 +49,13 @@ func (c *change) judge() (opened bool, err error) {
 	if err := c.judgeLists(); err != nil {
 		return false, err
 	}
-	if c.op == opMove && c.isUnused() && !c.isMajority(c.open[0], func(p *participant) bool { return p.inOther }) { // nothing would be taken along
+	if c.op == opMove && c.isUnused() && !c.isMajority(c.open[0], func(p *participant) bool { return p.inOther }) { // no state would be copied
 		return false, diag.Wrong("old list", "", fmt.Sprintf("is not the list recorded on the nodes, which is %.300q; give that list (--from)", c.open[0]))
 	}
 	return c.judgeProgress()
 }
 
-// isOld reports whether a post is of the old list, and shows something of it.
+// isOld reports whether p belongs to the old list and, in a move, has not been opened for the new one.
 func (c *change) isOld(p *participant) bool {
 	if c.op == opMove {
 		return p.inOther && !p.isOpened()
@@ -62,7 +63,8 @@ func (c *change) isOld(p *participant) bool {
 	return p.stays
 }
 
-// oldSeal returns the seal that most nodes of the old list bear, or bore before they were closed, at the highest version.
+// oldSeal returns the seal that the old list's nodes have, or had before they were closed. If they differ, it returns
+// the most common seal of the highest list version.
 func (c *change) oldSeal() (old seal.Seal) {
 	counts := make(map[seal.Spec]int)
 	done := c.count(func(p *participant) bool { return p.seal.IsInForce() && p.hasPhase(seal.Done) }) > 0
@@ -81,7 +83,7 @@ func (c *change) oldSeal() (old seal.Seal) {
 	return old
 }
 
-// recordedOldList returns the old list as the run that began the change has named it, or else as this one does.
+// recordedOldList returns the old list as recorded by the run that began the change, or else as this command gives it.
 func (c *change) recordedOldList() seal.List {
 	for _, p := range c.participants {
 		if (p.isClosed() || p.hasPhase(seal.Committed)) && p.record != nil && p.record.Was == c.was.Text(0, "") {
@@ -94,7 +96,7 @@ func (c *change) recordedOldList() seal.List {
 	return seal.List{N: c.was.N}
 }
 
-// endsTickets reports whether the change makes the old list's tickets useless, and can still be given up for their sake.
+// endsTickets reports whether the change invalidates the old list's tickets, and can still be abandoned to save them.
 func (c *change) endsTickets() bool {
 	if c.count((*participant).isOpened) > 0 && c.count(func(p *participant) bool { return p.seal.IsInForce() && !p.isOpened() }) == 0 {
 		return false
@@ -102,24 +104,26 @@ func (c *change) endsTickets() bool {
 	return c.op == opMove || c.was.Mode != "" && (c.was.N != c.set.Deployment.N || c.was.MaxTTL != c.set.Deployment.Spec(0).MaxTTL)
 }
 
-// isUnused reports whether no run can have opened the new list: only the old one may grant, and no node shows a commit.
+// isUnused reports whether no run can have opened the new list: only the old list may grant locks, and no node shows a
+// commit.
 func (c *change) isUnused() bool {
 	return len(c.open) == 1 && c.count(func(p *participant) bool {
 		return p.isOpened() || c.wasMovedHere(p) || p.isClosed() && (p.record == nil || slices.ContainsFunc(p.record.Open, p.record.To.Equals))
 	}) == 0
 }
 
-// refuse returns the error about a node.
+// refuse returns a configuration error about p.
 func (p *participant) refuse(format string, args ...any) error {
 	return diag.Wrong("node "+p.name(), "", fmt.Sprintf(format, args...))
 }
 
-// wrongVersion returns the error about the command's list version.
+// versionError returns a configuration error about the command's list version.
 func (c *change) versionError(format string, args ...any) error {
 	return diag.Wrong("list version", strconv.Itoa(c.set.List), fmt.Sprintf(format, args...))
 }
 
-// movedTo says where the move went that wrote a post's seal, as far as its record tells.
+// movedTo describes the target of the move that wrote p's seal, for error messages. Without a record only the list
+// version is known.
 func (p *participant) movedTo() string {
 	if p.record == nil {
 		return fmt.Sprintf("list version %d", p.seal.List)
@@ -127,7 +131,7 @@ func (p *participant) movedTo() string {
 	return fmt.Sprintf("%.300q, list version %d", p.record.To, p.seal.List)
 }
 
-// judgeVersion refuses a command that a later change has overtaken.
+// judgeVersion refuses a command that a later change has superseded, and any seal of an unknown format or mode.
 func (c *change) judgeVersion(p *participant) error {
 	switch {
 	case p.seal.Mode == "" || !p.seal.IsInForce() && !p.isClosed() && !p.isRetired():
@@ -152,14 +156,15 @@ func (c *change) versionNotAboveError(old int) error {
 	return c.versionError("must be above the old list's, which is %d; if this command is repeated from an earlier change, there is nothing to do; otherwise use %d, and give it to the clients of the new list", old, old+1)
 }
 
-// judgeDone refuses to give the seal of a finished change to other nodes than it went to. Both lists would have the same
-// seal, and majorities that do not meet.
+// judgeDone refuses to give the seal of a finished change to a different set of nodes. Both lists would have the same
+// seal, but their majorities need not intersect.
 func (c *change) judgeDone(p *participant) error {
 	same := p.isOpened() || c.op == opMove && p.inOther && p.seal.List == c.set.List
 	if !same || c.op == opUndo || !p.hasPhase(seal.Done) {
 		return nil
 	}
-	// A node that clients have sealed has replaced another since. It bears the seal without a record, or did until it was closed.
+	// A node that clients have sealed since then is a replacement for another. It has the seal but no record, or did
+	// until it was closed.
 	hasReplaced := func(q *participant) bool {
 		return q.isOpened() && q.record == nil || q.isClosed() && q.lastInForce().Spec == q.voter().Spec()
 	}
@@ -170,8 +175,8 @@ func (c *change) judgeDone(p *participant) error {
 	return p.refuse("belongs to a finished change to other nodes: %s. %s", p.movedTo(), c.replaceOrMoveAdvice(c.isMajority(p.record.To, (*participant).isOpened)))
 }
 
-// replaceOrMove is the advice for a command that comes when its list version is in force. sharesMost says that most
-// nodes of the command's list have that seal.
+// replaceOrMoveAdvice returns the advice for a command whose list version is already in force. sharesMajority says that
+// a majority of the command's list has that seal.
 func (c *change) replaceOrMoveAdvice(sharesMajority bool) string {
 	move := fmt.Sprintf("move from the list in force with list version %d (redlock reconfigure)", c.set.List+1)
 	if !sharesMajority {
@@ -180,14 +185,14 @@ func (c *change) replaceOrMoveAdvice(sharesMajority bool) string {
 	return "If an empty server replaces one that is permanently shut down, no command is needed: give clients the list, and they seal it. Otherwise " + move
 }
 
-// isIn reports whether a list has the post's node.
+// isIn reports whether l contains p's node, under any of its names.
 func (p *participant) isIn(l seal.List) bool {
 	return slices.ContainsFunc(p.names, func(name string) bool { return slices.Contains(l.Nodes, name) })
 }
 
-// judgeReseal refuses a seal that Reseal must not replace.
+// judgeReseal returns an error if Reseal must not replace p's seal.
 func (c *change) judgeReseal(p *participant) error {
-	resumes := p.isClosed() && p.record != nil && p.record.To.N == c.set.Deployment.N // opened buckets do not tell their old votes
+	resumes := p.isClosed() && p.record != nil && p.record.To.N == c.set.Deployment.N // opened buckets do not show their old number of votes
 	switch was := p.lastInForce(); {
 	case p.seal.Mode == seal.Moving:
 		return p.refuse("has %s; %s. %s", p.seal.Describe(p.sealText), p.seal.Advice(p.voter().Spec()), c.startOverAdvice())
@@ -202,8 +207,8 @@ func (c *change) judgeReseal(p *participant) error {
 	return nil
 }
 
-// unretire is the advice for nodes that were retired by mistake; "" if the run has read none. No command takes that
-// back, since the nodes cannot tell whether other servers have taken their place.
+// unretireAdvice returns the advice for nodes that were retired by mistake, or "" if no participant may have been. No
+// command reverses that, because the nodes cannot know whether other servers have replaced them.
 func (c *change) unretireAdvice() string {
 	if c.count(func(p *participant) bool { return p.isRetired() && !p.hasPhase(seal.Done) }) == 0 {
 		return ""
@@ -211,7 +216,7 @@ func (c *change) unretireAdvice() string {
 	return fmt.Sprintf(". If a node was retired by mistake, and no server has taken its place, delete the key %q there: clients then seal it, with a quarantine", c.set.Deployment.SealKey)
 }
 
-// votesOf returns the names of the votes that some posts stand for, each once.
+// votesOf returns the sorted names of the participants' votes, without duplicates.
 func votesOf(participants []*participant) (names []string) {
 	for _, p := range participants {
 		names = append(names, p.votes()...)
@@ -219,7 +224,7 @@ func votesOf(participants []*participant) (names []string) {
 	return slices.Compact(slices.Sorted(slices.Values(names)))
 }
 
-// judgeMove refuses a seal that Reconfigure must not replace.
+// judgeMove returns an error if Reconfigure must not replace p's seal.
 func (c *change) judgeMove(p *participant) error {
 	want := p.voter().Spec()
 	switch s := p.seal; {
@@ -249,13 +254,14 @@ func (c *change) judgeMove(p *participant) error {
 	return nil
 }
 
-// wasMovedHere reports whether a post is of the old list, and was retired by a move to this command's version.
+// wasMovedHere reports whether p belongs to the old list, and was retired by a move to this command's list version.
 func (c *change) wasMovedHere(p *participant) bool {
 	return c.op == opMove && p.inOther && p.isMovedOut() && p.seal.List == c.set.List
 }
 
-// judgeUnrecorded judges the seal of a move, or an undo, that an older version has begun. It tells only the size and the
-// version of its list. That version wrote to the new list first, so a move without a trace there was another one.
+// judgeUnrecorded judges a seal that was closed by a move or an undo of an older release. Such a seal has no record,
+// and shows only the size and the version of its list. That release wrote to the new list first, so if this command's
+// new list shows no trace of the move, it was a different move.
 func (c *change) judgeUnrecorded(p *participant) error {
 	moving := p.seal.N == c.set.Deployment.N && p.seal.List == c.set.List
 	undoing := p.seal.N == len(c.other) && p.seal.List < c.set.List
@@ -265,7 +271,7 @@ func (c *change) judgeUnrecorded(p *participant) error {
 	return p.refuse("has %s, and the new list of this command shows nothing of it; give the list and the version of that move, to finish it or to undo it (--undo)", p.seal.Describe(p.sealText))
 }
 
-// judgeUndo refuses a seal that UndoReconfigure must not replace.
+// judgeUndo returns an error if UndoReconfigure must not replace p's seal.
 func (c *change) judgeUndo(p *participant) error {
 	want := c.set.SealSites[0].Spec()
 	switch s := p.seal; {
@@ -288,7 +294,8 @@ func (p *participant) unfinishedResealError() error {
 	return p.refuse("has %s; repeat that command first, or run it with the old nodes and settings", p.seal.Describe(p.sealText))
 }
 
-// judgeLists finds the lists that the nodes stand for, and refuses unless this run can close a majority of each.
+// judgeLists collects in c.open the lists that may still grant locks or be opened, according to the seals and records.
+// It returns an error unless this run can close a majority of each.
 func (c *change) judgeLists() error {
 	for _, p := range c.participants {
 		switch {
@@ -310,7 +317,7 @@ func (c *change) judgeLists() error {
 					p.seal.N, len(lists[0].Nodes), c.oldSnapshotAdvice(p), c.unretireAdvice(), c.startOverAdvice())
 			}
 			if old := c.oldList(); i == 0 && c.isOld(p) && old.N == p.seal.N && p.seal.Votes == p.voter().Config().Votes {
-				lists[0] = old // its empty nodes get closed too, and count for a later run
+				lists[0] = old // its empty nodes are closed too, and count for a later run
 			}
 			c.open = withList(c.open, lists[i])
 		}
@@ -318,8 +325,9 @@ func (c *change) judgeLists() error {
 	return nil
 }
 
-// oldSnapshot is the advice where a node's seal differs from a post's, since no client seals empty nodes then; else "".
-// A Reseal must not seal them either: it cannot tell which seal is the old one, nor whether they are of its list.
+// oldSnapshotAdvice returns the advice for when another node's seal has a different max TTL or mode than p's, or else
+// "". No client seals empty nodes in that state. A Reseal must not seal them either: it cannot tell which seal is the
+// old one, or whether the empty nodes belong to its list.
 func (c *change) oldSnapshotAdvice(p *participant) string {
 	i := slices.IndexFunc(c.participants, func(q *participant) bool {
 		return q.seal.IsInForce() && (q.seal.MaxTTL != p.seal.MaxTTL || q.seal.Mode != p.seal.Mode)
@@ -330,7 +338,8 @@ func (c *change) oldSnapshotAdvice(p *participant) string {
 	return fmt.Sprintf(". It has %s, and %s has %s: if one was restored from an old snapshot, first restart that one empty", p.seal.Spec, c.participants[i].name(), c.participants[i].seal.Spec)
 }
 
-// oldList is the old list as the command names it. For a Reseal that holds only if the number of nodes stays.
+// oldList returns the old list as the command gives it. For a Reseal it is correct only if the number of nodes is
+// unchanged.
 func (c *change) oldList() seal.List {
 	if c.op == opMove {
 		return c.otherList()
@@ -338,7 +347,7 @@ func (c *change) oldList() seal.List {
 	return c.target()
 }
 
-// withList returns lists that have l, once.
+// withList returns lists with l appended, unless it is already there.
 func withList(lists []seal.List, l seal.List) []seal.List {
 	if slices.ContainsFunc(lists, l.Equals) {
 		return lists
@@ -346,9 +355,10 @@ func withList(lists []seal.List, l seal.List) []seal.List {
 	return append(slices.Clip(lists), l)
 }
 
-// listsOf returns what is known of the list whose seal in force a post bears. First come the nodes that bear it too, or
-// bore it last. Then come the lists of an unfinished change, by which empty nodes count as well. The list of a finished one
-// may be out of date, since replacing a server writes no record.
+// listsOf returns the candidates for the list to which p's seal belongs. That seal must be in force. The first
+// candidate consists of the nodes that have the same seal, or had it last. The others are the lists recorded by an
+// unfinished change, through which empty nodes count too. The list recorded by a finished change is not used: it may be
+// out of date, since replacing a server writes no record.
 func (c *change) listsOf(p *participant) []seal.List {
 	isSame := func(s seal.Seal) bool { return s.IsInForce() && s.N == p.seal.N && s.List == p.seal.List }
 	var members []*participant
@@ -361,7 +371,7 @@ func (c *change) listsOf(p *participant) []seal.List {
 		switch {
 		case same && q.isClosed():
 			lists = append(lists, q.record.Open...)
-		case q.isClosed() && q.record != nil: // a run that has found p's list has closed q again
+		case q.isClosed() && q.record != nil: // a run that found p's list has closed q again
 			lists = append(lists, slices.DeleteFunc(slices.Clone(q.record.Open), func(l seal.List) bool { return !p.hasPhase(seal.Done) || !p.record.To.Has(l) })...)
 		case same && q.hasPhase(seal.Committed):
 			lists = append(lists, q.record.To)
@@ -371,8 +381,8 @@ func (c *change) listsOf(p *participant) []seal.List {
 	return slices.DeleteFunc(lists, func(l seal.List) bool { return l.N != p.seal.N || !p.isIn(l) })
 }
 
-// hasMajority reports whether this run has most nodes of a list. Another server may have taken the place of a retired
-// node, so that counts only if the run has the list that has replaced it.
+// hasMajority reports whether this run reaches a majority of l. Another server may have replaced a retired node, so a
+// retired node counts only if the run also reaches the list that succeeded it.
 func (c *change) hasMajority(l seal.List) bool {
 	isServing := func(p *participant) bool { return !p.isRetired() }
 	return c.isMajority(l, func(p *participant) bool {
@@ -380,7 +390,7 @@ func (c *change) hasMajority(l seal.List) bool {
 	})
 }
 
-// isMost reports whether most nodes of a list are among the posts that fit.
+// isMajority reports whether the participants that match make up a majority of l.
 func (c *change) isMajority(l seal.List, match func(*participant) bool) bool {
 	n := 0
 	for _, name := range l.Nodes {
@@ -389,7 +399,7 @@ func (c *change) isMajority(l seal.List, match func(*participant) bool) bool {
 	return 2*n > l.N
 }
 
-// blocksFinish reports whether a post needs more than the last pass.
+// blocksFinish reports whether p still needs one of the passes before the last.
 func (c *change) blocksFinish(p *participant) bool {
 	switch {
 	case p.stays:
@@ -401,7 +411,9 @@ func (c *change) blocksFinish(p *participant) bool {
 	return p.seal.IsInForce() && c.op == opMove
 }
 
-// judgeProgress reports whether the new list has been opened, so that a repeated command opens nothing again.
+// judgeProgress reports whether the new list has already been opened, so that a repeated command does not open it
+// again. It returns an error if there is nothing to move or undo, or if an empty node would join a list that is in
+// force.
 func (c *change) judgeProgress() (opened bool, err error) {
 	closed, recorded := c.count((*participant).isClosed), c.count(func(p *participant) bool { return p.isOpened() && p.record != nil })
 	switch {
@@ -412,7 +424,7 @@ func (c *change) judgeProgress() (opened bool, err error) {
 	case c.op == opUndo && closed == 0 && recorded == 0:
 		return true, nil
 	case c.count((*participant).isOpened) == 0, c.count(c.blocksFinish) > 0,
-		closed > 0 && recorded == 0 && c.count(c.wasMovedHere) == 0: // an older version has opened it, and took nothing along
+		closed > 0 && recorded == 0 && c.count(c.wasMovedHere) == 0: // an older release opened the list, and copied no state
 		return false, nil
 	}
 	for _, p := range c.participants {
@@ -420,16 +432,16 @@ func (c *change) judgeProgress() (opened bool, err error) {
 		switch {
 		case p.excluded || !p.stays || p.sealText != "" || named:
 		case closed+c.count(func(q *participant) bool { return q.hasPhase(seal.Committed) }) > 0:
-			return false, nil // it takes the place of a node that died during the change
+			return false, nil // p replaces a node that died during the change
 		case c.op != opUndo:
 			return false, p.refuse("is empty, and list version %d is in force on other nodes already, which may have another list. %s", c.set.List, c.replaceOrMoveAdvice(c.isMajority(c.target(), (*participant).isOpened)))
 		}
 	}
-	return c.op != opReseal, nil // which always begins a quarantine
+	return c.op != opReseal, nil // a Reseal always starts a new quarantine
 }
 
-// nothingToMove is the error of a move whose old list is not in force. It advises no command that opens a list, since
-// one may be in force elsewhere.
+// nothingToMoveError returns the error for a move whose old list is not in force. It suggests no command that opens a
+// list, since another list may be in force elsewhere.
 func (c *change) nothingToMoveError() error {
 	for _, p := range c.participants {
 		if p.inOther && p.isRetired() && p.hasPhase(seal.Done) {

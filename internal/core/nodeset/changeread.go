@@ -14,28 +14,28 @@ import (
 	"github.com/redlock-go/redlock/internal/core/seal"
 )
 
-// This file is how a change reads the nodes of both lists.
+// This file reads the nodes of both lists at the start of a change.
 
-// post is a place of either list where a seal stands: a node, or a bucket of a Cluster.
+// participant is a seal site (a node, or a bucket of a Cluster) in either list of a change.
 type participant struct {
 	set      *Set
-	index    int    // of the Set's places
+	index    int    // index in set.SealSites
 	addr     string // the node's address
-	stays    bool   // it is in the list that is in force afterwards
-	inOther  bool   // it is in the other list
-	excluded bool   // the change leaves it out: it is shut down for good, or an undo finds it retired
+	stays    bool   // in the list that is in force after the command
+	inOther  bool   // in change.other
+	excluded bool   // ignored by the change: permanently shut down, or found retired by an undo
 
 	replid               string
-	sealText, recordText string       // what a write expects
-	seal                 seal.Seal    // zero for none, and for one of an unknown format
-	record               *seal.Change // nil for none
-	names                []string     // by which lists know the node: its address, and those that earlier runs had for it
+	sealText, recordText string       // as last read or written; the next write is conditional on them
+	seal                 seal.Seal    // zero if there is no seal, or its format is unknown
+	record               *seal.Change // nil if there is no record
+	names                []string     // the node's names in lists: its address, and those that earlier runs recorded
 }
 
 func (p *participant) voter() *node.Voter { return p.set.SealSites[p.index] }
 func (p *participant) name() string       { return p.set.Deployment.Names[p.index] }
 
-// lag is how long a master that this one has replaced may go on granting.
+// lag returns how long a master that p has replaced may keep granting locks.
 func (p *participant) lag() time.Duration {
 	return p.voter().Quarantine() - p.set.Deployment.Quarantine
 }
@@ -43,18 +43,19 @@ func (p *participant) lag() time.Duration {
 func (p *participant) isClosed() bool  { return p.seal.Mode == seal.Moving || p.seal.Mode == seal.Void }
 func (p *participant) isRetired() bool { return p.seal.Mode == seal.Retired }
 
-// isOpened reports whether the node has the seal that the change is to give it.
+// isOpened reports whether p already has the seal that the change would give it.
 func (p *participant) isOpened() bool { return p.stays && p.seal.Spec == p.voter().Spec() }
 
-// isMovedOut reports whether a move has retired the node. Older versions do not tell that from Retire.
+// isMovedOut reports whether p was retired by a move. Seals of older releases do not distinguish that from Retire.
 func (p *participant) isMovedOut() bool { return p.isRetired() && !p.hasPhase(seal.ByHand) }
 
-// has reports whether the node's record is in a phase.
+// hasPhase reports whether p has a change record in the given phase.
 func (p *participant) hasPhase(phase seal.Phase) bool {
 	return p.record != nil && p.record.Phase == phase
 }
 
-// lastInForce returns the node's seal in force, or that of the old list while it is closed; zero if that is not known.
+// lastInForce returns p's seal if it is in force, or the old list's seal if p is closed. Otherwise, or if that seal was
+// not recorded, it returns the zero Seal.
 func (p *participant) lastInForce() (s seal.Seal) {
 	switch {
 	case p.seal.IsInForce():
@@ -65,19 +66,19 @@ func (p *participant) lastInForce() (s seal.Seal) {
 	return s
 }
 
-// sealOf returns a seal for the node whose time is so far from now.
+// formatSeal returns the text of a seal for p, with the current time plus ahead as its timestamp.
 func (p *participant) formatSeal(spec seal.Spec, ahead time.Duration) string {
 	return p.voter().FormatSeal(spec, clock.Read(p.set.Clock).Wall+ahead, p.replid)
 }
 
-// take records the seal and the record that the node shows.
+// update stores the seal and the change record in r.
 func (p *participant) update(r *backend.Reply) {
 	p.sealText, p.recordText, p.record = r.Seal, r.Change, seal.ParseChange(r.Change, r.Seal)
 	p.seal, _ = seal.Parse(r.Seal)
 }
 
-// votes returns the names of the votes that the node's seal stands for. Another number of votes on a Cluster divides the
-// same buckets anew, and a change has all of them.
+// votes returns the names of the votes that p's seal represents. Changing a Cluster's number of votes only divides the
+// same buckets differently, and a change reaches all buckets, so in that case p represents all of the old votes.
 func (p *participant) votes() []string {
 	was, now := p.lastInForce().Votes, p.voter().Config().Votes
 	if was == 0 || now == 0 || was == now {
@@ -90,7 +91,7 @@ func (p *participant) votes() []string {
 	return names
 }
 
-// newChange puts a run together. It does no I/O. The pipelines leave sealing to it until end.
+// newChange prepares a run, without I/O. The pipelines write no seals until the caller calls end.
 func (s *Set) newChange(op string, other, gone []Site) *change {
 	c := &change{op: op, runID: node.NewID(), set: s, other: other, gone: make(map[string]bool)}
 	for _, n := range gone {
@@ -107,8 +108,8 @@ func (s *Set) newChange(op string, other, gone []Site) *change {
 	return c
 }
 
-// newSetOf returns a Set of the other list's nodes that fit and are not gone, or nil if there are none. Nobody locks
-// through it, so its pipelines write no seal.
+// newSetOf returns a Set of the nodes in c.other that match and are not gone, or nil if there are none. The Set is
+// never used for locking, so its pipelines write no seals.
 func (c *change) newSetOf(match func(Site) bool) *Set {
 	sites := slices.DeleteFunc(slices.Clone(c.other), func(n Site) bool { return c.gone[n.Where] || !match(n) })
 	if len(sites) == 0 {
@@ -121,7 +122,7 @@ func (c *change) newSetOf(match func(Site) bool) *Set {
 	return s
 }
 
-// end lets the pipelines seal again, and closes what was opened for the run.
+// end closes the connections that the run has opened, and lets the pipelines write seals again.
 func (c *change) end() {
 	if c.otherOnly != nil {
 		c.otherOnly.close()
@@ -145,7 +146,7 @@ func (c *change) otherList() seal.List {
 	return l
 }
 
-// count returns how many posts fit, of those that are not left out.
+// count returns the number of participants that match and are not excluded.
 func (c *change) count(match func(*participant) bool) (n int) {
 	for _, p := range c.participants {
 		if !p.excluded && match(p) {
@@ -155,14 +156,14 @@ func (c *change) count(match func(*participant) bool) (n int) {
 	return n
 }
 
-// aboutChange is a call that is about a node's seal and the record beside it.
+// aboutChange is like About, but the call also has the key of the change record.
 func (s *Set) aboutChange(op backend.Op) backend.Call {
 	call := s.About(op)
 	call.ChangeKey = backend.ChangePrefix + s.Prefix
 	return call
 }
 
-// read reads every node that is not gone.
+// read reads the seal and the change record of every participant that is not gone, and sets c.quarantine.
 func (c *change) read(ctx context.Context) error {
 	if c.set.Mode == seal.Test {
 		return diag.Wrong(c.op, "", "changes seals, and the test mode neither needs nor writes any; for a real deployment leave out "+diag.TestMode)
@@ -195,7 +196,8 @@ func (c *change) read(ctx context.Context) error {
 	return nil
 }
 
-// checkLists refuses arguments that no state of the nodes makes right. An undo may need nothing of the new list.
+// checkArguments refuses arguments that are wrong whatever the state of the nodes. It does not require a majority of an
+// undo's new list, which may not be needed.
 func (c *change) checkArguments() error {
 	if c.op == opMove && len(c.other) == 0 {
 		return diag.Wrong("old list", "", "is empty, so there is nothing to move; give all nodes of the list in force")
@@ -221,7 +223,7 @@ func (c *change) tooManyGoneError(l seal.List) error {
 	return diag.Wrong("gone nodes", fmt.Sprintf("%d of %d", gone, l.N), "are too many: a majority of their list is needed; bring nodes back. "+c.startOverAdvice())
 }
 
-// explainSilence adds to the error of a survey of s what to do about a node that does not come back.
+// explainUnanswered adds advice about a permanently dead node to err, the error of a survey of s.
 func (c *change) explainUnanswered(s *Set, err error) error {
 	const asGone = "a node that leaves the list and is permanently shut down need not answer: name it as gone (--gone)"
 	_, silent := errors.AsType[*unansweredError](err)
@@ -234,9 +236,9 @@ func (c *change) explainUnanswered(s *Set, err error) error {
 	return fmt.Errorf("%w%s", err, replaceDeadAdvice)
 }
 
-// twice refuses a server that is in both lists and written in two ways. Its seal would have two posts, one of which stays
-// while the other leaves. That goes for a whole Cluster, which may have moved buckets between the two questions: any
-// master of it in both tells.
+// duplicateServerError returns the error for a server that both lists contain under different addresses. Its one seal
+// would have two participants, one that stays and one that leaves. A Cluster is treated as a whole, since buckets may
+// move between the two surveys: any master that appears in both lists is a duplicate.
 func duplicateServerError(p, q *participant) error {
 	what, other := "node "+p.name(), q.name()
 	if p.voter().Config().IsGroup() != q.voter().Config().IsGroup() {

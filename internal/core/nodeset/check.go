@@ -15,29 +15,29 @@ import (
 	"github.com/redlock-go/redlock/internal/core/seal"
 )
 
-// Severity says how much a finding matters.
+// Severity is the importance of a [Finding].
 type Severity int
 
-// How much a finding matters.
+// The severities, in increasing order.
 const (
 	Info    Severity = iota // worth knowing
-	Warning                 // safe, but not as it should be
+	Warning                 // safe, but should be fixed
 	Problem                 // the node does not vote, or its vote is not safe
 )
 
-// Finding is one thing that a check found, and what to do about it.
+// Finding is one result of a check: what was found, and what to do about it.
 type Finding struct {
 	Severity Severity
 	What, Do string
 }
 
-// Report is what a check says of one node.
+// Report is the result of [Set.Check] for one node.
 type Report struct {
 	Node          string
-	OK            bool // no finding is a problem
+	OK            bool // no finding is a Problem
 	Findings      []Finding
-	RoundTrip     time.Duration // 0 if it did not answer
-	OtherPrefixes []string      // for which it has seals, sorted
+	RoundTrip     time.Duration // 0 if the node did not answer
+	OtherPrefixes []string      // the other prefixes for which the node has a seal, sorted
 }
 
 func (r *Report) add(s Severity, what, do string) {
@@ -47,7 +47,8 @@ func (r *Report) add(s Severity, what, do string) {
 
 const moreTimeAdvice = "check again, and give the check more time"
 
-// unchecked reports a check that could not be made, and why: no finding must not read as a good result.
+// addUnchecked adds a warning that a check could not be made, and why. Without it, the lack of a finding would look
+// like a pass.
 func (r *Report) addUnchecked(ctx context.Context, what string, why error) {
 	text, do := diag.Advice(diag.Timeout(why), "check again")
 	if ctx.Err() != nil {
@@ -56,7 +57,7 @@ func (r *Report) addUnchecked(ctx context.Context, what string, why error) {
 	r.add(Warning, "not checked: "+what+": "+text, do)
 }
 
-// Check asks every node whether it is fit to vote.
+// Check diagnoses every node, and returns one Report per node.
 func (s *Set) Check(ctx context.Context) []Report {
 	answers, err := s.Ask(ctx, nil, func(int) backend.Call { return s.About(backend.Hello) })
 	if err != nil && answers == nil {
@@ -96,7 +97,7 @@ func (s *Set) Check(ctx context.Context) []Report {
 	s.checkAddresses(ctx, reports, answered)
 	s.checkLists(ctx, reports, answers)
 	if len(answered) > 0 {
-		s.checkPrefixes(ctx, reports, answered) // last, since it may take all the time that ctx has
+		s.checkPrefixes(ctx, reports, answered) // last, since its scan may use up ctx
 	}
 	if n := len(reports); n > 0 && n%2 == 0 {
 		reports[0].add(Warning, fmt.Sprintf("N = %d is even: it tolerates no more node failures than %d would", n, n-1),
@@ -105,7 +106,7 @@ func (s *Set) Check(ctx context.Context) []Report {
 	return reports
 }
 
-// checkRoundTrip reports how far away a node is, and warns if its answers come close to the node timeout.
+// checkRoundTrip sets r.RoundTrip, and warns if it is close to the node timeout.
 func (s *Set) checkRoundTrip(r *Report, i int) {
 	if r.RoundTrip = s.Voters[i].RoundTrip(); 5*r.RoundTrip > 4*s.Timeout {
 		r.add(Warning, fmt.Sprintf("a round trip takes %v, and an answer that takes longer than the node timeout of %v does not count", r.RoundTrip.Round(time.Millisecond), s.Timeout),
@@ -113,7 +114,7 @@ func (s *Set) checkRoundTrip(r *Report, i int) {
 	}
 }
 
-// CheckServer reports on what the server is.
+// CheckServer adds to r the findings about the server's version and configuration. reply is node i's reply to a Hello.
 func (s *Set) CheckServer(r *Report, i int, reply *backend.Reply) {
 	if err := s.Voters[i].HelloError(reply); err != nil {
 		what, do := diag.Advice(err, "see the message; the node does not vote until that is fixed")
@@ -200,8 +201,8 @@ func (s *Set) checkSeal(r *Report, i int, reply *backend.Reply, now clock.Moment
 	}
 }
 
-// sealsNext says how node i, which wants a seal, comes by one; ByHand begins it for a new
-// one.
+// sealAdvice returns advice on how node i gets the seal that it needs. prefix precedes the advice, unless foreign seals
+// must be fixed first.
 func (s *Set) sealAdvice(i int, prefix string) string {
 	if s.Deployment.ForeignError() != nil {
 		return "first fix the nodes that are sealed for another setting"

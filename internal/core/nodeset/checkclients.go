@@ -14,19 +14,19 @@ import (
 	"github.com/redlock-go/redlock/internal/core/sentinel"
 )
 
-// This file is what Check finds of clients that exclude no others although each of them is
-// well: they vote on other servers, or lock in another database.
+// This file has the checks for clients that work correctly on their own but do not exclude each other, because they
+// vote on different servers or lock in different databases.
 
-// ListsRecent is how long ago somebody may have voted by another list for Check to say so. It is an age by the
-// node's own clock, so the round trip does not matter.
+// ListsRecent is how recently another list must have been in use for Check to report it. It is measured on the node's
+// own clock, so the round trip does not matter.
 const ListsRecent = 90 * time.Second
 
-// checkLists reports clients that vote on other servers. A list that differs may also be that
-// of a node before it was replaced: where the nodes do not show which, Check waits until it
-// is in use again, or was not for longer than a client at work takes to say so. It does not
-// where there is a problem already, and whoever mends that looks again.
+// checkLists reports clients that vote on other servers. A different list may also be our own from before a node was
+// replaced. If the nodes do not show which it is, checkLists waits until that list is used again, or has been unused
+// for longer than an active client takes to publish it. It does not wait if there already is a Problem, since the
+// operator will check again after fixing that.
 func (s *Set) checkLists(ctx context.Context, reports []Report, hellos []node.Answer) {
-	ownUses := make([][]listUse, len(s.Voters)) // our own, which write nothing, by each node's clock
+	ownUses := make([][]listUse, len(s.Voters)) // our own reads, which are not published; per node, by its clock
 	for s.canListsDiffer() {
 		own := s.identifyNodes(ctx)
 		if own.refused != nil {
@@ -57,22 +57,22 @@ func (s *Set) checkLists(ctx context.Context, reports []Report, hellos []node.An
 			}
 			return
 		}
-		s.Pause(ctx, listsWindow) // after the end of ctx no node is met
+		s.Pause(ctx, listsWindow) // once ctx ends, no node is identified and the loop ends
 	}
 }
 
-// errUnmet is why a node is left out of the comparison of lists.
+// errUnidentified is the reason why a node is left out of the comparison of lists.
 var errUnidentified = errors.New("the nodes did not all identify themselves within a second; check again when all answer. " +
 	"Nodes that are a second away, or hide master_replid, cannot be compared")
 
-// upSince is since when the servers run, by the clock of one of them: it may be that who
-// does not vote on one that runs for longer votes by an old list. No order is to be proved, so
-// what clash keeps apart is taken off.
+// upSince returns the start time of each of the voters' servers, in ms on the clock that gave now. A list that lacks a
+// server and was used after that server started is a possible conflict, though it may only be an old list. No order has
+// to be proved here, so listsMinGap, which findConflict adds, is subtracted.
 func upSince(now int64, voters []int, hellos []node.Answer) []int64 {
 	since := make([]int64, len(voters))
 	for k, i := range voters {
 		if since[k] = now - listsMinGap.Milliseconds(); hellos[i].Reply != nil && hellos[i].Reply.Facts != nil {
-			since[k] -= (hellos[i].Reply.Facts.UptimeSecond + 1) * 1000 // it is cut to whole seconds
+			since[k] -= (hellos[i].Reply.Facts.UptimeSecond + 1) * 1000 // the uptime is truncated to seconds
 		}
 	}
 	return since
@@ -82,8 +82,8 @@ func allOK(reports []Report) bool {
 	return !slices.ContainsFunc(reports, func(r Report) bool { return !r.OK })
 }
 
-// checkAddresses reports nodes at whose address several servers answer. Who spreads
-// connections may lead one to the same server again, so several are tried.
+// checkAddresses reports nodes whose address leads to several servers. It tries up to three times, because a load
+// balancer may send a new connection to the same server.
 func (s *Set) checkAddresses(ctx context.Context, reports []Report, answered []int) {
 	var many []int
 	var errs []error
@@ -94,12 +94,12 @@ func (s *Set) checkAddresses(ctx context.Context, reports []Report, answered []i
 	for _, i := range many {
 		reports[i].add(Problem, "several servers answer at its address, so several callers may hold the same lock", oneServerAdvice)
 	}
-	for _, i := range answered { // those for which every try has failed
+	for _, i := range answered { // by now, only the nodes for which every try failed
 		reports[i].addUnchecked(ctx, "whether several servers answer at its address", errs[i])
 	}
 }
 
-// checkDatabases reports databases of the same servers in which there are locks, too.
+// checkDatabases reports other databases on the same servers that are sealed for our prefix.
 func (s *Set) checkDatabases(ctx context.Context, reports []Report, nodes []int) {
 	for _, i := range nodes {
 		r := &reports[i]
@@ -110,7 +110,7 @@ func (s *Set) checkDatabases(ctx context.Context, reports []Report, nodes []int)
 		}
 		switch {
 		case err == nil:
-		case diag.LacksRight(diag.Explain(err)): // the lock needs no such right, so this is as it should be
+		case diag.LacksRight(diag.Explain(err)): // expected, since locking does not need this right
 			r.add(Info, "not checked: the server's other databases: the user may not read them", "check once as a user who may run SELECT")
 		default:
 			r.addUnchecked(ctx, "the server's other databases", diag.Explain(err))
@@ -118,7 +118,7 @@ func (s *Set) checkDatabases(ctx context.Context, reports []Report, nodes []int)
 	}
 }
 
-// sealedElsewhere returns the other databases of node i that have our seal. A Cluster has no other.
+// sealedElsewhere returns the other databases of node i that have our seal key. A Cluster has only one database.
 func (s *Set) sealedElsewhere(ctx context.Context, i int) (dbs []int, err error) {
 	d := s.Voters[i].Dialer()
 	if w, ok := d.(*sentinel.Watch); ok {

@@ -10,12 +10,12 @@ import (
 	"github.com/redlock-go/redlock/internal/core/clock"
 )
 
-// checkClocks reports clocks that are far from ours, or from each other. A node reads its clock at some moment between
-// request and reply, so only what that time cannot explain is a finding. The nodes are asked anew, since the first
-// request also waited for connections and for silent nodes.
+// checkClocks reports clocks that are far from ours or from each other. A node reads its clock at some point between
+// request and reply, so only an offset that the round trip cannot explain is a finding. The nodes are asked again,
+// since the time of Check's first request includes connecting and waiting for silent nodes.
 func (s *Set) checkClocks(ctx context.Context, reports []Report, nodes []int) {
 	sent := clock.Read(s.Clock)
-	answers, _ := s.Ask(ctx, nodes, func(int) backend.Call { return s.About(backend.Hello) }) // each answer has the error
+	answers, _ := s.Ask(ctx, nodes, func(int) backend.Call { return s.About(backend.Hello) }) // errors are also in the answers
 	took := clock.Read(s.Clock).Mono - sent.Mono
 	var offsets []time.Duration
 	for _, i := range nodes {

@@ -7,7 +7,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/node"
 )
 
-// checkConnections warns of a server that has a tenth of its connections left, or less.
+// checkConnections warns about a server that uses at least 90% of maxclients.
 func checkConnections(r *Report, f *backend.Facts, kind node.Kind) {
 	if f.MaxClients == 0 || 10*f.Clients < 9*f.MaxClients {
 		return

@@ -9,9 +9,10 @@ import (
 	"github.com/redlock-go/redlock/internal/core/node"
 )
 
-// checkPlacements warns, at the first vote of each Cluster, of names that have several votes on one master. Each such
-// name survives fewer failures than the list promises, unless the list promises none.
-// answers are those to a Hello.
+// checkPlacements warns about lock names that have several votes on one master of a Cluster. Such a lock survives fewer
+// failures than the list promises, unless the list tolerates none anyway. It also warns about a single master that has
+// replicas but no min-replicas-to-write. The findings go to the report of the Cluster's first vote. answers are the
+// answers to a Hello.
 func (s *Set) checkPlacements(reports []Report, answers []node.Answer) {
 	spare := len(s.Voters) - s.Majority
 	for _, owners := range s.Owners {
@@ -35,7 +36,8 @@ func (s *Set) checkPlacements(reports []Report, answers []node.Answer) {
 	}
 }
 
-// percentAbove returns the share of the names that have more than so many votes on one master, rounded.
+// percentAbove returns the rounded percentage of lock names that have more than the given number of votes on one
+// master.
 func percentAbove(p *cluster.Placement, votes int) int {
 	n := 0
 	for _, together := range p.Together {
@@ -46,8 +48,8 @@ func percentAbove(p *cluster.Placement, votes int) int {
 	return (100*n + cluster.Buckets/2) / cluster.Buckets
 }
 
-// spreadAdvice says how every vote gets a master of its own. redis-cli --cluster rebalance does not do that: it evens
-// out how many slots the masters have, whichever they are.
+// spreadAdvice returns advice on how to give every vote its own master. redis-cli --cluster rebalance does not do that:
+// it evens out the number of slots per master, regardless of which slots they are.
 func spreadAdvice(p *cluster.Placement) string {
 	if len(p.Moves) == 0 {
 		return fmt.Sprintf("nothing, if that is acceptable; or give slots to %d masters or more (now: %d), and check again", p.Votes, p.Masters)

@@ -12,18 +12,18 @@ import (
 	"github.com/redlock-go/redlock/internal/core/node"
 )
 
-// This file finds the other prefixes that are sealed on the nodes. No key lists them, so it takes a scan.
+// This file finds the other prefixes for which the nodes are sealed. No key lists them, so this needs a scan.
 
 type scanLimitKey struct{}
 
-// WithScanLimit returns a context under which [Set.Check] scans for at most limit; 0 is no limit. A scan takes a round
-// trip for each page, which adds up to minutes on a large and distant server.
+// WithScanLimit returns a context that limits the scan of [Set.Check] to the given duration; 0 means no limit. A scan
+// takes a round trip per page, which adds up to minutes on a large and distant server.
 func WithScanLimit(ctx context.Context, limit time.Duration) context.Context {
 	return context.WithValue(ctx, scanLimitKey{}, limit)
 }
 
-// checkPrefixes reads the keys of all seals on each node, and reports on their prefixes. A scan that ends early is a
-// finding, beside what it has found until then.
+// checkPrefixes scans each node for seal keys, and reports on their prefixes. If a scan ends early, it reports that as
+// well as the prefixes found so far.
 func (s *Set) checkPrefixes(ctx context.Context, reports []Report, nodes []int) {
 	limited := ctx
 	limit, _ := ctx.Value(scanLimitKey{}).(time.Duration)
@@ -59,8 +59,8 @@ func (s *Set) checkPrefixes(ctx context.Context, reports []Report, nodes []int) 
 	}
 }
 
-// judgePrefixes adds the findings on r.OtherPrefixes. lacksOurs says that the node has no seal for our prefix: it is
-// new to that, or ours is not the one that is meant.
+// judgePrefixes adds the findings about r.OtherPrefixes. lacksOurs says that the node has no seal for our prefix, so
+// either the prefix is new or it is the wrong one.
 func (s *Set) judgePrefixes(r *Report, lacksOurs bool) {
 	if len(r.OtherPrefixes) == 0 {
 		return
@@ -81,10 +81,10 @@ func (s *Set) judgePrefixes(r *Report, lacksOurs bool) {
 	}
 }
 
-// mostPrefixesNamed is how many prefixes the text of a finding names.
+// maxPrefixesShown is the maximum number of prefixes that a finding names.
 const maxPrefixesShown = 10
 
-// listPrefixes names one prefix or more in a sentence.
+// listPrefixes formats one or more prefixes for use in a sentence.
 func listPrefixes(prefixes []string) string {
 	if len(prefixes) == 1 {
 		return fmt.Sprintf("the prefix %.128q", prefixes[0])

@@ -17,11 +17,10 @@ import (
 	"github.com/redlock-go/redlock/internal/core/sentinel"
 )
 
-// This file is what Check tries, and what it finds in one node beside another.
+// This file has the checks of the user's ACL rights, and those of shared hosts, replicas and eviction.
 
-// checkRights tries, on every node that answers, what a lock's scripts do, on keys
-// that nobody has; CLIENT KILL of a connection that cannot be; and the wake-ups'
-// SUBSCRIBE.
+// checkRights tests the user's rights on the given nodes. It tries the commands of the lock's scripts on unused keys,
+// CLIENT KILL on a connection ID that cannot exist, and the SUBSCRIBE that waiters need.
 func (s *Set) checkRights(ctx context.Context, reports []Report, nodes []int) {
 	name := node.NewID()
 	key := s.Prefix + name
@@ -32,7 +31,7 @@ func (s *Set) checkRights(ctx context.Context, reports []Report, nodes []int) {
 		}
 	}
 	tried, _ := s.Ask(ctx, nodes, try)
-	written, _ := s.Ask(ctx, nodes, func(int) backend.Call { // before Redis 6.2.7 scripts may write what commands may not
+	written, _ := s.Ask(ctx, nodes, func(int) backend.Call { // before Redis 6.2.7, scripts may write where plain commands may not
 		c := s.About(backend.Check)
 		c.TryKey = s.Deployment.TryKey
 		return c
@@ -59,7 +58,7 @@ func (s *Set) checkRights(ctx context.Context, reports []Report, nodes []int) {
 			r.addWritesRefused(e.Err.Error())
 			unexplained[1] = nil
 		} else if diag.LacksRight(written[i].Err) && !r.OK {
-			unexplained[1] = nil // the script has named the right
+			unexplained[1] = nil // the script has already reported the missing right
 		}
 		refusal := s.Voters[i].KillRefused()
 		if diag.LacksRight(killed[i].Err) {
@@ -75,7 +74,8 @@ func (s *Set) checkRights(ctx context.Context, reports []Report, nodes []int) {
 	}
 }
 
-// checkSubscriptions tries SUBSCRIBE on node i and on its sentinels. It returns why it could not.
+// checkSubscriptions tries SUBSCRIBE on node i and on its sentinels, and adds a finding if it is refused. It returns an
+// error if the node could not be checked.
 func (s *Set) checkSubscriptions(ctx context.Context, r *Report, i int, channel string) error {
 	if w, ok := s.Voters[i].Dialer().(*sentinel.Watch); ok {
 		if refused, err := w.CheckSubscribe(); refused {
@@ -103,7 +103,7 @@ func (s *Set) checkSubscriptions(ctx context.Context, r *Report, i int, channel 
 
 const noReplica = "it has no replica in sync, so it refuses to grant locks"
 
-// checkWilling reports a server that takes no writes now, from anybody.
+// addWritesRefused adds a Problem for a server that currently refuses writes from all users, unless r already has one.
 func (r *Report) addWritesRefused(why string) {
 	const begins = "it grants no locks now: "
 	if slices.ContainsFunc(r.Findings, func(f Finding) bool {
@@ -115,7 +115,7 @@ func (r *Report) addWritesRefused(why string) {
 	r.add(Problem, begins+why, do)
 }
 
-// checkHosts reports nodes of one machine, which one failure takes together.
+// checkHosts reports nodes on the same machine, which can fail together.
 func (s *Set) checkHosts(reports []Report) {
 	first := make(map[string]int)
 	for i, v := range s.Voters {
@@ -134,14 +134,14 @@ func (s *Set) checkHosts(reports []Report) {
 		}
 		severity := Warning
 		if ip := net.ParseIP(host); host == "localhost" || ip != nil && ip.IsLoopback() {
-			severity = Info // somebody tries it out
+			severity = Info // probably a local experiment
 		}
 		reports[i].add(severity, "it is on the same machine as "+s.Names[j]+": one failure takes both votes", "run each node on a machine of its own")
 	}
 }
 
-// checkReplicas reports a master of its own that has replicas: whoever promotes one
-// of them makes two masters of one node.
+// checkReplicas warns about a standalone master that has replicas or was one. Promoting a replica would give one node
+// two masters.
 func checkReplicas(r *Report, f *backend.Facts) {
 	switch {
 	case f.Replicas > 0 && f.MinReplicas < 0:
@@ -153,7 +153,7 @@ func checkReplicas(r *Report, f *backend.Facts) {
 	}
 }
 
-// checkEviction reports on a server that may delete locks.
+// checkEviction warns about a server that may evict locks.
 func checkEviction(r *Report, f *backend.Facts, evicted int64, quarantine time.Duration) {
 	const set = "give the lock a server of its own and set maxmemory-policy noeviction there (a full server then refuses new locks); " +
 		"a managed service has that setting in the parameter group (ElastiCache), the configuration (Memorystore), the advanced settings (Azure) or the database's page (Redis Cloud)"

@@ -1,15 +1,19 @@
-// Package nodeset asks all nodes of one client at once.
+// Package nodeset runs the operations that involve all nodes of a client at once.
 //
-// A [Set] is made of the list that a user gives. A lock's own calls go to each node by themselves,
-// through package node. What is done here concerns the deployment as a whole, and mostly needs an
-// answer from everybody:
+// A [Set] is built from the user's list of nodes. The calls that acquire, extend and release a lock go to each node
+// separately, through package node. The operations here concern the deployment as a whole, and most need an answer from
+// every node:
 //
 //   - [Set.Init] seals new nodes.
-//   - [Set.Reseal], [Set.Reconfigure], its undo and [Set.Retire] are one state machine (change.go). It closes the
-//     old list before it opens the new one, so that clients of both never hold one lock together.
-//   - [Set.Check] reports on each node: what is wrong, and what to do.
-//   - [Lists] finds out, while leases are held, that another client votes on other servers.
+//   - [Set.Reseal], [Set.Reconfigure], [Set.UndoReconfigure] and [Set.Retire] share one state machine (change.go). It
+//     closes the old list before it opens the new one, so that clients of the two lists never hold the same lock.
+//   - [Set.Check] reports what is wrong with each node, and how to fix it.
+//   - [Set.Scan] finds keys on all servers.
+//   - [Lists] detects, while leases are held, that another client votes on different servers.
 //
-// This package knows nothing of leases, and counts no votes. Errors that users branch on are made
-// by functions that it is given (see [Settings]).
+// A seal site (see Set.SealSites) is anything that has a seal of its own: a node, or a bucket of a Cluster. Comments
+// call it a site for short, but the type [Site] is only the address of a node.
+//
+// This package knows nothing of leases, and counts no votes. The errors that users inspect are built by functions in
+// [Settings].
 package nodeset

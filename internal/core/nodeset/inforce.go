@@ -12,12 +12,13 @@ import (
 	"github.com/redlock-go/redlock/internal/core/seal"
 )
 
-// This file keeps the calls that need no vote from answering "free" or "done" for a list that is not in force. They
-// read the seals anew each time, since a connection outlives a change of the nodes.
+// This file keeps operations that need no vote from answering "free" or "done" for a list that is not in force. They
+// read the seals every time, since a connection outlives a change of the nodes.
 
-// RequireInForce returns a *diag.Config if a node's seal outdates this list, and the error of NoMajority if too few
-// nodes show theirs. One such seal is enough, so it waits for every node that is not known to be down. It writes
-// nothing. On a Cluster it reads the seals of the buckets of name. For the test mode no real deployment is in force.
+// RequireInForce returns a *diag.Config if a node's seal shows that this list is not in force, and the error of
+// NoMajority if too few nodes answer. One such seal is enough, so it waits for every node that is not known to be down.
+// It writes nothing. On a Cluster it reads the seals of the buckets that store name. In test mode it refuses the
+// servers of a real deployment.
 func (s *Set) RequireInForce(ctx context.Context, name, bucket string) error {
 	answers, err := s.askSeals(ctx, name, bucket)
 	reportSealedTTL(ctx, answers)
@@ -41,7 +42,7 @@ func (s *Set) RequireInForce(ctx context.Context, name, bucket string) error {
 			return other.IsInForce() && other.List == got.List
 		}
 		if got.List > want.List && Count(answers, alike) >= s.Majority {
-			want.List = got.List // the list is the one in force, and a caller that does not vote needs no version
+			want.List = got.List // these nodes are the list in force, and a caller that does not vote need not know its version
 		}
 		if got.Outdates(want) {
 			return diag.Wrong("node "+s.Names[i], "", fmt.Sprintf("shows that this list of nodes is not in force: it has %s, this client has %s; %s",
@@ -54,7 +55,7 @@ func (s *Set) RequireInForce(ctx context.Context, name, bucket string) error {
 	return err
 }
 
-// shownSeal returns the seal in an answer to askSeals, and "" if the node gave none.
+// shownSeal returns the seal in an answer from askSeals, or "" if there is none.
 func shownSeal(a *node.Answer) string {
 	if a.Code != backend.OK {
 		return ""
@@ -62,14 +63,14 @@ func shownSeal(a *node.Answer) string {
 	return a.Reply.Seal
 }
 
-// WhileInForce runs read beside [Set.RequireInForce], so that both take one round trip. An outdated list explains
-// whatever read has met, so that error comes first.
+// WhileInForce runs read concurrently with [Set.RequireInForce], so that together they take one round trip. An outdated
+// list explains any failure of read, so that error takes precedence.
 func (s *Set) WhileInForce(ctx context.Context, name, bucket string, read func() error) error {
 	sealed := make(chan error, 1)
 	go func() { sealed <- s.RequireInForce(ctx, name, bucket) }()
 	err := read()
 	sealErr := <-sealed
-	if _, outdated := sealErr.(*diag.Config); outdated || err == nil { //nolint:errorlint // not one among the errors of NoMajority
+	if _, outdated := sealErr.(*diag.Config); outdated || err == nil { //nolint:errorlint // must not match a Config wrapped by NoMajority
 		return sealErr
 	}
 	return err
@@ -81,7 +82,7 @@ func (s *Set) IsUnsealed(ctx context.Context) bool {
 	return Count(answers, func(a *node.Answer) bool { return a.Code == backend.OK && a.Reply.Seal == "" }) == len(answers)
 }
 
-// askSeals reads the seal that stands beside the keys of name, on every node that is not known to be down.
+// askSeals reads the seal of the site that stores name, on every node that is not known to be down.
 func (s *Set) askSeals(ctx context.Context, name, bucket string) ([]node.Answer, error) {
 	check := s.About(backend.Check)
 	check.RoutingKey = s.RoutingKey(name, bucket)

@@ -14,14 +14,15 @@ import (
 	"github.com/redlock-go/redlock/internal/core/seal"
 )
 
-// ConcurrentInitWait is how long nodes of which some have a seal may be the work of another Init.
-// Then the one without is a node that forgot. The round trips of that Init are added.
+// ConcurrentInitWait is how long Init waits when only some nodes have a seal, in case another Init is sealing the rest.
+// The time for that Init's round trips is added. After that, a node without a seal is taken to have lost its data.
 const ConcurrentInitWait = time.Second
 
-// initSteps is how many round trips a try of Init may take, with connecting.
+// initSteps is the number of round trips that one attempt of Init may take, including connecting.
 const initSteps = 12
 
-// Init seals nodes that have no seal yet. With force it does not mind keys of the prefix.
+// Init seals the nodes that have no seal. If no node has one, they can vote at once, but Init refuses nodes that have
+// keys with the prefix unless force is set. If only some lack a seal, Init quarantines them and returns an error.
 func (s *Set) Init(ctx context.Context, force bool) error {
 	if s.Deployment.Mode == seal.Test {
 		return s.initInTestMode(ctx)
@@ -35,7 +36,7 @@ func (s *Set) Init(ctx context.Context, force bool) error {
 		waited := clock.Quick(s.Clock).Mono - begin
 		switch {
 		case len(fresh) == 0:
-			outcomeOf(ctx).Idle = first // else an Init beside this one has just sealed them
+			outcomeOf(ctx).Idle = first // otherwise a concurrent Init has just sealed them
 			return nil
 		case len(fresh) == len(seen):
 			if err = s.initNew(ctx, fresh, seen, force); err == nil || !errors.Is(err, errSealedMeanwhile) || waited > RetryFor+initSteps*s.RoundTrip() {
@@ -43,8 +44,8 @@ func (s *Set) Init(ctx context.Context, force bool) error {
 			}
 		case waited < ConcurrentInitWait+initSteps*s.RoundTrip():
 			select {
-			case <-time.After(10 * time.Millisecond): // a pause between two looks
-			case <-ctx.Done(): // which the next look reports
+			case <-time.After(10 * time.Millisecond): // polling interval
+			case <-ctx.Done(): // reported by the next findUnsealed
 			}
 		default:
 			return s.initWithQuarantine(ctx, fresh, seen)
@@ -52,7 +53,7 @@ func (s *Set) Init(ctx context.Context, force bool) error {
 	}
 }
 
-// initInTestMode writes nothing, and fails where a lock would.
+// initInTestMode writes nothing, and fails if acquiring a lock would.
 func (s *Set) initInTestMode(ctx context.Context) error {
 	outcomeOf(ctx).Idle = true
 	if _, err := s.survey(ctx, "init", nil); err != nil {
@@ -61,7 +62,7 @@ func (s *Set) initInTestMode(ctx context.Context) error {
 	return s.Deployment.ForeignError()
 }
 
-// unsealed asks all nodes for their seals, and says which have none.
+// findUnsealed reads all seals, and returns the answers and the sites that have no seal. A foreign seal is an error.
 func (s *Set) findUnsealed(ctx context.Context) (seen []node.Answer, fresh []int, err error) {
 	if seen, err = s.survey(ctx, "init", nil); err != nil {
 		return nil, nil, err
@@ -79,12 +80,12 @@ func (s *Set) findUnsealed(ctx context.Context) (seen []node.Answer, fresh []int
 	return seen, fresh, nil
 }
 
-// initNew seals nodes of which none has a seal, without a quarantine.
+// initNew seals a list in which no node has a seal, without a quarantine.
 func (s *Set) initNew(ctx context.Context, fresh []int, seen []node.Answer, force bool) error {
 	if !force {
 		if err := s.requireNoKeys(ctx); err != nil {
 			if _, still, askErr := s.findUnsealed(ctx); askErr == nil && len(still) < len(fresh) {
-				return errSealedMeanwhile // and whoever did it locks already
+				return errSealedMeanwhile // the keys are locks of a client that has just sealed the nodes
 			}
 			return err
 		}
@@ -94,7 +95,8 @@ func (s *Set) initNew(ctx context.Context, fresh []int, seen []node.Answer, forc
 	})
 }
 
-// initForgetful gives the nodes that forgot a quarantine.
+// initWithQuarantine seals nodes that have lost their data, with a quarantine. It always returns an error, which names
+// these nodes if the seals were written.
 func (s *Set) initWithQuarantine(ctx context.Context, nodes []int, seen []node.Answer) error {
 	q := s.quarantineAfter(seen)
 	err := s.writeSeals(ctx, "init", nodes, func(i int) backend.Call {
@@ -104,7 +106,7 @@ func (s *Set) initWithQuarantine(ctx context.Context, nodes []int, seen []node.A
 		}
 	})
 	if err != nil && !errors.Is(err, errSealedMeanwhile) {
-		return err // the pipelines may have sealed a node first, with the same quarantine
+		return err // errSealedMeanwhile is fine: the pipelines seal with the same quarantine
 	}
 	var all *multierror.Error
 	for _, i := range nodes {

@@ -10,22 +10,21 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 )
 
-// This file judges whether two clients of a deployment vote on other servers. Neither
-// notices by its own votes: both win their majorities, and the seal knows only how many nodes
-// there are. So each says on its nodes what its list is, and reads what others said
-// (listwatch.go). It is a state machine without connection or clock.
+// This file decides whether two clients of a deployment vote on different servers. Neither can tell from its own votes:
+// both win their majorities, and the seal records only the number of nodes. So each client publishes its list on its
+// nodes, and reads the lists of the others (listwatch.go). The code here does no I/O and reads no clock.
 
-// listsApart is how far two sightings must be apart to tell which was first: the servers of
-// a list answered within listsWindow of each other, and it was written as long after that.
-// Clients of all versions rely on both, so they do not grow with the round trip: nodes that are a second away are not compared.
+// The servers of a list must all answer within listsWindow, and the list must be written within another listsWindow. So
+// two timestamps prove an order only if they are listsMinGap apart. Clients of all versions rely on both values, so
+// they do not grow with the round trip, and nodes that are a second away are not compared.
 const (
 	listsWindow = time.Second
 	listsMinGap = 3 * listsWindow
 )
 
-// listed is a node as a client sees it. Addresses prove nothing: one server has many, and one
-// address may lead to another server for everybody. Two are the same if they have an id in
-// common: where replicas are promoted, one bears its old master's beside its own.
+// listedNode is a node in a published list. Addresses cannot identify it: a server may have many, and one address may
+// lead to a different server for each client. Two nodes are the same if they share an ID. Where replicas can be
+// promoted, a node has its former master's ID as well as its own.
 type listedNode struct {
 	Name string   `json:"name"`
 	IDs  []string `json:"ids"`
@@ -35,7 +34,7 @@ func (a listedNode) isSame(b listedNode) bool {
 	return slices.ContainsFunc(a.IDs, func(id string) bool { return slices.Contains(b.IDs, id) })
 }
 
-// nodeList is a client's list of nodes, those that answer.
+// nodeList is a client's list as it is published. Nodes has only the nodes that answered.
 type nodeList struct {
 	N       int          `json:"n"`
 	Version int          `json:"version,omitempty"` // see WithListVersion
@@ -44,7 +43,8 @@ type nodeList struct {
 
 func (a *nodeList) has(b listedNode) bool { return slices.ContainsFunc(a.Nodes, b.isSame) }
 
-// text is the list as it stands on a node, behind since when it does. The order does not matter.
+// text returns the list in its stored form, without the timestamp that precedes it. The nodes are sorted, so their
+// order does not affect the result.
 func (a *nodeList) text() string {
 	own := *a
 	own.Nodes = slices.SortedFunc(slices.Values(a.Nodes), func(x, y listedNode) int { return slices.Compare(x.IDs, y.IDs) })
@@ -52,15 +52,14 @@ func (a *nodeList) text() string {
 	return string(text)
 }
 
-// sighting is a list that was in use on a node.
+// listUse is a list published on a node, and the period in which it was in use.
 type listUse struct {
 	nodeList
 	text        string
-	since, last int64 // ms of the node's TIME
+	since, last int64 // first and last use, in ms of the node's TIME
 }
 
-// sightings reads what stands on a node. What another version wrote there, or nobody of
-// ours, is left out.
+// parseListUses parses the reply to a Lists call. It skips entries that are malformed or in another version's format.
 func parseListUses(r *backend.Reply) (all []listUse) {
 	for i := 0; i+1 < len(r.Values); i += 2 {
 		since, text, _ := strings.Cut(r.Values[i], " ")
@@ -75,8 +74,8 @@ func parseListUses(r *backend.Reply) (all []listUse) {
 	return all
 }
 
-// voted is since when each of our servers is known to be voted on, by whomever: it did so
-// all the time, since one that restarts has other ids.
+// inUseSince returns, for each node of a, the earliest time at which any client is known to have voted on its server,
+// or now. The server has run ever since, because a restart changes its IDs.
 func (a *nodeList) inUseSince(all []listUse, now int64) []int64 {
 	since := make([]int64, len(a.Nodes))
 	for i, n := range a.Nodes {
@@ -90,11 +89,12 @@ func (a *nodeList) inUseSince(all []listUse, now int64) []int64 {
 	return since
 }
 
-// clash finds a list that was in use less than recent ago, at a moment at which ours was,
-// too: since says from when on each of our nodes counts. Together they name more servers than
-// a list has nodes, so they differ. A node that was replaced by the book is not taken for
-// that: the old one had ended when the new one began. Of those of ours that the other
-// list lacks the places are returned, none where there is no such list.
+// findConflict looks for a list that differs from a, and was in use at the same time as a and at most recent ago.
+// since[i] is the time from which node i of a counts. Two lists differ if together they name more than N servers. A
+// properly replaced node is no conflict, because the old server had stopped before the new one started.
+//
+// It returns the most recently used such list, and the indexes of the nodes of a that it lacks. lacks is empty if there
+// is no conflict.
 func (a *nodeList) findConflict(all []listUse, since []int64, now int64, recent time.Duration) (other listUse, lacks []int) {
 	for _, s := range all {
 		if s.N != a.N || s.Version != a.Version || s.last > now || now-s.last > recent.Milliseconds() {
@@ -113,7 +113,7 @@ func (a *nodeList) findConflict(all []listUse, since []int64, now int64, recent 
 	return other, lacks
 }
 
-// instead names the nodes of another list that are not in ours, as that client names them.
+// extraNames returns the names of the nodes of other that are not in a, as the other client spells them.
 func (a *nodeList) extraNames(other *nodeList) (names []string) {
 	for _, n := range other.Nodes {
 		if !a.has(n) {
@@ -123,7 +123,7 @@ func (a *nodeList) extraNames(other *nodeList) (names []string) {
 	return names
 }
 
-// names are those of some of its nodes.
+// names returns the names of the nodes with the given indexes.
 func (a *nodeList) names(nodes []int) (names []string) {
 	for _, i := range nodes {
 		names = append(names, a.Nodes[i].Name)

@@ -17,44 +17,44 @@ import (
 	"github.com/redlock-go/redlock/internal/core/node"
 )
 
-// This file is how a Locker says on its nodes by which list it votes, and warns of clients
-// that vote by another one (lists.go). It does so beside the calls of its users, while
-// leases are won or renewed: who only looks, or rests, holds no name together with others.
+// This file publishes a Locker's list on its nodes, and warns about clients that use a different list (see lists.go).
+// This happens in the background, and only while leases are acquired or renewed: a client that is idle or only reads
+// cannot hold a lock at the same time as another.
 
-// The times of the comparison. They pace it, are far above any round trip, and bound no request.
+// The intervals of the comparison. They are far above any round trip, and none is the timeout of a request.
 const (
-	// ListsEvery is how often a client looks at the lists of the others.
+	// ListsEvery is how often an active client compares its list with the others.
 	ListsEvery = 15 * time.Second
-	// ListsKept is for how long a list that is not in use any more is remembered: that of
-	// who locks once a minute is there when somebody else looks.
+	// ListsKept is how long the nodes keep a list that is no longer in use. It is long enough for other clients to see
+	// the list of a client that locks once a minute.
 	ListsKept = 3 * time.Minute
-	// listsWarn is how often a Locker warns while it goes on.
+	// listsWarnEvery is the minimum interval between two warnings of the same kind.
 	listsWarnEvery = time.Minute
 )
 
-// Lists is when a client looks, and whom it tells.
+// Lists runs the periodic comparison of lists and addresses, and reports mismatches.
 type Lists struct {
 	*Set
 	Warn       func(subject, text string, args ...any)
-	OnMismatch func(nodes, instead []string) // ours on which somebody does not vote, and on which that one does
+	OnMismatch func(nodes, instead []string) // nodes are our affected nodes; the other client uses instead, if known
 
-	active atomic.Bool // leases were won or renewed since the last look
+	active atomic.Bool // a lease was acquired or renewed since the last comparison began
 
 	mu      sync.Mutex
-	running bool // its goroutine is there
+	running bool // the worker goroutine is running
 	Stopped bool
-	first   *firstComparison // nil before it begins
+	first   *firstComparison // nil until the first comparison starts
 	Worker  sync.WaitGroup
 
-	// Of the goroutine, of which there is one at a time.
+	// Owned by the worker goroutine, of which at most one runs at a time.
 	compared    bool
-	lastWarning [2]time.Duration // of lists that differ, and of addresses; of our monotonic clock
+	lastWarning [2]time.Duration // monotonic time of the last warning about lists [0] and addresses [1]
 }
 
-// firstLook has a channel for each part of the first look, which is closed at its end.
+// firstComparison has a channel for each part of the first comparison, which is closed when that part ends.
 type firstComparison struct{ lists, addresses chan struct{} }
 
-// mayWarn says whether it is time to, and records that it is done.
+// allowWarning reports whether a warning is due, and if so sets *last to now.
 func allowWarning(last *time.Duration, now time.Duration) bool {
 	if *last != 0 && now-*last < listsWarnEvery {
 		return false
@@ -63,7 +63,8 @@ func allowWarning(last *time.Duration, now time.Duration) bool {
 	return true
 }
 
-// RecordVote is called whenever a lease is won or renewed. It costs one look at a flag.
+// RecordVote is called whenever a lease is acquired or renewed, and starts the worker if necessary. It usually costs
+// one atomic load.
 func (w *Lists) RecordVote() {
 	if w.active.Load() {
 		return
@@ -81,14 +82,14 @@ func (w *Lists) RecordVote() {
 	w.Worker.Go(w.work)
 }
 
-// work looks every now and then, until nothing was won or renewed between two looks.
+// work compares periodically, until no lease was acquired or renewed for a whole interval.
 func (w *Lists) work() {
 	for idle := false; !idle; {
 		w.active.Store(false)
 		next := ListsEvery
 		if w.compare(); !w.compared {
 			w.compared = true
-			next /= 3 // it takes two looks to tell which of two lists was in use when
+			next /= 3 // only a second comparison shows whether two lists were in use at once
 		}
 		if !w.Pause(context.Background(), next) {
 			return
@@ -100,7 +101,7 @@ func (w *Lists) work() {
 	}
 }
 
-// look compares the lists and the addresses, side by side.
+// compare runs compareLists and compareAddresses concurrently.
 func (w *Lists) compare() {
 	run := func(compare func(), first chan struct{}) {
 		if compare(); !w.compared {
@@ -113,12 +114,12 @@ func (w *Lists) compare() {
 	addresses.Wait()
 }
 
-// addressPatience is how long Close waits for the first comparison of addresses. That needs a new connection, and
-// on a long link it is left to longer-lived processes and to Check.
+// addressWait is how long Finish waits for the first comparison of addresses. That comparison needs a new connection,
+// so on a slow link it is left to longer-lived processes and to Check.
 const addressWait = 10 * time.Millisecond
 
-// Finish lets the first look end, if it is out: a process that runs for a moment is to be
-// seen, too. Later ones say nothing new.
+// Finish prevents new workers, and waits briefly for the first comparison if it is running, so that even a short-lived
+// process publishes its list. Later comparisons publish nothing new, so it does not wait for them.
 func (w *Lists) Finish() {
 	w.mu.Lock()
 	w.Stopped = true
@@ -136,11 +137,11 @@ func (w *Lists) Finish() {
 		}
 	}
 	now := time.Now()
-	wait(first.lists, now.Add(w.Timeout+w.RoundTrip())) // it takes two round trips
+	wait(first.lists, now.Add(w.Timeout+w.RoundTrip())) // compareLists takes two round trips
 	wait(first.addresses, now.Add(addressWait))
 }
 
-// compareLists says by which list we vote, and warns of who votes by another.
+// compareLists publishes our list, and warns if another client uses a different one.
 func (w *Lists) compareLists() {
 	if !w.canListsDiffer() {
 		return
@@ -176,30 +177,30 @@ func (w *Lists) compareLists() {
 	}
 }
 
-// oneList is what mends lists that differ.
+// oneListAdvice is the fix for lists that differ.
 const oneListAdvice = "give every client the same list of nodes, or a different key prefix to clients that are meant to be independent"
 
-// mayDiffer says whether clients that vote on another server could be met on those of ours:
-// not on a single one, nor in a Cluster, all of whose votes they share with us.
+// canListsDiffer reports whether a client could share some of our nodes but not all. That is impossible with a single
+// node, or if all votes are in one Cluster.
 func (s *Set) canListsDiffer() bool {
 	return len(s.Voters) > 1 && (len(s.Owners) != 1 || slices.ContainsFunc(s.Voters, func(v *node.Voter) bool { return v.Config().Kind != node.Bucket }))
 }
 
-// met are the nodes of our list that answer now.
+// liveList is the part of our list that currently answers.
 type liveList struct {
 	nodeList
-	voters  []int           // of each, among the voters
-	replies []backend.Reply // by voter
-	refused error           // for want of a right
+	voters  []int           // index in Set.Voters of each element of Nodes
+	replies []backend.Reply // indexed like Set.Voters
+	refused error           // set if the user lacks the right to read the lists
 }
 
-// meetNodes asks every node what it is, and for its lists. If that took too long to be of one moment,
-// none has answered.
+// identifyNodes asks every node for its identity and its published lists. If that takes longer than listsWindow, the
+// answers do not describe a single moment, and the result has no nodes.
 func (s *Set) identifyNodes(ctx context.Context) *liveList {
 	m := &liveList{nodeList: nodeList{N: len(s.Voters), Version: s.List}, replies: make([]backend.Reply, len(s.Voters))}
 	began := clock.Read(s.Clock)
 	answers, _ := s.Ask(ctx, nil, func(int) backend.Call { return backend.Call{Op: backend.Lists, Key: s.Deployment.ListsKey} })
-	late := clock.Read(s.Clock).Since(began.Instant) > listsWindow || s.Deployment.ForeignError() != nil // or the list is in force no more
+	late := clock.Read(s.Clock).Since(began.Instant) > listsWindow || s.Deployment.ForeignError() != nil // or our list is no longer in force
 	for i := range answers {
 		r := answers[i].Reply
 		if r == nil {
@@ -208,14 +209,14 @@ func (s *Set) identifyNodes(ctx context.Context) *liveList {
 		if diag.LacksRight(answers[i].Err) {
 			m.refused = r.Err
 		}
-		if n, ok := s.identifyNode(i, r); ok && !late && !m.has(n) { // one that is listed twice is one server
+		if n, ok := s.identifyNode(i, r); ok && !late && !m.has(n) { // a server that is listed twice counts once
 			m.Nodes, m.voters, m.replies[i] = append(m.Nodes, n), append(m.voters, i), *r
 		}
 	}
 	return m
 }
 
-// askMet asks the nodes that were met once more, and returns the answers of those that have one.
+// askLive sends a call to each node of m, and returns the successful replies. callFor gets the node's previous reply.
 func (s *Set) askLive(m *liveList, callFor func(*backend.Reply) backend.Call) (replies []backend.Reply) {
 	if len(m.voters) == 0 {
 		return nil
@@ -229,7 +230,8 @@ func (s *Set) askLive(m *liveList, callFor func(*backend.Reply) backend.Call) (r
 	return replies
 }
 
-// listed is the server that answered for a node. False: none that could vote.
+// identifyNode identifies the server that sent r for node i. It returns false if that server could not vote or has no
+// ID.
 func (s *Set) identifyNode(i int, r *backend.Reply) (listedNode, bool) {
 	n := listedNode{Name: s.Names[i]}
 	if r.Replid == "" || !r.Master {
@@ -248,5 +250,5 @@ func (s *Set) identifyNode(i int, r *backend.Reply) (listedNode, bool) {
 	return n, true
 }
 
-// shortID is enough of an id to tell some servers apart.
+// shortID truncates id to a length that still distinguishes a few servers.
 func shortID(id string) string { return id[:min(len(id), 16)] }

@@ -15,28 +15,30 @@ import (
 	"github.com/redlock-go/redlock/internal/core/node"
 )
 
-// This file is the only reader of a server's whole keyspace, whose size is up to other people.
+// This file has the only code that reads a server's whole keyspace, which other applications may make arbitrarily
+// large.
 
-// Search says which keys a [Set.Scan] is for.
+// Search selects the keys of a [Set.Scan], and receives them.
 type Search struct {
-	// Glob matches the keys, without a bucket's tag. See [backend.GlobMatches] and [backend.GlobEscape].
+	// Glob is the pattern for the keys, without a bucket's hash tag. See [backend.GlobMatches] and
+	// [backend.GlobEscape].
 	Glob string
-	// Locks leaves out the keys that cannot be locks, by their name or their type.
+	// Locks skips the keys whose name or type shows that they are not locks.
 	Locks bool
-	// Peek, if it is not nil, returns a Peek call for a key, without its Key, or nil. It runs on the scan's own connection,
-	// and Peeked gets the key in place of Found, with the value, if there is one.
+	// Peek is optional. It returns a backend.Peek call for a key, or nil. The scan sets the call's Key and sends it on
+	// its own connection. Such a key is not passed to Found; Peeked gets it instead, if the call returns a value.
 	Peek   func(at *node.Voter, key string) *backend.Call
 	Peeked func(at *node.Voter, key, value string)
-	// Found gets each key, without a bucket's tag, and the place at which it stands: at.Config().Index is the vote. One
-	// call runs at a time. A key may come twice. An error ends the scan.
+	// Found is called with each key, without a bucket's hash tag, and with its site; at.Config().Index is the node.
+	// Calls are never concurrent. A key may be reported twice. An error ends the scan.
 	Found func(at *node.Voter, key string) error
 }
 
-// Scan reads the keys of every server once, page by page. It finds each key that stands from its beginning to its end,
-// whatever the seals say. failed has, per vote, why its keys were not all read, or nil. err is that of Found, or says
-// that ctx or the Set has ended.
+// Scan reads the keys of every server once, page by page, regardless of the seals. It finds every key that exists for
+// the whole duration of the scan. failed[i] is the reason if the keys of node i were not all read. err is the error of
+// Found, or reports that ctx has ended or the Set is closed.
 //
-// Each server is read on a connection of its own, so no renewal waits behind a page or is lost with one.
+// Each server is read on a separate connection, so no renewal waits behind a page or fails with one.
 func (s *Set) Scan(ctx context.Context, q Search) (failed []error, err error) {
 	sc := &scan{Set: s, Search: q, failed: make([]error, len(s.Voters)), progress: func(Progress) {}}
 	if f, ok := ctx.Value(progressKey{}).(func(Progress)); ok {
@@ -65,49 +67,49 @@ func (s *Set) Scan(ctx context.Context, q Search) (failed []error, err error) {
 	return sc.failed, sc.err
 }
 
-// Progress is how far a [Set.Scan] is.
+// Progress describes how far a [Set.Scan] has come.
 type Progress struct {
-	Keys int  // about how many keys the servers have looked at, together
-	Done bool // the scan is over, complete or not
+	Keys int  // approximate number of keys examined, on all servers together
+	Done bool // the scan has ended, complete or not
 }
 
 type progressKey struct{}
 
-// WithProgress returns a context under which every scan calls f after each page, and at its end.
+// WithProgress returns a context that makes every scan call f after each page, and once at the end.
 func WithProgress(ctx context.Context, f func(Progress)) context.Context {
 	return context.WithValue(ctx, progressKey{}, f)
 }
 
-// scan is what the walks of one Scan share.
+// scan is the state that the walks of one Scan share.
 type scan struct {
 	*Set
 	Search
 	stop context.CancelFunc
 
-	mu       sync.Mutex // guards the rest, and the calls of Found
+	mu       sync.Mutex // guards the fields below, and serializes the calls of Found and Peeked
 	progress func(Progress)
 	keys     int
 	failed   []error
-	err      error // of Found
+	err      error // the first error of Found
 }
 
-// walk reads one server.
+// walk is the scan of one server.
 type walk struct {
 	*scan
-	sealSites []*node.Voter // that stand on it
+	sealSites []*node.Voter // the sites on this server
 
-	owners  *cluster.Owners // nil unless it is a Cluster's master
-	buckets []int           // one for each of places
-	addr    string          // of the master that was dialled last
+	owners  *cluster.Owners // nil unless the server is a master of a Cluster
+	buckets []int           // in a Cluster, the bucket number of each of sealSites
+	addr    string          // in a Cluster, the address that was dialled last
 
 	cursor       string
-	done         bool      // the last page has come
-	server       string    // which server the cursor belongs to; "" before the first answer
-	servers      int       // how many the walk has met
-	failingSince time.Time // when the first try failed since the last page; zero if none did
+	done         bool      // the last page has been read
+	server       string    // the server to which cursor belongs (see serverOf); "" before the first answer
+	servers      int       // number of servers that the walk has started on
+	failingSince time.Time // time of the first failure since the last page; zero if there was none
 }
 
-// walks returns a walk for each server. A vote fails at once if one of its buckets has no known master.
+// walks returns a walk for each server. A node fails at once if one of its buckets has no known master.
 func (sc *scan) walks() (all []*walk) {
 	for _, v := range sc.Voters {
 		if v.Config().Kind != node.Bucket {
@@ -137,7 +139,7 @@ func (sc *scan) walks() (all []*walk) {
 	return all
 }
 
-// fail records why the keys of some places were not all read.
+// fail records err as the reason why the keys of sealSites were not all read.
 func (sc *scan) fail(sealSites []*node.Voter, err error) {
 	sc.mu.Lock()
 	defer sc.mu.Unlock()
@@ -146,7 +148,8 @@ func (sc *scan) fail(sealSites []*node.Voter, err error) {
 	}
 }
 
-// mostServers is how many servers a walk may meet. Behind an address that spreads connections it might never end.
+// maxServers limits how often a walk starts over on another server. Behind a load balancer it might otherwise never
+// end.
 const maxServers = 3
 
 var (
@@ -154,8 +157,8 @@ var (
 	errMoved       = errors.New("slots have moved while the keys were read; try again")
 )
 
-// run reads the server to its end. A server that has answered is tried again for [RetryFor] after each page. One
-// that was down from the start is not, so it costs a command no more than one try.
+// run reads all keys of the server. If the server has answered before, failures are retried until no page has been read
+// for [RetryFor]. A server that was down from the start is not retried, so it costs a command only one attempt.
 func (w *walk) run(ctx context.Context) error {
 	for served := w.sealSites[0].Serves(); ; {
 		refusal, err := w.resume(ctx)
@@ -172,10 +175,11 @@ func (w *walk) run(ctx context.Context) error {
 	}
 }
 
-// resume connects, and reads from the cursor on. err is a failure that another try may not have.
+// resume connects, and reads from the cursor to the end. refusal is an error reply, which is final. err is a failure
+// that a retry may avoid.
 func (w *walk) resume(ctx context.Context) (refusal, err error) {
 	identify := backend.Call{Op: backend.Identify}
-	if w.servers == 0 { // the voter knows which servers are unfit, and says why
+	if w.servers == 0 { // ask through the voter first, which rejects unfit servers with a reason
 		answers, _ := w.AskOf(ctx, w.sealSites[:1], nil, func(int) backend.Call { return identify })
 		if answers[0].Err != nil {
 			return nil, answers[0].Err
@@ -198,7 +202,7 @@ func (w *walk) resume(ctx context.Context) (refusal, err error) {
 		return nil, node.ErrReplica
 	}
 	trip := time.Since(began)
-	if server := serverOf(&r[0]); server != w.server || server == " " { // a cursor means nothing to another server
+	if server := serverOf(&r[0]); server != w.server || server == " " { // a cursor is only valid on its own server
 		w.server, w.cursor, w.done, w.servers = server, "", false, w.servers+1
 	}
 	for !w.done {
@@ -206,21 +210,21 @@ func (w *walk) resume(ctx context.Context) (refusal, err error) {
 		if refusal, err = w.readPage(conn); refusal != nil || err != nil {
 			return refusal, err
 		}
-		// The server gets as long for others as it has worked for the page. It has had the round trip already.
+		// Leave the server idle for as long as it worked on the page. It has already been idle for the round trip.
 		if !w.done && !w.Pause(ctx, time.Since(began)-2*trip) {
 			return nil, diag.ErrClosed
 		}
 	}
 	if r, err = exchange(conn, identify); err == nil && serverOf(&r[0]) != w.server {
-		w.server, err = "", errOtherServer // a master that was made a replica keeps its connections, and drops its keys
+		w.server, err = "", errOtherServer // a demoted master keeps its connections, but drops its keys
 	}
 	return nil, err
 }
 
-// serverOf tells a server, and the history of its keys, from all others.
+// serverOf returns a string that identifies a server and the history of its data. It is " " if both IDs are unknown.
 func serverOf(r *backend.Reply) string { return runID(r) + " " + r.Replid }
 
-// exchange runs calls on a connection that nobody else uses.
+// exchange runs calls on conn, which must not be shared, and returns the replies.
 func exchange(conn backend.Conn, calls ...backend.Call) ([]backend.Reply, error) {
 	if len(calls) == 0 {
 		return nil, nil
@@ -229,7 +233,7 @@ func exchange(conn backend.Conn, calls ...backend.Call) ([]backend.Reply, error)
 	return replies, backend.Do(conn, calls, replies)
 }
 
-// dial connects to the server that has the walk's places now.
+// dial connects to the server that currently has the walk's sites.
 func (w *walk) dial(ctx context.Context) (backend.Conn, error) {
 	if w.owners == nil {
 		return w.sealSites[0].Dialer().Dial(ctx, w.Timeout)
@@ -242,7 +246,7 @@ func (w *walk) dial(ctx context.Context) (backend.Conn, error) {
 	return w.owners.Cluster.Wire.Dial(ctx, owner.Addr, w.Timeout)
 }
 
-// movedError reports a bucket that is no longer on the master that was read.
+// movedError returns an error if one of the walk's buckets is no longer on the master that was read.
 func (w *walk) movedError() error {
 	for _, k := range w.buckets {
 		if owner, err := w.owners.Owner(k); err != nil || owner.Addr != w.addr {
@@ -252,13 +256,14 @@ func (w *walk) movedError() error {
 	return nil
 }
 
-// hit is a key that a walk has found.
+// hit is a key that a walk has found, and its site.
 type hit struct {
 	at  *node.Voter
 	key string
 }
 
-// readPage reads the page at the cursor, hands its keys to Found, and advances the cursor.
+// readPage reads the page at the cursor, passes its keys to Found, and advances the cursor. Its results are those of
+// resume.
 func (w *walk) readPage(conn backend.Conn) (refusal, err error) {
 	glob := w.Glob
 	if w.owners != nil {
@@ -307,7 +312,7 @@ func (w *walk) peekAt(h hit) *backend.Call {
 	return w.Peek(h.at, h.key)
 }
 
-// peek runs the Peek calls of a page, and hands the values to Peeked.
+// peek runs the Peek calls of a page, and passes the values to Peeked.
 func (w *walk) peek(conn backend.Conn, hits []hit, calls []backend.Call) (refusal, err error) {
 	values, err := exchange(conn, calls...)
 	if err != nil {
@@ -326,7 +331,8 @@ func (w *walk) peek(conn backend.Conn, hits []hit, calls []backend.Call) (refusa
 	return nil, nil
 }
 
-// place returns where a key of the server stands; at is nil for a key that is none of the search's.
+// locate returns the site of a key, and the key without its hash tag. The site is nil if the key is not part of the
+// search.
 func (w *walk) locate(key string) hit {
 	if w.owners == nil {
 		return hit{at: w.sealSites[0], key: key}
@@ -334,13 +340,14 @@ func (w *walk) locate(key string) hit {
 	tag, rest, _ := strings.Cut(key, "}")
 	tags := cluster.BucketTags()
 	k := slices.Index(tags[:], tag+"}")
-	if k < 0 || !backend.GlobMatches(w.Glob, rest) { // the star of the tag matches more than a tag
+	if k < 0 || !backend.GlobMatches(w.Glob, rest) { // the * in "{b*}" can match more than a tag
 		return hit{}
 	}
 	return hit{at: w.owners.Bucket(k), key: rest}
 }
 
-// deliver hands a page to Found. With types it leaves out keys that are known to be neither a writer's nor readers'.
+// deliver passes the keys of a page to Found. If types is not nil, it skips the keys whose type is known to be neither
+// that of an exclusive lock (string) nor that of a shared lock (zset).
 func (sc *scan) deliver(hits []hit, types []backend.Reply) {
 	sc.mu.Lock()
 	defer sc.mu.Unlock()

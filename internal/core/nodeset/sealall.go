@@ -14,24 +14,24 @@ import (
 	"github.com/redlock-go/redlock/internal/core/seal"
 )
 
-// This file has the pipelines seal every place that needs it, as they do for a lock, and reports what came of that.
-// It writes nothing itself, so every rule on when a node may be sealed holds here too.
+// This file makes the pipelines seal every site that needs it, as they would for an acquire, and reports the result. It
+// writes nothing itself, so all rules about when a node may be sealed apply here too.
 
-// SealReport is what SealAll says of one node. Of a Cluster's vote it covers all buckets.
+// SealReport is the result of [Set.SealAll] for one node. For a Cluster's vote it covers all buckets.
 type SealReport struct {
 	Node       string
-	Sealed     bool          // it got a new seal during the call
-	Quarantine time.Duration // what is left of it
-	Err        error         // why it may still need a seal
+	Sealed     bool          // the node got a new seal during the call
+	Quarantine time.Duration // remaining quarantine
+	Err        error         // why the node may still need a seal
 }
 
-// sealAgain is the pause before the places are asked again. It limits no request.
+// sealRetryDelay is the pause before SealAll asks the sites again. It is not the timeout of a request.
 const sealRetryDelay = 250 * time.Millisecond
 
 var errNotSealedYet = errors.New("it needs a seal, which is not written yet; try again")
 
-// SealAll gives a seal to every place that needs one. It tries again for as long as wait, unless only wrong settings
-// are in the way. The error is that of ctx, or ErrClosed.
+// SealAll seals every site that needs a seal. It retries for up to wait, unless all remaining failures are
+// configuration errors. It returns an error only if ctx ends or the Set is closed.
 func (s *Set) SealAll(ctx context.Context, wait time.Duration) ([]SealReport, error) {
 	began := clock.Read(s.Clock)
 	hello := func(int) backend.Call { return s.About(backend.Hello) }
@@ -58,10 +58,11 @@ func (s *Set) SealAll(ctx context.Context, wait time.Duration) ([]SealReport, er
 	}
 }
 
-// isTransient reports a failure that may end by itself.
+// isTransient reports whether r has an error that may go away by itself.
 func isTransient(r SealReport) bool { return r.Err != nil && !errors.Is(r.Err, diag.ErrConfig) }
 
-// sealReports compares what the places showed before and after they could be sealed. began is the wall time of before.
+// sealReports builds the reports from the sites' answers before and after sealing. began is the wall time at which
+// before was requested.
 func (s *Set) sealReports(before, after []node.Answer, began time.Duration) []SealReport {
 	reports := make([]SealReport, len(s.Voters))
 	for i, v := range s.SealSites {
@@ -80,8 +81,8 @@ func (s *Set) sealReports(before, after []node.Answer, began time.Duration) []Se
 	return reports
 }
 
-// isNewSeal reports whether a place got its seal after it gave the answer before. If that is no answer, the seal's own
-// time has to tell. A seal whose time was only corrected is not new.
+// isNewSeal reports whether the seal text was written after the site gave the answer before. If the site did not answer
+// then, the seal's timestamp decides. A seal whose timestamp was only corrected is not new.
 func isNewSeal(before *node.Answer, text string, began time.Duration) bool {
 	got, _ := seal.Parse(text)
 	if before.Code != backend.OK {
@@ -90,7 +91,7 @@ func isNewSeal(before *node.Answer, text string, began time.Duration) bool {
 	return !got.Corrects(before.Reply.Seal)
 }
 
-// whyUnsealed returns why a place that gave this answer to a Hello may still need a seal, and nil if it needs none.
+// whyUnsealed returns why a site may still need a seal, given its answer to a Hello, or nil if it needs none.
 func (s *Set) whyUnsealed(site int, a *node.Answer) error {
 	v := s.SealSites[site]
 	if a.Err != nil {

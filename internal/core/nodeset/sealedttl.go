@@ -9,18 +9,18 @@ import (
 	"github.com/redlock-go/redlock/internal/core/seal"
 )
 
-// This file tells a caller that only reads which max TTL the nodes are sealed for.
+// This file lets a read-only caller learn the max TTL for which the nodes are sealed.
 
 type sealedTTLKey struct{}
 
-// WithSealedTTL returns a context under which [Set.RequireInForce] calls f with the max TTL of the seals that it has
-// read, unless none of them is in force.
+// WithSealedTTL returns a context that makes [Set.RequireInForce] call f with the max TTL of the seals that it reads. f
+// is not called if none of them is in force.
 func WithSealedTTL(ctx context.Context, f func(maxTTL time.Duration)) context.Context {
 	return context.WithValue(ctx, sealedTTLKey{}, f)
 }
 
-// reportSealedTTL calls the function of [WithSealedTTL], if ctx has one. The max TTL of most seals counts, since a node
-// may come back from an old snapshot; of several that are equally frequent, the first.
+// reportSealedTTL calls the function of [WithSealedTTL], if ctx has one. It passes the most common max TTL, since a
+// node may have been restored from an old snapshot. In a tie, the value that reached that count first wins.
 func reportSealedTTL(ctx context.Context, answers []node.Answer) {
 	f, ok := ctx.Value(sealedTTLKey{}).(func(time.Duration))
 	if !ok {

@@ -13,13 +13,12 @@ import (
 	"github.com/redlock-go/redlock/internal/core/seal"
 )
 
-// This file writes seals by hand, around the pipelines.
+// This file writes seals directly, instead of leaving that to the pipelines.
 
-// errSealedMeanwhile is a seal that somebody else wrote first.
+// errSealedMeanwhile reports that another client wrote a seal first.
 var errSealedMeanwhile = errors.New("another client or command wrote the seal at the same time; try again")
 
-// writeSeals writes a seal on every node given, each with the value that callFor
-// gives it.
+// writeSeals writes a seal to each of the given sites. callFor supplies the seal's Value and the quarantine's TTL.
 func (s *Set) writeSeals(ctx context.Context, op string, nodes []int, callFor func(i int) backend.Call) error {
 	answers, err := s.AskOf(ctx, s.SealSites, nodes, func(i int) backend.Call {
 		c := callFor(i)
@@ -41,8 +40,8 @@ func (s *Set) writeSeals(ctx context.Context, op string, nodes []int, callFor fu
 	return fmt.Errorf("redlock: %s is not complete, and may be repeated: %w", op, all)
 }
 
-// quarantineAfter returns the quarantine that outlasts every lease of which the places show a sign, and is no shorter
-// than their own. seen has an answer to a Hello for each place, or the zero answer.
+// quarantineAfter returns a quarantine that outlasts every lease that the sites' seals and quarantines allow for, and
+// is no shorter than any site's own. seen has each site's answer to a Hello, or the zero Answer.
 func (s *Set) quarantineAfter(seen []node.Answer) (q time.Duration) {
 	for i, v := range s.SealSites {
 		q = max(q, v.Quarantine())
@@ -54,7 +53,7 @@ func (s *Set) quarantineAfter(seen []node.Answer) (q time.Duration) {
 	return q
 }
 
-// sealed takes a place's answer to a Seal call, or says why the seal does not stand there.
+// recordSealAnswer passes a site's answer to a Seal call on to its voter, or returns why the seal was not written.
 func (s *Set) recordSealAnswer(site int, a *node.Answer) error {
 	switch {
 	case a.Err != nil:
@@ -66,8 +65,7 @@ func (s *Set) recordSealAnswer(site int, a *node.Answer) error {
 	return nil
 }
 
-// sealByHand keeps the pipelines from sealing nodes with a quarantine until the
-// function that it returns is called.
+// beginManualSeal stops the pipelines from sealing nodes, which they would do with a quarantine, until end is called.
 func (s *Set) beginManualSeal() (end func()) {
 	s.Deployment.BeginManualSeal()
 	return func() {

@@ -9,37 +9,40 @@ import (
 	"github.com/redlock-go/redlock/internal/core/node"
 )
 
-// This file lets a lock that found nodes without a seal wait for theirs, which the pipelines
-// write once all nodes were asked. A node's quarantine begins with its seal: where every
-// client ends sooner, as a command does that gives up at once, it would never begin.
+// This file lets an acquire that found unsealed nodes wait for their seals, which the pipelines write once all nodes
+// have been asked. A node's quarantine starts with its seal. If every client exited before the seal was written, as a
+// command that does not wait would, the quarantine would never start.
 
-// AwaitSeals returns when no seal is on its way any more, and after sealSteps at the latest. It also waits for a node that
-// is still connecting, since that may want one. A node that hangs fails to connect at its first request's timeout.
+// AwaitSeals waits until no seal is pending or ctx ends, but at most for sealSteps node timeouts. It also waits for
+// nodes that are still connecting, since they may need a seal. A hung node stops connecting when its first request
+// times out.
 func (s *Set) AwaitSeals(ctx context.Context) {
 	if !s.Deployment.IsSealingEnabled() {
 		return
 	}
 	for start := time.Now(); time.Since(start) < sealSteps*s.Timeout && s.isSealPending(); {
 		select {
-		case <-time.After(time.Millisecond): // it asks no node
+		case <-time.After(time.Millisecond): // polls local state only
 		case <-ctx.Done():
 			return
 		}
 	}
 }
 
-// isSealOnItsWay reads the steps of a seal in their order, so it misses no node that goes on to the next meanwhile.
+// isSealPending reports whether a seal may be written soon. It tests the stages of sealing in the order in which they
+// occur, so it does not miss a node that advances meanwhile.
 func (s *Set) isSealPending() bool {
 	return slices.ContainsFunc(s.SealSites, (*node.Voter).IsConnecting) ||
 		slices.ContainsFunc(s.SealSites, (*node.Voter).AwaitsSeal) && s.Deployment.SealsSoon() ||
 		slices.ContainsFunc(s.SealSites, (*node.Voter).IsInquiring)
 }
 
-// sealSteps is how many node timeouts a seal may take: the node connects, in up to ten round trips, the others are
-// asked, and then it is written.
+// sealSteps is the number of node timeouts that sealing may take: up to ten round trips to connect, one to ask the
+// other nodes, and one to write the seal.
 const sealSteps = 12
 
-// Recheck asks the nodes that bore a foreign seal whether they still do.
+// Recheck reads the seals of the given sites again, so that a foreign seal that has since been replaced no longer
+// counts.
 func (s *Set) Recheck(ctx context.Context, nodes []int) {
 	_, _ = s.AskOf(ctx, s.SealSites, nodes, func(int) backend.Call {
 		return s.About(backend.Check)

@@ -18,52 +18,52 @@ import (
 	"github.com/redlock-go/redlock/internal/core/sentinel"
 )
 
-// Site is where a node is reached.
+// Site describes how to reach one node of a list.
 type Site struct {
 	Dialer backend.Dialer
-	Where  string // the network and address, for finding one that is listed twice
+	Where  string // network and address; used to detect duplicates, and to name the node in change records
 }
 
-// Settings are what all clients of a deployment share, and how long a node may take.
+// Settings configure a [Set]. All clients of a deployment must agree on Mode, Prefix, MaxTTL and List.
 type Settings struct {
-	Mode     string // of the seal
+	Mode     string // the seal's mode, such as seal.Strict
 	Prefix   string
 	Bucket   string // the client's default for WithBucket
 	MaxTTL   time.Duration
-	List     int // its version
+	List     int // the list version
 	Timeout  time.Duration
 	Clock    clock.Source
-	Majority int         // how many nodes make one
+	Majority int         // the size of a quorum
 	Holds    func() bool // reports whether the client holds leases
 	Carrier  Carrier
 
-	// Errors are users' to read, so the root package makes them.
+	// These functions build the errors that users inspect, whose types belong to the root package.
 	Failed     func(all *multierror.Error, node, op string, err error) *multierror.Error
-	Missing    func(op string, n, granted, failed int, nodes *multierror.Error) error // where all are needed
+	Missing    func(op string, n, granted, failed int, nodes *multierror.Error) error // for operations that need every node
 	NoMajority func(name string, granted int, nodes *multierror.Error) error
 }
 
-// Set is all nodes of one client, to be asked at once.
+// A Set holds all nodes of one client, and sends requests to them together.
 type Set struct {
 	Settings
-	Names      []string // without secrets
+	Names      []string // node names for messages, without secrets
 	Where      []string
 	Voters     []*node.Voter
-	SealSites  []*node.Voter // where a seal stands: the voters, and of a Cluster's votes all buckets
+	SealSites  []*node.Voter // everything that has a seal: the voters, with each Cluster vote replaced by its buckets
 	Deployment *node.Deployment
 
 	Owners         []*cluster.Owners // one per Cluster
 	Groups         []*sentinel.Watch // one per Sentinel group
-	bucketsStarted atomic.Bool       // all buckets were asked for
+	bucketsStarted atomic.Bool       // startAllBuckets has run
 	calls          sync.Pool         // of *node.CallSet
 	Closed         chan struct{}
 
-	following context.Context // of connections beside the voters' own; it ends with Unfollow
+	following context.Context // see Following
 	unfollow  context.CancelFunc
 }
 
-// New puts the voters of some nodes together. It does no I/O. noted is told of nodes that
-// go down and come back.
+// New returns a Set with a voter for each node. It does no I/O. onEvent is called when a node goes down, comes back or
+// has a warning.
 func New(nodes []Site, set Settings, onEvent func(*node.Voter, node.Event)) *Set {
 	s := &Set{Settings: set, Closed: make(chan struct{}), Deployment: deploymentOf(nodes, &set)}
 	s.following, s.unfollow = context.WithCancel(context.Background())
@@ -79,7 +79,7 @@ func New(nodes []Site, set Settings, onEvent func(*node.Voter, node.Event)) *Set
 	return s
 }
 
-// newVoter returns the voter of a node, and the places where its seals stand: itself, or a Cluster's buckets.
+// newVoter returns the voter for a node, and its seal sites: the voter itself, or the buckets of a Cluster's vote.
 func (s *Set) newVoter(d backend.Dialer, c node.Config, w node.Watcher) (v *node.Voter, sealSites []*node.Voter) {
 	switch d := d.(type) {
 	case *cluster.Vote:
@@ -94,7 +94,8 @@ func (s *Set) newVoter(d backend.Dialer, c node.Config, w node.Watcher) (v *node
 	return v, []*node.Voter{v}
 }
 
-// deploymentOf is what the nodes have to agree on. Every bucket of a Cluster has a place in it.
+// deploymentOf returns the Deployment that the voters share. It has an entry for each seal site, and so for each bucket
+// of a Cluster.
 func deploymentOf(nodes []Site, set *Settings) *node.Deployment {
 	var names []string
 	var groups []int
@@ -131,8 +132,9 @@ func (s *Set) ownersOf(c *cluster.Cluster) *cluster.Owners {
 	return f
 }
 
-// openAll asks every bucket for its seal: one of them wants to be sealed, and none is before all
-// were asked (hazard H21). Where a master was replaced, it starts the quarantines of all its buckets.
+// startAllBuckets connects every bucket, so that all seals are read. It is called when a bucket needs a seal, since
+// none is sealed before all have been asked (hazard H21). If a master was replaced, this starts the quarantines of all
+// its buckets.
 func (s *Set) startAllBuckets() {
 	if !s.Deployment.IsSealingEnabled() || s.bucketsStarted.Swap(true) {
 		return
@@ -142,10 +144,10 @@ func (s *Set) startAllBuckets() {
 	}
 }
 
-// Following returns the context for dials beside the voters' own. It ends with Unfollow.
+// Following returns the context for connections other than the voters' own. [Set.Unfollow] cancels it.
 func (s *Set) Following() context.Context { return s.following }
 
-// Unfollow ends what asks around for the nodes' masters, and all dials beside the voters' own.
+// Unfollow stops looking up the nodes' masters, and cancels all dials other than the voters' own.
 func (s *Set) Unfollow() {
 	s.unfollow()
 	for _, f := range s.Owners {
@@ -156,21 +158,21 @@ func (s *Set) Unfollow() {
 	}
 }
 
-// close ends it.
+// close marks the Set as closed, and ends its look-ups and connections.
 func (s *Set) close() {
 	close(s.Closed)
 	s.Unfollow()
 	s.Disconnect()
 }
 
-// Disconnect ends all connections. What is on its way to nodes that answer is still sent.
+// Disconnect closes all connections. Calls that are queued for responsive nodes are still sent.
 func (s *Set) Disconnect() {
 	var wg sync.WaitGroup
 	for _, v := range s.SealSites {
 		wg.Go(v.Close)
 	}
 	wg.Wait()
-	// The voters, which may begin something there, are over.
+	// The voters have stopped, so they can start no more work in Owners or Groups.
 	for _, f := range s.Owners {
 		f.Close()
 	}
@@ -179,7 +181,7 @@ func (s *Set) Disconnect() {
 	}
 }
 
-// Serving is how many nodes have a connection.
+// Serving returns the number of nodes that have an open connection.
 func (s *Set) Serving() int {
 	n := 0
 	for _, v := range s.Voters {
@@ -190,14 +192,14 @@ func (s *Set) Serving() int {
 	return n
 }
 
-// askedAll lets the nodes that wait for a seal have it.
+// notifyAll wakes all pipelines, so that those waiting to write a seal can proceed.
 func (s *Set) notifyAll() {
 	for _, v := range s.SealSites {
 		v.Notify()
 	}
 }
 
-// IsClosed says whether Close was called.
+// IsClosed reports whether s.Closed is closed.
 func (s *Set) IsClosed() bool {
 	select {
 	case <-s.Closed:
@@ -207,14 +209,14 @@ func (s *Set) IsClosed() bool {
 	}
 }
 
-// Ask sends one call to every node, or to those given, and gathers the answers:
-// one per node, with the zero answer for who is silent. It waits for all of
-// them, at most for the time to connect and two node timeouts, or until ctx ends.
+// Ask sends callFor(i) to each node i in nodes, or to all nodes if nodes is nil. The result is indexed like s.Voters. A
+// node that did not answer in time has the code backend.None and an error. Ask waits for all answers, but at most for
+// two node timeouts plus the time to connect. It returns an error only if ctx ends or the Set is closed.
 func (s *Set) Ask(ctx context.Context, nodes []int, callFor func(i int) backend.Call) ([]node.Answer, error) {
 	return s.AskOf(ctx, s.Voters, nodes, callFor)
 }
 
-// AskOf asks the voters, or every place where a seal stands.
+// AskOf is like [Set.Ask], but sends to the given voters, such as s.SealSites. nodes are indexes into voters.
 func (s *Set) AskOf(ctx context.Context, voters []*node.Voter, nodes []int, callFor func(i int) backend.Call) ([]node.Answer, error) {
 	if nodes == nil {
 		for i := range voters {
@@ -232,8 +234,8 @@ func (s *Set) AskOf(ctx context.Context, voters []*node.Voter, nodes []int, call
 	return g.finish(nodes, s.await(ctx, g, voters, nodes))
 }
 
-// finish returns the answers that have come, and takes no more. ended is why the wait for them ended early, or nil;
-// a node that had not had its time by then is not called silent.
+// finish returns the answers so far, and makes g ignore later ones. ended is the reason if the wait ended early. Nodes
+// that have not answered then get that error instead of ErrSilent, since they did not have their full time.
 func (g *collector) finish(nodes []int, ended error) ([]node.Answer, error) {
 	err := ended
 	g.mu.Lock()
@@ -245,14 +247,14 @@ func (g *collector) finish(nodes []int, ended error) ([]node.Answer, error) {
 			a.Err = cmp.Or(ended, diag.ErrSilent)
 		}
 		if err == nil && errors.Is(a.Err, diag.ErrClosed) {
-			err = diag.ErrClosed // the pipelines may say so before the select does
+			err = diag.ErrClosed // the pipelines may notice Close before await does
 		}
 	}
 	return g.answers, err
 }
 
-// await waits until the nodes have answered or had their time: two node timeouts, and what they need on top while they
-// connect or answer earlier calls.
+// await waits until g has all answers or enough of them, or the nodes time out. They get two node timeouts, and more
+// while they are connecting or answering earlier calls.
 func (s *Set) await(ctx context.Context, g *collector, voters []*node.Voter, nodes []int) error {
 	t := time.NewTimer(2 * s.Timeout)
 	defer t.Stop()
@@ -281,12 +283,13 @@ func (s *Set) await(ctx context.Context, g *collector, voters []*node.Voter, nod
 	}
 }
 
-// About is a call that is about a node's seal. The term is added where there is one.
+// About returns a call with the given op and the keys of the seal and the quarantine. The pipeline adds the term, if
+// the node has one.
 func (s *Set) About(op backend.Op) backend.Call {
 	return backend.Call{Op: op, SealKey: s.Deployment.SealKey, QuarantineKey: s.Deployment.QuarantineKey}
 }
 
-// gather is the sink of AskOf.
+// collector receives the answers for AskOf and AskUntil.
 type collector struct {
 	mu       sync.Mutex
 	answers  []node.Answer
@@ -295,16 +298,16 @@ type collector struct {
 	finished bool
 	done     chan struct{}
 
-	enough    func([]node.Answer) bool // of AskUntil; nil for none, and once it has held
-	satisfied chan struct{}            // closed then
+	enough    func([]node.Answer) bool // AskUntil's condition; nil if there is none, or once it is met
+	satisfied chan struct{}            // closed when enough returns true
 }
 
-// newGather returns the sink for n nodes, of which so many are asked.
+// newCollector returns a collector for n nodes that expects asked answers.
 func newCollector(n, asked int) *collector {
 	return &collector{answers: make([]node.Answer, n), replies: make([]backend.Reply, n), done: make(chan struct{}), pending: asked}
 }
 
-// awaits reports whether the answer of node i is missing.
+// isPending reports whether node i has not answered yet.
 func (g *collector) isPending(i int) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -332,7 +335,8 @@ func (g *collector) Answered(c *node.Call, a *node.Answer) {
 	}
 }
 
-// CallSet gives the calls of a round. Each is to be submitted, or taken off by Done.
+// CallSet returns pooled calls for one round, one per node. The caller must submit each call, or account for it with
+// Done.
 func (s *Set) CallSet() *node.CallSet {
 	c, ok := s.calls.Get().(*node.CallSet)
 	if !ok {
@@ -342,7 +346,7 @@ func (s *Set) CallSet() *node.CallSet {
 	return c
 }
 
-// Pause waits, and says whether there is a reason to go on.
+// Pause waits for d. It returns false if ctx ends or the Set is closed first.
 func (s *Set) Pause(ctx context.Context, d time.Duration) bool {
 	t := time.NewTimer(d)
 	defer t.Stop()
@@ -355,7 +359,8 @@ func (s *Set) Pause(ctx context.Context, d time.Duration) bool {
 	return false
 }
 
-// Sleep waits before another try. The error says what ended that, and has the verdict on the last one.
+// Sleep is like [Set.Pause], but returns an error if it is interrupted. If ctx ended, the error includes verdict, the
+// result of the caller's last attempt.
 func (s *Set) Sleep(ctx context.Context, d time.Duration, verdict error) error {
 	switch {
 	case s.Pause(ctx, d):
@@ -366,10 +371,11 @@ func (s *Set) Sleep(ctx context.Context, d time.Duration, verdict error) error {
 	return diag.ErrClosed
 }
 
-// RoutingKey is what decides in which bucket of a Cluster a name's keys lie.
+// RoutingKey returns the string that determines in which bucket of a Cluster the keys of a lock are stored.
 func (s *Set) RoutingKey(name, bucket string) string { return cmp.Or(bucket, s.Prefix+name) }
 
-// VoterFor is the voter that a name stands with: of a Cluster's vote, the bucket's.
+// VoterFor returns the voter of node i that handles the named lock. For a Cluster's vote that is the voter of the
+// lock's bucket.
 func (s *Set) VoterFor(i int, name, bucket string) *node.Voter {
 	if s.Voters[i].Config().Kind != node.Bucket {
 		return s.Voters[i]
@@ -377,7 +383,7 @@ func (s *Set) VoterFor(i int, name, bucket string) *node.Voter {
 	return s.Voters[i].ForKey(s.RoutingKey(name, bucket))
 }
 
-// RoundTrip returns the measured round trip to the farthest node, and 0 before the first answer.
+// RoundTrip returns the measured round trip to the farthest node, or 0 before the first answer.
 func (s *Set) RoundTrip() (d time.Duration) {
 	for _, v := range s.Voters {
 		d = max(d, v.RoundTrip())

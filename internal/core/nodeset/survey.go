@@ -15,9 +15,9 @@ import (
 	"github.com/redlock-go/redlock/internal/core/node"
 )
 
-// This file asks every place where a seal stands, for commands of which each needs all answers.
+// This file has the requests of commands that need an answer from every seal site.
 
-// allSealSites lists all places.
+// allSealSites returns all indexes of s.SealSites.
 func (s *Set) allSealSites() []int {
 	all := make([]int, len(s.SealSites))
 	for i := range all {
@@ -26,8 +26,8 @@ func (s *Set) allSealSites() []int {
 	return all
 }
 
-// survey asks every place for its seal, but those whose absence is excused, and
-// insists on every answer.
+// survey sends a Hello, which also reads the seal and the change record, to every site that is not excused. It returns
+// an error unless all of them answer and are usable. excused may be nil.
 func (s *Set) survey(ctx context.Context, op string, excused func(site int) bool) ([]node.Answer, error) {
 	nodes := s.allSealSites()
 	if excused != nil {
@@ -40,7 +40,7 @@ func (s *Set) survey(ctx context.Context, op string, excused func(site int) bool
 	granted, failed := 0, 0
 	var all *multierror.Error
 	var conf error
-	reported := make([]bool, len(s.Voters)) // one line for a vote is enough, which may be many buckets
+	reported := make([]bool, len(s.Voters)) // report one error per vote, which may have many buckets
 	for _, i := range nodes {
 		a := &answers[i]
 		if a.Err == nil {
@@ -67,7 +67,7 @@ func (s *Set) survey(ctx context.Context, op string, excused func(site int) bool
 	return answers, &unansweredError{op, s.Missing(op, len(s.SealSites), granted, failed, all)}
 }
 
-// unansweredError is that some node did not answer where all have to.
+// unansweredError reports that a node did not answer a command that needs all nodes.
 type unansweredError struct {
 	op  string
 	err error
@@ -79,13 +79,13 @@ func (e *unansweredError) Error() string {
 
 func (e *unansweredError) Unwrap() error { return e.err }
 
-// RetryFor is how long a place that has to answer is asked again before it counts as silent. It runs from the end
-// of the first try, so there is a second one however long a try takes.
+// RetryFor is how long a site that must answer is retried before it counts as silent. The time starts when the first
+// attempt ends, so there is always a second attempt.
 const RetryFor = 2 * time.Second
 
-// AskWithRetries is [Set.AskOf] for a command that needs every answer, and must not fail for one bad moment of one node. It
-// repeats each call for whose answer again is true, until no other has been answered for [RetryFor]. A call may
-// therefore run twice.
+// AskWithRetries is [Set.AskOf] for a command that needs every answer, and should survive a brief failure of a node. It
+// repeats each call for whose answer retry reports true, until there has been no progress for [RetryFor]. A call may
+// therefore run more than once.
 func (s *Set) AskWithRetries(ctx context.Context, voters []*node.Voter, nodes []int, retry func(*node.Answer) bool, callFor func(i int) backend.Call) ([]node.Answer, error) {
 	answers, err := s.AskOf(ctx, voters, nodes, callFor)
 	if err != nil {
@@ -118,10 +118,10 @@ func (s *Set) AskWithRetries(ctx context.Context, voters []*node.Voter, nodes []
 	}
 }
 
-// isSlow reports an answer that did not come in time. A node that refuses the connection is not slow.
+// isSlow reports whether a call timed out. A refused connection is not a timeout.
 func isSlow(a *node.Answer) bool { return diag.IsTimeout(a.Err) || errors.Is(a.Err, diag.ErrSilent) }
 
-// noKeys insists that no node holds a key of the prefix that could be a lock.
+// requireNoKeys returns an error if any node has a key with the prefix that could be a lock, or cannot be scanned.
 func (s *Set) requireNoKeys(ctx context.Context) error {
 	failed, err := s.Scan(ctx, Search{Glob: backend.GlobEscape(s.Prefix) + "*", Locks: true, Found: func(at *node.Voter, key string) error {
 		return diag.Wrong("node "+at.Config().Name, "", fmt.Sprintf("has no seal but holds keys of the prefix %q (%.64q), so somebody may hold a lock there; "+
