@@ -8,6 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -208,4 +209,18 @@ func TestTimersThatFiredAreNotUsedAgain(t *testing.T) {
 	<-fired.C
 	l.putTimer(fired)
 	require.NotSame(t, fired, l.getTimer(time.Hour))
+}
+
+// A release just before an Extend takes the mutex must not leave it waiting for a round that is never sent.
+func TestAReleasedLeaseBeginsNoExtend(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := overMem(t, memNodes(3))
+		require.NoError(t, l.Init(t.Context()))
+		lease, err := l.Acquire(t.Context(), "a")
+		require.NoError(t, err)
+		require.NoError(t, lease.Release(t.Context()))
+		sent, done := lease.owner.beginExtend(time.Second, lease.gen)
+		require.False(t, sent)
+		require.Nil(t, done)
+	})
 }

@@ -191,6 +191,9 @@ func (o *owner) extend(ctx context.Context, ttl time.Duration, gen uint32) error
 			return err
 		}
 		sent, done := o.beginExtend(ttl, gen)
+		if done == nil {
+			continue // the lease has ended since the check, which now says why
+		}
 		if err := o.awaitExtend(ctx, done); err != nil {
 			return err
 		}
@@ -205,17 +208,19 @@ func (o *owner) extend(ctx context.Context, ttl time.Duration, gen uint32) error
 	}
 }
 
-// beginExtend sends an extend round, unless one is in flight or the lease of generation gen has ended. done is closed
-// when the round in flight is decided.
+// beginExtend sends an extend round, unless one is in flight. done is closed when that round is decided. If the lease of
+// generation gen has ended, nothing is sent and done is nil.
 func (o *owner) beginExtend(ttl time.Duration, gen uint32) (sent bool, done <-chan struct{}) {
 	now := clock.Read(o.l.settings.clock)
 	var round uint32
 	o.mu.Lock()
-	if o.extendDone == nil {
-		o.extendDone = make(chan struct{})
+	if o.state.Phase == protocol.Held && o.state.Generation == gen {
+		if o.extendDone == nil {
+			o.extendDone = make(chan struct{})
+		}
+		sent, done = !o.state.InFlight, o.extendDone
 	}
-	done = o.extendDone
-	if sent = !o.state.InFlight && o.state.Phase == protocol.Held && o.state.Generation == gen; sent {
+	if sent {
 		round = o.state.BeginExtend(ttl, now)
 		o.schedule()
 	}
