@@ -72,7 +72,7 @@ func ExampleNew_badArgument() {
 	fmt.Println(err)
 	// Output:
 	// true
-	// redlock: TTL 1m0s: must be at most the max TTL, 10s; take a shorter one, which is renewed for as long as the lease is held, or change the deployment's: WithMaxTTL (--max-ttl) on every client alike, and Reseal (redlock init --replace)
+	// redlock: TTL 1m0s: must be at most the max TTL, 10s; use a shorter TTL (a lease is renewed for as long as it is held), or raise the deployment's max TTL: WithMaxTTL (--max-ttl) on every client, and Reseal (redlock init --replace)
 }
 
 // One Redis is enough. The Locker copies the client's options, and connects on its first call.
@@ -246,9 +246,8 @@ func ExampleWithHooks() {
 	// released [invoice:42] <nil>
 }
 
-// Every host starts the nightly job, and one runs it. The job follows a calendar, so WithTick suits it better than
-// WithOncePer.
-func ExampleWithOncePer() {
+// Every host starts the nightly job, and one runs it.
+func ExampleWithTick() {
 	locker, _ := example()
 	defer locker.Close()
 	ctx := context.Background()
