@@ -112,17 +112,17 @@ var (
 	recordSource string
 )
 
-// tellSource is next.lua with its dependencies.
-var tellSource = wakeSource + queueSource + rouseSource + nextSource
+// nextSource is next.lua with its dependencies.
+var nextSource = wakeSource + queueSource + rouseSource + nextSource
 
 // withIncludes replaces each include marker in source with the file that it names. Defining the included functions
 // slows a release by a tenth or more, so the markers come after the point where a call without waiters returns.
 func withIncludes(source string) string {
 	return strings.NewReplacer(
-		"-- Here stands next.lua.\n", tellSource,
-		"-- Here stands queue.lua.\n", queueSource,
-		"-- Here stands rouse.lua.\n", rouseSource,
-		"-- Here stands sight.lua.\n", sightSource,
+		"-- include next.lua\n", nextSource,
+		"-- include queue.lua\n", queueSource,
+		"-- include rouse.lua\n", rouseSource,
+		"-- include sight.lua\n", sightSource,
 	).Replace(source)
 }
 
@@ -150,7 +150,7 @@ var (
 
 	acquireAllScript  = newScript(withIncludes(acquireAllSource))
 	extendAllScript   = newScript(extendAllSource)
-	releaseAllScript  = newScript(tellSource + releaseAllSource)
+	releaseAllScript  = newScript(nextSource + releaseAllSource)
 	raiseAllScript    = newScript(raiseAllSource)
 	releaseManyScript = newScript(withIncludes(releaseManySource))
 

@@ -19,5 +19,5 @@ end
 if keep > 0 or #KEYS == 1 or redis.call('EXISTS', KEYS[1]) == 1 then
   return freed
 end
--- Here stands next.lua.
+-- include next.lua
 return freed + tell(KEYS[1], KEYS[2], KEYS[3], KEYS[4], ARGV[1], true)

@@ -8,7 +8,7 @@ local KEYS, ARGV = {unpack(keys, 1, #keys - 2 * n)}, {unpack(ARGV, 1, #ARGV - 4)
 n, reader = tonumber(n), reader == '1' -- the Lua of miniredis rejects a string as a loop limit
 -- Most readers find neither a queue nor a reservation, and the code below would double their cost.
 if not reader or redis.call('EXISTS', keys[3], keys[4]) > 0 or redis.call('TYPE', keys[1])['ok'] == 'string' then
-  -- Here stands queue.lua.
+  -- include queue.lua
 
   local function has_turn(queue, ends, free, now)
     if redis.call('EXISTS', queue, ends) == 0 then
