@@ -112,14 +112,14 @@ var (
 	recordSource string
 )
 
-// nextSource is next.lua with its dependencies.
-var nextSource = wakeSource + queueSource + rouseSource + nextSource
+// nextWithDeps is next.lua with its dependencies.
+var nextWithDeps = wakeSource + queueSource + rouseSource + nextSource
 
 // withIncludes replaces each include marker in source with the file that it names. Defining the included functions
 // slows a release by a tenth or more, so the markers come after the point where a call without waiters returns.
 func withIncludes(source string) string {
 	return strings.NewReplacer(
-		"-- include next.lua\n", nextSource,
+		"-- include next.lua\n", nextWithDeps,
 		"-- include queue.lua\n", queueSource,
 		"-- include rouse.lua\n", rouseSource,
 		"-- include sight.lua\n", sightSource,
@@ -150,7 +150,7 @@ var (
 
 	acquireAllScript  = newScript(withIncludes(acquireAllSource))
 	extendAllScript   = newScript(extendAllSource)
-	releaseAllScript  = newScript(nextSource + releaseAllSource)
+	releaseAllScript  = newScript(nextWithDeps + releaseAllSource)
 	raiseAllScript    = newScript(raiseAllSource)
 	releaseManyScript = newScript(withIncludes(releaseManySource))
 
