@@ -55,7 +55,7 @@ func watchOf(t *testing.T, mode string) (*Watch, *address) {
 	c := node.Config{Timeout: time.Second, Lag: node.DeposedFor, Deployment: node.NewDeployment([]string{"a"}, mode, "p:", time.Second)}
 	w := NewWatch(&Group{Name: "a", Addrs: []string{"a"}, Endpoint: a}, c, clock.System(), node.Watcher{}, nil)
 	t.Cleanup(func() {
-		w.v.Close()
+		w.voter.Close()
 		w.Close()
 		w.Wait()
 	})
@@ -136,7 +136,7 @@ func TestWhoseSealIsMadeStale(t *testing.T) {
 				}
 				w, a := watchOf(t, mode)
 				if !c.reader {
-					w.v.Config().Deployment.EnableSealing()
+					w.voter.Config().Deployment.EnableSealing()
 				}
 				if c.stands != "" {
 					a.heir.Put(key, c.stands, 0)

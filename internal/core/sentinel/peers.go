@@ -20,25 +20,25 @@ type replicaDialer interface {
 // Peers asks the master and the replicas that it lists. Behind an endpoint those may be out of reach, so the connection
 // that was kept to the old master is tried as well.
 func (w *Watch) Peers(ctx context.Context, q node.Question, timeout time.Duration) node.Peers {
-	addr, ok := w.follows()
+	addr, ok := w.currentMaster()
 	if !ok {
 		return node.Peers{}
 	}
-	var all []*server
+	var all []*peerConn
 	defer func() {
 		for _, s := range all {
-			s.hangUp()
+			s.close()
 		}
 	}()
 	at := func(dial func() (backend.Conn, error)) node.Asker {
-		s := &server{ctx: ctx, dial: dial}
+		s := &peerConn{ctx: ctx, dial: dial}
 		all = append(all, s)
 		return s.ask
 	}
 	master := at(func() (backend.Conn, error) { return w.wire.Dial(ctx, addr, timeout) })
 	first := master()
 	var others []node.Asker
-	if w.g.Endpoint != nil {
+	if w.group.Endpoint != nil {
 		others = append(others, at(func() (backend.Conn, error) { return w.wire.Dial(ctx, q.Former, timeout) }))
 	}
 	for _, replica := range first.Values[:min(len(first.Values), MaxSentinels)] {
@@ -47,22 +47,22 @@ func (w *Watch) Peers(ctx context.Context, q node.Question, timeout time.Duratio
 	return node.AskPeers(master, first, others)
 }
 
-// follows returns the master that a majority named last; false once the Watch is closed.
-func (w *Watch) follows() (string, bool) {
+// currentMaster returns the master that a majority named last; false once the Watch is closed.
+func (w *Watch) currentMaster() (string, bool) {
 	select {
-	case w.look <- struct{}{}:
+	case w.lookupSem <- struct{}{}:
 	case <-w.ctx.Done():
 		return "", false
 	}
-	defer func() { <-w.look }()
-	return w.follow.Now.Addr, true
+	defer func() { <-w.lookupSem }()
+	return w.follower.Now.Addr, true
 }
 
 func (w *Watch) dialReplica(ctx context.Context, addr string, timeout time.Duration) (backend.Conn, error) {
-	if w.g.Endpoint == nil {
+	if w.group.Endpoint == nil {
 		return w.wire.Dial(ctx, addr, timeout)
 	}
-	if d, ok := w.g.Endpoint.(replicaDialer); ok {
+	if d, ok := w.group.Endpoint.(replicaDialer); ok {
 		if replica := d.ReplicaAt(addr); replica != nil {
 			return replica.Dial(ctx, timeout)
 		}
@@ -70,15 +70,15 @@ func (w *Watch) dialReplica(ctx context.Context, addr string, timeout time.Durat
 	return nil, errors.ErrUnsupported
 }
 
-// server is one that is asked several times, over one connection.
-type server struct {
+// peerConn is one that is asked several times, over one connection.
+type peerConn struct {
 	ctx  context.Context
 	dial func() (backend.Conn, error)
 	conn backend.Conn
 	err  error
 }
 
-func (s *server) ask() backend.Reply {
+func (s *peerConn) ask() backend.Reply {
 	if s.conn == nil && s.err == nil {
 		s.conn, s.err = s.dial()
 	}
@@ -93,7 +93,7 @@ func (s *server) ask() backend.Reply {
 	return r[0]
 }
 
-func (s *server) hangUp() {
+func (s *peerConn) close() {
 	if s.conn != nil {
 		s.conn.Close()
 	}

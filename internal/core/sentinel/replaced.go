@@ -13,28 +13,28 @@ import (
 // replacedID is a replication id that no server has. A seal that names it is stale to clients of every version.
 const replacedID = "replaced"
 
-// staleTries bounds the writes of one seal: clients for whom the address still leads there may write it in between.
-const staleTries = 3
+// maxStaleWrites bounds the writes of one seal: clients for whom the address still leads there may write it in between.
+const maxStaleWrites = 3
 
-// makeStale makes the seal of the server with that id stale, over the connection that was kept to it. A client that
+// makeSealStale makes the seal of the server with that id stale, over the connection that was kept to it. A client that
 // only reads writes nothing, and best effort has no quarantine to begin.
-func (w *Watch) makeStale(id string) {
-	spec := w.v.Spec()
-	if !w.v.Config().Deployment.IsSealingEnabled() || spec.Mode != seal.Strict {
+func (w *Watch) makeSealStale(id string) {
+	spec := w.voter.Spec()
+	if !w.voter.Config().Deployment.IsSealingEnabled() || spec.Mode != seal.Strict {
 		return
 	}
 	conn, ok := w.wire.(*endpoint).lend(id)
 	if !ok {
 		return
 	}
-	write := w.v.SealCall(backend.Seal) // without a Value it reads
-	for range 1 + staleTries {
+	write := w.voter.SealCall(backend.Seal) // without a Value it reads
+	for range 1 + maxStaleWrites {
 		var r [2]backend.Reply
 		if backend.Do(conn, []backend.Call{write, {Op: backend.Identify}}, r[:]) != nil {
 			return
 		}
 		// A proxy may have moved the connection to the successor. A replica gets a new id if it is promoted.
-		if who := &r[1]; who.Code != backend.OK || !who.Master || identity(who) != id {
+		if server := &r[1]; server.Code != backend.OK || !server.Master || serverID(server) != id {
 			return
 		}
 		got, ok := seal.Parse(r[0].Seal)

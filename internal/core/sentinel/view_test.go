@@ -12,7 +12,7 @@ import (
 
 func TestSentinelViewNeedsAMajorityOfTheConfigured(t *testing.T) {
 	say := func(id, master string, epoch int64, others ...string) Report {
-		return Report{ID: id, Known: true, Master: master, Epoch: epoch, others: others}
+		return Report{ID: id, Known: true, Master: master, Epoch: epoch, peerIDs: others}
 	}
 	v := NewView("g", 1)
 	v.Learn("h1:1", say("a", "m:1", 1, "b", "c"))

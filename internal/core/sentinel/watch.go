@@ -19,43 +19,43 @@ import (
 // replaced. It asks when its voter does, when a sentinel tells of a switch or goes away, and while the Locker holds
 // leases. So an idle Locker sends nothing.
 type Watch struct {
-	g       *Group
-	wire    Wire
-	v       *node.Voter
-	clock   clock.Source
-	timeout time.Duration
-	lasts   time.Duration // the vote's quarantine
-	holds   func() bool   // reports whether the Locker holds leases
+	group       *Group
+	wire        Wire
+	voter       *node.Voter
+	clock       clock.Source
+	timeout     time.Duration
+	quarantine  time.Duration // the vote's quarantine
+	holdsLeases func() bool   // reports whether the Locker holds leases
 
 	ctx    context.Context // of all questions; it ends with Close
 	cancel context.CancelFunc
-	asked  sync.WaitGroup // of subscriptions, and of questions that are out
+	wg     sync.WaitGroup // of subscriptions, and of questions that are out
 
-	look   chan struct{}            // one look-up at a time; it guards:
-	at     time.Time                // when the last one ended…
-	err    error                    // …in vain
-	follow Follower                 // the master, as a majority named it last
-	seen   []string                 // sentinels that were named
-	turns  map[string]chan struct{} // per sentinel: one question at a time
+	lookupSem   chan struct{}            // one look-up at a time; it guards:
+	lookupEnded time.Time                // when the last one ended…
+	lookupErr   error                    // …in vain
+	follower    Follower                 // the master, as a majority named it last
+	discovered  []string                 // sentinels that were named
+	askSems     map[string]chan struct{} // per sentinel: one question at a time
 
-	mu            sync.Mutex
-	subscriptions map[string]backend.Subscription // nil while it connects
-	closed        bool
-	polls         bool      // poll runs
-	lostAt        time.Time // when a subscription ended last
+	mu             sync.Mutex
+	subscriptions  map[string]backend.Subscription // nil while it connects
+	closed         bool
+	polling        bool      // poll runs
+	lastDisconnect time.Time // when a subscription ended last
 }
 
 // Node names the group.
-func (w *Watch) Node() string { return w.g.Node() }
+func (w *Watch) Node() string { return w.group.Node() }
 
 // DB is the database of the master.
-func (w *Watch) DB() int { return w.g.Database }
+func (w *Watch) DB() int { return w.group.Database }
 
 // Lag is how long a master that was replaced may go on granting.
 func (w *Watch) Lag() time.Duration { return node.DeposedFor }
 
 // Voter returns the group's vote.
-func (w *Watch) Voter() *node.Voter { return w.v }
+func (w *Watch) Voter() *node.Voter { return w.voter }
 
 // Dial asks for the master and connects to it.
 func (w *Watch) Dial(ctx context.Context, timeout time.Duration) (backend.Conn, error) {
@@ -87,34 +87,34 @@ func (w *Watch) Listen(ctx context.Context, channel string, timeout time.Duratio
 
 // Master returns the server that a majority of the sentinels names. A look-up that ended less than fresh ago serves,
 // but for one that connected to the master on the way: that is a new connection for whoever wants one.
-func (w *Watch) Master(fresh time.Duration) (node.MasterInfo, error) {
+func (w *Watch) Master(maxAge time.Duration) (node.MasterInfo, error) {
 	select {
-	case w.look <- struct{}{}:
+	case w.lookupSem <- struct{}{}:
 	case <-w.ctx.Done():
 		return node.MasterInfo{}, diag.ErrClosed
 	}
-	defer func() { <-w.look }()
-	if !w.at.IsZero() && time.Since(w.at) < fresh && (w.err != nil || w.g.Endpoint == nil && !w.v.IsUnconfirmed()) { // time.Since knows of no suspend
-		return w.follow.Now, w.err
+	defer func() { <-w.lookupSem }()
+	if !w.lookupEnded.IsZero() && time.Since(w.lookupEnded) < maxAge && (w.lookupErr != nil || w.group.Endpoint == nil && !w.voter.IsUnconfirmed()) { // time.Since knows of no suspend
+		return w.follower.Now, w.lookupErr
 	}
 	asked := clock.Quick(w.clock)
 	m, err := w.lookUp()
-	if w.at, w.err = time.Now(), err; err != nil {
+	if w.lookupEnded, w.lookupErr = time.Now(), err; err != nil {
 		return node.MasterInfo{}, err
 	}
-	was := w.follow.Now
-	moved := w.follow.Learn(m)
+	was := w.follower.Now
+	moved := w.follower.Learn(m)
 	if moved {
-		old, heir := node.OldMaster{Addr: was.Addr}, ""
-		if w.g.Endpoint != nil {
-			old.ID, heir = was.Addr, m.Addr
-			w.asked.Go(func() { w.makeStale(was.Addr) })
+		old, newID := node.OldMaster{Addr: was.Addr}, ""
+		if w.group.Endpoint != nil {
+			old.ID, newID = was.Addr, m.Addr
+			w.wg.Go(func() { w.makeSealStale(was.Addr) })
 		}
-		w.v.RecordReplaced(old, heir)
+		w.voter.RecordReplaced(old, newID)
 	}
-	w.v.ConfirmMaster(m, moved, asked)
-	if w.g.Endpoint == nil {
-		w.listen(slices.Concat(w.g.Addrs, w.seen))
+	w.voter.ConfirmMaster(m, moved, asked)
+	if w.group.Endpoint == nil {
+		w.subscribe(slices.Concat(w.group.Addrs, w.discovered))
 		w.startPolling()
 	}
 	return m, nil
@@ -124,9 +124,9 @@ func (w *Watch) Master(fresh time.Duration) (node.MasterInfo, error) {
 func (w *Watch) startPolling() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if !w.polls && !w.closed {
-		w.polls = true
-		w.asked.Go(w.poll)
+	if !w.polling && !w.closed {
+		w.polling = true
+		w.wg.Go(w.poll)
 	}
 }
 
@@ -142,100 +142,100 @@ func (w *Watch) poll() {
 		case <-w.ctx.Done():
 			return
 		}
-		if w.stopPolling() {
+		if w.stopPollingIfIdle() {
 			return
 		}
 		_, _ = w.Master(node.LookupTTL)
 	}
 }
 
-// stopPolling ends the polls if there is no reason for them any more, and returns whether it did.
-func (w *Watch) stopPolling() bool {
-	holds := w.holds()
+// stopPollingIfIdle ends the polls if there is no reason for them any more, and returns whether it did.
+func (w *Watch) stopPollingIfIdle() bool {
+	holdsLeases := w.holdsLeases()
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.polls = holds || time.Since(w.lostAt) < w.lasts+node.ConfirmationTTL
-	return !w.polls
+	w.polling = holdsLeases || time.Since(w.lastDisconnect) < w.quarantine+node.ConfirmationTTL
+	return !w.polling
 }
 
 // sentinelAnswer is what one sentinel answered.
 type sentinelAnswer struct {
-	addr string
-	said Report
-	err  error
+	addr   string
+	report Report
+	err    error
 }
 
 // lookUp asks all sentinels at once, those that they name too, until a majority of them names one master. One alone
 // may be on the wrong side of a cut. It needs no limit of its own, since each request of a question has one.
 func (w *Watch) lookUp() (node.MasterInfo, error) {
-	view := NewView(w.g.Name, len(w.g.Addrs))
+	view := NewView(w.group.Name, len(w.group.Addrs))
 	answers := make(chan sentinelAnswer, 3*MaxSentinels)
-	over := make(chan struct{})
-	defer close(over)
+	done := make(chan struct{})
+	defer close(done)
 	asked := make(map[string]bool)
 	ask := func(addrs []string) {
 		for _, addr := range addrs {
 			if !asked[addr] {
 				asked[addr] = true
-				w.ask(addr, answers, over)
+				w.ask(addr, answers, done)
 			}
 		}
 	}
-	ask(w.g.Addrs)
-	ask(w.seen)
-	var enough <-chan time.Time
-	for heard := 0; heard < len(asked); heard++ {
+	ask(w.group.Addrs)
+	ask(w.discovered)
+	var grace <-chan time.Time
+	for answered := 0; answered < len(asked); answered++ {
 		select {
 		case a := <-answers:
-			view.hear(a, slices.Contains(w.g.Addrs, a.addr))
-		case <-enough:
-			heard = len(asked)
+			view.addAnswer(a, slices.Contains(w.group.Addrs, a.addr))
+		case <-grace:
+			answered = len(asked)
 			continue
 		case <-w.ctx.Done():
 			return node.MasterInfo{}, diag.ErrClosed
 		}
 		m, ok := view.Master()
-		if ok && len(view.addrs) > 0 {
-			w.seen = view.addrs
+		if ok && len(view.discovered) > 0 {
+			w.discovered = view.discovered
 		}
-		if ok && m.Age >= w.lasts {
+		if ok && m.Age >= w.quarantine {
 			return m, nil
 		}
-		if ok && enough == nil { // where it is new to one of them, another may know it for longer
-			enough = time.After(w.timeout / 4)
+		if ok && grace == nil { // where it is new to one of them, another may know it for longer
+			grace = time.After(w.timeout / 4)
 		}
-		ask(view.addrs)
+		ask(view.discovered)
 	}
 	if m, ok := view.Master(); ok {
 		return m, nil
 	}
-	return node.MasterInfo{}, w.unsettled(view)
+	return node.MasterInfo{}, w.noMasterError(view)
 }
 
 // ask asks one sentinel, behind the question of an earlier look-up that may still be out, unless this look-up is over
 // by then. A question that has begun goes on, so that a far sentinel gets its connection, too.
-func (w *Watch) ask(addr string, answers chan<- sentinelAnswer, over <-chan struct{}) {
-	turn := w.turns[addr]
-	if turn == nil {
-		turn = make(chan struct{}, 1)
-		w.turns[addr] = turn
+func (w *Watch) ask(addr string, answers chan<- sentinelAnswer, done <-chan struct{}) {
+	sem := w.askSems[addr]
+	if sem == nil {
+		sem = make(chan struct{}, 1)
+		w.askSems[addr] = sem
 	}
-	w.asked.Go(func() {
+	w.wg.Go(func() {
 		select {
-		case turn <- struct{}{}:
-		case <-over:
+		case sem <- struct{}{}:
+		case <-done:
 			return
 		}
-		defer func() { <-turn }()
+		defer func() { <-sem }()
 		a := sentinelAnswer{addr: addr}
-		a.said, a.err = w.wire.Ask(w.ctx, addr, w.g.Name, w.timeout)
+		a.report, a.err = w.wire.Ask(w.ctx, addr, w.group.Name, w.timeout)
 		answers <- a
 	})
 }
 
-// unsettled says why there is no master to follow.
-func (w *Watch) unsettled(view *View) error {
-	if w.g.Endpoint != nil {
+// noMasterError says why there is no master to follow.
+func (w *Watch) noMasterError(view *View) error {
+	if w.group.Endpoint != nil {
 		for _, only := range view.failed {
 			return only.Err // there is nobody else to speak of
 		}
@@ -243,46 +243,46 @@ func (w *Watch) unsettled(view *View) error {
 	return view.NoMajorityError()
 }
 
-// listen subscribes at those of the sentinels that it does not hear yet.
-func (w *Watch) listen(addrs []string) {
+// subscribe subscribes at those of the sentinels that it does not hear yet.
+func (w *Watch) subscribe(addrs []string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, addr := range addrs {
 		if _, ok := w.subscriptions[addr]; !ok && !w.closed {
 			w.subscriptions[addr] = nil
-			w.asked.Go(func() { w.hear(addr) })
+			w.wg.Go(func() { w.receiveSwitches(addr) })
 		}
 	}
 }
 
-// hear waits for one sentinel's news of a switch. It is a hint and no more: whom to follow, a majority says. A
+// receiveSwitches waits for one sentinel's news of a switch. It is a hint and no more: whom to follow, a majority says. A
 // subscription that ends is made anew after the next look-up.
-func (w *Watch) hear(addr string) {
-	defer w.record(addr, nil)
+func (w *Watch) receiveSwitches(addr string) {
+	defer w.setSubscription(addr, nil)
 	subscription, err := w.wire.Listen(w.ctx, addr, w.timeout)
 	if err != nil {
 		return
 	}
 	defer subscription.Close()
-	defer w.noteLoss()
-	for open := w.record(addr, subscription); open; {
+	defer w.recordDisconnect()
+	for open := w.setSubscription(addr, subscription); open; {
 		text, err := subscription.Next()
-		if open = err == nil; open && strings.HasPrefix(text, w.g.Name+" ") {
+		if open = err == nil; open && strings.HasPrefix(text, w.group.Name+" ") {
 			_, _ = w.Master(0)
 		}
 	}
 }
 
-// noteLoss records that a sentinel has gone, as in a restart.
-func (w *Watch) noteLoss() {
+// recordDisconnect records that a sentinel has gone, as in a restart.
+func (w *Watch) recordDisconnect() {
 	w.mu.Lock()
-	w.lostAt = time.Now()
+	w.lastDisconnect = time.Now()
 	w.mu.Unlock()
 	w.startPolling()
 }
 
-// record keeps the subscription at a sentinel, or with nil forgets it. It returns false once the Watch is closed.
-func (w *Watch) record(addr string, subscription backend.Subscription) bool {
+// setSubscription keeps the subscription at a sentinel, or with nil forgets it. It returns false once the Watch is closed.
+func (w *Watch) setSubscription(addr string, subscription backend.Subscription) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.subscriptions[addr] = subscription; subscription == nil {
@@ -304,12 +304,12 @@ func (w *Watch) SubscriptionCount() (n int) {
 }
 
 // CheckSubscribe reports whether one of the given sentinels does not let us hear of switches. err is why one could not be asked.
-func (w *Watch) CheckSubscribe() (deaf bool, err error) {
-	if w.g.Endpoint != nil {
+func (w *Watch) CheckSubscribe() (denied bool, err error) {
+	if w.group.Endpoint != nil {
 		return false, nil
 	}
-	failures := make(chan error, len(w.g.Addrs))
-	for _, addr := range w.g.Addrs {
+	failures := make(chan error, len(w.group.Addrs))
+	for _, addr := range w.group.Addrs {
 		go func() {
 			subscription, err := w.wire.Listen(w.ctx, addr, w.timeout)
 			if err == nil {
@@ -318,22 +318,22 @@ func (w *Watch) CheckSubscribe() (deaf bool, err error) {
 			failures <- err
 		}()
 	}
-	for range w.g.Addrs {
+	for range w.group.Addrs {
 		why := <-failures
 		if e, ok := errors.AsType[*diag.Config](Refusal(why)); ok && e.Rule == RightsAdvice {
-			deaf = true
+			denied = true
 		} else if why != nil {
 			err = Refusal(why)
 		}
 	}
-	return deaf, err
+	return denied, err
 }
 
 // MasterDialer returns the way to the server that has the vote now.
 func (w *Watch) MasterDialer() (backend.Dialer, error) {
 	r, ok := w.wire.(*Redis)
 	if !ok {
-		return w.g.Endpoint, nil // nil for a test's sentinels
+		return w.group.Endpoint, nil // nil for a test's sentinels
 	}
 	m, err := w.Master(node.LookupTTL)
 	return r.dialer(r.Master, m.Addr), err
@@ -356,13 +356,13 @@ func (w *Watch) Close() {
 }
 
 // Wait returns when what Close has ended is over.
-func (w *Watch) Wait() { w.asked.Wait() }
+func (w *Watch) Wait() { w.wg.Wait() }
 
 // IsRetiredMaster reads what the server says of itself at an old master's address, which
 // may be the one that is followed, again. After a restart, or on another machine, it is
 // not the one that granted, and does not speak for it.
-func IsRetiredMaster(r *backend.Reply, old node.OldMaster, follows string) bool {
-	if r.Code != backend.OK || r.Facts == nil || r.Master && old.Addr != follows {
+func IsRetiredMaster(r *backend.Reply, old node.OldMaster, current string) bool {
+	if r.Code != backend.OK || r.Facts == nil || r.Master && old.Addr != current {
 		return false
 	}
 	return old.ID != "" && r.Facts.RunID == old.ID
@@ -379,24 +379,24 @@ func (w *Watch) Retired(ctx context.Context, old node.OldMaster, timeout time.Du
 	if backend.Do(conn, []backend.Call{{Op: backend.Identify}}, r[:]) != nil { // which it answers while it loads its successor's data
 		return false
 	}
-	follows, open := w.follows()
-	return open && IsRetiredMaster(&r[0], old, follows)
+	current, open := w.currentMaster()
+	return open && IsRetiredMaster(&r[0], old, current)
 }
 
 // NewWatch returns the watch of a group, with a voter that dials through it. holds reports whether the Locker holds leases.
-func NewWatch(g *Group, c node.Config, source clock.Source, watcher node.Watcher, holds func() bool) *Watch {
+func NewWatch(g *Group, c node.Config, source clock.Source, watcher node.Watcher, holdsLeases func() bool) *Watch {
 	w := &Watch{
-		g: g, wire: g.Wire, holds: holds, clock: source, timeout: c.Timeout, lasts: c.Deployment.Quarantine + node.DeposedFor, follow: Follower{Name: g.Name},
-		look: make(chan struct{}, 1), turns: make(map[string]chan struct{}), subscriptions: make(map[string]backend.Subscription),
+		group: g, wire: g.Wire, holdsLeases: holdsLeases, clock: source, timeout: c.Timeout, quarantine: c.Deployment.Quarantine + node.DeposedFor, follower: Follower{Name: g.Name},
+		lookupSem: make(chan struct{}, 1), askSems: make(map[string]chan struct{}), subscriptions: make(map[string]backend.Subscription),
 	}
 	w.ctx, w.cancel = context.WithCancel(context.Background())
 	c.Kind = node.Sentinel
 	if r, ok := g.Wire.(*Redis); ok {
-		w.wire = &Redis{Master: r.Master, Sentinel: r.Sentinel, kept: make(map[string]*redisconn.Client)}
+		w.wire = &Redis{Master: r.Master, Sentinel: r.Sentinel, idle: make(map[string]*redisconn.Client)}
 	}
 	if g.Endpoint != nil {
-		c.Kind, w.wire = node.Endpoint, &endpoint{Dialer: g.Endpoint, lasts: w.lasts, ctx: w.ctx, asked: &w.asked, silent: silences{}, kept: make(map[string]*keptConn)}
+		c.Kind, w.wire = node.Endpoint, &endpoint{Dialer: g.Endpoint, keepFor: w.quarantine, ctx: w.ctx, wg: &w.wg, silentReplicas: silenceTracker{}, kept: make(map[string]*keptConn)}
 	}
-	w.v = node.NewVoter(c, w, source, watcher)
+	w.voter = node.NewVoter(c, w, source, watcher)
 	return w
 }

@@ -24,7 +24,7 @@ type Redis struct {
 	Master, Sentinel redis.Options
 
 	mu     sync.Mutex
-	kept   map[string]*redisconn.Client // by address; one that is asked right now is not here
+	idle   map[string]*redisconn.Client // by address; one that is asked right now is not here
 	closed bool
 }
 
@@ -49,46 +49,46 @@ func (w *Redis) Listen(ctx context.Context, addr string, timeout time.Duration) 
 }
 
 // Ask asks over the connection that it kept, and over a new one if the sentinel has closed that.
-func (w *Redis) Ask(ctx context.Context, addr, name string, timeout time.Duration) (said Report, err error) {
-	conn := w.take(addr)
+func (w *Redis) Ask(ctx context.Context, addr, name string, timeout time.Duration) (report Report, err error) {
+	conn := w.takeIdle(addr)
 	if conn != nil {
-		if said, err = w.askOn(ctx, conn, addr, name); err == nil || diag.IsTimeout(err) {
-			return said, err
+		if report, err = w.askAndKeep(ctx, conn, addr, name); err == nil || diag.IsTimeout(err) {
+			return report, err
 		}
 	}
 	if conn, err = w.dialer(w.Sentinel, addr).Connect(ctx, timeout); err != nil {
-		return said, Refusal(err)
+		return report, Refusal(err)
 	}
-	return w.askOn(ctx, conn, addr, name)
+	return w.askAndKeep(ctx, conn, addr, name)
 }
 
-// take returns the connection that was kept to a sentinel; nil for none.
-func (w *Redis) take(addr string) *redisconn.Client {
+// takeIdle returns the connection that was kept to a sentinel; nil for none.
+func (w *Redis) takeIdle(addr string) *redisconn.Client {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	conn := w.kept[addr]
-	delete(w.kept, addr)
+	conn := w.idle[addr]
+	delete(w.idle, addr)
 	return conn
 }
 
-// askOn asks on a connection, and keeps that if the sentinel knows the group. Else a new one may lead to another.
-func (w *Redis) askOn(ctx context.Context, conn *redisconn.Client, addr, name string) (Report, error) {
-	said, err := askSentinel(ctx, conn, name)
+// askAndKeep asks on a connection, and keeps that if the sentinel knows the group. Else a new one may lead to another.
+func (w *Redis) askAndKeep(ctx context.Context, conn *redisconn.Client, addr, name string) (Report, error) {
+	report, err := askSentinel(ctx, conn, name)
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if !said.Known || err != nil || w.closed || len(w.kept) >= 2*MaxSentinels {
+	if !report.Known || err != nil || w.closed || len(w.idle) >= 2*MaxSentinels {
 		conn.Close()
 	} else {
-		w.kept[addr] = conn
+		w.idle[addr] = conn
 	}
-	return said, err
+	return report, err
 }
 
 func (w *Redis) close() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.closed = true
-	for _, conn := range w.kept {
+	for _, conn := range w.idle {
 		conn.Close()
 	}
 }
@@ -99,7 +99,7 @@ var errUnread = errors.New("redlock: no reply")
 
 // askSentinel asks for the master's address as clients do, since during a failover
 // it is right before SENTINEL MASTER is, and for the rest of what counts.
-func askSentinel(ctx context.Context, conn *redisconn.Client, name string) (said Report, err error) {
+func askSentinel(ctx context.Context, conn *redisconn.Client, name string) (report Report, err error) {
 	id := redis.NewStringCmd(ctx, "sentinel", "myid")
 	addr := redis.NewStringSliceCmd(ctx, "sentinel", "get-master-addr-by-name", name)
 	master := redis.NewMapStringStringCmd(ctx, "sentinel", "master", name)
@@ -110,45 +110,45 @@ func askSentinel(ctx context.Context, conn *redisconn.Client, name string) (said
 	}
 	all := conn.Run(ctx, commands...)
 	if err := id.Err(); err != nil {
-		return said, Refusal(cmp.Or(all, err))
+		return report, Refusal(cmp.Or(all, err))
 	}
-	said.ID = id.Val()
+	report.ID = id.Val()
 	switch err := addr.Err(); {
 	case errors.Is(err, redis.Nil):
-		return said, nil // it does not know the name
+		return report, nil // it does not know the name
 	case err != nil:
-		return said, Refusal(err)
+		return report, Refusal(err)
 	case len(addr.Val()) != 2:
-		return said, errors.New("SENTINEL GET-MASTER-ADDR-BY-NAME returned a reply in an unknown format")
+		return report, errors.New("SENTINEL GET-MASTER-ADDR-BY-NAME returned a reply in an unknown format")
 	}
 	if err := errors.Join(master.Err(), others.Err()); err != nil {
-		return said, Refusal(err)
+		return report, Refusal(err)
 	}
-	said.Known = true
-	said.Master = net.JoinHostPort(addr.Val()[0], addr.Val()[1])
-	if said.Epoch, err = strconv.ParseInt(master.Val()["config-epoch"], 10, 64); err != nil {
-		return said, errors.New("SENTINEL MASTER shows no config-epoch")
+	report.Known = true
+	report.Master = net.JoinHostPort(addr.Val()[0], addr.Val()[1])
+	if report.Epoch, err = strconv.ParseInt(master.Val()["config-epoch"], 10, 64); err != nil {
+		return report, errors.New("SENTINEL MASTER shows no config-epoch")
 	}
 	// Since when it has been known as a master; each failover and restart begins it anew.
 	age, err := strconv.ParseInt(master.Val()["role-reported-time"], 10, 64)
 	if err != nil || age < 0 {
-		return said, errors.New("SENTINEL MASTER shows no role-reported-time")
+		return report, errors.New("SENTINEL MASTER shows no role-reported-time")
 	}
-	said.Age = time.Duration(min(age, clock.Longest.Milliseconds())) * time.Millisecond
+	report.Age = time.Duration(min(age, clock.Longest.Milliseconds())) * time.Millisecond
 	for _, v := range others.Val() {
-		f := pairs(v)
+		f := parsePairs(v)
 		if f["runid"] != "" {
-			said.others = append(said.others, f["runid"])
+			report.peerIDs = append(report.peerIDs, f["runid"])
 		}
 		if f["ip"] != "" && f["port"] != "" {
-			said.addrs = append(said.addrs, net.JoinHostPort(f["ip"], f["port"]))
+			report.peerAddrs = append(report.peerAddrs, net.JoinHostPort(f["ip"], f["port"]))
 		}
 	}
-	return said, nil
+	return report, nil
 }
 
-// pairs reads a flat list of names and values.
-func pairs(v any) map[string]string {
+// parsePairs reads a flat list of names and values.
+func parsePairs(v any) map[string]string {
 	list, _ := v.([]any)
 	m := make(map[string]string, len(list)/2)
 	for i := 0; i+1 < len(list); i += 2 {
@@ -161,8 +161,8 @@ func pairs(v any) map[string]string {
 // RightsAdvice is what a user of a sentinel does who lacks some.
 const RightsAdvice = "give the sentinel's user the rights that redlock acl --sentinel prints"
 
-// howSentinelPassword says where the sentinels' password is given.
-const howSentinelPassword = " (SentinelPassword, or REDLOCK_SENTINEL_PASSWORD for the command)"
+// sentinelPasswordHint says where the sentinels' password is given.
+const sentinelPasswordHint = " (SentinelPassword, or REDLOCK_SENTINEL_PASSWORD for the command)"
 
 // Refusal explains a sentinel's refusal.
 func Refusal(err error) error {
@@ -170,10 +170,10 @@ func Refusal(err error) error {
 		return nil
 	}
 	for _, rule := range [...]struct{ word, do string }{
-		{"WRONGPASS", "give the sentinels' own user and password" + howSentinelPassword},
-		{"NOAUTH", "the sentinel requires a password of its own; give it" + howSentinelPassword},
+		{"WRONGPASS", "give the sentinels' own user and password" + sentinelPasswordHint},
+		{"NOAUTH", "the sentinel requires a password of its own; give it" + sentinelPasswordHint},
 		{"NOPERM", RightsAdvice},
-		{"invalid password", "give the sentinels' own password" + howSentinelPassword},
+		{"invalid password", "give the sentinels' own password" + sentinelPasswordHint},
 		{"without any password configured", "the sentinel has no password; leave SentinelPassword out"},
 		{"Unknown sentinel subcommand", "sentinels of Redis 6.2 or newer are needed, for SENTINEL MYID; upgrade the sentinels, even if the servers stay older"},
 		{"unknown command 'auth'", diag.CommandAdvice},
