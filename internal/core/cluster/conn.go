@@ -14,14 +14,14 @@ import (
 // bucketConn is a bucket's share of the connection to its master. It begins every key with the bucket's tag, and
 // knows what a Cluster's refusals mean.
 type bucketConn struct {
-	k      int
+	bucket int
 	owner  BucketOwner
 	master *member
 	link   *link
 	closed chan struct{}
 
-	mu  sync.Mutex
-	out []*flight // the oldest first
+	mu       sync.Mutex
+	inFlight []*batch // the oldest first
 }
 
 // Greeting returns the connection check of the shared connection.
@@ -34,18 +34,18 @@ func (c *bucketConn) Greeting() *node.Greeting {
 func (c *bucketConn) Send(calls []backend.Call) {
 	tagged := slices.Clone(calls)
 	for i := range tagged {
-		tagCall(&tagged[i], BucketTags()[c.k])
+		tagCall(&tagged[i], BucketTags()[c.bucket])
 	}
-	f := c.link.send(tagged)
+	b := c.link.send(tagged)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.out = append(c.out, f)
+	c.inFlight = append(c.inFlight, b)
 }
 
 // Receive waits for the replies to the bucket's oldest batch. A redirection is an answer like any other refusal:
 // following it would run a call on a server that the closing check and the owed deletes know nothing of.
 func (c *bucketConn) Receive(_ []backend.Call, replies []backend.Reply) error {
-	got, err := c.link.await(c.oldest(), c.closed)
+	got, err := c.link.await(c.popOldest(), c.closed)
 	copy(replies, got)
 	for i := range replies {
 		if r := &replies[i]; r.Code == backend.Error {
@@ -55,13 +55,13 @@ func (c *bucketConn) Receive(_ []backend.Call, replies []backend.Reply) error {
 	return err
 }
 
-// oldest takes the oldest batch off those in flight.
-func (c *bucketConn) oldest() *flight {
+// popOldest takes the oldest batch off those in flight.
+func (c *bucketConn) popOldest() *batch {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	f := c.out[0]
-	c.out = slices.Delete(c.out, 0, 1)
-	return f
+	b := c.inFlight[0]
+	c.inFlight = slices.Delete(c.inFlight, 0, 1)
+	return b
 }
 
 // Close gives up the bucket's share. The connection stays for the others.
@@ -70,7 +70,7 @@ func (c *bucketConn) Close() {
 	defer c.mu.Unlock()
 	if !isClosed(c.closed) {
 		close(c.closed)
-		c.master.f.detach(c)
+		c.master.owners.detach(c)
 	}
 }
 

@@ -23,14 +23,14 @@ func TestABucketsCloseLeavesTheConnectionToTheOthers(t *testing.T) {
 		}
 		conns[0].Close()
 		conns[0].Close()
-		f.sweep(nil)
+		f.closeUnused(nil)
 		calls, replies := probeOf("a"), make([]backend.Reply, 1)
 		require.NoError(t, backend.Do(conns[1], calls, replies))
 		require.Equal(t, BucketTags()[1]+"a", replies[0].Value)
 		require.Equal(t, probeOf("a"), calls, "a call that is sent again gets its tag once")
 
 		conns[1].Close()
-		f.sweep(nil)
+		f.closeUnused(nil)
 		require.Zero(t, w.open.Load())
 	})
 }
@@ -55,7 +55,7 @@ func TestABucketsDialIsAborted(t *testing.T) {
 		f, w := slowOwners(t)
 		d := bucketsAtWork(t, f)[0].Dialer()
 		servedBy(t, f, 0, 1)
-		f.sweep(nil)
+		f.closeUnused(nil)
 		w.hangs.Store(true)
 		ctx, cancel := context.WithCancel(t.Context())
 		time.AfterFunc(time.Millisecond, func() {

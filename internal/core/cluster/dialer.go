@@ -11,13 +11,13 @@ import (
 
 // bucketDialer connects the pipeline of one bucket.
 type bucketDialer struct {
-	f    *Owners
-	k    int
-	name string
+	owners *Owners
+	bucket int
+	name   string
 
 	// Of Dial, of which one runs at a time.
-	tried BucketOwner // whom it dialled last
-	last  BucketOwner // whom it reached last
+	lastDialed    BucketOwner // whom it dialled last
+	lastConnected BucketOwner // whom it reached last
 }
 
 func (d *bucketDialer) Node() string       { return d.name }
@@ -27,48 +27,48 @@ func (d *bucketDialer) Lag() time.Duration { return node.DeposedFor }
 // Dial finds the bucket's master, and takes a share of the connection to it. The last look-up serves if it has news
 // for the bucket: after a failure with the owner that it names, the masters are asked again.
 func (d *bucketDialer) Dial(ctx context.Context, _ time.Duration) (backend.Conn, error) {
-	f := d.f
-	owner, asked, err := f.ownerBut(d.k, d.tried)
+	o := d.owners
+	owner, asked, err := o.findOwner(d.bucket, d.lastDialed)
 	if err != nil {
 		return nil, err
 	}
-	d.tried = owner
-	master := f.use(owner.Addr)
+	d.lastDialed = owner
+	master := o.retain(owner.Addr)
 	l, _, err := master.connect()
 	if err == nil {
 		_, err = l.await(l.hello, ctx.Done())
 	}
 	if err != nil {
-		f.release(master)
+		o.release(master)
 		return nil, diag.ExplainAnnounced(owner.Addr, "as CLUSTER NODES shows it", "let it announce an address that clients reach (cluster-announce-ip)", diag.ClusterRefusal(err))
 	}
-	v, before := f.buckets[d.k], d.last
-	d.last = owner
+	v, before := o.buckets[d.bucket], d.lastConnected
+	d.lastConnected = owner
 	v.ConfirmOwner(owner.Epoch, before.ID == owner.ID, asked)
 	if before.ID != "" && before.ID != owner.ID {
 		v.RecordReplaced(node.OldMaster{Addr: before.Addr, ID: before.ID}, owner.ID)
 	}
-	c := &bucketConn{k: d.k, owner: owner, master: master, link: l, closed: make(chan struct{})}
-	f.attach(c)
+	c := &bucketConn{bucket: d.bucket, owner: owner, master: master, link: l, closed: make(chan struct{})}
+	o.attach(c)
 	return c, nil
 }
 
 // Confirm asks the masters who the owners are, unless they were asked for another bucket a moment ago.
 func (d *bucketDialer) Confirm(context.Context, time.Duration) error {
-	return d.f.confirm(d.k)
+	return d.owners.confirm(d.bucket)
 }
 
 // Retired asks an old owner of the bucket itself.
 func (d *bucketDialer) Retired(_ context.Context, old node.OldMaster, _ time.Duration) bool {
-	m := d.f.use(old.Addr)
-	defer d.f.release(m)
-	view := m.ownView()
-	return view != nil && view.HasYielded(d.k, old.ID)
+	m := d.owners.retain(old.Addr)
+	defer d.owners.release(m)
+	view := m.fetchView()
+	return view != nil && view.HasYielded(d.bucket, old.ID)
 }
 
 // HasYielded says that the one node that answered is the one with that id, and knows of
 // another owner of a bucket.
 func (v *View) HasYielded(k int, id string) bool {
 	owner := v.Owners[k].ID
-	return len(v.said) == 1 && v.said[0] == id && owner != "" && owner != id
+	return len(v.answered) == 1 && v.answered[0] == id && owner != "" && owner != id
 }

@@ -17,19 +17,19 @@ import (
 type link struct {
 	conn    backend.Conn
 	clock   clock.Source
-	hello   *flight     // the connection check, which is the first batch
+	hello   *batch      // the connection check, which is the first batch
 	refused atomic.Bool // the server has refused a connection check or a question on it
 
-	turn     chan struct{} // one sender at a time
-	out      chan *flight  // in flight, the oldest first
-	closing  chan struct{} // closed by close
-	closeIt  sync.Once
-	ended    chan struct{} // closed when no reply is read any more…
-	whyEnded error         // …for this reason
+	sendSem    chan struct{} // one sender at a time
+	inFlight   chan *batch   // in flight, the oldest first
+	closing    chan struct{} // closed by close
+	closeOnce  sync.Once
+	readerDone chan struct{} // closed when no reply is read any more…
+	readErr    error         // …for this reason
 }
 
-// flight is a batch on a link.
-type flight struct {
+// batch is a batch on a link.
+type batch struct {
 	calls          []backend.Call
 	replies        []backend.Reply
 	sent, answered clock.Instant
@@ -40,79 +40,79 @@ type flight struct {
 // newLink sends the connection check. Somebody has to run readAll.
 func newLink(conn backend.Conn, source clock.Source) *link {
 	l := &link{
-		conn: conn, clock: source, turn: make(chan struct{}, 1), closing: make(chan struct{}), ended: make(chan struct{}),
-		out: make(chan *flight, backend.MaxBatches-2), // one more is being sent, and one is being read
+		conn: conn, clock: source, sendSem: make(chan struct{}, 1), closing: make(chan struct{}), readerDone: make(chan struct{}),
+		inFlight: make(chan *batch, backend.MaxBatches-2), // one more is being sent, and one is being read
 	}
 	l.hello = l.send([]backend.Call{{Op: backend.Hello}})
 	return l
 }
 
 // send puts a batch behind those in flight. The calls are the link's from now on.
-func (l *link) send(calls []backend.Call) *flight {
-	f := &flight{calls: calls, replies: make([]backend.Reply, len(calls)), done: make(chan struct{})}
-	l.turn <- struct{}{}
-	defer func() { <-l.turn }()
-	if l.hasEnded() {
-		f.err = net.ErrClosed // and not why it ended: this batch may go out on the next connection
-		close(f.done)
-		return f
+func (l *link) send(calls []backend.Call) *batch {
+	b := &batch{calls: calls, replies: make([]backend.Reply, len(calls)), done: make(chan struct{})}
+	l.sendSem <- struct{}{}
+	defer func() { <-l.sendSem }()
+	if l.isClosing() {
+		b.err = net.ErrClosed // and not why it ended: this batch may go out on the next connection
+		close(b.done)
+		return b
 	}
-	f.sent = clock.Quick(l.clock).Instant
+	b.sent = clock.Quick(l.clock).Instant
 	l.conn.Send(calls)
 	select {
-	case l.out <- f:
-	case <-l.ended:
+	case l.inFlight <- b:
+	case <-l.readerDone:
 	}
-	return f
+	return b
 }
 
 // await waits for the replies to a batch, and returns them with the error of the connection if they have not all
 // come. It gives up when stop is closed, and returns no replies then.
-func (l *link) await(f *flight, stop <-chan struct{}) ([]backend.Reply, error) {
+func (l *link) await(b *batch, stop <-chan struct{}) ([]backend.Reply, error) {
 	select {
-	case <-f.done:
+	case <-b.done:
 	case <-stop:
 		return nil, diag.ErrClosed
-	case <-l.ended:
-		if !isClosed(f.done) {
-			return nil, l.whyEnded
+	case <-l.readerDone:
+		if !isClosed(b.done) {
+			return nil, l.readErr
 		}
 	}
-	return f.replies, f.err
+	return b.replies, b.err
 }
 
-// readAll reads replies until the connection fails or is closed.
-func (l *link) readAll() {
-	defer close(l.ended)
+// readLoop reads replies until the connection fails or is closed.
+func (l *link) readLoop() {
+	defer close(l.readerDone)
 	defer l.conn.Close()
-	for l.whyEnded == nil {
+	for l.readErr == nil {
 		select {
-		case f := <-l.out:
-			f.err = l.conn.Receive(f.calls, f.replies)
-			f.answered, l.whyEnded = clock.Quick(l.clock).Instant, f.err
-			if l.noteRefusals(f); f.err != nil {
+		case b := <-l.inFlight:
+			b.err = l.conn.Receive(b.calls, b.replies)
+			b.answered, l.readErr = clock.Quick(l.clock).Instant, b.err
+			if l.recordRefusals(b); b.err != nil {
 				l.close() // before anybody hears of it, and wants another link
 			}
-			close(f.done)
+			close(b.done)
 		case <-l.closing:
-			l.whyEnded = net.ErrClosed
+			l.readErr = net.ErrClosed
 		}
 	}
 }
 
-// refusedFor is how long a link is kept on which the server refuses us: its buckets hear why, and it is not dialled
+// redialAfterRefusal is how long a link is kept on which the server refuses us: its buckets hear why, and it is not dialled
 // again and again. It paces the dials and limits none.
-const refusedFor = 500 * time.Millisecond
+const redialAfterRefusal = 500 * time.Millisecond
 
-// isSpent reports whether a new connection may do better: with other credentials, or at another server of that address.
-func (l *link) isSpent() bool {
-	return l.refused.Load() && clock.Quick(l.clock).Since(l.hello.sent) >= refusedFor && len(l.out) == 0
+// shouldRedial reports whether a new connection may do better: with other credentials, or at another server of that address.
+func (l *link) shouldRedial() bool {
+	return l.refused.Load() && clock.Quick(l.clock).Since(l.hello.sent) >= redialAfterRefusal && len(l.inFlight) == 0
 }
 
-// noteRefusals records whether the server refuses the connection itself. A slot that it does not serve is no such sign.
-func (l *link) noteRefusals(f *flight) {
-	for i := range f.replies {
-		if op, r := f.calls[i].Op, &f.replies[i]; r.Code == backend.Error && (op == backend.Hello || op == backend.Members) {
+// recordRefusals records whether the server refuses the connection itself. A slot that it does not serve is no such sign.
+func (l *link) recordRefusals(b *batch) {
+	for i := range b.replies {
+		if op, r := b.calls[i].Op, &b.replies[i]; r.Code == backend.Error && (op == backend.Hello || op == backend.Members) {
 			if _, slot := errors.AsType[*diag.Slot](diag.ClusterRefusal(r.Err)); !slot {
 				l.refused.Store(true)
 			}
@@ -120,12 +120,12 @@ func (l *link) noteRefusals(f *flight) {
 	}
 }
 
-// hasEnded reports whether the link takes no more batches.
-func (l *link) hasEnded() bool { return isClosed(l.closing) }
+// isClosing reports whether the link takes no more batches.
+func (l *link) isClosing() bool { return isClosed(l.closing) }
 
 // close ends the connection.
 func (l *link) close() {
-	l.closeIt.Do(func() {
+	l.closeOnce.Do(func() {
 		close(l.closing)
 		l.conn.Close()
 	})

@@ -128,7 +128,7 @@ func slowOwners(t *testing.T) (*Owners, *slowMaster) {
 func openLink(t *testing.T) (*link, *slowMaster) {
 	t.Helper()
 	f, w := slowOwners(t)
-	l, _, err := f.use(masterAddr).connect()
+	l, _, err := f.retain(masterAddr).connect()
 	require.NoError(t, err)
 	require.NoError(t, outcome(l, l.hello))
 	return l, w
@@ -144,7 +144,7 @@ func TestEverySenderOnALinkGetsItsOwnReplies(t *testing.T) {
 		var senders sync.WaitGroup
 		for k := range Buckets {
 			senders.Go(func() {
-				var flights []*flight
+				var flights []*batch
 				for i := range 2 * backend.MaxBatches / Buckets {
 					flights = append(flights, l.send(probeOf(fmt.Sprint(k, i))))
 				}
@@ -165,7 +165,7 @@ func TestALinkThatHangsFailsAllItsBatchesInOneTimeout(t *testing.T) {
 		l, w := openLink(t)
 		w.hangs.Store(true)
 		began := time.Now()
-		for _, f := range []*flight{l.send(probeOf("a")), l.send(probeOf("b")), l.send(probeOf("c"))} {
+		for _, f := range []*batch{l.send(probeOf("a")), l.send(probeOf("b")), l.send(probeOf("c"))} {
 			require.ErrorIs(t, outcome(l, f), os.ErrDeadlineExceeded)
 		}
 		require.Equal(t, time.Second, time.Since(began))
@@ -191,7 +191,7 @@ func TestClosingALinkEndsSendersAndWaiters(t *testing.T) {
 }
 
 // outcome waits for a batch, and returns the error of its connection.
-func outcome(l *link, f *flight) error {
+func outcome(l *link, f *batch) error {
 	_, err := l.await(f, nil)
 	return err
 }

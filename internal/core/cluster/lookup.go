@@ -18,19 +18,19 @@ type viewAnswer struct {
 }
 
 // masterAddrs returns the addresses of the masters, as far as they were looked up.
-func (f *Owners) masterAddrs() []string {
-	if f.view == nil {
+func (o *Owners) masterAddrs() []string {
+	if o.view == nil {
 		return nil
 	}
-	return f.view.masterAddrs()
+	return o.view.masterAddrs()
 }
 
-// firstAsked returns the addresses that every look-up asks: the masters known, and the nodes given. A given address
+// lookupAddrs returns the addresses that every look-up asks: the masters known, and the nodes given. A given address
 // that is another name of such a master is left out, so that a server has one connection.
-func (f *Owners) firstAsked() []string {
-	addrs := f.masterAddrs()
-	for _, given := range f.Cluster.Addrs {
-		if !slices.Contains(addrs, f.aliases[given]) {
+func (o *Owners) lookupAddrs() []string {
+	addrs := o.masterAddrs()
+	for _, given := range o.Cluster.Addrs {
+		if !slices.Contains(addrs, o.aliases[given]) {
 			addrs = append(addrs, given)
 		}
 	}
@@ -40,9 +40,9 @@ func (f *Owners) firstAsked() []string {
 // lookUp asks the nodes given, the masters known, and the masters that they name, all at once, until a majority of
 // the masters has answered: one alone may be an old master that has not heard yet that it was replaced (hazard H12).
 // Only when those do not make one are the other nodes asked. It needs no limit of its own, since each request has one.
-func (f *Owners) lookUp() (*View, error) {
-	view := &View{hostnames: f.Cluster.NeedsHostnames()}
-	defer f.learnAliases(view)
+func (o *Owners) lookUp() (*View, error) {
+	view := &View{useHostnames: o.Cluster.NeedsHostnames()}
+	defer o.learnAliases(view)
 	answers := make(chan viewAnswer, 2*MaxAddrs)
 	asked := make(map[string]bool)
 	ask := func(addrs []string) {
@@ -51,77 +51,77 @@ func (f *Owners) lookUp() (*View, error) {
 				continue
 			}
 			asked[addr] = true
-			m := f.use(addr)
-			f.asked.Go(func() {
+			m := o.retain(addr)
+			o.wg.Go(func() {
 				a := viewAnswer{addr: addr}
-				a.text, a.err = m.members()
-				f.release(m)
+				a.text, a.err = m.clusterNodes()
+				o.release(m)
 				answers <- a
 			})
 		}
 	}
-	ask(f.firstAsked())
+	ask(o.lookupAddrs())
 	var all []diag.Server
-	for heard := 0; heard < len(asked); heard++ { //nolint:intrange // asked grows
+	for answered := 0; answered < len(asked); answered++ { //nolint:intrange // asked grows
 		var a viewAnswer
 		select {
 		case a = <-answers:
-		case <-f.ctx.Done():
+		case <-o.ctx.Done():
 			return nil, diag.ErrClosed
 		}
 		if a.err == nil {
 			a.err = view.Learn(a.addr, a.text)
 		}
 		if a.err != nil {
-			view.late = view.late || diag.IsTimeout(a.err)
+			view.timedOut = view.timedOut || diag.IsTimeout(a.err)
 			all = append(all, diag.Server{Addr: a.addr, Err: diag.Explain(diag.ClusterRefusal(a.err))})
 		}
 		if view.HasMajority() {
 			return view, nil
 		}
-		if ask(view.masterAddrs()); heard+1 == len(asked) {
-			ask(slices.Concat(f.Cluster.Addrs, view.addrs))
-			if f.view != nil {
-				ask(f.view.addrs)
+		if ask(view.masterAddrs()); answered+1 == len(asked) {
+			ask(slices.Concat(o.Cluster.Addrs, view.addrs))
+			if o.view != nil {
+				ask(o.view.addrs)
 			}
 		}
 	}
-	f.sweep(f.masterAddrs()) // a new connection to a given address may lead to a better node
-	return nil, view.unsettled(all)
+	o.closeUnused(o.masterAddrs()) // a new connection to a given address may lead to a better node
+	return nil, view.noMajorityError(all)
 }
 
 // learnAliases keeps what a look-up has found of the given addresses.
-func (f *Owners) learnAliases(view *View) {
-	for _, given := range f.Cluster.Addrs {
+func (o *Owners) learnAliases(view *View) {
+	for _, given := range o.Cluster.Addrs {
 		if announced, ok := view.aliases[given]; ok {
-			f.aliases[given] = announced
+			o.aliases[given] = announced
 		}
 	}
 }
 
-// unsettled says why a look-up came to nothing, and what to do.
-func (v *View) unsettled(nodes []diag.Server) error {
-	masters, said := v.masters()
+// noMajorityError says why a look-up came to nothing, and what to do.
+func (v *View) noMajorityError(nodes []diag.Server) error {
+	masters, answered := v.countMasters()
 	what, do := diag.Causes(nodes)
 	if what != "" {
 		what = " (" + what + ")"
 	}
 	var text string
 	switch {
-	case len(v.said) == 0 && anyConfig(nodes): // a wrong password is no outage
+	case len(v.answered) == 0 && hasConfigError(nodes): // a wrong password is no outage
 		return diag.Wrong("Cluster", "", "has no node that accepts this client"+what+"; "+do)
-	case len(v.said) == 0:
+	case len(v.answered) == 0:
 		text = "no node of the Cluster answered" + what + "; " + cmp.Or(do, "start them, or correct the addresses")
 	case masters == 0:
 		text = "the Cluster has no slots yet" + what + "; join its nodes with redis-cli --cluster create, or give those of another Cluster"
 	default:
 		text = fmt.Sprintf("%d of the Cluster's %d masters answered, and a majority is needed to confirm the owner of a slot%s; "+
-			"start the others, or let them announce addresses that clients reach (cluster-announce-ip)", said, masters, what)
+			"start the others, or let them announce addresses that clients reach (cluster-announce-ip)", answered, masters, what)
 	}
-	return diag.LookUp{Text: text, Late: v.late}
+	return diag.LookUp{Text: text, Late: v.timedOut}
 }
 
-func anyConfig(all []diag.Server) bool {
+func hasConfigError(all []diag.Server) bool {
 	return slices.ContainsFunc(all, func(s diag.Server) bool {
 		_, ok := errors.AsType[*diag.Config](s.Err)
 		return ok

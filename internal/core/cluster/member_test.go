@@ -16,7 +16,7 @@ func TestBucketsShareADial(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			f, w := slowOwners(t)
 			w.dialTakes, w.dialErr = slowAnswer, outcome
-			m := f.use(masterAddr)
+			m := f.retain(masterAddr)
 			var buckets sync.WaitGroup
 			for range Buckets {
 				buckets.Go(func() {
@@ -42,10 +42,10 @@ func TestNobodyWaitsForAMemberAfterClose(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				f, w := slowOwners(t)
 				w.dialTakes = dialTakes
-				m := f.use(masterAddr)
+				m := f.retain(masterAddr)
 				var buckets sync.WaitGroup
 				for range Buckets {
-					buckets.Go(func() { assert.Nil(t, m.ownView()) })
+					buckets.Go(func() { assert.Nil(t, m.fetchView()) })
 				}
 				synctest.Wait()
 				began := time.Now()
@@ -61,10 +61,10 @@ func TestNobodyWaitsForAMemberAfterClose(t *testing.T) {
 func TestBucketsShareTheNextQuestionToAnOldMaster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f, _ := slowOwners(t)
-		m, began := f.use(masterAddr), time.Now()
+		m, began := f.retain(masterAddr), time.Now()
 		var buckets sync.WaitGroup
 		answeredBy := func(question int64) {
-			buckets.Go(func() { assert.Equal(t, question, m.ownView().Owners[0].Epoch) })
+			buckets.Go(func() { assert.Equal(t, question, m.fetchView().Owners[0].Epoch) })
 			synctest.Wait()
 		}
 		answeredBy(1)
@@ -89,10 +89,10 @@ func TestAStaleIdleConnectionIsReplacedOnce(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				f, w := slowOwners(t)
-				m := f.use(masterAddr)
-				require.NotNil(t, m.ownView())
+				m := f.retain(masterAddr)
+				require.NotNil(t, m.fetchView())
 				c.meanwhile(m.link.Load().conn.(*masterConn))
-				_, err := m.members()
+				_, err := m.clusterNodes()
 				require.Equal(t, c.answers, err == nil, "%v", err)
 				require.EqualValues(t, c.dials, w.dials.Load())
 			})

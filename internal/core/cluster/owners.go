@@ -23,55 +23,55 @@ type Owners struct {
 
 	ctx    context.Context // of dials and look-ups; it ends with Unfollow
 	cancel context.CancelFunc
-	asked  sync.WaitGroup // of questions that are out, and of the connections' readers
+	wg     sync.WaitGroup // of questions that are out, and of the connections' readers
 
-	look         chan struct{} // one look-up at a time; it guards:
-	view         *View         // of the last one that succeeded…
-	viewAsked    clock.Moment  // …and when that began
-	began, ended time.Time     // of the last one
-	err          error
-	aliases      map[string]string // see View.aliases
+	lookupSem                chan struct{} // one look-up at a time; it guards:
+	view                     *View         // of the last one that succeeded…
+	viewAsked                clock.Moment  // …and when that began
+	lookupBegan, lookupEnded time.Time     // of the last one
+	lookupErr                error
+	aliases                  map[string]string // see View.aliases
 
-	usable atomic.Pointer[usableView] // nil unless the last look-up has succeeded
+	published atomic.Pointer[publishedView] // nil unless the last look-up has succeeded
 
 	mu      sync.Mutex
 	conns   [Buckets]*bucketConn // nil without
 	members map[string]*member   // by their addresses
 }
 
-// usableView is what a look-up has found, for buckets that do not wait for the turn to look.
-type usableView struct {
+// publishedView is what a look-up has found, for buckets that do not wait for the turn to look.
+type publishedView struct {
 	*View
 	asked clock.Moment
 }
 
 // NewOwners begins the work with a Cluster. timeout is the node timeout.
 func NewOwners(c *Cluster, source clock.Source, timeout time.Duration) *Owners {
-	f := &Owners{Cluster: c, clock: source, timeout: timeout, members: make(map[string]*member), aliases: make(map[string]string), look: make(chan struct{}, 1)}
-	f.ctx, f.cancel = context.WithCancel(context.Background())
-	return f
+	o := &Owners{Cluster: c, clock: source, timeout: timeout, members: make(map[string]*member), aliases: make(map[string]string), lookupSem: make(chan struct{}, 1)}
+	o.ctx, o.cancel = context.WithCancel(context.Background())
+	return o
 }
 
 // Join returns a vote of the Cluster, and the voters of its buckets, whose seals have the places from c.Place on.
-func (f *Owners) Join(vote *Vote, c node.Config, w node.Watcher) (all *node.Voter, parts []*node.Voter) {
+func (o *Owners) Join(vote *Vote, c node.Config, w node.Watcher) (all *node.Voter, parts []*node.Voter) {
 	c.Kind, c.Votes = node.Bucket, vote.Cluster.Votes
 	from, to := bucketsOf(vote.Index, c.Votes)
 	for k := from; k < to; k++ {
 		part := c
 		part.Name, part.SealIndex = bucketName(c.Name, k), c.SealIndex+k-from
-		f.buckets[k] = node.NewVoter(part, &bucketDialer{f: f, k: k, name: part.Name}, f.clock, w)
+		o.buckets[k] = node.NewVoter(part, &bucketDialer{owners: o, bucket: k, name: part.Name}, o.clock, w)
 	}
-	parts = f.buckets[from:to]
+	parts = o.buckets[from:to]
 	at := func(key string) int { return BucketFor(key, vote.Index, c.Votes) - from }
-	return node.NewBuckets(c, &PlacedVote{vote, f}, f.clock, parts, at), parts
+	return node.NewBuckets(c, &PlacedVote{vote, o}, o.clock, parts, at), parts
 }
 
 // Bucket returns the voter of bucket k; nil if its vote is not in the list.
-func (f *Owners) Bucket(k int) *node.Voter { return f.buckets[k] }
+func (o *Owners) Bucket(k int) *node.Voter { return o.buckets[k] }
 
 // Start connects every bucket.
-func (f *Owners) Start() {
-	for _, v := range f.buckets {
+func (o *Owners) Start() {
+	for _, v := range o.buckets {
 		if v != nil {
 			v.Start()
 		}
@@ -79,115 +79,115 @@ func (f *Owners) Start() {
 }
 
 // Unfollow ends dials and look-ups. The connections stay, for what the buckets still have to send.
-func (f *Owners) Unfollow() { f.cancel() }
+func (o *Owners) Unfollow() { o.cancel() }
 
 // Close ends the connections, and waits for what ran on them. The buckets are closed before.
-func (f *Owners) Close() {
-	f.mu.Lock()
-	for _, m := range f.members {
-		m.hangUp()
+func (o *Owners) Close() {
+	o.mu.Lock()
+	for _, m := range o.members {
+		m.disconnect()
 	}
-	f.mu.Unlock()
-	f.asked.Wait()
+	o.mu.Unlock()
+	o.wg.Wait()
 }
 
-// looking runs do with the turn to look.
-func (f *Owners) looking(do func() error) error {
+// withLookupSem runs do with the turn to look.
+func (o *Owners) withLookupSem(do func() error) error {
 	select {
-	case f.look <- struct{}{}:
-	case <-f.ctx.Done():
+	case o.lookupSem <- struct{}{}:
+	case <-o.ctx.Done():
 		return diag.ErrClosed
 	}
-	defer func() { <-f.look }()
+	defer func() { <-o.lookupSem }()
 	return do()
 }
 
 // Owner returns the master of bucket k.
-func (f *Owners) Owner(k int) (BucketOwner, error) {
-	owner, _, err := f.ownerBut(k, BucketOwner{})
+func (o *Owners) Owner(k int) (BucketOwner, error) {
+	owner, _, err := o.findOwner(k, BucketOwner{})
 	return owner, err
 }
 
-// ownerBut returns the master of bucket k, and when the masters were asked who named it. A view that a bucket may
+// findOwner returns the master of bucket k, and when the masters were asked who named it. A view that a bucket may
 // still vote by serves, also while the next look-up is out, unless it names doubted, or nobody.
-func (f *Owners) ownerBut(k int, doubted BucketOwner) (o BucketOwner, asked clock.Moment, err error) {
-	if s := f.usable.Load(); s != nil && clock.Quick(f.clock).Since(s.asked.Instant) < node.ConfirmationTTL-node.ConfirmEvery {
-		if o = s.Owners[k]; o != doubted && o.ID != "" {
-			return o, s.asked, nil
+func (o *Owners) findOwner(k int, suspect BucketOwner) (owner BucketOwner, asked clock.Moment, err error) {
+	if s := o.published.Load(); s != nil && clock.Quick(o.clock).Since(s.asked.Instant) < node.ConfirmationTTL-node.ConfirmEvery {
+		if owner = s.Owners[k]; owner != suspect && owner.ID != "" {
+			return owner, s.asked, nil
 		}
 	}
-	came := time.Now()
-	err = f.looking(func() error {
-		if err := f.refresh(came); err != nil {
+	calledAt := time.Now()
+	err = o.withLookupSem(func() error {
+		if err := o.refresh(calledAt); err != nil {
 			return err
 		}
-		if o, asked = f.view.Owners[k], f.viewAsked; o.ID == "" {
+		if owner, asked = o.view.Owners[k], o.viewAsked; owner.ID == "" {
 			return fmt.Errorf("no master serves slot %d; see redis-cli --cluster check", BucketSlot(k))
 		}
 		return nil
 	})
-	return o, asked, err
+	return owner, asked, err
 }
 
-// hasView reports whether the last look-up has succeeded, and began less than age ago.
-func (f *Owners) hasView(age time.Duration) bool {
-	return f.view != nil && f.err == nil && clock.Quick(f.clock).Since(f.viewAsked.Instant) < age
+// hasRecentView reports whether the last look-up has succeeded, and began less than age ago.
+func (o *Owners) hasRecentView(age time.Duration) bool {
+	return o.view != nil && o.lookupErr == nil && clock.Quick(o.clock).Since(o.viewAsked.Instant) < age
 }
 
 // confirm tells bucket k whether its master is still the owner.
-func (f *Owners) confirm(k int) error {
-	came := time.Now()
-	return f.looking(func() error {
-		if f.hasView(node.ConfirmEvery) {
-			f.tell(k) // it may have been opened by an older view
+func (o *Owners) confirm(k int) error {
+	calledAt := time.Now()
+	return o.withLookupSem(func() error {
+		if o.hasRecentView(node.ConfirmEvery) {
+			o.confirmOrDrop(k) // it may have been opened by an older view
 			return nil
 		}
-		return f.refresh(came)
+		return o.refresh(calledAt)
 	})
 }
 
 // refresh looks the owners up, unless that was just done, and tells all buckets.
-func (f *Owners) refresh(came time.Time) error {
+func (o *Owners) refresh(calledAt time.Time) error {
 	// A slow look-up serves all who have waited for it. Else each bucket would make its own, one after the other.
-	if time.Since(f.ended) <= node.LookupTTL && (f.err != nil || came.Sub(f.began) <= node.LookupTTL && f.hasView(node.ConfirmationTTL)) { // time.Since knows of no suspend
-		return f.err
+	if time.Since(o.lookupEnded) <= node.LookupTTL && (o.lookupErr != nil || calledAt.Sub(o.lookupBegan) <= node.LookupTTL && o.hasRecentView(node.ConfirmationTTL)) { // time.Since knows of no suspend
+		return o.lookupErr
 	}
-	f.began = time.Now()
-	asked := clock.Quick(f.clock)
-	view, err := f.lookUp()
-	if f.ended, f.err = time.Now(), err; err != nil {
-		f.usable.Store(nil)
+	o.lookupBegan = time.Now()
+	asked := clock.Quick(o.clock)
+	view, err := o.lookUp()
+	if o.lookupEnded, o.lookupErr = time.Now(), err; err != nil {
+		o.published.Store(nil)
 		return err
 	}
-	f.view, f.viewAsked = view, asked
-	f.usable.Store(&usableView{view, asked})
+	o.view, o.viewAsked = view, asked
+	o.published.Store(&publishedView{view, asked})
 	for k := range Buckets {
-		f.tell(k)
+		o.confirmOrDrop(k)
 	}
-	f.sweep(f.firstAsked())
+	o.closeUnused(o.lookupAddrs())
 	return nil
 }
 
-// tell confirms the master of a bucket that is connected, or drops the bucket if the view names another. So where a
+// confirmOrDrop confirms the master of a bucket that is connected, or drops the bucket if the view names another. So where a
 // master was replaced, the quarantines of all its buckets start together and early.
-func (f *Owners) tell(k int) {
-	f.mu.Lock()
-	c := f.conns[k]
-	f.mu.Unlock()
-	switch o := f.view.Owners[k]; {
+func (o *Owners) confirmOrDrop(k int) {
+	o.mu.Lock()
+	c := o.conns[k]
+	o.mu.Unlock()
+	switch owner := o.view.Owners[k]; {
 	case c == nil:
-	case o.ID == c.owner.ID && o.Addr == c.owner.Addr:
-		f.buckets[k].ConfirmEpoch(o.Epoch, f.viewAsked)
+	case owner.ID == c.owner.ID && owner.Addr == c.owner.Addr:
+		o.buckets[k].ConfirmEpoch(owner.Epoch, o.viewAsked)
 	default:
-		f.buckets[k].Drop()
+		o.buckets[k].Drop()
 	}
 }
 
 // Masters returns the ids of the masters, as far as they were looked up.
-func (f *Owners) Masters() (ids []string) {
-	_ = f.looking(func() error {
-		for k := 0; f.view != nil && k < Buckets; k++ {
-			if id := f.view.Owners[k].ID; id != "" && !slices.Contains(ids, id) {
+func (o *Owners) Masters() (ids []string) {
+	_ = o.withLookupSem(func() error {
+		for k := 0; o.view != nil && k < Buckets; k++ {
+			if id := o.view.Owners[k].ID; id != "" && !slices.Contains(ids, id) {
 				ids = append(ids, id)
 			}
 		}
@@ -196,58 +196,58 @@ func (f *Owners) Masters() (ids []string) {
 	return ids
 }
 
-// use returns the server at an address, which keeps its connection at least until release.
-func (f *Owners) use(addr string) *member {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	m := f.members[addr]
+// retain returns the server at an address, which keeps its connection at least until release.
+func (o *Owners) retain(addr string) *member {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	m := o.members[addr]
 	if m == nil {
-		m = newMember(f, addr)
-		f.members[addr] = m
+		m = newMember(o, addr)
+		o.members[addr] = m
 	}
-	m.users++
+	m.refs++
 	return m
 }
 
-func (f *Owners) release(m *member) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	m.users--
+func (o *Owners) release(m *member) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	m.refs--
 }
 
-// sweep ends the connections that nobody uses, but for those to the given addresses.
-func (f *Owners) sweep(keep []string) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	for addr, m := range f.members {
-		if m.users == 0 && !slices.Contains(keep, addr) {
-			m.hangUp()
-			delete(f.members, addr)
+// closeUnused ends the connections that nobody uses, but for those to the given addresses.
+func (o *Owners) closeUnused(keep []string) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for addr, m := range o.members {
+		if m.refs == 0 && !slices.Contains(keep, addr) {
+			m.disconnect()
+			delete(o.members, addr)
 		}
 	}
 }
 
-func (f *Owners) attach(c *bucketConn) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.conns[c.k] = c
+func (o *Owners) attach(c *bucketConn) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.conns[c.bucket] = c
 }
 
-func (f *Owners) detach(c *bucketConn) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.conns[c.k] = nil
-	c.master.users--
+func (o *Owners) detach(c *bucketConn) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.conns[c.bucket] = nil
+	c.master.refs--
 }
 
 // dropBuckets makes the buckets of a connection that has ended connect anew, the idle ones too.
-func (f *Owners) dropBuckets(l *link) {
-	f.mu.Lock()
-	conns := f.conns
-	f.mu.Unlock()
+func (o *Owners) dropBuckets(l *link) {
+	o.mu.Lock()
+	conns := o.conns
+	o.mu.Unlock()
 	for k, c := range conns {
 		if c != nil && c.link == l {
-			f.buckets[k].Drop()
+			o.buckets[k].Drop()
 		}
 	}
 }

@@ -18,7 +18,7 @@ import (
 // doubting demands that the nth look-up tells a bucket its owner, after a failure with the owner of the first.
 func doubting(t *testing.T, f *Owners, nth int64) {
 	t.Helper()
-	owner, _, err := f.ownerBut(0, BucketOwner{"a", masterAddr, 1})
+	owner, _, err := f.findOwner(0, BucketOwner{"a", masterAddr, 1})
 	require.NoError(t, err)
 	require.Equal(t, nth, owner.Epoch)
 }
@@ -84,11 +84,11 @@ func TestALookUpThatBeganLongBeforeEndsNoDoubt(t *testing.T) {
 func TestABucketThatWasHeldUpLooksAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f, _ := slowOwners(t)
-		f.look <- struct{}{}
+		f.lookupSem <- struct{}{}
 		go func() {
 			f.refresh(time.Now())
 			time.Sleep(2 * node.LookupTTL) // the process stands still
-			<-f.look
+			<-f.lookupSem
 		}()
 		doubting(t, f, 2)
 	})
@@ -132,12 +132,12 @@ func TestBucketsShareOneConnectionAndReplaceItTogether(t *testing.T) {
 			require.EqualValues(t, dials, w.dials.Load())
 			for k, v := range buckets {
 				require.True(t, v.Serves(), "bucket %d", k)
-				require.False(t, f.conns[k].link.hasEnded(), "bucket %d", k)
+				require.False(t, f.conns[k].link.isClosing(), "bucket %d", k)
 			}
 		}
 		f.Start()
 		allServeAfter(1)
-		f.members[masterAddr].hangUp()
+		f.members[masterAddr].disconnect()
 		allServeAfter(2)
 	})
 }

@@ -13,23 +13,23 @@ import (
 // This file asks the servers of a shard after a failover. The epochs do not tell whether there was more than one, so
 // every server that may have had the bucket in between has to speak for itself.
 
-// listing is a node as one answer to CLUSTER NODES has it.
-type listing struct {
+// nodeEntry is a node as one answer to CLUSTER NODES has it.
+type nodeEntry struct {
 	id, addr string
 	master   string // whose replica it is; "" for a master
 	epoch    int64
 	slots    string
 }
 
-// list records a line of CLUSTER NODES.
-func (v *View) list(fields []string, addr string, epoch int64) {
+// addEntry records a line of CLUSTER NODES.
+func (v *View) addEntry(fields []string, addr string, epoch int64) {
 	if strings.Contains(fields[2], "handshake") {
 		return
 	}
-	if v.listed == nil {
-		v.listed = make(map[listing]bool)
+	if v.entries == nil {
+		v.entries = make(map[nodeEntry]bool)
 	}
-	v.listed[listing{fields[0], addr, strings.Trim(fields[3], "-"), epoch, strings.Join(fields[8:], " ")}] = true
+	v.entries[nodeEntry{fields[0], addr, strings.Trim(fields[3], "-"), epoch, strings.Join(fields[8:], " ")}] = true
 }
 
 // PossibleMasters returns the addresses of the servers, but for its owner, that may have been the master of bucket k under
@@ -38,14 +38,14 @@ func (v *View) list(fields []string, addr string, epoch int64) {
 func (v *View) PossibleMasters(k int, epoch int64) (addrs []string) {
 	owner := v.Owners[k].ID
 	masters := map[string]bool{owner: true}
-	for l := range v.listed {
-		if l.master == "" && l.epoch >= epoch && (l.slots == "" || hasSlot(strings.Fields(l.slots), BucketSlot(k))) {
-			masters[l.id] = true
+	for e := range v.entries {
+		if e.master == "" && e.epoch >= epoch && (e.slots == "" || hasSlot(strings.Fields(e.slots), BucketSlot(k))) {
+			masters[e.id] = true
 		}
 	}
-	for l := range v.listed {
-		if l.id != owner && (masters[l.id] || masters[l.master]) {
-			addrs = append(addrs, l.addr)
+	for e := range v.entries {
+		if e.id != owner && (masters[e.id] || masters[e.master]) {
+			addrs = append(addrs, e.addr)
 		}
 	}
 	slices.Sort(addrs)
@@ -54,51 +54,51 @@ func (v *View) PossibleMasters(k int, epoch int64) (addrs []string) {
 
 // Peers asks the bucket's master and its bystanders.
 func (d *bucketDialer) Peers(_ context.Context, q node.Question, _ time.Duration) node.Peers {
-	f, came := d.f, time.Now()
+	o, calledAt := d.owners, time.Now()
 	var master string
 	var others []string
-	err := f.looking(func() error {
-		if err := f.refresh(came); err != nil {
+	err := o.withLookupSem(func() error {
+		if err := o.refresh(calledAt); err != nil {
 			return err
 		}
-		master, others = f.view.Owners[d.k].Addr, f.view.PossibleMasters(d.k, q.Epoch)
+		master, others = o.view.Owners[d.bucket].Addr, o.view.PossibleMasters(d.bucket, q.Epoch)
 		return nil
 	})
 	if err != nil || master == "" || len(others) > MaxAddrs || slices.Contains(others, "") {
 		return node.Peers{}
 	}
-	m := f.use(master)
-	defer f.release(m)
-	return m.askKin(others)
+	m := o.retain(master)
+	defer o.release(m)
+	return m.askPeers(others)
 }
 
-// askKin asks the server and those at the addresses. All buckets that wait share the next round: each for itself, they
+// askPeers asks the server and those at the addresses. All buckets that wait share the next round: each for itself, they
 // would keep the servers so busy that their clocks seemed far apart.
-func (m *member) askKin(addrs []string) node.Peers {
-	before := m.inquired.Load()
-	m.inquiring <- struct{}{}
-	defer func() { <-m.inquiring }()
-	if m.inquired.Load() > before && slices.Equal(m.kinAt, addrs) {
-		return m.kin
+func (m *member) askPeers(addrs []string) node.Peers {
+	before := m.peersQueries.Load()
+	m.peersSem <- struct{}{}
+	defer func() { <-m.peersSem }()
+	if m.peersQueries.Load() > before && slices.Equal(m.peerAddrs, addrs) {
+		return m.peers
 	}
-	m.inquired.Add(1)
+	m.peersQueries.Add(1)
 	others := make([]node.Asker, len(addrs))
 	for i, addr := range addrs {
-		other := m.f.use(addr)
-		defer m.f.release(other)
-		others[i] = other.describe
+		other := m.owners.retain(addr)
+		defer m.owners.release(other)
+		others[i] = other.identify
 	}
-	m.kin, m.kinAt = node.AskPeers(m.describe, m.describe(), others), addrs
-	return m.kin
+	m.peers, m.peerAddrs = node.AskPeers(m.identify, m.identify(), others), addrs
+	return m.peers
 }
 
-// describe is a [node.Asker].
-func (m *member) describe() backend.Reply {
+// identify is a [node.Asker].
+func (m *member) identify() backend.Reply {
 	l, _, err := m.connect()
 	if err != nil {
 		return backend.Reply{}
 	}
-	replies, err := l.await(l.send(node.IdentifyCalls()), m.f.ctx.Done())
+	replies, err := l.await(l.send(node.IdentifyCalls()), m.owners.ctx.Done())
 	if err != nil {
 		return backend.Reply{}
 	}

@@ -27,34 +27,34 @@ type Move struct {
 
 // Placement returns that of the votes in the list, by the last look-up. It is the zero value if that look-up failed, or
 // left a bucket without a master.
-func (f *Owners) Placement() Placement {
-	view := f.usable.Load()
+func (o *Owners) Placement() Placement {
+	view := o.published.Load()
 	if view == nil || slices.Contains(view.Owners[:], BucketOwner{}) {
 		return Placement{}
 	}
 	var listed []int
-	for vote := range f.Cluster.Votes {
-		if first, _ := bucketsOf(vote, f.Cluster.Votes); f.buckets[first] != nil {
+	for vote := range o.Cluster.Votes {
+		if first, _ := bucketsOf(vote, o.Cluster.Votes); o.buckets[first] != nil {
 			listed = append(listed, vote)
 		}
 	}
-	return view.placement(listed, f.Cluster.Votes)
+	return view.placement(listed, o.Cluster.Votes)
 }
 
 // placement works out where the listed votes lie, of a Cluster that has so many.
 func (v *View) placement(listed []int, votes int) Placement {
-	masters := v.serving()
+	masters := v.mastersWithSlots()
 	l := layout{owners: v.Owners, listed: listed, votes: votes}
 	p := Placement{Masters: len(masters), Votes: len(listed)}
 	for share := range Buckets {
 		for _, vote := range listed {
-			p.Together[share] = max(p.Together[share], l.together(share, vote))
+			p.Together[share] = max(p.Together[share], l.countColocated(share, vote))
 		}
 	}
 	if len(masters) < len(listed) {
 		return p
 	}
-	l.spread(l.homes(masters))
+	l.spread(l.assignHomes(masters))
 	for k, to := range l.owners {
 		from := v.Owners[k]
 		if from.ID == to.ID {
@@ -81,8 +81,8 @@ func (l *layout) owner(share, vote int) *BucketOwner {
 	return &l.owners[BucketAt(share, vote, l.votes)]
 }
 
-// together returns how many votes of a Share lie on the master of the given one.
-func (l *layout) together(share, vote int) (n int) {
+// countColocated returns how many votes of a Share lie on the master of the given one.
+func (l *layout) countColocated(share, vote int) (n int) {
 	for _, other := range l.listed {
 		if l.owner(share, other).ID == l.owner(share, vote).ID {
 			n++
@@ -91,15 +91,15 @@ func (l *layout) together(share, vote int) (n int) {
 	return n
 }
 
-// homes gives each vote a master of its own: of those that are left, the one that has most of its buckets.
-func (l *layout) homes(masters []BucketOwner) map[int]BucketOwner {
+// assignHomes gives each vote a master of its own: of those that are left, the one that has most of its buckets.
+func (l *layout) assignHomes(masters []BucketOwner) map[int]BucketOwner {
 	homes := make(map[int]BucketOwner)
 	for _, vote := range l.listed {
-		has := make(map[string]int)
+		owned := make(map[string]int)
 		for k, to := bucketsOf(vote, l.votes); k < to; k++ {
-			has[l.owners[k].ID]++
+			owned[l.owners[k].ID]++
 		}
-		home := slices.MaxFunc(masters, func(a, b BucketOwner) int { return cmp.Compare(has[a.ID], has[b.ID]) })
+		home := slices.MaxFunc(masters, func(a, b BucketOwner) int { return cmp.Compare(owned[a.ID], owned[b.ID]) })
 		homes[vote], masters = home, slices.DeleteFunc(masters, func(o BucketOwner) bool { return o == home })
 	}
 	return homes
@@ -112,7 +112,7 @@ func (l *layout) spread(homes map[int]BucketOwner) {
 		moved = false
 		for _, vote := range l.listed {
 			for share := range Buckets {
-				if o := l.owner(share, vote); o.ID != homes[vote].ID && l.together(share, vote) > 1 {
+				if o := l.owner(share, vote); o.ID != homes[vote].ID && l.countColocated(share, vote) > 1 {
 					*o, moved = homes[vote], true
 				}
 			}

@@ -38,8 +38,8 @@ func TestTheMovesGiveEveryVoteItsOwnMaster(t *testing.T) {
 				v.Owners[k] = v.Owners[k-1]
 			}
 		}
-		v.small = []BucketOwner{masterNamed(masters)}
-		all, p := v.serving(), v.placement(listed, votes)
+		v.bucketless = []BucketOwner{masterNamed(masters)}
+		all, p := v.mastersWithSlots(), v.placement(listed, votes)
 		if len(all) < len(listed) || slices.Max(p.Together[:]) == 1 {
 			require.Empty(t, p.Moves)
 			continue

@@ -12,14 +12,14 @@ import (
 // Where they differ the higher config epoch is right, as it is among the nodes
 // themselves. It is a state machine without connection or clock.
 type View struct {
-	hostnames bool // prefer names to addresses, for certificates
-	Owners    [Buckets]BucketOwner
-	addrs     []string          // of all nodes, bounded
-	said      []string          // the ids of the nodes that answered
-	small     []BucketOwner     // masters whose slots hold no bucket, bounded
-	aliases   map[string]string // where a node was asked that announces another address, and that address
-	listed    map[listing]bool  // every node, as each answer has it
-	late      bool              // another one might have, with more time
+	useHostnames bool // prefer names to addresses, for certificates
+	Owners       [Buckets]BucketOwner
+	addrs        []string           // of all nodes, bounded
+	answered     []string           // the ids of the nodes that answered
+	bucketless   []BucketOwner      // masters whose slots hold no bucket, bounded
+	aliases      map[string]string  // where a node was asked that announces another address, and that address
+	entries      map[nodeEntry]bool // every node, as each answer has it
+	timedOut     bool               // another one might have, with more time
 }
 
 // BucketOwner is the master that has a bucket, and since which epoch.
@@ -33,26 +33,26 @@ type BucketOwner struct {
 func (v *View) Learn(addr, text string) error {
 	known := 0
 	for line := range strings.Lines(text) {
-		f := strings.Fields(line)
-		if len(f) < 8 {
+		fields := strings.Fields(line)
+		if len(fields) < 8 {
 			continue
 		}
-		epoch, err := strconv.ParseInt(f[6], 10, 64)
-		at, ok := nodeAddr(f[1], addr, v.hostnames)
-		flags := "," + f[2] + ","
-		v.list(f, at, epoch)
+		epoch, err := strconv.ParseInt(fields[6], 10, 64)
+		at, ok := nodeAddr(fields[1], addr, v.useHostnames)
+		flags := "," + fields[2] + ","
+		v.addEntry(fields, at, epoch)
 		if err != nil || !ok || strings.Contains(flags, ",noaddr,") || strings.Contains(flags, ",handshake,") {
 			continue
 		}
 		known++
 		myself := strings.Contains(flags, ",myself,")
 		if myself {
-			v.said = append(v.said, f[0])
-			v.alias(addr, at)
+			v.answered = append(v.answered, fields[0])
+			v.addAlias(addr, at)
 		}
-		v.meet(at)
+		v.addAddr(at)
 		if strings.Contains(flags, ",master,") {
-			v.claim(BucketOwner{f[0], at, epoch}, f[8:])
+			v.addClaim(BucketOwner{fields[0], at, epoch}, fields[8:])
 		}
 	}
 	if known == 0 {
@@ -61,8 +61,8 @@ func (v *View) Learn(addr, text string) error {
 	return nil
 }
 
-// alias records that the node at addr calls itself by another address.
-func (v *View) alias(addr, announced string) {
+// addAlias records that the node at addr calls itself by another address.
+func (v *View) addAlias(addr, announced string) {
 	if addr == announced {
 		return
 	}
@@ -72,26 +72,26 @@ func (v *View) alias(addr, announced string) {
 	v.aliases[addr] = announced
 }
 
-func (v *View) meet(addr string) {
+func (v *View) addAddr(addr string) {
 	if !slices.Contains(v.addrs, addr) && len(v.addrs) < MaxAddrs {
 		v.addrs = append(v.addrs, addr)
 	}
 }
 
-// claim gives a master the buckets in its slots, unless a newer one has them.
-func (v *View) claim(o BucketOwner, ranges []string) {
-	small := len(ranges) > 0 && ranges[0][0] != '['
+// addClaim gives a master the buckets in its slots, unless a newer one has them.
+func (v *View) addClaim(o BucketOwner, ranges []string) {
+	bucketless := len(ranges) > 0 && ranges[0][0] != '['
 	for k := range v.Owners {
-		has := &v.Owners[k]
-		newer := has.ID == "" || has.Epoch < o.Epoch
-		if (newer || small) && hasSlot(ranges, BucketSlot(k)) {
-			if small = false; newer {
-				*has = o
+		current := &v.Owners[k]
+		newer := current.ID == "" || current.Epoch < o.Epoch
+		if (newer || bucketless) && hasSlot(ranges, BucketSlot(k)) {
+			if bucketless = false; newer {
+				*current = o
 			}
 		}
 	}
-	if small && len(v.small) < Buckets && !hasID(v.small, o.ID) {
-		v.small = append(v.small, o)
+	if bucketless && len(v.bucketless) < Buckets && !hasID(v.bucketless, o.ID) {
+		v.bucketless = append(v.bucketless, o)
 	}
 }
 
@@ -112,10 +112,10 @@ func hasID(masters []BucketOwner, id string) bool {
 	return slices.ContainsFunc(masters, func(o BucketOwner) bool { return o.ID == id })
 }
 
-// serving returns the masters that have slots, 64 at most, and first those with buckets. The others belong to them
+// mastersWithSlots returns the masters that have slots, 64 at most, and first those with buckets. The others belong to them
 // because they vote in a failover, too (hazard H12).
-func (v *View) serving() (all []BucketOwner) {
-	for _, o := range slices.Concat(v.Owners[:], v.small) {
+func (v *View) mastersWithSlots() (all []BucketOwner) {
+	for _, o := range slices.Concat(v.Owners[:], v.bucketless) {
 		if o.ID != "" && len(all) < Buckets && !hasID(all, o.ID) {
 			all = append(all, o)
 		}
@@ -123,19 +123,19 @@ func (v *View) serving() (all []BucketOwner) {
 	return all
 }
 
-// masters returns how many masters have slots, and how many of them answered.
-func (v *View) masters() (all, said int) {
-	for _, o := range v.serving() {
-		if all++; slices.Contains(v.said, o.ID) {
-			said++
+// countMasters returns how many masters have slots, and how many of them answered.
+func (v *View) countMasters() (all, answered int) {
+	for _, o := range v.mastersWithSlots() {
+		if all++; slices.Contains(v.answered, o.ID) {
+			answered++
 		}
 	}
-	return all, said
+	return all, answered
 }
 
 // masterAddrs are where the masters are.
 func (v *View) masterAddrs() (addrs []string) {
-	for _, o := range v.serving() {
+	for _, o := range v.mastersWithSlots() {
 		addrs = append(addrs, o.Addr)
 	}
 	return addrs
@@ -144,8 +144,8 @@ func (v *View) masterAddrs() (addrs []string) {
 // HasMajority says that a majority of the masters was heard. A failover needs the
 // votes of a majority too, so one of them knows of it.
 func (v *View) HasMajority() bool {
-	all, said := v.masters()
-	return all > 0 && 2*said > all
+	all, answered := v.countMasters()
+	return all > 0 && 2*answered > all
 }
 
 // nodeAddr reads ip:port@cport[,hostname]. A node that does not know its own

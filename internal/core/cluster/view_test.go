@@ -30,7 +30,7 @@ func TestClusterViewReadsWhatServersSay(t *testing.T) {
 	require.True(t, v.HasMajority())
 	require.Error(t, v.Learn("h:1", "what?"))
 
-	named := &View{hostnames: true}
+	named := &View{useHostnames: true}
 	require.NoError(t, named.Learn("h:1", "bbb 10.0.0.2:7001@17001,host2 myself,master - 0 0 5 connected 0-16383\n"))
 	require.Equal(t, "host2:7001", named.Owners[0].Addr)
 }
@@ -61,7 +61,7 @@ func TestOfManyMastersThoseWithBucketsCount(t *testing.T) {
 	}
 	v := &View{}
 	require.NoError(t, v.Learn("10.0.0.1:1", text.String()))
-	require.Equal(t, v.Owners[:], v.serving())
+	require.Equal(t, v.Owners[:], v.mastersWithSlots())
 }
 
 // Who was the owner of a slot speaks for itself, and nobody else does.
