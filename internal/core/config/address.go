@@ -101,12 +101,12 @@ func parseServer(s string) (*redis.Options, error) {
 	if opt.DB, err = databaseNumber(strings.TrimPrefix(u.Path, "/")); err != nil {
 		return nil, err
 	}
-	params, err := parameters(u)
+	params, err := parseQuery(u)
 	if err != nil {
 		return nil, err
 	}
 	opt.Username, opt.Password = credentials(u)
-	if opt.CredentialsProvider, err = passwordFile(params, opt.Username, &opt.Password); err != nil {
+	if opt.CredentialsProvider, err = takePasswordFile(params, opt.Username, &opt.Password); err != nil {
 		return nil, err
 	}
 	if !secure {
@@ -128,12 +128,12 @@ func parseUnix(rest string) (*redis.Options, error) {
 		return nil, errors.New("a socket is written unix:///path/to/socket, with three slashes")
 	}
 	opt := &redis.Options{Network: "unix", Addr: u.Path}
-	params, err := parameters(u)
+	params, err := parseQuery(u)
 	if err != nil {
 		return nil, err
 	}
 	opt.Username, opt.Password = credentials(u)
-	if opt.CredentialsProvider, err = passwordFile(params, opt.Username, &opt.Password); err != nil {
+	if opt.CredentialsProvider, err = takePasswordFile(params, opt.Username, &opt.Password); err != nil {
 		return nil, err
 	}
 	opt.DB, err = databaseNumber(params["db"])
@@ -150,7 +150,7 @@ func credentials(u *url.URL) (username, password string) {
 }
 
 // hostPort is the address to dial; usual is the port where none is given.
-func hostPort(u *url.URL, usual string) (string, error) {
+func hostPort(u *url.URL, defaultPort string) (string, error) {
 	host, port := u.Hostname(), u.Port()
 	if host == "" {
 		return "", errors.New("has no host; write host:port")
@@ -159,7 +159,7 @@ func hostPort(u *url.URL, usual string) (string, error) {
 		return "", err
 	}
 	if port == "" {
-		port = usual
+		port = defaultPort
 	}
 	if n, err := strconv.Atoi(port); err != nil || n < 1 || n > 65535 {
 		return "", errors.New("has a port that is not in 1-65535")
@@ -217,8 +217,8 @@ func databaseNumber(s string) (int, error) {
 	return int(n), nil
 }
 
-// parameters are the query's, each of which may stand once.
-func parameters(u *url.URL) (map[string]string, error) {
+// parseQuery are the query's, each of which may stand once.
+func parseQuery(u *url.URL) (map[string]string, error) {
 	query, err := url.ParseQuery(u.RawQuery)
 	if err != nil {
 		return nil, errors.New("has parameters that cannot be read; percent-encode their special characters")

@@ -20,10 +20,10 @@ func parseCluster(s string, secure bool) (*redis.ClusterOptions, int, error) {
 		return nil, 0, errors.New("has a database, and a Cluster has only database 0; leave it out")
 	}
 	opt.Username, opt.Password = credentials(list.first)
-	if opt.CredentialsProvider, err = passwordFile(list.params, opt.Username, &opt.Password); err != nil {
+	if opt.CredentialsProvider, err = takePasswordFile(list.params, opt.Username, &opt.Password); err != nil {
 		return nil, 0, err
 	}
-	votes, err := clusterVotes(list.params)
+	votes, err := takeVotes(list.params)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -42,8 +42,8 @@ func parseCluster(s string, secure bool) (*redis.ClusterOptions, int, error) {
 // does not depend on how many masters there are.
 const DefaultVotes = 3
 
-// clusterVotes takes the votes out of the parameters.
-func clusterVotes(params map[string]string) (int, error) {
+// takeVotes takes the votes out of the parameters.
+func takeVotes(params map[string]string) (int, error) {
 	text, ok := params["votes"]
 	delete(params, "votes")
 	if !ok {

@@ -10,8 +10,8 @@ import (
 
 // unit is a multiple of a unit that time.ParseDuration knows.
 type unit struct {
-	times int64
-	of    string
+	factor int64
+	base   string
 }
 
 // unitNamed knows Go's units, days and weeks, and how systemd spells them. Months and years have no
@@ -52,11 +52,11 @@ func Duration(text string) (time.Duration, error) {
 		if !known {
 			return 0, fmt.Errorf("%q is not a duration: %q is not a unit; use ms, s, m, h, d (24h) or w (7d)", text, m[2])
 		}
-		d, err := time.ParseDuration(m[1] + u.of) // number and unit are valid, so an error is an overflow
-		if err != nil || int64(d) > int64(math.MaxInt64-sum)/u.times {
+		d, err := time.ParseDuration(m[1] + u.base) // number and unit are valid, so an error is an overflow
+		if err != nil || int64(d) > int64(math.MaxInt64-sum)/u.factor {
 			return 0, fmt.Errorf("%q is too long: a duration has at most 106751d, which is 292 years", text)
 		}
-		sum += time.Duration(int64(d) * u.times)
+		sum += time.Duration(int64(d) * u.factor)
 	}
 	if strings.HasPrefix(text, "-") {
 		return -sum, nil

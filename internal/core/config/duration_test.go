@@ -35,7 +35,7 @@ func TestDuration(t *testing.T) {
 func TestARefusedDurationNamesItsCause(t *testing.T) {
 	for cause, texts := range map[string][]string{
 		"write a number and its unit": {"", "5", "d", "1d12", "1d-1h", "--1d", "1,5d", "1.2.3d", "1 2d", "1d\n"},
-		"is not a unit; use ms, s,":      {"1y", "1M", "1month", "1D", "1d5x"},
+		"is not a unit; use ms, s,":   {"1y", "1M", "1month", "1D", "1d5x"},
 		"is too long":                 {"106752d", "15251w", "106751d23h47m16.854775808s", "-106752d", "213504d", "9999999h", "99999999999999999999d"},
 	} {
 		for _, text := range texts {

@@ -20,7 +20,7 @@ func Of(environ []string) Variables {
 	return v
 }
 
-const ofOurs = "REDLOCK_"
+const envPrefix = "REDLOCK_"
 
 // TestMode is the setting of the unsafe test mode.
 const TestMode = "unsafe-test-mode"
@@ -30,7 +30,7 @@ const TestModeWarning = "unsafe test mode is on (REDLOCK_UNSAFE_TEST_MODE): two 
 
 // Name is the variable of a setting, which has the name of its flag.
 func Name(setting string) string {
-	return ofOurs + strings.ToUpper(strings.ReplaceAll(setting, "-", "_"))
+	return envPrefix + strings.ToUpper(strings.ReplaceAll(setting, "-", "_"))
 }
 
 // Value is what a setting's variable says. An empty one is not set: a compose file makes it so
@@ -48,12 +48,12 @@ func (v Variables) Value(setting string) (string, error) {
 	if setting == Prefix {
 		return value, checkPrefix(value)
 	}
-	return unwrapped(value), nil
+	return trimEnvValue(value), nil
 }
 
-// unwrapped is a value without what a file of variables may leave around it: quotes, which
+// trimEnvValue is a value without what a file of variables may leave around it: quotes, which
 // docker run --env-file keeps, and the line ends and byte order mark of Windows.
-func unwrapped(value string) string {
+func trimEnvValue(value string) string {
 	value = strings.TrimRight(strings.TrimPrefix(value, "\ufeff"), "\r\n")
 	if n := len(value); n > 1 && value[0] == value[n-1] && (value[0] == '"' || value[0] == '\'') {
 		return value[1 : n-1]

@@ -77,6 +77,6 @@ func parseHosts(s, port string) (hostList, error) {
 		}
 	}
 	var err error
-	list.params, err = parameters(list.first)
+	list.params, err = parseQuery(list.first)
 	return list, err
 }

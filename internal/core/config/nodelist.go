@@ -6,11 +6,11 @@ import (
 )
 
 var (
-	scheme       = regexp.MustCompile(`(?i)^[a-z][a-z0-9+]*://`)
-	gap          = regexp.MustCompile(`\s*,\s*|\s*[\r\n]\s*`)
-	openPassword = regexp.MustCompile(`://(:|[^@:/?,\[]+:[0-9]*[^0-9@/?,\s])[^@]*$`) // behind the colon stands no port
-	bareHostPort = regexp.MustCompile(`^(\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9_.-]+):[0-9]+(/[0-9]+)?([ \t]*[,\r\n]|$)`)
-	bareHost     = regexp.MustCompile(`^(\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9_.-]+)(/[0-9]+)?([ \t]*[,\r\n]|$)`)
+	schemePrefix       = regexp.MustCompile(`(?i)^[a-z][a-z0-9+]*://`)
+	separatorPattern   = regexp.MustCompile(`\s*,\s*|\s*[\r\n]\s*`)
+	unfinishedPassword = regexp.MustCompile(`://(:|[^@:/?,\[]+:[0-9]*[^0-9@/?,\s])[^@]*$`) // behind the colon stands no port
+	bareHostPort       = regexp.MustCompile(`^(\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9_.-]+):[0-9]+(/[0-9]+)?([ \t]*[,\r\n]|$)`)
+	bareHost           = regexp.MustCompile(`^(\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9_.-]+)(/[0-9]+)?([ \t]*[,\r\n]|$)`)
 )
 
 // Split splits a list at the commas and line ends between addresses, and leaves out empty entries. Passwords and the
@@ -23,8 +23,8 @@ func Split(list string) (nodes []string) {
 	}
 	list = strings.TrimSpace(list)
 	begin, plain := 0, !strings.Contains(list, "://") && !strings.Contains(list, "@")
-	for _, at := range gap.FindAllStringIndex(list, -1) {
-		if plain || endsAt(strings.ToLower(list[begin:at[0]]), list[at[0]:at[1]], list[at[1]:]) {
+	for _, at := range separatorPattern.FindAllStringIndex(list, -1) {
+		if plain || isAddressEnd(strings.ToLower(list[begin:at[0]]), list[at[0]:at[1]], list[at[1]:]) {
 			add(list[begin:at[0]])
 			begin = at[1]
 		}
@@ -33,9 +33,9 @@ func Split(list string) (nodes []string) {
 	return nodes
 }
 
-// endsAt reports whether an address ends at a separator, behind which comes rest.
-func endsAt(node, separator, rest string) bool {
-	if node == "" || rest == "" || scheme.MatchString(rest) {
+// isAddressEnd reports whether an address ends at a separator, behind which comes rest.
+func isAddressEnd(node, separator, rest string) bool {
+	if node == "" || rest == "" || schemePrefix.MatchString(rest) {
 		return true
 	}
 	kind, hosts, ok := strings.Cut(node, "://")
@@ -46,7 +46,7 @@ func endsAt(node, separator, rest string) bool {
 	if strings.ContainsAny(separator, "\r\n") {
 		// A template may paste a password with its line end, or wrapped as base64 wraps it. Cut there, the password
 		// would be shown as a host or a port.
-		return rest[0] != '@' && rest[0] != '&' && !openPassword.MatchString(node)
+		return rest[0] != '@' && rest[0] != '&' && !unfinishedPassword.MatchString(node)
 	}
 	if bareHostPort.MatchString(rest) {
 		return true

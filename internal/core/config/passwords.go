@@ -41,7 +41,7 @@ func (v Variables) Passwords() (p Passwords, err error) {
 		return p, err
 	}
 	p.Sentinel, err = v.Password(SentinelPassword)
-	p.NodeFile, p.SentinelFile = lasting(v.passwordPath(NodePassword)), lasting(v.passwordPath(SentinelPassword))
+	p.NodeFile, p.SentinelFile = rereadablePath(v.passwordPath(NodePassword)), rereadablePath(v.passwordPath(SentinelPassword))
 	return p, err
 }
 
@@ -64,26 +64,26 @@ func (v Variables) Password(name string) (string, error) {
 }
 
 // passwordPath returns the path that the twin of a password's variable names.
-func (v Variables) passwordPath(name string) string { return unwrapped(v[name+InFile]) }
+func (v Variables) passwordPath(name string) string { return trimEnvValue(v[name+InFile]) }
 
 func parsePassword(texts [][]byte) (string, error) {
-	text, ok := plainText(texts[0])
+	text, ok := decodeText(texts[0])
 	if !ok {
 		return "", errors.New("is not text; save the password alone, as UTF-8")
 	}
 	return strings.TrimRightFunc(text, unicode.IsSpace), nil
 }
 
-// isWholePassword refuses an empty file, which is what a writer leaves first. A server that has dropped its password
+// isCompletePassword refuses an empty file, which is what a writer leaves first. A server that has dropped its password
 // takes the old one, too.
-func isWholePassword(text []byte) bool {
+func isCompletePassword(text []byte) bool {
 	password, _ := parsePassword([][]byte{text})
 	return password != ""
 }
 
-// passwordFile takes password_file out of the parameters, and sets password to what stands there. The provider reads
+// takePasswordFile takes password_file out of the parameters, and sets password to what stands there. The provider reads
 // the file anew; it is nil without the parameter.
-func passwordFile(params map[string]string, username string, password *string) (provider func() (string, string), err error) {
+func takePasswordFile(params map[string]string, username string, password *string) (provider func() (string, string), err error) {
 	path, given := params["password_file"]
 	delete(params, "password_file")
 	switch {
@@ -94,7 +94,7 @@ func passwordFile(params map[string]string, username string, password *string) (
 	case *password != "":
 		return nil, errors.New("has both a password and password_file; leave out one of them")
 	}
-	s, err := newSecret(parsePassword, isWholePassword, path)
+	s, err := newSecret(parsePassword, isCompletePassword, path)
 	if err != nil {
 		return nil, fmt.Errorf("password_file %w", err)
 	}
@@ -102,8 +102,8 @@ func passwordFile(params map[string]string, username string, password *string) (
 	return func() (string, string) { return username, s.current() }, nil
 }
 
-// plainText is what an editor saved: UTF-8, or UTF-16 with its mark, as on Windows.
-func plainText(data []byte) (text string, ok bool) {
+// decodeText is what an editor saved: UTF-8, or UTF-16 with its mark, as on Windows.
+func decodeText(data []byte) (text string, ok bool) {
 	var order binary.ByteOrder
 	switch {
 	case bytes.HasPrefix(data, []byte("\xff\xfe")):
@@ -121,8 +121,8 @@ func plainText(data []byte) (text string, ok bool) {
 	return string(utf16.Decode(units)), len(data) == 0
 }
 
-// inParameter finds a password among an address's parameters.
-var inParameter = regexp.MustCompile(`(?i)[?&][a-z_]*password=[^&]`)
+// passwordParam finds a password among an address's parameters.
+var passwordParam = regexp.MustCompile(`(?i)[?&][a-z_]*password=[^&]`)
 
 // HasPassword says whether what may be an address, or a list of them, contains a password. What is
 // special in one should be percent-encoded, but it is a secret also where it is not.
@@ -134,7 +134,7 @@ func HasPassword(text string) bool {
 func hasPassword(text string) bool {
 	_, rest := cutScheme(text)
 	user := strings.LastIndexByte(rest, '@')
-	return user >= 0 && strings.Contains(rest[:user], ":") || inParameter.MatchString(text)
+	return user >= 0 && strings.Contains(rest[:user], ":") || passwordParam.MatchString(text)
 }
 
 // cutScheme is an address without its scheme.
@@ -145,17 +145,17 @@ func cutScheme(node string) (scheme, rest string) {
 	return "", node
 }
 
-// ownFile and ownOfSentinels find the parameters by which an address has passwords of its own.
+// passwordFileParam and ownOfSentinels find the parameters by which an address has passwords of its own.
 var (
-	ownFile        = regexp.MustCompile(`[?&]password_file=`)
-	ownOfSentinels = regexp.MustCompile(`[?&]sentinel_password(_file)?=`)
+	passwordFileParam     = regexp.MustCompile(`[?&]password_file=`)
+	sentinelPasswordParam = regexp.MustCompile(`[?&]sentinel_password(_file)?=`)
 )
 
 // Apply puts passwords into an address that has none, or the names of their files.
 func (p Passwords) Apply(node string) string {
 	scheme, rest := cutScheme(node)
 	switch {
-	case !strings.HasSuffix(strings.ToLower(scheme), "sentinel://"), ownOfSentinels.MatchString(rest):
+	case !strings.HasSuffix(strings.ToLower(scheme), "sentinel://"), sentinelPasswordParam.MatchString(rest):
 	case p.SentinelFile != "":
 		rest = withParameter(rest, "sentinel_password_file", p.SentinelFile)
 	case p.Sentinel != "":
@@ -169,7 +169,7 @@ func (p Passwords) Apply(node string) string {
 	if i := strings.LastIndexByte(host, '@'); i >= 0 {
 		user, host = host[:i], host[i+1:]
 	}
-	if p.Node+p.NodeFile == "" || strings.Contains(user, ":") || ownFile.MatchString(rest) {
+	if p.Node+p.NodeFile == "" || strings.Contains(user, ":") || passwordFileParam.MatchString(rest) {
 		return scheme + rest
 	}
 	switch at, err := netip.ParseAddr(host); {

@@ -25,8 +25,8 @@ func (e *PrefixError) Error() string {
 // IsUsable reports whether the flag and the option accept the prefix.
 func (e *PrefixError) IsUsable() bool { return !strings.ContainsFunc(e.Value, unicode.IsControl) }
 
-// leftovers are what files and templates leave in a value. The first that matches is named.
-var leftovers = []struct {
+// prefixAccidents are what files and templates leave in a value. The first that matches is named.
+var prefixAccidents = []struct {
 	name    string
 	pattern *regexp.Regexp
 }{
@@ -42,12 +42,12 @@ var leftovers = []struct {
 		`(^|:)(undefined|null|nil|None)(:|$)|^~$|\[object Object\]`, // a missing value, as languages print it
 	}, "|"))},
 	{"quotes", regexp.MustCompile("[\"`“”„]|^['‘’]|['‘’]$|'.*'")},
-	{"a piece of the file's syntax", regexp.MustCompile(`^=|:[,;]$|` + ofOurs + `[A-Z_]+=`)},
+	{"a piece of the file's syntax", regexp.MustCompile(`^=|:[,;]$|` + envPrefix + `[A-Z_]+=`)},
 }
 
 // checkPrefix returns a *PrefixError if the value of the prefix's variable has leftovers.
 func checkPrefix(value string) error {
-	for _, l := range leftovers {
+	for _, l := range prefixAccidents {
 		if l.pattern.MatchString(value) {
 			return &PrefixError{value, l.name}
 		}

@@ -24,8 +24,8 @@ func (a *Address) parseSentinel(s string, secure bool) error {
 		return errors.New("has a comma in the master's name; give every node as an address of its own")
 	}
 	opt.Username, opt.Password = credentials(list.first)
-	params, own := splitSentinel(list.params)
-	if opt.CredentialsProvider, err = passwordFile(params, opt.Username, &opt.Password); err != nil {
+	params, own := splitSentinelParams(list.params)
+	if opt.CredentialsProvider, err = takePasswordFile(params, opt.Username, &opt.Password); err != nil {
 		return err
 	}
 	if opt.DB, err = databaseNumber(params["db"]); err != nil {
@@ -35,7 +35,7 @@ func (a *Address) parseSentinel(s string, secure bool) error {
 	opt.SentinelUsername, opt.SentinelPassword = own["username"], own["password"]
 	delete(own, "username")
 	delete(own, "password")
-	if a.SentinelCredentials, err = passwordFile(own, opt.SentinelUsername, &opt.SentinelPassword); err != nil {
+	if a.SentinelCredentials, err = takePasswordFile(own, opt.SentinelUsername, &opt.SentinelPassword); err != nil {
 		return fmt.Errorf("of the sentinels: %w", err)
 	}
 	switch {
@@ -48,12 +48,12 @@ func (a *Address) parseSentinel(s string, secure bool) error {
 			"sentinel_password_file and sentinel_tls, and with rediss+sentinel:// those of TLS")
 	}
 	a.Group = opt
-	a.SentinelTLS, a.OwnTLS, err = sentinelTLS(own, secure)
+	a.SentinelTLS, a.OwnTLS, err = parseSentinelTLS(own, secure)
 	return err
 }
 
-// splitSentinel takes the sentinels' own parameters out, without their prefix.
-func splitSentinel(params map[string]string) (rest, own map[string]string) {
+// splitSentinelParams takes the sentinels' own parameters out, without their prefix.
+func splitSentinelParams(params map[string]string) (rest, own map[string]string) {
 	rest, own = make(map[string]string), make(map[string]string)
 	for name, value := range params {
 		if name, ok := strings.CutPrefix(name, "sentinel_"); ok {
@@ -65,9 +65,9 @@ func splitSentinel(params map[string]string) (rest, own map[string]string) {
 	return rest, own
 }
 
-// sentinelTLS is how the sentinels are reached where that is not as the masters are:
+// parseSentinelTLS is how the sentinels are reached where that is not as the masters are:
 // sentinel_tls says whether over TLS, sentinel_ca_file and its like with what.
-func sentinelTLS(own map[string]string, secure bool) (c *tls.Config, differs bool, err error) {
+func parseSentinelTLS(own map[string]string, secure bool) (c *tls.Config, differs bool, err error) {
 	wanted, given := own["tls"]
 	delete(own, "tls")
 	switch {

@@ -31,17 +31,17 @@ func parseTLS(host string, params map[string]string) (*tls.Config, error) {
 	default:
 		return nil, errors.New("skip_verify is true or false")
 	}
-	if err := useFiles(c, params["ca_file"], params["cert_file"], params["key_file"]); err != nil {
+	if err := loadTLSFiles(c, params["ca_file"], params["cert_file"], params["key_file"]); err != nil {
 		return nil, err
 	}
 	return c, nil
 }
 
-// useFiles puts the certificates of the files into c, and the means to read them again.
-func useFiles(c *tls.Config, ca, cert, key string) (err error) {
+// loadTLSFiles puts the certificates of the files into c, and the means to read them again.
+func loadTLSFiles(c *tls.Config, ca, cert, key string) (err error) {
 	var files tlsFiles
 	if ca != "" {
-		if files.roots, err = newSecret(parseRoots, isWholePEM, ca); err != nil {
+		if files.roots, err = newSecret(parseRoots, isCompletePEM, ca); err != nil {
 			return fmt.Errorf("ca_file %w", err)
 		}
 	}
@@ -49,7 +49,7 @@ func useFiles(c *tls.Config, ca, cert, key string) (err error) {
 		return errors.New("cert_file and key_file go together")
 	}
 	if cert != "" {
-		if files.pair, err = newSecret(parsePair, isWholePEM, cert, key); err != nil {
+		if files.pair, err = newSecret(parsePair, isCompletePEM, cert, key); err != nil {
 			return fmt.Errorf("cert_file and key_file %w", err)
 		}
 	}
@@ -76,8 +76,8 @@ func parsePair(texts [][]byte) (tls.Certificate, error) {
 	return pair, nil
 }
 
-// isWholePEM reports whether the last block has its end. Parsers take the first certificates of a bundle that is cut off.
-func isWholePEM(text []byte) bool {
+// isCompletePEM reports whether the last block has its end. Parsers take the first certificates of a bundle that is cut off.
+func isCompletePEM(text []byte) bool {
 	block, _ := pem.Decode(text[max(0, bytes.LastIndex(text, []byte("-----BEGIN"))):])
 	return block != nil
 }

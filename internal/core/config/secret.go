@@ -14,9 +14,9 @@ import (
 
 // secret is a value that is read from files, and follows them. It is safe for concurrent use.
 type secret[T any] struct {
-	paths []string // nil if they can be read only once
-	parse func(texts [][]byte) (T, error)
-	whole func(text []byte) bool // false for what a writer has not finished
+	paths      []string // nil if they can be read only once
+	parse      func(texts [][]byte) (T, error)
+	isComplete func(text []byte) bool // false for what a writer has not finished
 
 	mu    sync.Mutex
 	texts [][]byte // what value was made of
@@ -24,17 +24,17 @@ type secret[T any] struct {
 }
 
 // newSecret reads the files for the first time. Its errors name no path.
-func newSecret[T any](parse func([][]byte) (T, error), whole func([]byte) bool, paths ...string) (*secret[T], error) {
+func newSecret[T any](parse func([][]byte) (T, error), isComplete func([]byte) bool, paths ...string) (*secret[T], error) {
 	texts, err := readAll(paths)
 	if err != nil {
 		return nil, err
 	}
-	s := &secret[T]{parse: parse, whole: whole, texts: texts}
+	s := &secret[T]{parse: parse, isComplete: isComplete, texts: texts}
 	if s.value, err = parse(texts); err != nil {
 		return nil, err
 	}
 	for _, path := range paths {
-		if path = lasting(path); path == "" {
+		if path = rereadablePath(path); path == "" {
 			s.paths = nil
 			break
 		}
@@ -50,7 +50,7 @@ func (s *secret[T]) current() T {
 	defer s.mu.Unlock()
 	texts, err := readAll(s.paths)
 	if err != nil || s.paths == nil || slices.EqualFunc(texts, s.texts, bytes.Equal) ||
-		slices.ContainsFunc(texts, func(text []byte) bool { return !s.whole(text) }) {
+		slices.ContainsFunc(texts, func(text []byte) bool { return !s.isComplete(text) }) {
 		return s.value
 	}
 	if value, err := s.parse(texts); err == nil {
@@ -70,9 +70,9 @@ func readAll(paths []string) (texts [][]byte, err error) {
 	return texts, nil
 }
 
-// lasting returns a path under which a file can be read again, from any working directory. It returns "" for a pipe,
+// rereadablePath returns a path under which a file can be read again, from any working directory. It returns "" for a pipe,
 // which would be empty or block then, and for a file descriptor. Links stay unresolved: Kubernetes swaps them.
-func lasting(path string) string {
+func rereadablePath(path string) string {
 	abs := path
 	if !filepath.IsAbs(path) { // filepath.Abs would drop a link that stands before a ".."
 		dir, err := os.Getwd()

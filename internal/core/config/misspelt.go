@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// forCommand are the variables that run and elect set for their command.
-var forCommand = []string{"REDLOCK_NAME", "REDLOCK_FENCE", "REDLOCK_UNTIL", Kept}
+// childVariables are the variables that run and elect set for their command.
+var childVariables = []string{"REDLOCK_NAME", "REDLOCK_FENCE", "REDLOCK_UNTIL", Kept}
 
 // Misspelt finds variables that are nearly one of the settings' or a password's, and says which. Others may
 // be anybody's: Kubernetes makes REDLOCK_PORT of a Service with our name.
@@ -20,34 +20,34 @@ func (v Variables) Misspelt(settings []string) (found []string) {
 	}
 	for _, name := range slices.Sorted(maps.Keys(v)) {
 		upper := strings.ToUpper(name)
-		if !strings.HasPrefix(upper, ofOurs) || known[name] || slices.Contains(forCommand, name) {
+		if !strings.HasPrefix(upper, envPrefix) || known[name] || slices.Contains(childVariables, name) {
 			continue
 		}
-		if ours := nearest(upper, slices.Sorted(maps.Keys(known))); distance(upper, ours) <= (len(ours)-len(ofOurs))/3 {
+		if ours := closestName(upper, slices.Sorted(maps.Keys(known))); editDistance(upper, ours) <= (len(ours)-len(envPrefix))/3 {
 			found = append(found, fmt.Sprintf("%s is not read; is it meant for %s?", name, ours))
 		}
 	}
 	return found
 }
 
-// nearest is the name that takes the fewest changes, and of several the one that begins alike for
+// closestName is the name that takes the fewest changes, and of several the one that begins alike for
 // longest: few slips are in the first letter.
-func nearest(to string, names []string) string {
+func closestName(to string, names []string) string {
 	return slices.MinFunc(names, func(a, b string) int {
-		return cmp.Or(distance(to, a)-distance(to, b), alike(to, b)-alike(to, a))
+		return cmp.Or(editDistance(to, a)-editDistance(to, b), commonPrefixLen(to, b)-commonPrefixLen(to, a))
 	})
 }
 
-// alike is how many letters two names have in common before they differ.
-func alike(a, b string) (n int) {
+// commonPrefixLen is how many letters two names have in common before they differ.
+func commonPrefixLen(a, b string) (n int) {
 	for n < min(len(a), len(b)) && a[n] == b[n] {
 		n++
 	}
 	return n
 }
 
-// distance is how many letters have to be put in, taken out or changed to make b of a.
-func distance(a, b string) int {
+// editDistance is how many letters have to be put in, taken out or changed to make b of a.
+func editDistance(a, b string) int {
 	row := make([]int, len(b)+1)
 	for j := range row {
 		row[j] = j
