@@ -35,25 +35,25 @@ type Server struct {
 // about them, which is one clause for Advice to find.
 func Causes(all []Server) (what, do string) {
 	var texts, rules []string
-	who := make(map[string][]string)
+	addrsOf := make(map[string][]string)
 	for _, s := range all {
 		err := s.Err
 		if IsTimeout(err) {
 			err = ErrSilent
 		}
 		text, rule := Advice(err, "")
-		if who[text] == nil {
+		if addrsOf[text] == nil {
 			texts = append(texts, text)
 		}
-		who[text] = append(who[text], s.Addr)
+		addrsOf[text] = append(addrsOf[text], s.Addr)
 		if rule = strings.ReplaceAll(rule, "; ", ": "); rule != "" && !slices.Contains(rules, rule) {
 			rules = append(rules, rule)
 		}
 	}
 	slices.Sort(texts) // they answered in any order, and the same trouble reads alike
 	for i, text := range texts {
-		slices.Sort(who[text])
-		texts[i] = strings.Join(who[text], ", ") + ": " + text
+		slices.Sort(addrsOf[text])
+		texts[i] = strings.Join(addrsOf[text], ", ") + ": " + text
 	}
 	return strings.Join(texts, "; "), strings.Join(rules, ", and ")
 }

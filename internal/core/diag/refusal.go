@@ -18,14 +18,14 @@ const ClusterMember = "the server is a member of a Redis Cluster, not an indepen
 const CommandAdvice = "the server does not know this command, or has it under another name (rename-command); " +
 	"enable the commands that redlock acl lists, and restrict other users with ACLs instead"
 
-// howPassword says where a node's password is given.
-const howPassword = " (Options.Password, or REDLOCK_PASSWORD for the command)" // #nosec G101 -- the words alone
+// passwordHint says where a node's password is given.
+const passwordHint = " (Options.Password, or REDLOCK_PASSWORD for the command)" // #nosec G101 -- the words alone
 
 // TestMode is the line that makes a throw-away server vote at once.
 const TestMode = "WithUnsafeTestMode() or REDLOCK_UNSAFE_TEST_MODE=true"
 
-// noRedis is for servers that speak like Redis and lack what a vote rests on.
-const noRedis = "a node must be a Redis server, or one that answers as Redis does; in unit tests use redlocktest.NewLocker, which needs none"
+// notRedisAdvice is for servers that speak like Redis and lack what a vote rests on.
+const notRedisAdvice = "a node must be a Redis server, or one that answers as Redis does; in unit tests use redlocktest.NewLocker, which needs none"
 
 // ScriptRefused tells that a script met a command, key or channel that its user lacks.
 func ScriptRefused(text string) bool {
@@ -49,15 +49,15 @@ func Explain(err error) error {
 	}
 	text := err.Error()
 	for _, rule := range [...]struct{ word, do string }{
-		{"WRONGPASS", "give the node's user and password" + howPassword},
-		{"NOAUTH", "the node requires a password; give one" + howPassword},
+		{"WRONGPASS", "give the node's user and password" + passwordHint},
+		{"NOAUTH", "the node requires a password; give one" + passwordHint},
 		{"NOPERM", RightsAdvice},
 		{"user executing the script", RightsAdvice}, // …can't run, access or publish: Redis 7.0
 		{"ACL failure in script", RightsAdvice},
-		{"invalid password", "give the node's password" + howPassword},
+		{"invalid password", "give the node's password" + passwordHint},
 		{"without any password configured", "the node has no password; give none"},
 		{"unknown command", CommandAdvice},
-		{"not supported", noRedis},
+		{"not supported", notRedisAdvice},
 		{"nknown subcommand", CommandAdvice},
 		{"nknown Redis command", CommandAdvice}, // in a script
 		{"DB index is out of range", "the server has no database with this number; give a number below its databases setting, which is 16 by default"},

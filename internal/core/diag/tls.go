@@ -7,18 +7,18 @@ import (
 	"strings"
 )
 
-const noNames = "it has no subjectAltName with a host name or an IP address"
+const missingSAN = "it has no subjectAltName with a host name or an IP address"
 
 // ExplainMissingSAN adds to an error of TLS that the server's certificate is for no host at all, where that is so. The text
 // of the error does not tell that from a certificate for another host.
 func ExplainMissingSAN(err error) error {
 	if e, ok := errors.AsType[x509.HostnameError](err); ok && len(e.Certificate.DNSNames)+len(e.Certificate.IPAddresses) == 0 {
-		return fmt.Errorf("%w (%s)", err, noNames)
+		return fmt.Errorf("%w (%s)", err, missingSAN)
 	}
 	return err
 }
 
-const strangersCert = "the server does not trust the client's certificate; give one that its tls-ca-cert-file has signed"
+const untrustedCertAdvice = "the server does not trust the client's certificate; give one that its tls-ca-cert-file has signed"
 
 // TLSAdvice says what to do about an error of TLS. Waiting does not mend one.
 func TLSAdvice(text string) (do string, ok bool) {
@@ -28,11 +28,11 @@ func TLSAdvice(text string) (do string, ok bool) {
 	for _, hint := range [...]struct{ word, do string }{
 		{"first record does not look like a TLS handshake", "the server does not use TLS on this port; use redis://, or give its TLS port"},
 		{"certificate required", "the server requires a client certificate; give cert_file and key_file (TLSConfig.Certificates)"},
-		{"remote error: tls: unknown certificate authority", strangersCert},
-		{"remote error: tls: error decrypting message", strangersCert}, // …one of the same name has signed it
-		{"remote error: tls: bad certificate", strangersCert},
+		{"remote error: tls: unknown certificate authority", untrustedCertAdvice},
+		{"remote error: tls: error decrypting message", untrustedCertAdvice}, // …one of the same name has signed it
+		{"remote error: tls: bad certificate", untrustedCertAdvice},
 		{"remote error: tls: expired certificate", "renew the client's certificate in cert_file and key_file (TLSConfig.Certificates)"},
-		{noNames, "reissue the server's certificate with its host as subjectAltName, since a Common Name does not count " +
+		{missingSAN, "reissue the server's certificate with its host as subjectAltName, since a Common Name does not count " +
 			"(openssl req -addext subjectAltName=DNS:HOST, or IP:ADDRESS); until then only skip_verify=true connects, which trusts every certificate"},
 		{"has expired or is not yet valid", "renew the server's certificate, or set this machine's clock"},
 		{"certificate is valid for", "give the name from the server's certificate as server_name (TLSConfig.ServerName)"},
