@@ -7,17 +7,16 @@ import (
 	"sync"
 )
 
-// This file is the fixed map from names to slots. It is part of what is stored
-// on servers: another one would be another seal.
+// This file holds the fixed mapping from lock names to slots. The mapping is part of the stored format: changing it
+// would require a different seal.
 
-// Buckets is into how many parts names are divided. Each has a seal.
+// Buckets is the number of buckets among which lock names are divided. Each bucket has its own seal.
 const Buckets = 64
 
 const slotCount = 16384
 
-// BucketTags are the hash tags of the buckets. That of bucket k lies in the very
-// slot 256k, so that with v votes it lies in the same v-th part of the slots as
-// the bucket in the list of buckets, for every v.
+// BucketTags returns the hash tags of the buckets. The tag of bucket k hashes to exactly slot 256k. So for any number
+// of votes v, the buckets in the i-th of v parts of the list are also in the i-th of v parts of the slots.
 var BucketTags = sync.OnceValue(func() (tags [Buckets]string) {
 	for k, n := range bucketNumbers {
 		tags[k] = fmt.Sprintf("{b%d-%d}", k, n)
@@ -25,7 +24,7 @@ var BucketTags = sync.OnceValue(func() (tags [Buckets]string) {
 	return tags
 })
 
-// bucketNumbers were found by trying; a test computes their slots.
+// bucketNumbers are the suffixes that give each tag its slot. They were found by brute force, and a test verifies them.
 var bucketNumbers = [Buckets]int{
 	2580, 15518, 7858, 12425, 10229, 43510, 12466, 13741,
 	6192, 21461, 45995, 100516, 43342, 15309, 19778, 4083,
@@ -37,28 +36,27 @@ var bucketNumbers = [Buckets]int{
 	22849, 3488, 43050, 1428, 3956, 18715, 43886, 29199,
 }
 
-// BucketSlot is the slot of a bucket.
+// BucketSlot returns the slot of bucket k.
 func BucketSlot(k int) int { return k * slotCount / Buckets }
 
-// bucketsOf are the buckets of a vote: those with k·votes/64 == vote.
+// bucketsOf returns the range [from, to) of a vote's buckets: those with k·votes/64 == vote.
 func bucketsOf(vote, votes int) (from, to int) {
 	ceil := func(i int) int { return (i*Buckets + votes - 1) / votes }
 	return ceil(vote), ceil(vote + 1)
 }
 
-// BucketFor is where a key stands on a vote: on all votes equally far into their
-// part, so that the places of a name are apart also where there are more masters
-// than votes.
+// BucketFor returns the bucket of a key within a vote. The key has the same relative position in every vote's range, so
+// that its buckets are on different masters even if there are more masters than votes.
 func BucketFor(key string, vote, votes int) int { return BucketAt(Share(key), vote, votes) }
 
-// Share returns how far into each vote's part a key stands, from 0 to below [Buckets].
+// Share returns a key's relative position within each vote's range of buckets, from 0 to [Buckets]-1.
 func Share(key string) int {
 	h := fnv.New64a()
 	_, _ = h.Write([]byte(key))
 	return int(h.Sum64() % Buckets) // #nosec G115 -- below 64
 }
 
-// BucketAt returns the bucket of a [Share] on a vote.
+// BucketAt returns the bucket for a [Share] within a vote.
 func BucketAt(share, vote, votes int) int {
 	from, to := bucketsOf(vote, votes)
 	return from + share*(to-from)/Buckets

@@ -11,8 +11,8 @@ import (
 	"github.com/redlock-go/redlock/internal/core/node"
 )
 
-// bucketConn is a bucket's share of the connection to its master. It begins every key with the bucket's tag, and
-// knows what a Cluster's refusals mean.
+// bucketConn is one bucket's handle on the shared connection to its master. It prefixes every key with the bucket's
+// hash tag, and translates the errors that are specific to a Cluster.
 type bucketConn struct {
 	bucket int
 	owner  BucketOwner
@@ -21,7 +21,7 @@ type bucketConn struct {
 	closed chan struct{}
 
 	mu       sync.Mutex
-	inFlight []*batch // the oldest first
+	inFlight []*batch // oldest first
 }
 
 // Greeting returns the connection check of the shared connection.
@@ -30,7 +30,7 @@ func (c *bucketConn) Greeting() *node.Greeting {
 	return &node.Greeting{Reply: hello.replies[0], Sent: hello.sent, Answered: hello.answered}
 }
 
-// Send sends the calls on the bucket's keys.
+// Send sends the calls, with the bucket's hash tag added to their keys.
 func (c *bucketConn) Send(calls []backend.Call) {
 	tagged := slices.Clone(calls)
 	for i := range tagged {
@@ -42,8 +42,8 @@ func (c *bucketConn) Send(calls []backend.Call) {
 	c.inFlight = append(c.inFlight, b)
 }
 
-// Receive waits for the replies to the bucket's oldest batch. A redirection is an answer like any other refusal:
-// following it would run a call on a server that the closing check and the owed deletes know nothing of.
+// Receive waits for the replies to the bucket's oldest batch. A redirection is returned like any other error reply.
+// Following it would run the call on a server that neither the closing check nor the owed deletes cover.
 func (c *bucketConn) Receive(_ []backend.Call, replies []backend.Reply) error {
 	got, err := c.link.await(c.popOldest(), c.closed)
 	copy(replies, got)
@@ -55,7 +55,7 @@ func (c *bucketConn) Receive(_ []backend.Call, replies []backend.Reply) error {
 	return err
 }
 
-// popOldest takes the oldest batch off those in flight.
+// popOldest removes and returns the oldest batch in flight.
 func (c *bucketConn) popOldest() *batch {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -64,7 +64,7 @@ func (c *bucketConn) popOldest() *batch {
 	return b
 }
 
-// Close gives up the bucket's share. The connection stays for the others.
+// Close releases the bucket's handle. The shared connection stays open for the other buckets.
 func (c *bucketConn) Close() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -74,8 +74,7 @@ func (c *bucketConn) Close() {
 	}
 }
 
-// tagCall puts the tag before every key of a call. A test holds it to all fields
-// of a Call that are keys.
+// tagCall prefixes every key of c with tag. A test checks that it covers all key fields of a Call.
 func tagCall(c *backend.Call, tag string) {
 	for _, key := range [...]*string{&c.Key, &c.LabelKey, &c.MarkKey, &c.SealKey, &c.QuarantineKey, &c.TermKey, &c.OriginKey, &c.ChangeKey, &c.TryKey, &c.WakeKey, &c.FenceKey,
 		&c.QueueKey, &c.EndsKey, &c.CounterKey, &c.ClaimKey, &c.MarkerKey, &c.RecordKey} {
@@ -84,7 +83,7 @@ func tagCall(c *backend.Call, tag string) {
 		}
 	}
 	also := c.Also
-	c.Also = nil // the caller's stays as it is
+	c.Also = nil // do not modify the caller's slice
 	for _, n := range also {
 		for _, key := range [...]*string{&n.Key, &n.LabelKey, &n.MarkKey, &n.FenceKey, &n.WakeKey, &n.QueueKey, &n.EndsKey} {
 			if *key != "" {
@@ -95,14 +94,14 @@ func tagCall(c *backend.Call, tag string) {
 	}
 }
 
-// PlacedVote is a vote of a Cluster at work for one Locker, which is woken through it.
+// PlacedVote is a Vote together with one Locker's Owners, through which it can subscribe to wake-ups.
 type PlacedVote struct {
 	*Vote
 	Owners *Owners
 }
 
-// Listen subscribes to a channel at the master of the vote's first bucket. That of
-// another bucket may be elsewhere: what is published there comes this way, too.
+// Listen subscribes to a channel on the master of the vote's first bucket. Other buckets may be on other masters, but a
+// Cluster forwards published messages to all its nodes.
 func (v *PlacedVote) Listen(ctx context.Context, channel string, timeout time.Duration) (backend.Subscription, error) {
 	first, _ := bucketsOf(v.Index, v.Cluster.Votes)
 	owner, err := v.Owners.Owner(first)
@@ -112,7 +111,7 @@ func (v *PlacedVote) Listen(ctx context.Context, channel string, timeout time.Du
 	return v.Cluster.Wire.Listen(ctx, owner.Addr, channel, timeout)
 }
 
-// NeedsHostnames says that certificates are checked against the nodes' names.
+// NeedsHostnames reports whether TLS certificates are verified against each node's own host name.
 func (c *Cluster) NeedsHostnames() bool {
 	w, ok := c.Wire.(*Redis)
 	return ok && w.Options.TLSConfig != nil && w.Options.TLSConfig.ServerName == ""

@@ -9,23 +9,24 @@ import (
 	"github.com/redlock-go/redlock/internal/core/node"
 )
 
-// bucketDialer connects the pipeline of one bucket.
+// bucketDialer is the dialer and [node.Follower] of one bucket's voter.
 type bucketDialer struct {
 	owners *Owners
 	bucket int
 	name   string
 
-	// Of Dial, of which one runs at a time.
-	lastDialed    BucketOwner // whom it dialled last
-	lastConnected BucketOwner // whom it reached last
+	// Used only by Dial, whose calls never overlap.
+	lastDialed    BucketOwner // the owner in the last attempt
+	lastConnected BucketOwner // the owner in the last successful attempt
 }
 
 func (d *bucketDialer) Node() string       { return d.name }
 func (d *bucketDialer) DB() int            { return 0 }
 func (d *bucketDialer) Lag() time.Duration { return node.DeposedFor }
 
-// Dial finds the bucket's master, and takes a share of the connection to it. The last look-up serves if it has news
-// for the bucket: after a failure with the owner that it names, the masters are asked again.
+// Dial finds the bucket's master, and returns a handle on the shared connection to it. A recent lookup is reused if it
+// shows an owner other than the one dialed last. Otherwise the connection to that owner has failed, so the masters are
+// asked again. Dial confirms the owner to the voter, and reports the previous owner if it was replaced.
 func (d *bucketDialer) Dial(ctx context.Context, _ time.Duration) (backend.Conn, error) {
 	o := d.owners
 	owner, asked, err := o.findOwner(d.bucket, d.lastDialed)
@@ -53,12 +54,12 @@ func (d *bucketDialer) Dial(ctx context.Context, _ time.Duration) (backend.Conn,
 	return c, nil
 }
 
-// Confirm asks the masters who the owners are, unless they were asked for another bucket a moment ago.
+// Confirm looks up the owners, unless that was done recently for another bucket, and reports the result to the voter.
 func (d *bucketDialer) Confirm(context.Context, time.Duration) error {
 	return d.owners.confirm(d.bucket)
 }
 
-// Retired asks an old owner of the bucket itself.
+// Retired queries an old owner of the bucket directly, and reports whether it has given up the bucket.
 func (d *bucketDialer) Retired(_ context.Context, old node.OldMaster, _ time.Duration) bool {
 	m := d.owners.retain(old.Addr)
 	defer d.owners.release(m)
@@ -66,8 +67,8 @@ func (d *bucketDialer) Retired(_ context.Context, old node.OldMaster, _ time.Dur
 	return view != nil && view.HasYielded(d.bucket, old.ID)
 }
 
-// HasYielded says that the one node that answered is the one with that id, and knows of
-// another owner of a bucket.
+// HasYielded reports whether v holds only the reply of the node with the given ID, and that reply shows another owner
+// of bucket k.
 func (v *View) HasYielded(k int, id string) bool {
 	owner := v.Owners[k].ID
 	return len(v.answered) == 1 && v.answered[0] == id && owner != "" && owner != id

@@ -1,14 +1,27 @@
-// Package cluster makes votes of a Redis Cluster.
+// Package cluster turns a Redis Cluster into several votes.
 //
-// Names are divided into 64 fixed buckets, each a hash tag in an even part of the slots. A [Vote] has
-// an equal share of the buckets, in the same part of the slots for every name, so the votes of a name lie on
-// different masters as long as each master has one even range of slots. Each bucket has a seal of its own, since it can
-// move to another master by itself. So votes on one master all count; [Placement] says where they would fail together.
+// Lock names are divided among 64 fixed buckets, whose hash tags are evenly spaced over the slots. Each [Vote] has a
+// contiguous share of the buckets, and a name uses one bucket of each vote. The votes of a name are therefore on
+// different masters as long as each master has one equal range of slots. Each bucket has its own seal and [node.Voter],
+// since it can move to another master independently. So votes on the same master all count; [Placement] shows where
+// they would fail together.
 //
-// [Owners] knows which master has which bucket. It believes a majority of the masters: one alone may be an old
-// one that has not heard yet that it was replaced. A bucket votes only while such a majority has
-// named its master lately. The buckets of a master share one connection. Redirections are not followed, since the server that they lead
-// to has not been judged.
+// Each Locker has its own [Owners], which tracks the master of every bucket. The buckets of a master share one
+// connection (link.go). Redirections are not followed, since the server that they lead to has not been checked.
 //
-// This package does not decide whether a master's answers count: package node does.
+// # How a failover is noticed
+//
+// Start at Owners.refresh in owners.go. It sends CLUSTER NODES to the masters and waits for a majority of them
+// (lookup.go), since a single one may be an old master that does not know yet that it was replaced. A [View] merges the
+// replies; the higher config epoch wins. refresh then confirms the owner of each connected bucket, or drops the
+// bucket's connection if the owner has changed. A bucket votes only if its owner was confirmed within
+// [node.ConfirmationTTL].
+//
+// A bucket asks for a lookup every [node.ConfirmEvery] while it sends calls. It also asks when it reconnects, as after
+// a MOVED or CLUSTERDOWN reply, unless a recent lookup already shows another owner. If it then reaches a new owner,
+// bucketDialer.Dial in dialer.go reports the old one to the voter as replaced. A slot migration is handled in the same
+// way.
+//
+// Package node decides whether a master's answers count, and quarantines a bucket on its new master. See "How a
+// failover is noticed" in internal/core/node/doc.go.
 package cluster

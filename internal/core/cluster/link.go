@@ -12,32 +12,32 @@ import (
 	"github.com/redlock-go/redlock/internal/core/diag"
 )
 
-// link is the one connection to a server of the Cluster, which its buckets and the look-ups share. Any goroutine may
+// link is the single connection to one server of the Cluster, shared by its buckets and the lookups. Any goroutine may
 // send a batch, and the link's own goroutine reads the replies.
 type link struct {
 	conn    backend.Conn
 	clock   clock.Source
 	hello   *batch      // the connection check, which is the first batch
-	refused atomic.Bool // the server has refused a connection check or a question on it
+	refused atomic.Bool // the server has refused a connection check or CLUSTER NODES
 
-	sendSem    chan struct{} // one sender at a time
-	inFlight   chan *batch   // in flight, the oldest first
+	sendSem    chan struct{} // admits one sender at a time
+	inFlight   chan *batch   // oldest first
 	closing    chan struct{} // closed by close
 	closeOnce  sync.Once
-	readerDone chan struct{} // closed when no reply is read any more…
-	readErr    error         // …for this reason
+	readerDone chan struct{} // closed when readLoop has returned
+	readErr    error         // why readLoop returned; valid once readerDone is closed
 }
 
-// batch is a batch on a link.
+// batch is a list of calls sent on a link, and their replies.
 type batch struct {
 	calls          []backend.Call
 	replies        []backend.Reply
 	sent, answered clock.Instant
 	err            error
-	done           chan struct{} // closed when the replies are there, or err
+	done           chan struct{} // closed when replies and err are set
 }
 
-// newLink sends the connection check. Somebody has to run readAll.
+// newLink returns a link over conn, and sends the connection check. The caller must run readLoop.
 func newLink(conn backend.Conn, source clock.Source) *link {
 	l := &link{
 		conn: conn, clock: source, sendSem: make(chan struct{}, 1), closing: make(chan struct{}), readerDone: make(chan struct{}),
@@ -47,13 +47,13 @@ func newLink(conn backend.Conn, source clock.Source) *link {
 	return l
 }
 
-// send puts a batch behind those in flight. The calls are the link's from now on.
+// send sends calls after the batches in flight. The link takes ownership of the slice.
 func (l *link) send(calls []backend.Call) *batch {
 	b := &batch{calls: calls, replies: make([]backend.Reply, len(calls)), done: make(chan struct{})}
 	l.sendSem <- struct{}{}
 	defer func() { <-l.sendSem }()
 	if l.isClosing() {
-		b.err = net.ErrClosed // and not why it ended: this batch may go out on the next connection
+		b.err = net.ErrClosed // not readErr: this batch was never sent, so it may be retried on the next connection
 		close(b.done)
 		return b
 	}
@@ -66,8 +66,8 @@ func (l *link) send(calls []backend.Call) *batch {
 	return b
 }
 
-// await waits for the replies to a batch, and returns them with the error of the connection if they have not all
-// come. It gives up when stop is closed, and returns no replies then.
+// await waits for the replies to b. It also returns the connection's error if some did not arrive. If stop is closed
+// first, it returns no replies and diag.ErrClosed.
 func (l *link) await(b *batch, stop <-chan struct{}) ([]backend.Reply, error) {
 	select {
 	case <-b.done:
@@ -91,7 +91,7 @@ func (l *link) readLoop() {
 			b.err = l.conn.Receive(b.calls, b.replies)
 			b.answered, l.readErr = clock.Quick(l.clock).Instant, b.err
 			if l.recordRefusals(b); b.err != nil {
-				l.close() // before anybody hears of it, and wants another link
+				l.close() // first, so that a caller who sees the error and reconnects gets a new link
 			}
 			close(b.done)
 		case <-l.closing:
@@ -100,16 +100,18 @@ func (l *link) readLoop() {
 	}
 }
 
-// redialAfterRefusal is how long a link is kept on which the server refuses us: its buckets hear why, and it is not dialled
-// again and again. It paces the dials and limits none.
+// redialAfterRefusal is how long a link is kept when the server refuses the client. Meanwhile its buckets get the
+// server's error, and do not redial in a loop. It limits the rate of dials, and is not a timeout.
 const redialAfterRefusal = 500 * time.Millisecond
 
-// shouldRedial reports whether a new connection may do better: with other credentials, or at another server of that address.
+// shouldRedial reports whether the link was refused and should now be replaced. A new connection may have other
+// credentials, or reach another server at the same address.
 func (l *link) shouldRedial() bool {
 	return l.refused.Load() && clock.Quick(l.clock).Since(l.hello.sent) >= redialAfterRefusal && len(l.inFlight) == 0
 }
 
-// recordRefusals records whether the server refuses the connection itself. A slot that it does not serve is no such sign.
+// recordRefusals sets l.refused if the replies in b show that the server refuses the connection itself. An error about
+// a slot that the server does not serve is no such refusal.
 func (l *link) recordRefusals(b *batch) {
 	for i := range b.replies {
 		if op, r := b.calls[i].Op, &b.replies[i]; r.Code == backend.Error && (op == backend.Hello || op == backend.Members) {
@@ -120,10 +122,10 @@ func (l *link) recordRefusals(b *batch) {
 	}
 }
 
-// isClosing reports whether the link takes no more batches.
+// isClosing reports whether the link has stopped accepting batches.
 func (l *link) isClosing() bool { return isClosed(l.closing) }
 
-// close ends the connection.
+// close closes the connection. It may be called more than once.
 func (l *link) close() {
 	l.closeOnce.Do(func() {
 		close(l.closing)

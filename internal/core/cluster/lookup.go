@@ -9,15 +9,15 @@ import (
 	"github.com/redlock-go/redlock/internal/core/diag"
 )
 
-// This file asks the masters who owns what.
+// This file asks the Cluster's masters which of them owns each bucket.
 
-// viewAnswer is what one node said.
+// viewAnswer is one node's reply to CLUSTER NODES.
 type viewAnswer struct {
 	addr, text string
 	err        error
 }
 
-// masterAddrs returns the addresses of the masters, as far as they were looked up.
+// masterAddrs returns the addresses of the masters in the last successful lookup.
 func (o *Owners) masterAddrs() []string {
 	if o.view == nil {
 		return nil
@@ -25,8 +25,8 @@ func (o *Owners) masterAddrs() []string {
 	return o.view.masterAddrs()
 }
 
-// lookupAddrs returns the addresses that every look-up asks: the masters known, and the nodes given. A given address
-// that is another name of such a master is left out, so that a server has one connection.
+// lookupAddrs returns the addresses that every lookup queries: the known masters and the configured nodes. It omits a
+// configured address that is an alias of a known master, so that each server has only one connection.
 func (o *Owners) lookupAddrs() []string {
 	addrs := o.masterAddrs()
 	for _, given := range o.Cluster.Addrs {
@@ -37,9 +37,10 @@ func (o *Owners) lookupAddrs() []string {
 	return addrs
 }
 
-// lookUp asks the nodes given, the masters known, and the masters that they name, all at once, until a majority of
-// the masters has answered: one alone may be an old master that has not heard yet that it was replaced (hazard H12).
-// Only when those do not make one are the other nodes asked. It needs no limit of its own, since each request has one.
+// lookUp queries the configured nodes, the known masters and any masters that they list, concurrently, until a majority
+// of the masters has replied. A single one may be an old master that does not know yet that it was replaced (hazard
+// H12). The remaining nodes are queried only if these yield no majority. lookUp needs no timeout of its own, since
+// every request has one.
 func (o *Owners) lookUp() (*View, error) {
 	view := &View{useHostnames: o.Cluster.NeedsHostnames()}
 	defer o.learnAliases(view)
@@ -86,11 +87,11 @@ func (o *Owners) lookUp() (*View, error) {
 			}
 		}
 	}
-	o.closeUnused(o.masterAddrs()) // a new connection to a given address may lead to a better node
+	o.closeUnused(o.masterAddrs()) // a new connection to a configured address may reach a better node
 	return nil, view.noMajorityError(all)
 }
 
-// learnAliases keeps what a look-up has found of the given addresses.
+// learnAliases remembers the addresses that the configured nodes announce for themselves, where they differ.
 func (o *Owners) learnAliases(view *View) {
 	for _, given := range o.Cluster.Addrs {
 		if announced, ok := view.aliases[given]; ok {
@@ -99,7 +100,7 @@ func (o *Owners) learnAliases(view *View) {
 	}
 }
 
-// noMajorityError says why a look-up came to nothing, and what to do.
+// noMajorityError returns an error that says why a lookup failed, and what to do. nodes are the nodes that failed.
 func (v *View) noMajorityError(nodes []diag.Server) error {
 	masters, answered := v.countMasters()
 	what, do := diag.Causes(nodes)
@@ -108,7 +109,7 @@ func (v *View) noMajorityError(nodes []diag.Server) error {
 	}
 	var text string
 	switch {
-	case len(v.answered) == 0 && hasConfigError(nodes): // a wrong password is no outage
+	case len(v.answered) == 0 && hasConfigError(nodes): // a wrong password is not an outage
 		return diag.Wrong("Cluster", "", "has no node that accepts this client"+what+"; "+do)
 	case len(v.answered) == 0:
 		text = "no node of the Cluster answered" + what + "; " + cmp.Or(do, "start them, or correct the addresses")

@@ -11,33 +11,34 @@ import (
 	"github.com/redlock-go/redlock/internal/core/node"
 )
 
-// member is one server of the Cluster, which up to 64 buckets share. After a failover they all want the same of it,
-// and share one dial and one question.
+// member is one server of the Cluster, used by up to 64 buckets. After a failover they all need the same information
+// from it, so they share one dial and one query.
 type member struct {
 	owners *Owners
 	addr   string
-	refs   int // buckets and questions; guarded by the Owners
+	refs   int // number of buckets and queries that use the member; guarded by owners.mu
 
-	dialSem chan struct{}        // one dial at a time; it guards dialErr
-	dials   atomic.Uint64        // how many have ended
-	dialErr error                // of the last one
-	link    atomic.Pointer[link] // nil before the first
+	dialSem chan struct{}        // admits one dial at a time, and guards dialErr
+	dials   atomic.Uint64        // number of finished dials
+	dialErr error                // the error of the last dial
+	link    atomic.Pointer[link] // nil until a dial has succeeded
 
-	viewSem     chan struct{} // one question of ownView at a time; it guards view
-	viewQueries atomic.Uint64 // how many were begun
-	view        *View         // the answer to the last one, nil without
+	viewSem     chan struct{} // admits one fetchView at a time, and guards view
+	viewQueries atomic.Uint64 // number of queries that fetchView has started
+	view        *View         // the result of the last query; nil if it failed
 
-	peersSem     chan struct{} // one round of askKin at a time; it guards kin and kinAt
-	peersQueries atomic.Uint64 // how many were begun
-	peers        node.Peers    // what the last one found…
-	peerAddrs    []string      // …at these addresses
+	peersSem     chan struct{} // admits one askPeers at a time, and guards peers and peerAddrs
+	peersQueries atomic.Uint64 // number of rounds that askPeers has started
+	peers        node.Peers    // the result of the last round
+	peerAddrs    []string      // the addresses queried in the last round
 }
 
 func newMember(o *Owners, addr string) *member {
 	return &member{owners: o, addr: addr, dialSem: make(chan struct{}, 1), viewSem: make(chan struct{}, 1), peersSem: make(chan struct{}, 1)}
 }
 
-// connect returns the connection to the server, and whether it is new. All who wait share a dial's outcome.
+// connect returns the link to the server, dialing if necessary, and reports whether the link is new. Callers that wait
+// for the same dial share its result.
 func (m *member) connect() (l *link, isNew bool, err error) {
 	o, before := m.owners, m.dials.Load()
 	m.dialSem <- struct{}{}
@@ -64,19 +65,20 @@ func (m *member) connect() (l *link, isNew bool, err error) {
 		o.dropBuckets(l)
 	})
 	if o.ctx.Err() != nil {
-		l.close() // Close may have missed it
+		l.close() // Owners.Close may have missed this link
 	}
 	return l, true, nil
 }
 
-// disconnect ends the connection, if there is one.
+// disconnect closes the link, if there is one.
 func (m *member) disconnect() {
 	if l := m.link.Load(); l != nil {
 		l.close()
 	}
 }
 
-// clusterNodes returns what the server says to CLUSTER NODES. If it has closed an idle connection, a new one is asked.
+// clusterNodes returns the server's reply to CLUSTER NODES. It retries on a new connection if the server has closed an
+// idle one.
 func (m *member) clusterNodes() (string, error) {
 	for {
 		l, isNew, err := m.connect()
@@ -92,7 +94,7 @@ func (m *member) clusterNodes() (string, error) {
 	}
 }
 
-// explainClusterNodes says of a missing right what it is for.
+// explainClusterNodes adds to a NOPERM error why CLUSTER NODES is needed.
 func explainClusterNodes(err error) error {
 	if redis.HasErrorPrefix(err, "NOPERM") {
 		return fmt.Errorf("%w (CLUSTER NODES is needed, to find the masters)", err)
@@ -100,9 +102,9 @@ func explainClusterNodes(err error) error {
 	return err
 }
 
-// fetchView is who owns what in the eyes of this server alone, nil where it does not say.
-// All who wait share the next question. An earlier answer will not do: the server may
-// have got its buckets back since, and been replaced without hearing of it (hazard H12).
+// fetchView returns the owners according to this server alone, or nil if the query fails. Callers that wait share the
+// next query. The reply to a query that started before the call is not good enough: the server may have regained its
+// buckets since, and been replaced again without knowing it (hazard H12).
 func (m *member) fetchView() *View {
 	before := m.viewQueries.Load()
 	m.viewSem <- struct{}{}

@@ -11,7 +11,8 @@ import (
 	"github.com/redlock-go/redlock/internal/core/diag"
 )
 
-// New makes a Cluster of go-redis' options, or says what is wrong with them.
+// New returns the Cluster that opt describes, with the given number of votes, or the reason why the arguments are
+// invalid.
 func New(opt *redis.ClusterOptions, votes int) (*Cluster, *diag.Config) {
 	if err := checkOptions(opt, votes); err != nil {
 		return nil, err

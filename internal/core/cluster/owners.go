@@ -13,46 +13,47 @@ import (
 	"github.com/redlock-go/redlock/internal/core/node"
 )
 
-// Owners is a Cluster at work for one Locker: who owns which bucket, the buckets' voters, and one connection to each
-// master.
+// Owners is one Locker's run-time state for a Cluster: the owner of each bucket, the buckets' voters, and one
+// connection to each master.
 type Owners struct {
 	Cluster *Cluster
-	buckets [Buckets]*node.Voter // nil where the vote is not in the list
+	buckets [Buckets]*node.Voter // nil for the buckets of a vote that is not in the node list
 	clock   clock.Source
 	timeout time.Duration
 
-	ctx    context.Context // of dials and look-ups; it ends with Unfollow
+	ctx    context.Context // for dials and lookups; canceled by Unfollow
 	cancel context.CancelFunc
-	wg     sync.WaitGroup // of questions that are out, and of the connections' readers
+	wg     sync.WaitGroup // counts queries in flight and the links' readers
 
-	lookupSem                chan struct{} // one look-up at a time; it guards:
-	view                     *View         // of the last one that succeeded…
-	viewAsked                clock.Moment  // …and when that began
-	lookupBegan, lookupEnded time.Time     // of the last one
-	lookupErr                error
+	lookupSem                chan struct{}     // admits one lookup at a time, and guards the fields of this block
+	view                     *View             // the result of the last successful lookup
+	viewAsked                clock.Moment      // when that lookup began
+	lookupBegan, lookupEnded time.Time         // when the last lookup began and ended
+	lookupErr                error             // the error of the last lookup
 	aliases                  map[string]string // see View.aliases
 
-	published atomic.Pointer[publishedView] // nil unless the last look-up has succeeded
+	published atomic.Pointer[publishedView] // nil unless the last lookup succeeded
 
 	mu      sync.Mutex
-	conns   [Buckets]*bucketConn // nil without
-	members map[string]*member   // by their addresses
+	conns   [Buckets]*bucketConn // nil while a bucket is not connected
+	members map[string]*member   // by address
 }
 
-// publishedView is what a look-up has found, for buckets that do not wait for the turn to look.
+// publishedView is the result of a lookup and its start time, which can be read without waiting for lookupSem.
 type publishedView struct {
 	*View
 	asked clock.Moment
 }
 
-// NewOwners begins the work with a Cluster. timeout is the node timeout.
+// NewOwners returns the Owners of c for one Locker. timeout is the node timeout.
 func NewOwners(c *Cluster, source clock.Source, timeout time.Duration) *Owners {
 	o := &Owners{Cluster: c, clock: source, timeout: timeout, members: make(map[string]*member), aliases: make(map[string]string), lookupSem: make(chan struct{}, 1)}
 	o.ctx, o.cancel = context.WithCancel(context.Background())
 	return o
 }
 
-// Join returns a vote of the Cluster, and the voters of its buckets, whose seals have the places from c.Place on.
+// Join creates the voter for one vote of the Cluster, and the voters of its buckets. The buckets get consecutive seal
+// indexes, starting at c.SealIndex.
 func (o *Owners) Join(vote *Vote, c node.Config, w node.Watcher) (all *node.Voter, parts []*node.Voter) {
 	c.Kind, c.Votes = node.Bucket, vote.Cluster.Votes
 	from, to := bucketsOf(vote.Index, c.Votes)
@@ -66,7 +67,7 @@ func (o *Owners) Join(vote *Vote, c node.Config, w node.Watcher) (all *node.Vote
 	return node.NewBuckets(c, &PlacedVote{vote, o}, o.clock, parts, at), parts
 }
 
-// Bucket returns the voter of bucket k; nil if its vote is not in the list.
+// Bucket returns the voter of bucket k, or nil if its vote is not in the node list.
 func (o *Owners) Bucket(k int) *node.Voter { return o.buckets[k] }
 
 // Start connects every bucket.
@@ -78,10 +79,10 @@ func (o *Owners) Start() {
 	}
 }
 
-// Unfollow ends dials and look-ups. The connections stay, for what the buckets still have to send.
+// Unfollow cancels dials and lookups. The connections stay open, so that the buckets can send their remaining calls.
 func (o *Owners) Unfollow() { o.cancel() }
 
-// Close ends the connections, and waits for what ran on them. The buckets are closed before.
+// Close closes the connections and waits for their goroutines. The buckets' voters must be closed first.
 func (o *Owners) Close() {
 	o.mu.Lock()
 	for _, m := range o.members {
@@ -91,7 +92,7 @@ func (o *Owners) Close() {
 	o.wg.Wait()
 }
 
-// withLookupSem runs do with the turn to look.
+// withLookupSem runs do while holding lookupSem. It returns diag.ErrClosed if Unfollow ends the wait.
 func (o *Owners) withLookupSem(do func() error) error {
 	select {
 	case o.lookupSem <- struct{}{}:
@@ -108,8 +109,8 @@ func (o *Owners) Owner(k int) (BucketOwner, error) {
 	return owner, err
 }
 
-// findOwner returns the master of bucket k, and when the masters were asked who named it. A view that a bucket may
-// still vote by serves, also while the next look-up is out, unless it names doubted, or nobody.
+// findOwner returns the master of bucket k, and the start time of the lookup that reported it. The published view is
+// used, even during another lookup, if it is recent enough for a bucket to vote and shows an owner other than suspect.
 func (o *Owners) findOwner(k int, suspect BucketOwner) (owner BucketOwner, asked clock.Moment, err error) {
 	if s := o.published.Load(); s != nil && clock.Quick(o.clock).Since(s.asked.Instant) < node.ConfirmationTTL-node.ConfirmEvery {
 		if owner = s.Owners[k]; owner != suspect && owner.ID != "" {
@@ -129,27 +130,29 @@ func (o *Owners) findOwner(k int, suspect BucketOwner) (owner BucketOwner, asked
 	return owner, asked, err
 }
 
-// hasRecentView reports whether the last look-up has succeeded, and began less than age ago.
+// hasRecentView reports whether the last lookup succeeded and began less than age ago. lookupSem must be held.
 func (o *Owners) hasRecentView(age time.Duration) bool {
 	return o.view != nil && o.lookupErr == nil && clock.Quick(o.clock).Since(o.viewAsked.Instant) < age
 }
 
-// confirm tells bucket k whether its master is still the owner.
+// confirm reports to the voter of bucket k whether its master is still the owner, after a new lookup if one is due.
 func (o *Owners) confirm(k int) error {
 	calledAt := time.Now()
 	return o.withLookupSem(func() error {
 		if o.hasRecentView(node.ConfirmEvery) {
-			o.confirmOrDrop(k) // it may have been opened by an older view
+			o.confirmOrDrop(k) // the bucket may have connected on the basis of an older view
 			return nil
 		}
 		return o.refresh(calledAt)
 	})
 }
 
-// refresh looks the owners up, unless that was just done, and tells all buckets.
+// refresh looks up the owners, and confirms or drops every connected bucket. It skips the lookup if one has just ended
+// that either failed, or began at most node.LookupTTL before calledAt. lookupSem must be held.
 func (o *Owners) refresh(calledAt time.Time) error {
-	// A slow look-up serves all who have waited for it. Else each bucket would make its own, one after the other.
-	if time.Since(o.lookupEnded) <= node.LookupTTL && (o.lookupErr != nil || calledAt.Sub(o.lookupBegan) <= node.LookupTTL && o.hasRecentView(node.ConfirmationTTL)) { // time.Since knows of no suspend
+	// A slow lookup serves all callers that waited for it. Otherwise each bucket would run its own, one after the
+	// other.
+	if time.Since(o.lookupEnded) <= node.LookupTTL && (o.lookupErr != nil || calledAt.Sub(o.lookupBegan) <= node.LookupTTL && o.hasRecentView(node.ConfirmationTTL)) { // time.Since ignores a suspend
 		return o.lookupErr
 	}
 	o.lookupBegan = time.Now()
@@ -168,8 +171,9 @@ func (o *Owners) refresh(calledAt time.Time) error {
 	return nil
 }
 
-// confirmOrDrop confirms the master of a bucket that is connected, or drops the bucket if the view names another. So where a
-// master was replaced, the quarantines of all its buckets start together and early.
+// confirmOrDrop confirms the master of bucket k if the bucket is connected, or drops its connection if the view shows
+// another owner. All buckets of a replaced master thus start their quarantines together, and early. lookupSem must be
+// held.
 func (o *Owners) confirmOrDrop(k int) {
 	o.mu.Lock()
 	c := o.conns[k]
@@ -183,7 +187,7 @@ func (o *Owners) confirmOrDrop(k int) {
 	}
 }
 
-// Masters returns the ids of the masters, as far as they were looked up.
+// Masters returns the IDs of the masters that own buckets, according to the last successful lookup.
 func (o *Owners) Masters() (ids []string) {
 	_ = o.withLookupSem(func() error {
 		for k := 0; o.view != nil && k < Buckets; k++ {
@@ -196,7 +200,7 @@ func (o *Owners) Masters() (ids []string) {
 	return ids
 }
 
-// retain returns the server at an address, which keeps its connection at least until release.
+// retain returns the member at addr, creating it if necessary. closeUnused leaves it open until release is called.
 func (o *Owners) retain(addr string) *member {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -215,7 +219,7 @@ func (o *Owners) release(m *member) {
 	m.refs--
 }
 
-// closeUnused ends the connections that nobody uses, but for those to the given addresses.
+// closeUnused disconnects and forgets the members that are not in use, except those at the addresses in keep.
 func (o *Owners) closeUnused(keep []string) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -240,7 +244,7 @@ func (o *Owners) detach(c *bucketConn) {
 	c.master.refs--
 }
 
-// dropBuckets makes the buckets of a connection that has ended connect anew, the idle ones too.
+// dropBuckets makes all buckets that used the closed link l reconnect, including idle ones.
 func (o *Owners) dropBuckets(l *link) {
 	o.mu.Lock()
 	conns := o.conns

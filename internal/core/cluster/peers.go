@@ -10,18 +10,18 @@ import (
 	"github.com/redlock-go/redlock/internal/core/node"
 )
 
-// This file asks the servers of a shard after a failover. The epochs do not tell whether there was more than one, so
-// every server that may have had the bucket in between has to speak for itself.
+// This file queries the servers of a shard after a failover. The epochs do not show whether there was more than one
+// failover, so every server that may have owned the bucket in between must be queried directly.
 
-// nodeEntry is a node as one answer to CLUSTER NODES has it.
+// nodeEntry is one line of a reply to CLUSTER NODES.
 type nodeEntry struct {
 	id, addr string
-	master   string // whose replica it is; "" for a master
+	master   string // the ID of the node's master; "" for a master
 	epoch    int64
 	slots    string
 }
 
-// addEntry records a line of CLUSTER NODES.
+// addEntry records a line of CLUSTER NODES, unless the node is still in its handshake.
 func (v *View) addEntry(fields []string, addr string, epoch int64) {
 	if strings.Contains(fields[2], "handshake") {
 		return
@@ -32,9 +32,9 @@ func (v *View) addEntry(fields []string, addr string, epoch int64) {
 	v.entries[nodeEntry{fields[0], addr, strings.Trim(fields[3], "-"), epoch, strings.Join(fields[8:], " ")}] = true
 }
 
-// PossibleMasters returns the addresses of the servers, but for its owner, that may have been the master of bucket k under
-// that epoch or a later one: masters that have no slots or still claim the bucket, their replicas, and the owner's.
-// "" stands for one without an address.
+// PossibleMasters returns the addresses of the servers, other than the owner, that may have been the master of bucket k
+// in the given epoch or later. These are masters that have no slots or still claim the bucket, their replicas, and the
+// owner's replicas. A server without an address appears as "".
 func (v *View) PossibleMasters(k int, epoch int64) (addrs []string) {
 	owner := v.Owners[k].ID
 	masters := map[string]bool{owner: true}
@@ -52,7 +52,7 @@ func (v *View) PossibleMasters(k int, epoch int64) (addrs []string) {
 	return slices.Compact(addrs)
 }
 
-// Peers asks the bucket's master and its bystanders.
+// Peers queries the bucket's master, and the servers that [View.PossibleMasters] returns.
 func (d *bucketDialer) Peers(_ context.Context, q node.Question, _ time.Duration) node.Peers {
 	o, calledAt := d.owners, time.Now()
 	var master string
@@ -72,8 +72,8 @@ func (d *bucketDialer) Peers(_ context.Context, q node.Question, _ time.Duration
 	return m.askPeers(others)
 }
 
-// askPeers asks the server and those at the addresses. All buckets that wait share the next round: each for itself, they
-// would keep the servers so busy that their clocks seemed far apart.
+// askPeers queries this server and those at addrs. Buckets that wait share the next round. With one round for each
+// bucket, the servers would be so busy that their clocks would appear to be far apart.
 func (m *member) askPeers(addrs []string) node.Peers {
 	before := m.peersQueries.Load()
 	m.peersSem <- struct{}{}
@@ -92,7 +92,7 @@ func (m *member) askPeers(addrs []string) node.Peers {
 	return m.peers
 }
 
-// identify is a [node.Asker].
+// identify is the [node.Asker] for this server.
 func (m *member) identify() backend.Reply {
 	l, _, err := m.connect()
 	if err != nil {

@@ -5,28 +5,30 @@ import (
 	"slices"
 )
 
-// This file works out on which masters the votes of the names lie. Exclusion does not rest on that: two majorities
-// share a bucket, which has its own seal and quarantine. But votes on one master fail together (hazard H19).
+// This file computes which masters hold the votes of each lock name. Mutual exclusion does not depend on that, since
+// two majorities always share a bucket, which has its own seal and quarantine. But votes on the same master fail
+// together (hazard H19).
 
-// Placement is how the votes of the names are spread over the masters. There are 64 ways to place a name, one for each
-// [Share].
+// Placement describes how the votes of lock names are spread over the masters. A name has one of 64 placements,
+// determined by its [Share].
 type Placement struct {
-	Masters int // that have slots
-	Votes   int // that are in the list
-	// Together is, for each Share, the most votes that lie on one master.
+	Masters int // number of masters that have slots
+	Votes   int // number of the Cluster's votes that are in the node list
+	// Together is, for each Share, the largest number of votes on one master.
 	Together [Buckets]int
-	// Moves give every vote of a name a master of its own. There are none with fewer masters than votes.
+	// Moves are the slot migrations that would put every vote of a name on a different master. It is empty if there are
+	// fewer masters than votes.
 	Moves []Move
 }
 
-// Move is slots that are to go from one master to another, both by their addresses.
+// Move is a proposed migration of slots between two masters, which are given by address.
 type Move struct {
 	From, To string
 	Slots    []int
 }
 
-// Placement returns that of the votes in the list, by the last look-up. It is the zero value if that look-up failed, or
-// left a bucket without a master.
+// Placement returns the placement of the votes in the node list, according to the last lookup. It returns the zero
+// value if that lookup failed, or found a bucket without a master.
 func (o *Owners) Placement() Placement {
 	view := o.published.Load()
 	if view == nil || slices.Contains(view.Owners[:], BucketOwner{}) {
@@ -41,7 +43,7 @@ func (o *Owners) Placement() Placement {
 	return view.placement(listed, o.Cluster.Votes)
 }
 
-// placement works out where the listed votes lie, of a Cluster that has so many.
+// placement computes the Placement of the listed votes. votes is the Cluster's total number of votes.
 func (v *View) placement(listed []int, votes int) Placement {
 	masters := v.mastersWithSlots()
 	l := layout{owners: v.Owners, listed: listed, votes: votes}
@@ -69,11 +71,11 @@ func (v *View) placement(listed []int, votes int) Placement {
 	return p
 }
 
-// layout is who owns the buckets, or would after some moves.
+// layout is an assignment of buckets to masters, either the actual one or the one after proposed moves.
 type layout struct {
 	owners [Buckets]BucketOwner
-	listed []int // the votes in the list…
-	votes  int   // …of so many
+	listed []int // the indexes of the votes in the node list
+	votes  int   // the Cluster's total number of votes
 }
 
 // owner returns the master of one vote of a Share.
@@ -81,7 +83,7 @@ func (l *layout) owner(share, vote int) *BucketOwner {
 	return &l.owners[BucketAt(share, vote, l.votes)]
 }
 
-// countColocated returns how many votes of a Share lie on the master of the given one.
+// countColocated returns how many votes of a Share are on the same master as the given vote, including that vote.
 func (l *layout) countColocated(share, vote int) (n int) {
 	for _, other := range l.listed {
 		if l.owner(share, other).ID == l.owner(share, vote).ID {
@@ -91,7 +93,8 @@ func (l *layout) countColocated(share, vote int) (n int) {
 	return n
 }
 
-// assignHomes gives each vote a master of its own: of those that are left, the one that has most of its buckets.
+// assignHomes gives each vote a different home master: of those not yet assigned, the one that owns most of its
+// buckets.
 func (l *layout) assignHomes(masters []BucketOwner) map[int]BucketOwner {
 	homes := make(map[int]BucketOwner)
 	for _, vote := range l.listed {
@@ -105,8 +108,8 @@ func (l *layout) assignHomes(masters []BucketOwner) map[int]BucketOwner {
 	return homes
 }
 
-// spread moves buckets that share a master with another vote of their names to their vote's home. Of two such buckets
-// one is not at home, and no bucket leaves its home, so this ends with none left.
+// spread moves each bucket that shares a master with another vote of the same names to its vote's home. Of two such
+// buckets at least one is not at home, and no bucket leaves its home, so the loop ends with no conflicts left.
 func (l *layout) spread(homes map[int]BucketOwner) {
 	for moved := true; moved; {
 		moved = false

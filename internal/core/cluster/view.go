@@ -8,28 +8,26 @@ import (
 	"strings"
 )
 
-// View is who owns the buckets, as far as the nodes that were asked know.
-// Where they differ the higher config epoch is right, as it is among the nodes
-// themselves. It is a state machine without connection or clock.
+// View merges replies to CLUSTER NODES into the owner of each bucket. Where the replies differ, the higher config epoch
+// wins, as it does among the nodes themselves. A View does no I/O and reads no clock.
 type View struct {
-	useHostnames bool // prefer names to addresses, for certificates
+	useHostnames bool // prefer host names to IP addresses, for TLS certificates
 	Owners       [Buckets]BucketOwner
-	addrs        []string           // of all nodes, bounded
-	answered     []string           // the ids of the nodes that answered
-	bucketless   []BucketOwner      // masters whose slots hold no bucket, bounded
-	aliases      map[string]string  // where a node was asked that announces another address, and that address
-	entries      map[nodeEntry]bool // every node, as each answer has it
-	timedOut     bool               // another one might have, with more time
+	addrs        []string           // addresses of all nodes, at most MaxAddrs
+	answered     []string           // IDs of the nodes that replied
+	bucketless   []BucketOwner      // masters whose slots contain no bucket, at most Buckets
+	aliases      map[string]string  // maps a queried address to the one that the node announces, if different
+	entries      map[nodeEntry]bool // every distinct node entry in the replies
+	timedOut     bool               // a node timed out, and might have replied with more time
 }
 
-// BucketOwner is the master that has a bucket, and since which epoch.
+// BucketOwner is the master that owns a bucket, with its config epoch.
 type BucketOwner struct {
 	ID, Addr string
 	Epoch    int64
 }
 
-// Learn takes what the node at addr answered to CLUSTER NODES. The text comes
-// from a server and is not trusted.
+// Learn records the reply to CLUSTER NODES from the node at addr. The text is untrusted input.
 func (v *View) Learn(addr, text string) error {
 	known := 0
 	for line := range strings.Lines(text) {
@@ -61,7 +59,7 @@ func (v *View) Learn(addr, text string) error {
 	return nil
 }
 
-// addAlias records that the node at addr calls itself by another address.
+// addAlias records the address that the node at addr announces, if it differs from addr.
 func (v *View) addAlias(addr, announced string) {
 	if addr == announced {
 		return
@@ -78,7 +76,8 @@ func (v *View) addAddr(addr string) {
 	}
 }
 
-// addClaim gives a master the buckets in its slots, unless a newer one has them.
+// addClaim makes o the owner of the buckets in its slot ranges, except those whose owner has the same or a higher
+// epoch. A master whose slots contain no bucket is added to v.bucketless.
 func (v *View) addClaim(o BucketOwner, ranges []string) {
 	bucketless := len(ranges) > 0 && ranges[0][0] != '['
 	for k := range v.Owners {
@@ -95,7 +94,7 @@ func (v *View) addClaim(o BucketOwner, ranges []string) {
 	}
 }
 
-// hasSlot reports whether a slot lies in one of the ranges of CLUSTER NODES.
+// hasSlot reports whether slot is in one of the slot ranges of a CLUSTER NODES line.
 func hasSlot(ranges []string, slot int) bool {
 	return slices.ContainsFunc(ranges, func(r string) bool {
 		from, to, isRange := strings.Cut(r, "-")
@@ -104,7 +103,7 @@ func hasSlot(ranges []string, slot int) bool {
 		}
 		a, err1 := strconv.Atoi(from)
 		b, err2 := strconv.Atoi(to)
-		return err1 == nil && err2 == nil && a <= slot && slot <= b // "[93-<-id]" is a slot on the move
+		return err1 == nil && err2 == nil && a <= slot && slot <= b // skips a migrating slot, such as "[93-<-id]"
 	})
 }
 
@@ -112,8 +111,8 @@ func hasID(masters []BucketOwner, id string) bool {
 	return slices.ContainsFunc(masters, func(o BucketOwner) bool { return o.ID == id })
 }
 
-// mastersWithSlots returns the masters that have slots, 64 at most, and first those with buckets. The others belong to them
-// because they vote in a failover, too (hazard H12).
+// mastersWithSlots returns up to 64 masters that have slots, starting with those that own buckets. The others are
+// included because they also vote in a failover (hazard H12).
 func (v *View) mastersWithSlots() (all []BucketOwner) {
 	for _, o := range slices.Concat(v.Owners[:], v.bucketless) {
 		if o.ID != "" && len(all) < Buckets && !hasID(all, o.ID) {
@@ -123,7 +122,7 @@ func (v *View) mastersWithSlots() (all []BucketOwner) {
 	return all
 }
 
-// countMasters returns how many masters have slots, and how many of them answered.
+// countMasters returns how many masters have slots, and how many of them have replied.
 func (v *View) countMasters() (all, answered int) {
 	for _, o := range v.mastersWithSlots() {
 		if all++; slices.Contains(v.answered, o.ID) {
@@ -133,7 +132,7 @@ func (v *View) countMasters() (all, answered int) {
 	return all, answered
 }
 
-// masterAddrs are where the masters are.
+// masterAddrs returns the addresses of the masters that have slots.
 func (v *View) masterAddrs() (addrs []string) {
 	for _, o := range v.mastersWithSlots() {
 		addrs = append(addrs, o.Addr)
@@ -141,15 +140,15 @@ func (v *View) masterAddrs() (addrs []string) {
 	return addrs
 }
 
-// HasMajority says that a majority of the masters was heard. A failover needs the
-// votes of a majority too, so one of them knows of it.
+// HasMajority reports whether a majority of the masters has replied. A failover needs the votes of a majority too, so
+// at least one of these masters knows of it.
 func (v *View) HasMajority() bool {
 	all, answered := v.countMasters()
 	return all > 0 && 2*answered > all
 }
 
-// nodeAddr reads ip:port@cport[,hostname]. A node that does not know its own
-// address is where it was asked.
+// nodeAddr parses ip:port@cport[,hostname] into host:port. If the node does not know its own IP address, the host comes
+// from asked, the address at which it was queried.
 func nodeAddr(field, asked string, hostnames bool) (string, bool) {
 	field, rest, _ := strings.Cut(field, ",")
 	hostname, _, _ := strings.Cut(rest, ",")

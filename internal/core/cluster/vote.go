@@ -14,18 +14,18 @@ import (
 	"github.com/redlock-go/redlock/internal/core/redisconn"
 )
 
-// MaxAddrs bounds the addresses that are given, and those that are asked.
+// MaxAddrs limits both the configured addresses and the discovered ones.
 const MaxAddrs = 64
 
-// Cluster says how a Cluster is reached. It is shared by all Lockers over its
-// Nodes; what is at work is the Owners of each Locker.
+// Cluster is the configuration of a Redis Cluster. It is shared by all Lockers that use its Nodes; the run-time state
+// is in each Locker's [Owners].
 type Cluster struct {
 	Addrs []string
 	Votes int
 	Wire  clusterWire
 }
 
-// clusterWire is how the nodes of a Cluster are reached: go-redis, or a test's.
+// clusterWire connects to the nodes of a Cluster, through go-redis or a fake.
 type clusterWire interface {
 	// Dial connects to the node at addr.
 	Dial(ctx context.Context, addr string, timeout time.Duration) (backend.Conn, error)
@@ -33,29 +33,29 @@ type clusterWire interface {
 	Listen(ctx context.Context, addr, channel string, timeout time.Duration) (backend.Subscription, error)
 }
 
-// Vote is one vote of a Cluster, as a Node carries it.
+// Vote identifies one vote of a Cluster. It is the dialer that the vote's redlock.Node holds.
 type Vote struct {
 	Cluster *Cluster
 	Index   int
 }
 
-// Node is the Cluster's address, as ParseNodes reads it, and which of its votes.
+// Node returns the Cluster's URL, in the form that ParseNodes accepts, followed by # and the vote's number.
 func (v *Vote) Node() string {
 	return fmt.Sprintf("redis+cluster://%s?votes=%d#%d", strings.Join(v.Cluster.Addrs, ","), v.Cluster.Votes, v.Index+1)
 }
 
-// DB is 0: a Cluster has no other database.
+// DB returns 0, the only database of a Cluster.
 func (v *Vote) DB() int { return 0 }
 
-// Lag is how long a master that was replaced may go on granting.
+// Lag returns how long a replaced master may continue to grant locks.
 func (v *Vote) Lag() time.Duration { return node.DeposedFor }
 
-// Dial is for backend.Dialer; a Locker dials bucket by bucket.
+// Dial always fails. It only implements backend.Dialer; a Locker dials each bucket separately.
 func (v *Vote) Dial(context.Context, time.Duration) (backend.Conn, error) {
 	return nil, diag.Wrong("node "+v.Node(), "", "is many buckets, which are dialled one by one")
 }
 
-// Redis reaches a real Cluster.
+// Redis connects to the nodes of a real Cluster.
 type Redis struct{ Options redis.Options }
 
 // Dial connects to a member of the Cluster.
@@ -65,14 +65,14 @@ func (w *Redis) Dial(ctx context.Context, addr string, timeout time.Duration) (b
 	return redisconn.New(&opt).Dial(ctx, timeout)
 }
 
-// Listen subscribes to a channel there.
+// Listen subscribes to a channel on the member at addr.
 func (w *Redis) Listen(ctx context.Context, addr, channel string, timeout time.Duration) (backend.Subscription, error) {
 	opt := w.Options
 	opt.Addr = addr
 	return redisconn.New(&opt).Listen(ctx, channel, timeout)
 }
 
-// BucketNames name the buckets of the vote, in their order.
+// BucketNames returns the names of the vote's buckets, in order.
 func (v *Vote) BucketNames() (names []string) {
 	for k, to := bucketsOf(v.Index, v.Cluster.Votes); k < to; k++ {
 		names = append(names, bucketName(v.Node(), k))

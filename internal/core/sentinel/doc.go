@@ -1,14 +1,27 @@
-// Package sentinel finds the server that votes for a Sentinel group, or behind an address that
-// fails over.
+// Package sentinel finds the current master of a Sentinel group, or of an endpoint: an address that fails over, such as
+// the primary endpoint of a managed Redis.
 //
-// A [Watch] stands between a voter and its group. Before each connection, and once a second while calls
-// go to the group or leases are held, it asks all sentinels at once, over connections that stay. The master is the one that a majority of them names: a
-// single one may be on the wrong side of a cut. When they name another one, or fall silent for too long,
-// the connection to the old master is dropped. A [View] counts what they say, without connection or clock.
+// A [Group] holds the configuration. Each Locker has its own [Watch] of the group, which is the dialer of the group's
+// [node.Voter].
 //
-// An address that fails over, as the primary endpoint of a managed Redis, has no sentinels. It is asked in
-// their place: where a new connection leads to is what the one and only sentinel would say. A connection
-// to each server is kept, since it is the only way to one that the address has left.
+// # How a failover is noticed
 //
-// This package does not decide whether the master's answers count: package node does.
+// Start at [Watch.Master] in watch.go. It queries all sentinels concurrently, over persistent connections, and accepts
+// the master that a majority of them reports, since a single sentinel may be on the wrong side of a partition. A [View]
+// counts the replies. Master is called before each connection, when a sentinel publishes +switch-master, and once a
+// second while calls are sent to the group or leases are held.
+//
+// Master passes its result to the voter. If the master has changed, the voter drops its connection, and uses
+// [Watch.Retired] to find out whether the old master has stepped down. If no majority confirms the master for
+// [node.ConfirmationTTL], its answers stop counting.
+//
+// # Endpoints
+//
+// An endpoint has no sentinels, so it is treated as a group with one: a lookup opens a new connection, and reports the
+// run_id of the server that answers (endpoint.Ask in endpoint.go). A new run_id counts as a failover. One connection
+// to each server is kept, because the address no longer leads to a server once it has been replaced. A server with a
+// silent replica is not confirmed, since that replica may have been promoted.
+//
+// Package node decides whether the master's answers count, and quarantines a new master. See "How a failover is
+// noticed" in internal/core/node/doc.go.
 package sentinel

@@ -14,41 +14,41 @@ import (
 	"github.com/redlock-go/redlock/internal/core/node"
 )
 
-// maxReplicaSilence is for how long a replica may be silent that its master counts on. What was granted
-// up to then is followed by node.ConfirmationTTL, and both have to be over within node.DeposedFor. The
-// server measures it, so our round trip does not matter.
+// maxReplicaSilence is how long an in-sync replica may be silent before its master is no longer confirmed. The last
+// confirmation then lasts another node.ConfirmationTTL, and the sum must not exceed node.DeposedFor. The server
+// measures the silence, so our round-trip time does not matter.
 const maxReplicaSilence = 5 * time.Second
 
-// endpoint is a Locker's way to an address that fails over. It stands for the sentinels, of
-// which the address is the only one; a master's address is the run_id of the server.
+// endpoint is one Locker's [Wire] to an address that fails over. The address acts as the group's only sentinel, and a
+// server's ID (see serverID) takes the place of the master's address.
 type endpoint struct {
 	backend.Dialer
-	keepFor time.Duration   // how long somebody may ask for an old master
-	ctx     context.Context // of the spares' dials; it ends with the Watch…
-	wg      *sync.WaitGroup // …which waits for them
+	keepFor time.Duration   // how long the connection to an old master may be needed
+	ctx     context.Context // for dialing spares; canceled when the Watch closes
+	wg      *sync.WaitGroup // the Watch's, so that it waits for those dials
 
-	silentReplicas silenceTracker // of Ask, which has one question out at a time
+	silentReplicas silenceTracker // used only by Ask, whose calls never overlap
 
 	mu        sync.Mutex
-	currentID string // to which server
-	kept      map[string]*keptConn
+	currentID string               // the server that the address last led to
+	kept      map[string]*keptConn // by server ID
 	closed    bool
 }
 
-// keptConn is the newest connection to a server that nobody else has. One to an old master is the only way
-// left to that one.
+// keptConn is the newest connection to a server that has not been given away. Once the server is replaced, the address
+// no longer leads to it, so only this connection does.
 type keptConn struct {
 	backend.Conn
-	sem          chan struct{} // one borrower at a time
-	identifiedAt time.Time     // when it showed where the address leads; zero for a spare
-	lastCurrent  time.Time     // when the address was seen to lead elsewhere
+	sem          chan struct{} // admits one borrower at a time
+	identifiedAt time.Time     // when Ask identified the server over this connection; zero for a spare
+	lastCurrent  time.Time     // when the connection was kept, or the address was seen to have moved on
 }
 
 func newKeptConn(conn backend.Conn, shown time.Time) *keptConn {
 	return &keptConn{Conn: conn, sem: make(chan struct{}, 1), identifiedAt: shown, lastCurrent: time.Now()}
 }
 
-// Ask connects anew, and says which server answers.
+// Ask opens a new connection, and reports the server that answers as the master.
 func (e *endpoint) Ask(ctx context.Context, _, _ string, timeout time.Duration) (report Report, err error) {
 	conn, r, err := e.identify(ctx, timeout)
 	if err != nil {
@@ -66,7 +66,7 @@ func (e *endpoint) Ask(ctx context.Context, _, _ string, timeout time.Duration) 
 	return report, nil
 }
 
-// identify connects to the server that the address leads to, and asks it which it is.
+// identify connects to the address, and returns the connection and the server's reply to Identify.
 func (e *endpoint) identify(ctx context.Context, timeout time.Duration) (backend.Conn, *backend.Reply, error) {
 	conn, err := e.Dialer.Dial(ctx, timeout)
 	if err != nil {
@@ -81,15 +81,17 @@ func (e *endpoint) identify(ctx context.Context, timeout time.Duration) (backend
 	return conn, &r[0], nil
 }
 
-// serverID is what stands for the address of a server that has answered an Identify.
+// serverID returns the ID of the server that sent r, a reply to Identify. It is the run_id unless the server hides
+// that.
 func serverID(r *backend.Reply) string { return cmp.Or(r.Facts.RunID, r.Replid, node.HiddenReplid) }
 
-// ReadIdentity makes of a server what a sentinel would say of it.
+// ReadIdentity converts a server's reply to Identify into the report that a sentinel would give. It returns an error if
+// the server is a replica, or has a silent replica that may have been promoted.
 func ReadIdentity(r *backend.Reply) (report Report, err error) {
 	switch {
 	case r.Code != backend.OK || r.Facts == nil:
 		return report, diag.Explain(r.Err)
-	case !r.Master && !r.Roleless: // who hides it is told with the connection check
+	case !r.Master && !r.Roleless: // a hidden role is reported by the connection check
 		return report, node.ErrReplica
 	case r.Facts.Silence >= maxReplicaSilence:
 		return report, fmt.Errorf("a replica has been silent for %v, and may have been promoted in this server's place; "+
@@ -98,7 +100,8 @@ func ReadIdentity(r *backend.Reply) (report Report, err error) {
 	return Report{Known: true, Master: serverID(r), Age: clock.Longest}, nil
 }
 
-// keep has the newest connection to a server, and lets go of those that nobody asks for.
+// keep records id as the current server and conn as its kept connection. It closes the previous connection to that
+// server, and those to servers that were replaced more than keepFor ago.
 func (e *endpoint) keep(id string, conn backend.Conn) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -107,7 +110,7 @@ func (e *endpoint) keep(id string, conn backend.Conn) {
 		return
 	}
 	if k := e.kept[e.currentID]; k != nil {
-		k.lastCurrent = time.Now() // an idle client learns of a switch late, and needs the old master then
+		k.lastCurrent = time.Now() // an idle client notices a failover late, and needs the old master from then on
 	}
 	for other, k := range e.kept {
 		if other == id || time.Since(k.lastCurrent) > e.keepFor {
@@ -118,8 +121,8 @@ func (e *endpoint) keep(id string, conn backend.Conn) {
 	e.currentID, e.kept[id] = id, newKeptConn(conn, time.Now())
 }
 
-// Dial connects to the server that the address leads to: by the connection that has shown it,
-// if that was just now. To an old master the one that is left is lent.
+// Dial returns a connection to the server with the given ID. For the current server, that is the connection that Ask
+// has just opened, or else a new one. For an old master, it is the kept connection, on loan.
 func (e *endpoint) Dial(ctx context.Context, id string, timeout time.Duration) (backend.Conn, error) {
 	conn, isCurrent := e.takeFresh(id)
 	switch {
@@ -135,7 +138,8 @@ func (e *endpoint) Dial(ctx context.Context, id string, timeout time.Duration) (
 	return nil, errors.New("there is no connection left to the old master")
 }
 
-// takeFresh reports whether the address leads to a server, and gives away the connection that has shown that just now.
+// takeFresh reports whether id is the current server. If so, and Ask connected to it less than node.LookupTTL ago, it
+// also removes and returns that connection.
 func (e *endpoint) takeFresh(id string) (conn backend.Conn, isCurrent bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -146,8 +150,8 @@ func (e *endpoint) takeFresh(id string) (conn backend.Conn, isCurrent bool) {
 	return conn, id == e.currentID
 }
 
-// addSpare replaces a connection that was given away, since the server may be an old master before the next Ask.
-// Nobody waits for it, so the first lock is no slower.
+// addSpare replaces a kept connection that was given away, since the server may be replaced before the next Ask. It
+// runs in the background, so that the first lock is not delayed.
 func (e *endpoint) addSpare(id string, timeout time.Duration) {
 	conn, r, err := e.identify(e.ctx, timeout)
 	if err != nil {
@@ -162,7 +166,7 @@ func (e *endpoint) addSpare(id string, timeout time.Duration) {
 	e.kept[id] = newKeptConn(conn, time.Time{})
 }
 
-// lend returns the connection that was kept to a server. Several may borrow it at once.
+// lend returns the kept connection to a server, and whether there is one. It may have several borrowers at once.
 func (e *endpoint) lend(id string) (backend.Conn, bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -170,8 +174,8 @@ func (e *endpoint) lend(id string) (backend.Conn, bool) {
 	return borrowedConn{k}, ok
 }
 
-// borrowedConn is a connection that is not its user's to close. A batch is sent when its replies are wanted, so that no
-// other borrower's comes in between.
+// borrowedConn is a kept connection on loan. Close does nothing. A batch is sent only in Receive, so that the batches
+// of different borrowers do not interleave.
 type borrowedConn struct{ kept *keptConn }
 
 func (borrowedConn) Send([]backend.Call) {}
@@ -184,7 +188,7 @@ func (l borrowedConn) Receive(calls []backend.Call, replies []backend.Reply) err
 
 func (borrowedConn) Close() {}
 
-// Listen hears of no switch: nobody tells.
+// Listen returns errors.ErrUnsupported, because an endpoint does not announce failovers.
 func (*endpoint) Listen(context.Context, string, time.Duration) (backend.Subscription, error) {
 	return nil, errors.ErrUnsupported
 }

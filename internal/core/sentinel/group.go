@@ -11,25 +11,24 @@ import (
 	"github.com/redlock-go/redlock/internal/core/node"
 )
 
-// MaxSentinels bounds the sentinels that are given, and those that are asked.
+// MaxSentinels limits both the configured sentinels and the discovered ones.
 const MaxSentinels = 16
 
-// Group says how a Sentinel group is reached. What is at work is a watch of each
-// Locker's own.
+// Group is the configuration of a Sentinel group or an endpoint. The run-time state is in each Locker's [Watch].
 type Group struct {
 	Name     string
-	Addrs    []string // of the sentinels, as given
+	Addrs    []string // the configured sentinels (seeds)
 	Database int
 	Wire     Wire
 
-	Endpoint backend.Dialer // an address that fails over, which has no sentinels
+	Endpoint backend.Dialer // set for an address that fails over, which has no sentinels
 }
 
-// Wire is how sentinels and masters are reached: go-redis, or a test's. Each request has the timeout.
+// Wire connects to sentinels and masters, through go-redis or a fake. The timeout applies to each request.
 type Wire interface {
-	// Ask asks the sentinel at addr for the group. One question is out to an address at a time.
+	// Ask queries the sentinel at addr about the named group. Calls for the same address never overlap.
 	Ask(ctx context.Context, addr, name string, timeout time.Duration) (Report, error)
-	// Listen hears of switches from the sentinel at addr.
+	// Listen subscribes to the failover announcements of the sentinel at addr.
 	Listen(ctx context.Context, addr string, timeout time.Duration) (backend.Subscription, error)
 	// Dial connects to the master at addr.
 	Dial(ctx context.Context, addr string, timeout time.Duration) (backend.Conn, error)
@@ -37,7 +36,7 @@ type Wire interface {
 	ListenMaster(ctx context.Context, addr, channel string, timeout time.Duration) (backend.Subscription, error)
 }
 
-// Node is the group's address, as ParseNodes reads it.
+// Node returns the group's URL, in the form that ParseNodes accepts.
 func (g *Group) Node() string {
 	if g.Endpoint != nil {
 		return "redis+endpoint://" + g.Name
@@ -49,13 +48,13 @@ func (g *Group) Node() string {
 	return s
 }
 
-// DB is the database of the master, which is part of the seal.
+// DB returns the master's database number, which is part of the seal.
 func (g *Group) DB() int { return g.Database }
 
-// Lag is how long a master that was replaced may go on granting.
+// Lag returns how long a replaced master may continue to grant locks.
 func (g *Group) Lag() time.Duration { return node.DeposedFor }
 
-// Dial is for backend.Dialer; a Locker dials through its watch.
+// Dial always fails. It only implements backend.Dialer; a Locker dials through its Watch.
 func (g *Group) Dial(context.Context, time.Duration) (backend.Conn, error) {
 	return nil, diag.Wrong("node "+g.Node(), "", "is a group, whose master is dialled by a Locker's watch")
 }

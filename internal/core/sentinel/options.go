@@ -10,7 +10,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/diag"
 )
 
-// CheckOptions says why no group can be made of go-redis' options; nil where one can.
+// CheckOptions returns the reason why opt does not describe a usable group, or nil if it does.
 func CheckOptions(opt *redis.FailoverOptions) *diag.Config {
 	switch {
 	case opt == nil:

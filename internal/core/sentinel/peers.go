@@ -9,16 +9,17 @@ import (
 	"github.com/redlock-go/redlock/internal/core/node"
 )
 
-// This file finds the old master among the replicas of the new one, so that a client which never met it can ask it.
+// This file finds the old master among the replicas of the new one, so that even a client that was never connected to
+// the old master can query it.
 
-// replicaDialer is the Dialer of an endpoint that reaches the replicas which its server lists.
+// replicaDialer is implemented by an endpoint's Dialer if it can connect to the replicas that the server lists.
 type replicaDialer interface {
 	// ReplicaAt returns nil for an address that must not be dialled.
 	ReplicaAt(addr string) backend.Dialer
 }
 
-// Peers asks the master and the replicas that it lists. Behind an endpoint those may be out of reach, so the connection
-// that was kept to the old master is tried as well.
+// Peers queries the master and the replicas that it lists. Behind an endpoint the replicas may be unreachable, so Peers
+// also tries the kept connection to the old master.
 func (w *Watch) Peers(ctx context.Context, q node.Question, timeout time.Duration) node.Peers {
 	addr, ok := w.currentMaster()
 	if !ok {
@@ -47,7 +48,8 @@ func (w *Watch) Peers(ctx context.Context, q node.Question, timeout time.Duratio
 	return node.AskPeers(master, first, others)
 }
 
-// currentMaster returns the master that a majority named last; false once the Watch is closed.
+// currentMaster returns the address of the master that a majority last reported. It may return false once the Watch is
+// closed.
 func (w *Watch) currentMaster() (string, bool) {
 	select {
 	case w.lookupSem <- struct{}{}:
@@ -70,7 +72,7 @@ func (w *Watch) dialReplica(ctx context.Context, addr string, timeout time.Durat
 	return nil, errors.ErrUnsupported
 }
 
-// peerConn is one that is asked several times, over one connection.
+// peerConn queries one server repeatedly over the same connection, which it dials on first use.
 type peerConn struct {
 	ctx  context.Context
 	dial func() (backend.Conn, error)

@@ -19,12 +19,13 @@ import (
 	"github.com/redlock-go/redlock/internal/core/redisconn"
 )
 
-// Redis reaches real sentinels and masters. A Watch has a copy of its own, which keeps a connection to each sentinel.
+// Redis is the [Wire] to real sentinels and masters. Each Watch has its own copy, which keeps a connection to each
+// sentinel.
 type Redis struct {
 	Master, Sentinel redis.Options
 
 	mu     sync.Mutex
-	idle   map[string]*redisconn.Client // by address; one that is asked right now is not here
+	idle   map[string]*redisconn.Client // by sentinel address; a connection is removed while in use
 	closed bool
 }
 
@@ -38,17 +39,18 @@ func (w *Redis) Dial(ctx context.Context, addr string, timeout time.Duration) (b
 	return w.dialer(w.Master, addr).Dial(ctx, timeout)
 }
 
-// ListenMaster subscribes to a channel there.
+// ListenMaster subscribes to a channel on the master at addr.
 func (w *Redis) ListenMaster(ctx context.Context, addr, channel string, timeout time.Duration) (backend.Subscription, error) {
 	return w.dialer(w.Master, addr).Listen(ctx, channel, timeout)
 }
 
-// Listen hears from a sentinel when a master is replaced.
+// Listen subscribes to +switch-master on the sentinel at addr.
 func (w *Redis) Listen(ctx context.Context, addr string, timeout time.Duration) (backend.Subscription, error) {
 	return w.dialer(w.Sentinel, addr).Listen(ctx, "+switch-master", timeout)
 }
 
-// Ask asks over the connection that it kept, and over a new one if the sentinel has closed that.
+// Ask queries the sentinel at addr about the named group. It uses the idle connection if there is one, and a new
+// connection if that fails with anything but a timeout.
 func (w *Redis) Ask(ctx context.Context, addr, name string, timeout time.Duration) (report Report, err error) {
 	conn := w.takeIdle(addr)
 	if conn != nil {
@@ -62,7 +64,7 @@ func (w *Redis) Ask(ctx context.Context, addr, name string, timeout time.Duratio
 	return w.askAndKeep(ctx, conn, addr, name)
 }
 
-// takeIdle returns the connection that was kept to a sentinel; nil for none.
+// takeIdle removes and returns the idle connection to a sentinel. It returns nil if there is none.
 func (w *Redis) takeIdle(addr string) *redisconn.Client {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -71,7 +73,8 @@ func (w *Redis) takeIdle(addr string) *redisconn.Client {
 	return conn
 }
 
-// askAndKeep asks on a connection, and keeps that if the sentinel knows the group. Else a new one may lead to another.
+// askAndKeep queries a sentinel over conn, and keeps conn if the sentinel knows the group. Otherwise it closes conn,
+// since a new connection to the same address may reach another sentinel.
 func (w *Redis) askAndKeep(ctx context.Context, conn *redisconn.Client, addr, name string) (Report, error) {
 	report, err := askSentinel(ctx, conn, name)
 	w.mu.Lock()
@@ -93,12 +96,12 @@ func (w *Redis) close() {
 	}
 }
 
-// errUnread marks a command whose reply was not read: after some replies go-redis
-// reports an error of the batch and none of the command.
+// errUnread marks a command whose reply was not read. After some replies, go-redis returns an error for the batch but
+// sets none on the command.
 var errUnread = errors.New("redlock: no reply")
 
-// askSentinel asks for the master's address as clients do, since during a failover
-// it is right before SENTINEL MASTER is, and for the rest of what counts.
+// askSentinel returns a sentinel's report on the named group. The master's address comes from GET-MASTER-ADDR-BY-NAME,
+// as in other clients, because during a failover that command is updated before SENTINEL MASTER.
 func askSentinel(ctx context.Context, conn *redisconn.Client, name string) (report Report, err error) {
 	id := redis.NewStringCmd(ctx, "sentinel", "myid")
 	addr := redis.NewStringSliceCmd(ctx, "sentinel", "get-master-addr-by-name", name)
@@ -115,7 +118,7 @@ func askSentinel(ctx context.Context, conn *redisconn.Client, name string) (repo
 	report.ID = id.Val()
 	switch err := addr.Err(); {
 	case errors.Is(err, redis.Nil):
-		return report, nil // it does not know the name
+		return report, nil // the sentinel does not monitor this name
 	case err != nil:
 		return report, Refusal(err)
 	case len(addr.Val()) != 2:
@@ -129,7 +132,7 @@ func askSentinel(ctx context.Context, conn *redisconn.Client, name string) (repo
 	if report.Epoch, err = strconv.ParseInt(master.Val()["config-epoch"], 10, 64); err != nil {
 		return report, errors.New("SENTINEL MASTER shows no config-epoch")
 	}
-	// Since when it has been known as a master; each failover and restart begins it anew.
+	// The time for which the sentinel has seen this server as a master. Every failover and restart resets it.
 	age, err := strconv.ParseInt(master.Val()["role-reported-time"], 10, 64)
 	if err != nil || age < 0 {
 		return report, errors.New("SENTINEL MASTER shows no role-reported-time")
@@ -147,7 +150,7 @@ func askSentinel(ctx context.Context, conn *redisconn.Client, name string) (repo
 	return report, nil
 }
 
-// parsePairs reads a flat list of names and values.
+// parsePairs converts a flat list of names and values to a map.
 func parsePairs(v any) map[string]string {
 	list, _ := v.([]any)
 	m := make(map[string]string, len(list)/2)
@@ -158,13 +161,13 @@ func parsePairs(v any) map[string]string {
 	return m
 }
 
-// RightsAdvice is what a user of a sentinel does who lacks some.
+// RightsAdvice is the advice for a sentinel user that lacks ACL rights.
 const RightsAdvice = "give the sentinel's user the rights that redlock acl --sentinel prints"
 
-// sentinelPasswordHint says where the sentinels' password is given.
+// sentinelPasswordHint says where to configure the sentinels' password.
 const sentinelPasswordHint = " (SentinelPassword, or REDLOCK_SENTINEL_PASSWORD for the command)"
 
-// Refusal explains a sentinel's refusal.
+// Refusal adds advice to an error from a sentinel. Errors that waiting does not fix become a [diag.Config].
 func Refusal(err error) error {
 	if err = backend.WithoutArgs(err); err == nil {
 		return nil

@@ -7,17 +7,19 @@ import (
 	"github.com/redlock-go/redlock/internal/core/seal"
 )
 
-// This file is about a server that an address has left, and that runs on as a master. Its seal looks good, so if the
-// address leads back, a client that never met the successor would take its vote at once (hazard H11).
+// This file handles a server that keeps running as a master after the endpoint has moved away from it. Its seal still
+// looks valid, so if the endpoint moved back, a client that never saw the successor would count its vote at once
+// (hazard H11).
 
-// replacedID is a replication id that no server has. A seal that names it is stale to clients of every version.
+// replacedID is a replication ID that no server has. Clients of every version consider a seal with this ID stale.
 const replacedID = "replaced"
 
-// maxStaleWrites bounds the writes of one seal: clients for whom the address still leads there may write it in between.
+// maxStaleWrites limits the attempts to overwrite a seal. Clients that still reach the server may rewrite it in
+// between.
 const maxStaleWrites = 3
 
-// makeSealStale makes the seal of the server with that id stale, over the connection that was kept to it. A client that
-// only reads writes nothing, and best effort has no quarantine to begin.
+// makeSealStale marks the seal of the replaced server id as stale, over the kept connection. It does nothing in a
+// read-only client, or outside strict mode, where there is no quarantine to trigger.
 func (w *Watch) makeSealStale(id string) {
 	spec := w.voter.Spec()
 	if !w.voter.Config().Deployment.IsSealingEnabled() || spec.Mode != seal.Strict {
@@ -27,13 +29,14 @@ func (w *Watch) makeSealStale(id string) {
 	if !ok {
 		return
 	}
-	write := w.voter.SealCall(backend.Seal) // without a Value it reads
+	write := w.voter.SealCall(backend.Seal) // only reads while Value is empty
 	for range 1 + maxStaleWrites {
 		var r [2]backend.Reply
 		if backend.Do(conn, []backend.Call{write, {Op: backend.Identify}}, r[:]) != nil {
 			return
 		}
-		// A proxy may have moved the connection to the successor. A replica gets a new id if it is promoted.
+		// A proxy may have moved the connection to the successor. A replica needs no stale seal, since a promotion
+		// changes its replication ID.
 		if server := &r[1]; server.Code != backend.OK || !server.Master || serverID(server) != id {
 			return
 		}
@@ -43,7 +46,7 @@ func (w *Watch) makeSealStale(id string) {
 		}
 		write.Expect, write.Value, write.Term = r[0].Seal, strings.TrimSuffix(r[0].Seal, got.Replid)+replacedID, ""
 		if term, ok := strings.CutSuffix(r[0].Term, write.Expect); ok {
-			write.Term = term + write.Value // so that the next sealer counts on from it
+			write.Term = term + write.Value // so that the next client to seal continues from this term
 		}
 	}
 }

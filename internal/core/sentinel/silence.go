@@ -9,21 +9,23 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 )
 
-// defaultReplTimeout is the default of repl-timeout: for so long a master lists a silent replica, unless that one's output
-// buffer fills first.
+// defaultReplTimeout is Redis's default repl-timeout. A master lists a silent replica for this long, unless the
+// replica's output buffer fills first.
 const defaultReplTimeout = time.Minute
 
-// silenceTracker are the servers that were seen with a silent replica, by their ids. A replica that is dropped before it
-// answers may have been promoted just the same, and the server shows nothing of it any more (hazard H12). It is a
-// state machine without connection or clock.
+// silenceTracker remembers, by server ID, the servers that were seen with a silent replica. A replica that is dropped
+// while silent may still have been promoted, but the server no longer shows any trace of it (hazard H12). The tracker
+// does no I/O and reads no clock.
 type silenceTracker map[string]silence
 
+// silence is the record of one server in a silenceTracker.
 type silence struct {
-	replicas []string // that were silent
-	until    time.Time
+	replicas []string  // addresses of the replicas that were silent
+	until    time.Time // when the record expires
 }
 
-// observe takes a server's answer to an Identify, and returns why the server has no vote although no replica is silent.
+// observe records a server's reply to Identify. It returns an error if the server must not vote because it has dropped
+// a silent replica. ReadIdentity handles silent replicas that are still listed.
 func (t silenceTracker) observe(r *backend.Reply, now time.Time) error {
 	maps.DeleteFunc(t, func(_ string, s silence) bool { return !now.Before(s.until) })
 	id := serverID(r)

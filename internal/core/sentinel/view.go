@@ -12,38 +12,37 @@ import (
 	"github.com/redlock-go/redlock/internal/core/node"
 )
 
-// Report is what one sentinel says of a group.
+// Report is one sentinel's reply about a group.
 type Report struct {
-	ID        string        // its own
-	Known     bool          // it monitors a master of that name
+	ID        string        // the sentinel's own ID
+	Known     bool          // the sentinel monitors a master with the group's name
 	Master    string        // the master's address
 	Epoch     int64         // the group's config epoch
-	Age       time.Duration // how long it has had this master
-	peerIDs   []string      // ids of its fellows…
-	peerAddrs []string      // …and their addresses
+	Age       time.Duration // how long the sentinel has seen this server as the master
+	peerIDs   []string      // IDs of the other sentinels that it knows
+	peerAddrs []string      // addresses of those sentinels
 }
 
-// View is what the sentinels say, as far as they were heard. It is a
-// state machine without connection or clock.
+// View collects the sentinels' replies during one lookup, and finds the master that a majority reports. It does no I/O
+// and reads no clock.
 type View struct {
 	name     string
-	numSeeds int // addresses that the user gave
+	numSeeds int // number of configured sentinel addresses
 
-	ids        map[string]bool // that answered, or were named
-	reports    map[string]Report
-	discovered []string // that were named, bounded
-	timedOut   bool     // one of them might have answered with more time
+	ids        map[string]bool   // sentinels that replied, or were listed by another
+	reports    map[string]Report // by sentinel ID
+	discovered []string          // addresses listed by sentinels, at most MaxSentinels
+	timedOut   bool              // a sentinel timed out, and might have replied with more time
 	failed     []diag.Server
-	configErrs [2]int // refusals that waiting does not mend, of those given and of those named
+	configErrs [2]int // configuration errors: [1] refusals of discovered sentinels, [0] all others
 }
 
-// NewView is one for which no sentinel was heard yet.
+// NewView returns an empty View of the named group, which has numSeeds configured sentinels.
 func NewView(name string, numSeeds int) *View {
 	return &View{name: name, numSeeds: numSeeds, ids: make(map[string]bool), reports: make(map[string]Report)}
 }
 
-// Learn takes one sentinel's answer. One that is reached under two addresses
-// counts once.
+// Learn records the report of the sentinel at addr. A sentinel that is reached under two addresses counts once.
 func (v *View) Learn(addr string, s Report) {
 	if s.ID == "" {
 		s.ID = addr
@@ -64,7 +63,7 @@ func (v *View) Learn(addr string, s Report) {
 	}
 }
 
-// addAnswer takes one sentinel's answer. given says that the user listed it.
+// addAnswer records a sentinel's report or error. isSeed says that the user configured its address.
 func (v *View) addAnswer(a sentinelAnswer, isSeed bool) {
 	if a.err != nil {
 		v.addFailure(a.addr, a.err, isSeed)
@@ -73,8 +72,8 @@ func (v *View) addAnswer(a sentinelAnswer, isSeed bool) {
 	}
 }
 
-// addFailure takes an answer that did not come, or was a refusal. Who was not given but
-// named may be one of the given under another address.
+// addFailure records that a sentinel did not reply, or refused. Discovered sentinels are counted separately, because
+// each may be a seed under another address.
 func (v *View) addFailure(addr string, err error, isSeed bool) {
 	if _, ok := errors.AsType[*diag.Config](err); ok {
 		if isSeed {
@@ -87,12 +86,13 @@ func (v *View) addFailure(addr string, err error, isSeed bool) {
 	v.failed = append(v.failed, diag.Server{Addr: addr, Err: err})
 }
 
-// size is the number of configured sentinels: those given and those named. A
-// given one that does not answer is taken for one of the named.
+// size returns the number of sentinels in the group, configured or discovered. A seed that has not replied is assumed
+// to be one of the discovered sentinels.
 func (v *View) size() int { return max(v.numSeeds, len(v.ids)) }
 
-// Master is the one that a majority names. A failover needs a majority too, so
-// one of them knows of it; the epoch is the highest that any of them knows.
+// Master returns the master that a majority of the sentinels reports, and whether there is one. A failover needs a
+// majority too, so at least one of these sentinels knows of the latest. Epoch is the highest that any of them reports,
+// and Age is how long a majority of the group has known this master.
 func (v *View) Master() (node.MasterInfo, bool) {
 	count := make(map[string]int)
 	best := node.MasterInfo{}
@@ -118,8 +118,8 @@ func (v *View) Master() (node.MasterInfo, bool) {
 	return best, best.Addr != ""
 }
 
-// NoMajorityError says why no master has a majority, and what to do. Refusals are
-// configuration where a majority is not possible without who refused.
+// NoMajorityError returns an error that says why no master has a majority, and what to do. It is a configuration error
+// if no majority is possible without the sentinels that refused.
 func (v *View) NoMajorityError() error {
 	size := v.size()
 	need := size/2 + 1
@@ -144,7 +144,7 @@ func (v *View) NoMajorityError() error {
 		" (SENTINEL RESET " + v.name + " forgets sentinels that are permanently gone)"}
 }
 
-// reportedMasters are the masters that are named.
+// reportedMasters returns the distinct master addresses in the reports, sorted.
 func (v *View) reportedMasters() (names []string) {
 	for _, s := range v.reports {
 		if s.Known && !slices.Contains(names, s.Master) {
@@ -155,16 +155,15 @@ func (v *View) reportedMasters() (names []string) {
 	return names
 }
 
-// Follower is which master a voter follows. It is a state machine without connection
-// or clock.
+// Follower tracks which master a voter follows. It does no I/O and reads no clock.
 type Follower struct {
-	Name string // the group's
-	Now  node.MasterInfo
+	Name string          // the group's name
+	Now  node.MasterInfo // the master that a majority last reported
 }
 
-// Learn takes the master that a majority named. Moved: it replaced another, to which no
-// connection may be kept. Where the config epoch went back the sentinels were made anew, or
-// restored from a time before a failover: whether their master may vote tells its term.
+// Learn records the master that a majority has reported. moved reports whether it replaces another master, whose
+// connections must then be dropped. Learn accepts a lower config epoch, which means that the sentinels were recreated,
+// or restored from before a failover. The master's term then decides whether it may vote (node/term.go).
 func (f *Follower) Learn(m node.MasterInfo) (moved bool) {
 	was := f.Now.Addr
 	f.Now = m

@@ -15,49 +15,49 @@ import (
 	"github.com/redlock-go/redlock/internal/core/redisconn"
 )
 
-// Watch is a Sentinel group at work for one Locker: it knows the master, and drops the connection to one that was
-// replaced. It asks when its voter does, when a sentinel tells of a switch or goes away, and while the Locker holds
-// leases. So an idle Locker sends nothing.
+// Watch tracks the master of a Sentinel group or an endpoint for one Locker, and makes the voter drop its connection
+// when the master is replaced. It looks up the master when the voter asks, when a sentinel announces a failover or
+// disconnects, and while the Locker holds leases. An idle Locker therefore sends nothing.
 type Watch struct {
 	group       *Group
 	wire        Wire
 	voter       *node.Voter
 	clock       clock.Source
 	timeout     time.Duration
-	quarantine  time.Duration // the vote's quarantine
+	quarantine  time.Duration // the length of the group's quarantine
 	holdsLeases func() bool   // reports whether the Locker holds leases
 
-	ctx    context.Context // of all questions; it ends with Close
+	ctx    context.Context // for all queries; canceled by Close
 	cancel context.CancelFunc
-	wg     sync.WaitGroup // of subscriptions, and of questions that are out
+	wg     sync.WaitGroup // counts subscriptions, queries in flight and other goroutines
 
-	lookupSem   chan struct{}            // one look-up at a time; it guards:
-	lookupEnded time.Time                // when the last one ended…
-	lookupErr   error                    // …in vain
-	follower    Follower                 // the master, as a majority named it last
-	discovered  []string                 // sentinels that were named
-	askSems     map[string]chan struct{} // per sentinel: one question at a time
+	lookupSem   chan struct{}            // admits one lookup at a time, and guards the fields of this block
+	lookupEnded time.Time                // when the last lookup ended
+	lookupErr   error                    // the error of the last lookup
+	follower    Follower                 // the master that a majority last reported
+	discovered  []string                 // addresses of the sentinels that other sentinels have listed
+	askSems     map[string]chan struct{} // by sentinel address; each admits one query at a time
 
 	mu             sync.Mutex
-	subscriptions  map[string]backend.Subscription // nil while it connects
+	subscriptions  map[string]backend.Subscription // by sentinel address; nil while connecting
 	closed         bool
-	polling        bool      // poll runs
-	lastDisconnect time.Time // when a subscription ended last
+	polling        bool      // poll is running
+	lastDisconnect time.Time // when a subscription last ended
 }
 
-// Node names the group.
+// Node returns the group's URL.
 func (w *Watch) Node() string { return w.group.Node() }
 
-// DB is the database of the master.
+// DB returns the master's database number.
 func (w *Watch) DB() int { return w.group.Database }
 
-// Lag is how long a master that was replaced may go on granting.
+// Lag returns how long a replaced master may continue to grant locks.
 func (w *Watch) Lag() time.Duration { return node.DeposedFor }
 
-// Voter returns the group's vote.
+// Voter returns the group's voter.
 func (w *Watch) Voter() *node.Voter { return w.voter }
 
-// Dial asks for the master and connects to it.
+// Dial looks up the master and connects to it.
 func (w *Watch) Dial(ctx context.Context, timeout time.Duration) (backend.Conn, error) {
 	m, err := w.Master(node.LookupTTL)
 	if err != nil {
@@ -70,7 +70,7 @@ func (w *Watch) Dial(ctx context.Context, timeout time.Duration) (backend.Conn, 
 	return conn, nil
 }
 
-// Confirm asks for the master, and tells the voter.
+// Confirm looks up the master, and reports the result to the voter.
 func (w *Watch) Confirm(context.Context, time.Duration) error {
 	_, err := w.Master(0)
 	return err
@@ -85,8 +85,12 @@ func (w *Watch) Listen(ctx context.Context, channel string, timeout time.Duratio
 	return w.wire.ListenMaster(ctx, m.Addr, channel, timeout)
 }
 
-// Master returns the server that a majority of the sentinels names. A look-up that ended less than fresh ago serves,
-// but for one that connected to the master on the way: that is a new connection for whoever wants one.
+// Master returns the server that a majority of the sentinels reports as the master. It confirms that server to the
+// voter, and tells the voter if it has replaced another.
+//
+// The result of a lookup that ended less than maxAge ago is reused, with two exceptions for a successful one. An
+// endpoint's lookup is repeated, because it also opens the connection that the caller needs. A lookup is also repeated
+// if its confirmation has expired, as after a suspend.
 func (w *Watch) Master(maxAge time.Duration) (node.MasterInfo, error) {
 	select {
 	case w.lookupSem <- struct{}{}:
@@ -94,7 +98,7 @@ func (w *Watch) Master(maxAge time.Duration) (node.MasterInfo, error) {
 		return node.MasterInfo{}, diag.ErrClosed
 	}
 	defer func() { <-w.lookupSem }()
-	if !w.lookupEnded.IsZero() && time.Since(w.lookupEnded) < maxAge && (w.lookupErr != nil || w.group.Endpoint == nil && !w.voter.IsUnconfirmed()) { // time.Since knows of no suspend
+	if !w.lookupEnded.IsZero() && time.Since(w.lookupEnded) < maxAge && (w.lookupErr != nil || w.group.Endpoint == nil && !w.voter.IsUnconfirmed()) { // time.Since ignores a suspend
 		return w.follower.Now, w.lookupErr
 	}
 	asked := clock.Quick(w.clock)
@@ -120,7 +124,7 @@ func (w *Watch) Master(maxAge time.Duration) (node.MasterInfo, error) {
 	return m, nil
 }
 
-// startPolling runs poll, unless it runs already.
+// startPolling starts poll, unless it is running or the Watch is closed.
 func (w *Watch) startPolling() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -130,9 +134,9 @@ func (w *Watch) startPolling() {
 	}
 }
 
-// poll asks once a second while the Locker holds leases, however rarely they are renewed, and for a quarantine after a
-// sentinel has gone. Sentinels that restart forget for how long they have had the master, and only a client that has
-// followed it without a gap still knows.
+// poll looks up the master once a second while the Locker holds leases, however rarely they are renewed, and for one
+// quarantine after a sentinel has disconnected. Sentinels that restart forget how long they have known the master, and
+// only a client that has followed the master without a gap still knows.
 func (w *Watch) poll() {
 	tick := time.NewTicker(node.SentinelEvery)
 	defer tick.Stop()
@@ -149,7 +153,7 @@ func (w *Watch) poll() {
 	}
 }
 
-// stopPollingIfIdle ends the polls if there is no reason for them any more, and returns whether it did.
+// stopPollingIfIdle marks polling as stopped if it is no longer needed, and reports whether it did so.
 func (w *Watch) stopPollingIfIdle() bool {
 	holdsLeases := w.holdsLeases()
 	w.mu.Lock()
@@ -158,15 +162,16 @@ func (w *Watch) stopPollingIfIdle() bool {
 	return !w.polling
 }
 
-// sentinelAnswer is what one sentinel answered.
+// sentinelAnswer is the result of querying one sentinel.
 type sentinelAnswer struct {
 	addr   string
 	report Report
 	err    error
 }
 
-// lookUp asks all sentinels at once, those that they name too, until a majority of them names one master. One alone
-// may be on the wrong side of a cut. It needs no limit of its own, since each request of a question has one.
+// lookUp queries all sentinels concurrently, including those that it discovers, until a majority reports the same
+// master. A single sentinel may be on the wrong side of a partition. lookUp needs no timeout of its own, since every
+// request has one.
 func (w *Watch) lookUp() (node.MasterInfo, error) {
 	view := NewView(w.group.Name, len(w.group.Addrs))
 	answers := make(chan sentinelAnswer, 3*MaxSentinels)
@@ -201,7 +206,7 @@ func (w *Watch) lookUp() (node.MasterInfo, error) {
 		if ok && m.Age >= w.quarantine {
 			return m, nil
 		}
-		if ok && grace == nil { // where it is new to one of them, another may know it for longer
+		if ok && grace == nil { // the master is new to some sentinel; wait briefly for one that has known it longer
 			grace = time.After(w.timeout / 4)
 		}
 		ask(view.discovered)
@@ -212,8 +217,9 @@ func (w *Watch) lookUp() (node.MasterInfo, error) {
 	return node.MasterInfo{}, w.noMasterError(view)
 }
 
-// ask asks one sentinel, behind the question of an earlier look-up that may still be out, unless this look-up is over
-// by then. A question that has begun goes on, so that a far sentinel gets its connection, too.
+// ask queries one sentinel in the background, and sends the result to answers. It first waits for any query from an
+// earlier lookup, and gives up if done is closed meanwhile. A query that has started is not canceled by done, so that a
+// distant sentinel gets a connection too.
 func (w *Watch) ask(addr string, answers chan<- sentinelAnswer, done <-chan struct{}) {
 	sem := w.askSems[addr]
 	if sem == nil {
@@ -233,17 +239,17 @@ func (w *Watch) ask(addr string, answers chan<- sentinelAnswer, done <-chan stru
 	})
 }
 
-// noMasterError says why there is no master to follow.
+// noMasterError returns the error for a lookup that found no master.
 func (w *Watch) noMasterError(view *View) error {
 	if w.group.Endpoint != nil {
 		for _, only := range view.failed {
-			return only.Err // there is nobody else to speak of
+			return only.Err // an endpoint is its own only sentinel
 		}
 	}
 	return view.NoMajorityError()
 }
 
-// subscribe subscribes at those of the sentinels that it does not hear yet.
+// subscribe subscribes to the failover announcements of each sentinel in addrs that has no subscription yet.
 func (w *Watch) subscribe(addrs []string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -255,8 +261,8 @@ func (w *Watch) subscribe(addrs []string) {
 	}
 }
 
-// receiveSwitches waits for one sentinel's news of a switch. It is a hint and no more: whom to follow, a majority says. A
-// subscription that ends is made anew after the next look-up.
+// receiveSwitches looks up the master whenever the sentinel at addr announces a failover of the group. The announcement
+// is only a hint; the majority decides. A subscription that ends is restarted after the next successful lookup.
 func (w *Watch) receiveSwitches(addr string) {
 	defer w.setSubscription(addr, nil)
 	subscription, err := w.wire.Listen(w.ctx, addr, w.timeout)
@@ -273,7 +279,7 @@ func (w *Watch) receiveSwitches(addr string) {
 	}
 }
 
-// recordDisconnect records that a sentinel has gone, as in a restart.
+// recordDisconnect records that a sentinel's subscription has ended, as in a restart, and starts polling.
 func (w *Watch) recordDisconnect() {
 	w.mu.Lock()
 	w.lastDisconnect = time.Now()
@@ -281,7 +287,8 @@ func (w *Watch) recordDisconnect() {
 	w.startPolling()
 }
 
-// setSubscription keeps the subscription at a sentinel, or with nil forgets it. It returns false once the Watch is closed.
+// setSubscription stores the subscription to the sentinel at addr, or removes the entry if subscription is nil. It
+// returns false once the Watch is closed.
 func (w *Watch) setSubscription(addr string, subscription backend.Subscription) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -291,7 +298,7 @@ func (w *Watch) setSubscription(addr string, subscription backend.Subscription) 
 	return !w.closed
 }
 
-// SubscriptionCount returns how many sentinels would tell of a switch.
+// SubscriptionCount returns the number of sentinels whose failover announcements the Watch is subscribed to.
 func (w *Watch) SubscriptionCount() (n int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -303,7 +310,8 @@ func (w *Watch) SubscriptionCount() (n int) {
 	return n
 }
 
-// CheckSubscribe reports whether one of the given sentinels does not let us hear of switches. err is why one could not be asked.
+// CheckSubscribe reports whether a configured sentinel denies the right to subscribe to failover announcements. err is
+// the error of a sentinel that failed for another reason.
 func (w *Watch) CheckSubscribe() (denied bool, err error) {
 	if w.group.Endpoint != nil {
 		return false, nil
@@ -329,17 +337,17 @@ func (w *Watch) CheckSubscribe() (denied bool, err error) {
 	return denied, err
 }
 
-// MasterDialer returns the way to the server that has the vote now.
+// MasterDialer returns a dialer for the current master.
 func (w *Watch) MasterDialer() (backend.Dialer, error) {
 	r, ok := w.wire.(*Redis)
 	if !ok {
-		return w.group.Endpoint, nil // nil for a test's sentinels
+		return w.group.Endpoint, nil // nil for the fake sentinels of tests
 	}
 	m, err := w.Master(node.LookupTTL)
 	return r.dialer(r.Master, m.Addr), err
 }
 
-// Close ends all questions and subscriptions.
+// Close cancels all queries and subscriptions, and closes the kept connections.
 func (w *Watch) Close() {
 	w.cancel()
 	w.mu.Lock()
@@ -355,12 +363,12 @@ func (w *Watch) Close() {
 	}
 }
 
-// Wait returns when what Close has ended is over.
+// Wait blocks until the goroutines that Close has stopped have returned.
 func (w *Watch) Wait() { w.wg.Wait() }
 
-// IsRetiredMaster reads what the server says of itself at an old master's address, which
-// may be the one that is followed, again. After a restart, or on another machine, it is
-// not the one that granted, and does not speak for it.
+// IsRetiredMaster reports whether r, the reply to Identify at the address of old, shows that old has stepped down or is
+// the current master again. current is the address of the current master. The run_id must match: a restarted server, or
+// another machine at that address, is not the process that granted locks, and proves nothing about it.
 func IsRetiredMaster(r *backend.Reply, old node.OldMaster, current string) bool {
 	if r.Code != backend.OK || r.Facts == nil || r.Master && old.Addr != current {
 		return false
@@ -368,7 +376,7 @@ func IsRetiredMaster(r *backend.Reply, old node.OldMaster, current string) bool 
 	return old.ID != "" && r.Facts.RunID == old.ID
 }
 
-// Retired asks an old master of the group itself.
+// Retired queries an old master directly, and reports whether it has stepped down or is the current master again.
 func (w *Watch) Retired(ctx context.Context, old node.OldMaster, timeout time.Duration) bool {
 	conn, err := w.wire.Dial(ctx, old.Addr, timeout)
 	if err != nil {
@@ -376,14 +384,15 @@ func (w *Watch) Retired(ctx context.Context, old node.OldMaster, timeout time.Du
 	}
 	defer conn.Close()
 	var r [1]backend.Reply
-	if backend.Do(conn, []backend.Call{{Op: backend.Identify}}, r[:]) != nil { // which it answers while it loads its successor's data
+	if backend.Do(conn, []backend.Call{{Op: backend.Identify}}, r[:]) != nil { // Identify works even while the server loads its successor's data
 		return false
 	}
 	current, open := w.currentMaster()
 	return open && IsRetiredMaster(&r[0], old, current)
 }
 
-// NewWatch returns the watch of a group, with a voter that dials through it. holds reports whether the Locker holds leases.
+// NewWatch returns a Watch of g, with a voter that dials through it. holdsLeases reports whether the Locker holds
+// leases.
 func NewWatch(g *Group, c node.Config, source clock.Source, watcher node.Watcher, holdsLeases func() bool) *Watch {
 	w := &Watch{
 		group: g, wire: g.Wire, holdsLeases: holdsLeases, clock: source, timeout: c.Timeout, quarantine: c.Deployment.Quarantine + node.DeposedFor, follower: Follower{Name: g.Name},
