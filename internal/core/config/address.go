@@ -14,23 +14,23 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// Address is what a URL names: one of Server, Group and Cluster is there.
+// Address is a parsed URL. Exactly one of Server, Group and Cluster is set.
 type Address struct {
 	Server *redis.Options
-	Moves  bool // it leads to the promoted replica after a failover
+	Moves  bool // Server is an endpoint: after a failover it leads to the promoted replica
 
 	Group       *redis.FailoverOptions
-	OwnTLS      bool // the sentinels are not reached as the masters are, but with…
-	SentinelTLS *tls.Config
-	// SentinelCredentials reads the sentinels' password from its file; nil without one.
+	OwnTLS      bool        // the sentinels use SentinelTLS instead of the masters' TLS settings
+	SentinelTLS *tls.Config // used if OwnTLS is set; nil then means no TLS
+	// SentinelCredentials reads the sentinels' password from its file. It is nil if there is no such file.
 	SentinelCredentials func() (username, password string)
 
 	Cluster *redis.ClusterOptions
 	Votes   int
 }
 
-// Parse reads a URL, or host:port. Its errors are rules, without the address, which may hold a
-// password where it was misread.
+// Parse parses a URL or host:port. Its errors state the broken rule but omit the address, since any part of a malformed
+// address may be a password.
 func Parse(s string) (a Address, err error) {
 	switch kind, secure := kindOf(s); kind {
 	case kindCluster:
@@ -54,16 +54,16 @@ func Parse(s string) (a Address, err error) {
 	return a, err
 }
 
-// errNotURL replaces the errors of package url, which quote what they could not
-// parse: it may be a password.
+// errNotURL replaces the errors of package url, which quote the input that they could not parse. That may be a
+// password.
 var errNotURL = errors.New("is not an address; write host:port or redis://user:password@host:port/db, " +
 	"with characters like / ? # % @ percent-encoded in the password, and an IPv6 address in brackets")
 
-// errLineEnd replaces errNotURL where the cause is likely a line end.
+// errLineEnd replaces errNotURL if the address contains a line break, which is the likely cause.
 var errLineEnd = errors.New("has a line end in it, perhaps from a password that was pasted from a file; remove it, or write %0A if it belongs there")
 
-// splitScheme takes a bare address for redis://. "unix:/path", as a node's name
-// shows it, is also understood.
+// splitScheme returns the lower-case scheme of an address, or "" if it has none, and the rest. It also accepts
+// "unix:/path", the form in node names, and puts a bare IPv6 address in brackets.
 func splitScheme(s string) (scheme, rest string) {
 	if before, after, ok := strings.Cut(s, "://"); ok {
 		return strings.ToLower(before), after
@@ -77,7 +77,7 @@ func splitScheme(s string) (scheme, rest string) {
 	return "", s
 }
 
-// parseServer reads one address. Its errors are rules, without the address.
+// parseServer parses the address of a single server. Its errors omit the address.
 func parseServer(s string) (*redis.Options, error) {
 	scheme, rest := splitScheme(s)
 	secure := false
@@ -149,7 +149,7 @@ func credentials(u *url.URL) (username, password string) {
 	return u.User.Username(), password
 }
 
-// hostPort is the address to dial; usual is the port where none is given.
+// hostPort returns the host:port to dial for u, with defaultPort if u has no port.
 func hostPort(u *url.URL, defaultPort string) (string, error) {
 	host, port := u.Hostname(), u.Port()
 	if host == "" {
@@ -167,8 +167,8 @@ func hostPort(u *url.URL, defaultPort string) (string, error) {
 	return net.JoinHostPort(host, port), nil
 }
 
-// CheckHost refuses what can be no host, before anybody prints it as one: where a list was cut
-// in the wrong place, or holds what another library reads, it may be a password.
+// CheckHost returns an error if host cannot be a host name or an IP address. This keeps such text from being printed as
+// a host: it may be a password, from a list split in the wrong place or from another library's connection string.
 func CheckHost(host string) error {
 	if strings.Contains(host, "=") {
 		return errors.New("looks like a part of a connection string for another library; write rediss://:KEY@host:port, " +
@@ -188,19 +188,19 @@ func CheckHost(host string) error {
 	return nil
 }
 
-// CheckDialled is CheckHost for the address of options that dial a server.
+// CheckDialled applies CheckHost to the Addr of go-redis options, if the network is TCP.
 func CheckDialled(network, addr string) error {
 	if network != "tcp" {
 		return nil
 	}
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {
-		return CheckHost(addr) // without a port, which the dialer will say
+		return CheckHost(addr) // probably no port, which the dialer will report
 	}
 	return errors.Join(CheckHost(host), CheckHost(port))
 }
 
-// withoutZone is an IPv6 address without its %interface.
+// withoutZone returns an IPv6 address without its %zone suffix.
 func withoutZone(host string) string {
 	host, _, _ = strings.Cut(host, "%")
 	return host
@@ -217,7 +217,7 @@ func databaseNumber(s string) (int, error) {
 	return int(n), nil
 }
 
-// parseQuery are the query's, each of which may stand once.
+// parseQuery returns the query parameters of u. Each may appear only once.
 func parseQuery(u *url.URL) (map[string]string, error) {
 	query, err := url.ParseQuery(u.RawQuery)
 	if err != nil {

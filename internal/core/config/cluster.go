@@ -8,8 +8,8 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// parseCluster reads redis+cluster://user:password@h1:6379,h2?votes=3. Its errors
-// are rules, without the address.
+// parseCluster parses redis+cluster://user:password@h1:6379,h2?votes=3 into options and the number of votes. Its errors
+// omit the address.
 func parseCluster(s string, secure bool) (*redis.ClusterOptions, int, error) {
 	list, err := parseHosts(s, "6379")
 	if err != nil {
@@ -38,11 +38,11 @@ func parseCluster(s string, secure bool) (*redis.ClusterOptions, int, error) {
 	return opt, votes, nil
 }
 
-// DefaultVotes is how many votes a Cluster has unless its client says otherwise. The number is part of the seal, so it
-// does not depend on how many masters there are.
+// DefaultVotes is the default number of votes of a Cluster. The number is part of the seal, so it does not depend on
+// the number of masters.
 const DefaultVotes = 3
 
-// takeVotes takes the votes out of the parameters.
+// takeVotes removes the votes parameter from params and returns its value, or DefaultVotes if it is absent.
 func takeVotes(params map[string]string) (int, error) {
 	text, ok := params["votes"]
 	delete(params, "votes")

@@ -1,10 +1,10 @@
-// Package config reads what users write to set the lock up: the URLs of their servers, as
-// redis://host:6379/1 or redis+sentinel://h1,h2,h3/name?db=1, and the REDLOCK_… variables.
+// Package config parses user settings: server URLs, such as redis://host:6379/1 or redis+sentinel://h1,h2,h3/name?db=1,
+// and the REDLOCK_… environment variables.
 //
-// [Parse] makes go-redis options of a URL. It opens no connection, but reads the passwords and
-// certificates that the parameters name, and lets each new connection read them again.
-// [Variables] serves the command line and services alike. URLs and variables
-// hold passwords, so no error repeats them: [Redact] shows only what can be nothing but an address.
+// [Parse] converts a URL to go-redis options. It opens no connection, but reads the password and certificate files that
+// the URL's parameters name, and arranges for each new connection to read them again. [Variables] reads the
+// environment, both for the command and for programs that use the library. URLs and variables may contain passwords, so
+// errors never quote them; [Redact] shows only the parts of an address that cannot be secret.
 //
-// This package knows no votes. The root package's ParseNodes makes them, and documents the URLs.
+// This package knows nothing of votes. ParseNodes in the root package creates them, and documents the URLs.
 package config

@@ -14,8 +14,8 @@ type unit struct {
 	base   string
 }
 
-// unitNamed knows Go's units, days and weeks, and how systemd spells them. Months and years have no
-// fixed length, and so no unit.
+// unitNamed returns the unit with the given name. It knows Go's units, days and weeks, and systemd's spellings of them.
+// Months and years are not supported, because their length varies.
 func unitNamed(name string) (u unit, known bool) {
 	switch name {
 	case "ns", "us", "µs", "μs", "ms":
@@ -36,8 +36,8 @@ func unitNamed(name string) (u unit, known bool) {
 	return unit{}, false
 }
 
-// Duration reads numbers with their units, as 300ms, 1.5d, 1d12h or "1h 30min". A day is always 24 hours.
-// A number without a unit is refused, except 0.
+// Duration parses a sequence of numbers with units, such as 300ms, 1.5d, 1d12h or "1h 30min". A day is always 24 hours.
+// A number without a unit is an error, except for 0.
 func Duration(text string) (time.Duration, error) {
 	if d, err := time.ParseDuration(text); err == nil {
 		return d, nil

@@ -6,10 +6,10 @@ import (
 	"unicode/utf8"
 )
 
-// Variables are those of a process, by name.
+// Variables holds the environment variables of a process, by name.
 type Variables map[string]string
 
-// Of makes them of what os.Environ gives.
+// Of returns the Variables in environ, which has the format of os.Environ.
 func Of(environ []string) Variables {
 	v := make(Variables, len(environ))
 	for _, line := range environ {
@@ -22,19 +22,21 @@ func Of(environ []string) Variables {
 
 const envPrefix = "REDLOCK_"
 
-// TestMode is the setting of the unsafe test mode.
+// TestMode is the name of the setting that enables the unsafe test mode.
 const TestMode = "unsafe-test-mode"
 
-// TestModeWarning is logged wherever that mode comes from outside a program, since a variable may leak.
+// TestModeWarning is logged whenever the test mode is enabled from outside the program, since an environment variable
+// may leak into production.
 const TestModeWarning = "unsafe test mode is on (REDLOCK_UNSAFE_TEST_MODE): two clients may hold the same lock after a server restarts; never use it in production"
 
-// Name is the variable of a setting, which has the name of its flag.
+// Name returns the environment variable for a setting. A setting has the same name as its flag.
 func Name(setting string) string {
 	return envPrefix + strings.ToUpper(strings.ReplaceAll(setting, "-", "_"))
 }
 
-// Value is what a setting's variable says. An empty one is not set: a compose file makes it so
-// that hands on what its host does not have.
+// Value returns the value of a setting's variable. An empty value means that the variable is not set, because a Compose
+// file passes on a variable that the host lacks as empty. Surrounding quotes and line breaks are removed, except from
+// the [Prefix].
 func (v Variables) Value(setting string) (string, error) {
 	name := Name(setting)
 	value := v[name]
@@ -51,8 +53,8 @@ func (v Variables) Value(setting string) (string, error) {
 	return trimEnvValue(value), nil
 }
 
-// trimEnvValue is a value without what a file of variables may leave around it: quotes, which
-// docker run --env-file keeps, and the line ends and byte order mark of Windows.
+// trimEnvValue removes what an env file may leave around a value: quotes, which docker run --env-file keeps, and the
+// line breaks and byte order mark of Windows.
 func trimEnvValue(value string) string {
 	value = strings.TrimRight(strings.TrimPrefix(value, "\ufeff"), "\r\n")
 	if n := len(value); n > 1 && value[0] == value[n-1] && (value[0] == '"' || value[0] == '\'') {
@@ -61,7 +63,7 @@ func trimEnvValue(value string) string {
 	return value
 }
 
-// Bool reads a flag that is on or off.
+// Bool parses a Boolean setting: true, 1 or yes, or false, 0 or no, in any case.
 func Bool(text string) (bool, error) {
 	switch strings.ToLower(text) {
 	case "true", "1", "yes":

@@ -7,22 +7,22 @@ import (
 	"strings"
 )
 
-// This file reads what the addresses of a Sentinel group and of a Cluster have in
-// common: they name several hosts, and package url knows one.
+// This file parses the parts that the URLs of a Sentinel group and of a Cluster have in common. They list several
+// hosts, which package url does not support.
 
-// The kinds of addresses with several hosts.
+// The kinds of address other than a plain server.
 const (
 	kindSentinel = "sentinel"
 	kindCluster  = "cluster"
 	kindEndpoint = "endpoint"
 )
 
-// kindOf says what an address names, and whether over TLS; "" for a single server.
+// kindOf returns the kind of an address, and whether it uses TLS. For a plain server it returns "" and false.
 func kindOf(s string) (kind string, secure bool) {
 	scheme, _ := splitScheme(s)
 	transport, kind, ok := strings.Cut(scheme, "+")
 	if !ok {
-		transport, kind = "redis", scheme // sentinel:// and cluster:// by themselves
+		transport, kind = "redis", scheme // also accept plain sentinel:// and cluster://
 	}
 	if kind != kindSentinel && kind != kindCluster && kind != kindEndpoint {
 		return "", false
@@ -36,15 +36,15 @@ func kindOf(s string) (kind string, secure bool) {
 	return "", false
 }
 
-// hostList is an address with several hosts.
+// hostList is a parsed URL with several hosts.
 type hostList struct {
 	addrs  []string
-	first  *url.URL // the address as if it named the first host alone: credentials, path
+	first  *url.URL // the URL with only its first host, for the credentials and the path
 	params map[string]string
 }
 
-// parseHosts reads …://user:password@h1:7000,h2/path?name=value; port is that of
-// hosts without one. Its errors are rules, without the address.
+// parseHosts parses …://user:password@h1:7000,h2/path?name=value. port is the default port. Its errors omit the
+// address.
 func parseHosts(s, port string) (hostList, error) {
 	_, rest := splitScheme(s)
 	authority, tail := rest, ""
@@ -56,7 +56,7 @@ func parseHosts(s, port string) (hostList, error) {
 		user, hosts = authority[:i+1], authority[i+1:]
 	}
 	if strings.Count(user, "@") > 1 {
-		return hostList{}, errNotURL // credentials stand once, before the first host
+		return hostList{}, errNotURL // credentials may appear only once, before the first host
 	}
 	var list hostList
 	for host := range strings.SplitSeq(hosts, ",") {

@@ -8,11 +8,12 @@ import (
 	"strings"
 )
 
-// childVariables are the variables that run and elect set for their command.
+// childVariables are the variables that redlock run and redlock elect set for their child process.
 var childVariables = []string{"REDLOCK_NAME", "REDLOCK_FENCE", "REDLOCK_UNTIL", Kept}
 
-// Misspelt finds variables that are nearly one of the settings' or a password's, and says which. Others may
-// be anybody's: Kubernetes makes REDLOCK_PORT of a Service with our name.
+// Misspelt returns a message for each variable whose name is close to that of a setting or a password variable. Other
+// unknown REDLOCK_ variables are ignored, since they may not be meant for us: Kubernetes sets REDLOCK_PORT if a Service
+// is named redlock.
 func (v Variables) Misspelt(settings []string) (found []string) {
 	known := map[string]bool{NodePassword: true, NodePassword + InFile: true, SentinelPassword: true, SentinelPassword + InFile: true}
 	for _, setting := range settings {
@@ -30,15 +31,15 @@ func (v Variables) Misspelt(settings []string) (found []string) {
 	return found
 }
 
-// closestName is the name that takes the fewest changes, and of several the one that begins alike for
-// longest: few slips are in the first letter.
+// closestName returns the element of names with the smallest edit distance from to. Ties go to the longest common
+// prefix, because typos are rare in the first letter.
 func closestName(to string, names []string) string {
 	return slices.MinFunc(names, func(a, b string) int {
 		return cmp.Or(editDistance(to, a)-editDistance(to, b), commonPrefixLen(to, b)-commonPrefixLen(to, a))
 	})
 }
 
-// commonPrefixLen is how many letters two names have in common before they differ.
+// commonPrefixLen returns the length of the common prefix of a and b.
 func commonPrefixLen(a, b string) (n int) {
 	for n < min(len(a), len(b)) && a[n] == b[n] {
 		n++
@@ -46,14 +47,14 @@ func commonPrefixLen(a, b string) (n int) {
 	return n
 }
 
-// editDistance is how many letters have to be put in, taken out or changed to make b of a.
+// editDistance returns the Levenshtein distance between a and b, in bytes.
 func editDistance(a, b string) int {
 	row := make([]int, len(b)+1)
 	for j := range row {
 		row[j] = j
 	}
 	for i := range len(a) {
-		before := row[0] // what stood above and to the left
+		before := row[0] // the cell above and to the left
 		row[0] = i + 1
 		for j := range len(b) {
 			change := before

@@ -8,13 +8,14 @@ import (
 var (
 	schemePrefix       = regexp.MustCompile(`(?i)^[a-z][a-z0-9+]*://`)
 	separatorPattern   = regexp.MustCompile(`\s*,\s*|\s*[\r\n]\s*`)
-	unfinishedPassword = regexp.MustCompile(`://(:|[^@:/?,\[]+:[0-9]*[^0-9@/?,\s])[^@]*$`) // behind the colon stands no port
+	unfinishedPassword = regexp.MustCompile(`://(:|[^@:/?,\[]+:[0-9]*[^0-9@/?,\s])[^@]*$`) // the text after the colon is not a port
 	bareHostPort       = regexp.MustCompile(`^(\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9_.-]+):[0-9]+(/[0-9]+)?([ \t]*[,\r\n]|$)`)
 	bareHost           = regexp.MustCompile(`^(\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9_.-]+)(/[0-9]+)?([ \t]*[,\r\n]|$)`)
 )
 
-// Split splits a list at the commas and line ends between addresses, and leaves out empty entries. Passwords and the
-// URLs of Sentinel groups and Clusters contain commas too. A list that has neither is split at all of them.
+// Split splits a list of addresses at commas and line breaks, and omits empty entries. It keeps the commas inside
+// passwords and inside the URLs of Sentinel groups and Clusters. A list without any URL or credentials is split at
+// every separator.
 func Split(list string) (nodes []string) {
 	add := func(node string) {
 		if node = strings.TrimSpace(node); node != "" {
@@ -33,7 +34,7 @@ func Split(list string) (nodes []string) {
 	return nodes
 }
 
-// isAddressEnd reports whether an address ends at a separator, behind which comes rest.
+// isAddressEnd reports whether separator ends the address node. rest is the text after the separator.
 func isAddressEnd(node, separator, rest string) bool {
 	if node == "" || rest == "" || schemePrefix.MatchString(rest) {
 		return true
@@ -41,22 +42,22 @@ func isAddressEnd(node, separator, rest string) bool {
 	kind, hosts, ok := strings.Cut(node, "://")
 	if ok && (strings.HasSuffix(kind, "sentinel") || strings.HasSuffix(kind, "cluster")) && !strings.ContainsAny(hosts, "/?") &&
 		strings.Contains(separator, ",") {
-		return false // one more of its hosts
+		return false // another host of the same URL follows
 	}
 	if strings.ContainsAny(separator, "\r\n") {
-		// A template may paste a password with its line end, or wrapped as base64 wraps it. Cut there, the password
-		// would be shown as a host or a port.
+		// A template may insert a password with its trailing newline, or wrapped as base64 output is. If the list were
+		// split there, part of the password would be printed as a host or a port.
 		return rest[0] != '@' && rest[0] != '&' && !unfinishedPassword.MatchString(node)
 	}
 	if bareHostPort.MatchString(rest) {
 		return true
 	}
-	// A host without a port looks like a piece of a password, a parameter or a path.
+	// A host without a port is hard to tell from part of a password, a parameter or a path.
 	near, _, _ := strings.Cut(rest, "://")
 	return bareHost.MatchString(rest) && !strings.Contains(near, "@") && !strings.Contains(node, "?") && !strings.HasPrefix(node, "unix:")
 }
 
-// URLs are the nodes of some lists, with the passwords that they have or get.
+// URLs splits the lists into addresses, and adds the passwords from the environment to those that have none.
 func (v Variables) URLs(lists ...string) ([]string, error) {
 	given, err := v.Passwords()
 	if err != nil {

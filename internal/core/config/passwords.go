@@ -15,27 +15,27 @@ import (
 	"unicode/utf16"
 )
 
-// Passwords are what addresses without one of their own get.
+// Passwords holds the passwords from the environment, for addresses that have none of their own.
 type Passwords struct {
 	Node, Sentinel         string
-	NodeFile, SentinelFile string // where they stand, if that can be read again
+	NodeFile, SentinelFile string // the password files, if they can be read again
 }
 
-// The variables with passwords; each has a twin with _FILE that names a file.
+// The names of the password variables. Each has a variant with the suffix InFile, which names a file with the password.
 const (
 	NodePassword     = "REDLOCK_PASSWORD" // #nosec G101 -- the names of variables
 	SentinelPassword = "REDLOCK_SENTINEL_PASSWORD"
 	InFile           = "_FILE"
 )
 
-// Kept is the variable by which a command of redlock run knows that something was kept from it.
+// Kept is the variable that tells a child of redlock run that secrets were removed from its environment.
 const Kept = "REDLOCK_KEPT"
 
-// WhyKept is for who lacks it.
+// WhyKept is the advice for a child that lacks its nodes or a password while Kept is set.
 const WhyKept = "the outer redlock does not pass passwords on to its command, nor a REDLOCK_NODES that contains one: " +
 	"give them to this redlock again, as with REDLOCK_PASSWORD_FILE=FILE in the script"
 
-// Passwords reads all of them.
+// Passwords reads the passwords of the nodes and of the sentinels.
 func (v Variables) Passwords() (p Passwords, err error) {
 	if p.Node, err = v.Password(NodePassword); err != nil {
 		return p, err
@@ -45,8 +45,9 @@ func (v Variables) Passwords() (p Passwords, err error) {
 	return p, err
 }
 
-// Password is the value of a variable, or what stands in the file that its twin names. Quotes stay, and so does the line
-// end of a variable: they may belong to the password. If a server refuses it, package redisconn names them.
+// Password returns the contents of the file that the variable's _FILE variant names, or else the variable's value.
+// Quotes are kept, and so is a line break in a variable, since they may be part of the password. If a server rejects
+// the password, package redisconn points them out.
 func (v Variables) Password(name string) (string, error) {
 	file := v.passwordPath(name)
 	if file == "" {
@@ -63,7 +64,7 @@ func (v Variables) Password(name string) (string, error) {
 	return password, nil
 }
 
-// passwordPath returns the path that the twin of a password's variable names.
+// passwordPath returns the path in the _FILE variant of a password variable.
 func (v Variables) passwordPath(name string) string { return trimEnvValue(v[name+InFile]) }
 
 func parsePassword(texts [][]byte) (string, error) {
@@ -74,15 +75,15 @@ func parsePassword(texts [][]byte) (string, error) {
 	return strings.TrimRightFunc(text, unicode.IsSpace), nil
 }
 
-// isCompletePassword refuses an empty file, which is what a writer leaves first. A server that has dropped its password
-// takes the old one, too.
+// isCompletePassword reports whether a password file is not empty. A file that is being rewritten is empty at first. If
+// the password was really removed, keeping the old one is harmless, since the server then accepts that too.
 func isCompletePassword(text []byte) bool {
 	password, _ := parsePassword([][]byte{text})
 	return password != ""
 }
 
-// takePasswordFile takes password_file out of the parameters, and sets password to what stands there. The provider reads
-// the file anew; it is nil without the parameter.
+// takePasswordFile removes password_file from params, and sets *password to the file's contents. It returns a
+// credentials provider that rereads the file, or nil if the parameter is absent.
 func takePasswordFile(params map[string]string, username string, password *string) (provider func() (string, string), err error) {
 	path, given := params["password_file"]
 	delete(params, "password_file")
@@ -102,7 +103,8 @@ func takePasswordFile(params map[string]string, username string, password *strin
 	return func() (string, string) { return username, s.current() }, nil
 }
 
-// decodeText is what an editor saved: UTF-8, or UTF-16 with its mark, as on Windows.
+// decodeText decodes a text file: UTF-8, or UTF-16 with a byte order mark, as Windows editors save it. ok is false if
+// the data is neither.
 func decodeText(data []byte) (text string, ok bool) {
 	var order binary.ByteOrder
 	switch {
@@ -121,13 +123,13 @@ func decodeText(data []byte) (text string, ok bool) {
 	return string(utf16.Decode(units)), len(data) == 0
 }
 
-// passwordParam finds a password among an address's parameters.
+// passwordParam matches a password among the parameters of an address.
 var passwordParam = regexp.MustCompile(`(?i)[?&][a-z_]*password=[^&]`)
 
-// HasPassword says whether what may be an address, or a list of them, contains a password. What is
-// special in one should be percent-encoded, but it is a secret also where it is not.
+// HasPassword reports whether text, which may be an address or a list of addresses, contains a password. It also finds
+// a password whose special characters are not percent-encoded, since that is still a secret.
 func HasPassword(text string) bool {
-	// The whole text counts, too: where a password contains a comma, none of the parts may show it.
+	// Check the whole text too: if a password contains a comma, none of the parts may look like one.
 	return hasPassword(text) || slices.ContainsFunc(Split(text), hasPassword)
 }
 
@@ -137,7 +139,7 @@ func hasPassword(text string) bool {
 	return user >= 0 && strings.Contains(rest[:user], ":") || passwordParam.MatchString(text)
 }
 
-// cutScheme is an address without its scheme.
+// cutScheme splits an address after its "://". scheme is "" if there is none.
 func cutScheme(node string) (scheme, rest string) {
 	if before, after, ok := strings.Cut(node, "://"); ok {
 		return before + "://", after
@@ -145,13 +147,13 @@ func cutScheme(node string) (scheme, rest string) {
 	return "", node
 }
 
-// passwordFileParam and ownOfSentinels find the parameters by which an address has passwords of its own.
+// These patterns match the parameters with which an address supplies its own passwords.
 var (
 	passwordFileParam     = regexp.MustCompile(`[?&]password_file=`)
 	sentinelPasswordParam = regexp.MustCompile(`[?&]sentinel_password(_file)?=`)
 )
 
-// Apply puts passwords into an address that has none, or the names of their files.
+// Apply returns the address node with each password that it lacks added, as a file name if there is one.
 func (p Passwords) Apply(node string) string {
 	scheme, rest := cutScheme(node)
 	switch {
@@ -174,7 +176,7 @@ func (p Passwords) Apply(node string) string {
 	}
 	switch at, err := netip.ParseAddr(host); {
 	case scheme != "":
-	case strings.EqualFold(host, "unix:"): // as a node's name shows it
+	case strings.EqualFold(host, "unix:"): // unix:/path, the form in node names
 		scheme, host = "unix://", ""
 	default:
 		if scheme = "redis://"; err == nil && at.Is6() {

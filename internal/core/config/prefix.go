@@ -7,15 +7,15 @@ import (
 	"unicode"
 )
 
-// Prefix is the setting whose variable is taken exactly as it is, or refused.
+// Prefix is the name of the key prefix setting. Its variable is never trimmed: it is either used exactly or rejected.
 const Prefix = "prefix"
 
-// PrefixError is a prefix from the environment that looks like an accident of a file or a template. Clients with
-// different prefixes do not exclude each other, so to use it and to correct it are both guesses that can make a second
-// holder.
+// PrefixError reports a prefix from the environment that looks like an accident of an env file or a template. Clients
+// with different prefixes do not exclude each other, so both using the value and correcting it would be guesses that
+// could give a lock two holders.
 type PrefixError struct {
 	Value string
-	Has   string // what looks wrong
+	Has   string // describes the suspicious part
 }
 
 func (e *PrefixError) Error() string {
@@ -25,7 +25,7 @@ func (e *PrefixError) Error() string {
 // IsUsable reports whether the flag and the option accept the prefix.
 func (e *PrefixError) IsUsable() bool { return !strings.ContainsFunc(e.Value, unicode.IsControl) }
 
-// prefixAccidents are what files and templates leave in a value. The first that matches is named.
+// prefixAccidents are the traces that env files and templates leave in a value. The first match is reported.
 var prefixAccidents = []struct {
 	name    string
 	pattern *regexp.Regexp
@@ -45,7 +45,7 @@ var prefixAccidents = []struct {
 	{"a piece of the file's syntax", regexp.MustCompile(`^=|:[,;]$|` + envPrefix + `[A-Z_]+=`)},
 }
 
-// checkPrefix returns a *PrefixError if the value of the prefix's variable has leftovers.
+// checkPrefix returns a *PrefixError if value matches one of prefixAccidents.
 func checkPrefix(value string) error {
 	for _, l := range prefixAccidents {
 		if l.pattern.MatchString(value) {

@@ -6,15 +6,15 @@ import (
 	"strings"
 )
 
-// What of an address can be nothing but an address.
+// These patterns match the parts of an address that are safe to show.
 var (
 	plainHost = regexp.MustCompile(`^(\[[0-9a-fA-F:.]+\]|[0-9A-Za-z._-]+)(:[0-9]{1,5})?(/[0-9]{0,3})?$`)
 	plainName = regexp.MustCompile(`^[0-9A-Za-z._-]+`)
 	plainPath = regexp.MustCompile(`^/[0-9A-Za-z._/-]+$`)
 )
 
-// Redact shows of an address what cannot be a secret, also where it cannot
-// be parsed: nothing before the last @ and nothing from ? or # on.
+// Redact returns the parts of an address that cannot be secret, even if the address is malformed. It hides everything
+// between the scheme and the last @, and everything from ? or # on.
 func Redact(s string) string {
 	scheme, rest := splitScheme(s)
 	kind, _ := kindOf(s)
@@ -36,7 +36,7 @@ func Redact(s string) string {
 	case plainHost.MatchString(rest), scheme == "unix://" && plainPath.MatchString(rest):
 	case strings.Contains(rest, "="): // "password=secret", or the end of a key
 		rest = "…"
-	default: // ":secret" or "user:secret", where the host was forgotten
+	default: // ":secret" or "user:secret", with the host left out
 		rest = plainName.FindString(rest) + "…"
 	}
 	return scheme + hidden + rest

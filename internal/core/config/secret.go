@@ -10,20 +10,20 @@ import (
 	"sync"
 )
 
-// This file is about secrets that are replaced in their files under a running process.
+// This file reloads passwords and certificates whose files are replaced while the process runs.
 
-// secret is a value that is read from files, and follows them. It is safe for concurrent use.
+// secret is a value that is parsed from files, and reloaded when they change. It is safe for concurrent use.
 type secret[T any] struct {
-	paths      []string // nil if they can be read only once
+	paths      []string // nil if the files can be read only once
 	parse      func(texts [][]byte) (T, error)
-	isComplete func(text []byte) bool // false for what a writer has not finished
+	isComplete func(text []byte) bool // returns false for a partly written file
 
 	mu    sync.Mutex
-	texts [][]byte // what value was made of
+	texts [][]byte // the file contents from which value was parsed
 	value T
 }
 
-// newSecret reads the files for the first time. Its errors name no path.
+// newSecret reads and parses the files for the first time. Its errors omit the paths.
 func newSecret[T any](parse func([][]byte) (T, error), isComplete func([]byte) bool, paths ...string) (*secret[T], error) {
 	texts, err := readAll(paths)
 	if err != nil {
@@ -43,8 +43,8 @@ func newSecret[T any](parse func([][]byte) (T, error), isComplete func([]byte) b
 	return s, nil
 }
 
-// current returns what the files say now. While one is missing or half written, or they do not fit together, it
-// returns what they said last: that mostly works still, and a failed connection may cost leases.
+// current rereads the files and returns their value. If a file is missing or partly written, or the files do not parse
+// together, it returns the previous value. That usually still works, whereas a failed connection may cost leases.
 func (s *secret[T]) current() T {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -70,11 +70,12 @@ func readAll(paths []string) (texts [][]byte, err error) {
 	return texts, nil
 }
 
-// rereadablePath returns a path under which a file can be read again, from any working directory. It returns "" for a pipe,
-// which would be empty or block then, and for a file descriptor. Links stay unresolved: Kubernetes swaps them.
+// rereadablePath returns an absolute path under which the file can be read again. It returns "" for a pipe, which would
+// be empty or block on a second read, and for a file descriptor. Symbolic links are not resolved, because Kubernetes
+// updates secrets by swapping them.
 func rereadablePath(path string) string {
 	abs := path
-	if !filepath.IsAbs(path) { // filepath.Abs would drop a link that stands before a ".."
+	if !filepath.IsAbs(path) { // filepath.Abs would drop a symbolic link that precedes ".."
 		dir, err := os.Getwd()
 		if err != nil {
 			return ""

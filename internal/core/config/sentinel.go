@@ -9,8 +9,7 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// parseSentinel reads redis+sentinel://user:password@h1,h2:26379/name?db=1. Its
-// errors are rules, without the address.
+// parseSentinel parses redis+sentinel://user:password@h1,h2:26379/name?db=1 into a. Its errors omit the address.
 func (a *Address) parseSentinel(s string, secure bool) error {
 	list, err := parseHosts(s, "26379")
 	if err != nil {
@@ -52,7 +51,7 @@ func (a *Address) parseSentinel(s string, secure bool) error {
 	return err
 }
 
-// splitSentinelParams takes the sentinels' own parameters out, without their prefix.
+// splitSentinelParams separates the sentinel_ parameters from the rest. They are returned in own, without that prefix.
 func splitSentinelParams(params map[string]string) (rest, own map[string]string) {
 	rest, own = make(map[string]string), make(map[string]string)
 	for name, value := range params {
@@ -65,8 +64,8 @@ func splitSentinelParams(params map[string]string) (rest, own map[string]string)
 	return rest, own
 }
 
-// parseSentinelTLS is how the sentinels are reached where that is not as the masters are:
-// sentinel_tls says whether over TLS, sentinel_ca_file and its like with what.
+// parseSentinelTLS returns the sentinels' TLS configuration, and whether it differs from the masters'. sentinel_tls
+// turns TLS on or off, and sentinel_ca_file and the like configure it.
 func parseSentinelTLS(own map[string]string, secure bool) (c *tls.Config, differs bool, err error) {
 	wanted, given := own["tls"]
 	delete(own, "tls")
@@ -74,7 +73,7 @@ func parseSentinelTLS(own map[string]string, secure bool) (c *tls.Config, differ
 	case given && wanted != "true" && wanted != "false":
 		return nil, false, errors.New("sentinel_tls is true or false")
 	case len(own) == 0 && (!given || wanted == "true" && secure):
-		return nil, false, nil // as the masters
+		return nil, false, nil // the same as for the masters
 	}
 	if wanted != "false" {
 		if c, err = parseTLS("", own); err != nil {

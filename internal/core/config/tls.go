@@ -11,8 +11,8 @@ import (
 	"slices"
 )
 
-// parseTLS reads the parameters of a rediss:// URL. Without a host every server is
-// checked against the name or address under which it is reached.
+// parseTLS parses the TLS parameters of a rediss:// URL. If host is empty, each server's certificate is verified
+// against the name or IP address that was dialed.
 func parseTLS(host string, params map[string]string) (*tls.Config, error) {
 	for name := range params {
 		if !slices.Contains([]string{"ca_file", "cert_file", "key_file", "server_name", "skip_verify"}, name) {
@@ -27,7 +27,7 @@ func parseTLS(host string, params map[string]string) (*tls.Config, error) {
 	switch params["skip_verify"] {
 	case "", "false":
 	case "true":
-		c.InsecureSkipVerify = true // the user's own decision, in so many words
+		c.InsecureSkipVerify = true // the user has asked for this explicitly
 	default:
 		return nil, errors.New("skip_verify is true or false")
 	}
@@ -37,7 +37,7 @@ func parseTLS(host string, params map[string]string) (*tls.Config, error) {
 	return c, nil
 }
 
-// loadTLSFiles puts the certificates of the files into c, and the means to read them again.
+// loadTLSFiles loads the certificate files into c, and attaches a tlsFiles so that they can be reloaded.
 func loadTLSFiles(c *tls.Config, ca, cert, key string) (err error) {
 	var files tlsFiles
 	if ca != "" {
@@ -76,23 +76,24 @@ func parsePair(texts [][]byte) (tls.Certificate, error) {
 	return pair, nil
 }
 
-// isCompletePEM reports whether the last block has its end. Parsers take the first certificates of a bundle that is cut off.
+// isCompletePEM reports whether the last PEM block of text is complete. The parsers would silently accept the first
+// certificates of a truncated bundle.
 func isCompletePEM(text []byte) bool {
 	block, _ := pem.Decode(text[max(0, bytes.LastIndex(text, []byte("-----BEGIN"))):])
 	return block != nil
 }
 
-// tlsFiles are the files behind a tls.Config, which package redisconn reads for each connection.
+// tlsFiles holds the files behind a tls.Config. Package redisconn reloads them for each connection.
 //
-// A tls.Config has no callback for its RootCAs, and one that verifies by itself is not told an IP address. So the files
-// travel as its session cache, which every copy of the options keeps. That cache stays empty: a resumed session would
-// skip the certificates.
+// A tls.Config has no callback for RootCAs, and a custom verification callback is not told the IP address that was
+// dialed. So tlsFiles is stored as the config's ClientSessionCache, which survives every copy of the options. The cache
+// stays empty, because a resumed session would skip the certificates.
 type tlsFiles struct {
 	roots *secret[*x509.CertPool]
 	pair  *secret[tls.Certificate]
 }
 
-// Renew puts into c what the files say now.
+// Renew sets the certificates in c to the current contents of the files.
 func (f tlsFiles) Renew(c *tls.Config) {
 	if f.roots != nil {
 		c.RootCAs = f.roots.current()
@@ -102,14 +103,13 @@ func (f tlsFiles) Renew(c *tls.Config) {
 	}
 }
 
-// Get finds no session.
+// Get implements tls.ClientSessionCache. It never finds a session.
 func (tlsFiles) Get(string) (*tls.ClientSessionState, bool) { return nil, false }
 
-// Put keeps no session.
+// Put implements tls.ClientSessionCache. It discards the session.
 func (tlsFiles) Put(string, *tls.ClientSessionState) {}
 
-// withoutPath leaves the reason of a failed read: where a URL was misread, the
-// path may be anything.
+// withoutPath strips the path from a file error. In a malformed URL, the supposed path may contain a secret.
 func withoutPath(err error) error {
 	if e, ok := errors.AsType[*os.PathError](err); ok {
 		return e.Err

@@ -6,7 +6,8 @@ import (
 	"strings"
 )
 
-// Advice splits an error into what was found and what to do.
+// Advice splits an error into a description of the problem and the advice on what to do. If the error has no advice, do
+// is otherwise.
 func Advice(err error, otherwise string) (what, do string) {
 	if e, ok := errors.AsType[*Config](err); ok && e.What == "refused" {
 		return "the server refused: " + e.Value, e.Rule
@@ -25,14 +26,14 @@ func Advice(err error, otherwise string) (what, do string) {
 	return text, otherwise
 }
 
-// Server is what one of several servers did wrong that are one vote.
+// Server is the error of one server among several that make up a vote, such as a sentinel or a Cluster member.
 type Server struct {
 	Addr string
 	Err  error
 }
 
-// Causes are the errors of several servers that are one vote, each once, and what to do
-// about them, which is one clause for Advice to find.
+// Causes summarizes the errors of the servers that make up one vote. what lists each distinct error once, with the
+// addresses that had it. do joins the advice into one clause without semicolons, so that Advice can split it off again.
 func Causes(all []Server) (what, do string) {
 	var texts, rules []string
 	addrsOf := make(map[string][]string)
@@ -50,7 +51,7 @@ func Causes(all []Server) (what, do string) {
 			rules = append(rules, rule)
 		}
 	}
-	slices.Sort(texts) // they answered in any order, and the same trouble reads alike
+	slices.Sort(texts) // replies arrive in any order, but the same problem should give the same text
 	for i, text := range texts {
 		slices.Sort(addrsOf[text])
 		texts[i] = strings.Join(addrsOf[text], ", ") + ": " + text

@@ -5,27 +5,27 @@ import (
 	"reflect"
 )
 
-// The kinds of fault that callers tell apart with errors.Is. The root package exports them.
+// The errors that callers test for with errors.Is. The root package exports them.
 var (
 	ErrConfig      = errors.New("redlock: configuration")
 	ErrQuarantined = errors.New("redlock: node is quarantined")
 	ErrClosed      = errors.New("redlock: locker closed")
 )
 
-// ErrSentinel is a Sentinel that was taken for a server.
+// ErrSentinel means that a Sentinel was configured as if it were a Redis server.
 var ErrSentinel = errors.New("it is a Sentinel")
 
-// ErrSilent is a server that did not answer in time.
+// ErrSilent means that a server did not answer within the node timeout.
 var ErrSilent = errors.New("no answer within the node timeout; see whether it hangs or is cut off, or give it more time (WithNodeTimeout, --node-timeout)")
 
-// Config is an argument, a server or a deployment that breaks a rule. Waiting does not mend it.
+// Config is a configuration error: an argument, a server or a deployment breaks a rule. Waiting does not fix it.
 type Config struct {
-	What  string // what was wrong
-	Value string // what it was, without secrets
+	What  string // the subject of the error, such as an option's name
+	Value string // the offending value, without secrets
 	Rule  string // the rule, and what to do
 }
 
-// Wrong makes a Config.
+// Wrong returns a Config with the given fields.
 func Wrong(what, value, rule string) *Config { return &Config{What: what, Value: value, Rule: rule} }
 
 func (e *Config) Error() string {
@@ -39,8 +39,8 @@ func (e *Config) Error() string {
 // Is reports whether target is [ErrConfig].
 func (e *Config) Is(target error) bool { return target == ErrConfig }
 
-// As finds the root package's ConfigError, which has the same fields: this package cannot
-// name it, and users look for it in chains that were made here.
+// As lets errors.As convert e to the root package's ConfigError, which has the same fields. Users look for that type in
+// errors that were created here, but this package cannot import it.
 func (e *Config) As(target any) bool {
 	want, own := reflect.ValueOf(target).Elem(), reflect.ValueOf(e)
 	if want.Kind() != reflect.Pointer || !own.CanConvert(want.Type()) {

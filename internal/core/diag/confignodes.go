@@ -2,7 +2,7 @@ package diag
 
 import "github.com/hashicorp/go-multierror"
 
-// ConfigOfNodes is a Config with the nodes that made it.
+// ConfigOfNodes is a Config together with the errors of the nodes that caused it.
 type ConfigOfNodes struct {
 	Conf  *Config
 	Nodes *multierror.Error

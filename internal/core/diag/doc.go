@@ -1,14 +1,14 @@
-// Package diag has the words for what is wrong, and what to do about it.
+// Package diag defines the internal error types, and adds advice on what to do about each error.
 //
-// A server says "NOPERM"; whoever reads the log wants to know which rights to give, and where.
-// So every error that comes from a server or from a user's settings passes [Explain], which adds
-// the advice. There are three kinds:
+// A server only says "NOPERM", but the reader of the log needs to know which rights to grant, and where. So errors from
+// servers pass through [Explain], which adds that advice. Errors in the user's settings are created with their advice
+// by [Wrong]. The main kinds are:
 //
-//   - [Config] breaks a rule. Waiting does not mend it, so callers stop trying.
-//   - [Hinted] may end by itself, and says what ends it sooner.
-//   - [Slot] and [LookUp] are a Cluster's or a Sentinel group's: the vote has another server now,
-//     or none that is known.
+//   - [Config]: a rule is broken. Waiting does not fix it, so callers stop retrying.
+//   - [Hinted]: the error may go away by itself, and the advice says how to fix it sooner.
+//   - [Slot] and [LookUp]: a vote of a Cluster or a Sentinel group has moved to another server, or its server is unknown.
 //
-// [Advice] splits any of them again into what was found and what to do, for reports.
+// [Advice] splits any of these back into the problem and the advice, for reports.
+//
 // This package knows nothing of locks, votes or connections.
 package diag

@@ -5,12 +5,12 @@ import (
 	"fmt"
 )
 
-// Ended is a verdict that the end of the caller's context turned into a
-// result: both match (promise P3).
+// Ended is the error of a call whose context ended. It wraps both the context's error and the last verdict, so that
+// errors.Is matches either (promise P3).
 type Ended struct {
-	Ctx     error // ctx.Err() or its cause
-	Cause   error
-	Verdict error // the last round's, nil when none was finished
+	Ctx     error // ctx.Err()
+	Cause   error // context.Cause(ctx)
+	Verdict error // the verdict of the last round; nil if no round finished
 }
 
 func (e *Ended) Error() string {

@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// Hinted is a refusal that may end by itself, and what ends it sooner.
+// Hinted is an error that may go away by itself, with advice on how to fix it sooner.
 type Hinted struct {
 	Err error
 	Do  string
@@ -18,38 +18,40 @@ func (e *Hinted) Error() string { return e.Err.Error() + " (" + e.Do + ")" }
 
 func (e *Hinted) Unwrap() error { return e.Err }
 
-// LookUp is a vote whose master could not be found out. What some of those who were
-// asked said is in the text, and is not the vote's own trouble.
+// LookUp reports that the master of a vote could not be determined. The errors of individual sentinels or Cluster
+// members appear only in Text and are not wrapped, because they are not errors of the vote itself.
 type LookUp struct {
 	Text string
-	Late bool // more time might have mended it: who asks a slow node again asks again here
+	Late bool // a server timed out, so callers that retry slow nodes should retry this one too
 }
 
 func (e LookUp) Error() string { return e.Text }
 
-// Timeout is as that of a net.Error.
+// Timeout reports whether the lookup might have succeeded with more time, as in net.Error.
 func (e LookUp) Timeout() bool { return e.Late }
 
-// ExplainAnnounced says of a server that cannot be reached whose word its address is: what is
-// good inside a container's network, or on the server's own machine, may lead nowhere here.
+// ExplainAnnounced wraps an error from a server whose address was announced rather than configured. If the dial failed,
+// it adds who announced the address (by) and how to change it (how). An address that works inside a container network,
+// or on the server's own machine, may be unreachable for this client.
 func ExplainAnnounced(server, by, how string, err error) error {
 	if e, ok := errors.AsType[*net.OpError](err); ok && e.Op == "dial" {
-		return fmt.Errorf("%s, %s: %w; start it, or %s", server, by, e, how) // without the Advice for an address that was given
+		return fmt.Errorf("%s, %s: %w; start it, or %s", server, by, e, how) // wraps e, not err, to drop the advice meant for a configured address
 	}
 	return fmt.Errorf("%s: %w", server, err)
 }
 
-// Slot is a Cluster's word that a server does not serve the slot now.
+// Slot is a Cluster's reply that the server does not currently serve the slot.
 type Slot struct {
 	Err   error
 	What  string
-	Moves bool // another server does: the connection is dropped, and the owner looked up
+	Moves bool // the owner may have changed: drop the connection and look it up
 }
 
 func (e *Slot) Error() string { return e.Err.Error() + " (" + e.What + ")" }
 func (e *Slot) Unwrap() error { return e.Err }
 
-// ClusterRefusal tells the refusals that only a Cluster has from others.
+// ClusterRefusal converts an error that is specific to a Cluster into a Slot or a Config. It returns other errors
+// unchanged.
 func ClusterRefusal(err error) error {
 	if err == nil {
 		return nil
@@ -77,13 +79,13 @@ func ClusterRefusal(err error) error {
 	return err
 }
 
-// IsTimeout tells silence from a connection that broke.
+// IsTimeout reports whether err is a timeout, as opposed to a broken connection or an error reply.
 func IsTimeout(err error) bool {
 	var t interface{ Timeout() bool }
 	return errors.Is(err, os.ErrDeadlineExceeded) || errors.As(err, &t) && t.Timeout()
 }
 
-// Timeout says of an error that is silence what that may mean, and leaves others as they are.
+// Timeout adds ErrSilent, with its advice, to a timeout that has no advice yet. It returns other errors unchanged.
 func Timeout(err error) error {
 	if _, hinted := errors.AsType[*Hinted](err); err == nil || hinted || !IsTimeout(err) || errors.Is(err, ErrSilent) {
 		return err

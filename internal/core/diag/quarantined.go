@@ -5,12 +5,12 @@ import (
 	"time"
 )
 
-// Quarantined is a node in quarantine, with the time it still abstains.
+// Quarantined is the error of a node that does not vote because it is in quarantine.
 type Quarantined struct {
-	Left     time.Duration
+	Left     time.Duration // the remaining quarantine
 	Why      string
 	Evicted  bool  // the cause is an eviction, which a full cache repeats before the quarantine ends
-	Unsealed error // why its seal could not be written, from which the time counts
+	Unsealed error // why the new seal, which starts the quarantine, could not be written
 }
 
 func (e *Quarantined) Error() string {
@@ -24,5 +24,5 @@ func (e *Quarantined) Error() string {
 // Is reports whether target is ErrQuarantined.
 func (e *Quarantined) Is(target error) bool { return target == ErrQuarantined }
 
-// Unwrap gives what the server said to the seal.
+// Unwrap returns the error that prevented writing the seal, if any.
 func (e *Quarantined) Unwrap() error { return e.Unsealed }

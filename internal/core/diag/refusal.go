@@ -5,35 +5,35 @@ import (
 	"strings"
 )
 
-// This file makes of what a server said what its reader can act on.
+// This file turns error replies from servers into advice that the user can act on.
 
-// RightsAdvice is what a user does who lacks some.
+// RightsAdvice is the advice for a Redis user that lacks ACL rights.
 const RightsAdvice = "give the user the rights that redlock acl prints, with this prefix (and --cluster for members of a Cluster, --db for a database other than 0)"
 
-// ClusterMember is what is wrong with such a server: it answers only for its own slots, and hands them over to
-// another server at any time.
+// ClusterMember is the advice for a Cluster member that was configured as a standalone master. Such a server answers
+// only for its own slots, and may pass them to another server at any time.
 const ClusterMember = "the server is a member of a Redis Cluster, not an independent master; configure it with Cluster (redis+cluster://), or list standalone masters"
 
-// CommandAdvice is what an operator does whose server was told to hide a command.
+// CommandAdvice is the advice for a server on which a command was disabled or renamed.
 const CommandAdvice = "the server does not know this command, or has it under another name (rename-command); " +
 	"enable the commands that redlock acl lists, and restrict other users with ACLs instead"
 
-// passwordHint says where a node's password is given.
+// passwordHint says where to configure a node's password.
 const passwordHint = " (Options.Password, or REDLOCK_PASSWORD for the command)" // #nosec G101 -- the words alone
 
-// TestMode is the line that makes a throw-away server vote at once.
+// TestMode names the settings that let a throw-away server vote at once, for use in messages.
 const TestMode = "WithUnsafeTestMode() or REDLOCK_UNSAFE_TEST_MODE=true"
 
-// notRedisAdvice is for servers that speak like Redis and lack what a vote rests on.
+// notRedisAdvice is the advice for a server that speaks the Redis protocol but lacks a feature that voting needs.
 const notRedisAdvice = "a node must be a Redis server, or one that answers as Redis does; in unit tests use redlocktest.NewLocker, which needs none"
 
-// ScriptRefused tells that a script met a command, key or channel that its user lacks.
+// ScriptRefused reports whether an error text says that a script used a command, key or channel that the ACL denies.
 func ScriptRefused(text string) bool {
 	return strings.Contains(text, "user executing the script") || strings.Contains(text, "ACL failure in script")
 }
 
-// Explain adds to a server's refusal what the reader can do. Refusals that
-// waiting does not mend become a Config.
+// Explain adds advice to an error from a server. An error that waiting does not fix becomes a Config, and a known
+// temporary one becomes a Hinted. Explain never returns nil.
 func Explain(err error) error {
 	if err == nil {
 		return errors.New("refused")
@@ -52,7 +52,7 @@ func Explain(err error) error {
 		{"WRONGPASS", "give the node's user and password" + passwordHint},
 		{"NOAUTH", "the node requires a password; give one" + passwordHint},
 		{"NOPERM", RightsAdvice},
-		{"user executing the script", RightsAdvice}, // …can't run, access or publish: Redis 7.0
+		{"user executing the script", RightsAdvice}, // Redis 7.0's wording for a denied command, key or channel
 		{"ACL failure in script", RightsAdvice},
 		{"invalid password", "give the node's password" + passwordHint},
 		{"without any password configured", "the node has no password; give none"},
@@ -91,7 +91,7 @@ func Explain(err error) error {
 	return err
 }
 
-// LacksRight tells a refusal for want of a right, or of the command itself.
+// LacksRight reports whether err is a Config for a missing ACL right or a missing command.
 func LacksRight(err error) bool {
 	e, ok := errors.AsType[*Config](err)
 	return ok && (e.Rule == RightsAdvice || e.Rule == CommandAdvice)

@@ -9,8 +9,8 @@ import (
 
 const missingSAN = "it has no subjectAltName with a host name or an IP address"
 
-// ExplainMissingSAN adds to an error of TLS that the server's certificate is for no host at all, where that is so. The text
-// of the error does not tell that from a certificate for another host.
+// ExplainMissingSAN adds a note to a TLS error if the server's certificate names no host at all. The error's own text
+// does not distinguish that from a certificate for another host.
 func ExplainMissingSAN(err error) error {
 	if e, ok := errors.AsType[x509.HostnameError](err); ok && len(e.Certificate.DNSNames)+len(e.Certificate.IPAddresses) == 0 {
 		return fmt.Errorf("%w (%s)", err, missingSAN)
@@ -20,7 +20,8 @@ func ExplainMissingSAN(err error) error {
 
 const untrustedCertAdvice = "the server does not trust the client's certificate; give one that its tls-ca-cert-file has signed"
 
-// TLSAdvice says what to do about an error of TLS. Waiting does not mend one.
+// TLSAdvice returns the advice for an error text, and whether it is a TLS error at all. Waiting does not fix a TLS
+// error.
 func TLSAdvice(text string) (do string, ok bool) {
 	if !strings.Contains(text, "tls: ") && !strings.Contains(text, "x509: ") {
 		return "", false
@@ -29,7 +30,7 @@ func TLSAdvice(text string) (do string, ok bool) {
 		{"first record does not look like a TLS handshake", "the server does not use TLS on this port; use redis://, or give its TLS port"},
 		{"certificate required", "the server requires a client certificate; give cert_file and key_file (TLSConfig.Certificates)"},
 		{"remote error: tls: unknown certificate authority", untrustedCertAdvice},
-		{"remote error: tls: error decrypting message", untrustedCertAdvice}, // …one of the same name has signed it
+		{"remote error: tls: error decrypting message", untrustedCertAdvice}, // signed by another CA with the same name
 		{"remote error: tls: bad certificate", untrustedCertAdvice},
 		{"remote error: tls: expired certificate", "renew the client's certificate in cert_file and key_file (TLSConfig.Certificates)"},
 		{missingSAN, "reissue the server's certificate with its host as subjectAltName, since a Common Name does not count " +
