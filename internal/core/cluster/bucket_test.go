@@ -83,11 +83,14 @@ func TestVotesOfANameLieOnDistinctMasters(t *testing.T) {
 
 // Every field of a Call that is a key gets the tag.
 func TestTagsReachEveryKey(t *testing.T) {
+	isKey := func(f reflect.StructField) bool {
+		return strings.HasSuffix(f.Name, "Key") && f.Name != "RoutingKey" // which only selects the bucket
+	}
 	var c backend.Call
 	v := reflect.ValueOf(&c).Elem()
 	keys := 0
 	for i := range v.NumField() {
-		if f := v.Type().Field(i); strings.HasSuffix(f.Name, "Key") {
+		if f := v.Type().Field(i); isKey(f) {
 			v.Field(i).SetString("k")
 			keys++
 		}
@@ -95,7 +98,7 @@ func TestTagsReachEveryKey(t *testing.T) {
 	tagCall(&c, "{b}")
 	require.GreaterOrEqual(t, keys, 5)
 	for i := range v.NumField() {
-		if f := v.Type().Field(i); strings.HasSuffix(f.Name, "Key") {
+		if f := v.Type().Field(i); isKey(f) {
 			require.Equal(t, "{b}k", v.Field(i).String(), f.Name)
 		}
 	}

@@ -44,7 +44,7 @@ func (s *shell) Dial(ctx context.Context, timeout time.Duration) (backend.Conn, 
 	return &shellConn{Conn: conn, s: s}, nil
 }
 
-func (c *shellConn) SetSole() { c.s.sole.Add(1) }
+func (c *shellConn) SetOnlyNode() { c.s.sole.Add(1) }
 
 func (c *shellConn) Close() {
 	c.once.Do(func() { c.s.open.Add(-1) })
@@ -111,7 +111,7 @@ func TestAnAnswerThatIsHandedOutKeepsItsCallerWaiting(t *testing.T) {
 	})
 }
 
-func TestOnlyAnOnlyNodesConnectionIsSole(t *testing.T) {
+func TestAConnectionIsToldOnlyOfASingleNode(t *testing.T) {
 	for _, names := range [][]string{{"a"}, {"a", "b", "c"}} {
 		synctest.Test(t, func(t *testing.T) {
 			s := newShell(t, near, names...)
