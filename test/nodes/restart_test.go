@@ -118,3 +118,26 @@ func TestASealThatIsLeftOverCostsOneVote(t *testing.T) {
 		})
 	}
 }
+
+// A client that only reads writes no seal, so its error must not suggest that waiting is enough.
+func TestAReaderIsToldHowTheQuarantineBegins(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const advice = "redlock check --seal"
+		mems := locktest.MemNodes(1)
+		quiet := redlock.WithLogger(slog.New(slog.DiscardHandler))
+		reader := locktest.OverMem(t, mems, quiet)
+		for range 2 {
+			_, err := reader.Job(t.Context(), "nightly")
+			require.ErrorIs(t, err, redlock.ErrQuarantined)
+			require.ErrorContains(t, err, advice)
+			time.Sleep(time.Minute)
+		}
+
+		_, err := locktest.OverMem(t, mems, quiet).TryAcquire(t.Context(), "x")
+		require.ErrorIs(t, err, redlock.ErrQuarantined)
+		require.NotContains(t, err.Error(), advice)
+		time.Sleep(time.Minute)
+		_, err = reader.Job(t.Context(), "nightly")
+		require.NoError(t, err)
+	})
+}

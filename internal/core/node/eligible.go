@@ -25,7 +25,7 @@ type eligibility struct {
 	foreign          bool
 	renews           bool // extends count although !ok
 	oldMasterStopped bool // no replaced master grants locks during this quarantine
-	needsHello       bool // a connection check is needed to tell whether the server has lost data
+	needsHello       bool // a connection check (Hello) is needed to tell whether the server has lost data
 	drop             bool // close the connection: it does not lead to the current master
 }
 
@@ -82,6 +82,7 @@ func (n *State) readSeal(r *backend.Reply, now clock.Moment) eligibility {
 	}
 	before := n.sealRead
 	n.sealRead = now.Instant
+	// Fast path: nothing has changed since the seal was accepted.
 	if n.sealPassed && r.Seal == n.sealText && r.Replid == n.sealReplid && r.Term == n.sealTerm && !n.recheckTerm && !r.Quarantined {
 		if n.Deployment.needsAttention.Load() {
 			n.observeSeal(seal.Ours, false, false)
@@ -90,7 +91,7 @@ func (n *State) readSeal(r *backend.Reply, now clock.Moment) eligibility {
 	}
 	spec := n.Spec()
 	kind, got := spec.Kind(r.Seal, r.Replid)
-	shown := kind
+	shown := kind // what the other nodes' membership checks learn of this seal
 	n.learnEndpointTerm(r)
 	if kind == seal.Foreign && got.IsLeftOver(spec) && got.List < spec.List && n.Deployment.hasOwnSeal() {
 		kind, shown = seal.Stale, seal.Missing // an earlier list's seal is no evidence for this list
@@ -234,6 +235,9 @@ func (n *State) quarantined(left time.Duration, why string) eligibility {
 	if n.evicted {
 		why = whyEvicted
 	}
+	if n.needSeal && !n.Deployment.IsSealingEnabled() { // this client only reads, so waiting alone would not help
+		why += "; the quarantine begins with the next acquire, or with redlock check --seal"
+	}
 	unsealed := n.sealErr
 	if unsealed == nil && n.needSeal {
 		unsealed = n.Deployment.MembershipError()
@@ -254,7 +258,7 @@ func (n *State) quarantineLeft(now clock.Instant) time.Duration {
 }
 
 // QuarantineAnswer returns the answer to an acquire that need not be sent because the node is known to be in
-// quarantine. It returns nil if the node may vote.
+// quarantine. It returns nil if no quarantine is known.
 func (n *State) QuarantineAnswer(now clock.Moment) *Answer {
 	if n.Deployment.Mode != seal.Strict {
 		return nil
