@@ -25,7 +25,7 @@ import (
 // moment is time for a few round trips, and far too little for a periodic poll.
 const moment = 50 * time.Millisecond
 
-// queueStory runs f over three nodes that take a millisecond, and three processes.
+// queueScenario runs f over three nodes that take a millisecond, and three processes.
 func queueScenario(t *testing.T, f func(t *testing.T, mems []*memnode.Node, a, b, c *redlock.Locker) string) (violation string) {
 	locktest.FairWorld(t, 3, 3, func(t *testing.T, mems []*memnode.Node, all []*redlock.Locker) {
 		violation = f(t, mems, all[0], all[1], all[2])

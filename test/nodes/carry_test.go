@@ -388,7 +388,7 @@ func TestAChangeIsRefusedWhileATicketStands(t *testing.T) {
 				require.NoError(t, was.Break(t.Context(), "broken", token))
 				time.Sleep(59500 * time.Millisecond)
 				_, err = c.change(t)
-				require.ErrorContains(t, err, `a ticket for the lock "a:b": stands until`)
+				require.ErrorContains(t, err, `a ticket for the lock "a:b": is valid until`)
 				require.ErrorContains(t, err, "(1s from now)")
 				time.Sleep(time.Second)
 				c.changed(t)

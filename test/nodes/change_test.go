@@ -144,7 +144,7 @@ var refusals = map[string]refusal{
 			moved("012", "345", 1)(t, f)
 			require.Error(t, f.Cut(locktest.Close, "45").Reseal("345", 1))
 		},
-		move("012", "345", 1), "take 2", reseal("345", 1), "345", 1,
+		move("012", "345", 1), "use 2", reseal("345", 1), "345", 1,
 	},
 	"a repeat with another old list": {
 		func(t *testing.T, f *fleet) { require.Error(t, f.Cut(locktest.Close, "4").Move("012", "01234", 1)) },
@@ -218,7 +218,7 @@ var refusals = map[string]refusal{
 		func(t *testing.T, f *fleet) {
 			cutMove(locktest.Commit, "0")(t, f)
 			require.Error(t, f.Cut(locktest.Commit, "5").Undo("012", "345", 0))
-		}, move("012", "345", 0), "take 1", move("012", "345", 1), "345", 1,
+		}, move("012", "345", 0), "use 1", move("012", "345", 1), "345", 1,
 	},
 	"the new servers had Init": {
 		func(t *testing.T, f *fleet) { require.NoError(t, f.Client("345", 0).Init(t.Context())) },

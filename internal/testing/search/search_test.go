@@ -82,8 +82,8 @@ var otherFields = map[string]string{
 
 // tokenFields are those of the embedded node.Token. None changes in a search, but for Newest, which follows seq.
 var tokenFields = []string{
-	"Name", "Key", "Spot", "ID", "Redeems", "CrashKey", "Label", "LabelKey", "WakeKey", "QueueKey", "EndsKey", "MinHold", "KeptTo",
-	"Several", "Shared", "Recurs", "OnlyMine", "Proposal", "Turn", "Over", "Lasting", "Newest", "Sent",
+	"Name", "Key", "RoutingKey", "ID", "Redeems", "CrashKey", "Label", "LabelKey", "WakeKey", "QueueKey", "EndsKey", "MinHold", "KeepUntil",
+	"Several", "Shared", "Recurs", "OnlyMine", "Proposal", "Turn", "Ended", "KeepUntilExpiry", "Newest", "Sent",
 }
 
 // fieldPaths lists the fields of a type, with those of the Token, the Round and protocol's own structs inside it.

@@ -175,7 +175,7 @@ func (w *searchWorld) renew(ttl uint8) bool {
 	return true
 }
 
-// decide is what owner.extendDecided does to the state.
+// decide is what owner.handleExtendOutcome does to the state.
 func (w *searchWorld) decide(outcome protocol.ExtendOutcome) (goesOn bool) {
 	if outcome == protocol.ExtendFailed {
 		w.lease.ExtendErr = diag.ErrSilent

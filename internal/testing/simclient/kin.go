@@ -13,7 +13,7 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/sim"
 )
 
-// This file is how the simulated processes ask the servers of a group or a shard after a failover, as node.AskKin does,
+// This file is how the simulated processes ask the servers of a group or a shard after a failover, as node.AskPeers does,
 // but without goroutines.
 
 // askKin runs a round of an inquiry: it asks the master, and then each of the others and the master again.
