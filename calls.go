@@ -34,7 +34,7 @@ const (
 type callKind uint8
 
 const (
-	callTry    callKind = iota // any call that does not wait; applied in addition to that call's own column
+	callTry    callKind = iota // any call that does not wait, in addition to its own column; applies or warned only
 	callNested                 // a reentrant call, under a lease of the same lock
 	callAll                    // AcquireAll with several names
 	callShared
@@ -46,7 +46,8 @@ const (
 // callNames are the names of the callKinds in errors and warnings.
 var callNames = [callKinds]string{"a call that does not wait", "a nested lease", "AcquireAll with several names", "AcquireShared", "a semaphore", "Redeem"}
 
-// optionUse is a cell of optionTable: how one kind of call treats one option.
+// optionUse is a cell of optionTable: how one kind of call treats one option. The table in docs/reference.md writes
+// "not own" for skipped, and "no wait" where an option applies but has no effect.
 type optionUse uint8
 
 const (

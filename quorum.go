@@ -171,7 +171,7 @@ func (o *owner) roundError(late error) error {
 		return sealErr
 	case s.Round.Verdict == vote.BadConfig:
 		return &diag.ConfigOfNodes{
-			Conf:  diag.Wrong("nodes", fmt.Sprintf("%d of %d", s.Round.Misconfigured, len(s.Nodes)), "are misconfigured, so no quorum can vote"),
+			Conf:  diag.Wrong("nodes", fmt.Sprintf("%d of %d", s.Round.Misconfigured, len(s.Nodes)), "misconfigured, so no quorum can vote"),
 			Nodes: o.nodeErrors("acquire"),
 		}
 	}

@@ -8,6 +8,7 @@
 # If the sentinel's unit has NoExecPaths, add this file, /bin/sh and /usr/bin/redlock to its ExecPaths.
 export REDLOCK_NODES='redis+sentinel://sentinel1,sentinel2,sentinel3/mymaster'
 #export REDLOCK_PASSWORD_FILE=/etc/redlock.password
+#export REDLOCK_SENTINEL_PASSWORD_FILE=/etc/redlock.sentinel-password
 
 # A sentinel kills a script after 60 s, and repeats one that exits with 1.
 exec /usr/bin/redlock check --seal --wait 30s

@@ -24,7 +24,7 @@ type grammar struct {
 	Elect       electCmd       `cmd:"" help:"Keep a command running on one of many hosts (leader election). The other hosts wait, and one of them takes over when the leader exits."`
 	Inspect     inspectCmd     `cmd:"" help:"Show a lock's holder, its state on each node, and its waiters. Exit code: 0 held, 1 free, 69 unknown."`
 	Ls          lsCmd          `cmd:"" help:"List the locks that are held or have waiters. It shows the holders and waiters that a majority of the nodes has. WAITING counts callers; + means more than 1000 waiters. Without a quorum the list may be incomplete, and the exit code is 69. Names and labels are shortened to fit a terminal, but not in a pipe."`
-	History     historyCmd     `cmd:"" help:"Show a job's recent runs and missed ticks. Exit code: 0, or 1 if no run is recorded."`
+	History     historyCmd     `cmd:"" help:"Show a job's recent runs and missed ticks. Exit code: 0, 1 if no run is recorded, 69 without a quorum."`
 	Top         topCmd         `cmd:"" help:"Watch the locks live, the most contended first. Press q to quit. In a pipe it prints one line per poll. Its grants/s is a lower bound, since a poll sees only the current holders."`
 	Break       breakCmd       `cmd:"" help:"Force the release of a lock, given its holder's token. No other holder is affected. A foreign client is not notified, and a key without a token, such as Redisson's hash, is never deleted. Exit code: 0 released, 1 not held, 75 held with another token."`
 	Reset       resetCmd       `cmd:"" help:"End a job's period or a crash pause early. Exit code: 0 ended, 1 nothing to end, 75 the lock is held."`

@@ -21,9 +21,10 @@
 // The server has lost its seal, so the next check finds none and the node stops voting (readSeal in eligible.go). The
 // client then checks on the other nodes that its list of nodes is still current (membership.go), and writes a new seal
 // together with a quarantine key (beginSeal in sealing.go). The node votes again when the quarantine has ended, by
-// which time every lease that it may have lost has expired. A restart from a snapshot, a promotion or an eviction
-// leaves a seal with an outdated replication ID, and has the same effect. The quarantine is skipped or shortened only
-// if the servers prove that less was lost (origin.go, inquiry.go).
+// which time every lease that it may have lost has expired. A restart from a snapshot or a promotion leaves
+// a seal with an outdated replication ID, and has the same effect. So does an eviction, since the client appends the
+// count of evicted keys to that ID. The quarantine is skipped or shortened only if the servers prove that less was
+// lost (origin.go, inquiry.go).
 //
 // # How a failover is noticed
 //

@@ -187,7 +187,7 @@ func (v *Voter) ConfirmMaster(m MasterInfo, moved bool, asked clock.Moment) {
 	})
 }
 
-// ConfirmOwner is [State.Owned].
+// ConfirmOwner is [State.ConfirmOwner].
 func (v *Voter) ConfirmOwner(epoch int64, same bool, asked clock.Moment) {
 	v.change(func(p *Pipeline) { p.n.ConfirmOwner(epoch, same, asked, clock.Quick(v.clock)) })
 }

@@ -17,7 +17,7 @@ import (
 
 // Watch tracks the master of a Sentinel group or an endpoint for one Locker, and makes the voter drop its connection
 // when the master is replaced. It looks up the master when the voter asks, when a sentinel announces a failover or
-// disconnects, and while the Locker holds leases. An idle Locker therefore sends nothing.
+// disconnects, and while the Locker holds leases. Otherwise it sends nothing.
 type Watch struct {
 	group       *Group
 	wire        Wire

@@ -1,6 +1,6 @@
 -- Shared by the scripts that wake entries. Requires queue.lua.
 
--- Wake an entry, if the user may publish.
+-- Wake an entry, if the user may publish. backend.ParseWakeUp reads the message.
 local function call(who)
   redis.pcall('PUBLISH', string.match(who, '^[^.]*'), '2' .. who)
 end
