@@ -176,7 +176,7 @@ func (l *Locker) handleNodeEvent(v *node.Voter, n node.Event) {
 	if n.SealIgnored {
 		name := l.nodes.Names[v.Config().Index]
 		l.log.Warn(name+" test mode", "redlock: unsafe test mode ignores the seal and quarantine of another client, so both may hold one lock",
-			"node", name, "do", "on a throw-away server give that client the test mode, too; anywhere else leave the mode out")
+			"node", name, "do", "on a throw-away server turn test mode on for that client too; anywhere else turn it off")
 		return
 	}
 	if !n.Up && !n.Replaceable {
@@ -188,7 +188,7 @@ func (l *Locker) handleNodeEvent(v *node.Voter, n node.Event) {
 	if n.Replaceable {
 		what, do := "redlock: a master has replicas, or was a replica, but is listed as a plain server, so a failover is not safe", node.DeclareAdvice
 		if v.Config().IsGroup() {
-			what, do = "redlock: an old master of this group, cut off from its replicas, may go on granting", node.MinReplicasAdvice
+			what, do = "redlock: an old master of this group, cut off from its replicas, may keep granting locks", node.MinReplicasAdvice
 		}
 		l.log.Warn(l.nodes.Names[v.Config().Index]+" replicas", what, "node", v.Config().Name, "do", do)
 		return

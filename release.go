@@ -96,7 +96,7 @@ func (o *owner) beginRelease(le *Lease, now clock.Moment) (p releasePlan) {
 		return releasePlan{step: stepExpired, effects: o.end(o.expiryReason())} // the timer has not fired yet
 	case s.Phase == protocol.Lost:
 		p.err = o.lost
-		p.notify, o.releaseReported = !o.releaseReported, true // report the first one, which reveals an overrun
+		p.notify, o.releaseReported = !o.releaseReported, true // only the first Release of a lost lease calls the hook
 		return p
 	case s.Phase == protocol.Released:
 		return releasePlan{err: ErrReleased}

@@ -26,7 +26,7 @@ import (
 // the lock is never free in between, and of two callers that redeem a ticket at most one gets a quorum.
 //
 // The keys of a ticket may outlast the max TTL, so cleanup cannot rely on their expiry. A record next to the lock
-// stores the ticket's state (package marker). Each step has a call that undoes it, which stays owed to a node that
+// stores the ticket's state (package marker). Each step has a call that undoes it, which is retried on a node that
 // misses it, and any caller may delete the keys of a ticket that the records prove dead.
 //
 // Package redsync passes a lock on by its bare value instead (token.ByValue). That code is at the end of this file.

@@ -112,7 +112,7 @@ func TestReadme(t *testing.T) {
 	server := redistest.Start(t, 1, redisproc.Options{})[0]
 	out := shell(t, "README.md", "localhost:6379", server.Addr(), "go run ./cmd/redlock", "redlock")
 	require.Regexp(t, `(?s)^200 buyers want the last 50 items.*OVERSOLD.*in memory +50 +50 +exact +0\n.*was killed`, out)
-	require.Regexp(t, `\ninitialized: the nodes are sealed and ready to grant locks\none host at a time\nonce a day\n$`, out)
+	require.Regexp(t, `\ninitialized: the nodes are sealed\none host at a time\nonce a day\n$`, out)
 }
 
 // readmeProgram is the README's only block of Go.

@@ -61,8 +61,6 @@ func (c *initCmd) Run(a *app) error {
 	}
 	if hasQuarantine(a.ctx, l) { // a caller that locks next should know that it may have to wait
 		text += ", but some are in quarantine and do not vote yet; redlock check says for how long"
-	} else if !did.Idle {
-		text += " and ready to grant locks"
 	}
 	if did.Idle {
 		text += ". " + notAtStart

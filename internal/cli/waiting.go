@@ -51,7 +51,9 @@ func holderOf(s redlock.Status) string {
 		return ", held by " + s.Label
 	case s.Foreign != "":
 		return ", held by " + foreignHolder(s.Foreign)
-	case len(s.Shared) > 0:
+	case len(s.Shared) == 1:
+		return ", held by 1 reader"
+	case len(s.Shared) > 1:
 		return fmt.Sprintf(", held by %d readers", len(s.Shared))
 	case s.Held:
 		return ", held by a holder without a label"

@@ -49,7 +49,7 @@ func Parse(s string) (a Address, err error) {
 		a.Server, err = parseServer(s)
 	}
 	if errors.Is(err, errNotURL) && strings.ContainsAny(s, "\r\n") {
-		err = errLineEnd
+		err = errLineBreak
 	}
 	return a, err
 }
@@ -59,8 +59,8 @@ func Parse(s string) (a Address, err error) {
 var errNotURL = errors.New("is not an address; write host:port or redis://user:password@host:port/db, " +
 	"with characters like / ? # % @ percent-encoded in the password, and an IPv6 address in brackets")
 
-// errLineEnd replaces errNotURL if the address contains a line break, which is the likely cause.
-var errLineEnd = errors.New("has a line end in it, perhaps from a password that was pasted from a file; remove it, or write %0A if it belongs there")
+// errLineBreak replaces errNotURL if the address contains a line break, which is the likely cause.
+var errLineBreak = errors.New("has a line break in it, perhaps from a password that was pasted from a file; remove it, or write %0A if it belongs there")
 
 // splitScheme returns the lower-case scheme of an address, or "" if it has none, and the rest. It also accepts
 // "unix:/path", the form in node names, and puts a bare IPv6 address in brackets.

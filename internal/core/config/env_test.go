@@ -123,7 +123,7 @@ func TestALineEndInAnAddressIsNamed(t *testing.T) {
 		"redis://u:1a\n54321+\nb@h", "redis://:1\r\n54321+\r\nb@h:1\nredis://g",
 	} {
 		_, err := redlock.ParseNodes(config.Split(list)...)
-		require.ErrorContains(t, err, "has a line end")
+		require.ErrorContains(t, err, "has a line break")
 		require.NotContains(t, err.Error(), "54321")
 	}
 }

@@ -30,9 +30,9 @@ var prefixAccidents = []struct {
 	name    string
 	pattern *regexp.Regexp
 }{
-	{"a line end", regexp.MustCompile(`[\r\n]|\\[rn]$`)},
+	{"a line break", regexp.MustCompile(`[\r\n]|\\[rn]$`)},
 	{"a comment", regexp.MustCompile(`^#([^{]|$)|[\s\pZ](#|;|//)`)},
-	{"a blank at one end", regexp.MustCompile(`^[\s\pZ]|[\s\pZ]$`)},
+	{"leading or trailing white space", regexp.MustCompile(`^[\s\pZ]|[\s\pZ]$`)},
 	{"an invisible character", regexp.MustCompile(`[\x{feff}\x{200b}\x{2060}]|ï»¿|^\p{Cf}|\p{Cf}$`)},
 	{"a placeholder that was not filled in", regexp.MustCompile(strings.Join([]string{
 		`\$[{(A-Za-z_]`,                                             // shells, Compose, Kubernetes, make

@@ -29,12 +29,12 @@ func TestHonestPrefixesAreTaken(t *testing.T) {
 
 func TestLeftoversInAPrefixAreRefused(t *testing.T) {
 	for has, values := range map[string][]string{
-		"line end":  {"a:\r", "a:\n", "a:\nb", `a:\n`},
-		"comment":   {"a:   # alike", "# empty", "#", "#a:", "a: ; alike", "a:\t// alike"},
-		"blank":     {"a: ", " a:", "a:\t", "a:\u00a0", " "},
-		"invisible": {"\ufeffa:", "a\u200b:", "ï»¿a:", "\u200ea:", "a:\u200e"},
-		"quotes":    {`"a:"`, "'a:'", `""`, `"a:`, "'a:", "a:'", `a:"b":`, "a:'b':", "“a:”", "`a`"},
-		"syntax":    {"=a:", "a:,", "a:;", "a:REDLOCK_TTL=5s"},
+		"line break":  {"a:\r", "a:\n", "a:\nb", `a:\n`},
+		"comment":     {"a:   # alike", "# empty", "#", "#a:", "a: ; alike", "a:\t// alike"},
+		"white space": {"a: ", " a:", "a:\t", "a:\u00a0", " "},
+		"invisible":   {"\ufeffa:", "a\u200b:", "ï»¿a:", "\u200ea:", "a:\u200e"},
+		"quotes":      {`"a:"`, "'a:'", `""`, `"a:`, "'a:", "a:'", `a:"b":`, "a:'b':", "“a:”", "`a`"},
+		"syntax":      {"=a:", "a:,", "a:;", "a:REDLOCK_TTL=5s"},
 		"placeholder": {
 			"${X}", "a:${X:-b}:", "$(X)", "$X:", "{{ x }}", "{{.X}}:", "{% x %}", "{}:", "#{x}:", "%{x}", "<%= x", "((x))", "%s", "%slock:", "%d:", "%i:",
 			"%(x)s", "%!s(MISSING)", "%APP%:", "%DB_A%:", "@APP@:", "__APP__:", "<no value>", "<nil>:", "undefined:", "a:None:", "null", "~", "[object Object]",

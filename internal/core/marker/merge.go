@@ -59,7 +59,7 @@ func (h *history) isReplaced(r *Run) bool {
 }
 
 // MergeCrash returns the crash marker or pause to write to the new nodes, given the old nodes' replies to a Record call.
-// A single node is believed, as in [Crash.Enter]. If nodes differ, the most common marker wins, and then the newest.
+// A marker on one node is enough, as in [Crash.Enter]. If nodes differ, the most common marker wins, and then the newest.
 // isOpen reports that a marked holder still holds the lock, so its release may yet delete the marker.
 func MergeCrash(old []*backend.Reply) (w backend.RecordWrite, isOpen bool) {
 	nodes := make(map[string]int)

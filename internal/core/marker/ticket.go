@@ -48,18 +48,18 @@ func (t *Ticket) Offer(ctx context.Context, lease *node.Token, id string, ttl ti
 	return lacking, t.noMajority(answers, func(a *node.Answer) bool { return a.Code == backend.Mine && a.Err == nil })
 }
 
-// Revoke undoes an offer without waiting for the nodes. The call stays owed to the nodes that do not answer.
+// Revoke undoes an offer without waiting for the nodes. The call is retried on the nodes that do not answer.
 func (t *Ticket) Revoke(id string) { t.oweAll(t.step(backend.TicketRevoke, id)) }
 
 // Confirm records that the giver's lease has ended and the ticket is issued. Sweep may cut an unconfirmed offer to the
-// max TTL, so Confirm waits for a majority, and the call stays owed to the nodes that do not answer.
+// max TTL, so Confirm waits for a majority, and the call is retried on the nodes that do not answer.
 func (t *Ticket) Confirm(ctx context.Context, id string) {
 	c := t.step(backend.TicketConfirm, id)
 	_, _ = t.set.AskUntil(ctx, node.Call{Own: &c, Owed: true}, func(answers []node.Answer) bool { return nodeset.Count(answers, isUsable) >= t.set.Majority })
 }
 
 // Spend records that the ticket has been redeemed, and deletes the giver's keys on the nodes that the redeemer missed.
-// It does not wait for the nodes. The call stays owed to those that do not answer.
+// It does not wait for the nodes. The call is retried on those that do not answer.
 func (t *Ticket) Spend() { t.oweAll(t.spend(backend.TicketUsed)) }
 
 func (t *Ticket) spend(phase string) backend.Call {

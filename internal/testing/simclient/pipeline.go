@@ -41,7 +41,7 @@ func (c *simClient) step(i int, l *node.Pipeline) bool {
 	case node.WantConfirm:
 		c.confirm(i, func(err error) { c.answerAll(l.Confirmed(err, c.moment())) })
 	case node.WantInquiry:
-		c.askKin(i, func(kin node.Peers) { l.Inquired(step.Question, kin, c.moment()) })
+		c.askPeers(i, func(peers node.Peers) { l.Inquired(step.Question, peers, c.moment()) })
 	case node.WantSend:
 		c.send(i, step.Batch)
 	case node.WantHangUp:

@@ -16,25 +16,25 @@ import (
 // This file is how the simulated processes ask the servers of a group or a shard after a failover, as node.AskPeers does,
 // but without goroutines.
 
-// askKin runs a round of an inquiry: it asks the master, and then each of the others and the master again.
-func (c *simClient) askKin(i int, then func(node.Peers)) {
+// askPeers runs a round of an inquiry: it asks the master, and then each of the others and the master again.
+func (c *simClient) askPeers(i int, then func(node.Peers)) {
 	addr := c.owners[i].Addr
 	if w := c.watches[i]; w != nil {
 		addr = w.follow.Now.Addr
 	}
 	master := c.watches[i].server(addr)
 	c.describe(i, master, func(first backend.Reply) {
-		kin := node.Peers{Master: first}
+		peers := node.Peers{Master: first}
 		var ask func(server int)
 		ask = func(server int) {
 			switch listed := slices.Contains(first.Values, strconv.Itoa(server)); {
 			case server == c.g.Servers(i):
-				then(kin)
+				then(peers)
 			case server == master, c.nodes[i].Kind == node.Sentinel && !listed:
 				ask(server + 1)
 			default:
 				c.compare(i, server, master, func(r node.Peer) {
-					kin.Others = append(kin.Others, r)
+					peers.Others = append(peers.Others, r)
 					ask(server + 1)
 				})
 			}
