@@ -54,7 +54,7 @@ const (
 	applies optionUse = iota
 	refused           // a ConfigError, even if the option is a default of the Locker
 	skipped           // a ConfigError if passed to the call; ignored if it is a default of the Locker
-	carried           // taken from the outer lease or the ticket; passing another value to the call is a ConfigError
+	carried           // taken from the outer lease or the ticket; a ConfigError if it conflicts with that and is not the Locker's default
 	warned            // ignored, with a warning if passed to the call; no error, since released versions accept it
 )
 
@@ -137,7 +137,7 @@ func (l *Locker) fitOptions(kind callKind, opts, origin *lockSettings) error {
 		case use == refused, use == skipped && given:
 			return &ConfigError{row.what, "", fmt.Sprintf("is not for %s, since %s; leave %s out, or use Acquire", callNames[kind], whyRefused(row.bit), row.option)}
 		case use == carried && given && !row.field.equal(opts, &l.settings.lock):
-			return &ConfigError{row.what, "", fmt.Sprintf("can be chosen only when the lock is acquired, so %s cannot change it; leave it out, or give %s to the outer call, which acquired the lock", callNames[kind], row.option)}
+			return &ConfigError{row.what, "", fmt.Sprintf("can be chosen only when the lock is acquired, so %s cannot change it; leave it out, or give %s to the call that acquired the lock", callNames[kind], row.option)}
 		case given:
 			l.log.Warn(row.what+callNames[kind], "redlock: an option has no effect on this call; leave it out", "option", row.option, "call", callNames[kind])
 		}

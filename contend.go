@@ -173,7 +173,7 @@ func (r *request) awaitRivals(ctx context.Context, q *QuorumError) bool {
 			lingering = rivals
 		}
 		lingering = slices.DeleteFunc(lingering, func(token string) bool { return !slices.Contains(rivals, token) })
-		// Wait for the settle time first. Otherwise two live callers could each take the other's attempt for dead.
+		// Rivals count as dead only after the settle time. Otherwise two live callers could each take the other for dead.
 		if clock.Quick(l.settings.clock).Mono-begun > l.settleTime() {
 			r.split.dead = append(r.split.dead, lingering...)
 		}

@@ -176,7 +176,7 @@ func (l *Locker) handleNodeEvent(v *node.Voter, n node.Event) {
 	if n.SealIgnored {
 		name := l.nodes.Names[v.Config().Index]
 		l.log.Warn(name+" test mode", "redlock: unsafe test mode ignores the seal and quarantine of another client, so both may hold one lock",
-			"node", name, "do", "on a throw-away server turn test mode on for that client too; anywhere else turn it off")
+			"node", name, "do", "on a throw-away server turn test mode on for that client too; anywhere else turn it off for this client")
 		return
 	}
 	if !n.Up && !n.Replaceable {

@@ -131,7 +131,8 @@ type jobOptions struct {
 func (o *jobOptions) isJob() bool { return o.period > 0 || !o.tick.IsZero() || o.schedule != nil }
 
 // WithMaxTTL sets the longest TTL that a call may ask for. The default is 10 s. The max TTL is part of the seal,
-// so all clients of a deployment must use the same value. The quarantine lasts max TTL plus 1 % and 2 s.
+// so all clients of a deployment must use the same value. The quarantine lasts max TTL plus 1 % and 2 s, and
+// up to 12 s more on a node that can fail over.
 func WithMaxTTL(d time.Duration) Option {
 	return lockerOption(func(s *settings) { s.maxTTL = d })
 }

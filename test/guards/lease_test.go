@@ -326,7 +326,7 @@ func scenarioNestedUnfenced(t *testing.T) string {
 			return "a call that asked for a fence got a lease without one"
 		}
 		require.ErrorIs(t, err, redlock.ErrConfig)
-		require.ErrorContains(t, err, "give WithFencing to the outer call")
+		require.ErrorContains(t, err, "give WithFencing to the call that acquired the lock")
 		require.NoError(t, outer.Release(t.Context()))
 		fenced, err := a.Acquire(t.Context(), "x", redlock.WithFencing())
 		require.NoError(t, err)

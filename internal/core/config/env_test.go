@@ -117,7 +117,7 @@ func TestSchemesInCapitals(t *testing.T) {
 	require.Equal(t, "/a.sock", socket.Server.Addr)
 }
 
-func TestALineEndInAnAddressIsNamed(t *testing.T) {
+func TestALineBreakInAnAddressIsNamed(t *testing.T) {
 	for _, list := range []string{
 		"redis://u:54321\n@h", "cluster://:54321\r\n@a,b", "sentinel://a/n?sentinel_password=54321\n&db=1",
 		"redis://u:1a\n54321+\nb@h", "redis://:1\r\n54321+\r\nb@h:1\nredis://g",

@@ -9,9 +9,10 @@
 // whose lease has expired changes nothing. Only copying a record to a node that lacks it, and deleting a crash marker
 // that has been handled, need no lock. A write succeeds once a majority has it, and no call waits for a failing node.
 //
-// A record on a single node is enough, since the others may have lost it. But no node can block a job in a way that
-// only that node could undo. A run that was withdrawn or reset is recorded as such, and that record overrides the same
-// run on any other node. A crash marker is believed only on a node that granted the caller's lock, and so accepts writes.
+// A read accepts a record that only one node has, since the others may have lost it. But no node can block a job in a
+// way that only that node could undo. A run that was withdrawn or reset is recorded as such, and that record overrides
+// the same run on any other node. A crash marker counts only on a node that granted the caller's lock, and so accepts
+// writes.
 //
 // No vote depends on a run record or a crash marker. Losing one repeats a job or skips a pause, but never produces two
 // holders. This package acquires no lock.

@@ -7,12 +7,14 @@
 // # What makes an answer a vote
 //
 // Every batch that may contain a vote ends with a closing check, which reads the server's role, replication ID and seal
-// (see package seal). A successful SET is a vote only if that check shows that
+// (see package seal). A grant or a refusal is a vote only if that check shows that
 //
 //   - the server is a master, and was confirmed recently if it can be replaced by a failover;
 //   - its seal has this client's settings and the server's current replication ID;
 //   - it is not in quarantine; and
 //   - no node of the deployment has a foreign seal that blocks all votes.
+//
+// In best-effort mode, a node whose seal is missing or outdated is sealed again and keeps voting.
 //
 // Start at judgeCheck in eligible.go. readAcquire in replies.go applies the result to the reply.
 //
@@ -33,7 +35,8 @@
 // a master that has not been confirmed for [ConfirmationTTL] (failover.go). Independently, the closing check detects a
 // demoted master by its role, a promoted replica by its new replication ID, and a master that was replaced and has
 // returned by its outdated term (term.go). The new master is quarantined. Meanwhile renewals count on it only once the
-// old master is known to have stopped granting locks (predecessor.go).
+// old master is known to have stopped granting locks (predecessor.go). A Sentinel group is also watched
+// between calls (package sentinel).
 //
 // # Order of calls
 //
