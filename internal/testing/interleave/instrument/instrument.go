@@ -25,7 +25,9 @@ var swapped = map[string]map[string]string{
 }
 
 // overlayFile is the format of go build's -overlay flag.
-type overlayFile struct{ Replace map[string]string }
+type overlayFile struct {
+	Replace map[string]string `json:"Replace"`
+}
 
 // Packages rewrites the packages in dirs, writes the result to the directory out, and returns the path of an overlay
 // for go build. If base is the path of an overlay, the result includes it, and its files are the ones rewritten.
