@@ -368,6 +368,10 @@ func playTestMode(t *testing.T, released string) {
 
 	// After the quarantine they exclude each other, also once the released client has taken the time from the seal.
 	service.acquire()
+	later.name = "free" // each process times the quarantine by itself, so this one has to see its end too
+	later.acquire()
+	later.release()
+	later.name = "of-test"
 	later.gets("held", "acquire")
 	await(func() bool { return get(sealKey) != fresh })
 	_, err = inTest().TryAcquire(t.Context(), "of-service")
