@@ -370,3 +370,16 @@ func TestScanOfCheckHasALimit(t *testing.T) {
 		require.NotContains(t, found(part, redlock.Warning), "and not for")
 	})
 }
+
+// On a fast server the pause between two pages is zero. It must still end the scan when its caller has gone.
+func TestAZeroPauseNoticesCancellationAndClose(t *testing.T) {
+	open, closed := &nodeset.Set{Closed: make(chan struct{})}, &nodeset.Set{Closed: make(chan struct{})}
+	close(closed.Closed)
+	ended, cancel := context.WithCancel(t.Context())
+	cancel()
+	for range 50 { // a select between ready cases would choose at random
+		require.True(t, open.Pause(t.Context(), 0))
+		require.False(t, open.Pause(ended, 0))
+		require.False(t, closed.Pause(t.Context(), -time.Second))
+	}
+}
