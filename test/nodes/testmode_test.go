@@ -140,7 +140,10 @@ func servesForAMinute(t *testing.T, nodes *redlocktest.Nodes) {
 	t.Helper()
 	l := nodes.NewLocker(t, silently)
 	for range 2 { // the first lock needs only a quorum out of quarantine
-		require.NoError(t, l.Do(t.Context(), "other", func(context.Context) error { return nil }))
+		require.NoError(t, l.Do(t.Context(), "other", func(context.Context) error {
+			synctest.Wait() // otherwise the release may cancel the call to the slowest node before it is sent
+			return nil
+		}))
 		time.Sleep(30 * time.Second)
 	}
 	require.NoError(t, l.Close())
