@@ -3,6 +3,7 @@ package riverlock_test
 import (
 	"context"
 	"database/sql"
+	"path/filepath"
 	"sync"
 	"testing"
 	"time"
@@ -31,7 +32,8 @@ func perKind(job *rivertype.JobRow) string { return job.Kind }
 func TestTheTable(t *testing.T) {
 	testmain.Long(t)
 	outcometest.SideBySide(t, outcometest.Cells(), func(t *testing.T, cell outcometest.Cell) {
-		stage, db := outcometest.NewStage(t, cell), database(t.Context(), ":memory:")
+		// A file, since River discards its connection if Stop cancels a BEGIN, which would destroy a database in memory.
+		stage, db := outcometest.NewStage(t, cell), database(t.Context(), filepath.Join(t.TempDir(), "river")+"?_pragma=synchronous(off)&_pragma=busy_timeout(60000)")
 		t.Cleanup(func() { _ = db.Close() })
 		returned := make(chan struct{})
 		once := sync.OnceFunc(func() { close(returned) })
