@@ -88,7 +88,7 @@ func (p *Pipeline) nextBatch(now clock.Moment) Step {
 	if !p.hasRoom() {
 		return Step{}
 	}
-	observes, seals := n.Deployment.shouldObserve(n.SealIndex), n.wantsSeal(now)
+	observes, seals := n.wantsCheck(now), n.wantsSeal(now)
 	opens := p.fresh && (p.checked == clock.Instant{} || len(p.lost)+len(p.owed.of) > 0)
 	switch {
 	case len(p.queue) == 0 && !seals && !opens && (!observes || len(p.out) > 0):

@@ -12,14 +12,16 @@ import (
 // This file decides when a node that lost its seal may be sealed again. The deployment may have moved to another list of
 // nodes in the meantime. Reconfigure closes every node of the old list, but a node that restarts empty has lost that
 // too. So before a client seals a node, it checks on the other nodes that its list is still the current one.
+// Calls cannot be relied on to bring these checks: most buckets of a Cluster are idle, and no acquire is sent to a node
+// that needs a seal. So the pipelines send them by themselves (wantsCheck).
 
 // observation is the result of the last check of a node's seal.
 type observation struct {
-	asked       time.Duration // monotonic time at which the check was sent
-	known       bool          // the node has been checked
-	answered    bool          // the node replied to the check
-	seal        seal.Kind
-	wasReplaced bool // the seal is valid, but another master has replaced this one since it was written
+	asked    time.Duration // monotonic time at which the check was sent
+	known    bool          // the node has been checked
+	answered bool          // the node replied to the check
+	seal     seal.Kind
+	unsealed bool // the node is waiting for a new seal, or was when it last answered
 	// vouches says that the node would still have any seal written after this one: it was not replaced in between, and it
 	// either has not restarted or has an append-only file.
 	vouches bool
@@ -27,9 +29,7 @@ type observation struct {
 }
 
 // needsSeal reports whether the node is waiting for a new seal.
-func (s observation) needsSeal() bool {
-	return s.answered && (s.seal == seal.Missing || s.seal == seal.Stale || s.seal == seal.Ours && s.wasReplaced)
-}
+func (s observation) needsSeal() bool { return s.unsealed }
 
 // observe records the observation of node i, and reports whether the other pipelines should be woken. newlyUnsealed
 // says that the node has just been found to need a seal. Observations older than maxAge then no longer count, so those
@@ -37,7 +37,7 @@ func (s observation) needsSeal() bool {
 func (d *Deployment) observe(i int, s observation, newlyUnsealed bool, maxAge time.Duration) (wake bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	before := d.isListVerified()
+	verified, foreign := d.isListVerified(), d.nForeign.Load()
 	s.known = true
 	d.observations[i] = s
 	if s.seal != seal.Foreign {
@@ -47,7 +47,7 @@ func (d *Deployment) observe(i int, s observation, newlyUnsealed bool, maxAge ti
 		d.freshAfter = max(d.freshAfter, s.asked-maxAge)
 	}
 	d.needsAttention.Store(d.nForeign.Load() > 0 || slices.ContainsFunc(d.observations, observation.needsSeal))
-	return newlyUnsealed || !before && d.isListVerified()
+	return newlyUnsealed || verified != d.isListVerified() || foreign != d.nForeign.Load()
 }
 
 // isListVerified reports whether this client's list is known to be current. Every node must have a fresh observation,
@@ -105,7 +105,24 @@ func (d *Deployment) shouldObserve(i int) bool {
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.observations[i].answered && d.observations[i].asked < d.freshAfter
+	return d.observations[i].asked < d.freshAfter
+}
+
+// nextCheckAt returns the monotonic time at which node i is checked again, or false if no seal is waiting for the list
+// to be verified. By then a node that refused its check may answer, or another client may have written the seal.
+func (d *Deployment) nextCheckAt(i int) (time.Duration, bool) {
+	if !d.needsAttention.Load() || !d.sealingEnabled.Load() || d.manualSeals.Load() > 0 {
+		return 0, false
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.observations[i].asked + MaxSealWait, !d.isListVerified() && slices.ContainsFunc(d.observations, observation.needsSeal)
+}
+
+// wantsCheck reports whether the node's seal must be read now, even if no call is queued.
+func (n *State) wantsCheck(now clock.Moment) bool {
+	at, ok := n.Deployment.nextCheckAt(n.SealIndex)
+	return ok && now.Mono >= at || n.Deployment.shouldObserve(n.SealIndex)
 }
 
 // MaySeal reports whether a pipeline may seal its node now. The list must be verified, and no node may have a foreign
@@ -192,14 +209,16 @@ func (d *Deployment) sealTime(now clock.Moment) time.Duration {
 
 // observeSilence records that the node did not answer.
 func (n *State) observeSilence(now clock.Instant) {
-	if n.Deployment.observe(n.SealIndex, observation{asked: now.Mono}, false, 0) {
+	if n.Deployment.observe(n.SealIndex, observation{asked: now.Mono, unsealed: n.needSeal}, false, 0) {
 		n.wakeOthers = true
 	}
 }
 
-// observeSeal records the kind of seal that the node has.
+// observeSeal records the kind of seal that the node has. wasReplaced says that the seal is valid, but another master
+// has replaced this one since it was written.
 func (n *State) observeSeal(kind seal.Kind, newlyUnsealed, wasReplaced bool) {
-	s := observation{asked: n.asked, answered: true, seal: kind, wasReplaced: wasReplaced, vouches: kind == seal.Ours && !wasReplaced || kind == seal.Stale && n.facts.AOF}
+	s := observation{asked: n.asked, answered: true, seal: kind, vouches: kind == seal.Ours && !wasReplaced || kind == seal.Stale && n.facts.AOF}
+	s.unsealed = kind == seal.Missing || kind == seal.Stale || wasReplaced
 	if ahead := n.ahead.Load(); ahead != 0 {
 		s.ahead = time.Duration(ahead) * time.Microsecond
 	}

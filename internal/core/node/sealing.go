@@ -12,7 +12,8 @@ import (
 // This file writes a node's seal: a new one with its quarantine, or a refreshed copy of a valid one.
 
 // MaxSealWait is the longest backoff after a refused Seal call, and so bounds how late the client notices that the
-// server accepts writes again. The backoff starts at the refusal, so it does not depend on the round-trip time.
+// server accepts writes again. The backoff starts at the refusal, so it does not depend on the round-trip time. It
+// is also the interval of the checks while a seal waits for the other nodes.
 const MaxSealWait = time.Second
 
 // readSealReply processes the reply to a Seal call. It backs off after a failure, because a server that is out of
@@ -70,8 +71,17 @@ func (n *State) readQuarantine(r *backend.Reply, now clock.Moment) {
 	}
 }
 
-// nextSealAt returns the monotonic time of the next deferred Seal call or inquiry round, or false if there is none.
+// nextSealAt returns the monotonic time of the next deferred check, Seal call or inquiry round, or false if there is none.
 func (n *State) nextSealAt() (time.Duration, bool) {
+	at, ok := n.nextSealCallAt()
+	if checkAt, checks := n.Deployment.nextCheckAt(n.SealIndex); checks && (!ok || checkAt < at) {
+		return checkAt, true
+	}
+	return at, ok
+}
+
+// nextSealCallAt is like nextSealAt, but leaves out the checks.
+func (n *State) nextSealCallAt() (time.Duration, bool) {
 	switch {
 	case n.sealing:
 		return 0, false

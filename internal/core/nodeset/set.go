@@ -52,11 +52,11 @@ type Set struct {
 	SealSites  []*node.Voter // everything that has a seal: the voters, with each Cluster vote replaced by its buckets
 	Deployment *node.Deployment
 
-	Owners         []*cluster.Owners // one per Cluster
-	Groups         []*sentinel.Watch // one per Sentinel group
-	bucketsStarted atomic.Bool       // startAllBuckets has run
-	calls          sync.Pool         // of *node.CallSet
-	Closed         chan struct{}
+	Owners     []*cluster.Owners // one per Cluster
+	Groups     []*sentinel.Watch // one per Sentinel group
+	allStarted atomic.Bool       // startAll has run
+	calls      sync.Pool         // of *node.CallSet
+	Closed     chan struct{}
 
 	following context.Context // see Following
 	unfollow  context.CancelFunc
@@ -72,7 +72,7 @@ func New(nodes []Site, set Settings, onEvent func(*node.Voter, node.Event)) *Set
 		if lagging, ok := n.Dialer.(backend.Lagging); ok {
 			c.Lag, c.ConfirmationTTL = lagging.Lag(), node.ConfirmationTTL
 		}
-		v, sealSites := s.newVoter(n.Dialer, c, node.Watcher{OnEvent: onEvent, OnObserved: s.notifyAll})
+		v, sealSites := s.newVoter(n.Dialer, c, node.Watcher{OnEvent: onEvent, OnObserved: s.notifyAll, OnNeedsSeal: s.startAll})
 		s.Names, s.Where = append(s.Names, c.Name), append(s.Where, n.Where)
 		s.Voters, s.SealSites = append(s.Voters, v), append(s.SealSites, sealSites...)
 	}
@@ -83,7 +83,6 @@ func New(nodes []Site, set Settings, onEvent func(*node.Voter, node.Event)) *Set
 func (s *Set) newVoter(d backend.Dialer, c node.Config, w node.Watcher) (v *node.Voter, sealSites []*node.Voter) {
 	switch d := d.(type) {
 	case *cluster.Vote:
-		w.OnNeedsSeal = s.startAllBuckets
 		return s.ownersOf(d.Cluster).Join(d, c, w)
 	case *sentinel.Group:
 		watch := sentinel.NewWatch(d, c, s.Clock, w, s.Holds)
@@ -132,16 +131,17 @@ func (s *Set) ownersOf(c *cluster.Cluster) *cluster.Owners {
 	return f
 }
 
-// startAllBuckets connects every bucket, so that all seals are read. It is called when a bucket needs a seal, since
-// none is sealed before all have been asked (hazard H21). If a master was replaced, this starts the quarantines of all
-// its buckets.
-func (s *Set) startAllBuckets() {
-	if !s.Deployment.IsSealingEnabled() || s.bucketsStarted.Swap(true) {
+// startAll connects every bucket and wakes every pipeline, so that all seals are read. It is called when any node needs
+// a seal, since none is sealed before all have been asked (hazard H21). If a master was replaced, this starts the
+// quarantines of all its buckets.
+func (s *Set) startAll() {
+	if !s.Deployment.IsSealingEnabled() || s.allStarted.Swap(true) {
 		return
 	}
 	for _, f := range s.Owners {
 		f.Start()
 	}
+	s.notifyAll() // the need may have been found before sealing was enabled
 }
 
 // Following returns the context for connections other than the voters' own. [Set.Unfollow] cancels it.
