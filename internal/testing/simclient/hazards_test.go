@@ -86,6 +86,9 @@ func hasty(g *Simulation) {
 	})
 	var again func()
 	again = func() {
+		if g.stop {
+			return // regainVotes needs a process that stays
+		}
 		running := g.running()
 		running[0].Restart() // the oldest
 		g.After(seal.Quarantine(TTL)/time.Duration(2*len(running)), again)

@@ -150,7 +150,7 @@ func New(seed uint64, set sim.Settings) *Simulation {
 }
 
 // Play is a whole run: trouble, then quiet with a progress check, then the end,
-// after which nothing may be left.
+// after which nothing may be left, and one client alone must get every node to vote.
 func (g *Simulation) Play() {
 	g.Faults(g.trouble)
 	if !g.zombie {
@@ -189,6 +189,7 @@ func (g *Simulation) Play() {
 			}
 		}
 	}
+	g.regainVotes()
 }
 
 // held says whether somebody has the name.

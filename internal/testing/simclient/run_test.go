@@ -1,6 +1,7 @@
 package simclient
 
 import (
+	"errors"
 	"flag"
 	"fmt"
 	"io"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/testing/sim"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
@@ -41,6 +43,15 @@ func TestSimulationReplaysExactly(t *testing.T) {
 		digests[a.Digest()] = true
 	}
 	require.Len(t, digests, 12)
+}
+
+// The other nodes are a quorum, so only the last check can notice a node that is never sealed.
+func TestRegainVotesRejectsBadInput(t *testing.T) {
+	g := New(0, sim.Settings{Calm: true})
+	g.Nodes[2].Flush()
+	g.Nodes[2].Refuse(backend.Seal, errors.New("OOM command not allowed"))
+	g.Play()
+	require.Contains(t, g.Broken, "node 2 does not vote again")
 }
 
 // TestSimulation plays many seeds: `go test ./internal/testing/simclient -run TestSimulation$ -sim.seeds 10000`.

@@ -87,6 +87,7 @@ func Jobs(t *testing.T, seed uint64, set JobSettings) Result {
 		for _, h := range j.hosts {
 			_ = h.p.Close()
 		}
+		w.regainVotes(operator)
 		_ = operator.Close()
 		w.locked(j.audit)
 	})

@@ -56,6 +56,16 @@ func TestJobsRejectBadInput(t *testing.T) {
 	require.Regexp(t, "ran twice|ran on .* after tick", Jobs(t, 0, JobSettings{Ticks: 200, Forgetful: true}).Violation)
 }
 
+func TestRegainVotesRejectsBadInput(t *testing.T) {
+	require.Contains(t, play(t, 0, func(w *world) {
+		p := w.start(0)
+		defer func() { _ = p.Close() }()
+		refuseWrites(w.nodes[2], errDiskFull)
+		w.nodes[2].Flush()
+		w.regainVotes(p)
+	}).Violation, "mem2 does not vote again")
+}
+
 // A host reads the records, and is paused while another host runs the tick. Its context ends while its own write is
 // out, so it hears no refusal. Its withdrawal must not replace the run that it has never seen.
 func TestWithdrawalKeepsAnUnseenRun(t *testing.T) {

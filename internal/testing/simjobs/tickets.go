@@ -69,6 +69,7 @@ func Tickets(t *testing.T, seed uint64, set TicketSettings) Result {
 			s.deliverAgain(k)
 			s.requireFree(k, "was used")
 		}
+		w.regainVotes(s.stranger)
 	})
 }
 

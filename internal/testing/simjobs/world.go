@@ -56,6 +56,14 @@ func play(t *testing.T, seed uint64, f func(*world)) Result {
 	return w.result
 }
 
+// regainVotes requires that p, the last process, gets every node to vote once the faults have ended.
+func (w *world) regainVotes(p *process) {
+	w.tasks.Wait()
+	if err := locktest.RegainVotes(w.t.Context(), p.Locker, time.Sleep); err != nil {
+		w.locked(func() { w.violated("%v", err) })
+	}
+}
+
 func (w *world) locked(f func()) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

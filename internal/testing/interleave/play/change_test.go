@@ -66,7 +66,8 @@ func (w *world) playChange() {
 	w.all.Wait()
 	_ = first.l.Close()
 	w.settles(operator, apply)
-	_ = operator.l.Close()
+	w.emptyOutdated()
+	w.regainVotes(operator)
 }
 
 // forget restarts some nodes without their data, and one of a run with what it had before the
@@ -99,6 +100,15 @@ func (w *world) knows(i int) bool {
 	return len(f) > 3 && f[2] == w.seal[2] && f[3] == w.seal[3]
 }
 
+// emptyOutdated restarts the nodes empty that lack the seal of the new setting, as an operator has to.
+func (w *world) emptyOutdated() {
+	for i, n := range w.nodes {
+		if !w.knows(i) {
+			n.Forget()
+		}
+	}
+}
+
 // changing is a process among others: it ends after a while, whatever it holds.
 func (p *process) changing(start func(func())) {
 	for range 2 {
@@ -123,11 +133,7 @@ func (w *world) settles(p *process, apply func() error) {
 			return
 		case errors.Is(err, redlock.ErrConfig) && ctx.Err() == nil:
 			if refusal = apply(); refusal != nil && strings.Contains(refusal.Error(), "restart that one empty") {
-				for i, n := range w.nodes {
-					if !w.knows(i) {
-						n.Forget()
-					}
-				}
+				w.emptyOutdated()
 			}
 			interleave.Sleep(ttl)
 		default:

@@ -87,6 +87,7 @@ func (w *world) play() {
 	w.s.Calm()
 	w.calm = true
 	w.all.Wait()
+	w.regainVotes(w.begin(w.usual()))
 }
 
 // init seals the nodes.

@@ -15,6 +15,7 @@ import (
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/memnode"
 	"github.com/redlock-go/redlock/internal/testing/interleave"
+	"github.com/redlock-go/redlock/internal/testing/locktest"
 )
 
 // world is one run.
@@ -160,6 +161,15 @@ func (w *world) faults() {
 			n.Start()
 		}
 	}
+}
+
+// regainVotes insists that p, the last process, gets every node to vote, and closes it.
+func (w *world) regainVotes(p *process) {
+	defer w.calling("the last calls of %d", p.id)()
+	if err := locktest.RegainVotes(context.Background(), p.l, interleave.Sleep); err != nil {
+		w.violated("%v", err)
+	}
+	_ = p.l.Close()
 }
 
 // hang stops all nodes for a few of their clients' timeouts.
