@@ -23,6 +23,7 @@ type Entry[L any] struct {
 	Lease L
 	due   time.Duration // when the lease is next due, on the monotonic clock
 	ends  time.Duration // when the lease ends, on the monotonic clock
+	seen  time.Duration // when the lease was last found due, on the monotonic clock; MinInt64 before that
 	slot  int           // the index in the heap plus one; 0 if not in the heap
 }
 
@@ -38,7 +39,7 @@ type Scheduler[L Lease] struct {
 	firing bool
 	closed bool
 	idle   sync.Cond     // broadcast when firing becomes false
-	last   clock.Instant // the start of the latest firing
+	last   clock.Instant // when the clocks were last compared
 	empty  chan struct{} // closed once no lease is left; nil while nobody waits for that
 }
 
@@ -47,9 +48,13 @@ type Scheduler[L Lease] struct {
 // node.
 const clockCheckEvery = 500 * time.Millisecond
 
-// slack is how far the local clocks may diverge between two firings before the machine is assumed to have been
+// slack is how far the local clocks may diverge between two comparisons before the machine is assumed to have been
 // suspended.
 const slack = 5 * time.Millisecond
+
+// leastGap is the shortest time between two calls of one lease, unless its end comes first. A lease that is always due
+// would otherwise fill a core.
+const leastGap = time.Millisecond
 
 // New returns an empty Scheduler.
 func New[L Lease](c clock.Source) *Scheduler[L] {
@@ -86,14 +91,21 @@ func (q *dueQueue[L]) Pop() any {
 }
 
 // Set adds e or updates its times, which are on the monotonic clock. The lease is called at due, and again at end, when
-// it must no longer be relied on or its keys may be deleted. Set does nothing after Close.
+// it must no longer be relied on or its keys may be deleted. Any times are safe for the other leases. Set does
+// nothing after Close.
 func (s *Scheduler[L]) Set(e *Entry[L], due, end time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed {
 		return
 	}
-	e.due, e.ends = min(due, end), end
+	if e.slot == 0 {
+		e.seen = math.MinInt64
+	}
+	if end <= e.seen { // the lease has been called since its end
+		end = e.seen + leastGap
+	}
+	e.due, e.ends = min(max(due, e.seen+leastGap), end), end
 	if e.slot == 0 {
 		heap.Push(&s.queue, e)
 	} else {
@@ -139,7 +151,7 @@ func (s *Scheduler[L]) arm() {
 		return
 	}
 	now := clock.Quick(s.clock).Mono
-	at := min(s.queue[0].due, now+clockCheckEvery)
+	at := max(now, min(s.queue[0].due, now+clockCheckEvery)) // for a time long past, at-now would overflow
 	if s.armed <= at {
 		return
 	}
@@ -147,7 +159,7 @@ func (s *Scheduler[L]) arm() {
 		s.stop()
 	}
 	s.armed = at
-	s.stop = s.clock.AfterFunc(max(at-now, 0), s.Fire)
+	s.stop = s.clock.AfterFunc(at-now, s.Fire)
 }
 
 // TicksAtOnce is how many Tick calls Fire makes before it checks again for leases that have expired.
@@ -156,18 +168,17 @@ const TicksAtOnce = 32
 // Fire processes all leases that are due. It ends expired leases first, because their holders rely on being stopped in
 // time, whereas renewals and deletes can wait.
 func (s *Scheduler[L]) Fire() {
-	all, ok := s.begin()
-	if !ok {
+	if !s.begin() {
 		return
 	}
 	var rest []*Entry[L]
 	for {
-		for _, e := range s.due(all) {
+		for _, e := range s.due() {
 			if !e.Lease.Expire(clock.Read(s.clock)) {
 				rest = append(rest, e)
 			}
 		}
-		if all = false; len(rest) == 0 {
+		if len(rest) == 0 {
 			break
 		}
 		now := rest[:min(len(rest), TicksAtOnce)]
@@ -184,38 +195,37 @@ func (s *Scheduler[L]) Fire() {
 	s.idle.Broadcast()
 }
 
-// begin starts a firing. ok is false if another is in progress or s is closed. all reports that the machine may have
-// been suspended, so that every lease must be checked.
-func (s *Scheduler[L]) begin() (all, ok bool) {
+// begin starts a firing. It returns false if another is in progress or s is closed.
+func (s *Scheduler[L]) begin() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.firing || s.closed {
-		return false, false
+		return false
 	}
 	s.firing = true
 	s.armed = math.MaxInt64
-	now := clock.Read(s.clock)
-	// Due times are on the monotonic clock, so they are too late if the other clocks have advanced further.
-	all = s.last != (clock.Instant{}) && now.Since(s.last) > now.Mono-s.last.Mono+slack
-	s.last = now.Instant
-	return all, true
+	return true
 }
 
-// due returns the entries that are due, or every entry if all is set. A due entry stays in the heap, rescheduled for
-// its end, so that while it waits for its Tick it is still found by Close and still expires on time.
-func (s *Scheduler[L]) due(all bool) (due []*Entry[L]) {
+// due returns the entries that are due, or every entry if the machine may have been suspended. A due entry stays in the
+// heap, rescheduled for its end, so that while it waits for its Tick it is still found by Close and still expires on time.
+func (s *Scheduler[L]) due() (due []*Entry[L]) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	now := clock.Quick(s.clock).Mono
+	now := clock.Read(s.clock)
 	if s.closed {
 		return nil
 	}
+	// Due times are on the monotonic clock, so they are too late if the other clocks have advanced further. Every pass
+	// checks that, since busy leases can keep one firing going for any time.
+	all := s.last != (clock.Instant{}) && now.Since(s.last) > now.Mono-s.last.Mono+slack
+	s.last = now.Instant
 	if all {
 		due = slices.Clone(s.queue)
 	}
-	for len(s.queue) > 0 && s.queue[0].due <= now {
+	for len(s.queue) > 0 && s.queue[0].due <= now.Mono {
 		e := s.queue[0]
-		if e.due = e.ends; e.ends <= now {
+		if e.due, e.seen = e.ends, now.Mono; e.ends <= now.Mono {
 			e.due = math.MaxInt64 // until Expire or Tick reschedules or drops it
 		}
 		heap.Fix(&s.queue, 0)
