@@ -252,16 +252,16 @@ type request struct {
 // dispatch runs a call whose options have been checked, and reports its start and end to the hooks.
 func (r *request) dispatch(ctx context.Context) (*Lease, error) {
 	l := r.l
+	if r.outer != nil && ctx.Err() == nil { // also during a Shutdown, since the caller is a holder
+		if lease, err := r.nest(ctx); lease != nil || err != nil {
+			return lease, err
+		}
+	}
 	if l.isStopping() {
 		return nil, ErrClosed // before waiting.enter, so that a flood of new calls cannot hold up Shutdown
 	}
 	l.waiting.enter()
 	defer l.waiting.leave()
-	if r.outer != nil && ctx.Err() == nil {
-		if lease, err := r.nest(ctx); lease != nil || err != nil {
-			return lease, err
-		}
-	}
 	if l.settings.hooks == nil {
 		return r.acquireAndAdmit(ctx)
 	}

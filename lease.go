@@ -166,7 +166,7 @@ func (le *Lease) Context() context.Context {
 			cancel(o.lost)
 		case o.state.Phase != protocol.Held:
 			cancel(ErrReleased)
-		case o.l.shutDown.Load():
+		case o.l.shutDown.Load() && !le.isFinishing():
 			cancel(ErrShutdown)
 		case le.handle != nil:
 			le.handle.cancel = cancel
@@ -174,6 +174,9 @@ func (le *Lease) Context() context.Context {
 			o.cancel = cancel
 		}
 		o.mu.Unlock()
+		if le.isFinishing() {
+			forwardShutdown(le.base, cancel)
+		}
 		le.ctx = &leaseContext{Context: inner, lease: le, cancel: cancel}
 	}
 	return le.ctx
@@ -194,7 +197,7 @@ func (c *leaseContext) Err() error {
 	}
 	if err := c.lease.Err(); err != nil {
 		c.cancel(err)
-	} else if c.lease.owner.l.shutDown.Load() {
+	} else if c.lease.owner.l.shutDown.Load() && !c.lease.isFinishing() {
 		c.cancel(ErrShutdown)
 	}
 	return c.Context.Err()

@@ -246,7 +246,7 @@ func (o *owner) abandon() {
 	}
 	held := o.state.Phase == protocol.Held
 	o.renew = false
-	if held && o.opts.byValue != nil { // a redsync lock is meant to stay until it expires, so just forget it
+	if (held || o.awaitsRelease()) && o.opts.byValue != nil { // a redsync lock is meant to stay until it expires, so just forget it
 		o.state.End(protocol.Stopped)
 		o.l.sched.Drop(&o.due)
 		held = false
@@ -309,13 +309,20 @@ func (o *owner) end(reason LostReason) (fx effects) {
 	fx.lost, fx.held, fx.hiddenFromHooks = o.lost, now.Mono-s.HeldSince.Mono, o.hiddenFromHooks
 	o.cancelAll(fx.lost)
 	o.wakeExtenders()
-	if s.KeepUntilExpiry.Load() {
+	fx.wakeNext = s.Phase == protocol.Left
+	if s.KeepUntilExpiry.Load() || o.awaitsRelease() {
 		o.l.sched.Set(&o.due, s.Validity.End(), s.Validity.End())
 		return fx
 	}
 	o.l.sched.Drop(&o.due)
-	fx.free, fx.wakeNext = s.Phase == protocol.Lost, s.Phase == protocol.Left
+	fx.free = s.Phase == protocol.Lost
 	return fx
+}
+
+// awaitsRelease reports whether the lease is past its max hold, and not released yet. Such a lease stays in the scheduler
+// until its validity ends, so that Shutdown waits for its holder. o.mu must be held.
+func (o *owner) awaitsRelease() bool {
+	return o.state.Phase == protocol.Left && o.lost != nil && o.lost.Reason == LostMaxHold
 }
 
 // lostError returns the error of a lease that was lost in a round of op. o.mu must be held.
@@ -359,7 +366,7 @@ func (o *owner) Expire(now clock.Moment) bool {
 // the holder may rely; before that time it schedules another call. o.mu must be held.
 func (o *owner) takeExpiredKeys(now clock.Moment) (free bool) {
 	s := &o.state
-	if s.KeepUntilExpiry.Load() && s.Validity.Left(now.Instant) > 0 {
+	if (s.KeepUntilExpiry.Load() || o.awaitsRelease()) && s.Validity.Left(now.Instant) > 0 {
 		o.l.sched.Set(&o.due, s.Validity.End(), s.Validity.End())
 		return false
 	}
@@ -401,6 +408,10 @@ type handle struct {
 	owner  *owner
 	closed bool // the Lease was released or became unreachable; guarded by owner.mu
 	cancel context.CancelCauseFunc
+
+	// finishing is set if the Lease was acquired during a Shutdown, which does not cancel its Context: the holder has been
+	// asked to stop, and needs a live context to finish its step.
+	finishing bool
 }
 
 // handles tracks the Leases that share an owner: the first one, which was acquired, and the nested ones.
@@ -457,7 +468,7 @@ func (r *request) nest(ctx context.Context) (*Lease, error) {
 	if optionErr != nil {
 		return nil, optionErr
 	}
-	g := &handle{owner: o}
+	g := &handle{owner: o, finishing: r.l.shutDown.Load()}
 	o.handles.nested = append(o.handles.nested, g)
 	le := &Lease{owner: o, gen: o.state.Generation, base: ctx, handle: g, fence: outer.fence, job: outer.job, rerun: outer.rerun}
 	le.cleanup = runtime.AddCleanup(le, (*handle).abandon, g)
@@ -507,7 +518,7 @@ func (o *owner) cancelAll(cause error) {
 		o.cancel(cause)
 	}
 	for _, g := range o.handles.nested {
-		if g.cancel != nil {
+		if g.cancel != nil && (!g.finishing || cause != ErrShutdown) { //nolint:errorlint // it is never wrapped here
 			g.cancel(cause)
 		}
 	}

@@ -3,6 +3,7 @@ package redlock
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -23,8 +24,11 @@ var ErrShutdown = fmt.Errorf("%w: the holder is asked to stop and release, for a
 //  1. Waiting and new acquires fail with [ErrClosed], which [Locker.Health] also reports.
 //  2. The Context of every lease, and the context of every function under [Locker.Do], is cancelled with the cause
 //     [ErrShutdown]. The leases stay valid and are still renewed, so a holder can safely finish its current step.
+//     For that it may still reenter its lock ([WithReentry]) under [context.WithoutCancel]; Shutdown does not cancel
+//     the context of that nested lease.
 //  3. Shutdown waits until every lease is released or lost, and for the Released hooks of those releases. Do releases
-//     when its function returns; a caller of Acquire must call [Lease.Release].
+//     when its function returns; a caller of Acquire must call [Lease.Release]. A holder that is past its max hold
+//     ([WithMaxHold]) still has its keys, so Shutdown waits for its release too, until [Lease.Until].
 //  4. Shutdown calls [Locker.Close].
 //
 // If ctx ends first, Shutdown closes the Locker and returns a *[ShutdownError] that names the locks that were still
@@ -84,10 +88,11 @@ func (l *Locker) Close() error {
 			o := e.Lease
 			o.mu.Lock()
 			fx := o.end(LostClosed)
+			unreleased := fx.lost != nil || o.awaitsRelease()
 			o.mu.Unlock()
 			o.apply(&fx)
-			if fx.lost != nil {
-				l.unreleased = append(l.unreleased, fx.lost.Names...)
+			if unreleased {
+				l.unreleased = append(l.unreleased, o.state.Names()...)
 			}
 		}
 		l.lines.Close()
@@ -122,6 +127,19 @@ func (o *owner) askToStop() {
 	if o.state.Phase == protocol.Held {
 		o.cancelAll(ErrShutdown)
 	}
+}
+
+// isFinishing reports whether le is a nested lease that was acquired during a Shutdown.
+func (le *Lease) isFinishing() bool { return le.handle != nil && le.handle.finishing }
+
+// forwardShutdown calls cancel if Shutdown cancels ctx, the context of a nested acquire. Its caller had then not heard
+// of the Shutdown yet, and may be watching only the nested lease.
+func forwardShutdown(ctx context.Context, cancel context.CancelCauseFunc) {
+	context.AfterFunc(ctx, func() {
+		if errors.Is(context.Cause(ctx), ErrShutdown) {
+			cancel(ErrShutdown)
+		}
+	})
 }
 
 // awaitClosed waits for done, and reports whether done was closed before ctx ended.

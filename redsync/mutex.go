@@ -133,7 +133,8 @@ func (m *Mutex) unlock(ctx context.Context, k *link) error {
 	var ended error
 	switch {
 	case lease != nil:
-		if ended = lease.Err(); !errors.Is(ended, redlock.ErrLost) {
+		// A lease that is past its max hold still has its keys, and Shutdown waits for its Release.
+		if ended = lease.Err(); !errors.Is(ended, redlock.ErrLost) || wasLost(ended, redlock.LostMaxHold) && time.Now().Before(lease.Until()) {
 			ended = lease.Release(ctx)
 		}
 		if errors.Is(ended, redlock.ErrClosed) && !errors.Is(ended, redlock.ErrLost) {

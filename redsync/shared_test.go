@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/testing/locktest"
 	"github.com/redlock-go/redlock/redlocktest"
 	"github.com/redlock-go/redlock/redsync"
 	"github.com/redlock-go/redlock/redsync/internal/source"
@@ -180,5 +181,46 @@ func TestALockThatExpiresDuringTheCheckOfItsClient(t *testing.T) {
 		require.ErrorIs(t, mutex().Lock(), redsync.ErrFailed)
 		d.At(0).Put("job", "old", time.Second)
 		fails(t, redsync.ErrExtendFailed)(mutex(redsync.WithValue("old")).Extend())
+	})
+}
+
+func TestShutdownWaitsForTheUnlock(t *testing.T) {
+	for _, maxHold := range []time.Duration{redlock.Forever, time.Second} {
+		synctest.Test(t, func(t *testing.T) {
+			l, nodes := redlocktest.NewLocker(t, 3, redlock.WithKeyPrefix(""), redlock.WithMaxHold(maxHold))
+			m := locked(t, redsync.Over(l), "job", redsync.WithExpiry(time.Hour))
+			ended := make(chan error, 1)
+			go func() { ended <- l.Shutdown(t.Context()) }()
+			time.Sleep(time.Minute)
+			succeeds(t)(m.Unlock())
+			unlocked := time.Now()
+			require.NoError(t, <-ended)
+			require.Less(t, time.Since(unlocked), time.Second)
+			requireKey(t, nodes, "job", "", 0)
+		})
+	}
+}
+
+// Once its own lease has expired, a mutex acts by its value, whatever ended the lease.
+func TestUnlockPastTheMaxHoldOfALockThatAnotherMutexExtended(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, _ := redlocktest.NewLocker(t, 3, redlock.WithMaxHold(time.Second))
+		m := locked(t, redsync.Over(l), "job")
+		succeeds(t)(redsync.Over(l).NewMutex("job", redsync.WithValue(m.Value()), redsync.WithExpiry(time.Hour)).Extend())
+		time.Sleep(time.Minute)
+		succeeds(t)(m.Unlock())
+	})
+}
+
+func TestALockThatIsForgottenPastItsMaxHold(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, _ := redlocktest.NewLocker(t, 3, redlock.WithMaxHold(time.Second))
+		m := locked(t, redsync.Over(l), "hourly", redsync.WithExpiry(time.Hour))
+		time.Sleep(time.Minute)
+		runtime.KeepAlive(m)
+		for tries := 0; locktest.NodesOf(l).Holds(); tries++ {
+			require.Less(t, tries, 1000, "Shutdown would wait for it")
+			runtime.GC()
+		}
 	})
 }

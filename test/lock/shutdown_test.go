@@ -2,6 +2,7 @@ package lock_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"sync"
@@ -13,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/testing/locktest"
 	"github.com/redlock-go/redlock/redlocktest"
 )
 
@@ -316,6 +318,142 @@ func TestShutdownShowsInTheContextOfDoOnceAcquiresAreRefused(t *testing.T) {
 			for _, cause := range causes {
 				require.ErrorIs(t, cause, redlock.ErrShutdown)
 			}
+		})
+	}
+}
+
+// doer runs work under some kind of lock.
+type doer func(ctx context.Context, l *redlock.Locker, work func(context.Context) error, opts ...redlock.LockOption) error
+
+func doLock(ctx context.Context, l *redlock.Locker, work func(context.Context) error, opts ...redlock.LockOption) error {
+	return l.Do(ctx, "x", work, opts...)
+}
+
+func doPermit(ctx context.Context, l *redlock.Locker, work func(context.Context) error, opts ...redlock.LockOption) error {
+	return redlock.NewSemaphore(l, "x", 1).Do(ctx, work, opts...)
+}
+
+func doBoth(ctx context.Context, l *redlock.Locker, work func(context.Context) error, opts ...redlock.LockOption) error {
+	return l.DoAll(ctx, []string{"w", "x"}, work, opts...)
+}
+
+// beginShutdown returns once Shutdown waits for the holders.
+func beginShutdown(ctx context.Context, l *redlock.Locker) <-chan error {
+	ended := make(chan error, 1)
+	go func() { ended <- l.Shutdown(ctx) }()
+	synctest.Wait()
+	return ended
+}
+
+func TestShutdownLetsAHolderReenterItsLock(t *testing.T) {
+	for name, c := range map[string]struct{ outer, inner doer }{
+		"lock": {doLock, doLock}, "permit": {doPermit, doPermit}, "multi-lock": {doBoth, doLock},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				old, _, _ := twoReplicas(t, redlock.WithReentry())
+				var first, second <-chan error
+				lastWrite := func(ctx context.Context) error {
+					second = beginShutdown(t.Context(), old)
+					time.Sleep(time.Minute)
+					lease, _ := redlock.FromContext(ctx)
+					return errors.Join(ctx.Err(), lease.Extend(ctx, time.Second))
+				}
+				require.NoError(t, c.outer(t.Context(), old, func(ctx context.Context) error {
+					first = beginShutdown(t.Context(), old)
+					require.ErrorIs(t, c.inner(ctx, old, lastWrite), redlock.ErrClosed, "its context has ended")
+					ctx = context.WithoutCancel(ctx)
+					require.ErrorIs(t, old.Do(ctx, "other", lastWrite), redlock.ErrClosed, "it is no holder of that lock")
+					return c.inner(ctx, old, lastWrite)
+				}))
+				require.NoError(t, errors.Join(<-first, <-second))
+			})
+		})
+	}
+}
+
+// Only the request to stop is kept from such a lease, and only if its caller has already heard it.
+func TestShutdownStillEndsALeaseThatWasNestedMeanwhile(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		old, _, _ := twoReplicas(t, redlock.WithReentry())
+		outer, err := old.Acquire(t.Context(), "x")
+		require.NoError(t, err)
+		ended := beginShutdown(t.Context(), old)
+		nest := func(cause error) context.Context {
+			ctx, cancel := context.WithCancelCause(context.WithoutCancel(outer.Context()))
+			defer cancel(cause)
+			inner, err := old.Acquire(ctx, "x")
+			require.NoError(t, err)
+			return inner.Context()
+		}
+		toldLate, finishing := nest(redlock.ErrShutdown), nest(nil)
+		synctest.Wait()
+		require.ErrorIs(t, context.Cause(toldLate), redlock.ErrShutdown)
+		require.NoError(t, finishing.Err())
+
+		require.NoError(t, old.Close())
+		<-finishing.Done()
+		require.ErrorIs(t, context.Cause(finishing), redlock.ErrLost)
+		require.Error(t, <-ended)
+		_, err = old.Acquire(context.WithoutCancel(finishing), "x")
+		require.ErrorIs(t, err, redlock.ErrClosed)
+	})
+}
+
+func TestShutdownWaitsForAHolderPastItsMaxHold(t *testing.T) {
+	for name, hold := range holds {
+		for when, at := range map[string]time.Duration{"before": 59 * time.Second, "after": 61 * time.Second} {
+			t.Run(name+" "+when, func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					old, next, _ := twoReplicas(t, redlock.WithMaxHold(time.Minute))
+					finished := time.Now().Add(63 * time.Second)
+					var all sync.WaitGroup
+					defer all.Wait()
+					all.Go(func() { _ = hold(t.Context(), old, func(context.Context) { time.Sleep(time.Until(finished)) }) })
+					time.Sleep(at)
+
+					require.NoError(t, old.Shutdown(t.Context()))
+					require.WithinRange(t, time.Now(), finished, finished.Add(10*shutdownHop))
+					require.NoError(t, next.Do(t.Context(), "x", func(context.Context) error { return nil }, redlock.WithWait(0)))
+				})
+			})
+		}
+	}
+}
+
+func TestShutdownLetsAJobPastItsMaxHoldRecordItsEnd(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		old, next, _ := twoReplicas(t)
+		lease, err := old.Acquire(t.Context(), "x", redlock.WithMaxHold(time.Second), redlock.WithOncePer(time.Hour))
+		require.NoError(t, err)
+		<-lease.Context().Done()
+		ended := beginShutdown(t.Context(), old)
+		require.NoError(t, errors.Join(lease.Release(t.Context()), <-ended))
+		job, err := next.Job(t.Context(), "x")
+		require.NoError(t, err)
+		require.Equal(t, redlock.RunFailed, job.Runs[0].Outcome)
+	})
+}
+
+func TestShutdownNamesAHolderPastItsMaxHoldUntilItsLeaseExpires(t *testing.T) {
+	for patience, named := range map[time.Duration]bool{3 * time.Second: true, 10 * time.Second: false} {
+		synctest.Test(t, func(t *testing.T) {
+			clock := &locktest.SuspendedClock{Start: time.Now()}
+			old, _, nodes := twoReplicas(t, redlock.WithClock(clock))
+			lease, err := old.Acquire(t.Context(), "x", redlock.WithMaxHold(time.Second))
+			require.NoError(t, err)
+			<-lease.Context().Done()
+			synctest.Wait()
+			clock.Suspended.Add(int64(time.Second)) // the scheduler then visits every lease
+			ctx, cancel := context.WithTimeout(t.Context(), patience)
+			defer cancel()
+
+			if err := old.Shutdown(ctx); named {
+				require.Equal(t, &redlock.ShutdownError{Held: []string{"x"}, Err: context.DeadlineExceeded}, err)
+			} else {
+				require.NoError(t, err)
+			}
+			require.Contains(t, nodes.At(0).Keys(), "lock:x", "the holder may still be working")
 		})
 	}
 }
