@@ -183,7 +183,7 @@ func (r *request) pauseBeforeRetry(ctx context.Context, verdict error, tries int
 	if !ok || isFinal(verdict) {
 		return verdict
 	}
-	pause := max(r.opts.backoff(tries), time.Millisecond)
+	pause := r.opts.pauseAfter(tries)
 	if !until.IsZero() && time.Until(until) < max(pause, q.RetryAfter) && !again {
 		return verdict
 	}

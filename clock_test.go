@@ -31,3 +31,11 @@ func TestMarginBounds(t *testing.T) {
 func at(mono, boot, wall time.Duration) clock.Instant {
 	return clock.Instant{Mono: mono, Boot: boot, Wall: wall}
 }
+
+func TestOptionsWithoutARangeAreBounded(t *testing.T) {
+	opts := lockSettings{waitOptions: waitOptions{wait: Forever - 1}, backoff: func(int) time.Duration { return Forever }}
+	require.LessOrEqual(t, time.Until(opts.deadline()), clock.Horizon)
+	require.Equal(t, clock.Horizon, opts.pauseAfter(1))
+	WithMaxHold(Forever - 1).applyLock(&opts)
+	require.Equal(t, clock.Horizon, opts.maxHold)
+}

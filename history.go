@@ -9,6 +9,7 @@ import (
 	"time"
 	"unicode"
 
+	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/inspect"
 	"github.com/redlock-go/redlock/internal/core/marker"
 	"github.com/redlock-go/redlock/internal/core/token"
@@ -59,7 +60,7 @@ func recordOf(r *marker.Run) RunRecord {
 		return time.UnixMilli(ms)
 	}
 	return RunRecord{
-		Label: r.Label, Host: r.Host, Tick: at(r.Tick), Period: time.Duration(r.Period) * time.Millisecond, Start: token.Since(r.ID), End: at(r.End),
+		Label: r.Label, Host: r.Host, Tick: at(r.Tick), Period: clock.Of(r.Period, time.Millisecond), Start: token.Since(r.ID), End: at(r.End),
 		Rerun: r.Rerun, Outcome: Outcome(r.Outcome), Reason: r.Reason, Previous: at(r.Previous), Missed: r.Missed, AfterLoss: r.AfterLoss, Reset: r.Reset || r.Misdated,
 	}
 }
@@ -92,10 +93,10 @@ func (le *Lease) MarkDone(ctx context.Context) error {
 	until := time.Now().Add(o.opts.ttl)
 	for tries := 1; ; tries++ {
 		err := le.saveRun(ctx)
-		if !errors.Is(err, ErrNoQuorum) || time.Now().After(until) {
+		if !errors.Is(err, ErrNoQuorum) || !time.Now().Before(until) {
 			return err
 		}
-		if err := o.l.nodes.Sleep(ctx, max(o.opts.backoff(tries), time.Millisecond), err); err != nil {
+		if err := o.l.nodes.Sleep(ctx, min(o.opts.pauseAfter(tries), time.Until(until)), err); err != nil {
 			return err
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/cluster"
 	"github.com/redlock-go/redlock/internal/core/config"
 	"github.com/redlock-go/redlock/internal/core/nodeset"
@@ -325,7 +326,7 @@ type SealReport struct {
 // The reports are in the order of the Locker's nodes. The error is nil if all nodes are sealed, and otherwise has a
 // *[NodeError] for each node that may not be. If ctx is done or the Locker is closed, there are no reports.
 func (l *Locker) Seal(ctx context.Context, wait time.Duration) ([]SealReport, error) {
-	all, err := l.nodes.SealAll(ctx, wait)
+	all, err := l.nodes.SealAll(ctx, clock.Bound(wait))
 	if err != nil {
 		return nil, err
 	}

@@ -31,9 +31,12 @@ import (
 //  5. Add rows under "Options" and "Calls and options" in docs/reference.md, and an entry to effects in
 //     test/lock/options_test.go. TestEveryCellOfTheTable then tries the option with every kind of call.
 //
+// A duration needs a checked range or clock.Bound, and a row in test/durations.
+//
 // For an environment variable, also extend envSettings and envOption in redlock.go. Flags are in internal/cli/grammar.go.
 
-// Forever makes [WithWait] wait until the context is done. It is the default.
+// Forever makes [WithWait] wait until the context is done, and lifts the limit of [WithMaxHold]. It is the default of
+// both. Any other duration of more than a hundred years counts as a hundred, unless it is refused.
 const Forever = time.Duration(math.MaxInt64)
 
 const (
@@ -146,6 +149,7 @@ func WithNodeTimeout(d time.Duration) Option {
 
 // WithDrift sets the allowance for clock drift during one lease. The default is 1 % of the TTL plus 2 ms.
 func WithDrift(d Drift) Option {
+	d.Fixed = clock.Bound(d.Fixed)
 	return lockerOption(func(s *settings) { s.drift = d })
 }
 
@@ -254,10 +258,13 @@ func WithFencing() LockOption {
 }
 
 // WithMaxHold cancels the lease's Context ([LostMaxHold]) and stops its renewal after d. The holder may still be
-// working, so the key is left to expire unless the holder releases it. By default there is no limit.
+// working, so the key is left to expire unless the holder releases it. The default is [Forever]: no limit.
 func WithMaxHold(d time.Duration) LockOption {
 	return lockOption(func(s *lockSettings) {
-		s.maxHold, s.given = d, s.given|optMaxHold
+		s.maxHold, s.given = clock.Bound(d), s.given|optMaxHold
+		if d == Forever {
+			s.maxHold = 0
+		}
 		if d <= 0 {
 			s.err = errors.Join(s.err, &ConfigError{"max hold", d.String(), "must be above zero; leave the option out for no limit"})
 		}
@@ -381,7 +388,12 @@ func (opts *lockSettings) deadline() time.Time {
 	if opts.wait == Forever {
 		return time.Time{}
 	}
-	return time.Now().Add(opts.wait)
+	return time.Now().Add(clock.Bound(opts.wait))
+}
+
+// pauseAfter returns the pause that the caller's Backoff chooses after the given attempt, and at least a millisecond.
+func (opts *lockSettings) pauseAfter(attempt int) time.Duration {
+	return max(clock.Bound(opts.backoff(attempt)), time.Millisecond)
 }
 
 // Backoff returns the delay after the given attempt has failed; the first attempt is 1. It must be safe for concurrent
@@ -396,9 +408,10 @@ func FullJitter(first, most time.Duration) Backoff {
 	if first <= 0 || most <= 0 {
 		return nil
 	}
+	most = clock.Bound(most)
 	return func(attempt int) time.Duration {
 		ceiling := most
-		if shift := attempt - 1; shift < 32 && first<<shift < most && first<<shift > 0 {
+		if shift := attempt - 1; shift < 32 && first <= most>>shift {
 			ceiling = first << shift
 		}
 		return time.Duration(rand.Int64N(int64(ceiling) + 1))

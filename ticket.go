@@ -271,7 +271,7 @@ func (l *Locker) Redeem(ctx context.Context, ticket string, opts ...LockOption) 
 	}
 	r.outer, r.opts.jobOptions = nil, jobOptions{}
 	r.opts.fencing = r.opts.fencing || t.Fence > 0
-	r.opts.minHold = max(r.opts.minHold, time.Duration(t.MinHold)*time.Millisecond)
+	r.opts.minHold = max(r.opts.minHold, clock.Of(t.MinHold, time.Millisecond))
 	return r.dispatch(ctx)
 }
 
@@ -306,7 +306,7 @@ func (r *request) redeem(ctx context.Context) (*Lease, error) {
 		if metAnother := refused && (state.Redeemable || state.BeingRedeemed); !metAnother || isFinal(err) || tries == redeemTries {
 			return nil, err
 		}
-		if err := l.nodes.Sleep(ctx, max(r.opts.backoff(tries), time.Millisecond), err); err != nil {
+		if err := l.nodes.Sleep(ctx, r.opts.pauseAfter(tries), err); err != nil {
 			return nil, err
 		}
 	}

@@ -118,7 +118,7 @@ func (r *request) readReport(ctx context.Context, report *waiters.Report) error 
 // slow, use the Locker, or panic.
 func (r *request) backoff() time.Duration {
 	r.pauses++
-	return r.opts.backoff(r.pauses)
+	return r.opts.pauseAfter(r.pauses)
 }
 
 // awaitWakeUp blocks until the line signals the call, which Lines.advance and Lines.WakeCaller in package waiters do.

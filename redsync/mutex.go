@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/token"
 )
 
@@ -50,7 +51,7 @@ func (m *Mutex) Until() time.Time {
 	if lease == nil {
 		return time.Time{}
 	}
-	return lease.Until().Add(-time.Duration((m.drift - ownDrift) * float64(m.expiry)))
+	return lease.Until().Add(-clock.Scale(m.expiry, m.drift-ownDrift))
 }
 
 // Lease returns the underlying lease, for features that redsync lacks, such as a context that is cancelled at the
@@ -91,7 +92,7 @@ func (m *Mutex) call(ctx context.Context, f func(ctx context.Context, k *link) e
 	if r.given != nil {
 		return f(ctx, r.given)
 	}
-	k, err := shared.enter(r, r.nodeTimeout(time.Duration(min(m.timeoutFactor*float64(m.expiry), float64(mostTimeout)))))
+	k, err := shared.enter(r, r.nodeTimeout(clock.Scale(m.expiry, m.timeoutFactor)))
 	if err != nil {
 		return err
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/alecthomas/kong"
 
+	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/config"
 )
 
@@ -26,7 +27,7 @@ func (d *duration) Decode(ctx *kong.DecodeContext) error {
 
 func (d *duration) set(text string) error {
 	v, err := config.Duration(text)
-	*d = duration(v)
+	*d = duration(clock.Bound(v))
 	return err
 }
 

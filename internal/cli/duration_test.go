@@ -1,11 +1,15 @@
 package cli
 
 import (
+	"math"
+	"reflect"
 	"testing"
 	"time"
 
 	"github.com/alecthomas/kong"
 	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock/internal/core/clock"
 )
 
 func TestSecondsAsFlockReadsThem(t *testing.T) {
@@ -29,4 +33,31 @@ func TestAWrongDurationIsNamedAsItWasTyped(t *testing.T) {
 		require.Equal(t, exitUsage, r.code, flag)
 		require.Contains(t, r.err, want)
 	}
+}
+
+// kong decodes a flag's variable like the flag. test/durations has the durations of the library.
+func TestEveryDurationFlagIsBounded(t *testing.T) {
+	t.Parallel()
+	parser, err := (&app{flags: &grammar{}}).parser()
+	require.NoError(t, err)
+	found := 0
+	for _, command := range append(parser.Model.Leaves(false), parser.Model.Node) {
+		for _, flag := range command.Flags {
+			kind := flag.Target.Type()
+			if kind.Kind() == reflect.Pointer {
+				kind = kind.Elem()
+			}
+			if kind.Kind() != reflect.Int64 || kind.PkgPath() == "" { // every type of duration is a named int64
+				continue
+			}
+			found++
+			for given, want := range map[time.Duration]time.Duration{
+				math.MinInt64: -clock.Horizon, -1: -1, 0: 0, 1: 1, clock.Longest + 1: clock.Longest + 1, math.MaxInt64: clock.Horizon,
+			} {
+				require.NoError(t, flag.Parse(kong.ScanFromTokens(kong.Token{Type: kong.FlagValueToken, Value: given.String()}), flag.Target))
+				require.EqualValues(t, want, reflect.Indirect(flag.Target).Int(), "%s --%s=%v", command.Name, flag.Name, given)
+			}
+		}
+	}
+	require.Greater(t, found, 15)
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/clock"
 )
 
 // Kill makes the node refuse new connections, and closes the open ones. The data is kept, as with an append-only file.
@@ -166,7 +167,7 @@ func (n *Node) RefuseAll(err error) {
 func (n *Node) SkewClock(offset time.Duration, rate float64) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.base, n.offset, n.rate = n.now(), offset, rate
+	n.base, n.offset, n.rate = n.now(), clock.Bound(offset), rate
 }
 
 // DriftClock lets the node's clock run at rate, starting from its current time.

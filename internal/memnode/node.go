@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/clock"
 )
 
 // Node is one server. All methods are safe for concurrent use.
@@ -107,7 +108,7 @@ func ident(kind, name string, count int) string {
 // tick reads the clock. A whole call happens at that one moment, as in a Redis script: a key that GET has seen cannot
 // have expired by the following PEXPIRE.
 func (n *Node) tick() {
-	since := time.Duration(float64(n.now().Sub(n.base)) * n.rate)
+	since := clock.Scale(n.now().Sub(n.base), n.rate)
 	n.micros = n.base.Add(since + n.offset).UnixMicro()
 }
 
@@ -215,7 +216,7 @@ func pttlOf(ms int64) time.Duration {
 	if ms < 0 {
 		return time.Duration(ms)
 	}
-	return time.Duration(ms) * time.Millisecond
+	return clock.Of(ms, time.Millisecond)
 }
 
 // Connections returns how many connections the node has accepted so far, and how many of them are open.

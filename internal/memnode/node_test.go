@@ -12,23 +12,23 @@ import (
 
 func TestMain(m *testing.M) { testmain.Run(m) }
 
-// clock is a time that only the test moves.
-type clock struct{ t time.Time }
+// fakeClock is a time that only the test moves.
+type fakeClock struct{ t time.Time }
 
-func (c *clock) now() time.Time          { return c.t }
-func (c *clock) advance(d time.Duration) { c.t = c.t.Add(d) }
+func (c *fakeClock) now() time.Time          { return c.t }
+func (c *fakeClock) advance(d time.Duration) { c.t = c.t.Add(d) }
 
 // bench is a node with one session on a clock of the test.
 type bench struct {
 	*Node
-	*clock
+	*fakeClock
 	t *testing.T
 	s *Session
 }
 
 func newBench(t *testing.T) *bench {
 	t.Helper()
-	c := &clock{time.Unix(1_700_000_000, 0)}
+	c := &fakeClock{time.Unix(1_700_000_000, 0)}
 	n := New("n", c.now)
 	return &bench{n, c, t, n.NewSession()}
 }
@@ -91,18 +91,18 @@ func TestSkewAndStepMoveExpiry(t *testing.T) {
 	b.absent("fast")
 
 	b.SkewClock(time.Hour, 1)
-	require.Equal(t, b.clock.now().Add(time.Hour).UnixMicro(), b.hello().Facts.Time)
+	require.Equal(t, b.fakeClock.now().Add(time.Hour).UnixMicro(), b.hello().Facts.Time)
 	b.Put("k", "v", time.Minute)
 	b.StepClock(-10 * time.Second)
 	b.stands("k", "v", 70_000)
 	b.StepClock(71 * time.Second)
 	b.absent("k")
-	require.Equal(t, b.clock.now().Add(time.Hour+61*time.Second).UnixMicro(), b.hello().Facts.Time)
+	require.Equal(t, b.fakeClock.now().Add(time.Hour+61*time.Second).UnixMicro(), b.hello().Facts.Time)
 }
 
 func TestStepKeepsTheRate(t *testing.T) {
 	b := newBench(t)
-	start := b.clock.now()
+	start := b.fakeClock.now()
 	b.SkewClock(0, 0.5)
 	b.advance(10 * time.Second)
 	b.StepClock(time.Second)
@@ -113,7 +113,7 @@ func TestStepKeepsTheRate(t *testing.T) {
 // A clock that moves while a call runs must not let it see two times: with an
 // extend that finds the key and then no key, "mine" would be said of nothing.
 func TestOneCallIsOneMoment(t *testing.T) {
-	c := &clock{time.Unix(1_700_000_000, 0)}
+	c := &fakeClock{time.Unix(1_700_000_000, 0)}
 	moving := false
 	n := New("n", func() time.Time {
 		if moving {
@@ -152,7 +152,7 @@ func TestHelloFillsTheFacts(t *testing.T) {
 	require.Regexp(t, `^127\.0\.0\.1:\d+$`, f.Addr)
 	f.Addr = ""
 	require.Equal(t, &backend.Facts{
-		ClientID: 1, RunID: b.RunID(), Version: "7.0.15", Mode: "standalone", Time: b.clock.now().UnixMicro(),
+		ClientID: 1, RunID: b.RunID(), Version: "7.0.15", Mode: "standalone", Time: b.fakeClock.now().UnixMicro(),
 		MaxMemory: 1 << 20, Policy: "allkeys-lru", AOF: true, MinReplicas: -1, UptimeSecond: 42,
 	}, f)
 }

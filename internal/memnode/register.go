@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/clock"
 )
 
 // This file models the scripts of a waiter's poll: sight.lua, read.lua and register.lua.
@@ -80,7 +81,7 @@ func (n *Node) register(c *backend.Call) backend.Reply {
 		p.Ahead, till = max(p.Ahead, 1), end
 	}
 	if p.Ahead > 0 && till > 0 {
-		p.Wait = time.Duration(till-n.millis()+1) * time.Millisecond
+		p.Wait = clock.Of(till-n.millis()+1, time.Millisecond)
 	}
 	queue, _ := n.zrange(c.QueueKey)
 	p.Offer, p.Length, p.LegacySince = max(n.micros, p.Counter+1, n.edgeScore(c.QueueKey, true)+1), len(queue), n.edgeScore(c.WakeKey, false)

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/clock"
 )
 
 // This file models the basic scripts, command by command. As on a server, a refused command ends the script, and the
@@ -309,5 +310,5 @@ func (n *Node) quarantine(c *backend.Call) {
 // fillSeal sets the seal and the remaining quarantine in r. As in seal.lua, a quarantine key without a TTL does not count.
 func (n *Node) fillSeal(c *backend.Call, sealValue string, r *backend.Reply) {
 	left := max(0, n.pttl(c.QuarantineKey))
-	r.Seal, r.Quarantined, r.QuarantineTTL = sealValue, left > 0, time.Duration(left)*time.Millisecond
+	r.Seal, r.Quarantined, r.QuarantineTTL = sealValue, left > 0, clock.Of(left, time.Millisecond)
 }

@@ -51,7 +51,7 @@ func TestExtend(t *testing.T) {
 	c.Token = "a"
 	require.Equal(t, backend.Readded, b.do(c).Code)
 
-	c.NotAfter = b.clock.now().UnixMicro()
+	c.NotAfter = b.fakeClock.now().UnixMicro()
 	require.Equal(t, backend.Mine, b.do(c).Code)
 	b.advance(time.Microsecond)
 	c.TTL = time.Hour

@@ -34,7 +34,7 @@ func lowerMedian(times []int64) int64 {
 }
 
 func micros(n int64) time.Duration {
-	return time.Duration(min(n, clock.Longest.Microseconds())) * time.Microsecond
+	return clock.Of(n, time.Microsecond)
 }
 
 // checkClocks returns an error if the old clocks are more than maxAhead ahead of the new ones. The tokens of a lock

@@ -5,5 +5,7 @@
 // largest of the three differences, so that it never relies on a lease for too long. Code that waits for other holders'
 // leases to expire uses [Instant.Waited], the smallest.
 //
+// [Bound] keeps the durations that come from outside far from overflow.
+//
 // This package knows nothing of leases or nodes.
 package clock

@@ -61,14 +61,3 @@ func Quick(c Source) Moment {
 	}
 	return Read(c)
 }
-
-// Longest is an upper limit for durations, which keeps their sums far from overflow.
-const Longest = 10 * 365 * 24 * time.Hour
-
-// CeilMillis rounds d up to whole milliseconds, the unit of Redis TTLs.
-func CeilMillis(d time.Duration) time.Duration {
-	if d <= 0 || d > Longest {
-		return d // will be rejected, and the error should show it unchanged; the sum below might overflow
-	}
-	return (d + time.Millisecond - 1).Truncate(time.Millisecond)
-}

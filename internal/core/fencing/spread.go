@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/redlock-go/redlock/internal/core/clock"
 )
 
 // ErrClockSpread means that the nodes' clocks or counters are too far apart for fencing.
@@ -67,7 +69,7 @@ func (f *Attempt) checkSpread(n *answer, clock, end int64) error {
 	return nil
 }
 
-func micros(n int64) time.Duration { return time.Duration(n) * time.Microsecond }
+func micros(n int64) time.Duration { return clock.Of(n, time.Microsecond) }
 
 // spreadError describes a node whose clock or counter is too far from the others'. It matches [ErrClockSpread].
 type spreadError struct {

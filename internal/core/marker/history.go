@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/clock"
 )
 
 // This file implements a job's history. A node stores it as a stamp, a space, and JSON; the stamp is a digest of the
@@ -188,4 +189,4 @@ func (h *history) text() (string, time.Duration) {
 	return hex.EncodeToString(digest[:12]) + " " + string(list), min(life, keptAtMost)
 }
 
-func millis(ms int64) time.Duration { return time.Duration(ms) * time.Millisecond }
+func millis(ms int64) time.Duration { return clock.Of(ms, time.Millisecond) }

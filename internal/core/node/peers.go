@@ -33,7 +33,7 @@ func AskPeers(master Asker, first backend.Reply, others []Asker) Peers {
 		for n := 0; n < clockSamples && r.Behind > MaxClockAhead && r.isReplica() && first.Code == backend.OK && r.sharesForkWith(&first); n++ {
 			// The new master's clock is read second, so the delay between the reads can only overstate the offset.
 			if old, newMaster := ask(), master(); old.Time > 0 && newMaster.Time > 0 && old.Replid == r.Replid && newMaster.Replid == first.Replid {
-				r.Behind = min(r.Behind, time.Duration(newMaster.Time-old.Time)*time.Microsecond)
+				r.Behind = min(r.Behind, clock.Of(newMaster.Time-old.Time, time.Microsecond))
 			}
 		}
 	}

@@ -251,7 +251,8 @@ func (c *change) retireByHand(p *participant) step {
 
 // maxTTLOf returns a max TTL whose quarantine is at least q.
 func maxTTLOf(q time.Duration) time.Duration {
-	return clock.CeilMillis(max(seal.MinTTL, (q-2*time.Second)*100/101)) + time.Millisecond
+	q -= 2 * time.Second
+	return clock.CeilMillis(max(seal.MinTTL, q-q/101)) + time.Millisecond // q*100 would overflow at three years
 }
 
 // writeLast makes the last pass of a command. If the pass skips every participant, the Outcome is Idle.

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/redisconn"
@@ -38,7 +39,7 @@ func (s *Set) checkLists(ctx context.Context, reports []Report, hellos []node.An
 			at, all := own.replies[i].Time/1000, parseListUses(&own.replies[i])
 			ownUses[i] = append(ownUses[i], listUse{nodeList: own.nodeList, since: at})
 			if other, lacks := own.findConflict(all, own.inUseSince(slices.Concat(ownUses[i], all), at), at, ListsRecent); len(lacks) > 0 {
-				ago := (time.Duration(at-other.last) * time.Millisecond).Round(time.Second)
+				ago := clock.Of(at-other.last, time.Millisecond).Round(time.Second)
 				instead := strings.Trim(fmt.Sprintf("%q", own.extraNames(&other.nodeList)), "[]")
 				what := fmt.Sprintf("another client, %v ago, did not vote on it but on %s: both clients may hold the same lock", ago, instead)
 				for _, k := range lacks {

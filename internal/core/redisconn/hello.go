@@ -13,6 +13,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/diag"
 )
 
@@ -220,7 +221,7 @@ func scriptsNeeded(err error) error {
 // readSealed reads the seal and the quarantine from the answer of seal.lua or look.lua.
 func readSealed(v []value, r *backend.Reply) {
 	r.Seal = v[1].word()
-	r.QuarantineTTL = time.Duration(v[2].num) * time.Millisecond
+	r.QuarantineTTL = clock.Of(v[2].num, time.Millisecond)
 	r.Quarantined = v[2].num > 0
 	r.Term, r.Origin = v[3].word(), v[4].word()
 	if len(v) > 5 {
@@ -268,7 +269,7 @@ func silences(replication infoText) map[string]time.Duration {
 		lag, err := strconv.ParseUint(fields["lag"], 10, 31)
 		if err == nil && fields["state"] == "online" && (first || fields["offset"] != "0") {
 			addr := net.JoinHostPort(fields["ip"], fields["port"])
-			all[addr] = max(all[addr], time.Duration(lag)*time.Second)
+			all[addr] = max(all[addr], clock.Of(int64(lag), time.Second))
 		}
 	}
 	return all

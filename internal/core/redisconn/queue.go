@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/clock"
 )
 
 // This file writes and reads the calls about a lock's queue.
@@ -71,7 +72,7 @@ func readQueuePosition(v []value, r *backend.Reply) {
 	}
 	position := &backend.QueuePosition{
 		Offer: v[0].num, Counter: v[1].num, Length: int(min(v[2].num, math.MaxInt32)), Ahead: int(min(v[3].num, math.MaxInt32)),
-		Wait: time.Duration(min(v[4].num, math.MaxInt32)) * time.Millisecond, LegacySince: v[5].num,
+		Wait: clock.Of(v[4].num, time.Millisecond), LegacySince: v[5].num,
 	}
 	readSeen(&v[6], 1, backend.Reply{Code: backend.OK, QueuePosition: position}, r)
 }

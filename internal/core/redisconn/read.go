@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/clock"
 )
 
 // This file turns the server's answers into replies. The server is not trusted: an answer of an unexpected shape is an
@@ -114,7 +115,7 @@ func pttlOf(ms int64) time.Duration {
 	if ms < 0 {
 		return time.Duration(ms)
 	}
-	return time.Duration(ms) * time.Millisecond
+	return clock.Of(ms, time.Millisecond)
 }
 
 // readCode reads an answer that is a single integer.

@@ -5,6 +5,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/redlock-go/redlock/internal/core/clock"
 )
 
 // The modes of a seal. A node that is Void, Moving or Retired votes for no client.
@@ -105,7 +107,7 @@ func Parse(text string) (Seal, bool) {
 	}
 	return Seal{
 		Spec: Spec{
-			Mode: f[1], N: int(num[0]), List: list, MaxTTL: time.Duration(num[1]) * time.Millisecond, DB: int(num[2]), Votes: votes,
+			Mode: f[1], N: int(num[0]), List: list, MaxTTL: clock.Of(num[1], time.Millisecond), DB: int(num[2]), Votes: votes,
 		},
 		At: time.Duration(num[3]) * time.Millisecond, Replid: f[6], Termed: termed,
 	}, true

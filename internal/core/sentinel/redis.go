@@ -137,7 +137,7 @@ func askSentinel(ctx context.Context, conn *redisconn.Client, name string) (repo
 	if err != nil || age < 0 {
 		return report, errors.New("SENTINEL MASTER shows no role-reported-time")
 	}
-	report.Age = time.Duration(min(age, clock.Longest.Milliseconds())) * time.Millisecond
+	report.Age = clock.Of(age, time.Millisecond)
 	for _, v := range others.Val() {
 		f := parsePairs(v)
 		if f["runid"] != "" {
