@@ -1,0 +1,31 @@
+module github.com/redlock-go/redlock/test/durations
+
+go 1.26.0
+
+replace (
+	github.com/redlock-go/redlock => ../../
+	github.com/redlock-go/redlock/plugs/cronlock => ../../plugs/cronlock
+	github.com/redlock-go/redlock/plugs/gocronlock => ../../plugs/gocronlock
+)
+
+require (
+	github.com/redlock-go/redlock v0.0.0
+	github.com/redlock-go/redlock/plugs/cronlock v0.0.0
+	github.com/redlock-go/redlock/plugs/gocronlock v0.0.0
+	github.com/robfig/cron/v3 v3.0.1
+	github.com/stretchr/testify v1.12.1
+)
+
+require (
+	github.com/cespare/xxhash/v2 v2.3.0 // indirect
+	github.com/go-co-op/gocron/v2 v2.23.2 // indirect
+	github.com/google/uuid v1.6.0 // indirect
+	github.com/hashicorp/errwrap v1.0.0 // indirect
+	github.com/hashicorp/go-multierror v1.1.1 // indirect
+	github.com/jonboulle/clockwork v0.5.0 // indirect
+	github.com/redis/go-redis/v9 v9.23.0 // indirect
+	go.uber.org/atomic v1.12.0 // indirect
+	go.uber.org/goleak v1.3.0 // indirect
+	go.yaml.in/yaml/v3 v3.0.5 // indirect
+	golang.org/x/sys v0.50.0 // indirect
+)
