@@ -29,7 +29,7 @@ var errBusy = errors.New("BUSY Redis is busy running a script")
 // mixedList returns an initialised node of each of the kinds, and the server behind each.
 func mixedList(t *testing.T, kinds string) (nodes []redlock.Node, mems []*memnode.Node) {
 	t.Helper()
-	for i, kind := range strings.Fields(kinds) {
+	for i, kind := range strings.Split(kinds, ",") {
 		name := fmt.Sprint(kind, i)
 		mem := memnode.New(name, nil)
 		n := redlock.NodeOver(mem.Dialer())
@@ -76,7 +76,7 @@ func TestANodeBesideAClusterIsSealed(t *testing.T) {
 	for _, kind := range []string{"plain", "sentinel", "endpoint", "cluster"} {
 		t.Run(kind, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				nodes, mems := mixedList(t, kind+" cluster plain")
+				nodes, mems := mixedList(t, kind+",cluster,plain")
 				mems[0].Forget()
 				require.NoError(t, locktest.RegainVotes(t.Context(), loneLocker(t, nodes), time.Sleep))
 			})
@@ -86,7 +86,7 @@ func TestANodeBesideAClusterIsSealed(t *testing.T) {
 
 func TestABucketThatRefusedACheckIsAskedForTheNextSeal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		nodes, mems := mixedList(t, "plain plain cluster")
+		nodes, mems := mixedList(t, "plain,plain,cluster")
 		l := loneLocker(t, nodes)
 		sealedNow(t, l, 0) // connects every bucket
 		tryAndRest(t, l)
@@ -153,7 +153,7 @@ func TestAnUnsealedNodeThatRefusedACheckIsSealed(t *testing.T) {
 
 func TestAnIdleNodeIsAskedWhenTheOneThatVouchedIsGone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		nodes, mems := mixedList(t, "plain plain plain")
+		nodes, mems := mixedList(t, "plain,plain,plain")
 		l := loneLocker(t, nodes)
 		tryAndRest(t, l)
 		mems[0].Flush()
@@ -172,7 +172,7 @@ func TestAnIdleNodeIsAskedWhenTheOneThatVouchedIsGone(t *testing.T) {
 // Only an operator can help a Locker with wrong settings, so its pipelines rest while no node needs a seal.
 func TestForeignSealsAreNotPolled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		nodes, mems := mixedList(t, "plain plain plain")
+		nodes, mems := mixedList(t, "plain,plain,plain")
 		l := locktest.OverFake(t, nodes, redlock.WithListVersion(1), locktest.NoLog)
 		locktest.StopListWatch(l)
 		tryAndRest(t, l)
@@ -184,7 +184,7 @@ func TestForeignSealsAreNotPolled(t *testing.T) {
 
 func TestALockerThatMayNotSealNoticesTheSealsOfAnother(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		nodes, mems := mixedList(t, "plain plain plain")
+		nodes, mems := mixedList(t, "plain,plain,plain")
 		mems[0].Forget()
 		mems[1].Forget()
 		l := loneLocker(t, locktest.ListOf(mems, []int{0, 1, 2}, 2))
@@ -199,7 +199,7 @@ func TestALockerThatMayNotSealNoticesTheSealsOfAnother(t *testing.T) {
 
 func TestANodeIsSealedOnceAForeignSealIsGone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		nodes, mems := mixedList(t, "plain plain plain plain plain")
+		nodes, mems := mixedList(t, "plain,plain,plain,plain,plain")
 		mems[0].Forget()
 		mems[1].Forget()
 		require.NoError(t, locktest.OverMem(t, mems[1:2]).Init(t.Context()))
@@ -216,7 +216,7 @@ func TestANodeIsSealedOnceAForeignSealIsGone(t *testing.T) {
 // A Locker that only reads writes no seal. Its first acquire does, although it is not sent to the node that needs one.
 func TestTheFirstAcquireSealsWhatAReadHasFound(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		nodes, mems := mixedList(t, "plain plain plain")
+		nodes, mems := mixedList(t, "plain,plain,plain")
 		mems[0].Forget()
 		l := loneLocker(t, nodes)
 		_, _ = l.Busy(t.Context(), "*")
@@ -232,7 +232,7 @@ func TestTheFirstAcquireSealsWhatAReadHasFound(t *testing.T) {
 var recoverySeeds = flag.Uint64("recovery.seeds", 20, "how many seeds TestEveryNodeVotesAgainAfterRandomFaults plays")
 
 func TestEveryNodeVotesAgainAfterRandomFaults(t *testing.T) {
-	lists := []string{"plain", "cluster", "plain sentinel endpoint", "plain plain cluster", "cluster cluster plain", "cluster sentinel endpoint"}
+	lists := []string{"plain", "cluster", "plain,sentinel,endpoint", "plain,plain,cluster", "cluster,cluster,plain", "cluster,sentinel,endpoint"}
 	heal := func(m *memnode.Node) {
 		m.Start()
 		m.Resume()
@@ -271,7 +271,7 @@ func TestEveryNodeVotesAgainAfterRandomFaults(t *testing.T) {
 
 func TestRegainVotesRejectsBadInput(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		nodes, mems := mixedList(t, "plain plain plain")
+		nodes, mems := mixedList(t, "plain,plain,plain")
 		mems[2].Flush()
 		mems[2].Refuse(backend.Seal, errBusy)
 		require.ErrorContains(t, locktest.RegainVotes(t.Context(), loneLocker(t, nodes), time.Sleep), "plain2 does not vote again")
