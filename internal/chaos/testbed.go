@@ -18,6 +18,7 @@ import (
 	"github.com/redlock-go/redlock/internal/chaos/judge"
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
 	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/config"
 )
 
 // file is what a server of ours writes down.
@@ -88,7 +89,7 @@ func newField(ctx context.Context, c Config) (_ *testbed, err error) {
 	if err != nil {
 		return nil, err
 	}
-	nodes, err := redlock.ParseNodes(f.urls...)
+	nodes, err := config.AwaitFiles(ctx, func() ([]redlock.Node, error) { return redlock.ParseNodes(f.urls...) })
 	if err != nil {
 		return nil, err
 	}

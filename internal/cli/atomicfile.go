@@ -1,8 +1,11 @@
 package cli
 
 import (
+	"context"
 	"errors"
 	"os"
+
+	"github.com/redlock-go/redlock/internal/core/config"
 )
 
 // atomicFile is written under a temporary name and renamed when it is complete, so an interrupted run leaves the
@@ -15,13 +18,29 @@ type atomicFile struct {
 
 func createAtomicFile(path string) (d *atomicFile, err error) {
 	d = &atomicFile{path: path}
-	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
+	if isSpecialFile(path) {
 		d.file, err = os.OpenFile(path, os.O_WRONLY, 0)
 		return d, err
 	}
 	d.part = path + ".part"
 	d.file, err = os.Create(d.part)
 	return d, err
+}
+
+// isSpecialFile reports whether path exists and is not a regular file.
+func isSpecialFile(path string) bool {
+	info, err := os.Stat(path)
+	return err == nil && !info.Mode().IsRegular()
+}
+
+// awaitOutput calls use, which opens or writes path. A pipe waits for its reader, so there ctx ends the wait. A regular
+// file is always waited for, or its temporary file could be left behind.
+func awaitOutput(ctx context.Context, path string, use func() error) error {
+	if !isSpecialFile(path) {
+		return use()
+	}
+	_, err := config.AwaitFiles(ctx, func() (struct{}, error) { return struct{}{}, use() })
+	return err
 }
 
 // commit closes the file and renames it to its final name.

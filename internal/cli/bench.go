@@ -9,6 +9,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/core/config"
 )
 
 // benchCmd measures the lock on a deployment.
@@ -97,7 +98,7 @@ func (c *benchCmd) testbed(a *app) (*testbed, error) {
 	if c.SelfHosted > 0 {
 		return redisTestbed(a.ctx, c.SelfHosted)
 	}
-	nodes, err := a.nodes()
+	nodes, err := config.AwaitFiles(a.ctx, a.nodes)
 	return &testbed{nodes: nodes, kind: "nodes of yours", close: func() {}}, err
 }
 

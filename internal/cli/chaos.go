@@ -104,7 +104,8 @@ func (c *chaosCmd) Run(a *app) error {
 	defer stop()
 	var page *atomicFile
 	if c.HTML != "" { // report an unwritable path before the run, not after it
-		if page, err = createAtomicFile(c.HTML); err != nil {
+		create := func() (err error) { page, err = createAtomicFile(c.HTML); return err }
+		if err := awaitOutput(ctx, c.HTML, create); err != nil {
 			return err
 		}
 		defer page.discard()
@@ -121,7 +122,8 @@ func (c *chaosCmd) Run(a *app) error {
 		fmt.Fprint(a.errs, "\r\x1b[K")
 	}
 	if page != nil {
-		if err := errors.Join(c.write(page.file, &out), page.commit()); err != nil {
+		write := func() error { return c.write(page.file, &out) }
+		if err := errors.Join(awaitOutput(ctx, c.HTML, write), page.commit()); err != nil {
 			return err
 		}
 	}

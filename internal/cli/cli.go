@@ -35,8 +35,9 @@ const (
 type app struct {
 	ctx            context.Context //nolint:containedctx // an app lives for one call of Run
 	env            environment
-	command        []string // the arguments after "--"
-	dashes         bool     // the command line has a "--"
+	passwords      *config.Passwords // those of env; nil until they have been read
+	command        []string          // the arguments after "--"
+	dashes         bool              // the command line has a "--"
 	given          map[string]bool
 	stdin          io.Reader
 	stdout, stderr io.Writer // lineWriters, for all text

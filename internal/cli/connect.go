@@ -12,16 +12,20 @@ import (
 
 // urls splits a flag's lists of nodes into URLs, and adds the passwords from the environment.
 func (a *app) urls(lists []string) ([]string, error) {
-	urls, err := config.Variables(a.env).URLs(lists...)
-	if err != nil {
-		return nil, &usageError{err.Error()}
+	if a.passwords == nil { // only once, since a password may come from a pipe
+		passwords, err := config.Variables(a.env).Passwords()
+		if err != nil {
+			return nil, &usageError{err.Error()}
+		}
+		a.passwords = &passwords
 	}
-	return urls, nil
+	return a.passwords.URLs(lists...), nil
 }
 
 const noNodes = "no nodes"
 
-// nodes returns the nodes in --nodes.
+// nodes returns the nodes in --nodes. It reads their passwords and certificates, so a command that already catches
+// signals must call it, and likewise locker and observer, through [config.AwaitFiles].
 func (a *app) nodes() ([]redlock.Node, error) { return a.nodesIn(a.flags.Nodes) }
 
 // nodesIn parses a flag's lists of nodes. An empty list is a usage error.

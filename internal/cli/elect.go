@@ -49,7 +49,7 @@ func (c *electCmd) Run(a *app) error {
 	s := supervise.Start(a.ctx, a.asyncStderr, a.stderr)
 	defer s.Close()
 	r.renewals = newRenewals(time.Duration(r.Grace))
-	l, err := a.locker(r.renewals.hook())
+	l, err := a.supervisedLocker(s, r.renewals.hook())
 	if err != nil {
 		return r.exitWith(a, err)
 	}

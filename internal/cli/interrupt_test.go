@@ -4,8 +4,11 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"io"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -55,6 +58,74 @@ func TestChaosEndsByASignal(t *testing.T) {
 		require.NoError(t, err)
 		require.Empty(t, left, "a page of nothing")
 	}
+}
+
+func namedPipe(t *testing.T) string {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "pipe")
+	require.NoError(t, syscall.Mkfifo(path, 0o600))
+	return path
+}
+
+// awaitReader returns the writing end of a named pipe, once a reader waits for it.
+func awaitReader(t *testing.T, pipe string) (w *os.File) {
+	t.Helper()
+	require.Eventually(t, func() bool {
+		w, _ = os.OpenFile(pipe, os.O_WRONLY|syscall.O_NONBLOCK, 0)
+		return w != nil
+	}, waitFor, tick)
+	t.Cleanup(func() { _ = w.Close() })
+	return w
+}
+
+// startOnPipe starts a command that may hang. wait kills it if it does, and returns the exit code that a shell would show.
+func startOnPipe(t *testing.T, env []string, args ...string) (cmd *exec.Cmd, wait func() said) {
+	t.Helper()
+	var errs bytes.Buffer
+	cmd = process(t, env, args...)
+	cmd.Stderr = &errs
+	require.NoError(t, cmd.Start())
+	t.Cleanup(func() { _, _ = cmd.Process.Kill(), cmd.Wait() })
+	return cmd, func() said {
+		defer time.AfterFunc(waitFor, func() { _ = cmd.Process.Kill() }).Stop()
+		_ = cmd.Wait()
+		if status := cmd.ProcessState.Sys().(syscall.WaitStatus); status.Signaled() {
+			return said{code: exitSignal + int(status.Signal()), err: errs.String()}
+		}
+		return said{code: cmd.ProcessState.ExitCode(), err: errs.String()}
+	}
+}
+
+func TestASignalEndsTheWaitForAFile(t *testing.T) {
+	for _, line := range []string{"run x -- true", "elect x -- true", "top", "bench", "demo", "chaos", "check", "init"} {
+		t.Run(line, func(t *testing.T) {
+			for s, byVariable := range map[syscall.Signal]bool{syscall.SIGINT: true, syscall.SIGTERM: false} {
+				pipe := namedPipe(t)
+				nodes, env := strings.ReplaceAll("@1,@2,@3", "@", "unix://"+pipe), []string{"REDLOCK_PASSWORD_FILE=" + pipe}
+				if !byVariable {
+					nodes, env = nodes+"?password_file="+pipe, nil
+				}
+				cmd, wait := startOnPipe(t, env, append([]string{"--nodes", nodes}, strings.Fields(line)...)...)
+				awaitReader(t, pipe)
+				require.NoError(t, cmd.Process.Signal(s))
+				r := wait()
+				require.Equal(t, exitSignal+int(s), r.code, r.err)
+			}
+		})
+	}
+}
+
+// Nothing shows that a process waits for the reader of a pipe, so a cancelled context stands in for the signal.
+func TestChaosEndsWhileNobodyOpensItsPage(t *testing.T) {
+	pipe := namedPipe(t)
+	ctx, cancel := context.WithCancelCause(t.Context())
+	cancel(&interrupted{syscall.SIGTERM})
+	require.Equal(t, exitSignal+int(syscall.SIGTERM), Run(ctx, []string{"chaos", "--html", pipe}, nil, nil, io.Discard, io.Discard))
+	r, err := os.Open(pipe) // ends the call that was left running
+	require.NoError(t, err)
+	require.NoError(t, r.Close())
+
+	require.NoError(t, awaitOutput(ctx, pipe+".html", func() error { return nil }), "a regular file is waited for")
 }
 
 func TestWhyACommandEnded(t *testing.T) {

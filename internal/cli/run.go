@@ -13,6 +13,7 @@ import (
 
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/cli/supervise"
+	"github.com/redlock-go/redlock/internal/core/config"
 )
 
 // runCmd runs a command under a lock, like flock(1) across hosts.
@@ -107,7 +108,7 @@ func (c *runCmd) Run(a *app) error {
 	defer s.Close()
 	c.renewals = newRenewals(time.Duration(c.Grace))
 	log := &deferredLog{w: a.stderr, open: !c.shouldDeferLog(), quiet: c.Quiet}
-	l, err := a.locker(c.renewals.hook(), redlock.WithLogger(logTo(log)))
+	l, err := a.supervisedLocker(s, c.renewals.hook(), redlock.WithLogger(logTo(log)))
 	if err != nil {
 		return c.exitWith(a, err)
 	}
@@ -130,6 +131,15 @@ func (c *runCmd) Run(a *app) error {
 		return c.exitWith(a, a.startFailure(err))
 	}
 	return c.finish(a, lease, end)
+}
+
+// supervisedLocker is [app.locker] for run and elect. A signal ends the wait for a file as it ends the wait for the lock.
+func (a *app) supervisedLocker(s *supervise.Supervisor, more ...redlock.Option) (*redlock.Locker, error) {
+	l, err := config.AwaitFiles(s.Context(), func() (*redlock.Locker, error) { return a.locker(more...) })
+	if by, ok := errors.AsType[supervise.SignalError](err); ok {
+		return nil, a.exitBySignal(by)
+	}
+	return l, err
 }
 
 // exitWith prints err, unless the flags suppress it, and returns the exit code that the --exit flags assign to it.

@@ -39,6 +39,17 @@ func TestTopLeavesTheTerminalAsItWas(t *testing.T) {
 	c.sees("voting=3/3 held=1")
 }
 
+// In full-screen mode Ctrl-C is a key, and no signal.
+func TestTopQuitsWhileItWaitsForAFile(t *testing.T) {
+	testmain.Long(t)
+	c := newShell(t, &fleet{env: []string{"REDLOCK_PASSWORD_FILE=" + namedPipe(t), "TERM=xterm"}})
+	c.types("$redlock top; echo status $?\n")
+	c.sees(enterScreen)
+	c.types(ctrlC)
+	c.sees(leaveScreen)
+	c.sees("status 0")
+}
+
 // A terminal shows the progress of a scan, and top shows it in its title.
 func TestProgressOnATerminal(t *testing.T) {
 	testmain.Long(t)

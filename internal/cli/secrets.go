@@ -44,10 +44,14 @@ func (e environment) forChild(more ...string) []string {
 // passwordHint returns advice to append to a failure that is caused by a missing password: the password file is empty,
 // or an enclosing redlock has hidden the password. Otherwise it returns "".
 func (a *app) passwordHint(text string) string {
-	for _, name := range []string{config.NodePassword, config.SentinelPassword} {
-		// An empty file is correct for servers without a password, so mention it only after NOAUTH.
-		if password, err := config.Variables(a.env).Password(name); a.env[name+config.InFile] != "" && err == nil && password == "" && strings.Contains(text, "NOAUTH") {
-			return "; the file that " + name + config.InFile + " names is empty: save the password there"
+	// An empty file is correct for servers without a password, so mention it only after NOAUTH.
+	if strings.Contains(text, "NOAUTH") && a.passwords != nil {
+		for _, p := range []struct{ variable, password string }{
+			{config.NodePassword + config.InFile, a.passwords.Node}, {config.SentinelPassword + config.InFile, a.passwords.Sentinel},
+		} {
+			if a.env[p.variable] != "" && p.password == "" {
+				return "; the file that " + p.variable + " names is empty: save the password there"
+			}
 		}
 	}
 	if a.env[config.Kept] == "" || !strings.Contains(text, noNodes) && !strings.Contains(text, "NOAUTH") && !strings.Contains(text, "WRONGPASS") {

@@ -52,6 +52,23 @@ func TestAnEmptyPasswordFileIsNamed(t *testing.T) {
 	require.Contains(t, run(t, env, "run", "--wait", "0s", "job", "--", "true").err, "the file that REDLOCK_PASSWORD_FILE names is empty")
 }
 
+// A second read would wait for a writer that has gone.
+func TestAPasswordPipeIsReadOnce(t *testing.T) {
+	f := longFleet(t)
+	defer f.hold(t, "job")()
+	piped := func(args ...string) said {
+		pipe := namedPipe(t)
+		_, wait := startOnPipe(t, slices.Concat(f.env, []string{"REDLOCK_PASSWORD_FILE=" + pipe}), args...)
+		require.NoError(t, awaitReader(t, pipe).Close())
+		return wait()
+	}
+	require.Equal(t, exitHeld, piped("run", "--wait", "0s", "job", "--", "true").code)
+	require.Equal(t, exitConfig, piped("reconfigure", "--from", f.addrs()[0], "--to", "no-such-scheme://").code)
+
+	_, wait := startOnPipe(t, []string{"REDLOCK_PASSWORD_FILE=" + namedPipe(t)}, "--nonsense")
+	require.Equal(t, exitUsage, wait().code, "a command that needs no password reads none")
+}
+
 // Whatever way a password comes, nobody is told of it: not by errors, the log or the
 // child's environment.
 func TestERR05_NoSecretLeavesTheProcess(t *testing.T) {

@@ -14,6 +14,7 @@ import (
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
 	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/config"
 	"github.com/redlock-go/redlock/internal/memnode"
 )
 
@@ -74,7 +75,7 @@ func redisTestbed(ctx context.Context, n int) (*testbed, error) {
 // userTestbed uses the user's nodes without stopping, flushing or reconfiguring any of them. Its kill cuts only the
 // demo's own connections, and its forget deletes only the demo's own keys and seal.
 func (a *app) userTestbed() (*testbed, error) {
-	theirs, err := a.nodes()
+	theirs, err := config.AwaitFiles(a.ctx, a.nodes)
 	if err != nil {
 		return nil, err
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/core/config"
 )
 
 // topCmd repeatedly shows the locks that are held or have waiters.
@@ -59,7 +60,10 @@ func (c *topCmd) Run(a *app) error {
 		opts = append(opts, redlock.WithLogger(slog.New(slog.DiscardHandler)))
 		ctx = withProgress(ctx, func(text string) { screen.draw(slices.Concat([]string{drawn[0] + "  " + text}, drawn[1:])) })
 	}
-	l, err := a.observer(opts...)
+	l, err := config.AwaitFiles(ctx, func() (*redlock.Locker, error) { return a.observer(opts...) })
+	if errors.Is(err, errQuit) {
+		return nil
+	}
 	if err != nil {
 		return err
 	}

@@ -63,11 +63,15 @@ func (v Variables) URLs(lists ...string) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	var urls []string
+	return given.URLs(lists...), nil
+}
+
+// URLs splits the lists into addresses, and adds the passwords to those that have none.
+func (p Passwords) URLs(lists ...string) (urls []string) {
 	for _, list := range lists {
 		for _, node := range Split(list) {
-			urls = append(urls, given.Apply(node))
+			urls = append(urls, p.Apply(node))
 		}
 	}
-	return urls, nil
+	return urls
 }
