@@ -256,7 +256,7 @@ func f(c chan int) { go f(nil); c <- 1; _ = time.Now(); _ = time.Second; _ = clo
 // layers are the packages that the lock is made of, the lowest first. Each may import those before
 // it, and no other of this module.
 var layers = []string{
-	"clock", "vote", "diag", "backend", "seal", "config", "token", "schedule", "redisconn",
+	"clock", "vote", "diag", "backend", "hedge", "usercode", "seal", "config", "token", "schedule", "redisconn",
 	"node", "sentinel", "cluster", "events", "fencing", "nodeset", "marker", "carry", "inspect", "waiters", "protocol",
 }
 

@@ -1,0 +1,108 @@
+package usercode
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"slices"
+	"sync"
+	"time"
+)
+
+// Grace is how long a function that should return at once is waited for.
+const Grace = 50 * time.Millisecond
+
+// Await waits for done, and reports whether it was closed within d.
+func Await(done <-chan struct{}, d time.Duration) bool {
+	t := time.NewTimer(d)
+	defer t.Stop()
+	select {
+	case <-done:
+		return true
+	case <-t.C:
+		return false
+	}
+}
+
+// ErrStuck is the error of a call that a Gate did not make.
+var ErrStuck = fmt.Errorf("earlier calls have not returned, so the next one waits: %w", os.ErrDeadlineExceeded)
+
+// Gate leaves calls behind that hang, and keeps their goroutines few. A fixed limit would end all calls for good. So the
+// next call waits half as long as calls have been hanging: about 20 are left behind in an hour, and 30 in a day. The
+// zero Gate is ready for use, and is safe for concurrent use.
+type Gate struct {
+	mu    sync.Mutex
+	stuck map[string][]stuckCall // by subject, oldest first; those since the last call that returned in time
+}
+
+type stuckCall struct {
+	leftAt time.Time
+	done   <-chan struct{}
+}
+
+func (c stuckCall) hasReturned() bool { return IsDone(c.done) }
+
+// IsDone reports whether done is closed.
+func IsDone(done <-chan struct{}) bool {
+	select {
+	case <-done:
+		return true
+	default:
+		return false
+	}
+}
+
+// Run calls f in a new goroutine, and returns its error. If ctx ends first, Run returns the cause of that, and f may
+// still be running. Calls that hang delay only later calls with the same subject.
+func (g *Gate) Run(ctx context.Context, subject string, f func() error) error {
+	if !g.admit(subject) {
+		return ErrStuck
+	}
+	var err error
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		err = f()
+	}()
+	select {
+	case <-done:
+	case <-ctx.Done():
+		if !Await(done, Grace) {
+			g.leave(subject, done)
+		}
+	}
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	g.forget(subject)
+	return err
+}
+
+// admit forgets the calls that have returned, and reports whether another may be made now.
+func (g *Gate) admit(subject string) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	calls := slices.DeleteFunc(g.stuck[subject], stuckCall.hasReturned)
+	if len(calls) == 0 {
+		delete(g.stuck, subject)
+		return true
+	}
+	g.stuck[subject] = calls
+	oldest, newest := calls[0].leftAt, calls[len(calls)-1].leftAt
+	return time.Since(newest) >= newest.Sub(oldest)/2
+}
+
+func (g *Gate) leave(subject string, done <-chan struct{}) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.stuck == nil {
+		g.stuck = make(map[string][]stuckCall)
+	}
+	g.stuck[subject] = append(g.stuck[subject], stuckCall{time.Now(), done})
+}
+
+func (g *Gate) forget(subject string) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	delete(g.stuck, subject)
+}
