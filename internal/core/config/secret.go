@@ -2,12 +2,16 @@ package config
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
+	"time"
+
+	"github.com/redlock-go/redlock/internal/core/usercode"
 )
 
 // This file reloads passwords and certificates whose files are replaced while the process runs.
@@ -17,6 +21,8 @@ type secret[T any] struct {
 	paths      []string // nil if the files can be read only once
 	parse      func(texts [][]byte) (T, error)
 	isComplete func(text []byte) bool // returns false for a partly written file
+
+	gate usercode.Gate
 
 	mu    sync.Mutex
 	texts [][]byte // the file contents from which value was parsed
@@ -43,20 +49,35 @@ func newSecret[T any](parse func([][]byte) (T, error), isComplete func([]byte) b
 	return s, nil
 }
 
-// current rereads the files and returns their value. If a file is missing or partly written, or the files do not parse
-// together, it returns the previous value. That usually still works, whereas a failed connection may cost leases.
+// rereadTime is how long a connection waits for the files, which may be on a file system that hangs.
+const rereadTime = 500 * time.Millisecond
+
+// current rereads the files and returns their value. If a file is missing, partly written or cannot be read in time, or
+// the files do not parse together, it returns the previous value. That usually still works, whereas a failed connection
+// may cost leases.
 func (s *secret[T]) current() T {
+	ctx, cancel := context.WithTimeout(context.Background(), rereadTime)
+	defer cancel()
+	_ = s.gate.Run(ctx, "", s.reload)
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	return s.value
+}
+
+// reload reads the files, and stores their value if they have changed and are complete.
+func (s *secret[T]) reload() error {
 	texts, err := readAll(s.paths)
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	if err != nil || s.paths == nil || slices.EqualFunc(texts, s.texts, bytes.Equal) ||
 		slices.ContainsFunc(texts, func(text []byte) bool { return !s.isComplete(text) }) {
-		return s.value
+		return err
 	}
-	if value, err := s.parse(texts); err == nil {
+	value, err := s.parse(texts)
+	if err == nil {
 		s.texts, s.value = texts, value
 	}
-	return s.value
+	return err
 }
 
 func readAll(paths []string) (texts [][]byte, err error) {

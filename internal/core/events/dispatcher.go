@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/usercode"
 )
 
 // Dispatcher calls the hooks that must not block a pipeline or the scheduler.
@@ -82,6 +83,7 @@ func (d *Dispatcher) Guard(f func()) {
 // Close runs the queued events and stops the goroutine. It waits for at most a second, in case a hook blocks. That limit
 // applies to the user's code only, not to any node.
 func (d *Dispatcher) Close() {
+	defer d.log.flush()
 	d.mu.Lock()
 	d.closed = true
 	if d.queue != nil {
@@ -93,11 +95,7 @@ func (d *Dispatcher) Close() {
 		d.wg.Wait()
 		close(done)
 	}()
-	t := time.NewTimer(time.Second)
-	defer t.Stop()
-	select {
-	case <-done:
-	case <-t.C:
+	if !usercode.Await(done, time.Second) {
 		d.log.Warn("hooks", "redlock: a hook is still running one second after Close; Close returns without waiting for it")
 	}
 }

@@ -4,10 +4,12 @@ import (
 	"context"
 	"log/slog"
 	"maps"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/usercode"
 )
 
 // quietFor is the minimum time between two warnings about the same subject. It only keeps the log readable, and limits
@@ -21,6 +23,8 @@ type Log struct {
 	mu    sync.Mutex
 	last  map[string]time.Time // by subject
 	swept time.Time
+
+	overdue []<-chan struct{} // one for each write that was not waited for; closed when it has ended
 }
 
 // NewLog returns a Log that writes to out.
@@ -63,6 +67,52 @@ func (g *Log) Warn(subject, text string, args ...any) {
 	}
 	g.mu.Unlock()
 	if !quiet {
-		g.out.Warn(text, args...)
+		g.write(func() { g.out.Warn(text, args...) })
+	}
+}
+
+// maxOverdue limits the warnings that wait for a handler that hangs, as on a full pipe. Further ones are dropped.
+const maxOverdue = 16
+
+// write calls the user's log handler through f. Pipelines log too, so it waits only briefly, and not at all while
+// an earlier write is overdue. A panic within that time is passed on to the caller.
+func (g *Log) write(f func()) {
+	overdue := len(g.collectOverdue())
+	if overdue >= maxOverdue {
+		return
+	}
+	var panicked any
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		defer func() { panicked = recover() }()
+		f()
+	}()
+	if overdue == 0 && usercode.Await(done, usercode.Grace) {
+		if panicked != nil {
+			panic(panicked)
+		}
+		return
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.overdue = append(g.overdue, done)
+}
+
+// collectOverdue forgets the writes that have ended, and returns the others.
+func (g *Log) collectOverdue() []<-chan struct{} {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.overdue = slices.DeleteFunc(g.overdue, usercode.IsDone)
+	return slices.Clone(g.overdue)
+}
+
+// flush waits for the overdue writes, for at most a second.
+func (g *Log) flush() {
+	deadline := time.Now().Add(time.Second)
+	for _, done := range g.collectOverdue() {
+		if !usercode.Await(done, time.Until(deadline)) {
+			return
+		}
 	}
 }

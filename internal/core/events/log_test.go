@@ -1,9 +1,11 @@
 package events
 
 import (
+	"context"
 	"log/slog"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -11,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/usercode"
 )
 
 func TestLogForgetsOldSubjectsAlone(t *testing.T) {
@@ -26,5 +29,39 @@ func TestLogForgetsOldSubjectsAlone(t *testing.T) {
 		log.Warn("node", "recent")
 		require.Len(t, log.last, 1)
 		require.Equal(t, 1, strings.Count(out.String(), "recent"))
+	})
+}
+
+// stuckHandler counts its records, and returns when until is closed.
+type stuckHandler struct {
+	slog.Handler
+	until   <-chan struct{}
+	records atomic.Int32
+}
+
+func (*stuckHandler) Enabled(context.Context, slog.Level) bool { return true }
+
+func (h *stuckHandler) Handle(context.Context, slog.Record) error {
+	h.records.Add(1)
+	<-h.until
+	return nil
+}
+
+func TestALogHandlerThatHangsHoldsUpNobody(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		resume := make(chan struct{})
+		h, began := &stuckHandler{until: resume}, time.Now()
+		log := NewLog(slog.New(h), &clock.Machine{})
+		for subject := range 1000 {
+			log.Warn(strconv.Itoa(subject), "text")
+		}
+		require.Equal(t, usercode.Grace, time.Since(began))
+		NewDispatcher(log).Close()
+		require.Equal(t, usercode.Grace+time.Second, time.Since(began))
+		require.EqualValues(t, maxOverdue, h.records.Load())
+		close(resume)
+		synctest.Wait()
+		log.Warn("later", "text")
+		require.EqualValues(t, maxOverdue+1, h.records.Load())
 	})
 }
