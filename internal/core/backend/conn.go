@@ -33,7 +33,8 @@ func Do(conn Conn, calls []Call, replies []Reply) error {
 // Dialer makes connections to one node.
 type Dialer interface {
 	// Dial connects, authenticates and selects the database. timeout applies to each request, both during the handshake
-	// and later. Cancelling ctx aborts the dial, but does not affect a connection that was returned.
+	// and later, and ctx may add overtime to it (package hedge). Cancelling ctx aborts the dial, but does not affect a
+	// connection that was returned. Several dials may run at once.
 	Dial(ctx context.Context, timeout time.Duration) (Conn, error)
 	// Node returns the node's name for errors and logs. It contains no secrets.
 	Node() string
@@ -70,6 +71,15 @@ type OnlyNodeConn interface {
 	// SetOnlyNode declares that this is the only node, so the connection cannot delay another node's batches. It must
 	// be called before the first batch.
 	SetOnlyNode()
+}
+
+// AwaitingConn is implemented by a [Conn] on which a caller can wait for replies, and leave them to another goroutine.
+type AwaitingConn interface {
+	// CanAwait reports whether Await may be called.
+	CanAwait() bool
+	// Await waits for at most d, and reports whether Receive will now return without waiting. The caller must have sent
+	// the only batch in flight.
+	Await(d time.Duration) bool
 }
 
 // Unfinished is a set of reasons why a call must run again. A Conn never resends a call by itself, because only its

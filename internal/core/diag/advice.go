@@ -39,7 +39,7 @@ func Causes(all []Server) (what, do string) {
 	addrsOf := make(map[string][]string)
 	for _, s := range all {
 		err := s.Err
-		if IsTimeout(err) {
+		if IsTimeout(err) && !IsFromCallback(err) {
 			err = ErrSilent
 		}
 		text, rule := Advice(err, "")

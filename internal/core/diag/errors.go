@@ -92,3 +92,33 @@ func Timeout(err error) error {
 	}
 	return fmt.Errorf("%w: %w", err, ErrSilent)
 }
+
+// callbackError is an error that the user's code has returned. Its words do not mean what they would from a server.
+type callbackError struct {
+	from string
+	err  error
+}
+
+func (e *callbackError) Error() string { return e.from + " failed: " + e.err.Error() }
+func (e *callbackError) Unwrap() error { return e.err }
+
+// FromCallback marks err as returned by the named function of the user, unless it passes on a server's reply.
+func FromCallback(name string, err error) error {
+	var reply interface{ RedisError() }
+	if errors.As(err, &reply) {
+		return err
+	}
+	return &callbackError{name, err}
+}
+
+// IsFromCallback reports whether [FromCallback] has marked err.
+func IsFromCallback(err error) bool {
+	_, ok := errors.AsType[*callbackError](err)
+	return ok
+}
+
+// MayBeReply reports whether the text of err may be from a server, and not from the user's code or the network.
+func MayBeReply(err error) bool {
+	_, network := errors.AsType[*net.OpError](err)
+	return !network && !IsFromCallback(err)
+}

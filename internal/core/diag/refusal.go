@@ -67,7 +67,7 @@ func Explain(err error) error {
 		{"CLUSTERDOWN", ClusterMember},
 		{"CROSSSLOT", ClusterMember},
 	} {
-		if strings.Contains(text, rule.word) {
+		if strings.Contains(text, rule.word) && MayBeReply(err) {
 			return Wrong("refused", text, rule.do)
 		}
 	}

@@ -27,6 +27,7 @@ type Conn struct {
 	name     string          // the client name, until the first batch has set it
 	known    map[string]bool // the scripts whose source was sent, by their SHA-1
 	writeErr error
+	last     *plan // of the newest batch
 
 	// Used only by the receiver.
 	explainHangUp              func(error) error // explains a connection that ends before its first reply; nil after that
@@ -40,6 +41,7 @@ type plan struct {
 	bundling
 	plain    []bool // for each call, whether it is a release without a script
 	setsName bool   // the batch begins with CLIENT SETNAME
+	buffered bool   // Await has read all replies
 	err      error  // why the batch could not be written
 }
 
@@ -66,6 +68,7 @@ func (k *cachedString) of(text []byte) string {
 // Send writes a batch.
 func (c *Conn) Send(calls []backend.Call) {
 	p := c.planBatch(calls)
+	c.last, c.commands = p, 0
 	c.inFlight <- p // before the write, so that Receive cannot mistake this batch's replies for unsolicited ones
 	if c.writeErr == nil {
 		c.writeBatch(calls, p)
@@ -81,7 +84,7 @@ func (c *Conn) planBatch(calls []backend.Call) (p *plan) {
 	default:
 		p = new(plan)
 	}
-	p.setsName = c.name != ""
+	p.setsName, p.buffered = c.name != "", false
 	p.plain = c.planPlain(calls, p.plain[:0])
 	p.plan(calls, p.plain)
 	return p
@@ -121,6 +124,25 @@ func (c *Conn) flush() error {
 	return err
 }
 
+// expect prepares for reading the replies to a batch of so many calls within d.
+func (c *Conn) expect(calls int, d time.Duration) error {
+	c.net.expect(calls)
+	return c.net.SetReadDeadline(time.Now().Add(d))
+}
+
+// CanAwait implements [backend.AwaitingConn]. A userConn does not survive a missed deadline.
+func (c *Conn) CanAwait() bool {
+	_, fragile := c.net.Conn.(*userConn)
+	return !fragile
+}
+
+// Await implements [backend.AwaitingConn]. It leaves every error to Receive.
+func (c *Conn) Await(d time.Duration) bool {
+	p := c.last
+	p.buffered = p.err == nil && c.expect(len(p.plain), d) == nil && c.buffer(c.net, c.commands) == nil
+	return p.buffered
+}
+
 // Receive reads the replies to the oldest batch. The timeout starts now and not at Send, because a server that is still
 // answering earlier batches is not hung.
 func (c *Conn) Receive(calls []backend.Call, replies []backend.Reply) error {
@@ -144,10 +166,9 @@ func (c *Conn) Receive(calls []backend.Call, replies []backend.Reply) error {
 // readBatch reads the replies to a batch that was written according to p.
 func (c *Conn) readBatch(calls []backend.Call, replies []backend.Reply, p *plan) error {
 	err := p.err
-	if err == nil {
-		err = c.net.SetReadDeadline(time.Now().Add(c.timeout))
+	if err == nil && !p.buffered {
+		err = c.expect(len(calls), c.timeout)
 	}
-	c.net.expect(len(calls))
 	if err == nil && p.setsName {
 		_, err = c.next(c.net) // locks work without the client name, so a refusal is ignored
 	}

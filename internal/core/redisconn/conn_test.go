@@ -395,3 +395,24 @@ func TestEachBatchInFlightHasTheTimeout(t *testing.T) {
 		require.Equal(t, time.Second, time.Since(began))
 	})
 }
+
+func TestAwaitLeavesAHalfAnsweredBatchToReceive(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		here, there := net.Pipe()
+		go keepSilent(there)
+		c, calls := newConn(here, here, time.Minute), []backend.Call{redistest.Acquire("a", "t"), redistest.Acquire("b", "t")}
+		defer c.Close()
+		for _, rest := range []time.Duration{2 * time.Second, 0} {
+			c.Send(calls)
+			go func() {
+				there.Write([]byte("+OK\r\n$-"))
+				time.Sleep(rest)
+				there.Write([]byte("1\r\n"))
+			}()
+			require.Equal(t, rest == 0, c.Await(time.Second))
+			replies := make([]backend.Reply, 2)
+			require.NoError(t, c.Receive(calls, replies))
+			require.Equal(t, []backend.Code{backend.OK, backend.Held}, redistest.Codes(replies))
+		}
+	})
+}

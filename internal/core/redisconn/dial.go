@@ -1,34 +1,79 @@
 package redisconn
 
 import (
+	"cmp"
 	"context"
 	"net"
 	"net/netip"
+	"os"
 	"time"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/hedge"
 )
 
-// A DNS lookup may take lookupSteps node timeouts, because a resolver tries each search domain in turn (as with ndots:5
-// in Kubernetes) and these steps cannot be timed separately. It gets at least minLookupTime, because the resolver is
-// another server, for which a timeout chosen for a nearby node may be too short.
+// The user's Dialer may take lookupSteps node timeouts, because its steps cannot be timed separately. It gets at least
+// minLookupTime, because it may ask other servers, for which a timeout chosen for a nearby node is too short.
 const (
 	lookupSteps   = 8
 	minLookupTime = 2 * time.Second
 )
 
-// dial opens the network connection. A custom Dialer gets as long as a DNS lookup, since its steps are also hidden.
-func dial(ctx context.Context, opt *redis.Options, timeout time.Duration) (net.Conn, error) {
-	lookup, cancel := context.WithTimeout(ctx, max(lookupSteps*timeout, minLookupTime))
+// A resolver waits 5 s for a silent name server before it asks the next of up to three, and does so again for each
+// search domain. A lookup that we gave up would begin with the silent one again. So callers wait for resolverTime, and
+// the lookup goes on for resolverOvertime more, by which the resolver has given up itself.
+const (
+	resolverTime     = 12 * time.Second
+	resolverOvertime = 2 * time.Minute
+)
+
+// dial opens the network connection, with the user's Dialer if there is one. timer belongs to ctx.
+func (d *Dialer) dial(ctx context.Context, timer *hedge.Timer, timeout time.Duration) (net.Conn, error) {
+	opt := &d.Options
+	if opt.Dialer == nil {
+		return dial(hedge.Explained(ctx, d.explainOpen), opt, timeout)
+	}
+	limit := max(lookupSteps*timeout, minLookupTime)
+	timer.ExpectLong(limit, resolverOvertime, &diag.Hinted{Err: diag.FromCallback("the Dialer", lateError("dial", opt)), Do: "it has not returned: see whether it hangs, or the server is cut off"})
+	ctx, cancel := context.WithTimeout(ctx, limit+resolverOvertime) // for a Dialer that goes by the deadline
 	defer cancel()
-	if opt.Dialer != nil {
-		return opt.Dialer(lookup, opt.Network, opt.Addr)
-	}
-	addrs, err := resolve(lookup, opt.Network, opt.Addr)
+	conn, err := opt.Dialer(ctx, opt.Network, opt.Addr)
 	if err != nil {
-		return nil, err
+		return nil, diag.FromCallback("the Dialer", err)
 	}
-	return dialAny(ctx, opt.Network, addrs, timeout)
+	return guardConn(conn), nil
+}
+
+// dial looks up the server's name, and opens a network connection.
+func dial(ctx context.Context, opt *redis.Options, timeout time.Duration) (net.Conn, error) {
+	ctx, timer := hedge.NewTimer(ctx)
+	defer timer.Stop()
+	host, _, _ := net.SplitHostPort(opt.Addr)
+	unresolved := &net.DNSError{Err: "no answer", Name: host, IsTimeout: true}
+	timer.ExpectLong(max(lookupSteps*timeout, resolverTime), resolverOvertime, &net.OpError{Op: "dial", Net: opt.Network, Err: unresolved})
+	addrs, err := resolve(ctx, opt.Network, opt.Addr)
+	if err != nil {
+		return nil, cmp.Or(context.Cause(ctx), err)
+	}
+	// Some addresses may be unreachable, for example if IPv6 packets are dropped. Package net's fallback delay can exceed
+	// a node timeout, so all attempts start within half of timeout.
+	count := time.Duration(len(addrs))
+	pause, direct := timeout/2/count, &net.Dialer{KeepAliveConfig: keepAlive}
+	timer.Expect(timeout+timeout/2-pause, lateError("dial", opt))
+	conn, err := race(ctx, pause, addrs, func(ctx context.Context, addr string) (net.Conn, error) {
+		return direct.DialContext(ctx, opt.Network, addr)
+	})
+	if err != nil {
+		return nil, cmp.Or(context.Cause(ctx), err)
+	}
+	return conn, nil
+}
+
+// lateError returns the error of the operation op on a connection to the server in opt, when it is late.
+func lateError(op string, opt *redis.Options) error {
+	return &net.OpError{Op: op, Net: opt.Network + " " + opt.Addr, Err: os.ErrDeadlineExceeded}
 }
 
 // resolve returns the addresses of the host name in addr, or addr itself if it contains no host name.
@@ -50,16 +95,6 @@ func resolve(ctx context.Context, network, addr string) (addrs []string, err err
 // keepAlive detects a dead peer on an idle connection, and probes before a load balancer would drop the connection. Its
 // intervals are far longer than any round trip.
 var keepAlive = net.KeepAliveConfig{Enable: true, Idle: 30 * time.Second, Interval: 5 * time.Second, Count: 3}
-
-// dialAny connects to the first address that answers within timeout. Some addresses may be unreachable, for example if
-// IPv6 packets are dropped. Package net's fallback delay can exceed a node timeout, so dialAny starts all attempts
-// within half of timeout.
-func dialAny(ctx context.Context, network string, addrs []string, timeout time.Duration) (net.Conn, error) {
-	direct := &net.Dialer{KeepAliveConfig: keepAlive, Timeout: timeout}
-	return race(ctx, timeout/2/time.Duration(len(addrs)), addrs, func(ctx context.Context, addr string) (net.Conn, error) {
-		return direct.DialContext(ctx, network, addr)
-	})
-}
 
 // race starts a dial to each address in turn, pause apart, without waiting for earlier dials to finish. It returns the
 // first connection that succeeds, and closes any others.

@@ -18,6 +18,7 @@ import (
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
 	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/testing/redistest"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 // dropping dials, where packets to some addresses are dropped.
@@ -148,4 +149,16 @@ func TestAUsersDialerHasATimeOfItsOwn(t *testing.T) {
 			require.Equal(t, want, time.Since(began))
 		}
 	})
+}
+
+// A resolver asks the next name server after 5 s. This one answers sooner, but later than a Dialer would have to.
+func TestAResolverGetsMoreTimeThanADialer(t *testing.T) {
+	testmain.Long(t)
+	s, own := redistest.Start(t, 1, redisproc.Options{})[0], net.DefaultResolver
+	net.DefaultResolver = slowResolver(minLookupTime + 200*time.Millisecond)
+	defer func() { net.DefaultResolver = own }()
+	_, port, _ := net.SplitHostPort(s.Addr())
+	conn, err := dial(t.Context(), &redis.Options{Network: "tcp", Addr: "redis.test.:" + port}, 250*time.Millisecond)
+	require.NoError(t, err)
+	require.NoError(t, conn.Close())
 }

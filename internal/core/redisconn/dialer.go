@@ -11,23 +11,23 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/go-redis/v9/auth"
-	"github.com/redis/go-redis/v9/maintnotifications"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/hedge"
+	"github.com/redlock-go/redlock/internal/core/usercode"
 )
 
-// Dialer connects to one server. Each connection has its own go-redis client with a pool of one. A shared pool would
-// return a cached error after PoolSize failed dials and probe only once a second, but a pipeline needs the current
-// result.
+// Dialer connects to one server. It is safe for concurrent use.
 type Dialer struct {
 	Options redis.Options
 	name    string
+	gate    *usercode.Gate
 }
 
 // New returns a Dialer for the server in opt. It copies only the options that say how to reach the server. The others
 // configure a pool, and may not work for a single connection.
 func New(opt *redis.Options) *Dialer {
-	d := &Dialer{Options: redis.Options{
+	d := &Dialer{gate: new(usercode.Gate), Options: redis.Options{
 		Network: opt.Network, Addr: opt.Addr, Dialer: opt.Dialer, TLSConfig: opt.TLSConfig,
 		Username: opt.Username, Password: opt.Password, DB: opt.DB,
 		CredentialsProvider: opt.CredentialsProvider, CredentialsProviderContext: opt.CredentialsProviderContext,
@@ -50,14 +50,7 @@ func New(opt *redis.Options) *Dialer {
 	if o.ClientName == "" {
 		o.ClientName = "redlock"
 	}
-	o.Protocol = 2 // resp.go implements only RESP2
-	o.MaxRetries, o.DialerRetries = -1, 1
-	o.ContextTimeoutEnabled = true
-	o.DisableIdentity = true
-	o.PoolSize = 1
-	o.PipelinePoolSize = -1
-	o.ConnMaxIdleTime, o.ConnMaxLifetime = -1, -1
-	o.MaintNotificationsConfig = &maintnotifications.Config{Mode: maintnotifications.ModeDisabled}
+	setForOneConnection(o) // for those who make a client from these options
 	d.name = o.Addr
 	if o.Network == "unix" {
 		d.name = "unix:" + o.Addr
@@ -66,6 +59,11 @@ func New(opt *redis.Options) *Dialer {
 		d.name = fmt.Sprintf("%s/%d", d.name, o.DB)
 	}
 	return d
+}
+
+// Behind returns a copy of d that calls the user's code through gate, for those who make a Dialer for each connection.
+func (d *Dialer) Behind(gate *usercode.Gate) *Dialer {
+	return &Dialer{Options: d.Options, name: d.name, gate: gate}
 }
 
 // currentCredentials adapts a streaming provider, so that each new connection fetches the current credentials. When
@@ -101,82 +99,65 @@ func (d *Dialer) Node() string { return d.name }
 // DB returns the database number.
 func (d *Dialer) DB() int { return d.Options.DB }
 
-// errHandshakeDone aborts go-redis right after its handshake. go-redis does the handshake only in order to run a
-// command, and actually sending that command would cost another round trip.
-var errHandshakeDone = errors.New("redlock: the handshake is done")
-
 // Dial connects, authenticates and selects the database.
 func (d *Dialer) Dial(ctx context.Context, timeout time.Duration) (backend.Conn, error) {
-	s, err := d.open(ctx, timeout)
+	s, err := d.connect(ctx, timeout, nothingMore)
 	if err != nil {
 		return nil, err
 	}
-	done := false
-	client := s.client(func(context.Context, *redis.Conn) error {
-		done = true
-		s.keep()
-		return errHandshakeDone
-	})
-	err = s.runHandshake(ctx, func(ctx context.Context) error { return client.Ping(ctx).Err() })
-	_ = client.Close()
-	explain := func(err error) error { return d.explainHangUp(ctx, timeout, err) }
-	if !done || ctx.Err() != nil {
-		s.hangUp()
-		return nil, cmp.Or(ctx.Err(), explain(err))
-	}
-	c := newConn(s.detach(), s.paced, timeout)
-	c.name, c.explainHangUp = s.name, explain
+	s.login.end()
+	c := newConn(s.bare(), s.paced, hedge.Limit(ctx, timeout))
+	c.name = s.name
+	c.explainHangUp = func(err error) error { return d.explainHangUp(context.Background(), timeout, err) }
 	return c, nil
 }
+
+func nothingMore(*socket) error { return nil }
 
 // Client is a connection that runs commands through go-redis, for work outside the hot path. Only one goroutine at a
 // time may use it, and it never reconnects.
 type Client struct {
 	socket *socket
-	client *redis.Client
-	conn   *redis.Conn
-	used   bool
 }
 
-// Connect opens a connection. The go-redis handshake is done by the first Run.
+// Connect connects as Dial does.
 func (d *Dialer) Connect(ctx context.Context, timeout time.Duration) (*Client, error) {
-	s, err := d.open(ctx, timeout)
+	s, err := d.connect(ctx, timeout, nothingMore)
 	if err != nil {
 		return nil, err
 	}
-	client := s.client(nil)
-	return &Client{socket: s, client: client, conn: client.Conn()}, nil
+	return &Client{socket: s}, nil
 }
 
 // Run sends commands in one batch, and stores each result in its command. It returns the first error of a command, or
 // the connection's error. Cancelling ctx closes the connection.
 func (c *Client) Run(ctx context.Context, commands ...redis.Cmder) error {
-	s, first := c.socket, !c.used
-	c.used = true
-	err := s.runHandshake(ctx, func(ctx context.Context) error {
-		pipe := c.conn.Pipeline()
-		_ = pipe.BatchProcess(ctx, commands...)
-		name := redis.NewStatusCmd(ctx, "client", "setname", s.name)
-		if first && s.dialer.Options.OnConnect == nil {
-			_ = pipe.Process(ctx, name)
-		}
-		_, err := pipe.Exec(ctx)
-		if name.Err() != nil && !slices.ContainsFunc(commands, func(c redis.Cmder) bool { return c.Err() != nil }) {
-			return unlessRefused(err) // only CLIENT SETNAME failed, and locks work without the name
-		}
-		return err
-	})
-	if first && err != nil {
-		return s.dialer.explainHangUp(ctx, s.timeout, err)
+	s, first := c.socket, c.socket.name != ""
+	pipe := s.login.commands.Pipeline()
+	_ = pipe.BatchProcess(ctx, commands...)
+	name := redis.NewStatusCmd(ctx, "client", "setname", s.name)
+	if s.name = ""; first {
+		_ = pipe.Process(ctx, name)
+	}
+	request, timer := hedge.NewTimer(ctx)
+	timer.Expect(s.paced.timeout, s.paced.late)
+	keepOpen := context.AfterFunc(request, s.hangUp)
+	_, err := pipe.Exec(ctx)
+	if !keepOpen() {
+		err = context.Cause(request)
+	}
+	timer.Stop()
+	switch err = backend.WithoutArgs(err); {
+	case name.Err() != nil && !slices.ContainsFunc(commands, func(c redis.Cmder) bool { return c.Err() != nil }):
+		return unlessRefused(err) // only CLIENT SETNAME failed, and locks work without the name
+	case first:
+		return s.dialer.explainHangUp(ctx, s.paced.timeout, err)
 	}
 	return err
 }
 
 // Close closes the connection, even during a Run.
-func (c *Client) Close() {
-	c.socket.hangUp()
-	_ = c.client.Close()
-}
+func (c *Client) Close() { c.socket.close() }
 
 // SealedElsewhere returns the server's other databases in which the seal's key exists. If it could not check all
 // databases, it also returns the first error.

@@ -1,6 +1,6 @@
 // Package redisconn runs the calls of package backend on a real Redis server.
 //
-// [New] takes the options of a go-redis client. go-redis authenticates and selects the database (handshake.go). After
+// [New] takes the options of a go-redis client. handshake.go connects, and go-redis authenticates (login.go). After
 // that this package writes and parses the protocol itself, so that a batch costs little more than its round trip:
 //
 //   - write.go turns calls into commands, and read.go turns the answers into replies. A call uses a plain command if

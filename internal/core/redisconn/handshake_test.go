@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"io"
 	"net"
 	"strings"
@@ -123,12 +124,11 @@ func TestEachStepOfTLSHasTheTimeout(t *testing.T) {
 			agree(tls.Server(lateConn{conn}, config))
 		})})
 		began := time.Now()
-		s, err := d.open(t.Context(), stepTimeout)
+		s, err := d.open(t.Context(), stepTimeout, func(ctx context.Context, s *socket) error {
+			return errors.Join(s.encrypt(ctx), s.logIn(ctx), s.do("ping"))
+		})
 		require.NoError(t, err)
-		require.NoError(t, s.encrypt(t.Context(), &d.Options))
-		client := s.client(nil)
-		defer client.Close()
-		require.NoError(t, s.runHandshake(t.Context(), func(ctx context.Context) error { return client.Ping(ctx).Err() }))
+		defer s.close()
 		require.Equal(t, 5*(stepTimeout-time.Millisecond), time.Since(began), "two for TLS, HELLO, SELECT and PING")
 	})
 }

@@ -17,10 +17,10 @@ import (
 
 // explainHangUp adds the likely cause to the error of a connection that was closed before its first reply. A server
 // that rejects the client's certificate closes the connection at once, and its alert is usually lost. A TLS port sends
-// nothing that a client without TLS could read. Other errors are passed to explainWrongPassword.
+// nothing that a client without TLS could read. Other errors are returned unchanged.
 func (d *Dialer) explainHangUp(ctx context.Context, timeout time.Duration, err error) error {
-	if !errors.Is(err, io.EOF) && !errors.Is(err, syscall.ECONNRESET) && !errors.Is(err, syscall.EPIPE) {
-		return d.explainWrongPassword(err)
+	if diag.IsFromCallback(err) || !errors.Is(err, io.EOF) && !errors.Is(err, syscall.ECONNRESET) && !errors.Is(err, syscall.EPIPE) {
+		return err
 	}
 	if d.Options.TLSConfig != nil {
 		return fmt.Errorf("%w; over TLS a server hangs up like this on a client without a certificate that it trusts: "+
@@ -36,15 +36,16 @@ func (d *Dialer) explainHangUp(ctx context.Context, timeout time.Duration, err e
 		"start it, or use rediss:// (Options.TLSConfig)", err)
 }
 
+// isWrongPassword reports whether err says that the server has refused the credentials.
+func isWrongPassword(err error) bool {
+	return err != nil && (strings.Contains(err.Error(), "WRONGPASS") || strings.Contains(err.Error(), "invalid password"))
+}
+
 // explainWrongPassword adds a hint to a WRONGPASS error if the password has characters that a file may have added. The
 // password itself is never trimmed, since such characters may be part of it.
-func (d *Dialer) explainWrongPassword(err error) error {
-	if err == nil || !strings.Contains(err.Error(), "WRONGPASS") {
+func explainWrongPassword(err error, password string) error {
+	if !isWrongPassword(err) {
 		return err
-	}
-	password := d.Options.Password
-	if d.Options.CredentialsProvider != nil {
-		_, password = d.Options.CredentialsProvider()
 	}
 	var has string
 	switch {
@@ -66,11 +67,13 @@ func (d *Dialer) explainWrongPassword(err error) error {
 // too many clients, or "" if there is none. The message is lost on a connection to which the client has written, so
 // this function opens a new one and only reads.
 func (d *Dialer) readCloseReason(ctx context.Context, timeout time.Duration) string {
-	nc, err := dial(ctx, &d.Options, timeout)
+	ctx, cancel := context.WithTimeout(ctx, firstAnswer*timeout) // Close may be waiting
+	defer cancel()
+	nc, err := d.open(ctx, timeout, func(context.Context, *socket) error { return nil })
 	if err != nil {
 		return ""
 	}
-	defer nc.Close()
+	defer nc.close()
 	if err := nc.SetReadDeadline(time.Now().Add(timeout)); err != nil {
 		return ""
 	}
@@ -81,6 +84,17 @@ func (d *Dialer) readCloseReason(ctx context.Context, timeout time.Duration) str
 	}
 	message, _, _ = strings.Cut(strings.TrimSpace(message), ". ") // the rest is a page of advice
 	return message
+}
+
+// explainOpen adds a remedy to an error from before the login.
+func (d *Dialer) explainOpen(err error) error {
+	switch {
+	case d.Options.Network == "unix":
+		return explainSocketError(err)
+	case diag.IsTimeout(err) && d.Options.TLSConfig != nil:
+		return &diag.Hinted{Err: err, Do: "check whether the server hangs, is unreachable, or speaks no TLS on its port (then give its TLS port, or use redis://)"}
+	}
+	return explainDialError(diag.ExplainMissingSAN(err))
 }
 
 // explainSocketError explains a Unix socket that cannot be reached.

@@ -31,18 +31,14 @@ func TestClosedConnectionsAreNotLogged(t *testing.T) {
 	log := &redisLines{}
 	redis.SetLogger(log)
 	t.Cleanup(logging.Enable)
-	s, err := New(&redis.Options{Dialer: func(context.Context, string, string) (net.Conn, error) {
+	d := New(&redis.Options{Dialer: func(context.Context, string, string) (net.Conn, error) {
 		here, there := net.Pipe()
 		return here, there.Close()
-	}}).open(t.Context(), time.Second)
-	require.NoError(t, err)
-	s.hangUp()
-
-	client := s.client(nil)
-	for range 2 { // the second time go-redis asks for another connection
-		require.Error(t, client.Ping(t.Context()).Err())
+	}})
+	for _, connect := range connectors {
+		_, err := connect(t.Context(), d, time.Second)
+		require.Error(t, err)
 	}
-	require.NoError(t, client.Close())
 	log.mu.Lock()
 	defer log.mu.Unlock()
 	require.Empty(t, log.lines)

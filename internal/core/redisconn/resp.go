@@ -2,8 +2,10 @@ package redisconn
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"io"
+	"regexp"
 	"strconv"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
@@ -14,10 +16,11 @@ import (
 
 // resp encodes commands and parses replies.
 type resp struct {
-	out   []byte // commands that are not sent yet
-	in    []byte // received bytes
-	from  int    // the offset of the first unparsed byte in the field in
-	items []value
+	out      []byte // commands that are not sent yet
+	commands int    // how many commands were appended since the field was reset
+	in       []byte // received bytes
+	from     int    // the offset of the first unparsed byte in the field in
+	items    []value
 }
 
 // value is a parsed reply. Its text and list are valid only until the next reply is read.
@@ -72,6 +75,9 @@ func (p *resp) number(n int64) {
 }
 
 func (p *resp) head(kind byte, n int64) {
+	if kind == '*' {
+		p.commands++
+	}
 	p.out = append(strconv.AppendInt(append(p.out, kind), n, 10), '\r', '\n')
 }
 
@@ -94,6 +100,33 @@ func (p *resp) next(from io.Reader) (value, error) {
 			return value{}, err
 		}
 	}
+}
+
+// exchange sends one command and returns its reply. An error reply is returned as an error.
+func (p *resp) exchange(conn io.ReadWriter, words ...any) (value, error) {
+	p.out = p.out[:0]
+	p.command(words...)
+	if _, err := conn.Write(p.out); err != nil {
+		return value{}, err
+	}
+	v, err := p.next(conn)
+	return v, cmp.Or(err, v.refusal())
+}
+
+// buffer reads until the next n replies have arrived, and parses none of them.
+func (p *resp) buffer(from io.Reader, n int) error {
+	for complete := 0; n > 0; {
+		size, err := span(p.in[p.from+complete:], 0)
+		if size > 0 {
+			complete, n = complete+size, n-1
+		} else if err == nil {
+			err = p.fill(from)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // fill discards the parsed bytes, and appends the result of one Read to the rest.
@@ -202,20 +235,12 @@ func (v *value) refusal() error {
 	return backend.WithoutArgs(backend.RefusalError(unwrapped(v.text)))
 }
 
-// unwrapped returns the error of a command in a script without the prefix that Redis 6 adds, as in "ERR Error running
-// script (call to f_…): @user_script:7: -NOREPLICAS Not enough …".
-func unwrapped(refusal []byte) []byte {
-	const script = ": @user_script:"
-	_, message, ok := bytes.Cut(refusal, []byte(script))
-	if !ok || !bytes.HasPrefix(refusal, []byte("ERR Error running script")) {
-		return refusal
-	}
-	line, text, ok := bytes.Cut(message, []byte(": "))
-	if _, err := strconv.Atoi(string(line)); !ok || err != nil {
-		return refusal
-	}
-	return bytes.TrimPrefix(text, []byte("-"))
-}
+// scriptPrefix matches what Redis 6 puts before the error of a command in a script. Some errors get the position twice,
+// as in "ERR Error running script (call to f_…): @user_script:7: @user_script: 7: -OOM command not allowed …".
+var scriptPrefix = regexp.MustCompile(`^ERR Error running script [^@]*: (@user_script: ?\d+: )+-?`)
+
+// unwrapped returns an error reply without scriptPrefix.
+func unwrapped(refusal []byte) []byte { return refusal[len(scriptPrefix.Find(refusal)):] }
 
 // ints appends the elements of an array of integers to into. It returns false for any other reply.
 func (v *value) ints(into []int64) ([]int64, bool) {

@@ -100,6 +100,7 @@ func TestRefusalsInScriptsReadAlike(t *testing.T) {
 		"ERR Error running script (call to f_96fe30abd0f9aa1fc2069f3b99e71a4e2644286a): @user_script:84: WRONGTYPE Operation against a key": "WRONGTYPE Operation against a key",
 		"ERR Error running script (call to f_96fe): @user_script:1: -NOREPLICAS Not enough good replicas to write.":                         "NOREPLICAS Not enough good replicas to write.",
 		"ERR Error running script (call to f_96fe): @user_script:x: no":                                                                     "ERR Error running script (call to f_96fe): @user_script:x: no",
+		"ERR Error running script (call to f_96fe): @user_script:1: @user_script: 1: -OOM command not allowed":                              "OOM command not allowed",
 		"NOREPLICAS Not enough. script: 96fe, on @user_script:12.":                                                                          "NOREPLICAS Not enough. script: 96fe, on @user_script:12.",
 		"ERR Error running script": "ERR Error running script",
 	} {

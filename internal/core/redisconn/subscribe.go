@@ -1,12 +1,10 @@
 package redisconn
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"sync"
 	"time"
-
-	"github.com/redis/go-redis/v9"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 )
@@ -14,55 +12,46 @@ import (
 // subscriber is a connection that is subscribed to one channel. It never reconnects, since its user has to know that
 // wake-ups may have been missed.
 type subscriber struct {
+	resp
 	socket *socket
-	client *redis.Client
-	pubsub *redis.PubSub
-	once   sync.Once
 }
 
 // Listen connects and subscribes to a channel.
 func (d *Dialer) Listen(ctx context.Context, channel string, timeout time.Duration) (backend.Subscription, error) {
-	s, err := d.open(ctx, timeout)
-	if err != nil {
-		return nil, err
-	}
-	e := &subscriber{socket: s, client: s.client(s.setName)}
-	err = s.runHandshake(ctx, func(ctx context.Context) error {
-		e.pubsub = e.client.Subscribe(ctx) // given a channel, this call would discard the error
-		if err := e.pubsub.Subscribe(ctx, channel); err != nil {
+	e := new(subscriber)
+	s, err := d.connect(ctx, timeout, func(s *socket) error {
+		s.login.end()
+		if err := s.setName(); err != nil {
 			return err
 		}
-		first, err := e.pubsub.ReceiveTimeout(ctx, timeout)
-		if _, ok := first.(*redis.Subscription); err == nil && !ok {
+		first, err := e.exchange(s, "subscribe", channel)
+		if err == nil && !first.isPush("subscribe") {
 			return errors.New("unexpected reply to SUBSCRIBE")
 		}
 		return err
 	})
 	if err != nil {
-		e.Close()
 		return nil, err
 	}
+	e.socket = s
 	return e, nil
 }
+
+// isPush reports whether v is a Pub/Sub message of the given kind.
+func (v *value) isPush(kind string) bool { return len(v.list) == 3 && v.list[0].word() == kind }
 
 // Next blocks until the next message arrives, and returns it.
 func (e *subscriber) Next() (string, error) {
 	for {
-		v, err := e.pubsub.Receive(context.Background())
-		if err != nil {
-			return "", backend.WithoutArgs(err)
+		v, err := e.next(e.socket)
+		if err = cmp.Or(err, v.refusal()); err != nil {
+			return "", err
 		}
-		if m, ok := v.(*redis.Message); ok {
-			return m.Payload, nil
+		if v.isPush("message") {
+			return v.list[2].word(), nil
 		}
 	}
 }
 
 // Close closes the connection and unblocks Next.
-func (e *subscriber) Close() {
-	e.once.Do(func() {
-		e.socket.hangUp()
-		_ = e.pubsub.Close()
-		_ = e.client.Close()
-	})
-}
+func (e *subscriber) Close() { e.socket.hangUp() }

@@ -1,0 +1,181 @@
+package redisconn
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"net"
+	"sync"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/redis/go-redis/v9/maintnotifications"
+
+	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/hedge"
+)
+
+// This file lets go-redis authenticate a connection, without an error or a new series in the application's metrics.
+
+// loginClient returns the go-redis client for all logins of the process, since every client has series of its own. It
+// finds each login in the context. Only its Pub/Sub side is used: that dials with the caller's context, pools nothing,
+// and has no goroutine.
+var loginClient = sync.OnceValue(func() *redis.Client {
+	opt := redis.Options{
+		Addr: "redlock", ReadBufferSize: firstRead, WriteBufferSize: firstRead,
+		ReadTimeout: -2, WriteTimeout: -2, // go-redis sets no deadlines
+		Dialer: func(ctx context.Context, _, _ string) (net.Conn, error) { return loginOf(ctx), nil },
+		CredentialsProviderContext: func(ctx context.Context) (string, string, error) {
+			return loginOf(ctx).username, loginOf(ctx).password, nil
+		},
+		OnConnect: func(ctx context.Context, cn *redis.Conn) error { return loginOf(ctx).finish(ctx, cn) },
+	}
+	setForOneConnection(&opt)
+	return redis.NewClient(&opt)
+})
+
+// setForOneConnection turns off what go-redis does on its own.
+func setForOneConnection(o *redis.Options) {
+	o.Protocol = 2 // resp.go implements only RESP2
+	o.MaxRetries, o.DialerRetries = -1, 1
+	o.ContextTimeoutEnabled = true
+	o.DisableIdentity = true
+	o.PoolSize = 1
+	o.PipelinePoolSize = -1
+	o.ConnMaxIdleTime, o.ConnMaxLifetime = -1, -1
+	o.MaintNotificationsConfig = &maintnotifications.Config{Mode: maintnotifications.ModeDisabled}
+}
+
+// login is a socket as go-redis sees it.
+type login struct {
+	*socket
+	username, password string
+	pubsub             *redis.PubSub
+	commands           *redis.Conn // nil until the login is complete
+	accepted           bool        // go-redis has done its part
+	muted              bool        // writes are discarded
+	answered           bool        // the server has sent something
+	broken             error       // why the connection ended before that
+}
+
+type loginKey struct{}
+
+func loginOf(ctx context.Context) *login { return ctx.Value(loginKey{}).(*login) }
+
+// logIn authenticates, selects the database and runs the user's OnConnect.
+func (s *socket) logIn(ctx context.Context) (err error) {
+	l := &login{socket: s, pubsub: loginClient().Subscribe(ctx)}
+	s.login = l
+	ctx, cancel := context.WithTimeout(context.WithValue(ctx, loginKey{}, l), hedge.Limit(ctx, s.paced.callbackTime()))
+	defer cancel()
+	if l.username, l.password, err = credentials(ctx, &s.dialer.Options); err != nil {
+		return diag.FromCallback("the credentials provider", err)
+	}
+	// go-redis connects only in order to send a command. finish mutes that, which saves a round trip.
+	err = l.pubsub.Ping(ctx)
+	if l.muted = false; !l.accepted {
+		return cmp.Or(errors.Unwrap(err), err) // without the words that go-redis puts before the server's
+	}
+	return err
+}
+
+// credentials returns the current user and password, with the precedence of go-redis.
+func credentials(ctx context.Context, opt *redis.Options) (username, password string, err error) {
+	switch {
+	case opt.CredentialsProviderContext != nil:
+		return opt.CredentialsProviderContext(ctx)
+	case opt.CredentialsProvider != nil:
+		username, password = opt.CredentialsProvider()
+		return username, password, nil
+	}
+	return opt.Username, opt.Password, nil
+}
+
+// finish runs the steps after the authentication.
+func (l *login) finish(ctx context.Context, cn *redis.Conn) error {
+	if l.accepted = true; l.broken != nil {
+		return l.broken
+	}
+	if db := l.dialer.Options.DB; db > 0 {
+		if err := l.do("select", db); err != nil {
+			return err
+		}
+	}
+	if err := l.runOnConnect(ctx, cn); err != nil {
+		return err
+	}
+	l.commands, l.muted = cn, true
+	return nil
+}
+
+// runOnConnect runs the user's OnConnect, if there is one. It sets the client name first, so that OnConnect can change
+// it.
+func (s *socket) runOnConnect(ctx context.Context, cn *redis.Conn) error {
+	own := s.dialer.Options.OnConnect
+	if own == nil {
+		return nil
+	}
+	if err := s.setName(); err != nil {
+		return err
+	}
+	if err := own(ctx, cn); err != nil {
+		return diag.FromCallback("OnConnect", err)
+	}
+	return unlessRefused(s.do("hello", 2)) // OnConnect may have switched to RESP3
+}
+
+// setName sets the client name in a separate round trip, unless that was already done. Locks work without the name.
+func (s *socket) setName() error {
+	name := s.name
+	if s.name = ""; name == "" {
+		return nil
+	}
+	return unlessRefused(s.do("client", "setname", name))
+}
+
+// do runs one command, whose words are as for resp.command, and returns the error of the server or the connection.
+func (s *socket) do(words ...any) error {
+	_, err := new(resp).exchange(s, words...)
+	return err
+}
+
+// Write implements net.Conn. See Read for a failure before the first reply.
+func (l *login) Write(b []byte) (int, error) {
+	if l.muted {
+		return len(b), nil
+	}
+	n, err := l.socket.Write(b)
+	if err != nil && !l.answered {
+		l.broken = err
+		return len(b), nil
+	}
+	return n, err
+}
+
+// Read implements net.Conn. If the connection ends before the first reply, go-redis gets an empty reply, and finish
+// returns the error. The lock ends connections that it no longer needs, and that is no failed command of the application.
+func (l *login) Read(b []byte) (n int, err error) {
+	if l.answered {
+		return l.socket.Read(b)
+	}
+	if l.broken == nil {
+		n, l.broken = l.socket.Read(b)
+	}
+	if l.answered = n > 0; l.answered || l.broken == nil {
+		return n, nil
+	}
+	return copy(b, "*0\r\n"), nil
+}
+
+// Close implements net.Conn. It does nothing, since the socket outlives its login.
+func (*login) Close() error { return nil }
+
+// end lets go-redis forget the connection. l.commands is unusable afterwards.
+func (l *login) end() { _ = l.pubsub.Close() }
+
+// unlessRefused returns nil if err is an error reply from the server, and err otherwise.
+func unlessRefused(err error) error {
+	if _, refusal := errors.AsType[redis.Error](err); refusal {
+		return nil
+	}
+	return err
+}

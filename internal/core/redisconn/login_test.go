@@ -1,0 +1,213 @@
+package redisconn
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"io"
+	"log"
+	"net"
+	"net/http/httptest"
+	"os"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/redis/go-redis/v9/auth"
+	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock/internal/chaos/redisproc"
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/testing/redistest"
+)
+
+// hookedProvider calls a function in Subscribe.
+type hookedProvider func()
+
+func (p hookedProvider) Subscribe(auth.CredentialsListener) (auth.Credentials, auth.UnsubscribeFunc, error) {
+	p()
+	return auth.NewBasicCredentials("", ""), nil, nil
+}
+
+// callbacks put a call of hook into each function of the user that a login calls.
+var callbacks = map[string]func(opt *redis.Options, hook func()){
+	"Dialer": func(opt *redis.Options, hook func()) {
+		dial := opt.Dialer
+		opt.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
+			hook()
+			return dial(ctx, network, addr)
+		}
+	},
+	"CredentialsProvider": func(opt *redis.Options, hook func()) {
+		opt.CredentialsProvider = func() (string, string) { hook(); return "", "" }
+	},
+	"CredentialsProviderContext": func(opt *redis.Options, hook func()) {
+		opt.CredentialsProviderContext = func(context.Context) (string, string, error) { hook(); return "", "", nil }
+	},
+	"StreamingCredentialsProvider": func(opt *redis.Options, hook func()) { opt.StreamingCredentialsProvider = hookedProvider(hook) },
+	"OnConnect": func(opt *redis.Options, hook func()) {
+		opt.OnConnect = func(context.Context, *redis.Conn) error { hook(); return nil }
+	},
+}
+
+// The calls return when the test ends. A connection that were then left open would keep its server's goroutine, and fail
+// the test.
+func TestACallbackThatHangsIsLeftBehind(t *testing.T) {
+	for callback, install := range callbacks {
+		for name, connect := range connectors {
+			t.Run(callback+"/"+name, func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					var calls atomic.Int32
+					var mended atomic.Bool
+					opt := &redis.Options{Dialer: piped(agree)}
+					install(opt, func() {
+						if calls.Add(1); !mended.Load() {
+							<-t.Context().Done()
+						}
+					})
+					d := New(opt)
+					for began := time.Now(); time.Since(began) < time.Hour; time.Sleep(10 * time.Second) {
+						_, err := connect(t.Context(), d, 250*time.Millisecond)
+						require.True(t, diag.IsTimeout(err), "%v", err)
+						require.ErrorContains(t, err, "has not returned")
+					}
+					require.LessOrEqual(t, calls.Load(), int32(20))
+					mended.Store(true)
+					time.Sleep(time.Hour / 2)
+					end, err := connectors["Dial"](t.Context(), d, stepTimeout)
+					end()
+					require.NoError(t, err)
+				})
+			})
+		}
+	}
+}
+
+func TestATLSCallbackThatHangsIsLeftBehind(t *testing.T) {
+	server := httptest.NewUnstartedServer(nil)
+	server.Config.ErrorLog = log.New(io.Discard, "", 0)
+	server.StartTLS()
+	defer server.Close()
+	ctx, cancel := context.WithCancel(t.Context())
+	_, err := New(&redis.Options{Addr: server.Listener.Addr().String(), TLSConfig: &tls.Config{InsecureSkipVerify: true, VerifyConnection: func(tls.ConnectionState) error {
+		cancel()
+		<-t.Context().Done()
+		return nil
+	}}}).Dial(ctx, time.Minute)
+	require.ErrorIs(t, err, context.Canceled)
+}
+
+func TestAStaleTokenGetsOneMoreTry(t *testing.T) {
+	s := redistest.Start(t, 1, redisproc.Options{})[0]
+	require.NoError(t, redistest.Admin(t, s).ConfigSet(t.Context(), "requirepass", "fresh").Err())
+	for name, connect := range connectors {
+		for _, second := range []string{"fresh", "stale"} {
+			tokens := []string{"stale", second}
+			end, err := connect(t.Context(), New(&redis.Options{Addr: s.Addr(), CredentialsProvider: func() (_, token string) {
+				token, tokens = tokens[0], tokens[1:]
+				return "", token
+			}}), 5*time.Second)
+			end()
+			if second == "fresh" {
+				require.NoError(t, err, name)
+			} else {
+				require.Regexp(t, "^WRONGPASS", err, name)
+			}
+		}
+	}
+}
+
+func TestTheWordsOfACallbackAreNoRefusal(t *testing.T) {
+	own := errors.New("vault: this operation is not supported during an election")
+	for _, opt := range []*redis.Options{
+		{Dialer: func(context.Context, string, string) (net.Conn, error) { return nil, own }},
+		{Dialer: piped(agree), CredentialsProviderContext: func(context.Context) (string, string, error) { return "", "", own }},
+		{Dialer: piped(agree), OnConnect: func(context.Context, *redis.Conn) error { return own }},
+	} {
+		_, err := New(opt).Dial(t.Context(), time.Minute)
+		require.ErrorIs(t, diag.Explain(err), own)
+	}
+}
+
+// tunnel has no deadlines, and its Close does not return before the test ends.
+type tunnel struct {
+	net.Conn
+	t *testing.T
+}
+
+func (tunnel) SetDeadline(time.Time) error      { return errors.ErrUnsupported }
+func (tunnel) SetReadDeadline(time.Time) error  { return errors.ErrUnsupported }
+func (tunnel) SetWriteDeadline(time.Time) error { return errors.ErrUnsupported }
+
+func (c tunnel) Close() error {
+	defer func() { <-c.t.Context().Done() }()
+	return c.Conn.Close()
+}
+
+func TestAConnectionWithoutDeadlinesWorksAndTimesOut(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		here, there := net.Pipe()
+		go agree(there)
+		conn, err := New(&redis.Options{Dialer: func(context.Context, string, string) (net.Conn, error) { return tunnel{here, t}, nil }}).Dial(t.Context(), stepTimeout)
+		require.NoError(t, err)
+		require.Equal(t, backend.OK, redistest.Do(t, conn, redistest.Acquire("a", "t"))[0].Code)
+		require.NoError(t, there.SetWriteDeadline(time.Now())) // no more replies
+		require.ErrorIs(t, backend.Do(conn, []backend.Call{redistest.Acquire("a", "t")}, make([]backend.Reply, 1)), os.ErrDeadlineExceeded)
+		conn.Close()
+	})
+}
+
+// appMetrics keeps what go-redis reports to the application.
+type appMetrics struct {
+	redis.OTelRecorder
+	pools          sync.Map
+	open, failures atomic.Int64
+}
+
+func (m *appMetrics) RecordOperationDuration(_ context.Context, _ time.Duration, _ redis.Cmder, _ int, err error, _ redis.ConnInfo, _ int) {
+	if err != nil {
+		m.failures.Add(1)
+	}
+}
+
+func (m *appMetrics) RecordError(context.Context, string, redis.ConnInfo, string, bool, int) {
+	m.failures.Add(1)
+}
+
+func (m *appMetrics) RecordConnectionCount(_ context.Context, change int, cn redis.ConnInfo, _ string, _ bool) {
+	m.pools.Store(cn.PoolName(), true)
+	m.open.Add(int64(change))
+}
+
+func (*appMetrics) RecordPendingRequests(context.Context, int, redis.ConnInfo, string) {}
+
+func (*appMetrics) RecordPipelineOperationDuration(context.Context, time.Duration, string, int, int, error, redis.ConnInfo, int) {
+}
+
+func TestConnectingLeavesOneSeriesAndNoErrorInTheApplicationsMetrics(t *testing.T) {
+	s, metrics := redistest.Start(t, 1, redisproc.Options{})[0], new(appMetrics)
+	redis.SetOTelRecorder(metrics)
+	defer redis.SetOTelRecorder(nil)
+	for _, connect := range connectors {
+		for db := range 3 {
+			end, err := connect(t.Context(), New(&redis.Options{Addr: s.Addr(), DB: db}), 5*time.Second)
+			end()
+			require.NoError(t, err)
+		}
+		synctest.Test(t, func(t *testing.T) {
+			_, err := connect(t.Context(), New(&redis.Options{Dialer: piped(keepSilent)}), stepTimeout)
+			require.Error(t, err)
+		})
+	}
+	pools := 0
+	for range metrics.pools.Range {
+		pools++
+	}
+	require.Equal(t, 1, pools)
+	require.Zero(t, metrics.failures.Load())
+	require.Zero(t, metrics.open.Load())
+}
