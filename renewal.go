@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/go-multierror"
@@ -32,7 +33,7 @@ func (o *owner) endAt() time.Duration {
 func (o *owner) dueAt() time.Duration {
 	switch {
 	case o.state.InFlight:
-		return o.state.RoundStart.Mono + o.extendTimeout()
+		return min(o.state.RoundStart.Mono+o.extendTimeout(), o.state.AskAgainAt())
 	case o.renew:
 		return o.renewAt()
 	}
@@ -71,42 +72,61 @@ func (o *owner) schedule() {
 	}
 }
 
-// extendTimeout returns how long a renewal may stay in flight. It can exceed the node timeout, because the pipeline of
-// a hung node fails the call by itself, one node timeout after sending the batch. A renewal that takes longer is queued
-// behind many others. Resending it would only lengthen the queue, and on a busy machine that can lose all the leases
-// that are due together.
-func (o *owner) extendTimeout() time.Duration { return max(o.l.settings.nodeTimeout, o.state.TTL/6) }
+// extendTimeout returns how long a renewal may stay in flight. Rounds that take more than half of the TTL cannot keep a
+// lease, since each is dated by its start. Giving one up sooner would gain nothing: the next would wait behind it, and a
+// pipeline replaces a dropped connection by itself.
+func (o *owner) extendTimeout() time.Duration { return max(o.l.settings.nodeTimeout, o.state.TTL/2) }
 
-// Tick implements [schedule.Lease]. It starts a renewal that is due, fails one that has timed out, or deletes the keys
-// of a lease that has expired.
+// overdueAfter returns how long a renewal is in flight before the Renewed hook is warned, while there is time to act.
+func (o *owner) overdueAfter() time.Duration { return max(o.l.settings.nodeTimeout, o.state.TTL/6) }
+
+// Tick implements [schedule.Lease]. It starts a renewal that is due, follows up or fails one that is in flight, or
+// deletes the keys of a lease that has expired.
 func (o *owner) Tick(now clock.Moment) {
 	var fx effects
-	var round uint32
-	var redial bool
+	var extend node.Call
+	var again []int
 	o.mu.Lock()
 	switch s := &o.state; {
 	case s.Phase != protocol.Held:
 		fx.free = o.takeExpiredKeys(now)
 	case s.InFlight && now.Mono-s.RoundStart.Mono >= o.extendTimeout():
-		fx = o.handleExtendOutcome(s.ExpireExtend())
+		fx = o.expireExtend()
+	case s.InFlight && now.Mono >= s.AskAgainAt():
+		if now.Mono-s.RoundStart.Mono >= o.overdueAfter() && o.l.hasRenewedHook() {
+			fx.renewed = o.renewEvent(o.unansweredError())
+		}
+		if again = s.AskAgain(now); again != nil {
+			extend = o.extendCall()
+		}
 	case !s.InFlight && o.renew && now.Mono >= o.renewAt():
-		round, redial = s.BeginExtend(s.TTL, now), s.FailedExtends == 0 && s.IsLastChance(now.Instant)
+		s.BeginExtend(s.TTL, now)
+		extend = o.extendCall()
+		extend.Patient = s.FailedExtends == 0 && s.IsLastChance(now.Instant) // dial a node that is down at once
 	}
 	o.schedule()
 	o.mu.Unlock()
-	if round > 0 {
-		o.sendExtends(round, o.state.TTL, now, redial)
+	if extend.Seq > 0 {
+		o.sendExtends(extend, again, now)
 	}
 	o.apply(&fx)
 }
 
-// sendExtends sends the calls of an extend round that has begun. If redial is set, a node that is down is dialled at
-// once, without waiting for its backoff. o.mu must not be held.
-func (o *owner) sendExtends(round uint32, ttl time.Duration, now clock.Moment, redial bool) {
+// extendCall returns the call of the round in flight. o.mu must be held.
+func (o *owner) extendCall() node.Call {
+	s := &o.state
+	return node.Call{Op: backend.Extend, Seq: s.Seq, Token: &s.Token, TTL: s.SentTTL, Sink: o, Renews: o.renew}
+}
+
+// sendExtends sends c to the given nodes, or to all if only is nil. o.mu must not be held.
+func (o *owner) sendExtends(c node.Call, only []int, now clock.Moment) {
 	o.l.lists.RecordVote()
 	calls := o.l.nodes.CallSet()
 	for i, v := range o.l.nodes.Voters {
-		c := node.Call{Op: backend.Extend, Seq: round, Token: &o.state.Token, TTL: ttl, Sink: o, Patient: redial}
+		if only != nil && !slices.Contains(only, i) {
+			calls.Done(1)
+			continue
+		}
 		if o.state.OnlyMine {
 			o.mu.Lock()
 			c.Refills = o.state.MayRefill(i)
@@ -132,22 +152,47 @@ func (o *owner) handleExtendOutcome(outcome protocol.ExtendOutcome) (fx effects)
 	var err error
 	if outcome == protocol.ExtendFailed {
 		o.l.renewalFailed.Store(true)
-		g, hd, f, p := s.ExtendCounts()
-		err = &QuorumError{
-			Name: s.Name, N: len(s.Nodes), Need: s.Round.Need, Granted: g, Held: hd, Failed: f, Pending: p,
-			Nodes: o.nodeErrors("extend"), late: g >= s.Round.Need,
-		}
+		err = o.extendError()
 	}
 	s.ExtendErr = err
 	o.wakeExtenders()
 	o.schedule()
 	if o.l.hasRenewedHook() {
-		fx.renewed = &RenewEvent{
-			Names: s.Names(), Until: s.Validity.Until(), Err: err,
-			Took: clock.Quick(o.l.settings.clock).Mono - s.RoundStart.Mono,
-		}
+		fx.renewed = o.renewEvent(err)
 	}
 	return fx
+}
+
+// renewEvent returns the event for the latest extend round. o.mu must be held.
+func (o *owner) renewEvent(err error) *RenewEvent {
+	s := &o.state
+	return &RenewEvent{Names: s.Names(), Until: s.Validity.Until(), Err: err, Took: clock.Quick(o.l.settings.clock).Mono - s.RoundStart.Mono}
+}
+
+// extendError returns the error for the latest extend round, as it stands. o.mu must be held.
+func (o *owner) extendError() *QuorumError {
+	s := &o.state
+	g, hd, f, p := s.ExtendCounts()
+	return &QuorumError{
+		Name: s.Name, N: len(s.Nodes), Need: s.Round.Need, Granted: g, Held: hd, Failed: f, Pending: p,
+		Nodes: o.nodeErrors("extend"), late: g >= s.Round.Need,
+	}
+}
+
+// whySilent returns why node i has not answered.
+func (o *owner) whySilent(i int) error {
+	return cmp.Or(o.l.nodes.Voters[i].ForKey(o.state.RoutingKey).Failure(), diag.ErrSilent)
+}
+
+// expireExtend fails the round in flight, if any. o.mu must be held.
+func (o *owner) expireExtend() effects {
+	s := &o.state
+	for i := range s.Nodes {
+		if s.InFlight && s.Awaits(i) {
+			s.Nodes[i].Err = o.whySilent(i)
+		}
+	}
+	return o.handleExtendOutcome(s.ExpireExtend())
 }
 
 // The reasons why a node that reported no error did not help to renew a lease.
@@ -186,7 +231,7 @@ func (o *owner) wakeExtenders() {
 
 // extend implements Lease.Extend. It waits for any round that is in flight, and then runs its own.
 func (o *owner) extend(ctx context.Context, ttl time.Duration, gen uint32) error {
-	for {
+	for first := true; ; first = false {
 		if err := o.check(gen); err != nil {
 			return err
 		}
@@ -194,8 +239,14 @@ func (o *owner) extend(ctx context.Context, ttl time.Duration, gen uint32) error
 		if done == nil {
 			continue // the lease has ended since the check, which now says why
 		}
-		if err := o.awaitExtend(ctx, done); err != nil {
-			return err
+		decided, err := o.awaitNodes(ctx, done)
+		if err != nil {
+			return &diag.Ended{Ctx: err, Cause: context.Cause(ctx)}
+		}
+		if !decided && (sent || !first) { // another's round gets a second wait, in which a dropped connection is replaced
+			if err := o.leaveExtend(done); err != nil {
+				return cmp.Or(o.check(gen), err)
+			}
 		}
 		if sent {
 			if err := o.check(gen); err != nil {
@@ -212,7 +263,7 @@ func (o *owner) extend(ctx context.Context, ttl time.Duration, gen uint32) error
 // generation gen has ended, nothing is sent and done is nil.
 func (o *owner) beginExtend(ttl time.Duration, gen uint32) (sent bool, done <-chan struct{}) {
 	now := clock.Read(o.l.settings.clock)
-	var round uint32
+	var extend node.Call
 	o.mu.Lock()
 	if o.state.Phase == protocol.Held && o.state.Generation == gen {
 		if o.extendDone == nil {
@@ -221,28 +272,42 @@ func (o *owner) beginExtend(ttl time.Duration, gen uint32) (sent bool, done <-ch
 		sent, done = !o.state.InFlight, o.extendDone
 	}
 	if sent {
-		round = o.state.BeginExtend(ttl, now)
+		o.state.BeginExtend(ttl, now)
+		extend = o.extendCall()
 		o.schedule()
 	}
 	o.mu.Unlock()
 	if sent {
-		o.sendExtends(round, ttl, now, false)
+		o.sendExtends(extend, nil, now)
 	}
 	return sent, done
 }
 
-// awaitExtend waits until an extend round is decided, and fails the round if the nodes time out. It returns an error
-// only if ctx ends first.
-func (o *owner) awaitExtend(ctx context.Context, done <-chan struct{}) error {
-	decided, err := o.awaitNodes(ctx, done)
-	if err != nil {
-		return &diag.Ended{Ctx: err, Cause: context.Cause(ctx)}
+// leaveExtend ends a caller's wait for the round that closes done. For a lease that renews itself the round goes on, and
+// leaveExtend returns the caller's error. Otherwise the round is decided afterwards.
+func (o *owner) leaveExtend(done <-chan struct{}) error {
+	var fx effects
+	defer o.apply(&fx)
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	switch {
+	case o.extendDone != done:
+		return nil
+	case !o.renew:
+		fx = o.expireExtend()
+		return nil
 	}
-	if !decided {
-		o.mu.Lock()
-		fx := o.handleExtendOutcome(o.state.ExpireExtend())
-		o.mu.Unlock()
-		o.apply(&fx)
+	return o.unansweredError()
+}
+
+// unansweredError returns the error that the round in flight would have if it failed now. o.mu must be held.
+func (o *owner) unansweredError() *QuorumError {
+	err := o.extendError()
+	err.Failed, err.Pending = err.Failed+err.Pending, 0
+	for i, name := range o.l.nodes.Names {
+		if o.state.Awaits(i) {
+			err.Nodes = appendNode(err.Nodes, name, "extend", o.whySilent(i))
+		}
 	}
-	return nil
+	return err
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/hedge"
 )
 
 // Session is the server's side of one connection.
@@ -20,6 +21,7 @@ type Session struct {
 	addr         string
 	dead         bool          // guarded by Node.mu
 	clientClosed bool          // the client closed the connection while the node hung; guarded by Node.mu
+	dropped      bool          // no reply reaches the client; guarded by Node.mu
 	gone         chan struct{} // closed when dead is set
 }
 
@@ -95,11 +97,10 @@ func (d dialer) Dial(ctx context.Context, timeout time.Duration) (backend.Conn, 
 		n.mu.Unlock()
 		return nil, fmt.Errorf("dial %s: %w", n.name, syscall.ECONNREFUSED)
 	}
-	c := &conn{n: n, s: n.accept(), timeout: timeout, closed: make(chan struct{})}
+	c := &conn{n: n, s: n.accept(), timeout: hedge.Limit(ctx, timeout), closed: make(chan struct{})}
 	n.mu.Unlock()
 	// The handshake is an empty batch, which waits like any other.
-	defer context.AfterFunc(ctx, c.Close)()
-	if err := backend.Do(c, nil, nil); err != nil {
+	if err := hedge.Call(ctx, c, timeout, nil, nil); err != nil {
 		c.Close()
 		return nil, fmt.Errorf("dial %s: %w", n.name, err)
 	}
@@ -146,6 +147,9 @@ func (c *conn) Send(calls []backend.Call) {
 // run executes a batch with the node's current faults.
 func (n *Node) run(r *request) {
 	r.err, r.late = n.exec(r.s, r.calls, r.replies), n.lateness()
+	if r.s.dropped {
+		r.late = never
+	}
 	if r.late > 0 {
 		r.ran = time.Now()
 	}
@@ -155,7 +159,7 @@ func (n *Node) run(r *request) {
 func (c *conn) Receive(_ []backend.Call, replies []backend.Reply) error {
 	r := c.popOldest()
 	if c.failed == nil {
-		c.failed = c.await(r)
+		c.failed = c.await(r, c.timeout)
 	}
 	if c.failed != nil {
 		return c.failed
@@ -167,6 +171,17 @@ func (c *conn) Receive(_ []backend.Call, replies []backend.Reply) error {
 	return nil
 }
 
+// CanAwait implements [backend.AwaitingConn].
+func (*conn) CanAwait() bool { return true }
+
+// Await implements [backend.AwaitingConn].
+func (c *conn) Await(d time.Duration) bool {
+	c.n.mu.Lock()
+	r := c.sent[0]
+	c.n.mu.Unlock()
+	return c.await(r, d) == nil
+}
+
 // popOldest removes and returns the oldest batch in flight.
 func (c *conn) popOldest() *request {
 	c.n.mu.Lock()
@@ -176,9 +191,8 @@ func (c *conn) popOldest() *request {
 	return r
 }
 
-// await waits until r has been executed and its replies have arrived, for at most the timeout.
-func (c *conn) await(r *request) error {
-	left := c.timeout
+// await waits until r has been executed and its replies have arrived, for at most left.
+func (c *conn) await(r *request, left time.Duration) error {
 	if r.done != nil {
 		start := time.Now()
 		if timedOut, err := c.wait(r.done, left); timedOut {

@@ -38,6 +38,15 @@ func (n *Node) Reset() {
 	n.closeAllSessions()
 }
 
+// DropSilently loses all further replies on the connections that are open, as a firewall that has forgotten them would.
+func (n *Node) DropSilently() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for s := range n.sessions {
+		s.dropped = true
+	}
+}
+
 // Sever closes one connection.
 func (n *Node) Sever(s *Session) {
 	n.mu.Lock()

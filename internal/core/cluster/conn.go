@@ -7,15 +7,19 @@ import (
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/hedge"
 	"github.com/redlock-go/redlock/internal/core/node"
 )
 
 // bucketConn is one bucket's handle on the shared connection to its master. It prefixes every key with the bucket's
 // hash tag, and translates the errors that are specific to a Cluster.
 type bucketConn struct {
+	dialer *bucketDialer
 	bucket int
 	owner  BucketOwner
+	asked  clock.Moment // when the lookup began that showed the owner
 	master *member
 	link   *link
 	closed chan struct{}
@@ -24,10 +28,18 @@ type bucketConn struct {
 	inFlight []*batch // oldest first
 }
 
-// Greeting returns the connection check of the shared connection.
-func (c *bucketConn) Greeting() *node.Greeting {
-	hello := c.link.hello
-	return &node.Greeting{Reply: hello.replies[0], Sent: hello.sent, Answered: hello.answered}
+// Attach makes c the bucket's connection: it confirms the owner to the voter, and reports the previous owner if it was
+// replaced. It returns the connection check and the Watchdog of the shared connection.
+func (c *bucketConn) Attach() (*node.Greeting, *hedge.Watchdog) {
+	d, hello := c.dialer, c.link.hello
+	v, before := d.owners.buckets[c.bucket], d.lastConnected
+	d.lastConnected = c.owner
+	v.ConfirmOwner(c.owner.Epoch, before.ID == c.owner.ID, c.asked)
+	if before.ID != "" && before.ID != c.owner.ID {
+		v.RecordReplaced(node.OldMaster{Addr: before.Addr, ID: before.ID}, c.owner.ID)
+	}
+	d.owners.attach(c)
+	return &node.Greeting{Reply: hello.replies[0], Sent: hello.sent, Answered: hello.answered}, c.link.watchdog
 }
 
 // Send sends the calls, with the bucket's hash tag added to their keys.

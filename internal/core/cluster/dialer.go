@@ -1,11 +1,14 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
+	"sync/atomic"
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/hedge"
 	"github.com/redlock-go/redlock/internal/core/node"
 )
 
@@ -15,9 +18,8 @@ type bucketDialer struct {
 	bucket int
 	name   string
 
-	// Used only by Dial, whose calls never overlap.
-	lastDialed    BucketOwner // the owner in the last attempt
-	lastConnected BucketOwner // the owner in the last successful attempt
+	lastDialed    atomic.Pointer[BucketOwner] // the owner in the last attempt
+	lastConnected BucketOwner                 // the owner at the last Attach, whose calls never overlap
 }
 
 func (d *bucketDialer) Node() string       { return d.name }
@@ -25,38 +27,50 @@ func (d *bucketDialer) DB() int            { return 0 }
 func (d *bucketDialer) Lag() time.Duration { return node.DeposedFor }
 
 // Dial finds the bucket's master, and returns a handle on the shared connection to it. A recent lookup is reused if it
-// shows an owner other than the one dialed last. Otherwise the connection to that owner has failed, so the masters are
-// asked again. Dial confirms the owner to the voter, and reports the previous owner if it was replaced.
+// shows an owner other than the one dialed last. Otherwise the connection to that owner has failed or is silent, so the
+// masters are asked again.
 func (d *bucketDialer) Dial(ctx context.Context, _ time.Duration) (backend.Conn, error) {
 	o := d.owners
-	owner, asked, err := o.findOwner(d.bucket, d.lastDialed)
+	owner, asked, err := o.findOwner(ctx, d.bucket, *cmp.Or(d.lastDialed.Load(), new(BucketOwner)))
 	if err != nil {
 		return nil, err
 	}
-	d.lastDialed = owner
-	master := o.retain(owner.Addr)
-	l, _, err := master.connect()
-	if err == nil {
-		_, err = l.await(l.hello, ctx.Done())
+	d.lastDialed.Store(&owner)
+	explain := func(err error) error {
+		return diag.ExplainAnnounced(owner.Addr, "as CLUSTER NODES shows it", "let it announce an address that clients reach (cluster-announce-ip)", diag.ClusterRefusal(err))
 	}
+	master := o.retain(owner.Addr)
+	l, err := d.connect(hedge.Explained(ctx, explain), master)
 	if err != nil {
 		o.release(master)
-		return nil, diag.ExplainAnnounced(owner.Addr, "as CLUSTER NODES shows it", "let it announce an address that clients reach (cluster-announce-ip)", diag.ClusterRefusal(err))
+		return nil, explain(err)
 	}
-	v, before := o.buckets[d.bucket], d.lastConnected
-	d.lastConnected = owner
-	v.ConfirmOwner(owner.Epoch, before.ID == owner.ID, asked)
-	if before.ID != "" && before.ID != owner.ID {
-		v.RecordReplaced(node.OldMaster{Addr: before.Addr, ID: before.ID}, owner.ID)
+	return &bucketConn{dialer: d, bucket: d.bucket, owner: owner, asked: asked, master: master, link: l, closed: make(chan struct{})}, nil
+}
+
+// connect returns a link to master whose connection check is answered. A bucket that is still connected wants a second
+// connection, so connect then waits for a link other than its present one.
+func (d *bucketDialer) connect(ctx context.Context, master *member) (*link, error) {
+	for {
+		l, _, err := master.connect(ctx)
+		if err != nil {
+			return nil, err
+		}
+		if !d.owners.isAttached(d.bucket, l) {
+			_, err = l.awaitRequest(ctx, l.hello)
+			return l, err
+		}
+		select {
+		case <-l.watchdog.Silent():
+		case <-l.closing:
+		case <-ctx.Done():
+		}
 	}
-	c := &bucketConn{bucket: d.bucket, owner: owner, master: master, link: l, closed: make(chan struct{})}
-	o.attach(c)
-	return c, nil
 }
 
 // Confirm looks up the owners, unless that was done recently for another bucket, and reports the result to the voter.
-func (d *bucketDialer) Confirm(context.Context, time.Duration) error {
-	return d.owners.confirm(d.bucket)
+func (d *bucketDialer) Confirm(ctx context.Context, _ time.Duration) error {
+	return d.owners.confirm(ctx, d.bucket)
 }
 
 // Retired queries an old owner of the bucket directly, and reports whether it has given up the bucket.

@@ -19,7 +19,7 @@
 //
 // A bucket asks for a lookup every [node.ConfirmEvery] while it sends calls. It also asks when it reconnects, as after
 // a MOVED or CLUSTERDOWN reply, unless a recent lookup already shows another owner. If it then reaches a new owner,
-// bucketDialer.Dial in dialer.go reports the old one to the voter as replaced. A slot migration is handled in the same
+// bucketConn.Attach in conn.go reports the old one to the voter as replaced. A slot migration is handled in the same
 // way.
 //
 // Package node decides whether a master's answers count, and quarantines a bucket on its new master. See "How a

@@ -1,8 +1,10 @@
 package cluster
 
 import (
+	"context"
 	"errors"
 	"net"
+	"os"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -10,15 +12,17 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/hedge"
 )
 
 // link is the single connection to one server of the Cluster, shared by its buckets and the lookups. Any goroutine may
 // send a batch, and the link's own goroutine reads the replies.
 type link struct {
-	conn    backend.Conn
-	clock   clock.Source
-	hello   *batch      // the connection check, which is the first batch
-	refused atomic.Bool // the server has refused a connection check or CLUSTER NODES
+	conn     backend.Conn
+	clock    clock.Source
+	watchdog *hedge.Watchdog
+	hello    *batch      // the connection check, which is the first batch
+	refused  atomic.Bool // the server has refused a connection check or CLUSTER NODES
 
 	sendSem    chan struct{} // admits one sender at a time
 	inFlight   chan *batch   // oldest first
@@ -38,9 +42,9 @@ type batch struct {
 }
 
 // newLink returns a link over conn, and sends the connection check. The caller must run readLoop.
-func newLink(conn backend.Conn, source clock.Source) *link {
+func newLink(conn backend.Conn, source clock.Source, watchdog *hedge.Watchdog) *link {
 	l := &link{
-		conn: conn, clock: source, sendSem: make(chan struct{}, 1), closing: make(chan struct{}), readerDone: make(chan struct{}),
+		conn: conn, clock: source, watchdog: watchdog, sendSem: make(chan struct{}, 1), closing: make(chan struct{}), readerDone: make(chan struct{}),
 		inFlight: make(chan *batch, backend.MaxBatches-2), // one more is being sent, and one is being read
 	}
 	l.hello = l.send([]backend.Call{{Op: backend.Hello}})
@@ -58,6 +62,7 @@ func (l *link) send(calls []backend.Call) *batch {
 		return b
 	}
 	b.sent = clock.Quick(l.clock).Instant
+	l.watchdog.RecordSend()
 	l.conn.Send(calls)
 	select {
 	case l.inFlight <- b:
@@ -81,10 +86,25 @@ func (l *link) await(b *batch, stop <-chan struct{}) ([]backend.Reply, error) {
 	return b.replies, b.err
 }
 
+// awaitRequest is await for a request of ctx, which is late once the link is silent.
+func (l *link) awaitRequest(ctx context.Context, b *batch) ([]backend.Reply, error) {
+	select {
+	case <-l.watchdog.Silent():
+		if !isClosed(b.done) && !hedge.ReportLate(ctx, os.ErrDeadlineExceeded) {
+			return nil, os.ErrDeadlineExceeded
+		}
+	case <-b.done:
+	case <-l.readerDone:
+	case <-ctx.Done():
+	}
+	return l.await(b, ctx.Done())
+}
+
 // readLoop reads replies until the connection fails or is closed.
 func (l *link) readLoop() {
 	defer close(l.readerDone)
 	defer l.conn.Close()
+	defer l.watchdog.Stop()
 	for l.readErr == nil {
 		select {
 		case b := <-l.inFlight:
@@ -93,6 +113,7 @@ func (l *link) readLoop() {
 			if l.recordRefusals(b); b.err != nil {
 				l.close() // first, so that a caller who sees the error and reconnects gets a new link
 			}
+			l.watchdog.RecordReply()
 			close(b.done)
 		case <-l.closing:
 			l.readErr = net.ErrClosed

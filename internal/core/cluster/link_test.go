@@ -128,7 +128,7 @@ func slowOwners(t *testing.T) (*Owners, *slowMaster) {
 func openLink(t *testing.T) (*link, *slowMaster) {
 	t.Helper()
 	f, w := slowOwners(t)
-	l, _, err := f.retain(masterAddr).connect()
+	l, _, err := f.retain(masterAddr).connect(t.Context())
 	require.NoError(t, err)
 	require.NoError(t, outcome(l, l.hello))
 	return l, w
@@ -169,6 +169,7 @@ func TestALinkThatHangsFailsAllItsBatchesInOneTimeout(t *testing.T) {
 			require.ErrorIs(t, outcome(l, f), os.ErrDeadlineExceeded)
 		}
 		require.Equal(t, time.Second, time.Since(began))
+		synctest.Wait() // for a second connection to be given up
 		require.ErrorIs(t, outcome(l, l.send(probeOf("d"))), net.ErrClosed)
 		require.Zero(t, w.open.Load())
 	})

@@ -2,27 +2,24 @@ package cluster
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"slices"
 
+	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/hedge"
 )
 
 // This file asks the Cluster's masters which of them owns each bucket.
 
-// viewAnswer is one node's reply to CLUSTER NODES.
-type viewAnswer struct {
-	addr, text string
-	err        error
-}
-
 // masterAddrs returns the addresses of the masters in the last successful lookup.
 func (o *Owners) masterAddrs() []string {
-	if o.view == nil {
-		return nil
+	if view := o.lastView(); view != nil {
+		return view.masterAddrs()
 	}
-	return o.view.masterAddrs()
+	return nil
 }
 
 // lookupAddrs returns the addresses that every lookup queries: the known masters and the configured nodes. It omits a
@@ -37,58 +34,48 @@ func (o *Owners) lookupAddrs() []string {
 	return addrs
 }
 
-// lookUp queries the configured nodes, the known masters and any masters that they list, concurrently, until a majority
-// of the masters has replied. A single one may be an old master that does not know yet that it was replaced (hazard
-// H12). The remaining nodes are queried only if these yield no majority. lookUp needs no timeout of its own, since
-// every request has one.
-func (o *Owners) lookUp() (*View, error) {
-	view := &View{useHostnames: o.Cluster.NeedsHostnames()}
-	defer o.learnAliases(view)
-	answers := make(chan viewAnswer, 2*MaxAddrs)
-	asked := make(map[string]bool)
-	ask := func(addrs []string) {
-		for _, addr := range addrs {
-			if asked[addr] || len(asked) == cap(answers) {
-				continue
-			}
-			asked[addr] = true
-			m := o.retain(addr)
-			o.wg.Go(func() {
-				a := viewAnswer{addr: addr}
-				a.text, a.err = m.clusterNodes()
-				o.release(m)
-				answers <- a
-			})
+// lookUp queries the nodes at addrs and any masters that they list, concurrently, until a majority of the masters has
+// replied. A single one may be an old master that does not know yet that it was replaced (hazard H12). The remaining
+// nodes are queried only if these yield no majority. Several lookups run at once if one is late.
+func (o *Owners) lookUp(ctx context.Context, addrs []string) (publishedView, error) {
+	view := publishedView{&View{useHostnames: o.Cluster.NeedsHostnames()}, clock.Quick(o.clock)}
+	poll := hedge.NewPoll(ctx, &o.wg, 2*MaxAddrs, func(ctx context.Context, addr string) (string, error) {
+		m := o.retain(addr)
+		defer o.release(m)
+		return m.clusterNodes(ctx)
+	})
+	var failed []diag.Server
+	for poll.Ask(addrs); ; {
+		a, ok := poll.Next(nil)
+		if !ok {
+			return view, diag.ErrClosed
 		}
-	}
-	ask(o.lookupAddrs())
-	var all []diag.Server
-	for answered := 0; answered < len(asked); answered++ { //nolint:intrange // asked grows
-		var a viewAnswer
-		select {
-		case a = <-answers:
-		case <-o.ctx.Done():
-			return nil, diag.ErrClosed
+		failed = slices.DeleteFunc(failed, func(late diag.Server) bool { return late.Addr == a.Addr })
+		if a.Err == nil {
+			a.Err = view.Learn(a.Addr, a.Value)
 		}
-		if a.err == nil {
-			a.err = view.Learn(a.addr, a.text)
-		}
-		if a.err != nil {
-			view.timedOut = view.timedOut || diag.IsTimeout(a.err)
-			all = append(all, diag.Server{Addr: a.addr, Err: diag.Explain(diag.ClusterRefusal(a.err))})
+		if a.Err != nil {
+			view.timedOut = view.timedOut || diag.IsTimeout(a.Err)
+			failed = append(failed, diag.Server{Addr: a.Addr, Err: diag.Explain(diag.ClusterRefusal(a.Err))})
 		}
 		if view.HasMajority() {
 			return view, nil
 		}
-		if ask(view.masterAddrs()); answered+1 == len(asked) {
-			ask(slices.Concat(o.Cluster.Addrs, view.addrs))
-			if o.view != nil {
-				ask(o.view.addrs)
+		if poll.Ask(view.masterAddrs()); !poll.IsOnTime() {
+			poll.Ask(slices.Concat(o.Cluster.Addrs, view.addrs))
+			if last := o.lastView(); last != nil {
+				poll.Ask(last.addrs)
 			}
 		}
+		if poll.IsOnTime() {
+			continue
+		}
+		o.closeUnused(o.masterAddrs()) // a new connection to a configured address may reach a better node
+		if poll.IsOver() {
+			return view, view.noMajorityError(failed)
+		}
+		hedge.ReportLate(ctx, view.noMajorityError(failed))
 	}
-	o.closeUnused(o.masterAddrs()) // a new connection to a configured address may reach a better node
-	return nil, view.noMajorityError(all)
 }
 
 // learnAliases remembers the addresses that the configured nodes announce for themselves, where they differ.

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"context"
 	"fmt"
 	"sync/atomic"
 
@@ -8,6 +9,7 @@ import (
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/hedge"
 	"github.com/redlock-go/redlock/internal/core/node"
 )
 
@@ -16,9 +18,10 @@ import (
 type member struct {
 	owners *Owners
 	addr   string
-	refs   int // number of buckets and queries that use the member; guarded by owners.mu
+	refs   int                // number of buckets and queries that use the member; guarded by owners.mu
+	forget context.CancelFunc // ends the member's dials
 
-	dialSem chan struct{}        // admits one dial at a time, and guards dialErr
+	dialing *hedge.Turns         // admits one dial at a time, and guards dialErr
 	dials   atomic.Uint64        // number of finished dials
 	dialErr error                // the error of the last dial
 	link    atomic.Pointer[link] // nil until a dial has succeeded
@@ -34,40 +37,90 @@ type member struct {
 }
 
 func newMember(o *Owners, addr string) *member {
-	return &member{owners: o, addr: addr, dialSem: make(chan struct{}, 1), viewSem: make(chan struct{}, 1), peersSem: make(chan struct{}, 1)}
+	ctx, forget := context.WithCancel(o.ctx)
+	return &member{owners: o, addr: addr, forget: forget, dialing: hedge.NewTurns(ctx, &o.wg), viewSem: make(chan struct{}, 1), peersSem: make(chan struct{}, 1)}
 }
 
-// connect returns the link to the server, dialing if necessary, and reports whether the link is new. Callers that wait
-// for the same dial share its result.
-func (m *member) connect() (l *link, isNew bool, err error) {
-	o, before := m.owners, m.dials.Load()
-	m.dialSem <- struct{}{}
-	defer func() { <-m.dialSem }()
-	shared := m.dials.Load() > before
-	if l = m.link.Load(); l != nil && l.shouldRedial() {
-		l.close()
+// connect returns a link to the server that is not silent, dialing if necessary, and reports whether the link is new.
+// Callers that wait for the same dial share its result.
+func (m *member) connect(ctx context.Context) (l *link, isNew bool, err error) {
+	before := m.dials.Load()
+	l, err = hedge.InTurn(ctx, m.dialing, func(ctx context.Context) (*link, error) {
+		l := m.link.Load()
+		if l != nil && l.shouldRedial() {
+			l.close()
+		}
+		switch {
+		case l != nil && !l.isClosing():
+			return m.replaceIfSilent(ctx, l), nil
+		case m.dials.Load() > before && m.dialErr != nil:
+			return nil, m.dialErr
+		}
+		defer m.dials.Add(1)
+		if l, m.dialErr = hedge.Do(ctx, m.attempts(m.open)); m.dialErr == nil {
+			m.use(ctx, l)
+		}
+		return l, m.dialErr
+	})
+	return l, err == nil && m.dials.Load() > before, err
+}
+
+func (m *member) attempts(try func(context.Context) (*link, error)) hedge.Attempts[*link] {
+	return hedge.Attempts[*link]{Try: try, Discard: (*link).close, Timeout: m.owners.timeout, Group: &m.owners.wg}
+}
+
+// open makes one attempt to connect.
+func (m *member) open(ctx context.Context) (*link, error) {
+	o := m.owners
+	conn, err := o.Cluster.Wire.Dial(ctx, m.addr, o.timeout)
+	if err != nil {
+		return nil, err
 	}
-	if l != nil && !l.isClosing() {
-		return l, shared, nil
-	}
-	if shared && m.dialErr != nil {
-		return nil, false, m.dialErr
-	}
-	defer m.dials.Add(1)
-	conn, err := o.Cluster.Wire.Dial(o.ctx, m.addr, o.timeout)
-	if m.dialErr = err; err != nil {
-		return nil, false, err
-	}
-	l = newLink(conn, o.clock)
-	m.link.Store(l)
+	// A silent link is replaced even if only a lookup has noticed, so that no caller has to.
+	l := newLink(conn, o.clock, hedge.NewWatchdog(o.timeout, nil, &o.wg, func(silence context.Context) { _, _, _ = m.connect(silence) }))
 	o.wg.Go(func() {
 		l.readLoop()
 		o.dropBuckets(l)
 	})
-	if o.ctx.Err() != nil {
-		l.close() // Owners.Close may have missed this link
+	return l, nil
+}
+
+// openAndGreet is like open, but also waits for the connection check.
+func (m *member) openAndGreet(ctx context.Context) (*link, error) {
+	l, err := m.open(ctx)
+	if err != nil {
+		return nil, err
 	}
-	return l, true, nil
+	if _, err := l.awaitRequest(ctx, l.hello); err != nil {
+		l.close()
+		return nil, err
+	}
+	return l, nil
+}
+
+// replaceIfSilent tries a second link while l is silent, and returns the one that answers first.
+func (m *member) replaceIfSilent(ctx context.Context, l *link) *link {
+	silence := l.watchdog.Silence()
+	if silence == nil {
+		return l
+	}
+	whileSilent, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(silence, cancel)()
+	second, ok := hedge.Retry(whileSilent, m.attempts(m.openAndGreet))
+	if !ok {
+		return l
+	}
+	m.use(ctx, second)
+	l.close()
+	return second
+}
+
+// use makes l the member's link. ctx is that of a turn of m.dialing.
+func (m *member) use(ctx context.Context, l *link) {
+	if m.link.Store(l); ctx.Err() != nil {
+		l.close() // disconnect may have missed this link
+	}
 }
 
 // disconnect closes the link, if there is one.
@@ -79,16 +132,16 @@ func (m *member) disconnect() {
 
 // clusterNodes returns the server's reply to CLUSTER NODES. It retries on a new connection if the server has closed an
 // idle one.
-func (m *member) clusterNodes() (string, error) {
+func (m *member) clusterNodes(ctx context.Context) (string, error) {
 	for {
-		l, isNew, err := m.connect()
+		l, isNew, err := m.connect(ctx)
 		if err != nil {
 			return "", err
 		}
-		switch replies, err := l.await(l.send([]backend.Call{{Op: backend.Members}}), m.owners.ctx.Done()); {
+		switch replies, err := l.awaitRequest(ctx, l.send([]backend.Call{{Op: backend.Members}})); {
 		case err == nil:
 			return replies[0].Value, explainClusterNodes(replies[0].Err)
-		case isNew || diag.IsTimeout(err) || m.owners.ctx.Err() != nil:
+		case isNew || diag.IsTimeout(err) || ctx.Err() != nil:
 			return "", err
 		}
 	}
@@ -114,7 +167,7 @@ func (m *member) fetchView() *View {
 	}
 	m.viewQueries.Add(1)
 	m.view = new(View)
-	if text, err := m.clusterNodes(); err != nil || m.view.Learn(m.addr, text) != nil {
+	if text, err := m.clusterNodes(hedge.Patient(m.owners.ctx)); err != nil || m.view.Learn(m.addr, text) != nil {
 		m.view = nil
 	}
 	return m.view

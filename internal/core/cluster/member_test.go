@@ -20,7 +20,7 @@ func TestBucketsShareADial(t *testing.T) {
 			var buckets sync.WaitGroup
 			for range Buckets {
 				buckets.Go(func() {
-					_, isNew, err := m.connect()
+					_, isNew, err := m.connect(t.Context())
 					assert.Equal(t, outcome, err)
 					assert.Equal(t, outcome == nil, isNew)
 				})
@@ -29,7 +29,7 @@ func TestBucketsShareADial(t *testing.T) {
 			require.EqualValues(t, 1, w.dials.Load())
 
 			w.dialErr = nil
-			_, isNew, err := m.connect()
+			_, isNew, err := m.connect(t.Context())
 			require.NoError(t, err, "a failure serves only those who waited for it")
 			require.Equal(t, outcome != nil, isNew)
 		})
@@ -92,7 +92,7 @@ func TestAStaleIdleConnectionIsReplacedOnce(t *testing.T) {
 				m := f.retain(masterAddr)
 				require.NotNil(t, m.fetchView())
 				c.meanwhile(m.link.Load().conn.(*masterConn))
-				_, err := m.clusterNodes()
+				_, err := m.clusterNodes(t.Context())
 				require.Equal(t, c.answers, err == nil, "%v", err)
 				require.EqualValues(t, c.dials, w.dials.Load())
 			})

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/clock"
-	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/hedge"
 	"github.com/redlock-go/redlock/internal/core/node"
 )
 
@@ -25,8 +25,8 @@ type Owners struct {
 	cancel context.CancelFunc
 	wg     sync.WaitGroup // counts queries in flight and the links' readers
 
-	lookupSem                chan struct{}     // admits one lookup at a time, and guards the fields of this block
-	view                     *View             // the result of the last successful lookup
+	lookups                  *hedge.Turns      // admits one lookup at a time, and guards the fields of this block
+	view                     *View             // the result of the last successful lookup; written with mu held too
 	viewAsked                clock.Moment      // when that lookup began
 	lookupBegan, lookupEnded time.Time         // when the last lookup began and ended
 	lookupErr                error             // the error of the last lookup
@@ -39,7 +39,7 @@ type Owners struct {
 	members map[string]*member   // by address
 }
 
-// publishedView is the result of a lookup and its start time, which can be read without waiting for lookupSem.
+// publishedView is the result of a lookup and its start time, which can be read without waiting for a lookup.
 type publishedView struct {
 	*View
 	asked clock.Moment
@@ -47,8 +47,9 @@ type publishedView struct {
 
 // NewOwners returns the Owners of c for one Locker. timeout is the node timeout.
 func NewOwners(c *Cluster, source clock.Source, timeout time.Duration) *Owners {
-	o := &Owners{Cluster: c, clock: source, timeout: timeout, members: make(map[string]*member), aliases: make(map[string]string), lookupSem: make(chan struct{}, 1)}
+	o := &Owners{Cluster: c, clock: source, timeout: timeout, members: make(map[string]*member), aliases: make(map[string]string)}
 	o.ctx, o.cancel = context.WithCancel(context.Background())
+	o.lookups = hedge.NewTurns(o.ctx, &o.wg)
 	return o
 }
 
@@ -92,78 +93,82 @@ func (o *Owners) Close() {
 	o.wg.Wait()
 }
 
-// withLookupSem runs do while holding lookupSem. It returns diag.ErrClosed if Unfollow ends the wait.
-func (o *Owners) withLookupSem(do func() error) error {
-	select {
-	case o.lookupSem <- struct{}{}:
-	case <-o.ctx.Done():
-		return diag.ErrClosed
-	}
-	defer func() { <-o.lookupSem }()
-	return do()
+// freshView returns the result of a lookup that is new, or has just ended.
+func (o *Owners) freshView(ctx context.Context) (publishedView, error) {
+	calledAt := time.Now()
+	return hedge.InTurn(ctx, o.lookups, func(ctx context.Context) (publishedView, error) {
+		err := o.refresh(ctx, calledAt)
+		return publishedView{o.view, o.viewAsked}, err
+	})
 }
 
 // Owner returns the master of bucket k.
 func (o *Owners) Owner(k int) (BucketOwner, error) {
-	owner, _, err := o.findOwner(k, BucketOwner{})
+	owner, _, err := o.findOwner(o.ctx, k, BucketOwner{})
 	return owner, err
 }
 
 // findOwner returns the master of bucket k, and the start time of the lookup that reported it. The published view is
 // used, even during another lookup, if it is recent enough for a bucket to vote and shows an owner other than suspect.
-func (o *Owners) findOwner(k int, suspect BucketOwner) (owner BucketOwner, asked clock.Moment, err error) {
+func (o *Owners) findOwner(ctx context.Context, k int, suspect BucketOwner) (owner BucketOwner, asked clock.Moment, err error) {
 	if s := o.published.Load(); s != nil && clock.Quick(o.clock).Since(s.asked.Instant) < node.ConfirmationTTL-node.ConfirmEvery {
 		if owner = s.Owners[k]; owner != suspect && owner.ID != "" {
 			return owner, s.asked, nil
 		}
 	}
-	calledAt := time.Now()
-	err = o.withLookupSem(func() error {
-		if err := o.refresh(calledAt); err != nil {
-			return err
-		}
-		if owner, asked = o.view.Owners[k], o.viewAsked; owner.ID == "" {
-			return fmt.Errorf("no master serves slot %d; see redis-cli --cluster check", BucketSlot(k))
-		}
-		return nil
-	})
+	view, err := o.freshView(ctx)
+	if err != nil {
+		return BucketOwner{}, asked, err
+	}
+	if owner, asked = view.Owners[k], view.asked; owner.ID == "" {
+		err = fmt.Errorf("no master serves slot %d; see redis-cli --cluster check", BucketSlot(k))
+	}
 	return owner, asked, err
 }
 
-// hasRecentView reports whether the last lookup succeeded and began less than age ago. lookupSem must be held.
+// hasRecentView reports whether the last lookup succeeded and began less than age ago. It needs a turn of o.lookups.
 func (o *Owners) hasRecentView(age time.Duration) bool {
 	return o.view != nil && o.lookupErr == nil && clock.Quick(o.clock).Since(o.viewAsked.Instant) < age
 }
 
 // confirm reports to the voter of bucket k whether its master is still the owner, after a new lookup if one is due.
-func (o *Owners) confirm(k int) error {
+func (o *Owners) confirm(ctx context.Context, k int) error {
 	calledAt := time.Now()
-	return o.withLookupSem(func() error {
+	_, err := hedge.InTurn(ctx, o.lookups, func(ctx context.Context) (none struct{}, err error) {
 		if o.hasRecentView(node.ConfirmEvery) {
 			o.confirmOrDrop(k) // the bucket may have connected on the basis of an older view
-			return nil
+			return none, nil
 		}
-		return o.refresh(calledAt)
+		return none, o.refresh(ctx, calledAt)
 	})
+	return err
 }
 
 // refresh looks up the owners, and confirms or drops every connected bucket. It skips the lookup if one has just ended
-// that either failed, or began at most node.LookupTTL before calledAt. lookupSem must be held.
-func (o *Owners) refresh(calledAt time.Time) error {
+// that either failed, or began at most node.LookupTTL before calledAt. It needs a turn of o.lookups.
+func (o *Owners) refresh(ctx context.Context, calledAt time.Time) error {
 	// A slow lookup serves all callers that waited for it. Otherwise each bucket would run its own, one after the
 	// other.
 	if time.Since(o.lookupEnded) <= node.LookupTTL && (o.lookupErr != nil || calledAt.Sub(o.lookupBegan) <= node.LookupTTL && o.hasRecentView(node.ConfirmationTTL)) { // time.Since ignores a suspend
 		return o.lookupErr
 	}
 	o.lookupBegan = time.Now()
-	asked := clock.Quick(o.clock)
-	view, err := o.lookUp()
+	addrs := o.lookupAddrs()
+	found, err := hedge.Do(ctx, hedge.Attempts[publishedView]{
+		Try:     func(ctx context.Context) (publishedView, error) { return o.lookUp(ctx, addrs) },
+		Timeout: o.timeout, Group: &o.wg,
+	})
+	if found.View != nil {
+		o.learnAliases(found.View)
+	}
 	if o.lookupEnded, o.lookupErr = time.Now(), err; err != nil {
 		o.published.Store(nil)
 		return err
 	}
-	o.view, o.viewAsked = view, asked
-	o.published.Store(&publishedView{view, asked})
+	o.mu.Lock()
+	o.view, o.viewAsked = found.View, found.asked
+	o.mu.Unlock()
+	o.published.Store(&found)
 	for k := range Buckets {
 		o.confirmOrDrop(k)
 	}
@@ -172,8 +177,8 @@ func (o *Owners) refresh(calledAt time.Time) error {
 }
 
 // confirmOrDrop confirms the master of bucket k if the bucket is connected, or drops its connection if the view shows
-// another owner. All buckets of a replaced master thus start their quarantines together, and early. lookupSem must be
-// held.
+// another owner. All buckets of a replaced master thus start their quarantines together, and early. It needs a turn of
+// o.lookups.
 func (o *Owners) confirmOrDrop(k int) {
 	o.mu.Lock()
 	c := o.conns[k]
@@ -189,15 +194,20 @@ func (o *Owners) confirmOrDrop(k int) {
 
 // Masters returns the IDs of the masters that own buckets, according to the last successful lookup.
 func (o *Owners) Masters() (ids []string) {
-	_ = o.withLookupSem(func() error {
-		for k := 0; o.view != nil && k < Buckets; k++ {
-			if id := o.view.Owners[k].ID; id != "" && !slices.Contains(ids, id) {
-				ids = append(ids, id)
-			}
+	view := o.lastView()
+	for k := 0; view != nil && k < Buckets; k++ {
+		if id := view.Owners[k].ID; id != "" && !slices.Contains(ids, id) {
+			ids = append(ids, id)
 		}
-		return nil
-	})
+	}
 	return ids
+}
+
+// lastView returns the result of the last successful lookup, or nil. It does not wait for a lookup in progress.
+func (o *Owners) lastView() *View {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.view
 }
 
 // retain returns the member at addr, creating it if necessary. closeUnused leaves it open until release is called.
@@ -225,6 +235,7 @@ func (o *Owners) closeUnused(keep []string) {
 	defer o.mu.Unlock()
 	for addr, m := range o.members {
 		if m.refs == 0 && !slices.Contains(keep, addr) {
+			m.forget()
 			m.disconnect()
 			delete(o.members, addr)
 		}
@@ -240,8 +251,17 @@ func (o *Owners) attach(c *bucketConn) {
 func (o *Owners) detach(c *bucketConn) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.conns[c.bucket] = nil
+	if o.conns[c.bucket] == c {
+		o.conns[c.bucket] = nil
+	}
 	c.master.refs--
+}
+
+// isAttached reports whether bucket k is connected over l.
+func (o *Owners) isAttached(k int, l *link) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.conns[k] != nil && o.conns[k].link == l
 }
 
 // dropBuckets makes all buckets that used the closed link l reconnect, including idle ones.

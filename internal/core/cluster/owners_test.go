@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"context"
 	"maps"
 	"slices"
 	"sync"
@@ -11,6 +12,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/redlock-go/redlock/internal/core/hedge"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/seal"
 )
@@ -18,7 +20,7 @@ import (
 // doubting demands that the nth look-up tells a bucket its owner, after a failure with the owner of the first.
 func doubting(t *testing.T, f *Owners, nth int64) {
 	t.Helper()
-	owner, _, err := f.findOwner(0, BucketOwner{"a", masterAddr, 1})
+	owner, _, err := f.findOwner(t.Context(), 0, BucketOwner{"a", masterAddr, 1})
 	require.NoError(t, err)
 	require.Equal(t, nth, owner.Epoch)
 }
@@ -51,11 +53,11 @@ func TestARecentViewServes(t *testing.T) {
 		servedBy(t, f, 0, 1)
 		time.Sleep(node.ConfirmEvery - slowAnswer - 1)
 		servedBy(t, f, 1, 1)
-		require.NoError(t, f.confirm(1))
+		require.NoError(t, f.confirm(t.Context(), 1))
 		require.EqualValues(t, 1, w.asked.Load())
 		time.Sleep(time.Nanosecond)
 		servedBy(t, f, 1, 1) // a bucket may still vote by it
-		require.NoError(t, f.confirm(1))
+		require.NoError(t, f.confirm(t.Context(), 1))
 		servedBy(t, f, 1, 2)
 		time.Sleep(node.ConfirmationTTL - node.ConfirmEvery)
 		servedBy(t, f, 1, 3)
@@ -84,12 +86,11 @@ func TestALookUpThatBeganLongBeforeEndsNoDoubt(t *testing.T) {
 func TestABucketThatWasHeldUpLooksAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f, _ := slowOwners(t)
-		f.lookupSem <- struct{}{}
-		go func() {
-			f.refresh(time.Now())
-			time.Sleep(2 * node.LookupTTL) // the process stands still
-			<-f.lookupSem
-		}()
+		go hedge.InTurn(t.Context(), f.lookups, func(ctx context.Context) (bool, error) {
+			defer time.Sleep(2 * node.LookupTTL) // the process stands still
+			return true, f.refresh(ctx, time.Now())
+		})
+		synctest.Wait()
 		doubting(t, f, 2)
 	})
 }
@@ -148,7 +149,7 @@ func TestARecentViewServesWhileTheNextLookUpIsOut(t *testing.T) {
 		servedBy(t, f, 0, 1)
 		time.Sleep(node.ConfirmEvery)
 		var confirming sync.WaitGroup
-		confirming.Go(func() { assert.NoError(t, f.confirm(0)) })
+		confirming.Go(func() { assert.NoError(t, f.confirm(t.Context(), 0)) })
 		synctest.Wait()
 		servedBy(t, f, 1, 1)
 		confirming.Wait()

@@ -53,18 +53,14 @@ func (v *View) PossibleMasters(k int, epoch int64) (addrs []string) {
 }
 
 // Peers queries the bucket's master, and the servers that [View.PossibleMasters] returns.
-func (d *bucketDialer) Peers(_ context.Context, q node.Question, _ time.Duration) node.Peers {
-	o, calledAt := d.owners, time.Now()
-	var master string
-	var others []string
-	err := o.withLookupSem(func() error {
-		if err := o.refresh(calledAt); err != nil {
-			return err
-		}
-		master, others = o.view.Owners[d.bucket].Addr, o.view.PossibleMasters(d.bucket, q.Epoch)
-		return nil
-	})
-	if err != nil || master == "" || len(others) > MaxAddrs || slices.Contains(others, "") {
+func (d *bucketDialer) Peers(ctx context.Context, q node.Question, _ time.Duration) node.Peers {
+	o := d.owners
+	view, err := o.freshView(ctx)
+	if err != nil {
+		return node.Peers{}
+	}
+	master, others := view.Owners[d.bucket].Addr, view.PossibleMasters(d.bucket, q.Epoch)
+	if master == "" || len(others) > MaxAddrs || slices.Contains(others, "") {
 		return node.Peers{}
 	}
 	m := o.retain(master)
@@ -94,11 +90,11 @@ func (m *member) askPeers(addrs []string) node.Peers {
 
 // identify is the [node.Asker] for this server.
 func (m *member) identify() backend.Reply {
-	l, _, err := m.connect()
+	l, _, err := m.connect(m.owners.ctx)
 	if err != nil {
 		return backend.Reply{}
 	}
-	replies, err := l.await(l.send(node.IdentifyCalls()), m.owners.ctx.Done())
+	replies, err := l.awaitRequest(m.owners.ctx, l.send(node.IdentifyCalls()))
 	if err != nil {
 		return backend.Reply{}
 	}

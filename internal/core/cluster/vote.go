@@ -12,6 +12,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/redisconn"
+	"github.com/redlock-go/redlock/internal/core/usercode"
 )
 
 // MaxAddrs limits both the configured addresses and the discovered ones.
@@ -56,20 +57,23 @@ func (v *Vote) Dial(context.Context, time.Duration) (backend.Conn, error) {
 }
 
 // Redis connects to the nodes of a real Cluster.
-type Redis struct{ Options redis.Options }
+type Redis struct {
+	Options redis.Options
+	gate    usercode.Gate
+}
 
 // Dial connects to a member of the Cluster.
 func (w *Redis) Dial(ctx context.Context, addr string, timeout time.Duration) (backend.Conn, error) {
 	opt := w.Options
 	opt.Addr = addr
-	return redisconn.New(&opt).Dial(ctx, timeout)
+	return redisconn.New(&opt).Behind(&w.gate).Dial(ctx, timeout)
 }
 
 // Listen subscribes to a channel on the member at addr.
 func (w *Redis) Listen(ctx context.Context, addr, channel string, timeout time.Duration) (backend.Subscription, error) {
 	opt := w.Options
 	opt.Addr = addr
-	return redisconn.New(&opt).Listen(ctx, channel, timeout)
+	return redisconn.New(&opt).Behind(&w.gate).Listen(ctx, channel, timeout)
 }
 
 // BucketNames returns the names of the vote's buckets, in order.

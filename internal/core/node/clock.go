@@ -5,6 +5,7 @@ import (
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/hedge"
 )
 
 // This file estimates a node's clock and round-trip time.
@@ -22,12 +23,16 @@ func (n *State) learnFacts(f *backend.Facts, sent, now clock.Instant) {
 
 // notAfter returns the deadline for an extend that is sent now: the node's TIME when the node timeout will have
 // elapsed, or 0 if its clock is unknown. The estimate is late by up to one round trip, so a healthy node does not
-// reject the extend as stale.
+// reject the extend as stale. A node that has shown itself slow gets two of its round trips more.
 func (n *State) notAfter(now clock.Instant) int64 {
 	if !n.haveFacts {
 		return 0
 	}
-	return n.timeAt(now) + n.Timeout.Microseconds()
+	allowed := n.Timeout
+	if n.delaysExtends {
+		allowed += min(2*n.lastTrip, hedge.Overtime)
+	}
+	return n.timeAt(now) + allowed.Microseconds()
 }
 
 // timeAt estimates the node's TIME at the given instant, in µs.

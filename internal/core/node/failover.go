@@ -56,7 +56,7 @@ func (n *State) IsUnconfirmed(now clock.Moment) bool {
 // mustAwaitConfirmation reports whether a batch must wait for a confirmation, because the current one might expire
 // before the replies arrive.
 func (n *State) mustAwaitConfirmation(now clock.Moment) bool {
-	now.Mono += min(n.Timeout, n.ConfirmationTTL/3)
+	now.Mono += min(max(n.Timeout, n.lastTrip), n.ConfirmationTTL/3)
 	return n.IsUnconfirmed(now)
 }
 
@@ -85,6 +85,7 @@ func (p *Pipeline) Confirmed(err error, now clock.Moment) []Result {
 	}
 	p.confirming = false
 	if !p.Serves() || !p.n.mustAwaitConfirmation(now) {
+		p.endStall()
 		return nil
 	}
 	if err == nil {
@@ -112,7 +113,8 @@ func (n *State) ConfirmMaster(m MasterInfo, moved bool, asked, now clock.Moment)
 	if m.Epoch != n.term.epoch || m.Age < n.term.reportedAge {
 		n.recheckTerm = true
 	}
-	n.term.learn(m, asked.Instant, !moved && asked.Since(n.confirmedAt) <= n.ConfirmationTTL)
+	// A slow sentinel may have measured the age just now, so the time since the request must not be added to it.
+	n.term.learn(m, now.Instant, !moved && now.Since(n.confirmedAt) <= n.ConfirmationTTL)
 }
 
 // MasterInfo is the address of a master, the group's config epoch, and how long a majority has known this master.

@@ -67,13 +67,16 @@ func (p *Pipeline) readGreeting(b *Batch, err error, now clock.Moment) []Result 
 	if err != nil && p.closing {
 		return p.reject(diag.ErrClosed, now, nil) // aborted by Close
 	}
+	if p.hangUp {
+		return nil // a second connection has replaced this one
+	}
 	if err == nil {
 		err = p.n.HelloError(r)
 	} else {
 		err = diag.Explain(err) // err may contain the server's reason for closing the connection
 	}
-	if err != nil && p.n.Kind == Sentinel && r.Code != backend.OK {
-		err = fmt.Errorf("its master: %w", err) // as opposed to one of its sentinels
+	if err != nil && r.Code != backend.OK {
+		err = p.explainGreeting(err)
 	}
 	if err != nil {
 		return p.reject(err, now, nil)
@@ -81,6 +84,14 @@ func (p *Pipeline) readGreeting(b *Batch, err error, now clock.Moment) []Result 
 	p.markOpen(r.Facts, now)
 	p.n.learnHello(r, b.sentAt, now)
 	return nil
+}
+
+// explainGreeting says which server of the node has failed a connection check.
+func (p *Pipeline) explainGreeting(err error) error {
+	if p.n.Kind == Sentinel {
+		return fmt.Errorf("its master: %w", err) // as opposed to one of its sentinels
+	}
+	return err
 }
 
 // readHello processes a connection check on an open connection, and returns why the server cannot vote, or nil.
@@ -92,14 +103,14 @@ func (p *Pipeline) readHello(r *backend.Reply, sent clock.Instant, now clock.Mom
 	return err
 }
 
-// Greeting is the connection check of a connection that several nodes share, such as the buckets on one Cluster master.
-// It contains no seal, because each of these nodes has its own.
+// Greeting is a connection check that was made outside the pipeline: on a connection that the buckets of a Cluster master
+// share, or on one that replaces a silent connection. It contains no seal.
 type Greeting struct {
 	Reply          backend.Reply
 	Sent, Answered clock.Instant
 }
 
-// adopt opens the pipeline on a shared connection that has already passed a connection check, which saves a round trip.
+// adopt opens the pipeline on a connection that has already passed a connection check, which saves a round trip.
 // The pipeline sends its own check with its first batch, and no vote counts unless that check passes too.
 func (p *Pipeline) adopt(g *Greeting, now clock.Moment) {
 	n, replies := p.n, []backend.Reply{g.Reply}

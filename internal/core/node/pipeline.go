@@ -89,6 +89,7 @@ type Pipeline struct {
 	fresh      bool // the connection is new or due for a check: send that and the owed deletes even if no call is queued
 
 	hangUp bool  // send nothing more, and close the connection when its batches have returned
+	silent bool  // the oldest batch in flight is late (late.go)
 	broken bool  // a batch has failed on the connection
 	unfit  error // why the votes still in flight on the connection do not count
 
@@ -97,9 +98,9 @@ type Pipeline struct {
 	confirming bool          // a WantConfirm is in progress
 	confirmAt  time.Duration // earliest monotonic time of the next confirmation, unless calls are waiting for it
 
-	failure    error         // why the last connection or dial failed; nil while a connection is open
+	failure    error         // why the last connection or dial failed or is late; nil while a connection answers
 	breaks     int           // connections that have broken since the last complete batch
-	backoff    time.Duration // 0 unless the node is down
+	backoff    time.Duration // 0 unless the node is down for callers
 	dialledAt  time.Duration // monotonic: when the last dial began
 	retryAt    time.Duration // monotonic: earliest next dial in phaseDown
 	probe      bool          // dial now, even if no call is queued or the backoff has not elapsed
@@ -110,7 +111,7 @@ type Pipeline struct {
 // Submit queues a call and returns nil. If the call can be rejected immediately, Submit returns its answer instead.
 func (p *Pipeline) Submit(c *Call, now clock.Moment) *Answer {
 	switch {
-	case p.backoff > 0 && !c.Patient: // calls wait for the first dial after a break, but not for later dials
+	case p.backoff > 0 && !c.Patient && !p.outwaitsStall(c): // calls wait for the first dial after a break, but not for later dials
 		p.oweIfNeeded(c)
 		return &Answer{Vote: failVote(p.failure), Err: p.failure}
 	case len(p.queue) >= maxQueue:
@@ -132,7 +133,7 @@ func (p *Pipeline) Next(now clock.Moment) Step {
 	case p.hangUp && len(p.out) == 0:
 		p.endConnection()
 		return Step{Want: WantHangUp}
-	case p.hangUp:
+	case p.hangUp, p.silent:
 	case p.phase == phaseOpen:
 		return p.nextBatch(now)
 	case p.closing:
@@ -171,8 +172,8 @@ func (p *Pipeline) WakeAt() (time.Duration, bool) {
 	return 0, false
 }
 
-// Dialled completes a WantDial, and returns the calls that fail if err is not nil. shared is the connection check of a
-// connection that other nodes use too, or nil for a dedicated connection.
+// Dialled completes a WantDial, and returns the calls that fail if err is not nil. shared is a connection check that
+// the connection has already had, or nil.
 func (p *Pipeline) Dialled(err error, shared *Greeting, now clock.Moment) []Result {
 	if err != nil {
 		return p.markDown(diag.Explain(err), now, nil)
@@ -187,9 +188,15 @@ func (p *Pipeline) Dialled(err error, shared *Greeting, now clock.Moment) []Resu
 // markOpen opens the pipeline after a successful connection check.
 func (p *Pipeline) markOpen(f *backend.Facts, now clock.Moment) {
 	p.conn = lostConn{ID: f.ClientID, Addr: f.Addr, RunID: f.RunID}
-	p.phase, p.backoff, p.failure, p.fresh, p.progressAt = phaseOpen, 0, nil, true, now.Mono
+	p.phase, p.progressAt = phaseOpen, now.Mono
 	p.hangUp = p.dropsAtDial != p.drops // the dial may have gone to the old master
 	p.n.sealPassed = false              // the seal is evaluated again on every connection
+	p.markUp()
+}
+
+// markUp ends a failure. The deletes that became owed during it are sent next.
+func (p *Pipeline) markUp() {
+	p.backoff, p.failure, p.fresh = 0, nil, true
 	if !p.n.up {
 		p.n.up = true
 		p.n.events = append(p.n.events, Event{Up: true})
@@ -205,18 +212,10 @@ func (p *Pipeline) markDown(err error, now clock.Moment, results []Result) []Res
 		n.Deployment.forgetRunID(n.SealIndex)
 		p.dialledAt = now.Mono
 	}
-	n.observeSilence(now.Instant)
-	p.phase, p.failure = phaseDown, diag.Timeout(err)
+	p.phase = phaseDown
 	p.backoff = min(max(2*p.backoff, firstWait), max(2*n.Timeout, 5*firstWait), maxWait)
 	p.retryAt = p.dialledAt + p.backoff
-	for _, c := range p.queue {
-		p.oweIfNeeded(c)
-		results = append(results, Result{c, Answer{Vote: failVote(p.failure), Err: p.failure}})
-	}
-	p.queue, p.requeued = nil, 0
-	n.up = false
-	n.events = append(n.events, Event{Err: p.failure})
-	return results
+	return p.failQueued(err, now, results)
 }
 
 // reject closes the connection to a server that cannot vote, and fails the queued calls.
@@ -253,8 +252,8 @@ const (
 // endConnection resets the state of a connection that has no batch in flight. Unless the node is down, the next
 // connection is dialled immediately, and calls wait for it.
 func (p *Pipeline) endConnection() {
-	p.hangUp, p.broken, p.adopted, p.unfit = false, false, false, nil
-	if p.phase == phaseOpen {
+	p.hangUp, p.silent, p.broken, p.adopted, p.unfit = false, false, false, false, nil
+	if p.phase != phaseDown {
 		p.n.Deployment.forgetRunID(p.n.SealIndex)
 		p.phase, p.probe = phaseCold, true
 	}
@@ -289,7 +288,7 @@ func (p *Pipeline) Waiting() []*Call { return p.queue }
 
 // isConnecting reports whether the pipeline is establishing a connection, or is about to.
 func (p *Pipeline) isConnecting() bool {
-	return p.phase == phaseDialing || p.phase == phaseGreeting || p.phase == phaseCold && (len(p.queue) > 0 || p.probe)
+	return p.silent || p.phase == phaseDialing || p.phase == phaseGreeting || p.phase == phaseCold && (len(p.queue) > 0 || p.probe)
 }
 
 // Patience returns how much longer a caller should wait after its node timeout has elapsed. The node timeout applies to
@@ -301,7 +300,7 @@ func (p *Pipeline) Patience(now clock.Moment) time.Duration {
 	case len(p.queue)+p.inFlight+p.delivering == 0, diag.IsTimeout(p.failure):
 		return 0
 	case p.isConnecting(), p.confirming && p.n.mustAwaitConfirmation(now), p.hangUp && len(p.out) == 0:
-		return p.n.Timeout // each step has its own timeout, so the call will be answered
+		return p.n.Timeout // a step that is late fails the call
 	}
 	return max(0, p.progressAt+p.n.Timeout-now.Mono)
 }

@@ -26,6 +26,7 @@ type Predecessors struct {
 	Active     []OldMaster   // the old masters that may still grant locks
 	overflowed bool          // there were more than MaxOld
 	pending    int           // number of queries in progress
+	outdated   []OldMaster   // replaced since those queries began, so their answers may be from an earlier failover
 	Next       clock.Instant // earliest time of the next queries
 }
 
@@ -38,7 +39,9 @@ var ErrOldMaster = errors.New("its master was replaced, or may have been after a
 
 // Add records that old was replaced. newMaster is the ID of its successor, or "" if that is unknown.
 func (p *Predecessors) Add(old OldMaster, newMaster string) {
-	p.seen = true
+	if p.seen = true; p.pending > 0 {
+		p.outdated = append(p.outdated, old)
+	}
 	p.Active = slices.DeleteFunc(p.Active, func(o OldMaster) bool { return o.ID == newMaster || o == old })
 	if p.overflowed = p.overflowed || len(p.Active) == MaxOld; !p.overflowed {
 		p.Active = append(p.Active, old)
@@ -60,8 +63,10 @@ func (p *Predecessors) BeginQueries(now clock.Instant) []OldMaster {
 
 // EndQuery records the result of a query that BeginQueries returned.
 func (p *Predecessors) EndQuery(of OldMaster, retired bool) {
-	p.pending = max(p.pending-1, 0)
-	if retired {
+	if retired && !slices.Contains(p.outdated, of) {
 		p.Active = slices.DeleteFunc(p.Active, func(o OldMaster) bool { return o == of })
+	}
+	if p.pending = max(p.pending-1, 0); p.pending == 0 {
+		p.outdated = nil
 	}
 }

@@ -23,15 +23,21 @@ type Result struct {
 // error from Conn.Receive.
 func (p *Pipeline) Replied(err error, now clock.Moment) []Result {
 	n, b := p.n, p.out[0]
+	heldUp := len(p.queue) > 0 && !p.hasRoom() && !p.silent
 	p.out = slices.Delete(p.out, 0, 1)
 	p.inFlight -= len(b.Out)
+	if err != nil && p.MustAbort() {
+		err = errLate // and not that the driver has closed the connection
+	}
+	p.silent = p.silent && err != nil
 	err = diag.Timeout(err)
 	n.readIdentities(b.Calls, b.Replies)
 	if b.isGreeting {
 		return p.readGreeting(b, err, now)
 	}
 	if err == nil {
-		p.recordRoundTrip(b, now)
+		p.recordRoundTrip(b, heldUp, now)
+		p.endStall()
 	}
 	if b.hello && err == nil && p.unfit == nil {
 		p.adopted = false
@@ -46,6 +52,10 @@ func (p *Pipeline) Replied(err error, now clock.Moment) []Result {
 	var again []*Call
 	for i, c := range b.Out {
 		r := &b.Replies[b.outAt+i]
+		if c.abandoned {
+			p.read(b, c, r, &st, err, now)
+			continue
+		}
 		if p.resume(b, i) || st.needsHello && p.askAgain(b, i) || r.Code == backend.None && p.repeat(c, err) {
 			again = append(again, c)
 			continue
@@ -63,14 +73,16 @@ func (p *Pipeline) Replied(err error, now clock.Moment) []Result {
 	return b.results
 }
 
-// recordRoundTrip records that all replies to b have arrived.
-func (p *Pipeline) recordRoundTrip(b *Batch, now clock.Moment) {
+// recordRoundTrip records that all replies to b have arrived. heldUp says that calls were queued behind b, and that b
+// was not late.
+func (p *Pipeline) recordRoundTrip(b *Batch, heldUp bool, now clock.Moment) {
 	trip := now.Mono - b.sentAt.Mono
 	if p.isNear() && trip > p.n.Timeout/4 {
 		p.n.rtt = roundTrip{} // the link may have become slow, and then calls must not wait for each other
 	}
 	p.n.rtt.measure(trip, now.Mono)
-	if p.breaks = 0; len(p.queue) > 0 {
+	p.n.lastTrip, p.n.delaysExtends = trip, p.n.delaysExtends && trip > p.n.Timeout
+	if p.breaks = 0; heldUp || len(p.queue) > 0 && trip <= p.n.Timeout {
 		p.progressAt = now.Mono // the queued calls waited for this batch, so their node timeout starts now
 	}
 }
@@ -147,11 +159,11 @@ func (p *Pipeline) isOvertaken(c *Call, rest []*Call) bool {
 func changesQueueEntry(c *Call) bool { return c.Op == backend.Register || c.Op == backend.Leave }
 
 // repeat marks a call for one retry on the next connection, and reports whether it did. A broken connection, such as an
-// idle one after a server restart, is no reason to lose the vote. There is no retry after a timeout, because the caller
-// has given up by then. No delete is sent ahead of a repeated acquire: it could arrive late, when the token has become
+// idle one after a server restart, is no reason to lose the vote. After a timeout only a renewal is retried, since callers
+// have given up by then. No delete is sent ahead of a repeated acquire: it could arrive late, when the token has become
 // a lease (hazard H5).
 func (p *Pipeline) repeat(c *Call, err error) bool {
-	if err == nil || c.retried || diag.IsTimeout(err) {
+	if err == nil || c.retried || diag.IsTimeout(err) && !c.Renews {
 		return false
 	}
 	c.retried = c.Token == nil || c.Op == backend.Release || c.Op == OpRecheck || !c.Token.Ended.Load()
@@ -252,6 +264,7 @@ func (p *Pipeline) readAcquire(c *Call, a *Answer, st *eligibility) {
 func (p *Pipeline) readExtend(c *Call, a *Answer, st *eligibility, sent clock.Instant, now clock.Moment) (again bool) {
 	if a.Code == backend.Stale {
 		p.n.correctTime(a.Reply.Time, sent, now.Instant)
+		p.n.delaysExtends = p.n.lastTrip > p.n.Timeout
 		if !c.retried && !c.Token.Ended.Load() {
 			c.retried = true
 			return true

@@ -29,7 +29,7 @@ type Config struct {
 	Name            string
 	DB              int
 	Deployment      *Deployment
-	Timeout         time.Duration // the Locker's node timeout, which applies to each request
+	Timeout         time.Duration // the Locker's node timeout, after which a request is late
 	Lag             time.Duration // how long a replaced master of this vote may continue to grant locks
 	ConfirmationTTL time.Duration // the constant ConfirmationTTL, except in simulations
 }
@@ -83,6 +83,9 @@ type State struct {
 	nodeTime  int64        // the node's TIME at factsAt in µs, corrected by later replies
 	ahead     atomic.Int64 // the node's TIME minus our monotonic clock, in µs; 0 if unknown
 	rtt       roundTrip
+
+	lastTrip      time.Duration // how long the last batch took
+	delaysExtends bool          // an extend was too slow for its deadline, and no batch has been quick since
 
 	wakeOthers    bool // the other pipelines must be woken, to read their seals or to write one
 	killRefused   error

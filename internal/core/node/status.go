@@ -85,6 +85,11 @@ func (v *Voter) WasSent(t *Token) bool {
 // IsUnconfirmed is [State.IsUnconfirmed].
 func (v *Voter) IsUnconfirmed() bool { return guarded(v, (*State).IsUnconfirmed) }
 
+// Failure returns why the node is down or late, or nil.
+func (v *Voter) Failure() error {
+	return guarded(v, func(n *State, _ clock.Moment) error { return n.Pipeline.failure })
+}
+
 // RunID is [State.RunID].
 func (v *Voter) RunID() string {
 	return guarded(v, func(n *State, _ clock.Moment) string { return n.RunID() })

@@ -25,19 +25,19 @@ type term struct {
 	known       bool // false for a server that does not fail over
 	epoch       int64
 	from        int64         // epochs before this one belong to an earlier master
-	at          clock.Instant // when the sentinels or the Cluster's masters were asked
+	at          clock.Instant // when the sentinels had answered, or the Cluster's masters were asked
 	age         time.Duration // lower bound on how long the server had been the master by then
 	reportedAge time.Duration // that age as the sentinels reported it, which is less after they restart
 }
 
-// learn records the master that a majority reported in a lookup that started at asked. same says that this client has
+// learn records the master that a majority reported in a lookup that ended at now. same says that this client has
 // followed that master without a gap.
-func (t *term) learn(m MasterInfo, asked clock.Instant, same bool) {
+func (t *term) learn(m MasterInfo, now clock.Instant, same bool) {
 	age := m.Age
 	if same && t.known {
-		age = max(age, t.since(asked))
+		age = max(age, t.since(now))
 	}
-	*t = term{known: true, epoch: m.Epoch, from: m.Epoch, at: asked, age: age, reportedAge: m.Age}
+	*t = term{known: true, epoch: m.Epoch, from: m.Epoch, at: now, age: age, reportedAge: m.Age}
 }
 
 // since returns a lower bound on how long the server has been the master.

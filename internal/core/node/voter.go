@@ -11,6 +11,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/hedge"
 	"github.com/redlock-go/redlock/internal/core/vote"
 )
 
@@ -25,7 +26,7 @@ type Voter struct {
 	watcher Watcher
 	buckets *buckets // for a Cluster's vote; nil for any other node
 
-	serves    atomic.Bool // the pipeline is open; readable without mu
+	serves    atomic.Bool // the pipeline is open, and not late; readable without mu
 	needsSeal atomic.Bool
 
 	ctx    context.Context // for dials and lookups; cancelled by Close
@@ -33,14 +34,18 @@ type Voter struct {
 	kick   chan struct{} // passes the claimed pipeline to the driver goroutine
 	wg     sync.WaitGroup
 
-	mu        sync.Mutex // guards the fields below, except state.Config
-	state     *State
-	conn      backend.Conn // nil if not connected
-	started   bool         // the driver goroutine has been started
-	driven    bool         // a goroutine has claimed the pipeline
-	unread    int          // number of batches left for the receiver goroutine to read
-	receiving bool         // the receiver goroutine is running
-	busy      bool         // the last batch had several calls, so more are likely to follow
+	mu          sync.Mutex // guards the fields below, except state.Config
+	state       *State
+	conn        backend.Conn    // nil if not connected
+	watchdog    *hedge.Watchdog // of conn; the goroutine that drives may read it without mu
+	second      dialled         // replaces a silent conn, at the next WantDial
+	secondDrops int             // the pipeline's drops for which second is usable
+	reporting   bool            // a goroutine is reporting events to the watcher
+	started     bool            // the driver goroutine has been started
+	driven      bool            // a goroutine has claimed the pipeline
+	unread      int             // number of batches left for the receiver goroutine to read
+	receiving   bool            // the receiver goroutine is running
+	busy        bool            // the last batch had several calls, so more are likely to follow
 }
 
 // Watcher holds the callbacks for a node's events. They are called without any mutex of the node held.
@@ -59,9 +64,6 @@ type Follower interface {
 	// Peers queries the master and the other servers of its group for an inquiry.
 	Peers(ctx context.Context, q Question, timeout time.Duration) Peers
 }
-
-// sharedConn is a Conn that other nodes use too.
-type sharedConn interface{ Greeting() *Greeting }
 
 // NewVoter returns a Voter, which connects when its first call is submitted.
 func NewVoter(c Config, d backend.Dialer, source clock.Source, w Watcher) *Voter {
@@ -103,7 +105,13 @@ func (v *Voter) enqueue(c *Call, now clock.Moment, inline bool) (a *Answer, driv
 		return a, false, false
 	}
 	drives = v.claim()
-	return nil, drives, drives && inline && p.Serves() && !v.busy && !v.receiving && p.isNear()
+	return nil, drives, drives && inline && p.Serves() && !v.busy && !v.receiving && p.isNear() && canAwait(v.conn)
+}
+
+// canAwait reports whether a caller can wait on conn, and leave at the node timeout without ending it.
+func canAwait(conn backend.Conn) bool {
+	c, ok := conn.(backend.AwaitingConn)
+	return ok && c.CanAwait()
 }
 
 // claim reserves the pipeline for the caller, and reports whether it did. It fails if another goroutine is driving,
@@ -125,6 +133,7 @@ func (v *Voter) change(f func(p *Pipeline)) {
 	defer v.mu.Unlock()
 	p := &v.state.Pipeline
 	f(p)
+	v.abortIfDue()
 	if (v.started || p.probe && !p.closing) && v.claim() {
 		v.kick <- struct{}{} // never blocks: there is one send per claim
 	}
@@ -175,7 +184,7 @@ func (v *Voter) drive(inline bool) (wake time.Duration) {
 		case t.Want == WantDial:
 			v.dial()
 		case t.Want == WantSend:
-			v.send(t.conn, t.Batch, t.reads)
+			v.send(t.conn, t.Batch, t.reads, inline)
 		case t.Want == WantHangUp:
 			t.conn.Close()
 		case t.idle:
@@ -232,28 +241,12 @@ func (v *Voter) nextTurn(inline, stepped bool) (t turn) {
 	return t
 }
 
-// dial connects the pipeline.
-func (v *Voter) dial() {
-	conn, err := v.dialer.Dial(v.ctx, v.state.Timeout)
-	if sole, ok := conn.(backend.OnlyNodeConn); ok && err == nil && v.state.Deployment.N == 1 {
-		sole.SetOnlyNode()
-	}
-	var greeting *Greeting
-	if shared, ok := conn.(sharedConn); ok && err == nil {
-		greeting = shared.Greeting()
-	}
-	v.update(func(p *Pipeline, now clock.Moment) []Result {
-		if v.conn = conn; p.closing {
-			return nil // an aborted dial says nothing about the node
-		}
-		return p.Dialled(err, greeting, now)
-	})
-}
-
-// send sends a batch. It reads the replies if reads is set, and otherwise leaves them to the receiver goroutine.
-func (v *Voter) send(conn backend.Conn, b *Batch, reads bool) {
+// send sends a batch. It reads the replies if reads is set, and otherwise leaves them to the receiver goroutine. A caller
+// that drives inline also leaves replies that are late.
+func (v *Voter) send(conn backend.Conn, b *Batch, reads, inline bool) {
+	v.watchdog.RecordSend()
 	conn.Send(b.Calls)
-	if reads {
+	if reads && (!inline || conn.(backend.AwaitingConn).Await(v.state.Timeout)) {
 		v.receive(conn, b)
 		return
 	}
@@ -293,6 +286,7 @@ func (v *Voter) nextUnread() (backend.Conn, *Batch) {
 func (v *Voter) receive(conn backend.Conn, b *Batch) {
 	err := conn.Receive(b.Calls, b.Replies)
 	v.update(func(p *Pipeline, now clock.Moment) []Result {
+		v.watchdog.RecordReply()
 		p.delivering++
 		return p.Replied(err, now)
 	})
@@ -307,12 +301,39 @@ func (v *Voter) update(f func(p *Pipeline, now clock.Moment) []Result) {
 	v.mu.Lock()
 	n := v.state
 	results := f(&n.Pipeline, clock.Quick(v.clock))
-	events, asked := n.TakeEvents()
-	closing := n.Pipeline.closing
-	v.serves.Store(n.Pipeline.phase == phaseOpen)
+	v.abortIfDue()
+	pending := len(n.events) > 0 || n.wakeOthers
+	v.serves.Store(n.Pipeline.phase == phaseOpen && n.Pipeline.failure == nil)
 	v.needsSeal.Store(n.needSeal)
 	v.mu.Unlock()
 	deliverAll(results)
+	for pending {
+		pending = v.reportEvents()
+	}
+	v.notifyNeedsSeal()
+}
+
+// reportEvents passes the pending events to the watcher, and returns whether there were any. It leaves them to another
+// goroutine that is reporting already, so that "down" never overtakes the "up" that follows it.
+func (v *Voter) reportEvents() (reported bool) {
+	var events []Event
+	var asked bool
+	v.mu.Lock()
+	if !v.reporting {
+		events, asked = v.state.TakeEvents()
+		reported = len(events) > 0 || asked
+		v.reporting = reported
+	}
+	closing := v.state.Pipeline.closing
+	v.mu.Unlock()
+	if !reported {
+		return false
+	}
+	defer func() {
+		v.mu.Lock()
+		defer v.mu.Unlock()
+		v.reporting = false
+	}()
 	for _, event := range events {
 		switch {
 		case closing:
@@ -325,7 +346,7 @@ func (v *Voter) update(f func(p *Pipeline, now clock.Moment) []Result) {
 	if asked {
 		v.watcher.OnObserved()
 	}
-	v.notifyNeedsSeal()
+	return true
 }
 
 func (v *Voter) notifyNeedsSeal() {
@@ -336,7 +357,7 @@ func (v *Voter) notifyNeedsSeal() {
 
 // confirm performs a WantConfirm.
 func (v *Voter) confirm() {
-	err := v.dialer.(Follower).Confirm(v.ctx, v.state.Timeout)
+	err := v.dialer.(Follower).Confirm(v.withOvertime(v.ctx, (*Pipeline).markConfirmationLate), v.state.Timeout)
 	v.update(func(p *Pipeline, now clock.Moment) []Result { return p.Confirmed(err, now) })
 	v.Notify()
 }
@@ -361,7 +382,7 @@ func (v *Voter) askOldMasters() {
 	}
 	for _, old := range v.state.Predecessors.BeginQueries(clock.Quick(v.clock).Instant) {
 		v.wg.Go(func() {
-			retired := d.Retired(v.ctx, old, v.state.Timeout)
+			retired := d.Retired(hedge.Patient(v.ctx), old, v.state.Timeout)
 			v.mu.Lock()
 			defer v.mu.Unlock()
 			v.state.Predecessors.EndQuery(old, retired)
@@ -370,7 +391,8 @@ func (v *Voter) askOldMasters() {
 }
 
 // Close closes the connection and waits for the Voter's goroutines. Calls queued on a working connection are still sent,
-// so that a process that exits right after a failed attempt or a Release leaves no keys behind. A dial is aborted.
+// so that a process that exits right after a failed attempt or a Release leaves no keys behind. A dial is aborted, and
+// so is a connection that is or falls silent.
 func (v *Voter) Close() {
 	var greeting backend.Conn
 	v.change(func(p *Pipeline) {
@@ -383,6 +405,8 @@ func (v *Voter) Close() {
 		greeting.Close()
 	}
 	v.wg.Wait()
+	second, _ := v.takeSecond()
+	second.close()
 }
 
 // finish closes the connection of a closing Voter once nothing is left to send or receive, and reports whether it did.

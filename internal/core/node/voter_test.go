@@ -244,3 +244,24 @@ func TestEveryCallIsAnsweredOnce(t *testing.T) {
 		require.Zero(t, s.open.Load())
 	})
 }
+
+func TestASecondConnectionIsNotUsedOnceTheMasterHasChanged(t *testing.T) {
+	for changes, dials := range map[bool]int32{false: 2, true: 3} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newShell(t, far)
+			s.connect()
+			s.mem.DropSilently()
+			c := acquire("a")
+			c.Op, c.Sink = backend.Extend, answered(func(*Answer) { // when the silent connection is closed
+				if changes {
+					s.v.Drop()
+				}
+			})
+			s.submit(c)
+			time.Sleep(2 * rigTimeout)
+			require.True(t, s.v.Serves())
+			require.Equal(t, dials, s.dials.Load())
+			require.EqualValues(t, 1, s.open.Load())
+		})
+	}
+}

@@ -93,12 +93,30 @@ func (s *State) isWaitingForOldMaster() bool {
 func (s *State) BeginExtend(ttl time.Duration, now clock.Moment) uint32 {
 	s.Seq++
 	s.Newest.Store(s.Seq)
-	s.InFlight, s.RoundStart, s.SentTTL = true, now, ttl
+	s.InFlight, s.RoundStart, s.AskedAt, s.SentTTL = true, now, now.Mono, ttl
 	for i := range s.Nodes {
 		n := &s.Nodes[i]
 		n.Code, n.Counted, n.Err = backend.None, false, nil
 	}
 	return s.Seq
+}
+
+// AskAgainAt returns when the round in flight should next call AskAgain, on the monotonic clock.
+func (s *State) AskAgainAt() time.Duration { return s.AskedAt + min(s.TTL/20, node.SentinelEvery) }
+
+// AskAgain returns the nodes that have failed the round in flight but may still count in it, and forgets their answers.
+// The caller sends them the round's extend again. So a round can wait for a slow node, and still use one that has come
+// back. Every answer is dated by the start of the round.
+func (s *State) AskAgain(now clock.Moment) (nodes []int) {
+	s.AskedAt = now.Mono
+	for i := range s.Nodes {
+		n := &s.Nodes[i]
+		if n.Err != nil && n.ReaddedIn == 0 && n.Code != backend.Other && n.Code != backend.Broken {
+			n.Code, n.Err = backend.None, nil
+			nodes = append(nodes, i)
+		}
+	}
+	return nodes
 }
 
 // RecordExtend records the answer of node i to extend round seq. It returns ExtendOpen unless this answer decides the

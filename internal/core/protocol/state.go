@@ -57,6 +57,7 @@ type State struct {
 	HandOvers     int32         // the number of consecutive hand-overs
 	FailedExtends int32         // extend rounds that failed since the last one that succeeded
 	SentTTL       time.Duration // the TTL of the latest extend round
+	AskedAt       time.Duration // monotonic: when the latest extend round began, or last asked nodes again
 	ExtendErr     error         // why the latest extend round failed; nil if it succeeded
 }
 

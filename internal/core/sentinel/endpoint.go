@@ -5,12 +5,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/hedge"
 	"github.com/redlock-go/redlock/internal/core/node"
 )
 
@@ -27,12 +30,11 @@ type endpoint struct {
 	ctx     context.Context // for dialing spares; canceled when the Watch closes
 	wg      *sync.WaitGroup // the Watch's, so that it waits for those dials
 
-	silentReplicas silenceTracker // used only by Ask, whose calls never overlap
-
-	mu        sync.Mutex
-	currentID string               // the server that the address last led to
-	kept      map[string]*keptConn // by server ID
-	closed    bool
+	mu             sync.Mutex
+	silentReplicas silenceTracker
+	currentID      string               // the server that the address last led to
+	kept           map[string]*keptConn // by server ID
+	closed         bool
 }
 
 // keptConn is the newest connection to a server that has not been given away. Once the server is replaced, the address
@@ -54,6 +56,12 @@ func (e *endpoint) Ask(ctx context.Context, _, _ string, timeout time.Duration) 
 	if err != nil {
 		return report, err
 	}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.closed || ctx.Err() != nil { // a later answer may have been recorded
+		conn.Close()
+		return report, diag.ErrClosed
+	}
 	report, err = ReadIdentity(r)
 	if r.Code == backend.OK && r.Facts != nil {
 		err = cmp.Or(err, e.silentReplicas.observe(r, time.Now()))
@@ -72,9 +80,8 @@ func (e *endpoint) identify(ctx context.Context, timeout time.Duration) (backend
 	if err != nil {
 		return nil, nil, err
 	}
-	defer context.AfterFunc(ctx, conn.Close)()
 	var r [1]backend.Reply
-	if err = backend.Do(conn, []backend.Call{{Op: backend.Identify}}, r[:]); err != nil {
+	if err = hedge.Call(ctx, conn, timeout, []backend.Call{{Op: backend.Identify}}, r[:]); err != nil {
 		conn.Close()
 		return nil, nil, err
 	}
@@ -101,14 +108,8 @@ func ReadIdentity(r *backend.Reply) (report Report, err error) {
 }
 
 // keep records id as the current server and conn as its kept connection. It closes the previous connection to that
-// server, and those to servers that were replaced more than keepFor ago.
+// server, and those to servers that were replaced more than keepFor ago. e.mu must be held.
 func (e *endpoint) keep(id string, conn backend.Conn) {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	if e.closed {
-		conn.Close()
-		return
-	}
 	if k := e.kept[e.currentID]; k != nil {
 		k.lastCurrent = time.Now() // an idle client notices a failover late, and needs the old master from then on
 	}
@@ -153,7 +154,7 @@ func (e *endpoint) takeFresh(id string) (conn backend.Conn, isCurrent bool) {
 // addSpare replaces a kept connection that was given away, since the server may be replaced before the next Ask. It
 // runs in the background, so that the first lock is not delayed.
 func (e *endpoint) addSpare(id string, timeout time.Duration) {
-	conn, r, err := e.identify(e.ctx, timeout)
+	conn, r, err := e.identify(hedge.Patient(e.ctx), timeout)
 	if err != nil {
 		return
 	}
@@ -171,22 +172,42 @@ func (e *endpoint) lend(id string) (backend.Conn, bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	k, ok := e.kept[id]
-	return borrowedConn{k}, ok
+	loan, end := context.WithCancel(context.Background())
+	return borrowedConn{kept: k, wg: e.wg, ended: loan.Done(), end: end}, ok
 }
 
-// borrowedConn is a kept connection on loan. Close does nothing. A batch is sent only in Receive, so that the batches
-// of different borrowers do not interleave.
-type borrowedConn struct{ kept *keptConn }
+// borrowedConn is a kept connection on loan. Close ends only the loan. A batch is sent only in Receive, so that the
+// batches of different borrowers do not interleave.
+type borrowedConn struct {
+	kept  *keptConn
+	wg    *sync.WaitGroup
+	ended <-chan struct{}
+	end   func()
+}
 
 func (borrowedConn) Send([]backend.Call) {}
 
 func (l borrowedConn) Receive(calls []backend.Call, replies []backend.Reply) error {
-	l.kept.sem <- struct{}{}
-	defer func() { <-l.kept.sem }()
-	return backend.Do(l.kept.Conn, calls, replies)
+	select {
+	case l.kept.sem <- struct{}{}:
+	case <-l.ended:
+		return net.ErrClosed
+	}
+	calls, got, done := slices.Clone(calls), make([]backend.Reply, len(calls)), make(chan error, 1)
+	l.wg.Go(func() { // the replies must be read even if the borrower leaves
+		defer func() { <-l.kept.sem }()
+		done <- backend.Do(l.kept.Conn, calls, got)
+	})
+	select {
+	case err := <-done:
+		copy(replies, got)
+		return err
+	case <-l.ended:
+		return net.ErrClosed
+	}
 }
 
-func (borrowedConn) Close() {}
+func (l borrowedConn) Close() { l.end() }
 
 // Listen returns errors.ErrUnsupported, because an endpoint does not announce failovers.
 func (*endpoint) Listen(context.Context, string, time.Duration) (backend.Subscription, error) {

@@ -26,7 +26,7 @@ type Group struct {
 
 // Wire connects to sentinels and masters, through go-redis or a fake. The timeout applies to each request.
 type Wire interface {
-	// Ask queries the sentinel at addr about the named group. Calls for the same address never overlap.
+	// Ask queries the sentinel at addr about the named group. Calls for the same address overlap only if one is late.
 	Ask(ctx context.Context, addr, name string, timeout time.Duration) (Report, error)
 	// Listen subscribes to the failover announcements of the sentinel at addr.
 	Listen(ctx context.Context, addr string, timeout time.Duration) (backend.Subscription, error)

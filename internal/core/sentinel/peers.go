@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/hedge"
 	"github.com/redlock-go/redlock/internal/core/node"
 )
 
@@ -32,7 +33,7 @@ func (w *Watch) Peers(ctx context.Context, q node.Question, timeout time.Duratio
 		}
 	}()
 	at := func(dial func() (backend.Conn, error)) node.Asker {
-		s := &peerConn{ctx: ctx, dial: dial}
+		s := &peerConn{ctx: ctx, timeout: timeout, dial: dial}
 		all = append(all, s)
 		return s.ask
 	}
@@ -48,16 +49,11 @@ func (w *Watch) Peers(ctx context.Context, q node.Question, timeout time.Duratio
 	return node.AskPeers(master, first, others)
 }
 
-// currentMaster returns the address of the master that a majority last reported. It may return false once the Watch is
-// closed.
+// currentMaster returns the address of the master that a majority last reported, and false once the Watch is closed.
 func (w *Watch) currentMaster() (string, bool) {
-	select {
-	case w.lookupSem <- struct{}{}:
-	case <-w.ctx.Done():
-		return "", false
-	}
-	defer func() { <-w.lookupSem }()
-	return w.follower.Now.Addr, true
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.current, !w.closed
 }
 
 func (w *Watch) dialReplica(ctx context.Context, addr string, timeout time.Duration) (backend.Conn, error) {
@@ -74,10 +70,11 @@ func (w *Watch) dialReplica(ctx context.Context, addr string, timeout time.Durat
 
 // peerConn queries one server repeatedly over the same connection, which it dials on first use.
 type peerConn struct {
-	ctx  context.Context
-	dial func() (backend.Conn, error)
-	conn backend.Conn
-	err  error
+	ctx     context.Context
+	timeout time.Duration
+	dial    func() (backend.Conn, error)
+	conn    backend.Conn
+	err     error
 }
 
 func (s *peerConn) ask() backend.Reply {
@@ -88,8 +85,7 @@ func (s *peerConn) ask() backend.Reply {
 	if s.err != nil || s.ctx.Err() != nil {
 		return r[0]
 	}
-	defer context.AfterFunc(s.ctx, s.conn.Close)()
-	if s.err = backend.Do(s.conn, node.IdentifyCalls(), r[:]); s.err != nil {
+	if s.err = hedge.Call(s.ctx, s.conn, s.timeout, node.IdentifyCalls(), r[:]); s.err != nil {
 		return backend.Reply{}
 	}
 	return r[0]

@@ -17,12 +17,14 @@ import (
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/redisconn"
+	"github.com/redlock-go/redlock/internal/core/usercode"
 )
 
 // Redis is the [Wire] to real sentinels and masters. Each Watch has its own copy, which keeps a connection to each
 // sentinel.
 type Redis struct {
 	Master, Sentinel redis.Options
+	gate             usercode.Gate
 
 	mu     sync.Mutex
 	idle   map[string]*redisconn.Client // by sentinel address; a connection is removed while in use
@@ -31,7 +33,7 @@ type Redis struct {
 
 func (w *Redis) dialer(base redis.Options, addr string) *redisconn.Dialer {
 	base.Addr = addr
-	return redisconn.New(&base)
+	return redisconn.New(&base).Behind(&w.gate)
 }
 
 // Dial connects to a master.
@@ -54,7 +56,7 @@ func (w *Redis) Listen(ctx context.Context, addr string, timeout time.Duration) 
 func (w *Redis) Ask(ctx context.Context, addr, name string, timeout time.Duration) (report Report, err error) {
 	conn := w.takeIdle(addr)
 	if conn != nil {
-		if report, err = w.askAndKeep(ctx, conn, addr, name); err == nil || diag.IsTimeout(err) {
+		if report, err = w.askAndKeep(ctx, conn, addr, name); err == nil || diag.IsTimeout(err) || ctx.Err() != nil {
 			return report, err
 		}
 	}
@@ -79,7 +81,7 @@ func (w *Redis) askAndKeep(ctx context.Context, conn *redisconn.Client, addr, na
 	report, err := askSentinel(ctx, conn, name)
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if !report.Known || err != nil || w.closed || len(w.idle) >= 2*MaxSentinels {
+	if !report.Known || err != nil || w.closed || w.idle[addr] != nil || len(w.idle) >= 2*MaxSentinels {
 		conn.Close()
 	} else {
 		w.idle[addr] = conn
@@ -183,7 +185,7 @@ func Refusal(err error) error {
 		{"unknown command `auth`", diag.CommandAdvice},
 		{"unknown command", "this is not a sentinel; give the addresses of the sentinels, usually on port 26379"},
 	} {
-		if strings.Contains(err.Error(), rule.word) {
+		if strings.Contains(err.Error(), rule.word) && diag.MayBeReply(err) {
 			return diag.Wrong("refused", err.Error(), rule.do)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/hedge"
 	"github.com/redlock-go/redlock/internal/core/node"
 )
 
@@ -64,11 +65,12 @@ func (v *View) Learn(addr string, s Report) {
 }
 
 // addAnswer records a sentinel's report or error. isSeed says that the user configured its address.
-func (v *View) addAnswer(a sentinelAnswer, isSeed bool) {
-	if a.err != nil {
-		v.addFailure(a.addr, a.err, isSeed)
+func (v *View) addAnswer(a hedge.Answer[Report], isSeed bool) {
+	v.failed = slices.DeleteFunc(v.failed, func(late diag.Server) bool { return late.Addr == a.Addr })
+	if a.Err != nil {
+		v.addFailure(a.Addr, a.Err, isSeed)
 	} else {
-		v.Learn(a.addr, a.report)
+		v.Learn(a.Addr, a.Value)
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/hedge"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/redisconn"
 )
@@ -31,14 +32,15 @@ type Watch struct {
 	cancel context.CancelFunc
 	wg     sync.WaitGroup // counts subscriptions, queries in flight and other goroutines
 
-	lookupSem   chan struct{}            // admits one lookup at a time, and guards the fields of this block
-	lookupEnded time.Time                // when the last lookup ended
-	lookupErr   error                    // the error of the last lookup
-	follower    Follower                 // the master that a majority last reported
-	discovered  []string                 // addresses of the sentinels that other sentinels have listed
-	askSems     map[string]chan struct{} // by sentinel address; each admits one query at a time
+	lookups     *hedge.Turns // admits one lookup at a time, and guards the fields of this block
+	lookupEnded time.Time    // when the last lookup ended
+	lookupErr   error        // the error of the last lookup
+	follower    Follower     // the master that a majority last reported
+	discovered  []string     // addresses of the sentinels that other sentinels have listed
 
 	mu             sync.Mutex
+	askSems        map[string]chan struct{}        // by sentinel address; each admits one query that is not late
+	current        string                          // the address in follower
 	subscriptions  map[string]backend.Subscription // by sentinel address; nil while connecting
 	closed         bool
 	polling        bool      // poll is running
@@ -59,26 +61,29 @@ func (w *Watch) Voter() *node.Voter { return w.voter }
 
 // Dial looks up the master and connects to it.
 func (w *Watch) Dial(ctx context.Context, timeout time.Duration) (backend.Conn, error) {
-	m, err := w.Master(node.LookupTTL)
+	m, err := w.master(ctx, node.LookupTTL)
 	if err != nil {
 		return nil, err
 	}
-	conn, err := w.wire.Dial(ctx, m.Addr, timeout)
+	explain := func(err error) error {
+		return diag.ExplainAnnounced("master "+m.Addr, "as the sentinels name it", "monitor it under an address that clients reach, which its replicas have to announce too (replica-announce-ip)", err)
+	}
+	conn, err := w.wire.Dial(hedge.Explained(ctx, explain), m.Addr, timeout)
 	if err != nil {
-		return nil, diag.ExplainAnnounced("master "+m.Addr, "as the sentinels name it", "monitor it under an address that clients reach, which its replicas have to announce too (replica-announce-ip)", err)
+		return nil, explain(err)
 	}
 	return conn, nil
 }
 
 // Confirm looks up the master, and reports the result to the voter.
-func (w *Watch) Confirm(context.Context, time.Duration) error {
-	_, err := w.Master(0)
+func (w *Watch) Confirm(ctx context.Context, _ time.Duration) error {
+	_, err := w.master(ctx, 0)
 	return err
 }
 
 // Listen subscribes to a channel of the master.
 func (w *Watch) Listen(ctx context.Context, channel string, timeout time.Duration) (backend.Subscription, error) {
-	m, err := w.Master(node.LookupTTL)
+	m, err := w.master(ctx, node.LookupTTL)
 	if err != nil {
 		return nil, err
 	}
@@ -92,22 +97,35 @@ func (w *Watch) Listen(ctx context.Context, channel string, timeout time.Duratio
 // endpoint's lookup is repeated, because it also opens the connection that the caller needs. A lookup is also repeated
 // if its confirmation has expired, as after a suspend.
 func (w *Watch) Master(maxAge time.Duration) (node.MasterInfo, error) {
-	select {
-	case w.lookupSem <- struct{}{}:
-	case <-w.ctx.Done():
-		return node.MasterInfo{}, diag.ErrClosed
-	}
-	defer func() { <-w.lookupSem }()
+	return w.master(w.ctx, maxAge)
+}
+
+// master is Master as a request of ctx. A lookup that is late goes on even if ctx has no overtime.
+func (w *Watch) master(ctx context.Context, maxAge time.Duration) (node.MasterInfo, error) {
+	return hedge.InTurn(ctx, w.lookups, func(ctx context.Context) (node.MasterInfo, error) { return w.refresh(ctx, maxAge) })
+}
+
+// refresh does the work of Master, in a turn of w.lookups.
+func (w *Watch) refresh(ctx context.Context, maxAge time.Duration) (node.MasterInfo, error) {
 	if !w.lookupEnded.IsZero() && time.Since(w.lookupEnded) < maxAge && (w.lookupErr != nil || w.group.Endpoint == nil && !w.voter.IsUnconfirmed()) { // time.Since ignores a suspend
 		return w.follower.Now, w.lookupErr
 	}
-	asked := clock.Quick(w.clock)
-	m, err := w.lookUp()
+	known := slices.Concat(w.group.Addrs, w.discovered)
+	found, err := hedge.Do(ctx, hedge.Attempts[majority]{
+		Try:     func(ctx context.Context) (majority, error) { return w.lookUp(ctx, known) },
+		Timeout: w.timeout, Group: &w.wg,
+	})
 	if w.lookupEnded, w.lookupErr = time.Now(), err; err != nil {
 		return node.MasterInfo{}, err
 	}
-	was := w.follower.Now
+	if len(found.discovered) > 0 {
+		w.discovered = found.discovered
+	}
+	m, was := found.master, w.follower.Now
 	moved := w.follower.Learn(m)
+	w.mu.Lock()
+	w.current = m.Addr
+	w.mu.Unlock()
 	if moved {
 		old, newID := node.OldMaster{Addr: was.Addr}, ""
 		if w.group.Endpoint != nil {
@@ -116,7 +134,7 @@ func (w *Watch) Master(maxAge time.Duration) (node.MasterInfo, error) {
 		}
 		w.voter.RecordReplaced(old, newID)
 	}
-	w.voter.ConfirmMaster(m, moved, asked)
+	w.voter.ConfirmMaster(m, moved, found.asked)
 	if w.group.Endpoint == nil {
 		w.subscribe(slices.Concat(w.group.Addrs, w.discovered))
 		w.startPolling()
@@ -160,93 +178,6 @@ func (w *Watch) stopPollingIfIdle() bool {
 	defer w.mu.Unlock()
 	w.polling = holdsLeases || time.Since(w.lastDisconnect) < w.quarantine+node.ConfirmationTTL
 	return !w.polling
-}
-
-// sentinelAnswer is the result of querying one sentinel.
-type sentinelAnswer struct {
-	addr   string
-	report Report
-	err    error
-}
-
-// lookUp queries all sentinels concurrently, including those that it discovers, until a majority reports the same
-// master. A single sentinel may be on the wrong side of a partition. lookUp needs no timeout of its own, since every
-// request has one.
-func (w *Watch) lookUp() (node.MasterInfo, error) {
-	view := NewView(w.group.Name, len(w.group.Addrs))
-	answers := make(chan sentinelAnswer, 3*MaxSentinels)
-	done := make(chan struct{})
-	defer close(done)
-	asked := make(map[string]bool)
-	ask := func(addrs []string) {
-		for _, addr := range addrs {
-			if !asked[addr] {
-				asked[addr] = true
-				w.ask(addr, answers, done)
-			}
-		}
-	}
-	ask(w.group.Addrs)
-	ask(w.discovered)
-	var grace <-chan time.Time
-	for answered := 0; answered < len(asked); answered++ {
-		select {
-		case a := <-answers:
-			view.addAnswer(a, slices.Contains(w.group.Addrs, a.addr))
-		case <-grace:
-			answered = len(asked)
-			continue
-		case <-w.ctx.Done():
-			return node.MasterInfo{}, diag.ErrClosed
-		}
-		m, ok := view.Master()
-		if ok && len(view.discovered) > 0 {
-			w.discovered = view.discovered
-		}
-		if ok && m.Age >= w.quarantine {
-			return m, nil
-		}
-		if ok && grace == nil { // the master is new to some sentinel; wait briefly for one that has known it longer
-			grace = time.After(w.timeout / 4)
-		}
-		ask(view.discovered)
-	}
-	if m, ok := view.Master(); ok {
-		return m, nil
-	}
-	return node.MasterInfo{}, w.noMasterError(view)
-}
-
-// ask queries one sentinel in the background, and sends the result to answers. It first waits for any query from an
-// earlier lookup, and gives up if done is closed meanwhile. A query that has started is not canceled by done, so that a
-// distant sentinel gets a connection too.
-func (w *Watch) ask(addr string, answers chan<- sentinelAnswer, done <-chan struct{}) {
-	sem := w.askSems[addr]
-	if sem == nil {
-		sem = make(chan struct{}, 1)
-		w.askSems[addr] = sem
-	}
-	w.wg.Go(func() {
-		select {
-		case sem <- struct{}{}:
-		case <-done:
-			return
-		}
-		defer func() { <-sem }()
-		a := sentinelAnswer{addr: addr}
-		a.report, a.err = w.wire.Ask(w.ctx, addr, w.group.Name, w.timeout)
-		answers <- a
-	})
-}
-
-// noMasterError returns the error for a lookup that found no master.
-func (w *Watch) noMasterError(view *View) error {
-	if w.group.Endpoint != nil {
-		for _, only := range view.failed {
-			return only.Err // an endpoint is its own only sentinel
-		}
-	}
-	return view.NoMajorityError()
 }
 
 // subscribe subscribes to the failover announcements of each sentinel in addrs that has no subscription yet.
@@ -378,17 +309,18 @@ func IsRetiredMaster(r *backend.Reply, old node.OldMaster, current string) bool 
 
 // Retired queries an old master directly, and reports whether it has stepped down or is the current master again.
 func (w *Watch) Retired(ctx context.Context, old node.OldMaster, timeout time.Duration) bool {
-	conn, err := w.wire.Dial(ctx, old.Addr, timeout)
-	if err != nil {
-		return false
+	identify := func(ctx context.Context) (*backend.Reply, error) { // it works even while the server loads its successor's data
+		conn, err := w.wire.Dial(ctx, old.Addr, timeout)
+		if err != nil {
+			return nil, err
+		}
+		defer conn.Close()
+		var r [1]backend.Reply
+		return &r[0], hedge.Call(ctx, conn, timeout, []backend.Call{{Op: backend.Identify}}, r[:])
 	}
-	defer conn.Close()
-	var r [1]backend.Reply
-	if backend.Do(conn, []backend.Call{{Op: backend.Identify}}, r[:]) != nil { // Identify works even while the server loads its successor's data
-		return false
-	}
+	r, err := hedge.Do(ctx, hedge.Attempts[*backend.Reply]{Try: identify, Timeout: timeout, Group: &w.wg})
 	current, open := w.currentMaster()
-	return open && IsRetiredMaster(&r[0], old, current)
+	return err == nil && open && IsRetiredMaster(r, old, current)
 }
 
 // NewWatch returns a Watch of g, with a voter that dials through it. holdsLeases reports whether the Locker holds
@@ -396,9 +328,10 @@ func (w *Watch) Retired(ctx context.Context, old node.OldMaster, timeout time.Du
 func NewWatch(g *Group, c node.Config, source clock.Source, watcher node.Watcher, holdsLeases func() bool) *Watch {
 	w := &Watch{
 		group: g, wire: g.Wire, holdsLeases: holdsLeases, clock: source, timeout: c.Timeout, quarantine: c.Deployment.Quarantine + node.DeposedFor, follower: Follower{Name: g.Name},
-		lookupSem: make(chan struct{}, 1), askSems: make(map[string]chan struct{}), subscriptions: make(map[string]backend.Subscription),
+		askSems: make(map[string]chan struct{}), subscriptions: make(map[string]backend.Subscription),
 	}
 	w.ctx, w.cancel = context.WithCancel(context.Background())
+	w.lookups = hedge.NewTurns(w.ctx, &w.wg)
 	c.Kind = node.Sentinel
 	if r, ok := g.Wire.(*Redis); ok {
 		w.wire = &Redis{Master: r.Master, Sentinel: r.Sentinel, idle: make(map[string]*redisconn.Client)}

@@ -238,6 +238,12 @@ const (
 	NamedAnew
 	// RestedTrust does not judge the term anew after a gap in the confirmations (H11).
 	RestedTrust
+	// SlowAge adds the time that the sentinels took to the master's age (H11).
+	SlowAge
+	// SlowOldMaster waits for a late reply of a master that was replaced (H12).
+	SlowOldMaster
+	// SlowWord takes an old master's answer that was under way while it was replaced again (H12).
+	SlowWord
 	// DoubtedOnce takes the seal of an unproven master with the second check (H11).
 	DoubtedOnce
 	// NoWitness seals nodes that forgot although none shows that their list is

@@ -24,6 +24,7 @@ type holder struct {
 	node    *node.State
 	lease   *protocol.State // nil between attempts
 	flights []*node.Batch   // the oldest first
+	silent  bool            // the oldest batch is late
 	broken  error           // why the connection has failed; nil while it works
 
 	ticks, attempts, renewals int
@@ -45,6 +46,8 @@ const (
 	holderReads
 	holderReadsEOF
 	holderTimesOut
+	holderFindsSilence
+	holderStalls
 )
 
 type holderEvent struct {
@@ -65,7 +68,7 @@ type holderView struct {
 	awaited   int    // calls of the oldest batch
 
 	mayAcquire, mayRenew, mayEnd, mayDelete bool
-	backed, broken, settled                 bool
+	backed, broken, silent, settled         bool
 }
 
 func newHolder(s *setting) *holder {
@@ -83,7 +86,7 @@ func (h *holder) after(d time.Duration) clock.Moment {
 }
 
 func (h *holder) view() holderView {
-	v := holderView{violation: h.violation, inFlight: len(h.flights), broken: h.broken != nil, settled: h.node.Pipeline.IsSettled()}
+	v := holderView{violation: h.violation, inFlight: len(h.flights), broken: h.broken != nil, silent: h.silent, settled: h.node.Pipeline.IsSettled()}
 	if len(h.flights) > 0 {
 		v.awaited = len(h.flights[0].Calls)
 	}
@@ -120,6 +123,11 @@ func (h *holder) apply(e holderEvent) (output holderOutput) {
 		h.read(e.replies, io.EOF)
 	case holderTimesOut:
 		h.read(e.replies, os.ErrDeadlineExceeded)
+	case holderFindsSilence:
+		h.silent = true
+		h.answerAll(h.node.Pipeline.MarkSilent(h.now()))
+	case holderStalls:
+		h.answerAll(h.node.Pipeline.MarkStalled(os.ErrDeadlineExceeded, h.now()))
 	}
 	h.node.TakeEvents()
 	return output
@@ -141,7 +149,7 @@ func (h *holder) renew() {
 	s := h.lease
 	h.renewals++
 	s.ExpireExtend()
-	h.submit(&node.Call{Op: backend.Extend, Seq: s.BeginExtend(s.TTL, h.now()), Token: &s.Token, TTL: s.TTL, Patient: true})
+	h.submit(&node.Call{Op: backend.Extend, Seq: s.BeginExtend(s.TTL, h.now()), Token: &s.Token, TTL: s.TTL, Patient: true, Renews: true})
 }
 
 // end ends the token. The delete is a step of its own, since the pipeline may go on between the two.
@@ -211,7 +219,7 @@ func (h *holder) send(b *node.Batch) string {
 // read gives the pipeline replies to its oldest batch: all of them, or the first ones and an error.
 func (h *holder) read(replies string, err error) {
 	b := h.flights[0]
-	h.flights, h.broken = h.flights[1:], err
+	h.flights, h.broken, h.silent = h.flights[1:], err, false
 	for i := range len(replies) {
 		b.Replies[i] = h.setting.replies.values[replies[i]]
 	}

@@ -27,6 +27,8 @@ func (p *pipelineSearch) steps() []pipelineStep {
 		{"the pipeline takes a step", p.drive},
 		{"the pipeline reads a batch", p.read},
 		{"a dial fails", p.failDial},
+		{"the oldest batch is late", p.fallSilent},
+		{"no second connection answers", p.holderStep(holderStalls, func(a *holderView) bool { return a.silent })},
 		{"a tick passes", p.tick},
 		{"B is granted", p.serverStep(serverEvent{action: serverGrantsRival})},
 		{"B releases", p.serverStep(serverEvent{action: serverReleasesRival})},
@@ -122,6 +124,15 @@ func (p *pipelineSearch) failDial(s *pipelineState) bool {
 		return false
 	}
 	p.holders.step(&s.holder, holderEvent{action: holderFailsToDial})
+	return true
+}
+
+// fallSilent lets the node timeout elapse. The replies may still be read.
+func (p *pipelineSearch) fallSilent(s *pipelineState) bool {
+	if a := p.holderIn(s); a.inFlight == 0 || a.broken || a.silent || !p.spendFault(s) {
+		return false
+	}
+	p.holders.step(&s.holder, holderEvent{action: holderFindsSilence})
 	return true
 }
 

@@ -109,7 +109,7 @@ type searchStep struct {
 }
 
 func (s *searchScope) steps() []searchStep {
-	steps := []searchStep{{"a tick passes", (*searchWorld).tick}, {"A takes its majority", (*searchWorld).win}}
+	steps := []searchStep{{"a tick passes", (*searchWorld).tick}, {"A takes its majority", (*searchWorld).win}, {"A asks failed nodes again", (*searchWorld).askAgain}}
 	for _, ttl := range s.ttls {
 		steps = append(steps,
 			searchStep{fmt.Sprint("A asks, TTL ", ttl), func(w *searchWorld) bool { return w.begin(ttl) }},
@@ -174,6 +174,8 @@ func (w *searchWorld) renew(ttl uint8) bool {
 	w.lease.BeginExtend(time.Duration(ttl)*searchTick, w.moment())
 	return true
 }
+
+func (w *searchWorld) askAgain() bool { return w.lease.InFlight && w.lease.AskAgain(w.moment()) != nil }
 
 // decide is what owner.handleExtendOutcome does to the state.
 func (w *searchWorld) decide(outcome protocol.ExtendOutcome) (goesOn bool) {

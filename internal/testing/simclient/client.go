@@ -358,10 +358,20 @@ func (c *simClient) extendByHand(h *protocol.State, delay time.Duration) {
 func (c *simClient) extendFor(h *protocol.State, d time.Duration) {
 	c.extends = c.g.Now()
 	seq := h.BeginExtend(d, c.moment())
+	ask := func(i int) {
+		c.submit(i, &node.Call{Op: backend.Extend, Seq: seq, Token: &h.Token, TTL: d, Renews: true})
+	}
 	for i := range c.nodes {
-		c.submit(i, &node.Call{Op: backend.Extend, Seq: seq, Token: &h.Token, TTL: d})
+		ask(i)
 	}
 	c.after(simTimeout, func() {
+		if h.Seq == seq && h.InFlight {
+			for _, i := range h.AskAgain(c.moment()) {
+				ask(i)
+			}
+		}
+	})
+	c.after(3*simTimeout, func() {
 		if h.Seq == seq && h.ExpireExtend() == protocol.ExtendFailed {
 			c.renewAfter(h, 0)
 		}

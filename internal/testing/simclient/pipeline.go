@@ -2,6 +2,7 @@ package simclient
 
 import (
 	"cmp"
+	"net"
 	"os"
 	"slices"
 
@@ -15,6 +16,7 @@ import (
 type simFlight struct {
 	batch   *node.Batch
 	back    bool // its replies have come, or its time is up
+	late    bool // its callers have given up
 	replies []backend.Reply
 	err     error
 }
@@ -34,6 +36,9 @@ func (c *simClient) Pump() {
 
 // step runs one want of a pipeline; false when there is none.
 func (c *simClient) step(i int, l *node.Pipeline) bool {
+	if l.MustAbort() && len(c.flights[i]) > 0 {
+		c.land(i, c.flights[i][0], nil, net.ErrClosed)
+	}
 	step := l.Next(c.moment())
 	switch step.Want {
 	case node.WantDial:
@@ -79,10 +84,26 @@ func (c *simClient) send(i int, b *node.Batch) {
 	})
 }
 
-// expect gives the oldest batch its time. One that is not answered by then ends its connection, and may still be
-// executed later.
+// expect gives the oldest batch its time. If it is late, a second connection either answers at once or is silent too. A
+// connection that is given up may still have its batches executed later.
 func (c *simClient) expect(i int, f *simFlight) {
-	c.after(simTimeout, func() { c.land(i, f, nil, os.ErrDeadlineExceeded) })
+	giveUp := func() { c.land(i, f, nil, os.ErrDeadlineExceeded) }
+	c.after(simTimeout, func() {
+		if f.back {
+			return
+		}
+		p := &c.nodes[i].Pipeline
+		for _, sent := range c.flights[i] {
+			c.unheard(sent.batch.Calls)
+		}
+		if c.answerAll(p.MarkSilent(c.moment())); c.g.Rand.IntN(2) == 0 {
+			p.Replace()
+			return
+		}
+		f.late = true
+		c.answerAll(p.MarkStalled(os.ErrDeadlineExceeded, c.moment()))
+		c.after(2*simTimeout, giveUp)
+	})
 }
 
 // land takes what became of a batch, and lets the pipeline read all that are back, in their order.
@@ -97,6 +118,9 @@ func (c *simClient) land(i int, f *simFlight, replies []backend.Reply, err error
 	for len(c.flights[i]) > 0 && (c.flights[i][0].back || broken != nil) {
 		f, c.flights[i] = c.flights[i][0], c.flights[i][1:]
 		if f.back, broken = true, cmp.Or(broken, f.err); broken == nil {
+			if f.late {
+				c.g.sometimes["read a late reply"]++
+			}
 			copy(f.batch.Replies, f.replies)
 			c.inCluster(i, f.batch.Replies)
 		} else {

@@ -21,7 +21,7 @@ import (
 
 // simRare has to happen sometimes.
 var simRare = []string{
-	"sent a batch behind one in flight", "handed over", "extended before it was taken", "lost while handed over", "waits for its own process",
+	"sent a batch behind one in flight", "read a late reply", "handed over", "extended before it was taken", "lost while handed over", "waits for its own process",
 	"a new connection overtook an old one", "won from the queue", "lost in its turn", "entry got another number", "wake-up lost", "wake-up late",
 	"woken after it had left the queue", "woken while its process holds", "subscription lost", "went on with votes that were split",
 	"grant after a renewal began", "extended with another TTL", "could not register",

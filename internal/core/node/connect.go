@@ -1,0 +1,144 @@
+package node
+
+import (
+	"context"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/hedge"
+)
+
+// This file opens a Voter's connections: the one that the pipeline wants, and a second beside one that is silent.
+
+// sharedConn is a Conn that other nodes use too.
+type sharedConn interface {
+	// Attach makes this the node's connection, of several that may have been dialled. It returns the connection check
+	// and the Watchdog of the whole connection.
+	Attach() (*Greeting, *hedge.Watchdog)
+}
+
+// dialled is a connection that the pipeline does not use yet.
+type dialled struct {
+	conn     backend.Conn
+	greeting *Greeting // nil if it has had no connection check
+}
+
+func (d dialled) close() {
+	if d.conn != nil {
+		d.conn.Close()
+	}
+}
+
+func (v *Voter) attempts(try func(context.Context) (dialled, error)) hedge.Attempts[dialled] {
+	return hedge.Attempts[dialled]{Try: try, Discard: dialled.close, Timeout: v.state.Timeout, Group: &v.wg}
+}
+
+// withOvertime returns a context whose late requests go on, and are reported to the pipeline through mark.
+func (v *Voter) withOvertime(ctx context.Context, mark func(*Pipeline, error, clock.Moment) []Result) context.Context {
+	return hedge.WithOvertime(ctx, func(err error) {
+		v.update(func(p *Pipeline, now clock.Moment) []Result {
+			if ctx.Err() != nil {
+				return nil
+			}
+			return mark(p, err, now)
+		})
+	})
+}
+
+// dial connects the pipeline.
+func (v *Voter) dial() {
+	var err error
+	d, usable := v.takeSecond()
+	if !usable {
+		d.close()
+		d, err = hedge.Do(v.withOvertime(v.ctx, (*Pipeline).MarkStalled), v.attempts(v.open))
+	}
+	var whole *hedge.Watchdog
+	if shared, ok := d.conn.(sharedConn); ok {
+		d.greeting, whole = shared.Attach()
+	}
+	v.update(func(p *Pipeline, now clock.Moment) []Result {
+		v.conn, v.watchdog = d.conn, hedge.NewWatchdog(v.state.Timeout, whole, &v.wg, v.handleSilence)
+		if p.closing {
+			return nil // an aborted dial says nothing about the node
+		}
+		return p.Dialled(err, d.greeting, now)
+	})
+}
+
+// open makes one attempt to connect.
+func (v *Voter) open(ctx context.Context) (dialled, error) {
+	conn, err := v.dialer.Dial(ctx, v.state.Timeout)
+	if err != nil {
+		return dialled{}, err
+	}
+	if sole, ok := conn.(backend.OnlyNodeConn); ok && v.state.Deployment.N == 1 {
+		sole.SetOnlyNode()
+	}
+	return dialled{conn: conn}, nil
+}
+
+// openAndGreet is like open, but also waits for a connection check. A handshake alone does not show that a connection is
+// better than a silent one, since a proxy may answer it in place of its slow server.
+func (v *Voter) openAndGreet(ctx context.Context) (dialled, error) {
+	d, err := v.open(ctx)
+	if err != nil {
+		return d, err
+	}
+	var r [1]backend.Reply
+	sent := clock.Quick(v.clock).Instant
+	err = hedge.Call(ctx, d.conn, v.state.Timeout, []backend.Call{{Op: backend.Hello}}, r[:])
+	if err == nil && r[0].Code != backend.OK {
+		err = diag.Explain(r[0].Err)
+	}
+	if err != nil {
+		d.close()
+		return dialled{}, err
+	}
+	d.greeting = &Greeting{Reply: r[0], Sent: sent, Answered: clock.Quick(v.clock).Instant}
+	return d, nil
+}
+
+// handleSilence fails the callers of a silent connection, and replaces it if a second connection answers first.
+func (v *Voter) handleSilence(silence context.Context) {
+	var drops int
+	var waits bool
+	v.update(func(p *Pipeline, now clock.Moment) (results []Result) {
+		if silence.Err() == nil {
+			results = p.MarkSilent(now)
+			drops, waits = p.drops, !p.MustAbort()
+		}
+		return results
+	})
+	if !waits {
+		return
+	}
+	second, ok := hedge.Retry(v.withOvertime(silence, (*Pipeline).MarkStalled), v.attempts(v.openAndGreet))
+	if !ok {
+		return
+	}
+	v.change(func(p *Pipeline) {
+		if silence.Err() == nil {
+			p.Replace()
+			v.second, v.secondDrops, second = second, drops+1, dialled{} // Replace counts as one drop
+		}
+	})
+	second.close()
+}
+
+// takeSecond removes and returns the connection that has replaced a silent one. It is not usable if there is none, or
+// if the master has changed since it was dialled.
+func (v *Voter) takeSecond() (d dialled, usable bool) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	d, v.second = v.second, dialled{}
+	return d, d.conn != nil && v.secondDrops == v.state.Pipeline.drops
+}
+
+// abortIfDue closes a silent connection that the pipeline has given up, which fails its batches. v.mu must be held.
+func (v *Voter) abortIfDue() {
+	if v.state.Pipeline.MustAbort() {
+		v.wg.Go(v.conn.Close)
+	}
+}

@@ -1,0 +1,110 @@
+package sentinel
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/hedge"
+	"github.com/redlock-go/redlock/internal/core/node"
+)
+
+// This file asks the sentinels which server is the master.
+
+// majority is the result of a successful lookup.
+type majority struct {
+	master     node.MasterInfo
+	asked      clock.Moment // when the lookup began
+	discovered []string     // the sentinels that others have listed
+}
+
+// lookUp queries the sentinels at addrs concurrently, and those that it discovers, until a majority reports the same
+// master. A single sentinel may be on the wrong side of a partition. Several lookups run at once if one is late.
+func (w *Watch) lookUp(ctx context.Context, addrs []string) (majority, error) {
+	asked, began := clock.Quick(w.clock), time.Now()
+	view := NewView(w.group.Name, len(w.group.Addrs))
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	needed, giveUp := context.WithCancel(w.ctx)
+	poll := hedge.NewPoll(ctx, &w.wg, 3*MaxSentinels, func(ctx context.Context, addr string) (Report, error) { return w.ask(ctx, needed, addr) })
+	poll.Ask(addrs)
+	m, err := w.awaitMajority(ctx, poll, view)
+	if err != nil {
+		giveUp()
+		return majority{}, err
+	}
+	time.AfterFunc(time.Since(began), giveUp) // where all sentinels are slow, the last one keeps its connection too
+	return majority{m, asked, view.discovered}, nil
+}
+
+// awaitMajority adds the answers of poll to view, until a majority reports the same master or none can.
+func (w *Watch) awaitMajority(ctx context.Context, poll *hedge.Poll[Report], view *View) (node.MasterInfo, error) {
+	var grace <-chan time.Time
+	for {
+		a, answered := poll.Next(grace)
+		if answered {
+			view.addAnswer(a, slices.Contains(w.group.Addrs, a.Addr))
+		}
+		m, ok := view.Master()
+		switch {
+		case ctx.Err() != nil:
+			return m, diag.ErrClosed
+		case ok && (!answered || m.Age >= w.quarantine):
+			return m, nil
+		case ok && grace == nil: // the master is new to some sentinel; wait briefly for one that has known it longer
+			grace = time.After(w.timeout / 4)
+		}
+		switch poll.Ask(view.discovered); {
+		case poll.IsOnTime():
+		case ok:
+			return m, nil
+		case poll.IsOver():
+			return m, w.noMasterError(view)
+		default:
+			hedge.ReportLate(ctx, w.noMasterError(view))
+		}
+	}
+}
+
+// ask queries one sentinel for a lookup. It first waits until any earlier query has ended or is late. A query that has
+// started outlasts its lookup, so that a distant sentinel gets a connection too. Once it is late, it ends with needed.
+func (w *Watch) ask(lookup, needed context.Context, addr string) (Report, error) {
+	if w.group.Endpoint != nil { // its answer must not change the current server after the lookup
+		return w.wire.Ask(lookup, addr, w.group.Name, w.timeout)
+	}
+	sem := w.askSem(addr)
+	select {
+	case sem <- struct{}{}:
+	case <-lookup.Done():
+		return Report{}, diag.ErrClosed
+	}
+	admitNext := sync.OnceFunc(func() { <-sem })
+	defer admitNext()
+	ctx, cancel := context.WithCancel(w.ctx)
+	defer cancel()
+	return w.wire.Ask(hedge.WithOvertime(ctx, func(err error) {
+		admitNext()
+		context.AfterFunc(needed, cancel)
+		hedge.ReportLate(lookup, err)
+	}), addr, w.group.Name, w.timeout)
+}
+
+func (w *Watch) askSem(addr string) chan struct{} {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.askSems[addr] == nil {
+		w.askSems[addr] = make(chan struct{}, 1)
+	}
+	return w.askSems[addr]
+}
+
+// noMasterError returns the error for a lookup that found no master.
+func (w *Watch) noMasterError(view *View) error {
+	if w.group.Endpoint != nil && len(view.failed) > 0 {
+		return view.failed[0].Err // an endpoint is its own only sentinel
+	}
+	return view.NoMajorityError()
+}

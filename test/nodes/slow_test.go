@@ -1,0 +1,188 @@
+package nodes_test
+
+import (
+	"errors"
+	"runtime"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/memnode"
+	"github.com/redlock-go/redlock/internal/testing/locktest"
+)
+
+// This file is about nodes that answer later than the node timeout, and connections that are silently dropped.
+
+const slowReply = 600 * time.Millisecond
+
+func holding(t *testing.T, l *redlock.Locker, opts ...redlock.LockOption) *redlock.Lease {
+	t.Helper()
+	lease, err := l.Acquire(t.Context(), "job", opts...)
+	require.NoError(t, err)
+	return lease
+}
+
+func (d farDeployment) slowDown(by time.Duration) { d.each(func(m *memnode.Node) { m.Delay(by) }) }
+
+// requireNoLocks fails if a lock's key is left on a node.
+func (d farDeployment) requireNoLocks(t *testing.T) {
+	t.Helper()
+	d.each(func(m *memnode.Node) {
+		for _, key := range m.Keys() {
+			require.Contains(t, key, backend.OwnKeys)
+		}
+	})
+}
+
+func TestALeaseLivesThroughASlowMinute(t *testing.T) {
+	// Each function is called again and again, while every reply is slow.
+	for name, meanwhile := range map[string]func(t *testing.T, d farDeployment, l *redlock.Locker, lease *redlock.Lease){
+		"and nothing else happens": func(*testing.T, farDeployment, *redlock.Locker, *redlock.Lease) { time.Sleep(time.Minute) },
+		"and three times as slow": func(_ *testing.T, d farDeployment, _ *redlock.Locker, _ *redlock.Lease) {
+			d.slowDown(3 * slowReply)
+			time.Sleep(time.Minute)
+		},
+		"because the server runs its calls late": func(_ *testing.T, d farDeployment, _ *redlock.Locker, _ *redlock.Lease) {
+			d.slowDown(time.Millisecond)
+			d.each((*memnode.Node).Hang)
+			time.Sleep(slowReply)
+			d.each((*memnode.Node).Resume)
+		},
+		"and connections break": func(_ *testing.T, d farDeployment, _ *redlock.Locker, _ *redlock.Lease) {
+			d.each((*memnode.Node).Reset)
+			time.Sleep(20 * time.Second)
+		},
+		"and connections are dropped": func(_ *testing.T, d farDeployment, _ *redlock.Locker, _ *redlock.Lease) {
+			d.each((*memnode.Node).DropSilently)
+			time.Sleep(20 * time.Second)
+		},
+		"and callers give up": func(t *testing.T, _ farDeployment, l *redlock.Locker, _ *redlock.Lease) {
+			began := time.Now()
+			_, err := l.TryAcquire(t.Context(), "other")
+			require.ErrorIs(t, err, redlock.ErrNoQuorum)
+			require.Less(t, time.Since(began), slowReply)
+			time.Sleep(30 * time.Millisecond)
+		},
+		"and the holder calls Extend": func(t *testing.T, _ farDeployment, _ *redlock.Locker, lease *redlock.Lease) {
+			require.ErrorIs(t, lease.Extend(t.Context(), locktest.DefaultTTL), redlock.ErrNoQuorum)
+			time.Sleep(time.Millisecond)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			eachKind(t, func(t *testing.T, d farDeployment) {
+				l := d.locker(t)
+				lease := holding(t, l)
+				d.slowDown(slowReply)
+				for began := time.Now(); time.Since(began) < time.Minute; {
+					meanwhile(t, d, l, lease)
+					require.NoError(t, lease.Err(), "after %v", time.Since(began))
+				}
+				d.slowDown(0)
+				time.Sleep(4 * slowReply)
+				pairTimes(t, l, "other")
+				require.NoError(t, lease.Release(t.Context()))
+				synctest.Wait()
+				d.requireNoLocks(t)
+			})
+		})
+	}
+}
+
+// The server takes no second connection, so only the first can have carried the renewals.
+func TestASlowRenewalKeepsItsConnectionAndIsDatedByItsRequest(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mems := locktest.InitialisedNodes(t, 1)
+		renewed := make(chan redlock.RenewEvent, 100)
+		lease := holding(t, locktest.OverMem(t, mems, locktest.NoLog, redlock.WithMaxTTL(locktest.DefaultTTL), redlock.WithTTL(locktest.DefaultTTL),
+			redlock.WithHooks(redlock.Hooks{Renewed: func(e redlock.RenewEvent) { renewed <- e }})))
+		validity := time.Until(lease.Until())
+		mems[0].RefuseNew(true)
+		mems[0].Delay(slowReply)
+		for range 10 {
+			e := <-renewed
+			require.NoError(t, e.Err)
+			require.GreaterOrEqual(t, e.Took, slowReply)
+			require.Equal(t, validity-e.Took, time.Until(lease.Until()))
+		}
+	})
+}
+
+// A proxy answers the handshake of a second connection at once, although its server is slow.
+func TestAQuickHandshakeReplacesNoSlowConnection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var delay atomic.Int64
+		lease := holding(t, locktest.Through(t, locktest.InitialisedNodes(t, 1), func(_ int, calls []backend.Call, replies []backend.Reply, next locktest.Run) error {
+			time.Sleep(time.Duration(delay.Load()))
+			return next(calls, replies)
+		}))
+		delay.Store(int64(slowReply))
+		time.Sleep(time.Minute)
+		require.NoError(t, lease.Err())
+	})
+}
+
+func TestADroppedConnectionCostsOneCallerOneTimeout(t *testing.T) {
+	eachKind(t, func(t *testing.T, d farDeployment) {
+		const trip = 40 * time.Millisecond
+		d.slowDown(trip)
+		l := d.locker(t)
+		lease := holding(t, l)
+		pairTimes(t, l, "x")
+		time.Sleep(time.Second)
+		d.each((*memnode.Node).DropSilently)
+		began := time.Now()
+		_, err := l.TryAcquire(t.Context(), "x")
+		require.ErrorIs(t, err, redlock.ErrNoQuorum)
+		require.Equal(t, locktest.NodeTimeoutOf(l), time.Since(began))
+		synctest.Wait()
+		acquire, _ := pairTimes(t, l, "x")
+		require.LessOrEqual(t, acquire, time.Duration(d.cold)*trip, "no more than a first connection")
+		for range 10 {
+			d.each((*memnode.Node).DropSilently)
+			time.Sleep(5 * time.Second)
+		}
+		require.NoError(t, lease.Release(t.Context()))
+		time.Sleep(time.Second)
+		d.requireNoLocks(t)
+	})
+}
+
+func TestANodeThatHangsForLongCostsFewGoroutines(t *testing.T) {
+	eachKind(t, func(t *testing.T, d farDeployment) {
+		l := d.locker(t)
+		pairTimes(t, l, "x")
+		before := runtime.NumGoroutine()
+		d.each((*memnode.Node).Hang)
+		for range 300 {
+			_, err := l.TryAcquire(t.Context(), "x")
+			require.ErrorIs(t, err, redlock.ErrNoQuorum)
+			time.Sleep(time.Second)
+		}
+		synctest.Wait()
+		require.Less(t, runtime.NumGoroutine(), before+100)
+		d.each((*memnode.Node).Resume)
+		time.Sleep(time.Second)
+		pairTimes(t, l, "x")
+	})
+}
+
+// The round waits for the hung node, and needs the one that refuses at first.
+func TestARenewalThatWaitsForOneNodeAsksAnotherAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mems := locktest.InitialisedNodes(t, 3)
+		lease := holding(t, locktest.OverMem(t, mems, locktest.NoLog))
+		synctest.Wait()
+		until := lease.Until()
+		mems[0].Hang()
+		mems[1].Refuse(backend.Extend, errors.New("BUSY a script runs"))
+		time.Sleep(locktest.DefaultTTL / 2)
+		mems[1].Refuse(backend.Extend, nil)
+		time.Sleep(locktest.DefaultTTL / 20)
+		require.True(t, lease.Until().After(until))
+	})
+}
