@@ -347,6 +347,7 @@ func scenarioKeptNot(t *testing.T) string {
 		}
 		require.ErrorIs(t, lease.Release(t.Context()), redlock.ErrNoQuorum)
 		for _, n := range mems[:2] {
+			n.Reset() // or the release itself would still be answered
 			n.Resume()
 		}
 		time.Sleep(700*time.Millisecond - time.Since(got)) // a waiter's next poll may come after the min hold

@@ -2,6 +2,7 @@ package interleave
 
 import (
 	"cmp"
+	"context"
 	"iter"
 	"maps"
 	"slices"
@@ -101,16 +102,24 @@ func Sleep(d time.Duration) {
 
 // AfterFunc is time.AfterFunc. Timers that fire at one moment come to the schedule in the order in which they were
 // made: a bubble would draw which of them is first.
-func AfterFunc(d time.Duration, f func()) *time.Timer {
+func AfterFunc(d time.Duration, f func()) *time.Timer { return time.AfterFunc(d, numbered(f)) }
+
+// AfterDone is context.AfterFunc, in the same order as AfterFunc.
+func AfterDone(ctx context.Context, f func()) (stop func() bool) {
+	return context.AfterFunc(ctx, numbered(f))
+}
+
+// numbered returns f behind a stop that has the next number of a timer.
+func numbered(f func()) func() {
 	var timer int
 	if now != nil {
 		now.timers++
 		timer = now.timers
 	}
-	return time.AfterFunc(d, func() {
+	return func() {
 		parkTask(&task{timer: timer})
 		f()
-	})
+	}
 }
 
 // IntN is rand.IntN, from the seed, as are those below.

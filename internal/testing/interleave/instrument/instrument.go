@@ -19,6 +19,7 @@ const with = "github.com/redlock-go/redlock/internal/testing/interleave"
 var swapped = map[string]map[string]string{
 	"sync":         {"Mutex": "Mutex", "Once": "Once", "Pool": "Pool", "WaitGroup": "WaitGroup"},
 	"time":         {"Now": "Now", "AfterFunc": "AfterFunc"},
+	"context":      {"AfterFunc": "AfterDone"},
 	"runtime":      {"Gosched": "Stop"},
 	"math/rand/v2": {"IntN": "IntN", "Int64N": "Int64N", "N": "N", "Uint32": "Uint32"},
 	"crypto/rand":  {"Read": "Read"},

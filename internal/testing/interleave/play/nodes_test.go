@@ -82,6 +82,13 @@ func (c *conn) Receive(calls []backend.Call, replies []backend.Reply) error {
 	return c.Conn.Receive(calls, replies)
 }
 
+func (*conn) CanAwait() bool { return true }
+
+func (c *conn) Await(d time.Duration) bool {
+	defer interleave.Stop()
+	return c.passed > 0 && c.Conn.(backend.AwaitingConn).Await(d)
+}
+
 type subscription struct{ backend.Subscription }
 
 func (e subscription) Next() (string, error) {
