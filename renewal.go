@@ -33,7 +33,7 @@ func (o *owner) endAt() time.Duration {
 func (o *owner) dueAt() time.Duration {
 	switch {
 	case o.state.InFlight:
-		return min(o.state.RoundStart.Mono+o.extendTimeout(), o.state.AskAgainAt())
+		return min(o.state.RoundStart.Mono+o.extendTimeout(), o.askAgainAt())
 	case o.renew:
 		return o.renewAt()
 	}
@@ -48,6 +48,14 @@ func (o *owner) renewAt() time.Duration {
 		return back
 	}
 	return s.RenewAt()
+}
+
+// askAgainAt is like renewAt, for the nodes that have failed the round in flight. o.mu must be held.
+func (o *owner) askAgainAt() time.Duration {
+	if back := time.Duration(o.l.nodeBackAt.Load()); back > o.state.AskedAt {
+		return back
+	}
+	return o.state.AskAgainAt()
 }
 
 // retryFailedRenewals reschedules the leases so that failed renewals are retried at once. It is called when a node has
@@ -92,11 +100,12 @@ func (o *owner) Tick(now clock.Moment) {
 		fx.free = o.takeExpiredKeys(now)
 	case s.InFlight && now.Mono-s.RoundStart.Mono >= o.extendTimeout():
 		fx = o.expireExtend()
-	case s.InFlight && now.Mono >= s.AskAgainAt():
+	case s.InFlight && now.Mono >= o.askAgainAt():
 		if now.Mono-s.RoundStart.Mono >= o.overdueAfter() && o.l.hasRenewedHook() {
 			fx.renewed = o.renewEvent(o.unansweredError())
 		}
 		if again = s.AskAgain(now); again != nil {
+			o.l.renewalFailed.Store(true)
 			extend = o.extendCall()
 		}
 	case !s.InFlight && o.renew && now.Mono >= o.renewAt():

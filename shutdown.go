@@ -8,8 +8,10 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/redlock-go/redlock/internal/core/protocol"
+	"github.com/redlock-go/redlock/internal/core/usercode"
 )
 
 // This file stops a Locker: gracefully with Shutdown, or immediately with Close.
@@ -96,7 +98,7 @@ func (l *Locker) Close() error {
 			}
 		}
 		l.lines.Close()
-		<-l.admissions.idle() // by now only a Redeem or a Ticket can still be waiting for the nodes' votes
+		usercode.Await(l.admissions.idle(), max(admissionSteps*l.settings.nodeTimeout, minAdmissionTime))
 		l.nodes.AwaitSeals(context.Background())
 		l.nodes.Unfollow()
 		l.subscriptions.Close()
@@ -106,6 +108,13 @@ func (l *Locker) Close() error {
 	})
 	return nil
 }
+
+// Close waits for a Redeem or a Ticket that still needs the nodes' votes. The wait is bounded, because a call that is
+// being admitted may also hang in its Schedule. admissionSteps is in node timeouts, and allows for connecting.
+const (
+	admissionSteps   = 24
+	minAdmissionTime = 6 * time.Second
+)
 
 // stop ends all waits, and refuses further acquires.
 func (l *Locker) stop() { l.stopOnce.Do(func() { close(l.stopping) }) }

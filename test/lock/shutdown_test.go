@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 	"github.com/redlock-go/redlock/redlocktest"
 )
@@ -454,6 +455,51 @@ func TestShutdownNamesAHolderPastItsMaxHoldUntilItsLeaseExpires(t *testing.T) {
 				require.NoError(t, err)
 			}
 			require.Contains(t, nodes.At(0).Keys(), "lock:x", "the holder may still be working")
+		})
+	}
+}
+
+// hookedSchedule has a tick every hour, and calls a function first.
+type hookedSchedule func()
+
+func (s hookedSchedule) Next(after time.Time) time.Time {
+	s()
+	return after.Truncate(time.Hour).Add(time.Hour)
+}
+
+func TestShutdownReturnsWhileACallHangsInTheUsersFunction(t *testing.T) {
+	for _, where := range []string{"AcquireStart", "AcquireDone", "Released", "Schedule", "Backoff"} {
+		synctest.Test(t, func(t *testing.T) {
+			mems, hung := locktest.InitialisedNodes(t, 1), make(chan struct{})
+			hangIn := func(name string) {
+				if name == where {
+					where = ""
+					close(hung)
+					<-t.Context().Done()
+				}
+			}
+			nothing := func(context.Context) error { return nil }
+			require.NoError(t, locktest.OverMem(t, mems).Do(t.Context(), "x", nothing, redlock.WithSchedule(hookedSchedule(func() {}))))
+			time.Sleep(time.Hour)
+			l := locktest.OverMem(t, mems, locktest.NoLog, redlock.WithHooks(redlock.Hooks{
+				AcquireStart: func(ctx context.Context, _ string) context.Context { hangIn("AcquireStart"); return ctx },
+				AcquireDone:  func(context.Context, redlock.AcquireEvent) { hangIn("AcquireDone") },
+				Released:     func(context.Context, redlock.ReleaseEvent) { hangIn("Released") },
+			}))
+			if where == "Backoff" {
+				mems[0].Refuse(backend.Acquire, errors.New("ERR not now"))
+			}
+			go l.Do(t.Context(), "x", nothing, redlock.WithBackoff(func(int) time.Duration { hangIn("Backoff"); return time.Second }), redlock.WithSchedule(hookedSchedule(func() {
+				if _, _, held := mems[0].Get("lock:x"); held {
+					hangIn("Schedule")
+				}
+			})))
+			<-hung
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			defer cancel()
+			began := time.Now()
+			_ = l.Shutdown(ctx) // whether a lock is left depends on the function
+			require.LessOrEqual(t, time.Since(began), 7*time.Second)
 		})
 	}
 }

@@ -165,6 +165,7 @@ func TestRealLockersOutliveCallbacksThatHang(t *testing.T) {
 				},
 			}
 			closed, l := withDefaults(t, nodes(opt)), withDefaults(t, nodes(opt))
+			//nolint:testifylint // require is not for other goroutines
 			lockers.Go(func() {
 				for _, l := range []*redlock.Locker{closed, l} {
 					_, err := l.TryAcquire(t.Context(), callback)
