@@ -104,7 +104,8 @@ func (le *Lease) Err() error {
 
 // Extend sets the validity to at least ttl from now, less the drift, and never shortens it. ttl must not exceed the max
 // TTL. If no quorum confirms the extension, the old validity remains and the error is a *[QuorumError]. After a loss
-// the error is the *[LostError], and after a Release it is [ErrReleased].
+// the error is the *[LostError], and after a Release it is [ErrReleased]. On a lease that renews itself, a quorum that
+// answers after the node timeout still extends the lease, although Extend has failed.
 func (le *Lease) Extend(ctx context.Context, ttl time.Duration) error {
 	opts := *le.owner.opts
 	if opts.ttl = ttl; opts.minHold > ttl {

@@ -140,9 +140,10 @@ func WithMaxTTL(d time.Duration) Option {
 	return lockerOption(func(s *settings) { s.maxTTL = d })
 }
 
-// WithNodeTimeout sets how long a node may take to answer one request. It must be longer than the round trip. The
-// default is a tenth of the Locker's TTL, at least 5 ms and at most 250 ms. Connecting takes several requests, each with
-// this timeout, and a call waits for the connection.
+// WithNodeTimeout sets how long a call waits for a node to answer one request. It must be longer than the round trip.
+// The default is a tenth of the Locker's TTL, at least 5 ms and at most 250 ms. Connecting takes several requests, each
+// with this timeout, and a call waits for the connection. The timeout ends neither a connection nor an automatic
+// renewal, so leases survive a slow server.
 func WithNodeTimeout(d time.Duration) Option {
 	return lockerOption(func(s *settings) { s.nodeTimeout = d })
 }

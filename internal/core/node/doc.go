@@ -38,6 +38,11 @@
 // old master is known to have stopped granting locks (predecessor.go). A Sentinel group is also watched
 // between calls (package sentinel).
 //
+// # When a node is slow
+//
+// The node timeout fails the callers, but the connection and its renewals go on (late.go). The Voter dials a second
+// connection meanwhile, and replaces the first only if the second answers sooner (connect.go).
+//
 // # Order of calls
 //
 // All calls use one connection, on which several batches may be in flight, so a delete never overtakes the write that
