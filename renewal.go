@@ -248,7 +248,7 @@ func (o *owner) extend(ctx context.Context, ttl time.Duration, gen uint32) error
 		if done == nil {
 			continue // the lease has ended since the check, which now says why
 		}
-		decided, err := o.awaitNodes(ctx, done)
+		decided, err := o.awaitExtend(ctx, done)
 		if err != nil {
 			return &diag.Ended{Ctx: err, Cause: context.Cause(ctx)}
 		}
@@ -290,6 +290,20 @@ func (o *owner) beginExtend(ttl time.Duration, gen uint32) (sent bool, done <-ch
 		o.sendExtends(extend, nil, now)
 	}
 	return sent, done
+}
+
+// awaitExtend is awaitNodes for an extend round. A caller does not wait for nodes that are down, although the round may.
+func (o *owner) awaitExtend(ctx context.Context, done <-chan struct{}) (decided bool, err error) {
+	up := 0
+	for _, v := range o.l.nodes.Voters {
+		if !v.ForKey(o.state.RoutingKey).IsDown() {
+			up++
+		}
+	}
+	if up < o.l.nodes.Majority {
+		return false, nil
+	}
+	return o.awaitNodes(ctx, done)
 }
 
 // leaveExtend ends a caller's wait for the round that closes done. For a lease that renews itself the round goes on, and

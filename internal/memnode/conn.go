@@ -21,7 +21,7 @@ type Session struct {
 	addr         string
 	dead         bool          // guarded by Node.mu
 	clientClosed bool          // the client closed the connection while the node hung; guarded by Node.mu
-	dropped      bool          // no reply reaches the client; guarded by Node.mu
+	delay        time.Duration // the least that a reply on this connection takes; guarded by Node.mu
 	gone         chan struct{} // closed when dead is set
 }
 
@@ -146,10 +146,7 @@ func (c *conn) Send(calls []backend.Call) {
 
 // run executes a batch with the node's current faults.
 func (n *Node) run(r *request) {
-	r.err, r.late = n.exec(r.s, r.calls, r.replies), n.lateness()
-	if r.s.dropped {
-		r.late = never
-	}
+	r.err, r.late = n.exec(r.s, r.calls, r.replies), max(n.lateness(), r.s.delay)
 	if r.late > 0 {
 		r.ran = time.Now()
 	}
@@ -222,6 +219,11 @@ func (c *conn) errTimeout() error {
 
 // wait blocks until done is closed or the connection ends, for at most d.
 func (c *conn) wait(done <-chan struct{}, d time.Duration) (timedOut bool, err error) {
+	select {
+	case <-done: // even if the connection has ended too, so that a seeded run is repeatable
+		return false, nil
+	default:
+	}
 	t := time.NewTimer(d)
 	defer t.Stop()
 	select {

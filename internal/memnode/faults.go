@@ -39,11 +39,14 @@ func (n *Node) Reset() {
 }
 
 // DropSilently loses all further replies on the connections that are open, as a firewall that has forgotten them would.
-func (n *Node) DropSilently() {
+func (n *Node) DropSilently() { n.DelayOpen(never) }
+
+// DelayOpen delays the replies on the connections that are open, and not those on later ones.
+func (n *Node) DelayOpen(d time.Duration) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for s := range n.sessions {
-		s.dropped = true
+		s.delay = d
 	}
 }
 

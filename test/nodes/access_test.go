@@ -25,6 +25,7 @@ import (
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
 	"github.com/redlock-go/redlock/internal/cli/acl"
 	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/hedge"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 	"github.com/redlock-go/redlock/internal/testing/redistest"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
@@ -75,8 +76,8 @@ func TestSYS07_TheRightsAreEnoughForEverything(t *testing.T) {
 	}, 5*time.Second, 10*time.Millisecond, "sealed again")
 	a.Servers[1].Stop()
 	_, _ = l.TryAcquire(t.Context(), "z", redlock.WithoutRenewal())
-	time.AfterFunc(2*time.Second, a.Servers[1].Cont) // after the node timeout
-	require.Eventually(t, func() bool { return a.Used(t)["client|kill"] }, 10*time.Second, 10*time.Millisecond,
+	time.AfterFunc(hedge.Overtime+2*time.Second, a.Servers[1].Cont) // after the connection was given up
+	require.Eventually(t, func() bool { return a.Used(t)["client|kill"] }, hedge.Overtime+10*time.Second, 10*time.Millisecond,
 		"the connection of the node that hung is ended")
 	for _, r := range l.Check(t.Context()) {
 		for _, f := range r.Findings {

@@ -2,6 +2,7 @@ package nodes_test
 
 import (
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"net"
@@ -125,17 +126,20 @@ func TestRealLeasesLiveThroughASlowMinute(t *testing.T) {
 	for kind, nodes := range startEachKind(t) {
 		for _, f := range faults {
 			network := newFaultyNetwork(t)
-			lease, err := withDefaults(t, nodes(redis.Options{Dialer: network.dial})).Acquire(t.Context(), f.name)
+			l := withDefaults(t, nodes(redis.Options{Dialer: network.dial}))
+			first, err := l.Acquire(t.Context(), f.name)
 			require.NoError(t, err)
-			network.set(f.open, f.later)
 			jobs.Go(func() {
-				select {
-				case <-lease.Context().Done():
-				case <-time.After(time.Minute):
+				<-time.After(time.Second) // the renewals of the two leases share no batch
+				second, err := l.Acquire(t.Context(), f.name+" too")
+				if err == nil {
+					network.set(f.open, f.later)
+					<-time.After(time.Minute)
+					err = errors.Join(first.Err(), second.Err())
 				}
 				if f.open.DelayUp+f.open.DelayDown <= slowReply {
-					assert.NoError(t, lease.Err(), "%s, %s", kind, f.name)
-				} else if lease.Err() == nil {
+					assert.NoError(t, err, "%s, %s", kind, f.name)
+				} else if err == nil {
 					t.Logf("survived: %s, %s", kind, f.name)
 				}
 			})

@@ -2,6 +2,7 @@ package nodes_test
 
 import (
 	"errors"
+	"fmt"
 	"runtime"
 	"sync/atomic"
 	"testing"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/memnode"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 )
@@ -25,6 +27,18 @@ func holding(t *testing.T, l *redlock.Locker, opts ...redlock.LockOption) *redlo
 	lease, err := l.Acquire(t.Context(), "job", opts...)
 	require.NoError(t, err)
 	return lease
+}
+
+// holdingMany returns n leases whose renewals are due at even intervals.
+func holdingMany(t *testing.T, l *redlock.Locker, n int) (leases []*redlock.Lease) {
+	t.Helper()
+	for i := range n {
+		lease, err := l.Acquire(t.Context(), fmt.Sprint("job", i))
+		require.NoError(t, err)
+		leases = append(leases, lease)
+		time.Sleep(locktest.DefaultTTL / 3 / time.Duration(n))
+	}
+	return leases
 }
 
 func (d farDeployment) slowDown(by time.Duration) { d.each(func(m *memnode.Node) { m.Delay(by) }) }
@@ -61,6 +75,13 @@ func TestALeaseLivesThroughASlowMinute(t *testing.T) {
 			d.each((*memnode.Node).DropSilently)
 			time.Sleep(20 * time.Second)
 		},
+		"and new connections are swallowed for a while": func(_ *testing.T, d farDeployment, _ *redlock.Locker, _ *redlock.Lease) {
+			d.slowDown(400 * time.Millisecond)
+			d.each(func(m *memnode.Node) { m.LoseReplies(true) })
+			time.Sleep(1500 * time.Millisecond)
+			d.each(func(m *memnode.Node) { m.LoseReplies(false) })
+			time.Sleep(time.Minute)
+		},
 		"and callers give up": func(t *testing.T, _ farDeployment, l *redlock.Locker, _ *redlock.Lease) {
 			began := time.Now()
 			_, err := l.TryAcquire(t.Context(), "other")
@@ -70,12 +91,13 @@ func TestALeaseLivesThroughASlowMinute(t *testing.T) {
 		},
 		"and the holder calls Extend": func(t *testing.T, _ farDeployment, _ *redlock.Locker, lease *redlock.Lease) {
 			require.ErrorIs(t, lease.Extend(t.Context(), locktest.DefaultTTL), redlock.ErrNoQuorum)
-			time.Sleep(time.Millisecond)
+			time.Sleep(50 * time.Millisecond)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			eachKind(t, func(t *testing.T, d farDeployment) {
 				l := d.locker(t)
+				others := holdingMany(t, l, 5)
 				lease := holding(t, l)
 				d.slowDown(slowReply)
 				for began := time.Now(); time.Since(began) < time.Minute; {
@@ -85,7 +107,9 @@ func TestALeaseLivesThroughASlowMinute(t *testing.T) {
 				d.slowDown(0)
 				time.Sleep(4 * slowReply)
 				pairTimes(t, l, "other")
-				require.NoError(t, lease.Release(t.Context()))
+				for _, lease := range append(others, lease) {
+					require.NoError(t, lease.Release(t.Context()))
+				}
 				synctest.Wait()
 				d.requireNoLocks(t)
 			})
@@ -184,5 +208,48 @@ func TestARenewalThatWaitsForOneNodeAsksAnotherAgain(t *testing.T) {
 		mems[1].Refuse(backend.Extend, nil)
 		time.Sleep(locktest.DefaultTTL / 20)
 		require.True(t, lease.Until().After(until))
+	})
+}
+
+func TestASlowNodeIsDownOnceAndGetsNoAcquires(t *testing.T) {
+	eachKind(t, func(t *testing.T, d farDeployment) {
+		var downs atomic.Int32
+		l, err := redlock.New(d.nodes(), locktest.NoLog, redlock.WithHooks(redlock.Hooks{NodeDown: func(redlock.NodeEvent) { downs.Add(1) }}))
+		require.NoError(t, err)
+		defer l.Close()
+		lease := holding(t, l)
+		d.slowDown(slowReply)
+		go l.Acquire(t.Context(), "other")
+		time.Sleep(10 * time.Second)
+
+		began := time.Now()
+		require.ErrorIs(t, lease.Extend(t.Context(), time.Second), redlock.ErrNoQuorum)
+		require.Zero(t, time.Since(began))
+		require.ErrorIs(t, lease.Release(t.Context()), redlock.ErrNoQuorum, "the delete is sent, but answered late")
+		before, _ := d.mems[0].Connections()
+		for range 200 {
+			d.requireNoLocks(t)
+			time.Sleep(100 * time.Millisecond)
+		}
+		if after, _ := d.mems[0].Connections(); locktest.NodesOf(l).Voters[0].Config().Kind != node.Endpoint {
+			require.LessOrEqual(t, after-before, 10, "one try for a quicker connection in 2 s")
+		}
+		require.EqualValues(t, len(d.nodes()), downs.Load())
+		require.LessOrEqual(t, locktest.NodesOf(l).RoundTrip(), locktest.NodeTimeoutOf(l), "split votes and polls are timed by this")
+	})
+}
+
+// With so many renewals the connection is never silent.
+func TestABusyConnectionThatAloneIsSlowIsReplaced(t *testing.T) {
+	eachKind(t, func(t *testing.T, d farDeployment) {
+		d.slowDown(40 * time.Millisecond)
+		l := d.locker(t)
+		leases := holdingMany(t, l, 50)
+		d.each(func(m *memnode.Node) { m.DelayOpen(270 * time.Millisecond) })
+		time.Sleep(5 * time.Second)
+		pairTimes(t, l, "x")
+		for _, lease := range leases {
+			require.NoError(t, lease.Release(t.Context()))
+		}
 	})
 }

@@ -57,7 +57,7 @@ func (d *bucketDialer) connect(ctx context.Context, master *member) (*link, erro
 			return nil, err
 		}
 		if !d.owners.isAttached(d.bucket, l) {
-			_, err = l.awaitRequest(ctx, l.hello)
+			_, err = l.awaitRequest(ctx, l.hello, d.owners.timeout)
 			return l, err
 		}
 		select {

@@ -86,18 +86,25 @@ func (l *link) await(b *batch, stop <-chan struct{}) ([]backend.Reply, error) {
 	return b.replies, b.err
 }
 
-// awaitRequest is await for a request of ctx, which is late once the link is silent.
-func (l *link) awaitRequest(ctx context.Context, b *batch) ([]backend.Reply, error) {
-	select {
-	case <-l.watchdog.Silent():
-		if !isClosed(b.done) && !hedge.ReportLate(ctx, os.ErrDeadlineExceeded) {
-			return nil, os.ErrDeadlineExceeded
+// awaitRequest is await for a request of ctx, which is late once it is older than the timeout and the link is silent.
+func (l *link) awaitRequest(ctx context.Context, b *batch, timeout time.Duration) ([]backend.Reply, error) {
+	var silent <-chan struct{}
+	old := time.After(timeout)
+	for {
+		select {
+		case <-old:
+			silent = l.watchdog.Silent()
+			continue
+		case <-silent:
+			if !isClosed(b.done) && !hedge.ReportLate(ctx, os.ErrDeadlineExceeded) {
+				return nil, os.ErrDeadlineExceeded
+			}
+		case <-b.done:
+		case <-l.readerDone:
+		case <-ctx.Done():
 		}
-	case <-b.done:
-	case <-l.readerDone:
-	case <-ctx.Done():
+		return l.await(b, ctx.Done())
 	}
-	return l.await(b, ctx.Done())
 }
 
 // readLoop reads replies until the connection fails or is closed.
@@ -113,7 +120,7 @@ func (l *link) readLoop() {
 			if l.recordRefusals(b); b.err != nil {
 				l.close() // first, so that a caller who sees the error and reconnects gets a new link
 			}
-			l.watchdog.RecordReply()
+			l.watchdog.RecordReply(b.answered.Mono - b.sent.Mono)
 			close(b.done)
 		case <-l.closing:
 			l.readErr = net.ErrClosed

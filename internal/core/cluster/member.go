@@ -19,7 +19,8 @@ type member struct {
 	owners *Owners
 	addr   string
 	refs   int                // number of buckets and queries that use the member; guarded by owners.mu
-	forget context.CancelFunc // ends the member's dials
+	ctx    context.Context    // for dials
+	forget context.CancelFunc // ends ctx
 
 	dialing *hedge.Turns         // admits one dial at a time, and guards dialErr
 	dials   atomic.Uint64        // number of finished dials
@@ -38,7 +39,7 @@ type member struct {
 
 func newMember(o *Owners, addr string) *member {
 	ctx, forget := context.WithCancel(o.ctx)
-	return &member{owners: o, addr: addr, forget: forget, dialing: hedge.NewTurns(ctx, &o.wg), viewSem: make(chan struct{}, 1), peersSem: make(chan struct{}, 1)}
+	return &member{owners: o, addr: addr, ctx: ctx, forget: forget, dialing: hedge.NewTurns(ctx, &o.wg), viewSem: make(chan struct{}, 1), peersSem: make(chan struct{}, 1)}
 }
 
 // connect returns a link to the server that is not silent, dialing if necessary, and reports whether the link is new.
@@ -58,7 +59,7 @@ func (m *member) connect(ctx context.Context) (l *link, isNew bool, err error) {
 		}
 		defer m.dials.Add(1)
 		if l, m.dialErr = hedge.Do(ctx, m.attempts(m.open)); m.dialErr == nil {
-			m.use(ctx, l)
+			m.use(l)
 		}
 		return l, m.dialErr
 	})
@@ -77,7 +78,8 @@ func (m *member) open(ctx context.Context) (*link, error) {
 		return nil, err
 	}
 	// A silent link is replaced even if only a lookup has noticed, so that no caller has to.
-	l := newLink(conn, o.clock, hedge.NewWatchdog(o.timeout, nil, &o.wg, func(silence context.Context) { _, _, _ = m.connect(silence) }))
+	alarms := hedge.Alarms{OnSilent: func(silence context.Context) { _, _, _ = m.connect(silence) }, OnSlow: m.tryQuicker}
+	l := newLink(conn, o.clock, hedge.NewWatchdog(o.timeout, nil, &o.wg, alarms))
 	o.wg.Go(func() {
 		l.readLoop()
 		o.dropBuckets(l)
@@ -91,7 +93,7 @@ func (m *member) openAndGreet(ctx context.Context) (*link, error) {
 	if err != nil {
 		return nil, err
 	}
-	if _, err := l.awaitRequest(ctx, l.hello); err != nil {
+	if _, err := l.awaitRequest(ctx, l.hello, m.owners.timeout); err != nil {
 		l.close()
 		return nil, err
 	}
@@ -107,18 +109,28 @@ func (m *member) replaceIfSilent(ctx context.Context, l *link) *link {
 	whileSilent, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(silence, cancel)()
+	l.watchdog.AwaitUnusual(whileSilent)
 	second, ok := hedge.Retry(whileSilent, m.attempts(m.openAndGreet))
 	if !ok {
 		return l
 	}
-	m.use(ctx, second)
-	l.close()
+	m.use(second)
 	return second
 }
 
-// use makes l the member's link. ctx is that of a turn of m.dialing.
-func (m *member) use(ctx context.Context, l *link) {
-	if m.link.Store(l); ctx.Err() != nil {
+// tryQuicker replaces a link whose replies are all late, if a second one answers in time.
+func (m *member) tryQuicker() {
+	if second, err := hedge.InTime(m.ctx, m.openAndGreet); err == nil {
+		m.use(second)
+	}
+}
+
+// use makes l the member's link, and closes the previous one.
+func (m *member) use(l *link) {
+	if previous := m.link.Swap(l); previous != nil {
+		previous.close()
+	}
+	if m.ctx.Err() != nil {
 		l.close() // disconnect may have missed this link
 	}
 }
@@ -138,7 +150,7 @@ func (m *member) clusterNodes(ctx context.Context) (string, error) {
 		if err != nil {
 			return "", err
 		}
-		switch replies, err := l.awaitRequest(ctx, l.send([]backend.Call{{Op: backend.Members}})); {
+		switch replies, err := l.awaitRequest(ctx, l.send([]backend.Call{{Op: backend.Members}}), m.owners.timeout); {
 		case err == nil:
 			return replies[0].Value, explainClusterNodes(replies[0].Err)
 		case isNew || diag.IsTimeout(err) || ctx.Err() != nil:

@@ -94,7 +94,7 @@ func (m *member) identify() backend.Reply {
 	if err != nil {
 		return backend.Reply{}
 	}
-	replies, err := l.awaitRequest(m.owners.ctx, l.send(node.IdentifyCalls()))
+	replies, err := l.awaitRequest(m.owners.ctx, l.send(node.IdentifyCalls()), m.owners.timeout)
 	if err != nil {
 		return backend.Reply{}
 	}

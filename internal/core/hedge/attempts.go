@@ -2,15 +2,19 @@ package hedge
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/diag"
 )
 
-// keptAttempts is how many late attempts get their overtime. The first may use a connection that was dropped, and the
-// second may be slow. Each further attempt is cancelled when the next begins.
-const keptAttempts = 2
+// The late attempts that go on. Of the oldest, one may use a connection that was dropped, and the next may be slow. The
+// newest are for a network that has swallowed those, and is slow now. An attempt in between is cancelled.
+const (
+	keptOldest = 2
+	keptNewest = 4
+)
 
 // The bounds of the time from the start of an attempt to that of the next. They limit a rate, and are no timeouts.
 const (
@@ -26,7 +30,14 @@ type Attempts[T any] struct {
 	Group   *sync.WaitGroup                  // counts the attempts, which may outlast Do for a moment
 }
 
-func (a Attempts[T]) pause() time.Duration { return min(max(a.Timeout, minPause), maxPause) }
+// pause returns the least time from the start of an attempt to that of the next. The second is due when the first is late.
+func (a Attempts[T]) pause(attempt int) time.Duration {
+	d := a.Timeout
+	if attempt > 0 {
+		d *= 2
+	}
+	return min(max(d, minPause), maxPause)
+}
 
 // outcome is the result of an attempt, or the news that it is late.
 type outcome[T any] struct {
@@ -43,9 +54,10 @@ func Do[T any](ctx context.Context, a Attempts[T]) (value T, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	outcomes := make(chan outcome[T])
+	var stops []context.CancelFunc
 	for newest := 0; ctx.Err() == nil; newest++ {
-		stop := a.start(ctx, newest, outcomes)
-		pause := time.After(a.pause())
+		stops = append(stops, a.start(ctx, newest, outcomes))
+		pause := time.After(a.pause(newest))
 		for stalled := false; !stalled || pause != nil; {
 			select {
 			case o := <-outcomes:
@@ -62,8 +74,9 @@ func Do[T any](ctx context.Context, a Attempts[T]) (value T, err error) {
 				return value, diag.ErrClosed
 			}
 		}
-		if newest >= keptAttempts {
-			stop()
+		if len(stops) == keptOldest+keptNewest {
+			stops[keptOldest]()
+			stops = slices.Delete(stops, keptOldest, keptOldest+1)
 		}
 	}
 	return value, diag.ErrClosed
@@ -100,8 +113,15 @@ func Retry[T any](ctx context.Context, a Attempts[T]) (value T, ok bool) {
 		}
 		ReportLate(ctx, err)
 		select {
-		case <-time.After(a.pause()):
+		case <-time.After(a.pause(1)):
 		case <-ctx.Done():
 		}
 	}
+}
+
+// InTime calls try, and cancels it once it is late. A connection that try opens has overtime from then on.
+func InTime[T any](ctx context.Context, try func(context.Context) (T, error)) (T, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	return try(WithOvertime(ctx, func(error) { cancel() }))
 }

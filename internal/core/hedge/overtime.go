@@ -24,7 +24,8 @@ func WithOvertime(ctx context.Context, late func(error)) context.Context {
 // Patient is [WithOvertime] for work that no caller waits for.
 func Patient(ctx context.Context) context.Context { return WithOvertime(ctx, func(error) {}) }
 
-func hasOvertime(ctx context.Context) bool { return ctx.Value(lateKey{}) != nil }
+// HasOvertime reports whether the requests of ctx go on when they are late.
+func HasOvertime(ctx context.Context) bool { return ctx.Value(lateKey{}) != nil }
 
 // ReportLate reports that a request of ctx is late. If it returns false, the request must fail with err.
 func ReportLate(ctx context.Context, err error) (goOn bool) {
@@ -37,7 +38,7 @@ func ReportLate(ctx context.Context, err error) (goOn bool) {
 
 // Explained returns a context that passes the errors of late requests through explain.
 func Explained(ctx context.Context, explain func(error) error) context.Context {
-	if !hasOvertime(ctx) {
+	if !HasOvertime(ctx) {
 		return ctx
 	}
 	return WithOvertime(ctx, func(err error) { ReportLate(ctx, explain(err)) })
@@ -45,7 +46,7 @@ func Explained(ctx context.Context, explain func(error) error) context.Context {
 
 // Limit returns the time after which a request of ctx fails, if it is late after timeout.
 func Limit(ctx context.Context, timeout time.Duration) time.Duration {
-	if hasOvertime(ctx) {
+	if HasOvertime(ctx) {
 		return timeout + Overtime
 	}
 	return timeout

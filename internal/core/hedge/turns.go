@@ -35,19 +35,25 @@ func NewTurns(ctx context.Context, group *sync.WaitGroup) *Turns {
 	return t
 }
 
-// InTurn waits for its turn, and returns the result of work. If work, or the work before it, is late, that counts as a
-// late request of ctx. InTurn returns diag.ErrClosed if ctx or the context of t ends.
+// InTurn waits for its turn, in the order of the calls, and returns the result of work. If work, or the work before it,
+// is late, that counts as a late request of ctx. InTurn returns diag.ErrClosed if ctx or the context of t ends.
 func InTurn[T any](ctx context.Context, t *Turns, work func(context.Context) (T, error)) (value T, err error) {
-	turn, done, late := t.turn, make(chan outcome[T], 1), t.next.Load()
-	for ctx.Err() == nil && t.ctx.Err() == nil {
+	if ctx.Err() != nil || t.ctx.Err() != nil {
+		return value, diag.ErrClosed
+	}
+	done, left, late := make(chan outcome[T], 1), make(chan struct{}), t.next.Load()
+	defer close(left)
+	t.group.Go(func() { // it keeps the place in the line while the caller reports delays
 		select {
-		case turn <- struct{}{}:
-			turn = nil
-			t.group.Go(func() {
-				defer func() { <-t.turn }()
-				value, err := work(t.ctx)
-				done <- outcome[T]{value: value, err: err}
-			})
+		case t.turn <- struct{}{}:
+			defer func() { <-t.turn }()
+			value, err := work(t.ctx)
+			done <- outcome[T]{value: value, err: err}
+		case <-left:
+		}
+	})
+	for {
+		select {
 		case o := <-done:
 			return o.value, o.err
 		case <-late.happened:
@@ -56,8 +62,9 @@ func InTurn[T any](ctx context.Context, t *Turns, work func(context.Context) (T,
 				return value, err
 			}
 		case <-ctx.Done():
+			return value, diag.ErrClosed
 		case <-t.ctx.Done():
+			return value, diag.ErrClosed
 		}
 	}
-	return value, diag.ErrClosed
 }

@@ -2,6 +2,7 @@ package hedge
 
 import (
 	"context"
+	"os"
 	"sync"
 	"time"
 )
@@ -9,25 +10,35 @@ import (
 // Watchdog notices that a connection is silent: it has batches in flight, and has answered none for the node timeout.
 // It is safe for concurrent use. Its timer is set at most once per timeout, so a batch costs only a clock reading.
 type Watchdog struct {
-	timeout  time.Duration
-	group    *sync.WaitGroup
-	onSilent func(silence context.Context)
-	shared   *Watchdog
+	timeout time.Duration
+	group   *sync.WaitGroup
+	alarms  Alarms
+	shared  *Watchdog
 
-	mu       sync.Mutex
-	inFlight int
-	since    time.Time   // when the wait for the oldest batch began
-	timer    *time.Timer // nil if not set
-	stopped  bool
-	silent   chan struct{}   // closed when the connection is silent
-	silence  context.Context // nil unless the connection is silent
-	end      context.CancelFunc
+	mu        sync.Mutex
+	inFlight  int
+	since     time.Time   // when the wait for the oldest batch began
+	timer     *time.Timer // nil if not set
+	lastTrip  time.Duration
+	slowSince time.Time // since when all replies were late, or the last OnSlow; zero after a reply in time
+	stopped   bool
+	silent    chan struct{}   // closed when the connection is silent
+	silence   context.Context // nil unless the connection is silent
+	end       context.CancelFunc
 }
 
-// NewWatchdog returns a Watchdog that calls onSilent in a goroutine of group, with a context that ends with the
-// silence. If the connection is a part of another, shared is the Watchdog of that, whose answers count too.
-func NewWatchdog(timeout time.Duration, shared *Watchdog, group *sync.WaitGroup, onSilent func(silence context.Context)) *Watchdog {
-	return &Watchdog{timeout: timeout, shared: shared, group: group, onSilent: onSilent, silent: make(chan struct{})}
+// Alarms are the functions that a Watchdog calls.
+type Alarms struct {
+	OnSilent func(silence context.Context) // the context ends with the silence
+	OnSlow   func()                        // all replies have been late for slowFor; a busy connection may be that, and never silent
+}
+
+const slowFor = 2 * time.Second
+
+// NewWatchdog returns a Watchdog that raises alarms in goroutines of group. If the connection is a part of another,
+// shared is the Watchdog of that. Its answers count too, and it alone calls OnSlow.
+func NewWatchdog(timeout time.Duration, shared *Watchdog, group *sync.WaitGroup, alarms Alarms) *Watchdog {
+	return &Watchdog{timeout: timeout, shared: shared, group: group, alarms: alarms, silent: make(chan struct{})}
 }
 
 // RecordSend records that a batch is about to be written.
@@ -39,13 +50,22 @@ func (w *Watchdog) RecordSend() {
 	}
 }
 
-// RecordReply records that the oldest batch was answered, or has failed.
-func (w *Watchdog) RecordReply() {
+// RecordReply records that the oldest batch was answered, or has failed, trip after it was sent.
+func (w *Watchdog) RecordReply(trip time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.endSilence()
 	if w.inFlight--; w.inFlight > 0 {
 		w.beginWait()
+	}
+	switch w.lastTrip = trip; {
+	case trip <= w.timeout || w.shared != nil:
+		w.slowSince = time.Time{}
+	case w.slowSince.IsZero():
+		w.slowSince = time.Now()
+	case time.Since(w.slowSince) >= slowFor:
+		w.slowSince = time.Now()
+		w.group.Go(w.alarms.OnSlow)
 	}
 }
 
@@ -71,6 +91,25 @@ func (w *Watchdog) Silence() context.Context {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.silence
+}
+
+// maxUsual limits how much of a silence is put down to a slow server.
+const maxUsual = time.Second
+
+// AwaitUnusual waits, during a silence, for as long as the last reply took if that was late. A slow server would
+// otherwise get a second connection for every reply. The wait counts as a late request of ctx, and ends with ctx.
+func (w *Watchdog) AwaitUnusual(ctx context.Context) {
+	w.mu.Lock()
+	usual := w.lastTrip
+	w.mu.Unlock()
+	if usual <= w.timeout {
+		return
+	}
+	ReportLate(ctx, os.ErrDeadlineExceeded)
+	select {
+	case <-time.After(min(usual, maxUsual)):
+	case <-ctx.Done():
+	}
 }
 
 // beginWait restarts the timeout. w.mu must be held.
@@ -106,7 +145,7 @@ func (w *Watchdog) check() {
 	silence, end := context.WithCancel(context.Background())
 	w.silence, w.end = silence, end
 	close(w.silent)
-	w.group.Go(func() { w.onSilent(silence) })
+	w.group.Go(func() { w.alarms.OnSilent(silence) })
 }
 
 func (w *Watchdog) waited() time.Duration {

@@ -30,6 +30,8 @@ type Batch struct {
 	sentAt     clock.Instant
 	isGreeting bool          // the batch is only the connection check of a new connection
 	hello      bool          // Calls[0] is a connection check
+	probes     bool          // the batch was sent after a late reply
+	alone      bool          // no other batch was in flight on the connection
 	cleansUp   bool          // the batch has kills or owed deletes
 	owed       []*owedDelete // the owed deletes, whose calls start at owedAt
 	results    []Result
@@ -65,7 +67,7 @@ func (p *Pipeline) recycle(b *Batch) {
 // send marks a batch as in flight, and returns the step that sends it.
 func (p *Pipeline) send(b *Batch, now clock.Moment) Step {
 	b.Replies = slices.Grow(b.Replies, len(b.Calls))[:len(b.Calls)]
-	b.sentAt = now.Instant
+	b.sentAt, b.probes, b.alone = now.Instant, p.slow, len(p.out) == 0 && p.n.Kind != Bucket
 	p.out = append(p.out, b)
 	p.inFlight += len(b.Out)
 	return Step{Want: WantSend, Batch: b}
@@ -88,10 +90,10 @@ func (p *Pipeline) nextBatch(now clock.Moment) Step {
 	if !p.hasRoom() {
 		return Step{}
 	}
-	observes, seals := n.wantsCheck(now), n.wantsSeal(now)
+	observes, seals := n.wantsCheck(now) || p.slow && !p.closing, n.wantsSeal(now)
 	opens := p.fresh && (p.checked == clock.Instant{} || len(p.lost)+len(p.owed.of) > 0)
 	switch {
-	case len(p.queue) == 0 && !seals && !opens && (!observes || len(p.out) > 0):
+	case !p.hasSendable() && !seals && !opens && (!observes || len(p.out) > 0):
 		p.fresh = false
 		return Step{}
 	case p.isConfirmDue(now):
@@ -104,7 +106,7 @@ func (p *Pipeline) nextBatch(now clock.Moment) Step {
 	if p.checked == (clock.Instant{}) || now.Since(p.checked) > factsAge {
 		p.addHello(b, now)
 	}
-	if !p.cleaningUp && (len(p.queue) > 0 || p.fresh) {
+	if !p.cleaningUp && (len(p.queue) > 0 || p.fresh || p.slow) {
 		p.addOwed(b, now)
 	}
 	p.fresh = false
@@ -128,14 +130,19 @@ func (p *Pipeline) nextBatch(now clock.Moment) Step {
 // to those that no longer need to be sent.
 func (p *Pipeline) addWaiting(b *Batch, now clock.Moment) (check bool, cancelled []Result) {
 	quarantined := p.n.QuarantineAnswer(now) // the quarantine may have been detected after the calls were queued
-	taken := 0
+	seen, held, heldRequeued := 0, 0, 0
 	b.outAt = len(b.Calls)
 	for _, c := range p.queue {
 		if len(b.Out) == maxBatch {
 			break
 		}
-		taken++
+		seen++
 		switch {
+		case p.holdsBack(c, held > 0):
+			p.queue[held] = c
+			if held++; seen <= p.requeued {
+				heldRequeued++
+			}
 		case c.Op == backend.Acquire && quarantined != nil:
 			cancelled = append(cancelled, Result{c, *quarantined})
 		case !p.isNeedless(c):
@@ -146,7 +153,7 @@ func (p *Pipeline) addWaiting(b *Batch, now clock.Moment) (check bool, cancelled
 			cancelled = append(cancelled, Result{c, Answer{Vote: vote.Failed, Err: ErrCancelled}})
 		}
 	}
-	p.queue, p.requeued = slices.Delete(p.queue, 0, taken), max(0, p.requeued-taken)
+	p.queue, p.requeued = slices.Delete(p.queue, held, seen), max(0, p.requeued-seen)+heldRequeued
 	return check, cancelled
 }
 

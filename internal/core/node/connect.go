@@ -43,6 +43,7 @@ func (v *Voter) withOvertime(ctx context.Context, mark func(*Pipeline, error, cl
 			}
 			return mark(p, err, now)
 		})
+		v.Notify() // a release may have been queued behind a call that has failed now
 	})
 }
 
@@ -59,7 +60,7 @@ func (v *Voter) dial() {
 		d.greeting, whole = shared.Attach()
 	}
 	v.update(func(p *Pipeline, now clock.Moment) []Result {
-		v.conn, v.watchdog = d.conn, hedge.NewWatchdog(v.state.Timeout, whole, &v.wg, v.handleSilence)
+		v.conn, v.watchdog = d.conn, hedge.NewWatchdog(v.state.Timeout, whole, &v.wg, hedge.Alarms{OnSilent: v.handleSilence, OnSlow: v.tryQuicker})
 		if p.closing {
 			return nil // an aborted dial says nothing about the node
 		}
@@ -103,23 +104,39 @@ func (v *Voter) openAndGreet(ctx context.Context) (dialled, error) {
 // handleSilence fails the callers of a silent connection, and replaces it if a second connection answers first.
 func (v *Voter) handleSilence(silence context.Context) {
 	var drops int
-	var waits bool
+	var watchdog *hedge.Watchdog // nil if there is nothing to wait for
 	v.update(func(p *Pipeline, now clock.Moment) (results []Result) {
 		if silence.Err() == nil {
 			results = p.MarkSilent(now)
-			drops, waits = p.drops, !p.MustAbort()
+			if !p.MustAbort() {
+				drops, watchdog = p.drops, v.watchdog
+			}
 		}
 		return results
 	})
-	if !waits {
+	if watchdog == nil {
 		return
 	}
+	watchdog.AwaitUnusual(silence)
 	second, ok := hedge.Retry(v.withOvertime(silence, (*Pipeline).MarkStalled), v.attempts(v.openAndGreet))
-	if !ok {
-		return
+	if ok {
+		v.replaceBy(second, drops, func(*Pipeline) bool { return silence.Err() == nil })
 	}
+}
+
+// tryQuicker replaces a connection whose replies are all late, if a second one answers in time.
+func (v *Voter) tryQuicker() {
+	drops := guarded(v, func(n *State, _ clock.Moment) int { return n.Pipeline.drops })
+	if second, err := hedge.InTime(v.ctx, v.openAndGreet); err == nil {
+		v.replaceBy(second, drops, func(p *Pipeline) bool { return p.slow && p.Serves() })
+	}
+}
+
+// replaceBy gives up the connection for second if that is still wanted, and closes second otherwise. drops is the
+// pipeline's count from before second was dialled.
+func (v *Voter) replaceBy(second dialled, drops int, isWanted func(*Pipeline) bool) {
 	v.change(func(p *Pipeline) {
-		if silence.Err() == nil {
+		if isWanted(p) && v.second.conn == nil {
 			p.Replace()
 			v.second, v.secondDrops, second = second, drops+1, dialled{} // Replace counts as one drop
 		}

@@ -12,12 +12,15 @@ import (
 
 // This file is what a pipeline does when the node timeout elapses. Callers get an error. The connection, the dial or the
 // lookup goes on, and renewals wait for it. connect.go tries a second connection meanwhile.
+//
+// From then on only renewals, deletes and checks are sent, until a reply comes in time. An acquire whose caller cannot
+// hear the answer would only keep others from the lock.
 
 // errLate is the error of a call on a silent connection.
 var errLate = diag.Timeout(os.ErrDeadlineExceeded)
 
 // MarkSilent records that the oldest batch in flight has had no reply for the node timeout, and returns the calls that
-// fail for it. Nothing more is sent until a reply comes, so a hung server's buffer does not fill with writes.
+// fail for it.
 func (p *Pipeline) MarkSilent(now clock.Moment) (results []Result) {
 	if p.silent = true; p.phase == phaseGreeting {
 		return p.MarkStalled(p.explainGreeting(errLate), now)
@@ -33,7 +36,46 @@ func (p *Pipeline) MarkSilent(now clock.Moment) (results []Result) {
 			}
 		}
 	}
+	if p.slow {
+		results = append(results, p.MarkStalled(errLate, now)...)
+	}
 	return results
+}
+
+// wasLate reports whether the replies to b, which have just come, are late. Replies to other batches may have kept the
+// connection from falling silent. If there were none, a long time without a silence was a pause of this process.
+func (p *Pipeline) wasLate(b *Batch, now clock.Moment) bool {
+	return p.silent || !b.alone && now.Mono-b.sentAt.Mono > p.n.Timeout
+}
+
+// judgePace records whether the replies to b came in time, and returns the calls that fail if not. After one late batch
+// callers only wait. If a batch that was sent since is late too, the node is down for them.
+func (p *Pipeline) judgePace(b *Batch, late bool, now clock.Moment) []Result {
+	if p.slow = late; !late {
+		p.endStall()
+	} else if b.probes && p.Serves() && (p.backoff == 0 || len(p.queue) > 0) {
+		return p.MarkStalled(errLate, now)
+	}
+	return nil
+}
+
+// isLate reports whether the connection is silent, or its last reply was late.
+func (p *Pipeline) isLate() bool { return p.silent || p.slow }
+
+// holdsBack reports whether c must wait for a reply that comes in time. behind says that an earlier call does, which only
+// a renewal may overtake. Close sends what is left, as long as the connection answers.
+func (p *Pipeline) holdsBack(c *Call, behind bool) bool {
+	return p.isLate() && !p.closing && !c.Renews && (behind || c.Op != backend.Release || !p.slow)
+}
+
+// hasSendable reports whether a queued call is not held back.
+func (p *Pipeline) hasSendable() bool {
+	for i, c := range p.queue {
+		if !p.holdsBack(c, i > 0) {
+			return true
+		}
+	}
+	return false
 }
 
 // abandonedCopy returns the call that stays in flight in place of c, which may be reused once it is answered.
@@ -83,20 +125,26 @@ func (p *Pipeline) failQueued(err error, now clock.Moment, results []Result) []R
 	return results
 }
 
-// outwaitsStall reports whether c stays queued although the node is down for callers. A renewal does while there is a
-// connection. Without one it fails, and is sent again when the node is back.
+// outwaitsStall reports whether c stays queued although the node is down for callers. A renewal does while the node is
+// merely late, and a release while the connection still answers.
 func (p *Pipeline) outwaitsStall(c *Call) bool {
-	return c.Renews && p.phase == phaseOpen && !p.isNeedless(c)
+	switch {
+	case p.phase == phaseDown || p.isNeedless(c):
+		return false
+	case c.Renews:
+		return p.phase == phaseOpen || diag.IsTimeout(p.failure)
+	}
+	return c.Op == backend.Release && p.slow
 }
 
-// endStall lets callers use the connection again, after a late reply or confirmation has come.
+// endStall lets callers use the connection again, after a reply in time or a late confirmation.
 func (p *Pipeline) endStall() {
-	if p.failure != nil && p.Serves() && !p.silent {
+	if (p.failure != nil || !p.n.up) && p.Serves() && !p.isLate() {
 		p.markUp()
 	}
 }
 
-// Replace gives up a silent connection, because a second one has answered. What the server may still run from the silent
+// Replace gives up a late connection, because a second one is quicker. What the server may still run from a silent
 // one is killed and deleted as after a break (promise P8).
 func (p *Pipeline) Replace() {
 	p.Drop()

@@ -90,6 +90,7 @@ type Pipeline struct {
 
 	hangUp bool  // send nothing more, and close the connection when its batches have returned
 	silent bool  // the oldest batch in flight is late (late.go)
+	slow   bool  // the last reply was late
 	broken bool  // a batch has failed on the connection
 	unfit  error // why the votes still in flight on the connection do not count
 
@@ -133,7 +134,7 @@ func (p *Pipeline) Next(now clock.Moment) Step {
 	case p.hangUp && len(p.out) == 0:
 		p.endConnection()
 		return Step{Want: WantHangUp}
-	case p.hangUp, p.silent:
+	case p.hangUp, p.MustAbort():
 	case p.phase == phaseOpen:
 		return p.nextBatch(now)
 	case p.closing:
@@ -152,7 +153,7 @@ func (p *Pipeline) Next(now clock.Moment) Step {
 // hasWork reports whether the result of Next or WakeAt may have changed, after a batch has returned.
 func (p *Pipeline) hasWork(now clock.Moment) bool {
 	n := p.n
-	if len(p.queue) > 0 || !p.Serves() || p.closing || p.fresh || n.wantsSeal(now) || n.Deployment.shouldObserve(n.SealIndex) {
+	if len(p.queue) > 0 || !p.Serves() || p.closing || p.fresh || p.slow || n.wantsSeal(now) || n.Deployment.shouldObserve(n.SealIndex) {
 		return true
 	}
 	_, later := n.nextSealAt()
@@ -179,7 +180,8 @@ func (p *Pipeline) Dialled(err error, shared *Greeting, now clock.Moment) []Resu
 		return p.markDown(diag.Explain(err), now, nil)
 	}
 	p.phase = phaseGreeting
-	if shared != nil && p.backoff == 0 { // after a failure, the shared check is not trusted
+	if shared != nil && (p.backoff == 0 || diag.IsTimeout(p.failure)) { // after a refusal, that check is not trusted
+		p.slow = p.backoff > 0 || shared.Answered.Mono-shared.Sent.Mono > p.n.Timeout
 		p.adopt(shared, now)
 	}
 	return nil
@@ -191,7 +193,9 @@ func (p *Pipeline) markOpen(f *backend.Facts, now clock.Moment) {
 	p.phase, p.progressAt = phaseOpen, now.Mono
 	p.hangUp = p.dropsAtDial != p.drops // the dial may have gone to the old master
 	p.n.sealPassed = false              // the seal is evaluated again on every connection
-	p.markUp()
+	if p.fresh = true; !p.slow {
+		p.markUp()
+	}
 }
 
 // markUp ends a failure. The deletes that became owed during it are sent next.
@@ -252,7 +256,7 @@ const (
 // endConnection resets the state of a connection that has no batch in flight. Unless the node is down, the next
 // connection is dialled immediately, and calls wait for it.
 func (p *Pipeline) endConnection() {
-	p.hangUp, p.silent, p.broken, p.adopted, p.unfit = false, false, false, false, nil
+	p.hangUp, p.silent, p.slow, p.broken, p.adopted, p.unfit = false, false, false, false, false, nil
 	if p.phase != phaseDown {
 		p.n.Deployment.forgetRunID(p.n.SealIndex)
 		p.phase, p.probe = phaseCold, true
@@ -288,7 +292,7 @@ func (p *Pipeline) Waiting() []*Call { return p.queue }
 
 // isConnecting reports whether the pipeline is establishing a connection, or is about to.
 func (p *Pipeline) isConnecting() bool {
-	return p.silent || p.phase == phaseDialing || p.phase == phaseGreeting || p.phase == phaseCold && (len(p.queue) > 0 || p.probe)
+	return p.isLate() || p.phase == phaseDialing || p.phase == phaseGreeting || p.phase == phaseCold && (len(p.queue) > 0 || p.probe)
 }
 
 // Patience returns how much longer a caller should wait after its node timeout has elapsed. The node timeout applies to

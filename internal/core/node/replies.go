@@ -29,15 +29,17 @@ func (p *Pipeline) Replied(err error, now clock.Moment) []Result {
 	if err != nil && p.MustAbort() {
 		err = errLate // and not that the driver has closed the connection
 	}
+	late := p.wasLate(b, now)
 	p.silent = p.silent && err != nil
 	err = diag.Timeout(err)
 	n.readIdentities(b.Calls, b.Replies)
 	if b.isGreeting {
+		p.slow = late
 		return p.readGreeting(b, err, now)
 	}
 	if err == nil {
 		p.recordRoundTrip(b, heldUp, now)
-		p.endStall()
+		b.results = append(b.results, p.judgePace(b, late, now)...)
 	}
 	if b.hello && err == nil && p.unfit == nil {
 		p.adopted = false

@@ -85,6 +85,11 @@ func (v *Voter) WasSent(t *Token) bool {
 // IsUnconfirmed is [State.IsUnconfirmed].
 func (v *Voter) IsUnconfirmed() bool { return guarded(v, (*State).IsUnconfirmed) }
 
+// IsDown reports whether calls to the node fail at once.
+func (v *Voter) IsDown() bool {
+	return guarded(v, func(n *State, _ clock.Moment) bool { return n.Pipeline.backoff > 0 })
+}
+
 // Failure returns why the node is down or late, or nil.
 func (v *Voter) Failure() error {
 	return guarded(v, func(n *State, _ clock.Moment) error { return n.Pipeline.failure })

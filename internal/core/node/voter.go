@@ -105,7 +105,7 @@ func (v *Voter) enqueue(c *Call, now clock.Moment, inline bool) (a *Answer, driv
 		return a, false, false
 	}
 	drives = v.claim()
-	return nil, drives, drives && inline && p.Serves() && !v.busy && !v.receiving && p.isNear() && canAwait(v.conn)
+	return nil, drives, drives && inline && p.Serves() && !v.busy && !v.receiving && !p.slow && p.isNear() && canAwait(v.conn)
 }
 
 // canAwait reports whether a caller can wait on conn, and leave at the node timeout without ending it.
@@ -286,7 +286,7 @@ func (v *Voter) nextUnread() (backend.Conn, *Batch) {
 func (v *Voter) receive(conn backend.Conn, b *Batch) {
 	err := conn.Receive(b.Calls, b.Replies)
 	v.update(func(p *Pipeline, now clock.Moment) []Result {
-		v.watchdog.RecordReply()
+		v.watchdog.RecordReply(now.Mono - b.sentAt.Mono)
 		p.delivering++
 		return p.Replied(err, now)
 	})

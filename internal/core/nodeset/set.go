@@ -388,10 +388,13 @@ func (s *Set) VoterFor(i int, name, bucket string) *node.Voter {
 	return s.Voters[i].ForKey(s.RoutingKey(name, bucket))
 }
 
-// RoundTrip returns the measured round trip to the farthest node, or 0 before the first answer.
+// RoundTrip returns the measured round trip to the farthest node, or 0 before the first answer. It leaves out nodes
+// that are slower than the node timeout, since no caller waits for them.
 func (s *Set) RoundTrip() (d time.Duration) {
 	for _, v := range s.Voters {
-		d = max(d, v.RoundTrip())
+		if trip := v.RoundTrip(); trip <= s.Timeout {
+			d = max(d, trip)
+		}
 	}
 	return d
 }

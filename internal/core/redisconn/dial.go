@@ -37,8 +37,8 @@ func (d *Dialer) dial(ctx context.Context, timer *hedge.Timer, timeout time.Dura
 	}
 	limit := max(lookupSteps*timeout, minLookupTime)
 	timer.ExpectLong(limit, resolverOvertime, &diag.Hinted{Err: diag.FromCallback("the Dialer", lateError("dial", opt)), Do: "it has not returned: see whether it hangs, or the server is cut off"})
-	ctx, cancel := context.WithTimeout(ctx, limit+resolverOvertime) // for a Dialer that goes by the deadline
-	defer cancel()
+	ctx, done := d.gate.Limit(ctx, "Dialer "+opt.Addr, limit)
+	defer done()
 	conn, err := opt.Dialer(ctx, opt.Network, opt.Addr)
 	if err != nil {
 		return nil, diag.FromCallback("the Dialer", err)

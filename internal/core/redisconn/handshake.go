@@ -112,7 +112,11 @@ func (d *Dialer) open(ctx context.Context, timeout time.Duration, setUp func(con
 	defer timer.Stop()
 	var s *socket
 	var keepOpen func() bool
-	err := d.gate.Run(ctx, d.Options.Addr, func() error {
+	subject := d.Options.Addr
+	if hedge.HasOvertime(ctx) { // calls that hung for a subscription must not delay these
+		subject += " for renewals"
+	}
+	err := d.gate.Run(ctx, subject, func() error {
 		nc, err := d.dial(ctx, timer, timeout)
 		if err != nil {
 			return d.explainOpen(err)

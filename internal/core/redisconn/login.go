@@ -11,7 +11,6 @@ import (
 	"github.com/redis/go-redis/v9/maintnotifications"
 
 	"github.com/redlock-go/redlock/internal/core/diag"
-	"github.com/redlock-go/redlock/internal/core/hedge"
 )
 
 // This file lets go-redis authenticate a connection, without an error or a new series in the application's metrics.
@@ -65,13 +64,11 @@ func loginOf(ctx context.Context) *login { return ctx.Value(loginKey{}).(*login)
 func (s *socket) logIn(ctx context.Context) (err error) {
 	l := &login{socket: s, pubsub: loginClient().Subscribe(ctx)}
 	s.login = l
-	ctx, cancel := context.WithTimeout(context.WithValue(ctx, loginKey{}, l), hedge.Limit(ctx, s.paced.callbackTime()))
-	defer cancel()
-	if l.username, l.password, err = credentials(ctx, &s.dialer.Options); err != nil {
+	if l.username, l.password, err = s.credentials(ctx); err != nil {
 		return diag.FromCallback("the credentials provider", err)
 	}
 	// go-redis connects only in order to send a command. finish mutes that, which saves a round trip.
-	err = l.pubsub.Ping(ctx)
+	err = l.pubsub.Ping(context.WithValue(ctx, loginKey{}, l))
 	if l.muted = false; !l.accepted {
 		return cmp.Or(errors.Unwrap(err), err) // without the words that go-redis puts before the server's
 	}
@@ -79,9 +76,12 @@ func (s *socket) logIn(ctx context.Context) (err error) {
 }
 
 // credentials returns the current user and password, with the precedence of go-redis.
-func credentials(ctx context.Context, opt *redis.Options) (username, password string, err error) {
+func (s *socket) credentials(ctx context.Context) (username, password string, err error) {
+	opt := &s.dialer.Options
 	switch {
 	case opt.CredentialsProviderContext != nil:
+		ctx, done := s.dialer.gate.Limit(ctx, "credentials "+opt.Addr, s.paced.callbackTime())
+		defer done()
 		return opt.CredentialsProviderContext(ctx)
 	case opt.CredentialsProvider != nil:
 		username, password = opt.CredentialsProvider()
@@ -117,6 +117,8 @@ func (s *socket) runOnConnect(ctx context.Context, cn *redis.Conn) error {
 	if err := s.setName(); err != nil {
 		return err
 	}
+	ctx, done := s.dialer.gate.Limit(ctx, "OnConnect "+s.dialer.Options.Addr, s.paced.callbackTime())
+	defer done()
 	if err := own(ctx, cn); err != nil {
 		return diag.FromCallback("OnConnect", err)
 	}

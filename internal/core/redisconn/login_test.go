@@ -22,6 +22,7 @@ import (
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/hedge"
 	"github.com/redlock-go/redlock/internal/testing/redistest"
 )
 
@@ -75,16 +76,43 @@ func TestACallbackThatHangsIsLeftBehind(t *testing.T) {
 						require.True(t, diag.IsTimeout(err), "%v", err)
 						require.ErrorContains(t, err, "has not returned")
 					}
-					require.LessOrEqual(t, calls.Load(), int32(20))
+					require.LessOrEqual(t, calls.Load(), int32(25))
 					mended.Store(true)
-					time.Sleep(time.Hour / 2)
-					end, err := connectors["Dial"](t.Context(), d, stepTimeout)
+					end, err := connectors["Dial"](hedge.Patient(t.Context()), d, stepTimeout)
+					end()
+					require.NoError(t, err, "a connection for renewals does not wait for the others")
+					time.Sleep(5 * time.Minute)
+					end, err = connectors["Dial"](t.Context(), d, stepTimeout)
 					end()
 					require.NoError(t, err)
 				})
 			})
 		}
 	}
+}
+
+// The context ends early, since the next call may be waiting for this one. A Dialer that needs 5 s gets them in the end.
+func TestADialerThatWatchesItsContextGetsMoreTimeAtEachTry(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var needs time.Duration
+		d := New(&redis.Options{Dialer: func(ctx context.Context, network, addr string) (net.Conn, error) {
+			select {
+			case <-time.After(needs):
+				return piped(agree)(ctx, network, addr)
+			case <-ctx.Done():
+				return nil, ctx.Err()
+			}
+		}})
+		const s = time.Second
+		for _, try := range []struct{ needs, takes time.Duration }{{5 * s, 2 * s}, {5 * s, 4 * s}, {5 * s, 5 * s}, {5 * s, 5 * s}, {s, s}, {5 * s, 2 * s}} {
+			began := time.Now()
+			needs = try.needs
+			end, err := connectors["Dial"](hedge.Patient(t.Context()), d, 250*time.Millisecond)
+			end()
+			require.Equal(t, try.takes, time.Since(began))
+			require.Equal(t, try.takes == needs, err == nil)
+		}
+	})
 }
 
 func TestATLSCallbackThatHangsIsLeftBehind(t *testing.T) {

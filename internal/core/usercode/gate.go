@@ -28,11 +28,41 @@ func Await(done <-chan struct{}, d time.Duration) bool {
 var ErrStuck = fmt.Errorf("earlier calls have not returned, so the next one waits: %w", os.ErrDeadlineExceeded)
 
 // Gate leaves calls behind that hang, and keeps their goroutines few. A fixed limit would end all calls for good. So the
-// next call waits half as long as calls have been hanging: about 20 are left behind in an hour, and 30 in a day. The
-// zero Gate is ready for use, and is safe for concurrent use.
+// next call waits half as long as calls have been hanging, and at most maxWait. The zero Gate is ready for use, and
+// is safe for concurrent use.
 type Gate struct {
-	mu    sync.Mutex
-	stuck map[string][]stuckCall // by subject, oldest first; those since the last call that returned in time
+	mu     sync.Mutex
+	stuck  map[string][]stuckCall   // by subject, oldest first; those since the last call that returned in time
+	limits map[string]time.Duration // by subject; those that Limit has raised
+}
+
+const (
+	maxWait  = 5 * time.Minute
+	maxLimit = 32 * time.Second
+)
+
+// Limit returns the context for a function that may watch it, and a function to call afterwards. The context ends after
+// usual, since other calls may be waiting for this one inside the user's code. A function that needs longer, as behind
+// a silent name server, gets twice the time at each try, up to maxLimit, and keeps that until it is quick again.
+func (g *Gate) Limit(ctx context.Context, subject string, usual time.Duration) (limited context.Context, done func()) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	limit, began := max(usual, g.limits[subject]), time.Now()
+	limited, cancel := context.WithTimeout(ctx, limit)
+	return limited, func() {
+		cancel()
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		switch took := time.Since(began); {
+		case took >= limit:
+			if g.limits == nil {
+				g.limits = make(map[string]time.Duration)
+			}
+			g.limits[subject] = min(2*limit, maxLimit)
+		case took < usual && ctx.Err() == nil:
+			delete(g.limits, subject)
+		}
+	}
 }
 
 type stuckCall struct {
@@ -88,8 +118,12 @@ func (g *Gate) admit(subject string) bool {
 		return true
 	}
 	g.stuck[subject] = calls
-	oldest, newest := calls[0].leftAt, calls[len(calls)-1].leftAt
-	return time.Since(newest) >= newest.Sub(oldest)/2
+	newest := &calls[len(calls)-1]
+	if time.Since(newest.leftAt) < min(newest.leftAt.Sub(calls[0].leftAt)/2, maxWait) {
+		return false
+	}
+	newest.leftAt = time.Now() // so that no other call passes together with this one
+	return true
 }
 
 func (g *Gate) leave(subject string, done <-chan struct{}) {
