@@ -108,6 +108,24 @@ func (n *faultyNetwork) set(open, later faultproxy.Fault) {
 	clear(n.proxies)
 }
 
+// holdForAMinute acquires ten leases whose renewals are evenly spread, calls fault, and returns those lost in a minute.
+func holdForAMinute(ctx context.Context, l *redlock.Locker, name string, fault func()) (lost error) {
+	var leases [10]*redlock.Lease
+	for i := range leases {
+		var err error
+		if leases[i], err = l.Acquire(ctx, fmt.Sprint(name, i)); err != nil {
+			return err
+		}
+		<-time.After(locktest.DefaultTTL / 3 / time.Duration(len(leases)))
+	}
+	fault()
+	<-time.After(time.Minute)
+	for _, lease := range leases {
+		lost = errors.Join(lost, lease.Err())
+	}
+	return lost
+}
+
 // All settings are the defaults. The sentinels and all masters of the Cluster have the fault too.
 func TestRealLeasesLiveThroughASlowMinute(t *testing.T) {
 	testmain.Long(t)
@@ -127,16 +145,8 @@ func TestRealLeasesLiveThroughASlowMinute(t *testing.T) {
 		for _, f := range faults {
 			network := newFaultyNetwork(t)
 			l := withDefaults(t, nodes(redis.Options{Dialer: network.dial}))
-			first, err := l.Acquire(t.Context(), f.name)
-			require.NoError(t, err)
 			jobs.Go(func() {
-				<-time.After(time.Second) // the renewals of the two leases share no batch
-				second, err := l.Acquire(t.Context(), f.name+" too")
-				if err == nil {
-					network.set(f.open, f.later)
-					<-time.After(time.Minute)
-					err = errors.Join(first.Err(), second.Err())
-				}
+				err := holdForAMinute(t.Context(), l, f.name, func() { network.set(f.open, f.later) })
 				if f.open.DelayUp+f.open.DelayDown <= slowReply {
 					assert.NoError(t, err, "%s, %s", kind, f.name)
 				} else if err == nil {
