@@ -248,7 +248,7 @@ model: cc spin ## search the models in test/model, and the lease's own state mac
 	@$(call search,,gate)
 
 .PHONY: model-long
-model-long: cc spin ## the same in larger scopes: ten minutes, and gigabytes of memory
+model-long: cc spin ## the same in larger scopes: fifteen minutes, and gigabytes of memory
 	@$(call search,-long,long)
 
 .PHONY: interleavings
