@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"fmt"
+	"net"
 	"sync/atomic"
 
 	"github.com/redis/go-redis/v9"
@@ -77,8 +78,7 @@ func (m *member) open(ctx context.Context) (*link, error) {
 	if err != nil {
 		return nil, err
 	}
-	// A silent link is replaced even if only a lookup has noticed, so that no caller has to.
-	alarms := hedge.Alarms{OnSilent: func(silence context.Context) { _, _, _ = m.connect(silence) }, OnSlow: m.tryQuicker}
+	alarms := hedge.Alarms{OnSilent: m.handleSilence, OnSlow: m.tryQuicker}
 	l := newLink(conn, o.clock, hedge.NewWatchdog(o.timeout, nil, &o.wg, alarms))
 	o.wg.Go(func() {
 		l.readLoop()
@@ -98,6 +98,18 @@ func (m *member) openAndGreet(ctx context.Context) (*link, error) {
 		return nil, err
 	}
 	return l, nil
+}
+
+// handleSilence replaces a silent link even if only a lookup has noticed, so that no caller has to. A link that has been
+// closed meanwhile is left to the next caller of connect, since nobody may need it again.
+func (m *member) handleSilence(silence context.Context) {
+	_, _ = hedge.InTurn(silence, m.dialing, func(ctx context.Context) (*link, error) {
+		l := m.link.Load()
+		if l == nil || l.isClosing() {
+			return nil, net.ErrClosed
+		}
+		return m.replaceIfSilent(ctx, l), nil
+	})
 }
 
 // replaceIfSilent tries a second link while l is silent, and returns the one that answers first.
