@@ -201,6 +201,7 @@ func TestUnmarkOutranksAStaleNode(t *testing.T) {
 		l, once := locktest.OverMem(t, mems, locktest.NoLog), redlock.WithOncePer(day)
 		lease, err := l.Acquire(t.Context(), "job", once)
 		require.NoError(t, err)
+		synctest.Wait() // Acquire returns with a majority, which need not include this node
 		mems[2].Kill()
 		require.NoError(t, errors.Join(lease.Unmark(t.Context()), lease.Release(t.Context())))
 		mems[2].Start()
