@@ -147,6 +147,9 @@ func (c *conn) Send(calls []backend.Call) {
 // run executes a batch with the node's current faults.
 func (n *Node) run(r *request) {
 	r.err, r.late = n.exec(r.s, r.calls, r.replies), max(n.lateness(), r.s.delay)
+	if n.opDelay > r.late && slices.ContainsFunc(r.calls, func(c backend.Call) bool { return c.Op == n.slowOp }) {
+		r.late = n.opDelay
+	}
 	if r.late > 0 {
 		r.ran = time.Now()
 	}

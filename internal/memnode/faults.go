@@ -153,6 +153,13 @@ func (n *Node) Delay(d time.Duration) {
 	n.delay = d
 }
 
+// DelayOp is like Delay, but only for batches that contain op.
+func (n *Node) DelayOp(op backend.Op, d time.Duration) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.slowOp, n.opDelay = op, d
+}
+
 // LoseReplies sets whether the node executes calls without replying.
 func (n *Node) LoseReplies(lose bool) {
 	n.mu.Lock()

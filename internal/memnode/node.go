@@ -47,6 +47,8 @@ type Node struct {
 	startedAt time.Time // true time at which the process started
 
 	delay     time.Duration
+	slowOp    backend.Op
+	opDelay   time.Duration // of a batch with slowOp
 	lose      bool
 	refuse    map[backend.Op]error
 	refuseAll error

@@ -150,6 +150,61 @@ func TestAQuickHandshakeReplacesNoSlowConnection(t *testing.T) {
 	})
 }
 
+// A second connection always answers its check first, and is no quicker with the renewal.
+func TestLeasesLiveWhileOnlyWritesAreSlow(t *testing.T) {
+	for _, n := range []int{1, 10, 50} {
+		for _, delay := range []time.Duration{400 * time.Millisecond, slowReply} {
+			t.Run(fmt.Sprint(n, " leases, ", delay), func(t *testing.T) {
+				eachKind(t, func(t *testing.T, d farDeployment) {
+					d.slowDown(time.Millisecond)
+					leases := holdingMany(t, d.locker(t), n)
+					d.each(func(m *memnode.Node) { m.DelayOp(backend.Extend, delay) })
+					time.Sleep(time.Minute)
+					for _, lease := range leases {
+						require.NoError(t, lease.Err())
+					}
+				})
+			})
+		}
+	}
+}
+
+func TestAReleaseWaitsOneTimeoutForASlowNodeThatRefusesConnections(t *testing.T) {
+	eachKind(t, func(t *testing.T, d farDeployment) {
+		l := d.locker(t)
+		lease := holding(t, l)
+		d.slowDown(slowReply)
+		d.each(func(m *memnode.Node) { m.RefuseNew(true) })
+		_, err := l.TryAcquire(t.Context(), "job")
+		require.ErrorIs(t, err, redlock.ErrNoQuorum)
+		time.Sleep(time.Second)
+		d.each((*memnode.Node).Hang)
+		time.Sleep(1500 * time.Millisecond)
+		began := time.Now()
+		require.ErrorIs(t, lease.Release(t.Context()), redlock.ErrNoQuorum)
+		require.LessOrEqual(t, time.Since(began), locktest.NodeTimeoutOf(l))
+	})
+}
+
+func TestCloseDoesNotWaitForTheSealOfANodeThatHungWhileConnecting(t *testing.T) {
+	const trip = 40 * time.Millisecond
+	for hangsAfter := trip / 2; hangsAfter < 8*trip; hangsAfter += trip {
+		t.Run(hangsAfter.String(), func(t *testing.T) {
+			eachKind(t, func(t *testing.T, d farDeployment) {
+				d.slowDown(trip)
+				l := d.locker(t)
+				go l.TryAcquire(t.Context(), "job")
+				time.Sleep(hangsAfter)
+				d.each((*memnode.Node).Hang)
+				time.Sleep(2 * time.Second)
+				began := time.Now()
+				_ = l.Close() // it cannot release a lock that it may have won
+				require.LessOrEqual(t, time.Since(began), 4*locktest.NodeTimeoutOf(l))
+			})
+		})
+	}
+}
+
 func TestADroppedConnectionCostsOneCallerOneTimeout(t *testing.T) {
 	eachKind(t, func(t *testing.T, d farDeployment) {
 		const trip = 40 * time.Millisecond

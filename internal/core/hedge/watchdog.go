@@ -21,6 +21,7 @@ type Watchdog struct {
 	timer     *time.Timer // nil if not set
 	lastTrip  time.Duration
 	slowSince time.Time // since when all replies were late, or the last OnSlow; zero after a reply in time
+	expected  time.Time // until when a silence is expected; see ExpectLate
 	stopped   bool
 	silent    chan struct{}   // closed when the connection is silent
 	silence   context.Context // nil unless the connection is silent
@@ -57,6 +58,8 @@ func (w *Watchdog) RecordReply(trip time.Duration) {
 	w.endSilence()
 	if w.inFlight--; w.inFlight > 0 {
 		w.beginWait()
+	} else {
+		w.expected = time.Time{}
 	}
 	switch w.lastTrip = trip; {
 	case trip <= w.timeout || w.shared != nil:
@@ -96,13 +99,26 @@ func (w *Watchdog) Silence() context.Context {
 // maxUsual limits how much of a silence is put down to a slow server.
 const maxUsual = time.Second
 
-// AwaitUnusual waits, during a silence, for as long as the last reply took if that was late. A slow server would
-// otherwise get a second connection for every reply. The wait counts as a late request of ctx, and ends with ctx.
+// ExpectLate lets the batch that is about to be written be late by maxUsual, before a silence is unusual.
+func (w *Watchdog) ExpectLate() {
+	if w.shared != nil {
+		w.shared.ExpectLate()
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.expected = time.Now().Add(w.timeout + maxUsual)
+}
+
+// AwaitUnusual waits while a silence is expected, and for as long as the last reply took if that was late. A slow server
+// would otherwise get a second connection for every reply. The wait counts as a late request of ctx, and ends with ctx.
 func (w *Watchdog) AwaitUnusual(ctx context.Context) {
 	w.mu.Lock()
-	usual := w.lastTrip
+	usual := time.Until(w.expected)
+	if w.lastTrip > w.timeout {
+		usual = max(usual, w.lastTrip)
+	}
 	w.mu.Unlock()
-	if usual <= w.timeout {
+	if usual <= 0 {
 		return
 	}
 	ReportLate(ctx, os.ErrDeadlineExceeded)

@@ -23,16 +23,20 @@ func (n *State) learnFacts(f *backend.Facts, sent, now clock.Instant) {
 
 // notAfter returns the deadline for an extend that is sent now: the node's TIME when the node timeout will have
 // elapsed, or 0 if its clock is unknown. The estimate is late by up to one round trip, so a healthy node does not
-// reject the extend as stale. A node that has shown itself slow gets two of its round trips more.
+// reject the extend as stale. A node that has shown itself slow gets some slack.
 func (n *State) notAfter(now clock.Instant) int64 {
 	if !n.haveFacts {
 		return 0
 	}
-	allowed := n.Timeout
-	if n.delaysExtends {
-		allowed += min(2*n.lastTrip, hedge.Overtime)
+	return n.timeAt(now) + (n.Timeout + n.extendSlack).Microseconds()
+}
+
+// adjustExtendSlack gives the next extends two round trips more if the last batch was late, and nothing more otherwise.
+func (n *State) adjustExtendSlack() {
+	n.extendSlack = 0
+	if n.lastTrip > n.Timeout {
+		n.extendSlack = min(2*n.lastTrip, hedge.Overtime)
 	}
-	return n.timeAt(now) + allowed.Microseconds()
 }
 
 // timeAt estimates the node's TIME at the given instant, in µs.

@@ -62,6 +62,9 @@ func (p *Pipeline) judgePace(b *Batch, late bool, now clock.Moment) []Result {
 // isLate reports whether the connection is silent, or its last reply was late.
 func (p *Pipeline) isLate() bool { return p.silent || p.slow }
 
+// isStalled reports whether the connection is late, and the node is down for callers.
+func (p *Pipeline) isStalled() bool { return p.isLate() && p.backoff > 0 }
+
 // holdsBack reports whether c must wait for a reply that comes in time. behind says that an earlier call does, which only
 // a renewal may overtake. Close sends what is left, as long as the connection answers.
 func (p *Pipeline) holdsBack(c *Call, behind bool) bool {
@@ -72,6 +75,16 @@ func (p *Pipeline) holdsBack(c *Call, behind bool) bool {
 func (p *Pipeline) hasSendable() bool {
 	for i, c := range p.queue {
 		if !p.holdsBack(c, i > 0) {
+			return true
+		}
+	}
+	return false
+}
+
+// renews reports whether b extends a lock. It reads only b.Calls, and so needs no mutex while b is in flight.
+func (b *Batch) renews() bool {
+	for i := range b.Calls {
+		if b.Calls[i].Op == backend.Extend {
 			return true
 		}
 	}

@@ -297,11 +297,11 @@ func (p *Pipeline) isConnecting() bool {
 
 // Patience returns how much longer a caller should wait after its node timeout has elapsed. The node timeout applies to
 // a single request, so it restarts when the node is connected or confirmed, when a batch that calls were queued behind
-// returns, and when a call is resent. A node whose last failure was a timeout gets no extra time, so a hung node costs
-// only one timeout.
+// returns, and when a call is resent. A node that is stalled, or whose last failure was a timeout, gets no extra time,
+// so a hung node costs only one timeout.
 func (p *Pipeline) Patience(now clock.Moment) time.Duration {
 	switch {
-	case len(p.queue)+p.inFlight+p.delivering == 0, diag.IsTimeout(p.failure):
+	case len(p.queue)+p.inFlight+p.delivering == 0, diag.IsTimeout(p.failure), p.isStalled():
 		return 0
 	case p.isConnecting(), p.confirming && p.n.mustAwaitConfirmation(now), p.hangUp && len(p.out) == 0:
 		return p.n.Timeout // a step that is late fails the call

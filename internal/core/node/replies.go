@@ -83,7 +83,10 @@ func (p *Pipeline) recordRoundTrip(b *Batch, heldUp bool, now clock.Moment) {
 		p.n.rtt = roundTrip{} // the link may have become slow, and then calls must not wait for each other
 	}
 	p.n.rtt.measure(trip, now.Mono)
-	p.n.lastTrip, p.n.delaysExtends = trip, p.n.delaysExtends && trip > p.n.Timeout
+	p.n.lastTrip = trip
+	if p.n.extendSlack > 0 && b.renews() { // a check may be quick on a node whose writes are slow
+		p.n.adjustExtendSlack()
+	}
 	if p.breaks = 0; heldUp || len(p.queue) > 0 && trip <= p.n.Timeout {
 		p.progressAt = now.Mono // the queued calls waited for this batch, so their node timeout starts now
 	}
@@ -266,7 +269,7 @@ func (p *Pipeline) readAcquire(c *Call, a *Answer, st *eligibility) {
 func (p *Pipeline) readExtend(c *Call, a *Answer, st *eligibility, sent clock.Instant, now clock.Moment) (again bool) {
 	if a.Code == backend.Stale {
 		p.n.correctTime(a.Reply.Time, sent, now.Instant)
-		p.n.delaysExtends = p.n.lastTrip > p.n.Timeout
+		p.n.adjustExtendSlack()
 		if !c.retried && !c.Token.Ended.Load() {
 			c.retried = true
 			return true

@@ -84,8 +84,8 @@ type State struct {
 	ahead     atomic.Int64 // the node's TIME minus our monotonic clock, in µs; 0 if unknown
 	rtt       roundTrip
 
-	lastTrip      time.Duration // how long the last batch took
-	delaysExtends bool          // an extend was too slow for its deadline, and no batch has been quick since
+	lastTrip    time.Duration // how long the last batch took
+	extendSlack time.Duration // 0 unless an extend was too slow for its deadline, and none has been quick since
 
 	wakeOthers    bool // the other pipelines must be woken, to read their seals or to write one
 	killRefused   error

@@ -105,7 +105,7 @@ func (v *Voter) RunID() string {
 func (v *Voter) IsConnecting() bool {
 	return guarded(v, func(n *State, _ clock.Moment) bool {
 		p := &n.Pipeline
-		return p.isConnecting() && p.backoff == 0 || p.adopted
+		return p.isConnecting() && p.backoff == 0 || p.adopted && !p.isStalled()
 	})
 }
 

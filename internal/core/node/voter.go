@@ -26,8 +26,9 @@ type Voter struct {
 	watcher Watcher
 	buckets *buckets // for a Cluster's vote; nil for any other node
 
-	serves    atomic.Bool // the pipeline is open, and not late; readable without mu
-	needsSeal atomic.Bool
+	serves      atomic.Bool // the pipeline is open, and not late; readable without mu
+	needsSeal   atomic.Bool
+	lostRenewal atomic.Bool // the connection of the last renewal ended before its reply
 
 	ctx    context.Context // for dials and lookups; cancelled by Close
 	cancel context.CancelFunc
@@ -245,6 +246,10 @@ func (v *Voter) nextTurn(inline, stepped bool) (t turn) {
 // that drives inline also leaves replies that are late.
 func (v *Voter) send(conn backend.Conn, b *Batch, reads, inline bool) {
 	v.watchdog.RecordSend()
+	if v.lostRenewal.Load() && b.renews() {
+		// If only writes are slow, a second connection always answers its check first, and would cut off every renewal.
+		v.watchdog.ExpectLate()
+	}
 	conn.Send(b.Calls)
 	if reads && (!inline || conn.(backend.AwaitingConn).Await(v.state.Timeout)) {
 		v.receive(conn, b)
@@ -285,6 +290,9 @@ func (v *Voter) nextUnread() (backend.Conn, *Batch) {
 // receive reads the replies to the oldest batch, and delivers the answers.
 func (v *Voter) receive(conn backend.Conn, b *Batch) {
 	err := conn.Receive(b.Calls, b.Replies)
+	if b.renews() {
+		v.lostRenewal.Store(err != nil)
+	}
 	v.update(func(p *Pipeline, now clock.Moment) []Result {
 		v.watchdog.RecordReply(now.Mono - b.sentAt.Mono)
 		p.delivering++
