@@ -231,6 +231,25 @@ func TestADroppedConnectionCostsOneCallerOneTimeout(t *testing.T) {
 	})
 }
 
+// The renewal that is sent again may be late. Once it is answered, the next silence gets no such allowance.
+func TestAConnectionDroppedRightAfterARepeatedRenewalIsReplacedAtOnce(t *testing.T) {
+	eachKind(t, func(t *testing.T, d farDeployment) {
+		l := d.locker(t)
+		lease := holding(t, l)
+		time.Sleep(locktest.DefaultTTL / 4)
+		d.each((*memnode.Node).DropSilently)
+		for until := lease.Until(); lease.Until().Equal(until); time.Sleep(10 * time.Millisecond) {
+			require.NoError(t, lease.Err())
+		}
+		time.Sleep(100 * time.Millisecond)
+		d.each((*memnode.Node).DropSilently)
+		_, err := l.TryAcquire(t.Context(), "x")
+		require.ErrorIs(t, err, redlock.ErrNoQuorum)
+		synctest.Wait()
+		pairTimes(t, l, "x")
+	})
+}
+
 func TestANodeThatHangsForLongCostsFewGoroutines(t *testing.T) {
 	eachKind(t, func(t *testing.T, d farDeployment) {
 		l := d.locker(t)
