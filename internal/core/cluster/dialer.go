@@ -64,6 +64,7 @@ func (d *bucketDialer) connect(ctx context.Context, master *member) (*link, erro
 		case <-l.watchdog.Silent():
 		case <-l.closing:
 		case <-ctx.Done():
+			return nil, diag.ErrClosed
 		}
 	}
 }

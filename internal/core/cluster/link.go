@@ -150,6 +150,11 @@ func (l *link) recordRefusals(b *batch) {
 	}
 }
 
+// isReady reports whether the link is open, and there is no reason to replace it.
+func (l *link) isReady() bool {
+	return !l.isClosing() && !l.shouldRedial() && l.watchdog.Silence() == nil
+}
+
 // isClosing reports whether the link has stopped accepting batches.
 func (l *link) isClosing() bool { return isClosed(l.closing) }
 

@@ -44,8 +44,12 @@ func newMember(o *Owners, addr string) *member {
 }
 
 // connect returns a link to the server that is not silent, dialing if necessary, and reports whether the link is new.
-// Callers that wait for the same dial share its result.
+// Callers that wait for the same dial share its result. ctx ends only a wait, so a lookup that already has its majority
+// still queries every server that is connected.
 func (m *member) connect(ctx context.Context) (l *link, isNew bool, err error) {
+	if l = m.link.Load(); l != nil && l.isReady() && m.ctx.Err() == nil {
+		return l, false, nil
+	}
 	before := m.dials.Load()
 	l, err = hedge.InTurn(ctx, m.dialing, func(ctx context.Context) (*link, error) {
 		l := m.link.Load()

@@ -84,7 +84,10 @@ func TestAStaleIdleConnectionIsReplacedOnce(t *testing.T) {
 	}{
 		"the server has closed it": {func(c *masterConn) { c.stale.Store(true) }, true, 2},
 		"the server closes all":    {func(c *masterConn) { c.m.breaks.Store(true) }, false, 2},
-		"the server hangs":         {func(c *masterConn) { c.m.hangs.Store(true) }, false, 1},
+		"the server hangs": {func(c *masterConn) {
+			c.timeout /= 2 // before the watchdog, whose second connection is no retry of the query
+			c.m.hangs.Store(true)
+		}, false, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
