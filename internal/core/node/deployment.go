@@ -113,10 +113,11 @@ func (d *Deployment) RecordForeign(i int, spec seal.Spec, got seal.Seal, text st
 func (d *Deployment) setForeign(i int, f foreignSeal) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.clearForeign(i)
-	if d.foreign[i] = f; f.blocksAll {
-		d.nForeign.Add(1)
+	if f.blocksAll {
+		d.nForeign.Add(1) // first, since ForeignError reads the count without d.mu
 	}
+	d.clearForeign(i)
+	d.foreign[i] = f
 	d.needsAttention.Store(true)
 }
 

@@ -192,8 +192,8 @@ func whyUnsealed(kind seal.Kind, got seal.Seal, r *backend.Reply) string {
 // readForeignSeal records a seal with other settings. A left-over seal invalidates only this node's vote, and any other
 // foreign seal invalidates all votes.
 func (n *State) readForeignSeal(spec seal.Spec, got seal.Seal, text string) eligibility {
-	n.observeSeal(seal.Foreign, false, false)
 	err := n.Deployment.RecordForeign(n.SealIndex, spec, got, text)
+	n.observeSeal(seal.Foreign, false, false) // last, since other nodes may be sealed once this one counts as checked
 	if got.IsLeftOver(spec) {
 		return eligibility{vote: vote.Misconfigured, err: err}
 	}
