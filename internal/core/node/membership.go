@@ -46,7 +46,7 @@ func (d *Deployment) observe(i int, s observation, newlyUnsealed bool, maxAge ti
 	if newlyUnsealed {
 		d.freshAfter = max(d.freshAfter, s.asked-maxAge)
 	}
-	d.needsAttention.Store(d.nForeign.Load() > 0 || slices.ContainsFunc(d.observations, observation.needsSeal))
+	d.needsAttention.Store(s.seal == seal.Foreign || d.nForeign.Load() > 0 || slices.ContainsFunc(d.observations, observation.needsSeal))
 	return newlyUnsealed || verified != d.isListVerified() || foreign != d.nForeign.Load()
 }
 
