@@ -22,8 +22,8 @@ const maxPermits = waiters.MaxLocks
 type Semaphore struct {
 	l       *Locker
 	name    string
-	permits []string // the names of the locks
-	err     error    // a bad argument, reported by every call
+	permits *[]string // the names of the locks; a pointer keeps Semaphore comparable
+	err     error     // a bad argument, reported by every call
 }
 
 // NewSemaphore returns a semaphore of n permits, from 1 to 128, on l. name follows the rules for the name of a
@@ -39,10 +39,11 @@ func NewSemaphore(l *Locker, name string, n int) *Semaphore {
 		s.err = l.checkName(name)
 		return s
 	}
-	for i := range n {
-		s.permits = append(s.permits, name+"#"+strconv.Itoa(i))
+	permits := make([]string, n)
+	for i := range permits {
+		permits[i] = name + "#" + strconv.Itoa(i)
 	}
-	s.err = l.checkName(s.permits[n-1])
+	s.permits, s.err = &permits, l.checkName(permits[n-1])
 	return s
 }
 
@@ -76,7 +77,7 @@ func (s *Semaphore) acquire(ctx context.Context, opts []LockOption, noWait bool)
 	if s.err != nil {
 		return nil, s.err
 	}
-	r := &request{l: s.l, name: s.name, names: s.permits, semaphore: true, opts: s.l.settings.lock}
+	r := &request{l: s.l, name: s.name, names: *s.permits, semaphore: true, opts: s.l.settings.lock}
 	if err := r.opts.apply(opts, &s.l.settings); err != nil {
 		return nil, err
 	}
@@ -87,14 +88,14 @@ func (s *Semaphore) acquire(ctx context.Context, opts []LockOption, noWait bool)
 		return nil, err
 	}
 	carried := 0
-	for _, name := range s.permits {
+	for _, name := range *s.permits {
 		if outer := s.l.leaseIn(ctx, name); outer != nil {
 			if carried++; r.opts.reentry {
 				return (&request{l: s.l, name: name, opts: r.opts, outer: outer}).dispatch(ctx)
 			}
 		}
 	}
-	if carried == len(s.permits) {
+	if carried == len(*s.permits) {
 		return nil, &ConfigError{
 			What: "semaphore", Value: fmt.Sprintf("%q of %d", s.name, carried),
 			Rule: "all of its permits are held by the context, so acquiring one would wait for itself; " +
