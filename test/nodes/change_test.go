@@ -84,6 +84,15 @@ func undo(from, to string, version int) func(*fleet) error {
 	return func(f *fleet) error { return f.Undo(from, to, version) }
 }
 
+func undoAndMove(from, to string, version int) func(*fleet) error {
+	return func(f *fleet) error {
+		if err := f.Undo(from, to, version-1); err != nil {
+			return err
+		}
+		return f.Move(from, to, version)
+	}
+}
+
 func reseal(list string, version int) func(*fleet) error {
 	return func(f *fleet) error { return f.Reseal(list, version) }
 }
@@ -271,6 +280,22 @@ var refusals = map[string]refusal{
 			leaveSeals(f, "345", "strict", "3@1")
 		},
 		move("012", "678", 1), "shows nothing of it", move("012", "345", 1), "345", 1,
+	},
+	"an older version has closed only the old list": {
+		func(_ *testing.T, f *fleet) { leaveSeals(f, "012", "moving", "3@1") }, move("012", "345", 1), "with --undo", undoAndMove("012", "345", 1), "345", 1,
+	},
+	"or only one of its nodes": {
+		func(_ *testing.T, f *fleet) { leaveSeals(f, "1", "moving", "3@1") }, move("012", "345", 1), "with --undo", undoAndMove("012", "345", 1), "345", 1,
+	},
+	"or the old list of a move back": {
+		func(_ *testing.T, f *fleet) {
+			leaveSeals(f, "012", "retired", "3@1")
+			leaveSeals(f, "345", "moving", "3@2")
+		},
+		move("345", "012", 2), "with --undo", undoAndMove("345", "012", 2), "012", 2,
+	},
+	"an older version is moving it to a longer list": {
+		func(_ *testing.T, f *fleet) { leaveSeals(f, "01234", "moving", "5@1") }, move("012", "678", 1), "give the list and the version", move("012", "01234", 1), "01234", 1,
 	},
 	"an older version has let it grow": {
 		func(_ *testing.T, f *fleet) { leaveSeals(f, "01234", "strict", "5@1") }, move("012", "01256", 1), "in force on other nodes already", move("01234", "01256", 2), "01256", 2,

@@ -260,15 +260,20 @@ func (c *change) wasMovedHere(p *participant) bool {
 }
 
 // judgeUnrecorded judges a seal that was closed by a move or an undo of an older release. Such a seal has no record,
-// and shows only the size and the version of its list. That release wrote to the new list first, so if this command's
-// new list shows no trace of the move, it was a different move.
+// and shows only the size and the version of its list. If this command's new list shows no trace of the move, either
+// all writes to it failed, or the move went to other nodes, which may grant locks by now. Only the operator knows which.
 func (c *change) judgeUnrecorded(p *participant) error {
 	moving := p.seal.N == c.set.Deployment.N && p.seal.List == c.set.List
 	undoing := p.seal.N == len(c.other) && p.seal.List < c.set.List
 	if moving && c.count(func(q *participant) bool { return q.stays && q.sealText != "" && !q.isRetired() }) > 0 || undoing {
 		return nil
 	}
-	return p.refuse("has %s, and the new list of this command shows nothing of it; give the list and the version of that move, to finish it or to undo it (--undo)", p.seal.Describe(p.sealText))
+	advice := "give the list and the version of that move, to finish it or to undo it (--undo)"
+	if moving {
+		advice = "if that move went to other nodes, give those (--to), since they may grant locks already. " +
+			"If it had exactly these lists, run this command with --undo and the old list's --list-version and --max-ttl, and then repeat it as it is now"
+	}
+	return p.refuse("has %s, and the new list of this command shows nothing of it; %s", p.seal.Describe(p.sealText), advice)
 }
 
 // judgeUndo returns an error if UndoReconfigure must not replace p's seal.
