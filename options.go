@@ -29,7 +29,7 @@ import (
 //  3. Write a With function that returns a lockOption, which sets the field and adds the bit to lockSettings.given.
 //  4. Set its default in defaults, and validate it in lockSettings.check. The call finds the value in request.opts.
 //  5. Add rows under "Options" and "Calls and options" in docs/reference.md, and an entry to effects in
-//     test/lock/options_test.go. TestEveryCellOfTheTable then tries the option with every kind of call.
+//     test/lock/options_test.go. TestLockOptions_ApplyAsTheManualsTableSays then tries the option with every kind of call.
 //
 // A duration needs a checked range or clock.Bound, and a row in test/durations.
 //

@@ -144,7 +144,7 @@ func table(text, first string) (rows [][]string) {
 // have tests of their names.
 func TestStyleProofPromises(t *testing.T) {
 	const promises = 11
-	tests := testsByFolder(t)["test/scenarios"]
+	tests := testsByFolder(t)["test/lock"]
 	for _, path := range []string{"docs/design/safety.md", "docs/design/guards.md"} {
 		rows := table(page(t, path), `^P\d+$`)
 		for i, cells := range rows {

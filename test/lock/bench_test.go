@@ -66,3 +66,20 @@ func BenchmarkLabel(b *testing.B) {
 		})
 	}
 }
+
+func BenchmarkFence(b *testing.B) {
+	servers := redistest.Start(b, 3, redisproc.Options{})
+	l := locktest.OverServers(b, servers)
+	require.NoError(b, l.Init(b.Context()))
+	for name, opts := range map[string][]redlock.LockOption{"plain": nil, "fenced": {redlock.WithFencing()}} {
+		b.Run(name, func(b *testing.B) {
+			for b.Loop() {
+				lease, err := l.TryAcquire(b.Context(), name, opts...)
+				if err == nil {
+					err = lease.Release(b.Context())
+				}
+				require.NoError(b, err)
+			}
+		})
+	}
+}

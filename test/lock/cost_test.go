@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"runtime"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -22,83 +23,8 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
-// These tests count what waiting costs, in virtual time, where no busy processor adds to a figure. They are the
+// These tests count what waiting costs, in virtual time, where no busy processor adds to a figure. They include the
 // scenarios N8 to N11 of bench/, with the same targets.
-
-// costTrip is the mean round trip of every link.
-const costTrip = 30 * time.Millisecond
-
-// costOneWay varies by a tenth: with equal delays all nodes would see callers in the same order, and no vote would split.
-func costOneWay() time.Duration { return costTrip*45/100 + rand.N(costTrip/10) }
-
-func costTrips(d time.Duration) float64 { return float64(d) / float64(costTrip) }
-
-// costMeter counts what passes the links of some Lockers, to all nodes together.
-type costMeter struct {
-	calls, polls atomic.Int64 // a poll is a Register that refreshes an entry
-	weighs       bool
-	bytes        atomic.Int64 // with weighs: of the replies as JSON, which grow as those on the wire do
-}
-
-// locker returns a connected Locker behind links that m counts.
-func (m *costMeter) locker(t testing.TB, mems []*memnode.Node) *redlock.Locker {
-	var nodes []redlock.Node
-	for _, n := range mems {
-		nodes = append(nodes, redlock.NodeOver(costDialer{n.Dialer(), m}))
-	}
-	l, err := redlock.New(nodes, locktest.NoLog)
-	assert.NoError(t, err) //nolint:testifylint // crowds connect in goroutines of their own
-	t.Cleanup(func() { _ = l.Close() })
-	locktest.StopListWatch(l)
-	assert.NoError(t, l.Do(t.Context(), fmt.Sprintf("connect %p", l), func(context.Context) error { return nil }))
-	return l
-}
-
-type costDialer struct {
-	backend.Dialer
-	*costMeter
-}
-
-func (d costDialer) Dial(ctx context.Context, timeout time.Duration) (backend.Conn, error) {
-	c, err := d.Dialer.Dial(ctx, timeout)
-	if err != nil {
-		return nil, err
-	}
-	var number atomic.Int64 // of the last Register
-	return locktest.Intercept(c, func(calls []backend.Call, replies []backend.Reply, next locktest.Run) error {
-		d.calls.Add(int64(len(calls)))
-		for i := range calls {
-			if c := &calls[i]; c.Op == backend.Register && number.Swap(c.Number) == c.Number && c.Number != 0 {
-				d.polls.Add(1)
-			}
-		}
-		time.Sleep(costOneWay())
-		err := next(calls, replies)
-		if d.weighs {
-			text, _ := json.Marshal(replies)
-			d.bytes.Add(int64(len(text)))
-		}
-		time.Sleep(costOneWay())
-		return err
-	}), nil
-}
-
-func (d costDialer) Listen(ctx context.Context, channel string, timeout time.Duration) (backend.Subscription, error) {
-	time.Sleep(3 * costTrip) // TCP, the greeting, SUBSCRIBE
-	s, err := d.Dialer.(backend.Listener).Listen(ctx, channel, timeout)
-	if err != nil {
-		return nil, err
-	}
-	return costSubscription{s}, nil
-}
-
-// costSubscription delays one message after the other, which is right while they are half a round trip apart.
-type costSubscription struct{ backend.Subscription }
-
-func (s costSubscription) Next() (string, error) {
-	defer time.Sleep(costOneWay())
-	return s.Subscription.Next()
-}
 
 // grantCost is the mean cost of a grant of a lock that many processes want.
 type grantCost struct {
@@ -186,18 +112,93 @@ func requireGrantsScale(t *testing.T, processes int, opts ...redlock.LockOption)
 	require.LessOrEqual(t, many.calls, 2*few.calls)
 }
 
-func TestCostOfAGrant(t *testing.T) { requireGrantsScale(t, 60) }
+func TestCost_OfAGrantIsFlatAmongDozens(t *testing.T) { requireGrantsScale(t, 60) }
 
-func TestCostOfAGrantAmongHundreds(t *testing.T) {
+func TestCost_OfAGrantIsFlatAmongHundreds(t *testing.T) {
 	testmain.Long(t)
 	t.Run("plain", func(t *testing.T) { requireGrantsScale(t, 200) })
 	t.Run("fair", func(t *testing.T) { requireGrantsScale(t, 200, redlock.WithFair()) })
 }
 
-func TestCostOfAGrantAmongThousands(t *testing.T) {
+func TestCost_OfAGrantIsFlatAmongThousands(t *testing.T) {
 	testmain.Long(t)
 	testmain.Plain(t)
 	requireGrantsScale(t, 2000)
+}
+
+// costTrip is the mean round trip of every link.
+const costTrip = 30 * time.Millisecond
+
+func costTrips(d time.Duration) float64 { return float64(d) / float64(costTrip) }
+
+// costOneWay varies by a tenth: with equal delays all nodes would see callers in the same order, and no vote would split.
+func costOneWay() time.Duration { return costTrip*45/100 + rand.N(costTrip/10) }
+
+// costSubscription delays one message after the other, which is right while they are half a round trip apart.
+type costSubscription struct{ backend.Subscription }
+
+func (s costSubscription) Next() (string, error) {
+	defer time.Sleep(costOneWay())
+	return s.Subscription.Next()
+}
+
+type costDialer struct {
+	backend.Dialer
+	*costMeter
+}
+
+func (d costDialer) Dial(ctx context.Context, timeout time.Duration) (backend.Conn, error) {
+	c, err := d.Dialer.Dial(ctx, timeout)
+	if err != nil {
+		return nil, err
+	}
+	var number atomic.Int64 // of the last Register
+	return locktest.Intercept(c, func(calls []backend.Call, replies []backend.Reply, next locktest.Run) error {
+		d.calls.Add(int64(len(calls)))
+		for i := range calls {
+			if c := &calls[i]; c.Op == backend.Register && number.Swap(c.Number) == c.Number && c.Number != 0 {
+				d.polls.Add(1)
+			}
+		}
+		time.Sleep(costOneWay())
+		err := next(calls, replies)
+		if d.weighs {
+			text, _ := json.Marshal(replies)
+			d.bytes.Add(int64(len(text)))
+		}
+		time.Sleep(costOneWay())
+		return err
+	}), nil
+}
+
+func (d costDialer) Listen(ctx context.Context, channel string, timeout time.Duration) (backend.Subscription, error) {
+	time.Sleep(3 * costTrip) // TCP, the greeting, SUBSCRIBE
+	s, err := d.Dialer.(backend.Listener).Listen(ctx, channel, timeout)
+	if err != nil {
+		return nil, err
+	}
+	return costSubscription{s}, nil
+}
+
+// costMeter counts what passes the links of some Lockers, to all nodes together.
+type costMeter struct {
+	calls, polls atomic.Int64 // a poll is a Register that refreshes an entry
+	weighs       bool
+	bytes        atomic.Int64 // with weighs: of the replies as JSON, which grow as those on the wire do
+}
+
+// locker returns a connected Locker behind links that m counts.
+func (m *costMeter) locker(t testing.TB, mems []*memnode.Node) *redlock.Locker {
+	var nodes []redlock.Node
+	for _, n := range mems {
+		nodes = append(nodes, redlock.NodeOver(costDialer{n.Dialer(), m}))
+	}
+	l, err := redlock.New(nodes, locktest.NoLog)
+	assert.NoError(t, err) //nolint:testifylint // crowds connect in goroutines of their own
+	t.Cleanup(func() { _ = l.Close() })
+	locktest.StopListWatch(l)
+	assert.NoError(t, l.Do(t.Context(), fmt.Sprintf("connect %p", l), func(context.Context) error { return nil }))
+	return l
 }
 
 // costFill acquires all permits of the semaphore "x".
@@ -216,7 +217,7 @@ func costFill(t *testing.T, l *redlock.Locker, permits int) []*redlock.Lease {
 	return held
 }
 
-func TestCostOfAFullSemaphore(t *testing.T) {
+func TestCost_OfAFullSemaphoreIsOneRound(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const permits, wins = 100, 20
 		mems := locktest.InitialisedNodes(t, 3)
@@ -252,7 +253,7 @@ func TestCostOfAFullSemaphore(t *testing.T) {
 	})
 }
 
-func TestCostOfARefusedReader(t *testing.T) {
+func TestCost_OfARefusedReaderIsFlat(t *testing.T) {
 	received := func(readers int) (bytes float64) {
 		synctest.Test(t, func(t *testing.T) {
 			mems := locktest.InitialisedNodes(t, 3)
@@ -281,7 +282,7 @@ func TestCostOfARefusedReader(t *testing.T) {
 	require.LessOrEqual(t, received(1000), 1.5*received(10))
 }
 
-func TestCostOfWaitersInOneProcess(t *testing.T) {
+func TestCost_OfWaitersInOneProcessIsThatOfOne(t *testing.T) {
 	type acquire func(ctx context.Context, l *redlock.Locker) (*redlock.Lease, error)
 	for kind, wait := range map[string]acquire{
 		"plain": func(ctx context.Context, l *redlock.Locker) (*redlock.Lease, error) { return l.Acquire(ctx, "x#0") },
@@ -325,4 +326,51 @@ func TestCostOfWaitersInOneProcess(t *testing.T) {
 			})
 		})
 	}
+}
+
+// Waiters cost the nodes next to nothing, and are there at once when the name is
+// free.
+func TestCost_OfFiveHundredWaitersIsAFewPolls(t *testing.T) {
+	virtual(t, 3, func(t *testing.T, w *scene) {
+		w.first(3, func(n *memnode.Node) { n.Delay(time.Millisecond) })
+		holder := w.client()
+		lease := holder.held("x")
+		ctx, cancel := context.WithCancel(t.Context())
+		var wg sync.WaitGroup
+		got := make(chan time.Time, 500)
+		for range 5 {
+			c := w.client()
+			for range 100 {
+				wg.Go(func() {
+					next, err := c.Acquire(ctx, "x")
+					if err != nil {
+						return
+					}
+					got <- time.Now()
+					_ = next.Release(ctx)
+				})
+			}
+		}
+		w.pass(5 * time.Second)
+		before := w.nodes[0].Commands()
+		w.pass(30 * time.Second)
+		rate := float64(w.nodes[0].Commands()-before) / 30
+		t.Logf("%.1f commands a second and node", rate)
+		// Each process asks about once a second for all of its waiters: SET, the
+		// closing check, what stands there, its place in the list, and an undo. The
+		// rest is the holder's.
+		require.Less(t, rate, 5*5/0.9+5)
+		released := time.Now()
+		require.NoError(t, lease.Release(t.Context()))
+		require.LessOrEqual(t, (<-got).Sub(released), 20*time.Millisecond)
+		var gaps []time.Duration
+		for last := released; len(gaps) < 499; {
+			at := <-got
+			gaps, last = append(gaps, at.Sub(last)), at
+		}
+		slices.Sort(gaps)
+		require.LessOrEqual(t, gaps[len(gaps)/2], 20*time.Millisecond, "from one to the next")
+		cancel()
+		wg.Wait()
+	})
 }

@@ -1,10 +1,12 @@
 package lock_test
 
 import (
+	"bufio"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
+	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -23,27 +25,6 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
-// wants acquires x in a goroutine of its own; nil is an error.
-func wants(t *testing.T, l *redlock.Locker, opts ...redlock.LockOption) <-chan *redlock.Lease {
-	t.Helper()
-	got := make(chan *redlock.Lease, 1)
-	go func() {
-		lease, err := l.Acquire(t.Context(), "x", opts...)
-		if err != nil {
-			t.Error(err)
-		}
-		got <- lease
-	}()
-	return got
-}
-
-func upTo(n int) (all []int) {
-	for i := range n {
-		all = append(all, i)
-	}
-	return all
-}
-
 // leftOf is what stands on the nodes of x, but for what outlives a lease.
 func leftOf(mems []*memnode.Node) (keys []string) {
 	for i, n := range mems {
@@ -56,7 +37,7 @@ func leftOf(mems []*memnode.Node) (keys []string) {
 	return keys
 }
 
-func TestFair_InTheOrderOfTheQueue(t *testing.T) {
+func TestWithFair_GrantsInOrder(t *testing.T) {
 	for _, nodes := range []int{1, 3, 5} {
 		locktest.FairWorld(t, nodes, 4, func(t *testing.T, mems []*memnode.Node, all []*redlock.Locker) {
 			held, err := all[0].Acquire(t.Context(), "x", redlock.WithFair())
@@ -95,7 +76,7 @@ func TestFair_InTheOrderOfTheQueue(t *testing.T) {
 
 // A release keeps the name for the first of the queue, also a plain caller's, and a
 // wait that ends passes it on.
-func TestFair_NobodyGetsInBetween(t *testing.T) {
+func TestWithFair_LetsNobodyInBetween(t *testing.T) {
 	locktest.FairWorld(t, 3, 3, func(t *testing.T, mems []*memnode.Node, all []*redlock.Locker) {
 		held, err := all[0].Acquire(t.Context(), "x")
 		require.NoError(t, err)
@@ -130,8 +111,38 @@ func TestFair_NobodyGetsInBetween(t *testing.T) {
 	})
 }
 
+// The holder asks again at once, in a loop: who waits has every second turn.
+func TestWithFair_GivesNobodyTwoTurnsInARow(t *testing.T) {
+	virtual(t, 3, func(t *testing.T, w *scene) {
+		var mu sync.Mutex
+		var turns []int
+		var wg sync.WaitGroup
+		clients := []*client{w.client(), w.client()}
+		w.warm(clients[0])
+		w.warm(clients[1])
+		for i, c := range clients {
+			wg.Go(func() {
+				for range 50 {
+					lease := c.held("x", redlock.WithFair())
+					mu.Lock()
+					turns = append(turns, i)
+					mu.Unlock()
+					w.pass(5 * time.Millisecond)
+					if err := lease.Release(context.Background()); err != nil {
+						t.Error(err)
+					}
+				}
+			})
+		}
+		wg.Wait()
+		for i := 2; i < len(turns)-1; i++ {
+			require.NotEqual(t, turns[i-1], turns[i], "turn %d of %v", i, turns)
+		}
+	})
+}
+
 // What ends a wait leaves no entry behind.
-func TestFair_GivesUp(t *testing.T) {
+func TestWithFair_LeavesNoEntryWhenTheWaitEnds(t *testing.T) {
 	locktest.FairWorld(t, 3, 2, func(t *testing.T, mems []*memnode.Node, all []*redlock.Locker) {
 		held, err := all[0].Acquire(t.Context(), "x", redlock.WithFair())
 		require.NoError(t, err)
@@ -165,7 +176,7 @@ func TestFair_GivesUp(t *testing.T) {
 }
 
 // Waiters that died hold the others up for one lease, however many they are.
-func TestFair_TheDeadCostOneLease(t *testing.T) {
+func TestWithFair_IsDelayedOnceByDeadWaiters(t *testing.T) {
 	locktest.FairWorld(t, 3, 2, func(t *testing.T, mems []*memnode.Node, all []*redlock.Locker) {
 		held, err := all[0].Acquire(t.Context(), "x", redlock.WithFair())
 		require.NoError(t, err)
@@ -182,7 +193,7 @@ func TestFair_TheDeadCostOneLease(t *testing.T) {
 	})
 }
 
-func TestFair_AFullQueue(t *testing.T) {
+func TestWithFair_FailsWithErrQueueFull(t *testing.T) {
 	locktest.FairWorld(t, 3, 2, func(t *testing.T, _ []*memnode.Node, all []*redlock.Locker) {
 		held, err := all[0].Acquire(t.Context(), "x", redlock.WithFair())
 		require.NoError(t, err)
@@ -202,7 +213,7 @@ func TestFair_AFullQueue(t *testing.T) {
 	})
 }
 
-func TestFair_WithTheOtherOptions(t *testing.T) {
+func TestWithFair_CombinesWithFencingAndReentry(t *testing.T) {
 	locktest.FairWorld(t, 3, 2, func(t *testing.T, mems []*memnode.Node, all []*redlock.Locker) {
 		l := all[0]
 		_, err := l.AcquireAll(t.Context(), []string{"a", "b"}, redlock.WithFair())
@@ -239,7 +250,7 @@ func TestFair_WithTheOtherOptions(t *testing.T) {
 }
 
 // Break ends a fair lease, the queue stays, and the first of it is next.
-func TestFair_Break(t *testing.T) {
+func TestWithFair_KeepsItsOrderAfterBreak(t *testing.T) {
 	locktest.FairWorld(t, 3, 3, func(t *testing.T, _ []*memnode.Node, all []*redlock.Locker) {
 		held, err := all[0].Acquire(t.Context(), "x", redlock.WithFair())
 		require.NoError(t, err)
@@ -252,10 +263,10 @@ func TestFair_Break(t *testing.T) {
 	})
 }
 
-// TestFairAReleaseMeetsWhoEnters: a release that comes to one node before, and to the
+// TestWithFair_IsWokenByAReleaseThatMeetsItsEntry: a release that comes to one node before, and to the
 // others after, the entry of the only waiter tells it nothing where it listens. It is
 // not left to its poll.
-func TestFairAReleaseMeetsWhoEnters(t *testing.T) {
+func TestWithFair_IsWokenByAReleaseThatMeetsItsEntry(t *testing.T) {
 	locktest.FairWorld(t, 3, 2, func(t *testing.T, _ []*memnode.Node, all []*redlock.Locker) {
 		require.NoError(t, all[1].Do(t.Context(), "x", func(context.Context) error { return nil }, redlock.WithFair()))
 		for range testmain.Share(t, 1000) {
@@ -270,6 +281,105 @@ func TestFairAReleaseMeetsWhoEnters(t *testing.T) {
 			require.NoError(t, lease.Release(t.Context()))
 			time.Sleep(time.Second)
 		}
+	})
+}
+
+// An entry outlives the round trips between two of its refreshes.
+func TestWithFair_KeepsItsEntryAtADistance(t *testing.T) {
+	const roundTrip = time.Second
+	locktest.FarWorld(t, []time.Duration{roundTrip}, func(t *testing.T, mems []*memnode.Node, all []*redlock.Locker) {
+		for _, n := range mems {
+			n.Put("lock:x", "holder", 30*roundTrip)
+		}
+		got := wants(t, all[0], redlock.WithFair())
+		time.Sleep(5 * roundTrip)
+		for range 200 {
+			require.Contains(t, mems[0].Keys(), backend.QueuePrefix+"lock:x")
+			time.Sleep(roundTrip / 10)
+		}
+		require.NotNil(t, <-got)
+	})
+}
+
+// A key of the queue vanishes, on each node in turn: no error, and the queue heals.
+func TestWithFair_KeepsItsOrderWhenAKeyOfTheQueueIsLost(t *testing.T) {
+	virtual(t, 3, func(t *testing.T, w *scene) {
+		holder, waiters := w.client(), w.client()
+		w.warm(waiters)
+		for _, kind := range []string{"q", "e", "t"} {
+			for _, node := range w.nodes {
+				held := holder.held("x", redlock.WithFair())
+				order := make(chan int, 3)
+				var waits sync.WaitGroup
+				for i := range 3 {
+					waits.Go(func() {
+						lease := waiters.held("x", redlock.WithFair())
+						order <- i
+						if err := lease.Release(context.Background()); err != nil {
+							t.Error(err)
+						}
+					})
+					w.pass(20 * time.Millisecond)
+				}
+				node.Delete("redlock:" + kind + ":lock:x")
+				w.pass(time.Second) // each waiter has refreshed its entry
+				for i := range w.nodes {
+					s, err := holder.Inspect(t.Context(), "x")
+					require.NoError(t, err)
+					require.NoError(t, s.Nodes[i].Err)
+					require.Len(t, s.Queue, 3)
+				}
+				require.NoError(t, held.Release(context.Background()))
+				for i := range 3 {
+					require.Equal(t, i, <-order, "%s on %v", kind, node)
+				}
+				waits.Wait()
+			}
+		}
+	})
+}
+
+// Two callers reach the nodes in opposite orders, so that each is the first somewhere:
+// both get the name. The tie rule is the ticket, and then the entry's name.
+func TestWithFair_ServesCallersThatTheNodesOrderDifferently(t *testing.T) {
+	virtual(t, 3, func(t *testing.T, w *scene) {
+		holder, one, other := w.client(), w.client(), w.client()
+		w.warm(one)
+		w.warm(other)
+		for i, slow := range []time.Duration{time.Millisecond, 6 * time.Millisecond, 12 * time.Millisecond} {
+			one.fault(i, fault{slow: slow})
+			other.fault(2-i, fault{slow: slow})
+		}
+		for range 20 {
+			held := holder.held("x", redlock.WithFair())
+			got := make(chan error, 2)
+			for _, c := range []*client{one, other} {
+				go func() {
+					lease, err := c.Acquire(context.Background(), "x", redlock.WithFair())
+					if err == nil {
+						err = lease.Release(context.Background())
+					}
+					got <- err
+				}()
+			}
+			w.pass(50 * time.Millisecond)
+			start := time.Now()
+			require.NoError(t, held.Release(context.Background()))
+			for range 2 {
+				require.NoError(t, <-got)
+			}
+			require.Less(t, time.Since(start), time.Second)
+		}
+	})
+}
+
+func TestWithFair_SendsACallerThatCannotAcquireToTheBack(t *testing.T) {
+	inWorld(t, region, func(w *world) {
+		lease, q := w.hold(hot), w.process()
+		w.wait(w.cutOff(func(_ int, calls []backend.Call) bool { return has(calls, backend.Acquire) }), fairKind)
+		w.sleep(3 * time.Second)
+		w.release(lease)
+		w.served(8*time.Second, q, fairKind)
 	})
 }
 
@@ -317,7 +427,7 @@ func realLockers(t *testing.T, nodes, n int) (servers []*redisproc.Server, all [
 	return servers, all
 }
 
-func TestRealFair_InTheOrderOfTheQueue(t *testing.T) {
+func TestWithFair_GrantsInOrder_OnRedis(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
 	_, all := realLockers(t, 3, 4)
@@ -332,7 +442,7 @@ func TestRealFair_InTheOrderOfTheQueue(t *testing.T) {
 	require.Less(t, gaps[len(gaps)/2], waiters.PollEvery/2, "that is no wake-up, but the poll")
 }
 
-func TestRealFair_OnACluster(t *testing.T) {
+func TestRealFair_OnACluster_OnRedis(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
 	c := locktest.StartCluster(t, 3, 0)
@@ -346,7 +456,7 @@ func TestRealFair_OnACluster(t *testing.T) {
 }
 
 // A minority is paused, and then killed, while they come.
-func TestRealFair_AMinorityFails(t *testing.T) {
+func TestRealFair_AMinorityFails_OnRedis(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
 	servers, all := realLockers(t, 3, 4)
@@ -363,60 +473,144 @@ func TestRealFair_AMinorityFails(t *testing.T) {
 	require.Equal(t, upTo(16), order, fmt.Sprint(order))
 }
 
-// What the order costs: from a release to who waits in another process, with and
-// without a queue, in turns.
-func TestRealFair_HandOverCost(t *testing.T) {
-	testmain.Long(t)
-	_, a, b := realPair(t, 3)
-	var plain, fair []time.Duration
-	for range 50 {
-		plain = append(plain, pass(t, a, b, func() {}))
-		fair = append(fair, passFair(t, a, b))
-		a, b = b, a
-	}
-	slices.Sort(plain)
-	slices.Sort(fair)
-	t.Logf("plain p50 %v p90 %v, fair p50 %v p90 %v: %.2f", plain[25], plain[45], fair[25], fair[45], float64(fair[25])/float64(plain[25]))
-	require.Less(t, fair[25], waiters.PollEvery/2, "that is no wake-up, but the poll")
-}
-
-// passFair is pass with a queue.
-func passFair(t *testing.T, a, b *redlock.Locker) time.Duration {
+// queued waits until n callers stand in the queue of x, and 5 ms.
+func queued(t *testing.T, l *redlock.Locker, n int) {
 	t.Helper()
-	held, err := a.Acquire(t.Context(), "x", redlock.WithFair())
-	require.NoError(t, err)
-	var got time.Time
-	done := make(chan *redlock.Lease)
-	go func() {
-		lease, err := b.Acquire(context.Background(), "x", redlock.WithFair())
-		got = time.Now()
-		if err != nil {
-			t.Error(err)
+	var last error
+	deadline := time.Now().Add(20 * time.Second)
+	for tick := time.NewTicker(5 * time.Millisecond); ; <-tick.C {
+		s, err := l.Inspect(t.Context(), "x")
+		if last = err; err == nil && len(s.Queue) == n {
+			tick.Stop()
+			return
 		}
-		done <- lease
-	}()
-	asleep(t, b)
-	released := time.Now()
-	require.NoError(t, held.Release(t.Context()))
-	lease := <-done
-	require.NotNil(t, lease)
-	require.NoError(t, lease.Release(t.Context()))
-	return got.Sub(released)
+		require.True(t, time.Now().Before(deadline), "%d of %d queue: %v %v", len(s.Queue), n, s.Queue, last)
+	}
 }
 
-// An entry outlives the round trips between two of its refreshes.
-func TestFair_AnEntryLastsAtADistance(t *testing.T) {
-	const roundTrip = time.Second
-	locktest.FarWorld(t, []time.Duration{roundTrip}, func(t *testing.T, mems []*memnode.Node, all []*redlock.Locker) {
-		for _, n := range mems {
-			n.Put("lock:x", "holder", 30*roundTrip)
+// queueAsTold lets a caller queue for every number that is read, and then calls each of after.
+func queueAsTold(t *testing.T, l *redlock.Locker, after ...func(t *testing.T, l *redlock.Locker, callers int)) {
+	t.Helper()
+	lines := bufio.NewScanner(os.Stdin)
+	for callers := 1; lines.Scan(); callers++ {
+		n := lines.Text()
+		go func() {
+			lease, err := l.Acquire(context.Background(), "x", redlock.WithFair(), redlock.WithFencing(), redlock.WithLabel(n))
+			if err != nil {
+				fmt.Println("failed", n, err)
+				return
+			}
+			fmt.Println("got", n, uint64(lease.Fence()))
+			_ = lease.Release(context.Background())
+		}()
+		for _, f := range after {
+			f(t, l, callers)
 		}
-		got := wants(t, all[0], redlock.WithFair())
-		time.Sleep(5 * roundTrip)
-		for range 200 {
-			require.Contains(t, mems[0].Keys(), backend.QueuePrefix+"lock:x")
-			time.Sleep(roundTrip / 10)
+	}
+}
+
+// sayJoined prints a line once so many callers have their places in the queue of x. Inspect cannot tell that: it counts
+// a caller from the poll that asks for its number, and the next caller could still get a lower one.
+func sayJoined(t *testing.T, l *redlock.Locker, callers int) {
+	t.Helper()
+	require.Eventually(t, func() bool {
+		joined, waiting := locktest.LinesOf(l).Entries("x")
+		return len(joined) == 1 && waiting == callers
+	}, 20*time.Second, time.Millisecond)
+	fmt.Println("joined", callers)
+}
+
+// 64 callers in 4 processes queue one after another, while a node is paused, and later
+// killed: they have the name in that order.
+func TestWithFair_OrdersManyProcesses_OnRedis(t *testing.T) {
+	testmain.Long(t)
+	t.Parallel()
+	const processes, callers = 4, 64
+	if addrs, isChild := childAddrs(); isChild {
+		queueAsTold(t, overAddrs(t, addrs), sayJoined)
+		return
+	}
+	servers, l := overReal3(t)
+	held, err := l.Acquire(t.Context(), "x", redlock.WithFair(), redlock.WithFencing())
+	require.NoError(t, err)
+	var children []*child
+	for range processes {
+		children = append(children, startChild(t, servers))
+	}
+	for i := range callers {
+		switch i {
+		case callers / 4:
+			servers[0].Stop()
+		case callers / 2:
+			servers[0].Cont()
+		case callers * 3 / 4:
+			servers[0].Kill()
 		}
-		require.NotNil(t, <-got)
-	})
+		_, err := fmt.Fprintln(children[i%processes].tell, i)
+		require.NoError(t, err)
+		_, joined := children[i%processes].next("joined")
+		require.True(t, joined)
+		queued(t, l, i+1)
+	}
+	start := time.Now()
+	_ = held.Release(context.Background()) // a busy machine may be late: the order counts
+	var mu sync.Mutex
+	fences := make(map[int]redlock.Fence)
+	var wg sync.WaitGroup
+	for _, c := range children {
+		wg.Go(func() {
+			for range callers / processes {
+				text, ok := c.next("got")
+				if !ok {
+					return
+				}
+				var i int
+				var fence redlock.Fence
+				_, _ = fmt.Sscan(text, &i, &fence)
+				mu.Lock()
+				fences[i] = fence
+				mu.Unlock()
+			}
+		})
+	}
+	wg.Wait()
+	require.Len(t, fences, callers)
+	var order, want []int
+	for i := range callers {
+		order, want = append(order, i), append(want, i)
+	}
+	slices.SortFunc(order, func(a, b int) int { return int(fences[a]) - int(fences[b]) }) // #nosec G115 -- below 2^53
+	require.Equal(t, want, order)
+	t.Logf("%d grants in %v", callers, time.Since(start).Round(time.Millisecond))
+}
+
+// The first of the queue is killed: the next one has its turn within a waiter's lease.
+func TestWithFair_SkipsKilledProcesses_OnRedis(t *testing.T) {
+	testmain.Long(t)
+	t.Parallel()
+	if addrs, isChild := childAddrs(); isChild {
+		queueAsTold(t, overAddrs(t, addrs))
+		return
+	}
+	servers, l := overReal3(t)
+	held, err := l.Acquire(t.Context(), "x", redlock.WithFair())
+	require.NoError(t, err)
+	var children []*child
+	for i := range 3 {
+		children = append(children, startChild(t, servers))
+		_, err = fmt.Fprintln(children[i].tell, i)
+		require.NoError(t, err)
+		queued(t, l, i+1)
+	}
+	for _, c := range children[:2] { // the first, and the second with it
+		c.end()
+	}
+	killed := time.Now()
+	_ = held.Release(context.Background())
+	text, ok := children[2].next("got")
+	took := time.Since(killed)
+	require.True(t, ok)
+	require.Contains(t, text, "2 ")
+	t.Logf("after %v", took)
+	require.Less(t, took, 2*time.Second+500*time.Millisecond, "the lease, and a slow machine")
 }

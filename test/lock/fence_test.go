@@ -5,17 +5,13 @@ import (
 	"database/sql/driver"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
-	"strconv"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock"
@@ -27,7 +23,6 @@ import (
 	"github.com/redlock-go/redlock/internal/memnode"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 	"github.com/redlock-go/redlock/internal/testing/redistest"
-	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 // fenced runs f in virtual time over nodes whose clocks are apart by what is given.
@@ -44,7 +39,7 @@ func fenced(t *testing.T, skew []time.Duration, f func(t *testing.T, mems []*mem
 	})
 }
 
-func TestFenceRises(t *testing.T) {
+func TestFence_RisesWhateverTheClocks(t *testing.T) {
 	for name, skew := range map[string][]time.Duration{
 		"one node": {0}, "three": {0, 0, 0}, "skewed": {0, 300 * time.Millisecond, -300 * time.Millisecond},
 		"one far off": {0, time.Hour, 0}, "five": {0, 90 * time.Second, 5, -time.Hour, 100 * time.Millisecond},
@@ -63,7 +58,7 @@ func TestFenceRises(t *testing.T) {
 	}
 }
 
-func TestFenceIsAskedFor(t *testing.T) {
+func TestFence_NeedsWithFencingAndOutlastsExtend(t *testing.T) {
 	fenced(t, []time.Duration{0, 0, 0}, func(t *testing.T, mems []*memnode.Node, _ *redlock.Locker) {
 		l := locktest.OverMem(t, mems, redlock.WithMaxTTL(time.Second), redlock.WithTTL(time.Second))
 		require.Zero(t, locktest.GrantedFence(t, l))
@@ -83,9 +78,17 @@ func TestFenceIsAskedFor(t *testing.T) {
 	})
 }
 
+func TestFence_IsASQLValue(t *testing.T) {
+	v, err := redlock.Fence(7).Value()
+	require.NoError(t, err)
+	require.Equal(t, driver.Value(int64(7)), v)
+	_, err = redlock.Fence(1 << 53).Value()
+	require.ErrorIs(t, err, redlock.ErrConfig)
+}
+
 // A grant costs one round trip where the nodes' clocks are alike and none has missed the one
 // before: one call to each node, and its closing check.
-func TestFenceTakesOneRoundTrip(t *testing.T) {
+func TestFence_TakesOneRoundTrip(t *testing.T) {
 	fenced(t, []time.Duration{0, 40 * time.Millisecond, -40 * time.Millisecond}, func(t *testing.T, mems []*memnode.Node, l *redlock.Locker) {
 		for i := range 50 {
 			time.Sleep(time.Millisecond)
@@ -104,7 +107,7 @@ func TestFenceTakesOneRoundTrip(t *testing.T) {
 
 // Every hand-over inside the process has a higher number than the one before, and
 // the next acquire a higher one than all of them.
-func TestFenceOfHandOvers(t *testing.T) {
+func TestFence_RisesWithEachHandOver(t *testing.T) {
 	fenced(t, []time.Duration{0, 0, 0}, func(t *testing.T, _ []*memnode.Node, l *redlock.Locker) {
 		got := make(chan redlock.Fence, 100)
 		done := make(chan error, 30)
@@ -134,7 +137,7 @@ func TestFenceOfHandOvers(t *testing.T) {
 }
 
 // Clocks of which no majority agrees give no fence; a lock without one they give.
-func TestFenceClockSpread(t *testing.T) {
+func TestWithFencing_FailsWithErrClockSpread(t *testing.T) {
 	fenced(t, []time.Duration{0, time.Minute, -time.Minute}, func(t *testing.T, mems []*memnode.Node, l *redlock.Locker) {
 		_, err := l.TryAcquire(t.Context(), "x")
 		require.ErrorIs(t, err, redlock.ErrClockSpread)
@@ -152,7 +155,7 @@ func TestFenceClockSpread(t *testing.T) {
 }
 
 // A counter that is far ahead on one node does not lift the others' for ever.
-func TestFenceCounterFarAhead(t *testing.T) {
+func TestWithFencing_IgnoresOneCounterFarAhead(t *testing.T) {
 	fenced(t, []time.Duration{0, 0, 0}, func(t *testing.T, mems []*memnode.Node, l *redlock.Locker) {
 		mems[1].Put("redlock:f:lock:x", "9000000000000000", time.Hour)
 		require.Less(t, locktest.GrantedFence(t, l), redlock.Fence(time.Now().Add(time.Minute).UnixMicro()))
@@ -167,7 +170,7 @@ func TestFenceCounterFarAhead(t *testing.T) {
 }
 
 // A write-back that no majority takes gives the name back.
-func TestFenceWriteBackFails(t *testing.T) {
+func TestWithFencing_FreesTheLockWhenTheWriteBackFails(t *testing.T) {
 	fenced(t, []time.Duration{0, 0, 0}, func(t *testing.T, mems []*memnode.Node, l *redlock.Locker) {
 		for i, n := range mems {
 			n.Put("redlock:f:lock:x", fmt.Sprint(time.Now().Add(time.Duration(i+1)*100*time.Millisecond).UnixMicro()), time.Hour)
@@ -196,7 +199,7 @@ func TestFenceWriteBackFails(t *testing.T) {
 }
 
 // The nodes are retired between the vote and the write-back. The error names that, and not the fence.
-func TestFenceWriteBackMeetsRetiredNodes(t *testing.T) {
+func TestWithFencing_NamesNodesRetiredBeforeTheWriteBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mems := locktest.InitialisedNodes(t, 3)
 		for i, n := range mems {
@@ -225,42 +228,9 @@ func TestFenceWriteBackMeetsRetiredNodes(t *testing.T) {
 	})
 }
 
-func TestFenceIsAValuer(t *testing.T) {
-	v, err := redlock.Fence(7).Value()
-	require.NoError(t, err)
-	require.Equal(t, driver.Value(int64(7)), v)
-	_, err = redlock.Fence(1 << 53).Value()
-	require.ErrorIs(t, err, redlock.ErrConfig)
-}
-
-// Fences rise while one real server after the other restarts empty, each after the
-// quarantine of the one before.
-func TestFenceRisesOverRestarts(t *testing.T) {
-	testmain.Long(t)
-	t.Parallel()
-	servers := redistest.Start(t, 3, redisproc.Options{})
-	opts := []redlock.Option{redlock.WithMaxTTL(time.Second), redlock.WithTTL(time.Second), redlock.WithFencing()}
-	a, b := locktest.OverServers(t, servers, opts...), locktest.OverServers(t, servers, opts...)
-	require.NoError(t, a.Init(t.Context()))
-	last, grants := redlock.Fence(0), 0
-	for _, s := range servers[:2] {
-		require.NoError(t, s.Restart(t.Context(), true))
-		for began := time.Now(); time.Since(began) < seal.Quarantine(time.Second)+500*time.Millisecond; {
-			for _, l := range []*redlock.Locker{a, b} {
-				f := locktest.GrantedFence(t, l)
-				require.Greater(t, f, last)
-				last = f
-				grants++
-			}
-		}
-	}
-	t.Log(grants, "grants")
-	require.Greater(t, grants, 20)
-}
-
 // On a near node the first grant of a name runs no script for its number. Who comes next, and has not
 // seen the name, finds the counter.
-func TestANewNamesFenceNeedsNoScript(t *testing.T) {
+func TestWithFencing_RunsNoScriptForANewName_OnRedis(t *testing.T) {
 	servers := redistest.Start(t, 1, redisproc.Options{})
 	a, b := locktest.OverServers(t, servers, redlock.WithFencing()), locktest.OverServers(t, servers, redlock.WithFencing())
 	locktest.StopListWatch(a, b) // their look runs a script
@@ -281,119 +251,45 @@ func TestANewNamesFenceNeedsNoScript(t *testing.T) {
 	}
 }
 
-// Names that are used once leave nothing for good: whatever stands on a node after
-// their leases has a TTL, but for the seal, and when the servers' clocks have passed it
-// the node has its memory back. REDLOCK_TEST_NAMES sets how many names.
-func TestFencedNamesLeaveNothingForGood(t *testing.T) {
-	testmain.Long(t)
-	t.Parallel()
-	names := 1000
-	if text := os.Getenv("REDLOCK_TEST_NAMES"); text != "" {
-		n, err := strconv.Atoi(text)
-		require.NoError(t, err)
-		names = n
-	}
-	clocks, err := redisproc.NewClocks(t.Context(), t.TempDir())
-	require.NoError(t, err)
-	clock, err := clocks.New()
-	require.NoError(t, err)
-	servers := redistest.Start(t, 3, redisproc.Options{Clock: clock})
-	// A silent node is not the matter here, so it has time on a busy machine.
-	l := locktest.OverServers(t, servers, redlock.WithFencing(), redlock.WithNodeTimeout(2*time.Second))
-	require.NoError(t, l.Init(t.Context()))
-	var before []int64
-	for _, s := range servers {
-		before = append(before, datasetOf(t, s))
-	}
-	var next atomic.Int64
-	var wg sync.WaitGroup
-	for range 16 {
-		wg.Go(func() {
-			for i := next.Add(1); i <= int64(names); i = next.Add(1) {
-				if err := l.Do(t.Context(), fmt.Sprint("once", i), func(context.Context) error { return nil }); err != nil {
-					t.Error(err)
-				}
+// spiedDialer shows every call to spy.
+type spiedDialer struct {
+	backend.Dialer
+	spy func(*backend.Call)
+}
+
+func (d spiedDialer) Dial(ctx context.Context, timeout time.Duration) (backend.Conn, error) {
+	conn, err := d.Dialer.Dial(ctx, timeout)
+	return locktest.Intercept(conn, func(calls []backend.Call, replies []backend.Reply, next locktest.Run) error {
+		for i := range calls {
+			d.spy(&calls[i])
+		}
+		return next(calls, replies)
+	}), err
+}
+
+// A far node is asked by the script at once, so a counter that another Locker has made costs no second round trip.
+func TestWithFencing_RunsTheScriptAtOnceOnAFarNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mem := locktest.InitialisedNodes(t, 1)[0]
+		for _, trip := range []time.Duration{node.NearLink, 2 * node.NearLink} {
+			mem.Delay(trip)
+			var guessed atomic.Bool
+			l, err := redlock.New([]redlock.Node{redlock.NodeOver(spiedDialer{mem.Dialer(), func(c *backend.Call) {
+				guessed.CompareAndSwap(false, c.Fresh || c.Known > 0)
+			}})}, redlock.WithFencing())
+			require.NoError(t, err)
+			for range 3 {
+				locktest.GrantedFence(t, l)
 			}
-		})
-	}
-	wg.Wait()
-	require.NoError(t, l.Close()) // nothing of it is under way any more
-	counters, full := 0, make([]int64, len(servers))
-	for i, s := range servers {
-		counters += countersThatEnd(t, s)
-		full[i] = datasetOf(t, s)
-	}
-	require.GreaterOrEqual(t, counters, 2*names, "a counter on a majority for each name")
-
-	require.NoError(t, clock.Set(time.Hour+time.Minute, 1)) // a counter lives for an hour
-	for i, s := range servers {
-		c := redis.NewClient(&redis.Options{Addr: s.Addr()})
-		require.Eventually(t, func() bool { return c.DBSize(t.Context()).Val() == 2 }, time.Minute, 50*time.Millisecond, "more than the seal and its origin stay")
-		require.NoError(t, c.Close())
-		after := datasetOf(t, s)
-		t.Logf("%s: %d KiB of data before, %d with the counters, %d after", s.Addr(), before[i]>>10, full[i]>>10, after>>10)
-		if names >= 10_000 { // below, what the server needs for itself hides the names
-			require.Less(t, after-before[i], (full[i]-before[i])/5, "memory stays taken")
+			require.Equal(t, trip == node.NearLink, guessed.Load(), "at %v", trip)
+			require.NoError(t, l.Close())
 		}
-	}
-}
-
-// countersThatEnd counts a server's fence counters. Whatever stands there must have a
-// TTL of at most an hour, but for the seal.
-func countersThatEnd(t *testing.T, s *redisproc.Server) (counters int) {
-	c := redis.NewClient(&redis.Options{Addr: s.Addr()})
-	iter := c.Scan(t.Context(), 0, "*", 10_000).Iterator()
-	for iter.Next(t.Context()) {
-		key := iter.Val()
-		if strings.HasPrefix(key, "redlock:seal:") || strings.HasPrefix(key, "redlock:o:") {
-			continue
-		}
-		ttl, err := c.PTTL(t.Context(), key).Result()
-		require.NoError(t, err)
-		require.NotEqual(t, time.Duration(-1), ttl, "%s stays for good", key)
-		require.LessOrEqual(t, ttl, time.Hour, key)
-		if strings.HasPrefix(key, "redlock:f:") {
-			counters++
-		}
-	}
-	require.NoError(t, iter.Err())
-	require.NoError(t, c.Close())
-	return counters
-}
-
-// datasetOf is how much memory a server's data takes, in bytes.
-func datasetOf(t *testing.T, s *redisproc.Server) int64 {
-	c := redis.NewClient(&redis.Options{Addr: s.Addr()})
-	info, err := c.Info(t.Context(), "memory").Result()
-	require.NoError(t, err)
-	require.NoError(t, c.Close())
-	_, text, _ := strings.Cut(info, "used_memory_dataset:")
-	text, _, _ = strings.Cut(text, "\r")
-	n, err := strconv.ParseInt(text, 10, 64)
-	require.NoError(t, err)
-	return n
-}
-
-func BenchmarkFence(b *testing.B) {
-	servers := redistest.Start(b, 3, redisproc.Options{})
-	l := locktest.OverServers(b, servers)
-	require.NoError(b, l.Init(b.Context()))
-	for name, opts := range map[string][]redlock.LockOption{"plain": nil, "fenced": {redlock.WithFencing()}} {
-		b.Run(name, func(b *testing.B) {
-			for b.Loop() {
-				lease, err := l.TryAcquire(b.Context(), name, opts...)
-				if err == nil {
-					err = lease.Release(b.Context())
-				}
-				require.NoError(b, err)
-			}
-		})
-	}
+	})
 }
 
 // Who has a name again and again has it by numbers of one block, and only each ninth time by the
 // script.
-func TestWhoComesBackHasNumbersLeft(t *testing.T) {
+func TestFence_ComesFromOneBlockForRepeatedAcquires(t *testing.T) {
 	require.Empty(t, locktest.Scenario(t, func(t *testing.T, mems []*memnode.Node, a, _ *redlock.Locker) string {
 		var all []redlock.Fence
 		ends := make(map[string]int)
@@ -414,7 +310,7 @@ func TestWhoComesBackHasNumbersLeft(t *testing.T) {
 
 // A node that knows nothing of the block answers by its clock, which is then far ahead of the
 // block's end. All three have to count.
-func TestNumbersLeftBesideANodeThatHasNone(t *testing.T) {
+func TestFence_RisesBesideANodeThatMissedTheBlock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mems := locktest.MemNodes(5)
 		l := locktest.OverMem(t, mems, redlock.WithMaxTTL(10*time.Second), redlock.WithFencing())
@@ -433,9 +329,29 @@ func TestNumbersLeftBesideANodeThatHasNone(t *testing.T) {
 	})
 }
 
+// One counter that is far ahead has no say, also where most of the others show an old end.
+func TestFence_RisesBesideACounterFarAhead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mems := locktest.MemNodes(5)
+		oom := errors.New("OOM command not allowed")
+		l := locktest.OverMem(t, mems, redlock.WithMaxTTL(10*time.Second), redlock.WithFencing())
+		require.NoError(t, l.Init(t.Context()))
+		mems[2].Put("redlock:f:lock:x", fmt.Sprint(time.Now().Add(time.Hour).UnixMicro()), time.Hour)
+		mems[3].Refuse(backend.Acquire, oom)
+		first := locktest.GrantedFence(t, l)
+		synctest.Wait()
+		mems[3].Refuse(backend.Acquire, nil)
+		mems[4].Refuse(backend.Acquire, oom)
+		lease, err := l.TryAcquire(t.Context(), "x")
+		require.NoError(t, err)
+		require.Greater(t, lease.Fence(), first)
+		require.NoError(t, lease.Release(t.Context()))
+	})
+}
+
 // The counters are ahead of the clocks, and a third node has a number that lies in the block: of an
 // attempt that reached it alone. Its next block must begin behind the numbers that were used.
-func TestBlocksDoNotOverlap(t *testing.T) {
+func TestFence_RisesPastAnOverlappingBlock(t *testing.T) {
 	require.Empty(t, locktest.Scenario(t, func(t *testing.T, mems []*memnode.Node, a, b *redlock.Locker) string {
 		away := func(err error, nodes ...int) {
 			for _, i := range nodes {
@@ -467,7 +383,7 @@ func TestBlocksDoNotOverlap(t *testing.T) {
 }
 
 // The votes are asked for in time, and come when a node that lost a grant votes again.
-func TestNumbersThatGrewOldOnTheWay(t *testing.T) {
+func TestFence_RisesWhenTheVotesOutlastAQuarantine(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mems := locktest.MemNodes(3)
 		opts := []redlock.Option{redlock.WithMaxTTL(time.Minute), redlock.WithTTL(time.Minute), redlock.WithNodeTimeout(time.Minute), redlock.WithFencing()}
@@ -498,28 +414,8 @@ func TestNumbersThatGrewOldOnTheWay(t *testing.T) {
 	})
 }
 
-// One counter that is far ahead has no say, also where most of the others show an old end.
-func TestNumbersLeftBesideACounterFarAhead(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		mems := locktest.MemNodes(5)
-		oom := errors.New("OOM command not allowed")
-		l := locktest.OverMem(t, mems, redlock.WithMaxTTL(10*time.Second), redlock.WithFencing())
-		require.NoError(t, l.Init(t.Context()))
-		mems[2].Put("redlock:f:lock:x", fmt.Sprint(time.Now().Add(time.Hour).UnixMicro()), time.Hour)
-		mems[3].Refuse(backend.Acquire, oom)
-		first := locktest.GrantedFence(t, l)
-		synctest.Wait()
-		mems[3].Refuse(backend.Acquire, nil)
-		mems[4].Refuse(backend.Acquire, oom)
-		lease, err := l.TryAcquire(t.Context(), "x")
-		require.NoError(t, err)
-		require.Greater(t, lease.Fence(), first)
-		require.NoError(t, lease.Release(t.Context()))
-	})
-}
-
 // A process whose lease began inside a block leaves the name to others no later than any.
-func TestWhoHasFewNumbersLeftStandsBack(t *testing.T) {
+func TestWithFencing_KeepsTheLimitOfHandOvers(t *testing.T) {
 	for before := range 4 {
 		require.Empty(t, locktest.Scenario(t, func(t *testing.T, _ []*memnode.Node, a, b *redlock.Locker) string {
 			for range before {
@@ -553,40 +449,4 @@ func TestWhoHasFewNumbersLeftStandsBack(t *testing.T) {
 			}
 		}, redlock.WithFencing()))
 	}
-}
-
-// A far node is asked by the script at once, so a counter that another Locker has made costs no second round trip.
-func TestAFarNodesFenceTakesTheScript(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		mem := locktest.InitialisedNodes(t, 1)[0]
-		for _, trip := range []time.Duration{node.NearLink, 2 * node.NearLink} {
-			mem.Delay(trip)
-			var guessed atomic.Bool
-			l, err := redlock.New([]redlock.Node{redlock.NodeOver(spiedDialer{mem.Dialer(), func(c *backend.Call) {
-				guessed.CompareAndSwap(false, c.Fresh || c.Known > 0)
-			}})}, redlock.WithFencing())
-			require.NoError(t, err)
-			for range 3 {
-				locktest.GrantedFence(t, l)
-			}
-			require.Equal(t, trip == node.NearLink, guessed.Load(), "at %v", trip)
-			require.NoError(t, l.Close())
-		}
-	})
-}
-
-// spiedDialer shows every call to spy.
-type spiedDialer struct {
-	backend.Dialer
-	spy func(*backend.Call)
-}
-
-func (d spiedDialer) Dial(ctx context.Context, timeout time.Duration) (backend.Conn, error) {
-	conn, err := d.Dialer.Dial(ctx, timeout)
-	return locktest.Intercept(conn, func(calls []backend.Call, replies []backend.Reply, next locktest.Run) error {
-		for i := range calls {
-			d.spy(&calls[i])
-		}
-		return next(calls, replies)
-	}), err
 }

@@ -16,7 +16,33 @@ import (
 	"github.com/redlock-go/redlock/internal/core/waiters"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 	"github.com/redlock-go/redlock/internal/testing/redistest"
+	"github.com/redlock-go/redlock/redlocktest"
 )
+
+// P11: what stands on the nodes is what redsync and redislock write.
+func TestP11_Acquire_StoresTheBareTokenUnderTheBareName(t *testing.T) {
+	bubble(t, 3, func(t *testing.T, l *redlock.Locker, nodes *redlocktest.Nodes) {
+		lease, err := l.Acquire(t.Context(), "orders:7")
+		require.NoError(t, err)
+		synctest.Wait()
+		for i := range 3 {
+			v, ttl, ok := nodes.At(i).Get("orders:7")
+			require.True(t, ok)
+			require.Equal(t, lease.Token(), v)
+			require.Greater(t, ttl, 9*time.Second)
+		}
+		require.NoError(t, lease.Release(t.Context()))
+		free(t, nodes, "orders:7")
+
+		for i := range 2 {
+			nodes.At(i).Put("orders:7", "redsync's", time.Minute)
+		}
+		_, err = l.TryAcquire(t.Context(), "orders:7")
+		require.ErrorIs(t, err, redlock.ErrHeld)
+		v, _, _ := nodes.At(0).Get("orders:7")
+		require.Equal(t, "redsync's", v)
+	}, redlock.WithKeyPrefix(""))
+}
 
 // kindsAndOptions adds the options that take another script to the kinds of callers.
 func kindsAndOptions() []kind {
@@ -51,7 +77,7 @@ func requireForeign(t *testing.T, err error, keyType string, ttl time.Duration) 
 	require.InEpsilon(t, ttl, q.RetryAfter, 0.5)
 }
 
-func TestAKeyWithoutATokenIsAForeignHolder(t *testing.T) {
+func TestAcquire_ReportsAKeyWithoutATokenAsAForeignHolder_OnRedis(t *testing.T) {
 	servers := redistest.Start(t, 3, redisproc.Options{})
 	l := locktest.OverServers(t, servers, redlock.WithLogger(slog.New(slog.DiscardHandler)))
 	require.NoError(t, l.Init(t.Context()))
@@ -77,7 +103,52 @@ func TestAKeyWithoutATokenIsAForeignHolder(t *testing.T) {
 	}
 }
 
-func TestAForeignKeyOnAMinorityHoldsNothing(t *testing.T) {
+// A key that is somebody's data is neither taken nor touched, and named.
+func TestAcquire_NamesAndSparesAKeyThatIsNoLock_OnRedis(t *testing.T) {
+	servers := realServers(t)
+	bare := overReal(t, servers, redlock.WithKeyPrefix(""), redlock.WithMaxTTL(time.Second), redlock.WithTTL(time.Second))
+	require.NoError(t, bare.Init(t.Context())) // before there are keys
+	for _, s := range servers {
+		require.NoError(t, s.admin.RPush(t.Context(), "orders", 1).Err())
+		require.NoError(t, s.admin.Set(t.Context(), "user:1", "cached", 0).Err())
+	}
+	lease, err := bare.TryAcquire(t.Context(), "orders")
+	require.Nil(t, lease)
+	require.ErrorIs(t, err, redlock.ErrHeld)
+	require.ErrorContains(t, err, "key orders is a list")
+	require.NotContains(t, err.Error(), "prefix", "it may be the lock of a foreign client")
+	_, err = bare.TryAcquire(t.Context(), "user:1")
+	require.ErrorIs(t, err, redlock.ErrHeld)
+	require.ErrorContains(t, err, "key user:1 has no TTL")
+
+	prefixed := overReal(t, servers)
+	require.NoError(t, prefixed.Init(t.Context()))
+	for _, name := range []string{"orders", "user:1"} {
+		lease, err := prefixed.TryAcquire(t.Context(), name)
+		require.NoError(t, err)
+		require.NoError(t, lease.Release(t.Context()))
+	}
+	for _, s := range servers {
+		require.Equal(t, []string{"1"}, s.admin.LRange(t.Context(), "orders", 0, -1).Val(), "untouched")
+		require.Equal(t, "cached", s.admin.Get(t.Context(), "user:1").Val())
+		require.Equal(t, time.Duration(-1), s.admin.PTTL(t.Context(), "user:1").Val())
+	}
+}
+
+func TestBadInput_AKeyOfAForeignType_OnRedis(t *testing.T) {
+	servers, l := overReal3(t)
+	for _, s := range servers {
+		require.NoError(t, s.admin.RPush(t.Context(), "lock:x", 1).Err())
+	}
+	_, err := l.Acquire(t.Context(), "x", redlock.WithWait(500*time.Millisecond))
+	require.ErrorIs(t, err, redlock.ErrHeld)
+	require.ErrorContains(t, err, "list")
+	for _, s := range servers {
+		require.Equal(t, "list", s.admin.Type(t.Context(), "lock:x").Val(), "untouched")
+	}
+}
+
+func TestAcquire_IgnoresAForeignKeyOnAMinority_OnRedis(t *testing.T) {
 	servers := redistest.Start(t, 3, redisproc.Options{})
 	l := locktest.OverServers(t, servers)
 	require.NoError(t, l.Init(t.Context()))
@@ -95,7 +166,7 @@ func TestAForeignKeyOnAMinorityHoldsNothing(t *testing.T) {
 	require.Equal(t, "hash", admin.Type(t.Context(), "lock:"+hot).Val())
 }
 
-func TestWaitersFollowAForeignHolder(t *testing.T) {
+func TestAcquire_FollowsAForeignHolder(t *testing.T) {
 	const stays = 5 * time.Second
 	for _, k := range kindsAndOptions() {
 		for _, ttl := range []time.Duration{stays, time.Hour, 0} {
@@ -124,7 +195,7 @@ func TestWaitersFollowAForeignHolder(t *testing.T) {
 }
 
 // Redisson's keys expire, and its holders are no fault.
-func TestOnlyAForeignKeyWithoutATTLIsLogged(t *testing.T) {
+func TestAcquire_LogsAForeignKeyOnlyWithoutATTL(t *testing.T) {
 	for _, ttl := range []time.Duration{time.Hour, 0} {
 		synctest.Test(t, func(t *testing.T) {
 			mems, log := locktest.InitialisedNodes(t, 1), &locktest.ListHost{}
@@ -137,7 +208,7 @@ func TestOnlyAForeignKeyWithoutATTLIsLogged(t *testing.T) {
 	}
 }
 
-func TestTheTTLOfAForeignHolderIsThatOfAQuorum(t *testing.T) {
+func TestInspect_GivesAForeignHolderTheTTLOfAQuorum(t *testing.T) {
 	for _, c := range []struct {
 		ttls []time.Duration
 		want time.Duration
@@ -160,7 +231,7 @@ func TestTheTTLOfAForeignHolderIsThatOfAQuorum(t *testing.T) {
 }
 
 // A node in quarantine may have lost keys, but those that it has count.
-func TestAForeignHolderIsKnownInQuarantine(t *testing.T) {
+func TestInspect_ShowsAForeignHolderInQuarantine(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mems := locktest.MemNodes(1)
 		l := locktest.OverMem(t, mems)

@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -20,6 +22,7 @@ import (
 	"github.com/redlock-go/redlock/internal/memnode"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
+	"github.com/redlock-go/redlock/redlocktest"
 )
 
 // namesOf are the names of what Held found.
@@ -30,7 +33,7 @@ func namesOf(all []redlock.Status) (names []string) {
 	return names
 }
 
-func TestHeldFindsWhoHoldsAndWhoWaits(t *testing.T) {
+func TestHeld_ListsHoldersAndWaiters(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mems := locktest.MemNodes(3)
 		l, other := locktest.OverMem(t, mems), locktest.OverMem(t, mems)
@@ -73,8 +76,158 @@ func TestHeldFindsWhoHoldsAndWhoWaits(t *testing.T) {
 	})
 }
 
+// A name counts where a majority has it, whichever nodes those are.
+func TestHeld_CountsByMajority(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mems := locktest.MemNodes(3)
+		l := locktest.OverMem(t, mems, locktest.NoLog)
+		require.NoError(t, l.Init(t.Context()))
+		for i, names := range [][]string{{"one", "two", "split"}, {"two", "split"}, {"three", "three'"}} {
+			for _, name := range names {
+				token := "a"
+				if name == "split" {
+					token = fmt.Sprint(i)
+				}
+				mems[i].Put("lock:"+name, token, time.Minute)
+			}
+		}
+		mems[0].Put("lock:nobody's\n", "a", time.Minute) // no name of ours can be so
+		mems[1].Put("lock:nobody's\n", "a", time.Minute)
+		all, err := l.Held(t.Context(), "")
+		require.NoError(t, err)
+		require.Equal(t, []string{"two"}, namesOf(all))
+		require.Zero(t, all[0].Since, "such a token does not say")
+
+		mems[2].Kill()
+		all, err = l.Held(t.Context(), "")
+		require.NoError(t, err, "a minority is down")
+		require.Equal(t, []string{"two"}, namesOf(all))
+		require.Error(t, all[0].Nodes[2].Err)
+		mems[1].Kill()
+		_, err = l.Held(t.Context(), "t*")
+		require.ErrorIs(t, err, redlock.ErrNoQuorum)
+		require.ErrorContains(t, err, `"t*"`)
+		require.ErrorContains(t, err, "mem1")
+		ctx, stop := context.WithCancel(t.Context())
+		stop()
+		_, err = l.Held(ctx, "")
+		require.ErrorIs(t, err, context.Canceled)
+		require.NoError(t, l.Close())
+		_, err = l.Held(t.Context(), "")
+		require.ErrorIs(t, err, redlock.ErrClosed)
+	})
+}
+
+func TestHeld_MatchesPatterns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mems := locktest.MemNodes(1)
+		l, bare := locktest.OverMem(t, mems), locktest.OverMem(t, mems, redlock.WithKeyPrefix(""))
+		require.NoError(t, l.Init(t.Context()))
+		for _, name := range []string{"a", "a/b", "a*", "ab", "b[1]", "ä"} {
+			mems[0].Put("lock:"+name, "t", time.Minute)
+		}
+		for pattern, want := range map[string][]string{
+			"*": {"a", "a*", "a/b", "ab", "b[1]", "ä"}, "a*": {"a", "a*", "a/b", "ab"}, "a": {"a"}, `a\*`: {"a*"}, "?": {"a", "ä"},
+			"*b": {"a/b", "ab"}, "b[1]": {"b[1]"}, "b[*": {"b[1]"}, "a?": {"a*", "ab"}, "none*": nil,
+		} {
+			all, err := l.Held(t.Context(), pattern)
+			require.NoError(t, err)
+			require.Equal(t, want, namesOf(all), pattern)
+		}
+		_, err := l.Held(t.Context(), "a\nb")
+		require.ErrorIs(t, err, redlock.ErrConfig)
+		_, err = bare.Held(t.Context(), "*")
+		require.ErrorIs(t, err, redlock.ErrConfig)
+		all, err := bare.Held(t.Context(), "lock:a*")
+		require.NoError(t, err)
+		require.Equal(t, []string{"lock:a", "lock:a*", "lock:a/b", "lock:ab"}, namesOf(all))
+	})
+}
+
+// Many locks are read in many batches, and between them the servers have time for others.
+func TestHeld_RestsBetweenBatches(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mems := locktest.MemNodes(3)
+		l := locktest.OverMem(t, mems)
+		require.NoError(t, l.Init(t.Context()))
+		const names = 200
+		for i := range names {
+			for _, m := range mems[:2] {
+				m.Put(fmt.Sprintf("lock:%03d", i), "t", time.Minute)
+			}
+		}
+		for _, m := range mems {
+			m.Delay(10 * time.Millisecond)
+		}
+		began := time.Now()
+		all, err := l.Held(t.Context(), "")
+		require.NoError(t, err)
+		require.Len(t, all, names)
+		trips := names/10 + 2*(names/inspect.NamesAtOnce) // pages of ten, and batches with their rests
+		require.Greater(t, time.Since(began), time.Duration(trips)*10*time.Millisecond)
+	})
+}
+
+// On a Cluster every master is asked once, and a name is found in whichever bucket it lies.
+func TestHeld_FindsEveryLockOfACluster(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := locktest.NewFakeCluster(4, 4)
+		l := locktest.OverFake(t, f.Votes(3))
+		require.NoError(t, l.Init(t.Context()))
+		var want []string
+		for i := range 20 {
+			want = append(want, fmt.Sprintf("n%02d", i))
+			lease, err := l.Acquire(t.Context(), want[i])
+			require.NoError(t, err)
+			defer func() { _ = lease.Release(context.Background()) }()
+		}
+		lease, err := l.Acquire(t.Context(), "with a bucket", redlock.WithBucket("b"))
+		require.NoError(t, err)
+		defer func() { _ = lease.Release(context.Background()) }()
+		all, err := l.Held(t.Context(), "")
+		require.NoError(t, err)
+		require.Equal(t, append(want, "with a bucket"), namesOf(all))
+		for _, pattern := range []string{"with*", "with a bucket"} {
+			all, err = l.Held(t.Context(), pattern)
+			require.NoError(t, err)
+			require.Equal(t, []string{"with a bucket"}, namesOf(all))
+			for _, mem := range f.Mems {
+				mem.Refuse(backend.Keys, errors.New("ERR an exact name needs no scan"))
+			}
+		}
+	})
+}
+
+// On a real Cluster a user with the rights that redlock acl prints finds every name once.
+func TestHeld_FindsEveryLockOfACluster_OnRedis(t *testing.T) {
+	testmain.Long(t)
+	t.Parallel()
+	c := locktest.StartCluster(t, 3, 0)
+	rules, err := acl.Rules(acl.Need{Version: "7.0", Prefix: locktest.DefaultPrefix, Cluster: true})
+	require.NoError(t, err)
+	for _, m := range c.Masters {
+		a := &locktest.ACLServers{Admins: []*redis.Client{redis.NewClient(&redis.Options{Addr: m.Addr()})}}
+		defer a.Admins[0].Close()
+		a.Allow(t, rules)
+	}
+	l, err := redlock.New(redlock.Cluster(&redis.ClusterOptions{Addrs: []string{c.Masters[0].Addr()}, Username: locktest.ACLUser, Password: locktest.ACLPassword}, 3),
+		redlock.WithTTL(3*time.Second), redlock.WithMaxTTL(3*time.Second), redlock.WithNodeTimeout(time.Second))
+	require.NoError(t, err)
+	defer l.Close()
+	require.NoError(t, l.Init(t.Context()))
+	want := []string{"a", "b", "c", "d"}
+	for _, name := range want {
+		lease, err := l.Acquire(t.Context(), name)
+		require.NoError(t, err)
+		defer func() { _ = lease.Release(context.Background()) }()
+	}
+	all, err := l.Held(t.Context(), "")
+	require.NoError(t, err)
+	require.Equal(t, want, namesOf(all))
+}
+
 // Waiters are listed in the order in which they get the lock, each process once for each way in which it waits.
-func TestInspectListsWaitersInOrder(t *testing.T) {
+func TestInspect_ListsWaitersInOrder(t *testing.T) {
 	locktest.FairWorld(t, 3, 3, func(t *testing.T, _ []*memnode.Node, all []*redlock.Locker) {
 		held, err := all[0].Acquire(t.Context(), "x")
 		require.NoError(t, err)
@@ -120,8 +273,78 @@ func TestInspectListsWaitersInOrder(t *testing.T) {
 	})
 }
 
+// A quarantined node without a key says nothing about who holds it.
+func TestInspect_ReportsUnknownInQuarantine(t *testing.T) {
+	mems := locktest.MemNodes(3)
+	l := locktest.OverMem(t, mems)
+	require.NoError(t, l.Init(t.Context()))
+	require.NoError(t, l.Do(t.Context(), "x", func(context.Context) error { return nil }))
+	for _, n := range mems {
+		n.Flush()
+	}
+	_, err := l.TryAcquire(t.Context(), "x")
+	require.ErrorIs(t, err, redlock.ErrQuarantined)
+	s, err := l.Inspect(t.Context(), "x")
+	require.NoError(t, err)
+	require.False(t, s.Known)
+	require.False(t, s.Held)
+}
+
+func TestInspect_ShowsTheProcessLabel(t *testing.T) {
+	l, _ := redlocktest.NewLocker(t, 1, redlock.WithProcessLabel())
+	require.NoError(t, l.Do(t.Context(), "x", func(ctx context.Context) error {
+		host, _ := os.Hostname()
+		state, err := l.Inspect(ctx, "x")
+		require.Equal(t, fmt.Sprint(host, " pid ", os.Getpid()), state.Label)
+		return err
+	}))
+}
+
+// Looking does not take: a hundred held locks survive Inspect and Check, and
+// Break with a wrong token.
+func TestInspect_HarmsNoLease(t *testing.T) {
+	virtual(t, 3, func(t *testing.T, w *scene) {
+		a, b := w.client(), w.client()
+		var leases []*redlock.Lease
+		for i := range 100 {
+			leases = append(leases, a.held(fmt.Sprint("job", i)))
+		}
+		for _, lease := range leases {
+			s, err := b.Inspect(t.Context(), lease.Names()[0])
+			require.NoError(t, err)
+			require.True(t, s.Held)
+			require.Error(t, b.Break(t.Context(), lease.Names()[0], "0123456789abcdef"))
+		}
+		for _, r := range b.Check(t.Context()) {
+			require.True(t, r.OK, "%+v", r)
+		}
+		w.pass(time.Minute)
+		for _, lease := range leases {
+			require.NoError(t, lease.Err())
+			require.NoError(t, lease.Release(t.Context()))
+		}
+	})
+}
+
+// busy keeps a server in a script that does not end by itself.
+func busy(t *testing.T, s *realServer) {
+	t.Helper()
+	own := redis.NewClient(&redis.Options{Addr: s.Addr(), ReadTimeout: time.Minute, MaxRetries: -1})
+	var wg sync.WaitGroup
+	wg.Go(func() { _ = own.Eval(context.Background(), "while true do end", nil).Err() })
+	t.Cleanup(func() {
+		_ = s.admin.ScriptKill(context.Background()).Err()
+		wg.Wait()
+		require.NoError(t, own.Close())
+	})
+	require.Eventually(t, func() bool {
+		err := s.admin.Ping(context.Background()).Err()
+		return err != nil && strings.HasPrefix(err.Error(), "BUSY")
+	}, 10*time.Second, time.Millisecond)
+}
+
 // A lock that passes from holder to holder is in every list, with about all its callers.
-func TestBusyCountsCallersWhileHoldersChange(t *testing.T) {
+func TestBusy_CountsCallersWhileHoldersChange(t *testing.T) {
 	for _, processes := range []int{1, 2} {
 		locktest.FairWorld(t, 3, 3, func(t *testing.T, mems []*memnode.Node, all []*redlock.Locker) {
 			for i, m := range mems {
@@ -154,7 +377,7 @@ func TestBusyCountsCallersWhileHoldersChange(t *testing.T) {
 }
 
 // A lock that is reserved for a waiter has no holder, and is busy all the same.
-func TestBusyListsAReservedLock(t *testing.T) {
+func TestBusy_ListsAReservedLock(t *testing.T) {
 	locktest.FairWorld(t, 3, 2, func(t *testing.T, _ []*memnode.Node, all []*redlock.Locker) {
 		lease, err := all[0].Acquire(t.Context(), "x")
 		require.NoError(t, err)
@@ -173,7 +396,7 @@ func TestBusyListsAReservedLock(t *testing.T) {
 }
 
 // Busy finds waiters without a holder, such as those of a semaphore, wherever their queue lies. Held does not.
-func TestBusyFindsWaitersWithoutAHolder(t *testing.T) {
+func TestBusy_ListsWaitersWithoutAHolder(t *testing.T) {
 	for _, cluster := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			mems, f := locktest.MemNodes(3), locktest.NewFakeCluster(4, 4)
@@ -215,158 +438,8 @@ func TestBusyFindsWaitersWithoutAHolder(t *testing.T) {
 	}
 }
 
-// A name counts where a majority has it, whichever nodes those are.
-func TestHeldCountsByMajority(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		mems := locktest.MemNodes(3)
-		l := locktest.OverMem(t, mems, locktest.NoLog)
-		require.NoError(t, l.Init(t.Context()))
-		for i, names := range [][]string{{"one", "two", "split"}, {"two", "split"}, {"three", "three'"}} {
-			for _, name := range names {
-				token := "a"
-				if name == "split" {
-					token = fmt.Sprint(i)
-				}
-				mems[i].Put("lock:"+name, token, time.Minute)
-			}
-		}
-		mems[0].Put("lock:nobody's\n", "a", time.Minute) // no name of ours can be so
-		mems[1].Put("lock:nobody's\n", "a", time.Minute)
-		all, err := l.Held(t.Context(), "")
-		require.NoError(t, err)
-		require.Equal(t, []string{"two"}, namesOf(all))
-		require.Zero(t, all[0].Since, "such a token does not say")
-
-		mems[2].Kill()
-		all, err = l.Held(t.Context(), "")
-		require.NoError(t, err, "a minority is down")
-		require.Equal(t, []string{"two"}, namesOf(all))
-		require.Error(t, all[0].Nodes[2].Err)
-		mems[1].Kill()
-		_, err = l.Held(t.Context(), "t*")
-		require.ErrorIs(t, err, redlock.ErrNoQuorum)
-		require.ErrorContains(t, err, `"t*"`)
-		require.ErrorContains(t, err, "mem1")
-		ctx, stop := context.WithCancel(t.Context())
-		stop()
-		_, err = l.Held(ctx, "")
-		require.ErrorIs(t, err, context.Canceled)
-		require.NoError(t, l.Close())
-		_, err = l.Held(t.Context(), "")
-		require.ErrorIs(t, err, redlock.ErrClosed)
-	})
-}
-
-func TestHeldPatterns(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		mems := locktest.MemNodes(1)
-		l, bare := locktest.OverMem(t, mems), locktest.OverMem(t, mems, redlock.WithKeyPrefix(""))
-		require.NoError(t, l.Init(t.Context()))
-		for _, name := range []string{"a", "a/b", "a*", "ab", "b[1]", "ä"} {
-			mems[0].Put("lock:"+name, "t", time.Minute)
-		}
-		for pattern, want := range map[string][]string{
-			"*": {"a", "a*", "a/b", "ab", "b[1]", "ä"}, "a*": {"a", "a*", "a/b", "ab"}, "a": {"a"}, `a\*`: {"a*"}, "?": {"a", "ä"},
-			"*b": {"a/b", "ab"}, "b[1]": {"b[1]"}, "b[*": {"b[1]"}, "a?": {"a*", "ab"}, "none*": nil,
-		} {
-			all, err := l.Held(t.Context(), pattern)
-			require.NoError(t, err)
-			require.Equal(t, want, namesOf(all), pattern)
-		}
-		_, err := l.Held(t.Context(), "a\nb")
-		require.ErrorIs(t, err, redlock.ErrConfig)
-		_, err = bare.Held(t.Context(), "*")
-		require.ErrorIs(t, err, redlock.ErrConfig)
-		all, err := bare.Held(t.Context(), "lock:a*")
-		require.NoError(t, err)
-		require.Equal(t, []string{"lock:a", "lock:a*", "lock:a/b", "lock:ab"}, namesOf(all))
-	})
-}
-
-// Many locks are read in many batches, and between them the servers have time for others.
-func TestHeldRestsBetweenBatches(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		mems := locktest.MemNodes(3)
-		l := locktest.OverMem(t, mems)
-		require.NoError(t, l.Init(t.Context()))
-		const names = 200
-		for i := range names {
-			for _, m := range mems[:2] {
-				m.Put(fmt.Sprintf("lock:%03d", i), "t", time.Minute)
-			}
-		}
-		for _, m := range mems {
-			m.Delay(10 * time.Millisecond)
-		}
-		began := time.Now()
-		all, err := l.Held(t.Context(), "")
-		require.NoError(t, err)
-		require.Len(t, all, names)
-		trips := names/10 + 2*(names/inspect.NamesAtOnce) // pages of ten, and batches with their rests
-		require.Greater(t, time.Since(began), time.Duration(trips)*10*time.Millisecond)
-	})
-}
-
-// On a Cluster every master is asked once, and a name is found in whichever bucket it lies.
-func TestHeldOnACluster(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		f := locktest.NewFakeCluster(4, 4)
-		l := locktest.OverFake(t, f.Votes(3))
-		require.NoError(t, l.Init(t.Context()))
-		var want []string
-		for i := range 20 {
-			want = append(want, fmt.Sprintf("n%02d", i))
-			lease, err := l.Acquire(t.Context(), want[i])
-			require.NoError(t, err)
-			defer func() { _ = lease.Release(context.Background()) }()
-		}
-		lease, err := l.Acquire(t.Context(), "with a bucket", redlock.WithBucket("b"))
-		require.NoError(t, err)
-		defer func() { _ = lease.Release(context.Background()) }()
-		all, err := l.Held(t.Context(), "")
-		require.NoError(t, err)
-		require.Equal(t, append(want, "with a bucket"), namesOf(all))
-		for _, pattern := range []string{"with*", "with a bucket"} {
-			all, err = l.Held(t.Context(), pattern)
-			require.NoError(t, err)
-			require.Equal(t, []string{"with a bucket"}, namesOf(all))
-			for _, mem := range f.Mems {
-				mem.Refuse(backend.Keys, errors.New("ERR an exact name needs no scan"))
-			}
-		}
-	})
-}
-
-// On a real Cluster a user with the rights that redlock acl prints finds every name once.
-func TestHeldOnARealCluster(t *testing.T) {
-	testmain.Long(t)
-	t.Parallel()
-	c := locktest.StartCluster(t, 3, 0)
-	rules, err := acl.Rules(acl.Need{Version: "7.0", Prefix: locktest.DefaultPrefix, Cluster: true})
-	require.NoError(t, err)
-	for _, m := range c.Masters {
-		a := &locktest.ACLServers{Admins: []*redis.Client{redis.NewClient(&redis.Options{Addr: m.Addr()})}}
-		defer a.Admins[0].Close()
-		a.Allow(t, rules)
-	}
-	l, err := redlock.New(redlock.Cluster(&redis.ClusterOptions{Addrs: []string{c.Masters[0].Addr()}, Username: locktest.ACLUser, Password: locktest.ACLPassword}, 3),
-		redlock.WithTTL(3*time.Second), redlock.WithMaxTTL(3*time.Second), redlock.WithNodeTimeout(time.Second))
-	require.NoError(t, err)
-	defer l.Close()
-	require.NoError(t, l.Init(t.Context()))
-	want := []string{"a", "b", "c", "d"}
-	for _, name := range want {
-		lease, err := l.Acquire(t.Context(), name)
-		require.NoError(t, err)
-		defer func() { _ = lease.Release(context.Background()) }()
-	}
-	all, err := l.Held(t.Context(), "")
-	require.NoError(t, err)
-	require.Equal(t, want, namesOf(all))
-}
-
-// TestBreakOneAfterTheOther: each of them is told, whoever was ended after it.
-func TestBreakOneAfterTheOther(t *testing.T) {
+// TestBreak_TellsEachOfSeveralHolders: each of them is told, whoever was ended after it.
+func TestBreak_TellsEachOfSeveralHolders(t *testing.T) {
 	locktest.SharedWorld(t, func(t *testing.T, mems []*memnode.Node, a, b *redlock.Locker) {
 		var leases []*redlock.Lease
 		for range 3 {
@@ -396,5 +469,36 @@ func TestBreakOneAfterTheOther(t *testing.T) {
 		for _, n := range mems {
 			require.NotContains(t, n.Keys(), "lock:x")
 		}
+	})
+}
+
+func TestBreak_EndsOneReaderOnly(t *testing.T) {
+	locktest.SharedWorld(t, func(t *testing.T, _ []*memnode.Node, a, b *redlock.Locker) {
+		ctx := t.Context()
+		one, err := a.AcquireShared(ctx, "x")
+		require.NoError(t, err)
+		two, err := a.AcquireShared(ctx, "x")
+		require.NoError(t, err)
+		synctest.Wait()
+		s, err := b.Inspect(ctx, "x")
+		require.NoError(t, err)
+		require.True(t, s.Known && s.Held)
+		require.Empty(t, s.Token)
+		require.ElementsMatch(t, []string{one.Token(), two.Token()}, s.Shared)
+		require.Greater(t, s.TTL, 9*time.Second)
+		require.Equal(t, s.Shared, s.Nodes[0].Shared)
+		require.NoError(t, b.Break(ctx, "x", one.Token()))
+		time.Sleep(5 * time.Second)
+		lost, ok := one.Err().(*redlock.LostError) //nolint:errorlint // the very one
+		require.True(t, ok, "%v", one.Err())
+		require.Equal(t, redlock.LostBroken, lost.Reason)
+		require.NoError(t, two.Err(), "no other reader")
+		s, err = b.Inspect(ctx, "x")
+		require.NoError(t, err)
+		require.Equal(t, []string{two.Token()}, s.Shared)
+		require.NoError(t, two.Release(ctx))
+		s, err = b.Inspect(ctx, "x")
+		require.NoError(t, err)
+		require.False(t, s.Held)
 	})
 }

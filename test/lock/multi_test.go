@@ -2,8 +2,11 @@ package lock_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -12,13 +15,14 @@ import (
 
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
+	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/memnode"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 	"github.com/redlock-go/redlock/internal/testing/redistest"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
-func TestAcquireAll(t *testing.T) {
+func TestAcquireAll_HoldsAllLocksOrNone(t *testing.T) {
 	fenced(t, []time.Duration{0, 0, 0}, func(t *testing.T, mems []*memnode.Node, l *redlock.Locker) {
 		one, err := l.Acquire(t.Context(), "b")
 		require.NoError(t, err)
@@ -51,8 +55,53 @@ func TestAcquireAll(t *testing.T) {
 	})
 }
 
+// Several names are all locked or none: nothing stays of a try that ended, and
+// nothing renews it.
+func TestAcquireAll_LeavesNothingWhenItFails(t *testing.T) {
+	names := []string{"a", "b", "c"}
+	for name, c := range map[string]struct {
+		try  func(ctx context.Context, w *scene, a *client) error
+		want error
+	}{
+		"the wait is up": {func(ctx context.Context, _ *scene, a *client) error {
+			_, err := a.AcquireAll(ctx, names, redlock.WithWait(500*time.Millisecond))
+			return err
+		}, redlock.ErrHeld},
+		"cancelled midway": {func(ctx context.Context, _ *scene, a *client) error {
+			ctx, cancel := context.WithCancel(ctx)
+			time.AfterFunc(500*time.Microsecond, cancel) // the nodes take 1 ms
+			_, err := a.AcquireAll(ctx, names)
+			return err
+		}, context.Canceled},
+		"a node stops midway": {func(ctx context.Context, w *scene, a *client) error {
+			time.AfterFunc(500*time.Microsecond, w.nodes[1].Hang)
+			time.AfterFunc(600*time.Millisecond, w.nodes[1].Resume)
+			_, err := a.AcquireAll(ctx, names, redlock.WithWait(500*time.Millisecond))
+			return err
+		}, redlock.ErrHeld},
+	} {
+		t.Run(name, func(t *testing.T) {
+			virtual(t, 3, func(t *testing.T, w *scene) {
+				theirs, a := w.client().held("c"), w.client()
+				w.warm(a)
+				require.ErrorIs(t, c.try(t.Context(), w, a), c.want)
+				w.pass(300 * time.Millisecond)
+				w.gone("lock:a")
+				w.gone("lock:b")
+				w.pass(time.Minute)
+				require.Zero(t, a.count(backend.Extend))
+				w.holds("lock:c", theirs.Token(), 0, 1, 2)
+				lease, err := w.client().AcquireAll(t.Context(), names[:2], redlock.WithWait(0))
+				require.NoError(t, err)
+				require.NoError(t, lease.Release(t.Context()))
+				require.NoError(t, theirs.Release(t.Context()))
+			})
+		})
+	}
+}
+
 // Two callers that name the same in another order.
-func TestAcquireAllDoesNotDeadlock(t *testing.T) {
+func TestDoAll_DoesNotDeadlockOnOppositeOrders(t *testing.T) {
 	fenced(t, []time.Duration{0, 0, 0}, func(t *testing.T, _ []*memnode.Node, l *redlock.Locker) {
 		done := make(chan error)
 		for _, names := range [][]string{{"a", "b"}, {"b", "a"}} {
@@ -71,9 +120,41 @@ func TestAcquireAllDoesNotDeadlock(t *testing.T) {
 	})
 }
 
+// Two clients that name the same in another order do not wait for each other for
+// ever.
+func TestML01_AnyOrderOfNames(t *testing.T) {
+	virtual(t, 3, func(t *testing.T, w *scene) {
+		w.first(3, func(n *memnode.Node) { n.Delay(time.Millisecond) })
+		var inside atomic.Int32
+		results := make(chan error)
+		for _, names := range [][]string{{"a", "b"}, {"b", "a"}} {
+			c := w.client()
+			go func() {
+				var all error
+				for range 1000 {
+					all = errors.Join(all, c.DoAll(t.Context(), names, func(context.Context) error {
+						inside.Add(1)
+						w.pass(time.Millisecond)
+						if inside.Add(-1) != 0 {
+							return errors.New("both are inside")
+						}
+						return nil
+					}))
+				}
+				results <- all
+			}()
+		}
+		require.NoError(t, <-results)
+		require.NoError(t, <-results)
+		w.pass(time.Second)
+		w.gone("lock:a")
+		w.gone("lock:b")
+	})
+}
+
 // The most names that a lease may hold, on a real server, where they are the keys of one
 // script; one more is refused before anything is sent.
-func TestAcquireAllAtMost128(t *testing.T) {
+func TestAcquireAll_TakesAtMost128Names_OnRedis(t *testing.T) {
 	l := locktest.OverServers(t, redistest.Start(t, 1, redisproc.Options{}))
 	require.NoError(t, l.Init(t.Context()))
 	var names []string
@@ -99,7 +180,7 @@ func TestAcquireAllAtMost128(t *testing.T) {
 }
 
 // Several names as one lease on the three masters of a real Cluster.
-func TestAcquireAllOnACluster(t *testing.T) {
+func TestAcquireAll_NeedsOneBucketInACluster_OnRedis(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
 	c := locktest.StartCluster(t, 3, 0)
@@ -148,7 +229,7 @@ func TestAcquireAllOnACluster(t *testing.T) {
 }
 
 // What holds several names is never handed over, so a grant takes one number.
-func TestAcquireAllTakesOneNumber(t *testing.T) {
+func TestAcquireAll_TakesOneFencingToken(t *testing.T) {
 	fenced(t, []time.Duration{0, 0, 0}, func(t *testing.T, mems []*memnode.Node, l *redlock.Locker) {
 		all, err := l.AcquireAll(t.Context(), []string{"a", "b"})
 		require.NoError(t, err)
@@ -169,5 +250,103 @@ func TestAcquireAllTakesOneNumber(t *testing.T) {
 			require.Greater(t, f, last)
 			last = f
 		}
+	})
+}
+
+func TestAcquireAll_IsWokenByItsLastLock(t *testing.T) {
+	for _, last := range []int{0, 1} {
+		for _, between := range []time.Duration{0, 300 * time.Millisecond, 5 * time.Second} {
+			t.Run(fmt.Sprint(last, " ", between), func(t *testing.T) {
+				atEachDistance(t, func(w *world) {
+					held := []*redlock.Lease{w.hold(hot), w.hold("other")}
+					w.join(0, w.process(), multiKind)
+					w.sleep(3 * time.Second)
+					w.release(held[1-last])
+					w.sleep(between)
+					freed := w.release(held[last])
+					w.within(5, w.lastGrant().Sub(freed), "from the release to the grant")
+				})
+			})
+		}
+	}
+}
+
+// The two locks are never free at the same time by themselves.
+func TestAcquireAll_IsNotStarvedByShortHolds(t *testing.T) {
+	atEachDistance(t, func(w *world) {
+		l, all := w.process(), w.processes(6)
+		for i, busy := range all {
+			w.keepBusy(i, busy, named([]string{hot, "other"}[i%2]), time.Duration(50+7*i)*time.Millisecond)
+		}
+		w.sleep(time.Second)
+		began := time.Now()
+		w.keepBusy(len(all), l, multiKind, 50*time.Millisecond)
+		turn := 100*time.Millisecond + 4*w.roundTrip
+		w.sleep(50 * turn)
+		for who := range len(all) + 1 {
+			require.Less(w, w.longestWait(who, began), 8*turn, "process %d", who)
+		}
+	})
+}
+
+// The holder of one lock wants the other one, for which a multi-lock has waited longer.
+func TestAcquireAll_LetsAHolderNest(t *testing.T) {
+	for _, names := range [][2]string{{hot, "other"}, {"other", hot}} {
+		for _, innerIsHeld := range []bool{false, true} {
+			t.Run(fmt.Sprint(names, innerIsHeld), func(t *testing.T) {
+				atEachDistance(t, func(w *world) {
+					l := w.process()
+					outer, err := l.Acquire(w.ctx, names[0])
+					require.NoError(w, err)
+					if innerIsHeld {
+						later(w.T, w.hold(names[1]), 3*time.Second)
+					}
+					w.join(1, w.process(), multiKind)
+					require.NoError(w, w.use(outer.Context(), 0, l, named(names[1]), 0, redlock.WithFair(), redlock.WithWait(5*time.Second+12*w.roundTrip)))
+					w.release(outer)
+					require.Equal(w, upTo(2), w.order())
+				})
+			})
+		}
+	}
+}
+
+func TestAcquireAll_IsRefusedInOneRound(t *testing.T) {
+	atEachDistance(t, func(w *world) {
+		var names []string
+		for i := range 128 {
+			names = append(names, fmt.Sprint("n", i))
+		}
+		w.hold(names[77])
+		l, began := w.process(), time.Now()
+		_, err := l.AcquireAll(w.ctx, names, redlock.WithWait(0))
+		w.within(1, time.Since(began), "a refusal")
+		var q *redlock.QuorumError
+		require.ErrorAs(w, err, &q)
+		require.ErrorIs(w, err, redlock.ErrHeld)
+		require.Greater(w, q.RetryAfter, 5*time.Second)
+		w.settle()
+		undoes := func(c backend.Call) bool { return c.Op == backend.Release } // where the answer came after the verdict
+		require.Len(w, slices.DeleteFunc(w.sentBy(l), undoes), 1)
+
+		w.callers.Go(func() { _, _ = l.AcquireAll(w.ctx, names) })
+		w.sleep(5 * time.Second)
+		w.sentBy(l)
+		w.sleep(6 * time.Second)
+		calls := w.sentBy(l)
+		require.LessOrEqual(w, len(calls), 10, "a waiter polls the one lock that is in its way")
+		require.False(w, slices.ContainsFunc(calls, func(c backend.Call) bool { return c.Op != backend.Register }))
+	})
+}
+
+// The multi-lock has its turn at one lock, and waits for the other one, whose holder wants the first.
+func TestAcquireAll_KeepsItsFirstTurnBriefly(t *testing.T) {
+	inWorld(t, time.Millisecond, func(w *world) {
+		first, _ := w.hold("other"), w.hold(hot)
+		w.wait(w.process(), multiKind)
+		w.settle()
+		q := w.process()
+		w.release(first)
+		w.served(100*time.Millisecond, q, named("other"))
 	})
 }

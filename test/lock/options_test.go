@@ -3,7 +3,9 @@ package lock_test
 import (
 	"bytes"
 	"context"
+	"errors"
 	"log/slog"
+	"math"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -14,12 +16,14 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/memnode"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
+	"github.com/redlock-go/redlock/redlocktest"
 )
 
 // cellLock is the lock that every kind of call wants: the one permit of the semaphore "s".
@@ -212,8 +216,21 @@ func tryCell(t *testing.T, kind, option, use string) {
 	}
 }
 
+func exportedLockOptions(t *testing.T) (names []string) {
+	files, err := filepath.Glob("../../*.go")
+	require.NoError(t, err)
+	for _, file := range files {
+		source, err := os.ReadFile(file)
+		require.NoError(t, err)
+		for _, m := range regexp.MustCompile(`(?m)^func (With\w+)\(.*\) LockOption`).FindAllSubmatch(source, -1) {
+			names = append(names, string(m[1]))
+		}
+	}
+	return names
+}
+
 // Every cell of the manual's table is tried, and every LockOption has a row there.
-func TestEveryCellOfTheTable(t *testing.T) {
+func TestLockOptions_ApplyAsTheManualsTableSays(t *testing.T) {
 	page, err := os.ReadFile("../../docs/reference.md")
 	require.NoError(t, err)
 	_, section, _ := strings.Cut(string(page), "\n## Calls and options\n")
@@ -235,56 +252,167 @@ func TestEveryCellOfTheTable(t *testing.T) {
 	require.ElementsMatch(t, exportedLockOptions(t), options)
 }
 
-func exportedLockOptions(t *testing.T) (names []string) {
-	files, err := filepath.Glob("../../*.go")
-	require.NoError(t, err)
-	for _, file := range files {
-		source, err := os.ReadFile(file)
-		require.NoError(t, err)
-		for _, m := range regexp.MustCompile(`(?m)^func (With\w+)\(.*\) LockOption`).FindAllSubmatch(source, -1) {
-			names = append(names, string(m[1]))
-		}
-	}
-	return names
-}
-
-// A caller that wants one permit asks one holder.
-func TestAskingASemaphoreAsksOneHolder(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		mems := locktest.InitialisedNodes(t, 3)
-		var asked atomic.Int32
-		holders := redlock.NewSemaphore(locktest.OverMem(t, mems), "imports", 8)
-		for range 8 {
-			go func() {
-				_ = holders.Do(t.Context(), func(ctx context.Context) error {
-					lease, _ := redlock.FromContext(ctx)
-					select {
-					case <-lease.Wanted():
-						asked.Add(1)
-					case <-ctx.Done():
-					}
-					return nil
-				})
-			}()
-		}
-		time.Sleep(time.Second)
-		require.NoError(t, redlock.NewSemaphore(locktest.OverMem(t, mems), "imports", 8).Do(t.Context(), func(context.Context) error { return nil }, redlock.WithAsking()))
-		time.Sleep(time.Minute)
-		require.EqualValues(t, 1, asked.Load())
-	})
-}
-
-// The asking ends with the call, also if the caller recovers from a panic of its Backoff.
-func TestAskingEndsWithAPanic(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		mems := locktest.InitialisedNodes(t, 3)
-		holder, err := locktest.OverMem(t, mems).Acquire(t.Context(), "x")
-		require.NoError(t, err)
-		require.Panics(t, func() {
-			_, _ = locktest.OverMem(t, mems).Acquire(t.Context(), "x", redlock.WithAsking(), redlock.WithBackoff(func(int) time.Duration { panic("!") }))
+func TestP02_Acquire_RefusesBadNamesBeforeAnyIO(t *testing.T) {
+	for what, c := range map[string]struct{ name, rule string }{
+		"empty":             {"", "must not be empty"},
+		"over-long":         {strings.Repeat("x", 513), "at most 512 bytes"},
+		"a newline":         {"a\nb", "control characters"},
+		"a null byte":       {"a\x00b", "control characters"},
+		"a C1 control":      {"a\u0085b", "control characters"},
+		"delete":            {"a\x7fb", "control characters"},
+		"bytes, not UTF-8":  {"a\xffb", "UTF-8"},
+		"half a character":  {"a\xe2\x82", "UTF-8"},
+		"64 KiB of letters": {strings.Repeat("y", 64<<10), "shorten it"},
+	} {
+		t.Run(what, func(t *testing.T) {
+			virtual(t, 3, func(t *testing.T, w *scene) {
+				c2 := w.client()
+				_, err := c2.Acquire(t.Context(), c.name)
+				configError(t, err, "name", c.rule)
+				require.Less(t, len(err.Error()), 300, "the error does not repeat what is too long")
+				_, err = c2.TryAcquire(t.Context(), c.name)
+				configError(t, err)
+				configError(t, c2.Do(t.Context(), c.name, nil))
+				_, err = c2.Inspect(t.Context(), c.name)
+				configError(t, err)
+				configError(t, c2.Break(t.Context(), c.name, "token"))
+				require.Empty(t, c2.sent, "nothing was sent")
+			})
 		})
-		time.Sleep(time.Minute)
-		require.NotContains(t, mems[0].Keys(), backend.AskPrefix+"lock:x")
-		require.NoError(t, holder.Release(t.Context()))
+	}
+	virtual(t, 3, func(t *testing.T, w *scene) {
+		for _, name := range []string{"a", strings.Repeat("x", 512), "x{b}y", "{}", "{{q}}", "é", "日本語", "a b", "*", "%s", `"`, ":"} {
+			require.NoError(t, w.client().held(name).Release(t.Context()), "%q", name)
+		}
 	})
+}
+
+func TestP02_Acquire_RefusesBadOptionsBeforeAnyIO(t *testing.T) {
+	many := func(n int) []redlock.Node { return redlocktest.NewNodes(n).Nodes() }
+	for what, c := range map[string]struct {
+		opt  redlock.Option
+		rule string
+	}{
+		"a TTL below the minimum":   {redlock.WithTTL(9 * time.Millisecond), "at least 10ms"},
+		"a TTL of zero":             {redlock.WithTTL(0), "at least 10ms"},
+		"a TTL below zero":          {redlock.WithTTL(-time.Second), "at least 10ms"},
+		"a TTL above the max":       {redlock.WithTTL(10*time.Second + 1), "at most the max TTL"},
+		"a TTL beyond all":          {redlock.WithTTL(math.MaxInt64), "at most the max TTL"},
+		"a max TTL below zero":      {redlock.WithMaxTTL(-1), "max TTL"},
+		"a max TTL beyond all":      {redlock.WithMaxTTL(math.MaxInt64), "max TTL"},
+		"a node timeout below zero": {redlock.WithNodeTimeout(-1), "node timeout"},
+		"a node timeout too long":   {redlock.WithNodeTimeout(time.Hour), "node timeout"},
+		"no drift at all":           {redlock.WithDrift(redlock.Drift{}), "drift"},
+		"a drift of NaN":            {redlock.WithDrift(redlock.Drift{Rate: math.NaN()}), "drift"},
+		"a drift that eats all":     {redlock.WithDrift(redlock.Drift{Fixed: time.Hour}), "allowance for clock drift"},
+		"a drift below zero":        {redlock.WithDrift(redlock.Drift{Rate: -1}), "drift"},
+		"a wait below zero":         {redlock.WithWait(-1), "wait"},
+		"no back-off":               {redlock.WithBackoff(nil), "backoff"},
+		"a max hold of zero":        {redlock.WithMaxHold(0), "max hold"},
+		"a min hold above the TTL":  {redlock.WithMinHold(time.Minute), "min hold"},
+		"a label too long":          {redlock.WithLabel(strings.Repeat("x", 513)), "label"},
+		"a label with a newline":    {redlock.WithLabel("a\nb"), "label"},
+		"a prefix with a newline":   {redlock.WithKeyPrefix("a\nb"), "key prefix"},
+		"a prefix too long":         {redlock.WithKeyPrefix(strings.Repeat("x", 200)), "key prefix"},
+	} {
+		t.Run(what, func(t *testing.T) {
+			_, err := redlock.New(many(3), c.opt)
+			configError(t, err, c.rule)
+			lo, ok := c.opt.(redlock.LockOption)
+			if !ok {
+				return
+			}
+			virtual(t, 3, func(t *testing.T, w *scene) { // the same, of a single call
+				if what == "a max TTL below the TTL" {
+					return
+				}
+				cl := w.client()
+				_, err := cl.Acquire(t.Context(), "x", lo)
+				configError(t, err, c.rule)
+				require.Empty(t, cl.sent)
+			})
+		})
+	}
+}
+
+func TestP02_BadArgumentsBeforeAnyIO(t *testing.T) {
+	bubble(t, 3, func(t *testing.T, l *redlock.Locker, nodes *redlocktest.Nodes) {
+		for i := range 3 {
+			nodes.At(i).Hang() // I/O would not come back
+		}
+		for _, c := range []struct {
+			what string
+			name string
+			opt  redlock.LockOption
+		}{
+			{"name", "", redlock.WithTTL(time.Second)},
+			{"name", strings.Repeat("x", 513), redlock.WithTTL(time.Second)},
+			{"name", "a\x00b", redlock.WithTTL(time.Second)},
+			{"name", "a\nb", redlock.WithTTL(time.Second)},
+			{"name", "\xff", redlock.WithTTL(time.Second)},
+			{"TTL", "x", redlock.WithTTL(0)},
+			{"TTL", "x", redlock.WithTTL(-time.Second)},
+			{"TTL", "x", redlock.WithTTL(999 * time.Microsecond)},
+			{"TTL", "x", redlock.WithTTL(9 * time.Millisecond)},
+			{"TTL", "x", redlock.WithTTL(11 * time.Second)},
+			{"TTL", "x", redlock.WithTTL(1<<63 - 1)},
+			{"wait", "x", redlock.WithWait(-2)},
+			{"max hold", "x", redlock.WithMaxHold(0)},
+			{"min hold", "x", redlock.WithMinHold(time.Minute)},
+			{"label", "x", redlock.WithLabel("a\x07")},
+			{"backoff", "x", redlock.WithBackoff(nil)},
+		} {
+			before := time.Now()
+			_, err := l.Acquire(t.Context(), c.name, c.opt)
+			conf, ok := errors.AsType[*redlock.ConfigError](err)
+			require.True(t, ok, "%s: %v", c.what, err)
+			require.Equal(t, c.what, conf.What)
+			require.ErrorIs(t, err, redlock.ErrConfig)
+			require.Equal(t, before, time.Now(), "took time")
+		}
+	})
+}
+
+func TestFullJitterWantsBothTimes(t *testing.T) {
+	for _, b := range []redlock.Backoff{redlock.FullJitter(0, -1), redlock.FullJitter(-1, 1), redlock.FullJitter(1, 0)} {
+		_, err := redlock.New([]redlock.Node{redlock.NodeOver(locktest.MemNodes(1)[0].Dialer())}, redlock.WithBackoff(b))
+		require.ErrorIs(t, err, redlock.ErrConfig)
+	}
+}
+
+// A lock key among the lock's own keys could be overwritten by another lock's
+// label, and then two would hold it.
+func TestTryAcquire_RefusesNamesAmongInternalKeys(t *testing.T) {
+	for prefix, name := range map[string]string{"": "redlock:l:x", "red": "lock:b:x", "redlock:": "x"} {
+		l := locktest.OverMem(t, locktest.MemNodes(1), redlock.WithKeyPrefix(prefix))
+		_, err := l.TryAcquire(t.Context(), name)
+		require.ErrorIs(t, err, redlock.ErrConfig)
+		require.ErrorContains(t, err, "redlock:")
+	}
+}
+
+func TestNew_RefusesBadNodes(t *testing.T) {
+	master := func(addr string) redlock.Node { return redlock.Master(&redis.Options{Addr: addr}) }
+	for what, nodes := range map[string][]redlock.Node{
+		"none":            nil,
+		"a zero value":    {{}},
+		"the same twice":  {master("127.0.0.1:1"), master("127.0.0.1:2"), master("127.0.0.1:1")},
+		"nil options":     {redlock.Master(nil)},
+		"a nil client":    {redlock.Client(nil)},
+		"two in Database": {redlock.Master(&redis.Options{Addr: "127.0.0.1:1", DB: 1}), redlock.Master(&redis.Options{Addr: "127.0.0.1:1", DB: 2})},
+	} {
+		t.Run(what, func(t *testing.T) {
+			_, err := redlock.New(nodes)
+			configError(t, err)
+		})
+	}
+	for _, url := range []string{
+		"", " ", "http://h", "redis://", "redis://h:0", "redis://h:99999", "redis://h:x", "redis://h/x", "redis://h/-1", "h:6379:1",
+		"redis://h:6379?what=1", "redis://h\n:6379",
+	} {
+		_, err := redlock.ParseNodes(url)
+		require.ErrorIs(t, err, redlock.ErrConfig, "%q", url)
+	}
+	_, err := redlock.ParseNodes()
+	require.ErrorIs(t, err, redlock.ErrConfig)
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"math/rand/v2"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -17,13 +16,13 @@ import (
 
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/core/backend"
-	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/waiters"
+	"github.com/redlock-go/redlock/internal/memnode"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
-func TestQueue_AFreeLockIsOnePlainSet(t *testing.T) {
+func TestAcquire_SendsOnePlainSetForAFreeLock(t *testing.T) {
 	inWorld(t, time.Millisecond, func(w *world) {
 		l := w.process()
 		isPlain := func() {
@@ -52,7 +51,7 @@ func TestQueue_AFreeLockIsOnePlainSet(t *testing.T) {
 	})
 }
 
-func TestRealQueue_AFreeLockIsOnePlainSet(t *testing.T) {
+func TestAcquire_SendsOnePlainSetForAFreeLock_OnRedis(t *testing.T) {
 	a := locktest.StartACL(t, 1)
 	l := a.Locker(t, 5*time.Second)
 	locktest.StopListWatch(l)
@@ -67,7 +66,7 @@ func TestRealQueue_AFreeLockIsOnePlainSet(t *testing.T) {
 	require.NoError(t, lease.Release(t.Context()))
 }
 
-func TestQueue_AProcessHasOneEntry(t *testing.T) {
+func TestAcquire_QueuesOneEntryPerProcess(t *testing.T) {
 	const callers, waited = 100, 10 * time.Second
 	forEachKind(t, func(w *world, k kind) {
 		held, l := w.hold(hot), w.process()
@@ -94,8 +93,15 @@ func TestQueue_AProcessHasOneEntry(t *testing.T) {
 	})
 }
 
+func upTo(n int) (all []int) {
+	for i := range n {
+		all = append(all, i)
+	}
+	return all
+}
+
 // Each process hears another majority first.
-func TestQueue_ProcessesGoInTheOrderOfTheirArrival(t *testing.T) {
+func TestAcquire_ServesProcessesInOrderOfArrival(t *testing.T) {
 	mixed := []kind{plainKind, fairKind, readerKind, multiKind, plainKind, readerKind, fairKind, multiKind, multiKind, readerKind, plainKind, plainKind}
 	for name, arrivals := range map[string][]kind{"locks": mixed, "semaphore": slices.Repeat([]kind{permitKind}, 8)} {
 		for _, skew := range []time.Duration{0, 300 * time.Millisecond, time.Hour} {
@@ -117,30 +123,7 @@ func TestQueue_ProcessesGoInTheOrderOfTheirArrival(t *testing.T) {
 	}
 }
 
-func TestQueue_AReleaseWakesEveryKind(t *testing.T) {
-	forEachKind(t, func(w *world, k kind) {
-		holder, l := w.process(), w.process()
-		for i := range 5 { // at any time between two polls
-			held, err := holder.Acquire(w.ctx, hot)
-			require.NoError(w, err)
-			w.join(i, l, k)
-			w.sleep(time.Duration(i) * 430 * time.Millisecond)
-			w.sentBy(l)
-			freed := w.release(held)
-			took, limit := w.lastGrant().Sub(freed), 2.0 // the release and the wake-up, and the round
-			polled := slices.ContainsFunc(w.sentBy(l), func(c backend.Call) bool { return c.Op == backend.Register })
-			switch {
-			case k.name == multiKind.name || k.name == permitKind.name:
-				limit += 2 // these read all their locks first, perhaps behind a poll that is under way
-			case polled && w.roundTrip <= node.NearLink:
-				limit++ // there one batch is in flight at a time, and a poll fell due just then
-			}
-			w.within(limit, took, "from the release to the grant")
-		}
-	})
-}
-
-func TestQueue_AReleaseKeepsTheLockForTheWaiter(t *testing.T) {
+func TestTryAcquire_DoesNotPassAWaiter(t *testing.T) {
 	for _, k := range []kind{plainKind, fairKind, readerKind, multiKind} {
 		t.Run(k.name, func(t *testing.T) {
 			inWorld(t, 100*time.Millisecond, func(w *world) {
@@ -157,8 +140,29 @@ func TestQueue_AReleaseKeepsTheLockForTheWaiter(t *testing.T) {
 	}
 }
 
+func TestSemaphore_ATryDoesNotPassAWaiter(t *testing.T) {
+	inWorld(t, 100*time.Millisecond, func(w *world) {
+		held, near := w.fill(w.process(), 3), w.processAt(func(int) time.Duration { return time.Millisecond })
+		w.join(0, w.process(), permitOf(3))
+		w.callers.Go(func() {
+			for w.use(w.ctx, 1, near, permitOf(3), 0, redlock.WithWait(0)) != nil && w.ctx.Err() == nil {
+			}
+		})
+		w.release(held[1])
+		require.Equal(w, upTo(2), w.order())
+	})
+}
+
+// behind returns a kind that stands in the queue of k, and has to wait for a caller of k.
+func behind(k kind) kind {
+	if k.name == readerKind.name {
+		return plainKind
+	}
+	return k
+}
+
 // The second caller of a process came after one other process, and before another.
-func TestQueue_AWaiterKeepsItsPlaceWhenTheOneBeforeItGivesUp(t *testing.T) {
+func TestAcquire_KeepsItsPlaceWhenAnEarlierCallerGivesUp(t *testing.T) {
 	forEachKind(t, func(w *world, k kind) {
 		held, all := w.hold(hot), w.processes(3)
 		ctx, giveUp := context.WithCancel(w.ctx)
@@ -176,7 +180,7 @@ func TestQueue_AWaiterKeepsItsPlaceWhenTheOneBeforeItGivesUp(t *testing.T) {
 	})
 }
 
-func TestQueue_WaitersKeepTheirPlacesWhileNodesRestartOneByOne(t *testing.T) {
+func TestAcquire_KeepsItsPlaceThroughARollingRestart(t *testing.T) {
 	for _, k := range []kind{plainKind, fairKind, multiKind, permitKind} {
 		for _, after := range firstOrAll(t, time.Second, 0, 30*time.Second) { // the last node is in quarantine, was not seen yet, or votes
 			t.Run(fmt.Sprint(k.name, " ", after), func(t *testing.T) {
@@ -198,75 +202,7 @@ func TestQueue_WaitersKeepTheirPlacesWhileNodesRestartOneByOne(t *testing.T) {
 	}
 }
 
-// mortal starts a process whose calls arrive nowhere once it has died, and which hears no wake-up then.
-func (w *world) mortal() (l *redlock.Locker, die func()) {
-	var dead atomic.Bool
-	l = locktest.Through(w.T, w.mems, func(_ int, calls []backend.Call, replies []backend.Reply, next locktest.Run) error {
-		if dead.Load() {
-			return errors.New("dead")
-		}
-		return next(calls, replies)
-	})
-	return l, func() { dead.Store(true); _ = l.Close() }
-}
-
-func TestQueue_DeadWaitersDelayTheOthersOnce(t *testing.T) {
-	forEachKind(t, func(w *world, k kind) {
-		held, l := w.hold(hot), w.process()
-		var deaths []func()
-		for range 5 {
-			doomed, die := w.mortal()
-			deaths = append(deaths, die)
-			w.callers.Go(func() { assert.ErrorIs(w, w.use(w.ctx, -1, doomed, k, 0), redlock.ErrClosed) })
-			w.sleep(330 * time.Millisecond)
-		}
-		w.join(0, l, behind(k))
-		for _, die := range deaths {
-			die()
-		}
-		require.Len(w, w.entries(0, k), 6)
-		freed := w.release(held)
-		w.within(6, w.lastGrant().Sub(freed)-waiters.EntryLife-5*time.Millisecond, "after the life of an entry")
-	})
-}
-
-func TestQueue_CloseLeavesAtOnce(t *testing.T) {
-	forEachKind(t, func(w *world, k kind) {
-		held, closing := w.hold(hot), w.process()
-		w.callers.Go(func() { assert.ErrorIs(w, w.use(w.ctx, -1, closing, k, 0), redlock.ErrClosed) })
-		w.settle()
-		w.join(0, w.process(), k)
-		require.NoError(w, closing.Close())
-		for node := range w.mems {
-			require.Len(w, w.entries(node, k), 1)
-		}
-		freed := w.release(held)
-		w.within(4, w.lastGrant().Sub(freed), "from the release to the grant")
-	})
-}
-
-func TestQueue_GoesOnAfterALeaseThatNobodyReleases(t *testing.T) {
-	for name, end := range map[string]func(w *world, held *redlock.Lease){
-		"expiry":   func(*world, *redlock.Lease) {},
-		"min hold": func(w *world, held *redlock.Lease) { w.release(held) },
-	} {
-		t.Run(name, func(t *testing.T) {
-			forEachKind(t, func(w *world, k kind) {
-				all := w.processes(3)
-				held := w.hold(hot, redlock.WithoutRenewal(), redlock.WithMinHold(locktest.DefaultTTL))
-				expires := time.Now().Add(locktest.DefaultTTL)
-				for i, next := range []kind{k, behind(k), k} {
-					w.join(i, all[i], next)
-				}
-				end(w, held)
-				require.Equal(w, upTo(3), w.order())
-				w.within(4, w.grants[0].at.Sub(expires)-5*time.Millisecond, "from the expiry to the grant")
-			})
-		})
-	}
-}
-
-func TestQueue_KeepsItsOrderAndPaceWhileANodeHangs(t *testing.T) {
+func TestAcquire_KeepsOrderAndPaceWhileANodeHangs(t *testing.T) {
 	for _, k := range kinds {
 		for _, before := range []bool{true, false} {
 			t.Run(fmt.Sprint(k.name, ", before they come: ", before), func(t *testing.T) {
@@ -289,7 +225,7 @@ func TestQueue_KeepsItsOrderAndPaceWhileANodeHangs(t *testing.T) {
 	}
 }
 
-func TestQueue_WaitersOutlastAnOutageOfAllNodes(t *testing.T) {
+func TestAcquire_OutlastsAnOutageOfAllNodes(t *testing.T) {
 	forEachKind(t, func(w *world, k kind) {
 		held := w.hold(hot)
 		for i, l := range w.processes(3) {
@@ -309,8 +245,105 @@ func TestQueue_WaitersOutlastAnOutageOfAllNodes(t *testing.T) {
 	})
 }
 
+func TestAcquire_IsDelayedOnceByDeadWaiters(t *testing.T) {
+	forEachKind(t, func(w *world, k kind) {
+		held, l := w.hold(hot), w.process()
+		var deaths []func()
+		for range 5 {
+			doomed, die := w.mortal()
+			deaths = append(deaths, die)
+			w.callers.Go(func() { assert.ErrorIs(w, w.use(w.ctx, -1, doomed, k, 0), redlock.ErrClosed) })
+			w.sleep(330 * time.Millisecond)
+		}
+		w.join(0, l, behind(k))
+		for _, die := range deaths {
+			die()
+		}
+		require.Len(w, w.entries(0, k), 6)
+		freed := w.release(held)
+		w.within(6, w.lastGrant().Sub(freed)-waiters.EntryLife-5*time.Millisecond, "after the life of an entry")
+	})
+}
+
+func TestClose_LeavesTheQueueAtOnce(t *testing.T) {
+	forEachKind(t, func(w *world, k kind) {
+		held, closing := w.hold(hot), w.process()
+		w.callers.Go(func() { assert.ErrorIs(w, w.use(w.ctx, -1, closing, k, 0), redlock.ErrClosed) })
+		w.settle()
+		w.join(0, w.process(), k)
+		require.NoError(w, closing.Close())
+		for node := range w.mems {
+			require.Len(w, w.entries(node, k), 1)
+		}
+		freed := w.release(held)
+		w.within(4, w.lastGrant().Sub(freed), "from the release to the grant")
+	})
+}
+
+// Whenever a wait ends, the nodes do not list the waiter any more: a release would
+// wake nobody there first.
+func TestAcquire_LeavesTheQueueWheneverItGivesUp(t *testing.T) {
+	const list = "redlock:q:lock:x"
+	for _, opts := range [][]redlock.LockOption{nil, {redlock.WithFair()}} {
+		virtual(t, 3, func(t *testing.T, w *scene) {
+			w.first(3, func(n *memnode.Node) { n.Delay(10 * time.Millisecond) })
+			lease, a := w.client().held("x"), w.client()
+			for i := range 3 { // what undoes it is faster, if it can be
+				a.fault(i, fault{slow: 20 * time.Millisecond, only: map[backend.Op]bool{backend.Register: true}})
+			}
+			listed := false
+			for after := range 120 {
+				ctx, cancel := context.WithTimeout(t.Context(), time.Duration(after)*time.Millisecond)
+				_, err := a.Acquire(ctx, "x", opts...)
+				cancel()
+				require.ErrorIs(t, err, context.DeadlineExceeded)
+				for _, n := range w.nodes {
+					listed = listed || slices.Contains(n.Keys(), list)
+				}
+				w.pass(100 * time.Millisecond)
+				for _, n := range w.nodes {
+					require.NotContains(t, n.Keys(), list, "given up after %d ms", after)
+				}
+			}
+			require.True(t, listed, "it never got as far")
+			require.NoError(t, lease.Release(t.Context()))
+		})
+	}
+}
+
+func TestAcquire_FollowsALeaseThatNobodyReleases(t *testing.T) {
+	for name, end := range map[string]func(w *world, held *redlock.Lease){
+		"expiry":   func(*world, *redlock.Lease) {},
+		"min hold": func(w *world, held *redlock.Lease) { w.release(held) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			forEachKind(t, func(w *world, k kind) {
+				all := w.processes(3)
+				held := w.hold(hot, redlock.WithoutRenewal(), redlock.WithMinHold(locktest.DefaultTTL))
+				expires := time.Now().Add(locktest.DefaultTTL)
+				for i, next := range []kind{k, behind(k), k} {
+					w.join(i, all[i], next)
+				}
+				end(w, held)
+				require.Equal(w, upTo(3), w.order())
+				w.within(4, w.grants[0].at.Sub(expires)-5*time.Millisecond, "from the expiry to the grant")
+			})
+		})
+	}
+}
+
+// longestWait returns the longest time without a grant to who, from since until now.
+func (w *world) longestWait(who int, since time.Time) (longest time.Duration) {
+	for _, g := range append(w.granted(), grant{who, time.Now()}) {
+		if g.who == who {
+			longest, since = max(longest, g.at.Sub(since)), g.at
+		}
+	}
+	return longest
+}
+
 // Callers of all kinds share processes, and some of them give up at any moment, also with the turn.
-func TestQueue_TheLockIsNotIdleAmongCallersThatGiveUp(t *testing.T) {
+func TestAcquire_IsNotHeldUpByCallersThatGiveUp(t *testing.T) {
 	for name, mix := range map[string][]kind{"locks": kinds[:4], "semaphore": {permitKind}} {
 		t.Run(name, func(t *testing.T) {
 			atEachDistance(t, func(w *world) {
@@ -330,137 +363,8 @@ func TestQueue_TheLockIsNotIdleAmongCallersThatGiveUp(t *testing.T) {
 	}
 }
 
-// behind returns a kind that stands in the queue of k, and has to wait for a caller of k.
-func behind(k kind) kind {
-	if k.name == readerKind.name {
-		return plainKind
-	}
-	return k
-}
-
-// Waiters that come and go must not take, or reserve, the nodes on which the holder has to set its key again.
-func TestQueue_AHolderRegainsRestartedNodes(t *testing.T) {
-	for _, k := range kinds {
-		t.Run(k.name, func(t *testing.T) {
-			inWorld(t, 30*time.Millisecond, func(w *world) {
-				held := w.hold(hot)
-				w.keepBusy(0, w.process(), k, 0)
-				for i, l := range w.processes(3) {
-					w.keepBusy(1+i, l, k, 0, redlock.WithWait(time.Duration(1+i)*370*time.Millisecond))
-				}
-				for _, n := range w.mems {
-					n.Forget()
-					w.sleep(25 * time.Second)
-					require.NoError(w, held.Err())
-					token, _, _ := n.Get("lock:" + hot)
-					require.Equal(w, held.Token(), token)
-				}
-				require.Empty(w, w.granted())
-			})
-		})
-	}
-}
-
-func TestQueue_AWaitEndsWhenItsTimeIsUp(t *testing.T) {
-	forEachKind(t, func(w *world, k kind) {
-		w.hold(hot, redlock.WithLabel("the holder"))
-		l := w.process()
-		for _, wait := range []time.Duration{w.roundTrip * 7 / 2, time.Second, 5 * time.Second} {
-			began := time.Now()
-			_, err := k.acquire(w.ctx, l, redlock.WithWait(wait))
-			require.Equal(w, wait, time.Since(began))
-			require.ErrorIs(w, err, redlock.ErrHeld)
-			q, ok := errors.AsType[*redlock.QuorumError](err)
-			require.True(w, ok)
-			require.Greater(w, q.RetryAfter, 5*time.Second, "what is left of the holder's lease")
-			if k.name != permitKind.name { // which has many holders
-				require.Equal(w, "the holder", q.Holder)
-				require.ErrorContains(w, err, "the holder")
-			}
-
-			ctx, cancel := context.WithTimeout(w.ctx, wait)
-			began = time.Now()
-			_, err = k.acquire(ctx, l)
-			cancel()
-			require.Equal(w, wait, time.Since(began))
-			require.ErrorIs(w, err, context.DeadlineExceeded)
-			require.ErrorIs(w, err, redlock.ErrHeld)
-		}
-	})
-}
-
-// The holder needs the node that is down, so to a newcomer it looks like the rival in a split vote.
-func TestQueue_AWaitEndsInTheMidstOfASplitVote(t *testing.T) {
-	const settleTime = 18 * region // a node timeout and eight round trips
-	for _, k := range kinds {
-		inWorld(t, region, func(w *world) {
-			l := w.process()
-			for _, n := range w.mems[:2] {
-				n.Put(locktest.DefaultPrefix+hot, strings.Repeat("z", 12), time.Minute) // every token comes before this one
-			}
-			w.mems[1].Kill()
-			for _, wait := range []time.Duration{region / 10, settleTime + 2*region} {
-				began := time.Now()
-				require.Error(w, w.use(w.ctx, 0, l, k, 0, redlock.WithWait(wait)))
-				w.within(5, time.Since(began)-max(wait, settleTime), fmt.Sprint(k.name, ", ", wait))
-			}
-		})
-	}
-}
-
-// A semaphore tries only a permit that its poll has found free, so here the rival comes between the two.
-func TestQueue_ASemaphoresWaitEndsInTheMidstOfASplitVote(t *testing.T) {
-	const wait = 350 * time.Millisecond // just over a node timeout
-	inWorld(t, region, func(w *world) {
-		l := w.cutOff(func(node int, calls []backend.Call) bool {
-			if node == 0 && has(calls, backend.Acquire) {
-				w.mems[0].Put(locktest.DefaultPrefix+hot, strings.Repeat("z", 12), time.Minute)
-			}
-			return false
-		})
-		w.mems[1].Kill()
-		began := time.Now()
-		require.Error(w, w.use(w.ctx, 0, l, permitKind, 0, redlock.WithWait(wait)))
-		require.Less(w, time.Since(began), wait+region)
-	})
-}
-
-// Three processes, each beside one node, want a free lock at the same moment.
-func TestQueue_OneOfSeveralVeryShortWaitsWins(t *testing.T) {
-	for _, k := range []kind{plainKind, multiKind} {
-		for seed := range uint64(20) {
-			inWorld(t, region, func(w *world) {
-				random := rand.New(rand.NewPCG(seed, 1))
-				var all []*redlock.Locker
-				for near := range 3 {
-					trips := slices.Repeat([]time.Duration{region/3 + time.Duration(random.Int64N(int64(region)))}, 3)
-					trips[near] = time.Millisecond
-					all = append(all, w.processAt(func(node int) time.Duration { return trips[node] }))
-				}
-				for who, l := range all {
-					w.callers.Go(func() { _ = w.use(w.ctx, who, l, k, 2*time.Second, redlock.WithWait(region)) })
-				}
-				require.Len(w, w.order(), 1, "%s, seed %d", k.name, seed)
-			})
-		}
-	}
-}
-
-// A wait that is shorter than a round trip still gets the nodes' verdict.
-func TestQueue_AVeryShortWaitGetsAVerdict(t *testing.T) {
-	forEachKind(t, func(w *world, k kind) {
-		held, l := w.hold(hot), w.process()
-		began := time.Now()
-		require.ErrorIs(w, w.use(w.ctx, 0, l, k, 0, redlock.WithWait(w.roundTrip/10)), redlock.ErrHeld)
-		w.within(2.1, time.Since(began), "a refusal")
-		w.release(held)
-		w.settle()
-		require.NoError(w, w.use(w.ctx, 0, l, k, 0, redlock.WithWait(w.roundTrip/10)), "the lock is free")
-	})
-}
-
 // The TTL of the first caller is over before the nodes' answers have come.
-func TestQueue_ACallerThatCannotWinHoldsUpNobody(t *testing.T) {
+func TestAcquire_IsNotHeldUpByACallerThatCannotWin(t *testing.T) {
 	for _, k := range kinds {
 		for process, where := range []string{"in its process", "in another process"} {
 			t.Run(k.name+" "+where, func(t *testing.T) {
@@ -483,25 +387,78 @@ func TestQueue_ACallerThatCannotWinHoldsUpNobody(t *testing.T) {
 	}
 }
 
-// Without the right to wake, or to queue, callers wait by their Backoff.
-func TestRealQueue_AUserWithFewRights(t *testing.T) {
-	testmain.Long(t)
-	t.Parallel()
-	for _, less := range []string{"-publish", "-subscribe", "resetchannels", "-@sortedset"} {
-		t.Run(less, func(t *testing.T) {
-			a := locktest.StartACL(t, 3)
-			a.Allow(t, a.Rules+" "+less)
-			var all []*redlock.Locker
+// served requires that a caller gets its lease within d.
+func (w *world) served(d time.Duration, l *redlock.Locker, k kind) {
+	w.Helper()
+	require.NoError(w, w.use(w.ctx, 0, l, k, 0, redlock.WithWait(d)))
+}
+
+// wait starts a caller that may never get its lease.
+func (w *world) wait(l *redlock.Locker, k kind, opts ...redlock.LockOption) {
+	w.callers.Go(func() { _ = w.use(w.ctx, 1, l, k, 0, opts...) })
+}
+
+func TestAcquire_IsNotHeldUpByAWaiterBehindALostLease(t *testing.T) {
+	inWorld(t, region, func(w *world) {
+		p, q := w.process(), w.process()
+		lease, err := p.Acquire(w.ctx, hot, redlock.WithoutRenewal())
+		require.NoError(w, err)
+		defer func() { _ = lease.Release(context.Background()) }()
+		w.wait(p, plainKind)
+		w.sleep(waiters.PollEvery + 3*region)
+		require.Len(w, w.entries(0, plainKind), 1, "operators see that waiter")
+		require.NoError(w, q.Break(w.ctx, hot, lease.Token()))
+		w.served(2*waiters.PollEvery, q, fairKind)
+	})
+}
+
+func TestAcquire_IsNotHeldUpByAWaiterWithoutAQuorum(t *testing.T) {
+	forEachKind(t, func(w *world, k kind) {
+		var cut atomic.Bool
+		lease, q := w.hold(hot), w.process()
+		w.wait(w.cutOff(func(node int, _ []backend.Call) bool { return node == 1 && cut.Load() }), k)
+		w.sleep(time.Second)
+		w.mems[2].Kill()
+		cut.Store(true)
+		w.release(lease)
+		w.served(3*waiters.EntryLife, q, rivalOf(k))
+	})
+}
+
+func TestAcquire_HasItsTurnAmongOtherKindsOfItsProcess(t *testing.T) {
+	for _, k := range []kind{fairKind, readerKind} {
+		inWorld(t, region, func(w *world) {
+			l := w.process()
+			for who := range 8 {
+				w.keepBusy(who, l, k, 100*time.Millisecond)
+				w.sleep(13 * time.Millisecond)
+			}
 			for range 3 {
-				all = append(all, locktest.OverRealGroup(t, a.Nodes, redlock.WithLogger(slog.New(slog.DiscardHandler))))
+				w.served(2*time.Second, l, plainKind)
 			}
-			require.NoError(t, all[0].Init(t.Context()))
-			for _, k := range kinds {
-				if less == "-@sortedset" && k.name == readerKind.name {
-					continue // readers are a sorted set
+		})
+	}
+}
+
+// Waiters that come and go must not take, or reserve, the nodes on which the holder has to set its key again.
+func TestAcquire_LeavesRestartedNodesToTheHolder(t *testing.T) {
+	for _, k := range kinds {
+		t.Run(k.name, func(t *testing.T) {
+			inWorld(t, 30*time.Millisecond, func(w *world) {
+				held := w.hold(hot)
+				w.keepBusy(0, w.process(), k, 0)
+				for i, l := range w.processes(3) {
+					w.keepBusy(1+i, l, k, 0, redlock.WithWait(time.Duration(1+i)*370*time.Millisecond))
 				}
-				contendForReal(t, all, k, 1)
-			}
+				for _, n := range w.mems {
+					n.Forget()
+					w.sleep(25 * time.Second)
+					require.NoError(w, held.Err())
+					token, _, _ := n.Get("lock:" + hot)
+					require.Equal(w, held.Token(), token)
+				}
+				require.Empty(w, w.granted())
+			})
 		})
 	}
 }
@@ -541,4 +498,42 @@ func contendForReal(t *testing.T, all []*redlock.Locker, k kind, places int32) {
 		w.release(lease)
 	}
 	w.callers.Wait()
+}
+
+// Without the right to wake, or to queue, callers wait by their Backoff.
+func TestAcquire_WaitsWithFewRights_OnRedis(t *testing.T) {
+	testmain.Long(t)
+	t.Parallel()
+	for _, less := range []string{"-publish", "-subscribe", "resetchannels", "-@sortedset"} {
+		t.Run(less, func(t *testing.T) {
+			a := locktest.StartACL(t, 3)
+			a.Allow(t, a.Rules+" "+less)
+			var all []*redlock.Locker
+			for range 3 {
+				all = append(all, locktest.OverRealGroup(t, a.Nodes, redlock.WithLogger(slog.New(slog.DiscardHandler))))
+			}
+			require.NoError(t, all[0].Init(t.Context()))
+			for _, k := range kinds {
+				if less == "-@sortedset" && k.name == readerKind.name {
+					continue // readers are a sorted set
+				}
+				contendForReal(t, all, k, 1)
+			}
+		})
+	}
+}
+
+func TestAcquire_QueuesReadersAndPermitsInACluster_OnRedis(t *testing.T) {
+	testmain.Long(t)
+	t.Parallel()
+	c := locktest.StartCluster(t, 3, 0)
+	for _, votes := range []int{1, 3} {
+		var all []*redlock.Locker
+		for range 3 {
+			all = append(all, locktest.OverCluster(t, c, votes, redlock.WithKeyPrefix(fmt.Sprint(votes, ":")), redlock.WithNodeTimeout(time.Second)))
+		}
+		require.NoError(t, all[0].Init(t.Context()))
+		contendForReal(t, all, permitOf(4), 4)
+		contendForReal(t, all, readerKind, 1)
+	}
 }

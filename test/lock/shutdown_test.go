@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -19,6 +20,123 @@ import (
 	"github.com/redlock-go/redlock/redlocktest"
 )
 
+func TestP10_Close_EndsLeasesAndWaitsAndLeavesTheKeys(t *testing.T) {
+	bubble(t, 3, func(t *testing.T, l *redlock.Locker, nodes *redlocktest.Nodes) {
+		lease, err := l.Acquire(t.Context(), "x")
+		require.NoError(t, err)
+		waiter := make(chan error, 2)
+		for range 2 {
+			go func() {
+				_, err := l.Acquire(context.Background(), "x")
+				waiter <- err
+			}()
+		}
+		synctest.Wait()
+		require.NoError(t, l.Close())
+		require.NoError(t, l.Close())
+		require.ErrorIs(t, <-waiter, redlock.ErrClosed)
+		require.ErrorIs(t, <-waiter, redlock.ErrClosed)
+		lost, ok := errors.AsType[*redlock.LostError](context.Cause(lease.Context()))
+		require.True(t, ok)
+		require.Equal(t, redlock.LostClosed, lost.Reason)
+		_, _, there := nodes.At(0).Get("lock:x")
+		require.True(t, there, "the key is left to its TTL")
+		_, err = l.TryAcquire(t.Context(), "y")
+		require.ErrorIs(t, err, redlock.ErrClosed)
+		require.ErrorIs(t, lease.Release(t.Context()), redlock.ErrLost)
+	})
+}
+
+// closingClock has somebody call Close at its n-th reading, and goes on once Close has
+// begun, as far as that comes.
+type closingClock struct {
+	l     atomic.Pointer[redlock.Locker]
+	at, n atomic.Int64
+	over  chan struct{}
+}
+
+func (*closingClock) AfterFunc(d time.Duration, f func()) func() bool {
+	return time.AfterFunc(d, f).Stop
+}
+
+func (c *closingClock) Now() time.Time {
+	if l := c.l.Load(); l != nil && c.n.Add(1) == c.at.Load() {
+		go func() {
+			_ = l.Close()
+			close(c.over)
+		}()
+		for range 100 { // the reader may have a lock that Close wants
+			runtime.Gosched()
+		}
+	}
+	return time.Now()
+}
+
+// Close ends the Context of every lease, whatever the scheduler does with it just then.
+func TestClose_EndsEveryContextAtAnyMoment(t *testing.T) {
+	readings := 0
+	for came := true; came; readings++ {
+		synctest.Test(t, func(t *testing.T) {
+			c := &closingClock{over: make(chan struct{})}
+			l := locktest.OverMem(t, locktest.MemNodes(3), redlock.WithClock(c), redlock.WithTTL(time.Second), redlock.WithLogger(slog.New(slog.DiscardHandler)))
+			require.NoError(t, l.Init(t.Context()))
+			var held []*redlock.Lease
+			for i := range 3 {
+				lease, err := l.Acquire(t.Context(), fmt.Sprint("x", i))
+				require.NoError(t, err)
+				lease.Context()
+				held = append(held, lease)
+			}
+			synctest.Wait()
+			c.at.Store(int64(readings + 1))
+			c.l.Store(l)
+			time.Sleep(time.Second) // renewals are due in it
+			if came = c.n.Load() > int64(readings); !came {
+				return
+			}
+			<-c.over
+			for _, lease := range held {
+				select {
+				case <-lease.Context().Done():
+				default:
+					t.Errorf("reading %d: Close has returned, and the Context of %v is not done", readings+1, lease.Names())
+				}
+			}
+		})
+	}
+	require.Greater(t, readings, 10)
+}
+
+// What looks at nodes or seals them says that the Locker is closed, and nothing of
+// nodes that are in trouble.
+func TestClose_MakesAdminCallsFailWithErrClosed(t *testing.T) {
+	l, nodes := redlocktest.NewLocker(t, 3)
+	require.NoError(t, l.Close())
+	to := nodes.Nodes()
+	verbs := map[string]func() error{
+		"Inspect":         func() error { _, err := l.Inspect(t.Context(), "x"); return err },
+		"Break":           func() error { return l.Break(t.Context(), "x", "3723d0c0-7e52-47d6-93de-dba9dbdabe60") },
+		"Init":            func() error { return l.Init(t.Context()) },
+		"InitForce":       func() error { return l.InitForce(t.Context()) },
+		"Seal":            func() error { _, err := l.Seal(t.Context(), 0); return err },
+		"Reseal":          func() error { return l.Reseal(t.Context()) },
+		"Retire":          func() error { return l.Retire(t.Context()) },
+		"Reconfigure":     func() error { return l.Reconfigure(t.Context(), to) },
+		"UndoReconfigure": func() error { return l.UndoReconfigure(t.Context(), to) },
+	}
+	for name, verb := range verbs {
+		for range 20 { // the pipelines and the Locker say it, in any order
+			err := verb()
+			require.ErrorIs(t, err, redlock.ErrClosed, name)
+			require.NotErrorIs(t, err, redlock.ErrNoQuorum, name)
+		}
+	}
+	for _, r := range l.Check(t.Context()) {
+		require.False(t, r.OK)
+		require.Contains(t, r.Findings[0].Do, "make another Locker")
+	}
+}
+
 const shutdownHop = 10 * time.Millisecond
 
 // twoReplicas returns the Lockers of two processes, whose three nodes take shutdownHop for an answer.
@@ -29,6 +147,62 @@ func twoReplicas(t *testing.T, opts ...redlock.Option) (old, next *redlock.Locke
 		nodes.At(i).Delay(shutdownHop)
 	}
 	return old, nodes.NewLocker(t), nodes
+}
+
+// Whenever the holder releases, and whichever acquire is under way, no key is left behind.
+func TestShutdown_LeavesNoKeyAtAnyMoment(t *testing.T) {
+	for at := time.Duration(0); at < 20*shutdownHop; at += shutdownHop / 4 {
+		synctest.Test(t, func(t *testing.T) {
+			old, next, _ := twoReplicas(t)
+			var all sync.WaitGroup
+			for _, name := range []string{"x", "x", "x", "y"} { // the callers of x hand over
+				all.Go(func() {
+					for old.Do(t.Context(), name, func(context.Context) error { time.Sleep(shutdownHop); return nil }) == nil {
+						continue
+					}
+				})
+			}
+			time.Sleep(at)
+			require.NoError(t, old.Shutdown(t.Context()))
+			all.Wait()
+			lease, err := next.AcquireAll(t.Context(), []string{"x", "y"}, redlock.WithWait(0))
+			require.NoError(t, err, at)
+			require.NoError(t, lease.Release(t.Context()))
+		})
+	}
+}
+
+func TestShutdown_ReachesAllGroups(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var groups []*redlock.Locker
+		for _, name := range []string{"a", "b"} {
+			l := redlocktest.NewNamedNodes(name, 1).NewLocker(t)
+			require.NoError(t, l.Init(t.Context()))
+			groups = append(groups, l)
+		}
+		sharded := redlock.Shard(groups...)
+		ended := make(chan error, len(groups))
+		for _, l := range groups {
+			go func() {
+				ended <- l.Do(t.Context(), "x", func(ctx context.Context) error { <-ctx.Done(); return context.Cause(ctx) })
+			}()
+		}
+		time.Sleep(time.Second)
+		require.NoError(t, sharded.Shutdown(t.Context()))
+		for range groups {
+			err := <-ended
+			require.ErrorIs(t, err, redlock.ErrShutdown)
+			require.NotErrorIs(t, err, redlock.ErrLost)
+		}
+	})
+}
+
+func holdLease(ctx context.Context, lease *redlock.Lease, err error, finish func(context.Context)) error {
+	if err != nil {
+		return err
+	}
+	finish(lease.Context())
+	return lease.Release(ctx)
 }
 
 // holds has the ways to hold a lock, each until its context ends and finish has returned.
@@ -56,17 +230,9 @@ var holds = map[string]func(ctx context.Context, l *redlock.Locker, finish func(
 	},
 }
 
-func holdLease(ctx context.Context, lease *redlock.Lease, err error, finish func(context.Context)) error {
-	if err != nil {
-		return err
-	}
-	finish(lease.Context())
-	return lease.Release(ctx)
-}
-
 // The holder takes three TTLs to finish, and keeps its lock for all that time. The successor has it at once afterwards,
 // although a waiter of the old process stood before it in the queue.
-func TestShutdownWaitsForHoldersAndPassesTheLockOn(t *testing.T) {
+func TestShutdown_WaitsForHoldersAndPassesTheLockOn(t *testing.T) {
 	for name, hold := range holds {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -110,7 +276,7 @@ func TestShutdownWaitsForHoldersAndPassesTheLockOn(t *testing.T) {
 }
 
 // A holder that does not stop may still be working, so its keys stay.
-func TestShutdownLeavesTheLockOfAHolderThatDoesNotStop(t *testing.T) {
+func TestShutdown_LeavesTheLockOfAHolderThatDoesNotStop(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		old, next, _ := twoReplicas(t)
 		var leases []*redlock.Lease
@@ -140,30 +306,7 @@ func TestShutdownLeavesTheLockOfAHolderThatDoesNotStop(t *testing.T) {
 	})
 }
 
-// Whenever the holder releases, and whichever acquire is under way, no key is left behind.
-func TestShutdownAtAnyMoment(t *testing.T) {
-	for at := time.Duration(0); at < 20*shutdownHop; at += shutdownHop / 4 {
-		synctest.Test(t, func(t *testing.T) {
-			old, next, _ := twoReplicas(t)
-			var all sync.WaitGroup
-			for _, name := range []string{"x", "x", "x", "y"} { // the callers of x hand over
-				all.Go(func() {
-					for old.Do(t.Context(), name, func(context.Context) error { time.Sleep(shutdownHop); return nil }) == nil {
-						continue
-					}
-				})
-			}
-			time.Sleep(at)
-			require.NoError(t, old.Shutdown(t.Context()))
-			all.Wait()
-			lease, err := next.AcquireAll(t.Context(), []string{"x", "y"}, redlock.WithWait(0))
-			require.NoError(t, err, at)
-			require.NoError(t, lease.Release(t.Context()))
-		})
-	}
-}
-
-func TestShutdownWaitsForNoLeaseThatIsOver(t *testing.T) {
+func TestShutdown_WaitsForNoLeaseThatIsOver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		old, next, _ := twoReplicas(t, redlock.WithLogger(slog.New(slog.DiscardHandler)))
 		expired, err := old.Acquire(t.Context(), "expired", redlock.WithoutRenewal(), redlock.WithTTL(time.Second))
@@ -184,7 +327,7 @@ func TestShutdownWaitsForNoLeaseThatIsOver(t *testing.T) {
 	})
 }
 
-func TestShutdownEndsTheWaitForACrashPause(t *testing.T) {
+func TestShutdown_EndsTheWaitForACrashPause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		crashed, waiting, _ := twoReplicas(t)
 		_, err := crashed.Acquire(t.Context(), "x", redlock.WithCrashPause(time.Hour))
@@ -204,33 +347,8 @@ func TestShutdownEndsTheWaitForACrashPause(t *testing.T) {
 	})
 }
 
-func TestShutdownOfAllGroups(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var groups []*redlock.Locker
-		for _, name := range []string{"a", "b"} {
-			l := redlocktest.NewNamedNodes(name, 1).NewLocker(t)
-			require.NoError(t, l.Init(t.Context()))
-			groups = append(groups, l)
-		}
-		sharded := redlock.Shard(groups...)
-		ended := make(chan error, len(groups))
-		for _, l := range groups {
-			go func() {
-				ended <- l.Do(t.Context(), "x", func(ctx context.Context) error { <-ctx.Done(); return context.Cause(ctx) })
-			}()
-		}
-		time.Sleep(time.Second)
-		require.NoError(t, sharded.Shutdown(t.Context()))
-		for range groups {
-			err := <-ended
-			require.ErrorIs(t, err, redlock.ErrShutdown)
-			require.NotErrorIs(t, err, redlock.ErrLost)
-		}
-	})
-}
-
 // A service flushes its metrics and traces after Shutdown, and exits.
-func TestShutdownWaitsForTheHooksOfARelease(t *testing.T) {
+func TestShutdown_WaitsForTheHooksOfARelease(t *testing.T) {
 	for name, end := range map[string]func(context.Context, *redlock.Lease) error{
 		"Release": func(ctx context.Context, lease *redlock.Lease) error { return lease.Release(ctx) },
 		"Ticket": func(ctx context.Context, lease *redlock.Lease) error {
@@ -259,7 +377,7 @@ func TestShutdownWaitsForTheHooksOfARelease(t *testing.T) {
 }
 
 // A second signal often calls Close. The lock was not passed on then, and no Shutdown may say that it was.
-func TestShutdownReportsTheLocksThatCloseHasLeft(t *testing.T) {
+func TestShutdown_ReportsTheLocksThatCloseHasLeft(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		old, _, _ := twoReplicas(t)
 		lease, err := old.Acquire(t.Context(), "x")
@@ -277,7 +395,7 @@ func TestShutdownReportsTheLocksThatCloseHasLeft(t *testing.T) {
 	})
 }
 
-func TestShutdownFailsTheReadinessProbe(t *testing.T) {
+func TestShutdown_FailsTheReadinessProbe(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		old, _, _ := twoReplicas(t)
 		lease, err := old.Acquire(t.Context(), "x")
@@ -296,7 +414,7 @@ func TestShutdownFailsTheReadinessProbe(t *testing.T) {
 
 // A holder may hear of the shutdown from an acquire that is refused. Its own context must not say otherwise, or stopped work
 // would count as failed. The other leases widen the moment in which the holder is not told yet.
-func TestShutdownShowsInTheContextOfDoOnceAcquiresAreRefused(t *testing.T) {
+func TestShutdown_ShowsInTheContextOfDoOnceAcquiresAreRefused(t *testing.T) {
 	for range 20 {
 		synctest.Test(t, func(t *testing.T) {
 			old, _ := redlocktest.NewLocker(t, 1)
@@ -346,7 +464,7 @@ func beginShutdown(ctx context.Context, l *redlock.Locker) <-chan error {
 	return ended
 }
 
-func TestShutdownLetsAHolderReenterItsLock(t *testing.T) {
+func TestShutdown_LetsAHolderReenterItsLock(t *testing.T) {
 	for name, c := range map[string]struct{ outer, inner doer }{
 		"lock": {doLock, doLock}, "permit": {doPermit, doPermit}, "multi-lock": {doBoth, doLock},
 	} {
@@ -374,7 +492,7 @@ func TestShutdownLetsAHolderReenterItsLock(t *testing.T) {
 }
 
 // Only the request to stop is kept from such a lease, and only if its caller has already heard it.
-func TestShutdownStillEndsALeaseThatWasNestedMeanwhile(t *testing.T) {
+func TestShutdown_StillEndsALeaseThatWasNestedMeanwhile(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		old, _, _ := twoReplicas(t, redlock.WithReentry())
 		outer, err := old.Acquire(t.Context(), "x")
@@ -401,7 +519,7 @@ func TestShutdownStillEndsALeaseThatWasNestedMeanwhile(t *testing.T) {
 	})
 }
 
-func TestShutdownWaitsForAHolderPastItsMaxHold(t *testing.T) {
+func TestShutdown_WaitsForAHolderPastItsMaxHold(t *testing.T) {
 	for name, hold := range holds {
 		for when, at := range map[string]time.Duration{"before": 59 * time.Second, "after": 61 * time.Second} {
 			t.Run(name+" "+when, func(t *testing.T) {
@@ -422,7 +540,7 @@ func TestShutdownWaitsForAHolderPastItsMaxHold(t *testing.T) {
 	}
 }
 
-func TestShutdownLetsAJobPastItsMaxHoldRecordItsEnd(t *testing.T) {
+func TestShutdown_LetsAJobPastItsMaxHoldRecordItsEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		old, next, _ := twoReplicas(t)
 		lease, err := old.Acquire(t.Context(), "x", redlock.WithMaxHold(time.Second), redlock.WithOncePer(time.Hour))
@@ -436,7 +554,7 @@ func TestShutdownLetsAJobPastItsMaxHoldRecordItsEnd(t *testing.T) {
 	})
 }
 
-func TestShutdownNamesAHolderPastItsMaxHoldUntilItsLeaseExpires(t *testing.T) {
+func TestShutdown_NamesAHolderPastItsMaxHoldUntilItsLeaseExpires(t *testing.T) {
 	for patience, named := range map[time.Duration]bool{3 * time.Second: true, 10 * time.Second: false} {
 		synctest.Test(t, func(t *testing.T) {
 			clock := &locktest.SuspendedClock{Start: time.Now()}
@@ -467,7 +585,7 @@ func (s hookedSchedule) Next(after time.Time) time.Time {
 	return after.Truncate(time.Hour).Add(time.Hour)
 }
 
-func TestShutdownReturnsWhileACallHangsInTheUsersFunction(t *testing.T) {
+func TestShutdown_ReturnsWhileACallHangsInTheUsersFunction(t *testing.T) {
 	for _, where := range []string{"AcquireStart", "AcquireDone", "Released", "Schedule", "Backoff"} {
 		synctest.Test(t, func(t *testing.T) {
 			mems, hung := locktest.InitialisedNodes(t, 1), make(chan struct{})

@@ -24,8 +24,6 @@ type every time.Duration
 
 func (e every) Next(t time.Time) time.Time { return t.Truncate(time.Duration(e)).Add(time.Duration(e)) }
 
-const day = 24 * time.Hour
-
 // runJob runs a job that ends at once with result.
 func runJob(t *testing.T, l *redlock.Locker, result error, opts ...redlock.LockOption) error {
 	return l.Do(t.Context(), "job", func(context.Context) error { return result }, opts...)
@@ -38,22 +36,8 @@ func requireDone(t *testing.T, err error) *redlock.DoneError {
 	return done
 }
 
-func jobOf(t *testing.T, l *redlock.Locker) redlock.JobStatus {
-	t.Helper()
-	job, err := l.Job(t.Context(), "job")
-	require.NoError(t, err)
-	return job
-}
-
-func outcomes(job redlock.JobStatus) (all []redlock.Outcome) {
-	for _, run := range job.Runs {
-		all = append(all, run.Outcome)
-	}
-	return all
-}
-
 // A run belongs to its tick: one that is late, or by hand, neither repeats the tick nor cancels the next.
-func TestARunBelongsToItsTick(t *testing.T) {
+func TestWithSchedule_RunsOncePerTick(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := locktest.OverMem(t, locktest.InitialisedNodes(t, 3))
 		nightly, first := redlock.WithSchedule(every(day)), time.Now()
@@ -73,7 +57,14 @@ func TestARunBelongsToItsTick(t *testing.T) {
 	})
 }
 
-func TestMissedTicksAreReportedAndNotMadeUp(t *testing.T) {
+func jobOf(t *testing.T, l *redlock.Locker) redlock.JobStatus {
+	t.Helper()
+	job, err := l.Job(t.Context(), "job")
+	require.NoError(t, err)
+	return job
+}
+
+func TestWithSchedule_ReportsMissedTicks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log bytes.Buffer
 		l := locktest.OverMem(t, locktest.InitialisedNodes(t, 3), redlock.WithLogger(slog.New(slog.NewTextHandler(&log, nil))))
@@ -94,7 +85,7 @@ func TestMissedTicksAreReportedAndNotMadeUp(t *testing.T) {
 }
 
 // Hosts that disagree about the tick each run their own, in rising order.
-func TestTicksThatDiffer(t *testing.T) {
+func TestWithSchedule_RunsDifferingTicksInOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mems := locktest.InitialisedNodes(t, 3)
 		l, early := locktest.OverMem(t, mems), locktest.OverMem(t, mems, locktest.NoLog, redlock.WithClock(wrongClock(3*time.Minute)))
@@ -108,12 +99,79 @@ func TestTicksThatDiffer(t *testing.T) {
 	})
 }
 
+// All hosts of a tick may have left before its run crashes. So the next run tells of it.
+func TestWithSchedule_ReportsALostRun(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var log bytes.Buffer
+		mems, hourly := locktest.InitialisedNodes(t, 3), redlock.WithSchedule(every(time.Hour))
+		host, l := locktest.OverMem(t, mems), locktest.OverMem(t, mems, redlock.WithLogger(slog.New(slog.NewTextHandler(&log, nil))))
+		_, err := host.Acquire(t.Context(), "job", hourly)
+		require.NoError(t, errors.Join(err, host.Close()))
+		for range 2 {
+			time.Sleep(time.Hour)
+			require.NoError(t, runJob(t, l, nil, hourly))
+			require.Equal(t, 1, strings.Count(log.String(), "was lost"))
+		}
+		require.Contains(t, jobOf(t, l).Runs[2].Host, fmt.Sprint("pid ", os.Getpid()))
+	})
+}
+
+// Callers do not pile up behind a long run, to run their ticks one after the other when it ends.
+func TestWithSchedule_EndsAWaitWithItsTick(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mems := locktest.InitialisedNodes(t, 3)
+		l, began := locktest.OverMem(t, mems), time.Now()
+		reader, err := locktest.OverMem(t, mems).AcquireShared(t.Context(), "job")
+		require.NoError(t, err)
+		time.Sleep(time.Minute)
+		var overdue *redlock.OverdueError
+		require.ErrorAs(t, runJob(t, l, nil, redlock.WithSchedule(every(time.Hour))), &overdue)
+		require.ErrorContains(t, overdue, "by readers")
+		require.Equal(t, time.Hour, time.Since(began))
+		require.NoError(t, reader.Release(t.Context()))
+	})
+}
+
+// A caller that is kept out by the run of its own tick or period is skipped. One that is kept out by an older holder
+// is told so.
+func TestDo_ReportsAnOverdueHolder(t *testing.T) {
+	for name, opts := range map[string][]redlock.LockOption{
+		"tick":          {redlock.WithSchedule(every(time.Hour))},
+		"period":        {redlock.WithOncePer(30 * time.Minute)},
+		"tick, rerun":   {redlock.WithSchedule(every(time.Hour)), redlock.WithRerun()},
+		"period, rerun": {redlock.WithOncePer(30 * time.Minute), redlock.WithRerun()},
+	} {
+		for _, byHand := range []bool{false, true} {
+			t.Run(fmt.Sprint(name, ", by hand ", byHand), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					mems := locktest.InitialisedNodes(t, 3)
+					l, began, own := locktest.OverMem(t, mems, redlock.WithWait(time.Second)), time.Now(), opts
+					if byHand {
+						own = nil
+					}
+					hung, err := locktest.OverMem(t, mems).Acquire(t.Context(), "job", own...)
+					require.NoError(t, err)
+					time.Sleep(time.Minute)
+					var overdue *redlock.OverdueError
+					require.NotErrorAs(t, runJob(t, l, nil, opts...), &overdue)
+					time.Sleep(time.Hour)
+					err = runJob(t, l, nil, opts...)
+					require.ErrorAs(t, err, &overdue)
+					require.ErrorIs(t, err, redlock.ErrHeld)
+					require.True(t, overdue.Since.Equal(began))
+					require.NoError(t, hung.Release(t.Context()))
+				})
+			})
+		}
+	}
+}
+
 // never is a schedule without ticks.
 type never struct{}
 
 func (never) Next(time.Time) time.Time { return time.Time{} }
 
-func TestTicksThatAreRefused(t *testing.T) {
+func TestWithTick_RefusesImplausibleTicks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mems := locktest.InitialisedNodes(t, 3)
 		l := locktest.OverMem(t, mems, locktest.NoLog)
@@ -136,8 +194,35 @@ func TestTicksThatAreRefused(t *testing.T) {
 	})
 }
 
+// Two near nodes have lost the run. A far one is heard if it answers within an eighth of the node timeout.
+func TestWithTick_HearsAFarNodeWithinTheTimeout(t *testing.T) {
+	for timeout, want := range map[time.Duration]error{250 * time.Millisecond: nil, time.Second: redlock.ErrDone} {
+		synctest.Test(t, func(t *testing.T) {
+			mems := locktest.InitialisedNodes(t, 3)
+			l, tick := locktest.OverMem(t, mems, redlock.WithNodeTimeout(timeout)), redlock.WithTick(time.Now())
+			require.NoError(t, runJob(t, l, nil, tick))
+			time.Sleep(time.Minute)
+			remove(mems[:2], backend.HistoryPrefix+"lock:job")
+			mems[2].Delay(50 * time.Millisecond)
+			require.ErrorIs(t, runJob(t, l, nil, tick), want)
+		})
+	}
+}
+
+func TestWithRerun_RepeatsOnlyTheFailedTick(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := locktest.OverMem(t, locktest.InitialisedNodes(t, 3))
+		tick, rerun, broken := redlock.WithTick(time.Now()), redlock.WithRerun(), errors.New("broken")
+		require.ErrorIs(t, runJob(t, l, broken, tick, rerun), broken)
+		requireDone(t, runJob(t, l, nil, redlock.WithTick(time.Now().Add(-time.Hour)), rerun))
+		require.NoError(t, runJob(t, l, nil, tick, rerun))
+		requireDone(t, runJob(t, l, nil, tick, rerun))
+		require.Equal(t, []redlock.Outcome{redlock.RunSucceeded, redlock.RunFailed}, outcomes(jobOf(t, l)))
+	})
+}
+
 // The last tick stays recorded, whatever else is run under the name.
-func TestHistoryIsBoundedAndKeepsTheLastTick(t *testing.T) {
+func TestJob_KeepsABoundedHistoryAndTheLastTick(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mems := locktest.InitialisedNodes(t, 3)
 		l := locktest.OverMem(t, mems)
@@ -164,7 +249,7 @@ func TestHistoryIsBoundedAndKeepsTheLastTick(t *testing.T) {
 }
 
 // The history tells how each run ended, and a skip tells how the run in its way did.
-func TestOutcomes(t *testing.T) {
+func TestJob_ReportsEachOutcome(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mems := locktest.InitialisedNodes(t, 3)
 		other, hourly := locktest.OverMem(t, mems), redlock.WithSchedule(every(time.Hour))
@@ -211,155 +296,31 @@ func TestOutcomes(t *testing.T) {
 	})
 }
 
-func TestRerunOfATick(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		l := locktest.OverMem(t, locktest.InitialisedNodes(t, 3))
-		tick, rerun, broken := redlock.WithTick(time.Now()), redlock.WithRerun(), errors.New("broken")
-		require.ErrorIs(t, runJob(t, l, broken, tick, rerun), broken)
-		requireDone(t, runJob(t, l, nil, redlock.WithTick(time.Now().Add(-time.Hour)), rerun))
-		require.NoError(t, runJob(t, l, nil, tick, rerun))
-		requireDone(t, runJob(t, l, nil, tick, rerun))
-		require.Equal(t, []redlock.Outcome{redlock.RunSucceeded, redlock.RunFailed}, outcomes(jobOf(t, l)))
-	})
-}
-
-// A caller that is kept out by the run of its own tick or period is skipped. One that is kept out by an older holder
-// is told so.
-func TestAnOverdueHolder(t *testing.T) {
-	for name, opts := range map[string][]redlock.LockOption{
-		"tick":          {redlock.WithSchedule(every(time.Hour))},
-		"period":        {redlock.WithOncePer(30 * time.Minute)},
-		"tick, rerun":   {redlock.WithSchedule(every(time.Hour)), redlock.WithRerun()},
-		"period, rerun": {redlock.WithOncePer(30 * time.Minute), redlock.WithRerun()},
-	} {
-		for _, byHand := range []bool{false, true} {
-			t.Run(fmt.Sprint(name, ", by hand ", byHand), func(t *testing.T) {
-				synctest.Test(t, func(t *testing.T) {
-					mems := locktest.InitialisedNodes(t, 3)
-					l, began, own := locktest.OverMem(t, mems, redlock.WithWait(time.Second)), time.Now(), opts
-					if byHand {
-						own = nil
-					}
-					hung, err := locktest.OverMem(t, mems).Acquire(t.Context(), "job", own...)
-					require.NoError(t, err)
-					time.Sleep(time.Minute)
-					var overdue *redlock.OverdueError
-					require.NotErrorAs(t, runJob(t, l, nil, opts...), &overdue)
-					time.Sleep(time.Hour)
-					err = runJob(t, l, nil, opts...)
-					require.ErrorAs(t, err, &overdue)
-					require.ErrorIs(t, err, redlock.ErrHeld)
-					require.True(t, overdue.Since.Equal(began))
-					require.NoError(t, hung.Release(t.Context()))
-				})
-			})
-		}
-	}
-}
-
-func TestAPeriodSaysWhereItDropsARun(t *testing.T) {
-	const hour = time.Hour
-	for name, c := range map[string]struct {
-		period time.Duration
-		runs   []time.Duration // before the call
-		want   bool
-	}{
-		"a late host":                  {12 * hour, []time.Duration{26 * hour, 2 * hour}, false},
-		"a late run the day before":    {12 * hour, []time.Duration{20 * hour, time.Minute}, false},
-		"the period is the interval":   {24 * hour, []time.Duration{24*hour - time.Second}, true},
-		"a run by hand in the evening": {12 * hour, []time.Duration{8 * hour}, true},
-		"a run by hand at night":       {12 * hour, []time.Duration{24 * hour, 3 * hour}, true},
-	} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				l, now := locktest.OverMem(t, locktest.InitialisedNodes(t, 3), redlock.WithOncePer(c.period)), time.Now().Add(2*day)
-				for _, before := range c.runs {
-					time.Sleep(time.Until(now.Add(-before)))
-					require.NoError(t, runJob(t, l, nil))
-				}
-				time.Sleep(time.Until(now))
-				done := requireDone(t, runJob(t, l, nil))
-				require.Equal(t, c.want, done.OffSchedule)
-				require.Equal(t, c.want, strings.Contains(done.Error(), "WithSchedule"))
-			})
-		})
-	}
-}
-
-// A period that limits how often a frequent caller runs a job drops nothing that was due.
-func TestAPeriodThatIsPolledSaysNothing(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		l := locktest.OverMem(t, locktest.InitialisedNodes(t, 3), redlock.WithOncePer(time.Hour))
-		for range 50 {
-			if err := runJob(t, l, nil); err != nil {
-				require.False(t, requireDone(t, err).OffSchedule)
-			}
-			time.Sleep(5 * time.Minute)
-		}
-		require.Len(t, jobOf(t, l).Runs, 5)
-	})
-}
-
-// All hosts of a tick may have left before its run crashes. So the next run tells of it.
-func TestTheNextRunReportsALostOne(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var log bytes.Buffer
-		mems, hourly := locktest.InitialisedNodes(t, 3), redlock.WithSchedule(every(time.Hour))
-		host, l := locktest.OverMem(t, mems), locktest.OverMem(t, mems, redlock.WithLogger(slog.New(slog.NewTextHandler(&log, nil))))
-		_, err := host.Acquire(t.Context(), "job", hourly)
-		require.NoError(t, errors.Join(err, host.Close()))
-		for range 2 {
-			time.Sleep(time.Hour)
-			require.NoError(t, runJob(t, l, nil, hourly))
-			require.Equal(t, 1, strings.Count(log.String(), "was lost"))
-		}
-		require.Contains(t, jobOf(t, l).Runs[2].Host, fmt.Sprint("pid ", os.Getpid()))
-	})
-}
-
-// Callers do not pile up behind a long run, to run their ticks one after the other when it ends.
-func TestAWaitEndsWithItsTick(t *testing.T) {
+func TestJobs_ListsByPattern(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mems := locktest.InitialisedNodes(t, 3)
-		l, began := locktest.OverMem(t, mems), time.Now()
-		reader, err := locktest.OverMem(t, mems).AcquireShared(t.Context(), "job")
+		l := locktest.OverMem(t, mems, locktest.NoLog)
+		for i := range 40 {
+			require.NoError(t, l.Do(t.Context(), fmt.Sprint("report:", 10+i), func(context.Context) error { return nil }, redlock.WithTick(time.Now())))
+		}
+		require.NoError(t, runJob(t, l, nil))
+		mems[1].Put(backend.RunPrefix+"lock:older", "token a host", time.Hour)
+		mems[0].Forget()
+		jobs, err := l.Jobs(t.Context(), "*")
 		require.NoError(t, err)
-		time.Sleep(time.Minute)
-		var overdue *redlock.OverdueError
-		require.ErrorAs(t, runJob(t, l, nil, redlock.WithSchedule(every(time.Hour))), &overdue)
-		require.ErrorContains(t, overdue, "by readers")
-		require.Equal(t, time.Hour, time.Since(began))
-		require.NoError(t, reader.Release(t.Context()))
+		require.Len(t, jobs, 41)
+		require.Equal(t, redlock.JobStatus{Name: "older", Runs: []redlock.RunRecord{{Label: "a host", Outcome: redlock.RunUnknown}}, PeriodLeft: time.Hour}, jobs[0])
+		jobs, err = l.Jobs(t.Context(), "report:4?")
+		require.NoError(t, err)
+		require.Len(t, jobs, 10)
+		mems[1].Kill()
+		_, err = l.Jobs(t.Context(), "*")
+		require.ErrorIs(t, err, redlock.ErrNoQuorum)
 	})
-}
-
-func TestAShorterPeriodTakesEffect(t *testing.T) {
-	for _, older := range []bool{false, true} {
-		synctest.Test(t, func(t *testing.T) {
-			mems := locktest.InitialisedNodes(t, 3)
-			l := locktest.OverMem(t, mems)
-			require.NoError(t, runJob(t, l, nil, redlock.WithOncePer(15*day)))
-			synctest.Wait()
-			if older { // an older client writes the marker alone
-				remove(mems, backend.HistoryPrefix+"lock:job")
-			}
-			time.Sleep(time.Minute)
-			require.Equal(t, 59*time.Minute, requireDone(t, runJob(t, l, nil, redlock.WithOncePer(time.Hour))).RetryAfter)
-			time.Sleep(59 * time.Minute)
-			require.NoError(t, runJob(t, l, nil, redlock.WithOncePer(time.Hour)))
-			require.Equal(t, time.Hour, jobOf(t, l).PeriodLeft)
-			done := requireDone(t, runJob(t, l, nil, redlock.WithOncePer(day)))
-			require.Equal(t, time.Hour, done.RetryAfter, "a longer one begins with the next run")
-			require.False(t, done.OffSchedule)
-			time.Sleep(time.Minute)
-			require.NoError(t, l.Do(t.Context(), "job", func(context.Context) error { time.Sleep(2 * time.Minute); return nil }, redlock.WithOncePer(time.Minute)))
-			require.Zero(t, jobOf(t, l).PeriodLeft, "after a run that outlasts its period")
-		})
-	}
 }
 
 // Reset ends a period and a crash pause, also for a caller that waits, and a node that was away does not undo it.
-func TestReset(t *testing.T) {
+func TestReset_EndsAPeriodAndACrashPause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mems := locktest.InitialisedNodes(t, 3)
 		once, pause, tick := redlock.WithOncePer(day), redlock.WithCrashPause(time.Hour), redlock.WithTick(time.Now())
@@ -400,7 +361,7 @@ func TestReset(t *testing.T) {
 }
 
 // The clocks of a host and of the nodes were a month ahead, and are put right.
-func TestResetCancelsATickOfWrongClocks(t *testing.T) {
+func TestReset_CancelsATickOfWrongClocks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mems := locktest.InitialisedNodes(t, 1)
 		l := locktest.OverMem(t, mems)
@@ -412,28 +373,5 @@ func TestResetCancelsATickOfWrongClocks(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, redlock.ResetResult{Tick: true}, ended)
 		require.NoError(t, runJob(t, l, nil, redlock.WithTick(time.Now())))
-	})
-}
-
-func TestJobs(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		mems := locktest.InitialisedNodes(t, 3)
-		l := locktest.OverMem(t, mems, locktest.NoLog)
-		for i := range 40 {
-			require.NoError(t, l.Do(t.Context(), fmt.Sprint("report:", 10+i), func(context.Context) error { return nil }, redlock.WithTick(time.Now())))
-		}
-		require.NoError(t, runJob(t, l, nil))
-		mems[1].Put(backend.RunPrefix+"lock:older", "token a host", time.Hour)
-		mems[0].Forget()
-		jobs, err := l.Jobs(t.Context(), "*")
-		require.NoError(t, err)
-		require.Len(t, jobs, 41)
-		require.Equal(t, redlock.JobStatus{Name: "older", Runs: []redlock.RunRecord{{Label: "a host", Outcome: redlock.RunUnknown}}, PeriodLeft: time.Hour}, jobs[0])
-		jobs, err = l.Jobs(t.Context(), "report:4?")
-		require.NoError(t, err)
-		require.Len(t, jobs, 10)
-		mems[1].Kill()
-		_, err = l.Jobs(t.Context(), "*")
-		require.ErrorIs(t, err, redlock.ErrNoQuorum)
 	})
 }

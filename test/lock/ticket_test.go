@@ -5,11 +5,7 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"errors"
-	"io"
-	"log/slog"
 	"sync"
-	"sync/atomic"
-	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -35,7 +31,7 @@ func givenAway(t *testing.T, stands time.Duration, opts ...redlock.LockOption) (
 }
 
 // A lease goes to another process: at each moment somebody has the name, and the rest is kept out.
-func TestTicket(t *testing.T) {
+func TestTicket_PassesTheLeaseToAnotherProcess(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		giver, taker, old, ticket := givenAway(t, time.Minute, redlock.WithFencing())
 		require.ErrorIs(t, context.Cause(old.Context()), redlock.ErrGivenAway)
@@ -80,8 +76,39 @@ func TestTicket(t *testing.T) {
 	})
 }
 
+// Tickets and wishes go over real servers, with the rights that redlock acl prints.
+func TestTicket_PassesTheLeaseToAnotherProcess_OnRedis(t *testing.T) {
+	t.Parallel()
+	a := locktest.StartACL(t, 3)
+	giver, taker := a.Locker(t, time.Second), a.Locker(t, time.Second)
+	require.NoError(t, giver.Init(t.Context()))
+	old, err := giver.Acquire(t.Context(), "x", redlock.WithFencing(), redlock.WithLabel("web"))
+	require.NoError(t, err)
+	require.NoError(t, taker.AskFor(t.Context(), "x"))
+	<-old.Wanted()
+	ticket, err := old.Ticket(t.Context(), time.Minute)
+	require.NoError(t, err)
+	_, err = taker.TryAcquire(t.Context(), "x")
+	require.ErrorIs(t, err, redlock.ErrHeld)
+
+	lease, err := taker.Redeem(t.Context(), ticket, redlock.WithLabel("worker"))
+	require.NoError(t, err)
+	require.Greater(t, lease.Fence(), old.Fence())
+	s, err := giver.Inspect(t.Context(), "x")
+	require.NoError(t, err)
+	require.Equal(t, []string{lease.Token(), "worker"}, []string{s.Token, s.Label})
+	_, err = giver.Redeem(t.Context(), ticket)
+	require.Equal(t, &redlock.TicketError{Name: "x", Used: true}, err)
+	require.NoError(t, lease.Release(t.Context()))
+	next, err := giver.TryAcquire(t.Context(), "x", redlock.WithFencing())
+	require.NoError(t, err)
+	require.Greater(t, next.Fence(), lease.Fence())
+	require.NoError(t, next.Release(t.Context()))
+	require.Empty(t, a.Refused(t))
+}
+
 // Nobody redeems it: the name is free when its time is up.
-func TestTicketThatNobodyRedeems(t *testing.T) {
+func TestTicket_ExpiresUnlessRedeemed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, taker, _, ticket := givenAway(t, 35*time.Second)
 		start := time.Now()
@@ -97,7 +124,7 @@ func TestTicketThatNobodyRedeems(t *testing.T) {
 }
 
 // A process may end once it has given its lease away.
-func TestTicketOutlivesItsProcess(t *testing.T) {
+func TestTicket_OutlivesItsProcess(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		giver, taker, _, ticket := givenAway(t, time.Minute, redlock.WithCrashPause(time.Minute))
 		require.NoError(t, giver.Close())
@@ -113,7 +140,7 @@ func TestTicketOutlivesItsProcess(t *testing.T) {
 }
 
 // Of many who redeem a ticket at the same moment one has the lease, or none where they split the nodes.
-func TestTicketIsRedeemedOnce(t *testing.T) {
+func TestRedeem_SucceedsOnceAtMost(t *testing.T) {
 	giver, taker, _, ticket := givenAway(t, time.Minute)
 	var all sync.WaitGroup
 	leases, errs := make(chan *redlock.Lease, 20), make(chan error, 20)
@@ -140,7 +167,7 @@ func TestTicketIsRedeemedOnce(t *testing.T) {
 }
 
 // What cannot be given away, and what is no ticket, is refused in words that say what to do.
-func TestTicketRefusals(t *testing.T) {
+func TestTicket_RefusesBadInputWithAdvice(t *testing.T) {
 	giver, taker, _, ticket := givenAway(t, time.Minute)
 	refused := func(err error, what string) {
 		t.Helper()
@@ -189,7 +216,7 @@ func TestTicketRefusals(t *testing.T) {
 }
 
 // Neither the ticket nor an error of it shows the token to a reader, and any JSON carries it.
-func TestTicketIsText(t *testing.T) {
+func TestTicket_IsTextThatHidesTheToken(t *testing.T) {
 	_, taker, old, ticket := givenAway(t, time.Minute)
 	require.NotContains(t, ticket, old.Token())
 	require.Regexp(t, `^[-_.A-Za-z0-9]{100,500}$`, ticket)
@@ -203,29 +230,8 @@ func TestTicketIsText(t *testing.T) {
 	require.NotContains(t, errors.Join(err).Error(), lease.Token())
 }
 
-// Where no majority confirms a ticket there is none, and the lease goes on.
-func TestTicketWithoutAMajority(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		nodes := locktest.InitialisedNodes(t, 3)
-		l := locktest.OverMem(t, nodes)
-		lease, err := l.Acquire(t.Context(), "x")
-		require.NoError(t, err)
-		nodes[0].Hang()
-		nodes[1].Hang()
-		_, err = lease.Ticket(t.Context(), time.Hour)
-		require.ErrorIs(t, err, redlock.ErrNoQuorum)
-		require.NoError(t, lease.Err())
-		require.Less(t, time.Until(lease.Until()), locktest.DefaultTTL, "nobody relies on a key for longer")
-		nodes[0].Resume()
-		nodes[1].Resume()
-		time.Sleep(time.Minute)
-		require.Less(t, time.Until(lease.Until()), locktest.DefaultTTL)
-		require.NoError(t, lease.Release(t.Context()))
-	})
-}
-
 // Clients that know no tickets see a holder all the time, before the ticket is redeemed and after.
-func TestTicketAndOlderClients(t *testing.T) {
+func TestTicket_KeepsOlderClientsOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nodes := locktest.InitialisedNodes(t, 3)
 		l := locktest.OverMem(t, nodes)
@@ -259,47 +265,25 @@ func TestTicketAndOlderClients(t *testing.T) {
 	})
 }
 
-// cutDialer breaks the connection once a lock was taken over, before the answer is out.
-type cutDialer struct {
-	backend.Dialer
-	cut *atomic.Bool
-}
-
-func (d cutDialer) Dial(ctx context.Context, timeout time.Duration) (backend.Conn, error) {
-	c, err := d.Dialer.Dial(ctx, timeout)
-	return locktest.Intercept(c, func(calls []backend.Call, replies []backend.Reply, next locktest.Run) error {
-		err := next(calls, replies)
-		for i := range calls {
-			if calls[i].From != "" && d.cut.Swap(false) {
-				clear(replies)
-				c.Close()
-				return io.EOF
-			}
+// A ticket of format 6 is a key that stands for long, without a record.
+func TestRedeem_AcceptsATicketWithoutARecord(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mems := locktest.InitialisedNodes(t, 3)
+		l := locktest.OverMem(t, mems)
+		for _, m := range mems {
+			m.Put("lock:x", "giver", time.Hour)
 		}
-		return err
-	}), err
-}
-
-// A connection that breaks in the middle of a Redeem does not use up the ticket.
-func TestRedeemOverABrokenConnection(t *testing.T) {
-	var cut atomic.Bool
-	cut.Store(true)
-	l, err := redlock.New([]redlock.Node{redlock.NodeOver(cutDialer{locktest.MemNodes(1)[0].Dialer(), &cut})})
-	require.NoError(t, err)
-	defer l.Close()
-	require.NoError(t, l.Init(t.Context()))
-	lease, err := l.Acquire(t.Context(), "x")
-	require.NoError(t, err)
-	ticket, err := lease.Ticket(t.Context(), time.Minute)
-	require.NoError(t, err)
-	lease, err = l.Redeem(t.Context(), ticket)
-	require.NoError(t, err)
-	require.False(t, cut.Load())
-	require.NoError(t, lease.Release(t.Context()))
+		ticket := token.Ticket{Name: "x", Token: "giver", Namespace: `3 nodes, max TTL 10s, key prefix "lock:"`}
+		_, err := l.TryAcquire(t.Context(), "x")
+		require.ErrorIs(t, err, redlock.ErrHeld)
+		useUp(t, mems, ticket.Text())
+		_, err = l.Redeem(t.Context(), ticket.Text())
+		require.Equal(t, &redlock.TicketError{Name: "x", Used: true}, err)
+	})
 }
 
 // Those who wait in the giver's process wait for the new holder from then on.
-func TestTicketAndWhoeverWaitsHere(t *testing.T) {
+func TestTicket_MakesLocalWaitersFollowTheRedeemer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		giver, taker, old, ticket := givenAway(t, time.Minute)
 		require.Equal(t, redlock.ErrGivenAway, old.Release(t.Context()))
@@ -338,88 +322,9 @@ func TestTicketAndWhoeverWaitsHere(t *testing.T) {
 	})
 }
 
-// A ticket that most nodes have forgotten is over, and to see that takes one round.
-func TestTicketThatOneNodeRemembers(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		nodes := locktest.InitialisedNodes(t, 3)
-		l := locktest.OverMem(t, nodes)
-		lease, err := l.Acquire(t.Context(), "x")
-		require.NoError(t, err)
-		ticket, err := lease.Ticket(t.Context(), time.Minute)
-		require.NoError(t, err)
-		synctest.Wait()
-		nodes[0].Delete("lock:x")
-		nodes[1].Delete("lock:x")
-		start := time.Now()
-		_, err = l.Redeem(t.Context(), ticket)
-		require.Equal(t, &redlock.TicketError{Name: "x"}, err)
-		require.Zero(t, time.Since(start))
-		_, err = l.TryAcquire(t.Context(), "x")
-		require.NoError(t, err, "and nothing of it is left")
-	})
-}
-
-// A node that was away when a ticket was redeemed does not keep the old token for the time of the ticket.
-func TestTicketAndANodeThatWasAway(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		nodes := locktest.MemNodes(3)
-		l := locktest.OverMem(t, nodes, redlock.WithLogger(slog.New(slog.DiscardHandler)))
-		require.NoError(t, l.Init(t.Context()))
-		old, err := l.Acquire(t.Context(), "x")
-		require.NoError(t, err)
-		synctest.Wait() // until all nodes have it
-		ticket, err := old.Ticket(t.Context(), time.Hour)
-		require.NoError(t, err)
-		synctest.Wait()
-		nodes[2].Kill()
-		lease, err := l.Redeem(t.Context(), ticket)
-		require.NoError(t, err)
-		nodes[2].Start()
-		time.Sleep(5 * time.Minute)
-		token, _, _ := nodes[2].Get("lock:x")
-		require.Equal(t, lease.Token(), token)
-		require.NoError(t, lease.Release(t.Context()))
-	})
-}
-
-// unreachable is a node that one of two processes does not reach.
-type unreachable struct{ backend.Dialer }
-
-func (unreachable) Dial(context.Context, time.Duration) (backend.Conn, error) {
-	return nil, syscall.ECONNREFUSED
-}
-
-// What waits for a slow node when the lease is given away does not go out later: the key would stand
-// there for a ticket that was redeemed long ago.
-func TestTicketAndASlowNode(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		nodes := locktest.MemNodes(3)
-		giver := locktest.OverMem(t, nodes)
-		taker, err := redlock.New([]redlock.Node{redlock.NodeOver(nodes[0].Dialer()), redlock.NodeOver(nodes[1].Dialer()), redlock.NodeOver(unreachable{nodes[2].Dialer()})},
-			redlock.WithLogger(slog.New(slog.DiscardHandler)))
-		require.NoError(t, err)
-		defer taker.Close()
-		require.NoError(t, giver.Init(t.Context()))
-		old, err := giver.Acquire(t.Context(), "x")
-		require.NoError(t, err)
-		synctest.Wait()
-		nodes[2].Hang()
-		require.NoError(t, old.Extend(t.Context(), time.Second)) // behind which the ticket's waits
-		synctest.Wait()                                          // until it is out: else both may share a batch
-		ticket, err := old.Ticket(t.Context(), time.Hour)
-		require.NoError(t, err)
-		lease, err := taker.Redeem(t.Context(), ticket)
-		require.NoError(t, err)
-		require.NoError(t, lease.Release(t.Context()))
-		nodes[2].Resume()
-		time.Sleep(2 * locktest.DefaultTTL)
-		require.NotContains(t, nodes[2].Keys(), "lock:x")
-	})
-}
-
 // The pause after a crash goes along with the ticket: it concerns the new holder, and a late
 // Release by the old one does not end it.
-func TestTicketKeepsTheCrashPause(t *testing.T) {
+func TestTicket_CarriesTheCrashPause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		giver, taker, old, ticket := givenAway(t, time.Minute, redlock.WithCrashPause(time.Minute))
 		require.Equal(t, redlock.ErrGivenAway, old.Release(t.Context()))
@@ -434,33 +339,46 @@ func TestTicketKeepsTheCrashPause(t *testing.T) {
 	})
 }
 
-// Tickets and wishes go over real servers, with the rights that redlock acl prints.
-func TestTicketOnServers(t *testing.T) {
-	t.Parallel()
-	a := locktest.StartACL(t, 3)
-	giver, taker := a.Locker(t, time.Second), a.Locker(t, time.Second)
-	require.NoError(t, giver.Init(t.Context()))
-	old, err := giver.Acquire(t.Context(), "x", redlock.WithFencing(), redlock.WithLabel("web"))
-	require.NoError(t, err)
-	require.NoError(t, taker.AskFor(t.Context(), "x"))
-	<-old.Wanted()
-	ticket, err := old.Ticket(t.Context(), time.Minute)
-	require.NoError(t, err)
-	_, err = taker.TryAcquire(t.Context(), "x")
-	require.ErrorIs(t, err, redlock.ErrHeld)
+// The rest of a min hold and the job's run go with the ticket.
+func TestTicket_CarriesTheMinHoldAndTheRun(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mems := locktest.InitialisedNodes(t, 3)
+		l, once := locktest.OverMem(t, mems), redlock.WithOncePer(day)
+		for _, outcome := range []redlock.Outcome{redlock.RunWithdrawn, redlock.RunSucceeded} {
+			ticket := longTicket(t, mems, once, redlock.WithMinHold(8*time.Second))
+			_, err := l.TryAcquire(t.Context(), "x", once)
+			require.Equal(t, redlock.RunHandedOn, requireDone(t, err).Outcome)
+			lease, err := l.Redeem(t.Context(), ticket)
+			require.NoError(t, err)
+			end := map[redlock.Outcome]func(context.Context) error{redlock.RunWithdrawn: lease.Unmark, redlock.RunSucceeded: lease.MarkDone}[outcome]
+			require.NoError(t, errors.Join(end(t.Context()), lease.Release(t.Context())))
+			time.Sleep(7 * time.Second)
+			_, err = l.TryAcquire(t.Context(), "x")
+			require.ErrorIs(t, err, redlock.ErrHeld)
+			job, err := l.Job(t.Context(), "x")
+			require.NoError(t, err)
+			require.Equal(t, outcome, job.Runs[0].Outcome)
+			require.Equal(t, outcome == redlock.RunSucceeded, job.PeriodLeft > 0)
+		}
+	})
+}
 
-	lease, err := taker.Redeem(t.Context(), ticket, redlock.WithLabel("worker"))
-	require.NoError(t, err)
-	require.Greater(t, lease.Fence(), old.Fence())
-	s, err := giver.Inspect(t.Context(), "x")
-	require.NoError(t, err)
-	require.Equal(t, []string{lease.Token(), "worker"}, []string{s.Token, s.Label})
-	_, err = giver.Redeem(t.Context(), ticket)
-	require.Equal(t, &redlock.TicketError{Name: "x", Used: true}, err)
-	require.NoError(t, lease.Release(t.Context()))
-	next, err := giver.TryAcquire(t.Context(), "x", redlock.WithFencing())
-	require.NoError(t, err)
-	require.Greater(t, next.Fence(), lease.Fence())
-	require.NoError(t, next.Release(t.Context()))
-	require.Empty(t, a.Refused(t))
+// A run whose ticket expires, or whose redeemer crashes, is lost.
+func TestTicket_LosesItsRunOnExpiryOrCrash(t *testing.T) {
+	for _, redeemed := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			mems, tick := locktest.InitialisedNodes(t, 3), time.Now()
+			ticket := longTicket(t, mems, redlock.WithTick(tick))
+			if redeemed {
+				worker := locktest.OverMem(t, mems)
+				lease, err := worker.Redeem(t.Context(), ticket)
+				require.NoError(t, errors.Join(err, worker.Close()))
+				run, _ := lease.Record()
+				require.True(t, run.Tick.Equal(tick))
+			}
+			time.Sleep(7 * time.Hour)
+			_, err := locktest.OverMem(t, mems).TryAcquire(t.Context(), "x", redlock.WithTick(tick))
+			require.ErrorIs(t, err, redlock.ErrRunFailed)
+		})
+	}
 }

@@ -28,13 +28,13 @@ import (
 // not the order of the goroutines, so only what holds in every order is required: no latency, and no fairness.
 
 var (
-	workloadSeeds = flag.Int("workload.seeds", 180, "how many seeds TestWorkload plays")
+	workloadSeeds = flag.Int("workload.seeds", 180, "how many seeds TestWorkload_KeepsEveryInvariant plays")
 	workloadKinds = []string{"plain", "fair", "shared", "all", "permit", "ticket", "job", "elect", "redsync"}
 )
 
 const workloadPermits = 2
 
-func TestWorkload(t *testing.T) {
+func TestWorkload_KeepsEveryInvariant(t *testing.T) {
 	testmain.Plain(t)
 	for seed := range testmain.Share(t, *workloadSeeds) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
@@ -44,7 +44,7 @@ func TestWorkload(t *testing.T) {
 }
 
 // The Lockers have nodes of their own, so nothing keeps their callers apart.
-func TestWorkloadRejectsBadInput(t *testing.T) {
+func TestWorkload_RejectsBadInput(t *testing.T) {
 	for kind, want := range map[string]string{"plain": "too many holders", "permit": "too many holders", "job": "ran twice"} {
 		synctest.Test(t, func(t *testing.T) {
 			w := newWorkload(t, 0)

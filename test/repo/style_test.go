@@ -172,12 +172,15 @@ func (s *source) sleeps() {
 	})
 }
 
-// hasBubble reports whether the file uses synctest, or a helper of locktest that opens a bubble.
+// hasBubble reports whether the file uses synctest, or a fixture that opens a bubble.
 func (s *source) hasBubble() (found bool) {
 	ast.Inspect(s.file, func(n ast.Node) bool {
 		if sel, ok := n.(*ast.SelectorExpr); ok {
 			x, ok := sel.X.(*ast.Ident)
 			found = found || ok && x.Name == "locktest" && slices.Contains([]string{"Scenario", "WakeWorld", "FairWorld", "SharedWorld"}, sel.Sel.Name)
+		}
+		if name, ok := n.(*ast.Ident); ok {
+			found = found || name.Name == "world" && s.under("test/lock")
 		}
 		return !found
 	})

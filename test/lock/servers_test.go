@@ -1,4 +1,4 @@
-package scenarios
+package lock_test
 
 import (
 	"bufio"

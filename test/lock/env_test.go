@@ -1,4 +1,4 @@
-package scenarios
+package lock_test
 
 import (
 	"bytes"
@@ -39,34 +39,8 @@ func setenv(t *testing.T, vars map[string]string) {
 	}
 }
 
-// The variable may have leaked, so it is never silent.
-func TestFromEnvInTestMode(t *testing.T) {
-	server, err := redisproc.Start(t.Context(), redisproc.Options{})
-	require.NoError(t, err)
-	defer server.Close()
-	try := func(mode string) (string, error) {
-		setenv(t, map[string]string{"REDLOCK_NODES": server.Addr(), "REDLOCK_NODE_TIMEOUT": "2s", "REDLOCK_UNSAFE_TEST_MODE": mode})
-		var log bytes.Buffer
-		l, err := redlock.FromEnv(redlock.WithLogger(slog.New(slog.NewTextHandler(&log, nil))))
-		if err != nil {
-			return "", err
-		}
-		_, err = l.TryAcquire(t.Context(), mode)
-		require.NoError(t, l.Close())
-		return log.String(), err
-	}
-	log, err := try("true")
-	require.NoError(t, err)
-	require.Contains(t, log, "unsafe test mode is on")
-	log, err = try("false")
-	require.ErrorIs(t, err, redlock.ErrQuarantined)
-	require.NotContains(t, log, "unsafe test mode is on")
-	_, err = try("maybe")
-	require.ErrorContains(t, err, `REDLOCK_UNSAFE_TEST_MODE: "maybe"`)
-}
-
 // A service locks as the command does that has the same variables.
-func TestFromEnvReadsAll(t *testing.T) {
+func TestFromEnv_ReadsAllVariables_OnRedis(t *testing.T) {
 	server, err := redisproc.Start(t.Context(), redisproc.Options{})
 	require.NoError(t, err)
 	defer server.Close()
@@ -105,7 +79,58 @@ func TestFromEnvReadsAll(t *testing.T) {
 	require.NoError(t, lease.Release(t.Context()))
 }
 
-func TestWithKeyPrefixOverridesARefusedVariable(t *testing.T) {
+// The variable may have leaked, so it is never silent.
+func TestFromEnv_WarnsOfTheTestMode_OnRedis(t *testing.T) {
+	server, err := redisproc.Start(t.Context(), redisproc.Options{})
+	require.NoError(t, err)
+	defer server.Close()
+	try := func(mode string) (string, error) {
+		setenv(t, map[string]string{"REDLOCK_NODES": server.Addr(), "REDLOCK_NODE_TIMEOUT": "2s", "REDLOCK_UNSAFE_TEST_MODE": mode})
+		var log bytes.Buffer
+		l, err := redlock.FromEnv(redlock.WithLogger(slog.New(slog.NewTextHandler(&log, nil))))
+		if err != nil {
+			return "", err
+		}
+		_, err = l.TryAcquire(t.Context(), mode)
+		require.NoError(t, l.Close())
+		return log.String(), err
+	}
+	log, err := try("true")
+	require.NoError(t, err)
+	require.Contains(t, log, "unsafe test mode is on")
+	log, err = try("false")
+	require.ErrorIs(t, err, redlock.ErrQuarantined)
+	require.NotContains(t, log, "unsafe test mode is on")
+	_, err = try("maybe")
+	require.ErrorContains(t, err, `REDLOCK_UNSAFE_TEST_MODE: "maybe"`)
+}
+
+func TestFromEnv_RefusesBadVariables(t *testing.T) {
+	for name, c := range map[string]struct {
+		vars  map[string]string
+		words []string
+	}{
+		"none":                {nil, []string{"REDLOCK_NODES", "redis1:6379"}},
+		"only commas":         {map[string]string{"REDLOCK_NODES": ",,"}, []string{"REDLOCK_NODES"}},
+		"kept by redlock run": {map[string]string{"REDLOCK_KEPT": "credentials"}, []string{"REDLOCK_NODES", "the outer redlock does not pass passwords"}},
+		"an address":          {map[string]string{"REDLOCK_NODES": "redis://u:S3CRET@h:x"}, []string{"REDLOCK_NODES"}},
+		"no UTF-8":            {map[string]string{"REDLOCK_NODES": "redis://u:S3CRET\xff@h"}, []string{"REDLOCK_NODES", "UTF-8"}},
+		"a file":              {map[string]string{"REDLOCK_NODES": "h", "REDLOCK_PASSWORD_FILE": "/no/such"}, []string{"REDLOCK_PASSWORD_FILE", "cannot be read"}},
+		"several at once": {map[string]string{"REDLOCK_TTL": "10", "REDLOCK_LIST_VERSION": "one", "REDLOCK_BEST_EFFORT": "maybe"},
+			[]string{"REDLOCK_NODES", `REDLOCK_TTL: "10" is not a duration`, `REDLOCK_LIST_VERSION: "one"`, `REDLOCK_BEST_EFFORT: "maybe"`}},
+		"a prefix in quotes":  {map[string]string{"REDLOCK_NODES": "h", "REDLOCK_PREFIX": `"a:"`}, []string{"REDLOCK_PREFIX", "WithKeyPrefix"}},
+		"a TTL above the max": {map[string]string{"REDLOCK_NODES": "h", "REDLOCK_TTL": "1m"}, []string{"TTL"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			setenv(t, c.vars)
+			_, err := redlock.FromEnv()
+			configError(t, err, c.words...)
+			require.NotContains(t, err.Error(), "S3CRET")
+		})
+	}
+}
+
+func TestFromEnv_LetsWithKeyPrefixOverrideARefusedVariable(t *testing.T) {
 	setenv(t, map[string]string{"REDLOCK_NODES": "h", "REDLOCK_PREFIX": "a: # why"})
 	_, err := redlock.FromEnv(redlock.WithLabel("shop"), nil)
 	configError(t, err, "a comment", `WithKeyPrefix("a: # why")`)
@@ -117,7 +142,7 @@ func TestWithKeyPrefixOverridesARefusedVariable(t *testing.T) {
 }
 
 // A password is sent as it is. If the server refuses it, the error names what a file may have added.
-func TestARefusedPasswordNamesWhatAFileAdded(t *testing.T) {
+func TestFromEnv_NamesWhatAFileAddedToAPassword_OnRedis(t *testing.T) {
 	server, err := redisproc.Start(t.Context(), redisproc.Options{})
 	require.NoError(t, err)
 	defer server.Close()
@@ -146,29 +171,4 @@ func TestARefusedPasswordNamesWhatAFileAdded(t *testing.T) {
 	}
 	require.ErrorContains(t, inspect("REDLOCK_PASSWORD_FILE", file, "S3CRET", "'S3CRET'\n"), "the password has quotes")
 	require.NotContains(t, inspect("REDLOCK_PASSWORD", "wrong", "S3CRET", "").Error(), "the password has")
-}
-
-func TestBadInput_Variables(t *testing.T) {
-	for name, c := range map[string]struct {
-		vars  map[string]string
-		words []string
-	}{
-		"none":                {nil, []string{"REDLOCK_NODES", "redis1:6379"}},
-		"only commas":         {map[string]string{"REDLOCK_NODES": ",,"}, []string{"REDLOCK_NODES"}},
-		"kept by redlock run": {map[string]string{"REDLOCK_KEPT": "credentials"}, []string{"REDLOCK_NODES", "the outer redlock does not pass passwords"}},
-		"an address":          {map[string]string{"REDLOCK_NODES": "redis://u:S3CRET@h:x"}, []string{"REDLOCK_NODES"}},
-		"no UTF-8":            {map[string]string{"REDLOCK_NODES": "redis://u:S3CRET\xff@h"}, []string{"REDLOCK_NODES", "UTF-8"}},
-		"a file":              {map[string]string{"REDLOCK_NODES": "h", "REDLOCK_PASSWORD_FILE": "/no/such"}, []string{"REDLOCK_PASSWORD_FILE", "cannot be read"}},
-		"several at once": {map[string]string{"REDLOCK_TTL": "10", "REDLOCK_LIST_VERSION": "one", "REDLOCK_BEST_EFFORT": "maybe"},
-			[]string{"REDLOCK_NODES", `REDLOCK_TTL: "10" is not a duration`, `REDLOCK_LIST_VERSION: "one"`, `REDLOCK_BEST_EFFORT: "maybe"`}},
-		"a prefix in quotes":  {map[string]string{"REDLOCK_NODES": "h", "REDLOCK_PREFIX": `"a:"`}, []string{"REDLOCK_PREFIX", "WithKeyPrefix"}},
-		"a TTL above the max": {map[string]string{"REDLOCK_NODES": "h", "REDLOCK_TTL": "1m"}, []string{"TTL"}},
-	} {
-		t.Run(name, func(t *testing.T) {
-			setenv(t, c.vars)
-			_, err := redlock.FromEnv()
-			configError(t, err, c.words...)
-			require.NotContains(t, err.Error(), "S3CRET")
-		})
-	}
 }

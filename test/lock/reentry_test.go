@@ -1,4 +1,4 @@
-package scenarios
+package lock_test
 
 import (
 	"context"
@@ -14,15 +14,8 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 )
 
-func nested(t *testing.T, c *client, outer *redlock.Lease, opts ...redlock.LockOption) *redlock.Lease {
-	t.Helper()
-	inner, err := c.TryAcquire(outer.Context(), "x", append(opts, redlock.WithReentry())...)
-	require.NoError(t, err)
-	return inner
-}
-
-func TestReentryMustBeAskedFor(t *testing.T) {
-	virtual(t, 3, func(t *testing.T, w *world) {
+func TestAcquire_RefusesToNestWithoutWithReentry(t *testing.T) {
+	virtual(t, 3, func(t *testing.T, w *scene) {
 		a := w.client()
 		outer := a.held("x")
 		_, err := a.Acquire(outer.Context(), "x")
@@ -34,13 +27,52 @@ func TestReentryMustBeAskedFor(t *testing.T) {
 	})
 }
 
+// A second lock of the same name by the same client waits as anybody's would, or
+// is refused at once where it would wait for itself. It touches the first lease
+// in neither case.
+func TestAcquire_LeavesAnEarlierLeaseOfItsLockerAlone(t *testing.T) {
+	virtual(t, 3, func(t *testing.T, w *scene) {
+		a := w.client()
+		first := a.held("x")
+		for _, opts := range [][]redlock.LockOption{nil, {redlock.WithReentry()}} {
+			ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
+			start := time.Now()
+			second, err := a.Acquire(ctx, "x", opts...)
+			require.Equal(t, 300*time.Millisecond, time.Since(start))
+			require.Nil(t, second)
+			require.ErrorIs(t, err, context.DeadlineExceeded)
+			require.ErrorIs(t, err, redlock.ErrHeld)
+			cancel()
+			_, err = a.TryAcquire(t.Context(), "x", opts...)
+			require.ErrorIs(t, err, redlock.ErrHeld)
+		}
+		require.Zero(t, took(func() {
+			_, err := a.Acquire(first.Context(), "x")
+			require.ErrorIs(t, err, redlock.ErrConfig)
+			require.NotErrorIs(t, err, redlock.ErrHeld)
+		}))
+		w.pass(time.Second)
+		w.holds("lock:x", first.Token(), 0, 1, 2)
+		require.NoError(t, first.Err())
+		require.NoError(t, first.Release(t.Context()))
+		w.gone("lock:x")
+	})
+}
+
+func nested(t *testing.T, c *client, outer *redlock.Lease, opts ...redlock.LockOption) *redlock.Lease {
+	t.Helper()
+	inner, err := c.TryAcquire(outer.Context(), "x", append(opts, redlock.WithReentry())...)
+	require.NoError(t, err)
+	return inner
+}
+
 // The last Release frees the name, whatever the order.
-func TestReentryTheLastReleaseFrees(t *testing.T) {
+func TestWithReentry_FreesTheLockWithTheLastRelease(t *testing.T) {
 	for name, order := range map[string][3]int{
 		"inside out": {2, 1, 0}, "outside in": {0, 1, 2}, "any": {1, 0, 2},
 	} {
 		t.Run(name, func(t *testing.T) {
-			virtual(t, 3, func(t *testing.T, w *world) {
+			virtual(t, 3, func(t *testing.T, w *scene) {
 				a := w.client()
 				outer := a.held("x")
 				synctest.Wait()
@@ -73,8 +105,8 @@ func TestReentryTheLastReleaseFrees(t *testing.T) {
 }
 
 // What a nested call asks for does not change the outer lease.
-func TestReentryChangesNothingOfTheOuterLease(t *testing.T) {
-	virtual(t, 3, func(t *testing.T, w *world) {
+func TestWithReentry_ChangesNothingOfTheOuterLease(t *testing.T) {
+	virtual(t, 3, func(t *testing.T, w *scene) {
 		a := w.client()
 		outer := a.held("x", redlock.WithTTL(4*time.Second), redlock.WithoutRenewal())
 		until := outer.Until()
@@ -97,8 +129,36 @@ func TestReentryChangesNothingOfTheOuterLease(t *testing.T) {
 	})
 }
 
-func TestReentryALossEndsAllHandles(t *testing.T) {
-	virtual(t, 3, func(t *testing.T, w *world) {
+// Nested leases have one renewal among them, at the pace of the outer one, and
+// none when all are released.
+func TestWithReentry_SharesOneRenewal(t *testing.T) {
+	virtual(t, 3, func(t *testing.T, w *scene) {
+		a := w.client(redlock.WithReentry())
+		outer := a.held("x", redlock.WithTTL(3*time.Second))
+		until := outer.Until()
+		all := []*redlock.Lease{outer}
+		for _, ttl := range []time.Duration{time.Second, 10 * time.Second} {
+			inner, err := a.Acquire(all[len(all)-1].Context(), "x", redlock.WithTTL(ttl))
+			require.NoError(t, err)
+			require.Equal(t, until, outer.Until(), "a nested TTL of %v changes nothing", ttl)
+			all = append(all, inner)
+		}
+		w.pass(30500 * time.Millisecond)
+		require.InDelta(t, 3*30, a.count(backend.Extend), 6, "one extend per second and node")
+		for _, lease := range all {
+			require.NoError(t, lease.Err())
+			require.NoError(t, lease.Release(t.Context()))
+		}
+		synctest.Wait()
+		sent := a.count(backend.Extend)
+		w.pass(time.Hour)
+		require.Equal(t, sent, a.count(backend.Extend))
+		w.gone("lock:x")
+	})
+}
+
+func TestWithReentry_LosesAllLeasesTogether(t *testing.T) {
+	virtual(t, 3, func(t *testing.T, w *scene) {
 		a := w.client()
 		outer := a.held("x", redlock.WithTTL(time.Second))
 		inner := nested(t, a, outer)
@@ -116,8 +176,8 @@ func TestReentryALossEndsAllHandles(t *testing.T) {
 }
 
 // Do nests, and its function's context carries the innermost lease that stands.
-func TestReentryWithDo(t *testing.T) {
-	virtual(t, 3, func(t *testing.T, w *world) {
+func TestWithReentry_NestsDo(t *testing.T) {
+	virtual(t, 3, func(t *testing.T, w *scene) {
 		a := w.client(redlock.WithReentry())
 		boom := errors.New("boom")
 		require.NoError(t, a.Do(t.Context(), "x", func(ctx context.Context) error {
@@ -137,8 +197,8 @@ func TestReentryWithDo(t *testing.T) {
 }
 
 // Who waits in the same process gets the lease with the last Release.
-func TestReentryAndHandOver(t *testing.T) {
-	virtual(t, 3, func(t *testing.T, w *world) {
+func TestWithReentry_HandsOverWithTheLastRelease(t *testing.T) {
+	virtual(t, 3, func(t *testing.T, w *scene) {
 		a := w.client()
 		outer := a.held("x", redlock.WithReentry())
 		inner := nested(t, a, outer)
@@ -163,8 +223,8 @@ func TestReentryAndHandOver(t *testing.T) {
 }
 
 // A nested handle that was forgotten does not keep the name from being freed.
-func TestReentryAForgottenHandle(t *testing.T) {
-	virtual(t, 3, func(t *testing.T, w *world) {
+func TestWithReentry_FreesTheLockOfAForgottenLease(t *testing.T) {
+	virtual(t, 3, func(t *testing.T, w *scene) {
 		a := w.client()
 		outer := a.held("x")
 		func() { nested(t, a, outer) }()

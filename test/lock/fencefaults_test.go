@@ -1,0 +1,347 @@
+package lock_test
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/chaos/faultproxy"
+	"github.com/redlock-go/redlock/internal/chaos/redisproc"
+	"github.com/redlock-go/redlock/internal/core/seal"
+	"github.com/redlock-go/redlock/internal/memnode"
+	"github.com/redlock-go/redlock/internal/testing/locktest"
+	"github.com/redlock-go/redlock/internal/testing/redistest"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
+)
+
+// Fences rise from grant to grant while one node after the other restarts empty,
+// hangs or is out of reach.
+func TestFence_RisesAcrossNodeFailures(t *testing.T) {
+	const clients, grants = 5, 500
+	opts := []redlock.Option{redlock.WithMaxTTL(time.Second), redlock.WithTTL(time.Second), redlock.WithFencing()}
+	virtual(t, 5, func(t *testing.T, w *scene) {
+		rnd := rand.New(rand.NewPCG(1, 1))
+		w.first(5, func(n *memnode.Node) { n.Delay(time.Millisecond) })
+		var mu sync.Mutex
+		var fences []redlock.Fence // in the order of the grants: who appends holds the name
+		done := make(chan struct{})
+		var wg sync.WaitGroup
+		for range clients {
+			c := w.client(opts...)
+			wg.Go(func() {
+				for {
+					lease, err := c.Acquire(t.Context(), "x")
+					if err != nil {
+						t.Error(err)
+						return
+					}
+					mu.Lock()
+					fences = append(fences, lease.Fence())
+					enough := len(fences) >= grants
+					mu.Unlock()
+					time.Sleep(20 * time.Millisecond)
+					_ = lease.Release(t.Context())
+					if enough {
+						return
+					}
+				}
+			})
+		}
+		go func() { wg.Wait(); close(done) }()
+		trouble(w, rnd, done)
+		require.GreaterOrEqual(t, len(fences), grants)
+		for i, f := range fences[1:] {
+			require.Greater(t, f, fences[i], "grant %d", i+1)
+		}
+		last := fences[len(fences)-1]
+		w.first(5, (*memnode.Node).Forget) // and now all of them at once
+		lease := w.client(opts...).held("x")
+		require.Greater(t, lease.Fence(), last)
+		f := lease.Fence()
+		require.NoError(t, lease.Extend(t.Context(), time.Second))
+		w.pass(5 * time.Second)
+		require.Equal(t, f, lease.Fence(), "neither extending nor renewal changes it")
+		require.NoError(t, lease.Release(t.Context()))
+	}, opts...)
+}
+
+// Fences rise while one real server after the other restarts empty, each after the
+// quarantine of the one before.
+func TestFence_RisesAcrossRestarts_OnRedis(t *testing.T) {
+	testmain.Long(t)
+	t.Parallel()
+	servers := redistest.Start(t, 3, redisproc.Options{})
+	opts := []redlock.Option{redlock.WithMaxTTL(time.Second), redlock.WithTTL(time.Second), redlock.WithFencing()}
+	a, b := locktest.OverServers(t, servers, opts...), locktest.OverServers(t, servers, opts...)
+	require.NoError(t, a.Init(t.Context()))
+	last, grants := redlock.Fence(0), 0
+	for _, s := range servers[:2] {
+		require.NoError(t, s.Restart(t.Context(), true))
+		for began := time.Now(); time.Since(began) < seal.Quarantine(time.Second)+500*time.Millisecond; {
+			for _, l := range []*redlock.Locker{a, b} {
+				f := locktest.GrantedFence(t, l)
+				require.Greater(t, f, last)
+				last = f
+				grants++
+			}
+		}
+	}
+	t.Log(grants, "grants")
+	require.Greater(t, grants, 20)
+}
+
+// proxied are n servers whose clocks are 150 ms apart, each behind a proxy.
+func proxied(t *testing.T, n int) (servers []*redisproc.Server, proxies []*faultproxy.Proxy, addrs []string) {
+	t.Helper()
+	needRedis(t)
+	clocks, err := redisproc.NewClocks(t.Context(), t.TempDir())
+	require.NoError(t, err)
+	for i := range n {
+		clock, err := clocks.New()
+		require.NoError(t, err)
+		require.NoError(t, clock.Set(time.Duration(i)*150*time.Millisecond, 1))
+		s, err := redisproc.Start(context.Background(), redisproc.Options{Clock: clock})
+		require.NoError(t, err)
+		servers = append(servers, s)
+		t.Cleanup(func() { require.NoError(t, s.Close()) })
+		p, err := faultproxy.New(s.Addr())
+		require.NoError(t, err)
+		t.Cleanup(p.Close)
+		proxies, addrs = append(proxies, p), append(addrs, p.Addr())
+	}
+	return servers, proxies, addrs
+}
+
+// oneFault breaks one server and mends it. One that forgot is the only one in trouble for
+// its quarantine, 3.01 s with a max TTL of 1 s.
+func oneFault(t *testing.T, kind, i int, servers []*redisproc.Server, proxies []*faultproxy.Proxy) {
+	t.Helper()
+	pause := func(d time.Duration) { <-time.After(d) }
+	switch kind {
+	case 0:
+		require.NoError(t, servers[i].Restart(t.Context(), true))
+		pause(3100 * time.Millisecond)
+	case 1:
+		servers[i].Stop()
+		pause(300 * time.Millisecond)
+		servers[i].Cont()
+	case 2:
+		proxies[i].Set(faultproxy.Fault{BlackholeUp: true, BlackholeDown: true})
+		pause(300 * time.Millisecond)
+		proxies[i].Heal()
+	}
+	pause(100 * time.Millisecond)
+}
+
+// writeFences writes the number of each lease into the file that it is told, while it has
+// the name. Where that took longer than the lease it says so: the place in the file is
+// nobody's then.
+func writeFences(t *testing.T, l *redlock.Locker) {
+	t.Helper()
+	var path string
+	_, err := fmt.Scanln(&path)
+	require.NoError(t, err)
+	file, err := os.OpenFile(path, os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o600)
+	require.NoError(t, err)
+	for {
+		lease, err := l.Acquire(t.Context(), "x")
+		require.NoError(t, err)
+		_, err = fmt.Fprintf(file, "%d\n", uint64(lease.Fence()))
+		require.NoError(t, err)
+		if lease.Err() != nil {
+			_, err = fmt.Fprintf(file, "void %d\n", uint64(lease.Fence()))
+			require.NoError(t, err)
+		} else {
+			fmt.Println("wrote", uint64(lease.Fence()))
+		}
+		<-time.After(3 * time.Millisecond)
+		_ = lease.Release(context.Background()) // it may be lost: the number counts
+	}
+}
+
+// Five processes share five servers with different clocks, of which one at a time restarts empty, is stopped or
+// cut off. Each holder writes its number into one file, so the file has the order of the
+// grants.
+func TestFence_RisesAcrossProcessesAndFailures_OnRedis(t *testing.T) {
+	testmain.Long(t)
+	t.Parallel()
+	const processes, grants = 5, 500
+	opts := []redlock.Option{redlock.WithMaxTTL(time.Second), redlock.WithTTL(time.Second), redlock.WithFencing()}
+	if addrs, isChild := childAddrs(); isChild {
+		writeFences(t, overAddrs(t, addrs, opts...))
+		return
+	}
+	servers, proxies, addrs := proxied(t, 5)
+	require.NoError(t, overAddrs(t, addrs, opts...).Init(t.Context()))
+	path := filepath.Join(t.TempDir(), "fences")
+	var granted atomic.Int64
+	for range processes {
+		c := startChildOver(t, addrs)
+		_, err := fmt.Fprintln(c.tell, path)
+		require.NoError(t, err)
+		go func() {
+			for _, ok := c.next("wrote"); ok; _, ok = c.next("wrote") {
+				granted.Add(1)
+			}
+		}()
+	}
+	faults := 0
+	for before := int64(-1); granted.Load() < grants || faults < 6; faults++ {
+		if faults%12 == 0 { // how fast it goes is up to the machine, but it does not stand still
+			require.Greater(t, granted.Load(), before, "after %d faults", faults)
+			before = granted.Load()
+		}
+		oneFault(t, faults%3, rand.IntN(len(servers)), servers, proxies)
+	}
+	text, err := os.ReadFile(path)
+	require.NoError(t, err)
+	last, count, void := uint64(0), 0, strings.Count(string(text), "void")
+	for line := range strings.Lines(string(text)) {
+		fence, err := strconv.ParseUint(strings.TrimSpace(line), 10, 64)
+		if err != nil || strings.Contains(string(text), "void "+strings.TrimSpace(line)+"\n") {
+			continue
+		}
+		require.Greater(t, fence, last, "grant %d", count)
+		last = fence
+		count++
+	}
+	require.GreaterOrEqual(t, count, grants)
+	t.Logf("%d grants in order, %d faults; %d were too late to tell", count, faults, void)
+}
+
+// What names that were used once leave dies, and its death does not make the next
+// number smaller.
+func TestWithFencing_LeavesOnlyCountersThatExpire(t *testing.T) {
+	virtual(t, 3, func(t *testing.T, w *scene) {
+		a := w.client(redlock.WithFencing())
+		w.warm(a)
+		last := a.held("x")
+		require.NoError(t, last.Release(t.Context()))
+		for i := range 1000 {
+			require.NoError(t, a.held("once"+time.Duration(i).String()).Release(t.Context()))
+		}
+		synctest.Wait()
+		for _, n := range w.nodes {
+			require.GreaterOrEqual(t, len(n.Keys()), 1001, "a counter per name")
+			for _, key := range n.Keys() {
+				if _, ttl, _ := n.Get(key); !strings.HasPrefix(key, "redlock:seal:") && !strings.HasPrefix(key, "redlock:o:") {
+					require.Positive(t, ttl, "%s has no TTL", key)
+					require.LessOrEqual(t, ttl, time.Hour, key)
+				}
+			}
+		}
+		w.pass(time.Hour + time.Minute)
+		for _, n := range w.nodes {
+			require.Len(t, n.Keys(), 2, "%v: the seal and its origin are all that stays", n.Keys())
+		}
+		next := a.held("x")
+		require.Greater(t, next.Fence(), last.Fence())
+		require.NoError(t, next.Release(t.Context()))
+	})
+}
+
+// countersThatEnd counts a server's fence counters. Whatever stands there must have a
+// TTL of at most an hour, but for the seal.
+func countersThatEnd(t *testing.T, s *redisproc.Server) (counters int) {
+	c := redis.NewClient(&redis.Options{Addr: s.Addr()})
+	iter := c.Scan(t.Context(), 0, "*", 10_000).Iterator()
+	for iter.Next(t.Context()) {
+		key := iter.Val()
+		if strings.HasPrefix(key, "redlock:seal:") || strings.HasPrefix(key, "redlock:o:") {
+			continue
+		}
+		ttl, err := c.PTTL(t.Context(), key).Result()
+		require.NoError(t, err)
+		require.NotEqual(t, time.Duration(-1), ttl, "%s stays for good", key)
+		require.LessOrEqual(t, ttl, time.Hour, key)
+		if strings.HasPrefix(key, "redlock:f:") {
+			counters++
+		}
+	}
+	require.NoError(t, iter.Err())
+	require.NoError(t, c.Close())
+	return counters
+}
+
+// datasetOf is how much memory a server's data takes, in bytes.
+func datasetOf(t *testing.T, s *redisproc.Server) int64 {
+	c := redis.NewClient(&redis.Options{Addr: s.Addr()})
+	info, err := c.Info(t.Context(), "memory").Result()
+	require.NoError(t, err)
+	require.NoError(t, c.Close())
+	_, text, _ := strings.Cut(info, "used_memory_dataset:")
+	text, _, _ = strings.Cut(text, "\r")
+	n, err := strconv.ParseInt(text, 10, 64)
+	require.NoError(t, err)
+	return n
+}
+
+// Names that are used once leave nothing for good: whatever stands on a node after
+// their leases has a TTL, but for the seal, and when the servers' clocks have passed it
+// the node has its memory back. REDLOCK_TEST_NAMES sets how many names.
+func TestWithFencing_LeavesOnlyCountersThatExpire_OnRedis(t *testing.T) {
+	testmain.Long(t)
+	t.Parallel()
+	names := 1000
+	if text := os.Getenv("REDLOCK_TEST_NAMES"); text != "" {
+		n, err := strconv.Atoi(text)
+		require.NoError(t, err)
+		names = n
+	}
+	clocks, err := redisproc.NewClocks(t.Context(), t.TempDir())
+	require.NoError(t, err)
+	clock, err := clocks.New()
+	require.NoError(t, err)
+	servers := redistest.Start(t, 3, redisproc.Options{Clock: clock})
+	// A silent node is not the matter here, so it has time on a busy machine.
+	l := locktest.OverServers(t, servers, redlock.WithFencing(), redlock.WithNodeTimeout(2*time.Second))
+	require.NoError(t, l.Init(t.Context()))
+	var before []int64
+	for _, s := range servers {
+		before = append(before, datasetOf(t, s))
+	}
+	var next atomic.Int64
+	var wg sync.WaitGroup
+	for range 16 {
+		wg.Go(func() {
+			for i := next.Add(1); i <= int64(names); i = next.Add(1) {
+				if err := l.Do(t.Context(), fmt.Sprint("once", i), func(context.Context) error { return nil }); err != nil {
+					t.Error(err)
+				}
+			}
+		})
+	}
+	wg.Wait()
+	require.NoError(t, l.Close()) // nothing of it is under way any more
+	counters, full := 0, make([]int64, len(servers))
+	for i, s := range servers {
+		counters += countersThatEnd(t, s)
+		full[i] = datasetOf(t, s)
+	}
+	require.GreaterOrEqual(t, counters, 2*names, "a counter on a majority for each name")
+
+	require.NoError(t, clock.Set(time.Hour+time.Minute, 1)) // a counter lives for an hour
+	for i, s := range servers {
+		c := redis.NewClient(&redis.Options{Addr: s.Addr()})
+		require.Eventually(t, func() bool { return c.DBSize(t.Context()).Val() == 2 }, time.Minute, 50*time.Millisecond, "more than the seal and its origin stay")
+		require.NoError(t, c.Close())
+		after := datasetOf(t, s)
+		t.Logf("%s: %d KiB of data before, %d with the counters, %d after", s.Addr(), before[i]>>10, full[i]>>10, after>>10)
+		if names >= 10_000 { // below, what the server needs for itself hides the names
+			require.Less(t, after-before[i], (full[i]-before[i])/5, "memory stays taken")
+		}
+	}
+}
