@@ -36,7 +36,7 @@ import (
 //     [redlock.WithRerun] the call is served instead
 //   - Unavailable, with a RetryInfo: too few nodes vote, or the Locker is closed
 //   - InvalidArgument: the lock's name is invalid
-//   - Internal: the lock is misconfigured
+//   - Internal: the lock is misconfigured. The reason goes to slog's default logger
 //   - Canceled or DeadlineExceeded: the call's own context is done
 func Unary(l *redlock.Locker, name func(ctx context.Context, request any) string, opts ...redlock.LockOption) grpc.UnaryServerInterceptor {
 	return func(ctx context.Context, request any, _ *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (response any, err error) {
@@ -124,7 +124,7 @@ func refusal(ctx context.Context, err error) error {
 	case wrong != nil && wrong.What == "name":
 		return status.Error(codes.InvalidArgument, err.Error())
 	case errors.Is(err, redlock.ErrConfig):
-		return status.Error(codes.Internal, "the lock is misconfigured")
+		return status.Error(codes.Internal, outcome.ReportMisconfigured(err))
 	}
 	after := time.Second
 	if q, ok := errors.AsType[*redlock.QuorumError](err); ok {

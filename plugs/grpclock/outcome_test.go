@@ -113,3 +113,12 @@ func TestAClosedLockerInvitesARetry(t *testing.T) {
 		requireRetry(t, codes.Unavailable, call(t, l, func(context.Context) error { return nil }))
 	}
 }
+
+func TestAMisconfiguredLockIsExplainedOnlyInTheLog(t *testing.T) {
+	l, _ := redlocktest.NewLocker(t, 1)
+	log := outcometest.CaptureLog(t)
+	intercept := grpclock.Unary(l, func(context.Context, any) string { return "order" }, redlock.WithTTL(time.Hour))
+	_, err := intercept(t.Context(), nil, new(grpc.UnaryServerInfo), nil)
+	require.ErrorIs(t, err, status.Error(codes.Internal, "the lock is misconfigured"))
+	require.Contains(t, log.String(), "TTL")
+}

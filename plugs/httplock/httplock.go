@@ -39,7 +39,7 @@ import (
 //     [redlock.WithRerun] the request is served instead
 //   - 503 Service Unavailable: too few nodes vote, the Locker is closed, or the request was cancelled while it waited
 //   - 400 Bad Request: the lock's name is invalid
-//   - 500 Internal Server Error: the lock is misconfigured
+//   - 500 Internal Server Error: the lock is misconfigured. The reason goes to slog's default logger
 //
 // 409, 424 and 503 have a Retry-After header.
 func OneAtATime(l *redlock.Locker, name func(*http.Request) string, opts ...redlock.LockOption) func(http.Handler) http.Handler {
@@ -84,7 +84,7 @@ func refuse(w http.ResponseWriter, err error) {
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return
 	case errors.Is(err, redlock.ErrConfig):
-		http.Error(w, "the lock is misconfigured", http.StatusInternalServerError)
+		http.Error(w, outcome.ReportMisconfigured(err), http.StatusInternalServerError)
 		return
 	default:
 		if q, ok := errors.AsType[*redlock.QuorumError](err); ok {

@@ -19,6 +19,7 @@ import (
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 	"github.com/redlock-go/redlock/plugs/httplock"
+	"github.com/redlock-go/redlock/plugs/internal/outcome/outcometest"
 	"github.com/redlock-go/redlock/redlocktest"
 )
 
@@ -76,6 +77,19 @@ func TestOneAtATime(t *testing.T) {
 		require.NoError(t, l.Close())
 		require.Equal(t, http.StatusServiceUnavailable, post(h, "/other", "").Code)
 	})
+}
+
+func TestAMisconfiguredLockIsExplainedOnlyInTheLog(t *testing.T) {
+	l, _ := redlocktest.NewLocker(t, 1)
+	tooLong := redlock.WithTTL(time.Hour)
+	for _, wrap := range []func(http.Handler) http.Handler{
+		httplock.OneAtATime(l, alice, tooLong), httplock.Idempotent(l, httplock.NewMemory(time.Hour), alice, tooLong),
+	} {
+		log := outcometest.CaptureLog(t)
+		w := post(wrap(counting(http.StatusOK)), "/", "", httplock.KeyHeader, "k")
+		require.Equal(t, "500 the lock is misconfigured\n", fmt.Sprint(w.Code, " ", w.Body))
+		require.Contains(t, log.String(), "TTL")
+	}
 }
 
 // counting is a service whose answer shows how often it did its work.
