@@ -8,7 +8,7 @@ import (
 	"strconv"
 )
 
-// The default [Limits] of a store.
+// The defaults of the fields of [Limits].
 const (
 	// DefaultLimitBytes is the default of [Limits.Bytes].
 	DefaultLimitBytes = 64 << 20
@@ -42,6 +42,8 @@ type Answer struct {
 	Status   int         `json:"status"`
 	Header   http.Header `json:"header"`
 	Body     []byte      `json:"body"`
+	// Multipart is a second digest of a multipart request, without the boundaries, which clients pick anew for each try.
+	Multipart string `json:"multipart,omitempty"`
 }
 
 // Answers stores responses for as long as a client may retry a request, typically a day. All servers must share one
@@ -50,12 +52,12 @@ type Answers interface {
 	// Get returns the response stored for key, or nil if there is none. An error, such as [ErrFull], prevents the request
 	// from being executed.
 	Get(ctx context.Context, key string) (*Answer, error)
-	// Put stores the response for key, replacing any earlier one.
+	// Put stores the response for key with all its fields, replacing any earlier one.
 	Put(ctx context.Context, key string, a *Answer) error
 }
 
-// Receipt returns the small response that is stored when a is too large: 410 Gone, with a's Location, and a's status in
-// [StatusHeader]. It tells a retry that the request was executed.
+// Receipt returns the small response that is stored when a is too large or incomplete: 410 Gone, with a's Location, and
+// a's status in [StatusHeader]. It tells a retry that the request was executed.
 func (a *Answer) Receipt() *Answer {
 	if a.Status == http.StatusGone && a.Header.Get(StatusHeader) != "" {
 		return a
@@ -65,9 +67,20 @@ func (a *Answer) Receipt() *Answer {
 		header.Set("Location", location)
 	}
 	return &Answer{
-		Request: a.Request, Verifier: a.Verifier, Status: http.StatusGone, Header: header,
+		Request: a.Request, Multipart: a.Multipart, Verifier: a.Verifier, Status: http.StatusGone, Header: header,
 		Body: []byte("the request was carried out, but its answer is not stored\n"),
 	}
+}
+
+// hasSameRequest reports whether a and b belong to tries of one request. Earlier versions store and compare only Request.
+func (a *Answer) hasSameRequest(b *Answer) bool {
+	return a.Request == b.Request || a.Multipart != "" && a.Multipart == b.Multipart
+}
+
+// isTruncated reports whether the body is shorter than its Content-Length, so that no client could read a replay.
+func (a *Answer) isTruncated() bool {
+	length, err := strconv.Atoi(a.Header.Get("Content-Length"))
+	return err == nil && len(a.Body) < length && a.Status != http.StatusNoContent && a.Status != http.StatusNotModified
 }
 
 // size returns the bytes of the headers and the body.

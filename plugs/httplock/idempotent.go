@@ -43,6 +43,15 @@ type Options struct {
 	// MaxAnswerBytes limits the headers and body of one stored response. A larger response is sent in full, but only its
 	// receipt is stored ([Answer.Receipt]). Zero or less means 1 MiB. [Limits] bounds all responses together.
 	MaxAnswerBytes int
+	// Namespace separates the responses of services or environments that share a store, such as "shop:production".
+	// Without it they replay each other's responses: [redlock.WithKeyPrefix] separates only their locks.
+	//
+	// Responses are not found under another namespace, so a request that is retried across a change of it is executed
+	// again. The empty namespace is separate from all others: leave it to a service that is already in production.
+	Namespace string
+	// AllowEmptyUser serves requests whose user is "", which otherwise get 403. They all count as one user, so set it
+	// only if their senders may see each other's responses, as in a service with one trusted client.
+	AllowEmptyUser bool
 }
 
 // Idempotent returns middleware that executes a request once, however often the client sends it with the same
@@ -50,11 +59,14 @@ type Options struct {
 // lock. Requests without a key are passed through, as are GET, HEAD, OPTIONS and TRACE.
 //
 // user returns the sender of the request. Authenticate before this middleware, because a stored response goes to that
-// user without a call of the handler. A service with one trusted client can return a constant.
+// user without a call of the handler. A service with one trusted client can set [Options.AllowEmptyUser]. Services or
+// environments that share a store need an [Options.Namespace].
+//
+// A retry must have the same method, path, query and body. Only the boundaries of a multipart body may differ.
 //
 // The middleware responds as [OneAtATime] does, with 409 while the first request is still running, and also with:
 //
-//   - 422 Unprocessable Content: the key was used for a different request
+//   - 422 Unprocessable Content: a different request was executed with this key
 //   - 410 Gone: the request was executed, but only a receipt is stored ([Answer.Receipt])
 //   - 413 Content Too Large: the body exceeds 1 MiB
 //   - 403 Forbidden: user returned "", or the user's Basic password differs from that of the first request
@@ -66,8 +78,11 @@ type Options struct {
 // response; use [redlock.WithMaxHold] to limit a handler that may never end. The body is sent after it is stored, unless
 // the handler flushes it or it exceeds 1 MiB.
 //
-// These responses are not stored, so a retry runs the handler again: 401, 403, 407, 408, 409, 424, 425, 429, 5xx, and
-// any 4xx after the handler's context was cancelled.
+// The handler's status says whether the request was executed, so write it after the work. Once it is written, a retry
+// gets the response, or a receipt if the handler panics, hijacks the connection or cannot complete the body.
+//
+// A retry runs the handler again after a panic without a status, and after 401, 403, 407, 408, 409, 424, 425, 429, 5xx,
+// or any 4xx once the handler's context was cancelled. That includes the 502 of a proxy that got no status from its backend.
 //
 // If the store fails to save a response, the client still gets it, and the write is retried for an hour or until the
 // Locker is closed. Meanwhile this process replays the response. Other servers respond with 409 during that hour, even
@@ -79,7 +94,7 @@ func Idempotent(l *redlock.Locker, answers Answers, user func(*http.Request) str
 	return IdempotentWithOptions(l, answers, user, Options{}, opts...)
 }
 
-// IdempotentWithOptions is like [Idempotent], but can require a key and change the size limits.
+// IdempotentWithOptions is like [Idempotent], with the given [Options].
 func IdempotentWithOptions(
 	l *redlock.Locker, answers Answers, user func(*http.Request) string, options Options, opts ...redlock.LockOption,
 ) func(http.Handler) http.Handler {
@@ -114,7 +129,8 @@ type idempotent struct {
 // call is a request with a key.
 type call struct {
 	key   string // in the store
-	asked Answer // with Request and Verifier alone
+	lock  string // the name of the key's lock
+	asked Answer // with Request, Multipart and Verifier alone
 	body  []byte
 }
 
@@ -126,10 +142,10 @@ func (m *idempotent) admit(w http.ResponseWriter, r *http.Request) *call {
 		return nil
 	}
 	user := m.user(r)
-	if user == "" {
+	if user == "" && !m.options.AllowEmptyUser {
 		m.warnOnce.Do(func() {
 			slog.Warn(`redlock: requests with an Idempotency-Key are refused while their user is "": ` +
-				"put authentication in front of httplock.Idempotent, or return a constant if all clients may see each other's answers")
+				"put authentication in front of httplock.Idempotent, or set Options.AllowEmptyUser if all clients may see each other's answers")
 		})
 		http.Error(w, KeyHeader+" needs a known user: authenticate", http.StatusForbidden)
 		return nil
@@ -142,10 +158,14 @@ func (m *idempotent) admit(w http.ResponseWriter, r *http.Request) *call {
 		http.Error(w, "the body ended early", http.StatusBadRequest)
 		return nil
 	}
-	c := &call{key: "idempotency:" + digest(user, given), body: body}
+	c := &call{body: body}
+	c.key, c.lock = keysOf(m.options.Namespace, user, given)
 	c.asked.Request = digest(r.Method, r.URL.RequestURI(), string(body))
+	if parts, ok := digestMultipart(r.Header.Get("Content-Type"), body, deepestMultipart); ok {
+		c.asked.Multipart = digest(r.Method, r.URL.RequestURI(), parts)
+	}
 	// Request.BasicAuth verifies nothing, and a handler that checks the password is not called for a replay.
-	if name, password, _ := r.BasicAuth(); name == user {
+	if name, password, ok := r.BasicAuth(); ok && name == user {
 		sum, err := pbkdf2.Key(sha256.New, password, []byte(digest(given, user)), passwordRounds, 16)
 		if err != nil {
 			refuse(w, err)
@@ -169,8 +189,9 @@ func (m *idempotent) answerFromStore(ctx context.Context, w http.ResponseWriter,
 		return false
 	case stored.Verifier != "" && stored.Verifier != c.asked.Verifier:
 		http.Error(w, KeyHeader+" was used with a different password", http.StatusForbidden)
-	case stored.Request != c.asked.Request:
-		http.Error(w, KeyHeader+" was used for a different request: send a new one", http.StatusUnprocessableEntity)
+	case !stored.hasSameRequest(&c.asked):
+		http.Error(w, KeyHeader+" was used for a different request, which was executed: "+
+			"repeat that one unchanged to get its response, and use another key only for new work", http.StatusUnprocessableEntity)
 	default:
 		stored.replay(w)
 	}
@@ -186,9 +207,10 @@ func (m *idempotent) carryOut(w http.ResponseWriter, r *http.Request, next http.
 	watched := &writer{inner: w, recording: newRecording(w, m.options.MaxAnswerBytes)}
 	defer watched.recording.release() // after the lock, and also for a panic
 
-	// The lock's name is not the answer's key: without a prefix they would be one key of a Redis.
-	result := outcome.Run(ctx, m.locker, c.key+":lock", func(ctx context.Context) error {
-		begin()
+	result := outcome.Run(ctx, m.locker, c.lock, func(ctx context.Context) error {
+		if !begin() { // the client left as the lock was granted, and would cancel the work halfway
+			return context.Canceled
+		}
 		if _, running := m.store.running.LoadOrStore(c.key, true); running { // the first request still runs, but has lost its lock
 			return redlock.ErrHeld
 		}
@@ -205,22 +227,30 @@ func (m *idempotent) carryOut(w http.ResponseWriter, r *http.Request, next http.
 	}
 }
 
-// serve calls the handler, and stores its answer if that is final.
+// serve calls the handler, and stores its answer if the status is final, however the handler ends.
 func (m *idempotent) serve(w *writer, r *http.Request, next http.Handler, c *call) error {
-	ctx, answered := r.Context(), false
+	ctx, returned := r.Context(), false
 	defer func() {
-		// A handler may panic because its client stopped reading the body, as httputil.ReverseProxy does.
-		// Once the context is cancelled, a 4xx may only be the handler's way of reporting the cancellation.
-		if (answered || w.recording.cutOff) && isFinal(w.status) && (w.status < http.StatusBadRequest || ctx.Err() == nil) {
-			m.store.put(ctx, c.key, w.recording.answer(c.asked, w.status))
+		if !w.hasAnswered() {
+			return
 		}
+		w.commit()
+		// Once the context is cancelled, a 4xx may only be the handler's way of reporting the cancellation.
+		if !isFinal(w.status) || w.status >= http.StatusBadRequest && ctx.Err() != nil {
+			return
+		}
+		answer := w.recording.answer(c.asked, w.status)
+		if !returned { // httputil.ReverseProxy panics when either of its connections breaks during the body
+			answer = answer.Receipt()
+		}
+		m.store.put(ctx, c.key, answer)
 	}()
 	next.ServeHTTP(w, r)
+	returned = true
 	if err := w.result(ctx); err != nil {
 		return err
 	}
-	w.commit()
-	answered = true
+	w.commit() // a handler that wrote nothing has answered 200
 	return nil
 }
 
@@ -243,13 +273,4 @@ func withoutClient(request context.Context) (context.Context, context.CancelFunc
 		ctx, stopTimer = context.WithDeadline(ctx, deadline)
 	}
 	return ctx, func() { stopRequest(); stopHeld(); stopTimer(); cancel(nil) }
-}
-
-// digest hashes parts so that different lists give different results.
-func digest(parts ...string) string {
-	hash := sha256.New()
-	for _, part := range parts {
-		fmt.Fprintf(hash, "%d:%s", len(part), part)
-	}
-	return hex.EncodeToString(hash.Sum(nil))
 }

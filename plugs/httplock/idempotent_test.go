@@ -2,6 +2,7 @@ package httplock_test
 
 import (
 	"context"
+	"crypto/sha256"
 	"encoding/base64"
 	"errors"
 	"fmt"
@@ -26,6 +27,21 @@ func TestAKeyNeedsAUser(t *testing.T) {
 	h := httplock.Idempotent(l, httplock.NewMemory(time.Hour), func(*http.Request) string { return "" })(counting(http.StatusOK))
 	require.Equal(t, http.StatusForbidden, post(h, "/", "", httplock.KeyHeader, "k").Code)
 	require.Equal(t, " 1", post(h, "/", "").Body.String())
+}
+
+func TestAllowEmptyUserServesUnderTheKeysOfEarlierVersions(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, _ := redlocktest.NewLocker(t, 1)
+		answers, nobody := httplock.NewMemory(time.Hour), func(*http.Request) string { return "" }
+		h := httplock.IdempotentWithOptions(l, answers, nobody, httplock.Options{AllowEmptyUser: true})(counting(http.StatusOK))
+		for range 2 {
+			require.Equal(t, " 1", post(h, "/", "", httplock.KeyHeader, "k").Body.String())
+		}
+		stored, err := answers.Get(t.Context(), fmt.Sprintf("idempotency:%x", sha256.Sum256([]byte("0:1:k"))))
+		require.NoError(t, err)
+		require.NotNil(t, stored)
+		require.Empty(t, stored.Verifier, "the request had no password")
+	})
 }
 
 func TestAReplayNeedsTheSamePasswordButNotTheSameToken(t *testing.T) {
@@ -202,5 +218,23 @@ func TestAnAnswerIsGivenUpAfterAnHour(t *testing.T) {
 		attempts := answers.attempts.Load()
 		time.Sleep(time.Minute)
 		require.Equal(t, attempts, answers.attempts.Load())
+	})
+}
+
+// A handler that began with a cancelled context and wrote nothing would count as stopped, even if it did the work.
+func TestNoWorkBeginsForAClientThatLeavesAsTheLockIsGranted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, hangUp := context.WithCancel(t.Context())
+		defer hangUp()
+		l, _ := redlocktest.NewLocker(t, 1, redlock.WithHooks(redlock.Hooks{
+			AcquireDone: func(context.Context, redlock.AcquireEvent) { hangUp(); synctest.Wait() },
+		}))
+		runs := 0
+		h := httplock.Idempotent(l, httplock.NewMemory(time.Hour), alice)(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { runs++ }))
+		r := httptest.NewRequestWithContext(ctx, http.MethodPost, "/", nil)
+		r.Header.Set(httplock.KeyHeader, "k")
+		h.ServeHTTP(httptest.NewRecorder(), r)
+		require.Equal(t, http.StatusOK, post(h, "/", "", httplock.KeyHeader, "k").Code)
+		require.Equal(t, 1, runs)
 	})
 }

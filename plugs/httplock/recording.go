@@ -18,7 +18,6 @@ type recording struct {
 	body      []byte
 	released  bool // the body goes to the client as it is written
 	abandoned bool // body is not the whole answer
-	cutOff    bool // a write error has told the handler that its client is gone
 }
 
 func newRecording(client http.ResponseWriter, limit int) *recording {
@@ -49,8 +48,7 @@ func (r *recording) write(p []byte) (int, error) {
 		r.abandon()
 	}
 	if r.abandoned {
-		n, err := r.client.Write(p)
-		return n, r.excuse(err)
+		return r.client.Write(p)
 	}
 	r.body = append(r.body, p...)
 	if r.released {
@@ -62,14 +60,10 @@ func (r *recording) write(p []byte) (int, error) {
 // excuse hides the write error of a disconnected client, so that the handler finishes the response for the retry. It
 // returns the error if the response will not be stored in full, since such a response may be endless.
 func (r *recording) excuse(err error) error {
-	if r == nil {
+	if r == nil || r.abandoned {
 		return err
 	}
-	if err == nil || !r.abandoned {
-		return nil
-	}
-	r.cutOff = true
-	return err
+	return nil
 }
 
 // release sends what was held back.
@@ -95,7 +89,7 @@ func (r *recording) abandon() {
 func (r *recording) answer(asked Answer, status int) *Answer {
 	asked.Status, asked.Header, asked.Body = status, withoutCookies(r.changed), bytes.Clone(r.body)
 	gin, underGin := beneath[ginWriter](r.client)
-	if bypassed := underGin && gin.Size() > 0 && len(r.body) == 0; bypassed || r.abandoned || asked.size() > r.limit {
+	if bypassed := underGin && gin.Size() > 0 && len(r.body) == 0; bypassed || r.abandoned || asked.isTruncated() || asked.size() > r.limit {
 		return asked.Receipt()
 	}
 	return &asked

@@ -51,14 +51,20 @@ type writer struct {
 	refused   bool       // the middleware has answered instead, so later writes are dropped
 }
 
+// hasAnswered reports whether the handler has given a status.
+func (w *writer) hasAnswered() bool {
+	gin, underGin := beneath[ginWriter](w.inner)
+	return w.status != 0 || underGin && gin.Size() >= 0 // an adapter may write past this writer
+}
+
 // result returns nil if a handler that has returned gave an answer below 500. ctx is the handler's context.
 func (w *writer) result(ctx context.Context) error {
-	gin, underGin := beneath[ginWriter](w.inner)
+	_, underGin := beneath[ginWriter](w.inner)
 	_, underEcho := beneath[echoWriter](w.inner)
 	switch {
 	case w.status >= http.StatusInternalServerError:
 		return fmt.Errorf("HTTP status %d", w.status)
-	case w.status != 0, underGin && gin.Size() >= 0: // an adapter may write past this writer
+	case w.hasAnswered():
 		return nil
 	case ctx.Err() != nil:
 		return ctx.Err()
@@ -131,7 +137,11 @@ func (w *writer) ReadFrom(r io.Reader) (int64, error) {
 	if inner, ok := w.inner.(io.ReaderFrom); ok && w.committed && w.recording == nil {
 		return inner.ReadFrom(r)
 	}
-	return io.Copy(struct{ io.Writer }{w}, r)
+	n, err := io.Copy(struct{ io.Writer }{w}, r)
+	if err != nil && w.committed { // the body broke off
+		w.recording.abandon()
+	}
+	return n, err
 }
 
 // FlushError serves [http.ResponseController].

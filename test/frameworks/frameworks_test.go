@@ -1,10 +1,12 @@
 package frameworks
 
 import (
+	"bufio"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -256,6 +258,30 @@ func TestGinsWaysToAnswer(t *testing.T) {
 		})
 	}
 }
+
+// gin only notes a status until the body begins.
+func TestAGinHandlerThatEndsWithoutItsBodyLeavesAReceipt(t *testing.T) {
+	for name, end := range map[string]gin.HandlerFunc{
+		"aborts":  func(*gin.Context) { panic(http.ErrAbortHandler) },
+		"hijacks": func(c *gin.Context) { _, _, _ = c.Writer.Hijack() },
+	} {
+		l, _ := redlocktest.NewLocker(t, 1, redlock.WithNodeTimeout(3*time.Second))
+		g := gin.New()
+		g.POST("/pay", gin.RecoveryWithWriter(io.Discard), forGin(httplock.Idempotent(l, httplock.NewMemory(time.Hour), ann)), func(c *gin.Context) {
+			c.Header("Location", "/7")
+			c.Status(http.StatusCreated)
+		}, end)
+		retry, r := httptest.NewRecorder(), httptest.NewRequest(http.MethodPost, "/pay", nil)
+		r.Header.Set(httplock.KeyHeader, "k")
+		g.ServeHTTP(hijackable{httptest.NewRecorder()}, r)
+		g.ServeHTTP(retry, r)
+		require.Equal(t, "410 /7", fmt.Sprint(retry.Code, " ", retry.Header().Get("Location")), name)
+	}
+}
+
+type hijackable struct{ http.ResponseWriter }
+
+func (hijackable) Hijack() (net.Conn, *bufio.ReadWriter, error) { return nil, nil, nil }
 
 // The adapter lets WriteString pass the middleware by.
 func TestAnAnswerThatWasNotSeenLeavesAReceipt(t *testing.T) {

@@ -1,9 +1,11 @@
 package frameworks
 
 import (
+	"bufio"
 	"context"
 	"errors"
 	"io"
+	"net"
 	"net/http"
 
 	"github.com/gin-gonic/gin"
@@ -82,6 +84,10 @@ type through struct {
 func (t through) WriteHeader(status int)            { t.w.WriteHeader(status) }
 func (t through) Write(p []byte) (int, error)       { return t.w.Write(p) }
 func (t through) WriteString(s string) (int, error) { return io.WriteString(t.w, s) }
+
+func (t through) Hijack() (net.Conn, *bufio.ReadWriter, error) {
+	return http.NewResponseController(t.w).Hijack()
+}
 
 func (t through) CloseNotify() <-chan bool {
 	return t.w.(interface{ CloseNotify() <-chan bool }).CloseNotify()
