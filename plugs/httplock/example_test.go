@@ -67,10 +67,11 @@ func ExampleIdempotent() {
 		fmt.Fprintln(w, "order", orders)
 	}
 
-	answers := httplock.NewMemory(24 * time.Hour) // for several servers: redisanswers.New(client, 24*time.Hour)
+	answers := httplock.NewMemoryWithLimits(24*time.Hour, httplock.Limits{}) // for several servers: redisanswers.NewWithLimits
 	// authenticate verifies the request's credentials, and puts the user's id into its context.
 	user := func(r *http.Request) string { id, _ := r.Context().Value(userKey{}).(string); return id }
-	mux.Handle("POST /orders", authenticate(httplock.Idempotent(locker, answers, user)(create)))
+	idempotent := httplock.IdempotentWithOptions(locker, answers, user, httplock.Options{Namespace: "shop:production"})
+	mux.Handle("POST /orders", authenticate(idempotent(create)))
 
 	for range 2 { // the client did not get the first answer
 		r := httptest.NewRequest(http.MethodPost, "/orders", strings.NewReader("a book"))
@@ -88,10 +89,12 @@ func ExampleIdempotent() {
 func ExampleIdempotentWithOptions() {
 	locker := newLocker()
 	defer locker.Close()
-	user := func(*http.Request) string { return "the only client" }
+	user := func(*http.Request) string { return "" } // the service has one trusted client
 
 	answers := httplock.NewMemoryWithLimits(24*time.Hour, httplock.Limits{Bytes: 1 << 30}) // or redisanswers.NewWithLimits
-	idempotent := httplock.IdempotentWithOptions(locker, answers, user, httplock.Options{RequireKey: true, MaxAnswerBytes: 8 << 20})
+	idempotent := httplock.IdempotentWithOptions(locker, answers, user, httplock.Options{
+		Namespace: "billing:production", AllowEmptyUser: true, RequireKey: true, MaxAnswerBytes: 8 << 20,
+	})
 
 	w := httptest.NewRecorder()
 	idempotent(http.NotFoundHandler()).ServeHTTP(w, httptest.NewRequest(http.MethodPost, "/orders", nil))

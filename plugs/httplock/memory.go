@@ -3,8 +3,11 @@ package httplock
 import (
 	"cmp"
 	"context"
+	"math"
 	"sync"
 	"time"
+
+	"github.com/redlock-go/redlock/plugs/internal/retention"
 )
 
 // smallAnswer is the size up to which an answer takes about as much room as its receipt.
@@ -13,7 +16,7 @@ const smallAnswer = 256
 // Memory is an in-memory [Answers] for a service that has a single process. Create it with [NewMemory] or
 // [NewMemoryWithLimits]. It is safe for concurrent use.
 type Memory struct {
-	lasting time.Duration
+	lasting time.Duration // 0 means for ever
 	limits  Limits
 
 	mu     sync.Mutex
@@ -30,13 +33,16 @@ type entry struct {
 	bytes  int // that count against the limit
 }
 
-// NewMemory returns a Memory that keeps each response for the duration lasting, within the default [Limits].
-func NewMemory(lasting time.Duration) *Memory { return NewMemoryWithLimits(lasting, Limits{}) }
+// NewMemory returns a Memory that keeps each response for the duration lasting; zero or less means for ever. Nothing
+// limits its size, so prefer [NewMemoryWithLimits].
+func NewMemory(lasting time.Duration) *Memory {
+	return NewMemoryWithLimits(lasting, Limits{Bytes: math.MaxInt, Keys: math.MaxInt})
+}
 
 // NewMemoryWithLimits is like [NewMemory], with the given limits.
 func NewMemoryWithLimits(lasting time.Duration, limits Limits) *Memory {
 	limits = Limits{Bytes: cmp.Or(max(limits.Bytes, 0), DefaultLimitBytes), Keys: cmp.Or(max(limits.Keys, 0), DefaultLimitKeys)}
-	return &Memory{lasting: lasting, limits: limits, byKey: make(map[string]*entry)}
+	return &Memory{lasting: retention.Resolve(lasting), limits: limits, byKey: make(map[string]*entry)}
 }
 
 // Get implements [Answers].
@@ -78,7 +84,7 @@ func (m *Memory) Put(_ context.Context, key string, a *Answer) error {
 
 // expire drops the entries whose time is up.
 func (m *Memory) expire() {
-	for len(m.order) > 0 && !time.Now().Before(m.order[0].end) {
+	for m.lasting > 0 && len(m.order) > 0 && !time.Now().Before(m.order[0].end) {
 		oldest := m.order[0]
 		if m.byKey[oldest.key] == oldest {
 			delete(m.byKey, oldest.key)

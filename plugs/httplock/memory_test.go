@@ -10,7 +10,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 	"github.com/redlock-go/redlock/plugs/httplock"
+	"github.com/redlock-go/redlock/plugs/internal/outcome/outcometest"
 	"github.com/redlock-go/redlock/redlocktest"
 )
 
@@ -63,11 +65,47 @@ func TestAFullMemoryRefusesNewKeysBeforeTheWork(t *testing.T) {
 	})
 }
 
-func TestMemoryHasALimitByDefault(t *testing.T) {
-	m, half := httplock.NewMemory(time.Hour), &httplock.Answer{Status: http.StatusOK, Body: make([]byte, httplock.DefaultLimitBytes/2+1)}
-	require.NoError(t, m.Put(t.Context(), "a", half))
-	require.NoError(t, m.Put(t.Context(), "b", half))
-	a, err := m.Get(t.Context(), "a")
+func TestOnlyMemoryWithLimitsHasTheDefaultLimitOfBytes(t *testing.T) {
+	half := &httplock.Answer{Status: http.StatusOK, Body: make([]byte, httplock.DefaultLimitBytes/2+1)}
+	for want, m := range map[int]*httplock.Memory{
+		http.StatusOK:   httplock.NewMemory(time.Hour),
+		http.StatusGone: httplock.NewMemoryWithLimits(time.Hour, httplock.Limits{}),
+	} {
+		require.NoError(t, m.Put(t.Context(), "a", half))
+		require.NoError(t, m.Put(t.Context(), "b", half))
+		a, err := m.Get(t.Context(), "a")
+		require.NoError(t, err)
+		require.Equal(t, want, a.Status)
+	}
+}
+
+func TestNewMemoryHasNoLimitOfKeys(t *testing.T) {
+	testmain.Long(t)
+	m, answer := httplock.NewMemory(time.Hour), new(httplock.Answer)
+	for key := range httplock.DefaultLimitKeys {
+		_ = m.Put(t.Context(), strconv.Itoa(key), answer)
+	}
+	_, err := m.Get(t.Context(), "new")
 	require.NoError(t, err)
-	require.Equal(t, http.StatusGone, a.Status)
+}
+
+func TestMemoryWithoutADurationKeepsAnswersForEver(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for _, m := range []*httplock.Memory{httplock.NewMemory(0), httplock.NewMemory(-1), httplock.NewMemoryWithLimits(0, httplock.Limits{})} {
+			require.NoError(t, m.Put(t.Context(), "k", new(httplock.Answer)))
+			time.Sleep(10_000 * time.Hour)
+			a, err := m.Get(t.Context(), "k")
+			require.NoError(t, err)
+			require.NotNil(t, a)
+		}
+	})
+}
+
+func TestMemoryWarnsOfADurationBelowASecond(t *testing.T) {
+	log := outcometest.CaptureLog(t)
+	httplock.NewMemory(0)
+	httplock.NewMemory(time.Second)
+	require.Empty(t, log.String())
+	httplock.NewMemory(86400)
+	require.Contains(t, log.String(), "less than a second")
 }

@@ -1,7 +1,8 @@
 // Package redisanswers stores the responses of [httplock.Idempotent] in Redis, so that several servers can share them.
 //
-// Each response is a string key. Two sorted sets, idempotency:{limits}:keys and idempotency:{limits}:bytes, count the
-// responses for [httplock.Limits]. All stores on one database share these sets, so give them the same limits.
+// Each response is a string key that begins with "idempotency:", followed by the [httplock.Options.Namespace] and a
+// colon if there is one. [NewWithLimits] counts the responses in two sorted sets with the same beginning, {limits}:keys
+// and {limits}:bytes. So the limits apply to each namespace of a database, and all its servers need the same ones.
 package redisanswers
 
 import (
@@ -12,17 +13,13 @@ import (
 	"errors"
 	"log/slog"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 
 	"github.com/redlock-go/redlock/plugs/httplock"
-)
-
-// The hash tag puts both sets on one server of a Cluster or a Ring.
-const (
-	keysSet  = "idempotency:{limits}:keys"
-	bytesSet = "idempotency:{limits}:bytes"
+	"github.com/redlock-go/redlock/plugs/internal/retention"
 )
 
 // smallAnswer is the size of the JSON up to which an answer takes about as much room as its receipt.
@@ -36,34 +33,42 @@ var countScript = redis.NewScript(countSource)
 // Answers is an [httplock.Answers] in Redis. Create it with [New] or [NewWithLimits]. It is safe for concurrent use.
 type Answers struct {
 	client  redis.UniversalClient
-	lasting time.Duration
-	limits  httplock.Limits
+	lasting time.Duration    // 0 means for ever
+	limits  *httplock.Limits // nil means none
 }
 
-// New returns a store that keeps each response for the duration lasting, within the default [httplock.Limits]. The Redis
-// need not be one of the lock's nodes. If it loses its data, retried requests are executed again.
+// New returns a store that keeps each response for the duration lasting; zero or less means for ever. Nothing limits
+// its size, so prefer [NewWithLimits]. The Redis need not be one of the lock's nodes. If it loses its data, retried
+// requests are executed again.
 func New(client redis.UniversalClient, lasting time.Duration) *Answers {
-	return NewWithLimits(client, lasting, httplock.Limits{})
+	return &Answers{client: client, lasting: retention.Resolve(lasting)}
 }
 
 // NewWithLimits is like [New], with the given limits. Bytes counts a response as stored: JSON, with the body in base64.
 func NewWithLimits(client redis.UniversalClient, lasting time.Duration, limits httplock.Limits) *Answers {
 	limits.Bytes = cmp.Or(max(limits.Bytes, 0), httplock.DefaultLimitBytes)
 	limits.Keys = cmp.Or(max(limits.Keys, 0), httplock.DefaultLimitKeys)
-	return &Answers{client, lasting, limits}
+	a := New(client, lasting)
+	a.limits = &limits
+	return a
 }
 
 // Get implements [httplock.Answers].
 func (a *Answers) Get(ctx context.Context, key string) (*httplock.Answer, error) {
 	pipe := a.client.Pipeline()
-	get, keys := pipe.Get(ctx, key), pipe.ZCount(ctx, keysSet, strconv.FormatInt(time.Now().UnixMilli(), 10), "+inf")
+	get := pipe.Get(ctx, key)
+	var keys *redis.IntCmd
+	if a.limits != nil {
+		keysSet, _ := setsOf(key)
+		keys = pipe.ZCount(ctx, keysSet, strconv.FormatInt(time.Now().UnixMilli(), 10), "+inf")
+	}
 	_, err := pipe.Exec(ctx) // an error of the count alone is no reason to refuse a request
 	switch {
 	case err != nil && get.Err() == nil && get.Val() == "": // go-redis sets a failed login on none of the commands
 		return nil, err
 	case !errors.Is(get.Err(), redis.Nil):
 		return decode(get)
-	case keys.Val() >= int64(a.limits.Keys):
+	case a.limits != nil && keys.Val() >= int64(a.limits.Keys):
 		return nil, httplock.ErrFull
 	}
 	return nil, nil //nolint:nilnil // as Answers wants it
@@ -72,7 +77,7 @@ func (a *Answers) Get(ctx context.Context, key string) (*httplock.Answer, error)
 // Put implements [httplock.Answers].
 func (a *Answers) Put(ctx context.Context, key string, answer *httplock.Answer) error {
 	text, err := json.Marshal(answer)
-	if err == nil && len(text) > max(a.limits.Bytes, smallAnswer) { // it would displace all others, and then itself
+	if err == nil && a.limits != nil && len(text) > max(a.limits.Bytes, smallAnswer) { // it would displace all others, and then itself
 		text, err = json.Marshal(answer.Receipt())
 	}
 	if err != nil {
@@ -80,6 +85,9 @@ func (a *Answers) Put(ctx context.Context, key string, answer *httplock.Answer) 
 	}
 	if err := a.client.Set(ctx, key, text, a.lasting).Err(); err != nil {
 		return err
+	}
+	if a.limits == nil { // an answer that is counted could be displaced by a store with limits
+		return nil
 	}
 	if err := a.count(ctx, key, len(text)); err != nil {
 		slog.Warn("redlock: an answer is stored, but the limits of the store could not be applied; "+
@@ -93,6 +101,7 @@ func (a *Answers) count(ctx context.Context, key string, size int) error {
 	if size <= smallAnswer {
 		size = 0
 	}
+	keysSet, bytesSet := setsOf(key)
 	displaced, err := countScript.Run(ctx, a.client, []string{keysSet, bytesSet},
 		key, size, a.limits.Bytes, time.Now().UnixMilli(), a.lasting.Milliseconds()).StringSlice()
 	if err != nil {
@@ -114,6 +123,16 @@ func (a *Answers) count(ctx context.Context, key string, size int) error {
 	}
 	_, err = writes.Exec(ctx)
 	return errors.Join(failed, err)
+}
+
+// setsOf returns the sets that count the answers in the namespace of key. Their hash tag puts both on one server of a
+// Cluster or a Ring.
+func setsOf(key string) (keysSet, bytesSet string) {
+	prefix := "idempotency:"
+	if strings.HasPrefix(key, prefix) {
+		prefix = key[:strings.LastIndex(key, ":")+1]
+	}
+	return prefix + "{limits}:keys", prefix + "{limits}:bytes"
 }
 
 func decode(get *redis.StringCmd) (*httplock.Answer, error) {

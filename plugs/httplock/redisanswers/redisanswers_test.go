@@ -110,6 +110,8 @@ func TestLimitsOnACluster(t *testing.T) {
 	client := redis.NewClusterClient(&redis.ClusterOptions{Addrs: cluster.Addrs()})
 	defer client.Close()
 	playLimits(t, client)
+	require.NoError(t, client.Del(t.Context(), "idempotency:{limits}:keys", "idempotency:{limits}:bytes").Err())
+	playNamespaces(t, client)
 }
 
 func TestAnswersThatExpiredMakeRoom(t *testing.T) {
@@ -133,15 +135,70 @@ func TestAUserWithOnlyGetAndSet(t *testing.T) {
 	require.NoError(t, admin.Do(t.Context(), "ACL", "SETUSER", "shop", "on", ">secret", "~*", "+get", "+set").Err())
 	client := redis.NewClient(&redis.Options{Addr: admin.Options().Addr, Username: "shop", Password: "secret"})
 	defer client.Close()
-	answers := redisanswers.New(client, time.Hour)
-	a, err := answers.Get(t.Context(), "k")
-	require.NoError(t, err)
-	require.Nil(t, a)
-	require.NoError(t, answers.Put(t.Context(), "k", &httplock.Answer{Status: 201}))
-	a, err = answers.Get(t.Context(), "k")
-	require.NoError(t, err)
-	require.Equal(t, 201, a.Status)
+	for key, answers := range map[string]httplock.Answers{
+		"unlimited": redisanswers.New(client, time.Hour), "limited": redisanswers.NewWithLimits(client, time.Hour, httplock.Limits{}),
+	} {
+		a, err := answers.Get(t.Context(), key)
+		require.NoError(t, err)
+		require.Nil(t, a)
+		require.NoError(t, answers.Put(t.Context(), key, &httplock.Answer{Status: 201}))
+		a, err = answers.Get(t.Context(), key)
+		require.NoError(t, err)
+		require.Equal(t, 201, a.Status)
+	}
 }
+
+func TestNewNeitherCountsNorLimitsAnswers(t *testing.T) {
+	client := newClient(t)
+	answers := redisanswers.New(client, time.Hour)
+	require.NoError(t, answers.Put(t.Context(), "k", &httplock.Answer{Status: 201, Body: make([]byte, 1000)}))
+	_, err := answers.Get(t.Context(), "new")
+	require.NoError(t, err)
+	require.Equal(t, []string{"k"}, client.Keys(t.Context(), "*").Val())
+	require.NotContains(t, client.Info(t.Context(), "commandstats").Val(), "zcount")
+}
+
+func TestAStoreWithoutADurationKeepsAnswersForEver(t *testing.T) {
+	client := newClient(t)
+	for _, lasting := range []time.Duration{0, redis.KeepTTL, -time.Hour} {
+		require.NoError(t, client.Set(t.Context(), "k", "", time.Hour).Err())
+		require.NoError(t, redisanswers.New(client, lasting).Put(t.Context(), "k", new(httplock.Answer)))
+		require.EqualValues(t, -1, client.TTL(t.Context(), "k").Val(), lasting)
+	}
+}
+
+func TestAnswersOfLessThanAMillisecondDoNotFillTheStore(t *testing.T) {
+	answers := redisanswers.NewWithLimits(newClient(t), 86400, httplock.Limits{Keys: 1})
+	require.NoError(t, answers.Put(t.Context(), "k", new(httplock.Answer)))
+	require.Eventually(t, func() bool {
+		_, err := answers.Get(t.Context(), "new")
+		return err == nil
+	}, 10*time.Second, time.Millisecond)
+}
+
+// playNamespaces fills one namespace after the other, with the same requests.
+func playNamespaces(t *testing.T, client redis.UniversalClient) {
+	l, _ := redlocktest.NewLocker(t, 1, redlock.WithNodeTimeout(3*time.Second))
+	answers, ann := redisanswers.NewWithLimits(client, time.Hour, httplock.Limits{Bytes: 2000, Keys: 1}), func(*http.Request) string { return "ann" }
+	post := func(namespace, key string) string {
+		w, r := httptest.NewRecorder(), httptest.NewRequest(http.MethodPost, "/", nil)
+		r.Header.Set(httplock.KeyHeader, key)
+		httplock.IdempotentWithOptions(l, answers, ann, httplock.Options{Namespace: namespace})(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			w.Write(make([]byte, 1000))
+		})).ServeHTTP(w, r)
+		return fmt.Sprint(w.Code, w.Header()[httplock.ReplayedHeader])
+	}
+	for _, want := range []string{"200 []", "200 [true]"} {
+		for _, namespace := range []string{"", "shop:staging", "shop:production", "{}"} {
+			require.Equal(t, want, post(namespace, "k"), namespace)
+			require.Equal(t, "503 []", post(namespace, "one too many"), namespace)
+		}
+	}
+	require.Equal(t, []string{fmt.Sprintf("idempotency:%%7B%%7D:%x", sha256.Sum256([]byte("3:ann1:k")))},
+		client.ZRange(t.Context(), "idempotency:%7B%7D:{limits}:keys", 0, -1).Val())
+}
+
+func TestNamespacesHaveTheirOwnAnswersAndLimits(t *testing.T) { playNamespaces(t, newClient(t)) }
 
 func TestAWrongPasswordIsNamed(t *testing.T) {
 	client := redis.NewClient(&redis.Options{Addr: newClient(t).Options().Addr, Username: "shop", Password: "wrong"})
