@@ -180,7 +180,7 @@ func (s *source) hasBubble() (found bool) {
 			found = found || ok && x.Name == "locktest" && slices.Contains([]string{"Scenario", "WakeWorld", "FairWorld", "SharedWorld"}, sel.Sel.Name)
 		}
 		if name, ok := n.(*ast.Ident); ok {
-			found = found || name.Name == "world" && s.under("test/lock")
+			found = found || name.Name == "world" && s.under("lock")
 		}
 		return !found
 	})
