@@ -27,7 +27,19 @@ const moment = 50 * time.Millisecond
 
 // queueScenario runs f over three nodes that take a millisecond, and three processes.
 func queueScenario(t *testing.T, f func(t *testing.T, mems []*memnode.Node, a, b, c *redlock.Locker) string) (violation string) {
-	locktest.FairWorld(t, 3, 3, func(t *testing.T, mems []*memnode.Node, all []*redlock.Locker) {
+	synctest.Test(t, func(t *testing.T) {
+		mems := locktest.MemNodes(3)
+		var all []*redlock.Locker
+		for range 3 {
+			all = append(all, locktest.OverMem(t, mems, locktest.NoLog))
+		}
+		require.NoError(t, all[0].Init(t.Context()))
+		for _, l := range all {
+			require.NoError(t, l.Do(t.Context(), "warm", func(context.Context) error { return nil }))
+		}
+		for _, n := range mems {
+			n.Delay(time.Millisecond)
+		}
 		violation = f(t, mems, all[0], all[1], all[2])
 	})
 	return violation
@@ -223,12 +235,15 @@ func scenarioHopelessFirst(t *testing.T) (violation string) {
 func scenarioInheritedNumber(t *testing.T) string {
 	return queueScenario(t, func(t *testing.T, _ []*memnode.Node, a, b, c *redlock.Locker) string {
 		held := hold(t, a, "x")
-		q := locktest.NewFairTurns(t)
+		turns, ended := make(chan int, 3), make(chan error, 3)
 		for i, l := range []*redlock.Locker{b, c, b} {
-			q.Queue(t.Context(), l, i)
+			work := func(context.Context) error { turns <- i; time.Sleep(3 * time.Millisecond); return nil }
+			go func() { ended <- l.Do(t.Context(), "x", work, redlock.WithFair()) }()
+			time.Sleep(20 * time.Millisecond)
 		}
 		require.NoError(t, held.Release(t.Context()))
-		order := q.Took(3)
+		require.NoError(t, errors.Join(<-ended, <-ended, <-ended))
+		order := []int{<-turns, <-turns, <-turns}
 		return unless(slices.IsSorted(order), fmt.Sprint("fair callers got the lock in the order ", order))
 	})
 }

@@ -221,7 +221,10 @@ func scenarioReadersPass(t *testing.T) string {
 
 func scenarioJoinsReaders(t *testing.T) (violation string) {
 	t.Helper()
-	locktest.SharedWorld(t, func(t *testing.T, mems []*memnode.Node, a, _ *redlock.Locker) {
+	synctest.Test(t, func(t *testing.T) {
+		mems := locktest.MemNodes(3)
+		a := locktest.OverMem(t, mems)
+		require.NoError(t, a.Init(t.Context()))
 		reader, err := a.AcquireShared(t.Context(), "x")
 		require.NoError(t, err)
 		writer, err := locktest.OverMem(t, mems).TryAcquire(t.Context(), "x")

@@ -1,6 +1,7 @@
 package lock_test
 
 import (
+	"cmp"
 	"context"
 	"encoding/hex"
 	"errors"
@@ -8,40 +9,35 @@ import (
 	"math/rand/v2"
 	"os"
 	"os/exec"
-	"runtime"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock"
-	"github.com/redlock-go/redlock/internal/chaos/redisproc"
 	"github.com/redlock-go/redlock/internal/core/backend"
-	"github.com/redlock-go/redlock/internal/memnode"
-	"github.com/redlock-go/redlock/internal/testing/locktest"
-	"github.com/redlock-go/redlock/internal/testing/redistest"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 	"github.com/redlock-go/redlock/redlocktest"
 )
 
 func TestAcquire_GivesALeaseToExtendAndRelease_OnRedis(t *testing.T) {
+	t.Parallel()
 	for _, n := range []int{1, 3, 5} {
-		servers := redistest.Start(t, n, redisproc.Options{})
-		l := locktest.OverServers(t, servers)
-		require.NoError(t, l.Init(t.Context()))
-		lease, err := l.Acquire(t.Context(), "x", redlock.WithLabel("me"))
-		require.NoError(t, err)
-		s, err := l.Inspect(t.Context(), "x")
-		require.NoError(t, err)
+		servers := startServers(t, n)
+		l := servers.connected(t)
+		lease := acquire(t, l, "x", redlock.WithLabel("me"))
+		s := statusOf(t, l, "x")
 		require.True(t, s.Held)
 		require.Equal(t, lease.Token(), s.Token)
 		require.Equal(t, "me", s.Label)
-		_, err = l.TryAcquire(t.Context(), "x")
-		require.ErrorIs(t, err, redlock.ErrHeld)
+		require.ErrorIs(t, errOf(l.TryAcquire(t.Context(), "x")), redlock.ErrHeld)
 		require.NoError(t, lease.Extend(t.Context(), 5*time.Second))
 		require.NoError(t, lease.Release(t.Context()))
 		require.ErrorIs(t, lease.Release(t.Context()), redlock.ErrReleased)
@@ -51,82 +47,48 @@ func TestAcquire_GivesALeaseToExtendAndRelease_OnRedis(t *testing.T) {
 	}
 }
 
-// P1: held and no quorum are never both true of one error.
 func TestP01_TryAcquire_FailsWithErrHeldOrErrNoQuorumButNotBoth(t *testing.T) {
-	for _, c := range []struct {
-		name     string
-		taken    int // nodes where another's key stands
-		dead     int
-		want, no error
-	}{
-		{"three taken", 3, 0, redlock.ErrHeld, redlock.ErrNoQuorum},
-		{"three dead", 0, 3, redlock.ErrNoQuorum, redlock.ErrHeld},
-		{"two taken, one dead", 2, 1, redlock.ErrHeld, redlock.ErrNoQuorum},
-		{"one taken, two dead", 1, 2, redlock.ErrNoQuorum, redlock.ErrHeld},
-		{"two taken, one free", 2, 0, redlock.ErrHeld, redlock.ErrNoQuorum},
-	} {
-		t.Run(c.name, func(t *testing.T) {
-			bubble(t, 3, func(t *testing.T, l *redlock.Locker, nodes *redlocktest.Nodes) {
-				for i := range c.taken {
-					nodes.At(i).Put("lock:x", "another", time.Minute)
-				}
-				for i := range c.dead {
-					nodes.At(2 - i).Kill()
-				}
-				lease, err := l.TryAcquire(t.Context(), "x")
-				require.Nil(t, lease)
-				require.ErrorIs(t, err, c.want)
-				require.NotErrorIs(t, err, c.no)
-				q, ok := errors.AsType[*redlock.QuorumError](err)
-				require.True(t, ok)
-				require.Equal(t, 3, q.Granted+q.Held+q.Failed+q.Pending)
-				require.Equal(t, 2, q.Need)
-			})
-		})
-	}
-}
-
-// Taken and broken are told apart, with counts, and with a cause per node.
-func TestERR01_TakenOrBroken(t *testing.T) {
 	for name, c := range map[string]struct {
 		taken, dead int
-		held        bool
+		want, not   error
 	}{
-		"three taken":            {3, 0, true},
-		"three refused":          {0, 3, false},
-		"two taken, one refused": {2, 1, true},
-		"one taken, two refused": {1, 2, false},
+		"three taken":         {3, 0, redlock.ErrHeld, redlock.ErrNoQuorum},
+		"two taken, one dead": {2, 1, redlock.ErrHeld, redlock.ErrNoQuorum},
+		"two taken, one free": {2, 0, redlock.ErrHeld, redlock.ErrNoQuorum},
+		"three dead":          {0, 3, redlock.ErrNoQuorum, redlock.ErrHeld},
+		"one taken, two dead": {1, 2, redlock.ErrNoQuorum, redlock.ErrHeld},
+		"one free, two dead":  {0, 2, redlock.ErrNoQuorum, redlock.ErrHeld},
 	} {
-		t.Run(name, func(t *testing.T) {
-			virtual(t, 3, func(t *testing.T, w *scene) {
-				w.put("lock:x", "another", time.Minute, []int{0, 1, 2}[:c.taken]...)
-				for _, n := range w.nodes[c.taken : c.taken+c.dead] {
-					n.Kill()
-				}
-				_, err := w.client().TryAcquire(t.Context(), "x")
-				require.Equal(t, c.held, errors.Is(err, redlock.ErrHeld), "%v", err)
-				require.Equal(t, !c.held, errors.Is(err, redlock.ErrNoQuorum), "%v", err)
-				var q *redlock.QuorumError
-				require.ErrorAs(t, err, &q)
-				require.Equal(t, 3, q.N)
-				require.Equal(t, 2, q.Need)
+		inCase(t, name, setup{}, func(t *testing.T, w *world) {
+			lockers := []*redlock.Locker{w.connected(), w.locker()}
+			w.mems[:c.taken].Put("lock:x", "another", time.Minute)
+			w.mems[3-c.dead:].Kill()
+			for _, l := range lockers {
+				lease, err := l.TryAcquire(t.Context(), "x")
+				require.Nil(t, lease)
+				requireError(t, err, c.want, "2 of 3 needed")
+				require.NotErrorIs(t, err, c.not)
+				q := requireAs[*redlock.QuorumError](t, err)
+				require.Equal(t, []int{3, 2, 3}, []int{q.N, q.Need, q.Granted + q.Held + q.Failed + q.Pending})
 				require.LessOrEqual(t, q.Failed, c.dead)
-				require.ErrorContains(t, err, "2 of 3 needed")
-				if !c.held {
-					var node *redlock.NodeError
-					require.ErrorAs(t, err, &node)
-					require.Contains(t, node.Node, "mem")
+				if c.dead >= 2 {
+					require.GreaterOrEqual(t, q.Failed, 2)
 					require.Len(t, q.Nodes.Errors, q.Failed)
+					require.Contains(t, requireAs[*redlock.NodeError](t, err).Node, "mem")
+					require.ErrorContains(t, err, "connection refused")
 				}
-			})
+				if time.Sleep(time.Second); c.taken == 0 {
+					w.gone("lock:x")
+				}
+			}
 		})
 	}
 }
 
 func TestP01_TryAcquire_WrapsErrQuarantinedInErrNoQuorum(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, l *redlock.Locker, nodes *redlocktest.Nodes) {
-		nodes.At(0).Forget()
-		nodes.At(1).Forget()
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
+		l := w.connected()
+		w.mems[:2].Forget()
 		_, err := l.TryAcquire(t.Context(), "x")
 		require.ErrorIs(t, err, redlock.ErrNoQuorum)
 		require.ErrorIs(t, err, redlock.ErrQuarantined)
@@ -134,11 +96,10 @@ func TestP01_TryAcquire_WrapsErrQuarantinedInErrNoQuorum(t *testing.T) {
 	})
 }
 
-// Who did not get the lock has nothing to release, and disturbs nobody.
 func TestTryAcquire_FailsWithErrHeldAndLeavesTheHolderAlone(t *testing.T) {
-	virtual(t, 3, func(t *testing.T, w *scene) {
-		a, b := w.client(), w.client()
-		lease := b.held("x")
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
+		a, b := w.locker(), w.locker()
+		lease := acquire(t, b, "x")
 		synctest.Wait()
 		none, err := a.TryAcquire(t.Context(), "x")
 		require.ErrorIs(t, err, redlock.ErrHeld)
@@ -155,10 +116,10 @@ func TestTryAcquire_FailsWithErrHeldAndLeavesTheHolderAlone(t *testing.T) {
 // Whoever loses a split vote frees what it got, also where no answer came, and
 // nothing of the other's.
 func TestTryAcquire_UndoesItsPartOfASplitVote(t *testing.T) {
-	virtual(t, 3, func(t *testing.T, w *scene) {
-		a := w.client(redlock.WithMaxTTL(30*time.Second), redlock.WithTTL(30*time.Second))
-		w.put("lock:x", "B", 30*time.Second, 1)
-		a.fault(2, fault{lose: map[backend.Op]bool{backend.Acquire: true}})
+	inWorld(t, setup{ttl: 30 * time.Second}, func(t *testing.T, w *world) {
+		a := w.spy()
+		w.mems[1].Put("lock:x", "B", 30*time.Second)
+		a.fault(2, fault{only: []backend.Op{backend.Acquire}, late: redlock.Forever})
 		var err error
 		// One node timeout for the silent node, and two for B, which may be a simultaneous caller that is about to give way.
 		require.LessOrEqual(t, took(func() { _, err = a.TryAcquire(t.Context(), "x") }), 800*time.Millisecond)
@@ -167,15 +128,27 @@ func TestTryAcquire_UndoesItsPartOfASplitVote(t *testing.T) {
 		time.Sleep(300 * time.Millisecond)
 		w.holds("lock:x", "", 0, 2)
 		w.holds("lock:x", "B", 1)
-	}, redlock.WithMaxTTL(30*time.Second))
+	})
 }
 
-// Two clients that split four votes get apart by themselves: one of them goes on.
+func TestTryAcquire_FailsWhenTheVotesComeAfterTheTTL(t *testing.T) {
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
+		l := w.locker(redlock.WithNodeTimeout(2 * time.Second))
+		w.warm(l)
+		w.mems.Delay(150 * time.Millisecond)
+		_, err := l.TryAcquire(t.Context(), "x", redlock.WithTTL(100*time.Millisecond))
+		require.ErrorIs(t, err, redlock.ErrNoQuorum)
+		require.NotErrorIs(t, err, redlock.ErrHeld)
+		time.Sleep(time.Second)
+		w.gone("lock:x")
+	})
+}
+
 func TestAcquire_ResolvesAnEvenSplitVote(t *testing.T) {
-	virtual(t, 4, func(t *testing.T, w *scene) {
-		a, b := w.client(), w.client()
-		for _, c := range []*client{a, b} { // connect first: what is to be raced is the votes
-			require.NoError(t, c.held("warm").Release(t.Context()))
+	inWorld(t, setup{nodes: 4}, func(t *testing.T, w *world) {
+		a, b := w.spy(), w.spy()
+		for _, c := range []*spy{a, b} { // connect first: what is to be raced is the votes
+			require.NoError(t, acquire(t, c, "warm").Release(t.Context()))
 		}
 		for i := range 2 { // each reaches its own two nodes first
 			a.fault(2+i, fault{slow: time.Millisecond})
@@ -185,19 +158,18 @@ func TestAcquire_ResolvesAnEvenSplitVote(t *testing.T) {
 		for run := range 50 {
 			name := fmt.Sprint("run", run)
 			start, asked := time.Now(), a.count(backend.Acquire)+b.count(backend.Acquire)
-			var wg sync.WaitGroup
 			leases := make([]*redlock.Lease, 2)
 			errs := make([]error, 2)
 			won := make(chan time.Duration, 2)
-			for i, c := range []*client{a, b} {
-				wg.Go(func() {
+			for i, c := range []*spy{a, b} {
+				w.callers.Go(func() {
 					leases[i], errs[i] = c.Acquire(t.Context(), name, redlock.WithWait(5*time.Second))
 					if errs[i] == nil {
 						won <- time.Since(start)
 					}
 				})
 			}
-			wg.Wait()
+			w.callers.Wait()
 			require.Len(t, won, 1, "exactly one has it: %v", errs)
 			require.LessOrEqual(t, <-won, 2*time.Second)
 			if a.count(backend.Acquire)+b.count(backend.Acquire) > asked+8 {
@@ -218,109 +190,68 @@ func TestAcquire_ResolvesAnEvenSplitVote(t *testing.T) {
 	})
 }
 
-// rush is many clients that want one name at the same moment.
-type rush struct {
-	start    time.Time
-	mu       sync.Mutex
-	first    time.Duration // until somebody had it
-	grants   int
-	attempts int
-	last     time.Duration // until the last of them had it
-	wg       sync.WaitGroup
-}
-
-// begin lets n clients, each as far from each node as chance has it, ask for x,
-// hold it for 10 ms and release it.
-func (r *rush) begin(ctx context.Context, t *testing.T, w *scene, n int) {
-	t.Helper()
-	var clients []*client
-	for range n {
-		c := w.client(redlock.WithHooks(redlock.Hooks{AcquireDone: func(_ context.Context, e redlock.AcquireEvent) {
-			r.mu.Lock()
-			defer r.mu.Unlock()
-			r.attempts += e.Attempts
-		}}))
-		require.NoError(t, c.Do(t.Context(), fmt.Sprint("warm", len(clients)), nothing))
-		for i := range w.nodes {
-			c.fault(i, fault{slow: time.Duration(1+rand.IntN(2000)) * time.Microsecond})
-		}
-		clients = append(clients, c)
-	}
-	r.attempts, r.start = 0, time.Now()
-	for _, c := range clients {
-		r.wg.Go(func() {
-			err := c.Do(ctx, "x", func(context.Context) error {
-				r.mu.Lock()
-				r.last = time.Since(r.start)
-				if r.grants++; r.grants == 1 {
-					r.first = r.last
+// Each process is at a random distance from each node. They do not keep splitting the votes.
+func TestAcquire_ServesFiftySimultaneousCallers(t *testing.T) {
+	testmain.Long(t)
+	const processes = 50
+	for _, wait := range append(slices.Repeat([]time.Duration{300 * time.Millisecond}, 20), time.Minute) {
+		inWorld(t, setup{nodes: 5}, func(t *testing.T, w *world) {
+			var attempts atomic.Int64
+			var all []*redlock.Locker
+			for i := range processes {
+				l := w.spy(redlock.WithHooks(redlock.Hooks{AcquireDone: func(_ context.Context, e redlock.AcquireEvent) { attempts.Add(int64(e.Attempts)) }}))
+				require.NoError(t, l.Do(t.Context(), fmt.Sprint("warm", i), nothing))
+				for node := range w.mems {
+					l.fault(node, fault{slow: time.Duration(1+rand.IntN(2000)) * time.Microsecond})
 				}
-				r.mu.Unlock()
-				w.pass(10 * time.Millisecond)
-				return nil
-			})
-			if err != nil && ctx.Err() == nil {
-				t.Error(err)
+				all = append(all, l.Locker)
+			}
+			attempts.Store(0)
+			ctx, start := expiring(t, wait), time.Now()
+			for i, l := range all {
+				w.callers.Go(func() {
+					if err := w.use(ctx, i, l, named("x"), 10*time.Millisecond); ctx.Err() == nil {
+						assert.NoError(t, err)
+					}
+				})
+			}
+			require.NotEmpty(t, w.order(), "nobody had it after %v", wait)
+			if wait == time.Minute {
+				require.Len(t, w.order(), processes)
+				require.LessOrEqual(t, w.lastGrant().Sub(start), 10*time.Second)
+				require.LessOrEqual(t, attempts.Load(), int64(processes*2*processes), "twice the waiters for each grant")
 			}
 		})
 	}
 }
 
-// Clients that ask at the same moment do not keep splitting the votes.
-func TestAcquire_ServesFiftySimultaneousCallers(t *testing.T) {
-	testmain.Long(t)
-	for range 20 { // to the first grant
-		virtual(t, 5, func(t *testing.T, w *scene) {
-			ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
-			defer cancel()
-			var r rush
-			r.begin(ctx, t, w, 50)
-			r.wg.Wait()
-			require.NotZero(t, r.grants, "nobody had it after 300 ms")
+func TestAcquire_SendsNothingUnderACancelledContext(t *testing.T) {
+	for _, nodes := range []int{1, 3} { // with one, the caller's own goroutine sends
+		inWorld(t, setup{nodes: nodes}, func(t *testing.T, w *world) {
+			c := w.spy()
+			w.warm(c)
+			before := c.count(backend.Acquire)
+			ctx, cancel := context.WithCancel(t.Context())
+			cancel()
+			for _, try := range []func(context.Context, string, ...redlock.LockOption) (*redlock.Lease, error){c.Acquire, c.TryAcquire} {
+				lease, err := try(ctx, "x")
+				require.ErrorIs(t, err, context.Canceled)
+				require.Nil(t, lease)
+			}
+			require.ErrorIs(t, c.Do(ctx, "x", func(context.Context) error { panic("it ran") }), context.Canceled)
+			require.Equal(t, before, c.count(backend.Acquire))
+			w.gone("lock:x")
 		})
 	}
-	virtual(t, 5, func(t *testing.T, w *scene) {
-		var r rush
-		r.begin(t.Context(), t, w, 50)
-		r.wg.Wait()
-		t.Logf("the first after %v, all 50 after %v, %d attempts", r.first, r.last, r.attempts)
-		require.Equal(t, 50, r.grants)
-		require.LessOrEqual(t, r.last, 10*time.Second)
-		require.LessOrEqual(t, r.attempts, 50*2*50, "twice the waiters for each grant")
-	})
 }
 
-// A call whose context has ended asks nobody.
-func TestAcquire_SendsNothingUnderACancelledContext(t *testing.T) {
-	cancelled := func(t *testing.T, w *scene) {
-		t.Helper()
-		c := w.client()
-		w.warm(c)
-		before := c.count(backend.Acquire)
-		ctx, cancel := context.WithCancel(t.Context())
-		cancel()
-		for _, try := range []func(context.Context, string, ...redlock.LockOption) (*redlock.Lease, error){c.Acquire, c.TryAcquire} {
-			lease, err := try(ctx, "x")
-			require.ErrorIs(t, err, context.Canceled)
-			require.Nil(t, lease)
-		}
-		require.ErrorIs(t, c.Do(ctx, "x", func(context.Context) error { panic("it ran") }), context.Canceled)
-		require.Equal(t, before, c.count(backend.Acquire))
-		w.gone("lock:x")
-	}
-	virtual(t, 1, cancelled) // here the caller's own goroutine does the sending
-	virtual(t, 3, cancelled)
-}
-
-// A call whose context ends while it asks has a lease and says so, or has an
-// error and leaves nothing.
 func TestTryAcquire_GivesALeaseOrLeavesNothingWhenCancelled(t *testing.T) {
-	virtual(t, 3, func(t *testing.T, w *scene) {
-		c := w.client()
-		require.NoError(t, c.held("warm").Release(t.Context()))
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
+		c := w.locker()
+		require.NoError(t, acquire(t, c, "warm").Release(t.Context()))
 		var got, cut int
 		for i := range 200 {
-			w.first(3, func(n *memnode.Node) { n.Delay(time.Duration(i%21) * 100 * time.Microsecond) })
+			w.mems.Delay(time.Duration(i%21) * 100 * time.Microsecond)
 			ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 			lease, err := c.TryAcquire(ctx, "x")
 			if err == nil {
@@ -343,132 +274,93 @@ func TestTryAcquire_GivesALeaseOrLeavesNothingWhenCancelled(t *testing.T) {
 	})
 }
 
-// With one node the caller's goroutine may run the batch itself. Its context bounds the
-// call all the same, and who comes back too late gets no lease.
+// With one node the caller's goroutine may run the batch itself. Its context bounds the call all the same.
 func TestTryAcquire_EndsWithItsContextOnOneNode(t *testing.T) {
-	for _, c := range []struct {
-		name  string
-		bound func(t *testing.T) context.Context
-		most  time.Duration
-	}{
-		{"deadline", func(t *testing.T) context.Context {
-			ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
-			t.Cleanup(cancel)
-			return ctx
-		}, 20 * time.Millisecond},
-		{"cancelled", func(t *testing.T) context.Context {
-			ctx, cancel := context.WithCancel(t.Context())
-			time.AfterFunc(20*time.Millisecond, cancel)
-			return ctx
-		}, 150 * time.Millisecond},
-	} {
-		t.Run(c.name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				mems := locktest.MemNodes(1)
-				l := locktest.OverMem(t, mems)
-				require.NoError(t, l.Init(t.Context()))
-				require.NoError(t, l.Do(t.Context(), "x", func(context.Context) error { return nil }))
-				synctest.Wait()
-				mems[0].Delay(150 * time.Millisecond)
-				ctx, start := c.bound(t), time.Now()
-				lease, err := l.TryAcquire(ctx, "x")
-				require.Nil(t, lease)
-				require.ErrorIs(t, err, ctx.Err())
-				require.LessOrEqual(t, time.Since(start), c.most)
-				time.Sleep(time.Second)
-				_, _, held := mems[0].Get("lock:x")
-				require.False(t, held, "what was set too late was undone")
-			})
+	const bound, slow = 20 * time.Millisecond, 150 * time.Millisecond
+	for name, most := range map[string]time.Duration{"deadline": bound, "cancelled": slow} {
+		inCase(t, name, setup{nodes: 1}, func(t *testing.T, w *world) {
+			l := w.connected()
+			require.NoError(t, l.Do(t.Context(), "x", nothing))
+			synctest.Wait()
+			w.mems.Delay(slow)
+			ctx, start := expiring(t, bound), time.Now()
+			if name == "cancelled" {
+				ctx = cancelling(t, bound, nil)
+			}
+			lease, err := l.TryAcquire(ctx, "x")
+			require.Nil(t, lease)
+			require.ErrorIs(t, err, ctx.Err())
+			require.LessOrEqual(t, time.Since(start), most)
+			time.Sleep(time.Second)
+			w.gone("lock:x")
 		})
 	}
 }
 
-// An acquire of unknown outcome does not count as a hold: locked once and
-// released once the name is free.
 func TestAcquire_HoldsOnceAfterAnAttemptOfUnknownOutcome(t *testing.T) {
-	for name, c := range map[string]struct{ begin, end func(*memnode.Node) }{
-		"paused":       {(*memnode.Node).Hang, (*memnode.Node).Resume},
-		"answers lost": {func(n *memnode.Node) { n.LoseReplies(true) }, func(n *memnode.Node) { n.LoseReplies(false) }},
-		"slow":         {func(n *memnode.Node) { n.Delay(400 * time.Millisecond) }, func(n *memnode.Node) { n.Delay(0) }},
-	} {
+	for _, o := range []outage{hanging, answersLost, slowBy(400 * time.Millisecond)} {
 		for _, nodes := range []int{1, 2, 3} { // that are in trouble
-			t.Run(name, func(t *testing.T) {
-				virtual(t, 3, func(t *testing.T, w *scene) {
-					a := w.client(redlock.WithReentry()) // node timeout 250 ms
-					w.warm(a)
-					w.first(nodes, c.begin)
-					time.AfterFunc(400*time.Millisecond, func() { w.first(nodes, c.end) })
-					lease := a.held("x")
-					require.NoError(t, lease.Release(t.Context()))
-					w.pass(2 * time.Second) // the last probe of a node that was silent
-					w.gone("lock:x")
-					got := w.client().held("x", redlock.WithWait(0))
-					require.NoError(t, got.Release(t.Context()))
-				})
+			inCase(t, fmt.Sprint(nodes, " ", o.name), setup{}, func(t *testing.T, w *world) {
+				a := w.locker(redlock.WithReentry()) // node timeout 250 ms
+				w.warm(a)
+				o.begin(w.mems[:nodes])
+				time.AfterFunc(400*time.Millisecond, func() { o.end(w.mems[:nodes]) })
+				require.NoError(t, acquire(t, a, "x").Release(t.Context()))
+				time.Sleep(2 * time.Second) // the last probe of a node that was silent
+				w.gone("lock:x")
+				require.NoError(t, acquire(t, w.locker(), "x", redlock.WithWait(0)).Release(t.Context()))
 			})
 		}
 	}
 }
 
-// All nodes are asked at once: their latencies do not add up.
 func TestAcquire_AsksAllNodesAtOnce(t *testing.T) {
-	virtual(t, 5, func(t *testing.T, w *scene) {
-		a := w.client()
-		w.first(5, func(n *memnode.Node) { n.Delay(20 * time.Millisecond) })
-		require.NoError(t, a.held("warm").Release(t.Context()))
+	inWorld(t, setup{nodes: 5}, func(t *testing.T, w *world) {
+		a := w.locker()
+		w.mems.Delay(20 * time.Millisecond)
+		require.NoError(t, acquire(t, a, "warm").Release(t.Context()))
 		for i := range 20 {
 			var lease *redlock.Lease
-			require.LessOrEqual(t, took(func() { lease = a.held(fmt.Sprint("x", i)) }), 35*time.Millisecond)
+			require.LessOrEqual(t, took(func() { lease = acquire(t, a, fmt.Sprint("x", i)) }), 35*time.Millisecond)
 			require.LessOrEqual(t, took(func() { require.NoError(t, lease.Release(t.Context())) }), 35*time.Millisecond)
 		}
 		var all *redlock.Lease
-		require.LessOrEqual(t, took(func() {
-			var err error
-			all, err = a.AcquireAll(t.Context(), []string{"a", "b", "c", "d"})
-			require.NoError(t, err)
-		}), 35*time.Millisecond, "nor do several names")
+		require.LessOrEqual(t, took(func() { all = acquireAll(t, a, []string{"a", "b", "c", "d"}) }), 35*time.Millisecond, "nor do several names")
 		require.NoError(t, all.Release(t.Context()))
-		w.first(5, func(n *memnode.Node) { n.Delay(0) })
+		w.mems.Delay(0)
 	})
 }
 
-// heapInUse is what is reachable.
-func heapInUse() uint64 {
-	var m runtime.MemStats
-	runtime.GC()
-	runtime.GC() // what a sync.Pool keeps survives the first
-	runtime.ReadMemStats(&m)
-	return m.HeapAlloc
+// namesToUse returns how many lock names a test of leftovers uses: REDLOCK_TEST_NAMES, or else usual.
+func namesToUse(t *testing.T, usual int) int {
+	n, err := strconv.Atoi(cmp.Or(os.Getenv("REDLOCK_TEST_NAMES"), strconv.Itoa(usual)))
+	require.NoError(t, err)
+	return n
 }
 
-// Of a name that was locked and released the client keeps nothing. REDLOCK_TEST_NAMES
-// sets how many names.
 func TestAcquire_KeepsNoMemoryOfReleasedLocks(t *testing.T) {
 	testmain.Long(t)
-	virtual(t, 3, func(t *testing.T, w *scene) {
-		a, b := w.client(), w.client()
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
+		a, b := w.locker(), w.locker()
 		use := func(from, to int) {
 			for i := from; i < to; i++ {
 				name := fmt.Sprint("name", i)
-				lease := a.held(name)
+				lease := acquire(t, a, name)
 				if i%10 == 0 { // somebody waits for it, too
 					done := make(chan error)
 					go func() { done <- b.Do(t.Context(), name, nothing) }()
-					w.pass(time.Millisecond)
+					time.Sleep(time.Millisecond)
 					require.NoError(t, lease.Release(t.Context()))
 					require.NoError(t, <-done)
 					continue
 				}
 				require.NoError(t, lease.Release(t.Context()))
 			}
-			w.pass(30 * time.Second) // wake-up lists, and what is owed
+			time.Sleep(30 * time.Second) // wake-up lists, and what is owed
 		}
 		use(0, 1000) // what is allocated once is
 		before := heapInUse()
-		names := 10_000
-		if n, err := strconv.Atoi(os.Getenv("REDLOCK_TEST_NAMES")); err == nil {
-			names = n
-		}
+		names := namesToUse(t, 10_000)
 		use(1000, 1000+names)
 		after := heapInUse()
 		t.Logf("%d KiB before, %d KiB after %d names", before>>10, after>>10, names)
@@ -487,8 +379,7 @@ func cycleForEver(t *testing.T, l *redlock.Locker) {
 		if i%3 == 0 {
 			opts = append(opts, redlock.WithMinHold(50*time.Millisecond))
 		}
-		lease, err := l.Acquire(t.Context(), fmt.Sprint("name", i%20), opts...)
-		require.NoError(t, err)
+		lease := acquire(t, l, fmt.Sprint("name", i%20), opts...)
 		// A busy machine may lose the lease; what it leaves must die all the same.
 		if errors.Join(lease.Extend(t.Context(), time.Second), lease.Release(t.Context())) == nil {
 			fmt.Println("cycle", i)
@@ -496,35 +387,6 @@ func cycleForEver(t *testing.T, l *redlock.Locker) {
 	}
 }
 
-// mortal insists that every key but the seal dies, and says how many there are
-// that were not released: those keep more than the min hold.
-func mortal(t *testing.T, s *realServer) (n int) {
-	t.Helper()
-	keys, err := s.admin.Keys(t.Context(), "*").Result()
-	require.NoError(t, err)
-	for _, key := range keys {
-		if strings.HasPrefix(key, "redlock:seal:") || strings.HasPrefix(key, "redlock:o:") || strings.HasPrefix(key, "redlock:v:") {
-			continue // the node's own
-		}
-		ttl, err := s.admin.PTTL(t.Context(), key).Result()
-		require.NoError(t, err)
-		if ttl == -2 {
-			continue // it died between the two questions
-		}
-		require.GreaterOrEqual(t, ttl, time.Duration(0), "%s has no TTL", key)
-		if strings.HasPrefix(key, "redlock:q:") || strings.HasPrefix(key, "redlock:e:") || strings.HasPrefix(s.admin.Get(t.Context(), key).Val(), "reserved:") {
-			require.LessOrEqual(t, ttl, 3*time.Second, "%s outlives its waiters", key)
-			continue
-		}
-		require.LessOrEqual(t, ttl, time.Second, "%s outlives the largest TTL", key)
-		if ttl > 50*time.Millisecond {
-			n++
-		}
-	}
-	return n
-}
-
-// Whenever a client is killed, what it leaves has a TTL.
 func TestAcquire_LeavesOnlyExpiringKeysWhenKilled_OnRedis(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
@@ -533,11 +395,11 @@ func TestAcquire_LeavesOnlyExpiringKeysWhenKilled_OnRedis(t *testing.T) {
 		cycleForEver(t, overAddrs(t, addrs, opts...))
 		return
 	}
-	servers := realServers(t)
-	require.NoError(t, overReal(t, servers, opts...).Init(t.Context()))
+	servers := startServers(t, 3)
+	servers.connected(t, opts...)
 	cycles, left := 0, 0
 	for kills := 0; cycles < 1000 || kills < 12; kills++ {
-		c := startChild(t, servers)
+		c := startChild(t, servers.addrs())
 		_, ok := c.next("cycle")
 		require.True(t, ok, "the child got nowhere")
 		at := time.NewTimer(time.Duration(20+rand.IntN(100)) * time.Millisecond)
@@ -561,7 +423,6 @@ func TestAcquire_LeavesOnlyExpiringKeysWhenKilled_OnRedis(t *testing.T) {
 	t.Logf("%d cycles, %d keys of the dead were found", cycles, left)
 }
 
-// Tokens of processes that start at the same moment never collide.
 func TestToken_DiffersAcrossProcesses(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
@@ -569,8 +430,7 @@ func TestToken_DiffersAcrossProcesses(t *testing.T) {
 	if _, isChild := childAddrs(); isChild {
 		l, _ := redlocktest.NewLocker(t, 1)
 		for i := range each {
-			lease, err := l.Acquire(t.Context(), fmt.Sprint("name", i))
-			require.NoError(t, err)
+			lease := acquire(t, l, fmt.Sprint("name", i))
 			fmt.Println("token", lease.Token())
 			require.NoError(t, lease.Release(t.Context()))
 		}
@@ -607,9 +467,7 @@ func TestAcquire_WorksWhereFIPSIsEnforced(t *testing.T) {
 	const mode = "GODEBUG=fips140=only"
 	if os.Getenv("REDLOCK_FIPS_CHILD") != "" {
 		l, _ := redlocktest.NewLocker(t, 3)
-		lease, err := l.Acquire(t.Context(), "x")
-		require.NoError(t, err)
-		require.NoError(t, lease.Release(t.Context()))
+		require.NoError(t, acquire(t, l, "x").Release(t.Context()))
 		return
 	}
 	child := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestAcquire_WorksWhereFIPSIsEnforced$")

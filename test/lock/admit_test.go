@@ -2,14 +2,11 @@ package lock_test
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -20,13 +17,15 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 )
 
+// Admission is the steps between a won vote and the lease: recording a run, or setting a crash marker.
+
 // A caller that does not wait still withdraws a run that it recorded under a lease that then expired.
 func TestAdmission_IsRetriedAfterTheLeaseExpired(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inWorld(t, setup{nodes: 1}, func(t *testing.T, w *world) {
 		var late atomic.Bool
-		l := locktest.Through(t, locktest.InitialisedNodes(t, 1), func(_ int, calls []backend.Call, replies []backend.Reply, next locktest.Run) error {
-			err := next(calls, replies)
-			if calls[0].Write != nil && !late.Swap(true) {
+		l := w.through(func(b batch) error {
+			err := b.send()
+			if b.calls[0].Write != nil && !late.Swap(true) {
 				time.Sleep(2 * time.Second)
 			}
 			return err
@@ -37,11 +36,9 @@ func TestAdmission_IsRetriedAfterTheLeaseExpired(t *testing.T) {
 }
 
 // forEachStep runs a test in virtual time with each of the steps, on three nodes.
-func forEachStep(t *testing.T, test func(t *testing.T, mems []*memnode.Node, step redlock.LockOption)) {
+func forEachStep(t *testing.T, test func(t *testing.T, w *world, step redlock.LockOption)) {
 	for name, step := range steps {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) { test(t, locktest.InitialisedNodes(t, 3), step()) })
-		})
+		inCase(t, name, setup{}, func(t *testing.T, w *world) { test(t, w, step()) })
 	}
 }
 
@@ -49,14 +46,14 @@ func forEachStep(t *testing.T, test func(t *testing.T, mems []*memnode.Node, ste
 func TestAdmission_WaitsForNoSlowNode(t *testing.T) {
 	for name, spoil := range map[string]func(*memnode.Node){"hangs": (*memnode.Node).Hang, "slow": func(m *memnode.Node) { m.Delay(200 * time.Millisecond) }} {
 		t.Run(name, func(t *testing.T) {
-			forEachStep(t, func(t *testing.T, mems []*memnode.Node, step redlock.LockOption) {
+			forEachStep(t, func(t *testing.T, w *world, step redlock.LockOption) {
 				const timeout = 250 * time.Millisecond
-				l := locktest.OverMem(t, mems, locktest.NoLog, redlock.WithNodeTimeout(timeout), redlock.WithTTL(timeout), redlock.WithoutRenewal(), redlock.WithWait(0))
-				spoil(mems[2])
-				defer mems[2].Resume()
+				l := w.locker(redlock.WithNodeTimeout(timeout), redlock.WithTTL(timeout), redlock.WithoutRenewal(), redlock.WithWait(0))
+				spoil(w.mems[2])
+				defer w.mems[2].Resume()
 				for i := range 20 {
 					began := time.Now()
-					require.NoError(t, l.Do(t.Context(), fmt.Sprint("order:", i), func(context.Context) error { return nil }, step))
+					require.NoError(t, l.Do(t.Context(), fmt.Sprint("order:", i), nothing, step))
 					require.LessOrEqual(t, time.Since(began), 3*timeout/8)
 					time.Sleep(time.Duration(i) * 37 * time.Millisecond)
 				}
@@ -68,17 +65,16 @@ func TestAdmission_WaitsForNoSlowNode(t *testing.T) {
 func TestAdmission_TakesFixedRoundTrips(t *testing.T) {
 	const trip = 80 * time.Millisecond
 	for name, want := range map[string][2]time.Duration{"period": {3, 2}, "tick": {3, 2}, "crash pause": {2, 1}} {
-		synctest.Test(t, func(t *testing.T) {
-			l := locktest.Through(t, locktest.InitialisedNodes(t, 3), func(_ int, calls []backend.Call, replies []backend.Reply, next locktest.Run) error {
+		inWorld(t, setup{}, func(t *testing.T, w *world) {
+			l := w.through(func(b batch) error {
 				time.Sleep(trip)
-				return next(calls, replies)
+				return b.send()
 			})
 			for range 3 { // the first connects
 				time.Sleep(2 * time.Hour)
 				_ = l.Health(t.Context())
 				began := time.Now()
-				lease, err := l.Acquire(t.Context(), "job", steps[name]())
-				require.NoError(t, err)
+				lease := acquire(t, l, "job", steps[name]())
 				acquired := time.Now()
 				require.NoError(t, lease.Release(t.Context()))
 				require.Equal(t, want, [2]time.Duration{acquired.Sub(began) / trip, time.Since(acquired) / trip}, "%s: round trips", name)
@@ -90,12 +86,12 @@ func TestAdmission_TakesFixedRoundTrips(t *testing.T) {
 // A call that ends while its record is on its way uses up nothing, be it by Close or by its context.
 func TestAdmission_IsWithdrawnWhenCutShort(t *testing.T) {
 	for _, closes := range []bool{false, true} {
-		forEachStep(t, func(t *testing.T, mems []*memnode.Node, step redlock.LockOption) {
+		forEachStep(t, func(t *testing.T, w *world, step redlock.LockOption) {
 			written := make(chan struct{})
 			tell := sync.OnceFunc(func() { close(written) })
-			l := locktest.Through(t, mems, func(_ int, calls []backend.Call, replies []backend.Reply, next locktest.Run) error {
-				err := next(calls, replies)
-				if slices.ContainsFunc(calls, func(c backend.Call) bool { return c.Write != nil }) {
+			l := w.through(func(b batch) error {
+				err := b.send()
+				if b.writesARecord() {
 					tell()
 					time.Sleep(time.Millisecond)
 				}
@@ -111,30 +107,28 @@ func TestAdmission_IsWithdrawnWhenCutShort(t *testing.T) {
 				}
 				cancel()
 			}()
-			_, err := l.Acquire(ctx, "job", step)
-			require.ErrorIs(t, err, want)
+			require.ErrorIs(t, errOf(l.Acquire(ctx, "job", step)), want)
 			time.Sleep(time.Minute)
-			require.NoError(t, runJob(t, locktest.OverMem(t, mems), nil, step, redlock.WithWait(0)))
+			require.NoError(t, runJob(t, w.locker(), nil, step, redlock.WithWait(0)))
 		})
 	}
 }
 
 // A record that too few nodes take is withdrawn, and a caller that waits goes on when they are back.
 func TestAdmission_IsWithdrawnWithoutAQuorum(t *testing.T) {
-	forEachStep(t, func(t *testing.T, mems []*memnode.Node, step redlock.LockOption) {
+	forEachStep(t, func(t *testing.T, w *world, step redlock.LockOption) {
 		var full atomic.Bool
 		full.Store(true)
-		l := locktest.Through(t, mems, func(node int, calls []backend.Call, replies []backend.Reply, next locktest.Run) error {
-			if node == 2 || !full.Load() || !slices.ContainsFunc(calls, func(c backend.Call) bool { return c.Write != nil }) {
-				return next(calls, replies)
+		l := w.through(func(b batch) error {
+			if b.node == 2 || !full.Load() || !b.writesARecord() {
+				return b.send()
 			}
-			mems[node].Refuse(backend.Record, errors.New("OOM command not allowed"))
-			defer mems[node].Refuse(backend.Record, nil)
-			return next(calls, replies)
+			w.mems[b.node].Refuse(backend.Record, errOOM)
+			defer w.mems[b.node].Refuse(backend.Record, nil)
+			return b.send()
 		})
 		err := runJob(t, l, nil, step, redlock.WithWait(0))
-		require.ErrorIs(t, err, redlock.ErrNoQuorum)
-		require.ErrorContains(t, err, "OOM")
+		requireError(t, err, redlock.ErrNoQuorum, "OOM")
 		time.Sleep(time.Second)
 		require.Equal(t, redlock.JobStatus{Name: "job"}, jobOf(t, l))
 		time.AfterFunc(time.Minute, func() { full.Store(false) })
@@ -145,39 +139,36 @@ func TestAdmission_IsWithdrawnWithoutAQuorum(t *testing.T) {
 // Only one node takes a host's run, and dies before the withdrawal. Back again, it cannot be told from the last node that
 // remembers a real run.
 func TestAdmission_CountsAsFailedIfNotWithdrawn(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		mems, once := locktest.InitialisedNodes(t, 3), redlock.WithOncePer(day)
-		l := locktest.Through(t, mems, func(node int, calls []backend.Call, replies []backend.Reply, next locktest.Run) error {
-			if !slices.ContainsFunc(calls, func(c backend.Call) bool { return c.Write != nil }) {
-				return next(calls, replies)
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
+		once := redlock.WithOncePer(day)
+		l := w.through(func(b batch) error {
+			if !b.writesARecord() {
+				return b.send()
 			}
-			defer mems[node].Kill()
-			if node < 2 {
+			defer w.mems[b.node].Kill()
+			if b.node < 2 {
 				return io.EOF
 			}
-			return next(calls, replies)
+			return b.send()
 		})
 		require.ErrorIs(t, runJob(t, l, nil, once, redlock.WithWait(0)), redlock.ErrNoQuorum)
 		require.NoError(t, l.Close())
-		for _, m := range mems {
-			m.Start()
-		}
-		awaitQuarantine(t, mems)
-		require.ErrorIs(t, runJob(t, locktest.OverMem(t, mems), nil, once), redlock.ErrRunFailed)
+		w.mems.Start()
+		w.awaitQuarantine()
+		require.ErrorIs(t, runJob(t, w.locker(), nil, once), redlock.ErrRunFailed)
 	})
 }
 
 // The hooks hear of one call, and of no lease that its caller never had. Nor is a min hold kept for such a lease.
 func TestAdmission_LeavesNoTraceOfARefusedLease(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		mems := locktest.InitialisedNodes(t, 3)
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
 		var heard []string
-		l := locktest.OverMem(t, mems, redlock.WithHooks(redlock.Hooks{
+		l := w.locker(redlock.WithHooks(redlock.Hooks{
 			AcquireDone: func(_ context.Context, e redlock.AcquireEvent) { heard = append(heard, fmt.Sprint("acquired ", e.Err)) },
 			Released:    func(context.Context, redlock.ReleaseEvent) { heard = append(heard, "released") },
 		}))
-		mems[0].Put(backend.CrashPrefix+"lock:job", "somebody", time.Hour)
-		time.AfterFunc(time.Second, func() { require.NoError(t, runJob(t, locktest.OverMem(t, mems), nil, redlock.WithWait(0))) })
+		w.mems[0].Put(backend.CrashPrefix+"lock:job", "somebody", time.Hour)
+		time.AfterFunc(time.Second, func() { require.NoError(t, runJob(t, w.locker(), nil, redlock.WithWait(0))) })
 		require.NoError(t, runJob(t, l, nil, redlock.WithCrashPause(time.Minute), redlock.WithMinHold(5*time.Second)))
 		require.Equal(t, []string{"acquired <nil>", "released"}, heard)
 	})

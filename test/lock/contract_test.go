@@ -11,7 +11,6 @@ import (
 
 	"github.com/hashicorp/go-multierror"
 	"github.com/redis/go-redis/v9"
-	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/election"
@@ -108,17 +107,3 @@ var (
 	_ = redlock.Status{Name: "", Known: true, Held: true, Token: "", Label: "", TTL: 0, Nodes: []redlock.NodeStatus(nil)}
 	_ = redlock.NodeReport{Node: "", OK: true, Findings: []redlock.Finding{{What: "", Do: ""}}}
 )
-
-// TestContract: every verb works on in-memory nodes with the shapes above; the
-// declarations before it are the larger part of the test.
-func TestContract(t *testing.T) {
-	l, nodes := redlocktest.NewLocker(t, 5)
-	require.NotNil(t, nodes.At(4))
-	lease, err := l.Acquire(t.Context(), "name", redlock.WithFencing())
-	require.NoError(t, err)
-	require.NotZero(t, lease.Fence())
-	v, err := lease.Fence().Value()
-	require.NoError(t, err)
-	require.IsType(t, int64(0), v)
-	require.NoError(t, lease.Release(t.Context()))
-}

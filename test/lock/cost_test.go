@@ -6,11 +6,9 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"runtime"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -18,7 +16,6 @@ import (
 
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/core/backend"
-	"github.com/redlock-go/redlock/internal/memnode"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
@@ -37,10 +34,8 @@ type grantCost struct {
 // costOfGrants lets processes of one caller each want one lock again and again, and hold it for a round trip.
 func costOfGrants(t *testing.T, processes int, opts ...redlock.LockOption) (cost grantCost) {
 	const grants, arrival = 60, time.Second
-	synctest.Test(t, func(t *testing.T) {
-		mems := locktest.InitialisedNodes(t, 3)
-		first, err := locktest.OverMem(t, mems).Acquire(t.Context(), "hot")
-		require.NoError(t, err)
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
+		first := acquire(t, w.locker(), "hot")
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		var (
@@ -69,13 +64,13 @@ func costOfGrants(t *testing.T, processes int, opts ...redlock.LockOption) (cost
 			if granted++; granted == grants {
 				calls, polls := float64(m.calls.Load()), float64(m.polls.Load())
 				cost.calls, cost.polls = (calls-polls)/grants, polls/grants
-				cost.pollRate = polls / time.Since(start).Seconds() / float64(processes*len(mems))
+				cost.pollRate = polls / time.Since(start).Seconds() / float64(processes*len(w.mems))
 				cancel()
 			}
 		}
 		for i := range processes {
 			wg.Go(func() {
-				l := m.locker(t, mems)
+				l := m.locker(w)
 				for time.Sleep(rand.N(arrival)); ; {
 					locked(func() { waiting[i] = time.Now() })
 					lease, err := l.Acquire(ctx, "hot", opts...)
@@ -142,44 +137,6 @@ func (s costSubscription) Next() (string, error) {
 	return s.Subscription.Next()
 }
 
-type costDialer struct {
-	backend.Dialer
-	*costMeter
-}
-
-func (d costDialer) Dial(ctx context.Context, timeout time.Duration) (backend.Conn, error) {
-	c, err := d.Dialer.Dial(ctx, timeout)
-	if err != nil {
-		return nil, err
-	}
-	var number atomic.Int64 // of the last Register
-	return locktest.Intercept(c, func(calls []backend.Call, replies []backend.Reply, next locktest.Run) error {
-		d.calls.Add(int64(len(calls)))
-		for i := range calls {
-			if c := &calls[i]; c.Op == backend.Register && number.Swap(c.Number) == c.Number && c.Number != 0 {
-				d.polls.Add(1)
-			}
-		}
-		time.Sleep(costOneWay())
-		err := next(calls, replies)
-		if d.weighs {
-			text, _ := json.Marshal(replies)
-			d.bytes.Add(int64(len(text)))
-		}
-		time.Sleep(costOneWay())
-		return err
-	}), nil
-}
-
-func (d costDialer) Listen(ctx context.Context, channel string, timeout time.Duration) (backend.Subscription, error) {
-	time.Sleep(3 * costTrip) // TCP, the greeting, SUBSCRIBE
-	s, err := d.Dialer.(backend.Listener).Listen(ctx, channel, timeout)
-	if err != nil {
-		return nil, err
-	}
-	return costSubscription{s}, nil
-}
-
 // costMeter counts what passes the links of some Lockers, to all nodes together.
 type costMeter struct {
 	calls, polls atomic.Int64 // a poll is a Register that refreshes an entry
@@ -188,90 +145,85 @@ type costMeter struct {
 }
 
 // locker returns a connected Locker behind links that m counts.
-func (m *costMeter) locker(t testing.TB, mems []*memnode.Node) *redlock.Locker {
-	var nodes []redlock.Node
-	for _, n := range mems {
-		nodes = append(nodes, redlock.NodeOver(costDialer{n.Dialer(), m}))
-	}
-	l, err := redlock.New(nodes, locktest.NoLog)
-	assert.NoError(t, err) //nolint:testifylint // crowds connect in goroutines of their own
-	t.Cleanup(func() { _ = l.Close() })
+func (m *costMeter) locker(w *world) *redlock.Locker {
+	numbers := make([]atomic.Int64, len(w.mems)) // of the last Register
+	l := w.linked(link{
+		carry: func(b batch) error {
+			m.calls.Add(int64(len(b.calls)))
+			for i := range b.calls {
+				if c := &b.calls[i]; c.Op == backend.Register && numbers[b.node].Swap(c.Number) == c.Number && c.Number != 0 {
+					m.polls.Add(1)
+				}
+			}
+			time.Sleep(costOneWay())
+			err := b.send()
+			if m.weighs {
+				text, _ := json.Marshal(b.replies)
+				m.bytes.Add(int64(len(text)))
+			}
+			time.Sleep(costOneWay())
+			return err
+		},
+		listen: func(node backend.Listener, ctx context.Context, channel string, timeout time.Duration) (backend.Subscription, error) {
+			time.Sleep(3 * costTrip) // TCP, the greeting, SUBSCRIBE
+			s, err := node.Listen(ctx, channel, timeout)
+			return costSubscription{s}, err
+		},
+	})
 	locktest.StopListWatch(l)
-	assert.NoError(t, l.Do(t.Context(), fmt.Sprintf("connect %p", l), func(context.Context) error { return nil }))
+	assert.NoError(w.t, l.Do(w.ctx, fmt.Sprintf("connect %p", l), nothing))
 	return l
 }
 
-// costFill acquires all permits of the semaphore "x".
-func costFill(t *testing.T, l *redlock.Locker, permits int) []*redlock.Lease {
-	t.Helper()
-	s, held := redlock.NewSemaphore(l, "x", permits), make([]*redlock.Lease, permits)
-	var wg sync.WaitGroup
-	for i := range held {
-		wg.Go(func() {
-			var err error
-			held[i], err = s.Acquire(t.Context())
-			assert.NoError(t, err)
-		})
-	}
-	wg.Wait()
-	return held
-}
-
 func TestCost_OfAFullSemaphoreIsOneRound(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
 		const permits, wins = 100, 20
-		mems := locktest.InitialisedNodes(t, 3)
-		held := costFill(t, new(costMeter).locker(t, mems), permits)
+		held := w.fill(new(costMeter).locker(w), permits)
 		var m costMeter
-		s := redlock.NewSemaphore(m.locker(t, mems), "x", permits)
+		s := redlock.NewSemaphore(m.locker(w), "s", permits)
 		time.Sleep(2 * costTrip)
 		m.calls.Store(0)
-		_, err := s.TryAcquire(t.Context())
-		require.ErrorIs(t, err, redlock.ErrHeld)
-		require.LessOrEqual(t, m.calls.Load(), int64(2*len(mems)), "calls for a refusal")
+		require.ErrorIs(t, errOf(s.TryAcquire(t.Context())), redlock.ErrHeld)
+		require.LessOrEqual(t, m.calls.Load(), int64(2*len(w.mems)), "calls for a refusal")
 
 		var refusing, winning time.Duration
 		for _, i := range rand.Perm(permits)[:wins] { // the waiter keeps what it wins, so the semaphore is full again
 			start := time.Now()
-			_, err := s.TryAcquire(t.Context())
-			require.ErrorIs(t, err, redlock.ErrHeld)
+			require.ErrorIs(t, errOf(s.TryAcquire(t.Context())), redlock.ErrHeld)
 			refusing += time.Since(start)
 
 			permit := held[i]
 			delay := 10*costTrip + rand.N(time.Second)
 			start = time.Now().Add(delay)
 			time.AfterFunc(delay, func() { assert.NoError(t, permit.Release(t.Context())) })
-			held[i], err = s.Acquire(t.Context())
+			won, err := s.Acquire(t.Context())
 			require.NoError(t, err)
+			held[i] = won
 			winning += time.Since(start)
 			time.Sleep(2 * costTrip)
 		}
 		t.Logf("refused in %.2f round trips, won in %.2f", costTrips(refusing/wins), costTrips(winning/wins))
 		require.LessOrEqual(t, costTrips(refusing/wins), 1.2)
 		require.LessOrEqual(t, costTrips(winning/wins), 3.2)
-		runtime.KeepAlive(held)
 	})
 }
 
 func TestCost_OfARefusedReaderIsFlat(t *testing.T) {
 	received := func(readers int) (bytes float64) {
-		synctest.Test(t, func(t *testing.T) {
-			mems := locktest.InitialisedNodes(t, 3)
-			reading, writing := locktest.OverMem(t, mems), locktest.OverMem(t, mems)
+		inWorld(t, setup{}, func(t *testing.T, w *world) {
+			reading, writing := w.locker(), w.locker()
 			for range readers {
-				lease, err := reading.AcquireShared(t.Context(), "x")
-				require.NoError(t, err)
+				lease := acquireShared(t, reading, "x")
 				defer runtime.KeepAlive(lease)
 			}
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
-			writer := locktest.WaitInBackground(ctx, writing, "x")
+			writer := waitFor(ctx, writing, "x")
 			m := costMeter{weighs: true}
-			late := m.locker(t, mems)
+			late := m.locker(w)
 			time.Sleep(time.Second)
 			m.bytes.Store(0)
-			_, err := late.AcquireShared(t.Context(), "x", redlock.WithWait(0))
-			require.ErrorIs(t, err, redlock.ErrHeld)
+			require.ErrorIs(t, errOf(late.AcquireShared(t.Context(), "x", redlock.WithWait(0))), redlock.ErrHeld)
 			time.Sleep(2 * costTrip)
 			bytes = float64(m.bytes.Load())
 			cancel()
@@ -283,94 +235,47 @@ func TestCost_OfARefusedReaderIsFlat(t *testing.T) {
 }
 
 func TestCost_OfWaitersInOneProcessIsThatOfOne(t *testing.T) {
-	type acquire func(ctx context.Context, l *redlock.Locker) (*redlock.Lease, error)
-	for kind, wait := range map[string]acquire{
-		"plain": func(ctx context.Context, l *redlock.Locker) (*redlock.Lease, error) { return l.Acquire(ctx, "x#0") },
-		"fair": func(ctx context.Context, l *redlock.Locker) (*redlock.Lease, error) {
-			return l.Acquire(ctx, "x#0", redlock.WithFair())
-		},
-		"shared": func(ctx context.Context, l *redlock.Locker) (*redlock.Lease, error) {
-			return l.AcquireShared(ctx, "x#0")
-		},
-		"multi-lock": func(ctx context.Context, l *redlock.Locker) (*redlock.Lease, error) {
-			return l.AcquireAll(ctx, []string{"a", "x#0", "x#1"})
-		},
-		"semaphore": func(ctx context.Context, l *redlock.Locker) (*redlock.Lease, error) {
-			return redlock.NewSemaphore(l, "x", 100).Acquire(ctx)
-		},
-	} {
-		t.Run(kind, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				const window = 6 * time.Second
-				mems := locktest.InitialisedNodes(t, 3)
-				defer runtime.KeepAlive(costFill(t, locktest.OverMem(t, mems), 100))
-				var m costMeter
-				l := m.locker(t, mems)
-				ctx, cancel := context.WithCancel(t.Context())
-				var wg sync.WaitGroup
-				defer wg.Wait()
-				defer cancel()
-				for range 100 {
-					wg.Go(func() {
-						time.Sleep(rand.N(time.Second))
-						_, err := wait(ctx, l)
-						assert.ErrorIs(t, err, context.Canceled)
-					})
-				}
-				time.Sleep(2 * time.Second)
-				m.calls.Store(0)
-				time.Sleep(window)
-				rate := float64(m.calls.Load()) / window.Seconds() / float64(len(mems))
-				t.Logf("%.1f calls a second and node", rate)
-				require.LessOrEqual(t, rate, 5.0)
-			})
+	twoHeld := kind{"multi-lock behind two holders", hot, func(ctx context.Context, l *redlock.Locker, _ ...redlock.LockOption) (*redlock.Lease, error) {
+		return l.AcquireAll(ctx, []string{"a", hot, "s#1"})
+	}}
+	for _, k := range []kind{plainKind, fairKind, readerKind, twoHeld, permitOf(100)} {
+		inCase(t, k.name, setup{}, func(t *testing.T, w *world) {
+			const window = 6 * time.Second
+			w.fill(w.locker(), 100)
+			var m costMeter
+			l := m.locker(w)
+			for range 100 {
+				w.callers.Go(func() {
+					time.Sleep(rand.N(time.Second))
+					assert.ErrorIs(t, errOf(k.acquire(w.ctx, l)), context.Canceled)
+				})
+			}
+			time.Sleep(2 * time.Second)
+			m.calls.Store(0)
+			time.Sleep(window)
+			rate := float64(m.calls.Load()) / window.Seconds() / float64(len(w.mems))
+			t.Logf("%.1f calls a second and node", rate)
+			require.LessOrEqual(t, rate, 5.0)
 		})
 	}
 }
 
-// Waiters cost the nodes next to nothing, and are there at once when the name is
-// free.
 func TestCost_OfFiveHundredWaitersIsAFewPolls(t *testing.T) {
-	virtual(t, 3, func(t *testing.T, w *scene) {
-		w.first(3, func(n *memnode.Node) { n.Delay(time.Millisecond) })
-		holder := w.client()
-		lease := holder.held("x")
-		ctx, cancel := context.WithCancel(t.Context())
-		var wg sync.WaitGroup
-		got := make(chan time.Time, 500)
+	inWorld(t, setup{delay: time.Millisecond}, func(t *testing.T, w *world) {
+		lease := acquire(t, w.locker(), "x")
 		for range 5 {
-			c := w.client()
+			l := w.locker()
 			for range 100 {
-				wg.Go(func() {
-					next, err := c.Acquire(ctx, "x")
-					if err != nil {
-						return
-					}
-					got <- time.Now()
-					_ = next.Release(ctx)
-				})
+				w.start(0, l, named("x"), 0)
 			}
 		}
-		w.pass(5 * time.Second)
-		before := w.nodes[0].Commands()
-		w.pass(30 * time.Second)
-		rate := float64(w.nodes[0].Commands()-before) / 30
-		t.Logf("%.1f commands a second and node", rate)
-		// Each process asks about once a second for all of its waiters: SET, the
-		// closing check, what stands there, its place in the list, and an undo. The
-		// rest is the holder's.
-		require.Less(t, rate, 5*5/0.9+5)
-		released := time.Now()
-		require.NoError(t, lease.Release(t.Context()))
-		require.LessOrEqual(t, (<-got).Sub(released), 20*time.Millisecond)
-		var gaps []time.Duration
-		for last := released; len(gaps) < 499; {
-			at := <-got
-			gaps, last = append(gaps, at.Sub(last)), at
-		}
-		slices.Sort(gaps)
-		require.LessOrEqual(t, gaps[len(gaps)/2], 20*time.Millisecond, "from one to the next")
-		cancel()
-		wg.Wait()
+		time.Sleep(5 * time.Second)
+		before := w.mems[0].Commands()
+		time.Sleep(30 * time.Second)
+		// Each process may send five commands about once a second for all its waiters. The rest is the holder's.
+		require.Less(t, float64(w.mems[0].Commands()-before)/30, 5*5/0.9+5, "commands a second and node")
+		released := w.release(lease)
+		require.LessOrEqual(t, p50(t, "from grant to grant", w.gaps()), 20*time.Millisecond)
+		require.LessOrEqual(t, w.grants[0].at.Sub(released), 20*time.Millisecond)
 	})
 }

@@ -10,76 +10,58 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock"
-	"github.com/redlock-go/redlock/internal/chaos/redisproc"
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
-	"github.com/redlock-go/redlock/internal/testing/redistest"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
-	"github.com/redlock-go/redlock/redlocktest"
 )
 
 func TestWithCrashPause_PausesOnlyAfterACrash(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		mems := locktest.InitialisedNodes(t, 3)
-		host, l := locktest.OverMem(t, mems), locktest.OverMem(t, mems, locktest.NoLog)
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
+		host, l := w.locker(), w.locker()
 		pause := redlock.WithCrashPause(30 * time.Second)
-		lease, err := host.Acquire(t.Context(), "job", pause)
-		require.NoError(t, err)
+		lease := acquire(t, host, "job", pause)
 		require.NoError(t, lease.Release(t.Context()))
-		lease, err = host.TryAcquire(t.Context(), "job", pause)
+		lease, err := host.TryAcquire(t.Context(), "job", pause)
 		require.NoError(t, err, "there is none after a release")
 		time.Sleep(time.Hour)
 		until := lease.Until()
 		require.NoError(t, host.Close(), "which releases nothing")
 
-		_, err = l.Acquire(t.Context(), "job", pause, redlock.WithWait(15*time.Second))
-		require.ErrorIs(t, err, redlock.ErrHeld, "the lease is over, the pause is not")
-		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-		defer cancel()
-		_, err = l.Acquire(ctx, "job", pause)
+		require.ErrorIs(t, errOf(l.Acquire(t.Context(), "job", pause, redlock.WithWait(15*time.Second))), redlock.ErrHeld, "the lease is over, the pause is not")
+		_, err = l.Acquire(expiring(t, time.Second), "job", pause)
 		require.ErrorIs(t, err, context.DeadlineExceeded)
 		require.ErrorIs(t, err, redlock.ErrHeld)
 		time.Sleep(20 * time.Second)
-		mems[0].Forget() // one that remembers is enough
-		lease, err = l.Acquire(t.Context(), "job", pause)
-		require.NoError(t, err)
+		w.mems[0].Forget() // one that remembers is enough
+		lease = acquire(t, l, "job", pause)
 		require.GreaterOrEqual(t, time.Since(until), 30*time.Second)
 		require.Less(t, time.Since(until), 45*time.Second, "others did not begin it anew")
 		require.NoError(t, lease.Release(t.Context()))
-		synctest.Wait()
-		for _, m := range mems {
-			require.NotContains(t, m.Keys(), "redlock:h:lock:job")
-		}
-		_, err = l.TryAcquire(t.Context(), "job", pause)
-		require.NoError(t, err)
+		w.gone("redlock:h:lock:job")
+		tryAcquire(t, l, "job", pause)
 	})
 }
 
 func TestWithCrashPause_BeginsWithTheNextCaller(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		l, n := redlocktest.NewLocker(t, 3)
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
+		l := w.connected()
 		p := redlock.WithCrashPause(time.Minute)
-		_, err := l.Acquire(t.Context(), "x", p)
-		require.NoError(t, err)
+		acquire(t, l, "x", p)
 		require.NoError(t, l.Close())
 		time.Sleep(24 * time.Hour)
 		asked := time.Now()
-		_, err = n.NewLocker(t).Acquire(t.Context(), "x", p)
-		require.NoError(t, err)
+		acquire(t, w.locker(), "x", p)
 		require.GreaterOrEqual(t, time.Since(asked), time.Minute)
 	})
 }
 
 // A holder that was cut off releases when the network is back. Its requests may still be on their way.
 func TestWithCrashPause_PausesAfterALoss(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		mems := locktest.InitialisedNodes(t, 3)
-		l := locktest.OverMem(t, mems, locktest.NoLog, redlock.WithCrashPause(time.Minute))
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
+		l := w.locker(redlock.WithCrashPause(time.Minute))
 		require.ErrorIs(t, l.Do(t.Context(), "job", func(ctx context.Context) error {
-			for _, m := range mems {
-				m.Hang()
-				defer m.Resume()
-			}
+			w.mems.Hang()
+			defer w.mems.Resume()
 			<-ctx.Done()
 			return nil
 		}), redlock.ErrLost)
@@ -92,16 +74,12 @@ func TestWithCrashPause_PausesAfterALoss(t *testing.T) {
 // The caller that begins or ends a pause lacks the lock on one node, as the winner of a split vote does.
 func TestWithCrashPause_PausesOncePerCrash(t *testing.T) {
 	for _, resets := range []bool{false, true} {
-		synctest.Test(t, func(t *testing.T) {
-			mems := locktest.InitialisedNodes(t, 3)
-			l := locktest.OverMem(t, mems, redlock.WithCrashPause(time.Minute), redlock.WithWait(0))
-			for _, m := range mems {
-				m.Put(backend.CrashPrefix+"lock:job", "crashed", time.Hour)
-			}
-			mems[2].Put("lock:job", "a rival", time.Second)
+		inWorld(t, setup{}, func(t *testing.T, w *world) {
+			l := w.locker(redlock.WithCrashPause(time.Minute), redlock.WithWait(0))
+			w.mems.Put(backend.CrashPrefix+"lock:job", "crashed", time.Hour)
+			w.mems[2].Put("lock:job", "a rival", time.Second)
 			if resets {
-				_, err := l.Reset(t.Context(), "job")
-				require.NoError(t, err)
+				require.NoError(t, errOf(l.Reset(t.Context(), "job")))
 			} else {
 				require.ErrorIs(t, runJob(t, l, nil), redlock.ErrHeld)
 			}
@@ -113,53 +91,41 @@ func TestWithCrashPause_PausesOncePerCrash(t *testing.T) {
 
 // The other nodes may have restarted empty since, so the one that shows a holder is believed.
 func TestWithCrashPause_PausesOnceAfterAReleaseThatANodeMissed(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		l, n := redlocktest.NewLocker(t, 3)
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
+		l := w.connected()
 		p := redlock.WithCrashPause(time.Hour)
-		le, err := l.Acquire(t.Context(), "x", p)
-		require.NoError(t, err)
-		n.At(0).Kill()
-		require.NoError(t, le.Release(t.Context()))
+		lease := acquire(t, l, "x", p)
+		w.mems[0].Kill()
+		require.NoError(t, lease.Release(t.Context()))
 		require.NoError(t, l.Close()) // or it would delete the marker when the node is back
-		l = n.NewLocker(t)
-		n.At(0).Start()
+		l = w.locker()
+		w.mems[0].Start()
 		_ = l.Health(t.Context())
 		time.Sleep(time.Minute)
-		_, err = l.TryAcquire(t.Context(), "x", p)
-		require.ErrorIs(t, err, redlock.ErrHeld)
+		require.ErrorIs(t, errOf(l.TryAcquire(t.Context(), "x", p)), redlock.ErrHeld)
 		time.Sleep(time.Hour + time.Second)
-		_, err = l.TryAcquire(t.Context(), "x", p)
-		require.NoError(t, err)
+		tryAcquire(t, l, "x", p)
 	})
 }
 
 // Whether the last holder has left takes a majority's word. A node that was away may make the pause begin
 // once more.
 func TestWithCrashPause_NeedsAQuorum(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		mems := locktest.InitialisedNodes(t, 3)
-		host, l := locktest.OverMem(t, mems), locktest.OverMem(t, mems, locktest.NoLog)
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
+		host, l := w.locker(), w.locker()
 		pause := redlock.WithCrashPause(30 * time.Second)
-		_, err := host.Acquire(t.Context(), "job", pause)
-		require.NoError(t, err)
+		acquire(t, host, "job", pause)
 		require.NoError(t, host.Close())
 		time.Sleep(11 * time.Second)
-		for _, m := range mems[:2] {
-			m.Refuse(backend.Record, errors.New("busy"))
-		}
-		_, err = l.TryAcquire(t.Context(), "job", pause)
-		require.ErrorIs(t, err, redlock.ErrNoQuorum)
-		for _, m := range mems[:2] {
-			m.Refuse(backend.Record, nil)
-		}
+		w.mems[:2].Refuse(backend.Record, errors.New("busy"))
+		require.ErrorIs(t, errOf(l.TryAcquire(t.Context(), "job", pause)), redlock.ErrNoQuorum)
+		w.mems[:2].Refuse(backend.Record, nil)
 		began := time.Now()
-		mems[0].Hang()
-		_, err = l.TryAcquire(t.Context(), "job", pause)
-		require.ErrorIs(t, err, redlock.ErrHeld)
-		mems[0].Resume()
+		w.mems[0].Hang()
+		require.ErrorIs(t, errOf(l.TryAcquire(t.Context(), "job", pause)), redlock.ErrHeld)
+		w.mems[0].Resume()
 		time.Sleep(time.Second)
-		_, err = l.Acquire(t.Context(), "job", pause)
-		require.NoError(t, err)
+		acquire(t, l, "job", pause)
 		require.Less(t, time.Since(began), 35*time.Second)
 	})
 }
@@ -169,58 +135,49 @@ func TestWithCrashPause_NeedsAQuorum(t *testing.T) {
 func TestWithCrashPause_EndsBesideAFullServer_OnRedis(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
-	servers := redistest.Start(t, 3, redisproc.Options{})
+	servers := startServers(t, 3)
 	opts := []redlock.Option{redlock.WithTTL(time.Second), redlock.WithMaxTTL(time.Second), locktest.NoLog}
-	host, l := locktest.OverServers(t, servers, opts...), locktest.OverServers(t, servers, opts...)
-	require.NoError(t, host.Init(t.Context()))
+	host, l := servers.connected(t, opts...), servers.locker(t, opts...)
 	pause := redlock.WithCrashPause(time.Second)
-	_, err := host.Acquire(t.Context(), "job", pause)
-	require.NoError(t, err)
+	acquire(t, host, "job", pause)
 	require.NoError(t, host.Close())
-	require.NoError(t, redistest.Admin(t, servers[0]).ConfigSet(t.Context(), "maxmemory", "1").Err())
-	lease, err := l.Acquire(t.Context(), "job", pause, redlock.WithWait(10*time.Second))
-	require.NoError(t, err)
-	require.NoError(t, lease.Release(t.Context()))
+	require.NoError(t, servers[0].admin.ConfigSet(t.Context(), "maxmemory", "1").Err())
+	require.NoError(t, acquire(t, l, "job", pause, redlock.WithWait(10*time.Second)).Release(t.Context()))
 }
 
 // The crash marker goes with a hand-over and with a nested lease, and is deleted by the last release.
 func TestWithCrashPause_KeepsItsMarkerUntilTheLastRelease(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		mems := locktest.InitialisedNodes(t, 3)
-		l := locktest.OverMem(t, mems, redlock.WithCrashPause(time.Hour), redlock.WithReentry())
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
+		l := w.locker(redlock.WithCrashPause(time.Hour), redlock.WithReentry())
 		const key = backend.CrashPrefix + "lock:job"
-		first, err := l.Acquire(t.Context(), "job")
-		require.NoError(t, err)
-		time.AfterFunc(time.Millisecond, func() { _ = first.Release(t.Context()) })
-		outer, err := l.Acquire(t.Context(), "job")
-		require.NoError(t, err)
+		first := acquire(t, l, "job")
+		later(t, first, time.Millisecond)
+		outer := acquire(t, l, "job")
 		require.Equal(t, first.Token(), outer.Token(), "handed over")
 		inner, err := l.Acquire(outer.Context(), "job")
 		require.NoError(t, err)
 		require.NoError(t, outer.Release(t.Context()))
-		require.Contains(t, mems[0].Keys(), key)
+		require.Contains(t, w.mems[0].Keys(), key)
 		require.NoError(t, inner.Release(t.Context()))
 		synctest.Wait()
-		require.NotContains(t, mems[0].Keys(), key)
+		require.NotContains(t, w.mems[0].Keys(), key)
 	})
 }
 
 // Under a lease of its own a call pauses for nobody, and several names or readers have no pause.
 func TestWithCrashPause_NestsAndRefusesOtherKinds(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		l := locktest.OverMem(t, locktest.InitialisedNodes(t, 1))
+	inWorld(t, setup{nodes: 1}, func(t *testing.T, w *world) {
+		l := w.locker()
 		pause := redlock.WithCrashPause(time.Minute)
 		require.NoError(t, l.Do(t.Context(), "a", func(ctx context.Context) error {
-			return l.Do(ctx, "a", func(context.Context) error { return nil }, pause, redlock.WithReentry())
+			return l.Do(ctx, "a", nothing, pause, redlock.WithReentry())
 		}, pause, redlock.WithOncePer(time.Hour)))
-		_, err := l.TryAcquire(t.Context(), "a", pause)
-		require.NoError(t, err)
+		tryAcquire(t, l, "a", pause)
 		_, all := l.AcquireAll(t.Context(), []string{"a", "b"}, pause)
 		_, shared := l.AcquireShared(t.Context(), "a", pause)
 		_, none := l.TryAcquire(t.Context(), "a", redlock.WithCrashPause(0))
 		for _, err := range []error{all, shared, none} {
-			require.ErrorIs(t, err, redlock.ErrConfig)
-			require.ErrorContains(t, err, "WithCrashPause")
+			requireError(t, err, redlock.ErrConfig, "WithCrashPause")
 		}
 	})
 }

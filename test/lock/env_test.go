@@ -3,7 +3,6 @@ package lock_test
 import (
 	"bytes"
 	"fmt"
-	"log/slog"
 	"os"
 	"path/filepath"
 	"testing"
@@ -13,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock"
-	"github.com/redlock-go/redlock/internal/chaos/redisproc"
+	"github.com/redlock-go/redlock/internal/testing/locktest"
 )
 
 func ExampleFromEnv() {
@@ -41,14 +40,10 @@ func setenv(t *testing.T, vars map[string]string) {
 
 // A service locks as the command does that has the same variables.
 func TestFromEnv_ReadsAllVariables_OnRedis(t *testing.T) {
-	server, err := redisproc.Start(t.Context(), redisproc.Options{})
-	require.NoError(t, err)
-	defer server.Close()
+	server := startServers(t, 1)[0]
 	client := redis.NewClient(&redis.Options{Addr: server.Addr(), Password: "pass,word", DB: 1})
 	defer client.Close()
-	open := redis.NewClient(&redis.Options{Addr: server.Addr()})
-	defer open.Close()
-	require.NoError(t, open.ConfigSet(t.Context(), "requirepass", "pass,word").Err())
+	require.NoError(t, server.admin.ConfigSet(t.Context(), "requirepass", "pass,word").Err())
 	file := filepath.Join(t.TempDir(), "password")
 	require.NoError(t, os.WriteFile(file, []byte("pass,word\n"), 0o600))
 	setenv(t, map[string]string{
@@ -57,13 +52,12 @@ func TestFromEnv_ReadsAllVariables_OnRedis(t *testing.T) {
 		"REDLOCK_NODE": "x",
 	})
 	var log bytes.Buffer
-	l, err := redlock.FromEnv(redlock.WithLogger(slog.New(slog.NewTextHandler(&log, nil))))
+	l, err := redlock.FromEnv(logTo(&log))
 	require.NoError(t, err)
 	defer l.Close()
 	require.Contains(t, log.String(), "REDLOCK_NODE is not read; is it meant for REDLOCK_NODES?")
 	require.NoError(t, l.Init(t.Context()))
-	lease, err := l.Acquire(t.Context(), "job")
-	require.NoError(t, err)
+	lease := acquire(t, l, "job")
 	left := client.PTTL(t.Context(), "shop:job").Val()
 	require.Greater(t, left, 30*time.Second)
 	require.LessOrEqual(t, left, 40*time.Second)
@@ -73,21 +67,18 @@ func TestFromEnv_ReadsAllVariables_OnRedis(t *testing.T) {
 	require.NoError(t, err)
 	defer other.Close()
 	require.NoError(t, other.Init(t.Context()))
-	lease, err = other.Acquire(t.Context(), "job")
-	require.NoError(t, err)
+	lease = acquire(t, other, "job")
 	require.LessOrEqual(t, client.PTTL(t.Context(), "other:job").Val(), 5*time.Second, "what the program says comes first")
 	require.NoError(t, lease.Release(t.Context()))
 }
 
 // The variable may have leaked, so it is never silent.
 func TestFromEnv_WarnsOfTheTestMode_OnRedis(t *testing.T) {
-	server, err := redisproc.Start(t.Context(), redisproc.Options{})
-	require.NoError(t, err)
-	defer server.Close()
+	server := startServers(t, 1)[0]
 	try := func(mode string) (string, error) {
 		setenv(t, map[string]string{"REDLOCK_NODES": server.Addr(), "REDLOCK_NODE_TIMEOUT": "2s", "REDLOCK_UNSAFE_TEST_MODE": mode})
 		var log bytes.Buffer
-		l, err := redlock.FromEnv(redlock.WithLogger(slog.New(slog.NewTextHandler(&log, nil))))
+		l, err := redlock.FromEnv(logTo(&log))
 		if err != nil {
 			return "", err
 		}
@@ -101,8 +92,7 @@ func TestFromEnv_WarnsOfTheTestMode_OnRedis(t *testing.T) {
 	log, err = try("false")
 	require.ErrorIs(t, err, redlock.ErrQuarantined)
 	require.NotContains(t, log, "unsafe test mode is on")
-	_, err = try("maybe")
-	require.ErrorContains(t, err, `REDLOCK_UNSAFE_TEST_MODE: "maybe"`)
+	require.ErrorContains(t, errOf(try("maybe")), `REDLOCK_UNSAFE_TEST_MODE: "maybe"`)
 }
 
 func TestFromEnv_RefusesBadVariables(t *testing.T) {
@@ -124,7 +114,7 @@ func TestFromEnv_RefusesBadVariables(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			setenv(t, c.vars)
 			_, err := redlock.FromEnv()
-			configError(t, err, c.words...)
+			requireConfig(t, err, c.words...)
 			require.NotContains(t, err.Error(), "S3CRET")
 		})
 	}
@@ -132,8 +122,7 @@ func TestFromEnv_RefusesBadVariables(t *testing.T) {
 
 func TestFromEnv_LetsWithKeyPrefixOverrideARefusedVariable(t *testing.T) {
 	setenv(t, map[string]string{"REDLOCK_NODES": "h", "REDLOCK_PREFIX": "a: # why"})
-	_, err := redlock.FromEnv(redlock.WithLabel("shop"), nil)
-	configError(t, err, "a comment", `WithKeyPrefix("a: # why")`)
+	requireConfig(t, errOf(redlock.FromEnv(redlock.WithLabel("shop"), nil)), "a comment", `WithKeyPrefix("a: # why")`)
 	for _, prefix := range []string{"a: # why", "lock:", ""} {
 		l, err := redlock.FromEnv(redlock.WithKeyPrefix(prefix))
 		require.NoError(t, err)
@@ -143,9 +132,7 @@ func TestFromEnv_LetsWithKeyPrefixOverrideARefusedVariable(t *testing.T) {
 
 // A password is sent as it is. If the server refuses it, the error names what a file may have added.
 func TestFromEnv_NamesWhatAFileAddedToAPassword_OnRedis(t *testing.T) {
-	server, err := redisproc.Start(t.Context(), redisproc.Options{})
-	require.NoError(t, err)
-	defer server.Close()
+	server := startServers(t, 1)[0]
 	admin := redis.NewClient(&redis.Options{Addr: server.Addr(), PoolSize: 1})
 	defer admin.Close()
 	file := filepath.Join(t.TempDir(), "password")
@@ -153,7 +140,7 @@ func TestFromEnv_NamesWhatAFileAddedToAPassword_OnRedis(t *testing.T) {
 		require.NoError(t, admin.ConfigSet(t.Context(), "requirepass", serverWants).Err())
 		setenv(t, map[string]string{"REDLOCK_NODES": server.Addr(), "REDLOCK_NODE_TIMEOUT": "5s", variable: value})
 		require.NoError(t, os.WriteFile(file, []byte("old"), 0o600))
-		l, err := redlock.FromEnv(redlock.WithLogger(slog.New(slog.DiscardHandler)))
+		l, err := redlock.FromEnv(locktest.NoLog)
 		require.NoError(t, err)
 		defer l.Close()
 		require.NoError(t, os.WriteFile(file, []byte(rotated), 0o600))

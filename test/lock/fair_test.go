@@ -5,23 +5,22 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"os"
 	"slices"
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock"
-	"github.com/redlock-go/redlock/internal/chaos/redisproc"
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/waiters"
 	"github.com/redlock-go/redlock/internal/memnode"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
-	"github.com/redlock-go/redlock/internal/testing/redistest"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
@@ -37,18 +36,23 @@ func leftOf(mems []*memnode.Node) (keys []string) {
 	return keys
 }
 
+// joinFair lets a fair caller with a label use x for a moment, and returns when it stands in the queue.
+func (w *world) joinFair(who int, l *redlock.Locker) {
+	w.start(who, l, named("x"), 3*time.Millisecond, redlock.WithFair(), redlock.WithLabel(fmt.Sprint("caller ", who)))
+	time.Sleep(20 * time.Millisecond)
+	synctest.Wait()
+}
+
 func TestWithFair_GrantsInOrder(t *testing.T) {
 	for _, nodes := range []int{1, 3, 5} {
-		locktest.FairWorld(t, nodes, 4, func(t *testing.T, mems []*memnode.Node, all []*redlock.Locker) {
-			held, err := all[0].Acquire(t.Context(), "x", redlock.WithFair())
-			require.NoError(t, err)
-			q := locktest.NewFairTurns(t)
+		inWorld(t, setup{nodes: nodes, delay: time.Millisecond}, func(t *testing.T, w *world) {
+			all := w.processes(4)
+			held := acquire(t, all[0], "x", redlock.WithFair())
 			const callers = 24
 			for i := range callers {
-				q.Queue(t.Context(), all[i%4], i)
+				w.joinFair(i, all[i%4])
 			}
-			s, err := all[1].Inspect(t.Context(), "x")
-			require.NoError(t, err)
+			s := statusOf(t, all[1], "x")
 			require.Len(t, s.Queue, callers)
 			require.Len(t, s.Waiting, len(all))
 			for _, process := range s.Waiting {
@@ -59,11 +63,11 @@ func TestWithFair_GrantsInOrder(t *testing.T) {
 			}
 			start := time.Now()
 			require.NoError(t, held.Release(t.Context()))
-			require.Equal(t, upTo(callers), q.Took(callers))
+			require.Equal(t, upTo(callers), w.order())
 			require.Less(t, time.Since(start), callers*20*time.Millisecond, "each was woken")
 			time.Sleep(time.Second)
-			require.Empty(t, leftOf(mems))
-			for _, n := range mems {
+			require.Empty(t, leftOf(w.mems))
+			for _, n := range w.mems {
 				for _, key := range n.Keys() {
 					if _, ttl, ok := n.Get(key); ok && strings.HasPrefix(key, backend.QueueCounterPrefix) {
 						require.Greater(t, ttl, time.Duration(0), key)
@@ -74,18 +78,15 @@ func TestWithFair_GrantsInOrder(t *testing.T) {
 	}
 }
 
-// A release keeps the name for the first of the queue, also a plain caller's, and a
-// wait that ends passes it on.
+// A release reserves the lock for the first waiter, also a plain caller's release. A waiter that leaves passes it on.
 func TestWithFair_LetsNobodyInBetween(t *testing.T) {
-	locktest.FairWorld(t, 3, 3, func(t *testing.T, mems []*memnode.Node, all []*redlock.Locker) {
-		held, err := all[0].Acquire(t.Context(), "x")
-		require.NoError(t, err)
+	inWorld(t, setup{delay: time.Millisecond}, func(t *testing.T, w *world) {
+		all := w.processes(3)
+		held := acquire(t, all[0], "x")
 		locktest.EnqueueDeadWaiter(t, all[1], "silent.1", 1)
-		q := locktest.NewFairTurns(t)
-		q.Queue(t.Context(), all[1], 1)
+		w.joinFair(1, all[1])
 		require.NoError(t, held.Release(t.Context()))
-		s, err := all[2].Inspect(t.Context(), "x")
-		require.NoError(t, err)
+		s := statusOf(t, all[2], "x")
 		require.False(t, s.Held, "it is nobody's yet: %+v", s)
 		require.Empty(t, s.Token)
 		require.Len(t, s.Queue, 2)
@@ -93,134 +94,108 @@ func TestWithFair_LetsNobodyInBetween(t *testing.T) {
 			require.Equal(t, "silent.1", n.Reserved)
 			require.Empty(t, n.Token)
 		}
-		_, err = all[2].TryAcquire(t.Context(), "x")
-		require.ErrorIs(t, err, redlock.ErrHeld)
-		_, err = all[0].TryAcquire(t.Context(), "x", redlock.WithFair())
-		require.ErrorIs(t, err, redlock.ErrHeld)
-		require.Empty(t, q.Order)
-		_, err = locktest.NodesOf(all[0]).Ask(t.Context(), nil, func(int) backend.Call {
+		require.ErrorIs(t, errOf(all[2].TryAcquire(t.Context(), "x")), redlock.ErrHeld)
+		require.ErrorIs(t, errOf(all[0].TryAcquire(t.Context(), "x", redlock.WithFair())), redlock.ErrHeld)
+		require.Empty(t, w.granted())
+		_, err := locktest.NodesOf(all[0]).Ask(t.Context(), nil, func(int) backend.Call {
 			return backend.Call{
 				Op: backend.Leave, Key: "lock:x", WakeKey: backend.WakePrefix + "lock:x",
 				Queue: backend.Queue{QueueKey: backend.QueuePrefix + "lock:x", EndsKey: backend.EndsPrefix + "lock:x", Who: backend.ChannelPrefix + "silent.1"},
 			}
 		})
 		require.NoError(t, err)
-		require.Equal(t, []int{1}, q.Took(1))
+		require.Equal(t, []int{1}, w.order())
 		time.Sleep(time.Second)
-		require.Empty(t, leftOf(mems))
+		require.Empty(t, leftOf(w.mems))
 	})
 }
 
-// The holder asks again at once, in a loop: who waits has every second turn.
+// The holder asks again at once, in a loop.
 func TestWithFair_GivesNobodyTwoTurnsInARow(t *testing.T) {
-	virtual(t, 3, func(t *testing.T, w *scene) {
-		var mu sync.Mutex
-		var turns []int
-		var wg sync.WaitGroup
-		clients := []*client{w.client(), w.client()}
-		w.warm(clients[0])
-		w.warm(clients[1])
-		for i, c := range clients {
-			wg.Go(func() {
+	inWorld(t, setup{delay: time.Millisecond}, func(t *testing.T, w *world) {
+		for i, l := range w.processes(2) {
+			w.callers.Go(func() {
 				for range 50 {
-					lease := c.held("x", redlock.WithFair())
-					mu.Lock()
-					turns = append(turns, i)
-					mu.Unlock()
-					w.pass(5 * time.Millisecond)
-					if err := lease.Release(context.Background()); err != nil {
-						t.Error(err)
-					}
+					assert.NoError(t, w.use(w.ctx, i, l, fairKind, 5*time.Millisecond))
 				}
 			})
 		}
-		wg.Wait()
+		turns := w.order()
 		for i := 2; i < len(turns)-1; i++ {
 			require.NotEqual(t, turns[i-1], turns[i], "turn %d of %v", i, turns)
 		}
 	})
 }
 
-// What ends a wait leaves no entry behind.
 func TestWithFair_LeavesNoEntryWhenTheWaitEnds(t *testing.T) {
-	locktest.FairWorld(t, 3, 2, func(t *testing.T, mems []*memnode.Node, all []*redlock.Locker) {
-		held, err := all[0].Acquire(t.Context(), "x", redlock.WithFair())
-		require.NoError(t, err)
+	inWorld(t, setup{delay: time.Millisecond}, func(t *testing.T, w *world) {
+		all := w.processes(2)
+		held := acquire(t, all[0], "x", redlock.WithFair())
 		start := time.Now()
-		_, err = all[1].Acquire(t.Context(), "x", redlock.WithFair(), redlock.WithWait(300*time.Millisecond))
+		_, err := all[1].Acquire(t.Context(), "x", redlock.WithFair(), redlock.WithWait(300*time.Millisecond))
 		require.ErrorIs(t, err, redlock.ErrHeld)
-		q, ok := errors.AsType[*redlock.QuorumError](err)
-		require.True(t, ok)
+		q := requireAs[*redlock.QuorumError](t, err)
 		require.Greater(t, q.RetryAfter, 5*time.Second, "what is left of the holder's lease")
 		require.InDelta(t, 300, time.Since(start).Milliseconds(), 50)
-		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second) // several refreshes
-		defer cancel()
+		ctx := expiring(t, 5*time.Second) // several refreshes
 		_, err = all[1].Acquire(ctx, "x", redlock.WithFair())
 		require.ErrorIs(t, err, context.DeadlineExceeded)
 		require.ErrorIs(t, err, redlock.ErrHeld)
-		_, err = all[1].TryAcquire(t.Context(), "x", redlock.WithFair())
-		require.ErrorIs(t, err, redlock.ErrHeld)
+		require.ErrorIs(t, errOf(all[1].TryAcquire(t.Context(), "x", redlock.WithFair())), redlock.ErrHeld)
 		time.Sleep(100 * time.Millisecond)
-		for _, key := range leftOf(mems) {
+		for _, key := range leftOf(w.mems) {
 			require.NotContains(t, key, "redlock:", "an entry was left")
 		}
 		require.NoError(t, held.Release(t.Context()))
-		_, err = all[1].TryAcquire(t.Context(), "x", redlock.WithFair())
-		require.NoError(t, err)
+		tryAcquire(t, all[1], "x", redlock.WithFair())
 		closed := make(chan error)
 		go func() { time.Sleep(time.Second); closed <- all[0].Close() }()
-		_, err = all[0].Acquire(t.Context(), "x", redlock.WithFair())
-		require.ErrorIs(t, err, redlock.ErrClosed)
+		require.ErrorIs(t, errOf(all[0].Acquire(t.Context(), "x", redlock.WithFair())), redlock.ErrClosed)
 		require.NoError(t, <-closed)
 	})
 }
 
-// Waiters that died hold the others up for one lease, however many they are.
 func TestWithFair_IsDelayedOnceByDeadWaiters(t *testing.T) {
-	locktest.FairWorld(t, 3, 2, func(t *testing.T, mems []*memnode.Node, all []*redlock.Locker) {
-		held, err := all[0].Acquire(t.Context(), "x", redlock.WithFair())
-		require.NoError(t, err)
-		q := locktest.NewFairTurns(t)
+	inWorld(t, setup{delay: time.Millisecond}, func(t *testing.T, w *world) {
+		all := w.processes(2)
+		held := acquire(t, all[0], "x", redlock.WithFair())
 		for i := range 10 {
 			locktest.EnqueueDeadWaiter(t, all[0], fmt.Sprint("dead.", i), int64(1+i))
 		}
 		died := time.Now()
-		q.Queue(t.Context(), all[1], 0)
+		w.joinFair(0, all[1])
 		require.NoError(t, held.Release(t.Context()))
-		require.Equal(t, []int{0}, q.Took(1))
+		require.Equal(t, []int{0}, w.order())
 		require.Less(t, time.Since(died), waiters.EntryLife+40*time.Millisecond)
 		require.Greater(t, time.Since(died), waiters.EntryLife-50*time.Millisecond)
 	})
 }
 
 func TestWithFair_FailsWithErrQueueFull(t *testing.T) {
-	locktest.FairWorld(t, 3, 2, func(t *testing.T, _ []*memnode.Node, all []*redlock.Locker) {
-		held, err := all[0].Acquire(t.Context(), "x", redlock.WithFair())
-		require.NoError(t, err)
-		q := locktest.NewFairTurns(t)
+	inWorld(t, setup{delay: time.Millisecond}, func(t *testing.T, w *world) {
+		all := w.processes(2)
+		held := acquire(t, all[0], "x", redlock.WithFair())
 		locktest.SetQueueCapacity(all[1], 2)
-		q.Queue(t.Context(), all[1], 0)
-		q.Queue(t.Context(), all[1], 1)
+		w.joinFair(0, all[1])
+		w.joinFair(1, all[1])
 		start := time.Now()
-		_, err = all[1].Acquire(t.Context(), "x", redlock.WithFair())
+		_, err := all[1].Acquire(t.Context(), "x", redlock.WithFair())
 		require.ErrorIs(t, err, redlock.ErrQueueFull)
 		require.ErrorIs(t, err, redlock.ErrHeld)
 		require.NotErrorIs(t, err, redlock.ErrNoQuorum)
 		require.ErrorContains(t, err, `the queue for "x" is full (2 places`)
 		require.Less(t, time.Since(start), 50*time.Millisecond)
 		require.NoError(t, held.Release(t.Context()))
-		require.Equal(t, upTo(2), q.Took(2))
+		require.Equal(t, upTo(2), w.order())
 	})
 }
 
 func TestWithFair_CombinesWithFencingAndReentry(t *testing.T) {
-	locktest.FairWorld(t, 3, 2, func(t *testing.T, mems []*memnode.Node, all []*redlock.Locker) {
+	inWorld(t, setup{delay: time.Millisecond}, func(t *testing.T, w *world) {
+		all := w.processes(2)
 		l := all[0]
-		_, err := l.AcquireAll(t.Context(), []string{"a", "b"}, redlock.WithFair())
-		require.ErrorIs(t, err, redlock.ErrConfig)
-		require.ErrorContains(t, err, "is not for AcquireAll with several names")
-		one, err := l.AcquireAll(t.Context(), []string{"x"}, redlock.WithFair(), redlock.WithFencing())
-		require.NoError(t, err)
+		requireError(t, errOf(l.AcquireAll(t.Context(), []string{"a", "b"}, redlock.WithFair())), redlock.ErrConfig, "is not for AcquireAll with several names")
+		one := acquireAll(t, l, []string{"x"}, redlock.WithFair(), redlock.WithFencing())
 		inner, err := l.Acquire(one.Context(), "x", redlock.WithFair(), redlock.WithReentry())
 		require.NoError(t, err, "a nested lease does not queue")
 		require.NoError(t, inner.Release(t.Context()))
@@ -244,34 +219,32 @@ func TestWithFair_CombinesWithFencingAndReentry(t *testing.T) {
 			last = fence
 		}
 		time.Sleep(100 * time.Millisecond)
-		require.Empty(t, leftOf(mems))
-		require.False(t, locktest.IsQueued(l, "x"))
+		require.Empty(t, leftOf(w.mems))
+		require.False(t, isQueued(l, "x"))
 	})
 }
 
-// Break ends a fair lease, the queue stays, and the first of it is next.
 func TestWithFair_KeepsItsOrderAfterBreak(t *testing.T) {
-	locktest.FairWorld(t, 3, 3, func(t *testing.T, _ []*memnode.Node, all []*redlock.Locker) {
-		held, err := all[0].Acquire(t.Context(), "x", redlock.WithFair())
-		require.NoError(t, err)
-		q := locktest.NewFairTurns(t)
-		q.Queue(t.Context(), all[1], 0)
-		q.Queue(t.Context(), all[2], 1)
+	inWorld(t, setup{delay: time.Millisecond}, func(t *testing.T, w *world) {
+		all := w.processes(3)
+		held := acquire(t, all[0], "x", redlock.WithFair())
+		w.joinFair(0, all[1])
+		w.joinFair(1, all[2])
 		require.NoError(t, all[2].Break(t.Context(), "x", held.Token()))
-		require.Equal(t, upTo(2), q.Took(2))
+		require.Equal(t, upTo(2), w.order())
 		require.ErrorIs(t, held.Release(t.Context()), redlock.ErrLost)
 	})
 }
 
-// TestWithFair_IsWokenByAReleaseThatMeetsItsEntry: a release that comes to one node before, and to the
+// A release that comes to one node before, and to the
 // others after, the entry of the only waiter tells it nothing where it listens. It is
 // not left to its poll.
 func TestWithFair_IsWokenByAReleaseThatMeetsItsEntry(t *testing.T) {
-	locktest.FairWorld(t, 3, 2, func(t *testing.T, _ []*memnode.Node, all []*redlock.Locker) {
-		require.NoError(t, all[1].Do(t.Context(), "x", func(context.Context) error { return nil }, redlock.WithFair()))
+	inWorld(t, setup{delay: time.Millisecond}, func(t *testing.T, w *world) {
+		all := w.processes(2)
+		require.NoError(t, all[1].Do(t.Context(), "x", nothing, redlock.WithFair()))
 		for range testmain.Share(t, 1000) {
-			held, err := all[0].Acquire(t.Context(), "x")
-			require.NoError(t, err)
+			held := acquire(t, all[0], "x")
 			began := time.Now()
 			got := wants(t, all[1], redlock.WithFair())
 			time.Sleep(time.Millisecond) // the first round is answered, and the entry made, just now
@@ -284,66 +257,46 @@ func TestWithFair_IsWokenByAReleaseThatMeetsItsEntry(t *testing.T) {
 	})
 }
 
-// An entry outlives the round trips between two of its refreshes.
 func TestWithFair_KeepsItsEntryAtADistance(t *testing.T) {
 	const roundTrip = time.Second
-	locktest.FarWorld(t, []time.Duration{roundTrip}, func(t *testing.T, mems []*memnode.Node, all []*redlock.Locker) {
-		for _, n := range mems {
-			n.Put("lock:x", "holder", 30*roundTrip)
-		}
-		got := wants(t, all[0], redlock.WithFair())
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
+		l := w.distant(roundTrip)
+		w.mems.Put("lock:x", "holder", 30*roundTrip)
+		got := wants(t, l, redlock.WithFair())
 		time.Sleep(5 * roundTrip)
 		for range 200 {
-			require.Contains(t, mems[0].Keys(), backend.QueuePrefix+"lock:x")
+			require.Contains(t, w.mems[0].Keys(), backend.QueuePrefix+"lock:x")
 			time.Sleep(roundTrip / 10)
 		}
 		require.NotNil(t, <-got)
 	})
 }
 
-// A key of the queue vanishes, on each node in turn: no error, and the queue heals.
 func TestWithFair_KeepsItsOrderWhenAKeyOfTheQueueIsLost(t *testing.T) {
-	virtual(t, 3, func(t *testing.T, w *scene) {
-		holder, waiters := w.client(), w.client()
-		w.warm(waiters)
-		for _, kind := range []string{"q", "e", "t"} {
-			for _, node := range w.nodes {
-				held := holder.held("x", redlock.WithFair())
-				order := make(chan int, 3)
-				var waits sync.WaitGroup
+	for _, key := range []string{"redlock:q:lock:x", "redlock:e:lock:x", "redlock:t:lock:x"} {
+		inCase(t, key, setup{delay: time.Millisecond}, func(t *testing.T, w *world) {
+			holder, l := w.process(), w.process()
+			for node, n := range w.mems {
+				held := acquire(t, holder, "x", redlock.WithFair())
 				for i := range 3 {
-					waits.Go(func() {
-						lease := waiters.held("x", redlock.WithFair())
-						order <- i
-						if err := lease.Release(context.Background()); err != nil {
-							t.Error(err)
-						}
-					})
-					w.pass(20 * time.Millisecond)
+					w.joinFair(3*node+i, l)
 				}
-				node.Delete("redlock:" + kind + ":lock:x")
-				w.pass(time.Second) // each waiter has refreshed its entry
-				for i := range w.nodes {
-					s, err := holder.Inspect(t.Context(), "x")
-					require.NoError(t, err)
-					require.NoError(t, s.Nodes[i].Err)
-					require.Len(t, s.Queue, 3)
-				}
-				require.NoError(t, held.Release(context.Background()))
-				for i := range 3 {
-					require.Equal(t, i, <-order, "%s on %v", kind, node)
-				}
-				waits.Wait()
+				n.Delete(key)
+				time.Sleep(time.Second) // each waiter has refreshed its entry
+				s := statusOf(t, holder, "x")
+				require.NoError(t, errors.Join(s.Nodes[0].Err, s.Nodes[1].Err, s.Nodes[2].Err))
+				require.Len(t, s.Queue, 3)
+				w.release(held)
+				require.Equal(t, upTo(3*node+3), w.order())
 			}
-		}
-	})
+		})
+	}
 }
 
-// Two callers reach the nodes in opposite orders, so that each is the first somewhere:
-// both get the name. The tie rule is the ticket, and then the entry's name.
+// Two callers reach the nodes in opposite orders. A tie is decided by the ticket, and then by the entry's name.
 func TestWithFair_ServesCallersThatTheNodesOrderDifferently(t *testing.T) {
-	virtual(t, 3, func(t *testing.T, w *scene) {
-		holder, one, other := w.client(), w.client(), w.client()
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
+		holder, one, other := w.spy(), w.spy(), w.spy()
 		w.warm(one)
 		w.warm(other)
 		for i, slow := range []time.Duration{time.Millisecond, 6 * time.Millisecond, 12 * time.Millisecond} {
@@ -351,126 +304,59 @@ func TestWithFair_ServesCallersThatTheNodesOrderDifferently(t *testing.T) {
 			other.fault(2-i, fault{slow: slow})
 		}
 		for range 20 {
-			held := holder.held("x", redlock.WithFair())
-			got := make(chan error, 2)
-			for _, c := range []*client{one, other} {
-				go func() {
-					lease, err := c.Acquire(context.Background(), "x", redlock.WithFair())
-					if err == nil {
-						err = lease.Release(context.Background())
-					}
-					got <- err
-				}()
-			}
-			w.pass(50 * time.Millisecond)
-			start := time.Now()
-			require.NoError(t, held.Release(context.Background()))
-			for range 2 {
-				require.NoError(t, <-got)
-			}
+			held := acquire(t, holder, "x", redlock.WithFair())
+			w.start(0, one.Locker, named("x"), 0, redlock.WithFair())
+			w.start(1, other.Locker, named("x"), 0, redlock.WithFair())
+			time.Sleep(50 * time.Millisecond)
+			start := w.release(held)
+			w.callers.Wait()
 			require.Less(t, time.Since(start), time.Second)
 		}
 	})
 }
 
 func TestWithFair_SendsACallerThatCannotAcquireToTheBack(t *testing.T) {
-	inWorld(t, region, func(w *world) {
+	inWorld(t, setup{roundTrip: region}, func(t *testing.T, w *world) {
 		lease, q := w.hold(hot), w.process()
-		w.wait(w.cutOff(func(_ int, calls []backend.Call) bool { return has(calls, backend.Acquire) }), fairKind)
-		w.sleep(3 * time.Second)
+		w.wait(w.cutOff(func(b batch) bool { return b.has(backend.Acquire) }), fairKind)
+		time.Sleep(3 * time.Second)
 		w.release(lease)
 		w.served(8*time.Second, q, fairKind)
 	})
 }
 
-// realFair lets callers of all lockers queue for x one after another, and tells in
-// which order they had it, and when. The next one comes when the last one stands on
-// a majority; trouble may happen before it does.
-func realFair(t *testing.T, all []*redlock.Locker, callers int, trouble func(i int), opts ...redlock.LockOption) (order []int, times []time.Time) {
+// awaitJoined waits until so many callers of a Locker have their places in the queue of x. Inspect cannot tell that: it
+// counts a caller from the poll that asks for its number, and the next caller could still get a lower one.
+func awaitJoined(t *testing.T, l *redlock.Locker, callers int) {
 	t.Helper()
-	held, err := all[0].Acquire(t.Context(), "x", redlock.WithFair())
-	require.NoError(t, err)
-	var mu sync.Mutex
-	var wg sync.WaitGroup
-	for i := range callers {
-		trouble(i)
-		wg.Go(func() {
-			lease, err := all[i%len(all)].Acquire(t.Context(), "x", append(opts, redlock.WithFair())...)
-			if err != nil {
-				t.Error(err)
-				return
-			}
-			mu.Lock()
-			order, times = append(order, i), append(times, time.Now())
-			mu.Unlock()
-			if err := lease.Release(context.Background()); err != nil {
-				t.Error(err)
-			}
-		})
-		require.Eventually(t, func() bool {
-			joined, waiting := locktest.LinesOf(all[i%len(all)]).Entries("x")
-			return len(joined) == 1 && waiting == i/len(all)+1
-		}, 20*time.Second, time.Millisecond, "caller %d", i)
-	}
-	require.NoError(t, held.Release(context.Background()))
-	wg.Wait()
-	return order, times
-}
-
-func realLockers(t *testing.T, nodes, n int) (servers []*redisproc.Server, all []*redlock.Locker) {
-	t.Helper()
-	servers = redistest.Start(t, nodes, redisproc.Options{})
-	for range n {
-		all = append(all, locktest.OverServers(t, servers, redlock.WithNodeTimeout(time.Second), redlock.WithLogger(slog.New(slog.DiscardHandler))))
-	}
-	require.NoError(t, all[0].Init(t.Context()))
-	return servers, all
+	require.Eventually(t, func() bool {
+		joined, waiting := locktest.LinesOf(l).Entries("x")
+		return len(joined) == 1 && waiting == callers
+	}, 20*time.Second, time.Millisecond, "caller %d", callers)
 }
 
 func TestWithFair_GrantsInOrder_OnRedis(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
-	_, all := realLockers(t, 3, 4)
-	order, times := realFair(t, all, 40, func(int) {}, redlock.WithFencing(), redlock.WithLabel("a label"))
-	require.Equal(t, upTo(40), order)
-	var gaps []time.Duration
-	for i := range times[1:] {
-		gaps = append(gaps, times[i+1].Sub(times[i]))
-	}
-	slices.Sort(gaps)
-	t.Logf("from grant to grant: p50 %v p90 %v most %v", gaps[len(gaps)/2], gaps[len(gaps)*9/10], gaps[len(gaps)-1])
-	require.Less(t, gaps[len(gaps)/2], waiters.PollEvery/2, "that is no wake-up, but the poll")
-}
-
-func TestRealFair_OnACluster_OnRedis(t *testing.T) {
-	testmain.Long(t)
-	t.Parallel()
-	c := locktest.StartCluster(t, 3, 0)
-	var all []*redlock.Locker
-	for range 3 {
-		all = append(all, locktest.OverCluster(t, c, 3, redlock.WithNodeTimeout(time.Second)))
-	}
-	require.NoError(t, all[0].Init(t.Context()))
-	order, _ := realFair(t, all, 12, func(int) {}, redlock.WithFencing())
-	require.Equal(t, upTo(12), order)
-}
-
-// A minority is paused, and then killed, while they come.
-func TestRealFair_AMinorityFails_OnRedis(t *testing.T) {
-	testmain.Long(t)
-	t.Parallel()
-	servers, all := realLockers(t, 3, 4)
-	order, _ := realFair(t, all, 16, func(i int) {
-		switch i {
-		case 4:
-			servers[0].Stop()
-		case 8:
-			servers[0].Cont()
-		case 12:
-			servers[0].Kill()
+	inOrder := func(name string, all []*redlock.Locker, callers int, before map[int]func(), opts ...redlock.LockOption) time.Duration {
+		w, held := callersOnly(t), acquire(t, all[0], "x", redlock.WithFair())
+		for i := range callers {
+			if trouble, ok := before[i]; ok {
+				trouble()
+			}
+			w.start(i, all[i%len(all)], named("x"), 0, append(opts, redlock.WithFair())...)
+			awaitJoined(t, all[i%len(all)], i/len(all)+1)
 		}
-	})
-	require.Equal(t, upTo(16), order, fmt.Sprint(order))
+		w.release(held)
+		require.Equal(t, upTo(callers), w.order(), name)
+		return p50(t, name, w.gaps())
+	}
+	servers := startServers(t, 3)
+	all := servers.processes(t, 4, patient)
+	gap := inOrder("three masters", all, 40, nil, redlock.WithFencing(), redlock.WithLabel("a label"))
+	require.Less(t, gap, waiters.PollEvery/2, "that is no wake-up, but the poll")
+	inOrder("a minority fails", all, 16, map[int]func(){4: servers[0].Stop, 8: servers[0].Cont, 12: servers[0].Kill})
+	inOrder("a Cluster", clusterProcesses(t, locktest.StartCluster(t, 3, 0), 3, 3), 12, nil, redlock.WithFencing())
 }
 
 // queued waits until n callers stand in the queue of x, and 5 ms.
@@ -509,19 +395,12 @@ func queueAsTold(t *testing.T, l *redlock.Locker, after ...func(t *testing.T, l 
 	}
 }
 
-// sayJoined prints a line once so many callers have their places in the queue of x. Inspect cannot tell that: it counts
-// a caller from the poll that asks for its number, and the next caller could still get a lower one.
 func sayJoined(t *testing.T, l *redlock.Locker, callers int) {
-	t.Helper()
-	require.Eventually(t, func() bool {
-		joined, waiting := locktest.LinesOf(l).Entries("x")
-		return len(joined) == 1 && waiting == callers
-	}, 20*time.Second, time.Millisecond)
+	awaitJoined(t, l, callers)
 	fmt.Println("joined", callers)
 }
 
-// 64 callers in 4 processes queue one after another, while a node is paused, and later
-// killed: they have the name in that order.
+// One node is paused, and later killed, while the callers come.
 func TestWithFair_OrdersManyProcesses_OnRedis(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
@@ -530,12 +409,11 @@ func TestWithFair_OrdersManyProcesses_OnRedis(t *testing.T) {
 		queueAsTold(t, overAddrs(t, addrs), sayJoined)
 		return
 	}
-	servers, l := overReal3(t)
-	held, err := l.Acquire(t.Context(), "x", redlock.WithFair(), redlock.WithFencing())
-	require.NoError(t, err)
+	servers, l := onServers(t)
+	held := acquire(t, l, "x", redlock.WithFair(), redlock.WithFencing())
 	var children []*child
 	for range processes {
-		children = append(children, startChild(t, servers))
+		children = append(children, startChild(t, servers.addrs()))
 	}
 	for i := range callers {
 		switch i {
@@ -546,8 +424,7 @@ func TestWithFair_OrdersManyProcesses_OnRedis(t *testing.T) {
 		case callers * 3 / 4:
 			servers[0].Kill()
 		}
-		_, err := fmt.Fprintln(children[i%processes].tell, i)
-		require.NoError(t, err)
+		require.NoError(t, errOf(fmt.Fprintln(children[i%processes].tell, i)))
 		_, joined := children[i%processes].next("joined")
 		require.True(t, joined)
 		queued(t, l, i+1)
@@ -575,12 +452,9 @@ func TestWithFair_OrdersManyProcesses_OnRedis(t *testing.T) {
 	}
 	wg.Wait()
 	require.Len(t, fences, callers)
-	var order, want []int
-	for i := range callers {
-		order, want = append(order, i), append(want, i)
-	}
+	order := upTo(callers)
 	slices.SortFunc(order, func(a, b int) int { return int(fences[a]) - int(fences[b]) }) // #nosec G115 -- below 2^53
-	require.Equal(t, want, order)
+	require.Equal(t, upTo(callers), order)
 	t.Logf("%d grants in %v", callers, time.Since(start).Round(time.Millisecond))
 }
 
@@ -592,14 +466,12 @@ func TestWithFair_SkipsKilledProcesses_OnRedis(t *testing.T) {
 		queueAsTold(t, overAddrs(t, addrs))
 		return
 	}
-	servers, l := overReal3(t)
-	held, err := l.Acquire(t.Context(), "x", redlock.WithFair())
-	require.NoError(t, err)
+	servers, l := onServers(t)
+	held := acquire(t, l, "x", redlock.WithFair())
 	var children []*child
 	for i := range 3 {
-		children = append(children, startChild(t, servers))
-		_, err = fmt.Fprintln(children[i].tell, i)
-		require.NoError(t, err)
+		children = append(children, startChild(t, servers.addrs()))
+		require.NoError(t, errOf(fmt.Fprintln(children[i].tell, i)))
 		queued(t, l, i+1)
 	}
 	for _, c := range children[:2] { // the first, and the second with it

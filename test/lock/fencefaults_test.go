@@ -14,14 +14,13 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/chaos/faultproxy"
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
 	"github.com/redlock-go/redlock/internal/core/seal"
-	"github.com/redlock-go/redlock/internal/memnode"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 	"github.com/redlock-go/redlock/internal/testing/redistest"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
@@ -31,17 +30,16 @@ import (
 // hangs or is out of reach.
 func TestFence_RisesAcrossNodeFailures(t *testing.T) {
 	const clients, grants = 5, 500
-	opts := []redlock.Option{redlock.WithMaxTTL(time.Second), redlock.WithTTL(time.Second), redlock.WithFencing()}
-	virtual(t, 5, func(t *testing.T, w *scene) {
+	opts := withTTLs(time.Second, redlock.WithFencing())
+	inWorld(t, setup{nodes: 5, opts: opts}, func(t *testing.T, w *world) {
 		rnd := rand.New(rand.NewPCG(1, 1))
-		w.first(5, func(n *memnode.Node) { n.Delay(time.Millisecond) })
+		w.mems.Delay(time.Millisecond)
 		var mu sync.Mutex
 		var fences []redlock.Fence // in the order of the grants: who appends holds the name
 		done := make(chan struct{})
-		var wg sync.WaitGroup
 		for range clients {
-			c := w.client(opts...)
-			wg.Go(func() {
+			c := w.locker()
+			w.callers.Go(func() {
 				for {
 					lease, err := c.Acquire(t.Context(), "x")
 					if err != nil {
@@ -60,22 +58,22 @@ func TestFence_RisesAcrossNodeFailures(t *testing.T) {
 				}
 			})
 		}
-		go func() { wg.Wait(); close(done) }()
+		go func() { w.callers.Wait(); close(done) }()
 		trouble(w, rnd, done)
 		require.GreaterOrEqual(t, len(fences), grants)
 		for i, f := range fences[1:] {
 			require.Greater(t, f, fences[i], "grant %d", i+1)
 		}
 		last := fences[len(fences)-1]
-		w.first(5, (*memnode.Node).Forget) // and now all of them at once
-		lease := w.client(opts...).held("x")
+		w.mems.Forget() // and now all of them at once
+		lease := acquire(t, w.locker(), "x")
 		require.Greater(t, lease.Fence(), last)
 		f := lease.Fence()
 		require.NoError(t, lease.Extend(t.Context(), time.Second))
-		w.pass(5 * time.Second)
+		time.Sleep(5 * time.Second)
 		require.Equal(t, f, lease.Fence(), "neither extending nor renewal changes it")
 		require.NoError(t, lease.Release(t.Context()))
-	}, opts...)
+	})
 }
 
 // Fences rise while one real server after the other restarts empty, each after the
@@ -83,10 +81,9 @@ func TestFence_RisesAcrossNodeFailures(t *testing.T) {
 func TestFence_RisesAcrossRestarts_OnRedis(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
-	servers := redistest.Start(t, 3, redisproc.Options{})
-	opts := []redlock.Option{redlock.WithMaxTTL(time.Second), redlock.WithTTL(time.Second), redlock.WithFencing()}
-	a, b := locktest.OverServers(t, servers, opts...), locktest.OverServers(t, servers, opts...)
-	require.NoError(t, a.Init(t.Context()))
+	servers := startServers(t, 3)
+	opts := withTTLs(time.Second, redlock.WithFencing())
+	a, b := servers.connected(t, opts...), servers.locker(t, opts...)
 	last, grants := redlock.Fence(0), 0
 	for _, s := range servers[:2] {
 		require.NoError(t, s.Restart(t.Context(), true))
@@ -104,20 +101,17 @@ func TestFence_RisesAcrossRestarts_OnRedis(t *testing.T) {
 }
 
 // proxied are n servers whose clocks are 150 ms apart, each behind a proxy.
-func proxied(t *testing.T, n int) (servers []*redisproc.Server, proxies []*faultproxy.Proxy, addrs []string) {
+func proxied(t *testing.T, n int) (servers realServers, proxies []*faultproxy.Proxy, addrs []string) {
 	t.Helper()
-	needRedis(t)
+	testmain.Need(t, errOf(redisproc.Find()))
 	clocks, err := redisproc.NewClocks(t.Context(), t.TempDir())
 	require.NoError(t, err)
 	for i := range n {
 		clock, err := clocks.New()
 		require.NoError(t, err)
 		require.NoError(t, clock.Set(time.Duration(i)*150*time.Millisecond, 1))
-		s, err := redisproc.Start(context.Background(), redisproc.Options{Clock: clock})
-		require.NoError(t, err)
-		servers = append(servers, s)
-		t.Cleanup(func() { require.NoError(t, s.Close()) })
-		p, err := faultproxy.New(s.Addr())
+		servers = append(servers, startServersWith(t, 1, redisproc.Options{Clock: clock})...)
+		p, err := faultproxy.New(servers[i].Addr())
 		require.NoError(t, err)
 		t.Cleanup(p.Close)
 		proxies, addrs = append(proxies, p), append(addrs, p.Addr())
@@ -127,7 +121,7 @@ func proxied(t *testing.T, n int) (servers []*redisproc.Server, proxies []*fault
 
 // oneFault breaks one server and mends it. One that forgot is the only one in trouble for
 // its quarantine, 3.01 s with a max TTL of 1 s.
-func oneFault(t *testing.T, kind, i int, servers []*redisproc.Server, proxies []*faultproxy.Proxy) {
+func oneFault(t *testing.T, kind, i int, servers realServers, proxies []*faultproxy.Proxy) {
 	t.Helper()
 	pause := func(d time.Duration) { <-time.After(d) }
 	switch kind {
@@ -152,18 +146,14 @@ func oneFault(t *testing.T, kind, i int, servers []*redisproc.Server, proxies []
 func writeFences(t *testing.T, l *redlock.Locker) {
 	t.Helper()
 	var path string
-	_, err := fmt.Scanln(&path)
-	require.NoError(t, err)
+	require.NoError(t, errOf(fmt.Scanln(&path)))
 	file, err := os.OpenFile(path, os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o600)
 	require.NoError(t, err)
 	for {
-		lease, err := l.Acquire(t.Context(), "x")
-		require.NoError(t, err)
-		_, err = fmt.Fprintf(file, "%d\n", uint64(lease.Fence()))
-		require.NoError(t, err)
+		lease := acquire(t, l, "x")
+		require.NoError(t, errOf(fmt.Fprintf(file, "%d\n", uint64(lease.Fence()))))
 		if lease.Err() != nil {
-			_, err = fmt.Fprintf(file, "void %d\n", uint64(lease.Fence()))
-			require.NoError(t, err)
+			require.NoError(t, errOf(fmt.Fprintf(file, "void %d\n", uint64(lease.Fence()))))
 		} else {
 			fmt.Println("wrote", uint64(lease.Fence()))
 		}
@@ -179,7 +169,7 @@ func TestFence_RisesAcrossProcessesAndFailures_OnRedis(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
 	const processes, grants = 5, 500
-	opts := []redlock.Option{redlock.WithMaxTTL(time.Second), redlock.WithTTL(time.Second), redlock.WithFencing()}
+	opts := withTTLs(time.Second, redlock.WithFencing())
 	if addrs, isChild := childAddrs(); isChild {
 		writeFences(t, overAddrs(t, addrs, opts...))
 		return
@@ -189,9 +179,8 @@ func TestFence_RisesAcrossProcessesAndFailures_OnRedis(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "fences")
 	var granted atomic.Int64
 	for range processes {
-		c := startChildOver(t, addrs)
-		_, err := fmt.Fprintln(c.tell, path)
-		require.NoError(t, err)
+		c := startChild(t, addrs)
+		require.NoError(t, errOf(fmt.Fprintln(c.tell, path)))
 		go func() {
 			for _, ok := c.next("wrote"); ok; _, ok = c.next("wrote") {
 				granted.Add(1)
@@ -222,19 +211,18 @@ func TestFence_RisesAcrossProcessesAndFailures_OnRedis(t *testing.T) {
 	t.Logf("%d grants in order, %d faults; %d were too late to tell", count, faults, void)
 }
 
-// What names that were used once leave dies, and its death does not make the next
-// number smaller.
+// The next fencing token is higher all the same.
 func TestWithFencing_LeavesOnlyCountersThatExpire(t *testing.T) {
-	virtual(t, 3, func(t *testing.T, w *scene) {
-		a := w.client(redlock.WithFencing())
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
+		a := w.locker(redlock.WithFencing())
 		w.warm(a)
-		last := a.held("x")
+		last := acquire(t, a, "x")
 		require.NoError(t, last.Release(t.Context()))
 		for i := range 1000 {
-			require.NoError(t, a.held("once"+time.Duration(i).String()).Release(t.Context()))
+			require.NoError(t, acquire(t, a, "once"+time.Duration(i).String()).Release(t.Context()))
 		}
 		synctest.Wait()
-		for _, n := range w.nodes {
+		for _, n := range w.mems {
 			require.GreaterOrEqual(t, len(n.Keys()), 1001, "a counter per name")
 			for _, key := range n.Keys() {
 				if _, ttl, _ := n.Get(key); !strings.HasPrefix(key, "redlock:seal:") && !strings.HasPrefix(key, "redlock:o:") {
@@ -243,11 +231,11 @@ func TestWithFencing_LeavesOnlyCountersThatExpire(t *testing.T) {
 				}
 			}
 		}
-		w.pass(time.Hour + time.Minute)
-		for _, n := range w.nodes {
+		time.Sleep(time.Hour + time.Minute)
+		for _, n := range w.mems {
 			require.Len(t, n.Keys(), 2, "%v: the seal and its origin are all that stays", n.Keys())
 		}
-		next := a.held("x")
+		next := acquire(t, a, "x")
 		require.Greater(t, next.Fence(), last.Fence())
 		require.NoError(t, next.Release(t.Context()))
 	})
@@ -255,15 +243,14 @@ func TestWithFencing_LeavesOnlyCountersThatExpire(t *testing.T) {
 
 // countersThatEnd counts a server's fence counters. Whatever stands there must have a
 // TTL of at most an hour, but for the seal.
-func countersThatEnd(t *testing.T, s *redisproc.Server) (counters int) {
-	c := redis.NewClient(&redis.Options{Addr: s.Addr()})
-	iter := c.Scan(t.Context(), 0, "*", 10_000).Iterator()
+func countersThatEnd(t *testing.T, s *realServer) (counters int) {
+	iter := s.admin.Scan(t.Context(), 0, "*", 10_000).Iterator()
 	for iter.Next(t.Context()) {
 		key := iter.Val()
 		if strings.HasPrefix(key, "redlock:seal:") || strings.HasPrefix(key, "redlock:o:") {
 			continue
 		}
-		ttl, err := c.PTTL(t.Context(), key).Result()
+		ttl, err := s.admin.PTTL(t.Context(), key).Result()
 		require.NoError(t, err)
 		require.NotEqual(t, time.Duration(-1), ttl, "%s stays for good", key)
 		require.LessOrEqual(t, ttl, time.Hour, key)
@@ -272,43 +259,31 @@ func countersThatEnd(t *testing.T, s *redisproc.Server) (counters int) {
 		}
 	}
 	require.NoError(t, iter.Err())
-	require.NoError(t, c.Close())
 	return counters
 }
 
-// datasetOf is how much memory a server's data takes, in bytes.
-func datasetOf(t *testing.T, s *redisproc.Server) int64 {
-	c := redis.NewClient(&redis.Options{Addr: s.Addr()})
-	info, err := c.Info(t.Context(), "memory").Result()
-	require.NoError(t, err)
-	require.NoError(t, c.Close())
-	_, text, _ := strings.Cut(info, "used_memory_dataset:")
-	text, _, _ = strings.Cut(text, "\r")
-	n, err := strconv.ParseInt(text, 10, 64)
+// datasetOf returns how many bytes a server's data takes.
+func datasetOf(t *testing.T, s *realServer) int64 {
+	n, err := strconv.ParseInt(redistest.Info(s.admin.Info(t.Context(), "memory").Val(), "used_memory_dataset"), 10, 64)
 	require.NoError(t, err)
 	return n
 }
 
 // Names that are used once leave nothing for good: whatever stands on a node after
 // their leases has a TTL, but for the seal, and when the servers' clocks have passed it
-// the node has its memory back. REDLOCK_TEST_NAMES sets how many names.
+// the node has its memory back.
 func TestWithFencing_LeavesOnlyCountersThatExpire_OnRedis(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
-	names := 1000
-	if text := os.Getenv("REDLOCK_TEST_NAMES"); text != "" {
-		n, err := strconv.Atoi(text)
-		require.NoError(t, err)
-		names = n
-	}
+	names := namesToUse(t, 1000)
+	testmain.Need(t, errOf(redisproc.Find()))
 	clocks, err := redisproc.NewClocks(t.Context(), t.TempDir())
 	require.NoError(t, err)
 	clock, err := clocks.New()
 	require.NoError(t, err)
-	servers := redistest.Start(t, 3, redisproc.Options{Clock: clock})
+	servers := startServersWith(t, 3, redisproc.Options{Clock: clock})
 	// A silent node is not the matter here, so it has time on a busy machine.
-	l := locktest.OverServers(t, servers, redlock.WithFencing(), redlock.WithNodeTimeout(2*time.Second))
-	require.NoError(t, l.Init(t.Context()))
+	l := servers.connected(t, redlock.WithFencing(), redlock.WithNodeTimeout(2*time.Second))
 	var before []int64
 	for _, s := range servers {
 		before = append(before, datasetOf(t, s))
@@ -318,9 +293,7 @@ func TestWithFencing_LeavesOnlyCountersThatExpire_OnRedis(t *testing.T) {
 	for range 16 {
 		wg.Go(func() {
 			for i := next.Add(1); i <= int64(names); i = next.Add(1) {
-				if err := l.Do(t.Context(), fmt.Sprint("once", i), func(context.Context) error { return nil }); err != nil {
-					t.Error(err)
-				}
+				assert.NoError(t, l.Do(t.Context(), fmt.Sprint("once", i), nothing))
 			}
 		})
 	}
@@ -335,9 +308,7 @@ func TestWithFencing_LeavesOnlyCountersThatExpire_OnRedis(t *testing.T) {
 
 	require.NoError(t, clock.Set(time.Hour+time.Minute, 1)) // a counter lives for an hour
 	for i, s := range servers {
-		c := redis.NewClient(&redis.Options{Addr: s.Addr()})
-		require.Eventually(t, func() bool { return c.DBSize(t.Context()).Val() == 2 }, time.Minute, 50*time.Millisecond, "more than the seal and its origin stay")
-		require.NoError(t, c.Close())
+		require.Eventually(t, func() bool { return s.admin.DBSize(t.Context()).Val() == 2 }, time.Minute, 50*time.Millisecond, "more than the seal and its origin stay")
 		after := datasetOf(t, s)
 		t.Logf("%s: %d KiB of data before, %d with the counters, %d after", s.Addr(), before[i]>>10, full[i]>>10, after>>10)
 		if names >= 10_000 { // below, what the server needs for itself hides the names

@@ -1,9 +1,7 @@
 package lock_test
 
 import (
-	"context"
 	"fmt"
-	"log/slog"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -12,51 +10,40 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock"
-	"github.com/redlock-go/redlock/internal/chaos/redisproc"
 	"github.com/redlock-go/redlock/internal/core/waiters"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 	"github.com/redlock-go/redlock/internal/testing/redistest"
-	"github.com/redlock-go/redlock/redlocktest"
 )
 
-// P11: what stands on the nodes is what redsync and redislock write.
+// redsync and redislock store the same.
 func TestP11_Acquire_StoresTheBareTokenUnderTheBareName(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, l *redlock.Locker, nodes *redlocktest.Nodes) {
-		lease, err := l.Acquire(t.Context(), "orders:7")
-		require.NoError(t, err)
+	inWorld(t, setup{opts: []redlock.Option{redlock.WithKeyPrefix("")}}, func(t *testing.T, w *world) {
+		l := w.connected()
+		lease := acquire(t, l, "orders:7")
 		synctest.Wait()
 		for i := range 3 {
-			v, ttl, ok := nodes.At(i).Get("orders:7")
+			v, ttl, ok := w.mems[i].Get("orders:7")
 			require.True(t, ok)
 			require.Equal(t, lease.Token(), v)
 			require.Greater(t, ttl, 9*time.Second)
 		}
 		require.NoError(t, lease.Release(t.Context()))
-		free(t, nodes, "orders:7")
+		w.gone("orders:7")
 
-		for i := range 2 {
-			nodes.At(i).Put("orders:7", "redsync's", time.Minute)
-		}
-		_, err = l.TryAcquire(t.Context(), "orders:7")
-		require.ErrorIs(t, err, redlock.ErrHeld)
-		v, _, _ := nodes.At(0).Get("orders:7")
-		require.Equal(t, "redsync's", v)
-	}, redlock.WithKeyPrefix(""))
+		w.mems[:2].Put("orders:7", "redsync's", time.Minute)
+		require.ErrorIs(t, errOf(l.TryAcquire(t.Context(), "orders:7")), redlock.ErrHeld)
+		w.holds("orders:7", "redsync's", 0)
+	})
 }
 
 // kindsAndOptions adds the options that take another script to the kinds of callers.
 func kindsAndOptions() []kind {
-	with := func(name string, k kind, opt redlock.LockOption) kind {
-		return kind{name, k.queue, func(ctx context.Context, l *redlock.Locker, opts ...redlock.LockOption) (*redlock.Lease, error) {
-			return k.acquire(ctx, l, append(opts, opt)...)
-		}}
-	}
 	return slices.Concat(kinds, []kind{
-		with("fenced", plainKind, redlock.WithFencing()),
-		with("fenced multi-lock", multiKind, redlock.WithFencing()),
-		with("labelled", plainKind, redlock.WithLabel("me")),
-		with("asking", plainKind, redlock.WithAsking()),
-		with("crash pause", plainKind, redlock.WithCrashPause(time.Minute)),
+		plainKind.with("fenced", redlock.WithFencing()),
+		multiKind.with("fenced multi-lock", redlock.WithFencing()),
+		plainKind.with("labelled", redlock.WithLabel("me")),
+		plainKind.with("asking", redlock.WithAsking()),
+		plainKind.with("crash pause", redlock.WithCrashPause(time.Minute)),
 	})
 }
 
@@ -66,8 +53,7 @@ func requireForeign(t *testing.T, err error, keyType string, ttl time.Duration) 
 	require.ErrorIs(t, err, redlock.ErrHeld)
 	require.ErrorContains(t, err, "key lock:"+hot+" is a "+keyType+", held by a foreign client")
 	require.NotRegexp(t, "(?i)prefix|other name|WRONGTYPE", err.Error())
-	var q *redlock.QuorumError
-	require.ErrorAs(t, err, &q)
+	q := requireAs[*redlock.QuorumError](t, err)
 	if ttl == 0 {
 		require.ErrorContains(t, err, "has no TTL")
 		require.Zero(t, q.RetryAfter)
@@ -78,14 +64,13 @@ func requireForeign(t *testing.T, err error, keyType string, ttl time.Duration) 
 }
 
 func TestAcquire_ReportsAKeyWithoutATokenAsAForeignHolder_OnRedis(t *testing.T) {
-	servers := redistest.Start(t, 3, redisproc.Options{})
-	l := locktest.OverServers(t, servers, redlock.WithLogger(slog.New(slog.DiscardHandler)))
-	require.NoError(t, l.Init(t.Context()))
+	t.Parallel()
+	servers, l := onServers(t)
 	for _, keyType := range []string{"hash", "list", "set", "zset", "string"} {
 		for _, ttl := range []time.Duration{time.Hour, 0} {
 			t.Run(fmt.Sprint(keyType, " ", ttl), func(t *testing.T) {
 				for _, s := range servers {
-					redistest.PutType(t, redistest.Admin(t, s), "lock:"+hot, keyType, ttl)
+					redistest.PutType(t, s.admin, "lock:"+hot, keyType, ttl)
 				}
 				for _, k := range kindsAndOptions() {
 					_, err := k.acquire(t.Context(), l, redlock.WithWait(0))
@@ -103,30 +88,22 @@ func TestAcquire_ReportsAKeyWithoutATokenAsAForeignHolder_OnRedis(t *testing.T) 
 	}
 }
 
-// A key that is somebody's data is neither taken nor touched, and named.
 func TestAcquire_NamesAndSparesAKeyThatIsNoLock_OnRedis(t *testing.T) {
-	servers := realServers(t)
-	bare := overReal(t, servers, redlock.WithKeyPrefix(""), redlock.WithMaxTTL(time.Second), redlock.WithTTL(time.Second))
-	require.NoError(t, bare.Init(t.Context())) // before there are keys
-	for _, s := range servers {
-		require.NoError(t, s.admin.RPush(t.Context(), "orders", 1).Err())
-		require.NoError(t, s.admin.Set(t.Context(), "user:1", "cached", 0).Err())
-	}
+	t.Parallel()
+	servers := startServers(t, 3)
+	bare := servers.connected(t, redlock.WithKeyPrefix(""), redlock.WithMaxTTL(time.Second), redlock.WithTTL(time.Second)) // before there are keys
+	servers.do(t, "rpush", "orders", 1)
+	servers.do(t, "set", "user:1", "cached")
 	lease, err := bare.TryAcquire(t.Context(), "orders")
 	require.Nil(t, lease)
-	require.ErrorIs(t, err, redlock.ErrHeld)
-	require.ErrorContains(t, err, "key orders is a list")
+	requireError(t, err, redlock.ErrHeld, "key orders is a list")
 	require.NotContains(t, err.Error(), "prefix", "it may be the lock of a foreign client")
-	_, err = bare.TryAcquire(t.Context(), "user:1")
-	require.ErrorIs(t, err, redlock.ErrHeld)
-	require.ErrorContains(t, err, "key user:1 has no TTL")
+	requireError(t, errOf(bare.Acquire(t.Context(), "orders", redlock.WithWait(500*time.Millisecond))), redlock.ErrHeld, "list")
+	requireError(t, errOf(bare.TryAcquire(t.Context(), "user:1")), redlock.ErrHeld, "key user:1 has no TTL")
 
-	prefixed := overReal(t, servers)
-	require.NoError(t, prefixed.Init(t.Context()))
+	prefixed := servers.connected(t)
 	for _, name := range []string{"orders", "user:1"} {
-		lease, err := prefixed.TryAcquire(t.Context(), name)
-		require.NoError(t, err)
-		require.NoError(t, lease.Release(t.Context()))
+		require.NoError(t, tryAcquire(t, prefixed, name).Release(t.Context()))
 	}
 	for _, s := range servers {
 		require.Equal(t, []string{"1"}, s.admin.LRange(t.Context(), "orders", 0, -1).Val(), "untouched")
@@ -135,31 +112,16 @@ func TestAcquire_NamesAndSparesAKeyThatIsNoLock_OnRedis(t *testing.T) {
 	}
 }
 
-func TestBadInput_AKeyOfAForeignType_OnRedis(t *testing.T) {
-	servers, l := overReal3(t)
-	for _, s := range servers {
-		require.NoError(t, s.admin.RPush(t.Context(), "lock:x", 1).Err())
-	}
-	_, err := l.Acquire(t.Context(), "x", redlock.WithWait(500*time.Millisecond))
-	require.ErrorIs(t, err, redlock.ErrHeld)
-	require.ErrorContains(t, err, "list")
-	for _, s := range servers {
-		require.Equal(t, "list", s.admin.Type(t.Context(), "lock:x").Val(), "untouched")
-	}
-}
-
 func TestAcquire_IgnoresAForeignKeyOnAMinority_OnRedis(t *testing.T) {
-	servers := redistest.Start(t, 3, redisproc.Options{})
-	l := locktest.OverServers(t, servers)
-	require.NoError(t, l.Init(t.Context()))
-	admin := redistest.Admin(t, servers[0])
+	t.Parallel()
+	servers, l := onServers(t)
+	admin := servers[0].admin
 	redistest.PutType(t, admin, "lock:"+hot, "hash", 0)
 	for _, k := range kindsAndOptions() {
 		lease, err := k.acquire(t.Context(), l, redlock.WithWait(time.Minute))
 		require.NoError(t, err, k.name)
 		require.NoError(t, lease.Extend(t.Context(), 10*time.Second), k.name)
-		s, err := l.Inspect(t.Context(), hot)
-		require.NoError(t, err)
+		s := statusOf(t, l, hot)
 		require.Empty(t, s.Foreign, k.name)
 		require.NoError(t, lease.Release(t.Context()), k.name)
 	}
@@ -170,25 +132,22 @@ func TestAcquire_FollowsAForeignHolder(t *testing.T) {
 	const stays = 5 * time.Second
 	for _, k := range kindsAndOptions() {
 		for _, ttl := range []time.Duration{stays, time.Hour, 0} {
-			t.Run(fmt.Sprint(k.name, " ", ttl), func(t *testing.T) {
-				inWorld(t, 30*time.Millisecond, func(w *world) {
-					l, began := w.process(), time.Now()
-					for _, mem := range w.mems[:2] {
-						mem.PutType("lock:"+hot, "hash", ttl)
-					}
-					_, err := k.acquire(w.ctx, l, redlock.WithWait(time.Second))
-					requireForeign(w.T, err, "hash", ttl)
-					w.start(1, l, k, time.Millisecond)
-					w.sleep(stays - time.Since(began))
-					require.Empty(w, w.granted())
-					poll := time.Duration(0) // a waiter knows when the key expires, but not when it is deleted
-					if ttl != stays {
-						poll = waiters.PollEvery * 11 / 10
-						w.mems[0].Delete("lock:" + hot)
-					}
-					w.callers.Wait()
-					w.within(8, w.lastGrant().Sub(began)-stays-poll, "from the end of the key to the grant")
-				})
+			inCase(t, fmt.Sprint(k.name, " ", ttl), setup{roundTrip: region}, func(t *testing.T, w *world) {
+				l, began := w.process(), time.Now()
+				for _, mem := range w.mems[:2] {
+					mem.PutType("lock:"+hot, "hash", ttl)
+				}
+				requireForeign(t, errOf(k.acquire(w.ctx, l, redlock.WithWait(time.Second))), "hash", ttl)
+				w.start(1, l, k, time.Millisecond)
+				time.Sleep(stays - time.Since(began))
+				require.Empty(t, w.granted())
+				poll := time.Duration(0) // a waiter knows when the key expires, but not when it is deleted
+				if ttl != stays {
+					poll = waiters.PollEvery * 11 / 10
+					w.mems[0].Delete("lock:" + hot)
+				}
+				w.callers.Wait()
+				w.within(8, w.lastGrant().Sub(began)-stays-poll, "from the end of the key to the grant")
 			})
 		}
 	}
@@ -197,12 +156,11 @@ func TestAcquire_FollowsAForeignHolder(t *testing.T) {
 // Redisson's keys expire, and its holders are no fault.
 func TestAcquire_LogsAForeignKeyOnlyWithoutATTL(t *testing.T) {
 	for _, ttl := range []time.Duration{time.Hour, 0} {
-		synctest.Test(t, func(t *testing.T) {
-			mems, log := locktest.InitialisedNodes(t, 1), &locktest.ListHost{}
-			l := locktest.OverMem(t, mems, redlock.WithLogger(slog.New(slog.NewTextHandler(log, nil))))
-			mems[0].PutType("lock:x", "hash", ttl)
-			_, err := l.Acquire(t.Context(), "x", redlock.WithWait(time.Second))
-			require.ErrorIs(t, err, redlock.ErrHeld)
+		inWorld(t, setup{nodes: 1}, func(t *testing.T, w *world) {
+			log := &locktest.ListHost{}
+			l := w.locker(logTo(log))
+			w.mems[0].PutType("lock:x", "hash", ttl)
+			require.ErrorIs(t, errOf(l.Acquire(t.Context(), "x", redlock.WithWait(time.Second))), redlock.ErrHeld)
 			require.Equal(t, ttl == 0, log.Said() != "", log.Said())
 		})
 	}
@@ -218,13 +176,11 @@ func TestInspect_GivesAForeignHolderTheTTLOfAQuorum(t *testing.T) {
 		{[]time.Duration{0, time.Minute}, time.Minute},
 		{[]time.Duration{0, time.Minute, 0}, -1},
 	} {
-		synctest.Test(t, func(t *testing.T) {
-			mems := locktest.InitialisedNodes(t, 3)
+		inWorld(t, setup{}, func(t *testing.T, w *world) {
 			for i, ttl := range c.ttls {
-				mems[i].PutType("lock:x", "hash", ttl)
+				w.mems[i].PutType("lock:x", "hash", ttl)
 			}
-			s, err := locktest.OverMem(t, mems).Inspect(t.Context(), "x")
-			require.NoError(t, err)
+			s := statusOf(t, w.locker(), "x")
 			require.Equal(t, c.want, max(s.TTL, -1), c.ttls)
 		})
 	}
@@ -232,14 +188,12 @@ func TestInspect_GivesAForeignHolderTheTTLOfAQuorum(t *testing.T) {
 
 // A node in quarantine may have lost keys, but those that it has count.
 func TestInspect_ShowsAForeignHolderInQuarantine(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		mems := locktest.MemNodes(1)
-		l := locktest.OverMem(t, mems)
-		_, err := l.TryAcquire(t.Context(), "y")
-		require.ErrorIs(t, err, redlock.ErrQuarantined)
-		mems[0].PutType("lock:x", "hash", time.Hour)
-		s, err := l.Inspect(t.Context(), "x")
-		require.NoError(t, err)
+	inWorld(t, setup{nodes: 1}, func(t *testing.T, w *world) {
+		w.mems.Forget()
+		l := w.locker()
+		require.ErrorIs(t, errOf(l.TryAcquire(t.Context(), "y")), redlock.ErrQuarantined)
+		w.mems[0].PutType("lock:x", "hash", time.Hour)
+		s := statusOf(t, l, "x")
 		require.True(t, s.Nodes[0].Quarantined && s.Known && s.Held, "%+v", s)
 	})
 }

@@ -23,8 +23,55 @@ import (
 	"github.com/redlock-go/redlock/internal/memnode"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
-	"github.com/redlock-go/redlock/redlocktest"
 )
+
+// heard is what the hooks have reported.
+type heard struct {
+	acquired        []redlock.AcquireEvent
+	renewed, failed []redlock.RenewEvent
+	renewedAt       []time.Time
+	lost            []redlock.LostEvent
+	released        []redlock.ReleaseEvent
+	down            []redlock.NodeEvent
+	outages         []string // as "down mem1" and "up mem1"
+	failedAfterLoss bool
+}
+
+// recorder keeps what its hooks report.
+type recorder struct {
+	mu    sync.Mutex
+	heard heard
+}
+
+func (r *recorder) read() heard {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.heard
+}
+
+func (r *recorder) hooks() redlock.Option {
+	h, note := &r.heard, func(f func()) {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		f()
+	}
+	return redlock.WithHooks(redlock.Hooks{
+		AcquireDone: func(_ context.Context, e redlock.AcquireEvent) { note(func() { h.acquired = append(h.acquired, e) }) },
+		Released:    func(_ context.Context, e redlock.ReleaseEvent) { note(func() { h.released = append(h.released, e) }) },
+		Lost:        func(e redlock.LostEvent) { note(func() { h.lost = append(h.lost, e) }) },
+		NodeUp:      func(e redlock.NodeEvent) { note(func() { h.outages = append(h.outages, "up "+e.Node) }) },
+		NodeDown: func(e redlock.NodeEvent) {
+			note(func() { h.down, h.outages = append(h.down, e), append(h.outages, "down "+e.Node) })
+		},
+		Renewed: func(e redlock.RenewEvent) {
+			if e.Err != nil {
+				note(func() { h.failed, h.failedAfterLoss = append(h.failed, e), len(h.lost) > 0 })
+			} else {
+				note(func() { h.renewed, h.renewedAt = append(h.renewed, e), append(h.renewedAt, time.Now()) })
+			}
+		},
+	})
+}
 
 type hookLogKey struct{}
 
@@ -57,9 +104,9 @@ func (h *hookLog) option() redlock.Option {
 
 // Metrics, traces and a service's own hooks are several sets. Neither an empty one nor one that panics silences the others.
 func TestWithHooks_AddsUp(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inWorld(t, setup{nodes: 1}, func(t *testing.T, w *world) {
 		logs := make([]hookLog, 5)
-		opts := []redlock.Option{redlock.WithLogger(slog.New(slog.DiscardHandler)), redlock.WithHooks(redlock.Hooks{
+		opts := []redlock.Option{locktest.NoLog, redlock.WithHooks(redlock.Hooks{
 			AcquireStart: func(context.Context, string) context.Context { panic("start") },
 			AcquireDone:  func(context.Context, redlock.AcquireEvent) { panic("done") },
 			Lost:         func(redlock.LostEvent) { panic("lost") },
@@ -68,15 +115,15 @@ func TestWithHooks_AddsUp(t *testing.T) {
 		for i := range logs {
 			opts = append(opts, logs[i].option(), redlock.WithHooks(redlock.Hooks{}))
 		}
-		l, nodes := redlocktest.NewLocker(t, 1, opts...)
+		l := w.connected(opts...)
 		err := l.Do(t.Context(), "x", func(ctx context.Context) error {
-			nodes.At(0).Kill()
+			w.mems[0].Kill()
 			<-ctx.Done()
 			return nil
 		})
 		require.ErrorIs(t, err, redlock.ErrLost)
-		nodes.At(0).Start()
-		require.NoError(t, l.Do(t.Context(), "y", func(context.Context) error { return nil }))
+		w.mems[0].Start()
+		require.NoError(t, l.Do(t.Context(), "y", nothing))
 		time.Sleep(time.Second)
 		require.NoError(t, l.Close())
 		for i := range logs {
@@ -87,64 +134,25 @@ func TestWithHooks_AddsUp(t *testing.T) {
 	})
 }
 
-// notes is what the hooks told, in order.
-type notes struct {
-	mu       sync.Mutex
-	acquired []redlock.AcquireEvent
-	renewed  []redlock.RenewEvent
-	lost     []redlock.LostEvent
-	released []redlock.ReleaseEvent
-	down     []redlock.NodeEvent
-	order    []string
-}
-
-func (n *notes) hooks() redlock.Option {
-	note := func(what string, f func()) {
-		n.mu.Lock()
-		defer n.mu.Unlock()
-		n.order = append(n.order, what)
-		f()
-	}
-	return redlock.WithHooks(redlock.Hooks{
-		AcquireDone: func(_ context.Context, e redlock.AcquireEvent) {
-			note("acquired", func() { n.acquired = append(n.acquired, e) })
-		},
-		Renewed: func(e redlock.RenewEvent) {
-			what := "renewed"
-			if e.Err != nil {
-				what = "renewal failed"
-			}
-			note(what, func() { n.renewed = append(n.renewed, e) })
-		},
-		Lost: func(e redlock.LostEvent) { note("lost", func() { n.lost = append(n.lost, e) }) },
-		Released: func(_ context.Context, e redlock.ReleaseEvent) {
-			note("released", func() { n.released = append(n.released, e) })
-		},
-		NodeDown: func(e redlock.NodeEvent) { note("down", func() { n.down = append(n.down, e) }) },
-	})
-}
-
 // Contention can be seen: attempts, time waited, time held, validity left, and
 // how each call ended.
 func TestWithHooks_ReportsContention(t *testing.T) {
-	virtual(t, 3, func(t *testing.T, w *scene) {
-		var n notes
-		c, other := w.client(n.hooks()), w.client()
-		theirs := other.held("hot")
-		time.AfterFunc(5*time.Second, func() { _ = theirs.Release(context.Background()) })
-		var wg sync.WaitGroup
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
+		var r recorder
+		c, other := w.locker(r.hooks()), w.locker()
+		theirs := acquire(t, other, "hot")
+		later(t, theirs, 5*time.Second)
 		for range 64 {
-			wg.Go(func() {
+			w.callers.Go(func() {
 				require.NoError(t, c.Do(t.Context(), "hot", func(context.Context) error {
 					time.Sleep(100 * time.Millisecond)
 					return nil
 				}))
 			})
 		}
-		wg.Wait()
+		w.callers.Wait()
 		synctest.Wait()
-		n.mu.Lock()
-		defer n.mu.Unlock()
+		n := r.read()
 		require.Len(t, n.acquired, 64)
 		require.Len(t, n.released, 64)
 		attempts, waited := 0, time.Duration(0)
@@ -164,21 +172,18 @@ func TestWithHooks_ReportsContention(t *testing.T) {
 	})
 }
 
-func nothing(context.Context) error { return nil }
-
-// Whichever verb it is: the hooks of an acquire are called, once.
 func TestWithHooks_ReportsEveryKindOfAcquireOnce(t *testing.T) {
-	virtual(t, 3, func(t *testing.T, w *scene) {
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
 		var started []string
 		var done []redlock.AcquireEvent
-		c := w.client(redlock.WithHooks(redlock.Hooks{
+		c := w.locker(redlock.WithHooks(redlock.Hooks{
 			AcquireStart: func(ctx context.Context, name string) context.Context {
 				started = append(started, name)
 				return ctx
 			},
 			AcquireDone: func(_ context.Context, e redlock.AcquireEvent) { done = append(done, e) },
 		}))
-		ctx, nothing := t.Context(), func(context.Context) error { return nil }
+		ctx := t.Context()
 		for _, verb := range []func() error{
 			func() error { return c.Do(ctx, "do", nothing) },
 			func() error { return c.Do(ctx, "fair", nothing, redlock.WithFair()) },
@@ -200,116 +205,84 @@ func TestWithHooks_ReportsEveryKindOfAcquireOnce(t *testing.T) {
 	})
 }
 
-// A renewal that fails is told each time with the nodes' causes, and the loss
-// once, after them. A slow observer delays no renewal.
 func TestWithHooks_ReportsFailedRenewalsAndThenOneLoss(t *testing.T) {
-	virtual(t, 3, func(t *testing.T, w *scene) {
-		var n notes
-		c := w.client(n.hooks())
-		lease := c.held("x", redlock.WithTTL(3*time.Second))
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
+		var r recorder
+		lease := acquire(t, w.locker(r.hooks()), "x", redlock.WithTTL(3*time.Second))
 		time.Sleep(5 * time.Second)
-		w.nodes[0].Hang()
-		w.nodes[1].Hang()
+		w.mems[:2].Hang()
 		<-lease.Context().Done()
 		time.Sleep(10 * time.Second)
-		w.nodes[0].Resume()
-		w.nodes[1].Resume()
+		w.mems.Resume()
 		synctest.Wait()
-		n.mu.Lock()
-		defer n.mu.Unlock()
-		failed := 0
-		for _, e := range n.renewed {
-			if e.Err == nil {
-				continue
-			}
-			failed++
-			require.ErrorIs(t, e.Err, redlock.ErrNoQuorum)
-			require.ErrorContains(t, e.Err, "mem0")
+		h := r.read()
+		require.NotEmpty(t, h.failed)
+		for _, e := range h.failed {
+			requireError(t, e.Err, redlock.ErrNoQuorum, "mem0")
 		}
-		require.NotZero(t, failed)
-		require.Len(t, n.lost, 1)
-		require.Equal(t, redlock.LostNoQuorum, n.lost[0].Err.Reason)
-		seenLost := false
-		for _, what := range n.order {
-			seenLost = seenLost || what == "lost"
-			require.False(t, seenLost && what == "renewal failed", "%v", n.order)
-		}
-	})
-	virtual(t, 3, func(t *testing.T, w *scene) {
-		blocked := make(chan struct{})
-		c := w.client(redlock.WithHooks(redlock.Hooks{Renewed: func(redlock.RenewEvent) { <-blocked }}))
-		lease := c.held("x", redlock.WithTTL(time.Second))
-		time.Sleep(time.Minute)
-		require.NoError(t, lease.Err(), "the observer sleeps, the renewals do not")
-		close(blocked)
-		require.NoError(t, lease.Release(t.Context()))
+		require.Len(t, h.lost, 1)
+		require.Equal(t, redlock.LostNoQuorum, h.lost[0].Err.Reason)
+		require.False(t, h.failedAfterLoss)
 	})
 }
 
-// Hooks that panic or hang cost no other lease its renewal.
 func TestWithHooks_HarmsNoRenewalByAPanicOrAHang(t *testing.T) {
 	for name, lost := range map[string]func(redlock.LostEvent){
 		"panics": func(redlock.LostEvent) { panic("in a hook") },
 		"blocks": func(redlock.LostEvent) { time.Sleep(10 * time.Second) },
 	} {
-		t.Run(name, func(t *testing.T) {
-			virtual(t, 3, func(t *testing.T, w *scene) {
-				calls := make(chan struct{}, 10)
-				c := w.client(redlock.WithHooks(redlock.Hooks{Lost: func(e redlock.LostEvent) {
-					calls <- struct{}{}
-					lost(e)
-				}}))
-				var others []*redlock.Lease
-				for i := range 20 {
-					others = append(others, c.held(fmt.Sprint("other", i), redlock.WithTTL(time.Second)))
-				}
-				lease := c.held("x", redlock.WithTTL(time.Second))
-				synctest.Wait()
-				w.nodes[0].Delete("lock:x")
-				w.nodes[1].Delete("lock:x")
-				<-lease.Context().Done()
-				<-calls
-				for range 150 {
-					time.Sleep(100 * time.Millisecond)
-					for _, other := range others {
-						require.NoError(t, other.Err())
-						require.Greater(t, time.Until(other.Until()), 600*time.Millisecond, "renewed in time")
-					}
-				}
+		inCase(t, name, setup{}, func(t *testing.T, w *world) {
+			calls := make(chan struct{}, 10)
+			c := w.locker(redlock.WithHooks(redlock.Hooks{Lost: func(e redlock.LostEvent) {
+				calls <- struct{}{}
+				lost(e)
+			}}))
+			var others []*redlock.Lease
+			for i := range 20 {
+				others = append(others, acquire(t, c, fmt.Sprint("other", i), redlock.WithTTL(time.Second)))
+			}
+			lease := acquire(t, c, "x", redlock.WithTTL(time.Second))
+			synctest.Wait()
+			w.mems[:2].Delete("lock:x")
+			<-lease.Context().Done()
+			<-calls
+			for range 150 {
+				time.Sleep(100 * time.Millisecond)
 				for _, other := range others {
-					require.NoError(t, other.Release(t.Context()))
+					require.NoError(t, other.Err())
+					require.Greater(t, time.Until(other.Until()), 600*time.Millisecond, "renewed in time")
 				}
-			})
+			}
+			for _, other := range others {
+				require.NoError(t, other.Release(t.Context()))
+			}
 		})
 	}
 }
 
-// A node that is down is told once, however often it is tried, and so is its return;
-// what never was down does not come back.
+func TestWithHooks_DelaysNoRenewalWhileRenewedHangs(t *testing.T) {
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
+		l := w.locker(redlock.WithHooks(redlock.Hooks{Renewed: func(redlock.RenewEvent) { <-w.ctx.Done() }}))
+		lease := acquire(t, l, "x", redlock.WithTTL(time.Second))
+		time.Sleep(time.Minute)
+		require.NoError(t, lease.Err())
+		require.NoError(t, lease.Release(t.Context()))
+	})
+}
+
 func TestWithHooks_ReportsEachOutageOnce(t *testing.T) {
-	virtual(t, 3, func(t *testing.T, w *scene) {
-		var mu sync.Mutex
-		var told []string
-		note := func(what string) func(redlock.NodeEvent) {
-			return func(e redlock.NodeEvent) {
-				mu.Lock()
-				defer mu.Unlock()
-				told = append(told, what+" "+e.Node)
-			}
-		}
-		c := w.client(redlock.WithHooks(redlock.Hooks{NodeDown: note("down"), NodeUp: note("up")}))
-		lease := c.held("x")
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
+		var r recorder
+		lease := acquire(t, w.locker(r.hooks()), "x")
 		for range 2 {
-			w.nodes[1].Kill()
+			w.mems[1].Kill()
 			time.Sleep(20 * time.Second)
-			w.nodes[1].Start()
+			w.mems[1].Start()
 			time.Sleep(5 * time.Second)
 		}
 		require.NoError(t, lease.Release(t.Context()))
 		synctest.Wait()
-		mu.Lock()
-		defer mu.Unlock()
-		require.Equal(t, []string{"down mem1", "up mem1", "down mem1", "up mem1"}, told)
+		require.Equal(t, []string{"down mem1", "up mem1", "down mem1", "up mem1"}, r.read().outages)
 	})
 }
 
@@ -317,34 +290,29 @@ func TestWithHooks_ReportsEachOutageOnce(t *testing.T) {
 // The one that does must be enough.
 func TestWithHooks_ReportsAnOutageDespiteIdleConnections(t *testing.T) {
 	for name, end := range map[string]func(*memnode.Node){"killed": (*memnode.Node).Kill, "hung": (*memnode.Node).Hang} {
-		t.Run(name, func(t *testing.T) {
-			virtual(t, 3, func(t *testing.T, w *scene) {
-				var downs, ups atomic.Int32
-				c := w.client(redlock.WithHooks(redlock.Hooks{
-					NodeDown: func(redlock.NodeEvent) { downs.Add(1) }, NodeUp: func(redlock.NodeEvent) { ups.Add(1) },
-				}))
-				for _, n := range w.nodes {
-					n.Delay(5 * time.Millisecond) // far enough away for several pipelines
-				}
-				require.NoError(t, c.Do(t.Context(), "x", nothing)) // a pipeline is open, and is too few for a crowd
-				var crowd sync.WaitGroup
-				for i := range 500 {
-					crowd.Go(func() { assert.NoError(t, c.Do(t.Context(), fmt.Sprint("x", i), nothing)) })
-				}
-				crowd.Wait()
-				end(w.nodes[1])
-				for range 100 { // a loop as tight as it gets
-					require.NoError(t, c.Do(t.Context(), "y", nothing))
-				}
-				time.Sleep(5 * time.Second)
-				require.Equal(t, []int32{1, 0}, []int32{downs.Load(), ups.Load()})
-				w.nodes[1].Resume()
-				w.nodes[1].Start()
-				time.Sleep(5 * time.Second)
+		inCase(t, name, setup{}, func(t *testing.T, w *world) {
+			var downs, ups atomic.Int32
+			c := w.locker(redlock.WithHooks(redlock.Hooks{
+				NodeDown: func(redlock.NodeEvent) { downs.Add(1) }, NodeUp: func(redlock.NodeEvent) { ups.Add(1) },
+			}))
+			w.mems.Delay(5 * time.Millisecond)                  // far enough away for several pipelines
+			require.NoError(t, c.Do(t.Context(), "x", nothing)) // a pipeline is open, and is too few for a crowd
+			for i := range 500 {
+				w.callers.Go(func() { assert.NoError(t, c.Do(t.Context(), fmt.Sprint("x", i), nothing)) })
+			}
+			w.callers.Wait()
+			end(w.mems[1])
+			for range 100 { // a loop as tight as it gets
 				require.NoError(t, c.Do(t.Context(), "y", nothing))
-				synctest.Wait()
-				require.Equal(t, []int32{1, 1}, []int32{downs.Load(), ups.Load()})
-			})
+			}
+			time.Sleep(5 * time.Second)
+			require.Equal(t, []int32{1, 0}, []int32{downs.Load(), ups.Load()})
+			w.mems[1].Resume()
+			w.mems[1].Start()
+			time.Sleep(5 * time.Second)
+			require.NoError(t, c.Do(t.Context(), "y", nothing))
+			synctest.Wait()
+			require.Equal(t, []int32{1, 1}, []int32{downs.Load(), ups.Load()})
 		})
 	}
 }
@@ -360,7 +328,7 @@ func TestWithHooks_ReportsEachOutageOnce_OnRedis(t *testing.T) {
 	for name, callers := range map[string]int{"a caller now and then": 0, "callers in a tight loop": 16} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			servers := realServers(t)
+			servers := startServers(t, 3)
 			var downs, ups [3]atomic.Int32
 			which := func(e redlock.NodeEvent) int {
 				for i, s := range servers {
@@ -370,7 +338,7 @@ func TestWithHooks_ReportsEachOutageOnce_OnRedis(t *testing.T) {
 				}
 				panic(e.Node)
 			}
-			l := overReal(t, servers, redlock.WithMaxTTL(time.Second), redlock.WithTTL(time.Second), redlock.WithNodeTimeout(time.Second),
+			l := servers.locker(t, redlock.WithMaxTTL(time.Second), redlock.WithTTL(time.Second), redlock.WithNodeTimeout(time.Second),
 				redlock.WithHooks(redlock.Hooks{
 					NodeDown: func(e redlock.NodeEvent) { downs[which(e)].Add(1) }, NodeUp: func(e redlock.NodeEvent) { ups[which(e)].Add(1) },
 				}))
@@ -382,7 +350,7 @@ func TestWithHooks_ReportsEachOutageOnce_OnRedis(t *testing.T) {
 			for i := range max(callers, 1) {
 				work.Go(func() {
 					for n := 0; ctx.Err() == nil; n++ {
-						_ = l.Do(ctx, fmt.Sprint(i, "/", n), func(context.Context) error { return nil }) // in quarantines it waits
+						_ = l.Do(ctx, fmt.Sprint(i, "/", n), nothing) // in quarantines it waits
 						if callers == 0 {
 							select {
 							case <-time.After(50 * time.Millisecond):
@@ -413,42 +381,30 @@ func TestWithHooks_ReportsEachOutageOnce_OnRedis(t *testing.T) {
 // node and ten seconds. Nothing is said when all is well.
 func TestWithLogger_IsNotFloodedByAnOutage(t *testing.T) {
 	testmain.Long(t)
-	var out bytes.Buffer
-	var mu sync.Mutex
-	logger := slog.New(slog.NewTextHandler(writer(func(p []byte) (int, error) {
-		mu.Lock()
-		defer mu.Unlock()
-		return out.Write(p)
-	}), nil))
-	virtual(t, 3, func(t *testing.T, w *scene) {
-		c := w.client(redlock.WithLogger(logger))
+	var out locktest.ListHost
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
+		c := w.locker(logTo(&out))
 		for range 100 {
 			require.NoError(t, c.Do(t.Context(), "x", nothing))
 		}
-		lease := c.held("kept")
+		lease := acquire(t, c, "kept")
 		time.Sleep(time.Minute)
 		require.NoError(t, lease.Release(t.Context()))
-		mu.Lock()
-		require.Empty(t, out.String(), "silent when healthy")
-		mu.Unlock()
+		require.Empty(t, out.Said(), "silent when healthy")
 
-		w.nodes[0].Kill()
-		w.nodes[1].Hang()
-		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
-		defer cancel()
-		var wg sync.WaitGroup
+		w.mems[0].Kill()
+		w.mems[1].Hang()
+		ctx := expiring(t, 10*time.Minute)
 		for i := range 20 {
-			wg.Go(func() {
+			w.callers.Go(func() {
 				_, err := c.Acquire(ctx, fmt.Sprint("x", i))
 				require.ErrorIs(t, err, context.DeadlineExceeded)
 				require.ErrorIs(t, err, redlock.ErrNoQuorum)
 			})
 		}
-		wg.Wait()
-		w.nodes[1].Resume()
-		mu.Lock()
-		defer mu.Unlock()
-		lines := strings.Count(out.String(), "\n")
+		w.callers.Wait()
+		w.mems[1].Resume()
+		lines := strings.Count(out.Said(), "\n")
 		require.NotZero(t, lines)
 		require.LessOrEqual(t, lines, 2*61, "two nodes, sixty times ten seconds")
 	})
@@ -457,20 +413,18 @@ func TestWithLogger_IsNotFloodedByAnOutage(t *testing.T) {
 // A name that somebody has while a node is down is no reason for a warning of its own;
 // a key that no lock would leave is.
 func TestWithLogger_WarnsOfAStuckKeyButNotOfAHolder(t *testing.T) {
-	virtual(t, 3, func(t *testing.T, w *scene) {
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
 		var out bytes.Buffer
-		w.nodes[2].Kill()
-		c, other := w.client(redlock.WithLogger(slog.New(slog.NewTextHandler(&out, nil)))), w.client()
+		w.mems[2].Kill()
+		c, other := w.locker(logTo(&out)), w.locker()
 		for i := range 10 {
-			lease := other.held(fmt.Sprint("x", i))
-			_, err := c.Acquire(t.Context(), fmt.Sprint("x", i), redlock.WithWait(time.Second))
-			require.ErrorIs(t, err, redlock.ErrHeld)
+			lease := acquire(t, other, fmt.Sprint("x", i))
+			require.ErrorIs(t, errOf(c.Acquire(t.Context(), fmt.Sprint("x", i), redlock.WithWait(time.Second))), redlock.ErrHeld)
 			require.NoError(t, lease.Release(t.Context()))
 		}
 		require.Equal(t, 1, strings.Count(out.String(), "\n"), "that the node is down: %s", &out)
-		w.put("lock:y", "stuck", 0, 0, 1)
-		_, err := c.Acquire(t.Context(), "y", redlock.WithWait(time.Second))
-		require.ErrorIs(t, err, redlock.ErrHeld)
+		w.mems[:2].Put("lock:y", "stuck", 0)
+		require.ErrorIs(t, errOf(c.Acquire(t.Context(), "y", redlock.WithWait(time.Second))), redlock.ErrHeld)
 		require.Contains(t, out.String(), "blocked by a key that never expires")
 		require.Contains(t, out.String(), "key lock:y has no TTL")
 	})
@@ -493,20 +447,16 @@ func (p panicky) Handle(context.Context, slog.Record) error {
 
 // A log handler that panics in a caller's goroutine, and is recovered from, costs no pipeline.
 func TestWithLogger_MayPanicInTheCallersGoroutine(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inWorld(t, setup{nodes: 1}, func(t *testing.T, w *world) {
 		var armed atomic.Bool
-		mems := locktest.MemNodes(1)
-		l := locktest.OverMem(t, mems, redlock.WithLogger(slog.New(panicky{slog.DiscardHandler, &armed})))
-		require.NoError(t, l.Init(t.Context()))
-		require.NoError(t, l.Do(t.Context(), "x", func(context.Context) error { return nil }))
+		l := w.connected(redlock.WithLogger(slog.New(panicky{slog.DiscardHandler, &armed})))
+		require.NoError(t, l.Do(t.Context(), "x", nothing))
 		synctest.Wait()
 		time.Sleep(2 * time.Minute) // the next batch has a connection check, whose failure is logged
-		mems[0].Refuse(backend.Hello, errors.New("NOPERM"))
+		w.mems[0].Refuse(backend.Hello, errors.New("NOPERM"))
 		armed.Store(true)
 		require.Panics(t, func() { _, _ = l.TryAcquire(t.Context(), "y") })
-		mems[0].Refuse(backend.Hello, nil)
-		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-		defer cancel()
-		require.NoError(t, l.Do(ctx, "x", func(context.Context) error { return nil }))
+		w.mems[0].Refuse(backend.Hello, nil)
+		require.NoError(t, l.Do(expiring(t, time.Second), "x", nothing))
 	})
 }

@@ -19,10 +19,8 @@ import (
 	"github.com/redlock-go/redlock/internal/cli/acl"
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/inspect"
-	"github.com/redlock-go/redlock/internal/memnode"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
-	"github.com/redlock-go/redlock/redlocktest"
 )
 
 // namesOf are the names of what Held found.
@@ -34,15 +32,11 @@ func namesOf(all []redlock.Status) (names []string) {
 }
 
 func TestHeld_ListsHoldersAndWaiters(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		mems := locktest.MemNodes(3)
-		l, other := locktest.OverMem(t, mems), locktest.OverMem(t, mems)
-		require.NoError(t, l.Init(t.Context()))
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
+		l, other := w.connected(), w.locker()
 		began := time.Now()
-		lease, err := l.Acquire(t.Context(), "job", redlock.WithLabel("me"))
-		require.NoError(t, err)
-		reader, err := l.AcquireShared(t.Context(), "catalogue")
-		require.NoError(t, err)
+		lease := acquire(t, l, "job", redlock.WithLabel("me"))
+		reader := acquireShared(t, l, "catalogue")
 		ctx, stop := context.WithCancel(t.Context())
 		go func() { _, _ = other.Acquire(ctx, "job") }()
 		go func() { _, _ = other.Acquire(ctx, "job", redlock.WithFair(), redlock.WithLabel("next")) }()
@@ -62,8 +56,7 @@ func TestHeld_ListsHoldersAndWaiters(t *testing.T) {
 		require.WithinDuration(t, began, job.Waiting[0].Since, 2*time.Second)
 		require.Len(t, job.Queue, 1)
 		require.Contains(t, job.Queue[0], "next")
-		same, err := l.Inspect(t.Context(), "job")
-		require.NoError(t, err)
+		same := statusOf(t, l, "job")
 		require.Equal(t, same, job)
 
 		stop()
@@ -76,55 +69,45 @@ func TestHeld_ListsHoldersAndWaiters(t *testing.T) {
 	})
 }
 
-// A name counts where a majority has it, whichever nodes those are.
 func TestHeld_CountsByMajority(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		mems := locktest.MemNodes(3)
-		l := locktest.OverMem(t, mems, locktest.NoLog)
-		require.NoError(t, l.Init(t.Context()))
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
+		l := w.connected()
 		for i, names := range [][]string{{"one", "two", "split"}, {"two", "split"}, {"three", "three'"}} {
 			for _, name := range names {
 				token := "a"
 				if name == "split" {
 					token = fmt.Sprint(i)
 				}
-				mems[i].Put("lock:"+name, token, time.Minute)
+				w.mems[i].Put("lock:"+name, token, time.Minute)
 			}
 		}
-		mems[0].Put("lock:nobody's\n", "a", time.Minute) // no name of ours can be so
-		mems[1].Put("lock:nobody's\n", "a", time.Minute)
+		w.mems[0].Put("lock:nobody's\n", "a", time.Minute) // no name of ours can be so
+		w.mems[1].Put("lock:nobody's\n", "a", time.Minute)
 		all, err := l.Held(t.Context(), "")
 		require.NoError(t, err)
 		require.Equal(t, []string{"two"}, namesOf(all))
 		require.Zero(t, all[0].Since, "such a token does not say")
 
-		mems[2].Kill()
+		w.mems[2].Kill()
 		all, err = l.Held(t.Context(), "")
 		require.NoError(t, err, "a minority is down")
 		require.Equal(t, []string{"two"}, namesOf(all))
 		require.Error(t, all[0].Nodes[2].Err)
-		mems[1].Kill()
-		_, err = l.Held(t.Context(), "t*")
-		require.ErrorIs(t, err, redlock.ErrNoQuorum)
-		require.ErrorContains(t, err, `"t*"`)
-		require.ErrorContains(t, err, "mem1")
+		w.mems[1].Kill()
+		requireError(t, errOf(l.Held(t.Context(), "t*")), redlock.ErrNoQuorum, `"t*"`, "mem1")
 		ctx, stop := context.WithCancel(t.Context())
 		stop()
-		_, err = l.Held(ctx, "")
-		require.ErrorIs(t, err, context.Canceled)
+		require.ErrorIs(t, errOf(l.Held(ctx, "")), context.Canceled)
 		require.NoError(t, l.Close())
-		_, err = l.Held(t.Context(), "")
-		require.ErrorIs(t, err, redlock.ErrClosed)
+		require.ErrorIs(t, errOf(l.Held(t.Context(), "")), redlock.ErrClosed)
 	})
 }
 
 func TestHeld_MatchesPatterns(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		mems := locktest.MemNodes(1)
-		l, bare := locktest.OverMem(t, mems), locktest.OverMem(t, mems, redlock.WithKeyPrefix(""))
-		require.NoError(t, l.Init(t.Context()))
+	inWorld(t, setup{nodes: 1}, func(t *testing.T, w *world) {
+		l, bare := w.connected(), w.locker(redlock.WithKeyPrefix(""))
 		for _, name := range []string{"a", "a/b", "a*", "ab", "b[1]", "ä"} {
-			mems[0].Put("lock:"+name, "t", time.Minute)
+			w.mems[0].Put("lock:"+name, "t", time.Minute)
 		}
 		for pattern, want := range map[string][]string{
 			"*": {"a", "a*", "a/b", "ab", "b[1]", "ä"}, "a*": {"a", "a*", "a/b", "ab"}, "a": {"a"}, `a\*`: {"a*"}, "?": {"a", "ä"},
@@ -134,10 +117,8 @@ func TestHeld_MatchesPatterns(t *testing.T) {
 			require.NoError(t, err)
 			require.Equal(t, want, namesOf(all), pattern)
 		}
-		_, err := l.Held(t.Context(), "a\nb")
-		require.ErrorIs(t, err, redlock.ErrConfig)
-		_, err = bare.Held(t.Context(), "*")
-		require.ErrorIs(t, err, redlock.ErrConfig)
+		require.ErrorIs(t, errOf(l.Held(t.Context(), "a\nb")), redlock.ErrConfig)
+		require.ErrorIs(t, errOf(bare.Held(t.Context(), "*")), redlock.ErrConfig)
 		all, err := bare.Held(t.Context(), "lock:a*")
 		require.NoError(t, err)
 		require.Equal(t, []string{"lock:a", "lock:a*", "lock:a/b", "lock:ab"}, namesOf(all))
@@ -146,19 +127,13 @@ func TestHeld_MatchesPatterns(t *testing.T) {
 
 // Many locks are read in many batches, and between them the servers have time for others.
 func TestHeld_RestsBetweenBatches(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		mems := locktest.MemNodes(3)
-		l := locktest.OverMem(t, mems)
-		require.NoError(t, l.Init(t.Context()))
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
+		l := w.connected()
 		const names = 200
 		for i := range names {
-			for _, m := range mems[:2] {
-				m.Put(fmt.Sprintf("lock:%03d", i), "t", time.Minute)
-			}
+			w.mems[:2].Put(fmt.Sprintf("lock:%03d", i), "t", time.Minute)
 		}
-		for _, m := range mems {
-			m.Delay(10 * time.Millisecond)
-		}
+		w.mems.Delay(10 * time.Millisecond)
 		began := time.Now()
 		all, err := l.Held(t.Context(), "")
 		require.NoError(t, err)
@@ -177,12 +152,10 @@ func TestHeld_FindsEveryLockOfACluster(t *testing.T) {
 		var want []string
 		for i := range 20 {
 			want = append(want, fmt.Sprintf("n%02d", i))
-			lease, err := l.Acquire(t.Context(), want[i])
-			require.NoError(t, err)
+			lease := acquire(t, l, want[i])
 			defer func() { _ = lease.Release(context.Background()) }()
 		}
-		lease, err := l.Acquire(t.Context(), "with a bucket", redlock.WithBucket("b"))
-		require.NoError(t, err)
+		lease := acquire(t, l, "with a bucket", redlock.WithBucket("b"))
 		defer func() { _ = lease.Release(context.Background()) }()
 		all, err := l.Held(t.Context(), "")
 		require.NoError(t, err)
@@ -210,15 +183,12 @@ func TestHeld_FindsEveryLockOfACluster_OnRedis(t *testing.T) {
 		defer a.Admins[0].Close()
 		a.Allow(t, rules)
 	}
-	l, err := redlock.New(redlock.Cluster(&redis.ClusterOptions{Addrs: []string{c.Masters[0].Addr()}, Username: locktest.ACLUser, Password: locktest.ACLPassword}, 3),
+	l := newLocker(t, redlock.Cluster(&redis.ClusterOptions{Addrs: []string{c.Masters[0].Addr()}, Username: locktest.ACLUser, Password: locktest.ACLPassword}, 3),
 		redlock.WithTTL(3*time.Second), redlock.WithMaxTTL(3*time.Second), redlock.WithNodeTimeout(time.Second))
-	require.NoError(t, err)
-	defer l.Close()
 	require.NoError(t, l.Init(t.Context()))
 	want := []string{"a", "b", "c", "d"}
 	for _, name := range want {
-		lease, err := l.Acquire(t.Context(), name)
-		require.NoError(t, err)
+		lease := acquire(t, l, name)
 		defer func() { _ = lease.Release(context.Background()) }()
 	}
 	all, err := l.Held(t.Context(), "")
@@ -228,14 +198,13 @@ func TestHeld_FindsEveryLockOfACluster_OnRedis(t *testing.T) {
 
 // Waiters are listed in the order in which they get the lock, each process once for each way in which it waits.
 func TestInspect_ListsWaitersInOrder(t *testing.T) {
-	locktest.FairWorld(t, 3, 3, func(t *testing.T, _ []*memnode.Node, all []*redlock.Locker) {
-		held, err := all[0].Acquire(t.Context(), "x")
-		require.NoError(t, err)
+	inWorld(t, setup{delay: time.Millisecond}, func(t *testing.T, w *world) {
+		all := w.processes(3)
+		held := acquire(t, all[0], "x")
 		got := make(chan string, 300)
-		var callers sync.WaitGroup
 		wait := func(n int, kind string, acquire func(context.Context, string, ...redlock.LockOption) (*redlock.Lease, error), opts ...redlock.LockOption) {
 			for range n {
-				callers.Go(func() {
+				w.callers.Go(func() {
 					if lease, err := acquire(t.Context(), "x", opts...); err == nil {
 						got <- kind
 						time.Sleep(time.Millisecond)
@@ -249,20 +218,19 @@ func TestInspect_ListsWaitersInOrder(t *testing.T) {
 		wait(1, "fair", all[2].Acquire, redlock.WithLabel("fair one"), redlock.WithFair())
 		wait(200, "plain", all[1].Acquire, redlock.WithLabel("web 1"))
 		wait(3, "reader", all[2].AcquireShared)
-		s, err := all[0].Inspect(t.Context(), "x")
-		require.NoError(t, err)
+		s := statusOf(t, all[0], "x")
 		require.Len(t, s.Waiting, 3)
 		require.Equal(t, []string{s.Waiting[0].ID + " fair one"}, s.Queue)
 		require.Equal(t, s.Waiting[0].Process, s.Waiting[2].Process)
 		for i, want := range []redlock.Waiting{{Label: "fair one", Callers: 1, Fair: true}, {Label: "web 1", Callers: 200}, {Callers: 3, Shared: true}} {
-			w := s.Waiting[i]
-			require.WithinDuration(t, began.Add(time.Duration(i)*2*time.Second), w.Since, 100*time.Millisecond)
-			require.Regexp(t, "^"+w.Process+`\.\d+$`, w.ID)
-			want.Process, want.ID, want.Since = w.Process, w.ID, w.Since
-			require.Equal(t, want, w)
+			entry := s.Waiting[i]
+			require.WithinDuration(t, began.Add(time.Duration(i)*2*time.Second), entry.Since, 100*time.Millisecond)
+			require.Regexp(t, "^"+entry.Process+`\.\d+$`, entry.ID)
+			want.Process, want.ID, want.Since = entry.Process, entry.ID, entry.Since
+			require.Equal(t, want, entry)
 		}
 		require.NoError(t, held.Release(t.Context()))
-		callers.Wait()
+		w.callers.Wait()
 		var order []string
 		for len(got) > 0 {
 			if kind := <-got; !slices.Contains(order, kind) {
@@ -275,50 +243,49 @@ func TestInspect_ListsWaitersInOrder(t *testing.T) {
 
 // A quarantined node without a key says nothing about who holds it.
 func TestInspect_ReportsUnknownInQuarantine(t *testing.T) {
-	mems := locktest.MemNodes(3)
-	l := locktest.OverMem(t, mems)
-	require.NoError(t, l.Init(t.Context()))
-	require.NoError(t, l.Do(t.Context(), "x", func(context.Context) error { return nil }))
-	for _, n := range mems {
-		n.Flush()
-	}
-	_, err := l.TryAcquire(t.Context(), "x")
-	require.ErrorIs(t, err, redlock.ErrQuarantined)
-	s, err := l.Inspect(t.Context(), "x")
-	require.NoError(t, err)
-	require.False(t, s.Known)
-	require.False(t, s.Held)
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
+		l := w.connected()
+		require.NoError(t, l.Do(t.Context(), "x", nothing))
+		for _, n := range w.mems {
+			n.Flush()
+		}
+		require.ErrorIs(t, errOf(l.TryAcquire(t.Context(), "x")), redlock.ErrQuarantined)
+		s := statusOf(t, l, "x")
+		require.False(t, s.Known)
+		require.False(t, s.Held)
+	})
 }
 
 func TestInspect_ShowsTheProcessLabel(t *testing.T) {
-	l, _ := redlocktest.NewLocker(t, 1, redlock.WithProcessLabel())
-	require.NoError(t, l.Do(t.Context(), "x", func(ctx context.Context) error {
-		host, _ := os.Hostname()
-		state, err := l.Inspect(ctx, "x")
-		require.Equal(t, fmt.Sprint(host, " pid ", os.Getpid()), state.Label)
-		return err
-	}))
+	inWorld(t, setup{nodes: 1}, func(t *testing.T, w *world) {
+		l := w.connected(redlock.WithProcessLabel())
+		require.NoError(t, l.Do(t.Context(), "x", func(ctx context.Context) error {
+			host, _ := os.Hostname()
+			state, err := l.Inspect(ctx, "x")
+			require.Equal(t, fmt.Sprint(host, " pid ", os.Getpid()), state.Label)
+			return err
+		}))
+	})
 }
 
 // Looking does not take: a hundred held locks survive Inspect and Check, and
 // Break with a wrong token.
 func TestInspect_HarmsNoLease(t *testing.T) {
-	virtual(t, 3, func(t *testing.T, w *scene) {
-		a, b := w.client(), w.client()
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
+		a, b := w.locker(), w.locker()
 		var leases []*redlock.Lease
 		for i := range 100 {
-			leases = append(leases, a.held(fmt.Sprint("job", i)))
+			leases = append(leases, acquire(t, a, fmt.Sprint("job", i)))
 		}
 		for _, lease := range leases {
-			s, err := b.Inspect(t.Context(), lease.Names()[0])
-			require.NoError(t, err)
+			s := statusOf(t, b, lease.Names()[0])
 			require.True(t, s.Held)
 			require.Error(t, b.Break(t.Context(), lease.Names()[0], "0123456789abcdef"))
 		}
 		for _, r := range b.Check(t.Context()) {
 			require.True(t, r.OK, "%+v", r)
 		}
-		w.pass(time.Minute)
+		time.Sleep(time.Minute)
 		for _, lease := range leases {
 			require.NoError(t, lease.Err())
 			require.NoError(t, lease.Release(t.Context()))
@@ -346,29 +313,22 @@ func busy(t *testing.T, s *realServer) {
 // A lock that passes from holder to holder is in every list, with about all its callers.
 func TestBusy_CountsCallersWhileHoldersChange(t *testing.T) {
 	for _, processes := range []int{1, 2} {
-		locktest.FairWorld(t, 3, 3, func(t *testing.T, mems []*memnode.Node, all []*redlock.Locker) {
-			for i, m := range mems {
+		inWorld(t, setup{delay: time.Millisecond}, func(t *testing.T, w *world) {
+			all := w.processes(3)
+			for i, m := range w.mems {
 				m.Delay(time.Duration(i+1) * time.Millisecond)
 			}
-			ctx, stop := context.WithCancel(t.Context())
-			var callers sync.WaitGroup
-			defer callers.Wait()
-			defer stop()
 			for i := range 200 {
-				callers.Go(func() {
-					for ctx.Err() == nil {
-						_ = all[i%processes].Do(ctx, "x", func(context.Context) error { time.Sleep(20 * time.Millisecond); return nil })
-					}
-				})
+				w.keepBusy(i, all[i%processes], named("x"), 20*time.Millisecond)
 			}
 			time.Sleep(2 * time.Second)
-			for range 200 {
+			for range testmain.Share(t, 200) {
 				busy, err := all[2].Busy(t.Context(), "")
 				require.NoError(t, err)
 				require.Equal(t, []string{"x"}, namesOf(busy))
 				n := 0
-				for _, w := range busy[0].Waiting {
-					n += w.Callers
+				for _, process := range busy[0].Waiting {
+					n += process.Callers
 				}
 				require.InDelta(t, 200, n, 2, "%d processes: %+v", processes, busy[0].Waiting)
 			}
@@ -378,9 +338,9 @@ func TestBusy_CountsCallersWhileHoldersChange(t *testing.T) {
 
 // A lock that is reserved for a waiter has no holder, and is busy all the same.
 func TestBusy_ListsAReservedLock(t *testing.T) {
-	locktest.FairWorld(t, 3, 2, func(t *testing.T, _ []*memnode.Node, all []*redlock.Locker) {
-		lease, err := all[0].Acquire(t.Context(), "x")
-		require.NoError(t, err)
+	inWorld(t, setup{delay: time.Millisecond}, func(t *testing.T, w *world) {
+		all := w.processes(2)
+		lease := acquire(t, all[0], "x")
 		locktest.EnqueueDeadWaiter(t, all[1], "silent.1", 1)
 		require.NoError(t, lease.Release(t.Context()))
 		synctest.Wait()
@@ -398,23 +358,18 @@ func TestBusy_ListsAReservedLock(t *testing.T) {
 // Busy finds waiters without a holder, such as those of a semaphore, wherever their queue lies. Held does not.
 func TestBusy_ListsWaitersWithoutAHolder(t *testing.T) {
 	for _, cluster := range []bool{false, true} {
-		synctest.Test(t, func(t *testing.T) {
-			mems, f := locktest.MemNodes(3), locktest.NewFakeCluster(4, 4)
-			l, other := locktest.OverMem(t, mems), locktest.OverMem(t, mems)
-			if cluster {
+		inWorld(t, setup{}, func(t *testing.T, w *world) {
+			l, other := w.locker(), w.locker()
+			if f := locktest.NewFakeCluster(4, 4); cluster {
 				l, other = locktest.OverFake(t, f.Votes(3)), locktest.OverFake(t, f.Votes(3))
 			}
 			require.NoError(t, l.Init(t.Context()))
 			permit, err := redlock.NewSemaphore(l, "pool", 1).Acquire(t.Context())
 			require.NoError(t, err)
 			defer func() { _ = permit.Release(context.Background()) }()
-			ctx, stop := context.WithCancel(t.Context())
-			var callers sync.WaitGroup
-			defer callers.Wait()
-			defer stop()
 			pool := redlock.NewSemaphore(other, "pool", 1)
 			for range 30 {
-				callers.Go(func() { _, _ = pool.Acquire(ctx, redlock.WithLabel("worker")) })
+				w.callers.Go(func() { _, _ = pool.Acquire(w.ctx, redlock.WithLabel("worker")) })
 			}
 			time.Sleep(2 * time.Second)
 			for pattern, want := range map[string][]string{"": {"pool#*", "pool#0"}, "po*": {"pool#*", "pool#0"}, `pool#\*`: {"pool#*"}, "ool*": nil, "q*": nil} {
@@ -422,8 +377,7 @@ func TestBusy_ListsWaitersWithoutAHolder(t *testing.T) {
 				require.NoError(t, err)
 				require.Equal(t, want, namesOf(busy), pattern)
 			}
-			s, err := l.Inspect(t.Context(), "pool#*")
-			require.NoError(t, err)
+			s := statusOf(t, l, "pool#*")
 			require.False(t, s.Held)
 			require.Len(t, s.Waiting, 1)
 			require.Equal(t, "worker", s.Waiting[0].Label)
@@ -438,13 +392,12 @@ func TestBusy_ListsWaitersWithoutAHolder(t *testing.T) {
 	}
 }
 
-// TestBreak_TellsEachOfSeveralHolders: each of them is told, whoever was ended after it.
 func TestBreak_TellsEachOfSeveralHolders(t *testing.T) {
-	locktest.SharedWorld(t, func(t *testing.T, mems []*memnode.Node, a, b *redlock.Locker) {
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
+		a, b := w.connected(), w.locker()
 		var leases []*redlock.Lease
 		for range 3 {
-			reader, err := a.AcquireShared(t.Context(), "x")
-			require.NoError(t, err)
+			reader := acquireShared(t, a, "x")
 			leases = append(leases, reader)
 		}
 		synctest.Wait() // what is late would come after the Break
@@ -453,35 +406,27 @@ func TestBreak_TellsEachOfSeveralHolders(t *testing.T) {
 		}
 		for _, l := range []*redlock.Locker{a, b} {
 			synctest.Wait()
-			writer, err := l.TryAcquire(t.Context(), "x")
-			require.NoError(t, err)
+			writer := tryAcquire(t, l, "x")
 			leases = append(leases, writer)
 			synctest.Wait()
 			require.NoError(t, b.Break(t.Context(), "x", writer.Token()))
 		}
-		for i, lease := range leases {
+		for _, lease := range leases {
 			<-lease.Context().Done()
-			lost, ok := errors.AsType[*redlock.LostError](lease.Err())
-			require.True(t, ok, "%d: %v", i, lease.Err())
-			require.Equal(t, redlock.LostBroken, lost.Reason, i)
+			requireLost(t, lease.Err(), redlock.LostBroken)
 		}
-		synctest.Wait()
-		for _, n := range mems {
-			require.NotContains(t, n.Keys(), "lock:x")
-		}
+		w.gone("lock:x")
 	})
 }
 
 func TestBreak_EndsOneReaderOnly(t *testing.T) {
-	locktest.SharedWorld(t, func(t *testing.T, _ []*memnode.Node, a, b *redlock.Locker) {
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
+		a, b := w.connected(), w.locker()
 		ctx := t.Context()
-		one, err := a.AcquireShared(ctx, "x")
-		require.NoError(t, err)
-		two, err := a.AcquireShared(ctx, "x")
-		require.NoError(t, err)
+		one := acquireShared(t, a, "x")
+		two := acquireShared(t, a, "x")
 		synctest.Wait()
-		s, err := b.Inspect(ctx, "x")
-		require.NoError(t, err)
+		s := statusOf(t, b, "x")
 		require.True(t, s.Known && s.Held)
 		require.Empty(t, s.Token)
 		require.ElementsMatch(t, []string{one.Token(), two.Token()}, s.Shared)
@@ -493,12 +438,10 @@ func TestBreak_EndsOneReaderOnly(t *testing.T) {
 		require.True(t, ok, "%v", one.Err())
 		require.Equal(t, redlock.LostBroken, lost.Reason)
 		require.NoError(t, two.Err(), "no other reader")
-		s, err = b.Inspect(ctx, "x")
-		require.NoError(t, err)
+		s = statusOf(t, b, "x")
 		require.Equal(t, []string{two.Token()}, s.Shared)
 		require.NoError(t, two.Release(ctx))
-		s, err = b.Inspect(ctx, "x")
-		require.NoError(t, err)
+		s = statusOf(t, b, "x")
 		require.False(t, s.Held)
 	})
 }

@@ -10,7 +10,6 @@ import (
 	"net"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -18,93 +17,55 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock"
-	"github.com/redlock-go/redlock/internal/chaos/redisproc"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
-	"github.com/redlock-go/redlock/redlocktest"
 )
 
-// P2: a node's trouble costs its own vote; configuration ends a call only when
-// no majority is possible without the nodes that have it.
 func TestP02_TryAcquire_FailsWithErrConfigOnlyIfAMajorityRefuses(t *testing.T) {
-	virtual(t, 3, func(t *testing.T, w *scene) {
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
 		refusal := errors.New("NOAUTH Authentication required")
-		w.nodes[0].RefuseAll(refusal)
-		lease, err := w.client().TryAcquire(t.Context(), "x")
-		require.NoError(t, err)
-		require.NoError(t, lease.Release(t.Context()))
+		w.mems[0].RefuseAll(refusal)
+		require.NoError(t, tryAcquire(t, w.locker(), "x").Release(t.Context()))
+		w.mems[1].RefuseAll(refusal)
+		requireError(t, errOf(w.locker().TryAcquire(t.Context(), "x")), redlock.ErrConfig, "password", "mem0", "mem1")
 
-		w.nodes[1].RefuseAll(refusal)
-		_, err = w.client().TryAcquire(t.Context(), "x")
-		require.ErrorIs(t, err, redlock.ErrConfig)
-		require.ErrorContains(t, err, "password")
-		require.ErrorContains(t, err, "mem0")
-		require.ErrorContains(t, err, "mem1")
+		w.mems[1].Kill() // it may come back in order
+		_, err := w.locker().TryAcquire(t.Context(), "x")
+		require.ErrorIs(t, err, redlock.ErrNoQuorum)
+		require.NotErrorIs(t, err, redlock.ErrConfig)
+		requireAs[*redlock.ConfigError](t, err)
 	})
-}
-
-// A misconfigured node beside a verdict of the others does not make it a
-// configuration error (promise P2), but can be found.
-func TestAMisconfiguredNodeIsNoConfigErrorOfTheCall(t *testing.T) {
-	mems := locktest.MemNodes(3)
-	l := locktest.OverMem(t, mems)
-	require.NoError(t, l.Init(t.Context()))
-	mems[0].RefuseAll(errors.New("NOAUTH Authentication required"))
-	mems[1].Kill()
-	fresh := locktest.OverMem(t, mems)
-	_, err := fresh.TryAcquire(t.Context(), "x")
-	require.ErrorIs(t, err, redlock.ErrNoQuorum)
-	require.NotErrorIs(t, err, redlock.ErrConfig)
-	var conf *redlock.ConfigError
-	require.ErrorAs(t, err, &conf)
 }
 
 func TestP02_Acquire_FailsWithErrConfigOnAForeignSeal(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		nodes := redlocktest.NewNodes(3)
-		require.NoError(t, nodes.NewLocker(t).Init(t.Context()))
-		other := nodes.NewLocker(t, redlock.WithMaxTTL(20*time.Second))
-		_, err := other.Acquire(t.Context(), "x")
-		require.ErrorIs(t, err, redlock.ErrConfig)
-		require.ErrorContains(t, err, "max TTL 10s")
-		require.ErrorContains(t, err, "max TTL 20s")
-		require.ErrorContains(t, err, "redlock init --replace")
-		free(t, nodes, "lock:x")
-	})
-}
-
-// The node that bears it may be the last to say so, when the others have long said
-// that they abstain.
-func TestP02_AForeignSealBehindAQuarantineEndsTheCall(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		nodes := redlocktest.NewNodes(3)
-		require.NoError(t, nodes.NewLocker(t).Init(t.Context()))
-		nodes.At(0).Forget()
-		nodes.At(1).Forget()
-		nodes.At(2).Delay(20 * time.Millisecond)
-		other := nodes.NewLocker(t, redlock.WithMaxTTL(20*time.Second))
-		_, err := other.Acquire(t.Context(), "x", redlock.WithWait(time.Hour))
-		require.ErrorIs(t, err, redlock.ErrConfig)
-		require.NotErrorIs(t, err, redlock.ErrNoQuorum)
-		require.ErrorContains(t, err, "max TTL 10s")
-	})
+	for name, spoil := range map[string]func(memNodes){
+		"on all nodes": func(memNodes) {},
+		"on the slowest node, behind two in quarantine": func(m memNodes) { m[:2].Forget(); m[2].Delay(20 * time.Millisecond) },
+	} {
+		inCase(t, name, setup{}, func(t *testing.T, w *world) {
+			spoil(w.mems)
+			_, err := w.locker(redlock.WithMaxTTL(20*time.Second)).Acquire(w.ctx, "x")
+			requireError(t, err, redlock.ErrConfig, "max TTL 10s", "max TTL 20s", "redlock init --replace")
+			require.NotErrorIs(t, err, redlock.ErrNoQuorum)
+			w.gone("lock:x")
+		})
+	}
 }
 
 func TestCheck_WarnsOfAnEvenNumberOfNodes(t *testing.T) {
-	virtual(t, 4, func(t *testing.T, w *scene) {
+	inWorld(t, setup{nodes: 4}, func(t *testing.T, w *world) {
 		found := false
-		for _, r := range w.client().Check(t.Context()) {
+		for _, r := range w.locker().Check(t.Context()) {
 			for _, f := range r.Findings {
 				found = found || f.Severity == redlock.Warning && f.What == "N = 4 is even: it tolerates no more node failures than 3 would"
 			}
 		}
 		require.True(t, found)
 	})
-	virtual(t, 2, func(t *testing.T, w *scene) {
-		w.nodes[1].Kill()
-		_, err := w.client().TryAcquire(t.Context(), "x")
-		require.ErrorIs(t, err, redlock.ErrNoQuorum)
-		require.ErrorContains(t, err, "2 of 2 needed")
+	inWorld(t, setup{nodes: 2}, func(t *testing.T, w *world) {
+		w.mems[1].Kill()
+		_, err := w.locker().TryAcquire(t.Context(), "x")
+		requireError(t, err, redlock.ErrNoQuorum, "2 of 2 needed")
 		require.ErrorContains(t, err, "1 failed") // the other is not waited for: it cannot change that
 		require.ErrorContains(t, err, "mem1")
 		time.Sleep(time.Second)
@@ -112,83 +73,36 @@ func TestCheck_WarnsOfAnEvenNumberOfNodes(t *testing.T) {
 	})
 }
 
-// configError insists on an ErrConfig whose text has all the words: what was
-// wrong, and what to do.
-func configError(t *testing.T, err error, words ...string) {
-	t.Helper()
-	require.ErrorIs(t, err, redlock.ErrConfig)
-	var conf *redlock.ConfigError
-	require.ErrorAs(t, err, &conf)
-	require.NotEmpty(t, conf.Rule)
-	for _, w := range words {
-		require.ErrorContains(t, err, w)
-	}
-}
-
-// overReal3 is three servers and a Locker that initialised them.
-func overReal3(t *testing.T) ([]*realServer, *redlock.Locker) {
-	t.Helper()
-	servers := realServers(t)
-	l := overReal(t, servers)
-	require.NoError(t, l.Init(t.Context()))
-	return servers, l
-}
-
+// Each cause is in the error once, and no error of the clean-up hides it.
 func TestTryAcquire_NamesEachNodeThatRefusesThePassword_OnRedis(t *testing.T) {
-	servers, _ := overReal3(t)
-	for _, s := range servers[:2] {
-		require.NoError(t, s.admin.ConfigSet(t.Context(), "requirepass", "right").Err())
-	}
-	for what, password := range map[string]string{"WRONGPASS": "S3CRET", "NOAUTH": ""} {
-		var nodes []redlock.Node
-		for _, s := range servers {
-			nodes = append(nodes, redlock.Master(&redis.Options{Addr: s.Addr(), Password: password}))
+	t.Parallel()
+	servers, _ := onServers(t)
+	servers[:2].do(t, "config", "set", "requirepass", "right")
+	for _, c := range []struct{ says, password, third string }{{"WRONGPASS", "S3CRET", "S3CRET"}, {"WRONGPASS", "S3CRET", ""}, {"NOAUTH", "", ""}} {
+		l := newLocker(t, append(servers[:2].as("", c.password), servers[2:].as("", c.third)...), patient)
+		_, err := l.TryAcquire(t.Context(), "x")
+		requireConfig(t, err, c.says)
+		if c.third == "" {
+			require.Equal(t, 2, strings.Count(err.Error(), c.says), "%v", err)
 		}
-		l, err := redlock.New(nodes)
-		require.NoError(t, err)
-		_, err = l.TryAcquire(t.Context(), "x")
-		configError(t, err, what, servers[0].Addr(), servers[1].Addr())
+		for _, s := range servers[:2] {
+			require.Equal(t, 1, strings.Count(err.Error(), s.Addr()), "%v", err)
+		}
 		require.NotContains(t, err.Error(), "S3CRET")
+		require.NotContains(t, err.Error(), "release")
 		require.NoError(t, l.Close())
 	}
 	require.Zero(t, servers[2].admin.Exists(t.Context(), "lock:x").Val())
 }
 
-// The cause of each node is in the error, once, and no clean-up's error hides it.
-func TestERR02_TheCauseOfEveryNodeOnce_OnRedis(t *testing.T) {
-	servers, _ := overReal3(t)
-	for _, s := range servers[1:] {
-		require.NoError(t, s.admin.ConfigSet(t.Context(), "requirepass", "right").Err())
-	}
-	var nodes []redlock.Node
-	for i, s := range servers {
-		opt := &redis.Options{Addr: s.Addr()}
-		if i > 0 {
-			opt.Password = "wrong"
-		}
-		nodes = append(nodes, redlock.Master(opt))
-	}
-	l, err := redlock.New(nodes, redlock.WithLogger(slog.New(slog.DiscardHandler)))
-	require.NoError(t, err)
-	defer l.Close()
-	_, err = l.TryAcquire(t.Context(), "x")
-	require.Error(t, err)
-	require.Equal(t, 2, strings.Count(err.Error(), "WRONGPASS"), "%v", err)
-	for _, s := range servers[1:] {
-		require.Equal(t, 1, strings.Count(err.Error(), s.Addr()), "%v", err)
-	}
-	require.NotContains(t, err.Error(), "release")
-}
-
 func TestTryAcquire_NamesReplicas_OnRedis(t *testing.T) {
-	servers, l := overReal3(t)
+	t.Parallel()
+	servers, l := onServers(t)
 	for _, s := range servers[:2] {
 		host, port, _ := strings.Cut(servers[2].Addr(), ":")
 		require.NoError(t, s.admin.ReplicaOf(t.Context(), host, port).Err())
 	}
-	_, err := l.TryAcquire(t.Context(), "x")
-	require.ErrorIs(t, err, redlock.ErrNoQuorum)
-	require.ErrorContains(t, err, "replica")
+	requireError(t, errOf(l.TryAcquire(t.Context(), "x")), redlock.ErrNoQuorum, "replica")
 	bad := 0
 	for _, r := range l.Check(t.Context()) {
 		if !r.OK {
@@ -199,33 +113,31 @@ func TestTryAcquire_NamesReplicas_OnRedis(t *testing.T) {
 }
 
 func TestTryAcquire_RefusesAnotherNumberOfNodes_OnRedis(t *testing.T) {
-	servers, l := overReal3(t)
-	lease, err := l.Acquire(t.Context(), "x")
-	require.NoError(t, err)
-	one := overReal(t, servers[:1])
-	_, err = one.TryAcquire(t.Context(), "x")
-	configError(t, err, "N=3", "N=1", "init")
+	t.Parallel()
+	servers, l := onServers(t)
+	lease := acquire(t, l, "x")
+	one := servers[:1].locker(t)
+	requireConfig(t, errOf(one.TryAcquire(t.Context(), "x")), "N=3", "N=1", "init")
 	require.NoError(t, lease.Release(t.Context()))
 }
 
 func TestInit_RefusesOneServerUnderTwoNames_OnRedis(t *testing.T) {
-	servers := realServers(t)
+	t.Parallel()
+	servers := startServers(t, 3)
 	_, port, _ := strings.Cut(servers[0].Addr(), ":")
 	l := overAddrs(t, []string{servers[0].Addr(), "localhost:" + port, servers[1].Addr()})
 	err := l.Init(t.Context())
-	configError(t, err, "same server")
+	requireConfig(t, err, "same server")
 	for _, s := range servers {
 		require.Zero(t, s.admin.DBSize(t.Context()).Val(), "nothing was written")
 	}
 }
 
 func TestInit_RefusesAClusterMemberAsAMaster_OnRedis(t *testing.T) {
-	servers, err := redisproc.StartN(t.Context(), 1, redisproc.Options{Args: []string{"--cluster-enabled", "yes"}})
-	require.NoError(t, err)
-	defer servers[0].Close()
-	l := overAddrs(t, []string{servers[0].Addr()})
-	configError(t, l.Init(t.Context()), "Redis Cluster")
-	_, err = l.TryAcquire(t.Context(), "x")
+	t.Parallel()
+	l := startServers(t, 1, "--cluster-enabled", "yes").locker(t)
+	requireConfig(t, l.Init(t.Context()), "Redis Cluster")
+	_, err := l.TryAcquire(t.Context(), "x")
 	require.Error(t, err)
 	require.NotErrorIs(t, err, redlock.ErrHeld, fmt.Sprint(errors.Unwrap(err)))
 }
@@ -233,10 +145,8 @@ func TestInit_RefusesAClusterMemberAsAMaster_OnRedis(t *testing.T) {
 // tryOnce is what one round over some nodes says.
 func tryOnce(ctx context.Context, t *testing.T, nodes ...redlock.Node) error {
 	t.Helper()
-	l, err := redlock.New(nodes, redlock.WithLogger(slog.New(slog.DiscardHandler)), redlock.WithNodeTimeout(2*time.Second))
-	require.NoError(t, err)
-	defer l.Close()
-	_, err = l.TryAcquire(ctx, "x")
+	l := newLocker(t, nodes, redlock.WithNodeTimeout(2*time.Second))
+	_, err := l.TryAcquire(ctx, "x")
 	require.Error(t, err)
 	require.NotErrorIs(t, err, redlock.ErrHeld)
 	return err
@@ -249,17 +159,12 @@ func ownClient(t *testing.T, addr string) *redis.Client {
 	return c
 }
 
-// An address of the wrong kind of server: the error says what it is, and what to give.
 func TestTryAcquire_NamesTheWrongKindOfServer_OnRedis(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
-	plain := realServers(t)[0].Addr()
-	group, err := redisproc.StartGroup(t.Context(), "main", 1, 3)
-	require.NoError(t, err)
-	defer func() { require.NoError(t, group.Close()) }()
-	cluster, err := redisproc.StartCluster(t.Context(), 3, 0)
-	require.NoError(t, err)
-	defer func() { require.NoError(t, cluster.Close()) }()
+	plain := startServers(t, 3)[0].Addr()
+	group := locktest.StartGroup(t)
+	cluster := locktest.StartCluster(t, 3, 0)
 	member := cluster.Masters[0].Addr()
 	asSentinel := func(addr string) redlock.Node {
 		return redlock.Sentinel(&redis.FailoverOptions{MasterName: "main", SentinelAddrs: []string{addr}})
@@ -283,15 +188,14 @@ func TestTryAcquire_NamesTheWrongKindOfServer_OnRedis(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			err := tryOnce(t.Context(), t, c.node)
-			require.ErrorIs(t, err, redlock.ErrConfig)
-			require.ErrorContains(t, err, c.says)
+			requireError(t, err, redlock.ErrConfig, c.says)
 		})
 	}
 }
 
-// A server that hangs up on us at once says why, and so does the error.
 func TestTryAcquire_QuotesAServerThatHangsUp_OnRedis(t *testing.T) {
-	full := realServers(t, "--maxclients", "1") // which is the test's own
+	t.Parallel()
+	full := startServers(t, 3, "--maxclients", "1") // which is the test's own
 	require.NoError(t, full[0].admin.Ping(t.Context()).Err())
 	err := tryOnce(t.Context(), t, redlock.Master(&redis.Options{Addr: full[0].Addr()}))
 	require.ErrorContains(t, err, "max number of clients reached (raise maxclients")
@@ -311,8 +215,7 @@ func TestTryAcquire_QuotesAServerThatHangsUp_OnRedis(t *testing.T) {
 		}
 	}()
 	err = tryOnce(t.Context(), t, redlock.Master(&redis.Options{Addr: l.Addr().String()}))
-	require.ErrorIs(t, err, redlock.ErrConfig)
-	require.ErrorContains(t, err, "because it has no password: give the server a password")
+	requireError(t, err, redlock.ErrConfig, "because it has no password: give the server a password")
 	require.NotContains(t, err.Error(), "TLS")
 }
 
@@ -339,16 +242,12 @@ func noSecret(t *testing.T, err error, secret string) {
 func TestTryAcquire_QuotesTheSentinels_OnRedis(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
-	group, err := redisproc.StartGroup(t.Context(), "main", 1, 3)
-	require.NoError(t, err)
-	defer func() { require.NoError(t, group.Close()) }()
+	group := locktest.StartGroup(t)
 	node := func(name, password string) redlock.Node {
 		return redlock.Sentinel(&redis.FailoverOptions{MasterName: name, SentinelAddrs: group.Addrs(), SentinelPassword: password})
 	}
 	unknown := tryOnce(t.Context(), t, node("other", ""))
-	require.ErrorIs(t, unknown, redlock.ErrConfig)
-	require.ErrorContains(t, unknown, "other")
-	require.ErrorContains(t, unknown, "SENTINEL MASTERS lists there")
+	requireError(t, unknown, redlock.ErrConfig, "other", "SENTINEL MASTERS lists there")
 
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
@@ -361,36 +260,25 @@ func TestTryAcquire_QuotesTheSentinels_OnRedis(t *testing.T) {
 		require.NoError(t, c.Do(t.Context(), "acl", "setuser", "default", "resetpass", ">right").Err())
 	}
 	none := tryOnce(t.Context(), t, node("main", ""))
-	require.ErrorIs(t, none, redlock.ErrConfig)
-	require.ErrorContains(t, none, "NOAUTH")
-	require.ErrorContains(t, none, "SentinelPassword")
+	requireError(t, none, redlock.ErrConfig, "NOAUTH", "SentinelPassword")
 	wrong := tryOnce(t.Context(), t, node("main", "secret"))
-	require.ErrorIs(t, wrong, redlock.ErrConfig)
-	require.ErrorContains(t, wrong, "WRONGPASS")
+	requireError(t, wrong, redlock.ErrConfig, "WRONGPASS")
 	noSecret(t, wrong, "secret")
 	require.NotErrorIs(t, none, context.Canceled)
 }
 
-// A server whose user may not run scripts gets no key that could not be
-// released.
 func TestAcquire_SetsNoKeyThatItCouldNotRelease_OnRedis(t *testing.T) {
+	t.Parallel()
 	for _, minus := range []string{"-eval", "-evalsha", "-@scripting"} {
 		t.Run(minus, func(t *testing.T) {
-			servers := realServers(t)
-			require.NoError(t, overReal(t, servers).Init(t.Context()))
-			var nodes []redlock.Node
-			for _, s := range servers {
-				require.NoError(t, s.admin.Do(t.Context(), "acl", "setuser", "app", "reset", "on", ">hunter2", "~*", "&*", "+@all", minus).Err())
-				require.NoError(t, s.admin.ConfigResetStat(t.Context()).Err())
-				nodes = append(nodes, redlock.Master(&redis.Options{Addr: s.Addr(), Username: "app", Password: "hunter2"}))
-			}
-			l, err := redlock.New(nodes, redlock.WithLogger(slog.New(slog.DiscardHandler)))
-			require.NoError(t, err)
-			t.Cleanup(func() { require.NoError(t, l.Close()) })
-			_, err = l.Acquire(t.Context(), "x") // and does not wait: that mends nothing
-			require.ErrorIs(t, err, redlock.ErrConfig)
-			require.ErrorContains(t, err, "EVAL")
-			require.ErrorContains(t, err, "no lock could be released")
+			t.Parallel()
+			servers := startServers(t, 3)
+			servers.connected(t)
+			nodes := servers.restricted(t, minus)
+			servers.do(t, "config", "resetstat")
+			l := newLocker(t, nodes)
+			_, err := l.Acquire(t.Context(), "x") // and does not wait: that mends nothing
+			requireError(t, err, redlock.ErrConfig, "EVAL", "no lock could be released")
 			require.NotContains(t, err.Error(), "hunter2")
 			for _, s := range servers {
 				require.Zero(t, s.admin.Exists(t.Context(), "lock:x").Val())
@@ -403,13 +291,11 @@ func TestAcquire_SetsNoKeyThatItCouldNotRelease_OnRedis(t *testing.T) {
 // lifeCycle is all that a lock does, by two clients.
 func lifeCycle(t *testing.T, a, b *redlock.Locker) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
-	defer cancel()
+	ctx := expiring(t, 30*time.Second)
 	lease, err := a.Acquire(ctx, "x", redlock.WithFencing(), redlock.WithLabel("me"))
 	require.NoError(t, err)
 	require.NotZero(t, lease.Fence())
-	_, err = b.TryAcquire(ctx, "x")
-	require.ErrorIs(t, err, redlock.ErrHeld)
+	require.ErrorIs(t, errOf(b.TryAcquire(ctx, "x")), redlock.ErrHeld)
 	require.NoError(t, lease.Extend(ctx, 5*time.Second))
 	waits := make(chan error, 1)
 	go func() { waits <- b.Do(ctx, "x", nothing) }()
@@ -427,45 +313,34 @@ func lifeCycle(t *testing.T, a, b *redlock.Locker) {
 	require.NoError(t, a.Do(ctx, "y", nothing))
 }
 
-// Servers that have no CLIENT, speak RESP2 only, or let the user call no CLIENT do all
-// that a lock needs. What goes without it, Check says; the log stays empty.
+// Check says what is missing, and the log stays empty.
 func TestAcquire_WorksWithoutOptionalCommands_OnRedis(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
 	for name, c := range map[string]struct {
 		args []string
-		user []any
+		rule string // of the user's ACL
 		warn string
 	}{
-		"no CLIENT":          {[]string{"--rename-command", "CLIENT", ""}, nil, "CLIENT KILL"},
-		"RESP2 only":         {[]string{"--rename-command", "HELLO", ""}, nil, ""},
-		"user has no CLIENT": {nil, []any{"acl", "setuser", "u", "on", ">p", "~*", "&*", "+@all", "-client"}, "CLIENT KILL"},
-		"no SETNAME":         {nil, []any{"acl", "setuser", "u", "on", ">p", "~*", "&*", "+@all", "-client|setname"}, ""},
-		"no PING":            {nil, []any{"acl", "setuser", "u", "on", ">p", "~*", "&*", "+@all", "-ping"}, ""},
-		"no SUBSCRIBE":       {[]string{"--rename-command", "SUBSCRIBE", ""}, nil, "SUBSCRIBE"},
+		"no CLIENT":          {[]string{"--rename-command", "CLIENT", ""}, "", "CLIENT KILL"},
+		"RESP2 only":         {[]string{"--rename-command", "HELLO", ""}, "", ""},
+		"user has no CLIENT": {nil, "-client", "CLIENT KILL"},
+		"no SETNAME":         {nil, "-client|setname", ""},
+		"no PING":            {nil, "-ping", ""},
+		"no SUBSCRIBE":       {[]string{"--rename-command", "SUBSCRIBE", ""}, "", "SUBSCRIBE"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			servers := realServers(t, c.args...)
-			var nodes []redlock.Node
-			for _, s := range servers {
-				opt := &redis.Options{Addr: s.Addr()}
-				if c.user != nil {
-					require.NoError(t, s.admin.Do(t.Context(), c.user...).Err())
-					opt.Username, opt.Password = "u", "p"
-				} else if name == "RESP2 only" {
-					opt.Password = "p"
-					require.NoError(t, s.admin.ConfigSet(t.Context(), "requirepass", "p").Err())
-				}
-				nodes = append(nodes, redlock.Master(opt))
+			servers := startServers(t, 3, c.args...)
+			nodes := servers.as("", "")
+			if c.rule != "" {
+				nodes = servers.restricted(t, c.rule)
+			} else if name == "RESP2 only" {
+				servers.do(t, "config", "set", "requirepass", "p")
+				nodes = servers.as("", "p")
 			}
 			var log bytes.Buffer
-			out := redlock.WithLogger(slog.New(slog.NewTextHandler(&log, nil)))
-			client := func() *redlock.Locker {
-				l, err := redlock.New(nodes, out, redlock.WithNodeTimeout(2*time.Second))
-				require.NoError(t, err)
-				return l
-			}
-			a, b := client(), client()
+			opts := []redlock.Option{logTo(&log), redlock.WithNodeTimeout(2 * time.Second)}
+			a, b := newLocker(t, nodes, opts...), newLocker(t, nodes, opts...)
 			require.NoError(t, a.Init(t.Context()))
 			lifeCycle(t, a, b)
 			for _, r := range a.Check(t.Context()) {
@@ -489,8 +364,8 @@ func TestAcquire_WorksWithoutOptionalCommands_OnRedis(t *testing.T) {
 	}
 }
 
-// The secrets of a URL are in no error and in no log line.
 func TestErrors_HideTheSecretsOfAURL_OnRedis(t *testing.T) {
+	t.Parallel()
 	const secret = "S3CRET"
 	for _, url := range []string{
 		"redis://u:" + secret + "@h:x", "redis://u:" + secret + "@:1", "redis://u:" + secret + "@h/db", "http://u:" + secret + "@h",
@@ -502,7 +377,7 @@ func TestErrors_HideTheSecretsOfAURL_OnRedis(t *testing.T) {
 			require.NotContains(t, err.Error(), secret, url)
 		}
 	}
-	servers, _ := overReal3(t)
+	servers, _ := onServers(t)
 	require.NoError(t, servers[0].admin.ConfigSet(t.Context(), "requirepass", "right").Err())
 	nodes, err := redlock.ParseNodes("redis://u:"+secret+"@"+servers[0].Addr(), "redis://u:"+secret+"@127.0.0.1:1", "rediss://u:"+secret+"@"+servers[1].Addr())
 	require.NoError(t, err)
@@ -535,25 +410,19 @@ func TestErrors_HideTheSecretsOfAURL_OnRedis(t *testing.T) {
 // with it: the password. It is told to nobody, by whatever way the server is reached,
 // and what to do is said.
 func TestErrors_HideThePasswordWhenAuthIsRenamed_OnRedis(t *testing.T) {
+	t.Parallel()
 	const secret = "S3CRET"
 	renamed := []string{"--rename-command", "AUTH", "", "--rename-command", "HELLO", ""}
-	servers := realServers(t, renamed...)
-	var plain []redlock.Node
-	var addrs []string
+	servers := startServers(t, 3, renamed...)
+	addrs := servers.addrs()
 	for _, s := range servers {
 		own := redis.NewClient(&redis.Options{Addr: s.Addr(), Password: secret, MaxRetries: -1, DialerRetries: 1})
 		require.ErrorContains(t, own.Ping(t.Context()).Err(), secret, "or there is nothing to hide")
 		require.NoError(t, own.Close())
-		addrs = append(addrs, s.Addr())
-		plain = append(plain, redlock.Master(&redis.Options{Addr: s.Addr(), Username: "u", Password: secret}))
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
-	defer cancel()
-	group, err := redisproc.StartGroup(ctx, "main", 1, 3, renamed...)
-	require.NoError(t, err)
-	defer func() { require.NoError(t, group.Close()) }()
+	group := locktest.StartGroup(t, renamed...)
 	for name, nodes := range map[string][]redlock.Node{
-		"masters":           plain,
+		"masters":           servers.as("u", secret),
 		"sentinels":         {redlock.Sentinel(&redis.FailoverOptions{MasterName: "main", SentinelAddrs: addrs, SentinelPassword: secret})},
 		"a group's master":  {redlock.Sentinel(&redis.FailoverOptions{MasterName: "main", SentinelAddrs: group.Addrs(), Password: secret})},
 		"a Cluster's nodes": redlock.Cluster(&redis.ClusterOptions{Addrs: addrs, Password: secret}, 3),
@@ -566,9 +435,7 @@ func TestErrors_HideThePasswordWhenAuthIsRenamed_OnRedis(t *testing.T) {
 				}))
 			require.NoError(t, err)
 			_, err = l.TryAcquire(t.Context(), "x")
-			require.ErrorIs(t, err, redlock.ErrConfig)
-			require.ErrorContains(t, err, "unknown command")
-			require.ErrorContains(t, err, "rename-command")
+			requireError(t, err, redlock.ErrConfig, "unknown command", "rename-command")
 			noSecret(t, err, secret)
 			noSecret(t, l.Init(t.Context()), secret)
 			for _, r := range l.Check(t.Context()) {

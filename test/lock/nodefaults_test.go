@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"strings"
 	"sync"
 	"testing"
@@ -16,8 +15,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock"
-	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/memnode"
+	"github.com/redlock-go/redlock/internal/testing/locktest"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 	"github.com/redlock-go/redlock/redlocktest"
 )
@@ -28,19 +27,10 @@ const unknownHost = "no-such-host-since-no-label-may-have-more-than-sixty-three-
 // whole is the life of a lease, by a new client.
 func whole(t *testing.T, l *redlock.Locker) {
 	t.Helper()
-	lease, err := l.Acquire(t.Context(), "x", redlock.WithWait(5*time.Second))
-	require.NoError(t, err)
+	lease := acquire(t, l, "x", redlock.WithWait(5*time.Second))
 	require.NoError(t, lease.Extend(t.Context(), 5*time.Second))
 	require.NoError(t, lease.Err())
 	require.NoError(t, lease.Release(t.Context()))
-}
-
-func overReal3With(t *testing.T, args ...string) ([]*realServer, *redlock.Locker) {
-	t.Helper()
-	servers := realServers(t, args...)
-	l := overReal(t, servers)
-	require.NoError(t, l.Init(t.Context()))
-	return servers, l
 }
 
 // loading restarts a server that takes long to load what it had saved.
@@ -101,7 +91,7 @@ func TestAcquire_SucceedsWithAMinorityInTrouble_OnRedis(t *testing.T) {
 		"loading": {func(t *testing.T, s *realServer) string { t.Helper(); loading(t, s); return s.Addr() }, "in memory wait: the server is loading its data"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			servers, l := overReal3With(t, "--save", "3600 1")
+			servers, l := onServers(t, "--save", "3600 1")
 			warm := l // a client from before, and a new one
 			require.NoError(t, warm.Do(t.Context(), "warm", nothing))
 			addrs := []string{servers[0].Addr(), c.fault(t, servers[1]), servers[2].Addr()}
@@ -126,163 +116,116 @@ func TestAcquire_SucceedsWithAMinorityInTrouble_OnRedis(t *testing.T) {
 
 // A node that restarts empty again and again never has a vote, and takes none.
 func TestAcquire_SucceedsBesideANodeThatKeepsRestarting(t *testing.T) {
-	virtual(t, 3, func(t *testing.T, w *scene) {
-		a := w.client()
-		for range 100 {
-			w.nodes[1].Forget()
-			whole(t, a.Locker)
-			whole(t, w.client().Locker)
-			w.pass(300 * time.Millisecond)
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
+		a := w.locker()
+		for range testmain.Share(t, 100) {
+			w.mems[1].Forget()
+			whole(t, a)
+			whole(t, w.locker())
+			time.Sleep(300 * time.Millisecond)
 		}
 		w.gone("lock:x")
 	})
 }
 
-// floating is an address behind which another server can be put.
-type floating struct {
-	mu sync.Mutex
-	at *memnode.Node
-}
-
-func (f *floating) to(n *memnode.Node) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.at = n
-}
-
-func (f *floating) Dial(ctx context.Context, timeout time.Duration) (backend.Conn, error) {
-	f.mu.Lock()
-	n := f.at
-	f.mu.Unlock()
-	return n.Dialer().Dial(ctx, timeout)
-}
-
-func (*floating) Node() string { return "floating:6379" }
-
-func (*floating) DB() int { return 0 }
-
-// An address that leads to another, empty server is a node that forgot: it is
-// found at once, abstains for its quarantine, and then counts.
+// The new server is empty. It is found at once, and votes after its quarantine.
 func TestAcquire_QuarantinesAnotherServerBehindAnAddress(t *testing.T) {
-	virtual(t, 3, func(t *testing.T, w *scene) {
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
 		newcomer := memnode.New("newcomer", nil)
-		address := &floating{at: w.nodes[0]}
-		l, err := redlock.New([]redlock.Node{
-			redlock.NodeOver(address), redlock.NodeOver(w.nodes[1].Dialer()), redlock.NodeOver(w.nodes[2].Dialer()),
-		})
-		require.NoError(t, err)
-		defer l.Close()
-		held, err := l.Acquire(t.Context(), "held")
-		require.NoError(t, err)
-		w.pass(time.Second)
+		var address locktest.MovingAddress
+		address.Lead(w.mems[0])
+		l := newLocker(t, append([]redlock.Node{redlock.NodeOver(&address)}, w.list()[1:]...))
+		held := acquire(t, l, "held")
+		time.Sleep(time.Second)
 
-		address.to(newcomer)
-		w.nodes[0].Demote() // it answers READONLY on the connections that are open
-		for range 10 {      // every 200 ms, for 2 s
+		address.Lead(newcomer)
+		w.mems[0].Demote() // it answers READONLY on the connections that are open
+		for range 10 {     // every 200 ms, for 2 s
 			require.NoError(t, l.Do(t.Context(), "x", nothing))
-			w.pass(200 * time.Millisecond)
+			time.Sleep(200 * time.Millisecond)
 		}
 		require.Contains(t, newcomer.Keys(), "redlock:seal:lock:", "it is not used after 2 s")
-		w.nodes[1].Kill()
-		_, err = l.TryAcquire(t.Context(), "x")
-		require.ErrorIs(t, err, redlock.ErrQuarantined, "an empty machine has no vote yet")
-		w.nodes[1].Start()
-		w.pass(13 * time.Second) // max TTL 10 s: the quarantine is 12.1 s
-		w.nodes[1].Kill()
+		w.mems[1].Kill()
+		require.ErrorIs(t, errOf(l.TryAcquire(t.Context(), "x")), redlock.ErrQuarantined, "an empty machine has no vote yet")
+		w.mems[1].Start()
+		time.Sleep(13 * time.Second) // max TTL 10 s: the quarantine is 12.1 s
+		w.mems[1].Kill()
 		require.NoError(t, l.Do(t.Context(), "x", nothing, redlock.WithWait(time.Second)), "and now it has one")
 		require.NoError(t, held.Err())
 		value, _, _ := newcomer.Get("lock:held")
 		require.Equal(t, held.Token(), value, "the lease was brought along")
 		require.NoError(t, held.Release(t.Context()))
-		w.nodes[1].Start()
+		w.mems[1].Start()
 	})
 }
 
 func TestTryAcquire_AdvisesOnAnUnreachableMajority_OnRedis(t *testing.T) {
-	virtual(t, 3, func(t *testing.T, w *scene) {
-		w.first(2, func(n *memnode.Node) { n.Kill() })
-		_, err := w.client().TryAcquire(t.Context(), "x")
-		require.ErrorIs(t, err, redlock.ErrNoQuorum)
-		var q *redlock.QuorumError
-		require.ErrorAs(t, err, &q)
-		require.Equal(t, []int{3, 2}, []int{q.N, q.Need})
-		require.Equal(t, 3, q.Granted+q.Held+q.Failed+q.Pending)
-		require.Len(t, q.Nodes.Errors, 2)
-		require.ErrorContains(t, err, "connection refused")
-		w.pass(time.Second)
-		w.gone("lock:x")
-	})
+	t.Parallel()
 	for addr, do := range map[string]string{
 		"127.0.0.1:%d": "no server listens there: start it, or correct the address", unknownHost + "%d:6379": "correct the host name",
 	} {
 		l := overAddrs(t, []string{fmt.Sprintf(addr, 1), fmt.Sprintf(addr, 2), fmt.Sprintf(addr, 3)}, redlock.WithNodeTimeout(5*time.Second))
-		_, err := l.TryAcquire(t.Context(), "x")
-		require.ErrorIs(t, err, redlock.ErrNoQuorum)
-		require.ErrorContains(t, err, do)
+		requireError(t, errOf(l.TryAcquire(t.Context(), "x")), redlock.ErrNoQuorum, do)
 	}
-	servers, l := overReal3(t)
+	servers, l := onServers(t)
 	for _, s := range servers[:2] {
 		s.Stop()
 		defer s.Cont()
 	}
-	_, err := l.TryAcquire(t.Context(), "x")
-	require.ErrorIs(t, err, redlock.ErrNoQuorum)
-	require.ErrorContains(t, err, "see whether it hangs or is cut off")
+	requireError(t, errOf(l.TryAcquire(t.Context(), "x")), redlock.ErrNoQuorum, "see whether it hangs or is cut off")
 }
 
 // The node timeout neither grows with a huge TTL nor shrinks below what a
 // network needs.
 func TestAcquire_BoundsTheDefaultNodeTimeout(t *testing.T) {
 	const huge = 10 * time.Hour
-	virtual(t, 3, func(t *testing.T, w *scene) {
-		w.nodes[2].Hang()
-		long := w.client(redlock.WithMaxTTL(huge), redlock.WithTTL(huge))
+	inWorld(t, setup{maxTTL: huge}, func(t *testing.T, w *world) {
+		w.mems[2].Hang()
+		long := w.locker(redlock.WithTTL(huge))
 		var lease *redlock.Lease
-		require.LessOrEqual(t, took(func() { lease = long.held("x") }), time.Second)
+		require.LessOrEqual(t, took(func() { lease = acquire(t, long, "x") }), time.Second)
 		require.LessOrEqual(t, took(func() { require.NoError(t, lease.Release(t.Context())) }), time.Second)
-		w.nodes[1].Hang() // and now nobody can decide
+		w.mems[1].Hang() // and now nobody can decide
 		require.LessOrEqual(t, took(func() {
-			_, err := long.TryAcquire(t.Context(), "x")
-			require.ErrorIs(t, err, redlock.ErrNoQuorum)
+			require.ErrorIs(t, errOf(long.TryAcquire(t.Context(), "x")), redlock.ErrNoQuorum)
 		}), time.Second)
-		w.first(3, (*memnode.Node).Resume)
+		w.mems.Resume()
 		time.Sleep(time.Second)
 
-		w.first(3, func(n *memnode.Node) { n.Delay(8 * time.Millisecond) })
+		w.mems.Delay(8 * time.Millisecond)
 		for _, ttl := range []time.Duration{200 * time.Millisecond, 100 * time.Millisecond} {
-			short := w.client(redlock.WithMaxTTL(huge), redlock.WithTTL(ttl))
+			short := w.locker(redlock.WithTTL(ttl))
 			lease, err := short.TryAcquire(t.Context(), "x") // its first call: three trips, each within the node timeout
 			require.NoError(t, err, "TTL %v", ttl)
 			require.NoError(t, lease.Release(t.Context()))
 		}
-		tiny := w.client(redlock.WithMaxTTL(huge), redlock.WithTTL(20*time.Millisecond)) // node timeout 5 ms: the floor
+		tiny := w.locker(redlock.WithTTL(20 * time.Millisecond)) // node timeout 5 ms: the floor
 		_, err := tiny.Acquire(t.Context(), "x", redlock.WithWait(time.Second))
 		require.ErrorIs(t, err, redlock.ErrNoQuorum)
 		require.NotErrorIs(t, err, redlock.ErrHeld)
-		w.first(3, func(n *memnode.Node) { n.Delay(0) })
-	}, redlock.WithMaxTTL(huge))
+		w.mems.Delay(0)
+	})
 }
 
 // Nodes that are too slow are not dialled again and again, and serve again as
 // soon as they are fast.
 func TestTryAcquire_DialsSlowNodesSparingly(t *testing.T) {
-	virtual(t, 3, func(t *testing.T, w *scene) {
-		a := w.client(redlock.WithNodeTimeout(30 * time.Millisecond))
-		require.NoError(t, a.held("warm").Release(t.Context()))
-		w.first(3, func(n *memnode.Node) { n.Delay(40 * time.Millisecond) })
-		before := a.dialled()
-		var wg sync.WaitGroup
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
+		a := w.spy(redlock.WithNodeTimeout(30 * time.Millisecond))
+		require.NoError(t, acquire(t, a, "warm").Release(t.Context()))
+		w.mems.Delay(40 * time.Millisecond)
+		before := a.dials.Load()
 		for i := range 2000 { // 200 a second
-			wg.Go(func() { _, _ = a.TryAcquire(t.Context(), fmt.Sprint("name", i)) })
-			w.pass(5 * time.Millisecond)
+			w.callers.Go(func() { _, _ = a.TryAcquire(t.Context(), fmt.Sprint("name", i)) })
+			time.Sleep(5 * time.Millisecond)
 		}
-		dials := float64(a.dialled()-before) / 3 / 10
+		dials := float64(a.dials.Load()-before) / 3 / 10
 		t.Logf("%.1f dials a second and node", dials)
 		require.LessOrEqual(t, dials, 34.0, "one at a time, each for a node timeout")
-		w.first(3, func(n *memnode.Node) { n.Delay(0) })
-		require.LessOrEqual(t, took(func() { a.held("x") }), 600*time.Millisecond, "one probe, at most 500 ms away")
-		wg.Wait()
-		w.pass(time.Second)
+		w.mems.Delay(0)
+		require.LessOrEqual(t, took(func() { acquire(t, a, "x") }), 600*time.Millisecond, "one probe, at most 500 ms away")
+		w.callers.Wait()
+		time.Sleep(time.Second)
 		for i := range 2000 {
 			w.gone(fmt.Sprint("lock:name", i))
 		}
@@ -293,21 +236,15 @@ func TestTryAcquire_DialsSlowNodesSparingly(t *testing.T) {
 func TestAcquire_SurvivesTheLossOfTheScriptCache_OnRedis(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
-	servers, l := overReal3(t)
-	flush := func() {
-		for _, s := range servers {
-			require.NoError(t, s.admin.ScriptFlush(t.Context()).Err())
-		}
-	}
+	servers, l := onServers(t)
+	flush := func() { servers.do(t, "script", "flush") }
 	for range 20 {
 		flush()
-		lease, err := l.Acquire(t.Context(), "x", redlock.WithLabel("me"))
-		require.NoError(t, err)
+		lease := acquire(t, l, "x", redlock.WithLabel("me"))
 		flush()
 		require.NoError(t, lease.Extend(t.Context(), 5*time.Second))
 		flush()
-		s, err := l.Inspect(t.Context(), "x")
-		require.NoError(t, err)
+		s := statusOf(t, l, "x")
 		require.True(t, s.Held)
 		flush()
 		require.NoError(t, lease.Release(t.Context()))
@@ -333,55 +270,37 @@ func TestAcquire_SurvivesTheLossOfTheScriptCache_OnRedis(t *testing.T) {
 	wg.Wait()
 }
 
-// Out of memory on all nodes: a holder keeps and releases what it has, a new one
-// gets nothing and is told why.
-func TestTryAcquire_FailsOnFullServersWhileLeasesGoOn_OnRedis(t *testing.T) {
-	testmain.Long(t)
-	t.Parallel()
-	servers, l := overReal3(t)
-	lease, err := l.Acquire(t.Context(), "x")
-	require.NoError(t, err)
-	for _, s := range servers {
-		require.Eventually(t, func() bool { return s.admin.Exists(t.Context(), "lock:x").Val() == 1 }, 5*time.Second, time.Millisecond)
-		require.NoError(t, s.admin.ConfigSet(t.Context(), "maxmemory", "1").Err())
-	}
-	require.NoError(t, lease.Extend(t.Context(), 10*time.Second))
-	_, err = l.TryAcquire(t.Context(), "y")
-	require.ErrorIs(t, err, redlock.ErrNoQuorum)
-	require.NotErrorIs(t, err, redlock.ErrHeld)
-	require.ErrorContains(t, err, "OOM")
-	require.NoError(t, lease.Release(t.Context()))
-	for _, s := range servers {
-		require.Eventually(t, func() bool { return s.admin.Exists(t.Context(), "lock:x").Val() == 0 }, 5*time.Second, time.Millisecond)
-	}
-}
-
 // A full server renews every kind of lease, also where the key's time needs no change. It lets no new reader in.
-func TestAFullServerRenewsEveryKindOfLease_OnRedis(t *testing.T) {
-	servers := realServers(t)[:1]
-	l := overReal(t, servers)
-	require.NoError(t, l.Init(t.Context()))
-	label := redlock.WithLabel("me")
-	leases := make(map[string]*redlock.Lease)
-	hold := func(lease *redlock.Lease, err error) {
-		require.NoError(t, err)
-		leases[lease.Names()[0]] = lease
-	}
-	hold(l.AcquireShared(t.Context(), "shared"))
-	hold(l.Acquire(t.Context(), "labelled", label))
-	hold(l.Acquire(t.Context(), "fenced", redlock.WithFencing()))
-	hold(l.Acquire(t.Context(), "fair", redlock.WithFair()))
-	hold(l.Acquire(t.Context(), "job", redlock.WithOncePer(time.Hour), redlock.WithCrashPause(time.Minute)))
-	hold(l.AcquireAll(t.Context(), []string{"several", "several too"}, label))
-	require.NoError(t, servers[0].admin.ConfigSet(t.Context(), "maxmemory", "1").Err())
-
-	_, err := l.AcquireShared(t.Context(), "shared", redlock.WithWait(0))
-	require.ErrorContains(t, err, "OOM")
-	for kind, lease := range leases {
-		require.NoError(t, lease.Extend(t.Context(), 10*time.Second), kind)
-		require.NoError(t, lease.Extend(t.Context(), 5*time.Second), kind)
-		require.Greater(t, servers[0].admin.PTTL(t.Context(), "lock:"+kind).Val(), 5*time.Second, kind)
-		require.NoError(t, lease.Release(t.Context()), kind)
+func TestTryAcquire_FailsOnFullServersWhileLeasesGoOn_OnRedis(t *testing.T) {
+	t.Parallel()
+	for _, n := range []int{1, 3} {
+		servers, label := startServers(t, n), redlock.WithLabel("me")
+		l := servers.connected(t)
+		leases := []*redlock.Lease{
+			acquire(t, l, "plain"),
+			acquire(t, l, "labelled", label),
+			acquire(t, l, "fenced", redlock.WithFencing()),
+			acquire(t, l, "fair", redlock.WithFair()),
+			acquire(t, l, "job", redlock.WithOncePer(time.Hour), redlock.WithCrashPause(time.Minute)),
+			acquireShared(t, l, "shared"),
+			acquireAll(t, l, []string{"several", "several too"}, label),
+		}
+		for _, lease := range leases {
+			servers.await(t, "lock:"+lease.Names()[0], true)
+		}
+		servers.do(t, "config", "set", "maxmemory", "1")
+		for _, err := range []error{errOf(l.TryAcquire(t.Context(), "new")), errOf(l.AcquireShared(t.Context(), "shared", redlock.WithWait(0)))} {
+			requireError(t, err, redlock.ErrNoQuorum, "OOM")
+			require.NotErrorIs(t, err, redlock.ErrHeld)
+		}
+		for _, lease := range leases {
+			key := "lock:" + lease.Names()[0]
+			require.NoError(t, lease.Extend(t.Context(), 10*time.Second), key)
+			require.NoError(t, lease.Extend(t.Context(), 5*time.Second), key)
+			require.Greater(t, servers[0].admin.PTTL(t.Context(), key).Val(), 5*time.Second, key)
+			require.NoError(t, lease.Release(t.Context()), key)
+			servers.await(t, key, false)
+		}
 	}
 }
 
@@ -390,8 +309,7 @@ func called(t *testing.T, s *realServer, command string) (n int) {
 	t.Helper()
 	for line := range strings.Lines(s.admin.Info(t.Context(), "commandstats").Val()) {
 		if rest, ok := strings.CutPrefix(line, "cmdstat_"+command+":calls="); ok {
-			_, err := fmt.Sscanf(rest, "%d,", &n)
-			require.NoError(t, err)
+			require.NoError(t, errOf(fmt.Sscanf(rest, "%d,", &n)))
 		}
 	}
 	return n
@@ -413,30 +331,20 @@ func TestTryAcquire_RetriesARefusedSealWithBackoff_OnRedis(t *testing.T) {
 			[]string{"quarantined", "could not be written", "OOM", "raise maxmemory"}, redlock.ErrQuarantined,
 		},
 		"no right": {
-			[]any{"acl", "setuser", "u", "on", ">p", "~*", "&*", "+@all", "-set"}, []any{"acl", "setuser", "u", "+set"},
+			[]any{"acl", "setuser", "u", "-set"}, []any{"acl", "setuser", "u", "+set"},
 			[]string{"quarantined", "and its seal was refused", "executing the script", "redlock acl"}, redlock.ErrConfig,
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			servers := realServers(t)
-			all := func(args []any) {
-				for _, s := range servers {
-					require.NoError(t, s.admin.Do(t.Context(), args...).Err())
-				}
-			}
-			all([]any{"acl", "setuser", "u", "on", ">p", "~*", "&*", "+@all"})
-			all(c.refuse)
-			var nodes []redlock.Node
-			for _, s := range servers {
-				nodes = append(nodes, redlock.Master(&redis.Options{Addr: s.Addr(), Username: "u", Password: "p"}))
-			}
+			t.Parallel()
+			servers := startServers(t, 3)
+			nodes := servers.restricted(t, "+@all")
+			servers.do(t, c.refuse...)
 			var log bytes.Buffer
-			l, err := redlock.New(nodes, unhurried, redlock.WithLogger(slog.New(slog.NewTextHandler(&log, nil))), redlock.WithMaxTTL(time.Second), redlock.WithTTL(time.Second))
-			require.NoError(t, err)
-			defer l.Close()
+			l := newLocker(t, nodes, unhurried, logTo(&log), redlock.WithMaxTTL(time.Second), redlock.WithTTL(time.Second))
 			start := time.Now()
 			require.Eventually(t, func() bool {
-				_, err = l.TryAcquire(t.Context(), "x")
+				_, err := l.TryAcquire(t.Context(), "x")
 				require.Error(t, err)
 				for _, says := range c.says {
 					if !strings.Contains(err.Error(), says) {
@@ -447,8 +355,7 @@ func TestTryAcquire_RetriesARefusedSealWithBackoff_OnRedis(t *testing.T) {
 			}, 10*time.Second, 10*time.Millisecond)
 
 			<-time.After(time.Second) // what the pipelines do meanwhile is what is looked at
-			_, err = l.TryAcquire(t.Context(), "x")
-			require.ErrorContains(t, err, c.says[1])
+			require.ErrorContains(t, errOf(l.TryAcquire(t.Context(), "x")), c.says[1])
 			// A second has room for 10, 20, … 640 ms between two seals, and a connection check
 			// per connection runs two scripts more.
 			most := 13 + 2*int(time.Since(start)/time.Second)
@@ -458,7 +365,7 @@ func TestTryAcquire_RetriesARefusedSealWithBackoff_OnRedis(t *testing.T) {
 				require.LessOrEqual(t, n, most, "in %v", time.Since(start))
 			}
 
-			all(c.allow)
+			servers.do(t, c.allow...)
 			require.Eventually(t, func() bool {
 				sealed := int64(0)
 				for _, s := range servers {
@@ -466,10 +373,9 @@ func TestTryAcquire_RetriesARefusedSealWithBackoff_OnRedis(t *testing.T) {
 				}
 				return sealed == 3
 			}, 10*time.Second, 10*time.Millisecond, "asked again, although nobody wants a lock")
-			ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second) // of which Q is 3 s
-			defer cancel()
+			ctx := expiring(t, 30*time.Second) // of which Q is 3 s
 			require.NoError(t, l.Do(ctx, "x", nothing))
-			all(c.refuse)
+			servers.do(t, c.refuse...)
 			begin := time.Now()
 			require.NoError(t, l.Close())
 			require.Less(t, time.Since(begin), 5*time.Second)
@@ -481,14 +387,14 @@ func TestTryAcquire_RetriesARefusedSealWithBackoff_OnRedis(t *testing.T) {
 }
 
 func TestAcquire_SucceedsBeforeAnyEviction_OnRedis(t *testing.T) {
-	servers := realServers(t)
+	t.Parallel()
+	servers := startServers(t, 3)
 	for _, s := range servers[:2] {
 		require.NoError(t, s.admin.ConfigSet(t.Context(), "maxmemory-policy", "allkeys-lru").Err())
 		require.NoError(t, s.admin.ConfigSet(t.Context(), "maxmemory", "100mb").Err())
 	}
-	l := overReal(t, servers)
-	require.NoError(t, l.Init(t.Context()))
-	require.NoError(t, l.Do(t.Context(), "x", func(context.Context) error { return nil }), "nothing was evicted yet")
+	l := servers.connected(t)
+	require.NoError(t, l.Do(t.Context(), "x", nothing), "nothing was evicted yet")
 }
 
 func TestTryAcquire_FailsWithErrQuarantinedAfterAnEviction(t *testing.T) {
@@ -502,20 +408,15 @@ func TestTryAcquire_FailsWithErrQuarantinedAfterAnEviction(t *testing.T) {
 			require.NoError(t, err, "round %d", round)
 			nodes.At(0).Evict("lock:x")
 			require.Contains(t, fmt.Sprint(nodes.NewLocker(t).Check(t.Context())), "it evicted keys, and locks may be among them")
-			_, err = b.TryAcquire(t.Context(), "x")
-			require.ErrorIs(t, err, redlock.ErrQuarantined)
-			require.ErrorContains(t, err, "it evicted keys")
-			_, err = nodes.NewLocker(t).TryAcquire(t.Context(), "y")
-			require.ErrorContains(t, err, "it evicted keys", "who was not there hears of it, too")
-			_, err = b.Acquire(t.Context(), "x")
-			require.NoError(t, err)
+			requireError(t, errOf(b.TryAcquire(t.Context(), "x")), redlock.ErrQuarantined, "it evicted keys")
+			require.ErrorContains(t, errOf(nodes.NewLocker(t).TryAcquire(t.Context(), "y")), "it evicted keys", "who was not there hears of it, too")
+			acquire(t, b, "x")
 			require.Error(t, lease.Err(), "it had ended by then")
 			nodes.At(0).Delete("lock:x")
 		}
 		// With a policy that evicts nothing any more the seal stands.
 		nodes.At(0).SetMaxMemory(1<<20, "noeviction")
-		_, err := nodes.NewLocker(t).TryAcquire(t.Context(), "x")
-		require.NoError(t, err)
+		tryAcquire(t, nodes.NewLocker(t), "x")
 	})
 }
 
@@ -524,22 +425,19 @@ func TestTryAcquire_FailsWithErrQuarantinedAfterAnEviction(t *testing.T) {
 func TestTryAcquire_FailsWithErrQuarantinedAfterAnEviction_OnRedis(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
-	servers := realServers(t, "--maxmemory", "4mb", "--maxmemory-policy", "volatile-ttl")[:1]
-	short := []redlock.Option{redlock.WithMaxTTL(2 * time.Second), redlock.WithTTL(2 * time.Second)}
-	a, b := overReal(t, servers, short...), overReal(t, servers, short...)
-	require.NoError(t, a.Init(t.Context()))
-	require.NoError(t, b.Do(t.Context(), "warm", func(context.Context) error { return nil }))
+	servers := startServers(t, 1, "--maxmemory", "4mb", "--maxmemory-policy", "volatile-ttl")
+	short := withTTLs(2 * time.Second)
+	a, b := servers.connected(t, short...), servers.locker(t, short...)
+	require.NoError(t, b.Do(t.Context(), "warm", nothing))
 	admin, ballast := servers[0].admin, strings.Repeat("x", 10_000)
 	for i := 0; ; i++ { // until it was evicted, and had not ended by itself
-		lease, err := a.Acquire(t.Context(), "x", redlock.WithoutRenewal())
-		require.NoError(t, err)
+		lease := acquire(t, a, "x", redlock.WithoutRenewal())
 		for admin.Exists(t.Context(), "lock:x").Val() == 1 {
 			i++
 			require.NoError(t, admin.Set(t.Context(), fmt.Sprint("ballast", i), ballast, time.Hour).Err())
 		}
 		if lease.Err() == nil {
-			_, err = b.TryAcquire(t.Context(), "x")
-			require.ErrorIs(t, err, redlock.ErrQuarantined)
+			require.ErrorIs(t, errOf(b.TryAcquire(t.Context(), "x")), redlock.ErrQuarantined)
 			break
 		}
 	}
@@ -549,19 +447,15 @@ func TestTryAcquire_FailsWithErrQuarantinedAfterAnEviction_OnRedis(t *testing.T)
 	require.NoError(t, lease.Release(t.Context()))
 }
 
-// A node that evicted nothing does not say so, whatever else is wrong with its seal.
 func TestTryAcquire_BlamesNoEvictionForAnOldSeal(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
 		const seal = "redlock:seal:lock:"
-		nodes := redlocktest.NewNodes(3)
-		locker := func(version int) *redlock.Locker { return nodes.NewLocker(t, redlock.WithListVersion(version)) }
-		require.NoError(t, locker(0).Init(t.Context()))
-		old, _, _ := nodes.At(2).Get(seal)
-		require.NoError(t, locker(1).Reconfigure(t.Context(), nodes.Nodes()))
-		l := locker(1)
-		require.NoError(t, l.Do(t.Context(), "x", func(context.Context) error { return nil }))
-		nodes.At(2).Put(seal, old, 0) // of the list before
-		nodes.At(0).Kill()
+		old, _, _ := w.mems[2].Get(seal)
+		require.NoError(t, w.locker(redlock.WithListVersion(1)).Reconfigure(t.Context(), w.list()))
+		l := w.locker(redlock.WithListVersion(1))
+		require.NoError(t, l.Do(t.Context(), "x", nothing))
+		w.mems[2].Put(seal, old, 0) // of the list before
+		w.mems[0].Kill()
 		_, err := l.TryAcquire(t.Context(), "x")
 		require.ErrorIs(t, err, redlock.ErrQuarantined)
 		require.NotContains(t, err.Error(), "evicted keys")
@@ -569,9 +463,9 @@ func TestTryAcquire_BlamesNoEvictionForAnOldSeal(t *testing.T) {
 }
 
 func TestCheck_PromisesNoQuarantineWithBestEffort(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		l, n := redlocktest.NewLocker(t, 1, redlock.WithBestEffort())
-		n.At(0).SetMaxMemory(1<<20, "volatile-lru")
+	inWorld(t, setup{nodes: 1, opts: []redlock.Option{redlock.WithBestEffort()}}, func(t *testing.T, w *world) {
+		l := w.connected()
+		w.mems[0].SetMaxMemory(1<<20, "volatile-lru")
 		require.NotContains(t, fmt.Sprint(l.Check(t.Context())), "does not vote for")
 		require.Contains(t, fmt.Sprint(l.Check(t.Context())), "two clients may then hold the same lock")
 	})

@@ -16,16 +16,8 @@ import (
 
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/core/backend"
-	"github.com/redlock-go/redlock/internal/memnode"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 )
-
-// wrongClock is a host's whose clock is off.
-type wrongClock time.Duration
-
-func (c wrongClock) Now() time.Time { return time.Now().Add(time.Duration(c)) }
-
-func (wrongClock) AfterFunc(d time.Duration, f func()) func() bool { return time.AfterFunc(d, f).Stop }
 
 // job counts its runs, and those at the same time.
 type job struct{ runs, now, most atomic.Int32 }
@@ -47,19 +39,17 @@ const day = 24 * time.Hour
 // Twenty hosts start a daily job within ten minutes, on clocks that are hours apart, while a node is away or comes
 // back without its memory: it runs once a day.
 func TestWithOncePer_RunsOnceADayOnTwentyHosts(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		mems := locktest.InitialisedNodes(t, 3)
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
 		var hosts []*redlock.Locker
 		for i := range 20 {
-			hosts = append(hosts, locktest.OverMem(t, mems, locktest.NoLog, redlock.WithClock(wrongClock(time.Duration(i-10)*time.Hour))))
+			hosts = append(hosts, w.locker(redlock.WithClock(wrongClock(time.Duration(i-10)*time.Hour))))
 		}
 		rnd := rand.New(rand.NewPCG(1, 2))
 		for day := range 5 {
 			var j job
-			var all sync.WaitGroup
 			for _, l := range hosts {
 				late, takes := time.Duration(rnd.Int64N(int64(10*time.Minute))), time.Duration(rnd.Int64N(int64(time.Minute)))
-				all.Go(func() {
+				w.callers.Go(func() {
 					time.Sleep(late)
 					err := l.Do(t.Context(), "nightly", func(ctx context.Context) error { return j.run(ctx, takes) }, redlock.WithOncePer(12*time.Hour))
 					if err != nil {
@@ -68,81 +58,81 @@ func TestWithOncePer_RunsOnceADayOnTwentyHosts(t *testing.T) {
 				})
 			}
 			for range 3 { // one after the other, so that each has its turn
-				for _, m := range mems {
+				for _, m := range w.mems {
 					time.Sleep(time.Minute)
 					m.Kill()
 					time.Sleep(15 * time.Second)
 					m.Forget()
 				}
 			}
-			all.Wait()
+			w.callers.Wait()
 			require.EqualValues(t, 1, j.runs.Load(), "day %d", day)
 			time.Sleep(23 * time.Hour)
 		}
 	})
 }
 
-// Who comes while the job runs does not wait for its end, also where both came at once.
 func TestWithOncePer_DoesNotWaitForTheRun(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		mems := locktest.InitialisedNodes(t, 3)
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
 		began := time.Now()
 		var j job
-		var all sync.WaitGroup
 		for range 5 {
-			l := locktest.OverMem(t, mems)
-			all.Go(func() {
+			l := w.locker()
+			w.callers.Go(func() {
 				err := l.Do(t.Context(), "job", func(ctx context.Context) error { return j.run(ctx, time.Hour) }, redlock.WithOncePer(time.Hour), redlock.WithLabel("host 1: backup"))
 				if err == nil {
 					return
 				}
-				done, ok := errors.AsType[*redlock.DoneError](err)
-				require.True(t, ok, "%v", err)
+				done := requireAs[*redlock.DoneError](t, err)
 				require.Less(t, time.Since(began), 5*time.Second)
 				require.WithinDuration(t, began, done.Since, time.Second)
 				require.Equal(t, "host 1: backup", done.Label)
 				require.InDelta(t, time.Hour, done.RetryAfter, float64(5*time.Second))
 			})
 		}
-		all.Wait()
+		w.callers.Wait()
 		require.EqualValues(t, 1, j.runs.Load())
 	})
 }
 
 func TestWithOncePer_RepeatsACrashedRunOnlyWithRerun(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		require.ErrorIs(t, crashed(t), redlock.ErrDone, "not before the next period")
-		require.NoError(t, crashed(t, redlock.WithRerun()), "the next who comes")
-	})
+	for want, opts := range map[error][]redlock.Option{redlock.ErrDone: nil, nil: {redlock.WithRerun()}} {
+		inWorld(t, setup{opts: append(opts, redlock.WithOncePer(12*time.Hour))}, func(t *testing.T, w *world) {
+			host := w.locker()
+			acquire(t, host, "job")
+			time.Sleep(10 * time.Second)
+			require.NoError(t, host.Close(), "which releases nothing")
+			time.Sleep(time.Minute)
+			require.ErrorIs(t, runJob(t, w.locker(), nil), want)
+		})
+	}
 }
 
 // A host stands still for longer than its TTL at each of its requests in turn, while a second host wants the job.
 func TestWithOncePer_RunsOnceBesideAPausedHost(t *testing.T) {
 	for request := range 8 {
 		for _, nodes := range []int{1, 3} {
-			synctest.Test(t, func(t *testing.T) {
-				mems := locktest.InitialisedNodes(t, nodes)
+			inWorld(t, setup{nodes: nodes}, func(t *testing.T, w *world) {
 				until := sync.OnceValue(func() time.Time { return time.Now().Add(15 * time.Second) })
 				passed := make([]atomic.Int32, nodes)
-				paused := locktest.Through(t, mems, func(node int, calls []backend.Call, replies []backend.Reply, next locktest.Run) error {
+				paused := w.through(func(b batch) error {
 					stall := func() {
-						if calls[0].Op != backend.Hello && int(passed[node].Add(1)) > request {
+						if b.calls[0].Op != backend.Hello && int(passed[b.node].Add(1)) > request {
 							time.Sleep(time.Until(until()))
 						}
 					}
 					stall()
 					defer stall()
-					return next(calls, replies)
+					return b.send()
 				})
 				var j job
-				var hosts sync.WaitGroup
-				for i, l := range []*redlock.Locker{paused, locktest.OverMem(t, mems)} {
-					hosts.Go(func() {
+				for i, l := range []*redlock.Locker{paused, w.locker()} {
+					w.callers.Go(func() {
 						time.Sleep(time.Duration(i) * time.Second)
 						_ = l.Do(t.Context(), "job", func(ctx context.Context) error { return j.run(ctx, 0) }, redlock.WithOncePer(time.Hour))
 					})
 				}
-				hosts.Wait()
+				w.callers.Wait()
 				require.EqualValues(t, 1, j.runs.Load(), "request %d, %d nodes", request, nodes)
 			})
 		}
@@ -152,20 +142,18 @@ func TestWithOncePer_RunsOnceBesideAPausedHost(t *testing.T) {
 // Nodes that lose the run one after the other get it back from whoever looks. This is the guard
 // that TestWithOncePer_RunsOnceADayOnTwentyHosts is not sure to need.
 func TestWithOncePer_OutlivesNodesThatLoseTheirData(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		mems := locktest.InitialisedNodes(t, 3)
-		l := locktest.OverMem(t, mems, locktest.NoLog)
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
+		l := w.locker()
 		try := func() error {
-			return l.Do(t.Context(), "job", func(context.Context) error { return nil }, redlock.WithOncePer(time.Hour))
+			return l.Do(t.Context(), "job", nothing, redlock.WithOncePer(time.Hour))
 		}
 		require.NoError(t, try())
-		for _, m := range mems {
+		for _, m := range w.mems {
 			m.Forget()
 			time.Sleep(locktest.NodesOf(l).Deployment.Quarantine + time.Second)
 			require.ErrorIs(t, try(), redlock.ErrDone)
 		}
-		mems[0].Forget()
-		mems[1].Forget()
+		w.mems[:2].Forget()
 		time.Sleep(time.Second)
 		require.ErrorIs(t, l.Do(t.Context(), "job", nil, redlock.WithOncePer(time.Hour)), redlock.ErrDone, "one that remembers is enough")
 		time.Sleep(time.Hour)
@@ -173,33 +161,23 @@ func TestWithOncePer_OutlivesNodesThatLoseTheirData(t *testing.T) {
 	})
 }
 
-// What once does not promise: when all nodes forget between two looks, or a majority does and the others are away by
-// the next one, the job runs again.
+// All nodes lose the record between two reads, or a majority does and the others are down at the next one.
 func TestWithOncePer_RunsAgainWhenAllCopiesAreLost(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		for _, forget := range []int{3, 2} {
-			mems := locktest.InitialisedNodes(t, 3)
-			l := locktest.OverMem(t, mems, locktest.NoLog)
+	for _, forget := range []int{3, 2} {
+		inWorld(t, setup{}, func(t *testing.T, w *world) {
+			l := w.locker()
 			try := func(name string, opts ...redlock.LockOption) error {
-				return l.Do(t.Context(), name, func(context.Context) error { return nil }, opts...)
+				return l.Do(t.Context(), name, nothing, opts...)
 			}
 			require.NoError(t, try("job", redlock.WithOncePer(time.Hour)))
-			for _, m := range mems[:forget] {
-				m.Forget()
-			}
+			w.mems[:forget].Forget()
 			require.NoError(t, try("another"))
 			time.Sleep(time.Minute) // the last quarantine is over
 			if forget == 2 {
-				mems[2].Kill()
+				w.mems[2].Kill()
 			}
 			require.NoError(t, try("job", redlock.WithOncePer(time.Hour)), "%d forgot", forget)
-		}
-	})
-}
-
-func remove(mems []*memnode.Node, key string) {
-	for _, m := range mems {
-		m.Delete(key)
+		})
 	}
 }
 
@@ -207,29 +185,23 @@ func remove(mems []*memnode.Node, key string) {
 func TestWithOncePer_DependsOnRecordsAndClocks(t *testing.T) {
 	const key = backend.RunPrefix + "lock:job"
 	for name, c := range map[string]struct {
-		spoil func(mems []*memnode.Node)
+		spoil func(mems memNodes)
 		after time.Duration
 		want  error // of the next who comes
 	}{
-		"nothing":             {func([]*memnode.Node) {}, time.Minute, redlock.ErrDone},
-		"the next day":        {func([]*memnode.Node) {}, time.Hour + time.Minute, nil},
-		"marks deleted":       {func(mems []*memnode.Node) { remove(mems, key) }, time.Minute, nil},
-		"clock forward":       {func(mems []*memnode.Node) { mems[0].StepClock(time.Hour); remove(mems[1:], key) }, time.Minute, nil},
-		"one clock set back":  {func(mems []*memnode.Node) { mems[0].StepClock(-time.Hour) }, time.Hour + time.Minute, nil},
-		"two clocks set back": {func(mems []*memnode.Node) { mems[0].StepClock(-time.Hour); mems[1].StepClock(-time.Hour) }, time.Hour + time.Minute, redlock.ErrDone},
+		"nothing":             {func(memNodes) {}, time.Minute, redlock.ErrDone},
+		"the next day":        {func(memNodes) {}, time.Hour + time.Minute, nil},
+		"marks deleted":       {func(mems memNodes) { mems.Delete(key) }, time.Minute, nil},
+		"clock forward":       {func(mems memNodes) { mems[0].StepClock(time.Hour); mems[1:].Delete(key) }, time.Minute, nil},
+		"one clock set back":  {func(mems memNodes) { mems[0].StepClock(-time.Hour) }, time.Hour + time.Minute, nil},
+		"two clocks set back": {func(mems memNodes) { mems[0].StepClock(-time.Hour); mems[1].StepClock(-time.Hour) }, time.Hour + time.Minute, redlock.ErrDone},
 	} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				mems := locktest.InitialisedNodes(t, 3)
-				l := locktest.OverMem(t, mems, locktest.NoLog)
-				lease, err := l.TryAcquire(t.Context(), "job", redlock.WithOncePer(time.Hour))
-				require.NoError(t, err)
-				require.NoError(t, lease.Release(t.Context()))
-				c.spoil(mems)
-				time.Sleep(c.after)
-				_, err = l.TryAcquire(t.Context(), "job", redlock.WithOncePer(time.Hour))
-				require.ErrorIs(t, err, c.want)
-			})
+		inCase(t, name, setup{}, func(t *testing.T, w *world) {
+			l := w.locker()
+			require.NoError(t, tryAcquire(t, l, "job", redlock.WithOncePer(time.Hour)).Release(t.Context()))
+			c.spoil(w.mems)
+			time.Sleep(c.after)
+			require.ErrorIs(t, errOf(l.TryAcquire(t.Context(), "job", redlock.WithOncePer(time.Hour))), c.want)
 		})
 	}
 }
@@ -237,26 +209,22 @@ func TestWithOncePer_DependsOnRecordsAndClocks(t *testing.T) {
 // A mark on a minority may be taken back, since its writer could not begin. So it turns nobody away who
 // waits for the lock.
 func TestWithOncePer_WaitsWhereAMinorityShowsARun(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		mems := locktest.InitialisedNodes(t, 3)
-		l := locktest.OverMem(t, mems)
-		busy, err := l.TryAcquire(t.Context(), "job")
-		require.NoError(t, err)
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
+		l := w.locker()
+		busy := tryAcquire(t, l, "job")
 		const key = backend.RunPrefix + "lock:job"
-		mems[0].Put(key, "somebody", time.Hour)
+		w.mems[0].Put(key, "somebody", time.Hour)
 		time.AfterFunc(5*time.Second, func() {
-			mems[0].Delete(key)
+			w.mems[0].Delete(key)
 			_ = busy.Release(t.Context())
 		})
-		lease, err := l.Acquire(t.Context(), "job", redlock.WithOncePer(time.Hour))
-		require.NoError(t, err)
-		require.NoError(t, lease.Release(t.Context()))
+		require.NoError(t, acquire(t, l, "job", redlock.WithOncePer(time.Hour)).Release(t.Context()))
 	})
 }
 
 func TestWithOncePer_RefusesOtherKindsAndBadPeriods(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		l := locktest.OverMem(t, locktest.InitialisedNodes(t, 1))
+	inWorld(t, setup{nodes: 1}, func(t *testing.T, w *world) {
+		l := w.locker()
 		once := redlock.WithOncePer(time.Hour)
 		_, all := l.AcquireAll(t.Context(), []string{"a", "b"}, once)
 		_, shared := l.AcquireShared(t.Context(), "a", once)
@@ -278,24 +246,19 @@ func TestWithOncePer_RefusesOtherKindsAndBadPeriods(t *testing.T) {
 
 // A client that knows of no periods writes no mark and heeds none; the lock holds between the two.
 func TestWithOncePer_SharesTheLockWithAnOlderClient(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		mems := locktest.InitialisedNodes(t, 3)
-		newer, older := locktest.OverMem(t, mems), locktest.OverMem(t, mems)
-		lease, err := newer.TryAcquire(t.Context(), "job", redlock.WithOncePer(time.Hour), redlock.WithLabel("host 1"))
-		require.NoError(t, err)
-		_, err = older.TryAcquire(t.Context(), "job")
-		require.ErrorIs(t, err, redlock.ErrHeld)
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
+		newer, older := w.locker(), w.locker()
+		lease := tryAcquire(t, newer, "job", redlock.WithOncePer(time.Hour), redlock.WithLabel("host 1"))
+		require.ErrorIs(t, errOf(older.TryAcquire(t.Context(), "job")), redlock.ErrHeld)
 		require.NoError(t, lease.Release(t.Context()))
-		for _, m := range mems {
+		for _, m := range w.mems {
 			value, ttl, ok := m.Get("redlock:r:lock:job")
 			require.True(t, ok)
 			require.Regexp(t, `^[0-9a-f-]{36} host 1$`, value)
 			require.InDelta(t, time.Hour, ttl, float64(time.Second))
 		}
-		lease, err = older.TryAcquire(t.Context(), "job")
-		require.NoError(t, err)
-		_, err = newer.TryAcquire(t.Context(), "job", redlock.WithOncePer(time.Hour))
-		require.ErrorIs(t, err, redlock.ErrDone)
+		lease = tryAcquire(t, older, "job")
+		require.ErrorIs(t, errOf(newer.TryAcquire(t.Context(), "job", redlock.WithOncePer(time.Hour))), redlock.ErrDone)
 		require.NoError(t, lease.Release(t.Context()))
 	})
 }
@@ -313,26 +276,24 @@ func TestWithOncePer_ReportsADroppedRun(t *testing.T) {
 		"a run by hand in the evening": {12 * hour, []time.Duration{8 * hour}, true},
 		"a run by hand at night":       {12 * hour, []time.Duration{24 * hour, 3 * hour}, true},
 	} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				l, now := locktest.OverMem(t, locktest.InitialisedNodes(t, 3), redlock.WithOncePer(c.period)), time.Now().Add(2*day)
-				for _, before := range c.runs {
-					time.Sleep(time.Until(now.Add(-before)))
-					require.NoError(t, runJob(t, l, nil))
-				}
-				time.Sleep(time.Until(now))
-				done := requireDone(t, runJob(t, l, nil))
-				require.Equal(t, c.want, done.OffSchedule)
-				require.Equal(t, c.want, strings.Contains(done.Error(), "WithSchedule"))
-			})
+		inCase(t, name, setup{}, func(t *testing.T, w *world) {
+			l, now := w.locker(redlock.WithOncePer(c.period)), time.Now().Add(2*day)
+			for _, before := range c.runs {
+				time.Sleep(time.Until(now.Add(-before)))
+				require.NoError(t, runJob(t, l, nil))
+			}
+			time.Sleep(time.Until(now))
+			done := requireDone(t, runJob(t, l, nil))
+			require.Equal(t, c.want, done.OffSchedule)
+			require.Equal(t, c.want, strings.Contains(done.Error(), "WithSchedule"))
 		})
 	}
 }
 
 // A period that limits how often a frequent caller runs a job drops nothing that was due.
 func TestWithOncePer_ReportsNothingToAFrequentCaller(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		l := locktest.OverMem(t, locktest.InitialisedNodes(t, 3), redlock.WithOncePer(time.Hour))
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
+		l := w.locker(redlock.WithOncePer(time.Hour))
 		for range 50 {
 			if err := runJob(t, l, nil); err != nil {
 				require.False(t, requireDone(t, err).OffSchedule)
@@ -345,13 +306,12 @@ func TestWithOncePer_ReportsNothingToAFrequentCaller(t *testing.T) {
 
 func TestWithOncePer_AppliesAShorterPeriodAtOnce(t *testing.T) {
 	for _, older := range []bool{false, true} {
-		synctest.Test(t, func(t *testing.T) {
-			mems := locktest.InitialisedNodes(t, 3)
-			l := locktest.OverMem(t, mems)
+		inWorld(t, setup{}, func(t *testing.T, w *world) {
+			l := w.locker()
 			require.NoError(t, runJob(t, l, nil, redlock.WithOncePer(15*day)))
 			synctest.Wait()
 			if older { // an older client writes the marker alone
-				remove(mems, backend.HistoryPrefix+"lock:job")
+				w.mems.Delete(backend.HistoryPrefix + "lock:job")
 			}
 			time.Sleep(time.Minute)
 			require.Equal(t, 59*time.Minute, requireDone(t, runJob(t, l, nil, redlock.WithOncePer(time.Hour))).RetryAfter)
@@ -370,9 +330,8 @@ func TestWithOncePer_AppliesAShorterPeriodAtOnce(t *testing.T) {
 
 // With WithRerun a run that fails does not count, and one that ends well counts from its beginning.
 func TestWithRerun_RepeatsUntilARunSucceeds(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		mems := locktest.InitialisedNodes(t, 3)
-		l, other := locktest.OverMem(t, mems), locktest.OverMem(t, mems)
+	inWorld(t, setup{ttl: 5 * time.Minute}, func(t *testing.T, w *world) {
+		l, other := w.locker(), w.locker()
 		opts := []redlock.LockOption{redlock.WithOncePer(time.Hour), redlock.WithRerun()}
 		broken := errors.New("disk full")
 		require.ErrorIs(t, l.Do(t.Context(), "job", func(context.Context) error { return broken }, opts...), broken)
@@ -384,53 +343,42 @@ func TestWithRerun_RepeatsUntilARunSucceeds(t *testing.T) {
 		time.Sleep(41 * time.Minute)
 		require.NoError(t, l.Do(t.Context(), "job", work, opts...))
 
-		lease, err := l.Acquire(t.Context(), "long", opts...)
-		require.NoError(t, err)
+		lease := acquire(t, l, "long", opts...)
 		time.Sleep(2 * time.Hour)
 		require.NoError(t, lease.MarkDone(t.Context()), "its period is over")
 		require.NoError(t, lease.Release(t.Context()))
-		_, err = other.TryAcquire(t.Context(), "long", opts...)
-		require.NoError(t, err)
+		tryAcquire(t, other, "long", opts...)
 	})
 }
 
 // A run that succeeds after its period is over is not repeated by the hosts that have waited for it since.
 func TestWithRerun_RepeatsNoLongRunThatSucceeded(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		mems := locktest.InitialisedNodes(t, 3)
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
 		var j job
-		var hosts sync.WaitGroup
 		for range 3 {
-			l := locktest.OverMem(t, mems, redlock.WithOncePer(time.Minute), redlock.WithRerun())
-			hosts.Go(func() {
+			l := w.locker(redlock.WithOncePer(time.Minute), redlock.WithRerun())
+			w.callers.Go(func() {
 				_ = l.Do(t.Context(), "job", func(ctx context.Context) error { return j.run(ctx, 5*time.Minute) })
 			})
 			time.Sleep(time.Second)
 		}
-		hosts.Wait()
+		w.callers.Wait()
 		require.EqualValues(t, 1, j.runs.Load())
 	})
 }
 
-// What takes a run back is for who did nothing.
 func TestUnmark_WithdrawsTheRun(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		mems := locktest.InitialisedNodes(t, 3)
-		l := locktest.OverMem(t, mems, locktest.NoLog)
-		lease, err := l.TryAcquire(t.Context(), "job", redlock.WithOncePer(time.Hour))
-		require.NoError(t, err)
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
+		l := w.locker()
+		lease := tryAcquire(t, l, "job", redlock.WithOncePer(time.Hour))
 		require.NoError(t, lease.MarkDone(t.Context()))
 		require.NoError(t, lease.Unmark(t.Context()))
 		require.NoError(t, lease.Release(t.Context()))
-		lease, err = l.TryAcquire(t.Context(), "job", redlock.WithOncePer(time.Hour))
-		require.NoError(t, err)
-		mems[0].Hang()
-		mems[1].Hang()
-		err = lease.Unmark(t.Context())
-		require.ErrorIs(t, err, redlock.ErrNoQuorum)
-		require.ErrorContains(t, err, "mem0")
-		mems[0].Resume()
-		mems[1].Resume()
+		lease = tryAcquire(t, l, "job", redlock.WithOncePer(time.Hour))
+		w.mems[:2].Hang()
+		err := lease.Unmark(t.Context())
+		requireError(t, err, redlock.ErrNoQuorum, "mem0")
+		w.mems[:2].Resume()
 		time.Sleep(time.Second)
 		require.NoError(t, lease.Release(t.Context()))
 		require.ErrorIs(t, lease.Unmark(t.Context()), redlock.ErrReleased)
@@ -449,8 +397,8 @@ func outcomes(job redlock.JobStatus) (all []redlock.Outcome) {
 }
 
 func TestUnmark_WorksInsideDo(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		l := locktest.OverMem(t, locktest.InitialisedNodes(t, 3), redlock.WithOncePer(day), redlock.WithRerun())
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
+		l := w.locker(redlock.WithOncePer(day), redlock.WithRerun())
 		require.NoError(t, l.Do(t.Context(), "job", func(ctx context.Context) error {
 			lease, _ := redlock.FromContext(ctx)
 			return lease.Unmark(ctx)
@@ -462,17 +410,15 @@ func TestUnmark_WorksInsideDo(t *testing.T) {
 
 // A node that missed an Unmark, or got a copy of the run behind it, turns nobody away.
 func TestUnmark_OutranksAStaleNode(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		mems := locktest.InitialisedNodes(t, 3)
-		l, once := locktest.OverMem(t, mems, locktest.NoLog), redlock.WithOncePer(day)
-		lease, err := l.Acquire(t.Context(), "job", once)
-		require.NoError(t, err)
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
+		l, once := w.locker(), redlock.WithOncePer(day)
+		lease := acquire(t, l, "job", once)
 		synctest.Wait() // Acquire returns with a majority, which need not include this node
-		mems[2].Kill()
+		w.mems[2].Kill()
 		require.NoError(t, errors.Join(lease.Unmark(t.Context()), lease.Release(t.Context())))
-		mems[2].Start()
+		w.mems[2].Start()
 		time.Sleep(time.Hour)
-		require.Contains(t, mems[2].Keys(), backend.RunPrefix+"lock:job")
+		require.Contains(t, w.mems[2].Keys(), backend.RunPrefix+"lock:job")
 		require.NoError(t, runJob(t, l, nil, once))
 	})
 }
@@ -487,17 +433,15 @@ var steps = map[string]func() redlock.LockOption{
 // A node that was away shows a run whose withdrawal the others have long dropped from their history.
 func TestUnmark_OutlastsTheHistory(t *testing.T) {
 	for _, step := range []string{"period", "tick"} {
-		synctest.Test(t, func(t *testing.T) {
-			mems := locktest.InitialisedNodes(t, 3)
-			l, once := locktest.OverMem(t, mems, locktest.NoLog), steps[step]()
+		inWorld(t, setup{}, func(t *testing.T, w *world) {
+			l, once := w.locker(), steps[step]()
 			for range 30 {
-				lease, err := l.Acquire(t.Context(), "job", once)
-				require.NoError(t, err)
-				mems[2].Kill()
+				lease := acquire(t, l, "job", once)
+				w.mems[2].Kill()
 				require.NoError(t, errors.Join(lease.Unmark(t.Context()), lease.Release(t.Context())))
 			}
-			mems[2].Start()
-			awaitQuarantine(t, mems)
+			w.mems[2].Start()
+			w.awaitQuarantine()
 			require.NoError(t, runJob(t, l, nil, once), step)
 		})
 	}
@@ -505,8 +449,8 @@ func TestUnmark_OutlastsTheHistory(t *testing.T) {
 
 // A nested lease may mark the outer run, and its own end is not that of the run.
 func TestUnmark_OfANestedLeaseWithdrawsTheOuterRun(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		l := locktest.OverMem(t, locktest.InitialisedNodes(t, 3), redlock.WithReentry())
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
+		l := w.locker(redlock.WithReentry())
 		broken := errors.New("broken")
 		for want, inner := range map[redlock.Outcome]func(context.Context, *redlock.Lease) error{
 			redlock.RunFailed:    func(context.Context, *redlock.Lease) error { return nil },
@@ -524,40 +468,33 @@ func TestUnmark_OfANestedLeaseWithdrawsTheOuterRun(t *testing.T) {
 	})
 }
 
-// Who asks why a job does not run is told of the run before it, for as long as that counts.
 func TestLastRun_ReportsTheRunWhileItCounts(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		mems := locktest.InitialisedNodes(t, 3)
-		l := locktest.OverMem(t, mems, locktest.NoLog)
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
+		l := w.locker()
 		run, err := l.LastRun(t.Context(), "job")
 		require.NoError(t, err)
 		require.Nil(t, run)
 
 		began := time.Now()
-		require.NoError(t, l.Do(t.Context(), "job", func(context.Context) error { return nil }, redlock.WithOncePer(time.Hour), redlock.WithLabel("host 1")))
+		require.NoError(t, l.Do(t.Context(), "job", nothing, redlock.WithOncePer(time.Hour), redlock.WithLabel("host 1")))
 		time.Sleep(time.Minute)
-		mems[0].Kill()
-		mems[1].Kill()
+		w.mems[:2].Kill()
 		run, err = l.LastRun(t.Context(), "job")
 		require.NoError(t, err, "one that remembers is enough")
 		require.Equal(t, &redlock.Run{Since: began, Label: "host 1", Left: 59 * time.Minute}, run)
 
 		time.Sleep(time.Hour)
-		_, err = l.LastRun(t.Context(), "job")
-		require.ErrorIs(t, err, redlock.ErrNoQuorum, "one that shows none may have lost it")
-		_, err = l.LastRun(t.Context(), "")
-		require.ErrorContains(t, err, "name")
+		require.ErrorIs(t, errOf(l.LastRun(t.Context(), "job")), redlock.ErrNoQuorum, "one that shows none may have lost it")
+		require.ErrorContains(t, errOf(l.LastRun(t.Context(), "")), "name")
 	})
 }
 
 // That a job has not run is believed only of a majority of which no node is in quarantine.
 func TestLastRun_FailsInQuarantine(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		mems := locktest.InitialisedNodes(t, 3)
-		l := locktest.OverMem(t, mems, locktest.NoLog)
-		mems[0].Kill()
-		mems[1].Forget()
-		_, err := l.LastRun(t.Context(), "job")
-		require.ErrorIs(t, err, redlock.ErrQuarantined)
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
+		l := w.locker()
+		w.mems[0].Kill()
+		w.mems[1].Forget()
+		require.ErrorIs(t, errOf(l.LastRun(t.Context(), "job")), redlock.ErrQuarantined)
 	})
 }

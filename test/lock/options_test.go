@@ -3,8 +3,7 @@ package lock_test
 import (
 	"bytes"
 	"context"
-	"errors"
-	"log/slog"
+	"fmt"
 	"math"
 	"os"
 	"path/filepath"
@@ -26,9 +25,6 @@ import (
 	"github.com/redlock-go/redlock/redlocktest"
 )
 
-// cellLock is the lock that every kind of call wants: the one permit of the semaphore "s".
-const cellLock = "s#0"
-
 // cell is one kind of call with one option, on nodes of its own.
 type cell struct {
 	*testing.T
@@ -45,24 +41,24 @@ func (c *cell) call(ctx context.Context, more ...redlock.LockOption) (*redlock.L
 	opts := slices.Concat(c.opts, more)
 	switch c.kind {
 	case "Acquire":
-		return c.l.Acquire(ctx, cellLock, opts...)
+		return c.l.Acquire(ctx, hot, opts...)
 	case "TryAcquire":
-		return c.l.TryAcquire(ctx, cellLock, opts...)
+		return c.l.TryAcquire(ctx, hot, opts...)
 	case "AcquireAll":
-		return c.l.AcquireAll(ctx, []string{cellLock, "t"}, opts...)
+		return c.l.AcquireAll(ctx, []string{hot, "t"}, opts...)
 	case "AcquireShared":
-		return c.l.AcquireShared(ctx, cellLock, opts...)
+		return c.l.AcquireShared(ctx, hot, opts...)
 	case "Semaphore":
 		return redlock.NewSemaphore(c.l, "s", 1).Acquire(ctx, opts...)
 	}
 	if outer, ok := redlock.FromContext(ctx); ok {
-		return c.l.Acquire(outer.Context(), cellLock, opts...)
+		return c.l.Acquire(outer.Context(), hot, opts...)
 	}
-	first, err := c.l.Acquire(ctx, cellLock, c.origin...)
+	first, err := c.l.Acquire(ctx, hot, c.origin...)
 	require.NoError(c, err)
 	if c.kind == "nested" {
 		c.Cleanup(func() { _ = first.Release(ctx) })
-		return c.l.Acquire(first.Context(), cellLock, append(opts, redlock.WithReentry())...)
+		return c.l.Acquire(first.Context(), hot, append(opts, redlock.WithReentry())...)
 	}
 	ticket, err := first.Ticket(ctx, time.Minute)
 	require.NoError(c, err)
@@ -80,7 +76,7 @@ func (c *cell) lease() *redlock.Lease {
 
 // behindAHolder makes the call while another process holds the lock, and gives up after a minute.
 func (c *cell) behindAHolder(meanwhile func(holder *redlock.Lease)) (waited time.Duration) {
-	holder, err := c.other.Acquire(c.Context(), cellLock)
+	holder, err := c.other.Acquire(c.Context(), hot)
 	require.NoError(c, err)
 	meanwhile(holder)
 	ctx, cancel := context.WithTimeout(c.Context(), time.Minute)
@@ -93,7 +89,7 @@ func (c *cell) behindAHolder(meanwhile func(holder *redlock.Lease)) (waited time
 }
 
 func (c *cell) hasKey(prefix string) bool {
-	return slices.Contains(c.mems[0].Keys(), prefix+"lock:"+cellLock)
+	return slices.Contains(c.mems[0].Keys(), prefix+"lock:"+hot)
 }
 
 func (c *cell) endsWithin(d time.Duration) bool {
@@ -125,7 +121,7 @@ var effects = map[string]effect{
 	"WithMaxHold":    {fixed(redlock.WithMaxHold(time.Second)), func(c *cell) bool { return c.endsWithin(2 * time.Second) }},
 	"WithMinHold": {fixed(redlock.WithMinHold(5 * time.Second)), func(c *cell) bool {
 		require.NoError(c, c.lease().Release(c.Context()))
-		_, err := c.other.TryAcquire(c.Context(), cellLock)
+		_, err := c.other.TryAcquire(c.Context(), hot)
 		return err != nil
 	}},
 	"WithWait": {fixed(redlock.WithWait(3 * time.Second)), func(c *cell) bool {
@@ -137,7 +133,7 @@ var effects = map[string]effect{
 		return backoffCalls.Load() > before
 	}},
 	"WithFair": {redlock.WithFair, func(c *cell) bool {
-		locktest.EnqueueDeadWaiterFor(c.T, c.other, cellLock, "dead.1w", 1)
+		locktest.EnqueueDeadWaiterFor(c.T, c.other, hot, "dead.1w", 1)
 		ctx, cancel := context.WithTimeout(c.Context(), time.Second)
 		defer cancel()
 		lease, err := c.call(ctx)
@@ -146,12 +142,7 @@ var effects = map[string]effect{
 	"WithAsking": {redlock.WithAsking, func(c *cell) bool {
 		var wanted <-chan struct{}
 		c.behindAHolder(func(holder *redlock.Lease) { wanted = holder.Wanted() })
-		select {
-		case <-wanted:
-			return true
-		default:
-			return false
-		}
+		return isClosed(wanted)
 	}},
 	"WithReentry": {redlock.WithReentry, func(c *cell) bool {
 		outer := c.lease()
@@ -167,13 +158,13 @@ var effects = map[string]effect{
 
 // inCell runs a test in a new cell. The option is given to the call, to the Locker, or to nobody.
 func inCell(t *testing.T, kind, option, to string, test func(c *cell)) {
-	synctest.Test(t, func(t *testing.T) {
-		c := &cell{T: t, mems: locktest.InitialisedNodes(t, 3), kind: kind}
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
+		c := &cell{T: t, mems: w.mems, kind: kind}
 		opts := []redlock.LockOption{effects[option].option()}
 		if option == "WithRerun" {
 			opts = append(opts, redlock.WithOncePer(time.Hour))
 		}
-		defaults := []redlock.Option{redlock.WithLogger(slog.New(slog.NewTextHandler(&c.log, nil)))}
+		defaults := []redlock.Option{logTo(&c.log)}
 		switch to {
 		case "call":
 			c.opts = opts
@@ -182,7 +173,7 @@ func inCell(t *testing.T, kind, option, to string, test func(c *cell)) {
 				defaults = append(defaults, opt)
 			}
 		}
-		c.l, c.other = locktest.OverMem(t, c.mems, defaults...), locktest.OverMem(t, c.mems)
+		c.l, c.other = w.locker(defaults...), w.locker()
 		test(c)
 	})
 }
@@ -253,131 +244,65 @@ func TestLockOptions_ApplyAsTheManualsTableSays(t *testing.T) {
 }
 
 func TestP02_Acquire_RefusesBadNamesBeforeAnyIO(t *testing.T) {
-	for what, c := range map[string]struct{ name, rule string }{
-		"empty":             {"", "must not be empty"},
-		"over-long":         {strings.Repeat("x", 513), "at most 512 bytes"},
-		"a newline":         {"a\nb", "control characters"},
-		"a null byte":       {"a\x00b", "control characters"},
-		"a C1 control":      {"a\u0085b", "control characters"},
-		"delete":            {"a\x7fb", "control characters"},
-		"bytes, not UTF-8":  {"a\xffb", "UTF-8"},
-		"half a character":  {"a\xe2\x82", "UTF-8"},
-		"64 KiB of letters": {strings.Repeat("y", 64<<10), "shorten it"},
-	} {
-		t.Run(what, func(t *testing.T) {
-			virtual(t, 3, func(t *testing.T, w *scene) {
-				c2 := w.client()
-				_, err := c2.Acquire(t.Context(), c.name)
-				configError(t, err, "name", c.rule)
-				require.Less(t, len(err.Error()), 300, "the error does not repeat what is too long")
-				_, err = c2.TryAcquire(t.Context(), c.name)
-				configError(t, err)
-				configError(t, c2.Do(t.Context(), c.name, nil))
-				_, err = c2.Inspect(t.Context(), c.name)
-				configError(t, err)
-				configError(t, c2.Break(t.Context(), c.name, "token"))
-				require.Empty(t, c2.sent, "nothing was sent")
-			})
-		})
-	}
-	virtual(t, 3, func(t *testing.T, w *scene) {
-		for _, name := range []string{"a", strings.Repeat("x", 512), "x{b}y", "{}", "{{q}}", "é", "日本語", "a b", "*", "%s", `"`, ":"} {
-			require.NoError(t, w.client().held(name).Release(t.Context()), "%q", name)
-		}
-	})
-}
-
-func TestP02_Acquire_RefusesBadOptionsBeforeAnyIO(t *testing.T) {
-	many := func(n int) []redlock.Node { return redlocktest.NewNodes(n).Nodes() }
-	for what, c := range map[string]struct {
-		opt  redlock.Option
-		rule string
-	}{
-		"a TTL below the minimum":   {redlock.WithTTL(9 * time.Millisecond), "at least 10ms"},
-		"a TTL of zero":             {redlock.WithTTL(0), "at least 10ms"},
-		"a TTL below zero":          {redlock.WithTTL(-time.Second), "at least 10ms"},
-		"a TTL above the max":       {redlock.WithTTL(10*time.Second + 1), "at most the max TTL"},
-		"a TTL beyond all":          {redlock.WithTTL(math.MaxInt64), "at most the max TTL"},
-		"a max TTL below zero":      {redlock.WithMaxTTL(-1), "max TTL"},
-		"a max TTL beyond all":      {redlock.WithMaxTTL(math.MaxInt64), "max TTL"},
-		"a node timeout below zero": {redlock.WithNodeTimeout(-1), "node timeout"},
-		"a node timeout too long":   {redlock.WithNodeTimeout(time.Hour), "node timeout"},
-		"no drift at all":           {redlock.WithDrift(redlock.Drift{}), "drift"},
-		"a drift of NaN":            {redlock.WithDrift(redlock.Drift{Rate: math.NaN()}), "drift"},
-		"a drift that eats all":     {redlock.WithDrift(redlock.Drift{Fixed: time.Hour}), "allowance for clock drift"},
-		"a drift below zero":        {redlock.WithDrift(redlock.Drift{Rate: -1}), "drift"},
-		"a wait below zero":         {redlock.WithWait(-1), "wait"},
-		"no back-off":               {redlock.WithBackoff(nil), "backoff"},
-		"a max hold of zero":        {redlock.WithMaxHold(0), "max hold"},
-		"a min hold above the TTL":  {redlock.WithMinHold(time.Minute), "min hold"},
-		"a label too long":          {redlock.WithLabel(strings.Repeat("x", 513)), "label"},
-		"a label with a newline":    {redlock.WithLabel("a\nb"), "label"},
-		"a prefix with a newline":   {redlock.WithKeyPrefix("a\nb"), "key prefix"},
-		"a prefix too long":         {redlock.WithKeyPrefix(strings.Repeat("x", 200)), "key prefix"},
-	} {
-		t.Run(what, func(t *testing.T) {
-			_, err := redlock.New(many(3), c.opt)
-			configError(t, err, c.rule)
-			lo, ok := c.opt.(redlock.LockOption)
-			if !ok {
-				return
-			}
-			virtual(t, 3, func(t *testing.T, w *scene) { // the same, of a single call
-				if what == "a max TTL below the TTL" {
-					return
-				}
-				cl := w.client()
-				_, err := cl.Acquire(t.Context(), "x", lo)
-				configError(t, err, c.rule)
-				require.Empty(t, cl.sent)
-			})
-		})
-	}
-}
-
-func TestP02_BadArgumentsBeforeAnyIO(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, l *redlock.Locker, nodes *redlocktest.Nodes) {
-		for i := range 3 {
-			nodes.At(i).Hang() // I/O would not come back
-		}
-		for _, c := range []struct {
-			what string
-			name string
-			opt  redlock.LockOption
-		}{
-			{"name", "", redlock.WithTTL(time.Second)},
-			{"name", strings.Repeat("x", 513), redlock.WithTTL(time.Second)},
-			{"name", "a\x00b", redlock.WithTTL(time.Second)},
-			{"name", "a\nb", redlock.WithTTL(time.Second)},
-			{"name", "\xff", redlock.WithTTL(time.Second)},
-			{"TTL", "x", redlock.WithTTL(0)},
-			{"TTL", "x", redlock.WithTTL(-time.Second)},
-			{"TTL", "x", redlock.WithTTL(999 * time.Microsecond)},
-			{"TTL", "x", redlock.WithTTL(9 * time.Millisecond)},
-			{"TTL", "x", redlock.WithTTL(11 * time.Second)},
-			{"TTL", "x", redlock.WithTTL(1<<63 - 1)},
-			{"wait", "x", redlock.WithWait(-2)},
-			{"max hold", "x", redlock.WithMaxHold(0)},
-			{"min hold", "x", redlock.WithMinHold(time.Minute)},
-			{"label", "x", redlock.WithLabel("a\x07")},
-			{"backoff", "x", redlock.WithBackoff(nil)},
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
+		l, before := w.spy(), time.Now()
+		for rule, names := range map[string][]string{
+			"must not be empty":  {""},
+			"at most 512 bytes":  {strings.Repeat("x", 513)},
+			"shorten it":         {strings.Repeat("y", 64<<10)},
+			"control characters": {"a\nb", "a\x00b", "a\u0085b", "a\x7fb"},
+			"UTF-8":              {"\xff", "a\xffb", "a\xe2\x82"},
 		} {
-			before := time.Now()
-			_, err := l.Acquire(t.Context(), c.name, c.opt)
-			conf, ok := errors.AsType[*redlock.ConfigError](err)
-			require.True(t, ok, "%s: %v", c.what, err)
-			require.Equal(t, c.what, conf.What)
-			require.ErrorIs(t, err, redlock.ErrConfig)
-			require.Equal(t, before, time.Now(), "took time")
+			for _, name := range names {
+				ctx := t.Context()
+				for _, err := range []error{errOf(l.Acquire(ctx, name)), errOf(l.TryAcquire(ctx, name)), l.Do(ctx, name, nil), errOf(l.Inspect(ctx, name)), l.Break(ctx, name, "token")} {
+					require.Equal(t, "name", requireConfig(t, err, "name", rule).What)
+					require.Less(t, len(err.Error()), 300, "the error does not repeat what is too long")
+				}
+			}
+		}
+		require.Empty(t, l.sent)
+		require.Equal(t, before, time.Now())
+		for _, name := range []string{"a", strings.Repeat("x", 512), "x{b}y", "{}", "{{q}}", "é", "日本語", "a b", "*", "%s", `"`, ":"} {
+			require.NoError(t, acquire(t, l, name).Release(t.Context()), "%q", name)
 		}
 	})
 }
 
-func TestFullJitterWantsBothTimes(t *testing.T) {
-	for _, b := range []redlock.Backoff{redlock.FullJitter(0, -1), redlock.FullJitter(-1, 1), redlock.FullJitter(1, 0)} {
-		_, err := redlock.New([]redlock.Node{redlock.NodeOver(locktest.MemNodes(1)[0].Dialer())}, redlock.WithBackoff(b))
-		require.ErrorIs(t, err, redlock.ErrConfig)
+// New refuses them too.
+func TestP02_Acquire_RefusesBadOptionsBeforeAnyIO(t *testing.T) {
+	type options = []redlock.Option
+	const ms = time.Millisecond
+	for _, c := range []struct {
+		what, says string // what is ConfigError.What of a call
+		bad        options
+	}{
+		{"TTL", "at least 10ms", options{redlock.WithTTL(9 * ms), redlock.WithTTL(999 * time.Microsecond), redlock.WithTTL(0), redlock.WithTTL(-1), redlock.WithTTL(-time.Second)}},
+		{"TTL", "at most the max TTL", options{redlock.WithTTL(10*time.Second + 1), redlock.WithTTL(11 * time.Second), redlock.WithTTL(math.MaxInt64)}},
+		{"wait", "wait", options{redlock.WithWait(-1), redlock.WithWait(-2), redlock.WithWait(-time.Hour)}},
+		{"backoff", "backoff", options{redlock.WithBackoff(nil), redlock.WithBackoff(redlock.FullJitter(0, -1)), redlock.WithBackoff(redlock.FullJitter(-1, 1)), redlock.WithBackoff(redlock.FullJitter(1, 0))}},
+		{"max hold", "max hold", options{redlock.WithMaxHold(0)}},
+		{"min hold", "min hold", options{redlock.WithMinHold(time.Minute)}},
+		{"label", "label", options{redlock.WithLabel(strings.Repeat("x", 513)), redlock.WithLabel("a\nb"), redlock.WithLabel("a\x07")}},
+		{"", "max TTL", options{redlock.WithMaxTTL(-1), redlock.WithMaxTTL(math.MaxInt64)}},
+		{"", "node timeout", options{redlock.WithNodeTimeout(-1), redlock.WithNodeTimeout(time.Hour)}},
+		{"", "drift", options{redlock.WithDrift(redlock.Drift{}), redlock.WithDrift(redlock.Drift{Rate: math.NaN()}), redlock.WithDrift(redlock.Drift{Rate: -1}), redlock.WithDrift(redlock.Drift{Rate: 1})}},
+		{"", "allowance for clock drift", options{redlock.WithDrift(redlock.Drift{Fixed: time.Hour})}},
+		{"", "key prefix", options{redlock.WithKeyPrefix("a\nb"), redlock.WithKeyPrefix(strings.Repeat("x", 200))}},
+	} {
+		for i, opt := range c.bad {
+			inCase(t, fmt.Sprint(c.says, " ", i), setup{}, func(t *testing.T, w *world) {
+				requireConfig(t, errOf(redlock.New(w.list(), opt)), c.says)
+				if opt, ok := opt.(redlock.LockOption); ok {
+					l, before := w.spy(), time.Now()
+					require.Equal(t, c.what, requireConfig(t, errOf(l.Acquire(t.Context(), "x", opt)), c.says).What)
+					require.Equal(t, before, time.Now())
+					require.Empty(t, l.sent)
+				}
+			})
+		}
 	}
+	requireConfig(t, errOf(redlock.New(redlocktest.NewNodes(1).Nodes(), redlock.WithTTL(10*ms), redlock.WithDrift(redlock.Drift{Fixed: 10 * ms}))))
 }
 
 // A lock key among the lock's own keys could be overwritten by another lock's
@@ -385,9 +310,7 @@ func TestFullJitterWantsBothTimes(t *testing.T) {
 func TestTryAcquire_RefusesNamesAmongInternalKeys(t *testing.T) {
 	for prefix, name := range map[string]string{"": "redlock:l:x", "red": "lock:b:x", "redlock:": "x"} {
 		l := locktest.OverMem(t, locktest.MemNodes(1), redlock.WithKeyPrefix(prefix))
-		_, err := l.TryAcquire(t.Context(), name)
-		require.ErrorIs(t, err, redlock.ErrConfig)
-		require.ErrorContains(t, err, "redlock:")
+		requireError(t, errOf(l.TryAcquire(t.Context(), name)), redlock.ErrConfig, "redlock:")
 	}
 }
 
@@ -402,17 +325,14 @@ func TestNew_RefusesBadNodes(t *testing.T) {
 		"two in Database": {redlock.Master(&redis.Options{Addr: "127.0.0.1:1", DB: 1}), redlock.Master(&redis.Options{Addr: "127.0.0.1:1", DB: 2})},
 	} {
 		t.Run(what, func(t *testing.T) {
-			_, err := redlock.New(nodes)
-			configError(t, err)
+			requireConfig(t, errOf(redlock.New(nodes)))
 		})
 	}
 	for _, url := range []string{
 		"", " ", "http://h", "redis://", "redis://h:0", "redis://h:99999", "redis://h:x", "redis://h/x", "redis://h/-1", "h:6379:1",
 		"redis://h:6379?what=1", "redis://h\n:6379",
 	} {
-		_, err := redlock.ParseNodes(url)
-		require.ErrorIs(t, err, redlock.ErrConfig, "%q", url)
+		require.ErrorIs(t, errOf(redlock.ParseNodes(url)), redlock.ErrConfig, "%q", url)
 	}
-	_, err := redlock.ParseNodes()
-	require.ErrorIs(t, err, redlock.ErrConfig)
+	require.ErrorIs(t, errOf(redlock.ParseNodes()), redlock.ErrConfig)
 }

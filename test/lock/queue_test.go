@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -17,29 +16,28 @@ import (
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/waiters"
-	"github.com/redlock-go/redlock/internal/memnode"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 func TestAcquire_SendsOnePlainSetForAFreeLock(t *testing.T) {
-	inWorld(t, time.Millisecond, func(w *world) {
+	inWorld(t, setup{roundTrip: time.Millisecond}, func(t *testing.T, w *world) {
 		l := w.process()
 		isPlain := func() {
 			began := time.Now()
 			lease, err := l.Acquire(w.ctx, "x")
-			require.NoError(w, err)
+			require.NoError(t, err)
 			w.within(1, time.Since(began), "a free lock")
 			calls := w.sentBy(l)
-			require.Len(w, calls, 1)
-			require.Equal(w, backend.Acquire, calls[0].Op)
-			require.False(w, calls[0].InTurn)
-			require.Empty(w, calls[0].LabelKey+calls[0].FenceKey)
+			require.Len(t, calls, 1)
+			require.Equal(t, backend.Acquire, calls[0].Op)
+			require.False(t, calls[0].InTurn)
+			require.Empty(t, calls[0].LabelKey+calls[0].FenceKey)
 			w.release(lease)
-			require.Len(w, w.sentBy(l), 1)
+			require.Len(t, w.sentBy(l), 1)
 		}
 		isPlain()
-		require.Zero(w, subscriptions(l))
+		require.Zero(t, subscriptions(l))
 
 		held := w.hold("x")
 		w.join(0, l, named("x"))
@@ -52,14 +50,14 @@ func TestAcquire_SendsOnePlainSetForAFreeLock(t *testing.T) {
 }
 
 func TestAcquire_SendsOnePlainSetForAFreeLock_OnRedis(t *testing.T) {
+	t.Parallel()
 	a := locktest.StartACL(t, 1)
 	l := a.Locker(t, 5*time.Second)
 	locktest.StopListWatch(l)
 	require.NoError(t, l.Init(t.Context()))
-	require.NoError(t, l.Do(t.Context(), "warm", func(context.Context) error { return nil }))
+	require.NoError(t, l.Do(t.Context(), "warm", nothing))
 	require.NoError(t, a.Admins[0].ConfigResetStat(t.Context()).Err())
-	lease, err := l.Acquire(t.Context(), "x", redlock.WithoutRenewal())
-	require.NoError(t, err)
+	lease := acquire(t, l, "x", redlock.WithoutRenewal())
 	stats := a.Admins[0].Info(t.Context(), "commandstats").Val()
 	require.Contains(t, stats, "cmdstat_set:calls=1,")
 	require.NotContains(t, stats, "cmdstat_eval")
@@ -68,54 +66,47 @@ func TestAcquire_SendsOnePlainSetForAFreeLock_OnRedis(t *testing.T) {
 
 func TestAcquire_QueuesOneEntryPerProcess(t *testing.T) {
 	const callers, waited = 100, 10 * time.Second
-	forEachKind(t, func(w *world, k kind) {
+	forEachKind(t, func(t *testing.T, w *world, k kind) {
 		held, l := w.hold(hot), w.process()
 		for i := range callers {
 			w.start(i, l, k, 0)
 		}
-		w.sleep(3 * time.Second)
+		time.Sleep(3 * time.Second)
 		w.sentBy(l)
-		w.sleep(waited)
+		time.Sleep(waited)
 		for node := range w.mems {
-			require.Len(w, w.entries(node, k), 1)
+			require.Len(t, w.entries(node, k), 1)
 		}
 		calls := w.sentBy(l)
-		require.LessOrEqual(w, len(calls), 3*int(waited/(600*time.Millisecond)), "the polls of one caller")
+		require.LessOrEqual(t, len(calls), 3*int(waited/(600*time.Millisecond)), "the polls of one caller")
 		for _, c := range calls {
-			require.Contains(w, []backend.Op{backend.Register, backend.Read}, c.Op, "a poll asks for no vote")
+			require.Contains(t, []backend.Op{backend.Register, backend.Read}, c.Op, "a poll asks for no vote")
 		}
 		w.release(held)
-		require.Len(w, w.order(), callers)
+		require.Len(t, w.order(), callers)
 		w.settle()
 		for _, key := range w.mems[0].Keys() {
-			require.False(w, strings.HasPrefix(key, backend.QueuePrefix) || strings.HasPrefix(key, backend.EndsPrefix), "%s is left", key)
+			require.False(t, strings.HasPrefix(key, backend.QueuePrefix) || strings.HasPrefix(key, backend.EndsPrefix), "%s is left", key)
 		}
 	})
-}
-
-func upTo(n int) (all []int) {
-	for i := range n {
-		all = append(all, i)
-	}
-	return all
 }
 
 // Each process hears another majority first.
 func TestAcquire_ServesProcessesInOrderOfArrival(t *testing.T) {
 	mixed := []kind{plainKind, fairKind, readerKind, multiKind, plainKind, readerKind, fairKind, multiKind, multiKind, readerKind, plainKind, plainKind}
 	for name, arrivals := range map[string][]kind{"locks": mixed, "semaphore": slices.Repeat([]kind{permitKind}, 8)} {
-		for _, skew := range []time.Duration{0, 300 * time.Millisecond, time.Hour} {
+		for _, skew := range firstOrAll(t, 300*time.Millisecond, 0, time.Hour) {
 			t.Run(fmt.Sprint(name, ", skew ", skew), func(t *testing.T) {
-				atEachDistance(t, func(w *world) {
+				atEachDistance(t, func(t *testing.T, w *world) {
 					w.mems[0].SkewClock(skew, 1)
 					w.mems[2].SkewClock(-skew, 1)
 					held := w.hold(hot)
 					for i, k := range arrivals {
 						w.join(i, w.processAt(func(node int) time.Duration { return w.roundTrip * time.Duration(2+(node+i)%3) / 4 }), k)
 					}
-					w.sleep(5 * time.Second)
+					time.Sleep(5 * time.Second)
 					freed := w.release(held)
-					require.Equal(w, upTo(len(arrivals)), w.order())
+					require.Equal(t, upTo(len(arrivals)), w.order())
 					w.within(4*float64(len(arrivals)), w.lastGrant().Sub(freed)-time.Duration(len(arrivals))*time.Millisecond, "each was woken")
 				})
 			})
@@ -124,79 +115,56 @@ func TestAcquire_ServesProcessesInOrderOfArrival(t *testing.T) {
 }
 
 func TestTryAcquire_DoesNotPassAWaiter(t *testing.T) {
-	for _, k := range []kind{plainKind, fairKind, readerKind, multiKind} {
-		t.Run(k.name, func(t *testing.T) {
-			inWorld(t, 100*time.Millisecond, func(w *world) {
-				held, near := w.hold(hot), w.processAt(func(int) time.Duration { return time.Millisecond })
-				w.join(0, w.process(), k)
-				w.callers.Go(func() {
-					for errors.Is(w.use(w.ctx, 1, near, plainKind, 0, redlock.WithWait(0)), redlock.ErrHeld) {
-					}
-				})
-				w.release(held)
-				require.Equal(w, upTo(2), w.order())
+	for _, k := range append(lockKinds(hot), permitOf(3)) {
+		inCase(t, k.name, setup{roundTrip: 100 * time.Millisecond}, func(t *testing.T, w *world) {
+			held, near := w.hold(hot), w.processAt(func(int) time.Duration { return time.Millisecond })
+			w.hold("s#1")
+			w.hold("s#2")
+			w.join(0, w.process(), k)
+			w.callers.Go(func() {
+				for errors.Is(w.use(w.ctx, 1, near, rivalOf(k), 0, redlock.WithWait(0)), redlock.ErrHeld) && w.ctx.Err() == nil {
+				}
 			})
+			w.release(held)
+			require.Equal(t, upTo(2), w.order())
 		})
 	}
-}
-
-func TestSemaphore_ATryDoesNotPassAWaiter(t *testing.T) {
-	inWorld(t, 100*time.Millisecond, func(w *world) {
-		held, near := w.fill(w.process(), 3), w.processAt(func(int) time.Duration { return time.Millisecond })
-		w.join(0, w.process(), permitOf(3))
-		w.callers.Go(func() {
-			for w.use(w.ctx, 1, near, permitOf(3), 0, redlock.WithWait(0)) != nil && w.ctx.Err() == nil {
-			}
-		})
-		w.release(held[1])
-		require.Equal(w, upTo(2), w.order())
-	})
-}
-
-// behind returns a kind that stands in the queue of k, and has to wait for a caller of k.
-func behind(k kind) kind {
-	if k.name == readerKind.name {
-		return plainKind
-	}
-	return k
 }
 
 // The second caller of a process came after one other process, and before another.
 func TestAcquire_KeepsItsPlaceWhenAnEarlierCallerGivesUp(t *testing.T) {
-	forEachKind(t, func(w *world, k kind) {
+	forEachKind(t, func(t *testing.T, w *world, k kind) {
 		held, all := w.hold(hot), w.processes(3)
 		ctx, giveUp := context.WithCancel(w.ctx)
 		defer giveUp()
-		w.callers.Go(func() { assert.ErrorIs(w, w.use(ctx, -1, all[0], k, 0), context.Canceled) })
+		w.callers.Go(func() { assert.ErrorIs(t, w.use(ctx, -1, all[0], k, 0), context.Canceled) })
 		w.settle()
 		w.join(0, all[1], behind(k))
 		w.join(1, all[0], k)
 		w.join(2, all[2], behind(k))
-		w.sleep(5 * time.Second)
+		time.Sleep(5 * time.Second)
 		giveUp()
 		w.settle()
 		w.release(held)
-		require.Equal(w, upTo(3), w.order())
+		require.Equal(t, upTo(3), w.order())
 	})
 }
 
 func TestAcquire_KeepsItsPlaceThroughARollingRestart(t *testing.T) {
-	for _, k := range []kind{plainKind, fairKind, multiKind, permitKind} {
+	for _, k := range firstOrAll(t, plainKind, fairKind, multiKind, permitKind) {
 		for _, after := range firstOrAll(t, time.Second, 0, 30*time.Second) { // the last node is in quarantine, was not seen yet, or votes
-			t.Run(fmt.Sprint(k.name, " ", after), func(t *testing.T) {
-				inWorld(t, 30*time.Millisecond, func(w *world) {
-					held := w.hold(hot)
-					for node, n := range w.mems {
-						w.sleep(30 * time.Second)
-						w.join(2*node, w.process(), k)
-						l := w.process()
-						n.Forget()
-						w.join(2*node+1, l, k)
-					}
-					w.sleep(after)
-					w.release(held)
-					require.Equal(w, upTo(6), w.order())
-				})
+			inCase(t, fmt.Sprint(k.name, " ", after), setup{roundTrip: region}, func(t *testing.T, w *world) {
+				held := w.hold(hot)
+				for node, n := range w.mems {
+					time.Sleep(30 * time.Second)
+					w.join(2*node, w.process(), k)
+					l := w.process()
+					n.Forget()
+					w.join(2*node+1, l, k)
+				}
+				time.Sleep(after)
+				w.release(held)
+				require.Equal(t, upTo(6), w.order())
 			})
 		}
 	}
@@ -206,7 +174,7 @@ func TestAcquire_KeepsOrderAndPaceWhileANodeHangs(t *testing.T) {
 	for _, k := range kinds {
 		for _, before := range []bool{true, false} {
 			t.Run(fmt.Sprint(k.name, ", before they come: ", before), func(t *testing.T) {
-				atEachDistance(t, func(w *world) {
+				atEachDistance(t, func(t *testing.T, w *world) {
 					held, all := w.hold(hot), w.processes(4)
 					if before {
 						w.mems[1].Hang()
@@ -217,7 +185,7 @@ func TestAcquire_KeepsOrderAndPaceWhileANodeHangs(t *testing.T) {
 					w.mems[1].Hang()
 					defer w.mems[1].Resume()
 					freed := w.release(held)
-					require.Equal(w, upTo(4), w.order())
+					require.Equal(t, upTo(4), w.order())
 					w.within(20, w.lastGrant().Sub(freed)-10*time.Millisecond, "four grants")
 				})
 			})
@@ -226,54 +194,50 @@ func TestAcquire_KeepsOrderAndPaceWhileANodeHangs(t *testing.T) {
 }
 
 func TestAcquire_OutlastsAnOutageOfAllNodes(t *testing.T) {
-	forEachKind(t, func(w *world, k kind) {
+	forEachKind(t, func(t *testing.T, w *world, k kind) {
 		held := w.hold(hot)
 		for i, l := range w.processes(3) {
 			w.join(i, l, k)
 		}
-		for _, n := range w.mems {
-			n.Hang()
-		}
-		w.sleep(30 * time.Second)
-		require.Error(w, held.Err())
-		for _, n := range w.mems {
-			n.Resume()
-		}
+		w.mems.Hang()
+		time.Sleep(30 * time.Second)
+		require.Error(t, held.Err())
+		w.mems.Resume()
 		back := time.Now()
-		require.Len(w, w.order(), 3)
-		require.Less(w, w.lastGrant().Sub(back), locktest.DefaultTTL+5*time.Second, "an attempt that hung may set its key late")
+		require.Len(t, w.order(), 3)
+		require.Less(t, w.lastGrant().Sub(back), locktest.DefaultTTL+5*time.Second, "an attempt that hung may set its key late")
 	})
 }
 
 func TestAcquire_IsDelayedOnceByDeadWaiters(t *testing.T) {
-	forEachKind(t, func(w *world, k kind) {
+	forEachKind(t, func(t *testing.T, w *world, k kind) {
 		held, l := w.hold(hot), w.process()
 		var deaths []func()
 		for range 5 {
 			doomed, die := w.mortal()
 			deaths = append(deaths, die)
-			w.callers.Go(func() { assert.ErrorIs(w, w.use(w.ctx, -1, doomed, k, 0), redlock.ErrClosed) })
-			w.sleep(330 * time.Millisecond)
+			w.callers.Go(func() { assert.ErrorIs(t, w.use(w.ctx, -1, doomed, k, 0), redlock.ErrClosed) })
+			time.Sleep(330 * time.Millisecond)
 		}
 		w.join(0, l, behind(k))
 		for _, die := range deaths {
 			die()
 		}
-		require.Len(w, w.entries(0, k), 6)
+		require.Len(t, w.entries(0, k), 6)
 		freed := w.release(held)
 		w.within(6, w.lastGrant().Sub(freed)-waiters.EntryLife-5*time.Millisecond, "after the life of an entry")
 	})
 }
 
 func TestClose_LeavesTheQueueAtOnce(t *testing.T) {
-	forEachKind(t, func(w *world, k kind) {
+	forEachKind(t, func(t *testing.T, w *world, k kind) {
 		held, closing := w.hold(hot), w.process()
-		w.callers.Go(func() { assert.ErrorIs(w, w.use(w.ctx, -1, closing, k, 0), redlock.ErrClosed) })
+		w.callers.Go(func() { assert.ErrorIs(t, w.use(w.ctx, -1, closing, k, 0), redlock.ErrClosed) })
 		w.settle()
 		w.join(0, w.process(), k)
-		require.NoError(w, closing.Close())
+		require.NoError(t, closing.Close())
 		for node := range w.mems {
-			require.Len(w, w.entries(node, k), 1)
+			require.Len(t, w.entries(node, k), 1)
 		}
 		freed := w.release(held)
 		w.within(4, w.lastGrant().Sub(freed), "from the release to the grant")
@@ -285,11 +249,10 @@ func TestClose_LeavesTheQueueAtOnce(t *testing.T) {
 func TestAcquire_LeavesTheQueueWheneverItGivesUp(t *testing.T) {
 	const list = "redlock:q:lock:x"
 	for _, opts := range [][]redlock.LockOption{nil, {redlock.WithFair()}} {
-		virtual(t, 3, func(t *testing.T, w *scene) {
-			w.first(3, func(n *memnode.Node) { n.Delay(10 * time.Millisecond) })
-			lease, a := w.client().held("x"), w.client()
+		inWorld(t, setup{delay: 10 * time.Millisecond}, func(t *testing.T, w *world) {
+			lease, a := acquire(t, w.locker(), "x"), w.spy()
 			for i := range 3 { // what undoes it is faster, if it can be
-				a.fault(i, fault{slow: 20 * time.Millisecond, only: map[backend.Op]bool{backend.Register: true}})
+				a.fault(i, fault{slow: 20 * time.Millisecond, only: []backend.Op{backend.Register}})
 			}
 			listed := false
 			for after := range 120 {
@@ -297,11 +260,11 @@ func TestAcquire_LeavesTheQueueWheneverItGivesUp(t *testing.T) {
 				_, err := a.Acquire(ctx, "x", opts...)
 				cancel()
 				require.ErrorIs(t, err, context.DeadlineExceeded)
-				for _, n := range w.nodes {
+				for _, n := range w.mems {
 					listed = listed || slices.Contains(n.Keys(), list)
 				}
-				w.pass(100 * time.Millisecond)
-				for _, n := range w.nodes {
+				time.Sleep(100 * time.Millisecond)
+				for _, n := range w.mems {
 					require.NotContains(t, n.Keys(), list, "given up after %d ms", after)
 				}
 			}
@@ -317,7 +280,7 @@ func TestAcquire_FollowsALeaseThatNobodyReleases(t *testing.T) {
 		"min hold": func(w *world, held *redlock.Lease) { w.release(held) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			forEachKind(t, func(w *world, k kind) {
+			forEachKind(t, func(t *testing.T, w *world, k kind) {
 				all := w.processes(3)
 				held := w.hold(hot, redlock.WithoutRenewal(), redlock.WithMinHold(locktest.DefaultTTL))
 				expires := time.Now().Add(locktest.DefaultTTL)
@@ -325,28 +288,18 @@ func TestAcquire_FollowsALeaseThatNobodyReleases(t *testing.T) {
 					w.join(i, all[i], next)
 				}
 				end(w, held)
-				require.Equal(w, upTo(3), w.order())
+				require.Equal(t, upTo(3), w.order())
 				w.within(4, w.grants[0].at.Sub(expires)-5*time.Millisecond, "from the expiry to the grant")
 			})
 		})
 	}
 }
 
-// longestWait returns the longest time without a grant to who, from since until now.
-func (w *world) longestWait(who int, since time.Time) (longest time.Duration) {
-	for _, g := range append(w.granted(), grant{who, time.Now()}) {
-		if g.who == who {
-			longest, since = max(longest, g.at.Sub(since)), g.at
-		}
-	}
-	return longest
-}
-
 // Callers of all kinds share processes, and some of them give up at any moment, also with the turn.
 func TestAcquire_IsNotHeldUpByCallersThatGiveUp(t *testing.T) {
 	for name, mix := range map[string][]kind{"locks": kinds[:4], "semaphore": {permitKind}} {
 		t.Run(name, func(t *testing.T) {
-			atEachDistance(t, func(w *world) {
+			atEachDistance(t, func(t *testing.T, w *world) {
 				all := w.processes(4)
 				began := time.Now()
 				for i := range 12 {
@@ -356,7 +309,7 @@ func TestAcquire_IsNotHeldUpByCallersThatGiveUp(t *testing.T) {
 					}
 					w.keepBusy(0, all[i/3], mix[i%len(mix)], w.roundTrip, opts...)
 				}
-				w.sleep(400 * w.roundTrip)
+				time.Sleep(time.Duration(testmain.Share(t, 400)) * w.roundTrip)
 				w.within(20, w.longestWait(0, began)-5*time.Millisecond, "between two grants")
 			})
 		})
@@ -365,59 +318,46 @@ func TestAcquire_IsNotHeldUpByCallersThatGiveUp(t *testing.T) {
 
 // The TTL of the first caller is over before the nodes' answers have come.
 func TestAcquire_IsNotHeldUpByACallerThatCannotWin(t *testing.T) {
-	for _, k := range kinds {
+	for _, k := range firstOrAll(t, kinds...) {
 		for process, where := range []string{"in its process", "in another process"} {
-			t.Run(k.name+" "+where, func(t *testing.T) {
-				inWorld(t, 30*time.Millisecond, func(w *world) {
-					held, all := w.hold(hot), w.processes(2)
-					w.keepBusy(-1, all[0], k, 0, redlock.WithTTL(10*time.Millisecond))
-					w.settle()
-					next := k
-					if process == 1 {
-						next = behind(k)
-					}
-					w.keepBusy(0, all[process], next, time.Millisecond)
-					w.settle()
-					freed := w.release(held)
-					w.sleep(10 * time.Second)
-					require.Less(w, w.longestWait(0, freed), 3*time.Second)
-				})
+			inCase(t, k.name+" "+where, setup{roundTrip: region}, func(t *testing.T, w *world) {
+				held, all := w.hold(hot), w.processes(2)
+				w.keepBusy(-1, all[0], k, 0, redlock.WithTTL(10*time.Millisecond))
+				w.settle()
+				next := k
+				if process == 1 {
+					next = behind(k)
+				}
+				w.keepBusy(0, all[process], next, time.Millisecond)
+				w.settle()
+				freed := w.release(held)
+				time.Sleep(10 * time.Second)
+				require.Less(t, w.longestWait(0, freed), 3*time.Second)
 			})
 		}
 	}
 }
 
-// served requires that a caller gets its lease within d.
-func (w *world) served(d time.Duration, l *redlock.Locker, k kind) {
-	w.Helper()
-	require.NoError(w, w.use(w.ctx, 0, l, k, 0, redlock.WithWait(d)))
-}
-
-// wait starts a caller that may never get its lease.
-func (w *world) wait(l *redlock.Locker, k kind, opts ...redlock.LockOption) {
-	w.callers.Go(func() { _ = w.use(w.ctx, 1, l, k, 0, opts...) })
-}
-
 func TestAcquire_IsNotHeldUpByAWaiterBehindALostLease(t *testing.T) {
-	inWorld(t, region, func(w *world) {
+	inWorld(t, setup{roundTrip: region}, func(t *testing.T, w *world) {
 		p, q := w.process(), w.process()
 		lease, err := p.Acquire(w.ctx, hot, redlock.WithoutRenewal())
-		require.NoError(w, err)
+		require.NoError(t, err)
 		defer func() { _ = lease.Release(context.Background()) }()
 		w.wait(p, plainKind)
-		w.sleep(waiters.PollEvery + 3*region)
-		require.Len(w, w.entries(0, plainKind), 1, "operators see that waiter")
-		require.NoError(w, q.Break(w.ctx, hot, lease.Token()))
+		time.Sleep(waiters.PollEvery + 3*region)
+		require.Len(t, w.entries(0, plainKind), 1, "operators see that waiter")
+		require.NoError(t, q.Break(w.ctx, hot, lease.Token()))
 		w.served(2*waiters.PollEvery, q, fairKind)
 	})
 }
 
 func TestAcquire_IsNotHeldUpByAWaiterWithoutAQuorum(t *testing.T) {
-	forEachKind(t, func(w *world, k kind) {
+	forEachKind(t, func(t *testing.T, w *world, k kind) {
 		var cut atomic.Bool
 		lease, q := w.hold(hot), w.process()
-		w.wait(w.cutOff(func(node int, _ []backend.Call) bool { return node == 1 && cut.Load() }), k)
-		w.sleep(time.Second)
+		w.wait(w.cutOff(func(b batch) bool { return b.node == 1 && cut.Load() }), k)
+		time.Sleep(time.Second)
 		w.mems[2].Kill()
 		cut.Store(true)
 		w.release(lease)
@@ -427,11 +367,11 @@ func TestAcquire_IsNotHeldUpByAWaiterWithoutAQuorum(t *testing.T) {
 
 func TestAcquire_HasItsTurnAmongOtherKindsOfItsProcess(t *testing.T) {
 	for _, k := range []kind{fairKind, readerKind} {
-		inWorld(t, region, func(w *world) {
+		inWorld(t, setup{roundTrip: region}, func(t *testing.T, w *world) {
 			l := w.process()
 			for who := range 8 {
 				w.keepBusy(who, l, k, 100*time.Millisecond)
-				w.sleep(13 * time.Millisecond)
+				time.Sleep(13 * time.Millisecond)
 			}
 			for range 3 {
 				w.served(2*time.Second, l, plainKind)
@@ -442,23 +382,21 @@ func TestAcquire_HasItsTurnAmongOtherKindsOfItsProcess(t *testing.T) {
 
 // Waiters that come and go must not take, or reserve, the nodes on which the holder has to set its key again.
 func TestAcquire_LeavesRestartedNodesToTheHolder(t *testing.T) {
-	for _, k := range kinds {
-		t.Run(k.name, func(t *testing.T) {
-			inWorld(t, 30*time.Millisecond, func(w *world) {
-				held := w.hold(hot)
-				w.keepBusy(0, w.process(), k, 0)
-				for i, l := range w.processes(3) {
-					w.keepBusy(1+i, l, k, 0, redlock.WithWait(time.Duration(1+i)*370*time.Millisecond))
-				}
-				for _, n := range w.mems {
-					n.Forget()
-					w.sleep(25 * time.Second)
-					require.NoError(w, held.Err())
-					token, _, _ := n.Get("lock:" + hot)
-					require.Equal(w, held.Token(), token)
-				}
-				require.Empty(w, w.granted())
-			})
+	for _, k := range firstOrAll(t, kinds...) {
+		inCase(t, k.name, setup{roundTrip: region}, func(t *testing.T, w *world) {
+			held := w.hold(hot)
+			w.keepBusy(0, w.process(), k, 0)
+			for i, l := range w.processes(3) {
+				w.keepBusy(1+i, l, k, 0, redlock.WithWait(time.Duration(1+i)*370*time.Millisecond))
+			}
+			for _, n := range w.mems {
+				n.Forget()
+				time.Sleep(25 * time.Second)
+				require.NoError(t, held.Err())
+				token, _, _ := n.Get("lock:" + hot)
+				require.Equal(t, held.Token(), token)
+			}
+			require.Empty(t, w.granted())
 		})
 	}
 }
@@ -467,7 +405,7 @@ func TestAcquire_LeavesRestartedNodesToTheHolder(t *testing.T) {
 func contendForReal(t *testing.T, all []*redlock.Locker, k kind, places int32) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	w := &world{T: t, ctx: ctx}
+	w := &world{t: t, ctx: ctx}
 	defer w.callers.Wait()
 	defer cancel()
 	var held []*redlock.Lease
@@ -492,8 +430,7 @@ func contendForReal(t *testing.T, all []*redlock.Locker, k kind, places int32) {
 			}
 		})
 	}
-	_, err := k.acquire(ctx, all[1], redlock.WithWait(100*time.Millisecond))
-	require.ErrorIs(t, err, redlock.ErrHeld, k.name)
+	require.ErrorIs(t, errOf(k.acquire(ctx, all[1], redlock.WithWait(100*time.Millisecond))), redlock.ErrHeld, k.name)
 	for _, lease := range held {
 		w.release(lease)
 	}
@@ -510,7 +447,7 @@ func TestAcquire_WaitsWithFewRights_OnRedis(t *testing.T) {
 			a.Allow(t, a.Rules+" "+less)
 			var all []*redlock.Locker
 			for range 3 {
-				all = append(all, locktest.OverRealGroup(t, a.Nodes, redlock.WithLogger(slog.New(slog.DiscardHandler))))
+				all = append(all, locktest.OverRealGroup(t, a.Nodes, locktest.NoLog))
 			}
 			require.NoError(t, all[0].Init(t.Context()))
 			for _, k := range kinds {
@@ -528,11 +465,7 @@ func TestAcquire_QueuesReadersAndPermitsInACluster_OnRedis(t *testing.T) {
 	t.Parallel()
 	c := locktest.StartCluster(t, 3, 0)
 	for _, votes := range []int{1, 3} {
-		var all []*redlock.Locker
-		for range 3 {
-			all = append(all, locktest.OverCluster(t, c, votes, redlock.WithKeyPrefix(fmt.Sprint(votes, ":")), redlock.WithNodeTimeout(time.Second)))
-		}
-		require.NoError(t, all[0].Init(t.Context()))
+		all := clusterProcesses(t, c, votes, 3)
 		contendForReal(t, all, permitOf(4), 4)
 		contendForReal(t, all, readerKind, 1)
 	}

@@ -15,15 +15,12 @@ import (
 )
 
 func TestAcquire_RefusesToNestWithoutWithReentry(t *testing.T) {
-	virtual(t, 3, func(t *testing.T, w *scene) {
-		a := w.client()
-		outer := a.held("x")
-		_, err := a.Acquire(outer.Context(), "x")
-		require.ErrorIs(t, err, redlock.ErrConfig)
-		require.ErrorContains(t, err, "WithReentry")
-		require.NoError(t, a.Do(outer.Context(), "y", func(context.Context) error { return nil }), "another name is no matter")
-		_, err = w.client().TryAcquire(outer.Context(), "x", redlock.WithReentry())
-		require.ErrorIs(t, err, redlock.ErrHeld, "another Locker's lease is another's")
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
+		a := w.locker()
+		outer := acquire(t, a, "x")
+		requireError(t, errOf(a.Acquire(outer.Context(), "x")), redlock.ErrConfig, "WithReentry")
+		require.NoError(t, a.Do(outer.Context(), "y", nothing), "another name is no matter")
+		require.ErrorIs(t, errOf(w.locker().TryAcquire(outer.Context(), "x", redlock.WithReentry())), redlock.ErrHeld, "another Locker's lease is another's")
 	})
 }
 
@@ -31,9 +28,9 @@ func TestAcquire_RefusesToNestWithoutWithReentry(t *testing.T) {
 // is refused at once where it would wait for itself. It touches the first lease
 // in neither case.
 func TestAcquire_LeavesAnEarlierLeaseOfItsLockerAlone(t *testing.T) {
-	virtual(t, 3, func(t *testing.T, w *scene) {
-		a := w.client()
-		first := a.held("x")
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
+		a := w.locker()
+		first := acquire(t, a, "x")
 		for _, opts := range [][]redlock.LockOption{nil, {redlock.WithReentry()}} {
 			ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 			start := time.Now()
@@ -43,15 +40,14 @@ func TestAcquire_LeavesAnEarlierLeaseOfItsLockerAlone(t *testing.T) {
 			require.ErrorIs(t, err, context.DeadlineExceeded)
 			require.ErrorIs(t, err, redlock.ErrHeld)
 			cancel()
-			_, err = a.TryAcquire(t.Context(), "x", opts...)
-			require.ErrorIs(t, err, redlock.ErrHeld)
+			require.ErrorIs(t, errOf(a.TryAcquire(t.Context(), "x", opts...)), redlock.ErrHeld)
 		}
 		require.Zero(t, took(func() {
 			_, err := a.Acquire(first.Context(), "x")
 			require.ErrorIs(t, err, redlock.ErrConfig)
 			require.NotErrorIs(t, err, redlock.ErrHeld)
 		}))
-		w.pass(time.Second)
+		time.Sleep(time.Second)
 		w.holds("lock:x", first.Token(), 0, 1, 2)
 		require.NoError(t, first.Err())
 		require.NoError(t, first.Release(t.Context()))
@@ -59,56 +55,50 @@ func TestAcquire_LeavesAnEarlierLeaseOfItsLockerAlone(t *testing.T) {
 	})
 }
 
-func nested(t *testing.T, c *client, outer *redlock.Lease, opts ...redlock.LockOption) *redlock.Lease {
+func nested(t *testing.T, c acquirer, outer *redlock.Lease, opts ...redlock.LockOption) *redlock.Lease {
 	t.Helper()
 	inner, err := c.TryAcquire(outer.Context(), "x", append(opts, redlock.WithReentry())...)
 	require.NoError(t, err)
 	return inner
 }
 
-// The last Release frees the name, whatever the order.
 func TestWithReentry_FreesTheLockWithTheLastRelease(t *testing.T) {
 	for name, order := range map[string][3]int{
 		"inside out": {2, 1, 0}, "outside in": {0, 1, 2}, "any": {1, 0, 2},
 	} {
-		t.Run(name, func(t *testing.T) {
-			virtual(t, 3, func(t *testing.T, w *scene) {
-				a := w.client()
-				outer := a.held("x")
-				synctest.Wait()
-				acquires := a.count(backend.Acquire)
-				inner := nested(t, a, outer)
-				all := []*redlock.Lease{outer, inner, nested(t, a, inner)}
-				require.Equal(t, acquires, a.count(backend.Acquire), "a nested lease asks nobody")
-				for i, k := range order {
-					le := all[k]
-					ctx := le.Context()
-					require.NoError(t, le.Err())
-					require.Equal(t, outer.Token(), le.Token())
-					_, _, held := w.nodes[0].Get("lock:x")
-					require.True(t, held)
-					require.NoError(t, le.Release(t.Context()))
-					require.ErrorIs(t, le.Err(), redlock.ErrReleased)
-					require.ErrorIs(t, context.Cause(ctx), redlock.ErrReleased)
-					require.ErrorIs(t, le.Release(t.Context()), redlock.ErrReleased)
-					require.ErrorIs(t, le.Extend(t.Context(), time.Second), redlock.ErrReleased)
-					require.ErrorIs(t, context.Cause(le.Context()), redlock.ErrReleased)
-					for _, other := range order[i+1:] {
-						require.NoError(t, all[other].Err())
-					}
+		inCase(t, name, setup{}, func(t *testing.T, w *world) {
+			a := w.spy()
+			outer := acquire(t, a, "x")
+			synctest.Wait()
+			acquires := a.count(backend.Acquire)
+			inner := nested(t, a, outer)
+			all := []*redlock.Lease{outer, inner, nested(t, a, inner)}
+			require.Equal(t, acquires, a.count(backend.Acquire), "a nested lease asks nobody")
+			for i, k := range order {
+				le := all[k]
+				ctx := le.Context()
+				require.NoError(t, le.Err())
+				require.Equal(t, outer.Token(), le.Token())
+				require.Contains(t, w.mems[0].Keys(), "lock:x")
+				require.NoError(t, le.Release(t.Context()))
+				require.ErrorIs(t, le.Err(), redlock.ErrReleased)
+				require.ErrorIs(t, context.Cause(ctx), redlock.ErrReleased)
+				require.ErrorIs(t, le.Release(t.Context()), redlock.ErrReleased)
+				require.ErrorIs(t, le.Extend(t.Context(), time.Second), redlock.ErrReleased)
+				require.ErrorIs(t, context.Cause(le.Context()), redlock.ErrReleased)
+				for _, other := range order[i+1:] {
+					require.NoError(t, all[other].Err())
 				}
-				synctest.Wait()
-				w.gone("lock:x")
-			})
+			}
+			w.gone("lock:x")
 		})
 	}
 }
 
-// What a nested call asks for does not change the outer lease.
 func TestWithReentry_ChangesNothingOfTheOuterLease(t *testing.T) {
-	virtual(t, 3, func(t *testing.T, w *scene) {
-		a := w.client()
-		outer := a.held("x", redlock.WithTTL(4*time.Second), redlock.WithoutRenewal())
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
+		a := w.spy()
+		outer := acquire(t, a, "x", redlock.WithTTL(4*time.Second), redlock.WithoutRenewal())
 		until := outer.Until()
 		for _, ttl := range []time.Duration{time.Second, 8 * time.Second} {
 			inner := nested(t, a, outer, redlock.WithTTL(ttl), redlock.WithRenewal(), redlock.WithLabel("inner"))
@@ -119,8 +109,7 @@ func TestWithReentry_ChangesNothingOfTheOuterLease(t *testing.T) {
 		}
 		require.Zero(t, a.count(backend.Extend))
 		for _, opt := range []redlock.LockOption{redlock.WithMaxHold(time.Second), redlock.WithMinHold(time.Second)} {
-			_, err := a.Acquire(outer.Context(), "x", redlock.WithReentry(), opt)
-			require.ErrorIs(t, err, redlock.ErrConfig)
+			require.ErrorIs(t, errOf(a.Acquire(outer.Context(), "x", redlock.WithReentry(), opt)), redlock.ErrConfig)
 		}
 		inner := nested(t, a, outer)
 		require.NoError(t, inner.Extend(t.Context(), 8*time.Second))
@@ -132,9 +121,9 @@ func TestWithReentry_ChangesNothingOfTheOuterLease(t *testing.T) {
 // Nested leases have one renewal among them, at the pace of the outer one, and
 // none when all are released.
 func TestWithReentry_SharesOneRenewal(t *testing.T) {
-	virtual(t, 3, func(t *testing.T, w *scene) {
-		a := w.client(redlock.WithReentry())
-		outer := a.held("x", redlock.WithTTL(3*time.Second))
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
+		a := w.spy(redlock.WithReentry())
+		outer := acquire(t, a, "x", redlock.WithTTL(3*time.Second))
 		until := outer.Until()
 		all := []*redlock.Lease{outer}
 		for _, ttl := range []time.Duration{time.Second, 10 * time.Second} {
@@ -143,7 +132,7 @@ func TestWithReentry_SharesOneRenewal(t *testing.T) {
 			require.Equal(t, until, outer.Until(), "a nested TTL of %v changes nothing", ttl)
 			all = append(all, inner)
 		}
-		w.pass(30500 * time.Millisecond)
+		time.Sleep(30500 * time.Millisecond)
 		require.InDelta(t, 3*30, a.count(backend.Extend), 6, "one extend per second and node")
 		for _, lease := range all {
 			require.NoError(t, lease.Err())
@@ -151,21 +140,19 @@ func TestWithReentry_SharesOneRenewal(t *testing.T) {
 		}
 		synctest.Wait()
 		sent := a.count(backend.Extend)
-		w.pass(time.Hour)
+		time.Sleep(time.Hour)
 		require.Equal(t, sent, a.count(backend.Extend))
 		w.gone("lock:x")
 	})
 }
 
 func TestWithReentry_LosesAllLeasesTogether(t *testing.T) {
-	virtual(t, 3, func(t *testing.T, w *scene) {
-		a := w.client()
-		outer := a.held("x", redlock.WithTTL(time.Second))
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
+		a := w.locker()
+		outer := acquire(t, a, "x", redlock.WithTTL(time.Second))
 		inner := nested(t, a, outer)
 		octx, ictx := outer.Context(), inner.Context()
-		for _, n := range w.nodes {
-			n.Kill()
-		}
+		w.mems.Kill()
 		time.Sleep(time.Second)
 		for _, ctx := range []context.Context{octx, ictx} {
 			require.ErrorIs(t, context.Cause(ctx), redlock.ErrLost)
@@ -177,8 +164,8 @@ func TestWithReentry_LosesAllLeasesTogether(t *testing.T) {
 
 // Do nests, and its function's context carries the innermost lease that stands.
 func TestWithReentry_NestsDo(t *testing.T) {
-	virtual(t, 3, func(t *testing.T, w *scene) {
-		a := w.client(redlock.WithReentry())
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
+		a := w.locker(redlock.WithReentry())
 		boom := errors.New("boom")
 		require.NoError(t, a.Do(t.Context(), "x", func(ctx context.Context) error {
 			var inside context.Context
@@ -189,24 +176,18 @@ func TestWithReentry_NestsDo(t *testing.T) {
 			require.ErrorIs(t, err, boom)
 			require.NoError(t, ctx.Err())
 			// Under a nested lease that is over, the outer one still stands.
-			return a.Do(inside, "x", func(context.Context) error { return nil })
+			return a.Do(inside, "x", nothing)
 		}))
-		synctest.Wait()
 		w.gone("lock:x")
 	})
 }
 
-// Who waits in the same process gets the lease with the last Release.
 func TestWithReentry_HandsOverWithTheLastRelease(t *testing.T) {
-	virtual(t, 3, func(t *testing.T, w *scene) {
-		a := w.client()
-		outer := a.held("x", redlock.WithReentry())
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
+		a := w.locker()
+		outer := acquire(t, a, "x", redlock.WithReentry())
 		inner := nested(t, a, outer)
-		got := make(chan *redlock.Lease)
-		go func() {
-			lease, _ := a.Acquire(context.Background(), "x", redlock.WithReentry())
-			got <- lease
-		}()
+		got := wants(t, a, redlock.WithReentry())
 		synctest.Wait()
 		require.NoError(t, outer.Release(t.Context()))
 		synctest.Wait()
@@ -222,11 +203,10 @@ func TestWithReentry_HandsOverWithTheLastRelease(t *testing.T) {
 	})
 }
 
-// A nested handle that was forgotten does not keep the name from being freed.
 func TestWithReentry_FreesTheLockOfAForgottenLease(t *testing.T) {
-	virtual(t, 3, func(t *testing.T, w *scene) {
-		a := w.client()
-		outer := a.held("x")
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
+		a := w.locker()
+		outer := acquire(t, a, "x")
 		func() { nested(t, a, outer) }()
 		for range 5 {
 			runtime.GC()

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"runtime"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -22,14 +21,11 @@ import (
 	"github.com/redlock-go/redlock/internal/memnode"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
-	"github.com/redlock-go/redlock/redlocktest"
 )
 
-// P9: Extend.
 func TestP09_Extend_LengthensAndNeverShortens(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, l *redlock.Locker, _ *redlocktest.Nodes) {
-		lease, err := l.Acquire(t.Context(), "x", redlock.WithTTL(time.Second), redlock.WithoutRenewal())
-		require.NoError(t, err)
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
+		lease := acquire(t, w.connected(), "x", redlock.WithTTL(time.Second), redlock.WithoutRenewal())
 		require.NoError(t, lease.Extend(t.Context(), 5*time.Second))
 		long := lease.Until()
 		require.InDelta(t, 4.948, time.Until(long).Seconds(), 0.001)
@@ -42,140 +38,74 @@ func TestP09_Extend_LengthensAndNeverShortens(t *testing.T) {
 }
 
 func TestP09_Extend_KeepsTheOldValidityWithoutAQuorum(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, l *redlock.Locker, nodes *redlocktest.Nodes) {
-		lease, err := l.Acquire(t.Context(), "x", redlock.WithTTL(5*time.Second), redlock.WithoutRenewal())
-		require.NoError(t, err)
-		until := lease.Until()
-		nodes.At(0).Hang()
-		nodes.At(1).Hang()
-		err = lease.Extend(t.Context(), 5*time.Second)
-		require.ErrorIs(t, err, redlock.ErrNoQuorum)
-		require.Equal(t, until, lease.Until())
-		require.NoError(t, lease.Err())
-		nodes.At(0).Resume()
-		nodes.At(1).Resume()
-		require.NoError(t, lease.Extend(t.Context(), 5*time.Second), "the key was never deleted in between")
-		require.True(t, lease.Until().After(until))
-		time.Sleep(10 * time.Second)
-		require.ErrorIs(t, lease.Extend(t.Context(), time.Second), redlock.ErrLost)
-	})
-}
+	for name, pause := range map[string]time.Duration{"then it expires": 0, "then it is taken": 150 * time.Millisecond} {
+		inCase(t, name, setup{}, func(t *testing.T, w *world) {
+			l := w.spy()
+			lease := acquire(t, l, "x", redlock.WithTTL(5*time.Second), redlock.WithoutRenewal())
+			synctest.Wait()
+			until := lease.Until()
+			w.mems[:2].Hang()
+			require.ErrorIs(t, lease.Extend(t.Context(), 5*time.Second), redlock.ErrNoQuorum)
+			require.Equal(t, until, lease.Until())
+			require.NoError(t, lease.Err())
+			w.holds("lock:x", lease.Token(), 0, 1, 2)
+			w.mems.Resume()
+			time.Sleep(pause)
+			w.holds("lock:x", lease.Token(), 0, 1, 2)
+			require.NoError(t, lease.Extend(t.Context(), 5*time.Second))
+			require.True(t, lease.Until().After(until))
+			w.holds("lock:x", lease.Token(), 0, 1, 2)
+			require.Zero(t, l.count(backend.Release), "it was never deleted in between")
 
-// An extend that found no quorum leaves the lock, and the lease usable.
-func TestEXT08_AFailedExtendHarmsNothing(t *testing.T) {
-	virtual(t, 3, func(t *testing.T, w *scene) {
-		c := w.client()
-		lease := c.held("x", redlock.WithTTL(5*time.Second), redlock.WithoutRenewal())
-		synctest.Wait()
-		w.first(2, (*memnode.Node).Hang)
-		time.AfterFunc(300*time.Millisecond, func() { w.first(2, (*memnode.Node).Resume) })
-		until := lease.Until()
-		err := lease.Extend(t.Context(), 5*time.Second)
-		require.ErrorIs(t, err, redlock.ErrNoQuorum)
-		require.Equal(t, until, lease.Until())
-		require.NoError(t, lease.Err())
-		w.holds("lock:x", lease.Token(), 0, 1, 2)
-		time.Sleep(200 * time.Millisecond)
-		w.holds("lock:x", lease.Token(), 0, 1, 2)
-		require.NoError(t, lease.Extend(t.Context(), 5*time.Second))
-		require.True(t, lease.Until().After(until))
-		w.holds("lock:x", lease.Token(), 0, 1, 2)
-		require.Zero(t, c.count(backend.Release), "it was never deleted in between")
-
-		require.NoError(t, lease.Release(t.Context()))
-		err = lease.Extend(t.Context(), time.Second)
-		require.ErrorIs(t, err, redlock.ErrReleased)
-		require.NotErrorIs(t, err, redlock.ErrLost)
-
-		other := c.held("y", redlock.WithoutRenewal())
-		synctest.Wait()
-		w.put("lock:y", "B", time.Minute, 0, 1)
-		err = other.Extend(t.Context(), time.Second)
-		require.ErrorIs(t, err, redlock.ErrLost)
-		require.NotErrorIs(t, err, redlock.ErrReleased)
-		w.holds("lock:y", "B", 0, 1)
-	})
-}
-
-func TestP09_Extend_FailsWhenItsAnswersComeTooLate(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, l *redlock.Locker, nodes *redlocktest.Nodes) {
-		lease, err := l.Acquire(t.Context(), "x", redlock.WithTTL(500*time.Millisecond), redlock.WithoutRenewal())
-		require.NoError(t, err)
-		for i := range 3 {
-			nodes.At(i).Delay(600 * time.Millisecond)
-		}
-		require.Error(t, lease.Extend(t.Context(), 500*time.Millisecond))
-		for i := range 3 {
-			nodes.At(i).Delay(0)
-		}
-	}, redlock.WithNodeTimeout(2*time.Second))
-}
-
-// An extend whose answers come after the validity has ended is no success.
-func TestEXT07_AnExtendThatComesTooLateFails(t *testing.T) {
-	for name, timeout := range map[string]time.Duration{"waited for": 2 * time.Second, "not waited for": 100 * time.Millisecond} {
-		t.Run(name, func(t *testing.T) {
-			virtual(t, 3, func(t *testing.T, w *scene) {
-				c := w.client(redlock.WithNodeTimeout(timeout))
-				lease := c.held("x", redlock.WithTTL(500*time.Millisecond), redlock.WithoutRenewal())
-				until := lease.Until()
-				for i := range 3 {
-					c.fault(i, fault{late: 600 * time.Millisecond})
-				}
-				err := lease.Extend(t.Context(), 500*time.Millisecond)
-				require.Error(t, err)
-				require.True(t, errors.Is(err, redlock.ErrLost) || errors.Is(err, redlock.ErrNoQuorum), "%v", err)
-				require.Equal(t, until, lease.Until(), "the old validity stands")
-				time.Sleep(time.Until(until))
-				require.ErrorIs(t, lease.Err(), redlock.ErrLost)
-				for i := range 3 {
-					c.fault(i, fault{})
-				}
-			})
+			if synctest.Wait(); pause == 0 {
+				time.Sleep(10 * time.Second)
+				require.ErrorIs(t, lease.Extend(t.Context(), time.Second), redlock.ErrLost)
+				return
+			}
+			w.mems[:2].Put("lock:x", "another", time.Minute)
+			requireLost(t, lease.Extend(t.Context(), time.Second), redlock.LostTaken)
+			w.holds("lock:x", "another", 0, 1)
 		})
 	}
 }
 
-// What is not held is not valid, and an answer that comes after the end of the
-// lease does not make it valid.
-func TestTTL06_NoValidityByASlowAnswer(t *testing.T) {
-	virtual(t, 5, func(t *testing.T, w *scene) {
-		a := w.client(redlock.WithNodeTimeout(2 * time.Second))
-		lease := a.held("x", redlock.WithTTL(time.Second), redlock.WithoutRenewal())
-		for i := range w.nodes {
-			w.nodes[i].Delay(1500 * time.Millisecond)
-		}
-		err := lease.Extend(t.Context(), time.Second)
-		require.Error(t, err, "the answers came after the end")
-		require.ErrorIs(t, lease.Err(), redlock.ErrLost)
-		require.ErrorIs(t, lease.Release(t.Context()), redlock.ErrLost)
-	})
-	virtual(t, 3, func(t *testing.T, w *scene) { // an acquire whose majority came too late
-		a := w.client(redlock.WithNodeTimeout(2 * time.Second))
-		w.warm(a)
-		for i := range w.nodes {
-			w.nodes[i].Delay(150 * time.Millisecond)
-		}
-		_, err := a.TryAcquire(t.Context(), "x", redlock.WithTTL(100*time.Millisecond))
-		require.ErrorIs(t, err, redlock.ErrNoQuorum)
-		require.NotErrorIs(t, err, redlock.ErrHeld)
-		time.Sleep(time.Second)
-		w.gone("lock:x")
-	})
-	virtual(t, 3, func(t *testing.T, w *scene) { // nothing was ever acquired
-		_, ok := redlock.FromContext(t.Context())
-		require.False(t, ok)
-	})
+func TestP09_Extend_FailsWhenItsAnswersComeTooLate(t *testing.T) {
+	const ttl = 500 * time.Millisecond
+	for name, c := range map[string]struct {
+		nodes                int
+		timeout, delay, late time.Duration
+	}{
+		"slow nodes":                   {3, 2 * time.Second, ttl * 6 / 5, 0},
+		"five slow nodes":              {5, 2 * time.Second, ttl * 3 / 2, 0},
+		"late replies":                 {3, 2 * time.Second, 0, ttl * 6 / 5},
+		"late replies, not waited for": {3, ttl / 5, 0, ttl * 6 / 5},
+	} {
+		inCase(t, name, setup{nodes: c.nodes}, func(t *testing.T, w *world) {
+			l := w.spy(redlock.WithNodeTimeout(c.timeout))
+			lease := acquire(t, l, "x", redlock.WithTTL(ttl), redlock.WithoutRenewal())
+			until := lease.Until()
+			w.mems.Delay(c.delay)
+			for i := range w.mems {
+				l.fault(i, fault{only: []backend.Op{backend.Extend}, late: c.late})
+			}
+			err := lease.Extend(t.Context(), ttl)
+			require.True(t, errors.Is(err, redlock.ErrLost) || errors.Is(err, redlock.ErrNoQuorum), "%v", err)
+			require.Equal(t, until, lease.Until(), "the old validity stands")
+			if c.timeout < ttl {
+				time.Sleep(time.Until(until))
+			}
+			require.ErrorIs(t, lease.Err(), redlock.ErrLost)
+			require.ErrorIs(t, lease.Release(t.Context()), redlock.ErrLost)
+		})
+	}
 }
 
 // A validity that Extend made longer than the TTL is renewed no more often than others.
 func TestRenewal_KeepsItsPaceAfterALongExtend(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
 		rounds := 0
-		l := locktest.OverMem(t, locktest.MemNodes(3), redlock.WithTTL(time.Second), redlock.WithMaxTTL(10*time.Second), redlock.WithHooks(redlock.Hooks{Renewed: func(redlock.RenewEvent) { rounds++ }}))
-		require.NoError(t, l.Init(t.Context()))
-		lease, err := l.Acquire(t.Context(), "x")
-		require.NoError(t, err)
+		l := w.connected(redlock.WithTTL(time.Second), redlock.WithMaxTTL(10*time.Second), redlock.WithHooks(redlock.Hooks{Renewed: func(redlock.RenewEvent) { rounds++ }}))
+		lease := acquire(t, l, "x")
 		require.NoError(t, lease.Extend(t.Context(), 10*time.Second))
 		time.Sleep(5 * time.Second)
 		synctest.Wait()
@@ -184,96 +114,34 @@ func TestRenewal_KeepsItsPaceAfterALongExtend(t *testing.T) {
 	})
 }
 
-// diary keeps what the hooks tell, and when.
-type diary struct {
-	mu      sync.Mutex
-	renewed []time.Time // renewals that succeeded
-	failed  []redlock.RenewEvent
-	lost    []redlock.LostEvent
-}
-
-// read is what stands in it. A test that fails must not keep the guard.
-func (d *diary) read() (renewed []time.Time, failed []redlock.RenewEvent, lost []redlock.LostEvent) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return slices.Clone(d.renewed), slices.Clone(d.failed), slices.Clone(d.lost)
-}
-
-func (d *diary) hooks() redlock.Option {
-	return redlock.WithHooks(redlock.Hooks{
-		Renewed: func(e redlock.RenewEvent) {
-			d.mu.Lock()
-			defer d.mu.Unlock()
-			if e.Err != nil {
-				d.failed = append(d.failed, e)
-			} else {
-				d.renewed = append(d.renewed, time.Now())
-			}
-		},
-		Lost: func(e redlock.LostEvent) {
-			d.mu.Lock()
-			defer d.mu.Unlock()
-			d.lost = append(d.lost, e)
-		},
-	})
-}
-
-// There is no renewal interval to set wrongly; the one that is leaves room for
-// two renewals that are missed, and what eats the validity up is refused.
 func TestRenewal_SurvivesTwoFailures(t *testing.T) {
 	const ttl = 3 * time.Second
-	for name, c := range map[string]struct{ fault, mend func(*memnode.Node) }{
-		"refused": {
-			func(n *memnode.Node) { n.Refuse(backend.Extend, errors.New("ERR not now")) },
-			func(n *memnode.Node) { n.Refuse(backend.Extend, nil) },
-		},
-		"hung": {(*memnode.Node).Hang, (*memnode.Node).Resume},
-		"late": {
-			func(n *memnode.Node) { n.LoseReplies(true) },
-			func(n *memnode.Node) { n.LoseReplies(false) },
-		},
-	} {
-		t.Run(name, func(t *testing.T) {
-			virtual(t, 3, func(t *testing.T, w *scene) {
-				var d diary
-				lease := w.client(d.hooks()).held("x", redlock.WithTTL(ttl))
-				synctest.Wait()
-				w.first(3, c.fault)
-				time.Sleep(ttl*2/3 + ttl/12) // the times of two renewals, and of what the second waits for
-				w.first(3, c.mend)
-				time.Sleep(10 * ttl)
-				require.NoError(t, lease.Err())
-				_, failed, lost := d.read()
-				require.GreaterOrEqual(t, len(failed), 2)
-				require.Empty(t, lost)
-				require.NoError(t, lease.Release(t.Context()))
-			})
+	refusing := outage{"refusing", func(m memNodes) { m.Refuse(backend.Extend, errRefused) }, func(m memNodes) { m.Refuse(backend.Extend, nil) }}
+	for _, o := range []outage{refusing, hanging, answersLost} {
+		inCase(t, o.name, setup{}, func(t *testing.T, w *world) {
+			var r recorder
+			lease := acquire(t, w.locker(r.hooks()), "x", redlock.WithTTL(ttl))
+			synctest.Wait()
+			o.begin(w.mems)
+			time.Sleep(ttl*2/3 + ttl/12) // the times of two renewals, and of what the second waits for
+			o.end(w.mems)
+			time.Sleep(10 * ttl)
+			require.NoError(t, lease.Err())
+			require.GreaterOrEqual(t, len(r.read().failed), 2)
+			require.Empty(t, r.read().lost)
+			require.NoError(t, lease.Release(t.Context()))
 		})
-	}
-	node := redlock.NodeOver(memnode.New("mem", nil).Dialer())
-	for _, opts := range [][]redlock.Option{
-		{redlock.WithTTL(10 * time.Millisecond), redlock.WithDrift(redlock.Drift{Fixed: 10 * time.Millisecond})},
-		{redlock.WithTTL(0)},
-		{redlock.WithTTL(-1)},
-		{redlock.WithDrift(redlock.Drift{Rate: 1})},
-		{redlock.WithNodeTimeout(-1)},
-	} {
-		_, err := redlock.New([]redlock.Node{node}, opts...)
-		require.ErrorIs(t, err, redlock.ErrConfig)
 	}
 }
 
 // survivesRollingRestart restarts three nodes empty, one after the other, under a lease of the given TTL.
 // Each is down for a time, and the next one follows after a pause.
 func survivesRollingRestart(t *testing.T, ttl, down, pause time.Duration) (survived bool) {
-	synctest.Test(t, func(t *testing.T) {
-		mems := locktest.MemNodes(3)
-		l := locktest.OverMem(t, mems)
-		require.NoError(t, l.Init(t.Context()))
-		lease, err := l.Acquire(t.Context(), "x", redlock.WithTTL(ttl))
-		require.NoError(t, err)
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
+		l := w.connected()
+		lease := acquire(t, l, "x", redlock.WithTTL(ttl))
 		time.Sleep(ttl / 9)
-		for _, n := range mems {
+		for _, n := range w.mems {
 			n.Kill()
 			time.Sleep(down)
 			n.Forget()
@@ -315,14 +183,12 @@ func TestRenewal_SurvivesAStallOfTheOnlyServer(t *testing.T) {
 		},
 	} {
 		for ends := ttl/3 + time.Millisecond; ends < ttl-ttl/50-c.within; ends += 170 * time.Millisecond {
-			synctest.Test(t, func(t *testing.T) {
-				mems := locktest.InitialisedNodes(t, 1)
-				lease, err := locktest.OverMem(t, mems, locktest.NoLog).Acquire(t.Context(), "x")
-				require.NoError(t, err)
+			inWorld(t, setup{nodes: 1}, func(t *testing.T, w *world) {
+				lease := acquire(t, w.locker(), "x")
 				until := lease.Until()
-				time.AfterFunc(3*time.Second, func() { c.begin(mems[0]) })
+				time.AfterFunc(3*time.Second, func() { c.begin(w.mems[0]) })
 				time.Sleep(ends)
-				c.end(mems[0])
+				c.end(w.mems[0])
 				time.Sleep(c.within)
 				synctest.Wait()
 				require.True(t, lease.Until().After(until), "%s until %v", name, ends)
@@ -334,17 +200,15 @@ func TestRenewal_SurvivesAStallOfTheOnlyServer(t *testing.T) {
 
 func TestRenewal_GoesOutAsSoonAsANodeIsBack(t *testing.T) {
 	for away := 4 * time.Second; away < 9*time.Second; away += 330 * time.Millisecond {
-		synctest.Test(t, func(t *testing.T) {
-			mems := locktest.InitialisedNodes(t, 1)
+		inWorld(t, setup{nodes: 1}, func(t *testing.T, w *world) {
 			back := make(chan struct{}, 1)
-			l := locktest.OverMem(t, mems, locktest.NoLog, redlock.WithHooks(redlock.Hooks{NodeUp: func(redlock.NodeEvent) { back <- struct{}{} }}))
-			lease, err := l.Acquire(t.Context(), "x")
-			require.NoError(t, err)
+			l := w.locker(redlock.WithHooks(redlock.Hooks{NodeUp: func(redlock.NodeEvent) { back <- struct{}{} }}))
+			lease := acquire(t, l, "x")
 			until := lease.Until()
-			mems[0].RefuseNew(true)
-			mems[0].Reset()
+			w.mems[0].RefuseNew(true)
+			w.mems[0].Reset()
 			time.Sleep(away)
-			mems[0].RefuseNew(false)
+			w.mems[0].RefuseNew(false)
 			<-back
 			synctest.Wait()
 			require.True(t, lease.Until().After(until), "back after %v", away)
@@ -356,46 +220,37 @@ func TestRenewal_GoesOutAsSoonAsANodeIsBack(t *testing.T) {
 // A key that goes away on one node costs nothing, however often; on two of three
 // the next renewal says lost, and another may win.
 func TestRenewal_RestoresAKeyOnAMinorityOnly(t *testing.T) {
-	virtual(t, 3, func(t *testing.T, w *scene) {
-		a, b := w.client(), w.client()
-		lease := a.held("x")
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
+		a, b := w.locker(), w.locker()
+		lease := acquire(t, a, "x")
 		random := rand.New(rand.NewPCG(1, 2))
 		for range 50 {
-			w.nodes[random.IntN(3)].Delete("lock:x")
+			w.mems[random.IntN(3)].Delete("lock:x")
 			// Three renewals, at the least: a node that lost the key counts again after
 			// a round that succeeded without it.
 			time.Sleep(11*time.Second + time.Duration(random.IntN(4000))*time.Millisecond)
 			require.NoError(t, lease.Err())
-			_, err := b.TryAcquire(t.Context(), "x")
-			require.ErrorIs(t, err, redlock.ErrHeld)
+			require.ErrorIs(t, errOf(b.TryAcquire(t.Context(), "x")), redlock.ErrHeld)
 		}
-		w.nodes[0].Delete("lock:x")
-		w.nodes[1].Delete("lock:x")
+		w.mems[:2].Delete("lock:x")
 		at := time.Now()
 		<-lease.Context().Done()
 		require.Less(t, time.Since(at), 10*time.Second/3+time.Second)
-		var lost *redlock.LostError
-		require.ErrorAs(t, lease.Err(), &lost)
-		require.Equal(t, redlock.LostTaken, lost.Reason)
-		require.NoError(t, b.held("x").Release(t.Context()))
+		requireLost(t, lease.Err(), redlock.LostTaken)
+		require.NoError(t, acquire(t, b, "x").Release(t.Context()))
 	})
 }
 
-// A key that is evicted on a majority ends the lease at the next renewal.
 func TestRenewal_ReportsDeletedKeysAsALoss_OnRedis(t *testing.T) {
-	servers, l := overReal3(t)
-	lease, err := l.Acquire(t.Context(), "x", redlock.WithTTL(3*time.Second))
-	require.NoError(t, err)
-	for _, s := range servers {
-		require.Eventually(t, func() bool { return s.admin.Exists(t.Context(), "lock:x").Val() == 1 }, 5*time.Second, time.Millisecond)
-	}
+	t.Parallel()
+	servers, l := onServers(t)
+	lease := acquire(t, l, "x", redlock.WithTTL(3*time.Second))
+	servers.await(t, "lock:x", true)
 	for _, s := range servers[:2] {
 		require.NoError(t, s.admin.Del(t.Context(), "lock:x").Err())
 	}
 	<-lease.Context().Done()
-	var lost *redlock.LostError
-	require.ErrorAs(t, context.Cause(lease.Context()), &lost)
-	require.Equal(t, redlock.LostTaken, lost.Reason)
+	lost := requireLost(t, context.Cause(lease.Context()), redlock.LostTaken)
 	require.True(t, time.Now().Before(lost.Until), "told before the validity ended")
 }
 
@@ -412,39 +267,33 @@ func TestLostError_SaysWhatTheNodesAnswered(t *testing.T) {
 		"silence":               {(*memnode.Node).Hang, 10 * time.Second, "no answer"},
 		"the first one is open": {(*memnode.Node).Hang, 2500 * time.Millisecond, "had not answered the renewal"},
 	} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				mems := locktest.InitialisedNodes(t, 3)
-				lease, err := locktest.OverMem(t, mems, locktest.NoLog, redlock.WithNodeTimeout(2*time.Second)).Acquire(t.Context(), "x", redlock.WithTTL(c.ttl))
-				require.NoError(t, err)
-				synctest.Wait()
-				c.fault(mems[0])
-				c.fault(mems[1])
-				<-lease.Context().Done()
-				for _, err := range []error{context.Cause(lease.Context()), lease.Err(), lease.Extend(t.Context(), time.Second), lease.Release(t.Context())} {
-					require.ErrorIs(t, err, redlock.ErrLost)
-					require.Regexp(t, "mem0: extend: .*"+c.says+".*mem1: extend: .*"+c.says, err.Error())
-					require.NotContains(t, err.Error(), "mem2")
-				}
-			})
+		inCase(t, name, setup{}, func(t *testing.T, w *world) {
+			lease := acquire(t, w.locker(redlock.WithNodeTimeout(2*time.Second)), "x", redlock.WithTTL(c.ttl))
+			synctest.Wait()
+			c.fault(w.mems[0])
+			c.fault(w.mems[1])
+			<-lease.Context().Done()
+			for _, err := range []error{context.Cause(lease.Context()), lease.Err(), lease.Extend(t.Context(), time.Second), lease.Release(t.Context())} {
+				require.ErrorIs(t, err, redlock.ErrLost)
+				require.Regexp(t, "mem0: extend: .*"+c.says+".*mem1: extend: .*"+c.says, err.Error())
+				require.NotContains(t, err.Error(), "mem2")
+			}
 		})
 	}
 }
 
 // Answers that came after their round had failed are no errors, and the loss still names the nodes.
 func TestLostError_NamesNodesThatAnsweredTooLate(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		mems := locktest.InitialisedNodes(t, 1)
+	inWorld(t, setup{nodes: 1}, func(t *testing.T, w *world) {
 		stalled := new(atomic.Bool)
-		l := locktest.Through(t, mems, func(_ int, calls []backend.Call, replies []backend.Reply, next locktest.Run) error {
-			err := next(calls, replies)
+		l := w.through(func(b batch) error {
+			err := b.send()
 			if stalled.Load() {
 				time.Sleep(3100 * time.Millisecond)
 			}
 			return err
 		}, locktest.NoLog, redlock.WithMaxTTL(locktest.DefaultTTL), redlock.WithTTL(locktest.DefaultTTL), redlock.WithNodeTimeout(time.Second))
-		lease, err := l.Acquire(t.Context(), "x", redlock.WithoutRenewal())
-		require.NoError(t, err)
+		lease := acquire(t, l, "x", redlock.WithoutRenewal())
 		stalled.Store(true)
 		require.ErrorIs(t, lease.Extend(t.Context(), time.Second), redlock.ErrNoQuorum)
 		<-lease.Context().Done()
@@ -456,11 +305,10 @@ func TestLostError_NamesNodesThatAnsweredTooLate(t *testing.T) {
 // in line, and are not given up and sent again, which would lengthen it until all are lost.
 func TestRenewal_KeepsThousandsOfLeasesThatAreDueTogether(t *testing.T) {
 	testmain.Long(t)
-	synctest.Test(t, func(t *testing.T) {
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
 		const leases, ttl = 5000, 2 * time.Second // a node timeout of 200 ms
-		mems := locktest.MemNodes(3)
 		var renewed, failed, lost atomic.Int32
-		l := locktest.OverMem(t, mems, redlock.WithTTL(ttl), redlock.WithHooks(redlock.Hooks{
+		l := w.connected(redlock.WithTTL(ttl), redlock.WithHooks(redlock.Hooks{
 			Renewed: func(e redlock.RenewEvent) {
 				if e.Err != nil {
 					failed.Add(1)
@@ -469,23 +317,17 @@ func TestRenewal_KeepsThousandsOfLeasesThatAreDueTogether(t *testing.T) {
 			},
 			Lost: func(redlock.LostEvent) { lost.Add(1) },
 		}))
-		for _, n := range mems {
-			n.Delay(time.Millisecond) // far enough away for eight pipelines
-		}
-		require.NoError(t, l.Init(t.Context()))
+		w.mems.Delay(time.Millisecond) // far enough away for eight pipelines
 		held := make([]*redlock.Lease, leases)
-		var wg sync.WaitGroup
 		for i := range held {
-			wg.Go(func() {
+			w.callers.Go(func() {
 				lease, err := l.Acquire(t.Context(), fmt.Sprint("x", i))
 				assert.NoError(t, err)
 				held[i] = lease
 			})
 		}
-		wg.Wait()
-		for _, n := range mems {
-			n.Delay(90 * time.Millisecond) // three batches, as some pipelines need, take longer than a node timeout
-		}
+		w.callers.Wait()
+		w.mems.Delay(90 * time.Millisecond) // three batches, as some pipelines need, take longer than a node timeout
 		time.Sleep(2 * ttl)
 		require.Zero(t, lost.Load())
 		require.Zero(t, failed.Load())
@@ -499,13 +341,13 @@ func TestRenewal_KeepsThousandsOfLeasesThatAreDueTogether(t *testing.T) {
 // lose all 200 leases of a second. The 50 long ones have time for a renewal.
 func TestRenewal_GoesOnBesideBusyGoroutines(t *testing.T) {
 	testmain.Long(t)
-	w := newWorld(t, 3)
-	var d diary
+	w := newWorld(t, setup{})
+	var d recorder
 	const long = 10 * time.Second
-	c := w.client(d.hooks(), redlock.WithNodeTimeout(long/5))
+	c := w.locker(d.hooks(), redlock.WithNodeTimeout(long/5))
 	leases := make([]*redlock.Lease, 250)
 	for i := range leases {
-		leases[i] = c.held(fmt.Sprint("name", i), redlock.WithTTL([]time.Duration{time.Second, long}[i/200]))
+		leases[i] = acquire(t, c, fmt.Sprint("name", i), redlock.WithTTL([]time.Duration{time.Second, long}[i/200]))
 	}
 	before := runtime.GOMAXPROCS(1)
 	var stop atomic.Bool
@@ -518,11 +360,10 @@ func TestRenewal_GoesOnBesideBusyGoroutines(t *testing.T) {
 	}
 	wrong, renewals := 0, 0
 	for start := time.Now(); time.Since(start) < long/2 || renewals == 0 && time.Since(start) < long; runtime.Gosched() {
-		renewed, _, _ := d.read()
-		renewals = len(renewed)
+		renewals = len(d.read().renewed)
 		for i, lease := range leases {
 			stands := 0
-			for _, n := range w.nodes {
+			for _, n := range w.mems {
 				if token, _, _ := n.Get(fmt.Sprint("lock:name", i)); token == lease.Token() {
 					stands++
 				}
@@ -541,34 +382,15 @@ func TestRenewal_GoesOnBesideBusyGoroutines(t *testing.T) {
 			require.NoError(t, lease.Release(t.Context()))
 		}
 	}
-	_, _, lost := d.read()
-	t.Logf("%d renewals, %d of 250 leases lost", renewals, len(lost))
+	t.Logf("%d renewals, %d of 250 leases lost", renewals, len(d.read().lost))
 	require.Positive(t, renewals, "while the goroutines were busy")
 }
 
-// crowd are many who wait for a name that they do not get, and what happens to
-// its holder meanwhile.
+// crowd is many callers that wait for x, and what the hooks report of its holder meanwhile.
 type crowd struct {
-	mu       sync.Mutex
-	renewals []redlock.RenewEvent
-	lost     int
-	wg       sync.WaitGroup
-	cancel   context.CancelFunc
-}
-
-func (c *crowd) hooks() redlock.Option {
-	return redlock.WithHooks(redlock.Hooks{
-		Renewed: func(e redlock.RenewEvent) {
-			c.mu.Lock()
-			defer c.mu.Unlock()
-			c.renewals = append(c.renewals, e)
-		},
-		Lost: func(redlock.LostEvent) {
-			c.mu.Lock()
-			defer c.mu.Unlock()
-			c.lost++
-		},
-	})
+	recorder
+	wg     sync.WaitGroup
+	cancel context.CancelFunc
 }
 
 // join lets n wait until they are judged. Who gets the name gives it back.
@@ -588,31 +410,25 @@ func (c *crowd) join(t *testing.T, l *redlock.Locker, n int) {
 	})
 }
 
-// judge ends the wait and looks at what happened to the holder.
+// judge ends the wait, and requires so many renewals in good time.
 func (c *crowd) judge(t *testing.T, ttl time.Duration, renewals int) {
 	t.Helper()
 	c.cancel()
 	c.wg.Wait()
-	c.mu.Lock()
-	lost, all := c.lost, slices.Clone(c.renewals)
-	c.mu.Unlock()
-	require.Zero(t, lost)
-	require.GreaterOrEqual(t, len(all), renewals)
-	for _, e := range all {
-		require.NoError(t, e.Err)
+	h := c.read()
+	require.Empty(t, h.lost)
+	require.Empty(t, h.failed)
+	require.GreaterOrEqual(t, len(h.renewed), renewals)
+	for _, e := range h.renewed {
 		require.Less(t, e.Took, ttl/3)
 	}
 }
 
-func newCrowd() *crowd { return &crowd{} }
-
-// A crowd of waiters takes nothing from the holder that it needs to renew.
 func TestRenewal_GoesOnBesideTwoThousandWaiters(t *testing.T) {
-	virtual(t, 3, func(t *testing.T, w *scene) {
-		w.first(3, func(n *memnode.Node) { n.Delay(time.Millisecond) })
-		crowd := newCrowd()
-		l := w.client(crowd.hooks())
-		lease := l.held("x", redlock.WithTTL(time.Second))
+	inWorld(t, setup{delay: time.Millisecond}, func(t *testing.T, w *world) {
+		crowd := new(crowd)
+		l := w.spy(crowd.hooks())
+		lease := acquire(t, l, "x", redlock.WithTTL(time.Second))
 		crowd.join(t, l.Locker, 2000)
 		time.Sleep(time.Minute)
 		require.NoError(t, lease.Err())
@@ -626,8 +442,8 @@ func TestRenewal_GoesOnBesideTwoThousandWaiters(t *testing.T) {
 // with a small pool that the application has.
 func TestRenewal_GoesOnWhenTheApplicationsPoolIsFull_OnRedis(t *testing.T) {
 	testmain.Long(t)
-	servers := realServers(t)
-	crowd := newCrowd()
+	servers := startServers(t, 3)
+	crowd := new(crowd)
 	var nodes []redlock.Node
 	for _, s := range servers {
 		shared := redis.NewClient(&redis.Options{Addr: s.Addr(), PoolSize: 5, MaxActiveConns: 5})
@@ -640,23 +456,12 @@ func TestRenewal_GoesOnWhenTheApplicationsPoolIsFull_OnRedis(t *testing.T) {
 		nodes = append(nodes, redlock.Client(shared))
 	}
 	const ttl = 3 * time.Second
-	l, err := redlock.New(nodes, crowd.hooks(), redlock.WithNodeTimeout(ttl/3))
-	require.NoError(t, err)
-	t.Cleanup(func() { require.NoError(t, l.Close()) })
+	l := newLocker(t, nodes, crowd.hooks(), redlock.WithNodeTimeout(ttl/3))
 	require.NoError(t, l.Init(t.Context()))
-	lease, err := l.Acquire(t.Context(), "x", redlock.WithTTL(ttl))
-	require.NoError(t, err)
+	lease := acquire(t, l, "x", redlock.WithTTL(ttl))
 	crowd.join(t, l, 2000)
-	over, cancel := context.WithTimeout(t.Context(), ttl+ttl/3)
-	defer cancel()
-	select {
-	case <-over.Done():
-	case <-lease.Context().Done():
-	}
+	require.False(t, closesWithin(lease.Context().Done(), ttl+ttl/3))
 	require.NoError(t, lease.Err())
-	var err2 error
-	d := took(func() { err2 = lease.Release(t.Context()) })
-	require.NoError(t, err2)
-	require.LessOrEqual(t, d, ttl/3, "the node timeout")
+	require.LessOrEqual(t, took(func() { require.NoError(t, lease.Release(t.Context())) }), ttl/3, "the node timeout")
 	crowd.judge(t, ttl, 2)
 }

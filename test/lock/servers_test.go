@@ -3,8 +3,8 @@ package lock_test
 import (
 	"bufio"
 	"context"
+	"fmt"
 	"io"
-	"log/slog"
 	"os"
 	"os/exec"
 	"strings"
@@ -16,53 +16,115 @@ import (
 
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
+	"github.com/redlock-go/redlock/internal/testing/locktest"
+	"github.com/redlock-go/redlock/internal/testing/redistest"
 )
 
-// realServer is a redis-server with a connection for the one who breaks it.
+// realServer is a redis-server, with a connection for the test itself.
 type realServer struct {
 	*redisproc.Server
 	admin *redis.Client
 }
 
-// realServers starts three redis-servers. Where the gate runs, a missing one is a
-// failure.
-func realServers(t *testing.T, args ...string) []*realServer {
+type realServers []*realServer
+
+func startServers(t *testing.T, n int, args ...string) realServers {
 	t.Helper()
-	needRedis(t)
-	started, err := redisproc.StartN(context.Background(), 3, redisproc.Options{Args: args})
-	require.NoError(t, err)
-	var servers []*realServer
-	for _, s := range started {
-		r := &realServer{Server: s, admin: redis.NewClient(&redis.Options{Addr: s.Addr(), Protocol: 2, DisableIdentity: true})}
-		servers = append(servers, r)
-		t.Cleanup(func() {
-			require.NoError(t, r.admin.Close())
-			require.NoError(t, s.Close())
-		})
-	}
-	return servers
+	return startServersWith(t, n, redisproc.Options{Args: args})
 }
 
-// needRedis skips a test where there is no redis-server, or fails it where the gate runs.
-func needRedis(t *testing.T) {
+func startServersWith(t *testing.T, n int, opt redisproc.Options) (all realServers) {
 	t.Helper()
-	if _, err := redisproc.Find(); err != nil {
-		if os.Getenv("CI") == "true" {
-			t.Fatal(err)
-		}
-		t.Skip(err)
+	require.Contains(t, t.Name(), "_OnRedis", "end the test's name in this, or .ci/servers will not run it")
+	for _, s := range redistest.Start(t, n, opt) {
+		all = append(all, &realServer{s, redistest.Admin(t, s)})
 	}
+	return all
 }
 
-// overReal makes a Locker over real servers.
-func overReal(t *testing.T, servers []*realServer, opts ...redlock.Option) *redlock.Locker {
+// onServers starts three servers, and returns the Locker that has initialised them.
+func onServers(t *testing.T, args ...string) (realServers, *redlock.Locker) {
 	t.Helper()
-	addrs := make([]string, 0, len(servers))
-	for _, s := range servers {
+	servers := startServers(t, 3, args...)
+	return servers, servers.connected(t)
+}
+
+func (r realServers) addrs() (addrs []string) {
+	for _, s := range r {
 		addrs = append(addrs, s.Addr())
 	}
-	return overAddrs(t, addrs, opts...)
+	return addrs
 }
+
+// as returns the nodes of a user.
+func (r realServers) as(user, password string) (nodes []redlock.Node) {
+	for _, s := range r {
+		nodes = append(nodes, redlock.Master(&redis.Options{Addr: s.Addr(), Username: user, Password: password}))
+	}
+	return nodes
+}
+
+// restricted returns the nodes of the user "u", who has all rights but for what rule takes away.
+func (r realServers) restricted(t *testing.T, rule string) []redlock.Node {
+	t.Helper()
+	r.do(t, "acl", "setuser", "u", "reset", "on", ">hunter2", "~*", "&*", "+@all", rule)
+	return r.as("u", "hunter2")
+}
+
+func (r realServers) locker(t *testing.T, opts ...redlock.Option) *redlock.Locker {
+	t.Helper()
+	return overAddrs(t, r.addrs(), opts...)
+}
+
+// connected returns a Locker that has called Init.
+func (r realServers) connected(t *testing.T, opts ...redlock.Option) *redlock.Locker {
+	t.Helper()
+	l := r.locker(t, opts...)
+	require.NoError(t, l.Init(t.Context()))
+	return l
+}
+
+// processes returns n Lockers, of which the first has called Init.
+func (r realServers) processes(t *testing.T, n int, opts ...redlock.Option) []*redlock.Locker {
+	t.Helper()
+	all := []*redlock.Locker{r.connected(t, opts...)}
+	for len(all) < n {
+		all = append(all, r.locker(t, opts...))
+	}
+	return all
+}
+
+// clusterProcesses is processes for a Cluster. Each number of votes has its own key prefix.
+func clusterProcesses(t *testing.T, c *redisproc.Cluster, votes, n int, opts ...redlock.Option) (all []*redlock.Locker) {
+	t.Helper()
+	for range n {
+		all = append(all, locktest.OverCluster(t, c, votes, append(opts, locktest.NoLog, patient, redlock.WithKeyPrefix(fmt.Sprint(votes, ":")))...))
+	}
+	require.NoError(t, all[0].Init(t.Context()))
+	return all
+}
+
+// do runs a command on each server.
+func (r realServers) do(t *testing.T, args ...any) {
+	t.Helper()
+	for _, s := range r {
+		require.NoError(t, s.admin.Do(t.Context(), args...).Err())
+	}
+}
+
+// await waits until each server has a key, or none has.
+func (r realServers) await(t *testing.T, key string, exists bool) {
+	t.Helper()
+	for _, s := range r {
+		require.Eventually(t, func() bool { return (s.admin.Exists(t.Context(), key).Val() == 1) == exists }, 5*time.Second, time.Millisecond, key)
+	}
+}
+
+// Node timeouts for real servers, since a busy machine stands still for longer than the default.
+var (
+	unhurried = redlock.WithNodeTimeout(locktest.RealTimeout)
+	patient   = redlock.WithNodeTimeout(time.Second)
+)
 
 func overAddrs(t *testing.T, addrs []string, opts ...redlock.Option) *redlock.Locker {
 	t.Helper()
@@ -70,15 +132,11 @@ func overAddrs(t *testing.T, addrs []string, opts ...redlock.Option) *redlock.Lo
 	for _, addr := range addrs {
 		nodes = append(nodes, redlock.Master(&redis.Options{Addr: addr}))
 	}
-	quiet := redlock.WithLogger(slog.New(slog.DiscardHandler))
-	l, err := redlock.New(nodes, append([]redlock.Option{quiet, unhurried}, opts...)...)
-	require.NoError(t, err)
-	t.Cleanup(func() { require.NoError(t, l.Close()) })
-	return l
+	return newLocker(t, nodes, append([]redlock.Option{unhurried}, opts...)...)
 }
 
 // childEnv has, in a child process, the addresses of the servers.
-const childEnv = "REDLOCK_SCENARIO_CHILD"
+const childEnv = "REDLOCK_TEST_CHILD"
 
 // childAddrs says whether this process is a child that startChild made, and
 // which servers it was given.
@@ -98,34 +156,6 @@ type child struct {
 	stop  context.CancelFunc
 }
 
-// startChild runs the calling test again, as a process of its own that can be
-// killed and stopped.
-func startChild(t *testing.T, servers []*realServer) *child {
-	t.Helper()
-	var addrs []string
-	for _, s := range servers {
-		addrs = append(addrs, s.Addr())
-	}
-	return startChildOver(t, addrs)
-}
-
-// startChildOver is startChild with the addresses at which the servers are reached.
-func startChildOver(t *testing.T, addrs []string) *child {
-	t.Helper()
-	ctx, cancel := context.WithCancel(context.Background())
-	cmd := exec.CommandContext(ctx, os.Args[0], "-test.run=^"+t.Name()+"$", "-test.v", "-test.timeout=60s")
-	cmd.Env = append(os.Environ(), childEnv+"="+strings.Join(addrs, ","))
-	cmd.Stderr = os.Stderr
-	out, err := cmd.StdoutPipe()
-	require.NoError(t, err)
-	in, err := cmd.StdinPipe()
-	require.NoError(t, err)
-	require.NoError(t, cmd.Start())
-	c := &child{Cmd: cmd, lines: bufio.NewScanner(out), tell: in, stop: cancel}
-	t.Cleanup(c.end)
-	return c
-}
-
 // end kills the child, as kill -9 does, and waits until it is gone.
 func (c *child) end() {
 	c.stop()
@@ -143,5 +173,19 @@ func (c *child) next(word string) (string, bool) {
 	return "", false
 }
 
-// unhurried is for real servers: a busy machine stands still for longer than the default.
-var unhurried = redlock.WithNodeTimeout(500 * time.Millisecond)
+// startChild runs the calling test again, as a process of its own that can be killed and stopped.
+func startChild(t *testing.T, addrs []string) *child {
+	t.Helper()
+	ctx, cancel := context.WithCancel(context.Background())
+	cmd := exec.CommandContext(ctx, os.Args[0], "-test.run=^"+t.Name()+"$", "-test.v", "-test.timeout=60s")
+	cmd.Env = append(os.Environ(), childEnv+"="+strings.Join(addrs, ","))
+	cmd.Stderr = os.Stderr
+	out, err := cmd.StdoutPipe()
+	require.NoError(t, err)
+	in, err := cmd.StdinPipe()
+	require.NoError(t, err)
+	require.NoError(t, cmd.Start())
+	c := &child{Cmd: cmd, lines: bufio.NewScanner(out), tell: in, stop: cancel}
+	t.Cleanup(c.end)
+	return c
+}

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"slices"
 	"strings"
 	"testing"
@@ -55,17 +54,13 @@ func TestShard_SpreadsNamesEvenly(t *testing.T) {
 	}
 }
 
-// TestShard_IgnoresTheOrderOfGroupsAndNodes has a second client that lists groups, and the nodes in
-// them, the other way round.
 func TestShard_IgnoresTheOrderOfGroupsAndNodes(t *testing.T) {
 	all, nodes := groups(t, 5)
 	var other []*redlock.Locker
 	for _, ns := range nodes {
 		list := ns.Nodes()
 		slices.Reverse(list)
-		l, err := redlock.New(list)
-		require.NoError(t, err)
-		t.Cleanup(func() { _ = l.Close() })
+		l := newLocker(t, list)
 		other = append(other, l)
 	}
 	backwards := slices.Clone(other)
@@ -86,8 +81,6 @@ func TestShard_MovesOnlyTheNewGroupsShare(t *testing.T) {
 	require.InDelta(t, 2000, moved, 200)
 }
 
-// TestShard_IsolatesAFailedGroup has one group without a majority: the names of the others
-// are locked as before, for both of two clients.
 func TestShard_IsolatesAFailedGroup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		all, nodes := groups(t, 3)
@@ -112,13 +105,12 @@ func TestShard_IsolatesAFailedGroup(t *testing.T) {
 				continue
 			}
 			require.NoError(t, err)
-			_, err = twin.TryAcquire(ctx, name)
-			require.ErrorIs(t, err, redlock.ErrHeld)
+			require.ErrorIs(t, errOf(twin.TryAcquire(ctx, name)), redlock.ErrHeld)
 			status, err := twin.Inspect(ctx, name)
 			require.NoError(t, err)
 			require.Equal(t, lease.Token(), status.Token)
 			require.NoError(t, twin.Break(ctx, name, lease.Token()))
-			require.NoError(t, twin.Do(ctx, name, func(context.Context) error { return nil }))
+			require.NoError(t, twin.Do(ctx, name, nothing))
 			require.Error(t, lease.Release(ctx))
 		}
 		require.Len(t, seen, 2, "names of both kinds")
@@ -127,14 +119,11 @@ func TestShard_IsolatesAFailedGroup(t *testing.T) {
 		require.False(t, reports[0].OK)
 		require.True(t, reports[8].OK)
 		require.NoError(t, s.Close())
-		_, err := s.Acquire(ctx, "job-1")
-		require.ErrorIs(t, err, redlock.ErrClosed)
+		require.ErrorIs(t, errOf(s.Acquire(ctx, "job-1")), redlock.ErrClosed)
 		require.NoError(t, twin.Close())
 	})
 }
 
-// TestShard_LocksSeveralNamesOfOneGroupOnly has names of one group as one lease, and refuses those
-// of two before it has asked anybody.
 func TestShard_LocksSeveralNamesOfOneGroupOnly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		all, _ := groups(t, 3)
@@ -149,16 +138,14 @@ func TestShard_LocksSeveralNamesOfOneGroupOnly(t *testing.T) {
 			require.NoError(t, err)
 			require.Equal(t, names, lease.Names())
 			for _, name := range names {
-				_, err := s.TryAcquire(ctx, name)
-				require.ErrorIs(t, err, redlock.ErrHeld)
+				require.ErrorIs(t, errOf(s.TryAcquire(ctx, name)), redlock.ErrHeld)
 				status, err := all[g].Inspect(ctx, name)
 				require.NoError(t, err)
 				require.Equal(t, lease.Token(), status.Token)
 			}
 			require.NoError(t, lease.Release(ctx))
 			require.NoError(t, s.DoAll(ctx, names, func(ctx context.Context) error {
-				_, err := all[g].TryAcquire(context.WithoutCancel(t.Context()), names[0])
-				require.ErrorIs(t, err, redlock.ErrHeld)
+				require.ErrorIs(t, errOf(all[g].TryAcquire(context.WithoutCancel(t.Context()), names[0])), redlock.ErrHeld)
 				return ctx.Err()
 			}))
 		}
@@ -170,18 +157,19 @@ func TestShard_LocksSeveralNamesOfOneGroupOnly(t *testing.T) {
 		}
 		err = s.DoAll(ctx, two, func(context.Context) error { t.Error("it ran"); return nil })
 		require.ErrorIs(t, err, redlock.ErrConfig)
-		_, err = s.AcquireAll(ctx, nil)
-		require.ErrorContains(t, err, "give at least one")
+		require.ErrorContains(t, errOf(s.AcquireAll(ctx, nil)), "give at least one")
 	})
 }
 
 func TestShard_RefusesBadGroups(t *testing.T) {
 	all, nodes := groups(t, 2)
+	same := redlock.WithGroupName("a")
 	for name, c := range map[string]struct {
 		s    *redlock.Sharded
 		want string
 	}{
 		"no group":           {redlock.Shard(), "give at least one Locker"},
+		"two of one name":    {redlock.Shard(nodes[0].NewLocker(t, same), nodes[1].NewLocker(t, same)), "give every group its own"},
 		"nil":                {redlock.Shard(all[0], nil), "group 1"},
 		"a group twice":      {redlock.Shard(all[0], all[1], all[0]), "is a server of group 0 too"},
 		"a server in two":    {redlock.Shard(all[1], nodes[1].NewLocker(t)), "group1-0"},
@@ -189,17 +177,13 @@ func TestShard_RefusesBadGroups(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			ctx := t.Context()
-			_, acquire := c.s.Acquire(ctx, "x")
-			_, try := c.s.TryAcquire(ctx, "x")
-			_, shared := c.s.AcquireShared(ctx, "x")
-			_, several := c.s.AcquireAll(ctx, []string{"x", "y"})
-			doShared := c.s.DoShared(ctx, "x", func(context.Context) error { return nil })
-			doAll := c.s.DoAll(ctx, []string{"x", "y"}, func(context.Context) error { return nil })
-			_, inspect := c.s.Inspect(ctx, "x")
-			do := c.s.Do(ctx, "x", func(context.Context) error { return nil })
-			for _, err := range []error{acquire, try, shared, doShared, several, doAll, inspect, do, c.s.Break(ctx, "x", "t"), c.s.Init(ctx), c.s.InitForce(ctx), c.s.Reseal(ctx)} {
-				require.ErrorIs(t, err, redlock.ErrConfig)
-				require.ErrorContains(t, err, c.want)
+			for _, err := range []error{
+				errOf(c.s.Group("x")), errOf(c.s.Acquire(ctx, "x")), errOf(c.s.TryAcquire(ctx, "x")), c.s.Do(ctx, "x", nothing),
+				errOf(c.s.AcquireShared(ctx, "x")), c.s.DoShared(ctx, "x", nothing),
+				errOf(c.s.AcquireAll(ctx, []string{"x", "y"})), c.s.DoAll(ctx, []string{"x", "y"}, nothing),
+				errOf(c.s.Inspect(ctx, "x")), c.s.Break(ctx, "x", "t"), c.s.Init(ctx), c.s.InitForce(ctx), c.s.Reseal(ctx),
+			} {
+				requireError(t, err, redlock.ErrConfig, c.want)
 			}
 			reports := c.s.Check(ctx)
 			require.Len(t, reports, 1)
@@ -207,14 +191,6 @@ func TestShard_RefusesBadGroups(t *testing.T) {
 			require.NoError(t, c.s.Close())
 		})
 	}
-}
-
-func TestTwoGroupsOfOneName(t *testing.T) {
-	mems := locktest.MemNodes(2)
-	s := redlock.Shard(locktest.OverList(t, locktest.ListOf(mems, []int{0}), 0, redlock.WithGroupName("a")), locktest.OverList(t, locktest.ListOf(mems, []int{1}), 0, redlock.WithGroupName("a")))
-	_, err := s.Group("x")
-	require.ErrorIs(t, err, redlock.ErrConfig)
-	require.ErrorContains(t, err, "give every group its own")
 }
 
 // A group that has a name keeps its locks when one of its nodes is replaced. Clients that
@@ -237,10 +213,8 @@ func TestWithGroupName_KeepsLocksWhenANodeIsReplaced(t *testing.T) {
 			home := locktest.GroupFor(t, unnamed, lock)
 			require.Equal(t, home, locktest.GroupFor(t, named, lock))
 			require.Equal(t, home, locktest.GroupFor(t, now, lock))
-			lease, err := unnamed.TryAcquire(t.Context(), lock)
-			require.NoError(t, err)
-			_, err = now.TryAcquire(t.Context(), lock)
-			require.Error(t, err, lock)
+			lease := tryAcquire(t, unnamed, lock)
+			require.Error(t, errOf(now.TryAcquire(t.Context(), lock)), lock)
 			require.NoError(t, lease.Release(t.Context()))
 		}
 	})
@@ -263,7 +237,7 @@ func TestShard_ListsAllGroups(t *testing.T) {
 		require.NoError(t, s.Init(ctx))
 		var leases []*redlock.Lease
 		for i := range 9 {
-			require.NoError(t, s.Do(ctx, fmt.Sprint("job", i), func(context.Context) error { return nil }, redlock.WithOncePer(time.Hour)))
+			require.NoError(t, s.Do(ctx, fmt.Sprint("job", i), nothing, redlock.WithOncePer(time.Hour)))
 			lease, err := s.Acquire(ctx, fmt.Sprint("x", i))
 			require.NoError(t, err)
 			leases = append(leases, lease)
@@ -287,13 +261,11 @@ func TestShard_ListsAllGroups(t *testing.T) {
 		_, heldErr := s.Held(ctx, "")
 		_, jobsErr := s.Jobs(ctx, "")
 		for _, err := range []error{s.Health(ctx).Err(), heldErr, jobsErr} {
-			require.ErrorIs(t, err, redlock.ErrNoQuorum)
-			require.ErrorContains(t, err, `group 1 ("b")`)
+			requireError(t, err, redlock.ErrNoQuorum, `group 1 ("b")`)
 			require.NotContains(t, err.Error(), "group 0")
 		}
 		require.ErrorIs(t, redlock.Shard().Health(ctx).Err(), redlock.ErrConfig)
-		_, err = redlock.Shard(nil).Held(ctx, "")
-		require.ErrorIs(t, err, redlock.ErrConfig)
+		require.ErrorIs(t, errOf(redlock.Shard(nil).Held(ctx, "")), redlock.ErrConfig)
 	})
 }
 
@@ -304,15 +276,14 @@ func TestShard_FindsAJobAndAHolderInTheirGroup(t *testing.T) {
 		require.NoError(t, s.Init(ctx))
 		for i := range 9 { // enough names to reach every group
 			name := fmt.Sprint("job", i)
-			require.NoError(t, s.Do(ctx, name, func(context.Context) error { return nil }, redlock.WithOncePer(time.Hour)))
+			require.NoError(t, s.Do(ctx, name, nothing, redlock.WithOncePer(time.Hour)))
 			run, err := s.LastRun(ctx, name)
 			require.NoError(t, err)
 			require.NotNil(t, run)
 			job, err := s.Job(ctx, name)
 			require.NoError(t, err)
 			require.Len(t, job.Runs, 1)
-			_, err = s.Reset(ctx, name)
-			require.NoError(t, err)
+			require.NoError(t, errOf(s.Reset(ctx, name)))
 
 			lease, err := s.TryAcquire(ctx, name, redlock.WithOncePer(time.Hour))
 			require.NoError(t, err, "Reset has ended the period")
@@ -327,10 +298,8 @@ func TestShard_FindsAJobAndAHolderInTheirGroup(t *testing.T) {
 func ticketsOf(t *testing.T, group *redlock.Locker, strip bool) (tickets []string) {
 	t.Helper()
 	for i := range 8 {
-		lease, err := group.Acquire(t.Context(), fmt.Sprint("item:", i), redlock.WithFencing())
-		require.NoError(t, err)
-		text, err := lease.Ticket(t.Context(), time.Hour)
-		require.NoError(t, err)
+		lease := acquire(t, group, fmt.Sprint("item:", i), redlock.WithFencing())
+		text := ticketOf(t, lease, time.Hour)
 		if strip {
 			ticket, err := token.ReadTicket(text)
 			require.NoError(t, err)
@@ -352,8 +321,7 @@ func TestShard_RedeemsInTheGroupThatIssued(t *testing.T) {
 			tickets, keys := ticketsOf(t, groups[1], older), mems[2].Keys()
 			mems[1].RefuseAll(errors.New("BUSY")) // a restart would end its tickets
 			for _, ticket := range tickets {
-				_, err := s.Redeem(t.Context(), ticket)
-				require.ErrorIs(t, err, redlock.ErrNoQuorum, "the other groups cannot tell that it is over")
+				require.ErrorIs(t, errOf(s.Redeem(t.Context(), ticket)), redlock.ErrNoQuorum, "the other groups cannot tell that it is over")
 			}
 			mems[1].RefuseAll(nil)
 			mems[0].Kill()
@@ -362,8 +330,7 @@ func TestShard_RedeemsInTheGroupThatIssued(t *testing.T) {
 				lease, err := s.Redeem(t.Context(), ticket)
 				require.NoError(t, err)
 				require.NoError(t, lease.Release(t.Context()))
-				_, err = s.Redeem(t.Context(), ticket)
-				require.ErrorIs(t, err, redlock.ErrTicket)
+				require.ErrorIs(t, errOf(s.Redeem(t.Context(), ticket)), redlock.ErrTicket)
 			}
 			require.Subset(t, keys, mems[2].Keys(), "nothing is left in a group that was tried in vain")
 		})
@@ -382,8 +349,7 @@ func TestShard_RefusesAnExpiredTicket(t *testing.T) {
 		time.Sleep(2 * time.Hour)
 		for _, tickets := range [][]string{older, named} {
 			for _, ticket := range tickets {
-				_, err := s.Redeem(t.Context(), ticket)
-				require.ErrorIs(t, err, redlock.ErrTicket)
+				require.ErrorIs(t, errOf(s.Redeem(t.Context(), ticket)), redlock.ErrTicket)
 			}
 			mems[0].Kill() // a ticket that names its group does not need the others
 		}
@@ -427,7 +393,7 @@ func TestShard_WarnsOfRecordsThatStayBehind(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log bytes.Buffer
 		ctx, mems := t.Context(), locktest.MemNodes(3)
-		groups := groupsOver(t, mems, redlock.WithLogger(slog.New(slog.NewTextHandler(&log, nil))))
+		groups := groupsOver(t, mems, logTo(&log))
 		was, now := redlock.Shard(groups[0]), redlock.Shard(groups[:2]...)
 		require.NoError(t, was.Init(ctx))
 		for kind, moving := range map[string]int{"job": 1, "crash": 2, "ticket": 3, "fence": 4} {

@@ -14,22 +14,17 @@ import (
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/waiters"
-	"github.com/redlock-go/redlock/internal/memnode"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
-type writer func([]byte) (int, error)
-
-func (w writer) Write(p []byte) (int, error) { return w(p) }
-
 func TestAcquireShared_AdmitsManyReadersOrOneWriter(t *testing.T) {
-	locktest.SharedWorld(t, func(t *testing.T, mems []*memnode.Node, a, b *redlock.Locker) {
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
+		a, b := w.connected(), w.locker()
 		ctx := t.Context()
 		var readers []*redlock.Lease
 		for _, l := range []*redlock.Locker{a, b, a, b} {
-			lease, err := l.AcquireShared(ctx, "x", redlock.WithWait(0), redlock.WithLabel("not shown"))
-			require.NoError(t, err)
+			lease := acquireShared(t, l, "x", redlock.WithWait(0), redlock.WithLabel("not shown"))
 			readers = append(readers, lease)
 		}
 		time.Sleep(time.Minute) // six TTLs: they are renewed
@@ -38,28 +33,22 @@ func TestAcquireShared_AdmitsManyReadersOrOneWriter(t *testing.T) {
 			require.Zero(t, lease.Fence())
 			require.Equal(t, []string{"x"}, lease.Names())
 		}
-		_, err := b.TryAcquire(ctx, "x")
-		require.ErrorIs(t, err, redlock.ErrHeld)
-		_, err = b.AcquireAll(ctx, []string{"w", "x"}, redlock.WithWait(0))
-		require.ErrorIs(t, err, redlock.ErrHeld)
+		require.ErrorIs(t, errOf(b.TryAcquire(ctx, "x")), redlock.ErrHeld)
+		require.ErrorIs(t, errOf(b.AcquireAll(ctx, []string{"w", "x"}, redlock.WithWait(0))), redlock.ErrHeld)
 		for i, lease := range readers {
-			_, err := b.TryAcquire(ctx, "x")
-			require.ErrorIs(t, err, redlock.ErrHeld, "%d are left", len(readers)-i)
+			require.ErrorIs(t, errOf(b.TryAcquire(ctx, "x")), redlock.ErrHeld, "%d are left", len(readers)-i)
 			require.NoError(t, lease.Release(ctx))
 			require.ErrorIs(t, lease.Release(ctx), redlock.ErrReleased)
 		}
-		writer, err := b.TryAcquire(ctx, "x")
-		require.NoError(t, err)
-		_, err = a.AcquireShared(ctx, "x", redlock.WithWait(0))
-		require.ErrorIs(t, err, redlock.ErrHeld)
-		_, err = a.AcquireShared(ctx, "x", redlock.WithWait(time.Second))
-		require.ErrorIs(t, err, redlock.ErrHeld)
-		time.AfterFunc(3*time.Second, func() { _ = writer.Release(context.Background()) })
+		writer := tryAcquire(t, b, "x")
+		require.ErrorIs(t, errOf(a.AcquireShared(ctx, "x", redlock.WithWait(0))), redlock.ErrHeld)
+		require.ErrorIs(t, errOf(a.AcquireShared(ctx, "x", redlock.WithWait(time.Second))), redlock.ErrHeld)
+		later(t, writer, 3*time.Second)
 		reader, err := a.AcquireShared(ctx, "x")
 		require.NoError(t, err, "it waits")
 		require.NoError(t, reader.Release(ctx))
 		synctest.Wait()
-		for _, n := range mems {
+		for _, n := range w.mems {
 			tokens, _ := n.Readers("lock:x")
 			require.Empty(t, tokens)
 			require.NotContains(t, n.Keys(), "lock:x")
@@ -67,11 +56,12 @@ func TestAcquireShared_AdmitsManyReadersOrOneWriter(t *testing.T) {
 	})
 }
 
-// TestAcquireShared_AdmitsManyReadersOrOneWriter_OnRedis is readers and writers of one name on real servers, one of which dies.
+// One of the servers dies meanwhile.
 func TestAcquireShared_AdmitsManyReadersOrOneWriter_OnRedis(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
-	servers, all := realLockers(t, 3, 4)
+	servers := startServers(t, 3)
+	all := servers.processes(t, 4, patient)
 	var inside, writes, reads atomic.Int64
 	var wg sync.WaitGroup
 	for i, l := range all {
@@ -107,16 +97,15 @@ func TestAcquireShared_AdmitsManyReadersOrOneWriter_OnRedis(t *testing.T) {
 	require.EqualValues(t, 120, reads.Load())
 }
 
-// TestDoShared_KeepsWritersOutAndReportsALoss runs under a reader's lease, whose loss is an error.
 func TestDoShared_KeepsWritersOutAndReportsALoss(t *testing.T) {
-	locktest.SharedWorld(t, func(t *testing.T, _ []*memnode.Node, a, b *redlock.Locker) {
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
+		a, b := w.connected(), w.locker()
 		ctx := t.Context()
 		require.NoError(t, a.DoShared(ctx, "x", func(ctx context.Context) error {
 			lease, ok := redlock.FromContext(ctx)
 			require.True(t, ok)
-			_, err := b.TryAcquire(t.Context(), "x")
-			require.ErrorIs(t, err, redlock.ErrHeld)
-			require.NoError(t, b.DoShared(t.Context(), "x", func(context.Context) error { return nil }))
+			require.ErrorIs(t, errOf(b.TryAcquire(t.Context(), "x")), redlock.ErrHeld)
+			require.NoError(t, b.DoShared(t.Context(), "x", nothing))
 			return lease.Err()
 		}))
 		err := a.DoShared(ctx, "x", func(ctx context.Context) error {
@@ -126,61 +115,52 @@ func TestDoShared_KeepsWritersOutAndReportsALoss(t *testing.T) {
 			return nil
 		})
 		require.ErrorIs(t, err, redlock.ErrLost)
-		_, err = b.TryAcquire(ctx, "x")
-		require.NoError(t, err)
-		require.ErrorIs(t, a.DoShared(ctx, "x", func(context.Context) error { return nil }, redlock.WithWait(0)), redlock.ErrHeld)
+		require.NoError(t, errOf(b.TryAcquire(ctx, "x")))
+		require.ErrorIs(t, a.DoShared(ctx, "x", nothing, redlock.WithWait(0)), redlock.ErrHeld)
 	})
 }
 
 func TestAcquireShared_RefusesFencingReentryAndFairness(t *testing.T) {
-	locktest.SharedWorld(t, func(t *testing.T, _ []*memnode.Node, a, _ *redlock.Locker) {
+	inWorld(t, setup{opts: []redlock.Option{redlock.WithFencing(), redlock.WithReentry()}}, func(t *testing.T, w *world) {
+		a := w.connected()
 		ctx := t.Context()
 		for want, opt := range map[string]redlock.LockOption{"leave WithFencing out": redlock.WithFencing(), "leave WithReentry out": redlock.WithReentry(), "leave WithFair out": redlock.WithFair()} {
-			_, err := a.AcquireShared(ctx, "x", opt)
-			require.ErrorIs(t, err, redlock.ErrConfig)
-			require.ErrorContains(t, err, want)
+			requireError(t, errOf(a.AcquireShared(ctx, "x", opt)), redlock.ErrConfig, want)
 		}
-		_, err := a.AcquireShared(ctx, "")
-		require.ErrorIs(t, err, redlock.ErrConfig)
+		require.ErrorIs(t, errOf(a.AcquireShared(ctx, "")), redlock.ErrConfig)
 		reader, err := a.AcquireShared(ctx, "x")
 		require.NoError(t, err, "a Locker's own fencing does not concern it")
-		_, err = a.AcquireShared(reader.Context(), "x")
-		require.ErrorContains(t, err, "AcquireShared has no reentry")
-		_, err = a.Acquire(reader.Context(), "x", redlock.WithReentry())
-		require.ErrorContains(t, err, "release that lease first")
+		require.ErrorContains(t, errOf(a.AcquireShared(reader.Context(), "x")), "AcquireShared has no reentry")
+		require.ErrorContains(t, errOf(a.Acquire(reader.Context(), "x", redlock.WithReentry())), "release that lease first")
 		require.NoError(t, reader.Release(ctx))
 		require.NoError(t, a.Close())
-		_, err = a.AcquireShared(ctx, "x")
-		require.ErrorIs(t, err, redlock.ErrClosed)
-	}, redlock.WithFencing(), redlock.WithReentry())
+		require.ErrorIs(t, errOf(a.AcquireShared(ctx, "x")), redlock.ErrClosed)
+	})
 }
 
-// TestAcquireShared_StarvesNoWriter, nor are the readers behind it, whether it got the
-// name or gave up.
+// Nor are the readers behind it starved, whether it acquires the lock or gives up.
 func TestAcquireShared_StarvesNoWriter(t *testing.T) {
-	locktest.SharedWorld(t, func(t *testing.T, mems []*memnode.Node, a, b *redlock.Locker) {
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
+		a, b := w.connected(), w.locker()
 		stop := locktest.StartReaders(t, a)
 		defer stop()
 		time.Sleep(time.Second)
 		for range 5 {
 			began := time.Now()
-			writer, err := b.Acquire(t.Context(), "x")
-			require.NoError(t, err)
+			writer := acquire(t, b, "x")
 			require.Less(t, time.Since(began), waiters.PollEvery+time.Second)
 			require.NoError(t, writer.Release(t.Context()))
 			synctest.Wait()
-			for _, n := range mems {
+			for _, n := range w.mems {
 				require.NotContains(t, n.Keys(), "redlock:c:lock:x", "it took its word back")
 			}
 			time.Sleep(500 * time.Millisecond)
-			tokens, _ := mems[0].Readers("lock:x")
+			tokens, _ := w.mems[0].Readers("lock:x")
 			require.NotEmpty(t, tokens, "the readers are back")
 		}
 		stop()
-		long, err := a.AcquireShared(t.Context(), "x")
-		require.NoError(t, err)
-		_, err = b.Acquire(t.Context(), "x", redlock.WithWait(5*time.Second))
-		require.ErrorIs(t, err, redlock.ErrHeld)
+		long := acquireShared(t, a, "x")
+		require.ErrorIs(t, errOf(b.Acquire(t.Context(), "x", redlock.WithWait(5*time.Second))), redlock.ErrHeld)
 		synctest.Wait()
 		another, err := a.AcquireShared(t.Context(), "x", redlock.WithWait(0))
 		require.NoError(t, err, "the writer gave up")
@@ -189,26 +169,24 @@ func TestAcquireShared_StarvesNoWriter(t *testing.T) {
 	})
 }
 
-// TestAcquireShared_YieldsToTheQueue, and who leaves it leaves the readers alone.
+// A waiter that leaves the queue leaves the readers alone.
 func TestAcquireShared_YieldsToTheQueue(t *testing.T) {
-	locktest.SharedWorld(t, func(t *testing.T, mems []*memnode.Node, a, b *redlock.Locker) {
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
+		a, b := w.connected(), w.locker()
 		ctx := t.Context()
-		reader, err := a.AcquireShared(ctx, "x")
-		require.NoError(t, err)
+		reader := acquireShared(t, a, "x")
 		synctest.Wait() // it stands on the third node, too
-		_, err = b.Acquire(ctx, "x", redlock.WithFair(), redlock.WithWait(3*time.Second))
-		require.ErrorIs(t, err, redlock.ErrHeld)
+		require.ErrorIs(t, errOf(b.Acquire(ctx, "x", redlock.WithFair(), redlock.WithWait(3*time.Second))), redlock.ErrHeld)
 		synctest.Wait()
 		require.NoError(t, reader.Err())
-		for _, n := range mems {
+		for _, n := range w.mems {
 			require.NotContains(t, n.Keys(), backend.QueuePrefix+"lock:x", "it left")
 			tokens, _ := n.Readers("lock:x")
 			require.Equal(t, []string{reader.Token()}, tokens)
 		}
 		got := wants(t, b, redlock.WithFair())
 		time.Sleep(time.Second)
-		_, err = a.AcquireShared(ctx, "x", redlock.WithWait(0))
-		require.ErrorIs(t, err, redlock.ErrHeld, "somebody queues")
+		require.ErrorIs(t, errOf(a.AcquireShared(ctx, "x", redlock.WithWait(0))), redlock.ErrHeld, "somebody queues")
 		require.NoError(t, reader.Release(ctx))
 		freed := time.Now()
 		writer := <-got
@@ -217,17 +195,15 @@ func TestAcquireShared_YieldsToTheQueue(t *testing.T) {
 	})
 }
 
-// The claim of a waiting writer outlives the round trips between two of its refreshes.
 func TestAcquireShared_YieldsToADistantWriter(t *testing.T) {
 	const roundTrip = time.Second
-	locktest.FarWorld(t, []time.Duration{time.Millisecond, roundTrip}, func(t *testing.T, _ []*memnode.Node, all []*redlock.Locker) {
-		reader, err := all[0].AcquireShared(t.Context(), "x")
-		require.NoError(t, err)
-		got := wants(t, all[1])
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
+		a, b := w.distant(time.Millisecond), w.distant(roundTrip)
+		reader := acquireShared(t, a, "x")
+		got := wants(t, b)
 		time.Sleep(6 * roundTrip)
 		for range 100 {
-			_, err := all[0].AcquireShared(t.Context(), "x", redlock.WithWait(0))
-			require.ErrorIs(t, err, redlock.ErrHeld)
+			require.ErrorIs(t, errOf(a.AcquireShared(t.Context(), "x", redlock.WithWait(0))), redlock.ErrHeld)
 			time.Sleep(roundTrip / 5)
 		}
 		require.NoError(t, reader.Release(t.Context()))
@@ -235,68 +211,42 @@ func TestAcquireShared_YieldsToADistantWriter(t *testing.T) {
 	})
 }
 
-// TestAcquireShared_ExpiresAndIsSparedByAWritersRelease leaves nothing behind that lives longer than its TTL, and a writer
-// that lost its lease to readers is told so.
 func TestAcquireShared_ExpiresAndIsSparedByAWritersRelease(t *testing.T) {
-	locktest.SharedWorld(t, func(t *testing.T, mems []*memnode.Node, a, b *redlock.Locker) {
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
+		a, b := w.connected(), w.locker()
 		ctx := t.Context()
-		_, err := a.AcquireShared(ctx, "x", redlock.WithoutRenewal())
-		require.NoError(t, err)
+		acquireShared(t, a, "x", redlock.WithoutRenewal())
 		began := time.Now()
-		writer, err := b.Acquire(ctx, "x", redlock.WithoutRenewal())
-		require.NoError(t, err)
+		writer := acquire(t, b, "x", redlock.WithoutRenewal())
 		require.InDelta(t, 10, time.Since(began).Seconds(), 1.2, "the TTL, and a poll")
 		synctest.Wait()
-		for _, n := range mems {
-			n.Delete("lock:x")
-		}
-		reader, err := a.AcquireShared(ctx, "x")
-		require.NoError(t, err)
+		w.mems.Delete("lock:x")
+		reader := acquireShared(t, a, "x")
 		require.ErrorIs(t, writer.Release(ctx), redlock.ErrLost)
 		synctest.Wait()
 		require.NoError(t, reader.Err())
-		tokens, _ := mems[0].Readers("lock:x")
+		tokens, _ := w.mems[0].Readers("lock:x")
 		require.Equal(t, []string{reader.Token()}, tokens, "a writer's delete leaves readers alone")
 		require.NoError(t, reader.Release(ctx))
 	})
 }
 
-// A reader that left early and one that died keep no writer out for the time that the
-// first might have read.
+// One reader has released a long lease, and another has died with a short one.
 func TestAcquireShared_KeepsNoWriterOutOnceItsReadersAreGone(t *testing.T) {
-	for name, write := range map[string]func(context.Context, *redlock.Locker) (*redlock.Lease, error){
-		"Acquire": func(ctx context.Context, l *redlock.Locker) (*redlock.Lease, error) { return l.Acquire(ctx, "x") },
-		"fair": func(ctx context.Context, l *redlock.Locker) (*redlock.Lease, error) {
-			return l.Acquire(ctx, "x", redlock.WithFair())
-		},
-		"AcquireAll": func(ctx context.Context, l *redlock.Locker) (*redlock.Lease, error) {
-			return l.AcquireAll(ctx, []string{"y", "x"})
-		},
-	} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				mems := locktest.MemNodes(3)
-				opts := []redlock.Option{redlock.WithMaxTTL(time.Hour), redlock.WithTTL(time.Second)}
-				a, dies, l := locktest.OverMem(t, mems, opts...), locktest.OverMem(t, mems, opts...), locktest.OverMem(t, mems, opts...)
-				require.NoError(t, a.Init(t.Context()))
-				long, err := a.AcquireShared(t.Context(), "x", redlock.WithTTL(time.Hour))
-				require.NoError(t, err)
-				_, err = dies.AcquireShared(t.Context(), "x")
-				require.NoError(t, err)
-				require.NoError(t, dies.Close()) // its time is up in a second
-				require.NoError(t, long.Release(t.Context()))
-				start := time.Now()
-				lease, err := write(t.Context(), l)
-				require.NoError(t, err)
-				require.Less(t, time.Since(start), time.Second+2*waiters.PollEvery)
-				require.NoError(t, lease.Release(t.Context()))
-			})
+	for _, k := range []kind{plainKind, fairKind, multiKind} {
+		inCase(t, k.name, setup{opts: []redlock.Option{redlock.WithMaxTTL(time.Hour), redlock.WithTTL(time.Second)}}, func(t *testing.T, w *world) {
+			long, dies := acquireShared(t, w.connected(), hot, redlock.WithTTL(time.Hour)), w.locker()
+			acquireShared(t, dies, hot)
+			require.NoError(t, dies.Close())
+			released := w.release(long)
+			w.start(0, w.locker(), k, 0)
+			require.Less(t, w.lastGrant().Sub(released), time.Second+2*waiters.PollEvery)
 		})
 	}
 }
 
 func TestAcquireShared_IsWokenWithAllReaders(t *testing.T) {
-	atEachDistance(t, func(w *world) {
+	atEachDistance(t, func(t *testing.T, w *world) {
 		const readers = 50
 		held, all := w.hold(hot), w.processes(5)
 		for i := range readers {
@@ -306,7 +256,7 @@ func TestAcquireShared_IsWokenWithAllReaders(t *testing.T) {
 		w.join(1, w.process(), plainKind)
 		w.join(2, w.process(), readerKind)
 		freed := w.release(held)
-		require.Equal(w, append(make([]int, readers), 1, 2), w.order())
+		require.Equal(t, append(make([]int, readers), 1, 2), w.order())
 		w.within(4, w.grants[readers-1].at.Sub(freed), "until the last reader")
 		w.within(3, w.grants[readers].at.Sub(w.grants[readers-1].at)-time.Second, "from the last reader to the writer")
 	})
@@ -314,7 +264,7 @@ func TestAcquireShared_IsWokenWithAllReaders(t *testing.T) {
 
 // The release wakes only the first reader. The second gets the turn when the writer between them gives up.
 func TestAcquireShared_IsWokenWhenAWriterGivesUp(t *testing.T) {
-	inWorld(t, 10*time.Millisecond, func(w *world) {
+	inWorld(t, setup{roundTrip: 10 * time.Millisecond}, func(t *testing.T, w *world) {
 		held, all := w.hold(hot), w.processes(3)
 		ctx, giveUp := context.WithCancel(w.ctx)
 		w.start(0, all[0], readerKind, time.Second)
@@ -324,7 +274,7 @@ func TestAcquireShared_IsWokenWhenAWriterGivesUp(t *testing.T) {
 		w.join(2, all[2], readerKind)
 		freed := w.release(held)
 		giveUp()
-		require.Equal(w, []int{0, 2}, w.order())
+		require.Equal(t, []int{0, 2}, w.order())
 		w.within(5, w.lastGrant().Sub(freed), "from the release to the second reader")
 	})
 }
@@ -342,17 +292,17 @@ func TestAcquireShared_TakesTurnsWithWriters(t *testing.T) {
 		"a reader among fair writers": {fairKind, readerKind, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
-			atEachDistance(t, func(w *world) {
+			atEachDistance(t, func(t *testing.T, w *world) {
 				single, crowd := w.process(), w.processes(3)
 				for i := range 3 * c.callers {
 					w.keepBusy(i%3, crowd[i%3], c.crowd, hold)
-					w.sleep(hold / 7)
+					time.Sleep(hold / 7)
 				}
 				began := time.Now()
 				w.keepBusy(3, single, c.single, hold)
-				w.sleep(50 * (hold + 2*w.roundTrip))
+				time.Sleep(50 * (hold + 2*w.roundTrip))
 				for who := range 4 {
-					require.Less(w, w.longestWait(who, began), 6*(hold+4*w.roundTrip), "process %d", who)
+					require.Less(t, w.longestWait(who, began), 6*(hold+4*w.roundTrip), "process %d", who)
 				}
 			})
 		})

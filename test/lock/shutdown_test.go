@@ -4,14 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
-	"runtime"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock"
@@ -21,9 +19,9 @@ import (
 )
 
 func TestP10_Close_EndsLeasesAndWaitsAndLeavesTheKeys(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, l *redlock.Locker, nodes *redlocktest.Nodes) {
-		lease, err := l.Acquire(t.Context(), "x")
-		require.NoError(t, err)
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
+		l := w.connected()
+		lease := acquire(t, l, "x")
 		waiter := make(chan error, 2)
 		for range 2 {
 			go func() {
@@ -36,54 +34,23 @@ func TestP10_Close_EndsLeasesAndWaitsAndLeavesTheKeys(t *testing.T) {
 		require.NoError(t, l.Close())
 		require.ErrorIs(t, <-waiter, redlock.ErrClosed)
 		require.ErrorIs(t, <-waiter, redlock.ErrClosed)
-		lost, ok := errors.AsType[*redlock.LostError](context.Cause(lease.Context()))
-		require.True(t, ok)
-		require.Equal(t, redlock.LostClosed, lost.Reason)
-		_, _, there := nodes.At(0).Get("lock:x")
-		require.True(t, there, "the key is left to its TTL")
-		_, err = l.TryAcquire(t.Context(), "y")
-		require.ErrorIs(t, err, redlock.ErrClosed)
+		requireLost(t, context.Cause(lease.Context()), redlock.LostClosed)
+		require.Contains(t, w.mems[0].Keys(), "lock:x", "the key is left to its TTL")
+		require.ErrorIs(t, errOf(l.TryAcquire(t.Context(), "y")), redlock.ErrClosed)
 		require.ErrorIs(t, lease.Release(t.Context()), redlock.ErrLost)
 	})
-}
-
-// closingClock has somebody call Close at its n-th reading, and goes on once Close has
-// begun, as far as that comes.
-type closingClock struct {
-	l     atomic.Pointer[redlock.Locker]
-	at, n atomic.Int64
-	over  chan struct{}
-}
-
-func (*closingClock) AfterFunc(d time.Duration, f func()) func() bool {
-	return time.AfterFunc(d, f).Stop
-}
-
-func (c *closingClock) Now() time.Time {
-	if l := c.l.Load(); l != nil && c.n.Add(1) == c.at.Load() {
-		go func() {
-			_ = l.Close()
-			close(c.over)
-		}()
-		for range 100 { // the reader may have a lock that Close wants
-			runtime.Gosched()
-		}
-	}
-	return time.Now()
 }
 
 // Close ends the Context of every lease, whatever the scheduler does with it just then.
 func TestClose_EndsEveryContextAtAnyMoment(t *testing.T) {
 	readings := 0
 	for came := true; came; readings++ {
-		synctest.Test(t, func(t *testing.T) {
+		inWorld(t, setup{}, func(t *testing.T, w *world) {
 			c := &closingClock{over: make(chan struct{})}
-			l := locktest.OverMem(t, locktest.MemNodes(3), redlock.WithClock(c), redlock.WithTTL(time.Second), redlock.WithLogger(slog.New(slog.DiscardHandler)))
-			require.NoError(t, l.Init(t.Context()))
+			l := w.connected(redlock.WithClock(c), redlock.WithTTL(time.Second))
 			var held []*redlock.Lease
 			for i := range 3 {
-				lease, err := l.Acquire(t.Context(), fmt.Sprint("x", i))
-				require.NoError(t, err)
+				lease := acquire(t, l, fmt.Sprint("x", i))
 				lease.Context()
 				held = append(held, lease)
 			}
@@ -96,23 +63,17 @@ func TestClose_EndsEveryContextAtAnyMoment(t *testing.T) {
 			}
 			<-c.over
 			for _, lease := range held {
-				select {
-				case <-lease.Context().Done():
-				default:
-					t.Errorf("reading %d: Close has returned, and the Context of %v is not done", readings+1, lease.Names())
-				}
+				assert.True(t, isClosed(lease.Context().Done()), "reading %d: Close has returned, and the Context of %v is not done", readings+1, lease.Names())
 			}
 		})
 	}
 	require.Greater(t, readings, 10)
 }
 
-// What looks at nodes or seals them says that the Locker is closed, and nothing of
-// nodes that are in trouble.
 func TestClose_MakesAdminCallsFailWithErrClosed(t *testing.T) {
-	l, nodes := redlocktest.NewLocker(t, 3)
+	w := newWorld(t, setup{})
+	l, to := w.connected(), w.list()
 	require.NoError(t, l.Close())
-	to := nodes.Nodes()
 	verbs := map[string]func() error{
 		"Inspect":         func() error { _, err := l.Inspect(t.Context(), "x"); return err },
 		"Break":           func() error { return l.Break(t.Context(), "x", "3723d0c0-7e52-47d6-93de-dba9dbdabe60") },
@@ -139,24 +100,13 @@ func TestClose_MakesAdminCallsFailWithErrClosed(t *testing.T) {
 
 const shutdownHop = 10 * time.Millisecond
 
-// twoReplicas returns the Lockers of two processes, whose three nodes take shutdownHop for an answer.
-func twoReplicas(t *testing.T, opts ...redlock.Option) (old, next *redlock.Locker, nodes *redlocktest.Nodes) {
-	t.Helper()
-	old, nodes = redlocktest.NewLocker(t, 3, opts...)
-	for i := range nodes.Len() {
-		nodes.At(i).Delay(shutdownHop)
-	}
-	return old, nodes.NewLocker(t), nodes
-}
-
 // Whenever the holder releases, and whichever acquire is under way, no key is left behind.
 func TestShutdown_LeavesNoKeyAtAnyMoment(t *testing.T) {
 	for at := time.Duration(0); at < 20*shutdownHop; at += shutdownHop / 4 {
-		synctest.Test(t, func(t *testing.T) {
-			old, next, _ := twoReplicas(t)
-			var all sync.WaitGroup
+		inWorld(t, setup{delay: shutdownHop}, func(t *testing.T, w *world) {
+			next, old := w.locker(), w.connected()
 			for _, name := range []string{"x", "x", "x", "y"} { // the callers of x hand over
-				all.Go(func() {
+				w.callers.Go(func() {
 					for old.Do(t.Context(), name, func(context.Context) error { time.Sleep(shutdownHop); return nil }) == nil {
 						continue
 					}
@@ -164,7 +114,7 @@ func TestShutdown_LeavesNoKeyAtAnyMoment(t *testing.T) {
 			}
 			time.Sleep(at)
 			require.NoError(t, old.Shutdown(t.Context()))
-			all.Wait()
+			w.callers.Wait()
 			lease, err := next.AcquireAll(t.Context(), []string{"x", "y"}, redlock.WithWait(0))
 			require.NoError(t, err, at)
 			require.NoError(t, lease.Release(t.Context()))
@@ -234,59 +184,53 @@ var holds = map[string]func(ctx context.Context, l *redlock.Locker, finish func(
 // although a waiter of the old process stood before it in the queue.
 func TestShutdown_WaitsForHoldersAndPassesTheLockOn(t *testing.T) {
 	for name, hold := range holds {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				var lost int
-				old, next, _ := twoReplicas(t, redlock.WithHooks(redlock.Hooks{Lost: func(redlock.LostEvent) { lost++ }}))
-				var all sync.WaitGroup
-				var cause, held, waited error
-				var finished, succeeded time.Time
-				all.Go(func() {
-					held = hold(t.Context(), old, func(ctx context.Context) {
-						<-ctx.Done()
-						cause = context.Cause(ctx)
-						time.Sleep(30 * time.Second)
-						finished = time.Now()
-					})
+		inCase(t, name, setup{delay: shutdownHop}, func(t *testing.T, w *world) {
+			var lost int
+			next, old := w.locker(), w.connected(redlock.WithHooks(redlock.Hooks{Lost: func(redlock.LostEvent) { lost++ }}))
+			var cause, held, waited error
+			var finished, succeeded time.Time
+			w.callers.Go(func() {
+				held = hold(t.Context(), old, func(ctx context.Context) {
+					<-ctx.Done()
+					cause = context.Cause(ctx)
+					time.Sleep(30 * time.Second)
+					finished = time.Now()
 				})
-				time.Sleep(time.Second)
-				all.Go(func() { _, waited = old.Acquire(t.Context(), "x") })
-				time.Sleep(time.Second)
-				all.Go(func() {
-					_ = next.Do(t.Context(), "x", func(context.Context) error { succeeded = time.Now(); return nil }, redlock.WithCrashPause(time.Hour))
-				})
-				time.Sleep(time.Second)
-
-				require.NoError(t, old.Shutdown(t.Context()))
-				ended := time.Now()
-				all.Wait()
-				require.ErrorIs(t, cause, redlock.ErrShutdown)
-				require.ErrorIs(t, cause, redlock.ErrClosed)
-				require.NoError(t, held)
-				require.ErrorIs(t, waited, redlock.ErrClosed)
-				require.WithinRange(t, ended, finished, finished.Add(10*shutdownHop))
-				require.WithinRange(t, succeeded, finished, finished.Add(10*shutdownHop))
-				require.Zero(t, lost, "an orderly end is no loss")
-				_, err := old.TryAcquire(t.Context(), "y")
-				require.ErrorIs(t, err, redlock.ErrClosed)
-				require.NoError(t, old.Shutdown(t.Context()), "again")
 			})
+			time.Sleep(time.Second)
+			w.callers.Go(func() { _, waited = old.Acquire(t.Context(), "x") })
+			time.Sleep(time.Second)
+			w.callers.Go(func() {
+				_ = next.Do(t.Context(), "x", func(context.Context) error { succeeded = time.Now(); return nil }, redlock.WithCrashPause(time.Hour))
+			})
+			time.Sleep(time.Second)
+
+			require.NoError(t, old.Shutdown(t.Context()))
+			ended := time.Now()
+			w.callers.Wait()
+			require.ErrorIs(t, cause, redlock.ErrShutdown)
+			require.ErrorIs(t, cause, redlock.ErrClosed)
+			require.NoError(t, held)
+			require.ErrorIs(t, waited, redlock.ErrClosed)
+			require.WithinRange(t, ended, finished, finished.Add(10*shutdownHop))
+			require.WithinRange(t, succeeded, finished, finished.Add(10*shutdownHop))
+			require.Zero(t, lost, "an orderly end is no loss")
+			require.ErrorIs(t, errOf(old.TryAcquire(t.Context(), "y")), redlock.ErrClosed)
+			require.NoError(t, old.Shutdown(t.Context()), "again")
 		})
 	}
 }
 
 // A holder that does not stop may still be working, so its keys stay.
 func TestShutdown_LeavesTheLockOfAHolderThatDoesNotStop(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		old, next, _ := twoReplicas(t)
+	inWorld(t, setup{delay: shutdownHop}, func(t *testing.T, w *world) {
+		next, old := w.locker(), w.connected()
 		var leases []*redlock.Lease
 		for i := range 7 {
-			lease, err := old.Acquire(t.Context(), fmt.Sprint("x", i))
-			require.NoError(t, err)
+			lease := acquire(t, old, fmt.Sprint("x", i))
 			leases = append(leases, lease)
 		}
-		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-		defer cancel()
+		ctx := expiring(t, time.Minute)
 		go func() {
 			time.Sleep(time.Second)
 			if ctx := leases[0].Context(); ctx.Err() != nil { // also a context that is asked for only now
@@ -295,43 +239,34 @@ func TestShutdown_LeavesTheLockOfAHolderThatDoesNotStop(t *testing.T) {
 		}()
 
 		err := old.Shutdown(ctx)
-		var late *redlock.ShutdownError
-		require.ErrorAs(t, err, &late)
+		late := requireAs[*redlock.ShutdownError](t, err)
 		require.Equal(t, []string{"x1", "x2", "x3", "x4", "x5", "x6"}, late.Held)
-		require.ErrorIs(t, err, context.DeadlineExceeded)
-		require.ErrorContains(t, err, `"x5"] and 1 more were not released`)
+		requireError(t, err, context.DeadlineExceeded, `"x5"] and 1 more were not released`)
 		require.ErrorIs(t, leases[1].Err(), redlock.ErrLost)
-		_, err = next.TryAcquire(t.Context(), "x1")
-		require.ErrorIs(t, err, redlock.ErrHeld)
+		require.ErrorIs(t, errOf(next.TryAcquire(t.Context(), "x1")), redlock.ErrHeld)
 	})
 }
 
 func TestShutdown_WaitsForNoLeaseThatIsOver(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		old, next, _ := twoReplicas(t, redlock.WithLogger(slog.New(slog.DiscardHandler)))
-		expired, err := old.Acquire(t.Context(), "expired", redlock.WithoutRenewal(), redlock.WithTTL(time.Second))
-		require.NoError(t, err)
+	inWorld(t, setup{delay: shutdownHop}, func(t *testing.T, w *world) {
+		next, old := w.locker(), w.connected()
+		expired := acquire(t, old, "expired", redlock.WithoutRenewal(), redlock.WithTTL(time.Second))
 		time.Sleep(2 * time.Second)
-		given, err := old.Acquire(t.Context(), "given")
-		require.NoError(t, err)
-		ticket, err := given.Ticket(t.Context(), time.Minute)
-		require.NoError(t, err)
+		given := acquire(t, old, "given")
+		ticket := ticketOf(t, given, time.Minute)
 
 		began := time.Now()
 		require.NoError(t, old.Shutdown(t.Context()))
 		require.Less(t, time.Since(began), 10*shutdownHop)
 		require.ErrorIs(t, expired.Err(), redlock.ErrLost)
-		lease, err := next.Redeem(t.Context(), ticket)
-		require.NoError(t, err)
-		require.NoError(t, lease.Release(t.Context()))
+		require.NoError(t, redeem(t, next, ticket).Release(t.Context()))
 	})
 }
 
 func TestShutdown_EndsTheWaitForACrashPause(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		crashed, waiting, _ := twoReplicas(t)
-		_, err := crashed.Acquire(t.Context(), "x", redlock.WithCrashPause(time.Hour))
-		require.NoError(t, err)
+	inWorld(t, setup{delay: shutdownHop}, func(t *testing.T, w *world) {
+		waiting, crashed := w.locker(), w.connected()
+		acquire(t, crashed, "x", redlock.WithCrashPause(time.Hour))
 		require.NoError(t, crashed.Close())
 		waited := make(chan error, 1)
 		go func() {
@@ -356,32 +291,28 @@ func TestShutdown_WaitsForTheHooksOfARelease(t *testing.T) {
 			return err
 		},
 	} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				var told atomic.Bool
-				old, _, _ := twoReplicas(t, redlock.WithHooks(redlock.Hooks{
-					Released: func(context.Context, redlock.ReleaseEvent) { time.Sleep(time.Second); told.Store(true) },
-				}))
-				lease, err := old.Acquire(t.Context(), "x")
-				require.NoError(t, err)
-				ended := make(chan error, 1)
-				go func() { <-lease.Context().Done(); ended <- end(t.Context(), lease) }()
+		inCase(t, name, setup{delay: shutdownHop}, func(t *testing.T, w *world) {
+			var told atomic.Bool
+			old := w.connected(redlock.WithHooks(redlock.Hooks{
+				Released: func(context.Context, redlock.ReleaseEvent) { time.Sleep(time.Second); told.Store(true) },
+			}))
+			lease := acquire(t, old, "x")
+			ended := make(chan error, 1)
+			go func() { <-lease.Context().Done(); ended <- end(t.Context(), lease) }()
 
-				require.NoError(t, old.Shutdown(t.Context()))
-				inTime := told.Load()
-				require.NoError(t, <-ended)
-				require.True(t, inTime)
-			})
+			require.NoError(t, old.Shutdown(t.Context()))
+			inTime := told.Load()
+			require.NoError(t, <-ended)
+			require.True(t, inTime)
 		})
 	}
 }
 
 // A second signal often calls Close. The lock was not passed on then, and no Shutdown may say that it was.
 func TestShutdown_ReportsTheLocksThatCloseHasLeft(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		old, _, _ := twoReplicas(t)
-		lease, err := old.Acquire(t.Context(), "x")
-		require.NoError(t, err)
+	inWorld(t, setup{delay: shutdownHop}, func(t *testing.T, w *world) {
+		old := w.connected()
+		lease := acquire(t, old, "x")
 		time.AfterFunc(time.Second, func() { _ = old.Close() })
 
 		for _, when := range []string{"beside Close", "after Close"} {
@@ -396,10 +327,9 @@ func TestShutdown_ReportsTheLocksThatCloseHasLeft(t *testing.T) {
 }
 
 func TestShutdown_FailsTheReadinessProbe(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		old, _, _ := twoReplicas(t)
-		lease, err := old.Acquire(t.Context(), "x")
-		require.NoError(t, err)
+	inWorld(t, setup{delay: shutdownHop}, func(t *testing.T, w *world) {
+		old := w.connected()
+		lease := acquire(t, old, "x")
 		ended := make(chan error, 1)
 		go func() { ended <- old.Shutdown(t.Context()) }()
 		<-lease.Context().Done()
@@ -416,12 +346,11 @@ func TestShutdown_FailsTheReadinessProbe(t *testing.T) {
 // would count as failed. The other leases widen the moment in which the holder is not told yet.
 func TestShutdown_ShowsInTheContextOfDoOnceAcquiresAreRefused(t *testing.T) {
 	for range 20 {
-		synctest.Test(t, func(t *testing.T) {
-			old, _ := redlocktest.NewLocker(t, 1)
+		inWorld(t, setup{nodes: 1}, func(t *testing.T, w *world) {
+			old := w.connected()
 			causes := make([]error, 20)
-			var all sync.WaitGroup
 			for i := range causes {
-				all.Go(func() {
+				w.callers.Go(func() {
 					_ = old.Do(t.Context(), fmt.Sprint("x", i), func(ctx context.Context) error {
 						_, _ = old.Acquire(t.Context(), fmt.Sprint("x", i)) // it waits until it is refused
 						if ctx.Err() != nil {
@@ -433,7 +362,7 @@ func TestShutdown_ShowsInTheContextOfDoOnceAcquiresAreRefused(t *testing.T) {
 			}
 			time.Sleep(time.Second)
 			require.NoError(t, old.Shutdown(t.Context()))
-			all.Wait()
+			w.callers.Wait()
 			for _, cause := range causes {
 				require.ErrorIs(t, cause, redlock.ErrShutdown)
 			}
@@ -468,35 +397,32 @@ func TestShutdown_LetsAHolderReenterItsLock(t *testing.T) {
 	for name, c := range map[string]struct{ outer, inner doer }{
 		"lock": {doLock, doLock}, "permit": {doPermit, doPermit}, "multi-lock": {doBoth, doLock},
 	} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				old, _, _ := twoReplicas(t, redlock.WithReentry())
-				var first, second <-chan error
-				lastWrite := func(ctx context.Context) error {
-					second = beginShutdown(t.Context(), old)
-					time.Sleep(time.Minute)
-					lease, _ := redlock.FromContext(ctx)
-					return errors.Join(ctx.Err(), lease.Extend(ctx, time.Second))
-				}
-				require.NoError(t, c.outer(t.Context(), old, func(ctx context.Context) error {
-					first = beginShutdown(t.Context(), old)
-					require.ErrorIs(t, c.inner(ctx, old, lastWrite), redlock.ErrClosed, "its context has ended")
-					ctx = context.WithoutCancel(ctx)
-					require.ErrorIs(t, old.Do(ctx, "other", lastWrite), redlock.ErrClosed, "it is no holder of that lock")
-					return c.inner(ctx, old, lastWrite)
-				}))
-				require.NoError(t, errors.Join(<-first, <-second))
-			})
+		inCase(t, name, setup{delay: shutdownHop}, func(t *testing.T, w *world) {
+			old := w.connected(redlock.WithReentry())
+			var first, second <-chan error
+			lastWrite := func(ctx context.Context) error {
+				second = beginShutdown(t.Context(), old)
+				time.Sleep(time.Minute)
+				lease, _ := redlock.FromContext(ctx)
+				return errors.Join(ctx.Err(), lease.Extend(ctx, time.Second))
+			}
+			require.NoError(t, c.outer(t.Context(), old, func(ctx context.Context) error {
+				first = beginShutdown(t.Context(), old)
+				require.ErrorIs(t, c.inner(ctx, old, lastWrite), redlock.ErrClosed, "its context has ended")
+				ctx = context.WithoutCancel(ctx)
+				require.ErrorIs(t, old.Do(ctx, "other", lastWrite), redlock.ErrClosed, "it is no holder of that lock")
+				return c.inner(ctx, old, lastWrite)
+			}))
+			require.NoError(t, errors.Join(<-first, <-second))
 		})
 	}
 }
 
 // Only the request to stop is kept from such a lease, and only if its caller has already heard it.
 func TestShutdown_StillEndsALeaseThatWasNestedMeanwhile(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		old, _, _ := twoReplicas(t, redlock.WithReentry())
-		outer, err := old.Acquire(t.Context(), "x")
-		require.NoError(t, err)
+	inWorld(t, setup{delay: shutdownHop}, func(t *testing.T, w *world) {
+		old := w.connected(redlock.WithReentry())
+		outer := acquire(t, old, "x")
 		ended := beginShutdown(t.Context(), old)
 		nest := func(cause error) context.Context {
 			ctx, cancel := context.WithCancelCause(context.WithoutCancel(outer.Context()))
@@ -514,37 +440,31 @@ func TestShutdown_StillEndsALeaseThatWasNestedMeanwhile(t *testing.T) {
 		<-finishing.Done()
 		require.ErrorIs(t, context.Cause(finishing), redlock.ErrLost)
 		require.Error(t, <-ended)
-		_, err = old.Acquire(context.WithoutCancel(finishing), "x")
-		require.ErrorIs(t, err, redlock.ErrClosed)
+		require.ErrorIs(t, errOf(old.Acquire(context.WithoutCancel(finishing), "x")), redlock.ErrClosed)
 	})
 }
 
 func TestShutdown_WaitsForAHolderPastItsMaxHold(t *testing.T) {
 	for name, hold := range holds {
 		for when, at := range map[string]time.Duration{"before": 59 * time.Second, "after": 61 * time.Second} {
-			t.Run(name+" "+when, func(t *testing.T) {
-				synctest.Test(t, func(t *testing.T) {
-					old, next, _ := twoReplicas(t, redlock.WithMaxHold(time.Minute))
-					finished := time.Now().Add(63 * time.Second)
-					var all sync.WaitGroup
-					defer all.Wait()
-					all.Go(func() { _ = hold(t.Context(), old, func(context.Context) { time.Sleep(time.Until(finished)) }) })
-					time.Sleep(at)
+			inCase(t, name+" "+when, setup{delay: shutdownHop}, func(t *testing.T, w *world) {
+				next, old := w.locker(), w.connected(redlock.WithMaxHold(time.Minute))
+				finished := time.Now().Add(63 * time.Second)
+				w.callers.Go(func() { _ = hold(t.Context(), old, func(context.Context) { time.Sleep(time.Until(finished)) }) })
+				time.Sleep(at)
 
-					require.NoError(t, old.Shutdown(t.Context()))
-					require.WithinRange(t, time.Now(), finished, finished.Add(10*shutdownHop))
-					require.NoError(t, next.Do(t.Context(), "x", func(context.Context) error { return nil }, redlock.WithWait(0)))
-				})
+				require.NoError(t, old.Shutdown(t.Context()))
+				require.WithinRange(t, time.Now(), finished, finished.Add(10*shutdownHop))
+				require.NoError(t, next.Do(t.Context(), "x", nothing, redlock.WithWait(0)))
 			})
 		}
 	}
 }
 
 func TestShutdown_LetsAJobPastItsMaxHoldRecordItsEnd(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		old, next, _ := twoReplicas(t)
-		lease, err := old.Acquire(t.Context(), "x", redlock.WithMaxHold(time.Second), redlock.WithOncePer(time.Hour))
-		require.NoError(t, err)
+	inWorld(t, setup{delay: shutdownHop}, func(t *testing.T, w *world) {
+		next, old := w.locker(), w.connected()
+		lease := acquire(t, old, "x", redlock.WithMaxHold(time.Second), redlock.WithOncePer(time.Hour))
 		<-lease.Context().Done()
 		ended := beginShutdown(t.Context(), old)
 		require.NoError(t, errors.Join(lease.Release(t.Context()), <-ended))
@@ -556,23 +476,21 @@ func TestShutdown_LetsAJobPastItsMaxHoldRecordItsEnd(t *testing.T) {
 
 func TestShutdown_NamesAHolderPastItsMaxHoldUntilItsLeaseExpires(t *testing.T) {
 	for patience, named := range map[time.Duration]bool{3 * time.Second: true, 10 * time.Second: false} {
-		synctest.Test(t, func(t *testing.T) {
+		inWorld(t, setup{delay: shutdownHop}, func(t *testing.T, w *world) {
 			clock := &locktest.SuspendedClock{Start: time.Now()}
-			old, _, nodes := twoReplicas(t, redlock.WithClock(clock))
-			lease, err := old.Acquire(t.Context(), "x", redlock.WithMaxHold(time.Second))
-			require.NoError(t, err)
+			old := w.connected(redlock.WithClock(clock))
+			lease := acquire(t, old, "x", redlock.WithMaxHold(time.Second))
 			<-lease.Context().Done()
 			synctest.Wait()
 			clock.Suspended.Add(int64(time.Second)) // the scheduler then visits every lease
-			ctx, cancel := context.WithTimeout(t.Context(), patience)
-			defer cancel()
+			ctx := expiring(t, patience)
 
 			if err := old.Shutdown(ctx); named {
 				require.Equal(t, &redlock.ShutdownError{Held: []string{"x"}, Err: context.DeadlineExceeded}, err)
 			} else {
 				require.NoError(t, err)
 			}
-			require.Contains(t, nodes.At(0).Keys(), "lock:x", "the holder may still be working")
+			require.Contains(t, w.mems[0].Keys(), "lock:x", "the holder may still be working")
 		})
 	}
 }
@@ -587,8 +505,8 @@ func (s hookedSchedule) Next(after time.Time) time.Time {
 
 func TestShutdown_ReturnsWhileACallHangsInTheUsersFunction(t *testing.T) {
 	for _, where := range []string{"AcquireStart", "AcquireDone", "Released", "Schedule", "Backoff"} {
-		synctest.Test(t, func(t *testing.T) {
-			mems, hung := locktest.InitialisedNodes(t, 1), make(chan struct{})
+		inWorld(t, setup{nodes: 1}, func(t *testing.T, w *world) {
+			hung := make(chan struct{})
 			hangIn := func(name string) {
 				if name == where {
 					where = ""
@@ -596,25 +514,23 @@ func TestShutdown_ReturnsWhileACallHangsInTheUsersFunction(t *testing.T) {
 					<-t.Context().Done()
 				}
 			}
-			nothing := func(context.Context) error { return nil }
-			require.NoError(t, locktest.OverMem(t, mems).Do(t.Context(), "x", nothing, redlock.WithSchedule(hookedSchedule(func() {}))))
+			require.NoError(t, w.locker().Do(t.Context(), "x", nothing, redlock.WithSchedule(hookedSchedule(func() {}))))
 			time.Sleep(time.Hour)
-			l := locktest.OverMem(t, mems, locktest.NoLog, redlock.WithHooks(redlock.Hooks{
+			l := w.locker(redlock.WithHooks(redlock.Hooks{
 				AcquireStart: func(ctx context.Context, _ string) context.Context { hangIn("AcquireStart"); return ctx },
 				AcquireDone:  func(context.Context, redlock.AcquireEvent) { hangIn("AcquireDone") },
 				Released:     func(context.Context, redlock.ReleaseEvent) { hangIn("Released") },
 			}))
 			if where == "Backoff" {
-				mems[0].Refuse(backend.Acquire, errors.New("ERR not now"))
+				w.mems[0].Refuse(backend.Acquire, errors.New("ERR not now"))
 			}
 			go l.Do(t.Context(), "x", nothing, redlock.WithBackoff(func(int) time.Duration { hangIn("Backoff"); return time.Second }), redlock.WithSchedule(hookedSchedule(func() {
-				if _, _, held := mems[0].Get("lock:x"); held {
+				if _, _, held := w.mems[0].Get("lock:x"); held {
 					hangIn("Schedule")
 				}
 			})))
 			<-hung
-			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-			defer cancel()
+			ctx := expiring(t, time.Second)
 			began := time.Now()
 			_ = l.Shutdown(ctx) // whether a lock is left depends on the function
 			require.LessOrEqual(t, time.Since(began), 7*time.Second)

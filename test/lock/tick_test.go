@@ -5,18 +5,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"os"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/core/backend"
-	"github.com/redlock-go/redlock/internal/testing/locktest"
 )
 
 // every is a schedule whose ticks are the multiples of a duration.
@@ -31,15 +28,13 @@ func runJob(t *testing.T, l *redlock.Locker, result error, opts ...redlock.LockO
 
 func requireDone(t *testing.T, err error) *redlock.DoneError {
 	t.Helper()
-	done, ok := errors.AsType[*redlock.DoneError](err)
-	require.True(t, ok, "%v", err)
-	return done
+	return requireAs[*redlock.DoneError](t, err)
 }
 
 // A run belongs to its tick: one that is late, or by hand, neither repeats the tick nor cancels the next.
 func TestWithSchedule_RunsOncePerTick(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		l := locktest.OverMem(t, locktest.InitialisedNodes(t, 3))
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
+		l := w.locker()
 		nightly, first := redlock.WithSchedule(every(day)), time.Now()
 		time.Sleep(19 * time.Hour)
 		require.NoError(t, runJob(t, l, nil, nightly))
@@ -65,9 +60,9 @@ func jobOf(t *testing.T, l *redlock.Locker) redlock.JobStatus {
 }
 
 func TestWithSchedule_ReportsMissedTicks(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
 		var log bytes.Buffer
-		l := locktest.OverMem(t, locktest.InitialisedNodes(t, 3), redlock.WithLogger(slog.New(slog.NewTextHandler(&log, nil))))
+		l := w.locker(logTo(&log))
 		hourly, first := redlock.WithSchedule(every(time.Hour)), time.Now()
 		for range 2 {
 			require.NoError(t, runJob(t, l, nil, hourly))
@@ -86,9 +81,8 @@ func TestWithSchedule_ReportsMissedTicks(t *testing.T) {
 
 // Hosts that disagree about the tick each run their own, in rising order.
 func TestWithSchedule_RunsDifferingTicksInOrder(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		mems := locktest.InitialisedNodes(t, 3)
-		l, early := locktest.OverMem(t, mems), locktest.OverMem(t, mems, locktest.NoLog, redlock.WithClock(wrongClock(3*time.Minute)))
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
+		l, early := w.locker(), w.locker(redlock.WithClock(wrongClock(3*time.Minute)))
 		minutely := redlock.WithSchedule(every(time.Minute))
 		require.NoError(t, runJob(t, l, nil, minutely))
 		require.NoError(t, runJob(t, early, nil, minutely))
@@ -101,10 +95,10 @@ func TestWithSchedule_RunsDifferingTicksInOrder(t *testing.T) {
 
 // All hosts of a tick may have left before its run crashes. So the next run tells of it.
 func TestWithSchedule_ReportsALostRun(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
 		var log bytes.Buffer
-		mems, hourly := locktest.InitialisedNodes(t, 3), redlock.WithSchedule(every(time.Hour))
-		host, l := locktest.OverMem(t, mems), locktest.OverMem(t, mems, redlock.WithLogger(slog.New(slog.NewTextHandler(&log, nil))))
+		hourly := redlock.WithSchedule(every(time.Hour))
+		host, l := w.locker(), w.locker(logTo(&log))
 		_, err := host.Acquire(t.Context(), "job", hourly)
 		require.NoError(t, errors.Join(err, host.Close()))
 		for range 2 {
@@ -118,14 +112,11 @@ func TestWithSchedule_ReportsALostRun(t *testing.T) {
 
 // Callers do not pile up behind a long run, to run their ticks one after the other when it ends.
 func TestWithSchedule_EndsAWaitWithItsTick(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		mems := locktest.InitialisedNodes(t, 3)
-		l, began := locktest.OverMem(t, mems), time.Now()
-		reader, err := locktest.OverMem(t, mems).AcquireShared(t.Context(), "job")
-		require.NoError(t, err)
-		time.Sleep(time.Minute)
-		var overdue *redlock.OverdueError
-		require.ErrorAs(t, runJob(t, l, nil, redlock.WithSchedule(every(time.Hour))), &overdue)
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
+		l, began := w.locker(), time.Now()
+		reader := acquireShared(t, w.locker(), "job")
+		time.Sleep(55 * time.Minute)
+		overdue := requireAs[*redlock.OverdueError](t, runJob(t, l, nil, redlock.WithSchedule(every(time.Hour))))
 		require.ErrorContains(t, overdue, "by readers")
 		require.Equal(t, time.Hour, time.Since(began))
 		require.NoError(t, reader.Release(t.Context()))
@@ -142,25 +133,21 @@ func TestDo_ReportsAnOverdueHolder(t *testing.T) {
 		"period, rerun": {redlock.WithOncePer(30 * time.Minute), redlock.WithRerun()},
 	} {
 		for _, byHand := range []bool{false, true} {
-			t.Run(fmt.Sprint(name, ", by hand ", byHand), func(t *testing.T) {
-				synctest.Test(t, func(t *testing.T) {
-					mems := locktest.InitialisedNodes(t, 3)
-					l, began, own := locktest.OverMem(t, mems, redlock.WithWait(time.Second)), time.Now(), opts
-					if byHand {
-						own = nil
-					}
-					hung, err := locktest.OverMem(t, mems).Acquire(t.Context(), "job", own...)
-					require.NoError(t, err)
-					time.Sleep(time.Minute)
-					var overdue *redlock.OverdueError
-					require.NotErrorAs(t, runJob(t, l, nil, opts...), &overdue)
-					time.Sleep(time.Hour)
-					err = runJob(t, l, nil, opts...)
-					require.ErrorAs(t, err, &overdue)
-					require.ErrorIs(t, err, redlock.ErrHeld)
-					require.True(t, overdue.Since.Equal(began))
-					require.NoError(t, hung.Release(t.Context()))
-				})
+			inCase(t, fmt.Sprint(name, ", by hand ", byHand), setup{ttl: 5 * time.Minute}, func(t *testing.T, w *world) {
+				l, began, own := w.locker(redlock.WithWait(time.Second)), time.Now(), opts
+				if byHand {
+					own = nil
+				}
+				hung := acquire(t, w.locker(), "job", own...)
+				time.Sleep(time.Minute)
+				var overdue *redlock.OverdueError
+				require.NotErrorAs(t, runJob(t, l, nil, opts...), &overdue)
+				time.Sleep(time.Hour)
+				err := runJob(t, l, nil, opts...)
+				require.ErrorAs(t, err, &overdue)
+				require.ErrorIs(t, err, redlock.ErrHeld)
+				require.True(t, overdue.Since.Equal(began))
+				require.NoError(t, hung.Release(t.Context()))
 			})
 		}
 	}
@@ -172,9 +159,8 @@ type never struct{}
 func (never) Next(time.Time) time.Time { return time.Time{} }
 
 func TestWithTick_RefusesImplausibleTicks(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		mems := locktest.InitialisedNodes(t, 3)
-		l := locktest.OverMem(t, mems, locktest.NoLog)
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
+		l := w.locker()
 		for want, opt := range map[string]redlock.LockOption{
 			"6m0s ahead":   redlock.WithTick(time.Now().Add(6 * time.Minute)),
 			"ahead of":     redlock.WithTick(time.Now().AddDate(900, 0, 0)),
@@ -188,8 +174,8 @@ func TestWithTick_RefusesImplausibleTicks(t *testing.T) {
 			require.ErrorContains(t, err, want)
 		}
 		require.Empty(t, jobOf(t, l).Runs)
-		mems[0].Kill()
-		mems[1].StepClock(-day)
+		w.mems[0].Kill()
+		w.mems[1].StepClock(-day)
 		require.NoError(t, runJob(t, l, nil, redlock.WithTick(time.Now().Add(5*time.Minute))), "one wrong clock refuses nothing")
 	})
 }
@@ -197,21 +183,20 @@ func TestWithTick_RefusesImplausibleTicks(t *testing.T) {
 // Two near nodes have lost the run. A far one is heard if it answers within an eighth of the node timeout.
 func TestWithTick_HearsAFarNodeWithinTheTimeout(t *testing.T) {
 	for timeout, want := range map[time.Duration]error{250 * time.Millisecond: nil, time.Second: redlock.ErrDone} {
-		synctest.Test(t, func(t *testing.T) {
-			mems := locktest.InitialisedNodes(t, 3)
-			l, tick := locktest.OverMem(t, mems, redlock.WithNodeTimeout(timeout)), redlock.WithTick(time.Now())
+		inWorld(t, setup{}, func(t *testing.T, w *world) {
+			l, tick := w.locker(redlock.WithNodeTimeout(timeout)), redlock.WithTick(time.Now())
 			require.NoError(t, runJob(t, l, nil, tick))
 			time.Sleep(time.Minute)
-			remove(mems[:2], backend.HistoryPrefix+"lock:job")
-			mems[2].Delay(50 * time.Millisecond)
+			w.mems[:2].Delete(backend.HistoryPrefix + "lock:job")
+			w.mems[2].Delay(50 * time.Millisecond)
 			require.ErrorIs(t, runJob(t, l, nil, tick), want)
 		})
 	}
 }
 
 func TestWithRerun_RepeatsOnlyTheFailedTick(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		l := locktest.OverMem(t, locktest.InitialisedNodes(t, 3))
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
+		l := w.locker()
 		tick, rerun, broken := redlock.WithTick(time.Now()), redlock.WithRerun(), errors.New("broken")
 		require.ErrorIs(t, runJob(t, l, broken, tick, rerun), broken)
 		requireDone(t, runJob(t, l, nil, redlock.WithTick(time.Now().Add(-time.Hour)), rerun))
@@ -223,43 +208,39 @@ func TestWithRerun_RepeatsOnlyTheFailedTick(t *testing.T) {
 
 // The last tick stays recorded, whatever else is run under the name.
 func TestJob_KeepsABoundedHistoryAndTheLastTick(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		mems := locktest.InitialisedNodes(t, 3)
-		l := locktest.OverMem(t, mems)
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
+		l := w.locker()
 		tick := redlock.WithTick(time.Now())
 		require.NoError(t, runJob(t, l, nil, tick))
 		for i := range 50 {
 			time.Sleep(time.Minute)
-			lease, err := l.Acquire(t.Context(), "job", redlock.WithTick(time.Now()), redlock.WithLabel(fmt.Sprint("host ", i)))
-			require.NoError(t, err)
+			lease := acquire(t, l, "job", redlock.WithTick(time.Now()), redlock.WithLabel(fmt.Sprint("host ", i)))
 			require.NoError(t, errors.Join(lease.Unmark(t.Context()), lease.Release(t.Context())))
 		}
 		runs := jobOf(t, l).Runs
 		require.Len(t, runs, 20)
 		require.Equal(t, "host 49", runs[0].Label)
-		text, ttl, _ := mems[0].Get(backend.HistoryPrefix + "lock:job")
+		text, ttl, _ := w.mems[0].Get(backend.HistoryPrefix + "lock:job")
 		require.LessOrEqual(t, strings.Count(text, `"id"`), 22)
 		require.Equal(t, 400*day, ttl)
 		requireDone(t, runJob(t, l, nil, tick))
 
-		require.NoError(t, l.Do(t.Context(), "brief", func(context.Context) error { return nil }, redlock.WithOncePer(time.Minute)))
+		require.NoError(t, l.Do(t.Context(), "brief", nothing, redlock.WithOncePer(time.Minute)))
 		time.Sleep(3*day + time.Second)
-		require.NotContains(t, mems[0].Keys(), backend.HistoryPrefix+"lock:brief")
+		require.NotContains(t, w.mems[0].Keys(), backend.HistoryPrefix+"lock:brief")
 	})
 }
 
 // The history tells how each run ended, and a skip tells how the run in its way did.
 func TestJob_ReportsEachOutcome(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		mems := locktest.InitialisedNodes(t, 3)
-		other, hourly := locktest.OverMem(t, mems), redlock.WithSchedule(every(time.Hour))
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
+		other, hourly := w.locker(), redlock.WithSchedule(every(time.Hour))
 		do := func(l *redlock.Locker, work func(context.Context) error, opts ...redlock.LockOption) {
 			defer func() { _ = recover() }()
 			_ = l.Do(t.Context(), "job", work, append(opts, hourly)...)
 		}
 		hold := func(l *redlock.Locker) *redlock.Lease {
-			lease, err := l.Acquire(t.Context(), "job", hourly)
-			require.NoError(t, err)
+			lease := acquire(t, l, "job", hourly)
 			return lease
 		}
 		for _, c := range []struct {
@@ -267,7 +248,7 @@ func TestJob_ReportsEachOutcome(t *testing.T) {
 			reason  string
 			run     func(l *redlock.Locker)
 		}{
-			{redlock.RunSucceeded, "", func(l *redlock.Locker) { do(l, func(context.Context) error { return nil }) }},
+			{redlock.RunSucceeded, "", func(l *redlock.Locker) { do(l, nothing) }},
 			{redlock.RunFailed, "", func(l *redlock.Locker) { do(l, func(context.Context) error { return errors.New("a secret") }) }},
 			{redlock.RunFailed, "panic", func(l *redlock.Locker) { do(l, func(context.Context) error { panic("!") }) }},
 			{redlock.RunFailed, "max hold", func(l *redlock.Locker) {
@@ -284,7 +265,7 @@ func TestJob_ReportsEachOutcome(t *testing.T) {
 			{redlock.RunLost, "", func(l *redlock.Locker) { defer hold(l).Err(); _ = l.Close() }},
 			{redlock.RunRunning, "", func(l *redlock.Locker) { lease := hold(l); t.Cleanup(func() { _ = lease.Release(t.Context()) }) }},
 		} {
-			c.run(locktest.OverMem(t, mems, redlock.WithLabel("host 1")))
+			c.run(w.locker(redlock.WithLabel("host 1")))
 			time.Sleep(time.Minute)
 			done, last := requireDone(t, runJob(t, other, nil, hourly)), jobOf(t, other).Runs[0]
 			require.Equal(t, []any{c.outcome, c.reason, c.outcome, c.reason, "host 1"}, []any{done.Outcome, done.Reason, last.Outcome, last.Reason, last.Label})
@@ -297,15 +278,14 @@ func TestJob_ReportsEachOutcome(t *testing.T) {
 }
 
 func TestJobs_ListsByPattern(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		mems := locktest.InitialisedNodes(t, 3)
-		l := locktest.OverMem(t, mems, locktest.NoLog)
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
+		l := w.locker()
 		for i := range 40 {
-			require.NoError(t, l.Do(t.Context(), fmt.Sprint("report:", 10+i), func(context.Context) error { return nil }, redlock.WithTick(time.Now())))
+			require.NoError(t, l.Do(t.Context(), fmt.Sprint("report:", 10+i), nothing, redlock.WithTick(time.Now())))
 		}
 		require.NoError(t, runJob(t, l, nil))
-		mems[1].Put(backend.RunPrefix+"lock:older", "token a host", time.Hour)
-		mems[0].Forget()
+		w.mems[1].Put(backend.RunPrefix+"lock:older", "token a host", time.Hour)
+		w.mems[0].Forget()
 		jobs, err := l.Jobs(t.Context(), "*")
 		require.NoError(t, err)
 		require.Len(t, jobs, 41)
@@ -313,18 +293,16 @@ func TestJobs_ListsByPattern(t *testing.T) {
 		jobs, err = l.Jobs(t.Context(), "report:4?")
 		require.NoError(t, err)
 		require.Len(t, jobs, 10)
-		mems[1].Kill()
-		_, err = l.Jobs(t.Context(), "*")
-		require.ErrorIs(t, err, redlock.ErrNoQuorum)
+		w.mems[1].Kill()
+		require.ErrorIs(t, errOf(l.Jobs(t.Context(), "*")), redlock.ErrNoQuorum)
 	})
 }
 
 // Reset ends a period and a crash pause, also for a caller that waits, and a node that was away does not undo it.
 func TestReset_EndsAPeriodAndACrashPause(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		mems := locktest.InitialisedNodes(t, 3)
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
 		once, pause, tick := redlock.WithOncePer(day), redlock.WithCrashPause(time.Hour), redlock.WithTick(time.Now())
-		host, l := locktest.OverMem(t, mems), locktest.OverMem(t, mems, locktest.NoLog, once, pause)
+		host, l := w.locker(), w.locker(once, pause)
 		reset := func(want redlock.ResetResult) {
 			t.Helper()
 			ended, err := l.Reset(t.Context(), "job")
@@ -332,42 +310,39 @@ func TestReset_EndsAPeriodAndACrashPause(t *testing.T) {
 			require.Equal(t, want, ended)
 		}
 		reset(redlock.ResetResult{})
-		_, err := host.Acquire(t.Context(), "job", once, pause, tick)
-		require.NoError(t, err)
+		acquire(t, host, "job", once, pause, tick)
 		require.False(t, jobOf(t, l).Crashed)
-		_, err = l.Reset(t.Context(), "job", redlock.WithWait(0))
-		require.ErrorIs(t, err, redlock.ErrHeld)
+		require.ErrorIs(t, errOf(l.Reset(t.Context(), "job", redlock.WithWait(0))), redlock.ErrHeld)
 		require.NoError(t, host.Close())
 		time.Sleep(time.Minute)
 		require.True(t, jobOf(t, l).Crashed)
 
 		waited := make(chan error)
-		go func() { waited <- runJob(t, locktest.OverMem(t, mems, locktest.NoLog), nil, pause) }()
+		go func() { waited <- runJob(t, w.locker(), nil, pause) }()
 		time.Sleep(time.Minute + time.Second)
 		job := jobOf(t, l)
 		require.Equal(t, []time.Duration{day - 121*time.Second, time.Hour - 61*time.Second}, []time.Duration{job.PeriodLeft, job.PauseLeft})
-		mems[2].Kill()
+		w.mems[2].Kill()
 		reset(redlock.ResetResult{Period: true, CrashPause: true})
 		began := time.Now()
 		require.NoError(t, <-waited)
 		require.Less(t, time.Since(began), 10*time.Second)
 
-		mems[2].Start()
+		w.mems[2].Start()
 		time.Sleep(time.Minute)
 		require.True(t, jobOf(t, l).Runs[0].Reset)
 		requireDone(t, runJob(t, l, nil, tick))
-		require.NoError(t, runJob(t, locktest.OverMem(t, mems, locktest.NoLog), nil, once))
+		require.NoError(t, runJob(t, w.locker(), nil, once))
 	})
 }
 
 // The clocks of a host and of the nodes were a month ahead, and are put right.
 func TestReset_CancelsATickOfWrongClocks(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		mems := locktest.InitialisedNodes(t, 1)
-		l := locktest.OverMem(t, mems)
-		mems[0].StepClock(30 * day)
+	inWorld(t, setup{nodes: 1}, func(t *testing.T, w *world) {
+		l := w.locker()
+		w.mems[0].StepClock(30 * day)
 		require.NoError(t, runJob(t, l, nil, redlock.WithTick(time.Now().Add(30*day))))
-		mems[0].StepClock(-30 * day)
+		w.mems[0].StepClock(-30 * day)
 		requireDone(t, runJob(t, l, nil, redlock.WithTick(time.Now())))
 		ended, err := l.Reset(t.Context(), "job")
 		require.NoError(t, err)

@@ -2,7 +2,7 @@ package lock_test
 
 import (
 	"context"
-	"log/slog"
+	"fmt"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -11,7 +11,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
@@ -22,105 +21,60 @@ import (
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/sentinel"
 	"github.com/redlock-go/redlock/internal/core/waiters"
-	"github.com/redlock-go/redlock/internal/memnode"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
-	"github.com/redlock-go/redlock/internal/testing/redistest"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
-// later releases a lease after d, and says when it did.
-func later(t *testing.T, lease *redlock.Lease, d time.Duration) {
-	time.AfterFunc(d, func() { require.NoError(t, lease.Release(context.Background())) })
+// isQueued reports whether l has an entry in the queue of a lock, and no poll in flight.
+func isQueued(l *redlock.Locker, name string) bool {
+	joined, _ := locktest.LinesOf(l).Entries(name)
+	return len(joined) > 0
 }
 
 func TestRelease_WakesAWaiterInAnotherProcess(t *testing.T) {
-	locktest.WakeWorld(t, func(t *testing.T, _ []*memnode.Node, a, b *redlock.Locker) {
-		for range 20 {
-			held, err := a.Acquire(t.Context(), "x")
-			require.NoError(t, err)
-			start := time.Now()
-			later(t, held, 4321*time.Millisecond)
-			got, err := b.Acquire(t.Context(), "x")
-			require.NoError(t, err)
-			require.Less(t, time.Since(start), 4321*time.Millisecond+5*time.Millisecond, "it was not woken")
-			require.NoError(t, got.Release(t.Context()))
+	for name, c := range map[string]struct {
+		holder         kind
+		rounds         int
+		wait           time.Duration
+		passed, killed bool // one node, before the waiter comes and while it waits
+	}{
+		"again and again":                  {plainKind, 20, 4321 * time.Millisecond, false, false},
+		"of the last reader":               {readerKind, 1, 5500 * time.Millisecond, false, false},
+		"after a node has died":            {plainKind, 1, 100 * time.Millisecond, false, true},
+		"that has already passed one node": {plainKind, 1, 5 * time.Millisecond, true, false},
+	} {
+		for node := range 3 {
+			inCase(t, fmt.Sprint(name, " ", node), setup{delay: rack / 2}, func(t *testing.T, w *world) {
+				a, b := w.process(), w.process()
+				for range c.rounds {
+					held, err := c.holder.acquire(t.Context(), a)
+					require.NoError(t, err)
+					if time.Sleep(time.Millisecond); c.passed {
+						w.mems[node].Delete("lock:" + hot)
+					}
+					w.start(0, b, plainKind, 0)
+					if time.Sleep(c.wait); c.killed {
+						require.True(t, isQueued(b, hot))
+						w.mems[node].Kill()
+						time.Sleep(c.wait)
+					}
+					released := w.release(held)
+					w.callers.Wait()
+					require.Less(t, time.Since(released), 5*time.Millisecond, "it waited for the poll")
+				}
+			})
 		}
-	})
-}
-
-func TestWake_AnyOneNodeMayDie(t *testing.T) {
-	for dead := range 3 {
-		locktest.WakeWorld(t, func(t *testing.T, mems []*memnode.Node, a, b *redlock.Locker) {
-			held, err := a.Acquire(t.Context(), "x")
-			require.NoError(t, err)
-			done := locktest.WaitInBackground(t.Context(), b, "x")
-			time.Sleep(100 * time.Millisecond)
-			require.True(t, locktest.IsQueued(b, "x"))
-			mems[dead].Kill()
-			time.Sleep(100 * time.Millisecond)
-			start := time.Now()
-			require.NoError(t, held.Release(t.Context()))
-			require.NoError(t, <-done)
-			require.Less(t, time.Since(start), 10*time.Millisecond)
-		})
 	}
-}
-
-// A release that has passed one node wakes nobody who registers there later. The other nodes do.
-func TestWake_ByAReleaseThatHasPassedOneNode(t *testing.T) {
-	for passed := range 3 {
-		locktest.WakeWorld(t, func(t *testing.T, mems []*memnode.Node, a, b *redlock.Locker) {
-			held, err := a.Acquire(t.Context(), "x", redlock.WithoutRenewal())
-			require.NoError(t, err)
-			time.Sleep(time.Millisecond)
-			mems[passed].Delete("lock:x")
-			done := locktest.WaitInBackground(t.Context(), b, "x")
-			time.Sleep(5 * time.Millisecond)
-			start := time.Now()
-			require.NoError(t, held.Release(t.Context()))
-			require.NoError(t, <-done)
-			require.Less(t, time.Since(start), 10*time.Millisecond, "it waited for the poll")
-		})
-	}
-}
-
-// wants acquires x in a goroutine of its own; nil is an error.
-func wants(t *testing.T, l *redlock.Locker, opts ...redlock.LockOption) <-chan *redlock.Lease {
-	t.Helper()
-	got := make(chan *redlock.Lease, 1)
-	go func() {
-		lease, err := l.Acquire(t.Context(), "x", opts...)
-		if err != nil {
-			t.Error(err)
-		}
-		got <- lease
-	}()
-	return got
-}
-
-// TestTheLastReaderWakesAWriter: it does not wait for its next poll.
-func TestTheLastReaderWakesAWriter(t *testing.T) {
-	locktest.SharedWorld(t, func(t *testing.T, _ []*memnode.Node, a, b *redlock.Locker) {
-		reader, err := a.AcquireShared(t.Context(), "x")
-		require.NoError(t, err)
-		got := wants(t, b)
-		time.Sleep(5500 * time.Millisecond)
-		freed := time.Now()
-		require.NoError(t, reader.Release(t.Context()))
-		writer := <-got
-		require.Less(t, time.Since(freed), 50*time.Millisecond)
-		require.NoError(t, writer.Release(t.Context()))
-	})
 }
 
 func TestRelease_WakesEveryKind(t *testing.T) {
-	forEachKind(t, func(w *world, k kind) {
+	forEachKind(t, func(t *testing.T, w *world, k kind) {
 		holder, l := w.process(), w.process()
 		for i := range 5 { // at any time between two polls
 			held, err := holder.Acquire(w.ctx, hot)
-			require.NoError(w, err)
+			require.NoError(t, err)
 			w.join(i, l, k)
-			w.sleep(time.Duration(i) * 430 * time.Millisecond)
+			time.Sleep(time.Duration(i) * 430 * time.Millisecond)
 			w.sentBy(l)
 			freed := w.release(held)
 			took, limit := w.lastGrant().Sub(freed), 2.0 // the release and the wake-up, and the round
@@ -137,16 +91,16 @@ func TestRelease_WakesEveryKind(t *testing.T) {
 }
 
 func TestBreak_WakesEveryKind(t *testing.T) {
-	forEachKind(t, func(w *world, k kind) {
+	forEachKind(t, func(t *testing.T, w *world, k kind) {
 		operator := w.process()
 		lease, err := rivalOf(k).acquire(w.ctx, w.process(), redlock.WithoutRenewal())
-		require.NoError(w, err)
+		require.NoError(t, err)
 		defer func() { _ = lease.Release(context.Background()) }()
 		w.join(0, w.process(), k)
-		require.NoError(w, operator.Break(w.ctx, lease.Names()[0], lease.Token()))
-		require.NoError(w, operator.Close(), "as the command does at once")
+		require.NoError(t, operator.Break(w.ctx, lease.Names()[0], lease.Token()))
+		require.NoError(t, operator.Close(), "as the command does at once")
 		w.settle()
-		require.Len(w, w.granted(), 1)
+		require.Len(t, w.granted(), 1)
 	})
 }
 
@@ -174,14 +128,13 @@ func TestRelease_WakesThroughTheNewMasterOfASentinelGroup(t *testing.T) {
 			for _, mem := range f.Mems {
 				mem.Put(locktest.DefaultPrefix+"other", "held", 2*time.Minute)
 			}
-			waiting := locktest.WaitInBackground(t.Context(), b, "other") // so the subscription is never idle
+			waiting := waitFor(t.Context(), b, "other") // so the subscription is never idle
 			time.Sleep(time.Second)
 			f.Names(1, 2).Now()
 			time.Sleep(time.Minute)
 
-			held, err := a.Acquire(t.Context(), "x")
-			require.NoError(t, err)
-			done := locktest.WaitInBackground(t.Context(), b, "x")
+			held := acquire(t, a, "x")
+			done := waitFor(t.Context(), b, "x")
 			time.Sleep(waiters.PollEvery / 2)
 			start := time.Now()
 			require.NoError(t, held.Release(t.Context()))
@@ -202,13 +155,12 @@ func subscriptions(l *redlock.Locker) (n int) {
 	return n
 }
 
-// The subscriptions exist only while somebody waits, and a little longer.
 func TestAcquire_SubscribesOnlyWhileItWaits(t *testing.T) {
-	locktest.WakeWorld(t, func(t *testing.T, _ []*memnode.Node, a, b *redlock.Locker) {
+	inWorld(t, setup{delay: rack / 2}, func(t *testing.T, w *world) {
+		a, b := w.process(), w.process()
 		require.Zero(t, subscriptions(b))
-		held, err := a.Acquire(t.Context(), "x")
-		require.NoError(t, err)
-		done := locktest.WaitInBackground(t.Context(), b, "x")
+		held := acquire(t, a, "x")
+		done := waitFor(t.Context(), b, "x")
 		time.Sleep(20 * time.Second)
 		require.Equal(t, 3, subscriptions(b))
 		require.NoError(t, held.Release(t.Context()))
@@ -218,22 +170,16 @@ func TestAcquire_SubscribesOnlyWhileItWaits(t *testing.T) {
 	})
 }
 
-// Two processes take a name again and again. The node that wakes who waits may be the
-// last to answer the release: who released has the name again by then, and leaves it to
-// the other after that.
+// The node that wakes the waiter may be the last to answer the release, when the releaser holds the lock again.
 func TestRelease_GivesTheWokenProcessItsTurn(t *testing.T) {
 	for slow := range 3 {
-		synctest.Test(t, func(t *testing.T) {
-			mems := locktest.MemNodes(3)
-			mems[slow].Delay(5 * time.Millisecond)
-			require.NoError(t, locktest.OverMem(t, mems).Init(t.Context()))
-			ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
-			defer cancel()
+		inWorld(t, setup{}, func(t *testing.T, w *world) {
+			w.mems[slow].Delay(5 * time.Millisecond)
+			ctx := expiring(t, 20*time.Second)
 			var turns [2]int
-			var wg sync.WaitGroup
 			for i := range turns {
-				l := locktest.OverMem(t, mems)
-				wg.Go(func() {
+				l := w.locker()
+				w.callers.Go(func() {
 					for ctx.Err() == nil {
 						_ = l.Do(ctx, "x", func(context.Context) error {
 							turns[i]++
@@ -243,7 +189,7 @@ func TestRelease_GivesTheWokenProcessItsTurn(t *testing.T) {
 					}
 				})
 			}
-			wg.Wait()
+			w.callers.Wait()
 			require.Greater(t, min(turns[0], turns[1]), (turns[0]+turns[1])/4, "%v", turns)
 		})
 	}
@@ -256,102 +202,81 @@ func TestRelease_LeavesTheLockToADistantWaiter(t *testing.T) {
 		"the releaser asks again a little later": {woken: roundTrip, later: roundTrip / 2},
 		"the woken process is further off":       {woken: roundTrip * 7 / 4, later: time.Millisecond},
 	} {
-		t.Run(name, func(t *testing.T) {
-			locktest.FarWorld(t, []time.Duration{roundTrip, c.woken}, func(t *testing.T, _ []*memnode.Node, all []*redlock.Locker) {
-				held, err := all[0].Acquire(t.Context(), "x")
-				require.NoError(t, err)
-				woken := wants(t, all[1])
-				time.Sleep(8 * roundTrip) // it has registered, and its poll is far off
-				freed := time.Now()
-				require.NoError(t, held.Release(t.Context()))
-				time.Sleep(c.later)
-				again := wants(t, all[0])
-				select {
-				case held = <-woken:
-				case <-again:
-					t.Fatal("the releaser acquired the lock before the process that it woke")
-				}
-				require.LessOrEqual(t, time.Since(freed), 3*c.woken, "a wake-up and two round trips, with no split vote")
-				require.NoError(t, held.Release(t.Context()))
-				require.NoError(t, (<-again).Release(t.Context()))
-			})
+		inCase(t, name, setup{}, func(t *testing.T, w *world) {
+			a, b := w.distant(roundTrip), w.distant(c.woken)
+			held := acquire(t, a, "x")
+			woken := wants(t, b)
+			time.Sleep(8 * roundTrip) // it has registered, and its poll is far off
+			freed := time.Now()
+			require.NoError(t, held.Release(t.Context()))
+			time.Sleep(c.later)
+			again := wants(t, a)
+			select {
+			case held = <-woken:
+			case <-again:
+				t.Fatal("the releaser acquired the lock before the process that it woke")
+			}
+			require.LessOrEqual(t, time.Since(freed), 3*c.woken, "a wake-up and two round trips, with no split vote")
+			require.NoError(t, held.Release(t.Context()))
+			require.NoError(t, (<-again).Release(t.Context()))
 		})
 	}
 }
 
 func TestAcquire_FollowsAShortLeaseAtOnce(t *testing.T) {
 	const hold = 100 * time.Millisecond
-	for name, release := range map[string]bool{"a min hold": true, "a short TTL": false} {
-		t.Run(name, func(t *testing.T) {
-			inWorld(t, time.Millisecond, func(w *world) {
-				first := w.hold(hot)
-				for _, l := range w.processes(4) {
-					w.callers.Go(func() {
-						if release {
-							_ = w.use(w.ctx, 1, l, plainKind, 0, redlock.WithMinHold(hold))
-						} else if _, err := l.Acquire(w.ctx, hot, redlock.WithoutRenewal(), redlock.WithTTL(hold)); err != nil {
-							w.Error(err)
-						}
-					})
-					w.settle()
+	for name, c := range map[string]struct {
+		waiters []kind
+		minHold bool
+	}{
+		"a min hold":         {slices.Repeat([]kind{plainKind}, 4), true},
+		"a short TTL":        {slices.Repeat([]kind{plainKind}, 4), false},
+		"a short multi-lock": {[]kind{multiKind, plainKind}, false},
+	} {
+		inCase(t, name, setup{roundTrip: time.Millisecond}, func(t *testing.T, w *world) {
+			first := w.hold(hot)
+			for i, l := range w.processes(len(c.waiters)) {
+				if k := c.waiters[i]; c.minHold {
+					w.start(i, l, k, 0, redlock.WithMinHold(hold))
+				} else {
+					w.callers.Go(func() { assert.NoError(t, errOf(k.acquire(w.ctx, l, redlock.WithoutRenewal(), redlock.WithTTL(hold)))) })
 				}
-				began := w.release(first)
-				w.callers.Wait()
-				require.Less(w, time.Since(began), 4*hold)
-			})
+				w.settle()
+			}
+			began := w.release(first)
+			w.callers.Wait()
+			require.Less(t, time.Since(began), time.Duration(len(c.waiters))*hold)
 		})
 	}
 }
 
-func TestAcquire_FollowsAShortMultiLockAtOnce(t *testing.T) {
-	const ttl = 100 * time.Millisecond
-	inWorld(t, time.Millisecond, func(w *world) {
-		first, p, q := w.hold(hot), w.process(), w.process()
-		w.callers.Go(func() {
-			_, err := multiKind.acquire(w.ctx, p, redlock.WithoutRenewal(), redlock.WithTTL(ttl))
-			assert.NoError(w, err)
-		})
-		w.settle()
-		w.join(1, q, plainKind)
-		released := w.release(first)
-		require.Less(w, w.lastGrant().Sub(released), 2*ttl)
-	})
-}
-
-// silentListener is a node whose subscriptions bring nothing, and end after life. With 0 it refuses them.
-type silentListener struct {
-	locktest.FarDialer
-	life time.Duration
-}
-
-func (d silentListener) Listen(ctx context.Context, _ string, timeout time.Duration) (backend.Subscription, error) {
-	if d.life == 0 {
-		return nil, errRefused
-	}
-	s, err := d.Dialer.(backend.Listener).Listen(ctx, "unused", timeout)
-	if err == nil {
-		time.AfterFunc(d.life, s.Close)
-	}
-	return s, err
-}
-
-// unwokenProcess starts a process that has not connected yet, and whose round trips vary up to the world's.
+// unwokenProcess returns a process that has not connected yet, and whose round trips vary up to the world's. Its
+// subscriptions bring nothing, and end after life. With 0 they are refused.
 func (w *world) unwokenProcess(seed uint64, life time.Duration) *redlock.Locker {
 	var mu sync.Mutex
 	random := rand.New(rand.NewPCG(seed, 1))
-	trip := func() time.Duration {
+	oneWay := func() time.Duration {
 		mu.Lock()
 		defer mu.Unlock()
 		return time.Duration(random.Int64N(int64(w.roundTrip / 2)))
 	}
-	var nodes []redlock.Node
-	for _, n := range w.mems {
-		nodes = append(nodes, redlock.NodeOver(silentListener{locktest.FarDialer{Dialer: n.Dialer(), Trip: trip}, life}))
-	}
-	l, err := redlock.New(nodes, locktest.NoLog)
-	require.NoError(w, err)
-	w.Cleanup(func() { _ = l.Close() })
-	return l
+	return w.linked(link{
+		carry: func(b batch) error {
+			time.Sleep(oneWay())
+			defer time.Sleep(oneWay())
+			return b.send()
+		},
+		listen: func(node backend.Listener, ctx context.Context, _ string, timeout time.Duration) (backend.Subscription, error) {
+			if life == 0 {
+				return nil, errRefused
+			}
+			s, err := node.Listen(ctx, "unused", timeout)
+			if err == nil {
+				time.AfterFunc(life, s.Close)
+			}
+			return s, err
+		},
+	})
 }
 
 // A lock that expires is acquired at once, and one that is released after the next poll.
@@ -359,8 +284,8 @@ func TestAcquire_LosesOnePollAtMostWithoutWakeUps(t *testing.T) {
 	const ttl = time.Second
 	for name, life := range map[string]time.Duration{"refused": 0, "killed": 200 * time.Millisecond, "silent": time.Hour} {
 		t.Run(name, func(t *testing.T) {
-			for seed := range uint64(30) {
-				inWorld(t, region, func(w *world) {
+			for seed := range uint64(testmain.Share(t, 30)) {
+				inWorld(t, setup{roundTrip: region}, func(t *testing.T, w *world) {
 					l := w.unwokenProcess(seed, life)
 					w.hold(hot, redlock.WithoutRenewal(), redlock.WithTTL(ttl))
 					expires := time.Now().Add(ttl)
@@ -369,7 +294,7 @@ func TestAcquire_LosesOnePollAtMostWithoutWakeUps(t *testing.T) {
 
 					lease := w.hold(hot)
 					w.start(1, l, plainKind, 0)
-					w.sleep(ttl / 4)
+					time.Sleep(ttl / 4)
 					released := w.release(lease)
 					w.within(4, w.lastGrant().Sub(released)-waiters.PollEvery*11/10, "beyond the pause between two polls")
 				})
@@ -379,7 +304,7 @@ func TestAcquire_LosesOnePollAtMostWithoutWakeUps(t *testing.T) {
 }
 
 // killEars ends the connections that wait for wake-ups, every 200 ms.
-func killEars(ctx context.Context, servers []*realServer) {
+func killEars(ctx context.Context, servers realServers) {
 	tick := time.NewTicker(200 * time.Millisecond)
 	defer tick.Stop()
 	for {
@@ -401,32 +326,14 @@ func TestAcquire_SucceedsWithoutWakeUps_OnRedis(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
 	const ttl, longTTL = time.Second, 30 * time.Second
-	for name, user := range map[string][]any{
-		"subscriptions are killed": nil,
-		"no PUBLISH":               {"acl", "setuser", "u", "on", ">p", "~*", "&*", "+@all", "-publish"},
-		"no SUBSCRIBE":             {"acl", "setuser", "u", "on", ">p", "~*", "&*", "+@all", "-subscribe"},
-	} {
+	for name, rule := range map[string]string{"subscriptions are killed": "+@all", "no PUBLISH": "-publish", "no SUBSCRIBE": "-subscribe"} {
 		t.Run(name, func(t *testing.T) {
-			servers := realServers(t)
-			var nodes []redlock.Node
-			for _, s := range servers {
-				opt := &redis.Options{Addr: s.Addr()}
-				if user != nil {
-					require.NoError(t, s.admin.Do(t.Context(), user...).Err())
-					opt.Username, opt.Password = "u", "p"
-				}
-				nodes = append(nodes, redlock.Master(opt))
-			}
-			client := func() *redlock.Locker {
-				l, err := redlock.New(nodes, redlock.WithLogger(slog.New(slog.DiscardHandler)), redlock.WithMaxTTL(longTTL), redlock.WithTTL(longTTL), redlock.WithNodeTimeout(ttl/2))
-				require.NoError(t, err)
-				return l
-			}
-			a, b := client(), client()
-			defer a.Close()
-			defer b.Close()
+			t.Parallel()
+			servers := startServers(t, 3)
+			nodes, opts := servers.restricted(t, rule), withTTLs(longTTL, redlock.WithNodeTimeout(ttl/2))
+			a, b := newLocker(t, nodes, opts...), newLocker(t, nodes, opts...)
 			require.NoError(t, a.Init(t.Context()))
-			if user == nil {
+			if rule == "+@all" {
 				ctx, cancel := context.WithCancel(t.Context())
 				var wg sync.WaitGroup
 				defer wg.Wait()
@@ -434,16 +341,9 @@ func TestAcquire_SucceedsWithoutWakeUps_OnRedis(t *testing.T) {
 				wg.Go(func() { killEars(ctx, servers) })
 			}
 			for _, lasts := range []time.Duration{ttl, longTTL, ttl, longTTL} {
-				lease, err := a.Acquire(t.Context(), "x", redlock.WithoutRenewal(), redlock.WithTTL(lasts))
-				require.NoError(t, err)
+				lease := acquire(t, a, "x", redlock.WithoutRenewal(), redlock.WithTTL(lasts))
 				got := make(chan error, 1)
-				go func() {
-					lease, err := b.Acquire(context.Background(), "x", redlock.WithWait(longTTL/3))
-					if err == nil {
-						err = lease.Release(context.Background())
-					}
-					got <- err
-				}()
+				go func() { got <- b.Do(t.Context(), "x", nothing, redlock.WithWait(longTTL/3)) }()
 				if lasts == longTTL {
 					<-time.After(ttl / 4)
 					require.NoError(t, lease.Release(t.Context()))
@@ -454,22 +354,11 @@ func TestAcquire_SucceedsWithoutWakeUps_OnRedis(t *testing.T) {
 	}
 }
 
-// Two Lockers in one process act as two processes: nothing but the nodes connects
-// them.
-func realPair(t *testing.T, n int) (servers []*redisproc.Server, a, b *redlock.Locker) {
-	t.Helper()
-	servers = redistest.Start(t, n, redisproc.Options{})
-	quiet := redlock.WithLogger(slog.New(slog.DiscardHandler))
-	a, b = locktest.OverServers(t, servers, quiet), locktest.OverServers(t, servers, quiet)
-	require.NoError(t, a.Init(t.Context()))
-	return servers, a, b
-}
-
 // trouble lets one node at a time fail until done. A node that forgot is left
 // alone for its quarantine, 3.01 s with a max TTL of 1 s.
-func trouble(w *scene, rnd *rand.Rand, done <-chan struct{}) {
+func trouble(w *world, rnd *rand.Rand, done <-chan struct{}) {
 	for {
-		n := w.nodes[rnd.IntN(len(w.nodes))]
+		n := w.mems[rnd.IntN(len(w.mems))]
 		pause := 200 * time.Millisecond
 		switch rnd.IntN(3) {
 		case 0:
@@ -493,120 +382,52 @@ func trouble(w *scene, rnd *rand.Rand, done <-chan struct{}) {
 	}
 }
 
-// pass lets b wait for what a holds, releases it, and says how long that took.
-func pass(t *testing.T, a, b *redlock.Locker, trouble func()) time.Duration {
+// asleep waits until a Locker stands in the queue of x, and a quorum can wake it.
+func asleep(t *testing.T, l *redlock.Locker) {
 	t.Helper()
-	held, err := a.Acquire(t.Context(), "x")
-	require.NoError(t, err)
-	var got time.Time
-	done := make(chan *redlock.Lease)
-	go func() {
-		lease, err := b.Acquire(context.Background(), "x")
-		got = time.Now()
-		if err != nil {
-			t.Error(err)
-		}
-		done <- lease
-	}()
+	require.Eventually(t, func() bool {
+		return isQueued(l, "x") && subscriptions(l) >= locktest.NodesOf(l).Majority
+	}, 10*time.Second, 100*time.Microsecond)
+}
+
+// pass lets b wait for x, which a holds and releases. It returns the time from the release to the grant.
+func pass(t *testing.T, a, b *redlock.Locker, trouble func(), opts ...redlock.LockOption) time.Duration {
+	t.Helper()
+	held := acquire(t, a, "x", opts...)
+	got := wants(t, b, opts...)
 	asleep(t, b)
 	trouble()
-	released := time.Now()
-	require.NoError(t, held.Release(t.Context()))
-	lease := <-done
+	released, done := time.Now(), make(chan error, 1)
+	go func() { done <- held.Release(t.Context()) }() // it may return after the grant
+	lease := <-got
+	gap := time.Since(released)
+	require.NoError(t, <-done)
 	require.NotNil(t, lease)
-	took := got.Sub(released)
 	require.NoError(t, lease.Release(t.Context()))
-	return took
+	return gap
 }
 
 func TestRelease_WakesAnotherProcess_OnRedis(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
+	wakes := func(name string, two []*redlock.Locker, rounds int, within time.Duration, opts ...redlock.LockOption) {
+		var gaps []time.Duration
+		for i := range rounds {
+			gaps = append(gaps, pass(t, two[i%2], two[1-i%2], func() {}, opts...))
+		}
+		require.Less(t, p50(t, name, gaps), within, "%s: that is no wake-up, but the poll", name)
+	}
 	for _, n := range []int{1, 3, 5} {
-		_, a, b := realPair(t, n)
-		var all []time.Duration
-		for range 100 {
-			all = append(all, pass(t, a, b, func() {}))
-			a, b = b, a
-		}
-		slices.Sort(all)
-		t.Logf("N=%d: p50 %v p90 %v p99 %v", n, all[50], all[90], all[99])
-		require.Less(t, all[50], 100*time.Millisecond, "that is no wake-up, but the poll")
+		two := startServers(t, n).processes(t, 2)
+		wakes(fmt.Sprint(n, " nodes"), two, 100, 100*time.Millisecond)
+		wakes(fmt.Sprint(n, " nodes, fair"), two, 50, waiters.PollEvery/2, redlock.WithFair())
 	}
-}
-
-// asleep waits until a Locker stands in the queue of x, and a quorum can wake it.
-func asleep(t *testing.T, l *redlock.Locker) {
-	t.Helper()
-	require.Eventually(t, func() bool {
-		return locktest.IsQueued(l, "x") && subscriptions(l) >= locktest.NodesOf(l).Majority
-	}, 10*time.Second, 100*time.Microsecond)
-}
-
-// passFair is pass with a queue.
-func passFair(t *testing.T, a, b *redlock.Locker) time.Duration {
-	t.Helper()
-	held, err := a.Acquire(t.Context(), "x", redlock.WithFair())
-	require.NoError(t, err)
-	var got time.Time
-	done := make(chan *redlock.Lease)
-	go func() {
-		lease, err := b.Acquire(context.Background(), "x", redlock.WithFair())
-		got = time.Now()
-		if err != nil {
-			t.Error(err)
-		}
-		done <- lease
-	}()
-	asleep(t, b)
-	released := time.Now()
-	require.NoError(t, held.Release(t.Context()))
-	lease := <-done
-	require.NotNil(t, lease)
-	require.NoError(t, lease.Release(t.Context()))
-	return got.Sub(released)
-}
-
-// What the order costs: from a release to who waits in another process, with and
-// without a queue, in turns.
-func TestRealFair_HandOverCost_OnRedis(t *testing.T) {
-	testmain.Long(t)
-	_, a, b := realPair(t, 3)
-	var plain, fair []time.Duration
-	for range 50 {
-		plain = append(plain, pass(t, a, b, func() {}))
-		fair = append(fair, passFair(t, a, b))
-		a, b = b, a
-	}
-	slices.Sort(plain)
-	slices.Sort(fair)
-	t.Logf("plain p50 %v p90 %v, fair p50 %v p90 %v: %.2f", plain[25], plain[45], fair[25], fair[45], float64(fair[25])/float64(plain[25]))
-	require.Less(t, fair[25], waiters.PollEvery/2, "that is no wake-up, but the poll")
-}
-
-// A Cluster wakes too, also where a name's bucket is with another master than the one at
-// which the waiters of its vote listen.
-func TestRealWake_ThroughACluster_OnRedis(t *testing.T) {
-	testmain.Long(t)
-	t.Parallel()
-	c := locktest.StartCluster(t, 3, 0)
-	last := "bucket"
-	for cluster.BucketFor(last, 0, 1) < 48 {
+	c, last := locktest.StartCluster(t, 3, 0), "bucket"
+	for cluster.BucketFor(last, 0, 1) < 48 { // on another master than the one at which the waiters listen
 		last += "x"
 	}
-	for votes, opts := range map[int][]redlock.Option{3: {redlock.WithKeyPrefix("three:")}, 1: {redlock.WithKeyPrefix("one:"), redlock.WithBucket(last)}} {
-		opts = append(opts, redlock.WithLogger(slog.New(slog.DiscardHandler)), redlock.WithNodeTimeout(time.Second))
-		a, b := locktest.OverCluster(t, c, votes, opts...), locktest.OverCluster(t, c, votes, opts...)
-		require.NoError(t, a.Init(t.Context()))
-		var all []time.Duration
-		for range 10 {
-			all = append(all, pass(t, a, b, func() {}))
-			a, b = b, a
-		}
-		slices.Sort(all)
-		t.Logf("%d votes: p50 %v, most %v", votes, all[5], all[9])
-		require.Less(t, all[5], 100*time.Millisecond, "that is no wake-up, but the poll")
-	}
+	wakes("three votes of a Cluster", clusterProcesses(t, c, 3, 2), 10, 100*time.Millisecond)
+	wakes("one vote of a Cluster", clusterProcesses(t, c, 1, 2, redlock.WithBucket(last)), 10, 100*time.Millisecond)
 }
 
 func TestRelease_WakesWhileANodeFails_OnRedis(t *testing.T) {
@@ -619,9 +440,10 @@ func TestRelease_WakesWhileANodeFails_OnRedis(t *testing.T) {
 		"stopped": {(*redisproc.Server).Stop, (*redisproc.Server).Cont},
 	} {
 		t.Run(name, func(t *testing.T) {
-			servers, a, b := realPair(t, 3)
+			servers, a := onServers(t)
+			b := servers.locker(t)
 			pass(t, a, b, func() {})
-			took := pass(t, a, b, func() { c.trouble(servers[0]) })
+			took := pass(t, a, b, func() { c.trouble(servers[0].Server) })
 			t.Logf("%v", took)
 			require.Less(t, took, time.Second+3*locktest.RealTimeout, "the poll, and a timeout each for the release, the look and the attempt")
 			// A waiter that tries before the release has reached both live nodes waits a timeout for the third
@@ -631,7 +453,7 @@ func TestRelease_WakesWhileANodeFails_OnRedis(t *testing.T) {
 				took = min(took, pass(t, a, b, func() {}))
 			}
 			require.Less(t, took, locktest.RealTimeout, "that is no wake-up, but the poll")
-			c.mend(servers[0])
+			c.mend(servers[0].Server)
 		})
 	}
 }
@@ -642,11 +464,8 @@ func TestAcquire_StarvesNoProcess_OnRedis(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
 	const processes, callers = 4, 8
-	servers, a, b := realPair(t, 3)
-	quiet := redlock.WithLogger(slog.New(slog.DiscardHandler))
-	all := []*redlock.Locker{a, b, locktest.OverServers(t, servers, quiet), locktest.OverServers(t, servers, quiet)}
-	ctx, cancel := context.WithTimeout(t.Context(), 4*time.Second)
-	defer cancel()
+	all := startServers(t, 3).processes(t, processes)
+	ctx := expiring(t, 4*time.Second)
 	var counts [processes]atomic.Int64
 	var inside atomic.Int64
 	var wg sync.WaitGroup
@@ -663,9 +482,7 @@ func TestAcquire_StarvesNoProcess_OnRedis(t *testing.T) {
 					}
 					counts[i].Add(1)
 					inside.Add(-1)
-					if err := lease.Release(ctx); err != nil {
-						t.Error(err)
-					}
+					assert.NoError(t, lease.Release(ctx))
 					pause := time.NewTimer(5 * time.Millisecond)
 					<-pause.C
 				}

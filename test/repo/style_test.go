@@ -177,7 +177,7 @@ func (s *source) hasBubble() (found bool) {
 	ast.Inspect(s.file, func(n ast.Node) bool {
 		if sel, ok := n.(*ast.SelectorExpr); ok {
 			x, ok := sel.X.(*ast.Ident)
-			found = found || ok && x.Name == "locktest" && slices.Contains([]string{"Scenario", "WakeWorld", "FairWorld", "SharedWorld"}, sel.Sel.Name)
+			found = found || ok && x.Name == "locktest" && slices.Contains([]string{"Scenario", "WakeWorld"}, sel.Sel.Name)
 		}
 		if name, ok := n.(*ast.Ident); ok {
 			found = found || name.Name == "world" && s.under("lock")

@@ -2,7 +2,6 @@ package locktest
 
 import (
 	"context"
-	"os"
 	"strings"
 	"testing"
 	"time"
@@ -13,17 +12,14 @@ import (
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
 	"github.com/redlock-go/redlock/internal/testing/redistest"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 // StartCluster starts a real Cluster.
 func StartCluster(tb testing.TB, masters, replicas int, args ...string) *redisproc.Cluster {
 	tb.Helper()
-	if _, err := redisproc.Find(); err != nil {
-		if os.Getenv("CI") == "true" {
-			tb.Fatal(err)
-		}
-		tb.Skip(err)
-	}
+	_, err := redisproc.Find()
+	testmain.Need(tb, err)
 	c, err := redisproc.StartCluster(context.Background(), masters, replicas, args...)
 	require.NoError(tb, err)
 	tb.Cleanup(func() { require.NoError(tb, c.Close()) })
@@ -65,12 +61,8 @@ func MakeReplica(t *testing.T, c *redis.Client, of *redisproc.Server) {
 // StartGroup starts a real Sentinel group.
 func StartGroup(tb testing.TB, args ...string) *redisproc.Group {
 	tb.Helper()
-	if _, err := redisproc.Find(); err != nil {
-		if os.Getenv("CI") == "true" {
-			tb.Fatal(err)
-		}
-		tb.Skip(err)
-	}
+	_, err := redisproc.Find()
+	testmain.Need(tb, err)
 	g, err := redisproc.StartGroup(context.Background(), "main", 1, 3, args...)
 	require.NoError(tb, err)
 	tb.Cleanup(func() { require.NoError(tb, g.Close()) })

@@ -2,8 +2,6 @@ package locktest
 
 import (
 	"context"
-	"fmt"
-	"log/slog"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -16,67 +14,6 @@ import (
 	"github.com/redlock-go/redlock/internal/core/waiters"
 	"github.com/redlock-go/redlock/internal/memnode"
 )
-
-// FairWorld runs f in virtual time, over nodes that take a millisecond, and clients
-// whose pipelines are open.
-func FairWorld(t *testing.T, nodes, clients int, f func(t *testing.T, mems []*memnode.Node, all []*redlock.Locker)) {
-	t.Helper()
-	synctest.Test(t, func(t *testing.T) {
-		mems := MemNodes(nodes)
-		var all []*redlock.Locker
-		for range clients {
-			l := OverMem(t, mems, redlock.WithMaxTTL(10*time.Second), redlock.WithLogger(slog.New(slog.DiscardHandler)))
-			all = append(all, l)
-		}
-		require.NoError(t, all[0].Init(t.Context()))
-		for _, l := range all {
-			require.NoError(t, l.Do(t.Context(), "warm", func(context.Context) error { return nil }))
-		}
-		for _, n := range mems {
-			n.Delay(time.Millisecond)
-		}
-		f(t, mems, all)
-	})
-}
-
-// FairTurns lets callers queue, and tells in which order they had the name.
-type FairTurns struct {
-	t     *testing.T
-	Order chan int
-	Ended chan error
-}
-
-// NewFairTurns begins a record of turns.
-func NewFairTurns(t *testing.T) *FairTurns {
-	return &FairTurns{t: t, Order: make(chan int, 1000), Ended: make(chan error, 1000)}
-}
-
-// Queue lets l queue for x as caller i, hold it for a moment, and release it. It
-// returns when the caller waits.
-func (q *FairTurns) Queue(ctx context.Context, l *redlock.Locker, i int, opts ...redlock.LockOption) {
-	q.t.Helper()
-	go func() {
-		lease, err := l.Acquire(ctx, "x", append(opts, redlock.WithFair(), redlock.WithLabel(fmt.Sprint("caller ", i)))...)
-		if err == nil {
-			q.Order <- i
-			time.Sleep(3 * time.Millisecond)
-			err = lease.Release(context.Background())
-		}
-		q.Ended <- err
-	}()
-	time.Sleep(20 * time.Millisecond)
-	synctest.Wait()
-}
-
-// Took is the order of n grants.
-func (q *FairTurns) Took(n int) (order []int) {
-	q.t.Helper()
-	for range n {
-		require.NoError(q.t, <-q.Ended)
-		order = append(order, <-q.Order)
-	}
-	return order
-}
 
 // EnqueueDeadWaiter puts a waiter that is dead into the queue of x, on all nodes.
 func EnqueueDeadWaiter(t *testing.T, l *redlock.Locker, who string, number int64) {
@@ -115,17 +52,6 @@ func NextHolder(t *testing.T, l *redlock.Locker, lease *redlock.Lease, before fu
 	before()
 	require.NoError(t, lease.Release(t.Context()))
 	return <-got
-}
-
-// SharedWorld runs f over three nodes and two clients, in virtual time.
-func SharedWorld(t *testing.T, f func(t *testing.T, mems []*memnode.Node, a, b *redlock.Locker), opts ...redlock.Option) {
-	t.Helper()
-	synctest.Test(t, func(t *testing.T) {
-		mems := MemNodes(3)
-		a, b := OverMem(t, mems, opts...), OverMem(t, mems, opts...)
-		require.NoError(t, a.Init(t.Context()))
-		f(t, mems, a, b)
-	})
 }
 
 // StartReaders is readers that come and overlap, until stop.
@@ -167,25 +93,6 @@ func WakeWorld(t *testing.T, f func(t *testing.T, mems []*memnode.Node, a, b *re
 		}
 		f(t, mems, a, b)
 	})
-}
-
-// WaitInBackground lets l wait for a name, until ctx ends.
-func WaitInBackground(ctx context.Context, l *redlock.Locker, name string) <-chan error {
-	done := make(chan error, 1)
-	go func() {
-		lease, err := l.Acquire(ctx, name)
-		if err == nil {
-			err = lease.Release(context.Background())
-		}
-		done <- err
-	}()
-	return done
-}
-
-// IsQueued reports whether l has an entry in the queue of a lock, and no poll in flight.
-func IsQueued(l *redlock.Locker, name string) bool {
-	joined, _ := LinesOf(l).Entries(name)
-	return len(joined) > 0
 }
 
 // FarWorld runs f in virtual time, over three nodes and one connected Locker for each of roundTrips. The node
