@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/config"
 	"github.com/redlock-go/redlock/internal/core/marker"
 	"github.com/redlock-go/redlock/internal/core/seal"
 	"github.com/redlock-go/redlock/internal/core/token"
@@ -41,7 +42,7 @@ const Forever = time.Duration(math.MaxInt64)
 
 const (
 	defaultTTL    = 10 * time.Second
-	defaultPrefix = "lock:"
+	defaultPrefix = config.DefaultPrefix
 
 	usualNodeTimeout = 250 * time.Millisecond // the default node timeout, unless TTL/10 is less
 )

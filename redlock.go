@@ -218,20 +218,32 @@ func isPrintable(s string) bool {
 //
 // REDLOCK_PASSWORD_FILE and REDLOCK_SENTINEL_PASSWORD_FILE name files that contain the passwords, and take
 // precedence. Each new connection reads them again. An empty variable counts as unset. An option in opts overrides its
-// variable. A REDLOCK_PREFIX that looks like a mistake in an env file or a template (quotes, a comment, a leading or
-// trailing space, ${NAME}) is refused, since clients with different prefixes do not exclude each other.
+// variable.
 //
-// FromEnv does no network I/O. All bad values are reported together, each as a *[ConfigError] that names the
+// Clients with different prefixes do not exclude each other, so FromEnv reads the nodes' seals if REDLOCK_PREFIX is in
+// doubt. A value that looks like a mistake in an env file or a template (a comment, a leading or trailing space,
+// ${NAME}) is refused unless a node is sealed for it, and one in quotes always. An empty value is refused if the nodes
+// are sealed for the prefix "" and not for the default, since the redlock command then uses "".
+//
+// FromEnv does no other network I/O. All bad values are reported together, each as a *[ConfigError] that names the
 // variable and shows no password. A variable that looks misspelt is logged.
 func FromEnv(opts ...Option) (*Locker, error) {
 	vars := config.Of(os.Environ())
 	nodes, err := envNodes(vars)
 	own, more := envOptions(vars, opts)
-	if err = errors.Join(err, more); err != nil {
-		return nil, err
+	var l *Locker
+	if err = errors.Join(err, more); err == nil {
+		l, err = New(nodes, append(own, opts...)...)
 	}
-	l, err := New(nodes, append(own, opts...)...)
+	if !setsPrefix(opts) {
+		if refusal := checkEnvPrefix(vars, nodes, l); refusal != nil {
+			err = errors.Join(err, refusal)
+		}
+	}
 	if err != nil {
+		if l != nil {
+			_ = l.Close()
+		}
 		return nil, err
 	}
 	for _, text := range vars.Misspelt(envSettings) {
@@ -241,6 +253,39 @@ func FromEnv(opts ...Option) (*Locker, error) {
 		l.settings.logger.Warn("redlock: " + config.TestModeWarning)
 	}
 	return l, nil
+}
+
+// checkEnvPrefix lets the seals decide about a REDLOCK_PREFIX that is in doubt. l is nil if other settings are invalid.
+// An empty variable never selects "": a replica that starts later may find other seals, and choose differently.
+func checkEnvPrefix(vars config.Variables, nodes []Node, l *Locker) error {
+	useOf := func(prefix string) nodeset.PrefixUse {
+		if l == nil || l.settings.testMode {
+			return nodeset.PrefixUse{}
+		}
+		set := l.nodes.Settings
+		set.Prefix = prefix
+		return nodeset.ReadPrefixUse(sites(nodes), set)
+	}
+	name := config.Name(config.Prefix)
+	if odd := vars.OddPrefix(); odd != nil {
+		var use nodeset.PrefixUse
+		if !odd.IsQuoted() { // no release of FromEnv accepted that, so no program needs the I/O
+			use = useOf(odd.Value)
+		}
+		if use.Sealed {
+			return nil
+		}
+		return errors.Join(&ConfigError{name, "", fmt.Sprintf("%v, or if all clients use exactly this prefix, give WithKeyPrefix(%q)", odd, odd.Value)}, use.Err)
+	}
+	if !vars.HasEmptyPrefix() || !useOf("").Alike {
+		return nil
+	}
+	const advice = `to share the locks without a prefix, give WithKeyPrefix(""); otherwise unset the variable`
+	if use := useOf(defaultPrefix); !use.Sealed && use.Err == nil {
+		return &ConfigError{name, "", fmt.Sprintf(`is empty, and the nodes are sealed for the prefix "" but not for %q; %s`, defaultPrefix, advice)}
+	}
+	l.settings.logger.Warn(fmt.Sprintf(`redlock: %s is empty, which means %q, but the nodes are sealed for the prefix "" too; %s`, name, defaultPrefix, advice))
+	return nil
 }
 
 // envSettings are the flags of the redlock command whose variables FromEnv reads. "nodes" must come first.
@@ -290,14 +335,14 @@ func envOptions(vars config.Variables, given []Option) (opts []Option, err error
 			continue
 		}
 		text, err := vars.Value(setting)
+		if setting == config.Prefix && vars.OddPrefix() != nil {
+			err = nil // checkEnvPrefix decides
+		}
 		if text != "" && err == nil {
 			var option Option
 			if option, err = envOption(setting, text); option != nil {
 				opts = append(opts, option)
 			}
-		}
-		if odd, ok := errors.AsType[*config.PrefixError](err); ok && odd.IsUsable() {
-			err = fmt.Errorf("%w, or if all clients use exactly this prefix, give WithKeyPrefix(%q)", err, odd.Value)
 		}
 		if err != nil {
 			errs = append(errs, &ConfigError{config.Name(setting), "", err.Error()})

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/redlock-go/redlock/internal/cli/acl"
+	"github.com/redlock-go/redlock/internal/core/config"
 )
 
 // aclCmd prints the ACL rules that the lock needs.
@@ -25,6 +26,9 @@ type aclJSON struct {
 func (c *aclCmd) Run(a *app) error {
 	rules := acl.Sentinel
 	if !c.Sentinel {
+		if err := c.choosePrefix(a); err != nil {
+			return err
+		}
 		var err error
 		rules, err = acl.Rules(acl.Need{Version: c.ServerVersion, Prefix: a.flags.Prefix, DB: c.DB, Cluster: c.Cluster})
 		if err != nil {
@@ -36,4 +40,13 @@ func (c *aclCmd) Run(a *app) error {
 	}
 	fmt.Fprintf(a.stdout, "ACL SETUSER %s reset on >PASSWORD %s\n", c.User, rules)
 	return nil
+}
+
+// choosePrefix is [app.choosePrefix] for a command that otherwise needs neither nodes nor their password files.
+func (c *aclCmd) choosePrefix(a *app) error {
+	if vars := config.Variables(a.env); !vars.HasEmptyPrefix() && vars.OddPrefix() == nil {
+		return nil
+	}
+	nodes, _ := a.nodes() // without nodes, no prefix counts as sealed
+	return a.choosePrefix(a.ctx, nodes)
 }

@@ -63,6 +63,11 @@ func (c *benchCmd) Run(a *app) (err error) {
 		return err
 	}
 	defer f.close()
+	if c.SelfHosted == 0 {
+		if err := a.choosePrefix(a.ctx, f.nodes); err != nil {
+			return err
+		}
+	}
 	var clients []*redlock.Locker
 	defer func() { closeAll(clients) }()
 	for range 2 {

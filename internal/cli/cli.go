@@ -13,6 +13,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/chaos"
 	"github.com/redlock-go/redlock/internal/cli/supervise"
 	"github.com/redlock-go/redlock/internal/core/config"
@@ -39,6 +40,7 @@ type app struct {
 	command        []string          // the arguments after "--"
 	dashes         bool              // the command line has a "--"
 	given          map[string]bool
+	eitherPrefixOn []redlock.Node // the nodes, if an empty REDLOCK_PREFIX may mean either "" or the default
 	stdin          io.Reader
 	stdout, stderr io.Writer // lineWriters, for all text
 	out            *output   // the stream under stdout, for JSON and the child

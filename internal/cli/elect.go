@@ -49,7 +49,16 @@ func (c *electCmd) Run(a *app) error {
 	s := supervise.Start(a.ctx, a.asyncStderr, a.stderr)
 	defer s.Close()
 	r.renewals = newRenewals(time.Duration(r.Grace))
-	l, err := a.supervisedLocker(s, r.renewals.hook())
+	nodes, err := r.supervisedNodes(a, s)
+	if err != nil {
+		return r.exitWith(a, err)
+	}
+	return a.inPrefixOrder(func() error { return c.campaignOn(a, r, s, nodes) })
+}
+
+// campaignOn takes part in the election on nodes.
+func (c *electCmd) campaignOn(a *app, r *runCmd, s *supervise.Supervisor, nodes []redlock.Node) error {
+	l, err := redlock.New(nodes, append(a.options(), r.renewals.hook())...)
 	if err != nil {
 		return r.exitWith(a, err)
 	}
@@ -105,21 +114,26 @@ func (p *candidate) beginWait() {
 // succeeded before the grace period, even though the lease has not expired.
 func (p *candidate) lead(ctx context.Context, term election.Term) error {
 	p.stop()
-	p.refused = false
+	p.refused, p.again = false, false
 	lease, _ := redlock.FromContext(ctx)
-	cmd := p.run.commandFor(p.a, lease)
+	held, release, err := p.run.holdBoth(p.a, p.s, lease)
+	if err != nil {
+		return err
+	}
+	defer release()
+	cmd := p.run.commandFor(p.a, lease, held)
 	cmd.Started = func() { p.printEvent(electEvent{Event: "elected", Name: term.Name, Fence: term.Fence}) }
 	end, err := p.s.Run(cmd)
 	if errors.Is(err, redlock.ErrLost) {
+		p.again = true
 		p.beginWait()
-		return err // the election campaigns again on ErrLost
+		return err
 	}
 	if err != nil {
 		return p.a.startFailure(err)
 	}
 	lost := p.run.renewals.lossOf(lease, end)
 	if lost == nil {
-		p.again = false
 		p.printEvent(electEvent{Event: "resigned", Name: term.Name, Fence: term.Fence})
 		return p.a.exitAs(end)
 	}

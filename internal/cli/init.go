@@ -81,6 +81,9 @@ func (c *initCmd) retire(a *app) error {
 	if err != nil {
 		return err
 	}
+	if err := a.choosePrefix(a.ctx, nodes); err != nil {
+		return err
+	}
 	l, err := redlock.New(nodes, a.options()...)
 	if err != nil {
 		return err

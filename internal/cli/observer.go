@@ -25,6 +25,9 @@ func (a *app) observer(more ...redlock.Option) (*redlock.Locker, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := a.choosePrefix(a.ctx, nodes); err != nil {
+		return nil, err
+	}
 	switch sealed, own := a.sealedMaxTTL(nodes), clock.CeilMillis(time.Duration(a.flags.MaxTTL)); {
 	case sealed == 0, sealed == own:
 	case a.isSet("max-ttl"):

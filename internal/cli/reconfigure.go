@@ -35,6 +35,9 @@ func (c *reconfigureCmd) Run(a *app) error {
 			return err
 		}
 	}
+	if err := a.choosePrefix(a.ctx, from); err != nil {
+		return err
+	}
 	if c.Undo {
 		from, to = to, from
 	}

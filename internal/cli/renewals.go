@@ -33,11 +33,20 @@ func (r *renewals) hook() redlock.Option {
 		} else if time.Until(r.until) > r.grace { // a success within the grace period is too late: the command is being stopped
 			r.failure.Store(nil)
 		}
-		select {
-		case r.decided <- struct{}{}:
-		default: // a signal is already pending
-		}
+		r.signal()
 	}})
+}
+
+// signalHook returns the option for a second Locker, whose renewals only have to reach the watchdog.
+func (r *renewals) signalHook() redlock.Option {
+	return redlock.WithHooks(redlock.Hooks{Renewed: func(redlock.RenewEvent) { r.signal() }})
+}
+
+func (r *renewals) signal() {
+	select {
+	case r.decided <- struct{}{}:
+	default: // a signal is already pending
+	}
 }
 
 // begin clears the failure of an earlier lease, and returns the channel that signals renewals.

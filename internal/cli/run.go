@@ -107,8 +107,17 @@ func (c *runCmd) Run(a *app) error {
 	s := supervise.Start(a.ctx, a.asyncStderr, a.stderr)
 	defer s.Close()
 	c.renewals = newRenewals(time.Duration(c.Grace))
+	nodes, err := c.supervisedNodes(a, s)
+	if err != nil {
+		return c.exitWith(a, err)
+	}
+	return a.inPrefixOrder(func() error { return c.runOn(a, s, nodes) })
+}
+
+// runOn acquires the lock on nodes, and runs the command.
+func (c *runCmd) runOn(a *app, s *supervise.Supervisor, nodes []redlock.Node) error {
 	log := &deferredLog{w: a.stderr, open: !c.shouldDeferLog(), quiet: c.Quiet}
-	l, err := a.supervisedLocker(s, c.renewals.hook(), redlock.WithLogger(logTo(log)))
+	l, err := redlock.New(nodes, append(a.options(), c.renewals.hook(), redlock.WithLogger(logTo(log)))...)
 	if err != nil {
 		return c.exitWith(a, err)
 	}
@@ -124,8 +133,15 @@ func (c *runCmd) Run(a *app) error {
 	if err != nil {
 		return c.exitWith(a, err)
 	}
+	c.shortenWait(begin)
+	held, release, err := c.holdBoth(a, s, lease)
+	if err != nil {
+		c.withdraw(a, l, lease)
+		return c.exitWith(a, err)
+	}
 	c.logGrant(a, lease, begin)
-	end, err := s.Run(c.commandFor(a, lease))
+	end, err := s.Run(c.commandFor(a, lease, held))
+	release()
 	if err != nil {
 		c.withdraw(a, l, lease)
 		return c.exitWith(a, a.startFailure(err))
@@ -133,19 +149,27 @@ func (c *runCmd) Run(a *app) error {
 	return c.finish(a, lease, end)
 }
 
-// supervisedLocker is [app.locker] for run and elect. A signal ends the wait for a file as it ends the wait for the lock.
-func (a *app) supervisedLocker(s *supervise.Supervisor, more ...redlock.Option) (*redlock.Locker, error) {
-	l, err := config.AwaitFiles(s.Context(), func() (*redlock.Locker, error) { return a.locker(more...) })
-	if by, ok := errors.AsType[supervise.SignalError](err); ok {
+// supervisedNodes returns the nodes of run and elect, and chooses the prefix. A signal ends the wait for a file or for
+// the seals as it ends the wait for the lock.
+func (c *runCmd) supervisedNodes(a *app, s *supervise.Supervisor) ([]redlock.Node, error) {
+	ctx := s.Context()
+	nodes, err := config.AwaitFiles(ctx, a.nodes)
+	if err == nil {
+		err = c.awaitQuorum(ctx, a, func() error { return a.choosePrefix(ctx, nodes) })
+	}
+	if by, ok := errors.AsType[supervise.SignalError](context.Cause(ctx)); ok {
 		return nil, a.exitBySignal(by)
 	}
-	return l, err
+	return nodes, err
 }
 
 // exitWith prints err, unless the flags suppress it, and returns the exit code that the --exit flags assign to it.
 func (c *runCmd) exitWith(a *app, err error) error {
 	if done, ok := errors.AsType[exitError](err); ok {
 		return done
+	}
+	if errors.Is(err, errDefaultFirst) { // no failure: inPrefixOrder tries again
+		return err
 	}
 	f := failureOf(err)
 	switch f.Status {
@@ -245,17 +269,17 @@ func (c *runCmd) label(a *app) string {
 	return sanitizeLabel(text, 200)
 }
 
-// commandFor describes the command to run under lease.
-func (c *runCmd) commandFor(a *app, lease *redlock.Lease) supervise.Command {
+// commandFor describes the command to run under lease. held is the result of [runCmd.holdBoth].
+func (c *runCmd) commandFor(a *app, lease *redlock.Lease, held supervise.Lease) supervise.Command {
 	fence := ""
 	if !c.Shared {
 		fence = fmt.Sprint(lease.Fence())
 	}
-	until := "REDLOCK_UNTIL=" + lease.Until().Format(time.RFC3339Nano)
+	until := "REDLOCK_UNTIL=" + held.Until().Format(time.RFC3339Nano)
 	return supervise.Command{
 		Argv: a.command, Env: append(c.jobEnv(a, lease), "REDLOCK_NAME="+lease.Names()[0], "REDLOCK_FENCE="+fence, until),
 		Stdin: a.stdin, Stdout: a.out.w, Stderr: a.rawStderr,
-		Lease: lease, TTL: time.Duration(a.flags.TTL), Rules: c.rules(), Renewed: c.renewals.begin(), Quiet: c.Quiet,
+		Lease: held, TTL: time.Duration(a.flags.TTL), Rules: c.rules(), Renewed: c.renewals.begin(), Quiet: c.Quiet,
 	}
 }
 

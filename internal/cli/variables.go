@@ -2,7 +2,6 @@ package cli
 
 import (
 	"errors"
-	"fmt"
 	"regexp"
 	"slices"
 	"strings"
@@ -28,7 +27,7 @@ func (e environment) Resolve(_ *kong.Context, _ *kong.Path, flag *kong.Flag) (an
 	}
 	value, err := config.Variables(e).Value(flag.Name)
 	if odd, ok := errors.AsType[*config.PrefixError](err); ok && odd.IsUsable() {
-		return nil, fmt.Errorf("%w, or if all clients use exactly this prefix, give it with %s", err, prefixFlag(odd.Value))
+		return value, nil // choosePrefix asks the nodes
 	}
 	if value == "" || err != nil {
 		return nil, err

@@ -11,12 +11,14 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/chaos/redisproc"
+	"github.com/redlock-go/redlock/internal/testing/redistest"
 )
 
 // read parses a command line that is not run.
 func read(t *testing.T, env ...string) (*app, error) {
 	t.Helper()
-	a := &app{env: newEnvironment(env), flags: &grammar{}, stdout: t.Output(), stderr: t.Output()}
+	a := &app{ctx: t.Context(), env: newEnvironment(env), flags: &grammar{}, stdout: t.Output(), stderr: t.Output()}
 	p, err := a.parser()
 	require.NoError(t, err)
 	_, err = p.Parse([]string{"check"})
@@ -39,11 +41,11 @@ func TestAVariableIsReadAsAFileSavesIt(t *testing.T) {
 		require.NoError(t, err, "%q", wrapped)
 		require.Equal(t, []string{"a:1,b:1,c:1"}, a.flags.Nodes)
 		require.Equal(t, duration(2*time.Second), a.flags.TTL)
-		_, err = read(t, "REDLOCK_PREFIX="+in("app:"))
+		r := call(t, []string{"REDLOCK_PREFIX=" + in("app:")}, "acl")
 		if wrapped == "%" {
-			require.NoError(t, err)
+			require.Zero(t, r.code)
 		} else {
-			require.ErrorContains(t, err, "correct the variable", "%q: whether it belongs there is not ours to guess", wrapped)
+			require.Contains(t, r.err, "correct the variable", "%q: whether it belongs there is not ours to guess", wrapped)
 		}
 	}
 }
@@ -86,6 +88,7 @@ func TestWhatIsNoUTF8IsRefused(t *testing.T) {
 
 // What a variable may say to the command it may say to a service, and nothing else.
 func TestAServiceReadsWhatTheCommandReads(t *testing.T) {
+	node := redistest.Start(t, 1, redisproc.Options{})[0].Addr() // a doubtful prefix is looked up there
 	for name, values := range map[string][]string{
 		"REDLOCK_TTL": {"", "5s", "5", "1m", "-1s", "0s", `"5s"`}, "REDLOCK_MAX_TTL": {"", "1m", "x", "5s"}, "REDLOCK_NODE_TIMEOUT": {"", "0s", "20ms", "20"},
 		"REDLOCK_PREFIX": {"", "a:", "'a:'", "a:\r", "\xff", "redlock:", "a: # why", "${X}", "{a}:"}, "REDLOCK_LIST_VERSION": {"", "0", "7", "-1", "x", "1.5", "9999999"},
@@ -93,7 +96,7 @@ func TestAServiceReadsWhatTheCommandReads(t *testing.T) {
 		"REDLOCK_PASSWORD_FILE": {"", "/no/such"},
 	} {
 		for _, value := range values {
-			t.Setenv("REDLOCK_NODES", "h")
+			t.Setenv("REDLOCK_NODES", node)
 			t.Setenv(name, value)
 			a, command := read(t, os.Environ()...)
 			if command == nil {
@@ -110,7 +113,7 @@ func TestAServiceReadsWhatTheCommandReads(t *testing.T) {
 			}
 			require.Equal(t, command == nil, service == nil, "%s=%q: the command says %v, a service %v", name, value, command, service)
 		}
-		t.Setenv(name, "")
+		require.NoError(t, os.Unsetenv(name))
 	}
 }
 

@@ -57,10 +57,15 @@ func (v Variables) Value(setting string) (string, error) {
 // line breaks and byte order mark of Windows.
 func trimEnvValue(value string) string {
 	value = strings.TrimRight(strings.TrimPrefix(value, "\ufeff"), "\r\n")
-	if n := len(value); n > 1 && value[0] == value[n-1] && (value[0] == '"' || value[0] == '\'') {
-		return value[1 : n-1]
+	if isQuoted(value) {
+		return value[1 : len(value)-1]
 	}
 	return value
+}
+
+func isQuoted(value string) bool {
+	n := len(value)
+	return n > 1 && value[0] == value[n-1] && (value[0] == '"' || value[0] == '\'')
 }
 
 // Bool parses a Boolean setting: true, 1 or yes, or false, 0 or no, in any case.

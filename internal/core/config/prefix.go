@@ -1,6 +1,7 @@
 package config
 
 import (
+	"errors"
 	"fmt"
 	"regexp"
 	"strings"
@@ -9,6 +10,26 @@ import (
 
 // Prefix is the name of the key prefix setting. Its variable is never trimmed: it is either used exactly or rejected.
 const Prefix = "prefix"
+
+// DefaultPrefix is the key prefix of a client that sets none.
+const DefaultPrefix = "lock:"
+
+// HasEmptyPrefix reports whether the prefix's variable is set to nothing. The command of 0.1 read that as the prefix "",
+// and later releases as [DefaultPrefix].
+func (v Variables) HasEmptyPrefix() bool {
+	value, set := v[Name(Prefix)]
+	return set && value == ""
+}
+
+// OddPrefix returns the error of a prefix that is valid but looks like an accident, and otherwise nil. Such a prefix is
+// accepted where the nodes are sealed for it.
+func (v Variables) OddPrefix() *PrefixError {
+	_, err := v.Value(Prefix)
+	if odd, ok := errors.AsType[*PrefixError](err); ok && odd.IsUsable() {
+		return odd
+	}
+	return nil
+}
 
 // PrefixError reports a prefix from the environment that looks like an accident of an env file or a template. Clients
 // with different prefixes do not exclude each other, so both using the value and correcting it would be guesses that
@@ -24,6 +45,9 @@ func (e *PrefixError) Error() string {
 
 // IsUsable reports whether the flag and the option accept the prefix.
 func (e *PrefixError) IsUsable() bool { return !strings.ContainsFunc(e.Value, unicode.IsControl) }
+
+// IsQuoted reports whether quotes enclose the prefix.
+func (e *PrefixError) IsQuoted() bool { return isQuoted(e.Value) }
 
 // prefixAccidents are the traces that env files and templates leave in a value. The first match is reported.
 var prefixAccidents = []struct {

@@ -66,6 +66,7 @@ func shownSeal(a *node.Answer) string {
 // WhileInForce runs read concurrently with [Set.RequireInForce], so that together they take one round trip. An outdated
 // list explains any failure of read, so that error takes precedence.
 func (s *Set) WhileInForce(ctx context.Context, name, bucket string, read func() error) error {
+	s.reportPrefixUse(ctx)
 	sealed := make(chan error, 1)
 	go func() { sealed <- s.RequireInForce(ctx, name, bucket) }()
 	err := read()

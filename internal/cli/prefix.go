@@ -1,0 +1,94 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/core/config"
+	"github.com/redlock-go/redlock/internal/core/nodeset"
+)
+
+// This file lets the seals decide about a REDLOCK_PREFIX that is empty or looks like an accident, since releases have
+// read these in different ways.
+
+// choosePrefix settles a.flags.Prefix for a deployment on nodes, which may be none.
+func (a *app) choosePrefix(ctx context.Context, nodes []redlock.Node) error {
+	if a.given[config.Prefix] {
+		return nil
+	}
+	vars := config.Variables(a.env)
+	if odd := vars.OddPrefix(); odd != nil {
+		return a.requireSealed(ctx, nodes, odd)
+	}
+	if !vars.HasEmptyPrefix() || a.flags.TestMode { // the test mode has no seals, and came after 0.1
+		return nil
+	}
+	a.eitherPrefixOn = nodes
+	if !a.prefixUse(ctx, nodes, "").Sealed {
+		return nil
+	}
+	if !a.prefixUse(ctx, nodes, config.DefaultPrefix).Sealed {
+		a.flags.Prefix = ""
+	} else if !a.dashes { // run and elect hold both locks
+		fmt.Fprintf(a.stderr, "redlock: warning: REDLOCK_PREFIX is empty, and the nodes are sealed for both \"\" and %q; "+
+			"this command uses %[1]q: unset the variable, or give --prefix=''\n", config.DefaultPrefix)
+	}
+	return nil
+}
+
+// requireSealed refuses an odd prefix unless it is in use, so that an accident never begins a set of locks of its own.
+func (a *app) requireSealed(ctx context.Context, nodes []redlock.Node, odd *config.PrefixError) error {
+	use := a.prefixUse(ctx, nodes, odd.Value)
+	if use.Sealed || use.Err != nil {
+		return use.Err
+	}
+	return &usageError{fmt.Sprintf("REDLOCK_PREFIX: %v, or if all clients use exactly this prefix, give it with %s", odd, prefixFlag(odd.Value))}
+}
+
+// prefixUse reads the seals of a prefix. With invalid settings it finds none, and the command itself reports them.
+func (a *app) prefixUse(ctx context.Context, nodes []redlock.Node, prefix string) (use nodeset.PrefixUse) {
+	ttl := redlock.WithTTL(time.Duration(min(a.flags.TTL, a.flags.MaxTTL))) // an observer has yet to learn its max TTL
+	l, err := redlock.New(nodes, append(a.options(), ttl, redlock.WithKeyPrefix(prefix), redlock.WithLogger(logTo(io.Discard)))...)
+	if err != nil {
+		return use
+	}
+	defer l.Close()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	_, _ = l.Inspect(nodeset.WithPrefixUse(ctx, func(read nodeset.PrefixUse) { use = read; cancel() }), "redlock prefix")
+	return use
+}
+
+// rereadAfter is the pause between two attempts to read the seals.
+const rereadAfter = 250 * time.Millisecond
+
+// awaitQuorum repeats read while too few nodes answer it. That is part of the wait for the lock.
+func (c *runCmd) awaitQuorum(ctx context.Context, a *app, read func() error) error {
+	for first := true; ; first = false {
+		begin := time.Now()
+		err := read()
+		if !errors.Is(err, redlock.ErrNoQuorum) || errors.Is(err, redlock.ErrConfig) || c.Wait != nil && *c.Wait <= 0 {
+			return err
+		}
+		if first && !c.Quiet && !c.shouldDeferLog() {
+			fmt.Fprintln(a.stderr, "redlock: notice: waiting for the nodes:", failureOf(err).Text)
+		}
+		select {
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		case <-time.After(rereadAfter):
+		}
+		c.shortenWait(begin)
+	}
+}
+
+// shortenWait takes the time since begin off --wait, so that all waits of a run share that limit.
+func (c *runCmd) shortenWait(begin time.Time) {
+	if c.Wait != nil {
+		c.Wait = new(max(0, *c.Wait-duration(time.Since(begin).Round(time.Millisecond))))
+	}
+}

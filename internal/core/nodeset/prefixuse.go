@@ -1,0 +1,69 @@
+package nodeset
+
+import (
+	"context"
+
+	"github.com/hashicorp/go-multierror"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/seal"
+)
+
+// This file finds out whether a prefix is in use, for a client whose environment leaves its prefix in doubt.
+
+// PrefixUse is what the seals say about a Set's prefix. One seal is enough, since other nodes may have lost theirs.
+type PrefixUse struct {
+	Sealed bool  // a node has a seal for the prefix
+	Alike  bool  // a node's seal also has this client's settings
+	Err    error // no seal was found, but fewer than a quorum of the nodes answered
+}
+
+// ReadPrefixUse connects to the nodes only to find out whether set.Prefix is in use.
+func ReadPrefixUse(nodes []Site, set Settings) PrefixUse {
+	s := New(nodes, set, func(*node.Voter, node.Event) {})
+	defer s.close()
+	return s.readPrefixUse(context.Background())
+}
+
+// readPrefixUse reads the seals, and writes nothing. It does not wait for a minority that hangs. A prefix that the
+// user's ACL forbids counts as unused: no client with these credentials can lock under it.
+func (s *Set) readPrefixUse(ctx context.Context) (use PrefixUse) {
+	const name = "any"
+	check := s.About(backend.Check)
+	check.RoutingKey = s.RoutingKey(name, "")
+	isAnswer := func(a *node.Answer) bool { return a.Code == backend.OK || diag.LacksRight(a.Err) }
+	hasQuorum := func(answers []node.Answer) bool { return Count(answers, isAnswer) >= s.Majority }
+	answers, err := s.AskUntil(ctx, node.Call{Own: &check}, hasQuorum)
+	if err != nil {
+		return PrefixUse{Err: err}
+	}
+	var failed *multierror.Error
+	for i := range answers {
+		if a := &answers[i]; !isAnswer(a) {
+			failed = s.Failed(failed, s.Names[i], backend.Check.String(), a.Err)
+		} else if text := shownSeal(a); text != "" {
+			got, _ := seal.Parse(text)
+			use.Sealed, use.Alike = true, use.Alike || got.Spec == s.VoterFor(i, name, "").Spec()
+		}
+	}
+	if !use.Sealed && !hasQuorum(answers) {
+		use.Err = s.NoMajority(s.Deployment.SealKey, Count(answers, isAnswer), failed)
+	}
+	return use
+}
+
+type prefixUseKey struct{}
+
+// WithPrefixUse returns a context that makes [Set.WhileInForce] first call f with the use of the Set's prefix.
+// It serves the command, which has no access to a Locker's Set.
+func WithPrefixUse(ctx context.Context, f func(PrefixUse)) context.Context {
+	return context.WithValue(ctx, prefixUseKey{}, f)
+}
+
+func (s *Set) reportPrefixUse(ctx context.Context) {
+	if f, ok := ctx.Value(prefixUseKey{}).(func(PrefixUse)); ok {
+		f(s.readPrefixUse(ctx))
+	}
+}
