@@ -23,6 +23,7 @@ import (
 
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/testing/locktest"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 	"github.com/redlock-go/redlock/redlocktest"
 )
@@ -129,6 +130,30 @@ func TestTryAcquire_UndoesItsPartOfASplitVote(t *testing.T) {
 		w.holds("lock:x", "", 0, 2)
 		w.holds("lock:x", "B", 1)
 	})
+}
+
+// The caller backs off, since both rivals' tokens come before its own. Neither of them goes on.
+func TestTryAcquire_FailsWithErrHeldBehindDeadRivals(t *testing.T) {
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
+		l, start := w.process(), time.Now()
+		for i, n := range w.mems[:2] {
+			n.Put("lock:x", fmt.Sprint("00000000-0000-0000-0000-00000000000", i), locktest.DefaultTTL)
+		}
+		require.ErrorIs(t, errOf(l.TryAcquire(t.Context(), "x")), redlock.ErrHeld)
+		require.Less(t, time.Since(start), time.Second)
+		synctest.Wait()
+		w.holds("lock:x", "", 2)
+	})
+}
+
+func TestTryAcquire_UndoesItsLabel_OnRedis(t *testing.T) {
+	t.Parallel()
+	servers, l := onServers(t)
+	servers[:1].do(t, "set", "lock:x", "another")
+	servers[1].Kill() // so the verdict needs the last node's vote
+	require.Error(t, errOf(l.TryAcquire(t.Context(), "x", redlock.WithLabel("me"))))
+	servers[2:].await(t, "lock:x", false)
+	servers[2:].await(t, backend.LabelKey("lock:x"), false)
 }
 
 func TestTryAcquire_FailsWhenTheVotesComeAfterTheTTL(t *testing.T) {

@@ -217,6 +217,25 @@ func TestRenewal_GoesOutAsSoonAsANodeIsBack(t *testing.T) {
 	}
 }
 
+func TestRenewal_AsksAReturnedNodeWhileAnotherHangs(t *testing.T) {
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
+		back := make(chan struct{}, len(w.mems))
+		l := w.connected(redlock.WithNodeTimeout(5*time.Second), redlock.WithHooks(redlock.Hooks{NodeUp: func(redlock.NodeEvent) { back <- struct{}{} }}))
+		lease := acquire(t, l, "x")
+		synctest.Wait()
+		until := lease.Until()
+		w.mems[0].RefuseNew(true)
+		w.mems[0].Reset()
+		w.mems[1].Hang()
+		defer w.mems.Resume()
+		time.Sleep(5 * time.Second) // the first renewal is still out
+		w.mems[0].RefuseNew(false)
+		<-back
+		synctest.Wait()
+		require.True(t, lease.Until().After(until))
+	})
+}
+
 // A key that goes away on one node costs nothing, however often; on two of three
 // the next renewal says lost, and another may win.
 func TestRenewal_RestoresAKeyOnAMinorityOnly(t *testing.T) {

@@ -15,6 +15,7 @@ import (
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 	"github.com/redlock-go/redlock/redlocktest"
 )
 
@@ -95,6 +96,21 @@ func TestClose_MakesAdminCallsFailWithErrClosed(t *testing.T) {
 	for _, r := range l.Check(t.Context()) {
 		require.False(t, r.OK)
 		require.Contains(t, r.Findings[0].Do, "make another Locker")
+	}
+}
+
+func TestClose_EndsACallDuringAClusterLookup(t *testing.T) {
+	for range testmain.Share(t, 20) { // several goroutines notice the end, in any order
+		synctest.Test(t, func(t *testing.T) {
+			f := locktest.NewFakeCluster(3, 3)
+			f.Delay(0, time.Hour)
+			l := locktest.OverFake(t, f.Votes(1), redlock.WithNodeTimeout(time.Minute))
+			ended := waitFor(t.Context(), l, "x")
+			synctest.Wait()
+			require.NoError(t, l.Close())
+			require.ErrorIs(t, <-ended, redlock.ErrClosed)
+			time.Sleep(time.Hour) // the fake's answer cannot be interrupted
+		})
 	}
 }
 
