@@ -410,6 +410,7 @@ func TestErrors_HideTheSecretsOfAURL_OnRedis(t *testing.T) {
 // with it: the password. It is told to nobody, by whatever way the server is reached,
 // and what to do is said.
 func TestErrors_HideThePasswordWhenAuthIsRenamed_OnRedis(t *testing.T) {
+	testmain.Long(t)
 	t.Parallel()
 	const secret = "S3CRET"
 	renamed := []string{"--rename-command", "AUTH", "", "--rename-command", "HELLO", ""}

@@ -67,7 +67,10 @@ func (r realServers) as(user, password string) (nodes []redlock.Node) {
 // restricted returns the nodes of the user "u", who has all rights but for what rule takes away.
 func (r realServers) restricted(t *testing.T, rule string) []redlock.Node {
 	t.Helper()
-	r.do(t, "acl", "setuser", "u", "reset", "on", ">hunter2", "~*", "&*", "+@all", rule)
+	r.do(t, "acl", "setuser", "u", "reset", "on", ">hunter2", "~*", "+@all", rule)
+	for _, s := range r {
+		_ = s.admin.Do(t.Context(), "acl", "setuser", "u", "&*").Err() // Redis 6.0 has no rules for channels
+	}
 	return r.as("u", "hunter2")
 }
 
