@@ -1,0 +1,175 @@
+package released_test
+
+import (
+	"fmt"
+	"os"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock/internal/chaos/redisproc"
+	"github.com/redlock-go/redlock/internal/testing/redistest"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
+)
+
+// grace is added to every expiry in a dump, so that no lease or waiter ends before a slow machine has looked at it.
+const grace = 2 * time.Minute
+
+func (g *gate) checkData(t *testing.T) {
+	tests := make(map[string]func(*testing.T))
+	for _, release := range g.tested {
+		scenes := g.dataScenes(t, release)
+		if release == next {
+			scenes = g.archive.scenes(t, "data.txt", next)
+		}
+		for name, s := range scenes {
+			tests[release+"/"+name] = func(t *testing.T) {
+				if !slices.Contains([]string{"empty-prefix", "jobs", "tickets", "answers", "history"}, name) {
+					testmain.Long(t)
+				}
+				dump := read(t, g.archive.path(release, "data", name+".txt"))
+				if release == next {
+					dump = g.store(t, s)
+				}
+				g.open(t, s, dump)
+			}
+		}
+	}
+	together(t, tests)
+}
+
+// dataScenes returns the scenes that a release stores: its own, and those of earlier releases.
+func (g *gate) dataScenes(t *testing.T, release string) map[string]*scene {
+	t.Helper()
+	return g.archive.scenes(t, "data.txt", g.known[:slices.Index(g.known, release)+1]...)
+}
+
+// identity returns what differs between two servers that have the same data.
+func identity(t *testing.T, admin *redis.Client) []string {
+	t.Helper()
+	info, err := admin.Info(t.Context()).Result()
+	require.NoError(t, err)
+	return []string{admin.Options().Addr, redistest.Info(info, "master_replid"), redistest.Info(info, "run_id")}
+}
+
+// store runs the lines with which a scene stores data, and returns a dump of the servers and of the scene's files.
+func (g *gate) store(t *testing.T, s *scene) string {
+	t.Helper()
+	sh, masters := g.start(t, s)
+	for _, line := range s.store {
+		got := sh.run(t, line)
+		require.Zero(t, got.code, "%s\n%s", line, got)
+	}
+	var dump strings.Builder
+	fmt.Fprintln(&dump, "time", time.Now().UnixMilli())
+	for _, master := range masters {
+		admin := redistest.Admin(t, master)
+		fmt.Fprintln(&dump, "server", strings.Join(identity(t, admin), " "))
+		for _, key := range sortedSet(admin.Keys(t.Context(), "*").Val()) {
+			ttl := admin.PTTL(t.Context(), key).Val()
+			switch kind := admin.Type(t.Context(), key).Val(); kind {
+			case "none": // it has just expired
+			case "string":
+				fmt.Fprintf(&dump, "string %#q %#q %d\n", key, admin.Get(t.Context(), key).Val(), ttl.Milliseconds())
+			case "zset":
+				for _, z := range admin.ZRangeWithScores(t.Context(), key, 0, -1).Val() {
+					fmt.Fprintf(&dump, "zset %#q %#q %d %.17g\n", key, z.Member, ttl.Milliseconds(), z.Score)
+				}
+			default:
+				t.Fatalf("%s is a %s: add that type to store and load", key, kind)
+			}
+		}
+	}
+	files, err := os.ReadDir(sh.dir)
+	require.NoError(t, err)
+	for _, file := range files {
+		fmt.Fprintf(&dump, "file %#q %#q 0\n", file.Name(), read(t, sh.path(file.Name())))
+	}
+	return dump.String()
+}
+
+// open loads a dump into new servers, and plays the scene on them.
+func (g *gate) open(t *testing.T, s *scene, dump string) {
+	t.Helper()
+	sh, masters := g.start(t, s)
+	now := time.Now()
+	if s.is("sentinel") {
+		now = now.Add(time.Minute) // a term that is older than the sentinels begins a quarantine
+	}
+	load(t, sh, masters, dump, now.UnixMilli())
+	report(t, g.play(t, sh, s))
+}
+
+func load(t *testing.T, sh *shell, masters []*redisproc.Server, dump string, now int64) {
+	t.Helper()
+	var then int64
+	_, err := fmt.Sscanf(dump, "time %d", &then)
+	require.NoError(t, err)
+	var admins []*redis.Client
+	var pairs []string
+	for i, old := range matches(regexp.MustCompile(`(?m)^server (.*)`), dump) {
+		admins = append(admins, redistest.Admin(t, masters[i]))
+		for j, name := range identity(t, admins[i]) {
+			pairs = append(pairs, strings.Fields(old)[j], name)
+		}
+	}
+	var admin *redis.Client
+	for _, line := range lines(strings.NewReplacer(pairs...).Replace(redate(dump, then, now)))[1:] {
+		var kind, key, value string
+		var ttl int64
+		var score float64
+		fields, _ := fmt.Sscanf(line, "%s %q %q %d %g", &kind, &key, &value, &ttl, &score)
+		switch {
+		case kind == "server":
+			admin, admins = admins[0], admins[1:]
+		case kind == "file" && fields == 4:
+			write(t, sh.path(key), value)
+		case kind == "string" && fields == 4:
+			require.NoError(t, admin.Set(t.Context(), key, value, 0).Err())
+		case kind == "zset" && fields == 5:
+			if int64(score) > now && isNear(int64(score), now) {
+				score += float64(grace.Milliseconds())
+			}
+			require.NoError(t, admin.ZAdd(t.Context(), key, redis.Z{Member: value, Score: score}).Err())
+		default:
+			t.Fatalf("not a line of a dump: %s", line)
+		}
+		if ttl > 0 {
+			require.NoError(t, admin.PExpire(t.Context(), key, time.Duration(ttl)*time.Millisecond+grace).Err())
+		}
+	}
+}
+
+// timestamp matches the time in a token, and Unix time in milliseconds or microseconds.
+var timestamp = regexp.MustCompile(`\b[0-9a-f]{8}-[0-9a-f]{4}-7|\b\d{13}(\d{3})?\b`)
+
+func isNear(a, b int64) bool { return max(a-b, b-a) < (48 * time.Hour).Milliseconds() }
+
+// redate moves the times in a dump from then to now, so that the dump does not age. Tokens stay as they are beside a
+// ticket, which has them under a checksum.
+func redate(dump string, then, now int64) string {
+	return timestamp.ReplaceAllStringFunc(dump, func(text string) string {
+		if ms, err := strconv.ParseInt(text[:13], 10, 64); err == nil && isNear(ms, then) {
+			return strconv.FormatInt(ms-then+now, 10) + text[13:]
+		}
+		if text[8] != '-' || strings.Contains(dump, "redlock1.") {
+			return text
+		}
+		ms, _ := strconv.ParseInt(text[:8]+text[9:13], 16, 64)
+		ms += now - then
+		return fmt.Sprintf("%08x-%04x-7", ms>>16, ms&0xffff)
+	})
+}
+
+func TestRedateMovesOnlyTimes(t *testing.T) {
+	const then = 1800000000000
+	require.Equal(t, "v1|10000|+1800000000017|1800000000016999 01a3185c-5010-7abc 5000000000000000",
+		redate("v1|10000|+1800000000001|1800000000000999 01a3185c-5000-7abc 5000000000000000", then, then+16))
+	require.Equal(t, "01a3185c-5000-7abc redlock1.x", redate("01a3185c-5000-7abc redlock1.x", then, then+16))
+}
