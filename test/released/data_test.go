@@ -115,9 +115,11 @@ func load(t *testing.T, sh *shell, masters []*redisproc.Server, dump string, now
 	var pairs []string
 	for i, old := range matches(regexp.MustCompile(`(?m)^server (.*)`), dump) {
 		admins = append(admins, redistest.Admin(t, masters[i]))
-		for j, name := range identity(t, admins[i]) {
+		fresh := identity(t, admins[i])
+		for j, name := range fresh {
 			pairs = append(pairs, strings.Fields(old)[j], name)
 		}
+		pairs = append(pairs, strings.Fields(old)[1][:16], fresh[1][:16]) // a client's list of nodes abbreviates replication ids
 	}
 	var admin *redis.Client
 	for _, line := range lines(strings.NewReplacer(pairs...).Replace(redate(dump, then, now)))[1:] {
