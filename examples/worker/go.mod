@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/prometheus/client_golang v1.25.0
-	github.com/redis/go-redis/v9 v9.23.0
+	github.com/redis/go-redis/v9 v9.22.0
 	github.com/redlock-go/redlock v0.0.0
 	github.com/redlock-go/redlock/otelredlock v0.0.0
 	github.com/stretchr/testify v1.12.1
