@@ -328,7 +328,7 @@ func memory(w world, d time.Duration) error {
 	require.NoError(w, m.Put(w.Context(), "key", &httplock.Answer{Status: http.StatusOK}))
 	pass(2 * time.Second)
 	kept, err := m.Get(w.Context(), "key")
-	require.Equal(w, d > time.Second, kept != nil)
+	require.Equal(w, d <= 0 || d > time.Second, kept != nil) // 0 or less keeps responses for ever
 	return err
 }
 

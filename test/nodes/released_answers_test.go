@@ -38,6 +38,9 @@ func placeOrder(t *testing.T, url, key, body string) (reply orderReply) {
 		require.NoError(c, err)
 		r.Close = true
 		r.Header.Set(httplock.KeyHeader, key)
+		if boundary, isUpload := strings.CutPrefix(body, "--"); isUpload {
+			r.Header.Set("Content-Type", "multipart/form-data; boundary="+strings.Fields(boundary)[0])
+		}
 		r.SetBasicAuth("ann", "secret")
 		response, err := http.DefaultClient.Do(r)
 		require.NoError(c, err)
@@ -48,6 +51,11 @@ func placeOrder(t *testing.T, url, key, body string) (reply orderReply) {
 		reply = orderReply{response.StatusCode, response.Header.Get("Location"), response.Header.Get(httplock.StatusHeader), string(text)}
 	}, time.Minute, 10*time.Millisecond)
 	return reply
+}
+
+// upload returns a multipart body with one field.
+func upload(boundary string) string {
+	return fmt.Sprintf("--%[1]s\r\nContent-Disposition: form-data; name=\"x\"\r\n\r\n1\r\n--%[1]s--\r\n", boundary)
 }
 
 // unwritable is a store that takes no answer.
@@ -65,8 +73,8 @@ func TestTheReleasedStoreOfAnswers(t *testing.T) {
 	defer l.Close()
 	require.NoError(t, l.Init(t.Context()))
 	released := "http://" + startClient(t, program, "", []*redis.Client{client}).answer()
-	start := func(answers httplock.Answers) string {
-		ann, options := func(*http.Request) string { return "ann" }, httplock.Options{MaxAnswerBytes: 2000}
+	start := func(answers httplock.Answers, namespace string) string {
+		ann, options := func(*http.Request) string { return "ann" }, httplock.Options{MaxAnswerBytes: 2000, Namespace: namespace}
 		server := httptest.NewServer(httplock.IdempotentWithOptions(l, answers, ann, options)(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			w.Header().Set("Location", "/present")
 			w.WriteHeader(http.StatusCreated)
@@ -76,7 +84,7 @@ func TestTheReleasedStoreOfAnswers(t *testing.T) {
 		return server.URL
 	}
 	answers := redisanswers.NewWithLimits(client, time.Hour, httplock.Limits{Bytes: 2000})
-	present := start(answers)
+	present := start(answers, "")
 	medium, large := strings.Repeat("x", 1000), strings.Repeat("x", 3000)
 
 	for first, urls := range map[string][2]string{"released": {released, present}, "present": {present, released}} {
@@ -95,6 +103,15 @@ func TestTheReleasedStoreOfAnswers(t *testing.T) {
 	}
 	require.Equal(t, medium, placeOrder(t, present, "released", medium).body, "answers of released replicas are not counted")
 
-	require.Equal(t, http.StatusCreated, placeOrder(t, start(unwritable{answers}), "unsaved", "").status)
+	require.Equal(t, http.StatusCreated, placeOrder(t, start(unwritable{answers}, ""), "unsaved", "").status)
 	require.Equal(t, http.StatusConflict, placeOrder(t, released, "unsaved", "").status)
+
+	require.Equal(t, placeOrder(t, released, "old upload", upload("a")), placeOrder(t, present, "old upload", upload("a")))
+	uploaded := placeOrder(t, present, "new upload", upload("a"))
+	require.Equal(t, uploaded, placeOrder(t, released, "new upload", upload("a")))
+	require.Equal(t, uploaded, placeOrder(t, present, "new upload", upload("b")))
+	require.Equal(t, http.StatusUnprocessableEntity, placeOrder(t, released, "new upload", upload("b")).status)
+
+	require.Equal(t, "/present", placeOrder(t, start(answers, "staging"), "staged", "").location)
+	require.Equal(t, "/released", placeOrder(t, released, "staged", "").location)
 }
