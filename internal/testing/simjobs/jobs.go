@@ -263,6 +263,7 @@ func (j *jobs) call(h *host, s *start) {
 	}
 	var config *redlock.ConfigError
 	var overdue *redlock.OverdueError
+	var done *redlock.DoneError
 	switch {
 	case errors.As(err, &config):
 		j.count("refused: tick far ahead")
@@ -271,8 +272,11 @@ func (j *jobs) call(h *host, s *start) {
 		}
 	case errors.As(err, &overdue):
 		j.count("refused: holder overdue")
-	case errors.Is(err, redlock.ErrDone):
+	case errors.As(err, &done):
 		j.count("refused: done")
+		if done.Tick.Equal(j.timeOf(tick)) {
+			j.noteRefusal(tick, done.Label)
+		}
 	}
 }
 

@@ -56,6 +56,28 @@ func TestJobsRejectBadInput(t *testing.T) {
 	require.Regexp(t, "ran twice|ran on .* after tick", Jobs(t, 0, JobSettings{Ticks: 200, Forgetful: true}).Violation)
 }
 
+// A host records its run and loses the replies. Its record refuses another host, and then it withdraws the record.
+func TestAWithdrawnRecordExplainsAMissedTick(t *testing.T) {
+	play(t, 0, func(w *world) {
+		j := &jobs{world: w, ledger: newLedger(w, JobSettings{})}
+		unlucky, other := &host{label: "unlucky", p: w.start(0)}, &host{label: "other", p: w.start(0)}
+		defer func() { _, _ = unlucky.p.Close(), other.p.Close() }()
+		time.Sleep(time.Until(j.timeOf(0)))
+		j.at(time.Now().Add(100*time.Millisecond), func() { j.call(other, &start{}) })
+		j.call(unlucky, &start{trap: &trap{fault: deaf, atWrite: true, lasts: 200 * time.Millisecond}})
+		w.tasks.Wait()
+		time.Sleep(2 * withdrawalTime)
+		status, err := other.p.Job(w.t.Context(), name)
+		require.NoError(w.t, err)
+		require.Empty(w.t, j.runs)
+		require.Empty(w.t, status.Runs)
+		require.Equal(w.t, "recorded and withdrawn, after "+deaf, j.cause(0, nil))
+
+		j.noteRefusal(0, unlucky.label)
+		require.Empty(w.t, j.cause(0, nil), "a withdrawn record must not go on refusing hosts")
+	})
+}
+
 func TestRegainVotesRejectsBadInput(t *testing.T) {
 	require.Contains(t, play(t, 0, func(w *world) {
 		p := w.start(0)

@@ -28,6 +28,15 @@ type run struct {
 
 type fault struct{ name, host string }
 
+// refusal is the answer that the tick has run already.
+type refusal struct {
+	host        string // whose record it was
+	first, last time.Time
+}
+
+// withdrawalTime is how long a host with a fault may take to withdraw its record: it waits 30 s, and the fault lasts 3 TTLs.
+const withdrawalTime = 30*time.Second + 3*ttl
+
 // recordID tells the records of a history apart.
 type recordID struct {
 	host  string
@@ -36,17 +45,18 @@ type recordID struct {
 
 // ledger numbers the ticks from 0. The world's mutex guards its collections.
 type ledger struct {
-	w       *world
-	set     JobSettings
-	first   time.Time
-	runs    []*run
-	faults  map[int][]fault
-	history map[recordID]redlock.RunRecord // each as it was last read
+	w        *world
+	set      JobSettings
+	first    time.Time
+	runs     []*run
+	faults   map[int][]fault
+	refusals map[int]refusal                // by the latest record that refused a host
+	history  map[recordID]redlock.RunRecord // each as it was last read
 }
 
 func newLedger(w *world, set JobSettings) ledger {
 	first := time.Now().Truncate(interval).Add(2 * interval)
-	return ledger{w: w, set: set, first: first, faults: map[int][]fault{}, history: map[recordID]redlock.RunRecord{}}
+	return ledger{w: w, set: set, first: first, faults: map[int][]fault{}, refusals: map[int]refusal{}, history: map[recordID]redlock.RunRecord{}}
 }
 
 func (l *ledger) timeOf(tick int) time.Time { return l.first.Add(time.Duration(tick) * interval) }
@@ -56,6 +66,17 @@ func (l *ledger) tickAt(t time.Time) int { return int(t.Truncate(interval).Sub(l
 
 func (l *ledger) noteFault(tick int, name, host string) {
 	l.w.locked(func() { l.faults[tick] = append(l.faults[tick], fault{name, host}) })
+}
+
+func (l *ledger) noteRefusal(tick int, host string) {
+	l.w.locked(func() {
+		r := l.refusals[tick]
+		if r.host != host {
+			r = refusal{host: host, first: time.Now()}
+		}
+		r.last = time.Now()
+		l.refusals[tick] = r
+	})
 }
 
 func (l *ledger) noteHistory(records []redlock.RunRecord) {
@@ -171,6 +192,12 @@ func (l *ledger) cause(tick int, records []redlock.RunRecord) string {
 	for _, r := range records {
 		if trouble := l.troubleOf(r.Label, tick, tick); trouble != "" && r.Outcome != redlock.RunSucceeded {
 			return "recorded, then " + trouble
+		}
+	}
+	// The history does not show a record that its host withdrew, but the hosts that it had refused are gone.
+	if r, ok := l.refusals[tick]; ok && r.last.Sub(r.first) <= withdrawalTime {
+		if trouble := l.troubleOf(r.host, tick, tick); trouble != "" {
+			return "recorded and withdrawn, after " + trouble
 		}
 	}
 	due := l.timeOf(tick)
