@@ -38,21 +38,22 @@ test-all flakes chaos image: export REDLOCK_REDIS_IMAGE ?= redlock/redis:local
 # The race detector's own pause at the end of a process; no goroutine is left by then.
 export GORACE ?= atexit_sleep_ms=0
 
-# Half of a first run is the compiler. So nothing gets debug information, other people's modules get
-# no inlining, and the collector runs less often. What the tests build themselves inherits this.
+# Half of a first run is the compiler. Builds with the race detector share nothing with a plain go build, so they have
+# flags of their own: no debug information, and no inlining in other people's modules. All other builds have none.
 # Big modules that the tests hardly run are not optimized either. SQLite is translated C, with memory of its own
 # that the race detector does not watch.
 BULKY := go.mongodb.org google.golang.org go.opentelemetry.io modernc.org golang.org/x/crypto golang.org/x/net $(addprefix github.com/, \
 	compose-spec felixge hibiken jackc klauspost moby redis/rueidis riverqueue testcontainers \
 	gabriel-vasile go-playground goccy leodido pelletier quic-go ugorji)
-CHECKS := test test-all test-tools servers race flakes chaos cover sim model model-long interleavings mutants vet golangci actionlint
-$(CHECKS): export GOGC ?= 400
-$(CHECKS): export GOFLAGS := $(shell go env GOFLAGS) '-gcflags=all=-dwarf=false -l' -gcflags=std=-dwarf=false \
+export RACEFLAGS := -race '-gcflags=all=-dwarf=false -l' -gcflags=std=-dwarf=false \
 	-gcflags=github.com/redlock-go/...=-dwarf=false $(foreach m,$(BULKY),'-gcflags=$(m)/...=-dwarf=false -l -N') \
-	'-gcflags=modernc.org/sqlite/lib=-dwarf=false -l -N -race=false' -ldflags=-w
+	'-gcflags=modernc.org/sqlite/lib=-dwarf=false -l -N -race=false'
 
-# go test in every module: prints what failed, and a summary.
-gotest = go run -race ./.ci/gotest $(PASSED:%=-passed=%) -race $(TESTFLAGS)
+# The compiler and the simulations are faster if the collector runs less often.
+test test-all test-tools servers race flakes chaos cover sim model model-long interleavings mutants vet golangci actionlint: export GOGC ?= 400
+
+# Long tests run on request; see internal/testing/testmain.
+test-all chaos cover sim model model-long interleavings mutants: export TEST_SIZE ?= long
 
 # Spin and the search of the Go code, side by side.
 search = log=$$(mktemp); trap 'rm -f "$$log"' EXIT; status=0; \
@@ -80,16 +81,12 @@ demo: ## the limited sale on five in-memory nodes, without and with the lock
 	go run ./cmd/redlock demo
 
 .PHONY: test
-test: cc redis databases ## what finds a mistake quickly, in every module, with the race detector: minutes
-	@$(gotest) -short
+test: redis ## the quick tests of the root module, with real servers
+	@go run ./.ci/gotest $(TESTFLAGS)
 
 .PHONY: test-all
-test-all: cc redis databases image-if-engine ## everything: real quarantines, failovers, containers, many seeds, every guard taken away (PASSED=FILE)
-	@go build ./redlocktest # once, and not by each of those that need it without the race detector
-	@log=$$(mktemp); trap 'rm -f "$$log"' EXIT; status=0; \
-	nice -n 10 $(MAKE) --no-print-directory sim >"$$log" 2>&1 & \
-	$(gotest) || status=$$?; \
-	wait $$! || { status=$$?; cat "$$log"; }; exit $$status
+test-all: cc redis databases image-if-engine ## every module with the race detector, and the long tests: failovers, containers, mutants
+	@go run ./.ci/gotest -all $(RACEFLAGS) $(TESTFLAGS)
 
 .PHONY: test-tools
 test-tools: ## the tests of the programs in .ci
@@ -100,16 +97,16 @@ servers: ## the tests of real servers on Redis 6.0, 8.0 and 8.6, Valkey 8.1 and 
 	.ci/servers
 
 .PHONY: race
-race: cc redis ## make test several times and in random order (RACECOUNT=3)
-	@for run in $$(seq $(RACECOUNT)); do $(gotest) -short -shuffle=on; done
+race: cc redis ## the quick tests of every module with the race detector, several times and in random order (RACECOUNT=3)
+	@for run in $$(seq $(RACECOUNT)); do go run ./.ci/gotest -all $(RACEFLAGS) $(TESTFLAGS) -shuffle=on; done
 
 .PHONY: flakes
-flakes: cc redis databases image-if-engine ## the tests of make test 20 times beside two busy loops (LONG=1: of make test-all; RUNS, AT_ONCE, ONLY, PASSED)
-	@ONLY='$(value ONLY)' .ci/flakes $(if $(LONG),,-test.short)
+flakes: cc redis databases image-if-engine ## the quick tests of every module 20 times beside two busy loops (LONG=1: the long ones too; RUNS, AT_ONCE, ONLY)
+	@ONLY='$(value ONLY)' $(if $(LONG),TEST_SIZE=long) .ci/flakes
 
 .PHONY: chaos
 chaos: cc image ## the tests that break real servers in containers
-	go -C chaos_test test -race -v $(TESTFLAGS) ./...
+	@go -C chaos_test test $(RACEFLAGS) -v $(TESTFLAGS) ./...
 
 .PHONY: bench
 bench: redis ## measure against the peers: over a network, then on loopback; about six minutes
@@ -148,13 +145,13 @@ fmt: ## fail if gofmt would change a file
 	@out=$$(gofmt -l -s .); if [ -n "$$out" ]; then echo "not formatted, run gofmt -s -w on:" >&2; echo "$$out" >&2; exit 1; fi
 
 .PHONY: vet
-vet: ## go vet in every module (GOFLAGS=-race: on what the tests have compiled)
+vet: ## go vet in every module
 	@failed=; $(foreach m,$(MODULES),echo "== go -C $(m) vet ./..."; go -C $(m) vet ./... || failed+=" $(m)";) \
 	if [ -n "$$failed" ]; then echo "make vet: failed in:$$failed" >&2; exit 1; fi
 
 .PHONY: golangci
-golangci: $(GOLANGCI)
-	@failed=; $(foreach m,$(MODULES),echo "== golangci-lint in $(m)"; (cd $(m) && $(GOLANGCI) run ./...) || failed+=" $(m)";) \
+golangci: cc $(GOLANGCI) # with RACEFLAGS it reads what make test-all compiles
+	@failed=; $(foreach m,$(MODULES),echo "== golangci-lint in $(m)"; (cd $(m) && GOFLAGS="$$(go env GOFLAGS) $$RACEFLAGS" $(GOLANGCI) run ./...) || failed+=" $(m)";) \
 	if [ -n "$$failed" ]; then echo "make lint: golangci-lint failed in:$$failed" >&2; exit 1; fi
 
 # Without shellcheck and pyflakes, so that the result does not depend on what is installed.
@@ -165,12 +162,15 @@ actionlint: $(ACTIONLINT)
 .PHONY: tools
 tools: $(GOLANGCI) $(ACTIONLINT) ## install golangci-lint and actionlint into ./bin (about a minute)
 
+# Building the linters takes longer than running them. The standard library stays as a plain go build has it.
+TOOLFLAGS := '-gcflags=all=-dwarf=false -l' -gcflags=std= -ldflags=-w
+
 $(GOLANGCI):
-	GOBIN=$(CURDIR)/bin go install -race=false github.com/golangci/golangci-lint/v2/cmd/golangci-lint@$(GOLANGCI_VERSION)
+	GOBIN=$(CURDIR)/bin go install $(TOOLFLAGS) github.com/golangci/golangci-lint/v2/cmd/golangci-lint@$(GOLANGCI_VERSION)
 	mv bin/golangci-lint $@
 
 $(ACTIONLINT):
-	GOBIN=$(CURDIR)/bin go install -race=false github.com/rhysd/actionlint/cmd/actionlint@$(ACTIONLINT_VERSION)
+	GOBIN=$(CURDIR)/bin go install $(TOOLFLAGS) github.com/rhysd/actionlint/cmd/actionlint@$(ACTIONLINT_VERSION)
 	mv bin/actionlint $@
 
 .PHONY: up

@@ -6,7 +6,6 @@ import (
 	"io"
 	"math"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -28,19 +27,6 @@ func TestMain(m *testing.M) {
 	testmain.Run(m, goleak.IgnoreAnyFunction("github.com/redis/rueidis.(*clusterClient)._refresh.func2"))
 }
 
-// needRedis skips where there is no redis-server, but not in CI, where a
-// skipped test would look like one that passed.
-func needRedis(t *testing.T) {
-	t.Helper()
-	if _, err := exec.LookPath("redis-server"); err == nil {
-		return
-	}
-	if os.Getenv("CI") == "true" {
-		t.Fatal("no redis-server in PATH")
-	}
-	t.Skip("no redis-server in PATH")
-}
-
 // tiny is enough to see that a scenario works, and too little to judge speed.
 func tiny() plan {
 	p := newPlan(1, 20)
@@ -57,7 +43,7 @@ func tiny() plan {
 // however slow the machine is.
 func TestScenarios(t *testing.T) {
 	testmain.Long(t)
-	needRedis(t)
+	testmain.NeedRedis(t)
 	for _, s := range append(scenarios(), longScenarios()...) {
 		t.Run(s.id, func(t *testing.T) {
 			p := tiny()
@@ -116,7 +102,7 @@ func TestScenarios(t *testing.T) {
 // TestProgram runs the program as make does, and reads its table.
 func TestProgram(t *testing.T) {
 	testmain.Long(t)
-	needRedis(t)
+	testmain.NeedRedis(t)
 	var out, progress bytes.Buffer
 	file := filepath.Join(t.TempDir(), "out.json")
 	args := []string{"-rounds", "1", "-n", "20", "-run", "^S1$", "-json", file}

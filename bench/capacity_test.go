@@ -12,7 +12,7 @@ import (
 // prints it.
 func TestCapacity(t *testing.T) {
 	testmain.Long(t)
-	needRedis(t)
+	testmain.NeedRedis(t)
 	c := capacity{nodes: 3, load: 2 * time.Second, leases: 200, ttl: 3 * time.Second, waiting: 2, permits: 2, window: 10 * time.Millisecond}
 	got, err := c.measure(t.Context())
 	if err != nil {

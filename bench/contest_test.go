@@ -4,6 +4,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 // TestJudge has stays of which every finding is known.
@@ -34,7 +36,7 @@ func TestJudge(t *testing.T) {
 // TestCrew has two processes, and an implementation that
 // nobody knows.
 func TestCrew(t *testing.T) {
-	needRedis(t)
+	testmain.NeedRedis(t)
 	srv, err := startServers(t.Context(), 1)
 	if err != nil {
 		t.Fatal(err)

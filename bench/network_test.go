@@ -16,7 +16,7 @@ import (
 // row gets a figure of this library, however slow the machine is.
 func TestNetwork(t *testing.T) {
 	testmain.Long(t)
-	needRedis(t)
+	testmain.NeedRedis(t)
 	p := tiny()
 	p.network = networkPlan{
 		rtt: time.Millisecond, far: 2 * time.Millisecond, few: 2, many: 3, warm: 2, window: 2, repeats: 1,

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/redlock-go/redlock/internal/chaos"
-	"github.com/redlock-go/redlock/internal/chaos/redisproc"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
@@ -17,9 +16,7 @@ import (
 // should not be is kept, not removed with the test.
 func attacked(t *testing.T, c chaos.Config) chaos.Result {
 	t.Helper()
-	if _, err := redisproc.Find(); err != nil {
-		missing(t, "%v", err)
-	}
+	testmain.NeedRedis(t)
 	if c.Nodes == 0 {
 		c.Nodes = 5
 	}

@@ -17,9 +17,7 @@ import (
 func TestClusterUnderLoad(t *testing.T) {
 	testmain.Long(t)
 	lightQueue.join(t)
-	if _, err := redisproc.Find(); err != nil {
-		missing(t, "the test starts real servers: %v", err)
-	}
+	testmain.NeedRedis(t)
 	c, err := redisproc.StartCluster(t.Context(), 3, 1, "--cluster-require-full-coverage", "no",
 		"--min-replicas-to-write", "1", "--min-replicas-max-lag", "10")
 	if err != nil {

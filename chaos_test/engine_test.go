@@ -18,6 +18,8 @@ import (
 	"github.com/testcontainers/testcontainers-go"
 	tcnetwork "github.com/testcontainers/testcontainers-go/network"
 	"github.com/testcontainers/testcontainers-go/wait"
+
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 const (
@@ -35,7 +37,7 @@ func engine(t *testing.T) *testcontainers.DockerClient {
 	defer cancel()
 	cli, err := dial(ctx)
 	if err != nil {
-		missing(t, "no container engine answers, so nothing was tested in containers: %v", err)
+		testmain.Need(t, fmt.Errorf("no container engine answers, so nothing was tested in containers: %w", err))
 	}
 	t.Cleanup(func() { _ = cli.Close() })
 	return cli
@@ -93,7 +95,7 @@ func redisImage(t *testing.T, cli *testcontainers.DockerClient) string {
 	ctx, cancel := context.WithTimeout(t.Context(), pullPatience)
 	defer cancel()
 	if out, err := exec.CommandContext(ctx, "./image.sh", named).CombinedOutput(); err != nil {
-		missing(t, "no image %s, and it cannot be built: %v\n%s", named, err, out)
+		testmain.Need(t, fmt.Errorf("no image %s, and it cannot be built: %w\n%s", named, err, out))
 	}
 	return named
 }

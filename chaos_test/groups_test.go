@@ -96,9 +96,7 @@ func promotion(t *testing.T, heir, old *redisproc.Server, order func() error) (f
 // startGroups starts Sentinel groups as they should be run, and gives their addresses.
 func startGroups(t *testing.T, n int) (groups []*redisproc.Group, urls []string) {
 	t.Helper()
-	if _, err := redisproc.Find(); err != nil {
-		missing(t, "the test starts real servers: %v", err)
-	}
+	testmain.NeedRedis(t)
 	for i := range n {
 		g, err := redisproc.StartGroup(t.Context(), fmt.Sprintf("g%d", i), 1, 3, "--min-replicas-to-write", "1", "--min-replicas-max-lag", "10")
 		if err != nil {

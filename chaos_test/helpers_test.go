@@ -21,16 +21,6 @@ import (
 	"github.com/redlock-go/redlock/internal/chaos/judge"
 )
 
-// missing ends a test that lacks what it needs. On CI that is a failure: there a
-// skip would pass for a proof.
-func missing(t *testing.T, format string, args ...any) {
-	t.Helper()
-	if os.Getenv("CI") == "true" {
-		t.Fatalf(format, args...)
-	}
-	t.Skipf(format, args...)
-}
-
 // newLocker makes a Locker that is closed with the test.
 func newLocker(t *testing.T, addrs []string, opts ...redlock.Option) *redlock.Locker {
 	t.Helper()

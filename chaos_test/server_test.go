@@ -4,15 +4,14 @@ import (
 	"testing"
 
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 // startServers starts n redis-servers as children. They persist nothing: what
 // one forgets, it forgets.
 func startServers(t *testing.T, n int) (all []*redisproc.Server, addrs []string) {
 	t.Helper()
-	if _, err := redisproc.Find(); err != nil {
-		missing(t, "the test starts real servers: %v", err)
-	}
+	testmain.NeedRedis(t)
 	all, err := redisproc.StartN(t.Context(), n, redisproc.Options{Args: []string{"--repl-diskless-sync-delay", "0"}})
 	if err != nil {
 		t.Fatal(err)

@@ -34,10 +34,9 @@ type host struct {
 
 func newHost(t *testing.T) *host {
 	t.Helper()
+	testmain.NeedRedis(t)
 	server, err := redisproc.Start(t.Context(), redisproc.Options{})
-	if err != nil {
-		t.Skip(err)
-	}
+	require.NoError(t, err)
 	t.Cleanup(func() { _ = server.Close() })
 	h := &host{server: server, dir: t.TempDir()}
 	self, err := os.Executable()
@@ -118,10 +117,7 @@ func TestCronJob(t *testing.T) {
 
 // systemd knows every setting of the units.
 func TestUnits(t *testing.T) {
-	verify, err := exec.LookPath("systemd-analyze")
-	if err != nil {
-		t.Skip("no systemd-analyze: apt-get install systemd")
-	}
+	verify := testmain.NeedProgram(t, "systemd-analyze")
 	dir := t.TempDir()
 	files, err := filepath.Glob("systemd/*.[st]*")
 	require.NoError(t, err)

@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 	"github.com/redlock-go/redlock/promredlock"
 	"github.com/redlock-go/redlock/redlocktest"
 )
@@ -131,11 +132,7 @@ func TestTheDashboardShowsContentionByClass(t *testing.T) {
 // play runs a file of tests for Prometheus.
 func play(t *testing.T, file string) {
 	t.Helper()
-	promtool, err := exec.LookPath("promtool")
-	if err != nil && os.Getenv("CI") != "true" {
-		t.Skip("no promtool: apt-get install prometheus")
-	}
-	require.NoError(t, err)
+	promtool := testmain.NeedProgram(t, "promtool")
 	out, err := exec.CommandContext(t.Context(), promtool, "test", "rules", file).CombinedOutput()
 	require.NoError(t, err, "%s", out)
 }

@@ -32,9 +32,7 @@ func withRedlock(t *testing.T) string {
 // Ports and times are the test's own.
 func shell(t *testing.T, path string, changes ...string) string {
 	t.Helper()
-	if _, err := redisproc.Find(); err != nil {
-		t.Skip(err)
-	}
+	testmain.NeedRedis(t)
 	var script strings.Builder
 	for _, block := range shellBlocks(page(t, path)) {
 		for line := range strings.Lines(block.lines) {

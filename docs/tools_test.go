@@ -3,7 +3,6 @@ package docs
 import (
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -20,10 +19,7 @@ const offline = "set -e\nexport GOPROXY=off GONOPROXY=none GOSUMDB=off GOWORK=of
 // needs skips the test on a machine where a command fails. In the gate it fails instead.
 func needs(t *testing.T, command string) {
 	t.Helper()
-	if out, err := exec.CommandContext(t.Context(), "sh", "-c", offline+command).CombinedOutput(); err != nil {
-		require.NotEqual(t, "true", os.Getenv("CI"), "needs %q: %v\n%s", command, err, out)
-		t.Skipf("needs %q: %v\n%s", command, err, out)
-	}
+	testmain.NeedCommand(t, offline+command)
 }
 
 // changed replaces old texts by new ones. Each must be there, or the test would touch what is not its own.

@@ -9,7 +9,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock/internal/chaos"
-	"github.com/redlock-go/redlock/internal/chaos/redisproc"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
@@ -17,15 +16,8 @@ import (
 // the processes themselves are paused and killed: never two leaders, rising numbers, and
 // nobody leaves. What the package says of the time without a leader holds.
 func TestElectionsUnderTheFaultsOfChaos(t *testing.T) {
-	if testmain.Short(t) {
-		t.Skip("takes 50 s: make test-all")
-	}
-	if _, err := redisproc.Find(); err != nil {
-		if os.Getenv("CI") == "true" {
-			t.Fatal(err)
-		}
-		t.Skip(err)
-	}
+	testmain.Long(t)
+	testmain.NeedRedis(t)
 	const ttl = 2 * time.Second
 	out, err := chaos.Run(t.Context(), chaos.Config{
 		Nodes: 5, For: 40 * time.Second, Seed: 18, Names: 1, Workers: 2, TTL: ttl, Elections: true,

@@ -3,7 +3,6 @@ package election_test
 import (
 	"context"
 	"log/slog"
-	"os"
 	"testing"
 	"time"
 
@@ -12,17 +11,13 @@ import (
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/election"
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 // On real servers: a leader whose Locker closes under it is followed by the other
 // candidate with a higher number, although a node died with it.
 func TestFailoverOnRealServers(t *testing.T) {
-	if _, err := redisproc.Find(); err != nil {
-		if os.Getenv("CI") == "true" {
-			t.Fatal(err)
-		}
-		t.Skip(err)
-	}
+	testmain.NeedRedis(t)
 	servers, err := redisproc.StartN(t.Context(), 3, redisproc.Options{})
 	require.NoError(t, err)
 	var urls []string

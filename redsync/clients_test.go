@@ -110,6 +110,7 @@ func TestPoolsThatCannotBe(t *testing.T) {
 func TestAClusterThatReadsFromReplicas(t *testing.T) {
 	testmain.Long(t)
 	t.Setenv(testMode, "true")
+	testmain.NeedRedis(t)
 	cluster, err := redisproc.StartCluster(t.Context(), 1, 0)
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = cluster.Close() })

@@ -82,10 +82,7 @@ func (r *report) line(line string, plain map[string][]string) bool {
 	case "build-output":
 		fmt.Fprint(r.out, e.Output)
 	case "attr":
-		switch e.Key {
-		case testmain.Shortened:
-			fmt.Fprintf(r.times, "0.00\t%s\t%s\t%s\n", e.Key, e.Test, e.Package)
-		case testmain.Plainly:
+		if e.Key == testmain.Plainly {
 			plain[e.Package] = append(plain[e.Package], e.Test)
 		}
 	case "output":
@@ -93,6 +90,9 @@ func (r *report) line(line string, plain map[string][]string) bool {
 	case "pass", "skip", "fail":
 		if e.Test != "" {
 			fmt.Fprintf(r.times, "%.2f\t%s\t%s\t%s\n", e.Elapsed, e.Action, e.Test, e.Package)
+		}
+		if e.Test == "" && e.Action == "pass" {
+			fmt.Fprintf(r.out, "ok  \t%s\t%.1fs\n", e.Package, e.Elapsed)
 		}
 		r.end(at, e.Action)
 		delete(r.said, at)

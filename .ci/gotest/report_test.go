@@ -24,6 +24,7 @@ func TestReport(t *testing.T) {
 		events, out, err string
 	}{
 		"a pass is silent":             {begin + says + output("    a_test.go:1: note") + good, "in 0s:\n1 passed, 0 failed, 0 skipped\n", ""},
+		"a package gets a line":        {`{"Action":"pass","Package":"p","Elapsed":1.5}`, "ok  \tp\t1.5s\nin 0s:\n0 passed, 0 failed, 0 skipped\n", ""},
 		"a failure is shown":           {begin + says + output("wrong") + fails, "wrong\nin 0s:\n0 passed, 1 failed, 0 skipped\n", "failed in: p"},
 		"a panic is shown":             {begin + output("panic") + `{"Action":"fail","Package":"p"}`, "panic\nin 0s:\n0 passed, 0 failed, 0 skipped\n", "failed in: p"},
 		"what does not build is shown": {`{"Action":"build-output","ImportPath":"p","Output":"no x\n"}` + "\n" + `{"Action":"fail","Package":"p"}`, "no x\nin 0s:\n0 passed, 0 failed, 0 skipped\n", "failed in: p"},
@@ -52,7 +53,7 @@ func TestReport(t *testing.T) {
 func TestPlain(t *testing.T) {
 	plain := make(map[string][]string)
 	const events = `{"Action":"attr","Package":"p","Test":"TestA","Key":"plainly"}` + "\n" +
-		`{"Action":"attr","Package":"p","Test":"TestB","Key":"shortened"}` + "\n" +
+		`{"Action":"attr","Package":"p","Test":"TestB","Key":"other"}` + "\n" +
 		`{"Action":"attr","Package":"p","Test":"TestC","Key":"plainly"}` + "\n"
 	if _, err := newReport(io.Discard, io.Discard).read(strings.NewReader(events), plain); err != nil {
 		t.Fatal(err)

@@ -1,11 +1,12 @@
 package main
 
 import (
-	"os"
 	"os/exec"
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 func TestLinksLeadToTheRepository(t *testing.T) {
@@ -18,9 +19,7 @@ func TestLinksLeadToTheRepository(t *testing.T) {
 }
 
 func TestPackagesHaveTheManPageCompletionAndLicences(t *testing.T) {
-	if _, err := exec.LookPath("dpkg-deb"); err != nil && os.Getenv("CI") != "true" {
-		t.Skip(err)
-	}
+	testmain.NeedProgram(t, "dpkg-deb")
 	t.Chdir("../..")
 	r, again := release{version: "v1.2.3", out: t.TempDir()}, release{version: "v1.2.3", out: t.TempDir()}
 	for _, r := range []*release{&r, &again} {

@@ -3,7 +3,6 @@ package fenceredis_test
 import (
 	"context"
 	"errors"
-	"os"
 	"slices"
 	"strconv"
 	"testing"
@@ -26,12 +25,7 @@ type server struct{ c *redis.Client }
 
 func newServer(t *testing.T) server {
 	t.Helper()
-	if _, err := redisproc.Find(); err != nil {
-		if os.Getenv("CI") == "true" {
-			t.Fatal(err)
-		}
-		t.Skip(err)
-	}
+	testmain.NeedRedis(t)
 	servers, err := redisproc.StartN(context.Background(), 1, redisproc.Options{})
 	require.NoError(t, err)
 	c := redis.NewClient(&redis.Options{Addr: servers[0].Addr()})

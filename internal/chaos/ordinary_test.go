@@ -41,7 +41,7 @@ type day struct {
 func ordinaryDay(t *testing.T, c Config, work func(day)) {
 	t.Helper()
 	testmain.Long(t)
-	needServers(t)
+	testmain.NeedRedis(t)
 	c.Nodes, c.Clients, c.For, c.Quiet, c.NodeTimeout = 3, 2, 2*time.Second, time.Second, nodeTimeout
 	out, err := attack(t.Context(), c, func(ctx context.Context, r *run) {
 		require.Eventually(t, func() bool { return r.fleet.grants() > 0 }, time.Minute, 10*time.Millisecond)

@@ -18,6 +18,7 @@ import (
 	"github.com/redlock-go/redlock/internal/chaos/faultproxy"
 	"github.com/redlock-go/redlock/internal/chaos/judge"
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 	"github.com/redlock-go/redlock/redlocktest"
 )
 
@@ -79,7 +80,7 @@ func TestTheClockOfHistoriesIsThatOfLeases(t *testing.T) {
 }
 
 func TestAClientRecordsWhatItDoes(t *testing.T) {
-	needServers(t)
+	testmain.NeedRedis(t)
 	server, err := redisproc.Start(t.Context(), redisproc.Options{})
 	require.NoError(t, err)
 	defer func() { _ = server.Close() }()

@@ -50,7 +50,7 @@ func TestALateFaultDoesNotWaitForTheNextOne(t *testing.T) {
 
 func TestAShortAttackIsClean(t *testing.T) {
 	testmain.Long(t)
-	needServers(t)
+	testmain.NeedRedis(t)
 	var grants atomic.Int64
 	out, err := Run(t.Context(), Config{
 		Nodes: 5, For: 5 * time.Second, Quiet: time.Second, Seed: 7, NodeTimeout: nodeTimeout,
@@ -74,7 +74,7 @@ func TestAShortAttackIsClean(t *testing.T) {
 
 func TestAnAttackOnTheirNodesLeavesThemAlone(t *testing.T) {
 	testmain.Long(t)
-	needServers(t)
+	testmain.NeedRedis(t)
 	servers, err := redisproc.StartN(context.Background(), 3, redisproc.Options{})
 	require.NoError(t, err)
 	c := Config{For: 4 * time.Second, Quiet: time.Second, Seed: 3, Clients: 2, NodeTimeout: nodeTimeout}
@@ -104,7 +104,7 @@ func TestAnAttackOnTheirNodesLeavesThemAlone(t *testing.T) {
 // which node and what.
 func TestTheirCommandBreaksTheirNodes(t *testing.T) {
 	testmain.Long(t)
-	needServers(t)
+	testmain.NeedRedis(t)
 	servers, err := redisproc.StartN(context.Background(), 3, redisproc.Options{})
 	require.NoError(t, err)
 	dir := t.TempDir()
@@ -148,7 +148,7 @@ func TestACommandThatDoesNotWorkVoidsTheRun(t *testing.T) {
 
 func TestACancelledAttackLeavesNothingBehind(t *testing.T) {
 	testmain.Long(t)
-	needServers(t)
+	testmain.NeedRedis(t)
 	ctx, cancel := context.WithCancelCause(t.Context())
 	gone := errors.New("enough")
 	_, err := Run(ctx, Config{Nodes: 3, Clients: 2, For: time.Minute, Progress: func(s Snapshot) {

@@ -13,15 +13,6 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
-// needsTool skips the test on a machine where a shell command fails. In the gate it fails instead.
-func needsTool(t *testing.T, command string) {
-	t.Helper()
-	if err := exec.CommandContext(t.Context(), "sh", "-c", command).Run(); err != nil {
-		require.NotEqual(t, "true", os.Getenv("CI"), "needs %q: %v", command, err)
-		t.Skipf("needs %q: %v", command, err)
-	}
-}
-
 func TestCompletionCandidates(t *testing.T) {
 	const files, noFiles = ":0", ":4" // how cobra's answer ends
 	for line, want := range map[string]string{
@@ -68,7 +59,7 @@ func TestCompletionInRealShells(t *testing.T) {
 	} {
 		name := strings.Fields(shell.start)[0]
 		t.Run(name, func(t *testing.T) {
-			needsTool(t, "command -v tmux && command -v "+name+" && test -e "+bashCompletion)
+			testmain.NeedCommand(t, "command -v tmux && command -v "+name+" && test -e "+bashCompletion)
 			dir := t.TempDir()
 			testmain.WriteProgram(t, filepath.Join(dir, "redlock"), "#!/bin/sh\n"+strings.Join(asCommand, " ")+" exec '"+os.Args[0]+"' \"$@\"\n")
 			require.NoError(t, os.WriteFile(filepath.Join(dir, "backup.sh"), nil, 0o600))

@@ -116,12 +116,7 @@ func longFleet(t *testing.T) *fleet {
 
 func fleetOf(t *testing.T, ttl, nodeTimeout string) *fleet {
 	t.Helper()
-	if _, err := redisproc.Find(); err != nil {
-		if os.Getenv("CI") == "true" {
-			t.Fatal(err)
-		}
-		t.Skip(err)
-	}
+	testmain.NeedRedis(t)
 	servers, err := redisproc.StartN(context.Background(), 3, redisproc.Options{})
 	require.NoError(t, err)
 	t.Cleanup(func() {

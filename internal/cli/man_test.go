@@ -9,11 +9,13 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 // The page is read back from man, since roff has a meaning of its own for many characters, and the library for % and *.
 func TestManShowsAllThatTheHelpSays(t *testing.T) {
-	needsTool(t, "command -v man")
+	testmain.NeedCommand(t, "command -v man")
 	source := call(t, nil, "man").out
 	require.Contains(t, source, `\-\-schedule`, "newer versions of groff print a bare hyphen as a typographic one")
 	require.NotContains(t, source, "'")

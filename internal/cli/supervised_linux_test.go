@@ -3,6 +3,7 @@ package cli
 import (
 	"bufio"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -125,7 +126,7 @@ func TestTheEndReachesAllOfTheCommand(t *testing.T) {
 func programsForAll(t *testing.T, programs ...string) (dir string) {
 	t.Helper()
 	if os.Geteuid() != 0 {
-		t.Skip("needs root")
+		testmain.Need(t, errors.New("needs root"))
 	}
 	dir, err := os.MkdirTemp("", "redlock") //nolint:usetesting // nobody may not go into the test's own
 	require.NoError(t, err)
@@ -133,9 +134,7 @@ func programsForAll(t *testing.T, programs ...string) (dir string) {
 	require.NoError(t, os.Chmod(dir, 0o755))
 	paths := map[string]string{"redlock": os.Args[0]}
 	for _, name := range programs {
-		if paths[name], err = exec.LookPath(name); err != nil {
-			t.Skip(err)
-		}
+		paths[name] = testmain.NeedProgram(t, name)
 	}
 	for name, from := range paths {
 		text, err := os.ReadFile(from)

@@ -210,7 +210,7 @@ func holdByDebugger(t *testing.T, pid int) (release func()) {
 	})
 	t.Cleanup(release)
 	if err := <-held; err != nil {
-		t.Skip("needs the right to trace a process: ", err)
+		testmain.Need(t, fmt.Errorf("needs the right to trace a process: %w", err))
 	}
 	return release
 }
@@ -242,9 +242,7 @@ const withoutProc = `unshare -m sh -c 'mount -t tmpfs none /proc; exec "$0" "$@"
 // needNamespaces skips a test that may not have a /proc of its own.
 func needNamespaces(t *testing.T) {
 	t.Helper()
-	if exec.Command("unshare", "--pid", "--fork", "--mount-proc", "true").Run() != nil {
-		t.Skip("needs the right to make namespaces")
-	}
+	testmain.NeedCommand(t, "unshare --pid --fork --mount-proc true")
 }
 
 // The numbers in the /proc of another PID namespace are those of strangers.

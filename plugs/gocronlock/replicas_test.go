@@ -112,6 +112,7 @@ type said struct {
 // Three processes with a scheduler each, on real servers: each of 200 ticks runs the job on exactly
 // one of them. The job lasts until all have asked, so no machine is too slow for this test.
 func TestReplicasRunEachTickOnce(t *testing.T) {
+	testmain.NeedRedis(t)
 	servers, err := redisproc.StartN(t.Context(), 3, redisproc.Options{})
 	require.NoError(t, err)
 	var addrs []string

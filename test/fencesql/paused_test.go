@@ -27,6 +27,7 @@ import (
 	"github.com/redlock-go/redlock/fence"
 	"github.com/redlock-go/redlock/fence/fenceredis"
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 // holderEnv makes this binary a process that takes the lock, says its number, and
@@ -208,12 +209,7 @@ func TestAPausedHolderWritesNothing(t *testing.T) {
 // share makes the nodes of the lock, and the resources.
 func share(t *testing.T) (r *resources, put *string) {
 	t.Helper()
-	if _, err := redisproc.Find(); err != nil {
-		if os.Getenv("CI") == "true" {
-			t.Fatal(err)
-		}
-		t.Skip(err)
-	}
+	testmain.NeedRedis(t)
 	servers, err := redisproc.StartN(context.Background(), 4, redisproc.Options{})
 	require.NoError(t, err)
 	for _, s := range servers {

@@ -18,6 +18,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 // server is a database server of this run's own, on a socket in a folder of its own. It is
@@ -43,8 +45,8 @@ var errMissing = errors.New("no server")
 func (s *server) use(t *testing.T) string {
 	t.Helper()
 	s.once.Do(func() { s.err = s.run() })
-	if errors.Is(s.err, errMissing) && os.Getenv("CI") != "true" {
-		t.Skip(s.err)
+	if errors.Is(s.err, errMissing) {
+		testmain.Need(t, s.err)
 	}
 	require.NoError(t, s.err)
 	return s.dsn(s)

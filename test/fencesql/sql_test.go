@@ -69,9 +69,7 @@ func TestSQL(t *testing.T) {
 }
 
 func TestSQLAtEveryIsolation(t *testing.T) {
-	if testmain.Short(t) {
-		t.Skip("takes 10 s: make test-all")
-	}
+	testmain.Long(t)
 	on(t, every()[len(usual()):], func(t *testing.T, d database) {
 		fencetest.Run(t, func(t *testing.T) fencetest.Resource { return openGated(t, d) })
 	})

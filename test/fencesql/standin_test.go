@@ -7,7 +7,6 @@ import (
 	"database/sql"
 	"errors"
 	"log/slog"
-	"os"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -40,12 +39,7 @@ func (s afterSale) Sell(ctx context.Context, t standin.Turn, left int64) error {
 // and both locks had a part in it.
 func TestTheDatabaseTakesOver(t *testing.T) {
 	testmain.Long(t)
-	if _, err := redisproc.Find(); err != nil {
-		if os.Getenv("CI") == "true" {
-			t.Fatal(err)
-		}
-		t.Skip(err)
-	}
+	testmain.NeedRedis(t)
 	on(t, usual()[:2], func(t *testing.T, d database) {
 		const stock, buyers, before = 30, 60, 10
 		store := standin.SQL{DB: connect(t, d.driver, d.dsn(t))}

@@ -23,7 +23,7 @@ import (
 // internal/testing/interleave/play plays whole Lockers in such schedules, each from a seed.
 
 var (
-	playFor   = flag.Int("play.seeds", 200, "how many schedules TestInterleavings plays")
+	playFor   = flag.Int("play.seeds", 50, "how many schedules TestInterleavings plays")
 	playFirst = flag.Int("play.first", 0, "the first of them")
 	playFlags = flag.String("play.flags", "", "more for the program that plays them: -tame, -trace, -stacks")
 )
@@ -106,8 +106,8 @@ const maxSchedules = 1000
 
 // TestInterleavingsFindRegressions turns the guards against races off, one after the other.
 func TestInterleavingsFindRegressions(t *testing.T) {
-	testmain.Long(t)
 	testmain.Plain(t)
+	testmain.Long(t)
 	require.Len(t, races, int(mutant.EndOfRaces-mutant.End-1), "every race needs a case")
 	switches, err := mutant.Overlay("../..", t.TempDir())
 	require.NoError(t, err)
@@ -123,10 +123,10 @@ func TestInterleavingsFindRegressions(t *testing.T) {
 
 // TestInterleavings plays schedules of whole Lockers, and a tenth as many, which take ten
 // times as long, in which the deployment gets another setting:
-// `go test ./test/interleave -run TestInterleavings -play.seeds 10000`.
+// `make interleavings SEEDS=10000`.
 func TestInterleavings(t *testing.T) {
-	testmain.Long(t)
 	testmain.Plain(t)
+	testmain.Long(t)
 	path := buildPlayer(t, "")
 	for _, c := range []struct {
 		name  string

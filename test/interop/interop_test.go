@@ -6,8 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
-	"os/exec"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -17,6 +15,7 @@ import (
 	rsredis "github.com/go-redsync/redsync/v4/redis"
 	"github.com/go-redsync/redsync/v4/redis/goredis/v9"
 	"github.com/redis/go-redis/v9"
+
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
@@ -35,12 +34,7 @@ type both struct {
 
 func newBoth(t *testing.T, n int) *both {
 	t.Helper()
-	if _, err := exec.LookPath("redis-server"); err != nil {
-		if os.Getenv("CI") == "true" {
-			t.Fatal("no redis-server in PATH")
-		}
-		t.Skip("no redis-server in PATH")
-	}
+	testmain.NeedRedis(t)
 	b := &both{}
 	var nodes []redlock.Node
 	var pools []rsredis.Pool

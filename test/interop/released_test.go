@@ -2,7 +2,6 @@ package interop
 
 import (
 	"bufio"
-	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -22,16 +21,14 @@ const renewingCommit = "2cf286d"
 // buildHolder builds testdata/holder with the library of renewingCommit.
 func buildHolder(t *testing.T) (program string) {
 	t.Helper()
-	if err := exec.CommandContext(t.Context(), "git", "cat-file", "-e", renewingCommit+"^{commit}").Run(); err != nil {
-		t.Skipf("commit %s is not in this checkout (git fetch --unshallow): %v", renewingCommit, err)
-	}
+	testmain.NeedCommit(t, renewingCommit)
 	tree := t.TempDir()
 	program = filepath.Join(tree, "released")
 	require.NoError(t, os.CopyFS(filepath.Join(tree, "holder"), os.DirFS("testdata/holder")))
 	for _, args := range [][]string{
 		{"git", "-C", "../..", "archive", "-o", filepath.Join(tree, "tree.tar"), renewingCommit},
 		{"tar", "-C", tree, "-xf", filepath.Join(tree, "tree.tar")},
-		{"go", "-C", tree, "build", fmt.Sprint("-race=", testmain.Race()), "-buildvcs=false", "-gcflags=github.com/redlock-go/...=-N -l -dwarf=false", "-o", program, "./holder"},
+		{"go", "-C", tree, "build", "-buildvcs=false", "-gcflags=github.com/redlock-go/...=-N -l -dwarf=false", "-o", program, "./holder"},
 	} {
 		out, err := exec.CommandContext(t.Context(), args[0], args[1:]...).CombinedOutput()
 		require.NoError(t, err, "%s", out)

@@ -6,11 +6,13 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 // startRedis starts an empty server that ends with the test.
 func startRedis(t *testing.T) string {
 	t.Helper()
+	testmain.NeedRedis(t)
 	s, err := redisproc.Start(t.Context(), redisproc.Options{})
 	if err != nil {
 		t.Fatal(err)

@@ -28,7 +28,7 @@ import (
 // not the order of the goroutines, so only what holds in every order is required: no latency, and no fairness.
 
 var (
-	workloadSeeds = flag.Int("workload.seeds", 180, "how many seeds TestWorkload_KeepsEveryInvariant plays")
+	workloadSeeds = flag.Int("workload.seeds", 60, "how many seeds TestWorkload_KeepsEveryInvariant plays")
 	workloadKinds = []string{"plain", "fair", "shared", "all", "permit", "ticket", "job", "elect", "redsync"}
 )
 

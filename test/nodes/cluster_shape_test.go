@@ -339,9 +339,7 @@ func (o operator) addMaster() {
 func TestClusterGrowsAndShrinks(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
-	if _, err := exec.LookPath("redis-cli"); err != nil {
-		t.Skip(err)
-	}
+	testmain.NeedProgram(t, "redis-cli")
 	c := locktest.StartCluster(t, 3, 0, staysMaster...)
 	o := operator{t, c}
 	connect := func() *redlock.Locker {

@@ -34,22 +34,17 @@ func runIn(t *testing.T, dir, program string, args ...string) {
 	require.NoError(t, err, "%s %v: %s", program, args, out)
 }
 
-// raceFlag builds a program as this test was built, so that the dependencies are compiled already.
-func raceFlag() string { return fmt.Sprint("-race=", testmain.Race()) }
-
 // buildReleased builds a main package of releasedCommit. testdata/client is there as ./client.
 func buildReleased(t *testing.T, pkg string) (program string) {
 	t.Helper()
-	if err := exec.CommandContext(t.Context(), "git", "cat-file", "-e", releasedCommit+"^{commit}").Run(); err != nil {
-		t.Skipf("commit %s is not in this checkout (git fetch --unshallow): %v", releasedCommit, err)
-	}
+	testmain.NeedCommit(t, releasedCommit)
 	tree, bin := t.TempDir(), t.TempDir()
 	runIn(t, "../..", "git", "archive", "-o", filepath.Join(bin, "tree.tar"), releasedCommit)
 	runIn(t, tree, "tar", "-xf", filepath.Join(bin, "tree.tar"))
 	require.NoError(t, os.CopyFS(filepath.Join(tree, "client"), os.DirFS("testdata/client")))
 	program = filepath.Join(bin, "released")
 	// The temporary folder is in no cache, so its packages are compiled on every run, and without optimization.
-	runIn(t, tree, "go", "build", raceFlag(), "-buildvcs=false", "-ldflags=-w", "-gcflags=github.com/redlock-go/...=-N -l -dwarf=false", "-o", program, pkg)
+	runIn(t, tree, "go", "build", "-buildvcs=false", "-ldflags=-w", "-gcflags=github.com/redlock-go/...=-N -l -dwarf=false", "-o", program, pkg)
 	return program
 }
 
@@ -57,7 +52,7 @@ func buildReleased(t *testing.T, pkg string) (program string) {
 func buildClients(t *testing.T) (released, present string) {
 	t.Helper()
 	released, present = buildReleased(t, "./client"), filepath.Join(t.TempDir(), "present")
-	runIn(t, ".", "go", "build", raceFlag(), "-buildvcs=false", "-ldflags=-w", "-o", present, "./testdata/client")
+	runIn(t, ".", "env", testmain.BuildFlags(), "go", "build", "-buildvcs=false", "-ldflags=-w", "-o", present, "./testdata/client")
 	return released, present
 }
 

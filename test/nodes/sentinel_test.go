@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
-	"os"
 	"strconv"
 	"strings"
 	"sync"
@@ -245,12 +244,7 @@ func (s *oldSide) cut() {
 // splitGroup is a group whose first master stands behind a proxy.
 func splitGroup(t *testing.T, args ...string) (*redisproc.Group, *faultproxy.Proxy) {
 	t.Helper()
-	if _, err := redisproc.Find(); err != nil {
-		if os.Getenv("CI") == "true" {
-			t.Fatal(err)
-		}
-		t.Skip(err)
-	}
+	testmain.NeedRedis(t)
 	var p *faultproxy.Proxy
 	g, err := redisproc.StartGroupBehind(context.Background(), "main", 1, 3, func(server string) (string, error) {
 		if p != nil {
@@ -360,9 +354,7 @@ func TestSentinelWithoutMinReplicas(t *testing.T) {
 // An old master on real servers: it was frozen, not restarted, and is the only one left when
 // its successor is lost. Its sentinels name it again before they have told it to step down.
 func TestAFrozenMasterIsNamedAgain(t *testing.T) {
-	if testmain.Short(t) {
-		t.Skip("takes 45 s: make test-all")
-	}
+	testmain.Long(t)
 	t.Parallel()
 	g := locktest.StartGroup(t)
 	nodes := []redlock.Node{locktest.GroupNode(g)}

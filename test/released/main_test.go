@@ -72,10 +72,8 @@ func (g *gate) build(t *testing.T) {
 func goCommand(t *testing.T, dir, verb string, args ...string) string {
 	t.Helper()
 	env := os.Environ()
-	if absolute(t, dir) == absolute(t, *source) {
-		env = append(env, "GOFLAGS=")
-	} else if testmain.Race() {
-		args = append([]string{"-race"}, args...)
+	if absolute(t, dir) != absolute(t, *source) {
+		env = append(env, testmain.BuildFlags())
 	}
 	var stderr strings.Builder
 	cmd := exec.CommandContext(t.Context(), "go", append([]string{verb, "-buildvcs=false"}, args...)...)

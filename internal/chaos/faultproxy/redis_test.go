@@ -2,7 +2,6 @@ package faultproxy
 
 import (
 	"net"
-	"os"
 	"strconv"
 	"strings"
 	"testing"
@@ -11,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 // command is a command in RESP.
@@ -24,12 +24,7 @@ func command(args ...string) string {
 
 // A real server, asked in its own protocol: what a lock client meets.
 func TestRealRedis(t *testing.T) {
-	if _, err := redisproc.Find(); err != nil {
-		if os.Getenv("CI") == "true" {
-			t.Fatal(err)
-		}
-		t.Skip(err)
-	}
+	testmain.NeedRedis(t)
 	s, err := redisproc.Start(t.Context(), redisproc.Options{})
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, s.Close()) })

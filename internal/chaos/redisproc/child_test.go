@@ -14,6 +14,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 func number(t *testing.T, s string) int {
@@ -41,14 +43,14 @@ func TestMissingFailsInCI(t *testing.T) {
 		out, err := cmd.CombinedOutput()
 		require.Equal(t, ci == "true", err != nil, "%s", out)
 		require.Contains(t, string(out), want)
-		require.Contains(t, string(out), "redis-server is not installed")
+		require.Contains(t, string(out), `"redis-server": executable file not found`)
 	}
 }
 
 // A server dies with the process that started it, even by SIGKILL, when there
 // is nobody left who could clean up.
 func TestDiesWithItsParent(t *testing.T) {
-	needRedis(t)
+	testmain.NeedRedis(t)
 	if runtime.GOOS != "linux" {
 		t.Skip("only Linux sends a signal when the parent dies")
 	}

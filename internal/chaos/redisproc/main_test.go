@@ -45,21 +45,10 @@ func child() {
 	_, _ = io.Copy(io.Discard, os.Stdin) // the test ends it, or ends itself
 }
 
-// needRedis skips where redis-server is missing; but not in CI.
-func needRedis(t *testing.T) {
-	t.Helper()
-	if _, err := Find(); err != nil {
-		if os.Getenv("CI") == "true" {
-			t.Fatal(err)
-		}
-		t.Skip(err)
-	}
-}
-
 // begin starts a server that ends with the test.
 func begin(t *testing.T, opt Options) *Server {
 	t.Helper()
-	needRedis(t)
+	testmain.NeedRedis(t)
 	s, err := Start(t.Context(), opt)
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, s.Close()) })

@@ -16,7 +16,7 @@ import (
 )
 
 func TestStartAndClose(t *testing.T) {
-	needRedis(t)
+	testmain.NeedRedis(t)
 	s, err := Start(t.Context(), Options{})
 	require.NoError(t, err)
 	pid := s.PID()
@@ -36,7 +36,7 @@ func TestStartAndClose(t *testing.T) {
 }
 
 func TestStartN(t *testing.T) {
-	needRedis(t)
+	testmain.NeedRedis(t)
 	all, err := StartN(t.Context(), 4, Options{})
 	require.NoError(t, err)
 	addrs, pids := map[string]bool{}, map[int]bool{}
@@ -60,7 +60,7 @@ func TestStartN(t *testing.T) {
 
 // One that cannot be started takes the others with it.
 func TestStartNEndsThoseThatStarted(t *testing.T) {
-	needRedis(t)
+	testmain.NeedRedis(t)
 	tmp := t.TempDir()
 	t.Setenv("TMPDIR", tmp)
 	socket := filepath.Join(t.TempDir(), "lock")
@@ -196,7 +196,7 @@ func TestConcurrently(t *testing.T) {
 }
 
 func TestErrorHasTheLog(t *testing.T) {
-	needRedis(t)
+	testmain.NeedRedis(t)
 	t.Setenv("TMPDIR", t.TempDir())
 	for name, c := range map[string]struct {
 		args []string
@@ -230,7 +230,7 @@ func TestPortTaken(t *testing.T) {
 }
 
 func TestStartTriesAnotherPort(t *testing.T) {
-	needRedis(t)
+	testmain.NeedRedis(t)
 	once := filepath.Join(t.TempDir(), "once")
 	wrapper(t, `if mkdir `+once+` 2>/dev/null; then echo "bind: `+portTaken+`"; exit 1; fi; exec "$REAL" "$@"`)
 	s := begin(t, Options{})
@@ -239,7 +239,7 @@ func TestStartTriesAnotherPort(t *testing.T) {
 }
 
 func TestStartEndsWithItsContext(t *testing.T) {
-	needRedis(t)
+	testmain.NeedRedis(t)
 	tmp := t.TempDir()
 	t.Setenv("TMPDIR", tmp)
 	pid := filepath.Join(t.TempDir(), "pid")

@@ -15,7 +15,7 @@ import (
 // all the time.
 func TestGroupBehindProxies(t *testing.T) {
 	testmain.Long(t)
-	needRedis(t)
+	testmain.NeedRedis(t)
 	var proxies []*faultproxy.Proxy
 	front := func(server string) (string, error) {
 		p, err := faultproxy.New(server)

@@ -6,6 +6,8 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 // offBy is how far a server's clock is before the machine's.
@@ -17,7 +19,7 @@ func offBy(t *testing.T, c *redis.Client) time.Duration {
 }
 
 func TestAClockOfItsOwn(t *testing.T) {
-	needRedis(t)
+	testmain.NeedRedis(t)
 	clocks, err := NewClocks(t.Context(), t.TempDir())
 	require.NoError(t, err, "the race detector needs a C compiler too")
 	clock, err := clocks.New()

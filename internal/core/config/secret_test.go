@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock/internal/core/config"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 func save(t *testing.T, path string, text []byte) {
@@ -118,9 +119,8 @@ func TestAPipeIsReadOnce(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, w.Close())
 	file := fmt.Sprint("/dev/fd/", r.Fd())
-	if _, err := os.Stat(file); err != nil {
-		t.Skip("no /dev/fd here")
-	}
+	_, err = os.Stat(file)
+	testmain.Need(t, err)
 	require.Equal(t, "piped", parseWith(t, config.NodePassword, file, "h").Server.Password)
 }
 

@@ -2,7 +2,6 @@ package redistest
 
 import (
 	"context"
-	"os"
 	"strings"
 	"testing"
 	"time"
@@ -12,6 +11,7 @@ import (
 
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
 	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 // Do runs calls as one batch, which has to pass. A call that is unfinished runs again, alone.
@@ -55,12 +55,7 @@ func Acquire(key, token string) backend.Call {
 // a failure.
 func Start(tb testing.TB, n int, opt redisproc.Options) []*redisproc.Server {
 	tb.Helper()
-	if _, err := redisproc.Find(); err != nil {
-		if os.Getenv("CI") == "true" {
-			tb.Fatal(err)
-		}
-		tb.Skip(err)
-	}
+	testmain.NeedRedis(tb)
 	servers, err := redisproc.StartN(context.Background(), n, opt)
 	require.NoError(tb, err)
 	tb.Cleanup(func() {

@@ -36,8 +36,8 @@ var pipelineScopes = map[string][]pipelineScope{
 }
 
 func TestSearchPipeline(t *testing.T) {
-	testmain.Long(t)
 	testmain.Plain(t)
+	testmain.Long(t)
 	require.Contains(t, pipelineScopes, *searchSize)
 	for _, scope := range pipelineScopes[*searchSize] {
 		start := time.Now()

@@ -29,8 +29,8 @@ var searchScopes = map[string][]searchScope{
 }
 
 func TestSearch(t *testing.T) {
-	testmain.Long(t)
 	testmain.Plain(t)
+	testmain.Long(t)
 	require.Contains(t, searchScopes, *searchSize)
 	for _, scope := range searchScopes[*searchSize] {
 		start := time.Now()

@@ -12,8 +12,8 @@ import (
 
 // TestSimulationBeyond breaks the assumptions: `go test ./internal/testing/simclient -run TestSimulationBeyond -sim.seeds 10000`.
 func TestSimulationBeyond(t *testing.T) {
-	testmain.Long(t)
 	testmain.Plain(t)
+	testmain.Long(t)
 	t.Parallel()
 	for i := range Limits {
 		if b := &Limits[i]; b.M == 0 { // TestMutants plays the others
@@ -25,8 +25,8 @@ func TestSimulationBeyond(t *testing.T) {
 // TestSimulationOneNodeBeyond: where two majorities meet in one node only, that
 // one is enough to break A2 or A4 of docs/design/safety.md.
 func TestSimulationOneNodeBeyond(t *testing.T) {
-	testmain.Long(t)
 	testmain.Plain(t)
+	testmain.Long(t)
 	t.Parallel()
 	for name, do := range map[string]func(g *Simulation, n int){
 		"a key deleted by hand on one node":   func(g *Simulation, n int) { g.Nodes[n].Delete("lock:x") },

@@ -19,7 +19,7 @@ func TestTicketsOfHours(t *testing.T) {
 	for _, event := range []string{
 		paused, crashed, deaf, cutOff, cancelled, "Ticket failed", "redeemed after a failed Redeem", "node restarts from a snapshot",
 	} {
-		require.True(t, counts[event] > 0 || testing.Short(), "never: %s", event)
+		require.True(t, counts[event] > 0 || testmain.Short(t), "never: %s", event)
 	}
 }
 

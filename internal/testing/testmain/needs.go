@@ -1,7 +1,9 @@
 package testmain
 
 import (
+	"fmt"
 	"os"
+	"os/exec"
 	"testing"
 )
 
@@ -15,5 +17,35 @@ func Need(tb testing.TB, err error) {
 		tb.Fatalf("%v (without CI=true this test is skipped)", err)
 	default:
 		tb.Skip(err)
+	}
+}
+
+// NeedProgram returns the path of a program, or ends the test as Need does.
+func NeedProgram(tb testing.TB, name string) (path string) {
+	tb.Helper()
+	path, err := exec.LookPath(name)
+	Need(tb, err)
+	return path
+}
+
+// NeedRedis ends a test as Need does if there is no redis-server to start.
+func NeedRedis(tb testing.TB) {
+	tb.Helper()
+	NeedProgram(tb, "redis-server")
+}
+
+// NeedCommand ends a test as Need does unless a shell command succeeds.
+func NeedCommand(tb testing.TB, command string) {
+	tb.Helper()
+	if out, err := exec.CommandContext(tb.Context(), "sh", "-c", command).CombinedOutput(); err != nil {
+		Need(tb, fmt.Errorf("needs %q: %w\n%s", command, err, out))
+	}
+}
+
+// NeedCommit ends a test as Need does unless the checkout's history has this commit.
+func NeedCommit(tb testing.TB, commit string) {
+	tb.Helper()
+	if err := exec.CommandContext(tb.Context(), "git", "cat-file", "-e", commit+"^{commit}").Run(); err != nil {
+		Need(tb, fmt.Errorf("commit %s is not in this checkout (git fetch --unshallow): %w", commit, err))
 	}
 }

@@ -2,11 +2,10 @@ package testmain
 
 import (
 	"flag"
+	"fmt"
 	"io"
 	"log/slog"
 	"os"
-	"runtime/debug"
-	"slices"
 	"sync"
 	"testing"
 
@@ -18,6 +17,10 @@ import (
 func Run(m *testing.M, options ...goleak.Option) {
 	if !flag.Parsed() {
 		flag.Parse()
+	}
+	if _, err := parseSize(os.Getenv(SizeVariable)); err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(2)
 	}
 	var said heldBack
 	var log io.Writer = &said
@@ -39,55 +42,6 @@ func (m marked) Write(line []byte) (int, error) {
 		return 0, err
 	}
 	return len(line), nil
-}
-
-// Long skips a test that make test has no time for, which make test-all runs.
-func Long(t testing.TB) {
-	t.Helper()
-	if testing.Short() {
-		t.Skip("long: make test-all runs it")
-	}
-}
-
-// Plainly marks, in the output of go test -json, what is to run without the race detector.
-const Plainly = "plainly"
-
-// Plain has a test of make test-all run without the race detector, which slows it down tenfold and
-// has nothing to find where each run has one goroutine, as in the simulator. make test has its part with it.
-// Such a test gets the time that others leave, so it must not depend on a real clock.
-func Plain(t testing.TB) {
-	t.Helper()
-	if !testing.Short() && Race() {
-		t.Attr(Plainly, "")
-		t.Skip("long: make test-all runs it without the race detector")
-	}
-}
-
-// Race says that this program was built with the race detector.
-func Race() bool {
-	info, ok := debug.ReadBuildInfo()
-	return ok && slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"})
-}
-
-// Shortened marks, in the output of go test -json, what make test does a part of.
-const Shortened = "shortened"
-
-// Short says that make test runs, which has time for a part of this test.
-func Short(t testing.TB) bool {
-	t.Helper()
-	if testing.Short() {
-		t.Attr(Shortened, "make test-all does all of it")
-	}
-	return testing.Short()
-}
-
-// Share is how many of a test's n rounds make test has time for: one in ten, and one at least.
-func Share(t testing.TB, n int) int {
-	t.Helper()
-	if Short(t) {
-		return max(n/10, 1)
-	}
-	return n
 }
 
 // run is a run whose log waits for its outcome.

@@ -23,6 +23,7 @@ import (
 func TestMain(m *testing.M) { testmain.Run(m) }
 
 func TestAnswers(t *testing.T) {
+	testmain.NeedRedis(t)
 	server, err := redisproc.Start(t.Context(), redisproc.Options{})
 	require.NoError(t, err)
 	defer server.Close()
@@ -45,6 +46,7 @@ func TestAnswers(t *testing.T) {
 
 // Who comes from redsync has no key prefix, and often one Redis for everything.
 func TestAnswersBesideLocksWithoutAPrefix(t *testing.T) {
+	testmain.NeedRedis(t)
 	server, err := redisproc.Start(t.Context(), redisproc.Options{})
 	require.NoError(t, err)
 	defer server.Close()
@@ -65,6 +67,7 @@ func TestAnswersBesideLocksWithoutAPrefix(t *testing.T) {
 }
 
 func newClient(t *testing.T) *redis.Client {
+	testmain.NeedRedis(t)
 	server, err := redisproc.Start(t.Context(), redisproc.Options{})
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = server.Close() })
@@ -104,6 +107,7 @@ func TestLimits(t *testing.T) { playLimits(t, newClient(t)) }
 
 func TestLimitsOnACluster(t *testing.T) {
 	testmain.Long(t)
+	testmain.NeedRedis(t)
 	cluster, err := redisproc.StartCluster(t.Context(), 3, 0)
 	require.NoError(t, err)
 	defer cluster.Close()

@@ -4,7 +4,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -42,22 +41,22 @@ func TestMakeKnowsTheModules(t *testing.T) {
 	}
 }
 
-func TestLongJobsArePackagesWithTheSlowestFirst(t *testing.T) {
+func TestEachPackageIsOneJobWithTheSlowFirst(t *testing.T) {
 	t.Chdir("../..")
-	const root = "github.com/redlock-go/redlock"
-	modules := []string{".", "bench", slowestModule}
-	left := map[string]bool{root + "/test/lock": true, root + "/test/nodes": true, root + "/chaos_test": true}
-	for name, c := range map[string]struct {
-		left  map[string]bool
-		short bool
-		want  []job
-	}{
-		"long":           {left, false, []job{{slowestModule, []string{root + "/chaos_test"}}, {".", []string{root + "/test/lock"}}, {".", []string{root + "/test/nodes"}}}},
-		"short":          {nil, true, []job{{".", []string{"./..."}}, {"bench", []string{"./..."}}, {slowestModule, []string{"./..."}}}},
-		"short and left": {left, true, []job{{".", []string{root + "/test/lock", root + "/test/nodes"}}, {slowestModule, []string{root + "/chaos_test"}}}},
-	} {
-		if got, err := planJobs(modules, c.left, c.short); err != nil || !reflect.DeepEqual(got, c.want) {
-			t.Errorf("%s: jobs %v, %v, want %v", name, got, err, c.want)
+	jobs, err := planJobs()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !slices.Equal(jobs[:len(slowJobs)], slowJobs) {
+		t.Errorf("jobs %v, want %v first", jobs, slowJobs)
+	}
+	planned := make(map[job]int)
+	for _, j := range jobs {
+		planned[j]++
+	}
+	for _, j := range slices.Concat(slowJobs, newerClientJobs, []job{{".", rootPath}, {"plugs/cronlock", rootPath + "/plugs/cronlock"}}) {
+		if planned[j] != 1 {
+			t.Errorf("%v is planned %d times", j, planned[j])
 		}
 	}
 }
