@@ -93,6 +93,29 @@ func (v *Voter) Submit(c *Call, now clock.Moment, inline bool) {
 	v.notifyNeedsSeal()
 }
 
+// SubmitAll queues several calls before it wakes the pipeline. A near node has one batch in flight at a time, so a
+// batch that began after the first call would cost the others a second round trip.
+func (v *Voter) SubmitAll(calls []Call, now clock.Moment) {
+	if v.buckets != nil {
+		for i := range calls {
+			v.buckets.submit(&calls[i], now, false)
+		}
+		return
+	}
+	claimed := false
+	for i := range calls {
+		a, drives, _ := v.enqueue(&calls[i], now, false)
+		if a != nil {
+			deliver(&calls[i], a)
+		}
+		claimed = claimed || drives
+	}
+	if claimed {
+		v.kick <- struct{}{}
+	}
+	v.notifyNeedsSeal()
+}
+
 // enqueue submits c to the pipeline. a is the answer if c was rejected immediately. drives reports whether the caller
 // has claimed the pipeline, and here whether it may drive the pipeline in its own goroutine.
 func (v *Voter) enqueue(c *Call, now clock.Moment, inline bool) (a *Answer, drives, here bool) {

@@ -39,9 +39,11 @@ func (ls *Lines[L, W]) sendPoll(li *line[L, W], p *Poll) {
 		reads := li.entry.ReadPermits(func(routingKey string) int { return v.ForKey(routingKey).Config().SealIndex })
 		g := &viewBuilder{kind: li.Kind, calls: slices.Concat(common, reads), voter: v}
 		g.pending, g.done = len(g.calls), func(view *View) { ls.handleView(li, p.Seq, i, view, own) }
-		for k := range g.calls {
-			v.Submit(&node.Call{Op: g.calls[k].Op, Seq: uint32(k), Own: &g.calls[k].Call, Sink: g}, now, false) // #nosec G115 -- at most 256
+		calls := make([]node.Call, len(g.calls))
+		for k := range calls {
+			calls[k] = node.Call{Op: g.calls[k].Op, Seq: uint32(k), Own: &g.calls[k].Call, Sink: g} // #nosec G115 -- at most 256
 		}
+		v.SubmitAll(calls, now)
 	}
 }
 
