@@ -73,10 +73,13 @@ type exitError int
 
 func (e exitError) Error() string { return fmt.Sprintf("exit code %d", int(e)) }
 
+// silenceRedis turns off the log of go-redis, once: before 9.23 its logger is a variable without a lock.
+var silenceRedis = sync.OnceFunc(func() { redis.SetLogger(noLog{}) })
+
 // Run runs a command line and returns its exit code. args excludes the program's name, and environ has the form that
 // os.Environ returns.
 func Run(ctx context.Context, args, environ []string, stdin io.Reader, stdout, stderr io.Writer) (code int) {
-	redis.SetLogger(noLog{})
+	silenceRedis()
 	if chaos.ChildMain() || supervise.Watchdog(args) {
 		return exitOK
 	}

@@ -42,6 +42,7 @@ func TestMain(m *testing.M) {
 			signal.Notify(make(chan os.Signal, 1), s)
 		}
 	}
+	silenceRedis() // before any test has a client that reads the logger
 	testmain.Run(m)
 }
 
