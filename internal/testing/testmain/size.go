@@ -1,6 +1,7 @@
 package testmain
 
 import (
+	"flag"
 	"fmt"
 	"os"
 	"runtime/debug"
@@ -23,7 +24,13 @@ const (
 	soak              // make soak
 )
 
-func parseSize(text string) (size, error) {
+// requestedSize reads SizeVariable. Without it, -run is a request too: whoever names a test wants it to run,
+// and would read a skip as a pass.
+func requestedSize() (size, error) {
+	text := os.Getenv(SizeVariable)
+	if text == "" && flag.Lookup("test.run").Value.String() != "" {
+		return long, nil
+	}
 	switch text {
 	case "", "quick":
 		return quick, nil
@@ -40,7 +47,7 @@ var deferred sync.Map
 
 func sizeOf(tb testing.TB) size {
 	tb.Helper()
-	asked, err := parseSize(os.Getenv(SizeVariable))
+	asked, err := requestedSize()
 	if err != nil {
 		tb.Fatal(err)
 	}
@@ -52,7 +59,7 @@ func sizeOf(tb testing.TB) size {
 }
 
 // LongReason is what a test says when Long skips it.
-const LongReason = "long: run it with " + SizeVariable + "=long, or make test-all"
+const LongReason = "long: run it with -run, " + SizeVariable + "=long or make test-all"
 
 // Long skips a test unless long tests were requested.
 func Long(tb testing.TB) {
@@ -72,15 +79,6 @@ func Short(tb testing.TB) bool {
 func Share(tb testing.TB, n int) int {
 	tb.Helper()
 	return [...]int{quick: max(n/10, 1), long: n, soak: 5 * n}[sizeOf(tb)]
-}
-
-// Soak chooses a number of rounds or a duration: more in a soak, and else usual.
-func Soak[T ~int | ~int64 | ~uint64](tb testing.TB, usual, more T) T {
-	tb.Helper()
-	if sizeOf(tb) == soak {
-		return more
-	}
-	return usual
 }
 
 // Plainly marks, in the output of go test -json, a test that is to run again without the race detector.

@@ -18,29 +18,35 @@ func (r *recorder) Fatal(...any)          { r.ended = "failed" }
 func (r *recorder) Fatalf(string, ...any) { r.ended = "failed" }
 func (r *recorder) Attr(key, _ string)    { r.attr = key }
 
+func setFlag(t *testing.T, name, value string) {
+	before := flag.Lookup(name).Value.String()
+	require.NoError(t, flag.Set(name, value))
+	t.Cleanup(func() { require.NoError(t, flag.Set(name, before)) })
+}
+
 func request(t *testing.T, size, short string) *recorder {
 	t.Setenv(SizeVariable, size)
-	before := flag.Lookup("test.short").Value.String()
-	require.NoError(t, flag.Set("test.short", short))
-	t.Cleanup(func() { require.NoError(t, flag.Set("test.short", before)) })
+	setFlag(t, "test.short", short)
 	return &recorder{TB: t}
 }
 
 func TestLongTestsRunOnRequest(t *testing.T) {
 	for _, c := range []struct {
-		size, short, ended string
-		share, soak        int
+		size, short, run, ended string
+		share                   int
 	}{
-		{"", "false", "skipped", 10, 1},
-		{"long", "false", "", 100, 1},
-		{"soak", "false", "", 500, 2},
-		{"long", "true", "skipped", 10, 1},
+		{"", "false", "", "skipped", 10},
+		{"", "false", "TestX", "", 100},
+		{"quick", "false", "TestX", "skipped", 10},
+		{"long", "false", "", "", 100},
+		{"soak", "false", "TestX", "", 500},
+		{"long", "true", "TestX", "skipped", 10},
 	} {
+		setFlag(t, "test.run", c.run)
 		r := request(t, c.size, c.short)
 		Long(r)
 		require.Equal(t, c.ended, r.ended, c)
 		require.Equal(t, c.share, Share(r, 100), c)
-		require.Equal(t, c.soak, Soak(r, 1, 2), c)
 	}
 }
 

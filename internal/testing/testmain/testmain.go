@@ -18,7 +18,7 @@ func Run(m *testing.M, options ...goleak.Option) {
 	if !flag.Parsed() {
 		flag.Parse()
 	}
-	if _, err := parseSize(os.Getenv(SizeVariable)); err != nil {
+	if _, err := requestedSize(); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(2)
 	}
