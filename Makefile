@@ -53,7 +53,7 @@ export RACEFLAGS := -race '-gcflags=all=-dwarf=false -l' -gcflags=std=-dwarf=fal
 test test-all test-tools servers race flakes chaos cover sim model model-long interleavings mutants vet golangci actionlint: export GOGC ?= 400
 
 # Long tests run on request; see internal/testing/testmain.
-test-all chaos cover sim model model-long interleavings mutants: export TEST_SIZE ?= long
+test-all chaos cover: export TEST_SIZE ?= long
 
 # Spin and the search of the Go code, side by side.
 search = log=$$(mktemp); trap 'rm -f "$$log"' EXIT; status=0; \
@@ -82,11 +82,20 @@ demo: ## the limited sale on five in-memory nodes, without and with the lock
 
 .PHONY: test
 test: redis ## the quick tests of the root module, with real servers
-	@go run ./.ci/gotest $(TESTFLAGS)
+	@go run ./.ci/gotest -p $$(($$(getconf _NPROCESSORS_ONLN) + 1)) $(TESTFLAGS) # one more than there are cores, since tests wait
 
 .PHONY: test-all
 test-all: cc redis databases image-if-engine ## every module with the race detector, and the long tests: failovers, containers, mutants
 	@go run ./.ci/gotest -all $(RACEFLAGS) $(TESTFLAGS)
+
+.PHONY: soak
+soak: ## what is too long for the gate: five times the rounds, many seeds, larger models (FIRSTSEED)
+	@status=0; \
+	$(MAKE) test-all TEST_SIZE=soak TESTFLAGS='$(TESTFLAGS) -timeout 2h' || status=1; \
+	$(MAKE) sim || status=1; \
+	$(MAKE) interleavings SEEDS=200 || status=1; \
+	$(MAKE) model-long || status=1; \
+	exit $$status
 
 .PHONY: test-tools
 test-tools: ## the tests of the programs in .ci
@@ -149,10 +158,14 @@ vet: ## go vet in every module
 	@failed=; $(foreach m,$(MODULES),echo "== go -C $(m) vet ./..."; go -C $(m) vet ./... || failed+=" $(m)";) \
 	if [ -n "$$failed" ]; then echo "make vet: failed in:$$failed" >&2; exit 1; fi
 
+# One run in a temporary workspace, because a run for each module analyses all dependencies again.
+# With RACEFLAGS and the root's go-redis it reads what make test-all compiles.
 .PHONY: golangci
-golangci: cc $(GOLANGCI) # with RACEFLAGS it reads what make test-all compiles
-	@failed=; $(foreach m,$(MODULES),echo "== golangci-lint in $(m)"; (cd $(m) && GOFLAGS="$$(go env GOFLAGS) $$RACEFLAGS" $(GOLANGCI) run ./...) || failed+=" $(m)";) \
-	if [ -n "$$failed" ]; then echo "make lint: golangci-lint failed in:$$failed" >&2; exit 1; fi
+golangci: cc $(GOLANGCI)
+	@client=$$(go list -m -f '{{.Path}}={{.Path}}@{{.Version}}' github.com/redis/go-redis/v9); \
+	work=$$(mktemp -d); trap 'rm -rf "$$work"' EXIT; export GOWORK=$$work/go.work; \
+	go work init $(abspath $(MODULES)); go work edit -replace "$$client"; \
+	GOFLAGS="$$(go env GOFLAGS) $$RACEFLAGS" $(GOLANGCI) run $(MODULES:%=./%/...)
 
 # Without shellcheck and pyflakes, so that the result does not depend on what is installed.
 .PHONY: actionlint

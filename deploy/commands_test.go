@@ -72,6 +72,7 @@ func read(t *testing.T, file string) string {
 // What the files for cron and systemd call works as it stands there: one host runs the job, and one that
 // finds the name taken says nothing, so cron has no mail to send.
 func TestCommandsInTheFiles(t *testing.T) {
+	testmain.Long(t)
 	h := newHost(t)
 	lines := regexp.MustCompile(`(?m)^[*\d/]+ [*\d]+ \* \* \* root (.*)$`).FindAllStringSubmatch(read(t, "cron/redlock.cron"), -1)
 	require.Len(t, lines, 2)

@@ -165,6 +165,7 @@ func (b *bothLanguages) excludeEachOther(name string) {
 }
 
 func TestPythonAndGoExcludeEachOther(t *testing.T) {
+	testmain.Long(t)
 	t.Run("one node", func(t *testing.T) { startBoth(t, 1).excludeEachOther("a") })
 	t.Run("three nodes", func(t *testing.T) {
 		b := startBoth(t, 3)
@@ -242,6 +243,7 @@ func (b *bothLanguages) waitsFor(l *redlock.Locker, name string) <-chan *redlock
 }
 
 func TestWhatPythonLoses(t *testing.T) {
+	testmain.Long(t)
 	t.Run("quarantine", func(t *testing.T) {
 		b := startBoth(t, 1)
 		lease := b.hold("inv", redlock.WithoutRenewal())
@@ -333,6 +335,7 @@ var traps = map[string]func(t *testing.T, code string){
 }
 
 func TestTrapsOfOtherLanguages(t *testing.T) {
+	testmain.Long(t)
 	_, table, _ := strings.Cut(page(t, languagesPage), "\n### Common mistakes\n")
 	rows := regexp.MustCompile("(?m)^\\| ([^|`]*`([^`]+)`[^|]*?) \\|").FindAllStringSubmatch(table, -1)
 	require.Len(t, rows, len(traps))

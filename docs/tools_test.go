@@ -43,13 +43,13 @@ func checkout(t *testing.T) string {
 	return dir
 }
 
-// overlay returns a variable that makes Go build with some changes to a file.
+// overlay returns a flag that makes Go build with some changes to a file.
 func overlay(t *testing.T, file string, pairs ...string) string {
 	t.Helper()
 	dir := t.TempDir()
 	write(t, dir+"/source", changed(t, page(t, file), pairs...))
 	write(t, dir+"/overlay", fmt.Sprintf(`{"Replace": {%q: %q}}`, filepath.Join(checkout(t), file), dir+"/source"))
-	return "GOFLAGS=" + os.Getenv("GOFLAGS") + " -overlay=" + dir + "/overlay"
+	return "-overlay=" + dir + "/overlay"
 }
 
 // The lines that TestReadme and TestGettingStarted leave out put the command into the PATH.
@@ -82,13 +82,13 @@ func importing(like string, packages ...string) func(*testing.T, string) {
 }
 
 // release runs lines that make a release, and returns the folder that has it in bin/release. "All
-// systems" are one here, since each takes a build of the standard library. Without inlining that takes half the time.
+// systems" are one here, since each takes a build of the standard library. Without optimization that takes half the time.
 func release(t *testing.T, lines string) string {
 	t.Helper()
 	dir := t.TempDir()
-	flags := overlay(t, ".ci/release/main.go", `"bin/release"`, `os.Getenv("RELEASE_TO")`, `"GOFLAGS="`, `"GOFLAGS='-gcflags=all=-dwarf=false -l'"`,
+	flags := overlay(t, ".ci/release/main.go", `"bin/release"`, `os.Getenv("RELEASE_TO")`, `"GOFLAGS="`, `"GOFLAGS='-gcflags=all=-dwarf=false -l -N'"`,
 		"slices.Clone(targets)", "slices.Clone(targets[:1])")
-	sh(t, dir, "", offline+lines, flags, "RELEASE_TO="+dir+"/bin/release", "VERSION=v0.0.1", "SOURCE_DATE_EPOCH=1")
+	sh(t, dir, "", offline+lines, "GOFLAGS="+os.Getenv("GOFLAGS")+" "+flags, "RELEASE_TO="+dir+"/bin/release", "VERSION=v0.0.1", "SOURCE_DATE_EPOCH=1")
 	return dir
 }
 
@@ -124,5 +124,5 @@ func runCapacity(t *testing.T, lines string) {
 		"load: 5 * time.Second, leases: 5000, ttl: 3 * time.Second", "load: time.Second / 10, leases: 20, ttl: 10 * time.Second",
 		"redlock.WithTTL(c.ttl)", "redlock.WithTTL(c.ttl), redlock.WithNodeTimeout(c.ttl)",
 		"renewals == 0", "false") // none is due so soon; TestCapacity of the bench counts them
-	require.Contains(t, sh(t, t.TempDir(), "", offline+lines, flags), "so a core of Redis carries at most")
+	require.Contains(t, sh(t, t.TempDir(), "", offline+lines, testmain.BuildFlags()+" "+flags), "so a core of Redis carries at most")
 }

@@ -18,6 +18,8 @@ type job struct{ module, pattern string }
 var slowJobs = []job{
 	{"chaos_test", rootPath + "/chaos_test"},
 	{".", rootPath + "/test/interleave"},
+	{".", rootPath + "/internal/testing/search"},
+	{".", rootPath + "/internal/testing/simjobs"},
 	{".", rootPath + "/test/guards"},
 	{".", rootPath + "/test/nodes"},
 	{".", rootPath + "/docs"},

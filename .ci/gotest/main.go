@@ -30,6 +30,7 @@ func main() {
 }
 
 func run(args []string) error {
+	fmt.Println("compiling; with an empty build cache the first package ends after a minute or more")
 	if len(args) == 0 || args[0] != "-all" {
 		return runJobs([]job{{".", "./..."}}, args)
 	}
@@ -51,8 +52,9 @@ func compileShared(flags []string) {
 
 func isCompilerFlag(flag string) bool { return flag == "-race" || strings.HasPrefix(flag, "-gcflags=") }
 
-// jobsAtOnce lets one job compile, or work, while others wait for their servers.
-const jobsAtOnce = 3
+// jobsAtOnce lets one job compile, or work, while another waits for its servers. With three, two cores are no faster,
+// and tests miss their deadlines.
+const jobsAtOnce = 2
 
 func runJobs(jobs []job, flags []string) error {
 	times := io.Discard

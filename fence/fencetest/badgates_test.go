@@ -131,6 +131,7 @@ func (s *store) Refused(_ context.Context, key string, n uint64) error {
 }
 
 func TestASoundStorePasses(t *testing.T) {
+	testmain.Long(t)
 	Run(t, func(*testing.T) Resource { return newStore("") })
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock/internal/chaos/judge"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 // judged puts a history before the judge as a run does, in a profile that wants
@@ -57,6 +58,7 @@ func TestACondemnedHistoryIsKeptWithItsPage(t *testing.T) {
 // TestWhatWasNotJudgedIsNoAcquittal: porcupine gives up on a history with too
 // many orders, and then the run fails and is kept like any other that does.
 func TestWhatWasNotJudgedIsNoAcquittal(t *testing.T) {
+	testmain.Long(t)
 	var h judge.History
 	for i := range 40 { // granted in one call and over at once: any order is one
 		h = append(h, held("c", fmt.Sprint("t", i), 0, 100, 1))

@@ -80,6 +80,7 @@ func TestTheClockOfHistoriesIsThatOfLeases(t *testing.T) {
 }
 
 func TestAClientRecordsWhatItDoes(t *testing.T) {
+	testmain.Long(t)
 	testmain.NeedRedis(t)
 	server, err := redisproc.Start(t.Context(), redisproc.Options{})
 	require.NoError(t, err)

@@ -58,6 +58,7 @@ func TestBenchOnServersOfItsOwn(t *testing.T) {
 }
 
 func TestBenchRefuses(t *testing.T) {
+	testmain.Long(t)
 	for _, args := range [][]string{{}, {"--for", "1ms"}, {"--callers", "0"}, {"--self-hosted", "16"}} {
 		r := call(t, nil, append([]string{"bench"}, args...)...)
 		require.Equal(t, 64, r.code, "%q: %s", args, r.err)

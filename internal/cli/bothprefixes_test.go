@@ -12,6 +12,7 @@ import (
 )
 
 func TestAnEmptyPrefixExcludesTheClientsOfBothPrefixes(t *testing.T) {
+	testmain.Long(t)
 	t.Parallel()
 	f := prefixedFleet(t, "", "", "lock:")
 	for _, prefix := range []string{"", "lock:"} {

@@ -117,6 +117,7 @@ func TestTheZoneOfASchedule(t *testing.T) {
 
 // A nested run sees the outer tick without a warning, and is no job itself.
 func TestNestedRunInheritsNoSchedule(t *testing.T) {
+	testmain.Long(t)
 	t.Parallel()
 	f := longFleet(t)
 	schedule, last := daily()
@@ -128,6 +129,7 @@ func TestNestedRunInheritsNoSchedule(t *testing.T) {
 
 // The retry of a failed job does not read as a success.
 func TestSkipAfterAFailedRun(t *testing.T) {
+	testmain.Long(t)
 	t.Parallel()
 	f := longFleet(t)
 	retry := func(flags ...string) said { return f.job(t, "echo ran", append(flags, "--once-per", "12h")...) }
@@ -319,6 +321,7 @@ func TestReset(t *testing.T) {
 }
 
 func TestResetEndsACrashPause(t *testing.T) {
+	testmain.Long(t)
 	t.Parallel()
 	f := longFleet(t)
 	l := f.locker(t)

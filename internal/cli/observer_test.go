@@ -8,6 +8,8 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 // withoutTTLs is the fleet's environment on a host that has set neither the TTL nor the max TTL.
@@ -16,6 +18,7 @@ func (f *fleet) withoutTTLs(more ...string) []string {
 }
 
 func TestReadingCommandsTakeTheMaxTTLFromTheSeals(t *testing.T) {
+	testmain.Long(t)
 	for _, ttl := range []string{"1m", "5s"} { // on either side of the default
 		f := fleetOf(t, ttl, "2s")
 		require.Zero(t, run(t, f.env, "run", "--once-per", "1h", "job", "--", "true").code)

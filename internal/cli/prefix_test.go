@@ -15,6 +15,7 @@ import (
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
 	"github.com/redlock-go/redlock/internal/testing/redistest"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 // prefixedFleet has variable as its REDLOCK_PREFIX, and seals for the prefixes in sealed.
@@ -57,6 +58,7 @@ func (f *fleet) matching(t *testing.T, pattern string) (keys []string) {
 }
 
 func TestADoubtfulPrefixIsTheOneInUse(t *testing.T) {
+	testmain.Long(t)
 	t.Parallel()
 	for _, c := range []struct{ variable, sealed string }{{"", ""}, {"", "lock:"}, {"__LOCK__:", "__LOCK__:"}, {"shop$lock:", "shop$lock:"}, {"'a:'", "'a:'"}} {
 		f := prefixedFleet(t, c.variable, c.sealed)
@@ -73,6 +75,7 @@ func TestADoubtfulPrefixIsTheOneInUse(t *testing.T) {
 }
 
 func TestADoubtfulPrefixNeedsOnlyOneSeal(t *testing.T) {
+	testmain.Long(t)
 	t.Parallel()
 	for _, prefix := range []string{"", "__LOCK__:"} {
 		f := prefixedFleet(t, prefix, prefix)
@@ -135,6 +138,7 @@ func TestAPrefixThatTheACLForbidsIsNotInUse(t *testing.T) {
 }
 
 func TestFromEnvAsksTheSealsAboutADoubtfulPrefix(t *testing.T) {
+	testmain.Long(t)
 	for name, c := range map[string]struct {
 		variable     string
 		sealed       []string

@@ -126,6 +126,7 @@ func TestCLI04_ExitCodesPassThrough(t *testing.T) {
 // The command is done, and then no majority answers the release: its exit status
 // stands, and the user is told that the name is not free yet.
 func TestCLI04_AFailedReleaseIsANotice(t *testing.T) {
+	testmain.Long(t)
 	t.Parallel()
 	f := longFleet(t)
 	defer func() {

@@ -88,6 +88,7 @@ func TestTheCommandLeadsNoGroup(t *testing.T) {
 
 // A start script without exec dies of TERM at once, and its service does not.
 func TestTheLockOutlastsAServiceThatIsToldToStop(t *testing.T) {
+	testmain.Long(t)
 	t.Parallel()
 	f := longFleet(t)
 	for _, verb := range []string{"run", "elect"} {
@@ -101,6 +102,7 @@ func TestTheLockOutlastsAServiceThatIsToldToStop(t *testing.T) {
 }
 
 func TestTermSparesADaemonOfRunButNotOfElect(t *testing.T) {
+	testmain.Long(t)
 	t.Parallel()
 	f := longFleet(t)
 	for verb, spared := range map[string]bool{"run": true, "elect": false} {
@@ -131,6 +133,7 @@ func TestRunWithoutPathOrFiles(t *testing.T) {
 
 // A watchdog that somebody has stopped would pass no signal on, and end nothing.
 func TestAStoppedWatchdogIsWoken(t *testing.T) {
+	testmain.Long(t)
 	t.Parallel()
 	f := longFleet(t)
 	for name, wrapper := range map[string]string{"plain": "", "without /proc": withoutProc} {
@@ -165,6 +168,7 @@ func TestAStopThatEndsANewWatchdogIsNoFailureToStart(t *testing.T) {
 }
 
 func TestCtrlZAfterTheCommandStopsNothing(t *testing.T) {
+	testmain.Long(t)
 	t.Parallel()
 	cmd := process(t, longFleet(t).env, "run", "--all", "job", "--", script(t, "(while [ -e /proc/$$ ]; do sleep 0.01; done; echo 1; sleep 1) &"))
 	launched(t, cmd)
@@ -247,6 +251,7 @@ func needNamespaces(t *testing.T) {
 
 // The numbers in the /proc of another PID namespace are those of strangers.
 func TestRunWithoutAProcOfItsOwn(t *testing.T) {
+	testmain.Long(t)
 	t.Parallel()
 	needNamespaces(t)
 	f := longFleet(t)

@@ -100,7 +100,7 @@ func (a *Answer) replay(w http.ResponseWriter) {
 	maps.Copy(w.Header(), withoutCookies(a.Header))
 	w.Header().Set(ReplayedHeader, "true")
 	w.WriteHeader(a.Status)
-	_, _ = w.Write(a.Body) // a client that disconnected will retry
+	_, _ = w.Write(a.Body) //nolint:gosec // the handler's own response; a client that disconnected will retry
 }
 
 // withoutCookies returns a copy of header without Set-Cookie. A cookie may be a credential, and belongs to one client.

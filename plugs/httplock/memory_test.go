@@ -80,6 +80,7 @@ func TestOnlyMemoryWithLimitsHasTheDefaultLimitOfBytes(t *testing.T) {
 }
 
 func TestNewMemoryHasNoLimitOfKeys(t *testing.T) {
+	testmain.Plain(t)
 	testmain.Long(t)
 	m, answer := httplock.NewMemory(time.Hour), new(httplock.Answer)
 	for key := range httplock.DefaultLimitKeys {

@@ -73,7 +73,7 @@ func (r *recording) release() {
 	}
 	r.released = true
 	if len(r.body) > 0 {
-		_, _ = r.client.Write(r.body) // a client that disconnected will retry
+		_, _ = r.client.Write(r.body) //nolint:gosec // the handler's own response; a client that disconnected will retry
 	}
 }
 

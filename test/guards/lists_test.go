@@ -199,6 +199,7 @@ func scenarioLists(t *testing.T) (violation string) {
 }
 
 func TestSimulationLists(t *testing.T) {
+	testmain.Plain(t)
 	for i := range max(testmain.Share(t, *simclient.Seeds)/5, 1) {
 		seed := uint64(*simclient.FirstSeed + i)
 		violation, log := playLists(t, seed)

@@ -201,6 +201,7 @@ var (
 )
 
 func TestASplitVoteHasAWinner(t *testing.T) {
+	testmain.Plain(t)
 	playRows(t, map[string]meeting{
 		"two":                      {nodes: 3, callers: 2},
 		"three":                    {nodes: 3, callers: 3},
@@ -228,6 +229,7 @@ func TestASplitVoteHasAWinner(t *testing.T) {
 }
 
 func TestASplitVoteHasAWinnerAmongNewLockers(t *testing.T) {
+	testmain.Plain(t)
 	playRows(t, map[string]meeting{
 		"plain":                     {cold: true, nodes: 3, callers: 3},
 		"a node is down":            {cold: true, nodes: 3, callers: 5, down: 1},
@@ -242,6 +244,7 @@ func TestASplitVoteHasAWinnerAmongNewLockers(t *testing.T) {
 }
 
 func TestASplitVoteHasAWinnerForEveryKindOfCall(t *testing.T) {
+	testmain.Plain(t)
 	rows := make(map[string]meeting)
 	for kind, m := range map[string]meeting{
 		"plain":      {},
@@ -265,6 +268,7 @@ func TestASplitVoteHasAWinnerForEveryKindOfCall(t *testing.T) {
 
 // A split vote is settled in round trips, also where one of them takes most of the node timeout.
 func TestASplitVoteHasAWinnerAtADistance(t *testing.T) {
+	testmain.Plain(t)
 	const far = 200 * time.Millisecond
 	playRows(t, map[string]meeting{
 		"five nodes":        {nodes: 5, callers: 5, far: far},

@@ -54,7 +54,9 @@ func run(t *testing.T, source string, args ...string) string {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "main.go")
 	require.NoError(t, os.WriteFile(file, []byte(source), 0o600))
-	out, err := exec.CommandContext(t.Context(), "go", append([]string{"run", file}, args...)...).CombinedOutput()
+	cmd := exec.CommandContext(t.Context(), "go", append([]string{"run", file}, args...)...)
+	cmd.Env = append(os.Environ(), testmain.BuildFlags())
+	out, err := cmd.CombinedOutput()
 	require.NoError(t, err, "%s", out)
 	return string(out)
 }

@@ -28,7 +28,7 @@ func buildHolder(t *testing.T) (program string) {
 	for _, args := range [][]string{
 		{"git", "-C", "../..", "archive", "-o", filepath.Join(tree, "tree.tar"), renewingCommit},
 		{"tar", "-C", tree, "-xf", filepath.Join(tree, "tree.tar")},
-		{"go", "-C", tree, "build", "-buildvcs=false", "-gcflags=github.com/redlock-go/...=-N -l -dwarf=false", "-o", program, "./holder"},
+		{"env", testmain.BuildFlags(), "go", "-C", tree, "build", "-buildvcs=false", "-gcflags=github.com/redlock-go/...=-N -l -dwarf=false", "-o", program, "./holder"},
 	} {
 		out, err := exec.CommandContext(t.Context(), args[0], args[1:]...).CombinedOutput()
 		require.NoError(t, err, "%s", out)

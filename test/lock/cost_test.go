@@ -116,8 +116,8 @@ func TestCost_OfAGrantIsFlatAmongHundreds(t *testing.T) {
 }
 
 func TestCost_OfAGrantIsFlatAmongThousands(t *testing.T) {
-	testmain.Long(t)
 	testmain.Plain(t)
+	testmain.Long(t)
 	requireGrantsScale(t, 2000)
 }
 

@@ -58,7 +58,6 @@ func TestAcquireShared_AdmitsManyReadersOrOneWriter(t *testing.T) {
 
 // One of the servers dies meanwhile.
 func TestAcquireShared_AdmitsManyReadersOrOneWriter_OnRedis(t *testing.T) {
-	testmain.Long(t)
 	t.Parallel()
 	servers := startServers(t, 3)
 	all := servers.processes(t, 4, patient)
@@ -280,6 +279,7 @@ func TestAcquireShared_IsWokenWhenAWriterGivesUp(t *testing.T) {
 }
 
 func TestAcquireShared_TakesTurnsWithWriters(t *testing.T) {
+	testmain.Plain(t)
 	const hold = 100 * time.Millisecond
 	for name, c := range map[string]struct {
 		crowd, single kind

@@ -103,13 +103,13 @@ func TestClose_EndsACallDuringAClusterLookup(t *testing.T) {
 	for range testmain.Share(t, 20) { // several goroutines notice the end, in any order
 		synctest.Test(t, func(t *testing.T) {
 			f := locktest.NewFakeCluster(3, 3)
-			f.Delay(0, time.Hour)
+			f.Delay(0, 2*time.Minute)
 			l := locktest.OverFake(t, f.Votes(1), redlock.WithNodeTimeout(time.Minute))
 			ended := waitFor(t.Context(), l, "x")
 			synctest.Wait()
 			require.NoError(t, l.Close())
 			require.ErrorIs(t, <-ended, redlock.ErrClosed)
-			time.Sleep(time.Hour) // the fake's answer cannot be interrupted
+			time.Sleep(2 * time.Minute) // the fake's answer cannot be interrupted
 		})
 	}
 }

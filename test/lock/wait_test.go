@@ -176,6 +176,7 @@ func TestWithWait_IsOneRoundForZeroAndEndlessForForever(t *testing.T) {
 }
 
 func TestAcquire_KeepsNothingOfFailedRounds(t *testing.T) {
+	testmain.Plain(t)
 	testmain.Long(t)
 	inWorld(t, setup{nodes: 1}, func(t *testing.T, w *world) {
 		var polls atomic.Int64

@@ -482,7 +482,9 @@ func TestAcquire_StarvesNoProcess_OnRedis(t *testing.T) {
 					}
 					counts[i].Add(1)
 					inside.Add(-1)
-					assert.NoError(t, lease.Release(ctx))
+					if err := lease.Release(ctx); err != nil {
+						t.Error(err)
+					}
 					pause := time.NewTimer(5 * time.Millisecond)
 					<-pause.C
 				}

@@ -16,6 +16,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/nodeset"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 // Commands that meet each other: repeated late, run by two operators, or given other nodes than they began with.
@@ -106,6 +107,7 @@ func cuts(each func(pass locktest.Pass, servers string)) {
 
 // A change that was cut anywhere is finished by its repetition, also after any one node has restarted empty.
 func TestAChangeIsRepeated(t *testing.T) {
+	testmain.Long(t)
 	for name, c := range map[string]struct {
 		command func(*fleet) error
 		list    string

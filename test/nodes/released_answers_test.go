@@ -66,7 +66,7 @@ func (unwritable) Put(context.Context, string, *httplock.Answer) error { return 
 // Replicas of the last release and of this commit share one store of answers, and neither repeats the other's work.
 func TestTheReleasedStoreOfAnswers(t *testing.T) {
 	testmain.Long(t)
-	program := buildReleased(t, "./client/shop")
+	program := buildReleased(t, "shop")
 	client := redistest.Admin(t, redistest.Start(t, 1, redisproc.Options{})[0])
 	l, err := redlock.New([]redlock.Node{redlock.Client(client)}, redlock.WithNodeTimeout(2*time.Second))
 	require.NoError(t, err)

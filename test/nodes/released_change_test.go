@@ -206,7 +206,7 @@ func (c *mixedChange) play(d *twoVersions) {
 // released command finishes a move that this version began.
 func TestAChangeThatAnotherVersionBegan(t *testing.T) {
 	testmain.Long(t)
-	program, servers := buildReleased(t, "./cmd/redlock"), redistest.Start(t, 5, redisproc.Options{})
+	program, servers := buildReleased(t, "redlock"), redistest.Start(t, 5, redisproc.Options{})
 	var scenarios sync.WaitGroup
 	for name, change := range mixedChanges() {
 		scenarios.Go(func() { // all at once: most of the time passes in a quarantine

@@ -34,24 +34,48 @@ func runIn(t *testing.T, dir, program string, args ...string) {
 	require.NoError(t, err, "%s %v: %s", program, args, out)
 }
 
-// buildReleased builds a main package of releasedCommit. testdata/client is there as ./client.
-func buildReleased(t *testing.T, pkg string) (program string) {
+// releasedPrograms has the executables of releasedCommit by their names. They are built together and once, because
+// a temporary folder is in no cache.
+var releasedPrograms struct {
+	sync.Mutex
+	byName map[string][]byte
+}
+
+// buildReleased returns a program of releasedCommit: redlock, or client or shop of testdata.
+func buildReleased(t *testing.T, name string) (program string) {
 	t.Helper()
 	testmain.NeedCommit(t, releasedCommit)
+	releasedPrograms.Lock()
+	defer releasedPrograms.Unlock()
+	if releasedPrograms.byName == nil {
+		releasedPrograms.byName = compileReleased(t)
+	}
+	program = filepath.Join(t.TempDir(), "released")
+	testmain.WriteProgram(t, program, string(releasedPrograms.byName[name]))
+	return program
+}
+
+func compileReleased(t *testing.T) map[string][]byte {
+	t.Helper()
 	tree, bin := t.TempDir(), t.TempDir()
 	runIn(t, "../..", "git", "archive", "-o", filepath.Join(bin, "tree.tar"), releasedCommit)
 	runIn(t, tree, "tar", "-xf", filepath.Join(bin, "tree.tar"))
 	require.NoError(t, os.CopyFS(filepath.Join(tree, "client"), os.DirFS("testdata/client")))
-	program = filepath.Join(bin, "released")
-	// The temporary folder is in no cache, so its packages are compiled on every run, and without optimization.
-	runIn(t, tree, "go", "build", "-buildvcs=false", "-ldflags=-w", "-gcflags=github.com/redlock-go/...=-N -l -dwarf=false", "-o", program, pkg)
-	return program
+	runIn(t, tree, "env", testmain.BuildFlags(), "go", "build", "-buildvcs=false", "-ldflags=-w",
+		"-gcflags=github.com/redlock-go/...=-N -l -dwarf=false", "-o", bin, "./cmd/redlock", "./client/...")
+	programs := make(map[string][]byte)
+	for _, name := range []string{"redlock", "client", "shop"} {
+		var err error
+		programs[name], err = os.ReadFile(filepath.Join(bin, name))
+		require.NoError(t, err)
+	}
+	return programs
 }
 
 // buildClients builds testdata/client against the library of releasedCommit and against this one.
 func buildClients(t *testing.T) (released, present string) {
 	t.Helper()
-	released, present = buildReleased(t, "./client"), filepath.Join(t.TempDir(), "present")
+	released, present = buildReleased(t, "client"), filepath.Join(t.TempDir(), "present")
 	runIn(t, ".", "env", testmain.BuildFlags(), "go", "build", "-buildvcs=false", "-ldflags=-w", "-o", present, "./testdata/client")
 	return released, present
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/memnode"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 // This file is about nodes that answer later than the node timeout, and connections that are silently dropped.
@@ -54,6 +55,7 @@ func (d farDeployment) requireNoLocks(t *testing.T) {
 }
 
 func TestALeaseLivesThroughASlowMinute(t *testing.T) {
+	testmain.Long(t)
 	// Each function is called again and again, while every reply is slow.
 	for name, meanwhile := range map[string]func(t *testing.T, d farDeployment, l *redlock.Locker, lease *redlock.Lease){
 		"and nothing else happens": func(*testing.T, farDeployment, *redlock.Locker, *redlock.Lease) { time.Sleep(time.Minute) },
@@ -152,7 +154,12 @@ func TestAQuickHandshakeReplacesNoSlowConnection(t *testing.T) {
 
 // A second connection always answers its check first, and is no quicker with the renewal.
 func TestLeasesLiveWhileOnlyWritesAreSlow(t *testing.T) {
-	for _, n := range []int{1, 10, 50} {
+	testmain.Plain(t)
+	counts := []int{10, 1, 50}
+	if testmain.Short(t) {
+		counts = counts[:1]
+	}
+	for _, n := range counts {
 		for _, delay := range []time.Duration{400 * time.Millisecond, slowReply} {
 			t.Run(fmt.Sprint(n, " leases, ", delay), func(t *testing.T) {
 				eachKind(t, func(t *testing.T, d farDeployment) {

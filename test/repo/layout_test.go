@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 // These tests keep what a visitor sees first: the top level, the README and go doc.
@@ -58,6 +60,7 @@ func goCommand(t *testing.T, args ...string) string {
 
 // A declaration such as "var errX error = …" in the root makes go doc list constructors apart from their types.
 func TestGoDocShowsConstructorsWithTheirTypes(t *testing.T) {
+	testmain.Long(t)
 	locker := goCommand(t, "doc", ".", "Locker")
 	require.Contains(t, locker, "\nfunc New(")
 	require.Contains(t, locker, "\nfunc FromEnv(")
@@ -66,6 +69,7 @@ func TestGoDocShowsConstructorsWithTheirTypes(t *testing.T) {
 
 // The numbers of docs/design/guards.md are for maintainers, and say nothing to a reader of go doc.
 func TestGoDocCitesNoNumbers(t *testing.T) {
+	testmain.Long(t)
 	citation := regexp.MustCompile(`(?i:promise|hazard)s?[\s/]+[PH]\d+`)
 	for _, folder := range []string{".", "./election", "./fence", "./redlocktest", "./redsync", "./promredlock", "./plugs/httplock"} {
 		require.Empty(t, citation.FindAllString(goCommand(t, "doc", "-all", folder), -1), folder)

@@ -21,12 +21,12 @@ var pipelineScopes = map[string][]pipelineScope{
 	},
 	"gate": {
 		{attempts: 1, renewals: 1, ticks: 2, ttlTicks: 2, faults: 1},
-		{attempts: 1, renewals: 1, ticks: 1, ttlTicks: 1, faults: 2},
 		{attempts: 1, renewals: 2, ttlTicks: 1, faults: 2},
 		{attempts: 2, renewals: 2, ttlTicks: 1, faults: 1},
 		{attempts: 1, renewals: 1, ttlTicks: 1, faults: 2, noKill: true},
 	},
 	"long": {
+		{attempts: 1, renewals: 1, ticks: 1, ttlTicks: 1, faults: 2},
 		{attempts: 1, renewals: 2, ticks: 2, ttlTicks: 2, faults: 1},
 		{attempts: 2, renewals: 1, ticks: 1, ttlTicks: 1, faults: 1},
 		{attempts: 2, renewals: 1, ttlTicks: 1, faults: 2},

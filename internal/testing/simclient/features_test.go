@@ -7,11 +7,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock/internal/testing/sim"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 // TestSimulationVerbs plays runs of the other verbs:
 // `go test ./internal/testing/simclient -run TestSimulationVerbs -sim.seeds 100000`.
 func TestSimulationVerbs(t *testing.T) {
+	testmain.Long(t)
 	for _, c := range []struct {
 		verb, rare string
 		set        sim.Settings

@@ -1,0 +1,26 @@
+name: Soak
+
+on:
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  soak:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 180
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+          fetch-depth: 0 # a test builds the released client
+
+      # ci.yml explains the container's options.
+      - name: Run make soak in Debian, with the Go release of go.mod
+        run: |
+          release=$(sed -En 's/^go ([0-9]+\.[0-9]+).*/\1/p' go.mod)
+          docker run --rm --init --privileged --cgroupns host --volume /tmp \
+            --volume "$PWD:/src" --workdir /src "golang:$release-bookworm" .ci/run soak
