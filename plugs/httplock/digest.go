@@ -43,6 +43,9 @@ func digestMultipart(contentType string, body []byte, depth int) (sum string, ok
 	if err != nil || !strings.HasPrefix(kind, "multipart/") || depth == 0 {
 		return "", false
 	}
+	if !bytes.Contains(body, []byte("\n--"+params["boundary"]+"--")) { // the reader takes an end within headers for the last boundary
+		return "", false
+	}
 	parts := multipart.NewReader(bytes.NewReader(body), params["boundary"])
 	delete(params, "boundary")
 	sum = digest(mime.FormatMediaType(kind, params))

@@ -78,6 +78,7 @@ func TestARetryMayDifferOnlyInItsMultipartBoundaries(t *testing.T) {
 		"the same malformed body":   {upload{kind, "book"}, upload{kind, "book"}, 201},
 		"another malformed body":    {upload{kind, "book"}, upload{kind, "pen"}, 422},
 		"no last boundary":          {form("a", book), upload{kind, "--a\r\n" + book}, 422},
+		"an end within headers":     {form("a", book), upload{kind, "--a\r\n" + book + "\r\n--a\r\nA: 1\r\n"}, 422},
 		"each boundary as content":  {form("a", field("x", "1--a")), form("b", field("x", "1--b")), 422},
 		"other content":             {form("a", book, pen), form("b", pen, pen), 422},
 		"other nested content":      {nested("a", 2, book), nested("b", 2, pen), 422},

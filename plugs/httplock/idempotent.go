@@ -234,6 +234,15 @@ func (m *idempotent) serve(w *writer, r *http.Request, next http.Handler, c *cal
 		if !w.hasAnswered() {
 			return
 		}
+		if !returned && w.isStatusProposed() {
+			cause := recover()
+			if cause != nil {
+				defer panic(cause)
+			}
+			if err, _ := cause.(error); !errors.Is(err, http.ErrAbortHandler) {
+				return // gin's Recovery replaces the status by 500
+			}
+		}
 		w.commit()
 		// Once the context is cancelled, a 4xx may only be the handler's way of reporting the cancellation.
 		if !isFinal(w.status) || w.status >= http.StatusBadRequest && ctx.Err() != nil {

@@ -51,6 +51,12 @@ type writer struct {
 	refused   bool       // the middleware has answered instead, so later writes are dropped
 }
 
+// isStatusProposed reports whether gin has only noted the status, which a handler may set before it does its work.
+func (w *writer) isStatusProposed() bool {
+	gin, underGin := beneath[ginWriter](w.inner)
+	return underGin && !w.committed && gin.Size() < 0
+}
+
 // hasAnswered reports whether the handler has given a status.
 func (w *writer) hasAnswered() bool {
 	gin, underGin := beneath[ginWriter](w.inner)

@@ -279,6 +279,24 @@ func TestAGinHandlerThatEndsWithoutItsBodyLeavesAReceipt(t *testing.T) {
 	}
 }
 
+func TestAGinHandlerThatPanicsAfterProposingAStatusRunsAgain(t *testing.T) {
+	l, _ := redlocktest.NewLocker(t, 1, redlock.WithNodeTimeout(3*time.Second))
+	g, calls := gin.New(), 0
+	g.POST("/pay", gin.RecoveryWithWriter(io.Discard), forGin(httplock.Idempotent(l, httplock.NewMemory(time.Hour), ann)), func(c *gin.Context) {
+		c.Status(http.StatusCreated)
+		if calls++; calls == 1 {
+			panic("the database is down")
+		}
+	})
+	for _, want := range []int{http.StatusInternalServerError, http.StatusCreated, http.StatusCreated} {
+		answer, r := httptest.NewRecorder(), httptest.NewRequest(http.MethodPost, "/pay", nil)
+		r.Header.Set(httplock.KeyHeader, "k")
+		g.ServeHTTP(answer, r)
+		require.Equal(t, want, answer.Code)
+	}
+	require.Equal(t, 2, calls)
+}
+
 type hijackable struct{ http.ResponseWriter }
 
 func (hijackable) Hijack() (net.Conn, *bufio.ReadWriter, error) { return nil, nil, nil }
