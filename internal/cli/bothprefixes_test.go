@@ -37,6 +37,13 @@ func TestAnEmptyPrefixIgnoresADeploymentWithOtherSettings(t *testing.T) {
 	f.exits(t, exitOK, "run", "-n", "job", "--", "true")
 }
 
+func TestAnEmptyPrefixIsNamedWhereItsSealRefuses(t *testing.T) {
+	t.Parallel()
+	f := prefixedFleet(t, "")
+	f.exits(t, exitOK, "--prefix=", "--max-ttl=1m", "init")
+	require.Contains(t, f.exits(t, exitConfig, "run", "-n", "job", "--", "true").err, "unset the variable")
+}
+
 func TestAPrefixThatIsSealedDuringTheWaitIsLockedToo(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()

@@ -28,11 +28,16 @@ func (a *app) choosePrefix(ctx context.Context, nodes []redlock.Node) error {
 		return nil
 	}
 	a.eitherPrefixOn = nodes
-	if !a.prefixUse(ctx, nodes, "").Sealed {
+	unprefixed := a.prefixUse(ctx, nodes, "")
+	if !unprefixed.Sealed {
 		return nil
 	}
 	if !a.prefixUse(ctx, nodes, config.DefaultPrefix).Sealed {
 		a.flags.Prefix = ""
+		if !unprefixed.Alike { // the refusal that follows advises a new seal, which would harm another service
+			fmt.Fprintln(a.stderr, `redlock: warning: REDLOCK_PREFIX is empty, so this command uses the prefix "", which is sealed `+
+				"with other settings; if that is another service's, unset the variable")
+		}
 	} else if !a.dashes { // run and elect hold both locks
 		fmt.Fprintf(a.stderr, "redlock: warning: REDLOCK_PREFIX is empty, and the nodes are sealed for both \"\" and %q; "+
 			"this command uses %[1]q: unset the variable, or give --prefix=''\n", config.DefaultPrefix)
