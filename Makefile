@@ -89,11 +89,11 @@ test-all: cc redis databases image-if-engine ## every module with the race detec
 	@go run ./.ci/gotest -all $(RACEFLAGS) $(TESTFLAGS)
 
 .PHONY: soak
-soak: ## what is too long for the gate: five times the rounds, many seeds, larger models (FIRSTSEED)
+soak: ## what is too long for the gate: five times the rounds, many seeds, larger models (the simulator's FIRSTSEED)
 	@status=0; \
 	$(MAKE) test-all TEST_SIZE=soak TESTFLAGS='$(TESTFLAGS) -timeout 2h' || status=1; \
 	$(MAKE) sim || status=1; \
-	$(MAKE) interleavings SEEDS=200 || status=1; \
+	$(MAKE) interleavings SEEDS=200 FIRSTSEED=0 || status=1; \
 	$(MAKE) model-long || status=1; \
 	exit $$status
 

@@ -23,4 +23,4 @@ jobs:
         run: |
           release=$(sed -En 's/^go ([0-9]+\.[0-9]+).*/\1/p' go.mod)
           docker run --rm --init --privileged --cgroupns host --volume /tmp \
-            --volume "$PWD:/src" --workdir /src "golang:$release-bookworm" .ci/run soak
+            --volume "$PWD:/src" --workdir /src "golang:$release-bookworm" .ci/run soak "FIRSTSEED=$((GITHUB_RUN_NUMBER * 10000))"
