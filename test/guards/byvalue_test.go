@@ -65,6 +65,7 @@ func scenarioValueRecurs(t *testing.T) string {
 		}
 		_, err := first.Unlock()
 		require.Error(t, err)
+		synctest.Wait() // a delete that is repeated at once goes unanswered too, or it would race with the next Lock
 		for _, m := range mems {
 			m.LoseReplies(false)
 		}

@@ -346,6 +346,7 @@ func scenarioKeptNot(t *testing.T) string {
 			n.Hang()
 		}
 		require.ErrorIs(t, lease.Release(t.Context()), redlock.ErrNoQuorum)
+		synctest.Wait() // both calls time out, or a broken connection would repeat the release itself
 		for _, n := range mems[:2] {
 			n.Reset() // or the release itself would still be answered
 			n.Resume()
