@@ -116,12 +116,13 @@ $(sed -n 's|^ExecStart=/usr/bin/||p' "$unit")`
 	require.Contains(t, f.follow(t, "mkdir -p etc/systemd/system\n"+lines+start), "it leads\n")
 }
 
-// runCapacity measures briefly, with few leases and patience for a busy machine. It looks at no figure.
+// runCapacity measures briefly, with few leases and waiters, and patience for a busy machine. It looks at no figure.
 func runCapacity(t *testing.T, lines string) {
 	t.Helper()
 	needs(t, "command -v redis-server; go -C bench list -deps .")
 	flags := overlay(t, "bench/capacity.go",
 		"load: 5 * time.Second, leases: 5000, ttl: 3 * time.Second", "load: time.Second / 10, leases: 20, ttl: 10 * time.Second",
+		"waiting: 200, permits: 100, settle: 2 * time.Second, window: 6 * time.Second", "waiting: 4, permits: 3, settle: time.Second / 10, window: time.Second / 10",
 		"redlock.WithTTL(c.ttl)", "redlock.WithTTL(c.ttl), redlock.WithNodeTimeout(c.ttl)",
 		"renewals == 0", "false") // none is due so soon; TestCapacity of the bench counts them
 	require.Contains(t, sh(t, t.TempDir(), "", offline+lines, testmain.BuildFlags()+" "+flags), "so a core of Redis carries at most")
