@@ -104,7 +104,7 @@ func TestClose_EndsACallDuringAClusterLookup(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			f := locktest.NewFakeCluster(3, 3)
 			f.Delay(0, 2*time.Minute)
-			l := locktest.OverFake(t, f.Votes(1), redlock.WithNodeTimeout(time.Second))
+			l := locktest.OverFake(t, f.Votes(1), redlock.WithNodeTimeout(time.Minute))
 			ended := waitFor(t.Context(), l, "x")
 			synctest.Wait()
 			require.NoError(t, l.Close())
