@@ -272,12 +272,6 @@ interleavings: ## whole Lockers that may stop at each lock, channel operation an
 mutants: ## every guard taken away in turn; fails for one that nobody misses
 	go test -count=1 -run 'TestMutants|TestEveryMutantHasACase' -timeout 0 -v ./test/guards -mutant.all -mutant.runs 5 | grep -v '^ *--- PASS\|^=== \|WARN'
 
-.PHONY: switches-apply switches-save
-switches-apply: ## put the mutants' switches into the source, so that they follow a rename or a move
-	go run ./internal/testing/mutant/switches apply
-switches-save: ## take them out again, and write switches.diff anew
-	go run ./internal/testing/mutant/switches save
-
 .PHONY: release
 release: ## static binaries, .deb, images from scratch and checksums, into bin/release (VERSION=v1.2.3; ONLY=linux/amd64)
 	go run ./.ci/release -version '$(VERSION)' -only '$(ONLY)'

@@ -398,13 +398,14 @@ func (r *request) startLease(ctx context.Context, o *owner) (*Lease, error) {
 func (o *owner) confirmValid() error {
 	o.mu.Lock()
 	s := &o.state
-	if s.IsAlive(clock.Read(o.l.settings.clock).Instant) && !o.l.isStopping() {
+	if s.IsAlive(clock.Read(o.l.settings.clock).Instant) && !o.l.isStopping() { //mutant:WonLate true
 		o.mu.Unlock()
 		return nil
 	}
 	err := o.roundError(errLate)
 	s.Fail()
 	o.l.sched.Drop(&o.due)
+	//mutant:RaceLockedUndo o.undo()
 	o.mu.Unlock()
 	o.undo()
 	o.l.lines.RemoveHolder(&o.inLine)

@@ -133,7 +133,7 @@ func (r *request) admit(ctx context.Context, lease *Lease) (unfinished bool, err
 	switch {
 	case l.isStopping():
 		err = ErrClosed
-	case err == nil && lost == nil:
+	case err == nil && lost == nil: //mutant:LateAdmission err == nil
 		if r.crash != nil {
 			o.markCrash()
 		}
@@ -224,7 +224,8 @@ func (o *owner) markCrash() {
 // clearMarkerOnRelease makes the coming release delete the crash marker, unless the lease was lost. After a loss the
 // marker stays, because the work was interrupted and its requests may still be in flight. o.mu must be held.
 func (o *owner) clearMarkerOnRelease() {
-	if o.hasCrashMarker && o.lost == nil && o.state.CrashKey == "" {
+	orderly := o.lost == nil //mutant:OrderlyLoss true
+	if o.hasCrashMarker && orderly && o.state.CrashKey == "" {
 		o.state.CrashKey = backend.CrashPrefix + o.state.Key
 	}
 }

@@ -35,6 +35,7 @@ func (d Drift) of(ttl time.Duration) time.Duration {
 // the drift. The time is measured from before the first byte of that round was sent (hazard H25), so the duration of
 // the round is already deducted when the lease begins.
 func (r rules) ValidFor(ttl time.Duration) time.Duration {
+	//mutant:NoDrift return ttl
 	return ttl - r.drift.of(ttl)
 }
 

@@ -174,7 +174,7 @@ func (r *request) awaitRivals(ctx context.Context, q *QuorumError) bool {
 		}
 		lingering = slices.DeleteFunc(lingering, func(token string) bool { return !slices.Contains(rivals, token) })
 		// Rivals count as dead only after the settle time. Otherwise two live callers could each take the other for dead.
-		if clock.Quick(l.settings.clock).Mono-begun > l.settleTime() {
+		if clock.Quick(l.settings.clock).Mono-begun > l.settleTime() { //mutant:HastyBurial true
 			r.split.dead = append(r.split.dead, lingering...)
 		}
 	}

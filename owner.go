@@ -88,6 +88,7 @@ func (l *Locker) newOwner(name string, opts *lockSettings) *owner {
 		if opts.fair {
 			s.Fence.Block = 1 // it is never handed over
 		}
+		//mutant:ShortCounter s.Fence.Keep = max(10*opts.ttl, time.Hour)
 	}
 	if n <= inlineNodes {
 		s.Nodes, s.Sent = o.inline.nodes[:n], o.inline.sent[:n]
@@ -333,7 +334,7 @@ func (o *owner) lostError(reason LostReason, op string) *LostError {
 // endingFor returns the Ending for a lease that is lost for the given reason, which determines what happens to its
 // keys.
 func (o *owner) endingFor(reason LostReason) protocol.Ending {
-	if o.opts.byValue != nil {
+	if o.opts.byValue != nil { //mutant:ExpiryDeletes false
 		return protocol.Stopped
 	}
 	switch reason {
@@ -465,7 +466,7 @@ func (r *request) nest(ctx context.Context) (*Lease, error) {
 	if outer.gen != o.state.Generation || outer.isHandleClosedLocked() || !o.state.IsAlive(now) {
 		return nil, nil //nolint:nilnil // neither a lease nor an error: go on
 	}
-	if optionErr != nil {
+	if optionErr != nil { //mutant:NestedUnfenced false
 		return nil, optionErr
 	}
 	g := &handle{owner: o, finishing: r.l.shutDown.Load()}
@@ -494,7 +495,7 @@ func (le *Lease) isHandleClosed() bool {
 // closeHandle closes le if its owner has other open Leases, and reports whether it did. The last Lease is not closed
 // here, since it has to release the lock. o.mu must be held.
 func (o *owner) closeHandle(le *Lease) bool {
-	if o.handles.openCount() <= 1 {
+	if o.handles.openCount() <= 1 { //mutant:InnerFrees true
 		return false
 	}
 	le.end = o.state.Validity.Until()

@@ -25,6 +25,7 @@ type rules struct{ drift Drift }
 // Majority returns how many of n nodes make a quorum. Any two quorums share a node, and a node grants a lock to only
 // one holder at a time.
 func (rules) Majority(n int) int {
+	//mutant:HalfQuorum return n / 2
 	return n/2 + 1
 }
 

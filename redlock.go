@@ -145,6 +145,7 @@ func New(nodes []Node, opts ...Option) (*Locker, error) {
 	l.subscriptions = waiters.NewSubscriptions(l.nodes)
 	l.lines = waiters.NewLines[*owner, *lockSettings](l.subscriptions, set.queueCapacity)
 	l.lists = nodeset.Lists{Set: l.nodes, Warn: l.log.Warn, OnMismatch: l.notifyOtherServers}
+	//mutant:TokenReused only := l.token(); l.token = func() string { return only }
 	return l, nil
 }
 

@@ -87,7 +87,9 @@ func (le *Lease) releaseUnused(ctx context.Context) {
 // beginRelease decides what a Release has to do, and makes the state changes for it. o.mu must be held.
 func (o *owner) beginRelease(le *Lease, now clock.Moment) (p releasePlan) {
 	s := &o.state
-	if le.gen != s.Generation || le.isHandleClosedLocked() {
+	handedOver := le.gen != s.Generation                 //mutant:OldHandle false
+	released := !handedOver && le.isHandleClosedLocked() //mutant:ReleasedTwice false
+	if handedOver || released {
 		return releasePlan{err: ErrReleased} // already handed over, given away or closed
 	}
 	p.held, p.left = now.Mono-s.HeldSince.Mono, s.Validity.Left(now.Instant)
@@ -148,7 +150,8 @@ func (o *owner) beginDelete(p *releasePlan) {
 func (o *owner) deleteKeys(ctx context.Context, p *releasePlan, now clock.Moment) error {
 	defer o.l.releases.leave() // after the hooks, since the process may exit once Shutdown returns
 	o.sendDeletes(p.seq, now, len(o.l.nodes.Voters) == 1)
-	_ = o.await(context.Background()) // it ignores the cancellation of ctx: hazard H32
+	uncancelled := context.Background() //mutant:ReleaseOnCtx ctx // hazard H32
+	_ = o.await(uncancelled)
 	o.l.lines.AfterReleaseReplies(&o.inLine, o.opts.bucket)
 	err := o.finishRelease(p.left)
 	o.l.lines.RemoveHolder(&o.inLine)
@@ -238,6 +241,7 @@ func (o *owner) handOver(now clock.Moment) *waiter {
 
 // wakeNextWaiter wakes the waiter that handOver returned. o.mu must not be held.
 func (o *owner) wakeNextWaiter(w *waiter) {
+	//mutant:Ownerless o.undo() // as is done to a token whose owner is gone
 	o.l.lines.WakeCaller(w)
 }
 
@@ -259,7 +263,7 @@ func (r *request) acceptHandOver(ctx context.Context, o *owner) *Lease {
 		alive = o.extend(until, o.state.TTL, gen) == nil
 		cancel()
 	}
-	if !alive || ctx.Err() != nil || o.check(gen) != nil {
+	if !alive || ctx.Err() != nil || o.check(gen) != nil { //mutant:StaleGift !alive || ctx.Err() != nil
 		l.declineHandOver(o)
 		return nil
 	}

@@ -164,7 +164,7 @@ func (s *Sharded) groupOf(names []string) (*Locker, error) {
 	}
 	home := s.groupIndex(names[0])
 	for _, name := range names[1:] {
-		if other := s.groupIndex(name); other != home {
+		if other := s.groupIndex(name); other != home { //mutant:AnyGroup false
 			return nil, &ConfigError{"names", fmt.Sprintf("%q in group %d and %q in group %d", names[0], home, name, other),
 				"are in different groups, and a lease cannot span groups; lock them one by one, or always through the same group (Sharded.Group)"}
 		}

@@ -156,7 +156,7 @@ func (le *Lease) giveAway(ctx context.Context, validFor time.Duration) (t token.
 		t, event, err = le.endForTicket()
 	}
 	if err != nil {
-		record.Revoke(offer)
+		record.Revoke(offer) //mutant:LongTicket skip
 		o.cutToMaxTTL(began)
 		return t, event, cmp.Or(le.Err(), err)
 	}
@@ -171,7 +171,7 @@ func (le *Lease) giveAway(ctx context.Context, validFor time.Duration) (t token.
 func (o *owner) cutToMaxTTL(offered clock.Moment) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.isLong() {
+	if o.isLong() { //mutant:LongAfterOffer false
 		o.state.Shorten(offered, o.l.settings.maxTTL)
 		o.schedule()
 	}
@@ -360,7 +360,7 @@ func (l *Locker) namespace() string {
 func (f lockOption) ByValue(terms *token.ByValue) LockOption {
 	return lockOption(func(s *lockSettings) {
 		f(s)
-		if s.byValue = terms; terms.Value != "" {
+		if s.byValue = terms; terms.Value != "" { //mutant:LabelledValue false
 			s.label = "" // an acquire with a label would treat an existing key with the same value as its own
 		}
 		if terms.Adopts { // adopting is not a new grant of the lock
@@ -380,6 +380,7 @@ func (r *request) adopt(ctx context.Context) (*Lease, error) {
 		v.Submit(&node.Call{Op: backend.Extend, Node: int32(i), Token: &o.state.Token, TTL: o.state.TTL, Sink: adoption{o}, Patient: true}, o.state.RoundStart, false)
 	}
 	if err := o.decide(ctx, o.awaitVerdict(ctx)); err != nil {
+		//mutant:AdoptionUndone o.undo()
 		return nil, err
 	}
 	if err := l.nodes.Deployment.ForeignError(); err != nil { // a foreign seal may still allow renewals, but no new lease
@@ -399,7 +400,7 @@ func (o *owner) isLong() bool { return o.state.TTL > o.l.settings.maxTTL }
 // would get none if the program exits. So extendToAllNodes waits for all nodes, for at most a twentieth of the TTL, as
 // redsync does. It must be called before any caller has the lease.
 func (o *owner) extendToAllNodes(ctx context.Context) {
-	if !o.isLong() || len(o.state.Nodes) == 1 {
+	if !o.isLong() || len(o.state.Nodes) == 1 { //mutant:BareQuorum true
 		return
 	}
 	o.mu.Lock()

@@ -118,6 +118,7 @@ func (r *request) readReport(ctx context.Context, report *waiters.Report) error 
 // slow, use the Locker, or panic.
 func (r *request) backoff() time.Duration {
 	r.pauses++
+	//mutant:RaceLockedBackoff r.l.lines.Mutex().Lock(); defer r.l.lines.Mutex().Unlock()
 	return r.opts.pauseAfter(r.pauses)
 }
 

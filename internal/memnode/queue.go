@@ -81,6 +81,7 @@ func (n *Node) front(c *backend.Call, visit func(who string) bool) bool {
 
 // isAmongFront reports whether only readers are ahead of the caller's entry, or in the whole queue if it has no entry.
 func (n *Node) isAmongFront(c *backend.Call) bool {
+	//mutant:ReadersPass return true
 	return n.front(c, func(who string) bool { return who == c.Who })
 }
 
@@ -134,6 +135,7 @@ func (n *Node) reserve(c *backend.Call) (open bool) {
 
 // pass models pass.lua.
 func (n *Node) pass(c *backend.Call, wasFirst bool) error {
+	//mutant:NoPassOn return nil
 	head, till, err := n.first(c)
 	if err != nil {
 		return err

@@ -21,11 +21,11 @@ func (n *Node) record(c *backend.Call) backend.Reply {
 	r := backend.Reply{Code: backend.Gone, Time: n.micros}
 	r.Record = &backend.Recorded{Holder: holder, Marker: marker, MarkerLeft: pttlOf(n.pttl(c.MarkerKey)), History: history}
 	w := c.Write
-	if w == nil || c.Token != "" && c.Token != holder {
+	if w == nil || c.Token != "" && c.Token != holder { //mutant:LateRecord w == nil
 		return r
 	}
 	seen := func(text string) bool { return text == "" || text == w.Marker || slices.Contains(w.Seen, text) }
-	if !seen(marker) || !seen(backend.HistoryStamp(history)) {
+	if !seen(marker) || !seen(backend.HistoryStamp(history)) { //mutant:UnseenRecord false
 		r.Code = backend.Other
 		return r
 	}

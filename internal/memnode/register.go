@@ -104,6 +104,7 @@ func (n *Node) raiseCounter(c *backend.Call) (int64, error) {
 // enter writes an entry and its EntryInfo, and returns the queue's first entry afterwards.
 func (n *Node) enter(c *backend.Call, wasFirst bool) (head string, till int64, err error) {
 	lease := c.Lease.Milliseconds()
+	//mutant:ArrivalTicket own := *c; if own.Number, _ = n.score(c.QueueKey, c.Who); own.Number < c.Number { own.Number = max(c.Number, n.micros) }; c = &own
 	if err := n.zaddFor(c.QueueKey, c.Who, c.Number, lease); err != nil {
 		return "", 0, err
 	}

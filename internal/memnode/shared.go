@@ -45,7 +45,7 @@ func (n *Node) acquireShared(c *backend.Call) backend.Reply {
 	if err != nil {
 		return refused(err)
 	}
-	if _, reads := n.score(c.Key, reader+c.Token); reads && what == shared {
+	if _, reads := n.score(c.Key, reader+c.Token); reads && what == shared { //mutant:LateReader false
 		return backend.Reply{Code: backend.OK}
 	}
 	_, claimed := n.get(c.ClaimKey)

@@ -34,7 +34,7 @@ func (n *Node) readTicket(c *backend.Call) *ticketState {
 	marked := t.get(c.MarkKey) == c.From
 	intact := t.phase == "" || (t.phase == backend.TicketOffered || t.phase == backend.TicketGiven) && t.sealed == t.replid
 	switch {
-	case t.holder == c.From && intact && !marked:
+	case t.holder == c.From && intact && !marked: //mutant:TicketAgain t.holder == c.From && (intact || marked) //mutant:TicketSnapshot t.holder == c.From && (intact && !marked || t.phase == backend.TicketGiven)
 		t.code = backend.Mine
 	case t.holder == c.From:
 		t.code = backend.Other
@@ -92,12 +92,13 @@ func (t *ticketState) reply(r backend.Reply) backend.Reply {
 func (n *Node) takeTicket(c *backend.Call) backend.Reply {
 	t := n.readTicket(c)
 	mine := t.holder == c.Token
-	if !mine && (t.code != backend.Mine || t.phase == "" && c.NeedsRecord) {
+	if !mine && (t.code != backend.Mine || t.phase == "" && c.NeedsRecord) { //mutant:AnyTicket t.holder == "" && !mine && (t.code != backend.Mine || t.phase == "" && c.NeedsRecord)
 		return t.reply(backend.Reply{Code: backend.Held, Time: n.micros})
 	}
 	var fence int64
 	if c.FenceKey != "" && t.err == nil {
 		fence, t.err = n.nextFence(c)
+		//mutant:TicketNumber if last, _, _ := n.counter(c.FenceKey); last > 0 { fence = last }
 		t.put(c.FenceKey, strconv.FormatInt(fence, 10), c.FenceTTL.Milliseconds())
 	}
 	if !mine {

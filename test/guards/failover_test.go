@@ -114,7 +114,7 @@ func scenarioNoLag(t *testing.T) (violation string) {
 		if lease.Err() == nil {
 			violation = "two holders, one on each side of a cut through a group"
 		}
-		require.Equal(t, !mutant.Off(mutant.NoLag), time.Since(start) > node.DeposedFor)
+		require.Equal(t, !mutant.Off("NoLag"), time.Since(start) > node.DeposedFor)
 	})
 	return violation
 }

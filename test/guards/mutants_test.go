@@ -21,7 +21,7 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
-// A guard that nobody misses is no guard. Every switch in mutant.go is turned
+// A guard that nobody misses is no guard. Every guard with a mutant is turned
 // off here in turn, and what stands for the guard has to notice: the simulator,
 // in the given number of seeds, or a scenario that keeps its end with the guard and
 // loses it without. make mutants prints the table.
@@ -31,6 +31,7 @@ var mutantAll = flag.Bool("mutant.all", false, "print what caught each mutant")
 // mutantCase says what notices that a guard is off.
 type mutantCase struct {
 	m        mutant.Mutant
+	hazard   string // of docs/design/guards.md, if the guard prevents one
 	name     string
 	seeds    int                                   // the simulator's budget…
 	set      sim.Settings                          // …aimed at what the guard is for…
@@ -39,211 +40,211 @@ type mutantCase struct {
 }
 
 var mutantCases = []mutantCase{
-	{m: mutant.NoInfo, name: "closing check without INFO", seeds: 300, set: simclient.CalmThree, with: simclient.Both(simclient.Overtaken, simclient.Lapse)},
-	{m: mutant.NoSeal, name: "votes count whatever the seal says", seeds: 100, set: simclient.CalmThree, with: simclient.Both(simclient.Rebooted, simclient.Lapse)},
-	{m: mutant.TokenReused, name: "one token for all attempts", scenario: scenarioTokenReused},
-	{m: mutant.ValidFromReply, name: "validity from the answer", seeds: 300, set: simclient.FarRun, with: simclient.Lapse, scenario: scenarioFromReply},
-	{m: mutant.NoDrift, name: "no drift", seeds: 50, set: simclient.CalmRun, with: simclient.Both(simclient.EdgeClocks, simclient.Lapse), scenario: scenarioDrift},
-	{m: mutant.WonLate, name: "a majority that came too late wins", seeds: 500, set: simclient.CalmRun, with: simclient.Stops("acquiring"), scenario: scenarioWonLate},
-	{m: mutant.HalfQuorum, name: "half of the nodes is enough", seeds: 1000, scenario: scenarioHalfQuorum},
-	{m: mutant.ReaddedCounts, name: "READDED counts in its own round", seeds: 1000, set: simclient.CalmRun, with: simclient.Deletes, scenario: scenarioReadded},
-	{m: mutant.ReaddedTrusted, name: "a node given the key back counts at once", seeds: 1000, set: simclient.CalmRun, with: simclient.Deletes, scenario: scenarioReadded},
-	{m: mutant.LateExtend, name: "an extend after the end counts", seeds: 1000, scenario: scenarioLateExtend},
-	{m: mutant.LostByStrangers, name: "nodes that never had the key speak for a loss", seeds: 1000, set: simclient.RestartRun, with: simclient.Survives, scenario: scenarioStrangers},
-	{m: mutant.ExtendBound, name: "no extend on a node in quarantine", seeds: 1000, set: simclient.RestartRun, with: simclient.Survives, scenario: scenarioStrangers},
-	{m: mutant.NoQuarantine, name: "no quarantine", seeds: 100, set: simclient.CalmThree, with: simclient.Both(simclient.Rebooted, simclient.Lapse)},
-	{m: mutant.NodeClockOnly, name: "quarantine by the node's clock only", seeds: 1000, set: simclient.CalmThree, with: simclient.Both(simclient.Rebooted, simclient.Lapse)},
-	{m: mutant.SealAge, name: "a seal that we saw appear is as old as two wall clocks say", scenario: scenarioSealAge},
-	{m: mutant.ReplicaVotes, name: "a replica votes", scenario: scenarioReplica},
-	{m: mutant.ForeignCounts, name: "votes under a foreign seal count", seeds: 1000, set: sim.Settings{Nodes: 5}, with: simclient.Others, scenario: scenarioForeign},
-	{m: mutant.SealEarly, name: "sealed before every node was asked", seeds: 1000, set: sim.Settings{Nodes: 5}, with: simclient.Others, scenario: scenarioSealEarly},
-	{m: mutant.SameServer, name: "one server, two votes", scenario: scenarioSameServer},
-	{m: mutant.Evicting, name: "what a server evicted counts for nothing", seeds: 1000, with: simclient.Evicting, scenario: scenarioEvicting},
-	{m: mutant.InitTrusts, name: "Init with one seal present skips quarantine", scenario: scenarioInitTrusts},
-	{m: mutant.UndoGranted, name: "undone only where it was granted", seeds: 1000},
-	{m: mutant.HeldStays, name: "no undo where a renewal may have brought the key back", seeds: 1000},
-	{m: mutant.SendsAfterEnd, name: "what is queued goes out after the end", seeds: 1000, scenario: scenarioResumedAfterRelease},
-	{m: mutant.NoStamp, name: "extends without a not-after stamp", seeds: 1000, scenario: scenarioStamp},
-	{m: mutant.NoKill, name: "broken connections are not killed", seeds: 1000},
-	{m: mutant.KillsStrangers, name: "CLIENT KILL without run_id", scenario: scenarioKillsStrangers},
-	{m: mutant.NoDebts, name: "an unanswered delete is forgotten", seeds: 1000},
-	{m: mutant.ShortDebts, name: "an owed delete is forgotten with its first answer, while the old connection lives", scenario: scenarioShortDebts},
-	{m: mutant.KeptNot, name: "a delete that is owed forgets the min hold", scenario: scenarioKeptNot},
-	{m: mutant.ResumedLate, name: "a call that met NOSCRIPT runs behind its undoing", scenario: scenarioResumedLate},
-	{m: mutant.ResumedUnchecked, name: "a call that met NOSCRIPT has no closing check of its own", scenario: scenarioResumedUnchecked},
-	{m: mutant.UnfitVotes, name: "votes count beside a connection check that fails", scenario: scenarioUnfitVotes},
-	{m: mutant.ReleaseOnCtx, name: "Release ends with its caller's context", scenario: scenarioReleaseOnCtx},
-	{m: mutant.NoMargin, name: "the Context lives until the very end", seeds: 1000, scenario: scenarioNoMargin},
-	{m: mutant.OneClock, name: "validity by the clock that stands still in suspend", scenario: scenarioOneClock},
-	{m: mutant.NoBreakMark, name: "a renewal brings back what Break freed", seeds: 1000, set: simclient.CalmRun, with: simclient.Breaking, scenario: scenarioBreakMark},
-	{m: mutant.Ownerless, name: "a token without owner during a hand-over", scenario: scenarioOwnerless},
-	{m: mutant.OldHandle, name: "a lease that was handed over still releases", scenario: scenarioOldHandle},
-	{m: mutant.UndoWakes, name: "the undoing of an attempt reserves the lock", scenario: scenarioUndoWakes},
-	{m: mutant.NoPassOn, name: "a waiter that leaves does not pass its turn on", scenario: scenarioWokenWaiterLeaves},
-	{m: mutant.NoPoll, name: "a waiter in the queue never polls", scenario: scenarioNoPoll},
-	{m: mutant.StaleGift, name: "a hand-over without a look at the validity", seeds: 200, set: simclient.CalmRun, with: simclient.Stops("handing over"), scenario: scenarioStaleGift},
-	{m: mutant.BlindGift, name: "a lease is handed on however long ago the nodes were asked", scenario: scenarioBlindGift},
-	{m: mutant.BriefGift, name: "a lease is handed on whose key ends before the new holder's min hold", scenario: scenarioBriefGift},
-	{m: mutant.NoStandBack, name: "hand-overs without end", scenario: scenarioNoStandBack},
-	{m: mutant.NoLag, name: "a Sentinel vote with the quarantine of a plain master", seeds: 200, set: simclient.TogetherRun(node.DeposedFor), scenario: scenarioNoLag},
-	{m: mutant.PlainHeir, name: "a promoted master that is listed as one by itself has no longer quarantine", scenario: scenarioPlainHeir},
-	{m: mutant.LaxScripts, name: "an old master's scripts write although its plain commands may not", scenario: scenarioLaxScripts},
-	{m: mutant.SilentReplica, name: "an address that fails over is believed although the server's replica fell silent", seeds: 200, set: simclient.EndpointRun(simclient.TogetherRun(0)), scenario: scenarioSilentReplica},
-	{m: mutant.DroppedReplica, name: "an address is believed again when its server drops the silent replica", scenario: scenarioDroppedReplica},
-	{m: mutant.LedBack, name: "an address that fails over is believed when it leads back to a master that was replaced", seeds: 200, set: simclient.EndpointRun(simclient.BackRun), scenario: scenarioLedBack},
-	{m: mutant.SealLeft, name: "a master keeps its seal when the address moves on", scenario: scenarioRolledBack},
-	{m: mutant.NoSpare, name: "no spare connection to the server behind an address", scenario: scenarioEarlyHandOver},
-	{m: mutant.CopyCounts, name: "an extend counts on a promoted copy while its old master may grant", seeds: 300, set: simclient.SwiftRun(), with: simclient.Endures, scenario: scenarioCopyCounts},
-	{m: mutant.LastAsked, name: "an extend counts on a promoted copy although only the last of several old masters has stood down", scenario: scenarioLastAsked},
-	{m: mutant.AnyRetired, name: "an extend counts on a promoted copy when somebody else answers at the old master's address", scenario: scenarioAnyRetired},
-	{m: mutant.EarlyWord, name: "an extend counts on a promoted copy because the old master stood down in an earlier failover", scenario: scenarioEarlyWord},
-	{m: mutant.FirstView, name: "the first node says who owns a slot", scenario: scenarioFirstView},
-	{m: mutant.OldMaster, name: "a Cluster's master votes although no majority confirms it", scenario: scenarioOldMaster},
-	{m: mutant.OwnersAlone, name: "only masters with buckets say who owns a slot", scenario: scenarioLopsided},
-	{m: mutant.BucketSeal, name: "a bucket's seal is not checked", scenario: scenarioBucketSeal},
-	{m: mutant.InnerFrees, name: "a nested Release frees the name", scenario: scenarioInnerFrees},
-	{m: mutant.ReleasedTwice, name: "a handle is released twice", scenario: scenarioReleasedTwice},
-	{m: mutant.NestedUnfenced, name: "a nested call gets no fence where it asked for one", scenario: scenarioNestedUnfenced},
-	{m: mutant.NoWriteBack, name: "a fence is not written back", seeds: 100, set: simclient.FencedRun, with: simclient.Alternately},
-	{m: mutant.LoneWriteBack, name: "a fence is written back to one node", scenario: scenarioLoneWriteBack},
-	{m: mutant.ShortCounter, name: "a counter is forgotten sooner than the clocks of two nodes may differ", scenario: scenarioShortCounter},
-	{m: mutant.AnyFence, name: "a fence is any node's, not the highest", seeds: 100, set: simclient.FencedRun, with: simclient.Alternately, scenario: scenarioAnyFence},
-	{m: mutant.BlockStart, name: "the first number of a block is stored, not the last", seeds: 200, set: sim.Settings{Clocks: 350 * time.Millisecond}, with: simclient.Alternately, scenario: scenarioBlockStart},
-	{m: mutant.OldNumbers, name: "numbers that were left are used however old they are", scenario: scenarioOldNumbers},
-	{m: mutant.OldEnd, name: "an old end counts for a new block however late it is shown", scenario: scenarioOldEnd},
-	{m: mutant.BlindNumbers, name: "numbers that were left are used although the counters moved on", seeds: 100, set: simclient.FencedRun, with: simclient.Alternately, scenario: scenarioBlindNumbers},
-	{m: mutant.PastBlock, name: "a lease is handed on past the end of its block", scenario: scenarioPastBlock},
-	{m: mutant.NoSpread, name: "a fence from clocks that are far apart", scenario: scenarioNoSpread},
-	{m: mutant.FarWriteBack, name: "a counter is lifted far ahead of its node's clock", scenario: scenarioFarWriteBack},
-	{m: mutant.ExtendsFirst, name: "only the first of several names is extended", seeds: 1000, with: simclient.Severally, scenario: scenarioExtendsFirst},
-	{m: mutant.FirstSentinel, name: "the first sentinel says who is master", seeds: 1000, set: simclient.CutRun(0), scenario: scenarioFirstSentinel},
-	{m: mutant.OldTerm, name: "a master that was replaced and is back votes by its old seal", seeds: 1000, set: simclient.SlotRun, with: simclient.Both(simclient.Eagerly, simclient.Lapse), scenario: scenarioOldTerm},
-	{m: mutant.NamedAnew, name: "a master that was replaced and is back votes where its sentinels have forgotten that", scenario: scenarioNamedAnew},
-	{m: mutant.RestedTrust, name: "a Locker that has rested trusts the master that it knew", scenario: scenarioRestedLocker},
-	{m: mutant.SlowAge, name: "a slow answer makes a master look older", scenario: scenarioSlowAge},
-	{m: mutant.SlowOldMaster, name: "a late reply counts after its master was replaced", scenario: scenarioSlowOldMaster},
-	{m: mutant.SlowWord, name: "a late answer retires a master that was replaced again since", scenario: scenarioSlowWord},
-	{m: mutant.DoubtedOnce, name: "a master that was named anew abstains for one check only", scenario: scenarioRestedLocker},
-	{m: mutant.NoWitness, name: "nodes that forgot are sealed although none shows that the list is in force", scenario: scenarioNoWitness},
-	{m: mutant.ShortSeal, name: "nodes that forgot are sealed for the leases of the new setting only", scenario: scenarioShortSeal},
-	{m: mutant.SlowSealer, name: "a seal bears the sealer's time, however late its clock is", scenario: scenarioSlowSealer},
-	{m: mutant.FreedEarly, name: "a lease that runs out is freed before its Until", seeds: 50, set: simclient.CalmRun, with: simclient.Both(simclient.EdgeClocks, simclient.Lapse), scenario: scenarioFreedEarly},
-	{m: mutant.KeptPipelines, name: "connections to a replaced master are kept", seeds: 1000, set: simclient.CutRun(0), scenario: scenarioKeptPipelines},
-	{m: mutant.Unheard, name: "a master is trusted although no majority of the sentinels was heard", seeds: 1000, set: simclient.CutRun(0), scenario: scenarioUnheard},
-	{m: mutant.OldStaysOpen, name: "a list is opened while the old one was not closed", scenario: scenarioOldStaysOpen},
-	{m: mutant.UndoAtOnce, name: "an undo opens the old list while the new one may be opened yet", scenario: scenarioUndoAtOnce},
-	{m: mutant.BlindWrite, name: "a change writes over a seal that it has not read", scenario: scenarioLateWrite},
-	{m: mutant.NoCommit, name: "a list is opened before the old nodes know of it", scenario: scenarioMovedElsewhere},
-	{m: mutant.AnyMinority, name: "a list is opened although another one may have a majority", scenario: scenarioMovedElsewhere},
-	{m: mutant.OpenForgotten, name: "a change that goes on with another forgets which list that may open", scenario: scenarioOpenForgotten},
-	{m: mutant.DoneTwice, name: "the seal of a finished change is given to other nodes", scenario: scenarioFinishedTwice},
-	{m: mutant.ResealShrinks, name: "Reseal leaves nodes with the old seal behind", scenario: scenarioResealShrinks},
-	{m: mutant.QuarantineForgotten, name: "a change forgets a longer quarantine that stands", scenario: scenarioQuarantineForgotten},
-	{m: mutant.AnyGroup, name: "several names are locked in the first one's group", scenario: scenarioAnyGroup},
-	{m: mutant.JoinsReaders, name: "a writer is granted where readers stand", seeds: 1000, with: simclient.Readily, scenario: scenarioJoinsReaders},
-	{m: mutant.ReadersPass, name: "readers pass a writer in the queue", scenario: scenarioReadersPass},
-	{m: mutant.UnsharedDebt, name: "a delete that is owed for a reader is sent as a writer's", seeds: 1000, with: simclient.Readily, scenario: scenarioUnsharedDebt},
-	{m: mutant.Upgrades, name: "a writer nests in a lease that reads", scenario: scenarioUpgrades},
-	{m: mutant.SealAtOnce, name: "a refused seal is written again at once", scenario: scenarioSealAtOnce},
-	{m: mutant.NoPrune, name: "an entry in a queue outlives its waiter", scenario: scenarioNoPrune},
-	{m: mutant.ArrivalTicket, name: "each node numbers the waiters by itself", scenario: scenarioArrivalTicket},
-	{m: mutant.FreshTicket, name: "a waiter draws a new number when it polls", scenario: scenarioFreshTicket},
-	{m: mutant.ReleaseDeletes, name: "a release does not reserve the lock", scenario: scenarioReleaseDeletes},
-	{m: mutant.ReservedVote, name: "a wake-up counts as a vote", scenario: scenarioReservedVote},
-	{m: mutant.NoLeave, name: "a waiter that gives up stays in the queue", scenario: scenarioWokenWaiterLeaves},
-	{m: mutant.KeepsPlace, name: "a process stays first after its turn", scenario: scenarioKeepsPlace},
-	{m: mutant.HopelessFirst, name: "a plain caller that can never win stays first", scenario: scenarioHopelessFirst},
-	{m: mutant.InheritedNumber, name: "a fair entry does not move to its next caller's number", scenario: scenarioInheritedNumber},
-	{m: mutant.DepartedTurn, name: "a caller tries with the turn of one that has left", scenario: scenarioDepartedTurn},
-	{m: mutant.EndlessGather, name: "a multi-lock keeps its turn for ever", scenario: scenarioNestedLocking},
-	{m: mutant.NoGather, name: "a multi-lock keeps no turn while it waits for its other locks", scenario: scenarioBusyLocks},
-	{m: mutant.AskerBehind, name: "a caller that asks queues behind plain waiters", scenario: scenarioAskerBehind},
-	{m: mutant.NoYield, name: "a holder that was asked releases to its own process", scenario: scenarioNoYield},
-	{m: mutant.OlderIgnored, name: "an older client's waiter gets no turn", scenario: scenarioOlderWaiter},
-	{m: mutant.NoNotify, name: "the release of a permit wakes nobody", scenario: scenarioNoNotify},
-	{m: mutant.NobodyGoesOn, name: "callers who split the votes all give way", scenario: scenarioMeeting},
-	{m: mutant.AllGoOn, name: "callers who split the votes all go on", scenario: scenarioMeeting},
-	{m: mutant.HastyBurial, name: "a rival that waits for a node is taken for dead", scenario: scenarioMeetingWhileANodeHangs},
-	{m: mutant.FightsReservations, name: "a newcomer goes on against reservations", scenario: scenarioReservedForOthers},
-	{m: mutant.ListsUnsaid, name: "nobody says by which list of nodes it votes", scenario: scenarioLists},
-	{m: mutant.ListsUndated, name: "a client's list of before a restart or a change is taken for one in use", scenario: scenarioLists},
-	{m: mutant.AnyTicket, name: "a ticket takes the name from whoever has it", seeds: 100, with: simclient.Travelling},
-	{m: mutant.TicketAgain, name: "a late write brings back a ticket that was redeemed", scenario: scenarioTicketAgain},
-	{m: mutant.TicketSnapshot, name: "a ticket counts on a node that has restarted", scenario: scenarioTicketSnapshot},
-	{m: mutant.TicketNumber, name: "a redeemed lease gets no new fencing token", seeds: 100, set: simclient.FencedRun, with: simclient.Travelling},
-	{m: mutant.LongTicket, name: "an offer that failed is not undone", scenario: scenarioLongTicket},
-	{m: mutant.TicketDeleted, name: "a Redeem that failed deletes the ticket", scenario: scenarioRedeemGivenUp},
-	{m: mutant.SweepsUnrecorded, name: "a long key without a record is swept", scenario: scenarioForeignLongLock},
-	{m: mutant.SweepsOffer, name: "the keys of an offer are deleted, and not cut", scenario: scenarioOfferSwept},
-	{m: mutant.LateRecord, name: "a record is written without the lock's token", scenario: scenarioLateRecord},
-	{m: mutant.UnseenRecord, name: "a write replaces a record that was not read", scenario: scenarioUnseenRun},
-	{m: mutant.UnjudgedRecord, name: "the answers to the write of a run are not judged", scenario: scenarioOneRemembers},
-	{m: mutant.EarlierTick, name: "a tick below the recorded one runs", scenario: scenarioEarlierTick},
-	{m: mutant.TickAhead, name: "a tick far ahead of the nodes' clocks is recorded", scenario: scenarioTickAhead},
-	{m: mutant.LateAdmission, name: "the validity is not checked after the admission", scenario: scenarioLateAdmission},
-	{m: mutant.OrderlyLoss, name: "the release of a lost lease deletes the crash marker", scenario: scenarioPauseAfterMaxHold},
-	{m: mutant.AnyCrashMarker, name: "a node that takes no writes begins a crash pause", scenario: scenarioFullDisk},
-	{m: mutant.UnbackedRenewal, name: "a renewal counts in quarantine after the node's backing has ended", seeds: 1000, set: simclient.CalmThree, with: simclient.Both(simclient.Contended, simclient.ForgetsVotes), scenario: scenarioLostAnswer},
-	{m: mutant.LateGrant, name: "a late grant is dated by a renewal", seeds: 3000, set: simclient.DistantRun, with: simclient.Detours(simclient.TTL, backend.Extend), scenario: scenarioLateGrant},
-	{m: mutant.LateUndo, name: "an uncounted grant is deleted while its token can still win", seeds: 1000, set: simclient.ManagedRun, with: simclient.Both(simclient.Detours(2*simclient.TTL, backend.Release), simclient.RefusesChecks), scenario: scenarioLateDelete},
-	{m: mutant.DeleteAhead, name: "a delete goes ahead of a repeated acquire", seeds: 3000, set: simclient.ManagedRun, with: simclient.Detours(2*simclient.TTL, backend.Release), scenario: scenarioLateRepeat},
-	{m: mutant.LateReader, name: "a reader's late acquire shortens its entry", scenario: scenarioLateReader},
-	{m: mutant.RepeatRefused, name: "a repeated acquire is refused by its own key", scenario: scenarioRepeatRefused},
-	{m: mutant.DroppedConn, name: "the oldest of many broken connections is forgotten", scenario: scenarioDroppedConn},
-	{m: mutant.EndsTickets, name: "the nodes change while a ticket stands", scenario: scenarioTicketInAMove},
-	{m: mutant.CountersStay, name: "a move leaves the counters behind", scenario: scenarioMoveToSlowerClocks},
-	{m: mutant.ShortCopy, name: "a copied counter expires before the new clocks have passed it", scenario: scenarioShortCopy},
-	{m: mutant.SlowClocks, name: "a move goes to clocks that are hours behind", scenario: scenarioSlowClocks},
-	{m: mutant.FarCopy, name: "a move copies the counter of one wrong clock", scenario: scenarioFarCopy},
-	{m: mutant.StalePause, name: "a pause from an earlier life of the new nodes counts", scenario: scenarioStalePause},
-	{m: mutant.AnyProcess, name: "a restart is taken for a backup", scenario: scenarioRestartedServer},
-	{m: mutant.OnceReplica, name: "a time as a replica is taken for a backup", seeds: 200, set: simclient.ShardRun, with: simclient.Both(simclient.Eagerly, simclient.Lapse), scenario: scenarioReplicaMeanwhile},
-	{m: mutant.UncheckedID, name: "a restart behind a proxy is taken for a backup", scenario: scenarioRestartBehindProxy},
-	{m: mutant.AnyOrigin, name: "an origin speaks for an older client's quarantine", scenario: scenarioOlderClientSeals},
-	{m: mutant.CalmOldTerm, name: "an eviction hides that a master was replaced and is back", scenario: scenarioEvictedAndBack},
-	{m: mutant.CalmUnproven, name: "an eviction hides that a master was named anew", scenario: scenarioEvictedAndNamedAnew},
-	{m: mutant.CalmEarly, name: "an eviction ends the wait for an old master", scenario: scenarioEvictedQuarantine},
-	{m: mutant.PolicyNow, name: "evictions count only while the policy allows them", scenario: scenarioPolicySetRight},
-	{m: mutant.OtherHistory, name: "the sealed master's word counts for one that took over from another", scenario: scenarioTookOverFromAnother},
-	{m: mutant.RestartedHeir, name: "a restart from a snapshot is taken for a promotion", scenario: scenarioHeirFromSnapshot},
-	{m: mutant.CopiedQuarantine, name: "a failover ends the old master's own quarantine", scenario: scenarioFailoverInQuarantine},
-	{m: mutant.LongerLeases, name: "the old master's word ends the wait for longer leases", scenario: scenarioLongerLeases},
-	{m: mutant.SkippedEpoch, name: "the sealed master's word counts after two failovers", scenario: scenarioTwoFailovers},
-	{m: mutant.AnyReplica, name: "any replica speaks for the old master", scenario: scenarioAnotherReplica},
-	{m: mutant.StillMaster, name: "an old master that answers has stood down", scenario: scenarioStillMaster},
-	{m: mutant.MasterBetween, name: "another master of the shard is overlooked", scenario: scenarioMasterBetween},
-	{m: mutant.ReplicaBetween, name: "a replica that was the master in between is overlooked", scenario: scenarioReplicaBetween},
-	{m: mutant.RestartedBetween, name: "a restart hides that a replica was the master in between", scenario: scenarioRestartedBetween},
-	{m: mutant.SlotlessUnasked, name: "masters without slots are not asked", scenario: scenarioMasterBetween},
-	{m: mutant.StrayUnasked, name: "replicas of a deposed master are not asked", scenario: scenarioStrayReplica},
-	{m: mutant.OwnHistory, name: "an old master with a history of its own has handed over", scenario: scenarioOwnHistory},
-	{m: mutant.FullSync, name: "an old master that loaded everything anew has handed over", seeds: 200, set: simclient.HandoverRun, with: simclient.Both(simclient.Eagerly, simclient.Lapse), scenario: scenarioLaggingHeir},
-	{m: mutant.NoFork, name: "two servers without a former id have the same one", scenario: scenarioFreedBacklog},
-	{m: mutant.OldEvicted, name: "a handover hides the old master's evictions", scenario: scenarioOldEvicted},
-	{m: mutant.HeirEvicted, name: "a handover hides the new master's evictions", scenario: scenarioHeirEvicted},
-	{m: mutant.HeirAhead, name: "a handover goes to a clock that is ahead", seeds: 200, set: simclient.HandoverRun, with: simclient.Both(simclient.Eagerly, simclient.Lapse), scenario: scenarioHeirAhead},
-	{m: mutant.TestModeAnywhere, name: "the test mode votes on a real deployment", seeds: 20, set: simclient.CalmThree, with: simclient.Both(simclient.Rebooted, simclient.InTestMode), scenario: scenarioTestModeAnywhere},
-	{m: mutant.RefusalForgotten, name: "the test mode forgets a real deployment when its server is silent", scenario: scenarioRefusalForgotten},
-	{m: mutant.EndlessCopy, name: "the copy of a seal admits the test mode for ever", scenario: scenarioEndlessCopy},
-	{m: mutant.ExpiryDeletes, name: "a mutex deletes at its expiry what another has extended", scenario: scenarioExtendedElsewhere},
-	{m: mutant.RecurringDebt, name: "a delete is owed for a value that recurs", scenario: scenarioValueRecurs},
-	{m: mutant.LabelledValue, name: "an acquire takes an equal value for its own", scenario: scenarioEqualValues},
-	{m: mutant.AdoptsAbsent, name: "an Extend by value sets an absent key", scenario: scenarioOldValue},
-	{m: mutant.RefillsQuorum, name: "a late Extend brings a mutex's lock back", scenario: scenarioExtendAfterExpiry},
-	{m: mutant.AdoptsInQuarantine, name: "an Extend by value counts in quarantine", scenario: scenarioAdoptedInQuarantine},
-	{m: mutant.AdoptionUndone, name: "an Extend by value that failed is undone", scenario: scenarioAdoptionGivenUp},
-	{m: mutant.BareQuorum, name: "a long lock stands only where it had a vote", scenario: scenarioLongLockInRestarts},
-	{m: mutant.LongAfterOffer, name: "a long lock relies on keys that an offer has exposed to a cut", scenario: scenarioLongOfferSwept},
+	{m: "NoInfo", hazard: "H11", name: "closing check without INFO", seeds: 300, set: simclient.CalmThree, with: simclient.Both(simclient.Overtaken, simclient.Lapse)},
+	{m: "NoSeal", hazard: "H8, H10", name: "votes count whatever the seal says", seeds: 100, set: simclient.CalmThree, with: simclient.Both(simclient.Rebooted, simclient.Lapse)},
+	{m: "TokenReused", hazard: "H2", name: "one token for all attempts", scenario: scenarioTokenReused},
+	{m: "ValidFromReply", hazard: "H25", name: "validity from the answer", seeds: 300, set: simclient.FarRun, with: simclient.Lapse, scenario: scenarioFromReply},
+	{m: "NoDrift", hazard: "H27", name: "no drift", seeds: 50, set: simclient.CalmRun, with: simclient.Both(simclient.EdgeClocks, simclient.Lapse), scenario: scenarioDrift},
+	{m: "WonLate", hazard: "H25", name: "a majority that came too late wins", seeds: 500, set: simclient.CalmRun, with: simclient.Stops("acquiring"), scenario: scenarioWonLate},
+	{m: "HalfQuorum", name: "half of the nodes is enough", seeds: 1000, scenario: scenarioHalfQuorum},
+	{m: "ReaddedCounts", hazard: "H29", name: "READDED counts in its own round", seeds: 1000, set: simclient.CalmRun, with: simclient.Deletes, scenario: scenarioReadded},
+	{m: "ReaddedTrusted", hazard: "H29", name: "a node given the key back counts at once", seeds: 1000, set: simclient.CalmRun, with: simclient.Deletes, scenario: scenarioReadded},
+	{m: "LateExtend", hazard: "H29", name: "an extend after the end counts", seeds: 1000, scenario: scenarioLateExtend},
+	{m: "LostByStrangers", hazard: "H28", name: "nodes that never had the key speak for a loss", seeds: 1000, set: simclient.RestartRun, with: simclient.Survives, scenario: scenarioStrangers},
+	{m: "ExtendBound", hazard: "H28", name: "no extend on a node in quarantine", seeds: 1000, set: simclient.RestartRun, with: simclient.Survives, scenario: scenarioStrangers},
+	{m: "NoQuarantine", hazard: "H8", name: "no quarantine", seeds: 100, set: simclient.CalmThree, with: simclient.Both(simclient.Rebooted, simclient.Lapse)},
+	{m: "NodeClockOnly", hazard: "H22", name: "quarantine by the node's clock only", seeds: 1000, set: simclient.CalmThree, with: simclient.Both(simclient.Rebooted, simclient.Lapse)},
+	{m: "SealAge", hazard: "H22", name: "a seal that we saw appear is as old as two wall clocks say", scenario: scenarioSealAge},
+	{m: "ReplicaVotes", hazard: "H18", name: "a replica votes", scenario: scenarioReplica},
+	{m: "ForeignCounts", hazard: "H21", name: "votes under a foreign seal count", seeds: 1000, set: sim.Settings{Nodes: 5}, with: simclient.Others, scenario: scenarioForeign},
+	{m: "SealEarly", hazard: "H21", name: "sealed before every node was asked", seeds: 1000, set: sim.Settings{Nodes: 5}, with: simclient.Others, scenario: scenarioSealEarly},
+	{m: "SameServer", hazard: "H17", name: "one server, two votes", scenario: scenarioSameServer},
+	{m: "Evicting", hazard: "H14", name: "what a server evicted counts for nothing", seeds: 1000, with: simclient.Evicting, scenario: scenarioEvicting},
+	{m: "InitTrusts", hazard: "H10", name: "Init with one seal present skips quarantine", scenario: scenarioInitTrusts},
+	{m: "UndoGranted", hazard: "H1", name: "undone only where it was granted", seeds: 1000},
+	{m: "HeldStays", hazard: "H4", name: "no undo where a renewal may have brought the key back", seeds: 1000},
+	{m: "SendsAfterEnd", hazard: "H3", name: "what is queued goes out after the end", seeds: 1000, scenario: scenarioResumedAfterRelease},
+	{m: "NoStamp", hazard: "H4", name: "extends without a not-after stamp", seeds: 1000, scenario: scenarioStamp},
+	{m: "NoKill", hazard: "H1", name: "broken connections are not killed", seeds: 1000},
+	{m: "KillsStrangers", hazard: "H1", name: "CLIENT KILL without run_id", scenario: scenarioKillsStrangers},
+	{m: "NoDebts", hazard: "H1", name: "an unanswered delete is forgotten", seeds: 1000},
+	{m: "ShortDebts", hazard: "H1", name: "an owed delete is forgotten with its first answer, while the old connection lives", scenario: scenarioShortDebts},
+	{m: "KeptNot", name: "a delete that is owed forgets the min hold", scenario: scenarioKeptNot},
+	{m: "ResumedLate", hazard: "H1", name: "a call that met NOSCRIPT runs behind its undoing", scenario: scenarioResumedLate},
+	{m: "ResumedUnchecked", hazard: "H8", name: "a call that met NOSCRIPT has no closing check of its own", scenario: scenarioResumedUnchecked},
+	{m: "UnfitVotes", hazard: "H1", name: "votes count beside a connection check that fails", scenario: scenarioUnfitVotes},
+	{m: "ReleaseOnCtx", hazard: "H32", name: "Release ends with its caller's context", scenario: scenarioReleaseOnCtx},
+	{m: "NoMargin", hazard: "H23", name: "the Context lives until the very end", seeds: 1000, scenario: scenarioNoMargin},
+	{m: "OneClock", hazard: "H23", name: "validity by the clock that stands still in suspend", scenario: scenarioOneClock},
+	{m: "NoBreakMark", hazard: "H16", name: "a renewal brings back what Break freed", seeds: 1000, set: simclient.CalmRun, with: simclient.Breaking, scenario: scenarioBreakMark},
+	{m: "Ownerless", hazard: "H34", name: "a token without owner during a hand-over", scenario: scenarioOwnerless},
+	{m: "OldHandle", hazard: "H34", name: "a lease that was handed over still releases", scenario: scenarioOldHandle},
+	{m: "UndoWakes", hazard: "H38", name: "the undoing of an attempt reserves the lock", scenario: scenarioUndoWakes},
+	{m: "NoPassOn", hazard: "H38", name: "a waiter that leaves does not pass its turn on", scenario: scenarioWokenWaiterLeaves},
+	{m: "NoPoll", hazard: "H38", name: "a waiter in the queue never polls", scenario: scenarioNoPoll},
+	{m: "StaleGift", hazard: "H23", name: "a hand-over without a look at the validity", seeds: 200, set: simclient.CalmRun, with: simclient.Stops("handing over"), scenario: scenarioStaleGift},
+	{m: "BlindGift", hazard: "H16", name: "a lease is handed on however long ago the nodes were asked", scenario: scenarioBlindGift},
+	{m: "BriefGift", name: "a lease is handed on whose key ends before the new holder's min hold", scenario: scenarioBriefGift},
+	{m: "NoStandBack", name: "hand-overs without end", scenario: scenarioNoStandBack},
+	{m: "NoLag", hazard: "H12", name: "a Sentinel vote with the quarantine of a plain master", seeds: 200, set: simclient.TogetherRun(node.DeposedFor), scenario: scenarioNoLag},
+	{m: "PlainHeir", hazard: "H12", name: "a promoted master that is listed as one by itself has no longer quarantine", scenario: scenarioPlainHeir},
+	{m: "LaxScripts", hazard: "H12", name: "an old master's scripts write although its plain commands may not", scenario: scenarioLaxScripts},
+	{m: "SilentReplica", hazard: "H12", name: "an address that fails over is believed although the server's replica fell silent", seeds: 200, set: simclient.EndpointRun(simclient.TogetherRun(0)), scenario: scenarioSilentReplica},
+	{m: "DroppedReplica", hazard: "H12", name: "an address is believed again when its server drops the silent replica", scenario: scenarioDroppedReplica},
+	{m: "LedBack", hazard: "H11", name: "an address that fails over is believed when it leads back to a master that was replaced", seeds: 200, set: simclient.EndpointRun(simclient.BackRun), scenario: scenarioLedBack},
+	{m: "SealLeft", hazard: "H11", name: "a master keeps its seal when the address moves on", scenario: scenarioRolledBack},
+	{m: "NoSpare", hazard: "H12", name: "no spare connection to the server behind an address", scenario: scenarioEarlyHandOver},
+	{m: "CopyCounts", hazard: "H12", name: "an extend counts on a promoted copy while its old master may grant", seeds: 300, set: simclient.SwiftRun(), with: simclient.Endures, scenario: scenarioCopyCounts},
+	{m: "LastAsked", hazard: "H12", name: "an extend counts on a promoted copy although only the last of several old masters has stood down", scenario: scenarioLastAsked},
+	{m: "AnyRetired", hazard: "H12", name: "an extend counts on a promoted copy when somebody else answers at the old master's address", scenario: scenarioAnyRetired},
+	{m: "EarlyWord", hazard: "H12", name: "an extend counts on a promoted copy because the old master stood down in an earlier failover", scenario: scenarioEarlyWord},
+	{m: "FirstView", hazard: "H12", name: "the first node says who owns a slot", scenario: scenarioFirstView},
+	{m: "OldMaster", hazard: "H12", name: "a Cluster's master votes although no majority confirms it", scenario: scenarioOldMaster},
+	{m: "OwnersAlone", hazard: "H12, H19", name: "only masters with buckets say who owns a slot", scenario: scenarioLopsided},
+	{m: "BucketSeal", hazard: "H11", name: "a bucket's seal is not checked", scenario: scenarioBucketSeal},
+	{m: "InnerFrees", name: "a nested Release frees the name", scenario: scenarioInnerFrees},
+	{m: "ReleasedTwice", name: "a handle is released twice", scenario: scenarioReleasedTwice},
+	{m: "NestedUnfenced", hazard: "H35", name: "a nested call gets no fence where it asked for one", scenario: scenarioNestedUnfenced},
+	{m: "NoWriteBack", hazard: "H35", name: "a fence is not written back", seeds: 100, set: simclient.FencedRun, with: simclient.Alternately},
+	{m: "LoneWriteBack", hazard: "H35", name: "a fence is written back to one node", scenario: scenarioLoneWriteBack},
+	{m: "ShortCounter", hazard: "H35", name: "a counter is forgotten sooner than the clocks of two nodes may differ", scenario: scenarioShortCounter},
+	{m: "AnyFence", hazard: "H35", name: "a fence is any node's, not the highest", seeds: 100, set: simclient.FencedRun, with: simclient.Alternately, scenario: scenarioAnyFence},
+	{m: "BlockStart", hazard: "H35", name: "the first number of a block is stored, not the last", seeds: 200, set: sim.Settings{Clocks: 350 * time.Millisecond}, with: simclient.Alternately, scenario: scenarioBlockStart},
+	{m: "OldNumbers", hazard: "H35", name: "numbers that were left are used however old they are", scenario: scenarioOldNumbers},
+	{m: "OldEnd", hazard: "H35", name: "an old end counts for a new block however late it is shown", scenario: scenarioOldEnd},
+	{m: "BlindNumbers", hazard: "H35", name: "numbers that were left are used although the counters moved on", seeds: 100, set: simclient.FencedRun, with: simclient.Alternately, scenario: scenarioBlindNumbers},
+	{m: "PastBlock", hazard: "H35", name: "a lease is handed on past the end of its block", scenario: scenarioPastBlock},
+	{m: "NoSpread", hazard: "H35", name: "a fence from clocks that are far apart", scenario: scenarioNoSpread},
+	{m: "FarWriteBack", hazard: "H35", name: "a counter is lifted far ahead of its node's clock", scenario: scenarioFarWriteBack},
+	{m: "ExtendsFirst", hazard: "H33", name: "only the first of several names is extended", seeds: 1000, with: simclient.Severally, scenario: scenarioExtendsFirst},
+	{m: "FirstSentinel", hazard: "H12", name: "the first sentinel says who is master", seeds: 1000, set: simclient.CutRun(0), scenario: scenarioFirstSentinel},
+	{m: "OldTerm", hazard: "H11", name: "a master that was replaced and is back votes by its old seal", seeds: 1000, set: simclient.SlotRun, with: simclient.Both(simclient.Eagerly, simclient.Lapse), scenario: scenarioOldTerm},
+	{m: "NamedAnew", hazard: "H11", name: "a master that was replaced and is back votes where its sentinels have forgotten that", scenario: scenarioNamedAnew},
+	{m: "RestedTrust", hazard: "H11", name: "a Locker that has rested trusts the master that it knew", scenario: scenarioRestedLocker},
+	{m: "SlowAge", hazard: "H11", name: "a slow answer makes a master look older", scenario: scenarioSlowAge},
+	{m: "SlowOldMaster", hazard: "H12", name: "a late reply counts after its master was replaced", scenario: scenarioSlowOldMaster},
+	{m: "SlowWord", hazard: "H12", name: "a late answer retires a master that was replaced again since", scenario: scenarioSlowWord},
+	{m: "DoubtedOnce", hazard: "H11", name: "a master that was named anew abstains for one check only", scenario: scenarioRestedLocker},
+	{m: "NoWitness", hazard: "H21", name: "nodes that forgot are sealed although none shows that the list is in force", scenario: scenarioNoWitness},
+	{m: "ShortSeal", hazard: "H21", name: "nodes that forgot are sealed for the leases of the new setting only", scenario: scenarioShortSeal},
+	{m: "SlowSealer", hazard: "H22", name: "a seal bears the sealer's time, however late its clock is", scenario: scenarioSlowSealer},
+	{m: "FreedEarly", hazard: "H25", name: "a lease that runs out is freed before its Until", seeds: 50, set: simclient.CalmRun, with: simclient.Both(simclient.EdgeClocks, simclient.Lapse), scenario: scenarioFreedEarly},
+	{m: "KeptPipelines", hazard: "H12", name: "connections to a replaced master are kept", seeds: 1000, set: simclient.CutRun(0), scenario: scenarioKeptPipelines},
+	{m: "Unheard", hazard: "H12", name: "a master is trusted although no majority of the sentinels was heard", seeds: 1000, set: simclient.CutRun(0), scenario: scenarioUnheard},
+	{m: "OldStaysOpen", hazard: "H21", name: "a list is opened while the old one was not closed", scenario: scenarioOldStaysOpen},
+	{m: "UndoAtOnce", hazard: "H21", name: "an undo opens the old list while the new one may be opened yet", scenario: scenarioUndoAtOnce},
+	{m: "BlindWrite", hazard: "H21", name: "a change writes over a seal that it has not read", scenario: scenarioLateWrite},
+	{m: "NoCommit", hazard: "H21", name: "a list is opened before the old nodes know of it", scenario: scenarioMovedElsewhere},
+	{m: "AnyMinority", hazard: "H21", name: "a list is opened although another one may have a majority", scenario: scenarioMovedElsewhere},
+	{m: "OpenForgotten", hazard: "H21", name: "a change that goes on with another forgets which list that may open", scenario: scenarioOpenForgotten},
+	{m: "DoneTwice", hazard: "H21", name: "the seal of a finished change is given to other nodes", scenario: scenarioFinishedTwice},
+	{m: "ResealShrinks", hazard: "H21", name: "Reseal leaves nodes with the old seal behind", scenario: scenarioResealShrinks},
+	{m: "QuarantineForgotten", hazard: "H21", name: "a change forgets a longer quarantine that stands", scenario: scenarioQuarantineForgotten},
+	{m: "AnyGroup", hazard: "H21", name: "several names are locked in the first one's group", scenario: scenarioAnyGroup},
+	{m: "JoinsReaders", name: "a writer is granted where readers stand", seeds: 1000, with: simclient.Readily, scenario: scenarioJoinsReaders},
+	{m: "ReadersPass", hazard: "H39", name: "readers pass a writer in the queue", scenario: scenarioReadersPass},
+	{m: "UnsharedDebt", hazard: "H1", name: "a delete that is owed for a reader is sent as a writer's", seeds: 1000, with: simclient.Readily, scenario: scenarioUnsharedDebt},
+	{m: "Upgrades", name: "a writer nests in a lease that reads", scenario: scenarioUpgrades},
+	{m: "SealAtOnce", name: "a refused seal is written again at once", scenario: scenarioSealAtOnce},
+	{m: "NoPrune", hazard: "H37", name: "an entry in a queue outlives its waiter", scenario: scenarioNoPrune},
+	{m: "ArrivalTicket", hazard: "H36", name: "each node numbers the waiters by itself", scenario: scenarioArrivalTicket},
+	{m: "FreshTicket", hazard: "H36", name: "a waiter draws a new number when it polls", scenario: scenarioFreshTicket},
+	{m: "ReleaseDeletes", hazard: "H39", name: "a release does not reserve the lock", scenario: scenarioReleaseDeletes},
+	{m: "ReservedVote", hazard: "H39", name: "a wake-up counts as a vote", scenario: scenarioReservedVote},
+	{m: "NoLeave", hazard: "H37", name: "a waiter that gives up stays in the queue", scenario: scenarioWokenWaiterLeaves},
+	{m: "KeepsPlace", hazard: "H39", name: "a process stays first after its turn", scenario: scenarioKeepsPlace},
+	{m: "HopelessFirst", hazard: "H37", name: "a plain caller that can never win stays first", scenario: scenarioHopelessFirst},
+	{m: "InheritedNumber", hazard: "H39", name: "a fair entry does not move to its next caller's number", scenario: scenarioInheritedNumber},
+	{m: "DepartedTurn", hazard: "H39", name: "a caller tries with the turn of one that has left", scenario: scenarioDepartedTurn},
+	{m: "EndlessGather", hazard: "H37", name: "a multi-lock keeps its turn for ever", scenario: scenarioNestedLocking},
+	{m: "NoGather", name: "a multi-lock keeps no turn while it waits for its other locks", scenario: scenarioBusyLocks},
+	{m: "AskerBehind", name: "a caller that asks queues behind plain waiters", scenario: scenarioAskerBehind},
+	{m: "NoYield", name: "a holder that was asked releases to its own process", scenario: scenarioNoYield},
+	{m: "OlderIgnored", name: "an older client's waiter gets no turn", scenario: scenarioOlderWaiter},
+	{m: "NoNotify", hazard: "H38", name: "the release of a permit wakes nobody", scenario: scenarioNoNotify},
+	{m: "NobodyGoesOn", hazard: "H31", name: "callers who split the votes all give way", scenario: scenarioMeeting},
+	{m: "AllGoOn", hazard: "H31", name: "callers who split the votes all go on", scenario: scenarioMeeting},
+	{m: "HastyBurial", hazard: "H31", name: "a rival that waits for a node is taken for dead", scenario: scenarioMeetingWhileANodeHangs},
+	{m: "FightsReservations", hazard: "H31", name: "a newcomer goes on against reservations", scenario: scenarioReservedForOthers},
+	{m: "ListsUnsaid", hazard: "H21", name: "nobody says by which list of nodes it votes", scenario: scenarioLists},
+	{m: "ListsUndated", hazard: "H21", name: "a client's list of before a restart or a change is taken for one in use", scenario: scenarioLists},
+	{m: "AnyTicket", hazard: "H34", name: "a ticket takes the name from whoever has it", seeds: 100, with: simclient.Travelling},
+	{m: "TicketAgain", hazard: "H3", name: "a late write brings back a ticket that was redeemed", scenario: scenarioTicketAgain},
+	{m: "TicketSnapshot", hazard: "H10", name: "a ticket counts on a node that has restarted", scenario: scenarioTicketSnapshot},
+	{m: "TicketNumber", hazard: "H35", name: "a redeemed lease gets no new fencing token", seeds: 100, set: simclient.FencedRun, with: simclient.Travelling},
+	{m: "LongTicket", hazard: "H1", name: "an offer that failed is not undone", scenario: scenarioLongTicket},
+	{m: "TicketDeleted", hazard: "H1", name: "a Redeem that failed deletes the ticket", scenario: scenarioRedeemGivenUp},
+	{m: "SweepsUnrecorded", hazard: "H16", name: "a long key without a record is swept", scenario: scenarioForeignLongLock},
+	{m: "SweepsOffer", hazard: "H16", name: "the keys of an offer are deleted, and not cut", scenario: scenarioOfferSwept},
+	{m: "LateRecord", hazard: "H23", name: "a record is written without the lock's token", scenario: scenarioLateRecord},
+	{m: "UnseenRecord", hazard: "H1", name: "a write replaces a record that was not read", scenario: scenarioUnseenRun},
+	{m: "UnjudgedRecord", hazard: "H8", name: "the answers to the write of a run are not judged", scenario: scenarioOneRemembers},
+	{m: "EarlierTick", hazard: "H23", name: "a tick below the recorded one runs", scenario: scenarioEarlierTick},
+	{m: "TickAhead", hazard: "H22", name: "a tick far ahead of the nodes' clocks is recorded", scenario: scenarioTickAhead},
+	{m: "LateAdmission", hazard: "H23", name: "the validity is not checked after the admission", scenario: scenarioLateAdmission},
+	{m: "OrderlyLoss", hazard: "H23", name: "the release of a lost lease deletes the crash marker", scenario: scenarioPauseAfterMaxHold},
+	{m: "AnyCrashMarker", hazard: "P2", name: "a node that takes no writes begins a crash pause", scenario: scenarioFullDisk},
+	{m: "UnbackedRenewal", hazard: "H41", name: "a renewal counts in quarantine after the node's backing has ended", seeds: 1000, set: simclient.CalmThree, with: simclient.Both(simclient.Contended, simclient.ForgetsVotes), scenario: scenarioLostAnswer},
+	{m: "LateGrant", hazard: "H41", name: "a late grant is dated by a renewal", seeds: 3000, set: simclient.DistantRun, with: simclient.Detours(simclient.TTL, backend.Extend), scenario: scenarioLateGrant},
+	{m: "LateUndo", hazard: "H42", name: "an uncounted grant is deleted while its token can still win", seeds: 1000, set: simclient.ManagedRun, with: simclient.Both(simclient.Detours(2*simclient.TTL, backend.Release), simclient.RefusesChecks), scenario: scenarioLateDelete},
+	{m: "DeleteAhead", hazard: "H42", name: "a delete goes ahead of a repeated acquire", seeds: 3000, set: simclient.ManagedRun, with: simclient.Detours(2*simclient.TTL, backend.Release), scenario: scenarioLateRepeat},
+	{m: "LateReader", hazard: "H42", name: "a reader's late acquire shortens its entry", scenario: scenarioLateReader},
+	{m: "RepeatRefused", hazard: "H5", name: "a repeated acquire is refused by its own key", scenario: scenarioRepeatRefused},
+	{m: "DroppedConn", hazard: "H1", name: "the oldest of many broken connections is forgotten", scenario: scenarioDroppedConn},
+	{m: "EndsTickets", hazard: "H21", name: "the nodes change while a ticket stands", scenario: scenarioTicketInAMove},
+	{m: "CountersStay", hazard: "H35", name: "a move leaves the counters behind", scenario: scenarioMoveToSlowerClocks},
+	{m: "ShortCopy", hazard: "H35", name: "a copied counter expires before the new clocks have passed it", scenario: scenarioShortCopy},
+	{m: "SlowClocks", hazard: "H35", name: "a move goes to clocks that are hours behind", scenario: scenarioSlowClocks},
+	{m: "FarCopy", hazard: "H35", name: "a move copies the counter of one wrong clock", scenario: scenarioFarCopy},
+	{m: "StalePause", hazard: "H21", name: "a pause from an earlier life of the new nodes counts", scenario: scenarioStalePause},
+	{m: "AnyProcess", hazard: "H8", name: "a restart is taken for a backup", scenario: scenarioRestartedServer},
+	{m: "OnceReplica", hazard: "H11", name: "a time as a replica is taken for a backup", seeds: 200, set: simclient.ShardRun, with: simclient.Both(simclient.Eagerly, simclient.Lapse), scenario: scenarioReplicaMeanwhile},
+	{m: "UncheckedID", hazard: "H8", name: "a restart behind a proxy is taken for a backup", scenario: scenarioRestartBehindProxy},
+	{m: "AnyOrigin", hazard: "H12", name: "an origin speaks for an older client's quarantine", scenario: scenarioOlderClientSeals},
+	{m: "CalmOldTerm", hazard: "H12", name: "an eviction hides that a master was replaced and is back", scenario: scenarioEvictedAndBack},
+	{m: "CalmUnproven", hazard: "H12", name: "an eviction hides that a master was named anew", scenario: scenarioEvictedAndNamedAnew},
+	{m: "CalmEarly", hazard: "H12", name: "an eviction ends the wait for an old master", scenario: scenarioEvictedQuarantine},
+	{m: "PolicyNow", hazard: "H14", name: "evictions count only while the policy allows them", scenario: scenarioPolicySetRight},
+	{m: "OtherHistory", hazard: "H12", name: "the sealed master's word counts for one that took over from another", scenario: scenarioTookOverFromAnother},
+	{m: "RestartedHeir", hazard: "H10", name: "a restart from a snapshot is taken for a promotion", scenario: scenarioHeirFromSnapshot},
+	{m: "CopiedQuarantine", hazard: "H8", name: "a failover ends the old master's own quarantine", scenario: scenarioFailoverInQuarantine},
+	{m: "LongerLeases", hazard: "H21", name: "the old master's word ends the wait for longer leases", scenario: scenarioLongerLeases},
+	{m: "SkippedEpoch", hazard: "H11", name: "the sealed master's word counts after two failovers", scenario: scenarioTwoFailovers},
+	{m: "AnyReplica", hazard: "H12", name: "any replica speaks for the old master", scenario: scenarioAnotherReplica},
+	{m: "StillMaster", hazard: "H12", name: "an old master that answers has stood down", scenario: scenarioStillMaster},
+	{m: "MasterBetween", hazard: "H12", name: "another master of the shard is overlooked", scenario: scenarioMasterBetween},
+	{m: "ReplicaBetween", hazard: "H11", name: "a replica that was the master in between is overlooked", scenario: scenarioReplicaBetween},
+	{m: "RestartedBetween", hazard: "H11", name: "a restart hides that a replica was the master in between", scenario: scenarioRestartedBetween},
+	{m: "SlotlessUnasked", hazard: "H12", name: "masters without slots are not asked", scenario: scenarioMasterBetween},
+	{m: "StrayUnasked", hazard: "H11", name: "replicas of a deposed master are not asked", scenario: scenarioStrayReplica},
+	{m: "OwnHistory", hazard: "H11", name: "an old master with a history of its own has handed over", scenario: scenarioOwnHistory},
+	{m: "FullSync", hazard: "H11", name: "an old master that loaded everything anew has handed over", seeds: 200, set: simclient.HandoverRun, with: simclient.Both(simclient.Eagerly, simclient.Lapse), scenario: scenarioLaggingHeir},
+	{m: "NoFork", hazard: "H11", name: "two servers without a former id have the same one", scenario: scenarioFreedBacklog},
+	{m: "OldEvicted", hazard: "H14", name: "a handover hides the old master's evictions", scenario: scenarioOldEvicted},
+	{m: "HeirEvicted", hazard: "H14", name: "a handover hides the new master's evictions", scenario: scenarioHeirEvicted},
+	{m: "HeirAhead", hazard: "H22", name: "a handover goes to a clock that is ahead", seeds: 200, set: simclient.HandoverRun, with: simclient.Both(simclient.Eagerly, simclient.Lapse), scenario: scenarioHeirAhead},
+	{m: "TestModeAnywhere", hazard: "H43", name: "the test mode votes on a real deployment", seeds: 20, set: simclient.CalmThree, with: simclient.Both(simclient.Rebooted, simclient.InTestMode), scenario: scenarioTestModeAnywhere},
+	{m: "RefusalForgotten", hazard: "H43", name: "the test mode forgets a real deployment when its server is silent", scenario: scenarioRefusalForgotten},
+	{m: "EndlessCopy", hazard: "H43", name: "the copy of a seal admits the test mode for ever", scenario: scenarioEndlessCopy},
+	{m: "ExpiryDeletes", hazard: "H42", name: "a mutex deletes at its expiry what another has extended", scenario: scenarioExtendedElsewhere},
+	{m: "RecurringDebt", hazard: "H2", name: "a delete is owed for a value that recurs", scenario: scenarioValueRecurs},
+	{m: "LabelledValue", hazard: "H2", name: "an acquire takes an equal value for its own", scenario: scenarioEqualValues},
+	{m: "AdoptsAbsent", hazard: "H4", name: "an Extend by value sets an absent key", scenario: scenarioOldValue},
+	{m: "RefillsQuorum", hazard: "H4", name: "a late Extend brings a mutex's lock back", scenario: scenarioExtendAfterExpiry},
+	{m: "AdoptsInQuarantine", hazard: "H8", name: "an Extend by value counts in quarantine", scenario: scenarioAdoptedInQuarantine},
+	{m: "AdoptionUndone", hazard: "H42", name: "an Extend by value that failed is undone", scenario: scenarioAdoptionGivenUp},
+	{m: "BareQuorum", hazard: "H8", name: "a long lock stands only where it had a vote", scenario: scenarioLongLockInRestarts},
+	{m: "LongAfterOffer", hazard: "H16", name: "a long lock relies on keys that an offer has exposed to a cut", scenario: scenarioLongOfferSwept},
 }
 
 // moreStories are further situations in which a guard of mutantCases is needed.
 var moreStories = []mutantCase{
-	{m: mutant.OldMaster, name: "a master is cut off with a client, and replaced by force", scenario: scenarioForcedFailover},
-	{m: mutant.UnbackedRenewal, name: "an answer is lost while a lease renews itself", scenario: scenarioLostAnswerWhileRenewing},
-	{m: mutant.UnbackedRenewal, name: "a holder has a shorter TTL than its rival", scenario: scenarioShorterTTL},
-	{m: mutant.UnbackedRenewal, name: "an Extend is shorter than what is left", scenario: scenarioShortExtend},
-	{m: mutant.UnbackedRenewal, name: "a lease had ended on an old master before that stood down", scenario: scenarioAnyHeir},
-	{m: mutant.NoInfo, name: "a replica's role is not read", scenario: scenarioReplica},
+	{m: "OldMaster", name: "a master is cut off with a client, and replaced by force", scenario: scenarioForcedFailover},
+	{m: "UnbackedRenewal", name: "an answer is lost while a lease renews itself", scenario: scenarioLostAnswerWhileRenewing},
+	{m: "UnbackedRenewal", name: "a holder has a shorter TTL than its rival", scenario: scenarioShorterTTL},
+	{m: "UnbackedRenewal", name: "an Extend is shorter than what is left", scenario: scenarioShortExtend},
+	{m: "UnbackedRenewal", name: "a lease had ended on an old master before that stood down", scenario: scenarioAnyHeir},
+	{m: "NoInfo", name: "a replica's role is not read", scenario: scenarioReplica},
 }
 
 // TestStoriesEndWell plays every scenario with all guards on. It needs no switches, so it has the race detector.
@@ -256,16 +257,21 @@ func TestStoriesEndWell(t *testing.T) {
 }
 
 func TestEveryMutantHasACase(t *testing.T) {
-	require.GreaterOrEqual(t, len(mutantCases), 25)
-	all := make(map[mutant.Mutant]bool)
+	all, err := mutant.All("../..")
+	require.NoError(t, err)
+	var cases []mutant.Mutant
 	for _, c := range mutantCases {
-		require.False(t, all[c.m], "%s twice", c.name)
-		all[c.m] = true
+		require.NotContains(t, cases, c.m, "a second case belongs in moreStories")
+		require.True(t, slices.Contains(all, c.m), "no guard has a comment for the mutant %s", c.m)
+		require.True(t, c.seeds > 0 || c.scenario != nil, "the case of %s needs seeds or a scenario", c.m)
+		cases = append(cases, c.m)
 	}
-	for m := mutant.Mutant(1); m < mutant.End; m++ {
-		require.True(t, all[m], "switch %d has no case", m)
+	for _, m := range all {
+		require.True(t, m.IsRace() || slices.Contains(cases, m), "the mutant %s needs a row in mutantCases", m)
 	}
-	require.Len(t, all, int(mutant.End)-1)
+	for _, c := range controls {
+		require.True(t, slices.Contains(all, c.m), "no guard has a comment for the mutant %s", c.m)
+	}
 }
 
 // TestMutants plays all cases and controls in a program of its own: only there can guards be
@@ -280,7 +286,7 @@ func TestMutants(t *testing.T) {
 		t.Run(c.name, c.run)
 	}
 	for _, b := range simclient.Limits {
-		if b.M != 0 {
+		if b.M != mutant.None {
 			t.Run(b.Name, control{m: b.M, test: b.Test}.run)
 		}
 	}
@@ -290,12 +296,15 @@ func TestMutants(t *testing.T) {
 			start := time.Now()
 			by := c.caught(t)
 			if verbose {
-				fmt.Printf("%-100s %6v  %s\n", c.name, time.Since(start).Round(time.Millisecond), by)
+				fmt.Printf("%-20s %-8s %-100s %6v  %s\n", c.m, c.hazard, c.name, time.Since(start).Round(time.Millisecond), by)
 			}
 		})
 	}
 	if !strings.Contains(flag.Lookup("test.run").Value.String(), "/") { // all cases have run
-		require.Empty(t, mutant.Unreached(), "no case runs these switches: give their mutants a scenario that does")
+		sites, err := mutant.Sites("../..")
+		require.NoError(t, err)
+		unreached := slices.DeleteFunc(sites, func(s mutant.Site) bool { return s.IsReached() || s.Mutant.IsRace() })
+		require.Empty(t, unreached, "no case runs these switches: give their mutants a scenario that does")
 	}
 }
 
@@ -338,7 +347,7 @@ func (c mutantCase) caught(t *testing.T) (by string) {
 		require.Empty(t, c.scenario(t), "with the guard")
 	}
 	mutant.Turn(c.m)
-	defer mutant.Turn(0)
+	defer mutant.Turn(mutant.None)
 	if c.seeds > 0 {
 		by = "simulator: " + simclient.MedianSeeds(func(run int) int {
 			_, broken, seed, _, _ := simclient.PlaySeeds(run*100_000, c.seeds, c.set, c.prepare)
@@ -390,40 +399,40 @@ type control struct {
 }
 
 var controls = []control{
-	{"a node restarts under a bare majority", mutant.NoSeal, func(t *testing.T) {
+	{"a node restarts under a bare majority", "NoSeal", func(t *testing.T) {
 		require.NoError(t, bareMajority(t), "a second holder was expected")
 	}},
-	{"a real copy that lags, and back", mutant.NoInfo, func(t *testing.T) {
+	{"a real copy that lags, and back", "NoInfo", func(t *testing.T) {
 		require.NoError(t, lagging(t), "a second holder was expected")
 	}},
-	{"a real Cluster's slots are taken over by a copy that lags", mutant.BucketSeal, func(t *testing.T) {
+	{"a real Cluster's slots are taken over by a copy that lags", "BucketSeal", func(t *testing.T) {
 		require.NoError(t, takenOver(t), "a second holder was expected")
 	}},
-	{"real sentinels promote a copy that lags", mutant.NoSeal, func(t *testing.T) {
+	{"real sentinels promote a copy that lags", "NoSeal", func(t *testing.T) {
 		runs := 2 * sentinelRuns(t)
 		doubles, _ := promoted(t, runs)
 		t.Logf("two holders, of %d promotions: %v", runs, doubles)
 		require.NotZero(t, doubles["lacked"], "two holders were expected")
 	}},
-	{"the search finds a renewal without backing", mutant.UnbackedRenewal, search.FindsCounterexample},
-	{"the search finds a late grant", mutant.LateGrant, search.FindsCounterexample},
-	{"the search finds a quorum of one", mutant.HalfQuorum, search.FindsCounterexample},
-	{"the search finds a validity from the answer", mutant.ValidFromReply, search.FindsCounterexample},
-	{"the search finds an acquire behind its release", mutant.SendsAfterEnd, search.FindsPipelineCounterexample},
-	{"the search finds a vote without its closing check", mutant.ResumedUnchecked, search.FindsPipelineCounterexample},
-	{"the search finds a vote of a node that forgot", mutant.NoSeal, search.FindsPipelineCounterexample},
-	{"the search finds a key that a lost connection left", mutant.NoKill, search.FindsPipelineCounterexample},
-	{"an answer of a real server is lost", mutant.UnbackedRenewal, failsOnServers(scenarioRealLostAnswer)},
-	{"a delete is late at a real server", mutant.LateUndo, failsOnServers(scenarioRealLateDelete)},
-	{"readers and writers without quarantine", mutant.NoQuarantine, mixes},
-	{"readers and writers who join them", mutant.JoinsReaders, mixes},
-	{"readers that pass writers while nodes fail", mutant.ReadersPass, func(t *testing.T) {
+	{"the search finds a renewal without backing", "UnbackedRenewal", search.FindsCounterexample},
+	{"the search finds a late grant", "LateGrant", search.FindsCounterexample},
+	{"the search finds a quorum of one", "HalfQuorum", search.FindsCounterexample},
+	{"the search finds a validity from the answer", "ValidFromReply", search.FindsCounterexample},
+	{"the search finds an acquire behind its release", "SendsAfterEnd", search.FindsPipelineCounterexample},
+	{"the search finds a vote without its closing check", "ResumedUnchecked", search.FindsPipelineCounterexample},
+	{"the search finds a vote of a node that forgot", "NoSeal", search.FindsPipelineCounterexample},
+	{"the search finds a key that a lost connection left", "NoKill", search.FindsPipelineCounterexample},
+	{"an answer of a real server is lost", "UnbackedRenewal", failsOnServers(scenarioRealLostAnswer)},
+	{"a delete is late at a real server", "LateUndo", failsOnServers(scenarioRealLateDelete)},
+	{"readers and writers without quarantine", "NoQuarantine", mixes},
+	{"readers and writers who join them", "JoinsReaders", mixes},
+	{"readers that pass writers while nodes fail", "ReadersPass", func(t *testing.T) {
 		for _, nodes := range []int{3, 5} {
 			_, vain := starved(t, nodes)
 			require.NotZero(t, vain)
 		}
 	}},
-	{"who overtakes in a queue is seen as such, not only by what follows", mutant.FreshTicket, func(t *testing.T) {
+	{"who overtakes in a queue is seen as such, not only by what follows", "FreshTicket", func(t *testing.T) {
 		for seed := range uint64(300) {
 			g := simclient.New(seed, sim.Settings{})
 			simclient.Fairly(g)
@@ -434,16 +443,16 @@ var controls = []control{
 		}
 		t.Fatal("waiters lose their places, and nobody noticed")
 	}},
-	{"a queue whose entries outlive their waiters", mutant.NoPrune, queues(300)},
-	{"a queue where each node numbers the waiters by itself", mutant.ArrivalTicket, queues(3000)},
-	{"a queue where a waiter draws a new number when it polls", mutant.FreshTicket, queues(3000)},
-	{"a queue where a release deletes", mutant.ReleaseDeletes, queues(3000)},
-	{"a queue where a wake-up counts as a vote", mutant.ReservedVote, queues(300)},
+	{"a queue whose entries outlive their waiters", "NoPrune", queues(300)},
+	{"a queue where each node numbers the waiters by itself", "ArrivalTicket", queues(3000)},
+	{"a queue where a waiter draws a new number when it polls", "FreshTicket", queues(3000)},
+	{"a queue where a release deletes", "ReleaseDeletes", queues(3000)},
+	{"a queue where a wake-up counts as a vote", "ReservedVote", queues(300)},
 
 	// Two guards keep an old master's clients from a second truth: see TestSimulationSentinelBeyond.
-	{"unheard sentinels, but min-replicas", mutant.Unheard, func(t *testing.T) { simclient.CutHolds(t, node.DeposedFor) }},
-	{"unheard sentinels, and no min-replicas", mutant.Unheard, func(t *testing.T) { simclient.CutBreaks(t, 0) }},
-	{"a group with the quarantine of a plain master", mutant.NoLag, func(t *testing.T) { simclient.CutBreaks(t, node.DeposedFor) }},
+	{"unheard sentinels, but min-replicas", "Unheard", func(t *testing.T) { simclient.CutHolds(t, node.DeposedFor) }},
+	{"unheard sentinels, and no min-replicas", "Unheard", func(t *testing.T) { simclient.CutBreaks(t, 0) }},
+	{"a group with the quarantine of a plain master", "NoLag", func(t *testing.T) { simclient.CutBreaks(t, node.DeposedFor) }},
 }
 
 // failsOnServers is the control of a scenario that takes seconds, and has a test of its own with the guard.
@@ -470,6 +479,6 @@ func queues(seeds int) func(t *testing.T) {
 
 func (c control) run(t *testing.T) {
 	mutant.Turn(c.m)
-	defer mutant.Turn(0)
+	defer mutant.Turn(mutant.None)
 	c.test(t)
 }

@@ -176,7 +176,7 @@ func scenarioSealAtOnce(t *testing.T) (violation string) {
 				violation = "a seal was written at full speed, although the node does not take it"
 			}
 			_, err = l.TryAcquire(t.Context(), "x")
-			if !mutant.Off(mutant.SealAtOnce) && !cut {
+			if !mutant.Off("SealAtOnce") && !cut {
 				require.ErrorContains(t, err, "OOM command not allowed (raise maxmemory")
 			}
 			d.cut.Store(false)

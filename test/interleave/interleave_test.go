@@ -6,6 +6,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -94,11 +95,11 @@ var races = []struct {
 	name  string
 	flags []string // that make the race likely
 }{
-	{mutant.RaceUnqueuedLease, "Close misses a lease that the scheduler is processing", nil},
-	{mutant.RaceLockedUndo, "a lease that was won late is undone under its mutex", nil},
-	{mutant.RaceIdlePipeline, "a caller that drives a pipeline leaves it idle after Close", []string{"-brief"}},
-	{mutant.RaceLockedBackoff, "the caller's Backoff runs under the mutex of the lines", nil},
-	{mutant.RaceUnawaitedRelease, "Shutdown waits for no release that has begun", []string{"-orderly"}},
+	{"RaceUnqueuedLease", "Close misses a lease that the scheduler is processing", nil},
+	{"RaceLockedUndo", "a lease that was won late is undone under its mutex", nil},
+	{"RaceIdlePipeline", "a caller that drives a pipeline leaves it idle after Close", []string{"-brief"}},
+	{"RaceLockedBackoff", "the caller's Backoff runs under the mutex of the lines", nil},
+	{"RaceUnawaitedRelease", "Shutdown waits for no release that has begun", []string{"-orderly"}},
 }
 
 // maxSchedules is the number of schedules within which a race has to show.
@@ -108,13 +109,19 @@ const maxSchedules = 1000
 func TestInterleavingsFindRegressions(t *testing.T) {
 	testmain.Plain(t)
 	testmain.Long(t)
-	require.Len(t, races, int(mutant.EndOfRaces-mutant.End-1), "every race needs a case")
+	all, err := mutant.All("../..")
+	require.NoError(t, err)
+	var cases []mutant.Mutant
+	for _, c := range races {
+		cases = append(cases, c.m)
+	}
+	require.ElementsMatch(t, slices.DeleteFunc(all, func(m mutant.Mutant) bool { return !m.IsRace() }), cases, "every race needs a case")
 	switches, err := mutant.Overlay("../..", t.TempDir())
 	require.NoError(t, err)
 	path := buildPlayer(t, switches)
 	for _, c := range races {
 		t.Run(c.name, func(t *testing.T) {
-			broken, seed, _ := playOn(t, path, *playFirst, maxSchedules, append(c.flags, "-mutant", strconv.Itoa(int(c.m)))...)
+			broken, seed, _ := playOn(t, path, *playFirst, maxSchedules, append(c.flags, "-mutant", string(c.m))...)
 			require.NotEmpty(t, broken, "the race did not show in %d schedules", maxSchedules)
 			t.Logf("seed %d: %s", seed, broken)
 		})

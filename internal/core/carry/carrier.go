@@ -72,7 +72,7 @@ func prepare(ctx context.Context, m nodeset.Move) (*move, error) {
 	if err != nil {
 		return nil, err
 	}
-	if len(valid) > 0 {
+	if len(valid) > 0 { //mutant:EndsTickets false
 		return nil, ticketsError(valid, m.To.Clock.Now())
 	}
 	return mv, nil
@@ -83,7 +83,7 @@ func prepare(ctx context.Context, m nodeset.Move) (*move, error) {
 // belong to another deployment on the new servers whose prefix begins with ours, since the old list knows nothing about
 // those.
 func (mv *move) findStaleCrashes(ctx context.Context) error {
-	if !slices.ContainsFunc(mv.To.Where, func(where string) bool { return !slices.Contains(mv.From.Where, where) }) {
+	if !slices.ContainsFunc(mv.To.Where, func(where string) bool { return !slices.Contains(mv.From.Where, where) }) { //mutant:StalePause true
 		return nil
 	}
 	var longer []string

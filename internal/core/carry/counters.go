@@ -55,7 +55,7 @@ func (mv *move) checkClocks(ctx context.Context, old map[site]*backend.Reply) er
 		}
 	}
 	slices.Sort(from)
-	if ahead := micros(from[len(from)-mv.oldQuorum()] - lowerMedian(to)); ahead > maxAhead {
+	if ahead := micros(from[len(from)-mv.oldQuorum()] - lowerMedian(to)); ahead > maxAhead { //mutant:SlowClocks false
 		return diag.Wrong("clocks of the old nodes", "", fmt.Sprintf("are %v ahead of the new nodes' clocks, and above %v fencing tokens could fall; "+
 			"set the clocks that are wrong (NTP), and repeat", ahead.Round(time.Second), maxAhead))
 	}
@@ -86,7 +86,7 @@ func (mv *move) planCounter(r *record) ([]write, error) {
 	far := 0
 	for i, reply := range r.replies {
 		switch n := counterOf(reply.Record.Marker); {
-		case !isFar(reply):
+		case !isFar(reply): //mutant:FarCopy true
 			highest, life = max(highest, n), max(life, reply.Record.MarkerLeft)
 		case i < len(r.from):
 			far, farthest = far+1, max(farthest, n)
@@ -98,7 +98,9 @@ func (mv *move) planCounter(r *record) ([]write, error) {
 			"set those clocks if they are wrong (NTP), or repeat in %v. Or delete %q on the old nodes, and reset the last token that the resource has seen",
 			ahead.Round(time.Second), maxAhead, (ahead-maxAhead).Truncate(time.Second)+time.Second, backend.FencePrefix+mv.From.Prefix+r.name))
 	}
-	life = max(life, clock.CeilMillis(micros(max(0, highest-now)))+maxAhead)
+	life = max(life, clock.CeilMillis(micros(max(0, highest-now)))+maxAhead) //mutant:ShortCopy skip
 	w := backend.RecordWrite{Marker: strconv.FormatInt(highest, 10), MarkerTTL: life}
-	return r.writesOf(w, func(s *backend.Recorded) bool { return counterOf(s.Marker) < highest }), nil
+	return r.writesOf(w, func(s *backend.Recorded) bool {
+		return counterOf(s.Marker) < highest //mutant:CountersStay false
+	}), nil
 }

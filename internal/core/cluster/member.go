@@ -190,7 +190,8 @@ func (m *member) fetchView() *View {
 	before := m.viewQueries.Load()
 	m.viewSem <- struct{}{}
 	defer func() { <-m.viewSem }()
-	if m.viewQueries.Load() > before {
+	isNewer := m.viewQueries.Load() > before
+	if isNewer { //mutant:EarlyWord isNewer || m.view != nil
 		return m.view
 	}
 	m.viewQueries.Add(1)

@@ -39,12 +39,16 @@ func (v *View) PossibleMasters(k int, epoch int64) (addrs []string) {
 	owner := v.Owners[k].ID
 	masters := map[string]bool{owner: true}
 	for e := range v.entries {
-		if e.master == "" && e.epoch >= epoch && (e.slots == "" || hasSlot(strings.Fields(e.slots), BucketSlot(k))) {
+		slotless := e.slots == "" //mutant:SlotlessUnasked false
+		mayOwn := slotless || hasSlot(strings.Fields(e.slots), BucketSlot(k))
+		if e.master == "" && e.epoch >= epoch && mayOwn {
 			masters[e.id] = true
 		}
 	}
 	for e := range v.entries {
-		if e.id != owner && (masters[e.id] || masters[e.master]) {
+		followsOne := masters[e.master] //mutant:StrayUnasked e.master == owner
+		inShard := masters[e.id] || followsOne
+		if e.id != owner && inShard {
 			addrs = append(addrs, e.addr)
 		}
 	}

@@ -49,7 +49,8 @@ func (v *View) Learn(addr, text string) error {
 			v.addAlias(addr, at)
 		}
 		v.addAddr(at)
-		if strings.Contains(flags, ",master,") {
+		isMaster := strings.Contains(flags, ",master,")
+		if isMaster { //mutant:FirstView isMaster && len(v.answered) <= 1
 			v.addClaim(BucketOwner{fields[0], at, epoch}, fields[8:])
 		}
 	}
@@ -89,7 +90,7 @@ func (v *View) addClaim(o BucketOwner, ranges []string) {
 			}
 		}
 	}
-	if bucketless && len(v.bucketless) < Buckets && !hasID(v.bucketless, o.ID) {
+	if bucketless && len(v.bucketless) < Buckets && !hasID(v.bucketless, o.ID) { //mutant:OwnersAlone false
 		v.bucketless = append(v.bucketless, o)
 	}
 }
@@ -144,7 +145,7 @@ func (v *View) masterAddrs() (addrs []string) {
 // at least one of these masters knows of it.
 func (v *View) HasMajority() bool {
 	all, answered := v.countMasters()
-	return all > 0 && 2*answered > all
+	return all > 0 && 2*answered > all //mutant:FirstView len(v.answered) > 0
 }
 
 // nodeAddr parses ip:port@cport[,hostname] into host:port. If the node does not know its own IP address, the host comes

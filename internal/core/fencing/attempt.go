@@ -92,7 +92,7 @@ func (f *Attempt) Votes(final bool, report func(i int, why error)) []vote.Vote {
 	clock, end := f.medians()
 	for i := range f.nodes {
 		n := &f.nodes[i]
-		if n.vote != vote.Granted {
+		if n.vote != vote.Granted { //mutant:NoSpread true
 			continue
 		}
 		err := f.checkSpread(n, clock, end)
@@ -125,7 +125,8 @@ func (f *Attempt) ChooseBlock(votes []vote.Vote, need int) bool {
 			f.Value = end
 			return true
 		}
-		if f.Value == 0 || end > f.Value {
+		higher := end > f.Value //mutant:AnyFence false
+		if f.Value == 0 || higher {
 			f.Value = end
 		}
 	}
@@ -139,6 +140,7 @@ func (f *Attempt) ChooseBlock(votes []vote.Vote, need int) bool {
 // leftover, plus one for each hand-over.
 func (f *Attempt) Number(handed int32) int64 {
 	first := f.Value - f.Block + 1
+	//mutant:BlockStart return f.Value + int64(handed)
 	if f.IsReused() {
 		first = f.left.next
 	}

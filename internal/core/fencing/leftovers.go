@@ -58,20 +58,21 @@ func (s *Leftovers) put(key string, left leftover) {
 func (f *Attempt) LoadLeftover(s *Leftovers, d *node.Deployment, now clock.Instant) {
 	left, seen := s.take(f.Key)
 	f.Fresh, f.since = !seen, now
-	if d.Mode == seal.Strict && now.Since(left.since) < d.Quarantine/2 {
+	if d.Mode == seal.Strict && now.Since(left.since) < d.Quarantine/2 { //mutant:OldNumbers true
 		f.left, f.Known = left, left.end
 	}
 }
 
 // IsReused reports whether the lease uses the numbers that an earlier lease left.
 func (f *Attempt) IsReused() bool {
-	return f.left.end > 0 && f.Value == f.left.end
+	return f.left.end > 0 && f.Value == f.left.end //mutant:BlindNumbers f.left.end > 0
 }
 
 // IsStale reports whether the leftover has become so old that a node which showed its end may have lost a later grant.
 // This matters even if the lease takes a new block, because such a node has not continued from its clock.
 func (f *Attempt) IsStale(now clock.Instant) bool {
-	return f.left.end > 0 && now.Since(f.left.since).Microseconds() >= 4*f.Limit
+	//mutant:OldEnd if !f.IsReused() { return false }
+	return f.left.end > 0 && now.Since(f.left.since).Microseconds() >= 4*f.Limit //mutant:OldNumbers false
 }
 
 // SaveLeftover stores in s the unused numbers of a lease that has ended after handed hand-overs.

@@ -35,7 +35,9 @@ func (c *Crash) Enter(ctx context.Context, token string, pause time.Duration) (l
 	}
 	w := &backend.RecordWrite{Seen: append(markers(answers), token)}
 	for i := range answers {
-		if answers[i].Code != backend.Other {
+		otherHolder := answers[i].Code == backend.Other
+		//mutant:AnyCrashMarker if r := recordOf(&answers[i]); r != nil && r.Marker != "" { otherHolder = true }
+		if !otherHolder {
 			continue // no marker is in the way, or the node did not grant the lock and may accept no writes
 		}
 		r := recordOf(&answers[i])

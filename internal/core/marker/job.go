@@ -128,7 +128,9 @@ func (j *Job) Begin(ctx context.Context, token, id string) (*Refusal, error) {
 			err = j.refresh(ctx)
 		}
 		// The answers show the records as they were before the write, so this finds a run that only one node remembers.
-		if refusal := j.refusal(token); refusal != nil || err != nil {
+		refusal := j.refusal(token)
+		//mutant:UnjudgedRecord if j.run != nil { refusal = nil }
+		if refusal != nil || err != nil {
 			return refusal, err
 		}
 		if j.noMajority(j.answers, took) == nil && j.find(id) != nil { // find fails if a node showed a floor above the run

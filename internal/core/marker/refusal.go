@@ -25,7 +25,10 @@ type Refusal struct {
 // refusal returns why the caller must not run the job, or nil. own is the token of the caller's lease, or "".
 func (j *Job) refusal(own string) *Refusal {
 	if tick := j.want.tick(); tick != 0 {
-		if r := j.lastTick(j.run); r != nil && (r.Tick > tick || r.Tick == tick && r.counts()) {
+		r := j.lastTick(j.run)
+		laterRan := r != nil && r.Tick > tick //mutant:EarlierTick false
+		sameRan := r != nil && r.Tick == tick && r.counts()
+		if laterRan || sameRan {
 			return &Refusal{Run: j.resolve(r, own), ByTick: true}
 		}
 	}
@@ -94,7 +97,7 @@ func (j *Job) checkTick() error {
 		return nil
 	}
 	text := tick.UTC().Format(time.RFC3339)
-	if ahead := j.ahead(tick.UnixMilli()); ahead > MaxTickAhead {
+	if ahead := j.ahead(tick.UnixMilli()); ahead > MaxTickAhead { //mutant:TickAhead false
 		return diag.Wrong("tick", text, fmt.Sprintf("is %v ahead of the nodes' clocks, and may be %v at most; set this host's clock, or the nodes'", ahead.Round(time.Second), MaxTickAhead))
 	}
 	if time.UnixMilli(j.now()).Sub(tick) > MaxPeriod {

@@ -152,6 +152,7 @@ func (t *Ticket) Sweep(ctx context.Context) bool {
 	s := t.Read(ctx, false)
 	switch {
 	case !s.recorded:
+		//mutant:SweepsUnrecorded return t.DeleteRemains(ctx, s)
 	case s.spent:
 		return t.DeleteRemains(ctx, s)
 	case s.given && s.Dead:
@@ -159,6 +160,7 @@ func (t *Ticket) Sweep(ctx context.Context) bool {
 		return t.DeleteRemains(ctx, t.Read(ctx, false))
 	case !s.given && len(t.set.Voters)-len(s.Unanswered) >= t.set.Majority:
 		// The offer may have failed while its lease continues. If it is confirmed after all, the keys get their TTL back.
+		//mutant:SweepsOffer return t.DeleteRemains(ctx, s)
 		t.broadcast(t.step(backend.TicketCut, ""))
 	}
 	return false

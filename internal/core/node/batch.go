@@ -168,7 +168,7 @@ func (p *Pipeline) isNeedless(c *Call) bool {
 	case c.Op == backend.Extend && c.Seq < c.Token.Newest.Load():
 		return true
 	case c.Op == backend.Acquire || c.Op == backend.Extend || c.Op == backend.Raise || c.Op == backend.Ticket:
-		return c.Token.Ended.Load() // promise P8, checked just before the bytes are written
+		return c.Token.Ended.Load() //mutant:SendsAfterEnd false // promise P8, checked just before the bytes are written
 	case c.Op == backend.Release && c.Undo:
 		return !c.Token.Sent[p.n.Index]
 	}
@@ -189,10 +189,11 @@ func (p *Pipeline) add(b *Batch, c *Call, now clock.Moment) (check bool) {
 	k := backend.Call{Op: c.Op, Key: t.Key, Token: t.ID, LabelKey: t.LabelKey, Also: t.alsoKeys(), Shared: t.Shared}
 	switch c.Op {
 	case backend.Acquire:
-		k.TTL, k.Label, k.Repeated = c.TTL, t.Label, c.retried
+		k.TTL, k.Label, k.Repeated = c.TTL, t.Label, c.retried //mutant:RepeatRefused false
 		if t.Shared {
 			k.ClaimKey = backend.ClaimPrefix + t.Key
 		}
+		//mutant:JoinsReaders k.Shared = true
 		if t.Redeems != nil {
 			k = p.n.Deployment.takeCall(t, c.TTL)
 		}
@@ -206,21 +207,24 @@ func (p *Pipeline) add(b *Batch, c *Call, now clock.Moment) (check bool) {
 		check = true
 	case backend.Raise:
 		f := t.Proposal
-		k.LabelKey, k.FenceKey, k.Fence, k.FenceTTL, k.Limit = "", f.Key, f.Value, f.Keep, f.Limit
+		k.LabelKey, k.FenceKey, k.Fence, k.FenceTTL, k.Limit = "", f.Key, f.Value, f.Keep, f.Limit //mutant:FarWriteBack 1 << 53
 		check = true
 	case backend.Extend:
 		k.TTL, k.Label, k.MarkKey = c.TTL, t.Label, backend.MarkKey(t.Key, t.ID)
-		if t.OnlyMine && !c.Refills {
+		if t.OnlyMine && !c.Refills { //mutant:AdoptsAbsent false
 			k.MarkKey = t.Key
 		}
 		k.NotAfter = p.n.notAfter(now.Instant)
+		//mutant:NoBreakMark k.MarkKey = ""
+		//mutant:ExtendsFirst k.Also = nil
 		t.Sent[p.n.Index] = true
 		check = true
 	case backend.Release:
 		k.KeepFor = t.keepFor(now.Mono)
-		if !c.Undo {
+		if !c.Undo { //mutant:UndoWakes true
 			k.WakeKey = t.WakeKey // undoing a failed attempt wakes no waiter and ignores the queue
 			k.QueueKey, k.EndsKey, k.MarkerKey = t.QueueKey, t.EndsKey, t.CrashKey
+			//mutant:ReleaseDeletes k.QueueKey = ""
 		}
 		if restore := p.n.Deployment.restoreCall(t); restore != nil {
 			k = *restore

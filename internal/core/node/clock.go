@@ -25,7 +25,7 @@ func (n *State) learnFacts(f *backend.Facts, sent, now clock.Instant) {
 // elapsed, or 0 if its clock is unknown. The estimate is late by up to one round trip, so a healthy node does not
 // reject the extend as stale. A node that has shown itself slow gets some slack.
 func (n *State) notAfter(now clock.Instant) int64 {
-	if !n.haveFacts {
+	if !n.haveFacts { //mutant:NoStamp true
 		return 0
 	}
 	return n.timeAt(now) + (n.Timeout + n.extendSlack).Microseconds()

@@ -86,7 +86,7 @@ func (d *Deployment) RecordRunID(i int, runID string) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for j, id := range d.runIDs {
-		if j != i && id == runID && (d.Groups == nil || d.Groups[i] != d.Groups[j]) && runID != "" {
+		if j != i && id == runID && (d.Groups == nil || d.Groups[i] != d.Groups[j]) && runID != "" { //mutant:SameServer false
 			return diag.Wrong("node "+d.Names[i], "", fmt.Sprintf("is the same server as node %s (run_id %.8s…); list every server once", d.Names[j], runID))
 		}
 	}
@@ -138,7 +138,7 @@ func (d *Deployment) forgetForeign(i int) {
 
 // clearForeign clears the foreign seal of node i, because the node no longer has it or is unreachable. d.mu must be held.
 func (d *Deployment) clearForeign(i int) {
-	if d.foreign[i].permanent {
+	if d.foreign[i].permanent { //mutant:RefusalForgotten false
 		return
 	}
 	if d.foreign[i].blocksAll {

@@ -48,6 +48,8 @@ const initAdvice = " (to avoid this on new nodes, run redlock init before the fi
 // recently confirmed master and have a valid seal without quarantine, and no node may have a foreign seal that blocks
 // all votes. read reports whether the check got as far as reading the seal.
 func (n *State) judgeCheck(r *backend.Reply, now clock.Moment) (s eligibility, read bool) {
+	//mutant:NoSeal return eligibility{ok: true}, false
+	//mutant:BucketSeal if n.Votes > 0 { return eligibility{ok: true}, false }
 	switch {
 	case r.Code == backend.None:
 		return eligibility{vote: vote.Failed, err: errNoCheck}, false
@@ -56,7 +58,7 @@ func (n *State) judgeCheck(r *backend.Reply, now clock.Moment) (s eligibility, r
 		return eligibility{vote: failVote(err), err: err, drop: DropsConn(r.Err)}, false
 	case n.IsUnconfirmed(now):
 		return eligibility{vote: vote.Failed, err: n.whyUnconfirmed(), drop: true}, false
-	case !r.Master:
+	case !r.Master: //mutant:NoInfo,ReplicaVotes false
 		return eligibility{vote: vote.Failed, err: ErrReplica, drop: true}, false
 	case r.Replid == "":
 		return eligibility{vote: vote.Failed, err: errNoReplid}, false
@@ -77,6 +79,7 @@ var (
 // readSeal evaluates the seal and the quarantine in the reply to a check. If the seal is missing, stale or of an
 // earlier term, it records that a new one is needed and reports the node as quarantined (except with best effort).
 func (n *State) readSeal(r *backend.Reply, now clock.Moment) eligibility {
+	//mutant:NoInfo if got, ok := seal.Parse(r.Seal); ok { r.Replid = got.Replid }
 	if n.Deployment.Mode == seal.Test {
 		return n.readInTestMode(r, now)
 	}
@@ -140,6 +143,7 @@ func (n *State) readOwnSeal(got seal.Seal, r *backend.Reply, before clock.Instan
 		n.sealText, n.sealReplid, n.sealSeen, n.sealPassed = r.Seal, r.Replid, now.Instant, false
 		n.sealAfter = before
 	}
+	//mutant:NoQuarantine return eligibility{ok: true}
 	if r.Quarantined {
 		left := n.quarantineLeft(now.Instant)
 		if left <= 0 {
@@ -150,7 +154,7 @@ func (n *State) readOwnSeal(got seal.Seal, r *backend.Reply, before clock.Instan
 		return s
 	}
 	if left := n.unprovenFor(r, now.Instant); left > 0 {
-		n.sealPassed = false // so that the next check does not take the fast path
+		n.sealPassed = false //mutant:DoubtedOnce skip // so that the next check does not take the fast path
 		return n.quarantined(left, "its sentinels have known it as the master only for a short time, and it may have been replaced before that")
 	}
 	s := n.checkSealAge(got, now)
@@ -192,6 +196,7 @@ func whyUnsealed(kind seal.Kind, got seal.Seal, r *backend.Reply) string {
 // readForeignSeal records a seal with other settings. A left-over seal invalidates only this node's vote, and any other
 // foreign seal invalidates all votes.
 func (n *State) readForeignSeal(spec seal.Spec, got seal.Seal, text string) eligibility {
+	//mutant:ForeignCounts return eligibility{ok: true}
 	err := n.Deployment.RecordForeign(n.SealIndex, spec, got, text)
 	n.observeSeal(seal.Foreign, false, false) // last, since other nodes may be sealed once this one counts as checked
 	if got.IsLeftOver(spec) {
@@ -210,12 +215,12 @@ func (n *State) checkSealAge(s seal.Seal, now clock.Moment) eligibility {
 		return eligibility{ok: true}
 	}
 	n.sealHasTime = s.At != 0
-	if s.At == 0 {
+	if s.At == 0 { //mutant:NodeClockOnly true
 		n.endQuarantine()
 		return eligibility{ok: true}
 	}
 	left := min(s.At+q-now.Wall, q-now.Waited(n.sealSeen))
-	if n.sealAfter != (clock.Instant{}) {
+	if n.sealAfter != (clock.Instant{}) { //mutant:SealAge false
 		left = max(left, q-(now.Mono-n.sealAfter.Mono))
 	}
 	if left <= 0 {
@@ -260,10 +265,10 @@ func (n *State) quarantineLeft(now clock.Instant) time.Duration {
 // QuarantineAnswer returns the answer to an acquire that need not be sent because the node is known to be in
 // quarantine. It returns nil if no quarantine is known.
 func (n *State) QuarantineAnswer(now clock.Moment) *Answer {
-	if n.Deployment.Mode != seal.Strict {
+	if n.Deployment.Mode != seal.Strict { //mutant:NoSeal true //mutant:BucketSeal n.Votes > 0
 		return nil
 	}
-	left := n.quarantineLeft(now.Instant)
+	left := n.quarantineLeft(now.Instant) //mutant:NoQuarantine 0
 	if n.needSeal {
 		left = n.quarantineOf(n.cause)
 	}

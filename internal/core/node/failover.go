@@ -50,6 +50,8 @@ func (n *State) whyUnconfirmed() error {
 
 // IsUnconfirmed reports whether the master's last confirmation has expired, so that its answers do not count.
 func (n *State) IsUnconfirmed(now clock.Moment) bool {
+	//mutant:OldMaster if n.Kind == Bucket { return false }
+	//mutant:Unheard if n.IsGroup() { return false }
 	return n.Kind != Plain && now.Since(n.confirmedAt) > n.ConfirmationTTL
 }
 
@@ -96,7 +98,7 @@ func (p *Pipeline) Confirmed(err error, now clock.Moment) []Result {
 
 // recordConfirmation records that a lookup that started at asked has confirmed the master.
 func (n *State) recordConfirmation(asked, now clock.Moment) {
-	if n.mustAwaitConfirmation(now) {
+	if n.mustAwaitConfirmation(now) { //mutant:RestedTrust false
 		n.recheckTerm, n.Pipeline.progressAt = true, now.Mono // a failover may have been missed, and calls may have waited
 	}
 	n.confirmedAt = asked.Instant
@@ -115,6 +117,7 @@ func (n *State) ConfirmMaster(m MasterInfo, moved bool, asked, now clock.Moment)
 	}
 	// A slow sentinel may have measured the age just now, so the time since the request must not be added to it.
 	n.term.learn(m, now.Instant, !moved && now.Since(n.confirmedAt) <= n.ConfirmationTTL)
+	//mutant:SlowAge n.term.at, n.term.age = asked.Instant, m.Age
 }
 
 // MasterInfo is the address of a master, the group's config epoch, and how long a majority has known this master.

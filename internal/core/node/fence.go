@@ -42,6 +42,7 @@ func (n *State) readTime(time int64, sent clock.Instant, now clock.Moment) (ahea
 func (n *State) addFence(k *backend.Call, t *Token, now clock.Instant) {
 	f := t.Proposal
 	k.FenceKey, k.Fence, k.Block, k.FenceTTL = f.Key, f.Propose, f.Block, f.Keep
+	//mutant:BlockStart k.Block = 1
 	if k.Repeated || t.Redeems != nil || t.LabelKey != "" || t.Turn != nil || t.Shared || len(t.alsoKeys()) > 0 || n.rtt.least() > NearLink {
 		return
 	}

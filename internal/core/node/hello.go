@@ -203,11 +203,12 @@ func (n *State) orEvicted(why string) string {
 
 // addEvictions appends the eviction count to r.Replid. It clears r.Replid if the count is needed and r lacks it.
 func (n *State) addEvictions(c *backend.Call, r *backend.Reply) {
-	if r.Replid == "" || n.Deployment.Mode != seal.Strict {
+	if r.Replid == "" || n.Deployment.Mode != seal.Strict { //mutant:Evicting true
 		return
 	}
 	if r.Facts != nil {
-		n.evicts = Evicts(r.Facts) || r.Evicted > 0 // the policy may have changed after an eviction
+		hasEvicted := r.Evicted > 0 //mutant:PolicyNow false // the policy may have changed after an eviction
+		n.evicts = Evicts(r.Facts) || hasEvicted
 	}
 	n.sealedByCount = strings.Contains(r.Seal, evictionsSep)
 	switch {
@@ -258,7 +259,7 @@ const DeclareAdvice = "list it as redis+sentinel:// if sentinels watch it, and e
 // user seems not to have prepared for a failover.
 func (n *State) learnReplicas(f *backend.Facts) {
 	n.wasReplica = f.Promoted && n.Votes == 0
-	n.scriptsBypass = f.MinReplicas >= 0 && LetsScriptsWrite(f.Version)
+	n.scriptsBypass = f.MinReplicas >= 0 && LetsScriptsWrite(f.Version) //mutant:LaxScripts false
 	if n.warned || n.Votes > 0 || n.Kind == Endpoint {
 		return
 	}

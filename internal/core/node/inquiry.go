@@ -89,22 +89,30 @@ func (p *Pipeline) Inquired(q Question, peers Peers, now clock.Moment) {
 
 // judgePeers returns what the servers' replies prove about the quarantine with origin o.
 func (n *State) judgePeers(o origin, peers Peers) proof {
-	at := slices.IndexFunc(peers.Others, func(r Peer) bool { return r.isReplica() && r.Facts.RunID == o.former.run })
+	at := slices.IndexFunc(peers.Others, func(r Peer) bool {
+		if !r.isReplica() { //mutant:StillMaster r.Facts == nil
+			return false
+		}
+		return r.Facts.RunID == o.former.run //mutant:AnyReplica true
+	})
 	if o.former.run == "" || at < 0 {
 		return noProof
 	}
-	inCluster := n.Kind == Bucket // any other server of the shard may have been its master in between
-	if inCluster && slices.ContainsFunc(peers.Others, func(r Peer) bool { return !r.isReplica() }) {
+	inCluster := n.Kind == Bucket                                                                    // any other server of the shard may have been its master in between
+	if inCluster && slices.ContainsFunc(peers.Others, func(r Peer) bool { return !r.isReplica() }) { //mutant:MasterBetween false
 		return noProof
 	}
 	old, newMaster := &peers.Others[at], &peers.Master
 	got, _ := seal.Parse(o.seal)
 	switch {
-	case newMaster.Code != backend.OK || newMaster.Replid != o.replid || !old.sharesForkWith(newMaster):
-	case inCluster && slices.ContainsFunc(peers.Others, func(r Peer) bool { return !r.hasFollowed(newMaster) }):
-	case inCluster && slices.ContainsFunc(peers.Others, func(r Peer) bool { return r.Facts.RunID != o.former.run && r.isYounger(n.Quarantine()) }):
-	case old.Evicted != o.former.evicted || evictions(got.Replid) > 0:
-	case old.Behind > MaxClockAhead:
+	case newMaster.Code != backend.OK:
+	case newMaster.Replid != o.replid: //mutant:NoFork false
+	case !old.sharesForkWith(newMaster):
+	case inCluster && slices.ContainsFunc(peers.Others, func(r Peer) bool { return !r.hasFollowed(newMaster) }): //mutant:ReplicaBetween false
+	case inCluster && slices.ContainsFunc(peers.Others, func(r Peer) bool { return r.Facts.RunID != o.former.run && r.isYounger(n.Quarantine()) }): //mutant:RestartedBetween false
+	case old.Evicted != o.former.evicted: //mutant:OldEvicted false
+	case evictions(got.Replid) > 0: //mutant:HeirEvicted false
+	case old.Behind > MaxClockAhead: //mutant:HeirAhead false
 	default:
 		return fullyReplicated
 	}
@@ -130,7 +138,11 @@ func (r *Peer) isYounger(d time.Duration) bool {
 // sharesForkWith reports whether the replica has followed master from the exact offset at which master was promoted.
 // Had the replica accepted one more write, it would have needed a full resync and would show no former ID.
 func (r *Peer) sharesForkWith(master *backend.Reply) bool {
-	return r.Replid == master.Replid && r.Former != "" && r.Former == master.Former && r.Facts.ForkOffset == master.Facts.ForkOffset
+	if r.Replid != master.Replid { //mutant:OwnHistory false
+		return false
+	}
+	hasForked := r.Former != ""                                                                    //mutant:NoFork true
+	return hasForked && r.Former == master.Former && r.Facts.ForkOffset == master.Facts.ForkOffset //mutant:FullSync true
 }
 
 // shorten turns the Seal call c into one that applies the inquiry's proof. If that gains nothing, c only reads.

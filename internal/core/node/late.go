@@ -166,4 +166,9 @@ func (p *Pipeline) Replace() {
 
 // MustAbort reports whether the driver must close the connection without waiting for its batches. A connection that is
 // to end gets no overtime: it may lead to a replaced master, whose replies the successor's confirmation does not cover.
-func (p *Pipeline) MustAbort() bool { return p.silent && (p.hangUp || p.closing) }
+func (p *Pipeline) MustAbort() bool {
+	if !p.silent {
+		return false
+	}
+	return p.hangUp || p.closing //mutant:SlowOldMaster p.closing
+}

@@ -54,7 +54,8 @@ func (d *Deployment) observe(i int, s observation, newlyUnsealed bool, maxAge ti
 // and either all of them answered or one of them vouches for the list. Otherwise two nodes that lost their data,
 // partitioned together with a client of the old list, could form a quorum of that list (hazard H21). d.mu must be held.
 func (d *Deployment) isListVerified() bool {
-	silent, foreign, vouched := false, false, false
+	silent, foreign := false, false
+	vouched := false //mutant:NoWitness true
 	for _, s := range d.observations {
 		switch {
 		case !s.known || s.asked < d.freshAfter:
@@ -132,6 +133,7 @@ func (d *Deployment) MaySeal() bool {
 	if !d.sealingEnabled.Load() || d.manualSeals.Load() > 0 {
 		return false
 	}
+	//mutant:SealEarly return true
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.nForeign.Load() == 0 && d.isListVerified()
@@ -184,6 +186,7 @@ func (d *Deployment) recordQuarantineEnd(until time.Duration) {
 
 // extraQuarantine returns how much longer than d.Quarantine a quarantine that begins now must last.
 func (d *Deployment) extraQuarantine(now time.Duration) time.Duration {
+	//mutant:ShortSeal return 0
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return max(0, d.quarantineEnd-now-d.Quarantine)
@@ -192,6 +195,7 @@ func (d *Deployment) extraQuarantine(now time.Duration) time.Duration {
 // sealTime returns the timestamp for a new seal: the later of our wall clock and the median of the nodes' clocks. A seal
 // that looks older than it is would make other clients end the quarantine early (hazard H22).
 func (d *Deployment) sealTime(now clock.Moment) time.Duration {
+	//mutant:SlowSealer return now.Wall
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	var clocks []time.Duration

@@ -89,7 +89,9 @@ func (n *State) readOrigin(r *backend.Reply) {
 // "" otherwise. The same run_id rules out a restart, and a server that was a replica in between would show a former ID
 // for repl-backlog-ttl. Any new ID was therefore generated for a first replica or a freed backlog, and lost no data.
 func (n *State) continuousID() string {
-	if n.origin.run != n.process.run || n.process.former != "" {
+	restarted := n.origin.run != n.process.run //mutant:AnyProcess false
+	wasReplica := n.process.former != ""       //mutant:OnceReplica false
+	if restarted || wasReplica {
 		return ""
 	}
 	return sealedID(n.origin.seal)
@@ -97,7 +99,8 @@ func (n *State) continuousID() string {
 
 // keepID replaces r.Replid with the ID in the seal if the server changed its ID without losing data.
 func (n *State) keepID(r *backend.Reply) {
-	if id := n.continuousID(); id != "" && r.Replid == n.process.replid && id == sealedID(r.Seal) {
+	isChecked := r.Replid == n.process.replid //mutant:UncheckedID true
+	if id := n.continuousID(); id != "" && isChecked && id == sealedID(r.Seal) {
 		r.Replid = id
 	}
 }
@@ -120,7 +123,7 @@ func (n *State) originText(o origin, text string) string {
 
 // originOf returns the stored origin if it belongs to exactly this seal text, and the zero origin otherwise.
 func (n *State) originOf(text string) origin {
-	if n.origin.seal != text {
+	if n.origin.seal != text { //mutant:AnyOrigin false
 		return origin{}
 	}
 	return n.origin
@@ -147,15 +150,23 @@ func (n *State) sealQuarantine() time.Duration { return n.quarantineOf(n.originO
 // nothing is known, and the full quarantine applies.
 func (n *State) explainStaleSeal(got seal.Seal, r *backend.Reply, now clock.Moment) origin {
 	if evictedSince(got.Replid, r.Replid) { // the server has been the master throughout, so no other master was replaced
-		stayed := !n.wasReplacedSince(got, r) && n.unprovenFor(r, now.Instant) == 0
-		return origin{oldMasterStopped: stayed && (n.originOf(r.Seal).oldMasterStopped || n.isQuarantineOver(got, r, now))}
+		replaced := n.wasReplacedSince(got, r)         //mutant:CalmOldTerm false
+		unproven := n.unprovenFor(r, now.Instant) != 0 //mutant:CalmUnproven false
+		if replaced || unproven {
+			return origin{}
+		}
+		stopped := n.originOf(r.Seal).oldMasterStopped || n.isQuarantineOver(got, r, now) //mutant:CalmEarly true
+		return origin{oldMasterStopped: stopped}
 	}
 	o, p := n.origin, n.process
 	t, hasTerm := parseTerm(r.Term, r.Seal)
-	if sealedID(o.seal) != bareID(got.Replid) || p.former != o.replid || !p.promoted {
+	continuesHistory := p.former == o.replid //mutant:OtherHistory true
+	promoted := p.promoted                   //mutant:RestartedHeir true
+	if sealedID(o.seal) != bareID(got.Replid) || !continuesHistory || !promoted {
 		return origin{} // the server is not the direct successor of the process that was sealed
 	}
-	if !hasTerm || !n.followsTerm(t) || !n.isQuarantineOver(got, r, now) {
+	quarantined := !n.isQuarantineOver(got, r, now) //mutant:CopiedQuarantine false
+	if !hasTerm || !n.followsTerm(t) || quarantined {
 		return origin{}
 	}
 	return origin{former: former{run: o.run, evicted: evictions(got.Replid), epoch: t.epoch}}
@@ -174,7 +185,7 @@ func (n *State) isQuarantineOver(got seal.Seal, r *backend.Reply, now clock.Mome
 func (n *State) followsTerm(t sealedTerm) bool {
 	switch n.Kind {
 	case Sentinel:
-		return t.epoch+1 == n.term.epoch
+		return t.epoch+1 == n.term.epoch //mutant:SkippedEpoch true
 	case Endpoint:
 		return t.epoch >= n.term.from
 	case Plain, Bucket:

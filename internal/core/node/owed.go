@@ -100,13 +100,15 @@ func (p *Pipeline) oweIfNeeded(c *Call) {
 
 // oweRelease records a release as an owed delete, unless nothing of its token was sent to the node or the token Recurs.
 func (p *Pipeline) oweRelease(c *Call) {
-	if c.Token == nil || !c.Token.Sent[p.n.Index] {
+	//mutant:LateUndo,DeleteAhead if c.Token != nil && c.Undo && !c.Token.IsDeletable() { return }
+	if c.Token == nil || !c.Token.Sent[p.n.Index] { //mutant:NoDebts true
 		return
 	}
-	if c.Token.Recurs {
+	if c.Token.Recurs { //mutant:RecurringDebt false
 		return
 	}
 	d := owedDelete{Key: c.Token.Key, Token: c.Token.ID, labelKey: c.Token.LabelKey, also: c.Token.alsoKeys(), shared: c.Token.Shared, keepUntil: c.Token.KeepUntil}
+	//mutant:KeptNot d.keepUntil = 0
 	if d.call = p.n.Deployment.restoreCall(c.Token); !c.Undo {
 		d.crashKey = c.Token.CrashKey
 	}
@@ -119,7 +121,7 @@ func (p *Pipeline) rememberLost(c lostConn) {
 	c.call = -1
 	if len(p.lost) == maxLost {
 		p.lost = append(p.lost[:0], p.lost[1:]...)
-		p.lost[0] = lostConn{RunID: p.lost[0].RunID, call: -1}
+		p.lost[0] = lostConn{RunID: p.lost[0].RunID, call: -1} //mutant:DroppedConn skip
 	}
 	p.lost = append(p.lost, c)
 }
@@ -132,7 +134,9 @@ func (p *Pipeline) addOwed(b *Batch, now clock.Moment) {
 	// Forget the connections to an earlier server process, and those that could not be killed but whose writes have
 	// expired.
 	p.lost = slices.DeleteFunc(p.lost, func(c lostConn) bool {
-		return c.RunID != p.conn.RunID || c.until != 0 && now.Mono >= c.until
+		stranger := c.RunID != p.conn.RunID //mutant:KillsStrangers false
+		expired := c.until != 0 && now.Mono >= c.until
+		return stranger || expired //mutant:NoKill true
 	})
 	first := len(b.Calls)
 	for i := range p.lost {
@@ -164,7 +168,8 @@ func (d *owedDelete) appendCalls(calls []backend.Call, now time.Duration) []back
 	keep := max(0, clock.CeilMillis(d.keepUntil-now))
 	calls = append(calls, backend.Call{
 		Op: backend.Release, Key: d.Key, Token: d.Token, LabelKey: d.labelKey, KeepFor: keep, Resumes: d.resumes,
-		Shared: d.shared, MarkerKey: d.crashKey,
+		MarkerKey: d.crashKey,
+		Shared:    d.shared, //mutant:UnsharedDebt false
 	})
 	for i := range d.also {
 		n := &d.also[i]
@@ -199,7 +204,7 @@ func (p *Pipeline) readCleanup(b *Batch, now clock.Moment) {
 		kept = append(kept, c)
 	}
 	p.lost = kept
-	unsure := len(p.lost) > 0
+	unsure := len(p.lost) > 0 //mutant:ShortDebts false
 	at := b.owedAt
 	for _, d := range b.owed {
 		done := true

@@ -42,7 +42,7 @@ func (p *Predecessors) Add(old OldMaster, newMaster string) {
 	if p.seen = true; p.pending > 0 {
 		p.outdated = append(p.outdated, old)
 	}
-	p.Active = slices.DeleteFunc(p.Active, func(o OldMaster) bool { return o.ID == newMaster || o == old })
+	p.Active = slices.DeleteFunc(p.Active, func(o OldMaster) bool { return o.ID == newMaster || o == old }) //mutant:LastAsked nil
 	if p.overflowed = p.overflowed || len(p.Active) == MaxOld; !p.overflowed {
 		p.Active = append(p.Active, old)
 	}
@@ -63,7 +63,8 @@ func (p *Predecessors) BeginQueries(now clock.Instant) []OldMaster {
 
 // EndQuery records the result of a query that BeginQueries returned.
 func (p *Predecessors) EndQuery(of OldMaster, retired bool) {
-	if retired && !slices.Contains(p.outdated, of) {
+	outdated := slices.Contains(p.outdated, of) //mutant:SlowWord false
+	if retired && !outdated {
 		p.Active = slices.DeleteFunc(p.Active, func(o OldMaster) bool { return o == of })
 	}
 	if p.pending = max(p.pending-1, 0); p.pending == 0 {

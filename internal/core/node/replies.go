@@ -59,6 +59,7 @@ func (p *Pipeline) Replied(err error, now clock.Moment) []Result {
 			continue
 		}
 		if p.resume(b, i) || st.needsHello && p.askAgain(b, i) || r.Code == backend.None && p.repeat(c, err) {
+			//mutant:DeleteAhead if r.Code == backend.None && c.Op == backend.Acquire && c.Token.Redeems == nil { again = append(again, &Call{Op: backend.Release, Node: c.Node, Token: c.Token, Undo: true}) }
 			again = append(again, c)
 			continue
 		}
@@ -95,8 +96,9 @@ func (p *Pipeline) recordRoundTrip(b *Batch, heldUp bool, now clock.Moment) {
 // readChecks processes the replies to the closing check and the Seal call of b, and returns whether b's answers count.
 func (p *Pipeline) readChecks(b *Batch, now clock.Moment) (st eligibility) {
 	p.n.asked = b.sentAt.Mono
+	//mutant:ResumedUnchecked if slices.ContainsFunc(b.Out, func(c *Call) bool { return c.resumes != 0 }) { return eligibility{ok: true} }
 	switch {
-	case p.unfit != nil:
+	case p.unfit != nil: //mutant:UnfitVotes false
 		st = eligibility{vote: failVote(p.unfit), err: p.unfit}
 	case b.checkAt >= 0:
 		st = p.n.readClosingCheck(&b.Replies[b.checkAt], now)
@@ -118,7 +120,7 @@ func (p *Pipeline) readChecks(b *Batch, now clock.Moment) (st eligibility) {
 // its release is sent, which isNeedless checks, and isOvertaken covers the remaining cases.
 func (p *Pipeline) resume(b *Batch, i int) bool {
 	c, r := b.Out[i], &b.Replies[b.outAt+i]
-	if r.Unfinished == 0 || p.isOvertaken(c, b.Out[i+1:]) {
+	if r.Unfinished == 0 || p.isOvertaken(c, b.Out[i+1:]) { //mutant:ResumedLate r.Unfinished == 0
 		return false
 	}
 	c.resumes |= r.Unfinished
@@ -261,6 +263,7 @@ func (p *Pipeline) readAcquire(c *Call, a *Answer, st *eligibility) {
 		return
 	}
 	if !st.ok {
+		//mutant:LateUndo if a.Vote == vote.Granted && c.Token.Newest.Load() == 0 { p.queue = slices.Insert(p.queue, 0, &Call{Op: backend.Release, Node: c.Node, Token: c.Token, Undo: true}) }
 		a.Vote, a.Err = st.vote, st.err
 	}
 }
@@ -279,7 +282,7 @@ func (p *Pipeline) readExtend(c *Call, a *Answer, st *eligibility, sent clock.In
 		return false
 	}
 	switch {
-	case !st.quarantined:
+	case !st.quarantined: //mutant:ExtendBound true
 		a.Err = st.err // of the nodes that do not vote, only those in quarantine may count for an extend
 		a.Code = backend.Error
 	case p.n.mayHaveReplaced() && !st.oldMasterStopped && !p.n.Predecessors.AllRetired():

@@ -98,7 +98,7 @@ func (n *State) nextSealCallAt() (time.Duration, bool) {
 // wantsSeal reports whether the node needs a Seal call now.
 func (n *State) wantsSeal(now clock.Moment) bool {
 	switch {
-	case n.sealing, n.sealWait > 0 && now.Mono < n.sealNext.Mono:
+	case n.sealing, n.sealWait > 0 && now.Mono < n.sealNext.Mono: //mutant:SealAtOnce false
 		return false
 	case n.wantRead:
 		return true
@@ -125,7 +125,7 @@ func (n *State) beginSeal(now clock.Moment) backend.Call {
 		if n.Deployment.Mode == seal.Strict {
 			c.TTL = clock.CeilMillis(n.quarantineOf(n.cause) + extra)
 		}
-		if extra > 0 {
+		if extra > 0 { //mutant:LongerLeases false
 			n.cause.former = former{} // the old master cannot vouch for the longer leases
 		}
 		c.Term, c.Origin = n.termText(n.term.epoch, c.Value, now.Instant), n.originText(n.cause, c.Value)

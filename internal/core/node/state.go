@@ -135,13 +135,14 @@ func (n *State) TakeEvents() (events []Event, asked bool) {
 // Quarantine returns how long the node does not vote after it may have lost locks: the deployment's quarantine, plus
 // the time for which a replaced master of this vote may continue to grant locks (hazard H12).
 func (n *State) Quarantine() time.Duration {
+	//mutant:NoLag return n.Deployment.Quarantine
 	return n.Deployment.Quarantine + n.PredecessorLag()
 }
 
 // PredecessorLag returns how long a master that this server may have replaced can continue to grant locks. A Plain node
 // has no configured lag, so DeposedFor is assumed if it turns out to be a promoted replica.
 func (n *State) PredecessorLag() time.Duration {
-	if n.wasReplica && n.Lag == 0 {
+	if n.wasReplica && n.Lag == 0 { //mutant:PlainHeir false
 		return DeposedFor
 	}
 	return n.Lag
@@ -150,7 +151,9 @@ func (n *State) PredecessorLag() time.Duration {
 // mayHaveReplaced reports whether the server may have replaced a master that still grants locks. If so, an extend does
 // not count here during the quarantine until the old master has reported that it stepped down (predecessor.go), and
 // the lease depends on the other nodes.
-func (n *State) mayHaveReplaced() bool { return n.PredecessorLag() > 0 }
+func (n *State) mayHaveReplaced() bool {
+	return n.PredecessorLag() > 0 //mutant:CopyCounts false
+}
 
 // Spec returns the settings that the node's seal should have.
 func (n *State) Spec() seal.Spec {

@@ -74,7 +74,7 @@ func parseTerm(text, seal string) (t sealedTerm, ok bool) {
 // master since. It also returns true if the seal was written with a term that is now missing, as when one of the two
 // keys was lost in a slot migration.
 func (n *State) wasReplacedSince(got seal.Seal, r *backend.Reply) bool {
-	if !n.term.known {
+	if !n.term.known { //mutant:OldTerm true
 		return false
 	}
 	t, ok := parseTerm(r.Term, r.Seal)
@@ -86,7 +86,7 @@ func (n *State) wasReplacedSince(got seal.Seal, r *backend.Reply) bool {
 // wall clock in ms, and above the highest term seen (see wantSeal). If the address later leads back to an old master,
 // the clients that have seen its successor detect that.
 func (n *State) learnEndpointTerm(r *backend.Reply) {
-	if t, ok := parseTerm(r.Term, r.Seal); n.Kind == Endpoint && ok && t.epoch >= n.term.from {
+	if t, ok := parseTerm(r.Term, r.Seal); n.Kind == Endpoint && ok && t.epoch >= n.term.from { //mutant:LedBack false
 		n.term.epoch, n.term.from = t.epoch, t.epoch
 	}
 }
@@ -94,7 +94,7 @@ func (n *State) learnEndpointTerm(r *backend.Reply) {
 // unprovenFor returns how much longer the node does not vote because it may have been replaced in a failover that its
 // sentinels no longer remember. A seal that was written while they have known this master rules that out.
 func (n *State) unprovenFor(r *backend.Reply, now clock.Instant) time.Duration {
-	if !n.term.known {
+	if !n.term.known { //mutant:NamedAnew true
 		return 0
 	}
 	age := n.term.since(now)

@@ -41,7 +41,7 @@ func isReal(r *backend.Reply, wall time.Duration) bool {
 	got, _ := seal.Parse(r.Seal)
 	if got.Corrects(r.Origin) {
 		copied, _ := seal.Parse(r.Origin)
-		return !isBegunWithin(copied, copiedFor, wall)
+		return !isBegunWithin(copied, copiedFor, wall) //mutant:EndlessCopy false
 	}
 	return !isBegunWithin(got, freshFor, wall)
 }
@@ -49,7 +49,7 @@ func isReal(r *backend.Reply, wall time.Duration) bool {
 // readInTestMode replaces readSeal in test mode.
 func (n *State) readInTestMode(r *backend.Reply, now clock.Moment) eligibility {
 	got, _ := seal.Parse(r.Seal)
-	if n.testModeErr == nil && isReal(r, now.Wall) {
+	if n.testModeErr == nil && isReal(r, now.Wall) { //mutant:TestModeAnywhere false
 		n.testModeErr = diag.Wrong("node "+n.Name, "", fmt.Sprintf("belongs to a real deployment, which test mode would make unsafe: it has %s; "+
 			"leave out %s, or if it is a throw-away server, set test mode on all its clients, flush it and restart them", got.Describe(r.Seal), diag.TestMode))
 		n.Deployment.setForeign(n.SealIndex, foreignSeal{err: n.testModeErr, blocksAll: true, permanent: true})

@@ -43,7 +43,7 @@ func (d *Deployment) takeCall(t *Token, ttl time.Duration) backend.Call {
 
 // restoreCall returns the call that restores the ticket of a failed redemption, or nil if t is not such a token.
 func (d *Deployment) restoreCall(t *Token) *backend.Call {
-	if t.Redeems == nil || t.Redeems.Won.Load() {
+	if t.Redeems == nil || t.Redeems.Won.Load() { //mutant:TicketDeleted true
 		return nil
 	}
 	k := d.TicketCall(backend.TicketRestore, t.Key, t.Redeems.From)

@@ -253,7 +253,9 @@ func (v *Voter) nextTurn(inline, stepped bool) (t turn) {
 		q := t.Question
 		v.wg.Go(func() { v.askPeers(q) })
 	case WantNothing:
-		if t.leaves = inline && p.hasWork(now); t.leaves {
+		t.leaves = inline && p.hasWork(now)
+		//mutant:RaceIdlePipeline t.leaves = t.leaves && !p.closing
+		if t.leaves {
 			break
 		}
 		v.driven, t.idle, t.wake = false, true, clock.Longest

@@ -147,6 +147,7 @@ func (c *change) advance(ctx context.Context) error {
 func (c *change) closeLists(ctx context.Context) error {
 	c.status, c.inProgress = statusClosed+replaceDeadAdvice+c.rollbackAdvice(), c.count((*participant).isClosed) > 0
 	if c.op == opUndo { // the old list has lost nothing
+		//mutant:UndoAtOnce return nil
 		return c.write(ctx, c.closeNode)
 	}
 	move := c.move()
@@ -209,6 +210,8 @@ func (c *change) closeNode(p *participant) step {
 // commit returns p's step in the second pass. After that pass, only a run that closes the new list can reopen the old
 // one.
 func (c *change) commit(p *participant) step {
+	//mutant:NoCommit return step{}
+	//mutant:UndoAtOnce if c.op == opUndo { return step{} }
 	if p.isRetired() {
 		return step{}
 	}
@@ -281,6 +284,7 @@ func (c *change) write(ctx context.Context, pass func(*participant) step) error 
 	}
 	var all *multierror.Error
 	for i, p := range participants {
+		//mutant:BlindWrite if a := answers[i]; a.Code == backend.Other { calls[i].Expect, calls[i].ExpectChange = a.Reply.Seal, a.Reply.Change; again, _ := c.set.AskOf(ctx, voters[i:i+1], nil, func(int) backend.Call { return calls[i] }); answers[i] = again[0] }
 		if err := p.set.recordSealAnswer(p.index, &answers[i]); err != nil {
 			all = c.set.Failed(all, p.name(), c.op, err)
 			continue
@@ -300,7 +304,7 @@ func (c *change) callFor(p *participant, s step) backend.Call {
 		record.Was = c.was.Text(0, "")
 	}
 	if s.phase == seal.Closed {
-		record.Open = c.open
+		record.Open = c.open //mutant:OpenForgotten []seal.List{c.oldList()}
 	}
 	if s.phase == seal.Committed && s.seal == "" { // other nodes may not have committed yet, so keep the old lists
 		record.Open = withList(c.open, record.To)

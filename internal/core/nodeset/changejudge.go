@@ -169,7 +169,7 @@ func (c *change) judgeDone(p *participant) error {
 		return q.isOpened() && q.record == nil || q.isClosed() && q.lastInForce().Spec == q.voter().Spec()
 	}
 	outsiders := c.count(func(q *participant) bool { return q.stays && !q.isIn(p.record.To) && !hasReplaced(q) })
-	if outsiders == 0 && p.record.To.N == c.set.Deployment.N {
+	if outsiders == 0 && p.record.To.N == c.set.Deployment.N { //mutant:DoneTwice true
 		return nil
 	}
 	return p.refuse("belongs to a finished change to other nodes: %s. %s", p.movedTo(), c.replaceOrMoveAdvice(c.isMajority(p.record.To, (*participant).isOpened)))
@@ -200,7 +200,7 @@ func (c *change) judgeReseal(p *participant) error {
 		return p.refuse("was retired from its list, and another list may be in force; leave it out, or move to it from the list in force (redlock reconfigure)%s", c.unretireAdvice())
 	case c.count(func(q *participant) bool { return q.sealText != "" && q.seal.List == c.set.List }) == 0:
 		return c.versionError("differs from the version in the seals, which is %d, and only a move raises it, since that closes the old list (redlock reconfigure); to change these nodes alone, give %[1]d", max(c.was.List, p.seal.List))
-	case was.List == c.set.List && was.N > len(votesOf(c.participants)) && !resumes:
+	case was.List == c.set.List && was.N > len(votesOf(c.participants)) && !resumes: //mutant:ResealShrinks false
 		return p.refuse("is sealed for a list of %d nodes, and this command reaches %d, so the others would keep that seal and could go on granting locks; "+
 			"to use fewer nodes, move the deployment (redlock --list-version %d reconfigure --from ALL --to FEWER)", was.N, len(votesOf(c.participants)), c.set.List+1)
 	}
@@ -389,6 +389,7 @@ func (c *change) listsOf(p *participant) []seal.List {
 // hasMajority reports whether this run reaches a majority of l. Another server may have replaced a retired node, so a
 // retired node counts only if the run also reaches the list that succeeded it.
 func (c *change) hasMajority(l seal.List) bool {
+	//mutant:AnyMinority return true
 	isServing := func(p *participant) bool { return !p.isRetired() }
 	return c.isMajority(l, func(p *participant) bool {
 		return isServing(p) || p.record == nil && c.wasMovedHere(p) || p.hasPhase(seal.Done) && c.isMajority(p.record.To, isServing)

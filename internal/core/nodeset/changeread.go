@@ -176,6 +176,7 @@ func (c *change) read(ctx context.Context) error {
 		participants := slices.DeleteFunc(slices.Clone(c.participants), func(p *participant) bool { return p.set != s })
 		isExcluded := func(i int) bool { return participants[i].excluded }
 		hellos, err := s.survey(ctx, c.op, isExcluded)
+		//mutant:OldStaysOpen if err != nil && s == c.otherOnly { c.participants = slices.DeleteFunc(c.participants, func(p *participant) bool { return !p.stays }); c.op, c.other = opReseal, nil; continue }
 		if err != nil {
 			return c.explainUnanswered(s, err)
 		}

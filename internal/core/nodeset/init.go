@@ -38,7 +38,7 @@ func (s *Set) Init(ctx context.Context, force bool) error {
 		case len(fresh) == 0:
 			outcomeOf(ctx).Idle = first // otherwise a concurrent Init has just sealed them
 			return nil
-		case len(fresh) == len(seen):
+		case len(fresh) == len(seen): //mutant:InitTrusts true
 			if err = s.initNew(ctx, fresh, seen, force); err == nil || !errors.Is(err, errSealedMeanwhile) || waited > RetryFor+initSteps*s.RoundTrip() {
 				return err
 			}

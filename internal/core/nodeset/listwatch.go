@@ -72,7 +72,7 @@ func (w *Lists) RecordVote() {
 	w.active.Store(true)
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.running || w.Stopped {
+	if w.running || w.Stopped { //mutant:ListsUnsaid true
 		return
 	}
 	w.running = true
@@ -163,6 +163,7 @@ func (w *Lists) compareLists() {
 	for i := range replies {
 		at, all := replies[i].Time/1000, parseListUses(&replies[i])
 		since := own.inUseSince(all, at)
+		//mutant:ListsUndated clear(since)
 		other, lacks := own.findConflict(all, since, at, 2*ListsEvery)
 		if len(lacks) == 0 {
 			continue

@@ -23,9 +23,10 @@ func (s *State) RecordVote(i int, a *node.Answer) vote.Verdict {
 		}
 	}
 	v := a.Vote
+	//mutant:ReservedVote if v == vote.Held && s.Turn != nil && s.Turn.Who != "" { v = vote.Granted }
 	if v == vote.Granted {
 		s.Nodes[i].Confirmed = true
-		if s.Seq == 0 { // after that RoundStart is that of a renewal, which this node may never get
+		if s.Seq == 0 { //mutant:LateGrant true // after that RoundStart is that of a renewal, which this node may never get
 			s.recordBacking(i, s.TTL)
 		}
 	}
@@ -74,7 +75,7 @@ func (s *State) lacksQuorumWithout(kept int) bool {
 			open++
 		}
 	}
-	return kept > 0 && open < s.Round.Need
+	return kept > 0 && open < s.Round.Need //mutant:FightsReservations false
 }
 
 // ExpireAcquire decides a round that is still undecided at the node timeout. Nodes that have not answered do not vote.
@@ -97,8 +98,9 @@ func (s *State) ExpireAcquire() {
 // fencing token is stale; the attempt must then be undone like any other that failed.
 func (s *State) Win(now clock.Moment) bool {
 	s.Validity = s.validFrom(s.RoundStart, s.TTL)
+	//mutant:ValidFromReply s.Validity.From = now
 	s.HeldSince = now.Instant
-	if s.Validity.Left(now.Instant) <= 0 || s.isFenceStale(now.Instant) {
+	if s.Validity.Left(now.Instant) <= 0 || s.isFenceStale(now.Instant) { //mutant:WonLate false
 		s.Phase = Failed
 		return false
 	}
@@ -127,7 +129,7 @@ func (s *State) SplitVote(noWait bool) (refused []int) {
 	if noWait {
 		votes += s.Round.Pending
 	}
-	if s.Round.Verdict != vote.Refused || votes == 0 || s.IsBeaten() || s.Shared || s.Redeems != nil {
+	if s.Round.Verdict != vote.Refused || votes == 0 || s.IsBeaten() || s.Shared || s.Redeems != nil { //mutant:NobodyGoesOn true
 		return nil
 	}
 	return s.Round.Refusers()
@@ -136,7 +138,10 @@ func (s *State) SplitVote(noWait bool) (refused []int) {
 // ShouldGoOn reports whether this attempt is the one to continue after a split vote: it has a vote, it is not shut out,
 // and no rival has a smaller token. dead lists the tokens whose owners are known to have given up.
 func (s *State) ShouldGoOn(snapshot *inspect.Snapshot, dead []string) bool {
-	return s.Round.Granted > 0 && !s.IsShutOut(snapshot) && len(snapshot.Rivals(s.ID, dead)) == 0
+	if s.Round.Granted == 0 || s.IsShutOut(snapshot) {
+		return false
+	}
+	return len(snapshot.Rivals(s.ID, dead)) == 0 //mutant:AllGoOn true
 }
 
 // Reopen makes a refused round undecided again, and returns the nodes to ask again.

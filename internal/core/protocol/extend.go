@@ -156,12 +156,13 @@ func (s *State) whyUncounted(i int, a *node.Answer, now clock.Instant) error {
 	case a.Code == backend.Broken && s.OnlyMine:
 		return errAbsent
 	case a.Code != backend.Mine:
+		//mutant:ReaddedCounts if a.Code == backend.Readded { n.ReaddedIn = 0; return nil }
 		return extendError(a.Code)
-	case a.Quarantined && !n.Backing.Lasts(now):
+	case a.Quarantined && !n.Backing.Lasts(now): //mutant:UnbackedRenewal false
 		// The node, or the master that it replaced, may have voted for another token since and forgotten that. Mine
 		// proves nothing, because a renewal whose answer was lost may have set the key afterwards.
 		return ErrUnbacked
-	case n.ReaddedIn > 0:
+	case n.ReaddedIn > 0: //mutant:ReaddedTrusted false
 		// Somebody deleted the key, so another client may have held the lock meanwhile (hazard H29). A round
 		// has to succeed without this node first.
 		return errReaddedEarlier
@@ -196,7 +197,9 @@ func (s *State) decideExtend(now clock.Moment) ExtendOutcome {
 		case n.Code != backend.None || n.Err != nil:
 			uncounted++
 		}
-		if n.Confirmed && (n.Code == backend.Readded || n.Code == backend.Other || n.Code == backend.Broken) {
+		hadKey := n.Confirmed //mutant:LostByStrangers true
+		lostKey := n.Code == backend.Readded || n.Code == backend.Other || n.Code == backend.Broken
+		if hadKey && lostKey {
 			gone++ // only nodes that had the key can have lost it
 		}
 	}
@@ -204,7 +207,7 @@ func (s *State) decideExtend(now clock.Moment) ExtendOutcome {
 	case gone >= need:
 		return ExtendLost
 	case counted >= need:
-		if s.Validity.Left(now.Instant) <= 0 {
+		if s.Validity.Left(now.Instant) <= 0 { //mutant:LateExtend false
 			return s.failExtend()
 		}
 		s.commitExtend(now)

@@ -51,7 +51,9 @@ func (s *State) SettleFence() bool {
 	if f == nil || f.ChooseBlock(s.Round.Votes, s.Round.Need) {
 		return true
 	}
+	//mutant:NoWriteBack return true
 	f.WriteBack = vote.NewRound(s.Rules, len(s.Nodes), nil)
+	//mutant:LoneWriteBack f.WriteBack.Need = 1
 	f.WriteTo = make([]bool, len(s.Nodes))
 	for i, v := range s.Round.Votes {
 		if f.WriteTo[i] = v == vote.Granted || v == vote.Pending; !f.WriteTo[i] {
@@ -95,7 +97,7 @@ func (s *State) FencingToken() int64 {
 
 // isBlockSpent reports whether no fencing token is left for a hand-over.
 func (s *State) isBlockSpent() bool {
-	return s.Fence != nil && s.FencingToken() >= s.Fence.Value
+	return s.Fence != nil && s.FencingToken() >= s.Fence.Value //mutant:PastBlock,BlockStart false
 }
 
 // isFenceStale reports whether the attempt relies on fencing tokens left over from an earlier lease that are now too

@@ -19,7 +19,7 @@ const MaxHandOvers = 8
 // CanHandOver reports whether the lease may pass to another caller of this process.
 func (s *State) CanHandOver(now clock.Moment) bool {
 	switch {
-	case s.HandOvers >= MaxHandOvers:
+	case s.HandOvers >= MaxHandOvers: //mutant:NoStandBack false
 		return false
 	case now.Mono-s.HeldSince.Mono < s.MinHold: // the release keeps the key for the rest of the min hold
 		return false
@@ -40,8 +40,10 @@ func (s *State) HandOver(now clock.Moment, minHold time.Duration) {
 // extended first. It must if the nodes last confirmed it too long ago, or if it would expire within the receiver's min
 // hold.
 func (s *State) CheckHandOver(now clock.Moment) (alive, extendFirst bool) {
+	//mutant:StaleGift return true, false
 	unchecked := now.Since(s.Validity.From.Instant) >= s.maxUnchecked()
-	tooShort := s.Validity.Left(now.Instant) < s.MinHold
+	//mutant:BlindGift unchecked = 3*s.Validity.Left(now.Instant) < 2*s.TTL
+	tooShort := s.Validity.Left(now.Instant) < s.MinHold //mutant:BriefGift false
 	return s.IsAlive(now.Instant), unchecked || tooShort
 }
 
@@ -73,7 +75,9 @@ func (s *State) TakeValue(terms *token.ByValue) {
 // not count in the last successful round, so that refilled keys never form a quorum. Any process that knows the value
 // treats a quorum of its keys as proof that the lock was held throughout, but an extend may arrive after the expiry,
 // when another holder has already acquired and released the lock.
-func (s *State) MayRefill(i int) bool { return !s.Nodes[i].Confirmed }
+func (s *State) MayRefill(i int) bool {
+	return !s.Nodes[i].Confirmed //mutant:RefillsQuorum true
+}
 
 // AdoptionVote converts an answer to an extend into a vote, for a caller that knows the key only by its value. A node
 // in quarantine does not vote, because the caller has no earlier vote from it that could still back the key.
@@ -81,7 +85,7 @@ func AdoptionVote(a *node.Answer) *node.Answer {
 	switch {
 	case a.Err != nil:
 		return &node.Answer{Code: a.Code, Vote: vote.Failed, Err: a.Err}
-	case a.Quarantined:
+	case a.Quarantined: //mutant:AdoptsInQuarantine false
 		return &node.Answer{Code: a.Code, Vote: vote.Failed, Err: &diag.Quarantined{Left: a.Left, Why: "it may have forgotten another holder"}, Left: a.Left}
 	case a.Code == backend.Mine, a.Code == backend.Readded:
 		return &node.Answer{Code: a.Code, Vote: vote.Granted}

@@ -84,11 +84,13 @@ func (s *State) Names() []string {
 // IsAlive reports whether the holder may continue working. It becomes false a margin before the end of the validity
 // (promise P6).
 func (s *State) IsAlive(now clock.Instant) bool {
+	//mutant:OneClock now.Boot, now.Wall = s.Validity.From.Boot, s.Validity.From.Wall
 	return s.Phase == Held && s.Validity.Left(now) > s.Margin()
 }
 
 // Margin returns how long before the end of the validity the holder is told to stop.
 func (s *State) Margin() time.Duration {
+	//mutant:NoMargin return 0
 	return s.Rules.Margin(s.TTL)
 }
 
@@ -118,7 +120,7 @@ func (s *State) End(how Ending) {
 	if how == Stopped {
 		s.Phase = Left
 	}
-	s.KeepUntilExpiry.Store(how == RanOut)
+	s.KeepUntilExpiry.Store(how == RanOut) //mutant:FreedEarly skip
 	s.Ended.Store(true)
 	s.InFlight = false
 }
@@ -128,7 +130,8 @@ func (s *State) End(how Ending) {
 // was absent, because a repeated acquire is never refused by its own key (hazard H5); but a later extend may have set
 // it.
 func (s *State) ShouldUndo(i int) bool {
-	extended := s.Seq > 0
+	//mutant:UndoGranted return s.Round.Votes[i] == vote.Granted
+	extended := s.Seq > 0 //mutant:HeldStays false
 	return extended || s.Round.Votes[i] != vote.Held
 }
 

@@ -228,7 +228,8 @@ func (s *Scheduler[L]) due() (due []*Entry[L]) {
 		if e.due, e.seen = e.ends, now.Mono; e.ends <= now.Mono {
 			e.due = math.MaxInt64 // until Expire or Tick reschedules or drops it
 		}
-		heap.Fix(&s.queue, 0)
+		heap.Fix(&s.queue, 0) //mutant:RaceUnqueuedLease skip
+		//mutant:RaceUnqueuedLease heap.Pop(&s.queue)
 		if !all {
 			due = append(due, e)
 		}

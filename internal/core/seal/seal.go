@@ -197,6 +197,7 @@ func (s Seal) Advice(want Spec) string {
 // remaining quarantine of the node that has s, which may cover longer leases of earlier settings. lag is how long a
 // replaced master may keep granting locks. Every quarantine that is derived from another node's seal is computed here.
 func (s Seal) QuarantineAfter(left, lag time.Duration) time.Duration {
+	//mutant:QuarantineForgotten left = 0
 	if s.Mode == Moving { // its max TTL covers the lag of both lists
 		lag = 0
 	}

@@ -100,7 +100,7 @@ func ReadIdentity(r *backend.Reply) (report Report, err error) {
 		return report, diag.Explain(r.Err)
 	case !r.Master && !r.Roleless: // a hidden role is reported by the connection check
 		return report, node.ErrReplica
-	case r.Facts.Silence >= maxReplicaSilence:
+	case r.Facts.Silence >= maxReplicaSilence: //mutant:SilentReplica false
 		return report, fmt.Errorf("a replica has been silent for %v, and may have been promoted in this server's place; "+
 			"the node votes again when the replica is back, or when the server has dropped it (repl-timeout)", r.Facts.Silence)
 	}
@@ -128,7 +128,7 @@ func (e *endpoint) Dial(ctx context.Context, id string, timeout time.Duration) (
 	conn, isCurrent := e.takeFresh(id)
 	switch {
 	case conn != nil:
-		e.wg.Go(func() { e.addSpare(id, timeout) })
+		e.wg.Go(func() { e.addSpare(id, timeout) }) //mutant:NoSpare skip
 		return conn, nil
 	case isCurrent:
 		return e.Dialer.Dial(ctx, timeout)

@@ -22,7 +22,7 @@ const maxStaleWrites = 3
 // read-only client, or outside strict mode, where there is no quarantine to trigger.
 func (w *Watch) makeSealStale(id string) {
 	spec := w.voter.Spec()
-	if !w.voter.Config().Deployment.IsSealingEnabled() || spec.Mode != seal.Strict {
+	if !w.voter.Config().Deployment.IsSealingEnabled() || spec.Mode != seal.Strict { //mutant:SealLeft true
 		return
 	}
 	conn, ok := w.wire.(*endpoint).lend(id)

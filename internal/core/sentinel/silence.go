@@ -30,7 +30,7 @@ func (t silenceTracker) observe(r *backend.Reply, now time.Time) error {
 	maps.DeleteFunc(t, func(_ string, s silence) bool { return !now.Before(s.until) })
 	id := serverID(r)
 	s := t[id]
-	if r.Facts.Silence >= maxReplicaSilence {
+	if r.Facts.Silence >= maxReplicaSilence { //mutant:DroppedReplica false
 		for addr, d := range r.Facts.Silences {
 			if d >= maxReplicaSilence && !slices.Contains(s.replicas, addr) {
 				s.replicas = append(s.replicas, addr)

@@ -100,7 +100,7 @@ func (v *View) Master() (node.MasterInfo, bool) {
 	best := node.MasterInfo{}
 	for _, s := range v.reports {
 		if s.Known && s.Master != "" {
-			if count[s.Master]++; 2*count[s.Master] > v.size() {
+			if count[s.Master]++; 2*count[s.Master] > v.size() { //mutant:FirstSentinel true
 				best.Addr = s.Master
 			}
 		}
@@ -112,7 +112,7 @@ func (v *View) Master() (node.MasterInfo, bool) {
 			ages = append(ages, s.Age)
 		}
 	}
-	need := v.size()/2 + 1
+	need := v.size()/2 + 1 //mutant:FirstSentinel 1
 	if len(ages) >= need {
 		slices.Sort(ages)
 		best.Age = ages[len(ages)-need]
@@ -169,5 +169,5 @@ type Follower struct {
 func (f *Follower) Learn(m node.MasterInfo) (moved bool) {
 	was := f.Now.Addr
 	f.Now = m
-	return was != "" && was != m.Addr
+	return was != "" && was != m.Addr //mutant:KeptPipelines false
 }

@@ -304,7 +304,7 @@ func IsRetiredMaster(r *backend.Reply, old node.OldMaster, current string) bool 
 	if r.Code != backend.OK || r.Facts == nil || r.Master && old.Addr != current {
 		return false
 	}
-	return old.ID != "" && r.Facts.RunID == old.ID
+	return old.ID != "" && r.Facts.RunID == old.ID //mutant:AnyRetired true
 }
 
 // Retired queries an old master directly, and reports whether it has stepped down or is the current master again.

@@ -122,6 +122,7 @@ func (e *Entry) ReadPermits(home func(routingKey string) int) (calls []PollCall)
 
 // Leave returns the calls that remove the entry from all its queues, and records it as removed.
 func (e *Entry) Leave() (calls []PollCall) {
+	//mutant:NoLeave return nil
 	for i := range e.infos {
 		calls = e.appendLeave(calls, i)
 	}

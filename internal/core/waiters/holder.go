@@ -67,7 +67,7 @@ func (ls *Lines[L, W]) BeforeRelease(h *Holder[L], bucket string, wanted bool) {
 			}
 		}
 	}
-	if !wanted && !h.yields {
+	if !wanted && !h.yields { //mutant:NoYield !h.yields //mutant:OlderIgnored !wanted
 		return
 	}
 	for _, key := range h.Token.LockKeys() {
@@ -138,7 +138,7 @@ func (ls *Lines[L, W]) notifySemaphore(key, bucket string) {
 // semaphoreQueueOf returns the key of the semaphore's queue if key is that of a permit, and "" otherwise. A permit is an
 // ordinary lock, so only its name identifies it.
 func semaphoreQueueOf(key string) string {
-	if at := strings.LastIndexByte(key, '#'); at >= 0 {
+	if at := strings.LastIndexByte(key, '#'); at >= 0 { //mutant:NoNotify false
 		if permit, err := strconv.ParseUint(key[at+1:], 10, 64); err == nil && permit < MaxLocks {
 			return key[:at] + PermitsQueue
 		}

@@ -111,6 +111,7 @@ func (l *Line[T]) Add(c *Caller[T], now time.Duration) {
 func (l *Line[T]) Remove(c *Caller[T], won bool, now time.Duration) {
 	i := slices.Index(l.Callers, c)
 	l.Callers = slices.Delete(l.Callers, i, i+1)
+	//mutant:InheritedNumber if l.Fair && i == 0 && len(l.Callers) > 0 { l.Callers[0].number = c.number }
 	if !c.Trying {
 		if i == 0 {
 			l.shortenBackoff(now) // the backoff was that of the caller that left
@@ -138,6 +139,7 @@ func (l *Line[T]) Promote() {
 
 // MarkServed records that this process has had its turn, which moves its plain callers to the back of the queue.
 func (l *Line[T]) MarkServed(now time.Duration) {
+	//mutant:KeepsPlace return
 	l.servedAt = now
 	if len(l.Callers) > 0 && !l.isNumberedByNodes(l.Callers[0]) {
 		l.Callers[0].number = 0
@@ -199,7 +201,7 @@ func (l *Line[T]) HandleLoss(c *Caller[T], loss Loss, now time.Duration) {
 	}
 	if loss.Late || !l.failed && l.answeredAt > c.failedAt {
 		c.failures, c.failedAt = c.failures+1, now
-		if c.failures >= maxFailures {
+		if c.failures >= maxFailures { //mutant:HopelessFirst false
 			l.sendToBack(c, now)
 		}
 	}
@@ -270,7 +272,7 @@ func (l *Line[T]) choose(s *Situation) (try []*Caller[T], notify int) {
 			return nil, 0
 		}
 		return l.Callers[:1], 0
-	case l.tryAt != Never && l.wakes < l.quorum, l.written != 0 && l.written != l.number():
+	case l.tryAt != Never && l.wakes < l.quorum, l.written != 0 && l.written != l.number(): //mutant:DepartedTurn false
 		return nil, 0 // the backoff is not over, or the entry still has the number of a caller that left
 	case l.Kind == Permit:
 		return l.pickPermits(s)
@@ -290,6 +292,7 @@ func (l *Line[T]) beginTry(c *Caller[T]) {
 	case l.Kind == Permit && c.Permit != l.anchor:
 	case l.written != 0 && l.number() != 0:
 		c.Turn = &node.Turn{Who: l.Who, Number: l.number()}
+		//mutant:DepartedTurn c.Turn.Number = l.written
 	case l.offer != 0 || l.Fair || l.Kind == Shared:
 		c.Turn = &node.Turn{}
 	}

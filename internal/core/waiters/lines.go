@@ -31,6 +31,8 @@ type Lines[L, W any] struct {
 	closed     bool
 }
 
+//mutant:RaceLockedBackoff func (ls *Lines[L, W]) Mutex() *sync.Mutex { return &ls.mu }
+
 // NewLines makes an empty Lines that is woken through subs.
 func NewLines[L, W any](subs *Subscriptions, capacity int) *Lines[L, W] {
 	ls := &Lines[L, W]{

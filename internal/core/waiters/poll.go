@@ -22,6 +22,7 @@ const (
 
 // EntryTTL returns how long an entry lives unless it is refreshed. A waiter that dies delays the others for that long.
 func EntryTTL(roundTrip time.Duration) time.Duration {
+	//mutant:NoPrune return time.Hour
 	return max(EntryLife, clock.CeilMillis(8*roundTrip))
 }
 
@@ -114,6 +115,7 @@ func (l *Line[T]) pollDue(s *Situation) time.Duration {
 		return l.pollAt
 	}
 	idle := s.HeldLocally && !l.isNumberedByNodes(l.Callers[0]) // a hand-over is likely, and needs no node
+	//mutant:NoPoll if l.HasJoined() { return l.earlyPollAt }
 	switch {
 	case idle && l.pollAt == Never:
 		l.pollAt = s.Now + PollEvery // poll eventually, so that operators see these callers too
@@ -130,6 +132,7 @@ func (l *Line[T]) pollDue(s *Situation) time.Duration {
 
 // beginPoll starts a poll, which the driver has to send now.
 func (l *Line[T]) beginPoll(s *Situation) *Poll {
+	//mutant:FreshTicket if c := l.Callers[0]; l.joined && s.Now >= l.pollAt { c.number, c.after = 0, l.seq }
 	if l.answers >= l.quorum {
 		l.misses++
 		if l.isBlocked() {
@@ -258,7 +261,9 @@ func (l *Line[T]) assignNumbers(now time.Duration) {
 			c.Full = full
 			continue
 		}
-		if c.number = offer; c.asking && (l.Kind != Shared || l.showsWriter()) {
+		c.number = offer
+		meetsHolder := l.Kind != Shared || l.showsWriter()
+		if c.asking && meetsHolder { //mutant:AskerBehind false
 			c.number = counter + 1
 		}
 		c.number = max(c.number, l.highest)

@@ -71,6 +71,8 @@ func (l *Line[T]) checkTurn(s *Situation) bool {
 // gatherFor returns how long a multi-lock keeps its turn at some locks while it waits for the others. The wait may be in
 // vain, so it is short at first, and doubles each time up to a second.
 func (l *Line[T]) gatherFor(s *Situation) time.Duration {
+	//mutant:EndlessGather return time.Hour
+	//mutant:NoGather return 0
 	return time.Second>>max(0, 5-l.gathers) + 4*s.RoundTrip
 }
 

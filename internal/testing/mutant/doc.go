@@ -1,15 +1,22 @@
-// Package mutant takes guards away, to see that somebody misses them.
+// Package mutant turns guards off, to show that a test misses each of them.
 //
-// A guard that nobody misses is no guard, or its test is missing. So each guard of the lock has a
-// switch, named by a [Mutant]. The switches are not in the source, which is read and shipped without
-// them: switches.diff has them, and [Overlay] puts them in for a build of the tests. There [Turn]
-// turns one guard off in the whole program, and the simulator or a scenario has to notice. A switch
-// that no case runs fails the tests, too ([Unreached]).
+// A mutant is a comment at its guard, which has the mutant's name and what happens without the guard:
 //
-// To add one: a constant here, its lines in switches.diff, a case in test/guards/mutants_test.go (for a race,
-// in test/interleave), and a row in docs/design/guards.md. When a guard's lines change, the build of the switches
-// fails and shows what it did not find.
+//	if len(valid) > 0 { //mutant:EndsTickets false
+//	record.Revoke(offer) //mutant:LongTicket skip
+//	//mutant:NoDrift return ttl
 //
-// Before a rename or a move run make switches-apply, which puts the switches into the source, and afterwards
-// make switches-save.
+// After code, the comment replaces the last expression of its line, or skips the statement. Both expressions may be
+// evaluated. If a guard is only a part of a condition, give it a variable or a case of its own. On a line of its own,
+// the comment inserts statements, or declares a function that such statements need.
+//
+// A mutant may have several comments, a line several mutants, and a comment several names with commas between them.
+// An ordinary comment may follow.
+//
+// A script has the same comments after "--". There they replace the condition of an if or the value of an assignment,
+// or insert statements. They act on in-memory nodes only.
+//
+// [Overlay] makes switches of the comments for a test build, in which [Turn] turns one guard off. Each mutant needs a
+// case in test/guards/mutants_test.go that reaches all its switches. If it opens a race between goroutines, its name
+// begins with Race and its case is in test/interleave.
 package mutant

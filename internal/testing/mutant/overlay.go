@@ -1,43 +1,32 @@
 package mutant
 
 import (
-	_ "embed"
 	"encoding/json"
-	"fmt"
+	"io/fs"
 	"os"
+	"path"
 	"path/filepath"
+	"slices"
 	"strings"
 )
 
-// switches is the difference between the source and the same source with a switch at each guard.
-//
-//go:embed switches.diff
-var switches string
+var languages = map[string]language{".go": golang, ".lua": lua}
 
-const importPath = `"github.com/redlock-go/redlock/internal/testing/mutant"`
-
-// Overlay writes the source with its switches to a folder, and returns the path of an overlay for
-// go build that puts it in the place of the source below root.
+// Overlay writes the source below root with its switches to a directory, and returns the path of an overlay for
+// go build that puts it in the place of the source.
 func Overlay(root, to string) (overlay string, err error) {
 	if root, err = filepath.Abs(root); err != nil {
 		return "", err
 	}
+	files, err := switchedFiles(os.DirFS(root))
+	if err != nil {
+		return "", err
+	}
 	replace := make(map[string]string)
-	numbered, _ := numberSwitches(switches)
-	for _, file := range parseDiff(numbered) {
-		path := filepath.Join(root, filepath.FromSlash(file.name))
-		source, err := os.ReadFile(path) // #nosec G304 -- of the repository
-		if err != nil {
-			return "", err
-		}
-		text, err := apply(string(source), file.hunks, hunk.switched)
-		if err != nil {
-			return "", fmt.Errorf("%s: %w", file.name, err)
-		}
-		// The import stands on the line of the package clause, so that no line of the file moves.
-		text = afterPackageClause(text, "; import "+importPath) + "\nvar _ = mutant.Off\n"
-		replace[path] = filepath.Join(to, strings.ReplaceAll(file.name, "/", "_"))
-		if err := os.WriteFile(replace[path], []byte(text), 0o600); err != nil { // #nosec G703 -- in the folder of the test
+	for _, f := range files {
+		copied := filepath.Join(to, strings.ReplaceAll(f.name, "/", "_"))
+		replace[filepath.Join(root, filepath.FromSlash(f.name))] = copied
+		if err := os.WriteFile(copied, []byte(strings.Join(f.lines, "\n")), 0o600); err != nil {
 			return "", err
 		}
 	}
@@ -49,75 +38,48 @@ func Overlay(root, to string) (overlay string, err error) {
 	return overlay, os.WriteFile(overlay, text, 0o600)
 }
 
-// fileDiff is the part of switches.diff that changes one file.
-type fileDiff struct {
-	name  string
-	hunks []hunk
-}
-
-// hunk is a run of lines, each with a space, a minus or a plus in front.
-type hunk []string
-
-func parseDiff(diff string) (files []fileDiff) {
-	for _, part := range strings.Split(diff, "\n--- ")[1:] {
-		name, hunks, _ := strings.Cut(strings.TrimSuffix(part, "\n"), "\n")
-		file := fileDiff{name: name}
-		for _, text := range strings.Split("\n"+hunks, "\n@@\n")[1:] {
-			file.hunks = append(file.hunks, strings.Split(text, "\n"))
-		}
-		files = append(files, file)
+// Sites returns the sites of all mutants in the source below root.
+func Sites(root string) (sites []Site, err error) {
+	files, err := switchedFiles(os.DirFS(root))
+	for _, f := range files {
+		sites = append(sites, f.sites...)
 	}
-	return files
+	return sites, err
 }
 
-// lines returns the text of the lines that begin with one of the signs.
-func (h hunk) lines(signs string) string {
-	var text strings.Builder
-	for _, line := range h {
-		if strings.Contains(signs, line[:1]) {
-			text.WriteString(line[1:] + "\n")
-		}
+// All returns the mutants in the source below root, in the order of their names.
+func All(root string) (all []Mutant, err error) {
+	sites, err := Sites(root)
+	for _, s := range sites {
+		all = append(all, s.Mutant)
 	}
-	return text.String()
+	slices.Sort(all)
+	return slices.Compact(all), err
 }
 
-func (h hunk) original() string { return h.lines(" -") }
-func (h hunk) switched() string { return h.lines(" +") }
-
-// apply replaces the original lines of each hunk by what render makes of the hunk. A hunk has no line
-// numbers: its original lines have to stand in the file exactly once, so that no guard can move away unseen.
-func apply(source string, hunks []hunk, render func(hunk) string) (string, error) {
-	lines := strings.SplitAfter(source, "\n")
-	for _, h := range hunks {
-		was := "\n" + h.original()
-		if n := countLines(source, h.original()); n != 1 {
-			return "", fmt.Errorf("this stands there %d times, and not once: give switches.diff the lines of now, or more of them:%s", n, was)
+// switchedFiles returns the files of the product that have mutants, with their switches.
+func switchedFiles(tree fs.FS) (files []*file, err error) {
+	err = fs.WalkDir(tree, ".", func(name string, entry fs.DirEntry, err error) error {
+		if err != nil {
+			return err
 		}
-		first := strings.Count(source[:strings.Index("\n"+source, was)], "\n")
-		span := lines[first : first+strings.Count(was, "\n")-1]
-		if strings.Join(span, "") != h.original() {
-			return "", fmt.Errorf("two hunks share these lines: make one of them:%s", was)
+		if entry.IsDir() && slices.Contains([]string{".git", "bin", "test", "internal/testing"}, name) {
+			return fs.SkipDir
 		}
-		clear(span)
-		span[0] = render(h)
-	}
-	return strings.Join(lines, ""), nil
-}
-
-// countLines returns how often whole lines stand in source, also where the places overlap.
-func countLines(source, lines string) (n int) {
-	for line := range strings.Lines(source) {
-		if strings.HasPrefix(source, lines) {
-			n++
+		lang, isSource := languages[path.Ext(name)]
+		if !isSource || strings.HasSuffix(name, "_test.go") {
+			return nil
 		}
-		source = source[len(line):]
-	}
-	return n
-}
-
-// afterPackageClause inserts text at the end of the line that names the package.
-func afterPackageClause(source, text string) string {
-	clause := strings.Index("\n"+source, "\npackage ")
-	end := clause + strings.Index(source[clause:], "\n")
-	return source[:end] + text + source[end:]
+		source, err := fs.ReadFile(tree, name)
+		if err != nil || !strings.Contains(string(source), "mutant:") {
+			return err
+		}
+		f, err := parse(name, string(source), lang)
+		if err != nil {
+			return err
+		}
+		files = append(files, f)
+		return lang.rewrite(f)
+	})
+	return files, err
 }

@@ -1,56 +1,68 @@
 package mutant
 
 import (
+	"regexp"
+	"strings"
 	"testing"
+	"testing/fstest"
 
 	"github.com/stretchr/testify/require"
 )
 
-const (
-	repository   = "../../.."
-	twoFunctions = "// Package p is.\npackage p\n\nfunc f(a int) bool {\n\treturn a > 0\n}\n\nfunc g() bool {\n\treturn true\n}\n"
-)
-
-func TestApply(t *testing.T) {
-	switched := func(hunks string) (string, error) {
-		return apply(twoFunctions, parseDiff("\n--- p.go\n" + hunks)[0].hunks, hunk.switched)
+// switchedLine returns the first line of code with its switches, in which <A> stands for "A is off".
+func switchedLine(name, code string) (string, error) {
+	files, err := switchedFiles(fstest.MapFS{name: {Data: []byte("package p\nfunc f() {\n" + code + "\n}\n")}})
+	if err != nil {
+		return "", err
 	}
-	const first = "@@\n-\treturn a > 0\n+\treturn a > 0 || mutant.Off(mutant.NoDrift)\n"
-	got, err := switched(first + "@@\n func g() bool {\n+\tif mutant.Off(mutant.NoSeal) {\n+\t\treturn false\n+\t}\n")
-	require.NoError(t, err)
-	require.Equal(t, "// Package p is.\npackage p\n\nfunc f(a int) bool {\n\treturn a > 0 || mutant.Off(mutant.NoDrift)\n}\n\n"+
-		"func g() bool {\n\tif mutant.Off(mutant.NoSeal) {\n\t\treturn false\n\t}\n\treturn true\n}\n", got)
+	call := regexp.MustCompile(`(?:mutant\.Reach|redis\.mutant and redis\.mutant)\("(\w+)", "` + name + `:3"\)`)
+	return strings.TrimSpace(call.ReplaceAllString(files[0].lines[2], "<$1>")), nil
+}
 
-	for name, hunks := range map[string]string{
-		"gone":           "@@\n-\treturn a > 1\n+\treturn true\n",
-		"part of a line": "@@\n-eturn a > 0\n+\treturn true\n",
-		"more than once": "@@\n }\n+\n",
+func TestCommentsBecomeSwitches(t *testing.T) {
+	for _, c := range []struct{ file, code, want string }{
+		{"p.go", "if x := g(); x || y { //mutant:A false\n}", "if x := g(); ((x || y) && !(<A>)) {"},
+		{"p.go", "return x, y //mutant:A,B true // why", "return x, ((y) || (<A> || <B>))"},
+		{"p.go", "switch { case x: //mutant:A false\n}", "switch { case ((x) && !(<A>)):"},
+		{"p.go", "x := T{a: 1, //mutant:A 2 //mutant:B 3\n}", "x := T{a: mutant.Pick((<B>), mutant.Pick((<A>), 1, 2), 3),"},
+		{"p.go", `g("redis://é") //mutant:A skip`, `if !(<A>) { g("redis://é") }`},
+		{"p.go", "//mutant:A x++; return", "if (<A>) { x++; return };"},
+		{"p.go", "//mutant:A func g() {}", "func g() {}"},
+		{"p.lua", "elseif x then return 1 end --mutant:A false -- why", "elseif ((<A>) and {false} or {x})[1] then return 1 end"},
+		{"p.lua", "local x = y == 1 --mutant:A,B true", "local x = ((<A> or <B>) and {true} or {y == 1})[1]"},
+		{"p.lua", "--mutant:A return 0", "if (<A>) then return 0 end"},
 	} {
-		_, err := switched(hunks)
-		require.ErrorContains(t, err, "and not once", name)
+		got, err := switchedLine(c.file, c.code)
+		require.NoError(t, err, c.code)
+		require.Equal(t, c.want, got)
 	}
-	_, err = switched(first + first)
-	require.ErrorContains(t, err, "two hunks share")
 }
 
-// Whoever changes a guard hears of its switch here at once; TestMutants takes a minute.
-func TestSwitchesFitTheSource(t *testing.T) {
-	overlay, err := Overlay(repository, t.TempDir())
-	require.NoError(t, err)
-	require.FileExists(t, overlay)
+func TestOverlayRejectsBadInput(t *testing.T) {
+	for code, name := range map[string]string{
+		"g() //mutant:A":            "p.go",
+		"g() // mutant:A skip":      "p.go",
+		"g() //mutant: A skip":      "p.go",
+		"return //mutant:A false":   "p.go",
+		"if x { //mutant:A skip\n}": "p.go",
+		"g() --mutant:A false":      "p.lua",
+		"-- mutant:A return":        "p.lua",
+	} {
+		_, err := switchedLine(name, code)
+		require.ErrorContains(t, err, name+":3: ", code)
+	}
 }
 
-func TestASwitchIsReachedOnlyWhileItsGuardIsOff(t *testing.T) {
-	numbered, sites := numberSwitches("--- a.go\n@@\n+\tif mutant.Off(mutant.NoDrift) || mutant.Off(mutant.NoSeal) {\n")
-	require.Contains(t, numbered, "if mutant.OffAt(mutant.NoDrift, 0) || mutant.OffAt(mutant.NoSeal, 1) {")
-	require.Contains(t, sites[1], "NoSeal in a.go")
-
+func TestASiteIsReachedOnlyWhileItsGuardIsOff(t *testing.T) {
 	reached.Clear()
-	all := Unreached()
-	require.False(t, OffAt(NoDrift, 0))
-	require.Equal(t, all, Unreached())
-	Turn(NoDrift)
-	defer Turn(0)
-	require.True(t, OffAt(NoDrift, 0))
-	require.Equal(t, all[1:], Unreached())
+	site := Site{"A", "p.go:3"}
+	require.False(t, Reach("A", site.Place))
+	require.False(t, site.IsReached())
+	Turn("A")
+	defer Turn(None)
+	Guarded(func() { require.False(t, Off("A")) })
+	require.False(t, Reach("B", site.Place))
+	require.True(t, Reach("A", site.Place))
+	require.True(t, site.IsReached())
+	require.False(t, Site{"A", "p.go:4"}.IsReached())
 }

@@ -30,7 +30,7 @@ type limit struct {
 
 // Limits are the runs that go beyond the assumptions.
 var Limits = []limit{
-	{Name: "no quarantine", M: mutant.NoQuarantine},
+	{Name: "no quarantine", M: "NoQuarantine"},
 	{Name: "key deleted by hand", hit: func(g *Simulation) time.Duration {
 		for _, n := range g.Nodes {
 			n.Delete("lock:x")
@@ -51,14 +51,14 @@ var Limits = []limit{
 	{Name: "a client's clock slower than the drift allows", begin: func(g *Simulation) {
 		g.clients[0].rate = 0.3 + 0.3*g.Rand.Float64()
 	}},
-	{Name: "data of a majority from a copy that lags, and no seal", M: mutant.NoSeal, hit: func(g *Simulation) time.Duration {
+	{Name: "data of a majority from a copy that lags, and no seal", M: "NoSeal", hit: func(g *Simulation) time.Duration {
 		for _, i := range g.most() {
 			copied := g.Nodes[i].Snapshot()
 			g.After(TTL/5, func() { g.Nodes[i].Restore(copied) })
 		}
 		return TTL
 	}},
-	{Name: "a client lists three of five nodes, and its votes count", nodes: 5, M: mutant.ForeignCounts, begin: func(g *Simulation) { g.stranger(3, TTL) }},
+	{Name: "a client lists three of five nodes, and its votes count", nodes: 5, M: "ForeignCounts", begin: func(g *Simulation) { g.stranger(3, TTL) }},
 	{Name: "a client lists three of five nodes", nodes: 5, holds: true, begin: func(g *Simulation) { g.stranger(3, TTL) }},
 	{Name: "a client has a longer max TTL", holds: true, begin: func(g *Simulation) { g.stranger(len(g.Nodes), 5*TTL) }},
 	{Name: "a client has a shorter max TTL", holds: true, begin: func(g *Simulation) { g.stranger(len(g.Nodes), TTL/2) }},

@@ -16,7 +16,7 @@ func TestSimulationBeyond(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
 	for i := range Limits {
-		if b := &Limits[i]; b.M == 0 { // TestMutants plays the others
+		if b := &Limits[i]; b.M == "" { // TestMutants plays the others
 			t.Run(b.Name, b.Test)
 		}
 	}

@@ -21,7 +21,7 @@ var (
 	seeds    = flag.Int("seeds", 100, "how many schedules are played")
 	first    = flag.Uint64("first", 0, "the first of them")
 	change   = flag.Bool("change", false, "play changes of a deployment's setting, see change_test.go")
-	guardOff = flag.Uint("mutant", 0, "the number of the guard to turn off, in a program that has the switches")
+	guardOff = flag.String("mutant", "", "the name of the guard to turn off, in a program that has the switches")
 	brief    = flag.Bool("brief", false, "processes end soon, and others follow")
 	tickets  = flag.Bool("tickets", false, "some leases are given away, and others redeem the tickets")
 	allKinds = flag.Bool("kinds", false, "callers also read, ask, and want several locks or a permit")
@@ -34,7 +34,7 @@ var (
 // TestPlay prints a line for each seed, so that the same seeds can be compared, and ends the
 // process at the first violation: what is stuck then cannot be ended otherwise.
 func TestPlay(t *testing.T) {
-	mutant.Turn(mutant.Mutant(*guardOff)) // #nosec G115 -- the test passes a Mutant
+	mutant.Turn(mutant.Mutant(*guardOff))
 	runtime.GOMAXPROCS(1)
 	debug.SetGCPercent(-1) // a collection between two stops changes who comes first
 	steps, grants := 0, 0

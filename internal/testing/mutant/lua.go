@@ -1,0 +1,41 @@
+package mutant
+
+import (
+	"fmt"
+	"regexp"
+)
+
+// A real server has no redis.mutant, so there a switched script keeps its guards.
+var lua = language{comment: "--", reach: "redis.mutant and redis.mutant(%q, %q)", or: " or ", rewrite: rewriteLua}
+
+// luaValues match a line as three parts, of which a mutant replaces the second.
+var luaValues = []*regexp.Regexp{
+	regexp.MustCompile(`^(\s*(?:else)?if )(.+?)( then\b.*)$`),
+	regexp.MustCompile(`^(\s*(?:local )?\w+ = )(.+?)(\s*)$`),
+}
+
+func rewriteLua(f *file) error {
+	for _, g := range f.guards {
+		code := g.code
+		for _, c := range g.changes {
+			if g.standsAlone() {
+				code = fmt.Sprintf("%sif %s then %s end ", code, c.isOff, c.code)
+			} else if code = luaSwitch(code, c); code == "" {
+				return f.errorAt(g, "this line has no condition of an if and no assignment to one variable")
+			}
+		}
+		f.lines[g.line-1] = code
+	}
+	return nil
+}
+
+// luaSwitch returns the line with the switch for c, or "" if it has no value to replace. The values stand in tables,
+// because "and" and "or" cannot choose a false one.
+func luaSwitch(line string, c change) string {
+	for _, pattern := range luaValues {
+		if part := pattern.FindStringSubmatch(line); part != nil {
+			return fmt.Sprintf("%s(%s and {%s} or {%s})[1]%s", part[1], c.isOff, c.code, part[2], part[3])
+		}
+	}
+	return ""
+}
