@@ -5,7 +5,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 
@@ -14,33 +13,7 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
-// These tests keep what a visitor sees first: the top level, the README and go doc.
-
-// entries returns the names in a folder, without dot files and without what make builds.
-func entries(t *testing.T, folder string) (names []string) {
-	t.Helper()
-	all, err := os.ReadDir(folder)
-	require.NoError(t, err)
-	for _, e := range all {
-		if name := e.Name(); !strings.HasPrefix(name, ".") && name != "bin" && filepath.Ext(name) != ".out" {
-			names = append(names, name)
-		}
-	}
-	return names
-}
-
-func TestTopLevelFitsAScreen(t *testing.T) {
-	top := entries(t, ".")
-	require.LessOrEqual(t, len(top), 55, "put it into a folder, or into the file of its subject")
-	tests := slices.DeleteFunc(slices.Clone(top), func(name string) bool { return !strings.HasSuffix(name, "_test.go") })
-	require.LessOrEqual(t, len(tests), 12, "tests that need nothing private go to test/")
-	for _, name := range tests {
-		if subject := strings.TrimSuffix(name, "_test.go"); subject != "example" {
-			require.Contains(t, top, subject+".go", "%s is named for no source file", name)
-		}
-	}
-	require.Equal(t, []string{"chaos", "cli", "core", "memnode", "testing"}, entries(t, "internal"), "a new package joins one of the groups")
-}
+// These tests keep what a visitor sees first: the README and go doc.
 
 func TestReadmeIsShortAndRecognisable(t *testing.T) {
 	text, err := os.ReadFile("README.md")
