@@ -3,22 +3,18 @@ package redlock
 import (
 	"context"
 	"errors"
-	"slices"
-	"strconv"
 	"time"
 
 	"github.com/hashicorp/go-multierror"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
-	"github.com/redlock-go/redlock/internal/core/inspect"
+	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/nodeset"
 	"github.com/redlock-go/redlock/internal/core/protocol"
-	"github.com/redlock-go/redlock/internal/core/token"
 )
 
-// This file implements the operators' methods: checking the nodes and their health, inspecting and listing locks, and
-// breaking a lock. Packages nodeset and inspect do the work.
+// This file has the methods with which operators check, seal and change a list of nodes.
 
 // Severity says how much a Finding matters.
 type Severity int
@@ -181,308 +177,129 @@ func (l *Locker) countLeases() (n int) {
 	return n
 }
 
-// Status describes the holder and the waiters of a lock, as the nodes show them.
-type Status struct {
-	Name string
-	// Known reports that a quorum of the nodes answered. A node that is in quarantine and has no key does not count,
-	// since it may have lost the key.
-	Known bool
-	// Held reports that a quorum of the nodes has the same holder's token, the same reader's token, or a foreign key.
-	Held bool
-	// Foreign is the Redis type of the key if another library holds the lock with a key that has no token, such as
-	// Redisson's "hash". In that case Token is "", and [Locker.Break] cannot release the lock. A foreign client that
-	// writes a token is shown like any other holder.
-	Foreign string
-	// Token and Label are the holder's, and empty without a holder.
-	Token, Label string
-	// TTL is how long a quorum of the nodes keeps the lock if it is not renewed. It is zero without a holder, and
-	// negative if a foreign client's keys never expire.
-	TTL time.Duration
-	// Shared lists the tokens of the readers (AcquireShared) that a quorum of the nodes has, sorted, or is nil. If
-	// there are readers, Token is "".
-	Shared []string
-	// Queue has an item for each caller that waits with [WithFair], up to 1 000. It begins with the first caller of each
-	// process, in queue order, written as its [Waiting.ID], a space and its label. The other callers follow as bare IDs,
-	// because the nodes know only how many there are.
-	Queue []string
-	// Since is when the holder's process acquired the lock, by its own clock; with several readers, the earliest
-	// time. It is zero if the token has no time, like those of other libraries and of earlier versions.
-	Since time.Time
-	// Waiting lists every waiter that a quorum of the nodes has, in the order in which they get the lock. Older
-	// clients' waiters without [WithFair] have no place in that order, and come last, longest wait first.
-	Waiting []Waiting
-	// Unlisted is the number of waiters that Waiting omits, because a node lists only the first 1 000 of its queue.
-	Unlisted int
-	Nodes    []NodeStatus // in the order of the Locker's nodes
-}
-
-// NodeStatus describes a lock on one node.
-type NodeStatus struct {
-	Node  string
-	Token string // "" if the lock is free
-	Label string
-	// TTL is the key's remaining time. It is negative for a key without expiry, which this library never writes.
-	TTL time.Duration
-	// Type is the Redis type of the key: "none", "string", or another type. A key of another type is a foreign
-	// client's, unless Shared lists readers.
-	Type string
-	// Shared lists the tokens of the readers on this node, sorted.
-	Shared []string
-	// Reserved is the waiter for which a release has reserved the lock, in the form of [Status.Queue]. Nobody holds
-	// the lock then.
-	Reserved    string
-	Quarantined bool
-	Err         error // why the node did not answer
-}
-
-// Inspect reads the holder and the waiters of the lock on name from every node. The result is a snapshot, and may
-// be out of date when Inspect returns. Nodes that do not answer are reported in the Status. To inspect a lock that
-// is acquired with [WithBucket], make the Locker with that option. The waiters of a [Semaphore] are those of
-// its name followed by "#*".
+// Init prepares new nodes, so that they grant locks at once. It writes their seal, the key that shows clients that a
+// node has kept its data. The caller must be sure that nobody holds a lock on these nodes. Without Init a new
+// deployment grants no locks for one quarantine (max TTL plus 1 % and 2 s), which starts when every node has
+// answered the first request.
 //
-// The error is that of ctx, [ErrClosed], or [ErrConfig] for an invalid name or a list of nodes that is not in force. A
-// list is not in force if one of its nodes is retired, closed by an unfinished change, or sealed for a later list or
-// another number of nodes. Nodes without a seal, or with another max TTL, can be inspected.
-func (l *Locker) Inspect(ctx context.Context, name string) (Status, error) {
-	return l.inspectIn(ctx, name, l.settings.lock.bucket)
-}
-
-func (l *Locker) inspectIn(ctx context.Context, name, bucket string) (Status, error) {
-	s := Status{Name: name}
-	if err := l.checkName(name); err != nil {
-		return s, err
-	}
-	key := l.settings.prefix + name
-	routingKey := l.nodes.RoutingKey(name, bucket)
-	var answers []node.Answer
-	err := l.nodes.WhileInForce(ctx, name, bucket, func() (err error) {
-		answers, err = l.nodes.Ask(ctx, nil, func(int) backend.Call { return inspect.Call(key, routingKey) })
-		return err
-	})
-	if err != nil && !errors.Is(err, ErrNoQuorum) {
-		return s, err
-	}
-	at := make([]*node.Voter, len(l.nodes.Voters))
-	for i, v := range l.nodes.Voters {
-		at[i] = v.ForKey(routingKey)
-	}
-	s = l.statusOf(name, answers, at)
-	s.Known = s.Known && err == nil // with an error, too few nodes returned their seals
-	return s, nil
-}
-
-// nthLongest sorts ttls and returns the n-th longest. A negative TTL means no expiry, and counts as the longest.
-func nthLongest(ttls []time.Duration, n int) time.Duration {
-	slices.Sort(ttls)
-	endless, _ := slices.BinarySearch(ttls, 0)
-	if endless >= n {
-		return ttls[0]
-	}
-	return ttls[len(ttls)-(n-endless)]
-}
-
-// Waiting describes the callers in one process that wait for a lock in the same way. A process whose callers wait in
-// different ways, such as readers and writers, is listed once for each way. A process reports its callers about every
-// 0.7 s, so a shorter wait behind a holder of the same [Locker] may not be listed.
-type Waiting struct {
-	Process string    // identifies the process; changes with every start
-	Since   time.Time // when the first caller began to wait, by its host's clock (for older clients, a node's)
-	// ID is Process, a dot and a number. A waiter of [Locker.AcquireAll] has the same ID at all its locks. ID is ""
-	// for an older client's waiter without [WithFair].
-	ID      string
-	Label   string // the label of the first caller; see [WithLabel]
-	Callers int    // how many callers wait; 1 for older clients, which do not report a count
-	Shared  bool   // the callers are readers
-	Fair    bool   // the callers wait with [WithFair]
-}
-
-// maxQueueListed limits the length of Status.Queue.
-const maxQueueListed = 1000
-
-// setWaiters sets the fields of s that describe the waiters.
-func (s *Status) setWaiters(answers []node.Answer, need int) {
-	var all []inspect.Waiter
-	all, s.Unlisted = inspect.Waiters(answers, need)
-	for _, w := range all {
-		s.Waiting = append(s.Waiting, Waiting(w))
-		if w.Fair {
-			s.Queue = append(s.Queue, w.String())
-		}
-	}
-	for _, w := range all {
-		if w.Fair {
-			s.Queue = append(s.Queue, slices.Repeat([]string{w.ID}, max(0, min(w.Callers-1, maxQueueListed-len(s.Queue))))...)
-		}
-	}
-}
-
-// statusOf builds the Status of a lock from the nodes' answers. at[i] is the voter that stores the lock's keys on node
-// i; on a Cluster that is the voter of the lock's bucket.
-func (l *Locker) statusOf(name string, answers []node.Answer, at []*node.Voter) Status {
-	s := Status{Name: name}
-	need, known := l.nodes.Majority, 0
-	ttls := make(map[string][]time.Duration)
-	shared := make(map[string][]time.Duration)
-	labels := make(map[string]string)
-	var foreign []time.Duration
-	var foreignType string
-	for i := range answers {
-		a := &answers[i]
-		ns := NodeStatus{Node: l.nodes.Names[i], Err: a.Err}
-		quarantined := at[i].Quarantined()
-		if a.Code == backend.OK {
-			if !quarantined || a.Reply.Type != "none" {
-				known++ // a node in quarantine may have lost the key, so a missing key proves nothing there
-			}
-			ns.Token, ns.Label, ns.TTL, ns.Type = a.Reply.Value, a.Reply.Label, a.Reply.TTL, a.Reply.Type
-			if w, reserved := inspect.ReservedFor(a.Reply); reserved {
-				ns.Token, ns.Reserved = "", w.String()
-			}
-			ns.Shared = a.Reply.Values
-			for _, id := range ns.Shared {
-				shared[id] = append(shared[id], ns.TTL)
-			}
-			switch {
-			case ns.Token != "":
-				ttls[ns.Token] = append(ttls[ns.Token], ns.TTL)
-				labels[ns.Token] = ns.Label
-			case ns.Type != "none" && ns.Reserved == "" && len(ns.Shared) == 0:
-				foreign, foreignType = append(foreign, ns.TTL), ns.Type
-			}
-		}
-		ns.Quarantined = quarantined
-		s.Nodes = append(s.Nodes, ns)
-	}
-	s.Known = known >= need
-	s.setWaiters(answers, need)
-	if len(foreign) >= need {
-		s.Held, s.Foreign, s.TTL = true, foreignType, nthLongest(foreign, need)
-	}
-	for id, left := range ttls {
-		if len(left) >= need {
-			s.Held, s.Token, s.Label, s.TTL, s.Since = true, id, labels[id], nthLongest(left, need), token.Since(id)
-		}
-	}
-	for id, left := range shared {
-		if len(left) >= need {
-			s.Held, s.Shared, s.TTL = true, append(s.Shared, id), max(s.TTL, nthLongest(left, need))
-			if at := token.Since(id); s.Since.IsZero() || at.Before(s.Since) {
-				s.Since = at
-			}
-		}
-	}
-	slices.Sort(s.Shared)
-	return s
-}
-
-// Held returns the [Status] of every held lock whose name matches pattern, sorted by name. In pattern, * matches any
-// text, ? matches one character, and a backslash escapes either; "" means "*". With WithKeyPrefix("") any key may be a
-// lock, so the pattern must begin with literal text that the lock names share.
+// The quarantine is skipped only if all nodes answer, none has a seal and none has keys under the prefix. If some
+// nodes have a seal, a node without one has lost its data: it gets the ordinary quarantine, and Init returns an
+// error that matches [ErrQuarantined]. If all nodes are already sealed for these settings, Init does nothing and
+// returns nil. Even so, do not call Init at every start: nodes that have all restarted empty look new, so Init would
+// skip their quarantine, and two processes could hold one lock.
 //
-// If the pattern has a wildcard, Held scans the keys of every server (SCAN) on a separate connection, and pauses
-// between pages so that it takes at most half of the server's time. A pattern without a wildcard needs no scan. Held
-// may or may not see changes that happen meanwhile. A lock whose key is on only a minority of the nodes is not held,
-// and is left out.
+// Other errors are a *[QuorumError] if a node does not answer, and [ErrConfig] for seals of other settings and
+// for keys under the prefix; nothing is written then. Concurrent calls with the same settings all succeed.
+func (l *Locker) Init(ctx context.Context) error { return l.nodes.Init(ctx, false) }
+
+// InitForce prepares new nodes as [Locker.Init] does, even if they have keys under the prefix. Use it for a
+// server that keeps other data there, or the locks of another library during a migration. The caller must be sure
+// that no process holds a lock of this library on these nodes.
+func (l *Locker) InitForce(ctx context.Context) error { return l.nodes.Init(ctx, true) }
+
+// SealReport is the result of [Locker.Seal] for one node. For a vote on a Cluster it covers all buckets of the vote.
+type SealReport struct {
+	Node       string
+	Sealed     bool          // the node got a new seal during the call; false if it needed none, or see Err
+	Quarantine time.Duration // the remaining quarantine; 0 if there is none
+	Err        error         // why the node may still need a seal; nil if it has one
+}
+
+// Seal writes a new seal on every node, and every bucket of a Cluster, that needs one. Call it after a restart or a
+// failover, so that the quarantine begins at once, and not with the next acquire, which would have to wait for it.
+// Seal takes no lock. It is safe at any time, and repeating it does not prolong a quarantine. New nodes are quarantined
+// too, since they look like nodes that restarted empty; call [Locker.Init] first to avoid that.
 //
-// Nodes that do not answer are skipped. If no quorum is left, the error is a *[QuorumError] with the pattern as
-// its Name. A list of nodes that is not in force is an [ErrConfig], as for [Locker.Inspect].
-func (l *Locker) Held(ctx context.Context, pattern string) ([]Status, error) {
-	return l.list(ctx, pattern, inspect.Names, func(s Status) bool { return s.Held })
-}
-
-// Busy is like [Locker.Held], but also returns locks that have waiters and no holder, so a contended lock is listed
-// even between two holders. The waiters of a [Semaphore] are listed under its name followed by "#*", and its permits as
-// separate locks.
-func (l *Locker) Busy(ctx context.Context, pattern string) ([]Status, error) {
-	return l.list(ctx, pattern, inspect.Busy, func(s Status) bool { return s.Held || len(s.Waiting) > 0 })
-}
-
-// Busy returns the locks of all groups that are held or have waiters, as [Locker.Busy] does. If a group fails, it
-// returns no locks, and an error that names the group.
-func (s *Sharded) Busy(ctx context.Context, pattern string) ([]Status, error) {
-	return listAll(s, func(l *Locker) ([]Status, error) { return l.Busy(ctx, pattern) }, func(busy Status) string { return busy.Name })
-}
-
-// list returns the Status of each lock that find reports for pattern and for which wanted is true.
-func (l *Locker) list(ctx context.Context, pattern string, find func(context.Context, *nodeset.Set, string, inspect.Found) error, wanted func(Status) bool) ([]Status, error) {
-	if err := checkPattern(pattern); err != nil {
-		return nil, err
-	}
-	var all []Status
-	err := find(ctx, l.nodes, pattern, func(name string, answers []node.Answer, at []*node.Voter) {
-		if s := l.statusOf(name, answers, at); wanted(s) && l.checkName(name) == nil {
-			all = append(all, s)
-		}
-	})
-	if err == nil {
-		err = l.nodes.RequireInForce(ctx, pattern, "") // afterwards, since a scan may outlast a change of the nodes
-	}
+// If a node does not answer, is loading its data or refuses its seal, Seal retries for up to wait. It does not retry
+// after a configuration error ([ErrConfig]), and does not wait for a quarantine to end.
+//
+// The reports are in the order of the Locker's nodes. The error is nil if all nodes are sealed, and otherwise has a
+// *[NodeError] for each node that may not be. If ctx is done or the Locker is closed, there are no reports.
+func (l *Locker) Seal(ctx context.Context, wait time.Duration) ([]SealReport, error) {
+	all, err := l.nodes.SealAll(ctx, clock.Bound(wait))
 	if err != nil {
 		return nil, err
 	}
-	return all, nil
-}
-
-// checkPattern returns an error for a pattern that no valid name could match.
-func checkPattern(pattern string) error {
-	if len(pattern) > maxName || !isPrintable(pattern) {
-		return &ConfigError{"pattern", strconv.Quote(pattern[:min(len(pattern), 32)]), "must be at most " + strconv.Itoa(maxName) + " bytes of UTF-8 without control characters"}
-	}
-	return nil
-}
-
-// Break forcibly releases the lock on name, but only from the holder whose token is given. The holder's renewals do not
-// restore the lock: its Lease is lost ([LostBroken]) at the next renewal, and a lease without renewal lasts until its
-// TTL ends. Until then there may be two holders. For a hundredth of the TTL after the last renewal, the holder's
-// process may still hand the lease over to another of its callers. To break a lock that is acquired with [WithBucket],
-// make the Locker with that option.
-//
-// Break also deletes a foreign client's key that has the token, without notifying that client. It never deletes a key
-// without a token ([Status.Foreign]).
-//
-// Break wakes the lock's first waiter. Unlike a release it does not reserve the lock for that waiter.
-//
-// Break returns nil if a quorum confirms that this holder does not hold the lock, whether or not it did before.
-// It returns a *[QuorumError] if another holder has the lock ([ErrHeld]) or no quorum answered ([ErrNoQuorum]). It
-// reads the seals first, and writes nothing to a list of nodes that is not in force ([ErrConfig], as for
-// [Locker.Inspect]).
-func (l *Locker) Break(ctx context.Context, name, token string) error {
-	if err := l.checkName(name); err != nil {
-		return err
-	}
-	if token == "" || len(token) > maxName {
-		return &ConfigError{"token", "", "must be the holder's token, which Inspect shows"}
-	}
-	if err := l.nodes.RequireInForce(ctx, name, l.settings.lock.bucket); err != nil {
-		return err
-	}
-	key := l.settings.prefix + name
-	l.lines.MarkBroken(name, token)
-	answers, err := l.nodes.Ask(ctx, nil, func(int) backend.Call {
-		return backend.Call{
-			Op: backend.Break, Key: key, RoutingKey: l.settings.lock.bucket, Token: token, MarkKey: backend.MarkKey(key, token), LabelKey: backend.LabelKey(key), TTL: l.settings.maxTTL,
-		}
-	})
-	if err != nil {
-		return err
-	}
-	l.lines.NotifyBroken(key, l.settings.lock.bucket)
-	e := &QuorumError{Name: name, N: len(l.nodes.Voters), Need: l.nodes.Majority}
-	var all *multierror.Error
-	for i := range answers {
-		switch a := &answers[i]; a.Code {
-		case backend.Deleted, backend.Gone:
-			e.Granted++
-		case backend.Other:
-			e.Held++
-		default:
-			e.Failed++
-			all = appendNode(all, l.nodes.Names[i], "break", a.Err)
+	reports := make([]SealReport, len(all))
+	var failed *multierror.Error
+	for i, r := range all {
+		if reports[i] = SealReport(r); r.Err != nil {
+			failed = appendNode(failed, r.Node, "seal", r.Err)
 		}
 	}
-	if e.Granted >= e.Need {
+	return reports, failed.ErrorOrNil()
+}
+
+// Reseal adds nodes to a deployment, or changes its max TTL or mode ([WithBestEffort]), so that it matches this Locker.
+// It works like a [Locker.Reconfigure] that keeps the list version and all old nodes. Repeat the call until it returns
+// nil; each call begins a quarantine. No lock is granted until the quarantine ends, and clients with the old settings
+// get [ErrConfig]. To roll back an unfinished change, call Reseal on a Locker with the old nodes and settings. On empty
+// nodes, Reseal creates a deployment that starts with a quarantine.
+//
+// An old node that is missing from the list is assumed to be dead. If it still runs, two processes could hold one lock.
+//
+// Reseal returns a *[QuorumError] if a node does not answer. The error matches [ErrConfig] if the list has fewer nodes
+// than the seals record, the list version differs, a node is retired, or an outstanding ticket could not be redeemed
+// with the new settings.
+func (l *Locker) Reseal(ctx context.Context) error { return l.nodes.Reseal(ctx) }
+
+// Reconfigure moves a deployment from another list of nodes to this Locker's. It first closes every node of both lists,
+// so that none grants locks, and copies fencing counters, run records and crash pauses to the new list. Then it opens
+// the new list, with a quarantine that outlasts every lease of the old one, and retires the nodes that are no longer
+// listed. So clients of different lists never hold the same lock together. Existing leases end within their TTL.
+//
+// In a move to a Cluster, the records of a lock that uses [WithBucket] are copied to the right bucket only if this
+// Locker has the same option.
+//
+// from is the complete old list. Every node of both lists must answer, except those in gone: nodes of the old
+// list that are shut down for good. They must be fewer than a quorum of the old list, and not in the new one. The
+// new list's version ([WithListVersion]) must be above the old one's; clients of the old list get [ErrConfig]
+// from then on.
+//
+// Repeat the call until it returns nil, and give clients the new list only then. Repeating a finished change does
+// nothing. If a new node dies meanwhile, shut it down and repeat the call with an empty server in its place. Until the
+// new list is opened, [Locker.UndoReconfigure] rolls the change back. If the new max TTL is below the old one, a node
+// that restarts during the quarantine learns its length from the others: do not restart all nodes until it ends.
+//
+// Reconfigure returns a *[QuorumError] if a node does not answer. The error matches [ErrConfig] if the change is not
+// safe: the old list was moved elsewhere, a later change has superseded this one, a new node already has its own seal, a
+// ticket is outstanding, or the new nodes' clocks are so far behind that fencing tokens would decrease. The message says
+// what to do, and whether nodes are closed.
+func (l *Locker) Reconfigure(ctx context.Context, from []Node, gone ...Node) error {
+	if err := errors.Join(checkOptionalNodes(from), checkOptionalNodes(gone)); err != nil {
+		return err
+	}
+	return l.nodes.Reconfigure(ctx, sites(from), sites(gone))
+}
+
+// UndoReconfigure cancels a [Locker.Reconfigure] that has not opened the new list. This Locker must have the old
+// list, with the old version. to is the list that Reconfigure was moving to, and gone are the nodes of either
+// list that are shut down for good. The undo closes both lists first, so that a Reconfigure that is still running
+// elsewhere cannot open the new one meanwhile. The old list's nodes get their seal back, with a quarantine; the
+// others are retired, and a later Reconfigure may use them again. If no change was begun, the call does nothing.
+//
+// UndoReconfigure returns nil only if a majority of the old list's nodes has that list's seal again. If the new list was
+// already opened, the error matches [ErrConfig]: finish the change, and then move back with another Reconfigure.
+func (l *Locker) UndoReconfigure(ctx context.Context, to []Node, gone ...Node) error {
+	if err := errors.Join(checkOptionalNodes(to), checkOptionalNodes(gone)); err != nil {
+		return err
+	}
+	return l.nodes.UndoReconfigure(ctx, sites(to), sites(gone))
+}
+
+// Retire removes all nodes of this Locker from whichever list they belonged to, by giving each a seal that no client
+// accepts. Use it for a node that leaves its deployment but stays up. Retire the node first, and give clients the
+// new list afterwards: while all nodes of both lists vote, two clients can hold one lock. A client that lists a retired
+// node acquires no lock ([ErrConfig]) until it has the new list. Its existing leases continue while a quorum is left.
+//
+// All nodes must answer, and the call may be repeated. A retired node must not lose its data while clients of its
+// old list still run: shut the node down, or stop those clients.
+func (l *Locker) Retire(ctx context.Context) error { return l.nodes.Retire(ctx) }
+
+// checkOptionalNodes is checkNodes for a list that may be empty.
+func checkOptionalNodes(nodes []Node) error {
+	if len(nodes) == 0 {
 		return nil
 	}
-	e.Nodes = all
-	return e
+	return checkNodes(nodes)
 }

@@ -1,25 +1,20 @@
 package redlock
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"strings"
-	"time"
 
-	"github.com/hashicorp/go-multierror"
 	"github.com/redis/go-redis/v9"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
-	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/cluster"
 	"github.com/redlock-go/redlock/internal/core/config"
 	"github.com/redlock-go/redlock/internal/core/nodeset"
 	"github.com/redlock-go/redlock/internal/core/redisconn"
 )
 
-// This file has the constructors of Node (Sentinel and Endpoint are in sentinel.go), and the methods with which
-// operators seal and change a list of nodes. Package nodeset implements those methods.
+// This file has the constructors of Node. Sentinel and Endpoint are in sentinel.go.
 
 // Node is one vote in the quorum: an independent Redis master, or a deployment that acts as one. Create it with
 // [Master], [Client], [Universal], [Endpoint], [Sentinel], [Cluster] or [ParseNodes], and pass it to [New]. A Node
@@ -285,131 +280,4 @@ func sites(nodes []Node) []nodeset.Site {
 		all[i] = nodeset.Site{Dialer: n.dialer, Where: n.where}
 	}
 	return all
-}
-
-// Init prepares new nodes, so that they grant locks at once. It writes their seal, the key that shows clients that a
-// node has kept its data. The caller must be sure that nobody holds a lock on these nodes. Without Init a new
-// deployment grants no locks for one quarantine (max TTL plus 1 % and 2 s), which starts when every node has
-// answered the first request.
-//
-// The quarantine is skipped only if all nodes answer, none has a seal and none has keys under the prefix. If some
-// nodes have a seal, a node without one has lost its data: it gets the ordinary quarantine, and Init returns an
-// error that matches [ErrQuarantined]. If all nodes are already sealed for these settings, Init does nothing and
-// returns nil. Even so, do not call Init at every start: nodes that have all restarted empty look new, so Init would
-// skip their quarantine, and two processes could hold one lock.
-//
-// Other errors are a *[QuorumError] if a node does not answer, and [ErrConfig] for seals of other settings and
-// for keys under the prefix; nothing is written then. Concurrent calls with the same settings all succeed.
-func (l *Locker) Init(ctx context.Context) error { return l.nodes.Init(ctx, false) }
-
-// InitForce prepares new nodes as [Locker.Init] does, even if they have keys under the prefix. Use it for a
-// server that keeps other data there, or the locks of another library during a migration. The caller must be sure
-// that no process holds a lock of this library on these nodes.
-func (l *Locker) InitForce(ctx context.Context) error { return l.nodes.Init(ctx, true) }
-
-// SealReport is the result of [Locker.Seal] for one node. For a vote on a Cluster it covers all buckets of the vote.
-type SealReport struct {
-	Node       string
-	Sealed     bool          // the node got a new seal during the call; false if it needed none, or see Err
-	Quarantine time.Duration // the remaining quarantine; 0 if there is none
-	Err        error         // why the node may still need a seal; nil if it has one
-}
-
-// Seal writes a new seal on every node, and every bucket of a Cluster, that needs one. Call it after a restart or a
-// failover, so that the quarantine begins at once, and not with the next acquire, which would have to wait for it.
-// Seal takes no lock. It is safe at any time, and repeating it does not prolong a quarantine. New nodes are quarantined
-// too, since they look like nodes that restarted empty; call [Locker.Init] first to avoid that.
-//
-// If a node does not answer, is loading its data or refuses its seal, Seal retries for up to wait. It does not retry
-// after a configuration error ([ErrConfig]), and does not wait for a quarantine to end.
-//
-// The reports are in the order of the Locker's nodes. The error is nil if all nodes are sealed, and otherwise has a
-// *[NodeError] for each node that may not be. If ctx is done or the Locker is closed, there are no reports.
-func (l *Locker) Seal(ctx context.Context, wait time.Duration) ([]SealReport, error) {
-	all, err := l.nodes.SealAll(ctx, clock.Bound(wait))
-	if err != nil {
-		return nil, err
-	}
-	reports := make([]SealReport, len(all))
-	var failed *multierror.Error
-	for i, r := range all {
-		if reports[i] = SealReport(r); r.Err != nil {
-			failed = appendNode(failed, r.Node, "seal", r.Err)
-		}
-	}
-	return reports, failed.ErrorOrNil()
-}
-
-// Reseal adds nodes to a deployment, or changes its max TTL or mode ([WithBestEffort]), so that it matches this Locker.
-// It works like a [Locker.Reconfigure] that keeps the list version and all old nodes. Repeat the call until it returns
-// nil; each call begins a quarantine. No lock is granted until the quarantine ends, and clients with the old settings
-// get [ErrConfig]. To roll back an unfinished change, call Reseal on a Locker with the old nodes and settings. On empty
-// nodes, Reseal creates a deployment that starts with a quarantine.
-//
-// An old node that is missing from the list is assumed to be dead. If it still runs, two processes could hold one lock.
-//
-// Reseal returns a *[QuorumError] if a node does not answer. The error matches [ErrConfig] if the list has fewer nodes
-// than the seals record, the list version differs, a node is retired, or an outstanding ticket could not be redeemed
-// with the new settings.
-func (l *Locker) Reseal(ctx context.Context) error { return l.nodes.Reseal(ctx) }
-
-// Reconfigure moves a deployment from another list of nodes to this Locker's. It first closes every node of both lists,
-// so that none grants locks, and copies fencing counters, run records and crash pauses to the new list. Then it opens
-// the new list, with a quarantine that outlasts every lease of the old one, and retires the nodes that are no longer
-// listed. So clients of different lists never hold the same lock together. Existing leases end within their TTL.
-//
-// In a move to a Cluster, the records of a lock that uses [WithBucket] are copied to the right bucket only if this
-// Locker has the same option.
-//
-// from is the complete old list. Every node of both lists must answer, except those in gone: nodes of the old
-// list that are shut down for good. They must be fewer than a quorum of the old list, and not in the new one. The
-// new list's version ([WithListVersion]) must be above the old one's; clients of the old list get [ErrConfig]
-// from then on.
-//
-// Repeat the call until it returns nil, and give clients the new list only then. Repeating a finished change does
-// nothing. If a new node dies meanwhile, shut it down and repeat the call with an empty server in its place. Until the
-// new list is opened, [Locker.UndoReconfigure] rolls the change back. If the new max TTL is below the old one, a node
-// that restarts during the quarantine learns its length from the others: do not restart all nodes until it ends.
-//
-// Reconfigure returns a *[QuorumError] if a node does not answer. The error matches [ErrConfig] if the change is not
-// safe: the old list was moved elsewhere, a later change has superseded this one, a new node already has its own seal, a
-// ticket is outstanding, or the new nodes' clocks are so far behind that fencing tokens would decrease. The message says
-// what to do, and whether nodes are closed.
-func (l *Locker) Reconfigure(ctx context.Context, from []Node, gone ...Node) error {
-	if err := errors.Join(checkOptionalNodes(from), checkOptionalNodes(gone)); err != nil {
-		return err
-	}
-	return l.nodes.Reconfigure(ctx, sites(from), sites(gone))
-}
-
-// UndoReconfigure cancels a [Locker.Reconfigure] that has not opened the new list. This Locker must have the old
-// list, with the old version. to is the list that Reconfigure was moving to, and gone are the nodes of either
-// list that are shut down for good. The undo closes both lists first, so that a Reconfigure that is still running
-// elsewhere cannot open the new one meanwhile. The old list's nodes get their seal back, with a quarantine; the
-// others are retired, and a later Reconfigure may use them again. If no change was begun, the call does nothing.
-//
-// UndoReconfigure returns nil only if a majority of the old list's nodes has that list's seal again. If the new list was
-// already opened, the error matches [ErrConfig]: finish the change, and then move back with another Reconfigure.
-func (l *Locker) UndoReconfigure(ctx context.Context, to []Node, gone ...Node) error {
-	if err := errors.Join(checkOptionalNodes(to), checkOptionalNodes(gone)); err != nil {
-		return err
-	}
-	return l.nodes.UndoReconfigure(ctx, sites(to), sites(gone))
-}
-
-// Retire removes all nodes of this Locker from whichever list they belonged to, by giving each a seal that no client
-// accepts. Use it for a node that leaves its deployment but stays up. Retire the node first, and give clients the
-// new list afterwards: while all nodes of both lists vote, two clients can hold one lock. A client that lists a retired
-// node acquires no lock ([ErrConfig]) until it has the new list. Its existing leases continue while a quorum is left.
-//
-// All nodes must answer, and the call may be repeated. A retired node must not lose its data while clients of its
-// old list still run: shut the node down, or stop those clients.
-func (l *Locker) Retire(ctx context.Context) error { return l.nodes.Retire(ctx) }
-
-// checkOptionalNodes is checkNodes for a list that may be empty.
-func checkOptionalNodes(nodes []Node) error {
-	if len(nodes) == 0 {
-		return nil
-	}
-	return checkNodes(nodes)
 }

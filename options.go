@@ -34,7 +34,7 @@ import (
 //
 // A duration needs a checked range or clock.Bound, and a row in test/durations.
 //
-// For an environment variable, also extend envSettings and envOption in redlock.go. Flags are in internal/cli/grammar.go.
+// For an environment variable, also extend envSettings and envOption in env.go. Flags are in internal/cli/grammar.go.
 
 // Forever makes [WithWait] wait until the context is done, and lifts the limit of [WithMaxHold]. It is the default of
 // both. Any other duration of more than a hundred years counts as a hundred, unless it is refused.

@@ -354,6 +354,12 @@ func (s *Sharded) Held(ctx context.Context, pattern string) ([]Status, error) {
 	return listAll(s, func(l *Locker) ([]Status, error) { return l.Held(ctx, pattern) }, func(held Status) string { return held.Name })
 }
 
+// Busy returns the locks of all groups that are held or have waiters, as [Locker.Busy] does. If a group fails, it
+// returns no locks, and an error that names the group.
+func (s *Sharded) Busy(ctx context.Context, pattern string) ([]Status, error) {
+	return listAll(s, func(l *Locker) ([]Status, error) { return l.Busy(ctx, pattern) }, func(busy Status) string { return busy.Name })
+}
+
 // Jobs returns the jobs of all groups, sorted by name, as [Locker.Jobs] does. A group that fails is handled as in
 // [Sharded.Held]. A job that has moved to a new group is listed once for each group that has records of it.
 func (s *Sharded) Jobs(ctx context.Context, pattern string) ([]JobStatus, error) {

@@ -10,13 +10,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/inspect"
 	"github.com/redlock-go/redlock/internal/core/marker"
-	"github.com/redlock-go/redlock/internal/core/node"
-	"github.com/redlock-go/redlock/internal/core/protocol"
 	"github.com/redlock-go/redlock/internal/core/token"
 )
 
@@ -353,92 +350,4 @@ func (o *owner) sweepAt(i int) {
 // namespace describes the settings that Lockers must share to redeem each other's tickets.
 func (l *Locker) namespace() string {
 	return fmt.Sprintf("%d nodes, max TTL %v, key prefix %q", len(l.nodes.Voters), l.settings.maxTTL, l.settings.prefix)
-}
-
-// ByValue returns the option with terms added. Package redsync finds this method by a type assertion. The type of terms
-// is internal, so no other program can use an option to give up the protection of the quarantine.
-func (f lockOption) ByValue(terms *token.ByValue) LockOption {
-	return lockOption(func(s *lockSettings) {
-		f(s)
-		if s.byValue = terms; terms.Value != "" { //mutant:LabelledValue false
-			s.label = "" // an acquire with a label would treat an existing key with the same value as its own
-		}
-		if terms.Adopts { // adopting is not a new grant of the lock
-			s.fencing, s.crashPause, s.jobOptions = false, 0, jobOptions{}
-		}
-	})
-}
-
-// adopt makes a lease from existing keys that have the call's value, with one round of extends. A failure is not
-// undone, because the keys may belong to a holder in another process.
-func (r *request) adopt(ctx context.Context) (*Lease, error) {
-	l := r.l
-	l.prepareNodes(ctx)
-	o := r.newAttempt(nil)
-	o.state.RoundStart = clock.Read(l.settings.clock)
-	for i, v := range l.nodes.Voters {
-		v.Submit(&node.Call{Op: backend.Extend, Node: int32(i), Token: &o.state.Token, TTL: o.state.TTL, Sink: adoption{o}, Patient: true}, o.state.RoundStart, false)
-	}
-	if err := o.decide(ctx, o.awaitVerdict(ctx)); err != nil {
-		//mutant:AdoptionUndone o.undo()
-		return nil, err
-	}
-	if err := l.nodes.Deployment.ForeignError(); err != nil { // a foreign seal may still allow renewals, but no new lease
-		return nil, err
-	}
-	o.startScheduling()
-	o.extendToAllNodes(ctx)
-	return newLease(ctx, o), nil
-}
-
-// isLong reports whether the TTL exceeds the max TTL, so that the keys may outlast a quarantine. Only a lease of
-// package redsync can be that long.
-func (o *owner) isLong() bool { return o.state.TTL > o.l.settings.maxTTL }
-
-// extendToAllNodes writes a long lease that was just won to the nodes outside its quorum, with a round of extends. Only
-// their keys let the lease survive the restart of a node. A node in quarantine was sent no acquire, and a slow node
-// would get none if the program exits. So extendToAllNodes waits for all nodes, for at most a twentieth of the TTL, as
-// redsync does. It must be called before any caller has the lease.
-func (o *owner) extendToAllNodes(ctx context.Context) {
-	if !o.isLong() || len(o.state.Nodes) == 1 { //mutant:BareQuorum true
-		return
-	}
-	o.mu.Lock()
-	o.decided = o.l.newSignal()
-	o.mu.Unlock()
-	if sent, _ := o.beginExtend(o.state.TTL, o.state.Generation); sent && !o.opts.byValue.FailsFast {
-		ctx, cancel := context.WithTimeout(ctx, o.state.TTL/20)
-		defer cancel()
-		_ = o.await(ctx) // the lease is valid without these answers
-	}
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.recycleSignal()
-}
-
-// awaitUndo waits until a failed attempt for a long lease is undone on the nodes that had set its key. The program may
-// exit as soon as it gets the error, which would leave the keys behind.
-func (o *owner) awaitUndo(ctx context.Context) {
-	if !o.isLong() {
-		return
-	}
-	var set []int
-	o.mu.Lock()
-	for i := range o.state.Nodes {
-		if o.state.Nodes[i].Code == backend.OK {
-			set = append(set, i)
-		}
-	}
-	o.mu.Unlock()
-	if set != nil { // a node runs its calls in order, so the probe's answer follows the undo
-		inspect.Probe(ctx, o.l.nodes, &o.state.Token, set)
-	}
-}
-
-// adoption counts the answers to the extends of adopt as the votes of an acquire.
-type adoption struct{ owner *owner }
-
-// Answered passes the answer of one node to the owner as a vote.
-func (a adoption) Answered(c *node.Call, answer *node.Answer) {
-	a.owner.Answered(&node.Call{Op: backend.Acquire, Node: c.Node}, protocol.AdoptionVote(answer))
 }

@@ -1,0 +1,201 @@
+package redlock
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"strconv"
+
+	"github.com/redlock-go/redlock/internal/core/config"
+	"github.com/redlock-go/redlock/internal/core/nodeset"
+)
+
+// This file builds a Locker from environment variables.
+
+// FromEnv returns a Locker configured by the environment variables that the redlock command reads, so that a
+// service and its operators share one configuration:
+//
+//	REDLOCK_NODES               the nodes, separated by commas or newlines, in the syntax of ParseNodes
+//	REDLOCK_PASSWORD            the password of the nodes that have none in their address
+//	REDLOCK_SENTINEL_PASSWORD   the password of their sentinels
+//	REDLOCK_PREFIX              WithKeyPrefix
+//	REDLOCK_TTL                 WithTTL, for example 5s
+//	REDLOCK_MAX_TTL             WithMaxTTL
+//	REDLOCK_NODE_TIMEOUT        WithNodeTimeout
+//	REDLOCK_LIST_VERSION        WithListVersion
+//	REDLOCK_BEST_EFFORT         WithBestEffort, if true
+//	REDLOCK_UNSAFE_TEST_MODE    WithUnsafeTestMode, if true, with a warning in the log
+//
+// REDLOCK_PASSWORD_FILE and REDLOCK_SENTINEL_PASSWORD_FILE name files that contain the passwords, and take
+// precedence. Each new connection reads them again. An empty variable counts as unset. An option in opts overrides its
+// variable.
+//
+// Clients with different prefixes do not exclude each other, so FromEnv reads the nodes' seals if REDLOCK_PREFIX is in
+// doubt. A value that looks like a mistake in an env file or a template (a comment, a leading or trailing space,
+// ${NAME}) is refused unless a node is sealed for it, and one in quotes always. An empty value is refused if the nodes
+// are sealed for the prefix "" and not for the default, since the redlock command then uses "".
+//
+// FromEnv does no other network I/O. All bad values are reported together, each as a *[ConfigError] that names the
+// variable and shows no password. A variable that looks misspelt is logged.
+func FromEnv(opts ...Option) (*Locker, error) {
+	vars := config.Of(os.Environ())
+	nodes, err := envNodes(vars)
+	own, more := envOptions(vars, opts)
+	var l *Locker
+	if err = errors.Join(err, more); err == nil {
+		l, err = New(nodes, append(own, opts...)...)
+	}
+	if !setsPrefix(opts) {
+		if refusal := checkEnvPrefix(vars, nodes, l); refusal != nil {
+			err = errors.Join(err, refusal)
+		}
+	}
+	if err != nil {
+		if l != nil {
+			_ = l.Close()
+		}
+		return nil, err
+	}
+	for _, text := range vars.Misspelt(envSettings) {
+		l.settings.logger.Warn("redlock: " + text)
+	}
+	if on, _ := vars.Value(config.TestMode); on != "" && l.settings.testMode {
+		l.settings.logger.Warn("redlock: " + config.TestModeWarning)
+	}
+	return l, nil
+}
+
+// checkEnvPrefix lets the seals decide about a REDLOCK_PREFIX that is in doubt. l is nil if other settings are invalid.
+// An empty variable never selects "": a replica that starts later may find other seals, and choose differently.
+func checkEnvPrefix(vars config.Variables, nodes []Node, l *Locker) error {
+	useOf := func(prefix string) nodeset.PrefixUse {
+		if l == nil || l.settings.testMode {
+			return nodeset.PrefixUse{}
+		}
+		set := l.nodes.Settings
+		set.Prefix = prefix
+		return nodeset.ReadPrefixUse(sites(nodes), set)
+	}
+	name := config.Name(config.Prefix)
+	if odd := vars.OddPrefix(); odd != nil {
+		var use nodeset.PrefixUse
+		if !odd.IsQuoted() { // no release of FromEnv accepted that, so no program needs the I/O
+			use = useOf(odd.Value)
+		}
+		if use.Sealed {
+			return nil
+		}
+		return errors.Join(&ConfigError{name, "", fmt.Sprintf("%v, or if all clients use exactly this prefix, give WithKeyPrefix(%q)", odd, odd.Value)}, use.Err)
+	}
+	if !vars.HasEmptyPrefix() || !useOf("").Alike {
+		return nil
+	}
+	const advice = `to share the locks without a prefix, give WithKeyPrefix(""); otherwise unset the variable`
+	if use := useOf(defaultPrefix); !use.Sealed && use.Err == nil {
+		return &ConfigError{name, "", fmt.Sprintf(`is empty, and the nodes are sealed for the prefix "" but not for %q; %s`, defaultPrefix, advice)}
+	}
+	l.settings.logger.Warn(fmt.Sprintf(`redlock: %s is empty, which means %q, but the nodes are sealed for the prefix "" too; %s`, name, defaultPrefix, advice))
+	return nil
+}
+
+// envSettings are the flags of the redlock command whose variables FromEnv reads. "nodes" must come first.
+var envSettings = []string{"nodes", config.Prefix, "ttl", "max-ttl", "node-timeout", "list-version", "best-effort", config.TestMode}
+
+func envNodes(vars config.Variables) ([]Node, error) {
+	name := config.Name("nodes")
+	list, err := vars.Value("nodes")
+	if err != nil {
+		return nil, &ConfigError{name, "", err.Error()}
+	}
+	urls, err := vars.URLs(list)
+	if err != nil {
+		return nil, &ConfigError{"variables", "", err.Error()}
+	}
+	if len(urls) == 0 {
+		rule := "lists no nodes; give one Redis server, as in localhost:6379, or three, of which any one may fail: redis1:6379,redis2:6379,redis3:6379"
+		if vars[config.Kept] != "" {
+			rule += "; " + config.WhyKept
+		}
+		return nil, &ConfigError{name, "", rule}
+	}
+	nodes, err := ParseNodes(urls...)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", name, err)
+	}
+	return nodes, nil
+}
+
+// setsPrefix reports whether one of the options is WithKeyPrefix.
+func setsPrefix(opts []Option) bool {
+	const unset = "\x00" // no prefix may have a control character
+	set := settings{prefix: unset}
+	for _, o := range opts {
+		if o != nil {
+			o.applyLocker(&set)
+		}
+	}
+	return set.prefix != unset
+}
+
+// envOptions returns an option for each variable that is set. REDLOCK_PREFIX is not read if given has WithKeyPrefix.
+func envOptions(vars config.Variables, given []Option) (opts []Option, err error) {
+	var errs []error
+	for _, setting := range envSettings[1:] {
+		if setting == config.Prefix && setsPrefix(given) {
+			continue
+		}
+		text, err := vars.Value(setting)
+		if setting == config.Prefix && vars.OddPrefix() != nil {
+			err = nil // checkEnvPrefix decides
+		}
+		if text != "" && err == nil {
+			var option Option
+			if option, err = envOption(setting, text); option != nil {
+				opts = append(opts, option)
+			}
+		}
+		if err != nil {
+			errs = append(errs, &ConfigError{config.Name(setting), "", err.Error()})
+		}
+	}
+	return opts, errors.Join(errs...)
+}
+
+// envOption parses the value of a variable. It returns a nil Option if the value selects the default.
+func envOption(setting, text string) (Option, error) {
+	switch setting {
+	case config.Prefix:
+		return WithKeyPrefix(text), nil
+	case "list-version":
+		n, err := strconv.Atoi(text)
+		if err != nil {
+			return nil, fmt.Errorf("%q is not a whole number", text)
+		}
+		return WithListVersion(n), nil
+	case "best-effort":
+		return ifTrue(text, WithBestEffort())
+	case config.TestMode:
+		return ifTrue(text, WithUnsafeTestMode())
+	}
+	d, err := config.Duration(text)
+	switch {
+	case err != nil:
+		return nil, err
+	case setting == "ttl":
+		return WithTTL(d), nil
+	case setting == "max-ttl":
+		return WithMaxTTL(d), nil
+	case d == 0: // selects the default node timeout, as --node-timeout 0 does
+		return nil, nil //nolint:nilnil // as said above
+	}
+	return WithNodeTimeout(d), nil
+}
+
+// ifTrue parses text as a boolean, and returns option if it is true and nil otherwise.
+func ifTrue(text string, option Option) (Option, error) {
+	on, err := config.Bool(text)
+	if !on {
+		return nil, err
+	}
+	return option, nil
+}
